@@ -20,7 +20,6 @@ import (
 
 	"github.com/weirhq/weir/gen/weir/v1/weirv1connect"
 	"github.com/weirhq/weir/internal/rpc"
-	"github.com/weirhq/weir/quota"
 )
 
 // Exit codes beside 0.
@@ -64,10 +63,9 @@ func newCLI(in io.Reader, out, errOut io.Writer) *cli {
 	root.SetOut(out)
 	root.SetErr(errOut)
 	root.AddCommand(
-		c.decide("check NAME=VALUE...", "Charge a request and say whether it may go on; exit code 3 if not", false),
-		c.decide("explain NAME=VALUE...", "Say why a request passes or not, and charge nothing", true),
 		c.top(), c.status(), c.bench(), c.policy(), c.override(), c.token(), c.migrate(), c.local("version", "Print the version", c.version),
 	)
+	root.AddCommand(c.customerCommands()...)
 	root.AddCommand(c.servers()...)
 	return c
 }
@@ -163,31 +161,6 @@ func (c *cli) printJSON(v any) error {
 	e.SetIndent("", "  ")
 	e.SetEscapeHTML(false)
 	return e.Encode(v)
-}
-
-// read reads a file, or stdin.
-func (c *cli) read(file string) ([]byte, error) {
-	switch file {
-	case "":
-		return nil, exitError{misuse, errors.New("name a document with -f FILE, or - to read it from stdin")}
-	case "-":
-		return io.ReadAll(c.in)
-	}
-	return os.ReadFile(file) //nolint:gosec // the user names the file
-}
-
-// document reads policies.
-func (c *cli) document(file string) ([]quota.Policy, error) {
-	text, err := c.read(file)
-	if err != nil {
-		return nil, err
-	}
-	policies, err := quota.Parse(text)
-	if err != nil {
-		// As compilers write it, so that editors find the place.
-		return nil, errors.New(file + ":" + strings.ReplaceAll(err.Error(), "\n", "\n"+file+":"))
-	}
-	return policies, nil
 }
 
 // local makes a command that is done in this process.

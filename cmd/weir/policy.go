@@ -2,7 +2,10 @@ package main
 
 import (
 	"context"
+	"errors"
 	"fmt"
+	"io"
+	"os"
 	"slices"
 	"strconv"
 	"strings"
@@ -224,4 +227,29 @@ func (c *cli) policyImport() *cobra.Command {
 	})
 	cmd.Flags().StringVarP(&file, "file", "f", "", "configuration, or - for stdin")
 	return cmd
+}
+
+// read reads a file, or stdin.
+func (c *cli) read(file string) ([]byte, error) {
+	switch file {
+	case "":
+		return nil, exitError{misuse, errors.New("name a document with -f FILE, or - to read it from stdin")}
+	case "-":
+		return io.ReadAll(c.in)
+	}
+	return os.ReadFile(file) //nolint:gosec // the user names the file
+}
+
+// document reads policies.
+func (c *cli) document(file string) ([]quota.Policy, error) {
+	text, err := c.read(file)
+	if err != nil {
+		return nil, err
+	}
+	policies, err := quota.Parse(text)
+	if err != nil {
+		// As compilers write it, so that editors find the place.
+		return nil, errors.New(file + ":" + strings.ReplaceAll(err.Error(), "\n", "\n"+file+":"))
+	}
+	return policies, nil
 }

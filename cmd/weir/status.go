@@ -1,0 +1,52 @@
+package main
+
+import (
+	"context"
+	"fmt"
+	"maps"
+	"net/http"
+	"slices"
+	"time"
+
+	"github.com/spf13/cobra"
+	"google.golang.org/protobuf/types/known/timestamppb"
+
+	weirv1 "github.com/weirhq/weir/gen/weir/v1"
+	"github.com/weirhq/weir/gen/weir/v1/weirv1connect"
+	"github.com/weirhq/weir/internal/rpc"
+)
+
+func (c *cli) status() *cobra.Command {
+	return c.ask("status", "Show nodes, and how each limit is divided between regions", coordinatorURL, cobra.NoArgs, func(ctx context.Context, c *call, _ []string) error {
+		a, err := weirv1connect.NewStatusServiceClient(http.DefaultClient, c.server, rpc.WithToken(c.token)).Status(ctx, &weirv1.StatusRequest{})
+		if err != nil {
+			return err
+		}
+		rows := [][]string{{"NODE", "REGION", "STATE", "LAST REPORT"}}
+		for _, n := range a.GetNodes() {
+			state := "gone"
+			if n.GetAlive() {
+				state = "alive"
+			}
+			rows = append(rows, []string{n.GetName(), n.GetRegion(), state, when(n.GetLastReport())})
+		}
+		rows = append(rows, nil, []string{"POLICY", "REGION", "SHARE", "DEMAND", "LAST MOVE"})
+		for _, p := range a.GetPolicies() {
+			for _, region := range slices.Sorted(maps.Keys(p.GetShares())) {
+				rows = append(rows, []string{
+					p.GetPolicy(), region, fmt.Sprintf("%.0f %%", 100*p.GetShares()[region]),
+					fmt.Sprintf("%.1f/s", p.GetDemand()[region]), when(p.GetMoved()),
+				})
+			}
+		}
+		return c.print(a, rows...)
+	})
+}
+
+// when writes a time, or a dash when there is none.
+func when(t *timestamppb.Timestamp) string {
+	if t == nil {
+		return "-"
+	}
+	return t.AsTime().Local().Format(time.DateTime)
+}
