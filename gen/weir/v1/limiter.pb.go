@@ -38,6 +38,9 @@ type CheckRequest struct {
 	Holder string `protobuf:"bytes,5,opt,name=holder,proto3" json:"holder,omitempty"`
 	// Legacy headers adds RateLimit-Limit, -Remaining and -Reset to the headers.
 	LegacyHeaders bool `protobuf:"varint,6,opt,name=legacy_headers,json=legacyHeaders,proto3" json:"legacy_headers,omitempty"`
+	// Costs by unit, for policies that name a unit. A unit that is missing costs 0,
+	// but the request is denied when nothing is left of that limit.
+	Costs         map[string]int64 `protobuf:"bytes,7,rep,name=costs,proto3" json:"costs,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"varint,2,opt,name=value"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -114,6 +117,13 @@ func (x *CheckRequest) GetLegacyHeaders() bool {
 	return false
 }
 
+func (x *CheckRequest) GetCosts() map[string]int64 {
+	if x != nil {
+		return x.Costs
+	}
+	return nil
+}
+
 // CheckResponse answers a check.
 type CheckResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -128,7 +138,10 @@ type CheckResponse struct {
 	// Revision of the policies that decided.
 	Revision int64 `protobuf:"varint,5,opt,name=revision,proto3" json:"revision,omitempty"`
 	// Holder to renew and release with, when a concurrency limit matches.
-	Holder        string `protobuf:"bytes,6,opt,name=holder,proto3" json:"holder,omitempty"`
+	Holder string `protobuf:"bytes,6,opt,name=holder,proto3" json:"holder,omitempty"`
+	// Time of the check in Unix milliseconds, present when a quota matches. Pass it to
+	// Settle or Refund so that they correct the period that was charged.
+	CheckedAtMs   int64 `protobuf:"varint,7,opt,name=checked_at_ms,json=checkedAtMs,proto3" json:"checked_at_ms,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -205,6 +218,13 @@ func (x *CheckResponse) GetHolder() string {
 	return ""
 }
 
+func (x *CheckResponse) GetCheckedAtMs() int64 {
+	if x != nil {
+		return x.CheckedAtMs
+	}
+	return 0
+}
+
 // Header is a field of an HTTP response.
 type Header struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -278,7 +298,15 @@ type Decision struct {
 	// Shadow policies are reported and not enforced.
 	Shadow bool `protobuf:"varint,7,opt,name=shadow,proto3" json:"shadow,omitempty"`
 	// Notes say in words what was counted and what would let the request through; only for a look.
-	Notes         []string `protobuf:"bytes,8,rep,name=notes,proto3" json:"notes,omitempty"`
+	Notes []string `protobuf:"bytes,8,rep,name=notes,proto3" json:"notes,omitempty"`
+	// Parts of the limit by region; only for a look.
+	Parts []*RegionPart `protobuf:"bytes,9,rep,name=parts,proto3" json:"parts,omitempty"`
+	// Unit that the policy counts; empty when it uses the request's cost.
+	Unit string `protobuf:"bytes,10,opt,name=unit,proto3" json:"unit,omitempty"`
+	// Period of a quota, for example "month:2026-12"; empty for rate limits.
+	Period string `protobuf:"bytes,11,opt,name=period,proto3" json:"period,omitempty"`
+	// Missing key names the absent attribute when onMissingKey denied the request.
+	MissingKey    string `protobuf:"bytes,12,opt,name=missing_key,json=missingKey,proto3" json:"missing_key,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -369,6 +397,98 @@ func (x *Decision) GetNotes() []string {
 	return nil
 }
 
+func (x *Decision) GetParts() []*RegionPart {
+	if x != nil {
+		return x.Parts
+	}
+	return nil
+}
+
+func (x *Decision) GetUnit() string {
+	if x != nil {
+		return x.Unit
+	}
+	return ""
+}
+
+func (x *Decision) GetPeriod() string {
+	if x != nil {
+		return x.Period
+	}
+	return ""
+}
+
+func (x *Decision) GetMissingKey() string {
+	if x != nil {
+		return x.MissingKey
+	}
+	return ""
+}
+
+// RegionPart is the state of one limit in one region.
+type RegionPart struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// Region name.
+	Region string `protobuf:"bytes,1,opt,name=region,proto3" json:"region,omitempty"`
+	// Answered is false when the region or its Redis did not answer. Always present.
+	Answered *bool `protobuf:"varint,2,opt,name=answered,proto3,oneof" json:"answered,omitempty"`
+	// Remaining in this region; negative for a debt. Absent when the region did not answer.
+	Remaining     *float64 `protobuf:"fixed64,3,opt,name=remaining,proto3,oneof" json:"remaining,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *RegionPart) Reset() {
+	*x = RegionPart{}
+	mi := &file_weir_v1_limiter_proto_msgTypes[4]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *RegionPart) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*RegionPart) ProtoMessage() {}
+
+func (x *RegionPart) ProtoReflect() protoreflect.Message {
+	mi := &file_weir_v1_limiter_proto_msgTypes[4]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use RegionPart.ProtoReflect.Descriptor instead.
+func (*RegionPart) Descriptor() ([]byte, []int) {
+	return file_weir_v1_limiter_proto_rawDescGZIP(), []int{4}
+}
+
+func (x *RegionPart) GetRegion() string {
+	if x != nil {
+		return x.Region
+	}
+	return ""
+}
+
+func (x *RegionPart) GetAnswered() bool {
+	if x != nil && x.Answered != nil {
+		return *x.Answered
+	}
+	return false
+}
+
+func (x *RegionPart) GetRemaining() float64 {
+	if x != nil && x.Remaining != nil {
+		return *x.Remaining
+	}
+	return 0
+}
+
 // CheckBatchRequest is up to 1000 checks.
 type CheckBatchRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -380,7 +500,7 @@ type CheckBatchRequest struct {
 
 func (x *CheckBatchRequest) Reset() {
 	*x = CheckBatchRequest{}
-	mi := &file_weir_v1_limiter_proto_msgTypes[4]
+	mi := &file_weir_v1_limiter_proto_msgTypes[5]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -392,7 +512,7 @@ func (x *CheckBatchRequest) String() string {
 func (*CheckBatchRequest) ProtoMessage() {}
 
 func (x *CheckBatchRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_weir_v1_limiter_proto_msgTypes[4]
+	mi := &file_weir_v1_limiter_proto_msgTypes[5]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -405,7 +525,7 @@ func (x *CheckBatchRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CheckBatchRequest.ProtoReflect.Descriptor instead.
 func (*CheckBatchRequest) Descriptor() ([]byte, []int) {
-	return file_weir_v1_limiter_proto_rawDescGZIP(), []int{4}
+	return file_weir_v1_limiter_proto_rawDescGZIP(), []int{5}
 }
 
 func (x *CheckBatchRequest) GetChecks() []*CheckRequest {
@@ -426,7 +546,7 @@ type CheckBatchResponse struct {
 
 func (x *CheckBatchResponse) Reset() {
 	*x = CheckBatchResponse{}
-	mi := &file_weir_v1_limiter_proto_msgTypes[5]
+	mi := &file_weir_v1_limiter_proto_msgTypes[6]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -438,7 +558,7 @@ func (x *CheckBatchResponse) String() string {
 func (*CheckBatchResponse) ProtoMessage() {}
 
 func (x *CheckBatchResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_weir_v1_limiter_proto_msgTypes[5]
+	mi := &file_weir_v1_limiter_proto_msgTypes[6]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -451,7 +571,7 @@ func (x *CheckBatchResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CheckBatchResponse.ProtoReflect.Descriptor instead.
 func (*CheckBatchResponse) Descriptor() ([]byte, []int) {
-	return file_weir_v1_limiter_proto_rawDescGZIP(), []int{5}
+	return file_weir_v1_limiter_proto_rawDescGZIP(), []int{6}
 }
 
 func (x *CheckBatchResponse) GetResults() []*CheckResult {
@@ -478,7 +598,7 @@ type CheckResult struct {
 
 func (x *CheckResult) Reset() {
 	*x = CheckResult{}
-	mi := &file_weir_v1_limiter_proto_msgTypes[6]
+	mi := &file_weir_v1_limiter_proto_msgTypes[7]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -490,7 +610,7 @@ func (x *CheckResult) String() string {
 func (*CheckResult) ProtoMessage() {}
 
 func (x *CheckResult) ProtoReflect() protoreflect.Message {
-	mi := &file_weir_v1_limiter_proto_msgTypes[6]
+	mi := &file_weir_v1_limiter_proto_msgTypes[7]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -503,7 +623,7 @@ func (x *CheckResult) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CheckResult.ProtoReflect.Descriptor instead.
 func (*CheckResult) Descriptor() ([]byte, []int) {
-	return file_weir_v1_limiter_proto_rawDescGZIP(), []int{6}
+	return file_weir_v1_limiter_proto_rawDescGZIP(), []int{7}
 }
 
 func (x *CheckResult) GetResponse() *CheckResponse {
@@ -542,14 +662,23 @@ type SettleRequest struct {
 	// Estimate is the cost that the check took.
 	Estimate int64 `protobuf:"varint,2,opt,name=estimate,proto3" json:"estimate,omitempty"`
 	// Cost is what the request really used.
-	Cost          int64 `protobuf:"varint,3,opt,name=cost,proto3" json:"cost,omitempty"`
+	Cost int64 `protobuf:"varint,3,opt,name=cost,proto3" json:"cost,omitempty"`
+	// Estimates by unit, as the check's costs gave them.
+	Estimates map[string]int64 `protobuf:"bytes,4,rep,name=estimates,proto3" json:"estimates,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"varint,2,opt,name=value"`
+	// Costs by unit that the request really used. Every unit of estimates must be present.
+	Costs map[string]int64 `protobuf:"bytes,5,rep,name=costs,proto3" json:"costs,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"varint,2,opt,name=value"`
+	// Request id makes the call idempotent: repeats within ten minutes change nothing.
+	// It may equal the request id of the check.
+	RequestId string `protobuf:"bytes,6,opt,name=request_id,json=requestId,proto3" json:"request_id,omitempty"`
+	// Time of the check, as its response gave it. Absent means the current quota period.
+	CheckedAtMs   int64 `protobuf:"varint,7,opt,name=checked_at_ms,json=checkedAtMs,proto3" json:"checked_at_ms,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *SettleRequest) Reset() {
 	*x = SettleRequest{}
-	mi := &file_weir_v1_limiter_proto_msgTypes[7]
+	mi := &file_weir_v1_limiter_proto_msgTypes[8]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -561,7 +690,7 @@ func (x *SettleRequest) String() string {
 func (*SettleRequest) ProtoMessage() {}
 
 func (x *SettleRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_weir_v1_limiter_proto_msgTypes[7]
+	mi := &file_weir_v1_limiter_proto_msgTypes[8]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -574,7 +703,7 @@ func (x *SettleRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SettleRequest.ProtoReflect.Descriptor instead.
 func (*SettleRequest) Descriptor() ([]byte, []int) {
-	return file_weir_v1_limiter_proto_rawDescGZIP(), []int{7}
+	return file_weir_v1_limiter_proto_rawDescGZIP(), []int{8}
 }
 
 func (x *SettleRequest) GetAttributes() map[string]string {
@@ -598,16 +727,46 @@ func (x *SettleRequest) GetCost() int64 {
 	return 0
 }
 
-// SettleResponse confirms.
+func (x *SettleRequest) GetEstimates() map[string]int64 {
+	if x != nil {
+		return x.Estimates
+	}
+	return nil
+}
+
+func (x *SettleRequest) GetCosts() map[string]int64 {
+	if x != nil {
+		return x.Costs
+	}
+	return nil
+}
+
+func (x *SettleRequest) GetRequestId() string {
+	if x != nil {
+		return x.RequestId
+	}
+	return ""
+}
+
+func (x *SettleRequest) GetCheckedAtMs() int64 {
+	if x != nil {
+		return x.CheckedAtMs
+	}
+	return 0
+}
+
+// SettleResponse names what was corrected.
 type SettleResponse struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// Corrections has one element per policy that the call applies to.
+	Corrections   []*Correction `protobuf:"bytes,1,rep,name=corrections,proto3" json:"corrections,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *SettleResponse) Reset() {
 	*x = SettleResponse{}
-	mi := &file_weir_v1_limiter_proto_msgTypes[8]
+	mi := &file_weir_v1_limiter_proto_msgTypes[9]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -619,7 +778,7 @@ func (x *SettleResponse) String() string {
 func (*SettleResponse) ProtoMessage() {}
 
 func (x *SettleResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_weir_v1_limiter_proto_msgTypes[8]
+	mi := &file_weir_v1_limiter_proto_msgTypes[9]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -632,7 +791,96 @@ func (x *SettleResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SettleResponse.ProtoReflect.Descriptor instead.
 func (*SettleResponse) Descriptor() ([]byte, []int) {
-	return file_weir_v1_limiter_proto_rawDescGZIP(), []int{8}
+	return file_weir_v1_limiter_proto_rawDescGZIP(), []int{9}
+}
+
+func (x *SettleResponse) GetCorrections() []*Correction {
+	if x != nil {
+		return x.Corrections
+	}
+	return nil
+}
+
+// Correction is the effect of Settle or Refund on one policy.
+type Correction struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// Policy id.
+	Policy string `protobuf:"bytes,1,opt,name=policy,proto3" json:"policy,omitempty"`
+	// Unit that the policy counts; empty when it uses the request's cost.
+	Unit string `protobuf:"bytes,2,opt,name=unit,proto3" json:"unit,omitempty"`
+	// Refunded units or log entries, rounded. Less than requested when the limit is full again.
+	Refunded int64 `protobuf:"varint,3,opt,name=refunded,proto3" json:"refunded,omitempty"`
+	// Charged units beyond the estimate.
+	Charged int64 `protobuf:"varint,4,opt,name=charged,proto3" json:"charged,omitempty"`
+	// Repeated is true when an earlier call had the same request id; nothing changed.
+	Repeated      bool `protobuf:"varint,5,opt,name=repeated,proto3" json:"repeated,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Correction) Reset() {
+	*x = Correction{}
+	mi := &file_weir_v1_limiter_proto_msgTypes[10]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Correction) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Correction) ProtoMessage() {}
+
+func (x *Correction) ProtoReflect() protoreflect.Message {
+	mi := &file_weir_v1_limiter_proto_msgTypes[10]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Correction.ProtoReflect.Descriptor instead.
+func (*Correction) Descriptor() ([]byte, []int) {
+	return file_weir_v1_limiter_proto_rawDescGZIP(), []int{10}
+}
+
+func (x *Correction) GetPolicy() string {
+	if x != nil {
+		return x.Policy
+	}
+	return ""
+}
+
+func (x *Correction) GetUnit() string {
+	if x != nil {
+		return x.Unit
+	}
+	return ""
+}
+
+func (x *Correction) GetRefunded() int64 {
+	if x != nil {
+		return x.Refunded
+	}
+	return 0
+}
+
+func (x *Correction) GetCharged() int64 {
+	if x != nil {
+		return x.Charged
+	}
+	return 0
+}
+
+func (x *Correction) GetRepeated() bool {
+	if x != nil {
+		return x.Repeated
+	}
+	return false
 }
 
 // RefundRequest gives tokens back.
@@ -641,14 +889,21 @@ type RefundRequest struct {
 	// Attributes of the check that took them.
 	Attributes map[string]string `protobuf:"bytes,1,rep,name=attributes,proto3" json:"attributes,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
 	// Cost of the check; absent means 1.
-	Cost          *int64 `protobuf:"varint,2,opt,name=cost,proto3,oneof" json:"cost,omitempty"`
+	Cost *int64 `protobuf:"varint,2,opt,name=cost,proto3,oneof" json:"cost,omitempty"`
+	// Costs of the check by unit.
+	Costs map[string]int64 `protobuf:"bytes,3,rep,name=costs,proto3" json:"costs,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"varint,2,opt,name=value"`
+	// Request id makes the call idempotent: repeats within ten minutes change nothing.
+	// It may equal the request id of the check.
+	RequestId string `protobuf:"bytes,4,opt,name=request_id,json=requestId,proto3" json:"request_id,omitempty"`
+	// Time of the check, as its response gave it. Absent means the current quota period.
+	CheckedAtMs   int64 `protobuf:"varint,5,opt,name=checked_at_ms,json=checkedAtMs,proto3" json:"checked_at_ms,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *RefundRequest) Reset() {
 	*x = RefundRequest{}
-	mi := &file_weir_v1_limiter_proto_msgTypes[9]
+	mi := &file_weir_v1_limiter_proto_msgTypes[11]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -660,7 +915,7 @@ func (x *RefundRequest) String() string {
 func (*RefundRequest) ProtoMessage() {}
 
 func (x *RefundRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_weir_v1_limiter_proto_msgTypes[9]
+	mi := &file_weir_v1_limiter_proto_msgTypes[11]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -673,7 +928,7 @@ func (x *RefundRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RefundRequest.ProtoReflect.Descriptor instead.
 func (*RefundRequest) Descriptor() ([]byte, []int) {
-	return file_weir_v1_limiter_proto_rawDescGZIP(), []int{9}
+	return file_weir_v1_limiter_proto_rawDescGZIP(), []int{11}
 }
 
 func (x *RefundRequest) GetAttributes() map[string]string {
@@ -690,16 +945,39 @@ func (x *RefundRequest) GetCost() int64 {
 	return 0
 }
 
-// RefundResponse confirms.
+func (x *RefundRequest) GetCosts() map[string]int64 {
+	if x != nil {
+		return x.Costs
+	}
+	return nil
+}
+
+func (x *RefundRequest) GetRequestId() string {
+	if x != nil {
+		return x.RequestId
+	}
+	return ""
+}
+
+func (x *RefundRequest) GetCheckedAtMs() int64 {
+	if x != nil {
+		return x.CheckedAtMs
+	}
+	return 0
+}
+
+// RefundResponse names what was refunded.
 type RefundResponse struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// Corrections has one element per policy that the call applies to.
+	Corrections   []*Correction `protobuf:"bytes,1,rep,name=corrections,proto3" json:"corrections,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *RefundResponse) Reset() {
 	*x = RefundResponse{}
-	mi := &file_weir_v1_limiter_proto_msgTypes[10]
+	mi := &file_weir_v1_limiter_proto_msgTypes[12]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -711,7 +989,7 @@ func (x *RefundResponse) String() string {
 func (*RefundResponse) ProtoMessage() {}
 
 func (x *RefundResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_weir_v1_limiter_proto_msgTypes[10]
+	mi := &file_weir_v1_limiter_proto_msgTypes[12]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -724,21 +1002,31 @@ func (x *RefundResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RefundResponse.ProtoReflect.Descriptor instead.
 func (*RefundResponse) Descriptor() ([]byte, []int) {
-	return file_weir_v1_limiter_proto_rawDescGZIP(), []int{10}
+	return file_weir_v1_limiter_proto_rawDescGZIP(), []int{12}
+}
+
+func (x *RefundResponse) GetCorrections() []*Correction {
+	if x != nil {
+		return x.Corrections
+	}
+	return nil
 }
 
 // ResetRequest names a customer by the attributes of a check.
 type ResetRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// Attributes of the check.
-	Attributes    map[string]string `protobuf:"bytes,1,rep,name=attributes,proto3" json:"attributes,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
+	Attributes map[string]string `protobuf:"bytes,1,rep,name=attributes,proto3" json:"attributes,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
+	// Policies to reset, by id. The attributes must then hold each policy's key and need
+	// not meet its conditions. Empty resets every matching policy, including shared ones.
+	Policies      []string `protobuf:"bytes,2,rep,name=policies,proto3" json:"policies,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *ResetRequest) Reset() {
 	*x = ResetRequest{}
-	mi := &file_weir_v1_limiter_proto_msgTypes[11]
+	mi := &file_weir_v1_limiter_proto_msgTypes[13]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -750,7 +1038,7 @@ func (x *ResetRequest) String() string {
 func (*ResetRequest) ProtoMessage() {}
 
 func (x *ResetRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_weir_v1_limiter_proto_msgTypes[11]
+	mi := &file_weir_v1_limiter_proto_msgTypes[13]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -763,12 +1051,19 @@ func (x *ResetRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ResetRequest.ProtoReflect.Descriptor instead.
 func (*ResetRequest) Descriptor() ([]byte, []int) {
-	return file_weir_v1_limiter_proto_rawDescGZIP(), []int{11}
+	return file_weir_v1_limiter_proto_rawDescGZIP(), []int{13}
 }
 
 func (x *ResetRequest) GetAttributes() map[string]string {
 	if x != nil {
 		return x.Attributes
+	}
+	return nil
+}
+
+func (x *ResetRequest) GetPolicies() []string {
+	if x != nil {
+		return x.Policies
 	}
 	return nil
 }
@@ -784,7 +1079,7 @@ type ResetResponse struct {
 
 func (x *ResetResponse) Reset() {
 	*x = ResetResponse{}
-	mi := &file_weir_v1_limiter_proto_msgTypes[12]
+	mi := &file_weir_v1_limiter_proto_msgTypes[14]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -796,7 +1091,7 @@ func (x *ResetResponse) String() string {
 func (*ResetResponse) ProtoMessage() {}
 
 func (x *ResetResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_weir_v1_limiter_proto_msgTypes[12]
+	mi := &file_weir_v1_limiter_proto_msgTypes[14]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -809,7 +1104,7 @@ func (x *ResetResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ResetResponse.ProtoReflect.Descriptor instead.
 func (*ResetResponse) Descriptor() ([]byte, []int) {
-	return file_weir_v1_limiter_proto_rawDescGZIP(), []int{12}
+	return file_weir_v1_limiter_proto_rawDescGZIP(), []int{14}
 }
 
 func (x *ResetResponse) GetPolicies() []string {
@@ -832,7 +1127,7 @@ type RenewRequest struct {
 
 func (x *RenewRequest) Reset() {
 	*x = RenewRequest{}
-	mi := &file_weir_v1_limiter_proto_msgTypes[13]
+	mi := &file_weir_v1_limiter_proto_msgTypes[15]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -844,7 +1139,7 @@ func (x *RenewRequest) String() string {
 func (*RenewRequest) ProtoMessage() {}
 
 func (x *RenewRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_weir_v1_limiter_proto_msgTypes[13]
+	mi := &file_weir_v1_limiter_proto_msgTypes[15]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -857,7 +1152,7 @@ func (x *RenewRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RenewRequest.ProtoReflect.Descriptor instead.
 func (*RenewRequest) Descriptor() ([]byte, []int) {
-	return file_weir_v1_limiter_proto_rawDescGZIP(), []int{13}
+	return file_weir_v1_limiter_proto_rawDescGZIP(), []int{15}
 }
 
 func (x *RenewRequest) GetAttributes() map[string]string {
@@ -885,7 +1180,7 @@ type RenewResponse struct {
 
 func (x *RenewResponse) Reset() {
 	*x = RenewResponse{}
-	mi := &file_weir_v1_limiter_proto_msgTypes[14]
+	mi := &file_weir_v1_limiter_proto_msgTypes[16]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -897,7 +1192,7 @@ func (x *RenewResponse) String() string {
 func (*RenewResponse) ProtoMessage() {}
 
 func (x *RenewResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_weir_v1_limiter_proto_msgTypes[14]
+	mi := &file_weir_v1_limiter_proto_msgTypes[16]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -910,7 +1205,7 @@ func (x *RenewResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RenewResponse.ProtoReflect.Descriptor instead.
 func (*RenewResponse) Descriptor() ([]byte, []int) {
-	return file_weir_v1_limiter_proto_rawDescGZIP(), []int{14}
+	return file_weir_v1_limiter_proto_rawDescGZIP(), []int{16}
 }
 
 func (x *RenewResponse) GetHeld() bool {
@@ -933,7 +1228,7 @@ type ReleaseRequest struct {
 
 func (x *ReleaseRequest) Reset() {
 	*x = ReleaseRequest{}
-	mi := &file_weir_v1_limiter_proto_msgTypes[15]
+	mi := &file_weir_v1_limiter_proto_msgTypes[17]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -945,7 +1240,7 @@ func (x *ReleaseRequest) String() string {
 func (*ReleaseRequest) ProtoMessage() {}
 
 func (x *ReleaseRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_weir_v1_limiter_proto_msgTypes[15]
+	mi := &file_weir_v1_limiter_proto_msgTypes[17]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -958,7 +1253,7 @@ func (x *ReleaseRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReleaseRequest.ProtoReflect.Descriptor instead.
 func (*ReleaseRequest) Descriptor() ([]byte, []int) {
-	return file_weir_v1_limiter_proto_rawDescGZIP(), []int{15}
+	return file_weir_v1_limiter_proto_rawDescGZIP(), []int{17}
 }
 
 func (x *ReleaseRequest) GetAttributes() map[string]string {
@@ -984,7 +1279,7 @@ type ReleaseResponse struct {
 
 func (x *ReleaseResponse) Reset() {
 	*x = ReleaseResponse{}
-	mi := &file_weir_v1_limiter_proto_msgTypes[16]
+	mi := &file_weir_v1_limiter_proto_msgTypes[18]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -996,7 +1291,7 @@ func (x *ReleaseResponse) String() string {
 func (*ReleaseResponse) ProtoMessage() {}
 
 func (x *ReleaseResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_weir_v1_limiter_proto_msgTypes[16]
+	mi := &file_weir_v1_limiter_proto_msgTypes[18]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1009,7 +1304,7 @@ func (x *ReleaseResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReleaseResponse.ProtoReflect.Descriptor instead.
 func (*ReleaseResponse) Descriptor() ([]byte, []int) {
-	return file_weir_v1_limiter_proto_rawDescGZIP(), []int{16}
+	return file_weir_v1_limiter_proto_rawDescGZIP(), []int{18}
 }
 
 // TopRequest says how long to count.
@@ -1023,7 +1318,7 @@ type TopRequest struct {
 
 func (x *TopRequest) Reset() {
 	*x = TopRequest{}
-	mi := &file_weir_v1_limiter_proto_msgTypes[17]
+	mi := &file_weir_v1_limiter_proto_msgTypes[19]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1035,7 +1330,7 @@ func (x *TopRequest) String() string {
 func (*TopRequest) ProtoMessage() {}
 
 func (x *TopRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_weir_v1_limiter_proto_msgTypes[17]
+	mi := &file_weir_v1_limiter_proto_msgTypes[19]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1048,7 +1343,7 @@ func (x *TopRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TopRequest.ProtoReflect.Descriptor instead.
 func (*TopRequest) Descriptor() ([]byte, []int) {
-	return file_weir_v1_limiter_proto_rawDescGZIP(), []int{17}
+	return file_weir_v1_limiter_proto_rawDescGZIP(), []int{19}
 }
 
 func (x *TopRequest) GetSeconds() int32 {
@@ -1071,7 +1366,7 @@ type TopResponse struct {
 
 func (x *TopResponse) Reset() {
 	*x = TopResponse{}
-	mi := &file_weir_v1_limiter_proto_msgTypes[18]
+	mi := &file_weir_v1_limiter_proto_msgTypes[20]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1083,7 +1378,7 @@ func (x *TopResponse) String() string {
 func (*TopResponse) ProtoMessage() {}
 
 func (x *TopResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_weir_v1_limiter_proto_msgTypes[18]
+	mi := &file_weir_v1_limiter_proto_msgTypes[20]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1096,7 +1391,7 @@ func (x *TopResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TopResponse.ProtoReflect.Descriptor instead.
 func (*TopResponse) Descriptor() ([]byte, []int) {
-	return file_weir_v1_limiter_proto_rawDescGZIP(), []int{18}
+	return file_weir_v1_limiter_proto_rawDescGZIP(), []int{20}
 }
 
 func (x *TopResponse) GetRequests() []*HotKey {
@@ -1126,7 +1421,7 @@ type HotKey struct {
 
 func (x *HotKey) Reset() {
 	*x = HotKey{}
-	mi := &file_weir_v1_limiter_proto_msgTypes[19]
+	mi := &file_weir_v1_limiter_proto_msgTypes[21]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1138,7 +1433,7 @@ func (x *HotKey) String() string {
 func (*HotKey) ProtoMessage() {}
 
 func (x *HotKey) ProtoReflect() protoreflect.Message {
-	mi := &file_weir_v1_limiter_proto_msgTypes[19]
+	mi := &file_weir_v1_limiter_proto_msgTypes[21]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1151,7 +1446,7 @@ func (x *HotKey) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HotKey.ProtoReflect.Descriptor instead.
 func (*HotKey) Descriptor() ([]byte, []int) {
-	return file_weir_v1_limiter_proto_rawDescGZIP(), []int{19}
+	return file_weir_v1_limiter_proto_rawDescGZIP(), []int{21}
 }
 
 func (x *HotKey) GetKey() string {
@@ -1172,7 +1467,7 @@ var File_weir_v1_limiter_proto protoreflect.FileDescriptor
 
 const file_weir_v1_limiter_proto_rawDesc = "" +
 	"\n" +
-	"\x15weir/v1/limiter.proto\x12\aweir.v1\"\xa8\x02\n" +
+	"\x15weir/v1/limiter.proto\x12\aweir.v1\"\x9a\x03\n" +
 	"\fCheckRequest\x12E\n" +
 	"\n" +
 	"attributes\x18\x01 \x03(\v2%.weir.v1.CheckRequest.AttributesEntryR\n" +
@@ -1182,23 +1477,29 @@ const file_weir_v1_limiter_proto_rawDesc = "" +
 	"request_id\x18\x03 \x01(\tR\trequestId\x12\x12\n" +
 	"\x04look\x18\x04 \x01(\bR\x04look\x12\x16\n" +
 	"\x06holder\x18\x05 \x01(\tR\x06holder\x12%\n" +
-	"\x0elegacy_headers\x18\x06 \x01(\bR\rlegacyHeaders\x1a=\n" +
+	"\x0elegacy_headers\x18\x06 \x01(\bR\rlegacyHeaders\x126\n" +
+	"\x05costs\x18\a \x03(\v2 .weir.v1.CheckRequest.CostsEntryR\x05costs\x1a=\n" +
 	"\x0fAttributesEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
-	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01B\a\n" +
-	"\x05_cost\"\xf0\x01\n" +
+	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\x1a8\n" +
+	"\n" +
+	"CostsEntry\x12\x10\n" +
+	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
+	"\x05value\x18\x02 \x01(\x03R\x05value:\x028\x01B\a\n" +
+	"\x05_cost\"\x94\x02\n" +
 	"\rCheckResponse\x12\x1d\n" +
 	"\aallowed\x18\x01 \x01(\bH\x00R\aallowed\x88\x01\x01\x12/\n" +
 	"\tdecisions\x18\x02 \x03(\v2\x11.weir.v1.DecisionR\tdecisions\x12)\n" +
 	"\aheaders\x18\x03 \x03(\v2\x0f.weir.v1.HeaderR\aheaders\x12$\n" +
 	"\x0eretry_after_ms\x18\x04 \x01(\x03R\fretryAfterMs\x12\x1a\n" +
 	"\brevision\x18\x05 \x01(\x03R\brevision\x12\x16\n" +
-	"\x06holder\x18\x06 \x01(\tR\x06holderB\n" +
+	"\x06holder\x18\x06 \x01(\tR\x06holder\x12\"\n" +
+	"\rchecked_at_ms\x18\a \x01(\x03R\vcheckedAtMsB\n" +
 	"\n" +
 	"\b_allowed\"2\n" +
 	"\x06Header\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x14\n" +
-	"\x05value\x18\x02 \x01(\tR\x05value\"\xed\x01\n" +
+	"\x05value\x18\x02 \x01(\tR\x05value\"\xe5\x02\n" +
 	"\bDecision\x12\x16\n" +
 	"\x06policy\x18\x01 \x01(\tR\x06policy\x12\x1d\n" +
 	"\aallowed\x18\x02 \x01(\bH\x00R\aallowed\x88\x01\x01\x12\x14\n" +
@@ -1207,9 +1508,23 @@ const file_weir_v1_limiter_proto_rawDesc = "" +
 	"\x0eretry_after_ms\x18\x05 \x01(\x03R\fretryAfterMs\x12\x16\n" +
 	"\x06source\x18\x06 \x01(\tR\x06source\x12\x16\n" +
 	"\x06shadow\x18\a \x01(\bR\x06shadow\x12\x14\n" +
-	"\x05notes\x18\b \x03(\tR\x05notesB\n" +
+	"\x05notes\x18\b \x03(\tR\x05notes\x12)\n" +
+	"\x05parts\x18\t \x03(\v2\x13.weir.v1.RegionPartR\x05parts\x12\x12\n" +
+	"\x04unit\x18\n" +
+	" \x01(\tR\x04unit\x12\x16\n" +
+	"\x06period\x18\v \x01(\tR\x06period\x12\x1f\n" +
+	"\vmissing_key\x18\f \x01(\tR\n" +
+	"missingKeyB\n" +
 	"\n" +
-	"\b_allowed\"B\n" +
+	"\b_allowed\"\x83\x01\n" +
+	"\n" +
+	"RegionPart\x12\x16\n" +
+	"\x06region\x18\x01 \x01(\tR\x06region\x12\x1f\n" +
+	"\banswered\x18\x02 \x01(\bH\x00R\banswered\x88\x01\x01\x12!\n" +
+	"\tremaining\x18\x03 \x01(\x01H\x01R\tremaining\x88\x01\x01B\v\n" +
+	"\t_answeredB\f\n" +
+	"\n" +
+	"_remaining\"B\n" +
 	"\x11CheckBatchRequest\x12-\n" +
 	"\x06checks\x18\x01 \x03(\v2\x15.weir.v1.CheckRequestR\x06checks\"D\n" +
 	"\x12CheckBatchResponse\x12.\n" +
@@ -1218,31 +1533,61 @@ const file_weir_v1_limiter_proto_rawDesc = "" +
 	"\bresponse\x18\x01 \x01(\v2\x16.weir.v1.CheckResponseR\bresponse\x12\x14\n" +
 	"\x05error\x18\x02 \x01(\tR\x05error\x12\x14\n" +
 	"\x05check\x18\x03 \x01(\x04R\x05check\x12\x12\n" +
-	"\x04code\x18\x04 \x01(\rR\x04code\"\xc6\x01\n" +
+	"\x04code\x18\x04 \x01(\rR\x04code\"\xff\x03\n" +
 	"\rSettleRequest\x12F\n" +
 	"\n" +
 	"attributes\x18\x01 \x03(\v2&.weir.v1.SettleRequest.AttributesEntryR\n" +
 	"attributes\x12\x1a\n" +
 	"\bestimate\x18\x02 \x01(\x03R\bestimate\x12\x12\n" +
-	"\x04cost\x18\x03 \x01(\x03R\x04cost\x1a=\n" +
+	"\x04cost\x18\x03 \x01(\x03R\x04cost\x12C\n" +
+	"\testimates\x18\x04 \x03(\v2%.weir.v1.SettleRequest.EstimatesEntryR\testimates\x127\n" +
+	"\x05costs\x18\x05 \x03(\v2!.weir.v1.SettleRequest.CostsEntryR\x05costs\x12\x1d\n" +
+	"\n" +
+	"request_id\x18\x06 \x01(\tR\trequestId\x12\"\n" +
+	"\rchecked_at_ms\x18\a \x01(\x03R\vcheckedAtMs\x1a=\n" +
 	"\x0fAttributesEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
-	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\x10\n" +
-	"\x0eSettleResponse\"\xb8\x01\n" +
+	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\x1a<\n" +
+	"\x0eEstimatesEntry\x12\x10\n" +
+	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
+	"\x05value\x18\x02 \x01(\x03R\x05value:\x028\x01\x1a8\n" +
+	"\n" +
+	"CostsEntry\x12\x10\n" +
+	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
+	"\x05value\x18\x02 \x01(\x03R\x05value:\x028\x01\"G\n" +
+	"\x0eSettleResponse\x125\n" +
+	"\vcorrections\x18\x01 \x03(\v2\x13.weir.v1.CorrectionR\vcorrections\"\x8a\x01\n" +
+	"\n" +
+	"Correction\x12\x16\n" +
+	"\x06policy\x18\x01 \x01(\tR\x06policy\x12\x12\n" +
+	"\x04unit\x18\x02 \x01(\tR\x04unit\x12\x1a\n" +
+	"\brefunded\x18\x03 \x01(\x03R\brefunded\x12\x18\n" +
+	"\acharged\x18\x04 \x01(\x03R\acharged\x12\x1a\n" +
+	"\brepeated\x18\x05 \x01(\bR\brepeated\"\xee\x02\n" +
 	"\rRefundRequest\x12F\n" +
 	"\n" +
 	"attributes\x18\x01 \x03(\v2&.weir.v1.RefundRequest.AttributesEntryR\n" +
 	"attributes\x12\x17\n" +
-	"\x04cost\x18\x02 \x01(\x03H\x00R\x04cost\x88\x01\x01\x1a=\n" +
+	"\x04cost\x18\x02 \x01(\x03H\x00R\x04cost\x88\x01\x01\x127\n" +
+	"\x05costs\x18\x03 \x03(\v2!.weir.v1.RefundRequest.CostsEntryR\x05costs\x12\x1d\n" +
+	"\n" +
+	"request_id\x18\x04 \x01(\tR\trequestId\x12\"\n" +
+	"\rchecked_at_ms\x18\x05 \x01(\x03R\vcheckedAtMs\x1a=\n" +
 	"\x0fAttributesEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
-	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01B\a\n" +
-	"\x05_cost\"\x10\n" +
-	"\x0eRefundResponse\"\x94\x01\n" +
+	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\x1a8\n" +
+	"\n" +
+	"CostsEntry\x12\x10\n" +
+	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
+	"\x05value\x18\x02 \x01(\x03R\x05value:\x028\x01B\a\n" +
+	"\x05_cost\"G\n" +
+	"\x0eRefundResponse\x125\n" +
+	"\vcorrections\x18\x01 \x03(\v2\x13.weir.v1.CorrectionR\vcorrections\"\xb0\x01\n" +
 	"\fResetRequest\x12E\n" +
 	"\n" +
 	"attributes\x18\x01 \x03(\v2%.weir.v1.ResetRequest.AttributesEntryR\n" +
-	"attributes\x1a=\n" +
+	"attributes\x12\x1a\n" +
+	"\bpolicies\x18\x02 \x03(\tR\bpolicies\x1a=\n" +
 	"\x0fAttributesEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"+\n" +
@@ -1301,72 +1646,85 @@ func file_weir_v1_limiter_proto_rawDescGZIP() []byte {
 	return file_weir_v1_limiter_proto_rawDescData
 }
 
-var file_weir_v1_limiter_proto_msgTypes = make([]protoimpl.MessageInfo, 26)
+var file_weir_v1_limiter_proto_msgTypes = make([]protoimpl.MessageInfo, 32)
 var file_weir_v1_limiter_proto_goTypes = []any{
 	(*CheckRequest)(nil),       // 0: weir.v1.CheckRequest
 	(*CheckResponse)(nil),      // 1: weir.v1.CheckResponse
 	(*Header)(nil),             // 2: weir.v1.Header
 	(*Decision)(nil),           // 3: weir.v1.Decision
-	(*CheckBatchRequest)(nil),  // 4: weir.v1.CheckBatchRequest
-	(*CheckBatchResponse)(nil), // 5: weir.v1.CheckBatchResponse
-	(*CheckResult)(nil),        // 6: weir.v1.CheckResult
-	(*SettleRequest)(nil),      // 7: weir.v1.SettleRequest
-	(*SettleResponse)(nil),     // 8: weir.v1.SettleResponse
-	(*RefundRequest)(nil),      // 9: weir.v1.RefundRequest
-	(*RefundResponse)(nil),     // 10: weir.v1.RefundResponse
-	(*ResetRequest)(nil),       // 11: weir.v1.ResetRequest
-	(*ResetResponse)(nil),      // 12: weir.v1.ResetResponse
-	(*RenewRequest)(nil),       // 13: weir.v1.RenewRequest
-	(*RenewResponse)(nil),      // 14: weir.v1.RenewResponse
-	(*ReleaseRequest)(nil),     // 15: weir.v1.ReleaseRequest
-	(*ReleaseResponse)(nil),    // 16: weir.v1.ReleaseResponse
-	(*TopRequest)(nil),         // 17: weir.v1.TopRequest
-	(*TopResponse)(nil),        // 18: weir.v1.TopResponse
-	(*HotKey)(nil),             // 19: weir.v1.HotKey
-	nil,                        // 20: weir.v1.CheckRequest.AttributesEntry
-	nil,                        // 21: weir.v1.SettleRequest.AttributesEntry
-	nil,                        // 22: weir.v1.RefundRequest.AttributesEntry
-	nil,                        // 23: weir.v1.ResetRequest.AttributesEntry
-	nil,                        // 24: weir.v1.RenewRequest.AttributesEntry
-	nil,                        // 25: weir.v1.ReleaseRequest.AttributesEntry
+	(*RegionPart)(nil),         // 4: weir.v1.RegionPart
+	(*CheckBatchRequest)(nil),  // 5: weir.v1.CheckBatchRequest
+	(*CheckBatchResponse)(nil), // 6: weir.v1.CheckBatchResponse
+	(*CheckResult)(nil),        // 7: weir.v1.CheckResult
+	(*SettleRequest)(nil),      // 8: weir.v1.SettleRequest
+	(*SettleResponse)(nil),     // 9: weir.v1.SettleResponse
+	(*Correction)(nil),         // 10: weir.v1.Correction
+	(*RefundRequest)(nil),      // 11: weir.v1.RefundRequest
+	(*RefundResponse)(nil),     // 12: weir.v1.RefundResponse
+	(*ResetRequest)(nil),       // 13: weir.v1.ResetRequest
+	(*ResetResponse)(nil),      // 14: weir.v1.ResetResponse
+	(*RenewRequest)(nil),       // 15: weir.v1.RenewRequest
+	(*RenewResponse)(nil),      // 16: weir.v1.RenewResponse
+	(*ReleaseRequest)(nil),     // 17: weir.v1.ReleaseRequest
+	(*ReleaseResponse)(nil),    // 18: weir.v1.ReleaseResponse
+	(*TopRequest)(nil),         // 19: weir.v1.TopRequest
+	(*TopResponse)(nil),        // 20: weir.v1.TopResponse
+	(*HotKey)(nil),             // 21: weir.v1.HotKey
+	nil,                        // 22: weir.v1.CheckRequest.AttributesEntry
+	nil,                        // 23: weir.v1.CheckRequest.CostsEntry
+	nil,                        // 24: weir.v1.SettleRequest.AttributesEntry
+	nil,                        // 25: weir.v1.SettleRequest.EstimatesEntry
+	nil,                        // 26: weir.v1.SettleRequest.CostsEntry
+	nil,                        // 27: weir.v1.RefundRequest.AttributesEntry
+	nil,                        // 28: weir.v1.RefundRequest.CostsEntry
+	nil,                        // 29: weir.v1.ResetRequest.AttributesEntry
+	nil,                        // 30: weir.v1.RenewRequest.AttributesEntry
+	nil,                        // 31: weir.v1.ReleaseRequest.AttributesEntry
 }
 var file_weir_v1_limiter_proto_depIdxs = []int32{
-	20, // 0: weir.v1.CheckRequest.attributes:type_name -> weir.v1.CheckRequest.AttributesEntry
-	3,  // 1: weir.v1.CheckResponse.decisions:type_name -> weir.v1.Decision
-	2,  // 2: weir.v1.CheckResponse.headers:type_name -> weir.v1.Header
-	0,  // 3: weir.v1.CheckBatchRequest.checks:type_name -> weir.v1.CheckRequest
-	6,  // 4: weir.v1.CheckBatchResponse.results:type_name -> weir.v1.CheckResult
-	1,  // 5: weir.v1.CheckResult.response:type_name -> weir.v1.CheckResponse
-	21, // 6: weir.v1.SettleRequest.attributes:type_name -> weir.v1.SettleRequest.AttributesEntry
-	22, // 7: weir.v1.RefundRequest.attributes:type_name -> weir.v1.RefundRequest.AttributesEntry
-	23, // 8: weir.v1.ResetRequest.attributes:type_name -> weir.v1.ResetRequest.AttributesEntry
-	24, // 9: weir.v1.RenewRequest.attributes:type_name -> weir.v1.RenewRequest.AttributesEntry
-	25, // 10: weir.v1.ReleaseRequest.attributes:type_name -> weir.v1.ReleaseRequest.AttributesEntry
-	19, // 11: weir.v1.TopResponse.requests:type_name -> weir.v1.HotKey
-	19, // 12: weir.v1.TopResponse.denials:type_name -> weir.v1.HotKey
-	0,  // 13: weir.v1.LimiterService.Check:input_type -> weir.v1.CheckRequest
-	4,  // 14: weir.v1.LimiterService.CheckBatch:input_type -> weir.v1.CheckBatchRequest
-	4,  // 15: weir.v1.LimiterService.CheckStream:input_type -> weir.v1.CheckBatchRequest
-	7,  // 16: weir.v1.LimiterService.Settle:input_type -> weir.v1.SettleRequest
-	9,  // 17: weir.v1.LimiterService.Refund:input_type -> weir.v1.RefundRequest
-	11, // 18: weir.v1.LimiterService.Reset:input_type -> weir.v1.ResetRequest
-	13, // 19: weir.v1.LimiterService.Renew:input_type -> weir.v1.RenewRequest
-	15, // 20: weir.v1.LimiterService.Release:input_type -> weir.v1.ReleaseRequest
-	17, // 21: weir.v1.LimiterService.Top:input_type -> weir.v1.TopRequest
-	1,  // 22: weir.v1.LimiterService.Check:output_type -> weir.v1.CheckResponse
-	5,  // 23: weir.v1.LimiterService.CheckBatch:output_type -> weir.v1.CheckBatchResponse
-	5,  // 24: weir.v1.LimiterService.CheckStream:output_type -> weir.v1.CheckBatchResponse
-	8,  // 25: weir.v1.LimiterService.Settle:output_type -> weir.v1.SettleResponse
-	10, // 26: weir.v1.LimiterService.Refund:output_type -> weir.v1.RefundResponse
-	12, // 27: weir.v1.LimiterService.Reset:output_type -> weir.v1.ResetResponse
-	14, // 28: weir.v1.LimiterService.Renew:output_type -> weir.v1.RenewResponse
-	16, // 29: weir.v1.LimiterService.Release:output_type -> weir.v1.ReleaseResponse
-	18, // 30: weir.v1.LimiterService.Top:output_type -> weir.v1.TopResponse
-	22, // [22:31] is the sub-list for method output_type
-	13, // [13:22] is the sub-list for method input_type
-	13, // [13:13] is the sub-list for extension type_name
-	13, // [13:13] is the sub-list for extension extendee
-	0,  // [0:13] is the sub-list for field type_name
+	22, // 0: weir.v1.CheckRequest.attributes:type_name -> weir.v1.CheckRequest.AttributesEntry
+	23, // 1: weir.v1.CheckRequest.costs:type_name -> weir.v1.CheckRequest.CostsEntry
+	3,  // 2: weir.v1.CheckResponse.decisions:type_name -> weir.v1.Decision
+	2,  // 3: weir.v1.CheckResponse.headers:type_name -> weir.v1.Header
+	4,  // 4: weir.v1.Decision.parts:type_name -> weir.v1.RegionPart
+	0,  // 5: weir.v1.CheckBatchRequest.checks:type_name -> weir.v1.CheckRequest
+	7,  // 6: weir.v1.CheckBatchResponse.results:type_name -> weir.v1.CheckResult
+	1,  // 7: weir.v1.CheckResult.response:type_name -> weir.v1.CheckResponse
+	24, // 8: weir.v1.SettleRequest.attributes:type_name -> weir.v1.SettleRequest.AttributesEntry
+	25, // 9: weir.v1.SettleRequest.estimates:type_name -> weir.v1.SettleRequest.EstimatesEntry
+	26, // 10: weir.v1.SettleRequest.costs:type_name -> weir.v1.SettleRequest.CostsEntry
+	10, // 11: weir.v1.SettleResponse.corrections:type_name -> weir.v1.Correction
+	27, // 12: weir.v1.RefundRequest.attributes:type_name -> weir.v1.RefundRequest.AttributesEntry
+	28, // 13: weir.v1.RefundRequest.costs:type_name -> weir.v1.RefundRequest.CostsEntry
+	10, // 14: weir.v1.RefundResponse.corrections:type_name -> weir.v1.Correction
+	29, // 15: weir.v1.ResetRequest.attributes:type_name -> weir.v1.ResetRequest.AttributesEntry
+	30, // 16: weir.v1.RenewRequest.attributes:type_name -> weir.v1.RenewRequest.AttributesEntry
+	31, // 17: weir.v1.ReleaseRequest.attributes:type_name -> weir.v1.ReleaseRequest.AttributesEntry
+	21, // 18: weir.v1.TopResponse.requests:type_name -> weir.v1.HotKey
+	21, // 19: weir.v1.TopResponse.denials:type_name -> weir.v1.HotKey
+	0,  // 20: weir.v1.LimiterService.Check:input_type -> weir.v1.CheckRequest
+	5,  // 21: weir.v1.LimiterService.CheckBatch:input_type -> weir.v1.CheckBatchRequest
+	5,  // 22: weir.v1.LimiterService.CheckStream:input_type -> weir.v1.CheckBatchRequest
+	8,  // 23: weir.v1.LimiterService.Settle:input_type -> weir.v1.SettleRequest
+	11, // 24: weir.v1.LimiterService.Refund:input_type -> weir.v1.RefundRequest
+	13, // 25: weir.v1.LimiterService.Reset:input_type -> weir.v1.ResetRequest
+	15, // 26: weir.v1.LimiterService.Renew:input_type -> weir.v1.RenewRequest
+	17, // 27: weir.v1.LimiterService.Release:input_type -> weir.v1.ReleaseRequest
+	19, // 28: weir.v1.LimiterService.Top:input_type -> weir.v1.TopRequest
+	1,  // 29: weir.v1.LimiterService.Check:output_type -> weir.v1.CheckResponse
+	6,  // 30: weir.v1.LimiterService.CheckBatch:output_type -> weir.v1.CheckBatchResponse
+	6,  // 31: weir.v1.LimiterService.CheckStream:output_type -> weir.v1.CheckBatchResponse
+	9,  // 32: weir.v1.LimiterService.Settle:output_type -> weir.v1.SettleResponse
+	12, // 33: weir.v1.LimiterService.Refund:output_type -> weir.v1.RefundResponse
+	14, // 34: weir.v1.LimiterService.Reset:output_type -> weir.v1.ResetResponse
+	16, // 35: weir.v1.LimiterService.Renew:output_type -> weir.v1.RenewResponse
+	18, // 36: weir.v1.LimiterService.Release:output_type -> weir.v1.ReleaseResponse
+	20, // 37: weir.v1.LimiterService.Top:output_type -> weir.v1.TopResponse
+	29, // [29:38] is the sub-list for method output_type
+	20, // [20:29] is the sub-list for method input_type
+	20, // [20:20] is the sub-list for extension type_name
+	20, // [20:20] is the sub-list for extension extendee
+	0,  // [0:20] is the sub-list for field type_name
 }
 
 func init() { file_weir_v1_limiter_proto_init() }
@@ -1377,15 +1735,16 @@ func file_weir_v1_limiter_proto_init() {
 	file_weir_v1_limiter_proto_msgTypes[0].OneofWrappers = []any{}
 	file_weir_v1_limiter_proto_msgTypes[1].OneofWrappers = []any{}
 	file_weir_v1_limiter_proto_msgTypes[3].OneofWrappers = []any{}
-	file_weir_v1_limiter_proto_msgTypes[9].OneofWrappers = []any{}
-	file_weir_v1_limiter_proto_msgTypes[14].OneofWrappers = []any{}
+	file_weir_v1_limiter_proto_msgTypes[4].OneofWrappers = []any{}
+	file_weir_v1_limiter_proto_msgTypes[11].OneofWrappers = []any{}
+	file_weir_v1_limiter_proto_msgTypes[16].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_weir_v1_limiter_proto_rawDesc), len(file_weir_v1_limiter_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   26,
+			NumMessages:   32,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

@@ -49,7 +49,7 @@ type LimiterServiceClient interface {
 	// Settle names the true cost of a request whose check took an estimate: the
 	// difference is given back or taken, into debt if need be.
 	Settle(ctx context.Context, in *SettleRequest, opts ...grpc.CallOption) (*SettleResponse, error)
-	// Refund gives tokens back. It is not idempotent.
+	// Refund returns the cost of a check: tokens to buckets and quotas, one entry to sliding logs.
 	Refund(ctx context.Context, in *RefundRequest, opts ...grpc.CallOption) (*RefundResponse, error)
 	// Reset makes the limits of a request full again, in every region.
 	Reset(ctx context.Context, in *ResetRequest, opts ...grpc.CallOption) (*ResetResponse, error)
@@ -180,7 +180,7 @@ type LimiterServiceServer interface {
 	// Settle names the true cost of a request whose check took an estimate: the
 	// difference is given back or taken, into debt if need be.
 	Settle(context.Context, *SettleRequest) (*SettleResponse, error)
-	// Refund gives tokens back. It is not idempotent.
+	// Refund returns the cost of a check: tokens to buckets and quotas, one entry to sliding logs.
 	Refund(context.Context, *RefundRequest) (*RefundResponse, error)
 	// Reset makes the limits of a request full again, in every region.
 	Reset(context.Context, *ResetRequest) (*ResetResponse, error)

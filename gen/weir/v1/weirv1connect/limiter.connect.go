@@ -68,7 +68,7 @@ type LimiterServiceClient interface {
 	// Settle names the true cost of a request whose check took an estimate: the
 	// difference is given back or taken, into debt if need be.
 	Settle(context.Context, *v1.SettleRequest) (*v1.SettleResponse, error)
-	// Refund gives tokens back. It is not idempotent.
+	// Refund returns the cost of a check: tokens to buckets and quotas, one entry to sliding logs.
 	Refund(context.Context, *v1.RefundRequest) (*v1.RefundResponse, error)
 	// Reset makes the limits of a request full again, in every region.
 	Reset(context.Context, *v1.ResetRequest) (*v1.ResetResponse, error)
@@ -250,7 +250,7 @@ type LimiterServiceHandler interface {
 	// Settle names the true cost of a request whose check took an estimate: the
 	// difference is given back or taken, into debt if need be.
 	Settle(context.Context, *v1.SettleRequest) (*v1.SettleResponse, error)
-	// Refund gives tokens back. It is not idempotent.
+	// Refund returns the cost of a check: tokens to buckets and quotas, one entry to sliding logs.
 	Refund(context.Context, *v1.RefundRequest) (*v1.RefundResponse, error)
 	// Reset makes the limits of a request full again, in every region.
 	Reset(context.Context, *v1.ResetRequest) (*v1.ResetResponse, error)
