@@ -86,12 +86,18 @@ func Attributes(method, uri string, h http.Header, client string, known map[stri
 	a := map[string]string{"route": method + " " + uri, "ip": client}
 	auth := h.Get("Authorization")
 	if key := cmp.Or(h.Get("X-Api-Key"), auth[strings.LastIndexAny(auth, " \t")+1:]); key != "" {
-		sum := sha256.Sum256([]byte(key))
-		a["apiKey"] = hex.EncodeToString(sum[:8])
+		a["apiKey"] = HashAPIKey(key)
 	}
 	maps.Copy(a, known)
 	Fit(a)
 	return a
+}
+
+// HashAPIKey returns the apiKey attribute that gateways and the middleware send for
+// a raw key: the first 16 hex digits of its SHA-256.
+func HashAPIKey(raw string) string {
+	sum := sha256.Sum256([]byte(raw))
+	return hex.EncodeToString(sum[:8])
 }
 
 // maxValue is below what a node refuses.

@@ -27,6 +27,18 @@ type Policy struct {
 	// the request fits; 0 says that it never will.
 	Reset  time.Duration
 	Denied bool
+	// Lifetime marks credits that never reset. No reset time is written for them.
+	Lifetime bool
+}
+
+// OfQuota describes a calendar quota. period is the length of the current period and
+// untilReset the time to its end; both are 0 for lifetime credits. For a denial that
+// the next period would repeat (the cost exceeds the limit), untilReset is 0.
+func OfQuota(name string, limit, remaining int64, period, untilReset time.Duration, denied bool) Policy {
+	return Policy{
+		Name: name, Quota: limit, Window: period, Remaining: max(remaining, 0),
+		Reset: untilReset, Denied: denied, Lifetime: period == 0,
+	}
 }
 
 // Of describes a limit. When denied, wait is the time until the request fits, 0
@@ -102,8 +114,10 @@ func For(policies []Policy, legacy bool) []*weirv1.Header {
 			}
 		}
 		h = append(h, &weirv1.Header{Name: "RateLimit-Limit", Value: string(limits)},
-			&weirv1.Header{Name: "RateLimit-Remaining", Value: string(appendInt(nil, first.Remaining))},
-			&weirv1.Header{Name: "RateLimit-Reset", Value: string(appendInt(nil, first.reset()))})
+			&weirv1.Header{Name: "RateLimit-Remaining", Value: string(appendInt(nil, first.Remaining))})
+		if !first.Lifetime {
+			h = append(h, &weirv1.Header{Name: "RateLimit-Reset", Value: string(appendInt(nil, first.reset()))})
+		}
 	}
 	if first.Denied && first.Reset > 0 {
 		h = append(h, &weirv1.Header{Name: "Retry-After", Value: string(appendInt(nil, first.reset()))})
@@ -152,7 +166,7 @@ func fields(policies []Policy) (policy, state string) {
 		}
 		limits = appendWindow(limits, p.Window)
 		states = appendInt(append(states, ";r="...), p.Remaining)
-		if !p.Denied || p.Reset > 0 {
+		if !p.Lifetime && (!p.Denied || p.Reset > 0) {
 			states = appendInt(append(states, ";t="...), p.reset())
 		}
 	}
