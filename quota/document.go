@@ -219,7 +219,7 @@ func (d *decoder) fillFields(path string, n *yaml.Node, out reflect.Value) {
 // fields returns the fields of a struct under the names that documents give them.
 func fields(t reflect.Type) (named []reflect.StructField) {
 	for _, f := range reflect.VisibleFields(t) {
-		if !f.Anonymous {
+		if !f.Anonymous && f.Tag.Get("yaml") != "-" {
 			f.Name, _, _ = strings.Cut(f.Tag.Get("yaml"), ",")
 			named = append(named, f)
 		}

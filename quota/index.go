@@ -19,8 +19,9 @@ const DefaultLease = 30 * time.Second
 type Index struct {
 	set Set
 	// exact finds policies by one condition without a wildcard; rest holds those that have none.
-	exact map[condition][]int
-	rest  []int
+	exact   map[condition][]int
+	rest    []int
+	skipped []Skipped
 
 	mu        sync.RWMutex
 	overrides map[string]Override // by store key
@@ -28,12 +29,15 @@ type Index struct {
 
 type condition struct{ attribute, value string }
 
-// NewIndex returns the index of a set of valid policies and the overrides in force.
+// NewIndex returns the index of a set of policies and the overrides in force.
+// It leaves out those that this version cannot apply; Skipped lists them.
 func NewIndex(set Set, overrides []Override) *Index {
 	set.Policies = slices.SortedFunc(slices.Values(set.Policies), func(a, b Policy) int { return strings.Compare(a.ID, b.ID) })
 	x := &Index{set: set, exact: map[condition][]int{}, overrides: map[string]Override{}}
 	for i := range set.Policies {
-		if c, ok := set.Policies[i].exact(); ok {
+		if reason := set.Policies[i].unusable(); reason != "" {
+			x.skipped = append(x.skipped, Skipped{set.Policies[i].ID, reason})
+		} else if c, ok := set.Policies[i].exact(); ok {
 			x.exact[c] = append(x.exact[c], i)
 		} else {
 			x.rest = append(x.rest, i)
@@ -60,7 +64,7 @@ func (x *Index) Override(changed []Override) {
 	now := time.Now()
 	maps.DeleteFunc(x.overrides, func(_ string, o Override) bool { return !o.Expires.IsZero() && o.Expires.Before(now) })
 	for _, o := range changed {
-		if key := storeKey(o.Policy, o.Key); o.Numbers == nil {
+		if key := storeKey(o.Policy, o.Key); o.Numbers == nil && o.Unreadable == nil {
 			delete(x.overrides, key)
 		} else {
 			x.overrides[key] = o
@@ -68,7 +72,7 @@ func (x *Index) Override(changed []Override) {
 	}
 }
 
-// Set is what the index was made of.
+// Set returns the policies that the index was built from, skipped ones included.
 func (x *Index) Set() Set { return x.set }
 
 // Overrides returns those that Override was told of and that did not end.
@@ -96,6 +100,17 @@ func (x *Index) Resolve(attributes map[string]string) []Limit {
 	return limits
 }
 
+// Limit applies one policy to these attributes, whether or not its conditions hold.
+// It reports false when there is nothing to count: the policy is unknown, skipped or unlimited.
+func (x *Index) Limit(policyID string, attributes map[string]string) (Limit, bool) {
+	p := x.set.Policy(policyID)
+	if p == nil || p.unusable() != "" {
+		return Limit{}, false
+	}
+	l := x.limit(p, attributes)
+	return l, !l.Numbers.Unlimited
+}
+
 // match adds the candidates whose conditions hold.
 func (x *Index) match(found, candidates []int, attributes map[string]string) []int {
 next:
@@ -120,6 +135,9 @@ func (x *Index) limit(p *Policy, attributes map[string]string) Limit {
 		values = append(values, attributes[a])
 	}
 	l := Limit{Policy: p, Numbers: &p.Numbers, Key: storeKey(p.ID, values)}
+	if i := slices.Index(values, ""); i >= 0 {
+		l.MissingKey = p.Key[i]
+	}
 	x.mu.RLock()
 	if len(x.overrides) > 0 {
 		if o, ok := x.overrides[l.Key]; ok && o.Numbers.suit(p) && (o.Expires.IsZero() || time.Now().Before(o.Expires)) {
@@ -149,6 +167,9 @@ func (x *Index) limit(p *Policy, attributes map[string]string) Limit {
 
 // suit says whether numbers of an override are for the policy's algorithm, which may have changed since.
 func (n *Numbers) suit(p *Policy) bool {
+	if n == nil {
+		return false
+	}
 	if p.Algorithm == SlidingLog || p.Algorithm == Concurrency {
 		return n.Unlimited || n.Limit != nil && (n.Window > 0) == (p.Algorithm == SlidingLog)
 	}

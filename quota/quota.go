@@ -34,8 +34,12 @@ type Policy struct {
 	Match map[string]string `yaml:"match,omitempty,flow" json:"match,omitempty"`
 	// Key holds the attributes to count by. Without one, all requests share the limit.
 	Key []string `yaml:"key,omitempty,flow" json:"key,omitempty"`
+	// OnMissingKey says what happens to a request that lacks a key attribute. It is MissingShare when absent.
+	OnMissingKey string `yaml:"onMissingKey,omitempty" json:"onMissingKey,omitempty"`
 	// Algorithm is TokenBucket when absent.
 	Algorithm string `yaml:"algorithm,omitempty" json:"algorithm,omitempty"`
+	// Unit names the cost that the policy counts, such as "tokens". Without one, it counts the request's plain cost.
+	Unit string `yaml:"unit,omitempty" json:"unit,omitempty"`
 
 	Numbers `yaml:",inline"`
 
@@ -51,6 +55,9 @@ type Policy struct {
 	SubBuckets int `yaml:"subBuckets,omitempty" json:"subBuckets,omitempty"`
 	// Shadow policies are decided and reported, not enforced.
 	Shadow bool `yaml:"shadow,omitempty" json:"shadow,omitempty"`
+
+	// Unreadable is set, beside ID alone, when the policy's JSON was written by a newer version.
+	Unreadable *Unreadable `yaml:"-" json:"-"`
 }
 
 // Shared says that the regions divide one limit. A policy that is not known yet is taken for one.
@@ -91,32 +98,17 @@ const (
 	Local  = "local"
 	Open   = "open"
 	Closed = "closed"
+
+	MissingShare = "share" // requests without the attribute share one limit
+	MissingSkip  = "skip"  // the policy does not apply to them
+	MissingDeny  = "deny"  // they are denied
 )
 
 // DefaultBorrowWait is two round trips between regions and some air.
 const DefaultBorrowWait = 300 * time.Millisecond
 
-// Duration is a time.Duration that documents write as text: 60s, 15m, 24h.
-type Duration time.Duration
-
-// MarshalText writes what UnmarshalText reads, without empty parts: 1m, not 1m0s.
-func (d Duration) MarshalText() ([]byte, error) {
-	s := time.Duration(d).String()
-	if strings.HasSuffix(s, "m0s") {
-		s = strings.TrimSuffix(s, "0s")
-	}
-	if strings.HasSuffix(s, "h0m") {
-		s = strings.TrimSuffix(s, "0m")
-	}
-	return []byte(s), nil
-}
-
-// UnmarshalText reads what time.ParseDuration reads.
-func (d *Duration) UnmarshalText(text []byte) error {
-	v, err := time.ParseDuration(string(text))
-	*d = Duration(v)
-	return err
-}
+// MaxBorrowWait is the longest BorrowWait that a policy may set.
+const MaxBorrowWait = 2 * time.Second
 
 // Set is all policies in force.
 type Set struct {
@@ -146,6 +138,9 @@ type Override struct {
 	Expires time.Time `json:"expires,omitzero"`
 	Author  string    `json:"author,omitempty"`
 	Message string    `json:"message,omitempty"`
+
+	// Unreadable is set, in place of Numbers, when the override's JSON was written by a newer version.
+	Unreadable *Unreadable `json:"-"`
 }
 
 // Limit is one policy applied to one request.
@@ -161,41 +156,7 @@ type Limit struct {
 	Refill float64
 	// Window is how long a member of a set counts: a log's window, or a slot's lease. 0 for a bucket.
 	Window time.Duration
-}
-
-// Entry is what a store is asked to take: Cost from one bucket or set.
-type Entry struct {
-	Key string
-	// Capacity and Refill (per second) of the part of the limit that this store holds.
-	Capacity, Refill float64
-	// Window, when not 0, says that Key is a set whose members count for so long.
-	Window time.Duration
-	Cost   float64
-	// Member of a set. One that is there already is renewed and costs nothing.
-	Member string
-}
-
-// Result is a store's answer to one entry.
-type Result struct {
-	// OK says that the cost fits. Only when all entries are OK was anything taken.
-	OK bool
-	// Left in the bucket or set after the call.
-	Left float64
-	// Wait until the cost fits into this part, if nobody else takes; 0 when OK or when it never fits.
-	Wait time.Duration
-}
-
-// Loan moves tokens between a bucket and somebody who spends them elsewhere:
-// another region, a lease in memory, a request whose true cost is known afterwards.
-type Loan struct {
-	// Policy says whose share scales the numbers where regions ask each other; stores ignore it.
-	Policy           string
-	Key              string
-	Capacity, Refill float64
-	// Want tokens out, as many as there are; negative puts tokens in, as many as find room.
-	Want float64
-	// Part of what is there to give at least, 0 to 1, so that the next ask is spared.
-	Part float64
-	// Keep is what must stay in the bucket; negative allows debt.
-	Keep float64
+	// MissingKey names the first key attribute that is absent or empty in the request, if any.
+	// The caller applies Policy.OnMissingKey.
+	MissingKey string
 }

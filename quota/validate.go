@@ -15,12 +15,15 @@ import (
 
 var idPattern = regexp.MustCompile(`^[A-Za-z0-9_.:/-]{1,64}$`)
 
+var unitPattern = regexp.MustCompile(`^[A-Za-z][A-Za-z0-9_.-]{0,63}$`)
+
 // choices are the values that a field may have.
 var choices = map[string][]string{
 	"algorithm":      {TokenBucket, SlidingLog, Concurrency},
 	"scope":          {Global, Regional, Replicated},
 	"enforcement":    {Exact, Leased},
 	"onStoreFailure": {Local, Open, Closed},
+	"onMissingKey":   {MissingShare, MissingSkip, MissingDeny},
 }
 
 // owners name the algorithms that a field is for; other fields are for all.
@@ -64,16 +67,20 @@ func (p *Policy) Validate() []Problem {
 	}
 	c.want(!slices.ContainsFunc(p.Key, nameless), "key", "has an attribute without a name", "name it, as in [apiKey]")
 	c.choice("algorithm", p.Algorithm)
+	c.choice("onMissingKey", p.OnMissingKey)
+	c.want(p.OnMissingKey == "" || len(p.Key) > 0, "onMissingKey", "has no effect without a key", "add a key, or remove the field")
+	c.want(p.Unit == "" || unitPattern.MatchString(p.Unit), "unit", "must be a letter followed by up to 63 letters, digits or _ . -", "write a name like tokens")
 	c.choice("scope", p.Scope)
 	c.choice("enforcement", p.Enforcement)
 	c.want(p.OnStoreFailure != "", "onStoreFailure", "is missing", "say what happens when the store does not answer: local, open or closed")
 	c.choice("onStoreFailure", p.OnStoreFailure)
-	c.want(p.BorrowWait == nil || *p.BorrowWait >= 0 && *p.BorrowWait <= Duration(DefaultBorrowWait), "borrowWait", "needs to be between 0s and 300ms", "write 0s to never wait for other regions")
+	c.want(p.BorrowWait == nil || *p.BorrowWait >= 0 && *p.BorrowWait <= Duration(MaxBorrowWait), "borrowWait", "needs to be between 0s and 2s", "write 0s to never wait for other regions")
 	c.want(p.SubBuckets >= 0 && p.SubBuckets <= 64, "subBuckets", "needs to be between 0 and 64", "write 8, say, for a key that is too hot for one slot")
 
 	algorithm := cmp.Or(p.Algorithm, TokenBucket)
 	bucket := algorithm == TokenBucket
 	c.want(bucket || p.Scope != Replicated, "scope", "replicated is for token buckets", "write global or regional")
+	c.want(bucket || p.Unit == "", "unit", "is for token buckets and quotas", "remove it")
 	c.want(bucket || p.SubBuckets == 0, "subBuckets", "are for token buckets", "remove them")
 	c.want(bucket || p.Enforcement != Leased, "enforcement", "leased is for token buckets", "remove it")
 	if slices.Contains(choices["algorithm"], algorithm) && !c.foreign(p, algorithm) && !p.Unlimited {

@@ -1,0 +1,40 @@
+package quota
+
+import "time"
+
+// Entry is what a store is asked to take: Cost from one bucket or set.
+type Entry struct {
+	Key string
+	// Capacity and Refill (per second) of the part of the limit that this store holds.
+	Capacity, Refill float64
+	// Window, when not 0, says that Key is a set whose members count for so long.
+	Window time.Duration
+	Cost   float64
+	// Member of a set. One that is there already is renewed and costs nothing.
+	Member string
+}
+
+// Result is a store's answer to one entry.
+type Result struct {
+	// OK says that the cost fits. Only when all entries are OK was anything taken.
+	OK bool
+	// Left in the bucket or set after the call.
+	Left float64
+	// Wait until the cost fits into this part, if nobody else takes; 0 when OK or when it never fits.
+	Wait time.Duration
+}
+
+// Loan moves tokens between a bucket and somebody who spends them elsewhere:
+// another region, a lease in memory, a request whose true cost is known afterwards.
+type Loan struct {
+	// Policy says whose share scales the numbers where regions ask each other; stores ignore it.
+	Policy           string
+	Key              string
+	Capacity, Refill float64
+	// Want tokens out, as many as there are; negative puts tokens in, as many as find room.
+	Want float64
+	// Part of what is there to give at least, 0 to 1, so that the next ask is spared.
+	Part float64
+	// Keep is what must stay in the bucket; negative allows debt.
+	Keep float64
+}
