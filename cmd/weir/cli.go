@@ -6,7 +6,6 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"net/http"
 	"os"
 	"runtime/debug"
 	"strings"
@@ -63,7 +62,7 @@ func newCLI(in io.Reader, out, errOut io.Writer) *cli {
 	root.SetOut(out)
 	root.SetErr(errOut)
 	root.AddCommand(
-		c.top(), c.status(), c.bench(), c.policy(), c.override(), c.token(), c.migrate(), c.local("version", "Print the version", c.version),
+		c.top(), c.status(), c.bench(), c.policy(), c.override(), c.tokenCommands(), c.migrate(), c.local("version", "Print the version", c.version),
 	)
 	root.AddCommand(c.customerCommands()...)
 	root.AddCommand(c.servers()...)
@@ -111,7 +110,8 @@ func group(use, short string, commands ...*cobra.Command) *cobra.Command {
 // call is one command that asks a server.
 type call struct {
 	*cli
-	server, token, output string
+	connection
+	server, output string
 }
 
 // ask makes a command that asks a server.
@@ -122,22 +122,30 @@ func (c *cli) ask(use, short, server string, args cobra.PositionalArgs, do func(
 			return fmt.Errorf("--output: cannot be %q; write text or json", k.output)
 		}
 		c.started = true
+		if err := k.open(); err != nil {
+			return err
+		}
+		defer k.http.CloseIdleConnections()
 		ctx, cancel := context.WithTimeout(cmd.Context(), 30*time.Second)
 		defer cancel()
 		return rpc.Plain(k.server, do(ctx, k, args))
 	}}
 	cmd.Flags().StringVar(&k.server, "server", server, "URL of the server to ask")
-	cmd.Flags().StringVar(&k.token, "token", "", "API token; better set in the environment")
+	k.register(cmd.Flags())
 	cmd.Flags().StringVarP(&k.output, "output", "o", "text", "text, or json for programs")
 	return cmd
 }
 
 func (c *call) policies() weirv1connect.PolicyServiceClient {
-	return weirv1connect.NewPolicyServiceClient(http.DefaultClient, c.server, rpc.WithToken(c.token))
+	return weirv1connect.NewPolicyServiceClient(c.http, c.server)
+}
+
+func (c *call) limiter() weirv1connect.LimiterServiceClient {
+	return weirv1connect.NewLimiterServiceClient(c.http, c.server)
 }
 
 func (c *call) tokens() weirv1connect.TokenServiceClient {
-	return weirv1connect.NewTokenServiceClient(http.DefaultClient, c.server, rpc.WithToken(c.token))
+	return weirv1connect.NewTokenServiceClient(c.http, c.server)
 }
 
 // print writes an answer: rows for people, or the API's JSON.

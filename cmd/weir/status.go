@@ -4,7 +4,6 @@ import (
 	"context"
 	"fmt"
 	"maps"
-	"net/http"
 	"slices"
 	"time"
 
@@ -13,12 +12,11 @@ import (
 
 	weirv1 "github.com/weirhq/weir/gen/weir/v1"
 	"github.com/weirhq/weir/gen/weir/v1/weirv1connect"
-	"github.com/weirhq/weir/internal/rpc"
 )
 
 func (c *cli) status() *cobra.Command {
 	return c.ask("status", "Show nodes, and how each limit is divided between regions", coordinatorURL, cobra.NoArgs, func(ctx context.Context, c *call, _ []string) error {
-		a, err := weirv1connect.NewStatusServiceClient(http.DefaultClient, c.server, rpc.WithToken(c.token)).Status(ctx, &weirv1.StatusRequest{})
+		a, err := weirv1connect.NewStatusServiceClient(c.http, c.server).Status(ctx, &weirv1.StatusRequest{})
 		if err != nil {
 			return err
 		}

@@ -10,7 +10,7 @@ import (
 	weirv1 "github.com/weirhq/weir/gen/weir/v1"
 )
 
-func (c *cli) token() *cobra.Command {
+func (c *cli) tokenCommands() *cobra.Command {
 	t := &weirv1.Token{}
 	var expires time.Duration
 	create := c.ask("create NAME", "Make a token and print its secret, which cannot be shown again", coordinatorURL, cobra.ExactArgs(1), func(ctx context.Context, c *call, args []string) error {

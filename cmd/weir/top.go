@@ -2,20 +2,17 @@ package main
 
 import (
 	"context"
-	"net/http"
 	"strconv"
 
 	"github.com/spf13/cobra"
 
 	weirv1 "github.com/weirhq/weir/gen/weir/v1"
-	"github.com/weirhq/weir/gen/weir/v1/weirv1connect"
-	"github.com/weirhq/weir/internal/rpc"
 )
 
 func (c *cli) top() *cobra.Command {
 	r := &weirv1.TopRequest{}
 	cmd := c.ask("top", "Name the keys of a node with the most checks, and the most denials", nodeURL, cobra.NoArgs, func(ctx context.Context, c *call, _ []string) error {
-		a, err := weirv1connect.NewLimiterServiceClient(http.DefaultClient, c.server, rpc.WithToken(c.token)).Top(ctx, r)
+		a, err := c.limiter().Top(ctx, r)
 		if err != nil {
 			return err
 		}

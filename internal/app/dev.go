@@ -75,8 +75,9 @@ func (c *DevConfig) Run(ctx context.Context) error {
 		defer redis.Close()
 		node := RegionalConfig{
 			cluster: cluster{Name: "n1", Listen: address(i + 1), Gossip: gossip(i + 1), Join: []string{gossip(0)}},
-			Region:  region, Redis: []string{redis.Addr()}, Coordinators: []string{"http://" + address(0)},
-			GRPC: address(i + 1001), StoreDeadline: 50 * time.Millisecond, ReportInterval: devInterval,
+			Region:  region, Coordinators: []string{"http://" + address(0)},
+			GRPC: address(i + 1001), ReportInterval: devInterval,
+			redisConfig: redisConfig{Redis: []string{redis.Addr()}, StoreDeadline: 50 * time.Millisecond},
 		}
 		group.Go(func() error { return node.Run(ctx) })
 	}

@@ -4,7 +4,6 @@ package app
 import (
 	"bytes"
 	"context"
-	"crypto/tls"
 	"errors"
 	"fmt"
 	"log/slog"
@@ -52,32 +51,25 @@ func (c *cluster) register(f *pflag.FlagSet, listen, gossip string) {
 // RegionalConfig is one limiter node.
 type RegionalConfig struct {
 	cluster
-	Region, Zone, Advertise      string
-	GRPC                         string
-	Coordinators                 []string
-	Policies, Snapshot           string
-	Redis                        []string
-	RedisUsername, RedisPassword string
-	RedisTLS                     bool
-	StoreDeadline                time.Duration
-	ReportInterval               time.Duration
+	redisConfig
+	Region, Zone, Advertise string
+	GRPC                    string
+	Coordinators            []string
+	Policies, Snapshot      string
+	ReportInterval          time.Duration
 }
 
 // Register adds the flags.
 func (c *RegionalConfig) Register(f *pflag.FlagSet) {
-	c.register(f, ":8081", ":7947")
+	c.cluster.register(f, ":8081", ":7947")
 	f.StringVar(&c.GRPC, "grpc", ":9081", "address to serve gRPC on, for Envoy and for streams of checks")
 	f.StringVar(&c.Region, "region", "local", "region of this node")
 	f.StringVar(&c.Zone, "zone", "", "zone of this node, which weir status shows in its name")
 	f.StringVar(&c.Advertise, "advertise", "", "URL under which other nodes reach this one (default http://HOST:PORT of --listen)")
-	f.StringSliceVar(&c.Redis, "redis", []string{"127.0.0.1:6379"}, "addresses of the region's Redis, one or some of a cluster")
-	f.StringVar(&c.RedisUsername, "redis-username", "", "user of the region's Redis")
-	f.StringVar(&c.RedisPassword, "redis-password", "", "password of the region's Redis; better set in the environment")
-	f.BoolVar(&c.RedisTLS, "redis-tls", false, "talk to Redis over TLS")
+	c.redisConfig.register(f)
 	f.StringSliceVar(&c.Coordinators, "coordinator", nil, "URLs of coordinators; any one answers")
 	f.StringVar(&c.Policies, "policies", "", "read policies from this file instead of from a coordinator")
 	f.StringVar(&c.Snapshot, "snapshot", "", "keep the last policies, overrides and shares in this file, to start without a coordinator")
-	f.DurationVar(&c.StoreDeadline, "store-deadline", 5*time.Millisecond, "how long a check waits for Redis before its policy's onStoreFailure decides")
 	f.DurationVar(&c.ReportInterval, "report-interval", time.Minute, "how often demand is reported, as on the coordinators")
 }
 
@@ -85,6 +77,10 @@ func (c *RegionalConfig) Register(f *pflag.FlagSet) {
 func (c *RegionalConfig) Run(ctx context.Context) error {
 	if os.Getenv("GOGC") == "" {
 		debug.SetGCPercent(400) // a node keeps a few megabytes, and makes much garbage
+	}
+	options, err := c.storeOptions()
+	if err != nil {
+		return err
 	}
 	l, err := listen(ctx, "listen", c.Listen)
 	if err != nil {
@@ -117,10 +113,6 @@ func (c *RegionalConfig) Run(ctx context.Context) error {
 	promauto.With(reg).NewGaugeFunc(prometheus.GaugeOpts{
 		Name: "weir_regions", Help: "Regions with living nodes, as this node sees it.",
 	}, func() float64 { return float64(len(g.View().Regions)) })
-	options := lua.Options{Addrs: c.Redis, Username: c.RedisUsername, Password: c.RedisPassword, Deadline: c.StoreDeadline}
-	if c.RedisTLS {
-		options.TLS = &tls.Config{MinVersion: tls.VersionTLS12}
-	}
 	store := lua.New(options, reg)
 	limiter := regional.New(regional.Config{
 		Region: c.Region, Node: c.Name, Store: store, Peers: rpc.NewPeers(c.Region, g.View, c.Secret),

@@ -8,8 +8,6 @@ import (
 	"time"
 
 	"connectrpc.com/connect"
-	"google.golang.org/protobuf/encoding/protojson"
-	"google.golang.org/protobuf/proto"
 )
 
 // compressFrom is the size of an answer from which compressing it is worth the time: no batch of checks has it.
@@ -24,19 +22,6 @@ func Options(more ...connect.HandlerOption) connect.HandlerOption {
 		connect.WithReadMaxBytes(16<<20),
 		connect.WithCodec(exact("json")), connect.WithCodec(exact("json; charset=utf-8")),
 	)
-}
-
-// exact refuses JSON with a field that does not exist: a check whose attributes are misspelt would always pass.
-type exact string
-
-func (e exact) Name() string { return string(e) }
-
-func (exact) Marshal(m any) ([]byte, error) {
-	return protojson.Marshal(m.(proto.Message)) //nolint:errcheck // services have no other messages
-}
-
-func (exact) Unmarshal(text []byte, m any) error {
-	return protojson.Unmarshal(text, m.(proto.Message)) //nolint:errcheck // as above
 }
 
 // drain is how long calls under way may take when the server stops. None needs half of it.
