@@ -3,15 +3,12 @@ package main
 import (
 	"context"
 	"fmt"
-	"net/http"
 	"strings"
 	"time"
 
 	"github.com/spf13/cobra"
 
 	weirv1 "github.com/weirhq/weir/gen/weir/v1"
-	"github.com/weirhq/weir/gen/weir/v1/weirv1connect"
-	"github.com/weirhq/weir/internal/rpc"
 )
 
 func (c *cli) decide(use, short string, look bool) *cobra.Command {
@@ -20,7 +17,7 @@ func (c *cli) decide(use, short string, look bool) *cobra.Command {
 		if r.Attributes, err = pairs(args); err != nil {
 			return err
 		}
-		a, err := weirv1connect.NewLimiterServiceClient(http.DefaultClient, c.server, rpc.WithToken(c.token)).Check(ctx, r)
+		a, err := c.limiter().Check(ctx, r)
 		if err != nil {
 			return err
 		}

@@ -69,6 +69,11 @@ func response(m *weirv1.CheckRequest, cost int64, a regional.Answer) *weirv1.Che
 		if m.GetLook() {
 			out.Decisions[i].Notes = notes(v, cost, m.GetAttributes())
 		}
+		p := headers.Of(&v.Limit, int64(v.Remaining+1e-6), !v.Allowed, v.Wait%regional.Never)
+		out.Decisions[i].Rate, out.Decisions[i].WindowMs, out.Decisions[i].ResetMs = p.Quota, ceilMillis(p.Window), ceilMillis(p.Reset)
+		if lease := v.Window.Milliseconds(); v.Policy.Algorithm == quota.Concurrency {
+			out.LeaseMs = min(lease, cmp.Or(out.LeaseMs, lease))
+		}
 		if v.Policy.Shadow {
 			continue
 		}
@@ -76,7 +81,7 @@ func response(m *weirv1.CheckRequest, cost int64, a regional.Answer) *weirv1.Che
 			wait = max(wait, v.Wait)
 		}
 		// The headers say 0 for never.
-		policies = append(policies, headers.Of(&v.Limit, int64(v.Remaining+1e-6), !v.Allowed, v.Wait%regional.Never))
+		policies = append(policies, p)
 	}
 	slices.SortStableFunc(out.Decisions, headers.Compare)
 	if wait != regional.Never {

@@ -62,9 +62,16 @@ type Peers struct {
 // NewPeers returns what the nodes of a region ask others with. View says who lives where.
 func NewPeers(region string, view func() *regional.View, secret string) *Peers {
 	transport := &http.Transport{MaxIdleConnsPerHost: 256, IdleConnTimeout: time.Minute, Proxy: http.ProxyFromEnvironment}
+	p := NewPeersOver(region, view, transport)
+	p.options = []connect.ClientOption{WithToken(secret)}
+	return p
+}
+
+// NewPeersOver is NewPeers with a transport that supplies TLS and the cluster secret.
+func NewPeersOver(region string, view func() *regional.View, transport http.RoundTripper) *Peers {
 	return &Peers{
 		region: region, view: view, client: &http.Client{Transport: trace.Transport(transport)},
-		options: []connect.ClientOption{WithToken(secret)}, clients: map[string]weirv1connect.PeerServiceClient{},
+		clients: map[string]weirv1connect.PeerServiceClient{},
 	}
 }
 
@@ -120,7 +127,7 @@ func ask[T any](p *Peers, region string, call func(weirv1connect.PeerServiceClie
 	for i := range min(2, len(nodes)) {
 		answer, err = call(p.to(nodes[(first+i)%len(nodes)]))
 		var network *net.OpError
-		if !errors.As(err, &network) || network.Op != "dial" {
+		if !errors.As(err, &network) || network.Op != "dial" && network.Op != "proxyconnect" {
 			break
 		}
 	}

@@ -160,8 +160,7 @@ var transport = &http.Transport{DialContext: (&net.Dialer{Timeout: time.Minute})
 
 // RoundTrip takes chaos.OneWay longer each way.
 func (s *sea) RoundTrip(r *http.Request) (*http.Response, error) {
-	switch path.Base(r.URL.Path) {
-	case "Lend", "Take", "Give":
+	if slices.Contains([]string{"Lend", "Take", "Give"}, path.Base(r.URL.Path)) || path.Dir(r.URL.Path) == "/weir.v1.RegionService" {
 		s.calls.Add(1)
 		time.Sleep(chaos.OneWay)
 		defer time.Sleep(chaos.OneWay)

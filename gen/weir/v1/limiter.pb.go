@@ -40,9 +40,12 @@ type CheckRequest struct {
 	LegacyHeaders bool `protobuf:"varint,6,opt,name=legacy_headers,json=legacyHeaders,proto3" json:"legacy_headers,omitempty"`
 	// Costs by unit, for policies that name a unit. A unit that is missing costs 0,
 	// but the request is denied when nothing is left of that limit.
-	Costs         map[string]int64 `protobuf:"bytes,7,rep,name=costs,proto3" json:"costs,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"varint,2,opt,name=value"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	Costs map[string]int64 `protobuf:"bytes,7,rep,name=costs,proto3" json:"costs,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"varint,2,opt,name=value"`
+	// Require remaining denies a check of cost 0 when nothing is left. Unlike a look,
+	// it asks other regions only when this region's part is empty.
+	RequireRemaining bool `protobuf:"varint,8,opt,name=require_remaining,json=requireRemaining,proto3" json:"require_remaining,omitempty"`
+	unknownFields    protoimpl.UnknownFields
+	sizeCache        protoimpl.SizeCache
 }
 
 func (x *CheckRequest) Reset() {
@@ -124,6 +127,13 @@ func (x *CheckRequest) GetCosts() map[string]int64 {
 	return nil
 }
 
+func (x *CheckRequest) GetRequireRemaining() bool {
+	if x != nil {
+		return x.RequireRemaining
+	}
+	return false
+}
+
 // CheckResponse answers a check.
 type CheckResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -141,7 +151,11 @@ type CheckResponse struct {
 	Holder string `protobuf:"bytes,6,opt,name=holder,proto3" json:"holder,omitempty"`
 	// Time of the check in Unix milliseconds, present when a quota matches. Pass it to
 	// Settle or Refund so that they correct the period that was charged.
-	CheckedAtMs   int64 `protobuf:"varint,7,opt,name=checked_at_ms,json=checkedAtMs,proto3" json:"checked_at_ms,omitempty"`
+	CheckedAtMs int64 `protobuf:"varint,7,opt,name=checked_at_ms,json=checkedAtMs,proto3" json:"checked_at_ms,omitempty"`
+	// Lease is the shortest lease of the matching concurrency limits. Renew before it ends.
+	LeaseMs int64 `protobuf:"varint,8,opt,name=lease_ms,json=leaseMs,proto3" json:"lease_ms,omitempty"`
+	// Warnings name input that had no effect, such as a unit that no policy counts.
+	Warnings      []string `protobuf:"bytes,9,rep,name=warnings,proto3" json:"warnings,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -225,6 +239,20 @@ func (x *CheckResponse) GetCheckedAtMs() int64 {
 	return 0
 }
 
+func (x *CheckResponse) GetLeaseMs() int64 {
+	if x != nil {
+		return x.LeaseMs
+	}
+	return 0
+}
+
+func (x *CheckResponse) GetWarnings() []string {
+	if x != nil {
+		return x.Warnings
+	}
+	return nil
+}
+
 // Header is a field of an HTTP response.
 type Header struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -289,7 +317,7 @@ type Decision struct {
 	Allowed *bool `protobuf:"varint,2,opt,name=allowed,proto3,oneof" json:"allowed,omitempty"`
 	// Limit is the capacity of a bucket, or what a log or concurrency limit admits.
 	Limit int64 `protobuf:"varint,3,opt,name=limit,proto3" json:"limit,omitempty"`
-	// Remaining in the whole world, an estimate.
+	// Remaining in all regions together: an estimate for a check, exact for a look. Always present in JSON.
 	Remaining int64 `protobuf:"varint,4,opt,name=remaining,proto3" json:"remaining,omitempty"`
 	// Retry after is the wait until the cost fits.
 	RetryAfterMs int64 `protobuf:"varint,5,opt,name=retry_after_ms,json=retryAfterMs,proto3" json:"retry_after_ms,omitempty"`
@@ -306,7 +334,13 @@ type Decision struct {
 	// Period of a quota, for example "month:2026-12"; empty for rate limits.
 	Period string `protobuf:"bytes,11,opt,name=period,proto3" json:"period,omitempty"`
 	// Missing key names the absent attribute when onMissingKey denied the request.
-	MissingKey    string `protobuf:"bytes,12,opt,name=missing_key,json=missingKey,proto3" json:"missing_key,omitempty"`
+	MissingKey string `protobuf:"bytes,12,opt,name=missing_key,json=missingKey,proto3" json:"missing_key,omitempty"`
+	// Rate is the number of units per window, as in the RateLimit-Policy header.
+	Rate int64 `protobuf:"varint,13,opt,name=rate,proto3" json:"rate,omitempty"`
+	// Window of the rate; absent for concurrency limits and lifetime credits.
+	WindowMs int64 `protobuf:"varint,14,opt,name=window_ms,json=windowMs,proto3" json:"window_ms,omitempty"`
+	// Reset is the parameter t of the RateLimit header.
+	ResetMs       int64 `protobuf:"varint,15,opt,name=reset_ms,json=resetMs,proto3" json:"reset_ms,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -423,6 +457,27 @@ func (x *Decision) GetMissingKey() string {
 		return x.MissingKey
 	}
 	return ""
+}
+
+func (x *Decision) GetRate() int64 {
+	if x != nil {
+		return x.Rate
+	}
+	return 0
+}
+
+func (x *Decision) GetWindowMs() int64 {
+	if x != nil {
+		return x.WindowMs
+	}
+	return 0
+}
+
+func (x *Decision) GetResetMs() int64 {
+	if x != nil {
+		return x.ResetMs
+	}
+	return 0
 }
 
 // RegionPart is the state of one limit in one region.
@@ -759,7 +814,9 @@ func (x *SettleRequest) GetCheckedAtMs() int64 {
 type SettleResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// Corrections has one element per policy that the call applies to.
-	Corrections   []*Correction `protobuf:"bytes,1,rep,name=corrections,proto3" json:"corrections,omitempty"`
+	Corrections []*Correction `protobuf:"bytes,1,rep,name=corrections,proto3" json:"corrections,omitempty"`
+	// Warnings name input that had no effect.
+	Warnings      []string `protobuf:"bytes,2,rep,name=warnings,proto3" json:"warnings,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -797,6 +854,13 @@ func (*SettleResponse) Descriptor() ([]byte, []int) {
 func (x *SettleResponse) GetCorrections() []*Correction {
 	if x != nil {
 		return x.Corrections
+	}
+	return nil
+}
+
+func (x *SettleResponse) GetWarnings() []string {
+	if x != nil {
+		return x.Warnings
 	}
 	return nil
 }
@@ -970,7 +1034,9 @@ func (x *RefundRequest) GetCheckedAtMs() int64 {
 type RefundResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// Corrections has one element per policy that the call applies to.
-	Corrections   []*Correction `protobuf:"bytes,1,rep,name=corrections,proto3" json:"corrections,omitempty"`
+	Corrections []*Correction `protobuf:"bytes,1,rep,name=corrections,proto3" json:"corrections,omitempty"`
+	// Warnings name input that had no effect.
+	Warnings      []string `protobuf:"bytes,2,rep,name=warnings,proto3" json:"warnings,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1008,6 +1074,13 @@ func (*RefundResponse) Descriptor() ([]byte, []int) {
 func (x *RefundResponse) GetCorrections() []*Correction {
 	if x != nil {
 		return x.Corrections
+	}
+	return nil
+}
+
+func (x *RefundResponse) GetWarnings() []string {
+	if x != nil {
+		return x.Warnings
 	}
 	return nil
 }
@@ -1467,7 +1540,7 @@ var File_weir_v1_limiter_proto protoreflect.FileDescriptor
 
 const file_weir_v1_limiter_proto_rawDesc = "" +
 	"\n" +
-	"\x15weir/v1/limiter.proto\x12\aweir.v1\"\x9a\x03\n" +
+	"\x15weir/v1/limiter.proto\x12\aweir.v1\"\xc7\x03\n" +
 	"\fCheckRequest\x12E\n" +
 	"\n" +
 	"attributes\x18\x01 \x03(\v2%.weir.v1.CheckRequest.AttributesEntryR\n" +
@@ -1478,7 +1551,8 @@ const file_weir_v1_limiter_proto_rawDesc = "" +
 	"\x04look\x18\x04 \x01(\bR\x04look\x12\x16\n" +
 	"\x06holder\x18\x05 \x01(\tR\x06holder\x12%\n" +
 	"\x0elegacy_headers\x18\x06 \x01(\bR\rlegacyHeaders\x126\n" +
-	"\x05costs\x18\a \x03(\v2 .weir.v1.CheckRequest.CostsEntryR\x05costs\x1a=\n" +
+	"\x05costs\x18\a \x03(\v2 .weir.v1.CheckRequest.CostsEntryR\x05costs\x12+\n" +
+	"\x11require_remaining\x18\b \x01(\bR\x10requireRemaining\x1a=\n" +
 	"\x0fAttributesEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\x1a8\n" +
@@ -1486,7 +1560,7 @@ const file_weir_v1_limiter_proto_rawDesc = "" +
 	"CostsEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\x03R\x05value:\x028\x01B\a\n" +
-	"\x05_cost\"\x94\x02\n" +
+	"\x05_cost\"\xcb\x02\n" +
 	"\rCheckResponse\x12\x1d\n" +
 	"\aallowed\x18\x01 \x01(\bH\x00R\aallowed\x88\x01\x01\x12/\n" +
 	"\tdecisions\x18\x02 \x03(\v2\x11.weir.v1.DecisionR\tdecisions\x12)\n" +
@@ -1494,12 +1568,14 @@ const file_weir_v1_limiter_proto_rawDesc = "" +
 	"\x0eretry_after_ms\x18\x04 \x01(\x03R\fretryAfterMs\x12\x1a\n" +
 	"\brevision\x18\x05 \x01(\x03R\brevision\x12\x16\n" +
 	"\x06holder\x18\x06 \x01(\tR\x06holder\x12\"\n" +
-	"\rchecked_at_ms\x18\a \x01(\x03R\vcheckedAtMsB\n" +
+	"\rchecked_at_ms\x18\a \x01(\x03R\vcheckedAtMs\x12\x19\n" +
+	"\blease_ms\x18\b \x01(\x03R\aleaseMs\x12\x1a\n" +
+	"\bwarnings\x18\t \x03(\tR\bwarningsB\n" +
 	"\n" +
 	"\b_allowed\"2\n" +
 	"\x06Header\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x14\n" +
-	"\x05value\x18\x02 \x01(\tR\x05value\"\xe5\x02\n" +
+	"\x05value\x18\x02 \x01(\tR\x05value\"\xb1\x03\n" +
 	"\bDecision\x12\x16\n" +
 	"\x06policy\x18\x01 \x01(\tR\x06policy\x12\x1d\n" +
 	"\aallowed\x18\x02 \x01(\bH\x00R\aallowed\x88\x01\x01\x12\x14\n" +
@@ -1514,7 +1590,10 @@ const file_weir_v1_limiter_proto_rawDesc = "" +
 	" \x01(\tR\x04unit\x12\x16\n" +
 	"\x06period\x18\v \x01(\tR\x06period\x12\x1f\n" +
 	"\vmissing_key\x18\f \x01(\tR\n" +
-	"missingKeyB\n" +
+	"missingKey\x12\x12\n" +
+	"\x04rate\x18\r \x01(\x03R\x04rate\x12\x1b\n" +
+	"\twindow_ms\x18\x0e \x01(\x03R\bwindowMs\x12\x19\n" +
+	"\breset_ms\x18\x0f \x01(\x03R\aresetMsB\n" +
 	"\n" +
 	"\b_allowed\"\x83\x01\n" +
 	"\n" +
@@ -1554,9 +1633,10 @@ const file_weir_v1_limiter_proto_rawDesc = "" +
 	"\n" +
 	"CostsEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
-	"\x05value\x18\x02 \x01(\x03R\x05value:\x028\x01\"G\n" +
+	"\x05value\x18\x02 \x01(\x03R\x05value:\x028\x01\"c\n" +
 	"\x0eSettleResponse\x125\n" +
-	"\vcorrections\x18\x01 \x03(\v2\x13.weir.v1.CorrectionR\vcorrections\"\x8a\x01\n" +
+	"\vcorrections\x18\x01 \x03(\v2\x13.weir.v1.CorrectionR\vcorrections\x12\x1a\n" +
+	"\bwarnings\x18\x02 \x03(\tR\bwarnings\"\x8a\x01\n" +
 	"\n" +
 	"Correction\x12\x16\n" +
 	"\x06policy\x18\x01 \x01(\tR\x06policy\x12\x12\n" +
@@ -1580,9 +1660,10 @@ const file_weir_v1_limiter_proto_rawDesc = "" +
 	"CostsEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\x03R\x05value:\x028\x01B\a\n" +
-	"\x05_cost\"G\n" +
+	"\x05_cost\"c\n" +
 	"\x0eRefundResponse\x125\n" +
-	"\vcorrections\x18\x01 \x03(\v2\x13.weir.v1.CorrectionR\vcorrections\"\xb0\x01\n" +
+	"\vcorrections\x18\x01 \x03(\v2\x13.weir.v1.CorrectionR\vcorrections\x12\x1a\n" +
+	"\bwarnings\x18\x02 \x03(\tR\bwarnings\"\xb0\x01\n" +
 	"\fResetRequest\x12E\n" +
 	"\n" +
 	"attributes\x18\x01 \x03(\v2%.weir.v1.ResetRequest.AttributesEntryR\n" +
