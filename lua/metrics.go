@@ -10,8 +10,9 @@ import (
 )
 
 type metrics struct {
-	commands prometheus.Counter
-	seconds  prometheus.Histogram
+	commands  prometheus.Counter
+	keyErrors prometheus.Counter
+	seconds   prometheus.Histogram
 }
 
 func newMetrics(reg prometheus.Registerer) metrics {
@@ -21,6 +22,10 @@ func newMetrics(reg prometheus.Registerer) metrics {
 			Name: "weir_store_commands_total",
 			Help: "Commands sent to Redis.",
 		}),
+		keyErrors: with.NewCounter(prometheus.CounterOpts{
+			Name: "weir_store_key_errors_total",
+			Help: "Commands that failed because of their keys, for example with WRONGTYPE or a script error.",
+		}),
 		seconds: with.NewHistogram(prometheus.HistogramOpts{
 			Name:    "weir_store_pipeline_seconds",
 			Help:    "Time from sending a pipeline of commands until Redis answered all of them.",
@@ -29,22 +34,40 @@ func newMetrics(reg prometheus.Registerer) metrics {
 	}
 }
 
-// processors asks each shard for the processor time that it has used, which says when more shards are needed.
-type processors struct{ client *redis.ClusterClient }
+// serverStats reads INFO from each primary at every scrape.
+type serverStats struct{ client *redis.ClusterClient }
 
-var processorTime = prometheus.NewDesc("weir_store_cpu_seconds_total", "Processor time that a shard of Redis has used.", []string{"shard"}, nil)
+var (
+	cpuSeconds  = prometheus.NewDesc("weir_store_cpu_seconds_total", "CPU time used by a Redis primary.", []string{"shard"}, nil)
+	evictedKeys = prometheus.NewDesc("weir_store_evicted_keys_total", "Keys that a Redis primary evicted at maxmemory. An evicted key resets its limit.", []string{"shard"}, nil)
+	memoryRatio = prometheus.NewDesc("weir_store_memory_ratio", "Memory used by a Redis primary as a fraction of maxmemory. Absent without maxmemory.", []string{"shard"}, nil)
+)
 
 // Describe implements prometheus.Collector.
-func (processors) Describe(out chan<- *prometheus.Desc) { out <- processorTime }
+func (serverStats) Describe(out chan<- *prometheus.Desc) {
+	out <- cpuSeconds
+	out <- evictedKeys
+	out <- memoryRatio
+}
 
-// Collect implements prometheus.Collector. A shard that does not answer is left out.
-func (p processors) Collect(out chan<- prometheus.Metric) {
-	_ = p.client.ForEachMaster(context.Background(), func(ctx context.Context, shard *redis.Client) error {
-		info := shard.InfoMap(ctx, "cpu")
-		user, err := strconv.ParseFloat(info.Item("CPU", "used_cpu_user"), 64)
-		system, _ := strconv.ParseFloat(info.Item("CPU", "used_cpu_sys"), 64) // comes with the other
-		if err == nil {
-			out <- prometheus.MustNewConstMetric(processorTime, prometheus.CounterValue, user+system, shard.Options().Addr)
+// Collect implements prometheus.Collector. It omits what a server does not report.
+func (s serverStats) Collect(out chan<- prometheus.Metric) {
+	_ = s.client.ForEachMaster(context.Background(), func(ctx context.Context, server *redis.Client) error {
+		info, addr := server.InfoMap(ctx), server.Options().Addr
+		number := func(section, field string) (float64, bool) {
+			n, err := strconv.ParseFloat(info.Item(section, field), 64)
+			return n, err == nil
+		}
+		if user, ok := number("CPU", "used_cpu_user"); ok {
+			system, _ := number("CPU", "used_cpu_sys")
+			out <- prometheus.MustNewConstMetric(cpuSeconds, prometheus.CounterValue, user+system, addr)
+		}
+		if evicted, ok := number("Stats", "evicted_keys"); ok {
+			out <- prometheus.MustNewConstMetric(evictedKeys, prometheus.CounterValue, evicted, addr)
+		}
+		if limit, _ := number("Memory", "maxmemory"); limit > 0 {
+			used, _ := number("Memory", "used_memory")
+			out <- prometheus.MustNewConstMetric(memoryRatio, prometheus.GaugeValue, used/limit, addr)
 		}
 		return nil
 	})

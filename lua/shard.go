@@ -2,16 +2,13 @@ package lua
 
 import (
 	"context"
-	"crypto/tls"
 	"errors"
 	"fmt"
 	"log/slog"
-	"net"
 	"runtime"
 	"slices"
 	"sync"
 	"sync/atomic"
-	"syscall"
 	"time"
 
 	"github.com/redis/go-redis/v9"
@@ -22,8 +19,9 @@ import (
 )
 
 const (
-	// pipelineTimeout ends a pipeline that has no answer. Who waited for it has left by then.
+	// pipelineTimeout ends a pipeline that gets no reply. Its callers have timed out by then.
 	pipelineTimeout = time.Second
+	dialTimeout     = pipelineTimeout / 2
 	// probeEvery is how often a call may try a shard that failed.
 	probeEvery = 100 * time.Millisecond
 	// maxLooks at a pipeline within the deadline. Counted so, the time does not go on while this node is paused.
@@ -32,21 +30,25 @@ const (
 	eachLook = 50
 	// maxPipeline keeps the first command of a pipeline from waiting long for the last.
 	maxPipeline = 256
+	// keyErrorLogInterval limits how often a shard logs errors that concern a single key.
+	keyErrorLogInterval = 10 * time.Second
 )
-
-var errSilent = errors.New("the shard does not answer")
 
 // call is one command.
 type call struct {
 	*redis.Cmd
 	key   string
 	shard *shard
+	// sentTo is the server that the last attempt may have reached; nil if it certainly reached none.
+	sentTo *shard
 	// patient calls give something back, and outlast a silence.
 	patient bool
 	since   time.Time
 	missing *sync.WaitGroup // of all calls of one caller
 	ended   atomic.Bool
-	err     error // why it has no answer
+	// err is why the call has no reply. It wraps quota.ErrUnavailable, and also
+	// quota.ErrNotApplied if the call certainly changed nothing. A nil reply is no error.
+	err error
 }
 
 func newCall(ctx context.Context, key string, args ...any) *call {
@@ -72,26 +74,30 @@ func (c *call) end(err error) {
 // the last one was under way: pipelines grow with the load, and no timer holds a
 // command back.
 //
-// When Redis has a pipeline for longer than the store's deadline, whoever waits for
-// the shard fails, and whoever comes fails at once, until it answers again.
+// When Redis has a pipeline for longer than the store's deadline, or refuses it, the
+// circuit breaker opens: calls fail at once until a probe succeeds.
 type shard struct {
 	store *Store
 	addr  string
 
-	mu       sync.Mutex
-	waiting  []*call
-	underWay []*call // the pipeline; nil when no goroutine sends what waits
-	server   *shard  // that was asked, another one when the key has moved; nil while nobody is
-	look     *time.Timer
-	looks    int       // in a row that found Redis asked, and nothing from it
-	closed   time.Time // until then calls fail at once; zero when the shard answers
+	mu        sync.Mutex
+	waiting   []*call
+	underWay  []*call // the pipeline; nil when no goroutine sends what waits
+	server    *shard  // that was asked, another one when the key has moved; nil while nobody is
+	look      *time.Timer
+	looks     int       // in a row that found Redis asked, and nothing from it
+	openUntil time.Time // of the circuit breaker; zero while the shard is healthy
 
-	failed  bool // the last pipeline; only serve looks
-	connsMu sync.Mutex
-	conns   []syscall.RawConn
+	// Only the goroutine in serve uses these two.
+	failed         bool // the last pipeline
+	keyErrorLogged time.Time
+
+	socketsMu sync.Mutex
+	sockets   []socket
 }
 
-// do runs each command on the shard of its key. Calls without an answer have an err, and one is returned.
+// do runs each command on the shard of its key. Each failed call has an err. One of them
+// is returned, which wraps quota.ErrNotApplied only if all of them do.
 func (s *Store) do(ctx context.Context, calls ...*call) (err error) {
 	span := trace.Start(ctx, "redis")
 	defer span.End()
@@ -104,7 +110,7 @@ func (s *Store) do(ctx context.Context, calls ...*call) (err error) {
 	}
 	missing.Wait()
 	for _, c := range calls {
-		if c.err != nil {
+		if c.err != nil && (err == nil || errors.Is(err, quota.ErrNotApplied)) {
 			err = c.err
 		}
 	}
@@ -138,12 +144,12 @@ func (s *Store) shard(addr string) *shard {
 func (s *shard) add(c *call) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if busy := s.underWay != nil; !s.closed.IsZero() && !(c.patient && busy) {
-		if c.since.Before(s.closed) {
-			c.end(errSilent)
+	if busy := s.underWay != nil; !s.openUntil.IsZero() && !(c.patient && busy) {
+		if c.since.Before(s.openUntil) {
+			c.end(errBreakerOpen)
 			return
 		}
-		s.closed = c.since.Add(probeEvery)
+		s.openUntil = c.since.Add(probeEvery)
 	}
 	s.waiting = append(s.waiting, c)
 	if s.underWay == nil {
@@ -155,22 +161,22 @@ func (s *shard) add(c *call) {
 // serve sends what waits until nothing does.
 func (s *shard) serve() {
 	for calls := s.next(); calls != nil; calls = s.next() {
-		again, err := s.store.send(calls)
+		again, err := s.send(calls)
 		s.mu.Lock()
 		s.waiting = append(s.waiting, again...)
-		if s.closed = (time.Time{}); err != nil {
-			s.closed = time.Now().Add(probeEvery)
+		if s.openUntil = (time.Time{}); err != nil {
+			s.openUntil = time.Now().Add(probeEvery)
 		}
 		s.mu.Unlock()
-		for _, c := range calls { // now, so that who has an answer finds the shard up
+		for _, c := range calls { // now, so that a caller with a reply finds the breaker closed
 			if !slices.Contains(again, c) {
-				c.end(c.Err())
+				c.end(c.outcome())
 			}
 		}
 		if failed := err != nil; failed && !s.failed {
-			slog.Warn("redis fails", "shard", s.addr, "error", err)
+			slog.Warn("redis is unavailable", "shard", s.addr, "error", err)
 		} else if s.failed && !failed {
-			slog.Info("redis is back", "shard", s.addr)
+			slog.Info("redis has recovered", "shard", s.addr)
 		}
 		s.failed = err != nil
 	}
@@ -212,110 +218,68 @@ func (s *shard) listen() {
 		s.look.Reset(s.store.deadline / maxLooks)
 		return
 	}
-	s.closed = time.Now().Add(time.Hour) // until the pipeline ends: a new connection may hold it up for seconds
-	for _, c := range slices.Concat(s.underWay, s.waiting) {
+	s.openUntil = time.Now().Add(time.Hour) // until the pipeline ends: a new connection may hold it up for seconds
+	timeOut(s.waiting, errQueuedTimeout)    // next drops them
+	timeOut(s.underWay, errTimeout)
+}
+
+func timeOut(calls []*call, err error) {
+	for _, c := range calls {
 		if !c.patient {
-			c.end(errSilent)
+			c.end(err)
 		}
 	}
 }
 
-// unread says that something came from Redis that this node has not read yet.
-func (s *shard) unread() (some bool) {
-	s.connsMu.Lock()
-	defer s.connsMu.Unlock()
-	s.conns = slices.DeleteFunc(s.conns, func(c syscall.RawConn) bool {
-		return c.Control(func(fd uintptr) { some = some || readable(fd) }) != nil // it is closed
-	})
-	return some
-}
-
-// send runs calls as one pipeline. It returns those that Redis refused without
-// running them, and an error when none of the others got through.
-func (s *Store) send(calls []*call) (again []*call, failure error) {
-	ctx := context.Background()
-	pipe := s.client.Pipeline()
+// send runs calls as one pipeline. It returns the calls to retry, which Redis did not
+// run, and an error if the shard as a whole failed.
+func (s *shard) send(calls []*call) (again []*call, failure error) {
+	ctx, store := context.Background(), s.store
+	pipe := store.client.Pipeline()
 	for _, c := range calls {
 		_ = pipe.Process(ctx, c) // cannot fail: it only queues
 	}
 	start := time.Now()
 	_, _ = pipe.Exec(ctx) // each command has its own error
-	s.metrics.commands.Add(float64(len(calls)))
-	s.metrics.seconds.Observe(time.Since(start).Seconds())
+	store.metrics.commands.Add(float64(len(calls)))
+	store.metrics.seconds.Observe(time.Since(start).Seconds())
 
-	through := false
+	var served, demoted bool
 	for _, c := range calls {
-		err := c.Err()
-		noScript := redis.HasErrorPrefix(err, "NOSCRIPT")
-		// Some keys of the call are on their way to another shard.
-		if noScript || redis.IsTryAgainError(err) && time.Since(c.since) < s.deadline {
+		switch err := c.Err(); {
+		case err == nil, errors.Is(err, redis.Nil):
+			served = true
+		case redis.HasErrorPrefix(err, "NOSCRIPT"):
 			args := slices.Clone(c.Args())
-			if noScript {
-				args[0], args[1] = "eval", sources[args[1]] // runs it and loads it
-			}
+			args[0], args[1] = "eval", sources[args[1]] // runs it and loads it
 			c.Cmd = redis.NewCmd(ctx, args...)
 			again = append(again, c)
-			continue
-		}
-		if err != nil {
+		case redis.IsTryAgainError(err) && time.Since(c.since) < store.deadline: // its slot is migrating
+			again = append(again, c)
+		case c.failedByKey():
+			served = true
+			s.reportKeyError(c)
+		case redis.IsReadOnlyError(err) && c.sentTo != nil:
+			// The address now leads to a new primary, but open connections still lead to the old one.
+			c.sentTo.disconnect()
+			failure, demoted = err, true
+		default:
 			failure = err
 		}
-		through = through || err == nil
 	}
-	if through || failure == nil {
-		s.known.Store(true)
+	// A replica serves the calls that write nothing, which does not make it healthy.
+	if failure == nil || served && !demoted {
+		store.known.Store(true)
 		return again, nil
 	}
-	s.client.ReloadState(ctx) // in the background: a replica may have taken over
+	store.client.ReloadState(ctx) // in the background: a replica may have taken over
 	return again, failure
 }
 
-// DialHook remembers the connections of a server. Together with the next two, it makes a shard a hook of its client.
-func (s *shard) DialHook(next redis.DialHook) redis.DialHook {
-	return func(ctx context.Context, network, addr string) (net.Conn, error) {
-		conn, err := next(ctx, network, addr)
-		inner := conn
-		if t, ok := conn.(*tls.Conn); ok {
-			inner = t.NetConn()
-		}
-		if c, ok := inner.(syscall.Conn); ok {
-			if raw, err := c.SyscallConn(); err == nil {
-				s.unread() // forgets those that are closed
-				s.connsMu.Lock()
-				defer s.connsMu.Unlock()
-				s.conns = append(s.conns, raw)
-			}
-		}
-		return conn, err
-	}
-}
-
-// ProcessPipelineHook notes when this server is asked, and when it has answered.
-func (s *shard) ProcessPipelineHook(next redis.ProcessPipelineHook) redis.ProcessPipelineHook {
-	return func(ctx context.Context, cmds []redis.Cmder) error {
-		if c, ok := cmds[0].(*call); ok {
-			c.shard.ask(s)
-			defer c.shard.ask(nil)
-		}
-		return next(ctx, cmds)
-	}
-}
-
-func (s *shard) ask(server *shard) {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	s.server, s.looks = server, 0
-}
-
-// ProcessHook lets a server that is no cluster pass for one with a single node.
-func (s *shard) ProcessHook(next redis.ProcessHook) redis.ProcessHook {
-	return func(ctx context.Context, cmd redis.Cmder) error {
-		err := next(ctx, cmd)
-		if slots, ok := cmd.(*redis.ClusterSlotsCmd); ok && redis.HasErrorPrefix(err, "This instance has cluster support disabled") {
-			slots.SetErr(nil)
-			slots.SetVal([]redis.ClusterSlot{{End: 16383, Nodes: []redis.ClusterNode{{Addr: s.addr}}}})
-			return nil
-		}
-		return err
+func (s *shard) reportKeyError(c *call) {
+	s.store.metrics.keyErrors.Inc()
+	if time.Since(s.keyErrorLogged) >= keyErrorLogInterval {
+		s.keyErrorLogged = time.Now()
+		slog.Warn("redis rejected a command", "shard", c.sentTo.addr, "key", c.key, "error", c.Err())
 	}
 }

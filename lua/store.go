@@ -5,6 +5,7 @@ import (
 	"cmp"
 	"context"
 	"crypto/tls"
+	"errors"
 	"net"
 	"slices"
 	"sync"
@@ -19,24 +20,29 @@ import (
 
 // Options say where Redis is.
 type Options struct {
-	// Addrs are host:port of one server, or of some nodes of a cluster, which lead to the others.
+	// Addrs are host:port of a standalone server, of some nodes of a cluster, or of the Sentinels.
 	Addrs              []string
 	Username, Password string
 	// TLS is nil for plain connections.
 	TLS *tls.Config
-	// Deadline is how long a shard may say nothing before those who wait for it fail; 0 is 5 ms.
+	// Deadline is how long calls wait for a reply from a shard; 0 is 5 ms.
 	Deadline time.Duration
-	// Dialer reaches a server inside this process; nil is TCP.
+	// Dialer opens connections in place of TCP and the TLS option; it may be nil.
 	Dialer func(ctx context.Context, network, addr string) (net.Conn, error)
+	// DB is the database number. A cluster has only database 0.
+	DB int
+	// Sentinel is set if Addrs are Sentinels. TLS and Dialer apply to them too.
+	Sentinel *Sentinel
 }
 
 // Store is a Redis server or cluster. It needs none to start, and fails with
 // quota.ErrUnavailable until there is one. Safe for concurrent use.
 type Store struct {
-	client   *redis.ClusterClient
-	deadline time.Duration
-	metrics  metrics
-	known    atomic.Bool // the client knows the cluster, and says without asking where keys live
+	client    *redis.ClusterClient
+	sentinels *sentinels // nil without Sentinel
+	deadline  time.Duration
+	metrics   metrics
+	known     atomic.Bool // the client knows the cluster, and says without asking where keys live
 
 	mu     sync.Mutex
 	shards map[string]*shard // by address; "" serves until the cluster is known
@@ -47,16 +53,28 @@ type Store struct {
 func New(o Options, reg prometheus.Registerer) *Store {
 	logging.Disable() // all that go-redis has to say comes back as errors
 	s := &Store{deadline: cmp.Or(o.Deadline, 5*time.Millisecond), metrics: newMetrics(reg), shards: map[string]*shard{}}
-	s.client = redis.NewClusterClient(&redis.ClusterOptions{
+	options := &redis.ClusterOptions{
 		// The client appends to Addrs. It must send nothing twice: see call.NoRetry.
 		Addrs: slices.Clone(o.Addrs), MaxRetries: -1, MinRetryBackoff: -1, DialerRetries: 1,
 		Username: o.Username, Password: o.Password, TLSConfig: o.TLS, Dialer: o.Dialer,
-		DialTimeout: pipelineTimeout / 2, ReadTimeout: pipelineTimeout, Protocol: 2,
+		DialTimeout: dialTimeout, ReadTimeout: pipelineTimeout, Protocol: 2,
 		MaintNotificationsConfig: &maintnotifications.Config{Mode: maintnotifications.ModeDisabled},
-	})
+		NewClient: func(server *redis.Options) *redis.Client {
+			server.DB = o.DB
+			if o.Sentinel != nil {
+				server.Addr = server.NodeAddress // go-redis blanks a loopback host, which TLS needs
+			}
+			return redis.NewClient(server)
+		},
+	}
+	if o.Sentinel != nil {
+		s.sentinels = newSentinels(o)
+		options.Addrs, options.ClusterSlots, options.ClusterStateReloadInterval = nil, s.sentinels.slots, sentinelRefresh
+	}
+	s.client = redis.NewClusterClient(options)
 	s.client.OnNewNode(func(node *redis.Client) { node.AddHook(s.shard(node.Options().Addr)) })
 	if reg != nil {
-		reg.MustRegister(processors{s.client})
+		reg.MustRegister(serverStats{s.client})
 	}
 	return s
 }
@@ -64,6 +82,9 @@ func New(o Options, reg prometheus.Registerer) *Store {
 // Close ends all connections. Calls under way fail.
 func (s *Store) Close() error {
 	err := s.client.Close()
+	if s.sentinels != nil {
+		err = errors.Join(err, s.sentinels.close())
+	}
 	s.work.Wait()
 	return err
 }

@@ -1,0 +1,62 @@
+package lua
+
+import (
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/redis/go-redis/v9"
+
+	"github.com/weirhq/weir/quota"
+)
+
+var (
+	errDial          = errors.New("cannot connect")
+	errTimeout       = errors.New("no reply within the store deadline")
+	errQueuedTimeout = notApplied(errTimeout)
+	errBreakerOpen   = notApplied(errors.New("the shard's circuit breaker is open"))
+)
+
+func notApplied(err error) error { return fmt.Errorf("%w: %w", quota.ErrNotApplied, err) }
+
+// refusals are the error codes with which Redis rejects a command because of the
+// server's state. A script receives them before its first write or not at all.
+var refusals = []string{
+	"ASK", "BUSY", "CLUSTERDOWN", "DENIED", "LOADING", "MASTERDOWN", "MISCONF", "MOVED",
+	"NOAUTH", "NOPERM", "NOREPLICAS", "OOM", "READONLY", "WRONGPASS",
+}
+
+// isReply reports whether err is an error reply from Redis, as opposed to a network error.
+func isReply(err error) bool {
+	var reply redis.Error
+	return errors.As(err, &reply)
+}
+
+func isRefusal(err error) bool {
+	if !isReply(err) {
+		return false
+	}
+	return redis.IsMaxClientsError(err) || slices.ContainsFunc(refusals, func(code string) bool {
+		// Redis 6 quotes the reply to a script's command inside a generic error.
+		return redis.HasErrorPrefix(err, code+" ") || strings.Contains(err.Error(), " -"+code+" ")
+	})
+}
+
+// outcome returns the error for the caller of a call whose pipeline has finished.
+func (c *call) outcome() error {
+	err := c.Err()
+	switch {
+	case err == nil, errors.Is(err, redis.Nil):
+		return nil
+	case c.sentTo == nil, isRefusal(err), redis.IsTryAgainError(err):
+		return notApplied(err)
+	}
+	return err
+}
+
+// failedByKey reports whether a healthy server rejected this call alone, for example
+// with WRONGTYPE or a script error. Redis keeps a failed script's earlier writes.
+func (c *call) failedByKey() bool {
+	return c.sentTo != nil && isReply(c.Err()) && !isRefusal(c.Err())
+}

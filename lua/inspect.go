@@ -1,0 +1,68 @@
+package lua
+
+import (
+	"context"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+	"sync"
+	"time"
+
+	"github.com/redis/go-redis/v9"
+
+	"github.com/weirhq/weir/quota"
+)
+
+// Primary is the state of one Redis primary, for diagnosis.
+type Primary struct {
+	Addr string
+	// Err is set if the server does not run scripts. The fields below are then empty.
+	Err error
+	// RoundTrip is the fastest of several script calls.
+	RoundTrip time.Duration
+	// ClockOffset is how far the server's clock is ahead of this process's.
+	ClockOffset time.Duration
+	// Settings holds the fields of INFO and the cluster-* parameters, as far as the server permits reading them.
+	Settings map[string]string
+}
+
+// Inspect examines every primary and returns them sorted by address. It writes nothing.
+func (s *Store) Inspect(ctx context.Context) ([]Primary, error) {
+	var (
+		mu        sync.Mutex
+		primaries []Primary
+	)
+	err := s.client.ForEachMaster(ctx, func(ctx context.Context, server *redis.Client) error {
+		p := inspect(ctx, server)
+		mu.Lock()
+		defer mu.Unlock()
+		primaries = append(primaries, p)
+		return nil
+	})
+	if err != nil {
+		return nil, fmt.Errorf("redis: %w: %w", quota.ErrUnavailable, err)
+	}
+	slices.SortFunc(primaries, func(a, b Primary) int { return strings.Compare(a.Addr, b.Addr) })
+	return primaries, nil
+}
+
+func inspect(ctx context.Context, server *redis.Client) Primary {
+	p := Primary{Addr: server.Options().Addr, Settings: map[string]string{}}
+	for i := range 5 {
+		start := time.Now()
+		micros, err := server.Eval(ctx, `local t = redis.call('TIME') return t[1] * 1e6 + t[2]`, nil).Int64()
+		if err != nil {
+			return Primary{Addr: p.Addr, Err: err}
+		}
+		if took := time.Since(start); i == 0 || took < p.RoundTrip {
+			p.RoundTrip, p.ClockOffset = took, time.UnixMicro(micros).Sub(start.Add(took/2))
+		}
+	}
+	// Managed services often forbid CONFIG, and some forbid INFO.
+	for _, section := range server.InfoMap(ctx).Val() {
+		maps.Copy(p.Settings, section)
+	}
+	maps.Copy(p.Settings, server.ConfigGet(ctx, "cluster-*").Val())
+	return p
+}
