@@ -48,15 +48,11 @@ down:
 chaos: image images ## break what `make up` starts in every way, and write docs/chaos.md (20 minutes)
 	chaos/all.sh >docs/chaos.md
 
-fuzz: ## fuzz each parser for a minute
-	go test -run '^$$' -fuzz '^FuzzParse$$' -fuzztime 1m ./quota
-	go test -run '^$$' -fuzz '^FuzzClient$$' -fuzztime 1m ./headers
+fuzz: ## run every fuzz target for FUZZTIME (default 1m)
+	@scripts/fuzz.sh $(FUZZTIME)
 
 lint: ## run go vet, gofmt and golangci-lint
 	@scripts/lint.sh $(GOLANGCI_LINT_VERSION)
-
-lines: ## count lines of code by folder beside the design
-	@scripts/lines.sh
 
 generate: ## write gen/ from proto/
 	scripts/generate.sh

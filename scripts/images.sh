@@ -78,7 +78,7 @@ build() {
 		say "$tag is up to date"
 		return
 	fi
-	: "${BASE:=$(base)}"
+	BASE=${BASE:-$(base)}
 	say "building $tag on $BASE"
 	local log
 	log=$(mktemp)

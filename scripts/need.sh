@@ -1,5 +1,8 @@
 # Source this file.
 #
+# Debian installs servers in sbin, which is not in the PATH of ordinary users.
+PATH=$PATH:/usr/sbin
+
 # need COMMAND PACKAGE... makes sure that a command is there.
 need() {
 	local command=$1
@@ -11,7 +14,7 @@ need() {
 		# Servers are for scripts to start, not for the system.
 		local policy=/usr/sbin/policy-rc.d mine=
 		[ -e $policy ] || { mine=$policy && printf '#!/bin/sh\nexit 101\n' >$policy && chmod +x $policy; }
-		DEBIAN_FRONTEND=noninteractive apt-get install -y -qq --no-install-recommends "$@" >&2
+		DEBIAN_FRONTEND=noninteractive apt-get -o DPkg::Lock::Timeout=300 install -y -qq --no-install-recommends "$@" >&2
 		[ -z "$mine" ] || rm -f "$mine"
 	else
 		echo "$command is missing; install it (Debian: apt-get install $*) and run this again" >&2

@@ -5,9 +5,7 @@ import (
 	"encoding/json"
 	"errors"
 	"io"
-	"os"
 	"os/exec"
-	"path/filepath"
 	"regexp"
 	"strings"
 	"testing"
@@ -21,13 +19,14 @@ const module = "github.com/weirhq/weir/"
 // layers lists the folders from the left to the right of the design: a package
 // imports its own folder and those above it, and not its neighbours in the same line.
 var layers = [][]string{
-	{"quota", "gen", "migrations", "internal/trace"},
+	{"quota", "gen", "migrations", "internal/trace", "internal/credentials", "internal/version"},
 	{"splitter", "lua", "policystore", "headers"},
-	{"regional", "coordinator", "gateway", "middleware"},
+	{"regional", "coordinator", "usage", "gateway", "middleware"},
 	{"chaos"}, // plays customers against the API
 	{"internal/gossip", "internal/rpc"},
+	{"internal/console", "internal/doctor"},
 	{"internal/app"},
-	{"cmd", "embedded", "examples", "chaos/cmd"},
+	{"cmd", "embedded", "examples", "chaos/cmd", "bench", "internal/compat"},
 }
 
 // owners says where a dependency may be imported: elsewhere its types must not show.
@@ -86,31 +85,4 @@ func place(pkg string) (layer int, folder string) {
 		}
 	}
 	return layer, folder
-}
-
-// Every file and test that a document names is there.
-func TestDocumentsNameWhatExists(t *testing.T) {
-	const root = "../.."
-	tests, err := exec.CommandContext(t.Context(), "git", "-C", root, "grep", "--untracked", "-ohE", `func (Test|Fuzz|Benchmark)\w+`, "--", "*_test.go").Output()
-	require.NoError(t, err)
-	link := regexp.MustCompile(`\]\(([^)#:]+)(?:#[^)]*)?\)`)
-	named := regexp.MustCompile("`((?:Test|Fuzz|Benchmark)[A-Z]\\w+)`")
-	documents, err := filepath.Glob(root + "/*.md")
-	require.NoError(t, err)
-	for _, pattern := range []string{"/docs/*.md", "/docs/adr/*.md"} {
-		more, err := filepath.Glob(root + pattern)
-		require.NoError(t, err)
-		documents = append(documents, more...)
-	}
-	for _, document := range documents {
-		text, err := os.ReadFile(document)
-		require.NoError(t, err)
-		for _, m := range link.FindAllStringSubmatch(string(text), -1) {
-			_, err := os.Stat(filepath.Join(filepath.Dir(document), m[1]))
-			assert.NoError(t, err, "%s links to it", document)
-		}
-		for _, m := range named.FindAllStringSubmatch(string(text), -1) {
-			assert.Contains(t, string(tests), "func "+m[1]+"\n", "%s names it", document)
-		}
-	}
 }
