@@ -1,11 +1,13 @@
 package rpc
 
 import (
+	"bytes"
 	"context"
 	"fmt"
 	"io"
 	"net/http"
 	"strconv"
+	"time"
 
 	"connectrpc.com/connect"
 	"google.golang.org/protobuf/proto"
@@ -13,8 +15,12 @@ import (
 	"github.com/weirhq/weir/quota"
 )
 
-// plainSize in bytes is taken for granted, before it has arrived.
-const plainSize = 1 << 20
+const (
+	// plainSize is the largest body, in bytes, that is decoded without counting its elements first.
+	plainSize = 128 << 10
+	// maxTimeoutDigits is set by the Connect protocol.
+	maxTimeoutDigits = 10
+)
 
 // message is a pointer to a generated type.
 type message[T any] interface {
@@ -24,29 +30,37 @@ type message[T any] interface {
 
 var errorWriter = connect.NewErrorWriter()
 
-// Unary answers the plain calls of Connect, one message in and one out, and leaves
-// others to next: large or compressed ones, JSON and gRPC. Connect's own handler can do all of
-// them, and takes a tenth of a check's time for it.
-//
-// A caller's timeout needs no look at its header: who stops waiting hangs up.
+// Unary is a fast path for small, uncompressed Connect calls in binary protobuf, which
+// saves a tenth of a check's time. Everything else goes to next, Connect's own handler.
+// That includes malformed calls, so both give the same answers.
 func Unary[Q, R any, PQ message[Q], PR message[R]](call func(context.Context, PQ) (PR, error), next http.Handler) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		if r.Method != http.MethodPost || r.Header.Get("Content-Type") != "application/proto" || r.Header.Get("Content-Encoding") != "" ||
-			r.ContentLength < 0 || r.ContentLength > plainSize {
+		if !plainCall(r) {
 			next.ServeHTTP(w, r)
 			return
 		}
-		var response PR
+		ctx := r.Context()
+		if timeout := r.Header.Get("Connect-Timeout-Ms"); timeout != "" {
+			ms, err := strconv.ParseInt(timeout, 10, 64)
+			if err != nil || ms <= 0 || len(timeout) > maxTimeoutDigits {
+				next.ServeHTTP(w, r)
+				return
+			}
+			var cancel context.CancelFunc
+			ctx, cancel = context.WithTimeout(ctx, time.Duration(ms)*time.Millisecond)
+			defer cancel()
+		}
 		in, request := make([]byte, r.ContentLength), PQ(new(Q))
-		_, err := io.ReadFull(r.Body, in)
-		if err == nil {
-			err = proto.Unmarshal(in, request)
+		if _, err := io.ReadFull(r.Body, in); err != nil {
+			_ = errorWriter.Write(w, r, ToConnect(fmt.Errorf("%w: read the request body: %w", quota.ErrInvalid, err)))
+			return
 		}
-		if err != nil {
-			err = fmt.Errorf("%w: this is no message of this call: %w", quota.ErrInvalid, err)
-		} else {
-			response, err = call(r.Context(), request)
+		if proto.Unmarshal(in, request) != nil {
+			r.Body = io.NopCloser(bytes.NewReader(in))
+			next.ServeHTTP(w, r)
+			return
 		}
+		response, err := call(ctx, request)
 		if err != nil {
 			_ = errorWriter.Write(w, r, ToConnect(err)) // the caller is gone when it fails
 			return
@@ -56,4 +70,11 @@ func Unary[Q, R any, PQ message[Q], PR message[R]](call func(context.Context, PQ
 		w.Header()["Content-Length"] = []string{strconv.Itoa(len(out))}
 		_, _ = w.Write(out)
 	})
+}
+
+func plainCall(r *http.Request) bool {
+	version := r.Header.Get("Connect-Protocol-Version")
+	return r.Method == http.MethodPost && (version == "" || version == "1") &&
+		r.Header.Get("Content-Type") == "application/proto" && r.Header.Get("Content-Encoding") == "" &&
+		r.ContentLength >= 0 && r.ContentLength <= plainSize
 }
