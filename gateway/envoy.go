@@ -126,16 +126,23 @@ func describe(domain string, entries []*commonv3.RateLimitDescriptor_Entry) (att
 	for i, name := range names {
 		attributes[name] = values[i]
 	}
-	attributes["domain"], attributes["descriptor"] = domain, strings.Join(names, ",")
+	attributes["domain"], attributes["descriptor"] = domain, descriptorName(keys)
 	headers.Fit(attributes)
 	return attributes, settle
 }
 
-// attributeNames tells entries of the same key apart: generic_key, generic_key2.
-func attributeNames(keys []string) []string {
+// descriptorName returns the descriptor attribute: the entry keys, separated by commas.
+func descriptorName(keys []string) string { return strings.Join(numbered(keys), ",") }
+
+// attributeNames returns the attribute that holds each entry. An entry named domain or
+// descriptor becomes domain2 or descriptor2, since those attributes are taken.
+func attributeNames(keys []string) []string { return numbered(keys, "domain", "descriptor") }
+
+// numbered tells equal keys apart: generic_key, generic_key2.
+func numbered(keys []string, taken ...string) []string {
 	names := slices.Clone(keys)
 	for i, key := range keys {
-		for n := 2; slices.Contains(names[:i], names[i]); n++ {
+		for n := 2; slices.Contains(names[:i], names[i]) || slices.Contains(taken, names[i]); n++ {
 			names[i] = key + strconv.Itoa(n)
 		}
 	}

@@ -1,14 +1,8 @@
 package headers
 
 import (
-	"cmp"
-	"crypto/sha256"
-	"encoding/hex"
-	"maps"
-	"net/http"
+	"fmt"
 	"net/netip"
-	"net/url"
-	"path"
 	"slices"
 	"strings"
 )
@@ -16,7 +10,28 @@ import (
 // Proxies are the networks of the proxies whose X-Forwarded-For is believed.
 type Proxies []netip.Prefix
 
-// Private are the networks that nobody on the Internet can send from.
+// ParseProxies reads networks in CIDR notation and single addresses.
+func ParseProxies(list []string) (Proxies, error) {
+	var proxies Proxies
+	for _, text := range list {
+		text = strings.TrimSpace(text)
+		network, err := netip.ParsePrefix(text)
+		if err != nil {
+			ip, err := netip.ParseAddr(text)
+			if err != nil {
+				return nil, fmt.Errorf("%q must be an IP address or a network, for example 10.0.0.0/8", text)
+			}
+			network = netip.PrefixFrom(ip, ip.BitLen())
+		}
+		if network = network.Masked(); network.Addr().Is4In6() { // addresses are compared unmapped
+			network = netip.PrefixFrom(network.Addr().Unmap(), network.Bits()-96)
+		}
+		proxies = append(proxies, network)
+	}
+	return proxies, nil
+}
+
+// Private holds the loopback and private networks.
 var Private = Proxies{
 	netip.MustParsePrefix("127.0.0.0/8"), netip.MustParsePrefix("::1/128"),
 	netip.MustParsePrefix("10.0.0.0/8"), netip.MustParsePrefix("172.16.0.0/12"),
@@ -70,43 +85,4 @@ func parse(s string) (netip.Addr, bool) {
 	}
 	ip = ip.Unmap().WithZone("")
 	return ip, err == nil && !ip.IsUnspecified()
-}
-
-// Attributes are what a check needs to know of an HTTP request: route, as in
-// "POST /auth/login", ip, and apiKey where there is one. The key stands in
-// X-API-Key or is the bearer token; the attribute holds the first 16 hex digits
-// of its SHA-256, so that the secret itself goes no further. known are attributes
-// that somebody trustworthy adds.
-func Attributes(method, uri string, h http.Header, client string, known map[string]string) map[string]string {
-	// Another spelling of the same path must not be another route, nor one of the same key another key.
-	uri, _, _ = strings.Cut(uri, "#")
-	if u, err := url.ParseRequestURI(uri); err == nil {
-		uri = path.Clean(u.Path)
-	}
-	a := map[string]string{"route": method + " " + uri, "ip": client}
-	auth := h.Get("Authorization")
-	if key := cmp.Or(h.Get("X-Api-Key"), auth[strings.LastIndexAny(auth, " \t")+1:]); key != "" {
-		a["apiKey"] = HashAPIKey(key)
-	}
-	maps.Copy(a, known)
-	Fit(a)
-	return a
-}
-
-// HashAPIKey returns the apiKey attribute that gateways and the middleware send for
-// a raw key: the first 16 hex digits of its SHA-256.
-func HashAPIKey(raw string) string {
-	sum := sha256.Sum256([]byte(raw))
-	return hex.EncodeToString(sum[:8])
-}
-
-// maxValue is below what a node refuses.
-const maxValue = 1 << 10
-
-// Fit cuts and mends values that a node would refuse. Without an answer many let
-// a request pass, so nobody may bring that about by what he sends.
-func Fit(attributes map[string]string) {
-	for name, v := range attributes {
-		attributes[name] = strings.ToValidUTF8(v[:min(len(v), maxValue)], "?")
-	}
 }

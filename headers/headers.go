@@ -44,7 +44,7 @@ func OfQuota(name string, limit, remaining int64, period, untilReset time.Durati
 // Of describes a limit. When denied, wait is the time until the request fits, 0
 // when it never will.
 func Of(l *quota.Limit, remaining int64, denied bool, wait time.Duration) Policy {
-	p := Policy{Name: l.Policy.ID, Remaining: max(remaining, 0), Denied: denied, Reset: wait}
+	p := Policy{Name: l.Policy.ID, Unit: l.Policy.Unit, Remaining: max(remaining, 0), Denied: denied, Reset: wait}
 	switch {
 	case l.Policy.Algorithm == quota.Concurrency:
 		p.Quota, p.Unit = int64(l.Capacity), "concurrent-requests"
@@ -103,6 +103,7 @@ func For(policies []Policy, legacy bool) []*weirv1.Header {
 		return nil
 	}
 	slices.SortStableFunc(policies, tighter)
+	policies = distinct(policies)
 	limits, states := fields(policies)
 	h := []*weirv1.Header{{Name: "RateLimit-Policy", Value: limits}, {Name: "RateLimit", Value: states}}
 	first := &policies[0]
@@ -123,6 +124,18 @@ func For(policies []Policy, legacy bool) []*weirv1.Header {
 		h = append(h, &weirv1.Header{Name: "Retry-After", Value: string(appendInt(nil, first.reset()))})
 	}
 	return h
+}
+
+// distinct keeps the first item of each name. A policy appears more than once when a
+// request is counted under several API keys.
+func distinct(policies []Policy) []Policy {
+	for i := len(policies) - 1; i > 0; i-- {
+		name := policies[i].Name
+		if slices.ContainsFunc(policies[:i], func(p Policy) bool { return p.Name == name }) {
+			policies = slices.Concat(policies[:i], policies[i+1:])
+		}
+	}
+	return policies
 }
 
 // tighter puts denials first, of those the ones that no wait helps, then the

@@ -21,25 +21,50 @@ type Problem struct {
 	Policy string `json:"policy,omitempty"`
 	// RetryAfterSeconds is absent when no wait helps.
 	RetryAfterSeconds int64 `json:"retryAfterSeconds,omitempty"`
+	// Period of the quota that is used up, for example "month:2026-12".
+	Period string `json:"period,omitempty"`
+	// Attribute that the policy requires and the request lacks.
+	Attribute string `json:"attribute,omitempty"`
 }
 
-// Limited is the problem of a request that was denied.
+// Limited is the problem of a request that was denied. Its status is 429, and its code
+// is RATE_LIMITED, QUOTA_EXCEEDED or MISSING_KEY.
 func Limited(res *weirv1.CheckResponse) Problem {
+	var denial *weirv1.Decision
+	for _, d := range res.GetDecisions() {
+		if !d.GetAllowed() && !d.GetShadow() {
+			denial = d
+			break
+		}
+	}
 	p := Problem{
 		Type: "/errors/rate-limited", Title: "Too many requests", Status: http.StatusTooManyRequests,
 		Detail: "This request asks for more than the limit ever allows; make it smaller.", Code: "RATE_LIMITED",
-	}
-	for _, d := range res.GetDecisions() {
-		if !d.GetAllowed() && !d.GetShadow() {
-			p.Policy = d.GetPolicy()
-			break
-		}
+		Policy: denial.GetPolicy(),
 	}
 	if ms := res.GetRetryAfterMs(); ms > 0 {
 		p.RetryAfterSeconds = seconds(time.Duration(ms) * time.Millisecond)
 		p.Detail = "Try again in " + strconv.FormatInt(p.RetryAfterSeconds, 10) + " s."
 	}
+	switch {
+	case denial.GetMissingKey() != "":
+		p.Type, p.Title, p.Code = "/errors/missing-key", "Missing rate limit key", "MISSING_KEY"
+		p.Attribute = denial.GetMissingKey()
+		p.Detail = "The request has no " + p.Attribute + ", which the rate limit requires."
+	case denial.GetPeriod() != "" && denial.GetSource() != "failure-mode": // an outage says nothing about usage
+		p.Type, p.Title, p.Code = "/errors/quota-exceeded", "Quota exceeded", "QUOTA_EXCEEDED"
+		p.Period = denial.GetPeriod()
+		p.Detail = "The remaining quota does not cover this request, and waiting will not help."
+		if p.RetryAfterSeconds > 0 {
+			p.Detail = "The remaining quota does not cover this request. It resets in " + strconv.FormatInt(p.RetryAfterSeconds, 10) + " s."
+		}
+	}
 	return p
+}
+
+// Invalid is the problem of a request that cannot be counted as it was sent.
+func Invalid(detail string) Problem {
+	return Problem{Type: "/errors/invalid-request", Title: "Invalid request", Status: http.StatusBadRequest, Detail: detail, Code: "INVALID_REQUEST"}
 }
 
 // Unavailable is the problem of a request that no limit denied: there was no

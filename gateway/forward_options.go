@@ -1,0 +1,129 @@
+package gateway
+
+import (
+	"fmt"
+	"maps"
+	"net/http"
+	"net/url"
+	"strconv"
+	"strings"
+
+	"golang.org/x/net/http/httpguts"
+
+	weirv1 "github.com/weirhq/weir/gen/weir/v1"
+	"github.com/weirhq/weir/headers"
+)
+
+// forwardOptions is what a gateway's configuration says in the forward-auth path.
+type forwardOptions struct {
+	attributes map[string]string
+
+	keyHeader        string
+	costHeader       string
+	attributeHeaders map[string]string // by attribute
+	unitHeaders      map[string]string // by unit
+
+	legacy      bool
+	failOpen    bool
+	denyWith403 bool // for nginx, which accepts no 429 and drops the body
+	listedOnly  bool
+	// ineffective is a switch with an unknown value. It is still a valid attribute, so it is only logged.
+	ineffective string
+}
+
+func parseForwardOptions(text string) (*forwardOptions, error) {
+	query, err := url.ParseQuery(text)
+	if err != nil {
+		return nil, err
+	}
+	o := &forwardOptions{attributes: map[string]string{}, attributeHeaders: map[string]string{}, unitHeaders: map[string]string{}}
+	for name, values := range query {
+		name, value := strings.TrimSpace(name), values[0]
+		switch option, target, _ := strings.Cut(name, "."); {
+		case strings.EqualFold(name, "keyHeader"):
+			o.keyHeader = value
+		case strings.EqualFold(name, "costHeader"):
+			o.costHeader = value
+		case strings.EqualFold(option, "costHeader") && target != "":
+			o.unitHeaders[target] = value
+		case strings.EqualFold(option, "header") && target != "":
+			o.attributeHeaders[target] = value
+		default:
+			o.attributes[name] = value
+			continue
+		}
+		if len(values) > 1 || !httpguts.ValidHeaderFieldName(value) {
+			return nil, fmt.Errorf("%.100q must be given once and name one header, for example X-Api-Key", name)
+		}
+	}
+	o.legacy = o.switched("legacy", "true", "false")
+	o.failOpen = o.switched("undecided", "200", "503")
+	o.denyWith403 = o.switched("deny", "403", "429")
+	o.listedOnly = o.switched("trust", "listed", "private")
+	return o, nil
+}
+
+// switched reports whether a two-valued option is on.
+func (o *forwardOptions) switched(name, on, off string) bool {
+	value, given := o.attributes[name]
+	if given && value != on && value != off {
+		o.ineffective = name + "=" + value
+	}
+	return value == on
+}
+
+// check builds the check for the request that a gateway describes in h.
+func (o *forwardOptions) check(h http.Header, client string) (*weirv1.CheckRequest, error) {
+	known := maps.Clone(o.attributes)
+	for attribute, name := range o.attributeHeaders {
+		value, err := trustedHeader(h, name)
+		if err != nil {
+			return nil, err
+		}
+		if value != "" {
+			known[attribute] = value
+		}
+	}
+	attributes, err := headers.Request{
+		Method: h.Get("X-Forwarded-Method"), URI: h.Get("X-Forwarded-Uri"), Header: h,
+		Client: client, KeyHeader: o.keyHeader, Known: known,
+	}.Attributes()
+	if err != nil {
+		return nil, err
+	}
+	check := &weirv1.CheckRequest{Attributes: attributes, LegacyHeaders: o.legacy, Costs: map[string]int64{}}
+	if check.Cost, err = headerCost(h, o.costHeader); err != nil {
+		return nil, err
+	}
+	for unit, name := range o.unitHeaders {
+		cost, err := headerCost(h, name)
+		if err != nil {
+			return nil, err
+		}
+		if cost != nil {
+			check.Costs[unit] = *cost
+		}
+	}
+	return check, nil
+}
+
+// trustedHeader reads a header that the gateway sets. A second line can only be the client's.
+func trustedHeader(h http.Header, name string) (string, error) {
+	if len(h.Values(name)) > 1 {
+		return "", fmt.Errorf("header %s appears more than once; the gateway must replace the client's copy", name)
+	}
+	return h.Get(name), nil
+}
+
+// headerCost returns the cost in a header, or nil if the header is absent or empty.
+func headerCost(h http.Header, name string) (*int64, error) {
+	text, err := trustedHeader(h, name)
+	if text == "" {
+		return nil, err
+	}
+	cost, err := strconv.ParseInt(text, 10, 64)
+	if err != nil || cost < 0 {
+		return nil, fmt.Errorf("header %s must be a whole number, 0 or more", name)
+	}
+	return &cost, nil
+}

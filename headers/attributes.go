@@ -1,0 +1,167 @@
+package headers
+
+import (
+	"crypto/sha256"
+	"encoding/hex"
+	"fmt"
+	"maps"
+	"net/http"
+	"net/url"
+	"path"
+	"slices"
+	"strings"
+
+	"github.com/weirhq/weir/quota"
+)
+
+// Request is the part of an HTTP request that a check is made from.
+type Request struct {
+	Method, URI string
+	Header      http.Header
+	// Client is the caller's address, as Proxies.Client returns it.
+	Client string
+	// KeyHeader names the one header that holds the API key. When it is empty, both
+	// X-Api-Key and Authorization are read, and the request is counted under each key.
+	KeyHeader string
+	// Known holds attributes from a trusted source. They replace the derived ones.
+	Known map[string]string
+}
+
+// ErrTooManyKeys reports a request that cannot be counted under all its keys. Refuse it.
+var ErrTooManyKeys = fmt.Errorf("the request carries more than %d different API keys; send one", quota.MaxAPIKeys)
+
+// Attributes returns route (for example "POST /auth/login"), ip, apiKey if the request
+// has a key, and the known attributes. Keys are hashed with HashAPIKey.
+// With ErrTooManyKeys, the attributes hold the first keys only.
+func (r Request) Attributes() (map[string]string, error) {
+	attributes := map[string]string{"route": Route(r.Method, r.URI), "ip": r.Client}
+	var err error
+	if _, known := r.Known["apiKey"]; !known {
+		err = SetAPIKeys(attributes, r.keys())
+	}
+	maps.Copy(attributes, r.Known)
+	Fit(attributes)
+	return attributes, err
+}
+
+// Attributes is Request.Attributes without a KeyHeader and without the error.
+func Attributes(method, uri string, h http.Header, client string, known map[string]string) map[string]string {
+	attributes, _ := Request{Method: method, URI: uri, Header: h, Client: client, Known: known}.Attributes()
+	return attributes
+}
+
+// keys returns everything that the application might read as the request's key.
+func (r Request) keys() []string {
+	var keys []string
+	switch {
+	case r.KeyHeader == "":
+		keys = slices.Clone(r.Header.Values("X-Api-Key"))
+	case !strings.EqualFold(r.KeyHeader, "Authorization"):
+		return r.Header.Values(r.KeyHeader)
+	}
+	for _, line := range r.Header.Values("Authorization") {
+		keys = append(keys, Credentials(line)...)
+	}
+	return keys
+}
+
+// Credentials returns the key in an Authorization value, without the scheme. A malformed
+// value such as "Bearer a b" yields each word, because applications disagree on which counts.
+func Credentials(authorization string) []string {
+	words := strings.Fields(authorization)
+	if len(words) < 2 {
+		return words
+	}
+	if _, value, _ := strings.Cut(words[1], "="); strings.Trim(value, "=") != "" && !strings.EqualFold(words[0], "Bearer") {
+		return words[len(words)-1:] // a list of parameters, as in Digest
+	}
+	return words[1:]
+}
+
+// SetAPIKeys hashes a request's raw keys into apiKey and, if they differ, quota.OtherAPIKeys.
+// It skips empty keys, and returns ErrTooManyKeys after setting as many as fit.
+func SetAPIKeys(attributes map[string]string, keys []string) error {
+	hashes := make([]string, 0, quota.MaxAPIKeys)
+	for _, key := range keys {
+		hash := HashAPIKey(key)
+		if key == "" || slices.Contains(hashes, hash) {
+			continue
+		}
+		if len(hashes) == quota.MaxAPIKeys {
+			return ErrTooManyKeys
+		}
+		if hashes = append(hashes, hash); len(hashes) == 1 {
+			attributes["apiKey"] = hash
+		} else {
+			attributes[quota.OtherAPIKeys] = strings.Join(hashes[1:], ",")
+		}
+	}
+	return nil
+}
+
+// HashAPIKey returns the apiKey attribute that gateways and the middleware send for
+// a raw key: the first 16 hex digits of its SHA-256.
+func HashAPIKey(raw string) string {
+	sum := sha256.Sum256([]byte(raw))
+	return hex.EncodeToString(sum[:8])
+}
+
+// Route returns the route attribute of a request: its method and its decoded, cleaned
+// path. Different spellings of one path give the same route.
+func Route(method, uri string) string {
+	if end := strings.IndexAny(uri, "?#"); end >= 0 {
+		uri = uri[:end]
+	}
+	if _, rest, absolute := strings.Cut(uri, "://"); absolute && uri[0] != '/' {
+		_, uri, _ = strings.Cut(rest, "/")
+		uri = "/" + uri
+	}
+	if !strings.HasPrefix(uri, "/") {
+		return method + " " + uri
+	}
+	route := method + " " + path.Clean(unescape(uri))
+	if len(route) > maxValue {
+		return shortenSegments(route)
+	}
+	return route
+}
+
+// unescape decodes each segment of a path, leaving malformed segments as they are.
+func unescape(p string) string {
+	if decoded, err := url.PathUnescape(p); err == nil {
+		return decoded
+	}
+	segments := strings.Split(p, "/")
+	for i, segment := range segments {
+		if decoded, err := url.PathUnescape(segment); err == nil {
+			segments[i] = decoded
+		}
+	}
+	return strings.Join(segments, "/")
+}
+
+// shortenSegments keeps the shape of a long route. If Fit cut off its end instead,
+// a padded id would escape a policy on /users/{id}/posts.
+func shortenSegments(route string) string {
+	segments := strings.Split(route, "/")
+	for i, segment := range segments {
+		segments[i] = segment[:min(len(segment), maxSegment)]
+	}
+	return strings.Join(segments, "/")
+}
+
+// Lengths in bytes. maxValue is below what a node refuses.
+const (
+	maxValue   = 1 << 10
+	maxSegment = 64
+)
+
+// Fit truncates long values and replaces invalid UTF-8. A node would refuse such a
+// check, and a client must not be able to make its check fail.
+func Fit(attributes map[string]string) {
+	for name, v := range attributes {
+		if fitted := strings.ToValidUTF8(v[:min(len(v), maxValue)], "?"); fitted != v {
+			attributes[name] = fitted
+		}
+	}
+}
