@@ -3,6 +3,7 @@ package middleware
 import (
 	"context"
 	"net/http"
+	"net/url"
 	"strconv"
 
 	"google.golang.org/grpc"
@@ -10,61 +11,77 @@ import (
 	"google.golang.org/grpc/metadata"
 	"google.golang.org/grpc/peer"
 	"google.golang.org/grpc/status"
-
-	"github.com/weirhq/weir/headers"
 )
 
-// Unary is a grpc.UnaryServerInterceptor that asks before each call. Who is denied
-// gets RESOURCE_EXHAUSTED, with a google.rpc.RetryInfo and the pushback that clients obey.
+// Unary is a grpc.UnaryServerInterceptor that checks each call. A denied call gets
+// RESOURCE_EXHAUSTED, with a google.rpc.RetryInfo and retry pushback.
 func (l *Limiter) Unary(ctx context.Context, req any, info *grpc.UnaryServerInfo, next grpc.UnaryHandler) (any, error) {
-	done, err := l.call(ctx, info.FullMethod)
-	if err != nil {
+	a := l.admit(ctx, asRequest(ctx, info.FullMethod))
+	defer a.release()
+	if err := a.answerGRPC(ctx); err != nil {
 		return nil, err
 	}
-	defer done()
+	if l.config.Corrections {
+		ctx = a.attach(ctx)
+	}
 	return next(ctx, req)
 }
 
-// Stream is a grpc.StreamServerInterceptor that asks before each stream.
+// Stream is a grpc.StreamServerInterceptor that checks each stream when it opens.
 func (l *Limiter) Stream(server any, s grpc.ServerStream, info *grpc.StreamServerInfo, next grpc.StreamHandler) error {
-	done, err := l.call(s.Context(), info.FullMethod)
-	if err != nil {
+	a := l.admit(s.Context(), asRequest(s.Context(), info.FullMethod))
+	defer a.release()
+	if err := a.answerGRPC(s.Context()); err != nil {
 		return err
 	}
-	defer done()
+	if l.config.Corrections {
+		s = admittedStream{s, a}
+	}
 	return next(server, s)
 }
 
-func (l *Limiter) call(ctx context.Context, method string) (done func(), err error) {
-	h := http.Header{}
+type admittedStream struct {
+	grpc.ServerStream
+	admission *admission
+}
+
+func (s admittedStream) Context() context.Context {
+	return s.admission.attach(s.ServerStream.Context())
+}
+
+// asRequest presents a gRPC call as the HTTP request that carried it.
+func asRequest(ctx context.Context, method string) *http.Request {
+	r := &http.Request{Method: http.MethodPost, URL: &url.URL{Path: method}, Header: http.Header{}, Body: http.NoBody}
 	incoming, _ := metadata.FromIncomingContext(ctx)
 	for name, values := range incoming {
-		h[http.CanonicalHeaderKey(name)] = values
+		r.Header[http.CanonicalHeaderKey(name)] = values
 	}
-	address := ""
 	if p, ok := peer.FromContext(ctx); ok {
-		address = p.Addr.String()
+		r.RemoteAddr = p.Addr.String()
 	}
-	res, done, err := l.ask(ctx, http.MethodPost, method, address, h)
-	if err != nil {
-		done()
-		return nil, status.Error(codes.Unavailable, undecided)
-	}
-	for _, h := range res.GetHeaders() {
+	return r.WithContext(ctx)
+}
+
+// answerGRPC sets the call's metadata, and returns its error if it is refused.
+func (a *admission) answerGRPC(ctx context.Context) error {
+	for _, h := range a.res.GetHeaders() {
 		_ = grpc.SetHeader(ctx, metadata.Pairs(h.GetName(), h.GetValue())) // fails only after the first message
 	}
-	if res == nil || res.GetAllowed() {
-		return done, nil
+	if a.refusal == nil {
+		return nil
 	}
-	p := headers.Limited(res)
-	s := status.New(codes.ResourceExhausted, p.Detail)
-	pushback := "-1" // never
+	p := *a.refusal
+	s := status.New(codes.Code(codeOf(p)), p.Detail)
+	if s.Code() != codes.ResourceExhausted {
+		return s.Err()
+	}
+	pushback := "-1" // do not retry
 	if p.RetryAfterSeconds > 0 {
-		pushback = strconv.FormatInt(res.GetRetryAfterMs(), 10)
+		pushback = strconv.FormatInt(a.res.GetRetryAfterMs(), 10)
 		if detailed, err := s.WithDetails(retryInfo(p)); err == nil {
 			s = detailed
 		}
 	}
 	_ = grpc.SetTrailer(ctx, metadata.Pairs("grpc-retry-pushback-ms", pushback))
-	return nil, s.Err()
+	return s.Err()
 }

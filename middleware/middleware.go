@@ -7,53 +7,64 @@ package middleware
 
 import (
 	"context"
-	"crypto/rand"
 	"errors"
-	"log/slog"
 	"net/http"
 	"time"
 
 	"connectrpc.com/connect"
 	"github.com/failsafe-go/failsafe-go/circuitbreaker"
-	"google.golang.org/genproto/googleapis/rpc/errdetails"
-	"google.golang.org/protobuf/types/known/durationpb"
 
 	weirv1 "github.com/weirhq/weir/gen/weir/v1"
-	"github.com/weirhq/weir/gen/weir/v1/weirv1connect"
 	"github.com/weirhq/weir/headers"
-	"github.com/weirhq/weir/internal/trace"
+	"github.com/weirhq/weir/internal/throttle"
+	"github.com/weirhq/weir/quota"
 )
 
 // timeout of a check, which may borrow from another region, and that takes up to
 // 300 ms. With a shorter one, bursts beyond the own region's part pass uncounted.
 const timeout = 400 * time.Millisecond
 
-// Node decides: what Dial or embedded.New returns.
+// Node decides checks. Dial, DialNodes, DialStream and embedded.New return one.
+// Theirs also have the methods Renew, Settle and Refund, which the Limiter uses where they exist.
 type Node interface {
 	Check(context.Context, *weirv1.CheckRequest) (*weirv1.CheckResponse, error)
 	Release(context.Context, *weirv1.ReleaseRequest) (*weirv1.ReleaseResponse, error)
 }
 
-// Dial returns the node at a URL, such as http://weir:8081. It connects when it is
-// needed, and goes on with the OpenTelemetry trace of the request.
-func Dial(url string) weirv1connect.LimiterServiceClient {
-	transport := &http.Transport{MaxIdleConnsPerHost: mostWindow, IdleConnTimeout: time.Minute}
-	return weirv1connect.NewLimiterServiceClient(&http.Client{Transport: trace.Transport(transport), Timeout: timeout}, url)
-}
-
-// Config of a Limiter. Only Node is needed.
+// Config configures a Limiter. Only Node is required.
+//
+// For a gRPC call, the functions that take a request get a POST without a body: the
+// path is the full method name, and the headers are the metadata.
 type Config struct {
 	Node Node
-	// Identify returns what the service knows of the caller, such as user, tenant
-	// and plan, from what its authentication left in the context. They are
-	// attributes beside route, ip and apiKey (see headers.Attributes).
+	// Identify returns attributes such as user, tenant and plan from what authentication
+	// left in the context. They are added to route, ip and apiKey (see headers.Request).
 	Identify func(context.Context) map[string]string
-	// Proxies that stand before the service.
+	// Proxies lists the proxies in front of the service, whose X-Forwarded-For is trusted.
 	Proxies headers.Proxies
-	// Closed says which requests to turn away when no node answers, such as logins. The others pass.
+	// Closed selects the requests to refuse when no node answers, such as logins. The others pass.
 	Closed func(attributes map[string]string) bool
 	// Legacy adds RateLimit-Limit, -Remaining and -Reset to the headers.
 	Legacy bool
+
+	// KeyHeader names the header that the service reads its API keys from. When it is
+	// empty, a request is counted under both its X-Api-Key and its Authorization.
+	KeyHeader string
+	// Attributes returns attributes from the request, such as a login's username or a header
+	// that a trusted gateway sets. Those of Identify take precedence.
+	Attributes func(*http.Request) map[string]string
+	// Cost returns what a request costs, or an estimate. Without it, each request costs 1.
+	Cost func(*http.Request) Cost
+	// Corrections puts each request's check into its context, so that handlers can call Settle and Refund.
+	Corrections bool
+}
+
+// Cost is what a request is charged.
+type Cost struct {
+	// Plain is charged to policies without a unit. Nil means 1.
+	Plain *int64
+	// Units holds the costs for policies with a unit, such as "tokens".
+	Units map[string]int64
 }
 
 // Limiter asks a node about requests. Safe for concurrent use.
@@ -61,6 +72,7 @@ type Limiter struct {
 	config  Config
 	breaker circuitbreaker.CircuitBreaker[any]
 	window  window
+	log     throttle.Log
 }
 
 // New returns a limiter.
@@ -89,96 +101,20 @@ func (l *Limiter) Check(ctx context.Context, req *weirv1.CheckRequest) (*weirv1.
 	defer cancel()
 	res, err := l.config.Node.Check(limited, req)
 	// That a client hung up, or sent nonsense, says nothing about the node.
-	answered = err == nil || ctx.Err() != nil || connect.CodeOf(err) == connect.CodeInvalidArgument
+	answered = err == nil || ctx.Err() != nil || invalid(err)
 	if connect.CodeOf(err) == connect.CodeResourceExhausted {
 		err = ErrOverloaded
 	}
 	if answered || errors.Is(err, ErrOverloaded) {
 		l.breaker.RecordSuccess()
 	} else if !l.breaker.IsOpen() {
-		if l.breaker.RecordFailure(); l.breaker.IsOpen() {
-			slog.WarnContext(ctx, "rate limiter does not answer", "error", err)
-		}
+		l.breaker.RecordFailure()
+		l.log.Warn(ctx, "rate limit check failed", "error", err)
 	}
 	return res, err
 }
 
-// ask decides about a request. The answer is nil if nobody knows and it may pass.
-// done follows when the request has ended, and frees its slots of concurrency limits.
-func (l *Limiter) ask(ctx context.Context, method, uri, peer string, h http.Header) (res *weirv1.CheckResponse, done func(), err error) {
-	var known map[string]string
-	if l.config.Identify != nil {
-		known = l.config.Identify(ctx)
-	}
-	client := l.config.Proxies.Client(peer, h.Values("X-Forwarded-For"))
-	attributes := headers.Attributes(method, uri, h, client, known)
-	began, holder := time.Now(), rand.Text()
-	// Whoever hangs up meanwhile: only the node's answer says whether it lives, and who has a slot.
-	res, err = l.Check(context.WithoutCancel(ctx), &weirv1.CheckRequest{Attributes: attributes, LegacyHeaders: l.config.Legacy, Holder: holder})
-	if !res.GetAllowed() || time.Since(began) > slow {
-		unmeasured(ctx)
-	}
-	// Who was asked and did not answer in time may have given a slot.
-	took := res.GetAllowed() && res.GetHolder() != "" || err != nil && !errors.Is(err, ErrOverloaded) && !errors.Is(err, circuitbreaker.ErrOpen)
-	done = func() {
-		if !took {
-			return
-		}
-		ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), timeout)
-		defer cancel()
-		// When it fails, the slots are free after their lease.
-		_, _ = l.config.Node.Release(ctx, &weirv1.ReleaseRequest{Attributes: attributes, Holder: holder})
-	}
-	if err != nil && (l.config.Closed == nil || !l.config.Closed(attributes)) {
-		err = nil // nobody knows, and it may pass
-	}
-	return res, done, err
-}
-
-const undecided = "The rate limiter cannot decide now."
-
-// HTTP asks before each request, and adds the RateLimit fields to each response.
-// Who is denied gets a 429 with Retry-After; callers of Connect and gRPC get
-// resource_exhausted with a google.rpc.RetryInfo.
-func (l *Limiter) HTTP(next http.Handler) http.Handler {
-	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		res, done, err := l.ask(r.Context(), r.Method, r.URL.RequestURI(), r.RemoteAddr, r.Header)
-		defer done()
-		for _, h := range res.GetHeaders() {
-			w.Header().Set(h.GetName(), h.GetValue())
-		}
-		switch {
-		case err != nil:
-			refuse(w, r, headers.Unavailable(undecided))
-		case res != nil && !res.GetAllowed():
-			refuse(w, r, headers.Limited(res))
-		default:
-			next.ServeHTTP(w, r)
-		}
-	})
-}
-
-// Without the header, a POST of JSON may be anybody's.
-var callers = connect.NewErrorWriter(connect.WithRequireConnectProtocolHeader())
-
-func refuse(w http.ResponseWriter, r *http.Request, p headers.Problem) {
-	if !callers.IsSupported(r) {
-		p.Write(w)
-		return
-	}
-	code := connect.CodeResourceExhausted
-	if p.Status == http.StatusServiceUnavailable {
-		code = connect.CodeUnavailable
-	}
-	e := connect.NewError(code, errors.New(p.Detail))
-	if p.RetryAfterSeconds > 0 {
-		if d, err := connect.NewErrorDetail(retryInfo(p)); err == nil {
-			e.AddDetail(d)
-		}
-	}
-	_ = callers.Write(w, r, e)
-}
-
-func retryInfo(p headers.Problem) *errdetails.RetryInfo {
-	return &errdetails.RetryInfo{RetryDelay: &durationpb.Duration{Seconds: p.RetryAfterSeconds}}
+// invalid reports that the node refused the check itself, over the network or in process.
+func invalid(err error) bool {
+	return connect.CodeOf(err) == connect.CodeInvalidArgument || errors.Is(err, quota.ErrInvalid)
 }

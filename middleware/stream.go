@@ -3,21 +3,19 @@ package middleware
 import (
 	"context"
 	"errors"
+	"fmt"
 	"runtime"
 	"sync"
-	"time"
 
 	"connectrpc.com/connect"
 	"google.golang.org/grpc"
-	"google.golang.org/grpc/credentials/insecure"
-	"google.golang.org/grpc/keepalive"
 	"google.golang.org/protobuf/proto"
 
 	weirv1 "github.com/weirhq/weir/gen/weir/v1"
 )
 
-// Stream asks a node over one gRPC stream, on which checks that come together
-// travel together: the cheapest way to ask. Safe for concurrent use.
+// Stream is a Node that sends checks over one gRPC stream and batches those that
+// arrive together, which costs the node least. Safe for concurrent use.
 type Stream struct {
 	conn   *grpc.ClientConn
 	client weirv1.LimiterServiceClient
@@ -35,34 +33,32 @@ type link struct {
 
 type call struct {
 	request *weirv1.CheckRequest
-	result  chan *weirv1.CheckResult
+	// result is closed without a value if the stream ends first; broken then holds the cause.
+	result chan *weirv1.CheckResult
+	broken error
+	size   int
 }
 
-// DialStream returns the node at the address of its --grpc port, such as
-// weir:9081. It connects when it is needed, and again when the connection breaks:
-// checks that were under way fail then, unless their request id lets them ask again.
-func DialStream(address string, options ...grpc.DialOption) (*Stream, error) {
-	options = append([]grpc.DialOption{
-		grpc.WithTransportCredentials(insecure.NewCredentials()),
-		grpc.WithKeepaliveParams(keepalive.ClientParameters{Time: 10 * time.Second, Timeout: time.Second}), // a node that is gone says nothing
-	}, options...)
-	conn, err := grpc.NewClient(address, options...)
-	if err != nil {
-		return nil, err
-	}
-	return &Stream{conn: conn, client: weirv1.NewLimiterServiceClient(conn)}, nil
-}
+// A message is sent once it holds this much, well within what a node accepts.
+const (
+	maxMessageChecks = 1000
+	maxMessageBytes  = 256 << 10
+)
 
 // Close ends the connection. Checks under way fail.
 func (s *Stream) Close() error { return s.conn.Close() }
 
 // Check asks the node.
 func (s *Stream) Check(ctx context.Context, r *weirv1.CheckRequest) (*weirv1.CheckResponse, error) {
-	if _, err := proto.Marshal(r); err != nil { // it would end the stream for everybody
+	encoded, err := proto.Marshal(r)
+	if err == nil && len(encoded) > 2*maxMessageBytes {
+		err = fmt.Errorf("a check of %d bytes is too large; send hashes of long attributes", len(encoded))
+	}
+	if err != nil { // sending it would end the stream for every caller
 		return nil, connect.NewError(connect.CodeInvalidArgument, err)
 	}
 	for again := r.GetRequestId() != ""; ; again = false {
-		c := &call{r, make(chan *weirv1.CheckResult, 1)}
+		c := &call{request: r, result: make(chan *weirv1.CheckResult, 1), size: len(encoded)}
 		s.add(c) //nolint:contextcheck // the stream is everybody's, and outlives the check
 		select {
 		case <-ctx.Done():
@@ -71,7 +67,7 @@ func (s *Stream) Check(ctx context.Context, r *weirv1.CheckRequest) (*weirv1.Che
 			switch {
 			case result == nil && again:
 			case result == nil:
-				return nil, errBroken
+				return nil, fmt.Errorf("the connection to the rate limiter broke: %w", fromGRPC(c.broken))
 			case result.GetError() != "":
 				return nil, connect.NewError(connect.Code(result.GetCode()), errors.New(result.GetError()))
 			default:
@@ -80,8 +76,6 @@ func (s *Stream) Check(ctx context.Context, r *weirv1.CheckRequest) (*weirv1.Che
 		}
 	}
 }
-
-var errBroken = errors.New("the connection to the rate limiter broke")
 
 func (s *Stream) add(c *call) {
 	s.mu.Lock()
@@ -103,7 +97,7 @@ func (s *Stream) run(l *link) {
 	defer cancel()
 	stream, err := s.client.CheckStream(ctx)
 	if err != nil {
-		s.leave(l)
+		s.leave(l, err)
 		return
 	}
 	go func() {
@@ -118,23 +112,36 @@ func (s *Stream) run(l *link) {
 		}
 		runtime.Gosched() // who is about to ask comes along
 		s.mu.Lock()
-		m := &weirv1.CheckBatchRequest{}
-		for _, c := range l.waiting {
-			m.Checks = append(m.Checks, c.request)
+		calls := l.waiting
+		for _, c := range calls {
 			l.open[number] = c
 			number++
 		}
-		l.waiting = l.waiting[:0]
+		l.waiting = make([]*call, 0, len(calls))
 		s.mu.Unlock()
-		_ = stream.Send(m)
+		send(stream, calls)
 	}
 }
 
-func (s *Stream) receive(stream grpc.BidiStreamingClient[weirv1.CheckBatchRequest, weirv1.CheckBatchResponse], l *link) {
+type checkStream = grpc.BidiStreamingClient[weirv1.CheckBatchRequest, weirv1.CheckBatchResponse]
+
+func send(stream checkStream, calls []*call) {
+	var checks []*weirv1.CheckRequest
+	size := 0
+	for i, c := range calls {
+		checks, size = append(checks, c.request), size+c.size
+		if i == len(calls)-1 || len(checks) == maxMessageChecks || size >= maxMessageBytes {
+			_ = stream.Send(&weirv1.CheckBatchRequest{Checks: checks}) // Recv reports the error
+			checks, size = nil, 0
+		}
+	}
+}
+
+func (s *Stream) receive(stream checkStream, l *link) {
 	for {
 		m, err := stream.Recv()
 		if err != nil {
-			s.leave(l)
+			s.leave(l, err)
 			return
 		}
 		s.mu.Lock()
@@ -152,16 +159,21 @@ func (s *Stream) receive(stream grpc.BidiStreamingClient[weirv1.CheckBatchReques
 }
 
 // leave fails what was under way on a stream that ended.
-func (s *Stream) leave(l *link) {
+func (s *Stream) leave(l *link, cause error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.link == l {
 		s.link = nil
 	}
 	for _, c := range l.waiting {
-		c.result <- nil
+		c.fail(cause)
 	}
 	for _, c := range l.open {
-		c.result <- nil
+		c.fail(cause)
 	}
+}
+
+func (c *call) fail(cause error) {
+	c.broken = cause
+	close(c.result)
 }

@@ -1,0 +1,88 @@
+package middleware
+
+import (
+	"context"
+	"crypto/rand"
+	"errors"
+	"maps"
+	"net/http"
+	"sync/atomic"
+	"time"
+
+	"github.com/failsafe-go/failsafe-go/circuitbreaker"
+
+	weirv1 "github.com/weirhq/weir/gen/weir/v1"
+	"github.com/weirhq/weir/headers"
+)
+
+// admission is the outcome of one request's check.
+type admission struct {
+	node  Node
+	check *weirv1.CheckRequest
+	// res is nil if no node answered.
+	res *weirv1.CheckResponse
+	// refusal is nil if the request may pass.
+	refusal *headers.Problem
+	// release frees the request's concurrency slots. Call it when the request ends.
+	release func()
+	// corrected is set by a successful Settle or Refund.
+	corrected atomic.Bool
+}
+
+func (l *Limiter) admit(ctx context.Context, r *http.Request) *admission {
+	a := &admission{node: l.config.Node, release: func() {}}
+	var err error
+	if a.check, err = l.describe(ctx, r); err != nil {
+		unmeasured(ctx)
+		a.refusal = new(headers.Invalid(err.Error()))
+		return a
+	}
+	// A client that hangs up must not cancel the check: only the answer says whether it took a slot.
+	ctx = context.WithoutCancel(ctx)
+	began := time.Now()
+	a.res, err = l.Check(ctx, a.check)
+	if !a.res.GetAllowed() || time.Since(began) > slow {
+		unmeasured(ctx)
+	}
+	switch {
+	case invalid(err):
+		l.log.Warn(ctx, "the rate limiter refused a check as invalid", "error", err)
+		a.refusal = new(headers.Invalid("The request's cost or attributes are outside the rate limiter's bounds."))
+	case err != nil:
+		if !errors.Is(err, ErrOverloaded) && !errors.Is(err, circuitbreaker.ErrOpen) {
+			a.release = func() { l.release(ctx, a.check) } // the check was sent, and may have taken a slot
+		}
+		if l.config.Closed != nil && l.config.Closed(a.check.GetAttributes()) {
+			a.refusal = new(headers.Unavailable("The rate limiter cannot decide now."))
+		}
+	case a.res != nil && !a.res.GetAllowed():
+		a.refusal = new(headers.Limited(a.res))
+	case a.res.GetHolder() != "":
+		a.release = l.hold(ctx, a.check, time.Duration(a.res.GetLeaseMs())*time.Millisecond)
+	}
+	return a
+}
+
+// describe builds the check for a request.
+func (l *Limiter) describe(ctx context.Context, r *http.Request) (*weirv1.CheckRequest, error) {
+	c := &l.config
+	known := map[string]string{}
+	if c.Attributes != nil {
+		maps.Copy(known, c.Attributes(r))
+	}
+	if c.Identify != nil {
+		maps.Copy(known, c.Identify(ctx))
+	}
+	attributes, err := headers.Request{
+		Method: r.Method, URI: r.URL.RequestURI(), Header: r.Header, KeyHeader: c.KeyHeader, Known: known,
+		Client: c.Proxies.Client(r.RemoteAddr, r.Header.Values("X-Forwarded-For")),
+	}.Attributes()
+	if err != nil {
+		return nil, err
+	}
+	var cost Cost
+	if c.Cost != nil {
+		cost = c.Cost(r)
+	}
+	return &weirv1.CheckRequest{Attributes: attributes, Cost: cost.Plain, Costs: cost.Units, LegacyHeaders: c.Legacy, Holder: rand.Text()}, nil
+}

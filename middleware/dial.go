@@ -1,0 +1,104 @@
+package middleware
+
+import (
+	"crypto/tls"
+	"errors"
+	"fmt"
+	"log/slog"
+	"net"
+	"net/http"
+	"net/url"
+	"strings"
+	"time"
+
+	"github.com/weirhq/weir/gen/weir/v1/weirv1connect"
+	"github.com/weirhq/weir/internal/trace"
+)
+
+// DialConfig says how to reach the nodes of one region. Only URLs is required.
+type DialConfig struct {
+	// URLs of the nodes, such as http://weir:8081. Without a scheme, https is used if TLS is set, and otherwise http.
+	URLs []string
+	// Token is sent as a bearer token, for nodes that run with --auth required.
+	Token string
+	// TLS holds a private CA or a client certificate for https URLs.
+	TLS *tls.Config
+	// HTTPClient replaces the built-in client and its timeouts. It cannot be combined with TLS.
+	HTTPClient *http.Client
+}
+
+// connectTimeout leaves time to try another node within one check.
+const connectTimeout = 100 * time.Millisecond
+
+// Dial is DialNodes for one URL, or several separated by commas.
+// If a URL is invalid, Dial logs the cause and every call returns it.
+func Dial(url string) weirv1connect.LimiterServiceClient {
+	client, err := DialNodes(DialConfig{URLs: strings.Split(url, ",")})
+	if err != nil {
+		slog.Error("the rate limiter cannot be reached", "error", err)
+		return weirv1connect.NewLimiterServiceClient(unreachable{err}, placeholderURL)
+	}
+	return client
+}
+
+type unreachable struct{ cause error }
+
+func (u unreachable) Do(*http.Request) (*http.Response, error) { return nil, u.cause }
+
+// DialNodes returns a client that spreads calls over the nodes and skips a failed node
+// until it is ready again. A call moves to the next node only if it cannot have been charged.
+// The client connects on first use, and continues the request's OpenTelemetry trace.
+func DialNodes(c DialConfig) (weirv1connect.LimiterServiceClient, error) {
+	switch {
+	case len(c.URLs) == 0:
+		return nil, errors.New("DialConfig.URLs is empty; list at least one node, for example http://weir:8081")
+	case c.HTTPClient != nil && c.TLS != nil:
+		return nil, errors.New("DialConfig.TLS has no effect on an HTTPClient; configure the client's transport instead")
+	}
+	p := &pool{token: strings.TrimSpace(c.Token)}
+	for i, text := range c.URLs {
+		base, err := c.parseURL(strings.TrimSpace(text))
+		if err != nil {
+			return nil, fmt.Errorf("node URL %d: %w", i+1, err) // the URL itself may hold a password
+		}
+		p.nodes = append(p.nodes, &poolNode{base: base})
+	}
+	p.checks, p.others = c.clients()
+	return weirv1connect.NewLimiterServiceClient(p, placeholderURL), nil
+}
+
+func (c DialConfig) parseURL(text string) (*url.URL, error) {
+	switch {
+	case strings.Contains(text, "://"):
+	case c.TLS != nil:
+		text = "https://" + text
+	default:
+		text = "http://" + text
+	}
+	base, err := url.Parse(strings.TrimRight(text, "/") + "/")
+	switch {
+	case err != nil || base.Host == "" || strings.HasSuffix(base.Host, ":") || base.Scheme != "http" && base.Scheme != "https":
+		return nil, errors.New("must be host:port or an http or https URL, for example http://weir:8081")
+	case c.TLS != nil && base.Scheme != "https":
+		return nil, errors.New("must start with https:// when DialConfig.TLS is set")
+	}
+	return base, nil
+}
+
+// clients returns the HTTP clients for checks and for all other calls. They share their connections.
+func (c DialConfig) clients() (checks, others *http.Client) {
+	if c.HTTPClient != nil {
+		own := *c.HTTPClient
+		if own.Transport == nil {
+			own.Transport = http.DefaultTransport
+		}
+		own.Transport = trace.Transport(own.Transport)
+		return &own, &own
+	}
+	transport := &http.Transport{MaxIdleConnsPerHost: mostWindow, IdleConnTimeout: time.Minute, TLSClientConfig: c.TLS}
+	if len(c.URLs) > 1 {
+		transport.DialContext = (&net.Dialer{Timeout: connectTimeout}).DialContext
+	}
+	traced := trace.Transport(transport)
+	return &http.Client{Transport: traced, Timeout: timeout}, &http.Client{Transport: traced, Timeout: correctionTimeout}
+}

@@ -1,0 +1,117 @@
+package middleware
+
+import (
+	"context"
+	"crypto/tls"
+	"errors"
+	"io"
+	"net"
+	"net/http"
+	"net/url"
+	"slices"
+	"strings"
+	"sync/atomic"
+	"time"
+
+	"github.com/weirhq/weir/gen/weir/v1/weirv1connect"
+)
+
+// placeholderURL is what the generated client is given. The pool replaces it in each request.
+const placeholderURL = "http://weir.invalid"
+
+// probeInterval is how often a failed node is asked whether it is ready again.
+const probeInterval = time.Second
+
+// pool is a connect.HTTPClient with round robin and failover.
+type pool struct {
+	nodes          []*poolNode
+	checks, others *http.Client
+	token          string
+	turn           atomic.Uint64
+}
+
+type poolNode struct {
+	base    *url.URL
+	failed  atomic.Bool
+	probing atomic.Bool
+}
+
+func (p *pool) Do(r *http.Request) (*http.Response, error) {
+	client := p.others
+	check := strings.HasPrefix(r.URL.Path, weirv1connect.LimiterServiceCheckProcedure)
+	if check {
+		client = p.checks
+	}
+	body := r.Body
+	for nodes := p.order(r.Context()); ; nodes = nodes[1:] {
+		out := r.WithContext(r.Context())
+		out.URL, out.Host, out.Body = nodes[0].base.JoinPath(r.URL.Path), "", body
+		p.authorise(out)
+		res, err := client.Do(out)
+		if !errors.Is(err, context.Canceled) { // a caller that gives up says nothing about the node
+			nodes[0].failed.Store(err != nil || check && res.StatusCode >= http.StatusInternalServerError)
+		}
+		// A node that has no policies yet, or is overloaded, refuses a check before charging it.
+		refused := check && err == nil && (res.StatusCode == http.StatusServiceUnavailable || res.StatusCode == http.StatusTooManyRequests)
+		if len(nodes) == 1 || r.GetBody == nil || !refused && !unsent(err) {
+			return res, err
+		}
+		if refused {
+			_, _ = io.Copy(io.Discard, res.Body) // keeps the connection
+			_ = res.Body.Close()
+		}
+		if body, err = r.GetBody(); err != nil {
+			return nil, err
+		}
+	}
+}
+
+func (p *pool) authorise(r *http.Request) {
+	if p.token != "" {
+		r.Header = r.Header.Clone()
+		r.Header.Set("Authorization", "Bearer "+p.token)
+	}
+}
+
+// unsent reports that a request failed before it could reach the node.
+func unsent(err error) bool {
+	op, network := errors.AsType[*net.OpError](err)
+	var certificate *tls.CertificateVerificationError
+	return network && op.Op == "dial" || errors.As(err, &certificate)
+}
+
+// order returns the healthy nodes, starting with the next in turn, and then the failed ones.
+func (p *pool) order(ctx context.Context) []*poolNode {
+	if len(p.nodes) == 1 {
+		return p.nodes
+	}
+	var healthy, failed []*poolNode
+	for _, n := range p.nodes {
+		if !n.failed.Load() {
+			healthy = append(healthy, n)
+			continue
+		}
+		failed = append(failed, n)
+		if !n.probing.Swap(true) {
+			time.AfterFunc(probeInterval, func() { p.probe(context.WithoutCancel(ctx), n) })
+		}
+	}
+	if len(healthy) == 0 {
+		healthy, failed = failed, nil
+	}
+	first := p.turn.Add(1) % uint64(len(healthy))
+	return slices.Concat(healthy[first:], healthy[:first], failed)
+}
+
+// probe tests a failed node in the background, so that no request waits for one that hangs.
+func (p *pool) probe(ctx context.Context, n *poolNode) {
+	defer n.probing.Store(false)
+	ctx, cancel := context.WithTimeout(ctx, timeout)
+	defer cancel()
+	r := (&http.Request{Method: http.MethodGet, URL: n.base.JoinPath("readyz"), Header: http.Header{}}).WithContext(ctx)
+	p.authorise(r)
+	if res, err := p.checks.Do(r); err == nil {
+		_ = res.Body.Close()
+		n.failed.Store(res.StatusCode >= http.StatusInternalServerError)
+	}
+}

@@ -1,0 +1,58 @@
+package middleware
+
+import (
+	"cmp"
+	"context"
+	"sync"
+	"time"
+
+	weirv1 "github.com/weirhq/weir/gen/weir/v1"
+	"github.com/weirhq/weir/quota"
+)
+
+type renewer interface {
+	Renew(context.Context, *weirv1.RenewRequest) (*weirv1.RenewResponse, error)
+}
+
+// renewalsPerLease lets one renewal fail without losing the slot.
+const renewalsPerLease = 3
+
+// hold renews the concurrency slots of a check until the returned function releases them.
+func (l *Limiter) hold(ctx context.Context, check *weirv1.CheckRequest, lease time.Duration) (release func()) {
+	var renewing sync.WaitGroup
+	ended := make(chan struct{})
+	if node, ok := l.config.Node.(renewer); ok {
+		renewing.Go(func() {
+			tick := time.Tick(cmp.Or(lease, quota.DefaultLease) / renewalsPerLease) // older nodes do not report the lease
+			for {
+				select {
+				case <-ended:
+					return
+				case <-tick:
+					l.renew(ctx, node, check)
+				}
+			}
+		})
+	}
+	return func() {
+		close(ended)
+		renewing.Wait() // a renewal after the release would take the slots again
+		l.release(ctx, check)
+	}
+}
+
+func (l *Limiter) renew(ctx context.Context, node renewer, check *weirv1.CheckRequest) {
+	ctx, cancel := context.WithTimeout(ctx, timeout)
+	defer cancel()
+	res, err := node.Renew(ctx, &weirv1.RenewRequest{Attributes: check.GetAttributes(), Holder: check.GetHolder()})
+	if !res.GetHeld() {
+		l.log.Warn(ctx, "a concurrency slot was not renewed; the request continues", "route", check.GetAttributes()["route"], "error", err)
+	}
+}
+
+func (l *Limiter) release(ctx context.Context, check *weirv1.CheckRequest) {
+	ctx, cancel := context.WithTimeout(ctx, timeout)
+	defer cancel()
+	// If this fails, the slots are freed when their lease ends.
+	_, _ = l.config.Node.Release(ctx, &weirv1.ReleaseRequest{Attributes: check.GetAttributes(), Holder: check.GetHolder()})
+}
