@@ -2,192 +2,160 @@ package gateway
 
 import (
 	"context"
+	"errors"
 	"fmt"
-	"math"
 	"slices"
-	"strconv"
-	"strings"
 	"sync"
 	"time"
 
-	corev3 "github.com/envoyproxy/go-control-plane/envoy/config/core/v3"
 	commonv3 "github.com/envoyproxy/go-control-plane/envoy/extensions/common/ratelimit/v3"
 	rlsv3 "github.com/envoyproxy/go-control-plane/envoy/service/ratelimit/v3"
 	"google.golang.org/grpc"
-	"google.golang.org/protobuf/types/known/durationpb"
 
 	weirv1 "github.com/weirhq/weir/gen/weir/v1"
-	"github.com/weirhq/weir/headers"
+	"github.com/weirhq/weir/internal/throttle"
 	"github.com/weirhq/weir/quota"
 )
 
 // RegisterEnvoy serves Envoy's rate limit service.
 //
-// Each descriptor is one check. Its attributes are the entries, the domain, and
-// descriptor: the names of the entries with commas between, so that a policy can
-// ask for exactly these. Hits of 0 ask whether anything is left.
+// Each descriptor is one check. Its attributes are the entries, domain, and descriptor:
+// the entry keys, separated by commas. Hits of 0 ask whether anything is left. An entry
+// named settle charges the hits in full, into debt if need be. The entries whose names
+// start with "weir." are described in docs/guides/envoy-and-istio.md.
 //
-// Unlike the reference service, a request that is denied costs nothing but entries in
-// sliding logs, all policies that match apply instead of the closest rule, and a limit
-// inside the request is ignored. What is known only after the response
-// (apply_on_stream_done) is charged in full, into debt if need be, when an entry says
-// settle; that entry itself does not count as one.
+// Unlike in the reference service, every matching policy applies, a limit inside the
+// request is not used, and a denied request costs nothing. Returning its log entries and
+// concurrency slots needs a Limiter that also has the methods Refund and Release.
 func RegisterEnvoy(s grpc.ServiceRegistrar, l Limiter) {
-	rlsv3.RegisterRateLimitServiceServer(s, envoy{l})
+	s.RegisterService(envoyService(), &envoy{limiter: l})
 }
 
-type envoy struct{ limiter Limiter }
+type envoy struct {
+	limiter Limiter
+	log     throttle.Log
+}
 
-// ShouldRateLimit answers Envoy.
-func (e envoy) ShouldRateLimit(ctx context.Context, req *rlsv3.RateLimitRequest) (*rlsv3.RateLimitResponse, error) {
+// answer is the outcome of one descriptor. check and res are nil for a correction.
+type answer struct {
+	check *weirv1.CheckRequest
+	res   *weirv1.CheckResponse
+	err   error
+}
+
+func (a answer) denied() bool { return a.res != nil && !a.res.GetAllowed() }
+
+// ShouldRateLimit decides one request of Envoy's.
+func (e *envoy) ShouldRateLimit(ctx context.Context, req *rlsv3.RateLimitRequest) (*rlsv3.RateLimitResponse, error) {
 	if req.GetDomain() == "" || len(req.GetDescriptors()) == 0 {
 		return nil, fmt.Errorf("%w: the request needs a domain and at least one descriptor", quota.ErrInvalid)
 	}
-	answers := make([]answer, len(req.GetDescriptors()))
-	var all sync.WaitGroup
-	for i, d := range req.GetDescriptors() {
-		all.Go(func() { answers[i] = e.ask(ctx, req, d) })
-	}
-	all.Wait()
-
-	res := &rlsv3.RateLimitResponse{OverallCode: rlsv3.RateLimitResponse_OK}
-	tightest := &answers[0]
-	for i := range answers {
-		a := &answers[i]
-		if a.err != nil {
+	answers := e.askAll(ctx, req)
+	denied := slices.ContainsFunc(answers, answer.denied)
+	for _, a := range answers {
+		if errors.Is(a.err, quota.ErrInvalid) {
+			e.log.Warn(ctx, "an Envoy descriptor is invalid", "error", a.err)
+		}
+		// Envoy fails open on an error, so a denial takes precedence.
+		if a.err != nil && !denied {
 			return nil, a.err
 		}
-		s := a.status()
-		res.Statuses = append(res.Statuses, s)
-		if s.GetCode() == rlsv3.RateLimitResponse_OVER_LIMIT {
-			res.OverallCode = s.GetCode()
-		}
-		if a.tighter(tightest) {
-			tightest = a
+		if !denied {
+			warnSlots(ctx, &e.log, a.res)
 		}
 	}
-	for _, h := range tightest.res.GetHeaders() {
-		res.ResponseHeadersToAdd = append(res.ResponseHeadersToAdd, &corev3.HeaderValue{Key: h.GetName(), Value: h.GetValue()})
+	if denied {
+		e.undoAll(ctx, answers)
 	}
-	if res.GetOverallCode() == rlsv3.RateLimitResponse_OVER_LIMIT {
-		res.RawBody = headers.Limited(tightest.res).JSON()
-		res.ResponseHeadersToAdd = append(res.ResponseHeadersToAdd, &corev3.HeaderValue{Key: "Content-Type", Value: "application/problem+json"})
-		e.giveBack(ctx, answers)
-	}
-	return res, nil
+	return envoyResponse(answers), nil
 }
 
-// answer to one descriptor.
-type answer struct {
-	attributes map[string]string
-	// charged tokens.
-	charged int64
-	res     *weirv1.CheckResponse
-	err     error
+func (e *envoy) askAll(ctx context.Context, req *rlsv3.RateLimitRequest) []answer {
+	descriptors := req.GetDescriptors()
+	answers := make([]answer, len(descriptors))
+	var others sync.WaitGroup
+	for i, d := range descriptors[1:] {
+		others.Go(func() { answers[i+1] = e.ask(ctx, req, d) })
+	}
+	answers[0] = e.ask(ctx, req, descriptors[0]) // most requests have only this one, and need no goroutine
+	others.Wait()
+	return answers
 }
 
-func (e envoy) ask(ctx context.Context, req *rlsv3.RateLimitRequest, d *commonv3.RateLimitDescriptor) (a answer) {
-	cost := int64(max(req.GetHitsAddend(), 1))
-	if d.GetHitsAddend() != nil {
-		cost = int64(d.GetHitsAddend().GetValue())
+func (e *envoy) ask(ctx context.Context, req *rlsv3.RateLimitRequest, message *commonv3.RateLimitDescriptor) answer {
+	d, err := readDescriptor(req, message)
+	if err != nil {
+		return answer{err: err}
 	}
-	var settle bool
-	a.attributes, settle = describe(req.GetDomain(), d.GetEntries())
-	if d.GetIsNegativeHits() || settle {
-		s := &weirv1.SettleRequest{Attributes: a.attributes, Cost: cost}
-		if d.GetIsNegativeHits() {
-			s.Estimate, s.Cost = cost, 0
-		}
-		_, a.err = e.limiter.Settle(ctx, s)
-		return a
+	if message.GetLimit() != nil {
+		e.log.Warn(ctx, "the limit in an Envoy descriptor is not applied; use a policy or weir override", "descriptor", d.attributes["descriptor"])
 	}
-	check := &weirv1.CheckRequest{Attributes: a.attributes, Cost: &cost}
-	if cost == 0 {
-		check.Look, check.Cost = true, nil
+	if message.GetIsNegativeHits() || d.settle {
+		_, err := e.limiter.Settle(ctx, d.correction(message.GetIsNegativeHits()))
+		return answer{err: err}
 	}
-	a.res, a.err = e.limiter.Check(ctx, check)
-	if a.res.GetAllowed() {
-		a.charged = cost
-	}
+	a := answer{check: d.check()}
+	a.res, a.err = e.limiter.Check(ctx, a.check)
 	return a
 }
 
-func describe(domain string, entries []*commonv3.RateLimitDescriptor_Entry) (attributes map[string]string, settle bool) {
-	var keys, values []string
-	for _, e := range entries {
-		if e.GetKey() == "settle" {
-			settle = true
-			continue
-		}
-		keys, values = append(keys, e.GetKey()), append(values, e.GetValue())
-	}
-	names := attributeNames(keys)
-	attributes = map[string]string{}
-	for i, name := range names {
-		attributes[name] = values[i]
-	}
-	attributes["domain"], attributes["descriptor"] = domain, descriptorName(keys)
-	headers.Fit(attributes)
-	return attributes, settle
-}
+// undoWait bounds how long a denial waits for its refunds. They may cross regions, and
+// a denial that misses Envoy's timeout (20 ms by default) would let the request pass.
+const undoWait = 100 * time.Millisecond
 
-// descriptorName returns the descriptor attribute: the entry keys, separated by commas.
-func descriptorName(keys []string) string { return strings.Join(numbered(keys), ",") }
-
-// attributeNames returns the attribute that holds each entry. An entry named domain or
-// descriptor becomes domain2 or descriptor2, since those attributes are taken.
-func attributeNames(keys []string) []string { return numbered(keys, "domain", "descriptor") }
-
-// numbered tells equal keys apart: generic_key, generic_key2.
-func numbered(keys []string, taken ...string) []string {
-	names := slices.Clone(keys)
-	for i, key := range keys {
-		for n := 2; slices.Contains(names[:i], names[i]) || slices.Contains(taken, names[i]); n++ {
-			names[i] = key + strconv.Itoa(n)
+// undoAll returns what the admitted descriptors of a denied request took.
+func (e *envoy) undoAll(ctx context.Context, answers []answer) {
+	var pending []chan struct{}
+	for _, a := range answers {
+		if !a.check.GetLook() && a.res.GetAllowed() && len(a.res.GetDecisions()) > 0 {
+			done := make(chan struct{})
+			pending = append(pending, done)
+			go func() {
+				defer close(done)
+				if err := e.undo(context.WithoutCancel(ctx), a); err != nil {
+					e.log.Warn(ctx, "a denied Envoy request was not fully refunded", "error", err)
+				}
+			}()
 		}
 	}
-	return names
-}
-
-// giveBack what the admitted descriptors of a denied request took.
-func (e envoy) giveBack(ctx context.Context, answers []answer) {
-	for i := range answers {
-		if a := &answers[i]; a.charged > 0 {
-			// If this fails, the customer waits a little longer than he should.
-			_, _ = e.limiter.Settle(ctx, &weirv1.SettleRequest{Attributes: a.attributes, Estimate: a.charged})
+	if len(pending) == 0 {
+		return
+	}
+	wait := undoWait
+	if deadline, ok := ctx.Deadline(); ok {
+		wait = min(wait, time.Until(deadline)/2)
+	}
+	timeout := time.After(wait)
+	for _, done := range pending {
+		select {
+		case <-done:
+		case <-timeout:
+			return
 		}
 	}
 }
 
-// first is what the tightest policy that counts says, or nil.
-func (a *answer) first() *weirv1.Decision {
-	for _, d := range a.res.GetDecisions() {
-		if !d.GetShadow() {
-			return d
+func (e *envoy) undo(ctx context.Context, a answer) error {
+	attributes, cost := a.check.GetAttributes(), a.check.GetCost()
+	node, ok := e.limiter.(reverser)
+	if !ok {
+		refund := &weirv1.SettleRequest{
+			Attributes: attributes, Estimate: cost, Estimates: a.check.GetCosts(), Costs: map[string]int64{}, CheckedAtMs: a.res.GetCheckedAtMs(),
 		}
-	}
-	return nil
-}
-
-// tighter says whether this answer's headers tell the client more.
-func (a *answer) tighter(b *answer) bool {
-	x, y := a.first(), b.first()
-	return x != nil && (y == nil || headers.Compare(x, y) < 0)
-}
-
-func (a *answer) status() *rlsv3.RateLimitResponse_DescriptorStatus {
-	s := &rlsv3.RateLimitResponse_DescriptorStatus{Code: rlsv3.RateLimitResponse_OK}
-	if a.res != nil && !a.res.GetAllowed() {
-		s.Code = rlsv3.RateLimitResponse_OVER_LIMIT
-	}
-	if d := a.first(); d != nil {
-		s.CurrentLimit = &rlsv3.RateLimitResponse_RateLimit{Name: d.GetPolicy(), RequestsPerUnit: clamp(d.GetLimit())}
-		s.LimitRemaining = clamp(d.GetRemaining())
-		if ms := d.GetRetryAfterMs(); ms > 0 {
-			s.DurationUntilReset = durationpb.New(time.Duration(ms) * time.Millisecond)
+		for unit := range refund.GetEstimates() {
+			refund.Costs[unit] = 0
 		}
+		_, err := e.limiter.Settle(ctx, refund)
+		return err
 	}
-	return s
+	var released, refunded error
+	if holder := a.res.GetHolder(); holder != "" {
+		_, released = node.Release(ctx, &weirv1.ReleaseRequest{Attributes: attributes, Holder: holder})
+	}
+	if cost > 0 {
+		_, refunded = node.Refund(ctx, &weirv1.RefundRequest{
+			Attributes: attributes, Cost: &cost, Costs: a.check.GetCosts(), CheckedAtMs: a.res.GetCheckedAtMs(),
+		})
+	}
+	return errors.Join(released, refunded)
 }
-
-func clamp(n int64) uint32 { return uint32(min(max(n, 0), math.MaxUint32)) }

@@ -22,7 +22,6 @@ import (
 	"google.golang.org/protobuf/types/known/wrapperspb"
 
 	"github.com/weirhq/weir/gateway"
-	"github.com/weirhq/weir/quota"
 )
 
 const web = `
@@ -134,24 +133,4 @@ func TestEnvoyConfiguration(t *testing.T) {
 	var config bootstrapv3.Bootstrap
 	require.NoError(t, protojson.Unmarshal(object, &config))
 	assert.NoError(t, config.ValidateAll())
-}
-
-func TestImport(t *testing.T) {
-	text, err := os.ReadFile("testdata/ratelimit.yaml")
-	require.NoError(t, err)
-	policies, notes, err := gateway.Import(text)
-	require.NoError(t, err)
-	got, err := yaml.Dump(map[string]any{"policies": policies, "notes": notes})
-	require.NoError(t, err)
-	want, err := os.ReadFile("testdata/imported.yaml")
-	require.NoError(t, err)
-	assert.Equal(t, string(want), string(got))
-	for _, p := range policies {
-		assert.Empty(t, p.Validate(), p.ID)
-	}
-
-	for _, bad := range []string{"{", "descriptors: []", "domain: a\ndescriptors: [{key: k, rate_limit: {unit: fortnight, requests_per_unit: 1}}]"} {
-		_, _, err = gateway.Import([]byte(bad))
-		assert.ErrorIs(t, err, quota.ErrInvalid, bad)
-	}
 }

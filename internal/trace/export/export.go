@@ -83,9 +83,9 @@ func newExporter(ctx context.Context, name string) (sdk.SpanExporter, error) {
 	switch protocol := cmp.Or(setting("OTEL_EXPORTER_OTLP_TRACES_PROTOCOL"), setting("OTEL_EXPORTER_OTLP_PROTOCOL")); protocol {
 	case "grpc":
 		return otlptracegrpc.New(ctx)
-	case "", "http/protobuf":
+	case "", "http/protobuf", "http/json":
 	default:
-		slog.WarnContext(ctx, "ignoring the OTLP protocol; use http/protobuf or grpc", "value", protocol)
+		slog.WarnContext(ctx, "ignoring the OTLP protocol; use http/protobuf, http/json or grpc", "value", protocol)
 	}
 	return otlptracehttp.New(ctx)
 }

@@ -1,0 +1,125 @@
+package gateway
+
+import (
+	"fmt"
+	"math"
+	"slices"
+	"strconv"
+	"strings"
+
+	commonv3 "github.com/envoyproxy/go-control-plane/envoy/extensions/common/ratelimit/v3"
+	rlsv3 "github.com/envoyproxy/go-control-plane/envoy/service/ratelimit/v3"
+
+	weirv1 "github.com/weirhq/weir/gen/weir/v1"
+	"github.com/weirhq/weir/headers"
+	"github.com/weirhq/weir/quota"
+)
+
+// requestDescriptor is one of Envoy's descriptors in Weir's terms.
+type requestDescriptor struct {
+	attributes map[string]string
+	hits       int64
+	// unit of the hits; empty when they are the plain cost.
+	unit   string
+	settle bool
+}
+
+func readDescriptor(req *rlsv3.RateLimitRequest, message *commonv3.RateLimitDescriptor) (requestDescriptor, error) {
+	d := requestDescriptor{attributes: map[string]string{}, hits: int64(max(req.GetHitsAddend(), 1))}
+	if hits := message.GetHitsAddend(); hits != nil {
+		d.hits = int64(min(hits.GetValue(), math.MaxInt64))
+	}
+	var space [2][8]string
+	keys, values := space[0][:0], space[1][:0]
+	var request httpEntries
+	for _, e := range message.GetEntries() {
+		switch key, value := e.GetKey(), e.GetValue(); key {
+		case "settle":
+			d.settle = true
+		case "weir.unit":
+			d.unit = value
+		case "weir.method":
+			request.method = value
+		case "weir.path":
+			request.path = value
+		case "weir.api_key":
+			request.keys = append(request.keys, value)
+		case "weir.authorization":
+			request.keys = append(request.keys, headers.Credentials(value)...)
+		default:
+			keys, values = append(keys, key), append(values, value)
+		}
+	}
+	for i, name := range attributeNames(keys) {
+		if strings.HasPrefix(name, "weir.") {
+			return d, fmt.Errorf("%w: unknown entry %.100q; use weir.method, weir.path, weir.api_key, weir.authorization or weir.unit", quota.ErrInvalid, name)
+		}
+		d.attributes[name] = values[i]
+	}
+	d.attributes["domain"], d.attributes["descriptor"] = req.GetDomain(), descriptorName(keys)
+	err := request.addTo(d.attributes)
+	headers.Fit(d.attributes)
+	return d, err
+}
+
+// httpEntries are the entries that become the attributes that other gateways send.
+type httpEntries struct {
+	method, path string
+	keys         []string
+}
+
+func (h httpEntries) addTo(attributes map[string]string) error {
+	if len(h.keys) > quota.MaxAPIKeys {
+		// Only a padded Authorization value has so many. An error would fail open,
+		// so count the words that an application could take for the key: the first and the last.
+		h.keys = append(h.keys[:quota.MaxAPIKeys-1], h.keys[len(h.keys)-1])
+	}
+	switch {
+	case h.method != "":
+		attributes["route"] = headers.Route(h.method, h.path)
+		if address := attributes["remote_address"]; address != "" && attributes["ip"] == "" {
+			attributes["ip"] = headers.Proxies{}.Client(address, nil)
+		}
+	case h.path != "":
+		return fmt.Errorf("%w: the entry weir.path needs an entry weir.method", quota.ErrInvalid)
+	}
+	return headers.SetAPIKeys(attributes, h.keys)
+}
+
+func (d requestDescriptor) check() *weirv1.CheckRequest {
+	check := &weirv1.CheckRequest{Attributes: d.attributes, Cost: new(max(d.hits, 1)), Look: d.hits == 0 && d.unit == ""}
+	if d.unit != "" {
+		*check.Cost, check.Costs = 1, map[string]int64{d.unit: d.hits}
+	}
+	return check
+}
+
+// correction charges the hits, or returns them if they are negative.
+func (d requestDescriptor) correction(negative bool) *weirv1.SettleRequest {
+	estimate, cost := int64(0), d.hits
+	if negative {
+		estimate, cost = cost, estimate
+	}
+	if d.unit == "" {
+		return &weirv1.SettleRequest{Attributes: d.attributes, Estimate: estimate, Cost: cost}
+	}
+	return &weirv1.SettleRequest{Attributes: d.attributes, Estimates: map[string]int64{d.unit: estimate}, Costs: map[string]int64{d.unit: cost}}
+}
+
+// descriptorName returns the descriptor attribute: the entry keys, separated by commas.
+func descriptorName(keys []string) string { return strings.Join(numbered(keys), ",") }
+
+// attributeNames returns the attribute that holds each entry. An entry named domain or
+// descriptor becomes domain2 or descriptor2, since those attributes are taken.
+func attributeNames(keys []string) []string { return numbered(keys, "domain", "descriptor") }
+
+// numbered tells equal keys apart: generic_key, generic_key2.
+func numbered(keys []string, taken ...string) []string {
+	names := slices.Clone(keys)
+	for i, key := range keys {
+		for n := 2; slices.Contains(names[:i], names[i]) || slices.Contains(taken, names[i]); n++ {
+			names[i] = key + strconv.Itoa(n)
+		}
+	}
+	return names
+}
