@@ -8,6 +8,8 @@ import (
 
 	"pgregory.net/rapid"
 
+	"github.com/stretchr/testify/require"
+
 	"github.com/weirhq/weir/quota"
 )
 
@@ -78,4 +80,13 @@ func TestResolve(t *testing.T) {
 			slices.Reverse(policies)
 		}
 	})
+}
+
+func TestEachAPIKeyIsCounted(t *testing.T) {
+	x := index(t, "[&p { id: a, key: apiKey, capacity: 0, onStoreFailure: open }, { <<: *p, id: b, key: ip }]")
+	both, second := map[string]string{"apiKey": "1", quota.OtherAPIKeys: "2"}, map[string]string{"apiKey": "2"}
+	limits, alone := x.Resolve(both), x.Resolve(second)[0]
+	require.Len(t, limits, 3)
+	require.Equal(t, alone.Key, limits[1].Key)
+	require.Equal(t, alone.Customer(second), limits[1].Customer(both))
 }

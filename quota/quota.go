@@ -1,8 +1,9 @@
 // Package quota says what a policy is, which policies a request meets, and what
-// a store is asked for. It does no I/O.
+// a store is asked for. Its only I/O is reading policy files and time zones.
 package quota
 
 import (
+	"cmp"
 	"errors"
 	"slices"
 	"strings"
@@ -29,9 +30,15 @@ var (
 type Policy struct {
 	// ID names the policy everywhere: in keys, headers, metrics and logs.
 	ID string `yaml:"id" json:"id"`
-	// Match holds the conditions, which all must hold: attribute and pattern. A
-	// pattern is a value, a prefix that ends in "*", or "*" for any value that is not empty.
+	// Match holds the conditions, which all must hold: attribute and pattern. A pattern is
+	// a value, text with "*" wildcards, a CIDR network or a route template; see docs/policies.md.
 	Match map[string]string `yaml:"match,omitempty,flow" json:"match,omitempty"`
+	// MatchAny holds further conditions, those with a list of patterns. Documents write them under match.
+	MatchAny Conditions `yaml:"-" json:"-"`
+	// Except exempts a request that meets all conditions of any one entry.
+	Except []Conditions `yaml:"except,omitempty,flow" json:"except,omitempty"`
+	// IgnoreRouteCase matches and counts the paths of routes regardless of letter case.
+	IgnoreRouteCase bool `yaml:"ignoreRouteCase,omitempty" json:"ignoreRouteCase,omitempty"`
 	// Key holds the attributes to count by. Without one, all requests share the limit.
 	Key []string `yaml:"key,omitempty,flow" json:"key,omitempty"`
 	// OnMissingKey says what happens to a request that lacks a key attribute. It is MissingShare when absent.
@@ -42,6 +49,17 @@ type Policy struct {
 	Unit string `yaml:"unit,omitempty" json:"unit,omitempty"`
 
 	Numbers `yaml:",inline"`
+
+	// Period is the span of the calendar over which a quota counts, such as PeriodMonth.
+	Period string `yaml:"period,omitempty" json:"period,omitempty"`
+	// Meter lets quotas share their usage; see MeterName.
+	Meter string `yaml:"meter,omitempty" json:"meter,omitempty"`
+	// NotifyAt lists the percentages of a quota at which an event is sent.
+	NotifyAt []int `yaml:"notifyAt,omitempty,flow" json:"notifyAt,omitempty"`
+	// Soft quotas count past their limit and deny nothing.
+	Soft bool `yaml:"soft,omitempty" json:"soft,omitempty"`
+	// Secret lists the key attributes that usage reports show only as a digest; see Customer.
+	Secret []string `yaml:"secret,omitempty,flow" json:"secret,omitempty"`
 
 	// Scope is Global when absent.
 	Scope string `yaml:"scope,omitempty" json:"scope,omitempty"`
@@ -63,7 +81,10 @@ type Policy struct {
 // Shared says that the regions divide one limit. A policy that is not known yet is taken for one.
 func (p *Policy) Shared() bool { return p == nil || p.Scope == "" || p.Scope == Global }
 
-// Numbers say how much may pass. An override replaces all of them for one key.
+func (p *Policy) algorithm() string { return cmp.Or(p.Algorithm, TokenBucket) }
+
+// Numbers say how much may pass. An override replaces all of them for one key,
+// except that the override of a quota inherits those it leaves out.
 type Numbers struct {
 	// Capacity is the burst of a token bucket. 0 admits nothing.
 	Capacity *int64 `yaml:"capacity,omitempty" json:"capacity,omitempty"`
@@ -72,14 +93,36 @@ type Numbers struct {
 	RefillPerMinute float64 `yaml:"refillPerMinute,omitempty" json:"refillPerMinute,omitempty"`
 	RefillPerHour   float64 `yaml:"refillPerHour,omitempty" json:"refillPerHour,omitempty"`
 	RefillPerDay    float64 `yaml:"refillPerDay,omitempty" json:"refillPerDay,omitempty"`
-	// Limit is what a sliding log admits in any Window, or a concurrency limit at once.
+	// Limit is what a sliding log admits in any Window, a quota in a period, or a concurrency limit at once.
 	Limit *int64 `yaml:"limit,omitempty" json:"limit,omitempty"`
 	// Window of a sliding log.
 	Window Duration `yaml:"window,omitempty" json:"window,omitempty"`
 	// Lease is how long a concurrency slot is held without Renew.
 	Lease Duration `yaml:"lease,omitempty" json:"lease,omitempty"`
-	// Unlimited admits everything without asking a store.
+	// Unlimited admits everything without asking a store. An unlimited quota is still counted.
 	Unlimited bool `yaml:"unlimited,omitempty" json:"unlimited,omitempty"`
+	// TimeZone is the IANA zone in which a quota's periods start; UTC when absent.
+	TimeZone string `yaml:"timeZone,omitempty" json:"timeZone,omitempty"`
+	// ResetDay is the day on which a monthly quota starts, or the last day of a shorter month; 1 when absent.
+	ResetDay int `yaml:"resetDay,omitempty" json:"resetDay,omitempty"`
+}
+
+// Refill in tokens per second.
+func (n *Numbers) Refill() float64 {
+	return n.RefillPerSecond + n.RefillPerMinute/60 + n.RefillPerHour/3600 + n.RefillPerDay/86400
+}
+
+// overridden returns the numbers in force under an override.
+func (p *Policy) overridden(n *Numbers) *Numbers {
+	if p.Algorithm != Quota {
+		return n
+	}
+	merged := *n
+	if n.Limit == nil && !n.Unlimited {
+		merged.Limit, merged.Unlimited = p.Limit, p.Unlimited
+	}
+	merged.TimeZone, merged.ResetDay = cmp.Or(n.TimeZone, p.TimeZone), cmp.Or(n.ResetDay, p.ResetDay)
+	return &merged
 }
 
 // The values of a policy's choices; the first of each group is the default.
@@ -87,6 +130,7 @@ const (
 	TokenBucket = "token-bucket"
 	SlidingLog  = "sliding-log"
 	Concurrency = "concurrency"
+	Quota       = "quota"
 
 	Global     = "global"     // one limit for all regions
 	Regional   = "regional"   // each region has the whole limit
@@ -104,7 +148,7 @@ const (
 	MissingDeny  = "deny"  // they are denied
 )
 
-// DefaultBorrowWait is two round trips between regions and some air.
+// DefaultBorrowWait is two round trips between regions plus a margin.
 const DefaultBorrowWait = 300 * time.Millisecond
 
 // MaxBorrowWait is the longest BorrowWait that a policy may set.
@@ -150,7 +194,7 @@ type Limit struct {
 	Numbers *Numbers
 	// Key in the store. Its part in braces decides the hash slot, and limits that share it are decided together.
 	Key string
-	// Capacity in tokens, or members of a set.
+	// Capacity in tokens, members of a set, or the limit of a quota. It is 0 when Numbers.Unlimited is set.
 	Capacity float64
 	// Refill in tokens per second; 0 for a set.
 	Refill float64
@@ -159,4 +203,6 @@ type Limit struct {
 	// MissingKey names the first key attribute that is absent or empty in the request, if any.
 	// The caller applies Policy.OnMissingKey.
 	MissingKey string
+	// OtherAPIKey stands in for the request's apiKey when the limit counts one of its OtherAPIKeys.
+	OtherAPIKey string
 }

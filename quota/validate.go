@@ -1,11 +1,8 @@
 package quota
 
 import (
-	"cmp"
 	"fmt"
 	"maps"
-	"math"
-	"reflect"
 	"regexp"
 	"slices"
 	"strings"
@@ -19,24 +16,49 @@ var unitPattern = regexp.MustCompile(`^[A-Za-z][A-Za-z0-9_.-]{0,63}$`)
 
 // choices are the values that a field may have.
 var choices = map[string][]string{
-	"algorithm":      {TokenBucket, SlidingLog, Concurrency},
+	"algorithm":      {TokenBucket, SlidingLog, Concurrency, Quota},
 	"scope":          {Global, Regional, Replicated},
 	"enforcement":    {Exact, Leased},
 	"onStoreFailure": {Local, Open, Closed},
 	"onMissingKey":   {MissingShare, MissingSkip, MissingDeny},
+	"period":         {PeriodHour, PeriodDay, PeriodWeek, PeriodMonth, PeriodYear, PeriodLifetime},
 }
 
-// owners name the algorithms that a field is for; other fields are for all.
-var owners = map[string]string{
-	"capacity":        TokenBucket,
-	"refillPerSecond": TokenBucket,
-	"refillPerMinute": TokenBucket,
-	"refillPerHour":   TokenBucket,
-	"refillPerDay":    TokenBucket,
-	"limit":           SlidingLog + " or " + Concurrency,
-	"window":          SlidingLog,
-	"lease":           Concurrency,
+type setting struct{ field, value string }
+
+// chosen returns the values of the fields that choices lists.
+func (p *Policy) chosen() []setting {
+	return []setting{
+		{"algorithm", p.Algorithm}, {"scope", p.Scope}, {"enforcement", p.Enforcement},
+		{"onStoreFailure", p.OnStoreFailure}, {"onMissingKey", p.OnMissingKey}, {"period", p.Period},
+	}
 }
+
+// amountFields say how much may pass, and optionFields how it is counted. Both name
+// the algorithms that a field is for. Other fields are for all algorithms.
+var (
+	amountFields = map[string][]string{
+		"capacity":        {TokenBucket},
+		"refillPerSecond": {TokenBucket},
+		"refillPerMinute": {TokenBucket},
+		"refillPerHour":   {TokenBucket},
+		"refillPerDay":    {TokenBucket},
+		"limit":           {SlidingLog, Concurrency, Quota},
+		"window":          {SlidingLog},
+		"lease":           {Concurrency},
+	}
+	optionFields = map[string][]string{
+		"unit":       {TokenBucket, Quota},
+		"subBuckets": {TokenBucket},
+		"period":     {Quota},
+		"timeZone":   {Quota},
+		"resetDay":   {Quota},
+		"meter":      {Quota},
+		"notifyAt":   {Quota},
+		"soft":       {Quota},
+		"secret":     {Quota},
+	}
+)
 
 const (
 	maxCount = 1 << 40
@@ -52,69 +74,126 @@ func (c *checks) want(ok bool, path, reason, remedy string) {
 	}
 }
 
-// nameless says that nobody can read an attribute's name; not every YAML parser can either.
-func nameless(a string) bool {
-	return a == "" || strings.ContainsFunc(a, func(r rune) bool { return !unicode.IsPrint(r) })
-}
-
-// Validate returns all that is wrong with a policy; paths begin at its fields.
+// Validate returns all problems of a policy. Their paths start at its fields.
 func (p *Policy) Validate() []Problem {
 	var c checks
-	c.want(idPattern.MatchString(p.ID), "id", "needs 1 to 64 letters, digits or _ . : / -", "write a name like api-free")
-	for _, a := range slices.Sorted(maps.Keys(p.Match)) {
-		c.want(!nameless(a), "match."+a, "has an attribute without a name", "name it, as in { plan: free }")
-		c.want(!strings.Contains(strings.TrimSuffix(p.Match[a], "*"), "*"), "match."+a, "has a * before the end", `end the pattern there, as in "GET /v1/*"`)
+	if p.Unreadable != nil {
+		c.want(false, "id", "names a policy that a newer version wrote: "+p.Unreadable.Reason, "upgrade Weir, or apply the policy again")
+		return c
 	}
-	c.want(!slices.ContainsFunc(p.Key, nameless), "key", "has an attribute without a name", "name it, as in [apiKey]")
-	c.choice("algorithm", p.Algorithm)
-	c.choice("onMissingKey", p.OnMissingKey)
-	c.want(p.OnMissingKey == "" || len(p.Key) > 0, "onMissingKey", "has no effect without a key", "add a key, or remove the field")
+	c.want(p.ID != "", "id", "is missing", "write a name like api-free")
+	c.name("id", p.ID)
+	c.selection(p)
+	for _, s := range p.chosen() {
+		if known := choices[s.field]; s.value != "" && !slices.Contains(known, s.value) {
+			c.want(false, s.field, fmt.Sprintf("cannot be %q", clip(s.value)), advice(nearest(s.value, known), known))
+		}
+	}
+	c.want(p.OnStoreFailure != "", "onStoreFailure", "is missing", "say what happens when Redis does not answer: local, open or closed")
 	c.want(p.Unit == "" || unitPattern.MatchString(p.Unit), "unit", "must be a letter followed by up to 63 letters, digits or _ . -", "write a name like tokens")
-	c.choice("scope", p.Scope)
-	c.choice("enforcement", p.Enforcement)
-	c.want(p.OnStoreFailure != "", "onStoreFailure", "is missing", "say what happens when the store does not answer: local, open or closed")
-	c.choice("onStoreFailure", p.OnStoreFailure)
-	c.want(p.BorrowWait == nil || *p.BorrowWait >= 0 && *p.BorrowWait <= Duration(MaxBorrowWait), "borrowWait", "needs to be between 0s and 2s", "write 0s to never wait for other regions")
-	c.want(p.SubBuckets >= 0 && p.SubBuckets <= 64, "subBuckets", "needs to be between 0 and 64", "write 8, say, for a key that is too hot for one slot")
+	c.want(p.BorrowWait == nil || *p.BorrowWait >= 0 && *p.BorrowWait <= Duration(MaxBorrowWait), "borrowWait", "must be between 0s and 2s", "write 0s to never wait for other regions")
+	c.want(p.SubBuckets >= 0 && p.SubBuckets <= 64, "subBuckets", "must be between 0 and 64", "write for example 8 for a key that is too hot for one shard")
 
-	algorithm := cmp.Or(p.Algorithm, TokenBucket)
-	bucket := algorithm == TokenBucket
-	c.want(bucket || p.Scope != Replicated, "scope", "replicated is for token buckets", "write global or regional")
-	c.want(bucket || p.Unit == "", "unit", "is for token buckets and quotas", "remove it")
-	c.want(bucket || p.SubBuckets == 0, "subBuckets", "are for token buckets", "remove them")
-	c.want(bucket || p.Enforcement != Leased, "enforcement", "leased is for token buckets", "remove it")
-	if slices.Contains(choices["algorithm"], algorithm) && !c.foreign(p, algorithm) && !p.Unlimited {
+	algorithm := p.algorithm()
+	if !slices.Contains(choices["algorithm"], algorithm) {
+		return c
+	}
+	if algorithm == Quota {
+		c.quota(p)
+	} else {
+		c.want(algorithm == TokenBucket || p.Scope != Replicated, "scope", "replicated is for token buckets", "write global or regional")
+	}
+	c.want(algorithm == TokenBucket || p.Enforcement != Leased, "enforcement", "leased is for token buckets", "remove it")
+	if !c.misplaced(p) && !p.Unlimited {
 		c.numbers(p.Numbers, algorithm)
 	}
 	return c
 }
 
-// With returns the policy with an override's numbers, if they suit it.
+// With returns the policy with an override's numbers, and an error if they do not suit it.
 func (p *Policy) With(n Numbers) (Policy, error) {
 	changed := *p
-	changed.Numbers = n
-	return changed, invalid(changed.Validate())
+	changed.Numbers = *p.overridden(&n)
+	c := checks(changed.Validate())
+	c.want(p.Algorithm != Quota || n != Numbers{}, "limit", "is missing", "set limit, unlimited, timeZone or resetDay")
+	return changed, invalid(c)
 }
 
-func (c *checks) choice(field, value string) {
-	if known := choices[field]; value != "" && !slices.Contains(known, value) {
-		c.want(false, field, fmt.Sprintf("cannot be %q", value), advice(nearest(value, known), known))
+func (c *checks) name(field, value string) {
+	c.want(value == "" || idPattern.MatchString(value), field, "must be 1 to 64 letters, digits or _ . : / -", "write a name like api-free")
+}
+
+// selection checks which requests the policy applies to, and what it counts them by.
+func (c *checks) selection(p *Policy) {
+	usesRoute := slices.Contains(p.Key, routeAttribute)
+	conditions := func(path string, all Conditions) {
+		for _, a := range slices.Sorted(maps.Keys(all)) {
+			at := path + "." + clip(a)
+			c.want(!unprintable(a), at, "has an empty or unprintable attribute name", "write for example { plan: free }")
+			c.want(len(all[a]) > 0, at, "is an empty list, which matches nothing", "list the values, or remove the condition")
+			usesRoute = usesRoute || a == routeAttribute
+		}
+	}
+	conditions("match", p.Conditions())
+	for i, exemption := range p.Except {
+		path := fmt.Sprintf("except[%d]", i)
+		c.want(len(exemption) > 0, path, "has no conditions, so it exempts every request", "write for example { ip: 10.0.0.0/8 }")
+		conditions(path, exemption)
+	}
+	c.want(usesRoute || !p.IgnoreRouteCase, "ignoreRouteCase", "has no effect without route in match, except or key", "remove it")
+	for i, a := range p.Key {
+		c.want(!unprintable(a), fmt.Sprintf("key[%d]", i), "is an empty or unprintable attribute name", "write for example apiKey")
+	}
+	c.want(p.OnMissingKey == "" || len(p.Key) > 0, "onMissingKey", "has no effect without a key", "add a key, or remove the field")
+}
+
+func unprintable(name string) bool {
+	return name == "" || strings.ContainsFunc(name, func(r rune) bool { return !unicode.IsPrint(r) })
+}
+
+func (c *checks) quota(p *Policy) {
+	c.want(p.Period != "", "period", "is missing", advice("", choices["period"]))
+	c.want(p.Shared(), "scope", "must be global in a quota", "remove it; for a quota per region, add an attribute that names the region to the key")
+	c.name("meter", p.Meter)
+	_, known := loadZone(p.TimeZone)
+	c.want(known, "timeZone", fmt.Sprintf("%q is not a known time zone", clip(p.TimeZone)), "write an IANA name such as Europe/Berlin or UTC")
+	c.want(p.TimeZone == "" || p.Period != PeriodLifetime, "timeZone", "has no effect with period: lifetime", "remove it")
+	if p.ResetDay != 0 {
+		c.resetDay(p.ResetDay)
+		c.want(p.Period == PeriodMonth, "resetDay", "is for period: month", "change the period or remove the field")
+	}
+	seen := map[int]bool{}
+	for i, percent := range p.NotifyAt {
+		path := fmt.Sprintf("notifyAt[%d]", i)
+		c.want(percent >= 1 && (percent <= 100 || p.Soft && percent <= 1000), path, "must be a percentage from 1 to 100, or to 1000 in a soft quota", "write for example [80, 100]")
+		c.want(!seen[percent], path, "appears twice", "remove one of the two")
+		seen[percent] = true
+	}
+	key := slices.Sorted(slices.Values(p.Key))
+	for i, a := range p.Secret {
+		_, inKey := slices.BinarySearch(key, a)
+		c.want(inKey, fmt.Sprintf("secret[%d]", i), "is not in the key", "list only key attributes: no others are stored")
 	}
 }
 
-// foreign finds fields that the policy's algorithm has no use for.
-func (c *checks) foreign(p *Policy, algorithm string) (found bool) {
-	v := reflect.ValueOf(*p)
-	for _, f := range fields(v.Type()) {
-		owner := owners[f.Name]
-		if owner == "" || v.FieldByIndex(f.Index).IsZero() {
-			continue
+func (c *checks) resetDay(day int) {
+	c.want(day >= 1 && day <= 31, "resetDay", "must be between 1 and 31", "write 31 for the last day of each month")
+}
+
+// misplaced reports fields that would have no effect, and whether some belong to another algorithm.
+func (c *checks) misplaced(p *Policy) (found bool) {
+	for _, f := range policyFieldList {
+		algorithms, isAmount := amountFields[f.Name]
+		if !isAmount {
+			algorithms = optionFields[f.Name]
 		}
-		if p.Unlimited {
+		switch {
+		case algorithms == nil || p.field(f).IsZero():
+		case isAmount && p.Unlimited:
 			c.want(false, f.Name, "contradicts unlimited: true", "remove one of the two")
-		} else if !strings.Contains(owner, algorithm) {
+		case !slices.Contains(algorithms, p.algorithm()):
 			found = true
-			c.want(false, f.Name, "is for algorithm "+owner+", not "+algorithm, "change the algorithm or remove the field")
+			c.want(false, f.Name, "is for algorithm "+strings.Join(algorithms, " or ")+", not "+p.algorithm(), "change the algorithm or remove the field")
 		}
 	}
 	return found
@@ -123,7 +202,7 @@ func (c *checks) foreign(p *Policy, algorithm string) (found bool) {
 func (c *checks) numbers(n Numbers, algorithm string) {
 	count := func(v *int64, field, remedy string) float64 {
 		c.want(v != nil, field, "is missing", remedy)
-		c.want(v == nil || *v >= 0 && *v <= maxCount, field, "needs to be between 0 and 2^40", "write 0 to admit nothing, or unlimited: true instead to admit everything")
+		c.want(v == nil || *v >= 0 && *v <= maxCount, field, "must be between 0 and 2^40", "write 0 to admit nothing, or unlimited: true instead to admit everything")
 		if v == nil {
 			return 0
 		}
@@ -131,13 +210,15 @@ func (c *checks) numbers(n Numbers, algorithm string) {
 	}
 	switch algorithm {
 	case TokenBucket:
-		c.refill(n, count(n.Capacity, "capacity", "say how many may come at once"))
+		c.refill(n, count(n.Capacity, "capacity", "set the burst size, or write a rate such as limit: 100 per minute"))
 	case SlidingLog:
-		count(n.Limit, "limit", "say how many may come in any window")
-		c.want(n.Window >= Duration(time.Millisecond) && n.Window <= Duration(tenYears), "window", "needs to be between 1ms and ten years", "write for example 60s, 15m or 24h")
+		count(n.Limit, "limit", "set the number of requests per window")
+		c.want(n.Window >= Duration(time.Millisecond) && n.Window <= Duration(tenYears), "window", "must be between 1ms and ten years", "write for example 60s, 15m or 24h")
+	case Quota:
+		count(n.Limit, "limit", "set the usage allowed per period")
 	case Concurrency:
-		count(n.Limit, "limit", "say how many may run at once")
-		c.want(n.Lease == 0 || n.Lease >= Duration(time.Second) && n.Lease <= Duration(tenYears), "lease", "needs to be between 1s and ten years", "write the time after which a lost holder's slot is free again, such as 30s")
+		count(n.Limit, "limit", "set the number of requests in flight")
+		c.want(n.Lease == 0 || n.Lease >= Duration(time.Second) && n.Lease <= Duration(tenYears), "lease", "must be between 1s and ten years", "write the time after which a lost holder's slot is free again, such as 30s")
 	}
 }
 
@@ -150,32 +231,12 @@ func (c *checks) refill(n Numbers, capacity float64) {
 	}
 	switch rate := n.Refill(); {
 	case len(given) == 0:
-		c.want(capacity == 0, "refillPerMinute", "is missing or 0", "say how many may come in the long run, by refillPerSecond, refillPerMinute, refillPerHour or refillPerDay")
+		c.want(capacity == 0, "refillPerMinute", "is missing or 0", "set the sustained rate with refillPerSecond, refillPerMinute, refillPerHour or refillPerDay")
 	case len(given) > 1:
 		c.want(false, given[1], "is a second refill beside "+given[0], "remove one of them")
 	case !(rate > 0 && rate <= maxCount):
-		c.want(false, given[0], "needs to be above 0 and at most 2^40 a second", "write for example 100")
+		c.want(false, given[0], "must be above 0 and at most 2^40 a second", "write for example 100")
 	default:
 		c.want(capacity/rate <= tenYears.Seconds(), given[0], "needs over ten years to fill the capacity", "raise it, or lower the capacity")
 	}
-}
-
-// Lint returns what is valid and may surprise.
-func Lint(policies []Policy) []string {
-	var notes []string
-	for _, p := range policies {
-		note := func(ok bool, text string) {
-			if !ok {
-				notes = append(notes, p.ID+": "+text)
-			}
-		}
-		note(len(p.Key) > 0 || p.Unlimited, "has no key, so all requests that match share one limit")
-		global := p.Scope == "" || p.Scope == Global
-		if rate := p.Refill(); global && rate > 0 {
-			least := math.Ceil(rate * DefaultBorrowWait.Seconds())
-			note(float64(*p.Capacity) >= least, fmt.Sprintf("refills before regions can lend to each other, so that up to 15 %% of the checks may be denied wrongly; a capacity of %.0f or more, or scope: regional, avoids it", least))
-		}
-		note(p.Algorithm != SlidingLog || p.Unlimited || *p.Limit <= 10_000, "keeps an entry of about 100 bytes per request in the window; a token bucket needs one entry per key")
-	}
-	return notes
 }

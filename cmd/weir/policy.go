@@ -2,10 +2,7 @@ package main
 
 import (
 	"context"
-	"errors"
 	"fmt"
-	"io"
-	"os"
 	"slices"
 	"strconv"
 	"strings"
@@ -13,7 +10,6 @@ import (
 	"github.com/spf13/cobra"
 	"google.golang.org/protobuf/types/known/structpb"
 
-	"github.com/weirhq/weir/gateway"
 	weirv1 "github.com/weirhq/weir/gen/weir/v1"
 	"github.com/weirhq/weir/internal/rpc"
 	"github.com/weirhq/weir/quota"
@@ -21,17 +17,17 @@ import (
 
 func (c *cli) policy() *cobra.Command {
 	return group("policy", "Read and change the policies",
-		c.policyApply(), c.policyGet(), c.policyList(), c.policyDiff(), c.policyHistory(), c.policyRollback(), c.policyLint(), c.policyImport(),
-		c.local("schema", "Print the JSON Schema of documents, for editors", func(context.Context) error { return c.printJSON(quota.Schema()) }))
+		c.policyApply(), c.policyGet(), c.policyList(), c.policyDiff(), c.policyHistory(), c.policyRollback(), c.policyLint(), c.policyTest(), c.policyImport(),
+		c.local("schema", "Print the JSON Schema of policy files, for editors", func(context.Context) error { return c.printJSON(quota.Schema()) }))
 }
 
 func (c *cli) policyApply() *cobra.Command {
 	r := &weirv1.ApplyRequest{}
-	var file string
+	var paths []string
 	var expected int64
-	cmd := c.ask("apply", "Put a document into force", coordinatorURL, cobra.NoArgs, func(ctx context.Context, c *call, _ []string) error {
-		if file != "" || len(r.GetDelete()) == 0 {
-			policies, err := c.document(file)
+	cmd := c.ask("apply", "Create or update the policies in files", coordinatorURL, cobra.NoArgs, func(ctx context.Context, c *call, _ []string) error {
+		if len(paths) > 0 || len(r.GetDelete()) == 0 {
+			policies, err := c.readPolicies(paths)
 			if err != nil {
 				return err
 			}
@@ -45,12 +41,12 @@ func (c *cli) policyApply() *cobra.Command {
 		a, err := c.policies().Apply(ctx, r)
 		return c.printApplied(a, r.GetDryRun(), err)
 	})
-	cmd.Flags().StringVarP(&file, "file", "f", "", "document, or - for stdin")
-	cmd.Flags().BoolVar(&r.Replace, "replace", false, "remove every policy that the document does not list")
+	fileFlag(cmd, &paths, "policy")
+	cmd.Flags().BoolVar(&r.Replace, "replace", false, "remove every policy that the files do not list")
 	cmd.Flags().StringSliceVar(&r.Delete, "delete", nil, "remove these policies")
-	cmd.Flags().StringVarP(&r.Message, "message", "m", "", "why")
+	cmd.Flags().StringVarP(&r.Message, "message", "m", "", "reason for the change, shown in the history")
 	cmd.Flags().Int64Var(&expected, "expected-revision", -1, "fail unless this is the newest revision")
-	cmd.Flags().BoolVar(&r.DryRun, "dry-run", false, "only say what would change")
+	cmd.Flags().BoolVar(&r.DryRun, "dry-run", false, "show the changes without applying them")
 	return cmd
 }
 
@@ -72,7 +68,7 @@ func (c *call) printApplied(a *weirv1.ApplyResponse, dryRun bool, err error) err
 
 func (c *cli) policyGet() *cobra.Command {
 	r := &weirv1.GetRequest{}
-	cmd := c.ask("get [ID...]", "Print policies as a document that apply takes", coordinatorURL, cobra.ArbitraryArgs, func(ctx context.Context, c *call, args []string) error {
+	cmd := c.ask("get [ID...]", "Print policies in the format that apply reads", coordinatorURL, cobra.ArbitraryArgs, func(ctx context.Context, c *call, args []string) error {
 		a, policies, err := c.get(ctx, r)
 		if err != nil {
 			return err
@@ -100,17 +96,13 @@ func (c *cli) printDocument(policies []quota.Policy) error {
 	return err
 }
 
-// get returns the policies of a revision.
+// get returns the policies of a revision exactly as they are stored.
 func (c *call) get(ctx context.Context, r *weirv1.GetRequest) (*weirv1.GetResponse, []quota.Policy, error) {
 	a, err := c.policies().Get(ctx, r)
 	if err != nil {
 		return nil, nil, err
 	}
-	objects := make([]map[string]any, len(a.GetPolicies()))
-	for i, p := range a.GetPolicies() {
-		objects[i] = p.AsMap()
-	}
-	policies, err := quota.Decode(objects)
+	policies, err := rpc.JSON[[]quota.Policy](a.GetPolicies())
 	return a, policies, err
 }
 
@@ -124,8 +116,15 @@ func (c *cli) policyList() *cobra.Command {
 		for _, s := range a.GetPolicies() {
 			p := s.AsMap()
 			match, _ := p["match"].(map[string]any)
-			row := []string{fmt.Sprint(p["id"]), inline(match), strings.Trim(fmt.Sprint(p["key"]), "[]")}
-			for _, shown := range []string{"id", "match", "key"} {
+			conditions := inline(match)
+			exemptions, _ := p["except"].([]any)
+			for _, e := range exemptions {
+				exemption, _ := e.(map[string]any)
+				conditions += " except " + inline(exemption)
+			}
+			key, _ := p["key"].([]any)
+			row := []string{fmt.Sprint(p["id"]), strings.TrimSpace(conditions), strings.Trim(fmt.Sprint(key), "[]")}
+			for _, shown := range []string{"id", "match", "except", "key"} {
 				delete(p, shown)
 			}
 			rows = append(rows, append(row, inline(p)))
@@ -136,10 +135,10 @@ func (c *cli) policyList() *cobra.Command {
 
 func (c *cli) policyDiff() *cobra.Command {
 	r := &weirv1.GetRequest{}
-	var file string
+	var paths []string
 	var replace bool
-	cmd := c.ask("diff", "Say what apply would change; exit code 1 if anything, 2 if it failed", coordinatorURL, cobra.NoArgs, func(ctx context.Context, c *call, _ []string) error {
-		after, err := c.document(file)
+	cmd := c.ask("diff", "Show what apply would change; exit code 1 if there are changes, 2 on errors", coordinatorURL, cobra.NoArgs, func(ctx context.Context, c *call, _ []string) error {
+		after, err := c.readPolicies(paths)
 		if err != nil {
 			return exitError{misuse, err}
 		}
@@ -158,8 +157,8 @@ func (c *cli) policyDiff() *cobra.Command {
 		}
 		return exitError{code: failed}
 	})
-	cmd.Flags().StringVarP(&file, "file", "f", "", "document, or - for stdin")
-	cmd.Flags().BoolVar(&replace, "replace", false, "count policies that the document does not list as removed")
+	fileFlag(cmd, &paths, "policy")
+	cmd.Flags().BoolVar(&replace, "replace", false, "count policies that the files do not list as removed")
 	cmd.Flags().Int64Var(&r.Revision, "revision", 0, "revision to compare with (default the newest)")
 	return cmd
 }
@@ -178,7 +177,7 @@ func (c *cli) policyHistory() *cobra.Command {
 		return c.print(a, rows...)
 	})
 	cmd.Flags().Int64Var(&r.Before, "before", 0, "list only revisions before this one")
-	cmd.Flags().Int32Var(&r.Limit, "limit", 20, "how many")
+	cmd.Flags().Int32Var(&r.Limit, "limit", 20, "maximum number of revisions")
 	return cmd
 }
 
@@ -186,70 +185,12 @@ func (c *cli) policyRollback() *cobra.Command {
 	r := &weirv1.RollbackRequest{}
 	cmd := c.ask("rollback REVISION", "Make a new revision equal to an earlier one", coordinatorURL, cobra.ExactArgs(1), func(ctx context.Context, c *call, args []string) (err error) {
 		if r.Revision, err = strconv.ParseInt(args[0], 10, 64); err != nil {
-			return exitError{misuse, fmt.Errorf("%q is no revision; weir policy history lists them", args[0])}
+			return exitError{misuse, fmt.Errorf("%q is not a revision number; weir policy history lists them", args[0])}
 		}
 		a, err := c.policies().Rollback(ctx, r)
 		return c.printApplied(a, r.GetDryRun(), err)
 	})
-	cmd.Flags().StringVarP(&r.Message, "message", "m", "", "why")
-	cmd.Flags().BoolVar(&r.DryRun, "dry-run", false, "only say what would change")
+	cmd.Flags().StringVarP(&r.Message, "message", "m", "", "reason for the change, shown in the history")
+	cmd.Flags().BoolVar(&r.DryRun, "dry-run", false, "show the changes without applying them")
 	return cmd
-}
-
-func (c *cli) policyLint() *cobra.Command {
-	var file string
-	cmd := c.local("lint", "Say what is wrong with a document, or may surprise; needs no server", func(context.Context) error {
-		policies, err := c.document(file)
-		for _, note := range quota.Lint(policies) {
-			fmt.Fprintln(c.out, note)
-		}
-		return err
-	})
-	cmd.Flags().StringVarP(&file, "file", "f", "", "document, or - for stdin")
-	return cmd
-}
-
-func (c *cli) policyImport() *cobra.Command {
-	var file string
-	cmd := c.local("import-envoy", "Turn a configuration of envoyproxy/ratelimit into a document; needs no server", func(context.Context) error {
-		text, err := c.read(file)
-		if err != nil {
-			return err
-		}
-		policies, notes, err := gateway.Import(text)
-		if err != nil {
-			return err
-		}
-		for _, note := range notes {
-			fmt.Fprintln(c.err, note)
-		}
-		return c.printDocument(policies)
-	})
-	cmd.Flags().StringVarP(&file, "file", "f", "", "configuration, or - for stdin")
-	return cmd
-}
-
-// read reads a file, or stdin.
-func (c *cli) read(file string) ([]byte, error) {
-	switch file {
-	case "":
-		return nil, exitError{misuse, errors.New("name a document with -f FILE, or - to read it from stdin")}
-	case "-":
-		return io.ReadAll(c.in)
-	}
-	return os.ReadFile(file) //nolint:gosec // the user names the file
-}
-
-// document reads policies.
-func (c *cli) document(file string) ([]quota.Policy, error) {
-	text, err := c.read(file)
-	if err != nil {
-		return nil, err
-	}
-	policies, err := quota.Parse(text)
-	if err != nil {
-		// As compilers write it, so that editors find the place.
-		return nil, errors.New(file + ":" + strings.ReplaceAll(err.Error(), "\n", "\n"+file+":"))
-	}
-	return policies, nil
 }

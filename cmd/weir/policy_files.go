@@ -1,0 +1,129 @@
+package main
+
+import (
+	"context"
+	"errors"
+	"fmt"
+
+	"github.com/spf13/cobra"
+
+	"github.com/weirhq/weir/gateway"
+	"github.com/weirhq/weir/quota"
+)
+
+func (c *cli) policyLint() *cobra.Command {
+	var paths []string
+	cmd := c.local("lint", "Check policy files for errors and likely mistakes; needs no server", func(context.Context) error {
+		policies, err := c.readPolicies(paths)
+		for _, warning := range quota.Lint(policies) {
+			fmt.Fprintln(c.out, warning)
+		}
+		return err
+	})
+	fileFlag(cmd, &paths, "policy")
+	return cmd
+}
+
+func (c *cli) policyTest() *cobra.Command {
+	var paths []string
+	var cmd *cobra.Command
+	cmd = c.local("test -f POLICIES TESTS...", "Check which policies example requests match; needs no server", func(context.Context) error {
+		policies, policiesErr := c.readPolicies(paths)
+		tests, testsErr := c.readTests(cmd.Flags().Args())
+		if err := errors.Join(policiesErr, testsErr); err != nil {
+			return exitError{misuse, err}
+		}
+		index, failures := quota.NewIndex(quota.Set{Policies: policies}, nil), 0
+		for _, test := range tests {
+			lines := test.Run(index)
+			for _, line := range lines {
+				fmt.Fprintf(c.out, "%s: %s: %s\n", test.Place, test.Name, line)
+			}
+			if len(lines) > 0 {
+				failures++
+			}
+		}
+		fmt.Fprintf(c.out, "%d passed, %d failed\n", len(tests)-failures, failures)
+		if failures > 0 {
+			return exitError{code: failed}
+		}
+		return nil
+	})
+	cmd.Args = cobra.MinimumNArgs(1)
+	cmd.Long = cmd.Short + `
+
+TESTS are files or directories in this form:
+
+  tests:
+    - name: a free customer logs in
+      request: { plan: free, route: POST /login }
+      expect: [api-free, login]
+
+The exit code is 1 if a test fails, and 2 if a file is invalid.`
+	fileFlag(cmd, &paths, "policy")
+	return cmd
+}
+
+func (c *cli) policyImport() *cobra.Command {
+	var paths []string
+	cmd := c.local("import-envoy", "Convert envoyproxy/ratelimit configurations to policies; needs no server", func(context.Context) error {
+		files, err := c.readFiles(paths)
+		if err != nil {
+			return err
+		}
+		policies, notes, err := gateway.Import([]byte(files[0].Text))
+		if err != nil {
+			return err
+		}
+		for _, note := range notes {
+			fmt.Fprintln(c.err, note)
+		}
+		return c.printDocument(policies)
+	})
+	fileFlag(cmd, &paths, "configuration or ConfigMap")
+	return cmd
+}
+
+func fileFlag(cmd *cobra.Command, paths *[]string, kind string) {
+	cmd.Flags().StringArrayVarP(paths, "file", "f", nil, "`path` of a "+kind+" file or a directory, or - for stdin; can be repeated")
+}
+
+// readFiles reads files, directories and stdin.
+func (c *cli) readFiles(paths []string) (files []quota.File, err error) {
+	if len(paths) == 0 {
+		return nil, exitError{misuse, errors.New("name a file or directory with -f PATH, or read stdin with -f -")}
+	}
+	for _, path := range paths {
+		more := make([]quota.File, 1)
+		if path == "-" {
+			more[0], err = quota.ReadFile(path, c.in)
+		} else {
+			more, err = quota.ReadFiles(path)
+		}
+		if err != nil {
+			return nil, err
+		}
+		files = append(files, more...)
+	}
+	return files, nil
+}
+
+func (c *cli) readPolicies(paths []string) ([]quota.Policy, error) {
+	files, err := c.readFiles(paths)
+	if err != nil {
+		return nil, err
+	}
+	return quota.ParseFiles(files)
+}
+
+func (c *cli) readTests(paths []string) ([]quota.TestCase, error) {
+	files, err := c.readFiles(paths)
+	if err != nil {
+		return nil, err
+	}
+	tests, err := quota.ParseTests(files)
+	if err == nil && len(tests) == 0 {
+		err = errors.New("the files contain no tests; see weir policy test --help")
+	}
+	return tests, err
+}

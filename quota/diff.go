@@ -1,0 +1,70 @@
+package quota
+
+import (
+	"fmt"
+	"maps"
+	"reflect"
+	"slices"
+	"strings"
+
+	"go.yaml.in/yaml/v4"
+)
+
+// Diff says field by field how two sets of policies differ.
+func Diff(before, after []Policy) (changes []string) {
+	index := func(policies []Policy) map[string]Policy {
+		m := map[string]Policy{}
+		for _, p := range policies {
+			m[p.ID] = p
+		}
+		return m
+	}
+	olds, news := index(before), index(after)
+	ids := slices.AppendSeq(slices.Collect(maps.Keys(olds)), maps.Keys(news))
+	slices.Sort(ids)
+	for _, id := range slices.Compact(ids) {
+		was, existed := olds[id]
+		is, exists := news[id]
+		switch {
+		case !existed:
+			changes = append(changes, id+": added")
+		case !exists:
+			changes = append(changes, id+": removed")
+		case !reflect.DeepEqual(was, is):
+			for _, f := range policyFieldList {
+				a, b := was.field(f), is.field(f)
+				if reflect.DeepEqual(a.Interface(), b.Interface()) {
+					continue // much faster than their texts
+				}
+				if a, b := text(a), text(b); a != b {
+					changes = append(changes, fmt.Sprintf("%s: %s %s -> %s", id, f.Name, a, b))
+				}
+			}
+		}
+	}
+	return changes
+}
+
+// field returns the value that documents write for a field.
+func (p *Policy) field(f reflect.StructField) reflect.Value {
+	if f.Name == "match" {
+		return reflect.ValueOf(p.Conditions())
+	}
+	return reflect.ValueOf(p).Elem().FieldByIndex(f.Index)
+}
+
+// text writes a value as YAML on one line.
+func text(v reflect.Value) string {
+	if v.IsZero() || (v.Kind() == reflect.Map || v.Kind() == reflect.Slice) && v.Len() == 0 {
+		return "none"
+	}
+	n, err := flowNode(v.Interface())
+	if err != nil {
+		return err.Error()
+	}
+	b, err := yaml.Dump(n, yaml.WithLineWidth(-1))
+	if err != nil {
+		return err.Error()
+	}
+	return strings.TrimSpace(string(b))
+}

@@ -1,0 +1,62 @@
+package quota_test
+
+import (
+	"fmt"
+	"os"
+	"reflect"
+	"regexp"
+	"strings"
+	"testing"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/weirhq/weir/quota"
+)
+
+// The examples and tables of the policy reference do what the page says.
+func TestDocumentedExamples(t *testing.T) {
+	page, err := os.ReadFile("../docs/policies.md")
+	require.NoError(t, err)
+	find := func(pattern string, least int) [][]string {
+		found := regexp.MustCompile(pattern).FindAllStringSubmatch(string(page), -1)
+		require.GreaterOrEqual(t, len(found), least, pattern)
+		return found
+	}
+
+	examples := find("(?s)```yaml\n(.*?)```", 8)
+	for _, example := range examples {
+		if !strings.HasPrefix(example[1], "tests:") {
+			require.Empty(t, quota.Lint(parse(t, example[1])), example[1])
+			continue
+		}
+		tests, err := quota.ParseTests([]quota.File{{Text: example[1]}})
+		require.NoError(t, err)
+		for _, test := range tests {
+			require.Empty(t, test.Run(index(t, examples[0][1])), test.Name)
+		}
+	}
+
+	const value = "(?:`([^`]+)`|absent or empty)"
+	for _, row := range find("\\| `((\\w+): [^`]+)` \\| "+value+" \\| "+value+" \\|", 17) {
+		x := single(t, "match: {"+row[1]+"}")
+		require.Empty(t, quota.Lint(x.Set().Policies))
+		require.Len(t, x.Resolve(map[string]string{row[2]: row[3]}), 1, row[0])
+		require.Empty(t, x.Resolve(map[string]string{row[2]: row[4]}), row[0])
+	}
+
+	for _, row := range find("(?m)^\\| `([a-z-]+)` \\| `(\\d[^`]+)` \\| `([^`]+)` \\|", 6) {
+		const frame = "- { id: p, onStoreFailure: open, algorithm: %s, %s }"
+		require.Equal(t, parse(t, fmt.Sprintf(frame, row[1], row[3])), parse(t, fmt.Sprintf(frame, row[1], "limit: '"+row[2]+"'")))
+	}
+
+	for _, f := range reflect.VisibleFields(reflect.TypeFor[quota.Policy]()) {
+		if name, _, _ := strings.Cut(f.Tag.Get("yaml"), ","); len(name) > 1 {
+			find("`"+name+"`", 1)
+		}
+	}
+
+	// A gateway knows no username, so its users must not share a limit.
+	login := index(t, find("(?s)(x-login:.*?)```", 1)[0][1])
+	atGateway := quota.TestCase{Request: map[string]string{"route": "POST /Login", "ip": "1.2.3.4"}, Expect: []string{"login-address"}}
+	require.Empty(t, atGateway.Run(login))
+}

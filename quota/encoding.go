@@ -1,0 +1,124 @@
+package quota
+
+import (
+	"bytes"
+	"encoding/json"
+	"slices"
+	"strings"
+	"time"
+
+	"go.yaml.in/yaml/v4"
+)
+
+// Unreadable preserves a policy or override whose JSON has unknown or differently typed fields.
+// Dropping those fields would change its meaning, so it is not applied and is written back unchanged.
+type Unreadable struct {
+	JSON   json.RawMessage
+	Reason string
+}
+
+// decodeStrictly fills out, or returns why data does not fit it.
+func decodeStrictly[T any](data []byte, out *T) *Unreadable {
+	d := json.NewDecoder(bytes.NewReader(data))
+	d.DisallowUnknownFields()
+	if err := d.Decode(out); err != nil {
+		return &Unreadable{bytes.Clone(data), strings.TrimPrefix(err.Error(), "json: ")}
+	}
+	return nil
+}
+
+// These types have the fields without the encoding methods.
+type (
+	policyFields   Policy
+	overrideFields Override
+)
+
+// policyJSON writes Match and MatchAny as one object. Its own fields hide those of the policy.
+type policyJSON struct {
+	ID    string     `json:"id"`
+	Match Conditions `json:"match,omitempty"`
+	*policyFields
+}
+
+// UnmarshalJSON sets Unreadable instead of failing, so that one policy cannot block a whole Set.
+func (p *Policy) UnmarshalJSON(data []byte) error {
+	whole := policyJSON{ID: p.ID, policyFields: (*policyFields)(p)}
+	if p.Unreadable = decodeStrictly(data, &whole); p.Unreadable == nil {
+		p.ID = whole.ID
+		p.addConditions(whole.Match)
+		return nil
+	}
+	var known struct {
+		ID string `json:"id"`
+	}
+	err := json.Unmarshal(data, &known)
+	*p = Policy{ID: known.ID, Unreadable: p.Unreadable}
+	return err
+}
+
+// MarshalJSON writes an unreadable policy as it was received.
+func (p Policy) MarshalJSON() ([]byte, error) {
+	if p.Unreadable != nil {
+		return p.Unreadable.JSON, nil
+	}
+	return json.Marshal(policyJSON{p.ID, p.Conditions(), (*policyFields)(&p)})
+}
+
+// MarshalYAML writes what MarshalJSON writes.
+func (p Policy) MarshalYAML() (any, error) {
+	var n yaml.Node
+	if p.Unreadable != nil {
+		if err := yaml.Load(p.Unreadable.JSON, &n); err != nil {
+			return nil, err
+		}
+		return n.Content[0], nil
+	}
+	if len(p.MatchAny) == 0 {
+		return policyFields(p), nil
+	}
+	match, err := flowNode(p.Conditions())
+	if err != nil {
+		return nil, err
+	}
+	p.Match = nil
+	if err := n.Encode(policyFields(p)); err != nil {
+		return nil, err
+	}
+	const afterID = 2
+	n.Content = slices.Insert(n.Content, afterID, &yaml.Node{Kind: yaml.ScalarNode, Value: "match"}, match)
+	return &n, nil
+}
+
+// flowNode encodes a value in YAML's one-line style.
+func flowNode[T any](value T) (*yaml.Node, error) {
+	var n yaml.Node
+	if err := n.Encode(struct {
+		Value T `yaml:"value,flow"`
+	}{value}); err != nil {
+		return nil, err
+	}
+	return n.Content[1], nil
+}
+
+// UnmarshalJSON sets Unreadable instead of failing, as Policy.UnmarshalJSON does.
+func (o *Override) UnmarshalJSON(data []byte) error {
+	if o.Unreadable = decodeStrictly(data, (*overrideFields)(o)); o.Unreadable == nil {
+		return nil
+	}
+	var known struct {
+		Policy  string    `json:"policy"`
+		Key     []string  `json:"key"`
+		Expires time.Time `json:"expires"`
+	}
+	err := json.Unmarshal(data, &known)
+	*o = Override{Policy: known.Policy, Key: known.Key, Expires: known.Expires, Unreadable: o.Unreadable}
+	return err
+}
+
+// MarshalJSON writes an unreadable override as it was received.
+func (o Override) MarshalJSON() ([]byte, error) {
+	if o.Unreadable != nil {
+		return o.Unreadable.JSON, nil
+	}
+	return json.Marshal(overrideFields(o))
+}

@@ -1,0 +1,56 @@
+package quota
+
+import "strings"
+
+// features lists what nodes of the first release would misread. Nodes announce these names, so they never change.
+var features = []struct {
+	name   string
+	usedBy func(*Policy) bool
+}{
+	{"cidr", anyPattern(func(attribute, pattern string) bool {
+		_, ok := parseNetwork(attribute, pattern)
+		return ok
+	})},
+	{"except", func(p *Policy) bool { return len(p.Except) > 0 }},
+	{"ignoreRouteCase", func(p *Policy) bool { return p.IgnoreRouteCase }},
+	{"innerWildcard", anyPattern(func(_, pattern string) bool { return strings.Contains(strings.TrimSuffix(pattern, "*"), "*") })},
+	{"longBorrowWait", func(p *Policy) bool { return p.BorrowWait != nil && *p.BorrowWait > Duration(DefaultBorrowWait) }},
+	{"matchList", func(p *Policy) bool { return len(p.MatchAny) > 0 }},
+	{"onMissingKey", func(p *Policy) bool { return p.OnMissingKey != "" && p.OnMissingKey != MissingShare }},
+	{"quota", func(p *Policy) bool { return p.Algorithm == Quota }},
+	{"routePattern", anyPattern(func(attribute, pattern string) bool {
+		r, ok := parseRoutePattern(pattern, false)
+		return attribute == routeAttribute && ok && (r.method == "" || strings.Contains(pattern, "{") || NormalizeRoute(pattern) != pattern)
+	})},
+	{"unit", func(p *Policy) bool { return p.Unit != "" }},
+}
+
+func anyPattern(is func(attribute, pattern string) bool) func(*Policy) bool {
+	return func(p *Policy) bool {
+		for attribute, pattern := range p.patterns() {
+			if is(attribute, pattern) {
+				return true
+			}
+		}
+		return false
+	}
+}
+
+// Features returns the sorted names of the features that a node must support to apply the policy.
+// It is empty for a policy that every version understands.
+func (p *Policy) Features() (names []string) {
+	for _, f := range features {
+		if f.usedBy(p) {
+			names = append(names, f.name)
+		}
+	}
+	return names
+}
+
+// SupportedFeatures returns the sorted names of the features that this version supports.
+func SupportedFeatures() (names []string) {
+	for _, f := range features {
+		names = append(names, f.name)
+	}
+	return names
+}

@@ -1,0 +1,172 @@
+package quota
+
+import (
+	"maps"
+	"net/netip"
+	"slices"
+	"strings"
+)
+
+// glob is the text around the stars of a pattern. A star matches any text.
+type glob []string
+
+func newGlob(pattern string) glob { return strings.Split(pattern, "*") }
+
+func (g glob) literal() bool { return len(g) == 1 }
+
+func (g glob) matches(value string) bool {
+	if g.literal() {
+		return value == g[0]
+	}
+	rest, ok := strings.CutPrefix(value, g[0])
+	for i := 1; ok && i < len(g)-1; i++ {
+		_, rest, ok = strings.Cut(rest, g[i])
+	}
+	return ok && strings.HasSuffix(rest, g[len(g)-1])
+}
+
+const (
+	ipAttribute = "ip"
+	// clientBits is the length of the IPv6 prefix that gateways send in place of an address.
+	clientBits = 64
+)
+
+// parseNetwork reads a CIDR pattern. An IPv6 address in ip is one too, or it would never match behind a gateway.
+func parseNetwork(attribute, pattern string) (netip.Prefix, bool) {
+	if attribute == ipAttribute && !strings.Contains(pattern, "/") {
+		pattern += "/128"
+	}
+	n, err := netip.ParsePrefix(pattern)
+	if n = n.Masked(); n.Addr().Is4In6() {
+		n = netip.PrefixFrom(n.Addr().Unmap(), n.Bits()-96)
+	}
+	return n, err == nil
+}
+
+// parseClient reads a request's address or IPv6 /64.
+func parseClient(value string) (netip.Prefix, bool) {
+	text, isPrefix := strings.CutSuffix(value, "/64")
+	address, err := netip.ParseAddr(text)
+	address = address.Unmap()
+	bits := address.BitLen()
+	if isPrefix {
+		bits = clientBits
+	}
+	client := netip.PrefixFrom(address, bits)
+	return client, err == nil && client.IsValid()
+}
+
+// request holds a request's attributes, with the route parsed once for all policies.
+type request struct {
+	attributes map[string]string
+	hasRoute   bool
+	// route is canonical, and lowerRoute has its path in lower case.
+	route, lowerRoute route
+	// respelled says that the route was not sent in canonical form, or has escapes.
+	respelled bool
+}
+
+// condition is the compiled form of one attribute's patterns.
+type condition struct {
+	attribute  string
+	literals   []string // sorted
+	globs      []glob
+	networks   []netip.Prefix
+	routes     []routePattern
+	ignoreCase bool
+	// asSent holds the route patterns with a star, as text. Normalisation must not take
+	// a request out of a policy: "GET /v1/" matches "GET /v1/*" although "GET /v1" does not.
+	asSent []glob
+}
+
+func newCondition(attribute string, patterns Patterns, ignoreCase bool) condition {
+	c := condition{attribute: attribute, ignoreCase: ignoreCase}
+	for _, pattern := range patterns {
+		g := newGlob(pattern)
+		if attribute == routeAttribute {
+			if r, ok := parseRoutePattern(pattern, ignoreCase); ok {
+				c.routes = append(c.routes, r)
+				if !g.literal() {
+					c.asSent = append(c.asSent, g)
+				}
+				continue
+			}
+		}
+		if !g.literal() {
+			c.globs = append(c.globs, g)
+			continue
+		}
+		c.literals = append(c.literals, pattern)
+		if n, ok := parseNetwork(attribute, pattern); ok {
+			c.networks = append(c.networks, n)
+		}
+	}
+	slices.Sort(c.literals)
+	return c
+}
+
+func (c *condition) holds(r *request) bool {
+	if r.hasRoute {
+		canonical := r.route
+		if c.ignoreCase {
+			canonical = r.lowerRoute
+		}
+		for i := range c.routes {
+			if c.routes[i].matches(canonical) {
+				return true
+			}
+		}
+	}
+	value := r.attributes[c.attribute]
+	if _, ok := slices.BinarySearch(c.literals, value); ok || value == "" {
+		return ok
+	}
+	if anyMatches(c.globs, value) || r.respelled && anyMatches(c.asSent, value) {
+		return true
+	}
+	if len(c.networks) == 0 {
+		return false
+	}
+	client, ok := parseClient(value)
+	return ok && slices.ContainsFunc(c.networks, client.Overlaps)
+}
+
+func anyMatches(globs []glob, value string) bool {
+	return slices.ContainsFunc(globs, func(g glob) bool { return g.matches(value) })
+}
+
+// matcher decides whether one policy applies to a request.
+type matcher struct {
+	match  []condition
+	except [][]condition
+}
+
+func newMatcher(p *Policy) matcher {
+	compile := func(all Conditions) (compiled []condition) {
+		for _, attribute := range slices.Sorted(maps.Keys(all)) {
+			compiled = append(compiled, newCondition(attribute, all[attribute], p.IgnoreRouteCase))
+		}
+		return compiled
+	}
+	m := matcher{match: compile(p.Conditions())}
+	for _, exemption := range p.Except {
+		compiled := compile(exemption)
+		for i := range compiled {
+			compiled[i].asSent = nil // "/public/../admin" is not exempt under "/public/*"
+		}
+		m.except = append(m.except, compiled)
+	}
+	return m
+}
+
+func (m *matcher) matches(r *request) bool {
+	allHold := func(conditions []condition) bool {
+		for i := range conditions {
+			if !conditions[i].holds(r) {
+				return false
+			}
+		}
+		return true
+	}
+	return allHold(m.match) && !slices.ContainsFunc(m.except, allHold)
+}

@@ -1,0 +1,177 @@
+package quota_test
+
+import (
+	"fmt"
+	"regexp"
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+	"pgregory.net/rapid"
+
+	"github.com/weirhq/weir/quota"
+)
+
+func index(t *testing.T, document string) *quota.Index {
+	t.Helper()
+	return quota.NewIndex(quota.Set{Policies: parse(t, document)}, nil)
+}
+
+// single returns the index of one policy with these fields.
+func single(t *testing.T, fields string) *quota.Index {
+	t.Helper()
+	return index(t, "- { <<: { id: p, key: k, limit: 1/day, onStoreFailure: open }, "+fields+" }")
+}
+
+func routePolicy(id, pattern string) quota.Policy {
+	return quota.Policy{ID: id, Match: map[string]string{"route": pattern}, Numbers: quota.Numbers{Capacity: new(int64)}}
+}
+
+// TestDocumentedExamples has the ordinary cases.
+func TestMatchEdgeCases(t *testing.T) {
+	for _, c := range []struct{ fields, attribute, matching, others string }{
+		{`match: {route: "post  /login/"}`, "route", "POST /login|post //login/.|POST /login;jsessionid=1|POST /x/..;/%6Cogin?a=/b|POST /login%3Bx", "POST /Login|/login|POST /login%3F|POST /%256Cogin|"},
+		{`match: {route: "* /caf%C3%A9"}`, "route", "GET /café|/caf%c3%a9", "GET /cafe"},
+		{`match: {route: "/{id}"}`, "route", "GET /7|GET /{id}|GET /a%3Fb", "GET /|GET /7/8"},
+		{`match: {route: "/f/{path...}"}`, "route", "GET /f/a/b", "GET /f"},
+		{`match: {route: /}`, "route", "GET /|GET /a/..", "GET /a"},
+		{`match: {route: "GET /v1/*"}`, "route", "GET /v1/|GET /v1/../x|GET //v1/x", "GET /v1"},
+		{`match: {route: ["GET /s?q=1", checkout]}`, "route", "GET /s?q=1|checkout", "GET /s|GET /s?q=2"},
+		{`match: {route: "GET /Users/{id}"}, ignoreRouteCase: true`, "route", "GET /USERS/7|GET /%55sers/7", "PUT /users/7"},
+		{`except: {route: "GET /public/*"}`, "route", "GET /public/../admin|", "GET /public/a"},
+		{`match: {path: "/a/{b}"}`, "path", "/a/{b}", "/a/7|/a/{b}/"},
+		{`match: {v: "ab*ba"}`, "v", "abba|ab*ba", "aba"},
+		{`match: {peer: 10.9.9.9/8}`, "peer", "10.0.0.1|::ffff:10.0.0.1|10.9.9.9/8", "10.1.0.0/16|10.0.0.1/64|x|"},
+		{`match: {ip: "2001:DB8::1"}`, "ip", "2001:db8::1|2001:db8::/64", "2001:db8::2|2001:db8:0:1::/64"},
+		{`match: {ip: [0.0.0.0/0, 1.2.3.4, "1.*"]}`, "ip", "1.2.3.4", "::1"},
+		{`except: [{plan: a, tier: b}, {plan: [c, d]}]`, "plan", "a|", "c|d"},
+	} {
+		x := single(t, c.fields)
+		for want, values := range []string{c.others, c.matching} {
+			for value := range strings.SplitSeq(values, "|") {
+				assert.Len(t, x.Resolve(map[string]string{c.attribute: value}), want, "%s against %q", c.fields, value)
+			}
+		}
+	}
+}
+
+func TestRoutesAgreeWithRegularExpressions(t *testing.T) {
+	asRegexp := strings.NewReplacer("{x}", "[^/]*", "*", ".*")
+	rapid.Check(t, func(t *rapid.T) {
+		patterns := rapid.SliceOfN(rapid.StringMatching(`(GET |PUT |)(/(a|b|ab|a?\{x\}b?)){1,3}(/a?\*(b|/a)?)?`), 1, 30).Draw(t, "patterns")
+		var policies []quota.Policy
+		expressions := map[string]*regexp.Regexp{}
+		for _, pattern := range slices.Compact(slices.Sorted(slices.Values(patterns))) {
+			policies = append(policies, routePolicy(pattern, pattern))
+			expressions[pattern] = regexp.MustCompile(`(^| )` + asRegexp.Replace(pattern) + "$")
+		}
+		x := quota.NewIndex(quota.Set{Policies: policies}, nil)
+		for _, route := range rapid.SliceOfN(rapid.StringMatching(`(GET|PUT) (/(a|b|ab)){1,5}`), 20, 20).Draw(t, "routes") {
+			test := quota.TestCase{Request: map[string]string{"route": route}}
+			for id, e := range expressions {
+				if e.MatchString(route) {
+					test.Expect = append(test.Expect, id)
+				}
+			}
+			require.Empty(t, test.Run(x), route)
+		}
+	})
+}
+
+// Normalising twice changes nothing, and a literal or prefix pattern matches its own text.
+func FuzzRoute(f *testing.F) {
+	f.Add("get /a/../%2e%2E/b;c=d//%25", "3F?q#f")
+	f.Add("/users/{id}/", "{rest...}")
+	f.Add("GET /a%2", "5")
+	f.Add("GET  /a/.", "b")
+	f.Fuzz(func(t *testing.T, prefix, rest string) {
+		route := prefix + rest
+		normal := quota.NormalizeRoute(route)
+		require.Equal(t, normal, quota.NormalizeRoute(normal))
+		if route != "" && !strings.Contains(route, "*") {
+			x := quota.NewIndex(quota.Set{Policies: []quota.Policy{routePolicy("whole", route), routePolicy("prefix", prefix+"*")}}, nil)
+			require.Len(t, x.Resolve(map[string]string{"route": route}), 2)
+		}
+	})
+}
+
+func TestIgnoreRouteCaseCountsSpellingsTogether(t *testing.T) {
+	x := single(t, "key: [route, user], ignoreRouteCase: true")
+	x.Override([]quota.Override{{Policy: "p", Key: []string{"GET /Ab", ""}, Numbers: &quota.Numbers{Capacity: new(int64(7))}}})
+	upper, lower := x.Resolve(map[string]string{"route": "GET /AB"}), x.Resolve(map[string]string{"route": "GET /ab"})
+	require.Equal(t, upper, lower)
+	require.EqualValues(t, 7, upper[0].Capacity)
+	require.Equal(t, "user", upper[0].MissingKey)
+}
+
+func TestLintFindsPatternsThatNeverMatch(t *testing.T) {
+	for _, condition := range []string{
+		`route: "GET /users/:id"`, `route: "GET users"`, `route: "GET|POST /a"`, `route: "GET /a, PUT /a"`, `route: "/a?b=c"`, `route: "^/a/.*"`,
+		`route: "/a/{id:[0-9]+}"`, `route: "https://example.com/a"`, `route: ANY /a`, `ip: 10.0.0.0/33`, `ip: 10.0.0.1-10.0.0.9`, `plan: "free "`,
+	} {
+		assert.Len(t, quota.Lint(single(t, "match: {"+condition+"}").Set().Policies), 1, condition)
+	}
+}
+
+func TestFeatures(t *testing.T) {
+	var seen []string
+	for fields, want := range map[string]string{
+		`match: {route: "GET /v1/*", ip: 1.2.3.4, plan: [a], path: /a/}, onMissingKey: share, borrowWait: 300ms`: "",
+
+		`match: {route: "GET /{id}"}`:        "routePattern",
+		`match: {route: GET /a/}`:            "routePattern",
+		`match: {route: /a}`:                 "routePattern",
+		`match: {plan: [a, "*b"]}`:           "innerWildcard matchList",
+		`except: {ip: 10.0.0.0/8}`:           "cidr except",
+		`key: route, ignoreRouteCase: true`:  "ignoreRouteCase",
+		`borrowWait: 1s, onMissingKey: skip`: "longBorrowWait onMissingKey",
+		`algorithm: quota, unit: tokens`:     "quota unit",
+	} {
+		got := single(t, fields).Set().Policies[0].Features()
+		assert.Equal(t, want, strings.Join(got, " "), fields)
+		seen = append(seen, got...)
+	}
+	assert.Equal(t, quota.SupportedFeatures(), slices.Compact(slices.Sorted(slices.Values(seen))))
+}
+
+// BenchmarkRoutes reports the time to match among 10,000 route policies relative to 100. The goal is at most 2.
+func BenchmarkRoutes(b *testing.B) {
+	for name, format := range map[string]string{
+		"literal": "GET /v1/s%02d/r%02d", "prefix": "GET /v1/s%02d/r%02d/*", "template": "/v1/{tenant}/s%02d/{id}/r%02d",
+	} {
+		b.Run(name, func(b *testing.B) {
+			var indexes [2]*quota.Index
+			var requests [2][]map[string]string
+			for size, count := range []int{100, 10_000} {
+				policies := make([]quota.Policy, count)
+				for i := range policies {
+					policies[i] = routePolicy(fmt.Sprint("p", i), fmt.Sprintf(format, i/100, i%100))
+					policies[i].Match["plan"], policies[i].Key = "free", []string{"apiKey"}
+				}
+				indexes[size] = quota.NewIndex(quota.Set{Policies: policies}, nil)
+				for i := range 10_000 { // every route, in scattered order
+					route := "GET " + strings.TrimPrefix(policies[i*7919%count].Match["route"], "GET ")
+					requests[size] = append(requests[size], map[string]string{"route": route, "plan": "free", "apiKey": "k"})
+				}
+			}
+			var rounds [2][]float64
+			for b.Loop() {
+				for size, x := range indexes {
+					began := b.Elapsed()
+					for _, r := range requests[size] {
+						if len(x.Resolve(r)) != 1 {
+							b.Fatal("no single match for", r)
+						}
+					}
+					rounds[size] = append(rounds[size], float64(b.Elapsed()-began)/10_000)
+				}
+			}
+			few, many := slices.Min(rounds[0]), slices.Min(rounds[1]) // the rounds least disturbed by other processes
+			b.ReportMetric(few, "ns/among-100")
+			b.ReportMetric(many, "ns/among-10000")
+			b.ReportMetric(many/few, "ratio")
+		})
+	}
+}

@@ -1,0 +1,82 @@
+package quota
+
+import (
+	"cmp"
+	"crypto/sha256"
+	"encoding/hex"
+	"fmt"
+	"slices"
+	"strconv"
+)
+
+// MeterName names the usage that a quota counts: Meter, or else the policy's id.
+func (p *Policy) MeterName() string { return cmp.Or(p.Meter, p.ID) }
+
+// Customer returns a request's key values as usage reports show them. The values of apiKey
+// and of secret attributes become "sha256:" and the first 16 hex digits of their SHA-256.
+func (p *Policy) Customer(attributes map[string]string) []string {
+	values := make([]string, len(p.Key))
+	for i, attribute := range p.Key {
+		values[i] = p.keyValue(attribute, attributes[attribute])
+		if values[i] != "" && p.isSecret(attribute) {
+			sum := sha256.Sum256([]byte(values[i]))
+			values[i] = "sha256:" + hex.EncodeToString(sum[:8])
+		}
+	}
+	return values
+}
+
+func (p *Policy) isSecret(attribute string) bool {
+	return attribute == "apiKey" || slices.Contains(p.Secret, attribute)
+}
+
+// ValidateMeters returns an InvalidError if quotas that share a meter disagree on what it counts.
+// Parse checks one document; call this for a set that was merged from several.
+func ValidateMeters(policies []Policy) error {
+	var problems []Problem
+	checkMeters(policies, func(i int, p Problem) {
+		p.Path = policies[i].ID + "." + p.Path
+		problems = append(problems, p)
+	})
+	return invalid(problems)
+}
+
+// checkMeters compares each quota with the first one on its meter.
+func checkMeters(policies []Policy, report func(policy int, p Problem)) {
+	firsts := map[string]*Policy{}
+	for i := range policies {
+		p := &policies[i]
+		if p.Algorithm != Quota {
+			continue
+		}
+		meter := p.MeterName()
+		first := firsts[meter]
+		if first == nil {
+			firsts[meter] = p
+			continue
+		}
+		var c checks
+		c.want(!p.Shadow && !first.Shadow, "meter", fmt.Sprintf("%s is shared with %s, but a shadow policy must not add to another's usage", meter, first.ID), "give the shadow policy its own meter")
+		theirs := first.meterSettings()
+		for n, ours := range p.meterSettings() {
+			c.want(ours == theirs[n], ours.field, fmt.Sprintf("is %s, but %s on the same meter %s has %s", ours.value, first.ID, meter, theirs[n].value), "make them equal, or use another meter")
+		}
+		for _, problem := range c {
+			report(i, problem)
+		}
+	}
+}
+
+// meterSettings returns the fields that decide which record a request is counted in, and how reports name it.
+func (p *Policy) meterSettings() []setting {
+	secret := slices.DeleteFunc(slices.Clone(p.Key), func(a string) bool { return !p.isSecret(a) })
+	return []setting{
+		{"key", fmt.Sprintf("%q", p.Key)},
+		{"secret", fmt.Sprintf("%q", secret)},
+		{"unit", strconv.Quote(p.Unit)},
+		{"period", p.Period},
+		{"timeZone", cmp.Or(p.TimeZone, "UTC")},
+		{"resetDay", strconv.Itoa(max(1, p.ResetDay))},
+		{"ignoreRouteCase", strconv.FormatBool(p.IgnoreRouteCase && slices.Contains(p.Key, routeAttribute))},
+	}
+}

@@ -1,0 +1,151 @@
+package quota
+
+import (
+	"fmt"
+	"regexp"
+	"sort"
+	"sync"
+	"time"
+	_ "time/tzdata" // named zones must work on hosts and in images without a zone database
+)
+
+// The values of Policy.Period.
+const (
+	PeriodHour     = "hour"
+	PeriodDay      = "day"
+	PeriodWeek     = "week" // starts on Monday
+	PeriodMonth    = "month"
+	PeriodYear     = "year"
+	PeriodLifetime = "lifetime"
+)
+
+// Period is one span of time over which a quota counts.
+type Period struct {
+	// Label names the period in keys and reports by its local start: day:2026-12-25, week:2026-W52,
+	// month:2026-12, year:2026, lifetime. An hour is named in UTC, since a local hour can
+	// occur twice: hour:2026-12-25T09:30Z. Labels of one kind sort by time.
+	Label string
+	// Start is inclusive and End exclusive, both in UTC. A lifetime has neither.
+	Start, End time.Time
+}
+
+// Lifetime reports whether the period never ends.
+func (p Period) Lifetime() bool { return p.Label == PeriodLifetime }
+
+// calendar divides time into periods.
+type calendar struct {
+	period, zone string
+	resetDay     int
+}
+
+// Both caches are bounded by the number of valid zones and billing days.
+var (
+	zones         sync.Map // name to *time.Location
+	latestPeriods sync.Map // calendar to the *Period that was asked for last
+)
+
+// PeriodAt returns the period of a quota that contains t, by the customer's time zone and billing day.
+func (l *Limit) PeriodAt(t time.Time) Period {
+	if l.Policy.Period == PeriodLifetime {
+		return Period{Label: PeriodLifetime}
+	}
+	c := calendar{l.Policy.Period, l.Numbers.TimeZone, max(1, l.Numbers.ResetDay)}
+	cached, _ := latestPeriods.Load(c)
+	if p, ok := cached.(*Period); ok && !t.Before(p.Start) && t.Before(p.End) {
+		return *p
+	}
+	p := c.periodAt(t)
+	latestPeriods.Store(c, &p)
+	return p
+}
+
+// zoneName excludes files that only some hosts have, such as localtime and posix/CET.
+var zoneName = regexp.MustCompile(`^[A-Z][\w+-]*(/[A-Z][\w+-]*)*$`)
+
+// loadZone returns an IANA time zone. It returns UTC for no name, and UTC and false for an unknown one.
+func loadZone(name string) (*time.Location, bool) {
+	cached, _ := zones.Load(name)
+	if zone, ok := cached.(*time.Location); ok {
+		return zone, true
+	}
+	if name == "Local" || !zoneName.MatchString(name) {
+		return time.UTC, name == ""
+	}
+	zone, err := time.LoadLocation(name)
+	if err != nil {
+		return time.UTC, false
+	}
+	zones.Store(name, zone)
+	return zone, true
+}
+
+func (c calendar) periodAt(t time.Time) Period {
+	zone, _ := loadZone(c.zone) // an Index skips policies and overrides with unknown zones
+	t = t.In(zone)
+	if c.period == PeriodHour {
+		return hourAt(t)
+	}
+	for n := -1; ; n++ { // before the billing day, t lies in the previous month's period
+		next, _ := c.firstDay(t, n+1)
+		if end := startOfDay(next, zone); t.Before(end) {
+			first, name := c.firstDay(t, n)
+			return Period{c.period + ":" + name, startOfDay(first, zone), end}
+		}
+	}
+}
+
+// firstDay returns the date and name of the period that starts n days, weeks, months or years after t's.
+func (c calendar) firstDay(t time.Time, n int) (first time.Time, name string) {
+	year, month, day := t.Date()
+	switch c.period {
+	case PeriodDay:
+		first = date(year, month, day+n)
+		return first, first.Format(time.DateOnly)
+	case PeriodWeek:
+		sinceMonday := (int(t.Weekday()) + 6) % 7
+		first = date(year, month, day-sinceMonday+7*n)
+		isoYear, week := first.ISOWeek()
+		return first, fmt.Sprintf("%d-W%02d", isoYear, week)
+	case PeriodMonth:
+		month += time.Month(n)
+		lastDay := date(year, month+1, 0).Day()
+		first = date(year, month, min(c.resetDay, lastDay))
+		return first, first.Format("2006-01")
+	default:
+		first = date(year+n, time.January, 1)
+		return first, first.Format("2006")
+	}
+}
+
+// date represents a calendar day by its midnight in UTC.
+func date(year int, month time.Month, day int) time.Time {
+	return time.Date(year, month, day, 0, 0, 0, 0, time.UTC)
+}
+
+// startOfDay returns the first instant of a date in a zone. It searches, because time.Date
+// gives no guarantee where midnight is skipped or repeated, as in Santiago and Havana.
+func startOfDay(day time.Time, zone *time.Location) time.Time {
+	return firstSecond(day.Add(-24*time.Hour), 48*time.Hour, func(t time.Time) bool {
+		return !date(t.In(zone).Date()).Before(day)
+	})
+}
+
+// hourAt returns the local clock hour of t, cut short where the zone's offset changes within it.
+func hourAt(t time.Time) Period {
+	_, offset := t.Zone()
+	sameOffset := func(u time.Time) bool {
+		_, other := u.Zone()
+		return other == offset
+	}
+	t = t.Truncate(time.Second)
+	elapsed := time.Duration(t.Minute())*time.Minute + time.Duration(t.Second())*time.Second
+	start := firstSecond(t.Add(-elapsed), elapsed, sameOffset)
+	end := firstSecond(t, time.Hour-elapsed, func(u time.Time) bool { return !sameOffset(u) })
+	return Period{PeriodHour + ":" + start.Format("2006-01-02T15:04Z"), start, end}
+}
+
+// firstSecond returns the first second of a span from which reached holds, or else the span's end.
+func firstSecond(from time.Time, span time.Duration, reached func(time.Time) bool) time.Time {
+	at := func(seconds int) time.Time { return from.Add(time.Duration(seconds) * time.Second) }
+	return at(sort.Search(int(span/time.Second), func(s int) bool { return reached(at(s)) })).UTC()
+}
