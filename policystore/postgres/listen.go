@@ -13,15 +13,20 @@ import (
 // poll is how long a change may stay unseen when its notification was lost.
 var poll = 30 * time.Second
 
-// pause before the next try to listen, which is a poll as well.
-const pause = 5 * time.Second
+// pause is the time between attempts to connect, and between polls through a connection pooler.
+const pause = time.Second
 
-// Listen calls wake whenever a process changes what concerns nodes, and at least
-// every 30 s, until ctx ends. It owns one connection beside the pool.
+// Listen calls wake whenever a process changes data that nodes need, until ctx ends.
+// It owns one connection beside the pool. A lost notification delays the call by at
+// most 30 s. Behind a connection pooler such as PgBouncer it polls every second.
 func Listen(ctx context.Context, pool *pgxpool.Pool, wake func()) {
+	var logged time.Time
 	for ctx.Err() == nil {
 		if err := listen(ctx, pool.Config().ConnConfig, wake); ctx.Err() == nil && !pgconn.Timeout(err) {
-			slog.Warn("cannot listen for changes and polls instead", "error", err)
+			if time.Since(logged) > poll {
+				logged = time.Now()
+				slog.Warn("cannot listen for database changes; retrying", "error", err)
+			}
 			select {
 			case <-ctx.Done():
 			case <-time.After(pause):
@@ -46,8 +51,14 @@ func listen(ctx context.Context, config *pgx.ConnConfig, wake func()) error {
 		_ = conn.Close(end) // of no more use either way
 	}()
 	var schema string
-	if err := conn.QueryRow(start, `SELECT current_schema`).Scan(&schema); err != nil {
+	var backend uint32
+	if err := conn.QueryRow(start, `SELECT current_schema, pg_backend_pid()`).Scan(&schema, &backend); err != nil {
 		return err
+	}
+	// A pooler announces a process id of its own. In transaction mode it accepts
+	// LISTEN, but delivers the notifications to other clients or drops them.
+	if backend != conn.PgConn().PID() {
+		return pollCommits(ctx, conn, wake)
 	}
 	if _, err := conn.Exec(start, `LISTEN weir`); err != nil {
 		return err
@@ -62,6 +73,29 @@ func listen(ctx context.Context, config *pgx.ConnConfig, wake func()) error {
 		}
 		if n.Payload == schema {
 			wake()
+		}
+	}
+}
+
+// pollCommits calls wake after any write on the server. The transaction snapshot
+// changes with every commit, so no list of tables has to be kept here.
+func pollCommits(ctx context.Context, conn *pgx.Conn, wake func()) error {
+	var last, snapshot string
+	for {
+		query, cancel := context.WithTimeout(ctx, poll)
+		err := conn.QueryRow(query, `SELECT txid_current_snapshot()::text`).Scan(&snapshot)
+		cancel()
+		if err != nil {
+			return err
+		}
+		if snapshot != last {
+			last = snapshot
+			wake()
+		}
+		select {
+		case <-ctx.Done():
+			return ctx.Err()
+		case <-time.After(pause):
 		}
 	}
 }

@@ -1,0 +1,42 @@
+package postgres_test
+
+import (
+	"context"
+	"sync"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/weirhq/weir/internal/testenv"
+	"github.com/weirhq/weir/migrations"
+	"github.com/weirhq/weir/policystore"
+	"github.com/weirhq/weir/policystore/postgres"
+)
+
+func TestChangesArriveThroughPgBouncer(t *testing.T) {
+	url := testenv.PgBouncer(t, testenv.Postgres(t))
+	require.NoError(t, migrations.Up(t.Context(), url))
+	pool, err := postgres.Open(t.Context(), url)
+	require.NoError(t, err)
+	defer pool.Close()
+	writer, reader := policystore.New(postgres.New(pool)), policystore.New(postgres.New(pool))
+	listening := reader.Changed()
+	ctx, cancel := context.WithCancel(t.Context())
+	var listener sync.WaitGroup
+	listener.Go(func() { postgres.Listen(ctx, pool, reader.Wake) })
+	defer func() { cancel(); listener.Wait() }()
+	<-listening
+
+	changed := reader.Changed()
+	_, err = writer.Apply(t.Context(), policystore.Change{})
+	require.NoError(t, err)
+	select {
+	case <-changed:
+	case <-time.After(2 * time.Second):
+		t.Fatal("the other coordinator was not woken within 2 s")
+	}
+	set, err := reader.Newest(t.Context())
+	require.NoError(t, err)
+	require.EqualValues(t, 1, set.Revision)
+}
