@@ -1,10 +1,8 @@
 # Everything a developer runs. `make` alone lists the targets.
 
 GOLANGCI_LINT_VERSION := 2.15.0
-
-# One static binary: no cgo, no paths of the building machine. The rest makes the first build faster: no
-# debug data, a compiler that collects less garbage, and one thread of it for each package, but more for the largest.
-BUILD := CGO_ENABLED=0 GOGC=400 go build -trimpath -gcflags='all=-dwarf=false -c=1' -gcflags=github.com/redis/go-redis/v9=-dwarf=false -ldflags='-s -w'
+# The release that make compat protects.
+RELEASED := 816d17712820a681a104352ca606bb69a1e9e31a
 
 .DEFAULT_GOAL := help
 MAKEFLAGS += --no-print-directory
@@ -14,7 +12,10 @@ help: ## list the targets
 	@awk -F ':.*## ' '/^[a-z][a-z-]*:.*## / { printf "  %-14s %s\n", $$1, $$2 }' $(MAKEFILE_LIST)
 
 build: ## build bin/weir
-	$(BUILD) -o bin/weir ./cmd/weir
+	scripts/build.sh bin/weir
+
+dist: ## write release archives for Linux and macOS, with checksums, to dist/ (VERSION=v1.2.3)
+	@scripts/dist.sh
 
 dev: build ## run a coordinator, three regions and traffic in one process (needs Go only)
 	./bin/weir dev --traffic
@@ -24,6 +25,9 @@ test: ## run every test with -race on real Redis, PostgreSQL and proxies (needs 
 
 quick: ## run the tests that need no Docker
 	go test -short ./...
+
+compat: ## check the API, flags, routes, stored data and mixed clusters against the release (needs Docker)
+	@scripts/compat.sh $(RELEASED)
 
 soak: ## hold 10,000 random schedules against the oracle, and gossip through 1,000 changes
 	WEIR_SCHEDULES=10000 go test -timeout 1h -run 'Schedule' ./regional
@@ -63,8 +67,8 @@ checkgenerate: ## fail when gen/ is not what proto/ generates
 images: ## build the images the tests run, from Debian packages
 	@scripts/images.sh
 
-image: build ## build the production image weir:dev
-	tar -c -C bin weir -C ../deploy/images/weir Dockerfile | docker build -t weir:dev -
+image: build ## package bin/weir as the local image weir:dev
+	tar -c -C bin weir -C ../deploy/images/weir prebuilt.Dockerfile | docker build -f prebuilt.Dockerfile -t weir:dev -
 
 clean: ## remove what the targets above built
-	rm -rf bin
+	rm -rf bin dist

@@ -21,3 +21,10 @@ need() {
 		exit 1
 	fi
 }
+
+# need_docker makes sure that the Docker daemon runs.
+need_docker() {
+	need docker docker.io
+	docker info >/dev/null 2>&1 || { [ "$(id -u)" = 0 ] && service docker start >&2 && timeout 30 sh -c 'until docker info >/dev/null 2>&1; do sleep 0.5; done'; } ||
+		{ echo "the Docker daemon does not answer; start it (or join the group docker) and run this again" >&2; exit 1; }
+}

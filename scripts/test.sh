@@ -17,9 +17,7 @@ need promtool prometheus
 need redis-server redis-server
 need pgbouncer pgbouncer
 need chromium chromium
-need docker docker.io
-docker info >/dev/null 2>&1 || { [ "$(id -u)" = 0 ] && service docker start >&2 && timeout 30 sh -c 'until docker info >/dev/null 2>&1; do sleep 0.5; done'; } ||
-	{ echo "test: the Docker daemon does not answer; start it (or join the group docker) and run this again" >&2; exit 1; }
+need_docker
 
 scripts/images.sh
 go build -o bin/testrun ./internal/testenv/cmd/testrun
