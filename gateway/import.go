@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"maps"
+	"net/netip"
 	"regexp"
 	"slices"
 	"strings"
@@ -13,173 +14,227 @@ import (
 	"github.com/weirhq/weir/quota"
 )
 
-// descriptor is an element of the reference service's configuration.
-type descriptor struct {
-	Key    string `yaml:"key"`
-	Value  string `yaml:"value"`
-	Shadow bool   `yaml:"shadow_mode"`
-	// Share makes all values that a pattern matches share one limit.
-	Share       bool         `yaml:"share_threshold"`
-	RateLimit   *rateLimit   `yaml:"rate_limit"`
-	Descriptors []descriptor `yaml:"descriptors"`
-	// Rest has no counterpart in Weir.
-	Rest map[string]any `yaml:",inline"`
-}
-
-type rateLimit struct {
-	Unit      string         `yaml:"unit"`
-	Requests  int64          `yaml:"requests_per_unit"`
-	Unlimited bool           `yaml:"unlimited"`
-	Name      string         `yaml:"name"` // only "replaces" refers to it
-	Rest      map[string]any `yaml:",inline"`
-}
-
-// Import turns a configuration of envoyproxy/ratelimit into policies for
-// RegisterEnvoy, and notes what it could not carry over. Fixed windows become
-// token buckets of the same numbers: they refill steadily instead of all at once.
+// Import is ImportFiles for one file.
 func Import(data []byte) ([]quota.Policy, []string, error) {
-	var file struct {
-		Domain      string       `yaml:"domain"`
-		Descriptors []descriptor `yaml:"descriptors"`
+	return ImportFiles([]quota.File{{Name: "configuration", Text: string(data)}})
+}
+
+// ImportFiles converts configurations of envoyproxy/ratelimit, plain or in ConfigMaps, to policies
+// for RegisterEnvoy. It also returns notes on what behaves differently. Fixed windows become
+// token buckets with the same numbers, which refill steadily instead of all at once.
+func ImportFiles(files []quota.File) ([]quota.Policy, []string, error) {
+	i := importer{domains: map[string][]rule{}, ids: map[string]bool{}}
+	for _, file := range files {
+		if err := i.read(file); err != nil {
+			i.problems = append(i.problems, err)
+		}
 	}
-	if err := yaml.Load(data, &file, yaml.WithKnownFields()); err != nil {
+	if len(i.domains) == 0 && len(i.problems) == 0 {
+		return nil, nil, fmt.Errorf("%w: found no configuration; give a file with domain and descriptors, or a ConfigMap that holds one", quota.ErrInvalid)
+	}
+	for _, domain := range slices.Sorted(maps.Keys(i.domains)) {
+		i.walk(domain, nil, i.domains[domain])
+	}
+	if err := errors.Join(i.problems...); err != nil {
 		return nil, nil, fmt.Errorf("%w: %w", quota.ErrInvalid, err)
 	}
-	if file.Domain == "" {
-		return nil, nil, fmt.Errorf("%w: domain is missing; give one file of the service's configuration", quota.ErrInvalid)
+	if len(i.policies) > 0 {
+		i.notes = append(i.notes, "all policies have onStoreFailure: local; change it to closed for logins and other security limits")
 	}
-	i := importer{domain: file.Domain}
-	i.walk(nil, file.Descriptors)
-	if i.err != nil {
-		return nil, nil, i.err
-	}
-	return i.finish()
+	return i.policies, i.notes, nil
 }
 
 type importer struct {
-	domain string
-	// policies found; those that are unlimited only matter where they overlap others.
+	domains  map[string][]rule
+	ids      map[string]bool
 	policies []quota.Policy
 	notes    []string
-	err      error
+	problems []error
 }
 
-func (i *importer) walk(above, descriptors []descriptor) {
-	for _, d := range descriptors {
-		chain := append(slices.Clone(above), d)
-		id := i.id(chain)
-		i.left(id, d.Rest)
-		r := d.RateLimit
-		if r == nil && len(d.Descriptors) == 0 {
-			r = &rateLimit{Unlimited: true}
+func (i *importer) note(subject, text string) { i.notes = append(i.notes, subject+": "+text) }
+
+func (i *importer) refuseIf(wrong bool, subject, text string) {
+	if wrong {
+		i.problems = append(i.problems, errors.New(subject+": "+text))
+	}
+}
+
+// level is a rule on the way from the domain to a limit.
+type level struct {
+	rule
+	// closer holds the values of the sibling rules that the service prefers to this one.
+	closer quota.Patterns
+}
+
+func (i *importer) walk(domain string, above []level, siblings []rule) {
+	seen := map[string]bool{}
+	for n, r := range siblings {
+		chain := append(slices.Clone(above), level{r, closerValues(siblings, n)})
+		id := i.id(domain, chain)
+		identity := r.Key // as the service builds it
+		if r.Value != "" {
+			identity += "_" + r.Value
 		}
-		if r != nil {
-			i.left(id, r.Rest)
-			p := quota.Policy{ID: id, OnStoreFailure: quota.Local, Shadow: d.Shadow}
-			i.match(&p, chain)
-			if err := r.numbers(&p.Numbers); err != nil {
-				i.err = errors.Join(i.err, fmt.Errorf("%w: %s: %w", quota.ErrInvalid, id, err))
+		i.refuseIf(seen[identity], id, "another descriptor at this level has the same key and value; remove one")
+		seen[identity] = true
+		i.checkRule(id, r)
+		// An unlimited rule needs no policy: it appears in the exemptions of its siblings.
+		if r.Limit != nil && !r.Limit.Unlimited {
+			p := importedPolicy(id, domain, chain)
+			for _, problem := range p.Validate() {
+				i.refuseIf(len(i.problems) == 0, id, problem.String())
 			}
-			i.policies = append(i.policies, p)
+			i.ids[id], i.policies = true, append(i.policies, p)
 		}
-		i.walk(chain, d.Descriptors)
+		i.walk(domain, chain, r.Rules)
 	}
 }
 
-func (i *importer) left(id string, rest map[string]any) {
-	for _, field := range slices.Sorted(maps.Keys(rest)) {
-		i.notes = append(i.notes, id+": "+field+" has no counterpart and was left out")
-	}
-}
+func (r *rule) wildcard() bool { return strings.Contains(r.Value, "*") }
+func (r *rule) exact() bool    { return r.Value != "" && !r.wildcard() }
 
-var unnamable = regexp.MustCompile(`[^A-Za-z0-9_.:/-]+`)
-
-// id names a policy after its place in the tree, as in web/path:login/remote_address.
-func (i *importer) id(chain []descriptor) string {
-	parts := []string{i.domain}
-	for _, d := range chain {
-		parts = append(parts, strings.TrimSuffix(d.Key+":"+d.Value, ":"))
-	}
-	id := strings.Trim(unnamable.ReplaceAllString(strings.Join(parts, "/"), "-"), "-")
-	id = id[:min(len(id), 60)]
-	unique := id
-	for n := 2; slices.ContainsFunc(i.policies, func(p quota.Policy) bool { return p.ID == unique }); n++ {
-		unique = fmt.Sprintf("%s-%d", id, n)
-	}
-	return unique
-}
-
-// match asks for exactly the entries of the chain, and counts by those that may vary.
-func (i *importer) match(p *quota.Policy, chain []descriptor) {
-	keys := make([]string, len(chain))
-	for n, d := range chain {
-		keys[n] = d.Key
-	}
-	names := attributeNames(keys)
-	p.Match = map[string]string{"domain": i.domain, "descriptor": strings.Join(names, ",")}
-	for n, d := range chain {
-		if d.Value != "" {
-			p.Match[names[n]] = d.Value
-		}
-		if d.Value == "" || strings.HasSuffix(d.Value, "*") && !d.Share {
-			p.Key = append(p.Key, names[n])
-		}
-	}
-}
-
-func (r *rateLimit) numbers(n *quota.Numbers) error {
-	if r.Unlimited {
-		n.Unlimited = true
+// closerValues returns the values that take requests away from siblings[n]. The service tries the exact
+// value, then the wildcards in order, then the rule without a value, and never backtracks.
+func closerValues(siblings []rule, n int) (closer quota.Patterns) {
+	r := siblings[n]
+	if r.exact() {
 		return nil
 	}
-	n.Capacity = &r.Requests
-	units := float64(r.Requests)
-	switch strings.ToLower(r.Unit) {
+	for m, other := range siblings {
+		preferred := other.exact() || other.wildcard() && (m < n || r.Value == "")
+		// Values that start differently cannot match the same request.
+		ours, _, _ := strings.Cut(r.Value, "*")
+		theirs, _, _ := strings.Cut(other.Value, "*")
+		if other.Key != r.Key || !preferred || !strings.HasPrefix(theirs, ours) && !strings.HasPrefix(ours, theirs) {
+			continue
+		}
+		closer = append(closer, other.Value)
+		if strings.Trim(other.Value, "*") == "" { // the service's star also matches an empty value
+			closer = append(closer, "")
+		}
+	}
+	return closer
+}
+
+// importedPolicy matches exactly the entries of the chain, and counts by those that may vary.
+func importedPolicy(id, domain string, chain []level) quota.Policy {
+	keys := make([]string, len(chain))
+	for n, l := range chain {
+		keys[n] = l.Key
+	}
+	last := chain[len(chain)-1]
+	p := quota.Policy{
+		ID: id, Match: map[string]string{"domain": domain, "descriptor": descriptorName(keys)},
+		OnStoreFailure: quota.Local, Shadow: last.Shadow,
+	}
+	p.Numbers, _ = last.Limit.numbers() // checkRule reports an unknown unit
+	constant := "descriptor"
+	for n, name := range attributeNames(keys) {
+		l := chain[n]
+		if strings.Trim(l.Value, "*") != "" {
+			p.Match[name] = l.Value
+		}
+		if len(l.closer) > 0 {
+			p.Except = append(p.Except, quota.Conditions{name: l.closer})
+		}
+		if l.exact() {
+			constant = name
+		} else if !l.Share {
+			p.Key = append(p.Key, name)
+		}
+	}
+	if len(p.Key) == 0 { // a region can borrow the whole limit only from a policy with a key
+		p.Key = []string{constant}
+	}
+	return p
+}
+
+// numbers reports false for an unknown unit.
+func (l *ruleLimit) numbers() (quota.Numbers, bool) {
+	n := quota.Numbers{Capacity: new(int64)}
+	if l.Requests != nil {
+		*n.Capacity = int64(*l.Requests)
+	}
+	switch requests := float64(*n.Capacity); strings.ToLower(l.Unit) {
 	case "second":
-		n.RefillPerSecond = units
+		n.RefillPerSecond = requests
 	case "minute":
-		n.RefillPerMinute = units
+		n.RefillPerMinute = requests
 	case "hour":
-		n.RefillPerHour = units
+		n.RefillPerHour = requests
 	case "day":
-		n.RefillPerDay = units
+		n.RefillPerDay = requests
 	case "week":
-		n.RefillPerDay = units / 7
+		n.RefillPerDay = requests / 7
 	case "month":
-		n.RefillPerDay = units / 30
+		n.RefillPerDay = requests / 30
 	case "year":
-		n.RefillPerDay = units / 365
+		n.RefillPerDay = requests / 365
 	default:
-		return fmt.Errorf("rate_limit.unit cannot be %q; write second, minute, hour, day, week, month or year", r.Unit)
+		return n, false
 	}
-	return nil
+	return n, true
 }
 
-// finish notes where a value has a looser limit of its own: the reference service
-// applies only the closest rule, Weir all that match.
-func (i *importer) finish() ([]quota.Policy, []string, error) {
-	for _, p := range i.policies {
-		for _, wide := range i.policies {
-			if p.ID != wide.ID && !wide.Unlimited && covers(wide.Match, p.Match) &&
-				(p.Unlimited || *p.Capacity > *wide.Capacity || p.Refill() > wide.Refill()) {
-				i.notes = append(i.notes, fmt.Sprintf("%s: %s applies to it too and allows less; give it an override of %[2]s instead", p.ID, wide.ID))
-			}
-		}
+// checkRule refuses what the service refuses or Weir cannot express, and notes what behaves differently.
+func (i *importer) checkRule(id string, r rule) {
+	i.refuseIf(r.Key == "", id, "key is missing; name the descriptor entry")
+	i.refuseIf(r.Key == "settle" || strings.HasPrefix(r.Key, "weir.") || strings.Contains(r.Key, "*") || r.Key != strings.TrimSpace(r.Key),
+		id, fmt.Sprintf("key %q is reserved by Weir, or has a star or surrounding spaces; rename it here and in Envoy", r.Key))
+	i.refuseIf(r.Share && !r.wildcard(), id, "share_threshold needs a value with a *; add one or remove the field")
+	i.noteUnused(id, r.Rest)
+	// Envoy's masked_remote_address holds a network, which Weir too compares as text.
+	if _, err := netip.ParsePrefix(r.Value); err == nil && r.Key != "masked_remote_address" {
+		i.note(id, "Weir also matches the addresses inside "+r.Value)
 	}
-	policies := slices.DeleteFunc(i.policies, func(p quota.Policy) bool { return p.Unlimited })
-	if len(policies) > 0 {
-		i.notes = append(i.notes, "onStoreFailure is local everywhere; write closed where nobody may pass uncounted, as at a login")
+	if r.Key == "route" && strings.Contains(r.Value, "/") {
+		i.note(id, "Weir also matches other spellings of the route "+r.Value)
 	}
-	return policies, i.notes, nil
+	l := r.Limit
+	if l == nil {
+		return
+	}
+	i.noteUnused(id, l.Rest)
+	_, hasUnit := l.numbers()
+	i.refuseIf(!hasUnit && !l.Unlimited, id, fmt.Sprintf("rate_limit.unit cannot be %q; write second, minute, hour, day, week, month or year", l.Unit))
+	i.refuseIf(hasUnit && l.Unlimited, id, "rate_limit.unit contradicts unlimited: true; remove one of the two")
+	if l.Requests == nil && !l.Unlimited {
+		i.note(id, "requests_per_unit is missing, so the rule denies every request, as it does in the service")
+	}
+	for _, replaced := range l.Replaces {
+		i.refuseIf(replaced.Name == "" || replaced.Name == l.Name, id, "replaces must name another rate_limit")
+		i.note(id, "replaces is not supported: the limit named "+replaced.Name+" applies as well")
+	}
 }
 
-// covers says whether whatever meets the conditions b meets a as well.
-func covers(a, b map[string]string) bool {
-	for name, pattern := range a {
-		prefix, wild := strings.CutSuffix(pattern, "*")
-		if b[name] != pattern && !(wild && strings.HasPrefix(b[name], prefix)) {
-			return false
+func (i *importer) noteUnused(subject string, rest map[string]yaml.Node) {
+	for _, field := range slices.Sorted(maps.Keys(rest)) {
+		switch field {
+		case "detailed_metric", "value_to_metric", "metadata":
+			i.note(subject, field+" has no counterpart and was left out")
+		case "quota_mode":
+			i.note(subject, "quota_mode is not supported: the rule denies a request even if other descriptors have quota left")
+		default:
+			i.note(subject, field+" is at the wrong level, where the service ignores it too, and was left out")
 		}
 	}
-	return true
+}
+
+var notInID = regexp.MustCompile(`[^A-Za-z0-9_.:/-]+`)
+
+// id names a policy after its place in the tree, as in web/path:login/remote_address.
+func (i *importer) id(domain string, chain []level) string {
+	parts := []string{domain}
+	for _, l := range chain {
+		parts = append(parts, strings.TrimSuffix(l.Key+":"+l.Value, ":"))
+	}
+	id := strings.Trim(notInID.ReplaceAllString(strings.Join(parts, "/"), "-"), "-")
+	id = id[:min(len(id), 60)]
+	unique := id
+	for n := 2; i.ids[unique]; n++ {
+		suffix := fmt.Sprint("-", n)
+		unique = id[:min(len(id), 64-len(suffix))] + suffix
+	}
+	return unique
 }

@@ -1,6 +1,7 @@
 package gateway_test
 
 import (
+	"fmt"
 	"math/rand/v2"
 	"os"
 	"os/exec"
@@ -12,62 +13,92 @@ import (
 	rlsv3 "github.com/envoyproxy/go-control-plane/envoy/service/ratelimit/v3"
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
-	"go.yaml.in/yaml/v4"
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/credentials/insecure"
 
 	"github.com/weirhq/weir/gateway"
 	"github.com/weirhq/weir/internal/testenv"
+	"github.com/weirhq/weir/quota"
 )
 
 const reference = "github.com/envoyproxy/ratelimit/src/service_cmd@v1.4.1-0.20260122083618-3fb702589d36"
 
-// rules that both can say; a day is long enough that nothing refills meanwhile.
-const rules = `
-domain: web
-descriptors:
-  - { key: a, rate_limit: { unit: day, requests_per_unit: 9 } }
-  - { key: a, value: x, rate_limit: { unit: day, requests_per_unit: 3 } }
-  - { key: b, value: y, rate_limit: { unit: day, requests_per_unit: 5 }, descriptors: [
-      { key: a, rate_limit: { unit: day, requests_per_unit: 2 } },
-      { key: c, value: z*, rate_limit: { unit: day, requests_per_unit: 4 } } ] }
-  - { key: c, value: z*, share_threshold: true, rate_limit: { unit: day, requests_per_unit: 6 } }
-  - { key: e, descriptors: [ { key: e, value: x, rate_limit: { unit: day, requests_per_unit: 3 } } ] }
-  - { key: d, value: x, shadow_mode: true, rate_limit: { unit: day, requests_per_unit: 1 } }
-  - { key: d, value: y, rate_limit: { unit: day, requests_per_unit: 0 } }
-`
-
-// TestReferenceService sends the same requests to envoyproxy/ratelimit and to us,
-// with its configuration as Import reads it.
-func TestReferenceService(t *testing.T) {
-	policies, _, err := gateway.Import([]byte(rules))
-	require.NoError(t, err)
-	document, err := yaml.Dump(map[string]any{"policies": policies})
-	require.NoError(t, err)
-	ours, theirs := envoy(t, string(document)), referenceService(t)
-
-	random := rand.New(rand.NewPCG(1, 2))
-	over := 0
-	for range 1000 {
-		var pairs []string
-		for range 1 + random.IntN(2) {
-			pairs = append(pairs, string("abcde"[random.IntN(5)]), []string{"x", "y", "z1", "z2"}[random.IntN(4)])
+// randomRules writes a list of descriptors. Their window is a year, so that nothing refills during the test.
+func randomRules(random *rand.Rand, depth int) string {
+	values := []string{"", "x", "y", "xy", "x*", "xy*", "*"}
+	var rules []string
+	for _, n := range random.Perm(2 * len(values))[:2+random.IntN(8)] {
+		value := values[n/2]
+		fields := fmt.Sprintf("key: %s, value: %q, shadow_mode: %t, share_threshold: %t",
+			entryKeys[n%2], value, random.IntN(6) == 0, strings.Contains(value, "*") && random.IntN(2) == 0)
+		switch random.IntN(8) {
+		case 0: // exempt
+		case 1:
+			fields += ", rate_limit: { unlimited: true }"
+		default:
+			fields += fmt.Sprintf(", rate_limit: { unit: year, requests_per_unit: %d }", random.IntN(5))
 		}
-		request := &rlsv3.RateLimitRequest{Domain: "web"}
-		request.Descriptors = append(request.Descriptors, entries(pairs...))
-		want, err := theirs.ShouldRateLimit(t.Context(), request)
-		require.NoError(t, err)
-		got, err := ours.ShouldRateLimit(t.Context(), request)
-		require.NoError(t, err)
-		require.Equal(t, want.GetOverallCode(), got.GetOverallCode(), pairs)
-		if want.GetOverallCode() == rlsv3.RateLimitResponse_OVER_LIMIT {
-			over++
+		if depth > 1 && random.IntN(3) > 0 {
+			fields += ", descriptors: " + randomRules(random, depth-1)
 		}
+		rules = append(rules, "{ "+fields+" }")
 	}
-	assert.Greater(t, over, 50)
+	return "[" + strings.Join(rules, ", ") + "]"
 }
 
-func referenceService(t *testing.T) rlsv3.RateLimitServiceClient {
+var (
+	entryKeys   = []string{"a", "domain"}
+	entryValues = []string{"", "x", "y", "z", "xy", "xz", "xyz"}
+)
+
+func askOne(t *testing.T, c rlsv3.RateLimitServiceClient, domain string, pairs ...string) *rlsv3.RateLimitResponse_DescriptorStatus {
+	t.Helper()
+	request := &rlsv3.RateLimitRequest{Domain: domain}
+	request.Descriptors = append(request.Descriptors, entries(pairs...))
+	response, err := c.ShouldRateLimit(t.Context(), request)
+	require.NoError(t, err)
+	return response.GetStatuses()[0]
+}
+
+// TestReferenceService sends the same requests to envoyproxy/ratelimit, and to Weir with the imported rules.
+func TestReferenceService(t *testing.T) {
+	random := rand.New(rand.NewPCG(1, 2))
+	configs := make([]quota.File, 40)
+	for i := range configs {
+		domain := fmt.Sprint("d", i)
+		configs[i] = quota.File{Name: domain, Text: "domain: " + domain + "\ndescriptors: " + randomRules(random, 3)}
+	}
+	policies, _, err := gateway.ImportFiles(configs)
+	require.NoError(t, err)
+	require.Empty(t, quota.Lint(policies))
+	document, err := quota.Marshal(policies)
+	require.NoError(t, err)
+	ours, theirs := envoy(t, string(document)), referenceService(t, configs)
+
+	var denied, counted int
+	for _, config := range configs {
+		for range 50 {
+			var pairs []string
+			for range 1 + random.IntN(3) {
+				pairs = append(pairs, entryKeys[random.IntN(len(entryKeys))], entryValues[random.IntN(len(entryValues))])
+			}
+			for range 2 {
+				want, got := askOne(t, theirs, config.Name, pairs...), askOne(t, ours, config.Name, pairs...)
+				require.Equal(t, want.GetCode(), got.GetCode(), "%q in\n%s", pairs, config.Text)
+				if got.GetCode() == rlsv3.RateLimitResponse_OVER_LIMIT {
+					denied++
+				} else if got.GetCurrentLimit() != nil {
+					counted++
+					require.Equal(t, want.GetLimitRemaining(), got.GetLimitRemaining(), "%q in\n%s", pairs, config.Text)
+				}
+			}
+		}
+	}
+	t.Logf("%d policies; %d requests denied, %d admitted under a limit", len(policies), denied, counted)
+	assert.Greater(t, min(denied, counted), 300)
+}
+
+func referenceService(t *testing.T, configs []quota.File) rlsv3.RateLimitServiceClient {
 	t.Helper()
 	dir := t.TempDir()
 	install := exec.CommandContext(t.Context(), "go", "install", reference)
@@ -76,7 +107,9 @@ func referenceService(t *testing.T) rlsv3.RateLimitServiceClient {
 	require.NoError(t, err, string(output))
 	config := filepath.Join(dir, "current", "config")
 	require.NoError(t, os.MkdirAll(config, 0o700))
-	require.NoError(t, os.WriteFile(filepath.Join(config, "web.yaml"), []byte(rules), 0o600))
+	for _, c := range configs {
+		require.NoError(t, os.WriteFile(filepath.Join(config, c.Name+".yaml"), []byte(c.Text), 0o600))
+	}
 
 	address := testenv.Address(t)
 	service := exec.CommandContext(t.Context(), filepath.Join(dir, "service_cmd"))

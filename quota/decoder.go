@@ -231,7 +231,8 @@ func decodeScalar(n *yaml.Node, out reflect.Value) bool {
 		return n.Decode(target) == nil
 	}
 	plain := yaml.Node{Kind: yaml.ScalarNode, Value: leadingZeros.ReplaceAllString(text, "$1$2")}
-	return text != "" && plain.ShortTag() != "!!null" && plain.Decode(target) == nil
+	isNull := text == "" || text == "~" || strings.EqualFold(text, "null")
+	return !isNull && plain.Decode(target) == nil
 }
 
 var policyFieldList = fields(reflect.TypeFor[Policy]())

@@ -71,7 +71,7 @@ func (c *cli) policyImport() *cobra.Command {
 		if err != nil {
 			return err
 		}
-		policies, notes, err := gateway.Import([]byte(files[0].Text))
+		policies, notes, err := gateway.ImportFiles(files)
 		if err != nil {
 			return err
 		}

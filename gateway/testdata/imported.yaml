@@ -1,19 +1,24 @@
 notes:
 - 'web/path:/login/user: detailed_metric has no counterpart and was left out'
-- 'web/tenant:trial: replaces has no counterpart and was left out'
-- 'web/remote_address:50.0.0.5: web/remote_address applies to it too and allows less;
-  give it an override of web/remote_address instead'
-- onStoreFailure is local everywhere; write closed where nobody may pass uncounted,
-  as at a login
+- 'web/tenant:trial: replaces is not supported: the limit named all applies as well'
+- 'web/peer:10.0.0.0/8: Weir also matches the addresses inside 10.0.0.0/8'
+- 'web/peer:10.0.0.0/8: shadow_mode is at the wrong level, where the service ignores
+  it too, and was left out'
+- 'web/peer:10.0.0.0/8: requests_per_unit is missing, so the rule denies every request,
+  as it does in the service'
+- 'all policies have onStoreFailure: local; change it to closed for logins and other
+  security limits'
 policies:
 - id: web/remote_address
   match: {descriptor: remote_address, domain: web}
+  except: [{remote_address: [50.0.0.5, 50.0.0.6]}]
   key: [remote_address]
   capacity: 10
   refillPerSecond: 10
   onStoreFailure: local
 - id: web/remote_address:50.0.0.6
   match: {descriptor: remote_address, domain: web, remote_address: 50.0.0.6}
+  key: [remote_address]
   capacity: 5
   refillPerSecond: 5
   onStoreFailure: local
@@ -32,10 +37,17 @@ policies:
   shadow: true
 - id: web/tenant:free
   match: {descriptor: tenant, domain: web, tenant: free-*}
+  key: [descriptor]
   capacity: 1000
   refillPerHour: 1000
   onStoreFailure: local
 - id: web/generic_key:a-b/generic_key:c
   match: {descriptor: 'generic_key,generic_key2', domain: web, generic_key: a b, generic_key2: c}
+  key: [generic_key2]
+  capacity: 0
+  onStoreFailure: local
+- id: web/peer:10.0.0.0/8
+  match: {descriptor: peer, domain: web, peer: 10.0.0.0/8}
+  key: [peer]
   capacity: 0
   onStoreFailure: local

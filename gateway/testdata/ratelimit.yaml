@@ -29,3 +29,6 @@ descriptors:
         rate_limit: { unit: day, requests_per_unit: 0 }
   - key: internal
     rate_limit: { unlimited: true }
+  - key: peer
+    value: 10.0.0.0/8
+    rate_limit: { unit: day, shadow_mode: true }
