@@ -12,6 +12,9 @@ import (
 // How long the removal of an override is remembered for readers that follow.
 const remember = 24 * time.Hour
 
+// lastYear bounds expiries: JSON times end with 9999, in every time zone.
+const lastYear = 9998
+
 // SetOverride gives one key of a policy numbers of its own, or removes them when Numbers is nil.
 func (s *Store) SetOverride(ctx context.Context, o quota.Override) error {
 	if o.Numbers == nil {
@@ -23,11 +26,39 @@ func (s *Store) SetOverride(ctx context.Context, o quota.Override) error {
 	if err := s.rows.DropOverrides(ctx, now().Add(-remember)); err != nil {
 		return err
 	}
-	if err := s.rows.PutOverride(ctx, o); err != nil {
+	if err := s.audited(ctx, func(rows Backend) ([]AuditEntry, error) { return putOverride(ctx, rows, o) }); err != nil {
 		return fmt.Errorf("override of %s [%s]: %w", o.Policy, strings.Join(o.Key, ", "), err)
 	}
 	s.Wake()
 	return nil
+}
+
+// overrideState is an override as the audit log shows it.
+type overrideState struct {
+Numbers *quota.Numbers `json:"numbers"`
+Expires time.Time `json:"expires,omitzero"`
+}
+
+func putOverride(ctx context.Context, rows Backend, o quota.Override) ([]AuditEntry, error) {
+if _, audited := rows.(AuditBackend); !audited {
+return nil, rows.PutOverride(ctx, o)
+}
+found, err := findOverrides(ctx, rows, OverrideQuery{Policy: o.Policy, Key: o.Key, Limit: 1})
+if err != nil {
+return nil, err
+}
+var before, after *overrideState
+if len(found) > 0 && slices.Equal(found[0].Key, o.Key) {
+before = &overrideState{found[0].Numbers, found[0].Expires.UTC()}
+}
+if o.Numbers != nil {
+after = &overrideState{o.Numbers, o.Expires.UTC().Truncate(time.Microsecond)}
+}
+e, err := describe(AuditEntry{Actor: o.Author, Kind: AuditOverride, Subject: o.Policy, Key: o.Key, Message: o.Message}, before, after)
+if err != nil {
+return nil, err
+}
+return []AuditEntry{e}, rows.PutOverride(ctx, o)
 }
 
 func (s *Store) checkOverride(ctx context.Context, o *quota.Override) error {
@@ -49,7 +80,7 @@ func (s *Store) checkOverride(ctx context.Context, o *quota.Override) error {
 	if !o.Expires.IsZero() && !o.Expires.After(now()) {
 		return fmt.Errorf("%w: expires: is in the past; leave it out to keep the override", quota.ErrInvalid)
 	}
-	if o.Expires.Year() > 9998 { // JSON ends with 9999, in every time zone
+	if o.Expires.Year() > lastYear {
 		return fmt.Errorf("%w: expires: is too far away; leave it out to keep the override", quota.ErrInvalid)
 	}
 	_, err = p.With(*o.Numbers)

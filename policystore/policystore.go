@@ -1,5 +1,5 @@
 // Package policystore keeps the policies, as numbered revisions of the whole set,
-// overrides of single keys, and API tokens. The rules are written here, once; a
+// overrides of single keys, API tokens and the audit log. The rules are written here, once; a
 // Backend only keeps rows.
 package policystore
 
@@ -91,6 +91,8 @@ type Change struct {
 	// DryRun changes nothing.
 	DryRun          bool
 	Author, Message string
+	// Admit, when set, is called for each policy that is new or changed. An error refuses the whole change.
+	Admit func(*quota.Policy) error
 }
 
 // Applied says what a change did, or would do.
@@ -117,6 +119,14 @@ func (s *Store) Apply(ctx context.Context, c Change) (Applied, error) {
 		if err != nil {
 			return Applied{}, err
 		}
+		next := Revision{newest.Number + 1, c.Author, c.Message, now()}
+entries, err := policyEntries(next, before, after)
+if err == nil {
+err = c.admit(entries, after)
+}
+if err != nil {
+return Applied{}, err
+}
 		done := Applied{Revision: newest, Changes: quota.Diff(before, after), Warnings: quota.Lint(c.Policies)}
 		idle, err := s.idleOverrides(ctx, before, after)
 		if err != nil {
@@ -131,8 +141,8 @@ func (s *Store) Apply(ctx context.Context, c Change) (Applied, error) {
 		if err != nil {
 			return Applied{}, err
 		}
-		done.Revision = Revision{newest.Number + 1, c.Author, c.Message, now()}
-		err = s.rows.AddRevision(ctx, done.Revision, policies)
+done.Revision = next
+err = s.audited(ctx, func(rows Backend) ([]AuditEntry, error) { return entries, rows.AddRevision(ctx, next, policies) })
 		if errors.Is(err, quota.ErrConflict) {
 			continue // somebody was faster: the same change to what is the newest now
 		}
@@ -161,6 +171,17 @@ func (c Change) apply(before []quota.Policy) ([]quota.Policy, error) {
 		after[p.ID] = p
 	}
 	return slices.SortedFunc(maps.Values(after), func(a, b quota.Policy) int { return strings.Compare(a.ID, b.ID) }), nil
+}
+
+func (c Change) admit(changed []AuditEntry, after []quota.Policy) error {
+for _, e := range changed {
+if p := (quota.Set{Policies: after}).Policy(e.Subject); p != nil && c.Admit != nil {
+if err := c.Admit(p); err != nil {
+return err
+}
+}
+}
+return nil
 }
 
 func (s *Store) conflict(ctx context.Context, expected int64, newest Revision, policies []quota.Policy) error {
@@ -200,7 +221,7 @@ func (s *Store) idleOverrides(ctx context.Context, before, after []quota.Policy)
 	return warnings, nil
 }
 
-// Rollback applies the policies of an earlier revision, and nothing else of c than who, why and DryRun.
+// Rollback applies the policies of an earlier revision. Of c it uses only Author, Message, DryRun and Admit.
 func (s *Store) Rollback(ctx context.Context, revision int64, c Change) (Applied, error) {
 	if revision <= 0 {
 		return Applied{}, fmt.Errorf("%w: revision needs to be 1 or more; see the history", quota.ErrInvalid)
@@ -212,7 +233,7 @@ func (s *Store) Rollback(ctx context.Context, revision int64, c Change) (Applied
 	if c.Message == "" {
 		c.Message = fmt.Sprintf("back to revision %d", revision)
 	}
-	return s.Apply(ctx, Change{Policies: policies, Replace: true, DryRun: c.DryRun, Author: c.Author, Message: c.Message})
+	return s.Apply(ctx, Change{Policies: policies, Replace: true, DryRun: c.DryRun, Author: c.Author, Message: c.Message, Admit: c.Admit})
 }
 
 // Get returns a revision and its policies by id; 0 is the newest, whose number is
@@ -266,12 +287,14 @@ func (s *Store) History(ctx context.Context, before int64, limit int) ([]Revisio
 	return s.rows.Revisions(ctx, before, page(limit, 20))
 }
 
+const maxPage = 1000
+
 // page bounds the length of a list.
 func page(limit, standard int) int {
 	if limit <= 0 {
 		return standard
 	}
-	return min(limit, 1000)
+	return min(limit, maxPage)
 }
 
 // now is the time as Postgres keeps it.

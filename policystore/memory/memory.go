@@ -22,6 +22,7 @@ type Backend struct {
 	overrides map[string]override
 	position  int64
 	tokens    map[string]policystore.Token
+audit auditLog
 }
 
 type override struct {
@@ -33,7 +34,7 @@ var _ policystore.Backend = (*Backend)(nil)
 
 // New returns an empty backend.
 func New() *Backend {
-	return &Backend{overrides: map[string]override{}, tokens: map[string]policystore.Token{}}
+	return &Backend{overrides: map[string]override{}, tokens: map[string]policystore.Token{}, audit: auditLog{ids: map[string]bool{}}}
 }
 
 // AddRevision adds the next revision.
@@ -82,20 +83,27 @@ func (o override) inForce(now time.Time) bool {
 }
 
 // Overrides lists those in force by policy and key.
-func (b *Backend) Overrides(_ context.Context, now time.Time, policy string, after quota.Override, limit int) ([]quota.Override, error) {
+func (b *Backend) Overrides(ctx context.Context, now time.Time, policy string, after quota.Override, limit int) ([]quota.Override, error) {
+return b.FindOverrides(ctx, now, policystore.OverrideQuery{Policy: policy, After: after, Limit: limit})
+}
+
+// FindOverrides lists those in force that match, by policy and key.
+func (b *Backend) FindOverrides(_ context.Context, now time.Time, q policystore.OverrideQuery) ([]quota.Override, error) {
 	order := func(a, b quota.Override) int {
 		return cmp.Or(strings.Compare(a.Policy, b.Policy), slices.Compare(a.Key, b.Key))
 	}
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	var list []quota.Override
+	var page []quota.Override // sorted; only the page is kept
 	for _, o := range b.overrides {
-		if o.inForce(now) && (policy == "" || o.Policy == policy) && order(o.Override, after) > 0 {
-			list = append(list, o.Override)
+beyond := len(page) > 0 && len(page) == q.Limit && order(o.Override, page[len(page)-1]) > 0
+		if !beyond && o.inForce(now) && q.Matches(&o.Override) && order(o.Override, q.After) > 0 {
+i, _ := slices.BinarySearchFunc(page, o.Override, order)
+page = slices.Insert(page, i, o.Override)
+page = page[:min(q.Limit, len(page))]
 		}
 	}
-	slices.SortFunc(list, order)
-	return list[:min(limit, len(list))], nil
+	return page, nil
 }
 
 // ChangedOverrides lists what changed after a position.

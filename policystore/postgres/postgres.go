@@ -1,5 +1,5 @@
-// Package postgres keeps the rows of a policystore in PostgreSQL. Every call is
-// one statement under read committed, so transaction poolers such as pgbouncer work.
+// Package postgres keeps the rows of a policystore in PostgreSQL. No call
+// needs session state, so transaction poolers such as pgbouncer work.
 package postgres
 
 import (
@@ -26,6 +26,7 @@ func Open(ctx context.Context, url string) (*pgxpool.Pool, error) {
 		return nil, fmt.Errorf("%w: postgres: %w", quota.ErrInvalid, err)
 	}
 	config.ConnConfig.DefaultQueryExecMode = pgx.QueryExecModeExec
+	config.ConnConfig.ConnectTimeout = cmp.Or(config.ConnConfig.ConnectTimeout, 5*time.Second)
 	config.AfterConnect = func(_ context.Context, conn *pgx.Conn) error {
 		conn.TypeMap().RegisterDefaultPgType(&quota.Numbers{}, "jsonb")
 		return nil
@@ -34,12 +35,21 @@ func Open(ctx context.Context, url string) (*pgxpool.Pool, error) {
 }
 
 // Backend is a policystore.Backend.
-type Backend struct{ pool *pgxpool.Pool }
+type Backend struct {
+pool *pgxpool.Pool
+db statements // the pool, or the transaction of an audited change
+}
+
+type statements interface {
+Exec(ctx context.Context, sql string, args ...any) (pgconn.CommandTag, error)
+Query(ctx context.Context, sql string, args ...any) (pgx.Rows, error)
+QueryRow(ctx context.Context, sql string, args ...any) pgx.Row
+}
 
 var _ policystore.Backend = (*Backend)(nil)
 
 // New returns a backend over a pool that Open made and the caller closes.
-func New(pool *pgxpool.Pool) *Backend { return &Backend{pool} }
+func New(pool *pgxpool.Pool) *Backend { return &Backend{pool: pool, db: pool} }
 
 // AddRevision adds the next revision.
 func (b *Backend) AddRevision(ctx context.Context, r policystore.Revision, policies []byte) error {
@@ -54,7 +64,7 @@ func (b *Backend) Revisions(ctx context.Context, before int64, limit int) ([]pol
 
 // Policies returns the JSON of a revision.
 func (b *Backend) Policies(ctx context.Context, revision int64) (policies []byte, err error) {
-	err = b.pool.QueryRow(ctx, `SELECT policies FROM revisions WHERE number = $1`, revision).Scan(&policies)
+	err = b.db.QueryRow(ctx, `SELECT policies FROM revisions WHERE number = $1`, revision).Scan(&policies)
 	return policies, Translate(err)
 }
 
@@ -79,9 +89,26 @@ const overrideColumns = `SELECT policy, key, numbers, expires, author, message, 
 
 // Overrides lists those in force by policy and key.
 func (b *Backend) Overrides(ctx context.Context, now time.Time, policy string, after quota.Override, limit int) ([]quota.Override, error) {
+return b.FindOverrides(ctx, now, policystore.OverrideQuery{Policy: policy, After: after, Limit: limit})
+}
+
+// FindOverrides lists those in force that match, by policy and key.
+func (b *Backend) FindOverrides(ctx context.Context, now time.Time, q policystore.OverrideQuery) ([]quota.Override, error) {
+// The keys that start with q.Key are a range of the primary key's index.
+end := notNull(q.Key)
+if len(end) > 0 {
+end[len(end)-1] += "\x01"
+}
+// Within one policy, only a condition on key alone lets the index skip the earlier pages.
+start := notNull(q.Key)
+if q.Policy != "" && q.After.Policy == q.Policy && slices.Compare(q.After.Key, start) > 0 {
+start = q.After.Key
+}
 	return query(ctx, b, scanOverride(new(int64)), overrideColumns+`
 		WHERE numbers IS NOT NULL AND (expires IS NULL OR expires > $1) AND ($2 = '' OR policy = $2) AND (policy, key) > ($3, $4)
-		ORDER BY policy, key LIMIT $5`, now, policy, after.Policy, notNull(after.Key), limit)
+			AND ($5::text[] = '{}' OR key >= $5) AND ($6::text[] = '{}' OR key < $6)
+			AND ($7 = '' OR EXISTS (SELECT FROM unnest(key) value WHERE strpos(value, $7) > 0))
+		ORDER BY policy, key LIMIT $8`, now, q.Policy, q.After.Policy, notNull(q.After.Key), start, end, q.Search, q.Limit)
 }
 
 // ChangedOverrides lists what changed after a position.
@@ -99,7 +126,7 @@ func scanOverride(position *int64) pgx.RowToFunc[quota.Override] {
 
 // DropOverrides forgets those that expired long ago.
 func (b *Backend) DropOverrides(ctx context.Context, expired time.Time) error {
-	_, err := b.pool.Exec(ctx, `DELETE FROM overrides WHERE expires < $1`, expired)
+	_, err := b.db.Exec(ctx, `DELETE FROM overrides WHERE expires < $1`, expired)
 	return Translate(err)
 }
 
@@ -123,7 +150,7 @@ func (b *Backend) DeleteToken(ctx context.Context, name string) error {
 
 // exec runs a statement that changes one row, or returns quota.ErrNotFound.
 func (b *Backend) exec(ctx context.Context, sql string, args ...any) error {
-	tag, err := b.pool.Exec(ctx, sql, args...)
+	tag, err := b.db.Exec(ctx, sql, args...)
 	if err == nil && tag.RowsAffected() == 0 {
 		return quota.ErrNotFound
 	}
@@ -131,7 +158,7 @@ func (b *Backend) exec(ctx context.Context, sql string, args ...any) error {
 }
 
 func query[T any](ctx context.Context, b *Backend, scan pgx.RowToFunc[T], sql string, args ...any) ([]T, error) {
-	rows, err := b.pool.Query(ctx, sql, args...)
+	rows, err := b.db.Query(ctx, sql, args...)
 	if err != nil {
 		return nil, Translate(err)
 	}
@@ -139,21 +166,27 @@ func query[T any](ctx context.Context, b *Backend, scan pgx.RowToFunc[T], sql st
 	return list, Translate(err)
 }
 
+// outages are the SQLSTATE classes of a database that cannot be used now: connection failure (also a
+// pooler's), read-only after a failover, login refused, no such database, out of resources, shutting down, I/O error.
+var outages = []string{"08", "25", "28", "3D", "53", "57", "58"}
+
 // Translate turns errors of the driver into errors of the domain.
 func Translate(err error) error {
 	var pg *pgconn.PgError
+var connecting *pgconn.ConnectError
 	switch {
-	case err == nil, errors.Is(err, context.Canceled), errors.Is(err, context.DeadlineExceeded):
+	case err == nil, errors.Is(err, quota.ErrUnavailable), errors.Is(err, context.Canceled),
+errors.Is(err, context.DeadlineExceeded) && !errors.As(err, &connecting):
 		return err
-	case !errors.As(err, &pg), pg.Code[:2] == "53", pg.Code[:2] == "57": // it is full, starts or stops
+	case !errors.As(err, &pg), slices.Contains(outages, pg.Code[:min(2, len(pg.Code))]):
 		// Callers need not learn where the database is.
-		slog.Warn("postgres does not answer", "error", err)
-		return fmt.Errorf("%w: the database does not answer; the server's log says more", quota.ErrUnavailable)
+		slog.Warn("PostgreSQL is unavailable", "error", err)
+		return fmt.Errorf("%w: the database cannot be reached; the coordinator's log has the cause", quota.ErrUnavailable)
 	case pg.Code == "23505": // unique_violation
 		return quota.ErrConflict
 	case pg.Code == "42P01": // undefined_table
-		return fmt.Errorf("%w: the database has no schema yet; run weir migrate", quota.ErrUnavailable)
-	case pg.Code[:2] == "22": // data exceptions, such as a zero byte in a text
+		return fmt.Errorf("%w: the database schema is missing or out of date; run weir migrate", quota.ErrUnavailable)
+	case strings.HasPrefix(pg.Code, "22"): // data exceptions, such as a zero byte in a text
 		return fmt.Errorf("%w: %s", quota.ErrInvalid, pg.Message)
 	}
 	return fmt.Errorf("postgres: %w", err)

@@ -1,0 +1,155 @@
+package policystore
+
+import (
+	"bytes"
+	"cmp"
+	"context"
+	"crypto/rand"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/weirhq/weir/quota"
+)
+
+// Kinds of audit entries.
+const (
+	AuditPolicy   = "policy"
+	AuditOverride = "override"
+	AuditToken    = "token"
+	AuditGrant    = "grant"
+	AuditReset    = "reset"
+)
+
+var auditKinds = []string{AuditPolicy, AuditOverride, AuditToken, AuditGrant, AuditReset}
+
+// AuditEntry records one change.
+type AuditEntry struct {
+	// Number orders the log. The backend assigns it.
+	Number int64 `json:"number,omitempty"`
+	// ID makes recording idempotent: an entry whose ID is in the log is not added again.
+	ID   string    `json:"id"`
+	Time time.Time `json:"time"`
+	// Actor is the name of the token that made the change; empty when none was needed.
+	Actor string `json:"actor"`
+	Kind  string `json:"kind"`
+	// Action is "create", "update" or "delete", or a verb of the kind's own, such as "reset".
+	Action string `json:"action"`
+	// Subject is a policy's id or a token's name.
+	Subject string `json:"subject"`
+	// Key holds the customer's key values, for changes that concern one customer.
+	Key []string `json:"key,omitempty"`
+	// Before and After are JSON objects; nil when there was or is nothing.
+	Before  json.RawMessage `json:"before,omitempty"`
+	After   json.RawMessage `json:"after,omitempty"`
+	Message string          `json:"message,omitempty"`
+}
+
+// AuditQuery selects audit entries. A zero field does not filter.
+type AuditQuery struct {
+	Kinds          []string
+	Actor, Subject string
+	Key            []string
+	Since          time.Time
+	// Before continues a listing: only entries with a smaller Number.
+	Before int64
+	// Limit is the page size: 100 when zero, and at most 1000.
+	Limit int
+}
+
+// AuditBackend is a Backend with an audit log. A Store over any other backend records nothing.
+type AuditBackend interface {
+	// Audited runs change and appends the entries it returns, atomically. Calls are
+	// serialised across processes. change makes at most one write, as its last step
+	// that can fail, and uses only the backend it is given.
+	Audited(ctx context.Context, change func(Backend) ([]AuditEntry, error)) error
+	// AuditEntries lists at most q.Limit entries, newest first.
+	AuditEntries(ctx context.Context, q AuditQuery) ([]AuditEntry, error)
+}
+
+// AuditKinds returns all kinds of audit entries.
+func AuditKinds() []string { return slices.Clone(auditKinds) }
+
+// Audit lists one page of the audit log, newest first, and reports whether older entries match too.
+func (s *Store) Audit(ctx context.Context, q AuditQuery) (entries []AuditEntry, more bool, err error) {
+	log, ok := s.rows.(AuditBackend)
+	if !ok {
+		return nil, false, fmt.Errorf("%w: this backend has no audit log", errors.ErrUnsupported)
+	}
+	for _, kind := range q.Kinds {
+		if !slices.Contains(auditKinds, kind) {
+			return nil, false, fmt.Errorf("%w: kind: cannot be %q; use %s", quota.ErrInvalid, kind, strings.Join(auditKinds, ", "))
+		}
+	}
+	if q.Limit < 0 || q.Before < 0 {
+		return nil, false, fmt.Errorf("%w: limit and before must not be negative", quota.ErrInvalid)
+	}
+	limit := page(q.Limit, 100)
+	q.Limit = limit + 1
+	entries, err = log.AuditEntries(ctx, q)
+	return entries[:min(limit, len(entries))], len(entries) > limit, err
+}
+
+// Record appends entries for changes made outside this store. It fills in a missing ID and Time.
+func (s *Store) Record(ctx context.Context, entries []AuditEntry) error {
+	return s.audited(ctx, func(Backend) ([]AuditEntry, error) { return slices.Clone(entries), nil })
+}
+
+// audited makes a change and records it.
+func (s *Store) audited(ctx context.Context, change func(Backend) ([]AuditEntry, error)) error {
+	log, ok := s.rows.(AuditBackend)
+	if !ok {
+		_, err := change(s.rows)
+		return err
+	}
+	return log.Audited(ctx, func(rows Backend) ([]AuditEntry, error) {
+		entries, err := change(rows)
+		for i := range entries {
+			e := &entries[i]
+			e.ID, e.Time = cmp.Or(e.ID, rand.Text()), cmp.Or(e.Time, now())
+		}
+		return entries, err
+	})
+}
+
+// describe completes an entry with the states around a change. nil stands for "does not exist".
+func describe[T any](e AuditEntry, before, after *T) (_ AuditEntry, err error) {
+	e.Action = "update"
+	if before == nil {
+		e.Action = "create"
+	} else if e.Before, err = json.Marshal(before); err != nil {
+		return e, err
+	}
+	if after == nil {
+		e.Action = "delete"
+	} else {
+		e.After, err = json.Marshal(after)
+	}
+	return e, err
+}
+
+// policyEntries returns an entry for each policy that differs between two sets.
+func policyEntries(r Revision, before, after []quota.Policy) (entries []AuditEntry, err error) {
+	var ids []string
+	for _, p := range slices.Concat(before, after) {
+		ids = append(ids, p.ID)
+	}
+	slices.Sort(ids)
+	message := fmt.Sprintf("revision %d", r.Number)
+	if r.Message != "" {
+		message += fmt.Sprintf(": %.200s", r.Message) // repeated for each policy; the revision has all of it
+	}
+	for _, id := range slices.Compact(ids) {
+		e := AuditEntry{Time: r.Time, Actor: r.Author, Kind: AuditPolicy, Subject: id, Message: message}
+		if e, err = describe(e, quota.Set{Policies: before}.Policy(id), quota.Set{Policies: after}.Policy(id)); err != nil {
+			return nil, err
+		}
+		if !bytes.Equal(e.Before, e.After) {
+			entries = append(entries, e)
+		}
+	}
+	return entries, nil
+}

@@ -1,0 +1,53 @@
+package memory
+
+import (
+	"context"
+	"slices"
+	"sync"
+
+	"github.com/weirhq/weir/policystore"
+)
+
+var _ policystore.AuditBackend = (*Backend)(nil)
+
+// auditLog has a lock of its own, which is held while a change takes the backend's.
+type auditLog struct {
+	mu      sync.Mutex
+	entries []policystore.AuditEntry
+	ids     map[string]bool
+}
+
+// Audited runs a change and appends its entries.
+func (b *Backend) Audited(_ context.Context, change func(policystore.Backend) ([]policystore.AuditEntry, error)) error {
+	b.audit.mu.Lock()
+	defer b.audit.mu.Unlock()
+	entries, err := change(b)
+	if err != nil {
+		return err
+	}
+	for _, e := range entries {
+		if !b.audit.ids[e.ID] {
+			b.audit.ids[e.ID] = true
+			e.Number = int64(len(b.audit.entries)) + 1
+			b.audit.entries = append(b.audit.entries, e)
+		}
+	}
+	return nil
+}
+
+// AuditEntries lists entries, newest first.
+func (b *Backend) AuditEntries(_ context.Context, q policystore.AuditQuery) (list []policystore.AuditEntry, err error) {
+	b.audit.mu.Lock()
+	defer b.audit.mu.Unlock()
+	for _, e := range slices.Backward(b.audit.entries) {
+		if len(list) == q.Limit {
+			break
+		}
+		if (q.Before == 0 || e.Number < q.Before) && !e.Time.Before(q.Since) &&
+			(len(q.Kinds) == 0 || slices.Contains(q.Kinds, e.Kind)) && (q.Actor == "" || e.Actor == q.Actor) &&
+			(q.Subject == "" || e.Subject == q.Subject) && (len(q.Key) == 0 || slices.Equal(e.Key, q.Key)) {
+			list = append(list, e)
+		}
+	}
+	return list, nil
+}

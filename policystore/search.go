@@ -1,0 +1,59 @@
+package policystore
+
+import (
+	"context"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/weirhq/weir/quota"
+)
+
+// OverrideQuery selects overrides in force. A zero field does not filter.
+type OverrideQuery struct {
+	Policy string
+	// Key holds the first values of the key, or all of them.
+	Key []string
+	// Search is text that one of the key's values must contain.
+	Search string
+	// After continues a listing behind this policy and key.
+	After quota.Override
+	// Limit is the page size: 100 when zero, and at most 1000.
+	Limit int
+}
+
+// Matches reports whether an override passes the filters Policy, Key and Search.
+func (q *OverrideQuery) Matches(o *quota.Override) bool {
+	return (q.Policy == "" || o.Policy == q.Policy) &&
+		len(o.Key) >= len(q.Key) && slices.Equal(o.Key[:len(q.Key)], q.Key) &&
+		(q.Search == "" || slices.ContainsFunc(o.Key, func(value string) bool { return strings.Contains(value, q.Search) }))
+}
+
+// OverrideFinder is a Backend that filters overrides itself. A Store reads through those of any other backend.
+type OverrideFinder interface {
+	// FindOverrides lists at most q.Limit overrides in force, by policy and key.
+	FindOverrides(ctx context.Context, now time.Time, q OverrideQuery) ([]quota.Override, error)
+}
+
+// FindOverrides lists one page of overrides by policy and key, and reports whether more match.
+func (s *Store) FindOverrides(ctx context.Context, q OverrideQuery) (list []quota.Override, more bool, err error) {
+	limit := page(q.Limit, 100)
+	q.Limit = limit + 1
+	list, err = findOverrides(ctx, s.rows, q)
+	return list[:min(limit, len(list))], len(list) > limit, err
+}
+
+func findOverrides(ctx context.Context, rows Backend, q OverrideQuery) (found []quota.Override, err error) {
+	if finder, ok := rows.(OverrideFinder); ok {
+		return finder.FindOverrides(ctx, now(), q)
+	}
+	for len(found) < q.Limit {
+		list, err := rows.Overrides(ctx, now(), q.Policy, q.After, maxPage)
+		if err != nil || len(list) == 0 {
+			return found, err
+		}
+		q.After = list[len(list)-1]
+		found = append(found, slices.DeleteFunc(list, func(o quota.Override) bool { return !q.Matches(&o) })...)
+	}
+	return found[:q.Limit], nil
+}
