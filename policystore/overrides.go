@@ -3,6 +3,7 @@ package policystore
 import (
 	"context"
 	"fmt"
+	"slices"
 	"strings"
 	"time"
 
@@ -35,30 +36,30 @@ func (s *Store) SetOverride(ctx context.Context, o quota.Override) error {
 
 // overrideState is an override as the audit log shows it.
 type overrideState struct {
-Numbers *quota.Numbers `json:"numbers"`
-Expires time.Time `json:"expires,omitzero"`
+	Numbers *quota.Numbers `json:"numbers"`
+	Expires time.Time      `json:"expires,omitzero"`
 }
 
 func putOverride(ctx context.Context, rows Backend, o quota.Override) ([]AuditEntry, error) {
-if _, audited := rows.(AuditBackend); !audited {
-return nil, rows.PutOverride(ctx, o)
-}
-found, err := findOverrides(ctx, rows, OverrideQuery{Policy: o.Policy, Key: o.Key, Limit: 1})
-if err != nil {
-return nil, err
-}
-var before, after *overrideState
-if len(found) > 0 && slices.Equal(found[0].Key, o.Key) {
-before = &overrideState{found[0].Numbers, found[0].Expires.UTC()}
-}
-if o.Numbers != nil {
-after = &overrideState{o.Numbers, o.Expires.UTC().Truncate(time.Microsecond)}
-}
-e, err := describe(AuditEntry{Actor: o.Author, Kind: AuditOverride, Subject: o.Policy, Key: o.Key, Message: o.Message}, before, after)
-if err != nil {
-return nil, err
-}
-return []AuditEntry{e}, rows.PutOverride(ctx, o)
+	if _, audited := rows.(AuditBackend); !audited {
+		return nil, rows.PutOverride(ctx, o)
+	}
+	found, err := findOverrides(ctx, rows, OverrideQuery{Policy: o.Policy, Key: o.Key, Limit: 1})
+	if err != nil {
+		return nil, err
+	}
+	var before, after *overrideState
+	if len(found) > 0 && slices.Equal(found[0].Key, o.Key) {
+		before = &overrideState{found[0].Numbers, found[0].Expires.UTC()}
+	}
+	if o.Numbers != nil {
+		after = &overrideState{o.Numbers, o.Expires.UTC().Truncate(time.Microsecond)}
+	}
+	e, err := describe(AuditEntry{Actor: o.Author, Kind: AuditOverride, Subject: o.Policy, Key: o.Key, Message: o.Message}, before, after)
+	if err != nil {
+		return nil, err
+	}
+	return []AuditEntry{e}, rows.PutOverride(ctx, o)
 }
 
 func (s *Store) checkOverride(ctx context.Context, o *quota.Override) error {

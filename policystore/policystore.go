@@ -120,13 +120,13 @@ func (s *Store) Apply(ctx context.Context, c Change) (Applied, error) {
 			return Applied{}, err
 		}
 		next := Revision{newest.Number + 1, c.Author, c.Message, now()}
-entries, err := policyEntries(next, before, after)
-if err == nil {
-err = c.admit(entries, after)
-}
-if err != nil {
-return Applied{}, err
-}
+		entries, err := policyEntries(next, before, after)
+		if err == nil {
+			err = c.admit(entries, after)
+		}
+		if err != nil {
+			return Applied{}, err
+		}
 		done := Applied{Revision: newest, Changes: quota.Diff(before, after), Warnings: quota.Lint(c.Policies)}
 		idle, err := s.idleOverrides(ctx, before, after)
 		if err != nil {
@@ -141,8 +141,8 @@ return Applied{}, err
 		if err != nil {
 			return Applied{}, err
 		}
-done.Revision = next
-err = s.audited(ctx, func(rows Backend) ([]AuditEntry, error) { return entries, rows.AddRevision(ctx, next, policies) })
+		done.Revision = next
+		err = s.audited(ctx, func(rows Backend) ([]AuditEntry, error) { return entries, rows.AddRevision(ctx, next, policies) })
 		if errors.Is(err, quota.ErrConflict) {
 			continue // somebody was faster: the same change to what is the newest now
 		}
@@ -174,14 +174,14 @@ func (c Change) apply(before []quota.Policy) ([]quota.Policy, error) {
 }
 
 func (c Change) admit(changed []AuditEntry, after []quota.Policy) error {
-for _, e := range changed {
-if p := (quota.Set{Policies: after}).Policy(e.Subject); p != nil && c.Admit != nil {
-if err := c.Admit(p); err != nil {
-return err
-}
-}
-}
-return nil
+	for _, e := range changed {
+		if p := (quota.Set{Policies: after}).Policy(e.Subject); p != nil && c.Admit != nil {
+			if err := c.Admit(p); err != nil {
+				return err
+			}
+		}
+	}
+	return nil
 }
 
 func (s *Store) conflict(ctx context.Context, expected int64, newest Revision, policies []quota.Policy) error {

@@ -15,14 +15,14 @@ import (
 
 // Roles of API tokens. Neither of Caller and Viewer includes the other.
 const (
-// Caller checks, settles, refunds, renews and releases.
-Caller = "caller"
-// Viewer reads, and changes nothing.
-Viewer = "viewer"
-// Editor includes Caller and Viewer, changes policies and overrides, and resets limits.
-Editor = "editor"
-// Admin includes Editor and manages tokens.
-Admin = "admin"
+	// Caller checks, settles, refunds, renews and releases.
+	Caller = "caller"
+	// Viewer reads, and changes nothing.
+	Viewer = "viewer"
+	// Editor includes Caller and Viewer, changes policies and overrides, and resets limits.
+	Editor = "editor"
+	// Admin includes Editor and manages tokens.
+	Admin = "admin"
 )
 
 var roles = []string{Caller, Viewer, Editor, Admin}
@@ -47,7 +47,7 @@ func (t Token) Expired() bool { return !t.Expires.IsZero() && !t.Expires.After(n
 
 // May reports whether the token's role includes another.
 func (t Token) May(role string) bool {
-return t.Role == role || t.Role == Admin || t.Role == Editor && (role == Caller || role == Viewer)
+	return t.Role == role || t.Role == Admin || t.Role == Editor && (role == Caller || role == Viewer)
 }
 
 // IsAdmin reports whether the token can manage tokens now.
@@ -55,71 +55,71 @@ func (t Token) IsAdmin() bool { return t.Role == Admin && !t.Expired() }
 
 // tokenState is a token as the audit log shows it.
 type tokenState struct {
-Role string `json:"role"`
-Expires time.Time `json:"expires,omitzero"`
+	Role    string    `json:"role"`
+	Expires time.Time `json:"expires,omitzero"`
 }
 
 // CreateToken makes a token from a name, a role and an optional expiry, and returns
 // its secret. The first must be an admin, since only admins can make others.
 func (s *Store) CreateToken(ctx context.Context, t Token) (secret string, err error) {
-return s.CreateTokenAs(ctx, "", t)
+	return s.CreateTokenAs(ctx, "", t)
 }
 
 // CreateTokenAs is CreateToken with an actor for the audit log.
 func (s *Store) CreateTokenAs(ctx context.Context, actor string, t Token) (secret string, err error) {
-return s.createToken(ctx, actor, t, false)
+	return s.createToken(ctx, actor, t, false)
 }
 
 // BootstrapToken creates an admin token, provided that no unexpired one exists.
 func (s *Store) BootstrapToken(ctx context.Context, actor string, t Token) (secret string, err error) {
-return s.createToken(ctx, actor, t, true)
+	return s.createToken(ctx, actor, t, true)
 }
 
 func (s *Store) createToken(ctx context.Context, actor string, t Token, bootstrap bool) (string, error) {
-if err := t.validate(); err != nil {
-return "", err
-}
-secret := "weir_" + rand.Text()
-hash := sha256.Sum256([]byte(secret))
-t.Hash, t.Created = hash[:], now()
-e, err := describe(AuditEntry{Actor: actor, Kind: AuditToken, Subject: t.Name}, nil, &tokenState{t.Role, t.Expires.UTC()})
-if err != nil {
-return "", err
-}
-if err := s.audited(ctx, func(rows Backend) ([]AuditEntry, error) {
-tokens, err := rows.Tokens(ctx)
-switch {
-case err != nil:
-return nil, err
-case (bootstrap || len(tokens) == 0) && t.Role != Admin:
-return nil, fmt.Errorf("%w: role: the first token needs to be of role admin, which makes the others", quota.ErrInvalid)
-case bootstrap && slices.ContainsFunc(tokens, Token.IsAdmin):
-return nil, fmt.Errorf("%w: an admin token exists; use it to create other tokens", quota.ErrConflict)
-case slices.ContainsFunc(tokens, func(other Token) bool { return other.Name == t.Name }):
-return nil, fmt.Errorf("%w: name: there is a token %q; choose another name, or revoke that one first", quota.ErrConflict, t.Name)
-}
-return []AuditEntry{e}, rows.AddToken(ctx, t)
-}); err != nil {
-return "", err
-}
-s.Wake()
-return secret, nil
+	if err := t.validate(); err != nil {
+		return "", err
+	}
+	secret := "weir_" + rand.Text()
+	hash := sha256.Sum256([]byte(secret))
+	t.Hash, t.Created = hash[:], now()
+	e, err := describe(AuditEntry{Actor: actor, Kind: AuditToken, Subject: t.Name}, nil, &tokenState{t.Role, t.Expires.UTC()})
+	if err != nil {
+		return "", err
+	}
+	if err := s.audited(ctx, func(rows Backend) ([]AuditEntry, error) {
+		tokens, err := rows.Tokens(ctx)
+		switch {
+		case err != nil:
+			return nil, err
+		case (bootstrap || len(tokens) == 0) && t.Role != Admin:
+			return nil, fmt.Errorf("%w: role: the first token needs to be of role admin, which makes the others", quota.ErrInvalid)
+		case bootstrap && slices.ContainsFunc(tokens, Token.IsAdmin):
+			return nil, fmt.Errorf("%w: an admin token exists; use it to create other tokens", quota.ErrConflict)
+		case slices.ContainsFunc(tokens, func(other Token) bool { return other.Name == t.Name }):
+			return nil, fmt.Errorf("%w: name: there is a token %q; choose another name, or revoke that one first", quota.ErrConflict, t.Name)
+		}
+		return []AuditEntry{e}, rows.AddToken(ctx, t)
+	}); err != nil {
+		return "", err
+	}
+	s.Wake()
+	return secret, nil
 }
 
 func (t Token) validate() error {
-switch {
-case strings.TrimSpace(t.Name) == "":
-return fmt.Errorf("%w: name: is missing; revisions will show it as their author", quota.ErrInvalid)
-case len(t.Name) > maxTokenName:
-return fmt.Errorf("%w: name: is longer than %d bytes", quota.ErrInvalid, maxTokenName)
-case !slices.Contains(roles, t.Role):
-return fmt.Errorf("%w: role: cannot be %q; use %s", quota.ErrInvalid, t.Role, strings.Join(roles, ", "))
-case t.Expired():
-return fmt.Errorf("%w: expires: is in the past; leave it out to keep the token", quota.ErrInvalid)
-case t.Expires.Year() > lastYear:
-return fmt.Errorf("%w: expires: is too far away; leave it out to keep the token", quota.ErrInvalid)
-}
-return nil
+	switch {
+	case strings.TrimSpace(t.Name) == "":
+		return fmt.Errorf("%w: name: is missing; revisions will show it as their author", quota.ErrInvalid)
+	case len(t.Name) > maxTokenName:
+		return fmt.Errorf("%w: name: is longer than %d bytes", quota.ErrInvalid, maxTokenName)
+	case !slices.Contains(roles, t.Role):
+		return fmt.Errorf("%w: role: cannot be %q; use %s", quota.ErrInvalid, t.Role, strings.Join(roles, ", "))
+	case t.Expired():
+		return fmt.Errorf("%w: expires: is in the past; leave it out to keep the token", quota.ErrInvalid)
+	case t.Expires.Year() > lastYear:
+		return fmt.Errorf("%w: expires: is too far away; leave it out to keep the token", quota.ErrInvalid)
+	}
+	return nil
 }
 
 // Tokens lists all tokens by name.
@@ -127,40 +127,42 @@ func (s *Store) Tokens(ctx context.Context) ([]Token, error) { return listTokens
 
 // listTokens treats an expiry that JSON cannot express, which earlier versions accepted, as none.
 func listTokens(ctx context.Context, rows Backend) ([]Token, error) {
-tokens, err := rows.Tokens(ctx)
-for i, t := range tokens {
-if t.Expires.Year() > lastYear {
-tokens[i].Expires = time.Time{}
-}
-}
-return tokens, err
+	tokens, err := rows.Tokens(ctx)
+	for i, t := range tokens {
+		if t.Expires.Year() > lastYear {
+			tokens[i].Expires = time.Time{}
+		}
+	}
+	return tokens, err
 }
 
 // RevokeToken deletes a token, unless it is the last admin.
-func (s *Store) RevokeToken(ctx context.Context, name string) error { return s.RevokeTokenAs(ctx, "", name) }
+func (s *Store) RevokeToken(ctx context.Context, name string) error {
+	return s.RevokeTokenAs(ctx, "", name)
+}
 
 // RevokeTokenAs is RevokeToken with an actor for the audit log.
 func (s *Store) RevokeTokenAs(ctx context.Context, actor, name string) error {
-defer s.Wake()
-return s.audited(ctx, func(rows Backend) ([]AuditEntry, error) {
-tokens, err := listTokens(ctx, rows)
-if err != nil {
-return nil, err
-}
-i := slices.IndexFunc(tokens, func(t Token) bool { return t.Name == name })
-if i < 0 {
-return nil, fmt.Errorf("token %q: %w", name, quota.ErrNotFound)
-}
-t := tokens[i]
-if t.IsAdmin() && !slices.ContainsFunc(slices.Delete(tokens, i, i+1), Token.IsAdmin) {
-return nil, fmt.Errorf("%w: %q is the last token of role admin; make another one first", quota.ErrInvalid, name)
-}
-e, err := describe(AuditEntry{Actor: actor, Kind: AuditToken, Subject: name}, &tokenState{t.Role, t.Expires.UTC()}, nil)
-if err != nil {
-return nil, err
-}
-return []AuditEntry{e}, rows.DeleteToken(ctx, name)
-})
+	defer s.Wake()
+	return s.audited(ctx, func(rows Backend) ([]AuditEntry, error) {
+		tokens, err := listTokens(ctx, rows)
+		if err != nil {
+			return nil, err
+		}
+		i := slices.IndexFunc(tokens, func(t Token) bool { return t.Name == name })
+		if i < 0 {
+			return nil, fmt.Errorf("token %q: %w", name, quota.ErrNotFound)
+		}
+		t := tokens[i]
+		if t.IsAdmin() && !slices.ContainsFunc(slices.Delete(tokens, i, i+1), Token.IsAdmin) {
+			return nil, fmt.Errorf("%w: %q is the last token of role admin; make another one first", quota.ErrInvalid, name)
+		}
+		e, err := describe(AuditEntry{Actor: actor, Kind: AuditToken, Subject: name}, &tokenState{t.Role, t.Expires.UTC()}, nil)
+		if err != nil {
+			return nil, err
+		}
+		return []AuditEntry{e}, rows.DeleteToken(ctx, name)
+	})
 }
 
 // Authenticate returns the token of a secret, or quota.ErrNotFound. It asks the

@@ -11,6 +11,10 @@ type Member struct {
 	Region string `json:"r,omitempty"`
 	// URL is where its neighbours and other regions reach it.
 	URL string `json:"u,omitempty"`
+	// Version of Weir; empty for the first release.
+	Version string `json:"v,omitempty"`
+	// Features is the member's quota.SupportedFeatures, joined with commas.
+	Features string `json:"f,omitempty"`
 }
 
 // View is who lives where.

@@ -7,7 +7,7 @@ import (
 	"fmt"
 	"io"
 	"os"
-	"runtime/debug"
+	"runtime"
 	"strings"
 	"text/tabwriter"
 	"time"
@@ -19,6 +19,7 @@ import (
 
 	"github.com/weirhq/weir/gen/weir/v1/weirv1connect"
 	"github.com/weirhq/weir/internal/rpc"
+	"github.com/weirhq/weir/internal/version"
 )
 
 // Exit codes beside 0.
@@ -54,15 +55,18 @@ func newCLI(in io.Reader, out, errOut io.Writer) *cli {
 		Use:               "weir",
 		Short:             "Rate limits that hold across regions",
 		Long:              "Rate limits that hold across regions.\n\nEach flag can be set in the environment too: --server as WEIR_SERVER.",
+		Version:           version.String() + " " + runtime.Version(),
 		SilenceErrors:     true,
 		SilenceUsage:      true,
 		PersistentPreRunE: func(cmd *cobra.Command, _ []string) error { return fromEnvironment(cmd.Flags()) },
 	}
 	c := &cli{in: in, out: out, err: errOut, root: root}
+	root.SetVersionTemplate("weir {{.Version}}\n")
 	root.SetOut(out)
 	root.SetErr(errOut)
 	root.AddCommand(
-		c.top(), c.status(), c.bench(), c.policy(), c.override(), c.tokenCommands(), c.migrate(), c.local("version", "Print the version", c.version),
+		c.top(), c.status(), c.bench(), c.policy(), c.override(), c.tokenCommands(), c.audit(),
+		c.migrate(), c.local("version", "Print the version", c.version),
 	)
 	root.AddCommand(c.customerCommands()...)
 	root.AddCommand(c.servers()...)
@@ -180,7 +184,6 @@ func (c *cli) local(use, short string, do func(context.Context) error) *cobra.Co
 }
 
 func (c *cli) version(context.Context) error {
-	info, _ := debug.ReadBuildInfo()
-	_, err := fmt.Fprintln(c.out, "weir", info.Main.Version, info.GoVersion)
+	_, err := fmt.Fprintln(c.out, "weir", c.root.Version)
 	return err
 }

@@ -107,13 +107,15 @@ func serve(t *testing.T) string {
 		t.Fatal(err)
 	}
 	living := func() []coordinator.Node { return []coordinator.Node{node} }
-	auth := rpc.Options(rpc.RequireRole(store))
+	guard := rpc.Guard{Tokens: store, Bootstrap: store, AnonymousBootstrap: true}
 	mux := http.NewServeMux()
-	mux.Handle(weirv1connect.NewPolicyServiceHandler(rpc.Policies{Store: store}, auth))
-	mux.Handle(weirv1connect.NewTokenServiceHandler(rpc.Tokens{Store: store}, auth))
-	mux.Handle(weirv1connect.NewStatusServiceHandler(&rpc.Coordinator{Policies: store, Shares: shares, Living: living}, auth))
+	mux.Handle(weirv1connect.NewPolicyServiceHandler(rpc.Policies{Store: store}, rpc.Options()))
+	mux.Handle(weirv1connect.NewTokenServiceHandler(rpc.Tokens{Store: store}, rpc.Options()))
+	mux.Handle(weirv1connect.NewStatusServiceHandler(&rpc.Coordinator{Policies: store, Shares: shares, Living: living}, rpc.Options()))
 	check, handler := weirv1connect.NewLimiterServiceHandler(rpc.Limiter{Limiter: limiter}, rpc.Options())
-	mux.HandleFunc(check, func(w http.ResponseWriter, r *http.Request) {
+	both := http.NewServeMux()
+	both.Handle("/", guard.Handler(mux))
+	both.HandleFunc(check, func(w http.ResponseWriter, r *http.Request) {
 		set, err := store.Newest(r.Context())
 		if err != nil {
 			t.Error(err)
@@ -125,7 +127,7 @@ func serve(t *testing.T) string {
 		limiter.SetPolicies(quota.NewIndex(set, overrides))
 		handler.ServeHTTP(w, r)
 	})
-	server := httptest.NewServer(mux)
+	server := httptest.NewServer(both)
 	t.Cleanup(server.Close)
 	return server.URL
 }

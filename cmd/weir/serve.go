@@ -31,13 +31,17 @@ func (c *cli) servers() (commands []*cobra.Command) {
 }
 
 func (c *cli) migrate() *cobra.Command {
-	var database string
+	var database app.Database
 	cmd := c.local("migrate", "Bring the database's schema up to date", func(ctx context.Context) error {
-		if database == "" {
+		url, err := database.URL()
+		if err != nil {
+			return err
+		}
+		if url == "" {
 			return exitError{misuse, errors.New("name the database with --postgres or WEIR_POSTGRES")}
 		}
-		return migrations.Up(ctx, database)
+		return migrations.Up(ctx, url)
 	})
-	cmd.Flags().StringVar(&database, "postgres", "", "URL of the database")
+	database.Register(cmd.Flags())
 	return cmd
 }

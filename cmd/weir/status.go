@@ -2,9 +2,11 @@ package main
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"maps"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -21,12 +23,21 @@ func (c *cli) status() *cobra.Command {
 			return err
 		}
 		rows := [][]string{{"NODE", "REGION", "STATE", "LAST REPORT"}}
+		if slices.ContainsFunc(a.GetNodes(), func(n *weirv1.NodeStatus) bool { return n.GetVersion() != "" }) {
+			rows[0] = append(rows[0], "VERSION")
+		}
 		for _, n := range a.GetNodes() {
 			state := "gone"
 			if n.GetAlive() {
 				state = "alive"
 			}
-			rows = append(rows, []string{n.GetName(), n.GetRegion(), state, when(n.GetLastReport())})
+			rows = append(rows, []string{n.GetName(), n.GetRegion(), state, when(n.GetLastReport()), n.GetVersion()})
+			if policies := n.GetUnsupportedPolicies(); len(policies) > 0 {
+				fmt.Fprintf(c.err, "warning: node %s is too old to enforce %s; upgrade it\n", n.GetName(), strings.Join(policies, ", "))
+			}
+		}
+		if problem := a.GetDatabaseError(); problem != "" {
+			return errors.Join(c.print(a, rows...), errors.New(problem+"\nNodes keep their last policies and shares."))
 		}
 		rows = append(rows, nil, []string{"POLICY", "REGION", "SHARE", "DEMAND", "LAST MOVE"})
 		for _, p := range a.GetPolicies() {

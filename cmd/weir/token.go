@@ -2,18 +2,23 @@ package main
 
 import (
 	"context"
+	"errors"
 	"time"
 
 	"github.com/spf13/cobra"
 	"google.golang.org/protobuf/types/known/timestamppb"
 
 	weirv1 "github.com/weirhq/weir/gen/weir/v1"
+	"github.com/weirhq/weir/internal/app"
+	"github.com/weirhq/weir/internal/credentials"
+	"github.com/weirhq/weir/policystore"
+	"github.com/weirhq/weir/quota"
 )
 
 func (c *cli) tokenCommands() *cobra.Command {
 	t := &weirv1.Token{}
 	var expires time.Duration
-	create := c.ask("create NAME", "Make a token and print its secret, which cannot be shown again", coordinatorURL, cobra.ExactArgs(1), func(ctx context.Context, c *call, args []string) error {
+	create := c.ask("create NAME", "Create a token and print its secret, which cannot be shown again", coordinatorURL, cobra.ExactArgs(1), func(ctx context.Context, c *call, args []string) error {
 		t.Name = args[0]
 		if expires != 0 {
 			t.Expires = timestamppb.New(time.Now().Add(expires))
@@ -24,8 +29,8 @@ func (c *cli) tokenCommands() *cobra.Command {
 		}
 		return c.print(a, []string{a.GetSecret()})
 	})
-	create.Flags().StringVar(&t.Role, "role", "viewer", "viewer reads, editor changes policies, admin makes tokens")
-	create.Flags().DurationVar(&expires, "expires", 0, "end the token after this time")
+	create.Flags().StringVar(&t.Role, "role", "viewer", "caller checks requests, viewer reads, editor does both and changes policies and limits, admin also manages tokens")
+	create.Flags().Var(quota.DurationFlag(&expires, 0), "expires", "lifetime of the token, for example 90d (default: unlimited)")
 
 	list := c.ask("list", "List the tokens", coordinatorURL, cobra.NoArgs, func(ctx context.Context, c *call, _ []string) error {
 		a, err := c.tokens().ListTokens(ctx, &weirv1.ListTokensRequest{})
@@ -39,9 +44,45 @@ func (c *cli) tokenCommands() *cobra.Command {
 		return c.print(a, rows...)
 	})
 
-	revoke := c.ask("revoke NAME", "End a token", coordinatorURL, cobra.ExactArgs(1), func(ctx context.Context, c *call, args []string) error {
+	revoke := c.ask("revoke NAME", "Revoke a token", coordinatorURL, cobra.ExactArgs(1), func(ctx context.Context, c *call, args []string) error {
 		_, err := c.tokens().RevokeToken(ctx, &weirv1.RevokeTokenRequest{Name: args[0]})
 		return err
 	})
-	return group("token", "Manage API tokens", create, list, revoke)
+	return group("token", "Manage API tokens", c.bootstrapToken(), create, list, revoke)
+}
+
+func (c *cli) bootstrapToken() *cobra.Command {
+	var source credentials.SecretSource
+	var database app.Database
+	cmd := c.ask("bootstrap NAME", "Create an admin token with the cluster secret or database access", coordinatorURL, cobra.ExactArgs(1), func(ctx context.Context, c *call, args []string) error {
+		url, err := database.URL()
+		if err != nil {
+			return err
+		}
+		secrets, err := credentials.LoadSecrets(source)
+		created := &weirv1.CreateTokenResponse{}
+		switch {
+		case err != nil:
+		case url != "":
+			created.Secret, err = app.CreateTokenInDatabase(ctx, url, policystore.Token{Name: args[0], Role: policystore.Admin})
+		case secrets.Primary() != "":
+			c.token = secrets.Primary()
+			created, err = c.tokens().CreateToken(ctx, &weirv1.CreateTokenRequest{Token: &weirv1.Token{Name: args[0], Role: policystore.Admin}})
+		default:
+			err = exitError{misuse, errors.New("give the cluster secret with --secret or --secret-file, or the database with --postgres")}
+		}
+		if err != nil {
+			return err
+		}
+		return c.print(created, []string{created.GetSecret()})
+	})
+	cmd.Long = `Create an admin token without having one, and print its secret.
+
+With --postgres the token is written to the database directly, which always works.
+Otherwise the cluster secret is sent to the coordinator at --server, which accepts
+it only while no unexpired admin token exists.`
+	cmd.Flags().StringVar(&source.Secret, "secret", "", "cluster secret; prefer WEIR_SECRET or --secret-file")
+	cmd.Flags().StringVar(&source.File, "secret-file", "", "file whose first line is the cluster secret")
+	database.Register(cmd.Flags())
+	return cmd
 }

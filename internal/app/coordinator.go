@@ -1,7 +1,9 @@
 package app
 
 import (
+	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"log/slog"
 	"net/http"
@@ -13,7 +15,6 @@ import (
 	"github.com/weirhq/weir/coordinator"
 	sharespg "github.com/weirhq/weir/coordinator/postgres"
 	"github.com/weirhq/weir/gen/weir/v1/weirv1connect"
-	"github.com/weirhq/weir/internal/gossip"
 	"github.com/weirhq/weir/internal/rpc"
 	"github.com/weirhq/weir/policystore"
 	"github.com/weirhq/weir/policystore/memory"
@@ -25,7 +26,7 @@ import (
 // CoordinatorConfig is one coordinator. Any number may run over one database.
 type CoordinatorConfig struct {
 	cluster
-	Postgres       string
+	Database       Database
 	ReportInterval time.Duration
 
 	// weir dev keeps everything in memory and asks nobody for a token.
@@ -35,35 +36,54 @@ type CoordinatorConfig struct {
 // Register adds the flags.
 func (c *CoordinatorConfig) Register(f *pflag.FlagSet) {
 	c.register(f, ":8080", ":7946")
-	f.StringVar(&c.Postgres, "postgres", "", "URL of the database; weir migrate prepares it")
-	f.DurationVar(&c.ReportInterval, "report-interval", time.Minute, "how often shares may move, as on the nodes")
+	c.Database.Register(f)
+	f.Var(quota.DurationFlag(&c.ReportInterval, time.Minute), "report-interval", "how often shares may move, as on the nodes")
+}
+
+func (c *CoordinatorConfig) validate() error {
+	switch {
+	case c.dev == nil && c.Database == Database{}:
+		return errors.New("name the database with --postgres or --postgres-file")
+	case c.ReportInterval < time.Millisecond:
+		return errReportInterval
+	}
+	return nil
 }
 
 // Run serves until ctx ends.
 func (c *CoordinatorConfig) Run(ctx context.Context) error {
+	p, err := c.protect()
+	if err := cmp.Or(err, c.validate()); err != nil {
+		return fmt.Errorf("%w: %w", quota.ErrInvalid, err)
+	}
 	l, err := listen(ctx, "listen", c.Listen)
 	if err != nil {
 		return err
 	}
 	defer func() { _ = l.Close() }()
-	g, err := gossip.Start(gossip.Config{Self: regional.Member{Name: c.Name}, Bind: c.Gossip, Join: c.Join, Secret: c.Secret})
+	g, err := c.startGossip(p, regional.Member{Name: c.Name}, nil)
 	if err != nil {
 		return err
 	}
+	c.warnIfExposed(p, g, l)
+	reg := newRegistry()
 	group, ctx := errgroup.WithContext(ctx)
 	policies, shares := c.dev, coordinator.Store(coordinator.NewMemory())
-	auth := rpc.Options()
+	guard := rpc.Guard{Secrets: p.secrets, AnonymousBootstrap: !c.authRequired(), Refused: rpc.NewRefusedCounter(reg)}
 	if c.dev == nil {
-		if c.Postgres == "" {
-			return fmt.Errorf("%w: name the database with --postgres", quota.ErrInvalid)
+		url, err := c.Database.URL()
+		if err != nil {
+			return err
 		}
-		pool, err := postgres.Open(ctx, c.Postgres)
+		pool, err := postgres.Open(ctx, url)
 		if err != nil {
 			return fmt.Errorf("--postgres: %w", err)
 		}
 		defer pool.Close()
 		policies, shares = policystore.New(postgres.New(pool)), sharespg.New(pool)
-		auth = rpc.Options(rpc.RequireRole(policies))
+		lastKnown := &tokenCache{}
+		guard.Tokens, guard.LastKnown, guard.Bootstrap = rpc.StoredTokens{Store: policies}, lastKnown, policies
+		group.Go(func() error { return lastKnown.mirror(ctx, policies) })
 		group.Go(func() error { postgres.Listen(ctx, pool, policies.Wake); return nil })
 	}
 	living := func() (nodes []coordinator.Node) {
@@ -74,21 +94,30 @@ func (c *CoordinatorConfig) Run(ctx context.Context) error {
 		}
 		return nodes
 	}
-	service := &rpc.Coordinator{Policies: policies, Shares: shares, Living: living}
-	mux := http.NewServeMux()
-	mux.Handle(weirv1connect.NewPolicyServiceHandler(rpc.Policies{Store: policies}, auth))
-	mux.Handle(weirv1connect.NewTokenServiceHandler(rpc.Tokens{Store: policies}, auth))
-	mux.Handle(weirv1connect.NewStatusServiceHandler(service, auth))
-	mux.Handle(weirv1connect.NewCoordinatorServiceHandler(service, rpc.Options(rpc.RequireSecret(c.Secret))))
-	handleOps(mux, newRegistry(), func() bool { return true })
+	members := func() []regional.Member { return g.View().Members }
+	mux := serveCoordinator(&rpc.Coordinator{Policies: policies, Shares: shares, Living: living, Members: members})
+	handleOps(mux, reg, func() error { return nil })
 	if c.dev != nil {
 		mux.HandleFunc("GET /{$}", func(w http.ResponseWriter, _ *http.Request) { _, _ = w.Write(devPage) })
 	}
-	group.Go(func() error { return rpc.Serve(ctx, l, mux) })
+	group.Go(func() error { return rpc.Serve(ctx, p.listener(l), rpc.CoordinatorBounds.Handler(guard.Handler(mux))) })
+	group.Go(func() error { return p.reload(ctx, g, reg) })
 	group.Go(func() error { return g.Run(ctx) })
 	group.Go(func() error { _ = coordinator.New(shares, policies, living, c.ReportInterval).Run(ctx); return nil })
 	slog.Info("coordinator is up", "name", c.Name, "address", l.Addr())
 	return group.Wait()
+}
+
+// serveCoordinator routes a coordinator's services. Each procedure needs a rule in package rpc.
+func serveCoordinator(service *rpc.Coordinator) *http.ServeMux {
+	mux, store, options := http.NewServeMux(), service.Policies, rpc.CoordinatorBounds.Options()
+	mux.Handle(weirv1connect.NewPolicyServiceHandler(rpc.Policies{Store: store, Members: service.Members}, options))
+	mux.Handle(weirv1connect.NewTokenServiceHandler(rpc.Tokens{Store: store}, options))
+	mux.Handle(weirv1connect.NewAuditServiceHandler(rpc.Audit{Store: store}, options))
+	mux.Handle(weirv1connect.NewAccessServiceHandler(rpc.Access{Store: store}, options))
+	mux.Handle(weirv1connect.NewStatusServiceHandler(service, options))
+	mux.Handle(weirv1connect.NewCoordinatorServiceHandler(service, options))
+	return mux
 }
 
 // newDevStore keeps policies in memory.

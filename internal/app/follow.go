@@ -7,79 +7,100 @@ import (
 	"fmt"
 	"log/slog"
 	"net/http"
-	"os"
-	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
+	"github.com/prometheus/client_golang/prometheus/promauto"
+	"golang.org/x/sync/errgroup"
 
 	weirv1 "github.com/weirhq/weir/gen/weir/v1"
 	"github.com/weirhq/weir/gen/weir/v1/weirv1connect"
 	"github.com/weirhq/weir/internal/rpc"
+	"github.com/weirhq/weir/policystore"
 	"github.com/weirhq/weir/quota"
 	"github.com/weirhq/weir/regional"
 )
 
-// follower keeps a limiter's policies and shares up to date.
+// follower keeps a node's policies, shares and tokens up to date.
 type follower struct {
 	*RegionalConfig
 	limiter *regional.Limiter
 	view    func() *regional.View
-	regions []string // in the snapshot
+	client  *http.Client // for coordinators
+	tokens  tokenCache
+	audit   auditQueue
 
 	text     []byte // of the policy file
 	revision int64
 	reported time.Time
-	changed  atomic.Bool // since the snapshot was written
 	heard    prometheus.Gauge
-	// following says that a coordinator was heard since the last warning.
-	following bool
+
+	regions    []string    // in the snapshot
+	changed    atomic.Bool // since the snapshot was written
+	saveFailed bool
 }
 
-// snapshot is the file that a node starts from when no coordinator answers.
-type snapshot struct {
-	Set       quota.Set        `json:"set"`
-	Overrides []quota.Override `json:"overrides"`
-	Regions   []string         `json:"regions"`
-	// Shares stand still while no coordinator answers.
-	Shares map[string]float64 `json:"shares"`
-}
-
-// readSnapshot is empty at the first start.
-func readSnapshot(file string) (s snapshot) {
-	text, err := os.ReadFile(file) //nolint:gosec // the operator names it
-	if err != nil {
-		return snapshot{}
+// start follows the policy file or the coordinators until ctx ends.
+func (f *follower) start(ctx context.Context, group *errgroup.Group, reg prometheus.Registerer, before snapshot) {
+	if f.Policies != "" {
+		group.Go(func() error { return f.watchFile(ctx) })
+		return
 	}
-	if err := json.Unmarshal(text, &s); err != nil {
-		slog.Warn("the snapshot cannot be read; the coordinator has everything", "file", file, "error", err)
-		return snapshot{}
+	f.heard = promauto.With(reg).NewGauge(prometheus.GaugeOpts{
+		Name: "weir_coordinator_heard_timestamp_seconds", Help: "When a coordinator last told this node that its policies and shares are the newest.",
+	})
+	f.audit.dropped = promauto.With(reg).NewCounter(prometheus.CounterOpts{
+		Name: "weir_audit_dropped_total", Help: "Resets that will not reach the audit log.",
+	})
+	f.restore(before)
+	group.Go(func() error {
+		return f.follow(ctx, "no coordinator; the last policies stay in force", f.readPolicyStream)
+	})
+	if f.tokens.follows {
+		group.Go(func() error {
+			return f.follow(ctx, "no coordinator; the last API tokens stay valid", f.readTokenStream)
+		})
 	}
-	return s
+	group.Go(func() error { return every(ctx, time.Second/4, func() { f.flushAudit(ctx) }) })
+	group.Go(func() error { return every(ctx, saveEvery, f.save) })
 }
 
-// restore starts from what the node knew.
-func (f *follower) restore(s snapshot) {
-	if s.Set.Revision > 0 {
-		f.limiter.SetPolicies(quota.NewIndex(s.Set, s.Overrides))
-		f.limiter.SetShares(s.Shares)
+// finish hands over or saves what is pending, after everything that start began has ended.
+func (f *follower) finish(ctx context.Context) {
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), time.Second)
+	defer cancel()
+	f.flushAudit(ctx)
+	f.save()
+}
+
+// ready returns why the node cannot decide checks yet.
+func (f *follower) ready() error {
+	if f.limiter.Index() == nil {
+		return errors.New("no policies yet: apply some, and check that a coordinator can be reached")
 	}
+	return f.tokens.ready()
 }
 
-func (f *follower) coordinator(i int) weirv1connect.CoordinatorServiceClient {
-	return weirv1connect.NewCoordinatorServiceClient(http.DefaultClient, f.Coordinators[i%len(f.Coordinators)], rpc.WithToken(f.Secret))
-}
-
-// follow reads the stream of any coordinator, and of the next when it ends or falls silent.
-func (f *follower) follow(ctx context.Context) error {
+// follow reads a stream from one coordinator, and from the next when it ends or falls
+// silent. read calls heard for each message. The warning is logged once per outage.
+func (f *follower) follow(ctx context.Context, warning string, read func(ctx context.Context, url string, heard func()) error) error {
+	warned := false
 	for i := 0; ctx.Err() == nil; i++ {
-		err := f.stream(ctx, f.coordinator(i))
-		if ctx.Err() == nil && (f.following || i == 0) { // once, however long it lasts
-			slog.Warn("no coordinator; the last policies stay in force", "coordinator", f.Coordinators[i%len(f.Coordinators)], "error", err)
+		url := f.Coordinators[i%len(f.Coordinators)]
+		call, cancel := context.WithCancelCause(ctx)
+		silence := time.AfterFunc(3*rpc.Heartbeat, func() { cancel(errors.New("the coordinator sent no heartbeat")) })
+		err := read(call, url, func() {
+			silence.Reset(3 * rpc.Heartbeat)
+			warned = false
+		})
+		if ctx.Err() == nil && !warned {
+			warned = true
+			slog.Warn(warning, "coordinator", url, "error", errors.Join(err, context.Cause(call)))
 		}
-		f.following = false
+		silence.Stop()
+		cancel(nil)
 		select {
 		case <-ctx.Done():
 		case <-time.After(time.Second):
@@ -88,32 +109,50 @@ func (f *follower) follow(ctx context.Context) error {
 	return nil
 }
 
-func (f *follower) stream(ctx context.Context, c weirv1connect.CoordinatorServiceClient) error {
-	ctx, cancel := context.WithCancelCause(ctx)
-	defer cancel(nil)
-	silence := time.AfterFunc(3*rpc.Heartbeat, func() { cancel(errors.New("the coordinator fell silent")) })
-	defer silence.Stop()
-	stream, err := c.Follow(ctx, &weirv1.FollowRequest{Region: f.Region})
+func (f *follower) readTokenStream(ctx context.Context, url string, heard func()) error {
+	stream, err := weirv1connect.NewAccessServiceClient(f.client, url).WatchTokens(ctx, &weirv1.WatchTokensRequest{})
+	if err != nil {
+		return err
+	}
+	defer func() { _ = stream.Close() }()
+	for stream.Receive() {
+		if text := stream.Msg().GetTokens(); len(text) > 0 {
+			var tokens []policystore.Token
+			if err := json.Unmarshal(text, &tokens); err != nil {
+				return fmt.Errorf("tokens: %w", err)
+			}
+			f.tokens.setIssued(tokens)
+			f.changed.Store(true)
+		}
+		heard()
+	}
+	return stream.Err()
+}
+
+func (f *follower) readPolicyStream(ctx context.Context, url string, heard func()) error {
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	c := weirv1connect.NewCoordinatorServiceClient(f.client, url)
+	stream, err := c.Follow(rpc.AnnounceFeatures(ctx), &weirv1.FollowRequest{Region: f.Region})
 	if err != nil {
 		return err
 	}
 	defer func() { _ = stream.Close() }()
 	var reports sync.WaitGroup
 	defer reports.Wait()
-	defer cancel(nil)
+	defer cancel()
 	for first := true; stream.Receive(); first = false {
-		silence.Reset(3 * rpc.Heartbeat)
 		if err := f.take(stream.Msg(), first); err != nil {
 			return err
 		}
+		heard()
 		f.heard.SetToCurrentTime()
-		f.following = true
 		if first {
-			// A report says that the node knows the last shares, so only who follows reports.
+			// A report confirms that the node has the latest shares, so only a following node sends one.
 			reports.Go(func() { f.report(ctx, c) })
 		}
 	}
-	return errors.Join(stream.Err(), context.Cause(ctx))
+	return stream.Err()
 }
 
 // take puts what changed into force. The first message of a stream holds everything.
@@ -152,34 +191,6 @@ func (f *follower) take(m *weirv1.FollowResponse, first bool) error {
 	return nil
 }
 
-// saveEvery is how often the snapshot is written while policies, overrides or regions change.
-const saveEvery = 2 * time.Second
-
-func (f *follower) save() {
-	index, view := f.limiter.Index(), f.view()
-	if f.Snapshot == "" || index == nil {
-		return
-	}
-	moved := len(view.Members) > 1 && !slices.Equal(view.Regions, f.regions) // who is alone has lost sight of them
-	if !f.changed.Swap(false) && !moved {
-		return
-	}
-	if moved {
-		f.regions = view.Regions
-	}
-	text, err := json.Marshal(snapshot{index.Set(), index.Overrides(), f.regions, f.limiter.Shares()})
-	if err == nil {
-		err = os.WriteFile(f.Snapshot+".new", text, 0o600)
-	}
-	if err == nil {
-		err = os.Rename(f.Snapshot+".new", f.Snapshot) // so that a crash leaves the old one
-	}
-	if err != nil {
-		slog.Warn("the snapshot was not written", "file", f.Snapshot, "error", err)
-		f.changed.Store(true)
-	}
-}
-
 // report tells the demand, now and at each interval.
 func (f *follower) report(ctx context.Context, c weirv1connect.CoordinatorServiceClient) {
 	for {
@@ -190,7 +201,7 @@ func (f *follower) report(ctx context.Context, c weirv1connect.CoordinatorServic
 		f.reported = time.Now()
 		call, cancel := context.WithTimeout(ctx, 5*time.Second)
 		if _, err := c.Report(call, &weirv1.ReportRequest{Node: f.Name, Region: f.Region, Demand: demand}); err != nil && ctx.Err() == nil {
-			slog.Warn("demand was not reported; shares stand still", "error", err)
+			slog.Warn("cannot report demand; shares are not rebalanced", "error", err)
 		}
 		cancel()
 		select {

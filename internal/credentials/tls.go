@@ -7,6 +7,7 @@ import (
 	"encoding/pem"
 	"errors"
 	"fmt"
+	"net/url"
 	"os"
 	"slices"
 	"sync/atomic"
@@ -134,6 +135,19 @@ func (t *TLS) Expiries() map[string]time.Time {
 		expiries["ca"] = a.expires
 	}
 	return expiries
+}
+
+// Covers fails if there is a certificate and it is not valid for the host of a URL.
+func (t *TLS) Covers(address string) error {
+	c := t.certificate.Load()
+	if c == nil {
+		return nil
+	}
+	u, err := url.Parse(address)
+	if err != nil {
+		return err
+	}
+	return c.Leaf.VerifyHostname(u.Hostname())
 }
 
 // roots is nil for the system's authorities.

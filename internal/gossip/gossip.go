@@ -3,7 +3,6 @@ package gossip
 
 import (
 	"context"
-	"crypto/sha256"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -12,7 +11,6 @@ import (
 	"maps"
 	"net"
 	"slices"
-	"strconv"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -36,22 +34,28 @@ type Config struct {
 	Self regional.Member
 	// Bind is host:port for TCP and UDP.
 	Bind string
+	// Advertise is the host or host:port at which others reach Bind. When empty it is derived from Bind.
+	Advertise string
 	// Join lists seeds, host:port each. Those that do not answer are tried again.
 	Join []string
 	// Regions there were, until somebody answers. Without them a member that finds nobody is the only region.
 	Regions []string
 	// Secret encrypts what members say; all have the same. Empty: anyone can join.
 	Secret string
+	// Accept lists further secrets to decrypt with, during a rotation.
+	Accept []string
 	// Transport carries what members say; nil is TCP and UDP.
 	Transport memberlist.Transport
 }
 
 // Gossip is one member of the cluster.
 type Gossip struct {
-	list    *memberlist.Memberlist
-	join    []string
-	self    regional.Member
-	regions []string
+	list     *memberlist.Memberlist
+	keyring  *memberlist.Keyring // nil without a secret
+	loopback bool
+	join     []string
+	self     regional.Member
+	regions  []string
 
 	mu      sync.Mutex
 	members map[string]regional.Member
@@ -62,22 +66,16 @@ type Gossip struct {
 // Start joins the cluster. It goes on alone while no seed answers.
 func Start(c Config) (*Gossip, error) {
 	g := &Gossip{join: c.Join, self: c.Self, regions: c.Regions, members: map[string]regional.Member{}}
-	host, port, err := net.SplitHostPort(c.Bind)
-	if err != nil {
-		return nil, fmt.Errorf("gossip address %q: write host:port: %w", c.Bind, errors.Join(quota.ErrInvalid, err))
-	}
-	if len((*delegate)(g).NodeMeta(0)) > memberlist.MetaMaxSize {
-		return nil, fmt.Errorf("%w: --region and --advertise are too long: together they may have about %d bytes", quota.ErrInvalid, memberlist.MetaMaxSize-20)
+	if excess := len((*delegate)(g).NodeMeta(0)) - memberlist.MetaMaxSize; excess > 0 {
+		return nil, fmt.Errorf("%w: --region and --advertise are too long; shorten them by %d bytes", quota.ErrInvalid, excess)
 	}
 	conf := memberlist.DefaultLANConfig()
 	conf.Name = c.Self.Name
-	if conf.BindPort, err = strconv.Atoi(port); err != nil {
-		return nil, fmt.Errorf("gossip address %q: the port is no number: %w", c.Bind, quota.ErrInvalid)
+	err := setAddresses(conf, c.Bind, c.Advertise)
+	if err != nil {
+		return nil, fmt.Errorf("%w: %w", quota.ErrInvalid, err)
 	}
-	conf.AdvertisePort = conf.BindPort
-	if host != "" {
-		conf.BindAddr = host
-	}
+	g.loopback = net.ParseIP(conf.BindAddr).IsLoopback()
 	conf.Transport = c.Transport
 	conf.TCPTimeout = 2 * time.Second // who stops does not wait long for silent seeds
 	conf.DeadNodeReclaimTime = reclaim
@@ -85,17 +83,19 @@ func Start(c Config) (*Gossip, error) {
 	conf.LogOutput = io.Discard    // what matters shows in the members
 	conf.Delegate, conf.Events, conf.Conflict = (*delegate)(g), (*delegate)(g), (*delegate)(g)
 	if c.Secret != "" {
-		key := sha256.Sum256([]byte(c.Secret))
-		conf.SecretKey = key[:]
+		if g.keyring, err = memberlist.NewKeyring(keys(c.Accept...), keys(c.Secret)[0]); err != nil {
+			return nil, err
+		}
+		conf.Keyring = g.keyring
 	}
 	if g.list, err = memberlist.Create(conf); err != nil {
-		return nil, fmt.Errorf("gossip on %s: %w", c.Bind, err)
+		return nil, fmt.Errorf("--gossip %s: %w; it must be a free address of this host, and the one that others use goes in --gossip-advertise", c.Bind, err)
 	}
 	// Silent seeds take long, and hold nobody up.
 	joined := make(chan struct{})
 	go func() {
 		if _, err := g.list.Join(g.join); err != nil && len(g.View().Members) == 1 {
-			slog.Warn("gossip finds nobody yet, and goes on looking", "join", g.join, "regions", g.View().Regions, "error", err)
+			slog.Warn("cannot join the cluster yet; retrying", "join", g.join, "regions", g.View().Regions, "error", err)
 		}
 		close(joined)
 	}()
@@ -147,8 +147,11 @@ func (g *Gossip) keepSeeding(ctx context.Context) {
 	}
 }
 
-// Addr is where this member listens.
+// Addr is the address that this member advertises.
 func (g *Gossip) Addr() string { return g.list.LocalNode().Address() }
+
+// Loopback reports whether only this host can reach the listener.
+func (g *Gossip) Loopback() bool { return g.loopback }
 
 // View is who lives, as far as this member knows.
 func (g *Gossip) View() *regional.View {

@@ -4,7 +4,9 @@ import (
 	"cmp"
 	"context"
 	"encoding/json"
+	"errors"
 	"fmt"
+	"log/slog"
 	"maps"
 	"slices"
 	"time"
@@ -14,8 +16,10 @@ import (
 
 	"github.com/weirhq/weir/coordinator"
 	weirv1 "github.com/weirhq/weir/gen/weir/v1"
+	"github.com/weirhq/weir/internal/version"
 	"github.com/weirhq/weir/policystore"
 	"github.com/weirhq/weir/quota"
+	"github.com/weirhq/weir/regional"
 )
 
 // Heartbeat is the longest silence on a stream of Follow.
@@ -27,6 +31,8 @@ type Coordinator struct {
 	Shares   coordinator.Store
 	// Living returns the nodes that gossip sees.
 	Living func() []coordinator.Node
+	// Members returns what the live members announce. It may be nil.
+	Members func() []regional.Member
 }
 
 // Follow sends what a node has to know: all of it, then what changed, else a
@@ -41,8 +47,7 @@ func (c *Coordinator) Follow(ctx context.Context, req *weirv1.FollowRequest, str
 		position int64
 		shares   map[string]float64
 	)
-	for {
-		changed := c.Policies.Changed()
+	return onChange(ctx, c.Policies, func() error {
 		message := &weirv1.FollowResponse{}
 		set, err := c.Policies.Newest(ctx)
 		if err != nil {
@@ -50,7 +55,12 @@ func (c *Coordinator) Follow(ctx context.Context, req *weirv1.FollowRequest, str
 		}
 		if set.Revision != revision {
 			revision = set.Revision
-			if message.Policies, err = json.Marshal(set); err != nil {
+			part, withheld := supportedPart(set, announcedFeatures(ctx))
+			if len(withheld) > 0 {
+				slog.Warn("a node is too old for some policies and does not enforce them; upgrade it",
+					"region", req.GetRegion(), "address", stream.Conn().Peer().Addr, "policies", withheld)
+			}
+			if message.Policies, err = json.Marshal(part); err != nil {
 				return err
 			}
 		}
@@ -70,7 +80,18 @@ func (c *Coordinator) Follow(ctx context.Context, req *weirv1.FollowRequest, str
 		if !maps.Equal(now, shares) {
 			shares, message.Shares = now, now
 		}
-		if err := stream.Send(message); err != nil {
+		return stream.Send(message)
+	})
+}
+
+// onChange calls send now, after each change and at each heartbeat, while the stream's credentials are valid.
+func onChange(ctx context.Context, store *policystore.Store, send func() error) error {
+	for {
+		changed := store.Changed()
+		if err := reauthorise(ctx); err != nil {
+			return err
+		}
+		if err := send(); err != nil {
 			return err
 		}
 		select {
@@ -96,13 +117,30 @@ func (c *Coordinator) Report(ctx context.Context, req *weirv1.ReportRequest) (*w
 	return &weirv1.ReportResponse{}, c.Shares.Report(ctx, node, req.GetDemand())
 }
 
-// Status shows nodes, shares and demand.
+// Status shows nodes, shares and demand. Without the database it shows the live nodes.
 func (c *Coordinator) Status(ctx context.Context, _ *weirv1.StatusRequest) (*weirv1.StatusResponse, error) {
+	ctx, cancel := context.WithTimeout(ctx, databaseWait)
+	defer cancel()
+	living, response := c.Living(), &weirv1.StatusResponse{Version: version.String()}
+	var set quota.Set
 	state, err := c.Shares.State(ctx)
-	if err != nil {
+	if err == nil {
+		set, err = c.Policies.Newest(ctx)
+	}
+	switch {
+	case errors.Is(err, context.DeadlineExceeded):
+		response.DatabaseError = errSlowDatabase.Error()
+	case errors.Is(err, quota.ErrUnavailable):
+		response.DatabaseError = err.Error()
+	case err != nil:
 		return nil, err
 	}
-	living, response := c.Living(), &weirv1.StatusResponse{}
+	members := map[string]regional.Member{}
+	if c.Members != nil {
+		for _, m := range c.Members() {
+			members[m.Name] = m
+		}
+	}
 	nodes := slices.AppendSeq(slices.Clone(living), maps.Keys(state.Reports))
 	slices.SortFunc(nodes, func(a, b coordinator.Node) int {
 		return cmp.Or(cmp.Compare(a.Region, b.Region), cmp.Compare(a.Name, b.Name))
@@ -112,6 +150,10 @@ func (c *Coordinator) Status(ctx context.Context, _ *weirv1.StatusRequest) (*wei
 		status := &weirv1.NodeStatus{Name: node.Name, Region: node.Region, Alive: &alive}
 		if r, ok := state.Reports[node]; ok {
 			status.LastReport = timestamppb.New(r.Seen)
+		}
+		if m, ok := members[node.Name]; ok {
+			status.Version, status.Url = m.Version, m.URL
+			_, status.UnsupportedPolicies = supportedPart(set, m.Features)
 		}
 		response.Nodes = append(response.Nodes, status)
 	}

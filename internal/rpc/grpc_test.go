@@ -46,7 +46,9 @@ func serve(t *testing.T, address string, l *regional.Limiter) (stop func()) {
 	require.NoError(t, err)
 	ctx, cancel := context.WithCancel(t.Context())
 	done := make(chan error)
-	go func() { done <- rpc.ServeGRPC(ctx, listener, rpc.Limiter{Limiter: l}) }()
+	go func() {
+		done <- (&rpc.GRPCServer{Node: rpc.Node{Limiter: rpc.Limiter{Limiter: l}}}).Serve(ctx, listener)
+	}()
 	return func() { cancel(); assert.NoError(t, <-done) }
 }
 

@@ -1,7 +1,12 @@
 package rpc
 
 import (
+	"crypto/tls"
+	"crypto/x509"
 	"errors"
+	"net"
+	"net/http"
+	"strings"
 
 	"connectrpc.com/connect"
 )
@@ -22,6 +27,9 @@ func Plain(server string, err error) error {
 		return err
 	}
 	message := e.Message()
+	if remedy := tlsRemedy(server, e); remedy != "" {
+		return errors.New(server + ": " + message + "; " + remedy)
+	}
 	if !connect.IsWireError(e) {
 		message = server + ": " + message
 	} else if e.Code() != connect.CodeUnauthenticated {
@@ -31,4 +39,24 @@ func Plain(server string, err error) error {
 		message += "; " + remedy
 	}
 	return errors.New(message)
+}
+
+// tlsRemedy is empty unless the error comes from a mismatch of TLS settings.
+func tlsRemedy(server string, err *connect.Error) string {
+	var authority x509.UnknownAuthorityError
+	var verification *tls.CertificateVerificationError
+	var network *net.OpError
+	switch {
+	case errors.As(err, &authority):
+		return "name the server's certificate authority with --tls-ca or WEIR_TLS_CA"
+	case errors.As(err, &verification):
+		return "the server needs a valid certificate for the host name in --server"
+	case errors.Is(err, http.ErrSchemeMismatch):
+		return "the server does not use TLS; write http:// in --server"
+	case errors.As(err, &network) && network.Op == "remote error":
+		return "the server refused the TLS handshake; check --tls-cert and --tls-key"
+	case err.Code() == connect.CodeInternal && !connect.IsWireError(err) && strings.HasPrefix(server, "http://"): // a bare 400
+		return "if the server uses TLS, write https:// in --server"
+	}
+	return ""
 }

@@ -11,10 +11,15 @@ import (
 	weirv1 "github.com/weirhq/weir/gen/weir/v1"
 	"github.com/weirhq/weir/policystore"
 	"github.com/weirhq/weir/quota"
+	"github.com/weirhq/weir/regional"
 )
 
 // Policies is PolicyService.
-type Policies struct{ Store *policystore.Store }
+type Policies struct {
+	Store *policystore.Store
+	// Members returns the live members, all of which must support a policy. It may be nil.
+	Members func() []regional.Member
+}
 
 // Apply makes a new revision.
 func (p Policies) Apply(ctx context.Context, req *weirv1.ApplyRequest) (*weirv1.ApplyResponse, error) {
@@ -28,14 +33,14 @@ func (p Policies) Apply(ctx context.Context, req *weirv1.ApplyRequest) (*weirv1.
 	}
 	return applied(p.Store.Apply(ctx, policystore.Change{
 		Policies: policies, Replace: req.GetReplace(), Delete: req.GetDelete(), Expected: req.ExpectedRevision,
-		DryRun: req.GetDryRun(), Author: author(ctx), Message: req.GetMessage(),
+		DryRun: req.GetDryRun(), Author: author(ctx), Message: req.GetMessage(), Admit: p.admit,
 	}))
 }
 
 // Rollback makes a new revision equal to an earlier one.
 func (p Policies) Rollback(ctx context.Context, req *weirv1.RollbackRequest) (*weirv1.ApplyResponse, error) {
 	return applied(p.Store.Rollback(ctx, req.GetRevision(), policystore.Change{
-		DryRun: req.GetDryRun(), Author: author(ctx), Message: req.GetMessage(),
+		DryRun: req.GetDryRun(), Author: author(ctx), Message: req.GetMessage(), Admit: p.admit,
 	}))
 }
 
@@ -84,11 +89,13 @@ func (p Policies) SetOverride(ctx context.Context, req *weirv1.SetOverrideReques
 // ListOverrides lists the overrides in force.
 func (p Policies) ListOverrides(ctx context.Context, req *weirv1.ListOverridesRequest) (*weirv1.ListOverridesResponse, error) {
 	after := quota.Override{Policy: req.GetAfter().GetPolicy(), Key: req.GetAfter().GetKey()}
-	list, err := p.Store.ListOverrides(ctx, req.GetPolicy(), after, int(req.GetLimit()))
+	list, more, err := p.Store.FindOverrides(ctx, policystore.OverrideQuery{
+		Policy: req.GetPolicy(), Key: req.GetKey(), Search: req.GetSearch(), After: after, Limit: int(req.GetLimit()),
+	})
 	if err != nil {
 		return nil, err
 	}
-	response := &weirv1.ListOverridesResponse{}
+	response := &weirv1.ListOverridesResponse{More: more}
 	for _, o := range list {
 		numbers, err := JSON[*structpb.Struct](o.Numbers)
 		if err != nil {

@@ -22,11 +22,11 @@ import (
 // override, and what each role may do.
 func TestPolicyAndTokenService(t *testing.T) {
 	store := policystore.New(memory.New())
-	auth := rpc.Options(rpc.RequireRole(store))
+	guard := rpc.Guard{Tokens: store, Bootstrap: store, AnonymousBootstrap: true}
 	mux := http.NewServeMux()
-	mux.Handle(weirv1connect.NewPolicyServiceHandler(rpc.Policies{Store: store}, auth))
-	mux.Handle(weirv1connect.NewTokenServiceHandler(rpc.Tokens{Store: store}, auth))
-	server := httptest.NewServer(mux)
+	mux.Handle(weirv1connect.NewPolicyServiceHandler(rpc.Policies{Store: store}, rpc.Options()))
+	mux.Handle(weirv1connect.NewTokenServiceHandler(rpc.Tokens{Store: store}, rpc.Options()))
+	server := httptest.NewServer(guard.Handler(mux))
 	defer server.Close()
 	ctx := t.Context()
 	policies := func(secret string) weirv1connect.PolicyServiceClient {

@@ -6,42 +6,29 @@ import (
 	"net"
 	"net/http"
 	"time"
-
-	"connectrpc.com/connect"
 )
-
-// compressFrom is the size of an answer from which compressing it is worth the time: no batch of checks has it.
-const compressFrom = 64 << 10
-
-// Options that all handlers are served with.
-func Options(more ...connect.HandlerOption) connect.HandlerOption {
-	return connect.WithHandlerOptions(
-		connect.WithInterceptors(edge{}),
-		connect.WithHandlerOptions(more...),
-		connect.WithCompressMinBytes(compressFrom),
-		connect.WithReadMaxBytes(16<<20),
-		connect.WithCodec(exact("json")), connect.WithCodec(exact("json; charset=utf-8")),
-	)
-}
 
 // drain is how long calls under way may take when the server stops. None needs half of it.
 const drain = 2 * time.Second
 
-// Serve answers HTTP/1.1 and HTTP/2 on a listener until ctx ends, and then finishes what is under way.
+// Serve answers HTTP/1.1 and HTTP/2 on a listener until ctx ends, and then finishes the requests in flight.
+// The listener may be one of crypto/tls. A handler with streams needs Bounds.Handler.
 func Serve(ctx context.Context, l net.Listener, h http.Handler) error {
 	var protocols http.Protocols
 	protocols.SetHTTP1(true)
+	protocols.SetHTTP2(true)
 	protocols.SetUnencryptedHTTP2(true)
 	base, cancel := context.WithCancel(context.WithoutCancel(ctx))
 	defer cancel()
 	server := &http.Server{
-		Handler: h, Protocols: &protocols, ReadHeaderTimeout: 10 * time.Second,
-		HTTP2:       &http.HTTP2Config{MaxConcurrentStreams: 1000},
+		Handler: h, Protocols: &protocols,
+		ReadHeaderTimeout: headerTimeout, ReadTimeout: requestTimeout, WriteTimeout: responseTimeout, IdleTimeout: idleTimeout,
+		HTTP2:       &http.HTTP2Config{MaxConcurrentStreams: 1000, SendPingTimeout: pingAfter, WriteByteTimeout: responseTimeout},
 		BaseContext: func(net.Listener) context.Context { return base },
 	}
 	stopped := make(chan struct{})
 	stop := context.AfterFunc(ctx, func() {
-		// Streams end by themselves never: their nodes reconnect elsewhere.
+		// Streams never end by themselves. Their nodes reconnect elsewhere.
 		time.AfterFunc(drain/2, cancel)
 		deadline, cancel := context.WithTimeout(context.WithoutCancel(ctx), drain)
 		defer cancel()

@@ -13,7 +13,11 @@ type Tokens struct{ Store *policystore.Store }
 // CreateToken makes a token and returns its secret.
 func (t Tokens) CreateToken(ctx context.Context, req *weirv1.CreateTokenRequest) (*weirv1.CreateTokenResponse, error) {
 	m := req.GetToken()
-	secret, err := t.Store.CreateToken(ctx, policystore.Token{Name: m.GetName(), Role: m.GetRole(), Expires: instant(m.GetExpires())})
+	create := t.Store.CreateTokenAs
+	if s := sessionOf(ctx); s != nil && s.bootstrap {
+		create = t.Store.BootstrapToken
+	}
+	secret, err := create(ctx, author(ctx), policystore.Token{Name: m.GetName(), Role: m.GetRole(), Expires: instant(m.GetExpires())})
 	return &weirv1.CreateTokenResponse{Secret: secret}, err
 }
 
@@ -31,5 +35,5 @@ func (t Tokens) ListTokens(ctx context.Context, _ *weirv1.ListTokensRequest) (*w
 
 // RevokeToken ends a token.
 func (t Tokens) RevokeToken(ctx context.Context, req *weirv1.RevokeTokenRequest) (*weirv1.RevokeTokenResponse, error) {
-	return &weirv1.RevokeTokenResponse{}, t.Store.RevokeToken(ctx, req.GetName())
+	return &weirv1.RevokeTokenResponse{}, t.Store.RevokeTokenAs(ctx, author(ctx), req.GetName())
 }

@@ -22,7 +22,7 @@ type Backend struct {
 	overrides map[string]override
 	position  int64
 	tokens    map[string]policystore.Token
-audit auditLog
+	audit     auditLog
 }
 
 type override struct {
@@ -84,7 +84,7 @@ func (o override) inForce(now time.Time) bool {
 
 // Overrides lists those in force by policy and key.
 func (b *Backend) Overrides(ctx context.Context, now time.Time, policy string, after quota.Override, limit int) ([]quota.Override, error) {
-return b.FindOverrides(ctx, now, policystore.OverrideQuery{Policy: policy, After: after, Limit: limit})
+	return b.FindOverrides(ctx, now, policystore.OverrideQuery{Policy: policy, After: after, Limit: limit})
 }
 
 // FindOverrides lists those in force that match, by policy and key.
@@ -96,11 +96,11 @@ func (b *Backend) FindOverrides(_ context.Context, now time.Time, q policystore.
 	defer b.mu.Unlock()
 	var page []quota.Override // sorted; only the page is kept
 	for _, o := range b.overrides {
-beyond := len(page) > 0 && len(page) == q.Limit && order(o.Override, page[len(page)-1]) > 0
+		beyond := len(page) > 0 && len(page) == q.Limit && order(o.Override, page[len(page)-1]) > 0
 		if !beyond && o.inForce(now) && q.Matches(&o.Override) && order(o.Override, q.After) > 0 {
-i, _ := slices.BinarySearchFunc(page, o.Override, order)
-page = slices.Insert(page, i, o.Override)
-page = page[:min(q.Limit, len(page))]
+			i, _ := slices.BinarySearchFunc(page, o.Override, order)
+			page = slices.Insert(page, i, o.Override)
+			page = page[:min(q.Limit, len(page))]
 		}
 	}
 	return page, nil

@@ -3,10 +3,13 @@
 package postgres
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"log/slog"
+	"slices"
+	"strings"
 	"time"
 
 	"github.com/jackc/pgx/v5"
@@ -36,14 +39,14 @@ func Open(ctx context.Context, url string) (*pgxpool.Pool, error) {
 
 // Backend is a policystore.Backend.
 type Backend struct {
-pool *pgxpool.Pool
-db statements // the pool, or the transaction of an audited change
+	pool *pgxpool.Pool
+	db   statements // the pool, or the transaction of an audited change
 }
 
 type statements interface {
-Exec(ctx context.Context, sql string, args ...any) (pgconn.CommandTag, error)
-Query(ctx context.Context, sql string, args ...any) (pgx.Rows, error)
-QueryRow(ctx context.Context, sql string, args ...any) pgx.Row
+	Exec(ctx context.Context, sql string, args ...any) (pgconn.CommandTag, error)
+	Query(ctx context.Context, sql string, args ...any) (pgx.Rows, error)
+	QueryRow(ctx context.Context, sql string, args ...any) pgx.Row
 }
 
 var _ policystore.Backend = (*Backend)(nil)
@@ -89,21 +92,21 @@ const overrideColumns = `SELECT policy, key, numbers, expires, author, message, 
 
 // Overrides lists those in force by policy and key.
 func (b *Backend) Overrides(ctx context.Context, now time.Time, policy string, after quota.Override, limit int) ([]quota.Override, error) {
-return b.FindOverrides(ctx, now, policystore.OverrideQuery{Policy: policy, After: after, Limit: limit})
+	return b.FindOverrides(ctx, now, policystore.OverrideQuery{Policy: policy, After: after, Limit: limit})
 }
 
 // FindOverrides lists those in force that match, by policy and key.
 func (b *Backend) FindOverrides(ctx context.Context, now time.Time, q policystore.OverrideQuery) ([]quota.Override, error) {
-// The keys that start with q.Key are a range of the primary key's index.
-end := notNull(q.Key)
-if len(end) > 0 {
-end[len(end)-1] += "\x01"
-}
-// Within one policy, only a condition on key alone lets the index skip the earlier pages.
-start := notNull(q.Key)
-if q.Policy != "" && q.After.Policy == q.Policy && slices.Compare(q.After.Key, start) > 0 {
-start = q.After.Key
-}
+	// The keys that start with q.Key are a range of the primary key's index.
+	end := notNull(q.Key)
+	if len(end) > 0 {
+		end[len(end)-1] += "\x01"
+	}
+	// Within one policy, only a condition on key alone lets the index skip the earlier pages.
+	start := notNull(q.Key)
+	if q.Policy != "" && q.After.Policy == q.Policy && slices.Compare(q.After.Key, start) > 0 {
+		start = q.After.Key
+	}
 	return query(ctx, b, scanOverride(new(int64)), overrideColumns+`
 		WHERE numbers IS NOT NULL AND (expires IS NULL OR expires > $1) AND ($2 = '' OR policy = $2) AND (policy, key) > ($3, $4)
 			AND ($5::text[] = '{}' OR key >= $5) AND ($6::text[] = '{}' OR key < $6)
@@ -173,10 +176,10 @@ var outages = []string{"08", "25", "28", "3D", "53", "57", "58"}
 // Translate turns errors of the driver into errors of the domain.
 func Translate(err error) error {
 	var pg *pgconn.PgError
-var connecting *pgconn.ConnectError
+	var connecting *pgconn.ConnectError
 	switch {
 	case err == nil, errors.Is(err, quota.ErrUnavailable), errors.Is(err, context.Canceled),
-errors.Is(err, context.DeadlineExceeded) && !errors.As(err, &connecting):
+		errors.Is(err, context.DeadlineExceeded) && !errors.As(err, &connecting):
 		return err
 	case !errors.As(err, &pg), slices.Contains(outages, pg.Code[:min(2, len(pg.Code))]):
 		// Callers need not learn where the database is.

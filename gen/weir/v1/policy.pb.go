@@ -696,8 +696,12 @@ type ListOverridesRequest struct {
 	Policy string `protobuf:"bytes,1,opt,name=policy,proto3" json:"policy,omitempty"`
 	// After continues behind the last override of the page before.
 	After *Override `protobuf:"bytes,2,opt,name=after,proto3" json:"after,omitempty"`
-	// Limit on how many; 0 means 100.
-	Limit         int32 `protobuf:"varint,3,opt,name=limit,proto3" json:"limit,omitempty"`
+	// Limit is the page size: 100 when 0, and at most 1000.
+	Limit int32 `protobuf:"varint,3,opt,name=limit,proto3" json:"limit,omitempty"`
+	// Key lists only overrides whose key starts with these values.
+	Key []string `protobuf:"bytes,4,rep,name=key,proto3" json:"key,omitempty"`
+	// Search lists only overrides with a key value that contains this text.
+	Search        string `protobuf:"bytes,5,opt,name=search,proto3" json:"search,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -753,11 +757,27 @@ func (x *ListOverridesRequest) GetLimit() int32 {
 	return 0
 }
 
+func (x *ListOverridesRequest) GetKey() []string {
+	if x != nil {
+		return x.Key
+	}
+	return nil
+}
+
+func (x *ListOverridesRequest) GetSearch() string {
+	if x != nil {
+		return x.Search
+	}
+	return ""
+}
+
 // ListOverridesResponse lists overrides.
 type ListOverridesResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// Overrides by policy and key.
-	Overrides     []*Override `protobuf:"bytes,1,rep,name=overrides,proto3" json:"overrides,omitempty"`
+	Overrides []*Override `protobuf:"bytes,1,rep,name=overrides,proto3" json:"overrides,omitempty"`
+	// More says that further overrides match.
+	More          bool `protobuf:"varint,2,opt,name=more,proto3" json:"more,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -799,12 +819,19 @@ func (x *ListOverridesResponse) GetOverrides() []*Override {
 	return nil
 }
 
+func (x *ListOverridesResponse) GetMore() bool {
+	if x != nil {
+		return x.More
+	}
+	return false
+}
+
 // Token names a caller and what it may do.
 type Token struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// Name, which revisions carry as their author.
 	Name string `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
-	// Role is "viewer", "editor" or "admin".
+	// Role is "caller", "viewer", "editor" or "admin".
 	Role string `protobuf:"bytes,2,opt,name=role,proto3" json:"role,omitempty"`
 	// Created at.
 	Created *timestamppb.Timestamp `protobuf:"bytes,3,opt,name=created,proto3" json:"created,omitempty"`
@@ -1173,7 +1200,12 @@ type StatusResponse struct {
 	// Nodes by region and name.
 	Nodes []*NodeStatus `protobuf:"bytes,1,rep,name=nodes,proto3" json:"nodes,omitempty"`
 	// Policies with a share per region, by id.
-	Policies      []*PolicyStatus `protobuf:"bytes,2,rep,name=policies,proto3" json:"policies,omitempty"`
+	Policies []*PolicyStatus `protobuf:"bytes,2,rep,name=policies,proto3" json:"policies,omitempty"`
+	// Database error is set when the coordinator cannot read its database. The
+	// response then holds only the live nodes.
+	DatabaseError string `protobuf:"bytes,3,opt,name=database_error,json=databaseError,proto3" json:"database_error,omitempty"`
+	// Version of the coordinator that answers.
+	Version       string `protobuf:"bytes,4,opt,name=version,proto3" json:"version,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1222,6 +1254,20 @@ func (x *StatusResponse) GetPolicies() []*PolicyStatus {
 	return nil
 }
 
+func (x *StatusResponse) GetDatabaseError() string {
+	if x != nil {
+		return x.DatabaseError
+	}
+	return ""
+}
+
+func (x *StatusResponse) GetVersion() string {
+	if x != nil {
+		return x.Version
+	}
+	return ""
+}
+
 // NodeStatus is one limiter node.
 type NodeStatus struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -1232,9 +1278,15 @@ type NodeStatus struct {
 	// Alive says that gossip sees it.
 	Alive *bool `protobuf:"varint,3,opt,name=alive,proto3,oneof" json:"alive,omitempty"`
 	// Last report of demand.
-	LastReport    *timestamppb.Timestamp `protobuf:"bytes,4,opt,name=last_report,json=lastReport,proto3" json:"last_report,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	LastReport *timestamppb.Timestamp `protobuf:"bytes,4,opt,name=last_report,json=lastReport,proto3" json:"last_report,omitempty"`
+	// Version of a live node; empty when it is too old to announce one.
+	Version string `protobuf:"bytes,5,opt,name=version,proto3" json:"version,omitempty"`
+	// URL at which other nodes reach a live node.
+	Url string `protobuf:"bytes,6,opt,name=url,proto3" json:"url,omitempty"`
+	// Unsupported policies need a newer version. The node does not enforce them.
+	UnsupportedPolicies []string `protobuf:"bytes,7,rep,name=unsupported_policies,json=unsupportedPolicies,proto3" json:"unsupported_policies,omitempty"`
+	unknownFields       protoimpl.UnknownFields
+	sizeCache           protoimpl.SizeCache
 }
 
 func (x *NodeStatus) Reset() {
@@ -1291,6 +1343,27 @@ func (x *NodeStatus) GetAlive() bool {
 func (x *NodeStatus) GetLastReport() *timestamppb.Timestamp {
 	if x != nil {
 		return x.LastReport
+	}
+	return nil
+}
+
+func (x *NodeStatus) GetVersion() string {
+	if x != nil {
+		return x.Version
+	}
+	return ""
+}
+
+func (x *NodeStatus) GetUrl() string {
+	if x != nil {
+		return x.Url
+	}
+	return ""
+}
+
+func (x *NodeStatus) GetUnsupportedPolicies() []string {
+	if x != nil {
+		return x.UnsupportedPolicies
 	}
 	return nil
 }
@@ -1414,13 +1487,16 @@ const file_weir_v1_policy_proto_rawDesc = "" +
 	"\amessage\x18\x06 \x01(\tR\amessage\"C\n" +
 	"\x12SetOverrideRequest\x12-\n" +
 	"\boverride\x18\x01 \x01(\v2\x11.weir.v1.OverrideR\boverride\"\x15\n" +
-	"\x13SetOverrideResponse\"m\n" +
+	"\x13SetOverrideResponse\"\x97\x01\n" +
 	"\x14ListOverridesRequest\x12\x16\n" +
 	"\x06policy\x18\x01 \x01(\tR\x06policy\x12'\n" +
 	"\x05after\x18\x02 \x01(\v2\x11.weir.v1.OverrideR\x05after\x12\x14\n" +
-	"\x05limit\x18\x03 \x01(\x05R\x05limit\"H\n" +
+	"\x05limit\x18\x03 \x01(\x05R\x05limit\x12\x10\n" +
+	"\x03key\x18\x04 \x03(\tR\x03key\x12\x16\n" +
+	"\x06search\x18\x05 \x01(\tR\x06search\"\\\n" +
 	"\x15ListOverridesResponse\x12/\n" +
-	"\toverrides\x18\x01 \x03(\v2\x11.weir.v1.OverrideR\toverrides\"\x9b\x01\n" +
+	"\toverrides\x18\x01 \x03(\v2\x11.weir.v1.OverrideR\toverrides\x12\x12\n" +
+	"\x04more\x18\x02 \x01(\bR\x04more\"\x9b\x01\n" +
 	"\x05Token\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x12\n" +
 	"\x04role\x18\x02 \x01(\tR\x04role\x124\n" +
@@ -1436,17 +1512,22 @@ const file_weir_v1_policy_proto_rawDesc = "" +
 	"\x12RevokeTokenRequest\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\"\x15\n" +
 	"\x13RevokeTokenResponse\"\x0f\n" +
-	"\rStatusRequest\"n\n" +
+	"\rStatusRequest\"\xaf\x01\n" +
 	"\x0eStatusResponse\x12)\n" +
 	"\x05nodes\x18\x01 \x03(\v2\x13.weir.v1.NodeStatusR\x05nodes\x121\n" +
-	"\bpolicies\x18\x02 \x03(\v2\x15.weir.v1.PolicyStatusR\bpolicies\"\x9a\x01\n" +
+	"\bpolicies\x18\x02 \x03(\v2\x15.weir.v1.PolicyStatusR\bpolicies\x12%\n" +
+	"\x0edatabase_error\x18\x03 \x01(\tR\rdatabaseError\x12\x18\n" +
+	"\aversion\x18\x04 \x01(\tR\aversion\"\xf9\x01\n" +
 	"\n" +
 	"NodeStatus\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x16\n" +
 	"\x06region\x18\x02 \x01(\tR\x06region\x12\x19\n" +
 	"\x05alive\x18\x03 \x01(\bH\x00R\x05alive\x88\x01\x01\x12;\n" +
 	"\vlast_report\x18\x04 \x01(\v2\x1a.google.protobuf.TimestampR\n" +
-	"lastReportB\b\n" +
+	"lastReport\x12\x18\n" +
+	"\aversion\x18\x05 \x01(\tR\aversion\x12\x10\n" +
+	"\x03url\x18\x06 \x01(\tR\x03url\x121\n" +
+	"\x14unsupported_policies\x18\a \x03(\tR\x13unsupportedPoliciesB\b\n" +
 	"\x06_alive\"\xc4\x02\n" +
 	"\fPolicyStatus\x12\x16\n" +
 	"\x06policy\x18\x01 \x01(\tR\x06policy\x129\n" +

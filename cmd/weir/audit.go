@@ -1,0 +1,108 @@
+package main
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/spf13/cobra"
+	"google.golang.org/protobuf/types/known/structpb"
+	"google.golang.org/protobuf/types/known/timestamppb"
+
+	weirv1 "github.com/weirhq/weir/gen/weir/v1"
+	"github.com/weirhq/weir/gen/weir/v1/weirv1connect"
+	"github.com/weirhq/weir/policystore"
+	"github.com/weirhq/weir/quota"
+)
+
+func (c *cli) audit() *cobra.Command {
+	r := &weirv1.ListAuditEntriesRequest{}
+	var since time.Duration
+	cmd := c.ask("audit [SUBJECT [VALUE...]]", "Show who changed what, newest first", coordinatorURL, cobra.ArbitraryArgs, func(ctx context.Context, c *call, args []string) error {
+		switch {
+		case r.GetLimit() < 1 || r.GetLimit() > 1000:
+			return exitError{misuse, errors.New("--limit: use 1 to 1000, and --before for further pages")}
+		case since < 0:
+			return exitError{misuse, errors.New("--since: must be positive, for example 7d")}
+		case since > 0:
+			r.Since = timestamppb.New(time.Now().Add(-since))
+		}
+		if len(args) > 0 {
+			r.Subject, r.Key = args[0], args[1:]
+		}
+		page, err := weirv1connect.NewAuditServiceClient(c.http, c.server).ListAuditEntries(ctx, r)
+		if err != nil {
+			return err
+		}
+		rows := [][]string{{"TIME", "ACTOR", "KIND", "ACTION", "SUBJECT", "CHANGE", "MESSAGE"}}
+		for _, e := range page.GetEntries() {
+			subject := strings.Join(append([]string{e.GetSubject()}, e.GetKey()...), " ")
+			rows = append(rows, []string{
+				when(e.GetTime()), auditCell(cmp.Or(e.GetActor(), "-")), e.GetKind(), auditCell(e.GetAction()),
+				auditCell(subject), auditCell(auditChange(e.GetBefore(), e.GetAfter())), auditCell(e.GetMessage()),
+			})
+			r.Before = e.GetNumber()
+		}
+		if err := c.print(page, rows...); err != nil || !page.GetMore() {
+			return err
+		}
+		fmt.Fprintf(c.err, "There are older entries; continue with --before %d\n", r.GetBefore())
+		return nil
+	})
+	cmd.Long = "Show who changed what, newest first.\n\nSUBJECT is a policy id or a token name. The VALUEs are one customer's key."
+	cmd.Example = "  weir audit --since 7d --kind override,reset\n  weir audit api-free ak_1"
+	cmd.Flags().StringSliceVar(&r.Kinds, "kind", nil, "only these kinds: "+strings.Join(policystore.AuditKinds(), ", "))
+	cmd.Flags().StringVar(&r.Actor, "actor", "", "only changes made with the token of this name")
+	cmd.Flags().Var(quota.DurationFlag(&since, 0), "since", "only changes within this time, for example 7d")
+	cmd.Flags().Int32Var(&r.Limit, "limit", 50, "entries to show, at most 1000")
+	cmd.Flags().Int64Var(&r.Before, "before", 0, "only entries before this number, to continue a listing")
+	return cmd
+}
+
+// auditChange lists the fields that differ, or all fields of something that was created or deleted.
+func auditChange(before, after *structpb.Struct) string {
+	was, is := auditFields(before), auditFields(after)
+	all := maps.Clone(was)
+	maps.Copy(all, is)
+	var changes []string
+	for _, name := range slices.Sorted(maps.Keys(all)) {
+		if before == nil || after == nil {
+			changes = append(changes, name+"="+all[name])
+		} else if was[name] != is[name] {
+			changes = append(changes, fmt.Sprintf("%s %s -> %s", name, cmp.Or(was[name], "none"), cmp.Or(is[name], "none")))
+		}
+	}
+	return cmp.Or(strings.Join(changes, ", "), "-")
+}
+
+// auditFields flattens an object to text by dotted name.
+func auditFields(object *structpb.Struct) map[string]string {
+	fields := map[string]string{}
+	for name, value := range object.GetFields() {
+		switch v := value.GetKind().(type) {
+		case *structpb.Value_StructValue:
+			for inner, text := range auditFields(v.StructValue) {
+				fields[name+"."+inner] = text
+			}
+		case *structpb.Value_NumberValue:
+			fields[name] = strconv.FormatFloat(v.NumberValue, 'f', -1, 64)
+		default:
+			fields[name] = cmp.Or(fmt.Sprint(value.AsInterface()), `""`)
+		}
+	}
+	return fields
+}
+
+// auditCell quotes text that could forge a row or control the terminal.
+func auditCell(text string) string {
+	if strings.ContainsFunc(text, func(r rune) bool { return !strconv.IsPrint(r) }) {
+		return strconv.Quote(text)
+	}
+	return text
+}

@@ -1,0 +1,74 @@
+package rpc
+
+import (
+	"context"
+	"crypto/rand"
+	"encoding/json"
+	"fmt"
+	"strings"
+	"time"
+
+	weirv1 "github.com/weirhq/weir/gen/weir/v1"
+	"github.com/weirhq/weir/policystore"
+	"github.com/weirhq/weir/regional"
+)
+
+// Node is LimiterService as a node serves it: a Limiter that knows its callers.
+type Node struct {
+	Limiter
+	// Name of the node, for the audit log.
+	Name string
+	// Record, when set, receives an entry for each limit that is reset. It must not block.
+	Record func(policystore.AuditEntry)
+}
+
+// Check lets a viewer look at a limit but not charge it.
+func (n Node) Check(ctx context.Context, m *weirv1.CheckRequest) (*weirv1.CheckResponse, error) {
+	if !m.GetLook() {
+		if err := requireRole(ctx, policystore.Caller); err != nil {
+			return nil, err
+		}
+	}
+	return n.Limiter.Check(ctx, m)
+}
+
+// Reset refills a customer's limits and records what remained before and after.
+func (n Node) Reset(ctx context.Context, m *weirv1.ResetRequest) (*weirv1.ResetResponse, error) {
+	index := n.Limiter.Limiter.Index()
+	if n.Record == nil || index == nil {
+		return n.Limiter.Reset(ctx, m)
+	}
+	before := n.remaining(ctx, m.GetAttributes())
+	response, err := n.Limiter.Reset(ctx, m)
+	after := n.remaining(ctx, m.GetAttributes())
+	message := "on node " + n.Name
+	if err != nil {
+		message += "; failed, and may have taken effect in part"
+	}
+	for _, id := range response.GetPolicies() {
+		e := policystore.AuditEntry{
+			ID: rand.Text(), Time: time.Now().UTC(), Actor: author(ctx), Kind: policystore.AuditReset, Action: "reset",
+			Subject: id, Before: before[id], After: after[id], Message: message,
+		}
+		if p := index.Set().Policy(id); p != nil {
+			for _, name := range p.Key {
+				// PostgreSQL refuses a zero byte.
+				e.Key = append(e.Key, fmt.Sprintf("%.256s", strings.ReplaceAll(m.GetAttributes()[name], "\x00", "\ufffd")))
+			}
+		}
+		n.Record(e)
+	}
+	return response, err
+}
+
+// remaining returns the state of each matching limit that can be read now.
+func (n Node) remaining(ctx context.Context, attributes map[string]string) map[string]json.RawMessage {
+	states := map[string]json.RawMessage{}
+	look, _ := n.Limiter.Check(ctx, &weirv1.CheckRequest{Attributes: attributes, Look: true}) // a reset must not depend on it
+	for _, d := range look.GetDecisions() {
+		if d.GetSource() != regional.ByFailure {
+			states[d.GetPolicy()] = fmt.Appendf(nil, `{"remaining":%d}`, d.GetRemaining())
+		}
+	}
+	return states
+}
