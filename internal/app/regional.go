@@ -25,9 +25,8 @@ import (
 
 	"github.com/weirhq/weir/gateway"
 	"github.com/weirhq/weir/gen/weir/v1/weirv1connect"
-	"github.com/weirhq/weir/headers"
 	"github.com/weirhq/weir/internal/rpc"
-	"github.com/weirhq/weir/internal/trace"
+	"github.com/weirhq/weir/internal/trace/export"
 	"github.com/weirhq/weir/lua"
 	"github.com/weirhq/weir/quota"
 	"github.com/weirhq/weir/regional"
@@ -41,6 +40,7 @@ type RegionalConfig struct {
 	GRPC                    string
 	Coordinators            []string
 	Policies, Snapshot      string
+	Gateways                GatewayConfig
 	StaticTokens            string
 	ReportInterval          time.Duration
 }
@@ -53,6 +53,7 @@ func (c *RegionalConfig) Register(f *pflag.FlagSet) {
 	f.StringVar(&c.Zone, "zone", "", "zone of this node, which weir status shows in its name")
 	f.StringVar(&c.Advertise, "advertise", "", "URL at which other nodes reach this one (default: host and port of --listen, with https under --tls-cert)")
 	c.redisConfig.register(f)
+	c.Gateways.Register(f)
 	f.StringSliceVar(&c.Coordinators, "coordinator", nil, "URLs of coordinators; any one answers")
 	f.StringVar(&c.Policies, "policies", "", "read policies from this file instead of from a coordinator")
 	f.StringVar(&c.Snapshot, "snapshot", "", "keep the last policies, overrides, shares and token hashes in this file, to start without a coordinator")
@@ -138,12 +139,10 @@ func (c *RegionalConfig) Run(ctx context.Context) error {
 	mux := c.serve(node)
 	servePeers(mux, limiter)
 	handleOps(mux, all, f.ready)
-	handler, stopTraces, err := trace.Handler(ctx, guard.Handler(mux), c.Region, c.Name)
-	if err != nil {
-		return err
-	}
-	defer stopTraces()
-	grpcServer := rpc.GRPCServer{Node: node, Guard: guard, TLS: p.server, Ready: f.ready}
+	traces := export.Start(ctx, c.Region, c.Name)
+	defer traces.Stop()
+	handler := traces.Handler(guard.Handler(mux))
+	grpcServer := rpc.GRPCServer{Node: node, Guard: guard, TLS: p.server, Ready: f.ready, Options: traces.ServerOptions()}
 
 	group, ctx := errgroup.WithContext(ctx)
 	f.start(ctx, group, reg, before)
@@ -176,7 +175,7 @@ func (c *RegionalConfig) serve(service rpc.Node) *http.ServeMux {
 	mux.Handle(path, calls)
 	mux.Handle(weirv1connect.LimiterServiceCheckProcedure, rpc.Unary(service.Check, calls))
 	mux.Handle(weirv1connect.LimiterServiceCheckBatchProcedure, rpc.Unary(service.CheckBatch, calls))
-	auth := gateway.ForwardAuth(service, headers.Private)
+	auth := c.Gateways.forwardAuth(service)
 	mux.Handle(gateway.ForwardAuthPath, auth)
 	mux.Handle(gateway.ForwardAuthPath+"/", auth)
 	return mux
