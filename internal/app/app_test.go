@@ -40,22 +40,22 @@ type server interface {
 }
 
 // start runs a server as its command does, until stop or the end of the test.
-func start(t *testing.T, s server, flags ...string) (stop func()) {
-	t.Helper()
-	set := pflag.NewFlagSet(t.Name(), pflag.ContinueOnError)
+func start(tb testing.TB, s server, flags ...string) (stop func()) {
+	tb.Helper()
+	set := pflag.NewFlagSet(tb.Name(), pflag.ContinueOnError)
 	s.Register(set)
-	require.NoError(t, set.Parse(flags))
-	ctx, cancel := context.WithCancel(t.Context())
+	require.NoError(tb, set.Parse(flags))
+	ctx, cancel := context.WithCancel(tb.Context())
 	done := make(chan error, 1)
 	go func() { done <- s.Run(ctx) }()
 	stopped := false
 	stop = func() {
 		if cancel(); !stopped {
 			stopped = true
-			assert.NoError(t, <-done)
+			assert.NoError(tb, <-done)
 		}
 	}
-	t.Cleanup(stop)
+	tb.Cleanup(stop)
 	return stop
 }
 
@@ -119,7 +119,7 @@ func TestThreeRegionsShareOneLimit(t *testing.T) {
 // A node starts and answers without its Redis, without its coordinator, without both, and heals by itself.
 func TestANodeNeedsNobodyToStart(t *testing.T) {
 	redisPort, coordinator, node := testenv.Port(t), testenv.Port(t), testenv.Port(t)
-	snapshot := filepath.Join(t.TempDir(), "policies.json")
+	snapshot := filepath.Join(t.TempDir(), "missing", "directory", "policies.json")
 	flags := []string{
 		"--region=a", "--name=n1", "--listen=" + address(node), "--grpc=127.0.0.1:0", "--gossip=" + address(testenv.Port(t)), "--redis=" + address(redisPort),
 		"--coordinator=http://" + address(coordinator), "--join=" + address(coordinator+4), "--snapshot=" + snapshot, "--store-deadline=50ms",

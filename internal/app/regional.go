@@ -164,7 +164,7 @@ func (c *RegionalConfig) Run(ctx context.Context) error {
 // warnIfUnverifiable warns when other nodes will refuse this node's certificate. A single node works regardless.
 func (c *RegionalConfig) warnIfUnverifiable(p protection) {
 	if err := p.tls.Covers(c.Advertise); err != nil {
-		slog.Warn("other nodes cannot verify this node; add its host to --tls-cert or change --advertise", "advertise", c.Advertise, "error", err)
+		slog.Warn("other nodes cannot verify this node; add its host to --tls-cert, or set --advertise or --tls-server-name", "advertise", c.Advertise, "error", err)
 	}
 }
 

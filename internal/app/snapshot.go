@@ -10,6 +10,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/weirhq/weir/internal/rpc"
 	"github.com/weirhq/weir/policystore"
 	"github.com/weirhq/weir/quota"
 )
@@ -93,13 +94,7 @@ func (f *follower) save() {
 		Set: quota.Set{Revision: index.Set().Revision}, Overrides: index.Overrides(), Regions: f.regions,
 		Shares: f.limiter.Shares(), Tokens: f.tokens.listIssued(), Audit: f.audit.pending(),
 	}
-	for _, p := range index.Set().Policies {
-		if p.Unreadable != nil || len(p.Features()) > 0 {
-			s.Extended = append(s.Extended, p)
-		} else {
-			s.Set.Policies = append(s.Set.Policies, p)
-		}
-	}
+	s.Set.Policies, s.Extended = rpc.SplitPolicies(index.Set().Policies, "")
 	err := s.write(f.Snapshot)
 	if err != nil {
 		f.changed.Store(true)

@@ -2,6 +2,7 @@ package credentials
 
 import (
 	"bytes"
+	"cmp"
 	"crypto/tls"
 	"crypto/x509"
 	"encoding/pem"
@@ -17,13 +18,18 @@ import (
 )
 
 // TLSFiles names PEM files. All are optional, but Cert and Key go together.
-type TLSFiles struct{ Cert, Key, CA string }
+type TLSFiles struct {
+	Cert, Key, CA string
+	// ServerName, when set, replaces the host of a URL in the verification of a server.
+	ServerName string
+}
 
 // Register adds the flags.
 func (t *TLSFiles) Register(f *pflag.FlagSet) {
 	f.StringVar(&t.Cert, "tls-cert", "", "PEM file with this process's TLS certificate, followed by any intermediates")
 	f.StringVar(&t.Key, "tls-key", "", "PEM file with the private key of --tls-cert")
 	f.StringVar(&t.CA, "tls-ca", "", "PEM file with the certificate authorities to trust (default: the system's)")
+	f.StringVar(&t.ServerName, "tls-server-name", "", "name to expect in the certificates of Weir servers (default: the host of each URL)")
 }
 
 // TLS is a process's certificate and the authorities it trusts. All methods may run concurrently.
@@ -137,7 +143,7 @@ func (t *TLS) Expiries() map[string]time.Time {
 	return expiries
 }
 
-// Covers fails if there is a certificate and it is not valid for the host of a URL.
+// Covers fails if there is a certificate and it is not valid for the name that clients of a URL expect.
 func (t *TLS) Covers(address string) error {
 	c := t.certificate.Load()
 	if c == nil {
@@ -147,7 +153,7 @@ func (t *TLS) Covers(address string) error {
 	if err != nil {
 		return err
 	}
-	return c.Leaf.VerifyHostname(u.Hostname())
+	return c.Leaf.VerifyHostname(cmp.Or(t.files.ServerName, u.Hostname()))
 }
 
 // roots is nil for the system's authorities.
@@ -177,7 +183,7 @@ func (t *TLS) ServerConfig(clients tls.ClientAuthType) *tls.Config {
 // Its client certificate follows reloads.
 func (t *TLS) ClientConfig() *tls.Config {
 	return &tls.Config{
-		MinVersion: tls.VersionTLS12, RootCAs: t.roots(),
+		MinVersion: tls.VersionTLS12, RootCAs: t.roots(), ServerName: t.files.ServerName,
 		GetClientCertificate: func(*tls.CertificateRequestInfo) (*tls.Certificate, error) {
 			if c := t.certificate.Load(); c != nil {
 				return &c.Certificate, nil

@@ -55,12 +55,13 @@ func (c *Coordinator) Follow(ctx context.Context, req *weirv1.FollowRequest, str
 		}
 		if set.Revision != revision {
 			revision = set.Revision
-			part, withheld := supportedPart(set, announcedFeatures(ctx))
-			if len(withheld) > 0 {
+			features := announcedFeatures(ctx)
+			if ids := unsupported(set.Policies, features); len(ids) > 0 {
 				slog.Warn("a node is too old for some policies and does not enforce them; upgrade it",
-					"region", req.GetRegion(), "address", stream.Conn().Peer().Addr, "policies", withheld)
+					"region", req.GetRegion(), "address", stream.Conn().Peer().Addr, "policies", ids)
 			}
-			if message.Policies, err = json.Marshal(part); err != nil {
+			set.Policies, _ = SplitPolicies(set.Policies, features)
+			if message.Policies, err = json.Marshal(set); err != nil {
 				return err
 			}
 		}
@@ -153,7 +154,7 @@ func (c *Coordinator) Status(ctx context.Context, _ *weirv1.StatusRequest) (*wei
 		}
 		if m, ok := members[node.Name]; ok {
 			status.Version, status.Url = m.Version, m.URL
-			_, status.UnsupportedPolicies = supportedPart(set, m.Features)
+			status.UnsupportedPolicies = unsupported(set.Policies, m.Features)
 		}
 		response.Nodes = append(response.Nodes, status)
 	}

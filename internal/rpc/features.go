@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+	"sync"
 
 	"connectrpc.com/connect"
 
@@ -18,7 +19,7 @@ import (
 const featuresHeader = "Weir-Features"
 
 // Features returns this build's policy features, as in regional.Member.Features.
-func Features() string { return strings.Join(quota.SupportedFeatures(), ",") }
+var Features = sync.OnceValue(func() string { return strings.Join(quota.SupportedFeatures(), ",") })
 
 // AnnounceFeatures returns a context for one call, which tells the server this build's features.
 func AnnounceFeatures(ctx context.Context) context.Context {
@@ -42,17 +43,32 @@ func missingFeatures(p *quota.Policy, supported string) []string {
 	return slices.DeleteFunc(p.Features(), func(f string) bool { return slices.Contains(strings.Split(supported, ","), f) })
 }
 
-// supportedPart returns the policies that a node with these features can be sent, and the ids of the others.
-func supportedPart(set quota.Set, supported string) (part quota.Set, withheld []string) {
-	set.Policies = slices.DeleteFunc(slices.Clone(set.Policies), func(p quota.Policy) bool {
+// patternFeatures give a wider meaning to match values that were always valid. A node without
+// them compares the values literally, so a policy from before an upgrade keeps working there.
+var patternFeatures = []string{"cidr", "innerWildcard", "routePattern"}
+
+// SplitPolicies separates the policies that are safe to give to a node with these features from the others.
+func SplitPolicies(policies []quota.Policy, supported string) (safe, withheld []quota.Policy) {
+	for _, p := range policies {
+		misread := slices.ContainsFunc(missingFeatures(&p, supported), func(f string) bool { return !slices.Contains(patternFeatures, f) })
 		// A node that announces features skips an unreadable policy by itself.
-		withhold := len(missingFeatures(&p, supported)) > 0 || p.Unreadable != nil && supported == ""
-		if withhold {
-			withheld = append(withheld, p.ID)
+		if misread || p.Unreadable != nil && supported == "" {
+			withheld = append(withheld, p)
+		} else {
+			safe = append(safe, p)
 		}
-		return withhold
-	})
-	return set, withheld
+	}
+	return safe, withheld
+}
+
+// unsupported returns the ids of the policies that a node with these features does not enforce in full.
+func unsupported(policies []quota.Policy, supported string) (ids []string) {
+	for i := range policies {
+		if len(missingFeatures(&policies[i], supported)) > 0 {
+			ids = append(ids, policies[i].ID)
+		}
+	}
+	return ids
 }
 
 // admit refuses a policy that a live member does not support. Coordinators count

@@ -50,7 +50,7 @@ func tlsRemedy(server string, err *connect.Error) string {
 	case errors.As(err, &authority):
 		return "name the server's certificate authority with --tls-ca or WEIR_TLS_CA"
 	case errors.As(err, &verification):
-		return "the server needs a valid certificate for the host name in --server"
+		return "the server needs a valid certificate for the host in --server, or for --tls-server-name"
 	case errors.Is(err, http.ErrSchemeMismatch):
 		return "the server does not use TLS; write http:// in --server"
 	case errors.As(err, &network) && network.Op == "remote error":

@@ -27,6 +27,9 @@ func Run(t *testing.T, newBackend func(*testing.T) policystore.Backend) {
 		"BadOverrides":    badOverrides,
 		"Expiry":          expiry,
 		"Positions":       positions,
+		"FindOverrides":   findOverrides,
+		"Audit":           audit,
+		"AuditRaces":      auditRaces,
 		"Tokens":          tokens,
 	} {
 		t.Run(name, func(t *testing.T) {

@@ -1,0 +1,118 @@
+package storetest
+
+import (
+	"encoding/json"
+	"errors"
+	"strconv"
+	"strings"
+	"sync"
+	"testing"
+	"time"
+
+	"github.com/weirhq/weir/policystore"
+	"github.com/weirhq/weir/quota"
+)
+
+// keepsAudit reports whether a backend has an audit log. A store must say so when it has none.
+func keepsAudit(t *testing.T, rows policystore.Backend) bool {
+	t.Helper()
+	_, keeps := rows.(policystore.AuditBackend)
+	_, _, err := policystore.New(rows).Audit(t.Context(), policystore.AuditQuery{})
+	equal(t, errors.Is(err, errors.ErrUnsupported), !keeps)
+	return keeps
+}
+
+// state shortens a policy or override to its capacity, and a token to its role.
+func state(t *testing.T, text json.RawMessage) string {
+	t.Helper()
+	if text == nil {
+		return "-"
+	}
+	var s struct {
+		Role     string      `json:"role"`
+		Capacity json.Number `json:"capacity"`
+		Numbers  struct {
+			Capacity json.Number `json:"capacity"`
+		} `json:"numbers"`
+	}
+	equal(t, json.Unmarshal(text, &s), nil)
+	return s.Role + string(s.Capacity+s.Numbers.Capacity)
+}
+
+func audit(t *testing.T, rows policystore.Backend) {
+	if !keepsAudit(t, rows) {
+		return
+	}
+	s, ctx, key := policystore.New(rows), t.Context(), []string{"::1", `o'hara, "x"`}
+	reset := policystore.AuditEntry{ID: "once", Time: time.Now().Add(-time.Hour), Actor: "cy", Kind: policystore.AuditReset, Action: "reset", Subject: "a", Key: key}
+	for range 2 {
+		equal(t, s.Record(ctx, []policystore.AuditEntry{reset}), nil)
+	}
+	apply(t, s, policystore.Change{Author: "ann", Policies: []quota.Policy{policy("a", 1), policy("b", 2)}})
+	apply(t, s, policystore.Change{Author: "bob", Policies: []quota.Policy{policy("a", 3), policy("b", 2)}})
+	apply(t, s, policystore.Change{Author: "bob", Delete: []string{"a"}, DryRun: true})
+	apply(t, s, policystore.Change{Author: "bob", Delete: []string{"b"}})
+	for _, n := range []*quota.Numbers{numbers(10), numbers(20), nil} {
+		equal(t, s.SetOverride(ctx, quota.Override{Author: "cy", Policy: "a", Key: key, Numbers: n}), nil)
+	}
+	fails(t, s.SetOverride(ctx, quota.Override{Policy: "a", Key: key}), quota.ErrNotFound)
+	for _, name := range []string{"x", "y"} {
+		_, err := s.CreateTokenAs(ctx, "ann", policystore.Token{Name: name, Role: policystore.Admin})
+		equal(t, err, nil)
+	}
+	equal(t, s.RevokeTokenAs(ctx, "y", "x"), nil)
+	fails(t, s.RevokeTokenAs(ctx, "y", "y"), quota.ErrInvalid)
+
+	list := func(q policystore.AuditQuery) (lines []string) {
+		for q.Limit = 2; ; {
+			entries, more, err := s.Audit(ctx, q)
+			equal(t, err, nil)
+			for _, e := range entries {
+				lines = append(lines, strings.Join([]string{e.Actor, e.Kind, e.Action, e.Subject, state(t, e.Before), state(t, e.After)}, " "))
+				q.Before = e.Number
+			}
+			if !more {
+				return lines
+			}
+		}
+	}
+	all := []string{
+		"y token delete x admin -", "ann token create y - admin", "ann token create x - admin",
+		"cy override delete a 20 -", "cy override update a 10 20", "cy override create a - 10",
+		"bob policy delete b 2 -", "bob policy update a 1 3", "ann policy create b - 2", "ann policy create a - 1",
+		"cy reset reset a - -",
+	}
+	equal(t, list(policystore.AuditQuery{}), all)
+	equal(t, list(policystore.AuditQuery{Kinds: []string{"token", "override"}}), all[:6])
+	equal(t, list(policystore.AuditQuery{Actor: "bob", Subject: "a"}), all[7:8])
+	equal(t, list(policystore.AuditQuery{Key: key, Since: time.Now().Add(-time.Hour / 2)}), all[3:6])
+	_, _, err := s.Audit(ctx, policystore.AuditQuery{Kinds: []string{"policies"}})
+	fails(t, err, quota.ErrInvalid)
+}
+
+// Concurrent changes form one chain of before and after, and only one bootstrap wins.
+func auditRaces(t *testing.T, rows policystore.Backend) {
+	if !keepsAudit(t, rows) {
+		return
+	}
+	s, ctx := policystore.New(rows), t.Context()
+	apply(t, s, policystore.Change{Policies: []quota.Policy{policy("a", 1)}})
+	var writers sync.WaitGroup
+	for i := range 8 {
+		writers.Go(func() {
+			own := policystore.New(rows)
+			_, _ = own.BootstrapToken(ctx, "", policystore.Token{Name: strconv.Itoa(i), Role: policystore.Admin})
+			_ = own.SetOverride(ctx, quota.Override{Policy: "a", Key: []string{"k", "k"}, Numbers: numbers(int64(i + 1))})
+		})
+	}
+	writers.Wait()
+	tokens, err := s.Tokens(ctx)
+	equal(t, err, nil)
+	equal(t, len(tokens), 1)
+	entries, _, err := s.Audit(ctx, policystore.AuditQuery{Kinds: []string{policystore.AuditOverride}})
+	equal(t, err, nil)
+	equal(t, len(entries), 8)
+	for i, older := range entries[1:] {
+		equal(t, state(t, entries[i].Before), state(t, older.After))
+	}
+}
