@@ -116,6 +116,9 @@ func (s *Store) Apply(ctx context.Context, c Change) (Applied, error) {
 			return Applied{}, s.conflict(ctx, *c.Expected, newest, before)
 		}
 		after, err := c.apply(before)
+		if err == nil {
+			err = quota.ValidateMeters(after)
+		}
 		if err != nil {
 			return Applied{}, err
 		}

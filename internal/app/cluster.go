@@ -112,24 +112,27 @@ func (c *cluster) startGossip(p protection, self regional.Member, regions []stri
 }
 
 // warnIfExposed names the protection that is off on a server that other hosts can reach.
-func (c *cluster) warnIfExposed(p protection, g *gossip.Gossip, listeners ...net.Listener) {
-	exposed := slices.ContainsFunc(listeners, func(l net.Listener) bool {
-		address, err := netip.ParseAddrPort(l.Addr().String())
+func (c *cluster) warnIfExposed(p protection, g *gossip.Gossip, listeners ...net.Addr) {
+	if missing := c.missingProtection(p, g.Loopback(), listeners); len(missing) > 0 {
+		slog.Warn("listening beyond loopback without full protection; see docs/guides/secure-a-cluster.md", "missing", strings.Join(missing, ", "))
+	}
+}
+
+func (c *cluster) missingProtection(p protection, localGossip bool, listeners []net.Addr) (missing []string) {
+	exposed := slices.ContainsFunc(listeners, func(a net.Addr) bool {
+		address, err := netip.ParseAddrPort(a.String())
 		return err != nil || !address.Addr().IsLoopback()
 	})
-	var missing []string
 	if exposed && p.server == nil {
 		missing = append(missing, "--tls-cert")
 	}
 	if exposed && !c.authRequired() {
 		missing = append(missing, "--auth required")
 	}
-	if (exposed || !g.Loopback()) && p.secrets.Primary() == "" {
+	if (exposed || !localGossip) && p.secrets.Primary() == "" {
 		missing = append(missing, "--secret")
 	}
-	if len(missing) > 0 {
-		slog.Warn("listening beyond loopback without full protection; see docs/guides/secure-a-cluster.md", "missing", strings.Join(missing, ", "))
-	}
+	return missing
 }
 
 func listen(ctx context.Context, flag, address string) (net.Listener, error) {

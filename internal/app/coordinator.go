@@ -65,7 +65,7 @@ func (c *CoordinatorConfig) Run(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	c.warnIfExposed(p, g, l)
+	c.warnIfExposed(p, g, l.Addr())
 	reg := newRegistry()
 	group, ctx := errgroup.WithContext(ctx)
 	policies, shares := c.dev, coordinator.Store(coordinator.NewMemory())

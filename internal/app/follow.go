@@ -32,7 +32,7 @@ type follower struct {
 	tokens  tokenCache
 	audit   auditQueue
 
-	text     []byte // of the policy file
+	files    []quota.File // of --policies
 	revision int64
 	reported time.Time
 	heard    prometheus.Gauge

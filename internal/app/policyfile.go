@@ -1,11 +1,10 @@
 package app
 
 import (
-	"bytes"
 	"context"
 	"fmt"
 	"log/slog"
-	"os"
+	"slices"
 	"strings"
 	"time"
 
@@ -14,18 +13,18 @@ import (
 
 // readPolicies puts the file's policies into force.
 func (f *follower) readPolicies() error {
-	text, err := os.ReadFile(f.Policies)
+	files, err := quota.ReadFiles(f.Policies)
 	if err != nil {
 		return fmt.Errorf("--policies: %w", err)
 	}
-	if bytes.Equal(text, f.text) {
+	if slices.Equal(files, f.files) {
 		return nil
 	}
-	policies, err := quota.Parse(text)
+	policies, err := quota.ParseFiles(files)
 	if err != nil {
-		return fmt.Errorf("%s: %w", f.Policies, err)
+		return err
 	}
-	f.text, f.revision = text, f.revision+1
+	f.files, f.revision = files, f.revision+1
 	f.limiter.SetPolicies(quota.NewIndex(quota.Set{Revision: f.revision, Policies: policies}, nil))
 	return nil
 }

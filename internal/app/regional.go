@@ -55,7 +55,7 @@ func (c *RegionalConfig) Register(f *pflag.FlagSet) {
 	c.redisConfig.register(f)
 	c.Gateways.Register(f)
 	f.StringSliceVar(&c.Coordinators, "coordinator", nil, "URLs of coordinators; any one answers")
-	f.StringVar(&c.Policies, "policies", "", "read policies from this file instead of from a coordinator")
+	f.StringVar(&c.Policies, "policies", "", "read policies from this file or directory instead of from a coordinator")
 	f.StringVar(&c.Snapshot, "snapshot", "", "keep the last policies, overrides, shares and token hashes in this file, to start without a coordinator")
 	f.StringVar(&c.StaticTokens, "static-tokens", "", "file of further API tokens, one NAME ROLE SECRET per line; reloaded when it changes")
 	f.Var(quota.DurationFlag(&c.ReportInterval, time.Minute), "report-interval", "how often demand is reported, as on the coordinators")
@@ -115,7 +115,7 @@ func (c *RegionalConfig) Run(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	c.warnIfExposed(p, g, l, native)
+	c.warnIfExposed(p, g, l.Addr(), native.Addr())
 	c.warnIfUnverifiable(p)
 	all := newRegistry()
 	reg := prometheus.WrapRegistererWith(prometheus.Labels{"region": c.Region}, all)

@@ -2,7 +2,9 @@ package gossip_test
 
 import (
 	"context"
+	"strconv"
 	"strings"
+	"sync"
 	"testing"
 	"time"
 
@@ -47,4 +49,44 @@ func TestWhoMayJoin(t *testing.T) {
 	assert.Equal(t, []string{"three"}, stranger.View().Nodes["a"])
 	_, err = gossip.Start(gossip.Config{Self: regional.Member{Name: "four", URL: strings.Repeat("a", 600)}, Bind: "127.0.0.1:0"})
 	assert.ErrorIs(t, err, quota.ErrInvalid)
+}
+
+func startMember(t *testing.T, c gossip.Config) *gossip.Gossip {
+	t.Helper()
+	g, err := gossip.Start(c)
+	require.NoError(t, err)
+	var running sync.WaitGroup
+	running.Go(func() { _ = g.Run(t.Context()) })
+	t.Cleanup(running.Wait)
+	return g
+}
+
+func TestAddressesResolve(t *testing.T) {
+	port, mapped := strconv.Itoa(testenv.Port(t)), strconv.Itoa(testenv.Port(t))
+	for advertise, want := range map[string]string{"": "127.0.0.1:" + port, "127.0.0.2": "127.0.0.2:" + port, "localhost:" + mapped: "127.0.0.1:" + mapped} {
+		t.Run(advertise, func(t *testing.T) {
+			g := startMember(t, gossip.Config{Self: regional.Member{Name: "n"}, Bind: "localhost:" + port, Advertise: advertise})
+			assert.Equal(t, want, g.Addr())
+			assert.True(t, g.Loopback())
+		})
+	}
+	_, err := gossip.Start(gossip.Config{Bind: "localhost:" + port, Advertise: ":" + port})
+	assert.ErrorContains(t, err, "--gossip-advertise")
+}
+
+func TestMembersOneRotationStepApartStayTogether(t *testing.T) {
+	t.Parallel()
+	steps := [][]string{{"old"}, {"old", "new"}, {"new", "old"}, {"new"}}
+	for i, ahead := range steps[1:] {
+		first := startMember(t, gossip.Config{Self: regional.Member{Name: "ahead"}, Bind: "127.0.0.1:0", Secret: "old"})
+		require.NoError(t, first.SetSecrets(ahead))
+		join := func(name string, secrets ...string) *gossip.Gossip {
+			return startMember(t, gossip.Config{Self: regional.Member{Name: name}, Bind: "127.0.0.1:0", Join: []string{first.Addr()}, Secret: secrets[0], Accept: secrets[1:]})
+		}
+		behind := join("behind", steps[i]...)
+		assert.Eventually(t, func() bool { return len(behind.View().Members) == 2 }, time.Minute, 10*time.Millisecond, ahead)
+		if len(ahead) == 1 {
+			assert.Len(t, join("retired", "old", "new").View().Members, 1, "the old secret is no longer accepted")
+		}
+	}
 }

@@ -125,7 +125,7 @@ func (c *Coordinator) Status(ctx context.Context, _ *weirv1.StatusRequest) (*wei
 	living, response := c.Living(), &weirv1.StatusResponse{Version: version.String()}
 	var set quota.Set
 	state, err := c.Shares.State(ctx)
-	if err == nil {
+	if err == nil && c.Members != nil {
 		set, err = c.Policies.Newest(ctx)
 	}
 	switch {

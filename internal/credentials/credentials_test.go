@@ -1,0 +1,63 @@
+package credentials
+
+import (
+	"net/http"
+	"net/http/httptest"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
+	"github.com/weirhq/weir/internal/testenv"
+)
+
+func FuzzSecrets(f *testing.F) {
+	f.Add("new\r\n\r\n old \n")
+	f.Add("new\n# old")
+	f.Fuzz(func(t *testing.T, text string) {
+		secrets, _ := parseSecrets(text)
+		for _, secret := range secrets {
+			assert.Regexp(t, `^[^#\s][^\r\n\x00]*$`, secret)
+		}
+		again, err := parseSecrets(strings.Join(secrets, "\n"))
+		require.NoError(t, err)
+		assert.Equal(t, secrets, again)
+	})
+}
+
+func TestAHalfWrittenFileKeepsThePreviousCredentials(t *testing.T) {
+	ca, file := testenv.NewCA(t), filepath.Join(t.TempDir(), "secret")
+	require.NoError(t, os.WriteFile(file, []byte("\ufeffnew\r\nold\r\n"), 0o600))
+	secrets, err := LoadSecrets(SecretSource{File: file})
+	require.NoError(t, err)
+	require.NoError(t, os.Truncate(file, 0))
+	require.Error(t, secrets.Reload())
+	assert.Equal(t, []string{"new", "old"}, secrets.All())
+
+	loaded, err := LoadTLS(TLSFiles{CA: ca.File})
+	require.NoError(t, err)
+	before := loaded.authorities.Load()
+	require.NoError(t, os.WriteFile(ca.File, slices.Concat(before.pem, before.pem[:100]), 0o600))
+	require.Error(t, loaded.Reload())
+	assert.Same(t, before.pool, loaded.roots())
+}
+
+func TestTheTokenDoesNotFollowARedirectToAnotherServer(t *testing.T) {
+	other := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		w.Header().Set("Seen", r.Header.Get("Authorization"))
+	}))
+	defer other.Close()
+	first := httptest.NewServer(http.RedirectHandler(other.URL, http.StatusTemporaryRedirect))
+	defer first.Close()
+	client := &http.Client{Transport: NewTransport(&TLS{}, func() string { return "s" })}
+	for url, want := range map[string]string{other.URL: "Bearer s", first.URL: ""} {
+		response, err := client.Get(url) //nolint:noctx // on loopback
+		require.NoError(t, err)
+		require.NoError(t, response.Body.Close())
+		assert.Equal(t, want, response.Header.Get("Seen"))
+	}
+}
