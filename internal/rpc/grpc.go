@@ -128,7 +128,7 @@ func (g *GRPCServer) serveHealth(ctx context.Context, s *grpc.Server) {
 }
 
 // maxInFlight bounds the calls on one connection, and the checks on one stream. Further ones wait.
-const maxInFlight = 10_000
+const maxInFlight = 5000
 
 // streamWorkers keep their stacks, which a goroutine for each call would have to grow.
 const streamWorkers = 64

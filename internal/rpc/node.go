@@ -4,12 +4,15 @@ import (
 	"context"
 	"crypto/rand"
 	"encoding/json"
+	"errors"
 	"fmt"
+	"slices"
 	"strings"
 	"time"
 
 	weirv1 "github.com/weirhq/weir/gen/weir/v1"
 	"github.com/weirhq/weir/policystore"
+	"github.com/weirhq/weir/quota"
 	"github.com/weirhq/weir/regional"
 )
 
@@ -41,11 +44,15 @@ func (n Node) Reset(ctx context.Context, m *weirv1.ResetRequest) (*weirv1.ResetR
 	before := n.remaining(ctx, m.GetAttributes())
 	response, err := n.Limiter.Reset(ctx, m)
 	after := n.remaining(ctx, m.GetAttributes())
-	message := "on node " + n.Name
-	if err != nil {
-		message += "; failed, and may have taken effect in part"
+	attempted := response.GetPolicies()
+	if errors.Is(err, quota.ErrUnavailable) {
+		attempted = resetTargets(index, m)
 	}
-	for _, id := range response.GetPolicies() {
+	for _, id := range attempted {
+		message := "on node " + n.Name
+		if !slices.Contains(response.GetPolicies(), id) {
+			message += "; failed, and may have taken effect in some regions"
+		}
 		e := policystore.AuditEntry{
 			ID: rand.Text(), Time: time.Now().UTC(), Actor: author(ctx), Kind: policystore.AuditReset, Action: "reset",
 			Subject: id, Before: before[id], After: after[id], Message: message,
@@ -59,6 +66,17 @@ func (n Node) Reset(ctx context.Context, m *weirv1.ResetRequest) (*weirv1.ResetR
 		n.Record(e)
 	}
 	return response, err
+}
+
+// resetTargets returns the policies that a request names, or else those that match it.
+func resetTargets(index *quota.Index, m *weirv1.ResetRequest) (ids []string) {
+	if named := m.GetPolicies(); len(named) > 0 {
+		return slices.Compact(slices.Sorted(slices.Values(named)))
+	}
+	for _, l := range index.Resolve(m.GetAttributes()) {
+		ids = append(ids, l.Policy.ID)
+	}
+	return ids
 }
 
 // remaining returns the state of each matching limit that can be read now.
