@@ -88,13 +88,14 @@ func oversized() map[string]struct{ text, message string } {
 		nested = append(nested, fmt.Sprintf("x-%d: &a%[1]d {<<: [%s]}", i+1, strings.Repeat(fmt.Sprintf("*a%d, ", i), 10)))
 	}
 	return map[string]struct{ text, message string }{
-		"aliases":  {aliases(2000), "more than 500000 values"},
-		"merges":   {strings.Join(nested, "\n"), "more than 500000 values"},
-		"text":     {"[&s " + strings.Repeat("x", 10_000) + strings.Repeat(", *s", 1000) + "]", "larger than 8 MiB"},
-		"bytes":    {strings.Repeat(" ", quota.MaxFileBytes+1), "larger than 8 MiB"},
-		"values":   {"[" + strings.Repeat("a,", 1<<20) + "]", "more than 500000 values"},
-		"depth":    {strings.Repeat("[", 1000) + strings.Repeat("]", 1000), "32 levels"},
-		"problems": {"[" + strings.Repeat("{},", 5000) + "]", "stopped after 100 problems"},
+		"aliases":       {aliases(2000), "more than 500000 values"},
+		"fewer aliases": {aliases(120), "already used"},
+		"merges":        {strings.Join(nested, "\n"), "more than 500000 values"},
+		"text":          {"[&s " + strings.Repeat("x", 10_000) + strings.Repeat(", *s", 1000) + "]", "larger than 8 MiB"},
+		"bytes":         {strings.Repeat(" ", quota.MaxFileBytes+1), "larger than 8 MiB"},
+		"values":        {"[" + strings.Repeat("a,", 1<<20) + "]", "more than 500000 values"},
+		"depth":         {strings.Repeat("[", 1000) + strings.Repeat("]", 1000), "32 levels"},
+		"problems":      {"[" + strings.Repeat("{},", 5000) + "]", "stopped after 100 problems"},
 	}
 }
 

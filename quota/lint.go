@@ -5,6 +5,7 @@ import (
 	"math"
 	"net/netip"
 	"regexp"
+	"slices"
 	"strings"
 )
 
@@ -27,8 +28,9 @@ func Lint(policies []Policy) []string {
 			warn(float64(*p.Capacity) < least, fmt.Sprintf("refills before regions can lend to each other, so that up to 15 %% of the checks may be denied wrongly; a capacity of %.0f or more, or scope: regional, avoids it", least))
 		}
 		warn(p.Algorithm == SlidingLog && !p.Unlimited && *p.Limit > 10_000, "keeps an entry of about 100 bytes per request in the window; a token bucket needs one entry per key")
+		envoyEntries := strings.Split(p.Match["descriptor"], ",") // they hold any text, whatever their names
 		for attribute, pattern := range p.patterns() {
-			if text := lintPattern(attribute, pattern); text != "" {
+			if text := lintPattern(attribute, pattern); text != "" && !slices.Contains(envoyEntries, attribute) {
 				warn(true, fmt.Sprintf("%s %q %s", attribute, pattern, text))
 			}
 		}
@@ -48,6 +50,8 @@ func lintPattern(attribute, pattern string) string {
 	switch {
 	case pattern != strings.TrimSpace(pattern):
 		return "starts or ends with white space; remove it"
+	case strings.Contains(pattern, ", "):
+		return "is one value; write a list in brackets, such as [free, trial]"
 	case attribute == routeAttribute:
 		return lintRoute(pattern)
 	case attribute == ipAttribute && pattern != "" && !strings.Contains(pattern, "*"):

@@ -2,16 +2,19 @@ package quota
 
 import (
 	"cmp"
+	"fmt"
+	"maps"
 	"net/netip"
 	"slices"
 	"strings"
 )
 
 // lookup finds the policies that match a request without visiting the others. Each policy is filed
-// under its rarest condition. The tables yield candidates, and each candidate's matcher decides.
+// under its rarest condition. The tables yield candidates, and a matcher checks what the tables did not.
 // Policies are named by their position in the set.
 type lookup struct {
-	matchers      []matcher
+	// matchers are shared between policies, so that they stay in the CPU cache.
+	matchers      []*matcher
 	unconditional []int
 	attributes    []*attributeTable
 	// routes, lowerRoutes and routesAsSent serve the three forms of a request's route.
@@ -22,7 +25,7 @@ type lookup struct {
 }
 
 func newLookup(policies []Policy, usable []int) *lookup {
-	l := &lookup{matchers: make([]matcher, len(policies))}
+	l := &lookup{matchers: make([]*matcher, len(policies))}
 	type use struct{ attribute, pattern string }
 	uses := map[use]int{}
 	for _, i := range usable {
@@ -32,22 +35,49 @@ func newLookup(policies []Policy, usable []int) *lookup {
 		}
 		l.needsLowerRoute = l.needsLowerRoute || policies[i].IgnoreRouteCase
 	}
+	shared := map[string]*matcher{}
 	for _, i := range usable {
-		l.matchers[i] = newMatcher(&policies[i])
-		all := policies[i].Conditions()
-		if len(all) == 0 {
-			l.unconditional = append(l.unconditional, i)
-			continue
-		}
-		sharers := func(c condition) (most int) {
-			for _, pattern := range all[c.attribute] {
-				most = max(most, uses[use{c.attribute, pattern}])
+		p := &policies[i]
+		all := p.Conditions()
+		sharers := func(attribute string) (most int) {
+			for _, pattern := range all[attribute] {
+				most = max(most, uses[use{attribute, pattern}])
 			}
 			return most
 		}
-		l.add(i, slices.MinFunc(l.matchers[i].match, func(a, b condition) int { return cmp.Compare(sharers(a), sharers(b)) }))
+		if len(all) == 0 {
+			l.unconditional = append(l.unconditional, i)
+		} else {
+			rarest := slices.MinFunc(slices.Sorted(maps.Keys(all)), func(a, b string) int { return cmp.Compare(sharers(a), sharers(b)) })
+			c := newCondition(rarest, all[rarest], p.IgnoreRouteCase)
+			l.add(i, c)
+			if tablesDecide(c) {
+				delete(all, rarest)
+			}
+		}
+		identity := fmt.Sprintf("%q %q %t", all, p.Except, p.IgnoreRouteCase)
+		if shared[identity] == nil {
+			shared[identity] = newMatcher(all, p.Except, p.IgnoreRouteCase)
+		}
+		l.matchers[i] = shared[identity]
 	}
 	return l
+}
+
+// tablesDecide reports whether the tables yield a policy filed under c only when c holds.
+func tablesDecide(c condition) bool {
+	for _, g := range slices.Concat(c.globs, c.asSent) {
+		if !g.prefix() || g.anything() { // "*" also requires a value
+			return false
+		}
+	}
+	partial := func(segment glob) bool { return !segment.literal() && !segment.anything() }
+	for _, r := range c.routes {
+		if slices.ContainsFunc(r.parents, partial) || partial(r.last) && !(r.deep && r.last.prefix()) {
+			return false
+		}
+	}
+	return len(c.networks) == 0
 }
 
 func (l *lookup) add(policy int, c condition) {
@@ -89,9 +119,9 @@ func (l *lookup) find(buffer []int, attributes map[string]string) []int {
 		found = t.networks.find(t.text.find(found, value), value)
 	}
 	if r.hasRoute {
-		found = l.routes.find(found, r.route.path[1:])
+		found = l.routes.find(found, r.route)
 		if l.needsLowerRoute {
-			found = l.lowerRoutes.find(found, r.lowerRoute.path[1:])
+			found = l.lowerRoutes.find(found, r.lowerRoute)
 		}
 		if r.respelled {
 			found = l.routesAsSent.find(found, attributes[routeAttribute])
@@ -126,14 +156,18 @@ type attributeTable struct {
 type textTable struct {
 	whole, prefixes map[string][]int
 	prefixLengths   []int
+	noPrefix        []int
 }
 
 func (t *textTable) add(policy int, g glob) {
-	if g.literal() {
+	switch {
+	case g.literal():
 		t.whole = filed(t.whole, g[0], policy)
-		return
+	case g[0] == "":
+		t.noPrefix = append(t.noPrefix, policy)
+	default:
+		t.prefixes, t.prefixLengths = filed(t.prefixes, g[0], policy), including(t.prefixLengths, len(g[0]))
 	}
-	t.prefixes, t.prefixLengths = filed(t.prefixes, g[0], policy), including(t.prefixLengths, len(g[0]))
 }
 
 func (t *textTable) find(found []int, value string) []int {
@@ -142,7 +176,7 @@ func (t *textTable) find(found []int, value string) []int {
 			found = append(found, t.prefixes[value[:n]]...)
 		}
 	}
-	return append(found, t.whole[value]...)
+	return append(append(found, t.noPrefix...), t.whole[value]...)
 }
 
 // networkTable files policies under a network, widened to the /64 that a gateway would send.
@@ -168,40 +202,53 @@ func (t *networkTable) find(found []int, value string) []int {
 	return found
 }
 
-// routeTree files policies under the segments of a path.
+// routeTree files policies under a method and then the segments of a path.
 type routeTree struct {
 	literal     map[string]*routeTree
 	placeholder *routeTree
-	last        textTable
+	// last and lastPlaceholder hold the policies whose pattern has one more part.
+	last            textTable
+	lastPlaceholder []int
 }
 
 func (t *routeTree) add(policy int, p routePattern) {
+	t = t.child(newGlob(cmp.Or(p.method, "*")))
 	for _, segment := range p.parents {
-		if !segment.literal() {
-			t.placeholder = cmp.Or(t.placeholder, &routeTree{})
-			t = t.placeholder
-			continue
-		}
-		if t.literal == nil {
-			t.literal = map[string]*routeTree{}
-		}
-		t.literal[segment[0]] = cmp.Or(t.literal[segment[0]], &routeTree{})
-		t = t.literal[segment[0]]
+		t = t.child(segment)
 	}
-	t.last.add(policy, p.last)
+	if p.last.anything() && !p.deep {
+		t.lastPlaceholder = append(t.lastPlaceholder, policy)
+	} else {
+		t.last.add(policy, p.last)
+	}
 }
 
-func (t *routeTree) find(found []int, rest string) []int {
-	for t != nil {
-		found = t.last.find(found, rest)
-		end := strings.IndexByte(rest, '/')
-		if end < 0 {
-			break
+func (t *routeTree) child(segment glob) *routeTree {
+	if !segment.literal() {
+		t.placeholder = cmp.Or(t.placeholder, &routeTree{})
+		return t.placeholder
+	}
+	if t.literal == nil {
+		t.literal = map[string]*routeTree{}
+	}
+	t.literal[segment[0]] = cmp.Or(t.literal[segment[0]], &routeTree{})
+	return t.literal[segment[0]]
+}
+
+func (t *routeTree) find(found []int, r route) []int { return t.descend(found, r.method, r.path[1:]) }
+
+// descend visits the children for one segment, which is followed by rest.
+func (t *routeTree) descend(found []int, segment, rest string) []int {
+	for _, child := range [...]*routeTree{t.literal[segment], t.placeholder} {
+		if child == nil {
+			continue
 		}
-		if t.placeholder != nil {
-			found = t.placeholder.find(found, rest[end+1:])
+		found = child.last.find(found, rest)
+		if end := strings.IndexByte(rest, '/'); end >= 0 {
+			found = child.descend(found, rest[:end], rest[end+1:])
+		} else if rest != "" {
+			found = append(found, child.lastPlaceholder...)
 		}
-		t, rest = t.literal[rest[:end]], rest[end+1:]
 	}
 	return found
 }

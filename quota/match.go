@@ -12,7 +12,9 @@ type glob []string
 
 func newGlob(pattern string) glob { return strings.Split(pattern, "*") }
 
-func (g glob) literal() bool { return len(g) == 1 }
+func (g glob) literal() bool  { return len(g) == 1 }
+func (g glob) prefix() bool   { return len(g) == 2 && g[1] == "" }
+func (g glob) anything() bool { return g.prefix() && g[0] == "" }
 
 func (g glob) matches(value string) bool {
 	if g.literal() {
@@ -141,15 +143,15 @@ type matcher struct {
 	except [][]condition
 }
 
-func newMatcher(p *Policy) matcher {
+func newMatcher(match Conditions, except []Conditions, ignoreCase bool) *matcher {
 	compile := func(all Conditions) (compiled []condition) {
 		for _, attribute := range slices.Sorted(maps.Keys(all)) {
-			compiled = append(compiled, newCondition(attribute, all[attribute], p.IgnoreRouteCase))
+			compiled = append(compiled, newCondition(attribute, all[attribute], ignoreCase))
 		}
 		return compiled
 	}
-	m := matcher{match: compile(p.Conditions())}
-	for _, exemption := range p.Except {
+	m := &matcher{match: compile(match)}
+	for _, exemption := range except {
 		compiled := compile(exemption)
 		for i := range compiled {
 			compiled[i].asSent = nil // "/public/../admin" is not exempt under "/public/*"

@@ -64,16 +64,19 @@ func TestRoutesAgreeWithRegularExpressions(t *testing.T) {
 		var policies []quota.Policy
 		expressions := map[string]*regexp.Regexp{}
 		for _, pattern := range slices.Compact(slices.Sorted(slices.Values(patterns))) {
-			policies = append(policies, routePolicy(pattern, pattern))
+			inverse := routePolicy("not "+pattern, "*") // exemptions are matched without the lookup tables
+			inverse.Except = []quota.Conditions{{"route": {pattern}}}
+			policies = append(policies, routePolicy(pattern, pattern), inverse)
 			expressions[pattern] = regexp.MustCompile(`(^| )` + asRegexp.Replace(pattern) + "$")
 		}
 		x := quota.NewIndex(quota.Set{Policies: policies}, nil)
 		for _, route := range rapid.SliceOfN(rapid.StringMatching(`(GET|PUT) (/(a|b|ab)){1,5}`), 20, 20).Draw(t, "routes") {
 			test := quota.TestCase{Request: map[string]string{"route": route}}
 			for id, e := range expressions {
-				if e.MatchString(route) {
-					test.Expect = append(test.Expect, id)
+				if !e.MatchString(route) {
+					id = "not " + id
 				}
+				test.Expect = append(test.Expect, id)
 			}
 			require.Empty(t, test.Run(x), route)
 		}
@@ -109,10 +112,11 @@ func TestIgnoreRouteCaseCountsSpellingsTogether(t *testing.T) {
 func TestLintFindsPatternsThatNeverMatch(t *testing.T) {
 	for _, condition := range []string{
 		`route: "GET /users/:id"`, `route: "GET users"`, `route: "GET|POST /a"`, `route: "GET /a, PUT /a"`, `route: "/a?b=c"`, `route: "^/a/.*"`,
-		`route: "/a/{id:[0-9]+}"`, `route: "https://example.com/a"`, `route: ANY /a`, `ip: 10.0.0.0/33`, `ip: 10.0.0.1-10.0.0.9`, `plan: "free "`,
+		`route: "/a/{id:[0-9]+}"`, `route: "https://example.com/a"`, `route: ANY /a`, `ip: 10.0.0.0/33`, `ip: 10.0.0.1-10.0.0.9`, `plan: "free "`, `plan: "free, trial"`,
 	} {
 		assert.Len(t, quota.Lint(single(t, "match: {"+condition+"}").Set().Policies), 1, condition)
 	}
+	assert.Empty(t, quota.Lint(single(t, "match: {descriptor: route, route: api/users}").Set().Policies))
 }
 
 func TestFeatures(t *testing.T) {

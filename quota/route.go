@@ -131,6 +131,10 @@ func parseRoutePattern(pattern string, ignoreCase bool) (routePattern, bool) {
 	}
 	p := routePattern{method: r.method}
 	rest := restPlaceholder.ReplaceAllString(r.path[1:], "*")
+	if !strings.ContainsAny(rest, "*{") { // a literal path takes one comparison
+		p.last = glob{rest}
+		return p, true
+	}
 	for {
 		segment, after, more := strings.Cut(rest, "/")
 		if p.deep = strings.Contains(segment, "*"); p.deep || !more {

@@ -68,7 +68,7 @@ func (x *Index) whyNot(id string, attributes map[string]string) string {
 	if p == nil {
 		return "there is no such policy"
 	}
-	m, r := newMatcher(p), x.lookup.parse(attributes)
+	m, r := newMatcher(p.Conditions(), p.Except, p.IgnoreRouteCase), x.lookup.parse(attributes)
 	for _, c := range m.match {
 		if !c.holds(&r) {
 			return fmt.Sprintf("%s is %q, which does not match %s", c.attribute, attributes[c.attribute], strings.Join(p.Conditions()[c.attribute], " or "))

@@ -69,7 +69,7 @@ func loadYAML(text string) ([]*yaml.Node, *Problem) {
 	}
 	loader, err := yaml.NewLoader(strings.NewReader(text))
 	if err != nil {
-		return nil, syntaxProblem(err)
+		return nil, syntaxProblem(text, err)
 	}
 	var roots []*yaml.Node
 	var total size
@@ -78,7 +78,7 @@ func loadYAML(text string) ([]*yaml.Node, *Problem) {
 		if err := loader.Load(&doc); errors.Is(err, io.EOF) {
 			break
 		} else if err != nil {
-			return nil, syntaxProblem(err)
+			return nil, syntaxProblem(text, err)
 		}
 		if problem := total.measure(&doc, 0); problem != nil {
 			return nil, problem
@@ -93,7 +93,7 @@ func loadYAML(text string) ([]*yaml.Node, *Problem) {
 	return roots, nil
 }
 
-// checkText finds problems before the YAML parser, which needs about 200 bytes per value, sees the text.
+// checkText finds problems before the YAML parser spends memory on the text.
 func checkText(text string) *Problem {
 	if len(text) > MaxFileBytes {
 		return &tooManyBytes
@@ -114,14 +114,25 @@ func checkText(text string) *Problem {
 		if number++; !utf8.ValidString(line) || strings.Contains(line, "\x00") {
 			return &Problem{Line: number, Column: 1, Reason: "the encoding is neither UTF-8 nor UTF-16 with a byte order mark", Remedy: "save the file as UTF-8"}
 		}
+		if number == 1 && strings.HasPrefix(line, "//") {
+			return &Problem{Line: 1, Column: 1, Reason: "// does not start a comment", Remedy: "use # instead"}
+		}
 	}
 	return nil
 }
 
-func syntaxProblem(err error) *Problem {
-	p := &Problem{Line: 1, Column: 1, Reason: err.Error(), Remedy: "correct the YAML: indent with spaces, and quote values that contain { } [ ] or start with *"}
+func syntaxProblem(text string, err error) *Problem {
+	p := &Problem{Line: 1, Column: 1, Reason: err.Error(), Remedy: "correct the YAML: check the indentation, and quote values that contain { } [ ] or start with *"}
 	if e, ok := errors.AsType[*yaml.LoadError](err); ok {
 		p.Line, p.Column, p.Reason = max(1, e.Mark.Line), max(1, e.Mark.Column), strings.TrimPrefix(e.Message, "yaml: ")
+	}
+	switch { // common in pasted text
+	case strings.Contains(text, "```"):
+		p.Remedy = "remove the ``` lines"
+	case strings.Contains(text, "\u00a0"):
+		p.Remedy = "replace the no-break spaces (U+00A0) with plain ones"
+	case strings.Contains(text, "\n\t"):
+		p.Remedy = "indent with spaces, not tabs"
 	}
 	return p
 }
