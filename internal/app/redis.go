@@ -1,35 +1,159 @@
 package app
 
 import (
+	"bufio"
+	"cmp"
+	"context"
 	"crypto/tls"
+	"crypto/x509"
+	"errors"
+	"fmt"
+	"io"
+	"log/slog"
+	"net"
+	"strings"
 	"time"
 
 	"github.com/spf13/pflag"
 
+	"github.com/weirhq/weir/internal/credentials"
 	"github.com/weirhq/weir/lua"
+	"github.com/weirhq/weir/quota"
 )
+
+const defaultStoreDeadline = 5 * time.Millisecond
 
 // redisConfig is a node's connection to the Redis of its region.
 type redisConfig struct {
-	Redis                        []string
-	RedisUsername, RedisPassword string
-	RedisTLS                     bool
-	StoreDeadline                time.Duration
+	Redis                                           []string
+	RedisUsername, RedisPassword, RedisPasswordFile string
+	RedisTLS                                        bool
+	RedisTLSFiles                                   credentials.TLSFiles
+	Sentinel                                        lua.Sentinel
+	SentinelPasswordFile                            string
+	StoreDeadline                                   time.Duration
 }
 
 func (c *redisConfig) register(f *pflag.FlagSet) {
-	f.StringSliceVar(&c.Redis, "redis", []string{"127.0.0.1:6379"}, "addresses of the region's Redis, one or some of a cluster")
-	f.StringVar(&c.RedisUsername, "redis-username", "", "user of the region's Redis")
-	f.StringVar(&c.RedisPassword, "redis-password", "", "password of the region's Redis; better set in the environment")
-	f.BoolVar(&c.RedisTLS, "redis-tls", false, "talk to Redis over TLS")
-	f.DurationVar(&c.StoreDeadline, "store-deadline", 5*time.Millisecond, "how long a check waits for Redis before its policy's onStoreFailure decides")
+	c.Redis = []string{"127.0.0.1:6379"}
+	f.Var(&redisList{values: &c.Redis}, "redis", "the region's Redis as host:port or redis[s]://user:password@host:port/db: one server, some nodes of a cluster, or the Sentinels")
+	f.StringVar(&c.RedisUsername, "redis-username", "", "Redis ACL user")
+	f.StringVar(&c.RedisPassword, "redis-password", "", "Redis password; prefer the environment or --redis-password-file")
+	f.StringVar(&c.RedisPasswordFile, "redis-password-file", "", "file with the Redis password")
+	f.BoolVar(&c.RedisTLS, "redis-tls", false, "connect to Redis and the Sentinels over TLS; implied by rediss:// and the other --redis-tls flags")
+	f.StringVar(&c.RedisTLSFiles.CA, "redis-tls-ca", "", "PEM file with the certificate authorities to trust for Redis (default: the system's)")
+	f.StringVar(&c.RedisTLSFiles.Cert, "redis-tls-cert", "", "PEM file with the client certificate for Redis")
+	f.StringVar(&c.RedisTLSFiles.Key, "redis-tls-key", "", "PEM file with the private key of --redis-tls-cert")
+	f.StringVar(&c.RedisTLSFiles.ServerName, "redis-tls-server-name", "", "name to expect in Redis certificates (default: the host being dialled)")
+	f.StringVar(&c.Sentinel.Master, "redis-sentinel-master", "", "name of the primary in Redis Sentinel; --redis then lists the Sentinels")
+	f.StringVar(&c.Sentinel.Username, "redis-sentinel-username", "", "ACL user for the Sentinels")
+	f.StringVar(&c.Sentinel.Password, "redis-sentinel-password", "", "password for the Sentinels; prefer the environment or --redis-sentinel-password-file")
+	f.StringVar(&c.SentinelPasswordFile, "redis-sentinel-password-file", "", "file with the password for the Sentinels")
+	f.Var(quota.DurationFlag(&c.StoreDeadline, defaultStoreDeadline), "store-deadline", "how long a check waits for Redis before its policy's onStoreFailure decides")
 }
 
-// storeOptions turns the flags into options for the store.
+// storeOptions turns the flags into options for the store. Its errors contain no secret.
 func (c *redisConfig) storeOptions() (lua.Options, error) {
-	options := lua.Options{Addrs: c.Redis, Username: c.RedisUsername, Password: c.RedisPassword, Deadline: c.StoreDeadline}
-	if c.RedisTLS {
-		options.TLS = &tls.Config{MinVersion: tls.VersionTLS12}
+	if c.StoreDeadline < 0 {
+		return lua.Options{}, errors.New("--store-deadline is negative; give a duration such as 5ms")
+	}
+	sentinel, err := c.sentinel()
+	if err != nil {
+		return lua.Options{}, err
+	}
+	defaultPort := "6379"
+	if sentinel != nil {
+		defaultPort = "26379"
+	}
+	addrs, url, err := parseRedisAddresses(c.Redis, defaultPort)
+	if err != nil {
+		return lua.Options{}, fmt.Errorf("--redis: %w", err)
+	}
+	password, err := credentials.Value("redis-password", c.RedisPassword, c.RedisPasswordFile)
+	if err != nil {
+		return lua.Options{}, err
+	}
+	if url.username != "" && c.RedisUsername != "" || url.password != "" && password != "" {
+		return lua.Options{}, errors.New("--redis has credentials that --redis-username or --redis-password sets too; give each only once")
+	}
+	if url.username != "" && url.password == "" && password == "" {
+		return lua.Options{}, errors.New("--redis has a user but no password; write user:password@ or :password@, or set --redis-password")
+	}
+	options := lua.Options{
+		Addrs: addrs, DB: url.db, Sentinel: sentinel, Deadline: c.StoreDeadline,
+		Username: cmp.Or(url.username, c.RedisUsername), Password: cmp.Or(url.password, password),
+	}
+	if url.tls || c.RedisTLS || c.RedisTLSFiles != (credentials.TLSFiles{}) {
+		files, err := credentials.LoadTLS(c.RedisTLSFiles)
+		if err != nil {
+			return lua.Options{}, withRedisFlags(err)
+		}
+		options.Dialer = redisTLSDialer{files}.dial
 	}
 	return options, nil
+}
+
+// sentinel returns nil if Sentinel is not used.
+func (c *redisConfig) sentinel() (_ *lua.Sentinel, err error) {
+	s := c.Sentinel
+	s.Password, err = credentials.Value("redis-sentinel-password", s.Password, c.SentinelPasswordFile)
+	if err != nil || s == (lua.Sentinel{}) {
+		return nil, err
+	}
+	if s.Master == "" {
+		return nil, errors.New("--redis-sentinel-username and --redis-sentinel-password need --redis-sentinel-master")
+	}
+	return &s, nil
+}
+
+// redisExpiries returns the expiry dates in the Redis TLS files. The dialer logs a file that cannot be read.
+func (c *redisConfig) redisExpiries() map[string]time.Time {
+	files, err := credentials.LoadTLS(c.RedisTLSFiles)
+	if err != nil {
+		return nil
+	}
+	return files.Expiries()
+}
+
+// withRedisFlags makes an error of package credentials name the flags for Redis.
+func withRedisFlags(err error) error {
+	return errors.New(strings.ReplaceAll(err.Error(), "--tls-", "--redis-tls-"))
+}
+
+// redisTLSDialer reads its files for each connection, so they can be replaced without a restart.
+type redisTLSDialer struct{ files *credentials.TLS }
+
+func (d redisTLSDialer) dial(ctx context.Context, network, addr string) (net.Conn, error) {
+	if err := d.files.Reload(); err != nil {
+		slog.Warn("cannot reload the Redis TLS files; using the previous ones", "error", withRedisFlags(err))
+	}
+	dialer := tls.Dialer{Config: d.files.ClientConfig()}
+	conn, err := dialer.DialContext(ctx, network, addr)
+	switch {
+	case errors.As(err, new(x509.UnknownAuthorityError)):
+		err = fmt.Errorf("%w; set --redis-tls-ca to the CA that signed the server's certificate", err)
+	case errors.As(err, new(x509.HostnameError)):
+		err = fmt.Errorf("%w; set --redis-tls-server-name to a name in the server's certificate", err)
+	case errors.Is(err, context.DeadlineExceeded), errors.As(err, new(tls.RecordHeaderError)):
+		err = fmt.Errorf("%w; check that this port is reachable and uses TLS", err)
+	}
+	if err != nil {
+		return nil, err
+	}
+	if err := confirmHandshake(ctx, conn); err != nil {
+		_ = conn.Close()
+		return nil, fmt.Errorf("%w; if Redis requires a client certificate, check --redis-tls-cert and --redis-tls-key", err)
+	}
+	return conn, nil
+}
+
+// confirmHandshake waits for any reply from Redis. In TLS 1.3 a server rejects a client
+// certificate after the handshake, which would otherwise show up as a reset connection.
+func confirmHandshake(ctx context.Context, conn net.Conn) error {
+	defer context.AfterFunc(ctx, func() { _ = conn.Close() })()
+	if _, err := io.WriteString(conn, "*1\r\n$4\r\nPING\r\n"); err != nil {
+		return err
+	}
+	_, err := bufio.NewReader(conn).ReadSlice('\n') // PONG or NOAUTH
+	return err
 }
