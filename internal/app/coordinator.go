@@ -96,6 +96,7 @@ func (c *CoordinatorConfig) Run(ctx context.Context) error {
 	}
 	members := func() []regional.Member { return g.View().Members }
 	mux := serveCoordinator(&rpc.Coordinator{Policies: policies, Shares: shares, Living: living, Members: members})
+	mux.Handle(c.doctorRoute(c.newDoctor(p, g, l.Addr()), policies))
 	handleOps(mux, reg, func() error { return nil })
 	if c.dev != nil {
 		mux.HandleFunc("GET /{$}", func(w http.ResponseWriter, _ *http.Request) { _, _ = w.Write(devPage) })

@@ -138,6 +138,7 @@ func (c *RegionalConfig) Run(ctx context.Context) error {
 	node := rpc.Node{Limiter: rpc.Limiter{Limiter: limiter}, Name: c.Name, Record: f.record}
 	mux := c.serve(node)
 	servePeers(mux, limiter)
+	mux.Handle(c.doctorRoute(c.newDoctor(p, g, l.Addr(), native.Addr()), store, limiter))
 	handleOps(mux, all, f.ready)
 	traces := export.Start(ctx, c.Region, c.Name)
 	defer traces.Stop()

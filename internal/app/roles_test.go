@@ -60,6 +60,9 @@ var admitted = map[string]string{
 	"TokenService.ListTokens":       allowAdmins,
 	"TokenService.RevokeToken":      allowAdmins,
 
+	"DoctorService.Diagnose": allowViewers,
+	"DoctorService.Inspect":  allowMembers,
+
 	"ServerReflection.ServerReflectionInfo": allowAnyRole,
 
 	"grpc/health/v1/health.proto": allowEveryone,

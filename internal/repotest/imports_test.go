@@ -34,7 +34,7 @@ var owners = map[string]*regexp.Regexp{
 	"github.com/redis/go-redis/":       regexp.MustCompile(`^lua$`),
 	"github.com/hashicorp/memberlist":  regexp.MustCompile(`^internal/gossip$`),
 	"github.com/jackc/pgx/":            regexp.MustCompile(`postgres$|^migrations$|^internal/app$`),
-	"connectrpc.com/connect":           regexp.MustCompile(`^(internal/rpc|middleware|gen)`),
+	"connectrpc.com/connect":           regexp.MustCompile(`^(internal/(rpc|console|doctor)|middleware|gen)`),
 	"github.com/alicebob/miniredis/v2": regexp.MustCompile(`^internal/(app|testenv)`),
 }
 

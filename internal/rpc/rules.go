@@ -56,6 +56,9 @@ var rules = withClusterServices(map[string]rule{
 	weirv1connect.TokenServiceListTokensProcedure:       admins,
 	weirv1connect.TokenServiceRevokeTokenProcedure:      admins,
 
+	weirv1connect.DoctorServiceDiagnoseProcedure: viewers,
+	weirv1connect.DoctorServiceInspectProcedure:  {members: true},
+
 	reflectionv1.ServerReflection_ServerReflectionInfo_FullMethodName:      anyToken,
 	reflectionv1alpha.ServerReflection_ServerReflectionInfo_FullMethodName: anyToken,
 

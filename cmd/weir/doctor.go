@@ -1,0 +1,61 @@
+package main
+
+import (
+	"context"
+	"fmt"
+	"strings"
+
+	"github.com/spf13/cobra"
+
+	weirv1 "github.com/weirhq/weir/gen/weir/v1"
+	"github.com/weirhq/weir/gen/weir/v1/weirv1connect"
+)
+
+func (c *cli) doctor() *cobra.Command {
+	var all, strict bool
+	cmd := c.ask("doctor", "Check a running installation and say how to fix each problem", nodeURL, cobra.NoArgs, func(ctx context.Context, c *call, _ []string) error {
+		res, err := weirv1connect.NewDoctorServiceClient(c.http, c.server).Diagnose(ctx, &weirv1.DiagnoseRequest{})
+		if err != nil {
+			return err
+		}
+		var rows [][]string
+		count, processes := map[weirv1.Finding_Severity]int{}, map[string]bool{}
+		for _, f := range res.GetFindings() {
+			count[f.GetSeverity()]++
+			for _, name := range f.GetProcesses() {
+				processes[name] = true
+			}
+			if all || f.GetSeverity() != weirv1.Finding_SEVERITY_OK {
+				rows = append(rows, findingRows(f)...)
+			}
+		}
+		failures, warnings := count[weirv1.Finding_SEVERITY_ERROR], count[weirv1.Finding_SEVERITY_WARNING]
+		summary := fmt.Sprintf("processes: %d, passed: %d, warnings: %d, errors: %d", len(processes), count[weirv1.Finding_SEVERITY_OK], warnings, failures)
+		if err := c.print(res, append(rows, []string{summary})...); err != nil {
+			return err
+		}
+		if failures > 0 || strict && warnings > 0 {
+			return exitError{code: failed}
+		}
+		return nil
+	})
+	cmd.Long = `Check a running installation and say how to fix each problem.
+
+--server is any node or coordinator. It inspects the other processes: Redis settings
+and latency, round trips between regions, clocks, versions, certificates and open
+access. Nothing is changed. The exit code is 1 if a check finds an error.`
+	cmd.Flags().BoolVar(&all, "all", false, "also list the checks that passed")
+	cmd.Flags().BoolVar(&strict, "strict", false, "exit with 1 on warnings too")
+	return cmd
+}
+
+func findingRows(f *weirv1.Finding) [][]string {
+	rows := [][]string{
+		{strings.TrimPrefix(f.GetSeverity().String(), "SEVERITY_"), f.GetCheck() + ": " + f.GetMessage()},
+		{"", "on:  " + strings.Join(f.GetProcesses(), ", ")},
+	}
+	if f.GetRemedy() != "" {
+		rows = append(rows, []string{"", "fix: " + f.GetRemedy()})
+	}
+	return rows
+}

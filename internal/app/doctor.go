@@ -1,0 +1,44 @@
+package app
+
+import (
+	"cmp"
+	"net"
+	"net/http"
+
+	"github.com/weirhq/weir/gen/weir/v1/weirv1connect"
+	"github.com/weirhq/weir/internal/doctor"
+	"github.com/weirhq/weir/internal/gossip"
+	"github.com/weirhq/weir/internal/rpc"
+	"github.com/weirhq/weir/internal/version"
+	"github.com/weirhq/weir/lua"
+	"github.com/weirhq/weir/policystore"
+	"github.com/weirhq/weir/regional"
+)
+
+// newDoctor returns the checks that nodes and coordinators share.
+func (c *cluster) newDoctor(p protection, g *gossip.Gossip, listeners ...net.Addr) *doctor.Service {
+	missing := c.missingProtection(p, g.Loopback(), listeners)
+	return &doctor.Service{
+		Name: c.Name, Version: version.String(), View: g.View, Client: &http.Client{Transport: p.transport()},
+		Checks: []doctor.Check{doctor.Access(missing), doctor.Certificates("--tls-", p.tls.Expiries), doctor.Gossip(g.View, c.Join)},
+	}
+}
+
+// doctorRoute adds a node's checks and returns the arguments for ServeMux.Handle.
+func (c *RegionalConfig) doctorRoute(d *doctor.Service, store *lua.Store, limiter *regional.Limiter) (string, http.Handler) {
+	d.Coordinators = c.Coordinators
+	d.Checks = append(d.Checks,
+		doctor.Redis(store, cmp.Or(c.StoreDeadline, defaultStoreDeadline)),
+		doctor.Certificates("--redis-tls-", c.redisExpiries),
+		doctor.Regions(d.Client, c.Region, d.View, limiter.Index),
+		doctor.Coordinators(d.Client, c.Coordinators),
+		doctor.Policies(limiter.Index),
+	)
+	return weirv1connect.NewDoctorServiceHandler(d, rpc.Options())
+}
+
+// doctorRoute adds a coordinator's checks and returns the arguments for ServeMux.Handle.
+func (*CoordinatorConfig) doctorRoute(d *doctor.Service, policies *policystore.Store) (string, http.Handler) {
+	d.Checks = append(d.Checks, doctor.Database(policies))
+	return weirv1connect.NewDoctorServiceHandler(d, rpc.Options())
+}

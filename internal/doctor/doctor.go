@@ -1,0 +1,118 @@
+// Package doctor implements `weir doctor`. Each process checks its own configuration
+// and connections. The process that the operator asks collects those results, so the
+// operator needs to reach only one address and needs no Redis or database credentials.
+package doctor
+
+import (
+	"context"
+	"fmt"
+	"net/http"
+	"time"
+
+	"connectrpc.com/connect"
+	"golang.org/x/sync/singleflight"
+	"google.golang.org/protobuf/types/known/timestamppb"
+
+	weirv1 "github.com/weirhq/weir/gen/weir/v1"
+	"github.com/weirhq/weir/gen/weir/v1/weirv1connect"
+	"github.com/weirhq/weir/regional"
+)
+
+const (
+	// inspectTimeout bounds the checks of one process.
+	inspectTimeout = 8 * time.Second
+	// maxClockSkew is the largest difference between clocks that passes.
+	maxClockSkew = time.Second
+)
+
+// Check examines one aspect of this process. It returns soon after ctx ends.
+type Check func(ctx context.Context) Findings
+
+// Service is DoctorService for one process.
+type Service struct {
+	Name, Version string
+	Checks        []Check
+	// View returns the members that gossip sees.
+	View func() *regional.View
+	// Coordinators are URLs to inspect besides the nodes; gossip carries none for coordinators.
+	Coordinators []string
+	// Client authenticates with the cluster secret. Its idle connections are closed after each call.
+	Client *http.Client
+
+	diagnosis singleflight.Group
+}
+
+// Inspect runs the checks of this process.
+func (s *Service) Inspect(ctx context.Context, _ *weirv1.InspectRequest) (*weirv1.InspectResponse, error) {
+	ctx, cancel := context.WithTimeout(ctx, inspectTimeout)
+	defer cancel()
+	defer s.Client.CloseIdleConnections()
+	res := &weirv1.InspectResponse{Name: s.Name, Version: s.Version, Started: timestamppb.Now()}
+	res.Findings = about(s.Name, gather(s.Checks, func(check Check) Findings { return check(ctx) }))
+	res.Finished = timestamppb.Now()
+	return res, nil
+}
+
+// Diagnose inspects all known processes. Concurrent calls share one run, since a run calls every node.
+func (s *Service) Diagnose(ctx context.Context, _ *weirv1.DiagnoseRequest) (*weirv1.DiagnoseResponse, error) {
+	shared, err, _ := s.diagnosis.Do("", func() (any, error) {
+		ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), 2*inspectTimeout)
+		defer cancel()
+		defer s.Client.CloseIdleConnections()
+		return merge(gather(s.targets(), func(t target) Findings { return s.examine(ctx, t) })), nil
+	})
+	findings, _ := shared.(Findings)
+	return &weirv1.DiagnoseResponse{Findings: findings}, err
+}
+
+type target struct {
+	name   string
+	client weirv1connect.DoctorServiceClient
+}
+
+func (s *Service) targets() []target {
+	targets := []target{{s.Name, s}}
+	for name, url := range s.View().URLs {
+		if name != s.Name {
+			targets = append(targets, target{name, weirv1connect.NewDoctorServiceClient(s.Client, url)})
+		}
+	}
+	for _, url := range s.Coordinators {
+		targets = append(targets, target{url, weirv1connect.NewDoctorServiceClient(s.Client, url)})
+	}
+	return targets
+}
+
+// examine inspects one process and compares its version and clock with this one's.
+func (s *Service) examine(ctx context.Context, t target) (f Findings) {
+	const finishUpgrade = "finish the upgrade or the rollback; see docs/upgrades.md"
+	sent := time.Now()
+	res, err := t.client.Inspect(ctx, &weirv1.InspectRequest{})
+	received := time.Now()
+	switch {
+	case connect.CodeOf(err) == connect.CodeUnimplemented:
+		f.warn("version", "runs an older version that cannot be inspected", finishUpgrade)
+		return about(t.name, f)
+	case err != nil:
+		f.fail("reachability", fmt.Sprintf("%s cannot inspect this process: %v", s.Name, err),
+			"check that it runs, that its URL is reachable, and that both use the same CA and cluster secret")
+		return about(t.name, f)
+	case res.GetVersion() != s.Version:
+		f.warn("version", fmt.Sprintf("runs %s, but %s runs %s", res.GetVersion(), s.Name, s.Version), finishUpgrade)
+	default:
+		f.pass("version", "runs "+s.Version)
+	}
+	// The inspection lies between sent and received. Only what falls outside is skew, so network delay never counts.
+	ahead, behind := res.GetFinished().AsTime().Sub(received), sent.Sub(res.GetStarted().AsTime())
+	f.clock("the clock", s.Name, max(ahead, behind))
+	return append(about(res.GetName(), f), res.GetFindings()...)
+}
+
+func (f *Findings) clock(subject, reference string, skew time.Duration) {
+	if skew <= maxClockSkew {
+		f.pass("clock", fmt.Sprintf("%s is within %v of %s", subject, maxClockSkew, reference))
+		return
+	}
+	f.warn("clock", fmt.Sprintf("%s differs from %s by %v", subject, reference, skew.Round(time.Second)),
+		"run NTP on all hosts; clocks decide when quota periods, overrides and tokens end")
+}

@@ -1,0 +1,73 @@
+package doctor
+
+import (
+	"context"
+	"fmt"
+	"strings"
+	"time"
+
+	"github.com/weirhq/weir/policystore"
+	"github.com/weirhq/weir/quota"
+)
+
+// renewBefore matches the alert WeirCertificateExpiring.
+const renewBefore = 14 * 24 * time.Hour
+
+// Certificates checks expiry dates. prefix and a key of expiries form the flag that names the file.
+func Certificates(prefix string, expiries func() map[string]time.Time) Check {
+	return func(context.Context) (f Findings) {
+		const remedy = "replace the file; no restart is needed"
+		for file, expiry := range expiries() {
+			message := fmt.Sprintf("a certificate in %s%s is valid until %s", prefix, file, expiry.UTC().Format(time.RFC3339))
+			switch left := time.Until(expiry); {
+			case left <= 0:
+				f.fail("certificate", message+" and has expired", remedy)
+			case left < renewBefore:
+				f.warn("certificate", message, remedy)
+			default:
+				f.pass("certificate", message)
+			}
+		}
+		return f
+	}
+}
+
+// Access reports the flags that a process lacks although other hosts can reach it.
+func Access(missing []string) Check {
+	return func(context.Context) (f Findings) {
+		if len(missing) > 0 {
+			f.warn("access", "listens beyond loopback without "+strings.Join(missing, ", "), "set these flags; see docs/guides/secure-a-cluster.md")
+		} else {
+			f.pass("access", "every listener is protected or on loopback")
+		}
+		return f
+	}
+}
+
+// Policies checks that a node has policies and enforces all of them.
+func Policies(index func() *quota.Index) Check {
+	return func(context.Context) (f Findings) {
+		x := index()
+		if x == nil {
+			f.fail("policies", "has no policies and is not ready", "run weir policy apply, and check that the node reaches a coordinator")
+			return f
+		}
+		f.pass("policies", fmt.Sprint("enforces revision ", x.Set().Revision))
+		for _, skipped := range x.Skipped() {
+			f.fail("policies", fmt.Sprintf("skips policy %s: %s", skipped.ID, skipped.Reason), "upgrade the node, or change the policy or its override")
+		}
+		return f
+	}
+}
+
+// Database checks that a coordinator can read its policies.
+func Database(store *policystore.Store) Check {
+	return func(ctx context.Context) (f Findings) {
+		if set, err := store.Newest(ctx); err != nil {
+			f.fail("database", "cannot read the policies: "+err.Error(), "check PostgreSQL and --postgres, and run weir migrate")
+		} else {
+			f.pass("database", fmt.Sprint("holds revision ", set.Revision))
+		}
+		return f
+	}
+}

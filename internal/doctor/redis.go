@@ -1,0 +1,78 @@
+package doctor
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"strconv"
+	"time"
+
+	"github.com/weirhq/weir/lua"
+)
+
+// Redis checks the settings, latency and clock of each primary. deadline is --store-deadline.
+func Redis(store *lua.Store, deadline time.Duration) Check {
+	return func(ctx context.Context) (f Findings) {
+		const remedy = "check that Redis runs, and check --redis, the credentials, the ACL and the --redis-tls flags"
+		primaries, err := store.Inspect(ctx)
+		switch {
+		case err != nil:
+			f.fail("redis", err.Error(), remedy)
+		case len(primaries) == 0:
+			f.fail("redis", "the Redis Cluster has no slots assigned", "create it with redis-cli --cluster create")
+		}
+		for _, p := range primaries {
+			if p.Err != nil {
+				f.fail("redis", fmt.Sprintf("%s does not run scripts: %v", p.Addr, p.Err), remedy)
+				continue
+			}
+			f.clock("the clock of Redis "+p.Addr, "the node's", p.ClockOffset.Abs()-p.RoundTrip/2)
+			f.latency("redis-latency", p.RoundTrip, deadline, p.Addr, "--store-deadline",
+				"raise --store-deadline, move the node closer to Redis, or add shards if Redis is short of CPU")
+			f.redisMemory(p)
+			f.redisTopology(p)
+		}
+		return f
+	}
+}
+
+func (f *Findings) redisMemory(p lua.Primary) {
+	switch policy := p.Settings["maxmemory_policy"]; policy {
+	case "noeviction":
+		f.pass("redis-eviction", p.Addr+" has maxmemory-policy noeviction")
+	case "":
+		f.warn("redis-eviction", p.Addr+" does not report its memory settings", "allow the INFO command, or verify maxmemory-policy noeviction yourself")
+		return
+	default:
+		f.warn("redis-eviction", fmt.Sprintf("%s has maxmemory-policy %s and has evicted %s keys", p.Addr, policy, p.Settings["evicted_keys"]),
+			"set maxmemory-policy noeviction; an evicted key resets its limit, including login lockouts")
+	}
+	used, _ := strconv.ParseFloat(p.Settings["used_memory"], 64)
+	limit, _ := strconv.ParseFloat(p.Settings["maxmemory"], 64)
+	message := fmt.Sprintf("%s uses %.0f%% of maxmemory", p.Addr, 100*used/limit)
+	const remedy = "raise maxmemory or add shards; a full Redis leaves checks to onStoreFailure"
+	switch {
+	case limit == 0:
+		f.warn("redis-memory", p.Addr+" has no maxmemory", "set maxmemory below the host's memory, so that a flood of keys cannot get Redis killed")
+	case used >= limit:
+		f.fail("redis-memory", message, remedy)
+	case used > 0.8*limit:
+		f.warn("redis-memory", message, remedy)
+	default:
+		f.pass("redis-memory", message)
+	}
+}
+
+func (f *Findings) redisTopology(p lua.Primary) {
+	coverage := p.Settings["cluster-require-full-coverage"]
+	switch {
+	case p.Settings["role"] == "slave":
+		f.fail("redis", p.Addr+" is a replica", "point --redis at the primary endpoint, or use --redis-sentinel-master")
+	case p.Settings["cluster_enabled"] != "1":
+		f.pass("redis", p.Addr+" is a standalone primary")
+	case coverage == "yes":
+		f.warn("redis", p.Addr+" has cluster-require-full-coverage yes", "set it to no on every server, so that a lost shard affects only its own keys")
+	default:
+		f.pass("redis", p.Addr+" is a cluster primary with cluster-require-full-coverage "+cmp.Or(coverage, "unknown (CONFIG GET is not allowed)"))
+	}
+}
