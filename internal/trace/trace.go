@@ -1,72 +1,20 @@
-// Package trace shows OpenTelemetry the way of a request: caller, node, store, and
-// nodes of other regions.
-//
-// Handler begins traces, or goes on with those of callers. Everything else adds to a
-// trace that is there, and does nothing without one.
+// Package trace adds spans to the OpenTelemetry trace in a context, and does nothing
+// without one. It needs only the OpenTelemetry API; package export starts and sends traces.
 package trace
 
 import (
-	"cmp"
 	"context"
-	"fmt"
 	"net/http"
-	"os"
 	"strings"
-	"time"
 
-	"go.opentelemetry.io/contrib/instrumentation/net/http/otelhttp"
 	"go.opentelemetry.io/otel/attribute"
-	"go.opentelemetry.io/otel/exporters/otlp/otlptrace/otlptracehttp"
+	"go.opentelemetry.io/otel/codes"
 	"go.opentelemetry.io/otel/propagation"
-	"go.opentelemetry.io/otel/sdk/resource"
-	sdk "go.opentelemetry.io/otel/sdk/trace"
 	"go.opentelemetry.io/otel/trace"
 	"go.opentelemetry.io/otel/trace/noop"
 )
 
-// Handler sends a span of each request to the collector that the OTEL_ variables
-// name, until stop. When they name none, it returns next as it is.
-func Handler(ctx context.Context, next http.Handler, region, node string) (traced http.Handler, stop func(), err error) {
-	if os.Getenv("OTEL_EXPORTER_OTLP_ENDPOINT")+os.Getenv("OTEL_EXPORTER_OTLP_TRACES_ENDPOINT") == "" {
-		return next, func() {}, nil
-	}
-	exporter, err := otlptracehttp.New(ctx)
-	if err != nil {
-		return nil, nil, fmt.Errorf("traces: %w", err)
-	}
-	about, err := resource.New(ctx, resource.WithAttributes(
-		attribute.String("service.name", "weir"), attribute.String("service.instance.id", node), attribute.String("cloud.region", region),
-	), resource.WithFromEnv())
-	if err != nil {
-		return nil, nil, fmt.Errorf("OTEL_RESOURCE_ATTRIBUTES: %w", err)
-	}
-	provider := sdk.NewTracerProvider(sdk.WithBatcher(exporter), sdk.WithResource(about))
-	stop = func() {
-		ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), time.Second)
-		defer cancel()
-		_ = provider.Shutdown(ctx) // what the collector does not take now is lost
-	}
-	service := otelhttp.WithFilter(func(r *http.Request) bool { return strings.Contains(r.URL.Path, "v1") }) // no probes
-	return otelhttp.NewHandler(next, "", append(options, otelhttp.WithTracerProvider(provider), service)...), stop, nil
-}
-
-var options = []otelhttp.Option{
-	otelhttp.WithPropagators(propagation.TraceContext{}),
-	otelhttp.WithSpanNameFormatter(func(_ string, r *http.Request) string {
-		if method, ok := strings.CutPrefix(r.URL.Path, "/weir.v1."); ok {
-			return method
-		}
-		return cmp.Or(r.Pattern, r.Method) // a path may hold what a proxy knows of its client
-	}),
-}
-
-// Transport tells who is called which trace the call belongs to.
-func Transport(next http.RoundTripper) http.RoundTripper {
-	traced := otelhttp.WithFilter(func(r *http.Request) bool { return trace.SpanContextFromContext(r.Context()).IsValid() })
-	return otelhttp.NewTransport(next, append(options, traced)...)
-}
-
-// Start begins a span that the caller ends.
+// Start begins a client span, which the caller must end.
 func Start(ctx context.Context, name string) trace.Span {
 	parent := trace.SpanFromContext(ctx)
 	if !parent.SpanContext().IsSampled() {
@@ -74,5 +22,35 @@ func Start(ctx context.Context, name string) trace.Span {
 	}
 	//nolint:spancheck // the caller ends it
 	_, span := parent.TracerProvider().Tracer("weir").Start(ctx, name, trace.WithSpanKind(trace.SpanKindClient))
-	return span //nolint:spancheck // as said
+	return span //nolint:spancheck // the caller ends it
+}
+
+// Transport records a span for each call, and passes the trace on to the server.
+func Transport(next http.RoundTripper) http.RoundTripper { return transport{next} }
+
+type transport struct{ next http.RoundTripper }
+
+func (t transport) RoundTrip(r *http.Request) (*http.Response, error) {
+	ctx := r.Context()
+	if !trace.SpanContextFromContext(ctx).IsValid() {
+		return t.next.RoundTrip(r)
+	}
+	span := Start(ctx, strings.TrimPrefix(r.URL.Path, "/weir.v1."))
+	defer span.End()
+	if span.SpanContext().IsValid() { // otherwise the server learns that the parent is not sampled
+		ctx = trace.ContextWithSpan(ctx, span)
+	}
+	r = r.Clone(ctx)
+	propagation.TraceContext{}.Inject(ctx, propagation.HeaderCarrier(r.Header))
+	span.SetAttributes(attribute.String("http.request.method", r.Method), attribute.String("server.address", r.URL.Hostname()))
+	res, err := t.next.RoundTrip(r)
+	if err != nil {
+		span.SetStatus(codes.Error, err.Error())
+		return nil, err
+	}
+	span.SetAttributes(attribute.Int("http.response.status_code", res.StatusCode))
+	if res.StatusCode >= http.StatusBadRequest {
+		span.SetStatus(codes.Error, res.Status)
+	}
+	return res, nil
 }
