@@ -57,6 +57,9 @@ func (f *forwardAuth) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	if o.ineffective != "" {
 		f.log.Warn(ctx, "a forward-auth option has no effect; use legacy=true, undecided=200, deny=403 or trust=listed", "option", o.ineffective)
 	}
+	if r.Header.Get("X-Forwarded-Method") == "" || r.Header.Get("X-Forwarded-Uri") == "" {
+		f.log.Warn(ctx, "a gateway does not send X-Forwarded-Method and X-Forwarded-Uri, which policies on route need", "peer", r.RemoteAddr)
+	}
 	check, err := o.check(r.Header, f.client(r, o.listedOnly))
 	if err != nil {
 		o.refuse(w, headers.Invalid(err.Error()))

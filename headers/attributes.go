@@ -6,8 +6,6 @@ import (
 	"fmt"
 	"maps"
 	"net/http"
-	"net/url"
-	"path"
 	"slices"
 	"strings"
 
@@ -106,8 +104,8 @@ func HashAPIKey(raw string) string {
 	return hex.EncodeToString(sum[:8])
 }
 
-// Route returns the route attribute of a request: its method and its decoded, cleaned
-// path. Different spellings of one path give the same route.
+// Route returns the route attribute of a request: its method and path, as
+// quota.NormalizeRoute spells them. Pass the URI as it was sent.
 func Route(method, uri string) string {
 	if end := strings.IndexAny(uri, "?#"); end >= 0 {
 		uri = uri[:end]
@@ -116,36 +114,21 @@ func Route(method, uri string) string {
 		_, uri, _ = strings.Cut(rest, "/")
 		uri = "/" + uri
 	}
-	if !strings.HasPrefix(uri, "/") {
-		return method + " " + uri
-	}
-	route := method + " " + path.Clean(unescape(uri))
+	route := quota.NormalizeRoute(method + " " + uri)
 	if len(route) > maxValue {
-		return shortenSegments(route)
+		route = shortenSegments(route)
 	}
-	return route
+	return strings.ToValidUTF8(route, "!") // Fit's "?" would be read as the start of a query
 }
 
-// unescape decodes each segment of a path, leaving malformed segments as they are.
-func unescape(p string) string {
-	if decoded, err := url.PathUnescape(p); err == nil {
-		return decoded
-	}
-	segments := strings.Split(p, "/")
-	for i, segment := range segments {
-		if decoded, err := url.PathUnescape(segment); err == nil {
-			segments[i] = decoded
-		}
-	}
-	return strings.Join(segments, "/")
-}
-
-// shortenSegments keeps the shape of a long route. If Fit cut off its end instead,
-// a padded id would escape a policy on /users/{id}/posts.
+// shortenSegments keeps both ends of each segment of a long route. If Fit cut off the
+// route's end instead, a padded id would escape a policy on /users/{id}/posts.
 func shortenSegments(route string) string {
 	segments := strings.Split(route, "/")
 	for i, segment := range segments {
-		segments[i] = segment[:min(len(segment), maxSegment)]
+		if len(segment) > maxSegment {
+			segments[i] = segment[:maxSegment/2] + segment[len(segment)-maxSegment/2:]
+		}
 	}
 	return strings.Join(segments, "/")
 }

@@ -1,14 +1,19 @@
 package headers_test
 
 import (
+	"fmt"
 	"net/http"
 	"net/netip"
+	"net/url"
 	"strings"
 	"testing"
+	"unicode/utf8"
 
 	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 
 	"github.com/weirhq/weir/headers"
+	"github.com/weirhq/weir/quota"
 )
 
 var trusted = headers.Proxies{
@@ -89,4 +94,58 @@ func TestSpellings(t *testing.T) {
 			assert.Equal(t, want, of(uri, auth), "%s, %s", uri, auth)
 		}
 	}
+}
+
+func TestAPIKeys(t *testing.T) {
+	for _, c := range []struct {
+		keyHeader, apiKey, authorization string // "|" separates lines
+		want                             string
+	}{
+		{"", "a", "Bearer a", "a"},
+		{"", "a|b", "Bearer c", "a b c"},
+		{"", "|a", "", "a"},
+		{"", "", "Bearer a junk", "a junk"},
+		{"", "", "Basic YQ==", "YQ=="},
+		{"", "", `Digest a=1, b=2, c=3, d=4, e=5`, "e=5"},
+		{"x-api-key", "a", "Bearer b", "a"},
+		{"X-Api-Key", "", "Bearer b", ""},
+		{"authorization", "a", "Bearer b", "b"},
+	} {
+		h := http.Header{"X-Api-Key": strings.Split(c.apiKey, "|"), "Authorization": {c.authorization}}
+		got, err := headers.Request{Header: h, KeyHeader: c.keyHeader}.Attributes()
+		require.NoError(t, err)
+		var want []string
+		for key := range strings.FieldsSeq(c.want) {
+			want = append(want, headers.HashAPIKey(key))
+		}
+		assert.Equal(t, strings.Join(want, ","), strings.TrimSuffix(got["apiKey"]+","+got[quota.OtherAPIKeys], ","), "%+v", c)
+	}
+	_, err := headers.Request{Header: http.Header{"X-Api-Key": {"a", "b", "c", "d", "e"}}}.Attributes()
+	require.ErrorIs(t, err, headers.ErrTooManyKeys)
+	assert.Equal(t, "ba7816bf8f01cfea", headers.HashAPIKey("abc"), "stored overrides hold these hashes")
+}
+
+// No spelling of an id takes a request out of its route's policy, or makes its check invalid.
+func FuzzRoute(f *testing.F) {
+	for _, id := range []string{"7", "\xff", "a?b", "%zz", strings.Repeat("ä", 3000), strings.Repeat("?", 600)} {
+		f.Add(id)
+	}
+	policies, err := quota.Parse([]byte(`policies: [{id: p, match: {route: "GET /users/{id}/posts"}, capacity: 0, onStoreFailure: open}]`))
+	require.NoError(f, err)
+	index := quota.NewIndex(quota.Set{Policies: policies}, nil)
+	f.Fuzz(func(t *testing.T, id string) {
+		assert.True(t, utf8.ValidString(headers.Attributes(id, id, nil, "", nil)["route"]))
+		for _, origin := range []string{"", "https://example.com"} {
+			uri := origin + "/users/x" + url.PathEscape(strings.ReplaceAll(id, "/", "")) + "/posts?" + id
+			assert.Len(t, index.Resolve(headers.Attributes("GET", uri, nil, "", nil)), 1)
+		}
+	})
+}
+
+func TestParseProxies(t *testing.T) {
+	got, err := headers.ParseProxies([]string{"10.1.2.3/8", " 192.0.2.1", "::ffff:192.0.2.0/120", "fd00::1"})
+	require.NoError(t, err)
+	assert.Equal(t, "[10.0.0.0/8 192.0.2.1/32 192.0.2.0/24 fd00::1/128]", fmt.Sprint(got))
+	_, err = headers.ParseProxies([]string{"10.0.0.0/33"})
+	assert.ErrorContains(t, err, `"10.0.0.0/33" must be an IP address or a network`)
 }

@@ -3,6 +3,7 @@ package headers_test
 import (
 	"math"
 	"strconv"
+	"strings"
 	"testing"
 	"time"
 
@@ -131,5 +132,35 @@ func BenchmarkFor(b *testing.B) {
 	b.ReportAllocs()
 	for b.Loop() {
 		headers.For([]headers.Policy{headers.Of(&l, 7, false, 0)}, false)
+	}
+}
+
+func TestQuotaHeaders(t *testing.T) {
+	const day = 24 * time.Hour
+	for want, p := range map[string]headers.Policy{
+		`"q";q=100;w=86400 | "q";r=40;t=3600 | 100 | 40 | 3600`:      headers.OfQuota("q", 100, 40, day, time.Hour, false),
+		`"q";q=100;w=86400 | "q";r=0;t=3600 | 100 | 0 | 3600 | 3600`: headers.OfQuota("q", 100, -5, day, time.Hour, true),
+		`"q";q=100 | "q";r=40 | 100 | 40`:                            headers.OfQuota("q", 100, 40, 0, 0, false),
+		`"q";q=100 | "q";r=0 | 100 | 0`:                              headers.OfQuota("q", 100, 0, 0, 0, true),
+	} {
+		var values []string
+		for _, h := range headers.For([]headers.Policy{p}, true) {
+			values = append(values, h.GetValue())
+		}
+		assert.Equal(t, want, strings.Join(values, " | "))
+	}
+}
+
+func TestProblemNamesTheCause(t *testing.T) {
+	for _, c := range []struct {
+		decision *weirv1.Decision
+		want     string
+	}{
+		{&weirv1.Decision{Period: "month:2026-12"}, `"code":"QUOTA_EXCEEDED","period":"month:2026-12"}`},
+		{&weirv1.Decision{Period: "month:2026-12", Source: "failure-mode"}, `"code":"RATE_LIMITED"}`},
+		{&weirv1.Decision{Period: "month:2026-12", MissingKey: "tenant"}, `"code":"MISSING_KEY","attribute":"tenant"}`},
+	} {
+		res := &weirv1.CheckResponse{Decisions: []*weirv1.Decision{{Shadow: true}, c.decision}}
+		assert.Contains(t, string(headers.Limited(res).JSON()), c.want)
 	}
 }
