@@ -1,21 +1,82 @@
--- lua.ratelimit URL asks Weir and keeps the answer in txn.weir_* for haproxy.cfg.
+-- "lua.ratelimit URL" checks the request with Weir and leaves the answer in txn.weir_* for haproxy.cfg.
 
-local headers = { ["ratelimit-policy"] = "txn.weir_policy", ["ratelimit"] = "txn.weir_state", ["retry-after"] = "txn.weir_retry" }
+local variables = {
+  ["content-type"] = "txn.weir_type",
+  ["ratelimit-policy"] = "txn.weir_policy",
+  ["ratelimit"] = "txn.weir_state",
+  ["retry-after"] = "txn.weir_retry",
+}
+
+-- The call must stay well within tune.bufsize and tune.http.maxhdr: an overflow looks like an outage.
+local max_bytes, max_lines = 12000, 40
+
+-- named_headers returns the request headers that the URL's options name.
+local function named_headers(url)
+  local names, key_headers = {}, { "x-api-key", "authorization" }
+  for option, name in url:lower():gmatch("([^/&=]+)=([^/&]+)") do
+    if option == "keyheader" then
+      key_headers = { name }
+    elseif option:find("^header%.") or option:find("^costheader") then
+      table.insert(names, name)
+    end
+  end
+  return table.move(key_headers, 1, #key_headers, #names + 1, names)
+end
+
+-- lines returns every line of a header. HAProxy numbers them from 0.
+local function lines(received, name)
+  local header = received[name]
+  return header and table.move(header, 0, #header, 1, {})
+end
+
+local function describe(txn, url)
+  local received = txn.http:req_get_headers()
+  local forwarded = lines(received, "x-forwarded-for") or {}
+  table.insert(forwarded, txn.f:src())
+  local headers = {
+    ["x-forwarded-for"] = { table.concat(forwarded, ",") },
+    ["x-forwarded-method"] = { txn.f:method() },
+    ["x-forwarded-uri"] = { txn.f:url():match("^[^?]*") },
+  }
+  for _, name in ipairs(named_headers(url)) do
+    headers[name] = lines(received, name)
+  end
+  return headers
+end
+
+-- fault returns why the headers cannot be sent, or nil.
+local function fault(headers)
+  local bytes, count = 0, 0
+  for name, values in pairs(headers) do
+    for _, value in ipairs(values) do
+      if value:find("[\0-\8\10-\31\127]") then
+        return "header " .. name .. " contains a control character"
+      end
+      bytes, count = bytes + #name + #value, count + 1
+    end
+  end
+  if bytes > max_bytes or count > max_lines then
+    return "the path and headers are too large"
+  end
+end
+
+local function ask(url, headers)
+  local detail = fault(headers)
+  if not detail then
+    return core.httpclient():get({ url = url, dst = "abns@weir", headers = headers })
+  end
+  return {
+    status = 400,
+    headers = { ["content-type"] = { [0] = "application/problem+json" } },
+    body = '{"type":"/errors/invalid-request","title":"Invalid request","status":400,"detail":"' .. detail .. '","code":"INVALID_REQUEST"}',
+  }
+end
 
 core.register_action("ratelimit", { "http-req" }, function(txn, url)
-  local asked = {
-    ["x-forwarded-for"] = { txn.f:src() },
-    ["x-forwarded-method"] = { txn.f:method() },
-    ["x-forwarded-uri"] = { txn.f:url() },
-  }
-  for _, name in ipairs({ "x-api-key", "authorization" }) do
-    local value = txn.f:req_hdr(name)
-    if value then asked[name] = { value } end
-  end
-  local answer = core.httpclient():get({ url = url, dst = "abns@weir", headers = asked })
+  local answer = ask(url, describe(txn, url))
   txn:set_var("txn.weir_status", answer.status)
   txn:set_var("txn.weir_body", answer.body)
-  for name, variable in pairs(headers) do
+  for name, variable in pairs(variables) do
     if answer.headers and answer.headers[name] then txn:set_var(variable, answer.headers[name][0]) end
   end
 end, 1)

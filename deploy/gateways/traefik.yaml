@@ -1,15 +1,33 @@
-# Traefik asks Weir about every request of the routers that name this middleware.
+# Traefik checks the requests of every router that uses the middleware "ratelimit".
+# See docs/guides/reverse-proxies.md. If the API key is in another header, replace X-Api-Key throughout.
 #
-# plan=free is an attribute for the policies; write what your configuration knows,
-# as in plan=free&tenant=acme, or end the path at forward-auth.
-#
-# undecided=200 lets a client pass when the node cannot tell. When there is no node,
-# Traefik turns everybody away, after up to 30 s: so run one beside each Traefik, in
-# the same pod or on the same host. RateLimit headers reach the client on denials only.
+# undecided=200 fails open when the node cannot decide. When no node answers, Traefik
+# refuses the request after up to 30 s, so run a node in the same pod or on the same host.
 http:
   middlewares:
     ratelimit:
+      chain:
+        # Put authentication that sets Weir-Plan, Weir-Tenant or Weir-User before weir-check.
+        middlewares: [weir-headers, weir-check, weir-cleanup]
+    weir-headers:
+      headers:
+        # An empty value removes the client's copy.
+        customRequestHeaders:
+          Weir-Plan: ""
+          Weir-Tenant: ""
+          Weir-User: ""
+          Weir-Cost: ""
+          Weir-Token: ""  # for --auth required
+          X-Forwarded-Method: ""
+          X-Forwarded-Uri: ""
+    weir-check:
       forwardAuth:
-        address: http://weir:8081/v1/forward-auth/plan=free&undecided=200
-        trustForwardHeader: false
+        address: http://weir:8081/v1/forward-auth/undecided=200&trust=listed&keyHeader=X-Api-Key&plan=free&header.plan=Weir-Plan&header.tenant=Weir-Tenant&header.user=Weir-User&costHeader=Weir-Cost
+        authRequestHeaders: [X-Api-Key, X-Forwarded-For, Weir-Plan, Weir-Tenant, Weir-User, Weir-Cost, Weir-Token]
+        # Pass on all of X-Forwarded-For. The node's --trusted-proxies decides which hops count.
+        trustForwardHeader: true
         maxResponseBodySize: 16384
+    weir-cleanup:
+      headers:
+        customRequestHeaders:
+          Weir-Token: ""
