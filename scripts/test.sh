@@ -17,6 +17,8 @@ need promtool prometheus
 need redis-server redis-server
 need pgbouncer pgbouncer
 need chromium chromium
+need openssl openssl
+need curl curl
 need_docker
 
 scripts/images.sh
