@@ -21,7 +21,7 @@ dev: build ## run a coordinator, three regions and traffic in one process (needs
 	./bin/weir dev --traffic
 
 test: ## run every test with -race on real Redis, PostgreSQL and proxies (needs Docker)
-	@scripts/test.sh -race ./...
+	@scripts/test.sh -race ./... --then -C deploy/helm -count=1 ./...
 
 quick: ## run the tests that need no Docker
 	go test -short ./...
@@ -35,6 +35,7 @@ soak: ## hold 10,000 random schedules against the oracle, and gossip through 1,0
 
 bench: build ## measure the hot paths, and CPU per check beside envoyproxy/ratelimit
 	go test -p 1 -run '^$$' -bench . -benchmem ./quota ./lua ./regional
+	go test -run '^$$' -bench . ./cmd/weir
 	chaos/bench-speed.sh
 
 bench-keys: build ## play single customers on real processes beside one central bucket
@@ -57,6 +58,10 @@ fuzz: ## run every fuzz target for FUZZTIME (default 1m)
 
 lint: ## run go vet, gofmt and golangci-lint
 	@scripts/lint.sh $(GOLANGCI_LINT_VERSION)
+
+tidy: ## run go mod tidy in both modules
+	go mod tidy
+	go -C deploy/helm mod tidy
 
 generate: ## write gen/ from proto/
 	scripts/generate.sh

@@ -12,9 +12,10 @@ if [ -n "$unformatted" ]; then
 	exit 1
 fi
 go vet ./...
+go -C deploy/helm vet ./...
 
 linter=
-for candidate in golangci-lint "$(go env GOPATH)/bin/golangci-lint" bin/golangci-lint; do
+for candidate in golangci-lint "$(go env GOPATH)/bin/golangci-lint" "$PWD/bin/golangci-lint"; do
 	if "$candidate" version 2>/dev/null | grep -qF "has version $version "; then
 		linter=$candidate
 		break
@@ -24,6 +25,8 @@ if [ -z "$linter" ]; then
 	echo "lint: building golangci-lint $version" >&2
 	# Its dependencies are its own, not this module's.
 	GOFLAGS='' GOBIN=$PWD/bin go install "github.com/golangci/golangci-lint/v2/cmd/golangci-lint@v$version"
-	linter=bin/golangci-lint
+	linter=$PWD/bin/golangci-lint
 fi
+"$linter" run
+cd deploy/helm
 exec "$linter" run

@@ -1,6 +1,7 @@
 // Command testrun runs `go test` with its arguments over one Redis Cluster and
 // one PostgreSQL that it starts, hands to all packages in the environment, and
-// removes at the end.
+// removes at the end. The argument --then starts the arguments of a further run,
+// such as one in a nested module.
 //
 // It sets CI, so that a missing backend fails, and counts a skipped test as
 // failed. Its last line is "N passed, N failed".
@@ -13,6 +14,7 @@ import (
 	"os"
 	"os/exec"
 	"os/signal"
+	"slices"
 	"strings"
 	"syscall"
 	"time"
@@ -39,7 +41,29 @@ func run(ctx context.Context, args []string) (err error) {
 		return fmt.Errorf("the tests need Docker (Debian: apt-get install docker.io) and the images of `make images`: %w", err)
 	}
 
-	cmd := exec.CommandContext(ctx, "go", append([]string{"test", "-json"}, args...)...) //nolint:gosec // the arguments are the caller's own
+	runs := [][]string{nil}
+	for _, arg := range args {
+		if arg == "--then" {
+			runs = append(runs, nil)
+		} else {
+			runs[len(runs)-1] = append(runs[len(runs)-1], arg)
+		}
+	}
+	var total summary
+	for _, args := range runs {
+		sum, err := goTest(ctx, env, args)
+		if err != nil {
+			return err
+		}
+		total.passed += sum.passed
+		total.failed += sum.failed
+	}
+	fmt.Println(total)
+	return total.err()
+}
+
+func goTest(ctx context.Context, env, args []string) (summary, error) {
+	cmd := exec.CommandContext(ctx, "go", slices.Concat([]string{"test"}, args, []string{"-json"})...) //nolint:gosec // the arguments are the caller's own
 	cmd.Env = append(os.Environ(), env...)
 	cmd.Stderr = os.Stderr
 	// go test passes an interrupt on to the test binaries and waits for them.
@@ -47,10 +71,10 @@ func run(ctx context.Context, args []string) (err error) {
 	cmd.WaitDelay = 30 * time.Second
 	events, err := cmd.StdoutPipe()
 	if err != nil {
-		return err
+		return summary{}, err
 	}
 	if err := cmd.Start(); err != nil {
-		return err
+		return summary{}, err
 	}
 	sum, readErr := summarise(events, os.Stdout)
 	waitErr := cmd.Wait()
@@ -58,11 +82,7 @@ func run(ctx context.Context, args []string) (err error) {
 		sum.failed++
 		fmt.Printf("go test: %v\n", waitErr)
 	}
-	fmt.Println(sum)
-	if readErr != nil {
-		return readErr
-	}
-	return sum.err()
+	return sum, readErr
 }
 
 // backends starts what the environment does not name and returns its addresses as variables.

@@ -1,0 +1,132 @@
+package helm
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+	corev1 "k8s.io/api/core/v1"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/apimachinery/pkg/labels"
+	"k8s.io/apimachinery/pkg/util/validation"
+)
+
+const minimal = "{region: a, redis: {addresses: [redis]}}"
+
+// selected returns the one kind of pod that a selector must match.
+func (r release) selected(t *testing.T, selector map[string]string) corev1.PodTemplateSpec {
+	t.Helper()
+	var pods []corev1.PodTemplateSpec
+	for _, d := range r.deployments {
+		pods = append(pods, d.Spec.Template)
+	}
+	for _, j := range r.jobs {
+		pods = append(pods, j.Spec.Template)
+	}
+	pods = slices.DeleteFunc(pods, func(p corev1.PodTemplateSpec) bool {
+		return !labels.SelectorFromSet(selector).Matches(labels.Set(p.Labels))
+	})
+	require.Len(t, pods, 1, "%v", selector)
+	return pods[0]
+}
+
+func TestObjectsReferToEachOther(t *testing.T) {
+	for name, values := range map[string]string{
+		"weir": example(t, "one-region"),
+		"true": "{tls: {enabled: false}, auth: none, hostNetwork: true}",
+		strings.Repeat("n", 53): `
+imagePullSecrets: [{name: pull}]
+postgres: {tlsSecretName: "123"}
+redis: {username: "a: b", tls: {enabled: true, serverName: redis}, sentinel: {master: m, username: u}}
+node:
+  ports: {http: 18081, grpc: 19081, gossip: 17947}
+  service: {type: LoadBalancer, annotations: {internal: "true"}}
+  extraArgs: ["--zone=a #1"]
+  extraEnv: [{name: GOGC, value: "200"}]
+  podAnnotations: {inject: "false"}
+  nodeSelector: {pool: "1"}
+  tolerations: [{operator: Exists, tolerationSeconds: 10000000}]
+`,
+	} {
+		r := render(t, name, minimal, values)
+		require.Len(t, r.deployments, 2)
+		for i, d := range r.deployments {
+			pod := d.Spec.Template
+			for _, selector := range []*metav1.LabelSelector{
+				d.Spec.Selector, r.budgets[i].Spec.Selector, &r.policies[i].Spec.PodSelector, pod.Spec.TopologySpreadConstraints[0].LabelSelector,
+			} {
+				assert.Equal(t, pod.Labels, r.selected(t, selector.MatchLabels).Labels)
+			}
+		}
+		for _, s := range r.services {
+			assert.Empty(t, validation.IsDNS1035Label(s.Name))
+			assert.Equal(t, strings.HasSuffix(s.Name, "-gossip"), s.Spec.PublishNotReadyAddresses)
+			for _, p := range s.Spec.Ports {
+				want := corev1.ContainerPort{Name: p.TargetPort.StrVal, ContainerPort: p.Port, Protocol: cmp.Or(p.Protocol, corev1.ProtocolTCP)}
+				assert.Contains(t, r.selected(t, s.Spec.Selector).Spec.Containers[0].Ports, want)
+			}
+		}
+	}
+}
+
+func TestNetworkPoliciesOpenOnlyWhatIsListed(t *testing.T) {
+	var rules []string
+	for _, policy := range render(t, "weir", example(t, "one-region")).policies {
+		for _, rule := range policy.Spec.Ingress {
+			require.Len(t, rule.From, 1, "a rule without peers would admit everyone")
+			words := []string{policy.Name, "from", "own pods"}
+			if s := rule.From[0].NamespaceSelector; s != nil {
+				words[2] = s.MatchLabels[corev1.LabelMetadataName]
+			}
+			for _, p := range rule.Ports {
+				words = append(words, fmt.Sprintf("%s/%s", p.Port, *p.Protocol))
+			}
+			rules = append(rules, strings.Join(words, " "))
+		}
+	}
+	assert.Equal(t, []string{
+		"weir-coordinator from own pods 8080/TCP 7946/TCP 7946/UDP",
+		"weir-coordinator from monitoring 8080/TCP",
+		"weir-node from own pods 8081/TCP 7947/TCP 7947/UDP",
+		"weir-node from gateway 9081/TCP 8081/TCP",
+		"weir-node from monitoring 8081/TCP",
+	}, rules)
+}
+
+func TestEachPodIsScrapedOnceAsJobWeir(t *testing.T) {
+	r := render(t, "weir", example(t, "one-region"), "monitoring: {labels: {release: prometheus}}")
+	monitor := r.monitors[0]
+	selector, err := metav1.LabelSelectorAsSelector(&monitor.Spec.Selector)
+	require.NoError(t, err)
+	jobs := map[string]string{}
+	for _, s := range r.services {
+		if selector.Matches(labels.Set(s.Labels)) {
+			jobs[s.Name] = s.Labels[monitor.Spec.JobLabel]
+		}
+	}
+	assert.Equal(t, map[string]string{"weir-node": "weir", "weir-coordinator": "weir"}, jobs)
+	assert.Equal(t, "prometheus", monitor.Labels["release"])
+	assert.Contains(t, r.rules[0].Spec.Groups[0].Rules[0].Annotations["summary"], "{{ $labels.region }}")
+}
+
+func TestBadValuesNameTheField(t *testing.T) {
+	for values, field := range map[string]string{
+		`region: ""`:                             "/region",
+		"node: {replica: 2}":                     "replica",
+		"redis: {addresses: []}":                 "/redis/addresses",
+		"redis: {deadline: 5}":                   "/redis/deadline",
+		"tls: {clientAuth: required}":            "/tls/clientAuth",
+		"redis: {addresses: ['redis://u:pw@h']}": "redis.passwordSecretName",
+		"coordinator: {enabled: false}":          "remoteCoordinators:",
+		"remoteCoordinators: ['https://c']":      "join:",
+		"join: ['other:7947']":                   "networkPolicy.regions:",
+		"monitoring: {serviceMonitor: true}":     "networkPolicy.scrapers:",
+	} {
+		_, err := template(t, "weir", minimal, values)
+		assert.ErrorContains(t, err, field, values)
+	}
+}

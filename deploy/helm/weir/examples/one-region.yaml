@@ -1,0 +1,12 @@
+# Three nodes and two coordinators, a password-protected Redis, and Prometheus Operator objects.
+region: us-east
+image: { repository: registry.example/weir, tag: v1 }
+redis:
+  addresses: [redis.example:6379]
+  passwordSecretName: weir-redis
+monitoring: { serviceMonitor: true, rules: true }
+networkPolicy:
+  callers:
+    - namespaceSelector: { matchLabels: { kubernetes.io/metadata.name: gateway } }
+  scrapers:
+    - namespaceSelector: { matchLabels: { kubernetes.io/metadata.name: monitoring } }

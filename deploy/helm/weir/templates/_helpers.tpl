@@ -1,0 +1,65 @@
+{{/* Prefix of all object names. It leaves room for "-coordinator-gossip" within 63 characters. */}}
+{{- define "weir.fullname" -}}
+{{- ternary .Release.Name (print .Release.Name "-weir") (contains "weir" .Release.Name) | trunc 44 | trimSuffix "-" -}}
+{{- end }}
+
+{{- define "weir.selectorLabels" -}}
+app.kubernetes.io/name: weir
+app.kubernetes.io/instance: {{ .Release.Name | quote }}
+{{- end }}
+
+{{- define "weir.labels" -}}
+{{ include "weir.selectorLabels" . }}
+app.kubernetes.io/managed-by: {{ .Release.Service }}
+helm.sh/chart: {{ print .Chart.Name "-" .Chart.Version | replace "+" "_" }}
+{{- end }}
+
+{{/* The servers of this release, as a YAML map from component to its values. */}}
+{{- define "weir.components" -}}
+{{- if .Values.coordinator.enabled }}
+{{- pick .Values "node" "coordinator" | toYaml }}
+{{- else }}
+{{- pick .Values "node" | toYaml }}
+{{- end }}
+{{- end }}
+
+{{- define "weir.scheme" -}}
+{{ ternary "https" "http" .Values.tls.enabled }}
+{{- end }}
+
+{{/* Pod settings. Takes a list of the root context and a component's values. */}}
+{{- define "weir.pod" -}}
+automountServiceAccountToken: false
+# Service links would define WEIR_* variables, which Weir reads as flags.
+enableServiceLinks: false
+imagePullSecrets: {{ toJson (first .).Values.imagePullSecrets }}
+securityContext:
+  runAsNonRoot: true
+  runAsUser: 65532
+  runAsGroup: 65532
+  fsGroup: 65532
+  seccompProfile: { type: RuntimeDefault }
+{{ pick (last .) "nodeSelector" "tolerations" "affinity" | toYaml }}
+{{- end }}
+
+{{- define "weir.container" -}}
+image: {{ print .Values.image.repository ":" (.Values.image.tag | default .Chart.AppVersion) | quote }}
+imagePullPolicy: {{ .Values.image.pullPolicy }}
+securityContext:
+  readOnlyRootFilesystem: true
+  allowPrivilegeEscalation: false
+  capabilities: { drop: [ALL] }
+{{- end }}
+
+{{/* These two take a map from a directory in /etc/weir to a Secret's name, and skip empty names. */}}
+{{- define "weir.secretMounts" -}}
+{{- range $directory, $secret := . }}{{ if $secret }}
+- { name: {{ $directory }}, mountPath: /etc/weir/{{ $directory }}, readOnly: true }
+{{- end }}{{ end }}
+{{- end }}
+
+{{- define "weir.secretVolumes" -}}
+{{- range $directory, $secret := . }}{{ if $secret }}
+- { name: {{ $directory }}, secret: { secretName: {{ quote $secret }} } }
+{{- end }}{{ end }}
+{{- end }}

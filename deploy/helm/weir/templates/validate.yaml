@@ -1,0 +1,18 @@
+{{- /* Rules that involve several values. This file renders no object. */ -}}
+{{- with .Values }}
+{{- if not (or .coordinator.enabled .remoteCoordinators) }}
+{{- fail "remoteCoordinators: list the coordinators of other regions, or set coordinator.enabled" }}
+{{- end }}
+{{- if and .remoteCoordinators (not .join) }}
+{{- fail "join: list gossip addresses in other regions, or this region would admit the whole limit by itself" }}
+{{- end }}
+{{- if and .networkPolicy.enabled .join (not .networkPolicy.regions) }}
+{{- fail "networkPolicy.regions: list the address ranges of the other regions, or they cannot reach this one" }}
+{{- end }}
+{{- if and .networkPolicy.enabled .monitoring.serviceMonitor (not .networkPolicy.scrapers) }}
+{{- fail "networkPolicy.scrapers: select your Prometheus, or it cannot reach the pods" }}
+{{- end }}
+{{- if contains "@" (join "," .redis.addresses) }}
+{{- fail "redis.addresses: credentials here would be visible in the pod spec; use redis.username and redis.passwordSecretName" }}
+{{- end }}
+{{- end }}
