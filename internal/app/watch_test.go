@@ -95,8 +95,9 @@ func TestWhatOperatorsWatch(t *testing.T) {
 
 	port, _, _ := borrowing(t)
 	var metrics strings.Builder
-	for _, port := range []int{port, port + 1} {
-		res, err := http.Get("http://" + address(port) + "/metrics") //nolint:noctx // on loopback
+	node, client, _ := startWithDocumentedRedis(t) // weir dev has neither TLS nor a real Redis
+	for _, url := range []string{"http://" + address(port), "http://" + address(port+1), node} {
+		res, err := client.Get(url + "/metrics") //nolint:noctx // on loopback
 		require.NoError(t, err)
 		text, err := io.ReadAll(res.Body)
 		_ = res.Body.Close()
@@ -109,7 +110,7 @@ func TestWhatOperatorsWatch(t *testing.T) {
 	text, err := os.ReadFile(files + "dashboard.json")
 	require.NoError(t, err)
 	for _, name := range regexp.MustCompile(`\b(weir|process)_\w+`).FindAllString(string(alerts)+string(text), -1) {
-		assert.Regexp(t, `(?m)^`+name+`[{ ]`, metrics.String())
+		assert.True(t, regexp.MustCompile(`(?m)^`+name+`[{ ]`).MatchString(metrics.String()), "no process exports %s", name)
 	}
 
 	// promtool knows expressions in rules only.

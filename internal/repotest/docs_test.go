@@ -6,6 +6,7 @@ import (
 	"os/exec"
 	"path/filepath"
 	"regexp"
+	"slices"
 	"strings"
 	"testing"
 
@@ -67,12 +68,19 @@ func TestDocumentsNameWhatExists(t *testing.T) {
 			}
 			if _, err := os.Stat(filepath.Join(root, target)); err != nil {
 				t.Errorf("%s links to %s, which does not exist", document, target)
-			} else if anchor != "" && filepath.Ext(target) == ".md" {
-				assert.Contains(t, anchors(prose(t, target)), anchor, "%s links to a missing heading in %s", document, target)
+			} else if anchor != "" && filepath.Ext(target) == ".md" && !slices.Contains(anchors(prose(t, target)), anchor) {
+				t.Errorf("%s links to %s#%s, but there is no such heading", document, target, anchor)
 			}
 		}
 		for _, m := range testName.FindAllStringSubmatch(text, -1) {
 			assert.True(t, tests[m[1]], "%s names %s, which does not exist", document, m[1])
 		}
+	}
+}
+
+func TestEveryAlertHasARunbookSection(t *testing.T) {
+	sections := anchors(prose(t, "docs/runbook.md"))
+	for _, line := range git(t, "grep", "-ohE", `alert: \w+`, "deploy/prometheus/alerts.yaml") {
+		assert.Contains(t, sections, strings.ToLower(strings.TrimPrefix(line, "alert: ")))
 	}
 }
