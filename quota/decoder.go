@@ -80,8 +80,9 @@ type entry struct {
 }
 
 // entries returns the entries of a mapping, with trimmed names, followed by those that it inherits through merge keys.
-func (d *decoder) entries(path string, mapping *yaml.Node) (list []entry) {
-	definedIn := map[string]int{}
+func (d *decoder) entries(path string, mapping *yaml.Node) []entry {
+	list := make([]entry, 0, len(mapping.Content)/2)
+	definedIn := make(map[string]int, cap(list))
 	visited := 0
 	var collect func(n *yaml.Node)
 	collect = func(n *yaml.Node) {
@@ -147,7 +148,7 @@ func (d *decoder) fill(path string, n *yaml.Node, out reflect.Value) {
 			d.fillField(e, out, known)
 		}
 	case n.Kind == yaml.MappingNode && t.Kind() == reflect.Map:
-		out.Set(reflect.MakeMap(t))
+		out.Set(reflect.MakeMapWithSize(t, len(n.Content)/2))
 		for _, e := range d.entries(path, n) {
 			item := reflect.New(t.Elem()).Elem()
 			d.fill(e.path, e.value, item)

@@ -137,7 +137,7 @@ func (l *lookup) parse(attributes map[string]string) request {
 		return r
 	}
 	if sent, ok := splitRoute(attributes[routeAttribute]); ok {
-		r.hasRoute, r.route = true, sent.normalized()
+		r.hasRoute, r.route = true, sent.canonical()
 		r.respelled = r.route != sent || strings.Contains(sent.path, "%")
 		if l.needsLowerRoute {
 			r.lowerRoute = route{r.route.method, strings.ToLower(r.route.path)}
@@ -244,8 +244,8 @@ func (t *routeTree) descend(found []int, segment, rest string) []int {
 			continue
 		}
 		found = child.last.find(found, rest)
-		if end := strings.IndexByte(rest, '/'); end >= 0 {
-			found = child.descend(found, rest[:end], rest[end+1:])
+		if next, after, more := strings.Cut(rest, "/"); more {
+			found = child.descend(found, next, after)
 		} else if rest != "" {
 			found = append(found, child.lastPlaceholder...)
 		}

@@ -160,19 +160,23 @@ func BenchmarkRoutes(b *testing.B) {
 					requests[size] = append(requests[size], map[string]string{"route": route, "plan": "free", "apiKey": "k"})
 				}
 			}
-			var rounds [2][]float64
+			const batch = 100 // far shorter than a time slice, so that the median excludes other processes
+			var samples [2][]float64
 			for b.Loop() {
 				for size, x := range indexes {
-					began := b.Elapsed()
-					for _, r := range requests[size] {
-						if len(x.Resolve(r)) != 1 {
-							b.Fatal("no single match for", r)
+					for some := range slices.Chunk(requests[size], batch) {
+						began := b.Elapsed()
+						for _, r := range some {
+							if len(x.Resolve(r)) != 1 {
+								b.Fatal("no single match for", r)
+							}
 						}
+						samples[size] = append(samples[size], float64(b.Elapsed()-began)/batch)
 					}
-					rounds[size] = append(rounds[size], float64(b.Elapsed()-began)/10_000)
 				}
 			}
-			few, many := slices.Min(rounds[0]), slices.Min(rounds[1]) // the rounds least disturbed by other processes
+			median := func(all []float64) float64 { return slices.Sorted(slices.Values(all))[len(all)/2] }
+			few, many := median(samples[0]), median(samples[1])
 			b.ReportMetric(few, "ns/among-100")
 			b.ReportMetric(many, "ns/among-10000")
 			b.ReportMetric(many/few, "ratio")

@@ -27,7 +27,7 @@ var (
 // Policy is one rule: whom it concerns, what is counted, and how much may pass.
 // This struct is the only declaration of a policy: YAML documents, the API and
 // the database all hold its fields.
-type Policy struct {
+type Policy struct { //nolint:recvcheck // marshalling must work on values
 	// ID names the policy everywhere: in keys, headers, metrics and logs.
 	ID string `yaml:"id" json:"id"`
 	// Match holds the conditions, which all must hold: attribute and pattern. A pattern is
@@ -172,7 +172,7 @@ func (s Set) Policy(id string) *Policy {
 }
 
 // Override gives one key of a policy numbers of its own.
-type Override struct {
+type Override struct { //nolint:recvcheck // marshalling must work on values
 	Policy string `json:"policy"`
 	// Key holds the values that the policy counts by, in its order.
 	Key []string `json:"key"`

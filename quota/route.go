@@ -21,7 +21,7 @@ func NormalizeRoute(text string) string {
 	if !ok {
 		return text
 	}
-	return r.normalized().String()
+	return r.canonical().String()
 }
 
 // route is a method, which may be empty, and a path that starts with a slash.
@@ -43,7 +43,7 @@ func (r route) String() string {
 	return r.method + " " + r.path
 }
 
-func (r route) normalized() route {
+func (r route) canonical() route {
 	r.method = strings.ToUpper(r.method)
 	if isPlainPath(r.path) {
 		return r
@@ -125,7 +125,7 @@ func parseRoutePattern(pattern string, ignoreCase bool) (routePattern, bool) {
 	if !ok || strings.ContainsAny(pattern, "?#") || strings.Contains(r.method, "*") {
 		return routePattern{}, false
 	}
-	r = r.normalized()
+	r = r.canonical()
 	if ignoreCase {
 		r.path = strings.ToLower(r.path)
 	}

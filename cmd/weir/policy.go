@@ -116,14 +116,14 @@ func (c *cli) policyList() *cobra.Command {
 		for _, s := range a.GetPolicies() {
 			p := s.AsMap()
 			match, _ := p["match"].(map[string]any)
-			conditions := inline(match)
+			conditions := []string{inline(match)}
 			exemptions, _ := p["except"].([]any)
 			for _, e := range exemptions {
 				exemption, _ := e.(map[string]any)
-				conditions += " except " + inline(exemption)
+				conditions = append(conditions, inline(exemption))
 			}
 			key, _ := p["key"].([]any)
-			row := []string{fmt.Sprint(p["id"]), strings.TrimSpace(conditions), strings.Trim(fmt.Sprint(key), "[]")}
+			row := []string{fmt.Sprint(p["id"]), strings.TrimSpace(strings.Join(conditions, " except ")), strings.Trim(fmt.Sprint(key), "[]")}
 			for _, shown := range []string{"id", "match", "except", "key"} {
 				delete(p, shown)
 			}
