@@ -1,28 +1,30 @@
--- Moves tokens out of a bucket of take.lua, or in, as many as can go.
+-- Moves as many tokens as possible out of a bucket or into it, and updates its estimate.
+-- Follows common.lua and bucket.lua.
 --
 -- KEYS  the bucket
 -- ARGV  capacity, refill per us, tokens wanted (negative: put in),
---       part of the bucket to give at least (0 to 1), tokens that must stay (negative: debt is allowed)
--- Returns how many moved, never less than 0, and what is left
-local clock = redis.call('TIME')
-local now = clock[1] * 1e6 + clock[2]
-local capacity, refill, want, part, keep = unpack(ARGV)
-local left = tonumber(capacity)
-local bucket = redis.call('GET', KEYS[1])
-if bucket then
-  local tokens, time = string.match(bucket, '(%S+) (%S+)')
-  left = math.min(capacity, tokens + math.max(0, now - time) * refill)
-end
+--       fraction of the bucket to give at least, tokens that must stay (negative: debt is allowed),
+--       share (0: not tracked), regions, kind of tally (see quota.TallyKind), its amount
+-- Returns tokens moved (never negative), tokens left, total, unreported, report
+local b = read_bucket(KEYS[1], ARGV[1] + 0, ARGV[2] + 0, ARGV[6] + 0)
+local want, kind, amount = ARGV[3] + 0, ARGV[8], ARGV[9] + 0
 
 local out
-if tonumber(want) < 0 then
-  out = math.max(want, left - capacity)
+if want < 0 then
+  out = math.max(want, b.left - b.capacity)
 else
-  out = math.max(0, math.min(left - keep, math.max(want, part * left)))
+  out = math.max(0, math.min(b.left - ARGV[5], math.max(want, ARGV[4] * b.left)))
 end
-if out ~= 0 then
-  left = left - out
-  local full = (capacity - math.min(0, left)) / refill / 1e3
-  redis.call('SET', KEYS[1], string.format('%.17g %.17g', left, now), 'PX', math.floor(math.min(1e12, full)) + 1)
+b.left = b.left - out
+
+local report = 0
+if kind == 'here' or kind == 'corrected' then
+  report = tally(b, amount, ARGV[7] + 0, kind == 'corrected')
+elseif kind == 'elsewhere' then
+  b.total = math.min(b.whole, b.total - amount)
+elseif kind == 'measured' then
+  b.total = math.min(b.whole, amount)
 end
-return {string.format('%.17g', math.abs(out)), string.format('%.17g', left)}
+
+if out ~= 0 or kind ~= '' then write_bucket(b) end
+return {decimal(math.abs(out)), decimal(b.left), decimal(b.total), decimal(b.unreported), decimal(report)}

@@ -1,67 +1,87 @@
--- Takes from every limit of a request, or from none.
--- A bucket is a string: its tokens, and when there were so many. No key is a full bucket.
--- A set is a sorted set, whose members are scored by the time at which they end.
--- All times are in us, by Redis' own clock. Comparisons allow 1e-6, since fractions do not add up exactly.
+-- Takes from every limit of a request, or from none. Follows common.lua, bucket.lua, set.lua and record.lua.
+-- Comparisons allow 1e-6, because fractions do not add up exactly.
 --
 -- KEYS  one per limit, all different and in one hash slot
--- ARGV  five per key: capacity, refill per us, cost (of a set 1, or 0 to look), window of a set or 0, member of a set
--- Returns two per key: what is left, and the time until the cost fits: 0 now, -1 never
-local clock = redis.call('TIME')
-local now = clock[1] * 1e6 + clock[2]
-local left, need, result, fits = {}, {}, {}, true
+-- ARGV  for each key its kind, capacity and cost, and then by kind:
+--         bucket  refill per us, share (0: not tracked), regions
+--         set     window in us, member
+--         quota   regions, force (0 or 1), region, customer, terms, ttl in ms
+-- Returns six per key: what is left, the us until the cost fits (0: now, -1: not by waiting), and by kind:
+--         bucket  total, unreported, report, 0
+--         set     0, 0, 0, 0
+--         quota   own spent, own returned, unagreed, created (0 or 1)
 
-for i, key in ipairs(KEYS) do
-  local capacity, refill = tonumber(ARGV[5 * i - 4]), tonumber(ARGV[5 * i - 3])
-  local cost, window, member = tonumber(ARGV[5 * i - 2]), tonumber(ARGV[5 * i - 1]), ARGV[5 * i]
-  local wait = 0
-  left[i], need[i] = capacity, cost
-  if window > 0 then
-    redis.call('ZREMRANGEBYSCORE', key, '-inf', now)
-    -- A window that became shorter holds for old members too.
-    for _, old in ipairs(redis.call('ZRANGEBYSCORE', key, now + window + 1, '+inf')) do
-      redis.call('ZADD', key, now + window, old)
-    end
-    left[i] = capacity - redis.call('ZCARD', key)
-    if redis.call('ZSCORE', key, member) then need[i] = 0 end -- renewed for free
-  else
-    local bucket = redis.call('GET', key)
-    if bucket then
-      local tokens, time = string.match(bucket, '(%S+) (%S+)')
-      left[i] = math.min(capacity, tokens + math.max(0, now - time) * refill)
-      if now < tonumber(time) then -- the clock stepped back: refill goes on from here
-        redis.call('SET', key, string.format('%.17g %.17g', left[i], now), 'KEEPTTL')
-      end
-    end
+-- Each check returns its number of arguments, the wait, and a function that takes the
+-- cost if told to and returns the other results.
+local check = {}
+
+function check.bucket(key, capacity, cost, at)
+  local b, wait = read_bucket(key, capacity, ARGV[at] + 0, ARGV[at + 1] + 0), 0
+  if cost > 0 and cost > b.left + 1e-6 then
+    wait = math.ceil((cost - b.left) / b.refill)
+    if cost > capacity + 1e-6 or wait >= 1e15 then wait = -1 end
   end
-  if need[i] > 0 and need[i] > left[i] + 1e-6 then
-    fits = false
-    local short = need[i] - left[i]
-    if cost > capacity + 1e-6 then
-      wait = -1
-    elseif window > 0 then
-      local last = math.ceil(short - 1e-6) - 1 -- of the members that must end first
-      wait = redis.call('ZRANGE', key, last, last, 'WITHSCORES')[2] - now
-    else
-      wait = math.ceil(short / refill)
-      if wait >= 1e15 then wait = -1 end
+  return 3, wait, function(take)
+    local report = 0
+    if take and cost > 0 then
+      b.left = b.left - cost
+      if b.share > 0 then report = tally(b, cost, ARGV[at + 2] + 0) end
+      write_bucket(b)
     end
+    if b.share == 0 then return decimal(b.left), 0, 0, 0, 0 end
+    return decimal(b.left), decimal(b.total), decimal(b.unreported), decimal(report), 0
   end
-  result[2 * i] = wait
 end
 
-for i, key in ipairs(KEYS) do
-  local cost, window = tonumber(ARGV[5 * i - 2]), tonumber(ARGV[5 * i - 1])
-  if fits and cost > 0 then
-    left[i] = left[i] - need[i]
-    if window > 0 then
-      redis.call('ZADD', key, now + window, ARGV[5 * i])
-      redis.call('PEXPIRE', key, math.floor(window / 1e3) + 1)
-    else
-      -- Kept until it would be full whatever happens, or for 1e12 ms.
-      local full = (ARGV[5 * i - 4] - math.min(0, left[i])) / ARGV[5 * i - 3] / 1e3
-      redis.call('SET', key, string.format('%.17g %.17g', left[i], now), 'PX', math.floor(math.min(1e12, full)) + 1)
+function check.set(key, capacity, cost, at)
+  local window, member = ARGV[at] + 0, ARGV[at + 1]
+  local time, members = read_set(key, window)
+  local left, need, wait = capacity - members, cost, 0
+  if (finite(redis.call('ZSCORE', key, member)) or 0) > time then need = 0 end -- a renewal is free
+  if need > 0 and need > left + 1e-6 then
+    wait = -1
+    if cost <= capacity + 1e-6 then
+      local rank = integer(math.ceil(need - left - 1e-6) - 1 - members) -- of the last member that must end, from the end
+      wait = redis.call('ZRANGE', key, rank, rank, 'WITHSCORES')[2] - time
     end
   end
-  result[2 * i - 1] = string.format('%.17g', left[i])
+  return 2, wait, function(take)
+    if take and cost > 0 then
+      left = left - need
+      redis.call('ZADD', key, integer(time + window), member)
+      redis.call('PEXPIRE', key, integer(math.floor(window / 1e3) + 1))
+    end
+    return decimal(left), 0, 0, 0, 0
+  end
+end
+
+function check.quota(key, limit, cost, at)
+  local r = read_record(key) or create_record(key, unpack(ARGV, at + 2, at + 5))
+  local spent, room = r.spent + r.others, limit + r.credit + r.returned
+  local fits = cost == 0 or ARGV[at + 1] == '1' or spent + cost <= room and (spent + cost - r.agreed) * ARGV[at] <= room - r.agreed
+  return 6, fits and 0 or -1, function(take)
+    if take and cost > 0 then
+      spent, r.spent = spent + cost, r.spent + cost
+      redis.call('HSET', key, 's', integer(r.spent))
+    end
+    return room - spent, r.spent, r.returned, spent - r.agreed, r.created or 0
+  end
+end
+
+local waits, finish, fits, at = {}, {}, true, 1
+for i = 1, #KEYS do
+  local arguments, wait, last_step = check[ARGV[at]](KEYS[i], ARGV[at + 1] + 0, ARGV[at + 2] + 0, at + 3)
+  waits[i], finish[i] = wait, last_step
+  fits, at = fits and wait == 0, at + 3 + arguments
+end
+local result = {0, 0, 0, 0, 0, 0}
+for i = 1, #KEYS do
+  local n, left, a, b, c, d = 6 * i, finish[i](fits)
+  result[n - 5] = left
+  result[n - 4] = waits[i]
+  result[n - 3] = a
+  result[n - 2] = b
+  result[n - 1] = c
+  result[n] = d
 end
 return result

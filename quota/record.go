@@ -79,6 +79,8 @@ type Account struct {
 	Policy    string
 	Limit     int64
 	Unlimited bool
+	// At is the time of the check that had these terms; zero when it is not known.
+	At time.Time
 }
 
 // maxGrace is the longest time that a period accepts corrections after its end.

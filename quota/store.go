@@ -1,6 +1,10 @@
 package quota
 
-import "time"
+import (
+	"cmp"
+	"strings"
+	"time"
+)
 
 // Entry is what a store is asked to take: Cost from one bucket or set.
 type Entry struct {
@@ -12,6 +16,10 @@ type Entry struct {
 	Cost   float64
 	// Member of a set. One that is there already is renewed and costs nothing.
 	Member string
+	// Tracking asks the store to keep an Estimate with the bucket. Stores may ignore it.
+	Tracking Tracking
+	// Quota, when not nil, says that Key is a usage record. Only stores that keep records receive it.
+	Quota *Charge
 }
 
 // Result is a store's answer to one entry.
@@ -22,6 +30,10 @@ type Result struct {
 	Left float64
 	// Wait until the cost fits into this part, if nobody else takes; 0 when OK or when it never fits.
 	Wait time.Duration
+	// Estimate of a tracked bucket.
+	Estimate Estimate
+	// Receipt of a usage record.
+	Receipt Receipt
 }
 
 // Loan moves tokens between a bucket and somebody who spends them elsewhere:
@@ -38,3 +50,15 @@ type Loan struct {
 	// Keep is what must stay in the bucket; negative allows debt.
 	Keep float64
 }
+
+// GroupErrors is the error of a Take in which some groups failed. It has one element
+// per group, nil for those that succeeded.
+type GroupErrors []error
+
+func (g GroupErrors) Error() string { return g.Unwrap().Error() }
+
+// Unwrap returns the first failure.
+func (g GroupErrors) Unwrap() error { return cmp.Or(g...) }
+
+// IsRequestKey reports whether a key was made by RequestEntry.
+func IsRequestKey(key string) bool { return strings.Contains(key, "}::") }

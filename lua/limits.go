@@ -1,0 +1,154 @@
+package lua
+
+import (
+	"context"
+	"fmt"
+	"time"
+
+	"github.com/weirhq/weir/quota"
+)
+
+const (
+	// maxTakeOne is the largest capacity whose billionths are exact in take_one.lua.
+	maxTakeOne = 1e6
+	// resultsPerKey is the length of take.lua's reply for one key.
+	resultsPerKey = 6
+	// maxTTLMillis bounds the lifetime of a bucket that never refills.
+	maxTTLMillis = 1e12
+)
+
+// Take takes, for each group of entries, every entry's cost or nothing. The entries of a
+// group have different keys in one hash slot. Groups that failed have nil results, and
+// the error is a quota.GroupErrors.
+func (s *Store) Take(ctx context.Context, groups ...[]quota.Entry) ([][]quota.Result, error) {
+	calls, args := make([]*call, len(groups)), make([]any, 0, 8*len(groups))
+	for i, entries := range groups {
+		first := len(args)
+		args = appendTake(args, entries)
+		calls[i] = newCall(ctx, entries[0].Key, args[first:]...)
+	}
+	_ = s.do(ctx, calls...) // each call has its own error
+	all, results := make([][]quota.Result, len(groups)), make([]quota.Result, 0, len(groups))
+	var failures quota.GroupErrors
+	for i, c := range calls {
+		more, err := appendResults(results, c, groups[i])
+		if err != nil {
+			if failures == nil {
+				failures = make(quota.GroupErrors, len(groups))
+			}
+			failures[i] = err
+			continue
+		}
+		all[i], results = more[len(results):], more
+	}
+	if failures != nil {
+		return all, failures
+	}
+	return all, nil
+}
+
+// appendTake appends the command for one group.
+func appendTake(args []any, entries []quota.Entry) []any {
+	if e := &entries[0]; len(entries) == 1 && e.Window == 0 && e.Quota == nil && !e.Tracking.Enabled() && e.Cost > 0 && e.Capacity <= maxTakeOne {
+		ttl := int64(maxTTLMillis)
+		if millis := 1e3 * e.Capacity / e.Refill; millis < maxTTLMillis {
+			ttl = int64(millis) + 1
+		}
+		return append(args, "evalsha", takeOneSHA, 1, e.Key, e.Capacity, e.Refill/1e6, e.Cost, ttl)
+	}
+	args = append(args, "evalsha", takeSHA, len(entries))
+	for i := range entries {
+		args = append(args, entries[i].Key)
+	}
+	for i := range entries {
+		switch e := &entries[i]; {
+		case e.Quota != nil:
+			args = append(args, "quota", e.Quota.Account.Limit, e.Cost, e.Quota.Regions, e.Quota.Force)
+			args = appendAccount(args, e.Quota.Region, &e.Quota.Account)
+		case e.Window > 0:
+			args = append(args, "set", e.Capacity, e.Cost, e.Window.Microseconds(), e.Member)
+		default:
+			args = append(args, "bucket", e.Capacity, e.Cost, e.Refill/1e6, e.Tracking.Share, e.Tracking.Regions)
+		}
+	}
+	return args
+}
+
+// appendResults decodes the reply for one group.
+func appendResults(results []quota.Result, c *call, entries []quota.Entry) ([]quota.Result, error) {
+	if c.err != nil {
+		return nil, c.err
+	}
+	if billionths, ok := c.Val().(int64); ok {
+		return append(results, quota.Result{OK: true, Left: float64(billionths) / 1e9}), nil
+	}
+	reply, err := numbers(c, resultsPerKey*len(entries))
+	if err != nil {
+		return nil, err
+	}
+	for i := range entries {
+		n := reply[i*resultsPerKey:]
+		r := quota.Result{OK: n[1] == 0, Left: n[0], Wait: time.Duration(max(0, n[1]) * 1e3)}
+		if entries[i].Quota != nil {
+			r.Receipt = quota.Receipt{Own: quota.Counts{Spent: int64(n[2]), Returned: int64(n[3])}, Unagreed: int64(n[4]), Created: n[5] == 1}
+		} else if entries[i].Tracking.Enabled() {
+			r.Estimate = quota.Estimate{Known: true, Total: n[2], Unreported: n[3], Report: n[4]}
+		}
+		results = append(results, r)
+	}
+	return results, nil
+}
+
+// numbers decodes a reply of a known length.
+func numbers(c *call, length int) ([]float64, error) {
+	reply, err := c.Float64Slice()
+	if err == nil && len(reply) != length {
+		err = fmt.Errorf("redis: the script returned %d values instead of %d", len(reply), length)
+	}
+	return reply, err
+}
+
+// Lend moves tokens out of a bucket, or into it when Want is negative. It returns how
+// many moved, which is never negative, and how many are left.
+func (s *Store) Lend(ctx context.Context, l quota.Loan) (moved, left float64, err error) {
+	b, err := s.LendTracked(ctx, l, quota.Tracking{}, quota.Tally{})
+	return b.Moved, b.Left, err
+}
+
+// LendTracked is Lend that also applies a tally to the bucket's estimate.
+func (s *Store) LendTracked(ctx context.Context, l quota.Loan, tracking quota.Tracking, tally quota.Tally) (quota.Balance, error) {
+	c := newCall(ctx, l.Key, "evalsha", lendSHA, 1, l.Key, l.Capacity, l.Refill/1e6, l.Want, l.Part, l.Keep,
+		tracking.Share, tracking.Regions, string(tally.Kind), tally.Amount)
+	if err := s.do(ctx, c); err != nil {
+		return quota.Balance{}, err
+	}
+	n, err := numbers(c, 5)
+	if err != nil {
+		return quota.Balance{}, err
+	}
+	b := quota.Balance{Moved: n[0], Left: n[1]}
+	if tracking.Enabled() {
+		b.Estimate = quota.Estimate{Known: true, Total: n[2], Unreported: n[3], Report: n[4]}
+	}
+	return b, nil
+}
+
+// Give removes a member from a set. Without a member it deletes the key.
+func (s *Store) Give(ctx context.Context, key, member string) error {
+	c := newCall(ctx, key, "zrem", key, member)
+	if member == "" {
+		c = newCall(ctx, key, "unlink", key) // DEL would block Redis on a long log
+	}
+	c.patient = true
+	return s.do(ctx, c)
+}
+
+// FreeNewest removes the newest entry of a sliding log and reports whether there was one.
+func (s *Store) FreeNewest(ctx context.Context, key string, window time.Duration) (bool, error) {
+	c := newCall(ctx, key, "evalsha", freeSHA, 1, key, window.Microseconds())
+	c.patient = true
+	if err := s.do(ctx, c); err != nil {
+		return false, err
+	}
+	return c.Bool()
+}

@@ -1,0 +1,73 @@
+package quota
+
+import "time"
+
+// Charge is the part of an Entry that is specific to quotas.
+type Charge struct {
+	Account Account
+	// Region names the writer if the record is new.
+	Region string
+	// Regions that may spend at the same time. The charge must fit into this fraction
+	// of what was left at Record.Agreed; with 1 it only has to fit the known total.
+	Regions int
+	// Force counts the cost even beyond the limit.
+	Force bool
+}
+
+// Receipt is the part of a Result that is specific to quotas.
+type Receipt struct {
+	// Own counts of this region's writer, including the charge.
+	Own Counts
+	// Unagreed is the spent total minus Record.Agreed.
+	Unagreed int64
+	// Created reports that the region had no record before.
+	Created bool
+}
+
+// Update changes a region's copy of a record atomically. With only an Account, it reads.
+type Update struct {
+	Account Account
+	// Region names the writer if the record is new.
+	Region string
+	// Merge is merged into the copy.
+	Merge Record
+	// Return gives units back after the merge, at most the known usage.
+	Return int64
+	// Synced and Reported note what all regions, and a coordinator, have received.
+	Synced, Reported Version
+}
+
+// Version identifies a state of one writer's counts.
+type Version struct {
+	Writer string
+	// Changes is the sum of its spent and returned units.
+	Changes int64
+}
+
+// Copy is a record as one region stores it.
+type Copy struct {
+	Account Account
+	Record  Record
+	// Version of the region's own writer.
+	Version Version
+	// Unsynced and Unreported say that other regions, or a coordinator, may lack this version.
+	Unsynced, Unreported bool
+	// Returned is how much of Update.Return was given back.
+	Returned int64
+}
+
+// RecordKeys is the Redis pattern of all keys that hold a usage record.
+const RecordKeys = "rl:*#quota:*"
+
+// Account returns the account that a quota charges at a given time.
+func (l *Limit) Account(attributes map[string]string, at time.Time) Account {
+	period := l.PeriodAt(at)
+	return Account{
+		Key: l.Key + ":" + period.Label, Meter: l.Policy.MeterName(), Customer: l.Customer(attributes),
+		Period: period.Label, Start: period.Start, End: period.End,
+		Policy: l.Policy.ID, Limit: int64(l.Capacity), Unlimited: l.Numbers.Unlimited, At: at,
+	}
+}
+
+// Empty reports whether nothing was ever spent or granted.
+func (r Record) Empty() bool { return len(r.Writers) == 0 && r.Granted == 0 }
