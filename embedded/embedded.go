@@ -33,3 +33,6 @@ func New(store regional.Store, policies []quota.Policy, reg prometheus.Registere
 	l.SetPolicies(policies)
 	return l
 }
+
+// Close returns leased tokens and stops background work. No check may follow.
+func (l Limiter) Close() { l.Limiter.Limiter.Close() }

@@ -1,13 +1,22 @@
-// Package regional decides checks.
+// Package regional decides the checks of one node.
 //
-// A limit is cut into parts that add up to it: a share for each region, kept in
-// its own store. A check takes from the region's part. When that is too small it
-// borrows what is missing from the other regions, so that a denial is a denial by
-// the world; logs, slots and tiny buckets, which cannot be cut, have a home region
-// that decides for all.
+// A check passes through these stages, each in a file of its name:
 //
-// docs/architecture.md says why the limit holds.
+//	plan      find the limits of the request, and what each is charged where
+//	charge    take the costs from the region's store, a lease or a key's home region
+//	borrow    fetch what a bucket lacks from the other regions
+//	fallback  apply onStoreFailure where a store did not answer
+//	undo      return the costs when one limit denies
+//	answer    build the verdicts, metrics and log lines
 //
-// When the store does not answer, each policy's onStoreFailure decides. When other
-// regions do not, a region has its own part.
+// check.go runs the stages. They know limits only through the algorithm interface,
+// which bucket.go, set.go and quota.go implement.
+//
+// A token bucket is divided into one part per region. No part holds more than its
+// share, and a token leaves one part before it is spent or enters another, so a lost
+// message loses tokens and never duplicates them. Sliding logs, concurrency limits and
+// very small buckets have a home region that decides alone. A quota is a record of
+// usage that all regions merge; quota_sync.go says why it cannot be overspent.
+//
+// docs/guarantees.md lists the effect of each failure.
 package regional

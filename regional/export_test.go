@@ -10,12 +10,12 @@ import (
 func (l *Limiter) SpendLeased(b *testing.B) {
 	b.Helper()
 	b.ReportAllocs()
-	p := quota.Policy{ID: "p"}
+	limit := quota.Limit{Policy: &quota.Policy{ID: "p"}, Key: "rl:{k}:p", Capacity: 1e12, Refill: 1e12}
 	b.RunParallel(func(pb *testing.PB) {
-		v := Verdict{Limit: quota.Limit{Policy: &p, Key: "rl:{k}:p", Capacity: 1e12, Refill: 1e12}}
-		v.entry = quota.Entry{Key: v.Key, Capacity: 1e12, Refill: 1e12, Cost: 1}
+		var c charge
+		l.planCharge(&c, &limit, &check{Request: Request{Cost: 1}})
 		for pb.Next() {
-			l.fromLease(b.Context(), &v)
+			l.chargeLease(b.Context(), &c)
 		}
 	})
 }

@@ -2,7 +2,6 @@ package regional_test
 
 import (
 	"context"
-	"errors"
 	"slices"
 	"sync/atomic"
 	"testing"
@@ -15,35 +14,6 @@ import (
 	"github.com/weirhq/weir/quota"
 	"github.com/weirhq/weir/regional"
 )
-
-// faulty is a store that can go away.
-type faulty struct {
-	regional.Store
-	away bool
-}
-
-func (s *faulty) Take(ctx context.Context, groups ...[]quota.Entry) ([][]quota.Result, error) {
-	if s.away {
-		return make([][]quota.Result, len(groups)), errors.New("away")
-	}
-	return s.Store.Take(ctx, groups...)
-}
-
-func (s *faulty) Lend(ctx context.Context, l quota.Loan) (moved, left float64, err error) {
-	if s.away {
-		return 0, 0, errors.New("away")
-	}
-	return s.Store.Lend(ctx, l)
-}
-
-func (s *faulty) Give(ctx context.Context, key, member string) error {
-	if s.away {
-		return errors.New("away")
-	}
-	return s.Store.Give(ctx, key, member)
-}
-
-func away(testing.TB) regional.Store { return &faulty{away: true} }
 
 // Each line was a fault once: steps on fresh regions, and how many of the last 100 checks pass.
 func TestFoundFaults(t *testing.T) {
@@ -79,9 +49,9 @@ func TestFoundFaults(t *testing.T) {
 			func(w *world, stores []*faulty) {
 				holder := check(w, "a", regional.Request{}).Holder
 				home := regional.Pick(w.names, quota.Slot(w.nodes["a"][0].Index().Resolve(of)[0].Key))
-				stores[slices.Index(w.names, home)].away = true
+				stores[slices.Index(w.names, home)].away.Store(true)
 				_ = w.nodes["a"][0].Release(context.Background(), of, holder)
-				stores[slices.Index(w.names, home)].away = false
+				stores[slices.Index(w.names, home)].away.Store(false)
 			}, "a", 1,
 		},
 		"an id on a spread limit": {
@@ -98,7 +68,7 @@ func TestFoundFaults(t *testing.T) {
 			  { id: c, key: [k], algorithm: sliding-log, limit: 120, window: 3h, onStoreFailure: local }]`,
 			func(_ *world, stores []*faulty) {
 				for _, s := range stores {
-					s.away = true
+					s.away.Store(true)
 				}
 			}, "a", 20,
 		},
@@ -118,8 +88,8 @@ func TestFoundFaults(t *testing.T) {
 			}, "b", 90,
 		},
 		"a spread limit without a store": {
-			`[{ id: a, key: [k], capacity: 120, refillPerDay: 1, subBuckets: 64, onStoreFailure: local }]`,
-			func(_ *world, stores []*faulty) { stores[0].away = true }, "a", 20,
+			`[{ id: a, key: [k], capacity: 120, refillPerDay: 1, subBuckets: 64, borrowWait: 0s, onStoreFailure: local }]`,
+			func(_ *world, stores []*faulty) { stores[0].away.Store(true) }, "a", 20,
 		},
 		"a debt of a spread limit": {
 			`[{ id: a, key: [k], capacity: 240, refillPerSecond: 24, subBuckets: 8, onStoreFailure: closed }]`,
@@ -132,7 +102,7 @@ func TestFoundFaults(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				var stores []*faulty
 				w := newWorld(t, 3, 1, func(testing.TB) regional.Store {
-					stores = append(stores, &faulty{Store: regional.NewMemory()})
+					stores = append(stores, &faulty{Memory: regional.NewMemory()})
 					return stores[len(stores)-1]
 				})
 				defer w.close()
@@ -155,13 +125,13 @@ func TestSlotsWithoutAStore(t *testing.T) {
 	policies, err := quota.Parse([]byte(`policies: [{ id: p, key: [k], algorithm: concurrency, limit: 12, lease: 30s, onStoreFailure: local }]`))
 	require.NoError(t, err)
 	synctest.Test(t, func(t *testing.T) {
-		store := &faulty{Store: regional.NewMemory()}
+		store := &faulty{Memory: regional.NewMemory()}
 		w := newWorld(t, 1, 1, func(testing.TB) regional.Store { return store })
 		defer w.close()
 		w.apply(policies...)
 		node, of := w.nodes["a"][0], attributes{"k": "1"}
 		before := w.check(t, regional.Request{Attributes: of})
-		store.away = true
+		store.away.Store(true)
 		held, err := node.Renew(t.Context(), of, before.Holder)
 		assert.True(t, held && err == nil, "nobody said that the slot is lost")
 		for range 20 {

@@ -22,7 +22,7 @@ func inWorld(t *testing.T, document string, test func(t *testing.T, w *world)) {
 	policies, err := quota.Parse([]byte(document))
 	require.NoError(t, err)
 	synctest.Test(t, func(t *testing.T) {
-		w := newWorld(t, 3, 1, inMemory)
+		w := newWorld(t, 3, 1, healthy)
 		defer w.close()
 		w.apply(policies...)
 		test(t, w)
@@ -108,7 +108,7 @@ func TestAChangedPolicyKeepsWhatIsLeft(t *testing.T) {
 
 func TestWithoutAStoreThePolicyDecides(t *testing.T) {
 	policies, err := quota.Parse([]byte(`policies:
-  - { id: local, match: { mode: local }, key: [k], capacity: 120, refillPerDay: 1, onStoreFailure: local }
+  - { id: local, match: { mode: local }, key: [k], capacity: 120, refillPerDay: 1, borrowWait: 0s, onStoreFailure: local }
   - { id: small, match: { mode: small }, key: [k], capacity: 3, refillPerDay: 1, onStoreFailure: local }
   - { id: open, match: { mode: open }, key: [k], capacity: 120, refillPerDay: 1, onStoreFailure: open }
   - { id: closed, match: { mode: closed }, key: [k], capacity: 120, refillPerDay: 1, onStoreFailure: closed }`))

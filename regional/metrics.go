@@ -1,49 +1,83 @@
 package regional
 
 import (
+	"cmp"
 	"slices"
+	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
+	"github.com/prometheus/client_golang/prometheus/promauto"
+
+	"github.com/weirhq/weir/quota"
 )
 
-// Metrics of a Limiter. Labels come from closed sets: policies and constants, never keys.
+// Metrics of a Limiter. Labels come from closed sets: policies, regions and constants, never keys.
 type Metrics struct {
-	decisions *prometheus.CounterVec
-	checks    [len(sources)]prometheus.Observer
-	questions *prometheus.CounterVec
-	flooded   prometheus.Counter
-	refused   prometheus.Counter
+	limiter  atomic.Pointer[Limiter]
+	policies *sync.Map // *policyCounts by id
+
+	checks                       [len(sources)]prometheus.Observer
+	questions, dropped           *prometheus.CounterVec
+	flooded, refused             prometheus.Counter
+	unknownOutcomes, unconfirmed prometheus.Counter
 }
 
-// sources from the quickest to the slowest. A check counts for the slowest that it needed.
-var sources = [...]string{ByLease, ByStore, ByFailure, ByHome, ByBorrowed}
+// The values of labels. Sources go from the fastest to the slowest.
+var (
+	sources        = [...]string{ByMissingKey, ByLease, ByStore, ByFailure, ByHome, ByBorrowed}
+	decisions      = [...]string{decisionAllowed: "allowed", decisionDenied: "denied", decisionShadowDenied: "shadow-denied"}
+	missingActions = [...]string{quota.MissingShare, quota.MissingSkip, quota.MissingDeny}
+)
+
+const (
+	decisionAllowed = iota
+	decisionDenied
+	decisionShadowDenied
+)
+
+// policyCounts are the counters of one policy. They are dropped when it is deleted.
+type policyCounts struct {
+	decisions   [len(decisions)][len(sources)]atomic.Int64
+	missingKeys [len(missingActions)]atomic.Int64
+}
 
 // NewMetrics registers the metrics.
 func NewMetrics(reg prometheus.Registerer) *Metrics {
+	with := promauto.With(reg)
 	m := &Metrics{
-		decisions: prometheus.NewCounterVec(prometheus.CounterOpts{
-			Name: "weir_decisions_total",
-			Help: "What each policy decided, and who decided: the store, tokens borrowed from other regions, a key's home region, or the failure mode.",
-		}, []string{"policy", "decision", "source"}),
-		questions: prometheus.NewCounterVec(prometheus.CounterOpts{
-			Name: "weir_questions_total", Help: "Questions to other regions, for tokens or for the decision of a key's home, and whether they were answered.",
+		policies: &sync.Map{},
+		questions: with.NewCounterVec(prometheus.CounterOpts{
+			Name: "weir_questions_total", Help: "Calls to other regions, by region and by whether they were answered.",
 		}, []string{"to", "result"}),
-		flooded: prometheus.NewCounter(prometheus.CounterOpts{
-			Name: "weir_questions_refused_total", Help: "Short checks that the region decided alone because too many questions were under way.",
+		flooded: with.NewCounter(prometheus.CounterOpts{
+			Name: "weir_questions_refused_total", Help: "Checks denied without borrowing because too many borrow requests were in flight.",
 		}),
-		refused: prometheus.NewCounter(prometheus.CounterOpts{
-			Name: "weir_checks_refused_total", Help: "Checks, or batches of them, that had no answer because this node was overloaded.",
+		refused: with.NewCounter(prometheus.CounterOpts{
+			Name: "weir_checks_refused_total", Help: "Checks or batches refused because the node was overloaded.",
 		}),
+		unknownOutcomes: with.NewCounter(prometheus.CounterOpts{
+			Name: "weir_quota_unknown_outcomes_total", Help: "Quota charges and returns that timed out and may or may not have been applied.",
+		}),
+		unconfirmed: with.NewCounter(prometheus.CounterOpts{
+			Name: "weir_quota_unconfirmed_total", Help: "Checks near the end of a quota that were decided without an answer from every region.",
+		}),
+		dropped: with.NewCounterVec(prometheus.CounterOpts{
+			Name: "weir_quota_dropped_total", Help: "Quota jobs dropped from a full queue. Syncs and reports are recovered by a scan; replays are lost.",
+		}, []string{"queue"}),
 	}
-	checks := prometheus.NewHistogramVec(prometheus.HistogramOpts{
+	checks := with.NewHistogramVec(prometheus.HistogramOpts{
 		Name: "weir_check_seconds", Help: "Time to decide a check, by the slowest source that it needed.",
 		Buckets: []float64{.0001, .00025, .0005, .001, .0025, .005, .01, .025, .05, .1, .25, .5, 1},
 	}, []string{"source"})
 	for i, source := range sources {
 		m.checks[i] = checks.WithLabelValues(source)
 	}
-	reg.MustRegister(m.decisions, checks, m.questions, m.flooded, m.refused)
+	for _, queue := range []string{"replay", "sync", "report"} {
+		m.dropped.WithLabelValues(queue)
+	}
+	reg.MustRegister(limiterCollector{m})
 	return m
 }
 
@@ -55,21 +89,86 @@ func (m *Metrics) asked(region string, err error) {
 	m.questions.WithLabelValues(region, result).Inc()
 }
 
-func (m *Metrics) decided(a Answer, took time.Duration) {
-	slowest := -1
-	for i := range a.Verdicts {
-		v := &a.Verdicts[i]
-		decision := "denied"
-		switch {
-		case v.Allowed:
-			decision = "allowed"
-		case v.Policy.Shadow:
-			decision = "shadow-denied"
-		}
-		m.decisions.WithLabelValues(v.Policy.ID, decision, v.Source).Inc()
-		slowest = max(slowest, slices.Index(sources[:], v.Source))
+func (m *Metrics) countsOf(policy string) *policyCounts {
+	stored, ok := m.policies.Load(policy)
+	if !ok {
+		stored, _ = m.policies.LoadOrStore(policy, &policyCounts{})
 	}
-	if slowest >= 0 { // a request that meets no policy says nothing
+	counts, _ := stored.(*policyCounts)
+	return counts
+}
+
+func (m *Metrics) missingKey(p *quota.Policy) {
+	m.countsOf(p.ID).missingKeys[slices.Index(missingActions[:], cmp.Or(p.OnMissingKey, quota.MissingShare))].Add(1)
+}
+
+func (m *Metrics) decided(verdicts []Verdict, took time.Duration) {
+	slowest := 0
+	for i := range verdicts {
+		v := &verdicts[i]
+		decision, source := decisionDenied, slices.Index(sources[:], v.Source)
+		if v.Allowed {
+			decision = decisionAllowed
+		} else if v.Policy.Shadow {
+			decision = decisionShadowDenied
+		}
+		m.countsOf(v.Policy.ID).decisions[decision][source].Add(1)
+		slowest = max(slowest, source)
+	}
+	if len(verdicts) > 0 {
 		m.checks[slowest].Observe(took.Seconds())
+	}
+}
+
+var (
+	decisionsDesc = prometheus.NewDesc("weir_decisions_total",
+		"Decisions by policy, result and source.", []string{"policy", "decision", "source"}, nil)
+	missingKeyDesc = prometheus.NewDesc("weir_missing_key_total",
+		"Checks that matched a policy and lacked one of its key attributes, by its onMissingKey.", []string{"policy", "action"}, nil)
+	skippedDesc = prometheus.NewDesc("weir_policies_skipped",
+		"Policies and overrides in force that this node cannot apply. The log names them.", nil, nil)
+	syncLagDesc = prometheus.NewDesc("weir_quota_sync_lag_seconds",
+		"Age of the oldest quota usage on this node that has not reached all regions.", nil, nil)
+	reportLagDesc = prometheus.NewDesc("weir_quota_report_lag_seconds",
+		"Age of the oldest quota usage on this node that waits to be reported to a coordinator.", nil, nil)
+)
+
+// limiterCollector exports the metrics that depend on the limiter's current state.
+type limiterCollector struct{ *Metrics }
+
+func (limiterCollector) Describe(out chan<- *prometheus.Desc) {
+	for _, desc := range []*prometheus.Desc{decisionsDesc, missingKeyDesc, skippedDesc, syncLagDesc, reportLagDesc} {
+		out <- desc
+	}
+}
+
+func (m limiterCollector) Collect(out chan<- prometheus.Metric) {
+	l := m.limiter.Load()
+	if l == nil {
+		return
+	}
+	out <- prometheus.MustNewConstMetric(skippedDesc, prometheus.GaugeValue, float64(len(l.skipped())))
+	out <- prometheus.MustNewConstMetric(syncLagDesc, prometheus.GaugeValue, max(l.quotas.syncs.lag(), l.quotas.replays.lag()).Seconds())
+	out <- prometheus.MustNewConstMetric(reportLagDesc, prometheus.GaugeValue, l.quotas.reports.lag().Seconds())
+	counter := func(desc *prometheus.Desc, n *atomic.Int64, labels ...string) {
+		if value := n.Load(); value > 0 {
+			out <- prometheus.MustNewConstMetric(desc, prometheus.CounterValue, float64(value), labels...)
+		}
+	}
+	for key := range m.policies.Range {
+		id, _ := key.(string)
+		if l.policy(id) == nil {
+			m.policies.Delete(id)
+			continue
+		}
+		counts := m.countsOf(id)
+		for d, decision := range decisions {
+			for s, source := range sources {
+				counter(decisionsDesc, &counts.decisions[d][s], id, decision, source)
+			}
+		}
+		for a, action := range missingActions {
+			counter(missingKeyDesc, &counts.missingKeys[a], id, action)
+		}
 	}
 }

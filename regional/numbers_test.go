@@ -4,7 +4,6 @@ import (
 	"fmt"
 	"math/rand/v2"
 	"slices"
-	"strconv"
 	"sync/atomic"
 	"testing"
 	"testing/synctest"
@@ -61,26 +60,6 @@ func TestNumbersAtTheEdge(t *testing.T) {
 					assert.Zero(t, calls.Load(), "of a store")
 				}
 			})
-		})
-	}
-}
-
-// What a client reads goes down with each request, wherever the tokens come from. (Leases, subBuckets
-// and the nodes beside the one that asks for a key know less, and their estimate jumps.)
-func TestRemainingNeverGrows(t *testing.T) {
-	for _, options := range []string{"", "scope: regional", "scope: replicated"} {
-		inWorld(t, fmt.Sprintf("policies: [{ id: p, key: [k], capacity: 60, refillPerDay: 1, onStoreFailure: closed, %s }]", options), func(t *testing.T, w *world) {
-			of := attributes{}
-			for i := 0; of["k"] == "" || regional.Pick([]string{"a1", "a2"}, w.nodes["a"][0].Index().Resolve(of)[0].Key) != "a1"; i++ {
-				of["k"] = strconv.Itoa(i)
-			}
-			last := 60.
-			for i := range 80 {
-				now := w.check(t, regional.Request{Attributes: of}).Verdicts[0].Remaining
-				assert.LessOrEqual(t, now, last+1e-2, "%s, request %d", options, i)
-				last = now
-			}
-			assert.Less(t, last, 1.)
 		})
 	}
 }

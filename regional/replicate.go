@@ -4,49 +4,40 @@ import (
 	"context"
 	"sync"
 	"time"
-
-	"github.com/weirhq/weir/quota"
 )
 
-// chargeAfter is how long charges for other regions are collected.
-const chargeAfter = 100 * time.Millisecond
+// replicateAfter is how long charges for other regions are collected.
+const replicateAfter = 100 * time.Millisecond
 
-// debts are what this region admitted of replicated limits and the others do not know yet.
-type debts struct {
-	mu   sync.Mutex
-	owed map[string]quota.Loan // nil while there are none
+// replicas holds what this node admitted under scope: replicated and has not sent yet.
+type replicas struct {
+	mu    sync.Mutex
+	spent map[Bucket]float64 // nil while there is nothing to send
 }
 
-// owe charges the other regions soon, once for all that happens meanwhile. What
-// is lost on the way is admitted on top.
-func (l *Limiter) owe(v *Verdict, cost float64) {
-	l.debts.mu.Lock()
-	defer l.debts.mu.Unlock()
-	if l.debts.owed == nil {
-		l.debts.owed = map[string]quota.Loan{}
-		l.work.Go(l.charge)
+// replicate charges the other regions soon, or refunds them a negative cost.
+// A charge that is lost on the way is admitted on top of the limit.
+func (l *Limiter) replicate(b Bucket, cost float64) {
+	l.replicas.mu.Lock()
+	defer l.replicas.mu.Unlock()
+	if l.replicas.spent == nil {
+		l.replicas.spent = map[Bucket]float64{}
+		l.work.Go(l.sendReplicas)
 	}
-	loan := v.loan(l.debts.owed[v.Key].Want + cost)
-	loan.Keep = -debt
-	l.debts.owed[v.Key] = loan
+	l.replicas.spent[b] += cost
 }
 
-func (l *Limiter) charge() {
-	select {
-	case <-time.After(chargeAfter):
-	case <-l.done:
-	}
-	l.debts.mu.Lock()
-	owed := l.debts.owed
-	l.debts.owed = nil
-	l.debts.mu.Unlock()
-	for _, region := range l.others(nil) {
-		for _, loan := range owed {
-			l.work.Go(func() {
-				ctx, cancel := context.WithTimeout(context.Background(), lateAnswer)
-				defer cancel()
-				_, _, _ = l.Peers.Lend(ctx, region, loan)
-			})
+func (l *Limiter) sendReplicas() {
+	l.sleep(replicateAfter)
+	l.replicas.mu.Lock()
+	spent := l.replicas.spent
+	l.replicas.spent = nil
+	l.replicas.mu.Unlock()
+	for b, cost := range spent {
+		t := Transfer{Bucket: b, Op: Replicate, Amount: cost}
+		if cost < 0 {
+			t.Op, t.Amount = Deposit, -cost
 		}
+		l.work.Go(func() { l.transferAll(context.Background(), l.otherRegions(), t) })
 	}
 }

@@ -3,121 +3,141 @@ package regional
 import (
 	"cmp"
 	"context"
+	"crypto/rand"
 	"errors"
 	"fmt"
+	"slices"
 	"time"
-
-	"golang.org/x/sync/errgroup"
 
 	"github.com/weirhq/weir/quota"
 )
 
-const (
-	// debt is how far below nothing Settle may take a bucket.
-	debt = 1e15
-	// patience with other regions where nobody's request waits.
-	patience = time.Second
-)
+// adjustmentMemory is how long the id of a Settle or Refund is recognised.
+const adjustmentMemory = 10 * time.Minute
 
-// limits of a request, as if for a check of cost 1.
-func (l *Limiter) limits(attributes map[string]string, holder string) ([]Verdict, error) {
-	index := l.index.Load()
-	if index == nil {
-		return nil, errNoPolicies
-	}
-	var all []Verdict
-	for _, limit := range index.Resolve(attributes) {
-		all = append(all, l.cut(limit, 1, holder))
-	}
-	return all, nil
+// Adjustment is a Settle or a Refund.
+type Adjustment struct {
+	// Attributes of the check.
+	Attributes map[string]string
+	// Extra is the true cost minus what the check took, for policies without a unit. Negative gives back.
+	Extra int64
+	// Extras is the same by unit.
+	Extras map[string]int64
+	// Refund says that the request does not count at all, which also frees its entry in sliding logs.
+	Refund bool
+	// ID recognises a repeat of this adjustment, in any region. Empty never does.
+	ID string
+	// CheckedAt selects the period of quotas. Zero is the current one.
+	CheckedAt time.Time
 }
 
-// Settle corrects what a check took by the difference between its estimate and
-// the true cost: more takes, into debt if need be, and less than 0 gives back.
-func (l *Limiter) Settle(ctx context.Context, attributes map[string]string, more int64) error {
-	ctx, cancel := context.WithTimeout(ctx, patience)
-	defer cancel()
-	all, err := l.limits(attributes, "")
-	for i := range all {
-		v := &all[i]
-		if v.Window > 0 || more == 0 {
-			continue // logs and slots count requests
-		}
-		loan, regions := v.loan(float64(more)), l.places(v)
-		if more < 0 {
-			l.putIn(ctx, loan, regions)
-		} else {
-			moved, _, e := l.lendTo(ctx, regions[0], loan)
-			if e != nil {
-				err = errors.Join(err, e)
-				continue
-			}
-			// What is not there is a debt of all regions, or the others would go on lending.
-			loan.Want, loan.Keep = (loan.Want-moved)/float64(len(regions)), -debt
-			for _, region := range regions {
-				if loan.Want > hair {
-					_, _, _ = l.lendTo(ctx, region, loan) // lost at worst
-				}
-			}
-		}
-		if v.Policy.Scope == quota.Replicated {
-			l.owe(v, float64(more))
-		}
+// Correction is the effect of an Adjustment on one limit.
+type Correction struct {
+	Policy *quota.Policy
+	// Extra units charged; negative for units given back.
+	Extra float64
+	// Repeated says that the id was seen before, and nothing changed.
+	Repeated bool
+}
+
+// correction changes one limit and returns the extra units charged. Its error
+// wraps quota.ErrNotApplied only if the limit is certainly unchanged.
+type correction func(ctx context.Context) (extra float64, err error)
+
+func notApplied(err error) error { return fmt.Errorf("%w: %w", quota.ErrNotApplied, err) }
+
+// partlyApplied hides that the last of several steps was not applied.
+func partlyApplied(err error) error { return errors.New("applied in part: " + err.Error()) }
+
+// ifChanged binds apply to the adjustment's amount for a policy. It returns nil if that is 0.
+func (a *Adjustment) ifChanged(p *quota.Policy, apply func(ctx context.Context, extra float64) (float64, error)) correction {
+	extra := a.Extra
+	if p.Unit != "" {
+		extra = a.Extras[p.Unit]
 	}
+	if extra == 0 {
+		return nil
+	}
+	return func(ctx context.Context) (float64, error) { return apply(ctx, float64(extra)) }
+}
+
+// Settle is Adjust for policies without a unit: more is the true cost minus the estimate.
+func (l *Limiter) Settle(ctx context.Context, attributes map[string]string, more int64) error {
+	_, err := l.Adjust(ctx, Adjustment{Attributes: attributes, Extra: more})
 	return err
 }
 
-// Reset makes the limits of a request full again in all regions, and names their policies.
-func (l *Limiter) Reset(ctx context.Context, attributes map[string]string) (policies []string, err error) {
-	ctx, cancel := context.WithTimeout(ctx, patience)
-	defer cancel()
-	all, err := l.limits(attributes, "")
-	for i := range all {
-		v := &all[i]
-		entries := []quota.Entry{{Key: v.Key}}
-		for slot := range v.Policy.SubBuckets {
-			entries = append(entries, quota.Entry{Key: quota.SubKey(v.Key, slot)})
-		}
-		for _, region := range l.Peers.Regions() {
-			if err := l.giveTo(ctx, region, entries); err != nil {
-				return policies, fmt.Errorf("reset in region %s: %w", region, err)
-			}
-		}
-		policies = append(policies, v.Policy.ID)
+// Adjust corrects what a check took, into debt if need be. Invalid input changes nothing. After
+// any other error some limits may be corrected; a repeat with the same ID corrects only the others.
+func (l *Limiter) Adjust(ctx context.Context, a Adjustment) ([]Correction, error) {
+	if a.CheckedAt.IsZero() {
+		a.CheckedAt = time.Now()
 	}
-	return policies, err
+	matching, err := l.planMatching(a.Attributes, "", a.CheckedAt)
+	if err != nil {
+		return nil, err
+	}
+	var charges []*charge
+	var steps []correction
+	for _, c := range matching {
+		step, err := algorithmOf(c.Policy).correction(l, c, &a)
+		if err != nil {
+			return nil, err
+		}
+		if step != nil {
+			charges, steps = append(charges, c), append(steps, step)
+		}
+	}
+	ctx = context.WithoutCancel(ctx) // stopping halfway would lose tokens; every call has its own timeout
+	results, errs := make([]Correction, len(charges)), make([]error, len(charges))
+	parallel(charges, func(i int, c *charge) {
+		if results[i], errs[i] = l.correctOnce(ctx, c, &a, steps[i]); errs[i] != nil {
+			errs[i] = fmt.Errorf("%w: policy %s: %s; retry with the same request_id", quota.ErrUnavailable, c.Policy.ID, errs[i].Error())
+		}
+	})
+	return results, errors.Join(errs...)
 }
 
-// Renew keeps a holder's slots for another lease, or takes them again if they ended.
-// It says no when they went to others. Without an answer of the store the holder goes on.
-func (l *Limiter) Renew(ctx context.Context, attributes map[string]string, holder string) (held bool, err error) {
-	if holder == "" {
-		return false, fmt.Errorf("%w: holder: is missing; send the one that the check's answer named", quota.ErrInvalid)
+// correctOnce applies a correction unless its id was seen before.
+func (l *Limiter) correctOnce(ctx context.Context, c *charge, a *Adjustment, apply correction) (result Correction, err error) {
+	result.Policy = c.Policy
+	if a.ID == "" {
+		result.Extra, err = apply(ctx)
+		return result, err
 	}
-	all, err := l.limits(attributes, holder)
-	held = true
-	for i := range all {
-		if v := &all[i]; v.Policy.Algorithm == quota.Concurrency {
-			l.take(ctx, []*Verdict{v})
-			held = held && (v.Allowed || v.Source == ByFailure || v.Policy.Shadow)
-		}
+	id := fmt.Sprintf("%s %t %s", c.Key, a.Refund, a.ID)
+	marker := quota.Entry{Key: quota.RequestEntry(c.Key, id).Key + "#adjusted", Capacity: 1, Window: adjustmentMemory, Cost: 1, Member: rand.Text()}
+	regions := l.Peers.Regions()
+	if c.Policy.Scope == quota.Regional {
+		regions = []string{l.Region}
 	}
-	return held, err
+	if result.Repeated, err = l.placeMarker(ctx, marker, regions, peerTimeout(c.Policy)); err == nil && !result.Repeated {
+		result.Extra, err = apply(ctx)
+	}
+	if errors.Is(err, quota.ErrNotApplied) {
+		ctx, cancel := context.WithTimeout(ctx, peerTimeout(c.Policy))
+		defer cancel()
+		parallel(regions, func(_ int, region string) { _ = l.removeIn(ctx, region, marker) })
+	}
+	return result, err
 }
 
-// Release gives a holder's slots back.
-func (l *Limiter) Release(ctx context.Context, attributes map[string]string, holder string) error {
-	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), patience)
+// placeMarker stores the marker of an adjustment in every region, so that it outlasts the loss
+// of one, and reports whether it was there. Concurrent repeats may reach the regions in different
+// orders, so for a young marker only the first region that answers counts.
+func (l *Limiter) placeMarker(ctx context.Context, marker quota.Entry, regions []string, timeout time.Duration) (seen bool, err error) {
+	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
-	all, err := l.limits(attributes, holder)
-	var slots errgroup.Group // one that is silent keeps no other
-	for i := range all {
-		if v := &all[i]; v.Policy.Algorithm == quota.Concurrency {
-			slots.Go(func() error {
-				_ = l.local.Give(ctx, v.Key, v.entry.Member) // where it is if the store did not answer
-				return l.giveTo(ctx, l.places(v)[0], []quota.Entry{v.entry})
-			})
+	results, errs := make([][]quota.Result, len(regions)), make([]error, len(regions))
+	parallel(regions, func(i int, region string) { results[i], errs[i] = l.takeIn(ctx, region, marker) })
+	first := slices.Index(errs, nil)
+	if first < 0 {
+		return false, notApplied(cmp.Or(errs...))
+	}
+	for i, r := range results {
+		if errs[i] == nil && !r[0].OK && (i == first || adjustmentMemory-r[0].Wait > timeout) {
+			return true, nil
 		}
 	}
-	return cmp.Or(slots.Wait(), err)
+	return false, nil
 }

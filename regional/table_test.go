@@ -82,6 +82,7 @@ func TestOneCustomerBesideOneCentralBucket(t *testing.T) {
 			limit.Capacity = float64(*line.policy.Capacity)
 		}
 		var all []chaos.Answer
+		var calls int64
 		synctest.Test(t, func(t *testing.T) {
 			w := newWorld(t, 3, uint64(i), inMemory)
 			w.apply(line.policy)
@@ -99,10 +100,11 @@ func TestOneCustomerBesideOneCentralBucket(t *testing.T) {
 			}
 			wg.Wait()
 			w.close()
+			calls = w.regionCalls.Load()
 		})
 		sum := chaos.Count(all)
 		wrong, used := 100*float64(sum.Wrong)/float64(sum.Checks), 100*float64(sum.Allowed)/float64(sum.Central)
-		t.Logf("%-30s %5d checks, wrong %.2f %%, waited %.1f %%, used %.1f %%", line.name, sum.Checks, wrong, 100*float64(sum.Waited)/float64(sum.Checks), used)
+		t.Logf("%-30s %5d checks, wrong %.2f %%, waited %.1f %%, used %.1f %%, calls %.2f, p99 %.0f ms", line.name, sum.Checks, wrong, 100*float64(sum.Waited)/float64(sum.Checks), used, float64(calls)/float64(sum.Checks), sum.Took(99))
 		assert.LessOrEqual(t, wrong, line.wrong, line.name)
 		assert.GreaterOrEqual(t, used, line.used, line.name)
 		assert.Zero(t, sum.Excess, line.name)

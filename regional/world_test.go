@@ -2,9 +2,9 @@ package regional_test
 
 import (
 	"context"
-	"errors"
 	"math/rand/v2"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -25,6 +25,10 @@ type world struct {
 	lose   float64       // the part of calls between regions whose question or answer is lost, and as many come late
 	random *rand.Rand
 	mu     sync.Mutex
+	// distances replaces oneWay for pairs of regions such as "ab".
+	distances map[string]time.Duration
+	// Calls between regions, and between the nodes of one.
+	regionCalls, neighbourCalls atomic.Int64
 }
 
 const nodesPerRegion = 2
@@ -71,67 +75,6 @@ func (w *world) any(region string) *regional.Limiter {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	return w.nodes[region][w.random.IntN(nodesPerRegion)]
-}
-
-var errLost = errors.New("lost")
-
-// cross is one way between regions.
-func (w *world) cross(ctx context.Context, to string) error {
-	w.mu.Lock()
-	lost, late := to == w.silent || w.random.Float64() < w.lose/2, w.random.Float64() < w.lose/2
-	delay := w.oneWay
-	if late {
-		delay += time.Duration(w.random.Int64N(int64(time.Second)))
-	}
-	w.mu.Unlock()
-	if lost {
-		<-ctx.Done()
-		return errLost
-	}
-	select {
-	case <-ctx.Done():
-	case <-time.After(delay):
-	}
-	return ctx.Err()
-}
-
-// peers is what gossip and RPCs do between real nodes.
-type peers struct {
-	w      *world
-	region string
-}
-
-func (p peers) Regions() []string { return p.w.names }
-func (p peers) Nodes() []string   { return []string{p.region + "1", p.region + "2"} }
-
-func (p peers) Borrow(ctx context.Context, node string, l quota.Loan) (regional.Borrowed, error) {
-	return p.w.nodes[p.region][node[1]-'1'].Borrow(ctx, l), nil
-}
-
-func (p peers) Lend(ctx context.Context, region string, l quota.Loan) (moved, left float64, err error) {
-	if err := p.w.cross(ctx, region); err != nil {
-		return 0, 0, err
-	}
-	moved, left, _ = p.w.any(region).Lend(ctx, l)
-	return moved, left, p.w.cross(ctx, region)
-}
-
-func (p peers) Take(ctx context.Context, region string, entries []quota.Entry) ([]quota.Result, error) {
-	if err := p.w.cross(ctx, region); err != nil {
-		return nil, err
-	}
-	results, err := p.w.any(region).Take(ctx, entries)
-	if err != nil {
-		return nil, err
-	}
-	return results, p.w.cross(ctx, region)
-}
-
-func (p peers) Give(ctx context.Context, region string, entries []quota.Entry) error {
-	if err := p.w.cross(ctx, region); err != nil {
-		return err
-	}
-	return p.w.any(region).Give(ctx, entries)
 }
 
 // play sends one customer's requests and returns the answers in the order of sending.

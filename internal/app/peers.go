@@ -10,5 +10,8 @@ import (
 
 // servePeers adds the services that other nodes call. rpc.Guard reserves them for members of the cluster.
 func servePeers(mux *http.ServeMux, limiter *regional.Limiter) {
-	mux.Handle(weirv1connect.NewPeerServiceHandler(rpc.Peer{Limiter: limiter}, rpc.Options()))
+	peer := rpc.Peer{Limiter: limiter}
+	mux.Handle(weirv1connect.NewPeerServiceHandler(peer, rpc.Options()))
+	mux.Handle(weirv1connect.NewRegionServiceHandler(peer, rpc.Options()))
+	mux.Handle(weirv1connect.NewNeighbourServiceHandler(peer, rpc.Options()))
 }

@@ -90,6 +90,6 @@ func TestUnary(t *testing.T) {
 		text, err := io.ReadAll(r.Body)
 		require.NoError(t, err)
 		require.NoError(t, r.Body.Close())
-		assert.Regexp(t, "no message|unknown field", string(text))
+		assert.Regexp(t, "unmarshal message|unknown field", string(text))
 	}
 }

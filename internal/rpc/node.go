@@ -41,9 +41,9 @@ func (n Node) Reset(ctx context.Context, m *weirv1.ResetRequest) (*weirv1.ResetR
 	if n.Record == nil || index == nil {
 		return n.Limiter.Reset(ctx, m)
 	}
-	before := n.remaining(ctx, m.GetAttributes())
+	before := n.remaining(ctx, m)
 	response, err := n.Limiter.Reset(ctx, m)
-	after := n.remaining(ctx, m.GetAttributes())
+	after := n.remaining(ctx, m)
 	attempted := response.GetPolicies()
 	if errors.Is(err, quota.ErrUnavailable) {
 		attempted = resetTargets(index, m)
@@ -79,13 +79,18 @@ func resetTargets(index *quota.Index, m *weirv1.ResetRequest) (ids []string) {
 	return ids
 }
 
-// remaining returns the state of each matching limit that can be read now.
-func (n Node) remaining(ctx context.Context, attributes map[string]string) map[string]json.RawMessage {
+// remaining returns the state of each limit of a reset that can be read now.
+func (n Node) remaining(ctx context.Context, m *weirv1.ResetRequest) map[string]json.RawMessage {
+	var look regional.Answer // a reset must not depend on it
+	if len(m.GetPolicies()) > 0 {
+		look, _ = n.Limiter.Limiter.LookPolicies(ctx, m.GetAttributes(), m.GetPolicies())
+	} else {
+		look, _ = n.Limiter.Limiter.Check(ctx, regional.Request{Attributes: m.GetAttributes(), Look: true})
+	}
 	states := map[string]json.RawMessage{}
-	look, _ := n.Limiter.Check(ctx, &weirv1.CheckRequest{Attributes: attributes, Look: true}) // a reset must not depend on it
-	for _, d := range look.GetDecisions() {
-		if d.GetSource() != regional.ByFailure {
-			states[d.GetPolicy()] = fmt.Appendf(nil, `{"remaining":%d}`, d.GetRemaining())
+	for _, v := range look.Verdicts {
+		if v.Source != regional.ByFailure {
+			states[v.Policy.ID] = fmt.Appendf(nil, `{"remaining":%d}`, int64(v.Remaining+1e-6))
 		}
 	}
 	return states

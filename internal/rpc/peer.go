@@ -3,28 +3,22 @@ package rpc
 import (
 	"context"
 	"errors"
-	"math/rand/v2"
-	"net"
-	"net/http"
+	"fmt"
+	"strings"
 	"sync"
-	"time"
-
-	"connectrpc.com/connect"
 
 	weirv1 "github.com/weirhq/weir/gen/weir/v1"
-	"github.com/weirhq/weir/gen/weir/v1/weirv1connect"
-	"github.com/weirhq/weir/internal/trace"
 	"github.com/weirhq/weir/quota"
 	"github.com/weirhq/weir/regional"
 )
 
-// Peer is PeerService: what neighbours and other regions ask of this node.
+// Peer serves the calls of other nodes: PeerService, RegionService and NeighbourService.
 type Peer struct{ Limiter *regional.Limiter }
 
 // Borrow answers a neighbour's short check.
 func (p Peer) Borrow(ctx context.Context, m *weirv1.Loan) (*weirv1.BorrowResponse, error) {
 	b := p.Limiter.Borrow(ctx, fromLoan(m))
-	return &weirv1.BorrowResponse{Granted: b.Granted, Others: b.Others, WaitMs: b.Wait.Milliseconds()}, nil
+	return &weirv1.BorrowResponse{Granted: b.Granted, Others: b.Others, WaitMs: b.Wait.Milliseconds(), Exhausted: b.Exhausted}, nil
 }
 
 // Lend moves tokens between this region's part and another region.
@@ -35,6 +29,9 @@ func (p Peer) Lend(ctx context.Context, m *weirv1.Loan) (*weirv1.LendResponse, e
 
 // Take decides limits whose home is this region.
 func (p Peer) Take(ctx context.Context, m *weirv1.TakeRequest) (*weirv1.TakeResponse, error) {
+	if len(m.GetEntries()) == 0 {
+		return nil, fmt.Errorf("%w: entries: is empty; send at least one", quota.ErrInvalid)
+	}
 	results, err := p.Limiter.Take(ctx, fromEntries(m.GetEntries()))
 	out := &weirv1.TakeResponse{}
 	for _, r := range results {
@@ -48,132 +45,68 @@ func (p Peer) Give(ctx context.Context, m *weirv1.GiveRequest) (*weirv1.GiveResp
 	return &weirv1.GiveResponse{}, p.Limiter.Give(ctx, fromEntries(m.GetEntries()))
 }
 
-// Peers asks other nodes. It implements regional.Peers.
-type Peers struct {
-	region  string
-	view    func() *regional.View
-	client  *http.Client
-	options []connect.ClientOption
-
-	mu      sync.Mutex
-	clients map[string]weirv1connect.PeerServiceClient // by URL
+// TransferLocal changes this node's local part of a bucket.
+func (p Peer) TransferLocal(ctx context.Context, m *weirv1.Transfer) (*weirv1.Level, error) {
+	return toLevel(p.Limiter.TransferLocal(ctx, fromTransfer(m))), nil
 }
 
-// NewPeers returns what the nodes of a region ask others with. View says who lives where.
-func NewPeers(region string, view func() *regional.View, secret string) *Peers {
-	transport := &http.Transport{MaxIdleConnsPerHost: 256, IdleConnTimeout: time.Minute, Proxy: http.ProxyFromEnvironment}
-	p := NewPeersOver(region, view, transport)
-	p.options = []connect.ClientOption{WithToken(secret)}
-	return p
+// Forget drops this node's cached denial of a key.
+func (p Peer) Forget(ctx context.Context, m *weirv1.ForgetRequest) (*weirv1.ForgetResponse, error) {
+	p.Limiter.Forget(ctx, regional.Notice{Key: m.GetKey(), Reset: m.GetFull()})
+	return &weirv1.ForgetResponse{}, nil
 }
 
-// NewPeersOver is NewPeers with a transport that supplies TLS and the cluster secret.
-func NewPeersOver(region string, view func() *regional.View, transport http.RoundTripper) *Peers {
-	return &Peers{
-		region: region, view: view, client: &http.Client{Transport: trace.Transport(transport)},
-		clients: map[string]weirv1connect.PeerServiceClient{},
+// Batch runs the calls of another region concurrently, so that they share the store's pipelines.
+func (p Peer) Batch(ctx context.Context, m *weirv1.BatchRequest) (*weirv1.BatchResponse, error) {
+	if n := len(m.GetCalls()); n > maxBatch {
+		return nil, fmt.Errorf("%w: calls: %d are too many for one batch; send at most %d", quota.ErrInvalid, n, maxBatch)
 	}
+	return &weirv1.BatchResponse{Results: runCalls(ctx, m.GetCalls(), p.run)}, nil
 }
 
-// Regions with living nodes.
-func (p *Peers) Regions() []string { return p.view().Regions }
-
-// Nodes of the own region.
-func (p *Peers) Nodes() []string { return p.view().Nodes[p.region] }
-
-// Borrow hands a short check to a neighbour.
-func (p *Peers) Borrow(ctx context.Context, node string, l quota.Loan) (regional.Borrowed, error) {
-	m, err := p.to(node).Borrow(ctx, toLoan(l))
-	return regional.Borrowed{Granted: m.GetGranted(), Others: m.GetOthers(), Wait: millis(m.GetWaitMs())}, err
-}
-
-// Lend asks another region for tokens, or gives some back.
-func (p *Peers) Lend(ctx context.Context, region string, l quota.Loan) (moved, left float64, err error) {
-	m, err := ask(p, region, func(c weirv1connect.PeerServiceClient) (*weirv1.LendResponse, error) { return c.Lend(ctx, toLoan(l)) })
-	return m.GetMoved(), m.GetLeft(), err
-}
-
-// Take has a key's home region decide.
-func (p *Peers) Take(ctx context.Context, region string, entries []quota.Entry) ([]quota.Result, error) {
-	m, err := ask(p, region, func(c weirv1connect.PeerServiceClient) (*weirv1.TakeResponse, error) {
-		return c.Take(ctx, &weirv1.TakeRequest{Entries: toEntries(entries)})
-	})
-	if err != nil {
-		return nil, err
+func runCalls(ctx context.Context, calls []*weirv1.RegionCall, run func(context.Context, *weirv1.RegionCall) (*weirv1.RegionResult, error)) []*weirv1.RegionResult {
+	results := make([]*weirv1.RegionResult, len(calls))
+	var wg sync.WaitGroup
+	for i, call := range calls {
+		wg.Go(func() {
+			var err error
+			if results[i], err = run(ctx, call); err != nil {
+				failure := &weirv1.CallFailure{Message: strings.ToValidUTF8(err.Error(), "?"), NotApplied: errors.Is(err, quota.ErrNotApplied)}
+				results[i] = &weirv1.RegionResult{Result: &weirv1.RegionResult_Failure{Failure: failure}}
+			}
+		})
 	}
-	results := make([]quota.Result, len(entries))
-	for i, r := range m.GetResults() {
-		results[i] = quota.Result{OK: r.GetOk(), Left: r.GetLeft(), Wait: millis(r.GetWaitMs())}
-	}
-	return results, nil
+	wg.Wait()
+	return results
 }
 
-// Give gives back what Take took, or resets.
-func (p *Peers) Give(ctx context.Context, region string, entries []quota.Entry) error {
-	_, err := ask(p, region, func(c weirv1connect.PeerServiceClient) (*weirv1.GiveResponse, error) {
-		return c.Give(ctx, &weirv1.GiveRequest{Entries: toEntries(entries)})
-	})
-	return err
-}
-
-// ask calls a node of a region, and the next one if the first does not take the
-// call: then nothing was done yet.
-func ask[T any](p *Peers, region string, call func(weirv1connect.PeerServiceClient) (T, error)) (answer T, err error) {
-	nodes := p.view().Nodes[region]
-	if len(nodes) == 0 {
-		return answer, errors.New("no living node in region " + region)
-	}
-	first := rand.IntN(len(nodes))
-	for i := range min(2, len(nodes)) {
-		answer, err = call(p.to(nodes[(first+i)%len(nodes)]))
-		var network *net.OpError
-		if !errors.As(err, &network) || network.Op != "dial" && network.Op != "proxyconnect" {
-			break
+func (p Peer) run(ctx context.Context, call *weirv1.RegionCall) (*weirv1.RegionResult, error) {
+	switch c := call.GetCall().(type) {
+	case *weirv1.RegionCall_Take:
+		m, err := p.Take(ctx, c.Take)
+		return &weirv1.RegionResult{Result: &weirv1.RegionResult_Take{Take: m}}, err
+	case *weirv1.RegionCall_Give:
+		m, err := p.Give(ctx, c.Give)
+		return &weirv1.RegionResult{Result: &weirv1.RegionResult_Give{Give: m}}, err
+	case *weirv1.RegionCall_Transfer:
+		if _, tag, _ := strings.Cut(c.Transfer.GetKey(), "rl:{"); !strings.Contains(tag, "}") || strings.Count(c.Transfer.GetKey(), "}") != 1 {
+			return nil, fmt.Errorf("%w: key: must have the form rl:{tag}:policy", quota.ErrInvalid)
 		}
+		level, err := p.Limiter.Transfer(ctx, fromTransfer(c.Transfer))
+		return &weirv1.RegionResult{Result: &weirv1.RegionResult_Level{Level: toLevel(level)}}, err
+	case *weirv1.RegionCall_FreeNewest:
+		freed, err := p.Limiter.FreeNewest(ctx, c.FreeNewest.GetKey(), millis(c.FreeNewest.GetWindowMs()))
+		return &weirv1.RegionResult{Result: &weirv1.RegionResult_Freed{Freed: freed}}, err
+	case *weirv1.RegionCall_SyncQuota:
+		record, err := p.Limiter.SyncQuota(ctx, fromUsage(c.SyncQuota))
+		return &weirv1.RegionResult{Result: &weirv1.RegionResult_Record{Record: toRecord(record)}}, err
+	case *weirv1.RegionCall_DecideQuota:
+		r := c.DecideQuota
+		d, err := p.Limiter.DecideQuota(ctx, regional.QuotaRequest{Account: fromUsage(r.GetAccount()).Account, Cost: r.GetCost(), FailClosed: r.GetFailClosed()})
+		m := &weirv1.QuotaDecision{Admitted: d.Admitted, Incomplete: d.Incomplete, Record: toRecord(d.Record)}
+		return &weirv1.RegionResult{Result: &weirv1.RegionResult_Decision{Decision: m}}, err
 	}
-	return answer, err
+	return nil, errUnknownCall
 }
 
-func (p *Peers) to(node string) weirv1connect.PeerServiceClient {
-	url := p.view().URLs[node]
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	c := p.clients[url]
-	if c == nil {
-		c = weirv1connect.NewPeerServiceClient(p.client, url, p.options...)
-		p.clients[url] = c
-	}
-	return c
-}
-
-func toLoan(l quota.Loan) *weirv1.Loan {
-	return &weirv1.Loan{Policy: l.Policy, Key: l.Key, Capacity: l.Capacity, Refill: l.Refill, Want: l.Want, Part: l.Part, Keep: l.Keep}
-}
-
-func fromLoan(m *weirv1.Loan) quota.Loan {
-	return quota.Loan{
-		Policy: m.GetPolicy(), Key: m.GetKey(), Capacity: m.GetCapacity(), Refill: m.GetRefill(),
-		Want: m.GetWant(), Part: m.GetPart(), Keep: m.GetKeep(),
-	}
-}
-
-func toEntries(entries []quota.Entry) []*weirv1.Entry {
-	out := make([]*weirv1.Entry, len(entries))
-	for i, e := range entries {
-		out[i] = &weirv1.Entry{Key: e.Key, Capacity: e.Capacity, Refill: e.Refill, WindowMs: e.Window.Milliseconds(), Cost: e.Cost, Member: e.Member}
-	}
-	return out
-}
-
-func fromEntries(entries []*weirv1.Entry) []quota.Entry {
-	out := make([]quota.Entry, len(entries))
-	for i, m := range entries {
-		out[i] = quota.Entry{Key: m.GetKey(), Capacity: m.GetCapacity(), Refill: m.GetRefill(), Window: millis(m.GetWindowMs()), Cost: m.GetCost(), Member: m.GetMember()}
-	}
-	return out
-}
-
-func millis(ms int64) time.Duration { return time.Duration(ms) * time.Millisecond }
-
-// ceilMillis rounds up: who waits so long is not early.
-func ceilMillis(d time.Duration) int64 { return int64((d + time.Millisecond - 1) / time.Millisecond) }
+var errUnknownCall = fmt.Errorf("%w: the node does not know this call; upgrade it", quota.ErrNotApplied)

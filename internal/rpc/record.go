@@ -29,6 +29,9 @@ func toUsage(u quota.Usage) *weirv1.QuotaUsage {
 		Key: a.Key, Meter: a.Meter, Customer: a.Customer, Period: a.Period,
 		Policy: a.Policy, Limit: a.Limit, Unlimited: a.Unlimited, Record: toRecord(u.Record), Denied: u.Denied,
 	}
+	if !a.At.IsZero() {
+		m.At = timestamppb.New(a.At)
+	}
 	if !a.End.IsZero() {
 		m.Start, m.End = timestamppb.New(a.Start), timestamppb.New(a.End)
 	}
@@ -39,6 +42,9 @@ func fromUsage(m *weirv1.QuotaUsage) quota.Usage {
 	a := quota.Account{
 		Key: m.GetKey(), Meter: m.GetMeter(), Customer: m.GetCustomer(), Period: m.GetPeriod(),
 		Policy: m.GetPolicy(), Limit: m.GetLimit(), Unlimited: m.GetUnlimited(),
+	}
+	if m.GetAt() != nil {
+		a.At = m.GetAt().AsTime()
 	}
 	if m.GetEnd() != nil {
 		a.Start, a.End = m.GetStart().AsTime(), m.GetEnd().AsTime()

@@ -321,7 +321,7 @@ type Decision struct {
 	Remaining int64 `protobuf:"varint,4,opt,name=remaining,proto3" json:"remaining,omitempty"`
 	// Retry after is the wait until the cost fits.
 	RetryAfterMs int64 `protobuf:"varint,5,opt,name=retry_after_ms,json=retryAfterMs,proto3" json:"retry_after_ms,omitempty"`
-	// Source is who decided: "store", "borrowed", "home", "lease" or "failure-mode".
+	// Source is who decided: "store", "borrowed", "home", "lease", "failure-mode" or "missing-key".
 	Source string `protobuf:"bytes,6,opt,name=source,proto3" json:"source,omitempty"`
 	// Shadow policies are reported and not enforced.
 	Shadow bool `protobuf:"varint,7,opt,name=shadow,proto3" json:"shadow,omitempty"`
@@ -340,7 +340,9 @@ type Decision struct {
 	// Window of the rate; absent for concurrency limits and lifetime credits.
 	WindowMs int64 `protobuf:"varint,14,opt,name=window_ms,json=windowMs,proto3" json:"window_ms,omitempty"`
 	// Reset is the parameter t of the RateLimit header.
-	ResetMs       int64 `protobuf:"varint,15,opt,name=reset_ms,json=resetMs,proto3" json:"reset_ms,omitempty"`
+	ResetMs int64 `protobuf:"varint,15,opt,name=reset_ms,json=resetMs,proto3" json:"reset_ms,omitempty"`
+	// Unlimited is true for a quota that counts this customer without a limit; limit and remaining are then 0.
+	Unlimited     bool `protobuf:"varint,16,opt,name=unlimited,proto3" json:"unlimited,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -480,6 +482,13 @@ func (x *Decision) GetResetMs() int64 {
 	return 0
 }
 
+func (x *Decision) GetUnlimited() bool {
+	if x != nil {
+		return x.Unlimited
+	}
+	return false
+}
+
 // RegionPart is the state of one limit in one region.
 type RegionPart struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -487,8 +496,10 @@ type RegionPart struct {
 	Region string `protobuf:"bytes,1,opt,name=region,proto3" json:"region,omitempty"`
 	// Answered is false when the region or its Redis did not answer. Always present.
 	Answered *bool `protobuf:"varint,2,opt,name=answered,proto3,oneof" json:"answered,omitempty"`
-	// Remaining in this region; negative for a debt. Absent when the region did not answer.
-	Remaining     *float64 `protobuf:"fixed64,3,opt,name=remaining,proto3,oneof" json:"remaining,omitempty"`
+	// Remaining in this region's part of a rate limit; negative for a debt. Absent when the region did not answer.
+	Remaining *float64 `protobuf:"fixed64,3,opt,name=remaining,proto3,oneof" json:"remaining,omitempty"`
+	// Used is what the region has charged to a quota, as far as is known.
+	Used          *int64 `protobuf:"varint,4,opt,name=used,proto3,oneof" json:"used,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -540,6 +551,13 @@ func (x *RegionPart) GetAnswered() bool {
 func (x *RegionPart) GetRemaining() float64 {
 	if x != nil && x.Remaining != nil {
 		return *x.Remaining
+	}
+	return 0
+}
+
+func (x *RegionPart) GetUsed() int64 {
+	if x != nil && x.Used != nil {
+		return *x.Used
 	}
 	return 0
 }
@@ -1575,7 +1593,7 @@ const file_weir_v1_limiter_proto_rawDesc = "" +
 	"\b_allowed\"2\n" +
 	"\x06Header\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x14\n" +
-	"\x05value\x18\x02 \x01(\tR\x05value\"\xb1\x03\n" +
+	"\x05value\x18\x02 \x01(\tR\x05value\"\xcf\x03\n" +
 	"\bDecision\x12\x16\n" +
 	"\x06policy\x18\x01 \x01(\tR\x06policy\x12\x1d\n" +
 	"\aallowed\x18\x02 \x01(\bH\x00R\aallowed\x88\x01\x01\x12\x14\n" +
@@ -1593,17 +1611,20 @@ const file_weir_v1_limiter_proto_rawDesc = "" +
 	"missingKey\x12\x12\n" +
 	"\x04rate\x18\r \x01(\x03R\x04rate\x12\x1b\n" +
 	"\twindow_ms\x18\x0e \x01(\x03R\bwindowMs\x12\x19\n" +
-	"\breset_ms\x18\x0f \x01(\x03R\aresetMsB\n" +
+	"\breset_ms\x18\x0f \x01(\x03R\aresetMs\x12\x1c\n" +
+	"\tunlimited\x18\x10 \x01(\bR\tunlimitedB\n" +
 	"\n" +
-	"\b_allowed\"\x83\x01\n" +
+	"\b_allowed\"\xa5\x01\n" +
 	"\n" +
 	"RegionPart\x12\x16\n" +
 	"\x06region\x18\x01 \x01(\tR\x06region\x12\x1f\n" +
 	"\banswered\x18\x02 \x01(\bH\x00R\banswered\x88\x01\x01\x12!\n" +
-	"\tremaining\x18\x03 \x01(\x01H\x01R\tremaining\x88\x01\x01B\v\n" +
+	"\tremaining\x18\x03 \x01(\x01H\x01R\tremaining\x88\x01\x01\x12\x17\n" +
+	"\x04used\x18\x04 \x01(\x03H\x02R\x04used\x88\x01\x01B\v\n" +
 	"\t_answeredB\f\n" +
 	"\n" +
-	"_remaining\"B\n" +
+	"_remainingB\a\n" +
+	"\x05_used\"B\n" +
 	"\x11CheckBatchRequest\x12-\n" +
 	"\x06checks\x18\x01 \x03(\v2\x15.weir.v1.CheckRequestR\x06checks\"D\n" +
 	"\x12CheckBatchResponse\x12.\n" +

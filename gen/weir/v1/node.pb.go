@@ -19,6 +19,71 @@ const (
 	_ = protoimpl.EnforceVersion(protoimpl.MaxVersion - 20)
 )
 
+// TransferOp is regional.Op.
+type TransferOp int32
+
+const (
+	TransferOp_TRANSFER_OP_UNSPECIFIED TransferOp = 0
+	TransferOp_TRANSFER_OP_READ        TransferOp = 1
+	TransferOp_TRANSFER_OP_WITHDRAW    TransferOp = 2
+	TransferOp_TRANSFER_OP_DEPOSIT     TransferOp = 3
+	TransferOp_TRANSFER_OP_DEBIT       TransferOp = 4
+	TransferOp_TRANSFER_OP_REPLICATE   TransferOp = 5
+	TransferOp_TRANSFER_OP_REPORT      TransferOp = 6
+	TransferOp_TRANSFER_OP_CREDIT      TransferOp = 7
+)
+
+// Enum value maps for TransferOp.
+var (
+	TransferOp_name = map[int32]string{
+		0: "TRANSFER_OP_UNSPECIFIED",
+		1: "TRANSFER_OP_READ",
+		2: "TRANSFER_OP_WITHDRAW",
+		3: "TRANSFER_OP_DEPOSIT",
+		4: "TRANSFER_OP_DEBIT",
+		5: "TRANSFER_OP_REPLICATE",
+		6: "TRANSFER_OP_REPORT",
+		7: "TRANSFER_OP_CREDIT",
+	}
+	TransferOp_value = map[string]int32{
+		"TRANSFER_OP_UNSPECIFIED": 0,
+		"TRANSFER_OP_READ":        1,
+		"TRANSFER_OP_WITHDRAW":    2,
+		"TRANSFER_OP_DEPOSIT":     3,
+		"TRANSFER_OP_DEBIT":       4,
+		"TRANSFER_OP_REPLICATE":   5,
+		"TRANSFER_OP_REPORT":      6,
+		"TRANSFER_OP_CREDIT":      7,
+	}
+)
+
+func (x TransferOp) Enum() *TransferOp {
+	p := new(TransferOp)
+	*p = x
+	return p
+}
+
+func (x TransferOp) String() string {
+	return protoimpl.X.EnumStringOf(x.Descriptor(), protoreflect.EnumNumber(x))
+}
+
+func (TransferOp) Descriptor() protoreflect.EnumDescriptor {
+	return file_weir_v1_node_proto_enumTypes[0].Descriptor()
+}
+
+func (TransferOp) Type() protoreflect.EnumType {
+	return &file_weir_v1_node_proto_enumTypes[0]
+}
+
+func (x TransferOp) Number() protoreflect.EnumNumber {
+	return protoreflect.EnumNumber(x)
+}
+
+// Deprecated: Use TransferOp.Descriptor instead.
+func (TransferOp) EnumDescriptor() ([]byte, []int) {
+	return file_weir_v1_node_proto_rawDescGZIP(), []int{0}
+}
+
 // FollowRequest says who asks.
 type FollowRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -338,7 +403,9 @@ type BorrowResponse struct {
 	// Others is what the other regions have left, an estimate.
 	Others float64 `protobuf:"fixed64,2,opt,name=others,proto3" json:"others,omitempty"`
 	// Wait is how long the region denies by itself.
-	WaitMs        int64 `protobuf:"varint,3,opt,name=wait_ms,json=waitMs,proto3" json:"wait_ms,omitempty"`
+	WaitMs int64 `protobuf:"varint,3,opt,name=wait_ms,json=waitMs,proto3" json:"wait_ms,omitempty"`
+	// Exhausted says that the regions together had too little.
+	Exhausted     bool `protobuf:"varint,4,opt,name=exhausted,proto3" json:"exhausted,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -392,6 +459,13 @@ func (x *BorrowResponse) GetWaitMs() int64 {
 		return x.WaitMs
 	}
 	return 0
+}
+
+func (x *BorrowResponse) GetExhausted() bool {
+	if x != nil {
+		return x.Exhausted
+	}
+	return false
 }
 
 // LendResponse says what moved.
@@ -779,11 +853,892 @@ func (*GiveResponse) Descriptor() ([]byte, []int) {
 	return file_weir_v1_node_proto_rawDescGZIP(), []int{12}
 }
 
+// BatchRequest holds up to 1000 calls.
+type BatchRequest struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// Calls to run.
+	Calls         []*RegionCall `protobuf:"bytes,1,rep,name=calls,proto3" json:"calls,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *BatchRequest) Reset() {
+	*x = BatchRequest{}
+	mi := &file_weir_v1_node_proto_msgTypes[13]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *BatchRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*BatchRequest) ProtoMessage() {}
+
+func (x *BatchRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_weir_v1_node_proto_msgTypes[13]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use BatchRequest.ProtoReflect.Descriptor instead.
+func (*BatchRequest) Descriptor() ([]byte, []int) {
+	return file_weir_v1_node_proto_rawDescGZIP(), []int{13}
+}
+
+func (x *BatchRequest) GetCalls() []*RegionCall {
+	if x != nil {
+		return x.Calls
+	}
+	return nil
+}
+
+// BatchResponse has one result per call.
+type BatchResponse struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// Results in the order of the calls.
+	Results       []*RegionResult `protobuf:"bytes,1,rep,name=results,proto3" json:"results,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *BatchResponse) Reset() {
+	*x = BatchResponse{}
+	mi := &file_weir_v1_node_proto_msgTypes[14]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *BatchResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*BatchResponse) ProtoMessage() {}
+
+func (x *BatchResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_weir_v1_node_proto_msgTypes[14]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use BatchResponse.ProtoReflect.Descriptor instead.
+func (*BatchResponse) Descriptor() ([]byte, []int) {
+	return file_weir_v1_node_proto_rawDescGZIP(), []int{14}
+}
+
+func (x *BatchResponse) GetResults() []*RegionResult {
+	if x != nil {
+		return x.Results
+	}
+	return nil
+}
+
+// RegionCall is a call to the method of regional.Limiter with the same name.
+type RegionCall struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// Types that are valid to be assigned to Call:
+	//
+	//	*RegionCall_Take
+	//	*RegionCall_Give
+	//	*RegionCall_Transfer
+	//	*RegionCall_FreeNewest
+	//	*RegionCall_SyncQuota
+	//	*RegionCall_DecideQuota
+	Call          isRegionCall_Call `protobuf_oneof:"call"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *RegionCall) Reset() {
+	*x = RegionCall{}
+	mi := &file_weir_v1_node_proto_msgTypes[15]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *RegionCall) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*RegionCall) ProtoMessage() {}
+
+func (x *RegionCall) ProtoReflect() protoreflect.Message {
+	mi := &file_weir_v1_node_proto_msgTypes[15]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use RegionCall.ProtoReflect.Descriptor instead.
+func (*RegionCall) Descriptor() ([]byte, []int) {
+	return file_weir_v1_node_proto_rawDescGZIP(), []int{15}
+}
+
+func (x *RegionCall) GetCall() isRegionCall_Call {
+	if x != nil {
+		return x.Call
+	}
+	return nil
+}
+
+func (x *RegionCall) GetTake() *TakeRequest {
+	if x != nil {
+		if x, ok := x.Call.(*RegionCall_Take); ok {
+			return x.Take
+		}
+	}
+	return nil
+}
+
+func (x *RegionCall) GetGive() *GiveRequest {
+	if x != nil {
+		if x, ok := x.Call.(*RegionCall_Give); ok {
+			return x.Give
+		}
+	}
+	return nil
+}
+
+func (x *RegionCall) GetTransfer() *Transfer {
+	if x != nil {
+		if x, ok := x.Call.(*RegionCall_Transfer); ok {
+			return x.Transfer
+		}
+	}
+	return nil
+}
+
+func (x *RegionCall) GetFreeNewest() *Entry {
+	if x != nil {
+		if x, ok := x.Call.(*RegionCall_FreeNewest); ok {
+			return x.FreeNewest
+		}
+	}
+	return nil
+}
+
+func (x *RegionCall) GetSyncQuota() *QuotaUsage {
+	if x != nil {
+		if x, ok := x.Call.(*RegionCall_SyncQuota); ok {
+			return x.SyncQuota
+		}
+	}
+	return nil
+}
+
+func (x *RegionCall) GetDecideQuota() *QuotaRequest {
+	if x != nil {
+		if x, ok := x.Call.(*RegionCall_DecideQuota); ok {
+			return x.DecideQuota
+		}
+	}
+	return nil
+}
+
+type isRegionCall_Call interface {
+	isRegionCall_Call()
+}
+
+type RegionCall_Take struct {
+	// Take decides at a key's home region.
+	Take *TakeRequest `protobuf:"bytes,1,opt,name=take,proto3,oneof"`
+}
+
+type RegionCall_Give struct {
+	// Give removes members from sets, or resets keys.
+	Give *GiveRequest `protobuf:"bytes,2,opt,name=give,proto3,oneof"`
+}
+
+type RegionCall_Transfer struct {
+	// Transfer changes or reads the region's part of a bucket.
+	Transfer *Transfer `protobuf:"bytes,3,opt,name=transfer,proto3,oneof"`
+}
+
+type RegionCall_FreeNewest struct {
+	// Free newest refunds an entry of a sliding log.
+	FreeNewest *Entry `protobuf:"bytes,4,opt,name=free_newest,json=freeNewest,proto3,oneof"`
+}
+
+type RegionCall_SyncQuota struct {
+	// Sync quota merges a usage record.
+	SyncQuota *QuotaUsage `protobuf:"bytes,5,opt,name=sync_quota,json=syncQuota,proto3,oneof"`
+}
+
+type RegionCall_DecideQuota struct {
+	// Decide quota decides a check near the end of a quota.
+	DecideQuota *QuotaRequest `protobuf:"bytes,6,opt,name=decide_quota,json=decideQuota,proto3,oneof"`
+}
+
+func (*RegionCall_Take) isRegionCall_Call() {}
+
+func (*RegionCall_Give) isRegionCall_Call() {}
+
+func (*RegionCall_Transfer) isRegionCall_Call() {}
+
+func (*RegionCall_FreeNewest) isRegionCall_Call() {}
+
+func (*RegionCall_SyncQuota) isRegionCall_Call() {}
+
+func (*RegionCall_DecideQuota) isRegionCall_Call() {}
+
+// RegionResult answers a RegionCall.
+type RegionResult struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// Types that are valid to be assigned to Result:
+	//
+	//	*RegionResult_Take
+	//	*RegionResult_Give
+	//	*RegionResult_Level
+	//	*RegionResult_Freed
+	//	*RegionResult_Record
+	//	*RegionResult_Decision
+	//	*RegionResult_Failure
+	Result        isRegionResult_Result `protobuf_oneof:"result"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *RegionResult) Reset() {
+	*x = RegionResult{}
+	mi := &file_weir_v1_node_proto_msgTypes[16]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *RegionResult) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*RegionResult) ProtoMessage() {}
+
+func (x *RegionResult) ProtoReflect() protoreflect.Message {
+	mi := &file_weir_v1_node_proto_msgTypes[16]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use RegionResult.ProtoReflect.Descriptor instead.
+func (*RegionResult) Descriptor() ([]byte, []int) {
+	return file_weir_v1_node_proto_rawDescGZIP(), []int{16}
+}
+
+func (x *RegionResult) GetResult() isRegionResult_Result {
+	if x != nil {
+		return x.Result
+	}
+	return nil
+}
+
+func (x *RegionResult) GetTake() *TakeResponse {
+	if x != nil {
+		if x, ok := x.Result.(*RegionResult_Take); ok {
+			return x.Take
+		}
+	}
+	return nil
+}
+
+func (x *RegionResult) GetGive() *GiveResponse {
+	if x != nil {
+		if x, ok := x.Result.(*RegionResult_Give); ok {
+			return x.Give
+		}
+	}
+	return nil
+}
+
+func (x *RegionResult) GetLevel() *Level {
+	if x != nil {
+		if x, ok := x.Result.(*RegionResult_Level); ok {
+			return x.Level
+		}
+	}
+	return nil
+}
+
+func (x *RegionResult) GetFreed() bool {
+	if x != nil {
+		if x, ok := x.Result.(*RegionResult_Freed); ok {
+			return x.Freed
+		}
+	}
+	return false
+}
+
+func (x *RegionResult) GetRecord() *QuotaRecord {
+	if x != nil {
+		if x, ok := x.Result.(*RegionResult_Record); ok {
+			return x.Record
+		}
+	}
+	return nil
+}
+
+func (x *RegionResult) GetDecision() *QuotaDecision {
+	if x != nil {
+		if x, ok := x.Result.(*RegionResult_Decision); ok {
+			return x.Decision
+		}
+	}
+	return nil
+}
+
+func (x *RegionResult) GetFailure() *CallFailure {
+	if x != nil {
+		if x, ok := x.Result.(*RegionResult_Failure); ok {
+			return x.Failure
+		}
+	}
+	return nil
+}
+
+type isRegionResult_Result interface {
+	isRegionResult_Result()
+}
+
+type RegionResult_Take struct {
+	// Answer to take.
+	Take *TakeResponse `protobuf:"bytes,1,opt,name=take,proto3,oneof"`
+}
+
+type RegionResult_Give struct {
+	// Answer to give.
+	Give *GiveResponse `protobuf:"bytes,2,opt,name=give,proto3,oneof"`
+}
+
+type RegionResult_Level struct {
+	// Answer to transfer.
+	Level *Level `protobuf:"bytes,3,opt,name=level,proto3,oneof"`
+}
+
+type RegionResult_Freed struct {
+	// Answer to free_newest.
+	Freed bool `protobuf:"varint,4,opt,name=freed,proto3,oneof"`
+}
+
+type RegionResult_Record struct {
+	// Answer to sync_quota.
+	Record *QuotaRecord `protobuf:"bytes,5,opt,name=record,proto3,oneof"`
+}
+
+type RegionResult_Decision struct {
+	// Answer to decide_quota.
+	Decision *QuotaDecision `protobuf:"bytes,6,opt,name=decision,proto3,oneof"`
+}
+
+type RegionResult_Failure struct {
+	// Failure of the call.
+	Failure *CallFailure `protobuf:"bytes,7,opt,name=failure,proto3,oneof"`
+}
+
+func (*RegionResult_Take) isRegionResult_Result() {}
+
+func (*RegionResult_Give) isRegionResult_Result() {}
+
+func (*RegionResult_Level) isRegionResult_Result() {}
+
+func (*RegionResult_Freed) isRegionResult_Result() {}
+
+func (*RegionResult_Record) isRegionResult_Result() {}
+
+func (*RegionResult_Decision) isRegionResult_Result() {}
+
+func (*RegionResult_Failure) isRegionResult_Result() {}
+
+// CallFailure is the error of one call in a batch.
+type CallFailure struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// Message for logs.
+	Message string `protobuf:"bytes,1,opt,name=message,proto3" json:"message,omitempty"`
+	// Not applied says that the call certainly changed nothing.
+	NotApplied    bool `protobuf:"varint,2,opt,name=not_applied,json=notApplied,proto3" json:"not_applied,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *CallFailure) Reset() {
+	*x = CallFailure{}
+	mi := &file_weir_v1_node_proto_msgTypes[17]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *CallFailure) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*CallFailure) ProtoMessage() {}
+
+func (x *CallFailure) ProtoReflect() protoreflect.Message {
+	mi := &file_weir_v1_node_proto_msgTypes[17]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use CallFailure.ProtoReflect.Descriptor instead.
+func (*CallFailure) Descriptor() ([]byte, []int) {
+	return file_weir_v1_node_proto_rawDescGZIP(), []int{17}
+}
+
+func (x *CallFailure) GetMessage() string {
+	if x != nil {
+		return x.Message
+	}
+	return ""
+}
+
+func (x *CallFailure) GetNotApplied() bool {
+	if x != nil {
+		return x.NotApplied
+	}
+	return false
+}
+
+// Transfer is regional.Transfer, with the numbers of the whole limit.
+type Transfer struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// Policy whose share scales the numbers.
+	Policy string `protobuf:"bytes,1,opt,name=policy,proto3" json:"policy,omitempty"`
+	// Key in the store.
+	Key string `protobuf:"bytes,2,opt,name=key,proto3" json:"key,omitempty"`
+	// Capacity in tokens.
+	Capacity float64 `protobuf:"fixed64,3,opt,name=capacity,proto3" json:"capacity,omitempty"`
+	// Refill in tokens per second.
+	Refill float64 `protobuf:"fixed64,4,opt,name=refill,proto3" json:"refill,omitempty"`
+	// Operation to apply.
+	Op TransferOp `protobuf:"varint,5,opt,name=op,proto3,enum=weir.v1.TransferOp" json:"op,omitempty"`
+	// Amount in tokens.
+	Amount float64 `protobuf:"fixed64,6,opt,name=amount,proto3" json:"amount,omitempty"`
+	// Fraction of the part that a withdrawal takes at least.
+	Fraction float64 `protobuf:"fixed64,7,opt,name=fraction,proto3" json:"fraction,omitempty"`
+	// Keep is the level that a withdrawal leaves.
+	Keep float64 `protobuf:"fixed64,8,opt,name=keep,proto3" json:"keep,omitempty"`
+	// Use local permits the nodes' local parts when the store fails.
+	UseLocal      bool `protobuf:"varint,9,opt,name=use_local,json=useLocal,proto3" json:"use_local,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Transfer) Reset() {
+	*x = Transfer{}
+	mi := &file_weir_v1_node_proto_msgTypes[18]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Transfer) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Transfer) ProtoMessage() {}
+
+func (x *Transfer) ProtoReflect() protoreflect.Message {
+	mi := &file_weir_v1_node_proto_msgTypes[18]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Transfer.ProtoReflect.Descriptor instead.
+func (*Transfer) Descriptor() ([]byte, []int) {
+	return file_weir_v1_node_proto_rawDescGZIP(), []int{18}
+}
+
+func (x *Transfer) GetPolicy() string {
+	if x != nil {
+		return x.Policy
+	}
+	return ""
+}
+
+func (x *Transfer) GetKey() string {
+	if x != nil {
+		return x.Key
+	}
+	return ""
+}
+
+func (x *Transfer) GetCapacity() float64 {
+	if x != nil {
+		return x.Capacity
+	}
+	return 0
+}
+
+func (x *Transfer) GetRefill() float64 {
+	if x != nil {
+		return x.Refill
+	}
+	return 0
+}
+
+func (x *Transfer) GetOp() TransferOp {
+	if x != nil {
+		return x.Op
+	}
+	return TransferOp_TRANSFER_OP_UNSPECIFIED
+}
+
+func (x *Transfer) GetAmount() float64 {
+	if x != nil {
+		return x.Amount
+	}
+	return 0
+}
+
+func (x *Transfer) GetFraction() float64 {
+	if x != nil {
+		return x.Fraction
+	}
+	return 0
+}
+
+func (x *Transfer) GetKeep() float64 {
+	if x != nil {
+		return x.Keep
+	}
+	return 0
+}
+
+func (x *Transfer) GetUseLocal() bool {
+	if x != nil {
+		return x.UseLocal
+	}
+	return false
+}
+
+// Level is regional.Level.
+type Level struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// Moved tokens.
+	Moved float64 `protobuf:"fixed64,1,opt,name=moved,proto3" json:"moved,omitempty"`
+	// Left in the part; negative for a debt.
+	Left float64 `protobuf:"fixed64,2,opt,name=left,proto3" json:"left,omitempty"`
+	// Share of the limit that the part holds.
+	Share float64 `protobuf:"fixed64,3,opt,name=share,proto3" json:"share,omitempty"`
+	// Unreported is what the region has spent and not yet reported.
+	Unreported    float64 `protobuf:"fixed64,4,opt,name=unreported,proto3" json:"unreported,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Level) Reset() {
+	*x = Level{}
+	mi := &file_weir_v1_node_proto_msgTypes[19]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Level) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Level) ProtoMessage() {}
+
+func (x *Level) ProtoReflect() protoreflect.Message {
+	mi := &file_weir_v1_node_proto_msgTypes[19]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Level.ProtoReflect.Descriptor instead.
+func (*Level) Descriptor() ([]byte, []int) {
+	return file_weir_v1_node_proto_rawDescGZIP(), []int{19}
+}
+
+func (x *Level) GetMoved() float64 {
+	if x != nil {
+		return x.Moved
+	}
+	return 0
+}
+
+func (x *Level) GetLeft() float64 {
+	if x != nil {
+		return x.Left
+	}
+	return 0
+}
+
+func (x *Level) GetShare() float64 {
+	if x != nil {
+		return x.Share
+	}
+	return 0
+}
+
+func (x *Level) GetUnreported() float64 {
+	if x != nil {
+		return x.Unreported
+	}
+	return 0
+}
+
+// QuotaRequest is regional.QuotaRequest.
+type QuotaRequest struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// Account to charge; its record is empty.
+	Account *QuotaUsage `protobuf:"bytes,1,opt,name=account,proto3" json:"account,omitempty"`
+	// Cost in units.
+	Cost int64 `protobuf:"varint,2,opt,name=cost,proto3" json:"cost,omitempty"`
+	// Fail closed denies the check when a region does not answer.
+	FailClosed    bool `protobuf:"varint,3,opt,name=fail_closed,json=failClosed,proto3" json:"fail_closed,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *QuotaRequest) Reset() {
+	*x = QuotaRequest{}
+	mi := &file_weir_v1_node_proto_msgTypes[20]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *QuotaRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*QuotaRequest) ProtoMessage() {}
+
+func (x *QuotaRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_weir_v1_node_proto_msgTypes[20]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use QuotaRequest.ProtoReflect.Descriptor instead.
+func (*QuotaRequest) Descriptor() ([]byte, []int) {
+	return file_weir_v1_node_proto_rawDescGZIP(), []int{20}
+}
+
+func (x *QuotaRequest) GetAccount() *QuotaUsage {
+	if x != nil {
+		return x.Account
+	}
+	return nil
+}
+
+func (x *QuotaRequest) GetCost() int64 {
+	if x != nil {
+		return x.Cost
+	}
+	return 0
+}
+
+func (x *QuotaRequest) GetFailClosed() bool {
+	if x != nil {
+		return x.FailClosed
+	}
+	return false
+}
+
+// QuotaDecision is regional.QuotaDecision.
+type QuotaDecision struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// Admitted says that the cost is charged.
+	Admitted bool `protobuf:"varint,1,opt,name=admitted,proto3" json:"admitted,omitempty"`
+	// Incomplete says that a region did not answer.
+	Incomplete bool `protobuf:"varint,2,opt,name=incomplete,proto3" json:"incomplete,omitempty"`
+	// Record as the home region knows it.
+	Record        *QuotaRecord `protobuf:"bytes,3,opt,name=record,proto3" json:"record,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *QuotaDecision) Reset() {
+	*x = QuotaDecision{}
+	mi := &file_weir_v1_node_proto_msgTypes[21]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *QuotaDecision) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*QuotaDecision) ProtoMessage() {}
+
+func (x *QuotaDecision) ProtoReflect() protoreflect.Message {
+	mi := &file_weir_v1_node_proto_msgTypes[21]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use QuotaDecision.ProtoReflect.Descriptor instead.
+func (*QuotaDecision) Descriptor() ([]byte, []int) {
+	return file_weir_v1_node_proto_rawDescGZIP(), []int{21}
+}
+
+func (x *QuotaDecision) GetAdmitted() bool {
+	if x != nil {
+		return x.Admitted
+	}
+	return false
+}
+
+func (x *QuotaDecision) GetIncomplete() bool {
+	if x != nil {
+		return x.Incomplete
+	}
+	return false
+}
+
+func (x *QuotaDecision) GetRecord() *QuotaRecord {
+	if x != nil {
+		return x.Record
+	}
+	return nil
+}
+
+// ForgetRequest is regional.Notice.
+type ForgetRequest struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// Key in the store.
+	Key string `protobuf:"bytes,1,opt,name=key,proto3" json:"key,omitempty"`
+	// Full says that the limit was reset.
+	Full          bool `protobuf:"varint,2,opt,name=full,proto3" json:"full,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ForgetRequest) Reset() {
+	*x = ForgetRequest{}
+	mi := &file_weir_v1_node_proto_msgTypes[22]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ForgetRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ForgetRequest) ProtoMessage() {}
+
+func (x *ForgetRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_weir_v1_node_proto_msgTypes[22]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ForgetRequest.ProtoReflect.Descriptor instead.
+func (*ForgetRequest) Descriptor() ([]byte, []int) {
+	return file_weir_v1_node_proto_rawDescGZIP(), []int{22}
+}
+
+func (x *ForgetRequest) GetKey() string {
+	if x != nil {
+		return x.Key
+	}
+	return ""
+}
+
+func (x *ForgetRequest) GetFull() bool {
+	if x != nil {
+		return x.Full
+	}
+	return false
+}
+
+// ForgetResponse confirms.
+type ForgetResponse struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ForgetResponse) Reset() {
+	*x = ForgetResponse{}
+	mi := &file_weir_v1_node_proto_msgTypes[23]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ForgetResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ForgetResponse) ProtoMessage() {}
+
+func (x *ForgetResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_weir_v1_node_proto_msgTypes[23]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ForgetResponse.ProtoReflect.Descriptor instead.
+func (*ForgetResponse) Descriptor() ([]byte, []int) {
+	return file_weir_v1_node_proto_rawDescGZIP(), []int{23}
+}
+
 var File_weir_v1_node_proto protoreflect.FileDescriptor
 
 const file_weir_v1_node_proto_rawDesc = "" +
 	"\n" +
-	"\x12weir/v1/node.proto\x12\aweir.v1\"'\n" +
+	"\x12weir/v1/node.proto\x12\aweir.v1\x1a\x14weir/v1/record.proto\"'\n" +
 	"\rFollowRequest\x12\x16\n" +
 	"\x06region\x18\x01 \x01(\tR\x06region\"\xc2\x01\n" +
 	"\x0eFollowResponse\x12\x1a\n" +
@@ -808,11 +1763,12 @@ const file_weir_v1_node_proto_rawDesc = "" +
 	"\x06refill\x18\x04 \x01(\x01R\x06refill\x12\x12\n" +
 	"\x04want\x18\x05 \x01(\x01R\x04want\x12\x12\n" +
 	"\x04part\x18\x06 \x01(\x01R\x04part\x12\x12\n" +
-	"\x04keep\x18\a \x01(\x01R\x04keep\"[\n" +
+	"\x04keep\x18\a \x01(\x01R\x04keep\"y\n" +
 	"\x0eBorrowResponse\x12\x18\n" +
 	"\agranted\x18\x01 \x01(\bR\agranted\x12\x16\n" +
 	"\x06others\x18\x02 \x01(\x01R\x06others\x12\x17\n" +
-	"\await_ms\x18\x03 \x01(\x03R\x06waitMs\"8\n" +
+	"\await_ms\x18\x03 \x01(\x03R\x06waitMs\x12\x1c\n" +
+	"\texhausted\x18\x04 \x01(\bR\texhausted\"8\n" +
 	"\fLendResponse\x12\x14\n" +
 	"\x05moved\x18\x01 \x01(\x01R\x05moved\x12\x12\n" +
 	"\x04left\x18\x02 \x01(\x01R\x04left\"\x96\x01\n" +
@@ -834,7 +1790,77 @@ const file_weir_v1_node_proto_rawDesc = "" +
 	"\await_ms\x18\x03 \x01(\x03R\x06waitMs\"7\n" +
 	"\vGiveRequest\x12(\n" +
 	"\aentries\x18\x01 \x03(\v2\x0e.weir.v1.EntryR\aentries\"\x0e\n" +
-	"\fGiveResponse2\x8c\x01\n" +
+	"\fGiveResponse\"9\n" +
+	"\fBatchRequest\x12)\n" +
+	"\x05calls\x18\x01 \x03(\v2\x13.weir.v1.RegionCallR\x05calls\"@\n" +
+	"\rBatchResponse\x12/\n" +
+	"\aresults\x18\x01 \x03(\v2\x15.weir.v1.RegionResultR\aresults\"\xc2\x02\n" +
+	"\n" +
+	"RegionCall\x12*\n" +
+	"\x04take\x18\x01 \x01(\v2\x14.weir.v1.TakeRequestH\x00R\x04take\x12*\n" +
+	"\x04give\x18\x02 \x01(\v2\x14.weir.v1.GiveRequestH\x00R\x04give\x12/\n" +
+	"\btransfer\x18\x03 \x01(\v2\x11.weir.v1.TransferH\x00R\btransfer\x121\n" +
+	"\vfree_newest\x18\x04 \x01(\v2\x0e.weir.v1.EntryH\x00R\n" +
+	"freeNewest\x124\n" +
+	"\n" +
+	"sync_quota\x18\x05 \x01(\v2\x13.weir.v1.QuotaUsageH\x00R\tsyncQuota\x12:\n" +
+	"\fdecide_quota\x18\x06 \x01(\v2\x15.weir.v1.QuotaRequestH\x00R\vdecideQuotaB\x06\n" +
+	"\x04call\"\xca\x02\n" +
+	"\fRegionResult\x12+\n" +
+	"\x04take\x18\x01 \x01(\v2\x15.weir.v1.TakeResponseH\x00R\x04take\x12+\n" +
+	"\x04give\x18\x02 \x01(\v2\x15.weir.v1.GiveResponseH\x00R\x04give\x12&\n" +
+	"\x05level\x18\x03 \x01(\v2\x0e.weir.v1.LevelH\x00R\x05level\x12\x16\n" +
+	"\x05freed\x18\x04 \x01(\bH\x00R\x05freed\x12.\n" +
+	"\x06record\x18\x05 \x01(\v2\x14.weir.v1.QuotaRecordH\x00R\x06record\x124\n" +
+	"\bdecision\x18\x06 \x01(\v2\x16.weir.v1.QuotaDecisionH\x00R\bdecision\x120\n" +
+	"\afailure\x18\a \x01(\v2\x14.weir.v1.CallFailureH\x00R\afailureB\b\n" +
+	"\x06result\"H\n" +
+	"\vCallFailure\x12\x18\n" +
+	"\amessage\x18\x01 \x01(\tR\amessage\x12\x1f\n" +
+	"\vnot_applied\x18\x02 \x01(\bR\n" +
+	"notApplied\"\xf2\x01\n" +
+	"\bTransfer\x12\x16\n" +
+	"\x06policy\x18\x01 \x01(\tR\x06policy\x12\x10\n" +
+	"\x03key\x18\x02 \x01(\tR\x03key\x12\x1a\n" +
+	"\bcapacity\x18\x03 \x01(\x01R\bcapacity\x12\x16\n" +
+	"\x06refill\x18\x04 \x01(\x01R\x06refill\x12#\n" +
+	"\x02op\x18\x05 \x01(\x0e2\x13.weir.v1.TransferOpR\x02op\x12\x16\n" +
+	"\x06amount\x18\x06 \x01(\x01R\x06amount\x12\x1a\n" +
+	"\bfraction\x18\a \x01(\x01R\bfraction\x12\x12\n" +
+	"\x04keep\x18\b \x01(\x01R\x04keep\x12\x1b\n" +
+	"\tuse_local\x18\t \x01(\bR\buseLocal\"g\n" +
+	"\x05Level\x12\x14\n" +
+	"\x05moved\x18\x01 \x01(\x01R\x05moved\x12\x12\n" +
+	"\x04left\x18\x02 \x01(\x01R\x04left\x12\x14\n" +
+	"\x05share\x18\x03 \x01(\x01R\x05share\x12\x1e\n" +
+	"\n" +
+	"unreported\x18\x04 \x01(\x01R\n" +
+	"unreported\"r\n" +
+	"\fQuotaRequest\x12-\n" +
+	"\aaccount\x18\x01 \x01(\v2\x13.weir.v1.QuotaUsageR\aaccount\x12\x12\n" +
+	"\x04cost\x18\x02 \x01(\x03R\x04cost\x12\x1f\n" +
+	"\vfail_closed\x18\x03 \x01(\bR\n" +
+	"failClosed\"y\n" +
+	"\rQuotaDecision\x12\x1a\n" +
+	"\badmitted\x18\x01 \x01(\bR\badmitted\x12\x1e\n" +
+	"\n" +
+	"incomplete\x18\x02 \x01(\bR\n" +
+	"incomplete\x12,\n" +
+	"\x06record\x18\x03 \x01(\v2\x14.weir.v1.QuotaRecordR\x06record\"5\n" +
+	"\rForgetRequest\x12\x10\n" +
+	"\x03key\x18\x01 \x01(\tR\x03key\x12\x12\n" +
+	"\x04full\x18\x02 \x01(\bR\x04full\"\x10\n" +
+	"\x0eForgetResponse*\xd4\x01\n" +
+	"\n" +
+	"TransferOp\x12\x1b\n" +
+	"\x17TRANSFER_OP_UNSPECIFIED\x10\x00\x12\x14\n" +
+	"\x10TRANSFER_OP_READ\x10\x01\x12\x18\n" +
+	"\x14TRANSFER_OP_WITHDRAW\x10\x02\x12\x17\n" +
+	"\x13TRANSFER_OP_DEPOSIT\x10\x03\x12\x15\n" +
+	"\x11TRANSFER_OP_DEBIT\x10\x04\x12\x19\n" +
+	"\x15TRANSFER_OP_REPLICATE\x10\x05\x12\x16\n" +
+	"\x12TRANSFER_OP_REPORT\x10\x06\x12\x16\n" +
+	"\x12TRANSFER_OP_CREDIT\x10\a2\x8c\x01\n" +
 	"\x12CoordinatorService\x12;\n" +
 	"\x06Follow\x12\x16.weir.v1.FollowRequest\x1a\x17.weir.v1.FollowResponse0\x01\x129\n" +
 	"\x06Report\x12\x16.weir.v1.ReportRequest\x1a\x17.weir.v1.ReportResponse2\xd7\x01\n" +
@@ -842,7 +1868,12 @@ const file_weir_v1_node_proto_rawDesc = "" +
 	"\x06Borrow\x12\r.weir.v1.Loan\x1a\x17.weir.v1.BorrowResponse\x12,\n" +
 	"\x04Lend\x12\r.weir.v1.Loan\x1a\x15.weir.v1.LendResponse\x123\n" +
 	"\x04Take\x12\x14.weir.v1.TakeRequest\x1a\x15.weir.v1.TakeResponse\x123\n" +
-	"\x04Give\x12\x14.weir.v1.GiveRequest\x1a\x15.weir.v1.GiveResponseB+Z)github.com/weirhq/weir/gen/weir/v1;weirv1b\x06proto3"
+	"\x04Give\x12\x14.weir.v1.GiveRequest\x1a\x15.weir.v1.GiveResponse2G\n" +
+	"\rRegionService\x126\n" +
+	"\x05Batch\x12\x15.weir.v1.BatchRequest\x1a\x16.weir.v1.BatchResponse2\x81\x01\n" +
+	"\x10NeighbourService\x122\n" +
+	"\rTransferLocal\x12\x11.weir.v1.Transfer\x1a\x0e.weir.v1.Level\x129\n" +
+	"\x06Forget\x12\x16.weir.v1.ForgetRequest\x1a\x17.weir.v1.ForgetResponseB+Z)github.com/weirhq/weir/gen/weir/v1;weirv1b\x06proto3"
 
 var (
 	file_weir_v1_node_proto_rawDescOnce sync.Once
@@ -856,47 +1887,85 @@ func file_weir_v1_node_proto_rawDescGZIP() []byte {
 	return file_weir_v1_node_proto_rawDescData
 }
 
-var file_weir_v1_node_proto_msgTypes = make([]protoimpl.MessageInfo, 15)
+var file_weir_v1_node_proto_enumTypes = make([]protoimpl.EnumInfo, 1)
+var file_weir_v1_node_proto_msgTypes = make([]protoimpl.MessageInfo, 26)
 var file_weir_v1_node_proto_goTypes = []any{
-	(*FollowRequest)(nil),  // 0: weir.v1.FollowRequest
-	(*FollowResponse)(nil), // 1: weir.v1.FollowResponse
-	(*ReportRequest)(nil),  // 2: weir.v1.ReportRequest
-	(*ReportResponse)(nil), // 3: weir.v1.ReportResponse
-	(*Loan)(nil),           // 4: weir.v1.Loan
-	(*BorrowResponse)(nil), // 5: weir.v1.BorrowResponse
-	(*LendResponse)(nil),   // 6: weir.v1.LendResponse
-	(*Entry)(nil),          // 7: weir.v1.Entry
-	(*TakeRequest)(nil),    // 8: weir.v1.TakeRequest
-	(*TakeResponse)(nil),   // 9: weir.v1.TakeResponse
-	(*TakeResult)(nil),     // 10: weir.v1.TakeResult
-	(*GiveRequest)(nil),    // 11: weir.v1.GiveRequest
-	(*GiveResponse)(nil),   // 12: weir.v1.GiveResponse
-	nil,                    // 13: weir.v1.FollowResponse.SharesEntry
-	nil,                    // 14: weir.v1.ReportRequest.DemandEntry
+	(TransferOp)(0),        // 0: weir.v1.TransferOp
+	(*FollowRequest)(nil),  // 1: weir.v1.FollowRequest
+	(*FollowResponse)(nil), // 2: weir.v1.FollowResponse
+	(*ReportRequest)(nil),  // 3: weir.v1.ReportRequest
+	(*ReportResponse)(nil), // 4: weir.v1.ReportResponse
+	(*Loan)(nil),           // 5: weir.v1.Loan
+	(*BorrowResponse)(nil), // 6: weir.v1.BorrowResponse
+	(*LendResponse)(nil),   // 7: weir.v1.LendResponse
+	(*Entry)(nil),          // 8: weir.v1.Entry
+	(*TakeRequest)(nil),    // 9: weir.v1.TakeRequest
+	(*TakeResponse)(nil),   // 10: weir.v1.TakeResponse
+	(*TakeResult)(nil),     // 11: weir.v1.TakeResult
+	(*GiveRequest)(nil),    // 12: weir.v1.GiveRequest
+	(*GiveResponse)(nil),   // 13: weir.v1.GiveResponse
+	(*BatchRequest)(nil),   // 14: weir.v1.BatchRequest
+	(*BatchResponse)(nil),  // 15: weir.v1.BatchResponse
+	(*RegionCall)(nil),     // 16: weir.v1.RegionCall
+	(*RegionResult)(nil),   // 17: weir.v1.RegionResult
+	(*CallFailure)(nil),    // 18: weir.v1.CallFailure
+	(*Transfer)(nil),       // 19: weir.v1.Transfer
+	(*Level)(nil),          // 20: weir.v1.Level
+	(*QuotaRequest)(nil),   // 21: weir.v1.QuotaRequest
+	(*QuotaDecision)(nil),  // 22: weir.v1.QuotaDecision
+	(*ForgetRequest)(nil),  // 23: weir.v1.ForgetRequest
+	(*ForgetResponse)(nil), // 24: weir.v1.ForgetResponse
+	nil,                    // 25: weir.v1.FollowResponse.SharesEntry
+	nil,                    // 26: weir.v1.ReportRequest.DemandEntry
+	(*QuotaUsage)(nil),     // 27: weir.v1.QuotaUsage
+	(*QuotaRecord)(nil),    // 28: weir.v1.QuotaRecord
 }
 var file_weir_v1_node_proto_depIdxs = []int32{
-	13, // 0: weir.v1.FollowResponse.shares:type_name -> weir.v1.FollowResponse.SharesEntry
-	14, // 1: weir.v1.ReportRequest.demand:type_name -> weir.v1.ReportRequest.DemandEntry
-	7,  // 2: weir.v1.TakeRequest.entries:type_name -> weir.v1.Entry
-	10, // 3: weir.v1.TakeResponse.results:type_name -> weir.v1.TakeResult
-	7,  // 4: weir.v1.GiveRequest.entries:type_name -> weir.v1.Entry
-	0,  // 5: weir.v1.CoordinatorService.Follow:input_type -> weir.v1.FollowRequest
-	2,  // 6: weir.v1.CoordinatorService.Report:input_type -> weir.v1.ReportRequest
-	4,  // 7: weir.v1.PeerService.Borrow:input_type -> weir.v1.Loan
-	4,  // 8: weir.v1.PeerService.Lend:input_type -> weir.v1.Loan
-	8,  // 9: weir.v1.PeerService.Take:input_type -> weir.v1.TakeRequest
-	11, // 10: weir.v1.PeerService.Give:input_type -> weir.v1.GiveRequest
-	1,  // 11: weir.v1.CoordinatorService.Follow:output_type -> weir.v1.FollowResponse
-	3,  // 12: weir.v1.CoordinatorService.Report:output_type -> weir.v1.ReportResponse
-	5,  // 13: weir.v1.PeerService.Borrow:output_type -> weir.v1.BorrowResponse
-	6,  // 14: weir.v1.PeerService.Lend:output_type -> weir.v1.LendResponse
-	9,  // 15: weir.v1.PeerService.Take:output_type -> weir.v1.TakeResponse
-	12, // 16: weir.v1.PeerService.Give:output_type -> weir.v1.GiveResponse
-	11, // [11:17] is the sub-list for method output_type
-	5,  // [5:11] is the sub-list for method input_type
-	5,  // [5:5] is the sub-list for extension type_name
-	5,  // [5:5] is the sub-list for extension extendee
-	0,  // [0:5] is the sub-list for field type_name
+	25, // 0: weir.v1.FollowResponse.shares:type_name -> weir.v1.FollowResponse.SharesEntry
+	26, // 1: weir.v1.ReportRequest.demand:type_name -> weir.v1.ReportRequest.DemandEntry
+	8,  // 2: weir.v1.TakeRequest.entries:type_name -> weir.v1.Entry
+	11, // 3: weir.v1.TakeResponse.results:type_name -> weir.v1.TakeResult
+	8,  // 4: weir.v1.GiveRequest.entries:type_name -> weir.v1.Entry
+	16, // 5: weir.v1.BatchRequest.calls:type_name -> weir.v1.RegionCall
+	17, // 6: weir.v1.BatchResponse.results:type_name -> weir.v1.RegionResult
+	9,  // 7: weir.v1.RegionCall.take:type_name -> weir.v1.TakeRequest
+	12, // 8: weir.v1.RegionCall.give:type_name -> weir.v1.GiveRequest
+	19, // 9: weir.v1.RegionCall.transfer:type_name -> weir.v1.Transfer
+	8,  // 10: weir.v1.RegionCall.free_newest:type_name -> weir.v1.Entry
+	27, // 11: weir.v1.RegionCall.sync_quota:type_name -> weir.v1.QuotaUsage
+	21, // 12: weir.v1.RegionCall.decide_quota:type_name -> weir.v1.QuotaRequest
+	10, // 13: weir.v1.RegionResult.take:type_name -> weir.v1.TakeResponse
+	13, // 14: weir.v1.RegionResult.give:type_name -> weir.v1.GiveResponse
+	20, // 15: weir.v1.RegionResult.level:type_name -> weir.v1.Level
+	28, // 16: weir.v1.RegionResult.record:type_name -> weir.v1.QuotaRecord
+	22, // 17: weir.v1.RegionResult.decision:type_name -> weir.v1.QuotaDecision
+	18, // 18: weir.v1.RegionResult.failure:type_name -> weir.v1.CallFailure
+	0,  // 19: weir.v1.Transfer.op:type_name -> weir.v1.TransferOp
+	27, // 20: weir.v1.QuotaRequest.account:type_name -> weir.v1.QuotaUsage
+	28, // 21: weir.v1.QuotaDecision.record:type_name -> weir.v1.QuotaRecord
+	1,  // 22: weir.v1.CoordinatorService.Follow:input_type -> weir.v1.FollowRequest
+	3,  // 23: weir.v1.CoordinatorService.Report:input_type -> weir.v1.ReportRequest
+	5,  // 24: weir.v1.PeerService.Borrow:input_type -> weir.v1.Loan
+	5,  // 25: weir.v1.PeerService.Lend:input_type -> weir.v1.Loan
+	9,  // 26: weir.v1.PeerService.Take:input_type -> weir.v1.TakeRequest
+	12, // 27: weir.v1.PeerService.Give:input_type -> weir.v1.GiveRequest
+	14, // 28: weir.v1.RegionService.Batch:input_type -> weir.v1.BatchRequest
+	19, // 29: weir.v1.NeighbourService.TransferLocal:input_type -> weir.v1.Transfer
+	23, // 30: weir.v1.NeighbourService.Forget:input_type -> weir.v1.ForgetRequest
+	2,  // 31: weir.v1.CoordinatorService.Follow:output_type -> weir.v1.FollowResponse
+	4,  // 32: weir.v1.CoordinatorService.Report:output_type -> weir.v1.ReportResponse
+	6,  // 33: weir.v1.PeerService.Borrow:output_type -> weir.v1.BorrowResponse
+	7,  // 34: weir.v1.PeerService.Lend:output_type -> weir.v1.LendResponse
+	10, // 35: weir.v1.PeerService.Take:output_type -> weir.v1.TakeResponse
+	13, // 36: weir.v1.PeerService.Give:output_type -> weir.v1.GiveResponse
+	15, // 37: weir.v1.RegionService.Batch:output_type -> weir.v1.BatchResponse
+	20, // 38: weir.v1.NeighbourService.TransferLocal:output_type -> weir.v1.Level
+	24, // 39: weir.v1.NeighbourService.Forget:output_type -> weir.v1.ForgetResponse
+	31, // [31:40] is the sub-list for method output_type
+	22, // [22:31] is the sub-list for method input_type
+	22, // [22:22] is the sub-list for extension type_name
+	22, // [22:22] is the sub-list for extension extendee
+	0,  // [0:22] is the sub-list for field type_name
 }
 
 func init() { file_weir_v1_node_proto_init() }
@@ -904,18 +1973,37 @@ func file_weir_v1_node_proto_init() {
 	if File_weir_v1_node_proto != nil {
 		return
 	}
+	file_weir_v1_record_proto_init()
+	file_weir_v1_node_proto_msgTypes[15].OneofWrappers = []any{
+		(*RegionCall_Take)(nil),
+		(*RegionCall_Give)(nil),
+		(*RegionCall_Transfer)(nil),
+		(*RegionCall_FreeNewest)(nil),
+		(*RegionCall_SyncQuota)(nil),
+		(*RegionCall_DecideQuota)(nil),
+	}
+	file_weir_v1_node_proto_msgTypes[16].OneofWrappers = []any{
+		(*RegionResult_Take)(nil),
+		(*RegionResult_Give)(nil),
+		(*RegionResult_Level)(nil),
+		(*RegionResult_Freed)(nil),
+		(*RegionResult_Record)(nil),
+		(*RegionResult_Decision)(nil),
+		(*RegionResult_Failure)(nil),
+	}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_weir_v1_node_proto_rawDesc), len(file_weir_v1_node_proto_rawDesc)),
-			NumEnums:      0,
-			NumMessages:   15,
+			NumEnums:      1,
+			NumMessages:   26,
 			NumExtensions: 0,
-			NumServices:   2,
+			NumServices:   4,
 		},
 		GoTypes:           file_weir_v1_node_proto_goTypes,
 		DependencyIndexes: file_weir_v1_node_proto_depIdxs,
+		EnumInfos:         file_weir_v1_node_proto_enumTypes,
 		MessageInfos:      file_weir_v1_node_proto_msgTypes,
 	}.Build()
 	File_weir_v1_node_proto = out.File

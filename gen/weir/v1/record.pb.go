@@ -172,7 +172,9 @@ type QuotaUsage struct {
 	// Record of the usage.
 	Record *QuotaRecord `protobuf:"bytes,10,opt,name=record,proto3" json:"record,omitempty"`
 	// Denied reports that the quota denied a check.
-	Denied        bool `protobuf:"varint,11,opt,name=denied,proto3" json:"denied,omitempty"`
+	Denied bool `protobuf:"varint,11,opt,name=denied,proto3" json:"denied,omitempty"`
+	// Time of the check that had this policy and limit; absent when it is not known.
+	At            *timestamppb.Timestamp `protobuf:"bytes,12,opt,name=at,proto3" json:"at,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -284,6 +286,13 @@ func (x *QuotaUsage) GetDenied() bool {
 	return false
 }
 
+func (x *QuotaUsage) GetAt() *timestamppb.Timestamp {
+	if x != nil {
+		return x.At
+	}
+	return nil
+}
+
 var File_weir_v1_record_proto protoreflect.FileDescriptor
 
 const file_weir_v1_record_proto_rawDesc = "" +
@@ -299,7 +308,7 @@ const file_weir_v1_record_proto_rawDesc = "" +
 	"\x05value\x18\x02 \x01(\v2\x14.weir.v1.QuotaCountsR\x05value:\x028\x01\"?\n" +
 	"\vQuotaCounts\x12\x14\n" +
 	"\x05spent\x18\x01 \x01(\x03R\x05spent\x12\x1a\n" +
-	"\breturned\x18\x02 \x01(\x03R\breturned\"\xda\x02\n" +
+	"\breturned\x18\x02 \x01(\x03R\breturned\"\x86\x03\n" +
 	"\n" +
 	"QuotaUsage\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
@@ -313,7 +322,8 @@ const file_weir_v1_record_proto_rawDesc = "" +
 	"\tunlimited\x18\t \x01(\bR\tunlimited\x12,\n" +
 	"\x06record\x18\n" +
 	" \x01(\v2\x14.weir.v1.QuotaRecordR\x06record\x12\x16\n" +
-	"\x06denied\x18\v \x01(\bR\x06deniedB+Z)github.com/weirhq/weir/gen/weir/v1;weirv1b\x06proto3"
+	"\x06denied\x18\v \x01(\bR\x06denied\x12*\n" +
+	"\x02at\x18\f \x01(\v2\x1a.google.protobuf.TimestampR\x02atB+Z)github.com/weirhq/weir/gen/weir/v1;weirv1b\x06proto3"
 
 var (
 	file_weir_v1_record_proto_rawDescOnce sync.Once
@@ -340,12 +350,13 @@ var file_weir_v1_record_proto_depIdxs = []int32{
 	4, // 1: weir.v1.QuotaUsage.start:type_name -> google.protobuf.Timestamp
 	4, // 2: weir.v1.QuotaUsage.end:type_name -> google.protobuf.Timestamp
 	0, // 3: weir.v1.QuotaUsage.record:type_name -> weir.v1.QuotaRecord
-	1, // 4: weir.v1.QuotaRecord.WritersEntry.value:type_name -> weir.v1.QuotaCounts
-	5, // [5:5] is the sub-list for method output_type
-	5, // [5:5] is the sub-list for method input_type
-	5, // [5:5] is the sub-list for extension type_name
-	5, // [5:5] is the sub-list for extension extendee
-	0, // [0:5] is the sub-list for field type_name
+	4, // 4: weir.v1.QuotaUsage.at:type_name -> google.protobuf.Timestamp
+	1, // 5: weir.v1.QuotaRecord.WritersEntry.value:type_name -> weir.v1.QuotaCounts
+	6, // [6:6] is the sub-list for method output_type
+	6, // [6:6] is the sub-list for method input_type
+	6, // [6:6] is the sub-list for extension type_name
+	6, // [6:6] is the sub-list for extension extendee
+	0, // [0:6] is the sub-list for field type_name
 }
 
 func init() { file_weir_v1_record_proto_init() }

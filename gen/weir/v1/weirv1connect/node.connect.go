@@ -25,6 +25,10 @@ const (
 	CoordinatorServiceName = "weir.v1.CoordinatorService"
 	// PeerServiceName is the fully-qualified name of the PeerService service.
 	PeerServiceName = "weir.v1.PeerService"
+	// RegionServiceName is the fully-qualified name of the RegionService service.
+	RegionServiceName = "weir.v1.RegionService"
+	// NeighbourServiceName is the fully-qualified name of the NeighbourService service.
+	NeighbourServiceName = "weir.v1.NeighbourService"
 )
 
 // These constants are the fully-qualified names of the RPCs defined in this package. They're
@@ -49,6 +53,13 @@ const (
 	PeerServiceTakeProcedure = "/weir.v1.PeerService/Take"
 	// PeerServiceGiveProcedure is the fully-qualified name of the PeerService's Give RPC.
 	PeerServiceGiveProcedure = "/weir.v1.PeerService/Give"
+	// RegionServiceBatchProcedure is the fully-qualified name of the RegionService's Batch RPC.
+	RegionServiceBatchProcedure = "/weir.v1.RegionService/Batch"
+	// NeighbourServiceTransferLocalProcedure is the fully-qualified name of the NeighbourService's
+	// TransferLocal RPC.
+	NeighbourServiceTransferLocalProcedure = "/weir.v1.NeighbourService/TransferLocal"
+	// NeighbourServiceForgetProcedure is the fully-qualified name of the NeighbourService's Forget RPC.
+	NeighbourServiceForgetProcedure = "/weir.v1.NeighbourService/Forget"
 )
 
 // CoordinatorServiceClient is a client for the weir.v1.CoordinatorService service.
@@ -327,4 +338,188 @@ func (UnimplementedPeerServiceHandler) Take(context.Context, *v1.TakeRequest) (*
 
 func (UnimplementedPeerServiceHandler) Give(context.Context, *v1.GiveRequest) (*v1.GiveResponse, error) {
 	return nil, connect.NewError(connect.CodeUnimplemented, errors.New("weir.v1.PeerService.Give is not implemented"))
+}
+
+// RegionServiceClient is a client for the weir.v1.RegionService service.
+type RegionServiceClient interface {
+	// Batch runs independent calls concurrently.
+	Batch(context.Context, *v1.BatchRequest) (*v1.BatchResponse, error)
+}
+
+// NewRegionServiceClient constructs a client for the weir.v1.RegionService service. By default, it
+// uses the Connect protocol with the binary Protobuf Codec, asks for gzipped responses, and sends
+// uncompressed requests. To use the gRPC or gRPC-Web protocols, supply the connect.WithGRPC() or
+// connect.WithGRPCWeb() options.
+//
+// The URL supplied here should be the base URL for the Connect or gRPC server (for example,
+// http://api.acme.com or https://acme.com/grpc).
+func NewRegionServiceClient(httpClient connect.HTTPClient, baseURL string, opts ...connect.ClientOption) RegionServiceClient {
+	baseURL = strings.TrimRight(baseURL, "/")
+	regionServiceMethods := v1.File_weir_v1_node_proto.Services().ByName("RegionService").Methods()
+	return &regionServiceClient{
+		batch: connect.NewClient[v1.BatchRequest, v1.BatchResponse](
+			httpClient,
+			baseURL+RegionServiceBatchProcedure,
+			connect.WithSchema(regionServiceMethods.ByName("Batch")),
+			connect.WithClientOptions(opts...),
+		),
+	}
+}
+
+// regionServiceClient implements RegionServiceClient.
+type regionServiceClient struct {
+	batch *connect.Client[v1.BatchRequest, v1.BatchResponse]
+}
+
+// Batch calls weir.v1.RegionService.Batch.
+func (c *regionServiceClient) Batch(ctx context.Context, req *v1.BatchRequest) (*v1.BatchResponse, error) {
+	response, err := c.batch.CallUnary(ctx, connect.NewRequest(req))
+	if response != nil {
+		return response.Msg, err
+	}
+	return nil, err
+}
+
+// RegionServiceHandler is an implementation of the weir.v1.RegionService service.
+type RegionServiceHandler interface {
+	// Batch runs independent calls concurrently.
+	Batch(context.Context, *v1.BatchRequest) (*v1.BatchResponse, error)
+}
+
+// NewRegionServiceHandler builds an HTTP handler from the service implementation. It returns the
+// path on which to mount the handler and the handler itself.
+//
+// By default, handlers support the Connect, gRPC, and gRPC-Web protocols with the binary Protobuf
+// and JSON codecs. They also support gzip compression.
+func NewRegionServiceHandler(svc RegionServiceHandler, opts ...connect.HandlerOption) (string, http.Handler) {
+	regionServiceMethods := v1.File_weir_v1_node_proto.Services().ByName("RegionService").Methods()
+	regionServiceBatchHandler := connect.NewUnaryHandlerSimple(
+		RegionServiceBatchProcedure,
+		svc.Batch,
+		connect.WithSchema(regionServiceMethods.ByName("Batch")),
+		connect.WithHandlerOptions(opts...),
+	)
+	return "/weir.v1.RegionService/", http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		switch r.URL.Path {
+		case RegionServiceBatchProcedure:
+			regionServiceBatchHandler.ServeHTTP(w, r)
+		default:
+			http.NotFound(w, r)
+		}
+	})
+}
+
+// UnimplementedRegionServiceHandler returns CodeUnimplemented from all methods.
+type UnimplementedRegionServiceHandler struct{}
+
+func (UnimplementedRegionServiceHandler) Batch(context.Context, *v1.BatchRequest) (*v1.BatchResponse, error) {
+	return nil, connect.NewError(connect.CodeUnimplemented, errors.New("weir.v1.RegionService.Batch is not implemented"))
+}
+
+// NeighbourServiceClient is a client for the weir.v1.NeighbourService service.
+type NeighbourServiceClient interface {
+	// TransferLocal changes the node's local part of a bucket while Redis is down.
+	TransferLocal(context.Context, *v1.Transfer) (*v1.Level, error)
+	// Forget drops the node's cached denial of a key.
+	Forget(context.Context, *v1.ForgetRequest) (*v1.ForgetResponse, error)
+}
+
+// NewNeighbourServiceClient constructs a client for the weir.v1.NeighbourService service. By
+// default, it uses the Connect protocol with the binary Protobuf Codec, asks for gzipped responses,
+// and sends uncompressed requests. To use the gRPC or gRPC-Web protocols, supply the
+// connect.WithGRPC() or connect.WithGRPCWeb() options.
+//
+// The URL supplied here should be the base URL for the Connect or gRPC server (for example,
+// http://api.acme.com or https://acme.com/grpc).
+func NewNeighbourServiceClient(httpClient connect.HTTPClient, baseURL string, opts ...connect.ClientOption) NeighbourServiceClient {
+	baseURL = strings.TrimRight(baseURL, "/")
+	neighbourServiceMethods := v1.File_weir_v1_node_proto.Services().ByName("NeighbourService").Methods()
+	return &neighbourServiceClient{
+		transferLocal: connect.NewClient[v1.Transfer, v1.Level](
+			httpClient,
+			baseURL+NeighbourServiceTransferLocalProcedure,
+			connect.WithSchema(neighbourServiceMethods.ByName("TransferLocal")),
+			connect.WithClientOptions(opts...),
+		),
+		forget: connect.NewClient[v1.ForgetRequest, v1.ForgetResponse](
+			httpClient,
+			baseURL+NeighbourServiceForgetProcedure,
+			connect.WithSchema(neighbourServiceMethods.ByName("Forget")),
+			connect.WithClientOptions(opts...),
+		),
+	}
+}
+
+// neighbourServiceClient implements NeighbourServiceClient.
+type neighbourServiceClient struct {
+	transferLocal *connect.Client[v1.Transfer, v1.Level]
+	forget        *connect.Client[v1.ForgetRequest, v1.ForgetResponse]
+}
+
+// TransferLocal calls weir.v1.NeighbourService.TransferLocal.
+func (c *neighbourServiceClient) TransferLocal(ctx context.Context, req *v1.Transfer) (*v1.Level, error) {
+	response, err := c.transferLocal.CallUnary(ctx, connect.NewRequest(req))
+	if response != nil {
+		return response.Msg, err
+	}
+	return nil, err
+}
+
+// Forget calls weir.v1.NeighbourService.Forget.
+func (c *neighbourServiceClient) Forget(ctx context.Context, req *v1.ForgetRequest) (*v1.ForgetResponse, error) {
+	response, err := c.forget.CallUnary(ctx, connect.NewRequest(req))
+	if response != nil {
+		return response.Msg, err
+	}
+	return nil, err
+}
+
+// NeighbourServiceHandler is an implementation of the weir.v1.NeighbourService service.
+type NeighbourServiceHandler interface {
+	// TransferLocal changes the node's local part of a bucket while Redis is down.
+	TransferLocal(context.Context, *v1.Transfer) (*v1.Level, error)
+	// Forget drops the node's cached denial of a key.
+	Forget(context.Context, *v1.ForgetRequest) (*v1.ForgetResponse, error)
+}
+
+// NewNeighbourServiceHandler builds an HTTP handler from the service implementation. It returns the
+// path on which to mount the handler and the handler itself.
+//
+// By default, handlers support the Connect, gRPC, and gRPC-Web protocols with the binary Protobuf
+// and JSON codecs. They also support gzip compression.
+func NewNeighbourServiceHandler(svc NeighbourServiceHandler, opts ...connect.HandlerOption) (string, http.Handler) {
+	neighbourServiceMethods := v1.File_weir_v1_node_proto.Services().ByName("NeighbourService").Methods()
+	neighbourServiceTransferLocalHandler := connect.NewUnaryHandlerSimple(
+		NeighbourServiceTransferLocalProcedure,
+		svc.TransferLocal,
+		connect.WithSchema(neighbourServiceMethods.ByName("TransferLocal")),
+		connect.WithHandlerOptions(opts...),
+	)
+	neighbourServiceForgetHandler := connect.NewUnaryHandlerSimple(
+		NeighbourServiceForgetProcedure,
+		svc.Forget,
+		connect.WithSchema(neighbourServiceMethods.ByName("Forget")),
+		connect.WithHandlerOptions(opts...),
+	)
+	return "/weir.v1.NeighbourService/", http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		switch r.URL.Path {
+		case NeighbourServiceTransferLocalProcedure:
+			neighbourServiceTransferLocalHandler.ServeHTTP(w, r)
+		case NeighbourServiceForgetProcedure:
+			neighbourServiceForgetHandler.ServeHTTP(w, r)
+		default:
+			http.NotFound(w, r)
+		}
+	})
+}
+
+// UnimplementedNeighbourServiceHandler returns CodeUnimplemented from all methods.
+type UnimplementedNeighbourServiceHandler struct{}
+
+func (UnimplementedNeighbourServiceHandler) TransferLocal(context.Context, *v1.Transfer) (*v1.Level, error) {
+	return nil, connect.NewError(connect.CodeUnimplemented, errors.New("weir.v1.NeighbourService.TransferLocal is not implemented"))
+}
+
+func (UnimplementedNeighbourServiceHandler) Forget(context.Context, *v1.ForgetRequest) (*v1.ForgetResponse, error) {
+	return nil, connect.NewError(connect.CodeUnimplemented, errors.New("weir.v1.NeighbourService.Forget is not implemented"))
 }

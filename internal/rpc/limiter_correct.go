@@ -1,0 +1,97 @@
+package rpc
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"maps"
+	"math"
+	"time"
+
+	weirv1 "github.com/weirhq/weir/gen/weir/v1"
+	"github.com/weirhq/weir/quota"
+	"github.com/weirhq/weir/regional"
+)
+
+// Settle replaces the estimate of a check with its true cost.
+func (s Limiter) Settle(ctx context.Context, m *weirv1.SettleRequest) (*weirv1.SettleResponse, error) {
+	if err := cmp.Or(validCost("estimate", m.GetEstimate()), validCost("cost", m.GetCost()),
+		validCosts("estimates", m.GetEstimates()), validCosts("costs", m.GetCosts())); err != nil {
+		return nil, err
+	}
+	extras := maps.Clone(m.GetCosts())
+	for unit, estimate := range m.GetEstimates() {
+		if _, given := extras[unit]; !given {
+			return nil, fmt.Errorf("%w: costs[%.100q]: is missing although it has an estimate; send the true cost, or 0", quota.ErrInvalid, unit)
+		}
+		extras[unit] -= estimate
+	}
+	a := regional.Adjustment{Attributes: m.GetAttributes(), Extra: m.GetCost() - m.GetEstimate(), Extras: extras, ID: m.GetRequestId()}
+	corrections, err := s.adjust(ctx, a, m.GetCheckedAtMs())
+	return &weirv1.SettleResponse{Corrections: corrections, Warnings: s.unknownUnits(extras)}, err
+}
+
+// Refund returns the cost of a check.
+func (s Limiter) Refund(ctx context.Context, m *weirv1.RefundRequest) (*weirv1.RefundResponse, error) {
+	if err := cmp.Or(validCost("cost", m.GetCost()), validCosts("costs", m.GetCosts())); err != nil {
+		return nil, err
+	}
+	extras := maps.Clone(m.GetCosts())
+	for unit, cost := range extras {
+		extras[unit] = -cost
+	}
+	a := regional.Adjustment{Attributes: m.GetAttributes(), Extra: -costOrOne(m.Cost), Extras: extras, Refund: true, ID: m.GetRequestId()}
+	corrections, err := s.adjust(ctx, a, m.GetCheckedAtMs())
+	return &weirv1.RefundResponse{Corrections: corrections, Warnings: s.unknownUnits(extras)}, err
+}
+
+func (s Limiter) adjust(ctx context.Context, a regional.Adjustment, checkedAtMs int64) ([]*weirv1.Correction, error) {
+	if err := cmp.Or(validAttributes(a.Attributes), validText("request_id", a.ID)); err != nil {
+		return nil, err
+	}
+	if checkedAtMs < 0 || checkedAtMs > time.Now().Add(maxClockSkew).UnixMilli() {
+		return nil, fmt.Errorf("%w: checked_at_ms: %d is negative or in the future; send the value from the check's response", quota.ErrInvalid, checkedAtMs)
+	}
+	if checkedAtMs > 0 {
+		a.CheckedAt = time.UnixMilli(checkedAtMs)
+	}
+	corrections, err := s.Limiter.Adjust(ctx, a)
+	out := make([]*weirv1.Correction, len(corrections))
+	for i, c := range corrections {
+		extra := int64(math.Round(c.Extra))
+		out[i] = &weirv1.Correction{Policy: c.Policy.ID, Unit: c.Policy.Unit, Charged: max(0, extra), Refunded: max(0, -extra), Repeated: c.Repeated}
+	}
+	return out, err
+}
+
+// Reset fills a customer's limits.
+func (s Limiter) Reset(ctx context.Context, m *weirv1.ResetRequest) (*weirv1.ResetResponse, error) {
+	err := validAttributes(m.GetAttributes())
+	if err != nil {
+		return nil, err
+	}
+	out := &weirv1.ResetResponse{}
+	if len(m.GetPolicies()) == 0 {
+		out.Policies, err = s.Limiter.Reset(ctx, m.GetAttributes())
+	} else {
+		out.Policies, err = s.Limiter.ResetPolicies(ctx, m.GetAttributes(), m.GetPolicies())
+	}
+	return out, err
+}
+
+// Renew keeps concurrency slots.
+func (s Limiter) Renew(ctx context.Context, m *weirv1.RenewRequest) (*weirv1.RenewResponse, error) {
+	if err := cmp.Or(validAttributes(m.GetAttributes()), validText("holder", m.GetHolder())); err != nil {
+		return nil, err
+	}
+	held, err := s.Limiter.Renew(ctx, m.GetAttributes(), m.GetHolder())
+	return &weirv1.RenewResponse{Held: &held}, err
+}
+
+// Release returns concurrency slots.
+func (s Limiter) Release(ctx context.Context, m *weirv1.ReleaseRequest) (*weirv1.ReleaseResponse, error) {
+	if err := cmp.Or(validAttributes(m.GetAttributes()), validText("holder", m.GetHolder())); err != nil {
+		return nil, err
+	}
+	return &weirv1.ReleaseResponse{}, s.Limiter.Release(ctx, m.GetAttributes(), m.GetHolder())
+}

@@ -1,0 +1,67 @@
+package rpc
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/weirhq/weir/quota"
+)
+
+// maxClockSkew is how far in the future the time of a check on another node may lie.
+const maxClockSkew = time.Minute
+
+func validCost(field string, cost int64) error {
+	if cost < 0 || cost > maxCost {
+		return fmt.Errorf("%w: %s %d: use 0 to %d", quota.ErrInvalid, field, cost, int64(maxCost))
+	}
+	return nil
+}
+
+func validCosts(field string, costs map[string]int64) error {
+	if len(costs) > maxAttributes {
+		return fmt.Errorf("%w: %s: %d units are too many; send at most %d", quota.ErrInvalid, field, len(costs), maxAttributes)
+	}
+	for unit, cost := range costs {
+		if unit == "" {
+			return fmt.Errorf("%w: %s: a unit has no name; name it as its policy does, for example tokens", quota.ErrInvalid, field)
+		}
+		if cost < 0 || cost > maxCost {
+			return validCost(fmt.Sprintf("%s[%.100q]", field, unit), cost)
+		}
+	}
+	return nil
+}
+
+func validText(field, text string) error {
+	if len(text) > maxValue {
+		return fmt.Errorf("%w: %s: %d bytes are too many; send at most %d, or a hash", quota.ErrInvalid, field, len(text), maxValue)
+	}
+	return nil
+}
+
+func validAttributes(attributes map[string]string) error {
+	if len(attributes) > maxAttributes {
+		return fmt.Errorf("%w: attributes: %d are too many; send at most %d, those that policies name", quota.ErrInvalid, len(attributes), maxAttributes)
+	}
+	for name, value := range attributes {
+		if len(name) > maxValue || len(value) > maxValue {
+			field := fmt.Sprintf("attributes[%.100q]", name)
+			return cmp.Or(validText(field, name), validText(field, value))
+		}
+	}
+	return nil
+}
+
+// unknownUnits warns of costs that no policy counts. They are no error, because callers
+// and policies are deployed independently, and most callers fail open on errors.
+func (s Limiter) unknownUnits(costs map[string]int64) (warnings []string) {
+	for unit := range costs {
+		if !s.Limiter.CountsUnit(unit) {
+			warnings = append(warnings, fmt.Sprintf("costs[%.100q]: no policy has this unit; check its spelling", unit))
+		}
+	}
+	slices.Sort(warnings)
+	return warnings
+}

@@ -1,0 +1,105 @@
+package rpc
+
+import (
+	"fmt"
+	"math"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/weirhq/weir/quota"
+	"github.com/weirhq/weir/regional"
+)
+
+// notes explain a look in words: what the limit allows, and what would let the request through.
+func notes(v *regional.Verdict, parts []regional.Part) []string {
+	notes := []string{allows(&v.Limit)}
+	if v.Source == regional.ByMissingKey {
+		return append(notes, fmt.Sprintf("the request has no %s, and the policy says onMissingKey: deny", v.MissingKey))
+	}
+	if v.Numbers != &v.Policy.Numbers {
+		notes = append(notes, "an override sets these numbers for this key")
+	}
+	if v.MissingKey != "" {
+		notes = append(notes, fmt.Sprintf("no %s was given: all requests without one share this limit", v.MissingKey))
+	}
+	if v.Policy.Shadow {
+		notes = append(notes, "this is a shadow policy: it is reported and not enforced")
+	}
+	for _, p := range parts {
+		if !p.Answered {
+			notes = append(notes, fmt.Sprintf("region %s did not answer, so the figures are incomplete", p.Region))
+		}
+	}
+	if v.Source == regional.ByFailure {
+		notes = append(notes, "Redis or the home region did not answer in time, so onStoreFailure decides: "+v.Policy.OnStoreFailure)
+	}
+	return append(notes, remedy(v), "key in Redis and in the logs: "+v.Key)
+}
+
+func remedy(v *regional.Verdict) string {
+	missing := math.Ceil(max(1, v.Cost) - v.Remaining - 1e-6)
+	switch {
+	case v.Allowed:
+		return fmt.Sprintf("cost %.0f would pass now", v.Cost)
+	case v.Source == regional.ByFailure:
+		return "may pass when Redis and the home region answer again"
+	case v.Account != nil && v.Wait == regional.Never:
+		return "the quota has too little left; add a top-up with weir grant, or raise the limit"
+	case v.Account != nil:
+		return fmt.Sprintf("the quota has too little left until %s; add a top-up with weir grant, or raise the limit", v.Account.End.UTC().Format(time.RFC3339))
+	case v.Wait == regional.Never && v.Cost <= v.Capacity && v.Capacity > 0:
+		return fmt.Sprintf("cost %.0f is above this region's share, and borrowWait is 0s; lower the cost or allow borrowing", v.Cost)
+	case v.Wait == regional.Never:
+		return fmt.Sprintf("cost %.0f can never pass a limit of %.0f; lower the cost or raise the limit", v.Cost, v.Capacity)
+	case v.Window > 0:
+		return fmt.Sprintf("passes when an earlier request no longer counts, in %s", v.Wait.Round(time.Millisecond))
+	}
+	return fmt.Sprintf("needs %.0f more, which refills in %s", missing, v.Wait.Round(time.Millisecond))
+}
+
+// allows describes a limit as one would to a customer.
+func allows(l *quota.Limit) string {
+	amount := strings.TrimSpace(fmt.Sprintf("%.0f %s", l.Capacity, l.Policy.Unit))
+	switch l.Policy.Algorithm {
+	case quota.SlidingLog:
+		window, _ := quota.Duration(l.Window).MarshalText() // does not fail
+		amount += " in any " + string(window)
+	case quota.Concurrency:
+		amount += " at the same time"
+	case quota.Quota:
+		amount = quotaAmount(l, amount)
+	default:
+		amount += " at once"
+		for unit, refill := range map[string]float64{
+			"a second": l.Numbers.RefillPerSecond, "a minute": l.Numbers.RefillPerMinute, "an hour": l.Numbers.RefillPerHour, "a day": l.Numbers.RefillPerDay,
+		} {
+			if refill > 0 {
+				amount = fmt.Sprintf("%s and %s %s", amount, strconv.FormatFloat(refill, 'f', -1, 64), unit)
+			}
+		}
+	}
+	whom, where := "for all requests together", "in all regions together"
+	if len(l.Policy.Key) > 0 {
+		whom = "for each " + strings.Join(l.Policy.Key, " and ")
+	}
+	if l.Policy.Scope == quota.Regional {
+		where = "in each region"
+	}
+	return fmt.Sprintf("allows %s, %s, %s", amount, whom, where)
+}
+
+func quotaAmount(l *quota.Limit, amount string) string {
+	switch {
+	case l.Numbers.Unlimited:
+		return "unlimited usage, which is counted"
+	case l.Policy.Period == quota.PeriodLifetime:
+		amount += " in total"
+	default:
+		amount += " per " + l.Policy.Period
+	}
+	if l.Policy.Soft {
+		amount += " (a soft limit)"
+	}
+	return amount
+}

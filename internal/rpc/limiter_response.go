@@ -1,0 +1,107 @@
+package rpc
+
+import (
+	"cmp"
+	"math"
+	"slices"
+	"strings"
+	"time"
+
+	weirv1 "github.com/weirhq/weir/gen/weir/v1"
+	"github.com/weirhq/weir/headers"
+	"github.com/weirhq/weir/quota"
+	"github.com/weirhq/weir/regional"
+)
+
+func (s Limiter) response(m *weirv1.CheckRequest, a regional.Answer) *weirv1.CheckResponse {
+	out := &weirv1.CheckResponse{
+		Allowed: new(a.Allowed), Revision: a.Revision, Holder: a.Holder,
+		Decisions: make([]*weirv1.Decision, len(a.Verdicts)), Warnings: s.unknownUnits(m.GetCosts()),
+	}
+	var few [4]headers.Policy
+	policies := few[:0]
+	var wait time.Duration
+	for i := range a.Verdicts {
+		v := &a.Verdicts[i]
+		p := headerPolicy(v, a.Time)
+		d := decision(v, &p)
+		if out.Decisions[i] = d; m.GetLook() {
+			d.Parts, d.Notes = parts(v, a.Parts[v.Key]), notes(v, a.Parts[v.Key])
+		}
+		if lease := v.Window.Milliseconds(); v.Policy.Algorithm == quota.Concurrency {
+			out.LeaseMs = min(lease, cmp.Or(out.LeaseMs, lease))
+		}
+		if v.Account != nil {
+			out.CheckedAtMs = a.Time.UnixMilli()
+		}
+		if !v.Policy.Shadow && !d.GetUnlimited() {
+			wait, policies = max(wait, v.Wait), append(policies, p)
+		}
+	}
+	slices.SortStableFunc(out.Decisions, tightestFirst)
+	out.RetryAfterMs = ceilMillis(advice(wait))
+	out.Headers = headers.For(policies, m.GetLegacyHeaders())
+	return out
+}
+
+func tightestFirst(a, b *weirv1.Decision) int {
+	switch {
+	case a.GetUnlimited() == b.GetUnlimited():
+		return headers.Compare(a, b)
+	case a.GetUnlimited():
+		return 1
+	}
+	return -1
+}
+
+// advice converts a wait for the API and the headers, which omit it when waiting does not help.
+func advice(wait time.Duration) time.Duration {
+	if wait == regional.Never {
+		return 0
+	}
+	return wait
+}
+
+func headerPolicy(v *regional.Verdict, now time.Time) headers.Policy {
+	remaining := int64(v.Remaining + 1e-6)
+	if v.Account == nil {
+		return headers.Of(&v.Limit, remaining, !v.Allowed, advice(v.Wait))
+	}
+	reset := advice(v.Wait)
+	if v.Allowed && !v.Account.End.IsZero() {
+		reset = v.Account.End.Sub(now)
+	}
+	p := headers.OfQuota(v.Policy.ID, v.Account.Limit, remaining, v.Account.End.Sub(v.Account.Start), reset, !v.Allowed)
+	p.Unit = v.Policy.Unit
+	return p
+}
+
+func decision(v *regional.Verdict, p *headers.Policy) *weirv1.Decision {
+	d := &weirv1.Decision{
+		Policy: v.Policy.ID, Allowed: &v.Allowed, Limit: int64(v.Capacity), Remaining: p.Remaining, Unit: v.Policy.Unit,
+		RetryAfterMs: ceilMillis(advice(v.Wait)), Source: v.Source, Shadow: v.Policy.Shadow,
+		Rate: p.Quota, WindowMs: ceilMillis(p.Window), ResetMs: ceilMillis(p.Reset),
+	}
+	if v.Source == regional.ByMissingKey {
+		d.MissingKey = v.MissingKey
+	} else if v.Account != nil {
+		if d.Period, d.Unlimited = v.Account.Period, v.Account.Unlimited; d.GetUnlimited() {
+			d.Remaining = 0
+		}
+	}
+	return d
+}
+
+func parts(v *regional.Verdict, all []regional.Part) []*weirv1.RegionPart {
+	out := make([]*weirv1.RegionPart, len(all))
+	for i, p := range all {
+		out[i] = &weirv1.RegionPart{Region: p.Region, Answered: new(p.Answered)}
+		if v.Account != nil {
+			out[i].Used = new(p.Used)
+		} else if p.Answered {
+			out[i].Remaining = new(math.Round(p.Remaining*1000) / 1000)
+		}
+	}
+	slices.SortFunc(out, func(a, b *weirv1.RegionPart) int { return strings.Compare(a.GetRegion(), b.GetRegion()) })
+	return out
+}

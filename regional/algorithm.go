@@ -1,0 +1,53 @@
+package regional
+
+import (
+	"context"
+
+	"github.com/weirhq/weir/quota"
+)
+
+// counter is anything that a check charges: a limit, or the marker of its request id.
+type counter interface {
+	// interpret refines a charge from the result of its store. It may turn denied into
+	// short or uncertain if the counter is a resolver.
+	interpret(l *Limiter, c *charge, r *quota.Result)
+	// undo returns the cost of a charge whose request does not pass.
+	undo(ctx context.Context, l *Limiter, c *charge)
+}
+
+// resolver is a counter that may need other regions to decide.
+type resolver interface {
+	// resolve leaves a short or uncertain charge either charged or denied.
+	resolve(ctx context.Context, l *Limiter, c *charge)
+}
+
+// committer is a counter with work to start once a charge is final.
+type committer interface {
+	commit(l *Limiter, c *charge)
+}
+
+// algorithm is one way to count a policy's requests.
+type algorithm interface {
+	counter
+	// plan sets the placement and completes the entry of a charge.
+	plan(l *Limiter, c *charge, k *check)
+	// look decides a charge from the state of all regions and takes nothing.
+	look(ctx context.Context, l *Limiter, c *charge)
+	// correction returns how Settle or Refund changes the limit, or nil when it does not.
+	correction(l *Limiter, c *charge, a *Adjustment) (correction, error)
+	// reset fills the limit in all regions.
+	reset(ctx context.Context, l *Limiter, c *charge) error
+}
+
+func algorithmOf(p *quota.Policy) algorithm {
+	switch p.Algorithm {
+	case quota.SlidingLog:
+		return slidingLog{}
+	case quota.Concurrency:
+		return concurrency{}
+	case quota.Quota:
+		return calendarQuota{}
+	default:
+		return tokenBucket{}
+	}
+}

@@ -1,0 +1,104 @@
+package regional
+
+import (
+	"time"
+
+	"github.com/weirhq/weir/quota"
+)
+
+// Answer to a check.
+type Answer struct {
+	Allowed  bool
+	Revision int64
+	// Verdicts of the matching policies by id. Shadows are included unless the request was denied or repeated.
+	Verdicts []Verdict
+	Holder   string
+	// Time of the check, which selected the periods of its quotas.
+	Time time.Time
+	// Parts of each limit by its Key; only for a look.
+	Parts map[string][]Part
+}
+
+// The sources of a verdict.
+const (
+	ByStore      = "store"
+	ByBorrowed   = "borrowed"
+	ByHome       = "home"
+	ByLease      = "lease"
+	ByFailure    = "failure-mode"
+	ByMissingKey = "missing-key"
+)
+
+// Verdict is the decision of one limit.
+type Verdict struct {
+	quota.Limit
+	Allowed bool
+	// Remaining in all regions together: an estimate for a check, measured for a look.
+	Remaining float64
+	// Wait until the cost fits; Never when waiting does not help.
+	Wait   time.Duration
+	Source string
+	// Cost of the request in the policy's unit.
+	Cost float64
+	// Account of a quota; nil for other algorithms.
+	Account *quota.Account
+}
+
+// Part is the state of a limit in one region.
+type Part struct {
+	Region string
+	// Answered is false when the region or its store did not answer.
+	Answered bool
+	// Remaining in the region's part of a rate limit; negative for a debt.
+	Remaining float64
+	// Used is what the region has charged to a quota, as far as is known.
+	Used int64
+}
+
+// Never is the wait for a cost that can never fit.
+const Never = time.Duration(1<<63 - 1)
+
+// answer makes the charges of a check final and reports them.
+func (l *Limiter) answer(k *check, result outcome) Answer {
+	a := Answer{Allowed: result != rejected, Revision: k.revision, Holder: k.slotHolder, Time: k.at, Verdicts: make([]Verdict, 0, len(k.charges))}
+	if k.Look {
+		a.Parts = map[string][]Part{}
+	}
+	for i := range k.charges {
+		c := &k.charges[i]
+		if c.Policy.Shadow && result != admitted && !k.Look {
+			continue
+		}
+		if c.coveredBy != nil {
+			followMeter(c)
+		} else if final, ok := c.counter.(committer); ok && c.state == charged && !k.Look {
+			final.commit(l, c)
+		}
+		if k.Look {
+			a.Parts[c.Key] = c.parts
+		}
+		a.Verdicts = append(a.Verdicts, c.verdict())
+	}
+	if k.Look {
+		return a
+	}
+	if !a.Allowed {
+		l.deny(a)
+	}
+	if t := l.top.Load(); t != nil {
+		t.see(a.Verdicts)
+	}
+	l.Metrics.decided(a.Verdicts, time.Since(k.at))
+	return a
+}
+
+func (c *charge) verdict() Verdict {
+	v := Verdict{Limit: c.Limit, Allowed: c.state != denied, Remaining: max(0, c.remaining), Source: c.source, Cost: c.entry.Cost}
+	if !v.Allowed {
+		v.Wait = c.wait
+	}
+	if c.entry.Quota != nil {
+		v.Account = &c.entry.Quota.Account
+	}
+	return v
+}

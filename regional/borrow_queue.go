@@ -1,0 +1,325 @@
+package regional
+
+import (
+	"maps"
+	"slices"
+	"sync"
+	"sync/atomic"
+	"time"
+)
+
+const (
+	// maxDenialAge bounds how long a region denies from memory, so that a wrong denial does not last.
+	maxDenialAge = 500 * time.Millisecond
+	// A key drains fast when it spends borrowed tokens within fastDrainTime, at over fastDrainRate times its refill.
+	fastDrainTime = 250 * time.Millisecond
+	fastDrainRate = 8
+)
+
+// borrowQueue holds the short checks of one key and the tokens borrowed for them. On nodes
+// that do not borrow for the key, it only caches the answers of the node that does.
+type borrowQueue struct {
+	borrowingAhead atomic.Bool
+	storeDown      atomic.Bool // at the last withdrawal from this region's part
+
+	mu     sync.Mutex
+	bucket Bucket
+	claims []*claim // in order of arrival
+	held   float64  // borrowed tokens that no claim has received
+	// gathering is the round that new claims join, and latest the one that started last.
+	gathering, latest *round
+	abandoned         float64 // costs of claims that ran out of time before their round left
+	deniedCost        float64 // largest cost denied since the surplus was last placed
+	granted           bool    // a claim was granted since the last denial
+
+	lenders  map[string]regionLevel // the last reply of each other region
+	others   float64                // their tokens at the time heard
+	heard    time.Time
+	ownDebt  float64 // level of this region's part, if negative
+	shortage shortage
+}
+
+// claim is a check that waits for tokens.
+type claim struct {
+	cost   float64
+	round  *round
+	result chan Borrowed
+}
+
+// shortage is the finding that all regions together had too little.
+type shortage struct {
+	// found tokens, counted at some time between asked and answered.
+	found           float64
+	asked, answered time.Time
+	// Costs of at least pausedCost are denied until pausedUntil, whatever has refilled.
+	pausedCost  float64
+	pausedUntil time.Time
+}
+
+// cachedDenial denies a cost that cannot have refilled since the last shortage.
+func (q *borrowQueue) cachedDenial(cost float64) (b Borrowed, denied bool) {
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	b = q.denialLocked(cost)
+	return b, cost > 0 && b.Wait > 0
+}
+
+func (q *borrowQueue) denialLocked(cost float64) Borrowed {
+	s := &q.shortage
+	if s.answered.IsZero() {
+		return Borrowed{}
+	}
+	b := Borrowed{Exhausted: true, Others: s.found + time.Since(s.answered).Seconds()*q.bucket.Refill}
+	if !s.asked.IsZero() && cost > s.found+epsilon {
+		refilled := s.asked.Add(refillTime((cost - s.found) / q.bucket.Refill))
+		b.Wait = max(0, min(time.Until(refilled), maxDenialAge-time.Since(s.answered)))
+	}
+	if cost >= s.pausedCost && !s.pausedUntil.IsZero() {
+		b.Wait = max(b.Wait, time.Until(s.pausedUntil))
+	}
+	return b
+}
+
+// learn caches the answer of the node that borrows for the key.
+func (q *borrowQueue) learn(cost float64, b Borrowed) {
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	q.others, q.heard = b.Others, time.Now()
+	if b.Exhausted {
+		q.others = min(0, b.Others)
+		q.shortage = shortage{found: b.Others, answered: q.heard, pausedCost: cost, pausedUntil: q.heard.Add(b.Wait)}
+	}
+}
+
+// forget drops what the queue knows about the bucket's level.
+func (q *borrowQueue) forget(n Notice) {
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	q.shortage = shortage{}
+	if n.Reset {
+		q.held, q.others = 0, q.bucket.Capacity
+	}
+}
+
+// elsewhere estimates the tokens outside this region, which holds the given share.
+func (q *borrowQueue) elsewhere(share float64) float64 {
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	return min((1-share)*q.bucket.Capacity, q.others+time.Since(q.heard).Seconds()*(1-share)*q.bucket.Refill)
+}
+
+func (q *borrowQueue) answer(granted bool) Borrowed {
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	return Borrowed{Granted: granted, Others: q.others}
+}
+
+// add queues a claim. start is called, with the queue locked, if it needs a new round.
+func (q *borrowQueue) add(cost float64, start func(*round)) *claim {
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	c := &claim{cost: cost, result: make(chan Borrowed, 1)}
+	q.claims = append(q.claims, c)
+	if q.grantLocked(); len(q.claims) > 0 {
+		c.round = q.gatherLocked(start)
+	}
+	return c
+}
+
+func (q *borrowQueue) gatherLocked(start func(*round)) *round {
+	if q.gathering == nil {
+		q.gathering = &round{done: make(chan struct{}), final: len(q.claims) > 0 && time.Since(q.shortage.pausedUntil) < q.pauseLocked()}
+		if q.latest != nil {
+			q.gathering.previous = q.latest.done
+		}
+		q.latest = q.gathering
+		start(q.gathering)
+	}
+	return q.gathering
+}
+
+// anyRound returns the round in flight, or starts one.
+func (q *borrowQueue) anyRound(start func(*round)) *round {
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	if q.latest != nil {
+		select {
+		case <-q.latest.done:
+		default:
+			return q.latest
+		}
+	}
+	return q.gatherLocked(start)
+}
+
+// depart closes a round to further claims, unless it is final.
+func (q *borrowQueue) depart(r *round) {
+	if !r.final {
+		q.arrive(r)
+	}
+}
+
+// arrive closes a round to further claims.
+func (q *borrowQueue) arrive(r *round) {
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	if q.gathering == r {
+		q.gathering = nil
+	}
+}
+
+// abandon denies a claim that has run out of time, unless it has its result.
+func (q *borrowQueue) abandon(c *claim) {
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	if i := slices.Index(q.claims, c); i >= 0 {
+		q.claims = slices.Delete(q.claims, i, i+1)
+		if c.round == q.gathering {
+			q.abandoned = c.cost
+		}
+		c.result <- Borrowed{Others: q.others}
+		q.grantLocked()
+	}
+}
+
+func (q *borrowQueue) takeAbandoned() (cost float64) {
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	cost, q.abandoned = q.abandoned, 0
+	return cost
+}
+
+// missing is what the claims of one round lack. Held tokens count for the earliest claim.
+func (q *borrowQueue) missing(r *round) (tokens float64) {
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	for i, c := range q.claims {
+		if c.round == r {
+			if tokens += c.cost; i == 0 {
+				tokens -= q.held
+			}
+		}
+	}
+	return tokens
+}
+
+func (q *borrowQueue) missingInAll() float64 {
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	tokens := -q.held
+	for _, c := range q.claims {
+		tokens += c.cost
+	}
+	return tokens
+}
+
+// drainsFast reports whether the last borrowed tokens were spent so quickly that the
+// next round should bring everything.
+func (q *borrowQueue) drainsFast() bool {
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	since, borrowed := time.Since(q.heard), levels(slices.Collect(maps.Values(q.lenders))).sum().Moved
+	return since < fastDrainTime && borrowed > 3+fastDrainRate*q.bucket.Refill*since.Seconds()
+}
+
+// receive hands withdrawn tokens to the claims.
+func (q *borrowQueue) receive(r regionLevel, ownRegion string) {
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	if r.region == ownRegion {
+		q.ownDebt = min(0, r.Left)
+		q.storeDown.Store(r.local)
+	} else {
+		q.lenders[r.region], q.others, q.heard = r, 0, time.Now()
+		for _, lender := range q.lenders {
+			q.others += lender.Left
+		}
+	}
+	q.held += r.Moved
+	q.grantLocked()
+	if len(q.claims) == 0 && r.Moved > 0 {
+		q.shortage.found = max(q.shortage.found, q.held) // late tokens
+	}
+}
+
+func (q *borrowQueue) hold(tokens float64) {
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	q.held += tokens
+	q.grantLocked()
+}
+
+func (q *borrowQueue) grantLocked() {
+	for len(q.claims) > 0 && q.claims[0].cost <= q.held+epsilon {
+		q.held, q.granted = q.held-q.claims[0].cost, true
+		q.claims[0].result <- Borrowed{Granted: true, Others: q.others}
+		q.claims = q.claims[1:]
+	}
+}
+
+// retry moves the waiting claims of a round to a new one.
+func (q *borrowQueue) retry(r *round, start func(*round)) {
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	for _, c := range q.claims {
+		if c.round == r {
+			c.round = q.gatherLocked(start)
+		}
+	}
+}
+
+// deny ends a round that found too little. Its claims are granted if they fit, and denied otherwise.
+func (q *borrowQueue) deny(r *round, asked time.Time) {
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	var losers []*claim
+	q.claims = slices.DeleteFunc(q.claims, func(c *claim) bool {
+		if c.round == r && c.cost <= q.held+epsilon {
+			q.held, q.granted = q.held-c.cost, true
+			c.result <- Borrowed{Granted: true, Others: q.others}
+		} else if c.round == r {
+			losers = append(losers, c)
+		}
+		return c.round == r
+	})
+	if q.grantLocked(); len(losers) == 0 {
+		return
+	}
+	s := &q.shortage
+	overloaded := q.granted && len(losers)+len(q.claims) > 1
+	s.found, s.asked, s.answered, q.granted = q.held+q.ownDebt, asked, time.Now(), false
+	for _, lender := range q.lenders {
+		s.found += min(0, lender.Left)
+	}
+	// Under overload each token would cost a round, so the region pauses for a tenth of the refill
+	// time. A retry that is merely early grants nothing, and so does not move the advised time.
+	if overloaded {
+		s.pausedCost = q.held + 2*epsilon
+		s.pausedUntil = s.answered.Add(q.pauseLocked())
+	}
+	for _, c := range losers {
+		q.deniedCost = max(q.deniedCost, c.cost)
+		c.result <- q.denialLocked(c.cost)
+	}
+}
+
+func (q *borrowQueue) pauseLocked() time.Duration {
+	return min(maxDenialAge, refillTime(q.bucket.Capacity/q.bucket.Refill/10))
+}
+
+// takeSurplus removes the held tokens unless a claim waits for them.
+func (q *borrowQueue) takeSurplus() (tokens, deniedCost float64) {
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	if len(q.claims) == 0 {
+		tokens, deniedCost, q.held, q.deniedCost = q.held, q.deniedCost, 0, 0
+	}
+	return tokens, deniedCost
+}
+
+// lastLevels returns the other regions' parts as they last answered.
+func (q *borrowQueue) lastLevels() levels {
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	return levels(slices.Collect(maps.Values(q.lenders))).answered()
+}

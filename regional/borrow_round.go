@@ -1,0 +1,173 @@
+package regional
+
+import (
+	"context"
+	"errors"
+	"time"
+
+	"github.com/weirhq/weir/quota"
+)
+
+const (
+	// gatherTime is how long a round waits for the rest of a burst before it leaves.
+	gatherTime = 10 * time.Millisecond
+	// holdSurplus is how long tokens that do not fit into this region's part wait for
+	// further checks before they go back.
+	holdSurplus = 100 * time.Millisecond
+	// maxRounds bounds the rounds in flight on a node, so that a flood of keys stays in its region.
+	maxRounds = 2000
+)
+
+// round is one request to every other region, for the claims that arrived within gatherTime.
+// Rounds of one key overlap, so that no check waits for two round trips.
+type round struct {
+	// previous is closed when the round before has ended; nil for the first.
+	previous <-chan struct{}
+	done     chan struct{}
+	// final marks the round of an overloaded key. It fetches everything, and claims
+	// join it in flight, since a round of their own would find nothing.
+	final bool
+}
+
+// borrower runs one round.
+type borrower struct {
+	*Limiter
+	queue *borrowQueue
+	round *round
+	// loan is the request that started the round.
+	loan   quota.Loan
+	policy *quota.Policy
+}
+
+func (l *Limiter) startRound(ctx context.Context, q *borrowQueue, r *round, loan quota.Loan) {
+	b := &borrower{Limiter: l, queue: q, round: r, loan: loan, policy: l.policy(loan.Policy)}
+	l.rounds.Add(1)
+	l.work.Go(func() {
+		defer l.rounds.Add(-1)
+		time.Sleep(gatherTime)
+		b.run(ctx)
+		close(r.done)
+		b.placeSurplus(ctx)
+	})
+}
+
+func (b *borrower) transfer(op Op, amount float64) Transfer {
+	return Transfer{Bucket: bucketOf(b.loan), Op: op, Amount: amount, UseLocal: b.policy != nil && b.policy.OnStoreFailure == quota.Local}
+}
+
+func (b *borrower) run(ctx context.Context) {
+	began, plenty := time.Now(), true
+	b.queue.depart(b.round)
+	if request, needed := b.prepare(ctx); needed {
+		plenty = b.ask(ctx, request) && !b.round.final
+	}
+	b.queue.arrive(b.round)
+	if b.queue.missing(b.round) == 0 {
+		return
+	}
+	if b.round.previous != nil {
+		<-b.round.previous // its surplus may be enough
+	}
+	b.withdrawOwn(ctx) // what refilled meanwhile
+	if plenty {        // earlier claims took this round's tokens
+		b.queue.retry(b.round, func(r *round) { b.startRound(ctx, b.queue, r, b.loan) })
+	} else {
+		b.queue.deny(b.round, began)
+	}
+}
+
+// withdrawOwn takes what the claims lack from this region's part.
+func (b *borrower) withdrawOwn(ctx context.Context) {
+	if missing := b.queue.missingInAll(); missing > 0 {
+		b.queue.receive(b.transferIn(ctx, b.Region, b.transfer(Withdraw, missing)), b.Region)
+	}
+}
+
+// prepare returns what to ask of the other regions, if anything.
+func (b *borrower) prepare(ctx context.Context) (request Transfer, needed bool) {
+	request = b.transfer(Withdraw, b.queue.missing(b.round))
+	request.Keep, request.Fraction = b.loan.Keep, 1/float64(len(b.Peers.Regions()))
+	if request.Amount > 0 {
+		b.withdrawOwn(ctx)
+		if b.round.final || b.queue.drainsFast() {
+			request.Fraction = 1
+		}
+		request.Amount = b.queue.missing(b.round)
+		return request, request.Amount > 0
+	}
+	b.queue.storeDown.Store(false)
+	// No check waits: the round borrows ahead, or its checks were served or ran out of time.
+	abandoned := b.queue.takeAbandoned()
+	if request.Amount = abandoned; abandoned > 0 {
+		return request, true
+	}
+	if place := b.placeBucket(b.policy, request.Bucket); !place.tracking.Enabled() {
+		return request, b.loan.Want == 0
+	}
+	own := b.transferIn(ctx, b.Region, b.transfer(Read, 0))
+	request.Fraction, request.Keep = 1, max(request.Keep, own.Estimate.Total)
+	return request, own.Estimate.Known && belowShare(request.Bucket, own.Share, own.Left, own.Estimate.Total)
+}
+
+// ask sends the request to every other region, and reports whether one had all of it. Each is
+// asked for everything, so a region that gives less has no more.
+func (b *borrower) ask(ctx context.Context, request Transfer) (plenty bool) {
+	lenders := b.lenders(b.policy)
+	replies := make(chan bool, len(lenders))
+	for _, region := range lenders {
+		b.work.Go(func() {
+			r := b.transferIn(ctx, region, request)
+			b.queue.receive(r, b.Region)
+			replies <- r.err == nil && r.Moved >= request.Amount-epsilon
+			b.placeSurplus(ctx)
+		})
+	}
+	// The round ends before its claims do, so that a denial is cached even if a region is silent.
+	timeout := time.NewTimer(peerTimeout(b.policy)/2 - gatherTime - 2*maxAnswerMargin)
+	defer timeout.Stop()
+	for range lenders {
+		select {
+		case all := <-replies:
+			plenty = plenty || all
+		case <-timeout.C:
+			return plenty
+		}
+	}
+	return plenty
+}
+
+// placeSurplus deposits the tokens that no claim waits for in this region's part. What finds
+// no room is held for further checks, and then returned to the other regions.
+func (b *borrower) placeSurplus(ctx context.Context) {
+	if overflow := b.depositOwn(ctx); overflow > epsilon {
+		b.queue.hold(overflow)
+		b.sleep(holdSurplus)
+		b.depositEvenly(ctx, b.transfer(Deposit, b.depositOwn(ctx)), b.queue.lastLevels())
+	}
+}
+
+// depositOwn empties the queue's surplus and returns what did not fit.
+func (b *borrower) depositOwn(ctx context.Context) (overflow float64) {
+	surplus, deniedCost := b.queue.takeSurplus()
+	if surplus < epsilon {
+		return 0
+	}
+	deposit := b.transfer(Deposit, surplus)
+	// The advice for a denied cost counts on the refill of all parts, so this one must not fill up first.
+	if place := b.placeBucket(b.policy, deposit.Bucket); deniedCost*float64(place.subBuckets) > place.share*deposit.Capacity {
+		parts := levels{{region: b.Region, Level: Level{Share: place.share}}}
+		if deniedCost > place.share*deposit.Capacity {
+			parts = append(parts, b.queue.lastLevels()...)
+		}
+		b.depositEvenly(ctx, deposit, parts)
+		return 0
+	}
+	if b.queue.storeDown.Load() {
+		return surplus - b.transferWithoutStore(ctx, deposit).Moved
+	}
+	own := b.transferIn(ctx, b.Region, deposit)
+	if own.err != nil && !errors.Is(own.err, quota.ErrNotApplied) {
+		return 0
+	}
+	return surplus - own.Moved
+}

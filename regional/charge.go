@@ -1,0 +1,144 @@
+package regional
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"slices"
+	"time"
+
+	"github.com/weirhq/weir/quota"
+)
+
+// charge is a plan and its progress.
+type charge struct {
+	plan
+	state state
+	// source is the last party that decided, such as ByStore.
+	source string
+	// remaining in all regions; negative for a debt.
+	remaining float64
+	// wait until the need is available, for a charge that is not admitted.
+	wait time.Duration
+	// failure is why the failure mode decided.
+	failure error
+	// parts is filled by a look.
+	parts []Part
+}
+
+// state is how far a charge has come.
+type state uint8
+
+const (
+	pending   state = iota // the store has not been asked
+	fits                   // the cost is available and not taken
+	charged                // the cost is taken
+	short                  // this part is too small, and others may have the rest
+	uncertain              // only all regions together can tell; decided after all other charges
+	denied
+)
+
+func anyIn(charges []*charge, s state) bool {
+	return slices.ContainsFunc(charges, func(c *charge) bool { return c.state == s })
+}
+
+func allIn(charges []*charge, s state) bool {
+	return !slices.ContainsFunc(charges, func(c *charge) bool { return c.state != s })
+}
+
+func inState(charges []*charge, s state) []*charge {
+	return slices.DeleteFunc(slices.Clone(charges), func(c *charge) bool { return c.state != s })
+}
+
+// chargePending tries to take every pending charge.
+func (l *Limiter) chargePending(ctx context.Context, charges []*charge) {
+	for _, c := range charges {
+		if c.state == pending && c.route == viaLease {
+			l.chargeLease(ctx, c)
+		}
+	}
+	l.chargeStore(ctx, appendGroups(nil, charges, viaStore))
+	if groups := appendGroups(nil, charges, viaHome); len(groups) > 0 {
+		parallel(groups, func(_ int, group []*charge) { l.chargeHome(ctx, group) })
+	}
+}
+
+// appendGroups groups the pending charges of one request and route by hash slot.
+// A store takes a group atomically.
+func appendGroups(groups [][]*charge, charges []*charge, r route) [][]*charge {
+	first := len(groups)
+	for n, c := range charges {
+		if c.state != pending || c.route != r {
+			continue
+		}
+		i := slices.IndexFunc(groups[first:], func(group []*charge) bool {
+			return group[0].region == c.region && quota.Slot(group[0].entry.Key) == quota.Slot(c.entry.Key)
+		})
+		if i < 0 {
+			groups = append(groups, charges[n:n+1:n+1])
+		} else {
+			groups[first+i] = append(groups[first+i], c)
+		}
+	}
+	return groups
+}
+
+// chargeStore sends groups to this region's store in one call.
+func (l *Limiter) chargeStore(ctx context.Context, groups [][]*charge) {
+	if len(groups) == 0 {
+		return
+	}
+	flat, entries := make([]quota.Entry, 0, len(groups)), make([][]quota.Entry, len(groups))
+	for i, group := range groups {
+		first := len(flat)
+		flat = appendEntries(flat, group)
+		entries[i] = flat[first:]
+	}
+	results, err := l.Store.Take(ctx, entries...)
+	for i, group := range groups {
+		if results[i] != nil {
+			l.recordResults(group, results[i], ByStore)
+		} else if each, ok := errors.AsType[quota.GroupErrors](err); ok && len(each) == len(groups) {
+			l.fallBack(ctx, group, each[i])
+		} else {
+			l.fallBack(ctx, group, err)
+		}
+	}
+}
+
+// chargeHome sends a group to its home region.
+func (l *Limiter) chargeHome(ctx context.Context, group []*charge) {
+	waiting, cancel := context.WithTimeout(ctx, cmp.Or(borrowWait(group[0].Policy), quota.DefaultBorrowWait))
+	defer cancel()
+	results, err := l.takeIn(waiting, group[0].region, appendEntries(nil, group)...)
+	if err != nil {
+		l.fallBack(ctx, group, err)
+		return
+	}
+	l.recordResults(group, results, ByHome)
+}
+
+func appendEntries(entries []quota.Entry, group []*charge) []quota.Entry {
+	for _, c := range group {
+		entries = append(entries, c.entry)
+	}
+	return entries
+}
+
+// recordResults moves the charges of a group to the states that their results imply.
+func (l *Limiter) recordResults(group []*charge, results []quota.Result, source string) {
+	taken := !slices.ContainsFunc(results, func(r quota.Result) bool { return !r.OK })
+	for i, c := range group {
+		r := &results[i]
+		c.source, c.remaining, c.wait = source, r.Left, r.Wait
+		switch {
+		case !r.OK || c.need > c.entry.Cost && r.Left < c.need-epsilon:
+			c.state = denied
+		case taken:
+			c.state = charged
+		default:
+			c.state = fits
+		}
+		c.counter.interpret(l, c, r)
+	}
+}

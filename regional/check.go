@@ -1,0 +1,178 @@
+package regional
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"runtime"
+	"time"
+
+	"github.com/weirhq/weir/quota"
+)
+
+// Request is one check.
+type Request struct {
+	Attributes map[string]string
+	// Cost for policies without a unit.
+	Cost int64
+	// ID recognises a repeat of this check. Empty never does.
+	ID string
+	// Holder of concurrency slots. Empty generates a name.
+	Holder string
+	// Look decides without charging, from the state of all regions.
+	Look bool
+	// Costs by unit. A missing unit costs 0, but is denied when nothing is left.
+	Costs map[string]int64
+	// RequireRemaining denies a Cost of 0 when nothing is left.
+	RequireRemaining bool
+}
+
+// check is a request on its way through the stages.
+type check struct {
+	Request
+	at       time.Time
+	revision int64
+	// charges has one element per matching policy, sorted by id.
+	charges []charge
+	// Enforced charges are decided together, and each shadow by itself.
+	enforced, shadows []*charge
+	// marker recognises a repeat. It is among the enforced charges, or nil without a request id.
+	marker *charge
+	// slotHolder is set when a concurrency limit matches.
+	slotHolder string
+}
+
+// outcome is the result of deciding a list of charges.
+type outcome int
+
+const (
+	admitted outcome = iota
+	rejected
+	repeated // the request id was admitted before
+)
+
+// maxStoreCalls bounds the checks and batches that wait for the store. More would be answered too late.
+var maxStoreCalls = int64(256 * runtime.GOMAXPROCS(0))
+
+// maxAnswerMargin is the most time that is kept for an answer to reach a caller with a deadline.
+const maxAnswerMargin = 10 * time.Millisecond
+
+var errNoPolicies = fmt.Errorf("this node has no policies yet: %w", quota.ErrUnavailable)
+
+// Check decides a request and charges all enforced policies that match, or none.
+func (l *Limiter) Check(ctx context.Context, r Request) (a Answer, err error) {
+	err = l.CheckAll(ctx, []Request{r}, func(_ int, answer Answer) { a = answer })
+	return a, err
+}
+
+// CheckAll decides each request by itself, but calls the store once for all of them.
+// Requests that need another region do not delay the others.
+func (l *Limiter) CheckAll(ctx context.Context, requests []Request, answer func(i int, a Answer)) error {
+	index := l.Index()
+	if index == nil {
+		return errNoPolicies
+	}
+	now := time.Now()
+	checks, groups := make([]check, len(requests)), make([][]*charge, 0, len(requests))
+	for i := range checks {
+		k := &checks[i]
+		k.Request, k.at, k.revision = requests[i], now, index.Set().Revision
+		l.planCheck(k, index.Resolve(k.Attributes))
+		if !k.Look {
+			l.demand.add(k.charges)
+			groups = appendGroups(groups, k.enforced, viaStore)
+		}
+	}
+	if l.storeCalls.Add(1) > maxStoreCalls && len(groups) > 0 {
+		l.storeCalls.Add(-1)
+		l.Metrics.refused.Inc()
+		return quota.ErrOverloaded
+	}
+	l.chargeStore(ctx, groups)
+	l.storeCalls.Add(-1)
+
+	var open []int
+	for i := range checks {
+		if k := &checks[i]; len(k.shadows) == 0 && allIn(k.enforced, charged) {
+			answer(i, l.answer(k, admitted))
+		} else {
+			open = append(open, i)
+		}
+	}
+	if len(open) > 0 {
+		ctx, cancel := beforeDeadline(ctx)
+		defer cancel()
+		parallel(open, func(_, i int) { answer(i, l.answer(&checks[i], l.finish(ctx, &checks[i]))) })
+	}
+	return nil
+}
+
+// beforeDeadline ends waits early enough for the caller to receive an answer. A caller
+// that runs into its deadline usually fails open, and the request would pass uncounted.
+func beforeDeadline(ctx context.Context) (context.Context, context.CancelFunc) {
+	deadline, ok := ctx.Deadline()
+	if !ok {
+		return ctx, func() {}
+	}
+	return context.WithDeadline(ctx, deadline.Add(-min(maxAnswerMargin, time.Until(deadline)/3)))
+}
+
+// finish decides what the first call to the store left open.
+func (l *Limiter) finish(ctx context.Context, k *check) outcome {
+	if k.Look {
+		return l.look(ctx, k)
+	}
+	result := l.decide(ctx, k.enforced, k.marker)
+	if result == admitted {
+		parallel(k.shadows, func(_ int, c *charge) {
+			ctx, cancel := context.WithDeadline(ctx, k.at.Add(cmp.Or(borrowWait(c.Policy), quota.DefaultBorrowWait)))
+			defer cancel()
+			l.decide(ctx, []*charge{c}, nil)
+		})
+	}
+	return result
+}
+
+// decide takes all charges or none. Every pass settles at least one of them.
+func (l *Limiter) decide(ctx context.Context, charges []*charge, marker *charge) outcome {
+	for {
+		l.chargePending(ctx, charges)
+		switch {
+		case marker != nil && marker.state == denied:
+			l.undo(ctx, charges, repeated)
+			return repeated
+		case anyIn(charges, denied):
+			l.undo(ctx, charges, rejected)
+			return rejected
+		case anyIn(charges, short):
+			l.resolve(ctx, inState(charges, short))
+		case anyIn(charges, fits):
+			for _, c := range inState(charges, fits) {
+				c.state = pending
+			}
+		case anyIn(charges, uncertain):
+			l.resolve(ctx, inState(charges, uncertain))
+		default:
+			return admitted
+		}
+	}
+}
+
+func (l *Limiter) resolve(ctx context.Context, charges []*charge) {
+	parallel(charges, func(_ int, c *charge) {
+		c.state = denied
+		if r, ok := c.counter.(resolver); ok {
+			r.resolve(ctx, l, c)
+		}
+	})
+}
+
+func (l *Limiter) look(ctx context.Context, k *check) outcome {
+	parallel(k.applicable(), func(_ int, c *charge) {
+		algorithmOf(c.Policy).look(ctx, l, c)
+	})
+	if anyIn(k.enforced, denied) {
+		return rejected
+	}
+	return admitted
+}

@@ -1,0 +1,72 @@
+package regional_test
+
+import (
+	"context"
+	"fmt"
+	"sync/atomic"
+	"testing"
+
+	"github.com/weirhq/weir/quota"
+	"github.com/weirhq/weir/regional"
+)
+
+var errAway = fmt.Errorf("%w: %w", quota.ErrUnavailable, quota.ErrNotApplied)
+
+// faulty is a store that can become unreachable.
+type faulty struct {
+	*regional.Memory
+	away atomic.Bool
+}
+
+func (s *faulty) Take(ctx context.Context, groups ...[]quota.Entry) ([][]quota.Result, error) {
+	if s.away.Load() {
+		return make([][]quota.Result, len(groups)), errAway
+	}
+	return s.Memory.Take(ctx, groups...)
+}
+
+func (s *faulty) Lend(ctx context.Context, l quota.Loan) (moved, left float64, err error) {
+	b, err := s.LendTracked(ctx, l, quota.Tracking{}, quota.Tally{})
+	return b.Moved, b.Left, err
+}
+
+func (s *faulty) LendTracked(ctx context.Context, l quota.Loan, tracking quota.Tracking, tally quota.Tally) (quota.Balance, error) {
+	if s.away.Load() {
+		return quota.Balance{}, errAway
+	}
+	return s.Memory.LendTracked(ctx, l, tracking, tally)
+}
+
+func (s *faulty) Give(ctx context.Context, key, member string) error {
+	if s.away.Load() {
+		return errAway
+	}
+	return s.Memory.Give(ctx, key, member)
+}
+
+func (s *faulty) UpdateRecord(ctx context.Context, u quota.Update) (quota.Copy, error) {
+	if s.away.Load() {
+		return quota.Copy{}, errAway
+	}
+	return s.Memory.UpdateRecord(ctx, u)
+}
+
+func healthy(testing.TB) regional.Store { return &faulty{Memory: regional.NewMemory()} }
+
+func away(testing.TB) regional.Store {
+	s := &faulty{Memory: regional.NewMemory()}
+	s.away.Store(true)
+	return s
+}
+
+// setAway stops or restarts a region's store in a world of faulty stores.
+func (w *world) setAway(region string, away bool) {
+	w.nodes[region][0].Store.(*faulty).away.Store(away)
+}
+
+// silence cuts a region off from the others; "" heals.
+func (w *world) silence(region string) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	w.silent = region
+}

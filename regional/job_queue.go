@@ -1,0 +1,207 @@
+package regional
+
+import (
+	"container/list"
+	"context"
+	"sync"
+	"time"
+
+	"golang.org/x/sync/errgroup"
+
+	"github.com/weirhq/weir/quota"
+)
+
+const (
+	// maxJobs bounds the memory of each queue. A scan finds the records of dropped syncs and reports.
+	maxJobs = 50_000
+	// jobTick is how long urgent jobs are collected into a batch.
+	jobTick = 20 * time.Millisecond
+	// drainTime is how long a queue keeps working after Close.
+	drainTime = 3 * time.Second
+)
+
+// job is pending work on one usage record.
+type job struct {
+	quota.Usage
+	urgent bool
+	// deniedCost is the cost of the check that set Denied.
+	deniedCost int64
+	// units that a replay charges, or returns if negative.
+	units int64
+	// missing lists the regions that a retried sync has yet to reach.
+	missing []string
+	// version of the record that a report carries.
+	version quota.Version
+	// created is the time of the oldest change that the job covers.
+	created, due time.Time
+}
+
+// absorb adds an earlier job for the same record.
+func (j *job) absorb(earlier *job) {
+	j.units += earlier.units
+	if earlier.Denied && !j.Denied && earlier.Account.Limit == j.Account.Limit && earlier.Record.Granted == j.Record.Granted {
+		j.Denied, j.deniedCost = true, earlier.deniedCost
+	}
+	if !earlier.Record.Empty() {
+		j.Record = j.Record.Merge(earlier.Record)
+	}
+	if j.created.IsZero() || !earlier.created.IsZero() && earlier.created.Before(j.created) {
+		j.created = earlier.created
+	}
+}
+
+// jobQueue holds at most one job per record, and runs them in batches: urgent ones at the
+// next tick, others after a delay. It has a goroutine only while it has jobs.
+type jobQueue struct {
+	limiter        *Limiter
+	name           string
+	delay          time.Duration
+	batch, workers int
+	// maxRetries is the length beyond which only new jobs are accepted.
+	maxRetries int
+	run        func(context.Context, []job)
+
+	mu              sync.Mutex
+	byKey           map[string]*list.Element // nil while no goroutine runs
+	urgent, delayed list.List                // of *job, oldest first
+	running         list.List                // of []job
+}
+
+func jobOf(e *list.Element) *job {
+	j, _ := e.Value.(*job)
+	return j
+}
+
+// add queues a job, or updates the one that waits for the same record.
+func (q *jobQueue) add(j job) {
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	e := q.byKey[j.Account.Key]
+	if e == nil {
+		q.pushLocked(j, maxJobs)
+		return
+	}
+	waiting := jobOf(e)
+	if j.urgent && !waiting.urgent {
+		q.byKey[j.Account.Key] = q.urgent.PushBack(q.delayed.Remove(e))
+	}
+	j.absorb(waiting)
+	j.urgent, j.due = j.urgent || waiting.urgent, waiting.due
+	*waiting = j
+}
+
+// retry queues an old job for after the delay, unless the limiter is closing.
+func (q *jobQueue) retry(j job) {
+	select {
+	case <-q.limiter.done:
+		return
+	default:
+	}
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	if e := q.byKey[j.Account.Key]; e != nil {
+		jobOf(e).absorb(&j)
+		return
+	}
+	j.urgent = false
+	q.pushLocked(j, q.maxRetries)
+}
+
+func (q *jobQueue) pushLocked(j job, limit int) {
+	if len(q.byKey) >= limit {
+		q.limiter.Metrics.dropped.WithLabelValues(q.name).Inc()
+		return
+	}
+	if q.byKey == nil {
+		q.byKey = map[string]*list.Element{}
+		q.limiter.work.Go(q.serve)
+	}
+	if j.due = time.Now().Add(q.delay); j.created.IsZero() {
+		j.created = time.Now()
+	}
+	lane := &q.delayed
+	if j.urgent {
+		lane = &q.urgent
+	}
+	q.byKey[j.Account.Key] = lane.PushBack(&j)
+}
+
+func (q *jobQueue) serve() {
+	var workers errgroup.Group
+	workers.SetLimit(q.workers)
+	defer func() { _ = workers.Wait() }()
+	for !q.stopIfIdle() {
+		dueBy, until := time.Now().Add(jobTick), time.Now().Add(drainTime)
+		closing := !q.limiter.sleep(jobTick)
+		if closing {
+			dueBy = until.Add(q.delay)
+		}
+		for more := true; more && time.Now().Before(until); {
+			jobs, finished := q.take(dueBy)
+			if more = len(jobs) == q.batch; len(jobs) > 0 {
+				workers.Go(func() error {
+					defer finished()
+					q.run(context.Background(), jobs)
+					return nil
+				})
+			}
+		}
+		if closing {
+			if _ = workers.Wait(); time.Now().After(until) {
+				return
+			}
+		}
+	}
+}
+
+// take removes a batch of jobs that are due. A quarter of it is reserved for delayed jobs,
+// so that urgent ones cannot starve them.
+func (q *jobQueue) take(dueBy time.Time) (jobs []job, finished func()) {
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	fill := func(lane *list.List, size int) {
+		for e := lane.Front(); e != nil && len(jobs) < size && (jobOf(e).urgent || !jobOf(e).due.After(dueBy)); e = lane.Front() {
+			jobs = append(jobs, *jobOf(e))
+			delete(q.byKey, jobOf(e).Account.Key)
+			lane.Remove(e)
+		}
+	}
+	fill(&q.delayed, q.batch/4)
+	fill(&q.urgent, q.batch)
+	fill(&q.delayed, q.batch)
+	if len(jobs) == 0 {
+		return nil, nil
+	}
+	e := q.running.PushBack(jobs)
+	return jobs, func() {
+		q.mu.Lock()
+		defer q.mu.Unlock()
+		q.running.Remove(e)
+	}
+}
+
+func (q *jobQueue) stopIfIdle() bool {
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	if len(q.byKey) == 0 && q.running.Len() == 0 {
+		q.byKey = nil
+	}
+	return q.byKey == nil
+}
+
+// lag returns the age of the oldest change that is waiting or in flight.
+func (q *jobQueue) lag() (oldest time.Duration) {
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	now := time.Now()
+	for _, e := range q.byKey {
+		oldest = max(oldest, now.Sub(jobOf(e).created))
+	}
+	for e := q.running.Front(); e != nil; e = e.Next() {
+		jobs, _ := e.Value.([]job)
+		for i := range jobs {
+			oldest = max(oldest, now.Sub(jobs[i].created))
+		}
+	}
+	return oldest
+}

@@ -1,0 +1,107 @@
+package regional_test
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"time"
+
+	"github.com/weirhq/weir/quota"
+	"github.com/weirhq/weir/regional"
+)
+
+var errLost = errors.New("lost")
+
+// peers stands in for gossip and RPCs.
+type peers struct {
+	w      *world
+	region string
+}
+
+// cross is one way between two regions.
+func (p peers) cross(ctx context.Context, to string) error {
+	w := p.w
+	w.mu.Lock()
+	lost, late := to == w.silent || p.region == w.silent || w.random.Float64() < w.lose/2, w.random.Float64() < w.lose/2
+	delay := cmp.Or(w.distances[p.region+to], w.distances[to+p.region], w.oneWay)
+	if late {
+		delay += time.Duration(w.random.Int64N(int64(time.Second)))
+	}
+	w.mu.Unlock()
+	if lost {
+		<-ctx.Done()
+		return errLost
+	}
+	select {
+	case <-ctx.Done():
+	case <-time.After(delay):
+	}
+	return ctx.Err()
+}
+
+// remote calls a node of another region.
+func remote[T any](ctx context.Context, p peers, region string, call func(*regional.Limiter) (T, error)) (none T, err error) {
+	p.w.regionCalls.Add(1)
+	if err := p.cross(ctx, region); err != nil {
+		return none, err
+	}
+	result, err := call(p.w.any(region))
+	if err := p.cross(ctx, region); err != nil {
+		return none, err
+	}
+	return result, err
+}
+
+func (p peers) neighbour(node string) *regional.Limiter {
+	p.w.neighbourCalls.Add(1)
+	return p.w.nodes[p.region][node[1]-'1']
+}
+
+func (p peers) Regions() []string { return p.w.names }
+func (p peers) Nodes() []string   { return []string{p.region + "1", p.region + "2"} }
+
+func (p peers) Borrow(ctx context.Context, node string, l quota.Loan) (regional.Borrowed, error) {
+	return p.neighbour(node).Borrow(ctx, l), nil
+}
+
+func (p peers) Lend(ctx context.Context, region string, loan quota.Loan) (moved, left float64, err error) {
+	r, err := remote(ctx, p, region, func(l *regional.Limiter) (r [2]float64, err error) {
+		r[0], r[1], err = l.Lend(ctx, loan)
+		return r, err
+	})
+	return r[0], r[1], err
+}
+
+func (p peers) Take(ctx context.Context, region string, entries []quota.Entry) ([]quota.Result, error) {
+	return remote(ctx, p, region, func(l *regional.Limiter) ([]quota.Result, error) { return l.Take(ctx, entries) })
+}
+
+func (p peers) Give(ctx context.Context, region string, entries []quota.Entry) error {
+	_, err := remote(ctx, p, region, func(l *regional.Limiter) (bool, error) { return true, l.Give(ctx, entries) })
+	return err
+}
+
+func (p peers) Transfer(ctx context.Context, region string, t regional.Transfer) (regional.Level, error) {
+	return remote(ctx, p, region, func(l *regional.Limiter) (regional.Level, error) { return l.Transfer(ctx, t) })
+}
+
+func (p peers) FreeNewest(ctx context.Context, region, key string, window time.Duration) (bool, error) {
+	return remote(ctx, p, region, func(l *regional.Limiter) (bool, error) { return l.FreeNewest(ctx, key, window) })
+}
+
+func (p peers) SyncQuota(ctx context.Context, region string, u quota.Usage) (quota.Record, error) {
+	return remote(ctx, p, region, func(l *regional.Limiter) (quota.Record, error) { return l.SyncQuota(ctx, u) })
+}
+
+func (p peers) DecideQuota(ctx context.Context, region string, r regional.QuotaRequest) (regional.QuotaDecision, error) {
+	return remote(ctx, p, region, func(l *regional.Limiter) (regional.QuotaDecision, error) { return l.DecideQuota(ctx, r) })
+}
+
+func (p peers) TransferLocal(ctx context.Context, node string, t regional.Transfer) (regional.Level, error) {
+	return p.neighbour(node).TransferLocal(ctx, t), nil
+}
+
+func (p peers) Forget(ctx context.Context, node string, n regional.Notice) error {
+	p.neighbour(node).Forget(ctx, n)
+	return nil
+}

@@ -1,0 +1,114 @@
+package regional
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"time"
+
+	"github.com/weirhq/weir/quota"
+)
+
+// Peers reaches the other nodes. Its lists hold live nodes and their regions, including this one.
+type Peers interface {
+	Regions() []string
+	// Nodes of this region.
+	Nodes() []string
+	// Borrow calls Limiter.Borrow on a node of this region.
+	Borrow(ctx context.Context, node string, l quota.Loan) (Borrowed, error)
+	// Lend, Take and Give call the Limiter's methods on any node of another region.
+	Lend(ctx context.Context, region string, l quota.Loan) (moved, left float64, err error)
+	Take(ctx context.Context, region string, entries []quota.Entry) ([]quota.Result, error)
+	Give(ctx context.Context, region string, entries []quota.Entry) error
+}
+
+// RegionPeers is Peers with further calls to other regions, each to the Limiter's method
+// of the same name. Estimates, refunds of log entries and quotas across regions need them.
+type RegionPeers interface {
+	Transfer(ctx context.Context, region string, t Transfer) (Level, error)
+	FreeNewest(ctx context.Context, region, key string, window time.Duration) (bool, error)
+	SyncQuota(ctx context.Context, region string, u quota.Usage) (quota.Record, error)
+	DecideQuota(ctx context.Context, region string, r QuotaRequest) (QuotaDecision, error)
+}
+
+// NeighbourPeers is Peers with calls that concern the memory of one node in this region.
+type NeighbourPeers interface {
+	TransferLocal(ctx context.Context, node string, t Transfer) (Level, error)
+	Forget(ctx context.Context, node string, n Notice) error
+}
+
+func (l *Limiter) regionPeers() RegionPeers {
+	if p, ok := l.Peers.(RegionPeers); ok {
+		return p
+	}
+	return basicPeers{l.Peers}
+}
+
+// basicPeers provides as much of RegionPeers as Peers allows.
+type basicPeers struct{ Peers }
+
+func (p basicPeers) Transfer(ctx context.Context, region string, t Transfer) (Level, error) {
+	moved, left, err := p.Lend(ctx, region, t.Loan())
+	return Level{Balance: quota.Balance{Moved: moved, Left: left}, Share: 1 / float64(len(p.Regions()))}, err
+}
+
+func (basicPeers) FreeNewest(context.Context, string, string, time.Duration) (bool, error) {
+	return false, errors.ErrUnsupported
+}
+
+func (basicPeers) SyncQuota(context.Context, string, quota.Usage) (quota.Record, error) {
+	return quota.Record{}, errors.ErrUnsupported
+}
+
+func (basicPeers) DecideQuota(context.Context, string, QuotaRequest) (QuotaDecision, error) {
+	return QuotaDecision{}, errors.ErrUnsupported
+}
+
+// borrowWait is how long a check of this policy may wait for another region.
+func borrowWait(p *quota.Policy) time.Duration {
+	if p != nil && p.BorrowWait != nil {
+		return time.Duration(*p.BorrowWait)
+	}
+	return quota.DefaultBorrowWait
+}
+
+// peerTimeout bounds a call to another region that outlives its check. Tokens that take
+// longer are dropped, because their bucket refills while they travel. A short borrowWait
+// does not shorten it: late tokens still serve the next checks.
+func peerTimeout(p *quota.Policy) time.Duration {
+	return 2 * max(borrowWait(p), quota.DefaultBorrowWait)
+}
+
+// Take decides limits whose home is this region.
+func (l *Limiter) Take(ctx context.Context, entries []quota.Entry) ([]quota.Result, error) {
+	results, err := l.Store.Take(ctx, entries)
+	return results[0], err
+}
+
+// Give removes members from sets whose home is this region. An entry without a member resets its key.
+func (l *Limiter) Give(ctx context.Context, entries []quota.Entry) error {
+	errs := make([]error, len(entries))
+	parallel(entries, func(i int, e quota.Entry) {
+		errs[i] = l.Store.Give(ctx, e.Key, e.Member)
+		if e.Member == "" && !quota.IsRequestKey(e.Key) {
+			l.notifyRegion(ctx, Notice{Key: e.Key, Reset: true})
+		}
+	})
+	return cmp.Or(errs...)
+}
+
+func (l *Limiter) takeIn(ctx context.Context, region string, entries ...quota.Entry) ([]quota.Result, error) {
+	if region == l.Region {
+		return l.Take(ctx, entries)
+	}
+	results, err := l.Peers.Take(ctx, region, entries)
+	l.Metrics.asked(region, err)
+	return results, err
+}
+
+func (l *Limiter) removeIn(ctx context.Context, region string, entries ...quota.Entry) error {
+	if region == l.Region {
+		return l.Give(ctx, entries)
+	}
+	return l.Peers.Give(ctx, region, entries)
+}

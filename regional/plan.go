@@ -1,0 +1,122 @@
+package regional
+
+import (
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/weirhq/weir/quota"
+)
+
+// plan says what a request takes from one limit, and where. It does not change during a check.
+type plan struct {
+	quota.Limit
+	placement
+	counter counter
+	route   route
+	entry   quota.Entry
+	// need must be available: the cost, or 1 for a free check that requires something to be left.
+	need float64
+	// onFailure is the policy's onStoreFailure.
+	onFailure string
+	// keptOnRepeat says that a repeat shares the charge of the first check and must not undo it.
+	keptOnRepeat bool
+	// coveredBy is the charge of another policy on the same meter. A meter is charged once.
+	coveredBy *charge
+}
+
+// route is the way to a limit's state.
+type route uint8
+
+const (
+	viaStore route = iota
+	viaLease
+	viaHome
+)
+
+// planCheck plans the charges of a request.
+func (l *Limiter) planCheck(k *check, limits []quota.Limit) {
+	k.charges, k.enforced = make([]charge, 0, len(limits)), make([]*charge, 0, len(limits)+1)
+	for i := range limits {
+		limit := &limits[i]
+		if limit.MissingKey != "" && !k.Look {
+			l.Metrics.missingKey(limit.Policy)
+		}
+		if l.skips(limit) {
+			continue
+		}
+		k.charges = k.charges[:len(k.charges)+1]
+		c := &k.charges[len(k.charges)-1]
+		l.planCharge(c, limit, k)
+		if deniedByKey(limit) {
+			c.state, c.source, c.wait = denied, ByMissingKey, Never
+		}
+	}
+	coverSharedMeters(k.charges)
+	for i := range k.charges {
+		switch c := &k.charges[i]; {
+		case c.coveredBy != nil:
+		case c.Policy.Shadow:
+			k.shadows = append(k.shadows, c)
+		default:
+			k.enforced = append(k.enforced, c)
+		}
+	}
+	if k.ID != "" && !k.Look && len(k.enforced) > 0 && !anyIn(k.enforced, denied) {
+		k.marker = l.planMarker(k.enforced[0], k.ID)
+		k.enforced = append(k.enforced, k.marker)
+	}
+}
+
+// skips reports whether a matching limit does not apply after all.
+func (l *Limiter) skips(limit *quota.Limit) bool {
+	return limit.MissingKey != "" && limit.Policy.OnMissingKey == quota.MissingSkip ||
+		limit.Policy.Algorithm == quota.Quota && l.quotas.store == nil
+}
+
+func deniedByKey(limit *quota.Limit) bool {
+	return limit.MissingKey != "" && limit.Policy.OnMissingKey == quota.MissingDeny
+}
+
+func (l *Limiter) planCharge(c *charge, limit *quota.Limit, k *check) {
+	p, cost := limit.Policy, k.Cost
+	if p.Unit != "" {
+		cost = k.Costs[p.Unit]
+	}
+	algorithm := algorithmOf(p)
+	c.Limit, c.counter, c.onFailure = *limit, algorithm, p.OnStoreFailure
+	c.entry = quota.Entry{Key: limit.Key, Capacity: limit.Capacity, Refill: limit.Refill, Window: limit.Window, Cost: float64(cost)}
+	if c.need = float64(cost); cost == 0 && (p.Unit != "" || k.RequireRemaining) {
+		c.need = 1
+	}
+	algorithm.plan(l, c, k)
+	if c.region != l.Region {
+		c.route = viaHome
+	}
+}
+
+// planMatching plans a charge of 1 for each limit that a check with these attributes is charged to.
+func (l *Limiter) planMatching(attributes map[string]string, holder string, at time.Time) ([]*charge, error) {
+	index := l.Index()
+	if index == nil {
+		return nil, errNoPolicies
+	}
+	k := check{Request: Request{Attributes: attributes, Cost: 1, Holder: holder, Look: true}, at: at}
+	l.planCheck(&k, index.Resolve(attributes))
+	return k.applicable(), nil
+}
+
+// applicable returns the charges of a planned check that have state to act on, by policy id.
+func (k *check) applicable() []*charge {
+	charges := inState(slices.Concat(k.enforced, k.shadows), pending)
+	slices.SortFunc(charges, func(a, b *charge) int { return strings.Compare(a.Policy.ID, b.Policy.ID) })
+	return charges
+}
+
+// source names the store that a look reads on this route.
+func (r route) source() string {
+	if r == viaHome {
+		return ByHome
+	}
+	return ByStore
+}

@@ -1,0 +1,142 @@
+package regional
+
+import (
+	"context"
+	"errors"
+	"slices"
+	"time"
+
+	"github.com/weirhq/weir/quota"
+)
+
+// Every region knows Record.Agreed, and none spends more than its fraction of the rest by itself,
+// so together they stay within the limit. Any other charge is admitted only after all regions have
+// seen it and reported their own usage. This holds as long as:
+//
+//  1. all replies are merged before Agreed rises;
+//  2. Agreed rises to the total that was sent, not to the merged total;
+//  3. a reply counts only for its own sync;
+//  4. Agreed travels only with the whole record;
+//  5. DecideQuota counts its own writer as it stood at the charge.
+
+// syncRetryPause separates attempts to merge a record, which are safe to repeat.
+const syncRetryPause = 50 * time.Millisecond
+
+// syncResult is this region's copy after a sync.
+type syncResult struct {
+	quota.Copy
+	// missing lists the regions that did not answer.
+	missing []string
+}
+
+// SyncQuota merges a record into this region's copy and returns the result.
+func (l *Limiter) SyncQuota(ctx context.Context, u quota.Usage) (quota.Record, error) {
+	merged, err := l.updateRecord(ctx, quota.Update{Account: u.Account, Merge: u.Record})
+	return merged.Record, err
+}
+
+// syncRecord exchanges a record with all other regions. It fails only when this region's store does.
+func (l *Limiter) syncRecord(ctx context.Context, account quota.Account) (syncResult, error) {
+	timeout := peerTimeout(l.policy(account.Policy))
+	sent, err := retry(ctx, timeout, func(ctx context.Context) (quota.Copy, error) {
+		return l.updateRecord(ctx, quota.Update{Account: account})
+	})
+	if err != nil {
+		return syncResult{}, err
+	}
+	update := quota.Update{Account: account}
+	var missing []string
+	update.Merge, missing = l.exchange(ctx, quota.Usage{Account: account, Record: sent.Record}, timeout)
+	if len(missing) == 0 {
+		update.Merge.Agreed, update.Synced = max(update.Merge.Agreed, sent.Record.Total().Spent), sent.Version
+	}
+	merged, err := l.updateRecord(ctx, update)
+	if err != nil { // the replies still decide this sync
+		merged = sent
+		merged.Record = update.Merge
+	}
+	return syncResult{Copy: merged, missing: missing}, nil
+}
+
+// syncAndRestore is syncRecord that also asks the ledger if the regions know less usage than
+// expected, which happens when all of them have lost their data.
+func (l *Limiter) syncAndRestore(ctx context.Context, account quota.Account, expected int64) (syncResult, error) {
+	synced, err := l.syncRecord(ctx, account)
+	if err != nil || l.Ledger == nil || synced.Record.Used() >= expected {
+		return synced, err
+	}
+	calling, cancel := context.WithTimeout(ctx, peerTimeout(nil))
+	defer cancel()
+	if records, _ := l.Ledger.ReportUsage(calling, []quota.Usage{{Account: account, Record: synced.Record}}); len(records) == 1 {
+		synced.Copy, err = l.updateRecord(ctx, quota.Update{Account: account, Merge: records[0]})
+	}
+	return synced, err
+}
+
+// exchange sends a record to all other regions and merges their replies into it. It does not wait
+// for regions that failed their last sync, but still calls them, to learn when they are back.
+func (l *Limiter) exchange(ctx context.Context, u quota.Usage, timeout time.Duration) (merged quota.Record, missing []string) {
+	type reply struct {
+		region string
+		record quota.Record
+		err    error
+	}
+	merged, missing = u.Record, without(l.quotaRegions(), l.Region)
+	awaited := slices.DeleteFunc(slices.Clone(missing), l.isSilent)
+	replies := make(chan reply, len(missing))
+	for _, region := range missing {
+		l.work.Go(func() {
+			record, err := l.syncWith(context.WithoutCancel(ctx), region, u, timeout)
+			replies <- reply{region, record, err}
+		})
+	}
+	for len(awaited) > 0 {
+		select {
+		case <-ctx.Done():
+			return merged, missing
+		case r := <-replies:
+			if awaited = without(awaited, r.region); r.err == nil {
+				merged, missing = merged.Merge(r.record), without(missing, r.region)
+			}
+		}
+	}
+	return merged, missing
+}
+
+func (l *Limiter) syncWith(ctx context.Context, region string, u quota.Usage, timeout time.Duration) (quota.Record, error) {
+	began, health := time.Now(), l.regionHealth(region)
+	if health.silent.Load() {
+		if !health.probing.CompareAndSwap(false, true) {
+			return quota.Record{}, quota.ErrUnavailable
+		}
+		defer health.probing.Store(false)
+	}
+	record, err := retry(ctx, timeout, func(ctx context.Context) (quota.Record, error) {
+		return l.regionPeers().SyncQuota(ctx, region, u)
+	})
+	l.Metrics.asked(region, err)
+	if err == nil {
+		health.answered.Store(new(time.Now()))
+	}
+	// One lost message is no outage: the region must have answered nothing since.
+	last := health.answered.Load()
+	health.silent.Store(err != nil && (last == nil || last.Before(began)))
+	return record, err
+}
+
+// retry repeats an idempotent call until it succeeds or the timeout has passed.
+func retry[T any](ctx context.Context, timeout time.Duration, call func(context.Context) (T, error)) (T, error) {
+	ctx, cancel := context.WithTimeout(ctx, timeout)
+	defer cancel()
+	for {
+		result, err := call(ctx)
+		if err == nil || errors.Is(err, errors.ErrUnsupported) {
+			return result, err
+		}
+		select {
+		case <-ctx.Done():
+			return result, err
+		case <-time.After(syncRetryPause):
+		}
+	}
+}

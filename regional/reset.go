@@ -1,0 +1,124 @@
+package regional
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/weirhq/weir/quota"
+)
+
+// Reset fills all limits of a request in all regions, and returns the ids of their policies.
+func (l *Limiter) Reset(ctx context.Context, attributes map[string]string) (policies []string, err error) {
+	charges, err := l.planMatching(attributes, "", time.Now())
+	if err != nil {
+		return nil, err
+	}
+	return l.reset(ctx, charges)
+}
+
+// ResetPolicies is Reset for the given policies only. The attributes must hold their keys,
+// and need not meet their conditions. An unlimited key has nothing to reset and is left out.
+func (l *Limiter) ResetPolicies(ctx context.Context, attributes map[string]string, ids []string) (policies []string, err error) {
+	k, err := l.planPolicies(attributes, ids)
+	if err != nil {
+		return nil, err
+	}
+	return l.reset(ctx, k.applicable())
+}
+
+// LookPolicies is a look at the limits that ResetPolicies would fill.
+func (l *Limiter) LookPolicies(ctx context.Context, attributes map[string]string, ids []string) (Answer, error) {
+	k, err := l.planPolicies(attributes, ids)
+	if err != nil {
+		return Answer{}, err
+	}
+	return l.answer(k, l.look(ctx, k)), nil
+}
+
+func (l *Limiter) planPolicies(attributes map[string]string, ids []string) (*check, error) {
+	index := l.Index()
+	if index == nil {
+		return nil, errNoPolicies
+	}
+	var limits []quota.Limit
+	for _, id := range slices.Compact(slices.Sorted(slices.Values(ids))) {
+		p := index.Set().Policy(id)
+		if p == nil {
+			return nil, fmt.Errorf("%w: policies: there is no policy %.100q; weir policy list shows the ids", quota.ErrNotFound, id)
+		}
+		for _, name := range p.Key {
+			if _, given := attributes[name]; !given {
+				return nil, fmt.Errorf("%w: attributes: policy %s counts by %s; add %[3]s=VALUE", quota.ErrInvalid, id, name)
+			}
+		}
+		if limit, ok := index.Limit(id, attributes); ok {
+			limits = append(limits, limit)
+		}
+	}
+	k := &check{Request: Request{Attributes: attributes, Cost: 1, Look: true}, at: time.Now(), revision: index.Set().Revision}
+	l.planCheck(k, limits)
+	return k, nil
+}
+
+func (l *Limiter) reset(ctx context.Context, charges []*charge) (policies []string, err error) {
+	errs := make([]error, len(charges))
+	parallel(charges, func(i int, c *charge) {
+		ctx, cancel := context.WithTimeout(ctx, 3*peerTimeout(c.Policy))
+		defer cancel()
+		errs[i] = algorithmOf(c.Policy).reset(ctx, l, c)
+	})
+	for i, c := range charges {
+		if errs[i] == nil {
+			policies = append(policies, c.Policy.ID)
+		} else {
+			errs[i] = fmt.Errorf("%w: policy %s was not reset everywhere; try again: %s", quota.ErrUnavailable, c.Policy.ID, errs[i].Error())
+		}
+	}
+	return policies, errors.Join(errs...)
+}
+
+func (l *Limiter) deleteEverywhere(ctx context.Context, keys []quota.Entry) error {
+	regions := l.Peers.Regions()
+	errs := make([]error, len(regions))
+	parallel(regions, func(i int, region string) {
+		if err := l.removeIn(ctx, region, keys...); err != nil {
+			errs[i] = fmt.Errorf("region %s: %w", region, err)
+		}
+	})
+	return errors.Join(errs...)
+}
+
+// Notice tells a node that a limit has more room than the node remembers.
+type Notice struct {
+	Key string
+	// Reset says that the limit is full, so tokens and charges in the node's memory are void.
+	Reset bool
+}
+
+// Forget drops this node's cached denial of a key.
+func (l *Limiter) Forget(ctx context.Context, n Notice) {
+	if q := l.queues.find(n.Key); q != nil {
+		q.forget(n)
+	}
+	held, _ := l.leases.Load(n.Key)
+	if p, ok := held.(*lease); ok {
+		p.forget(n)
+	}
+	if n.Reset {
+		_ = l.local.Give(ctx, n.Key, "") // memory does not fail
+	}
+}
+
+// notifyRegion calls Forget on every node of this region. A node that misses
+// the notice denies for at most maxDenialAge.
+func (l *Limiter) notifyRegion(ctx context.Context, n Notice) {
+	l.Forget(ctx, n)
+	if peers, ok := l.Peers.(NeighbourPeers); ok {
+		ctx, cancel := context.WithTimeout(ctx, neighbourTimeout)
+		defer cancel()
+		parallel(without(l.Peers.Nodes(), l.Node), func(_ int, node string) { _ = peers.Forget(ctx, node, n) })
+	}
+}

@@ -1,0 +1,57 @@
+package regional
+
+import (
+	"cmp"
+	"context"
+	"crypto/rand"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/weirhq/weir/quota"
+)
+
+// concurrency is the algorithm concurrency.
+type concurrency struct{ memberSet }
+
+// plan gives all slots of a request one holder. A repeat has the holder of the first check.
+func (s concurrency) plan(l *Limiter, c *charge, k *check) {
+	if k.slotHolder = cmp.Or(k.slotHolder, k.Holder, k.ID); k.slotHolder == "" {
+		k.slotHolder = rand.Text()
+	}
+	s.planMember(l, c, k.slotHolder)
+	c.keptOnRepeat = true
+}
+
+// correction leaves slots alone: Release returns them.
+func (concurrency) correction(*Limiter, *charge, *Adjustment) (correction, error) { return nil, nil }
+
+func (l *Limiter) planSlots(attributes map[string]string, holder string) ([]*charge, error) {
+	charges, err := l.planMatching(attributes, holder, time.Now())
+	return slices.DeleteFunc(charges, func(c *charge) bool { return c.Policy.Algorithm != quota.Concurrency }), err
+}
+
+// Renew keeps a holder's slots for another lease, or takes them again if they have ended.
+// It reports false when they went to others. If the store does not answer, the holder keeps them.
+func (l *Limiter) Renew(ctx context.Context, attributes map[string]string, holder string) (held bool, err error) {
+	if holder == "" {
+		return false, fmt.Errorf("%w: holder: is missing; send the holder from the check's response", quota.ErrInvalid)
+	}
+	slots, err := l.planSlots(attributes, holder)
+	parallel(slots, func(_ int, c *charge) { l.chargePending(ctx, []*charge{c}) })
+	lost := func(c *charge) bool { return c.state == denied && c.source != ByFailure && !c.Policy.Shadow }
+	return !slices.ContainsFunc(slots, lost), err
+}
+
+// Release returns a holder's slots.
+func (l *Limiter) Release(ctx context.Context, attributes map[string]string, holder string) error {
+	slots, err := l.planSlots(attributes, holder)
+	errs := make([]error, len(slots))
+	parallel(slots, func(i int, c *charge) {
+		ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), 2*peerTimeout(c.Policy))
+		defer cancel()
+		l.undoLocal(ctx, c) // the slot is there if the store did not answer the check
+		errs[i] = l.removeIn(ctx, c.region, c.entry)
+	})
+	return cmp.Or(append(errs, err)...)
+}

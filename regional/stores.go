@@ -1,0 +1,47 @@
+package regional
+
+import (
+	"context"
+	"time"
+
+	"github.com/weirhq/weir/quota"
+)
+
+// Store holds the region's parts of all limits. It must time out by itself, because
+// checks wait for it even after their callers have left.
+type Store interface {
+	// Take takes, for each group of entries, every entry's cost or nothing. A group shares
+	// one hash slot. A group that failed has nil results, and the error says why.
+	Take(ctx context.Context, groups ...[]quota.Entry) ([][]quota.Result, error)
+	// Lend moves tokens out of a bucket or into it, and returns how many moved and are left.
+	Lend(ctx context.Context, l quota.Loan) (moved, left float64, err error)
+	// Give removes a member from a set. Without a member it deletes the key, which fills its limit.
+	Give(ctx context.Context, key, member string) error
+}
+
+// TrackingStore is a Store that keeps a quota.Estimate with its buckets. With other
+// stores, a node learns the other regions' balances only when it borrows.
+type TrackingStore interface {
+	// LendTracked is Lend that also applies a tally to the estimate.
+	LendTracked(ctx context.Context, l quota.Loan, tracking quota.Tracking, tally quota.Tally) (quota.Balance, error)
+}
+
+// LogStore is a Store that can refund entries of sliding logs.
+type LogStore interface {
+	// FreeNewest removes the newest entry and reports whether there was one.
+	FreeNewest(ctx context.Context, key string, window time.Duration) (bool, error)
+}
+
+// RecordStore is a Store that keeps the usage records of quotas, and whose Take
+// understands quota.Entry.Quota. With other stores, quota policies are skipped.
+type RecordStore interface {
+	UpdateRecord(ctx context.Context, u quota.Update) (quota.Copy, error)
+	// ScanRecords visits every record. It may call visit concurrently.
+	ScanRecords(ctx context.Context, visit func(quota.Copy)) error
+}
+
+// Ledger is the durable copy of all usage records. No check waits for it.
+type Ledger interface {
+	// ReportUsage merges records into the ledger and returns its own, in the same order.
+	ReportUsage(ctx context.Context, usage []quota.Usage) ([]quota.Record, error)
+}

@@ -1,0 +1,55 @@
+package regional
+
+import (
+	"context"
+	"math/rand/v2"
+
+	"github.com/weirhq/weir/quota"
+)
+
+// transferSpread applies a transfer to a part that is spread over sub-buckets. Their estimate
+// is kept under the undivided key.
+func (l *Limiter) transferSpread(ctx context.Context, t Transfer, place *placement, tally quota.Tally) (quota.Balance, error) {
+	// Uneven sub-buckets leave a debt at different times, and slow ones stay uneven for long.
+	// Otherwise it is better to visit as few as possible.
+	evenly := t.Op == Debit || t.Op == Credit || place.tracking.Enabled()
+	if t.Op == Replicate {
+		evenly = t.Amount*float64(place.subBuckets) > place.share*t.Capacity
+	}
+	sum, err := l.visitSubBuckets(ctx, t, place, evenly)
+	if rest := t; err == nil && evenly && sum.Moved > 0 && sum.Moved < t.Amount-epsilon {
+		rest.Amount, rest.Fraction = t.Amount-sum.Moved, 0
+		var more quota.Balance
+		if more, err = l.visitSubBuckets(ctx, rest, place, false); t.Op.adds() {
+			sum.Left += more.Moved
+		} else {
+			sum.Left -= more.Moved
+		}
+		sum.Moved += more.Moved
+	}
+	if err == nil && (t.Op == Read || tally != quota.Tally{}) {
+		sum.Estimate = l.tally(ctx, t.Bucket, place, tally).Estimate
+	}
+	return sum, err
+}
+
+// visitSubBuckets moves an equal amount in each sub-bucket, or else stops once the whole
+// amount has moved and extrapolates the level of the rest.
+func (l *Limiter) visitSubBuckets(ctx context.Context, t Transfer, place *placement, evenly bool) (sum quota.Balance, err error) {
+	n, first, visited := place.subBuckets, rand.IntN(place.subBuckets), 0
+	for done := false; !done && visited < n; visited++ {
+		sub := t
+		sub.Key, sub.Amount = quota.SubKey(t.Key, (first+visited)%n), max(0, t.Amount-sum.Moved)
+		if evenly {
+			sub.Amount /= float64(n - visited)
+		}
+		moved, left, err := l.Store.Lend(ctx, sub.loanFor(place.share/float64(n)))
+		if err != nil {
+			return sum, err
+		}
+		sum.Moved, sum.Left = sum.Moved+moved, sum.Left+left
+		done = !evenly && t.Amount > 0 && sum.Moved > t.Amount-epsilon
+	}
+	sum.Left *= float64(n) / float64(visited)
+	return sum, nil
+}

@@ -1,0 +1,42 @@
+package regional
+
+import (
+	"context"
+)
+
+// undo returns what a rejected or repeated request took, and leaves every charge as fits
+// or denied. A cost that cannot be returned is lost until it refills, never granted twice.
+func (l *Limiter) undo(ctx context.Context, charges []*charge, why outcome) {
+	for _, c := range charges {
+		if c.state == charged && c.entry.Cost > 0 && (why == rejected || !c.keptOnRepeat) {
+			l.undoCharge(ctx, *c)
+			if c.source != ByFailure {
+				c.remaining += c.entry.Cost
+			}
+		}
+		// The other regions are not asked for a short charge; its estimate has to do.
+		if why == rejected && (c.state == denied || c.state == short && c.remaining < c.need-epsilon) {
+			c.state = denied
+		} else {
+			c.state = fits
+		}
+	}
+}
+
+// undoCharge works on a copy, because the answer goes out meanwhile.
+func (l *Limiter) undoCharge(ctx context.Context, c charge) {
+	if c.source == ByFailure {
+		l.undoLocal(ctx, &c)
+		return
+	}
+	undo := func() {
+		ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), peerTimeout(c.Policy))
+		defer cancel()
+		c.counter.undo(ctx, l, &c)
+	}
+	if _, marker := c.counter.(requestMarker); marker {
+		undo() // before the answer, or a retry would find the marker and pass
+	} else {
+		l.work.Go(undo)
+	}
+}
