@@ -2,6 +2,7 @@ package main
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"strings"
 	"time"
@@ -9,13 +10,47 @@ import (
 	"github.com/spf13/cobra"
 
 	weirv1 "github.com/weirhq/weir/gen/weir/v1"
+	"github.com/weirhq/weir/headers"
 )
+
+// customerCommands are the commands that act on one customer's limits.
+func (c *cli) customerCommands() []*cobra.Command {
+	return []*cobra.Command{
+		c.decide("check NAME=VALUE...", "Charge a request and print the decision; exit code 3 if it is denied", false),
+		c.decide("explain NAME=VALUE...", "Show why a request would pass or not, from all regions, without charging it", true),
+		c.settle(), c.refund(), c.reset(),
+	}
+}
+
+const apiKeyHelp = "the customer's API key, hashed into the attribute apiKey as gateways do; it is not sent or stored"
+
+// askAbout makes a command that asks a node about the request that its arguments describe.
+func (c *cli) askAbout(use, short string, do func(ctx context.Context, c *call, attributes map[string]string) error) *cobra.Command {
+	var apiKey string
+	cmd := c.ask(use, short, nodeURL, cobra.ArbitraryArgs, func(ctx context.Context, c *call, args []string) error {
+		attributes, err := pairs(args)
+		if err != nil {
+			return err
+		}
+		if apiKey != "" {
+			if _, both := attributes["apiKey"]; both {
+				return exitError{misuse, errors.New("--api-key and apiKey=VALUE both name the key; give one of them")}
+			}
+			attributes["apiKey"] = headers.HashAPIKey(apiKey)
+		}
+		return do(ctx, c, attributes)
+	})
+	cmd.Flags().StringVar(&apiKey, "api-key", "", apiKeyHelp)
+	return cmd
+}
+
+var errNoAttributes = exitError{misuse, errors.New("describe the request with attributes such as plan=free, or with --api-key")}
 
 func (c *cli) decide(use, short string, look bool) *cobra.Command {
 	r := &weirv1.CheckRequest{Look: look, Cost: new(int64)}
-	cmd := c.ask(use, short, nodeURL, cobra.MinimumNArgs(1), func(ctx context.Context, c *call, args []string) (err error) {
-		if r.Attributes, err = pairs(args); err != nil {
-			return err
+	cmd := c.askAbout(use, short, func(ctx context.Context, c *call, attributes map[string]string) error {
+		if r.Attributes = attributes; len(attributes) == 0 {
+			return errNoAttributes
 		}
 		a, err := c.limiter().Check(ctx, r)
 		if err != nil {
@@ -23,13 +58,7 @@ func (c *cli) decide(use, short string, look bool) *cobra.Command {
 		}
 		rows := [][]string{{verdict(a.GetAllowed(), a.GetRetryAfterMs())}}
 		for _, d := range a.GetDecisions() {
-			rows = append(rows, []string{
-				d.GetPolicy(), verdict(d.GetAllowed(), d.GetRetryAfterMs()),
-				fmt.Sprintf("%d of %d left", d.GetRemaining(), d.GetLimit()), "source: " + d.GetSource(),
-			})
-			for _, note := range d.GetNotes() {
-				rows = append(rows, []string{"  " + note})
-			}
+			rows = append(rows, decisionRows(d)...)
 		}
 		if len(a.GetDecisions()) == 0 {
 			rows = append(rows, []string{"no policy matches these attributes"})
@@ -37,13 +66,42 @@ func (c *cli) decide(use, short string, look bool) *cobra.Command {
 		if look {
 			rows = append(rows, []string{fmt.Sprintf("by revision %d of the policies", a.GetRevision())})
 		}
+		c.printWarnings(a.GetWarnings())
 		if err := c.print(a, rows...); err != nil || a.GetAllowed() || look {
 			return err
 		}
 		return exitError{code: denied}
 	})
-	cmd.Flags().Int64Var(r.Cost, "cost", 1, "cost of the request")
+	cmd.Flags().Int64Var(r.Cost, "cost", 1, "cost of the request for policies without a unit")
+	cmd.Flags().StringToInt64Var(&r.Costs, "costs", nil, "costs by unit, for example tokens=2000")
 	return cmd
+}
+
+func (c *cli) printWarnings(warnings []string) {
+	for _, warning := range warnings {
+		fmt.Fprintln(c.err, "warning:", warning)
+	}
+}
+
+func decisionRows(d *weirv1.Decision) [][]string {
+	left := strings.TrimSpace(fmt.Sprintf("%d of %d %s", d.GetRemaining(), d.GetLimit(), d.GetUnit())) + " left"
+	if d.GetUnlimited() {
+		left = "unlimited"
+	}
+	rows := [][]string{{d.GetPolicy(), verdict(d.GetAllowed(), d.GetRetryAfterMs()), left, "source: " + d.GetSource()}}
+	for _, p := range d.GetParts() {
+		state := fmt.Sprintf("%.1f left", p.GetRemaining())
+		if !p.GetAnswered() {
+			state = "no answer"
+		} else if p.Used != nil {
+			state = fmt.Sprintf("%d used", p.GetUsed())
+		}
+		rows = append(rows, []string{"  " + p.GetRegion() + ": " + state})
+	}
+	for _, note := range d.GetNotes() {
+		rows = append(rows, []string{"  " + note})
+	}
+	return rows
 }
 
 func verdict(allowed bool, wait int64) string {
@@ -63,17 +121,12 @@ func pairs(args []string) (map[string]string, error) {
 	for _, arg := range args {
 		name, value, ok := strings.Cut(arg, "=")
 		if !ok || name == "" {
-			return nil, exitError{misuse, fmt.Errorf("%q is no attribute; write it like plan=free", arg)}
+			return nil, exitError{misuse, fmt.Errorf("%q is not an attribute; write it like plan=free", arg)}
+		}
+		if _, twice := m[name]; twice {
+			return nil, exitError{misuse, fmt.Errorf("attribute %q is given twice; keep one", name)}
 		}
 		m[name] = value
 	}
 	return m, nil
-}
-
-// customerCommands are the commands that act on one customer's limits.
-func (c *cli) customerCommands() []*cobra.Command {
-	return []*cobra.Command{
-		c.decide("check NAME=VALUE...", "Charge a request and say whether it may go on; exit code 3 if not", false),
-		c.decide("explain NAME=VALUE...", "Say why a request passes or not, and charge nothing", true),
-	}
 }

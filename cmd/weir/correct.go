@@ -1,0 +1,100 @@
+package main
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"strings"
+
+	"github.com/spf13/cobra"
+
+	weirv1 "github.com/weirhq/weir/gen/weir/v1"
+	"github.com/weirhq/weir/gen/weir/v1/weirv1connect"
+	"github.com/weirhq/weir/internal/rpc"
+)
+
+func (c *cli) settle() *cobra.Command {
+	r := &weirv1.SettleRequest{}
+	cmd := c.askAbout("settle NAME=VALUE...", "Replace the estimated cost of a check with its true cost", func(ctx context.Context, c *call, attributes map[string]string) error {
+		if r.Attributes = attributes; len(attributes) == 0 {
+			return errNoAttributes
+		}
+		a, err := c.limiter().Settle(ctx, r)
+		if err != nil {
+			return err
+		}
+		c.printWarnings(a.GetWarnings())
+		return c.print(a, correctionRows(a.GetCorrections())...)
+	})
+	cmd.Flags().Int64Var(&r.Estimate, "estimate", 0, "cost that the check took from policies without a unit")
+	cmd.Flags().Int64Var(&r.Cost, "cost", 0, "true cost for policies without a unit")
+	cmd.Flags().StringToInt64Var(&r.Estimates, "estimates", nil, "costs that the check took by unit, for example tokens=2000")
+	cmd.Flags().StringToInt64Var(&r.Costs, "costs", nil, "true costs by unit, for example tokens=1250")
+	correctionFlags(cmd, &r.RequestId, &r.CheckedAtMs)
+	return cmd
+}
+
+func (c *cli) refund() *cobra.Command {
+	r := &weirv1.RefundRequest{Cost: new(int64)}
+	cmd := c.askAbout("refund NAME=VALUE...", "Return the cost of a check", func(ctx context.Context, c *call, attributes map[string]string) error {
+		if r.Attributes = attributes; len(attributes) == 0 {
+			return errNoAttributes
+		}
+		a, err := c.limiter().Refund(ctx, r)
+		if err != nil {
+			return err
+		}
+		c.printWarnings(a.GetWarnings())
+		return c.print(a, correctionRows(a.GetCorrections())...)
+	})
+	cmd.Flags().Int64Var(r.Cost, "cost", 1, "cost to return to policies without a unit")
+	cmd.Flags().StringToInt64Var(&r.Costs, "costs", nil, "costs to return by unit, for example tokens=2000")
+	correctionFlags(cmd, &r.RequestId, &r.CheckedAtMs)
+	return cmd
+}
+
+func correctionFlags(cmd *cobra.Command, id *string, checkedAt *int64) {
+	cmd.Flags().StringVar(id, "request-id", "", "id that makes repeats within ten minutes change nothing")
+	cmd.Flags().Int64Var(checkedAt, "checked-at-ms", 0, "checkedAtMs of the check, which selects the quota period (default the current one)")
+}
+
+func correctionRows(corrections []*weirv1.Correction) (rows [][]string) {
+	for _, c := range corrections {
+		effect := fmt.Sprintf("refunded %d %s", c.GetRefunded(), c.GetUnit())
+		if c.GetRepeated() {
+			effect = "unchanged: this request id was already applied"
+		} else if c.GetCharged() > 0 {
+			effect = fmt.Sprintf("charged %d %s", c.GetCharged(), c.GetUnit())
+		}
+		rows = append(rows, []string{c.GetPolicy(), strings.TrimSpace(effect)})
+	}
+	if len(rows) == 0 {
+		return [][]string{{"nothing changed: no matching policy counts these costs"}}
+	}
+	return rows
+}
+
+func (c *cli) reset() *cobra.Command {
+	r := &weirv1.ResetRequest{}
+	cmd := c.askAbout("reset NAME=VALUE...", "Fill a customer's limits in all regions", func(ctx context.Context, c *call, attributes map[string]string) error {
+		if r.Attributes = attributes; len(attributes) == 0 && len(r.GetPolicies()) == 0 {
+			return errNoAttributes
+		}
+		a, err := c.resetOn(ctx, c.server, r)
+		if err != nil {
+			return err
+		}
+		if len(a.GetPolicies()) == 0 {
+			return errors.New("nothing was reset: no limit applies to these attributes; weir explain shows what matches")
+		}
+		return c.print(a, []string{"reset " + strings.Join(a.GetPolicies(), ", ")})
+	})
+	cmd.Example = "  weir reset --policy api-free --api-key sk_live_123"
+	cmd.Flags().StringSliceVar(&r.Policies, "policy", nil, "reset only these policies (default all that match, including quotas and limits shared with other customers)")
+	return cmd
+}
+
+// resetOn sends JSON, so that a node too old for the policies filter refuses the call instead of resetting everything.
+func (c *call) resetOn(ctx context.Context, node string, r *weirv1.ResetRequest) (*weirv1.ResetResponse, error) {
+	return weirv1connect.NewLimiterServiceClient(c.http, node, rpc.WithJSON()).Reset(ctx, r)
+}
