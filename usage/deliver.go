@@ -1,0 +1,79 @@
+package usage
+
+import (
+	"context"
+	"log/slog"
+	"math/rand/v2"
+	"time"
+
+	"golang.org/x/sync/errgroup"
+)
+
+const (
+	// parallelDeliveries bounds one coordinator's requests in flight.
+	parallelDeliveries = 16
+	// claimDuration is how long an event waits if the coordinator that claimed it dies.
+	claimDuration = time.Minute
+
+	firstRetry   = 5 * time.Second
+	longestRetry = time.Hour
+	abandonAfter = 3 * 24 * time.Hour
+)
+
+// deliverDue makes one attempt for each event that is due at the given time.
+func (l *Ledger) deliverDue(ctx context.Context, now time.Time) error {
+	for began := time.Now(); ; {
+		claimed, err := l.deliverBatch(ctx, now.Add(time.Since(began)))
+		if err != nil || claimed < parallelDeliveries {
+			return err
+		}
+	}
+}
+
+func (l *Ledger) deliverBatch(ctx context.Context, now time.Time) (claimed int, err error) {
+	ctx, cancel := context.WithTimeout(ctx, claimDuration)
+	defer cancel()
+	events, err := l.store.ClaimEvents(ctx, now, now.Add(claimDuration), parallelDeliveries)
+	if err != nil {
+		return 0, err
+	}
+	var group errgroup.Group
+	for _, e := range events {
+		group.Go(func() error { return l.deliver(ctx, e, now) })
+	}
+	return len(events), group.Wait()
+}
+
+// deliver makes one attempt and stores its outcome. It returns only errors of the store.
+func (l *Ledger) deliver(ctx context.Context, e Event, now time.Time) error {
+	if e.Attempts == 0 {
+		holds, err := l.confirm(ctx, &e)
+		if err != nil {
+			return err
+		}
+		if !holds {
+			return l.withdraw(ctx, e)
+		}
+	}
+	e.Attempts++
+	switch err := l.webhook.send(ctx, e); {
+	case err == nil:
+		e.Finished = true
+		l.metrics.delivered.Inc()
+	case now.Sub(e.Payload.Timestamp) >= abandonAfter:
+		e.Finished = true
+		l.metrics.abandoned.Inc()
+		slog.Error("webhook abandoned", "event", e.ID, "attempts", e.Attempts, "error", err)
+	default:
+		e.Due = now.Add(backoff(e.Attempts))
+		l.metrics.failed.Inc()
+		slog.Warn("webhook failed and will be retried", "event", e.ID, "attempts", e.Attempts, "error", err)
+	}
+	return l.store.UpdateEvent(ctx, e)
+}
+
+// backoff doubles with each failure up to longestRetry, less up to 20 % of jitter.
+func backoff(failures int) time.Duration {
+	wait := min(firstRetry<<min(failures-1, 20), longestRetry)
+	return wait - rand.N(wait/5)
+}

@@ -1,0 +1,79 @@
+package usage_test
+
+import (
+	"strconv"
+	"sync"
+	"sync/atomic"
+	"testing"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
+	"github.com/weirhq/weir/policystore"
+	"github.com/weirhq/weir/quota"
+	"github.com/weirhq/weir/usage"
+)
+
+func (f *fixture) grant(id, policy, customer string, amount int64) (usage.GrantResult, error) {
+	return f.Grant(f.tb.Context(), usage.GrantRequest{ID: id, Policy: policy, Attributes: tenant(customer), Amount: amount})
+}
+
+func testGrants(t *testing.T, f *fixture) {
+	var added atomic.Int64
+	var callers sync.WaitGroup
+	for i := range 15 { // five orders, each sent three times, while usage arrives
+		callers.Go(func() { f.report(f.spent("credits", "acme", int64(i))) })
+		callers.Go(func() {
+			result, err := f.grant(strconv.Itoa(i%5), "credits", "acme", 100)
+			assert.NoError(t, err)
+			assert.Equal(t, []string{"eu"}, result.PendingRegions)
+			if !result.Duplicate {
+				added.Add(1)
+			}
+		})
+	}
+	callers.Wait()
+	require.EqualValues(t, 5, added.Load())
+	require.EqualValues(t, 500, f.pushed.Granted)
+
+	_, otherAmount := f.grant("0", "credits", "acme", 101)
+	_, otherCustomer := f.grant("0", "credits", "globex", 100)
+	_, otherMeter := f.grant("0", "free", "acme", 100)
+	for _, err := range []error{otherAmount, otherCustomer, otherMeter} {
+		require.ErrorIs(t, err, quota.ErrConflict)
+	}
+	_, err := f.grant("too much in total", "credits", "acme", 1e15)
+	require.ErrorIs(t, err, quota.ErrInvalid)
+	require.Len(t, f.history(), 1)
+	logged, _, err := f.policies.Audit(t.Context(), policystore.AuditQuery{Kinds: []string{policystore.AuditGrant}, Subject: "credits", Key: []string{"acme"}})
+	require.NoError(t, err)
+	require.Len(t, logged, 5)
+	require.EqualValues(t, 500-14, f.report(f.spent("credits", "acme", 0))[0].Remaining(0), "a region that missed the grants learns them")
+}
+
+func testGrantPeriod(t *testing.T, f *fixture) {
+	for _, day := range []int{10, 20} {
+		customer := strconv.Itoa(day)
+		require.NoError(t, f.policies.SetOverride(t.Context(), quota.Override{
+			Policy: "pro", Key: []string{customer}, Numbers: &quota.Numbers{Limit: new(int64(70)), ResetDay: day},
+		}))
+		result, err := f.grant(customer, "pro", customer, 5)
+		require.NoError(t, err)
+		s := result.Entry.Summary(f.now)
+		require.Equal(t, day, s.Start.Day())
+		require.EqualValues(t, 75, *s.Remaining)
+	}
+}
+
+func TestGrantRetriedInTheNextPeriodAddsNothing(t *testing.T) {
+	store := usage.NewMemory()
+	f := setup(t, store)
+	f.now = month(1)
+	old := usage.Entry{Account: f.spent("pro", "acme", 0).Account, Record: quota.Record{Granted: 5}}
+	require.NoError(t, store.SaveGrant(t.Context(), usage.Grant{ID: "order", Key: old.Account.Key, Amount: 5}, old))
+
+	result, err := f.grant("order", "pro", "acme", 5)
+	require.NoError(t, err)
+	require.Equal(t, usage.GrantResult{Entry: old, Duplicate: true}, result)
+	require.Len(t, f.history(), 1)
+}

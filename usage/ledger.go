@@ -1,0 +1,94 @@
+// Package usage is the coordinator's side of calendar quotas: the durable copy of
+// usage, queries and exports, top-ups, and threshold events.
+//
+// Any number of coordinators can share a Store. Each reads entries, merges reports
+// into them and writes them back if their version is unchanged, or else starts again.
+// Merging is idempotent, so a node can repeat a report that failed at any point.
+package usage
+
+import (
+	"context"
+	"log/slog"
+	"sync"
+	"time"
+
+	"github.com/prometheus/client_golang/prometheus"
+
+	"github.com/weirhq/weir/policystore"
+	"github.com/weirhq/weir/quota"
+)
+
+// MinRetention is the shortest retention that outlasts a period's corrections and the retries of its events.
+const MinRetention = 5 * 24 * time.Hour
+
+// Regions reaches the regions' copies of a record.
+type Regions interface {
+	// Regions lists the regions that have live nodes.
+	Regions() []string
+	// SyncQuota merges a record into a region's copy and returns the result.
+	SyncQuota(ctx context.Context, region string, u quota.Usage) (quota.Record, error)
+}
+
+// Config holds the dependencies and settings of a Ledger.
+type Config struct {
+	Store    Store
+	Policies *policystore.Store
+	Regions  Regions
+	// Webhook receives threshold events. Without one, no events are created.
+	Webhook *Webhook
+	// Retention is how long an entry is kept after its period ends. Without one, nothing is deleted.
+	Retention time.Duration
+	// Registerer receives the metrics. It may be nil.
+	Registerer prometheus.Registerer
+}
+
+// Ledger keeps usage. Its methods may run concurrently.
+type Ledger struct {
+	store     Store
+	policies  *policystore.Store
+	index     indexCache
+	regions   Regions
+	webhook   *Webhook
+	retention time.Duration
+	metrics   metrics
+}
+
+// New returns a ledger. Call Run to deliver events and apply the retention.
+func New(c Config) *Ledger {
+	return &Ledger{
+		store: c.Store, policies: c.Policies, regions: c.Regions,
+		webhook: c.Webhook, retention: c.Retention, metrics: newMetrics(c.Registerer),
+	}
+}
+
+// Run delivers events and deletes old entries until ctx ends.
+func (l *Ledger) Run(ctx context.Context) {
+	var jobs sync.WaitGroup
+	if l.webhook != nil {
+		jobs.Go(func() { repeat(ctx, "deliver events", time.Second, l.deliverDue) })
+	}
+	if l.retention > 0 {
+		jobs.Go(func() { repeat(ctx, "delete old usage", time.Hour, l.prune) })
+	}
+	<-ctx.Done()
+	jobs.Wait()
+}
+
+func (l *Ledger) prune(ctx context.Context, now time.Time) error {
+	return l.store.Prune(ctx, now.Add(-l.retention))
+}
+
+// repeat runs a job now and after each pause, and logs the first of a series of failures.
+func repeat(ctx context.Context, name string, pause time.Duration, job func(context.Context, time.Time) error) {
+	for failing := false; ctx.Err() == nil; {
+		err := job(ctx, time.Now())
+		if err != nil && !failing && ctx.Err() == nil {
+			slog.Warn("background job failed and will be retried", "job", name, "error", err)
+		}
+		failing = err != nil
+		select {
+		case <-ctx.Done():
+		case <-time.After(pause):
+		}
+	}
+}

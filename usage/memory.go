@@ -1,0 +1,175 @@
+package usage
+
+import (
+	"cmp"
+	"context"
+	"maps"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/weirhq/weir/quota"
+)
+
+// Memory is a Store for one process, used by weir dev and tests.
+type Memory struct {
+	mu      sync.Mutex
+	entries map[string]Entry
+	grants  map[string]Grant
+	events  map[string]Event
+}
+
+// NewMemory returns an empty store.
+func NewMemory() *Memory {
+	return &Memory{entries: map[string]Entry{}, grants: map[string]Grant{}, events: map[string]Event{}}
+}
+
+// Load implements EntryStore.
+func (m *Memory) Load(_ context.Context, keys []string) (map[string]Entry, error) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	found := map[string]Entry{}
+	for _, key := range keys {
+		if e, ok := m.entries[key]; ok {
+			found[key] = e
+		}
+	}
+	return found, nil
+}
+
+// Save implements EntryStore.
+func (m *Memory) Save(_ context.Context, entries []Entry) (err error) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	for _, e := range entries {
+		if !m.saveLocked(e) {
+			err = quota.ErrConflict
+		}
+	}
+	return err
+}
+
+func (m *Memory) saveLocked(e Entry) bool {
+	if stored, ok := m.entries[e.Account.Key]; ok && stored.Version+1 != e.Version {
+		return false
+	}
+	m.entries[e.Account.Key] = e
+	return true
+}
+
+// Find implements EntryStore.
+func (m *Memory) Find(_ context.Context, q Query) ([]Entry, error) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	var found []Entry
+	for _, e := range m.entries {
+		if q.matches(e.Account) && (q.After == nil || q.Order.compare(q.After, cursorOf(e)) < 0) {
+			found = append(found, e)
+		}
+	}
+	slices.SortFunc(found, func(a, b Entry) int { return q.Order.compare(cursorOf(a), cursorOf(b)) })
+	return found[:min(q.Limit, len(found))], nil
+}
+
+func (f Filter) matches(a quota.Account) bool {
+	lifetime := a.End.IsZero()
+	return (f.Meter == "" || f.Meter == a.Meter) &&
+		(f.Period == "" || f.Period == a.Period) &&
+		(len(f.Customer) == 0 || slices.Equal(f.Customer, a.Customer)) &&
+		(f.ActiveAt.IsZero() || lifetime || !a.Start.After(f.ActiveAt) && a.End.After(f.ActiveAt)) &&
+		(f.EndsFrom.IsZero() || !lifetime && !a.End.Before(f.EndsFrom)) &&
+		(f.EndsBefore.IsZero() || !lifetime && a.End.Before(f.EndsBefore))
+}
+
+func (o Order) compare(a, b *Cursor) int {
+	switch o {
+	case FullestFirst:
+		return cmp.Or(cmp.Compare(b.Percent, a.Percent), cmp.Compare(b.Key, a.Key))
+	case NewestFirst:
+		return OldestFirst.compare(b, a)
+	default:
+		return cmp.Or(cmp.Compare(a.Period, b.Period), cmp.Compare(a.Key, b.Key))
+	}
+}
+
+// Prune implements EntryStore.
+func (m *Memory) Prune(_ context.Context, endedBefore time.Time) error {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	old := func(key string) bool { return Filter{EndsBefore: endedBefore}.matches(m.entries[key].Account) }
+	maps.DeleteFunc(m.grants, func(_ string, g Grant) bool { return old(g.Key) })
+	maps.DeleteFunc(m.events, func(_ string, e Event) bool { return old(e.Key) })
+	maps.DeleteFunc(m.entries, func(key string, _ Entry) bool { return old(key) })
+	return nil
+}
+
+// Grant implements GrantStore.
+func (m *Memory) Grant(_ context.Context, id string) (Grant, error) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	g, ok := m.grants[id]
+	if !ok {
+		return Grant{}, quota.ErrNotFound
+	}
+	return g, nil
+}
+
+// SaveGrant implements GrantStore.
+func (m *Memory) SaveGrant(_ context.Context, g Grant, e Entry) error {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	if _, taken := m.grants[g.ID]; taken || !m.saveLocked(e) {
+		return quota.ErrConflict
+	}
+	m.grants[g.ID] = g
+	return nil
+}
+
+// AddEvents implements Outbox.
+func (m *Memory) AddEvents(_ context.Context, events []Event) error {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	for _, e := range events {
+		if _, known := m.events[e.ID]; !known {
+			m.events[e.ID] = e
+		}
+	}
+	return nil
+}
+
+// ClaimEvents implements Outbox.
+func (m *Memory) ClaimEvents(_ context.Context, now, until time.Time, limit int) ([]Event, error) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	var due []Event
+	for _, e := range m.events {
+		if !e.Finished && !e.Due.After(now) {
+			due = append(due, e)
+		}
+	}
+	slices.SortFunc(due, func(a, b Event) int { return a.Due.Compare(b.Due) })
+	due = due[:min(limit, len(due))]
+	for i := range due {
+		due[i].Due = until
+		m.events[due[i].ID] = due[i]
+	}
+	return due, nil
+}
+
+// UpdateEvent implements Outbox.
+func (m *Memory) UpdateEvent(_ context.Context, e Event) error {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	if _, known := m.events[e.ID]; known {
+		m.events[e.ID] = e
+	}
+	return nil
+}
+
+// DeleteEvent implements Outbox.
+func (m *Memory) DeleteEvent(_ context.Context, id string) error {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	delete(m.events, id)
+	return nil
+}

@@ -1,0 +1,24 @@
+package usage
+
+import (
+	"github.com/prometheus/client_golang/prometheus"
+	"github.com/prometheus/client_golang/prometheus/promauto"
+)
+
+type metrics struct {
+	merged, rejected             prometheus.Counter
+	delivered, failed, abandoned prometheus.Counter
+}
+
+func newMetrics(reg prometheus.Registerer) metrics {
+	records := promauto.With(reg).NewCounterVec(prometheus.CounterOpts{
+		Name: "weir_usage_records_total", Help: "Usage records reported to this coordinator: merged, or rejected as malformed.",
+	}, []string{"result"})
+	attempts := promauto.With(reg).NewCounterVec(prometheus.CounterOpts{
+		Name: "weir_webhook_attempts_total", Help: "Attempts to deliver a threshold event: delivered, failed (will be retried) or abandoned.",
+	}, []string{"result"})
+	return metrics{
+		merged: records.WithLabelValues("merged"), rejected: records.WithLabelValues("rejected"),
+		delivered: attempts.WithLabelValues("delivered"), failed: attempts.WithLabelValues("failed"), abandoned: attempts.WithLabelValues("abandoned"),
+	}
+}

@@ -1,0 +1,93 @@
+// Package postgres keeps usage, grants and the event outbox in PostgreSQL. It needs
+// no session state, so it works through a transaction pooler such as PgBouncer.
+package postgres
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"time"
+
+	"github.com/jackc/pgx/v5"
+	"github.com/jackc/pgx/v5/pgxpool"
+
+	"github.com/weirhq/weir/policystore/postgres"
+	"github.com/weirhq/weir/quota"
+	"github.com/weirhq/weir/usage"
+)
+
+// Store is a usage.Store on the tables of package migrations.
+type Store struct{ pool *pgxpool.Pool }
+
+// New returns a store over a pool from policystore/postgres.Open, which the caller closes.
+func New(pool *pgxpool.Pool) *Store { return &Store{pool} }
+
+// Load implements usage.EntryStore.
+func (s *Store) Load(ctx context.Context, keys []string) (map[string]usage.Entry, error) {
+	rows, _ := s.pool.Query(ctx, `SELECT `+columns+` FROM usage_entries WHERE key = ANY($1)`, keys)
+	entries, err := pgx.CollectRows(rows, scanEntry)
+	found := make(map[string]usage.Entry, len(entries))
+	for _, e := range entries {
+		found[e.Account.Key] = e
+	}
+	return found, postgres.Translate(err)
+}
+
+// upsert writes a JSON array of rows. Sorting makes concurrent batches lock rows in the same order.
+const upsert = `INSERT INTO usage_entries AS e (` + columns + `)
+	SELECT ` + columns + ` FROM json_populate_recordset(NULL::usage_entries, $1::json) ORDER BY key
+	ON CONFLICT (key) DO UPDATE SET (` + columnsAfterKey + `) = (SELECT ` + columnsAfterKey + ` FROM (SELECT excluded.*) AS proposed)
+	WHERE e.version + 1 = excluded.version`
+
+// Save implements usage.EntryStore.
+func (s *Store) Save(ctx context.Context, entries []usage.Entry) error {
+	if len(entries) == 0 {
+		return nil
+	}
+	return s.write(ctx, upsert, entries)
+}
+
+// SaveGrant implements usage.GrantStore.
+func (s *Store) SaveGrant(ctx context.Context, g usage.Grant, e usage.Entry) error {
+	return s.write(ctx, `WITH saved AS (`+upsert+` RETURNING key)
+		INSERT INTO usage_grants (id, key, amount, author, message) SELECT $2, key, $3, $4, $5 FROM saved`,
+		[]usage.Entry{e}, g.ID, g.Amount, g.Author, g.Message)
+}
+
+// write runs a statement that takes entries as $1 and must affect one row for each.
+func (s *Store) write(ctx context.Context, statement string, entries []usage.Entry, more ...any) error {
+	rows := make([]row, len(entries))
+	for i, e := range entries {
+		rows[i] = rowOf(e)
+	}
+	text, err := json.Marshal(rows)
+	if err != nil {
+		return err
+	}
+	tag, err := s.pool.Exec(ctx, statement, append([]any{string(text)}, more...)...)
+	if err == nil && tag.RowsAffected() < int64(len(entries)) {
+		return quota.ErrConflict
+	}
+	return postgres.Translate(err)
+}
+
+// Grant implements usage.GrantStore.
+func (s *Store) Grant(ctx context.Context, id string) (usage.Grant, error) {
+	rows, _ := s.pool.Query(ctx, `SELECT id, key, amount, author, message FROM usage_grants WHERE id = $1`, id)
+	g, err := pgx.CollectOneRow(rows, pgx.RowToStructByName[usage.Grant])
+	if errors.Is(err, pgx.ErrNoRows) {
+		return g, quota.ErrNotFound
+	}
+	return g, postgres.Translate(err)
+}
+
+// Prune implements usage.EntryStore. It deletes in batches to keep transactions short.
+func (s *Store) Prune(ctx context.Context, endedBefore time.Time) error {
+	for {
+		tag, err := s.pool.Exec(ctx, `DELETE FROM usage_entries WHERE key = ANY(ARRAY(
+			SELECT key FROM usage_entries WHERE period_end < $1 ORDER BY period_end LIMIT 1000 FOR UPDATE SKIP LOCKED))`, endedBefore)
+		if err != nil || tag.RowsAffected() == 0 {
+			return postgres.Translate(err)
+		}
+	}
+}

@@ -1,0 +1,146 @@
+package usage
+
+import (
+	"cmp"
+	"context"
+	"encoding/base64"
+	"encoding/json"
+	"fmt"
+	"maps"
+	"regexp"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/weirhq/weir/quota"
+)
+
+const (
+	defaultPageSize = 100
+	maxPageSize     = 1000
+)
+
+// PageRequest asks for part of a list. The zero value is the first 100 entries.
+type PageRequest struct {
+	Size  int
+	Token string
+}
+
+// Page is part of a list. NextToken is empty on the last page.
+type Page struct {
+	Entries   []Entry
+	NextToken string
+}
+
+// Customer returns how reports name the customer who has these key attributes.
+func (l *Ledger) Customer(ctx context.Context, meter string, attributes map[string]string) ([]string, error) {
+	set, err := l.policies.Newest(ctx)
+	if err != nil {
+		return nil, err
+	}
+	p := meters(set)[meter]
+	if p == nil {
+		return nil, unknownMeter(set, meter)
+	}
+	if err := checkKey(p, attributes); err != nil {
+		return nil, err
+	}
+	return p.Customer(attributes), nil
+}
+
+// History lists entries, newest period first.
+func (l *Ledger) History(ctx context.Context, f Filter, r PageRequest) (Page, error) {
+	return l.page(ctx, Query{Filter: f, Order: NewestFirst}, r)
+}
+
+// Top lists the entries nearest their limit. Without f.Period, it lists current periods.
+func (l *Ledger) Top(ctx context.Context, f Filter, r PageRequest) (Page, error) {
+	if f.Period == "" && f.ActiveAt.IsZero() {
+		f.ActiveAt = time.Now()
+	}
+	return l.page(ctx, Query{Filter: f, Order: FullestFirst}, r)
+}
+
+func (l *Ledger) page(ctx context.Context, q Query, r PageRequest) (Page, error) {
+	if r.Size < 0 || r.Size > maxPageSize {
+		return Page{}, fmt.Errorf("%w: pageSize: must be between 1 and %d", quota.ErrInvalid, maxPageSize)
+	}
+	if r.Token != "" {
+		text, err := base64.RawURLEncoding.DecodeString(r.Token)
+		if err != nil || json.Unmarshal(text, &q.After) != nil {
+			return Page{}, fmt.Errorf("%w: pageToken: must be the nextPageToken of the previous page", quota.ErrInvalid)
+		}
+	}
+	if err := l.checkFilter(ctx, q.Filter); err != nil {
+		return Page{}, err
+	}
+	size := cmp.Or(r.Size, defaultPageSize)
+	q.Limit = size + 1 // the extra entry shows that another page follows
+	entries, err := l.store.Find(ctx, q)
+	if err != nil || len(entries) <= size {
+		return Page{Entries: entries}, err
+	}
+	text, err := json.Marshal(cursorOf(entries[size-1]))
+	return Page{Entries: entries[:size], NextToken: base64.RawURLEncoding.EncodeToString(text)}, err
+}
+
+// periodLabel matches quota.Period.Label.
+var periodLabel = regexp.MustCompile(`^(lifetime|year:\d{4}|month:\d{4}-(0[1-9]|1[0-2])|week:\d{4}-W\d\d|day:\d{4}-\d\d-\d\d|hour:\d{4}-\d\d-\d\dT\d\d:\d\dZ)$`)
+
+// checkFilter rejects mistakes that would otherwise look like a period without usage.
+func (l *Ledger) checkFilter(ctx context.Context, f Filter) error {
+	if f.Period != "" && !periodLabel.MatchString(f.Period) {
+		return fmt.Errorf("%w: period: %q is not a period label; write it like hour:2026-12-24T09:00Z, day:2026-12-24, week:2026-W52, month:2026-12, year:2026 or lifetime", quota.ErrInvalid, f.Period)
+	}
+	if !f.EndsBefore.IsZero() && !f.EndsBefore.After(f.EndsFrom) {
+		return fmt.Errorf("%w: endsBefore: must be later than endsFrom", quota.ErrInvalid)
+	}
+	if f.Meter == "" {
+		return nil
+	}
+	set, err := l.policies.Newest(ctx)
+	if err != nil || meters(set)[f.Meter] != nil {
+		return err
+	}
+	if plainText(f.Meter) { // usage outlives its policies
+		if found, err := l.store.Find(ctx, Query{Filter: Filter{Meter: f.Meter}, Order: FullestFirst, Limit: 1}); err != nil || len(found) > 0 {
+			return err
+		}
+	}
+	return unknownMeter(set, f.Meter)
+}
+
+// meters returns one policy of each meter. The policies of a meter agree on their key.
+func meters(set quota.Set) map[string]*quota.Policy {
+	found := map[string]*quota.Policy{}
+	for i := range set.Policies {
+		if p := &set.Policies[i]; p.Algorithm == quota.Quota {
+			found[p.MeterName()] = p
+		}
+	}
+	return found
+}
+
+func unknownMeter(set quota.Set, meter string) error {
+	remedy := "apply a policy with algorithm: quota"
+	if names := slices.Sorted(maps.Keys(meters(set))); len(names) > 0 {
+		remedy = "use one of " + strings.Join(names, ", ")
+	}
+	return fmt.Errorf("%w: meter: no policy has the meter %q; %s", quota.ErrNotFound, meter, remedy)
+}
+
+// checkKey requires exactly the key attributes, so that a typo cannot select another customer.
+func checkKey(p *quota.Policy, attributes map[string]string) error {
+	key := strings.Join(p.Key, ", ")
+	for _, name := range p.Key {
+		if attributes[name] == "" {
+			return fmt.Errorf("%w: attributes: meter %s counts by [%s]; give a value for %s", quota.ErrInvalid, p.MeterName(), key, name)
+		}
+	}
+	for _, name := range slices.Sorted(maps.Keys(attributes)) {
+		if !slices.Contains(p.Key, name) {
+			return fmt.Errorf("%w: attributes: meter %s counts by [%s]; remove %q", quota.ErrInvalid, p.MeterName(), key, name)
+		}
+	}
+	return nil
+}
