@@ -21,11 +21,14 @@ import (
 	"github.com/weirhq/weir/policystore/postgres"
 	"github.com/weirhq/weir/quota"
 	"github.com/weirhq/weir/regional"
+	"github.com/weirhq/weir/usage"
+	usagepg "github.com/weirhq/weir/usage/postgres"
 )
 
 // CoordinatorConfig is one coordinator. Any number may run over one database.
 type CoordinatorConfig struct {
 	cluster
+	usageConfig
 	Database       Database
 	ReportInterval time.Duration
 
@@ -37,6 +40,7 @@ type CoordinatorConfig struct {
 func (c *CoordinatorConfig) Register(f *pflag.FlagSet) {
 	c.register(f, ":8080", ":7946")
 	c.Database.Register(f)
+	c.registerUsage(f)
 	f.Var(quota.DurationFlag(&c.ReportInterval, time.Minute), "report-interval", "how often shares may move, as on the nodes")
 }
 
@@ -56,6 +60,10 @@ func (c *CoordinatorConfig) Run(ctx context.Context) error {
 	if err := cmp.Or(err, c.validate()); err != nil {
 		return fmt.Errorf("%w: %w", quota.ErrInvalid, err)
 	}
+	ledger, err := c.ledgerConfig()
+	if err != nil {
+		return err
+	}
 	l, err := listen(ctx, "listen", c.Listen)
 	if err != nil {
 		return err
@@ -68,7 +76,7 @@ func (c *CoordinatorConfig) Run(ctx context.Context) error {
 	c.warnIfExposed(p, g, l.Addr())
 	reg := newRegistry()
 	group, ctx := errgroup.WithContext(ctx)
-	policies, shares := c.dev, coordinator.Store(coordinator.NewMemory())
+	policies, shares, entries := c.dev, coordinator.Store(coordinator.NewMemory()), usage.Store(usage.NewMemory())
 	guard := rpc.Guard{Secrets: p.secrets, AnonymousBootstrap: !c.authRequired(), Refused: rpc.NewRefusedCounter(reg)}
 	if c.dev == nil {
 		url, err := c.Database.URL()
@@ -80,7 +88,7 @@ func (c *CoordinatorConfig) Run(ctx context.Context) error {
 			return fmt.Errorf("--postgres: %w", err)
 		}
 		defer pool.Close()
-		policies, shares = policystore.New(postgres.New(pool)), sharespg.New(pool)
+		policies, shares, entries = policystore.New(postgres.New(pool)), sharespg.New(pool), usagepg.New(pool)
 		lastKnown := &tokenCache{}
 		guard.Tokens, guard.LastKnown, guard.Bootstrap = rpc.StoredTokens{Store: policies}, lastKnown, policies
 		group.Go(func() error { return lastKnown.mirror(ctx, policies) })
@@ -97,6 +105,10 @@ func (c *CoordinatorConfig) Run(ctx context.Context) error {
 	members := func() []regional.Member { return g.View().Members }
 	mux := serveCoordinator(&rpc.Coordinator{Policies: policies, Shares: shares, Living: living, Members: members})
 	mux.Handle(c.doctorRoute(c.newDoctor(p, g, l.Addr()), policies))
+	transport := p.transport()
+	defer transport.CloseIdleConnections()
+	ledger.Store, ledger.Policies, ledger.Regions, ledger.Registerer = entries, policies, rpc.NewPeersOver("", g.View, transport), reg
+	serveUsage(ctx, group, mux, usage.New(ledger))
 	handleOps(mux, reg, func() error { return nil })
 	if c.dev != nil {
 		mux.HandleFunc("GET /{$}", func(w http.ResponseWriter, _ *http.Request) { _, _ = w.Write(devPage) })

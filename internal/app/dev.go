@@ -7,6 +7,7 @@ import (
 	"io"
 	"log/slog"
 	"math"
+	"math/bits"
 	"math/rand/v2"
 	"net"
 	"net/http"
@@ -39,6 +40,7 @@ const devInterval = 5 * time.Second
 // DevConfig is everything in one process: a coordinator and three regions, each
 // on a Redis of its own in memory. It is what production runs, on loopback.
 type DevConfig struct {
+	usageConfig
 	Port    int
 	Traffic bool
 	Out     io.Writer
@@ -47,12 +49,16 @@ type DevConfig struct {
 // Register adds the flags.
 func (c *DevConfig) Register(f *pflag.FlagSet) {
 	f.IntVar(&c.Port, "port", 8080, "port of the coordinator; the regions use the next three")
-	f.BoolVar(&c.Traffic, "traffic", false, "play customers whose regions change")
+	f.BoolVar(&c.Traffic, "traffic", false, "simulate customers who move between regions and use up a quota")
+	c.registerUsage(f)
 }
 
 // Run serves until ctx ends.
 func (c *DevConfig) Run(ctx context.Context) error {
 	slog.SetLogLoggerLevel(slog.LevelWarn)
+	if _, err := c.ledgerConfig(); err != nil { // before announcing that Weir is up
+		return err
+	}
 	policies, err := quota.Parse(devPolicies)
 	if err != nil {
 		return err
@@ -64,7 +70,7 @@ func (c *DevConfig) Run(ctx context.Context) error {
 	group, ctx := errgroup.WithContext(ctx)
 	address := func(i int) string { return net.JoinHostPort("127.0.0.1", strconv.Itoa(c.Port+i)) }
 	gossip := func(i int) string { return address(i + 4) }
-	coordinator := CoordinatorConfig{cluster: cluster{Name: "coordinator", Listen: address(0), Gossip: gossip(0)}, ReportInterval: devInterval, dev: store}
+	coordinator := CoordinatorConfig{cluster: cluster{Name: "coordinator", Listen: address(0), Gossip: gossip(0)}, usageConfig: c.usageConfig, ReportInterval: devInterval, dev: store}
 	group.Go(func() error { return coordinator.Run(ctx) })
 	for i, region := range devRegions {
 		redis := miniredis.NewMiniRedis()
@@ -88,6 +94,8 @@ func (c *DevConfig) Run(ctx context.Context) error {
 	fmt.Fprintf(c.Out, "\nTry, in any region:\n\n  curl -s %s/weir.v1.LimiterService/Check -H 'Content-Type: application/json' -d '{\"attributes\":{\"plan\":\"free\",\"apiKey\":\"ak_1\"}}'\n\n", address(1))
 	if c.Traffic {
 		group.Go(func() error { return c.play(ctx, address) })
+		group.Go(func() error { return playQuota(ctx, address) })
+		fmt.Fprintf(c.Out, "Watch customers use up a monthly quota:\n\n  weir usage top --server http://%s\n\n", address(0))
 	}
 	return group.Wait()
 }
@@ -107,5 +115,18 @@ func (c *DevConfig) play(ctx context.Context, address func(int) string) error {
 		_, _ = clients[(at+len(clients))%len(clients)].Check(call, &weirv1.CheckRequest{
 			Attributes: map[string]string{"plan": "pro", "tenant": "tenant-" + strconv.Itoa(rand.IntN(20))},
 		}) // what is denied or fails shows on the page
+	})
+}
+
+// playQuota sends ten checks a second to random regions. Each customer sends half as
+// many as the one before, so the first runs out in under two minutes.
+func playQuota(ctx context.Context, address func(int) string) error {
+	customers := []string{"hooli", "initech", "umbrella", "soylent", "tyrell", "wonka"}
+	return every(ctx, 100*time.Millisecond, func() {
+		customer := customers[bits.TrailingZeros32(rand.Uint32())%len(customers)]
+		node := weirv1connect.NewLimiterServiceClient(http.DefaultClient, "http://"+address(1+rand.IntN(len(devRegions))))
+		call, cancel := context.WithTimeout(ctx, time.Second)
+		defer cancel()
+		_, _ = node.Check(call, &weirv1.CheckRequest{Attributes: map[string]string{"plan": "trial", "tenant": customer}})
 	})
 }

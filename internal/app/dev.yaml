@@ -12,6 +12,14 @@ policies:
     capacity: 50
     refillPerSecond: 5
     onStoreFailure: local
+  - id: trial-monthly
+    match: { plan: trial }
+    key: [tenant]
+    algorithm: quota
+    limit: 500
+    period: month
+    notifyAt: [80, 100]
+    onStoreFailure: open
   - id: login
     match: { route: "POST /auth/login" }
     key: [ip, username]

@@ -127,7 +127,7 @@ func (c *RegionalConfig) Run(ctx context.Context) error {
 	defer transport.CloseIdleConnections()
 	limiter := regional.New(regional.Config{
 		Region: c.Region, Node: c.Name, Store: store, Peers: rpc.NewPeersOver(c.Region, g.View, transport),
-		Metrics: regional.NewMetrics(reg),
+		Metrics: regional.NewMetrics(reg), Ledger: c.ledger(transport),
 	})
 	f.limiter, f.view, f.regions, f.client = limiter, g.View, before.Regions, &http.Client{Transport: transport}
 

@@ -63,6 +63,12 @@ var admitted = map[string]string{
 	"DoctorService.Diagnose": allowViewers,
 	"DoctorService.Inspect":  allowMembers,
 
+	"UsageService.GetUsage":     allowViewers,
+	"UsageService.ListUsage":    allowViewers,
+	"UsageService.ExportUsage":  allowViewers,
+	"UsageService.Grant":        allowEditors,
+	"LedgerService.ReportUsage": allowMembers,
+
 	"ServerReflection.ServerReflectionInfo": allowAnyRole,
 
 	"grpc/health/v1/health.proto": allowEveryone,

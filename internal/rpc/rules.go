@@ -59,6 +59,12 @@ var rules = withClusterServices(map[string]rule{
 	weirv1connect.DoctorServiceDiagnoseProcedure: viewers,
 	weirv1connect.DoctorServiceInspectProcedure:  {members: true},
 
+	weirv1connect.UsageServiceGetUsageProcedure:     viewers,
+	weirv1connect.UsageServiceListUsageProcedure:    viewers,
+	weirv1connect.UsageServiceExportUsageProcedure:  viewers,
+	weirv1connect.UsageServiceGrantProcedure:        editors,
+	weirv1connect.LedgerServiceReportUsageProcedure: {members: true},
+
 	reflectionv1.ServerReflection_ServerReflectionInfo_FullMethodName:      anyToken,
 	reflectionv1alpha.ServerReflection_ServerReflectionInfo_FullMethodName: anyToken,
 

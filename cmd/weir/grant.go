@@ -1,0 +1,40 @@
+package main
+
+import (
+	"context"
+	"fmt"
+	"strings"
+
+	"github.com/spf13/cobra"
+
+	weirv1 "github.com/weirhq/weir/gen/weir/v1"
+)
+
+func (c *cli) grant() *cobra.Command {
+	r := &weirv1.GrantRequest{}
+	var key customerKey
+	cmd := c.ask("grant POLICY [NAME=VALUE...]", "Add units to a customer's quota for the current period", coordinatorURL, cobra.MinimumNArgs(1), func(ctx context.Context, c *call, args []string) (err error) {
+		r.Policy = args[0]
+		if r.Attributes, err = key.attributes(args[1:]); err != nil {
+			return err
+		}
+		granted, err := c.usageClient().Grant(ctx, r)
+		if err != nil {
+			return err
+		}
+		if pending := granted.GetPendingRegions(); len(pending) > 0 {
+			fmt.Fprintf(c.err, "warning: no answer from %s; the grant is stored and applies there after the next usage report\n", strings.Join(pending, ", "))
+		}
+		e, verb := granted.GetEntry(), "granted"
+		if granted.GetDuplicate() {
+			verb = "already granted"
+		}
+		return c.print(granted, []string{fmt.Sprintf("%s %d %s for %s; %s remaining", verb, r.GetAmount(), e.GetMeter(), e.GetPeriod(), unitsOrUnlimited(e.Remaining))})
+	})
+	cmd.Example = "  weir grant pro-monthly tenant=acme --amount 50000 --id order-1042"
+	key.register(cmd)
+	cmd.Flags().Int64Var(&r.Amount, "amount", 0, "units to add (required)")
+	cmd.Flags().StringVar(&r.Id, "id", "", "unique id, such as an order number; repeating it adds nothing (required)")
+	cmd.Flags().StringVarP(&r.Message, "message", "m", "", "reason, for the audit log")
+	return cmd
+}

@@ -1,0 +1,186 @@
+package main
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"math"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/spf13/cobra"
+	"google.golang.org/protobuf/proto"
+	"google.golang.org/protobuf/types/known/timestamppb"
+
+	weirv1 "github.com/weirhq/weir/gen/weir/v1"
+	"github.com/weirhq/weir/gen/weir/v1/weirv1connect"
+	"github.com/weirhq/weir/headers"
+	"github.com/weirhq/weir/internal/rpc"
+)
+
+func (c *cli) usage() *cobra.Command {
+	return group("usage", "Show and export the usage of calendar quotas", c.usageShow(), c.usageTop(), c.usageExport())
+}
+
+func (c *call) usageClient() weirv1connect.UsageServiceClient {
+	return weirv1connect.NewUsageServiceClient(c.http, c.server)
+}
+
+func (c *cli) usageShow() *cobra.Command {
+	r := &weirv1.GetUsageRequest{}
+	var key customerKey
+	cmd := c.ask("show METER [NAME=VALUE...]", "Show one customer's usage by period and region", coordinatorURL, cobra.MinimumNArgs(1), func(ctx context.Context, c *call, args []string) (err error) {
+		r.Meter = args[0]
+		if r.Attributes, err = key.attributes(args[1:]); err != nil {
+			return err
+		}
+		page, err := c.usageClient().GetUsage(ctx, r)
+		if err != nil {
+			return err
+		}
+		rows := [][]string{{"PERIOD", "POLICY", "USED", "LIMIT", "GRANTED", "REMAINING", "REGIONS"}}
+		for _, e := range page.GetEntries() {
+			var regions []string
+			for _, region := range slices.Sorted(maps.Keys(e.GetRegions())) {
+				regions = append(regions, fmt.Sprintf("%s=%d", region, e.GetRegions()[region]))
+			}
+			rows = append(rows, slices.Concat([]string{e.GetPeriod(), e.GetPolicy()}, balanceCells(e), []string{strings.Join(regions, " ")}))
+		}
+		return c.printUsagePage(page, page.GetNextPageToken(), rows)
+	})
+	cmd.Example = "  weir usage show api-calls tenant=acme"
+	key.register(cmd)
+	cmd.Flags().StringArrayVar(&r.Customer, "customer", nil, "key value as reports show it, in place of NAME=VALUE; repeat for each part of the key")
+	cmd.Flags().StringVar(&r.Period, "period", "", "show only this period, for example month:2026-12")
+	usagePageFlags(cmd, &r.PageSize, &r.PageToken)
+	return cmd
+}
+
+func (c *cli) usageTop() *cobra.Command {
+	r := &weirv1.ListUsageRequest{}
+	cmd := c.ask("top [METER]", "List the customers nearest their limit", coordinatorURL, cobra.MaximumNArgs(1), func(ctx context.Context, c *call, args []string) error {
+		r.Meter = strings.Join(args, "")
+		page, err := c.usageClient().ListUsage(ctx, r)
+		if err != nil {
+			return err
+		}
+		rows := [][]string{{"METER", "CUSTOMER", "PERIOD", "USED", "LIMIT", "GRANTED", "REMAINING", "PERCENT"}}
+		for _, e := range page.GetEntries() {
+			percent := fmt.Sprintf("%.0f", math.Floor(e.GetPercent()))
+			rows = append(rows, slices.Concat([]string{e.GetMeter(), customerCell(e), e.GetPeriod()}, balanceCells(e), []string{percent}))
+		}
+		return c.printUsagePage(page, page.GetNextPageToken(), rows)
+	})
+	cmd.Flags().StringVar(&r.Period, "period", "", "period to list, for example month:2026-12 (default: each customer's current one)")
+	usagePageFlags(cmd, &r.PageSize, &r.PageToken)
+	return cmd
+}
+
+// usageExport does not use ask, whose timeout would cut off a large export.
+func (c *cli) usageExport() *cobra.Command {
+	r, k := &weirv1.ExportUsageRequest{}, &call{cli: c}
+	var from, before time.Time
+	cmd := &cobra.Command{
+		Use: "export [METER]", Short: "Write usage for billing to standard output", Args: cobra.MaximumNArgs(1),
+		Example: "  weir usage export --period month:2026-12 > december.csv",
+		RunE: func(cmd *cobra.Command, args []string) error {
+			c.started = true
+			r.Meter = strings.Join(args, "")
+			if !from.IsZero() {
+				r.EndsFrom = timestamppb.New(from)
+			}
+			if !before.IsZero() {
+				r.EndsBefore = timestamppb.New(before)
+			}
+			return rpc.Plain(k.server, k.exportUsage(cmd.Context(), r))
+		},
+	}
+	f, layouts := cmd.Flags(), []string{time.DateOnly, time.RFC3339}
+	f.StringVar(&k.server, "server", coordinatorURL, "URL of a coordinator")
+	k.register(f)
+	f.StringVar(&r.Format, "format", "csv", "csv or json")
+	f.StringVar(&r.Period, "period", "", "export only this period, for example month:2026-12")
+	f.TimeVar(&from, "ends-from", time.Time{}, layouts, "export periods that end at or after this date (UTC) or RFC 3339 time")
+	f.TimeVar(&before, "ends-before", time.Time{}, layouts, "export periods that end before this date (UTC) or RFC 3339 time")
+	return cmd
+}
+
+func (c *call) exportUsage(ctx context.Context, r *weirv1.ExportUsageRequest) error {
+	if err := c.open(); err != nil {
+		return err
+	}
+	defer c.http.CloseIdleConnections()
+	stream, err := c.usageClient().ExportUsage(ctx, r)
+	if err != nil {
+		return err
+	}
+	defer stream.Close()
+	for stream.Receive() {
+		if _, err := c.out.Write(stream.Msg().GetData()); err != nil {
+			return err
+		}
+	}
+	return stream.Err()
+}
+
+func usagePageFlags(cmd *cobra.Command, size *int32, token *string) {
+	cmd.Flags().Int32Var(size, "page-size", 20, "number of rows, at most 1000")
+	cmd.Flags().StringVar(token, "page-token", "", "continue where an earlier call ended")
+}
+
+func (c *call) printUsagePage(page proto.Message, next string, rows [][]string) error {
+	err := c.print(page, rows...)
+	if next != "" && c.output == "text" {
+		fmt.Fprintln(c.err, "For the next page, add --page-token", next)
+	}
+	return err
+}
+
+// balanceCells returns the columns USED, LIMIT, GRANTED and REMAINING.
+func balanceCells(e *weirv1.UsageEntry) []string {
+	used := strconv.FormatInt(e.GetUsed(), 10)
+	if e.GetWaived() > 0 {
+		used += fmt.Sprintf(" (%d waived)", e.GetWaived())
+	}
+	return []string{used, unitsOrUnlimited(e.Limit), strconv.FormatInt(e.GetGranted(), 10), unitsOrUnlimited(e.Remaining)}
+}
+
+func unitsOrUnlimited(n *int64) string {
+	if n == nil {
+		return "unlimited"
+	}
+	return strconv.FormatInt(*n, 10)
+}
+
+// customerCell quotes values that could break the table or control the terminal.
+func customerCell(e *weirv1.UsageEntry) string {
+	values := slices.Clone(e.GetCustomer())
+	for i, v := range values {
+		if quoted := strconv.Quote(v); v == "" || strings.Contains(v, " ") || quoted != `"`+v+`"` {
+			values[i] = quoted
+		}
+	}
+	return strings.Join(values, " ")
+}
+
+// customerKey reads a customer's key attributes from NAME=VALUE arguments and --api-key.
+type customerKey struct{ apiKey string }
+
+func (k *customerKey) register(cmd *cobra.Command) {
+	cmd.Flags().StringVar(&k.apiKey, "api-key", "", apiKeyHelp)
+}
+
+func (k *customerKey) attributes(args []string) (map[string]string, error) {
+	attributes, err := pairs(args)
+	if err != nil || k.apiKey == "" {
+		return attributes, err
+	}
+	if _, both := attributes["apiKey"]; both {
+		return nil, exitError{misuse, errors.New("--api-key and apiKey=VALUE both name the key; give one of them")}
+	}
+	attributes["apiKey"] = headers.HashAPIKey(k.apiKey)
+	return attributes, nil
+}

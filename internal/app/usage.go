@@ -1,0 +1,63 @@
+package app
+
+import (
+	"context"
+	"fmt"
+	"net/http"
+	"strings"
+	"time"
+	"unicode"
+
+	"github.com/spf13/pflag"
+	"golang.org/x/sync/errgroup"
+
+	"github.com/weirhq/weir/gen/weir/v1/weirv1connect"
+	"github.com/weirhq/weir/internal/credentials"
+	"github.com/weirhq/weir/internal/rpc"
+	"github.com/weirhq/weir/quota"
+	"github.com/weirhq/weir/regional"
+	"github.com/weirhq/weir/usage"
+)
+
+// usageConfig holds a coordinator's flags for calendar quotas.
+type usageConfig struct {
+	UsageRetention                               time.Duration
+	WebhookURL, WebhookSecret, WebhookSecretFile string
+}
+
+func (c *usageConfig) registerUsage(f *pflag.FlagSet) {
+	f.Var(quota.DurationFlag(&c.UsageRetention, 400*24*time.Hour), "usage-retention", "how long quota usage is kept after its period ends; 0 keeps it forever")
+	f.StringVar(&c.WebhookURL, "webhook-url", "", "URL that receives quota threshold events; set it on all coordinators")
+	f.StringVar(&c.WebhookSecret, "webhook-secret", "", "key that signs the events (whsec_ and base64); separate several with commas to rotate")
+	f.StringVar(&c.WebhookSecretFile, "webhook-secret-file", "", "file that holds the webhook secrets, one per line")
+}
+
+// ledgerConfig validates the flags and returns them as settings. The caller adds the dependencies.
+func (c *usageConfig) ledgerConfig() (usage.Config, error) {
+	config := usage.Config{Retention: c.UsageRetention}
+	if c.UsageRetention != 0 && c.UsageRetention < usage.MinRetention {
+		return config, fmt.Errorf("%w: --usage-retention: must be at least %.0fh, or 0 to keep usage forever", quota.ErrInvalid, usage.MinRetention.Hours())
+	}
+	secrets, err := credentials.Value("webhook-secret", c.WebhookSecret, c.WebhookSecretFile)
+	if err != nil || c.WebhookURL == "" && secrets == "" {
+		return config, err
+	}
+	config.Webhook, err = usage.NewWebhook(c.WebhookURL, strings.FieldsFunc(secrets, func(r rune) bool { return r == ',' || unicode.IsSpace(r) }))
+	return config, err
+}
+
+// serveUsage routes a ledger's services and runs its background jobs.
+func serveUsage(ctx context.Context, group *errgroup.Group, mux *http.ServeMux, ledger *usage.Ledger) {
+	options := rpc.CoordinatorBounds.Options()
+	mux.Handle(weirv1connect.NewUsageServiceHandler(rpc.Usage{Ledger: ledger}, options))
+	mux.Handle(weirv1connect.NewLedgerServiceHandler(rpc.Ledger{Ledger: ledger}, options))
+	group.Go(func() error { ledger.Run(ctx); return nil })
+}
+
+// ledger returns where a node reports usage. A node that runs from a file reports nowhere.
+func (c *RegionalConfig) ledger(transport http.RoundTripper) regional.Ledger {
+	if c.Policies != "" {
+		return nil
+	}
+	return rpc.NewLedgerClient(&http.Client{Transport: transport}, c.Coordinators)
+}
