@@ -1,144 +1,86 @@
-// Openai is a reverse proxy before an OpenAI-compatible API that gives each
-// customer a budget of tokens. It reserves what an answer may cost, and settles by
-// the usage that the answer reports, streamed or not. It knows no keys: put it behind
-// what checks them, or anybody spends yours. Copy it, or run it:
+// Openai is a reverse proxy for an OpenAI-compatible API that gives each customer a budget
+// in the unit "tokens". It reserves what a request may use, and settles with the usage that
+// the answer reports. See docs/guides/language-model-budgets.md.
 //
-//	WEIR=http://localhost:8081 UPSTREAM=https://api.openai.com UPSTREAM_KEY=sk-... go run ./examples/openai
-//
-// with a policy such as
-//
-//   - id: tokens
-//     match: { route: "POST /v1/chat/completions" }
-//     key: [apiKey]
-//     capacity: 50000
-//     refillPerMinute: 20000
-//     onStoreFailure: local
+// It does not verify API keys. Run it behind something that does, or anyone can spend yours.
 package main
 
 import (
-	"bytes"
 	"cmp"
 	"context"
-	"encoding/json"
+	"errors"
+	"fmt"
 	"io"
 	"log/slog"
 	"net/http"
-	"net/http/httputil"
 	"net/url"
 	"os"
-	"regexp"
-	"strconv"
+	"strings"
 	"time"
 
-	weirv1 "github.com/weirhq/weir/gen/weir/v1"
 	"github.com/weirhq/weir/headers"
 	"github.com/weirhq/weir/middleware"
 )
 
 func main() {
-	upstream, err := url.Parse(os.Getenv("UPSTREAM"))
-	if err == nil {
-		server := http.Server{Addr: ":8000", Handler: budget(middleware.Dial(os.Getenv("WEIR")), upstream, os.Getenv("UPSTREAM_KEY")), ReadHeaderTimeout: 10 * time.Second}
-		err = server.ListenAndServe()
-	}
-	slog.Error("stopped", "error", err)
+	slog.Error("stopped", "error", run())
+	os.Exit(1) //nolint:forbidigo // main ends its process
 }
 
-// node of Weir.
-type node interface {
-	Check(context.Context, *weirv1.CheckRequest) (*weirv1.CheckResponse, error)
-	Settle(context.Context, *weirv1.SettleRequest) (*weirv1.SettleResponse, error)
-}
-
-func budget(weir node, upstream *url.URL, key string) http.Handler {
-	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		body, err := io.ReadAll(http.MaxBytesReader(w, r.Body, 10<<20))
-		if err != nil {
-			http.Error(w, err.Error(), http.StatusRequestEntityTooLarge)
-			return
-		}
-		body, reserved := estimate(body)
-		attributes := headers.Attributes(r.Method, r.URL.RequestURI(), r.Header, headers.Private.Client(r.RemoteAddr, nil), nil)
-		res, err := weir.Check(r.Context(), &weirv1.CheckRequest{Attributes: attributes, Cost: &reserved})
-		for _, h := range res.GetHeaders() {
-			w.Header().Set(h.GetName(), h.GetValue())
-		}
-		if err != nil {
-			reserved = 0 // nobody was asked; the answer is charged afterwards
-		} else if !res.GetAllowed() {
-			headers.Limited(res).Write(w)
-			return
-		}
-		// Unless the answer says what it used, it costs what was reserved.
-		used, ctx := reserved, context.WithoutCancel(r.Context())
-		defer func() {
-			_, err := weir.Settle(ctx, &weirv1.SettleRequest{Attributes: attributes, Estimate: reserved, Cost: used})
-			if err != nil {
-				slog.Warn("not settled", "reserved", reserved, "used", used, "error", err)
-			}
-		}()
-		r.Body, r.ContentLength = io.NopCloser(bytes.NewReader(body)), int64(len(body))
-		proxy := httputil.ReverseProxy{
-			Rewrite: func(p *httputil.ProxyRequest) {
-				p.SetURL(upstream)
-				p.Out.Header.Set("Authorization", "Bearer "+key)
-				p.Out.Header.Del("Accept-Encoding") // what is compressed cannot be read here
-			},
-			ModifyResponse: func(res *http.Response) error {
-				if res.StatusCode >= http.StatusBadRequest {
-					used = 0
-				}
-				res.Body = &meter{ReadCloser: res.Body, used: &used}
-				return nil
-			},
-			ErrorHandler: func(w http.ResponseWriter, _ *http.Request, err error) {
-				used = 0
-				http.Error(w, err.Error(), http.StatusBadGateway)
-			},
-		}
-		proxy.ServeHTTP(w, r)
+func run() error {
+	node, err := middleware.DialNodes(middleware.DialConfig{
+		URLs:  strings.Split(os.Getenv("WEIR"), ","),
+		Token: os.Getenv("WEIR_TOKEN"),
 	})
+	if err != nil {
+		return fmt.Errorf("WEIR: %w", err)
+	}
+	upstream, err := url.Parse(os.Getenv("UPSTREAM"))
+	if err != nil || upstream.Host == "" {
+		return errors.New("UPSTREAM must be a URL, for example https://api.openai.com")
+	}
+	handler := budget(node, upstream, os.Getenv("UPSTREAM_KEY"))
+	server := http.Server{Addr: cmp.Or(os.Getenv("LISTEN"), ":8000"), Handler: handler, ReadHeaderTimeout: 10 * time.Second}
+	return server.ListenAndServe()
 }
 
-// estimate says how many tokens a request may cost, four letters being about one,
-// and makes a streamed answer report its usage.
-func estimate(body []byte) ([]byte, int64) {
-	var request struct {
-		Stream              bool
-		MaxTokens           int64 `json:"max_tokens"`
-		MaxCompletionTokens int64 `json:"max_completion_tokens"`
-	}
-	_ = json.Unmarshal(body, &request) // the upstream complains about what is no JSON
-	// A node would refuse nonsense, and the request would pass unchecked.
-	tokens := int64(len(body)/4) + min(max(0, cmp.Or(request.MaxCompletionTokens, request.MaxTokens, 1000)), 1<<30)
-	if request.Stream {
-		fields := map[string]json.RawMessage{}
-		_ = json.Unmarshal(body, &fields)
-		fields["stream_options"] = json.RawMessage(`{"include_usage":true}`)
-		if changed, err := json.Marshal(fields); err == nil {
-			body = changed
-		}
-	}
-	return body, tokens
+const maxBody = 20 << 20
+
+type callKey struct{}
+
+func callOf(r *http.Request) call {
+	c, _ := r.Context().Value(callKey{}).(call)
+	return c
 }
 
-// total never matches what a model wrote, since quotes in it are escaped.
-var total = regexp.MustCompile(`"total_tokens"\s*:\s*(\d+)`)
+func tokens(n int64) middleware.Cost { return middleware.Cost{Units: map[string]int64{"tokens": n}} }
 
-// meter reads the usage that passes by. The last one counts.
-type meter struct {
-	io.ReadCloser
-	used *int64
-	tail []byte
-}
+// budget serves the routes whose usage it can measure. All others get 404.
+func budget(node middleware.Node, upstream *url.URL, key string) http.Handler {
+	limited := middleware.New(middleware.Config{
+		Node:        node,
+		KeyHeader:   "Authorization",
+		Cost:        func(r *http.Request) middleware.Cost { return tokens(callOf(r).reserved()) },
+		Closed:      func(map[string]string) bool { return true },
+		Corrections: true,
+	}).HTTP(forwarder{upstream, key})
 
-func (m *meter) Read(p []byte) (int, error) {
-	n, err := m.ReadCloser.Read(p)
-	m.tail = append(m.tail, p[:n]...)
-	for _, found := range total.FindAllSubmatch(m.tail, -1) {
-		*m.used, _ = strconv.ParseInt(string(found[1]), 10, 64)
+	mux := http.NewServeMux()
+	mux.Handle("GET /v1/models", limited)
+	for path, e := range endpoints {
+		mux.HandleFunc("POST "+path, func(w http.ResponseWriter, r *http.Request) {
+			body, err := io.ReadAll(http.MaxBytesReader(w, r.Body, maxBody))
+			if err != nil {
+				http.Error(w, err.Error(), http.StatusRequestEntityTooLarge)
+				return
+			}
+			c, err := e.read(body)
+			if err != nil {
+				headers.Invalid(err.Error()).Write(w)
+				return
+			}
+			limited.ServeHTTP(w, r.WithContext(context.WithValue(r.Context(), callKey{}, c)))
+		})
 	}
-	// A match may begin in one piece and end in the next.
-	m.tail = bytes.Clone(m.tail[max(0, len(m.tail)-64):])
-	return n, err
+	return mux
 }

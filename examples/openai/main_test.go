@@ -1,84 +1,189 @@
 package main
 
 import (
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
 	"io"
 	"net/http"
 	"net/http/httptest"
 	"net/url"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
 	"github.com/weirhq/weir/embedded"
+	weirv1 "github.com/weirhq/weir/gen/weir/v1"
+	"github.com/weirhq/weir/headers"
 	"github.com/weirhq/weir/quota"
 	"github.com/weirhq/weir/regional"
 )
 
-func TestBudget(t *testing.T) {
-	policies, err := quota.Parse([]byte(`{policies: [{id: tokens, key: [apiKey], capacity: 3000, refillPerDay: 1, onStoreFailure: local}]}`))
+const (
+	chat      = "/v1/chat/completions"
+	responses = "/v1/responses"
+	capacity  = 100_000
+)
+
+type fixture struct {
+	node       embedded.Limiter
+	proxy, api *httptest.Server
+}
+
+func setup(t *testing.T, api http.HandlerFunc) fixture {
+	t.Helper()
+	policies, err := quota.Parse(fmt.Appendf(nil,
+		`policies: [{id: tokens, key: [apiKey], unit: tokens, capacity: %d, refillPerDay: 30, onStoreFailure: local}]`, capacity))
 	require.NoError(t, err)
-	weir := embedded.New(regional.NewMemory(), policies, prometheus.NewRegistry())
-	answer, status := "", http.StatusOK
-	api := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		assert.Equal(t, "Bearer ours", r.Header.Get("Authorization"))
-		body, _ := io.ReadAll(r.Body)
-		if strings.Contains(string(body), `"stream":true`) {
-			assert.Contains(t, string(body), `"include_usage":true`)
-			w.Header().Set("Content-Type", "text/event-stream")
-		}
-		w.WriteHeader(status)
-		for _, piece := range strings.SplitAfter(answer, "|") {
-			_, _ = io.WriteString(w, strings.TrimSuffix(piece, "|"))
-			_ = http.NewResponseController(w).Flush()
-		}
-	}))
-	defer api.Close()
-	upstream, err := url.Parse(api.URL)
+	f := fixture{node: embedded.New(regional.NewMemory(), policies, prometheus.NewRegistry()), api: httptest.NewServer(api)}
+	t.Cleanup(f.api.Close)
+	upstream, err := url.Parse(f.api.URL)
 	require.NoError(t, err)
-	proxy := httptest.NewServer(budget(weir, upstream, "ours"))
-	defer proxy.Close()
-	ask := func(request string) (int, string, string) {
-		r, err := http.NewRequestWithContext(t.Context(), http.MethodPost, proxy.URL+"/v1/chat/completions", strings.NewReader(request))
-		require.NoError(t, err)
-		r.Header.Set("Authorization", "Bearer customer")
-		res, err := http.DefaultClient.Do(r)
-		require.NoError(t, err)
-		defer res.Body.Close()
-		body, err := io.ReadAll(res.Body)
-		require.NoError(t, err)
-		left, _, _ := strings.Cut(strings.TrimPrefix(res.Header.Get("RateLimit"), `"tokens";r=`), ";")
-		return res.StatusCode, left, string(body)
+	f.proxy = httptest.NewServer(budget(f.node, upstream, "ours"))
+	t.Cleanup(f.proxy.Close)
+	return f
+}
+
+func (f fixture) post(ctx context.Context, path, body string) (*http.Response, error) {
+	r, err := http.NewRequestWithContext(ctx, http.MethodPost, f.proxy.URL+path, strings.NewReader(body))
+	if err != nil {
+		return nil, err
 	}
-	// A request of 28 bytes reserves 7 tokens and its max_tokens; 3000 are there.
+	r.Header = http.Header{"Authorization": {"Bearer customer"}, "X-Api-Key": {"decoy"}, "Openai-Project": {"theirs"}}
+	return http.DefaultClient.Do(r)
+}
+
+// expectCharged waits for the settlement, and then for a wrong one that must not come.
+func (f fixture) expectCharged(t *testing.T, want int64) {
+	t.Helper()
+	f.proxy.Close()
+	charged := func() int64 {
+		res, _ := f.node.Check(context.Background(), &weirv1.CheckRequest{Attributes: map[string]string{"apiKey": headers.HashAPIKey("customer")}, Look: true})
+		return capacity - res.GetDecisions()[0].GetRemaining()
+	}
+	require.EventuallyWithT(t, func(t *assert.CollectT) { assert.Equal(t, want, charged()) }, 5*time.Second, time.Millisecond)
+	assert.Never(t, func() bool { return charged() != want }, 30*time.Millisecond, 5*time.Millisecond)
+}
+
+func TestBudget(t *testing.T) {
 	for _, c := range []struct {
-		name, request, answer string
-		status                int
-		left                  string
+		name, path, request, answer string // "|" splits the answer into writes
+		status                      int
+		charged                     int64
 	}{
-		{"plain", `{"max_tokens":993,"a":"bcd"}`, `{"usage":{"prompt_tokens":1,"total_tokens": 100}}`, 200, "2000"},
-		{"streamed, the usage in two pieces", `{"max_tokens":93,"stream":true}`, "data: {\"delta\":\"\\\"total_tokens\\\":9\"}\n\n|data: {\"usage\":{\"total_tok|ens\":20|0}}\n\n", 200, "2800"},
-		{"upstream fails", `{"max_tokens":993,"a":"bcd"}`, `{"error":"busy"}`, 500, "1700"},
-		{"nothing reported", `{"max_tokens":993,"a":"bcd"}`, `{}`, 200, "1700"},
-		{"more than reserved", `{"max_tokens":993,"a":"bcd"}`, `{"total_tokens":9999}`, 200, "700"},
-		{"debt", `{"max_tokens":1}`, "", 429, "0"},
+		{"plain", chat, `{"max_tokens":900}`, "{\n\"usage\":{\"total_tokens\": 100}}", 200, 100},
+		{"streamed", chat, `{"stream":true}`, "data: {\"usage\":null}\n\n|data: {\"usage\":{\"total_tok|ens\":20|0}}\n\ndata: [DONE]\n\n", 200, 200},
+		{"streamed response", responses, `{"stream":true}`, "event: response.completed\r\ndata: {\"response\":{\"usage\":{\"total_tokens\":70}}}\r\n\r\n", 200, 70},
+		{"echoed field", responses, `{}`, `{"usage":{"total_tokens":70},"tools":[{"total_tokens":1}]}`, 200, 70},
+		{"more than reserved", chat, `{"max_tokens":1}`, `{"usage":{"total_tokens":9999}}`, 200, 9999},
+		{"nothing reported", chat, `{"max_tokens":900}`, `{}`, 200, 900},
+		{"upstream fails", chat, `{}`, `{"error":"busy"}`, 500, 0},
+		{"over budget", chat, `{"max_tokens":1000,"n":101}`, "", 429, 0},
+		{"invalid", chat, `{"max_tokens":-1}`, "", 400, 0},
+		{"unknown route", "/v1/images/generations", `{}`, "", 404, 0},
 	} {
-		answer, status = c.answer, c.status
-		got, left, body := ask(c.request)
-		assert.Equal(t, c.status, got, c.name)
-		assert.Equal(t, c.left, left, c.name)
-		if got == http.StatusOK {
-			assert.Equal(t, strings.ReplaceAll(c.answer, "|", ""), body, c.name)
-		}
+		t.Run(c.name, func(t *testing.T) {
+			f := setup(t, func(w http.ResponseWriter, r *http.Request) {
+				assert.NotEmpty(t, c.answer, "the request must not go upstream")
+				assert.Equal(t, "Bearer ours", r.Header.Get("Authorization"))
+				assert.Empty(t, r.Header.Get("Openai-Project"))
+				if body, _ := io.ReadAll(r.Body); strings.Contains(string(body), `"stream":true`) {
+					assert.Equal(t, c.path == chat, strings.Contains(string(body), `"include_usage":true`))
+					w.Header().Set("Content-Type", "text/event-stream")
+				}
+				w.WriteHeader(c.status)
+				for piece := range strings.SplitSeq(c.answer, "|") {
+					fmt.Fprint(w, piece)
+					_ = http.NewResponseController(w).Flush()
+				}
+			})
+			res, err := f.post(t.Context(), c.path, c.request)
+			require.NoError(t, err)
+			defer res.Body.Close()
+			body, _ := io.ReadAll(res.Body)
+			assert.Equal(t, c.status, res.StatusCode)
+			assert.Contains(t, string(body), strings.ReplaceAll(c.answer, "|", ""))
+			f.expectCharged(t, c.charged)
+		})
 	}
 }
 
-// A node refuses nonsense, and the request would pass unchecked.
-func TestNobodyEstimatesNonsense(t *testing.T) {
-	for _, body := range []string{`{"max_tokens":-100000}`, `{"max_tokens":100,"max_completion_tokens":-9}`, `{"max_tokens":9000000000000000000}`} {
-		_, tokens := estimate([]byte(body))
-		assert.True(t, tokens > 0 && tokens < 1<<40, "%s costs %d", body, tokens)
+func TestInterruptedRequests(t *testing.T) {
+	t.Run("the client hangs up before the answer", func(t *testing.T) {
+		ctx, hangUp := context.WithCancel(t.Context())
+		f := setup(t, func(_ http.ResponseWriter, r *http.Request) {
+			_, _ = io.Copy(io.Discard, r.Body)
+			hangUp()
+			<-r.Context().Done()
+		})
+		_, err := f.post(ctx, chat, `{"max_tokens":900}`) //nolint:bodyclose // there is no response
+		require.ErrorIs(t, err, context.Canceled)
+		f.expectCharged(t, 900)
+	})
+	t.Run("the client hangs up before the usage", func(t *testing.T) {
+		events := strings.Repeat("data: {}\n\n", 3000)
+		f := setup(t, func(w http.ResponseWriter, r *http.Request) {
+			_, _ = io.Copy(io.Discard, r.Body)
+			w.Header().Set("Content-Type", "text/event-stream")
+			fmt.Fprint(w, events)
+			_ = http.NewResponseController(w).Flush()
+			<-r.Context().Done()
+		})
+		res, err := f.post(t.Context(), chat, `{"stream":true}`)
+		require.NoError(t, err)
+		_, err = io.CopyN(io.Discard, res.Body, int64(len(events)))
+		require.NoError(t, errors.Join(err, res.Body.Close()))
+		f.expectCharged(t, 3000)
+	})
+	t.Run("the upstream is unreachable", func(t *testing.T) {
+		f := setup(t, http.NotFound)
+		f.api.Close()
+		res, err := f.post(t.Context(), chat, `{}`)
+		require.NoError(t, err)
+		defer res.Body.Close()
+		assert.Equal(t, 502, res.StatusCode)
+		f.expectCharged(t, 0)
+	})
+}
+
+func TestReservation(t *testing.T) {
+	image := `"data:image/png;base64,` + strings.Repeat("A", 100_000) + `"`
+	for _, c := range []struct {
+		path, body string
+		want       int64
+	}{
+		{chat, `{"messages":[{"content":"12345678"}],"max_tokens":null}`, 1002},
+		{chat, `{"max_tokens":100,"n":8}`, 800},
+		{chat, `{"max_tokens":5e3,"MAX_TOKENS":1,"max_completion_tokens":1}`, 5000},
+		{chat, `{"max_tokens":10,"messages":[{"content":[{"type":"image_url","image_url":{"url":` + image + `}}]}]}`, 1510},
+		{responses, `{"max_output_tokens":7000,"input":[{"content":[{"type":"input_image","image_url":` + image + `}]}]}`, 8500},
+		{"/v1/completions", `{"max_tokens":10,"best_of":2,"prompt":["a","b","c"]}`, 63},
+		{"/v1/completions", `{"max_tokens":10,"prompt":[1,2,3]}`, 13},
+		{"/v1/embeddings", `{"input":"12345678"}`, 2},
+	} {
+		got, err := endpoints[c.path].read([]byte(c.body))
+		require.NoError(t, err)
+		assert.Equal(t, c.want, got.reserved(), "%.80s", c.body)
 	}
+	for body, cause := range map[string]string{
+		`null`: "JSON object", `{"max_tokens":9e18}`: "max_tokens", `{"n":"8"}`: "n must", `{"stream":1}`: "stream", `{"background":true}`: "background",
+	} {
+		_, err := endpoints[chat].read([]byte(body))
+		assert.ErrorContains(t, err, cause)
+	}
+}
+
+func FuzzReservation(f *testing.F) {
+	f.Add(`{"max_tokens":1e7,"n":1e4,"prompt":["a",[1]],"stream":true,"stream_options":null,"type":[]}`)
+	f.Fuzz(func(t *testing.T, body string) {
+		if c, err := endpoints[chat].read([]byte(body)); err == nil {
+			assert.True(t, c.reserved() > 0 && c.reserved() < 1<<40, "a node would refuse %d", c.reserved())
+			assert.True(t, json.Valid(c.body))
+		}
+	})
 }
