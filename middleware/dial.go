@@ -75,9 +75,9 @@ func (c DialConfig) parseURL(text string) (*url.URL, error) {
 	default:
 		text = "http://" + text
 	}
-	base, err := url.Parse(strings.TrimRight(text, "/") + "/")
+	base, err := url.Parse(text + "/") // JoinPath needs an absolute path, and removes a double slash
 	switch {
-	case err != nil || base.Host == "" || strings.HasSuffix(base.Host, ":") || base.Scheme != "http" && base.Scheme != "https":
+	case err != nil || base.Host == "" || base.Scheme != "http" && base.Scheme != "https":
 		return nil, errors.New("must be host:port or an http or https URL, for example http://weir:8081")
 	case c.TLS != nil && base.Scheme != "https":
 		return nil, errors.New("must start with https:// when DialConfig.TLS is set")

@@ -1,8 +1,7 @@
-// Package middleware asks Weir before a Go service does the work: New, and then
-// HTTP (for Connect too), or Unary and Stream for grpc-go.
+// Package middleware rate limits a Go service with Weir. Call New, then use HTTP (also
+// for Connect), or Unary and Stream for grpc-go. See docs/guides/go-services.md.
 //
-// Put what answers without work before it, such as a store of idempotency keys,
-// so that a repeated request costs the client nothing.
+// Put a store of idempotency keys before it, so that a replay costs the client nothing.
 package middleware
 
 import (

@@ -47,7 +47,7 @@ func (p *pool) Do(r *http.Request) (*http.Response, error) {
 		out := r.WithContext(r.Context())
 		out.URL, out.Host, out.Body = nodes[0].base.JoinPath(r.URL.Path), "", body
 		p.authorise(out)
-		res, err := client.Do(out)
+		res, err := client.Do(out)             //nolint:gosec // the host is a configured node
 		if !errors.Is(err, context.Canceled) { // a caller that gives up says nothing about the node
 			nodes[0].failed.Store(err != nil || check && res.StatusCode >= http.StatusInternalServerError)
 		}

@@ -1,0 +1,135 @@
+package middleware_test
+
+import (
+	"context"
+	"io"
+	"net/http"
+	"os/exec"
+	"regexp"
+	"strconv"
+	"strings"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/prometheus/client_golang/prometheus"
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+	"google.golang.org/grpc"
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/status"
+
+	"github.com/weirhq/weir/embedded"
+	weirv1 "github.com/weirhq/weir/gen/weir/v1"
+	"github.com/weirhq/weir/middleware"
+	"github.com/weirhq/weir/quota"
+	"github.com/weirhq/weir/regional"
+)
+
+func nodeWith(t *testing.T, document string) embedded.Limiter {
+	t.Helper()
+	policies, err := quota.Parse([]byte(document))
+	require.NoError(t, err)
+	return embedded.New(regional.NewMemory(), policies, prometheus.NewRegistry())
+}
+
+func TestSecondKeyDoesNotEscape(t *testing.T) {
+	for _, keyHeader := range []string{"", "Authorization"} {
+		n := nodeWith(t, `policies: [{ id: key, key: [apiKey], capacity: 2, refillPerDay: 1, onStoreFailure: local }]`)
+		h := middleware.New(middleware.Config{Node: n, KeyHeader: keyHeader}).HTTP(ok)
+		for i := range 30 {
+			w := get(h, "/", func(r *http.Request) {
+				r.Header = http.Header{"Authorization": {"Bearer A"}, "X-Api-Key": {strconv.Itoa(i)}}
+			})
+			assert.Equal(t, i < 2, w.Code == 204, "request %d with KeyHeader %q", i, keyHeader)
+		}
+	}
+}
+
+func TestInvalidCostIsRefused(t *testing.T) {
+	l := middleware.New(middleware.Config{Node: node(t), Cost: func(*http.Request) middleware.Cost { return middleware.Cost{Plain: new(int64(-1))} }})
+	for range 10 { // more than would open the circuit breaker
+		assert.Equal(t, 400, get(l.HTTP(ok), "/").Code)
+	}
+	_, err := l.Unary(t.Context(), nil, &grpc.UnaryServerInfo{}, nil)
+	assert.Equal(t, codes.InvalidArgument, status.Code(err))
+}
+
+func TestSlotsAreRenewed(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		l := middleware.New(middleware.Config{Node: nodeWith(t, `policies: [{ id: one, algorithm: concurrency, limit: 1, lease: 3s, onStoreFailure: local }]`)})
+		go get(l.HTTP(http.HandlerFunc(func(http.ResponseWriter, *http.Request) { time.Sleep(time.Minute) })), "/")
+		for second := 1; second < 70; second++ {
+			time.Sleep(time.Second)
+			synctest.Wait()
+			assert.Equal(t, second >= 60, get(l.HTTP(ok), "/").Code == 204, "after %d s", second)
+		}
+	})
+}
+
+// forgetful applies a Settle and loses the first answer.
+type forgetful struct {
+	embedded.Limiter
+	lost bool
+}
+
+func (f *forgetful) Settle(ctx context.Context, r *weirv1.SettleRequest) (*weirv1.SettleResponse, error) {
+	res, err := f.Limiter.Settle(ctx, r)
+	if !f.lost {
+		f.lost = true
+		return nil, io.ErrUnexpectedEOF
+	}
+	return res, err
+}
+
+func TestCorrections(t *testing.T) {
+	tokens := func(n int64) middleware.Cost { return middleware.Cost{Units: map[string]int64{"tokens": n}} }
+	settle := func(used middleware.Cost) func(context.Context) error {
+		return func(ctx context.Context) error { return middleware.Settle(ctx, used) }
+	}
+	for _, c := range []struct {
+		name    string
+		correct func(context.Context) error
+		left    string // after three requests, of which the second is corrected
+	}{
+		{"less", settle(tokens(10)), "7 790"},
+		{"more", settle(tokens(300)), "7 500"},
+		{"plain", settle(middleware.Cost{Plain: new(int64(4))}), "4 700"},
+		{"refund", middleware.Refund, "8 800"},
+	} {
+		n := nodeWith(t, `policies:
+  - { id: calls, capacity: 10, refillPerDay: 1, onStoreFailure: local }
+  - { id: tokens, unit: tokens, capacity: 1000, refillPerDay: 1, onStoreFailure: local }`)
+		l := middleware.New(middleware.Config{Node: &forgetful{Limiter: n}, Corrections: true, Cost: func(*http.Request) middleware.Cost { return tokens(100) }})
+		get(l.HTTP(ok), "/")
+		_, err := l.Unary(t.Context(), nil, &grpc.UnaryServerInfo{}, func(ctx context.Context, _ any) (any, error) {
+			require.NoError(t, c.correct(ctx), c.name)
+			return nil, middleware.Refund(ctx)
+		})
+		require.ErrorContains(t, err, "already settled")
+		calls, left, _ := strings.Cut(c.left, " ")
+		assert.Regexp(t, `^"calls";r=`+calls+`;.*"tokens";r=`+left+`;`, get(l.HTTP(ok), "/").Header().Get("RateLimit"), c.name)
+	}
+	assert.ErrorContains(t, middleware.Refund(t.Context()), "Config.Corrections")
+}
+
+func TestQuotaIsSettledInItsOwnPeriod(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) { // starts at midnight
+		n := nodeWith(t, `policies: [{ id: sold, algorithm: quota, limit: 2, period: hour, onStoreFailure: closed }]`)
+		defer n.Limiter.Limiter.Close()
+		l := middleware.New(middleware.Config{Node: n, Corrections: true})
+		get(l.HTTP(http.HandlerFunc(func(_ http.ResponseWriter, r *http.Request) {
+			time.Sleep(61 * time.Minute)
+			assert.NoError(t, middleware.Settle(r.Context(), middleware.Cost{Plain: new(int64(2))}))
+		})), "/")
+		assert.Equal(t, `"sold";r=1;t=3540`, get(l.HTTP(ok), "/").Header().Get("RateLimit"))
+		get(l.HTTP(ok), "/")
+		assert.Contains(t, get(l.HTTP(ok), "/").Body.String(), `"code":"QUOTA_EXCEEDED","policy":"sold","retryAfterSeconds":3540`)
+	})
+}
+
+func TestImportsStayLight(t *testing.T) {
+	out, err := exec.CommandContext(t.Context(), "go", "list", "-deps", ".").Output()
+	require.NoError(t, err)
+	assert.Empty(t, regexp.MustCompile(`.*(otel/sdk|otel/exporters|opentelemetry.io/contrib|prometheus|redis|envoyproxy).*`).FindAllString(string(out), -1))
+}

@@ -1,0 +1,157 @@
+package middleware_test
+
+import (
+	"crypto/tls"
+	"crypto/x509"
+	"net"
+	"net/http"
+	"net/http/httptest"
+	"strings"
+	"sync"
+	"syscall"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"connectrpc.com/connect"
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
+	weirv1 "github.com/weirhq/weir/gen/weir/v1"
+	"github.com/weirhq/weir/gen/weir/v1/weirv1connect"
+	"github.com/weirhq/weir/internal/testenv"
+	"github.com/weirhq/weir/middleware"
+)
+
+// fleet is an http.RoundTripper with nodes in memory, named by their hosts.
+type fleet struct {
+	service http.Handler
+	mu      sync.Mutex
+	faults  map[string]string
+	checks  map[string]int
+}
+
+func (f *fleet) RoundTrip(r *http.Request) (*http.Response, error) {
+	f.mu.Lock()
+	fault := f.faults[r.URL.Host]
+	if r.URL.Path == weirv1connect.LimiterServiceCheckProcedure {
+		f.checks[r.URL.Host]++
+	}
+	f.mu.Unlock()
+	w := httptest.NewRecorder()
+	switch fault {
+	case "is down":
+		return nil, &net.OpError{Op: "dial", Err: syscall.ECONNREFUSED}
+	case "hangs":
+		<-r.Context().Done()
+		return nil, r.Context().Err()
+	case "is not ready":
+		w.WriteHeader(http.StatusServiceUnavailable)
+	default:
+		f.service.ServeHTTP(w, r)
+	}
+	return w.Result(), nil
+}
+
+const nobody = `policies: [{ id: nobody, match: { route: "GET /" }, capacity: 0, onStoreFailure: local }]`
+
+func TestFailover(t *testing.T) {
+	for fault, uncounted := range map[string]int{"is down": 0, "is not ready": 0, "hangs": 1} {
+		synctest.Test(t, func(t *testing.T) {
+			f := &fleet{}
+			_, f.service = weirv1connect.NewLimiterServiceHandler(nodeWith(t, nobody))
+			client, err := middleware.DialNodes(middleware.DialConfig{URLs: []string{"a", "http://b/"}, HTTPClient: &http.Client{Transport: f}})
+			require.NoError(t, err)
+			h := middleware.New(middleware.Config{Node: client}).HTTP(ok)
+			run := func(fault string) (passed int) {
+				f.mu.Lock()
+				f.faults, f.checks = map[string]string{"a": fault}, map[string]int{}
+				f.mu.Unlock()
+				for range 100 {
+					if time.Sleep(100 * time.Millisecond); get(h, "/").Code != 429 {
+						passed++
+					}
+				}
+				return passed
+			}
+			assert.Equal(t, uncounted, run(fault), fault)
+			assert.Equal(t, map[string]int{"a": 1, "b": 100 - uncounted}, f.checks, "a check that may have been charged is not repeated")
+			assert.Zero(t, run(""))
+			assert.InDelta(t, 46, f.checks["a"], 4, "the node is used again within 1.5 s")
+		})
+	}
+}
+
+// eventually repeats a request, which may time out on a busy machine.
+func eventually(t *testing.T, status int, n middleware.Node, path string) {
+	t.Helper()
+	h := middleware.New(middleware.Config{Node: n, Closed: func(map[string]string) bool { return true }}).HTTP(ok)
+	assert.Eventually(t, func() bool { return get(h, path).Code == status }, 10*time.Second, time.Millisecond)
+}
+
+func TestDial(t *testing.T) {
+	_, service := weirv1connect.NewLimiterServiceHandler(nodeWith(t, nobody))
+	plain := httptest.NewServer(service)
+	defer plain.Close()
+	address := strings.Replace(plain.URL, "http://127.0.0.1", "localhost", 1)
+	eventually(t, 429, middleware.Dial(address), "/")
+	eventually(t, 429, middleware.Dial(testenv.Address(t)+", "+address), "/")
+
+	secure := httptest.NewTLSServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		assert.Equal(t, "Bearer secret", r.Header.Get("Authorization"))
+		service.ServeHTTP(w, r)
+	}))
+	defer secure.Close()
+	trust := &tls.Config{RootCAs: x509.NewCertPool()}
+	trust.RootCAs.AddCert(secure.Certificate())
+	client, err := middleware.DialNodes(middleware.DialConfig{URLs: []string{secure.Listener.Addr().String()}, Token: "secret\n", TLS: trust})
+	require.NoError(t, err)
+	eventually(t, 429, client, "/")
+
+	for cause, c := range map[string]middleware.DialConfig{
+		"URLs is empty":         {},
+		"URL 2: must be host":   {URLs: []string{address, "grpc://" + address}},
+		"must start with https": {URLs: []string{plain.URL}, TLS: trust},
+		"has no effect":         {URLs: []string{secure.URL}, TLS: trust, HTTPClient: secure.Client()},
+	} {
+		_, err := middleware.DialNodes(c)
+		assert.ErrorContains(t, err, cause)
+	}
+	_, err = middleware.Dial("").Check(t.Context(), &weirv1.CheckRequest{})
+	assert.ErrorContains(t, err, "must be host:port")
+	_, err = middleware.DialStream(plain.URL)
+	assert.ErrorContains(t, err, "--grpc")
+}
+
+func TestStreamAsNode(t *testing.T) {
+	_, service := weirv1connect.NewLimiterServiceHandler(node(t))
+	serve := func() *httptest.Server {
+		s := httptest.NewUnstartedServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+			if r.Header.Get("Authorization") != "Bearer secret" {
+				w.WriteHeader(http.StatusUnauthorized)
+				return
+			}
+			service.ServeHTTP(w, r)
+		}))
+		s.Config.Protocols = &http.Protocols{}
+		s.Config.Protocols.SetUnencryptedHTTP2(true)
+		s.Start()
+		t.Cleanup(s.Close)
+		return s
+	}
+	first, second := serve(), serve()
+	dial := func(token string) *middleware.Stream {
+		s, err := middleware.DialStream(first.Listener.Addr().String()+","+second.Listener.Addr().String(), middleware.WithToken(token))
+		require.NoError(t, err)
+		t.Cleanup(func() { _ = s.Close() })
+		return s
+	}
+	_, err := dial("wrong").Check(t.Context(), &weirv1.CheckRequest{})
+	assert.Equal(t, connect.CodeUnauthenticated, connect.CodeOf(err))
+
+	stream := dial("secret")
+	eventually(t, 204, stream, "/")
+	eventually(t, 204, stream, "/export")
+	require.NoError(t, first.Config.Close())
+	eventually(t, 204, stream, "/export") // on the other node, and the only slot was released
+}
