@@ -107,7 +107,7 @@ const undoWait = 100 * time.Millisecond
 func (e *envoy) undoAll(ctx context.Context, answers []answer) {
 	var pending []chan struct{}
 	for _, a := range answers {
-		if !a.check.GetLook() && a.res.GetAllowed() && len(a.res.GetDecisions()) > 0 {
+		if a.res.GetAllowed() && len(a.res.GetDecisions()) > 0 {
 			done := make(chan struct{})
 			pending = append(pending, done)
 			go func() {

@@ -87,7 +87,7 @@ func (h httpEntries) addTo(attributes map[string]string) error {
 }
 
 func (d requestDescriptor) check() *weirv1.CheckRequest {
-	check := &weirv1.CheckRequest{Attributes: d.attributes, Cost: new(max(d.hits, 1)), Look: d.hits == 0 && d.unit == ""}
+	check := &weirv1.CheckRequest{Attributes: d.attributes, Cost: new(d.hits), RequireRemaining: d.hits == 0}
 	if d.unit != "" {
 		*check.Cost, check.Costs = 1, map[string]int64{d.unit: d.hits}
 	}

@@ -41,7 +41,7 @@ func envoyResponse(answers []answer) *rlsv3.RateLimitResponse {
 // first returns the decision of the most restrictive enforced policy, or nil.
 func (a answer) first() *weirv1.Decision {
 	for _, d := range a.res.GetDecisions() {
-		if !d.GetShadow() {
+		if !d.GetShadow() && !d.GetUnlimited() {
 			return d
 		}
 	}

@@ -1,11 +1,17 @@
 package gateway_test
 
 import (
+	"bytes"
+	"io"
+	"log"
 	"net/http"
 	"net/http/httptest"
 	"os"
 	"regexp"
+	"slices"
+	"strconv"
 	"testing"
+	"testing/synctest"
 
 	"github.com/prometheus/client_golang/prometheus"
 	"github.com/stretchr/testify/assert"
@@ -19,10 +25,10 @@ import (
 	"github.com/weirhq/weir/regional"
 )
 
-func limiter(t *testing.T, document string) gateway.Limiter {
-	t.Helper()
+func limiter(tb testing.TB, document string) gateway.Limiter {
+	tb.Helper()
 	policies, err := quota.Parse([]byte(document))
-	require.NoError(t, err)
+	require.NoError(tb, err)
 	return embedded.New(regional.NewMemory(), policies, prometheus.NewRegistry())
 }
 
@@ -98,4 +104,88 @@ func TestForwardAuth(t *testing.T) {
 
 	assert.Equal(t, 401, ask(path, "203.0.113.9:1", "X-Forwarded-For", "1.1.1.1").Code)
 	assert.Equal(t, 400, ask("/v1/forward-auth/a=1;b", proxy).Code)
+}
+
+// forward asks as a gateway does. header holds pairs of name and value.
+func forward(t *testing.T, h http.Handler, options string, header ...string) *httptest.ResponseRecorder {
+	t.Helper()
+	r, w := httptest.NewRequestWithContext(t.Context(), http.MethodGet, "/", nil), httptest.NewRecorder()
+	r.RemoteAddr, r.URL.Path = "10.0.0.1:1234", gateway.ForwardAuthPath+"/"+options
+	for pair := range slices.Chunk(header, 2) {
+		r.Header.Add(pair[0], pair[1])
+	}
+	h.ServeHTTP(w, r)
+	return w
+}
+
+func TestTwoKeysAreBothCounted(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		h := gateway.PrivateForwardAuth(limiter(t, `policies:
+  - { id: key, key: [apiKey], capacity: 2, refillPerHour: 1, onStoreFailure: local }
+  - { id: address, key: [ip], capacity: 10, refillPerHour: 1, onStoreFailure: local }`))
+		for i := range 30 {
+			w := forward(t, h, "", "Authorization", "Bearer A", "X-Api-Key", strconv.Itoa(i))
+			assert.Equal(t, i < 2, w.Code == 200, "request %d", i)
+			synctest.Wait() // for a denied request's refunds
+			if i == 1 {
+				assert.Equal(t, `"key";r=0;t=3600, "address";r=8;t=28800`, w.Header().Get("RateLimit"), "other limits are charged once")
+			}
+		}
+		assert.Equal(t, 429, forward(t, h, "", "Authorization", "Bearer B", "X-Api-Key", "A").Code)
+		assert.Equal(t, 200, forward(t, h, "keyHeader=Authorization", "Authorization", "Bearer B", "X-Api-Key", "A").Code)
+	})
+}
+
+const metered = `policies:
+  - { id: calls, match: { plan: pro }, capacity: 10, refillPerHour: 1, onStoreFailure: local }
+  - { id: tokens, match: { plan: pro }, unit: tokens, capacity: 1000, refillPerHour: 1, onStoreFailure: local }`
+
+func TestMappedHeaders(t *testing.T) {
+	h := gateway.PrivateForwardAuth(limiter(t, metered))
+	const options = "undecided=200&plan=free&header.plan=Plan&costHeader=Cost&costHeader.tokens=Tokens"
+	assert.Empty(t, forward(t, h, options).Header().Get("RateLimit"), "the path gives the default plan")
+	w := forward(t, h, options, "Plan", "pro", "Cost", "3", "Tokens", "400")
+	assert.Regexp(t, `^"calls";r=7;t=\d+, "tokens";r=600;`, w.Header().Get("RateLimit"))
+	assert.Contains(t, w.Header().Get("RateLimit-Policy"), `qu="tokens"`)
+
+	for cause, header := range map[string][]string{
+		"Cost must be a whole number":   {"Cost", "-1"},
+		"Tokens must be a whole number": {"Tokens", "many"},
+		"9999999999999999":              {"Cost", "9999999999999999"},
+		"Plan appears more than once":   {"Plan", "gold", "Plan", "pro"},
+		"different API keys":            {"Authorization", "Bearer a b c d e"},
+	} {
+		w := forward(t, h, options, header...)
+		assert.Equal(t, 400, w.Code, cause)
+		assert.Contains(t, w.Body.String(), cause)
+	}
+	for _, bad := range []string{"keyHeader=", "keyHeader=A&keyHeader=B", "header.plan=A,B"} {
+		assert.Contains(t, forward(t, h, bad).Body.String(), "name one header", bad)
+	}
+}
+
+// Nothing in the path or the headers makes a working node answer 5xx, on which gateways fail open.
+func FuzzForwardAuth(f *testing.F) {
+	f.Add("keyHeader=A&header.plan=A&costHeader.tokens=B&trust=listed", "pro", "7")
+	f.Add("costHeader=B&header.=;%", "\xff", "99999999999999")
+	f.Fuzz(func(t *testing.T, options, a, b string) {
+		h := gateway.PrivateForwardAuth(limiter(t, `policies: [{ id: nobody, capacity: 0, onStoreFailure: open }]`))
+		header := []string{"A", a, "B", b, "Authorization", a, "X-Forwarded-For", b, "X-Forwarded-Uri", a, "X-Forwarded-Method", b}
+		assert.Less(t, forward(t, h, options, header...).Code, 500)
+		assert.Contains(t, []int{400, 429}, forward(t, h, "undecided=200&header.plan=A", header...).Code)
+	})
+}
+
+func TestGatewaysWarnAboutSlots(t *testing.T) {
+	var logged bytes.Buffer
+	defer log.SetOutput(log.Writer())
+	log.SetOutput(&logged)
+	const slots = `policies: [{ id: exports, algorithm: concurrency, limit: 9, onStoreFailure: local }]`
+	h, client := gateway.PrivateForwardAuth(limiter(t, slots)), envoy(t, slots)
+	for range 3 {
+		forward(t, h, "")
+		askEnvoy(t, client, entries("a", "b"))
+	}
+	log.SetOutput(io.Discard)
+	assert.Len(t, regexp.MustCompile(`cannot release concurrency slots.*exports`).FindAllString(logged.String(), -1), 2, "once for each kind of gateway")
 }

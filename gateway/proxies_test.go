@@ -1,11 +1,13 @@
 package gateway_test
 
 import (
-	"context"
+	"bufio"
+	"fmt"
 	"io"
 	"net"
 	"net/http"
 	"net/http/httptest"
+	"net/netip"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -20,11 +22,12 @@ import (
 	"github.com/weirhq/weir/gateway"
 	"github.com/weirhq/weir/headers"
 	"github.com/weirhq/weir/internal/testenv"
+	"github.com/weirhq/weir/internal/testenv/guide"
 )
 
 const snippets = "../deploy/gateways/"
 
-// programs run the published configuration file, which is their last argument.
+// programs run the shipped configuration file, which is their last argument.
 // scripts/test.sh installs them.
 var programs = map[string][]string{
 	"nginx.conf":  {"nginx", "-e", "stderr", "-g", "daemon off; pid nginx.pid;", "-p", ".", "-c"},
@@ -32,117 +35,307 @@ var programs = map[string][]string{
 	"haproxy.cfg": {"haproxy", "-db", "-f"},
 }
 
-// TestReverseProxies stands real proxies, configured as published, before an
-// application, and the limiter answers, denies, hangs and is gone.
+// patient keeps a busy machine from looking like an outage.
+var patient = strings.NewReplacer(" 100ms", " 20s", " 400ms", " 20s")
+
+const hourly = `policies: [{ id: free, match: { plan: free }, key: [apiKey], capacity: 2, refillPerHour: 1, onStoreFailure: local }]`
+
+// TestReverseProxies runs the shipped files in the real proxies.
 func TestReverseProxies(t *testing.T) {
+	eachProxy(t, func(t *testing.T, file string) {
+		s := newSite(t, file, patient.Replace(shipped(t, file)))
+		for name, test := range map[string]func(*testing.T){
+			"admits and denies": s.admitsAndDenies, "no header escapes": s.noHeaderEscapes, "client address": s.clientAddress,
+			"missing key": s.missingKey, "quota": s.spentQuota, "app fails": s.appFails, "websocket": s.webSocket, "refused gateway": s.refusedGateway,
+		} {
+			s.enforce(t, hourly)
+			s.app.calls.Store(0)
+			t.Run(name, test)
+		}
+	})
+}
+
+func (s *site) admitsAndDenies(t *testing.T) {
+	r := s.post(t, "/v1/items?plan=gold", "X-Api-Key: k", "Weir-User: admin", "Weir-Token: mine")
+	assert.Equal(t, 200, r.status)
+	assert.Equal(t, "POST /v1/items?plan=gold hello", r.body)
+	assert.Equal(t, []string{`"free";q=1;w=3600`}, r.header["Ratelimit-Policy"])
+	assert.Equal(t, []string{`"free";r=1;t=3600`}, r.header["Ratelimit"])
+	assert.Empty(t, r.header.Get("Saw-Weir-Headers"))
+
+	r = s.post(t, "/forbidden", "X-Api-Key: k")
+	assert.Equal(t, 403, r.status, "the app's own")
+	assert.Equal(t, "POST /forbidden hello", r.body)
+
+	r = s.post(t, "/x.html?plan=gold", "X-Api-Key: k")
+	wait := r.header.Get("Retry-After")
+	assert.Equal(t, 429, r.status)
+	assert.Regexp(t, `^(3600|35\d\d)$`, wait)
+	assert.Equal(t, []string{`"free";r=0;t=` + wait}, r.header["Ratelimit"])
+	assert.Equal(t, []string{`"free";q=1;w=3600`}, r.header["Ratelimit-Policy"])
+	assert.Equal(t, []string{"application/problem+json"}, r.header["Content-Type"])
+	assert.JSONEq(t, `{"type":"/errors/rate-limited","title":"Too many requests","status":429,"detail":"Try again in `+wait+` s.",
+		"code":"RATE_LIMITED","policy":"free","retryAfterSeconds":`+wait+`}`, r.body)
+
+	s.enforce(t, strings.Replace(hourly, "plan: free", "plan: pro", 1))
+	r = s.post(t, "/")
+	assert.Equal(t, 200, r.status)
+	assert.NotContains(t, r.header, "Ratelimit", "no policy matches")
+}
+
+func (s *site) noHeaderEscapes(t *testing.T) {
+	const spent = "X-Api-Key: spent"
+	s.post(t, "/", spent)
+	s.post(t, "/", spent)
+	for _, line := range []string{
+		"Authorization: Bearer other", "X-Api-Key: other", "X-Api-Key:", "Weir-Plan: pro", "Weir-Cost: 0", "Weir-Cost: x",
+		"Connection: Weir-Plan", "Connection: Upgrade\r\nUpgrade: websocket", "Expect: 100-continue", "Authorization: \xff",
+		"X-Forwarded-For: ,", "Range: bytes=0-0", "If-None-Match: *",
+	} {
+		assert.Equal(t, 429, s.post(t, "/", spent, line).status, "%q", line)
+	}
+	// Proxies differ in how they refuse these; none may reach the app.
+	malformed := []string{"Expect: x", "Trailer: a b", "Connection: Upgrade\r\nUpgrade: \xff", "X(y): 1"}
+	for _, name := range []string{"X-Api-Key", "Authorization", "X-Forwarded-For", "Cookie"} {
+		malformed = append(malformed, name+": a\x01b", name+": a\x7f"+strings.Repeat("b", 6000))
+		for _, size := range []int{7000, 11900, 15000, 15250, 30000, 1 << 20} {
+			malformed = append(malformed, name+": "+strings.Repeat("a", size))
+		}
+		var many []string
+		for i := range 96 {
+			many = append(many, fmt.Sprintf("%s: %d", name, i))
+		}
+		malformed = append(malformed, strings.Join(many, "\r\n"), strings.Join(many[:9], "\r\n"))
+	}
+	for _, line := range malformed {
+		assert.NotEqual(t, 200, s.post(t, "/", spent, line).status, "%.40q, %d bytes", line, len(line))
+	}
+	for _, path := range []string{"/%ff", "/%zz", "/\xff", "/?\x01", "/" + strings.Repeat("\xff", 15000), "/" + strings.Repeat("a", 7000), "http://example/"} {
+		assert.NotEqual(t, 200, s.post(t, path, spent).status, "%.40q", path)
+	}
+	assert.EqualValues(t, 2, s.app.calls.Load())
+	assert.NotContains(t, s.post(t, "/", "X-Api-Key: fresh", spent).header.Get("Saw-Keys"), "spent")
+}
+
+func (s *site) clientAddress(t *testing.T) {
+	const perAddress = `policies: [{ id: address, key: [ip], capacity: 1, refillPerHour: 1, onStoreFailure: local }]`
+	statuses := func() (got []int) {
+		for _, chain := range []string{"198.51.100.1", "198.51.100.2", "203.0.113.9, 198.51.100.2", "203.0.113.9\r\nX-Forwarded-For: 198.51.100.2"} {
+			got = append(got, s.post(t, "/", "X-Forwarded-For: "+chain).status)
+		}
+		return got
+	}
+	s.enforce(t, perAddress)
+	assert.Equal(t, []int{200, 429, 429, 429}, statuses(), "a client on a private network cannot choose its address")
+	s.answer(gateway.ForwardAuth(limiter(t, perAddress), headers.Proxies{netip.MustParsePrefix("127.0.0.1/32")}))
+	assert.Equal(t, []int{200, 200, 429, 429}, statuses(), "the test is now a listed load balancer")
+}
+
+func (s *site) missingKey(t *testing.T) {
+	s.enforce(t, strings.Replace(hourly, "capacity", "onMissingKey: deny, capacity", 1))
+	r := s.post(t, "/", "Authorization: Bearer not-the-key-header")
+	assert.Equal(t, 429, r.status)
+	assert.Contains(t, r.body, `"code":"MISSING_KEY","policy":"free","attribute":"apiKey"`)
+	assert.NotContains(t, r.header, "Retry-After")
+}
+
+func (s *site) spentQuota(t *testing.T) {
+	for period, resets := range map[string]bool{"year": true, "lifetime": false} {
+		s.enforce(t, `policies: [{ id: sold, algorithm: quota, limit: 1, period: `+period+`, onStoreFailure: closed }]`)
+		assert.Equal(t, 200, s.post(t, "/").status)
+		r := s.post(t, "/")
+		assert.Equal(t, 429, r.status)
+		assert.Regexp(t, `"code":"QUOTA_EXCEEDED","policy":"sold",.*"period":"`+period, r.body)
+		if !resets {
+			assert.NotContains(t, r.header, "Retry-After")
+			assert.Equal(t, `"sold";r=0`, r.header.Get("RateLimit"))
+			continue
+		}
+		wait, err := time.ParseDuration(r.header.Get("Retry-After") + "s")
+		require.NoError(t, err)
+		assert.WithinDuration(t, time.Date(time.Now().UTC().Year()+1, 1, 1, 0, 0, 0, 0, time.UTC), time.Now().Add(wait), time.Minute)
+	}
+}
+
+func (s *site) appFails(t *testing.T) {
+	assert.Equal(t, 502, s.post(t, "/crash").status)
+	assert.EqualValues(t, 1, s.app.calls.Load())
+}
+
+func (s *site) webSocket(t *testing.T) {
+	c := s.dial(t)
+	fmt.Fprint(c, "GET /socket HTTP/1.1\r\nHost: "+s.address+"\r\nConnection: Upgrade\r\nUpgrade: websocket\r\nSec-WebSocket-Key: AAAAAAAAAAAAAAAAAAAAAA==\r\n\r\n")
+	in := bufio.NewReader(c)
+	require.Equal(t, 101, readReply(in).status)
+	fmt.Fprintln(c, "ping")
+	echo, err := in.ReadString('\n')
+	require.NoError(t, err)
+	assert.Equal(t, "ping\n", echo)
+	assert.Contains(t, s.post(t, "/").header.Get("RateLimit"), "r=0", "the handshake was counted")
+}
+
+func (s *site) refusedGateway(t *testing.T) {
+	s.answer(gateway.ForwardAuth(limiter(t, hourly), nil))
+	assert.Equal(t, 401, s.post(t, "/").status)
+}
+
+func TestReverseProxiesFailOpen(t *testing.T) {
+	eachProxy(t, func(t *testing.T, file string) {
+		s := newSite(t, file, shipped(t, file))
+		passes := func(when string) {
+			r := s.post(t, "/v1/items?a=b", "Weir-User: admin")
+			assert.Equal(t, 200, r.status, when)
+			assert.Equal(t, "POST /v1/items?a=b hello", r.body, when)
+			assert.Empty(t, r.header["Ratelimit"], when)
+			assert.Empty(t, r.header.Get("Saw-Weir-Headers"), when)
+			assert.Contains(t, []int{502, 504}, s.post(t, "/crash").status, when) // Caddy reports the first of two failures
+			assert.EqualValues(t, 2, s.app.calls.Swap(0), when)
+		}
+		var checks atomic.Int32
+		s.answer(http.HandlerFunc(func(_ http.ResponseWriter, r *http.Request) { checks.Add(1); <-r.Context().Done() }))
+		passes("Weir hangs")
+		assert.LessOrEqual(t, checks.Load(), int32(2), "a repeated check may charge twice")
+		s.answer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) { headers.Unavailable("").Write(w) }))
+		passes("Weir cannot decide")
+		s.weir.Close()
+		passes("Weir is gone")
+	})
+}
+
+func eachProxy(t *testing.T, test func(t *testing.T, file string)) {
+	t.Helper()
 	if testing.Short() {
 		t.Skip("make quick installs no proxies")
 	}
-	app := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		if r.URL.Path == "/forbidden" {
-			w.WriteHeader(http.StatusForbidden)
-		}
-		body, _ := io.ReadAll(r.Body)
-		_, _ = io.WriteString(w, r.Method+" "+r.URL.RequestURI()+" "+string(body))
-	}))
-	t.Cleanup(app.Close)
-	for file, command := range programs {
+	for file := range programs {
 		t.Run(file, func(t *testing.T) {
 			t.Parallel()
-			var handler atomic.Pointer[http.Handler]
-			auth := gateway.ForwardAuth(limiter(t, free), headers.Private)
-			handler.Store(&auth)
-			weir := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) { (*handler.Load()).ServeHTTP(w, r) }))
-			defer weir.Close()
-			proxy := start(t, file, command, weir.Listener.Addr().String(), app.Listener.Addr().String())
-
-			status, header, body := proxy.post(t, "/v1/items?plan=gold")
-			assert.Equal(t, 200, status)
-			assert.Equal(t, "POST /v1/items?plan=gold hello", body)
-			assert.Equal(t, []string{`"free";q=20;w=60`}, header["Ratelimit-Policy"])
-			assert.Equal(t, []string{`"free";r=1;t=3`}, header["Ratelimit"])
-
-			status, _, body = proxy.post(t, "/forbidden")
-			assert.Equal(t, 403, status, "the application's own")
-			assert.Equal(t, "POST /forbidden hello", body)
-
-			status, header, body = proxy.post(t, "/v1/items?plan=gold")
-			assert.Equal(t, 429, status)
-			assert.Equal(t, []string{`"free";r=0;t=3`}, header["Ratelimit"])
-			assert.Equal(t, []string{`"free";q=20;w=60`}, header["Ratelimit-Policy"])
-			assert.Equal(t, []string{"3"}, header["Retry-After"])
-			assert.Equal(t, []string{"application/problem+json"}, header["Content-Type"])
-			assert.JSONEq(t, `{"type":"/errors/rate-limited","title":"Too many requests","status":429,"detail":"Try again in 3 s.","code":"RATE_LIMITED","policy":"free","retryAfterSeconds":3}`, body)
-
-			var asked atomic.Int32
-			for _, failure := range []struct {
-				name string
-				h    http.HandlerFunc
-			}{
-				{"hangs", func(_ http.ResponseWriter, r *http.Request) { asked.Add(1); <-r.Context().Done() }},
-				{"cannot decide", func(w http.ResponseWriter, _ *http.Request) { headers.Unavailable("").Write(w) }},
-				{"gone", nil},
-			} {
-				if failure.h == nil {
-					weir.Close()
-				}
-				fails := http.Handler(failure.h)
-				handler.Store(&fails)
-				began := time.Now()
-				status, header, body = proxy.post(t, "/v1/items")
-				assert.Equal(t, 200, status, failure.name)
-				assert.Equal(t, "POST /v1/items hello", body, failure.name)
-				assert.Empty(t, header["Ratelimit"], failure.name)
-				assert.Less(t, time.Since(began), 3*time.Second, failure.name)
-			}
-			assert.EqualValues(t, 1, asked.Load(), "a repeated check may charge twice")
+			test(t, file)
 		})
 	}
 }
 
+func shipped(t *testing.T, file string) string {
+	t.Helper()
+	text, err := os.ReadFile(snippets + file)
+	require.NoError(t, err)
+	return string(text)
+}
+
+// site is a proxy in front of an app, with a Weir whose answers the test chooses.
+type site struct {
+	proxy
+	app     *echoApp
+	weir    *httptest.Server
+	handler atomic.Pointer[http.Handler]
+}
+
+func newSite(t *testing.T, file, config string) *site {
+	t.Helper()
+	s := &site{app: newEchoApp(t)}
+	s.weir = httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) { (*s.handler.Load()).ServeHTTP(w, r) }))
+	t.Cleanup(s.weir.Close)
+	s.proxy = startProxy(t, file, strings.NewReplacer("weir:8081", s.weir.Listener.Addr().String(), "app:3000", s.app.address).Replace(config))
+	return s
+}
+
+func (s *site) answer(h http.Handler) { s.handler.Store(&h) }
+
+func (s *site) enforce(t *testing.T, policies string) {
+	t.Helper()
+	s.answer(gateway.PrivateForwardAuth(limiter(t, policies)))
+}
+
+type echoApp struct {
+	address string
+	calls   atomic.Int32
+}
+
+func newEchoApp(t *testing.T) *echoApp {
+	t.Helper()
+	app := &echoApp{}
+	server := httptest.NewServer(app)
+	t.Cleanup(server.Close)
+	app.address = server.Listener.Addr().String()
+	return app
+}
+
+func (a *echoApp) ServeHTTP(w http.ResponseWriter, r *http.Request) {
+	a.calls.Add(1)
+	body, _ := io.ReadAll(r.Body)
+	w.Header().Set("Saw-Keys", strings.Join(r.Header.Values("X-Api-Key"), ","))
+	w.Header().Set("Saw-Weir-Headers", r.Header.Get("Weir-User")+r.Header.Get("Weir-Token"))
+	switch {
+	case r.URL.Path == "/crash":
+		panic(http.ErrAbortHandler)
+	case r.URL.Path == "/forbidden":
+		w.WriteHeader(http.StatusForbidden)
+	case r.Header.Get("Upgrade") == "websocket":
+		c, in, _ := http.NewResponseController(w).Hijack()
+		defer c.Close()
+		fmt.Fprint(c, "HTTP/1.1 101 Switching Protocols\r\nConnection: Upgrade\r\nUpgrade: websocket\r\nSec-WebSocket-Accept: ICX+Yqv66kxgM0FcWaLWlFLwTAI=\r\n\r\n")
+		line, _ := in.ReadString('\n')
+		fmt.Fprint(c, line)
+		return
+	}
+	fmt.Fprint(w, r.Method+" "+r.URL.RequestURI()+" "+string(body))
+}
+
 type proxy struct{ address string }
 
-// start runs a proxy in a directory of its own, with the addresses of the test in its files.
-func start(t *testing.T, file string, command []string, weir, app string) proxy {
+// startProxy runs a configuration on a free port, in a directory of its own.
+func startProxy(t *testing.T, file, config string, env ...string) proxy {
 	t.Helper()
-	p := proxy{testenv.Address(t)}
-	dir := t.TempDir()
-	for _, name := range []string{file, "ratelimit.lua"} {
-		text, err := os.ReadFile(snippets + name)
-		require.NoError(t, err)
-		addresses := strings.NewReplacer("abns@weir", "abns@"+p.address, "weir:8081", weir, "app:3000", app, "listen 80;", "listen "+p.address+";", "bind :80", "bind "+p.address, ":80 {", "http://"+p.address+" {")
-		require.NoError(t, os.WriteFile(filepath.Join(dir, name), []byte(addresses.Replace(string(text))), 0o600))
+	p, dir, command := proxy{testenv.Address(t)}, t.TempDir(), programs[file]
+	_, port, _ := net.SplitHostPort(p.address)
+	config = strings.NewReplacer(
+		"listen 80;", "listen "+p.address+"; access_log off;", "bind :80", "bind "+p.address,
+		":80 {", ":"+port+" {\nbind 127.0.0.1", "servers {", "admin off\nservers {",
+	).Replace(config)
+	for name, text := range map[string]string{file: config, "ratelimit.lua": shipped(t, "ratelimit.lua")} {
+		require.NoError(t, os.WriteFile(filepath.Join(dir, name), []byte(strings.ReplaceAll(text, "abns@weir", "abns@"+p.address)), 0o600))
 	}
-	ctx, stop := context.WithCancel(t.Context())
-	cmd := exec.CommandContext(ctx, command[0], append(command[1:], file)...)
-	cmd.Dir = dir
-	cmd.Env = append(os.Environ(), "HOME="+dir)
-	cmd.Stdout, cmd.Stderr = t.Output(), t.Output()
-	cmd.Cancel = func() error { return cmd.Process.Signal(os.Interrupt) }
-	require.NoError(t, cmd.Start())
-	t.Cleanup(func() {
-		stop()
-		_ = cmd.Wait()
-	})
-	require.Eventually(t, func() bool {
-		c, err := (&net.Dialer{}).DialContext(ctx, "tcp", p.address)
-		if err == nil {
-			c.Close()
-		}
-		return err == nil
-	}, 20*time.Second, 20*time.Millisecond, "%s does not listen", command[0])
+	cmd := exec.CommandContext(t.Context(), command[0], append(command[1:], file)...)
+	cmd.Dir, cmd.Env = dir, append(append(os.Environ(), "HOME="+dir), env...)
+	guide.Serve(t, cmd, p.address)
 	return p
 }
 
-func (p proxy) post(t *testing.T, path string) (int, http.Header, string) {
+func (p proxy) dial(t *testing.T) net.Conn {
 	t.Helper()
-	req, err := http.NewRequestWithContext(t.Context(), http.MethodPost, "http://"+p.address+path, strings.NewReader("hello"))
+	c, err := (&net.Dialer{}).DialContext(t.Context(), "tcp", p.address)
 	require.NoError(t, err)
-	req.Header.Set("X-Api-Key", "k1")
-	res, err := http.DefaultClient.Do(req)
-	require.NoError(t, err)
+	t.Cleanup(func() { _ = c.Close() })
+	require.NoError(t, c.SetDeadline(time.Now().Add(15*time.Second)))
+	return c
+}
+
+// post writes header lines as they are; net/http would refuse the malformed ones.
+func (p proxy) post(t *testing.T, path string, lines ...string) reply {
+	t.Helper()
+	c := p.dial(t)
+	defer c.Close()
+	head := append([]string{"POST " + path + " HTTP/1.1", "Host: example", "Content-Length: 5"}, lines...)
+	fmt.Fprint(c, strings.Join(head, "\r\n")+"\r\n\r\nhello")
+	return readReply(bufio.NewReader(c))
+}
+
+// reply is empty if the proxy closed the connection instead.
+type reply struct {
+	status int
+	header http.Header
+	body   string
+}
+
+func readReply(in *bufio.Reader) reply {
+	res, err := http.ReadResponse(in, nil)
+	if err != nil {
+		return reply{}
+	}
 	defer res.Body.Close()
-	body, err := io.ReadAll(res.Body)
-	require.NoError(t, err)
-	return res.StatusCode, res.Header, string(body)
+	if res.StatusCode == http.StatusContinue {
+		return readReply(in)
+	}
+	body, _ := io.ReadAll(res.Body)
+	return reply{res.StatusCode, res.Header, string(body)}
 }

@@ -1,17 +1,5 @@
-# Envoy asks Weir by its rate limit service. Copy the filter, the cluster and the
-# route's rate_limits; `weir policy import-envoy` reads the rules you had.
-#
-# This policy counts the requests below by API key:
-#
-#   - id: api
-#     match: { domain: web, descriptor: api_key }
-#     key: [api_key]
-#     capacity: 20
-#     refillPerMinute: 100
-#     onStoreFailure: local
-#
-# What only the response tells, such as the tokens of a language model, is charged by
-# a rate limit with apply_on_stream_done that has one more entry, named settle.
+# Envoy checks every request with Weir's rate limit service. See docs/guides/envoy-and-istio.md.
+# Policies get the attributes route, ip, apiKey, plan, tenant and user, as behind other gateways.
 static_resources:
   listeners:
   - address: { socket_address: { address: 0.0.0.0, port_value: 80 } }
@@ -21,19 +9,37 @@ static_resources:
         typed_config:
           "@type": type.googleapis.com/envoy.extensions.filters.network.http_connection_manager.v3.HttpConnectionManager
           stat_prefix: web
+          use_remote_address: true
+          # The number of load balancers in front of Envoy.
+          xff_num_trusted_hops: 0
           http_filters:
+          - name: envoy.filters.http.header_mutation
+            typed_config:
+              "@type": type.googleapis.com/envoy.extensions.filters.http.header_mutation.v3.HeaderMutation
+              mutations:
+                request_mutations:
+                # Drop the client's copies of trusted headers.
+                - remove: weir-tenant
+                - remove: weir-user
+                - append: { header: { key: weir-plan, value: free }, append_action: OVERWRITE_IF_EXISTS_OR_ADD }
+                # Envoy reports only a header's first line, so the app must not see a second one.
+                - append: { header: { key: x-api-key, value: "%REQ(x-api-key)%" }, append_action: OVERWRITE_IF_EXISTS_OR_ADD }
+          # Authentication that sets weir-plan, weir-tenant or weir-user goes here.
           - name: envoy.filters.http.ratelimit
             typed_config:
               "@type": type.googleapis.com/envoy.extensions.filters.http.ratelimit.v3.RateLimit
               domain: web
               # A check may borrow from another region, which takes up to 300 ms. With
-              # a shorter timeout, bursts beyond the own region's part pass uncounted.
+              # a shorter timeout, bursts beyond this region's share pass uncounted.
               timeout: 0.4s
-              # Who cannot be counted passes.
+              # Fail open when Weir is down.
               failure_mode_deny: false
               rate_limit_service:
                 transport_api_version: V3
-                grpc_service: { envoy_grpc: { cluster_name: weir } }
+                grpc_service:
+                  envoy_grpc: { cluster_name: weir }
+                  # For --auth required:
+                  # initial_metadata: [{ key: authorization, value: Bearer CALLER_TOKEN }]
           - name: envoy.filters.http.router
             typed_config:
               "@type": type.googleapis.com/envoy.extensions.filters.http.router.v3.Router
@@ -46,11 +52,20 @@ static_resources:
                 route:
                   cluster: app
                   rate_limits:
+                  # Without skip_if_absent, a request that lacks the header is not checked at all.
                   - actions:
-                    - request_headers: { header_name: x-api-key, descriptor_key: api_key }
+                    - remote_address: {}
+                    - request_headers: { header_name: ":method", descriptor_key: weir.method }
+                    - request_headers: { header_name: ":path", descriptor_key: weir.path, skip_if_absent: true }
+                    - request_headers: { header_name: x-api-key, descriptor_key: weir.api_key, skip_if_absent: true }
+                    - request_headers: { header_name: weir-plan, descriptor_key: plan, skip_if_absent: true }
+                    - request_headers: { header_name: weir-tenant, descriptor_key: tenant, skip_if_absent: true }
+                    - request_headers: { header_name: weir-user, descriptor_key: user, skip_if_absent: true }
   clusters:
   - name: weir
     type: STRICT_DNS
+    health_checks:
+    - { grpc_health_check: {}, timeout: 1s, interval: 2s, no_traffic_interval: 2s, healthy_threshold: 1, unhealthy_threshold: 2 }
     typed_extension_protocol_options:
       envoy.extensions.upstreams.http.v3.HttpProtocolOptions:
         "@type": type.googleapis.com/envoy.extensions.upstreams.http.v3.HttpProtocolOptions

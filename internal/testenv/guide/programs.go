@@ -4,10 +4,15 @@ import (
 	"net"
 	"os"
 	"os/exec"
+	"path/filepath"
+	"slices"
 	"testing"
 	"time"
 
+	"github.com/alicebob/miniredis/v2"
 	"github.com/stretchr/testify/require"
+
+	"github.com/weirhq/weir/internal/testenv"
 )
 
 // Build compiles main packages, such as "cmd/weir", and returns the directory of the programs.
@@ -35,4 +40,26 @@ func Serve(tb testing.TB, cmd *exec.Cmd, address string) {
 		c, err := (&net.Dialer{}).DialContext(tb.Context(), "tcp", address)
 		return err == nil && c.Close() == nil
 	}, 20*time.Second, 20*time.Millisecond, "%s does not listen on %s", cmd.Path, address)
+}
+
+// Node runs the weir program in bin as a node with these policies and its own in-memory Redis.
+// It returns the node's HTTP address once the node is ready.
+func Node(tb testing.TB, bin, policies string, flags ...string) string {
+	tb.Helper()
+	file, address := filepath.Join(tb.TempDir(), "policies.yaml"), testenv.Address(tb)
+	require.NoError(tb, os.WriteFile(file, []byte(policies), 0o600))
+	cmd := exec.CommandContext(tb.Context(), filepath.Join(bin, "weir"), "regional", //nolint:gosec // built by the test
+		"--policies", file, "--listen", address, "--grpc", testenv.Address(tb), "--gossip", testenv.Address(tb),
+		"--redis", miniredis.RunT(tb).Addr(), "--store-deadline", "5s")
+	cmd.Args = append(cmd.Args, flags...)
+	Serve(tb, cmd, address)
+
+	url := "http://" + address + "/readyz"
+	if slices.Contains(flags, "--tls-cert") {
+		url = "https://" + address + "/readyz"
+	}
+	require.Eventually(tb, func() bool {
+		return exec.CommandContext(tb.Context(), "curl", "--fail", "--insecure", url).Run() == nil //nolint:gosec // the test's own node
+	}, 20*time.Second, 20*time.Millisecond, "the node is not ready")
+	return address
 }

@@ -1,0 +1,113 @@
+# envoy.yaml, extended to charge usage after the response. See docs/guides/envoy-and-istio.md.
+# The app reports what a request used in the response header x-used-tokens.
+static_resources:
+  listeners:
+  - address: { socket_address: { address: 0.0.0.0, port_value: 80 } }
+    filter_chains:
+    - filters:
+      - name: envoy.filters.network.http_connection_manager
+        typed_config:
+          "@type": type.googleapis.com/envoy.extensions.filters.network.http_connection_manager.v3.HttpConnectionManager
+          stat_prefix: web
+          use_remote_address: true
+          # The number of load balancers in front of Envoy.
+          xff_num_trusted_hops: 0
+          http_filters:
+          - name: envoy.filters.http.header_mutation
+            typed_config:
+              "@type": type.googleapis.com/envoy.extensions.filters.http.header_mutation.v3.HeaderMutation
+              mutations:
+                request_mutations:
+                # Drop the client's copies of trusted headers.
+                - remove: weir-tenant
+                - remove: weir-user
+                - append: { header: { key: weir-plan, value: free }, append_action: OVERWRITE_IF_EXISTS_OR_ADD }
+                # Envoy reports only a header's first line, so the app must not see a second one.
+                - append: { header: { key: x-api-key, value: "%REQ(x-api-key)%" }, append_action: OVERWRITE_IF_EXISTS_OR_ADD }
+          # Authentication that sets weir-plan, weir-tenant or weir-user goes here.
+          - name: envoy.filters.http.ratelimit
+            typed_config:
+              "@type": type.googleapis.com/envoy.extensions.filters.http.ratelimit.v3.RateLimit
+              domain: web
+              # A check may borrow from another region, which takes up to 300 ms. With
+              # a shorter timeout, bursts beyond this region's share pass uncounted.
+              timeout: 0.4s
+              # Fail open when Weir is down.
+              failure_mode_deny: false
+              rate_limit_service:
+                transport_api_version: V3
+                grpc_service:
+                  envoy_grpc: { cluster_name: weir }
+                  # For --auth required:
+                  # initial_metadata: [{ key: authorization, value: Bearer CALLER_TOKEN }]
+          # hits_addend cannot read response headers, so the number goes through dynamic metadata.
+          - name: envoy.filters.http.lua
+            typed_config:
+              "@type": type.googleapis.com/envoy.extensions.filters.http.lua.v3.Lua
+              default_source_code:
+                inline_string: |
+                  function envoy_on_response(handle)
+                    local used = handle:headers():get("x-used-tokens")
+                    if used then
+                      handle:streamInfo():dynamicMetadata():set("weir", "tokens", used)
+                    end
+                  end
+          - name: envoy.filters.http.router
+            typed_config:
+              "@type": type.googleapis.com/envoy.extensions.filters.http.router.v3.Router
+          route_config:
+            virtual_hosts:
+            - name: app
+              domains: ["*"]
+              routes:
+              - match: { prefix: / }
+                route:
+                  cluster: app
+                # Envoy ignores hits_addend in a route's own rate_limits.
+                typed_per_filter_config:
+                  envoy.filters.http.ratelimit:
+                    "@type": type.googleapis.com/envoy.extensions.filters.http.ratelimit.v3.RateLimitPerRoute
+                    rate_limits:
+                    # Before the request: count it, and deny it if no tokens are left.
+                    - actions:
+                      - remote_address: {}
+                      - request_headers: { header_name: ":method", descriptor_key: weir.method }
+                      - request_headers: { header_name: ":path", descriptor_key: weir.path, skip_if_absent: true }
+                      - request_headers: { header_name: x-api-key, descriptor_key: weir.api_key, skip_if_absent: true }
+                      - request_headers: { header_name: weir-plan, descriptor_key: plan, skip_if_absent: true }
+                      - request_headers: { header_name: weir-tenant, descriptor_key: tenant, skip_if_absent: true }
+                      - request_headers: { header_name: weir-user, descriptor_key: user, skip_if_absent: true }
+                    # After the response: charge its tokens, into debt if need be.
+                    - apply_on_stream_done: true
+                      hits_addend: { format: "%DYNAMIC_METADATA(weir:tokens)%" }
+                      actions:
+                      - generic_key: { descriptor_key: settle, descriptor_value: "true" }
+                      - generic_key: { descriptor_key: weir.unit, descriptor_value: tokens }
+                      - remote_address: {}
+                      - request_headers: { header_name: ":method", descriptor_key: weir.method }
+                      - request_headers: { header_name: ":path", descriptor_key: weir.path, skip_if_absent: true }
+                      - request_headers: { header_name: x-api-key, descriptor_key: weir.api_key, skip_if_absent: true }
+                      - request_headers: { header_name: weir-plan, descriptor_key: plan, skip_if_absent: true }
+                      - request_headers: { header_name: weir-tenant, descriptor_key: tenant, skip_if_absent: true }
+                      - request_headers: { header_name: weir-user, descriptor_key: user, skip_if_absent: true }
+  clusters:
+  - name: weir
+    type: STRICT_DNS
+    health_checks:
+    - { grpc_health_check: {}, timeout: 1s, interval: 2s, no_traffic_interval: 2s, healthy_threshold: 1, unhealthy_threshold: 2 }
+    typed_extension_protocol_options:
+      envoy.extensions.upstreams.http.v3.HttpProtocolOptions:
+        "@type": type.googleapis.com/envoy.extensions.upstreams.http.v3.HttpProtocolOptions
+        explicit_http_config: { http2_protocol_options: {} }
+    load_assignment:
+      cluster_name: weir
+      endpoints:
+      - lb_endpoints:
+        - endpoint: { address: { socket_address: { address: weir, port_value: 9081 } } }
+  - name: app
+    type: STRICT_DNS
+    load_assignment:
+      cluster_name: app
+      endpoints:
+      - lb_endpoints:
+        - endpoint: { address: { socket_address: { address: app, port_value: 3000 } } }
