@@ -1,0 +1,43 @@
+package examples_test
+
+import (
+	"fmt"
+	"net/http"
+	"net/http/httptest"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"strings"
+	"testing"
+
+	"github.com/stretchr/testify/assert"
+
+	"github.com/weirhq/weir/internal/testenv"
+	"github.com/weirhq/weir/internal/testenv/guide"
+)
+
+// TestGuides runs each example against a node with its guide's policies, and types the guide's commands.
+func TestGuides(t *testing.T) {
+	if testing.Short() {
+		t.Skip("builds four programs")
+	}
+	bin := guide.Build(t, "cmd/weir", "examples/...")
+	model := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) { fmt.Fprint(w, `{"usage":{"total_tokens":12}}`) }))
+	defer model.Close()
+	for example, name := range map[string]string{"service": "go-services", "login": "protect-a-login", "openai": "language-model-budgets"} {
+		t.Run(name, func(t *testing.T) {
+			page := guide.Read(t, "../docs/guides/"+name+".md")
+			if strings.Contains(string(page), "```go") {
+				source := guide.Read(t, example+"/main.go").Replace("\t", "")
+				for _, code := range page.Replace("\t", "").Blocks(t, "go") {
+					assert.Contains(t, string(source), code)
+				}
+			}
+			node, address := guide.Node(t, bin, page.Blocks(t, "yaml")[0]), testenv.Address(t)
+			cmd := exec.CommandContext(t.Context(), filepath.Join(bin, example))
+			cmd.Env = []string{"WEIR=http://" + node, "LISTEN=" + address, "UPSTREAM=" + model.URL}
+			guide.Serve(t, cmd, address)
+			page.Replace("localhost:8081", node, "localhost:8000", address).Run(t, "PATH="+bin+":"+os.Getenv("PATH"))
+		})
+	}
+}
