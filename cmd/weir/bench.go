@@ -60,13 +60,21 @@ type load struct {
 
 func (c *cli) bench() *cobra.Command {
 	var servers []string
+	var conn connection
 	var stop string
 	var checks, keys float64
 	cmd := c.local("bench", "Load nodes as far as they go, and say what a given load needs", func(ctx context.Context) error {
+		if err := conn.open(); err != nil {
+			return err
+		}
 		b := &bench{cli: c, run: strconv.FormatInt(time.Now().Unix(), 36)}
-		b.usage = func(ctx context.Context) (usage, error) { return used(ctx, servers) }
+		b.usage = func(ctx context.Context) (usage, error) { return used(ctx, conn.http, servers) }
 		for _, url := range servers {
-			node := middleware.New(middleware.Config{Node: middleware.Dial(url)})
+			client, err := middleware.DialNodes(conn.dialConfig(url))
+			if err != nil {
+				return fmt.Errorf("--server: %w", err)
+			}
+			node := middleware.New(middleware.Config{Node: client})
 			if err := counts(ctx, node); err != nil {
 				return rpc.Plain(url, err)
 			}
@@ -89,6 +97,7 @@ func (c *cli) bench() *cobra.Command {
 25, 50, 100 and 300 % of it, and says what a given load needs. It takes half a minute, in
 which other users of these nodes wait longer.`
 	cmd.Flags().StringSliceVar(&servers, "server", nil, "URLs of all nodes to load")
+	conn.register(cmd.Flags())
 	cmd.Flags().StringVar(&stop, "stop", "", "shell command that stops a shard of Redis, to measure once more without it")
 	cmd.Flags().Float64Var(&checks, "checks-per-second", 1e6, "the load to say the size for")
 	cmd.Flags().Float64Var(&keys, "keys", 10e6, "keys in use at once, to say the size for")
@@ -250,14 +259,14 @@ func (b *bench) plot() {
 }
 
 // used reads what nodes did so far from their metrics.
-func used(ctx context.Context, servers []string) (u usage, err error) {
+func used(ctx context.Context, client *http.Client, servers []string) (u usage, err error) {
 	shards := map[string]float64{} // all nodes of a region tell the same
 	for _, url := range servers {
 		r, err := http.NewRequestWithContext(ctx, http.MethodGet, url+"/metrics", nil)
 		if err != nil {
 			return u, err
 		}
-		response, err := http.DefaultClient.Do(r)
+		response, err := client.Do(r)
 		if err != nil {
 			return u, err
 		}

@@ -88,7 +88,7 @@ weir_store_cpu_seconds_total{region="a",shard="10.0.0.2:6379"} 3
 		defer server.Close()
 		nodes[i] = server.URL
 	}
-	u, err := used(t.Context(), nodes)
+	u, err := used(t.Context(), http.DefaultClient, nodes)
 	require.NoError(t, err)
 	assert.Equal(t, usage{checks: 2_000_014, nodes: 3, calls: 20, redis: 5}, u)
 }

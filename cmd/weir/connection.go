@@ -2,10 +2,12 @@ package main
 
 import (
 	"net/http"
+	"strings"
 
 	"github.com/spf13/pflag"
 
 	"github.com/weirhq/weir/internal/credentials"
+	"github.com/weirhq/weir/middleware"
 )
 
 // connection holds the flags with which a command authenticates to servers.
@@ -14,7 +16,8 @@ type connection struct {
 	tls              credentials.TLSFiles
 
 	// http sends the token with every request and applies the TLS flags. It is set by open.
-	http *http.Client
+	http         *http.Client
+	certificates *credentials.TLS
 }
 
 func (c *connection) register(f *pflag.FlagSet) {
@@ -28,10 +31,18 @@ func (c *connection) open() (err error) {
 	if c.token, err = credentials.Value("token", c.token, c.tokenFile); err != nil {
 		return err
 	}
-	tls, err := credentials.LoadTLS(c.tls)
-	if err != nil {
+	if c.certificates, err = credentials.LoadTLS(c.tls); err != nil {
 		return err
 	}
-	c.http = &http.Client{Transport: credentials.NewTransport(tls, func() string { return c.token })}
+	c.http = &http.Client{Transport: credentials.NewTransport(c.certificates, func() string { return c.token })}
 	return nil
+}
+
+// dialConfig gives the middleware's client the same credentials.
+func (c *connection) dialConfig(url string) middleware.DialConfig {
+	config := middleware.DialConfig{URLs: []string{url}, Token: c.token}
+	if strings.HasPrefix(url, "https://") {
+		config.TLS = c.certificates.ClientConfig()
+	}
+	return config
 }

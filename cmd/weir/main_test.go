@@ -18,11 +18,14 @@ import (
 	"github.com/weirhq/weir/coordinator"
 	"github.com/weirhq/weir/gen/weir/v1/weirv1connect"
 	"github.com/weirhq/weir/internal/rpc"
+	"github.com/weirhq/weir/internal/testenv"
 	"github.com/weirhq/weir/policystore"
 	"github.com/weirhq/weir/policystore/memory"
 	"github.com/weirhq/weir/quota"
 	"github.com/weirhq/weir/regional"
 )
+
+func TestMain(m *testing.M) { testenv.Main(m) }
 
 var update = flag.Bool("update", false, "write the answers of testdata/session.txtar anew")
 

@@ -40,8 +40,8 @@ type Bounds struct {
 var (
 	// NodeBounds fit a batch of 1,000 checks with 64 attributes each.
 	NodeBounds = Bounds{Bytes: 4 << 20, Elements: 100_000}
-	// CoordinatorBounds fit tens of thousands of policies.
-	CoordinatorBounds = Bounds{Bytes: 16_000_000, Elements: 1_000_000}
+	// CoordinatorBounds fit 25,000 policies of nine fields each.
+	CoordinatorBounds = Bounds{Bytes: 16_000_000, Elements: 250_000}
 )
 
 // Options returns the options for a node's handlers.

@@ -3,6 +3,7 @@ package rpc
 import (
 	"context"
 	"encoding/json"
+	"fmt"
 	"time"
 
 	"google.golang.org/protobuf/types/known/structpb"
@@ -21,8 +22,14 @@ type Policies struct {
 	Members func() []regional.Member
 }
 
+// maxApply is the most policies in one Apply.
+const maxApply = 50_000
+
 // Apply makes a new revision.
 func (p Policies) Apply(ctx context.Context, req *weirv1.ApplyRequest) (*weirv1.ApplyResponse, error) {
+	if n := len(req.GetPolicies()); n > maxApply {
+		return nil, fmt.Errorf("%w: policies: %d are too many for one change; send at most %d", quota.ErrInvalid, n, maxApply)
+	}
 	objects := make([]map[string]any, len(req.GetPolicies()))
 	for i, object := range req.GetPolicies() {
 		objects[i] = object.AsMap()

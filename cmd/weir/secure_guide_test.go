@@ -1,0 +1,66 @@
+package main
+
+import (
+	"fmt"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"testing"
+	"time"
+
+	"github.com/alicebob/miniredis/v2"
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
+	"github.com/weirhq/weir/internal/testenv"
+	"github.com/weirhq/weir/internal/testenv/guide"
+)
+
+func TestSecureAClusterGuide(t *testing.T) {
+	dir, coordinator, node := t.TempDir(), testenv.Address(t), testenv.Address(t)
+	page := guide.Read(t, "../../docs/guides/secure-a-cluster.md").Replace(
+		"127.0.0.1:8080", coordinator, "127.0.0.1:8081", node, "127.0.0.1:9081", testenv.Address(t),
+		"127.0.0.1:7946", testenv.Address(t), "127.0.0.1:7947", testenv.Address(t), "127.0.0.1:6379", miniredis.RunT(t).Addr(),
+		"postgres://weir@localhost/weir", testenv.Postgres(t), "50ms", "5s", "\n...      ", "\n...",
+	)
+	// Every shell reads this file first.
+	profile := filepath.Join(dir, "profile")
+	env := "BASH_ENV=" + profile
+	require.NoError(t, os.WriteFile(profile, fmt.Appendf(nil, "cd %q\nPATH=%q:$PATH\n%s",
+		dir, guide.Build(t, "cmd/weir"), page.Section(t, "Create tokens").Blocks(t, "sh")[0]), 0o600))
+	shell := func(script string) *exec.Cmd {
+		cmd := exec.CommandContext(t.Context(), "bash", "-ec", script)
+		cmd.Env = append(os.Environ(), env)
+		return cmd
+	}
+	await := func(script string) {
+		require.Eventually(t, func() bool { return shell(script).Run() == nil }, time.Minute, 50*time.Millisecond, script)
+	}
+
+	out, err := shell(page.Section(t, "Create a certificate and a cluster secret").Blocks(t, "sh")[0]).CombinedOutput()
+	require.NoError(t, err, "%s", out)
+	servers := page.Section(t, "Start the servers").Blocks(t, "sh")
+	guide.Serve(t, shell("exec "+servers[0]), coordinator)
+	guide.Serve(t, shell("exec "+servers[1]), node)
+	page.Section(t, "Create tokens").Run(t, env)
+	// A reader types more slowly than a change travels to the node.
+	const explain = "weir explain tenant=acme --server $NODE --token-file gateway.token"
+	await(explain + " | grep 'source: store'")
+	const revoke = "revoke gateway --token-file admin.token"
+	page.Section(t, "Check the protection").Replace(revoke, revoke+"; while [ $SECONDS -lt 60 ] && "+explain+" &>/dev/null; do :; done").Run(t, env)
+	page.Section(t, "Recover admin access").Run(t, env)
+
+	for script, want := range map[string]string{
+		"WEIR_TLS_CA= weir status":                      "with --tls-ca",
+		"weir status --tls-server-name other":           "valid certificate for the host",
+		"weir status --server http://" + coordinator:    "write https://",
+		"weir status --token-file admin.token":          "VERSION",
+		"weir audit --limit 1 --token-file admin.token": "continue with --before ",
+		"weir audit bob --token-file admin.token":       "(database access)",
+		`weir token create $'a\nb' --token-file admin.token; weir audit $'a\nb' --token-file admin.token`: `"a\nb"`,
+		`[ "$(weir --version)" = "$(weir version)" ] && echo same`:                                        "same",
+	} {
+		out, _ := shell(script).CombinedOutput()
+		assert.Contains(t, string(out), want, script)
+	}
+}
