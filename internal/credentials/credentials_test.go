@@ -1,13 +1,19 @@
 package credentials
 
 import (
+	"context"
+	"crypto/x509"
+	"net"
 	"net/http"
 	"net/http/httptest"
 	"os"
 	"path/filepath"
 	"slices"
 	"strings"
+	"sync"
+	"sync/atomic"
 	"testing"
+	"time"
 
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
@@ -59,5 +65,41 @@ func TestTheTokenDoesNotFollowARedirectToAnotherServer(t *testing.T) {
 		require.NoError(t, err)
 		require.NoError(t, response.Body.Close())
 		assert.Equal(t, want, response.Header.Get("Seen"))
+	}
+}
+
+func TestABurstRunsConcurrentlyWithFewHandshakes(t *testing.T) {
+	const burst = 50
+	for _, http2 := range []bool{true, false} {
+		var arrived, calls sync.WaitGroup
+		var handshakes atomic.Int64
+		arrived.Add(burst)
+		server := httptest.NewUnstartedServer(http.HandlerFunc(func(_ http.ResponseWriter, r *http.Request) {
+			if r.URL.Path == "/burst" {
+				arrived.Done()
+				arrived.Wait()
+			}
+		}))
+		server.EnableHTTP2 = http2
+		server.Config.ConnContext = func(ctx context.Context, _ net.Conn) context.Context { handshakes.Add(1); return ctx }
+		server.StartTLS()
+		trust := &TLS{}
+		trust.authorities.Store(&authorities{pool: x509.NewCertPool()})
+		trust.roots().AddCert(server.Certificate())
+		client := &http.Client{Transport: NewTransport(trust, func() string { return "" }), Timeout: time.Minute}
+		get := func(path string) {
+			if response, err := client.Get(server.URL + path); assert.NoError(t, err) { //nolint:noctx // on loopback
+				_ = response.Body.Close()
+			}
+		}
+		if !http2 {
+			get("/") // shows the protocol
+		}
+		for range burst {
+			calls.Go(func() { get("/burst") })
+		}
+		calls.Wait()
+		require.Equal(t, http2, handshakes.Load() < burst/2, "%d handshakes", handshakes.Load())
+		server.Close()
 	}
 }

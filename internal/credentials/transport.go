@@ -1,6 +1,7 @@
 package credentials
 
 import (
+	"crypto/tls"
 	"crypto/x509"
 	"net"
 	"net/http"
@@ -14,8 +15,18 @@ type Transport struct {
 	token func() string
 
 	mu    sync.Mutex
-	pool  *http.Transport
-	roots *x509.CertPool // that pool trusts
+	pools *pools
+}
+
+// pools holds the connections that were verified against one set of authorities.
+type pools struct {
+	roots *x509.CertPool
+	// multiplexed is for HTTPS. It opens few connections per host: otherwise each request of a
+	// burst would start a handshake of its own, although HTTP/2 then uses only the first.
+	multiplexed *http.Transport
+	// parallel is for plain HTTP, and for the hosts in http1, which answered HTTPS with HTTP/1.1.
+	parallel *http.Transport
+	http1    sync.Map
 }
 
 // NewTransport returns a transport that calls token for each request. An empty token is not sent.
@@ -34,32 +45,48 @@ func (t *Transport) RoundTrip(r *http.Request) (*http.Response, error) {
 		r = r.Clone(r.Context())
 		r.Header.Set("Authorization", "Bearer "+token)
 	}
-	return t.current().RoundTrip(r)
+	p := t.current()
+	if _, http1 := p.http1.Load(r.URL.Host); http1 || r.URL.Scheme != "https" {
+		return p.parallel.RoundTrip(r)
+	}
+	response, err := p.multiplexed.RoundTrip(r)
+	if err == nil && response.ProtoMajor == 1 {
+		p.http1.Store(r.URL.Host, true)
+	}
+	return response, err
 }
 
 // CloseIdleConnections closes the connections that carry no request.
-func (t *Transport) CloseIdleConnections() { t.current().CloseIdleConnections() }
+func (t *Transport) CloseIdleConnections() { t.current().closeIdle() }
 
-// current returns the connection pool. A change of authorities starts a new one, so
-// that no request reuses a connection to a server that is no longer trusted.
-func (t *Transport) current() *http.Transport {
+// current returns the pools. A change of authorities starts new ones, so that no
+// request reuses a connection to a server that is no longer trusted.
+func (t *Transport) current() *pools {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	if t.pool != nil {
-		if t.roots == t.tls.roots() {
-			return t.pool
+	if t.pools == nil || t.pools.roots != t.tls.roots() {
+		if t.pools != nil {
+			t.pools.closeIdle()
 		}
-		t.pool.CloseIdleConnections()
+		config := t.tls.ClientConfig()
+		t.pools = &pools{roots: config.RootCAs, multiplexed: newPool(config), parallel: newPool(config)}
+		t.pools.multiplexed.MaxConnsPerHost = 3 // over HTTP/1.1, room for a node's two streams and a call
 	}
-	const timeout = 10 * time.Second
-	config := t.tls.ClientConfig()
-	t.roots, t.pool = config.RootCAs, &http.Transport{
+	return t.pools
+}
+
+func (p *pools) closeIdle() {
+	p.multiplexed.CloseIdleConnections()
+	p.parallel.CloseIdleConnections()
+}
+
+func newPool(config *tls.Config) *http.Transport {
+	const timeout = 5 * time.Second
+	return &http.Transport{
 		Proxy: http.ProxyFromEnvironment, DialContext: (&net.Dialer{Timeout: timeout}).DialContext,
-		TLSClientConfig: config, TLSHandshakeTimeout: timeout,
+		TLSClientConfig: config.Clone(), TLSHandshakeTimeout: timeout,
 		MaxIdleConnsPerHost: 256, IdleConnTimeout: time.Minute,
-		// With HTTP/2 neither a burst nor a timeout costs new handshakes between regions.
-		// Pings detect a connection that a partition has cut.
-		ForceAttemptHTTP2: true, HTTP2: &http.HTTP2Config{SendPingTimeout: 5 * time.Second, PingTimeout: 5 * time.Second},
+		// With HTTP/2 a call that times out does not cost its connection. Pings detect one that a partition has cut.
+		ForceAttemptHTTP2: true, HTTP2: &http.HTTP2Config{SendPingTimeout: timeout, PingTimeout: timeout},
 	}
-	return t.pool
 }
