@@ -9,6 +9,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"strconv"
 	"strings"
 	"time"
 
@@ -40,7 +41,7 @@ type AuditEntry struct {
 	Action string `json:"action"`
 	// Subject is a policy's id or a token's name.
 	Subject string `json:"subject"`
-	// Key holds the customer's key values, for changes that concern one customer.
+	// Key holds the customer's key values as quota.Policy.Customer shows them, with secrets hashed.
 	Key []string `json:"key,omitempty"`
 	// Before and After are JSON objects; nil when there was or is nothing.
 	Before  json.RawMessage `json:"before,omitempty"`
@@ -52,8 +53,9 @@ type AuditEntry struct {
 type AuditQuery struct {
 	Kinds          []string
 	Actor, Subject string
-	Key            []string
-	Since          time.Time
+	// Key holds all of a customer's values, as entries show them. With a Subject, secrets may also be given in full.
+	Key   []string
+	Since time.Time
 	// Before continues a listing: only entries with a smaller Number.
 	Before int64
 	// Limit is the page size: 100 when zero, and at most 1000.
@@ -87,10 +89,48 @@ func (s *Store) Audit(ctx context.Context, q AuditQuery) (entries []AuditEntry, 
 	if q.Limit < 0 || q.Before < 0 {
 		return nil, false, fmt.Errorf("%w: limit and before must not be negative", quota.ErrInvalid)
 	}
+	if q.Key, err = s.queryKey(ctx, q); err != nil {
+		return nil, false, err
+	}
 	limit := page(q.Limit, 100)
 	q.Limit = limit + 1
 	entries, err = log.AuditEntries(ctx, q)
 	return entries[:min(limit, len(entries))], len(entries) > limit, err
+}
+
+// queryKey hashes the secret values of a query's key that are not hashed yet.
+func (s *Store) queryKey(ctx context.Context, q AuditQuery) ([]string, error) {
+	if len(q.Key) == 0 {
+		return nil, nil
+	}
+	set, err := s.Newest(ctx)
+	p := set.Policy(q.Subject)
+	if p == nil || len(p.Key) != len(q.Key) {
+		return q.Key, err
+	}
+	key := auditKey(p, q.Key)
+	for i, value := range q.Key {
+		if strings.HasPrefix(value, "sha256:") {
+			key[i] = value
+		}
+	}
+	return key, nil
+}
+
+// auditKey hashes a key's secret values, or all values when the policy no longer says which those are.
+func auditKey(p *quota.Policy, key []string) []string {
+	if p == nil || len(p.Key) != len(key) {
+		p = &quota.Policy{}
+		for i := range key {
+			p.Key = append(p.Key, strconv.Itoa(i))
+		}
+		p.Secret = p.Key
+	}
+	attributes := map[string]string{}
+	for i, name := range p.Key {
+		attributes[name] = key[i]
+	}
+	return p.Customer(attributes)
 }
 
 // Record appends entries for changes made outside this store. It fills in a missing ID and Time.

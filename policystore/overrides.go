@@ -23,11 +23,16 @@ func (s *Store) SetOverride(ctx context.Context, o quota.Override) error {
 	} else if err := s.checkOverride(ctx, &o); err != nil {
 		return err
 	}
+	set, err := s.Newest(ctx)
+	if err != nil {
+		return err
+	}
+	shown := auditKey(set.Policy(o.Policy), o.Key)
 	// Whoever changes overrides clears away the old ones, so that nobody else has to.
 	if err := s.rows.DropOverrides(ctx, now().Add(-remember)); err != nil {
 		return err
 	}
-	if err := s.audited(ctx, func(rows Backend) ([]AuditEntry, error) { return putOverride(ctx, rows, o) }); err != nil {
+	if err := s.audited(ctx, func(rows Backend) ([]AuditEntry, error) { return putOverride(ctx, rows, o, shown) }); err != nil {
 		return fmt.Errorf("override of %s [%s]: %w", o.Policy, strings.Join(o.Key, ", "), err)
 	}
 	s.Wake()
@@ -40,7 +45,7 @@ type overrideState struct {
 	Expires time.Time      `json:"expires,omitzero"`
 }
 
-func putOverride(ctx context.Context, rows Backend, o quota.Override) ([]AuditEntry, error) {
+func putOverride(ctx context.Context, rows Backend, o quota.Override, shownKey []string) ([]AuditEntry, error) {
 	if _, audited := rows.(AuditBackend); !audited {
 		return nil, rows.PutOverride(ctx, o)
 	}
@@ -55,7 +60,7 @@ func putOverride(ctx context.Context, rows Backend, o quota.Override) ([]AuditEn
 	if o.Numbers != nil {
 		after = &overrideState{o.Numbers, o.Expires.UTC().Truncate(time.Microsecond)}
 	}
-	e, err := describe(AuditEntry{Actor: o.Author, Kind: AuditOverride, Subject: o.Policy, Key: o.Key, Message: o.Message}, before, after)
+	e, err := describe(AuditEntry{Actor: o.Author, Kind: AuditOverride, Subject: o.Policy, Key: shownKey, Message: o.Message}, before, after)
 	if err != nil {
 		return nil, err
 	}

@@ -14,7 +14,6 @@ import (
 
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
-	"google.golang.org/protobuf/encoding/protojson"
 	"google.golang.org/protobuf/proto"
 
 	"github.com/weirhq/weir/gen/weir/v1/weirv1connect"
@@ -155,7 +154,7 @@ func (c *call) tokens() weirv1connect.TokenServiceClient {
 // print writes an answer: rows for people, or the API's JSON.
 func (c *call) print(answer proto.Message, rows ...[]string) error {
 	if c.output == "json" {
-		text, err := protojson.Marshal(answer)
+		text, err := rpc.MarshalJSON(answer)
 		if err != nil {
 			return err
 		}

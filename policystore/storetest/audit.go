@@ -116,3 +116,25 @@ func auditRaces(t *testing.T, rows policystore.Backend) {
 		equal(t, state(t, entries[i].Before), state(t, older.After))
 	}
 }
+
+func auditSecrets(t *testing.T, rows policystore.Backend) {
+	if !keepsAudit(t, rows) {
+		return
+	}
+	s, p := policystore.New(rows), policy("a", 1)
+	p.Key = []string{"tenant", "apiKey"}
+	apply(t, s, policystore.Change{Policies: []quota.Policy{p}})
+	raw, hashed := []string{"acme", "abc"}, []string{"acme", "sha256:ba7816bf8f01cfea"}
+	equal(t, s.SetOverride(t.Context(), quota.Override{Policy: "a", Key: raw, Numbers: numbers(1)}), nil)
+	newest := func(key []string) []string {
+		entries, _, err := s.Audit(t.Context(), policystore.AuditQuery{Subject: "a", Key: key, Limit: 1})
+		equal(t, err, nil)
+		equal(t, len(entries), 1)
+		return entries[0].Key
+	}
+	equal(t, newest(raw), hashed)
+	equal(t, newest(hashed), hashed)
+	apply(t, s, policystore.Change{Delete: []string{"a"}})
+	equal(t, s.SetOverride(t.Context(), quota.Override{Policy: "a", Key: raw}), nil)
+	equal(t, newest(nil)[1], hashed[1])
+}

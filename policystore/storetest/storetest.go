@@ -29,6 +29,7 @@ func Run(t *testing.T, newBackend func(*testing.T) policystore.Backend) {
 		"Positions":       positions,
 		"FindOverrides":   findOverrides,
 		"Audit":           audit,
+		"AuditSecrets":    auditSecrets,
 		"AuditRaces":      auditRaces,
 		"Tokens":          tokens,
 	} {
