@@ -7,7 +7,7 @@ docker start $all >/dev/null
 began=$SECONDS
 REGION=us-east deploy/compose/cluster.sh # every address is another one
 for node in us-east-{a,b,c} eu-west-{a,b} ap-south-{a,b}; do
-	until [[ $(docker run --rm --network weir weir:dev check -o json --server "http://$node:8081" play=api customer=$RANDOM 2>&1) == *'"store"'* ]]; do sleep 0.2; done
+	until [[ $(weir_inside check -o json --server "https://$node:8081" play=api customer=$RANDOM 2>&1) == *'"store"'* ]]; do sleep 0.2; done
 done
 took=$((SECONDS - began))
 printf '\n## Everything starts in any order\n\nAll nodes decided by their Redis %d s after the last container had started. Promised are 30 s.\n' "$took"

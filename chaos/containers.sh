@@ -10,12 +10,13 @@
 #	silence REGION TO...       lets nothing out to them
 #	heal REGION                ends both
 set -euo pipefail
-cd "$(dirname "$0")/.."
+cd "$(dirname "${BASH_SOURCE[0]}")/.."
 . bin/compose.env
+. deploy/compose/credentials.sh
 
 begin() {
 	printf '\n## %s\n\n' "$1"
-	exec {phases}> >(docker run -i --rm --network weir -v "$PWD/bin/bench:/bench:ro" --entrypoint /bench weir/test-redis:7 \
+	exec {phases}> >(docker run -i "${as_client[@]}" -e SCHEMES -e ANSWER_ALL -v "$PWD/bin/bench:/bench:ro" --entrypoint /bench weir/test-redis:7 \
 		play us-east-a,us-east-b,us-east-c eu-west-a,eu-west-b ap-south-a,ap-south-b)
 	driver=$!
 }

@@ -1,14 +1,27 @@
 #!/usr/bin/env bash
-# Three regions on this machine. `make image` builds what they run.
+# Three regions on this machine, with TLS and access control. `make image` builds what they run.
 #
 #	compose.sh up              us-east over three zones, the others small: for 2 cores
 #	compose.sh full            every region over three zones, and Prometheus on port 9090
-#	compose.sh upgrade IMAGE   replaces the processes of Weir one by one
+#	compose.sh upgrade IMAGE   migrates the database and replaces the processes of Weir one by one
 #	compose.sh down
 #
 # Once they are up, `. bin/compose.env` lets bin/weir talk to them.
 set -euo pipefail
 cd "$(dirname "$0")/../.."
+. deploy/compose/credentials.sh
+if [ ! -e "$credentials/secret" ] && [ "${1:-down}" != down ]; then
+	new_authority first
+	trust first
+	issue first
+	use_secrets "$(openssl rand -hex 32)"
+fi
+scheme=https
+if [ "${MODE:-}" = plain ]; then
+	scheme=http
+	WEIR_SECRET=$(head -n 1 "$credentials/secret")
+	export WEIR_SECRET
+fi
 
 compose() { if docker compose version >/dev/null 2>&1; then docker compose "$@"; else docker-compose "$@"; fi; }
 shared() { compose -p weir -f deploy/compose/shared.yml "$@"; }
@@ -22,6 +35,14 @@ regions() {
 		[ "$size" = full ] || COMPOSE_PROFILES=
 	done
 }
+# await COMMAND...: repeats it until it succeeds, and fails with its output after two minutes.
+await() {
+	local deadline=$((SECONDS + 120))
+	until "$@" >/dev/null 2>&1; do
+		[ $SECONDS -lt $deadline ] || "$@"
+		sleep 0.2
+	done
+}
 
 up() {
 	CGO_ENABLED=0 go build -o bin/bench ./chaos/cmd/bench # the way between regions
@@ -29,20 +50,23 @@ up() {
 	shared up -d
 	regions region up -d
 	regions deploy/compose/cluster.sh
-	export WEIR_SERVER=http://127.0.0.1:9080
-	until curl -fs -o /dev/null $WEIR_SERVER/readyz; do sleep 0.2; done
-	if WEIR_TOKEN=$(bin/weir token create compose --role admin); then # the first needs none
-		echo "export WEIR_SERVER=$WEIR_SERVER WEIR_TOKEN=$WEIR_TOKEN" >bin/compose.env
+	export WEIR_SERVER=$scheme://127.0.0.1:9080 WEIR_TLS_CA=$credentials/ca.pem
+	await curl -fsS --cacert "$WEIR_TLS_CA" "$WEIR_SERVER/readyz"
+	await shared run --rm --no-deps -T migrate
+	# This is refused when the containers were up already.
+	if WEIR_TOKEN=$(env -u WEIR_SECRET -u WEIR_POSTGRES -u WEIR_POSTGRES_FILE bin/weir token bootstrap compose --secret-file "$credentials/secret"); then
+		(umask 077 && printf 'export WEIR_SERVER=%q WEIR_TOKEN=%q WEIR_TLS_CA=%q\n' "$WEIR_SERVER" "$WEIR_TOKEN" "$WEIR_TLS_CA" >bin/compose.env)
 	fi
 	. bin/compose.env
 	bin/weir policy apply -f deploy/compose/policies.yaml
+	for port in 9081 9082 9083; do await curl -fsS --cacert "$WEIR_TLS_CA" "$scheme://127.0.0.1:$port/readyz"; done
 }
 
 # upgrade ZONE: runs WEIR_IMAGE in a zone, and waits until it answers.
 upgrade() {
 	docker inspect "$REGION-$1" >/dev/null 2>&1 || return 0
 	region up -d --no-deps "node-$1"
-	until docker run --rm --network weir "$WEIR_IMAGE" explain --server "http://$REGION-$1:8081" play=api customer=me >/dev/null 2>&1; do sleep 0.2; done
+	await weir_inside explain --server "$scheme://$REGION-$1:8081" play=api customer=me
 }
 
 size=${1:-}
@@ -50,14 +74,19 @@ case $size in
 up | full) up ;;
 upgrade)
 	export WEIR_IMAGE=$2
-	shared up -d --no-deps coordinator-1
-	shared up -d --no-deps coordinator-2
+	. bin/compose.env
+	shared run --rm --no-deps -T migrate
+	for coordinator in coordinator-{1,2}; do
+		shared up -d --no-deps $coordinator
+		await weir_inside status --server "$scheme://$coordinator:8080"
+	done
 	for zone in a b c; do regions upgrade $zone; done
 	;;
 down)
 	size=full
 	regions region down -t 1
 	shared down -t 1
+	rm -rf "$private" bin/compose.env
 	;;
 *)
 	sed -n '2,/^set/s/^# \?//p' deploy/compose/compose.sh

@@ -2,6 +2,8 @@ global: { scrape_interval: 5s }
 rule_files: [alerts.yaml]
 scrape_configs:
   - job_name: weir
+    scheme: https
+    tls_config: { ca_file: ca.pem }
     static_configs:
       - targets:
           - coordinator-1:8080

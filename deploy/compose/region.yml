@@ -9,12 +9,14 @@
 x-node: &node
   image: ${WEIR_IMAGE:-weir:dev}
   command: regional
-  env_file: weir.env
+  env_file: [weir.env, "${MODE:-protected}.env"]
+  volumes: ["../../bin/compose/credentials:/credentials:ro"]
   environment: &environment
     WEIR_REGION: ${REGION}
     WEIR_REDIS: ${REGION}-redis-1:6379,${REGION}-redis-3:6379,${REGION}-redis-5:6379
     WEIR_STORE_DEADLINE: ${DEADLINE:-50ms} # one small machine runs it all
     HTTP_PROXY: http://${REGION}-wire:3128 # to other regions
+    HTTPS_PROXY: http://${REGION}-wire:3128
     NO_PROXY: coordinator-1,coordinator-2,${REGION}-a,${REGION}-b,${REGION}-c
   restart: unless-stopped
 x-redis: &redis

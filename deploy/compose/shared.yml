@@ -2,7 +2,8 @@
 x-coordinator: &coordinator
   image: ${WEIR_IMAGE:-weir:dev}
   command: coordinator
-  env_file: weir.env
+  env_file: [weir.env, "${MODE:-protected}.env"]
+  volumes: ["../../bin/compose/credentials:/credentials:ro"]
   restart: unless-stopped
 
 services:
@@ -17,6 +18,9 @@ services:
     image: weir/prometheus
     profiles: [zones]
     ports: ["127.0.0.1:9090:9090"]
-    volumes: ["./prometheus.yml:/etc/weir/prometheus.yml:ro", "../prometheus/alerts.yaml:/etc/weir/alerts.yaml:ro"]
+    volumes:
+      - ./prometheus.yml:/etc/weir/prometheus.yml:ro
+      - ../prometheus/alerts.yaml:/etc/weir/alerts.yaml:ro
+      - ../../bin/compose/credentials/ca.pem:/etc/weir/ca.pem:ro
 
 networks: {default: {name: weir}}

@@ -169,7 +169,7 @@ func (s *sea) RoundTrip(r *http.Request) (*http.Response, error) {
 	return transport.RoundTrip(r.WithContext(context.WithoutCancel(r.Context())))
 }
 
-func serve(ctx context.Context, address string, proxy *httputil.ReverseProxy) error {
+func serve(ctx context.Context, address string, proxy http.Handler) error {
 	l, err := (&net.ListenConfig{}).Listen(ctx, "tcp", address)
 	if err != nil {
 		return err

@@ -32,7 +32,7 @@ func run(ctx context.Context, args []string) error {
 	case len(args) == 6 && args[0] == "speed":
 		return speed(ctx, os.Stdout, args[1], args[2], args[3], args[4], args[5])
 	case len(args) == 2 && args[0] == "wire":
-		return serve(ctx, args[1], &httputil.ReverseProxy{Rewrite: func(*httputil.ProxyRequest) {}, Transport: &sea{}})
+		return serve(ctx, args[1], tunnels(&httputil.ReverseProxy{Rewrite: func(*httputil.ProxyRequest) {}, Transport: &sea{}}))
 	case len(args) > 6 && args[0] == "compare":
 		return compare(ctx, os.Stdout, args[1], args[2], args[3:6], args[6:])
 	case len(args) == 3 && args[0] == "ocean":

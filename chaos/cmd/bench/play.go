@@ -9,6 +9,8 @@ import (
 	"io"
 	"math"
 	"math/rand/v2"
+	"net/http"
+	"os"
 	"slices"
 	"strconv"
 	"strings"
@@ -18,12 +20,14 @@ import (
 
 	"github.com/weirhq/weir/chaos"
 	weirv1 "github.com/weirhq/weir/gen/weir/v1"
-	"github.com/weirhq/weir/middleware"
+	"github.com/weirhq/weir/gen/weir/v1/weirv1connect"
+	"github.com/weirhq/weir/internal/credentials"
 )
 
 const (
-	// patience is how long customers wait for an answer. One node has less: see middleware.Dial.
-	patience = time.Second
+	// patience is how long customers wait for an answer, and nodePatience how long for one node.
+	patience     = time.Second
+	nodePatience = 400 * time.Millisecond
 	// wave is how often new customers come. They stay for two.
 	wave = 5 * time.Second
 )
@@ -60,7 +64,7 @@ func (n nodes) Check(ctx context.Context, r *weirv1.CheckRequest) (a *weirv1.Che
 		return cmp.Compare(a.failed.Load()/now, b.failed.Load()/now)
 	})
 	for _, node := range order {
-		if a, err = node.Check(ctx, r); err == nil {
+		if a, err = node.Check(ctx, r); err == nil || ctx.Err() != nil {
 			break
 		}
 		node.failed.Store(now + 2)
@@ -77,19 +81,38 @@ type phase struct {
 	began  int
 }
 
-// play lets customers come until the script's lines end, and prints what they saw.
-func play(ctx context.Context, script io.Reader, out io.Writer, regions []string) error {
-	towns := make([][]*node, len(regions))
+// dialRegions returns a client for each region, given as comma-separated hosts. It tries
+// each host with each of the space-separated SCHEMES, and sends WEIR_TOKEN.
+func dialRegions(tls *credentials.TLS, regions []string) [][]chaos.Node {
+	client := &http.Client{Timeout: nodePatience, Transport: credentials.NewTransport(tls, func() string { return os.Getenv("WEIR_TOKEN") })}
+	all := make([][]*node, len(regions))
 	for i, names := range regions {
 		for name := range strings.SplitSeq(names, ",") {
-			towns[i] = append(towns[i], &node{Node: middleware.Dial("http://" + name + ":8081")})
+			for scheme := range strings.FieldsSeq(cmp.Or(os.Getenv("SCHEMES"), "https")) {
+				all[i] = append(all[i], &node{Node: weirv1connect.NewLimiterServiceClient(client, scheme+"://"+name+":8081")})
+			}
 		}
 	}
 	world := make([][]chaos.Node, len(regions))
-	for i, near := range towns {
-		far := slices.Concat(slices.Delete(slices.Clone(towns), i, i+1)...)
+	for i, near := range all {
+		far := slices.Concat(slices.Delete(slices.Clone(all), i, i+1)...)
 		world[i] = []chaos.Node{nodes{near, far}}
 	}
+	return world
+}
+
+// play sends load until the script's lines end, and prints what the customers saw.
+func play(ctx context.Context, script io.Reader, out io.Writer, regions []string) error {
+	tls, err := credentials.LoadTLS(credentials.TLSFiles{CA: os.Getenv("WEIR_TLS_CA")})
+	if err != nil {
+		return err
+	}
+	go func() {
+		for range time.Tick(time.Second) { // until the program ends
+			_ = tls.Reload() // a failure shows as failed checks
+		}
+	}()
+	world := dialRegions(tls, regions)
 
 	var mu sync.Mutex
 	var work sync.WaitGroup
@@ -170,6 +193,9 @@ func report(out io.Writer, phases []phase, seconds [][]chaos.Answer) error {
 		percent := func(n int) float64 { return 100 * float64(n) / float64(all.Checks) }
 		fmt.Fprintf(out, "| %d s | %s | %d | %.2f %% | %.2f %% | %.2f %% | %.1f (%g) | %.1f ms | %d s%s |\n", p.began, p.name, all.Checks,
 			percent(all.Checks-all.Failed), percent(all.Wrong), percent(all.FailureMode), all.Excess, p.excess, all.Took(99), steady, promised)
+		if all.Failed > 0 && os.Getenv("ANSWER_ALL") != "" {
+			broken = append(broken, fmt.Errorf("%s: %d checks failed: %w", p.name, all.Failed, all.Err))
+		}
 		if all.Failed*10_000 > all.Checks || all.Excess > p.excess || p.steady > 0 && steady > p.steady {
 			broken = append(broken, fmt.Errorf("%s: promised were 99.99 %% of answers, at most %g beyond a limit, and calm after %d s", p.name, p.excess, p.steady))
 		}
