@@ -1,9 +1,11 @@
 package lua_test
 
 import (
+	"errors"
 	"math/rand/v2"
 	"os"
 	"regexp"
+	"slices"
 	"strconv"
 	"testing"
 	"time"
@@ -34,33 +36,60 @@ func BenchmarkTake(b *testing.B) {
 	})
 }
 
-// What a check of one bucket costs Redis, beside the script of textbooks.
+// redisMicros returns the time that Redis spends in scripts during a call.
+func redisMicros(b *testing.B, client *redis.Client, call func() error) float64 {
+	b.Helper()
+	require.NoError(b, errors.Join(client.ConfigResetStat(b.Context()).Err(), call()))
+	stats := client.Info(b.Context(), "commandstats").Val()
+	us, err := strconv.ParseFloat(regexp.MustCompile(`evalsha:.*usec_per_call=([\d.]+)`).FindStringSubmatch(stats)[1], 64)
+	require.NoError(b, err)
+	return us
+}
+
+// The time in Redis for one limit, as a ratio to the textbook script: medians of alternating rounds.
 func BenchmarkScripts(b *testing.B) {
-	c := testenv.RedisCluster(b)
-	client := redis.NewClient(&redis.Options{Addr: c.Addrs[0]})
-	defer func() { _ = client.Close() }()
-	tag := keyOn(b, c, 0)
-	for file, args := range map[string][]any{
-		"take.lua":              {20, 100. / 60e6, 1, 0, ""},
-		"testdata/textbook.lua": {1, 20, 100. / 60e3},
-	} {
-		b.Run(file, func(b *testing.B) {
-			source, err := os.ReadFile(file)
-			require.NoError(b, err)
-			sha := client.ScriptLoad(b.Context(), string(source)).Val()
-			require.NoError(b, client.ConfigResetStat(b.Context()).Err())
-			for done := 0; done < b.N; done += 100 {
-				pipe := client.Pipeline()
-				for range 100 {
-					pipe.EvalSha(b.Context(), sha, []string{tag + file + strconv.Itoa(rand.IntN(100_000))}, args...)
-				}
-				_, err := pipe.Exec(b.Context())
-				require.NoError(b, err)
+	s, client := standalone(b)
+	source, err := os.ReadFile("testdata/textbook.lua")
+	require.NoError(b, err)
+	textbook := client.ScriptLoad(b.Context(), string(source)).Val()
+	account := quota.Account{Policy: "pro", Customer: []string{"acme"}, Limit: 1e9, Start: time.Now(), End: time.Now().Add(time.Hour)}
+	ratios := map[string][]float64{}
+	for b.Loop() {
+		base := redisMicros(b, client, func() error {
+			pipe := client.Pipeline()
+			for range 200 {
+				pipe.EvalSha(b.Context(), textbook, []string{strconv.Itoa(rand.IntN(2000))}, 1, 2000, 100./60e3)
 			}
-			stats := client.Info(b.Context(), "commandstats").Val()
-			us, err := strconv.ParseFloat(regexp.MustCompile(`evalsha:.*usec_per_call=([\d.]+)`).FindStringSubmatch(stats)[1], 64)
-			require.NoError(b, err)
-			b.ReportMetric(us, "redis-us/op")
+			_, err := pipe.Exec(b.Context())
+			return err
 		})
+		for name, e := range map[string]quota.Entry{
+			"bucket": {}, "tracked": {Tracking: quota.Tracking{Share: 1. / 3, Regions: 3}}, "quota": {Quota: &quota.Charge{Account: account, Regions: 3}},
+		} {
+			groups := make([][]quota.Entry, 200)
+			for i := range groups {
+				e.Key, e.Capacity, e.Refill, e.Cost = name+strconv.Itoa(rand.IntN(2000)), 2000, 100./60, 1
+				groups[i] = []quota.Entry{e}
+			}
+			ratios[name] = append(ratios[name], redisMicros(b, client, func() error { _, err := s.Take(b.Context(), groups...); return err })/base)
+		}
+	}
+	for name, all := range ratios {
+		slices.Sort(all)
+		b.ReportMetric(all[len(all)/2], name+"/textbook")
+	}
+}
+
+// The first check after a log of a million entries gets a shorter window.
+func BenchmarkShorterWindow(b *testing.B) {
+	for b.Loop() {
+		s, client := standalone(b)
+		check := func(window time.Duration) error {
+			_, err := s.Take(b.Context(), []quota.Entry{{Key: "log", Capacity: 2e6, Window: window, Cost: 1, Member: "m"}})
+			return err
+		}
+		fillLog(b, client, 1_000_000)
+		require.NoError(b, check(24*time.Hour))
+		b.ReportMetric(redisMicros(b, client, func() error { return check(time.Minute) }), "redis-us")
 	}
 }

@@ -2,10 +2,14 @@
 -- "total unreported", see quota.Estimate. A missing key is a full bucket.
 
 local function write_bucket(b)
-  local value, lowest = ('%s %d'):format(decimal(b.left), now), math.min(0, b.left)
-  if b.share > 0 then
-    value = value .. ' ' .. decimal(b.total) .. ' ' .. decimal(b.unreported)
-    lowest = math.min(lowest, b.total * b.share)
+  local value
+  local lowest = math.min(0, b.left, b.total * b.share)
+  if b.whole >= 1e6 or b.left <= -1e6 or b.total <= -1e6 or math.abs(b.unreported) >= 1e6 then
+    value = (b.share > 0 and '%.17e %d %.17e %.17e' or '%.17e %d'):format(b.left, now, b.total, b.unreported)
+  elseif b.share > 0 then
+    value = ('%d.0e-9 %d %d.0e-9 %d.0e-9'):format(fraction(b.left), now, fraction(b.total), fraction(b.unreported))
+  else
+    value = ('%d.0e-9 %d'):format(fraction(b.left), now)
   end
   -- The key lives until the bucket is full in any case, and at most 1e12 ms.
   local ttl = (b.capacity - lowest) / b.refill / 1e3
@@ -45,4 +49,22 @@ local function tally(b, amount, regions, at_once)
   local due = at_once or math.abs(unreported) + 1e-6 >= math.max(b.total / 10, b.whole / 100) / regions
   b.unreported = due and 0 or unreported
   return due and unreported or 0
+end
+
+function check.bucket(key, capacity, cost, at)
+  local b, wait = read_bucket(key, capacity, ARGV[at] + 0, ARGV[at + 1] + 0), 0
+  if cost > 0 and cost > b.left + 1e-6 then
+    wait = math.ceil((cost - b.left) / b.refill)
+    if cost > capacity + 1e-6 or wait >= 1e15 then wait = -1 end
+  end
+  return 3, wait, function(take)
+    local report = 0
+    if take and cost > 0 then
+      b.left = b.left - cost
+      if b.share > 0 then report = tally(b, cost, ARGV[at + 2] + 0) end
+      write_bucket(b)
+    end
+    if b.share == 0 then return fraction(b.left), 0, 0, 0, 0 end
+    return fraction(b.left), fraction(b.total), fraction(b.unreported), fraction(report), 0
+  end
 end

@@ -16,8 +16,13 @@ end
 
 local function integer(n) return ('%d'):format(n) end
 
--- Formats a fraction to nine places. Redis is much faster at the first form.
-local function decimal(n)
-  if n < 1e6 and n > -1e6 then return ('%d.0e-9'):format(math.floor(n * 1e9 + 0.5)) end
-  return ('%.17e'):format(n)
+-- Encodes a fraction for a reply: as whole billionths if they are exact, which is much faster, else as text.
+local function fraction(n)
+  if n >= 1e6 or n <= -1e6 then return ('%.17e'):format(n) end
+  n = n * 1e9 + 0.5
+  return n - n % 1
 end
+
+-- The kinds of limits for take.lua. A check returns its number of arguments, the wait, and a
+-- function that takes the cost if told to and returns the other results.
+local check = {}

@@ -27,4 +27,4 @@ elseif kind == 'measured' then
 end
 
 if out ~= 0 or kind ~= '' then write_bucket(b) end
-return {decimal(math.abs(out)), decimal(b.left), decimal(b.total), decimal(b.unreported), decimal(report)}
+return {fraction(math.abs(out)), fraction(b.left), fraction(b.total), fraction(b.unreported), fraction(report)}

@@ -3,6 +3,7 @@ package lua
 import (
 	"context"
 	"fmt"
+	"strconv"
 	"time"
 
 	"github.com/weirhq/weir/quota"
@@ -56,7 +57,7 @@ func appendTake(args []any, entries []quota.Entry) []any {
 		}
 		return append(args, "evalsha", takeOneSHA, 1, e.Key, e.Capacity, e.Refill/1e6, e.Cost, ttl)
 	}
-	args = append(args, "evalsha", takeSHA, len(entries))
+	args = append(args, "evalsha", takeScript(entries), len(entries))
 	for i := range entries {
 		args = append(args, entries[i].Key)
 	}
@@ -74,6 +75,25 @@ func appendTake(args []any, entries []quota.Entry) []any {
 	return args
 }
 
+// takeScript returns the shortest script for a group. Redis runs its definitions on every call.
+func takeScript(entries []quota.Entry) any {
+	buckets, quotas := 0, 0
+	for i := range entries {
+		if entries[i].Quota != nil {
+			quotas++
+		} else if entries[i].Window == 0 {
+			buckets++
+		}
+	}
+	switch len(entries) {
+	case buckets:
+		return takeBucketsSHA
+	case quotas:
+		return takeQuotasSHA
+	}
+	return takeSHA
+}
+
 // appendResults decodes the reply for one group.
 func appendResults(results []quota.Result, c *call, entries []quota.Entry) ([]quota.Result, error) {
 	if c.err != nil {
@@ -82,30 +102,51 @@ func appendResults(results []quota.Result, c *call, entries []quota.Entry) ([]qu
 	if billionths, ok := c.Val().(int64); ok {
 		return append(results, quota.Result{OK: true, Left: float64(billionths) / 1e9}), nil
 	}
-	reply, err := numbers(c, resultsPerKey*len(entries))
+	reply, err := numbersOf(c, resultsPerKey*len(entries))
 	if err != nil {
 		return nil, err
 	}
 	for i := range entries {
 		n := reply[i*resultsPerKey:]
-		r := quota.Result{OK: n[1] == 0, Left: n[0], Wait: time.Duration(max(0, n[1]) * 1e3)}
+		r := quota.Result{OK: n.integer(1) == 0, Left: n.fraction(0), Wait: time.Duration(max(0, n.integer(1))) * time.Microsecond}
 		if entries[i].Quota != nil {
-			r.Receipt = quota.Receipt{Own: quota.Counts{Spent: int64(n[2]), Returned: int64(n[3])}, Unagreed: int64(n[4]), Created: n[5] == 1}
+			r.Left = float64(n.integer(0))
+			r.Receipt = quota.Receipt{Own: quota.Counts{Spent: n.integer(2), Returned: n.integer(3)}, Unagreed: n.integer(4), Created: n.integer(5) == 1}
 		} else if entries[i].Tracking.Enabled() {
-			r.Estimate = quota.Estimate{Known: true, Total: n[2], Unreported: n[3], Report: n[4]}
+			r.Estimate = n.estimate()
 		}
 		results = append(results, r)
 	}
 	return results, nil
 }
 
-// numbers decodes a reply of a known length.
-func numbers(c *call, length int) ([]float64, error) {
-	reply, err := c.Float64Slice()
+// numbers is a script's reply as go-redis decodes it.
+type numbers []any
+
+func numbersOf(c *call, length int) (numbers, error) {
+	reply, err := c.Slice()
 	if err == nil && len(reply) != length {
 		err = fmt.Errorf("redis: the script returned %d values instead of %d", len(reply), length)
 	}
 	return reply, err
+}
+
+func (n numbers) integer(i int) int64 {
+	v, _ := n[i].(int64)
+	return v
+}
+
+// fraction is the inverse of fraction in common.lua.
+func (n numbers) fraction(i int) float64 {
+	if text, ok := n[i].(string); ok {
+		v, _ := strconv.ParseFloat(text, 64) // the script formatted a finite number
+		return v
+	}
+	return float64(n.integer(i)) / 1e9
+}
+
+func (n numbers) estimate() quota.Estimate {
+	return quota.Estimate{Known: true, Total: n.fraction(2), Unreported: n.fraction(3), Report: n.fraction(4)}
 }
 
 // Lend moves tokens out of a bucket, or into it when Want is negative. It returns how
@@ -122,13 +163,13 @@ func (s *Store) LendTracked(ctx context.Context, l quota.Loan, tracking quota.Tr
 	if err := s.do(ctx, c); err != nil {
 		return quota.Balance{}, err
 	}
-	n, err := numbers(c, 5)
+	n, err := numbersOf(c, 5)
 	if err != nil {
 		return quota.Balance{}, err
 	}
-	b := quota.Balance{Moved: n[0], Left: n[1]}
+	b := quota.Balance{Moved: n.fraction(0), Left: n.fraction(1)}
 	if tracking.Enabled() {
-		b.Estimate = quota.Estimate{Known: true, Total: n[2], Unreported: n[3], Report: n[4]}
+		b.Estimate = n.estimate()
 	}
 	return b, nil
 }

@@ -18,3 +18,16 @@ local function create_record(key, region, customer, terms, ttl)
   if ttl ~= '' then redis.call('PEXPIRE', key, ttl) end
   return {spent = 0, returned = 0, others = 0, credit = 0, agreed = 0, created = 1}
 end
+
+function check.quota(key, limit, cost, at)
+  local r = read_record(key) or create_record(key, unpack(ARGV, at + 2, at + 5))
+  local spent, room = r.spent + r.others, limit + r.credit + r.returned
+  local fits = cost == 0 or ARGV[at + 1] == '1' or spent + cost <= room and (spent + cost - r.agreed) * ARGV[at] <= room - r.agreed
+  return 6, fits and 0 or -1, function(take)
+    if take and cost > 0 then
+      spent, r.spent = spent + cost, r.spent + cost
+      redis.call('HSET', key, 's', integer(r.spent))
+    end
+    return room - spent, r.spent, r.returned, spent - r.agreed, r.created or 0
+  end
+end

@@ -34,11 +34,13 @@ var (
 	// sources holds the scripts by their hashes, for servers that answer NOSCRIPT.
 	sources = map[any]string{}
 
-	takeOneSHA = register(takeOneLua)
-	takeSHA    = register(commonLua + bucketLua + setLua + recordLua + takeLua)
-	lendSHA    = register(commonLua + bucketLua + lendLua)
-	freeSHA    = register(commonLua + setLua + freeLua)
-	updateSHA  = register(commonLua + recordLua + updateLua)
+	takeOneSHA     = register(takeOneLua)
+	takeSHA        = register(commonLua + bucketLua + setLua + recordLua + takeLua)
+	takeBucketsSHA = register(commonLua + bucketLua + takeLua)
+	takeQuotasSHA  = register(commonLua + recordLua + takeLua)
+	lendSHA        = register(commonLua + bucketLua + lendLua)
+	freeSHA        = register(commonLua + setLua + freeLua)
+	updateSHA      = register(commonLua + recordLua + updateLua)
 )
 
 // register returns a script's hash as a command argument, so that no call allocates for it.

@@ -28,3 +28,25 @@ local function read_set(key, window)
   if #ended > 0 then redis.call('ZREM', key, unpack(ended)) end
   return time, redis.call('ZCOUNT', key, '(' .. integer(time), '+inf')
 end
+
+function check.set(key, capacity, cost, at)
+  local window, member = ARGV[at] + 0, ARGV[at + 1]
+  local time, members = read_set(key, window)
+  local left, need, wait = capacity - members, cost, 0
+  if (finite(redis.call('ZSCORE', key, member)) or 0) > time then need = 0 end -- a renewal is free
+  if need > 0 and need > left + 1e-6 then
+    wait = -1
+    if cost <= capacity + 1e-6 then
+      local rank = integer(math.ceil(need - left - 1e-6) - 1 - members) -- of the last member that must end, from the end
+      wait = redis.call('ZRANGE', key, rank, rank, 'WITHSCORES')[2] - time
+    end
+  end
+  return 2, wait, function(take)
+    if take and cost > 0 then
+      left = left - need
+      redis.call('ZADD', key, integer(time + window), member)
+      redis.call('PEXPIRE', key, integer(math.floor(window / 1e3) + 1))
+    end
+    return fraction(left), 0, 0, 0, 0
+  end
+end
