@@ -109,6 +109,9 @@ func sameAnswers(t *testing.T, s regional.Store, timePasses bool) {
 			if timePasses {
 				e.Refill = rapid.SampledFrom([]float64{0, 0.5, 1000}).Draw(t, "refill")
 			}
+			if i < 2 {
+				e.Tracking = quota.Tracking{Share: 0.25, Regions: 1}
+			}
 			if i >= 3 {
 				e.Capacity, e.Window = math.Ceil(e.Capacity), time.Duration(rapid.IntRange(1, 3).Draw(t, "minutes"))*time.Minute
 			}
@@ -129,6 +132,11 @@ func sameAnswers(t *testing.T, s regional.Store, timePasses bool) {
 				t.Fatalf("%s: %v from the store, %v from memory", what, a, b)
 			}
 		}
+		sameEstimate := func(a, b quota.Estimate) {
+			same("total", a.Total, b.Total, 1e-6)
+			same("unreported", a.Unreported, b.Unreported, 1e-6)
+			same("report", a.Report, b.Report, 1e-6)
+		}
 		take := func(entries []quota.Entry) (fits bool, wait time.Duration) {
 			all, err := s.Take(ctx, entries)
 			expected, _ := memory.Take(ctx, entries)
@@ -142,6 +150,7 @@ func sameAnswers(t *testing.T, s regional.Store, timePasses bool) {
 					t.Fatalf("%+v: %+v from the store, %+v from memory", entries[i], got[i], want[i])
 				}
 				same("left", got[i].Left, want[i].Left, 1e-6)
+				sameEstimate(got[i].Estimate, want[i].Estimate)
 				same("wait", got[i].Wait.Seconds(), want[i].Wait.Seconds(), map[bool]float64{true: 2e-6, false: 20}[timePasses])
 				fits, wait = fits && want[i].OK, max(wait, got[i].Wait)
 				if !want[i].OK && want[i].Wait == 0 {
@@ -175,13 +184,19 @@ func sameAnswers(t *testing.T, s regional.Store, timePasses bool) {
 					Key: e.Key, Capacity: e.Capacity, Refill: e.Refill, Want: tokens("want") * rapid.SampledFrom([]float64{1, -1}).Draw(t, "sign"),
 					Part: rapid.SampledFrom([]float64{0, 0.5, 1}).Draw(t, "part"), Keep: tokens("keep"),
 				}
-				moved, left, err := s.Lend(ctx, l)
-				wantMoved, wantLeft, _ := memory.Lend(ctx, l)
-				if err != nil || moved < 0 {
-					t.Fatalf("%v moved, error %v", moved, err)
+				var tally quota.Tally
+				if e.Tracking.Enabled() {
+					kinds := []quota.TallyKind{quota.SpentHere, quota.CorrectedHere, quota.SpentElsewhere, quota.Measured}
+					tally = quota.Tally{Kind: rapid.SampledFrom(kinds).Draw(t, "kind"), Amount: tokens("amount")}
 				}
-				same("moved", moved, wantMoved, 1e-6)
-				same("left", left, wantLeft, 1e-6)
+				got, err := s.(regional.TrackingStore).LendTracked(ctx, l, e.Tracking, tally)
+				want, _ := memory.LendTracked(ctx, l, e.Tracking, tally)
+				if err != nil || got.Moved < 0 {
+					t.Fatalf("%v moved, error %v", got.Moved, err)
+				}
+				same("moved", got.Moved, want.Moved, 1e-6)
+				same("left", got.Left, want.Left, 1e-6)
+				sameEstimate(got.Estimate, want.Estimate)
 			},
 			"give": func(t *rapid.T) {
 				k, member := key(rapid.IntRange(3, 4).Draw(t, "key")), rapid.StringMatching("[a-f]").Draw(t, "member")

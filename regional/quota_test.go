@@ -1,0 +1,185 @@
+package regional_test
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"strconv"
+	"sync"
+	"sync/atomic"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
+	"github.com/weirhq/weir/chaos"
+	"github.com/weirhq/weir/quota"
+	"github.com/weirhq/weir/regional"
+)
+
+func monthly(limit int, more string) string {
+	return fmt.Sprintf("policies: [{ id: p, key: [k], algorithm: quota, period: month, limit: %d, %s }]", limit, cmp.Or(more, "onStoreFailure: open"))
+}
+
+// ledger stands in for PostgreSQL.
+type ledger struct {
+	mu      sync.Mutex
+	records map[string]quota.Record
+	down    atomic.Bool
+}
+
+func (l *ledger) ReportUsage(_ context.Context, usage []quota.Usage) (records []quota.Record, err error) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if l.down.Load() {
+		return nil, errAway
+	}
+	for _, u := range usage {
+		l.records[u.Account.Key] = l.records[u.Account.Key].Merge(u.Record)
+		records = append(records, l.records[u.Account.Key])
+	}
+	return records, nil
+}
+
+// billed waits for the reports and returns the usage of all customers.
+func (l *ledger) billed() (used int) {
+	time.Sleep(30 * time.Second)
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	for _, r := range l.records {
+		used += int(r.Used())
+	}
+	return used
+}
+
+func withLedger(t *testing.T, document string, test func(t *testing.T, w *world, l *ledger)) {
+	policies, err := quota.Parse([]byte(document))
+	require.NoError(t, err)
+	synctest.Test(t, func(t *testing.T) {
+		w, l := newWorld(t, 3, 1, healthy), &ledger{records: map[string]quota.Record{}}
+		defer w.close()
+		w.each(func(node *regional.Limiter) { node.Ledger = l })
+		w.apply(policies...)
+		test(t, w, l)
+	})
+}
+
+func TestAQuotaAdmitsExactlyItsLimit(t *testing.T) {
+	for _, limit := range []int{0, 1, 10, 300} {
+		for _, regions := range [][]string{{"a"}, {"b"}, {"a", "b", "c"}} {
+			for _, gap := range []time.Duration{ms / 3, 100 * ms} {
+				withLedger(t, monthly(limit, ""), func(t *testing.T, w *world, l *ledger) {
+					plan := spread(3*limit+5, gap)
+					for i := range plan {
+						plan[i].region = regions[i%len(regions)]
+					}
+					assert.Equal(t, limit, chaos.Count(w.play(customer, plan)).Allowed, "%v, %s apart", regions, gap)
+					assert.Equal(t, limit, l.billed())
+				})
+			}
+		}
+	}
+}
+
+func TestAQuotaRarelyWaitsAndKnowsWhatIsLeft(t *testing.T) {
+	const limit = 10_000
+	inWorld(t, monthly(limit, ""), func(t *testing.T, w *world) {
+		waited := 0
+		for left := limit - 1; left >= 0; left-- {
+			v := w.ask(t, w.names[left/7%3], regional.Request{}).Verdicts[0]
+			require.True(t, v.Allowed)
+			require.InDelta(t, left, v.Remaining, 0.03*limit)
+			if v.Source != regional.ByStore {
+				waited++
+			}
+			time.Sleep(100 * ms)
+		}
+		assert.LessOrEqual(t, waited, limit/200)
+		v := w.ask(t, "a", regional.Request{}).Verdicts[0]
+		assert.Equal(t, time.Date(2000, 2, 1, 0, 0, 0, 0, time.UTC), time.Now().Add(v.Wait).UTC())
+	})
+}
+
+func TestQuotasAndRateLimitsAreChargedTogether(t *testing.T) {
+	withLedger(t, `policies:
+  - { id: a, key: [k], algorithm: quota, meter: calls, period: month, limit: 10, onStoreFailure: closed }
+  - { id: b, key: [k], algorithm: quota, meter: calls, period: month, limit: 50, onStoreFailure: closed }
+  - { id: c, key: [u], capacity: 6, refillPerDay: 1, onStoreFailure: closed }`, func(t *testing.T, w *world, l *ledger) {
+		for user, want := range [][]int{{4, 44, 0}, {0, 40, 2}} {
+			of := attributes{"k": "1", "u": strconv.Itoa(user)}
+			for i := range 9 {
+				w.ask(t, w.names[i%3], regional.Request{Attributes: of})
+				time.Sleep(time.Second)
+			}
+			assert.Equal(t, want, w.remaining(t, of))
+		}
+		assert.Equal(t, 10, l.billed())
+	})
+}
+
+func TestSoftAndUnlimitedQuotasCount(t *testing.T) {
+	for _, document := range []string{monthly(5, "soft: true, onStoreFailure: open"), policyWith("algorithm: quota, period: lifetime, unlimited: true")} {
+		withLedger(t, document, func(t *testing.T, w *world, l *ledger) {
+			assert.Equal(t, 20, w.passing(t, 20, w.names...))
+			assert.Equal(t, 20, l.billed())
+		})
+	}
+}
+
+func TestCorrectionsOfAQuota(t *testing.T) {
+	withLedger(t, policyWith("algorithm: quota, period: hour, limit: 100"), func(t *testing.T, w *world, l *ledger) {
+		time.Sleep(59 * time.Minute)
+		checked := w.ask(t, "a", regional.Request{Cost: 30}).Time
+		assert.InDelta(t, -30, w.adjust(t, "b", regional.Adjustment{Extra: -50, Refund: true})[0].Extra, 0, "clamped to the usage")
+		w.adjust(t, "c", regional.Adjustment{Extra: 120})
+		assert.Zero(t, w.passing(t, 3, w.names...))
+		_, err := w.any("b").Reset(t.Context(), customer)
+		require.NoError(t, err)
+		assert.Equal(t, 100, w.passing(t, 110, "a"))
+
+		time.Sleep(2 * time.Minute)
+		w.adjust(t, "b", regional.Adjustment{Extra: 7, CheckedAt: checked})
+		assert.Equal(t, []int{100}, w.remaining(t, customer), "the new period is untouched")
+		time.Sleep(time.Hour)
+		_, err = w.any("b").Adjust(t.Context(), regional.Adjustment{Attributes: customer, Extra: 7, CheckedAt: checked})
+		require.ErrorIs(t, err, quota.ErrInvalid)
+		require.ErrorContains(t, err, "checked_at_ms")
+		assert.Equal(t, 227, l.billed())
+	})
+}
+
+func TestUsageSurvivesOutages(t *testing.T) {
+	withLedger(t, monthly(1000, ""), func(t *testing.T, w *world, l *ledger) {
+		w.setAway("a", true)
+		w.silence("c")
+		l.down.Store(true)
+		require.Equal(t, 30, w.passing(t, 30, w.names...))
+		require.Zero(t, l.billed())
+		w.setAway("a", false)
+		w.silence("")
+		l.down.Store(false)
+		assert.Equal(t, 30, l.billed())
+
+		// A node charged this record and crashed.
+		limit := w.any("b").Index().Resolve(customer)[0]
+		account := limit.Account(customer, time.Now())
+		_, err := w.any("b").Take(t.Context(), []quota.Entry{{Key: account.Key, Cost: 5, Quota: &quota.Charge{Account: account, Regions: 1}}})
+		require.NoError(t, err)
+		time.Sleep(30 * time.Second)
+		assert.Equal(t, 35, l.billed())
+		assert.InDelta(t, 964, w.ask(t, "c", regional.Request{}).Verdicts[0].Remaining, 0)
+	})
+}
+
+func TestASilentRegionIsAwaitedOnce(t *testing.T) {
+	for mode, want := range map[string]int{"closed": 10, "open": 30} {
+		inWorld(t, monthly(30, "onStoreFailure: "+mode), func(t *testing.T, w *world) {
+			w.silence("c")
+			began := time.Now()
+			assert.Equal(t, want, w.passing(t, 40, "a"), mode)
+			assert.Less(t, time.Since(began), 10*time.Second)
+		})
+	}
+}
