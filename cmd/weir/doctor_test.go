@@ -20,9 +20,9 @@ func TestDoctorNamesTheRemedy(t *testing.T) {
 	policies, listen := filepath.Join(t.TempDir(), "policies.yaml"), testenv.Address(t)
 	require.NoError(t, os.WriteFile(policies, []byte("policies: [{id: p, capacity: 9, refillPerDay: 9, onStoreFailure: open}]"), 0o600))
 	ctx, stop := context.WithCancel(t.Context())
-	exited := make(chan int)
+	node, exited := newCLI(nil, io.Discard, t.Output()), make(chan int)
 	go func() {
-		exited <- newCLI(nil, io.Discard, t.Output()).run(ctx, []string{
+		exited <- node.run(ctx, []string{
 			"regional", "--name=n1", "--policies", policies, "--redis", redis.Addr, "--store-deadline=1s",
 			"--listen", listen, "--grpc", testenv.Address(t), "--gossip", testenv.Address(t),
 		})
