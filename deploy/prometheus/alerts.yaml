@@ -1,4 +1,4 @@
-# What to do about each: docs/operations.md. Scrape all nodes and coordinators as job "weir".
+# docs/runbook.md has a section for each alert. Scrape all nodes and coordinators as job "weir".
 # critical: limits do not hold, or customers notice. warning: look at it today.
 groups:
   - name: weir
@@ -46,10 +46,72 @@ groups:
         for: 5m
         labels: { severity: warning }
         annotations:
-          summary: "{{ $labels.instance }} hears from no coordinator: new policies do not arrive, shares stand still"
+          summary: "{{ $labels.instance }} cannot reach a coordinator: policies and shares are not updated"
       - alert: WeirDown
         expr: up{job="weir"} == 0
         for: 2m
         labels: { severity: warning }
         annotations:
           summary: "{{ $labels.instance }} does not answer"
+      # Every node of a region reports every shard, hence max.
+      - alert: WeirRedisEvicting
+        expr: max by (region, shard) (increase(weir_store_evicted_keys_total[10m])) > 0
+        labels: { severity: critical }
+        annotations:
+          summary: "{{ $labels.region }}: Redis {{ $labels.shard }} evicts keys, which resets limits"
+      - alert: WeirRedisMemoryHigh
+        expr: max by (region, shard) (weir_store_memory_ratio) > 0.8
+        for: 5m
+        labels: { severity: warning }
+        annotations:
+          summary: "{{ $labels.region }}: Redis {{ $labels.shard }} uses {{ $value | humanizePercentage }} of maxmemory"
+      - alert: WeirPolicySkipped
+        expr: max by (instance) (weir_policies_skipped) > 0
+        for: 1m
+        labels: { severity: critical }
+        annotations:
+          summary: "{{ $labels.instance }} skips a policy or override that it cannot understand"
+      - alert: WeirCertificateExpiring
+        expr: weir_tls_expiry_timestamp_seconds - time() < 14 * 86400
+        labels: { severity: warning }
+        annotations:
+          summary: "{{ $labels.instance }}: a certificate in --tls-{{ $labels.file }} expires within 14 days"
+      - alert: WeirCredentialsReloadFailed
+        expr: weir_credentials_reload_ok == 0
+        for: 5m
+        labels: { severity: warning }
+        annotations:
+          summary: "{{ $labels.instance }} cannot reload a certificate, secret or token file"
+      - alert: WeirAuditEntriesDropped
+        expr: increase(weir_audit_dropped_total[10m]) > 0
+        labels: { severity: warning }
+        annotations:
+          summary: "{{ $labels.instance }} could not write some resets to the audit log"
+      - alert: WeirQuotaSyncLag
+        expr: max by (region) (weir_quota_sync_lag_seconds) > 30
+        for: 2m
+        labels: { severity: warning }
+        annotations:
+          summary: "{{ $labels.region }}: quota usage is not reaching all other regions"
+      - alert: WeirQuotaReportLag
+        expr: max by (region) (weir_quota_report_lag_seconds) > 120
+        for: 5m
+        labels: { severity: warning }
+        annotations:
+          summary: "{{ $labels.region }}: quota usage is not reaching PostgreSQL"
+      - alert: WeirQuotaUsageLost
+        expr: |
+          sum(increase(weir_quota_dropped_total{queue="replay"}[10m])) > 0
+            or sum(increase(weir_usage_records_total{result="rejected"}[10m])) > 0
+        labels: { severity: warning }
+        annotations:
+          summary: "Some admitted usage will be missing from exports"
+      - alert: WeirWebhooksFailing
+        expr: |
+          sum(increase(weir_webhook_attempts_total{result="failed"}[2h])) > 5
+            and sum(increase(weir_webhook_attempts_total{result="failed"}[2h]))
+              > 2 * sum(increase(weir_webhook_attempts_total{result="delivered"}[2h]))
+        for: 10m
+        labels: { severity: warning }
+        annotations:
+          summary: "Most attempts to deliver quota events fail"

@@ -97,9 +97,97 @@ tests:
         alertname: WeirNoCoordinator
         exp_alerts:
           - exp_labels: { severity: warning, instance: n1 }
-            exp_annotations: { summary: "n1 hears from no coordinator: new policies do not arrive, shares stand still" }
+            exp_annotations: { summary: "n1 cannot reach a coordinator: policies and shares are not updated" }
       - eval_time: 20m
         alertname: WeirDown
         exp_alerts:
           - exp_labels: { severity: warning, job: weir, instance: n2 }
             exp_annotations: { summary: "n2 does not answer" }
+
+  - name: Redis fills up; old evictions do not count, and two nodes raise one alert
+    interval: 1m
+    input_series:
+      - { series: 'weir_store_evicted_keys_total{region="us", shard="r1", instance="n1"}', values: 7x10 8+5x10 }
+      - { series: 'weir_store_evicted_keys_total{region="us", shard="r1", instance="n2"}', values: 7x10 8+5x10 }
+      - { series: 'weir_store_memory_ratio{region="us", shard="r1", instance="n1"}', values: 0.7x10 0.99x10 }
+    alert_rule_test:
+      - { eval_time: 9m, alertname: WeirRedisEvicting }
+      - eval_time: 18m
+        alertname: WeirRedisEvicting
+        exp_alerts:
+          - exp_labels: { severity: critical, region: us, shard: r1 }
+            exp_annotations: { summary: "us: Redis r1 evicts keys, which resets limits" }
+      - { eval_time: 9m, alertname: WeirRedisMemoryHigh }
+      - eval_time: 18m
+        alertname: WeirRedisMemoryHigh
+        exp_alerts:
+          - exp_labels: { severity: warning, region: us, shard: r1 }
+            exp_annotations: { summary: "us: Redis r1 uses 99% of maxmemory" }
+
+  - name: a node has problems with policies, credentials and the audit log
+    interval: 1m
+    input_series:
+      - { series: 'weir_policies_skipped{instance="n1"}', values: 0x10 1x10 }
+      - { series: 'weir_tls_expiry_timestamp_seconds{instance="n1", file="ca"}', values: 1210200x20 }
+      - { series: 'weir_credentials_reload_ok{instance="n1"}', values: 1x10 0x10 }
+      - { series: 'weir_audit_dropped_total{instance="n1"}', values: 0x10 3x10 }
+    alert_rule_test:
+      - { eval_time: 9m, alertname: WeirPolicySkipped }
+      - eval_time: 18m
+        alertname: WeirPolicySkipped
+        exp_alerts:
+          - exp_labels: { severity: critical, instance: n1 }
+            exp_annotations: { summary: "n1 skips a policy or override that it cannot understand" }
+      - { eval_time: 9m, alertname: WeirCertificateExpiring }
+      - eval_time: 18m
+        alertname: WeirCertificateExpiring
+        exp_alerts:
+          - exp_labels: { severity: warning, instance: n1, file: ca }
+            exp_annotations: { summary: "n1: a certificate in --tls-ca expires within 14 days" }
+      - { eval_time: 9m, alertname: WeirCredentialsReloadFailed }
+      - eval_time: 18m
+        alertname: WeirCredentialsReloadFailed
+        exp_alerts:
+          - exp_labels: { severity: warning, instance: n1 }
+            exp_annotations: { summary: "n1 cannot reload a certificate, secret or token file" }
+      - { eval_time: 9m, alertname: WeirAuditEntriesDropped }
+      - eval_time: 18m
+        alertname: WeirAuditEntriesDropped
+        exp_alerts:
+          - exp_labels: { severity: warning, instance: n1 }
+            exp_annotations: { summary: "n1 could not write some resets to the audit log" }
+
+  - name: quota usage is late or lost, and webhooks fail; dropped syncs recover by themselves
+    interval: 1m
+    input_series:
+      - { series: 'weir_quota_sync_lag_seconds{region="us"}', values: 4x20 60+60x30 }
+      - { series: 'weir_quota_report_lag_seconds{region="us"}', values: 20x20 60+60x30 }
+      - { series: 'weir_quota_dropped_total{region="us", queue="sync"}', values: 0+9x50 }
+      - { series: 'weir_quota_dropped_total{region="us", queue="replay"}', values: 0x20 1+1x30 }
+      - { series: 'weir_webhook_attempts_total{result="delivered"}', values: 0+1x20 20x30 }
+      - { series: 'weir_webhook_attempts_total{result="failed"}', values: 0x20 10+10x30 }
+    alert_rule_test:
+      - { eval_time: 20m, alertname: WeirQuotaSyncLag }
+      - eval_time: 45m
+        alertname: WeirQuotaSyncLag
+        exp_alerts:
+          - exp_labels: { severity: warning, region: us }
+            exp_annotations: { summary: "us: quota usage is not reaching all other regions" }
+      - { eval_time: 20m, alertname: WeirQuotaReportLag }
+      - eval_time: 45m
+        alertname: WeirQuotaReportLag
+        exp_alerts:
+          - exp_labels: { severity: warning, region: us }
+            exp_annotations: { summary: "us: quota usage is not reaching PostgreSQL" }
+      - { eval_time: 20m, alertname: WeirQuotaUsageLost }
+      - eval_time: 45m
+        alertname: WeirQuotaUsageLost
+        exp_alerts:
+          - exp_labels: { severity: warning }
+            exp_annotations: { summary: "Some admitted usage will be missing from exports" }
+      - { eval_time: 20m, alertname: WeirWebhooksFailing }
+      - eval_time: 45m
+        alertname: WeirWebhooksFailing
+        exp_alerts:
+          - exp_labels: { severity: warning }
+            exp_annotations: { summary: "Most attempts to deliver quota events fail" }
