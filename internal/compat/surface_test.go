@@ -47,8 +47,8 @@ func TestReleasedFlagsRemain(t *testing.T) {
 			if want.shorthand == "" {
 				got.shorthand = "" // a flag may gain one
 			}
-			if want.kind == "string" && got.kind == "stringArray" {
-				got.kind = want.kind // a flag may become repeatable
+			if want.kind == "string" && (got.kind == "stringArray" || got.kind == "path") {
+				got.kind = want.kind // these accept every string too
 			}
 			if assert.True(t, ok, "weir%s --%s was removed", command, name) {
 				assert.Equal(t, want, got, "weir%s --%s changed its shorthand, type or default", command, name)
