@@ -58,9 +58,9 @@ func (n Node) Reset(ctx context.Context, m *weirv1.ResetRequest) (*weirv1.ResetR
 			Subject: id, Before: before[id], After: after[id], Message: message,
 		}
 		if p := index.Set().Policy(id); p != nil {
-			for _, name := range p.Key {
+			for _, value := range p.Customer(m.GetAttributes()) {
 				// PostgreSQL refuses a zero byte.
-				e.Key = append(e.Key, fmt.Sprintf("%.256s", strings.ReplaceAll(m.GetAttributes()[name], "\x00", "\ufffd")))
+				e.Key = append(e.Key, fmt.Sprintf("%.256s", strings.ReplaceAll(value, "\x00", "\ufffd")))
 			}
 		}
 		n.Record(e)
