@@ -47,7 +47,7 @@ func mostly(r *rand.Rand) string {
 }
 
 // The lines of docs/benchmarks.md in virtual time, with fewer customers: real
-// nodes, 100 ms between regions. chaos/bench-keys.sh plays them on real processes.
+// nodes, 100 ms between regions. bench/keys.sh plays them on real processes.
 func TestOneCustomerBesideOneCentralBucket(t *testing.T) {
 	number := func(n int64) *int64 { return &n }
 	bucket := func(capacity int64, refill float64) quota.Policy {

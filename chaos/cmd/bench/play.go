@@ -32,6 +32,18 @@ const (
 	wave = 5 * time.Second
 )
 
+// line is one kind of customer.
+type line struct {
+	name string
+	chaos.Limit
+	chaos.Customers
+}
+
+var (
+	usual  = chaos.Limit{Capacity: 20, Refill: 10}
+	thirds = []int{0, 1, 2}
+)
+
 // crowd is who comes with each wave, to the policies of deploy/compose: customers
 // who stay under their limit in one region, some who want twice as much everywhere,
 // and some who try passwords.

@@ -29,7 +29,7 @@ const (
 	callers     = 64
 	connections = 8
 	manyKeys    = 100_000
-	rounds      = 9
+	rounds      = 7
 	roundTime   = 1500 * time.Millisecond
 )
 
@@ -41,60 +41,98 @@ type server struct {
 	// checks in one call
 	checks int
 	// used so far
-	cpu  time.Duration
-	done int64
+	cpu, redisCPU time.Duration
+	done          int64
 }
 
-// speed compares the processor time that servers need for a check. Its connections end with the process.
-func speed(ctx context.Context, out io.Writer, peer, peerPID, node, nodeGRPC, nodePID string) error {
-	var peers [connections]ask
+// speedSetup holds the addresses and process ids of ratelimit, the node and their Redis.
+type speedSetup struct{ peer, peerPID, node, nodeGRPC, nodePID, redisPID string }
+
+// speed compares the CPU time that servers need for a check, and their latency at equal load.
+func speed(ctx context.Context, out io.Writer, setup speedSetup) error {
+	servers, err := setup.connect(ctx)
+	if err != nil {
+		return err
+	}
+	for range rounds {
+		for _, s := range servers {
+			if err := s.round(ctx, setup.redisPID); err != nil {
+				return fmt.Errorf("%s: %w", s.name, err)
+			}
+		}
+	}
+	fmt.Fprintln(out, "| server | server CPU (µs) | Redis CPU (µs) | checks per server CPU second (ratelimit = 1) | the same, Redis included |\n|---|---|---|---|---|")
+	baseOwn, baseRedis := servers[0].perCheck()
+	for _, s := range servers {
+		own, redis := s.perCheck()
+		fmt.Fprintf(out, "| %s | %.1f | %.1f | %.1f | %.1f |\n", s.name, own, redis, baseOwn/own, (baseOwn+baseRedis)/(own+redis))
+	}
+	return latencies(ctx, out, servers[:2])
+}
+
+// perCheck returns the microseconds of CPU in the server and in Redis.
+func (s *server) perCheck() (own, redis float64) {
+	return float64(s.cpu.Microseconds()) / float64(s.done), float64(s.redisCPU.Microseconds()) / float64(s.done)
+}
+
+// connect returns the servers, with the two that speak Envoy's protocol first. The connections end with the process.
+func (setup speedSetup) connect(ctx context.Context) ([]*server, error) {
+	var peers, envoys [connections]ask
 	var nodes [connections]weirv1.LimiterServiceClient
 	var streams [connections]*middleware.Stream
 	for i := range peers {
-		c, err := grpc.NewClient(peer, grpc.WithTransportCredentials(insecure.NewCredentials()))
+		c, err := grpc.NewClient(setup.peer, grpc.WithTransportCredentials(insecure.NewCredentials()))
 		if err != nil {
-			return err
+			return nil, err
 		}
 		peers[i] = envoy(c)
-		if c, err = grpc.NewClient(nodeGRPC, grpc.WithTransportCredentials(insecure.NewCredentials())); err != nil {
-			return err
+		if c, err = grpc.NewClient(setup.nodeGRPC, grpc.WithTransportCredentials(insecure.NewCredentials())); err != nil {
+			return nil, err
 		}
-		nodes[i] = weirv1.NewLimiterServiceClient(c)
-		if streams[i], err = middleware.DialStream(nodeGRPC); err != nil {
-			return err
+		nodes[i], envoys[i] = weirv1.NewLimiterServiceClient(c), envoy(c)
+		if streams[i], err = middleware.DialStream(setup.nodeGRPC); err != nil {
+			return nil, err
 		}
 	}
 	var wires [callers]wire
 	for i := range wires {
-		c, err := (&net.Dialer{}).DialContext(ctx, "tcp", node)
+		c, err := (&net.Dialer{}).DialContext(ctx, "tcp", setup.node)
 		if err != nil {
-			return err
+			return nil, err
 		}
 		wires[i] = wire{c, bufio.NewReader(c)}
 	}
-	servers := []*server{
-		{name: "envoyproxy/ratelimit, gRPC", pid: peerPID, checks: 1, call: func(ctx context.Context, caller int) error {
+	return []*server{
+		{name: "envoyproxy/ratelimit", pid: setup.peerPID, checks: 1, call: func(ctx context.Context, caller int) error {
 			_, err := peers[caller%connections](ctx, key())
 			return err
 		}},
-		{name: "Weir, Connect over HTTP/1.1", pid: nodePID, checks: 1, call: func(_ context.Context, caller int) error {
+		{name: "Weir, Envoy's protocol", pid: setup.nodePID, checks: 1, call: func(ctx context.Context, caller int) error {
+			_, err := envoys[caller%connections](ctx, key())
+			return err
+		}},
+		{name: "Weir, Connect over HTTP/1.1", pid: setup.nodePID, checks: 1, call: func(_ context.Context, caller int) error {
 			r := &weirv1.CheckResponse{}
 			err := wires[caller].call("Check", check(), r)
 			return cmp.Or(err, byStore(r))
 		}},
-		{name: "Weir, gRPC", pid: nodePID, checks: 1, call: func(ctx context.Context, caller int) error {
+		{name: "Weir, gRPC", pid: setup.nodePID, checks: 1, call: func(ctx context.Context, caller int) error {
 			r, err := nodes[caller%connections].Check(ctx, check())
 			return cmp.Or(err, byStore(r))
 		}},
-		{name: "Weir, streams", pid: nodePID, checks: 1, call: func(ctx context.Context, caller int) error {
+		{name: "Weir, gRPC, quotas of 100 busy customers", pid: setup.nodePID, checks: 1, call: func(ctx context.Context, caller int) error {
+			r, err := nodes[caller%connections].Check(ctx, &weirv1.CheckRequest{Attributes: map[string]string{"tenant": strconv.Itoa(rand.IntN(100))}})
+			return cmp.Or(err, byStore(r))
+		}},
+		{name: "Weir, streams", pid: setup.nodePID, checks: 1, call: func(ctx context.Context, caller int) error {
 			r, err := streams[caller%connections].Check(ctx, check())
 			return cmp.Or(err, byStore(r))
 		}},
-		{name: "Weir, one stream", pid: nodePID, checks: 1, call: func(ctx context.Context, _ int) error {
+		{name: "Weir, one stream", pid: setup.nodePID, checks: 1, call: func(ctx context.Context, _ int) error {
 			r, err := streams[0].Check(ctx, check())
 			return cmp.Or(err, byStore(r))
 		}},
-		{name: "Weir, batches of 100", pid: nodePID, checks: 100, call: func(_ context.Context, caller int) error {
+		{name: "Weir, batches of 100", pid: setup.nodePID, checks: 100, call: func(_ context.Context, caller int) error {
 			batch := &weirv1.CheckBatchRequest{Checks: make([]*weirv1.CheckRequest, 100)}
 			for i := range batch.Checks {
 				batch.Checks[i] = check()
@@ -106,20 +144,7 @@ func speed(ctx context.Context, out io.Writer, peer, peerPID, node, nodeGRPC, no
 			}
 			return err
 		}},
-	}
-	for range rounds {
-		for _, s := range servers {
-			if err := s.round(ctx); err != nil {
-				return fmt.Errorf("%s: %w", s.name, err)
-			}
-		}
-	}
-	fmt.Fprintln(out, "| server | checks | CPU per check | checks per CPU second, ratelimit = 1 |\n|---|---|---|---|")
-	for _, s := range servers {
-		each := func(s *server) float64 { return float64(s.cpu.Microseconds()) / float64(s.done) }
-		fmt.Fprintf(out, "| %s | %d | %.0f us | %.1f |\n", s.name, s.done, each(s), each(servers[0])/each(s))
-	}
-	return nil
+	}, nil
 }
 
 // wire is a connection over HTTP/1.1 that takes less of the processor than net/http's client,
@@ -159,15 +184,16 @@ func byStore(r *weirv1.CheckResponse) error {
 }
 
 func check() *weirv1.CheckRequest {
-	return &weirv1.CheckRequest{Attributes: map[string]string{"apiKey": key()}}
+	return &weirv1.CheckRequest{Attributes: map[string]string{"customer": key()}}
 }
 
 func key() string { return "key-" + strconv.Itoa(rand.IntN(manyKeys)) }
 
 // round lets all callers ask for a while.
-func (s *server) round(ctx context.Context) error {
+func (s *server) round(ctx context.Context, redisPID string) error {
 	before, err := cpu(s.pid)
-	if err != nil {
+	redisBefore, redisErr := cpu(redisPID)
+	if err := errors.Join(err, redisErr); err != nil {
 		return err
 	}
 	var group errgroup.Group
@@ -186,9 +212,10 @@ func (s *server) round(ctx context.Context) error {
 	}
 	err = group.Wait()
 	after, err2 := cpu(s.pid)
-	s.cpu += after - before
+	redisAfter, redisErr := cpu(redisPID)
+	s.cpu, s.redisCPU = s.cpu+after-before, s.redisCPU+redisAfter-redisBefore
 	s.done += done.Load()
-	return errors.Join(err, err2)
+	return errors.Join(err, err2, redisErr)
 }
 
 // cpu is the processor time that processes have used together. Linux only.

@@ -68,7 +68,7 @@ func compare(ctx context.Context, out io.Writer, name, protocol string, servers,
 		inAll = append(inAll, play(c, fmt.Sprint("all", i))...)
 	}
 	one, all := chaos.Count(inOne), chaos.Count(inAll)
-	fmt.Fprintf(out, "| %s | %.0f | %.0f | %.0f, %.0f ms | %.0f, %.0f ms | %d us |\n", name, float64(one.Allowed)/hasty, float64(all.Allowed)/hasty,
+	fmt.Fprintf(out, "| %s | %.1f | %.1f | %.0f | %.0f | %.0f | %.0f | %d |\n", name, float64(one.Allowed)/hasty, float64(all.Allowed)/hasty,
 		usual.Took(50), usual.Took(99), one.Took(50), one.Took(99), (after-before).Microseconds()/calm)
 	return cmp.Or(usual.Err, one.Err, all.Err)
 }
@@ -114,8 +114,8 @@ func gubernator(c *grpc.ClientConn, behaviour uint64) ask {
 	}
 }
 
-// ocean joins two addresses: what goes in on one side comes out on the other chaos.OneWay later.
-func ocean(ctx context.Context, near, far string) error {
+// delay joins two addresses: what goes in on one side comes out on the other chaos.OneWay later.
+func delay(ctx context.Context, near, far string) error {
 	l, err := (&net.ListenConfig{}).Listen(ctx, "tcp", near)
 	if err != nil {
 		return err
@@ -127,34 +127,10 @@ func ocean(ctx context.Context, near, far string) error {
 			return err
 		}
 		if out, err := (&net.Dialer{}).DialContext(ctx, "tcp", far); err == nil {
-			go cross(in, out)
-			go cross(out, in)
+			go chaos.Relay(in, out)
+			go chaos.Relay(out, in)
 		} else {
 			_ = in.Close()
 		}
 	}
-}
-
-func cross(from, to net.Conn) {
-	type wave struct {
-		lands time.Time
-		data  []byte
-	}
-	waves := make(chan wave, 10_000)
-	go func() {
-		defer close(waves)
-		for {
-			data := make([]byte, 4096)
-			n, err := from.Read(data)
-			if err != nil {
-				return
-			}
-			waves <- wave{time.Now().Add(chaos.OneWay), data[:n]}
-		}
-	}()
-	for w := range waves {
-		time.Sleep(time.Until(w.lands))
-		_, _ = to.Write(w.data) // who reads there notices
-	}
-	_ = to.Close()
 }

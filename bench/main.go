@@ -1,0 +1,39 @@
+// Command bench measures Weir from outside, on the processes that the scripts
+// beside it start. It prints Markdown for docs/benchmarks.md.
+package main
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"os"
+	"os/signal"
+	"syscall"
+)
+
+func main() {
+	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
+	err := run(ctx, os.Args[1:])
+	stop()
+	if err != nil {
+		fmt.Fprintln(os.Stderr, "bench:", err)
+		os.Exit(1) //nolint:forbidigo // this is main
+	}
+}
+
+func run(ctx context.Context, args []string) error {
+	switch {
+	case len(args) == 1 && args[0] == "policies":
+		policies(os.Stdout)
+		return nil
+	case len(args) == 5 && args[0] == "keys":
+		return keys(ctx, os.Stdout, args[1], args[2], args[3], args[4])
+	case len(args) == 7 && args[0] == "speed":
+		return speed(ctx, os.Stdout, speedSetup{peer: args[1], peerPID: args[2], node: args[3], nodeGRPC: args[4], nodePID: args[5], redisPID: args[6]})
+	case len(args) > 6 && args[0] == "compare":
+		return compare(ctx, os.Stdout, args[1], args[2], args[3:6], args[6:])
+	case len(args) == 3 && args[0] == "delay":
+		return delay(ctx, args[1], args[2])
+	}
+	return errors.New("run the scripts in bench/")
+}
