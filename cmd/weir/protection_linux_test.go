@@ -45,7 +45,7 @@ func BenchmarkProtectionCost(b *testing.B) {
 				n.load(b, protocol) // opens the connections
 				seconds[i] = n.cpu(b)
 			}
-			const turns = 30
+			const turns = 20
 			for b.Loop() {
 				for i := range 2 * turns {
 					nodes[i%2].load(b, protocol)

@@ -55,16 +55,12 @@ func (c *cli) bootstrapToken() *cobra.Command {
 	var source credentials.SecretSource
 	var database app.Database
 	cmd := c.ask("bootstrap NAME", "Create an admin token with the cluster secret or database access", coordinatorURL, cobra.ExactArgs(1), func(ctx context.Context, c *call, args []string) error {
-		url, err := database.URL()
-		if err != nil {
-			return err
-		}
 		secrets, err := credentials.LoadSecrets(source)
 		created := &weirv1.CreateTokenResponse{}
 		switch {
 		case err != nil:
-		case url != "":
-			created.Secret, err = app.CreateTokenInDatabase(ctx, url, policystore.Token{Name: args[0], Role: policystore.Admin})
+		case database.IsSet():
+			created.Secret, err = database.CreateToken(ctx, policystore.Token{Name: args[0], Role: policystore.Admin})
 		case secrets.Primary() != "":
 			c.token = secrets.Primary()
 			created, err = c.tokens().CreateToken(ctx, &weirv1.CreateTokenRequest{Token: &weirv1.Token{Name: args[0], Role: policystore.Admin}})

@@ -46,7 +46,7 @@ func (c *CoordinatorConfig) Register(f *pflag.FlagSet) {
 
 func (c *CoordinatorConfig) validate() error {
 	switch {
-	case c.dev == nil && c.Database == Database{}:
+	case c.dev == nil && !c.Database.IsSet():
 		return errors.New("name the database with --postgres or --postgres-file")
 	case c.ReportInterval < time.Millisecond:
 		return errReportInterval
@@ -79,13 +79,9 @@ func (c *CoordinatorConfig) Run(ctx context.Context) error {
 	policies, shares, entries := c.dev, coordinator.Store(coordinator.NewMemory()), usage.Store(usage.NewMemory())
 	guard := rpc.Guard{Secrets: p.secrets, AnonymousBootstrap: !c.authRequired(), Refused: rpc.NewRefusedCounter(reg)}
 	if c.dev == nil {
-		url, err := c.Database.URL()
+		pool, err := c.Database.open(ctx)
 		if err != nil {
 			return err
-		}
-		pool, err := postgres.Open(ctx, url)
-		if err != nil {
-			return fmt.Errorf("--postgres: %w", err)
 		}
 		defer pool.Close()
 		policies, shares, entries = policystore.New(postgres.New(pool)), sharespg.New(pool), usagepg.New(pool)
@@ -94,14 +90,7 @@ func (c *CoordinatorConfig) Run(ctx context.Context) error {
 		group.Go(func() error { return lastKnown.mirror(ctx, policies) })
 		group.Go(func() error { postgres.Listen(ctx, pool, policies.Wake); return nil })
 	}
-	living := func() (nodes []coordinator.Node) {
-		for _, m := range g.View().Members {
-			if m.Region != "" {
-				nodes = append(nodes, coordinator.Node{Region: m.Region, Name: m.Name})
-			}
-		}
-		return nodes
-	}
+	living := func() []coordinator.Node { return limiterNodes(g.View()) }
 	members := func() []regional.Member { return g.View().Members }
 	mux := serveCoordinator(&rpc.Coordinator{Policies: policies, Shares: shares, Living: living, Members: members})
 	mux.Handle(c.doctorRoute(c.newDoctor(p, g, l.Addr()), policies))
@@ -119,6 +108,15 @@ func (c *CoordinatorConfig) Run(ctx context.Context) error {
 	group.Go(func() error { _ = coordinator.New(shares, policies, living, c.ReportInterval).Run(ctx); return nil })
 	slog.Info("coordinator is up", "name", c.Name, "address", l.Addr())
 	return group.Wait()
+}
+
+func limiterNodes(view *regional.View) (nodes []coordinator.Node) {
+	for _, m := range view.Members {
+		if m.Region != "" {
+			nodes = append(nodes, coordinator.Node{Region: m.Region, Name: m.Name})
+		}
+	}
+	return nodes
 }
 
 // serveCoordinator routes a coordinator's services. Each procedure needs a rule in package rpc.

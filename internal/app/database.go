@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 
+	"github.com/jackc/pgx/v5/pgxpool"
 	"github.com/spf13/pflag"
 
 	"github.com/weirhq/weir/internal/credentials"
@@ -20,14 +21,29 @@ func (d *Database) Register(f *pflag.FlagSet) {
 	f.StringVar(&d.file, "postgres-file", "", "file that holds the URL of the PostgreSQL database")
 }
 
-// URL returns the database's URL, which is empty when neither flag is set.
+// IsSet reports whether a database is named.
+func (d *Database) IsSet() bool { return *d != Database{} }
+
+// URL returns the database's URL, which is empty when none is named.
 func (d *Database) URL() (string, error) { return credentials.Value("postgres", d.url, d.file) }
 
-// CreateTokenInDatabase creates a token without a coordinator, and returns its secret.
-func CreateTokenInDatabase(ctx context.Context, url string, t policystore.Token) (string, error) {
+func (d *Database) open(ctx context.Context) (*pgxpool.Pool, error) {
+	url, err := d.URL()
+	if err != nil {
+		return nil, err
+	}
 	pool, err := postgres.Open(ctx, url)
 	if err != nil {
-		return "", fmt.Errorf("--postgres: %w", err)
+		return nil, fmt.Errorf("--postgres: %w", err)
+	}
+	return pool, nil
+}
+
+// CreateToken creates a token without a coordinator, and returns its secret.
+func (d *Database) CreateToken(ctx context.Context, t policystore.Token) (string, error) {
+	pool, err := d.open(ctx)
+	if err != nil {
+		return "", err
 	}
 	defer pool.Close()
 	return policystore.New(postgres.New(pool)).CreateTokenAs(ctx, "(database access)", t)

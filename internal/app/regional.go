@@ -107,6 +107,19 @@ func (c *RegionalConfig) Run(ctx context.Context) error {
 		return err
 	}
 	defer func() { _ = native.Close() }()
+	return c.run(ctx, f, nodeResources{protection: p, store: options, http: l, grpc: native})
+}
+
+// nodeResources is what a node loads and opens before it joins the cluster.
+type nodeResources struct {
+	protection protection
+	store      lua.Options
+	http, grpc net.Listener
+}
+
+// run joins the cluster and serves until ctx ends.
+func (c *RegionalConfig) run(ctx context.Context, f *follower, r nodeResources) error {
+	p, l, native := r.protection, r.http, r.grpc
 	c.Advertise = cmp.Or(c.Advertise, p.scheme()+reachable(l.Addr()))
 	// Hosts of different clusters may have the same name.
 	c.Name = path.Join(c.Region, c.Zone, c.Name)
@@ -122,7 +135,7 @@ func (c *RegionalConfig) Run(ctx context.Context) error {
 	promauto.With(reg).NewGaugeFunc(prometheus.GaugeOpts{
 		Name: "weir_regions", Help: "Regions with living nodes, as this node sees it.",
 	}, func() float64 { return float64(len(g.View().Regions)) })
-	store := lua.New(options, reg)
+	store := lua.New(r.store, reg)
 	transport := p.transport()
 	defer transport.CloseIdleConnections()
 	limiter := regional.New(regional.Config{

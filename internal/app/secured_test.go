@@ -100,14 +100,14 @@ func (s *secured) apply(t *testing.T, fields string) error {
 	return err
 }
 
-func (s *secured) startNode(t *testing.T, region string, flags ...string) *securedNode {
+func (s *secured) startNode(t *testing.T, region string) *securedNode {
 	t.Helper()
 	listen := testenv.Address(t)
 	n := &securedNode{url: "https://" + listen, grpc: testenv.Address(t), snapshot: filepath.Join(t.TempDir(), "snapshot")}
 	n.flags = slices.Concat(s.flags(), []string{
 		"--name=n", "--region=" + region, "--listen=" + listen, "--grpc=" + n.grpc, "--gossip=" + testenv.Address(t), "--join=" + s.seed,
 		"--coordinator=" + s.coordinator, "--redis=" + miniredis.RunT(t).Addr(), "--store-deadline=5s", "--snapshot=" + n.snapshot,
-	}, flags)
+	})
 	n.stop = start(t, &app.RegionalConfig{}, n.flags...)
 	s.awaitPage(t, n.url+"/readyz", "")
 	return n

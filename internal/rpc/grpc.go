@@ -97,8 +97,8 @@ func (g *GRPCServer) admit(ctx context.Context, call *tap.Info) (context.Context
 	if err != nil || streams()[a.path] != nil {
 		return ctx, toGRPC(err)
 	}
-	ctx, cancel := context.WithTimeout(ctx, requestTimeout)
-	_ = cancel // grpc-go cancels the parent when the call ends
+	ctx, cancel := context.WithTimeout(ctx, requestTimeout) //nolint:gosec // grpc-go cancels the parent when the call ends
+	_ = cancel
 	return ctx, nil
 }
 

@@ -15,7 +15,7 @@ func BenchmarkFindOverrides(b *testing.B) {
 	pool := open(b)
 	for _, statement := range []string{
 		`INSERT INTO overrides SELECT 'p', ARRAY['customer-' || i], '{"unlimited":true}', NULL, '', '', i FROM generate_series(100000, 199999) i`,
-		`ANALYZE overrides`,
+		`ANALYSE overrides`,
 	} {
 		_, err := pool.Exec(b.Context(), statement)
 		require.NoError(b, err)

@@ -44,7 +44,7 @@ func audit(t *testing.T, rows policystore.Backend) {
 		return
 	}
 	s, ctx, key := policystore.New(rows), t.Context(), []string{"::1", `o'hara, "x"`}
-	reset := policystore.AuditEntry{ID: "once", Time: time.Now().Add(-time.Hour), Actor: "cy", Kind: policystore.AuditReset, Action: "reset", Subject: "a", Key: key}
+	reset := policystore.AuditEntry{ID: "once", Time: time.Now().Add(-time.Hour), Actor: "cy", Kind: policystore.AuditReset, Action: "refill", Subject: "a", Key: key}
 	for range 2 {
 		equal(t, s.Record(ctx, []policystore.AuditEntry{reset}), nil)
 	}
@@ -80,7 +80,7 @@ func audit(t *testing.T, rows policystore.Backend) {
 		"y token delete x admin -", "ann token create y - admin", "ann token create x - admin",
 		"cy override delete a 20 -", "cy override update a 10 20", "cy override create a - 10",
 		"bob policy delete b 2 -", "bob policy update a 1 3", "ann policy create b - 2", "ann policy create a - 1",
-		"cy reset reset a - -",
+		"cy reset refill a - -",
 	}
 	equal(t, list(policystore.AuditQuery{}), all)
 	equal(t, list(policystore.AuditQuery{Kinds: []string{"token", "override"}}), all[:6])
