@@ -19,6 +19,8 @@ need pgbouncer pgbouncer
 need chromium chromium
 need openssl openssl
 need curl curl
+need jq jq
+need python3 python3
 need_docker
 
 scripts/images.sh
