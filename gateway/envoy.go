@@ -72,13 +72,15 @@ func (e *envoy) ShouldRateLimit(ctx context.Context, req *rlsv3.RateLimitRequest
 
 func (e *envoy) askAll(ctx context.Context, req *rlsv3.RateLimitRequest) []answer {
 	descriptors := req.GetDescriptors()
-	answers := make([]answer, len(descriptors))
-	var others sync.WaitGroup
-	for i, d := range descriptors[1:] {
-		others.Go(func() { answers[i+1] = e.ask(ctx, req, d) })
+	if len(descriptors) == 1 { // the common case needs no goroutine
+		return []answer{e.ask(ctx, req, descriptors[0])}
 	}
-	answers[0] = e.ask(ctx, req, descriptors[0]) // most requests have only this one, and need no goroutine
-	others.Wait()
+	answers := make([]answer, len(descriptors))
+	var all sync.WaitGroup
+	for i, d := range descriptors {
+		all.Go(func() { answers[i] = e.ask(ctx, req, d) })
+	}
+	all.Wait()
 	return answers
 }
 

@@ -29,8 +29,7 @@ func readDescriptor(req *rlsv3.RateLimitRequest, message *commonv3.RateLimitDesc
 	if hits := message.GetHitsAddend(); hits != nil {
 		d.hits = int64(min(hits.GetValue(), math.MaxInt64))
 	}
-	var space [2][8]string
-	keys, values := space[0][:0], space[1][:0]
+	keys, values := make([]string, 0, 8), make([]string, 0, 8)
 	var request httpEntries
 	for _, e := range message.GetEntries() {
 		switch key, value := e.GetKey(), e.GetValue(); key {
@@ -113,12 +112,17 @@ func descriptorName(keys []string) string { return strings.Join(numbered(keys), 
 // descriptor becomes domain2 or descriptor2, since those attributes are taken.
 func attributeNames(keys []string) []string { return numbered(keys, "domain", "descriptor") }
 
-// numbered tells equal keys apart: generic_key, generic_key2.
+// numbered tells equal keys apart: generic_key, generic_key2. It returns keys itself if none changes.
 func numbered(keys []string, taken ...string) []string {
-	names := slices.Clone(keys)
+	names := keys
 	for i, key := range keys {
-		for n := 2; slices.Contains(names[:i], names[i]) || slices.Contains(taken, names[i]); n++ {
-			names[i] = key + strconv.Itoa(n)
+		name := key
+		for n := 2; slices.Contains(names[:i], name) || slices.Contains(taken, name); n++ {
+			name = key + strconv.Itoa(n)
+		}
+		if name != key {
+			names = slices.Clone(names)
+			names[i] = name
 		}
 	}
 	return names

@@ -158,7 +158,9 @@ func (s *site) spentQuota(t *testing.T) {
 }
 
 func (s *site) appFails(t *testing.T) {
-	assert.Equal(t, 502, s.post(t, "/crash").status)
+	c := s.dial(t)
+	fmt.Fprint(c, "POST /crash HTTP/1.1\r\nHost: example\r\nContent-Length: 0\r\n\r\n") // a body could not be sent twice
+	assert.Equal(t, 502, readReply(bufio.NewReader(c)).status)
 	assert.EqualValues(t, 1, s.app.calls.Load())
 }
 
