@@ -130,8 +130,9 @@ func (t Traces) ServerOptions() []grpc.ServerOption {
 	))}
 }
 
-// traced leaves out probes, and CheckStream, whose one trace would grow for as long as the connection lasts.
+// traced leaves out probes, polls by coordinators, and CheckStream, whose one trace
+// would grow for as long as the connection lasts.
 func traced(path string) bool {
 	api := strings.HasPrefix(path, "/weir.") || strings.HasPrefix(path, "/envoy.") || strings.HasPrefix(path, "/v1/")
-	return api && !strings.HasSuffix(path, "/CheckStream")
+	return api && !strings.HasSuffix(path, "/CheckStream") && !strings.HasPrefix(path, "/weir.v1.MonitorService/")
 }
