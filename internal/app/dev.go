@@ -1,6 +1,7 @@
 package app
 
 import (
+	"cmp"
 	"context"
 	_ "embed" // for the page and the policies
 	"fmt"
@@ -37,19 +38,24 @@ var devRegions = []string{"us-east", "eu-west", "ap-south"}
 // devInterval is the minute of production, so that one sees shares move.
 const devInterval = 5 * time.Second
 
+// devStoreDeadline allows for the in-process Redis, which is slower than a real one.
+const devStoreDeadline = 50 * time.Millisecond
+
 // DevConfig is everything in one process: a coordinator and three regions, each
 // on a Redis of its own in memory. It is what production runs, on loopback.
 type DevConfig struct {
 	usageConfig
-	Port    int
-	Traffic bool
-	Out     io.Writer
+	Port          int
+	Traffic       bool
+	StoreDeadline time.Duration
+	Out           io.Writer
 }
 
 // Register adds the flags.
 func (c *DevConfig) Register(f *pflag.FlagSet) {
 	f.IntVar(&c.Port, "port", 8080, "port of the coordinator; the regions use the next three")
 	f.BoolVar(&c.Traffic, "traffic", false, "simulate customers who move between regions and use up a quota")
+	f.Var(quota.DurationFlag(&c.StoreDeadline, devStoreDeadline), "store-deadline", "how long a check waits for Redis")
 	c.registerUsage(f)
 }
 
@@ -83,7 +89,7 @@ func (c *DevConfig) Run(ctx context.Context) error {
 			cluster: cluster{Name: "n1", Listen: address(i + 1), Gossip: gossip(i + 1), Join: []string{gossip(0)}},
 			Region:  region, Coordinators: []string{"http://" + address(0)},
 			GRPC: address(i + 1001), ReportInterval: devInterval,
-			redisConfig: redisConfig{Redis: []string{redis.Addr()}, StoreDeadline: 50 * time.Millisecond},
+			redisConfig: redisConfig{Redis: []string{redis.Addr()}, StoreDeadline: cmp.Or(c.StoreDeadline, devStoreDeadline)},
 		}
 		group.Go(func() error { return node.Run(ctx) })
 	}
