@@ -28,6 +28,7 @@ CREATE TABLE usage_grants (
     id         text COLLATE "C" PRIMARY KEY,
     key        text COLLATE "C" NOT NULL REFERENCES usage_entries ON DELETE CASCADE,
     amount     bigint NOT NULL,
+    previous   bigint NOT NULL, -- sum of the entry's earlier grants
     author     text NOT NULL,
     message    text NOT NULL,
     created_at timestamptz NOT NULL DEFAULT now()

@@ -26,8 +26,10 @@ const (
 type Grant struct {
 	ID string
 	// Key of the entry that received it.
-	Key             string
-	Amount          int64
+	Key    string
+	Amount int64
+	// Previous is the sum of the entry's earlier grants.
+	Previous        int64
 	Author, Message string
 }
 
@@ -139,6 +141,7 @@ func (l *Ledger) addGrant(ctx context.Context, g Grant, blank Entry) (stored Gra
 	if room := maxGranted - e.Record.Granted; g.Amount > room {
 		return Grant{}, false, fmt.Errorf("%w: amount: the grants of a period cannot exceed %d; grant at most %d", quota.ErrInvalid, maxGranted, room)
 	}
+	g.Previous = e.Record.Granted
 	e.Record.Granted += g.Amount
 	e.Denied = false
 	e.Version++
@@ -148,17 +151,18 @@ func (l *Ledger) addGrant(ctx context.Context, g Grant, blank Entry) (stored Gra
 // audit records a grant in the audit log, which ignores repeats.
 func (l *Ledger) audit(ctx context.Context, policy string, g Grant, a quota.Account) error {
 	details, err := json.Marshal(struct {
-		ID     string `json:"id"`
-		Meter  string `json:"meter"`
-		Period string `json:"period"`
-		Amount int64  `json:"amount"`
-	}{g.ID, a.Meter, a.Period, g.Amount})
+		ID      string `json:"id"`
+		Meter   string `json:"meter"`
+		Period  string `json:"period"`
+		Amount  int64  `json:"amount"`
+		Granted int64  `json:"granted"`
+	}{g.ID, a.Meter, a.Period, g.Amount, g.Previous + g.Amount})
 	if err != nil {
 		return err
 	}
 	entry := policystore.AuditEntry{
-		ID: "grant " + g.Key + " " + g.ID, Actor: g.Author, Kind: policystore.AuditGrant, Action: "create",
-		Subject: policy, After: details, Message: g.Message,
+		ID: "grant " + g.Key + " " + g.ID, Actor: g.Author, Kind: policystore.AuditGrant, Action: "grant",
+		Subject: policy, Before: fmt.Appendf(nil, `{"granted":%d}`, g.Previous), After: details, Message: g.Message,
 	}
 	for _, value := range a.Customer {
 		entry.Key = append(entry.Key, strings.ReplaceAll(value, "\x00", "\uFFFD")) // the log cannot store NUL

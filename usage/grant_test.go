@@ -1,6 +1,8 @@
 package usage_test
 
 import (
+	"encoding/json"
+	"errors"
 	"strconv"
 	"sync"
 	"sync/atomic"
@@ -47,7 +49,13 @@ func testGrants(t *testing.T, f *fixture) {
 	require.Len(t, f.history(), 1)
 	logged, _, err := f.policies.Audit(t.Context(), policystore.AuditQuery{Kinds: []string{policystore.AuditGrant}, Subject: "credits", Key: []string{"acme"}})
 	require.NoError(t, err)
-	require.Len(t, logged, 5)
+	var totals [][2]int
+	for _, entry := range logged {
+		var before, after struct{ Granted int }
+		require.NoError(t, errors.Join(json.Unmarshal(entry.Before, &before), json.Unmarshal(entry.After, &after)))
+		totals = append(totals, [2]int{before.Granted, after.Granted})
+	}
+	require.ElementsMatch(t, [][2]int{{0, 100}, {100, 200}, {200, 300}, {300, 400}, {400, 500}}, totals)
 	require.EqualValues(t, 500-14, f.report(f.spent("credits", "acme", 0))[0].Remaining(0), "a region that missed the grants learns them")
 }
 

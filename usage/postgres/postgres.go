@@ -50,8 +50,8 @@ func (s *Store) Save(ctx context.Context, entries []usage.Entry) error {
 // SaveGrant implements usage.GrantStore.
 func (s *Store) SaveGrant(ctx context.Context, g usage.Grant, e usage.Entry) error {
 	return s.write(ctx, `WITH saved AS (`+upsert+` RETURNING key)
-		INSERT INTO usage_grants (id, key, amount, author, message) SELECT $2, key, $3, $4, $5 FROM saved`,
-		[]usage.Entry{e}, g.ID, g.Amount, g.Author, g.Message)
+		INSERT INTO usage_grants (id, key, amount, previous, author, message) SELECT $2, key, $3, $4, $5, $6 FROM saved`,
+		[]usage.Entry{e}, g.ID, g.Amount, g.Previous, g.Author, g.Message)
 }
 
 // write runs a statement that takes entries as $1 and must affect one row for each.
@@ -73,7 +73,7 @@ func (s *Store) write(ctx context.Context, statement string, entries []usage.Ent
 
 // Grant implements usage.GrantStore.
 func (s *Store) Grant(ctx context.Context, id string) (usage.Grant, error) {
-	rows, _ := s.pool.Query(ctx, `SELECT id, key, amount, author, message FROM usage_grants WHERE id = $1`, id)
+	rows, _ := s.pool.Query(ctx, `SELECT id, key, amount, previous, author, message FROM usage_grants WHERE id = $1`, id)
 	g, err := pgx.CollectOneRow(rows, pgx.RowToStructByName[usage.Grant])
 	if errors.Is(err, pgx.ErrNoRows) {
 		return g, quota.ErrNotFound
