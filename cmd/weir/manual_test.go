@@ -1,0 +1,159 @@
+package main
+
+import (
+	"net"
+	"net/http"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"strconv"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/require"
+
+	weirv1 "github.com/weirhq/weir/gen/weir/v1"
+	"github.com/weirhq/weir/gen/weir/v1/weirv1connect"
+	"github.com/weirhq/weir/internal/testenv"
+	"github.com/weirhq/weir/internal/testenv/guide"
+)
+
+// TestManual installs Weir as the README says, and runs the pages that use weir dev.
+func TestManual(t *testing.T) {
+	if testing.Short() {
+		t.Skip("installs the binary, and needs curl, jq and Python")
+	}
+	bin := t.TempDir()
+	commands := strings.Split(guide.Read(t, "../../README.md").Blocks(t, "sh")[0], "\n")
+	install, makeDev, makeTest := commands[0], commands[1], commands[2]
+	inCheckout(t, install, "GOBIN="+bin, "GOFLAGS=-buildvcs=false -ldflags=-s")
+
+	t.Run("README", func(t *testing.T) {
+		// Make only prints its recipes: one would run this test again, and one would compile everything again.
+		require.Contains(t, inCheckout(t, makeTest, "MAKEFLAGS=n"), "scripts/test.sh")
+		_, recipe, found := strings.Cut(inCheckout(t, makeDev, "MAKEFLAGS=n --no-print-directory"), "./bin/")
+		require.True(t, found)
+		dev := startDevProcess(t, bin, recipe)
+		page := dev.localise(t, guide.Read(t, "../../README.md"))
+		page.Run(t, dev.env...)
+		inCheckout(t, "weir policy diff -f "+dev.policyFile, dev.env...)
+	})
+
+	t.Run("getting started", func(t *testing.T) {
+		page := guide.Read(t, "../../docs/guides/getting-started.md").Replace(patientPolicy...)
+		sameInstall, start, _ := strings.Cut(page.Blocks(t, "sh")[0], "\n")
+		require.Contains(t, install, sameInstall)
+		dev := startDevProcess(t, bin, start)
+		dev.run(t, dev.localise(t, page), "Add a policy", "Reach the limit", "Find out why", "Unblock the customer")
+	})
+
+	dev := startDevProcess(t, bin, "weir dev")
+	t.Run("API", func(t *testing.T) {
+		page := dev.localise(t, guide.Read(t, "../../docs/api.md").Replace("scope: regional,", "scope: regional, borrowWait: 2s,"))
+		dev.run(t, page, "Example policies", "LimiterService", "Management services", "Errors")
+	})
+	t.Run("customer commands", func(t *testing.T) {
+		dev.run(t, dev.localise(t, guide.Read(t, "testdata/customers.md")), "Policies", "Corrections", "Overrides")
+	})
+	t.Run("other languages", func(t *testing.T) { runOtherLanguages(t, dev) })
+}
+
+// patientPolicy lets a page's policy wait for other regions on a busy machine.
+var patientPolicy = []string{"    onStoreFailure:", "    borrowWait: 2s\n    onStoreFailure:"}
+
+func runOtherLanguages(t *testing.T, dev *devProcess) {
+	t.Helper()
+	page := dev.localise(t, guide.Read(t, "../../docs/guides/other-languages.md").Replace(patientPolicy...))
+	patient, app := startPython(t, page.Replace("--max-time 0.4", "--max-time 20", "TIMEOUT_MS = 400", "TIMEOUT_MS = 20000"), dev.address(1))
+	dev.run(t, patient, "Add a policy", "Check with curl", "Python")
+	require.Equal(t, "Bad Request", inCheckout(t, "curl -s "+app+"/"+strings.Repeat("x", 5000)), "an invalid check must not fail open")
+
+	silent, err := new(net.ListenConfig).Listen(t.Context(), "tcp", testenv.Address(t))
+	require.NoError(t, err)
+	page, _ = startPython(t, page, silent.Addr().String())
+	page.Section(t, "When Weir is down").Run(t) // the check times out
+	require.NoError(t, silent.Close())
+	page.Section(t, "When Weir is down").Run(t) // the connection is refused
+}
+
+// startPython runs a page's application, and returns the page with the application's address in it.
+func startPython(t *testing.T, page guide.Page, node string) (_ guide.Page, address string) {
+	t.Helper()
+	port := strconv.Itoa(testenv.Port(t))
+	address = "127.0.0.1:" + port
+	page = page.Replace("localhost:8000", address, ", 8000,", ", "+port+",")
+	cmd := exec.CommandContext(t.Context(), "python3", "-c", page.Blocks(t, "python")[0])
+	cmd.Env = []string{"WEIR=http://" + node}
+	guide.Serve(t, cmd, address)
+	return page, address
+}
+
+// inCheckout runs a shell command that must succeed, and returns its output.
+func inCheckout(t *testing.T, command string, env ...string) string {
+	t.Helper()
+	cmd := exec.CommandContext(t.Context(), "bash", "-c", command)
+	cmd.Dir, cmd.Env = "../..", append(os.Environ(), env...)
+	out, err := cmd.CombinedOutput()
+	require.NoError(t, err, "$ %s\n%s", command, out)
+	return string(out)
+}
+
+// devProcess is a running weir dev on free ports.
+type devProcess struct {
+	port       int
+	policyFile string
+	env        []string
+}
+
+func startDevProcess(t *testing.T, bin, command string) *devProcess {
+	t.Helper()
+	d := &devProcess{port: testenv.Port(t), policyFile: filepath.Join(t.TempDir(), "policies.yaml")}
+	d.env = []string{
+		"PATH=" + bin + ":" + os.Getenv("PATH"), "WEIR_SERVER=http://" + d.address(0),
+		"WEIR_PORT=" + strconv.Itoa(d.port), "WEIR_STORE_DEADLINE=5s",
+	}
+	cmd := exec.CommandContext(t.Context(), "bash", "-c", "exec "+command)
+	cmd.Env = d.env
+	guide.Serve(t, cmd, d.address(0))
+	d.awaitNodes(t)
+	return d
+}
+
+// address is the coordinator's for 0, and a node's for 1 to 3.
+func (d *devProcess) address(i int) string { return "127.0.0.1:" + strconv.Itoa(d.port+i) }
+
+// localise saves a page's policies, and points its commands at this process.
+func (d *devProcess) localise(t *testing.T, page guide.Page) guide.Page {
+	t.Helper()
+	require.NoError(t, os.WriteFile(d.policyFile, []byte(page.Blocks(t, "yaml")[0]), 0o600))
+	for _, command := range []string{"check", "explain", "settle", "refund", "reset"} {
+		page = page.Replace("$ weir "+command, "$ WEIR_SERVER="+nodeURL+" weir "+command)
+	}
+	for i := range 4 {
+		page = page.Replace("localhost:"+strconv.Itoa(8080+i), d.address(i))
+	}
+	return page.Replace("policies.yaml", d.policyFile)
+}
+
+func (d *devProcess) run(t *testing.T, page guide.Page, sections ...string) {
+	t.Helper()
+	for _, heading := range sections {
+		page.Section(t, heading).Run(t, d.env...)
+		d.awaitNodes(t)
+	}
+}
+
+// awaitNodes waits until each node has the newest policies and knows all regions.
+func (d *devProcess) awaitNodes(t *testing.T) {
+	t.Helper()
+	newest, err := weirv1connect.NewPolicyServiceClient(http.DefaultClient, "http://"+d.address(0)).Get(t.Context(), &weirv1.GetRequest{})
+	require.NoError(t, err)
+	for i := 1; i <= 3; i++ {
+		node := weirv1connect.NewLimiterServiceClient(http.DefaultClient, "http://"+d.address(i))
+		require.Eventually(t, func() bool {
+			r, _ := node.Check(t.Context(), &weirv1.CheckRequest{Look: true, Attributes: map[string]string{"plan": "free", "apiKey": "probe"}})
+			return r.GetRevision() == newest.GetRevision().GetNumber() && len(r.GetDecisions()[0].GetParts()) == 3
+		}, time.Minute, 50*time.Millisecond)
+	}
+}
