@@ -29,28 +29,29 @@ quick: ## run the tests that need no Docker
 compat: ## check the API, flags, routes, stored data and mixed clusters against the release (needs Docker)
 	@scripts/compat.sh $(RELEASED)
 
-soak: ## hold 10,000 random schedules against the oracle, and gossip through 1,000 changes
+soak: ## test 10,000 random schedules against the oracle, and 1,000 membership changes
 	WEIR_SCHEDULES=10000 go test -timeout 1h -run 'Schedule' ./regional
 	WEIR_MEMBERS=100 go test -run 'ComeAndGo' ./internal/gossip
 
-bench: build ## measure the hot paths, and CPU per check beside envoyproxy/ratelimit
+bench: build ## measure the hot paths, and compare CPU per check with envoyproxy/ratelimit
 	go test -p 1 -run '^$$' -bench . -benchmem ./quota ./lua ./regional
 	go test -run '^$$' -bench . ./cmd/weir
+	go test -run '^$$' -bench Console -benchtime 20x ./internal/app
 	chaos/bench-speed.sh
 
-bench-keys: build ## play single customers on real processes beside one central bucket
+bench-keys: build ## compare each customer's decisions with those of an ideal central limiter
 	chaos/bench-keys.sh
 
-compare: build ## play one customer against Weir, envoyproxy/ratelimit and gubernator in three regions
+compare: build ## compare Weir with envoyproxy/ratelimit and gubernator in three regions
 	chaos/compare.sh
 
-up: image images ## start three regions in containers, as in production (down: end them)
+up: image images ## start three regions in containers, with TLS and tokens
 	@deploy/compose/compose.sh up
 
-down:
+down: ## stop the containers of make up
 	@deploy/compose/compose.sh down
 
-chaos: image images ## break what `make up` starts in every way, and write docs/chaos.md (20 minutes)
+chaos: image images ## run the failure scenarios in containers, and write docs/chaos.md (about 25 minutes)
 	chaos/all.sh >docs/chaos.md
 
 fuzz: ## run every fuzz target for FUZZTIME (default 1m)
@@ -66,7 +67,13 @@ tidy: ## run go mod tidy in both modules
 generate: ## write gen/ from proto/
 	scripts/generate.sh
 
-checkgenerate: ## fail when gen/ is not what proto/ generates
+docs: ## regenerate the references of flags and metrics
+	go test ./cmd/weir -run '^TestReferenceOf' -update
+
+screenshot: ## renew docs/console.png; PAGES=DIR also saves every page, light, dark and narrow (needs Chromium)
+	WEIR_SCREENSHOT=$(abspath docs/console.png) WEIR_SCREENSHOT_PAGES=$(abspath $(PAGES)) go test -count=1 -run 'TestConsoleTour$(if $(PAGES),|TestConsoleInChromium)' ./internal/app
+
+checkgenerate: ## fail if gen/ is out of date
 	scripts/generate.sh --check
 
 images: ## build the images the tests run, from Debian packages
@@ -75,5 +82,5 @@ images: ## build the images the tests run, from Debian packages
 image: build ## package bin/weir as the local image weir:dev
 	tar -c -C bin weir -C ../deploy/images/weir prebuilt.Dockerfile | docker build -f prebuilt.Dockerfile -t weir:dev -
 
-clean: ## remove what the targets above built
+clean: ## remove bin/ and dist/
 	rm -rf bin dist

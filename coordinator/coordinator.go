@@ -72,7 +72,7 @@ func (c *Coordinator) Run(ctx context.Context) error {
 			return ctx.Err()
 		case <-ticker.C:
 			if err := c.Rebalance(ctx); err != nil && ctx.Err() == nil {
-				slog.Warn("shares stand still", "error", err)
+				slog.Warn("cannot rebalance shares", "error", err)
 			}
 		}
 	}

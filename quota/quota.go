@@ -21,7 +21,7 @@ var (
 	// ErrUnavailable is a store or service that cannot answer now.
 	ErrUnavailable = errors.New("unavailable")
 	// ErrOverloaded is a node that is asked more than it can answer.
-	ErrOverloaded = errors.New("this node is overloaded: add nodes, or ask it less")
+	ErrOverloaded = errors.New("this node is overloaded: add nodes, or send fewer checks")
 )
 
 // Policy is one rule: whom it concerns, what is counted, and how much may pass.

@@ -76,7 +76,7 @@ func (c *cli) policyGet() *cobra.Command {
 		if len(args) > 0 {
 			keep := func(p quota.Policy) bool { return !slices.Contains(args, p.ID) }
 			if policies = slices.DeleteFunc(policies, keep); len(policies) < len(args) {
-				return fmt.Errorf("revision %d does not have all of %q; weir policy list shows what there is", a.GetRevision().GetNumber(), args)
+				return fmt.Errorf("revision %d lacks at least one of %q; weir policy list shows the ids", a.GetRevision().GetNumber(), args)
 			}
 		}
 		if c.output == "json" {
@@ -183,7 +183,7 @@ func (c *cli) policyHistory() *cobra.Command {
 
 func (c *cli) policyRollback() *cobra.Command {
 	r := &weirv1.RollbackRequest{}
-	cmd := c.ask("rollback REVISION", "Make a new revision equal to an earlier one", coordinatorURL, cobra.ExactArgs(1), func(ctx context.Context, c *call, args []string) (err error) {
+	cmd := c.ask("rollback REVISION", "Restore an earlier revision as a new one", coordinatorURL, cobra.ExactArgs(1), func(ctx context.Context, c *call, args []string) (err error) {
 		if r.Revision, err = strconv.ParseInt(args[0], 10, 64); err != nil {
 			return exitError{misuse, fmt.Errorf("%q is not a revision number; weir policy history lists them", args[0])}
 		}

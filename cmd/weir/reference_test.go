@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"fmt"
 	"io"
 	"os"
@@ -41,10 +42,11 @@ func TestReferenceOfCommands(t *testing.T) {
 	for _, cmd := range leafCommands(c.root) {
 		name := cmd.CommandPath()
 		fmt.Fprintf(&index, "| [`%s`](#%s) | %s |\n", name, strings.ReplaceAll(name, " ", "-"), escapeMarkdown(cmd.Short))
-		fmt.Fprintf(&sections, "\n## %s\n\n```text\n%s\n```\n", name, strings.TrimSpace(cmd.UseLine()+"\n"+cmd.Example))
-		if cmd.Long != "" {
-			fmt.Fprintf(&sections, "\n%s\n", escapeMarkdown(cmd.Long))
+		help := cmd.UseLine() + "\n\n" + cmp.Or(cmd.Long, cmd.Short)
+		if cmd.Example != "" {
+			help += "\n\nExamples:\n" + cmd.Example
 		}
+		fmt.Fprintf(&sections, "\n## %s\n\n```text\n%s\n```\n", name, help)
 		rows := flagRows(cmd.Flags())
 		own := slices.DeleteFunc(slices.Clone(rows), func(row string) bool { return slices.Contains(common, row) })
 		if len(rows)-len(own) == len(common) {
