@@ -37,13 +37,13 @@ bench: build ## measure the hot paths, and compare CPU per check with envoyproxy
 	go test -p 1 -run '^$$' -bench . -benchmem ./quota ./lua ./regional
 	go test -run '^$$' -bench . ./cmd/weir
 	go test -run '^$$' -bench Console -benchtime 20x ./internal/app
-	chaos/bench-speed.sh
+	bench/speed.sh
 
 bench-keys: build ## compare each customer's decisions with those of an ideal central limiter
-	chaos/bench-keys.sh
+	bench/keys.sh
 
 compare: build ## compare Weir with envoyproxy/ratelimit and gubernator in three regions
-	chaos/compare.sh
+	bench/compare.sh
 
 up: image images ## start three regions in containers, with TLS and tokens
 	@deploy/compose/compose.sh up
