@@ -84,10 +84,10 @@ func (s *Store) checkOverride(ctx context.Context, o *quota.Override) error {
 		return fmt.Errorf("%w: key: is longer than 1000 bytes", quota.ErrInvalid)
 	}
 	if !o.Expires.IsZero() && !o.Expires.After(now()) {
-		return fmt.Errorf("%w: expires: is in the past; leave it out to keep the override", quota.ErrInvalid)
+		return fmt.Errorf("%w: expires: is in the past; omit it for an override that never expires", quota.ErrInvalid)
 	}
 	if o.Expires.Year() > lastYear {
-		return fmt.Errorf("%w: expires: is too far away; leave it out to keep the override", quota.ErrInvalid)
+		return fmt.Errorf("%w: expires: is too far in the future; omit it for an override that never expires", quota.ErrInvalid)
 	}
 	_, err = p.With(*o.Numbers)
 	return err

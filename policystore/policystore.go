@@ -199,7 +199,7 @@ func (s *Store) conflict(ctx context.Context, expected int64, newest Revision, p
 	if more := len(changes) - 10; more > 0 {
 		changes = append(changes[:10], fmt.Sprintf("and %d more", more))
 	}
-	return fmt.Errorf("%w: revision %d is not the newest any more, %d by %s is. Changed since:\n%s\nRead the newest and apply your change to it",
+	return fmt.Errorf("%w: expected revision %d, but the newest is %d, by %s. Changed since:\n%s\nRepeat your change on the newest revision",
 		quota.ErrConflict, expected, newest.Number, cmp.Or(newest.Author, "somebody"), strings.Join(changes, "\n"))
 }
 
@@ -218,7 +218,7 @@ func (s *Store) idleOverrides(ctx context.Context, before, after []quota.Policy)
 			continue
 		}
 		if _, unfit := is.With(*list[0].Numbers); unfit != nil || !slices.Equal(was.Key, is.Key) {
-			warnings = append(warnings, is.ID+": has overrides for its former key or algorithm; set them anew or remove them")
+			warnings = append(warnings, is.ID+": has overrides for its previous key or algorithm; set them again or remove them")
 		}
 	}
 	return warnings, nil
@@ -227,7 +227,7 @@ func (s *Store) idleOverrides(ctx context.Context, before, after []quota.Policy)
 // Rollback applies the policies of an earlier revision. Of c it uses only Author, Message, DryRun and Admit.
 func (s *Store) Rollback(ctx context.Context, revision int64, c Change) (Applied, error) {
 	if revision <= 0 {
-		return Applied{}, fmt.Errorf("%w: revision needs to be 1 or more; see the history", quota.ErrInvalid)
+		return Applied{}, fmt.Errorf("%w: revision must be 1 or more; see weir policy history", quota.ErrInvalid)
 	}
 	_, policies, err := s.Get(ctx, revision)
 	if err != nil {
@@ -251,7 +251,7 @@ func (s *Store) Get(ctx context.Context, revision int64) (Revision, []quota.Poli
 	case err != nil:
 		return Revision{}, nil, err
 	case revision != 0 && (len(list) == 0 || list[0].Number != revision):
-		return Revision{}, nil, fmt.Errorf("%w: there is no revision %d; see the history", quota.ErrNotFound, revision)
+		return Revision{}, nil, fmt.Errorf("%w: there is no revision %d; see weir policy history", quota.ErrNotFound, revision)
 	case len(list) == 0:
 		return Revision{}, nil, nil
 	}

@@ -92,11 +92,11 @@ func (s *Store) createToken(ctx context.Context, actor string, t Token, bootstra
 		case err != nil:
 			return nil, err
 		case (bootstrap || len(tokens) == 0) && t.Role != Admin:
-			return nil, fmt.Errorf("%w: role: the first token needs to be of role admin, which makes the others", quota.ErrInvalid)
+			return nil, fmt.Errorf("%w: role: the first token must have role admin, so that it can create the others", quota.ErrInvalid)
 		case bootstrap && slices.ContainsFunc(tokens, Token.IsAdmin):
 			return nil, fmt.Errorf("%w: an admin token exists; use it to create other tokens", quota.ErrConflict)
 		case slices.ContainsFunc(tokens, func(other Token) bool { return other.Name == t.Name }):
-			return nil, fmt.Errorf("%w: name: there is a token %q; choose another name, or revoke that one first", quota.ErrConflict, t.Name)
+			return nil, fmt.Errorf("%w: name: token %q already exists; choose another name, or revoke that one first", quota.ErrConflict, t.Name)
 		}
 		return []AuditEntry{e}, rows.AddToken(ctx, t)
 	}); err != nil {
@@ -115,9 +115,9 @@ func (t Token) validate() error {
 	case !slices.Contains(roles, t.Role):
 		return fmt.Errorf("%w: role: cannot be %q; use %s", quota.ErrInvalid, t.Role, strings.Join(roles, ", "))
 	case t.Expired():
-		return fmt.Errorf("%w: expires: is in the past; leave it out to keep the token", quota.ErrInvalid)
+		return fmt.Errorf("%w: expires: is in the past; omit it for a token that never expires", quota.ErrInvalid)
 	case t.Expires.Year() > lastYear:
-		return fmt.Errorf("%w: expires: is too far away; leave it out to keep the token", quota.ErrInvalid)
+		return fmt.Errorf("%w: expires: is too far away; omit it for a token that never expires", quota.ErrInvalid)
 	}
 	return nil
 }
@@ -155,7 +155,7 @@ func (s *Store) RevokeTokenAs(ctx context.Context, actor, name string) error {
 		}
 		t := tokens[i]
 		if t.IsAdmin() && !slices.ContainsFunc(slices.Delete(tokens, i, i+1), Token.IsAdmin) {
-			return nil, fmt.Errorf("%w: %q is the last token of role admin; make another one first", quota.ErrInvalid, name)
+			return nil, fmt.Errorf("%w: %q is the last admin token; create another one first", quota.ErrInvalid, name)
 		}
 		e, err := describe(AuditEntry{Actor: actor, Kind: AuditToken, Subject: name}, &tokenState{t.Role, t.Expires.UTC()}, nil)
 		if err != nil {

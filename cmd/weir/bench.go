@@ -63,7 +63,7 @@ func (c *cli) bench() *cobra.Command {
 	var conn connection
 	var stop string
 	var checks, keys float64
-	cmd := c.local("bench", "Load nodes as far as they go, and say what a given load needs", func(ctx context.Context) error {
+	cmd := c.local("bench", "Measure the peak throughput of nodes, and size a cluster for a given load", func(ctx context.Context) error {
 		if err := conn.open(); err != nil {
 			return err
 		}
@@ -93,14 +93,14 @@ func (c *cli) bench() *cobra.Command {
 		fmt.Fprintf(c.out, "\nAfter `%s`:\n\n", stop)
 		return b.table(ctx, peak)
 	})
-	cmd.Long = `Finds the most checks a second that nodes keep up with, measures their answers at
-25, 50, 100 and 300 % of it, and says what a given load needs. It takes half a minute, in
-which other users of these nodes wait longer.`
+	cmd.Long = `Finds the highest rate of checks that the nodes sustain, measures their latency at
+25, 50, 100 and 300 % of it, and sizes a cluster for a given load. A run takes about 30 s
+and overloads the nodes.`
 	cmd.Flags().StringSliceVar(&servers, "server", nil, "URLs of all nodes to load")
 	conn.register(cmd.Flags())
-	cmd.Flags().StringVar(&stop, "stop", "", "shell command that stops a shard of Redis, to measure once more without it")
-	cmd.Flags().Float64Var(&checks, "checks-per-second", 1e6, "the load to say the size for")
-	cmd.Flags().Float64Var(&keys, "keys", 10e6, "keys in use at once, to say the size for")
+	cmd.Flags().StringVar(&stop, "stop", "", "shell command that stops a Redis shard; the measurement is then repeated")
+	cmd.Flags().Float64Var(&checks, "checks-per-second", 1e6, "expected load, for the sizing")
+	cmd.Flags().Float64Var(&keys, "keys", 10e6, "expected number of active keys, for the sizing")
 	_ = cmd.MarkFlagRequired("server") // it exists
 	return cmd
 }
@@ -113,11 +113,11 @@ func counts(ctx context.Context, node chaos.Node) error {
 	}
 	for _, d := range a.GetDecisions() {
 		if d.GetPolicy() != "weir-bench" {
-			return fmt.Errorf("the benchmark would spend from the policy %s; add bench: \"\" to its match, which leaves the benchmark out", d.GetPolicy())
+			return fmt.Errorf("the benchmark would be charged to policy %s; add bench: \"\" to its match to exclude the benchmark", d.GetPolicy())
 		}
 	}
 	if len(a.GetDecisions()) == 0 {
-		return fmt.Errorf("the benchmark needs a policy to count by. Put it into force, and delete it afterwards:\n\n"+
+		return fmt.Errorf("the benchmark needs its own policy. Apply it, and delete it afterwards:\n\n"+
 			"  echo '%s' | weir policy apply -f -\n  weir policy apply --delete weir-bench", benchPolicy)
 	}
 	return nil
@@ -137,21 +137,21 @@ func (b *bench) measure(ctx context.Context, checks, keys float64) (int, error) 
 	if err != nil {
 		return 0, err
 	}
-	fmt.Fprintf(b.out, "These nodes keep up with %d checks a second.\n\n", peak)
+	fmt.Fprintf(b.out, "Peak throughput: %d checks/s.\n\n", peak)
 	if err := b.table(ctx, peak); err != nil {
 		return 0, err
 	}
 	b.plot()
 	if after.redis == 0 {
-		fmt.Fprintln(b.out, "\nNo sizes: the Redis of these nodes does not say how much processor time it takes.")
+		fmt.Fprintln(b.out, "\nNo sizing: Redis does not report its CPU time.")
 		return peak, nil
 	}
 	core, shard := (after.checks-before.checks)/(after.nodes-before.nodes), (after.calls-before.calls)/(after.redis-before.redis)
 	shards := math.Ceil(checks * spare / shard)
-	fmt.Fprintf(b.out, "\nFor %.0f checks a second on %.0f keys, and a third more to spare:\n\n| | | |\n|---|---|---|\n", checks, keys)
-	fmt.Fprintf(b.out, "| nodes with %d cores | %.0f | a core does %.0f checks a second |\n", cores, math.Ceil(checks*spare/core/cores), core)
-	fmt.Fprintf(b.out, "| shards of Redis, each with a replica | %.0f | a shard does %.0f |\n", shards, shard)
-	fmt.Fprintf(b.out, "| memory of a shard | %.0f MB | a key takes %d bytes |\n", math.Ceil(keys*bytesPerBucket/shards/1e6), bytesPerBucket)
+	fmt.Fprintf(b.out, "\nSizing for %.0f checks/s on %.0f keys, with a third more throughput as headroom:\n\n| resource | needed | basis |\n|---|---|---|\n", checks, keys)
+	fmt.Fprintf(b.out, "| nodes with %d cores | %.0f | %.0f checks/s per core |\n", cores, math.Ceil(checks*spare/core/cores), core)
+	fmt.Fprintf(b.out, "| Redis shards, each with a replica | %.0f | %.0f calls/s per shard |\n", shards, shard)
+	fmt.Fprintf(b.out, "| memory per shard | %.0f MB | %d bytes per key |\n", math.Ceil(keys*bytesPerBucket/shards/1e6), bytesPerBucket)
 	return peak, nil
 }
 
@@ -172,7 +172,7 @@ func (b *bench) peak(ctx context.Context) (int, error) {
 		case high == 0 && low < maxRate:
 			rate = 2 * low
 		case low == 0:
-			return 0, fmt.Errorf("the nodes do not keep up with %d checks a second: of %d, %d were refused, %d failed and %d were decided without Redis", rate, len(l.answers), l.refused, l.Failed, l.FailureMode)
+			return 0, fmt.Errorf("the nodes cannot sustain %d checks/s: of %d, %d were refused, %d failed and %d were decided without Redis", rate, len(l.answers), l.refused, l.Failed, l.FailureMode)
 		case high-low > high/8:
 			rate = (low + high) / 2
 		default:
@@ -201,7 +201,7 @@ func (b *bench) offer(ctx context.Context, nodes []chaos.Node, rate, clients int
 
 // table measures at parts of the peak, and with clients who share one key.
 func (b *bench) table(ctx context.Context, peak int) error {
-	fmt.Fprintln(b.out, "| load | checks a second | decided | p50 | p95 | p99 | without Redis | refused at once | failed |\n|---|---|---|---|---|---|---|---|---|")
+	fmt.Fprintln(b.out, "| load | offered/s | decided/s | p50 | p95 | p99 | failure mode | shed | failed |\n|---|---|---|---|---|---|---|---|---|")
 	for _, percent := range []int{25, 50, 100, 300} {
 		l, err := b.offer(ctx, b.nodes, peak*percent/100, max(1, peak*percent/1000))
 		if err != nil {

@@ -133,9 +133,9 @@ func (c *cli) ask(use, short, server string, args cobra.PositionalArgs, do func(
 		defer cancel()
 		return rpc.Plain(k.server, do(ctx, k, args))
 	}}
-	cmd.Flags().StringVar(&k.server, "server", server, "URL of the server to ask")
+	cmd.Flags().StringVar(&k.server, "server", server, "URL of the node or coordinator")
 	k.register(cmd.Flags())
-	cmd.Flags().StringVarP(&k.output, "output", "o", "text", "text, or json for programs")
+	cmd.Flags().StringVarP(&k.output, "output", "o", "text", "output format: text or json")
 	return cmd
 }
 

@@ -38,7 +38,7 @@ func (c *cli) migrate() *cobra.Command {
 			return err
 		}
 		if url == "" {
-			return exitError{misuse, errors.New("name the database with --postgres or WEIR_POSTGRES")}
+			return exitError{misuse, errors.New("set the database URL with --postgres or WEIR_POSTGRES")}
 		}
 		return migrations.Up(ctx, url)
 	})

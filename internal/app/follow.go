@@ -49,14 +49,14 @@ func (f *follower) start(ctx context.Context, group *errgroup.Group, reg prometh
 		return
 	}
 	f.heard = promauto.With(reg).NewGauge(prometheus.GaugeOpts{
-		Name: "weir_coordinator_heard_timestamp_seconds", Help: "When a coordinator last told this node that its policies and shares are the newest.",
+		Name: "weir_coordinator_heard_timestamp_seconds", Help: "Time at which a coordinator last confirmed this node's policies and shares.",
 	})
 	f.audit.dropped = promauto.With(reg).NewCounter(prometheus.CounterOpts{
 		Name: "weir_audit_dropped_total", Help: "Resets that will not reach the audit log.",
 	})
 	f.restore(before)
 	group.Go(func() error {
-		return f.follow(ctx, "no coordinator; the last policies stay in force", f.readPolicyStream)
+		return f.follow(ctx, "cannot reach a coordinator; keeping the current policies", f.readPolicyStream)
 	})
 	if f.tokens.follows {
 		group.Go(func() error {

@@ -42,7 +42,7 @@ func (f *follower) watchFile(ctx context.Context) error {
 			message = err.Error()
 		}
 		if message != last && message != "" {
-			slog.Error("the former policies stay in force", "error", strings.ReplaceAll(message, "\n", "; "))
+			slog.Error("cannot reload the policy file; keeping the current policies", "error", strings.ReplaceAll(message, "\n", "; "))
 		}
 		last = message
 	})

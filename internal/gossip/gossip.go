@@ -121,7 +121,7 @@ func (g *Gossip) unique() error {
 	if _, err := g.list.Ping(rival.Name, &net.UDPAddr{IP: rival.Addr, Port: int(rival.Port)}); err != nil {
 		return nil //nolint:nilerr // it does not live
 	}
-	return fmt.Errorf("%w: --name: %s is the name of the process at %s too; choose another", quota.ErrInvalid, rival.Name, rival.Address())
+	return fmt.Errorf("%w: --name: %s is already used by the process at %s; choose another", quota.ErrInvalid, rival.Name, rival.Address())
 }
 
 // Run keeps the cluster together until ctx ends, then leaves it.

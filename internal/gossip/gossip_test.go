@@ -41,7 +41,7 @@ func TestWhoMayJoin(t *testing.T) {
 	for _, seed := range []string{first.Addr(), second.Addr()} {
 		_, err = start("one", "secret", seed)
 		require.ErrorIs(t, err, quota.ErrInvalid)
-		assert.ErrorContains(t, err, "--name: one is the name of the process at "+first.Addr())
+		assert.ErrorContains(t, err, "--name: one is already used by the process at "+first.Addr())
 	}
 	for _, g := range []*gossip.Gossip{first, second} {
 		assert.Eventually(t, func() bool { return len(g.View().Nodes["a"]) == 2 }, 5*time.Second, 10*time.Millisecond)

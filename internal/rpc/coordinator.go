@@ -40,7 +40,7 @@ type Coordinator struct {
 // the steps between. A policy without a share is not divided yet: its shares are even.
 func (c *Coordinator) Follow(ctx context.Context, req *weirv1.FollowRequest, stream *connect.ServerStream[weirv1.FollowResponse]) error {
 	if req.GetRegion() == "" {
-		return fmt.Errorf("%w: region is missing: name the region of the node", quota.ErrInvalid)
+		return fmt.Errorf("%w: region is missing; send the node's region", quota.ErrInvalid)
 	}
 	var (
 		revision = int64(-1)
@@ -107,7 +107,7 @@ func onChange(ctx context.Context, store *policystore.Store, send func() error) 
 // Report keeps a node's demand.
 func (c *Coordinator) Report(ctx context.Context, req *weirv1.ReportRequest) (*weirv1.ReportResponse, error) {
 	if req.GetRegion() == "" || req.GetNode() == "" {
-		return nil, fmt.Errorf("%w: region or node is missing: a report names both", quota.ErrInvalid)
+		return nil, fmt.Errorf("%w: region or node is missing; send both", quota.ErrInvalid)
 	}
 	for policy, demand := range req.GetDemand() {
 		if !(demand >= 0 && demand <= 1e15) { // so written, it refuses NaN

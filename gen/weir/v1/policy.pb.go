@@ -28,7 +28,7 @@ type Revision struct {
 	Number int64 `protobuf:"varint,1,opt,name=number,proto3" json:"number,omitempty"`
 	// Author is the name of the token that made it.
 	Author string `protobuf:"bytes,2,opt,name=author,proto3" json:"author,omitempty"`
-	// Message says why.
+	// Message gives the reason for the change.
 	Message string `protobuf:"bytes,3,opt,name=message,proto3" json:"message,omitempty"`
 	// Time of the commit.
 	Time          *timestamppb.Timestamp `protobuf:"bytes,4,opt,name=time,proto3" json:"time,omitempty"`
@@ -103,11 +103,11 @@ type ApplyRequest struct {
 	Replace bool `protobuf:"varint,2,opt,name=replace,proto3" json:"replace,omitempty"`
 	// Delete names policies to remove.
 	Delete []string `protobuf:"bytes,3,rep,name=delete,proto3" json:"delete,omitempty"`
-	// Message says why.
+	// Message gives the reason for the change.
 	Message string `protobuf:"bytes,4,opt,name=message,proto3" json:"message,omitempty"`
 	// Expected revision, when present, must still be the newest, or the call fails as aborted.
 	ExpectedRevision *int64 `protobuf:"varint,5,opt,name=expected_revision,json=expectedRevision,proto3,oneof" json:"expected_revision,omitempty"`
-	// Dry run says what would change and changes nothing.
+	// Dry run reports the changes without applying them.
 	DryRun        bool `protobuf:"varint,6,opt,name=dry_run,json=dryRun,proto3" json:"dry_run,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -192,7 +192,7 @@ type ApplyResponse struct {
 	Revision *Revision `protobuf:"bytes,1,opt,name=revision,proto3" json:"revision,omitempty"`
 	// Changes, a line each: "api-free: capacity 20 -> 30".
 	Changes []string `protobuf:"bytes,2,rep,name=changes,proto3" json:"changes,omitempty"`
-	// Warnings about policies that are valid and may surprise.
+	// Warnings about policies that are valid but probably unintended.
 	Warnings      []string `protobuf:"bytes,3,rep,name=warnings,proto3" json:"warnings,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -254,9 +254,9 @@ type RollbackRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// Revision to return to.
 	Revision int64 `protobuf:"varint,1,opt,name=revision,proto3" json:"revision,omitempty"`
-	// Message says why.
+	// Message gives the reason for the change.
 	Message string `protobuf:"bytes,2,opt,name=message,proto3" json:"message,omitempty"`
-	// Dry run says what would change and changes nothing.
+	// Dry run reports the changes without applying them.
 	DryRun        bool `protobuf:"varint,3,opt,name=dry_run,json=dryRun,proto3" json:"dry_run,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -362,7 +362,7 @@ func (x *GetRequest) GetRevision() int64 {
 // GetResponse is a revision with its policies.
 type GetResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// Revision itself.
+	// Revision that was read.
 	Revision *Revision `protobuf:"bytes,1,opt,name=revision,proto3" json:"revision,omitempty"`
 	// Policies sorted by id.
 	Policies      []*structpb.Struct `protobuf:"bytes,2,rep,name=policies,proto3" json:"policies,omitempty"`
@@ -419,7 +419,7 @@ type HistoryRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// Before lists only revisions with a smaller number; 0 starts at the newest.
 	Before int64 `protobuf:"varint,1,opt,name=before,proto3" json:"before,omitempty"`
-	// Limit on how many; 0 means 20.
+	// Limit is the page size; 0 means 20.
 	Limit         int32 `protobuf:"varint,2,opt,name=limit,proto3" json:"limit,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -524,11 +524,11 @@ type Override struct {
 	Key []string `protobuf:"bytes,2,rep,name=key,proto3" json:"key,omitempty"`
 	// Numbers replace the policy's: the same fields, such as capacity and refillPerMinute.
 	Numbers *structpb.Struct `protobuf:"bytes,3,opt,name=numbers,proto3" json:"numbers,omitempty"`
-	// Expires, when present, ends it.
+	// Expires is when the override ends; absent means never.
 	Expires *timestamppb.Timestamp `protobuf:"bytes,4,opt,name=expires,proto3" json:"expires,omitempty"`
 	// Author is the name of the token that set it.
 	Author string `protobuf:"bytes,5,opt,name=author,proto3" json:"author,omitempty"`
-	// Message says why.
+	// Message gives the reason for the change.
 	Message       string `protobuf:"bytes,6,opt,name=message,proto3" json:"message,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -652,7 +652,7 @@ func (x *SetOverrideRequest) GetOverride() *Override {
 	return nil
 }
 
-// SetOverrideResponse confirms.
+// SetOverrideResponse is empty.
 type SetOverrideResponse struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	unknownFields protoimpl.UnknownFields
@@ -694,7 +694,7 @@ type ListOverridesRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// Policy id; empty lists those of all policies.
 	Policy string `protobuf:"bytes,1,opt,name=policy,proto3" json:"policy,omitempty"`
-	// After continues behind the last override of the page before.
+	// After is the last override of the previous page.
 	After *Override `protobuf:"bytes,2,opt,name=after,proto3" json:"after,omitempty"`
 	// Limit is the page size: 100 when 0, and at most 1000.
 	Limit int32 `protobuf:"varint,3,opt,name=limit,proto3" json:"limit,omitempty"`
@@ -826,16 +826,16 @@ func (x *ListOverridesResponse) GetMore() bool {
 	return false
 }
 
-// Token names a caller and what it may do.
+// Token is a named credential with a role.
 type Token struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// Name, which revisions carry as their author.
 	Name string `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
 	// Role is "caller", "viewer", "editor" or "admin".
 	Role string `protobuf:"bytes,2,opt,name=role,proto3" json:"role,omitempty"`
-	// Created at.
+	// Created is the time of creation.
 	Created *timestamppb.Timestamp `protobuf:"bytes,3,opt,name=created,proto3" json:"created,omitempty"`
-	// Expires, when present.
+	// Expires is when the token ends; absent means never.
 	Expires       *timestamppb.Timestamp `protobuf:"bytes,4,opt,name=expires,proto3" json:"expires,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -902,7 +902,7 @@ func (x *Token) GetExpires() *timestamppb.Timestamp {
 // CreateTokenRequest describes a token.
 type CreateTokenRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// Token to make.
+	// Token to create.
 	Token         *Token `protobuf:"bytes,1,opt,name=token,proto3" json:"token,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -1028,7 +1028,7 @@ func (*ListTokensRequest) Descriptor() ([]byte, []int) {
 	return file_weir_v1_policy_proto_rawDescGZIP(), []int{16}
 }
 
-// ListTokensResponse lists them.
+// ListTokensResponse lists the tokens, without secrets.
 type ListTokensResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// Tokens by name.
@@ -1120,7 +1120,7 @@ func (x *RevokeTokenRequest) GetName() string {
 	return ""
 }
 
-// RevokeTokenResponse confirms.
+// RevokeTokenResponse is empty.
 type RevokeTokenResponse struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	unknownFields protoimpl.UnknownFields
@@ -1157,7 +1157,7 @@ func (*RevokeTokenResponse) Descriptor() ([]byte, []int) {
 	return file_weir_v1_policy_proto_rawDescGZIP(), []int{19}
 }
 
-// StatusRequest asks for everything.
+// StatusRequest has no options.
 type StatusRequest struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	unknownFields protoimpl.UnknownFields
@@ -1275,7 +1275,7 @@ type NodeStatus struct {
 	Name string `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
 	// Region of the node.
 	Region string `protobuf:"bytes,2,opt,name=region,proto3" json:"region,omitempty"`
-	// Alive says that gossip sees it.
+	// Alive is true while the node is a gossip member.
 	Alive *bool `protobuf:"varint,3,opt,name=alive,proto3,oneof" json:"alive,omitempty"`
 	// Last report of demand.
 	LastReport *timestamppb.Timestamp `protobuf:"bytes,4,opt,name=last_report,json=lastReport,proto3" json:"last_report,omitempty"`
@@ -1377,7 +1377,7 @@ type PolicyStatus struct {
 	Shares map[string]float64 `protobuf:"bytes,2,rep,name=shares,proto3" json:"shares,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"fixed64,2,opt,name=value"`
 	// Demand by region in tokens per second.
 	Demand map[string]float64 `protobuf:"bytes,3,rep,name=demand,proto3" json:"demand,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"fixed64,2,opt,name=value"`
-	// Moved is when shares last changed hands.
+	// Moved is when shares last changed.
 	Moved         *timestamppb.Timestamp `protobuf:"bytes,4,opt,name=moved,proto3" json:"moved,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache

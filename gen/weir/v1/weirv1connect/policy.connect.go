@@ -65,15 +65,15 @@ const (
 
 // PolicyServiceClient is a client for the weir.v1.PolicyService service.
 type PolicyServiceClient interface {
-	// Apply makes the given policies the new revision.
+	// Apply creates, updates or deletes policies as one new revision.
 	Apply(context.Context, *v1.ApplyRequest) (*v1.ApplyResponse, error)
-	// Rollback makes a new revision equal to an earlier one.
+	// Rollback restores an earlier revision as a new one.
 	Rollback(context.Context, *v1.RollbackRequest) (*v1.ApplyResponse, error)
 	// Get returns the policies of a revision.
 	Get(context.Context, *v1.GetRequest) (*v1.GetResponse, error)
 	// History lists revisions, newest first.
 	History(context.Context, *v1.HistoryRequest) (*v1.HistoryResponse, error)
-	// SetOverride gives one key numbers of its own, or takes them away.
+	// SetOverride sets or removes the override of one key.
 	SetOverride(context.Context, *v1.SetOverrideRequest) (*v1.SetOverrideResponse, error)
 	// ListOverrides lists the overrides in force.
 	ListOverrides(context.Context, *v1.ListOverridesRequest) (*v1.ListOverridesResponse, error)
@@ -195,15 +195,15 @@ func (c *policyServiceClient) ListOverrides(ctx context.Context, req *v1.ListOve
 
 // PolicyServiceHandler is an implementation of the weir.v1.PolicyService service.
 type PolicyServiceHandler interface {
-	// Apply makes the given policies the new revision.
+	// Apply creates, updates or deletes policies as one new revision.
 	Apply(context.Context, *v1.ApplyRequest) (*v1.ApplyResponse, error)
-	// Rollback makes a new revision equal to an earlier one.
+	// Rollback restores an earlier revision as a new one.
 	Rollback(context.Context, *v1.RollbackRequest) (*v1.ApplyResponse, error)
 	// Get returns the policies of a revision.
 	Get(context.Context, *v1.GetRequest) (*v1.GetResponse, error)
 	// History lists revisions, newest first.
 	History(context.Context, *v1.HistoryRequest) (*v1.HistoryResponse, error)
-	// SetOverride gives one key numbers of its own, or takes them away.
+	// SetOverride sets or removes the override of one key.
 	SetOverride(context.Context, *v1.SetOverrideRequest) (*v1.SetOverrideResponse, error)
 	// ListOverrides lists the overrides in force.
 	ListOverrides(context.Context, *v1.ListOverridesRequest) (*v1.ListOverridesResponse, error)
@@ -301,11 +301,11 @@ func (UnimplementedPolicyServiceHandler) ListOverrides(context.Context, *v1.List
 
 // TokenServiceClient is a client for the weir.v1.TokenService service.
 type TokenServiceClient interface {
-	// CreateToken makes a token; its secret is in the answer and nowhere else.
+	// CreateToken creates a token. Its secret is returned once and is not stored.
 	CreateToken(context.Context, *v1.CreateTokenRequest) (*v1.CreateTokenResponse, error)
 	// ListTokens lists all tokens.
 	ListTokens(context.Context, *v1.ListTokensRequest) (*v1.ListTokensResponse, error)
-	// RevokeToken ends a token.
+	// RevokeToken invalidates a token.
 	RevokeToken(context.Context, *v1.RevokeTokenRequest) (*v1.RevokeTokenResponse, error)
 }
 
@@ -377,11 +377,11 @@ func (c *tokenServiceClient) RevokeToken(ctx context.Context, req *v1.RevokeToke
 
 // TokenServiceHandler is an implementation of the weir.v1.TokenService service.
 type TokenServiceHandler interface {
-	// CreateToken makes a token; its secret is in the answer and nowhere else.
+	// CreateToken creates a token. Its secret is returned once and is not stored.
 	CreateToken(context.Context, *v1.CreateTokenRequest) (*v1.CreateTokenResponse, error)
 	// ListTokens lists all tokens.
 	ListTokens(context.Context, *v1.ListTokensRequest) (*v1.ListTokensResponse, error)
-	// RevokeToken ends a token.
+	// RevokeToken invalidates a token.
 	RevokeToken(context.Context, *v1.RevokeTokenRequest) (*v1.RevokeTokenResponse, error)
 }
 
