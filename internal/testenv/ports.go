@@ -6,18 +6,22 @@ import (
 	"sync"
 	"sync/atomic"
 	"testing"
+	"time"
 )
 
-// Test processes share the ports from 10000 to 29999, which no system gives to a
-// connection by itself. Each has a thousand of them, and holds the first while it lives.
+// Test processes share the ports from 10000 to 31999, which lie below the ephemeral range.
+// A process reserves a block of 2,000 by listening on its first port, and waits if all are
+// taken. It hands out only the lower half, because weir dev serves gRPC 1,000 ports higher.
 var (
 	block = sync.OnceValues(func() (first net.Listener, err error) {
-		for port := 10_000; port < 30_000; port += 1000 {
-			if first, err = listen(port); err == nil {
-				break
+		for start := time.Now(); time.Since(start) < 5*time.Minute; time.Sleep(100 * time.Millisecond) {
+			for port := 10_000; port < 32_000; port += 2000 {
+				if first, err = listen(port); err == nil {
+					return first, nil
+				}
 			}
 		}
-		return first, err
+		return nil, err
 	})
 	handedOut atomic.Int64
 )
