@@ -22,6 +22,7 @@ var features = []struct {
 		r, ok := parseRoutePattern(pattern, false)
 		return attribute == routeAttribute && ok && (r.method == "" || strings.Contains(pattern, "{") || NormalizeRoute(pattern) != pattern)
 	})},
+	{"secret", func(p *Policy) bool { return len(p.Secret) > 0 }},
 	{"unit", func(p *Policy) bool { return p.Unit != "" }},
 }
 

@@ -130,6 +130,7 @@ func TestFeatures(t *testing.T) {
 		`match: {plan: [a, "*b"]}`:           "innerWildcard matchList",
 		`except: {ip: 10.0.0.0/8}`:           "cidr except",
 		`key: route, ignoreRouteCase: true`:  "ignoreRouteCase",
+		`secret: [k]`:                        "secret",
 		`borrowWait: 1s, onMissingKey: skip`: "longBorrowWait onMissingKey",
 		`algorithm: quota, unit: tokens`:     "quota unit",
 	} {

@@ -56,7 +56,6 @@ var (
 		"meter":      {Quota},
 		"notifyAt":   {Quota},
 		"soft":       {Quota},
-		"secret":     {Quota},
 	}
 )
 
@@ -144,6 +143,11 @@ func (c *checks) selection(p *Policy) {
 	for i, a := range p.Key {
 		c.want(!unprintable(a), fmt.Sprintf("key[%d]", i), "is an empty or unprintable attribute name", "write for example apiKey")
 	}
+	key := slices.Sorted(slices.Values(p.Key))
+	for i, a := range p.Secret {
+		_, inKey := slices.BinarySearch(key, a)
+		c.want(inKey, fmt.Sprintf("secret[%d]", i), "is not in the key", "list only key attributes: no others are stored")
+	}
 	c.want(p.OnMissingKey == "" || len(p.Key) > 0, "onMissingKey", "has no effect without a key", "add a key, or remove the field")
 }
 
@@ -168,11 +172,6 @@ func (c *checks) quota(p *Policy) {
 		c.want(percent >= 1 && (percent <= 100 || p.Soft && percent <= 1000), path, "must be a percentage from 1 to 100, or to 1000 in a soft quota", "write for example [80, 100]")
 		c.want(!seen[percent], path, "appears twice", "remove one of the two")
 		seen[percent] = true
-	}
-	key := slices.Sorted(slices.Values(p.Key))
-	for i, a := range p.Secret {
-		_, inKey := slices.BinarySearch(key, a)
-		c.want(inKey, fmt.Sprintf("secret[%d]", i), "is not in the key", "list only key attributes: no others are stored")
 	}
 }
 
