@@ -84,9 +84,10 @@ func (l *Limiter) answer(k *check, result outcome) Answer {
 	}
 	if !a.Allowed {
 		l.deny(a)
+		l.Metrics.denied.Add(1)
 	}
 	if t := l.top.Load(); t != nil {
-		t.see(a.Verdicts)
+		t.see(&a, k.Attributes)
 	}
 	l.Metrics.decided(a.Verdicts, time.Since(k.at))
 	return a

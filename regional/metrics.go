@@ -22,6 +22,8 @@ type Metrics struct {
 	questions, dropped           *prometheus.CounterVec
 	flooded, refused             prometheus.Counter
 	unknownOutcomes, unconfirmed prometheus.Counter
+
+	denied atomic.Int64 // checks, for Activity
 }
 
 // The values of labels. Sources go from the fastest to the slowest.
