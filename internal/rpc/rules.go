@@ -49,6 +49,7 @@ var rules = withClusterServices(map[string]rule{
 	weirv1connect.PolicyServiceListOverridesProcedure:   viewers,
 	weirv1connect.StatusServiceStatusProcedure:          viewers,
 	weirv1connect.AuditServiceListAuditEntriesProcedure: viewers,
+	weirv1connect.HotSpotServiceListHotSpotsProcedure:   viewers,
 	weirv1connect.PolicyServiceApplyProcedure:           editors,
 	weirv1connect.PolicyServiceRollbackProcedure:        editors,
 	weirv1connect.PolicyServiceSetOverrideProcedure:     editors,
@@ -72,11 +73,11 @@ var rules = withClusterServices(map[string]rule{
 	healthv1.Health_List_FullMethodName:  everyone,
 	healthv1.Health_Watch_FullMethodName: everyone,
 
-	"/":        everyone, // the page of weir dev
+	"/":        everyone, // redirects to the console
 	"/livez":   everyone,
 	"/readyz":  everyone,
 	"/metrics": everyone,
-}, weirv1.File_weir_v1_node_proto, weirv1.File_weir_v1_access_proto)
+}, weirv1.File_weir_v1_node_proto, weirv1.File_weir_v1_access_proto, weirv1.File_weir_v1_monitor_proto)
 
 // withClusterServices reserves every procedure of the files for members of the cluster.
 func withClusterServices(rules map[string]rule, files ...protoreflect.FileDescriptor) map[string]rule {
@@ -91,6 +92,9 @@ func withClusterServices(rules map[string]rule, files ...protoreflect.FileDescri
 func ruleFor(path string) (rule, bool) {
 	if isForwardAuth(path) {
 		return callers, true
+	}
+	if isConsole(path) {
+		return everyone, true
 	}
 	r, ok := rules[path]
 	return r, ok
