@@ -15,6 +15,7 @@ import (
 	"github.com/weirhq/weir/coordinator"
 	sharespg "github.com/weirhq/weir/coordinator/postgres"
 	"github.com/weirhq/weir/gen/weir/v1/weirv1connect"
+	"github.com/weirhq/weir/internal/console"
 	"github.com/weirhq/weir/internal/rpc"
 	"github.com/weirhq/weir/policystore"
 	"github.com/weirhq/weir/policystore/memory"
@@ -33,7 +34,8 @@ type CoordinatorConfig struct {
 	ReportInterval time.Duration
 
 	// weir dev keeps everything in memory and asks nobody for a token.
-	dev *policystore.Store
+	dev        *policystore.Store
+	playground console.Playground
 }
 
 // Register adds the flags.
@@ -97,15 +99,20 @@ func (c *CoordinatorConfig) Run(ctx context.Context) error {
 	transport := p.transport()
 	defer transport.CloseIdleConnections()
 	ledger.Store, ledger.Policies, ledger.Regions, ledger.Registerer = entries, policies, rpc.NewPeersOver("", g.View, transport), reg
-	serveUsage(ctx, group, mux, usage.New(ledger))
+	accounts := usage.New(ledger)
+	serveUsage(ctx, group, mux, accounts)
 	handleOps(mux, reg, func() error { return nil })
-	if c.dev != nil {
-		mux.HandleFunc("GET /{$}", func(w http.ResponseWriter, _ *http.Request) { _, _ = w.Write(devPage) })
+	observed := &observedShares{Store: shares}
+	if err := serveConsole(ctx, group, mux, console.Config{
+		Guard: &guard, Policies: rpc.Policies{Store: policies, Members: members}, Usage: rpc.Usage{Ledger: accounts},
+		Fleet: rpc.Fleet{View: g.View, Client: &http.Client{Transport: transport}}, Shares: observed.last, Playground: c.playground,
+	}); err != nil {
+		return err
 	}
 	group.Go(func() error { return rpc.Serve(ctx, p.listener(l), rpc.CoordinatorBounds.Handler(guard.Handler(mux))) })
 	group.Go(func() error { return p.reload(ctx, g, reg) })
 	group.Go(func() error { return g.Run(ctx) })
-	group.Go(func() error { _ = coordinator.New(shares, policies, living, c.ReportInterval).Run(ctx); return nil })
+	group.Go(func() error { _ = coordinator.New(observed, policies, living, c.ReportInterval).Run(ctx); return nil })
 	slog.Info("coordinator is up", "name", c.Name, "address", l.Addr())
 	return group.Wait()
 }

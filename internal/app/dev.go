@@ -3,13 +3,10 @@ package app
 import (
 	"cmp"
 	"context"
-	_ "embed" // for the page and the policies
+	_ "embed" // for the policies
 	"fmt"
 	"io"
 	"log/slog"
-	"math"
-	"math/bits"
-	"math/rand/v2"
 	"net"
 	"net/http"
 	"strconv"
@@ -19,18 +16,14 @@ import (
 	"github.com/spf13/pflag"
 	"golang.org/x/sync/errgroup"
 
-	weirv1 "github.com/weirhq/weir/gen/weir/v1"
 	"github.com/weirhq/weir/gen/weir/v1/weirv1connect"
+	"github.com/weirhq/weir/internal/console"
 	"github.com/weirhq/weir/policystore"
 	"github.com/weirhq/weir/quota"
 )
 
-var (
-	//go:embed dev.yaml
-	devPolicies []byte
-	//go:embed dev.html
-	devPage []byte
-)
+//go:embed dev.yaml
+var devPolicies []byte
 
 // devRegions are what weir dev runs, on the ports after the coordinator's.
 var devRegions = []string{"us-east", "eu-west", "ap-south"}
@@ -39,7 +32,7 @@ var devRegions = []string{"us-east", "eu-west", "ap-south"}
 const devInterval = 5 * time.Second
 
 // devStoreDeadline allows for the in-process Redis, which is slower than a real one.
-const devStoreDeadline = 50 * time.Millisecond
+const devStoreDeadline = 250 * time.Millisecond
 
 // DevConfig is everything in one process: a coordinator and three regions, each
 // on a Redis of its own in memory. It is what production runs, on loopback.
@@ -76,8 +69,12 @@ func (c *DevConfig) Run(ctx context.Context) error {
 	group, ctx := errgroup.WithContext(ctx)
 	address := func(i int) string { return net.JoinHostPort("127.0.0.1", strconv.Itoa(c.Port+i)) }
 	gossip := func(i int) string { return address(i + 4) }
-	coordinator := CoordinatorConfig{cluster: cluster{Name: "coordinator", Listen: address(0), Gossip: gossip(0)}, usageConfig: c.usageConfig, ReportInterval: devInterval, dev: store}
-	group.Go(func() error { return coordinator.Run(ctx) })
+	client := &http.Client{Transport: &http.Transport{MaxIdleConnsPerHost: burstClients}}
+	defer client.CloseIdleConnections()
+	sim := &playground{startNode: nodeStarter(ctx, group), state: console.PlaygroundState{Routes: devRoutes, Route: routeOff, Policy: devPolicy}}
+	if c.Traffic {
+		sim.state.Route = routeRotate
+	}
 	for i, region := range devRegions {
 		redis := miniredis.NewMiniRedis()
 		redis.ClockTTL(true)
@@ -91,48 +88,25 @@ func (c *DevConfig) Run(ctx context.Context) error {
 			GRPC: address(i + 1001), ReportInterval: devInterval,
 			redisConfig: redisConfig{Redis: []string{redis.Addr()}, StoreDeadline: cmp.Or(c.StoreDeadline, devStoreDeadline)},
 		}
-		group.Go(func() error { return node.Run(ctx) })
+		sim.regions = append(sim.regions, &devRegion{config: node, redis: redis, client: weirv1connect.NewLimiterServiceClient(client, "http://"+node.Listen)})
+		sim.state.Regions = append(sim.state.Regions, console.PlaygroundRegion{Name: region, Redis: true})
 	}
-	fmt.Fprintf(c.Out, "Weir is up: three regions share each limit.\n\n  shares and demand   http://%s\n", address(0))
+	coordinator := CoordinatorConfig{
+		cluster:     cluster{Name: "coordinator", Listen: address(0), Gossip: gossip(0)},
+		usageConfig: c.usageConfig, ReportInterval: devInterval, dev: store, playground: sim,
+	}
+	group.Go(func() error { return coordinator.Run(ctx) })
+	for _, region := range devRegions {
+		group.Go(func() error { return sim.SetNode(region, true) })
+	}
+	group.Go(func() error { return sim.play(ctx) })
+	fmt.Fprintf(c.Out, "Weir is up: three regions share each limit.\n\n  console             http://%s/console/\n", address(0))
 	for i, region := range devRegions {
 		fmt.Fprintf(c.Out, "  %-19s http://%s\n", region, address(i+1))
 	}
 	fmt.Fprintf(c.Out, "\nTry, in any region:\n\n  curl -s %s/weir.v1.LimiterService/Check -H 'Content-Type: application/json' -d '{\"attributes\":{\"plan\":\"free\",\"apiKey\":\"ak_1\"}}'\n\n", address(1))
 	if c.Traffic {
-		group.Go(func() error { return c.play(ctx, address) })
-		group.Go(func() error { return playQuota(ctx, address) })
 		fmt.Fprintf(c.Out, "Watch customers use up a monthly quota:\n\n  weir usage top --server http://%s\n\n", address(0))
 	}
 	return group.Wait()
-}
-
-// play sends requests whose mix of regions turns around the world every two minutes.
-func (c *DevConfig) play(ctx context.Context, address func(int) string) error {
-	var clients []weirv1connect.LimiterServiceClient
-	for i := range devRegions {
-		clients = append(clients, weirv1connect.NewLimiterServiceClient(http.DefaultClient, "http://"+address(i+1)))
-	}
-	start := time.Now()
-	return every(ctx, 10*time.Millisecond, func() {
-		noon := time.Since(start).Minutes() / 2 * float64(len(clients))
-		at := int(math.Round(noon+rand.NormFloat64()/2)) % len(clients)
-		call, cancel := context.WithTimeout(ctx, time.Second)
-		defer cancel()
-		_, _ = clients[(at+len(clients))%len(clients)].Check(call, &weirv1.CheckRequest{
-			Attributes: map[string]string{"plan": "pro", "tenant": "tenant-" + strconv.Itoa(rand.IntN(20))},
-		}) // what is denied or fails shows on the page
-	})
-}
-
-// playQuota sends ten checks a second to random regions. Each customer sends half as
-// many as the one before, so the first runs out in under two minutes.
-func playQuota(ctx context.Context, address func(int) string) error {
-	customers := []string{"hooli", "initech", "umbrella", "soylent", "tyrell", "wonka"}
-	return every(ctx, 100*time.Millisecond, func() {
-		customer := customers[bits.TrailingZeros32(rand.Uint32())%len(customers)]
-		node := weirv1connect.NewLimiterServiceClient(http.DefaultClient, "http://"+address(1+rand.IntN(len(devRegions))))
-		call, cancel := context.WithTimeout(ctx, time.Second)
-		defer cancel()
-		_, _ = node.Check(call, &weirv1.CheckRequest{Attributes: map[string]string{"plan": "trial", "tenant": customer}})
-	})
 }

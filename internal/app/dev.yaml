@@ -12,6 +12,13 @@ policies:
     capacity: 50
     refillPerSecond: 5
     onStoreFailure: local
+  - id: search
+    match: { route: "GET /search" }
+    key: [tenant]
+    capacity: 10
+    refillPerSecond: 2
+    onStoreFailure: local
+    shadow: true             # reports what it would deny
   - id: trial-monthly
     match: { plan: trial }
     key: [tenant]

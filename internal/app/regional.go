@@ -151,6 +151,7 @@ func (c *RegionalConfig) run(ctx context.Context, f *follower, r nodeResources) 
 	node := rpc.Node{Limiter: rpc.Limiter{Limiter: limiter}, Name: c.Name, Record: f.record}
 	mux := c.serve(node)
 	servePeers(mux, limiter)
+	mux.Handle(f.monitorRoute(node, p, store))
 	mux.Handle(c.doctorRoute(c.newDoctor(p, g, l.Addr(), native.Addr()), store, limiter))
 	handleOps(mux, all, f.ready)
 	traces := export.Start(ctx, c.Region, c.Name)

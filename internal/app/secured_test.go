@@ -100,7 +100,7 @@ func (s *secured) apply(t *testing.T, fields string) error {
 	return err
 }
 
-func (s *secured) startNode(t *testing.T, region string) *securedNode {
+func (s *secured) startNode(t *testing.T, region string, flags ...string) *securedNode {
 	t.Helper()
 	listen := testenv.Address(t)
 	n := &securedNode{url: "https://" + listen, grpc: testenv.Address(t), snapshot: filepath.Join(t.TempDir(), "snapshot")}
@@ -108,6 +108,7 @@ func (s *secured) startNode(t *testing.T, region string) *securedNode {
 		"--name=n", "--region=" + region, "--listen=" + listen, "--grpc=" + n.grpc, "--gossip=" + testenv.Address(t), "--join=" + s.seed,
 		"--coordinator=" + s.coordinator, "--redis=" + miniredis.RunT(t).Addr(), "--store-deadline=5s", "--snapshot=" + n.snapshot,
 	})
+	n.flags = append(n.flags, flags...)
 	n.stop = start(t, &app.RegionalConfig{}, n.flags...)
 	s.awaitPage(t, n.url+"/readyz", "")
 	return n

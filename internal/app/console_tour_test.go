@@ -1,0 +1,125 @@
+package app_test
+
+import (
+	"fmt"
+	"io"
+	"net/http"
+	"os"
+	"path/filepath"
+	"testing"
+	"time"
+
+	"github.com/chromedp/cdproto/emulation"
+	"github.com/chromedp/chromedp"
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
+	weirv1 "github.com/weirhq/weir/gen/weir/v1"
+	"github.com/weirhq/weir/gen/weir/v1/weirv1connect"
+	"github.com/weirhq/weir/headers"
+	"github.com/weirhq/weir/internal/app"
+	"github.com/weirhq/weir/internal/testenv"
+)
+
+// A newcomer's way through weir dev. make screenshot runs it to take its pictures.
+func TestConsoleTour(t *testing.T) {
+	t.Parallel()
+	port := testenv.Port(t)
+	start(t, &app.DevConfig{Out: io.Discard}, fmt.Sprintf("--port=%d", port), "--traffic", "--store-deadline=2s")
+	eventually(t, port+1, map[string]string{}, allowed)
+	b := openBrowser(t, "http://"+address(port), http.DefaultTransport)
+	awaitDenial := func(selector, text string, attributes map[string]string) {
+		node := weirv1connect.NewLimiterServiceClient(http.DefaultClient, "http://"+address(port+1))
+		await(t, func(c *assert.CollectT) {
+			_, err := node.Check(t.Context(), &weirv1.CheckRequest{Attributes: attributes, Cost: new(int64(100))})
+			assert.NoError(c, err)
+			assert.Contains(c, b.text(selector), text)
+		})
+	}
+	b.open("..")
+	b.await("#stats", "3 of 3 up")
+	b.await("#traffic svg title", "admitted")
+	if file := os.Getenv("WEIR_SCREENSHOT"); file != "" {
+		b.open("?range=2m")
+		time.Sleep(100 * time.Second) // fills the chart
+		b.click("[value=burst]")
+		time.Sleep(30 * time.Second)
+		b.await("#stats", "3 of 3 live nodes healthy")
+		b.photograph(file, 1280, "light", 1.5)
+	}
+	b.click(`[value="route eu-west"]`)
+	b.await("[aria-pressed=true]", "eu-west")
+	b.click("[value=burst]")
+	b.await("#burst", "of 300 admitted")
+	b.inspect("overview")
+	b.click(`[value="route off"]`)
+	b.await("[aria-pressed=true]", "off")
+
+	b.open("hot-spots")
+	awaitDenial("#denied", "sha256:", map[string]string{"plan": "free", "apiKey": headers.HashAPIKey("sk_demo")})
+	b.inspect("hot-spots")
+	b.follow("#denied a[href*=sealed]")
+	b.await("[data-policy=api-free]", "of 20 left")
+	b.open("customer")
+	b.inspect("customer-empty")
+	b.fill("[name='a.tenant']", "stark")
+	b.follow("#lookup button")
+	b.follow("#related a[href*=api-pro]")
+	b.await("[data-policy=api-pro] dl", "ap-south")
+	b.click("[data-form=override] summary")
+	b.inspect("customer")
+
+	b.open("policies")
+	assert.Contains(t, b.text("#policies"), "Allows a burst of 20 requests, then 100 per minute, for each apiKey.")
+	search := map[string]string{"route": "GET /search", "tenant": "globex"}
+	awaitDenial("#policies", "Would have denied", search)
+	b.inspect("policies")
+	b.open("policy?id=search")
+	awaitDenial("#activity", "globex", search)
+	b.inspect("policy")
+	b.follow("#delete")
+	assert.Contains(t, b.text("del"), "id: search")
+	b.open("policies/edit")
+	b.follow("#review")
+	assert.Contains(t, b.text("ins"), "id: my-policy")
+	b.navigate(http.StatusNotFound, chromedp.Navigate(b.server+"/console/policy?id=unknown"))
+	b.inspect("not-found")
+
+	b.open("")
+	b.click(`[value="stop-redis us-east"]`)
+	b.click(`[value="stop-node ap-south"]`)
+	b.await("#banner", "Redis is unreachable from us-east/n1")
+	b.await("#banner", "Region ap-south is down")
+	assert.Contains(t, b.text("#banner"), "Limiting is degraded")
+	b.inspect("overview-degraded")
+	b.open("customer?a.plan=pro&a.tenant=stark")
+	b.await("[data-policy=api-pro] dl", "us-east\nno answer")
+	b.open("")
+	b.click(`[value="start-redis us-east"]`)
+	b.click(`[value="start-node ap-south"]`)
+	b.await("#stats", "3 of 3 live nodes healthy")
+}
+
+// inspect checks that a page fits a phone and labels its fields, and saves pictures of it on request.
+func (b *browser) inspect(name string) {
+	b.t.Helper()
+	inTab(b, chromedp.EmulateViewport(400, 800))
+	assert.LessOrEqual(b.t, inTab(b, chromedp.Evaluate[int](`document.documentElement.scrollWidth`)), 400, name)
+	assert.Zero(b.t, b.count(":is(input, select, textarea):not([type=hidden], [aria-label], [aria-labelledby], label *)"), name)
+	if dir := os.Getenv("WEIR_SCREENSHOT_PAGES"); dir != "" {
+		require.NoError(b.t, os.MkdirAll(dir, 0o755))
+		b.photograph(filepath.Join(dir, name+"-narrow.png"), 400, "light", 1)
+		b.photograph(filepath.Join(dir, name+"-dark.png"), 1280, "dark", 1)
+		b.photograph(filepath.Join(dir, name+"-light.png"), 1280, "light", 1)
+	}
+}
+
+func (b *browser) photograph(file string, width int64, scheme string, scale float64) {
+	b.t.Helper()
+	inTab(b, chromedp.EmulateViewport(width, 640, chromedp.EmulateScale(scale)))
+	_, err := chromedp.Call(b.tab, emulation.SetEmulatedMedia, emulation.SetEmulatedMediaParams{
+		Features: []*emulation.MediaFeature{{Name: "prefers-color-scheme", Value: scheme}},
+	})
+	require.NoError(b.t, err)
+	require.NoError(b.t, os.WriteFile(file, inTab(b, chromedp.FullScreenshot(100)), 0o644))
+}

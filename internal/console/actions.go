@@ -1,0 +1,243 @@
+package console
+
+import (
+	"cmp"
+	"context"
+	"crypto/rand"
+	"errors"
+	"fmt"
+	"maps"
+	"math"
+	"net/http"
+	"net/url"
+	"slices"
+	"strconv"
+	"time"
+
+	"google.golang.org/protobuf/types/known/structpb"
+	"google.golang.org/protobuf/types/known/timestamppb"
+
+	weirv1 "github.com/weirhq/weir/gen/weir/v1"
+	"github.com/weirhq/weir/internal/rpc"
+	"github.com/weirhq/weir/quota"
+)
+
+// target is the limit that an action changes.
+type target struct {
+	policy *quota.Policy
+	key    []string
+}
+
+func (t target) attributes() map[string]string { return keyAttributes(t.policy, t.key) }
+
+// act runs an action of the customer page. After an error, the page shows the form as it was submitted.
+func (c *Console) act(name string, action func(context.Context, *request, target) error) handler {
+	return func(ctx context.Context, w http.ResponseWriter, r *request) error {
+		ref := referenceIn(r.URL.Query())
+		attributes, err := c.attributesOf(ref)
+		if err != nil {
+			return err
+		}
+		p, err := c.database.catalogue(ctx).find(r.PostForm.Get("target"))
+		if err != nil {
+			return err
+		}
+		if attribute := lacks(p, attributes); attribute != "" {
+			return invalid("%s: is missing, and policy %s counts by it; add it to the look-up", attribute, p.ID)
+		}
+		problem := action(ctx, r, target{p, keyValues(p, attributes)})
+		if problem == nil {
+			redirect(w, ref.Link("customer", "done", name))
+			return nil
+		}
+		v, err := c.customerView(ctx, ref)
+		if err != nil {
+			return err
+		}
+		for _, k := range v.Cards {
+			if k.Policy.ID == p.ID {
+				k.keepInputs(name, r.PostForm)
+			}
+		}
+		c.renderCustomer(w, r, v, problem)
+		return nil
+	}
+}
+
+func defaultInputs(k *card) url.Values {
+	rate, per := refill(&k.Policy.Numbers)
+	inputs := url.Values{
+		"refill": {decimal(rate)}, "per": {per}, "window": {duration(time.Duration(k.Policy.Window))},
+		"expires": {"1d"}, "fill": {"on"},
+		"grant": {"console-" + rand.Text()}, // a form that is sent twice grants once
+	}
+	if size := cmp.Or(k.Policy.Capacity, k.Policy.Limit); size != nil {
+		inputs.Set("limit", strconv.FormatInt(*size, 10))
+	}
+	if k.Policy.Unlimited {
+		inputs.Set("unlimited", "on")
+	}
+	if k.Override != nil {
+		inputs.Set("expires", "unchanged")
+	}
+	return inputs
+}
+
+func (k *card) keepInputs(action string, form url.Values) {
+	if k.Open = action; action == "override" { // browsers omit unchecked boxes
+		k.Inputs.Del("fill")
+		k.Inputs.Del("unlimited")
+	}
+	maps.Copy(k.Inputs, form)
+}
+
+// Expiries lists the choices for the end of an override.
+func (k *card) Expiries() []choice {
+	choices := []choice{{"In 1 hour", "1h"}, {"In 1 day", "1d"}, {"In 1 week", "1w"}, {"In 30 days", "30d"}, {"Never", "never"}}
+	if k.Override != nil {
+		choices = append(choices, choice{"Unchanged", "unchanged"})
+	}
+	return choices
+}
+
+func (*card) RefillUnits() []string { return []string{"second", "minute", "hour", "day"} }
+
+// submittedNumbers reads an override's numbers. Those that the form has no field for are kept.
+func submittedNumbers(r *request, p *quota.Policy, existing *quota.Override) (n quota.Numbers, err error) {
+	if p.Algorithm == quota.Quota && existing != nil && existing.Numbers != nil {
+		n.TimeZone, n.ResetDay = existing.Numbers.TimeZone, existing.Numbers.ResetDay
+	}
+	if n.Unlimited = r.PostForm.Has("unlimited"); n.Unlimited {
+		return n, nil
+	}
+	size, err := r.number("limit")
+	if err != nil {
+		return n, err
+	}
+	switch p.Algorithm {
+	case quota.Quota:
+		n.Limit = &size
+	case quota.Concurrency:
+		n.Limit, n.Lease = &size, cmp.Or(overridden(p, existing).Lease, p.Lease)
+	case quota.SlidingLog:
+		if n.Limit = &size; n.Window.UnmarshalText([]byte(r.PostForm.Get("window"))) != nil {
+			return n, invalid("window: must be a duration, for example 60s or 15m")
+		}
+	default:
+		field := refills(&n)[r.PostForm.Get("per")]
+		rate, err := strconv.ParseFloat(r.PostForm.Get("refill"), 64)
+		if field == nil || err != nil || math.IsNaN(rate) || math.IsInf(rate, 0) {
+			return n, invalid("refill: must be a number per second, minute, hour or day")
+		}
+		n.Capacity, *field = &size, rate
+	}
+	return n, nil
+}
+
+// submittedExpiry returns nil for an override that stays.
+func submittedExpiry(text string, existing *quota.Override) (*timestamppb.Timestamp, error) {
+	unchanged := text == "unchanged" && existing != nil
+	switch {
+	case text == "never", unchanged && existing.Expires.IsZero():
+		return nil, nil
+	case unchanged:
+		return timestamppb.New(existing.Expires), nil
+	}
+	d, err := quota.ParseDuration(text)
+	if err != nil {
+		return nil, invalid("expires: choose when the override ends")
+	}
+	return timestamppb.New(time.Now().Add(d)), nil
+}
+
+func (c *Console) override(ctx context.Context, r *request, t target) error {
+	fill := r.PostForm.Has("fill")
+	if fill && t.policy.Algorithm == quota.Quota {
+		return invalid("fill: a higher quota applies at once; use Reset to waive the usage")
+	}
+	existing, err := c.findOverride(ctx, t.policy, t.key)
+	if err != nil {
+		return err
+	}
+	numbers, err := submittedNumbers(r, t.policy, existing)
+	if err != nil {
+		return err
+	}
+	inForce, err := t.policy.With(numbers)
+	if err != nil {
+		return err
+	}
+	o := &weirv1.Override{Policy: t.policy.ID, Key: t.key, Message: r.PostForm.Get("message")}
+	if o.Expires, err = submittedExpiry(r.PostForm.Get("expires"), existing); err != nil {
+		return err
+	}
+	if o.Numbers, err = rpc.JSON[*structpb.Struct](numbers); err != nil {
+		return err
+	}
+	if err := c.setOverride(ctx, o); err != nil {
+		return err
+	}
+	// The fill comes last, since a node with the old numbers would clamp the bucket again.
+	unconfirmed := c.awaitNumbers(ctx, t, inForce.Numbers)
+	if fill && !numbers.Unlimited {
+		if err := c.reset(ctx, r, t); err != nil {
+			return fmt.Errorf("%w: the override is saved, but the limit was not filled: %s", quota.ErrUnavailable, rpc.Message(err))
+		}
+	}
+	return unconfirmed
+}
+
+// setOverride keeps the store's message, which quotes the key, off the page.
+func (c *Console) setOverride(ctx context.Context, o *weirv1.Override) error {
+	_, err := c.Policies.SetOverride(ctx, &weirv1.SetOverrideRequest{Override: o})
+	switch {
+	case errors.Is(err, quota.ErrNotFound):
+		return fmt.Errorf("%w: the override or its policy no longer exists", quota.ErrNotFound)
+	case errors.Is(err, quota.ErrUnavailable), errors.Is(err, context.DeadlineExceeded):
+		return errDatabase
+	}
+	return err
+}
+
+func (c *Console) removeOverride(ctx context.Context, r *request, t target) error {
+	if err := c.setOverride(ctx, &weirv1.Override{Policy: t.policy.ID, Key: t.key, Message: r.PostForm.Get("message")}); err != nil {
+		return err
+	}
+	return c.awaitNumbers(ctx, t, t.policy.Numbers)
+}
+
+func (c *Console) awaitNumbers(ctx context.Context, t target, n quota.Numbers) error {
+	missing, err := c.Fleet.AwaitNumbers(ctx, t.policy.ID, t.attributes(), n)
+	if len(missing) > 0 {
+		return fmt.Errorf("%w: the change is saved, but %s did not confirm it; see the overview", quota.ErrUnavailable, some(slices.Sorted(maps.Keys(missing))))
+	}
+	return err
+}
+
+func (c *Console) grant(ctx context.Context, r *request, t target) error {
+	units, err := r.number("amount")
+	if err != nil {
+		return err
+	}
+	a, err := c.Usage.Grant(ctx, &weirv1.GrantRequest{
+		Id: r.PostForm.Get("grant"), Policy: t.policy.ID, Attributes: t.attributes(), Amount: units, Message: r.PostForm.Get("message"),
+	})
+	if pending := a.GetPendingRegions(); len(pending) > 0 {
+		return fmt.Errorf("%w: the top-up is saved, but %s did not answer and will receive it later", quota.ErrUnavailable, some(pending))
+	}
+	return err
+}
+
+func (c *Console) reset(ctx context.Context, r *request, t target) error {
+	nodes := c.candidates()
+	if len(nodes) == 0 {
+		return errNoNodes
+	}
+	_, err := c.Fleet.Node(nodes[0].URL).ResetAs(ctx, &weirv1.ResetAsRequest{
+		Request: &weirv1.ResetRequest{Attributes: t.attributes(), Policies: []string{t.policy.ID}}, Actor: r.user.Name,
+	})
+	if err != nil {
+		return nodeError(nodes[0].Name, err)
+	}
+	return nil
+}

@@ -1,0 +1,112 @@
+// Live updates and editor aids. Every page also works without this file.
+
+const refreshMs = 2000;
+const timeoutMs = 30000;
+const byId = (id) => document.getElementById(id);
+const controls = (element) => [...element.querySelectorAll("a, button")];
+
+/** Copies the live parts of a fresh page, keeping the user's focus and selection. */
+function update(page) {
+  for (const part of document.querySelectorAll("[data-live]")) {
+    const fresh = page.getElementById(part.id);
+    const selected = !getSelection().isCollapsed && getSelection().containsNode(part, true);
+    // A row must not move while the user is about to open it.
+    const inUse = part.querySelector(":active, [aria-busy], td a:hover, td a:focus-visible");
+    if (!fresh || selected || inUse || fresh.isEqualNode(part)) continue;
+    const focused = controls(part).indexOf(document.activeElement);
+    part.replaceChildren(...fresh.childNodes);
+    controls(part)[focused]?.focus({ preventScroll: true });
+  }
+}
+
+/** Fetches a page. After a failure it tells the user and returns null. */
+async function load(url, options) {
+  let page, problem;
+  try {
+    const response = await fetch(url, { ...options, signal: AbortSignal.timeout(timeoutMs) });
+    page = new DOMParser().parseFromString(await response.text(), "text/html");
+    if (new URL(response.url).pathname.endsWith("/sign-in")) {
+      problem = "Your session has ended. Reload to sign in, or sign in from another tab to keep what you have typed.";
+    } else if (!response.ok) {
+      problem = page.querySelector("[role=alert]:not([hidden])")?.textContent ?? `Updates fail with status ${response.status}. Retrying…`;
+    }
+  } catch {
+    problem = "The coordinator does not answer, so this page is out of date. Retrying…";
+  }
+  const offline = byId("offline");
+  offline.hidden = !problem;
+  if (problem && offline.textContent !== problem) offline.textContent = problem;
+  return problem ? null : page;
+}
+
+async function keepFresh() {
+  const button = byId("pause");
+  button.hidden = false;
+  button.addEventListener("click", () => {
+    button.textContent = button.classList.toggle("paused") ? "Paused" : "Live";
+  });
+  for (;;) {
+    await new Promise((resolve) => setTimeout(resolve, refreshMs));
+    if (document.hidden || button.classList.contains("paused")) continue;
+    const url = document.body.dataset.refresh;
+    const page = await load(url);
+    if (page && url === document.body.dataset.refresh) update(page);
+  }
+}
+
+/** Marks a submitted form as busy. One with data-stay is sent without leaving the page. */
+async function submit(event) {
+  const { target: form, submitter: button } = event;
+  button?.setAttribute("aria-busy", "true");
+  if (!("stay" in form.dataset)) return;
+  event.preventDefault();
+  const page = await load(form.action, { method: "POST", body: new URLSearchParams(new FormData(form, button)) });
+  button.removeAttribute("aria-busy");
+  if (page) {
+    document.body.dataset.refresh = page.body.dataset.refresh;
+    update(page);
+  }
+}
+
+/** Adds line numbers, marks the lines with errors, and links the errors to them. */
+function enhanceEditor(text) {
+  const gutter = byId("gutter");
+  const errors = [...document.querySelectorAll("[data-line]")];
+  const number = () => {
+    gutter.replaceChildren(...text.value.split("\n").map((_, i) => {
+      const line = document.createElement("div");
+      line.textContent = i + 1;
+      line.classList.toggle("bad", errors.some((error) => Number(error.dataset.line) === i + 1));
+      return line;
+    }));
+  };
+  const goTo = (error) => {
+    const index = error.dataset.line - 1;
+    const end = text.value.split("\n").slice(0, index + 1).join("\n").length;
+    text.focus();
+    text.setSelectionRange(end, end);
+    text.scrollTop = index * gutter.firstChild.offsetHeight - text.clientHeight / 2;
+  };
+  text.addEventListener("input", number);
+  text.addEventListener("scroll", () => { gutter.scrollTop = text.scrollTop; });
+  for (const error of errors) {
+    error.addEventListener("click", (event) => {
+      event.preventDefault();
+      goTo(error);
+    });
+  }
+  number();
+  if (errors.length) goTo(errors[0]);
+}
+
+document.addEventListener("submit", submit);
+addEventListener("pageshow", () => document.querySelector("[aria-busy]")?.removeAttribute("aria-busy"));
+if (byId("yaml")) enhanceEditor(byId("yaml"));
+if (document.body.dataset.refresh) keepFresh();
+
+// A copied or reloaded address must not confirm the action again.
+const address = new URL(location);
+if (address.searchParams.has("done")) {
+  address.searchParams.delete("done");
+  history.replaceState(null, "", address);
+}

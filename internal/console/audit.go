@@ -1,0 +1,103 @@
+package console
+
+import (
+	"cmp"
+	"context"
+	"encoding/json"
+	"maps"
+	"net/http"
+	"slices"
+	"strings"
+	"time"
+
+	"google.golang.org/protobuf/types/known/structpb"
+
+	weirv1 "github.com/weirhq/weir/gen/weir/v1"
+	"github.com/weirhq/weir/internal/rpc"
+	"github.com/weirhq/weir/policystore"
+	"github.com/weirhq/weir/quota"
+)
+
+type auditView struct {
+	Kinds                []string
+	Kind, Actor, Subject string
+	Rows                 []auditRow
+	Before, Next         int64
+	Missing              string
+}
+
+type auditRow struct {
+	*weirv1.AuditEntry
+	Who     customerLink
+	Changes []fieldChange
+}
+
+type fieldChange struct{ Name, Before, After string }
+
+func (c *Console) audit(ctx context.Context, w http.ResponseWriter, r *request) (err error) {
+	v := auditView{Kind: r.Form.Get("kind"), Actor: r.Form.Get("actor"), Subject: r.Form.Get("subject")}
+	v.Kinds = slices.DeleteFunc(policystore.AuditKinds(), func(kind string) bool { return kind == policystore.AuditToken && !r.user.IsAdmin() })
+	if v.Before, err = r.before(); err != nil {
+		return err
+	}
+	policies := c.database.catalogue(ctx)
+	v.Missing = c.database.try(ctx, func(ctx context.Context) error {
+		a, err := rpc.Audit{Store: c.Policies.Store}.ListAuditEntries(ctx, &weirv1.ListAuditEntriesRequest{
+			Kinds: strings.Fields(v.Kind), Actor: v.Actor, Subject: v.Subject, Before: v.Before, Limit: pageSize,
+		})
+		for _, e := range a.GetEntries() {
+			who, err := c.auditedCustomer(policies, e)
+			if err != nil {
+				return err
+			}
+			if v.Rows = append(v.Rows, auditRow{e, who, fieldChanges(e.GetBefore(), e.GetAfter())}); a.GetMore() {
+				v.Next = e.GetNumber()
+			}
+		}
+		return err
+	})
+	c.render(w, r, page{template: "audit", Title: "Audit log", Section: "History", View: v})
+	return nil
+}
+
+func (c *Console) auditedCustomer(policies *catalogue, e *weirv1.AuditEntry) (customerLink, error) {
+	if len(e.GetKey()) == 0 {
+		return customerLink{}, nil
+	}
+	if p := policies.Policy(e.GetSubject()); p != nil && p.Algorithm == quota.Quota {
+		return c.linkAccount(policies, p.ID, p.MeterName(), e.GetKey())
+	}
+	if hashed(e.GetKey()) {
+		return customerLink{Name: customerName(e.GetKey())}, nil
+	}
+	return c.linkKey(policies, e.GetSubject(), e.GetKey())
+}
+
+func fieldChanges(before, after *structpb.Struct) (changes []fieldChange) {
+	olds, news := flatten(before), flatten(after)
+	names := slices.AppendSeq(slices.Collect(maps.Keys(olds)), maps.Keys(news))
+	slices.Sort(names)
+	for _, name := range slices.Compact(names) {
+		if olds[name] != news[name] {
+			changes = append(changes, fieldChange{name, olds[name], news[name]})
+		}
+	}
+	return changes
+}
+
+// flatten returns the text of each field by its path.
+func flatten(object *structpb.Struct) map[string]string {
+	fields := map[string]string{}
+	for name, value := range object.GetFields() {
+		if nested := value.GetStructValue(); nested != nil {
+			for path, text := range flatten(nested) {
+				fields[strings.TrimPrefix(name+"."+path, "numbers.")] = text
+			}
+		} else if t, err := time.Parse(time.RFC3339, value.GetStringValue()); err == nil {
+			fields[name] = when(t)
+		} else if text, err := json.Marshal(value); err == nil {
+			fields[name] = cmp.Or(value.GetStringValue(), string(text))
+		}
+	}
+	return fields
+}

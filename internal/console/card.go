@@ -1,0 +1,86 @@
+package console
+
+import (
+	"cmp"
+	"net/url"
+	"time"
+
+	weirv1 "github.com/weirhq/weir/gen/weir/v1"
+	"github.com/weirhq/weir/quota"
+	"github.com/weirhq/weir/regional"
+)
+
+// card is one policy applied to one customer.
+type card struct {
+	// Policy has the numbers in force, including an override.
+	Policy   *quota.Policy
+	Customer []string
+	Matches  bool
+	// Lacks names a key attribute that was not given.
+	Lacks string
+	// Decision is nil for an unlimited key, and when no node answered.
+	Decision *weirv1.Decision
+	// Recent is set when the key is among the denied hot spots.
+	Recent   *weirv1.HotSpot
+	Override *quota.Override
+	Usage    []*weirv1.UsageEntry
+	// Missing says why the override and the usage are unknown.
+	Missing string
+	// Inputs are the values of the forms, and Open names the one that was refused.
+	Inputs url.Values
+	Open   string
+}
+
+func (k *card) IsQuota() bool { return k.Policy.Algorithm == quota.Quota }
+
+func (k *card) IsBucket() bool {
+	return cmp.Or(k.Policy.Algorithm, quota.TokenBucket) == quota.TokenBucket
+}
+
+func (k *card) Denies() bool { return denies(k.Decision) }
+
+// PerRegion reports whether a request can spend only its own region's balance.
+func (k *card) PerRegion() bool {
+	return !k.Policy.Shared() || k.IsBucket() && k.Policy.BorrowWait != nil && *k.Policy.BorrowWait == 0
+}
+
+// Measured reports whether the decision holds a balance.
+func (k *card) Measured() bool {
+	d := k.Decision
+	return d != nil && !d.GetUnlimited() && d.GetSource() != regional.ByFailure && d.GetSource() != regional.ByMissingKey
+}
+
+// Size is the limit, including this period's top-ups.
+func (k *card) Size() int64 {
+	size := k.Decision.GetLimit()
+	for _, e := range k.Usage {
+		if e.GetPeriod() == k.Decision.GetPeriod() {
+			size += e.GetGranted()
+		}
+	}
+	return max(size, k.Decision.GetRemaining())
+}
+
+func (k *card) PercentLeft() float64 { return percentOf(k.Decision.GetRemaining(), k.Size()) }
+
+// Remedy says what would let a denied request through.
+func (k *card) Remedy() string {
+	wait := time.Duration(k.Decision.GetRetryAfterMs()) * time.Millisecond
+	switch {
+	case k.Decision.GetSource() == regional.ByMissingKey:
+		return "Requests pass only when they carry " + k.Decision.GetMissingKey() + "."
+	case k.Decision.GetSource() == regional.ByFailure:
+		return "Redis or the home region does not answer. Requests can pass when it is back."
+	case k.IsQuota() && wait > 0:
+		return "The quota renews on " + when(time.Now().Add(wait).Round(time.Minute)) + ". A top-up or a higher limit lets requests through now."
+	case k.IsQuota():
+		return "Waiting does not help. A top-up or a higher limit lets requests through."
+	case wait == 0:
+		return "Waiting does not help. A higher limit lets requests through."
+	case k.Policy.Algorithm == quota.Concurrency:
+		return "All slots are in use. The next request passes when one finishes, or with a higher limit."
+	case wait > time.Second:
+		wait = wait.Round(time.Second)
+	}
+	return "The next request passes in " + duration(wait) + ". A reset helps once; a higher limit keeps requests passing."
+}

@@ -1,0 +1,117 @@
+package console
+
+import (
+	"cmp"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/weirhq/weir/quota"
+)
+
+func algorithmName(p *quota.Policy) string {
+	return strings.ReplaceAll(cmp.Or(p.Algorithm, quota.TokenBucket), "-", " ")
+}
+
+// refills returns the refill fields by their unit of time.
+func refills(n *quota.Numbers) map[string]*float64 {
+	return map[string]*float64{"second": &n.RefillPerSecond, "minute": &n.RefillPerMinute, "hour": &n.RefillPerHour, "day": &n.RefillPerDay}
+}
+
+func refill(n *quota.Numbers) (rate float64, per string) {
+	for per, rate := range refills(n) {
+		if *rate > 0 {
+			return *rate, per
+		}
+	}
+	return 0, "second"
+}
+
+// allowance says in plain words how much a policy admits.
+func allowance(p *quota.Policy) string {
+	size := cmp.Or(p.Capacity, p.Limit)
+	switch {
+	case p.Unlimited && p.Algorithm == quota.Quota:
+		return "Counts usage without a limit."
+	case p.Unlimited:
+		return "Allows everything."
+	case size == nil:
+		return "Written by a newer version of Weir; upgrade this coordinator to read it."
+	}
+	units := count(*size) + " " + cmp.Or(p.Unit, "requests")
+	if *size == 1 && p.Unit == "" {
+		units = "1 request"
+	}
+	switch rate, per := refill(&p.Numbers); {
+	case p.Algorithm == quota.SlidingLog:
+		units += " in any " + duration(time.Duration(p.Window))
+	case p.Algorithm == quota.Concurrency:
+		units += " at the same time"
+	case p.Period == quota.PeriodLifetime:
+		units += " in total"
+	case p.Algorithm == quota.Quota:
+		units += " per " + p.Period
+	case *size > 0:
+		units = fmt.Sprintf("a burst of %s, then %s per %s,", units, decimal(rate), per)
+	}
+	whom := "for all callers together"
+	if len(p.Key) > 0 {
+		whom = "for each " + strings.Join(p.Key, " and ")
+	}
+	if p.Scope == quota.Regional {
+		whom += ", in each region"
+	}
+	return fmt.Sprintf("Allows %s %s.", units, whom)
+}
+
+// audience says which requests a policy applies to.
+func audience(p *quota.Policy) string {
+	if p.Unreadable != nil {
+		return ""
+	}
+	text := "Applies to every request"
+	if match := p.Conditions(); len(match) > 0 {
+		text = "Applies when " + conditions(match)
+	}
+	for _, exemption := range p.Except {
+		text += ", except when " + conditions(exemption)
+	}
+	return text + "."
+}
+
+func conditions(all quota.Conditions) string {
+	var parts []string
+	for _, name := range slices.Sorted(maps.Keys(all)) {
+		verb := " is "
+		if len(all[name]) > 1 {
+			verb = " is one of "
+		}
+		parts = append(parts, name+verb+some(all[name]))
+	}
+	return strings.Join(parts, " and ")
+}
+
+// behaviour explains a policy's other settings.
+func behaviour(p *quota.Policy) (notes []string) {
+	note := func(applies bool, text string) {
+		if applies {
+			notes = append(notes, text)
+		}
+	}
+	note(p.Shadow, "Reports what it would deny, and denies nothing.")
+	note(p.Soft, "Counts past the limit, and denies nothing.")
+	note(p.Shared() && p.Unreadable == nil, "All regions share one limit.")
+	note(p.Scope == quota.Replicated, "Each region decides alone and charges the others afterwards.")
+	note(p.Meter != "", "Shares its usage with the other quotas on meter "+p.Meter+".")
+	note(p.ResetDay > 1, fmt.Sprintf("A period starts on day %d of the month.", p.ResetDay))
+	note(p.TimeZone != "", "Periods follow the time zone "+p.TimeZone+".")
+	note(p.Enforcement == quota.Leased, "Nodes decide from tokens that they take ahead.")
+	note(p.OnMissingKey == quota.MissingSkip, "Skips requests that lack a key attribute.")
+	note(p.OnMissingKey == quota.MissingDeny, "Denies requests that lack a key attribute.")
+	note(p.OnStoreFailure == quota.Local, "If Redis fails, each node enforces its part from memory.")
+	note(p.OnStoreFailure == quota.Open, "If Redis fails, requests are admitted.")
+	note(p.OnStoreFailure == quota.Closed, "If Redis fails, requests are denied.")
+	return notes
+}

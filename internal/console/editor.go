@@ -1,0 +1,166 @@
+package console
+
+import (
+	"context"
+	"crypto/sha256"
+	"errors"
+	"fmt"
+	"net/http"
+	"slices"
+	"strconv"
+	"strings"
+
+	"google.golang.org/protobuf/types/known/structpb"
+
+	weirv1 "github.com/weirhq/weir/gen/weir/v1"
+	"github.com/weirhq/weir/internal/rpc"
+	"github.com/weirhq/weir/quota"
+)
+
+// maxEdited bounds the policies in the editor and in a diff.
+const maxEdited = 200
+
+const newPolicy = `policies:
+  - id: my-policy
+    match: { plan: starter }  # the requests that it applies to
+    key: [tenant]             # each tenant has its own limit
+    capacity: 100             # burst
+    refillPerMinute: 600      # sustained rate, in all regions together
+    onStoreFailure: local     # without Redis: local, open or closed
+    shadow: true              # only reports; remove this line to enforce it
+`
+
+// editor is the state of the form, which holds all there is of a draft.
+type editor struct {
+	YAML, Message string
+	// Base is the revision that the draft changes.
+	Base int64
+	// Opened lists the policies that were loaded. One that leaves the text is deleted.
+	Opened []string
+
+	Problem  string
+	Problems []quota.Problem
+	// Conflict is what others have changed since the draft was opened.
+	Conflict *diff
+	// Review is what applying would change.
+	Review   *diff
+	Warnings []string
+}
+
+// Digest ties the Apply button to the text whose diff was shown.
+func (e *editor) Digest() string { return fmt.Sprintf("%x", sha256.Sum256([]byte(e.YAML))) }
+
+func (c *Console) openEditor(ctx context.Context, w http.ResponseWriter, r *request) error {
+	policies := c.database.catalogue(ctx)
+	e := &editor{YAML: newPolicy, Base: policies.Revision}
+	var opened []quota.Policy
+	if r.Form.Has("all") {
+		opened = policies.Policies
+	} else if r.Form.Has("id") {
+		p, err := policies.find(r.Form.Get("id"))
+		if err != nil {
+			return err
+		}
+		opened = []quota.Policy{*p}
+	}
+	if len(opened) > maxEdited {
+		return invalid("the editor opens at most %d policies; edit one at a time, or use weir policy apply", maxEdited)
+	}
+	if len(opened) > 0 {
+		text, err := quota.Marshal(opened)
+		if err != nil {
+			return err
+		}
+		e.YAML, e.Opened = string(text), ids(opened)
+	}
+	var problem error
+	if r.Form.Has("delete") {
+		e.YAML = "policies: []\n"
+		_, problem = c.review(ctx, e)
+	}
+	c.renderEditor(w, r, e, problem)
+	return nil
+}
+
+func (c *Console) renderEditor(w http.ResponseWriter, r *request, e *editor, problem error) {
+	p := page{template: "editor", Title: "Edit policies", Section: "Policies", View: e}
+	switch len(e.Opened) {
+	case 0:
+		p.Title = "New policy"
+	case 1:
+		p.Title = "Edit " + e.Opened[0]
+	}
+	p.status, e.Problem = explain(problem)
+	if faults, ok := errors.AsType[*quota.InvalidError](problem); ok {
+		e.Problem, e.Problems = "The text has errors. Nothing was applied.", faults.Problems
+	}
+	c.render(w, r, p)
+}
+
+func (c *Console) submitEditor(ctx context.Context, w http.ResponseWriter, r *request) (err error) {
+	e := &editor{YAML: strings.ReplaceAll(r.PostForm.Get("yaml"), "\r\n", "\n"), Message: r.PostForm.Get("message"), Opened: r.PostForm["opened"]}
+	if e.Base, err = r.number("base"); err != nil {
+		return err
+	}
+	change, err := c.review(ctx, e)
+	switch {
+	case err != nil, !r.PostForm.Has("apply"):
+	case r.PostForm.Get("apply") != e.Digest():
+		err = invalid("the text has changed since your review, so nothing was applied; check the new diff and apply again")
+	case strings.TrimSpace(e.Message) == "":
+		err = invalid("message: say why you are making this change")
+	default:
+		var a *weirv1.ApplyResponse
+		if a, err = c.Policies.Apply(ctx, change); err == nil {
+			redirectToRevision(w, a, "apply")
+			return nil
+		}
+	}
+	c.renderEditor(w, r, e, err)
+	return nil
+}
+
+func redirectToRevision(w http.ResponseWriter, a *weirv1.ApplyResponse, notice string) {
+	redirect(w, link("revision", "number", strconv.FormatInt(a.GetRevision().GetNumber(), 10), "done", notice))
+}
+
+// review validates a draft, adds its diff, and returns the request that applies it.
+// After a conflict the draft is based on the newest revision, so the user can review it again.
+func (c *Console) review(ctx context.Context, e *editor) (*weirv1.ApplyRequest, error) {
+	after, err := quota.Parse([]byte(e.YAML))
+	if err != nil {
+		return nil, err
+	}
+	newest, policies, err := c.Policies.Store.Get(ctx, 0)
+	if err != nil {
+		return nil, err
+	}
+	if newest.Number != e.Base {
+		theirs, err := c.compare(ctx, e.Base, newest.Number)
+		if err != nil {
+			return nil, err
+		}
+		e.Base, e.Conflict = newest.Number, &theirs
+		return nil, fmt.Errorf("%w: revision %d was applied while you were editing, so your change was not. Your text is kept: "+
+			"add what you need from the changes below, then review again", quota.ErrConflict, newest.Number)
+	}
+	change := &weirv1.ApplyRequest{Message: e.Message, ExpectedRevision: &e.Base, DryRun: true}
+	var before []quota.Policy
+	for _, p := range policies {
+		if (quota.Set{Policies: after}).Policy(p.ID) != nil {
+			before = append(before, p)
+		} else if slices.Contains(e.Opened, p.ID) {
+			before, change.Delete = append(before, p), append(change.Delete, p.ID)
+		}
+	}
+	if change.Policies, err = rpc.JSON[[]*structpb.Struct](after); err != nil {
+		return nil, err
+	}
+	trial, err := c.Policies.Apply(ctx, change)
+	if err != nil {
+		return nil, err
+	}
+	mine, err := newDiff(before, after)
+	e.Review, e.Warnings, change.DryRun = &mine, trial.GetWarnings(), false
+	return change, err
+}

@@ -1,0 +1,158 @@
+package console
+
+import (
+	"cmp"
+	"fmt"
+	"maps"
+	"path"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/weirhq/weir/internal/rpc"
+	"github.com/weirhq/weir/policystore"
+	"github.com/weirhq/weir/regional"
+)
+
+const (
+	// showGone is how long a node that left is listed while its region has others.
+	showGone = 5 * time.Minute
+	// revisionGrace is how long a node may lack the newest revision.
+	revisionGrace = 10 * time.Second
+)
+
+// condition is the state of a node. Tone is a CSS class.
+type condition struct {
+	Label, Tone string
+	// warning is the banner's text, with a verb for the nodes' names.
+	warning  string
+	degraded bool
+}
+
+var (
+	healthy    = condition{Label: "Healthy", Tone: "good"}
+	connecting = condition{Label: "Connecting"}
+	gone       = condition{Label: "Gone", Tone: "bad"}
+	tooOld     = condition{"Too old", "warn", "Too old to report to the console: %s. Their traffic is missing here until you upgrade them.", false}
+	silent     = condition{"No answer", "bad", "No answer from %s. That traffic is missing here; weir doctor checks the connection.", false}
+	noPolicies = condition{"No policies", "bad", "No policies have reached %s, so checks fail there.", true}
+	redisDown  = condition{"Redis down", "bad", "Redis is unreachable from %s. Each policy's onStoreFailure decides there.", true}
+	overloaded = condition{"Overloaded", "bad", "Checks are refused on %s because of overload. Add nodes.", true}
+	cutOff     = condition{"Cut off", "warn", "Another region is unreachable from %s, so its share cannot be borrowed.", true}
+	fallback   = condition{"Falling back", "warn", "Calls from %s to Redis or a home region fail, so onStoreFailure decides some checks.", true}
+	behind     = condition{"Behind", "warn", "The newest revision has not reached %s, so older policies apply there.", true}
+)
+
+func (n *node) condition(newest policystore.Revision) condition {
+	switch {
+	case rpc.IsUnimplemented(n.err):
+		return tooOld
+	case n.err != nil:
+		return silent
+	case n.Activity == nil:
+		return connecting
+	case n.Activity.Revision == nil:
+		return noPolicies
+	case n.Activity.GetRedis().GetError() != "":
+		return redisDown
+	case n.overloaded:
+		return overloaded
+	}
+	for _, probe := range n.Activity.GetRegions() {
+		if probe.GetError() != "" {
+			return cutOff
+		}
+	}
+	switch {
+	case n.fellBack:
+		return fallback
+	case n.Activity.GetRevision() < newest.Number && n.answered.Sub(newest.Time) > revisionGrace:
+		return behind
+	}
+	return healthy
+}
+
+// health is the state of the cluster, for the banner and the overview.
+type health struct {
+	Nodes []nodeRow
+	// Degraded says that checks are affected, and not only the console.
+	Degraded           bool
+	Warnings           []string
+	Regions, RegionsUp int
+	Live, Healthy      int
+	Revision           policystore.Revision
+}
+
+type nodeRow struct {
+	node
+	Zone, Host, Error string
+	Condition         condition
+}
+
+// knownNodes adds to the polled nodes those that have just joined, and those that left before this coordinator started.
+func (c *Console) knownNodes(view *regional.View) map[string]node {
+	nodes := c.monitor.snapshot()
+	for n, report := range c.Shares().Reports {
+		if _, known := nodes[n.Name]; !known && time.Since(report.Seen) < retention {
+			nodes[n.Name] = node{Member: regional.Member{Name: n.Name, Region: n.Region}, seen: report.Seen}
+		}
+	}
+	for _, m := range view.Members {
+		if n := nodes[m.Name]; m.Region != "" {
+			n.Member = m
+			nodes[m.Name] = n
+		}
+	}
+	return nodes
+}
+
+func (c *Console) health() health {
+	view := c.Fleet.View()
+	h := health{Revision: c.database.newest(), RegionsUp: len(view.Nodes), Live: len(view.URLs)}
+	nodes, affected, lost := c.knownNodes(view), map[condition][]string{}, map[string]bool{}
+	for _, name := range slices.Sorted(maps.Keys(nodes)) {
+		row := nodeRow{node: nodes[name], Condition: gone}
+		switch _, live := view.URLs[name]; {
+		case live:
+			row.Condition = row.condition(h.Revision)
+		case len(view.Nodes[row.Region]) == 0:
+			lost[row.Region] = true
+		case time.Since(row.seen) > showGone:
+			continue
+		}
+		if row.Condition == gone || row.err != nil {
+			row.Activity = nil // out of date
+		}
+		if row.Condition == silent {
+			row.Error = rpc.Message(row.err)
+		}
+		zone, host := path.Split(strings.TrimPrefix(name, row.Region+"/"))
+		row.Zone, row.Host = strings.TrimSuffix(zone, "/"), host
+		h.Nodes, affected[row.Condition] = append(h.Nodes, row), append(affected[row.Condition], name)
+	}
+	h.Regions, h.Healthy, h.Degraded = h.RegionsUp+len(lost), len(affected[healthy]), len(lost) > 0
+	for _, region := range slices.Sorted(maps.Keys(lost)) {
+		h.Warnings = append(h.Warnings, fmt.Sprintf("Region %s is down. Its share of each limit moves to the regions that are up.", region))
+	}
+	for _, state := range slices.SortedFunc(maps.Keys(affected), func(a, b condition) int { return cmp.Compare(a.Tone+a.Label, b.Tone+b.Label) }) {
+		if state.warning != "" {
+			h.Warnings, h.Degraded = append(h.Warnings, fmt.Sprintf(state.warning, some(affected[state]))), h.Degraded || state.degraded
+		}
+	}
+	if c.database.outage() != nil {
+		h.Warnings = append(h.Warnings, "PostgreSQL does not answer. Nodes keep limiting with their last policies; usage and history are missing, and nothing can be changed here.")
+	}
+	return h
+}
+
+// candidates returns the live nodes, healthiest first.
+func (c *Console) candidates() []nodeRow {
+	rank := func(n nodeRow) int {
+		return slices.Index([]condition{connecting, fallback, behind, cutOff, overloaded, redisDown, noPolicies, silent, tooOld}, n.Condition)
+	}
+	nodes := slices.DeleteFunc(c.health().Nodes, func(n nodeRow) bool { return n.Condition == gone })
+	slices.SortFunc(nodes, func(a, b nodeRow) int {
+		return cmp.Compare(rank(a), rank(b))
+	})
+	return nodes
+}

@@ -1,0 +1,93 @@
+package console
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"slices"
+	"sync"
+
+	"connectrpc.com/connect"
+
+	weirv1 "github.com/weirhq/weir/gen/weir/v1"
+	"github.com/weirhq/weir/internal/rpc"
+	"github.com/weirhq/weir/quota"
+	"github.com/weirhq/weir/regional"
+)
+
+var errNoNodes = fmt.Errorf("%w: no limiter node is running", quota.ErrUnavailable)
+
+// outlook is how the regions would decide a request. They can differ: a limit may be
+// regional or forbid borrowing, and one region's Redis may be down.
+type outlook struct {
+	// decisions holds the tightest decision of each policy, with the parts of all regions.
+	decisions map[string]*weirv1.Decision
+	// Admitting and Denying name regions. Missing says why others did not answer.
+	Admitting, Denying, Missing []string
+}
+
+// look asks the best node of each region.
+func (c *Console) look(ctx context.Context, r *weirv1.LookUpRequest) outlook {
+	ctx, cancel := context.WithTimeout(ctx, nodeWait)
+	defer cancel()
+	nodes := c.candidates()
+	slices.SortStableFunc(nodes, func(a, b nodeRow) int { return cmp.Compare(a.Region, b.Region) })
+	nodes = slices.CompactFunc(nodes, func(a, b nodeRow) bool { return a.Region == b.Region })
+	answers, errs := make([]*weirv1.CheckResponse, len(nodes)), make([]error, len(nodes))
+	var calls sync.WaitGroup
+	for i, n := range nodes {
+		if errs[i] = n.err; n.err == nil { // the page does not wait for a node that failed its last poll
+			calls.Go(func() { answers[i], errs[i] = c.Fleet.Node(n.URL).LookUp(ctx, r) })
+		}
+	}
+	calls.Wait()
+	o := outlook{decisions: map[string]*weirv1.Decision{}}
+	if len(nodes) == 0 {
+		o.miss(errNoNodes)
+	}
+	for i, n := range nodes {
+		switch {
+		case errs[i] != nil:
+			o.miss(nodeError(n.Name, errs[i]))
+		case slices.ContainsFunc(answers[i].GetDecisions(), denies):
+			o.Denying = append(o.Denying, n.Region)
+		default:
+			o.Admitting = append(o.Admitting, n.Region)
+		}
+		for _, d := range answers[i].GetDecisions() {
+			o.decisions[d.GetPolicy()] = merge(cmp.Or(o.decisions[d.GetPolicy()], d), d)
+		}
+	}
+	return o
+}
+
+func (o *outlook) miss(err error) {
+	_, why := explain(err)
+	o.Missing = append(o.Missing, why)
+}
+
+func denies(d *weirv1.Decision) bool { return d != nil && !d.GetAllowed() && !d.GetShadow() }
+
+// merge prefers a denial, then a measured balance, then the lower balance, and adds the other decision's regions.
+func merge(a, b *weirv1.Decision) *weirv1.Decision {
+	swap := b.GetRemaining() < a.GetRemaining()
+	if guessed := a.GetSource() == regional.ByFailure; a.GetAllowed() != b.GetAllowed() {
+		swap = a.GetAllowed()
+	} else if guessed != (b.GetSource() == regional.ByFailure) {
+		swap = guessed
+	}
+	if swap {
+		a, b = b, a
+	}
+	parts := slices.Concat(a.GetParts(), b.GetParts())
+	slices.SortStableFunc(parts, func(p, q *weirv1.RegionPart) int { return cmp.Compare(p.GetRegion(), q.GetRegion()) })
+	a.Parts = slices.CompactFunc(parts, func(p, q *weirv1.RegionPart) bool { return p.GetRegion() == q.GetRegion() })
+	return a
+}
+
+func nodeError(name string, err error) error {
+	if rpc.IsUnimplemented(err) {
+		return fmt.Errorf("%w: node %s is too old to answer; upgrade it", quota.ErrUnavailable, name)
+	}
+	return connect.NewError(connect.CodeOf(err), fmt.Errorf("node %s: %s", name, rpc.Message(err)))
+}

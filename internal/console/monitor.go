@@ -1,0 +1,197 @@
+package console
+
+import (
+	"context"
+	"maps"
+	"slices"
+	"sync"
+	"time"
+
+	weirv1 "github.com/weirhq/weir/gen/weir/v1"
+	"github.com/weirhq/weir/internal/rpc"
+	"github.com/weirhq/weir/regional"
+)
+
+const (
+	pollInterval = 2 * time.Second
+	nodeWait     = 5 * time.Second
+	// hotWindow is the span of the hot spots. Probes and sampling stop this long after the last page was served.
+	hotWindow = time.Minute
+	// keptKeys bounds the busiest keys, and the most denied, that are kept of each sample.
+	keptKeys = 100
+)
+
+// Run polls the nodes and the database until ctx ends.
+func (c *Console) Run(ctx context.Context) {
+	var work sync.WaitGroup
+	defer work.Wait()
+	work.Go(func() { repeat(ctx, func() { c.database.refresh(ctx) }) })
+	repeat(ctx, func() { c.monitor.tick(ctx, &work) })
+}
+
+func repeat(ctx context.Context, do func()) {
+	ticks := time.Tick(pollInterval)
+	for ctx.Err() == nil {
+		do()
+		select {
+		case <-ctx.Done():
+		case <-ticks:
+		}
+	}
+}
+
+// monitor keeps what the nodes reported.
+type monitor struct {
+	fleet   rpc.Fleet
+	started time.Time
+
+	mu      sync.Mutex
+	watched time.Time
+	nodes   map[string]*node
+	traffic *series
+	shadows map[string]*series // by policy
+	samples []sample           // oldest first
+}
+
+// node is the last known state of a limiter node.
+type node struct {
+	regional.Member
+	seen    time.Time // in gossip
+	polling bool
+	err     error // of the last poll
+
+	// Activity is nil before the first answer.
+	Activity *weirv1.GetActivityResponse
+	answered time.Time
+	// Rate, fellBack and overloaded cover the time between the last two answers.
+	Rate                 traffic
+	fellBack, overloaded bool
+}
+
+type sample struct {
+	ended   time.Time
+	keys    []*weirv1.HotSpot
+	missing map[string]string
+}
+
+func newMonitor(fleet rpc.Fleet) *monitor {
+	return &monitor{fleet: fleet, started: time.Now(), nodes: map[string]*node{}, traffic: newSeries(pollInterval), shadows: map[string]*series{}}
+}
+
+// watch notes that the console is open.
+func (m *monitor) watch() {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	m.watched = time.Now()
+}
+
+// tick starts the calls that are due and drops old data.
+func (m *monitor) tick(ctx context.Context, work *sync.WaitGroup) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	now := time.Now()
+	open := now.Sub(m.watched) < hotWindow
+	for _, member := range m.fleet.View().Members {
+		if member.Region == "" {
+			continue
+		}
+		if m.nodes[member.Name] == nil {
+			m.nodes[member.Name] = &node{}
+		}
+		n := m.nodes[member.Name]
+		if n.Member, n.seen = member, now; !n.polling {
+			n.polling = true
+			work.Go(func() { m.poll(ctx, n, member.URL, open) })
+		}
+	}
+	if open {
+		work.Go(func() { m.sample(ctx) })
+	}
+	maps.DeleteFunc(m.nodes, func(_ string, n *node) bool { return now.Sub(n.seen) > retention })
+	maps.DeleteFunc(m.shadows, func(_ string, s *series) bool { return s.sum(now.Add(-retention), now) == traffic{} })
+	m.samples = slices.DeleteFunc(m.samples, func(s sample) bool { return now.Sub(s.ended) > hotWindow })
+}
+
+func (m *monitor) poll(ctx context.Context, n *node, url string, probe bool) {
+	ctx, cancel := context.WithTimeout(ctx, nodeWait)
+	defer cancel()
+	a, err := m.fleet.Node(url).GetActivity(ctx, &weirv1.GetActivityRequest{Probe: probe})
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	if n.polling, n.err = false, err; err == nil {
+		m.recordLocked(n, a, time.Now())
+	}
+}
+
+// recordLocked adds what a node has counted since its previous answer.
+func (m *monitor) recordLocked(n *node, a *weirv1.GetActivityResponse, now time.Time) {
+	before, from := n.Activity, n.answered
+	n.Activity, n.answered = a, now
+	if started := a.GetStarted().AsTime(); !started.Equal(before.GetStarted().AsTime()) {
+		if before == nil && started.Before(m.started) {
+			return // only a baseline: it is not known when these checks arrived
+		}
+		before, from = nil, earlier(started, now.Add(-time.Millisecond))
+	}
+	added := since(before.GetTotal(), a.GetTotal())
+	m.traffic.add(from, now, added)
+	n.Rate = added.perSecond(now.Sub(from))
+	n.fellBack, n.overloaded = a.GetFallbacks() > before.GetFallbacks(), a.GetOverloads() > before.GetOverloads()
+	for policy, counts := range a.GetShadows() {
+		// A policy that has just become a shadow still holds the counts from before.
+		previous, known := before.GetShadows()[policy]
+		if added := since(previous, counts); added.Checks > 0 && (known || before == nil) {
+			if m.shadows[policy] == nil {
+				m.shadows[policy] = newSeries(time.Minute)
+			}
+			m.shadows[policy].add(from, now, added)
+		}
+	}
+}
+
+func since(before, now *weirv1.CheckCounts) traffic {
+	return traffic{float64(max(0, now.GetChecks()-before.GetChecks())), float64(max(0, now.GetDenied()-before.GetDenied()))}
+}
+
+func (m *monitor) sample(ctx context.Context) {
+	keys, missing := m.fleet.Sample(ctx, int32(pollInterval/time.Second))
+	kept := rpc.Busiest(keys, keptKeys)
+	for _, k := range rpc.MostDenied(keys, keptKeys) {
+		if !slices.Contains(kept, k) {
+			kept = append(kept, k)
+		}
+	}
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	m.samples = append(m.samples, sample{time.Now(), kept, missing})
+}
+
+// hotKeys returns the summed samples, the time that they cover, and the nodes that the last one lacks.
+func (m *monitor) hotKeys() (keys []*weirv1.HotSpot, span time.Duration, missing map[string]string) {
+	m.mu.Lock()
+	for _, s := range m.samples[max(0, len(m.samples)-int(hotWindow/pollInterval)):] {
+		keys, span, missing = append(keys, s.keys...), span+pollInterval, s.missing
+	}
+	m.mu.Unlock()
+	return rpc.SumHotSpots(keys), span, missing
+}
+
+// shadow returns what a shadow policy saw in the last hour.
+func (m *monitor) shadow(policy string) traffic {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	if s := m.shadows[policy]; s != nil {
+		return s.sum(time.Now().Add(-retention), time.Now())
+	}
+	return traffic{}
+}
+
+func (m *monitor) snapshot() map[string]node {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	nodes := make(map[string]node, len(m.nodes))
+	for name, n := range m.nodes {
+		nodes[name] = *n
+	}
+	return nodes
+}

@@ -1,0 +1,133 @@
+package console
+
+import (
+	"context"
+	"maps"
+	"net/http"
+	"slices"
+	"strings"
+
+	weirv1 "github.com/weirhq/weir/gen/weir/v1"
+	"github.com/weirhq/weir/internal/rpc"
+	"github.com/weirhq/weir/policystore"
+	"github.com/weirhq/weir/quota"
+)
+
+type policyRow struct {
+	Policy *quota.Policy
+	Shares []share
+	// Divided says that the regions hold shares of the limit.
+	Divided bool
+	// Shadow is what a shadow policy saw in the last hour.
+	Shadow traffic
+}
+
+// share compares a region's part of a limit with its part of the demand, both in percent.
+type share struct {
+	Region              string
+	Share, Demand, Rate float64
+}
+
+func (c *Console) policyRow(p *quota.Policy) policyRow {
+	row := policyRow{Policy: p, Shadow: c.monitor.shadow(p.ID), Divided: p.Capacity != nil && p.Shared()}
+	state, live := c.Shares(), c.Fleet.View().URLs
+	var total float64
+	demand := map[string]float64{}
+	for n, report := range state.Reports {
+		if _, ok := live[n.Name]; ok {
+			demand[n.Region] += report.Demand[p.ID]
+			total += report.Demand[p.ID]
+		}
+	}
+	shares := state.Divisions[p.ID].Shares
+	for _, region := range slices.Sorted(maps.Keys(shares)) {
+		row.Shares = append(row.Shares, share{region, 100 * shares[region], percentOf(demand[region], total), demand[region]})
+	}
+	return row
+}
+
+type policiesView struct {
+	Rows                []policyRow
+	Search, After, Next string
+	Found, Total        int64
+	EditAll             bool
+}
+
+func (c *Console) policies(ctx context.Context, w http.ResponseWriter, r *request) error {
+	all := c.database.catalogue(ctx).Policies
+	v := policiesView{Search: strings.TrimSpace(r.Form.Get("q")), After: r.Form.Get("after"), Total: int64(len(all)), EditAll: len(all) <= maxEdited}
+	search := strings.ToLower(v.Search)
+	for i := range all {
+		p := &all[i]
+		if search != "" && !strings.Contains(searchText(p), search) {
+			continue
+		}
+		switch v.Found++; {
+		case p.ID <= v.After:
+		case len(v.Rows) < pageSize:
+			v.Rows = append(v.Rows, c.policyRow(p))
+		default:
+			v.Next = v.Rows[pageSize-1].Policy.ID
+		}
+	}
+	c.render(w, r, page{template: "policies", Title: "Policies", Section: "Policies", live: true, View: v})
+	return nil
+}
+
+func searchText(p *quota.Policy) string {
+	words := append([]string{p.ID, p.Algorithm, algorithmName(p)}, p.Key...)
+	for name, patterns := range p.Conditions() {
+		words = append(append(words, name), patterns...)
+	}
+	if p.Shadow {
+		words = append(words, "shadow")
+	}
+	return strings.ToLower(strings.Join(words, "\n"))
+}
+
+type policyView struct {
+	Row       policyRow
+	YAML      string
+	Denied    ranking
+	Overrides []overrideRow
+	More      bool
+	Missing   string
+}
+
+type overrideRow struct {
+	quota.Override
+	Who     customerLink
+	InForce *quota.Policy
+}
+
+func (c *Console) policy(ctx context.Context, w http.ResponseWriter, r *request) error {
+	policies := c.database.catalogue(ctx)
+	p, err := policies.find(r.Form.Get("id"))
+	if err != nil {
+		return err
+	}
+	lines, err := yamlLines(p)
+	if err != nil {
+		return err
+	}
+	keys, span, _ := c.monitor.hotKeys()
+	keys = slices.DeleteFunc(keys, func(k *weirv1.HotSpot) bool { return k.GetPolicy() != p.ID || k.GetShadow() != p.Shadow })
+	v := policyView{
+		Row: c.policyRow(p), YAML: strings.Join(lines, "\n"),
+		Denied: newRanking(rpc.MostDenied(keys, hotRows), int(span.Seconds()), "None of the most denied keys belongs to this policy."),
+	}
+	v.Missing = c.database.try(ctx, func(ctx context.Context) error {
+		overrides, more, err := c.Policies.Store.FindOverrides(ctx, policystore.OverrideQuery{Policy: p.ID, Limit: pageSize})
+		v.More = more
+		for _, o := range overrides {
+			who, err := c.linkKey(policies, p.ID, o.Key)
+			if err != nil {
+				return err
+			}
+			v.Overrides = append(v.Overrides, overrideRow{o, who, overridden(p, &o)})
+		}
+		return err
+	})
+	c.render(w, r, page{template: "policy", Title: p.ID, Section: "Policies", live: true, View: v})
+	return nil
+}

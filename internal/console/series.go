@@ -1,0 +1,81 @@
+package console
+
+import "time"
+
+// retention is how long traffic and lost regions are remembered.
+const retention = time.Hour
+
+// traffic is a number of checks, or a rate, and the denied part.
+type traffic struct{ Checks, Denied float64 }
+
+func (t traffic) Admitted() float64 { return max(0, t.Checks-t.Denied) }
+
+func (t traffic) DeniedPercent() float64 { return min(100, percentOf(t.Denied, t.Checks)) }
+
+func (t traffic) plus(other traffic) traffic {
+	return traffic{t.Checks + other.Checks, t.Denied + other.Denied}
+}
+
+func (t traffic) times(factor float64) traffic { return traffic{t.Checks * factor, t.Denied * factor} }
+
+func (t traffic) perSecond(d time.Duration) traffic {
+	if d <= 0 {
+		return traffic{}
+	}
+	return t.times(1 / d.Seconds())
+}
+
+// series holds the traffic of the last hour in a ring of equal steps.
+type series struct {
+	step  time.Duration
+	slots []slot
+}
+
+type slot struct {
+	start time.Time
+	traffic
+}
+
+func newSeries(step time.Duration) *series {
+	return &series{step: step, slots: make([]slot, (retention+time.Minute)/step)}
+}
+
+func (s *series) slotAt(start time.Time) *slot {
+	return &s.slots[start.UnixNano()/int64(s.step)%int64(len(s.slots))]
+}
+
+// add spreads traffic evenly over the time in which it was counted, so that a missed poll leaves no spike.
+func (s *series) add(from, to time.Time, t traffic) {
+	rate := t.perSecond(to.Sub(from))
+	for start := later(from, to.Add(-retention)).Truncate(s.step); start.Before(to); start = start.Add(s.step) {
+		at := s.slotAt(start)
+		if !at.start.Equal(start) {
+			*at = slot{start: start}
+		}
+		at.traffic = at.plus(rate.times(earlier(to, start.Add(s.step)).Sub(later(from, start)).Seconds()))
+	}
+}
+
+// sum returns the traffic of the steps that overlap a span of time.
+func (s *series) sum(from, to time.Time) (total traffic) {
+	for start := from.Truncate(s.step); start.Before(to); start = start.Add(s.step) {
+		if at := s.slotAt(start); at.start.Equal(start) {
+			total = total.plus(at.traffic)
+		}
+	}
+	return total
+}
+
+func later(a, b time.Time) time.Time {
+	if a.After(b) {
+		return a
+	}
+	return b
+}
+
+func earlier(a, b time.Time) time.Time {
+	if a.Before(b) {
+		return a
+	}
+	return b
+}

@@ -1,0 +1,106 @@
+package console
+
+import (
+	"context"
+	"net/http"
+	"path"
+	"strings"
+	"time"
+
+	"connectrpc.com/connect"
+
+	"github.com/weirhq/weir/gen/weir/v1/weirv1connect"
+	"github.com/weirhq/weir/internal/credentials"
+	"github.com/weirhq/weir/policystore"
+)
+
+const (
+	cookieName      = "weir_session"
+	sessionLifetime = 12 * time.Hour
+	maxSignInBytes  = 64 << 10
+
+	// readProcedure guards every page that changes nothing. It admits viewers, also during a database outage.
+	readProcedure = weirv1connect.StatusServiceStatusProcedure
+)
+
+// session is sealed into the cookie. The token is verified on every request, so revoking it ends the session.
+type session struct {
+	Token   string
+	Expires time.Time
+}
+
+// sessionToken is empty without a valid session.
+func (c *Console) sessionToken(r *http.Request) string {
+	cookie, err := r.Cookie(cookieName)
+	if err != nil {
+		return ""
+	}
+	s, err := credentials.Open[session](c.Guard.Secrets, cookieName, cookie.Value)
+	if err != nil || time.Now().After(s.Expires) {
+		return ""
+	}
+	return s.Token
+}
+
+func (c *Console) authorise(ctx context.Context, procedure, token string) (context.Context, policystore.Token, error) {
+	guard := *c.Guard
+	if procedure == readProcedure && guard.LastKnown != nil && c.database.outage() != nil {
+		guard.Tokens = guard.LastKnown // without waiting for a timeout on every page
+	}
+	return guard.Authorise(ctx, procedure, token)
+}
+
+type signInView struct {
+	Next, Problem string
+	Ended         bool
+}
+
+func (c *Console) signInPage(w http.ResponseWriter, r *http.Request) {
+	v := signInView{Next: localPage(r.URL.Query().Get("next")), Ended: len(r.CookiesNamed(cookieName)) > 0}
+	if c.Guard.Tokens == nil {
+		redirect(w, v.Next)
+		return
+	}
+	c.render(w, &request{Request: r}, page{template: "sign-in", Title: "Sign in", View: v})
+}
+
+func (c *Console) signIn(w http.ResponseWriter, r *http.Request) {
+	r.Body = http.MaxBytesReader(w, r.Body, maxSignInBytes)
+	token, next := strings.TrimSpace(r.PostFormValue("token")), localPage(r.PostFormValue("next"))
+	var sealed string
+	_, _, err := c.authorise(r.Context(), readProcedure, token)
+	if err == nil {
+		sealed, err = credentials.Seal(c.Guard.Secrets, cookieName, session{token, time.Now().Add(sessionLifetime)})
+	}
+	if err != nil {
+		status, problem := explain(err)
+		if connect.CodeOf(err) == connect.CodeUnauthenticated && c.database.outage() != nil {
+			problem = "PostgreSQL is unavailable, and this coordinator does not know the token from before the outage."
+		}
+		c.render(w, &request{Request: r}, page{template: "sign-in", Title: "Sign in", status: status, View: signInView{Next: next, Problem: problem}})
+		return
+	}
+	setCookie(w, r, sealed, sessionLifetime)
+	redirect(w, next)
+}
+
+func signOut(w http.ResponseWriter, r *http.Request) {
+	setCookie(w, r, "", -time.Second)
+	redirect(w, link("sign-in"))
+}
+
+// setCookie uses SameSite=Lax so that a link in a ticket opens its page. No GET changes anything.
+func setCookie(w http.ResponseWriter, r *http.Request, value string, lifetime time.Duration) {
+	http.SetCookie(w, &http.Cookie{ //nolint:gosec // browsers drop a Secure cookie on plain HTTP
+		Name: cookieName, Value: value, Path: Path, MaxAge: int(lifetime.Seconds()), HttpOnly: true, SameSite: http.SameSiteLaxMode,
+		Secure: r.TLS != nil || strings.HasPrefix(r.Header.Get("Origin"), "https://"), // a proxy may terminate TLS
+	})
+}
+
+// localPage returns target if it is a page of the console, and otherwise the overview.
+func localPage(target string) string {
+	if page, _, _ := strings.Cut(target, "?"); strings.HasPrefix(page, Path) && strings.HasPrefix(path.Clean(page)+"/", Path) {
+		return target
+	}
+	return Path
+}
