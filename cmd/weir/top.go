@@ -1,33 +1,99 @@
 package main
 
 import (
+	"cmp"
 	"context"
+	"fmt"
+	"maps"
+	"slices"
 	"strconv"
 
 	"github.com/spf13/cobra"
 
 	weirv1 "github.com/weirhq/weir/gen/weir/v1"
+	"github.com/weirhq/weir/gen/weir/v1/weirv1connect"
+	"github.com/weirhq/weir/internal/rpc"
 )
 
+const topRows = 20
+
 func (c *cli) top() *cobra.Command {
-	r := &weirv1.TopRequest{}
-	cmd := c.ask("top", "Name the keys of a node with the most checks, and the most denials", nodeURL, cobra.NoArgs, func(ctx context.Context, c *call, _ []string) error {
-		a, err := c.limiter().Top(ctx, r)
-		if err != nil {
-			return err
-		}
-		var rows [][]string
-		for _, list := range []struct {
-			name string
-			keys []*weirv1.HotKey
-		}{{"CHECKS", a.GetRequests()}, {"DENIED", a.GetDenials()}} {
-			rows = append(rows, []string{list.name, "KEY"})
-			for _, k := range list.keys[:min(20, len(list.keys))] {
-				rows = append(rows, []string{strconv.FormatInt(k.GetCount(), 10), k.GetKey()})
+	var seconds int32
+	var all bool
+	var cmd *cobra.Command
+	cmd = c.ask("top", "List the busiest and the most denied keys, of one node or of all", nodeURL, cobra.NoArgs, func(ctx context.Context, c *call, _ []string) error {
+		if !all {
+			if err := c.topOfNode(ctx, seconds); !rpc.IsUnimplemented(err) {
+				return err
 			}
+		} else if !cmd.Flags().Changed("server") {
+			c.server = coordinatorURL
 		}
-		return c.print(a, rows...)
+		err := c.topOfCluster(ctx, seconds)
+		if rpc.IsUnimplemented(err) {
+			return fmt.Errorf("%s is not a coordinator, or is too old to list the keys of all nodes; name another with --server", c.server)
+		}
+		return err
 	})
-	cmd.Flags().Int32Var(&r.Seconds, "seconds", 5, "how long to count, 1 to 10")
+	cmd.Flags().Int32Var(&seconds, "seconds", 5, "how long to count, 1 to 10")
+	cmd.Flags().BoolVar(&all, "all", false, "ask all nodes through a coordinator ("+coordinatorURL+" without --server); implied when --server is one")
 	return cmd
+}
+
+func (c *call) topOfNode(ctx context.Context, seconds int32) error {
+	a, err := c.limiter().Top(ctx, &weirv1.TopRequest{Seconds: seconds})
+	if err != nil {
+		return err
+	}
+	table := func(heading string, keys []*weirv1.HotKey) [][]string {
+		rows := [][]string{{heading, "KEY"}}
+		for _, k := range keys[:min(topRows, len(keys))] {
+			rows = append(rows, []string{strconv.FormatInt(k.GetCount(), 10), k.GetKey()})
+		}
+		return rows
+	}
+	return c.print(a, slices.Concat(table("CHECKS", a.GetRequests()), table("DENIED", a.GetDenials()))...)
+}
+
+func (c *call) topOfCluster(ctx context.Context, seconds int32) error {
+	a, err := weirv1connect.NewHotSpotServiceClient(c.http, c.server).ListHotSpots(ctx, &weirv1.ListHotSpotsRequest{Seconds: seconds})
+	if err != nil {
+		return err
+	}
+	for _, node := range slices.Sorted(maps.Keys(a.GetMissing())) {
+		fmt.Fprintln(c.err, "warning: node", node, a.GetMissing()[node])
+	}
+	rows := slices.Concat(hotSpotRows("MOST DENIED", a.GetMostDenied()), [][]string{nil}, hotSpotRows("BUSIEST", a.GetBusiest()))
+	if c.output == "text" {
+		rows = append(rows, c.nearestQuotaRows(ctx)...)
+	}
+	return c.print(a, rows...)
+}
+
+func hotSpotRows(heading string, spots []*weirv1.HotSpot) [][]string {
+	rows := [][]string{{heading, "POLICY", "CHECKS", "DENIED"}}
+	for _, s := range spots {
+		policy := s.GetPolicy()
+		if s.GetShadow() {
+			policy += " (shadow)"
+		}
+		customer := cmp.Or(customerCell(&weirv1.UsageEntry{Customer: s.GetCustomer()}), "(all requests)")
+		rows = append(rows, []string{customer, policy, strconv.FormatInt(s.GetChecks(), 10), strconv.FormatInt(s.GetDenied(), 10)})
+	}
+	return rows
+}
+
+func (c *call) nearestQuotaRows(ctx context.Context) [][]string {
+	a, err := c.usageClient().ListUsage(ctx, &weirv1.ListUsageRequest{PageSize: topRows})
+	if err != nil {
+		fmt.Fprintln(c.err, "warning: quota usage is missing:", rpc.Plain(c.server, err))
+	}
+	if len(a.GetEntries()) == 0 {
+		return nil
+	}
+	rows := [][]string{nil, {"NEAREST QUOTA", "POLICY", "USED", "PERCENT"}}
+	for _, e := range a.GetEntries() {
+		rows = append(rows, []string{customerCell(e), e.GetPolicy(), strconv.FormatInt(e.GetUsed(), 10), fmt.Sprintf("%.1f", e.GetPercent())})
+	}
+	return rows
 }
