@@ -217,7 +217,7 @@ func (c *checks) numbers(n Numbers, algorithm string) {
 		count(n.Limit, "limit", "set the usage allowed per period")
 	case Concurrency:
 		count(n.Limit, "limit", "set the number of requests in flight")
-		c.want(n.Lease == 0 || n.Lease >= Duration(time.Second) && n.Lease <= Duration(tenYears), "lease", "must be between 1s and ten years", "write the time after which a lost holder's slot is free again, such as 30s")
+		c.want(n.Lease == 0 || n.Lease >= Duration(time.Second) && n.Lease <= Duration(tenYears), "lease", "must be between 1s and ten years", "write the time after which an unreleased slot is freed, such as 30s")
 	}
 }
 
@@ -232,7 +232,7 @@ func (c *checks) refill(n Numbers, capacity float64) {
 	case len(given) == 0:
 		c.want(capacity == 0, "refillPerMinute", "is missing or 0", "set the sustained rate with refillPerSecond, refillPerMinute, refillPerHour or refillPerDay")
 	case len(given) > 1:
-		c.want(false, given[1], "is a second refill beside "+given[0], "remove one of them")
+		c.want(false, given[1], "conflicts with "+given[0], "remove one of them")
 	case !(rate > 0 && rate <= maxCount):
 		c.want(false, given[0], "must be above 0 and at most 2^40 a second", "write for example 100")
 	default:

@@ -33,7 +33,7 @@ debian_sources() {
 # bootstrap_base makes the base image without a registry.
 bootstrap_base() {
 	[ "$(id -u)" = 0 ] || die "$upstream cannot be pulled and making a base image needs root: run 'sudo make images'"
-	command -v apt-get >/dev/null || die "$upstream cannot be pulled and this is no Debian: pull it where a registry answers, then 'docker load' it here"
+	command -v apt-get >/dev/null || die "$upstream cannot be pulled and this system is not Debian: pull it on a machine with registry access, then 'docker load' it here"
 	if ! command -v debootstrap >/dev/null; then
 		say "installing debootstrap"
 		apt-get update -qq >&2 && DEBIAN_FRONTEND=noninteractive apt-get install -y -qq --no-install-recommends debootstrap >&2

@@ -16,7 +16,7 @@ groups:
         for: 1m
         labels: { severity: critical }
         annotations:
-          summary: "{{ $labels.region }} sees {{ $value }} regions, fewer than there were"
+          summary: "{{ $labels.region }} sees {{ $value }} regions, fewer than before"
       - alert: WeirDeniesMore
         expr: |
           sum by (policy) (rate(weir_decisions_total{decision="allowed"}[10m] offset 1h))

@@ -46,7 +46,7 @@ tests:
         alertname: WeirRegionMissing
         exp_alerts:
           - exp_labels: { severity: critical, region: eu }
-            exp_annotations: { summary: "eu sees 1 regions, fewer than there were" }
+            exp_annotations: { summary: "eu sees 1 regions, fewer than before" }
 
   - name: a region is gone, and all others see it
     interval: 30s
@@ -57,7 +57,7 @@ tests:
         alertname: WeirRegionMissing
         exp_alerts:
           - exp_labels: { severity: critical, region: us }
-            exp_annotations: { summary: "us sees 2 regions, fewer than there were" }
+            exp_annotations: { summary: "us sees 2 regions, fewer than before" }
 
   - name: a new revision turns half of the requests away
     interval: 1m

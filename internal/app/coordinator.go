@@ -43,7 +43,7 @@ func (c *CoordinatorConfig) Register(f *pflag.FlagSet) {
 	c.register(f, ":8080", ":7946")
 	c.Database.Register(f)
 	c.registerUsage(f)
-	f.Var(quota.DurationFlag(&c.ReportInterval, time.Minute), "report-interval", "how often shares may move, as on the nodes")
+	f.Var(quota.DurationFlag(&c.ReportInterval, time.Minute), "report-interval", "interval between rebalances of shares; use the same value on the nodes")
 }
 
 func (c *CoordinatorConfig) validate() error {

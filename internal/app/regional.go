@@ -54,11 +54,11 @@ func (c *RegionalConfig) Register(f *pflag.FlagSet) {
 	f.StringVar(&c.Advertise, "advertise", "", "URL at which other nodes reach this one (default: host and port of --listen, with https under --tls-cert)")
 	c.redisConfig.register(f)
 	c.Gateways.Register(f)
-	f.StringSliceVar(&c.Coordinators, "coordinator", nil, "URLs of coordinators; any one answers")
+	f.StringSliceVar(&c.Coordinators, "coordinator", nil, "URLs of the coordinators; the node fails over between them")
 	f.StringVar(&c.Policies, "policies", "", "read policies from this file or directory instead of from a coordinator")
 	f.StringVar(&c.Snapshot, "snapshot", "", "keep the last policies, overrides, shares and token hashes in this file, to start without a coordinator")
 	f.StringVar(&c.StaticTokens, "static-tokens", "", "file of further API tokens, one NAME ROLE SECRET per line; reloaded when it changes")
-	f.Var(quota.DurationFlag(&c.ReportInterval, time.Minute), "report-interval", "how often demand is reported, as on the coordinators")
+	f.Var(quota.DurationFlag(&c.ReportInterval, time.Minute), "report-interval", "interval between demand reports; use the same value on the coordinators")
 }
 
 // validate refuses flags that cannot work together.
@@ -133,7 +133,7 @@ func (c *RegionalConfig) run(ctx context.Context, f *follower, r nodeResources) 
 	all := newRegistry()
 	reg := prometheus.WrapRegistererWith(prometheus.Labels{"region": c.Region}, all)
 	promauto.With(reg).NewGaugeFunc(prometheus.GaugeOpts{
-		Name: "weir_regions", Help: "Regions with living nodes, as this node sees it.",
+		Name: "weir_regions", Help: "Regions in which this node sees a live node.",
 	}, func() float64 { return float64(len(g.View().Regions)) })
 	store := lua.New(r.store, reg)
 	transport := p.transport()

@@ -13,10 +13,10 @@ import (
 
 // remedies say what a person can do about errors that are not about the request.
 var remedies = map[connect.Code]string{
-	connect.CodeUnavailable:      "see that it runs, or name another with --server or WEIR_SERVER",
-	connect.CodeDeadlineExceeded: "see that it runs, or name another with --server or WEIR_SERVER",
-	connect.CodeUnimplemented:    "check, explain, top and bench ask a limiter node, all other commands a coordinator: name one with --server or WEIR_SERVER",
-	connect.CodeUnauthenticated:  "name one that is valid with --token or WEIR_TOKEN",
+	connect.CodeUnavailable:      "check that the server is running, or choose another with --server or WEIR_SERVER",
+	connect.CodeDeadlineExceeded: "check that the server is running, or choose another with --server or WEIR_SERVER",
+	connect.CodeUnimplemented:    "check, explain, settle, refund, reset and bench need a node, and management commands need an up-to-date coordinator; set --server or WEIR_SERVER",
+	connect.CodeUnauthenticated:  "pass a valid token with --token or WEIR_TOKEN",
 }
 
 // Plain turns the error of a command's call into what a person needs: no code,
