@@ -26,15 +26,15 @@ type CheckRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// Attributes that policies match and count by: route, plan, apiKey, tenant, ip or any other.
 	Attributes map[string]string `protobuf:"bytes,1,rep,name=attributes,proto3" json:"attributes,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
-	// Cost in tokens; absent means 1.
+	// Cost for policies without a unit; absent means 1.
 	Cost *int64 `protobuf:"varint,2,opt,name=cost,proto3,oneof" json:"cost,omitempty"`
-	// Request id of a caller that may repeat this call: if it was admitted within
+	// Request id makes a retry in the same region safe: if the check was admitted within
 	// the last minute, the repeat passes and costs nothing. Never take it from an end client.
 	RequestId string `protobuf:"bytes,3,opt,name=request_id,json=requestId,proto3" json:"request_id,omitempty"`
-	// Look decides and charges nothing, and says why in the decisions' notes.
+	// Look charges nothing, reads all regions, and explains each decision in its notes.
 	Look bool `protobuf:"varint,4,opt,name=look,proto3" json:"look,omitempty"`
-	// Holder names who takes the slots of concurrency limits; absent, the node makes a name.
-	// A denied check may free those that its holder had.
+	// Holder identifies the owner of concurrency slots. The default is the request id, or a random name.
+	// A denied check may free slots that the same holder took earlier.
 	Holder string `protobuf:"bytes,5,opt,name=holder,proto3" json:"holder,omitempty"`
 	// Legacy headers adds RateLimit-Limit, -Remaining and -Reset to the headers.
 	LegacyHeaders bool `protobuf:"varint,6,opt,name=legacy_headers,json=legacyHeaders,proto3" json:"legacy_headers,omitempty"`
@@ -256,9 +256,9 @@ func (x *CheckResponse) GetWarnings() []string {
 // Header is a field of an HTTP response.
 type Header struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// Name as it is usually written.
+	// Name in its conventional capitalisation.
 	Name string `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
-	// Value of the only field of this name.
+	// Value of the header. Each name appears once.
 	Value         string `protobuf:"bytes,2,opt,name=value,proto3" json:"value,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -308,24 +308,24 @@ func (x *Header) GetValue() string {
 	return ""
 }
 
-// Decision is what one policy says.
+// Decision is the result for one policy.
 type Decision struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// Policy id.
 	Policy string `protobuf:"bytes,1,opt,name=policy,proto3" json:"policy,omitempty"`
 	// Allowed is always present.
 	Allowed *bool `protobuf:"varint,2,opt,name=allowed,proto3,oneof" json:"allowed,omitempty"`
-	// Limit is the capacity of a bucket, or what a log or concurrency limit admits.
+	// Limit is the capacity of a bucket, or the limit of any other algorithm.
 	Limit int64 `protobuf:"varint,3,opt,name=limit,proto3" json:"limit,omitempty"`
 	// Remaining in all regions together: an estimate for a check, exact for a look. Always present in JSON.
 	Remaining int64 `protobuf:"varint,4,opt,name=remaining,proto3" json:"remaining,omitempty"`
 	// Retry after is the wait until the cost fits.
 	RetryAfterMs int64 `protobuf:"varint,5,opt,name=retry_after_ms,json=retryAfterMs,proto3" json:"retry_after_ms,omitempty"`
-	// Source is who decided: "store", "borrowed", "home", "lease", "failure-mode" or "missing-key".
+	// Source of the decision: "store", "borrowed", "home", "lease", "failure-mode" or "missing-key".
 	Source string `protobuf:"bytes,6,opt,name=source,proto3" json:"source,omitempty"`
 	// Shadow policies are reported and not enforced.
 	Shadow bool `protobuf:"varint,7,opt,name=shadow,proto3" json:"shadow,omitempty"`
-	// Notes say in words what was counted and what would let the request through; only for a look.
+	// Notes explain the limit and the decision to people; only for a look.
 	Notes []string `protobuf:"bytes,8,rep,name=notes,proto3" json:"notes,omitempty"`
 	// Parts of the limit by region; only for a look.
 	Parts []*RegionPart `protobuf:"bytes,9,rep,name=parts,proto3" json:"parts,omitempty"`
@@ -565,7 +565,7 @@ func (x *RegionPart) GetUsed() int64 {
 // CheckBatchRequest is up to 1000 checks.
 type CheckBatchRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// Checks, each by itself.
+	// Checks to decide independently.
 	Checks        []*CheckRequest `protobuf:"bytes,1,rep,name=checks,proto3" json:"checks,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -661,7 +661,7 @@ type CheckResult struct {
 	Response *CheckResponse `protobuf:"bytes,1,opt,name=response,proto3" json:"response,omitempty"`
 	// Error says what is wrong with this check.
 	Error string `protobuf:"bytes,2,opt,name=error,proto3" json:"error,omitempty"`
-	// Check that this answers, on a stream: its first check is 0, whatever message brought it.
+	// Check is the index of the check on a stream, counted from 0 across all messages.
 	Check uint64 `protobuf:"varint,3,opt,name=check,proto3" json:"check,omitempty"`
 	// Code of the error, as Connect and gRPC number them.
 	Code          uint32 `protobuf:"varint,4,opt,name=code,proto3" json:"code,omitempty"`
@@ -727,7 +727,7 @@ func (x *CheckResult) GetCode() uint32 {
 	return 0
 }
 
-// SettleRequest names the truth about a check.
+// SettleRequest reports the true cost of a check.
 type SettleRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// Attributes of the check.
@@ -828,7 +828,7 @@ func (x *SettleRequest) GetCheckedAtMs() int64 {
 	return 0
 }
 
-// SettleResponse names what was corrected.
+// SettleResponse lists the corrections.
 type SettleResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// Corrections has one element per policy that the call applies to.
@@ -965,10 +965,10 @@ func (x *Correction) GetRepeated() bool {
 	return false
 }
 
-// RefundRequest gives tokens back.
+// RefundRequest describes the check to refund.
 type RefundRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// Attributes of the check that took them.
+	// Attributes of the check.
 	Attributes map[string]string `protobuf:"bytes,1,rep,name=attributes,proto3" json:"attributes,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
 	// Cost of the check; absent means 1.
 	Cost *int64 `protobuf:"varint,2,opt,name=cost,proto3,oneof" json:"cost,omitempty"`
@@ -1048,7 +1048,7 @@ func (x *RefundRequest) GetCheckedAtMs() int64 {
 	return 0
 }
 
-// RefundResponse names what was refunded.
+// RefundResponse lists the refunds.
 type RefundResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// Corrections has one element per policy that the call applies to.
@@ -1159,7 +1159,7 @@ func (x *ResetRequest) GetPolicies() []string {
 	return nil
 }
 
-// ResetResponse names what is full again.
+// ResetResponse lists the policies that were reset.
 type ResetResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// Policies whose limits were reset.
@@ -1210,7 +1210,7 @@ type RenewRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// Attributes of the check.
 	Attributes map[string]string `protobuf:"bytes,1,rep,name=attributes,proto3" json:"attributes,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
-	// Holder as the check's answer named it.
+	// Holder from the check's response.
 	Holder        string `protobuf:"bytes,2,opt,name=holder,proto3" json:"holder,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -1263,7 +1263,7 @@ func (x *RenewRequest) GetHolder() string {
 // RenewResponse says whether the slots are still the holder's.
 type RenewResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// Held is false when a slot was lost and all are taken: the work should stop.
+	// Held is false when a slot has expired and none is free: the work should stop.
 	Held          *bool `protobuf:"varint,1,opt,name=held,proto3,oneof" json:"held,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -1311,7 +1311,7 @@ type ReleaseRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// Attributes of the check.
 	Attributes map[string]string `protobuf:"bytes,1,rep,name=attributes,proto3" json:"attributes,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
-	// Holder as the check's answer named it.
+	// Holder from the check's response.
 	Holder        string `protobuf:"bytes,2,opt,name=holder,proto3" json:"holder,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -1361,7 +1361,7 @@ func (x *ReleaseRequest) GetHolder() string {
 	return ""
 }
 
-// ReleaseResponse confirms.
+// ReleaseResponse is empty.
 type ReleaseResponse struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	unknownFields protoimpl.UnknownFields
@@ -1447,7 +1447,7 @@ func (x *TopRequest) GetSeconds() int32 {
 // TopResponse names the hot keys of one node.
 type TopResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// Requests has the keys with the most checks, the first first.
+	// Requests has the keys with the most checks, in descending order.
 	Requests []*HotKey `protobuf:"bytes,1,rep,name=requests,proto3" json:"requests,omitempty"`
 	// Denials has the keys with the most denied checks.
 	Denials       []*HotKey `protobuf:"bytes,2,rep,name=denials,proto3" json:"denials,omitempty"`
@@ -1502,7 +1502,7 @@ func (x *TopResponse) GetDenials() []*HotKey {
 // HotKey is one limit of one customer.
 type HotKey struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// Key as the store and the notes of a look name it. It holds no attribute, only hashes.
+	// Key in Redis, as the notes of a look show it. Attribute values are hashed.
 	Key string `protobuf:"bytes,1,opt,name=key,proto3" json:"key,omitempty"`
 	// Count of checks or denials.
 	Count         int64 `protobuf:"varint,2,opt,name=count,proto3" json:"count,omitempty"`

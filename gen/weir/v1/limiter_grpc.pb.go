@@ -35,29 +35,29 @@ const (
 //
 // For semantics around ctx use and closing/ending streaming RPCs, please refer to https://pkg.go.dev/google.golang.org/grpc/?tab=doc#ClientConn.NewStream.
 //
-// LimiterService decides whether a request may go on. The nodes of every region serve it.
+// LimiterService decides whether a request may proceed. The nodes of every region serve it.
 //
 // Being denied is an answer, not an error: the call succeeds with allowed set to false.
 type LimiterServiceClient interface {
 	// Check decides and charges every policy that matches, or none.
 	Check(ctx context.Context, in *CheckRequest, opts ...grpc.CallOption) (*CheckResponse, error)
-	// CheckBatch decides many checks in one message, each by itself.
+	// CheckBatch decides many checks in one message, independently of each other.
 	CheckBatch(ctx context.Context, in *CheckBatchRequest, opts ...grpc.CallOption) (*CheckBatchResponse, error)
 	// CheckStream decides checks as they come, and answers each as soon as it is
-	// decided. It is the cheapest way to ask; middleware.DialStream speaks it.
+	// decided. It costs less CPU than Check; middleware.DialStream uses it.
 	CheckStream(ctx context.Context, opts ...grpc.CallOption) (grpc.BidiStreamingClient[CheckBatchRequest, CheckBatchResponse], error)
-	// Settle names the true cost of a request whose check took an estimate: the
-	// difference is given back or taken, into debt if need be.
+	// Settle replaces the estimated cost of a check with its true cost. The
+	// difference is refunded or charged, into debt if necessary.
 	Settle(ctx context.Context, in *SettleRequest, opts ...grpc.CallOption) (*SettleResponse, error)
 	// Refund returns the cost of a check: tokens to buckets and quotas, one entry to sliding logs.
 	Refund(ctx context.Context, in *RefundRequest, opts ...grpc.CallOption) (*RefundResponse, error)
-	// Reset makes the limits of a request full again, in every region.
+	// Reset refills a customer's limits in every region.
 	Reset(ctx context.Context, in *ResetRequest, opts ...grpc.CallOption) (*ResetResponse, error)
-	// Renew keeps the concurrency slots of a holder for another lease, unless they are lost.
+	// Renew extends a holder's concurrency slots by one lease.
 	Renew(ctx context.Context, in *RenewRequest, opts ...grpc.CallOption) (*RenewResponse, error)
-	// Release gives the concurrency slots of a holder back. Doing it twice is harmless.
+	// Release frees a holder's concurrency slots. It is idempotent.
 	Release(ctx context.Context, in *ReleaseRequest, opts ...grpc.CallOption) (*ReleaseResponse, error)
-	// Top counts the checks that come in the next seconds, and names the keys with the most of them.
+	// Top watches this node for some seconds, and returns the busiest and the most denied keys.
 	Top(ctx context.Context, in *TopRequest, opts ...grpc.CallOption) (*TopResponse, error)
 }
 
@@ -166,29 +166,29 @@ func (c *limiterServiceClient) Top(ctx context.Context, in *TopRequest, opts ...
 // All implementations should embed UnimplementedLimiterServiceServer
 // for forward compatibility.
 //
-// LimiterService decides whether a request may go on. The nodes of every region serve it.
+// LimiterService decides whether a request may proceed. The nodes of every region serve it.
 //
 // Being denied is an answer, not an error: the call succeeds with allowed set to false.
 type LimiterServiceServer interface {
 	// Check decides and charges every policy that matches, or none.
 	Check(context.Context, *CheckRequest) (*CheckResponse, error)
-	// CheckBatch decides many checks in one message, each by itself.
+	// CheckBatch decides many checks in one message, independently of each other.
 	CheckBatch(context.Context, *CheckBatchRequest) (*CheckBatchResponse, error)
 	// CheckStream decides checks as they come, and answers each as soon as it is
-	// decided. It is the cheapest way to ask; middleware.DialStream speaks it.
+	// decided. It costs less CPU than Check; middleware.DialStream uses it.
 	CheckStream(grpc.BidiStreamingServer[CheckBatchRequest, CheckBatchResponse]) error
-	// Settle names the true cost of a request whose check took an estimate: the
-	// difference is given back or taken, into debt if need be.
+	// Settle replaces the estimated cost of a check with its true cost. The
+	// difference is refunded or charged, into debt if necessary.
 	Settle(context.Context, *SettleRequest) (*SettleResponse, error)
 	// Refund returns the cost of a check: tokens to buckets and quotas, one entry to sliding logs.
 	Refund(context.Context, *RefundRequest) (*RefundResponse, error)
-	// Reset makes the limits of a request full again, in every region.
+	// Reset refills a customer's limits in every region.
 	Reset(context.Context, *ResetRequest) (*ResetResponse, error)
-	// Renew keeps the concurrency slots of a holder for another lease, unless they are lost.
+	// Renew extends a holder's concurrency slots by one lease.
 	Renew(context.Context, *RenewRequest) (*RenewResponse, error)
-	// Release gives the concurrency slots of a holder back. Doing it twice is harmless.
+	// Release frees a holder's concurrency slots. It is idempotent.
 	Release(context.Context, *ReleaseRequest) (*ReleaseResponse, error)
-	// Top counts the checks that come in the next seconds, and names the keys with the most of them.
+	// Top watches this node for some seconds, and returns the busiest and the most denied keys.
 	Top(context.Context, *TopRequest) (*TopResponse, error)
 }
 

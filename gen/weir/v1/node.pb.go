@@ -84,7 +84,7 @@ func (TransferOp) EnumDescriptor() ([]byte, []int) {
 	return file_weir_v1_node_proto_rawDescGZIP(), []int{0}
 }
 
-// FollowRequest says who asks.
+// FollowRequest identifies the node's region.
 type FollowRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// Region of the node.
@@ -130,7 +130,7 @@ func (x *FollowRequest) GetRegion() string {
 	return ""
 }
 
-// FollowResponse holds what changed; the rest stays.
+// FollowResponse is an update. Absent fields are unchanged.
 type FollowResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// Policies, when present, is the whole set with its revision, as JSON (quota.Set).
@@ -258,7 +258,7 @@ func (x *ReportRequest) GetDemand() map[string]float64 {
 	return nil
 }
 
-// ReportResponse confirms.
+// ReportResponse is empty.
 type ReportResponse struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	unknownFields protoimpl.UnknownFields
@@ -306,11 +306,11 @@ type Loan struct {
 	Capacity float64 `protobuf:"fixed64,3,opt,name=capacity,proto3" json:"capacity,omitempty"`
 	// Refill in tokens per second.
 	Refill float64 `protobuf:"fixed64,4,opt,name=refill,proto3" json:"refill,omitempty"`
-	// Want tokens out; negative puts tokens in.
+	// Want is the number of tokens to withdraw; a negative number deposits.
 	Want float64 `protobuf:"fixed64,5,opt,name=want,proto3" json:"want,omitempty"`
-	// Part of what is there to give at least.
+	// Part is the minimum fraction of the available tokens to withdraw.
 	Part float64 `protobuf:"fixed64,6,opt,name=part,proto3" json:"part,omitempty"`
-	// Keep is what must stay.
+	// Keep is the level that a withdrawal must leave.
 	Keep          float64 `protobuf:"fixed64,7,opt,name=keep,proto3" json:"keep,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -395,14 +395,14 @@ func (x *Loan) GetKeep() float64 {
 	return 0
 }
 
-// BorrowResponse answers a short check.
+// BorrowResponse is the result of borrowing for one check.
 type BorrowResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// Granted says that the tokens are the check's.
+	// Granted says that the check's cost is charged.
 	Granted bool `protobuf:"varint,1,opt,name=granted,proto3" json:"granted,omitempty"`
 	// Others is what the other regions have left, an estimate.
 	Others float64 `protobuf:"fixed64,2,opt,name=others,proto3" json:"others,omitempty"`
-	// Wait is how long the region denies by itself.
+	// Wait is how long the region denies without borrowing again.
 	WaitMs int64 `protobuf:"varint,3,opt,name=wait_ms,json=waitMs,proto3" json:"wait_ms,omitempty"`
 	// Exhausted says that the regions together had too little.
 	Exhausted     bool `protobuf:"varint,4,opt,name=exhausted,proto3" json:"exhausted,omitempty"`
@@ -468,7 +468,7 @@ func (x *BorrowResponse) GetExhausted() bool {
 	return false
 }
 
-// LendResponse says what moved.
+// LendResponse is the result of a loan.
 type LendResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// Moved tokens.
@@ -770,7 +770,7 @@ func (x *TakeResult) GetWaitMs() int64 {
 	return 0
 }
 
-// GiveRequest gives back what Take took, or resets keys.
+// GiveRequest undoes a Take, or resets keys.
 type GiveRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// Entries as they were taken; one without a member is reset.
@@ -816,7 +816,7 @@ func (x *GiveRequest) GetEntries() []*Entry {
 	return nil
 }
 
-// GiveResponse confirms.
+// GiveResponse is empty.
 type GiveResponse struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	unknownFields protoimpl.UnknownFields
@@ -1697,7 +1697,7 @@ func (x *ForgetRequest) GetFull() bool {
 	return false
 }
 
-// ForgetResponse confirms.
+// ForgetResponse is empty.
 type ForgetResponse struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	unknownFields protoimpl.UnknownFields

@@ -60,23 +60,23 @@ const (
 type LimiterServiceClient interface {
 	// Check decides and charges every policy that matches, or none.
 	Check(context.Context, *v1.CheckRequest) (*v1.CheckResponse, error)
-	// CheckBatch decides many checks in one message, each by itself.
+	// CheckBatch decides many checks in one message, independently of each other.
 	CheckBatch(context.Context, *v1.CheckBatchRequest) (*v1.CheckBatchResponse, error)
 	// CheckStream decides checks as they come, and answers each as soon as it is
-	// decided. It is the cheapest way to ask; middleware.DialStream speaks it.
+	// decided. It costs less CPU than Check; middleware.DialStream uses it.
 	CheckStream(context.Context) (*connect.BidiStreamForClientSimple[v1.CheckBatchRequest, v1.CheckBatchResponse], error)
-	// Settle names the true cost of a request whose check took an estimate: the
-	// difference is given back or taken, into debt if need be.
+	// Settle replaces the estimated cost of a check with its true cost. The
+	// difference is refunded or charged, into debt if necessary.
 	Settle(context.Context, *v1.SettleRequest) (*v1.SettleResponse, error)
 	// Refund returns the cost of a check: tokens to buckets and quotas, one entry to sliding logs.
 	Refund(context.Context, *v1.RefundRequest) (*v1.RefundResponse, error)
-	// Reset makes the limits of a request full again, in every region.
+	// Reset refills a customer's limits in every region.
 	Reset(context.Context, *v1.ResetRequest) (*v1.ResetResponse, error)
-	// Renew keeps the concurrency slots of a holder for another lease, unless they are lost.
+	// Renew extends a holder's concurrency slots by one lease.
 	Renew(context.Context, *v1.RenewRequest) (*v1.RenewResponse, error)
-	// Release gives the concurrency slots of a holder back. Doing it twice is harmless.
+	// Release frees a holder's concurrency slots. It is idempotent.
 	Release(context.Context, *v1.ReleaseRequest) (*v1.ReleaseResponse, error)
-	// Top counts the checks that come in the next seconds, and names the keys with the most of them.
+	// Top watches this node for some seconds, and returns the busiest and the most denied keys.
 	Top(context.Context, *v1.TopRequest) (*v1.TopResponse, error)
 }
 
@@ -242,23 +242,23 @@ func (c *limiterServiceClient) Top(ctx context.Context, req *v1.TopRequest) (*v1
 type LimiterServiceHandler interface {
 	// Check decides and charges every policy that matches, or none.
 	Check(context.Context, *v1.CheckRequest) (*v1.CheckResponse, error)
-	// CheckBatch decides many checks in one message, each by itself.
+	// CheckBatch decides many checks in one message, independently of each other.
 	CheckBatch(context.Context, *v1.CheckBatchRequest) (*v1.CheckBatchResponse, error)
 	// CheckStream decides checks as they come, and answers each as soon as it is
-	// decided. It is the cheapest way to ask; middleware.DialStream speaks it.
+	// decided. It costs less CPU than Check; middleware.DialStream uses it.
 	CheckStream(context.Context, *connect.BidiStream[v1.CheckBatchRequest, v1.CheckBatchResponse]) error
-	// Settle names the true cost of a request whose check took an estimate: the
-	// difference is given back or taken, into debt if need be.
+	// Settle replaces the estimated cost of a check with its true cost. The
+	// difference is refunded or charged, into debt if necessary.
 	Settle(context.Context, *v1.SettleRequest) (*v1.SettleResponse, error)
 	// Refund returns the cost of a check: tokens to buckets and quotas, one entry to sliding logs.
 	Refund(context.Context, *v1.RefundRequest) (*v1.RefundResponse, error)
-	// Reset makes the limits of a request full again, in every region.
+	// Reset refills a customer's limits in every region.
 	Reset(context.Context, *v1.ResetRequest) (*v1.ResetResponse, error)
-	// Renew keeps the concurrency slots of a holder for another lease, unless they are lost.
+	// Renew extends a holder's concurrency slots by one lease.
 	Renew(context.Context, *v1.RenewRequest) (*v1.RenewResponse, error)
-	// Release gives the concurrency slots of a holder back. Doing it twice is harmless.
+	// Release frees a holder's concurrency slots. It is idempotent.
 	Release(context.Context, *v1.ReleaseRequest) (*v1.ReleaseResponse, error)
-	// Top counts the checks that come in the next seconds, and names the keys with the most of them.
+	// Top watches this node for some seconds, and returns the busiest and the most denied keys.
 	Top(context.Context, *v1.TopRequest) (*v1.TopResponse, error)
 }
 

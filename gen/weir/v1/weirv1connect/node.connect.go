@@ -64,9 +64,9 @@ const (
 
 // CoordinatorServiceClient is a client for the weir.v1.CoordinatorService service.
 type CoordinatorServiceClient interface {
-	// Follow streams policies, overrides and the region's shares: first all, then what changes.
+	// Follow streams policies, overrides and the region's shares: the full state, and then changes.
 	Follow(context.Context, *v1.FollowRequest) (*connect.ServerStreamForClient[v1.FollowResponse], error)
-	// Report tells the demand that a node saw since its last report.
+	// Report sends the demand that a node saw since its last report.
 	Report(context.Context, *v1.ReportRequest) (*v1.ReportResponse, error)
 }
 
@@ -118,9 +118,9 @@ func (c *coordinatorServiceClient) Report(ctx context.Context, req *v1.ReportReq
 
 // CoordinatorServiceHandler is an implementation of the weir.v1.CoordinatorService service.
 type CoordinatorServiceHandler interface {
-	// Follow streams policies, overrides and the region's shares: first all, then what changes.
+	// Follow streams policies, overrides and the region's shares: the full state, and then changes.
 	Follow(context.Context, *v1.FollowRequest, *connect.ServerStream[v1.FollowResponse]) error
-	// Report tells the demand that a node saw since its last report.
+	// Report sends the demand that a node saw since its last report.
 	Report(context.Context, *v1.ReportRequest) (*v1.ReportResponse, error)
 }
 
@@ -169,13 +169,13 @@ func (UnimplementedCoordinatorServiceHandler) Report(context.Context, *v1.Report
 // PeerServiceClient is a client for the weir.v1.PeerService service.
 type PeerServiceClient interface {
 	// Borrow hands a check that the region's own part cannot serve to the
-	// neighbour that asks the other regions for its key.
+	// node of the same region that borrows for its key.
 	Borrow(context.Context, *v1.Loan) (*v1.BorrowResponse, error)
-	// Lend moves tokens out of another region's part, or in.
+	// Lend moves tokens out of or into another region's part.
 	Lend(context.Context, *v1.Loan) (*v1.LendResponse, error)
 	// Take decides at a key's home region.
 	Take(context.Context, *v1.TakeRequest) (*v1.TakeResponse, error)
-	// Give gives back what Take took, or resets keys.
+	// Give undoes a Take, or resets keys.
 	Give(context.Context, *v1.GiveRequest) (*v1.GiveResponse, error)
 }
 
@@ -264,13 +264,13 @@ func (c *peerServiceClient) Give(ctx context.Context, req *v1.GiveRequest) (*v1.
 // PeerServiceHandler is an implementation of the weir.v1.PeerService service.
 type PeerServiceHandler interface {
 	// Borrow hands a check that the region's own part cannot serve to the
-	// neighbour that asks the other regions for its key.
+	// node of the same region that borrows for its key.
 	Borrow(context.Context, *v1.Loan) (*v1.BorrowResponse, error)
-	// Lend moves tokens out of another region's part, or in.
+	// Lend moves tokens out of or into another region's part.
 	Lend(context.Context, *v1.Loan) (*v1.LendResponse, error)
 	// Take decides at a key's home region.
 	Take(context.Context, *v1.TakeRequest) (*v1.TakeResponse, error)
-	// Give gives back what Take took, or resets keys.
+	// Give undoes a Take, or resets keys.
 	Give(context.Context, *v1.GiveRequest) (*v1.GiveResponse, error)
 }
 
