@@ -27,6 +27,7 @@ func (s *Store) Take(ctx context.Context, groups ...[]quota.Entry) ([][]quota.Re
 		first := len(args)
 		args = appendTake(args, entries)
 		calls[i] = newCall(ctx, entries[0].Key, args[first:]...)
+		calls[i].patient = entries[0].Quota != nil && entries[0].Quota.Patient
 	}
 	_ = s.do(ctx, calls...) // each call has its own error
 	all, results := make([][]quota.Result, len(groups)), make([]quota.Result, 0, len(groups))

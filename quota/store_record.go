@@ -12,6 +12,8 @@ type Charge struct {
 	Regions int
 	// Force counts the cost even beyond the limit.
 	Force bool
+	// Patient waits beyond the store deadline, for callers that need to know the outcome.
+	Patient bool
 }
 
 // Receipt is the part of a Result that is specific to quotas.

@@ -94,7 +94,10 @@ func (p peers) SyncQuota(ctx context.Context, region string, u quota.Usage) (quo
 }
 
 func (p peers) DecideQuota(ctx context.Context, region string, r regional.QuotaRequest) (regional.QuotaDecision, error) {
-	return remote(ctx, p, region, func(l *regional.Limiter) (regional.QuotaDecision, error) { return l.DecideQuota(ctx, r) })
+	return remote(ctx, p, region, func(l *regional.Limiter) (regional.QuotaDecision, error) {
+		defer time.Sleep(p.w.homeDelay)
+		return l.DecideQuota(ctx, r)
+	})
 }
 
 func (p peers) TransferLocal(ctx context.Context, node string, t regional.Transfer) (regional.Level, error) {

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"slices"
+	"time"
 
 	"github.com/weirhq/weir/quota"
 )
@@ -51,8 +52,7 @@ func (l *Limiter) DecideQuota(ctx context.Context, r QuotaRequest) (QuotaDecisio
 	return d, nil
 }
 
-// resolve has the home region decide. The decision runs to its end even if the caller
-// cannot wait, so that its charge can be returned.
+// resolve has the home region decide.
 func (calendarQuota) resolve(ctx context.Context, l *Limiter, c *charge) {
 	if c.Policy.BorrowWait != nil {
 		var cancel context.CancelFunc
@@ -64,14 +64,46 @@ func (calendarQuota) resolve(ctx context.Context, l *Limiter, c *charge) {
 		return
 	}
 	r := QuotaRequest{Account: c.entry.Quota.Account, Cost: int64(c.entry.Cost), FailClosed: c.onFailure == quota.Closed}
+	d, err := l.awaitDecision(ctx, r, l.askHome)
+	switch {
+	case errors.Is(err, errStoppedWaiting):
+		l.decideAlone(ctx, c)
+		return
+	case err != nil:
+		l.fallBack(ctx, []*charge{c}, err)
+		return
+	}
+	c.source, c.remaining, c.wait = ByHome, float64(d.Record.Remaining(r.Account.Limit)), c.periodWait()
+	switch {
+	case d.Admitted:
+		c.state = charged
+	case d.Incomplete:
+		c.source, c.wait = ByFailure, failureWait
+	default:
+		c.remaining = min(c.remaining, c.need-1)
+		l.quotas.syncs.add(job{Usage: quota.Usage{Account: r.Account, Denied: true}, deniedCost: r.Cost})
+	}
+	if d.Incomplete {
+		l.Metrics.unconfirmed.Inc()
+	}
+}
+
+// lateDecision is how long a home's answer is still expected after its check has gone on without it.
+const lateDecision = 4 * time.Second
+
+var errStoppedWaiting = errors.New("stopped waiting for the decision")
+
+// awaitDecision waits for a decision until ctx ends. The decision runs on, and if it
+// admits too late, its charge is returned so that the check is not billed twice.
+func (l *Limiter) awaitDecision(ctx context.Context, r QuotaRequest, decide func(context.Context, QuotaRequest) (QuotaDecision, error)) (QuotaDecision, error) {
 	type reply struct {
-		QuotaDecision
-		err error
+		decision QuotaDecision
+		err      error
 	}
 	replies, left := make(chan reply), make(chan struct{})
 	l.work.Go(func() {
 		ctx := context.WithoutCancel(ctx)
-		d, err := l.askHome(ctx, r)
+		d, err := decide(ctx, r)
 		select {
 		case replies <- reply{d, err}:
 		case <-left:
@@ -83,45 +115,44 @@ func (calendarQuota) resolve(ctx context.Context, l *Limiter, c *charge) {
 	select {
 	case <-ctx.Done():
 		close(left)
-		l.decideAlone(ctx, c)
-	case d := <-replies:
-		if d.err != nil {
-			l.fallBack(ctx, []*charge{c}, d.err)
-			return
-		}
-		c.source, c.remaining, c.wait = ByHome, float64(d.Record.Remaining(r.Account.Limit)), c.periodWait()
-		switch {
-		case d.Admitted:
-			c.state = charged
-		case d.Incomplete:
-			c.source, c.wait = ByFailure, failureWait
-		default:
-			c.remaining = min(c.remaining, c.need-1)
-			l.quotas.syncs.add(job{Usage: quota.Usage{Account: r.Account, Denied: true}, deniedCost: r.Cost})
-		}
-		if d.Incomplete {
-			l.Metrics.unconfirmed.Inc()
-		}
+		return QuotaDecision{}, errStoppedWaiting
+	case got := <-replies:
+		return got.decision, got.err
 	}
 }
 
-// askHome asks the key's home among the regions that answer, and decides here if that fails.
+// askHome asks the key's home among the regions that answer, and decides here if it cannot be reached.
 func (l *Limiter) askHome(ctx context.Context, r QuotaRequest) (QuotaDecision, error) {
-	regions := append(slices.DeleteFunc(l.otherRegions(), l.isSilent), l.Region)
-	if home := pick(regions, quota.Slot(r.Account.Key)); home != l.Region {
-		waiting, cancel := context.WithTimeout(ctx, 2*peerTimeout(l.policy(r.Account.Policy)))
+	home := pick(append(slices.DeleteFunc(l.otherRegions(), l.isSilent), l.Region), quota.Slot(r.Account.Key))
+	if home == l.Region {
+		return l.DecideQuota(ctx, r)
+	}
+	timeout := 2 * peerTimeout(l.policy(r.Account.Policy))
+	waiting, cancel := context.WithTimeout(ctx, timeout)
+	defer cancel()
+	d, err := l.awaitDecision(waiting, r, func(ctx context.Context, r QuotaRequest) (QuotaDecision, error) {
+		calling, cancel := context.WithTimeout(ctx, timeout+lateDecision)
 		defer cancel()
-		d, err := l.regionPeers().DecideQuota(waiting, home, r)
-		l.Metrics.asked(home, err)
-		if err == nil {
+		d, err := l.regionPeers().DecideQuota(calling, home, r)
+		if l.Metrics.asked(home, err); err == nil {
 			_, _ = l.updateRecord(ctx, quota.Update{Account: r.Account, Merge: d.Record}) // saves the next check a trip
-			return d, nil
-		}
-		if !errors.Is(err, quota.ErrNotApplied) {
+		} else if !errors.Is(err, quota.ErrNotApplied) && !storeTimedOut(err) { // the failure mode counts the latter
 			l.Metrics.unknownOutcomes.Inc()
 		}
+		return d, err
+	})
+	switch {
+	case err == nil:
+		return d, nil
+	case storeTimedOut(err): // the charge usually lands after all, so it is not made again
+		l.quotas.syncs.add(job{Usage: quota.Usage{Account: r.Account}, urgent: true}) // finds out whether the home is silent
+		return d, err
 	}
 	return l.DecideQuota(ctx, r)
+}
+
+func storeTimedOut(err error) bool {
+	return errors.Is(err, quota.ErrUnavailable) && !errors.Is(err, quota.ErrNotApplied)
 }
 
 // decideAlone decides an uncertain charge whose caller cannot wait for the other regions,

@@ -30,7 +30,7 @@ func (l *Limiter) chargeRecord(ctx context.Context, c quota.Charge, cost int64) 
 	if l.quotas.store == nil {
 		return quota.Result{}, notApplied(errors.ErrUnsupported)
 	}
-	c.Region, c.Regions = l.Region, 1
+	c.Region, c.Regions, c.Patient = l.Region, 1, true
 	results, err := l.Take(ctx, []quota.Entry{{Key: c.Account.Key, Cost: float64(cost), Quota: &c}})
 	if err != nil {
 		return quota.Result{}, err

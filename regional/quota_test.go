@@ -183,3 +183,15 @@ func TestASilentRegionIsAwaitedOnce(t *testing.T) {
 		})
 	}
 }
+
+func TestALateDecisionIsNotBilledTwice(t *testing.T) {
+	for _, region := range []string{"a", "b"} {
+		withLedger(t, monthly(100, ""), func(t *testing.T, w *world, l *ledger) {
+			w.mu.Lock()
+			w.homeDelay = 2 * time.Second
+			w.mu.Unlock()
+			require.True(t, w.ask(t, region, regional.Request{Cost: 40}).Allowed)
+			assert.Equal(t, 40, l.billed())
+		})
+	}
+}
