@@ -111,6 +111,7 @@ func BenchmarkConsolePages(b *testing.B) {
 		sendChecks(b, "http://"+node, 2)
 	}
 	require.Eventually(b, func() bool { return strings.Contains(v.get("policies"), `class="shares"`) }, 3*time.Minute, time.Second)
+	require.Eventually(b, func() bool { return strings.Contains(v.get("hot-spots"), "Renews") }, time.Minute, time.Second)
 	measure := func(name, want string, load func() string) {
 		b.Run(name, func(b *testing.B) {
 			var slowest time.Duration

@@ -73,7 +73,7 @@ func TestConsoleInChromium(t *testing.T) {
 	await(t, func(collect *assert.CollectT) { // nodes report their resets later
 		b.open("audit?actor=editor")
 		assert.Equal(collect, 2, strings.Count(b.text("td .badge"), "reset"))
-		assert.Subset(collect, strings.Split(b.text("td .badge"), "\n"), []string{"create override", "delete override", "reset", "create grant", "update policy"})
+		assert.Subset(collect, strings.Split(b.text("td .badge"), "\n"), []string{"create override", "delete override", "reset", "grant", "update policy"})
 	})
 	assert.Contains(t, b.text("main"), markup)
 	assert.NotContains(t, b.text("main"), headers.HashAPIKey(rawKey))

@@ -50,7 +50,7 @@ func TestConsoleTour(t *testing.T) {
 	b.click(`[value="route eu-west"]`)
 	b.await("[aria-pressed=true]", "eu-west")
 	b.click("[value=burst]")
-	b.await("#burst", "of 300 admitted")
+	b.await("#burst", "admitted in")
 	b.inspect("overview")
 	b.click(`[value="route off"]`)
 	b.await("[aria-pressed=true]", "off")
@@ -98,6 +98,16 @@ func TestConsoleTour(t *testing.T) {
 	b.click(`[value="start-redis us-east"]`)
 	b.click(`[value="start-node ap-south"]`)
 	b.await("#stats", "3 of 3 live nodes healthy")
+
+	// The security policy blocks an inline script, which also shows that console errors are noticed.
+	inTab(b, chromedp.Evaluate[chromedp.Void](`document.body.append(Object.assign(document.createElement("script"), {text: "0"}))`))
+	await(t, func(c *assert.CollectT) {
+		b.mu.Lock()
+		defer b.mu.Unlock()
+		require.Len(c, b.errors, 1)
+		require.Contains(c, b.errors[0], "Content Security Policy")
+		b.errors = nil
+	})
 }
 
 // inspect checks that a page fits a phone and labels its fields, and saves pictures of it on request.

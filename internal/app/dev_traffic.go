@@ -29,6 +29,8 @@ const (
 	devDay = 2 * time.Minute
 
 	burstClients, burstChecks = 6, 50
+	// burstTime ends a burst early on a slow machine.
+	burstTime = 5 * time.Second
 )
 
 var trialTenants = []string{"hooli", "initech", "umbrella", "soylent", "tyrell", "wonka"}
@@ -97,11 +99,12 @@ func (p *playground) check(ctx context.Context, region int, attributes map[strin
 func (p *playground) SendBurst(ctx context.Context) error {
 	start := time.Now()
 	attributes := map[string]string{"plan": "pro", "tenant": "burst-" + start.UTC().Format("15:04:05.000")}
-	var admitted, fallbacks, failed atomic.Int64
+	var sent, admitted, fallbacks, failed atomic.Int64
 	var clients sync.WaitGroup
 	for client := range burstClients {
 		clients.Go(func() {
-			for range burstChecks {
+			for i := 0; i < burstChecks && time.Since(start) < burstTime; i++ {
+				sent.Add(1)
 				if a, err := p.check(ctx, client, attributes); err != nil {
 					failed.Add(1)
 				} else if a.GetAllowed() {
@@ -114,7 +117,7 @@ func (p *playground) SendBurst(ctx context.Context) error {
 		})
 	}
 	clients.Wait()
-	burst := &console.Burst{Sent: burstClients * burstChecks, Admitted: admitted.Load(), Fallbacks: fallbacks.Load(), Failed: failed.Load(), Took: time.Since(start)}
+	burst := &console.Burst{Sent: sent.Load(), Admitted: admitted.Load(), Fallbacks: fallbacks.Load(), Failed: failed.Load(), Took: time.Since(start)}
 	p.update(func(s *console.PlaygroundState) { s.Burst = burst })
 	return ctx.Err()
 }

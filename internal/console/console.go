@@ -53,6 +53,7 @@ type Console struct {
 	Config
 	monitor  *monitor
 	database *database
+	nearest  nearestCache
 	pages    map[string]*template.Template
 }
 

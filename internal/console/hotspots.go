@@ -48,6 +48,7 @@ type hotSpotsView struct {
 	Denied, Busiest ranking
 	MissingNodes    map[string]string
 	Quotas          []quotaRow
+	QuotasRead      bool
 	MissingQuotas   string
 }
 
@@ -91,17 +92,16 @@ func (c *Console) hotSpots(ctx context.Context, w http.ResponseWriter, r *reques
 		MissingNodes: missing,
 	}
 	policies := c.database.catalogue(ctx)
-	v.MissingQuotas = c.database.try(ctx, func(ctx context.Context) error {
-		a, err := c.Usage.ListUsage(ctx, &weirv1.ListUsageRequest{PageSize: hotRows})
-		for _, e := range a.GetEntries() {
+	if ranked := c.nearestQuota(ctx); ranked != nil {
+		v.QuotasRead, v.MissingQuotas = true, ranked.missing
+		for _, e := range ranked.entries {
 			who, err := c.linkAccount(policies, e.GetPolicy(), e.GetMeter(), e.GetCustomer())
 			if err != nil {
 				return err
 			}
 			v.Quotas = append(v.Quotas, quotaRow{e, who})
 		}
-		return err
-	})
+	}
 	c.render(w, r, page{template: "hot-spots", Title: "Hot spots", Section: "Hot spots", live: true, View: v})
 	return nil
 }

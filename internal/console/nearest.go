@@ -1,0 +1,72 @@
+package console
+
+import (
+	"context"
+	"sync"
+	"time"
+
+	weirv1 "github.com/weirhq/weir/gen/weir/v1"
+)
+
+const (
+	// nearestInterval is the least time between two rankings. Each reads the current usage of all customers.
+	nearestInterval = 10 * time.Second
+	// nearestWait is how long a page waits for a new ranking before it shows the previous one.
+	nearestWait = 100 * time.Millisecond
+)
+
+// nearest lists the customers nearest their quota, or says why they are missing.
+type nearest struct {
+	entries []*weirv1.UsageEntry
+	missing string
+}
+
+// nearestCache lets all open pages share one ranking.
+type nearestCache struct {
+	mu      sync.Mutex
+	started time.Time
+	last    *nearest
+}
+
+// nearestQuota returns nil while the first ranking is being read.
+func (c *Console) nearestQuota(ctx context.Context) *nearest {
+	if c.nearest.claim() {
+		done := make(chan struct{})
+		go func() {
+			defer close(done)
+			c.rankUsage(context.WithoutCancel(ctx))
+		}()
+		select {
+		case <-done:
+		case <-time.After(nearestWait):
+		}
+	}
+	c.nearest.mu.Lock()
+	defer c.nearest.mu.Unlock()
+	return c.nearest.last
+}
+
+// claim reports whether the caller must start a new ranking.
+func (n *nearestCache) claim() bool {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	age := time.Since(n.started)
+	if age < nearestInterval {
+		return false
+	}
+	if n.started = time.Now(); age > hotWindow {
+		n.last = nil
+	}
+	return true
+}
+
+func (c *Console) rankUsage(ctx context.Context) {
+	var a *weirv1.ListUsageResponse
+	missing := c.database.try(ctx, func(ctx context.Context) (err error) {
+		a, err = c.Usage.ListUsage(ctx, &weirv1.ListUsageRequest{PageSize: hotRows})
+		return err
+	})
+	c.nearest.mu.Lock()
+	defer c.nearest.mu.Unlock()
+	c.nearest.last = &nearest{a.GetEntries(), missing}
+}
