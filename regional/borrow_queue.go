@@ -51,6 +51,8 @@ type shortage struct {
 	// found tokens, counted at some time between asked and answered.
 	found           float64
 	asked, answered time.Time
+	// complete is false when a region did not answer, and may have more.
+	complete bool
 	// Costs of at least pausedCost are denied until pausedUntil, whatever has refilled.
 	pausedCost  float64
 	pausedUntil time.Time
@@ -69,7 +71,7 @@ func (q *borrowQueue) denialLocked(cost float64) Borrowed {
 	if s.answered.IsZero() {
 		return Borrowed{}
 	}
-	b := Borrowed{Exhausted: true, Others: s.found + time.Since(s.answered).Seconds()*q.bucket.Refill}
+	b := Borrowed{Exhausted: s.complete, Others: s.found + time.Since(s.answered).Seconds()*q.bucket.Refill}
 	if !s.asked.IsZero() && cost > s.found+epsilon {
 		refilled := s.asked.Add(refillTime((cost - s.found) / q.bucket.Refill))
 		b.Wait = max(0, min(time.Until(refilled), maxDenialAge-time.Since(s.answered)))
@@ -85,9 +87,9 @@ func (q *borrowQueue) learn(cost float64, b Borrowed) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	q.others, q.heard = b.Others, time.Now()
-	if b.Exhausted {
+	if b.Exhausted || b.Wait > 0 {
 		q.others = min(0, b.Others)
-		q.shortage = shortage{found: b.Others, answered: q.heard, pausedCost: cost, pausedUntil: q.heard.Add(b.Wait)}
+		q.shortage = shortage{found: b.Others, complete: b.Exhausted, answered: q.heard, pausedCost: cost, pausedUntil: q.heard.Add(b.Wait)}
 	}
 }
 
@@ -269,7 +271,7 @@ func (q *borrowQueue) retry(r *round, start func(*round)) {
 }
 
 // deny ends a round that found too little. Its claims are granted if they fit, and denied otherwise.
-func (q *borrowQueue) deny(r *round, asked time.Time) {
+func (q *borrowQueue) deny(r *round, asked time.Time, complete bool) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	var losers []*claim
@@ -286,6 +288,7 @@ func (q *borrowQueue) deny(r *round, asked time.Time) {
 		return
 	}
 	s := &q.shortage
+	s.complete = complete
 	overloaded := q.granted && len(losers)+len(q.claims) > 1
 	s.found, s.asked, s.answered, q.granted = q.held+q.ownDebt, asked, time.Now(), false
 	for _, lender := range q.lenders {

@@ -3,6 +3,7 @@ package regional
 import (
 	"context"
 	"errors"
+	"sync/atomic"
 	"time"
 
 	"github.com/weirhq/weir/quota"
@@ -37,6 +38,8 @@ type borrower struct {
 	// loan is the request that started the round.
 	loan   quota.Loan
 	policy *quota.Policy
+	// unanswered counts the regions that were asked and have not replied.
+	unanswered atomic.Int32
 }
 
 func (l *Limiter) startRound(ctx context.Context, q *borrowQueue, r *round, loan quota.Loan) {
@@ -72,7 +75,7 @@ func (b *borrower) run(ctx context.Context) {
 	if plenty {        // earlier claims took this round's tokens
 		b.queue.retry(b.round, func(r *round) { b.startRound(ctx, b.queue, r, b.loan) })
 	} else {
-		b.queue.deny(b.round, began)
+		b.queue.deny(b.round, began, b.unanswered.Load() == 0)
 	}
 }
 
@@ -113,11 +116,14 @@ func (b *borrower) prepare(ctx context.Context) (request Transfer, needed bool) 
 // asked for everything, so a region that gives less has no more.
 func (b *borrower) ask(ctx context.Context, request Transfer) (plenty bool) {
 	lenders := b.lenders(b.policy)
+	b.unanswered.Store(int32(len(lenders)))
 	replies := make(chan bool, len(lenders))
 	for _, region := range lenders {
 		b.work.Go(func() {
 			r := b.transferIn(ctx, region, request)
-			b.queue.receive(r, b.Region)
+			if b.queue.receive(r, b.Region); r.err == nil {
+				b.unanswered.Add(-1)
+			}
 			replies <- r.err == nil && r.Moved >= request.Amount-epsilon
 			b.placeSurplus(ctx)
 		})

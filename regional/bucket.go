@@ -86,9 +86,9 @@ func (tokenBucket) resolve(ctx context.Context, l *Limiter, c *charge) {
 	case b.Exhausted:
 		l.checkEstimate(c.bucket(), &c.placement, max(0, c.remaining-c.reserve()-b.Others))
 		c.remaining = b.Others
-		fallthrough
-	default:
 		c.wait = max(b.Wait, c.refillWait())
+	default: // the estimate may still count tokens that could not be reached in time
+		c.wait = max(b.Wait, c.refillWait(), borrowWait(c.Policy))
 	}
 }
 

@@ -156,3 +156,25 @@ func TestAFloodLeavesOtherRegionsTheirPartOfASharedLimit(t *testing.T) {
 		}
 	})
 }
+
+// Regions that collect the last token at the same moment each end up with a fraction of it.
+func TestAFloodInAllRegionsLosesNoToken(t *testing.T) {
+	inWorld(t, policyWith("capacity: 100, refillPerDay: 100"), func(t *testing.T, w *world) {
+		plan, r := spread(600, time.Second/600), rand.New(rand.NewPCG(1, 1))
+		for i := range plan {
+			plan[i].region = anywhere(r)
+		}
+		during := chaos.Count(w.play(customer, plan)).Allowed
+		assert.GreaterOrEqual(t, during, 100-(len(w.names)-1))
+		time.Sleep(time.Second)
+		assert.Equal(t, 100, during+w.passing(t, 5, "a"))
+	})
+}
+
+func TestAnUnreachableRegionDoesNotLengthenRetryAfter(t *testing.T) {
+	inWorld(t, daily, func(t *testing.T, w *world) {
+		w.silence("c")
+		require.Equal(t, 60, w.passing(t, 70, "a"))
+		assert.LessOrEqual(t, w.ask(t, "a", regional.Request{}).Verdicts[0].Wait, time.Second, "30 tokens are left")
+	})
+}

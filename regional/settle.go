@@ -92,7 +92,11 @@ func (l *Limiter) Adjust(ctx context.Context, a Adjustment) ([]Correction, error
 	results, errs := make([]Correction, len(charges)), make([]error, len(charges))
 	parallel(charges, func(i int, c *charge) {
 		if results[i], errs[i] = l.correctOnce(ctx, c, &a, steps[i]); errs[i] != nil {
-			errs[i] = fmt.Errorf("%w: policy %s: %s; retry with the same request_id", quota.ErrUnavailable, c.Policy.ID, errs[i].Error())
+			advice := "the correction may have been applied, and a retry with the same request_id will not apply it again"
+			if errors.Is(errs[i], quota.ErrNotApplied) {
+				advice = "retry with the same request_id"
+			}
+			errs[i] = fmt.Errorf("%w: policy %s: %s; %s", quota.ErrUnavailable, c.Policy.ID, errs[i].Error(), advice)
 		}
 	})
 	return results, errors.Join(errs...)

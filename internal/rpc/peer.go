@@ -18,7 +18,7 @@ type Peer struct{ Limiter *regional.Limiter }
 // Borrow answers a neighbour's short check.
 func (p Peer) Borrow(ctx context.Context, m *weirv1.Loan) (*weirv1.BorrowResponse, error) {
 	b := p.Limiter.Borrow(ctx, fromLoan(m))
-	return &weirv1.BorrowResponse{Granted: b.Granted, Others: b.Others, WaitMs: b.Wait.Milliseconds(), Exhausted: b.Exhausted}, nil
+	return &weirv1.BorrowResponse{Granted: b.Granted, Others: b.Others, WaitMs: b.Wait.Milliseconds(), Exhausted: &b.Exhausted}, nil
 }
 
 // Lend moves tokens between this region's part and another region.

@@ -62,7 +62,7 @@ func (p *Peers) Borrow(ctx context.Context, node string, l quota.Loan) (regional
 	m, err := n.peer.Borrow(ctx, toLoan(l))
 	return regional.Borrowed{
 		Granted: m.GetGranted(), Others: m.GetOthers(), Wait: millis(m.GetWaitMs()),
-		Exhausted: m.GetExhausted() || !m.GetGranted() && m.GetWaitMs() > 0, // older nodes send only the wait
+		Exhausted: m.GetExhausted() || !m.GetGranted() && m.GetWaitMs() > 0 && m.Exhausted == nil, // older nodes send only the wait
 	}, err
 }
 

@@ -405,7 +405,7 @@ type BorrowResponse struct {
 	// Wait is how long the region denies without borrowing again.
 	WaitMs int64 `protobuf:"varint,3,opt,name=wait_ms,json=waitMs,proto3" json:"wait_ms,omitempty"`
 	// Exhausted says that the regions together had too little.
-	Exhausted     bool `protobuf:"varint,4,opt,name=exhausted,proto3" json:"exhausted,omitempty"`
+	Exhausted     *bool `protobuf:"varint,4,opt,name=exhausted,proto3,oneof" json:"exhausted,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -462,8 +462,8 @@ func (x *BorrowResponse) GetWaitMs() int64 {
 }
 
 func (x *BorrowResponse) GetExhausted() bool {
-	if x != nil {
-		return x.Exhausted
+	if x != nil && x.Exhausted != nil {
+		return *x.Exhausted
 	}
 	return false
 }
@@ -1763,12 +1763,14 @@ const file_weir_v1_node_proto_rawDesc = "" +
 	"\x06refill\x18\x04 \x01(\x01R\x06refill\x12\x12\n" +
 	"\x04want\x18\x05 \x01(\x01R\x04want\x12\x12\n" +
 	"\x04part\x18\x06 \x01(\x01R\x04part\x12\x12\n" +
-	"\x04keep\x18\a \x01(\x01R\x04keep\"y\n" +
+	"\x04keep\x18\a \x01(\x01R\x04keep\"\x8c\x01\n" +
 	"\x0eBorrowResponse\x12\x18\n" +
 	"\agranted\x18\x01 \x01(\bR\agranted\x12\x16\n" +
 	"\x06others\x18\x02 \x01(\x01R\x06others\x12\x17\n" +
-	"\await_ms\x18\x03 \x01(\x03R\x06waitMs\x12\x1c\n" +
-	"\texhausted\x18\x04 \x01(\bR\texhausted\"8\n" +
+	"\await_ms\x18\x03 \x01(\x03R\x06waitMs\x12!\n" +
+	"\texhausted\x18\x04 \x01(\bH\x00R\texhausted\x88\x01\x01B\f\n" +
+	"\n" +
+	"_exhausted\"8\n" +
 	"\fLendResponse\x12\x14\n" +
 	"\x05moved\x18\x01 \x01(\x01R\x05moved\x12\x12\n" +
 	"\x04left\x18\x02 \x01(\x01R\x04left\"\x96\x01\n" +
@@ -1974,6 +1976,7 @@ func file_weir_v1_node_proto_init() {
 		return
 	}
 	file_weir_v1_record_proto_init()
+	file_weir_v1_node_proto_msgTypes[5].OneofWrappers = []any{}
 	file_weir_v1_node_proto_msgTypes[15].OneofWrappers = []any{
 		(*RegionCall_Take)(nil),
 		(*RegionCall_Give)(nil),
