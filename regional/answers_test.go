@@ -3,6 +3,7 @@ package regional_test
 import (
 	"net/http"
 	"net/http/httptest"
+	"slices"
 	"sync"
 	"testing"
 	"time"
@@ -254,4 +255,24 @@ func TestMissingKeysAndSeriesOfDeletedPolicies(t *testing.T) {
 	l.SetPolicies(quota.NewIndex(quota.Set{Policies: []quota.Policy{{ID: "future", Algorithm: "leaky"}}}, nil))
 	assert.NotContains(t, scrape(), `policy="p"`)
 	assert.Contains(t, scrape(), "weir_policies_skipped 1")
+}
+
+func TestRepeatsOfADeniedCheckAreDenied(t *testing.T) {
+	inWorld(t, `policies:
+  - { id: a, key: [k], capacity: 900, refillPerDay: 1, onStoreFailure: closed }
+  - { id: b, key: [u], capacity: 1, refillPerDay: 1, onStoreFailure: closed }`, func(t *testing.T, w *world) {
+		for range 2 {
+			require.True(t, w.ask(t, "a", regional.Request{ID: "first"}).Allowed)
+		}
+		batch := slices.Repeat([]regional.Request{{Attributes: customer, Cost: 1, ID: "second"}}, 50)
+		require.NoError(t, w.any("a").CheckAll(t.Context(), batch, func(_ int, a regional.Answer) { assert.False(t, a.Allowed) }))
+	})
+}
+
+func TestCorrectionsReachRegionsThatDoNotBorrow(t *testing.T) {
+	inWorld(t, policyWith("capacity: 90, refillPerDay: 90, borrowWait: 0s, subBuckets: 2"), func(t *testing.T, w *world) {
+		assert.False(t, w.ask(t, "a", regional.Request{Cost: 20, Look: true}).Allowed, "a sub-bucket holds 15")
+		w.adjust(t, "a", regional.Adjustment{Extra: 200})
+		assert.Zero(t, w.passing(t, 9, w.names...))
+	})
 }

@@ -109,7 +109,7 @@ func (tokenBucket) commit(l *Limiter, c *charge) {
 }
 
 func (tokenBucket) look(ctx context.Context, l *Limiter, c *charge) {
-	parts := l.surveyAtRest(ctx, c)
+	parts := l.surveyAtRest(ctx, c.bucket(), l.reachable(c))
 	available := parts[0].Left
 	for i, r := range parts {
 		c.parts = append(c.parts, Part{Region: r.region, Answered: r.err == nil, Remaining: r.Left})
@@ -126,16 +126,16 @@ func (tokenBucket) look(ctx context.Context, l *Limiter, c *charge) {
 		available += c.remaining
 	}
 	c.state, c.remaining = fits, parts.sum().Left
-	if c.need > 0 && available < c.need-epsilon {
+	if c.need > 0 && available < c.need-epsilon || c.refillWait() == Never {
 		c.state, c.remaining = denied, available
 		c.wait = c.refillWait()
 	}
 }
 
 // surveyAtRest surveys a bucket, and once more if its estimate suggests that tokens were in transit.
-func (l *Limiter) surveyAtRest(ctx context.Context, c *charge) levels {
+func (l *Limiter) surveyAtRest(ctx context.Context, b Bucket, regions []string) levels {
 	began := time.Now()
-	parts := l.survey(ctx, c.bucket(), l.holders(c))
+	parts := l.survey(ctx, b, regions)
 	if excess, ok := parts.estimateExcess(); !ok || excess < 0.5 {
 		return parts
 	}
@@ -144,7 +144,7 @@ func (l *Limiter) surveyAtRest(ctx context.Context, c *charge) levels {
 		return parts
 	case <-time.After(time.Since(began) + 2*holdSurplus):
 	}
-	if again := l.survey(ctx, c.bucket(), l.holders(c)); len(again.answered()) == len(again) {
+	if again := l.survey(ctx, b, regions); len(again.answered()) == len(again) {
 		return again
 	}
 	return parts

@@ -38,7 +38,7 @@ func (l *Limiter) refundTokens(ctx context.Context, c *charge, tokens float64, n
 	if len(regions) == 1 && c.subBuckets == 1 || nearest.Left >= 0 && tokens <= min(rebalanceGap*c.Capacity+1, c.share*c.Capacity-nearest.Left) {
 		return l.depositInTurn(ctx, deposit, regions)
 	}
-	return l.depositEvenly(ctx, deposit, l.surveyAtRest(ctx, c).answered()), nil
+	return l.depositEvenly(ctx, deposit, l.surveyAtRest(ctx, deposit.Bucket, regions).answered()), nil
 }
 
 // chargeExtra takes tokens from all parts of a bucket. What no part has becomes a debt that the
@@ -79,8 +79,10 @@ func (l *Limiter) chargeExtra(ctx context.Context, c *charge, owed float64) erro
 			}
 		})
 	}
-	if err := results[0].err; err != nil {
-		return partlyApplied(err)
+	for _, r := range results {
+		if r.err != nil {
+			return partlyApplied(r.err)
+		}
 	}
 	return nil
 }

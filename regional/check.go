@@ -93,7 +93,7 @@ func (l *Limiter) CheckAll(ctx context.Context, requests []Request, answer func(
 
 	var open []int
 	for i := range checks {
-		if k := &checks[i]; len(k.shadows) == 0 && allIn(k.enforced, charged) {
+		if k := &checks[i]; len(k.shadows) == 0 && !onlyRead(k.marker) && allIn(k.enforced, charged) {
 			answer(i, l.answer(k, admitted))
 		} else {
 			open = append(open, i)
@@ -148,10 +148,14 @@ func (l *Limiter) decide(ctx context.Context, charges []*charge, marker *charge)
 			l.resolve(ctx, inState(charges, short))
 		case anyIn(charges, fits):
 			for _, c := range inState(charges, fits) {
-				c.state = pending
+				if c.state = pending; c == marker && anyIn(charges, uncertain) {
+					c.entry.Cost = 0
+				}
 			}
 		case anyIn(charges, uncertain):
 			l.resolve(ctx, inState(charges, uncertain))
+		case onlyRead(marker):
+			marker.entry.Cost, marker.state = 1, pending
 		default:
 			return admitted
 		}

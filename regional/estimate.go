@@ -4,7 +4,6 @@ import (
 	"context"
 	"math"
 	"sync"
-	"sync/atomic"
 	"time"
 
 	"github.com/weirhq/weir/quota"
@@ -25,13 +24,10 @@ const (
 	reconcilePause = 700 * time.Millisecond
 	// tallyEvery is how often a node writes the estimate of a leased or spread bucket.
 	tallyEvery = 50 * time.Millisecond
-	// maxEstimateJobs bounds the reports and repairs in flight on a node. More are dropped.
-	maxEstimateJobs = 10_000
 )
 
 // estimates is the node's work on the estimates in its region's store.
 type estimates struct {
-	jobs        atomic.Int64
 	reconciling sync.Map // set of store keys
 	buffers     sync.Map // *tallyBuffer by store key
 }
@@ -147,21 +143,10 @@ func (t *tallyBuffer) add(spent float64) (estimate quota.Estimate, open bool) {
 	return t.estimate, !t.closed
 }
 
-func (l *Limiter) startEstimateJob(job func()) {
-	if l.estimates.jobs.Add(1) > maxEstimateJobs {
-		l.estimates.jobs.Add(-1)
-		return
-	}
-	l.work.Go(func() {
-		defer l.estimates.jobs.Add(-1)
-		job()
-	})
-}
-
 func (l *Limiter) reportLater(b Bucket, place *placement, spent float64) {
 	if spent != 0 {
 		place := *place
-		l.startEstimateJob(func() { l.report(context.Background(), b, &place, spent) })
+		l.bestEffort(func() { l.report(context.Background(), b, &place, spent) })
 	}
 }
 
@@ -190,7 +175,7 @@ func drifted(b Bucket, excess float64) bool { return math.Abs(excess) > maxDrift
 func (l *Limiter) checkEstimate(b Bucket, place *placement, excess float64) {
 	if place.tracking.Enabled() && drifted(b, excess) {
 		place := *place
-		l.startEstimateJob(func() { l.reconcile(context.Background(), b, &place) })
+		l.bestEffort(func() { l.reconcile(context.Background(), b, &place) })
 	}
 }
 

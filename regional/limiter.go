@@ -41,8 +41,9 @@ type Limiter struct {
 	topTurn sync.Mutex
 	denials denials
 
-	work sync.WaitGroup
-	done chan struct{}
+	repairs atomic.Int64 // best-effort jobs in flight
+	work    sync.WaitGroup
+	done    chan struct{}
 }
 
 // policies is an index and what the limiter derives from it.
@@ -131,6 +132,21 @@ func (l *Limiter) sleep(d time.Duration) bool {
 	case <-time.After(d):
 		return true
 	}
+}
+
+// maxRepairs bounds the best-effort jobs in flight on a node.
+const maxRepairs = 10_000
+
+// bestEffort runs a job in the background, or drops it when too many are in flight.
+func (l *Limiter) bestEffort(job func()) {
+	if l.repairs.Add(1) > maxRepairs {
+		l.repairs.Add(-1)
+		return
+	}
+	l.work.Go(func() {
+		defer l.repairs.Add(-1)
+		job()
+	})
 }
 
 // parallel runs do for each item concurrently and waits for all of them.

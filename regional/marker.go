@@ -9,9 +9,17 @@ import (
 // requestMarker recognises a repeated check: it is a bucket per request id that admits once a minute.
 type requestMarker struct{}
 
-// planMarker places the marker in the slot of another charge, so that it needs no call of its own.
-func (l *Limiter) planMarker(beside *charge, id string) *charge {
-	c := &charge{plan: plan{counter: requestMarker{}, entry: quota.RequestEntry(beside.Key, id), onFailure: quota.Open}}
+// planMarker places the marker in the slot of the first charge. If one script decides all charges,
+// it also takes the marker. Otherwise the marker is only read at first and taken last, so that
+// no repeat passes on the marker of a check that is then denied.
+func (l *Limiter) planMarker(charges []*charge, id string) *charge {
+	beside := charges[0]
+	c := &charge{plan: plan{counter: requestMarker{}, entry: quota.RequestEntry(beside.Key, id), need: 1, onFailure: quota.Open}}
+	for _, other := range charges {
+		if other.route == viaLease || other.region != beside.region || other.need > other.entry.Cost || quota.Slot(other.entry.Key) != quota.Slot(beside.Key) {
+			c.entry.Cost = 0
+		}
+	}
 	if c.region = beside.region; c.region != l.Region {
 		c.route = viaHome
 	}
@@ -23,3 +31,6 @@ func (requestMarker) interpret(*Limiter, *charge, *quota.Result) {}
 func (requestMarker) undo(ctx context.Context, l *Limiter, c *charge) {
 	_ = l.removeIn(ctx, c.region, c.entry) // at worst one repeat passes
 }
+
+// onlyRead reports whether there is a marker that has yet to be taken.
+func onlyRead(marker *charge) bool { return marker != nil && marker.entry.Cost == 0 }

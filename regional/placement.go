@@ -62,9 +62,17 @@ func (l *Limiter) placeBucket(p *quota.Policy, b Bucket) placement {
 	return place
 }
 
-// holders returns the regions whose parts a check in this region can spend, nearest first.
+// reachable returns the regions whose parts a check in this region can spend, nearest first.
+func (l *Limiter) reachable(c *charge) []string {
+	if borrowWait(c.Policy) == 0 {
+		return []string{c.region}
+	}
+	return l.holders(c)
+}
+
+// holders returns the regions that hold a part of a bucket, nearest first.
 func (l *Limiter) holders(c *charge) []string {
-	if c.homed || borrowWait(c.Policy) == 0 {
+	if c.homed {
 		return []string{c.region}
 	}
 	return append([]string{l.Region}, l.lenders(c.Policy)...)

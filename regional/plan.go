@@ -8,7 +8,7 @@ import (
 	"github.com/weirhq/weir/quota"
 )
 
-// plan says what a request takes from one limit, and where. It does not change during a check.
+// plan says what a request takes from one limit, and where.
 type plan struct {
 	quota.Limit
 	placement
@@ -63,7 +63,7 @@ func (l *Limiter) planCheck(k *check, limits []quota.Limit) {
 		}
 	}
 	if k.ID != "" && !k.Look && len(k.enforced) > 0 && !anyIn(k.enforced, denied) {
-		k.marker = l.planMarker(k.enforced[0], k.ID)
+		k.marker = l.planMarker(k.enforced, k.ID)
 		k.enforced = append(k.enforced, k.marker)
 	}
 }

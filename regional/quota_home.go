@@ -30,6 +30,16 @@ type QuotaDecision struct {
 // DecideQuota charges a cost, syncs the record with all regions, and returns the cost unless the
 // total still fits. Several regions may do this at once; a home only keeps them from denying each other.
 func (l *Limiter) DecideQuota(ctx context.Context, r QuotaRequest) (QuotaDecision, error) {
+	d, err := l.decideHere(ctx, r)
+	if d.Admitted && ctx.Err() != nil { // the asking region will not receive the answer
+		l.returnUnits(context.WithoutCancel(ctx), r.Account, r.Cost)
+		d.Admitted = false
+	}
+	return d, err
+}
+
+// decideHere is DecideQuota for a check of this node. The end of ctx leaves the sync incomplete.
+func (l *Limiter) decideHere(ctx context.Context, r QuotaRequest) (QuotaDecision, error) {
 	result, err := l.chargeRecord(ctx, quota.Charge{Account: r.Account}, r.Cost)
 	if err != nil {
 		return QuotaDecision{}, err
@@ -44,7 +54,7 @@ func (l *Limiter) DecideQuota(ctx context.Context, r QuotaRequest) (QuotaDecisio
 	atCharge.Writers[synced.Version.Writer] = result.Receipt.Own
 	fits := err != nil || atCharge.Remaining(r.Account.Limit) >= 0
 	d := QuotaDecision{Incomplete: fits && (err != nil || len(synced.missing) > 0), Record: synced.Record}
-	d.Admitted = fits && (!d.Incomplete || !r.FailClosed) && ctx.Err() == nil
+	d.Admitted = fits && (!d.Incomplete || !r.FailClosed)
 	if !d.Admitted {
 		d.Record = d.Record.Merge(l.returnUnits(context.WithoutCancel(ctx), r.Account, r.Cost))
 	}
@@ -64,16 +74,17 @@ func (calendarQuota) resolve(ctx context.Context, l *Limiter, c *charge) {
 		return
 	}
 	r := QuotaRequest{Account: c.entry.Quota.Account, Cost: int64(c.entry.Cost), FailClosed: c.onFailure == quota.Closed}
-	d, err := l.awaitDecision(ctx, r, l.askHome)
-	switch {
-	case errors.Is(err, errStoppedWaiting):
-		l.decideAlone(ctx, c)
-		return
-	case err != nil:
+	d, err := l.askHome(ctx, r)
+	if err != nil {
 		l.fallBack(ctx, []*charge{c}, err)
 		return
 	}
-	c.source, c.remaining, c.wait = ByHome, float64(d.Record.Remaining(r.Account.Limit)), c.periodWait()
+	c.source, c.wait = ByHome, c.periodWait()
+	if !d.Record.Empty() {
+		c.remaining = float64(d.Record.Remaining(r.Account.Limit))
+	} else if d.Admitted { // the store failed after the charge
+		c.remaining -= c.entry.Cost
+	}
 	switch {
 	case d.Admitted:
 		c.state = charged
@@ -124,8 +135,9 @@ func (l *Limiter) awaitDecision(ctx context.Context, r QuotaRequest, decide func
 // askHome asks the key's home among the regions that answer, and decides here if it cannot be reached.
 func (l *Limiter) askHome(ctx context.Context, r QuotaRequest) (QuotaDecision, error) {
 	home := pick(append(slices.DeleteFunc(l.otherRegions(), l.isSilent), l.Region), quota.Slot(r.Account.Key))
-	if home == l.Region {
-		return l.DecideQuota(ctx, r)
+	// A caller with little time saves the round trip to the home.
+	if deadline, ok := ctx.Deadline(); home == l.Region || ok && time.Until(deadline) < quota.DefaultBorrowWait {
+		return l.decideHere(ctx, r)
 	}
 	timeout := 2 * peerTimeout(l.policy(r.Account.Policy))
 	waiting, cancel := context.WithTimeout(ctx, timeout)
@@ -148,7 +160,10 @@ func (l *Limiter) askHome(ctx context.Context, r QuotaRequest) (QuotaDecision, e
 		l.quotas.syncs.add(job{Usage: quota.Usage{Account: r.Account}, urgent: true}) // finds out whether the home is silent
 		return d, err
 	}
-	return l.DecideQuota(ctx, r)
+	homeMayHaveCharged := errors.Is(err, errStoppedWaiting)
+	d, err = l.decideHere(ctx, r)
+	d.Incomplete = d.Incomplete || homeMayHaveCharged && !d.Admitted // the check may have been denied by its own charge
+	return d, err
 }
 
 func storeTimedOut(err error) bool {

@@ -195,3 +195,12 @@ func TestALateDecisionIsNotBilledTwice(t *testing.T) {
 		})
 	}
 }
+
+func TestAHurriedCheckIsNotDeniedByItsOwnCharge(t *testing.T) {
+	for _, region := range []string{"a", "b", "c"} {
+		withLedger(t, monthly(1, "borrowWait: 50ms, onStoreFailure: open"), func(t *testing.T, w *world, l *ledger) {
+			assert.Equal(t, 1, w.passing(t, 3, region))
+			assert.Equal(t, 1, l.billed())
+		})
+	}
+}

@@ -119,11 +119,28 @@ func (l *Limiter) correctOnce(ctx context.Context, c *charge, a *Adjustment, app
 		result.Extra, err = apply(ctx)
 	}
 	if errors.Is(err, quota.ErrNotApplied) {
-		ctx, cancel := context.WithTimeout(ctx, peerTimeout(c.Policy))
-		defer cancel()
-		parallel(regions, func(_ int, region string) { _ = l.removeIn(ctx, region, marker) })
+		parallel(regions, func(_ int, region string) { l.removeMarker(ctx, region, marker) })
 	}
 	return result, err
+}
+
+// removeMarker frees the id of an adjustment that was not applied. The store that failed the
+// adjustment may fail this too, so it is tried again for a while.
+func (l *Limiter) removeMarker(ctx context.Context, region string, marker quota.Entry) {
+	removed := func() bool {
+		ctx, cancel := context.WithTimeout(ctx, peerTimeout(nil))
+		defer cancel()
+		return l.removeIn(ctx, region, marker) == nil
+	}
+	if !removed() {
+		l.bestEffort(func() {
+			for began := time.Now(); time.Since(began) < time.Minute && l.sleep(failureWait/2); {
+				if removed() {
+					return
+				}
+			}
+		})
+	}
 }
 
 // placeMarker stores the marker of an adjustment in every region, so that it outlasts the loss

@@ -27,6 +27,12 @@ func (l *Limiter) transferSpread(ctx context.Context, t Transfer, place *placeme
 		}
 		sum.Moved += more.Moved
 	}
+	if err != nil && sum.Moved > 0 {
+		if t.Op == Withdraw {
+			return sum, nil // the tokens of the shards that answered
+		}
+		return sum, partlyApplied(err)
+	}
 	if err == nil && (t.Op == Read || tally != quota.Tally{}) {
 		sum.Estimate = l.tally(ctx, t.Bucket, place, tally).Estimate
 	}

@@ -106,7 +106,7 @@ func (l *Limiter) Transfer(ctx context.Context, t Transfer) (Level, error) {
 		balance, err = l.transferSpread(ctx, t, &place, tally)
 	}
 	// A deposit that may have reached the store must not be made again.
-	if err != nil && t.UseLocal && (!t.Op.adds() || balance.Moved == 0 && errors.Is(err, quota.ErrNotApplied)) {
+	if err != nil && t.UseLocal && (!t.Op.adds() || errors.Is(err, quota.ErrNotApplied)) {
 		return Level{Balance: l.transferWithoutStore(ctx, t), Share: place.share, local: true}, nil
 	}
 	if t.Op == Report && t.Amount < 0 {
