@@ -22,7 +22,7 @@ import (
 const (
 	webhookTimeout = 15 * time.Second
 	minSecretBytes = 24
-	secretRemedy   = `create one with: echo "whsec_$(openssl rand -base64 32)"` //nolint:gosec // a hint, not a credential
+	secretRemedy   = `create one with: echo "whsec_$(openssl rand -base64 32)"`
 )
 
 // Webhook posts events to one URL, signed according to Standard Webhooks.
