@@ -1,0 +1,22 @@
+#!/usr/bin/env bash
+# Tests calendar quotas on PostgreSQL, a coordinator, and three regions 100 ms apart,
+# each with a Redis and two nodes. Prints the tables of docs/quotas.md.
+#
+#	chaos/quota.sh                every scenario, with and without faults
+#	chaos/quota.sh SCENARIO...    some of them, for example exact or partition
+#	chaos/quota.sh steady         a quota of 10,000 at 10 checks a second
+#	chaos/quota.sh scale          100,000 to 1,000,000 customers
+cd "$(dirname "$0")/.."
+. chaos/processes.sh
+need redis-cli redis-tools
+need_docker
+scripts/images.sh >&2
+
+go build -o "$logs" ./cmd/weir ./chaos/cmd/quota
+if [[ $# = 0 || $* = *older-node* ]]; then
+	# The last release without quotas.
+	git archive --prefix=released/ 816d17712820a681a104352ca606bb69a1e9e31a | tar -x -C "$logs"
+	go -C "$logs/released" build ./cmd/weir
+fi
+machine
+"$logs/quota" -weir "$logs/weir" -released "$logs/released/weir" "$@" | tee "$logs/table.log"
