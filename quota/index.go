@@ -17,6 +17,8 @@ type Index struct {
 	set     Set
 	lookup  *lookup
 	skipped []Skipped
+	// fullMatchers are compiled when Unchecked first needs them.
+	fullMatchers func() []*matcher
 
 	mu        sync.RWMutex
 	overrides map[string]indexedOverride // by the store key of the policy and the override's values
@@ -43,6 +45,7 @@ func NewIndex(set Set, overrides []Override) *Index {
 		}
 	}
 	x.lookup = newLookup(set.Policies, usable)
+	x.fullMatchers = sync.OnceValue(func() []*matcher { return newFullMatchers(set.Policies, usable) })
 	x.Override(overrides)
 	return x
 }

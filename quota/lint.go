@@ -29,6 +29,13 @@ func Lint(policies []Policy) []string {
 		}
 		warn(p.Algorithm == SlidingLog && !p.Unlimited && *p.Limit > 10_000, "keeps an entry of about 100 bytes per request in the window; a token bucket needs one entry per key")
 		envoyEntries := strings.Split(p.Match["descriptor"], ",") // they hold any text, whatever their names
+		for _, attribute := range p.attributeNames() {
+			for _, known := range []string{"apiKey", ipAttribute, routeAttribute} {
+				if attribute != known && strings.EqualFold(attribute, known) && !slices.Contains(envoyEntries, attribute) {
+					warn(true, fmt.Sprintf("gateways send %s, not %s; attribute names are case-sensitive", known, attribute))
+				}
+			}
+		}
 		for attribute, pattern := range p.patterns() {
 			if text := lintPattern(attribute, pattern); text != "" && !slices.Contains(envoyEntries, attribute) {
 				warn(true, fmt.Sprintf("%s %q %s", attribute, pattern, text))
@@ -36,6 +43,16 @@ func Lint(policies []Policy) []string {
 		}
 	}
 	return warnings
+}
+
+// attributeNames returns each attribute of key, match and except once.
+func (p *Policy) attributeNames() []string {
+	names := slices.Clone(p.Key)
+	for attribute := range p.patterns() {
+		names = append(names, attribute)
+	}
+	slices.Sort(names)
+	return slices.Compact(names)
 }
 
 var (

@@ -109,6 +109,17 @@ func TestIgnoreRouteCaseCountsSpellingsTogether(t *testing.T) {
 	require.Equal(t, "user", upper[0].MissingKey)
 }
 
+func TestLintFindsAttributesInTheWrongCase(t *testing.T) {
+	for fields, want := range map[string]string{
+		"key: [apikey], match: {apikey: [a, b]}": "apiKey, not apikey",
+		"key: [IP]":                              "ip, not IP",
+		"except: [{Route: /health}]":             "route, not Route",
+	} {
+		assert.Equal(t, []string{"p: gateways send " + want + "; attribute names are case-sensitive"}, quota.Lint(single(t, fields).Set().Policies))
+	}
+	assert.Empty(t, quota.Lint(single(t, "key: [apikey], match: {descriptor: apikey}").Set().Policies))
+}
+
 func TestLintFindsPatternsThatNeverMatch(t *testing.T) {
 	for _, condition := range []string{
 		`route: "GET /users/:id"`, `route: "GET users"`, `route: "GET|POST /a"`, `route: "GET /a, PUT /a"`, `route: "/a?b=c"`, `route: "^/a/.*"`,

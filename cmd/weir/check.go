@@ -32,6 +32,10 @@ func (c *cli) askAbout(use, short string, do func(ctx context.Context, c *call, 
 		if err != nil {
 			return err
 		}
+		if err := refuseDigest("--api-key", apiKey); err != nil {
+			return err
+		}
+		c.warnOfDigests(attributes)
 		if apiKey != "" {
 			if _, both := attributes["apiKey"]; both {
 				return exitError{misuse, errors.New("--api-key and apiKey=VALUE both name the key; give one of them")}

@@ -84,6 +84,7 @@ func (c *cli) reset() *cobra.Command {
 		if err != nil {
 			return err
 		}
+		c.noteUnhashedKey(attributes)
 		if len(a.GetPolicies()) == 0 {
 			return errors.New("nothing was reset: no limit applies to these attributes; weir explain shows what matches")
 		}

@@ -29,6 +29,10 @@ func (c *cli) grant() *cobra.Command {
 		if granted.GetDuplicate() {
 			verb = "already granted"
 		}
+		if e.GetUsed() == 0 {
+			c.printWarnings([]string{"this customer has no reported usage in this period; if you expected some, check the key"})
+			c.noteUnhashedKey(r.GetAttributes())
+		}
 		return c.print(granted, []string{fmt.Sprintf("%s %d %s for %s; %s remaining", verb, r.GetAmount(), e.GetMeter(), e.GetPeriod(), unitsOrUnlimited(e.Remaining))})
 	})
 	cmd.Example = "  weir grant pro-monthly tenant=acme --amount 50000 --id order-1042"

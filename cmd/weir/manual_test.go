@@ -49,6 +49,11 @@ func TestManual(t *testing.T) {
 	})
 
 	dev := startDevProcess(t, bin, "weir dev")
+	t.Run("doctor", func(t *testing.T) {
+		out := inCheckout(t, "weir doctor --all | grep redis-", dev.env...)
+		require.Contains(t, out, "redis-latency")
+		require.NotContains(t, out, "redis-eviction")
+	})
 	t.Run("API", func(t *testing.T) {
 		page := dev.localise(t, guide.Read(t, "../../docs/api.md").Replace("scope: regional,", "scope: regional, borrowWait: 2s,"))
 		dev.run(t, page, "Example policies", "LimiterService", "Management services", "Errors")

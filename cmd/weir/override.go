@@ -61,6 +61,7 @@ func (c *cli) overrideSet() *cobra.Command {
 		if _, err := c.policies().SetOverride(ctx, &weirv1.SetOverrideRequest{Override: o}); err != nil {
 			return err
 		}
+		c.hintAtKey(ctx, o)
 		if numbers["resetDay"] != "" || numbers["timeZone"] != "" {
 			c.printWarnings([]string{"changing resetDay or timeZone can start a new period, which gives this customer the whole limit once more"})
 		}
@@ -82,6 +83,24 @@ func (c *cli) overrideSet() *cobra.Command {
 	return cmd
 }
 
+// hintAtKey points out key values that probably name no customer. The override is already
+// stored, so a failure to read its policy does not fail the command.
+func (c *call) hintAtKey(ctx context.Context, o *weirv1.Override) {
+	if p, err := c.policyByID(ctx, o.GetPolicy()); err == nil {
+		attributes := keyAttributes(&p, o.GetKey())
+		c.warnOfDigests(attributes)
+		c.noteUnhashedKey(attributes)
+	}
+}
+
+func keyAttributes(p *quota.Policy, values []string) map[string]string {
+	attributes := map[string]string{}
+	for i := range min(len(p.Key), len(values)) {
+		attributes[p.Key[i]] = values[i]
+	}
+	return attributes
+}
+
 func (c *call) policyByID(ctx context.Context, id string) (quota.Policy, error) {
 	_, policies, err := c.get(ctx, &weirv1.GetRequest{})
 	if err != nil {
@@ -98,6 +117,9 @@ func (c *call) policyByID(ctx context.Context, id string) (quota.Policy, error) 
 func (c *call) overrideKey(ctx context.Context, args []string, apiKey string) ([]string, error) {
 	if apiKey == "" {
 		return args[1:], nil
+	}
+	if err := refuseDigest("--api-key", apiKey); err != nil {
+		return nil, err
 	}
 	p, err := c.policyByID(ctx, args[0])
 	if err != nil {
@@ -126,10 +148,7 @@ func (c *call) fill(ctx context.Context, node string, p *quota.Policy, key []str
 		}
 		node = status.GetNodes()[i].GetUrl()
 	}
-	r := &weirv1.ResetRequest{Policies: []string{p.ID}, Attributes: map[string]string{}}
-	for i := range min(len(p.Key), len(key)) {
-		r.Attributes[p.Key[i]] = key[i]
-	}
+	r := &weirv1.ResetRequest{Policies: []string{p.ID}, Attributes: keyAttributes(p, key)}
 	select {
 	case <-ctx.Done():
 	case <-time.After(overrideDelay):
@@ -159,6 +178,9 @@ func (c *cli) overrideList() *cobra.Command {
 	cmd := c.ask("list [POLICY [VALUE...]]", "List the overrides in force, optionally of one policy and its leading key values", coordinatorURL, cobra.ArbitraryArgs, func(ctx context.Context, c *call, args []string) error {
 		if len(args) > 0 {
 			r.Policy, r.Key = args[0], args[1:]
+		}
+		if err := refuseDigest("--api-key", apiKey); err != nil {
+			return err
 		}
 		if apiKey != "" {
 			r.Search = headers.HashAPIKey(apiKey)

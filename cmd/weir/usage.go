@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -175,6 +176,7 @@ func (k *customerKey) register(cmd *cobra.Command) {
 
 func (k *customerKey) attributes(args []string) (map[string]string, error) {
 	attributes, err := pairs(args)
+	err = cmp.Or(err, refuseDigests(attributes), refuseDigest("--api-key", k.apiKey))
 	if err != nil || k.apiKey == "" {
 		return attributes, err
 	}

@@ -86,7 +86,7 @@ func (c *DevConfig) Run(ctx context.Context) error {
 			cluster: cluster{Name: "n1", Listen: address(i + 1), Gossip: gossip(i + 1), Join: []string{gossip(0)}},
 			Region:  region, Coordinators: []string{"http://" + address(0)},
 			GRPC: address(i + 1001), ReportInterval: devInterval,
-			redisConfig: redisConfig{Redis: []string{redis.Addr()}, StoreDeadline: cmp.Or(c.StoreDeadline, devStoreDeadline)},
+			redisConfig: redisConfig{Redis: []string{redis.Addr()}, StoreDeadline: cmp.Or(c.StoreDeadline, devStoreDeadline), inProcess: true},
 		}
 		sim.regions = append(sim.regions, &devRegion{config: node, redis: redis, client: weirv1connect.NewLimiterServiceClient(client, "http://"+node.Listen)})
 		sim.state.Regions = append(sim.state.Regions, console.PlaygroundRegion{Name: region, Redis: true})

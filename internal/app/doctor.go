@@ -26,9 +26,13 @@ func (c *cluster) newDoctor(p protection, g *gossip.Gossip, listeners ...net.Add
 
 // doctorRoute adds a node's checks and returns the arguments for ServeMux.Handle.
 func (c *RegionalConfig) doctorRoute(d *doctor.Service, store *lua.Store, limiter *regional.Limiter) (string, http.Handler) {
+	redis := doctor.Redis
+	if c.inProcess {
+		redis = doctor.InProcessRedis
+	}
 	d.Coordinators = c.Coordinators
 	d.Checks = append(d.Checks,
-		doctor.Redis(store, cmp.Or(c.StoreDeadline, defaultStoreDeadline)),
+		redis(store, cmp.Or(c.StoreDeadline, defaultStoreDeadline)),
 		doctor.Certificates("--redis-tls-", c.redisExpiries),
 		doctor.Regions(d.Client, c.Region, d.View, limiter.Index),
 		doctor.Coordinators(d.Client, c.Coordinators),

@@ -29,6 +29,8 @@ type customerView struct {
 	Omitted  int
 	// Related policies count by the given attributes, and have conditions on others.
 	Related []*quota.Policy
+	// Needed names the attributes without which a related policy may deny unseen.
+	Needed []string
 }
 
 // RecentlyDenied reveals a customer who spends tokens as fast as they refill, and so passes some looks.
@@ -80,10 +82,9 @@ func (c *Console) customerView(ctx context.Context, ref reference) (customerView
 			v.Cards, v.DeniedBy = slices.Insert(v.Cards, len(v.DeniedBy), k), append(v.DeniedBy, p.ID)
 		} else if k != nil {
 			v.Cards = append(v.Cards, k)
-		} else if len(v.Related) < maxRelated && mayApply(p, attributes) {
-			v.Related = append(v.Related, p)
 		}
 	}
+	v.addRelated(policies.index, attributes, cards)
 	v.Cards, v.Omitted = v.Cards[:min(maxCards, len(v.Cards))], max(0, len(v.Cards)-maxCards)
 	c.completeCards(ctx, v.Cards, policies, attributes)
 	return v, nil
@@ -132,19 +133,21 @@ func keyAttributes(p *quota.Policy, values []string) map[string]string {
 	return attributes
 }
 
-// mayApply reports whether a policy counts this customer and could match with further attributes.
-func mayApply(p *quota.Policy, attributes map[string]string) (open bool) {
-	if len(p.Key) == 0 || lacks(p, attributes) != "" {
-		return false
-	}
-	for name, patterns := range p.Conditions() {
-		if value := attributes[name]; value == "" {
-			open = true
-		} else if !slices.Contains(patterns, value) {
-			return false
+// addRelated lists the policies without a card that could match with further attributes.
+func (v *customerView) addRelated(index *quota.Index, attributes map[string]string, cards map[string]*card) {
+	for p, missing := range index.Unchecked(attributes) {
+		if cards[p.ID] != nil {
+			continue
+		}
+		if len(v.Related) < maxRelated {
+			v.Related = append(v.Related, p)
+		}
+		for _, name := range missing {
+			if !p.Shadow && len(v.Needed) < maxRelated && !slices.Contains(v.Needed, name) {
+				v.Needed = append(v.Needed, name)
+			}
 		}
 	}
-	return open
 }
 
 // readStored adds the override and the usage to a card.

@@ -12,6 +12,15 @@ import (
 
 // Redis checks the settings, latency and clock of each primary. deadline is --store-deadline.
 func Redis(store *lua.Store, deadline time.Duration) Check {
+	return checkRedis(store, deadline, (*Findings).redisMemory, (*Findings).redisTopology)
+}
+
+// InProcessRedis is Redis for weir dev, whose server has no memory settings and never evicts.
+func InProcessRedis(store *lua.Store, deadline time.Duration) Check {
+	return checkRedis(store, deadline, (*Findings).redisTopology)
+}
+
+func checkRedis(store *lua.Store, deadline time.Duration, settings ...func(*Findings, lua.Primary)) Check {
 	return func(ctx context.Context) (f Findings) {
 		const remedy = "check that Redis runs, and check --redis, the credentials, the ACL and the --redis-tls flags"
 		primaries, err := store.Inspect(ctx)
@@ -29,8 +38,9 @@ func Redis(store *lua.Store, deadline time.Duration) Check {
 			f.clock("the clock of Redis "+p.Addr, "the node's", p.ClockOffset.Abs()-p.RoundTrip/2)
 			f.latency("redis-latency", p.RoundTrip, deadline, p.Addr, "--store-deadline",
 				"raise --store-deadline, move the node closer to Redis, or add shards if Redis is short of CPU")
-			f.redisMemory(p)
-			f.redisTopology(p)
+			for _, check := range settings {
+				check(&f, p)
+			}
 		}
 		return f
 	}

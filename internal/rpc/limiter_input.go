@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"fmt"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/weirhq/weir/quota"
@@ -63,5 +64,22 @@ func (s Limiter) unknownUnits(costs map[string]int64) (warnings []string) {
 		}
 	}
 	slices.Sort(warnings)
+	return warnings
+}
+
+// maxUnchecked is how many policies the warnings of a look name.
+const maxUnchecked = 5
+
+// uncheckedPolicies warns of policies that may deny this customer although the look does not match them.
+func (s Limiter) uncheckedPolicies(attributes map[string]string) (warnings []string) {
+	for p, missing := range s.Limiter.Index().Unchecked(attributes) {
+		if p.Shadow {
+			continue
+		}
+		if len(warnings) == maxUnchecked {
+			return append(warnings, "more policies were not checked for lack of an attribute")
+		}
+		warnings = append(warnings, fmt.Sprintf("policy %s was not checked; give %s to see whether it applies", p.ID, strings.Join(missing, " and ")))
+	}
 	return warnings
 }

@@ -18,6 +18,9 @@ func (s Limiter) response(m *weirv1.CheckRequest, a regional.Answer) *weirv1.Che
 		Allowed: new(a.Allowed), Revision: a.Revision, Holder: a.Holder,
 		Decisions: make([]*weirv1.Decision, len(a.Verdicts)), Warnings: s.unknownUnits(m.GetCosts()),
 	}
+	if m.GetLook() {
+		out.Warnings = append(out.Warnings, s.uncheckedPolicies(m.GetAttributes())...)
+	}
 	var few [4]headers.Policy
 	policies := few[:0]
 	var wait time.Duration
