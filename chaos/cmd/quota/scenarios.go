@@ -14,6 +14,7 @@ import (
 
 var scenarios = []scenario{
 	{"exact", exact},
+	{"flood", flood},
 	{"partition", partition},
 	{"long-silence", longSilence},
 	{"late-replies", lateReplies},
@@ -37,10 +38,16 @@ var scenarios = []scenario{
 const limit = 900
 
 func exact(ctx context.Context, c *cluster) {
-	const floodRate = 3000
 	for _, size := range []int64{1, 10, 10_000} {
 		c.newCustomer(ctx, "No fault, one region", size, quota.Open).exhaust(ctx, c.in("eu"))
 		c.newCustomer(ctx, "No fault, all regions", size, quota.Open).exhaust(ctx, c.nodes)
+	}
+}
+
+// flood needs an idle machine: a region that is starved of CPU counts as silent.
+func flood(ctx context.Context, c *cluster) {
+	const floodRate = 3000
+	for _, size := range []int64{1, 10, 10_000} {
 		u := c.newCustomer(ctx, "No fault, 3,000 checks/s", size, quota.Open)
 		pace(ctx, int(size)+2*floodRate, floodRate, func(i int) { u.check(ctx, c.nodes[i%len(c.nodes)]) })
 	}
