@@ -23,7 +23,7 @@ type QuotaDecision struct {
 	Admitted bool
 	// Incomplete says that onStoreFailure decided, because a region did not answer.
 	Incomplete bool
-	// Record as the home region knows it.
+	// Record as the home region knows it; empty if the decision involved no sync.
 	Record quota.Record
 }
 
@@ -45,10 +45,9 @@ func (l *Limiter) decideHere(ctx context.Context, r QuotaRequest) (QuotaDecision
 		return QuotaDecision{}, err
 	}
 	if !result.OK {
-		known, _ := l.updateRecord(ctx, quota.Update{Account: r.Account}) // the denial holds without it
-		return QuotaDecision{Record: known.Record}, nil
+		return QuotaDecision{}, nil
 	}
-	synced, err := l.syncRecord(ctx, r.Account)
+	synced, err := l.joinSync(ctx, r.Account)
 	// Later charges of this writer decide after this one, so neither they nor their returns count here.
 	atCharge := quota.Record{}.Merge(synced.Record)
 	atCharge.Writers[synced.Version.Writer] = result.Receipt.Own
@@ -82,7 +81,7 @@ func (calendarQuota) resolve(ctx context.Context, l *Limiter, c *charge) {
 	c.source, c.wait = ByHome, c.periodWait()
 	if !d.Record.Empty() {
 		c.remaining = float64(d.Record.Remaining(r.Account.Limit))
-	} else if d.Admitted { // the store failed after the charge
+	} else if d.Admitted { // the sync was cut short
 		c.remaining -= c.entry.Cost
 	}
 	switch {
@@ -92,7 +91,7 @@ func (calendarQuota) resolve(ctx context.Context, l *Limiter, c *charge) {
 		c.source, c.wait = ByFailure, failureWait
 	default:
 		c.remaining = min(c.remaining, c.need-1)
-		l.quotas.syncs.add(job{Usage: quota.Usage{Account: r.Account, Denied: true}, deniedCost: r.Cost})
+		l.quotas.syncs.add(job{Usage: quota.Usage{Account: r.Account, Denied: true}, deniedCost: r.Cost, urgent: true})
 	}
 	if d.Incomplete {
 		l.Metrics.unconfirmed.Inc()
@@ -146,9 +145,10 @@ func (l *Limiter) askHome(ctx context.Context, r QuotaRequest) (QuotaDecision, e
 		calling, cancel := context.WithTimeout(ctx, timeout+lateDecision)
 		defer cancel()
 		d, err := l.regionPeers().DecideQuota(calling, home, r)
-		if l.Metrics.asked(home, err); err == nil {
-			_, _ = l.updateRecord(ctx, quota.Update{Account: r.Account, Merge: d.Record}) // saves the next check a trip
-		} else if !errors.Is(err, quota.ErrNotApplied) && !storeTimedOut(err) { // the failure mode counts the latter
+		if l.Metrics.asked(home, err); !d.Record.Empty() && (!d.Admitted || d.Incomplete) {
+			// The home's sync brought its charge here, but not the return.
+			_, _ = l.updateRecord(ctx, quota.Update{Account: r.Account, Merge: d.Record})
+		} else if err != nil && !errors.Is(err, quota.ErrNotApplied) && !storeTimedOut(err) { // the failure mode counts the latter
 			l.Metrics.unknownOutcomes.Inc()
 		}
 		return d, err

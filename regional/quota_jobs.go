@@ -19,7 +19,9 @@ const (
 	// replayDelay separates attempts to charge what was admitted without the store.
 	replayDelay = time.Second
 	// scanPause separates scans for records that a crashed node left behind.
-	scanPause     = 30 * time.Second
+	scanPause = 30 * time.Second
+	// syncTimeout is generous, so that a backlog slows syncs down instead of failing and repeating them.
+	syncTimeout   = 3 * time.Second
 	reportTimeout = 5 * time.Second
 )
 
@@ -31,6 +33,7 @@ type quotaState struct {
 	replays, syncs, reports *jobQueue
 	health                  sync.Map // *regionHealth by region
 	regions                 atomic.Pointer[regionList]
+	gathering               sync.Map // *sharedSync by record key
 	scans                   sync.Once
 	ledgerDown              atomic.Bool
 }
@@ -41,7 +44,7 @@ func (l *Limiter) initQuotas() {
 	q.regions.Store(&regionList{})
 	q.updates = make(chan struct{}, maxRecordUpdates)
 	q.replays = &jobQueue{limiter: l, name: "replay", delay: replayDelay, batch: maxRecordUpdates, workers: 1, maxRetries: 2 * maxJobs, run: l.replay}
-	q.syncs = &jobQueue{limiter: l, name: "sync", delay: syncDelay, batch: 64, workers: 8, maxRetries: maxJobs / 2, run: l.sync}
+	q.syncs = &jobQueue{limiter: l, name: "sync", delay: syncDelay, batch: 64, workers: 4, maxRetries: maxJobs / 2, run: l.sync}
 	q.reports = &jobQueue{limiter: l, name: "report", delay: reportDelay, batch: 500, workers: 2, maxRetries: maxJobs / 2, run: l.reportUsage}
 }
 
@@ -62,7 +65,7 @@ func (l *Limiter) sync(ctx context.Context, jobs []job) {
 			l.quotas.syncs.retry(j)
 			return
 		}
-		synced, err := l.syncRecord(ctx, j.Account)
+		synced, err := l.syncWithin(ctx, j.Account, syncTimeout)
 		if err == nil && l.Ledger != nil && (synced.Unreported || j.urgent || j.Denied) {
 			// A grant or refund that arrived since the denial makes it obsolete.
 			usage := quota.Usage{Account: j.Account, Record: synced.Record, Denied: j.Denied && synced.Record.Remaining(j.Account.Limit) < j.deniedCost}
@@ -107,6 +110,8 @@ func restores(ledger, synced quota.Record) bool {
 }
 
 // startScans has one node of the region look for records whose jobs were lost in a crash or dropped.
+//
+//nolint:contextcheck // scans last until Close
 func (l *Limiter) startScans() {
 	if l.quotas.store == nil {
 		return

@@ -37,7 +37,38 @@ func (l *Limiter) SyncQuota(ctx context.Context, u quota.Usage) (quota.Record, e
 
 // syncRecord exchanges a record with all other regions. It fails only when this region's store does.
 func (l *Limiter) syncRecord(ctx context.Context, account quota.Account) (syncResult, error) {
-	timeout := peerTimeout(l.policy(account.Policy))
+	return l.syncWithin(ctx, account, peerTimeout(l.policy(account.Policy)))
+}
+
+// sharedSync is one sync for all decisions on a record that were charged within gatherTime.
+type sharedSync struct {
+	done   chan struct{}
+	result syncResult
+	err    error
+}
+
+// joinSync is syncRecord for a flood of decisions. A sync stops accepting them before it
+// reads the record, so it carries the charge of each.
+func (l *Limiter) joinSync(ctx context.Context, account quota.Account) (syncResult, error) {
+	stored, joined := l.quotas.gathering.LoadOrStore(account.Key, &sharedSync{done: make(chan struct{})})
+	s, _ := stored.(*sharedSync)
+	if !joined {
+		l.work.Go(func() {
+			defer close(s.done)
+			time.Sleep(gatherTime)
+			l.quotas.gathering.Delete(account.Key)
+			s.result, s.err = l.syncRecord(context.WithoutCancel(ctx), account)
+		})
+	}
+	select {
+	case <-ctx.Done():
+		return syncResult{}, ctx.Err()
+	case <-s.done:
+		return s.result, s.err
+	}
+}
+
+func (l *Limiter) syncWithin(ctx context.Context, account quota.Account, timeout time.Duration) (syncResult, error) {
 	sent, err := retry(ctx, timeout, func(ctx context.Context) (quota.Copy, error) {
 		return l.updateRecord(ctx, quota.Update{Account: account})
 	})

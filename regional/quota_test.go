@@ -204,3 +204,10 @@ func TestAHurriedCheckIsNotDeniedByItsOwnCharge(t *testing.T) {
 		})
 	}
 }
+
+func TestAFloodOfDecisionsSharesItsSyncs(t *testing.T) {
+	inWorld(t, monthly(900, ""), func(t *testing.T, w *world) {
+		assert.Equal(t, 900, chaos.Count(w.play(customer, spread(900, 0))).Allowed)
+		assert.Less(t, w.regionCalls.Load(), int64(600+50), "600 checks go to the home region")
+	})
+}
