@@ -10,6 +10,6 @@ for node in us-east-{a,b,c} eu-west-{a,b} ap-south-{a,b}; do
 	until [[ $(weir_inside check -o json --server "https://$node:8081" play=api customer=$RANDOM 2>&1) == *'"store"'* ]]; do sleep 0.2; done
 done
 took=$((SECONDS - began))
-printf '\n## Everything starts in any order\n\nAll nodes decided by their Redis %d s after the last container had started. Promised are 30 s.\n' "$took"
+printf '\n## Cold start in random order\n\nAll nodes decided from Redis %d s after the last container started. The bound is 30 s.\n' "$took"
 [ $took -le 30 ] || broken=1
 exit $broken

@@ -4,37 +4,37 @@
 . "$(dirname "$0")/containers.sh"
 trap 'heal eu-west' EXIT
 
-begin "A region is cut off"
+begin "A region is partitioned"
 phase 5 2 "before"
 sleep 10
-phase 0 120 "eu-west and the others do not hear each other"
+phase 0 120 "eu-west is isolated"
 deafen eu-west us-east ap-south weir
 silence eu-west us-east ap-south weir
 sleep 90
-phase 30 120 "they do again"
+phase 30 120 "healed"
 heal eu-west
 sleep 30
 end
 
-begin "A region is cut off one way only"
+begin "A region is partitioned in one direction"
 phase 5 2 "before"
 sleep 10
-phase 0 120 "the others hear eu-west, and it does not hear them"
+phase 0 120 "traffic to eu-west is dropped"
 deafen eu-west us-east ap-south weir
 sleep 45
-phase 30 120 "it does again"
+phase 30 120 "healed"
 heal eu-west
 sleep 30
 end
 
-begin "A region is cut off from the coordinators only"
+begin "A region loses the coordinators"
 phase 5 2 "before"
 sleep 10
-phase 5 2 "eu-west and the coordinators do not hear each other"
+phase 5 2 "eu-west cannot reach a coordinator"
 deafen eu-west weir
 silence eu-west weir
 sleep 75
-phase 5 2 "they do again"
+phase 5 2 "healed"
 heal eu-west
 sleep 10
 end

@@ -7,12 +7,12 @@ until has_share; do sleep 1; done # shares are even until a coordinator has watc
 begin "A region is lost"
 phase 5 2 "before"
 sleep 15
-phase 90 9 "all of eu-west dies"
+phase 90 9 "eu-west is killed"
 docker kill $(of eu-west) >/dev/null
 while has_share; do sleep 1; done
-phase 5 9 "the others have its shares"
+phase 5 9 "its shares are reassigned"
 sleep 15
-phase 30 9 "it is back"
+phase 30 9 "restored"
 docker start $(of eu-west) >/dev/null
 sleep 30
 end

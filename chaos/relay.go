@@ -1,31 +1,28 @@
 package chaos
 
 import (
+	"bytes"
 	"net"
 	"time"
 )
 
-// Relay copies from one connection to another with a delay of OneWay, and then closes the second.
+// Relay delivers each byte OneWay after it was sent, and then closes the destination.
 func Relay(from, to net.Conn) {
-	type chunk struct {
-		due  time.Time
+	type packet struct {
 		data []byte
+		due  time.Time
 	}
-	chunks := make(chan chunk, 10_000)
+	inFlight := make(chan packet, 1024)
 	go func() {
-		defer close(chunks)
-		for {
-			data := make([]byte, 4096)
-			n, err := from.Read(data)
-			if err != nil {
-				return
-			}
-			chunks <- chunk{time.Now().Add(OneWay), data[:n]}
+		defer close(inFlight)
+		buffer := make([]byte, 32<<10)
+		for n, err := from.Read(buffer); err == nil; n, err = from.Read(buffer) {
+			inFlight <- packet{bytes.Clone(buffer[:n]), time.Now().Add(OneWay)}
 		}
 	}()
-	for w := range chunks {
-		time.Sleep(time.Until(w.due))
-		_, _ = to.Write(w.data) // the reader notices a failure
+	for p := range inFlight {
+		time.Sleep(time.Until(p.due))
+		_, _ = to.Write(p.data) // after a failure, the other direction closes from
 	}
 	_ = to.Close()
 }

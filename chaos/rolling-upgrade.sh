@@ -3,12 +3,12 @@
 . "$(dirname "$0")/containers.sh"
 docker tag weir:dev weir:next
 
-begin "All nodes and coordinators are replaced"
+begin "Rolling upgrade"
 phase 5 2 "before"
 sleep 15
-phase 0 2 "one after the other"
+phase 0 2 "processes are replaced one by one"
 deploy/compose/compose.sh upgrade "${1:-weir:next}" >&2
-phase 5 2 "all are new"
+phase 5 2 "after"
 sleep 15
 end
 exit $broken

@@ -6,10 +6,10 @@
 begin "A zone is lost"
 phase 10 1 "before"
 sleep 20
-phase 20 7 "zone a of us-east dies"
+phase 20 7 "zone a of us-east is killed"
 docker kill $(of us-east a) >/dev/null
 sleep 30
-phase 15 7 "it is back"
+phase 15 7 "restored"
 docker start $(of us-east a) >/dev/null
 REGION=us-east deploy/compose/cluster.sh
 sleep 30

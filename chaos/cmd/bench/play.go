@@ -182,8 +182,8 @@ func play(ctx context.Context, script io.Reader, out io.Writer, regions []string
 
 // report prints a table of the phases and draws the seconds. It fails when a promise was broken.
 func report(out io.Writer, phases []phase, seconds [][]chaos.Answer) error {
-	fmt.Fprintln(out, "| from | | checks | answered within 1 s | denied wrongly | by failure mode | most beyond a limit (promised) | 99 % took | calm after (promised) |")
-	fmt.Fprintln(out, "|---|---|---|---|---|---|---|---|---|")
+	fmt.Fprintln(out, "| start (s) | phase | checks | answered (%) | wrong denials (%) | failure mode (%) | tokens beyond a limit | allowed | p99 (ms) | recovered (s) | allowed (s) |")
+	fmt.Fprintln(out, "|---|---|---|---|---|---|---|---|---|---|---|")
 	var broken []error
 	for i, p := range phases {
 		end := len(seconds)
@@ -198,18 +198,18 @@ func report(out io.Writer, phases []phase, seconds [][]chaos.Answer) error {
 				steady = n + 1
 			}
 		}
-		promised := ""
+		promised := "-"
 		if p.steady > 0 {
-			promised = fmt.Sprintf(" (%d s)", p.steady)
+			promised = strconv.Itoa(p.steady)
 		}
 		percent := func(n int) float64 { return 100 * float64(n) / float64(all.Checks) }
-		fmt.Fprintf(out, "| %d s | %s | %d | %.2f %% | %.2f %% | %.2f %% | %.1f (%g) | %.1f ms | %d s%s |\n", p.began, p.name, all.Checks,
+		fmt.Fprintf(out, "| %d | %s | %d | %.2f | %.2f | %.2f | %.1f | %g | %.1f | %d | %s |\n", p.began, p.name, all.Checks,
 			percent(all.Checks-all.Failed), percent(all.Wrong), percent(all.FailureMode), all.Excess, p.excess, all.Took(99), steady, promised)
 		if all.Failed > 0 && os.Getenv("ANSWER_ALL") != "" {
 			broken = append(broken, fmt.Errorf("%s: %d checks failed: %w", p.name, all.Failed, all.Err))
 		}
 		if all.Failed*10_000 > all.Checks || all.Excess > p.excess || p.steady > 0 && steady > p.steady {
-			broken = append(broken, fmt.Errorf("%s: promised were 99.99 %% of answers, at most %g beyond a limit, and calm after %d s", p.name, p.excess, p.steady))
+			broken = append(broken, fmt.Errorf("%s: expected 99.99 %% of checks answered, at most %g tokens beyond a limit, and recovery within %d s", p.name, p.excess, p.steady))
 		}
 	}
 	fmt.Fprintln(out, "\n```")

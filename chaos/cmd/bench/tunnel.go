@@ -1,7 +1,6 @@
 package main
 
 import (
-	"bytes"
 	"io"
 	"net"
 	"net/http"
@@ -28,28 +27,7 @@ func tunnels(next http.Handler) http.Handler {
 			return
 		}
 		_, _ = io.WriteString(near, "HTTP/1.1 200 OK\r\n\r\n")
-		go copyDelayed(far, near)
-		copyDelayed(near, far)
+		go chaos.Relay(far, near)
+		chaos.Relay(near, far)
 	})
-}
-
-// copyDelayed delivers each byte chaos.OneWay after it was sent, and then closes the destination.
-func copyDelayed(to, from net.Conn) {
-	type packet struct {
-		data []byte
-		due  time.Time
-	}
-	inFlight := make(chan packet, 1024)
-	go func() {
-		defer close(inFlight)
-		buffer := make([]byte, 32<<10)
-		for n, err := from.Read(buffer); err == nil; n, err = from.Read(buffer) {
-			inFlight <- packet{bytes.Clone(buffer[:n]), time.Now().Add(chaos.OneWay)}
-		}
-	}()
-	for p := range inFlight {
-		time.Sleep(time.Until(p.due))
-		_, _ = to.Write(p.data) // after a failure, the other direction closes from
-	}
-	_ = to.Close()
 }
