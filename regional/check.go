@@ -74,9 +74,9 @@ func (l *Limiter) CheckAll(ctx context.Context, requests []Request, answer func(
 	}
 	now := time.Now()
 	checks, groups := make([]check, len(requests)), make([][]*charge, 0, len(requests))
-	for i := range checks {
+	for i, r := range requests {
 		k := &checks[i]
-		k.Request, k.at, k.revision = requests[i], now, index.Set().Revision
+		k.Request, k.at, k.revision = r, now, index.Set().Revision
 		l.planCheck(k, index.Resolve(k.Attributes))
 		if !k.Look {
 			l.demand.add(k.charges)

@@ -61,7 +61,8 @@ func away(testing.TB) regional.Store {
 
 // setAway stops or restarts a region's store in a world of faulty stores.
 func (w *world) setAway(region string, away bool) {
-	w.nodes[region][0].Store.(*faulty).away.Store(away)
+	store, _ := w.nodes[region][0].Store.(*faulty)
+	store.away.Store(away)
 }
 
 // silence cuts a region off from the others; "" heals.

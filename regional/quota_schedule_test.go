@@ -106,7 +106,8 @@ func (p unorderedPeers) SyncQuota(ctx context.Context, region string, u quota.Us
 		time.AfterFunc(again, func() { _, _ = p.w.any(region).SyncQuota(context.Background(), u) })
 	}
 	if earlier, ok := p.replies.LoadAndDelete(region); ok && p.broken == replyForItsOwnSync {
-		return earlier.(quota.Record), nil
+		record, _ := earlier.(quota.Record)
+		return record, nil
 	}
 	time.Sleep(p.jitter(250 * ms))
 	record, err := p.peers.SyncQuota(ctx, region, u)
@@ -128,7 +129,11 @@ func (p unorderedPeers) DecideQuota(ctx context.Context, region string, r region
 func quotaSchedule(t *testing.T, seed uint64, store func(testing.TB) regional.Store, broken rule) (overspend int64) {
 	synctest.Test(t, func(t *testing.T) {
 		r := rand.New(rand.NewPCG(seed, 4))
-		w := newWorld(t, 2+r.IntN(1+r.IntN(4)), seed, func(tb testing.TB) regional.Store { return breakingStore{store(tb).(recordStore), broken} })
+		w := newWorld(t, 2+r.IntN(1+r.IntN(4)), seed, func(tb testing.TB) regional.Store {
+			tb.Helper()
+			records, _ := store(tb).(recordStore)
+			return breakingStore{records, broken}
+		})
 		defer w.close()
 		w.oneWay, w.lose = time.Duration(r.IntN(60))*ms, float64(r.IntN(2))*r.Float64()/5
 		greedy := seed%2 == 1

@@ -53,5 +53,5 @@ func (l *Limiter) Release(ctx context.Context, attributes map[string]string, hol
 		l.undoLocal(ctx, c) // the slot is there if the store did not answer the check
 		errs[i] = l.removeIn(ctx, c.region, c.entry)
 	})
-	return cmp.Or(append(errs, err)...)
+	return cmp.Or(err, cmp.Or(errs...))
 }

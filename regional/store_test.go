@@ -189,7 +189,8 @@ func sameAnswers(t *testing.T, s regional.Store, timePasses bool) {
 					kinds := []quota.TallyKind{quota.SpentHere, quota.CorrectedHere, quota.SpentElsewhere, quota.Measured}
 					tally = quota.Tally{Kind: rapid.SampledFrom(kinds).Draw(t, "kind"), Amount: tokens("amount")}
 				}
-				got, err := s.(regional.TrackingStore).LendTracked(ctx, l, e.Tracking, tally)
+				tracking, _ := s.(regional.TrackingStore)
+				got, err := tracking.LendTracked(ctx, l, e.Tracking, tally)
 				want, _ := memory.LendTracked(ctx, l, e.Tracking, tally)
 				if err != nil || got.Moved < 0 {
 					t.Fatalf("%v moved, error %v", got.Moved, err)

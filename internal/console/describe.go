@@ -75,10 +75,11 @@ func audience(p *quota.Policy) string {
 	if match := p.Conditions(); len(match) > 0 {
 		text = "Applies when " + conditions(match)
 	}
+	clauses := []string{text}
 	for _, exemption := range p.Except {
-		text += ", except when " + conditions(exemption)
+		clauses = append(clauses, conditions(exemption))
 	}
-	return text + "."
+	return strings.Join(clauses, ", except when ") + "."
 }
 
 func conditions(all quota.Conditions) string {

@@ -117,7 +117,7 @@ func (c *Console) submitEditor(ctx context.Context, w http.ResponseWriter, r *re
 		}
 	}
 	c.renderEditor(w, r, e, err)
-	return nil
+	return nil //nolint:nilerr // the editor shows the error beside the text
 }
 
 func redirectToRevision(w http.ResponseWriter, a *weirv1.ApplyResponse, notice string) {

@@ -105,6 +105,8 @@ func (n *peerNode) suspect() bool {
 }
 
 // probe sends an empty batch in the background.
+//
+//nolint:contextcheck // a probe belongs to no caller
 func (n *peerNode) probe() {
 	last := n.probed.Load()
 	if last != nil && time.Since(*last) < probeEvery || !n.probed.CompareAndSwap(last, new(time.Now())) {
