@@ -30,7 +30,7 @@ const (
 	connections = 8
 	manyKeys    = 100_000
 	rounds      = 7
-	roundTime   = 1500 * time.Millisecond
+	roundTime   = time.Second
 )
 
 // server is one way to ask.
@@ -45,8 +45,8 @@ type server struct {
 	done          int64
 }
 
-// speedSetup holds the addresses and process ids of ratelimit, the node and their Redis.
-type speedSetup struct{ peer, peerPID, node, nodeGRPC, nodePID, redisPID string }
+// speedSetup holds the addresses and process ids of ratelimit, a node with a bucket, their Redis, and a node with a quota.
+type speedSetup struct{ peer, peerPID, node, nodeGRPC, nodePID, redisPID, quotaGRPC, quotaPID string }
 
 // speed compares the CPU time that servers need for a check, and their latency at equal load.
 func speed(ctx context.Context, out io.Writer, setup speedSetup) error {
@@ -78,7 +78,7 @@ func (s *server) perCheck() (own, redis float64) {
 // connect returns the servers, with the two that speak Envoy's protocol first. The connections end with the process.
 func (setup speedSetup) connect(ctx context.Context) ([]*server, error) {
 	var peers, envoys [connections]ask
-	var nodes [connections]weirv1.LimiterServiceClient
+	var nodes, quotas [connections]weirv1.LimiterServiceClient
 	var streams [connections]*middleware.Stream
 	for i := range peers {
 		c, err := grpc.NewClient(setup.peer, grpc.WithTransportCredentials(insecure.NewCredentials()))
@@ -90,6 +90,10 @@ func (setup speedSetup) connect(ctx context.Context) ([]*server, error) {
 			return nil, err
 		}
 		nodes[i], envoys[i] = weirv1.NewLimiterServiceClient(c), envoy(c)
+		if c, err = grpc.NewClient(setup.quotaGRPC, grpc.WithTransportCredentials(insecure.NewCredentials())); err != nil {
+			return nil, err
+		}
+		quotas[i] = weirv1.NewLimiterServiceClient(c)
 		if streams[i], err = middleware.DialStream(setup.nodeGRPC); err != nil {
 			return nil, err
 		}
@@ -120,8 +124,8 @@ func (setup speedSetup) connect(ctx context.Context) ([]*server, error) {
 			r, err := nodes[caller%connections].Check(ctx, check())
 			return cmp.Or(err, byStore(r))
 		}},
-		{name: "Weir, gRPC, quotas of 100 busy customers", pid: setup.nodePID, checks: 1, call: func(ctx context.Context, caller int) error {
-			r, err := nodes[caller%connections].Check(ctx, &weirv1.CheckRequest{Attributes: map[string]string{"tenant": strconv.Itoa(rand.IntN(100))}})
+		{name: "Weir, gRPC, quotas of 100 busy customers", pid: setup.quotaPID, checks: 1, call: func(ctx context.Context, caller int) error {
+			r, err := quotas[caller%connections].Check(ctx, &weirv1.CheckRequest{Attributes: map[string]string{"tenant": strconv.Itoa(rand.IntN(100))}})
 			return cmp.Or(err, byStore(r))
 		}},
 		{name: "Weir, streams", pid: setup.nodePID, checks: 1, call: func(ctx context.Context, caller int) error {

@@ -21,13 +21,14 @@ start ratelimit env USE_STATSD=false USE_PROMETHEUS=true PROMETHEUS_ADDR=127.0.0
 	HOST=127.0.0.1 PORT=21090 GRPC_HOST=127.0.0.1 GRPC_PORT=21091 DEBUG_HOST=127.0.0.1 DEBUG_PORT=21092 bin/service_cmd
 ready ratelimit http://127.0.0.1:21090/healthcheck
 
-cat >"$logs/policies.yaml" <<-YAML
-	policies:
-	  - {id: bench, match: {customer: "*"}, key: [customer], capacity: 100000, refillPerMinute: 100000, onStoreFailure: local}
-	  - {id: monthly, match: {tenant: "*"}, key: [tenant], algorithm: quota, limit: 1000000000, period: month, onStoreFailure: open}
-YAML
-start weir bin/weir regional --listen 127.0.0.1:21081 --grpc 127.0.0.1:21981 --gossip 127.0.0.1:21947 --redis 127.0.0.1:21379 --policies "$logs/policies.yaml" --store-deadline 10s
-ready weir http://127.0.0.1:21081/readyz
+node() { # NAME NUMBER POLICY
+	echo "policies: [$3]" >"$logs/$1.yaml"
+	start "$1" bin/weir regional --listen "127.0.0.1:2108$2" --grpc "127.0.0.1:2198$2" --gossip "127.0.0.1:2194$2" \
+		--redis 127.0.0.1:21379 --policies "$logs/$1.yaml" --store-deadline 10s
+	ready "$1" "http://127.0.0.1:2108$2/readyz"
+}
+node weir 1 '{id: bench, key: [customer], capacity: 100000, refillPerMinute: 100000, onStoreFailure: local}'
+node quota 2 '{id: monthly, key: [tenant], algorithm: quota, limit: 1000000000, period: month, onStoreFailure: open}'
 
 machine
-bin/measure speed 127.0.0.1:21091 "${pid[ratelimit]}" 127.0.0.1:21081 127.0.0.1:21981 "${pid[weir]}" "${pid[redis]}"
+bin/measure speed 127.0.0.1:21091 "${pid[ratelimit]}" 127.0.0.1:21081 127.0.0.1:21981 "${pid[weir]}" "${pid[redis]}" 127.0.0.1:21982 "${pid[quota]}"

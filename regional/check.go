@@ -5,6 +5,8 @@ import (
 	"context"
 	"fmt"
 	"runtime"
+	"slices"
+	"sync"
 	"time"
 
 	"github.com/weirhq/weir/quota"
@@ -42,6 +44,10 @@ type check struct {
 	slotHolder string
 }
 
+// checkPool reuses checks and their charges, which are most of what a check would allocate.
+// Work that outlives a check must copy its charge.
+var checkPool = sync.Pool{New: func() any { return new([]check) }}
+
 // outcome is the result of deciding a list of charges.
 type outcome int
 
@@ -73,10 +79,13 @@ func (l *Limiter) CheckAll(ctx context.Context, requests []Request, answer func(
 		return errNoPolicies
 	}
 	now := time.Now()
-	checks, groups := make([]check, len(requests)), make([][]*charge, 0, len(requests))
+	pooled, _ := checkPool.Get().(*[]check)
+	defer checkPool.Put(pooled)
+	*pooled = slices.Grow((*pooled)[:0], len(requests))
+	checks, groups := (*pooled)[:len(requests)], make([][]*charge, 0, len(requests))
 	for i, r := range requests {
 		k := &checks[i]
-		k.Request, k.at, k.revision = r, now, index.Set().Revision
+		*k = check{Request: r, at: now, revision: index.Set().Revision, charges: k.charges, enforced: k.enforced}
 		l.planCheck(k, index.Resolve(k.Attributes))
 		if !k.Look {
 			l.demand.add(k.charges)

@@ -36,7 +36,7 @@ const (
 
 // planCheck plans the charges of a request.
 func (l *Limiter) planCheck(k *check, limits []quota.Limit) {
-	k.charges, k.enforced = make([]charge, 0, len(limits)), make([]*charge, 0, len(limits)+1)
+	k.charges, k.enforced = slices.Grow(k.charges[:0], len(limits)), slices.Grow(k.enforced[:0], len(limits)+1)
 	for i := range limits {
 		limit := &limits[i]
 		if limit.MissingKey != "" && !k.Look {
@@ -45,7 +45,7 @@ func (l *Limiter) planCheck(k *check, limits []quota.Limit) {
 		if l.skips(limit) {
 			continue
 		}
-		k.charges = k.charges[:len(k.charges)+1]
+		k.charges = append(k.charges, charge{})
 		c := &k.charges[len(k.charges)-1]
 		l.planCharge(c, limit, k)
 		if deniedByKey(limit) {

@@ -9,7 +9,6 @@ import (
 	"net"
 	"net/http"
 	"slices"
-	"sync"
 	"time"
 
 	"connectrpc.com/connect"
@@ -47,6 +46,8 @@ type GRPCServer struct {
 func (g *GRPCServer) Serve(ctx context.Context, l net.Listener) error {
 	options := []grpc.ServerOption{
 		grpc.NumStreamWorkers(streamWorkers),
+		// Fixed windows save the pings with which grpc-go would size them.
+		grpc.StaticStreamWindowSize(streamWindow), grpc.StaticConnWindowSize(4 * streamWindow),
 		grpc.ConnectionTimeout(headerTimeout),
 		grpc.MaxHeaderListSize(http.DefaultMaxHeaderBytes),
 		grpc.MaxConcurrentStreams(maxInFlight),
@@ -130,6 +131,9 @@ func (g *GRPCServer) serveHealth(ctx context.Context, s *grpc.Server) {
 // maxInFlight bounds the calls on one connection, and the checks on one stream. Further ones wait.
 const maxInFlight = 5000
 
+// streamWindow is the flow control window of a call, in bytes.
+const streamWindow = 64 << 10
+
 // streamWorkers keep their stacks, which a goroutine for each call would have to grow.
 const streamWorkers = 64
 
@@ -199,8 +203,8 @@ func (s Limiter) stream(ctx context.Context, stop <-chan struct{}, receive func(
 
 // receiveChecks decides a stream's checks until it ends, and returns after the last result.
 func (s Limiter) receiveChecks(ctx context.Context, receive func() (*weirv1.CheckBatchRequest, error), results chan<- *weirv1.CheckResult) error {
-	var work sync.WaitGroup
-	defer work.Wait()
+	work := workers{idle: make(chan func())}
+	defer work.stop()
 	inFlight := semaphore.NewWeighted(maxInFlight) // holds back a client that does not read its results
 	for number := uint64(0); ; {
 		m, err := receive()
@@ -216,7 +220,7 @@ func (s Limiter) receiveChecks(ctx context.Context, receive func() (*weirv1.Chec
 			}
 			first := number
 			number += uint64(len(checks))
-			work.Go(func() {
+			work.run(func() {
 				defer inFlight.Release(int64(len(checks)))
 				s.checkAll(ctx, checks, func(i int, r *weirv1.CheckResult) {
 					r.Check = first + uint64(i)
