@@ -61,6 +61,26 @@ type node struct {
 	failed atomic.Int64
 }
 
+// host is one node under each of its schemes. They share one timeout, so that a host that is down costs it once.
+type host struct {
+	schemes []chaos.Node
+	working atomic.Int64 // index of the scheme that answered last
+}
+
+func (h *host) Check(ctx context.Context, r *weirv1.CheckRequest) (a *weirv1.CheckResponse, err error) {
+	ctx, cancel := context.WithTimeout(ctx, nodePatience)
+	defer cancel()
+	first := int(h.working.Load())
+	for n := range h.schemes {
+		i := (first + n) % len(h.schemes)
+		if a, err = h.schemes[i].Check(ctx, r); err == nil {
+			h.working.Store(int64(i))
+			break
+		}
+	}
+	return a, err
+}
+
 // nodes are tried one after the other: those of the own region in any order, then others.
 type nodes struct{ near, far []*node }
 
@@ -96,13 +116,15 @@ type phase struct {
 // dialRegions returns a client for each region, given as comma-separated hosts. It tries
 // each host with each of the space-separated SCHEMES, and sends WEIR_TOKEN.
 func dialRegions(tls *credentials.TLS, regions []string) [][]chaos.Node {
-	client := &http.Client{Timeout: nodePatience, Transport: credentials.NewTransport(tls, func() string { return os.Getenv("WEIR_TOKEN") })}
+	client := &http.Client{Transport: credentials.NewTransport(tls, func() string { return os.Getenv("WEIR_TOKEN") })}
 	all := make([][]*node, len(regions))
 	for i, names := range regions {
 		for name := range strings.SplitSeq(names, ",") {
+			h := &host{}
 			for scheme := range strings.FieldsSeq(cmp.Or(os.Getenv("SCHEMES"), "https")) {
-				all[i] = append(all[i], &node{Node: weirv1connect.NewLimiterServiceClient(client, scheme+"://"+name+":8081")})
+				h.schemes = append(h.schemes, weirv1connect.NewLimiterServiceClient(client, scheme+"://"+name+":8081"))
 			}
+			all[i] = append(all[i], &node{Node: h})
 		}
 	}
 	world := make([][]chaos.Node, len(regions))
