@@ -30,7 +30,8 @@ func keys(ctx context.Context, out io.Writer, coordinator, regionCount, roundTri
 	if b.network, err = newNetwork(roundTrips); err != nil {
 		return err
 	}
-	client := &http.Client{Transport: &http.Transport{MaxIdleConnsPerHost: 5000}, Timeout: 5 * time.Second}
+	// A node closes a connection that was never used after 10 s, which would race with a request.
+	client := &http.Client{Transport: &http.Transport{MaxIdleConnsPerHost: 5000, IdleConnTimeout: 5 * time.Second}, Timeout: 5 * time.Second}
 	for region := range count {
 		go func() { fail(b.network.serve(ctx, region)) }()
 		b.regions = append(b.regions, []chaos.Node{

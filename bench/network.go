@@ -33,7 +33,7 @@ func address(region, offset int) string { return "127.0.0.1:" + strconv.Itoa(210
 
 // newNetwork takes round trips such as "70ms,150ms,230ms".
 func newNetwork(roundTrips string) (*network, error) {
-	n := &network{transport: http.Transport{MaxIdleConnsPerHost: 1000}}
+	n := &network{transport: http.Transport{MaxIdleConnsPerHost: 1000, IdleConnTimeout: 5 * time.Second}}
 	for text := range strings.SplitSeq(roundTrips, ",") {
 		d, err := time.ParseDuration(text)
 		if err != nil {

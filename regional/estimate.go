@@ -22,6 +22,8 @@ const (
 	maxDrift = 0.05
 	// reconcilePause lets tokens and reports in transit arrive before an estimate is measured.
 	reconcilePause = 700 * time.Millisecond
+	// reportEvery is how long a node collects reports before it sends them.
+	reportEvery = 40 * time.Millisecond
 	// tallyEvery is how often a node writes the estimate of a leased or spread bucket.
 	tallyEvery = 50 * time.Millisecond
 )
@@ -30,6 +32,9 @@ const (
 type estimates struct {
 	reconciling sync.Map // set of store keys
 	buffers     sync.Map // *tallyBuffer by store key
+
+	mu  sync.Mutex
+	due map[Bucket]float64 // spending to report; nil while there is none
 }
 
 // estimateRemaining extends the result for this region's part to the whole bucket, and
@@ -40,7 +45,7 @@ func (l *Limiter) estimateRemaining(c *charge, r *quota.Result) {
 		own *= float64(c.subBuckets)
 	}
 	if estimate.Known {
-		l.reportLater(c.bucket(), &c.placement, estimate.Report)
+		l.reportLater(c.bucket(), estimate.Report)
 	} else if c.tracking.Enabled() {
 		estimate = l.countBuffered(c)
 	}
@@ -90,7 +95,7 @@ func (l *Limiter) tally(ctx context.Context, b Bucket, place *placement, t quota
 // countSpent counts tokens that were spent outside a tracked Take.
 func (l *Limiter) countSpent(b Bucket, place *placement, tokens float64) quota.Estimate {
 	estimate := l.tally(context.Background(), b, place, quota.Tally{Kind: quota.SpentHere, Amount: tokens}).Estimate
-	l.reportLater(b, place, estimate.Report)
+	l.reportLater(b, estimate.Report)
 	return estimate
 }
 
@@ -143,9 +148,28 @@ func (t *tallyBuffer) add(spent float64) (estimate quota.Estimate, open bool) {
 	return t.estimate, !t.closed
 }
 
-func (l *Limiter) reportLater(b Bucket, place *placement, spent float64) {
-	if spent != 0 {
-		place := *place
+// reportLater collects reports for reportEvery, so that a burst costs one and many keys share a batch.
+func (l *Limiter) reportLater(b Bucket, spent float64) {
+	if spent == 0 {
+		return
+	}
+	l.estimates.mu.Lock()
+	defer l.estimates.mu.Unlock()
+	if l.estimates.due == nil {
+		l.estimates.due = map[Bucket]float64{}
+		l.work.Go(l.sendReports)
+	}
+	l.estimates.due[b] += spent
+}
+
+func (l *Limiter) sendReports() {
+	l.sleep(reportEvery)
+	l.estimates.mu.Lock()
+	due := l.estimates.due
+	l.estimates.due = nil
+	l.estimates.mu.Unlock()
+	for b, spent := range due {
+		place := l.placeBucket(l.policy(b.Policy), b)
 		l.bestEffort(func() { l.report(context.Background(), b, &place, spent) })
 	}
 }
