@@ -2,7 +2,6 @@ package regional
 
 import (
 	"context"
-	"math/rand/v2"
 	"time"
 
 	"github.com/weirhq/weir/quota"
@@ -20,7 +19,7 @@ func (tokenBucket) plan(l *Limiter, c *charge, _ *check) {
 	e, share := &c.entry, c.share/float64(c.subBuckets)
 	e.Capacity, e.Refill = share*c.Capacity, share*c.Refill
 	if c.subBuckets > 1 {
-		e.Key = quota.SubKey(c.Key, rand.IntN(c.subBuckets))
+		e.Key = quota.SubKey(c.Key, l.nextSubBucket(c.Key, c.subBuckets))
 	} else {
 		e.Tracking = c.tracking
 	}

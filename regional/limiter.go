@@ -32,7 +32,8 @@ type Limiter struct {
 	queues    borrowQueues
 	rounds    atomic.Int64 // borrow rounds in flight
 	estimates estimates
-	leases    sync.Map // *lease by store key
+	leases    sync.Map           // *lease by store key
+	turns     [256]atomic.Uint32 // for nextSubBucket, by the hash of a key
 	replicas  replicas
 	quotas    quotaState
 

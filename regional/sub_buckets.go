@@ -4,8 +4,19 @@ import (
 	"context"
 	"math/rand/v2"
 
+	"github.com/cespare/xxhash/v2"
+
 	"github.com/weirhq/weir/quota"
 )
+
+// nextSubBucket takes a key's sub-buckets in turn. A random choice would leave some of them full, wasting their refill.
+func (l *Limiter) nextSubBucket(key string, n int) int {
+	turn := &l.turns[xxhash.Sum64String(key)%uint64(len(l.turns))]
+	if next := turn.Add(1); next%256 != 1 {
+		return int(next % uint32(n))
+	}
+	return int(turn.Add(rand.Uint32N(64)) % uint32(n)) // nodes, and keys that share a counter, must not stay in step
+}
 
 // transferSpread applies a transfer to a part that is spread over sub-buckets. Their estimate
 // is kept under the undivided key.
