@@ -7,6 +7,7 @@ import (
 	"io"
 	"net/http"
 	"os"
+	"regexp"
 	"slices"
 	"strconv"
 	"strings"
@@ -29,6 +30,9 @@ func keys(ctx context.Context, out io.Writer, coordinator, regionCount, roundTri
 	b := keyBench{out: out, status: weirv1connect.NewStatusServiceClient(http.DefaultClient, coordinator, rpc.WithToken(os.Getenv("WEIR_TOKEN")))}
 	if b.network, err = newNetwork(roundTrips); err != nil {
 		return err
+	}
+	if b.only, err = regexp.Compile(os.Getenv("ONLY")); err != nil {
+		return fmt.Errorf("ONLY: %w", err)
 	}
 	// A node closes a connection that was never used after 10 s, which would race with a request.
 	client := &http.Client{Transport: &http.Transport{MaxIdleConnsPerHost: 5000, IdleConnTimeout: 5 * time.Second}, Timeout: 5 * time.Second}
@@ -56,6 +60,7 @@ type keyBench struct {
 	out     io.Writer
 	status  weirv1connect.StatusServiceClient
 	network *network
+	only    *regexp.Regexp // selects lines by name
 	regions [][]chaos.Node
 }
 
@@ -64,6 +69,9 @@ func (b *keyBench) playSuite(ctx context.Context, suite string) error {
 	fmt.Fprintln(b.out, "|---|---|---|---|---|---|---|---|---|")
 	notes := []string{""}
 	for i, l := range suites[suite] {
+		if !b.only.MatchString(l.name) {
+			continue
+		}
 		b.network.calls.Store(0)
 		customers := l.play(ctx, b.regions, policyID(suite, i))
 		moves, err := b.moves(ctx, policyID(suite, i))

@@ -5,6 +5,7 @@
 #	RTT      round trip between regions, or a list for the pairs of regions: 70ms,150ms,230ms
 #	REGIONS  3 to 9
 #	SUITES   any of usual,remaining,distance
+#	ONLY     regular expression that selects lines by name
 #
 # With none of them set, it plays every table of that page, which takes 15 minutes.
 cd "$(dirname "$0")/.."
