@@ -111,7 +111,7 @@ func restores(ledger, synced quota.Record) bool {
 
 // startScans has one node of the region look for records whose jobs were lost in a crash or dropped.
 //
-//nolint:contextcheck // scans last until Close
+//nolint:contextcheck,nolintlint // scans last until Close; the finding would be at the callers
 func (l *Limiter) startScans() {
 	if l.quotas.store == nil {
 		return

@@ -84,7 +84,7 @@ func (c *Console) customerView(ctx context.Context, ref reference) (customerView
 			v.Cards = append(v.Cards, k)
 		}
 	}
-	v.addRelated(policies.index, attributes, cards)
+	addRelated(&v, policies.index, attributes, cards)
 	v.Cards, v.Omitted = v.Cards[:min(maxCards, len(v.Cards))], max(0, len(v.Cards)-maxCards)
 	c.completeCards(ctx, v.Cards, policies, attributes)
 	return v, nil
@@ -134,7 +134,7 @@ func keyAttributes(p *quota.Policy, values []string) map[string]string {
 }
 
 // addRelated lists the policies without a card that could match with further attributes.
-func (v *customerView) addRelated(index *quota.Index, attributes map[string]string, cards map[string]*card) {
+func addRelated(v *customerView, index *quota.Index, attributes map[string]string, cards map[string]*card) {
 	for p, missing := range index.Unchecked(attributes) {
 		if cards[p.ID] != nil {
 			continue

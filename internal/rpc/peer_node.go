@@ -106,7 +106,7 @@ func (n *peerNode) suspect() bool {
 
 // probe sends an empty batch in the background.
 //
-//nolint:contextcheck // a probe belongs to no caller
+//nolint:contextcheck,nolintlint // a probe belongs to no caller; the finding would be at the callers
 func (n *peerNode) probe() {
 	last := n.probed.Load()
 	if last != nil && time.Since(*last) < probeEvery || !n.probed.CompareAndSwap(last, new(time.Now())) {
