@@ -22,8 +22,8 @@ func (l *Limiter) nextSubBucket(key string, n int) int {
 // is kept under the undivided key.
 func (l *Limiter) transferSpread(ctx context.Context, t Transfer, place *placement, tally quota.Tally) (quota.Balance, error) {
 	// Uneven sub-buckets leave a debt at different times, and slow ones stay uneven for long.
-	// Otherwise it is better to visit as few as possible.
-	evenly := t.Op == Debit || t.Op == Credit || place.tracking.Enabled()
+	// A withdrawal of everything needs all of them. Otherwise it is better to visit as few as possible.
+	evenly := t.Op == Debit || t.Op == Credit || t.Fraction == 1 || place.tracking.Enabled()
 	if t.Op == Replicate {
 		evenly = t.Amount*float64(place.subBuckets) > place.share*t.Capacity
 	}
