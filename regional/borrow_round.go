@@ -142,8 +142,8 @@ func (b *borrower) ask(ctx context.Context, request Transfer) (plenty bool) {
 	return plenty
 }
 
-// placeSurplus deposits the tokens that no claim waits for in this region's part. What finds
-// no room is held for further checks, and then returned to the other regions.
+// placeSurplus deposits the tokens that no claim waits for in this region's part. Any overflow
+// is held for further checks, and then returned to the other regions.
 func (b *borrower) placeSurplus(ctx context.Context) {
 	if overflow := b.depositOwn(ctx); overflow > epsilon {
 		b.queue.hold(overflow)

@@ -41,7 +41,7 @@ func (l *Limiter) refundTokens(ctx context.Context, c *charge, tokens float64, n
 	return l.depositEvenly(ctx, deposit, l.surveyAtRest(ctx, deposit.Bucket, regions).answered()), nil
 }
 
-// chargeExtra takes tokens from all parts of a bucket. What no part has becomes a debt that the
+// chargeExtra takes tokens from all parts of a bucket. The shortfall becomes a debt that the
 // regions divide by their shares, so that all of them pay it off at the same moment.
 func (l *Limiter) chargeExtra(ctx context.Context, c *charge, owed float64) error {
 	b, regions := c.bucket(), l.holders(c)

@@ -24,7 +24,7 @@ import (
 	"github.com/weirhq/weir/internal/credentials"
 )
 
-// Who is admitted, by the names of principals in TestRoleTable.
+// The admitted principals, by their names in TestRoleTable.
 const (
 	allowAdmins   = "admin"
 	allowEditors  = allowAdmins + " editor"
