@@ -65,7 +65,7 @@ func (c *RegionalConfig) Register(f *pflag.FlagSet) {
 func (c *RegionalConfig) validate() error {
 	switch {
 	case c.Policies == "" && len(c.Coordinators) == 0:
-		return errors.New("name --coordinator, or a file of --policies")
+		return errors.New("set either --coordinator or --policies")
 	case c.ReportInterval < time.Millisecond:
 		return errReportInterval
 	case c.StaticTokens != "" && !c.authRequired():
@@ -138,8 +138,9 @@ func (c *RegionalConfig) run(ctx context.Context, f *follower, r nodeResources) 
 	store := lua.New(r.store, reg)
 	transport := p.transport()
 	defer transport.CloseIdleConnections()
+	peers := rpc.NewPeersOver(c.Region, g.View, transport)
 	limiter := regional.New(regional.Config{
-		Region: c.Region, Node: c.Name, Store: store, Peers: rpc.NewPeersOver(c.Region, g.View, transport),
+		Region: c.Region, Node: c.Name, Store: store, Peers: peers,
 		Metrics: regional.NewMetrics(reg), Ledger: c.ledger(transport),
 	})
 	f.limiter, f.view, f.regions, f.client = limiter, g.View, before.Regions, &http.Client{Transport: transport}
@@ -165,6 +166,10 @@ func (c *RegionalConfig) run(ctx context.Context, f *follower, r nodeResources) 
 	group.Go(func() error { return rpc.Serve(serving, p.listener(l), rpc.NodeBounds.Handler(handler)) })
 	group.Go(func() error { return grpcServer.Serve(serving, native) })
 	group.Go(func() error { return p.reload(ctx, g, reg, f.tokens.reloadStatic) })
+	group.Go(func() error {
+		peers.KeepConnected(ctx, c.Name)
+		return nil
+	})
 	group.Go(func() error {
 		defer stop() // when the other nodes know that this one leaves
 		return g.Run(ctx)

@@ -24,6 +24,8 @@ const (
 	suspectAfter = quota.DefaultBorrowWait - 5*time.Millisecond
 	// probeEvery is the timeout of a probe, and the shortest time between two.
 	probeEvery = time.Second
+	// keepAliveEvery is how often a healthy node is probed. Idle connections close after a minute.
+	keepAliveEvery = 20 * time.Second
 )
 
 var errSuspect = fmt.Errorf("%w: the node does not answer", quota.ErrNotApplied)
@@ -56,6 +58,27 @@ func (p *Peers) node(name string) *peerNode {
 		p.nodes[url] = n
 	}
 	return n
+}
+
+// KeepConnected holds a connection open to every node except self, until ctx ends.
+// The TCP and TLS handshakes would cost a check two more round trips, which exceeds borrowWait.
+func (p *Peers) KeepConnected(ctx context.Context, self string) {
+	for {
+		for name := range p.view().URLs {
+			if name == self {
+				continue
+			}
+			n := p.node(name)
+			if last := n.probed.Load(); last == nil || n.silent.Load() || time.Since(*last) >= keepAliveEvery {
+				n.probe()
+			}
+		}
+		select {
+		case <-ctx.Done():
+			return
+		case <-time.After(probeEvery):
+		}
+	}
 }
 
 // anyNode calls a node of a region, preferring those that answer. It tries a second

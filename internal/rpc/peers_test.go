@@ -1,11 +1,13 @@
 package rpc_test
 
 import (
+	"context"
 	"net/http"
 	"net/http/httptest"
 	"slices"
 	"strconv"
 	"strings"
+	"sync"
 	"sync/atomic"
 	"testing"
 	"testing/synctest"
@@ -104,6 +106,42 @@ func TestADeadNodeIsAvoidedBeforeGossipKnows(t *testing.T) {
 			assert.LessOrEqual(t, denied, 2, "%s: each node of the region finds out once", dead)
 		})
 	}
+}
+
+// handshakes adds the two round trips of TCP and TLS to a request on a new or expired connection.
+type handshakes struct {
+	link
+	used sync.Map
+}
+
+func (h *handshakes) RoundTrip(r *http.Request) (*http.Response, error) {
+	previous, _ := h.used.Swap(r.URL.Host, time.Now())
+	if last, _ := previous.(time.Time); time.Since(last) > time.Minute {
+		time.Sleep(200 * time.Millisecond)
+	}
+	return h.link.RoundTrip(r)
+}
+
+func TestACallAfterAQuietTimeTakesOneRoundTrip(t *testing.T) {
+	inNetwork(t, "", "capacity: 20, refillPerSecond: 10", func(t *testing.T, n *network) {
+		var view atomic.Pointer[regional.View]
+		view.Store(regional.NewView(nil))
+		peers := rpc.NewPeersOver("a", view.Load, &handshakes{link: link{n, "a"}})
+		ctx, stop := context.WithCancel(t.Context())
+		defer stop()
+		go peers.KeepConnected(ctx, "a1")
+		for _, joined := range []string{"b1", "b2"} {
+			view.Store(regional.NewView([]regional.Member{{Name: joined, Region: "b", URL: "http://" + joined}}))
+			for _, quiet := range []time.Duration{2 * time.Second, 10 * time.Minute} {
+				time.Sleep(quiet)
+				began := time.Now()
+				_, err := peers.Transfer(ctx, "b", regional.Transfer{Bucket: regional.Bucket{Policy: "p", Key: "rl:{1}:p", Capacity: 20, Refill: 10}, Op: regional.Read})
+				require.NoError(t, err)
+				assert.Equal(t, 100*time.Millisecond, time.Since(began))
+			}
+		}
+		assert.Less(t, n.requests.Load(), int64(70), "three probes a minute")
+	})
 }
 
 func TestJSONCalls(t *testing.T) {
