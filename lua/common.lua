@@ -1,4 +1,4 @@
--- The start of every script except take_one.lua. Times are in us, by the clock of Redis.
+-- Shared by every script except take_one.lua. Times are in us, by the clock of Redis.
 local clock = redis.call('TIME')
 local now = clock[1] * 1e6 + clock[2]
 

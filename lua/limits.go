@@ -4,13 +4,14 @@ import (
 	"context"
 	"fmt"
 	"strconv"
+	"strings"
 	"time"
 
 	"github.com/weirhq/weir/quota"
 )
 
 const (
-	// maxTakeOne is the largest capacity whose billionths are exact in take_one.lua.
+	// maxTakeOne is the largest capacity whose billionths are exact in take_one.lua and take_tracked.lua.
 	maxTakeOne = 1e6
 	// resultsPerKey is the length of take.lua's reply for one key.
 	resultsPerKey = 6
@@ -51,12 +52,13 @@ func (s *Store) Take(ctx context.Context, groups ...[]quota.Entry) ([][]quota.Re
 
 // appendTake appends the command for one group.
 func appendTake(args []any, entries []quota.Entry) []any {
-	if e := &entries[0]; len(entries) == 1 && e.Window == 0 && e.Quota == nil && !e.Tracking.Enabled() && e.Cost > 0 && e.Capacity <= maxTakeOne {
-		ttl := int64(maxTTLMillis)
-		if millis := 1e3 * e.Capacity / e.Refill; millis < maxTTLMillis {
-			ttl = int64(millis) + 1
+	if e := &entries[0]; len(entries) == 1 && e.Window == 0 && e.Quota == nil && e.Cost > 0 {
+		if !e.Tracking.Enabled() && e.Capacity <= maxTakeOne {
+			return append(args, "evalsha", takeOneSHA, 1, e.Key, e.Capacity, e.Refill/1e6, e.Cost, refillMillis(e))
 		}
-		return append(args, "evalsha", takeOneSHA, 1, e.Key, e.Capacity, e.Refill/1e6, e.Cost, ttl)
+		if e.Tracking.Enabled() && e.Capacity/e.Tracking.Share < maxTakeOne {
+			return append(appendBucket(append(args, "evalsha", takeTrackedSHA, 1, e.Key), e), refillMillis(e))
+		}
 	}
 	args = append(args, "evalsha", takeScript(entries), len(entries))
 	for i := range entries {
@@ -70,10 +72,22 @@ func appendTake(args []any, entries []quota.Entry) []any {
 		case e.Window > 0:
 			args = append(args, "set", e.Capacity, e.Cost, e.Window.Microseconds(), e.Member)
 		default:
-			args = append(args, "bucket", e.Capacity, e.Cost, e.Refill/1e6, e.Tracking.Share, e.Tracking.Regions)
+			args = appendBucket(args, e)
 		}
 	}
 	return args
+}
+
+func appendBucket(args []any, e *quota.Entry) []any {
+	return append(args, "bucket", e.Capacity, e.Cost, e.Refill/1e6, e.Tracking.Share, e.Tracking.Regions)
+}
+
+// refillMillis is the lifetime of a bucket without debt.
+func refillMillis(e *quota.Entry) int64 {
+	if millis := 1e3 * e.Capacity / e.Refill; millis < maxTTLMillis {
+		return int64(millis) + 1
+	}
+	return maxTTLMillis
 }
 
 // takeScript returns the shortest script for a group. Redis runs its definitions on every call.
@@ -100,8 +114,11 @@ func appendResults(results []quota.Result, c *call, entries []quota.Entry) ([]qu
 	if c.err != nil {
 		return nil, c.err
 	}
-	if billionths, ok := c.Val().(int64); ok {
-		return append(results, quota.Result{OK: true, Left: float64(billionths) / 1e9}), nil
+	switch short := c.Val().(type) {
+	case int64:
+		return append(results, quota.Result{OK: true, Left: float64(short) / 1e9}), nil
+	case string:
+		return append(results, trackedResult(short)), nil
 	}
 	reply, err := numbersOf(c, resultsPerKey*len(entries))
 	if err != nil {
@@ -119,6 +136,20 @@ func appendResults(results []quota.Result, c *call, entries []quota.Entry) ([]qu
 		results = append(results, r)
 	}
 	return results, nil
+}
+
+// trackedResult decodes the reply of take_tracked.lua.
+func trackedResult(reply string) quota.Result {
+	next := func() float64 {
+		var field string
+		if field, reply, _ = strings.Cut(reply, " "); field == "" {
+			return 0
+		}
+		v, _ := strconv.ParseFloat(field, 64) // the script formatted a finite number
+		return v
+	}
+	left, _, total, unreported, report := next(), next(), next(), next(), next()
+	return quota.Result{OK: true, Left: left, Estimate: quota.Estimate{Known: true, Total: total, Unreported: unreported, Report: report}}
 }
 
 // numbers is a script's reply as go-redis decodes it.

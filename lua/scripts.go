@@ -20,6 +20,8 @@ var (
 
 	//go:embed take_one.lua
 	takeOneLua string
+	//go:embed take_tracked.lua
+	takeTrackedLua string
 	//go:embed take.lua
 	takeLua string
 	//go:embed lend.lua
@@ -35,6 +37,7 @@ var (
 	sources = map[any]string{}
 
 	takeOneSHA     = register(takeOneLua)
+	takeTrackedSHA = register(takeTrackedLua + commonLua + bucketLua + takeLua)
 	takeSHA        = register(commonLua + bucketLua + setLua + recordLua + takeLua)
 	takeBucketsSHA = register(commonLua + bucketLua + takeLua)
 	takeQuotasSHA  = register(commonLua + recordLua + takeLua)

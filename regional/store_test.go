@@ -110,7 +110,7 @@ func sameAnswers(t *testing.T, s regional.Store, timePasses bool) {
 				e.Refill = rapid.SampledFrom([]float64{0, 0.5, 1000}).Draw(t, "refill")
 			}
 			if i < 2 {
-				e.Tracking = quota.Tracking{Share: 0.25, Regions: 1}
+				e.Tracking = quota.Tracking{Share: 0.25, Regions: 1 + 2*i}
 			}
 			if i >= 3 {
 				e.Capacity, e.Window = math.Ceil(e.Capacity), time.Duration(rapid.IntRange(1, 3).Draw(t, "minutes"))*time.Minute
