@@ -10,7 +10,8 @@ import (
 )
 
 const (
-	// gatherTime is how long a round waits for the rest of a burst before it leaves.
+	// A round leaves when no claim has joined it for gatherGap, and after gatherTime at the latest.
+	gatherGap  = 2500 * time.Microsecond
 	gatherTime = 10 * time.Millisecond
 	// holdSurplus is how long tokens that do not fit into this region's part wait for
 	// further checks before they go back.
@@ -47,11 +48,22 @@ func (l *Limiter) startRound(ctx context.Context, q *borrowQueue, r *round, loan
 	l.rounds.Add(1)
 	l.work.Go(func() {
 		defer l.rounds.Add(-1)
-		time.Sleep(gatherTime)
+		b.gather()
 		b.run(ctx)
 		close(r.done)
 		b.placeSurplus(ctx)
 	})
+}
+
+// gather waits for the rest of a burst.
+func (b *borrower) gather() {
+	for began := time.Now(); time.Since(began) < gatherTime; {
+		before := b.queue.missing(b.round)
+		time.Sleep(gatherGap)
+		if b.queue.missing(b.round) <= before {
+			return
+		}
+	}
 }
 
 func (b *borrower) transfer(op Op, amount float64) Transfer {
@@ -109,7 +121,7 @@ func (b *borrower) prepare(ctx context.Context) (request Transfer, needed bool) 
 	}
 	own := b.transferIn(ctx, b.Region, b.transfer(Read, 0))
 	request.Fraction, request.Keep = 1, max(request.Keep, own.Estimate.Total)
-	return request, own.Estimate.Known && belowShare(request.Bucket, own.Share, own.Left, own.Estimate.Total)
+	return request, own.Estimate.Known && b.belowShare(request.Bucket, own.Share, own.Left, own.Estimate.Total)
 }
 
 // ask sends the request to every other region, and reports whether one had all of it. Each is

@@ -35,7 +35,7 @@ func (l *Limiter) refundTokens(ctx context.Context, c *charge, tokens float64, n
 	deposit, regions := Transfer{Bucket: c.bucket(), Op: Deposit, Amount: tokens}, l.holders(c)
 	// A small refund stays here. One that would overflow this part, or take it out of debt
 	// ahead of the others, goes to all regions.
-	if len(regions) == 1 && c.subBuckets == 1 || nearest.Left >= 0 && tokens <= min(rebalanceGap*c.Capacity+1, c.share*c.Capacity-nearest.Left) {
+	if len(regions) == 1 && c.subBuckets == 1 || nearest.Left >= 0 && tokens <= min(l.rebalanceGap(deposit.Bucket), c.share*c.Capacity-nearest.Left) {
 		return l.depositInTurn(ctx, deposit, regions)
 	}
 	return l.depositEvenly(ctx, deposit, l.surveyAtRest(ctx, deposit.Bucket, regions).answered()), nil

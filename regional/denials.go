@@ -58,6 +58,6 @@ func (l *Limiter) logDenials() {
 		slog.Info("denied", "policy", line.policy, "key", line.key, "times", times, "region", l.Region, "revision", line.revision, "source", line.source)
 	}
 	if more > 0 {
-		slog.Info("denied other keys too", "times", more, "region", l.Region)
+		slog.Info("denied further keys that are not logged individually", "times", more, "region", l.Region)
 	}
 }

@@ -136,6 +136,14 @@ func TestABurstSharesOneRound(t *testing.T) {
 	})
 }
 
+func TestALoneCheckDoesNotWaitForABurst(t *testing.T) {
+	inWorld(t, daily, func(t *testing.T, w *world) {
+		began := time.Now()
+		require.True(t, w.ask(t, "a", regional.Request{Cost: 60}).Allowed)
+		assert.Less(t, time.Since(began), 2*w.oneWay+3*ms)
+	})
+}
+
 func TestNeighboursCacheADenial(t *testing.T) {
 	inWorld(t, daily, func(t *testing.T, w *world) {
 		require.True(t, w.ask(t, "a", regional.Request{Cost: 90}).Allowed)

@@ -15,9 +15,9 @@ import (
 // See docs/adr/0008-each-region-estimates-the-whole-bucket.md.
 
 const (
-	// rebalanceGap is how far, as a fraction of the capacity, a part may fall below its share of
-	// the estimate. Beyond that it borrows ahead, or the fuller parts would waste their refill.
-	rebalanceGap = 0.04
+	// maxImbalance is how far, as a fraction of the capacity, all parts together may fall below their
+	// shares of the estimate. Beyond that they borrow ahead, or the fuller parts would waste their refill.
+	maxImbalance = 0.08
 	// maxDrift is the error of an estimate, as a fraction of the capacity, that needs no repair.
 	maxDrift = 0.05
 	// reconcilePause lets tokens and reports in transit arrive before an estimate is measured.
@@ -70,13 +70,18 @@ func (l *Limiter) estimateRemaining(c *charge, r *quota.Result) {
 }
 
 func (l *Limiter) rebalanceIfLow(c *charge, own, total float64) {
-	if c.share < 1 && belowShare(c.bucket(), c.share, own, total) {
+	if c.share < 1 && l.belowShare(c.bucket(), c.share, own, total) {
 		l.borrowAhead(c, l.queues.get(c.bucket()))
 	}
 }
 
-func belowShare(b Bucket, share, own, total float64) bool {
-	return own < share*total-rebalanceGap*b.Capacity-1
+func (l *Limiter) belowShare(b Bucket, share, own, total float64) bool {
+	return own < share*total-l.rebalanceGap(b)
+}
+
+// rebalanceGap is the tokens by which one part may differ from its share. All regions but one can be low at once.
+func (l *Limiter) rebalanceGap(b Bucket) float64 {
+	return (maxImbalance*b.Capacity + 2) / float64(max(2, len(l.Peers.Regions())-1))
 }
 
 // tally changes the estimate in this region's store. After a failure the estimate is unknown.

@@ -184,6 +184,13 @@ func TestNoScheduleGivesAWrongAnswer(t *testing.T) {
 	}
 }
 
+// With five regions and traffic everywhere, four parts are low at once while the fifth is full.
+func TestManyLowPartsDoNotAddUpToAWrongAnswer(t *testing.T) {
+	for _, seed := range []uint64{1279, 1553, 2113, 3365} {
+		assert.Empty(t, truthSchedule(t, seed, inMemory), "schedule %d", seed)
+	}
+}
+
 // Without estimates in the store, nodes know only what they learn by borrowing.
 func TestTheOracleNoticesWrongAnswers(t *testing.T) {
 	wrong := map[string]string{}
