@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# One customer with one limit in three regions, 50 ms apart: how much passes, how long an answer takes and what it
+# One customer with one limit in three regions, a 100 ms round trip apart: how much passes, how long an answer takes and what it
 # costs, with Weir, envoyproxy/ratelimit and gubernator, each in the ways that it can be deployed over regions.
 # Prints the table of docs/benchmarks.md; takes five minutes once all are built. Linux only.
 cd "$(dirname "$0")/.."

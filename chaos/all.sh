@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# Brings up the containers of deploy/compose, breaks them in every way that a script here knows, and
+# Brings up the containers of deploy/compose, runs every failure scenario, and
 # prints docs/chaos.md. Takes 25 minutes.
 set -euo pipefail
 cd "$(dirname "$0")/.."

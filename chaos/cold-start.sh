@@ -5,7 +5,7 @@ all=$(for region in weir us-east eu-west ap-south; do of $region; done | shuf)
 docker stop -t 1 $all >/dev/null
 docker start $all >/dev/null
 began=$SECONDS
-REGION=us-east deploy/compose/cluster.sh # every address is another one
+REGION=us-east deploy/compose/cluster.sh
 for node in us-east-{a,b,c} eu-west-{a,b} ap-south-{a,b}; do
 	until [[ $(weir_inside check -o json --server "https://$node:8081" play=api customer=$RANDOM 2>&1) == *'"store"'* ]]; do sleep 0.2; done
 done

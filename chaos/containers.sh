@@ -1,9 +1,9 @@
 # Scenarios on the containers of deploy/compose. Source this file, then:
 #
-#	begin TITLE                customers come
-#	phase CALM BEYOND TEXT     says what happens next, in how many seconds all must be calm again (0: no
-#	                           promise), and how many tokens a customer may get beyond the limit
-#	end                        they go, and what they saw is printed as Markdown
+#	begin TITLE                starts the traffic
+#	phase CALM BEYOND TEXT     starts a phase, with the seconds allowed for recovery (0: unbounded) and the
+#	                           tokens that a customer may get beyond the limit
+#	end                        stops the traffic and prints the results as Markdown
 #
 #	of REGION [ZONE]           lists containers; "weir" are the coordinators and PostgreSQL
 #	deafen REGION FROM...      lets nothing arrive from other regions
@@ -16,7 +16,7 @@ cd "$(dirname "${BASH_SOURCE[0]}")/.."
 
 begin() {
 	printf '\n## %s\n\n' "$1"
-	exec {phases}> >(docker run -i "${as_client[@]}" -e SCHEMES -e ANSWER_ALL -v "$PWD/bin/bench:/bench:ro" --entrypoint /bench weir/test-redis:7 \
+	exec {phases}> >(docker run -i "${as_client[@]}" -e SCHEMES -e ANSWER_ALL -e GOMAXPROCS=1 -v "$PWD/bin/scenario:/scenario:ro" --entrypoint /scenario weir/test-redis:7 \
 		play us-east-a,us-east-b,us-east-c eu-west-a,eu-west-b ap-south-a,ap-south-b)
 	driver=$!
 }

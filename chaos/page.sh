@@ -30,6 +30,8 @@ cat <<'MD'
 It starts three regions in containers, a 100 ms round trip apart, with TLS and access control. us-east has a Redis Cluster over three
 zones; eu-west and ap-south have one Redis each. Customers send about 300 checks a second: most stay under a bucket of 20 and 10 a
 second, some send twice that, and some try passwords. They call any node of their region, fail over to the next, and time out after 1 s.
+Nodes run with `GOMAXPROCS=1` and a store deadline of 50 ms. The Docker commands that cause and repair a fault use the same cores,
+which raises the p99 of those phases.
 
 - **Wrong denials** are checks that one central limiter would have admitted. The customers at twice the limit are left out.
 - **Failure mode** counts checks that `onStoreFailure` decided.

@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# One Redis primary of a cluster dies, and the only Redis of a region answers nobody for a minute.
+# One Redis primary of a cluster dies, and the only Redis of a region hangs for a minute.
 . "$(dirname "$0")/containers.sh"
 
 begin "A Redis primary is lost"

@@ -26,13 +26,11 @@ for i in {1..5}; do
 	done
 done
 for i in {1..5}; do
-	until [[ $(pair "$i") == *connected* ]]; do
-		for server in {replica,redis}-$i; do # a replica has to be told when its primary has another address than before
-			primary=$(redis "$server" cluster nodes | awk '/myself,slave/ { print $4 }')
-			[ -z "$primary" ] || redis "$server" cluster replicate "$primary" >/dev/null
-		done
+	wait_for connected pair "$i"
+	until [[ $(redis "redis-$i" role) == master* ]]; do
+		redis "redis-$i" cluster failover >/dev/null
 		sleep 2
 	done
-	redis "redis-$i" cluster failover >/dev/null # complains when it leads already
+	wait_for connected redis "replica-$i" role
 done
 wait_for cluster_state:ok redis redis-1 cluster info

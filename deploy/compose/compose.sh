@@ -7,6 +7,7 @@
 #	compose.sh down
 #
 # Once they are up, `. bin/compose.env` lets bin/weir talk to them.
+# They use 10.213.0.0/22. If that range is taken, set SUBNET to two other leading numbers.
 set -euo pipefail
 cd "$(dirname "$0")/../.."
 . deploy/compose/credentials.sh
@@ -16,6 +17,7 @@ if [ ! -e "$credentials/secret" ] && [ "${1:-down}" != down ]; then
 	issue first
 	use_secrets "$(openssl rand -hex 32)"
 fi
+export SUBNET=${SUBNET:-10.213}
 scheme=https
 if [ "${MODE:-}" = plain ]; then
 	scheme=http
@@ -28,9 +30,9 @@ shared() { compose -p weir -f deploy/compose/shared.yml "$@"; }
 region() { compose -p "$REGION" -f deploy/compose/region.yml "$@"; }
 # regions COMMAND...: runs it for each region.
 regions() {
-	export REGION PORT=9080 COMPOSE_PROFILES=zones
+	export REGION NUMBER=0 PORT COMPOSE_PROFILES=zones
 	for REGION in us-east eu-west ap-south; do
-		PORT=$((PORT + 1))
+		NUMBER=$((NUMBER + 1)) PORT=$((9080 + NUMBER))
 		"$@"
 		[ "$size" = full ] || COMPOSE_PROFILES=
 	done
@@ -45,7 +47,7 @@ await() {
 }
 
 up() {
-	CGO_ENABLED=0 go build -o bin/bench ./chaos/cmd/bench # the way between regions
+	CGO_ENABLED=0 go build -o bin/scenario ./chaos/cmd/scenario # delays the traffic between regions
 	[ "$size" != full ] || { scripts/images.sh prometheus && export COMPOSE_PROFILES=zones; }
 	shared up -d
 	regions region up -d

@@ -23,4 +23,8 @@ services:
       - ../prometheus/alerts.yaml:/etc/weir/alerts.yaml:ro
       - ../../bin/compose/credentials/ca.pem:/etc/weir/ca.pem:ro
 
-networks: {default: {name: weir}}
+networks:
+  default:
+    name: weir
+    # The addresses above ip_range are for the Redis servers of region.yml.
+    ipam: {config: [{subnet: "${SUBNET}.0.0/22", ip_range: "${SUBNET}.0.0/24", gateway: "${SUBNET}.0.1"}]}

@@ -230,6 +230,9 @@ func report(out io.Writer, phases []phase, seconds [][]chaos.Answer) error {
 		if all.Failed > 0 && os.Getenv("ANSWER_ALL") != "" {
 			broken = append(broken, fmt.Errorf("%s: %d checks failed: %w", p.name, all.Failed, all.Err))
 		}
+		if late := chaos.Count(slices.Concat(seconds[min(end, p.began+p.steady):end]...)); p.steady > 0 && late.FailureMode*100 > late.Checks {
+			broken = append(broken, fmt.Errorf("%s: the failure mode still decided over 1 %% of the checks after %d s", p.name, p.steady))
+		}
 		if all.Failed*10_000 > all.Checks || all.Excess > p.excess || p.steady > 0 && steady > p.steady {
 			broken = append(broken, fmt.Errorf("%s: expected 99.99 %% of checks answered, at most %g tokens beyond a limit, and recovery within %d s", p.name, p.excess, p.steady))
 		}
