@@ -7,10 +7,12 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"regexp"
 	"strings"
 	"testing"
 
 	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 
 	"github.com/weirhq/weir/internal/testenv"
 	"github.com/weirhq/weir/internal/testenv/guide"
@@ -22,7 +24,10 @@ func TestGuides(t *testing.T) {
 		t.Skip("builds four programs")
 	}
 	bin := guide.Build(t, "cmd/weir", "examples/...")
-	model := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) { fmt.Fprint(w, `{"usage":{"total_tokens":12}}`) }))
+	model := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		assert.Equal(t, "Bearer sk-...", r.Header.Get("Authorization"), "the upstream gets the operator's key")
+		fmt.Fprint(w, `{"usage":{"total_tokens":12}}`)
+	}))
 	defer model.Close()
 	for example, name := range map[string]string{"service": "go-services", "login": "protect-a-login", "openai": "language-model-budgets"} {
 		t.Run(name, func(t *testing.T) {
@@ -35,9 +40,13 @@ func TestGuides(t *testing.T) {
 			}
 			node, address := guide.Node(t, bin, page.Blocks(t, "yaml")[0]), testenv.Address(t)
 			cmd := exec.CommandContext(t.Context(), filepath.Join(bin, example))
-			cmd.Env = []string{"WEIR=http://" + node, "LISTEN=" + address, "UPSTREAM=" + model.URL}
+			page = page.Replace("localhost:8081", node, "localhost:8000", address, "https://api.openai.com", model.URL)
+			start := regexp.MustCompile(`(WEIR=.*) go run \./examples/` + example).FindStringSubmatch(string(page))
+			require.NotNil(t, start, "the page must show how to start the example")
+			require.NotContains(t, start[1], "https://", "the test must stay on this host")
+			cmd.Env = append(strings.Fields(start[1]), "LISTEN="+address)
 			guide.Serve(t, cmd, address)
-			page.Replace("localhost:8081", node, "localhost:8000", address).Run(t, "PATH="+bin+":"+os.Getenv("PATH"))
+			page.Run(t, "PATH="+bin+":"+os.Getenv("PATH"))
 		})
 	}
 }

@@ -117,7 +117,7 @@ func (t Token) validate() error {
 	case t.Expired():
 		return fmt.Errorf("%w: expires: is in the past; omit it for a token that never expires", quota.ErrInvalid)
 	case t.Expires.Year() > lastYear:
-		return fmt.Errorf("%w: expires: is too far away; omit it for a token that never expires", quota.ErrInvalid)
+		return fmt.Errorf("%w: expires: is too far in the future; omit it for a token that never expires", quota.ErrInvalid)
 	}
 	return nil
 }

@@ -25,7 +25,7 @@ func Lint(policies []Policy) []string {
 		warn(len(p.Key) == 0 && !p.Unlimited, "has no key, so all requests that match share one limit")
 		if p.Shared() && p.Capacity != nil {
 			least := math.Ceil(p.Refill() * DefaultBorrowWait.Seconds())
-			warn(float64(*p.Capacity) < least, fmt.Sprintf("refills faster than regions can borrow, so up to 15 %% of the checks may be denied wrongly; a capacity of %.0f or more, or scope: regional, avoids it", least))
+			warn(float64(*p.Capacity) < least, fmt.Sprintf("refills faster than regions can borrow, so some checks may be denied wrongly; a capacity of %.0f or more, or scope: regional, avoids it", least))
 		}
 		warn(p.Algorithm == SlidingLog && !p.Unlimited && *p.Limit > 10_000, "keeps an entry of about 100 bytes per request in the window; a token bucket needs one entry per key")
 		envoyEntries := strings.Split(p.Match["descriptor"], ",") // they hold any text, whatever their names

@@ -10,7 +10,6 @@ import (
 	"github.com/spf13/cobra"
 
 	weirv1 "github.com/weirhq/weir/gen/weir/v1"
-	"github.com/weirhq/weir/headers"
 )
 
 // customerCommands are the commands that act on one customer's limits.
@@ -26,25 +25,19 @@ const apiKeyHelp = "the customer's API key, hashed into the attribute apiKey as 
 
 // askAbout makes a command that asks a node about the request that its arguments describe.
 func (c *cli) askAbout(use, short string, do func(ctx context.Context, c *call, attributes map[string]string) error) *cobra.Command {
-	var apiKey string
+	var key customerKey
 	cmd := c.ask(use, short, nodeURL, cobra.ArbitraryArgs, func(ctx context.Context, c *call, args []string) error {
 		attributes, err := pairs(args)
 		if err != nil {
 			return err
 		}
-		if err := refuseDigest("--api-key", apiKey); err != nil {
-			return err
-		}
 		c.warnOfDigests(attributes)
-		if apiKey != "" {
-			if _, both := attributes["apiKey"]; both {
-				return exitError{misuse, errors.New("--api-key and apiKey=VALUE both name the key; give one of them")}
-			}
-			attributes["apiKey"] = headers.HashAPIKey(apiKey)
+		if err := key.addTo(attributes); err != nil {
+			return err
 		}
 		return do(ctx, c, attributes)
 	})
-	cmd.Flags().StringVar(&apiKey, "api-key", "", apiKeyHelp)
+	key.register(cmd)
 	return cmd
 }
 

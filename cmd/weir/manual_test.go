@@ -62,6 +62,8 @@ func TestManual(t *testing.T) {
 		dev.run(t, dev.localise(t, guide.Read(t, "testdata/customers.md")), "Policies", "Corrections", "Overrides")
 	})
 	t.Run("other languages", func(t *testing.T) { runOtherLanguages(t, dev) })
+	t.Run("runbook", func(t *testing.T) { runRunbook(t, dev) })
+	t.Run("top-up behind a proxy", func(t *testing.T) { runProxyTopUp(t, dev) })
 }
 
 // patientPolicy lets a page's policy wait for other regions on a busy machine.

@@ -144,7 +144,7 @@ func (c *call) fill(ctx context.Context, node string, p *quota.Policy, key []str
 		}
 		i := slices.IndexFunc(status.GetNodes(), func(n *weirv1.NodeStatus) bool { return n.GetUrl() != "" && n.GetVersion() != "" })
 		if i < 0 {
-			return errors.New("the coordinator knows no live node that can do it")
+			return errors.New("no live node supports --fill")
 		}
 		node = status.GetNodes()[i].GetUrl()
 	}
@@ -197,7 +197,7 @@ func (c *cli) overrideList() *cobra.Command {
 			rows = append(rows, []string{o.GetPolicy(), strings.Join(o.GetKey(), " "), inline(o.GetNumbers().AsMap()), when(o.GetExpires()), o.GetAuthor(), o.GetMessage()})
 		}
 		if all.GetMore() {
-			fmt.Fprintln(c.err, "there are more; continue with --after POLICY,VALUE... of the last row")
+			fmt.Fprintln(c.err, "more overrides match; continue with --after POLICY,VALUE... of the last row")
 		}
 		return c.print(all, rows...)
 	})

@@ -33,6 +33,6 @@ func TestMigrationGuide(t *testing.T) {
 			require.NoError(t, os.WriteFile(target, []byte(stdout), 0o600))
 			stdout = ""
 		}
-		require.Equal(t, m[2], stdout+strings.ReplaceAll(stderr, "2> ", ""), m[1])
+		require.Equal(t, m[2], strings.ReplaceAll(stderr, "2> ", "")+stdout, m[1])
 	}
 }

@@ -176,13 +176,20 @@ func (k *customerKey) register(cmd *cobra.Command) {
 
 func (k *customerKey) attributes(args []string) (map[string]string, error) {
 	attributes, err := pairs(args)
-	err = cmp.Or(err, refuseDigests(attributes), refuseDigest("--api-key", k.apiKey))
-	if err != nil || k.apiKey == "" {
-		return attributes, err
+	if err := cmp.Or(err, refuseDigests(attributes)); err != nil {
+		return nil, err
+	}
+	return attributes, k.addTo(attributes)
+}
+
+// addTo sets the attribute apiKey from --api-key, if that was given.
+func (k *customerKey) addTo(attributes map[string]string) error {
+	if err := refuseDigest("--api-key", k.apiKey); err != nil || k.apiKey == "" {
+		return err
 	}
 	if _, both := attributes["apiKey"]; both {
-		return nil, exitError{misuse, errors.New("--api-key and apiKey=VALUE both name the key; give one of them")}
+		return exitError{misuse, errors.New("--api-key and apiKey=VALUE both name the key; give one of them")}
 	}
 	attributes["apiKey"] = headers.HashAPIKey(k.apiKey)
-	return attributes, nil
+	return nil
 }

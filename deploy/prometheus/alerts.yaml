@@ -10,7 +10,7 @@ groups:
         for: 1m
         labels: { severity: critical }
         annotations:
-          summary: "{{ $labels.region }}: for {{ $value | humanizePercentage }} of {{ $labels.policy }}, onStoreFailure decides instead of the limit"
+          summary: "{{ $labels.region }}: onStoreFailure decides {{ $value | humanizePercentage }} of the checks of {{ $labels.policy }}"
       - alert: WeirRegionMissing
         expr: min by (region) (weir_regions) < scalar(max(max_over_time(weir_regions[1h])))
         for: 1m
@@ -26,7 +26,7 @@ groups:
         for: 5m
         labels: { severity: warning }
         annotations:
-          summary: "{{ $labels.policy }} denies {{ $value | humanizePercentage }} of all requests more than an hour ago"
+          summary: "{{ $labels.policy }} denies a further {{ $value | humanizePercentage }} of its requests, compared with an hour ago"
       - alert: WeirRegionUnreachable
         expr: |
           sum by (region, to) (rate(weir_questions_total{result="failed"}[5m]))
@@ -34,7 +34,7 @@ groups:
         for: 5m
         labels: { severity: warning }
         annotations:
-          summary: "{{ $labels.region }} gets no answers from {{ $labels.to }}, and denies what it could borrow there"
+          summary: "{{ $labels.region }} cannot reach {{ $labels.to }}, so it cannot borrow tokens there"
       - alert: WeirSlow
         expr: histogram_quantile(0.99, sum by (region, le) (rate(weir_check_seconds_bucket{source="store"}[5m]))) > 0.0025
         for: 10m

@@ -34,7 +34,7 @@ tests:
         alertname: WeirDegraded
         exp_alerts:
           - exp_labels: { severity: critical, region: us, policy: api }
-            exp_annotations: { summary: "us: for 100% of api, onStoreFailure decides instead of the limit" }
+            exp_annotations: { summary: "us: onStoreFailure decides 100% of the checks of api" }
 
   - name: one region sees the others no more
     interval: 30s
@@ -70,7 +70,7 @@ tests:
         alertname: WeirDeniesMore
         exp_alerts:
           - exp_labels: { severity: warning, policy: api }
-            exp_annotations: { summary: "api denies 50% of all requests more than an hour ago" }
+            exp_annotations: { summary: "api denies a further 50% of its requests, compared with an hour ago" }
 
   - name: a firewall lets gossip through and nothing else, Redis is slow, no coordinator, a dead node
     interval: 30s
@@ -86,7 +86,7 @@ tests:
         alertname: WeirRegionUnreachable
         exp_alerts:
           - exp_labels: { severity: warning, region: us, to: eu }
-            exp_annotations: { summary: "us gets no answers from eu, and denies what it could borrow there" }
+            exp_annotations: { summary: "us cannot reach eu, so it cannot borrow tokens there" }
       - eval_time: 20m
         alertname: WeirSlow
         exp_alerts:

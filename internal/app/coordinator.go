@@ -49,7 +49,7 @@ func (c *CoordinatorConfig) Register(f *pflag.FlagSet) {
 func (c *CoordinatorConfig) validate() error {
 	switch {
 	case c.dev == nil && !c.Database.IsSet():
-		return errors.New("name the database with --postgres or --postgres-file")
+		return errors.New("set the database URL with --postgres or --postgres-file")
 	case c.ReportInterval < time.Millisecond:
 		return errReportInterval
 	}

@@ -60,7 +60,7 @@ func (f *follower) start(ctx context.Context, group *errgroup.Group, reg prometh
 	})
 	if f.tokens.follows {
 		group.Go(func() error {
-			return f.follow(ctx, "no coordinator; the last API tokens stay valid", f.readTokenStream)
+			return f.follow(ctx, "cannot reach a coordinator; keeping the current API tokens", f.readTokenStream)
 		})
 	}
 	group.Go(func() error { return every(ctx, time.Second/4, func() { f.flushAudit(ctx) }) })

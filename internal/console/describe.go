@@ -108,7 +108,7 @@ func behaviour(p *quota.Policy) (notes []string) {
 	note(p.Meter != "", "Shares its usage with the other quotas on meter "+p.Meter+".")
 	note(p.ResetDay > 1, fmt.Sprintf("A period starts on day %d of the month.", p.ResetDay))
 	note(p.TimeZone != "", "Periods follow the time zone "+p.TimeZone+".")
-	note(p.Enforcement == quota.Leased, "Nodes decide from tokens that they take ahead.")
+	note(p.Enforcement == quota.Leased, "Nodes decide from tokens that they lease in advance.")
 	note(p.OnMissingKey == quota.MissingSkip, "Skips requests that lack a key attribute.")
 	note(p.OnMissingKey == quota.MissingDeny, "Denies requests that lack a key attribute.")
 	note(p.OnStoreFailure == quota.Local, "If Redis fails, each node enforces its part from memory.")

@@ -1,0 +1,67 @@
+package main
+
+import (
+	"fmt"
+	"net/http"
+	"os"
+	"regexp"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/weirhq/weir/internal/testenv/guide"
+)
+
+// gatewayStatus checks a request on a node, as a reverse proxy does.
+func (d *devProcess) gatewayStatus(t *testing.T, node int, plan, key string) int {
+	t.Helper()
+	r, err := http.NewRequestWithContext(t.Context(), http.MethodGet, fmt.Sprintf("http://%s/v1/forward-auth/keyHeader=X-Api-Key&plan=%s", d.address(node), plan), http.NoBody)
+	require.NoError(t, err)
+	r.Header = http.Header{"X-Api-Key": {key}, "X-Forwarded-For": {"198.51.100.7"}, "X-Forwarded-Method": {"GET"}, "X-Forwarded-Uri": {"/items"}}
+	response, err := http.DefaultClient.Do(r)
+	require.NoError(t, err)
+	require.NoError(t, response.Body.Close())
+	return response.StatusCode
+}
+
+// awaitStatus sends a customer's requests to a node until one gets the status.
+func (d *devProcess) awaitStatus(t *testing.T, status, node int, plan, key string) {
+	t.Helper()
+	for deadline := time.Now().Add(30 * time.Second); d.gatewayStatus(t, node, plan, key) != status; time.Sleep(20 * time.Millisecond) {
+		require.True(t, time.Now().Before(deadline), "node %d never answered %d", node, status)
+	}
+}
+
+// runRunbook blocks a customer in one region, and expects each remedy to unblock them in another.
+func runRunbook(t *testing.T, dev *devProcess) {
+	t.Helper()
+	const policy = "policies: [{ id: api-free, match: { plan: free }, key: [apiKey], limit: 6/day, borrowWait: 2s, onStoreFailure: closed }]"
+	require.NoError(t, os.WriteFile(dev.policyFile, []byte(policy), 0o600))
+	inCheckout(t, "weir policy apply -f "+dev.policyFile, dev.env...)
+	dev.awaitNodes(t)
+	page := guide.Read(t, "../../docs/runbook.md").Replace("n1.example:8081", dev.address(2), "rollback 12", "rollback 1")
+	for i := range 2 {
+		key := fmt.Sprint("sk_live_", i)
+		commands := page.Replace("sk_live_123", key).Blocks(t, "sh")
+		dev.awaitStatus(t, http.StatusTooManyRequests, 1, "free", key)
+		require.Regexp(t, `(?s)denied, retry in.*rl:\{\w+\}:api-free`, inCheckout(t, commands[0]+"true", dev.env...))
+		inCheckout(t, strings.Split(commands[1], "\n")[i], dev.env...)
+		dev.awaitStatus(t, http.StatusOK, 3, "free", key)
+	}
+	require.Contains(t, inCheckout(t, "set -e\n"+page.Section(t, "Alerts").Blocks(t, "sh")[0], dev.env...), "is in force")
+	require.NotContains(t, inCheckout(t, "weir policy get", dev.env...), "borrowWait: 2s")
+}
+
+// runProxyTopUp runs the commands of the proxy guide that need a coordinator.
+func runProxyTopUp(t *testing.T, dev *devProcess) {
+	t.Helper()
+	page := dev.localise(t, guide.Read(t, "../../docs/guides/reverse-proxies.md").Replace("limit: 1000000", "limit: 3", "capacity: 2,", "capacity: 3,"))
+	require.Contains(t, inCheckout(t, regexp.MustCompile(`weir policy apply -f \S+ --replace`).FindString(string(page)), dev.env...), "api-pro: removed")
+	dev.awaitNodes(t)
+	dev.awaitStatus(t, http.StatusTooManyRequests, 1, "pro", "key-of-acme")
+	dev.awaitStatus(t, http.StatusTooManyRequests, 3, "pro", "key-of-acme")
+	require.Contains(t, inCheckout(t, page.Blocks(t, "sh")[0], dev.env...), "granted 50000 pro-monthly")
+	dev.awaitStatus(t, http.StatusOK, 3, "pro", "key-of-acme")
+}
