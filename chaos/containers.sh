@@ -16,7 +16,7 @@ cd "$(dirname "${BASH_SOURCE[0]}")/.."
 
 begin() {
 	printf '\n## %s\n\n' "$1"
-	exec {phases}> >(docker run -i "${as_client[@]}" -e SCHEMES -e ANSWER_ALL -e GOMAXPROCS=1 -v "$PWD/bin/scenario:/scenario:ro" --entrypoint /scenario weir/test-redis:7 \
+	exec {phases}> >(docker run -i "${as_client[@]}" -e SCHEMES -e ANSWER_ALL -e GOMAXPROCS=1 -v "$PWD/bin/bench:/bench:ro" --entrypoint /bench weir/test-redis:7 \
 		play us-east-a,us-east-b,us-east-c eu-west-a,eu-west-b ap-south-a,ap-south-b)
 	driver=$!
 }

@@ -50,8 +50,8 @@ services:
   wire:
     image: weir/test-redis:7
     container_name: ${REGION}-wire
-    entrypoint: /scenario wire :3128
+    entrypoint: /bench wire :3128
     environment: {GOMAXPROCS: 1}
-    volumes: ["../../bin/scenario:/scenario:ro"]
+    volumes: ["../../bin/bench:/bench:ro"]
 
 networks: {default: {external: true, name: weir}}

@@ -1,4 +1,4 @@
-// Command scenario plays the customers of the scenarios in chaos/, and delays the
+// Command bench plays the customers of the scenarios in chaos/, and delays the
 // traffic between their regions. It prints Markdown for docs/chaos.md.
 package main
 
@@ -17,7 +17,7 @@ func main() {
 	err := run(ctx, os.Args[1:])
 	stop()
 	if err != nil {
-		fmt.Fprintln(os.Stderr, "scenario:", err)
+		fmt.Fprintln(os.Stderr, "bench:", err)
 		os.Exit(1) //nolint:forbidigo // this is main
 	}
 }
