@@ -12,6 +12,12 @@ until redis-cli --cluster create 127.0.0.1:2137{1,2,3} --cluster-yes >"$logs/clu
 	kill -0 "${pid[redis1]}"
 	sleep 0.2
 done
+for shard in 1 2 3; do # a new cluster refuses commands for its first seconds
+	until [[ $(redis-cli -p 2137$shard cluster info) == *cluster_state:ok* ]]; do
+		kill -0 "${pid[redis$shard]}"
+		sleep 0.2
+	done
+done
 echo 'policies: [{ id: weir-bench, match: { bench: "*" }, key: [customer, bench], capacity: 500, refillPerSecond: 100, onStoreFailure: local }]' >"$logs/policies.yaml"
 for node in 1 2; do
 	start node$node bin/weir regional --name node$node --grpc 127.0.0.1:0 --listen 127.0.0.1:2108$node --gossip 127.0.0.1:2194$node --join 127.0.0.1:21941 \
