@@ -61,7 +61,7 @@ func (p *Peers) node(name string) *peerNode {
 }
 
 // KeepConnected holds a connection open to every node except self, until ctx ends.
-// The TCP and TLS handshakes would cost a check two more round trips, which exceeds borrowWait.
+// The TCP and TLS handshakes would cost a check two more round trips, which can exceed borrowWait.
 func (p *Peers) KeepConnected(ctx context.Context, self string) {
 	for {
 		for name := range p.view().URLs {
