@@ -5,6 +5,7 @@ import (
 	"crypto/sha256"
 	"encoding/hex"
 	"fmt"
+	"regexp"
 	"slices"
 	"strconv"
 )
@@ -25,6 +26,11 @@ func (p *Policy) Customer(attributes map[string]string) []string {
 	}
 	return values
 }
+
+var digestForm = regexp.MustCompile(`^sha256:[0-9a-f]{16}$`)
+
+// IsDigest reports whether a value has the form in which Customer shows secret values.
+func IsDigest(value string) bool { return digestForm.MatchString(value) }
 
 func (p *Policy) isSecret(attribute string) bool {
 	return attribute == "apiKey" || slices.Contains(p.Secret, attribute)

@@ -85,3 +85,25 @@ func TestGrantRetriedInTheNextPeriodAddsNothing(t *testing.T) {
 	require.Equal(t, usage.GrantResult{Entry: old, Duplicate: true}, result)
 	require.Len(t, f.history(), 1)
 }
+
+func TestAGrantToADigestIsRefused(t *testing.T) {
+	const digest = "sha256:ca978112ca1bbdca" // of "a"
+	f := setup(t, usage.NewMemory())
+	keyed := *f.index.Set().Policy("credits")
+	keyed.ID, keyed.Key = "keyed", []string{"apiKey"}
+	_, err := f.policies.Apply(t.Context(), policystore.Change{Policies: []quota.Policy{keyed}})
+	require.NoError(t, err)
+
+	r := usage.GrantRequest{ID: "order-1", Policy: "keyed", Attributes: map[string]string{"apiKey": digest}, Amount: 5}
+	_, err = f.Grant(t.Context(), r)
+	require.ErrorIs(t, err, quota.ErrInvalid)
+	require.ErrorContains(t, err, "apiKey is a digest")
+
+	r.Attributes["apiKey"] = "a"
+	granted, err := f.Grant(t.Context(), r)
+	require.NoError(t, err, "the refused grant must not use up its id")
+	assert.Equal(t, []string{digest}, granted.Entry.Account.Customer)
+
+	_, err = f.grant("order-2", "free", digest, 5)
+	assert.NoError(t, err, "reports show a value that is not secret as it is")
+}

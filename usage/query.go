@@ -129,10 +129,14 @@ func unknownMeter(set quota.Set, meter string) error {
 	return fmt.Errorf("%w: meter: no policy has the meter %q; %s", quota.ErrNotFound, meter, remedy)
 }
 
-// checkKey requires exactly the key attributes, so that a typo cannot select another customer.
+// checkKey requires exactly the key attributes, so that a typo or a pasted digest cannot select another customer.
 func checkKey(p *quota.Policy, attributes map[string]string) error {
 	key := strings.Join(p.Key, ", ")
-	for _, name := range p.Key {
+	reported := p.Customer(attributes)
+	for i, name := range p.Key {
+		if quota.IsDigest(attributes[name]) && reported[i] != attributes[name] {
+			return fmt.Errorf("%w: attributes: %s is a digest from a report; give the value that the customer's checks carry", quota.ErrInvalid, name)
+		}
 		if attributes[name] == "" {
 			return fmt.Errorf("%w: attributes: meter %s counts by [%s]; give a value for %s", quota.ErrInvalid, p.MeterName(), key, name)
 		}

@@ -5,17 +5,16 @@ import (
 	"maps"
 	"regexp"
 	"slices"
+
+	"github.com/weirhq/weir/quota"
 )
 
-var (
-	// gatewayHash is the form of headers.HashAPIKey, and reportDigest that of a secret value in reports.
-	gatewayHash  = regexp.MustCompile(`^[0-9a-f]{16}$`)
-	reportDigest = regexp.MustCompile(`^sha256:[0-9a-f]{16}$`)
-)
+// gatewayHash is the form of headers.HashAPIKey.
+var gatewayHash = regexp.MustCompile(`^[0-9a-f]{16}$`)
 
 // refuseDigest rejects a value that was pasted from a report. It would name a customer who does not exist.
 func refuseDigest(field, value string) error {
-	if !reportDigest.MatchString(value) {
+	if !quota.IsDigest(value) {
 		return nil
 	}
 	return exitError{misuse, fmt.Errorf("%s: this is a digest from a report; give the real value (--api-key KEY behind a gateway), or read its usage with weir usage show METER --customer %s", field, value)}
@@ -39,7 +38,7 @@ func (c *cli) warnOfDigests(attributes map[string]string) {
 
 // noteUnhashedKey points out an apiKey that no gateway would send. It does not repeat the key, which may be a secret.
 func (c *cli) noteUnhashedKey(attributes map[string]string) {
-	if key := attributes["apiKey"]; key != "" && !gatewayHash.MatchString(key) && !reportDigest.MatchString(key) {
+	if key := attributes["apiKey"]; key != "" && !gatewayHash.MatchString(key) && !quota.IsDigest(key) {
 		fmt.Fprintln(c.err, "note: apiKey was used as given; for a customer behind a gateway or the middleware, use --api-key KEY")
 	}
 }
