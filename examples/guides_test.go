@@ -46,6 +46,9 @@ func TestGuides(t *testing.T) {
 			require.NotContains(t, start[1], "https://", "the test must stay on this host")
 			cmd.Env = append(strings.Fields(start[1]), "LISTEN="+address)
 			guide.Serve(t, cmd, address)
+			if example == "login" {
+				page = page.Section(t, "Try it") // TestReverseProxyGuide runs the section on gateways
+			}
 			page.Run(t, "PATH="+bin+":"+os.Getenv("PATH"))
 		})
 	}

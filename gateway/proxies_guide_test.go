@@ -37,6 +37,13 @@ func TestReverseProxyGuide(t *testing.T) {
 				section.Replace("weir:8081", node, "localhost", p.address).Run(t, "PATH="+bin+":"+os.Getenv("PATH"))
 			})
 		}
+		t.Run("Protect a login", func(t *testing.T) {
+			section := guide.Read(t, "../docs/guides/protect-a-login.md").Section(t, "At the gateway only")
+			addresses := strings.NewReplacer("weir:8081", guide.Node(t, bin, section.Blocks(t, "yaml")[0]), "app:3000", app.address)
+			p := startProxy(t, file, addresses.Replace(patient.Replace(shipped(t, file))))
+			section.Replace("localhost", p.address).Run(t)
+			assert.Equal(t, 200, p.post(t, "/items").status, "other routes stay open")
+		})
 		t.Run("TLS and tokens behind a load balancer", func(t *testing.T) {
 			ca, tokens := testenv.NewCA(t), filepath.Join(t.TempDir(), "tokens")
 			cert, key := ca.Issue(t, time.Now().AddDate(0, 6, 0), "weir.internal")

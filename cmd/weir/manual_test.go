@@ -62,6 +62,7 @@ func TestManual(t *testing.T) {
 		dev.run(t, dev.localise(t, guide.Read(t, "testdata/customers.md")), "Policies", "Corrections", "Overrides")
 	})
 	t.Run("other languages", func(t *testing.T) { runOtherLanguages(t, dev) })
+	t.Run("Python with a token", func(t *testing.T) { runPythonWithToken(t, bin) })
 	t.Run("runbook", func(t *testing.T) { runRunbook(t, dev) })
 	t.Run("top-up behind a proxy", func(t *testing.T) { runProxyTopUp(t, dev) })
 }
@@ -84,14 +85,29 @@ func runOtherLanguages(t *testing.T, dev *devProcess) {
 	page.Section(t, "When Weir is down").Run(t) // the connection is refused
 }
 
+func runPythonWithToken(t *testing.T, bin string) {
+	t.Helper()
+	const token = "0123456789abcdef"
+	tokens := filepath.Join(t.TempDir(), "tokens")
+	require.NoError(t, os.WriteFile(tokens, []byte("app caller "+token+"\n"), 0o600))
+	page := guide.Read(t, "../../docs/guides/other-languages.md").Replace("TIMEOUT_MS = 400", "TIMEOUT_MS = 20000")
+	node := guide.Node(t, bin, page.Blocks(t, "yaml")[0], "--auth", "required", "--secret", token+token, "--static-tokens", tokens)
+	statuses := func(token string) string {
+		_, app := startPython(t, page, node, "WEIR_TOKEN="+token)
+		return inCheckout(t, "curl -s -o /dev/null -w '%{http_code} ' -H 'X-Api-Key: anna' '"+app+"/reports?try=[1-3]'")
+	}
+	require.Equal(t, "200 200 429 ", statuses(token))
+	require.Equal(t, "200 200 200 ", statuses("wrong"), "a wrong token fails open")
+}
+
 // startPython runs a page's application, and returns the page with the application's address in it.
-func startPython(t *testing.T, page guide.Page, node string) (_ guide.Page, address string) {
+func startPython(t *testing.T, page guide.Page, node string, env ...string) (_ guide.Page, address string) {
 	t.Helper()
 	port := strconv.Itoa(testenv.Port(t))
 	address = "127.0.0.1:" + port
 	page = page.Replace("localhost:8000", address, ", 8000,", ", "+port+",")
 	cmd := exec.CommandContext(t.Context(), "python3", "-c", page.Blocks(t, "python")[0])
-	cmd.Env = []string{"WEIR=http://" + node}
+	cmd.Env = append([]string{"WEIR=http://" + node}, env...)
 	guide.Serve(t, cmd, address)
 	return page, address
 }
