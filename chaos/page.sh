@@ -20,6 +20,9 @@ awk -F '|' '
 	END { row() }' "$1"
 cat <<MD
 
+The wrong denials after a region loss or partition last until the unreachable shares are reassigned. Until then, customers who use
+80 % of their limit can reach only one or two thirds of it.
+
 [Guarantees](guarantees.md) states the bounds. Calendar quotas have [their own scenarios](quotas.md#failures).
 
 ## Method
@@ -31,7 +34,7 @@ It starts three regions in containers, a 100 ms round trip apart, with TLS and a
 zones; eu-west and ap-south have one Redis each. Customers send about 300 checks a second: most stay under a bucket of 20 and 10 a
 second, some send twice that, and some try passwords. They call any node of their region, fail over to the next, and time out after 1 s.
 Nodes run with `GOMAXPROCS=1` and a store deadline of 50 ms. The Docker commands that cause and repair a fault use the same cores,
-which raises the p99 of those phases.
+which raises the p99 of those phases. On two cores, zone loss can fail because checks time out while its six containers start again.
 
 - **Wrong denials** are checks that one central limiter would have admitted. The customers at twice the limit are left out.
 - **Failure mode** counts checks that `onStoreFailure` decided.
