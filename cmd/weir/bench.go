@@ -34,7 +34,7 @@ const (
 	spare    = 4. / 3  // what to have for each unit of the expected load: peaks come, and nodes fail
 	cores    = 4       // of the nodes to recommend
 	// bytesPerBucket is what TestKeysLeaveNoTraceInANode finds with a million keys.
-	bytesPerBucket = 185
+	bytesPerBucket = 201
 )
 
 // bench measures nodes as their users see them.
