@@ -20,8 +20,8 @@ awk -F '|' '
 	END { row() }' "$1"
 cat <<MD
 
-The wrong denials after a region loss or partition last until the unreachable shares are reassigned. Until then, customers who use
-80 % of their limit can reach only one or two thirds of it.
+The wrong denials after a region loss or partition last until the unreachable shares are reassigned. Until then, only a third or two
+thirds of each limit is available, and most customers in these tests need 80 %.
 
 [Guarantees](guarantees.md) states the bounds. Calendar quotas have [their own scenarios](quotas.md#failures).
 

@@ -66,7 +66,7 @@ func NewMetrics(reg prometheus.Registerer) *Metrics {
 			Name: "weir_quota_unconfirmed_total", Help: "Checks near the end of a quota that were decided without an answer from every region.",
 		}),
 		dropped: with.NewCounterVec(prometheus.CounterOpts{
-			Name: "weir_quota_dropped_total", Help: "Quota jobs dropped from a full queue. Syncs and reports are recovered by a scan. Replays, the usage admitted while Redis was down, are never billed.",
+			Name: "weir_quota_dropped_total", Help: "Quota jobs dropped from a full queue. Syncs and reports are recovered by a scan. A dropped replay leaves usage from a Redis outage unbilled.",
 		}, []string{"queue"}),
 	}
 	checks := with.NewHistogramVec(prometheus.HistogramOpts{

@@ -134,7 +134,8 @@ func checkKey(p *quota.Policy, attributes map[string]string) error {
 	key := strings.Join(p.Key, ", ")
 	reported := p.Customer(attributes)
 	for i, name := range p.Key {
-		if quota.IsDigest(attributes[name]) && reported[i] != attributes[name] {
+		hiddenInReports := reported[i] != attributes[name]
+		if hiddenInReports && quota.IsDigest(attributes[name]) {
 			return fmt.Errorf("%w: attributes: %s is a digest from a report; give the value that the customer's checks carry", quota.ErrInvalid, name)
 		}
 		if attributes[name] == "" {
