@@ -19,7 +19,8 @@ const module = "github.com/weirhq/weir/"
 // layers lists the folders from the left to the right of the design: a package
 // imports its own folder and those above it, and not its neighbours in the same line.
 var layers = [][]string{
-	{"quota", "gen", "migrations", "internal/trace", "internal/credentials", "internal/version", "internal/throttle"},
+	{"quota", "gen", "migrations", "internal/trace", "internal/credentials", "internal/version", "internal/throttle", "internal/background"},
+	{"internal/batch"},
 	{"splitter", "lua", "policystore", "headers"},
 	{"regional", "coordinator", "usage", "gateway", "middleware"},
 	{"chaos"}, // plays customers against the API

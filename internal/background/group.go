@@ -1,0 +1,61 @@
+// Package background runs work beside requests: goroutines whose panics do not end the
+// process, and periodic loops.
+package background
+
+import (
+	"context"
+	"sync"
+	"sync/atomic"
+	"time"
+)
+
+// maxOptional bounds the jobs of TryGo that are in flight in a group.
+const maxOptional = 10_000
+
+// Group owns the goroutines of one component until Close.
+type Group struct {
+	running  sync.WaitGroup
+	optional atomic.Int64
+	closing  context.Context //nolint:containedctx // the lifetime of the group, not of a call
+	close    context.CancelFunc
+}
+
+// NewGroup returns an open group.
+func NewGroup() *Group {
+	g := &Group{}
+	g.closing, g.close = context.WithCancel(context.Background()) //nolint:gosec // Close cancels it
+	return g
+}
+
+// Go runs a job. A panic is logged and counted, and ends only that job.
+func (g *Group) Go(job func()) {
+	g.running.Go(func() {
+		defer Recover()
+		job()
+	})
+}
+
+// TryGo is Go for a job that may be dropped. It reports false when too many are in flight.
+func (g *Group) TryGo(job func()) bool {
+	if g.optional.Add(1) > maxOptional {
+		g.optional.Add(-1)
+		return false
+	}
+	g.Go(func() {
+		defer g.optional.Add(-1)
+		job()
+	})
+	return true
+}
+
+// Context ends when Close is called.
+func (g *Group) Context() context.Context { return g.closing }
+
+// Sleep pauses a job. It returns false, early, when the group is closing.
+func (g *Group) Sleep(d time.Duration) bool { return Sleep(g.closing, d) }
+
+// Close wakes all sleeping jobs and waits for every job, including those that they start.
+func (g *Group) Close() {
+	g.close()
+	g.running.Wait()
+}
