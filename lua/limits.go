@@ -2,9 +2,6 @@ package lua
 
 import (
 	"context"
-	"fmt"
-	"strconv"
-	"strings"
 	"time"
 
 	"github.com/weirhq/weir/quota"
@@ -13,8 +10,6 @@ import (
 const (
 	// maxTakeOne is the largest capacity whose billionths are exact in take_one.lua and take_tracked.lua.
 	maxTakeOne = 1e6
-	// resultsPerKey is the length of take.lua's reply for one key.
-	resultsPerKey = 6
 	// maxTTLMillis bounds the lifetime of a bucket that never refills.
 	maxTTLMillis = 1e12
 )
@@ -34,15 +29,18 @@ func (s *Store) Take(ctx context.Context, groups ...[]quota.Entry) ([][]quota.Re
 	all, results := make([][]quota.Result, len(groups)), make([]quota.Result, 0, len(groups))
 	var failures quota.GroupErrors
 	for i, c := range calls {
-		more, err := appendResults(results, c, groups[i])
-		if err != nil {
-			if failures == nil {
-				failures = make(quota.GroupErrors, len(groups))
+		err := c.err
+		if err == nil {
+			if more, ok := appendResults(results, c.Val(), groups[i]); ok {
+				all[i], results = more[len(results):], more
+				continue
 			}
-			failures[i] = err
-			continue
+			err = s.malformed(ctx, c)
 		}
-		all[i], results = more[len(results):], more
+		if failures == nil {
+			failures = make(quota.GroupErrors, len(groups))
+		}
+		failures[i] = err
 	}
 	if failures != nil {
 		return all, failures
@@ -52,7 +50,7 @@ func (s *Store) Take(ctx context.Context, groups ...[]quota.Entry) ([][]quota.Re
 
 // appendTake appends the command for one group.
 func appendTake(args []any, entries []quota.Entry) []any {
-	if e := &entries[0]; len(entries) == 1 && e.Window == 0 && e.Quota == nil && e.Cost > 0 {
+	if e := &entries[0]; oneBucket(entries) && e.Cost > 0 {
 		if !e.Tracking.Enabled() && e.Capacity <= maxTakeOne {
 			return append(args, "evalsha", takeOneSHA, 1, e.Key, e.Capacity, e.Refill/1e6, e.Cost, refillMillis(e))
 		}
@@ -76,6 +74,10 @@ func appendTake(args []any, entries []quota.Entry) []any {
 		}
 	}
 	return args
+}
+
+func oneBucket(entries []quota.Entry) bool {
+	return len(entries) == 1 && entries[0].Window == 0 && entries[0].Quota == nil
 }
 
 func appendBucket(args []any, e *quota.Entry) []any {
@@ -109,78 +111,6 @@ func takeScript(entries []quota.Entry) any {
 	return takeSHA
 }
 
-// appendResults decodes the reply for one group.
-func appendResults(results []quota.Result, c *call, entries []quota.Entry) ([]quota.Result, error) {
-	if c.err != nil {
-		return nil, c.err
-	}
-	switch short := c.Val().(type) {
-	case int64:
-		return append(results, quota.Result{OK: true, Left: float64(short) / 1e9}), nil
-	case string:
-		return append(results, trackedResult(short)), nil
-	}
-	reply, err := numbersOf(c, resultsPerKey*len(entries))
-	if err != nil {
-		return nil, err
-	}
-	for i := range entries {
-		n := reply[i*resultsPerKey:]
-		r := quota.Result{OK: n.integer(1) == 0, Left: n.fraction(0), Wait: time.Duration(max(0, n.integer(1))) * time.Microsecond}
-		if entries[i].Quota != nil {
-			r.Left = float64(n.integer(0))
-			r.Receipt = quota.Receipt{Own: quota.Counts{Spent: n.integer(2), Returned: n.integer(3)}, Unagreed: n.integer(4), Created: n.integer(5) == 1}
-		} else if entries[i].Tracking.Enabled() {
-			r.Estimate = n.estimate()
-		}
-		results = append(results, r)
-	}
-	return results, nil
-}
-
-// trackedResult decodes the reply of take_tracked.lua.
-func trackedResult(reply string) quota.Result {
-	next := func() float64 {
-		var field string
-		if field, reply, _ = strings.Cut(reply, " "); field == "" {
-			return 0
-		}
-		v, _ := strconv.ParseFloat(field, 64) // the script formatted a finite number
-		return v
-	}
-	left, _, total, unreported, report := next(), next(), next(), next(), next()
-	return quota.Result{OK: true, Left: left, Estimate: quota.Estimate{Known: true, Total: total, Unreported: unreported, Report: report}}
-}
-
-// numbers is a script's reply as go-redis decodes it.
-type numbers []any
-
-func numbersOf(c *call, length int) (numbers, error) {
-	reply, err := c.Slice()
-	if err == nil && len(reply) != length {
-		err = fmt.Errorf("redis: the script returned %d values instead of %d", len(reply), length)
-	}
-	return reply, err
-}
-
-func (n numbers) integer(i int) int64 {
-	v, _ := n[i].(int64)
-	return v
-}
-
-// fraction is the inverse of fraction in common.lua.
-func (n numbers) fraction(i int) float64 {
-	if text, ok := n[i].(string); ok {
-		v, _ := strconv.ParseFloat(text, 64) // the script formatted a finite number
-		return v
-	}
-	return float64(n.integer(i)) / 1e9
-}
-
-func (n numbers) estimate() quota.Estimate {
-	return quota.Estimate{Known: true, Total: n.fraction(2), Unreported: n.fraction(3), Report: n.fraction(4)}
-}
-
 // Lend moves tokens out of a bucket, or into it when Want is negative. It returns how
 // many moved, which is never negative, and how many are left.
 func (s *Store) Lend(ctx context.Context, l quota.Loan) (moved, left float64, err error) {
@@ -195,13 +125,10 @@ func (s *Store) LendTracked(ctx context.Context, l quota.Loan, tracking quota.Tr
 	if err := s.do(ctx, c); err != nil {
 		return quota.Balance{}, err
 	}
-	n, err := numbersOf(c, 5)
-	if err != nil {
-		return quota.Balance{}, err
-	}
-	b := quota.Balance{Moved: n.fraction(0), Left: n.fraction(1)}
-	if tracking.Enabled() {
-		b.Estimate = n.estimate()
+	n := numbersOf(c.Val())
+	b := quota.Balance{Moved: n.fraction(), Left: n.fraction(), Estimate: n.estimate(tracking)}
+	if !n.complete() {
+		return quota.Balance{}, s.malformed(ctx, c)
 	}
 	return b, nil
 }
@@ -223,5 +150,9 @@ func (s *Store) FreeNewest(ctx context.Context, key string, window time.Duration
 	if err := s.do(ctx, c); err != nil {
 		return false, err
 	}
-	return c.Bool()
+	removed, ok := c.Val().(int64)
+	if !ok {
+		return false, s.malformed(ctx, c)
+	}
+	return removed > 0, nil
 }

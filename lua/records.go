@@ -32,8 +32,8 @@ func (s *Store) UpdateRecord(ctx context.Context, u quota.Update) (quota.Copy, e
 		return quota.Copy{}, err
 	}
 	reply, err := c.StringSlice()
-	if err != nil {
-		return quota.Copy{}, err
+	if err != nil || len(reply)%2 != 0 {
+		return quota.Copy{}, s.malformed(ctx, c)
 	}
 	fields := make(map[string]string, len(reply)/2)
 	for ; len(reply) >= 2; reply = reply[2:] {

@@ -16,6 +16,8 @@ import (
 	"github.com/redis/go-redis/v9"
 	"github.com/redis/go-redis/v9/logging"
 	"github.com/redis/go-redis/v9/maintnotifications"
+
+	"github.com/weirhq/weir/internal/throttle"
 )
 
 // Options say where Redis is.
@@ -42,6 +44,7 @@ type Store struct {
 	sentinels *sentinels // nil without Sentinel
 	deadline  time.Duration
 	metrics   metrics
+	log       throttle.Log
 	known     atomic.Bool // the client knows the cluster, and says without asking where keys live
 
 	mu     sync.Mutex

@@ -39,4 +39,4 @@ if now < time then -- the clock stepped back: refill continues from now
 end
 local wait = math.ceil((cost - left) / ARGV[2])
 if cost > capacity + 1e-6 or wait >= 1e15 then wait = -1 end
-return {('%.17g'):format(left), wait, 0, 0, 0, 0}
+return {('%.17e'):format(left), wait, 0, 0, 0, 0}

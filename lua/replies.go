@@ -1,0 +1,118 @@
+package lua
+
+import (
+	"context"
+	"fmt"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/weirhq/weir/quota"
+)
+
+// malformed reports a reply that Redis would not give. Other servers convert Lua numbers in
+// their own ways, and a guess at the meaning could admit every request. The script did run.
+func (s *Store) malformed(ctx context.Context, c *call) error {
+	err := fmt.Errorf("redis: %w: unexpected script reply %.200s; use a server that runs scripts as Redis does",
+		quota.ErrUnavailable, fmt.Sprintf("%#v", c.Val()))
+	s.metrics.keyErrors.Inc()
+	s.log.Warn(ctx, "cannot read a reply from redis", "key", c.key, "error", err)
+	return err
+}
+
+// appendResults decodes the reply for one group, and reports whether it was well formed.
+func appendResults(results []quota.Result, reply any, entries []quota.Entry) ([]quota.Result, bool) {
+	switch short := reply.(type) {
+	case int64:
+		return append(results, quota.Result{OK: true, Left: float64(short) / 1e9}), oneBucket(entries)
+	case string:
+		r, ok := trackedResult(short)
+		return append(results, r), ok && oneBucket(entries)
+	}
+	n := numbersOf(reply)
+	for i := range entries {
+		var r quota.Result
+		if entries[i].Quota != nil {
+			r.Left = float64(n.integer())
+		} else {
+			r.Left = n.fraction()
+		}
+		wait := n.integer()
+		r.OK, r.Wait = wait == 0, time.Duration(max(0, wait))*time.Microsecond
+		if entries[i].Quota != nil {
+			r.Receipt = quota.Receipt{Own: quota.Counts{Spent: n.integer(), Returned: n.integer()}, Unagreed: n.integer(), Created: n.integer() == 1}
+		} else {
+			r.Estimate = n.estimate(entries[i].Tracking)
+			n.integer() // padding
+		}
+		results = append(results, r)
+	}
+	return results, n.complete()
+}
+
+// trackedResult decodes the reply of take_tracked.lua.
+func trackedResult(reply string) (quota.Result, bool) {
+	var fields [5]float64 // left, time, total, unreported, and the report if one is due
+	count := 0
+	for text := range strings.SplitSeq(reply, " ") {
+		v, err := strconv.ParseFloat(text, 64)
+		if err != nil || count == len(fields) {
+			return quota.Result{}, false
+		}
+		fields[count] = v
+		count++
+	}
+	estimate := quota.Estimate{Known: true, Total: fields[2], Unreported: fields[3], Report: fields[4]}
+	return quota.Result{OK: true, Left: fields[0], Estimate: estimate}, count >= len(fields)-1
+}
+
+// numbers reads a script's array in order. The values count only if complete returns true afterwards.
+type numbers struct {
+	rest   []any
+	failed bool
+}
+
+func numbersOf(reply any) *numbers {
+	values, ok := reply.([]any)
+	return &numbers{rest: values, failed: !ok}
+}
+
+// complete reports whether the array held exactly what was read from it.
+func (n *numbers) complete() bool { return !n.failed && len(n.rest) == 0 }
+
+func (n *numbers) next() (v any) {
+	if len(n.rest) > 0 {
+		v, n.rest = n.rest[0], n.rest[1:]
+	}
+	return v
+}
+
+func (n *numbers) integer() int64 {
+	v, ok := n.next().(int64)
+	n.failed = n.failed || !ok
+	return v
+}
+
+// fraction is the inverse of fraction in common.lua.
+func (n *numbers) fraction() float64 {
+	switch v := n.next().(type) {
+	case int64:
+		return float64(v) / 1e9
+	case string:
+		// Only the form %.17e counts tokens. Other text could be billionths that the server sent as a string.
+		mantissa, _, scientific := strings.Cut(strings.TrimPrefix(v, "-"), "e")
+		if tokens, err := strconv.ParseFloat(v, 64); err == nil && scientific && len(mantissa) == len("0.")+17 {
+			return tokens
+		}
+	}
+	n.failed = true
+	return 0
+}
+
+func (n *numbers) estimate(tracking quota.Tracking) quota.Estimate {
+	e := quota.Estimate{Known: true, Total: n.fraction(), Unreported: n.fraction(), Report: n.fraction()}
+	if !tracking.Enabled() {
+		return quota.Estimate{}
+	}
+	return e
+}
