@@ -20,13 +20,13 @@ dist: ## write release archives for Linux and macOS, with checksums, to dist/ (V
 dev: build ## run a coordinator, three regions and traffic in one process (needs Go only)
 	./bin/weir dev --traffic
 
-test: ## run every test with -race on real Redis, PostgreSQL and proxies (needs Docker)
+test: ## run every test with -race on real Redis, PostgreSQL and proxies
 	@scripts/test.sh -race ./... --then -C deploy/helm -count=1 ./...
 
-quick: ## run the tests that need no Docker
+quick: ## run the tests that need no servers
 	go test -short ./...
 
-compat: ## check the API, flags, routes, stored data and mixed clusters against the release (needs Docker)
+compat: ## check the API, flags, routes, stored data and mixed clusters against the release
 	@scripts/compat.sh $(RELEASED)
 
 soak: ## test 10,000 random schedules against the oracle, and 1,000 membership changes

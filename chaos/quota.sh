@@ -9,7 +9,6 @@
 cd "$(dirname "$0")/.."
 . chaos/processes.sh
 need redis-cli redis-tools
-need_docker
 scripts/images.sh >&2
 
 go build -o "$logs" ./cmd/weir ./chaos/cmd/quota

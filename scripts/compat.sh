@@ -12,9 +12,7 @@ if ! git cat-file -e "$release^{commit}" 2>/dev/null; then
 	exit 1
 fi
 need protoc protobuf-compiler libprotobuf-dev
-need redis-server redis-server
-need_docker
-scripts/images.sh
+need_backends
 
 tmp=$(mktemp -d)
 trap 'rm -rf "$tmp"' EXIT

@@ -22,9 +22,13 @@ need() {
 	fi
 }
 
-# need_docker makes sure that the Docker daemon runs.
-need_docker() {
-	need docker docker.io
-	docker info >/dev/null 2>&1 || { [ "$(id -u)" = 0 ] && service docker start >&2 && timeout 30 sh -c 'until docker info >/dev/null 2>&1; do sleep 0.5; done'; } ||
-		{ echo "the Docker daemon does not answer; start it (or join the group docker) and run this again" >&2; exit 1; }
+# need_postgres makes sure that the PostgreSQL server is there. Debian keeps it out of the PATH.
+need_postgres() { compgen -G '/usr/lib/postgresql/*/bin/initdb' >/dev/null || need initdb postgresql; }
+
+docker_answers() { docker version >/dev/null 2>&1; }
+
+# need_backends prepares Redis and PostgreSQL for internal/testenv, which uses containers if it can.
+need_backends() {
+	need redis-server redis-server
+	if docker_answers; then scripts/images.sh; else need_postgres; fi
 }

@@ -14,16 +14,14 @@ need nginx nginx-light
 need haproxy haproxy
 need caddy caddy
 need promtool prometheus
-need redis-server redis-server
 need pgbouncer pgbouncer
 need chromium chromium
 need openssl openssl
 need curl curl
 need jq jq
 need python3 python3
-need_docker
+need_backends
 
-scripts/images.sh
 go build -o bin/testrun ./internal/testenv/cmd/testrun
 # -count=1: a cached result says nothing about a server that was started a second ago.
 bin/testrun -count=1 -timeout 20m "$@"

@@ -19,6 +19,7 @@ const module = "github.com/weirhq/weir/"
 // layers lists the folders from the left to the right of the design: a package
 // imports its own folder and those above it, and not its neighbours in the same line.
 var layers = [][]string{
+	{"internal/harness"}, // starts servers, and knows Weir only as a program
 	{"quota", "gen", "migrations", "internal/trace", "internal/credentials", "internal/version", "internal/throttle", "internal/background"},
 	{"internal/batch"},
 	{"splitter", "lua", "policystore", "headers"},
@@ -34,9 +35,9 @@ var layers = [][]string{
 var owners = map[string]*regexp.Regexp{
 	"github.com/redis/go-redis/":       regexp.MustCompile(`^lua$`),
 	"github.com/hashicorp/memberlist":  regexp.MustCompile(`^internal/gossip$`),
-	"github.com/jackc/pgx/":            regexp.MustCompile(`postgres$|^migrations$|^internal/app$`),
+	"github.com/jackc/pgx/":            regexp.MustCompile(`postgres$|^migrations$|^internal/(app|harness)$`),
 	"connectrpc.com/connect":           regexp.MustCompile(`^(internal/(rpc|console|doctor)|middleware|gen)`),
-	"github.com/alicebob/miniredis/v2": regexp.MustCompile(`^internal/(app|testenv)`),
+	"github.com/alicebob/miniredis/v2": regexp.MustCompile(`^internal/(app|harness|testenv)`),
 }
 
 func TestPackagesImportOnlyFromTheLeft(t *testing.T) {

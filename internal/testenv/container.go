@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"os"
+	"os/exec"
 	"slices"
 	"strconv"
 	"sync"
@@ -33,11 +34,12 @@ const (
 	orphanAge = 3 * time.Hour
 )
 
-// running holds what this process started, for Close.
-var running struct {
-	mu         sync.Mutex
-	containers []testcontainers.Container
-}
+// dockerAnswers decides between containers and processes, as scripts/need.sh does.
+var dockerAnswers = sync.OnceValue(func() bool {
+	ctx, cancel := context.WithTimeout(context.Background(), 30*time.Second)
+	defer cancel()
+	return exec.CommandContext(ctx, "docker", "version").Run() == nil
+})
 
 // prepare runs once per process, before the first container.
 var prepare = sync.OnceValue(func() error {
@@ -107,19 +109,6 @@ func haveImage(ctx context.Context, image string) error {
 		return fmt.Errorf("image %s: %w (make images builds it)", image, err)
 	}
 	return nil
-}
-
-// Close removes every container this process made. Main calls it; only a
-// program that is no test has to. A backend asked for afterwards is not started again.
-func Close() error {
-	running.mu.Lock()
-	defer running.mu.Unlock()
-	var errs []error
-	for _, c := range running.containers {
-		errs = append(errs, remove(c))
-	}
-	running.containers = nil
-	return errors.Join(errs...)
 }
 
 // remove kills and removes a container; nothing in it is worth a graceful stop.

@@ -3,7 +3,8 @@
 //
 // Each backend is looked for in this order: an address in the environment
 // (EnvRedisCluster, EnvPostgres), else a container started through
-// testcontainers, else the test is skipped with the reason. With CI set a
+// testcontainers if a Docker engine answers, else processes of package harness.
+// If that fails, the test is skipped with the reason. With CI set a
 // missing backend fails the test instead, so that a run that tested nothing
 // never looks green.
 //
@@ -17,6 +18,6 @@
 //
 //	func TestMain(m *testing.M) { testenv.Main(m) }
 //
-// which removes the containers and looks for leaked goroutines. What a killed
-// process left behind is removed by the next one that starts a container.
+// which removes the backends and looks for leaked goroutines. Containers that a killed
+// process left behind are removed by the next one that starts a container.
 package testenv

@@ -58,6 +58,21 @@ func Postgres(tb testing.TB) string {
 
 // StartPostgres starts a server that lives until Close and returns its URL.
 func StartPostgres(ctx context.Context) (string, error) {
+	if dockerAnswers() {
+		return postgresInContainer(ctx)
+	}
+	g, err := groupUntilClose()
+	if err != nil {
+		return "", err
+	}
+	server, err := g.Postgres(ctx, "synchronous_commit=off", "full_page_writes=off")
+	if err != nil {
+		return "", err
+	}
+	return server.URL, nil
+}
+
+func postgresInContainer(ctx context.Context) (string, error) {
 	const port = "5432/tcp"
 	inside, err := network.ParsePort(port)
 	if err != nil {

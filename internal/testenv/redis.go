@@ -4,7 +4,6 @@ import (
 	"context"
 	"fmt"
 	"io"
-	"net"
 	"net/netip"
 	"os"
 	"strconv"
@@ -13,12 +12,13 @@ import (
 	"testing"
 	"time"
 
-	"github.com/alicebob/miniredis/v2/proto"
 	"github.com/moby/moby/api/types/container"
 	"github.com/moby/moby/api/types/network"
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 	"github.com/testcontainers/testcontainers-go"
+
+	"github.com/weirhq/weir/internal/harness"
 )
 
 // primaries is the size of the clusters that testenv starts.
@@ -30,7 +30,7 @@ type Cluster struct {
 	Addrs []string
 
 	// node is nil for a cluster that somebody else started.
-	node func(ctx context.Context, action, port string) error
+	node func(ctx context.Context, action string, i int) error
 }
 
 var sharedCluster = sync.OnceValues(func() (*Cluster, error) {
@@ -63,12 +63,12 @@ func PrivateRedisCluster(tb testing.TB) *Cluster {
 	short(tb)
 	ctx, cancel := context.WithTimeout(context.Background(), startTimeout)
 	defer cancel()
-	c, ctr, err := startRedisCluster(ctx)
+	c, remove, err := startRedisCluster(ctx)
 	if err != nil {
 		unavailable(tb, "Redis Cluster", err)
 	}
 	tb.Cleanup(func() {
-		if err := release(ctr); err != nil {
+		if err := remove(); err != nil {
 			tb.Errorf("testenv: remove cluster: %v", err)
 		}
 	})
@@ -81,12 +81,41 @@ func StartRedisCluster(ctx context.Context) (*Cluster, error) {
 	return c, err
 }
 
-func startRedisCluster(ctx context.Context) (*Cluster, *testcontainers.DockerContainer, error) {
+// startRedisCluster also returns a function that removes the cluster before Close would.
+func startRedisCluster(ctx context.Context) (*Cluster, func() error, error) {
+	if dockerAnswers() {
+		return redisClusterInContainer(ctx)
+	}
+	g, err := groupUntilClose()
+	if err != nil {
+		return nil, nil, err
+	}
+	shards, err := g.RedisCluster(ctx, "redis", primaries)
+	if err != nil {
+		return nil, nil, err
+	}
+	node := func(_ context.Context, action string, i int) error {
+		switch p := shards[i].Primary; action {
+		case "pause":
+			p.Pause()
+		case "resume":
+			p.Resume()
+		case "kill":
+			p.Kill()
+		case "start":
+			return p.Start()
+		}
+		return nil
+	}
+	return &Cluster{Addrs: shards.Addrs(), node: node}, g.Close, nil
+}
+
+func redisClusterInContainer(ctx context.Context) (*Cluster, func() error, error) {
 	bindings := network.PortMap{}
 	c := &Cluster{}
 	var ports, exposed []string
 	for range primaries {
-		number, err := freePort()
+		number, err := harness.Port()
 		if err != nil {
 			return nil, nil, err
 		}
@@ -107,8 +136,8 @@ func startRedisCluster(ctx context.Context) (*Cluster, *testcontainers.DockerCon
 	if err != nil {
 		return nil, nil, err
 	}
-	c.node = func(ctx context.Context, action, port string) error {
-		code, out, err := ctr.Exec(ctx, []string{"redis-node", action, port})
+	c.node = func(ctx context.Context, action string, i int) error {
+		code, out, err := ctr.Exec(ctx, []string{"redis-node", action, ports[i]})
 		if err != nil {
 			return err
 		}
@@ -121,13 +150,13 @@ func startRedisCluster(ctx context.Context) (*Cluster, *testcontainers.DockerCon
 	if err := c.healthy(ctx); err != nil {
 		return nil, nil, err
 	}
-	return c, ctr, nil
+	return c, func() error { return release(ctr) }, nil
 }
 
 // healthy checks that every primary answers and sees the whole cluster.
 func (c *Cluster) healthy(ctx context.Context) error {
 	for _, addr := range c.Addrs {
-		info, err := command(ctx, addr, "CLUSTER", "INFO")
+		info, err := harness.RedisCommand(ctx, addr, "CLUSTER", "INFO")
 		if err != nil {
 			return err
 		}
@@ -141,27 +170,7 @@ func (c *Cluster) healthy(ctx context.Context) error {
 // Do runs one command on primary i and returns the reply as fmt prints it. It is for
 // administration and INFO; keys are reached through package lua, which follows redirections.
 func (c *Cluster) Do(ctx context.Context, i int, args ...string) (string, error) {
-	return command(ctx, c.Addrs[i], args...)
-}
-
-func command(ctx context.Context, addr string, args ...string) (string, error) {
-	ctx, cancel := context.WithTimeout(ctx, 10*time.Second)
-	defer cancel()
-	conn, err := (&net.Dialer{}).DialContext(ctx, "tcp", addr)
-	if err != nil {
-		return "", err
-	}
-	defer context.AfterFunc(ctx, func() { _ = conn.Close() })()
-	defer func() { _ = conn.Close() }()
-	text, err := proto.NewClient(conn).Do(args...)
-	if err != nil {
-		return "", err
-	}
-	reply, err := proto.Parse(text)
-	if refused, is := reply.(error); is {
-		err = fmt.Errorf("%s on %s: %w", strings.Join(args, " "), addr, refused)
-	}
-	return fmt.Sprint(reply), err
+	return harness.RedisCommand(ctx, c.Addrs[i], args...)
 }
 
 // FlushScripts makes every primary forget its cached scripts.
@@ -205,13 +214,9 @@ func (c *Cluster) act(tb testing.TB, action string, i int) {
 	if c.node == nil {
 		tb.Fatalf("testenv: %s: only nodes of a PrivateRedisCluster can be stopped", action)
 	}
-	_, port, err := net.SplitHostPort(c.Addrs[i])
-	if err != nil {
-		tb.Fatalf("testenv: %v", err)
-	}
 	ctx, cancel := context.WithTimeout(tb.Context(), 30*time.Second)
 	defer cancel()
-	if err := c.node(ctx, action, port); err != nil {
+	if err := c.node(ctx, action, i); err != nil {
 		tb.Fatalf("testenv: %s node %d: %v", action, i, err)
 	}
 }

@@ -1,6 +1,7 @@
 package testenv
 
 import (
+	"errors"
 	"fmt"
 	"os"
 	"os/exec"
@@ -10,6 +11,8 @@ import (
 
 	"github.com/jackc/pgx/v5"
 	"github.com/stretchr/testify/require"
+
+	"github.com/weirhq/weir/internal/harness"
 )
 
 // RedisServer is a redis-server process that belongs to one test.
@@ -22,29 +25,30 @@ type RedisServer struct {
 // Redis starts a standalone server with additional lines of redis.conf.
 func Redis(tb testing.TB, config ...string) *RedisServer {
 	tb.Helper()
-	return startRedis(tb, append([]string{`save ""`, "repl-diskless-sync-delay 0"}, config...))
+	return startRedis(tb, harness.Standalone, config)
 }
 
 // RedisSentinel starts a Sentinel with additional lines of sentinel.conf.
 func RedisSentinel(tb testing.TB, config ...string) *RedisServer {
 	tb.Helper()
-	return startRedis(tb, config, "--sentinel")
+	return startRedis(tb, harness.Sentinel, config)
 }
 
-func startRedis(tb testing.TB, config []string, flags ...string) *RedisServer {
+func startRedis(tb testing.TB, mode harness.RedisMode, config []string) *RedisServer {
 	tb.Helper()
-	dir, port := tb.TempDir(), Port(tb)
-	file := filepath.Join(dir, "redis.conf")
-	text := fmt.Sprintf("bind 127.0.0.1\nport %d\ndir %q\n%s\n", port, dir, strings.Join(config, "\n"))
-	require.NoError(tb, os.WriteFile(file, []byte(text), 0o600))
-	cmd := exec.CommandContext(tb.Context(), "redis-server", append([]string{file}, flags...)...) //nolint:gosec // the test's own arguments
-	return &RedisServer{StartProcess(tb, cmd, loopback(port)), loopback(port), port}
+	short(tb)
+	r, err := Group(tb).Redis(tb.Context(), harness.RedisOptions{Name: "redis", Mode: mode, Config: config})
+	if errors.Is(err, exec.ErrNotFound) {
+		unavailable(tb, "Redis", err)
+	}
+	require.NoError(tb, err)
+	return &RedisServer{&Process{r.Process}, r.Addr, r.Port}
 }
 
 // Do runs one command as the default user and returns the reply as fmt prints it.
 func (r *RedisServer) Do(tb testing.TB, args ...string) string {
 	tb.Helper()
-	reply, err := command(tb.Context(), r.Addr, args...)
+	reply, err := harness.RedisCommand(tb.Context(), r.Addr, args...)
 	require.NoError(tb, err)
 	return reply
 }

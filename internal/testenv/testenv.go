@@ -1,11 +1,16 @@
 package testenv
 
 import (
+	"errors"
 	"fmt"
 	"os"
+	"sync"
 	"testing"
 
+	"github.com/testcontainers/testcontainers-go"
 	"go.uber.org/goleak"
+
+	"github.com/weirhq/weir/internal/harness"
 )
 
 // Addresses of backends that somebody else started.
@@ -16,7 +21,7 @@ const (
 	EnvPostgres = "WEIR_TEST_POSTGRES"
 )
 
-// Main is the body of a TestMain: it runs the tests, removes the containers this
+// Main is the body of a TestMain: it runs the tests, removes the backends this
 // process started, fails on goroutines that outlived the tests, and exits.
 func Main(m *testing.M, opts ...goleak.Option) {
 	code := m.Run()
@@ -31,6 +36,40 @@ func Main(m *testing.M, opts ...goleak.Option) {
 		}
 	}
 	os.Exit(code) //nolint:forbidigo // the body of a TestMain, as goleak.VerifyTestMain is
+}
+
+// running holds what this process started, for Close.
+var running struct {
+	mu         sync.Mutex
+	containers []testcontainers.Container
+	groups     []*harness.Group
+}
+
+func groupUntilClose() (*harness.Group, error) {
+	g, err := harness.NewGroup()
+	if err != nil {
+		return nil, err
+	}
+	running.mu.Lock()
+	defer running.mu.Unlock()
+	running.groups = append(running.groups, g)
+	return g, nil
+}
+
+// Close removes every backend this process started. Main calls it; only a
+// program that is no test has to. A backend asked for afterwards is not started again.
+func Close() error {
+	running.mu.Lock()
+	defer running.mu.Unlock()
+	var errs []error
+	for _, c := range running.containers {
+		errs = append(errs, remove(c))
+	}
+	for _, g := range running.groups {
+		errs = append(errs, g.Close())
+	}
+	running.containers, running.groups = nil, nil
+	return errors.Join(errs...)
 }
 
 // short skips a test that needs a backend in `make quick`.

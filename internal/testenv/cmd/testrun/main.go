@@ -38,7 +38,7 @@ func run(ctx context.Context, args []string) (err error) {
 	defer func() { err = errors.Join(err, testenv.Close()) }()
 	env, err := backends(ctx)
 	if err != nil {
-		return fmt.Errorf("the tests need Docker (Debian: apt-get install docker.io) and the images of `make images`: %w", err)
+		return fmt.Errorf("start Redis and PostgreSQL: %w", err)
 	}
 
 	runs := [][]string{nil}

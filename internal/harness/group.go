@@ -1,0 +1,78 @@
+package harness
+
+import (
+	"cmp"
+	"fmt"
+	"os"
+	"path/filepath"
+	"slices"
+	"sync"
+	"syscall"
+)
+
+// Group owns processes and a temporary directory. It is safe for concurrent use.
+type Group struct {
+	// Dir holds the data of the servers, and a file NAME.log for each.
+	Dir string
+
+	mu        sync.Mutex
+	processes []*Process
+}
+
+// NewGroup returns an empty group, which the caller must close.
+func NewGroup() (*Group, error) {
+	dir, err := os.MkdirTemp("", "weir-harness-")
+	if err != nil {
+		return nil, err
+	}
+	return &Group{Dir: dir}, os.Chmod(dir, 0o711) //nolint:gosec // under root, PostgreSQL runs as another user
+}
+
+// Start runs a program. It may take the name of a process that has ended.
+func (g *Group) Start(program Program) (*Process, error) {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	sameName := func(p *Process) bool { return p.Name == program.Name }
+	if i := slices.IndexFunc(g.processes, sameName); i >= 0 && g.processes[i].Running() {
+		return nil, fmt.Errorf("%s is running already", program.Name)
+	}
+	program.killSignal = cmp.Or(program.killSignal, syscall.SIGKILL)
+	p := &Process{Program: program, log: filepath.Join(g.Dir, program.Name+".log")}
+	if err := p.Start(); err != nil {
+		return nil, err
+	}
+	g.processes = append(slices.DeleteFunc(g.processes, sameName), p)
+	return p, nil
+}
+
+// Processes returns all processes, running or not, in the order in which they were added.
+func (g *Group) Processes() []*Process {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	return slices.Clone(g.processes)
+}
+
+// Process finds a process by its name.
+func (g *Group) Process(name string) (*Process, error) {
+	var names []string
+	for _, p := range g.Processes() {
+		if p.Name == name {
+			return p, nil
+		}
+		names = append(names, p.Name)
+	}
+	return nil, fmt.Errorf("no process is named %q; use one of %v", name, names)
+}
+
+// Kill ends all processes, and keeps their logs and data.
+func (g *Group) Kill() {
+	for _, p := range slices.Backward(g.Processes()) {
+		p.Kill()
+	}
+}
+
+// Close ends all processes and removes the directory.
+func (g *Group) Close() error {
+	g.Kill()
+	return os.RemoveAll(g.Dir)
+}

@@ -1,0 +1,49 @@
+package harness
+
+import (
+	"errors"
+	"net"
+	"net/netip"
+	"sync"
+	"sync/atomic"
+	"time"
+)
+
+// Processes share the ports from 10000 to 31999, which lie below the ephemeral range.
+// A process reserves a block of 2,000 by listening on its first port, and waits if all are
+// taken. It hands out only the lower half, because weir dev serves gRPC 1,000 ports higher.
+var (
+	block = sync.OnceValues(func() (first net.Listener, err error) {
+		for start := time.Now(); time.Since(start) < portTimeout; time.Sleep(100 * time.Millisecond) {
+			for port := 10_000; port < 32_000; port += 2000 {
+				if first, err = listen(port); err == nil {
+					return first, nil
+				}
+			}
+		}
+		return nil, err
+	})
+	handedOut atomic.Int64
+)
+
+const portTimeout = 5 * time.Minute
+
+// Port returns a port that stays free until the caller uses it, as do the nine after it.
+func Port() (int, error) {
+	first, err := block()
+	if err != nil {
+		return 0, err
+	}
+	held := int(netip.MustParseAddrPort(first.Addr().String()).Port())
+	for start := time.Now(); time.Since(start) < portTimeout; time.Sleep(time.Millisecond) {
+		port := held + 10*int(1+handedOut.Add(1)%99)
+		if l, err := listen(port); err == nil {
+			return port, l.Close()
+		}
+	}
+	return 0, errors.New("all 99 ports of this process are in use")
+}
+
+func listen(port int) (net.Listener, error) {
+	return net.Listen("tcp", Host{}.Address(port)) //nolint:noctx // it does not wait
+}

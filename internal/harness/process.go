@@ -1,0 +1,148 @@
+package harness
+
+import (
+	"context"
+	"fmt"
+	"net"
+	"os"
+	"os/exec"
+	"runtime"
+	"syscall"
+	"time"
+)
+
+// awaitTimeout bounds every wait for a server. It allows for a very busy machine.
+const awaitTimeout = 2 * time.Minute
+
+// Program describes a server.
+type Program struct {
+	// Name identifies the process in its group, and names its log.
+	Name string
+	// Args is the command line, starting with the program.
+	Args []string
+	// Env and Dir are as in exec.Cmd.
+	Env []string
+	Dir string
+
+	user       *syscall.Credential // nil for the current user
+	killSignal syscall.Signal      // SIGKILL unless set
+}
+
+// Process is a server that can be ended and started again. Changes to its Program apply at the next Start.
+// Start must not run concurrently with other methods.
+type Process struct {
+	Program
+	log    string
+	cmd    *exec.Cmd
+	exited chan struct{}
+}
+
+// Start runs the program, unless it is running. On Linux, the process ends when its parent does.
+func (p *Process) Start() error {
+	if p.Running() {
+		return nil
+	}
+	log, err := os.OpenFile(p.log, os.O_CREATE|os.O_APPEND|os.O_WRONLY, 0o600)
+	if err != nil {
+		return err
+	}
+	defer log.Close()
+	cmd := exec.Command(p.Args[0], p.Args[1:]...) //nolint:gosec,noctx // the caller's own command, which its Group ends
+	cmd.Env, cmd.Dir, cmd.Stdout, cmd.Stderr = p.Env, p.Dir, log, log
+	cmd.SysProcAttr = endWithParent(p.killSignal)
+	cmd.SysProcAttr.Credential = p.user
+
+	started, exited := make(chan error), make(chan struct{})
+	go func() {
+		defer close(exited)
+		// Linux treats the thread that started a process as its parent.
+		runtime.LockOSThread()
+		defer runtime.UnlockOSThread()
+		started <- cmd.Start()
+		_ = cmd.Wait() // it normally ends by a signal
+	}()
+	if err := <-started; err != nil {
+		return fmt.Errorf("start %s: %w", p.Name, err)
+	}
+	p.cmd, p.exited = cmd, exited
+	return nil
+}
+
+// Running reports whether the process is alive. A paused process is.
+func (p *Process) Running() bool {
+	select {
+	case <-p.exited:
+		return false
+	default:
+		return p.cmd != nil
+	}
+}
+
+// PID returns the process id of the latest start.
+func (p *Process) PID() int { return p.cmd.Process.Pid }
+
+// Signal sends a signal. It does nothing if the process has exited.
+func (p *Process) Signal(s syscall.Signal) { _ = p.cmd.Process.Signal(s) }
+
+// Pause stops the process from answering. Its connections stay open.
+func (p *Process) Pause() { p.Signal(syscall.SIGSTOP) }
+
+// Resume ends a Pause.
+func (p *Process) Resume() { p.Signal(syscall.SIGCONT) }
+
+// Stop shuts the process down gracefully and waits for it.
+func (p *Process) Stop() { p.end(syscall.SIGTERM) }
+
+// Kill ends the process as a crash would, and waits for it.
+func (p *Process) Kill() { p.end(p.killSignal) }
+
+func (p *Process) end(s syscall.Signal) {
+	p.Signal(s)
+	p.Resume()
+	select {
+	case <-p.exited:
+	case <-time.After(awaitTimeout):
+		p.Signal(syscall.SIGKILL)
+		<-p.exited
+	}
+}
+
+// Log returns what the process has written to stdout and stderr, over all its starts.
+func (p *Process) Log() (string, error) {
+	text, err := os.ReadFile(p.log)
+	return string(text), err
+}
+
+// Await repeats a probe until it succeeds. If the process exits first, or two minutes pass,
+// the error includes the end of its log.
+func (p *Process) Await(ctx context.Context, probe func(context.Context) error) error {
+	ctx, cancel := context.WithTimeout(ctx, awaitTimeout)
+	defer cancel()
+	for began := time.Now(); ; {
+		err := probe(ctx)
+		if err == nil {
+			return nil
+		}
+		select {
+		case <-time.After(10*time.Millisecond + time.Since(began)/20):
+			continue
+		case <-p.exited:
+			err = fmt.Errorf("%s ended (%s): %w", p.Name, p.cmd.ProcessState, err)
+		case <-ctx.Done():
+			err = fmt.Errorf("%s is not ready: %w", p.Name, err)
+		}
+		log, _ := p.Log()
+		return fmt.Errorf("%w\n%s", err, log[max(0, len(log)-2000):])
+	}
+}
+
+// AwaitListener waits until addr accepts connections.
+func (p *Process) AwaitListener(ctx context.Context, addr string) error {
+	return p.Await(ctx, func(ctx context.Context) error {
+		conn, err := new(net.Dialer).DialContext(ctx, "tcp", addr)
+		if err != nil {
+			return err
+		}
+		return conn.Close()
+	})
+}

@@ -1,0 +1,5 @@
+package harness
+
+import "syscall"
+
+func endWithParent(s syscall.Signal) *syscall.SysProcAttr { return &syscall.SysProcAttr{Pdeathsig: s} }

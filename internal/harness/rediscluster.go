@@ -1,0 +1,83 @@
+package harness
+
+import (
+	"context"
+	"fmt"
+	"math"
+	"net"
+	"strconv"
+)
+
+const redisSlots = 16384
+
+// Shard is a part of a Redis Cluster. Its slots start after those of the shard before it.
+type Shard struct {
+	Primary  *Redis
+	LastSlot int
+}
+
+// RedisCluster lists shards in the order of their slots.
+type RedisCluster []Shard
+
+// RedisCluster starts equal shards without replicas, named NAME-1, NAME-2 and so on, and joins them.
+func (g *Group) RedisCluster(ctx context.Context, name string, shards int) (RedisCluster, error) {
+	var c RedisCluster
+	for i := 1; i <= shards; i++ {
+		r, err := g.Redis(ctx, RedisOptions{Name: fmt.Sprint(name, "-", i), Mode: ClusterMember})
+		if err != nil {
+			return nil, err
+		}
+		c = append(c, Shard{Primary: r, LastSlot: int(math.Round(float64(redisSlots*i)/float64(shards))) - 1})
+	}
+	return c, c.Join(ctx)
+}
+
+// Addrs returns the addresses of the primaries.
+func (c RedisCluster) Addrs() (addrs []string) {
+	for _, s := range c {
+		addrs = append(addrs, s.Primary.Addr)
+	}
+	return addrs
+}
+
+func (c RedisCluster) members() (members []*Redis) {
+	for _, s := range c {
+		members = append(members, s.Primary)
+	}
+	return members
+}
+
+// Join makes one cluster of new servers, and waits until it accepts writes.
+func (c RedisCluster) Join(ctx context.Context) error {
+	first := 0
+	for i, s := range c {
+		if _, err := s.Primary.Do(ctx, "CLUSTER", "SET-CONFIG-EPOCH", strconv.Itoa(i+1)); err != nil {
+			return err
+		}
+		if _, err := s.Primary.Do(ctx, "CLUSTER", "ADDSLOTSRANGE", strconv.Itoa(first), strconv.Itoa(s.LastSlot)); err != nil {
+			return err
+		}
+		first = s.LastSlot + 1
+	}
+	members := c.members()
+	for i, r := range members {
+		ip, port, _ := net.SplitHostPort(r.Addr)
+		for _, other := range members[:i] {
+			if _, err := other.Do(ctx, "CLUSTER", "MEET", ip, port, strconv.Itoa(busPort(r.Port))); err != nil {
+				return err
+			}
+		}
+	}
+	return c.awaitWhole(ctx)
+}
+
+func (c RedisCluster) awaitWhole(ctx context.Context) error {
+	for _, r := range c.members() {
+		for _, want := range []string{fmt.Sprint("cluster_slots_ok:", redisSlots), "cluster_state:ok"} {
+			if err := r.AwaitReply(ctx, want, "CLUSTER", "INFO"); err != nil {
+				return err
+			}
+		}
+	}
+	return nil
+}
