@@ -27,6 +27,8 @@ type Period struct {
 	Label string
 	// Start is inclusive and End exclusive, both in UTC. A lifetime has neither.
 	Start, End time.Time
+	// Zone is the IANA name of the time zone whose days the period follows, or empty for UTC.
+	Zone string
 }
 
 // Lifetime reports whether the period never ends.
@@ -55,6 +57,9 @@ func (l *Limit) PeriodAt(t time.Time) Period {
 		return *p
 	}
 	p := c.periodAt(t)
+	if c.zone != "UTC" {
+		p.Zone = c.zone
+	}
 	latestPeriods.Store(c, &p)
 	return p
 }
@@ -89,7 +94,7 @@ func (c calendar) periodAt(t time.Time) Period {
 		next, _ := c.firstDay(t, n+1)
 		if end := startOfDay(next, zone); t.Before(end) {
 			first, name := c.firstDay(t, n)
-			return Period{c.period + ":" + name, startOfDay(first, zone), end}
+			return Period{Label: c.period + ":" + name, Start: startOfDay(first, zone), End: end}
 		}
 	}
 }
@@ -141,7 +146,7 @@ func hourAt(t time.Time) Period {
 	elapsed := time.Duration(t.Minute())*time.Minute + time.Duration(t.Second())*time.Second
 	start := firstSecond(t.Add(-elapsed), elapsed, sameOffset)
 	end := firstSecond(t, time.Hour-elapsed, func(u time.Time) bool { return !sameOffset(u) })
-	return Period{PeriodHour + ":" + start.Format("2006-01-02T15:04Z"), start, end}
+	return Period{Label: PeriodHour + ":" + start.Format("2006-01-02T15:04Z"), Start: start, End: end}
 }
 
 // firstSecond returns the first second of a span from which reached holds, or else the span's end.

@@ -42,7 +42,7 @@ func TestPeriodAt(t *testing.T) {
 	} {
 		start, err := time.Parse("2006-01-02 15:04", c.start)
 		require.NoError(t, err)
-		want := quota.Period{Label: c.label, Start: start, End: start.Add(time.Duration(c.hours * float64(time.Hour)))}
+		want := quota.Period{Label: c.label, Start: start, End: start.Add(time.Duration(c.hours * float64(time.Hour))), Zone: strings.TrimPrefix(c.zone, "UTC")}
 		period, _, _ := strings.Cut(c.label, ":")
 		l := calendar(period, c.zone, c.resetDay)
 		assert.Equal(t, want, l.PeriodAt(want.End.Add(-1)), c.name)
