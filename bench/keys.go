@@ -16,7 +16,7 @@ import (
 	"github.com/weirhq/weir/chaos"
 	weirv1 "github.com/weirhq/weir/gen/weir/v1"
 	"github.com/weirhq/weir/gen/weir/v1/weirv1connect"
-	"github.com/weirhq/weir/internal/rpc"
+	rpcwire "github.com/weirhq/weir/internal/rpc/wire"
 )
 
 // keys plays the lines of the named suites and prints a table for each.
@@ -27,7 +27,7 @@ func keys(ctx context.Context, out io.Writer, coordinator, regionCount, roundTri
 	if err != nil {
 		return fmt.Errorf("REGIONS: %w", err)
 	}
-	b := keyBench{out: out, status: weirv1connect.NewStatusServiceClient(http.DefaultClient, coordinator, rpc.WithToken(os.Getenv("WEIR_TOKEN")))}
+	b := keyBench{out: out, status: weirv1connect.NewStatusServiceClient(http.DefaultClient, coordinator, rpcwire.WithToken(os.Getenv("WEIR_TOKEN")))}
 	if b.network, err = newNetwork(roundTrips); err != nil {
 		return err
 	}

@@ -17,7 +17,7 @@ import (
 
 	weirv1 "github.com/weirhq/weir/gen/weir/v1"
 	"github.com/weirhq/weir/gen/weir/v1/weirv1connect"
-	"github.com/weirhq/weir/internal/rpc"
+	"github.com/weirhq/weir/internal/rpc/serve"
 )
 
 // network delays and counts the calls between regions. keys.sh gives the nodes of region N
@@ -49,7 +49,7 @@ func (n *network) serve(ctx context.Context, region int) error {
 	if err != nil {
 		return err
 	}
-	return rpc.Serve(ctx, l, &httputil.ReverseProxy{
+	return serve.HTTP(ctx, l, &httputil.ReverseProxy{
 		Rewrite:   func(r *httputil.ProxyRequest) { r.Out.URL.Host = "127.0.0.1:" + r.In.URL.Port() },
 		Transport: delayedTransport{n, region},
 	})

@@ -9,6 +9,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 
 	"github.com/weirhq/weir/internal/rpc"
+	"github.com/weirhq/weir/internal/rpc/peer"
 	"github.com/weirhq/weir/quota"
 	"github.com/weirhq/weir/regional"
 )
@@ -25,10 +26,9 @@ func (l Limiter) SetPolicies(policies []quota.Policy) {
 // New returns a limiter with policies. The store is that of package lua, or regional.NewMemory in tests.
 func New(store regional.Store, policies []quota.Policy, reg prometheus.Registerer) Limiter {
 	const region, node = "local", "embedded"
-	view := regional.NewView([]regional.Member{{Name: node, Region: region}})
 	l := Limiter{rpc.Limiter{Limiter: regional.New(regional.Config{
 		Region: region, Node: node, Store: store, Metrics: regional.NewMetrics(reg),
-		Peers: rpc.NewPeers(region, func() *regional.View { return view }, ""),
+		Peers: peer.Alone(region, node),
 	})}}
 	l.SetPolicies(policies)
 	return l

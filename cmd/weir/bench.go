@@ -18,7 +18,7 @@ import (
 
 	"github.com/weirhq/weir/chaos"
 	weirv1 "github.com/weirhq/weir/gen/weir/v1"
-	"github.com/weirhq/weir/internal/rpc"
+	"github.com/weirhq/weir/internal/rpc/wire"
 	"github.com/weirhq/weir/middleware"
 )
 
@@ -76,7 +76,7 @@ func (c *cli) bench() *cobra.Command {
 			}
 			node := middleware.New(middleware.Config{Node: client})
 			if err := counts(ctx, node); err != nil {
-				return rpc.Plain(url, err)
+				return wire.Plain(url, err)
 			}
 			b.nodes = append(b.nodes, node)
 		}

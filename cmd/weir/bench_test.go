@@ -19,6 +19,7 @@ import (
 	"github.com/weirhq/weir/chaos"
 	weirv1 "github.com/weirhq/weir/gen/weir/v1"
 	"github.com/weirhq/weir/internal/rpc"
+	"github.com/weirhq/weir/internal/rpc/peer"
 	"github.com/weirhq/weir/middleware"
 	"github.com/weirhq/weir/quota"
 	"github.com/weirhq/weir/regional"
@@ -44,10 +45,9 @@ func TestBench(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		policies, err := quota.Parse([]byte(benchPolicy))
 		require.NoError(t, err)
-		view := regional.NewView([]regional.Member{{Name: "n1", Region: "a"}})
 		limiter := regional.New(regional.Config{
 			Region: "a", Node: "n1", Store: regional.NewMemory(),
-			Peers:   rpc.NewPeers("a", func() *regional.View { return view }, ""),
+			Peers:   peer.Alone("a", "n1"),
 			Metrics: regional.NewMetrics(prometheus.NewRegistry()),
 		})
 		defer limiter.Close()

@@ -17,7 +17,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"github.com/weirhq/weir/gen/weir/v1/weirv1connect"
-	"github.com/weirhq/weir/internal/rpc"
+	"github.com/weirhq/weir/internal/rpc/wire"
 	"github.com/weirhq/weir/internal/version"
 )
 
@@ -131,7 +131,7 @@ func (c *cli) ask(use, short, server string, args cobra.PositionalArgs, do func(
 		defer k.http.CloseIdleConnections()
 		ctx, cancel := context.WithTimeout(cmd.Context(), 30*time.Second)
 		defer cancel()
-		return rpc.Plain(k.server, do(ctx, k, args))
+		return wire.Plain(k.server, do(ctx, k, args))
 	}}
 	cmd.Flags().StringVar(&k.server, "server", server, "URL of the node or coordinator")
 	k.register(cmd.Flags())
@@ -154,7 +154,7 @@ func (c *call) tokens() weirv1connect.TokenServiceClient {
 // print writes an answer: rows for people, or the API's JSON.
 func (c *call) print(answer proto.Message, rows ...[]string) error {
 	if c.output == "json" {
-		text, err := rpc.MarshalJSON(answer)
+		text, err := wire.MarshalJSON(answer)
 		if err != nil {
 			return err
 		}

@@ -10,7 +10,7 @@ import (
 
 	weirv1 "github.com/weirhq/weir/gen/weir/v1"
 	"github.com/weirhq/weir/gen/weir/v1/weirv1connect"
-	"github.com/weirhq/weir/internal/rpc"
+	"github.com/weirhq/weir/internal/rpc/wire"
 )
 
 func (c *cli) settle() *cobra.Command {
@@ -97,5 +97,5 @@ func (c *cli) reset() *cobra.Command {
 
 // resetOn sends JSON, so that a node too old for the policies filter refuses the call instead of resetting everything.
 func (c *call) resetOn(ctx context.Context, node string, r *weirv1.ResetRequest) (*weirv1.ResetResponse, error) {
-	return weirv1connect.NewLimiterServiceClient(c.http, node, rpc.WithJSON()).Reset(ctx, r)
+	return weirv1connect.NewLimiterServiceClient(c.http, node, wire.WithJSON()).Reset(ctx, r)
 }

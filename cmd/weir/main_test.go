@@ -18,6 +18,10 @@ import (
 	"github.com/weirhq/weir/coordinator"
 	"github.com/weirhq/weir/gen/weir/v1/weirv1connect"
 	"github.com/weirhq/weir/internal/rpc"
+	"github.com/weirhq/weir/internal/rpc/auth"
+	"github.com/weirhq/weir/internal/rpc/control"
+	"github.com/weirhq/weir/internal/rpc/peer"
+	"github.com/weirhq/weir/internal/rpc/serve"
 	"github.com/weirhq/weir/internal/testenv"
 	"github.com/weirhq/weir/policystore"
 	"github.com/weirhq/weir/policystore/memory"
@@ -47,7 +51,7 @@ func TestSession(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	t.Setenv("WEIR_SERVER", serve(t))
+	t.Setenv("WEIR_SERVER", startServer(t))
 	var got strings.Builder
 	for line := range strings.Lines(string(session.Comment)) {
 		if m := command.FindStringSubmatch(line); m != nil {
@@ -89,14 +93,13 @@ func typed(t *testing.T, args []string) (stdout, rest string) {
 	return out.String(), rest
 }
 
-// serve runs a coordinator and a node on one address, and returns it.
-func serve(t *testing.T) string {
+// startServer runs a coordinator and a node on one address, and returns it.
+func startServer(t *testing.T) string {
 	t.Helper()
 	store := policystore.New(memory.New())
-	view := regional.NewView([]regional.Member{{Name: "n1", Region: "us-east"}})
 	limiter := regional.New(regional.Config{
 		Region: "us-east", Node: "n1", Store: regional.NewMemory(),
-		Peers:   rpc.NewPeers("us-east", func() *regional.View { return view }, ""),
+		Peers:   peer.Alone("us-east", "n1"),
 		Metrics: regional.NewMetrics(prometheus.NewRegistry()),
 	})
 	shares := coordinator.NewMemory()
@@ -110,12 +113,12 @@ func serve(t *testing.T) string {
 		t.Fatal(err)
 	}
 	living := func() []coordinator.Node { return []coordinator.Node{node} }
-	guard := rpc.Guard{Tokens: store, Bootstrap: store, AnonymousBootstrap: true}
+	guard := auth.Guard{Tokens: store, Bootstrap: store, AnonymousBootstrap: true}
 	mux := http.NewServeMux()
-	mux.Handle(weirv1connect.NewPolicyServiceHandler(rpc.Policies{Store: store}, rpc.Options()))
-	mux.Handle(weirv1connect.NewTokenServiceHandler(rpc.Tokens{Store: store}, rpc.Options()))
-	mux.Handle(weirv1connect.NewStatusServiceHandler(&rpc.Coordinator{Policies: store, Shares: shares, Living: living}, rpc.Options()))
-	check, handler := weirv1connect.NewLimiterServiceHandler(rpc.Limiter{Limiter: limiter}, rpc.Options())
+	mux.Handle(weirv1connect.NewPolicyServiceHandler(control.Policies{Store: store}, serve.Options()))
+	mux.Handle(weirv1connect.NewTokenServiceHandler(control.Tokens{Store: store}, serve.Options()))
+	mux.Handle(weirv1connect.NewStatusServiceHandler(&control.Coordinator{Policies: store, Shares: shares, Living: living}, serve.Options()))
+	check, handler := weirv1connect.NewLimiterServiceHandler(rpc.Limiter{Limiter: limiter}, serve.Options())
 	both := http.NewServeMux()
 	both.Handle("/", guard.Handler(mux))
 	both.HandleFunc(check, func(w http.ResponseWriter, r *http.Request) {

@@ -11,7 +11,7 @@ import (
 	"google.golang.org/protobuf/types/known/structpb"
 
 	weirv1 "github.com/weirhq/weir/gen/weir/v1"
-	"github.com/weirhq/weir/internal/rpc"
+	"github.com/weirhq/weir/internal/rpc/wire"
 	"github.com/weirhq/weir/quota"
 )
 
@@ -31,7 +31,7 @@ func (c *cli) policyApply() *cobra.Command {
 			if err != nil {
 				return err
 			}
-			if r.Policies, err = rpc.JSON[[]*structpb.Struct](policies); err != nil {
+			if r.Policies, err = wire.JSON[[]*structpb.Struct](policies); err != nil {
 				return err
 			}
 		}
@@ -102,7 +102,7 @@ func (c *call) get(ctx context.Context, r *weirv1.GetRequest) (*weirv1.GetRespon
 	if err != nil {
 		return nil, nil, err
 	}
-	policies, err := rpc.JSON[[]quota.Policy](a.GetPolicies())
+	policies, err := wire.JSON[[]quota.Policy](a.GetPolicies())
 	return a, policies, err
 }
 
@@ -144,7 +144,7 @@ func (c *cli) policyDiff() *cobra.Command {
 		}
 		_, before, err := c.get(ctx, r)
 		if err != nil {
-			return exitError{misuse, rpc.Plain(c.server, err)}
+			return exitError{misuse, wire.Plain(c.server, err)}
 		}
 		if !replace { // the others stay
 			before = slices.DeleteFunc(before, func(p quota.Policy) bool {

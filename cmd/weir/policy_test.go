@@ -19,7 +19,7 @@ func TestMigrationGuide(t *testing.T) {
 	}
 	t.Chdir(t.TempDir())
 	require.NoError(t, os.WriteFile("ratelimit.yaml", []byte(files["ratelimit.yaml"]), 0o600))
-	t.Setenv("WEIR_SERVER", serve(t))
+	t.Setenv("WEIR_SERVER", startServer(t))
 	token, _ := typed(t, strings.Fields("token create root --role admin"))
 	t.Setenv("WEIR_TOKEN", strings.TrimSpace(token))
 

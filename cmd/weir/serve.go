@@ -8,6 +8,7 @@ import (
 	"github.com/spf13/pflag"
 
 	"github.com/weirhq/weir/internal/app"
+	"github.com/weirhq/weir/internal/app/dev"
 	"github.com/weirhq/weir/migrations"
 )
 
@@ -21,7 +22,7 @@ func (c *cli) servers() (commands []*cobra.Command) {
 	}{
 		{"regional", "Run a limiter node", &app.RegionalConfig{}},
 		{"coordinator", "Run a coordinator", &app.CoordinatorConfig{}},
-		{"dev", "Run a coordinator and three regions in this process, to try Weir", &app.DevConfig{Out: c.out}},
+		{"dev", "Run a coordinator and three regions in this process, to try Weir", &dev.Config{Out: c.out}},
 	} {
 		cmd := c.local(s.use, s.short, s.server.Run)
 		s.server.Register(cmd.Flags())

@@ -12,7 +12,7 @@ import (
 
 	weirv1 "github.com/weirhq/weir/gen/weir/v1"
 	"github.com/weirhq/weir/gen/weir/v1/weirv1connect"
-	"github.com/weirhq/weir/internal/rpc"
+	"github.com/weirhq/weir/internal/rpc/wire"
 )
 
 const topRows = 20
@@ -23,14 +23,14 @@ func (c *cli) top() *cobra.Command {
 	var cmd *cobra.Command
 	cmd = c.ask("top", "List the busiest and the most denied keys, of one node or of all", nodeURL, cobra.NoArgs, func(ctx context.Context, c *call, _ []string) error {
 		if !all {
-			if err := c.topOfNode(ctx, seconds); !rpc.IsUnimplemented(err) {
+			if err := c.topOfNode(ctx, seconds); !wire.IsUnimplemented(err) {
 				return err
 			}
 		} else if !cmd.Flags().Changed("server") {
 			c.server = coordinatorURL
 		}
 		err := c.topOfCluster(ctx, seconds)
-		if rpc.IsUnimplemented(err) {
+		if wire.IsUnimplemented(err) {
 			return fmt.Errorf("%s is not a coordinator, or is too old to list the keys of all nodes; name another with --server", c.server)
 		}
 		return err
@@ -86,7 +86,7 @@ func hotSpotRows(heading string, spots []*weirv1.HotSpot) [][]string {
 func (c *call) nearestQuotaRows(ctx context.Context) [][]string {
 	a, err := c.usageClient().ListUsage(ctx, &weirv1.ListUsageRequest{PageSize: topRows})
 	if err != nil {
-		fmt.Fprintln(c.err, "warning: quota usage is missing:", rpc.Plain(c.server, err))
+		fmt.Fprintln(c.err, "warning: quota usage is missing:", wire.Plain(c.server, err))
 	}
 	if len(a.GetEntries()) == 0 {
 		return nil

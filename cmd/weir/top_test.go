@@ -10,12 +10,12 @@ import (
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
-	"github.com/weirhq/weir/internal/app"
+	"github.com/weirhq/weir/internal/app/dev"
 	"github.com/weirhq/weir/internal/testenv"
 )
 
 func TestTopSumsAllNodes(t *testing.T) {
-	dev := &app.DevConfig{Port: testenv.Port(t), Out: io.Discard}
+	dev := &dev.Config{Port: testenv.Port(t), Out: io.Discard}
 	var running sync.WaitGroup
 	t.Cleanup(running.Wait)
 	running.Go(func() { assert.NoError(t, dev.Run(t.Context())) })

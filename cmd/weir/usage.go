@@ -19,7 +19,7 @@ import (
 	weirv1 "github.com/weirhq/weir/gen/weir/v1"
 	"github.com/weirhq/weir/gen/weir/v1/weirv1connect"
 	"github.com/weirhq/weir/headers"
-	"github.com/weirhq/weir/internal/rpc"
+	"github.com/weirhq/weir/internal/rpc/wire"
 )
 
 func (c *cli) usage() *cobra.Command {
@@ -96,7 +96,7 @@ func (c *cli) usageExport() *cobra.Command {
 			if !before.IsZero() {
 				r.EndsBefore = timestamppb.New(before)
 			}
-			return rpc.Plain(k.server, k.exportUsage(cmd.Context(), r))
+			return wire.Plain(k.server, k.exportUsage(cmd.Context(), r))
 		},
 	}
 	f, layouts := cmd.Flags(), []string{time.DateOnly, time.RFC3339}

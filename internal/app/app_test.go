@@ -23,7 +23,8 @@ import (
 	weirv1 "github.com/weirhq/weir/gen/weir/v1"
 	"github.com/weirhq/weir/gen/weir/v1/weirv1connect"
 	"github.com/weirhq/weir/internal/app"
-	"github.com/weirhq/weir/internal/rpc"
+	"github.com/weirhq/weir/internal/app/dev"
+	"github.com/weirhq/weir/internal/rpc/wire"
 	"github.com/weirhq/weir/internal/testenv"
 	"github.com/weirhq/weir/migrations"
 	"github.com/weirhq/weir/quota"
@@ -89,7 +90,7 @@ func source(want string) func(*weirv1.CheckResponse) bool {
 func TestThreeRegionsShareOneLimit(t *testing.T) {
 	port := testenv.Port(t)
 	var out bytes.Buffer
-	start(t, &app.DevConfig{Out: &out}, fmt.Sprintf("--port=%d", port))
+	start(t, &dev.Config{Out: &out}, fmt.Sprintf("--port=%d", port))
 	for i := range 3 {
 		eventually(t, port+1+i, map[string]string{"plan": "free", "apiKey": "first"}, allowed)
 	}
@@ -125,7 +126,7 @@ func TestANodeNeedsNobodyToStart(t *testing.T) {
 		"--coordinator=http://" + address(coordinator), "--join=" + address(coordinator+4), "--snapshot=" + snapshot, "--store-deadline=50ms",
 	}
 	dev := func() func() {
-		return start(t, &app.DevConfig{Out: &bytes.Buffer{}}, fmt.Sprintf("--port=%d", coordinator))
+		return start(t, &dev.Config{Out: &bytes.Buffer{}}, fmt.Sprintf("--port=%d", coordinator))
 	}
 	free := map[string]string{"plan": "free", "apiKey": "ak_1"}
 
@@ -182,7 +183,7 @@ func TestAPolicyIsInForceInASecond(t *testing.T) {
 	node := testenv.Port(t)
 	start(t, &app.RegionalConfig{}, "--region=a", "--name=n1", "--listen="+address(node), "--gossip="+address(testenv.Port(t)), "--join="+gossip, "--grpc=127.0.0.1:0",
 		"--redis="+redis.Addr(), "--coordinator=http://"+address(coordinators[1]), "--secret=s", "--store-deadline=50ms")
-	policies := weirv1connect.NewPolicyServiceClient(http.DefaultClient, admin, rpc.WithToken(secret))
+	policies := weirv1connect.NewPolicyServiceClient(http.DefaultClient, admin, wire.WithToken(secret))
 	fastest := time.Minute
 	for capacity := range 10 {
 		policy, err := structpb.NewStruct(map[string]any{"id": "p", "key": []any{"k"}, "capacity": capacity + 1, "refillPerSecond": 1, "onStoreFailure": quota.Closed})

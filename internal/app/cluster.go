@@ -17,7 +17,7 @@ import (
 
 	"github.com/weirhq/weir/internal/credentials"
 	"github.com/weirhq/weir/internal/gossip"
-	"github.com/weirhq/weir/internal/rpc"
+	"github.com/weirhq/weir/internal/rpc/wire"
 	"github.com/weirhq/weir/internal/version"
 	"github.com/weirhq/weir/regional"
 )
@@ -104,7 +104,7 @@ func (p protection) transport() *credentials.Transport {
 
 // startGossip announces this process, with its version and features.
 func (c *cluster) startGossip(p protection, self regional.Member, regions []string) (*gossip.Gossip, error) {
-	self.Version, self.Features = version.String(), rpc.Features()
+	self.Version, self.Features = version.String(), wire.Features()
 	return gossip.Start(gossip.Config{
 		Self: self, Bind: c.Gossip, Advertise: c.GossipAdvertise, Join: c.Join, Regions: regions,
 		Secret: p.secrets.Primary(), Accept: p.secrets.All(),

@@ -4,15 +4,13 @@ import (
 	"context"
 	"net/http"
 	"sync/atomic"
-	"time"
 
 	"golang.org/x/sync/errgroup"
 
 	"github.com/weirhq/weir/coordinator"
 	"github.com/weirhq/weir/gen/weir/v1/weirv1connect"
 	"github.com/weirhq/weir/internal/console"
-	"github.com/weirhq/weir/internal/rpc"
-	"github.com/weirhq/weir/lua"
+	"github.com/weirhq/weir/internal/rpc/serve"
 )
 
 // serveConsole routes the console and the hot spots, and starts polling the nodes.
@@ -23,16 +21,9 @@ func serveConsole(ctx context.Context, group *errgroup.Group, mux *http.ServeMux
 	}
 	mux.Handle(console.Path, pages.Handler())
 	mux.Handle("GET /{$}", http.RedirectHandler(console.Path, http.StatusFound))
-	mux.Handle(weirv1connect.NewHotSpotServiceHandler(config.Fleet, rpc.Options()))
+	mux.Handle(weirv1connect.NewHotSpotServiceHandler(config.Fleet, serve.Options()))
 	group.Go(func() error { pages.Run(ctx); return nil })
 	return nil
-}
-
-// monitorRoute returns the arguments for ServeMux.Handle with which a node answers the console.
-func (f *follower) monitorRoute(node rpc.Node, p protection, store *lua.Store) (string, http.Handler) {
-	return weirv1connect.NewMonitorServiceHandler(&rpc.Monitor{
-		Node: node, Started: time.Now(), Secrets: p.secrets, PingRedis: store.Ping, View: f.view, Client: f.client,
-	}, rpc.Options())
 }
 
 // observedShares keeps the state that each rebalance reads, so that the console needs no query for it.

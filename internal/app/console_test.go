@@ -18,7 +18,7 @@ import (
 	weirv1 "github.com/weirhq/weir/gen/weir/v1"
 	"github.com/weirhq/weir/gen/weir/v1/weirv1connect"
 	"github.com/weirhq/weir/headers"
-	"github.com/weirhq/weir/internal/rpc"
+	"github.com/weirhq/weir/internal/rpc/wire"
 	"github.com/weirhq/weir/quota"
 )
 
@@ -39,7 +39,7 @@ func startConsole(t *testing.T, database string) *consoleCluster {
   - { id: monthly, match: { plan: free }, key: [apiKey], algorithm: quota, limit: 5, period: month, borrowWait: 2s, onStoreFailure: closed }
   - { id: sessions, match: { plan: web }, key: [cookie], secret: [cookie], scope: regional, capacity: 30, refillPerDay: 1, onStoreFailure: closed }`))
 	require.NoError(t, err)
-	objects, err := rpc.JSON[[]*structpb.Struct](policies)
+	objects, err := wire.JSON[[]*structpb.Struct](policies)
 	require.NoError(t, err)
 	_, err = weirv1connect.NewPolicyServiceClient(c.as(t, "admin"), c.coordinator).Apply(t.Context(), &weirv1.ApplyRequest{Policies: objects, Replace: true})
 	require.NoError(t, err)

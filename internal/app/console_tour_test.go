@@ -17,7 +17,7 @@ import (
 	weirv1 "github.com/weirhq/weir/gen/weir/v1"
 	"github.com/weirhq/weir/gen/weir/v1/weirv1connect"
 	"github.com/weirhq/weir/headers"
-	"github.com/weirhq/weir/internal/app"
+	"github.com/weirhq/weir/internal/app/dev"
 	"github.com/weirhq/weir/internal/testenv"
 )
 
@@ -25,7 +25,7 @@ import (
 func TestConsoleTour(t *testing.T) {
 	t.Parallel()
 	port := testenv.Port(t)
-	start(t, &app.DevConfig{Out: io.Discard}, fmt.Sprintf("--port=%d", port), "--traffic", "--store-deadline=2s")
+	start(t, &dev.Config{Out: io.Discard}, fmt.Sprintf("--port=%d", port), "--traffic", "--store-deadline=2s")
 	eventually(t, port+1, map[string]string{}, allowed)
 	b := openBrowser(t, "http://"+address(port), http.DefaultTransport)
 	awaitDenial := func(selector, text string, attributes map[string]string) {

@@ -16,9 +16,11 @@ import (
 	sharespg "github.com/weirhq/weir/coordinator/postgres"
 	"github.com/weirhq/weir/gen/weir/v1/weirv1connect"
 	"github.com/weirhq/weir/internal/console"
-	"github.com/weirhq/weir/internal/rpc"
+	"github.com/weirhq/weir/internal/rpc/auth"
+	"github.com/weirhq/weir/internal/rpc/control"
+	"github.com/weirhq/weir/internal/rpc/peer"
+	"github.com/weirhq/weir/internal/rpc/serve"
 	"github.com/weirhq/weir/policystore"
-	"github.com/weirhq/weir/policystore/memory"
 	"github.com/weirhq/weir/policystore/postgres"
 	"github.com/weirhq/weir/quota"
 	"github.com/weirhq/weir/regional"
@@ -29,26 +31,26 @@ import (
 // CoordinatorConfig is one coordinator. Any number may run over one database.
 type CoordinatorConfig struct {
 	cluster
-	usageConfig
+	UsageConfig
 	Database       Database
 	ReportInterval time.Duration
 
-	// weir dev keeps everything in memory and asks nobody for a token.
-	dev        *policystore.Store
-	playground console.Playground
+	// InMemory, when set, replaces the database, and nobody is asked for a token. It and Playground are for weir dev.
+	InMemory   *policystore.Store
+	Playground console.Playground
 }
 
 // Register adds the flags.
 func (c *CoordinatorConfig) Register(f *pflag.FlagSet) {
 	c.register(f, ":8080", ":7946")
 	c.Database.Register(f)
-	c.registerUsage(f)
+	c.RegisterUsage(f)
 	f.Var(quota.DurationFlag(&c.ReportInterval, time.Minute), "report-interval", "interval between rebalances of shares; use the same value on the nodes")
 }
 
 func (c *CoordinatorConfig) validate() error {
 	switch {
-	case c.dev == nil && !c.Database.IsSet():
+	case c.InMemory == nil && !c.Database.IsSet():
 		return errors.New("set the database URL with --postgres or --postgres-file")
 	case c.ReportInterval < time.Millisecond:
 		return errReportInterval
@@ -62,7 +64,7 @@ func (c *CoordinatorConfig) Run(ctx context.Context) error {
 	if err := cmp.Or(err, c.validate()); err != nil {
 		return fmt.Errorf("%w: %w", quota.ErrInvalid, err)
 	}
-	ledger, err := c.ledgerConfig()
+	ledger, err := c.LedgerConfig()
 	if err != nil {
 		return err
 	}
@@ -78,38 +80,40 @@ func (c *CoordinatorConfig) Run(ctx context.Context) error {
 	c.warnIfExposed(p, g, l.Addr())
 	reg := newRegistry()
 	group, ctx := errgroup.WithContext(ctx)
-	policies, shares, entries := c.dev, coordinator.Store(coordinator.NewMemory()), usage.Store(usage.NewMemory())
-	guard := rpc.Guard{Secrets: p.secrets, AnonymousBootstrap: !c.authRequired(), Refused: rpc.NewRefusedCounter(reg)}
-	if c.dev == nil {
+	policies, shares, entries := c.InMemory, coordinator.Store(coordinator.NewMemory()), usage.Store(usage.NewMemory())
+	guard := auth.Guard{Secrets: p.secrets, AnonymousBootstrap: !c.authRequired(), Refused: auth.NewRefusedCounter(reg)}
+	if c.InMemory == nil {
 		pool, err := c.Database.open(ctx)
 		if err != nil {
 			return err
 		}
 		defer pool.Close()
 		policies, shares, entries = policystore.New(postgres.New(pool)), sharespg.New(pool), usagepg.New(pool)
-		lastKnown := &tokenCache{}
-		guard.Tokens, guard.LastKnown, guard.Bootstrap = rpc.StoredTokens{Store: policies}, lastKnown, policies
-		group.Go(func() error { return lastKnown.mirror(ctx, policies) })
+		lastKnown := &auth.TokenCache{}
+		guard.Tokens, guard.LastKnown, guard.Bootstrap = auth.StoredTokens{Store: policies}, lastKnown, policies
+		group.Go(func() error { return lastKnown.Mirror(ctx, policies) })
 		group.Go(func() error { postgres.Listen(ctx, pool, policies.Wake); return nil })
 	}
 	living := func() []coordinator.Node { return limiterNodes(g.View()) }
 	members := func() []regional.Member { return g.View().Members }
-	mux := serveCoordinator(&rpc.Coordinator{Policies: policies, Shares: shares, Living: living, Members: members})
+	mux := serveCoordinator(&control.Coordinator{Policies: policies, Shares: shares, Living: living, Members: members})
 	mux.Handle(c.doctorRoute(c.newDoctor(p, g, l.Addr()), policies))
 	transport := p.transport()
 	defer transport.CloseIdleConnections()
-	ledger.Store, ledger.Policies, ledger.Regions, ledger.Registerer = entries, policies, rpc.NewPeersOver("", g.View, transport), reg
+	ledger.Store, ledger.Policies, ledger.Regions, ledger.Registerer = entries, policies, peer.NewClient("", g.View, transport), reg
 	accounts := usage.New(ledger)
 	serveUsage(ctx, group, mux, accounts)
 	handleOps(mux, reg, func() error { return nil })
 	observed := &observedShares{Store: shares}
 	if err := serveConsole(ctx, group, mux, console.Config{
-		Guard: &guard, Policies: rpc.Policies{Store: policies, Members: members}, Usage: rpc.Usage{Ledger: accounts},
-		Fleet: rpc.Fleet{View: g.View, Client: &http.Client{Transport: transport}}, Shares: observed.last, Playground: c.playground,
+		Guard: &guard, Policies: control.Policies{Store: policies, Members: members}, Usage: control.Usage{Ledger: accounts},
+		Fleet: control.Fleet{View: g.View, Client: &http.Client{Transport: transport}}, Shares: observed.last, Playground: c.Playground,
 	}); err != nil {
 		return err
 	}
-	group.Go(func() error { return rpc.Serve(ctx, p.listener(l), rpc.CoordinatorBounds.Handler(guard.Handler(mux))) })
+	group.Go(func() error {
+		return serve.HTTP(ctx, p.listener(l), serve.CoordinatorBounds.Handler(guard.Handler(mux)))
+	})
 	group.Go(func() error { return p.reload(ctx, g, reg) })
 	group.Go(func() error { return g.Run(ctx) })
 	group.Go(func() error { _ = coordinator.New(observed, policies, living, c.ReportInterval).Run(ctx); return nil })
@@ -126,17 +130,14 @@ func limiterNodes(view *regional.View) (nodes []coordinator.Node) {
 	return nodes
 }
 
-// serveCoordinator routes a coordinator's services. Each procedure needs a rule in package rpc.
-func serveCoordinator(service *rpc.Coordinator) *http.ServeMux {
-	mux, store, options := http.NewServeMux(), service.Policies, rpc.CoordinatorBounds.Options()
-	mux.Handle(weirv1connect.NewPolicyServiceHandler(rpc.Policies{Store: store, Members: service.Members}, options))
-	mux.Handle(weirv1connect.NewTokenServiceHandler(rpc.Tokens{Store: store}, options))
-	mux.Handle(weirv1connect.NewAuditServiceHandler(rpc.Audit{Store: store}, options))
-	mux.Handle(weirv1connect.NewAccessServiceHandler(rpc.Access{Store: store}, options))
+// serveCoordinator routes a coordinator's services. Each procedure needs a rule in package auth.
+func serveCoordinator(service *control.Coordinator) *http.ServeMux {
+	mux, store, options := http.NewServeMux(), service.Policies, serve.CoordinatorBounds.Options()
+	mux.Handle(weirv1connect.NewPolicyServiceHandler(control.Policies{Store: store, Members: service.Members}, options))
+	mux.Handle(weirv1connect.NewTokenServiceHandler(control.Tokens{Store: store}, options))
+	mux.Handle(weirv1connect.NewAuditServiceHandler(control.Audit{Store: store}, options))
+	mux.Handle(weirv1connect.NewAccessServiceHandler(control.Access{Store: store}, options))
 	mux.Handle(weirv1connect.NewStatusServiceHandler(service, options))
 	mux.Handle(weirv1connect.NewCoordinatorServiceHandler(service, options))
 	return mux
 }
-
-// newDevStore keeps policies in memory.
-func newDevStore() *policystore.Store { return policystore.New(memory.New()) }

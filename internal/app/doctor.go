@@ -8,7 +8,7 @@ import (
 	"github.com/weirhq/weir/gen/weir/v1/weirv1connect"
 	"github.com/weirhq/weir/internal/doctor"
 	"github.com/weirhq/weir/internal/gossip"
-	"github.com/weirhq/weir/internal/rpc"
+	"github.com/weirhq/weir/internal/rpc/serve"
 	"github.com/weirhq/weir/internal/version"
 	"github.com/weirhq/weir/lua"
 	"github.com/weirhq/weir/policystore"
@@ -27,7 +27,7 @@ func (c *cluster) newDoctor(p protection, g *gossip.Gossip, listeners ...net.Add
 // doctorRoute adds a node's checks and returns the arguments for ServeMux.Handle.
 func (c *RegionalConfig) doctorRoute(d *doctor.Service, store *lua.Store, limiter *regional.Limiter) (string, http.Handler) {
 	redis := doctor.Redis
-	if c.inProcess {
+	if c.InProcess {
 		redis = doctor.InProcessRedis
 	}
 	d.Coordinators = c.Coordinators
@@ -38,11 +38,11 @@ func (c *RegionalConfig) doctorRoute(d *doctor.Service, store *lua.Store, limite
 		doctor.Coordinators(d.Client, c.Coordinators),
 		doctor.Policies(limiter.Index),
 	)
-	return weirv1connect.NewDoctorServiceHandler(d, rpc.Options())
+	return weirv1connect.NewDoctorServiceHandler(d, serve.Options())
 }
 
 // doctorRoute adds a coordinator's checks and returns the arguments for ServeMux.Handle.
 func (*CoordinatorConfig) doctorRoute(d *doctor.Service, policies *policystore.Store) (string, http.Handler) {
 	d.Checks = append(d.Checks, doctor.Database(policies))
-	return weirv1connect.NewDoctorServiceHandler(d, rpc.Options())
+	return weirv1connect.NewDoctorServiceHandler(d, serve.Options())
 }

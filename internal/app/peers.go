@@ -4,14 +4,15 @@ import (
 	"net/http"
 
 	"github.com/weirhq/weir/gen/weir/v1/weirv1connect"
-	"github.com/weirhq/weir/internal/rpc"
+	"github.com/weirhq/weir/internal/rpc/peer"
+	"github.com/weirhq/weir/internal/rpc/serve"
 	"github.com/weirhq/weir/regional"
 )
 
-// servePeers adds the services that other nodes call. rpc.Guard reserves them for members of the cluster.
+// servePeers adds the services that other nodes call. auth.Guard reserves them for members of the cluster.
 func servePeers(mux *http.ServeMux, limiter *regional.Limiter) {
-	peer := rpc.Peer{Limiter: limiter}
-	mux.Handle(weirv1connect.NewPeerServiceHandler(peer, rpc.Options()))
-	mux.Handle(weirv1connect.NewRegionServiceHandler(peer, rpc.Options()))
-	mux.Handle(weirv1connect.NewNeighbourServiceHandler(peer, rpc.Options()))
+	server := peer.Server{Limiter: limiter}
+	mux.Handle(weirv1connect.NewPeerServiceHandler(server, serve.Options()))
+	mux.Handle(weirv1connect.NewRegionServiceHandler(server, serve.Options()))
+	mux.Handle(weirv1connect.NewNeighbourServiceHandler(server, serve.Options()))
 }

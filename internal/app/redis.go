@@ -32,8 +32,8 @@ type redisConfig struct {
 	Sentinel                                        lua.Sentinel
 	SentinelPasswordFile                            string
 	StoreDeadline                                   time.Duration
-	// inProcess marks the Redis of weir dev, which has no memory settings.
-	inProcess bool
+	// InProcess marks the Redis of weir dev, which has no memory settings.
+	InProcess bool
 }
 
 func (c *redisConfig) register(f *pflag.FlagSet) {

@@ -1,4 +1,4 @@
-// Package app puts the parts of Weir together: a limiter node, a coordinator, or all of them in one process.
+// Package app holds the flags and the wiring of a limiter node and of a coordinator.
 package app
 
 import (
@@ -25,7 +25,12 @@ import (
 
 	"github.com/weirhq/weir/gateway"
 	"github.com/weirhq/weir/gen/weir/v1/weirv1connect"
+	"github.com/weirhq/weir/internal/app/follow"
 	"github.com/weirhq/weir/internal/rpc"
+	"github.com/weirhq/weir/internal/rpc/auth"
+	"github.com/weirhq/weir/internal/rpc/node"
+	"github.com/weirhq/weir/internal/rpc/peer"
+	"github.com/weirhq/weir/internal/rpc/serve"
 	"github.com/weirhq/weir/internal/trace/export"
 	"github.com/weirhq/weir/lua"
 	"github.com/weirhq/weir/quota"
@@ -85,12 +90,9 @@ func (c *RegionalConfig) Run(ctx context.Context) error {
 	if os.Getenv("GOGC") == "" {
 		debug.SetGCPercent(400) // a node keeps a few megabytes, and makes much garbage
 	}
-	f := &follower{
-		RegionalConfig: c, reported: time.Now(),
-		tokens: tokenCache{file: c.StaticTokens, follows: c.authRequired() && c.Policies == ""},
-	}
+	tokens := &auth.TokenCache{File: c.StaticTokens, Follows: c.authRequired() && c.Policies == ""}
 	p, err := c.protect()
-	if err := cmp.Or(err, c.validate(), f.tokens.reloadStatic()); err != nil {
+	if err := cmp.Or(err, c.validate(), tokens.ReloadStatic()); err != nil {
 		return fmt.Errorf("%w: %w", quota.ErrInvalid, err)
 	}
 	options, err := c.storeOptions()
@@ -107,23 +109,24 @@ func (c *RegionalConfig) Run(ctx context.Context) error {
 		return err
 	}
 	defer func() { _ = native.Close() }()
-	return c.run(ctx, f, nodeResources{protection: p, store: options, http: l, grpc: native})
+	return c.run(ctx, nodeResources{tokens: tokens, protection: p, store: options, http: l, grpc: native})
 }
 
 // nodeResources is what a node loads and opens before it joins the cluster.
 type nodeResources struct {
 	protection protection
+	tokens     *auth.TokenCache
 	store      lua.Options
 	http, grpc net.Listener
 }
 
 // run joins the cluster and serves until ctx ends.
-func (c *RegionalConfig) run(ctx context.Context, f *follower, r nodeResources) error {
+func (c *RegionalConfig) run(ctx context.Context, r nodeResources) error {
 	p, l, native := r.protection, r.http, r.grpc
 	c.Advertise = cmp.Or(c.Advertise, p.scheme()+reachable(l.Addr()))
 	// Hosts of different clusters may have the same name.
 	c.Name = path.Join(c.Region, c.Zone, c.Name)
-	before := readSnapshot(c.Snapshot)
+	before := follow.ReadSnapshot(c.Snapshot)
 	g, err := c.startGossip(p, regional.Member{Name: c.Name, Region: c.Region, URL: c.Advertise}, before.Regions)
 	if err != nil {
 		return err
@@ -138,34 +141,40 @@ func (c *RegionalConfig) run(ctx context.Context, f *follower, r nodeResources) 
 	store := lua.New(r.store, reg)
 	transport := p.transport()
 	defer transport.CloseIdleConnections()
-	peers := rpc.NewPeersOver(c.Region, g.View, transport)
+	peers := peer.NewClient(c.Region, g.View, transport)
 	limiter := regional.New(regional.Config{
 		Region: c.Region, Node: c.Name, Store: store, Peers: peers,
 		Metrics: regional.NewMetrics(reg), Ledger: c.ledger(transport),
 	})
-	f.limiter, f.view, f.regions, f.client = limiter, g.View, before.Regions, &http.Client{Transport: transport}
+	client := &http.Client{Transport: transport}
+	f := follow.New(follow.Config{
+		Name: c.Name, Region: c.Region, Policies: c.Policies, Coordinators: c.Coordinators, Client: client,
+		Snapshot: c.Snapshot, ReportInterval: c.ReportInterval, Limiter: limiter, Tokens: r.tokens, View: g.View,
+	})
 
-	guard := rpc.Guard{Secrets: p.secrets, Refused: rpc.NewRefusedCounter(reg)}
+	guard := auth.Guard{Secrets: p.secrets, Refused: auth.NewRefusedCounter(reg)}
 	if c.authRequired() {
-		guard.Tokens = &f.tokens
+		guard.Tokens = r.tokens
 	}
-	node := rpc.Node{Limiter: rpc.Limiter{Limiter: limiter}, Name: c.Name, Record: f.record}
-	mux := c.serve(node)
+	service := node.Service{Limiter: rpc.Limiter{Limiter: limiter}, Name: c.Name, Record: f.Record}
+	mux := c.serve(service)
 	servePeers(mux, limiter)
-	mux.Handle(f.monitorRoute(node, p, store))
+	mux.Handle(weirv1connect.NewMonitorServiceHandler(&node.Monitor{
+		Node: service, Started: time.Now(), Secrets: p.secrets, PingRedis: store.Ping, View: g.View, Client: client,
+	}, serve.Options()))
 	mux.Handle(c.doctorRoute(c.newDoctor(p, g, l.Addr(), native.Addr()), store, limiter))
-	handleOps(mux, all, f.ready)
+	handleOps(mux, all, f.Ready)
 	traces := export.Start(ctx, c.Region, c.Name)
 	defer traces.Stop()
 	handler := traces.Handler(guard.Handler(mux))
-	grpcServer := rpc.GRPCServer{Node: node, Guard: guard, TLS: p.server, Ready: f.ready, Options: traces.ServerOptions()}
+	grpcServer := serve.GRPC{Register: service.RegisterGRPC, Admit: guard.AdmitGRPC, TLS: p.server, Ready: f.Ready, Options: traces.ServerOptions()}
 
 	group, ctx := errgroup.WithContext(ctx)
-	f.start(ctx, group, reg, before)
+	f.Start(ctx, group, reg, before)
 	serving, stop := context.WithCancel(context.WithoutCancel(ctx))
-	group.Go(func() error { return rpc.Serve(serving, p.listener(l), rpc.NodeBounds.Handler(handler)) })
+	group.Go(func() error { return serve.HTTP(serving, p.listener(l), serve.NodeBounds.Handler(handler)) })
 	group.Go(func() error { return grpcServer.Serve(serving, native) })
-	group.Go(func() error { return p.reload(ctx, g, reg, f.tokens.reloadStatic) })
+	group.Go(func() error { return p.reload(ctx, g, reg, r.tokens.ReloadStatic) })
 	group.Go(func() error {
 		peers.KeepConnected(ctx, c.Name)
 		return nil
@@ -177,7 +186,7 @@ func (c *RegionalConfig) run(ctx context.Context, f *follower, r nodeResources) 
 	slog.Info("limiter node is up", "region", c.Region, "name", c.Name, "address", l.Addr())
 	err = group.Wait()
 	limiter.Close()
-	f.finish(ctx)
+	f.Finish(ctx)
 	return errors.Join(err, store.Close())
 }
 
@@ -189,15 +198,15 @@ func (c *RegionalConfig) warnIfUnverifiable(p protection) {
 }
 
 // serve answers clients and gateways.
-func (c *RegionalConfig) serve(service rpc.Node) *http.ServeMux {
+func (c *RegionalConfig) serve(service node.Service) *http.ServeMux {
 	mux := http.NewServeMux()
-	path, calls := weirv1connect.NewLimiterServiceHandler(service, rpc.Options())
+	path, calls := weirv1connect.NewLimiterServiceHandler(service, serve.Options())
 	mux.Handle(path, calls)
-	mux.Handle(weirv1connect.LimiterServiceCheckProcedure, rpc.Unary(service.Check, calls))
-	mux.Handle(weirv1connect.LimiterServiceCheckBatchProcedure, rpc.Unary(service.CheckBatch, calls))
-	auth := c.Gateways.forwardAuth(service)
-	mux.Handle(gateway.ForwardAuthPath, auth)
-	mux.Handle(gateway.ForwardAuthPath+"/", auth)
+	mux.Handle(weirv1connect.LimiterServiceCheckProcedure, serve.Unary(service.Check, calls))
+	mux.Handle(weirv1connect.LimiterServiceCheckBatchProcedure, serve.Unary(service.CheckBatch, calls))
+	forward := c.Gateways.forwardAuth(service)
+	mux.Handle(gateway.ForwardAuthPath, forward)
+	mux.Handle(gateway.ForwardAuthPath+"/", forward)
 	return mux
 }
 
@@ -225,18 +234,4 @@ func handleOps(mux *http.ServeMux, reg *prometheus.Registry, ready func() error)
 			http.Error(w, err.Error(), http.StatusServiceUnavailable)
 		}
 	})
-}
-
-// every calls do at an interval until ctx ends.
-func every(ctx context.Context, interval time.Duration, do func()) error {
-	tick := time.NewTicker(interval)
-	defer tick.Stop()
-	for {
-		select {
-		case <-ctx.Done():
-			return nil
-		case <-tick.C:
-			do()
-		}
-	}
 }

@@ -10,6 +10,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 	"github.com/prometheus/client_golang/prometheus/promauto"
 
+	"github.com/weirhq/weir/internal/background"
 	"github.com/weirhq/weir/internal/gossip"
 )
 
@@ -27,7 +28,7 @@ func (p protection) reload(ctx context.Context, g *gossip.Gossip, reg prometheus
 	})
 	ok.Set(1)
 	logged := ""
-	return every(ctx, time.Second, func() {
+	background.Every(ctx, time.Second, func() {
 		before := p.secrets.All()
 		err := errors.Join(p.tls.Reload(), p.secrets.Reload())
 		if secrets := p.secrets.All(); !slices.Equal(secrets, before) {
@@ -48,4 +49,5 @@ func (p protection) reload(ctx context.Context, g *gossip.Gossip, reg prometheus
 			slog.Error("cannot reload credentials; the previous ones stay in use", "error", err)
 		}
 	})
+	return nil
 }

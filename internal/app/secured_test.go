@@ -24,7 +24,7 @@ import (
 	"github.com/weirhq/weir/gen/weir/v1/weirv1connect"
 	"github.com/weirhq/weir/internal/app"
 	"github.com/weirhq/weir/internal/credentials"
-	"github.com/weirhq/weir/internal/rpc"
+	"github.com/weirhq/weir/internal/rpc/wire"
 	"github.com/weirhq/weir/internal/testenv"
 	"github.com/weirhq/weir/migrations"
 	"github.com/weirhq/weir/quota"
@@ -94,7 +94,7 @@ func (s *secured) apply(t *testing.T, fields string) error {
 	t.Helper()
 	policies, err := quota.Parse([]byte("policies: [{key: [k], capacity: 30, refillPerDay: 1, onStoreFailure: closed, " + fields + "}]"))
 	require.NoError(t, err)
-	objects, err := rpc.JSON[[]*structpb.Struct](policies)
+	objects, err := wire.JSON[[]*structpb.Struct](policies)
 	require.NoError(t, err)
 	_, err = weirv1connect.NewPolicyServiceClient(s.as(t, "editor"), s.coordinator).Apply(t.Context(), &weirv1.ApplyRequest{Policies: objects})
 	return err

@@ -12,28 +12,31 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"github.com/weirhq/weir/gen/weir/v1/weirv1connect"
+	"github.com/weirhq/weir/internal/app/follow"
 	"github.com/weirhq/weir/internal/credentials"
-	"github.com/weirhq/weir/internal/rpc"
+	"github.com/weirhq/weir/internal/rpc/control"
+	"github.com/weirhq/weir/internal/rpc/serve"
 	"github.com/weirhq/weir/quota"
 	"github.com/weirhq/weir/regional"
 	"github.com/weirhq/weir/usage"
 )
 
-// usageConfig holds a coordinator's flags for calendar quotas.
-type usageConfig struct {
+// UsageConfig holds a coordinator's flags for calendar quotas.
+type UsageConfig struct {
 	UsageRetention                               time.Duration
 	WebhookURL, WebhookSecret, WebhookSecretFile string
 }
 
-func (c *usageConfig) registerUsage(f *pflag.FlagSet) {
+// RegisterUsage adds the flags.
+func (c *UsageConfig) RegisterUsage(f *pflag.FlagSet) {
 	f.Var(quota.DurationFlag(&c.UsageRetention, 400*24*time.Hour), "usage-retention", "how long quota usage is kept after its period ends; 0 keeps it forever")
 	f.StringVar(&c.WebhookURL, "webhook-url", "", "URL that receives quota threshold events; set it on all coordinators")
 	f.StringVar(&c.WebhookSecret, "webhook-secret", "", "key that signs the events (whsec_ and base64); separate several with commas to rotate")
 	f.StringVar(&c.WebhookSecretFile, "webhook-secret-file", "", "file that holds the webhook secrets, one per line")
 }
 
-// ledgerConfig validates the flags and returns them as settings. The caller adds the dependencies.
-func (c *usageConfig) ledgerConfig() (usage.Config, error) {
+// LedgerConfig validates the flags and returns them as settings. The caller adds the dependencies.
+func (c *UsageConfig) LedgerConfig() (usage.Config, error) {
 	config := usage.Config{Retention: c.UsageRetention}
 	if c.UsageRetention != 0 && c.UsageRetention < usage.MinRetention {
 		return config, fmt.Errorf("%w: --usage-retention: must be at least %.0fh, or 0 to keep usage forever", quota.ErrInvalid, usage.MinRetention.Hours())
@@ -48,9 +51,9 @@ func (c *usageConfig) ledgerConfig() (usage.Config, error) {
 
 // serveUsage routes a ledger's services and runs its background jobs.
 func serveUsage(ctx context.Context, group *errgroup.Group, mux *http.ServeMux, ledger *usage.Ledger) {
-	options := rpc.CoordinatorBounds.Options()
-	mux.Handle(weirv1connect.NewUsageServiceHandler(rpc.Usage{Ledger: ledger}, options))
-	mux.Handle(weirv1connect.NewLedgerServiceHandler(rpc.Ledger{Ledger: ledger}, options))
+	options := serve.CoordinatorBounds.Options()
+	mux.Handle(weirv1connect.NewUsageServiceHandler(control.Usage{Ledger: ledger}, options))
+	mux.Handle(weirv1connect.NewLedgerServiceHandler(control.Ledger{Ledger: ledger}, options))
 	group.Go(func() error { ledger.Run(ctx); return nil })
 }
 
@@ -59,5 +62,5 @@ func (c *RegionalConfig) ledger(transport http.RoundTripper) regional.Ledger {
 	if c.Policies != "" {
 		return nil
 	}
-	return rpc.NewLedgerClient(&http.Client{Transport: transport}, c.Coordinators)
+	return follow.NewLedgerClient(&http.Client{Transport: transport}, c.Coordinators)
 }

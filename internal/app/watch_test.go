@@ -23,7 +23,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	weirv1 "github.com/weirhq/weir/gen/weir/v1"
-	"github.com/weirhq/weir/internal/app"
+	"github.com/weirhq/weir/internal/app/dev"
 	"github.com/weirhq/weir/internal/testenv"
 	"github.com/weirhq/weir/middleware"
 )
@@ -32,7 +32,7 @@ import (
 func borrowing(t *testing.T) (port int, trace string, stop func()) {
 	t.Helper()
 	port = testenv.Port(t)
-	stop = start(t, &app.DevConfig{Out: io.Discard}, fmt.Sprintf("--port=%d", port))
+	stop = start(t, &dev.Config{Out: io.Discard}, fmt.Sprintf("--port=%d", port))
 	caller, node := sdk.NewTracerProvider().Tracer("caller"), middleware.Dial("http://"+address(port+1))
 	require.Eventually(t, func() bool {
 		ctx, span := caller.Start(t.Context(), "request")

@@ -18,7 +18,7 @@ import (
 	"google.golang.org/protobuf/types/known/timestamppb"
 
 	weirv1 "github.com/weirhq/weir/gen/weir/v1"
-	"github.com/weirhq/weir/internal/rpc"
+	"github.com/weirhq/weir/internal/rpc/wire"
 	"github.com/weirhq/weir/quota"
 )
 
@@ -171,7 +171,7 @@ func (c *Console) override(ctx context.Context, r *request, t target) error {
 	if o.Expires, err = submittedExpiry(r.PostForm.Get("expires"), existing); err != nil {
 		return err
 	}
-	if o.Numbers, err = rpc.JSON[*structpb.Struct](numbers); err != nil {
+	if o.Numbers, err = wire.JSON[*structpb.Struct](numbers); err != nil {
 		return err
 	}
 	if err := c.setOverride(ctx, o); err != nil {
@@ -181,7 +181,7 @@ func (c *Console) override(ctx context.Context, r *request, t target) error {
 	unconfirmed := c.awaitNumbers(ctx, t, inForce.Numbers)
 	if fill && !numbers.Unlimited {
 		if err := c.reset(ctx, r, t); err != nil {
-			return fmt.Errorf("%w: the override is saved, but the limit was not filled: %s", quota.ErrUnavailable, rpc.Message(err))
+			return fmt.Errorf("%w: the override is saved, but the limit was not filled: %s", quota.ErrUnavailable, wire.Message(err))
 		}
 	}
 	return unconfirmed

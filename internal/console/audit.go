@@ -13,7 +13,7 @@ import (
 	"google.golang.org/protobuf/types/known/structpb"
 
 	weirv1 "github.com/weirhq/weir/gen/weir/v1"
-	"github.com/weirhq/weir/internal/rpc"
+	"github.com/weirhq/weir/internal/rpc/control"
 	"github.com/weirhq/weir/policystore"
 	"github.com/weirhq/weir/quota"
 )
@@ -42,7 +42,7 @@ func (c *Console) audit(ctx context.Context, w http.ResponseWriter, r *request) 
 	}
 	policies := c.database.catalogue(ctx)
 	v.Missing = c.database.try(ctx, func(ctx context.Context) error {
-		a, err := rpc.Audit{Store: c.Policies.Store}.ListAuditEntries(ctx, &weirv1.ListAuditEntriesRequest{
+		a, err := control.Audit{Store: c.Policies.Store}.ListAuditEntries(ctx, &weirv1.ListAuditEntriesRequest{
 			Kinds: strings.Fields(v.Kind), Actor: v.Actor, Subject: v.Subject, Before: v.Before, Limit: pageSize,
 		})
 		for _, e := range a.GetEntries() {

@@ -19,7 +19,8 @@ import (
 
 	"github.com/weirhq/weir/coordinator"
 	api "github.com/weirhq/weir/gen/weir/v1/weirv1connect"
-	"github.com/weirhq/weir/internal/rpc"
+	"github.com/weirhq/weir/internal/rpc/auth"
+	"github.com/weirhq/weir/internal/rpc/control"
 	"github.com/weirhq/weir/policystore"
 	"github.com/weirhq/weir/quota"
 )
@@ -38,10 +39,10 @@ const (
 
 // Config holds the services of a coordinator.
 type Config struct {
-	Guard    *rpc.Guard
-	Policies rpc.Policies
-	Usage    rpc.Usage
-	Fleet    rpc.Fleet
+	Guard    *auth.Guard
+	Policies control.Policies
+	Usage    control.Usage
+	Fleet    control.Fleet
 	// Shares returns the shares and demand as last read. It must not block.
 	Shares func() coordinator.State
 	// Playground is nil except in weir dev.

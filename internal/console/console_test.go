@@ -19,7 +19,8 @@ import (
 	weirv1 "github.com/weirhq/weir/gen/weir/v1"
 	"github.com/weirhq/weir/gen/weir/v1/weirv1connect"
 	"github.com/weirhq/weir/internal/credentials"
-	"github.com/weirhq/weir/internal/rpc"
+	"github.com/weirhq/weir/internal/rpc/auth"
+	"github.com/weirhq/weir/internal/rpc/control"
 	"github.com/weirhq/weir/policystore"
 	"github.com/weirhq/weir/policystore/memory"
 	"github.com/weirhq/weir/quota"
@@ -71,9 +72,9 @@ func newConsole(t *testing.T, n *steadyNode) *Console {
 	require.NoError(t, err)
 	store, view := policystore.New(memory.New()), regional.NewView([]regional.Member{{Name: "a/n1", Region: "a", URL: "http://node.invalid"}})
 	c, err := New(Config{
-		Guard: &rpc.Guard{Secrets: secrets}, Policies: rpc.Policies{Store: store},
-		Usage:  rpc.Usage{Ledger: usage.New(usage.Config{Store: usage.NewMemory(), Policies: store})},
-		Fleet:  rpc.Fleet{View: func() *regional.View { return view }, Client: &http.Client{Transport: n}},
+		Guard: &auth.Guard{Secrets: secrets}, Policies: control.Policies{Store: store},
+		Usage:  control.Usage{Ledger: usage.New(usage.Config{Store: usage.NewMemory(), Policies: store})},
+		Fleet:  control.Fleet{View: func() *regional.View { return view }, Client: &http.Client{Transport: n}},
 		Shares: func() coordinator.State { return coordinator.State{} },
 	})
 	require.NoError(t, err)

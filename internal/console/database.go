@@ -9,7 +9,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/weirhq/weir/internal/rpc"
+	"github.com/weirhq/weir/internal/rpc/wire"
 	"github.com/weirhq/weir/policystore"
 	"github.com/weirhq/weir/quota"
 )
@@ -35,14 +35,14 @@ type database struct {
 // catalogue is a set of policies and what pages derive from it. It never changes.
 type catalogue struct {
 	quota.Set
-	rpc.Vocabulary
+	wire.Vocabulary
 	index *quota.Index // without overrides
 	// suggestions holds, by attribute, values that conditions name.
 	suggestions map[string][]string
 }
 
 func newCatalogue(set quota.Set) *catalogue {
-	c := &catalogue{Set: set, Vocabulary: rpc.NewVocabulary(set.Policies), index: quota.NewIndex(set, nil), suggestions: map[string][]string{}}
+	c := &catalogue{Set: set, Vocabulary: wire.NewVocabulary(set.Policies), index: quota.NewIndex(set, nil), suggestions: map[string][]string{}}
 	for i := range set.Policies {
 		for name, patterns := range set.Policies[i].Conditions() {
 			for _, p := range patterns {

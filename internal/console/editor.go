@@ -13,7 +13,7 @@ import (
 	"google.golang.org/protobuf/types/known/structpb"
 
 	weirv1 "github.com/weirhq/weir/gen/weir/v1"
-	"github.com/weirhq/weir/internal/rpc"
+	"github.com/weirhq/weir/internal/rpc/wire"
 	"github.com/weirhq/weir/quota"
 )
 
@@ -153,7 +153,7 @@ func (c *Console) review(ctx context.Context, e *editor) (*weirv1.ApplyRequest, 
 			before, change.Delete = append(before, p), append(change.Delete, p.ID)
 		}
 	}
-	if change.Policies, err = rpc.JSON[[]*structpb.Struct](after); err != nil {
+	if change.Policies, err = wire.JSON[[]*structpb.Struct](after); err != nil {
 		return nil, err
 	}
 	trial, err := c.Policies.Apply(ctx, change)

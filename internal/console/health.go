@@ -9,7 +9,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/weirhq/weir/internal/rpc"
+	"github.com/weirhq/weir/internal/rpc/wire"
 	"github.com/weirhq/weir/policystore"
 	"github.com/weirhq/weir/regional"
 )
@@ -45,7 +45,7 @@ var (
 
 func (n *node) condition(newest policystore.Revision) condition {
 	switch {
-	case rpc.IsUnimplemented(n.err):
+	case wire.IsUnimplemented(n.err):
 		return tooOld
 	case n.err != nil:
 		return silent
@@ -124,7 +124,7 @@ func (c *Console) health() health {
 			row.Activity = nil // out of date
 		}
 		if row.Condition == silent {
-			row.Error = rpc.Message(row.err)
+			row.Error = wire.Message(row.err)
 		}
 		zone, host := path.Split(strings.TrimPrefix(name, row.Region+"/"))
 		row.Zone, row.Host = strings.TrimSuffix(zone, "/"), host

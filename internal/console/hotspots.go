@@ -8,7 +8,7 @@ import (
 	"strings"
 
 	weirv1 "github.com/weirhq/weir/gen/weir/v1"
-	"github.com/weirhq/weir/internal/rpc"
+	"github.com/weirhq/weir/internal/rpc/control"
 )
 
 const hotRows = 10
@@ -87,8 +87,8 @@ func (c *Console) hotSpots(ctx context.Context, w http.ResponseWriter, r *reques
 	keys, span, missing := c.monitor.hotKeys()
 	enforced := slices.DeleteFunc(slices.Clone(keys), (*weirv1.HotSpot).GetShadow)
 	v := hotSpotsView{
-		Denied:       newRanking(rpc.MostDenied(enforced, hotRows), int(span.Seconds()), "Nobody was denied."),
-		Busiest:      newRanking(rpc.Busiest(keys, hotRows), int(span.Seconds()), "No check matched a policy."),
+		Denied:       newRanking(control.MostDenied(enforced, hotRows), int(span.Seconds()), "Nobody was denied."),
+		Busiest:      newRanking(control.Busiest(keys, hotRows), int(span.Seconds()), "No check matched a policy."),
 		MissingNodes: missing,
 	}
 	policies := c.database.catalogue(ctx)

@@ -10,7 +10,7 @@ import (
 	"connectrpc.com/connect"
 
 	weirv1 "github.com/weirhq/weir/gen/weir/v1"
-	"github.com/weirhq/weir/internal/rpc"
+	"github.com/weirhq/weir/internal/rpc/wire"
 	"github.com/weirhq/weir/quota"
 	"github.com/weirhq/weir/regional"
 )
@@ -86,8 +86,8 @@ func merge(a, b *weirv1.Decision) *weirv1.Decision {
 }
 
 func nodeError(name string, err error) error {
-	if rpc.IsUnimplemented(err) {
+	if wire.IsUnimplemented(err) {
 		return fmt.Errorf("%w: node %s is too old to answer; upgrade it", quota.ErrUnavailable, name)
 	}
-	return connect.NewError(connect.CodeOf(err), fmt.Errorf("node %s: %s", name, rpc.Message(err)))
+	return connect.NewError(connect.CodeOf(err), fmt.Errorf("node %s: %s", name, wire.Message(err)))
 }

@@ -11,6 +11,7 @@ import (
 
 	"github.com/weirhq/weir/headers"
 	"github.com/weirhq/weir/internal/rpc"
+	"github.com/weirhq/weir/internal/rpc/wire"
 	"github.com/weirhq/weir/quota"
 )
 
@@ -60,7 +61,7 @@ func (r reference) With(policy string) string {
 func (c *Console) attributesOf(r reference) (map[string]string, error) {
 	attributes := map[string]string{}
 	if r.Sealed != "" {
-		hidden, err := rpc.OpenAttributes(c.Guard.Secrets, r.Sealed)
+		hidden, err := wire.OpenAttributes(c.Guard.Secrets, r.Sealed)
 		if err != nil {
 			return nil, invalid("this link's API key or secret attribute cannot be decrypted, because the cluster secret is unset or has changed; enter it again")
 		}

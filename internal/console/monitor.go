@@ -8,7 +8,7 @@ import (
 	"time"
 
 	weirv1 "github.com/weirhq/weir/gen/weir/v1"
-	"github.com/weirhq/weir/internal/rpc"
+	"github.com/weirhq/weir/internal/rpc/control"
 	"github.com/weirhq/weir/regional"
 )
 
@@ -42,7 +42,7 @@ func repeat(ctx context.Context, do func()) {
 
 // monitor keeps what the nodes reported.
 type monitor struct {
-	fleet   rpc.Fleet
+	fleet   control.Fleet
 	started time.Time
 
 	mu      sync.Mutex
@@ -74,7 +74,7 @@ type sample struct {
 	missing map[string]string
 }
 
-func newMonitor(fleet rpc.Fleet) *monitor {
+func newMonitor(fleet control.Fleet) *monitor {
 	return &monitor{fleet: fleet, started: time.Now(), nodes: map[string]*node{}, traffic: newSeries(pollInterval), shadows: map[string]*series{}}
 }
 
@@ -155,8 +155,8 @@ func since(before, now *weirv1.CheckCounts) traffic {
 
 func (m *monitor) sample(ctx context.Context) {
 	keys, missing := m.fleet.Sample(ctx, int32(pollInterval/time.Second))
-	kept := rpc.Busiest(keys, keptKeys)
-	for _, k := range rpc.MostDenied(keys, keptKeys) {
+	kept := control.Busiest(keys, keptKeys)
+	for _, k := range control.MostDenied(keys, keptKeys) {
 		if !slices.Contains(kept, k) {
 			kept = append(kept, k)
 		}
@@ -173,7 +173,7 @@ func (m *monitor) hotKeys() (keys []*weirv1.HotSpot, span time.Duration, missing
 		keys, span, missing = append(keys, s.keys...), span+pollInterval, s.missing
 	}
 	m.mu.Unlock()
-	return rpc.SumHotSpots(keys), span, missing
+	return control.SumHotSpots(keys), span, missing
 }
 
 // shadow returns what a shadow policy saw in the last hour.

@@ -8,7 +8,7 @@ import (
 	"strings"
 
 	weirv1 "github.com/weirhq/weir/gen/weir/v1"
-	"github.com/weirhq/weir/internal/rpc"
+	"github.com/weirhq/weir/internal/rpc/control"
 	"github.com/weirhq/weir/policystore"
 	"github.com/weirhq/weir/quota"
 )
@@ -114,7 +114,7 @@ func (c *Console) policy(ctx context.Context, w http.ResponseWriter, r *request)
 	keys = slices.DeleteFunc(keys, func(k *weirv1.HotSpot) bool { return k.GetPolicy() != p.ID || k.GetShadow() != p.Shadow })
 	v := policyView{
 		Row: c.policyRow(p), YAML: strings.Join(lines, "\n"),
-		Denied: newRanking(rpc.MostDenied(keys, hotRows), int(span.Seconds()), "None of the most denied keys belongs to this policy."),
+		Denied: newRanking(control.MostDenied(keys, hotRows), int(span.Seconds()), "None of the most denied keys belongs to this policy."),
 	}
 	v.Missing = c.database.try(ctx, func(ctx context.Context) error {
 		overrides, more, err := c.Policies.Store.FindOverrides(ctx, policystore.OverrideQuery{Policy: p.ID, Limit: pageSize})

@@ -18,7 +18,7 @@ import (
 
 	"connectrpc.com/connect"
 
-	"github.com/weirhq/weir/internal/rpc"
+	"github.com/weirhq/weir/internal/rpc/wire"
 	"github.com/weirhq/weir/policystore"
 )
 
@@ -141,8 +141,8 @@ func explain(err error) (status int, problem string) {
 	if err == nil {
 		return http.StatusOK, ""
 	}
-	err = rpc.ToConnect(err)
-	problem = rpc.Message(err)
+	err = wire.ToConnect(err)
+	problem = wire.Message(err)
 	for _, kind := range []string{"invalid: ", "not found: ", "conflict: ", "unavailable: "} {
 		problem = strings.TrimPrefix(problem, kind)
 	}

@@ -25,9 +25,12 @@ var layers = [][]string{
 	{"splitter", "lua", "policystore", "headers"},
 	{"regional", "coordinator", "usage", "gateway", "middleware"},
 	{"chaos"}, // plays customers against the API
-	{"internal/gossip", "internal/rpc"},
+	{"internal/rpc/wire"},
+	{"internal/gossip", "internal/rpc", "internal/rpc/serve", "internal/rpc/auth", "internal/rpc/peer"},
+	{"internal/rpc/node", "internal/rpc/control", "internal/app/follow"},
 	{"internal/console", "internal/doctor"},
 	{"internal/app"},
+	{"internal/app/dev"},
 	{"cmd", "embedded", "examples", "chaos/cmd", "bench", "internal/compat"},
 }
 
@@ -37,7 +40,7 @@ var owners = map[string]*regexp.Regexp{
 	"github.com/hashicorp/memberlist":  regexp.MustCompile(`^internal/gossip$`),
 	"github.com/jackc/pgx/":            regexp.MustCompile(`postgres$|^migrations$|^internal/(app|harness)$`),
 	"connectrpc.com/connect":           regexp.MustCompile(`^(internal/(rpc|console|doctor)|middleware|gen)`),
-	"github.com/alicebob/miniredis/v2": regexp.MustCompile(`^internal/(app|harness|testenv)`),
+	"github.com/alicebob/miniredis/v2": regexp.MustCompile(`^internal/(app/dev|harness|testenv)`),
 }
 
 func TestPackagesImportOnlyFromTheLeft(t *testing.T) {
@@ -74,6 +77,13 @@ func TestPackagesImportOnlyFromTheLeft(t *testing.T) {
 			}
 		}
 	}
+}
+
+func TestEmbeddedLinksNoServer(t *testing.T) {
+	out, err := exec.CommandContext(t.Context(), "go", "list", "-deps", module+"embedded").Output()
+	require.NoError(t, err)
+	servers := regexp.MustCompile(`envoyproxy|memberlist|pgx|` + module + `(gateway|usage|coordinator|policystore|internal/rpc/(serve|auth|node|control))`)
+	assert.Empty(t, servers.FindAllString(string(out), -1))
 }
 
 // place returns the layer and the folder of a package: the closest that is listed.

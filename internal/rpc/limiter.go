@@ -1,3 +1,6 @@
+// Package rpc is LimiterService: it validates requests, asks a regional.Limiter and builds
+// the responses. Package embedded exports every method of Limiter, so helpers for the
+// packages below this folder are functions.
 package rpc
 
 import (
@@ -10,6 +13,7 @@ import (
 	"connectrpc.com/connect"
 
 	weirv1 "github.com/weirhq/weir/gen/weir/v1"
+	"github.com/weirhq/weir/internal/rpc/wire"
 	"github.com/weirhq/weir/quota"
 	"github.com/weirhq/weir/regional"
 )
@@ -18,8 +22,7 @@ const (
 	maxCost       = 1 << 40
 	maxAttributes = 64
 	maxValue      = 4096 // bytes
-	maxBatch      = 1000
-	hotKeys       = 100 // that Top names
+	hotKeys       = 100  // that Top names
 )
 
 // Limiter is LimiterService.
@@ -35,7 +38,7 @@ func (s Limiter) Check(ctx context.Context, m *weirv1.CheckRequest) (*weirv1.Che
 	if err != nil {
 		return nil, err
 	}
-	return s.response(m, a), nil
+	return Response(s, m, a), nil
 }
 
 func request(m *weirv1.CheckRequest) (regional.Request, error) {
@@ -43,8 +46,8 @@ func request(m *weirv1.CheckRequest) (regional.Request, error) {
 		Attributes: m.GetAttributes(), Cost: costOrOne(m.Cost), Costs: m.GetCosts(), RequireRemaining: m.GetRequireRemaining(),
 		ID: m.GetRequestId(), Holder: m.GetHolder(), Look: m.GetLook(),
 	}
-	return r, cmp.Or(validAttributes(r.Attributes), validCost("cost", r.Cost), validCosts("costs", r.Costs),
-		validText("request_id", r.ID), validText("holder", r.Holder))
+	return r, cmp.Or(ValidAttributes(r.Attributes), validCost("cost", r.Cost), validCosts("costs", r.Costs),
+		ValidText("request_id", r.ID), ValidText("holder", r.Holder))
 }
 
 func costOrOne(cost *int64) int64 {
@@ -56,8 +59,8 @@ func costOrOne(cost *int64) int64 {
 
 // CheckBatch decides each check by itself.
 func (s Limiter) CheckBatch(ctx context.Context, m *weirv1.CheckBatchRequest) (*weirv1.CheckBatchResponse, error) {
-	if n := len(m.GetChecks()); n > maxBatch {
-		return nil, fmt.Errorf("%w: checks: %d are too many for one batch; send at most %d", quota.ErrInvalid, n, maxBatch)
+	if n := len(m.GetChecks()); n > wire.MaxBatch {
+		return nil, fmt.Errorf("%w: checks: %d are too many for one batch; send at most %d", quota.ErrInvalid, n, wire.MaxBatch)
 	}
 	out := &weirv1.CheckBatchResponse{Results: make([]*weirv1.CheckResult, len(m.GetChecks()))}
 	s.checkAll(ctx, m.GetChecks(), func(i int, r *weirv1.CheckResult) { out.Results[i] = r })
@@ -75,7 +78,7 @@ func (s Limiter) checkAll(ctx context.Context, checks []*weirv1.CheckRequest, an
 		}
 	}
 	err := s.Limiter.CheckAll(ctx, requests, func(n int, a regional.Answer) {
-		answer(at[n], &weirv1.CheckResult{Response: s.response(checks[at[n]], a)})
+		answer(at[n], &weirv1.CheckResult{Response: Response(s, checks[at[n]], a)})
 	})
 	if err != nil {
 		for _, i := range at {
@@ -85,7 +88,7 @@ func (s Limiter) checkAll(ctx context.Context, checks []*weirv1.CheckRequest, an
 }
 
 func failed(err error) *weirv1.CheckResult {
-	return &weirv1.CheckResult{Error: err.Error(), Code: uint32(connect.CodeOf(ToConnect(err)))}
+	return &weirv1.CheckResult{Error: err.Error(), Code: uint32(connect.CodeOf(wire.ToConnect(err)))}
 }
 
 // Top names the hot keys.

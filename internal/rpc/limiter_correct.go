@@ -46,7 +46,7 @@ func (s Limiter) Refund(ctx context.Context, m *weirv1.RefundRequest) (*weirv1.R
 }
 
 func (s Limiter) adjust(ctx context.Context, a regional.Adjustment, checkedAtMs int64) ([]*weirv1.Correction, error) {
-	if err := cmp.Or(validAttributes(a.Attributes), validText("request_id", a.ID)); err != nil {
+	if err := cmp.Or(ValidAttributes(a.Attributes), ValidText("request_id", a.ID)); err != nil {
 		return nil, err
 	}
 	if checkedAtMs < 0 || checkedAtMs > time.Now().Add(maxClockSkew).UnixMilli() {
@@ -66,7 +66,7 @@ func (s Limiter) adjust(ctx context.Context, a regional.Adjustment, checkedAtMs 
 
 // Reset fills a customer's limits.
 func (s Limiter) Reset(ctx context.Context, m *weirv1.ResetRequest) (*weirv1.ResetResponse, error) {
-	err := validAttributes(m.GetAttributes())
+	err := ValidAttributes(m.GetAttributes())
 	if err != nil {
 		return nil, err
 	}
@@ -81,7 +81,7 @@ func (s Limiter) Reset(ctx context.Context, m *weirv1.ResetRequest) (*weirv1.Res
 
 // Renew keeps concurrency slots.
 func (s Limiter) Renew(ctx context.Context, m *weirv1.RenewRequest) (*weirv1.RenewResponse, error) {
-	if err := cmp.Or(validAttributes(m.GetAttributes()), validText("holder", m.GetHolder())); err != nil {
+	if err := cmp.Or(ValidAttributes(m.GetAttributes()), ValidText("holder", m.GetHolder())); err != nil {
 		return nil, err
 	}
 	held, err := s.Limiter.Renew(ctx, m.GetAttributes(), m.GetHolder())
@@ -90,7 +90,7 @@ func (s Limiter) Renew(ctx context.Context, m *weirv1.RenewRequest) (*weirv1.Ren
 
 // Release returns concurrency slots.
 func (s Limiter) Release(ctx context.Context, m *weirv1.ReleaseRequest) (*weirv1.ReleaseResponse, error) {
-	if err := cmp.Or(validAttributes(m.GetAttributes()), validText("holder", m.GetHolder())); err != nil {
+	if err := cmp.Or(ValidAttributes(m.GetAttributes()), ValidText("holder", m.GetHolder())); err != nil {
 		return nil, err
 	}
 	return &weirv1.ReleaseResponse{}, s.Limiter.Release(ctx, m.GetAttributes(), m.GetHolder())

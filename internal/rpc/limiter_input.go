@@ -35,21 +35,23 @@ func validCosts(field string, costs map[string]int64) error {
 	return nil
 }
 
-func validText(field, text string) error {
+// ValidText returns a quota.ErrInvalid for a field that is too long.
+func ValidText(field, text string) error {
 	if len(text) > maxValue {
 		return fmt.Errorf("%w: %s: %d bytes are too many; send at most %d, or a hash", quota.ErrInvalid, field, len(text), maxValue)
 	}
 	return nil
 }
 
-func validAttributes(attributes map[string]string) error {
+// ValidAttributes returns a quota.ErrInvalid for attributes that a node would refuse.
+func ValidAttributes(attributes map[string]string) error {
 	if len(attributes) > maxAttributes {
 		return fmt.Errorf("%w: attributes: %d are too many; send at most %d, those that policies name", quota.ErrInvalid, len(attributes), maxAttributes)
 	}
 	for name, value := range attributes {
 		if len(name) > maxValue || len(value) > maxValue {
 			field := fmt.Sprintf("attributes[%.100q]", name)
-			return cmp.Or(validText(field, name), validText(field, value))
+			return cmp.Or(ValidText(field, name), ValidText(field, value))
 		}
 	}
 	return nil

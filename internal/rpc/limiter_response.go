@@ -9,11 +9,13 @@ import (
 
 	weirv1 "github.com/weirhq/weir/gen/weir/v1"
 	"github.com/weirhq/weir/headers"
+	"github.com/weirhq/weir/internal/rpc/wire"
 	"github.com/weirhq/weir/quota"
 	"github.com/weirhq/weir/regional"
 )
 
-func (s Limiter) response(m *weirv1.CheckRequest, a regional.Answer) *weirv1.CheckResponse {
+// Response builds the API's answer to a check.
+func Response(s Limiter, m *weirv1.CheckRequest, a regional.Answer) *weirv1.CheckResponse {
 	out := &weirv1.CheckResponse{
 		Allowed: new(a.Allowed), Revision: a.Revision, Holder: a.Holder,
 		Decisions: make([]*weirv1.Decision, len(a.Verdicts)), Warnings: s.unknownUnits(m.GetCosts()),
@@ -42,7 +44,7 @@ func (s Limiter) response(m *weirv1.CheckRequest, a regional.Answer) *weirv1.Che
 		}
 	}
 	slices.SortStableFunc(out.Decisions, tightestFirst)
-	out.RetryAfterMs = ceilMillis(advice(wait))
+	out.RetryAfterMs = wire.CeilMillis(advice(wait))
 	out.Headers = headers.For(policies, m.GetLegacyHeaders())
 	return out
 }
@@ -82,8 +84,8 @@ func headerPolicy(v *regional.Verdict, now time.Time) headers.Policy {
 func decision(v *regional.Verdict, p *headers.Policy) *weirv1.Decision {
 	d := &weirv1.Decision{
 		Policy: v.Policy.ID, Allowed: &v.Allowed, Limit: int64(v.Capacity), Remaining: p.Remaining, Unit: v.Policy.Unit,
-		RetryAfterMs: ceilMillis(advice(v.Wait)), Source: v.Source, Shadow: v.Policy.Shadow,
-		Rate: p.Quota, WindowMs: ceilMillis(p.Window), ResetMs: ceilMillis(p.Reset),
+		RetryAfterMs: wire.CeilMillis(advice(v.Wait)), Source: v.Source, Shadow: v.Policy.Shadow,
+		Rate: p.Quota, WindowMs: wire.CeilMillis(p.Window), ResetMs: wire.CeilMillis(p.Reset),
 	}
 	if v.Source == regional.ByMissingKey {
 		d.MissingKey = v.MissingKey

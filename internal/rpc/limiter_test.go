@@ -18,7 +18,7 @@ import (
 	"github.com/weirhq/weir/embedded"
 	weirv1 "github.com/weirhq/weir/gen/weir/v1"
 	"github.com/weirhq/weir/gen/weir/v1/weirv1connect"
-	"github.com/weirhq/weir/internal/rpc"
+	"github.com/weirhq/weir/internal/rpc/serve"
 	"github.com/weirhq/weir/quota"
 	"github.com/weirhq/weir/regional"
 )
@@ -64,8 +64,8 @@ func TestUnary(t *testing.T) {
 	require.NoError(t, err)
 	s := embedded.New(regional.NewMemory(), policies, prometheus.NewRegistry())
 	short := 0
-	_, calls := weirv1connect.NewLimiterServiceHandler(s, rpc.Options())
-	server := httptest.NewServer(rpc.Unary(func(ctx context.Context, m *weirv1.CheckRequest) (*weirv1.CheckResponse, error) {
+	_, calls := weirv1connect.NewLimiterServiceHandler(s, serve.Options())
+	server := httptest.NewServer(serve.Unary(func(ctx context.Context, m *weirv1.CheckRequest) (*weirv1.CheckResponse, error) {
 		short++
 		return s.Check(ctx, m)
 	}, calls))

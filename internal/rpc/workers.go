@@ -2,6 +2,8 @@ package rpc
 
 import "sync"
 
+const streamWorkers = 64
+
 // workers runs the jobs of one stream concurrently. It keeps up to streamWorkers goroutines,
 // because growing a new stack costs about as much as a check. Only one goroutine may use it.
 type workers struct {

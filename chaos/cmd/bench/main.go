@@ -25,7 +25,7 @@ func main() {
 func run(ctx context.Context, args []string) error {
 	switch {
 	case len(args) == 2 && args[0] == "wire":
-		return serve(ctx, args[1], tunnels(&httputil.ReverseProxy{Rewrite: func(*httputil.ProxyRequest) {}, Transport: delayedTransport{}}))
+		return serveProxy(ctx, args[1], tunnels(&httputil.ReverseProxy{Rewrite: func(*httputil.ProxyRequest) {}, Transport: delayedTransport{}}))
 	case len(args) == 4 && args[0] == "play":
 		return play(ctx, os.Stdin, os.Stdout, args[1:])
 	}

@@ -9,7 +9,7 @@ import (
 	"time"
 
 	"github.com/weirhq/weir/chaos"
-	"github.com/weirhq/weir/internal/rpc"
+	"github.com/weirhq/weir/internal/rpc/serve"
 )
 
 // delayedTransport delays calls between regions.
@@ -28,10 +28,10 @@ func (delayedTransport) RoundTrip(r *http.Request) (*http.Response, error) {
 	return transport.RoundTrip(r.WithContext(context.WithoutCancel(r.Context())))
 }
 
-func serve(ctx context.Context, address string, proxy http.Handler) error {
+func serveProxy(ctx context.Context, address string, proxy http.Handler) error {
 	l, err := (&net.ListenConfig{}).Listen(ctx, "tcp", address)
 	if err != nil {
 		return err
 	}
-	return rpc.Serve(ctx, l, proxy)
+	return serve.HTTP(ctx, l, proxy)
 }

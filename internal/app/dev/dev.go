@@ -1,0 +1,110 @@
+// Package dev is weir dev: a coordinator, three regions and simulated traffic in one process.
+package dev
+
+import (
+	"cmp"
+	"context"
+	_ "embed" // for the policies
+	"fmt"
+	"io"
+	"log/slog"
+	"net"
+	"net/http"
+	"strconv"
+	"time"
+
+	"github.com/alicebob/miniredis/v2"
+	"github.com/spf13/pflag"
+	"golang.org/x/sync/errgroup"
+
+	"github.com/weirhq/weir/gen/weir/v1/weirv1connect"
+	"github.com/weirhq/weir/internal/app"
+	"github.com/weirhq/weir/internal/console"
+	"github.com/weirhq/weir/policystore"
+	"github.com/weirhq/weir/policystore/memory"
+	"github.com/weirhq/weir/quota"
+)
+
+//go:embed dev.yaml
+var devPolicies []byte
+
+// devRegions are what weir dev runs, on the ports after the coordinator's.
+var devRegions = []string{"us-east", "eu-west", "ap-south"}
+
+// devInterval is the minute of production, so that one sees shares move.
+const devInterval = 5 * time.Second
+
+// devStoreDeadline allows for the in-process Redis, which is slower than a real one.
+const devStoreDeadline = 250 * time.Millisecond
+
+// Config is everything in one process: a coordinator and three regions, each
+// on a Redis of its own in memory. It is what production runs, on loopback.
+type Config struct {
+	app.UsageConfig
+	Port          int
+	Traffic       bool
+	StoreDeadline time.Duration
+	Out           io.Writer
+}
+
+// Register adds the flags.
+func (c *Config) Register(f *pflag.FlagSet) {
+	f.IntVar(&c.Port, "port", 8080, "port of the coordinator; the regions use the next three")
+	f.BoolVar(&c.Traffic, "traffic", false, "simulate customers who move between regions and use up a quota")
+	f.Var(quota.DurationFlag(&c.StoreDeadline, devStoreDeadline), "store-deadline", "how long a check waits for Redis")
+	c.RegisterUsage(f)
+}
+
+// Run serves until ctx ends.
+func (c *Config) Run(ctx context.Context) error {
+	slog.SetLogLoggerLevel(slog.LevelWarn)
+	if _, err := c.LedgerConfig(); err != nil { // before announcing that Weir is up
+		return err
+	}
+	policies, err := quota.Parse(devPolicies)
+	if err != nil {
+		return err
+	}
+	store := policystore.New(memory.New())
+	if _, err := store.Apply(ctx, policystore.Change{Policies: policies, Author: "weir dev", Message: "examples"}); err != nil {
+		return err
+	}
+	group, ctx := errgroup.WithContext(ctx)
+	address := func(i int) string { return net.JoinHostPort("127.0.0.1", strconv.Itoa(c.Port+i)) }
+	gossip := func(i int) string { return address(i + 4) }
+	client := &http.Client{Transport: &http.Transport{MaxIdleConnsPerHost: burstClients}}
+	defer client.CloseIdleConnections()
+	sim := &playground{startNode: nodeStarter(ctx, group), state: console.PlaygroundState{Routes: devRoutes, Route: routeOff, Policy: devPolicy}}
+	if c.Traffic {
+		sim.state.Route = routeRotate
+	}
+	for i, region := range devRegions {
+		redis := miniredis.NewMiniRedis()
+		redis.ClockTTL(true)
+		if err := redis.Start(); err != nil {
+			return err
+		}
+		defer redis.Close()
+		node := app.RegionalConfig{Region: region, Coordinators: []string{"http://" + address(0)}, GRPC: address(i + 1001), ReportInterval: devInterval}
+		node.Name, node.Listen, node.Gossip, node.Join = "n1", address(i+1), gossip(i+1), []string{gossip(0)}
+		node.Redis, node.StoreDeadline, node.InProcess = []string{redis.Addr()}, cmp.Or(c.StoreDeadline, devStoreDeadline), true
+		sim.regions = append(sim.regions, &devRegion{config: node, redis: redis, client: weirv1connect.NewLimiterServiceClient(client, "http://"+node.Listen)})
+		sim.state.Regions = append(sim.state.Regions, console.PlaygroundRegion{Name: region, Redis: true})
+	}
+	coordinator := app.CoordinatorConfig{UsageConfig: c.UsageConfig, ReportInterval: devInterval, InMemory: store, Playground: sim}
+	coordinator.Name, coordinator.Listen, coordinator.Gossip = "coordinator", address(0), gossip(0)
+	group.Go(func() error { return coordinator.Run(ctx) })
+	for _, region := range devRegions {
+		group.Go(func() error { return sim.SetNode(region, true) })
+	}
+	group.Go(func() error { return sim.play(ctx) })
+	fmt.Fprintf(c.Out, "Weir is up: three regions share each limit.\n\n  console             http://%s/console/\n", address(0))
+	for i, region := range devRegions {
+		fmt.Fprintf(c.Out, "  %-19s http://%s\n", region, address(i+1))
+	}
+	fmt.Fprintf(c.Out, "\nTry, in any region:\n\n  curl -s %s/weir.v1.LimiterService/Check -H 'Content-Type: application/json' -d '{\"attributes\":{\"plan\":\"free\",\"apiKey\":\"ak_1\"}}'\n\n", address(1))
+	if c.Traffic {
+		fmt.Fprintf(c.Out, "Watch customers use up a monthly quota:\n\n  weir usage top --server http://%s\n\n", address(0))
+	}
+	return group.Wait()
+}

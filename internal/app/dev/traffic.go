@@ -1,0 +1,123 @@
+package dev
+
+import (
+	"context"
+	"fmt"
+	"math"
+	"math/bits"
+	"math/rand/v2"
+	"slices"
+	"strconv"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"golang.org/x/sync/errgroup"
+
+	weirv1 "github.com/weirhq/weir/gen/weir/v1"
+	"github.com/weirhq/weir/headers"
+	"github.com/weirhq/weir/internal/background"
+	"github.com/weirhq/weir/internal/console"
+	"github.com/weirhq/weir/quota"
+	"github.com/weirhq/weir/regional"
+)
+
+const (
+	// devPolicy limits the requests of plan pro.
+	devPolicy = "api-pro"
+	// devDay is the time in which rotating traffic goes around the world.
+	devDay = 2 * time.Minute
+
+	burstClients, burstChecks = 6, 50
+	// burstTime ends a burst early on a slow machine.
+	burstTime = 5 * time.Second
+)
+
+var trialTenants = []string{"hooli", "initech", "umbrella", "soylent", "tyrell", "wonka"}
+
+// play sends the simulated traffic until ctx ends. Slow answers do not lower its rate.
+func (p *playground) play(ctx context.Context) error {
+	const tick, requestsPerTick = 100 * time.Millisecond, 10
+	var inFlight errgroup.Group
+	inFlight.SetLimit(burstClients)
+	start := time.Now()
+	background.Every(ctx, tick, func() {
+		inFlight.TryGo(func() error {
+			for range requestsPerTick {
+				p.sendOne(ctx, float64(time.Since(start))/float64(devDay))
+			}
+			return nil
+		})
+	})
+	return inFlight.Wait()
+}
+
+func (p *playground) sendOne(ctx context.Context, days float64) {
+	route, attributes := p.State().Route, simulatedRequest(days)
+	if route == routeOff || attributes == nil {
+		return
+	}
+	region := slices.Index(devRegions, route)
+	if route == routeRotate {
+		region = int(math.Abs(math.Round((1+days)*float64(len(devRegions)) + rand.NormFloat64()/2)))
+	}
+	_, _ = p.check(ctx, region, attributes) // the console shows denials and outages
+}
+
+// simulatedRequest draws the next request, or nil for a pause. Each percent is one request per second.
+func simulatedRequest(days float64) map[string]string {
+	switch percent := rand.Float64() * 100; {
+	case percent < 10:
+		// Each tenant sends half as much as the one before, so the first runs out in under two minutes.
+		return map[string]string{"plan": "trial", "tenant": trialTenants[bits.TrailingZeros32(rand.Uint32())%len(trialTenants)]}
+	case percent < 14:
+		return map[string]string{"plan": "free", "apiKey": headers.HashAPIKey("sk_demo")}
+	case percent < 21:
+		return map[string]string{"plan": "pro", "tenant": "globex", "route": "GET /search"}
+	case percent < 64:
+		return map[string]string{"plan": "pro", "tenant": "tenant-" + strconv.Itoa(rand.IntN(20))}
+	case percent < 86+14*math.Sin(4*math.Pi*days):
+		return map[string]string{"plan": "pro", "tenant": "stark"} // waves, always above the limit
+	}
+	return nil
+}
+
+// check asks a region or, like a load balancer, the next one that is running.
+func (p *playground) check(ctx context.Context, region int, attributes map[string]string) (*weirv1.CheckResponse, error) {
+	ctx, cancel := context.WithTimeout(ctx, time.Second)
+	defer cancel()
+	regions := p.State().Regions
+	for step := range regions {
+		if i := (region + step) % len(regions); regions[i].Node {
+			return p.regions[i].client.Check(ctx, &weirv1.CheckRequest{Attributes: attributes})
+		}
+	}
+	return nil, fmt.Errorf("%w: all regions are stopped", quota.ErrUnavailable)
+}
+
+// SendBurst lets a new tenant flood all regions at once.
+func (p *playground) SendBurst(ctx context.Context) error {
+	start := time.Now()
+	attributes := map[string]string{"plan": "pro", "tenant": "burst-" + start.UTC().Format("15:04:05.000")}
+	var sent, admitted, fallbacks, failed atomic.Int64
+	var clients sync.WaitGroup
+	for client := range burstClients {
+		clients.Go(func() {
+			for i := 0; i < burstChecks && time.Since(start) < burstTime; i++ {
+				sent.Add(1)
+				if a, err := p.check(ctx, client, attributes); err != nil {
+					failed.Add(1)
+				} else if a.GetAllowed() {
+					admitted.Add(1)
+					if slices.ContainsFunc(a.GetDecisions(), func(d *weirv1.Decision) bool { return d.GetSource() == regional.ByFailure }) {
+						fallbacks.Add(1)
+					}
+				}
+			}
+		})
+	}
+	clients.Wait()
+	burst := &console.Burst{Sent: sent.Load(), Admitted: admitted.Load(), Fallbacks: fallbacks.Load(), Failed: failed.Load(), Took: time.Since(start)}
+	p.update(func(s *console.PlaygroundState) { s.Burst = burst })
+	return ctx.Err()
+}

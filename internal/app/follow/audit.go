@@ -1,0 +1,89 @@
+package follow
+
+import (
+	"context"
+	"encoding/json"
+	"log/slog"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/prometheus/client_golang/prometheus"
+
+	weirv1 "github.com/weirhq/weir/gen/weir/v1"
+	"github.com/weirhq/weir/gen/weir/v1/weirv1connect"
+	"github.com/weirhq/weir/internal/rpc/wire"
+	"github.com/weirhq/weir/policystore"
+)
+
+// maxPendingAudit bounds the entries that wait for a coordinator.
+const maxPendingAudit = 10_000
+
+// auditQueue holds a node's audit entries until a coordinator has stored them, so that a reset does not need one.
+type auditQueue struct {
+	dropped prometheus.Counter
+
+	mu      sync.Mutex
+	entries []policystore.AuditEntry
+}
+
+func (q *auditQueue) add(e policystore.AuditEntry) {
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	if len(q.entries) >= maxPendingAudit {
+		q.dropped.Inc()
+		return
+	}
+	q.entries = append(q.entries, e)
+}
+
+func (q *auditQueue) pending() []policystore.AuditEntry {
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	return slices.Clone(q.entries)
+}
+
+func (q *auditQueue) removeOldest(n int) {
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	q.entries = q.entries[n:]
+}
+
+// Record logs a reset, without the customer's key, and queues it for the audit log.
+func (f *Follower) Record(e policystore.AuditEntry) {
+	slog.Info("limit reset", "actor", e.Actor, "policy", e.Subject)
+	if f.Policies == "" {
+		f.audit.add(e)
+		f.changed.Store(true)
+	}
+}
+
+// flushAudit sends the queued entries, and keeps those that no coordinator takes. Calls must not overlap.
+func (f *Follower) flushAudit(ctx context.Context) {
+	for batch := range slices.Chunk(f.audit.pending(), wire.MaxAuditBatch) {
+		if err := f.sendAudit(ctx, batch); wire.IsInvalid(err) {
+			slog.Error("the coordinator refused audit entries", "count", len(batch), "error", err)
+			f.audit.dropped.Add(float64(len(batch)))
+		} else if err != nil {
+			return
+		}
+		f.audit.removeOldest(len(batch))
+		f.changed.Store(true)
+	}
+}
+
+// sendAudit tries the coordinators in turn.
+func (f *Follower) sendAudit(ctx context.Context, batch []policystore.AuditEntry) error {
+	text, err := json.Marshal(batch)
+	if err != nil {
+		return err
+	}
+	for _, url := range f.Coordinators {
+		call, cancel := context.WithTimeout(ctx, 5*time.Second)
+		_, err = weirv1connect.NewAccessServiceClient(f.Client, url).RecordAudit(call, &weirv1.RecordAuditRequest{Entries: text})
+		if cancel(); err == nil {
+			break
+		}
+	}
+	return err
+}

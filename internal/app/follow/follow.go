@@ -1,0 +1,233 @@
+// Package follow is a node's link to its coordinators or its policy file. It keeps policies, shares
+// and tokens up to date, saves them in a snapshot, and reports demand, usage and resets.
+package follow
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"log/slog"
+	"net/http"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/prometheus/client_golang/prometheus"
+	"github.com/prometheus/client_golang/prometheus/promauto"
+	"golang.org/x/sync/errgroup"
+
+	weirv1 "github.com/weirhq/weir/gen/weir/v1"
+	"github.com/weirhq/weir/gen/weir/v1/weirv1connect"
+	"github.com/weirhq/weir/internal/background"
+	"github.com/weirhq/weir/internal/rpc/auth"
+	"github.com/weirhq/weir/internal/rpc/wire"
+	"github.com/weirhq/weir/policystore"
+	"github.com/weirhq/weir/quota"
+	"github.com/weirhq/weir/regional"
+)
+
+// Config describes the node that a Follower serves.
+type Config struct {
+	Name, Region string
+	// Policies is the file or directory to follow instead of the coordinators.
+	Policies     string
+	Coordinators []string
+	// Client sends the cluster's secret.
+	Client *http.Client
+	// Snapshot is the file to save to, if any.
+	Snapshot       string
+	ReportInterval time.Duration
+
+	Limiter *regional.Limiter
+	Tokens  *auth.TokenCache
+	View    func() *regional.View
+}
+
+// New returns a Follower that does nothing until Start.
+func New(c Config) *Follower { return &Follower{Config: c, reported: time.Now()} }
+
+// Follower keeps a node's policies, shares and tokens up to date.
+type Follower struct {
+	Config
+	audit auditQueue
+
+	files    []quota.File // of --policies
+	revision int64
+	reported time.Time
+	heard    prometheus.Gauge
+
+	regions    []string    // in the snapshot
+	changed    atomic.Bool // since the snapshot was written
+	saveFailed bool
+}
+
+// Start follows the policy file or the coordinators until ctx ends.
+func (f *Follower) Start(ctx context.Context, group *errgroup.Group, reg prometheus.Registerer, before Snapshot) {
+	if f.Policies != "" {
+		group.Go(func() error { return f.watchFile(ctx) })
+		return
+	}
+	f.heard = promauto.With(reg).NewGauge(prometheus.GaugeOpts{
+		Name: "weir_coordinator_heard_timestamp_seconds", Help: "Time at which a coordinator last confirmed this node's policies and shares.",
+	})
+	f.audit.dropped = promauto.With(reg).NewCounter(prometheus.CounterOpts{
+		Name: "weir_audit_dropped_total", Help: "Resets that will not reach the audit log.",
+	})
+	f.restore(before)
+	group.Go(func() error {
+		return f.follow(ctx, "cannot reach a coordinator; keeping the current policies", f.readPolicyStream)
+	})
+	if f.Tokens.Follows {
+		group.Go(func() error {
+			return f.follow(ctx, "cannot reach a coordinator; keeping the current API tokens", f.readTokenStream)
+		})
+	}
+	group.Go(func() error { background.Every(ctx, time.Second/4, func() { f.flushAudit(ctx) }); return nil })
+	group.Go(func() error { background.Every(ctx, saveEvery, f.save); return nil })
+}
+
+// Finish hands over or saves what is pending, after everything that Start began has ended.
+func (f *Follower) Finish(ctx context.Context) {
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), time.Second)
+	defer cancel()
+	f.flushAudit(ctx)
+	f.save()
+}
+
+// Ready returns why the node cannot decide checks yet.
+func (f *Follower) Ready() error {
+	if f.Limiter.Index() == nil {
+		return errors.New("no policies yet: apply some, and check that a coordinator can be reached")
+	}
+	return f.Tokens.Ready()
+}
+
+// follow reads a stream from one coordinator, and from the next when it ends or falls
+// silent. read calls heard for each message. The warning is logged once per outage.
+func (f *Follower) follow(ctx context.Context, warning string, read func(ctx context.Context, url string, heard func()) error) error {
+	warned := false
+	for i := 0; ctx.Err() == nil; i++ {
+		url := f.Coordinators[i%len(f.Coordinators)]
+		call, cancel := context.WithCancelCause(ctx)
+		silence := time.AfterFunc(3*wire.Heartbeat, func() { cancel(errors.New("the coordinator sent no heartbeat")) })
+		err := read(call, url, func() {
+			silence.Reset(3 * wire.Heartbeat)
+			warned = false
+		})
+		if ctx.Err() == nil && !warned {
+			warned = true
+			slog.Warn(warning, "coordinator", url, "error", errors.Join(err, context.Cause(call)))
+		}
+		silence.Stop()
+		cancel(nil)
+		select {
+		case <-ctx.Done():
+		case <-time.After(time.Second):
+		}
+	}
+	return nil
+}
+
+func (f *Follower) readTokenStream(ctx context.Context, url string, heard func()) error {
+	stream, err := weirv1connect.NewAccessServiceClient(f.Client, url).WatchTokens(ctx, &weirv1.WatchTokensRequest{})
+	if err != nil {
+		return err
+	}
+	defer func() { _ = stream.Close() }()
+	for stream.Receive() {
+		if text := stream.Msg().GetTokens(); len(text) > 0 {
+			var tokens []policystore.Token
+			if err := json.Unmarshal(text, &tokens); err != nil {
+				return fmt.Errorf("tokens: %w", err)
+			}
+			f.Tokens.SetIssued(tokens)
+			f.changed.Store(true)
+		}
+		heard()
+	}
+	return stream.Err()
+}
+
+func (f *Follower) readPolicyStream(ctx context.Context, url string, heard func()) error {
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	c := weirv1connect.NewCoordinatorServiceClient(f.Client, url)
+	stream, err := c.Follow(wire.AnnounceFeatures(ctx), &weirv1.FollowRequest{Region: f.Region})
+	if err != nil {
+		return err
+	}
+	defer func() { _ = stream.Close() }()
+	var reports sync.WaitGroup
+	defer reports.Wait()
+	defer cancel()
+	for first := true; stream.Receive(); first = false {
+		if err := f.take(stream.Msg(), first); err != nil {
+			return err
+		}
+		heard()
+		f.heard.SetToCurrentTime()
+		if first {
+			// A report confirms that the node has the latest shares, so only a following node sends one.
+			reports.Go(func() { f.report(ctx, c) })
+		}
+	}
+	return stream.Err()
+}
+
+// take puts what changed into force. The first message of a stream holds everything.
+func (f *Follower) take(m *weirv1.FollowResponse, first bool) error {
+	if len(m.GetShares()) > 0 {
+		f.Limiter.SetShares(m.GetShares())
+		f.changed.Store(true)
+	}
+	if len(m.GetPolicies()) == 0 && len(m.GetOverrides()) == 0 {
+		return nil
+	}
+	var overrides []quota.Override
+	if len(m.GetOverrides()) > 0 {
+		if err := json.Unmarshal(m.GetOverrides(), &overrides); err != nil {
+			return fmt.Errorf("overrides: %w", err)
+		}
+	}
+	index := f.Limiter.Index()
+	if len(m.GetPolicies()) > 0 {
+		var set quota.Set
+		if err := json.Unmarshal(m.GetPolicies(), &set); err != nil {
+			return fmt.Errorf("policies: %w", err)
+		}
+		if set.Revision == 0 {
+			return nil // nobody has applied any yet
+		}
+		if !first && index != nil && set.Revision > index.Set().Revision { // else the database began anew
+			overrides = append(index.Overrides(), overrides...)
+		}
+		index = quota.NewIndex(set, overrides)
+		f.Limiter.SetPolicies(index)
+	} else if index != nil {
+		index.Override(overrides)
+	}
+	f.changed.Store(true)
+	return nil
+}
+
+// report tells the demand, now and at each interval.
+func (f *Follower) report(ctx context.Context, c weirv1connect.CoordinatorServiceClient) {
+	for {
+		demand := f.Limiter.Demand()
+		for policy := range demand {
+			demand[policy] /= time.Since(f.reported).Seconds()
+		}
+		f.reported = time.Now()
+		call, cancel := context.WithTimeout(ctx, 5*time.Second)
+		if _, err := c.Report(call, &weirv1.ReportRequest{Node: f.Name, Region: f.Region, Demand: demand}); err != nil && ctx.Err() == nil {
+			slog.Warn("cannot report demand; shares are not rebalanced", "error", err)
+		}
+		cancel()
+		select {
+		case <-ctx.Done():
+			return
+		case <-time.After(f.ReportInterval):
+		}
+	}
+}

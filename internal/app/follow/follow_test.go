@@ -1,0 +1,43 @@
+package follow
+
+import (
+	"testing"
+
+	"github.com/prometheus/client_golang/prometheus"
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
+	weirv1 "github.com/weirhq/weir/gen/weir/v1"
+	"github.com/weirhq/weir/internal/rpc/auth"
+	"github.com/weirhq/weir/regional"
+)
+
+func TestWhatANodeKeeps(t *testing.T) {
+	file := t.TempDir() + "/snapshot"
+	start := func() *Follower {
+		view := regional.NewView([]regional.Member{{Name: "n", Region: "a"}})
+		f := New(Config{
+			Snapshot: file, Tokens: &auth.TokenCache{}, View: func() *regional.View { return view },
+			Limiter: regional.New(regional.Config{Region: "a", Node: "n", Store: regional.NewMemory(), Metrics: regional.NewMetrics(prometheus.NewRegistry())}),
+		})
+		f.restore(ReadSnapshot(file))
+		return f
+	}
+	policies := func(revision string) []byte {
+		return []byte(`{"revision":` + revision + `,"policies":[{"id":"p","key":["k"],"capacity":20,"refillPerDay":1,"onStoreFailure":"local"}]}`)
+	}
+	f := start()
+	require.NoError(t, f.take(&weirv1.FollowResponse{Policies: policies("5"), Overrides: []byte(`[{"policy":"p","key":["x"],"numbers":{"unlimited":true}}]`), Shares: map[string]float64{"p": 0.4}}, true))
+	f.save()
+	require.NoError(t, f.take(&weirv1.FollowResponse{Shares: map[string]float64{"p": 0.1}}, false))
+	f.save()
+
+	f = start()
+	// Whole regions may start without a coordinator: even parts would be more than the limit.
+	assert.InDelta(t, 0.1, f.Limiter.Shares()["p"], 0)
+	assert.Len(t, f.Limiter.Index().Overrides(), 1)
+	// The database is lost, and begins anew while the node listens.
+	require.NoError(t, f.take(&weirv1.FollowResponse{Policies: []byte(`{"revision":0}`)}, true))
+	require.NoError(t, f.take(&weirv1.FollowResponse{Policies: policies("1")}, false))
+	assert.Empty(t, f.Limiter.Index().Overrides())
+}

@@ -1,0 +1,107 @@
+package follow
+
+import (
+	"encoding/json"
+	"errors"
+	"log/slog"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/weirhq/weir/internal/rpc/wire"
+	"github.com/weirhq/weir/policystore"
+	"github.com/weirhq/weir/quota"
+)
+
+// saveEvery is how often the snapshot is written while its content changes.
+const saveEvery = 2 * time.Second
+
+// Snapshot is the file that a node starts from when no coordinator answers.
+type Snapshot struct {
+	Set quota.Set `json:"set"`
+	// Extended holds the policies that the first release cannot run. It does not read
+	// this field, so a node that is rolled back still starts.
+	Extended  []quota.Policy     `json:"extendedPolicies,omitempty"`
+	Overrides []quota.Override   `json:"overrides"`
+	Regions   []string           `json:"regions"`
+	Shares    map[string]float64 `json:"shares"`
+	// Tokens holds hashes. It is nil when the node has not received any list.
+	Tokens []policystore.Token `json:"tokens,omitzero"`
+	// Audit holds the entries that no coordinator has stored yet.
+	Audit []policystore.AuditEntry `json:"audit,omitempty"`
+}
+
+// ReadSnapshot returns an empty snapshot at the first start.
+func ReadSnapshot(file string) (s Snapshot) {
+	text, err := os.ReadFile(file) //nolint:gosec // the operator names it
+	if err == nil {
+		err = json.Unmarshal(text, &s)
+	}
+	if err != nil && !errors.Is(err, os.ErrNotExist) {
+		slog.Warn("cannot read the snapshot; waiting for a coordinator", "file", file, "error", err)
+		return Snapshot{}
+	}
+	return s
+}
+
+// write replaces the file atomically, and creates its directory if needed.
+func (s *Snapshot) write(file string) error {
+	text, err := json.Marshal(s)
+	if err != nil {
+		return err
+	}
+	if err := os.MkdirAll(filepath.Dir(file), 0o700); err != nil {
+		return err
+	}
+	if err := os.WriteFile(file+".new", text, 0o600); err != nil {
+		return err
+	}
+	return os.Rename(file+".new", file)
+}
+
+// restore starts from what the node knew before it stopped.
+func (f *Follower) restore(s Snapshot) {
+	f.regions = s.Regions
+	if s.Set.Revision > 0 {
+		s.Set.Policies = append(s.Set.Policies, s.Extended...)
+		slices.SortFunc(s.Set.Policies, func(a, b quota.Policy) int { return strings.Compare(a.ID, b.ID) })
+		f.Limiter.SetPolicies(quota.NewIndex(s.Set, s.Overrides))
+		f.Limiter.SetShares(s.Shares)
+	}
+	if s.Tokens != nil && f.Tokens.Follows {
+		f.Tokens.SetIssued(s.Tokens)
+	}
+	for _, e := range s.Audit {
+		f.audit.add(e)
+	}
+}
+
+// save writes the snapshot if it is out of date. Calls must not overlap.
+func (f *Follower) save() {
+	index, view := f.Limiter.Index(), f.View()
+	if f.Snapshot == "" || index == nil {
+		return
+	}
+	moved := len(view.Members) > 1 && !slices.Equal(view.Regions, f.regions) // an isolated node keeps the regions it knew
+	if !f.changed.Swap(false) && !moved {
+		return
+	}
+	if moved {
+		f.regions = view.Regions
+	}
+	s := Snapshot{
+		Set: quota.Set{Revision: index.Set().Revision}, Overrides: index.Overrides(), Regions: f.regions,
+		Shares: f.Limiter.Shares(), Tokens: f.Tokens.ListIssued(), Audit: f.audit.pending(),
+	}
+	s.Set.Policies, s.Extended = wire.SplitPolicies(index.Set().Policies, "")
+	err := s.write(f.Snapshot)
+	if err != nil {
+		f.changed.Store(true)
+		if !f.saveFailed {
+			slog.Warn("cannot write the snapshot; retrying", "file", f.Snapshot, "error", err)
+		}
+	}
+	f.saveFailed = err != nil
+}

@@ -1,0 +1,109 @@
+package auth
+
+import (
+	"strings"
+
+	rlsv3 "github.com/envoyproxy/go-control-plane/envoy/service/ratelimit/v3"
+	healthv1 "google.golang.org/grpc/health/grpc_health_v1"
+	reflectionv1 "google.golang.org/grpc/reflection/grpc_reflection_v1"
+	reflectionv1alpha "google.golang.org/grpc/reflection/grpc_reflection_v1alpha"
+	"google.golang.org/protobuf/reflect/protoreflect"
+
+	"github.com/weirhq/weir/gateway"
+	weirv1 "github.com/weirhq/weir/gen/weir/v1"
+	"github.com/weirhq/weir/gen/weir/v1/weirv1connect"
+	"github.com/weirhq/weir/internal/rpc/wire"
+	"github.com/weirhq/weir/policystore"
+)
+
+// rule says who may use a procedure or route. Exactly one field is set.
+type rule struct {
+	public  bool
+	members bool     // holders of the cluster secret
+	roles   []string // any one of them
+}
+
+var (
+	everyone = rule{public: true}
+	anyToken = rule{roles: []string{policystore.Caller, policystore.Viewer}}
+	callers  = rule{roles: []string{policystore.Caller}}
+	viewers  = rule{roles: []string{policystore.Viewer}}
+	editors  = rule{roles: []string{policystore.Editor}}
+	admins   = rule{roles: []string{policystore.Admin}}
+)
+
+// rules by path. A path without a rule is not served.
+var rules = withClusterServices(map[string]rule{
+	weirv1connect.LimiterServiceCheckProcedure:            anyToken, // node.Service.Check holds viewers to look
+	weirv1connect.LimiterServiceCheckBatchProcedure:       callers,
+	weirv1connect.LimiterServiceCheckStreamProcedure:      callers,
+	weirv1connect.LimiterServiceSettleProcedure:           callers,
+	weirv1connect.LimiterServiceRefundProcedure:           callers,
+	weirv1connect.LimiterServiceRenewProcedure:            callers,
+	weirv1connect.LimiterServiceReleaseProcedure:          callers,
+	weirv1connect.LimiterServiceTopProcedure:              viewers,
+	weirv1connect.LimiterServiceResetProcedure:            editors,
+	rlsv3.RateLimitService_ShouldRateLimit_FullMethodName: callers,
+
+	weirv1connect.PolicyServiceGetProcedure:             viewers,
+	weirv1connect.PolicyServiceHistoryProcedure:         viewers,
+	weirv1connect.PolicyServiceListOverridesProcedure:   viewers,
+	weirv1connect.StatusServiceStatusProcedure:          viewers,
+	weirv1connect.AuditServiceListAuditEntriesProcedure: viewers,
+	weirv1connect.HotSpotServiceListHotSpotsProcedure:   viewers,
+	weirv1connect.PolicyServiceApplyProcedure:           editors,
+	weirv1connect.PolicyServiceRollbackProcedure:        editors,
+	weirv1connect.PolicyServiceSetOverrideProcedure:     editors,
+	weirv1connect.TokenServiceCreateTokenProcedure:      admins, // but see Guard.Bootstrap
+	weirv1connect.TokenServiceListTokensProcedure:       admins,
+	weirv1connect.TokenServiceRevokeTokenProcedure:      admins,
+
+	weirv1connect.DoctorServiceDiagnoseProcedure: viewers,
+	weirv1connect.DoctorServiceInspectProcedure:  {members: true},
+
+	weirv1connect.UsageServiceGetUsageProcedure:     viewers,
+	weirv1connect.UsageServiceListUsageProcedure:    viewers,
+	weirv1connect.UsageServiceExportUsageProcedure:  viewers,
+	weirv1connect.UsageServiceGrantProcedure:        editors,
+	weirv1connect.LedgerServiceReportUsageProcedure: {members: true},
+
+	reflectionv1.ServerReflection_ServerReflectionInfo_FullMethodName:      anyToken,
+	reflectionv1alpha.ServerReflection_ServerReflectionInfo_FullMethodName: anyToken,
+
+	healthv1.Health_Check_FullMethodName: everyone,
+	healthv1.Health_List_FullMethodName:  everyone,
+	healthv1.Health_Watch_FullMethodName: everyone,
+
+	"/":        everyone, // redirects to the console
+	"/livez":   everyone,
+	"/readyz":  everyone,
+	"/metrics": everyone,
+}, weirv1.File_weir_v1_node_proto, weirv1.File_weir_v1_access_proto, weirv1.File_weir_v1_monitor_proto)
+
+// withClusterServices reserves every procedure of the files for members of the cluster.
+func withClusterServices(rules map[string]rule, files ...protoreflect.FileDescriptor) map[string]rule {
+	for _, file := range files {
+		for path := range wire.Procedures(file) {
+			rules[path] = rule{members: true}
+		}
+	}
+	return rules
+}
+
+func ruleFor(path string) (rule, bool) {
+	if isForwardAuth(path) {
+		return callers, true
+	}
+	if isConsole(path) {
+		return everyone, true
+	}
+	r, ok := rules[path]
+	return r, ok
+}
+
+func isForwardAuth(path string) bool {
+	return path == gateway.ForwardAuthPath || strings.HasPrefix(path, gateway.ForwardAuthPath+"/")
+}
+
+// isConsole matches the console's routes. Its token is in a cookie, so it calls Guard.Authorise itself.
+func isConsole(path string) bool { return path == "/console" || strings.HasPrefix(path, "/console/") }

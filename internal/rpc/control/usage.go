@@ -1,0 +1,107 @@
+package control
+
+import (
+	"bufio"
+	"cmp"
+	"context"
+	"fmt"
+	"time"
+
+	"connectrpc.com/connect"
+	"google.golang.org/protobuf/types/known/timestamppb"
+
+	weirv1 "github.com/weirhq/weir/gen/weir/v1"
+	"github.com/weirhq/weir/internal/rpc/auth"
+	"github.com/weirhq/weir/quota"
+	"github.com/weirhq/weir/usage"
+)
+
+// exportChunk is the size of an export's messages, in bytes.
+const exportChunk = 32 << 10
+
+// Usage implements UsageService.
+type Usage struct{ Ledger *usage.Ledger }
+
+// GetUsage returns one customer's periods.
+func (u Usage) GetUsage(ctx context.Context, r *weirv1.GetUsageRequest) (_ *weirv1.GetUsageResponse, err error) {
+	f := usage.Filter{Meter: r.GetMeter(), Period: r.GetPeriod(), Customer: r.GetCustomer()}
+	switch {
+	case f.Meter == "":
+		err = fmt.Errorf("%w: meter: is required; a policy without a meter uses its id", quota.ErrInvalid)
+	case len(f.Customer) == 0:
+		f.Customer, err = u.Ledger.Customer(ctx, f.Meter, r.GetAttributes())
+	case len(r.GetAttributes()) > 0:
+		err = fmt.Errorf("%w: customer: give either customer or attributes, not both", quota.ErrInvalid)
+	}
+	if err != nil {
+		return nil, err
+	}
+	page, err := u.Ledger.History(ctx, f, usage.PageRequest{Size: int(r.GetPageSize()), Token: r.GetPageToken()})
+	return &weirv1.GetUsageResponse{Entries: toUsageEntries(page.Entries), NextPageToken: page.NextToken}, err
+}
+
+// ListUsage lists the customers nearest their limit.
+func (u Usage) ListUsage(ctx context.Context, r *weirv1.ListUsageRequest) (*weirv1.ListUsageResponse, error) {
+	f := usage.Filter{Meter: r.GetMeter(), Period: r.GetPeriod()}
+	page, err := u.Ledger.Top(ctx, f, usage.PageRequest{Size: int(r.GetPageSize()), Token: r.GetPageToken()})
+	return &weirv1.ListUsageResponse{Entries: toUsageEntries(page.Entries), NextPageToken: page.NextToken}, err
+}
+
+// ExportUsage streams a CSV or JSON file.
+func (u Usage) ExportUsage(ctx context.Context, r *weirv1.ExportUsageRequest, stream *connect.ServerStream[weirv1.ExportUsageResponse]) error {
+	f := usage.Filter{Meter: r.GetMeter(), Period: r.GetPeriod()}
+	if r.GetEndsFrom() != nil {
+		f.EndsFrom = r.GetEndsFrom().AsTime()
+	}
+	if r.GetEndsBefore() != nil {
+		f.EndsBefore = r.GetEndsBefore().AsTime()
+	}
+	w := bufio.NewWriterSize(exportWriter{stream}, exportChunk)
+	if err := u.Ledger.Export(ctx, w, f, cmp.Or(usage.Format(r.GetFormat()), usage.CSV)); err != nil {
+		return err
+	}
+	return w.Flush()
+}
+
+type exportWriter struct {
+	stream *connect.ServerStream[weirv1.ExportUsageResponse]
+}
+
+func (w exportWriter) Write(data []byte) (int, error) {
+	if err := w.stream.Send(&weirv1.ExportUsageResponse{Data: data}); err != nil {
+		return 0, err
+	}
+	return len(data), nil
+}
+
+// Grant tops up a customer's quota.
+func (u Usage) Grant(ctx context.Context, r *weirv1.GrantRequest) (*weirv1.GrantResponse, error) {
+	result, err := u.Ledger.Grant(ctx, usage.GrantRequest{
+		ID: r.GetId(), Policy: r.GetPolicy(), Attributes: r.GetAttributes(), Amount: r.GetAmount(), Author: auth.Author(ctx), Message: r.GetMessage(),
+	})
+	if err != nil {
+		return nil, err
+	}
+	return &weirv1.GrantResponse{Entry: toUsageEntry(result.Entry), Duplicate: result.Duplicate, PendingRegions: result.PendingRegions}, nil
+}
+
+func toUsageEntries(entries []usage.Entry) []*weirv1.UsageEntry {
+	out := make([]*weirv1.UsageEntry, len(entries))
+	for i, e := range entries {
+		out[i] = toUsageEntry(e)
+	}
+	return out
+}
+
+func toUsageEntry(e usage.Entry) *weirv1.UsageEntry {
+	s := e.Summary(time.Now())
+	m := &weirv1.UsageEntry{
+		Meter: s.Meter, Customer: s.Customer, Period: s.Period, Policy: s.Policy, Unit: s.Unit,
+		Used: s.Used, Limit: s.Limit, Granted: s.Granted, Waived: s.Waived, Remaining: s.Remaining, Overage: s.Overage,
+		Percent: e.Percent(), Regions: s.Regions, Final: s.Final,
+	}
+	if !s.End.IsZero() {
+		m.Start, m.End = timestamppb.New(s.Start), timestamppb.New(s.End)
+	}
+	return m
+}

@@ -1,0 +1,218 @@
+package node
+
+import (
+	"cmp"
+	"context"
+	"encoding/json"
+	"fmt"
+	"maps"
+	"math/rand/v2"
+	"net/http"
+	"reflect"
+	"slices"
+	"strings"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"google.golang.org/protobuf/types/known/durationpb"
+	"google.golang.org/protobuf/types/known/timestamppb"
+
+	weirv1 "github.com/weirhq/weir/gen/weir/v1"
+	"github.com/weirhq/weir/internal/credentials"
+	"github.com/weirhq/weir/internal/rpc"
+	"github.com/weirhq/weir/internal/rpc/auth"
+	"github.com/weirhq/weir/internal/rpc/wire"
+	"github.com/weirhq/weir/quota"
+	"github.com/weirhq/weir/regional"
+)
+
+const (
+	probeTimeout = 1500 * time.Millisecond
+	// sampledKeys is how many of its busiest keys a node reports, and how many of its most denied.
+	sampledKeys = 40
+)
+
+// Monitor is MonitorService.
+type Monitor struct {
+	Node    Service
+	Started time.Time
+	Secrets *credentials.Secrets
+	// PingRedis, View and Client serve the probes.
+	PingRedis func(context.Context) (time.Duration, error)
+	View      func() *regional.View
+	Client    *http.Client
+
+	derived atomic.Pointer[indexFacts]
+}
+
+// indexFacts are derived once for each set of policies.
+type indexFacts struct {
+	index      *quota.Index
+	vocabulary wire.Vocabulary
+	shadows    []string
+}
+
+func (m *Monitor) limiter() *regional.Limiter { return m.Node.Limiter.Limiter }
+
+func (m *Monitor) facts() *indexFacts {
+	index := m.limiter().Index()
+	if f := m.derived.Load(); f != nil && f.index == index {
+		return f
+	}
+	f := &indexFacts{index: index}
+	if index != nil {
+		f.vocabulary = wire.NewVocabulary(index.Set().Policies)
+		for _, p := range index.Set().Policies {
+			if p.Shadow {
+				f.shadows = append(f.shadows, p.ID)
+			}
+		}
+	}
+	m.derived.Store(f)
+	return f
+}
+
+// GetActivity returns the node's counters.
+func (m *Monitor) GetActivity(ctx context.Context, r *weirv1.GetActivityRequest) (*weirv1.GetActivityResponse, error) {
+	out := &weirv1.GetActivityResponse{Started: timestamppb.New(m.Started), Shadows: map[string]*weirv1.CheckCounts{}}
+	if r.GetProbe() {
+		out.Redis, out.Regions = m.probe(ctx)
+	}
+	facts, metrics := m.facts(), m.limiter().Metrics
+	if facts.index != nil {
+		out.Revision = new(facts.index.Set().Revision)
+	}
+	a := metrics.Activity()
+	out.Total, out.Fallbacks, out.Overloads = &weirv1.CheckCounts{Checks: a.Checks, Denied: a.Denied}, a.Fallbacks, a.Overloads
+	for _, id := range facts.shadows {
+		checks, denied := metrics.ShadowCounts(id)
+		out.Shadows[id] = &weirv1.CheckCounts{Checks: checks, Denied: denied}
+	}
+	return out, nil
+}
+
+func (m *Monitor) probe(ctx context.Context) (redis *weirv1.Probe, regions map[string]*weirv1.Probe) {
+	ctx, cancel := context.WithTimeout(ctx, probeTimeout)
+	defer cancel()
+	var probes sync.WaitGroup
+	redis, regions = &weirv1.Probe{}, map[string]*weirv1.Probe{}
+	start := func(p *weirv1.Probe, ping func(context.Context) (time.Duration, error)) {
+		probes.Go(func() {
+			if took, err := ping(ctx); err != nil {
+				p.Outcome = &weirv1.Probe_Error{Error: err.Error()}
+			} else {
+				p.Outcome = &weirv1.Probe_RoundTrip{RoundTrip: durationpb.New(took)}
+			}
+		})
+	}
+	start(redis, m.PingRedis)
+	view := m.View()
+	for region, nodes := range view.Nodes {
+		if region != m.limiter().Region {
+			regions[region] = &weirv1.Probe{}
+			url := view.URLs[nodes[rand.IntN(len(nodes))]]
+			start(regions[region], func(ctx context.Context) (time.Duration, error) { return m.pingNode(ctx, url) })
+		}
+	}
+	probes.Wait()
+	return redis, regions
+}
+
+func (m *Monitor) pingNode(ctx context.Context, url string) (time.Duration, error) {
+	request, err := http.NewRequestWithContext(ctx, http.MethodGet, strings.TrimSuffix(url, "/")+"/livez", http.NoBody)
+	if err != nil {
+		return 0, err
+	}
+	start := time.Now()
+	response, err := m.Client.Do(request)
+	if err != nil {
+		return 0, err
+	}
+	_ = response.Body.Close()
+	if response.StatusCode != http.StatusOK {
+		return 0, fmt.Errorf("%s answers %s", url, response.Status)
+	}
+	return time.Since(start), nil
+}
+
+// SampleKeys returns the busiest and the most denied keys of the next seconds.
+func (m *Monitor) SampleKeys(ctx context.Context, r *weirv1.SampleKeysRequest) (*weirv1.SampleKeysResponse, error) {
+	if err := wire.ValidSeconds(r.GetSeconds()); err != nil {
+		return nil, err
+	}
+	keys := m.limiter().SampleKeys(ctx, time.Duration(r.GetSeconds())*time.Second)
+	slices.SortFunc(keys, func(a, b *regional.HotKey) int { return cmp.Compare(b.Checks, a.Checks) })
+	if len(keys) > sampledKeys {
+		denied := slices.DeleteFunc(keys[sampledKeys:], func(k *regional.HotKey) bool { return k.Denied == 0 })
+		slices.SortFunc(denied, func(a, b *regional.HotKey) int { return cmp.Compare(b.Denied, a.Denied) })
+		keys = keys[:sampledKeys+min(sampledKeys, len(denied))]
+	}
+	out, vocabulary := &weirv1.SampleKeysResponse{}, m.facts().vocabulary
+	for _, k := range keys {
+		if k.OtherAPIKey != "" {
+			k.Attributes["apiKey"] = k.OtherAPIKey
+		}
+		// Headers can hold any bytes, and one invalid string would fail the whole response.
+		for name, value := range k.Attributes {
+			k.Attributes[name] = strings.ToValidUTF8(value, "\ufffd")
+		}
+		spot := &weirv1.HotSpot{
+			Key: k.Key, Policy: k.Policy.ID, Customer: vocabulary.Customer(k.Policy, k.Attributes),
+			Checks: k.Checks, Denied: k.Denied, Shadow: k.Policy.Shadow,
+		}
+		maps.DeleteFunc(k.Attributes, func(name, _ string) bool { return vocabulary.Uses[name] == 0 })
+		var err error
+		if spot.Attributes, spot.Sealed, err = vocabulary.Seal(m.Secrets, k.Attributes); err != nil {
+			return nil, err
+		}
+		out.Keys = append(out.Keys, spot)
+	}
+	return out, nil
+}
+
+// LookUp looks at a customer's limits without charging them.
+func (m *Monitor) LookUp(ctx context.Context, r *weirv1.LookUpRequest) (*weirv1.CheckResponse, error) {
+	look := &weirv1.CheckRequest{Attributes: r.GetAttributes(), Look: true}
+	out, err := m.Node.Check(ctx, look)
+	matched := slices.ContainsFunc(out.GetDecisions(), func(d *weirv1.Decision) bool { return d.GetPolicy() == r.GetPolicy() })
+	if err != nil || matched || r.GetPolicy() == "" {
+		return out, err
+	}
+	extra, err := m.limiter().LookPolicies(ctx, r.GetAttributes(), []string{r.GetPolicy()})
+	if err != nil {
+		return nil, err
+	}
+	out.Decisions = append(out.Decisions, rpc.Response(m.Node.Limiter, look, extra).GetDecisions()...)
+	return out, nil
+}
+
+// AwaitNumbers returns once an override, or its removal, has reached this node.
+func (m *Monitor) AwaitNumbers(ctx context.Context, r *weirv1.AwaitNumbersRequest) (*weirv1.AwaitNumbersResponse, error) {
+	var want quota.Numbers
+	if err := json.Unmarshal(r.GetNumbers(), &want); err != nil {
+		return nil, fmt.Errorf("%w: numbers: %w", quota.ErrInvalid, err)
+	}
+	ctx, cancel := context.WithTimeout(ctx, wire.NodeWait)
+	defer cancel()
+	for {
+		if index := m.limiter().Index(); index != nil {
+			if limit, _ := index.Limit(r.GetPolicy(), r.GetAttributes()); reflect.DeepEqual(limit.Numbers, &want) {
+				return &weirv1.AwaitNumbersResponse{}, nil
+			}
+		}
+		select {
+		case <-ctx.Done():
+			return nil, ctx.Err()
+		case <-time.After(20 * time.Millisecond):
+		}
+	}
+}
+
+// ResetAs resets limits in the name of a coordinator's user.
+func (m *Monitor) ResetAs(ctx context.Context, r *weirv1.ResetAsRequest) (*weirv1.ResetResponse, error) {
+	if err := rpc.ValidText("actor", r.GetActor()); err != nil {
+		return nil, err
+	}
+	return m.Node.Reset(auth.OnBehalfOf(ctx, r.GetActor()), r.GetRequest())
+}

@@ -1,0 +1,120 @@
+// Package node holds what a limiter node serves to callers and to the console.
+package node
+
+import (
+	"context"
+	"crypto/rand"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"connectrpc.com/connect"
+
+	weirv1 "github.com/weirhq/weir/gen/weir/v1"
+	"github.com/weirhq/weir/internal/rpc"
+	"github.com/weirhq/weir/internal/rpc/auth"
+	"github.com/weirhq/weir/policystore"
+	"github.com/weirhq/weir/quota"
+	"github.com/weirhq/weir/regional"
+)
+
+// Service is LimiterService as a node serves it: a Limiter that knows its callers.
+type Service struct {
+	rpc.Limiter
+	// Name of the node, for the audit log.
+	Name string
+	// Record, when set, receives an entry for each limit that is reset. It must not block.
+	Record func(policystore.AuditEntry)
+}
+
+// Check lets a viewer look at a limit but not charge it.
+func (n Service) Check(ctx context.Context, m *weirv1.CheckRequest) (*weirv1.CheckResponse, error) {
+	if !m.GetLook() {
+		if err := auth.RequireRole(ctx, policystore.Caller); err != nil {
+			return nil, err
+		}
+	}
+	return n.Limiter.Check(ctx, m)
+}
+
+// Reset refills a customer's limits and records what remained before and after.
+func (n Service) Reset(ctx context.Context, m *weirv1.ResetRequest) (*weirv1.ResetResponse, error) {
+	index := n.Limiter.Limiter.Index()
+	if n.Record == nil || index == nil {
+		return n.Limiter.Reset(ctx, m)
+	}
+	before := n.remaining(ctx, m)
+	response, err := n.Limiter.Reset(ctx, m)
+	after := n.remaining(ctx, m)
+	attempted := response.GetPolicies()
+	if errors.Is(err, quota.ErrUnavailable) {
+		attempted = resetTargets(index, m)
+	}
+	for _, id := range attempted {
+		message := "on node " + n.Name
+		if !slices.Contains(response.GetPolicies(), id) {
+			message += "; failed, and may have taken effect in some regions"
+		}
+		e := policystore.AuditEntry{
+			ID: rand.Text(), Time: time.Now().UTC(), Actor: auth.Author(ctx), Kind: policystore.AuditReset, Action: "reset",
+			Subject: id, Before: before[id], After: after[id], Message: message,
+		}
+		if p := index.Set().Policy(id); p != nil {
+			for _, value := range p.Customer(m.GetAttributes()) {
+				// PostgreSQL refuses a zero byte.
+				e.Key = append(e.Key, fmt.Sprintf("%.256s", strings.ReplaceAll(value, "\x00", "\ufffd")))
+			}
+		}
+		n.Record(e)
+	}
+	return response, err
+}
+
+// resetTargets returns the policies that a request names, or else those that match it.
+func resetTargets(index *quota.Index, m *weirv1.ResetRequest) (ids []string) {
+	if named := m.GetPolicies(); len(named) > 0 {
+		return slices.Compact(slices.Sorted(slices.Values(named)))
+	}
+	for _, l := range index.Resolve(m.GetAttributes()) {
+		ids = append(ids, l.Policy.ID)
+	}
+	return ids
+}
+
+// remaining returns the state of each limit of a reset that can be read now.
+func (n Service) remaining(ctx context.Context, m *weirv1.ResetRequest) map[string]json.RawMessage {
+	var look regional.Answer // a reset must not depend on it
+	if len(m.GetPolicies()) > 0 {
+		look, _ = n.Limiter.Limiter.LookPolicies(ctx, m.GetAttributes(), m.GetPolicies())
+	} else {
+		look, _ = n.Limiter.Limiter.Check(ctx, regional.Request{Attributes: m.GetAttributes(), Look: true})
+	}
+	states := map[string]json.RawMessage{}
+	for _, v := range look.Verdicts {
+		if v.Source != regional.ByFailure {
+			states[v.Policy.ID] = fmt.Appendf(nil, `{"remaining":%d}`, int64(v.Remaining+1e-6))
+		}
+	}
+	return states
+}
+
+// CheckStream decides checks as they come.
+func (n Service) CheckStream(ctx context.Context, c *connect.BidiStream[weirv1.CheckBatchRequest, weirv1.CheckBatchResponse]) error {
+	return n.serveStream(ctx, rpc.Stream{Receive: c.Receive, Send: c.Send})
+}
+
+// serveStream ends a stream at the first message after its credentials were revoked.
+func (n Service) serveStream(ctx context.Context, stream rpc.Stream) error {
+	receive := stream.Receive
+	stream.Receive = func() (*weirv1.CheckBatchRequest, error) {
+		m, err := receive()
+		if err != nil {
+			return nil, err
+		}
+		return m, auth.Reauthorise(ctx)
+	}
+	return stream.Serve(ctx, n.Limiter)
+}

@@ -1,0 +1,142 @@
+package peer
+
+import (
+	"context"
+	"net/http"
+	"sync"
+	"time"
+
+	weirv1 "github.com/weirhq/weir/gen/weir/v1"
+	"github.com/weirhq/weir/internal/rpc/wire"
+	"github.com/weirhq/weir/internal/trace"
+	"github.com/weirhq/weir/quota"
+	"github.com/weirhq/weir/regional"
+)
+
+// Client calls other nodes. It implements regional.Peers, RegionPeers and NeighbourPeers.
+type Client struct {
+	region string
+	view   func() *regional.View
+	client *http.Client
+
+	mu    sync.Mutex
+	nodes map[string]*peerNode // by URL
+	lanes map[laneID]*lane
+}
+
+var (
+	_ regional.RegionPeers    = (*Client)(nil)
+	_ regional.NeighbourPeers = (*Client)(nil)
+)
+
+// Alone returns the client of a node that is the only member of its cluster.
+func Alone(region, node string) *Client {
+	view := regional.NewView([]regional.Member{{Name: node, Region: region}})
+	return NewClient(region, func() *regional.View { return view }, http.DefaultTransport)
+}
+
+// NewClient returns the client of a node in a region. view lists the live nodes,
+// and the transport supplies TLS and the cluster secret.
+func NewClient(region string, view func() *regional.View, transport http.RoundTripper) *Client {
+	return &Client{
+		region: region, view: view, client: &http.Client{Transport: trace.Transport(transport)},
+		nodes: map[string]*peerNode{}, lanes: map[laneID]*lane{},
+	}
+}
+
+// Regions with live nodes.
+func (p *Client) Regions() []string { return p.view().Regions }
+
+// Nodes of this region.
+func (p *Client) Nodes() []string { return p.view().Nodes[p.region] }
+
+// Borrow hands a short check to a neighbour.
+func (p *Client) Borrow(ctx context.Context, node string, l quota.Loan) (regional.Borrowed, error) {
+	n := p.node(node)
+	if n.suspect() {
+		return regional.Borrowed{}, errSuspect
+	}
+	defer n.watch().Stop()
+	m, err := n.peer.Borrow(ctx, toLoan(l))
+	return regional.Borrowed{
+		Granted: m.GetGranted(), Others: m.GetOthers(), Wait: millis(m.GetWaitMs()),
+		Exhausted: m.GetExhausted() || !m.GetGranted() && m.GetWaitMs() > 0 && m.Exhausted == nil, // older nodes send only the wait
+	}, err
+}
+
+// TransferLocal changes a neighbour's local part of a bucket.
+func (p *Client) TransferLocal(ctx context.Context, node string, t regional.Transfer) (regional.Level, error) {
+	n := p.node(node)
+	if n.suspect() {
+		return regional.Level{}, errSuspect
+	}
+	m, err := n.neighbour.TransferLocal(ctx, toTransfer(t))
+	return fromLevel(m), err
+}
+
+// Forget drops a neighbour's cached denial of a key.
+func (p *Client) Forget(ctx context.Context, node string, n regional.Notice) error {
+	_, err := p.node(node).neighbour.Forget(ctx, &weirv1.ForgetRequest{Key: n.Key, Full: n.Reset})
+	return err
+}
+
+// Lend moves tokens out of another region's part or into it. A Limiter uses Transfer instead.
+func (p *Client) Lend(ctx context.Context, region string, l quota.Loan) (moved, left float64, err error) {
+	var m *weirv1.LendResponse
+	err = p.anyNode(region, func(n *peerNode) (err error) {
+		m, err = n.peer.Lend(ctx, toLoan(l))
+		return err
+	})
+	return m.GetMoved(), m.GetLeft(), err
+}
+
+// Transfer changes or reads another region's part of a bucket.
+func (p *Client) Transfer(ctx context.Context, region string, t regional.Transfer) (regional.Level, error) {
+	r, err := p.call(ctx, laneID{region, checkLane}, &weirv1.RegionCall{Call: &weirv1.RegionCall_Transfer{Transfer: toTransfer(t)}})
+	return fromLevel(r.GetLevel()), err
+}
+
+// Take has a key's home region decide.
+func (p *Client) Take(ctx context.Context, region string, entries []quota.Entry) ([]quota.Result, error) {
+	request := &weirv1.TakeRequest{Entries: toEntries(entries)}
+	r, err := p.call(ctx, laneID{region, checkLane}, &weirv1.RegionCall{Call: &weirv1.RegionCall_Take{Take: request}})
+	if err != nil {
+		return nil, err
+	}
+	if len(r.GetTake().GetResults()) != len(entries) {
+		return nil, errIncomplete
+	}
+	results := make([]quota.Result, len(entries))
+	for i, m := range r.GetTake().GetResults() {
+		results[i] = quota.Result{OK: m.GetOk(), Left: m.GetLeft(), Wait: millis(m.GetWaitMs())}
+	}
+	return results, nil
+}
+
+// Give removes members from sets in another region, or resets keys there.
+func (p *Client) Give(ctx context.Context, region string, entries []quota.Entry) error {
+	request := &weirv1.GiveRequest{Entries: toEntries(entries)}
+	_, err := p.call(ctx, laneID{region, updateLane}, &weirv1.RegionCall{Call: &weirv1.RegionCall_Give{Give: request}})
+	return err
+}
+
+// FreeNewest refunds an entry of a sliding log in its home region.
+func (p *Client) FreeNewest(ctx context.Context, region, key string, window time.Duration) (bool, error) {
+	entry := &weirv1.Entry{Key: key, WindowMs: window.Milliseconds()}
+	r, err := p.call(ctx, laneID{region, updateLane}, &weirv1.RegionCall{Call: &weirv1.RegionCall_FreeNewest{FreeNewest: entry}})
+	return r.GetFreed(), err
+}
+
+// SyncQuota merges a usage record into a region's copy and returns the result.
+func (p *Client) SyncQuota(ctx context.Context, region string, u quota.Usage) (quota.Record, error) {
+	r, err := p.call(ctx, laneID{region, updateLane}, &weirv1.RegionCall{Call: &weirv1.RegionCall_SyncQuota{SyncQuota: wire.ToUsage(u)}})
+	return wire.FromRecord(r.GetRecord()), err
+}
+
+// DecideQuota has a key's home region decide a check near the end of a quota.
+func (p *Client) DecideQuota(ctx context.Context, region string, q regional.QuotaRequest) (regional.QuotaDecision, error) {
+	request := &weirv1.QuotaRequest{Account: wire.ToUsage(quota.Usage{Account: q.Account}), Cost: q.Cost, FailClosed: q.FailClosed}
+	r, err := p.call(ctx, laneID{region, decideLane}, &weirv1.RegionCall{Call: &weirv1.RegionCall_DecideQuota{DecideQuota: request}})
+	d := r.GetDecision()
+	return regional.QuotaDecision{Admitted: d.GetAdmitted(), Incomplete: d.GetIncomplete(), Record: wire.FromRecord(d.GetRecord())}, err
+}

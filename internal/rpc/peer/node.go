@@ -1,0 +1,146 @@
+package peer
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"math/rand/v2"
+	"net"
+	"slices"
+	"sync/atomic"
+	"time"
+
+	"connectrpc.com/connect"
+
+	weirv1 "github.com/weirhq/weir/gen/weir/v1"
+	"github.com/weirhq/weir/gen/weir/v1/weirv1connect"
+	"github.com/weirhq/weir/quota"
+)
+
+const (
+	// suspectAfter is how long a call may go unanswered before its node is avoided.
+	// Gossip needs several seconds to notice that a host is gone.
+	suspectAfter = quota.DefaultBorrowWait - 5*time.Millisecond
+	// probeEvery is the timeout of a probe, and the shortest time between two.
+	probeEvery = time.Second
+	// keepAliveEvery is how often a healthy node is probed. Idle connections close after a minute.
+	keepAliveEvery = 20 * time.Second
+)
+
+var errSuspect = fmt.Errorf("%w: the node does not answer", quota.ErrNotApplied)
+
+// peerNode holds the clients for one node and what calls have shown about it.
+type peerNode struct {
+	peer      weirv1connect.PeerServiceClient
+	region    weirv1connect.RegionServiceClient
+	neighbour weirv1connect.NeighbourServiceClient
+
+	silent atomic.Bool // a call is overdue, and no probe was answered since
+	legacy atomic.Bool // the node has no RegionService
+	probed atomic.Pointer[time.Time]
+}
+
+func (p *Client) node(name string) *peerNode {
+	urls := p.view().URLs
+	url := urls[name]
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	n := p.nodes[url]
+	if n == nil {
+		live := slices.Collect(maps.Values(urls))
+		maps.DeleteFunc(p.nodes, func(url string, _ *peerNode) bool { return !slices.Contains(live, url) })
+		n = &peerNode{
+			peer:      weirv1connect.NewPeerServiceClient(p.client, url),
+			region:    weirv1connect.NewRegionServiceClient(p.client, url),
+			neighbour: weirv1connect.NewNeighbourServiceClient(p.client, url),
+		}
+		p.nodes[url] = n
+	}
+	return n
+}
+
+// KeepConnected holds a connection open to every node except self, until ctx ends.
+// The TCP and TLS handshakes would cost a check two more round trips, which can exceed borrowWait.
+func (p *Client) KeepConnected(ctx context.Context, self string) {
+	for {
+		for name := range p.view().URLs {
+			if name == self {
+				continue
+			}
+			n := p.node(name)
+			if last := n.probed.Load(); last == nil || n.silent.Load() || time.Since(*last) >= keepAliveEvery {
+				n.probe()
+			}
+		}
+		select {
+		case <-ctx.Done():
+			return
+		case <-time.After(probeEvery):
+		}
+	}
+}
+
+// anyNode calls a node of a region, preferring those that answer. It tries a second
+// node only if the first could not be connected to, since nothing was applied then.
+func (p *Client) anyNode(region string, call func(*peerNode) error) error {
+	names := p.view().Nodes[region]
+	var healthy, suspects []*peerNode
+	for _, i := range rand.Perm(len(names)) {
+		if n := p.node(names[i]); n.suspect() {
+			suspects = append(suspects, n)
+		} else if healthy = append(healthy, n); len(healthy) == 2 {
+			break
+		}
+	}
+	err := errors.New("no live node in region " + region)
+	for _, n := range append(healthy, suspects...)[:min(2, len(names))] {
+		overdue := n.watch()
+		err = call(n)
+		overdue.Stop()
+		if network, ok := errors.AsType[*net.OpError](err); !ok || network.Op != "dial" && network.Op != "proxyconnect" {
+			if connect.CodeOf(err) == connect.CodeUnavailable {
+				n.silent.Store(true)
+			}
+			return err
+		}
+		n.silent.Store(true)
+	}
+	return fmt.Errorf("%w: %w", quota.ErrNotApplied, err)
+}
+
+// watch marks the node as silent unless the timer is stopped in time.
+func (n *peerNode) watch() *time.Timer {
+	return time.AfterFunc(suspectAfter, func() {
+		if !n.silent.Swap(true) {
+			n.probed.Store(nil)
+			n.probe()
+		}
+	})
+}
+
+func (n *peerNode) suspect() bool {
+	silent := n.silent.Load()
+	if silent {
+		n.probe()
+	}
+	return silent
+}
+
+// probe sends an empty batch in the background.
+//
+//nolint:contextcheck,nolintlint // a probe belongs to no caller; the finding would be at the callers
+func (n *peerNode) probe() {
+	last := n.probed.Load()
+	if last != nil && time.Since(*last) < probeEvery || !n.probed.CompareAndSwap(last, new(time.Now())) {
+		return
+	}
+	go func() {
+		ctx, cancel := context.WithTimeout(context.Background(), probeEvery)
+		defer cancel()
+		_, err := n.region.Batch(ctx, &weirv1.BatchRequest{})
+		legacy := connect.CodeOf(err) == connect.CodeUnimplemented
+		n.legacy.Store(legacy)
+		n.silent.Store(err != nil && !legacy)
+	}()
+}

@@ -1,0 +1,114 @@
+// Package peer carries the calls between limiter nodes: Client sends them and Server answers.
+package peer
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"strings"
+	"sync"
+
+	weirv1 "github.com/weirhq/weir/gen/weir/v1"
+	"github.com/weirhq/weir/internal/rpc/wire"
+	"github.com/weirhq/weir/quota"
+	"github.com/weirhq/weir/regional"
+)
+
+// Server serves the calls of other nodes: PeerService, RegionService and NeighbourService.
+type Server struct{ Limiter *regional.Limiter }
+
+// Borrow answers a neighbour's short check.
+func (p Server) Borrow(ctx context.Context, m *weirv1.Loan) (*weirv1.BorrowResponse, error) {
+	b := p.Limiter.Borrow(ctx, fromLoan(m))
+	return &weirv1.BorrowResponse{Granted: b.Granted, Others: b.Others, WaitMs: b.Wait.Milliseconds(), Exhausted: &b.Exhausted}, nil
+}
+
+// Lend moves tokens between this region's part and another region.
+func (p Server) Lend(ctx context.Context, m *weirv1.Loan) (*weirv1.LendResponse, error) {
+	moved, left, err := p.Limiter.Lend(ctx, fromLoan(m))
+	return &weirv1.LendResponse{Moved: moved, Left: left}, err
+}
+
+// Take decides limits whose home is this region.
+func (p Server) Take(ctx context.Context, m *weirv1.TakeRequest) (*weirv1.TakeResponse, error) {
+	if len(m.GetEntries()) == 0 {
+		return nil, fmt.Errorf("%w: entries: is empty; send at least one", quota.ErrInvalid)
+	}
+	results, err := p.Limiter.Take(ctx, fromEntries(m.GetEntries()))
+	out := &weirv1.TakeResponse{}
+	for _, r := range results {
+		out.Results = append(out.Results, &weirv1.TakeResult{Ok: r.OK, Left: r.Left, WaitMs: wire.CeilMillis(r.Wait)})
+	}
+	return out, err
+}
+
+// Give gives back what Take took, or resets.
+func (p Server) Give(ctx context.Context, m *weirv1.GiveRequest) (*weirv1.GiveResponse, error) {
+	return &weirv1.GiveResponse{}, p.Limiter.Give(ctx, fromEntries(m.GetEntries()))
+}
+
+// TransferLocal changes this node's local part of a bucket.
+func (p Server) TransferLocal(ctx context.Context, m *weirv1.Transfer) (*weirv1.Level, error) {
+	return toLevel(p.Limiter.TransferLocal(ctx, fromTransfer(m))), nil
+}
+
+// Forget drops this node's cached denial of a key.
+func (p Server) Forget(ctx context.Context, m *weirv1.ForgetRequest) (*weirv1.ForgetResponse, error) {
+	p.Limiter.Forget(ctx, regional.Notice{Key: m.GetKey(), Reset: m.GetFull()})
+	return &weirv1.ForgetResponse{}, nil
+}
+
+// Batch runs the calls of another region concurrently, so that they share the store's pipelines.
+func (p Server) Batch(ctx context.Context, m *weirv1.BatchRequest) (*weirv1.BatchResponse, error) {
+	if n := len(m.GetCalls()); n > wire.MaxBatch {
+		return nil, fmt.Errorf("%w: calls: %d are too many for one batch; send at most %d", quota.ErrInvalid, n, wire.MaxBatch)
+	}
+	return &weirv1.BatchResponse{Results: runCalls(ctx, m.GetCalls(), p.run)}, nil
+}
+
+func runCalls(ctx context.Context, calls []*weirv1.RegionCall, run func(context.Context, *weirv1.RegionCall) (*weirv1.RegionResult, error)) []*weirv1.RegionResult {
+	results := make([]*weirv1.RegionResult, len(calls))
+	var wg sync.WaitGroup
+	for i, call := range calls {
+		wg.Go(func() {
+			var err error
+			if results[i], err = run(ctx, call); err != nil {
+				failure := &weirv1.CallFailure{Message: strings.ToValidUTF8(err.Error(), "?"), NotApplied: errors.Is(err, quota.ErrNotApplied)}
+				results[i] = &weirv1.RegionResult{Result: &weirv1.RegionResult_Failure{Failure: failure}}
+			}
+		})
+	}
+	wg.Wait()
+	return results
+}
+
+func (p Server) run(ctx context.Context, call *weirv1.RegionCall) (*weirv1.RegionResult, error) {
+	switch c := call.GetCall().(type) {
+	case *weirv1.RegionCall_Take:
+		m, err := p.Take(ctx, c.Take)
+		return &weirv1.RegionResult{Result: &weirv1.RegionResult_Take{Take: m}}, err
+	case *weirv1.RegionCall_Give:
+		m, err := p.Give(ctx, c.Give)
+		return &weirv1.RegionResult{Result: &weirv1.RegionResult_Give{Give: m}}, err
+	case *weirv1.RegionCall_Transfer:
+		if _, tag, _ := strings.Cut(c.Transfer.GetKey(), "rl:{"); !strings.Contains(tag, "}") || strings.Count(c.Transfer.GetKey(), "}") != 1 {
+			return nil, fmt.Errorf("%w: key: must have the form rl:{tag}:policy", quota.ErrInvalid)
+		}
+		level, err := p.Limiter.Transfer(ctx, fromTransfer(c.Transfer))
+		return &weirv1.RegionResult{Result: &weirv1.RegionResult_Level{Level: toLevel(level)}}, err
+	case *weirv1.RegionCall_FreeNewest:
+		freed, err := p.Limiter.FreeNewest(ctx, c.FreeNewest.GetKey(), millis(c.FreeNewest.GetWindowMs()))
+		return &weirv1.RegionResult{Result: &weirv1.RegionResult_Freed{Freed: freed}}, err
+	case *weirv1.RegionCall_SyncQuota:
+		record, err := p.Limiter.SyncQuota(ctx, wire.FromUsage(c.SyncQuota))
+		return &weirv1.RegionResult{Result: &weirv1.RegionResult_Record{Record: wire.ToRecord(record)}}, err
+	case *weirv1.RegionCall_DecideQuota:
+		r := c.DecideQuota
+		d, err := p.Limiter.DecideQuota(ctx, regional.QuotaRequest{Account: wire.FromUsage(r.GetAccount()).Account, Cost: r.GetCost(), FailClosed: r.GetFailClosed()})
+		m := &weirv1.QuotaDecision{Admitted: d.Admitted, Incomplete: d.Incomplete, Record: wire.ToRecord(d.Record)}
+		return &weirv1.RegionResult{Result: &weirv1.RegionResult_Decision{Decision: m}}, err
+	}
+	return nil, errUnknownCall
+}
+
+var errUnknownCall = fmt.Errorf("%w: the node does not know this call; upgrade it", quota.ErrNotApplied)

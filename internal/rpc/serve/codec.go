@@ -1,0 +1,114 @@
+package serve
+
+import (
+	"fmt"
+
+	"connectrpc.com/connect"
+	"google.golang.org/grpc/encoding"
+	"google.golang.org/grpc/mem"
+	"google.golang.org/protobuf/encoding/protowire"
+	"google.golang.org/protobuf/proto"
+	"google.golang.org/protobuf/reflect/protoreflect"
+)
+
+// The codecs in this file count a message's elements before they decode it.
+
+// maxDepth bounds the nesting of messages and of JSON values.
+const maxDepth = 100
+
+// needsCount is false for a message too short to exceed the bound: an element takes two bytes or more.
+func (b Bounds) needsCount(size int) bool { return size > 2*b.Elements }
+
+func (b Bounds) tooMany() error {
+	return fmt.Errorf("the message has more than %d list and map elements or more than %d levels; split it", b.Elements, maxDepth)
+}
+
+// boundedProto is the binary codec for Connect.
+type boundedProto struct{ bounds Bounds }
+
+func (boundedProto) Name() string { return "proto" }
+
+func (c boundedProto) Marshal(m any) ([]byte, error) { return c.MarshalAppend(nil, m) }
+
+func (boundedProto) MarshalAppend(buffer []byte, m any) ([]byte, error) {
+	return proto.MarshalOptions{}.MarshalAppend(buffer, m.(proto.Message)) //nolint:errcheck // services have no other messages
+}
+
+func (c boundedProto) Unmarshal(data []byte, into any) error {
+	m := into.(proto.Message) //nolint:errcheck // services have no other messages
+	if left := c.bounds.Elements; c.bounds.needsCount(len(data)) && !protoFits(data, m.ProtoReflect().Descriptor(), &left, maxDepth) {
+		return c.bounds.tooMany()
+	}
+	return proto.UnmarshalOptions{RecursionLimit: maxDepth}.Unmarshal(data, m)
+}
+
+// protoFits subtracts a message's list and map elements from left, and reports whether
+// left and depth sufficed. It stops at malformed input, as the decoder will.
+func protoFits(data []byte, message protoreflect.MessageDescriptor, left *int, depth int) bool {
+	for len(data) > 0 && *left >= 0 && depth > 0 {
+		number, kind, size := protowire.ConsumeField(data)
+		if size < 0 {
+			break
+		}
+		field := message.Fields().ByNumber(number)
+		if field != nil && field.Cardinality() == protoreflect.Repeated {
+			*left--
+		}
+		if field != nil && field.Message() != nil && kind == protowire.BytesType {
+			_, _, tag := protowire.ConsumeTag(data)
+			if inner, _ := protowire.ConsumeBytes(data[tag:]); !protoFits(inner, field.Message(), left, depth-1) {
+				return false
+			}
+		}
+		data = data[size:]
+	}
+	return *left >= 0 && depth > 0
+}
+
+// boundedGRPC is the binary codec for grpc-go.
+type boundedGRPC struct {
+	encoding.CodecV2
+	bounds Bounds
+}
+
+func (c boundedGRPC) Unmarshal(data mem.BufferSlice, into any) error {
+	buffer := data.MaterializeToBuffer(mem.DefaultBufferPool())
+	defer buffer.Free()
+	return boundedProto{c.bounds}.Unmarshal(buffer.ReadOnlyData(), into)
+}
+
+// boundedJSON wraps a JSON codec.
+type boundedJSON struct {
+	connect.Codec
+	bounds Bounds
+}
+
+func (c boundedJSON) Unmarshal(text []byte, into any) error {
+	if !JSONFits(text, c.bounds.Elements) {
+		return c.bounds.tooMany()
+	}
+	return c.Codec.Unmarshal(text, into)
+}
+
+// JSONFits reports whether the arrays and objects of a text have at most so many
+// elements, an empty one counting as one, and at most maxDepth levels.
+func JSONFits(text []byte, elements int) bool {
+	depth, quoted := 0, false
+	for i := 0; i < len(text) && elements >= 0 && depth <= maxDepth; i++ {
+		switch c := text[i]; {
+		case c == '\\':
+			i++
+		case c == '"':
+			quoted = !quoted
+		case quoted:
+		case c == '{', c == '[':
+			depth++
+			elements--
+		case c == '}', c == ']':
+			depth--
+		case c == ',':
+			elements--
+		}
+	}
+	return elements >= 0 && depth <= maxDepth
+}

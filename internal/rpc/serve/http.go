@@ -1,0 +1,48 @@
+// Package serve runs the HTTP and gRPC listeners, and bounds the time and memory that requests take.
+package serve
+
+import (
+	"context"
+	"errors"
+	"net"
+	"net/http"
+	"time"
+)
+
+// drain is how long calls under way may take when the server stops. None needs half of it.
+const drain = 2 * time.Second
+
+// HTTP answers HTTP/1.1 and HTTP/2 on a listener until ctx ends, and then finishes the requests in flight.
+// The listener may be one of crypto/tls. A handler with streams needs Bounds.Handler.
+func HTTP(ctx context.Context, l net.Listener, h http.Handler) error {
+	var protocols http.Protocols
+	protocols.SetHTTP1(true)
+	protocols.SetHTTP2(true)
+	protocols.SetUnencryptedHTTP2(true)
+	base, cancel := context.WithCancel(context.WithoutCancel(ctx))
+	defer cancel()
+	server := &http.Server{
+		Handler: h, Protocols: &protocols,
+		ReadHeaderTimeout: headerTimeout, ReadTimeout: requestTimeout, WriteTimeout: responseTimeout, IdleTimeout: idleTimeout,
+		HTTP2:       &http.HTTP2Config{MaxConcurrentStreams: 1000, SendPingTimeout: pingAfter, WriteByteTimeout: responseTimeout},
+		BaseContext: func(net.Listener) context.Context { return base },
+	}
+	stopped := make(chan struct{})
+	stop := context.AfterFunc(ctx, func() {
+		// Streams never end by themselves. Their nodes reconnect elsewhere.
+		time.AfterFunc(drain/2, cancel)
+		deadline, cancel := context.WithTimeout(context.WithoutCancel(ctx), drain)
+		defer cancel()
+		// Connections that a client opened and never used count as busy.
+		if server.Shutdown(deadline) != nil {
+			_ = server.Close()
+		}
+		close(stopped)
+	})
+	if err := server.Serve(l); !errors.Is(err, http.ErrServerClosed) {
+		stop()
+		return err
+	}
+	<-stopped
+	return nil
+}

@@ -1,0 +1,78 @@
+package serve
+
+import (
+	"bytes"
+	"context"
+	"fmt"
+	"io"
+	"net/http"
+	"strconv"
+	"time"
+
+	"google.golang.org/protobuf/proto"
+
+	"github.com/weirhq/weir/internal/rpc/wire"
+	"github.com/weirhq/weir/quota"
+)
+
+const (
+	// plainSize is the largest body, in bytes, that is decoded without counting its elements first.
+	plainSize = 128 << 10
+	// maxTimeoutDigits is set by the Connect protocol.
+	maxTimeoutDigits = 10
+)
+
+// message is a pointer to a generated type.
+type message[T any] interface {
+	*T
+	proto.Message
+}
+
+// Unary is a fast path for small, uncompressed Connect calls in binary protobuf, which
+// saves a tenth of a check's time. Everything else goes to next, Connect's own handler.
+// That includes malformed calls, so both give the same answers.
+func Unary[Q, R any, PQ message[Q], PR message[R]](call func(context.Context, PQ) (PR, error), next http.Handler) http.Handler {
+	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		if !plainCall(r) {
+			next.ServeHTTP(w, r)
+			return
+		}
+		ctx := r.Context()
+		if timeout := r.Header.Get("Connect-Timeout-Ms"); timeout != "" {
+			ms, err := strconv.ParseInt(timeout, 10, 64)
+			if err != nil || ms <= 0 || len(timeout) > maxTimeoutDigits {
+				next.ServeHTTP(w, r)
+				return
+			}
+			var cancel context.CancelFunc
+			ctx, cancel = context.WithTimeout(ctx, time.Duration(ms)*time.Millisecond)
+			defer cancel()
+		}
+		in, request := make([]byte, r.ContentLength), PQ(new(Q))
+		if _, err := io.ReadFull(r.Body, in); err != nil {
+			wire.WriteError(w, r, fmt.Errorf("%w: read the request body: %w", quota.ErrInvalid, err))
+			return
+		}
+		if proto.Unmarshal(in, request) != nil {
+			r.Body = io.NopCloser(bytes.NewReader(in))
+			next.ServeHTTP(w, r)
+			return
+		}
+		response, err := call(ctx, request)
+		if err != nil {
+			wire.WriteError(w, r, err)
+			return
+		}
+		out, _ := proto.Marshal(response) // cannot fail: its strings are valid
+		w.Header()["Content-Type"] = []string{"application/proto"}
+		w.Header()["Content-Length"] = []string{strconv.Itoa(len(out))}
+		_, _ = w.Write(out)
+	})
+}
+
+func plainCall(r *http.Request) bool {
+	version := r.Header.Get("Connect-Protocol-Version")
+	return r.Method == http.MethodPost && (version == "" || version == "1") &&
+		r.Header.Get("Content-Type") == "application/proto" && r.Header.Get("Content-Encoding") == "" &&
+		r.ContentLength >= 0 && r.ContentLength <= plainSize
+}

@@ -1,0 +1,91 @@
+package rpc
+
+import (
+	"context"
+	"errors"
+	"io"
+	"slices"
+
+	"connectrpc.com/connect"
+	"golang.org/x/sync/semaphore"
+
+	weirv1 "github.com/weirhq/weir/gen/weir/v1"
+	"github.com/weirhq/weir/internal/rpc/wire"
+)
+
+// maxInFlight bounds the checks on one stream. Further ones wait.
+const maxInFlight = 5000
+
+// Stream is one call of CheckStream, in any protocol.
+type Stream struct {
+	Receive func() (*weirv1.CheckBatchRequest, error)
+	Send    func(*weirv1.CheckBatchResponse) error
+	// Stop is closed when the server begins to shut down. It may be nil.
+	Stop <-chan struct{}
+}
+
+// CheckStream decides checks as they come.
+func (s Limiter) CheckStream(ctx context.Context, c *connect.BidiStream[weirv1.CheckBatchRequest, weirv1.CheckBatchResponse]) error {
+	return Stream{Receive: c.Receive, Send: c.Send}.Serve(ctx, s)
+}
+
+// Serve answers with whatever was decided while the last answer was on its way.
+// An answer without results asks the client to send new checks on another stream.
+func (c Stream) Serve(ctx context.Context, s Limiter) error {
+	results := make(chan *weirv1.CheckResult, wire.MaxBatch)
+	sent := make(chan error, 1)
+	go func() {
+		var failed error
+		for more := true; more; {
+			m := &weirv1.CheckBatchResponse{}
+			select {
+			case r, ok := <-results:
+				for more = ok; ok; {
+					if m.Results = append(m.Results, r); len(results) == 0 {
+						break
+					}
+					r, ok = <-results
+				}
+			case <-c.Stop:
+				c.Stop = nil
+			}
+			if more && failed == nil {
+				failed = c.Send(m)
+			}
+		}
+		sent <- failed
+	}()
+	err := s.receiveChecks(ctx, c.Receive, results)
+	close(results)
+	if errors.Is(err, io.EOF) {
+		err = nil
+	}
+	return errors.Join(err, <-sent)
+}
+
+// receiveChecks decides a stream's checks until it ends, and returns after the last result.
+func (s Limiter) receiveChecks(ctx context.Context, receive func() (*weirv1.CheckBatchRequest, error), results chan<- *weirv1.CheckResult) error {
+	work := workers{idle: make(chan func())}
+	defer work.stop()
+	inFlight := semaphore.NewWeighted(maxInFlight) // holds back a client that does not read its results
+	for number := uint64(0); ; {
+		m, err := receive()
+		if err != nil {
+			return err
+		}
+		for checks := range slices.Chunk(m.GetChecks(), wire.MaxBatch) {
+			if err := inFlight.Acquire(ctx, int64(len(checks))); err != nil {
+				return err
+			}
+			first := number
+			number += uint64(len(checks))
+			work.run(func() {
+				defer inFlight.Release(int64(len(checks)))
+				s.checkAll(ctx, checks, func(i int, r *weirv1.CheckResult) {
+					r.Check = first + uint64(i)
+					results <- r
+				})
+			})
+		}
+	}
+}

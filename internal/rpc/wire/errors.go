@@ -1,0 +1,82 @@
+// Package wire holds what both ends of a call agree on: error codes, the API's JSON,
+// shared messages and announced features. Handlers return the errors of the domain,
+// and ToConnect turns them into codes.
+package wire
+
+import (
+	"context"
+	"errors"
+	"log/slog"
+	"net/http"
+
+	"connectrpc.com/connect"
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/status"
+
+	"github.com/weirhq/weir/quota"
+)
+
+var codeOf = []struct {
+	err  error
+	code connect.Code
+}{
+	{quota.ErrInvalid, connect.CodeInvalidArgument},
+	{quota.ErrNotFound, connect.CodeNotFound},
+	{quota.ErrConflict, connect.CodeAborted},
+	{quota.ErrUnavailable, connect.CodeUnavailable},
+	{quota.ErrOverloaded, connect.CodeResourceExhausted},
+	{context.DeadlineExceeded, connect.CodeDeadlineExceeded},
+	{context.Canceled, connect.CodeCanceled},
+}
+
+// ToConnect gives an error of the domain its code. What is not in the table is
+// internal: the caller learns no details, the log does.
+func ToConnect(err error) error {
+	var done *connect.Error
+	if err == nil || errors.As(err, &done) {
+		return err
+	}
+	for _, c := range codeOf {
+		if errors.Is(err, c.err) {
+			return connect.NewError(c.code, err)
+		}
+	}
+	slog.Error("internal error", "error", err)
+	return connect.NewError(connect.CodeInternal, errors.New("internal error; the server's log has the details"))
+}
+
+// IsInvalid reports whether a server refused a request as invalid, so that a retry cannot succeed.
+func IsInvalid(err error) bool { return connect.CodeOf(err) == connect.CodeInvalidArgument }
+
+// IsUnimplemented reports whether a server does not know a procedure.
+func IsUnimplemented(err error) bool { return connect.CodeOf(err) == connect.CodeUnimplemented }
+
+// Message returns the text of an error without its Connect code.
+func Message(err error) string {
+	if e, ok := errors.AsType[*connect.Error](err); ok {
+		return e.Message()
+	}
+	return err.Error()
+}
+
+// ToGRPC is ToConnect for grpc-go.
+func ToGRPC(err error) error {
+	if err == nil {
+		return nil
+	}
+	if _, ok := status.FromError(err); ok {
+		return err // of grpc-go itself, such as an oversize message on a stream
+	}
+	var e *connect.Error
+	if !errors.As(ToConnect(err), &e) {
+		return nil
+	}
+	return status.Error(codes.Code(e.Code()), e.Message())
+}
+
+var errorWriter = connect.NewErrorWriter()
+
+// WriteError answers a request with an error, in the request's protocol.
+func WriteError(w http.ResponseWriter, r *http.Request, err error) {
+	_ = errorWriter.Write(w, r, ToConnect(err)) // fails only when the caller is gone
+}

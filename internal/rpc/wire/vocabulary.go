@@ -1,0 +1,71 @@
+package wire
+
+import (
+	"slices"
+
+	"github.com/weirhq/weir/internal/credentials"
+	"github.com/weirhq/weir/quota"
+)
+
+const attributesPurpose = "attributes"
+
+// Vocabulary knows the attributes that a set of policies uses.
+type Vocabulary struct {
+	// Uses counts how often the policies name each attribute.
+	Uses map[string]int
+	// An attribute that one policy calls secret is hidden for all policies.
+	secret []string
+}
+
+// NewVocabulary reads the attributes of policies.
+func NewVocabulary(policies []quota.Policy) Vocabulary {
+	v := Vocabulary{Uses: map[string]int{}, secret: []string{"apiKey", quota.OtherAPIKeys}}
+	for i := range policies {
+		p := &policies[i]
+		for _, name := range p.Key {
+			v.Uses[name]++
+		}
+		for _, conditions := range append([]quota.Conditions{p.Conditions()}, p.Except...) {
+			for name := range conditions {
+				v.Uses[name]++
+			}
+		}
+		v.secret = append(v.secret, p.Secret...)
+	}
+	slices.Sort(v.secret)
+	v.secret = slices.Compact(v.secret)
+	return v
+}
+
+// Public reports whether an attribute's values may be shown. An unknown name may be a misspelt secret one.
+func (v Vocabulary) Public(name string) bool {
+	return v.Uses[name] > 0 && !slices.Contains(v.secret, name)
+}
+
+// Customer is Policy.Customer with the secret attributes of all policies.
+func (v Vocabulary) Customer(p *quota.Policy, attributes map[string]string) []string {
+	strict := *p
+	strict.Secret = slices.Concat(v.secret, p.Secret)
+	return strict.Customer(attributes)
+}
+
+// Seal separates the public attributes and encrypts the others, if there are any.
+func (v Vocabulary) Seal(secrets *credentials.Secrets, attributes map[string]string) (public map[string]string, sealed string, err error) {
+	public, hidden := map[string]string{}, map[string]string{}
+	for name, value := range attributes {
+		if v.Public(name) {
+			public[name] = value
+		} else {
+			hidden[name] = value
+		}
+	}
+	if len(hidden) > 0 {
+		sealed, err = credentials.Seal(secrets, attributesPurpose, hidden)
+	}
+	return public, sealed, err
+}
+
+// OpenAttributes returns the attributes that Vocabulary.Seal encrypted.
+func OpenAttributes(secrets *credentials.Secrets, sealed string) (map[string]string, error) {
+	return credentials.Open[map[string]string](secrets, attributesPurpose, sealed)
+}
