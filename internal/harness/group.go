@@ -36,7 +36,7 @@ func (g *Group) Start(program Program) (*Process, error) {
 	if i := slices.IndexFunc(g.processes, sameName); i >= 0 && g.processes[i].Running() {
 		return nil, fmt.Errorf("%s is running already", program.Name)
 	}
-	program.killSignal = cmp.Or(program.killSignal, syscall.SIGKILL)
+	program.KillSignal = cmp.Or(program.KillSignal, syscall.SIGKILL)
 	p := &Process{Program: program, log: filepath.Join(g.Dir, program.Name+".log")}
 	if err := p.Start(); err != nil {
 		return nil, err

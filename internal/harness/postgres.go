@@ -3,7 +3,6 @@ package harness
 import (
 	"context"
 	"errors"
-	"fmt"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -24,7 +23,7 @@ type Postgres struct {
 
 // Postgres creates a database, starts its server under the name "postgres", and waits until it answers.
 // Settings have the form name=value. Unless they say otherwise, fsync is off.
-func (g *Group) Postgres(ctx context.Context, settings ...string) (*Postgres, error) {
+func (g *Group) Postgres(ctx context.Context, host Host, settings ...string) (*Postgres, error) {
 	bin, err := postgresPrograms()
 	if err != nil {
 		return nil, err
@@ -43,24 +42,27 @@ func (g *Group) Postgres(ctx context.Context, settings ...string) (*Postgres, er
 	initdb := exec.CommandContext(ctx, filepath.Join(bin, "initdb"), //nolint:gosec // an installed program
 		"--pgdata", dir, "--username=postgres", "--auth=trust", "--encoding=UTF8", "--locale=C", "--no-sync")
 	initdb.Dir, initdb.SysProcAttr = dir, &syscall.SysProcAttr{Credential: user}
-	if out, err := initdb.CombinedOutput(); err != nil {
-		return nil, fmt.Errorf("initdb in %s: %w\n%s", dir, err, out)
+	if _, err := Output(initdb); err != nil {
+		return nil, err
+	}
+	if err := os.WriteFile(filepath.Join(dir, "pg_hba.conf"), []byte("host all all "+host.IP()+"/24 trust\n"), 0o600); err != nil {
+		return nil, err
 	}
 
 	port, err := Port()
 	if err != nil {
 		return nil, err
 	}
-	args := []string{filepath.Join(bin, "postgres"), "-D", dir, "-h", Host{}.IP(), "-p", strconv.Itoa(port), "-k", ""}
+	args := []string{filepath.Join(bin, "postgres"), "-D", dir, "-h", host.IP(), "-p", strconv.Itoa(port), "-k", ""}
 	for _, setting := range append([]string{"max_connections=200", "fsync=off"}, settings...) {
 		args = append(args, "-c", setting)
 	}
 	// SIGQUIT needs crash recovery too, but unlike SIGKILL it leaves no backends or shared memory behind.
-	p, err := g.Start(Program{Name: "postgres", Args: args, Dir: dir, user: user, killSignal: syscall.SIGQUIT})
+	p, err := g.Start(Program{Name: "postgres", Args: args, Dir: dir, Host: host, user: user, KillSignal: syscall.SIGQUIT})
 	if err != nil {
 		return nil, err
 	}
-	url := "postgres://postgres@" + Host{}.Address(port) + "/postgres?sslmode=disable"
+	url := "postgres://postgres@" + host.Address(port) + "/postgres?sslmode=disable"
 	return &Postgres{Process: p, URL: url}, p.Await(ctx, func(ctx context.Context) error {
 		conn, err := pgx.Connect(ctx, url)
 		if err != nil {

@@ -1,18 +1,13 @@
 package harness
 
 import (
-	"context"
 	"fmt"
-	"net"
 	"os"
 	"os/exec"
 	"runtime"
 	"syscall"
 	"time"
 )
-
-// awaitTimeout bounds every wait for a server. It allows for a very busy machine.
-const awaitTimeout = 2 * time.Minute
 
 // Program describes a server.
 type Program struct {
@@ -23,9 +18,12 @@ type Program struct {
 	// Env and Dir are as in exec.Cmd.
 	Env []string
 	Dir string
+	// Host is the network in which it runs.
+	Host Host
+	// KillSignal replaces SIGKILL, for a server that would leave children behind.
+	KillSignal syscall.Signal
 
-	user       *syscall.Credential // nil for the current user
-	killSignal syscall.Signal      // SIGKILL unless set
+	user *syscall.Credential // nil for the current user
 }
 
 // Process is a server that can be ended and started again. Changes to its Program apply at the next Start.
@@ -49,22 +47,33 @@ func (p *Process) Start() error {
 	defer log.Close()
 	cmd := exec.Command(p.Args[0], p.Args[1:]...) //nolint:gosec,noctx // the caller's own command, which its Group ends
 	cmd.Env, cmd.Dir, cmd.Stdout, cmd.Stderr = p.Env, p.Dir, log, log
-	cmd.SysProcAttr = endWithParent(p.killSignal)
+	cmd.SysProcAttr = endWithParent(p.KillSignal)
 	cmd.SysProcAttr.Credential = p.user
 
 	started, exited := make(chan error), make(chan struct{})
 	go func() {
 		defer close(exited)
-		// Linux treats the thread that started a process as its parent.
-		runtime.LockOSThread()
-		defer runtime.UnlockOSThread()
-		started <- cmd.Start()
-		_ = cmd.Wait() // it normally ends by a signal
+		if err := p.Host.do(func() error { return startAndWait(cmd, started) }); err != nil {
+			started <- err
+		}
 	}()
 	if err := <-started; err != nil {
 		return fmt.Errorf("start %s: %w", p.Name, err)
 	}
 	p.cmd, p.exited = cmd, exited
+	return nil
+}
+
+// startAndWait closes started unless it returns an error. It holds on to its
+// thread, which Linux treats as the parent of the process.
+func startAndWait(cmd *exec.Cmd, started chan<- error) error {
+	runtime.LockOSThread()
+	defer runtime.UnlockOSThread()
+	if err := cmd.Start(); err != nil {
+		return err
+	}
+	close(started)
+	_ = cmd.Wait() // it normally ends by a signal
 	return nil
 }
 
@@ -94,14 +103,14 @@ func (p *Process) Resume() { p.Signal(syscall.SIGCONT) }
 func (p *Process) Stop() { p.end(syscall.SIGTERM) }
 
 // Kill ends the process as a crash would, and waits for it.
-func (p *Process) Kill() { p.end(p.killSignal) }
+func (p *Process) Kill() { p.end(p.KillSignal) }
 
 func (p *Process) end(s syscall.Signal) {
 	p.Signal(s)
 	p.Resume()
 	select {
 	case <-p.exited:
-	case <-time.After(awaitTimeout):
+	case <-time.After(30 * time.Second):
 		p.Signal(syscall.SIGKILL)
 		<-p.exited
 	}
@@ -111,38 +120,4 @@ func (p *Process) end(s syscall.Signal) {
 func (p *Process) Log() (string, error) {
 	text, err := os.ReadFile(p.log)
 	return string(text), err
-}
-
-// Await repeats a probe until it succeeds. If the process exits first, or two minutes pass,
-// the error includes the end of its log.
-func (p *Process) Await(ctx context.Context, probe func(context.Context) error) error {
-	ctx, cancel := context.WithTimeout(ctx, awaitTimeout)
-	defer cancel()
-	for began := time.Now(); ; {
-		err := probe(ctx)
-		if err == nil {
-			return nil
-		}
-		select {
-		case <-time.After(10*time.Millisecond + time.Since(began)/20):
-			continue
-		case <-p.exited:
-			err = fmt.Errorf("%s ended (%s): %w", p.Name, p.cmd.ProcessState, err)
-		case <-ctx.Done():
-			err = fmt.Errorf("%s is not ready: %w", p.Name, err)
-		}
-		log, _ := p.Log()
-		return fmt.Errorf("%w\n%s", err, log[max(0, len(log)-2000):])
-	}
-}
-
-// AwaitListener waits until addr accepts connections.
-func (p *Process) AwaitListener(ctx context.Context, addr string) error {
-	return p.Await(ctx, func(ctx context.Context) error {
-		conn, err := new(net.Dialer).DialContext(ctx, "tcp", addr)
-		if err != nil {
-			return err
-		}
-		return conn.Close()
-	})
 }

@@ -50,7 +50,7 @@ func (g *Group) Redis(ctx context.Context, o RedisOptions) (*Redis, error) {
 		return nil, err
 	}
 	file := filepath.Join(dir, "redis.conf")
-	args := o.Host.Command("redis-server", file)
+	args := []string{"redis-server", file}
 	config := []string{"bind " + o.Host.IP(), fmt.Sprint("port ", port), fmt.Sprintf("dir %q", dir), "protected-mode no"}
 	if o.Mode == Sentinel {
 		args = append(args, "--sentinel")
@@ -64,7 +64,7 @@ func (g *Group) Redis(ctx context.Context, o RedisOptions) (*Redis, error) {
 	if err := os.WriteFile(file, []byte(strings.Join(append(config, o.Config...), "\n")+"\n"), 0o600); err != nil {
 		return nil, err
 	}
-	p, err := g.Start(Program{Name: o.Name, Args: args})
+	p, err := g.Start(Program{Name: o.Name, Args: args, Host: o.Host})
 	if err != nil {
 		return nil, err
 	}

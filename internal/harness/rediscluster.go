@@ -2,10 +2,13 @@ package harness
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"math"
 	"net"
 	"strconv"
+	"strings"
+	"time"
 )
 
 const redisSlots = 16384
@@ -13,6 +16,7 @@ const redisSlots = 16384
 // Shard is a part of a Redis Cluster. Its slots start after those of the shard before it.
 type Shard struct {
 	Primary  *Redis
+	Replicas []*Redis
 	LastSlot int
 }
 
@@ -42,7 +46,7 @@ func (c RedisCluster) Addrs() (addrs []string) {
 
 func (c RedisCluster) members() (members []*Redis) {
 	for _, s := range c {
-		members = append(members, s.Primary)
+		members = append(append(members, s.Primary), s.Replicas...)
 	}
 	return members
 }
@@ -68,10 +72,52 @@ func (c RedisCluster) Join(ctx context.Context) error {
 			}
 		}
 	}
-	return c.awaitWhole(ctx)
+	for _, s := range c {
+		if err := s.attachReplicas(ctx); err != nil {
+			return err
+		}
+	}
+	return c.Restore(ctx)
 }
 
-func (c RedisCluster) awaitWhole(ctx context.Context) error {
+func (s Shard) attachReplicas(ctx context.Context) error {
+	id, err := s.Primary.Do(ctx, "CLUSTER", "MYID")
+	if err != nil {
+		return err
+	}
+	for _, r := range s.Replicas {
+		if err := r.AwaitReply(ctx, "OK", "CLUSTER", "REPLICATE", id); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// failBack returns when Primary is the primary again, and its replicas are in sync.
+func (s Shard) failBack(ctx context.Context) error {
+	var asked time.Time
+	return s.Primary.Await(ctx, func(ctx context.Context) error {
+		info, err := s.Primary.Do(ctx, "INFO", "replication")
+		switch {
+		case err != nil:
+			return err
+		case strings.Contains(info, "role:master") && strings.Count(info, "state=online") == len(s.Replicas):
+			return nil
+		case strings.Contains(info, "master_link_status:up") && time.Since(asked) > 2*time.Second:
+			asked = time.Now()
+			_, err = s.Primary.Do(ctx, "CLUSTER", "FAILOVER")
+		}
+		return errors.Join(err, fmt.Errorf("it is not the primary of %d replicas: %s", len(s.Replicas), info))
+	})
+}
+
+// Restore undoes failovers once all servers run again, and waits until the cluster is whole.
+func (c RedisCluster) Restore(ctx context.Context) error {
+	for _, s := range c {
+		if err := s.failBack(ctx); err != nil {
+			return err
+		}
+	}
 	for _, r := range c.members() {
 		for _, want := range []string{fmt.Sprint("cluster_slots_ok:", redisSlots), "cluster_state:ok"} {
 			if err := r.AwaitReply(ctx, want, "CLUSTER", "INFO"); err != nil {

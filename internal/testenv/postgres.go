@@ -16,6 +16,8 @@ import (
 	"github.com/moby/moby/api/types/container"
 	"github.com/moby/moby/api/types/network"
 	"github.com/testcontainers/testcontainers-go"
+
+	"github.com/weirhq/weir/internal/harness"
 )
 
 var sharedPostgres = sync.OnceValues(func() (string, error) {
@@ -65,7 +67,7 @@ func StartPostgres(ctx context.Context) (string, error) {
 	if err != nil {
 		return "", err
 	}
-	server, err := g.Postgres(ctx, "synchronous_commit=off", "full_page_writes=off")
+	server, err := g.Postgres(ctx, harness.Host{}, "synchronous_commit=off", "full_page_writes=off")
 	if err != nil {
 		return "", err
 	}

@@ -1,0 +1,185 @@
+package harness
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"os"
+	"os/exec"
+	"slices"
+	"strings"
+)
+
+// SecretEnv gives a Cluster a secret, as part of its Env.
+const SecretEnv = "WEIR_SECRET=harness-secret-0123456789abcdefghij" //nolint:gosec // for local experiments
+
+// Cluster is an installation of Weir. Changes to its fields apply to servers that start afterwards.
+// Servers must be started one at a time.
+type Cluster struct {
+	*Group
+	// Binary is the weir program.
+	Binary string
+	// Env holds settings of all servers. They inherit no WEIR_ or proxy variables.
+	Env []string
+	// TLS says that Env or the flags make servers listen with TLS.
+	TLS bool
+	// Database is the URL of PostgreSQL, for coordinators.
+	Database string
+	// Token is the API token of Command.
+	Token string
+	// Network, if set, carries the calls between servers.
+	Network *Network
+	// Hosts places regions. Any other region is on loopback.
+	Hosts map[string]Host
+
+	coordinators, nodes []*Server
+}
+
+// ServerOptions describes a coordinator or a node.
+type ServerOptions struct {
+	// Name is unique in the cluster. Using the name of a server that has ended replaces it, on the same ports.
+	Name string
+	// Region is "local" unless set.
+	Region string
+	// Binary replaces that of the cluster.
+	Binary string
+	// Flags and Env are added to those of the cluster.
+	Flags, Env []string
+}
+
+// StartControlPlane starts PostgreSQL with some settings and one coordinator, and sets Database and an admin Token.
+func (c *Cluster) StartControlPlane(ctx context.Context, region string, settings ...string) (*Server, error) {
+	database, err := c.Postgres(ctx, c.Hosts[region], settings...)
+	if err != nil {
+		return nil, err
+	}
+	c.Database = database.URL
+	if err := c.Migrate(ctx); err != nil {
+		return nil, err
+	}
+	s, err := c.StartCoordinator(ctx, ServerOptions{Name: "coordinator", Region: region})
+	if err != nil {
+		return nil, err
+	}
+	c.Token, err = Output(c.Command(ctx, "token", "create", "harness", "--role", "admin"))
+	return s, err
+}
+
+// Migrate brings the database to the schema of Binary.
+func (c *Cluster) Migrate(ctx context.Context) error {
+	_, err := Output(c.Command(ctx, "migrate", "--postgres", c.Database))
+	return err
+}
+
+// StartCoordinator starts a coordinator and waits until it serves HTTP.
+func (c *Cluster) StartCoordinator(ctx context.Context, o ServerOptions) (*Server, error) {
+	s, err := c.place(o)
+	if err != nil {
+		return nil, err
+	}
+	if err := c.launch(ctx, s, o, "coordinator", "--postgres", c.Database); err != nil {
+		return nil, err
+	}
+	c.coordinators = replace(c.coordinators, s)
+	return s, nil
+}
+
+// StartNode starts a node on the given Redis, and waits until it serves HTTP.
+// The node follows the given coordinators; without any, its flags must say where policies come from.
+func (c *Cluster) StartNode(ctx context.Context, o ServerOptions, redis string, coordinators ...*Server) (*Server, error) {
+	s, err := c.place(o)
+	if err != nil {
+		return nil, err
+	}
+	s.GRPC = c.Hosts[s.Region].Address(s.port + 2)
+	args := []string{"regional", "--region", s.Region, "--grpc", s.GRPC, "--advertise", s.advertised, "--redis", redis}
+	for _, coordinator := range coordinators {
+		args = append(args, "--coordinator", coordinator.advertised)
+	}
+	if err := c.launch(ctx, s, o, args...); err != nil {
+		return nil, err
+	}
+	c.nodes = replace(c.nodes, s)
+	return s, nil
+}
+
+// place chooses a server's addresses.
+func (c *Cluster) place(o ServerOptions) (s *Server, err error) {
+	s = &Server{Region: cmp.Or(o.Region, "local")}
+	if before, found := c.Server(o.Name); found {
+		s.port = before.port
+	} else if s.port, err = Port(); err != nil {
+		return nil, err
+	}
+	scheme, host := "http://", c.Hosts[s.Region]
+	if c.TLS {
+		scheme = "https://"
+	}
+	s.Addr, s.Gossip = host.Address(s.port), host.Address(s.port+1)
+	s.URL, s.advertised = scheme+s.Addr, scheme+s.Addr
+	if c.Network != nil {
+		s.advertised = fmt.Sprint(scheme, s.Region, regionSuffix, ":", s.port)
+	}
+	return s, nil
+}
+
+func (c *Cluster) launch(ctx context.Context, s *Server, o ServerOptions, args ...string) (err error) {
+	program := Program{
+		Name: o.Name, Host: c.Hosts[s.Region], Env: slices.Concat(inheritedEnv(), c.Env, o.Env),
+		Args: slices.Concat([]string{cmp.Or(o.Binary, c.Binary)}, args, []string{"--name", o.Name, "--listen", s.Addr, "--gossip", s.Gossip}, o.Flags),
+	}
+	seeds := running(c.coordinators)
+	if len(seeds) == 0 {
+		seeds = running(c.nodes)
+	}
+	for _, seed := range seeds {
+		program.Args = append(program.Args, "--join", seed.Gossip)
+	}
+	if c.Network != nil {
+		proxy, err := c.Network.proxy(ctx, s.Region, program.Host)
+		if err != nil {
+			return err
+		}
+		program.Env = append(program.Env, "HTTP_PROXY="+proxy, "HTTPS_PROXY="+proxy)
+	}
+	if s.Process, err = c.Start(program); err != nil {
+		return err
+	}
+	return s.AwaitURL(ctx, s.URL+"/livez")
+}
+
+// Server finds a coordinator or node, running or not.
+func (c *Cluster) Server(name string) (s *Server, found bool) {
+	for _, s := range slices.Concat(c.coordinators, c.nodes) {
+		if s.Name == name {
+			return s, true
+		}
+	}
+	return nil, false
+}
+
+// Command returns a command of the CLI, directed at a running coordinator.
+func (c *Cluster) Command(ctx context.Context, args ...string) *exec.Cmd {
+	cmd := exec.CommandContext(ctx, c.Binary, args...) //nolint:gosec // the program under test
+	cmd.Env = append(inheritedEnv(), "WEIR_TOKEN="+c.Token)
+	if coordinators := running(c.coordinators); len(coordinators) > 0 {
+		cmd.Env = append(cmd.Env, "WEIR_SERVER="+coordinators[0].URL)
+	}
+	return cmd
+}
+
+func replace(servers []*Server, s *Server) []*Server {
+	return append(slices.DeleteFunc(servers, func(other *Server) bool { return other.Name == s.Name }), s)
+}
+
+func running(servers []*Server) []*Server {
+	return slices.DeleteFunc(slices.Clone(servers), func(s *Server) bool { return !s.Running() })
+}
+
+// inheritedEnv leaves out variables that could direct an experiment at a real installation.
+func inheritedEnv() []string {
+	return slices.DeleteFunc(os.Environ(), func(variable string) bool {
+		name, _, _ := strings.Cut(strings.ToUpper(variable), "=")
+		return strings.HasPrefix(name, "WEIR_") || strings.HasSuffix(name, "_PROXY")
+	})
+}

@@ -1,5 +1,0 @@
-package harness
-
-import "syscall"
-
-func endWithParent(s syscall.Signal) *syscall.SysProcAttr { return &syscall.SysProcAttr{Pdeathsig: s} }

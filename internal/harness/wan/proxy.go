@@ -1,0 +1,85 @@
+package wan
+
+import (
+	"bytes"
+	"context"
+	"io"
+	"log"
+	"net"
+	"net/http"
+	"net/http/httputil"
+	"time"
+)
+
+// Link says what happens to one request, or to a CONNECT tunnel for as long as it lasts.
+type Link struct {
+	// Out delays the request, and Back the response.
+	Out, Back time.Duration
+	// Dropped means that the request does not arrive, and its sender gets no answer.
+	Dropped bool
+}
+
+// Proxy is an HTTP forward proxy. As on a real network, a request that was sent
+// arrives even if its sender stops waiting.
+type Proxy struct {
+	// Route is called once per request. A CONNECT has no body.
+	Route func(r *http.Request, body []byte) Link
+	// Dial connects to the host:port that a request names.
+	Dial func(ctx context.Context, network, address string) (net.Conn, error)
+}
+
+// Serve answers on l until ctx ends, and then closes all connections.
+func (p Proxy) Serve(ctx context.Context, l net.Listener) error {
+	// A node closes a connection that was never used after 10 s, which would race with a request.
+	transport := &http.Transport{DialContext: p.Dial, MaxIdleConnsPerHost: 1000, IdleConnTimeout: 5 * time.Second}
+	defer transport.CloseIdleConnections()
+	server := &http.Server{ReadHeaderTimeout: time.Minute, Handler: http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		body, err := io.ReadAll(r.Body)
+		if err != nil {
+			http.Error(w, err.Error(), http.StatusBadRequest)
+			return
+		}
+		r.Body = io.NopCloser(bytes.NewReader(body))
+		switch link := p.Route(r, body); {
+		case link.Dropped:
+			<-r.Context().Done()
+		case r.Method == http.MethodConnect:
+			p.tunnel(ctx, w, r.Host, link)
+		default:
+			forward := httputil.ReverseProxy{Rewrite: func(*httputil.ProxyRequest) {}, Transport: delayedTransport{transport, link}, ErrorLog: discard}
+			forward.ServeHTTP(w, r)
+		}
+	})}
+	defer context.AfterFunc(ctx, func() { _ = server.Close() })()
+	return unlessDone(ctx, server.Serve(l))
+}
+
+var discard = log.New(io.Discard, "", 0)
+
+func (p Proxy) tunnel(ctx context.Context, w http.ResponseWriter, to string, link Link) {
+	dialling, cancel := context.WithTimeout(ctx, 5*time.Second)
+	defer cancel()
+	far, err := p.Dial(dialling, "tcp", to)
+	if err != nil {
+		http.Error(w, err.Error(), http.StatusBadGateway)
+		return
+	}
+	near, _, err := http.NewResponseController(w).Hijack()
+	if err != nil {
+		_ = far.Close()
+		return
+	}
+	_, _ = io.WriteString(near, "HTTP/1.1 200 OK\r\n\r\n")
+	connect(ctx, near, far, link)
+}
+
+type delayedTransport struct {
+	next http.RoundTripper
+	link Link
+}
+
+func (t delayedTransport) RoundTrip(r *http.Request) (*http.Response, error) {
+	time.Sleep(t.link.Out)
+	defer time.Sleep(t.link.Back)
+	return t.next.RoundTrip(r.WithContext(context.WithoutCancel(r.Context())))
+}
