@@ -10,7 +10,7 @@ import (
 type counter interface {
 	// interpret refines a charge from the result of its store. It may turn denied into
 	// short or uncertain if the counter is a resolver.
-	interpret(l *Limiter, c *charge, r *quota.Result)
+	interpret(l *Limiter, c *charge, r quota.Result)
 	// undo returns the cost of a charge whose request does not pass.
 	undo(ctx context.Context, l *Limiter, c *charge)
 }

@@ -4,6 +4,7 @@ import (
 	"time"
 
 	"github.com/weirhq/weir/quota"
+	"github.com/weirhq/weir/regional/internal/observe"
 )
 
 // Answer to a check.
@@ -21,12 +22,12 @@ type Answer struct {
 
 // The sources of a verdict.
 const (
-	ByStore      = "store"
-	ByBorrowed   = "borrowed"
-	ByHome       = "home"
-	ByLease      = "lease"
-	ByFailure    = "failure-mode"
-	ByMissingKey = "missing-key"
+	ByStore      = observe.ByStore
+	ByBorrowed   = observe.ByBorrowed
+	ByHome       = observe.ByHome
+	ByLease      = observe.ByLease
+	ByFailure    = observe.ByFailure
+	ByMissingKey = observe.ByMissingKey
 )
 
 // Verdict is the decision of one limit.
@@ -79,18 +80,25 @@ func (l *Limiter) answer(k *check, result outcome) Answer {
 		}
 		a.Verdicts = append(a.Verdicts, c.verdict())
 	}
-	if k.Look {
-		return a
+	if !k.Look {
+		l.observe(k, &a)
+	}
+	return a
+}
+
+// observe passes an answer to the metrics, the log and the counts of hot keys.
+func (l *Limiter) observe(k *check, a *Answer) {
+	var few [4]observe.Verdict
+	verdicts := few[:0]
+	for i := range a.Verdicts {
+		v := &a.Verdicts[i]
+		verdicts = append(verdicts, observe.Verdict{Limit: &v.Limit, Allowed: v.Allowed, Source: v.Source})
 	}
 	if !a.Allowed {
-		l.deny(a)
-		l.Metrics.denied.Add(1)
+		l.denials.Add(verdicts, a.Revision)
 	}
-	if t := l.top.Load(); t != nil {
-		t.see(&a, k.Attributes)
-	}
-	l.Metrics.decided(a.Verdicts, time.Since(k.at))
-	return a
+	l.hotKeys.See(a.Allowed, verdicts, k.Attributes)
+	l.metrics.Decided(a.Allowed, verdicts, time.Since(k.at))
 }
 
 func (c *charge) verdict() Verdict {

@@ -5,35 +5,32 @@ import (
 	"time"
 
 	"github.com/weirhq/weir/quota"
+	"github.com/weirhq/weir/regional/internal/cluster"
+	"github.com/weirhq/weir/regional/internal/memstore"
+	"github.com/weirhq/weir/regional/internal/tokens"
 )
 
-// tokenBucket is the algorithm token-bucket. Its corrections are in bucket_settle.go.
+// tokenBucket is the algorithm token-bucket.
 type tokenBucket struct{}
 
-func (c *charge) bucket() Bucket {
-	return Bucket{Policy: c.Policy.ID, Key: c.Key, Capacity: c.Capacity, Refill: c.Refill}
-}
-
 func (tokenBucket) plan(l *Limiter, c *charge, _ *check) {
-	c.placement = l.placeBucket(c.Policy, c.bucket())
-	e, share := &c.entry, c.share/float64(c.subBuckets)
-	e.Capacity, e.Refill = share*c.Capacity, share*c.Refill
-	if c.subBuckets > 1 {
-		e.Key = quota.SubKey(c.Key, l.nextSubBucket(c.Key, c.subBuckets))
-	} else {
-		e.Tracking = c.tracking
-	}
+	e := &c.entry
+	l.tokens.Place(&c.Placed, e)
 	if c.Policy.Enforcement == quota.Leased && e.Cost > 0 && e.Cost <= e.Capacity {
 		c.route = viaLease
 	}
 }
 
-func (tokenBucket) interpret(l *Limiter, c *charge, r *quota.Result) {
-	borrows := c.divided() && borrowWait(c.Policy) > 0
+func (c *charge) attempt() tokens.Attempt {
+	return tokens.Attempt{Need: c.need, Cost: c.entry.Cost, Charged: c.state == charged, Leased: c.route == viaLease}
+}
+
+func (tokenBucket) interpret(l *Limiter, c *charge, r quota.Result) {
+	borrows := c.Divided() && cluster.BorrowWait(c.Policy) > 0
 	if c.source == ByFailure {
-		borrows = borrows && c.onFailure == quota.Local && c.share < 1
+		borrows = borrows && c.onFailure == quota.Local && c.Share < 1
 	} else if borrows {
-		l.estimateRemaining(c, r)
+		c.remaining = l.tokens.Remaining(&c.Placed, c.attempt(), &r)
 	}
 	if c.state != denied {
 		return
@@ -49,104 +46,66 @@ func (tokenBucket) interpret(l *Limiter, c *charge, r *quota.Result) {
 // refillWait is the time until the bucket holds what the charge needs.
 func (c *charge) refillWait() time.Duration {
 	capacity, refill := c.Capacity, c.Refill
-	if borrowWait(c.Policy) == 0 {
+	if cluster.BorrowWait(c.Policy) == 0 {
 		capacity, refill = c.entry.Capacity, c.entry.Refill
 	}
 	if c.need > capacity+epsilon {
 		return Never
 	}
-	return max(time.Millisecond, refillTime(max(0, c.need-c.remaining)/refill))
-}
-
-// reserve is the level of a bucket that regions do not lend. Unrelated callers share a limit
-// without a key, so each region keeps half of its part, or what refills in 30 s if that is less.
-func (c *charge) reserve() float64 {
-	if len(c.Policy.Key) > 0 {
-		return 0
-	}
-	return min(c.Capacity/2, 30*c.Refill)
+	return max(time.Millisecond, memstore.RefillTime(max(0, c.need-c.remaining)/refill))
 }
 
 func (tokenBucket) resolve(ctx context.Context, l *Limiter, c *charge) {
-	b := l.borrowFor(ctx, c, c.need)
-	if b.Granted || c.source != ByFailure {
+	b, remaining := l.tokens.Borrow(ctx, &c.Placed, c.attempt(), c.remaining)
+	if c.remaining = remaining; b.Granted || c.source != ByFailure {
 		c.source = ByBorrowed
 	}
 	switch {
-	case b.Granted && c.entry.Cost == 0: // the token only proves that something is left
-		c.state, c.remaining = charged, max(c.remaining, c.need)
-		l.returnTokens(context.WithoutCancel(ctx), c, c.need)
 	case b.Granted:
-		c.state, c.remaining = charged, c.remaining-c.entry.Cost
-		if estimate := l.countSpent(c.bucket(), &c.placement, c.entry.Cost); estimate.Known {
-			c.remaining = estimate.Total
-			l.rebalanceIfLow(c, 0, estimate.Total)
-		}
+		c.state = charged
 	case b.Exhausted:
-		l.checkEstimate(c.bucket(), &c.placement, max(0, c.remaining-c.reserve()-b.Others))
-		c.remaining = b.Others
 		c.wait = max(b.Wait, c.refillWait())
 	default: // the estimate may still count tokens that could not be reached in time
-		c.wait = max(b.Wait, c.refillWait(), borrowWait(c.Policy))
+		c.wait = max(b.Wait, c.refillWait(), cluster.BorrowWait(c.Policy))
 	}
 }
 
 func (tokenBucket) undo(ctx context.Context, l *Limiter, c *charge) {
-	l.countSpent(c.bucket(), &c.placement, -c.entry.Cost)
-	l.returnTokens(ctx, c, c.entry.Cost)
+	l.tokens.Undo(ctx, &c.Placed, c.entry.Cost)
 }
 
-func (l *Limiter) returnTokens(ctx context.Context, c *charge, tokens float64) {
-	deposit := Transfer{Bucket: c.bucket(), Op: Deposit, Amount: tokens, UseLocal: c.onFailure == quota.Local}
-	_, _ = l.depositInTurn(ctx, deposit, l.holders(c)) // lost tokens refill
+func (tokenBucket) correction(l *Limiter, c *charge, a *Adjustment) (correction, error) {
+	return a.ifChanged(c.Policy, func(ctx context.Context, extra float64) (float64, error) {
+		return l.tokens.Correct(ctx, &c.Placed, extra)
+	}), nil
 }
 
 func (tokenBucket) commit(l *Limiter, c *charge) {
 	if c.Policy.Scope == quota.Replicated {
-		l.replicate(c.bucket(), c.entry.Cost)
+		l.tokens.Replicate(&c.Placed, c.entry.Cost)
 	}
 }
 
 func (tokenBucket) look(ctx context.Context, l *Limiter, c *charge) {
-	parts := l.surveyAtRest(ctx, c.bucket(), l.reachable(c))
-	available := parts[0].Left
-	for i, r := range parts {
-		c.parts = append(c.parts, Part{Region: r.region, Answered: r.err == nil, Remaining: r.Left})
-		if i > 0 {
-			available += r.Left - max(0, min(r.Left, r.Share*c.reserve()))
-		}
+	parts := l.tokens.Look(ctx, &c.Placed)
+	var left, available float64
+	for _, p := range parts {
+		c.parts = append(c.parts, Part{Region: p.Region, Answered: p.Err == nil, Remaining: p.Left})
+		left, available = left+p.Left, available+p.Available
 	}
 	c.source = c.route.source()
-	if err := parts[0].err; err != nil {
+	if err := parts[0].Err; err != nil {
 		if l.lookWithoutStore(ctx, c, err); c.onFailure != quota.Local || len(parts) == 1 {
 			return
 		}
-		parts[0].Left = c.remaining // a local check can still borrow
+		left += c.remaining // a local check can still borrow
 		available += c.remaining
 	}
-	c.state, c.remaining = fits, parts.sum().Left
+	c.state, c.remaining = fits, left
 	if c.need > 0 && available < c.need-epsilon || c.refillWait() == Never {
 		c.state, c.remaining = denied, available
 		c.wait = c.refillWait()
 	}
-}
-
-// surveyAtRest surveys a bucket, and once more if its estimate suggests that tokens were in transit.
-func (l *Limiter) surveyAtRest(ctx context.Context, b Bucket, regions []string) levels {
-	began := time.Now()
-	parts := l.survey(ctx, b, regions)
-	if excess, ok := parts.estimateExcess(); !ok || excess < 0.5 {
-		return parts
-	}
-	select {
-	case <-ctx.Done():
-		return parts
-	case <-time.After(time.Since(began) + 2*holdSurplus):
-	}
-	if again := l.survey(ctx, b, regions); len(again.answered()) == len(again) {
-		return again
-	}
-	return parts
 }
 
 func (tokenBucket) reset(ctx context.Context, l *Limiter, c *charge) error {

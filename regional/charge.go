@@ -7,7 +7,10 @@ import (
 	"slices"
 	"time"
 
+	"github.com/weirhq/weir/internal/background"
 	"github.com/weirhq/weir/quota"
+	"github.com/weirhq/weir/regional/internal/cluster"
+	"github.com/weirhq/weir/regional/internal/tokens"
 )
 
 // charge is a plan and its progress.
@@ -59,7 +62,7 @@ func (l *Limiter) chargePending(ctx context.Context, charges []*charge) {
 	}
 	l.chargeStore(ctx, appendGroups(nil, charges, viaStore))
 	if groups := appendGroups(nil, charges, viaHome); len(groups) > 0 {
-		parallel(groups, func(_ int, group []*charge) { l.chargeHome(ctx, group) })
+		background.Parallel(groups, func(_ int, group []*charge) { l.chargeHome(ctx, group) })
 	}
 }
 
@@ -72,7 +75,7 @@ func appendGroups(groups [][]*charge, charges []*charge, r route) [][]*charge {
 			continue
 		}
 		i := slices.IndexFunc(groups[first:], func(group []*charge) bool {
-			return group[0].region == c.region && quota.Slot(group[0].entry.Key) == quota.Slot(c.entry.Key)
+			return group[0].Region == c.Region && quota.Slot(group[0].entry.Key) == quota.Slot(c.entry.Key)
 		})
 		if i < 0 {
 			groups = append(groups, charges[n:n+1:n+1])
@@ -106,11 +109,24 @@ func (l *Limiter) chargeStore(ctx context.Context, groups [][]*charge) {
 	}
 }
 
+// chargeLease decides a charge from the tokens that this node took ahead.
+func (l *Limiter) chargeLease(ctx context.Context, c *charge) {
+	result, err := l.tokens.TakeLeased(ctx, &c.Placed, c.entry.Cost)
+	if err != nil {
+		l.fallBack(ctx, []*charge{c}, err)
+		return
+	}
+	l.recordResults([]*charge{c}, []quota.Result{result}, ByLease)
+	if c.state == denied {
+		c.wait = max(c.wait, tokens.LeaseTime) // a dry lease does not see the refill earlier
+	}
+}
+
 // chargeHome sends a group to its home region.
 func (l *Limiter) chargeHome(ctx context.Context, group []*charge) {
-	waiting, cancel := context.WithTimeout(ctx, cmp.Or(borrowWait(group[0].Policy), quota.DefaultBorrowWait))
+	waiting, cancel := context.WithTimeout(ctx, cmp.Or(cluster.BorrowWait(group[0].Policy), quota.DefaultBorrowWait))
 	defer cancel()
-	results, err := l.takeIn(waiting, group[0].region, appendEntries(nil, group)...)
+	results, err := l.takeIn(waiting, group[0].Region, appendEntries(nil, group)...)
 	if err != nil {
 		l.fallBack(ctx, group, err)
 		return
@@ -139,6 +155,6 @@ func (l *Limiter) recordResults(group []*charge, results []quota.Result, source 
 		default:
 			c.state = fits
 		}
-		c.counter.interpret(l, c, r)
+		c.counter.interpret(l, c, *r)
 	}
 }

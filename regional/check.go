@@ -9,7 +9,10 @@ import (
 	"sync"
 	"time"
 
+	"github.com/weirhq/weir/internal/background"
 	"github.com/weirhq/weir/quota"
+	"github.com/weirhq/weir/regional/internal/cluster"
+	"github.com/weirhq/weir/regional/internal/observe"
 )
 
 // Request is one check.
@@ -60,9 +63,6 @@ const (
 // maxStoreCalls bounds the checks and batches that wait for the store. More would be answered too late.
 var maxStoreCalls = int64(256 * runtime.GOMAXPROCS(0))
 
-// maxAnswerMargin is the most time that is kept for an answer to reach a caller with a deadline.
-const maxAnswerMargin = 10 * time.Millisecond
-
 var errNoPolicies = fmt.Errorf("this node has no policies yet: %w", quota.ErrUnavailable)
 
 // Check decides a request and charges all enforced policies that match, or none.
@@ -88,13 +88,13 @@ func (l *Limiter) CheckAll(ctx context.Context, requests []Request, answer func(
 		*k = check{Request: r, at: now, revision: index.Set().Revision, charges: k.charges, enforced: k.enforced}
 		l.planCheck(k, index.Resolve(k.Attributes))
 		if !k.Look {
-			l.demand.add(k.charges)
+			k.addDemand(&l.demand)
 			groups = appendGroups(groups, k.enforced, viaStore)
 		}
 	}
 	if l.storeCalls.Add(1) > maxStoreCalls && len(groups) > 0 {
 		l.storeCalls.Add(-1)
-		l.Metrics.refused.Inc()
+		l.metrics.Refused.Inc()
 		return quota.ErrOverloaded
 	}
 	l.chargeStore(ctx, groups)
@@ -111,9 +111,16 @@ func (l *Limiter) CheckAll(ctx context.Context, requests []Request, answer func(
 	if len(open) > 0 {
 		ctx, cancel := beforeDeadline(ctx)
 		defer cancel()
-		parallel(open, func(_, i int) { answer(i, l.answer(&checks[i], l.finish(ctx, &checks[i]))) })
+		background.Parallel(open, func(_, i int) { answer(i, l.answer(&checks[i], l.finish(ctx, &checks[i]))) })
 	}
 	return nil
+}
+
+func (k *check) addDemand(d *observe.Demand) {
+	for i := range k.charges {
+		c := &k.charges[i]
+		d.Add(c.Policy.ID, min(c.entry.Cost, c.Capacity))
+	}
 }
 
 // beforeDeadline ends waits early enough for the caller to receive an answer. A caller
@@ -123,7 +130,7 @@ func beforeDeadline(ctx context.Context) (context.Context, context.CancelFunc) {
 	if !ok {
 		return ctx, func() {}
 	}
-	return context.WithDeadline(ctx, deadline.Add(-min(maxAnswerMargin, time.Until(deadline)/3)))
+	return context.WithDeadline(ctx, deadline.Add(-min(cluster.MaxAnswerMargin, time.Until(deadline)/3)))
 }
 
 // finish decides what the first call to the store left open.
@@ -133,8 +140,8 @@ func (l *Limiter) finish(ctx context.Context, k *check) outcome {
 	}
 	result := l.decide(ctx, k.enforced, k.marker)
 	if result == admitted {
-		parallel(k.shadows, func(_ int, c *charge) {
-			ctx, cancel := context.WithDeadline(ctx, k.at.Add(cmp.Or(borrowWait(c.Policy), quota.DefaultBorrowWait)))
+		background.Parallel(k.shadows, func(_ int, c *charge) {
+			ctx, cancel := context.WithDeadline(ctx, k.at.Add(cmp.Or(cluster.BorrowWait(c.Policy), quota.DefaultBorrowWait)))
 			defer cancel()
 			l.decide(ctx, []*charge{c}, nil)
 		})
@@ -172,7 +179,7 @@ func (l *Limiter) decide(ctx context.Context, charges []*charge, marker *charge)
 }
 
 func (l *Limiter) resolve(ctx context.Context, charges []*charge) {
-	parallel(charges, func(_ int, c *charge) {
+	background.Parallel(charges, func(_ int, c *charge) {
 		c.state = denied
 		if r, ok := c.counter.(resolver); ok {
 			r.resolve(ctx, l, c)
@@ -181,7 +188,7 @@ func (l *Limiter) resolve(ctx context.Context, charges []*charge) {
 }
 
 func (l *Limiter) look(ctx context.Context, k *check) outcome {
-	parallel(k.applicable(), func(_ int, c *charge) {
+	background.Parallel(k.applicable(), func(_ int, c *charge) {
 		algorithmOf(c.Policy).look(ctx, l, c)
 	})
 	if anyIn(k.enforced, denied) {

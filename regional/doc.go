@@ -1,6 +1,6 @@
 // Package regional decides the checks of one node.
 //
-// A check passes through these stages, each in a file of its name:
+// A check passes through these stages:
 //
 //	plan      find the limits of the request, and what each is charged where
 //	charge    take the costs from the region's store, a lease or a key's home region
@@ -16,7 +16,7 @@
 // share, and a token leaves one part before it is spent or enters another, so a lost
 // message loses tokens and never duplicates them. Sliding logs, concurrency limits and
 // very small buckets have a home region that decides alone. A quota is a record of
-// usage that all regions merge; quota_sync.go says why it cannot be overspent.
+// usage that all regions merge; internal/records says why it cannot be overspent.
 //
 // docs/guarantees.md lists the effect of each failure.
 package regional

@@ -4,6 +4,7 @@ import (
 	"testing"
 
 	"github.com/weirhq/weir/quota"
+	"github.com/weirhq/weir/regional/internal/cluster"
 )
 
 // SpendLeased decides in memory, as a service does that embeds the limiter.
@@ -21,4 +22,4 @@ func (l *Limiter) SpendLeased(b *testing.B) {
 }
 
 // Pick is what chooses a key's home, and who asks for it.
-var Pick = pick
+var Pick = cluster.Pick

@@ -3,11 +3,15 @@ package regional
 import (
 	"log/slog"
 	"slices"
-	"sync"
 	"sync/atomic"
-	"time"
 
+	"github.com/weirhq/weir/internal/background"
 	"github.com/weirhq/weir/quota"
+	"github.com/weirhq/weir/regional/internal/cluster"
+	"github.com/weirhq/weir/regional/internal/memstore"
+	"github.com/weirhq/weir/regional/internal/observe"
+	"github.com/weirhq/weir/regional/internal/records"
+	"github.com/weirhq/weir/regional/internal/tokens"
 )
 
 // Config of a Limiter.
@@ -20,31 +24,25 @@ type Config struct {
 	Ledger Ledger
 }
 
+const epsilon = memstore.Epsilon
+
 // Limiter decides the checks of one node.
 type Limiter struct {
 	Config
 
+	self       cluster.Self
 	policies   atomic.Pointer[policies]
-	shares     atomic.Pointer[map[string]float64]
-	storeCalls atomic.Int64 // checks and batches that wait for the store
-	local      *Memory      // decides while the store does not answer
+	storeCalls atomic.Int64    // checks and batches that wait for the store
+	local      *memstore.Store // decides while the store does not answer
+	work       *background.Group
 
-	queues    borrowQueues
-	rounds    atomic.Int64 // borrow rounds in flight
-	estimates estimates
-	leases    sync.Map           // *lease by store key
-	turns     [256]atomic.Uint32 // for nextSubBucket, by the hash of a key
-	replicas  replicas
-	quotas    quotaState
+	tokens  *tokens.Bank
+	records *records.Keeper
 
-	demand  demand
-	top     atomic.Pointer[top] // nil while Top is not running
-	topTurn sync.Mutex
-	denials denials
-
-	repairs atomic.Int64 // best-effort jobs in flight
-	work    sync.WaitGroup
-	done    chan struct{}
+	metrics *observe.Metrics
+	denials *observe.Denials
+	demand  observe.Demand
+	hotKeys observe.HotKeys
 }
 
 // policies is an index and what the limiter derives from it.
@@ -55,22 +53,23 @@ type policies struct {
 
 // New returns a limiter without policies. Check fails with quota.ErrUnavailable until SetPolicies.
 func New(c Config) *Limiter {
-	l := &Limiter{Config: c, local: NewMemory(), done: make(chan struct{})}
-	l.demand.tokens = map[string]float64{}
-	l.policies.Store(&policies{})
-	l.shares.Store(&map[string]float64{})
-	l.initQuotas()
-	if c.Metrics != nil {
-		c.Metrics.limiter.Store(l)
+	if c.Metrics == nil {
+		c.Metrics = NewMetrics(nil)
 	}
+	l := &Limiter{Config: c, local: memstore.New(), work: background.NewGroup(), metrics: c.Metrics.counts}
+	l.policies.Store(&policies{})
+	l.self = cluster.Self{Region: c.Region, Node: c.Node, View: viewAdapter{l}}
+	l.tokens = tokens.New(tokens.Config{Self: &l.self, Store: tokenAdapter{l}, Peers: tokenAdapter{l}, Local: l.local, Work: l.work, Metrics: l.metrics})
+	store, _ := c.Store.(records.Store)
+	l.records = records.New(records.Config{Self: &l.self, Store: store, Peers: recordAdapter{l}, Ledger: recordAdapter{l}, Work: l.work, Metrics: l.metrics})
+	l.denials = observe.NewDenials(l.work, c.Region)
+	l.metrics.Watch(observe.Node{Policy: l.policy, Skipped: l.skipped, Lag: l.records.Lag})
 	return l
 }
 
 // Close returns leases, sends unsynced usage and waits for background work. No check may follow.
 func (l *Limiter) Close() {
-	close(l.done)
-	l.work.Wait()
-	l.logDenials()
+	l.work.Close()
 }
 
 // SetPolicies puts a set into force for the next check.
@@ -80,7 +79,7 @@ func (l *Limiter) SetPolicies(x *quota.Index) {
 		for _, p := range x.Set().Policies {
 			next.units[p.Unit] = true
 			if p.Algorithm == quota.Quota {
-				l.startScans()
+				l.records.StartScans()
 			}
 		}
 	}
@@ -98,7 +97,7 @@ func (l *Limiter) skipped() []quota.Skipped {
 	}
 	all := slices.Clone(index.Skipped())
 	for _, p := range index.Set().Policies {
-		if p.Algorithm == quota.Quota && l.quotas.store == nil {
+		if p.Algorithm == quota.Quota && !l.records.Supported() {
 			all = append(all, quota.Skipped{ID: p.ID, Reason: "the store keeps no usage records; implement regional.RecordStore"})
 		}
 	}
@@ -120,45 +119,10 @@ func (l *Limiter) policy(id string) *quota.Policy {
 }
 
 // SetShares sets the region's share of each policy. A policy that is missing has an even share.
-func (l *Limiter) SetShares(shares map[string]float64) { l.shares.Store(&shares) }
+func (l *Limiter) SetShares(shares map[string]float64) { l.tokens.SetShares(shares) }
 
 // Shares returns the shares last set.
-func (l *Limiter) Shares() map[string]float64 { return *l.shares.Load() }
+func (l *Limiter) Shares() map[string]float64 { return l.tokens.Shares() }
 
-// sleep pauses background work. It returns false, early, when the limiter is closed.
-func (l *Limiter) sleep(d time.Duration) bool {
-	select {
-	case <-l.done:
-		return false
-	case <-time.After(d):
-		return true
-	}
-}
-
-// maxRepairs bounds the best-effort jobs in flight on a node.
-const maxRepairs = 10_000
-
-// bestEffort runs a job in the background, or drops it when too many are in flight.
-func (l *Limiter) bestEffort(job func()) {
-	if l.repairs.Add(1) > maxRepairs {
-		l.repairs.Add(-1)
-		return
-	}
-	l.work.Go(func() {
-		defer l.repairs.Add(-1)
-		job()
-	})
-}
-
-// parallel runs do for each item concurrently and waits for all of them.
-func parallel[T any](items []T, do func(i int, item T)) {
-	if len(items) == 0 {
-		return
-	}
-	var wg sync.WaitGroup
-	for i := 1; i < len(items); i++ {
-		wg.Go(func() { do(i, items[i]) })
-	}
-	do(0, items[0])
-	wg.Wait()
-}
+// Demand returns the tokens per policy that were asked for since the last call, denied ones included.
+func (l *Limiter) Demand() map[string]float64 { return l.demand.Take() }

@@ -16,20 +16,20 @@ func (l *Limiter) planMarker(charges []*charge, id string) *charge {
 	beside := charges[0]
 	c := &charge{plan: plan{counter: requestMarker{}, entry: quota.RequestEntry(beside.Key, id), need: 1, onFailure: quota.Open}}
 	for _, other := range charges {
-		if other.route == viaLease || other.region != beside.region || other.need > other.entry.Cost || quota.Slot(other.entry.Key) != quota.Slot(beside.Key) {
+		if other.route == viaLease || other.Region != beside.Region || other.need > other.entry.Cost || quota.Slot(other.entry.Key) != quota.Slot(beside.Key) {
 			c.entry.Cost = 0
 		}
 	}
-	if c.region = beside.region; c.region != l.Region {
+	if c.Region = beside.Region; c.Region != l.Region {
 		c.route = viaHome
 	}
 	return c
 }
 
-func (requestMarker) interpret(*Limiter, *charge, *quota.Result) {}
+func (requestMarker) interpret(*Limiter, *charge, quota.Result) {}
 
 func (requestMarker) undo(ctx context.Context, l *Limiter, c *charge) {
-	_ = l.removeIn(ctx, c.region, c.entry) // at worst one repeat passes
+	_ = l.removeIn(ctx, c.Region, c.entry) // at worst one repeat passes
 }
 
 // onlyRead reports whether there is a marker that has yet to be taken.

@@ -1,248 +1,51 @@
 package regional
 
 import (
-	"cmp"
 	"context"
-	"maps"
-	"math"
-	"slices"
-	"sync"
 	"time"
 
 	"github.com/weirhq/weir/quota"
+	"github.com/weirhq/weir/regional/internal/memstore"
 )
 
 // Memory is a Store in this process. It answers as the scripts of package lua
 // do, and forgets full buckets and members that ended. Safe for concurrent use.
-type Memory struct {
-	start time.Time // all times count from here, on the monotonic clock
-	mu    sync.Mutex
-	keys  map[string]*record
-	usage map[string]*usageRecord
-}
-
-// record is a bucket, or a set with the time at which each member ends.
-type record struct {
-	tokens   float64        // in the bucket
-	at       time.Duration  // when there were so many
-	estimate quota.Estimate // at the same time
-	members  map[string]time.Duration
-	expires  time.Duration // from then on the record says the same as none: full
-}
-
-const (
-	// epsilon is what comparisons allow, since fractions of a token do not add up exactly.
-	epsilon = 1e-6
-	// maxKeys bounds the memory that a flood of keys can take; above it, any are forgotten.
-	maxKeys = 1_000_000
-	// forever counts as never, and fits a time.Duration.
-	forever = 1e9 * time.Second
-)
+type Memory struct{ store *memstore.Store }
 
 // NewMemory returns an empty store, in which every limit is full.
-func NewMemory() *Memory {
-	return &Memory{start: time.Now(), keys: map[string]*record{}, usage: map[string]*usageRecord{}}
+func NewMemory() *Memory { return &Memory{memstore.New()} }
+
+// Take implements Store.
+func (m *Memory) Take(ctx context.Context, groups ...[]quota.Entry) ([][]quota.Result, error) {
+	return m.store.Take(ctx, groups...)
 }
 
-// Take takes, for each group of entries, every entry's cost or nothing. The entries of a group have different keys.
-func (m *Memory) Take(_ context.Context, groups ...[]quota.Entry) ([][]quota.Result, error) {
-	m.mu.Lock()
-	defer m.mu.Unlock()
-	now := time.Since(m.start)
-	all := make([][]quota.Result, len(groups))
-	for g, entries := range groups {
-		results, needs, fits := make([]quota.Result, len(entries)), make([]float64, len(entries)), true
-		for i, e := range entries {
-			if e.Quota != nil {
-				results[i] = m.checkQuotaLocked(e)
-			} else {
-				results[i], needs[i] = m.find(e.Key, now).look(e, now)
-			}
-			fits = fits && results[i].OK
-		}
-		for i, e := range entries {
-			switch {
-			case !fits || e.Cost <= 0:
-			case e.Quota != nil:
-				m.usage[e.Key].charge(int64(e.Cost), &results[i])
-			default:
-				results[i].Left -= needs[i]
-				m.find(e.Key, now).take(e, &results[i], now)
-			}
-		}
-		all[g] = results
-	}
-	return all, nil
-}
-
-// Lend moves tokens out of a bucket, or in when Want is negative. It says how
-// many, never less than 0, and what is left.
+// Lend implements Store.
 func (m *Memory) Lend(ctx context.Context, l quota.Loan) (moved, left float64, err error) {
-	b, err := m.LendTracked(ctx, l, quota.Tracking{}, quota.Tally{})
-	return b.Moved, b.Left, err
+	return m.store.Lend(ctx, l)
 }
 
-// LendTracked is Lend that also applies a tally to the bucket's estimate.
-func (m *Memory) LendTracked(_ context.Context, l quota.Loan, tracking quota.Tracking, tally quota.Tally) (quota.Balance, error) {
-	m.mu.Lock()
-	defer m.mu.Unlock()
-	now := time.Since(m.start)
-	r := m.find(l.Key, now)
-	left := r.level(l.Capacity, l.Refill, now)
-	out := max(0, min(left-l.Keep, max(l.Want, l.Part*left)))
-	if l.Want < 0 {
-		out = max(l.Want, left-l.Capacity)
-	}
-	e := quota.Entry{Capacity: l.Capacity, Refill: l.Refill, Tracking: tracking}
-	estimate := applyTally(r.estimateAt(e, now), e, tally)
-	if out != 0 || tally != (quota.Tally{}) {
-		r.fill(e, left-out, estimate, now)
-	}
-	return quota.Balance{Moved: math.Abs(out), Left: left - out, Estimate: estimate}, nil
+// Give implements Store.
+func (m *Memory) Give(ctx context.Context, key, member string) error {
+	return m.store.Give(ctx, key, member)
 }
 
-// FreeNewest removes the newest entry of a sliding log and reports whether there was one.
-func (m *Memory) FreeNewest(_ context.Context, key string, window time.Duration) (bool, error) {
-	m.mu.Lock()
-	defer m.mu.Unlock()
-	now := time.Since(m.start)
-	r := m.find(key, now)
-	r.look(quota.Entry{Window: window}, now) // drops the entries that have ended
-	if len(r.members) == 0 {
-		return false, nil
-	}
-	delete(r.members, slices.MaxFunc(slices.Collect(maps.Keys(r.members)), func(a, b string) int {
-		return cmp.Or(cmp.Compare(r.members[a], r.members[b]), cmp.Compare(a, b))
-	}))
-	return true, nil
+// LendTracked implements TrackingStore.
+func (m *Memory) LendTracked(ctx context.Context, l quota.Loan, tracking quota.Tracking, tally quota.Tally) (quota.Balance, error) {
+	return m.store.LendTracked(ctx, l, tracking, tally)
 }
 
-// Give takes a member out of a set, or deletes the key.
-func (m *Memory) Give(_ context.Context, key, member string) error {
-	m.mu.Lock()
-	defer m.mu.Unlock()
-	if delete(m.find(key, time.Since(m.start)).members, member); member == "" {
-		delete(m.keys, key)
-	}
-	return nil
+// FreeNewest implements LogStore.
+func (m *Memory) FreeNewest(ctx context.Context, key string, window time.Duration) (bool, error) {
+	return m.store.FreeNewest(ctx, key, window)
 }
 
-// find returns the record of a key. For each new one it looks at two others, in
-// random order, so that those which expired never outnumber the rest for long.
-func (m *Memory) find(key string, now time.Duration) *record {
-	r := m.keys[key]
-	if r == nil {
-		looked := 0
-		for k, other := range m.keys {
-			if other.expires <= now || len(m.keys) >= maxKeys {
-				delete(m.keys, k)
-			}
-			if looked++; looked == 2 {
-				break
-			}
-		}
-		r = &record{}
-		m.keys[key] = r
-	}
-	if r.expires <= now {
-		*r = record{tokens: math.Inf(1)}
-	}
-	return r
+// UpdateRecord implements RecordStore.
+func (m *Memory) UpdateRecord(ctx context.Context, update quota.Update) (quota.Copy, error) {
+	return m.store.UpdateRecord(ctx, update)
 }
 
-// look says whether an entry fits, and what it needs: a member that is there is renewed for free.
-func (r *record) look(e quota.Entry, now time.Duration) (result quota.Result, need float64) {
-	need, result.Left = e.Cost, r.level(e.Capacity, e.Refill, now)
-	result.Estimate = r.estimateAt(e, now)
-	if e.Window > 0 {
-		for k, ends := range r.members {
-			// A window that became shorter holds for old members too.
-			if r.members[k] = min(ends, now+e.Window); ends <= now {
-				delete(r.members, k)
-			}
-		}
-		if r.members[e.Member] > 0 {
-			need = 0
-		}
-		result.Left = e.Capacity - float64(len(r.members))
-	}
-	short := need - result.Left
-	switch {
-	case need <= 0 || short <= epsilon:
-		result.OK = true
-	case e.Cost > e.Capacity+epsilon: // it never fits
-	case e.Window > 0:
-		ends := slices.Sorted(maps.Values(r.members))
-		result.Wait = ends[int(math.Ceil(short-epsilon))-1] - now
-	default:
-		result.Wait = refillTime(short/e.Refill) % forever
-	}
-	return result, need
-}
-
-// take charges an entry that fits. result.Left is the level after the charge.
-func (r *record) take(e quota.Entry, result *quota.Result, now time.Duration) {
-	if e.Window == 0 {
-		result.Estimate = applyTally(result.Estimate, e, quota.Tally{Kind: quota.SpentHere, Amount: e.Cost})
-		r.fill(e, result.Left, result.Estimate, now)
-		return
-	}
-	if r.members == nil {
-		r.members = map[string]time.Duration{}
-	}
-	r.members[e.Member] = now + e.Window
-	r.expires = now + e.Window
-}
-
-// level is what is in the bucket now.
-func (r *record) level(capacity, refill float64, now time.Duration) float64 {
-	return min(capacity, r.tokens+(now-r.at).Seconds()*refill)
-}
-
-// fill sets the level, until the bucket is full whatever happens.
-func (r *record) fill(e quota.Entry, tokens float64, estimate quota.Estimate, now time.Duration) {
-	lowest := min(0, tokens, estimate.Total*e.Tracking.Share)
-	r.tokens, r.estimate, r.at, r.expires = tokens, estimate, now, now+refillTime((e.Capacity-lowest)/e.Refill)
-}
-
-// estimateAt returns the estimate of a tracked bucket, refilled until now.
-func (r *record) estimateAt(e quota.Entry, now time.Duration) quota.Estimate {
-	if !e.Tracking.Enabled() {
-		return quota.Estimate{}
-	}
-	whole, deficit := e.Capacity/e.Tracking.Share, e.Capacity-r.level(e.Capacity, e.Refill, now)
-	total := whole - deficit
-	if r.estimate.Known {
-		total = min(whole, r.estimate.Total+(now-r.at).Seconds()*e.Refill/e.Tracking.Share)
-	}
-	return quota.Estimate{Known: true, Total: total, Unreported: min(r.estimate.Unreported, max(deficit, whole-total))}
-}
-
-func applyTally(estimate quota.Estimate, e quota.Entry, tally quota.Tally) quota.Estimate {
-	if !estimate.Known {
-		return estimate
-	}
-	whole := e.Capacity / e.Tracking.Share
-	switch tally.Kind {
-	case quota.Measured:
-		estimate.Total = min(whole, tally.Amount)
-	case quota.SpentElsewhere:
-		estimate.Total = min(whole, estimate.Total-tally.Amount)
-	case quota.SpentHere, quota.CorrectedHere:
-		estimate.Total = min(whole, estimate.Total-tally.Amount)
-		estimate.Unreported += tally.Amount
-		step := max(estimate.Total/10, whole/100) / float64(e.Tracking.Regions)
-		if tally.Kind == quota.CorrectedHere || math.Abs(estimate.Unreported)+epsilon >= step {
-			estimate.Report, estimate.Unreported = estimate.Unreported, 0
-		}
-	}
-	return estimate
-}
-
-// refillTime takes seconds and rounds up; what does not fit, or is no number, is forever.
-func refillTime(s float64) time.Duration {
-	if s < forever.Seconds() {
-		return time.Duration(math.Ceil(s * float64(time.Second)))
-	}
-	return forever
+// ScanRecords implements RecordStore.
+func (m *Memory) ScanRecords(ctx context.Context, visit func(quota.Copy)) error {
+	return m.store.ScanRecords(ctx, visit)
 }

@@ -1,176 +1,31 @@
 package regional
 
 import (
-	"cmp"
-	"slices"
-	"sync"
-	"sync/atomic"
-	"time"
-
 	"github.com/prometheus/client_golang/prometheus"
-	"github.com/prometheus/client_golang/prometheus/promauto"
 
-	"github.com/weirhq/weir/quota"
+	"github.com/weirhq/weir/regional/internal/observe"
 )
 
 // Metrics of a Limiter. Labels come from closed sets: policies, regions and constants, never keys.
-type Metrics struct {
-	limiter  atomic.Pointer[Limiter]
-	policies *sync.Map // *policyCounts by id
+type Metrics struct{ counts *observe.Metrics }
 
-	checks                       [len(sources)]prometheus.Observer
-	questions, dropped           *prometheus.CounterVec
-	flooded, refused             prometheus.Counter
-	unknownOutcomes, unconfirmed prometheus.Counter
+// NewMetrics registers the metrics. With a nil registerer they are counted and not exported.
+func NewMetrics(reg prometheus.Registerer) *Metrics { return &Metrics{observe.NewMetrics(reg)} }
 
-	denied atomic.Int64 // checks, for Activity
+// Activity is what a limiter has decided since it started. It is read from the metrics.
+type Activity struct {
+	// Checks that matched a policy, and the Denied ones among them.
+	Checks, Denied int64
+	// Fallbacks counts the checks whose slowest source was onStoreFailure.
+	Fallbacks int64
+	// Overloads counts the checks and batches that were refused.
+	Overloads int64
 }
 
-// The values of labels. Sources go from the fastest to the slowest.
-var (
-	sources        = [...]string{ByMissingKey, ByLease, ByStore, ByFailure, ByHome, ByBorrowed}
-	decisions      = [...]string{decisionAllowed: "allowed", decisionDenied: "denied", decisionShadowDenied: "shadow-denied"}
-	missingActions = [...]string{quota.MissingShare, quota.MissingSkip, quota.MissingDeny}
-)
+// Activity returns the current counts.
+func (m *Metrics) Activity() Activity { return Activity(m.counts.Activity()) }
 
-const (
-	decisionAllowed = iota
-	decisionDenied
-	decisionShadowDenied
-)
-
-// policyCounts are the counters of one policy. They are dropped when it is deleted.
-type policyCounts struct {
-	decisions   [len(decisions)][len(sources)]atomic.Int64
-	missingKeys [len(missingActions)]atomic.Int64
-}
-
-// NewMetrics registers the metrics.
-func NewMetrics(reg prometheus.Registerer) *Metrics {
-	with := promauto.With(reg)
-	m := &Metrics{
-		policies: &sync.Map{},
-		questions: with.NewCounterVec(prometheus.CounterOpts{
-			Name: "weir_questions_total", Help: "Calls to other regions, by region and by whether they were answered.",
-		}, []string{"to", "result"}),
-		flooded: with.NewCounter(prometheus.CounterOpts{
-			Name: "weir_questions_refused_total", Help: "Checks denied without borrowing because too many borrow requests were in flight.",
-		}),
-		refused: with.NewCounter(prometheus.CounterOpts{
-			Name: "weir_checks_refused_total", Help: "Checks or batches refused because the node was overloaded.",
-		}),
-		unknownOutcomes: with.NewCounter(prometheus.CounterOpts{
-			Name: "weir_quota_unknown_outcomes_total", Help: "Quota charges and returns that timed out and may or may not have been applied.",
-		}),
-		unconfirmed: with.NewCounter(prometheus.CounterOpts{
-			Name: "weir_quota_unconfirmed_total", Help: "Checks near the end of a quota that were decided without an answer from every region.",
-		}),
-		dropped: with.NewCounterVec(prometheus.CounterOpts{
-			Name: "weir_quota_dropped_total", Help: "Quota jobs dropped from a full queue. Syncs and reports are recovered by a scan. A dropped replay leaves usage from a Redis outage unbilled.",
-		}, []string{"queue"}),
-	}
-	checks := with.NewHistogramVec(prometheus.HistogramOpts{
-		Name: "weir_check_seconds", Help: "Time to decide a check, by the slowest source that it needed.",
-		Buckets: []float64{.0001, .00025, .0005, .001, .0025, .005, .01, .025, .05, .1, .25, .5, 1},
-	}, []string{"source"})
-	for i, source := range sources {
-		m.checks[i] = checks.WithLabelValues(source)
-	}
-	for _, queue := range []string{"replay", "sync", "report"} {
-		m.dropped.WithLabelValues(queue)
-	}
-	reg.MustRegister(limiterCollector{m})
-	return m
-}
-
-func (m *Metrics) asked(region string, err error) {
-	result := "answered"
-	if err != nil {
-		result = "failed"
-	}
-	m.questions.WithLabelValues(region, result).Inc()
-}
-
-func (m *Metrics) countsOf(policy string) *policyCounts {
-	stored, ok := m.policies.Load(policy)
-	if !ok {
-		stored, _ = m.policies.LoadOrStore(policy, &policyCounts{})
-	}
-	counts, _ := stored.(*policyCounts)
-	return counts
-}
-
-func (m *Metrics) missingKey(p *quota.Policy) {
-	m.countsOf(p.ID).missingKeys[slices.Index(missingActions[:], cmp.Or(p.OnMissingKey, quota.MissingShare))].Add(1)
-}
-
-func (m *Metrics) decided(verdicts []Verdict, took time.Duration) {
-	slowest := 0
-	for i := range verdicts {
-		v := &verdicts[i]
-		decision, source := decisionDenied, slices.Index(sources[:], v.Source)
-		if v.Allowed {
-			decision = decisionAllowed
-		} else if v.Policy.Shadow {
-			decision = decisionShadowDenied
-		}
-		m.countsOf(v.Policy.ID).decisions[decision][source].Add(1)
-		slowest = max(slowest, source)
-	}
-	if len(verdicts) > 0 {
-		m.checks[slowest].Observe(took.Seconds())
-	}
-}
-
-var (
-	decisionsDesc = prometheus.NewDesc("weir_decisions_total",
-		"Decisions by policy, result and source.", []string{"policy", "decision", "source"}, nil)
-	missingKeyDesc = prometheus.NewDesc("weir_missing_key_total",
-		"Checks that matched a policy and lacked one of its key attributes, by its onMissingKey.", []string{"policy", "action"}, nil)
-	skippedDesc = prometheus.NewDesc("weir_policies_skipped",
-		"Policies and overrides in force that this node cannot apply. The log names them.", nil, nil)
-	syncLagDesc = prometheus.NewDesc("weir_quota_sync_lag_seconds",
-		"Age of the oldest quota usage on this node that has not reached all regions.", nil, nil)
-	reportLagDesc = prometheus.NewDesc("weir_quota_report_lag_seconds",
-		"Age of the oldest quota usage on this node that waits to be reported to a coordinator.", nil, nil)
-)
-
-// limiterCollector exports the metrics that depend on the limiter's current state.
-type limiterCollector struct{ *Metrics }
-
-func (limiterCollector) Describe(out chan<- *prometheus.Desc) {
-	for _, desc := range []*prometheus.Desc{decisionsDesc, missingKeyDesc, skippedDesc, syncLagDesc, reportLagDesc} {
-		out <- desc
-	}
-}
-
-func (m limiterCollector) Collect(out chan<- prometheus.Metric) {
-	l := m.limiter.Load()
-	if l == nil {
-		return
-	}
-	out <- prometheus.MustNewConstMetric(skippedDesc, prometheus.GaugeValue, float64(len(l.skipped())))
-	out <- prometheus.MustNewConstMetric(syncLagDesc, prometheus.GaugeValue, max(l.quotas.syncs.lag(), l.quotas.replays.lag()).Seconds())
-	out <- prometheus.MustNewConstMetric(reportLagDesc, prometheus.GaugeValue, l.quotas.reports.lag().Seconds())
-	counter := func(desc *prometheus.Desc, n *atomic.Int64, labels ...string) {
-		if value := n.Load(); value > 0 {
-			out <- prometheus.MustNewConstMetric(desc, prometheus.CounterValue, float64(value), labels...)
-		}
-	}
-	for key := range m.policies.Range {
-		id, _ := key.(string)
-		if l.policy(id) == nil {
-			m.policies.Delete(id)
-			continue
-		}
-		counts := m.countsOf(id)
-		for d, decision := range decisions {
-			for s, source := range sources {
-				counter(decisionsDesc, &counts.decisions[d][s], id, decision, source)
-			}
-		}
-		for a, action := range missingActions {
-			counter(missingKeyDesc, &counts.missingKeys[a], id, action)
-		}
-	}
+// ShadowCounts returns how many checks a policy has seen, and how many it would have denied as a shadow.
+func (m *Metrics) ShadowCounts(policy string) (checks, denied int64) {
+	return m.counts.ShadowCounts(policy)
 }

@@ -6,7 +6,9 @@ import (
 	"errors"
 	"time"
 
+	"github.com/weirhq/weir/internal/background"
 	"github.com/weirhq/weir/quota"
+	"github.com/weirhq/weir/regional/internal/tokens"
 )
 
 // Peers reaches the other nodes. Its lists hold live nodes and their regions, including this one.
@@ -64,21 +66,6 @@ func (basicPeers) DecideQuota(context.Context, string, QuotaRequest) (QuotaDecis
 	return QuotaDecision{}, errors.ErrUnsupported
 }
 
-// borrowWait is how long a check of this policy may wait for another region.
-func borrowWait(p *quota.Policy) time.Duration {
-	if p != nil && p.BorrowWait != nil {
-		return time.Duration(*p.BorrowWait)
-	}
-	return quota.DefaultBorrowWait
-}
-
-// peerTimeout bounds a call to another region that outlives its check. Tokens that take
-// longer are dropped, because their bucket refills while they travel. A short borrowWait
-// does not shorten it: late tokens still serve the next checks.
-func peerTimeout(p *quota.Policy) time.Duration {
-	return 2 * max(borrowWait(p), quota.DefaultBorrowWait)
-}
-
 // Take decides limits whose home is this region.
 func (l *Limiter) Take(ctx context.Context, entries []quota.Entry) ([]quota.Result, error) {
 	results, err := l.Store.Take(ctx, entries)
@@ -88,10 +75,10 @@ func (l *Limiter) Take(ctx context.Context, entries []quota.Entry) ([]quota.Resu
 // Give removes members from sets whose home is this region. An entry without a member resets its key.
 func (l *Limiter) Give(ctx context.Context, entries []quota.Entry) error {
 	errs := make([]error, len(entries))
-	parallel(entries, func(i int, e quota.Entry) {
+	background.Parallel(entries, func(i int, e quota.Entry) {
 		errs[i] = l.Store.Give(ctx, e.Key, e.Member)
 		if e.Member == "" && !quota.IsRequestKey(e.Key) {
-			l.notifyRegion(ctx, Notice{Key: e.Key, Reset: true})
+			l.tokens.NotifyRegion(ctx, tokens.Notice{Key: e.Key, Reset: true})
 		}
 	})
 	return cmp.Or(errs...)
@@ -102,7 +89,7 @@ func (l *Limiter) takeIn(ctx context.Context, region string, entries ...quota.En
 		return l.Take(ctx, entries)
 	}
 	results, err := l.Peers.Take(ctx, region, entries)
-	l.Metrics.asked(region, err)
+	l.metrics.Asked(region, err)
 	return results, err
 }
 

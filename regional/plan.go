@@ -6,12 +6,12 @@ import (
 	"time"
 
 	"github.com/weirhq/weir/quota"
+	"github.com/weirhq/weir/regional/internal/cluster"
 )
 
 // plan says what a request takes from one limit, and where.
 type plan struct {
-	quota.Limit
-	placement
+	cluster.Placed
 	counter counter
 	route   route
 	entry   quota.Entry
@@ -40,7 +40,7 @@ func (l *Limiter) planCheck(k *check, limits []quota.Limit) {
 	for i := range limits {
 		limit := &limits[i]
 		if limit.MissingKey != "" && !k.Look {
-			l.Metrics.missingKey(limit.Policy)
+			l.metrics.MissingKey(limit.Policy)
 		}
 		if l.skips(limit) {
 			continue
@@ -71,7 +71,7 @@ func (l *Limiter) planCheck(k *check, limits []quota.Limit) {
 // skips reports whether a matching limit does not apply after all.
 func (l *Limiter) skips(limit *quota.Limit) bool {
 	return limit.MissingKey != "" && limit.Policy.OnMissingKey == quota.MissingSkip ||
-		limit.Policy.Algorithm == quota.Quota && l.quotas.store == nil
+		limit.Policy.Algorithm == quota.Quota && !l.records.Supported()
 }
 
 func deniedByKey(limit *quota.Limit) bool {
@@ -90,7 +90,7 @@ func (l *Limiter) planCharge(c *charge, limit *quota.Limit, k *check) {
 		c.need = 1
 	}
 	algorithm.plan(l, c, k)
-	if c.region != l.Region {
+	if c.Region != l.Region {
 		c.route = viaHome
 	}
 }

@@ -5,12 +5,12 @@ import (
 	"errors"
 	"fmt"
 	"maps"
-	"math"
 	"slices"
 	"strings"
 	"time"
 
 	"github.com/weirhq/weir/quota"
+	"github.com/weirhq/weir/regional/internal/cluster"
 )
 
 // calendarQuota is the algorithm quota. The store admits a check that fits into this region's
@@ -19,9 +19,9 @@ import (
 type calendarQuota struct{}
 
 func (calendarQuota) plan(l *Limiter, c *charge, k *check) {
-	regions := len(l.quotaRegions())
+	regions := len(l.records.Regions())
 	q := &quota.Charge{Account: c.Account(k.Attributes, k.at), Region: l.Region, Regions: regions, Force: c.Policy.Soft || c.Numbers.Unlimited}
-	c.placement = placement{region: l.Region, share: 1 / float64(regions), subBuckets: 1}
+	c.Placement = cluster.Placement{Region: l.Region, Share: 1 / float64(regions), SubBuckets: 1}
 	c.Key, c.entry.Key, c.entry.Quota = q.Account.Key, q.Account.Key, q
 	if q.Force {
 		c.need, c.onFailure = 0, quota.Open
@@ -72,10 +72,10 @@ func followMeter(c *charge) {
 	}
 }
 
-func (calendarQuota) interpret(l *Limiter, c *charge, r *quota.Result) {
+func (calendarQuota) interpret(l *Limiter, c *charge, r quota.Result) {
 	if c.source == ByFailure {
-		if c.wait = failureWait; c.entry.Cost > 0 && !errors.Is(c.failure, quota.ErrNotApplied) {
-			l.Metrics.unknownOutcomes.Inc()
+		if c.wait = cluster.FailureWait; c.entry.Cost > 0 && !errors.Is(c.failure, quota.ErrNotApplied) {
+			l.metrics.UnknownOutcomes.Inc()
 		}
 		return
 	}
@@ -84,9 +84,10 @@ func (calendarQuota) interpret(l *Limiter, c *charge, r *quota.Result) {
 	} else if c.state == denied {
 		c.wait = c.periodWait()
 	}
-	if c.state == charged && c.entry.Cost > 0 || c.state == denied || r.Receipt.Created {
-		urgent := r.Receipt.Created || c.state == charged && syncsAtOnce(r, c.entry.Cost)
-		l.quotas.syncs.add(job{Usage: quota.Usage{Account: c.entry.Quota.Account, Denied: c.state == denied}, deniedCost: int64(c.need), urgent: urgent})
+	if c.state == denied {
+		l.records.Denied(c.entry.Quota.Account, int64(c.need), r.Receipt.Created)
+	} else if c.state == charged && c.entry.Cost > 0 || r.Receipt.Created {
+		l.records.Changed(c.entry.Quota.Account, r.Receipt.Created || syncsAtOnce(&r, c.entry.Cost))
 	}
 }
 
@@ -105,37 +106,37 @@ func (c *charge) periodWait() time.Duration {
 }
 
 func (calendarQuota) undo(ctx context.Context, l *Limiter, c *charge) {
-	l.returnUnits(ctx, c.entry.Quota.Account, int64(c.entry.Cost))
+	l.records.Undo(ctx, c.entry.Quota.Account, int64(c.entry.Cost))
 }
 
 // commit queues what the failure mode admitted. A call that timed out usually reaches
 // Redis after all, so only those that certainly did not are charged later.
 func (calendarQuota) commit(l *Limiter, c *charge) {
 	if c.source == ByFailure && c.entry.Cost > 0 && errors.Is(c.failure, quota.ErrNotApplied) {
-		l.quotas.replays.add(job{Usage: quota.Usage{Account: c.entry.Quota.Account}, units: int64(c.entry.Cost)})
+		l.records.ChargeLater(c.entry.Quota.Account, int64(c.entry.Cost))
 	}
 }
 
 func (calendarQuota) look(ctx context.Context, l *Limiter, c *charge) {
 	account := c.entry.Quota.Account
-	synced, err := l.syncAndRestore(ctx, account, 1)
+	record, missing, err := l.records.Read(ctx, account)
 	if err != nil {
 		c.parts = []Part{{Region: l.Region}}
 		l.lookWithoutStore(ctx, c, err)
 		return
 	}
 	used := map[string]int64{}
-	for _, region := range l.quotaRegions() {
+	for _, region := range l.records.Regions() {
 		used[region] = 0
 	}
-	for writer, counts := range synced.Record.Writers {
+	for writer, counts := range record.Writers {
 		used[quota.WriterRegion(writer)] += counts.Spent - counts.Returned
 	}
 	for _, region := range slices.Sorted(maps.Keys(used)) {
-		answered := slices.Contains(l.quotaRegions(), region) && !slices.Contains(synced.missing, region)
+		answered := slices.Contains(l.records.Regions(), region) && !slices.Contains(missing, region)
 		c.parts = append(c.parts, Part{Region: region, Answered: answered, Used: used[region]})
 	}
-	c.state, c.source, c.remaining = fits, ByStore, float64(synced.Record.Remaining(account.Limit))
+	c.state, c.source, c.remaining = fits, ByStore, float64(record.Remaining(account.Limit))
 	if c.need > max(0, c.remaining) {
 		c.state, c.wait = denied, c.periodWait()
 	}
@@ -148,40 +149,10 @@ func (calendarQuota) correction(l *Limiter, c *charge, a *Adjustment) (correctio
 			quota.ErrInvalid, account.Period, c.Policy.ID, at.UTC().Format(time.RFC3339))
 	}
 	return a.ifChanged(c.Policy, func(ctx context.Context, extra float64) (float64, error) {
-		before, err := l.updateRecord(ctx, quota.Update{Account: account})
-		if err != nil {
-			return 0, notApplied(err)
-		}
-		if float64(before.Record.Used()) < -extra { // the check may have been charged in another region
-			_, _ = l.syncAndRestore(ctx, account, int64(-extra))
-		}
-		applied, err := l.addUnits(ctx, account, int64(extra))
-		if err != nil {
-			return 0, err
-		}
-		// A correction of 1 % of what is left is known everywhere when the call returns.
-		urgent := !c.entry.Quota.Force && 100*math.Abs(extra) >= float64(before.Record.Remaining(account.Limit))
-		if urgent {
-			_, _ = l.syncRecord(ctx, account) // the queue tries again
-		}
-		l.quotas.syncs.add(job{Usage: quota.Usage{Account: account}, urgent: urgent || before.Record.Empty()})
-		return float64(applied), nil
+		return l.records.Correct(ctx, account, extra, c.entry.Quota.Force)
 	}), nil
 }
 
-// reset waives the current usage. Deleting the record would not work: other copies would restore it.
 func (calendarQuota) reset(ctx context.Context, l *Limiter, c *charge) error {
-	account := c.entry.Quota.Account
-	synced, err := l.syncAndRestore(ctx, account, 1)
-	if err != nil || synced.Record.Empty() && len(synced.missing) == 0 {
-		return err
-	}
-	if _, err := l.updateRecord(ctx, quota.Update{Account: account, Merge: quota.Record{Waived: synced.Record.Used()}}); err != nil {
-		return err
-	}
-	l.quotas.syncs.add(job{Usage: quota.Usage{Account: account}, urgent: true})
-	if synced, err = l.syncRecord(ctx, account); err == nil && len(synced.missing) > 0 {
-		return fmt.Errorf("no answer from region %s", strings.Join(synced.missing, ", "))
-	}
-	return err
+	return l.records.Reset(ctx, c.entry.Quota.Account)
 }

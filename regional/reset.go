@@ -7,7 +7,9 @@ import (
 	"slices"
 	"time"
 
+	"github.com/weirhq/weir/internal/background"
 	"github.com/weirhq/weir/quota"
+	"github.com/weirhq/weir/regional/internal/cluster"
 )
 
 // Reset fills all limits of a request in all regions, and returns the ids of their policies.
@@ -65,8 +67,8 @@ func (l *Limiter) planPolicies(attributes map[string]string, ids []string) (*che
 
 func (l *Limiter) reset(ctx context.Context, charges []*charge) (policies []string, err error) {
 	errs := make([]error, len(charges))
-	parallel(charges, func(i int, c *charge) {
-		ctx, cancel := context.WithTimeout(ctx, 3*peerTimeout(c.Policy))
+	background.Parallel(charges, func(i int, c *charge) {
+		ctx, cancel := context.WithTimeout(ctx, 3*cluster.PeerTimeout(c.Policy))
 		defer cancel()
 		errs[i] = algorithmOf(c.Policy).reset(ctx, l, c)
 	})
@@ -83,42 +85,10 @@ func (l *Limiter) reset(ctx context.Context, charges []*charge) (policies []stri
 func (l *Limiter) deleteEverywhere(ctx context.Context, keys []quota.Entry) error {
 	regions := l.Peers.Regions()
 	errs := make([]error, len(regions))
-	parallel(regions, func(i int, region string) {
+	background.Parallel(regions, func(i int, region string) {
 		if err := l.removeIn(ctx, region, keys...); err != nil {
 			errs[i] = fmt.Errorf("region %s: %w", region, err)
 		}
 	})
 	return errors.Join(errs...)
-}
-
-// Notice tells a node that a limit has more room than the node remembers.
-type Notice struct {
-	Key string
-	// Reset says that the limit is full, so tokens and charges in the node's memory are void.
-	Reset bool
-}
-
-// Forget drops this node's cached denial of a key.
-func (l *Limiter) Forget(ctx context.Context, n Notice) {
-	if q := l.queues.find(n.Key); q != nil {
-		q.forget(n)
-	}
-	held, _ := l.leases.Load(n.Key)
-	if p, ok := held.(*lease); ok {
-		p.forget(n)
-	}
-	if n.Reset {
-		_ = l.local.Give(ctx, n.Key, "") // memory does not fail
-	}
-}
-
-// notifyRegion calls Forget on every node of this region. A node that misses
-// the notice denies for at most maxDenialAge.
-func (l *Limiter) notifyRegion(ctx context.Context, n Notice) {
-	l.Forget(ctx, n)
-	if peers, ok := l.Peers.(NeighbourPeers); ok {
-		ctx, cancel := context.WithTimeout(ctx, neighbourTimeout)
-		defer cancel()
-		parallel(without(l.Peers.Nodes(), l.Node), func(_ int, node string) { _ = peers.Forget(ctx, node, n) })
-	}
 }

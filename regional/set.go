@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/weirhq/weir/quota"
+	"github.com/weirhq/weir/regional/internal/cluster"
 )
 
 // memberSet is what sliding logs and concurrency limits have in common: a set in the
@@ -14,11 +15,11 @@ import (
 type memberSet struct{}
 
 func (memberSet) planMember(l *Limiter, c *charge, member string) {
-	c.placement = l.placeWhole(c.Policy, c.Key)
+	c.Placement = l.self.PlaceWhole(c.Policy, c.Key)
 	c.entry.Member, c.entry.Cost, c.need = member, min(1, c.entry.Cost), min(1, c.need)
 }
 
-func (memberSet) interpret(_ *Limiter, c *charge, _ *quota.Result) {
+func (memberSet) interpret(_ *Limiter, c *charge, _ quota.Result) {
 	if c.state == denied && c.wait == 0 {
 		if c.wait = c.Window; c.need > c.Capacity {
 			c.wait = Never
@@ -27,23 +28,23 @@ func (memberSet) interpret(_ *Limiter, c *charge, _ *quota.Result) {
 }
 
 func (memberSet) undo(ctx context.Context, l *Limiter, c *charge) {
-	_ = l.removeIn(ctx, c.region, c.entry) // the member ends with its window anyway
+	_ = l.removeIn(ctx, c.Region, c.entry) // the member ends with its window anyway
 }
 
 // look sends the real entry together with one that never fits. The store then takes
 // nothing, but still says how long the real one has to wait.
 func (memberSet) look(ctx context.Context, l *Limiter, c *charge) {
-	ctx, cancel := context.WithTimeout(ctx, peerTimeout(c.Policy))
+	ctx, cancel := context.WithTimeout(ctx, cluster.PeerTimeout(c.Policy))
 	defer cancel()
 	entry := c.entry
 	entry.Cost = c.need
-	results, err := l.takeIn(ctx, c.region, entry, quota.Entry{Key: c.Key + "#look", Cost: 1})
+	results, err := l.takeIn(ctx, c.Region, entry, quota.Entry{Key: c.Key + "#look", Cost: 1})
 	if err != nil {
-		c.parts = []Part{{Region: c.region}}
+		c.parts = []Part{{Region: c.Region}}
 		l.lookWithoutStore(ctx, c, err)
 		return
 	}
-	c.parts = []Part{{Region: c.region, Answered: true, Remaining: results[0].Left}}
+	c.parts = []Part{{Region: c.Region, Answered: true, Remaining: results[0].Left}}
 	l.recordResults([]*charge{c}, results, c.route.source())
 }
 
@@ -62,14 +63,14 @@ func (slidingLog) correction(l *Limiter, c *charge, a *Adjustment) (correction, 
 		return nil, nil
 	}
 	return a.ifChanged(c.Policy, func(ctx context.Context, _ float64) (float64, error) {
-		ctx, cancel := context.WithTimeout(ctx, peerTimeout(c.Policy))
+		ctx, cancel := context.WithTimeout(ctx, cluster.PeerTimeout(c.Policy))
 		defer cancel()
 		var freed bool
 		var err error
-		if c.region == l.Region {
+		if c.Region == l.Region {
 			freed, err = l.FreeNewest(ctx, c.Key, c.Window)
 		} else {
-			freed, err = l.regionPeers().FreeNewest(ctx, c.region, c.Key, c.Window)
+			freed, err = l.regionPeers().FreeNewest(ctx, c.Region, c.Key, c.Window)
 		}
 		switch {
 		case errors.Is(err, errors.ErrUnsupported): // an older node or store; the result says that nothing was freed

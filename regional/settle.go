@@ -9,7 +9,9 @@ import (
 	"slices"
 	"time"
 
+	"github.com/weirhq/weir/internal/background"
 	"github.com/weirhq/weir/quota"
+	"github.com/weirhq/weir/regional/internal/cluster"
 )
 
 // adjustmentMemory is how long the id of a Settle or Refund is recognised.
@@ -43,11 +45,6 @@ type Correction struct {
 // correction changes one limit and returns the extra units charged. Its error
 // wraps quota.ErrNotApplied only if the limit is certainly unchanged.
 type correction func(ctx context.Context) (extra float64, err error)
-
-func notApplied(err error) error { return fmt.Errorf("%w: %w", quota.ErrNotApplied, err) }
-
-// partlyApplied hides that the last of several steps was not applied.
-func partlyApplied(err error) error { return errors.New("applied in part: " + err.Error()) }
 
 // ifChanged binds apply to the adjustment's amount for a policy. It returns nil if that is 0.
 func (a *Adjustment) ifChanged(p *quota.Policy, apply func(ctx context.Context, extra float64) (float64, error)) correction {
@@ -90,7 +87,7 @@ func (l *Limiter) Adjust(ctx context.Context, a Adjustment) ([]Correction, error
 	}
 	ctx = context.WithoutCancel(ctx) // stopping halfway would lose tokens; every call has its own timeout
 	results, errs := make([]Correction, len(charges)), make([]error, len(charges))
-	parallel(charges, func(i int, c *charge) {
+	background.Parallel(charges, func(i int, c *charge) {
 		if results[i], errs[i] = l.correctOnce(ctx, c, &a, steps[i]); errs[i] != nil {
 			advice := "the correction may have been applied, and a retry with the same request_id will not apply it again"
 			if errors.Is(errs[i], quota.ErrNotApplied) {
@@ -115,11 +112,11 @@ func (l *Limiter) correctOnce(ctx context.Context, c *charge, a *Adjustment, app
 	if c.Policy.Scope == quota.Regional {
 		regions = []string{l.Region}
 	}
-	if result.Repeated, err = l.placeMarker(ctx, marker, regions, peerTimeout(c.Policy)); err == nil && !result.Repeated {
+	if result.Repeated, err = l.placeMarker(ctx, marker, regions, cluster.PeerTimeout(c.Policy)); err == nil && !result.Repeated {
 		result.Extra, err = apply(ctx)
 	}
 	if errors.Is(err, quota.ErrNotApplied) {
-		parallel(regions, func(_ int, region string) { l.removeMarker(ctx, region, marker) })
+		background.Parallel(regions, func(_ int, region string) { l.removeMarker(ctx, region, marker) })
 	}
 	return result, err
 }
@@ -128,13 +125,13 @@ func (l *Limiter) correctOnce(ctx context.Context, c *charge, a *Adjustment, app
 // adjustment may fail this too, so it is tried again for a while.
 func (l *Limiter) removeMarker(ctx context.Context, region string, marker quota.Entry) {
 	removed := func() bool {
-		ctx, cancel := context.WithTimeout(ctx, peerTimeout(nil))
+		ctx, cancel := context.WithTimeout(ctx, cluster.PeerTimeout(nil))
 		defer cancel()
 		return l.removeIn(ctx, region, marker) == nil
 	}
 	if !removed() {
-		l.bestEffort(func() {
-			for began := time.Now(); time.Since(began) < time.Minute && l.sleep(failureWait/2); {
+		l.work.TryGo(func() {
+			for began := time.Now(); time.Since(began) < time.Minute && l.work.Sleep(cluster.FailureWait/2); {
 				if removed() {
 					return
 				}
@@ -150,10 +147,10 @@ func (l *Limiter) placeMarker(ctx context.Context, marker quota.Entry, regions [
 	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
 	results, errs := make([][]quota.Result, len(regions)), make([]error, len(regions))
-	parallel(regions, func(i int, region string) { results[i], errs[i] = l.takeIn(ctx, region, marker) })
+	background.Parallel(regions, func(i int, region string) { results[i], errs[i] = l.takeIn(ctx, region, marker) })
 	first := slices.Index(errs, nil)
 	if first < 0 {
-		return false, notApplied(cmp.Or(errs...))
+		return false, cluster.NotApplied(cmp.Or(errs...))
 	}
 	for i, r := range results {
 		if errs[i] == nil && !r[0].OK && (i == first || adjustmentMemory-r[0].Wait > timeout) {

@@ -8,7 +8,9 @@ import (
 	"slices"
 	"time"
 
+	"github.com/weirhq/weir/internal/background"
 	"github.com/weirhq/weir/quota"
+	"github.com/weirhq/weir/regional/internal/cluster"
 )
 
 // concurrency is the algorithm concurrency.
@@ -38,7 +40,7 @@ func (l *Limiter) Renew(ctx context.Context, attributes map[string]string, holde
 		return false, fmt.Errorf("%w: holder: is missing; send the holder from the check's response", quota.ErrInvalid)
 	}
 	slots, err := l.planSlots(attributes, holder)
-	parallel(slots, func(_ int, c *charge) { l.chargePending(ctx, []*charge{c}) })
+	background.Parallel(slots, func(_ int, c *charge) { l.chargePending(ctx, []*charge{c}) })
 	lost := func(c *charge) bool { return c.state == denied && c.source != ByFailure && !c.Policy.Shadow }
 	return !slices.ContainsFunc(slots, lost), err
 }
@@ -47,11 +49,11 @@ func (l *Limiter) Renew(ctx context.Context, attributes map[string]string, holde
 func (l *Limiter) Release(ctx context.Context, attributes map[string]string, holder string) error {
 	slots, err := l.planSlots(attributes, holder)
 	errs := make([]error, len(slots))
-	parallel(slots, func(i int, c *charge) {
-		ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), 2*peerTimeout(c.Policy))
+	background.Parallel(slots, func(i int, c *charge) {
+		ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), 2*cluster.PeerTimeout(c.Policy))
 		defer cancel()
 		l.undoLocal(ctx, c) // the slot is there if the store did not answer the check
-		errs[i] = l.removeIn(ctx, c.region, c.entry)
+		errs[i] = l.removeIn(ctx, c.Region, c.entry)
 	})
 	return cmp.Or(err, cmp.Or(errs...))
 }

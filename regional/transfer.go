@@ -2,9 +2,10 @@ package regional
 
 import (
 	"context"
-	"errors"
+	"time"
 
 	"github.com/weirhq/weir/quota"
+	"github.com/weirhq/weir/regional/internal/tokens"
 )
 
 // Bucket identifies a token bucket and holds the numbers of the whole limit.
@@ -28,8 +29,6 @@ const (
 	Credit                  // like Deposit, but evenly into all sub-buckets
 )
 
-func (op Op) adds() bool { return op == Deposit || op == Credit }
-
 // Transfer is one operation on a region's part of a bucket.
 type Transfer struct {
 	Bucket
@@ -48,109 +47,61 @@ type Level struct {
 	quota.Balance
 	// Share of the limit that the region holds.
 	Share float64
-	// local says that the nodes' local parts stood in for the store.
-	local bool
 }
 
-// maxDebt is how far below zero a bucket may go.
-const maxDebt = 1e15
+// Borrowed is the answer to a short check.
+type Borrowed struct {
+	Granted bool
+	// Others estimates what the other regions have left. If Exhausted, it includes this region.
+	Others float64
+	// Wait is how long the region denies this cost without asking again.
+	Wait time.Duration
+	// Exhausted says that the regions together had too little, as opposed to answering too late.
+	Exhausted bool
+}
+
+// Notice tells a node that a limit has more room than the node remembers.
+type Notice struct {
+	Key string
+	// Reset says that the limit is full, so tokens and charges in the node's memory are void.
+	Reset bool
+}
 
 // Loan encodes a transfer for stores, and for nodes that only know Lend.
-func (t Transfer) Loan() quota.Loan { return t.loanFor(1) }
+func (t Transfer) Loan() quota.Loan { return t.internal().Loan() }
 
-func (t Transfer) loanFor(share float64) quota.Loan {
-	loan := quota.Loan{Policy: t.Policy, Key: t.Key, Capacity: share * t.Capacity, Refill: share * t.Refill}
-	switch t.Op {
-	case Withdraw:
-		loan.Want, loan.Part, loan.Keep = t.Amount, t.Fraction, share*t.Keep
-	case Deposit, Credit:
-		loan.Want = -t.Amount
-	case Debit, Replicate:
-		loan.Want, loan.Keep = t.Amount, -maxDebt
-	case Read, Report:
-	}
-	return loan
+func (t Transfer) internal() tokens.Transfer {
+	return tokens.Transfer{Bucket: tokens.Bucket(t.Bucket), Op: tokens.Op(t.Op), Amount: t.Amount, Fraction: t.Fraction, Keep: t.Keep, UseLocal: t.UseLocal}
 }
 
-func bucketOf(loan quota.Loan) Bucket {
-	return Bucket{Policy: loan.Policy, Key: loan.Key, Capacity: loan.Capacity, Refill: loan.Refill}
+func exportTransfer(t tokens.Transfer) Transfer {
+	return Transfer{Bucket: Bucket(t.Bucket), Op: Op(t.Op), Amount: t.Amount, Fraction: t.Fraction, Keep: t.Keep, UseLocal: t.UseLocal}
 }
 
 // Lend is Transfer for a loan with the numbers of the whole limit. left excludes what the loan says to keep.
 func (l *Limiter) Lend(ctx context.Context, loan quota.Loan) (moved, left float64, err error) {
-	t := Transfer{Bucket: bucketOf(loan), Op: Withdraw, Amount: loan.Want, Fraction: loan.Part, Keep: loan.Keep}
-	if loan.Want < 0 {
-		t.Op, t.Amount = Deposit, -loan.Want
-	} else if loan.Keep <= -maxDebt {
-		t.Op = Replicate
-	}
-	level, err := l.Transfer(ctx, t)
-	if loan.Keep > 0 {
-		level.Left = max(0, level.Left-level.Share*loan.Keep)
-	}
-	return level.Moved, level.Left, err
+	return l.tokens.Lend(ctx, loan)
 }
 
 // Transfer applies an operation to this region's part of a bucket.
 func (l *Limiter) Transfer(ctx context.Context, t Transfer) (Level, error) {
-	place := l.placeBucket(l.policy(t.Policy), t.Bucket)
-	var tally quota.Tally
-	if t.Op == Report || t.Op == Replicate {
-		tally = quota.Tally{Kind: quota.SpentElsewhere, Amount: t.Amount}
-	}
-	var balance quota.Balance
-	var err error
-	if place.subBuckets == 1 {
-		balance, err = l.lendTracked(ctx, t.loanFor(place.share), place.tracking, tally)
-	} else {
-		balance, err = l.transferSpread(ctx, t, &place, tally)
-	}
-	// A deposit that may have reached the store must not be made again.
-	if err != nil && t.UseLocal && (!t.Op.adds() || errors.Is(err, quota.ErrNotApplied)) {
-		return Level{Balance: l.transferWithoutStore(ctx, t), Share: place.share, local: true}, nil
-	}
-	if t.Op == Report && t.Amount < 0 {
-		l.notifyRegion(ctx, Notice{Key: t.Key})
-	}
-	return Level{Balance: balance, Share: place.share}, err
+	level, err := l.tokens.Transfer(ctx, t.internal())
+	return Level{Balance: level.Balance, Share: level.Share}, err
 }
 
-func (l *Limiter) lendTracked(ctx context.Context, loan quota.Loan, tracking quota.Tracking, tally quota.Tally) (quota.Balance, error) {
-	if store, ok := l.Store.(TrackingStore); ok && tracking.Enabled() {
-		return store.LendTracked(ctx, loan, tracking, tally)
-	}
-	moved, left, err := l.Store.Lend(ctx, loan)
-	return quota.Balance{Moved: moved, Left: left}, err
+// TransferLocal applies a transfer to this node's local part of a bucket.
+func (l *Limiter) TransferLocal(ctx context.Context, t Transfer) Level {
+	level := l.tokens.TransferLocal(ctx, t.internal())
+	return Level{Balance: level.Balance, Share: level.Share}
 }
 
-// regionLevel is the outcome of a transfer in one region. After an error the level is zero.
-type regionLevel struct {
-	Level
-	region string
-	err    error
+// Borrow serves a short check of another node in this region from the other regions' parts.
+// A loan that wants nothing borrows ahead.
+func (l *Limiter) Borrow(ctx context.Context, loan quota.Loan) Borrowed {
+	ctx, cancel := beforeDeadline(ctx) // tokens granted after the neighbour has left would be lost
+	defer cancel()
+	return Borrowed(l.tokens.Claim(ctx, loan))
 }
 
-// transferIn applies a transfer in any region.
-func (l *Limiter) transferIn(ctx context.Context, region string, t Transfer) regionLevel {
-	var level Level
-	var err error
-	if region == l.Region {
-		level, err = l.Transfer(ctx, t)
-	} else {
-		ctx, cancel := context.WithTimeout(ctx, peerTimeout(l.policy(t.Policy)))
-		defer cancel()
-		level, err = l.regionPeers().Transfer(ctx, region, t)
-		l.Metrics.asked(region, err)
-	}
-	if err != nil {
-		return regionLevel{region: region, err: err}
-	}
-	return regionLevel{Level: level, region: region}
-}
-
-// transferAll applies the same transfer in several regions at once.
-func (l *Limiter) transferAll(ctx context.Context, regions []string, t Transfer) levels {
-	all := make(levels, len(regions))
-	parallel(regions, func(i int, region string) { all[i] = l.transferIn(ctx, region, t) })
-	return all
-}
+// Forget drops this node's cached denial of a key.
+func (l *Limiter) Forget(ctx context.Context, n Notice) { l.tokens.Forget(ctx, tokens.Notice(n)) }

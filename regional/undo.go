@@ -2,6 +2,8 @@ package regional
 
 import (
 	"context"
+
+	"github.com/weirhq/weir/regional/internal/cluster"
 )
 
 // undo returns what a rejected or repeated request took, and leaves every charge as fits
@@ -30,7 +32,7 @@ func (l *Limiter) undoCharge(ctx context.Context, c charge) {
 		return
 	}
 	undo := func() {
-		ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), peerTimeout(c.Policy))
+		ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), cluster.PeerTimeout(c.Policy))
 		defer cancel()
 		c.counter.undo(ctx, l, &c)
 	}

@@ -1,4 +1,4 @@
-package regional
+package tokens
 
 import (
 	"context"
@@ -6,7 +6,9 @@ import (
 	"sync"
 	"time"
 
+	"github.com/weirhq/weir/internal/batch"
 	"github.com/weirhq/weir/quota"
+	"github.com/weirhq/weir/regional/internal/cluster"
 )
 
 // Each region keeps an estimate of the whole bucket beside its own part, and reports what it
@@ -30,77 +32,75 @@ const (
 
 // estimates is the node's work on the estimates in its region's store.
 type estimates struct {
-	reconciling sync.Map // set of store keys
-	buffers     sync.Map // *tallyBuffer by store key
-
-	mu  sync.Mutex
-	due map[Bucket]float64 // spending to report; nil while there is none
+	reconciling sync.Map                          // set of store keys
+	buffers     sync.Map                          // *tallyBuffer by store key
+	due         *batch.Collector[Bucket, float64] // spending to report
 }
 
-// estimateRemaining extends the result for this region's part to the whole bucket, and
+// Remaining extends the result for this region's part to the whole bucket, and
 // borrows ahead when the part runs low.
-func (l *Limiter) estimateRemaining(c *charge, r *quota.Result) {
+func (k *Bank) Remaining(c *cluster.Placed, a Attempt, r *quota.Result) float64 {
 	estimate, own := r.Estimate, r.Left
-	if c.route != viaLease {
-		own *= float64(c.subBuckets)
+	if !a.Leased {
+		own *= float64(c.SubBuckets)
 	}
 	if estimate.Known {
-		l.reportLater(c.bucket(), estimate.Report)
-	} else if c.tracking.Enabled() {
-		estimate = l.countBuffered(c)
+		k.reportLater(bucket(c), estimate.Report)
+	} else if c.Tracking.Enabled() {
+		estimate = k.countBuffered(c, a)
 	}
 	if estimate.Known {
-		c.remaining = estimate.Total
-		if c.subBuckets == 1 {
-			c.remaining = max(c.remaining, min(own, own/c.share))
+		remaining := estimate.Total
+		if c.SubBuckets == 1 {
+			remaining = max(remaining, min(own, own/c.Share))
 		}
-		if c.state == charged {
-			l.rebalanceIfLow(c, own, estimate.Total)
+		if a.Charged {
+			k.rebalanceIfLow(c, a.Need, own, estimate.Total)
 		}
-		return
+		return remaining
 	}
-	elsewhere := (1 - c.share) * c.Capacity
-	if q := l.queues.find(c.Key); q != nil {
-		elsewhere = q.elsewhere(c.share)
-		if c.state == charged && own < c.share*c.Capacity/2 {
-			l.borrowAhead(c, q)
+	elsewhere := (1 - c.Share) * c.Capacity
+	if q := k.queues.find(c.Key); q != nil {
+		elsewhere = q.elsewhere(c.Share)
+		if a.Charged && own < c.Share*c.Capacity/2 {
+			k.borrowAhead(c, a.Need, q)
 		}
 	}
-	c.remaining = min(c.Capacity, own+elsewhere)
+	return min(c.Capacity, own+elsewhere)
 }
 
-func (l *Limiter) rebalanceIfLow(c *charge, own, total float64) {
-	if c.share < 1 && l.belowShare(c.bucket(), c.share, own, total) {
-		l.borrowAhead(c, l.queues.get(c.bucket()))
+func (k *Bank) rebalanceIfLow(c *cluster.Placed, need, own, total float64) {
+	if c.Share < 1 && k.belowShare(bucket(c), c.Share, own, total) {
+		k.borrowAhead(c, need, k.queues.get(bucket(c)))
 	}
 }
 
-func (l *Limiter) belowShare(b Bucket, share, own, total float64) bool {
-	return own < share*total-l.rebalanceGap(b)
+func (k *Bank) belowShare(b Bucket, share, own, total float64) bool {
+	return own < share*total-k.rebalanceGap(b)
 }
 
 // rebalanceGap is the tokens by which one part may differ from its share. All regions but one can be low at once.
-func (l *Limiter) rebalanceGap(b Bucket) float64 {
-	return (maxImbalance*b.Capacity + 2) / float64(max(2, len(l.Peers.Regions())-1))
+func (k *Bank) rebalanceGap(b Bucket) float64 {
+	return (maxImbalance*b.Capacity + 2) / float64(max(2, len(k.self.Regions())-1))
 }
 
 // tally changes the estimate in this region's store. After a failure the estimate is unknown.
-func (l *Limiter) tally(ctx context.Context, b Bucket, place *placement, t quota.Tally) quota.Balance {
-	if !place.tracking.Enabled() {
+func (k *Bank) tally(ctx context.Context, b Bucket, place *cluster.Placement, t quota.Tally) quota.Balance {
+	if !place.Tracking.Enabled() {
 		return quota.Balance{}
 	}
-	loan := Transfer{Bucket: b, Op: Read}.loanFor(place.share)
-	if place.subBuckets > 1 && (t.Kind == quota.SpentHere || t.Kind == quota.CorrectedHere) {
+	loan := Transfer{Bucket: b, Op: Read}.loanFor(place.Share)
+	if place.SubBuckets > 1 && (t.Kind == quota.SpentHere || t.Kind == quota.CorrectedHere) {
 		loan.Want = t.Amount // no check spends this key's tokens; they show how much of the spending has refilled
 	}
-	balance, _ := l.lendTracked(ctx, loan, place.tracking, t)
+	balance, _ := k.lendTracked(ctx, loan, place.Tracking, t)
 	return balance
 }
 
 // countSpent counts tokens that were spent outside a tracked Take.
-func (l *Limiter) countSpent(b Bucket, place *placement, tokens float64) quota.Estimate {
-	estimate := l.tally(context.Background(), b, place, quota.Tally{Kind: quota.SpentHere, Amount: tokens}).Estimate
-	l.reportLater(b, estimate.Report)
+func (k *Bank) countSpent(b Bucket, place *cluster.Placement, tokens float64) quota.Estimate {
+	estimate := k.tally(context.Background(), b, place, quota.Tally{Kind: quota.SpentHere, Amount: tokens}).Estimate
+	k.reportLater(b, estimate.Report)
 	return estimate
 }
 
@@ -113,16 +113,16 @@ type tallyBuffer struct {
 }
 
 // countBuffered is countSpent for leased and spread buckets, which must not touch one key per check.
-func (l *Limiter) countBuffered(c *charge) quota.Estimate {
+func (k *Bank) countBuffered(c *cluster.Placed, a Attempt) quota.Estimate {
 	spent := 0.0
-	if c.state == charged {
-		spent = c.entry.Cost
+	if a.Charged {
+		spent = a.Cost
 	}
 	fresh := &tallyBuffer{}
 	fresh.mu.Lock()
 	defer fresh.mu.Unlock()
 	for {
-		stored, loaded := l.estimates.buffers.LoadOrStore(c.Key, fresh)
+		stored, loaded := k.estimates.buffers.LoadOrStore(c.Key, fresh)
 		if !loaded {
 			break
 		}
@@ -131,16 +131,16 @@ func (l *Limiter) countBuffered(c *charge) quota.Estimate {
 			return estimate
 		}
 	}
-	b, place := c.bucket(), c.placement
-	fresh.estimate = l.countSpent(b, &place, spent)
-	l.work.Go(func() {
-		l.sleep(tallyEvery)
+	b, place := bucket(c), c.Placement
+	fresh.estimate = k.countSpent(b, &place, spent)
+	k.work.Go(func() {
+		k.work.Sleep(tallyEvery)
 		fresh.mu.Lock()
 		defer fresh.mu.Unlock()
 		if fresh.closed = true; fresh.spent > 0 {
-			l.countSpent(b, &place, fresh.spent)
+			k.countSpent(b, &place, fresh.spent)
 		}
-		l.estimates.buffers.Delete(b.Key)
+		k.estimates.buffers.Delete(b.Key)
 	})
 	return fresh.estimate
 }
@@ -154,40 +154,29 @@ func (t *tallyBuffer) add(spent float64) (estimate quota.Estimate, open bool) {
 }
 
 // reportLater collects reports for reportEvery, so that a burst costs one and many keys share a batch.
-func (l *Limiter) reportLater(b Bucket, spent float64) {
+func (k *Bank) reportLater(b Bucket, spent float64) {
 	if spent == 0 {
 		return
 	}
-	l.estimates.mu.Lock()
-	defer l.estimates.mu.Unlock()
-	if l.estimates.due == nil {
-		l.estimates.due = map[Bucket]float64{}
-		l.work.Go(l.sendReports)
-	}
-	l.estimates.due[b] += spent
+	k.estimates.due.Update(func(due map[Bucket]float64) { due[b] += spent })
 }
 
-func (l *Limiter) sendReports() {
-	l.sleep(reportEvery)
-	l.estimates.mu.Lock()
-	due := l.estimates.due
-	l.estimates.due = nil
-	l.estimates.mu.Unlock()
+func (k *Bank) sendReports(due map[Bucket]float64) {
 	for b, spent := range due {
-		place := l.placeBucket(l.policy(b.Policy), b)
-		l.bestEffort(func() { l.report(context.Background(), b, &place, spent) })
+		place := k.placeBucket(k.self.Policy(b.Policy), b)
+		k.work.TryGo(func() { k.report(context.Background(), b, &place, spent) })
 	}
 }
 
 // report tells the other regions what this one spent, and compares their parts with the estimate.
-func (l *Limiter) report(ctx context.Context, b Bucket, place *placement, spent float64) {
+func (k *Bank) report(ctx context.Context, b Bucket, place *cluster.Placement, spent float64) {
 	if spent == 0 {
 		return
 	}
-	others := l.transferAll(ctx, l.lenders(l.policy(b.Policy)), Transfer{Bucket: b, Op: Report, Amount: spent})
-	own := l.transferIn(ctx, l.Region, Transfer{Bucket: b, Op: Read})
+	others := k.transferAll(ctx, k.lenders(k.self.Policy(b.Policy)), Transfer{Bucket: b, Op: Report, Amount: spent})
+	own := k.transferIn(ctx, k.self.Region, Transfer{Bucket: b, Op: Read})
 	if excess, ok := append(levels{own}, others...).estimateExcess(); ok {
-		l.checkEstimate(b, place, excess)
+		k.checkEstimate(b, place, excess)
 	}
 }
 
@@ -201,31 +190,31 @@ func (all levels) estimateExcess() (excess float64, ok bool) {
 func drifted(b Bucket, excess float64) bool { return math.Abs(excess) > maxDrift*b.Capacity+2 }
 
 // checkEstimate starts a repair when an observation contradicts the estimate.
-func (l *Limiter) checkEstimate(b Bucket, place *placement, excess float64) {
-	if place.tracking.Enabled() && drifted(b, excess) {
+func (k *Bank) checkEstimate(b Bucket, place *cluster.Placement, excess float64) {
+	if place.Tracking.Enabled() && drifted(b, excess) {
 		place := *place
-		l.bestEffort(func() { l.reconcile(context.Background(), b, &place) })
+		k.work.TryGo(func() { k.reconcile(context.Background(), b, &place) })
 	}
 }
 
 // reconcile corrects the estimate if two surveys find it wrong. Tokens in transit are in no
 // part, so the survey that found more is the better one.
-func (l *Limiter) reconcile(ctx context.Context, b Bucket, place *placement) {
-	if _, running := l.estimates.reconciling.LoadOrStore(b.Key, true); running {
+func (k *Bank) reconcile(ctx context.Context, b Bucket, place *cluster.Placement) {
+	if _, running := k.estimates.reconciling.LoadOrStore(b.Key, true); running {
 		return
 	}
-	defer l.estimates.reconciling.Delete(b.Key)
+	defer k.estimates.reconciling.Delete(b.Key)
 	least, total := math.Inf(1), 0.0
 	for range 2 {
-		if !l.sleep(reconcilePause) {
+		if !k.work.Sleep(reconcilePause) {
 			return
 		}
-		parts := l.survey(ctx, b, append([]string{l.Region}, l.lenders(l.policy(b.Policy))...))
+		parts := k.survey(ctx, b, append([]string{k.self.Region}, k.lenders(k.self.Policy(b.Policy))...))
 		excess, ok := parts.estimateExcess()
 		if !ok || !drifted(b, excess) {
 			return
 		}
 		least, total = min(least, excess), parts[0].Estimate.Total
 	}
-	l.tally(ctx, b, place, quota.Tally{Kind: quota.Measured, Amount: total - least})
+	k.tally(ctx, b, place, quota.Tally{Kind: quota.Measured, Amount: total - least})
 }

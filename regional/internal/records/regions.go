@@ -1,4 +1,4 @@
-package regional
+package records
 
 import (
 	"cmp"
@@ -20,8 +20,9 @@ type regionList struct {
 	made time.Time
 }
 
-func (l *Limiter) quotaRegions() []string {
-	live, last := l.Peers.Regions(), l.quotas.regions.Load()
+// Regions returns the regions that count for quotas.
+func (k *Keeper) Regions() []string {
+	live, last := k.self.Regions(), k.regions.Load()
 	if slices.Equal(live, last.live) && (len(last.lost) == 0 || time.Since(last.made) < time.Minute) {
 		return last.all
 	}
@@ -33,7 +34,7 @@ func (l *Limiter) quotaRegions() []string {
 		}
 	}
 	slices.Sort(next.all)
-	l.quotas.regions.CompareAndSwap(last, next)
+	k.regions.CompareAndSwap(last, next)
 	return next.all
 }
 
@@ -43,15 +44,15 @@ type regionHealth struct {
 	silent, probing atomic.Bool
 }
 
-func (l *Limiter) regionHealth(region string) *regionHealth {
-	stored, _ := l.quotas.health.LoadOrStore(region, &regionHealth{})
+func (k *Keeper) regionHealth(region string) *regionHealth {
+	stored, _ := k.health.LoadOrStore(region, &regionHealth{})
 	health, _ := stored.(*regionHealth)
 	return health
 }
 
-func (l *Limiter) isSilent(region string) bool { return l.regionHealth(region).silent.Load() }
+func (k *Keeper) isSilent(region string) bool { return k.regionHealth(region).silent.Load() }
 
 // isAwaited reports whether a region is silent and still counts.
-func (l *Limiter) isAwaited(region string) bool {
-	return l.isSilent(region) && slices.Contains(l.quotaRegions(), region)
+func (k *Keeper) isAwaited(region string) bool {
+	return k.isSilent(region) && slices.Contains(k.Regions(), region)
 }

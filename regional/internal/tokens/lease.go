@@ -1,4 +1,4 @@
-package regional
+package tokens
 
 import (
 	"context"
@@ -6,13 +6,14 @@ import (
 	"time"
 
 	"github.com/weirhq/weir/quota"
+	"github.com/weirhq/weir/regional/internal/cluster"
 )
 
-// leaseTime is how long a node keeps tokens that it took ahead.
-const leaseTime = 100 * time.Millisecond
+// LeaseTime is how long a node keeps tokens that it took ahead.
+const LeaseTime = 100 * time.Millisecond
 
 // A lease holds tokens that this node took from a leased policy's bucket, to decide without
-// the store. After each leaseTime it is resized to the demand of that interval.
+// the store. After each LeaseTime it is resized to the demand of that interval.
 type lease struct {
 	mu      sync.Mutex
 	bucket  Bucket
@@ -26,15 +27,15 @@ type lease struct {
 }
 
 // lockLease returns the key's lease, locked.
-func (l *Limiter) lockLease(key string) *lease {
+func (k *Bank) lockLease(key string) *lease {
 	for {
-		held, ok := l.leases.Load(key)
+		held, ok := k.leases.Load(key)
 		if !ok {
-			held, ok = l.leases.LoadOrStore(key, &lease{})
+			held, ok = k.leases.LoadOrStore(key, &lease{})
 		}
 		p, _ := held.(*lease)
 		if !ok {
-			l.work.Go(func() { l.maintainLease(key, p) })
+			k.work.Go(func() { k.maintainLease(key, p) })
 		}
 		if p.mu.Lock(); !p.ended {
 			return p
@@ -43,43 +44,37 @@ func (l *Limiter) lockLease(key string) *lease {
 	}
 }
 
-// chargeLease decides a charge in memory, and calls the store when the lease is too small.
-func (l *Limiter) chargeLease(ctx context.Context, c *charge) {
-	cost := c.entry.Cost
-	p := l.lockLease(c.Key)
-	p.bucket, p.cost = c.bucket(), cost
+// TakeLeased decides a charge in memory, and calls the store when the lease is too small.
+func (k *Bank) TakeLeased(ctx context.Context, c *cluster.Placed, cost float64) (quota.Result, error) {
+	p := k.lockLease(c.Key)
+	defer p.mu.Unlock()
+	p.bucket, p.cost = bucket(c), cost
 	p.demand += cost
 	if p.tokens < cost-epsilon && !p.dry {
-		l.resizeLease(ctx, p, p.demand)
+		k.resizeLease(ctx, p, p.demand)
 	}
 	ok := p.tokens >= cost-epsilon
 	if ok {
 		p.tokens -= cost
 	}
-	result, failure := quota.Result{OK: ok, Left: p.tokens + p.left}, p.failure
-	p.mu.Unlock()
-	if !ok && failure != nil {
-		l.fallBack(ctx, []*charge{c}, failure)
-		return
+	if !ok && p.failure != nil {
+		return quota.Result{}, p.failure
 	}
-	l.recordResults([]*charge{c}, []quota.Result{result}, ByLease)
-	if c.state == denied {
-		c.wait = max(c.wait, leaseTime) // a dry lease does not see the refill earlier
-	}
+	return quota.Result{OK: ok, Left: p.tokens + p.left}, nil
 }
 
 // maintainLease resizes a lease until it is unused, and then returns its tokens.
-func (l *Limiter) maintainLease(key string, p *lease) {
+func (k *Bank) maintainLease(key string, p *lease) {
 	for !p.ended {
-		l.sleep(leaseTime) // after Close no check follows, so the second pass ends the lease
+		k.work.Sleep(LeaseTime) // after Close no check follows, so the second pass ends the lease
 		p.mu.Lock()
 		if p.ended = p.demand == 0; p.ended {
-			l.leases.Delete(key)
+			k.leases.Delete(key)
 		}
 		if p.demand > p.cost {
-			l.resizeLease(context.Background(), p, p.demand)
+			k.resizeLease(context.Background(), p, p.demand)
 		} else { // a single check is no reason to take tokens ahead
-			l.shrinkLease(context.Background(), p, 0)
+			k.shrinkLease(context.Background(), p, 0)
 			p.dry = false
 		}
 		p.demand = 0
@@ -87,30 +82,32 @@ func (l *Limiter) maintainLease(key string, p *lease) {
 	}
 }
 
-func (l *Limiter) resizeLease(ctx context.Context, p *lease, want float64) {
+func (k *Bank) resizeLease(ctx context.Context, p *lease, want float64) {
 	if want < p.tokens {
-		l.shrinkLease(ctx, p, want)
+		k.shrinkLease(ctx, p, want)
 		p.dry = false
 		return
 	}
-	level, err := l.Transfer(ctx, Transfer{Bucket: p.bucket, Op: Withdraw, Amount: want - p.tokens})
+	level, err := k.Transfer(ctx, Transfer{Bucket: p.bucket, Op: Withdraw, Amount: want - p.tokens})
 	p.tokens += level.Moved
 	p.failure, p.dry, p.left = err, err != nil || p.tokens < want-epsilon, level.Left
 	if err == nil && p.tokens < p.cost-epsilon {
-		l.shrinkLease(ctx, p, 0) // too little for a check here, but it may complete a borrowed one
+		k.shrinkLease(ctx, p, 0) // too little for a check here, but it may complete a borrowed one
 	}
 }
 
 // shrinkLease returns the tokens above keep, to other regions if this one has no room.
-func (l *Limiter) shrinkLease(ctx context.Context, p *lease, keep float64) {
+func (k *Bank) shrinkLease(ctx context.Context, p *lease, keep float64) {
 	deposit := Transfer{Bucket: p.bucket, Op: Deposit, Amount: p.tokens - keep}
 	if p.tokens = keep; deposit.Amount < epsilon {
 		return
 	}
-	level, err := l.Transfer(ctx, deposit)
+	level, err := k.Transfer(ctx, deposit)
 	p.left = level.Left
 	if deposit.Amount -= level.Moved; err == nil && deposit.Amount > epsilon {
-		l.work.Go(func() { _, _ = l.depositInTurn(context.Background(), deposit, l.lenders(l.policy(deposit.Policy))) })
+		k.work.Go(func() {
+			_, _ = k.depositInTurn(context.Background(), deposit, k.lenders(k.self.Policy(deposit.Policy)))
+		})
 	}
 }
 

@@ -1,4 +1,4 @@
-package regional
+package memstore
 
 import (
 	"context"
@@ -9,7 +9,7 @@ import (
 	"github.com/weirhq/weir/quota"
 )
 
-// usageRecord is Memory's copy of a quota.Record.
+// usageRecord is Store's copy of a quota.Record.
 type usageRecord struct {
 	account          quota.Account
 	record           quota.Record
@@ -17,13 +17,13 @@ type usageRecord struct {
 	synced, reported int64
 }
 
-func (m *Memory) createRecordLocked(account quota.Account, region string) *usageRecord {
+func (m *Store) createRecordLocked(account quota.Account, region string) *usageRecord {
 	u := &usageRecord{account: account, writer: region + "@" + rand.Text(), record: quota.Record{Writers: map[string]quota.Counts{}}}
 	m.usage[account.Key] = u
 	return u
 }
 
-func (m *Memory) checkQuotaLocked(e quota.Entry) quota.Result {
+func (m *Store) checkQuotaLocked(e quota.Entry) quota.Result {
 	u, found := m.usage[e.Key]
 	if !found {
 		u = m.createRecordLocked(e.Quota.Account, e.Quota.Region)
@@ -46,7 +46,7 @@ func (u *usageRecord) charge(cost int64, result *quota.Result) {
 }
 
 // UpdateRecord applies an update to a usage record and returns the result.
-func (m *Memory) UpdateRecord(_ context.Context, update quota.Update) (quota.Copy, error) {
+func (m *Store) UpdateRecord(_ context.Context, update quota.Update) (quota.Copy, error) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	u := m.usage[update.Account.Key]
@@ -75,7 +75,7 @@ func (m *Memory) UpdateRecord(_ context.Context, update quota.Update) (quota.Cop
 }
 
 // ScanRecords visits every usage record, and forgets those that have expired.
-func (m *Memory) ScanRecords(_ context.Context, visit func(quota.Copy)) error {
+func (m *Store) ScanRecords(_ context.Context, visit func(quota.Copy)) error {
 	var copies []quota.Copy
 	m.mu.Lock()
 	for key, u := range m.usage {

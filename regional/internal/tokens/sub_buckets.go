@@ -1,4 +1,4 @@
-package regional
+package tokens
 
 import (
 	"context"
@@ -7,11 +7,12 @@ import (
 	"github.com/cespare/xxhash/v2"
 
 	"github.com/weirhq/weir/quota"
+	"github.com/weirhq/weir/regional/internal/cluster"
 )
 
 // nextSubBucket takes a key's sub-buckets in turn. A random choice would leave some of them full, wasting their refill.
-func (l *Limiter) nextSubBucket(key string, n int) int {
-	turn := &l.turns[xxhash.Sum64String(key)%uint64(len(l.turns))]
+func (k *Bank) nextSubBucket(key string, n int) int {
+	turn := &k.turns[xxhash.Sum64String(key)%uint64(len(k.turns))]
 	if next := turn.Add(1); next%256 != 1 {
 		return int(next % uint32(n))
 	}
@@ -20,18 +21,18 @@ func (l *Limiter) nextSubBucket(key string, n int) int {
 
 // transferSpread applies a transfer to a part that is spread over sub-buckets. Their estimate
 // is kept under the undivided key.
-func (l *Limiter) transferSpread(ctx context.Context, t Transfer, place *placement, tally quota.Tally) (quota.Balance, error) {
+func (k *Bank) transferSpread(ctx context.Context, t Transfer, place *cluster.Placement, tally quota.Tally) (quota.Balance, error) {
 	// Uneven sub-buckets leave a debt at different times, and slow ones stay uneven for long.
 	// A withdrawal of everything needs all of them. Otherwise it is better to visit as few as possible.
-	evenly := t.Op == Debit || t.Op == Credit || t.Fraction == 1 || place.tracking.Enabled()
+	evenly := t.Op == Debit || t.Op == Credit || t.Fraction == 1 || place.Tracking.Enabled()
 	if t.Op == Replicate {
-		evenly = t.Amount*float64(place.subBuckets) > place.share*t.Capacity
+		evenly = t.Amount*float64(place.SubBuckets) > place.Share*t.Capacity
 	}
-	sum, err := l.visitSubBuckets(ctx, t, place, evenly)
+	sum, err := k.visitSubBuckets(ctx, t, place, evenly)
 	if rest := t; err == nil && evenly && sum.Moved > 0 && sum.Moved < t.Amount-epsilon {
 		rest.Amount, rest.Fraction = t.Amount-sum.Moved, 0
 		var more quota.Balance
-		if more, err = l.visitSubBuckets(ctx, rest, place, false); t.Op.adds() {
+		if more, err = k.visitSubBuckets(ctx, rest, place, false); t.Op.adds() {
 			sum.Left += more.Moved
 		} else {
 			sum.Left -= more.Moved
@@ -42,25 +43,25 @@ func (l *Limiter) transferSpread(ctx context.Context, t Transfer, place *placeme
 		if t.Op == Withdraw {
 			return sum, nil // the tokens of the shards that answered
 		}
-		return sum, partlyApplied(err)
+		return sum, cluster.PartlyApplied(err)
 	}
 	if err == nil && (t.Op == Read || tally != quota.Tally{}) {
-		sum.Estimate = l.tally(ctx, t.Bucket, place, tally).Estimate
+		sum.Estimate = k.tally(ctx, t.Bucket, place, tally).Estimate
 	}
 	return sum, err
 }
 
 // visitSubBuckets moves an equal amount in each sub-bucket, or else stops once the whole
 // amount has moved and extrapolates the level of the rest.
-func (l *Limiter) visitSubBuckets(ctx context.Context, t Transfer, place *placement, evenly bool) (sum quota.Balance, err error) {
-	n, first, visited := place.subBuckets, rand.IntN(place.subBuckets), 0
+func (k *Bank) visitSubBuckets(ctx context.Context, t Transfer, place *cluster.Placement, evenly bool) (sum quota.Balance, err error) {
+	n, first, visited := place.SubBuckets, rand.IntN(place.SubBuckets), 0
 	for done := false; !done && visited < n; visited++ {
 		sub := t
 		sub.Key, sub.Amount = quota.SubKey(t.Key, (first+visited)%n), max(0, t.Amount-sum.Moved)
 		if evenly {
 			sub.Amount /= float64(n - visited)
 		}
-		moved, left, err := l.Store.Lend(ctx, sub.loanFor(place.share/float64(n)))
+		moved, left, err := k.store.Lend(ctx, sub.loanFor(place.Share/float64(n)))
 		if err != nil {
 			return sum, err
 		}

@@ -1,4 +1,4 @@
-package regional
+package tokens
 
 import (
 	"context"
@@ -6,7 +6,9 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/weirhq/weir/internal/background"
 	"github.com/weirhq/weir/quota"
+	"github.com/weirhq/weir/regional/internal/cluster"
 )
 
 const (
@@ -33,7 +35,7 @@ type round struct {
 
 // borrower runs one round.
 type borrower struct {
-	*Limiter
+	*Bank
 	queue *borrowQueue
 	round *round
 	// loan is the request that started the round.
@@ -43,13 +45,15 @@ type borrower struct {
 	unanswered atomic.Int32
 }
 
-func (l *Limiter) startRound(ctx context.Context, q *borrowQueue, r *round, loan quota.Loan) {
-	b := &borrower{Limiter: l, queue: q, round: r, loan: loan, policy: l.policy(loan.Policy)}
-	l.rounds.Add(1)
-	l.work.Go(func() {
-		defer l.rounds.Add(-1)
-		b.gather()
-		b.run(ctx)
+func (k *Bank) startRound(ctx context.Context, q *borrowQueue, r *round, loan quota.Loan) {
+	b := &borrower{Bank: k, queue: q, round: r, loan: loan, policy: k.self.Policy(loan.Policy)}
+	k.rounds.Add(1)
+	k.work.Go(func() {
+		defer k.rounds.Add(-1)
+		background.Run(func() { // the next round waits for this one, even after a panic
+			b.gather()
+			b.run(ctx)
+		})
 		close(r.done)
 		b.placeSurplus(ctx)
 	})
@@ -94,14 +98,14 @@ func (b *borrower) run(ctx context.Context) {
 // withdrawOwn takes what the claims lack from this region's part.
 func (b *borrower) withdrawOwn(ctx context.Context) {
 	if missing := b.queue.missingInAll(); missing > 0 {
-		b.queue.receive(b.transferIn(ctx, b.Region, b.transfer(Withdraw, missing)), b.Region)
+		b.queue.receive(b.transferIn(ctx, b.self.Region, b.transfer(Withdraw, missing)), b.self.Region)
 	}
 }
 
 // prepare returns what to ask of the other regions, if anything.
 func (b *borrower) prepare(ctx context.Context) (request Transfer, needed bool) {
 	request = b.transfer(Withdraw, b.queue.missing(b.round))
-	request.Keep, request.Fraction = b.loan.Keep, 1/float64(len(b.Peers.Regions()))
+	request.Keep, request.Fraction = b.loan.Keep, 1/float64(len(b.self.Regions()))
 	if request.Amount > 0 {
 		b.withdrawOwn(ctx)
 		if b.round.final || b.queue.drainsFast() {
@@ -116,10 +120,10 @@ func (b *borrower) prepare(ctx context.Context) (request Transfer, needed bool) 
 	if request.Amount = abandoned; abandoned > 0 {
 		return request, true
 	}
-	if place := b.placeBucket(b.policy, request.Bucket); !place.tracking.Enabled() {
+	if place := b.placeBucket(b.policy, request.Bucket); !place.Tracking.Enabled() {
 		return request, b.loan.Want == 0
 	}
-	own := b.transferIn(ctx, b.Region, b.transfer(Read, 0))
+	own := b.transferIn(ctx, b.self.Region, b.transfer(Read, 0))
 	request.Fraction, request.Keep = 1, max(request.Keep, own.Estimate.Total)
 	return request, own.Estimate.Known && b.belowShare(request.Bucket, own.Share, own.Left, own.Estimate.Total)
 }
@@ -133,7 +137,7 @@ func (b *borrower) ask(ctx context.Context, request Transfer) (plenty bool) {
 	for _, region := range lenders {
 		b.work.Go(func() {
 			r := b.transferIn(ctx, region, request)
-			if b.queue.receive(r, b.Region); r.err == nil {
+			if b.queue.receive(r, b.self.Region); r.err == nil {
 				b.unanswered.Add(-1)
 			}
 			replies <- r.err == nil && r.Moved >= request.Amount-epsilon
@@ -141,7 +145,7 @@ func (b *borrower) ask(ctx context.Context, request Transfer) (plenty bool) {
 		})
 	}
 	// The round ends before its claims do, so that a denial is cached even if a region is silent.
-	timeout := time.NewTimer(peerTimeout(b.policy)/2 - gatherTime - 2*maxAnswerMargin)
+	timeout := time.NewTimer(cluster.PeerTimeout(b.policy)/2 - gatherTime - 2*cluster.MaxAnswerMargin)
 	defer timeout.Stop()
 	for range lenders {
 		select {
@@ -159,7 +163,7 @@ func (b *borrower) ask(ctx context.Context, request Transfer) (plenty bool) {
 func (b *borrower) placeSurplus(ctx context.Context) {
 	if overflow := b.depositOwn(ctx); overflow > epsilon {
 		b.queue.hold(overflow)
-		b.sleep(holdSurplus)
+		b.work.Sleep(holdSurplus)
 		b.depositEvenly(ctx, b.transfer(Deposit, b.depositOwn(ctx)), b.queue.lastLevels())
 	}
 }
@@ -172,9 +176,9 @@ func (b *borrower) depositOwn(ctx context.Context) (overflow float64) {
 	}
 	deposit := b.transfer(Deposit, surplus)
 	// The advice for a denied cost counts on the refill of all parts, so this one must not fill up first.
-	if place := b.placeBucket(b.policy, deposit.Bucket); deniedCost*float64(place.subBuckets) > place.share*deposit.Capacity {
-		parts := levels{{region: b.Region, Level: Level{Share: place.share}}}
-		if deniedCost > place.share*deposit.Capacity {
+	if place := b.placeBucket(b.policy, deposit.Bucket); deniedCost*float64(place.SubBuckets) > place.Share*deposit.Capacity {
+		parts := levels{{region: b.self.Region, Level: Level{Share: place.Share}}}
+		if deniedCost > place.Share*deposit.Capacity {
 			parts = append(parts, b.queue.lastLevels()...)
 		}
 		b.depositEvenly(ctx, deposit, parts)
@@ -183,7 +187,7 @@ func (b *borrower) depositOwn(ctx context.Context) (overflow float64) {
 	if b.queue.storeDown.Load() {
 		return surplus - b.transferWithoutStore(ctx, deposit).Moved
 	}
-	own := b.transferIn(ctx, b.Region, deposit)
+	own := b.transferIn(ctx, b.self.Region, deposit)
 	if own.err != nil && !errors.Is(own.err, quota.ErrNotApplied) {
 		return 0
 	}

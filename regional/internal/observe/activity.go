@@ -1,23 +1,16 @@
-package regional
+package observe
 
 import (
 	"github.com/prometheus/client_golang/prometheus"
 	dto "github.com/prometheus/client_model/go"
 )
 
-// Activity is what a limiter has decided since it started. It is read from the metrics.
-type Activity struct {
-	// Checks that matched a policy, and the Denied ones among them.
-	Checks, Denied int64
-	// Fallbacks counts the checks whose slowest source was onStoreFailure.
-	Fallbacks int64
-	// Overloads counts the checks and batches that were refused.
-	Overloads int64
-}
+// Activity is regional.Activity.
+type Activity struct{ Checks, Denied, Fallbacks, Overloads int64 }
 
 // Activity returns the current counts.
 func (m *Metrics) Activity() Activity {
-	a := Activity{Denied: m.denied.Load(), Overloads: int64(read(m.refused).GetCounter().GetValue())}
+	a := Activity{Denied: m.denied.Load(), Overloads: int64(read(m.Refused).GetCounter().GetValue())}
 	for i, observer := range m.checks {
 		histogram, _ := observer.(prometheus.Metric)
 		n := int64(read(histogram).GetHistogram().GetSampleCount())

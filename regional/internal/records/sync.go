@@ -1,4 +1,4 @@
-package regional
+package records
 
 import (
 	"context"
@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/weirhq/weir/quota"
+	"github.com/weirhq/weir/regional/internal/cluster"
 )
 
 // Every region knows Record.Agreed, and none spends more than its fraction of the rest by itself,
@@ -22,6 +23,9 @@ import (
 // syncRetryPause separates attempts to merge a record, which are safe to repeat.
 const syncRetryPause = 50 * time.Millisecond
 
+// gatherTime is how long decisions on one record are collected for a sync.
+const gatherTime = 10 * time.Millisecond
+
 // syncResult is this region's copy after a sync.
 type syncResult struct {
 	quota.Copy
@@ -30,14 +34,14 @@ type syncResult struct {
 }
 
 // SyncQuota merges a record into this region's copy and returns the result.
-func (l *Limiter) SyncQuota(ctx context.Context, u quota.Usage) (quota.Record, error) {
-	merged, err := l.updateRecord(ctx, quota.Update{Account: u.Account, Merge: u.Record})
+func (k *Keeper) SyncQuota(ctx context.Context, u quota.Usage) (quota.Record, error) {
+	merged, err := k.updateRecord(ctx, quota.Update{Account: u.Account, Merge: u.Record})
 	return merged.Record, err
 }
 
 // syncRecord exchanges a record with all other regions. It fails only when this region's store does.
-func (l *Limiter) syncRecord(ctx context.Context, account quota.Account) (syncResult, error) {
-	return l.syncWithin(ctx, account, peerTimeout(l.policy(account.Policy)))
+func (k *Keeper) syncRecord(ctx context.Context, account quota.Account) (syncResult, error) {
+	return k.syncWithin(ctx, account, cluster.PeerTimeout(k.self.Policy(account.Policy)))
 }
 
 // sharedSync is one sync for all decisions on a record that were charged within gatherTime.
@@ -49,15 +53,15 @@ type sharedSync struct {
 
 // joinSync is syncRecord for a flood of decisions. A sync stops accepting them before it
 // reads the record, so it carries the charge of each.
-func (l *Limiter) joinSync(ctx context.Context, account quota.Account) (syncResult, error) {
-	stored, joined := l.quotas.gathering.LoadOrStore(account.Key, &sharedSync{done: make(chan struct{})})
+func (k *Keeper) joinSync(ctx context.Context, account quota.Account) (syncResult, error) {
+	stored, joined := k.gathering.LoadOrStore(account.Key, &sharedSync{done: make(chan struct{})})
 	s, _ := stored.(*sharedSync)
 	if !joined {
-		l.work.Go(func() {
+		k.work.Go(func() {
 			defer close(s.done)
 			time.Sleep(gatherTime)
-			l.quotas.gathering.Delete(account.Key)
-			s.result, s.err = l.syncRecord(context.WithoutCancel(ctx), account)
+			k.gathering.Delete(account.Key)
+			s.result, s.err = k.syncRecord(context.WithoutCancel(ctx), account)
 		})
 	}
 	select {
@@ -68,20 +72,20 @@ func (l *Limiter) joinSync(ctx context.Context, account quota.Account) (syncResu
 	}
 }
 
-func (l *Limiter) syncWithin(ctx context.Context, account quota.Account, timeout time.Duration) (syncResult, error) {
+func (k *Keeper) syncWithin(ctx context.Context, account quota.Account, timeout time.Duration) (syncResult, error) {
 	sent, err := retry(ctx, timeout, func(ctx context.Context) (quota.Copy, error) {
-		return l.updateRecord(ctx, quota.Update{Account: account})
+		return k.updateRecord(ctx, quota.Update{Account: account})
 	})
 	if err != nil {
 		return syncResult{}, err
 	}
 	update := quota.Update{Account: account}
 	var missing []string
-	update.Merge, missing = l.exchange(ctx, quota.Usage{Account: account, Record: sent.Record}, timeout)
+	update.Merge, missing = k.exchange(ctx, quota.Usage{Account: account, Record: sent.Record}, timeout)
 	if len(missing) == 0 {
 		update.Merge.Agreed, update.Synced = max(update.Merge.Agreed, sent.Record.Total().Spent), sent.Version
 	}
-	merged, err := l.updateRecord(ctx, update)
+	merged, err := k.updateRecord(ctx, update)
 	if err != nil { // the replies still decide this sync
 		merged = sent
 		merged.Record = update.Merge
@@ -91,33 +95,33 @@ func (l *Limiter) syncWithin(ctx context.Context, account quota.Account, timeout
 
 // syncAndRestore is syncRecord that also asks the ledger if the regions know less usage than
 // expected, which happens when all of them have lost their data.
-func (l *Limiter) syncAndRestore(ctx context.Context, account quota.Account, expected int64) (syncResult, error) {
-	synced, err := l.syncRecord(ctx, account)
-	if err != nil || l.Ledger == nil || synced.Record.Used() >= expected {
+func (k *Keeper) syncAndRestore(ctx context.Context, account quota.Account, expected int64) (syncResult, error) {
+	synced, err := k.syncRecord(ctx, account)
+	if err != nil || !k.ledger.HasLedger() || synced.Record.Used() >= expected {
 		return synced, err
 	}
-	calling, cancel := context.WithTimeout(ctx, peerTimeout(nil))
+	calling, cancel := context.WithTimeout(ctx, cluster.PeerTimeout(nil))
 	defer cancel()
-	if records, _ := l.Ledger.ReportUsage(calling, []quota.Usage{{Account: account, Record: synced.Record}}); len(records) == 1 {
-		synced.Copy, err = l.updateRecord(ctx, quota.Update{Account: account, Merge: records[0]})
+	if records, _ := k.ledger.ReportUsage(calling, []quota.Usage{{Account: account, Record: synced.Record}}); len(records) == 1 {
+		synced.Copy, err = k.updateRecord(ctx, quota.Update{Account: account, Merge: records[0]})
 	}
 	return synced, err
 }
 
 // exchange sends a record to all other regions and merges their replies into it. It does not wait
 // for regions that failed their last sync, but still calls them, to learn when they are back.
-func (l *Limiter) exchange(ctx context.Context, u quota.Usage, timeout time.Duration) (merged quota.Record, missing []string) {
+func (k *Keeper) exchange(ctx context.Context, u quota.Usage, timeout time.Duration) (merged quota.Record, missing []string) {
 	type reply struct {
 		region string
 		record quota.Record
 		err    error
 	}
-	merged, missing = u.Record, without(l.quotaRegions(), l.Region)
-	awaited := slices.DeleteFunc(slices.Clone(missing), l.isSilent)
+	merged, missing = u.Record, cluster.Without(k.Regions(), k.self.Region)
+	awaited := slices.DeleteFunc(slices.Clone(missing), k.isSilent)
 	replies := make(chan reply, len(missing))
 	for _, region := range missing {
-		l.work.Go(func() {
-			record, err := l.syncWith(context.WithoutCancel(ctx), region, u, timeout)
+		k.work.Go(func() {
+			record, err := k.syncWith(context.WithoutCancel(ctx), region, u, timeout)
 			replies <- reply{region, record, err}
 		})
 	}
@@ -126,16 +130,16 @@ func (l *Limiter) exchange(ctx context.Context, u quota.Usage, timeout time.Dura
 		case <-ctx.Done():
 			return merged, missing
 		case r := <-replies:
-			if awaited = without(awaited, r.region); r.err == nil {
-				merged, missing = merged.Merge(r.record), without(missing, r.region)
+			if awaited = cluster.Without(awaited, r.region); r.err == nil {
+				merged, missing = merged.Merge(r.record), cluster.Without(missing, r.region)
 			}
 		}
 	}
 	return merged, missing
 }
 
-func (l *Limiter) syncWith(ctx context.Context, region string, u quota.Usage, timeout time.Duration) (quota.Record, error) {
-	began, health := time.Now(), l.regionHealth(region)
+func (k *Keeper) syncWith(ctx context.Context, region string, u quota.Usage, timeout time.Duration) (quota.Record, error) {
+	began, health := time.Now(), k.regionHealth(region)
 	if health.silent.Load() {
 		if !health.probing.CompareAndSwap(false, true) {
 			return quota.Record{}, quota.ErrUnavailable
@@ -143,9 +147,9 @@ func (l *Limiter) syncWith(ctx context.Context, region string, u quota.Usage, ti
 		defer health.probing.Store(false)
 	}
 	record, err := retry(ctx, timeout, func(ctx context.Context) (quota.Record, error) {
-		return l.regionPeers().SyncQuota(ctx, region, u)
+		return k.peers.SyncQuota(ctx, region, u)
 	})
-	l.Metrics.asked(region, err)
+	k.metrics.Asked(region, err)
 	if err == nil {
 		health.answered.Store(new(time.Now()))
 	}

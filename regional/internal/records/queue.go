@@ -1,4 +1,4 @@
-package regional
+package records
 
 import (
 	"container/list"
@@ -6,8 +6,10 @@ import (
 	"sync"
 	"time"
 
+	"github.com/prometheus/client_golang/prometheus"
 	"golang.org/x/sync/errgroup"
 
+	"github.com/weirhq/weir/internal/background"
 	"github.com/weirhq/weir/quota"
 )
 
@@ -53,8 +55,8 @@ func (j *job) absorb(earlier *job) {
 // jobQueue holds at most one job per record, and runs them in batches: urgent ones at the
 // next tick, others after a delay. It has a goroutine only while it has jobs.
 type jobQueue struct {
-	limiter        *Limiter
-	name           string
+	work           *background.Group
+	dropped        prometheus.Counter
 	delay          time.Duration
 	batch, workers int
 	// maxRetries is the length beyond which only new jobs are accepted.
@@ -93,7 +95,7 @@ func (q *jobQueue) add(j job) {
 // retry queues an old job for after the delay, unless the limiter is closing.
 func (q *jobQueue) retry(j job) {
 	select {
-	case <-q.limiter.done:
+	case <-q.work.Context().Done():
 		return
 	default:
 	}
@@ -109,12 +111,12 @@ func (q *jobQueue) retry(j job) {
 
 func (q *jobQueue) pushLocked(j job, limit int) {
 	if len(q.byKey) >= limit {
-		q.limiter.Metrics.dropped.WithLabelValues(q.name).Inc()
+		q.dropped.Inc()
 		return
 	}
 	if q.byKey == nil {
 		q.byKey = map[string]*list.Element{}
-		q.limiter.work.Go(q.serve)
+		q.work.Go(q.serve)
 	}
 	if j.due = time.Now().Add(q.delay); j.created.IsZero() {
 		j.created = time.Now()
@@ -132,7 +134,7 @@ func (q *jobQueue) serve() {
 	defer func() { _ = workers.Wait() }()
 	for !q.stopIfIdle() {
 		dueBy, until := time.Now().Add(jobTick), time.Now().Add(drainTime)
-		closing := !q.limiter.sleep(jobTick)
+		closing := !q.work.Sleep(jobTick)
 		if closing {
 			dueBy = until.Add(q.delay)
 		}
@@ -140,6 +142,7 @@ func (q *jobQueue) serve() {
 			jobs, finished := q.take(dueBy)
 			if more = len(jobs) == q.batch; len(jobs) > 0 {
 				workers.Go(func() error {
+					defer background.Recover()
 					defer finished()
 					q.run(context.Background(), jobs)
 					return nil

@@ -1,8 +1,10 @@
-package regional
+package tokens
 
 import (
 	"context"
 	"slices"
+
+	"github.com/weirhq/weir/internal/background"
 )
 
 // levels are the parts of one bucket in several regions.
@@ -32,20 +34,20 @@ func (all levels) regions() []string {
 
 // survey reads the parts of a bucket. The first region, which is the nearest, is read
 // last, so that tokens on their way to it are counted.
-func (l *Limiter) survey(ctx context.Context, b Bucket, regions []string) levels {
+func (k *Bank) survey(ctx context.Context, b Bucket, regions []string) levels {
 	read := Transfer{Bucket: b, Op: Read}
-	others := l.transferAll(ctx, regions[1:], read)
-	return append(levels{l.transferIn(ctx, regions[0], read)}, others...)
+	others := k.transferAll(ctx, regions[1:], read)
+	return append(levels{k.transferIn(ctx, regions[0], read)}, others...)
 }
 
 // depositInTurn offers a deposit to each region until it is placed, and returns what was
 // placed. After an error the rest is dropped, because it may have arrived.
-func (l *Limiter) depositInTurn(ctx context.Context, t Transfer, regions []string) (placed float64, err error) {
+func (k *Bank) depositInTurn(ctx context.Context, t Transfer, regions []string) (placed float64, err error) {
 	for _, region := range regions {
 		if t.Amount < epsilon {
 			break
 		}
-		r := l.transferIn(ctx, region, t)
+		r := k.transferIn(ctx, region, t)
 		if r.err != nil {
 			return placed, r.err
 		}
@@ -56,7 +58,7 @@ func (l *Limiter) depositInTurn(ctx context.Context, t Transfer, regions []strin
 
 // depositEvenly divides a deposit so that the parts approach the same fill level, and returns
 // what was placed. Even parts leave a debt together, and none wastes its refill by being full.
-func (l *Limiter) depositEvenly(ctx context.Context, t Transfer, parts levels) float64 {
+func (k *Bank) depositEvenly(ctx context.Context, t Transfer, parts levels) float64 {
 	total := parts.sum()
 	if t.Amount < epsilon || total.Share == 0 {
 		return 0
@@ -67,12 +69,12 @@ func (l *Limiter) depositEvenly(ctx context.Context, t Transfer, parts levels) f
 		allGaps += gaps[i]
 	}
 	results, rest := slices.Clone(parts), t
-	parallel(parts, func(i int, r regionLevel) {
+	background.Parallel(parts, func(i int, r regionLevel) {
 		portion := t
 		results[i].Moved = 0
 		if gaps[i] > 0 {
 			portion.Op, portion.Amount = Credit, t.Amount*gaps[i]/allGaps
-			results[i] = l.transferIn(ctx, r.region, portion)
+			results[i] = k.transferIn(ctx, r.region, portion)
 		}
 	})
 	var withRoom []string
@@ -83,6 +85,6 @@ func (l *Limiter) depositEvenly(ctx context.Context, t Transfer, parts levels) f
 			withRoom = append(withRoom, r.region)
 		}
 	}
-	more, _ := l.depositInTurn(ctx, rest, withRoom)
+	more, _ := k.depositInTurn(ctx, rest, withRoom)
 	return results.sum().Moved + more
 }

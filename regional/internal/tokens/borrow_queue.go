@@ -1,4 +1,4 @@
-package regional
+package tokens
 
 import (
 	"maps"
@@ -6,6 +6,8 @@ import (
 	"sync"
 	"sync/atomic"
 	"time"
+
+	"github.com/weirhq/weir/regional/internal/memstore"
 )
 
 const (
@@ -73,7 +75,7 @@ func (q *borrowQueue) denialLocked(cost float64) Borrowed {
 	}
 	b := Borrowed{Exhausted: s.complete, Others: s.found + time.Since(s.answered).Seconds()*q.bucket.Refill}
 	if !s.asked.IsZero() && cost > s.found+epsilon {
-		refilled := s.asked.Add(refillTime((cost - s.found) / q.bucket.Refill))
+		refilled := s.asked.Add(memstore.RefillTime((cost - s.found) / q.bucket.Refill))
 		b.Wait = max(0, min(time.Until(refilled), maxDenialAge-time.Since(s.answered)))
 	}
 	if cost >= s.pausedCost && !s.pausedUntil.IsZero() {
@@ -307,7 +309,7 @@ func (q *borrowQueue) deny(r *round, asked time.Time, complete bool) {
 }
 
 func (q *borrowQueue) pauseLocked() time.Duration {
-	return min(maxDenialAge, refillTime(q.bucket.Capacity/q.bucket.Refill/10))
+	return min(maxDenialAge, memstore.RefillTime(q.bucket.Capacity/q.bucket.Refill/10))
 }
 
 // takeSurplus removes the held tokens unless a claim waits for them.

@@ -1,0 +1,77 @@
+package regional
+
+import (
+	"context"
+
+	"github.com/weirhq/weir/quota"
+	"github.com/weirhq/weir/regional/internal/records"
+	"github.com/weirhq/weir/regional/internal/tokens"
+)
+
+// The adapters present the exported Config to the internal packages, which cannot import its
+// types. They read it on each call, and stand in for optional interfaces that it lacks.
+type (
+	viewAdapter   struct{ l *Limiter }
+	tokenAdapter  struct{ l *Limiter }
+	recordAdapter struct{ l *Limiter }
+)
+
+func (a viewAdapter) Regions() []string              { return a.l.Peers.Regions() }
+func (a viewAdapter) Nodes() []string                { return a.l.Peers.Nodes() }
+func (a viewAdapter) Policy(id string) *quota.Policy { return a.l.policy(id) }
+
+func (a tokenAdapter) Lend(ctx context.Context, loan quota.Loan) (moved, left float64, err error) {
+	return a.l.Store.Lend(ctx, loan)
+}
+
+func (a tokenAdapter) Tracks() bool {
+	_, ok := a.l.Store.(TrackingStore)
+	return ok
+}
+
+func (a tokenAdapter) LendTracked(ctx context.Context, loan quota.Loan, tracking quota.Tracking, tally quota.Tally) (quota.Balance, error) {
+	store, _ := a.l.Store.(TrackingStore)
+	return store.LendTracked(ctx, loan, tracking, tally)
+}
+
+func (a tokenAdapter) Transfer(ctx context.Context, region string, t tokens.Transfer) (tokens.Level, error) {
+	level, err := a.l.regionPeers().Transfer(ctx, region, exportTransfer(t))
+	a.l.metrics.Asked(region, err)
+	return tokens.Level{Balance: level.Balance, Share: level.Share}, err
+}
+
+func (a tokenAdapter) Borrow(ctx context.Context, node string, loan quota.Loan) (tokens.Borrowed, error) {
+	b, err := a.l.Peers.Borrow(ctx, node, loan)
+	return tokens.Borrowed(b), err
+}
+
+func (a tokenAdapter) TransferLocal(ctx context.Context, node string, t tokens.Transfer) (tokens.Level, error) {
+	peers, ok := a.l.Peers.(NeighbourPeers)
+	if !ok {
+		return tokens.Level{}, nil
+	}
+	level, err := peers.TransferLocal(ctx, node, exportTransfer(t))
+	return tokens.Level{Balance: level.Balance, Share: level.Share}, err
+}
+
+func (a tokenAdapter) Forget(ctx context.Context, node string, n tokens.Notice) error {
+	if peers, ok := a.l.Peers.(NeighbourPeers); ok {
+		return peers.Forget(ctx, node, Notice(n))
+	}
+	return nil
+}
+
+func (a recordAdapter) SyncQuota(ctx context.Context, region string, u quota.Usage) (quota.Record, error) {
+	return a.l.regionPeers().SyncQuota(ctx, region, u)
+}
+
+func (a recordAdapter) DecideQuota(ctx context.Context, region string, r records.Request) (records.Decision, error) {
+	d, err := a.l.regionPeers().DecideQuota(ctx, region, QuotaRequest(r))
+	return records.Decision(d), err
+}
+
+func (a recordAdapter) HasLedger() bool { return a.l.Ledger != nil }
+
+func (a recordAdapter) ReportUsage(ctx context.Context, usage []quota.Usage) ([]quota.Record, error) {
+	return a.l.Ledger.ReportUsage(ctx, usage)
+}

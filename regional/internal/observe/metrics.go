@@ -1,0 +1,196 @@
+// Package observe reports what a node decides: metrics, the log of denials, hot keys and demand.
+package observe
+
+import (
+	"cmp"
+	"slices"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/prometheus/client_golang/prometheus"
+	"github.com/prometheus/client_golang/prometheus/promauto"
+
+	"github.com/weirhq/weir/quota"
+)
+
+// Metrics of a Limiter. Labels come from closed sets: policies, regions and constants, never keys.
+type Metrics struct {
+	node     atomic.Pointer[Node]
+	policies *sync.Map // *policyCounts by id
+
+	checks                       [len(sources)]prometheus.Observer
+	questions, Dropped           *prometheus.CounterVec
+	Flooded, Refused             prometheus.Counter
+	UnknownOutcomes, Unconfirmed prometheus.Counter
+
+	denied atomic.Int64 // checks, for Activity
+}
+
+// The values of labels. Sources go from the fastest to the slowest.
+var (
+	sources        = [...]string{ByMissingKey, ByLease, ByStore, ByFailure, ByHome, ByBorrowed}
+	decisions      = [...]string{decisionAllowed: "allowed", decisionDenied: "denied", decisionShadowDenied: "shadow-denied"}
+	missingActions = [...]string{quota.MissingShare, quota.MissingSkip, quota.MissingDeny}
+)
+
+const (
+	decisionAllowed = iota
+	decisionDenied
+	decisionShadowDenied
+)
+
+// policyCounts are the counters of one policy. They are dropped when it is deleted.
+type policyCounts struct {
+	decisions   [len(decisions)][len(sources)]atomic.Int64
+	missingKeys [len(missingActions)]atomic.Int64
+}
+
+// NewMetrics registers the metrics, unless reg is nil.
+func NewMetrics(reg prometheus.Registerer) *Metrics {
+	with := promauto.With(reg)
+	m := &Metrics{
+		policies: &sync.Map{},
+		questions: with.NewCounterVec(prometheus.CounterOpts{
+			Name: "weir_questions_total", Help: "Calls to other regions, by region and by whether they were answered.",
+		}, []string{"to", "result"}),
+		Flooded: with.NewCounter(prometheus.CounterOpts{
+			Name: "weir_questions_refused_total", Help: "Checks denied without borrowing because too many borrow requests were in flight.",
+		}),
+		Refused: with.NewCounter(prometheus.CounterOpts{
+			Name: "weir_checks_refused_total", Help: "Checks or batches refused because the node was overloaded.",
+		}),
+		UnknownOutcomes: with.NewCounter(prometheus.CounterOpts{
+			Name: "weir_quota_unknown_outcomes_total", Help: "Quota charges and returns that timed out and may or may not have been applied.",
+		}),
+		Unconfirmed: with.NewCounter(prometheus.CounterOpts{
+			Name: "weir_quota_unconfirmed_total", Help: "Checks near the end of a quota that were decided without an answer from every region.",
+		}),
+		Dropped: with.NewCounterVec(prometheus.CounterOpts{
+			Name: "weir_quota_dropped_total", Help: "Quota jobs dropped from a full queue. Syncs and reports are recovered by a scan. A dropped replay leaves usage from a Redis outage unbilled.",
+		}, []string{"queue"}),
+	}
+	checks := with.NewHistogramVec(prometheus.HistogramOpts{
+		Name: "weir_check_seconds", Help: "Time to decide a check, by the slowest source that it needed.",
+		Buckets: []float64{.0001, .00025, .0005, .001, .0025, .005, .01, .025, .05, .1, .25, .5, 1},
+	}, []string{"source"})
+	for i, source := range sources {
+		m.checks[i] = checks.WithLabelValues(source)
+	}
+	for _, queue := range []string{"replay", "sync", "report"} {
+		m.Dropped.WithLabelValues(queue)
+	}
+	if reg != nil {
+		reg.MustRegister(limiterCollector{m})
+	}
+	return m
+}
+
+// Node reads the state of a limiter when metrics are collected.
+type Node struct {
+	Policy  func(id string) *quota.Policy
+	Skipped func() []quota.Skipped
+	Lag     func() (regions, ledger time.Duration)
+}
+
+// Watch sets the limiter whose state is exported.
+func (m *Metrics) Watch(n Node) { m.node.Store(&n) }
+
+// Asked counts a call to another region.
+func (m *Metrics) Asked(region string, err error) {
+	result := "answered"
+	if err != nil {
+		result = "failed"
+	}
+	m.questions.WithLabelValues(region, result).Inc()
+}
+
+func (m *Metrics) countsOf(policy string) *policyCounts {
+	stored, ok := m.policies.Load(policy)
+	if !ok {
+		stored, _ = m.policies.LoadOrStore(policy, &policyCounts{})
+	}
+	counts, _ := stored.(*policyCounts)
+	return counts
+}
+
+// MissingKey counts a check that lacks a key attribute.
+func (m *Metrics) MissingKey(p *quota.Policy) {
+	m.countsOf(p.ID).missingKeys[slices.Index(missingActions[:], cmp.Or(p.OnMissingKey, quota.MissingShare))].Add(1)
+}
+
+// Decided counts a check.
+func (m *Metrics) Decided(allowed bool, verdicts []Verdict, took time.Duration) {
+	if !allowed {
+		m.denied.Add(1)
+	}
+	slowest := 0
+	for i := range verdicts {
+		v := &verdicts[i]
+		decision, source := decisionDenied, slices.Index(sources[:], v.Source)
+		if v.Allowed {
+			decision = decisionAllowed
+		} else if v.Policy.Shadow {
+			decision = decisionShadowDenied
+		}
+		m.countsOf(v.Policy.ID).decisions[decision][source].Add(1)
+		slowest = max(slowest, source)
+	}
+	if len(verdicts) > 0 {
+		m.checks[slowest].Observe(took.Seconds())
+	}
+}
+
+var (
+	decisionsDesc = prometheus.NewDesc("weir_decisions_total",
+		"Decisions by policy, result and source.", []string{"policy", "decision", "source"}, nil)
+	missingKeyDesc = prometheus.NewDesc("weir_missing_key_total",
+		"Checks that matched a policy and lacked one of its key attributes, by its onMissingKey.", []string{"policy", "action"}, nil)
+	skippedDesc = prometheus.NewDesc("weir_policies_skipped",
+		"Policies and overrides in force that this node cannot apply. The log names them.", nil, nil)
+	syncLagDesc = prometheus.NewDesc("weir_quota_sync_lag_seconds",
+		"Age of the oldest quota usage on this node that has not reached all regions.", nil, nil)
+	reportLagDesc = prometheus.NewDesc("weir_quota_report_lag_seconds",
+		"Age of the oldest quota usage on this node that waits to be reported to a coordinator.", nil, nil)
+)
+
+// limiterCollector exports the metrics that depend on the limiter's current state.
+type limiterCollector struct{ *Metrics }
+
+func (limiterCollector) Describe(out chan<- *prometheus.Desc) {
+	for _, desc := range []*prometheus.Desc{decisionsDesc, missingKeyDesc, skippedDesc, syncLagDesc, reportLagDesc} {
+		out <- desc
+	}
+}
+
+func (m limiterCollector) Collect(out chan<- prometheus.Metric) {
+	node := m.node.Load()
+	if node == nil {
+		return
+	}
+	syncLag, reportLag := node.Lag()
+	out <- prometheus.MustNewConstMetric(skippedDesc, prometheus.GaugeValue, float64(len(node.Skipped())))
+	out <- prometheus.MustNewConstMetric(syncLagDesc, prometheus.GaugeValue, syncLag.Seconds())
+	out <- prometheus.MustNewConstMetric(reportLagDesc, prometheus.GaugeValue, reportLag.Seconds())
+	counter := func(desc *prometheus.Desc, n *atomic.Int64, labels ...string) {
+		if value := n.Load(); value > 0 {
+			out <- prometheus.MustNewConstMetric(desc, prometheus.CounterValue, float64(value), labels...)
+		}
+	}
+	for key := range m.policies.Range {
+		id, _ := key.(string)
+		if node.Policy(id) == nil {
+			m.policies.Delete(id)
+			continue
+		}
+		counts := m.countsOf(id)
+		for d, decision := range decisions {
+			for s, source := range sources {
+				counter(decisionsDesc, &counts.decisions[d][s], id, decision, source)
+			}
+		}
+		for a, action := range missingActions {
+			counter(missingKeyDesc, &counts.missingKeys[a], id, action)
+		}
+	}
+}

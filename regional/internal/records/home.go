@@ -1,0 +1,129 @@
+package records
+
+import (
+	"context"
+	"errors"
+	"slices"
+	"time"
+
+	"github.com/weirhq/weir/quota"
+	"github.com/weirhq/weir/regional/internal/cluster"
+)
+
+// Request is regional.QuotaRequest.
+type Request struct {
+	Account    quota.Account
+	Cost       int64
+	FailClosed bool
+}
+
+// Decision is regional.QuotaDecision.
+type Decision struct {
+	Admitted, Incomplete bool
+	Record               quota.Record
+}
+
+// DecideQuota decides the check of another region.
+func (k *Keeper) DecideQuota(ctx context.Context, r Request) (Decision, error) {
+	d, err := k.decideHere(ctx, r)
+	if d.Admitted && ctx.Err() != nil { // the asking region will not receive the answer
+		k.Undo(context.WithoutCancel(ctx), r.Account, r.Cost)
+		d.Admitted = false
+	}
+	return d, err
+}
+
+// decideHere is DecideQuota for a check of this node. The end of ctx leaves the sync incomplete.
+func (k *Keeper) decideHere(ctx context.Context, r Request) (Decision, error) {
+	result, err := k.chargeRecord(ctx, quota.Charge{Account: r.Account}, r.Cost)
+	if err != nil {
+		return Decision{}, err
+	}
+	if !result.OK {
+		return Decision{}, nil
+	}
+	synced, err := k.joinSync(ctx, r.Account)
+	// Later charges of this writer decide after this one, so neither they nor their returns count here.
+	atCharge := quota.Record{}.Merge(synced.Record)
+	atCharge.Writers[synced.Version.Writer] = result.Receipt.Own
+	fits := err != nil || atCharge.Remaining(r.Account.Limit) >= 0
+	d := Decision{Incomplete: fits && (err != nil || len(synced.missing) > 0), Record: synced.Record}
+	d.Admitted = fits && (!d.Incomplete || !r.FailClosed)
+	if !d.Admitted {
+		d.Record = d.Record.Merge(k.Undo(context.WithoutCancel(ctx), r.Account, r.Cost))
+	}
+	k.syncs.add(job{Usage: quota.Usage{Account: r.Account}, urgent: true})
+	return d, nil
+}
+
+// lateDecision is how long a home's answer is still expected after its check has gone on without it.
+const lateDecision = 4 * time.Second
+
+var errStoppedWaiting = errors.New("stopped waiting for the decision")
+
+// awaitDecision waits for a decision until ctx ends. The decision runs on, and if it
+// admits too late, its charge is returned so that the check is not billed twice.
+func (k *Keeper) awaitDecision(ctx context.Context, r Request, decide func(context.Context, Request) (Decision, error)) (Decision, error) {
+	type reply struct {
+		decision Decision
+		err      error
+	}
+	replies, left := make(chan reply), make(chan struct{})
+	k.work.Go(func() {
+		ctx := context.WithoutCancel(ctx)
+		d, err := decide(ctx, r)
+		select {
+		case replies <- reply{d, err}:
+		case <-left:
+			if d.Admitted {
+				k.Undo(ctx, r.Account, r.Cost)
+			}
+		}
+	})
+	select {
+	case <-ctx.Done():
+		close(left)
+		return Decision{}, errStoppedWaiting
+	case got := <-replies:
+		return got.decision, got.err
+	}
+}
+
+// AskHome asks the key's home among the regions that answer, and decides here if it cannot be reached.
+func (k *Keeper) AskHome(ctx context.Context, r Request) (Decision, error) {
+	home := cluster.Pick(append(slices.DeleteFunc(k.self.OtherRegions(), k.isSilent), k.self.Region), quota.Slot(r.Account.Key))
+	// A caller with little time saves the round trip to the home.
+	if deadline, ok := ctx.Deadline(); home == k.self.Region || ok && time.Until(deadline) < quota.DefaultBorrowWait {
+		return k.decideHere(ctx, r)
+	}
+	timeout := 2 * cluster.PeerTimeout(k.self.Policy(r.Account.Policy))
+	waiting, cancel := context.WithTimeout(ctx, timeout)
+	defer cancel()
+	d, err := k.awaitDecision(waiting, r, func(ctx context.Context, r Request) (Decision, error) {
+		calling, cancel := context.WithTimeout(ctx, timeout+lateDecision)
+		defer cancel()
+		d, err := k.peers.DecideQuota(calling, home, r)
+		if k.metrics.Asked(home, err); !d.Record.Empty() && (!d.Admitted || d.Incomplete) {
+			// The home's sync brought its charge here, but not the return.
+			_, _ = k.updateRecord(ctx, quota.Update{Account: r.Account, Merge: d.Record})
+		} else if err != nil && !errors.Is(err, quota.ErrNotApplied) && !storeTimedOut(err) { // the failure mode counts the latter
+			k.metrics.UnknownOutcomes.Inc()
+		}
+		return d, err
+	})
+	switch {
+	case err == nil:
+		return d, nil
+	case storeTimedOut(err): // the charge usually lands after all, so it is not made again
+		k.syncs.add(job{Usage: quota.Usage{Account: r.Account}, urgent: true}) // finds out whether the home is silent
+		return d, err
+	}
+	homeMayHaveCharged := errors.Is(err, errStoppedWaiting)
+	d, err = k.decideHere(ctx, r)
+	d.Incomplete = d.Incomplete || homeMayHaveCharged && !d.Admitted // the check may have been denied by its own charge
+	return d, err
+}
+
+func storeTimedOut(err error) bool {
+	return errors.Is(err, quota.ErrUnavailable) && !errors.Is(err, quota.ErrNotApplied)
+}

@@ -1,0 +1,71 @@
+package records
+
+import (
+	"context"
+	"errors"
+
+	"github.com/weirhq/weir/quota"
+	"github.com/weirhq/weir/regional/internal/cluster"
+)
+
+// maxRecordUpdates bounds a node's concurrent record updates, so that a wave of syncs
+// cannot fill the store's pipelines and push checks past their deadline.
+const maxRecordUpdates = 16
+
+func (k *Keeper) updateRecord(ctx context.Context, u quota.Update) (quota.Copy, error) {
+	if k.store == nil {
+		return quota.Copy{}, cluster.NotApplied(errors.ErrUnsupported)
+	}
+	select {
+	case k.updates <- struct{}{}:
+	case <-ctx.Done():
+		return quota.Copy{}, cluster.NotApplied(ctx.Err())
+	}
+	defer func() { <-k.updates }()
+	u.Region = k.self.Region
+	return k.store.UpdateRecord(ctx, u)
+}
+
+// chargeRecord charges a cost that only has to fit the known total.
+func (k *Keeper) chargeRecord(ctx context.Context, c quota.Charge, cost int64) (quota.Result, error) {
+	if k.store == nil {
+		return quota.Result{}, cluster.NotApplied(errors.ErrUnsupported)
+	}
+	c.Region, c.Regions, c.Patient = k.self.Region, 1, true
+	results, err := k.store.Take(ctx, []quota.Entry{{Key: c.Account.Key, Cost: float64(cost), Quota: &c}})
+	if err != nil {
+		return quota.Result{}, err
+	}
+	return results[0][0], nil
+}
+
+// addUnits charges units beyond any limit, or returns negative ones. It reports how many it applied.
+func (k *Keeper) addUnits(ctx context.Context, account quota.Account, units int64) (applied int64, err error) {
+	if units > 0 {
+		applied = units
+		_, err = k.chargeRecord(ctx, quota.Charge{Account: account, Force: true}, units)
+	} else {
+		var after quota.Copy
+		after, err = k.updateRecord(ctx, quota.Update{Account: account, Return: -units})
+		applied = -after.Returned
+	}
+	if err != nil && !errors.Is(err, quota.ErrNotApplied) {
+		k.metrics.UnknownOutcomes.Inc()
+	}
+	return applied, err
+}
+
+// Undo gives back the charge of a request that did not pass, now or when the store is back.
+func (k *Keeper) Undo(ctx context.Context, account quota.Account, units int64) quota.Record {
+	after, err := k.updateRecord(ctx, quota.Update{Account: account, Return: units})
+	if errors.Is(err, quota.ErrNotApplied) {
+		k.replays.add(job{Usage: quota.Usage{Account: account}, units: -units})
+	} else if err != nil {
+		k.metrics.UnknownOutcomes.Inc()
+	}
+	// A charge that was large enough to be synced at once must be withdrawn at once.
+	unagreed := after.Record.Total().Spent - after.Record.Agreed
+	urgent := !account.Unlimited && 100*max(units, unagreed) >= after.Record.Remaining(account.Limit)-units
+	k.syncs.add(job{Usage: quota.Usage{Account: account}, urgent: urgent})
+	return after.Record
+}

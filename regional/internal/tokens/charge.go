@@ -1,0 +1,72 @@
+package tokens
+
+import (
+	"context"
+
+	"github.com/weirhq/weir/quota"
+	"github.com/weirhq/weir/regional/internal/cluster"
+)
+
+func bucket(c *cluster.Placed) Bucket {
+	return Bucket{Policy: c.Policy.ID, Key: c.Key, Capacity: c.Capacity, Refill: c.Refill}
+}
+
+// Place sets the placement of a bucket, and narrows its entry to the part that this check charges.
+func (k *Bank) Place(c *cluster.Placed, e *quota.Entry) {
+	c.Placement = k.placeBucket(c.Policy, bucket(c))
+	share := c.Share / float64(c.SubBuckets)
+	e.Capacity, e.Refill = share*c.Capacity, share*c.Refill
+	if c.SubBuckets > 1 {
+		e.Key = quota.SubKey(c.Key, k.nextSubBucket(c.Key, c.SubBuckets))
+	} else {
+		e.Tracking = c.Tracking
+	}
+}
+
+// Attempt is what a check asked of this region's part.
+type Attempt struct {
+	// Need must be available, and Cost is taken.
+	Need, Cost float64
+	// Charged says that the part had it, and Leased that a lease answered.
+	Charged, Leased bool
+}
+
+// Borrow fetches what a short check lacks. It returns the estimate of the whole bucket, updated.
+func (k *Bank) Borrow(ctx context.Context, c *cluster.Placed, a Attempt, remaining float64) (Borrowed, float64) {
+	b := k.borrowFor(ctx, c, a.Need)
+	switch {
+	case b.Granted && a.Cost == 0: // the token only proves that something is left
+		remaining = max(remaining, a.Need)
+		k.returnTokens(context.WithoutCancel(ctx), c, a.Need)
+	case b.Granted:
+		remaining -= a.Cost
+		if estimate := k.countSpent(bucket(c), &c.Placement, a.Cost); estimate.Known {
+			remaining = estimate.Total
+			k.rebalanceIfLow(c, a.Need, 0, estimate.Total)
+		}
+	case b.Exhausted:
+		k.checkEstimate(bucket(c), &c.Placement, max(0, remaining-reserve(c)-b.Others))
+		remaining = b.Others
+	}
+	return b, remaining
+}
+
+// Undo returns the cost of a request that does not pass.
+func (k *Bank) Undo(ctx context.Context, c *cluster.Placed, cost float64) {
+	k.countSpent(bucket(c), &c.Placement, -cost)
+	k.returnTokens(ctx, c, cost)
+}
+
+func (k *Bank) returnTokens(ctx context.Context, c *cluster.Placed, tokens float64) {
+	deposit := Transfer{Bucket: bucket(c), Op: Deposit, Amount: tokens, UseLocal: c.Policy.OnStoreFailure == quota.Local}
+	_, _ = k.depositInTurn(ctx, deposit, k.holders(c)) // lost tokens refill
+}
+
+// reserve is the level of a bucket that regions do not lend. Unrelated callers share a limit
+// without a key, so each region keeps half of its part, or what refills in 30 s if that is less.
+func reserve(c *cluster.Placed) float64 {
+	if len(c.Policy.Key) > 0 {
+		return 0
+	}
+	return min(c.Capacity/2, 30*c.Refill)
+}

@@ -1,0 +1,36 @@
+package tokens
+
+import (
+	"context"
+
+	"github.com/weirhq/weir/internal/background"
+)
+
+// Notice is regional.Notice.
+type Notice struct {
+	Key   string
+	Reset bool
+}
+
+// Forget drops this node's cached denial of a key.
+func (k *Bank) Forget(ctx context.Context, n Notice) {
+	if q := k.queues.find(n.Key); q != nil {
+		q.forget(n)
+	}
+	held, _ := k.leases.Load(n.Key)
+	if p, ok := held.(*lease); ok {
+		p.forget(n)
+	}
+	if n.Reset {
+		_ = k.local.Give(ctx, n.Key, "") // memory does not fail
+	}
+}
+
+// NotifyRegion calls Forget on every node of this region. A node that misses
+// the notice denies for at most maxDenialAge.
+func (k *Bank) NotifyRegion(ctx context.Context, n Notice) {
+	k.Forget(ctx, n)
+	ctx, cancel := context.WithTimeout(ctx, neighbourTimeout)
+	defer cancel()
+	background.Parallel(k.self.Neighbours(), func(_ int, node string) { _ = k.peers.Forget(ctx, node, n) })
+}

@@ -1,0 +1,57 @@
+package tokens
+
+import (
+	"github.com/weirhq/weir/quota"
+	"github.com/weirhq/weir/regional/internal/cluster"
+)
+
+// trackFromSeconds is the shortest refill time of a bucket with an estimate. A faster
+// bucket is full again before a client could act on a better figure.
+const trackFromSeconds = 30
+
+// placeBucket places a token bucket. p is nil when another region knows a policy that this node does not.
+func (k *Bank) placeBucket(p *quota.Policy, b Bucket) cluster.Placement {
+	regions := len(k.self.Regions())
+	if b.Capacity < float64(regions) {
+		return k.self.PlaceWhole(p, b.Key)
+	}
+	place := cluster.Placement{Region: k.self.Region, Share: 1, SubBuckets: 1}
+	if p != nil {
+		place.SubBuckets = max(1, p.SubBuckets)
+	}
+	if !p.Shared() {
+		regions = 1
+	} else if share, ok := k.Shares()[b.Policy]; ok {
+		place.Share = share
+	} else {
+		place.Share = 1 / float64(regions)
+	}
+	if place.Divided() && cluster.BorrowWait(p) > 0 && b.Capacity >= trackFromSeconds*b.Refill && k.store.Tracks() {
+		place.Tracking = quota.Tracking{Share: place.Share, Regions: regions}
+	}
+	return place
+}
+
+// reachable returns the regions whose parts a check in this region can spend, nearest first.
+func (k *Bank) reachable(c *cluster.Placed) []string {
+	if cluster.BorrowWait(c.Policy) == 0 {
+		return []string{c.Region}
+	}
+	return k.holders(c)
+}
+
+// holders returns the regions that hold a part of a bucket, nearest first.
+func (k *Bank) holders(c *cluster.Placed) []string {
+	if c.Homed {
+		return []string{c.Region}
+	}
+	return append([]string{k.self.Region}, k.lenders(c.Policy)...)
+}
+
+// lenders returns the other regions that divide a policy's limits with this one.
+func (k *Bank) lenders(p *quota.Policy) []string {
+	if !p.Shared() {
+		return nil
+	}
+	return k.self.OtherRegions()
+}

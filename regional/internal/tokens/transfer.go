@@ -1,0 +1,151 @@
+package tokens
+
+import (
+	"context"
+	"errors"
+
+	"github.com/weirhq/weir/internal/background"
+	"github.com/weirhq/weir/quota"
+	"github.com/weirhq/weir/regional/internal/cluster"
+)
+
+// Bucket is regional.Bucket. That package documents the types of the calls between nodes.
+type Bucket struct {
+	Policy, Key      string
+	Capacity, Refill float64
+}
+
+// Op is regional.Op.
+type Op int
+
+// The operations, in the order of weir.v1.TransferOp.
+const (
+	Read Op = iota + 1
+	Withdraw
+	Deposit
+	Debit
+	Replicate
+	Report
+	Credit
+)
+
+func (op Op) adds() bool { return op == Deposit || op == Credit }
+
+// Transfer is regional.Transfer.
+type Transfer struct {
+	Bucket
+	Op                     Op
+	Amount, Fraction, Keep float64
+	UseLocal               bool
+}
+
+// Level is the state of a region's part after a Transfer.
+type Level struct {
+	quota.Balance
+	// Share of the limit that the region holds.
+	Share float64
+	// local says that the nodes' local parts stood in for the store.
+	local bool
+}
+
+// maxDebt is how far below zero a bucket may go.
+const maxDebt = 1e15
+
+// Loan encodes a transfer for stores, and for nodes that only know Lend.
+func (t Transfer) Loan() quota.Loan { return t.loanFor(1) }
+
+func (t Transfer) loanFor(share float64) quota.Loan {
+	loan := quota.Loan{Policy: t.Policy, Key: t.Key, Capacity: share * t.Capacity, Refill: share * t.Refill}
+	switch t.Op {
+	case Withdraw:
+		loan.Want, loan.Part, loan.Keep = t.Amount, t.Fraction, share*t.Keep
+	case Deposit, Credit:
+		loan.Want = -t.Amount
+	case Debit, Replicate:
+		loan.Want, loan.Keep = t.Amount, -maxDebt
+	case Read, Report:
+	}
+	return loan
+}
+
+func bucketOf(loan quota.Loan) Bucket {
+	return Bucket{Policy: loan.Policy, Key: loan.Key, Capacity: loan.Capacity, Refill: loan.Refill}
+}
+
+// Lend is Transfer for a loan with the numbers of the whole limit. left excludes what the loan says to keep.
+func (k *Bank) Lend(ctx context.Context, loan quota.Loan) (moved, left float64, err error) {
+	t := Transfer{Bucket: bucketOf(loan), Op: Withdraw, Amount: loan.Want, Fraction: loan.Part, Keep: loan.Keep}
+	if loan.Want < 0 {
+		t.Op, t.Amount = Deposit, -loan.Want
+	} else if loan.Keep <= -maxDebt {
+		t.Op = Replicate
+	}
+	level, err := k.Transfer(ctx, t)
+	if loan.Keep > 0 {
+		level.Left = max(0, level.Left-level.Share*loan.Keep)
+	}
+	return level.Moved, level.Left, err
+}
+
+// Transfer applies an operation to this region's part of a bucket.
+func (k *Bank) Transfer(ctx context.Context, t Transfer) (Level, error) {
+	place := k.placeBucket(k.self.Policy(t.Policy), t.Bucket)
+	var tally quota.Tally
+	if t.Op == Report || t.Op == Replicate {
+		tally = quota.Tally{Kind: quota.SpentElsewhere, Amount: t.Amount}
+	}
+	var balance quota.Balance
+	var err error
+	if place.SubBuckets == 1 {
+		balance, err = k.lendTracked(ctx, t.loanFor(place.Share), place.Tracking, tally)
+	} else {
+		balance, err = k.transferSpread(ctx, t, &place, tally)
+	}
+	// A deposit that may have reached the store must not be made again.
+	if err != nil && t.UseLocal && (!t.Op.adds() || errors.Is(err, quota.ErrNotApplied)) {
+		return Level{Balance: k.transferWithoutStore(ctx, t), Share: place.Share, local: true}, nil
+	}
+	if t.Op == Report && t.Amount < 0 {
+		k.NotifyRegion(ctx, Notice{Key: t.Key})
+	}
+	return Level{Balance: balance, Share: place.Share}, err
+}
+
+func (k *Bank) lendTracked(ctx context.Context, loan quota.Loan, tracking quota.Tracking, tally quota.Tally) (quota.Balance, error) {
+	if tracking.Enabled() {
+		return k.store.LendTracked(ctx, loan, tracking, tally)
+	}
+	moved, left, err := k.store.Lend(ctx, loan)
+	return quota.Balance{Moved: moved, Left: left}, err
+}
+
+// regionLevel is the outcome of a transfer in one region. After an error the level is zero.
+type regionLevel struct {
+	Level
+	region string
+	err    error
+}
+
+// transferIn applies a transfer in any region.
+func (k *Bank) transferIn(ctx context.Context, region string, t Transfer) regionLevel {
+	var level Level
+	var err error
+	if region == k.self.Region {
+		level, err = k.Transfer(ctx, t)
+	} else {
+		ctx, cancel := context.WithTimeout(ctx, cluster.PeerTimeout(k.self.Policy(t.Policy)))
+		defer cancel()
+		level, err = k.peers.Transfer(ctx, region, t)
+	}
+	if err != nil {
+		return regionLevel{region: region, err: err}
+	}
+	return regionLevel{Level: level, region: region}
+}
+
+// transferAll applies the same transfer in several regions at once.
+func (k *Bank) transferAll(ctx context.Context, regions []string, t Transfer) levels {
+	all := make(levels, len(regions))
+	background.Parallel(regions, func(i int, region string) { all[i] = k.transferIn(ctx, region, t) })
+	return all
+}
