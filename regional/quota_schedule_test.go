@@ -16,7 +16,7 @@ import (
 	"github.com/weirhq/weir/regional"
 )
 
-// rule is one of the five in quota_sync.go. The stores and the network of a schedule can
+// rule is one of the five in internal/records/sync.go. The stores and the network of a schedule can
 // break one, while the limiter runs as shipped.
 type rule int
 

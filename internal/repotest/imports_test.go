@@ -23,6 +23,8 @@ var layers = [][]string{
 	{"quota", "gen", "migrations", "internal/trace", "internal/credentials", "internal/version", "internal/throttle", "internal/background"},
 	{"internal/batch"},
 	{"splitter", "lua", "policystore", "headers"},
+	{"regional/internal/cluster", "regional/internal/memstore", "regional/internal/observe"},
+	{"regional/internal/tokens", "regional/internal/records"},
 	{"regional", "coordinator", "usage", "gateway", "middleware"},
 	{"chaos"}, // plays customers against the API
 	{"internal/rpc/wire"},
