@@ -28,8 +28,8 @@ type CheckRequest struct {
 	Attributes map[string]string `protobuf:"bytes,1,rep,name=attributes,proto3" json:"attributes,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
 	// Cost for policies without a unit; absent means 1.
 	Cost *int64 `protobuf:"varint,2,opt,name=cost,proto3,oneof" json:"cost,omitempty"`
-	// Request id makes a retry in the same region safe: if the check was admitted within
-	// the last minute, the repeat passes and costs nothing. Never take it from an end client.
+	// Request id makes a retry in the same region safe: if a check of the same limits was admitted
+	// within the last minute, the repeat passes and costs nothing. Never take it from an end client.
 	RequestId string `protobuf:"bytes,3,opt,name=request_id,json=requestId,proto3" json:"request_id,omitempty"`
 	// Look charges nothing, reads all regions, and explains each decision in its notes.
 	Look bool `protobuf:"varint,4,opt,name=look,proto3" json:"look,omitempty"`
@@ -155,7 +155,9 @@ type CheckResponse struct {
 	// Lease is the shortest lease of the matching concurrency limits. Renew before it ends.
 	LeaseMs int64 `protobuf:"varint,8,opt,name=lease_ms,json=leaseMs,proto3" json:"lease_ms,omitempty"`
 	// Warnings name input that had no effect, such as a unit that no policy counts.
-	Warnings      []string `protobuf:"bytes,9,rep,name=warnings,proto3" json:"warnings,omitempty"`
+	Warnings []string `protobuf:"bytes,9,rep,name=warnings,proto3" json:"warnings,omitempty"`
+	// Receipt is opaque text that says which quotas an admitted check charged, and where. Pass it to Settle or Refund.
+	Receipt       string `protobuf:"bytes,10,opt,name=receipt,proto3" json:"receipt,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -253,6 +255,13 @@ func (x *CheckResponse) GetWarnings() []string {
 	return nil
 }
 
+func (x *CheckResponse) GetReceipt() string {
+	if x != nil {
+		return x.Receipt
+	}
+	return ""
+}
+
 // Header is a field of an HTTP response.
 type Header struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -342,7 +351,9 @@ type Decision struct {
 	// Reset is the parameter t of the RateLimit header.
 	ResetMs int64 `protobuf:"varint,15,opt,name=reset_ms,json=resetMs,proto3" json:"reset_ms,omitempty"`
 	// Unlimited is true for a quota that counts this customer without a limit; limit and remaining are then 0.
-	Unlimited     bool `protobuf:"varint,16,opt,name=unlimited,proto3" json:"unlimited,omitempty"`
+	Unlimited bool `protobuf:"varint,16,opt,name=unlimited,proto3" json:"unlimited,omitempty"`
+	// Overflow names the quota that took the cost because it did not fit this one.
+	Overflow      string `protobuf:"bytes,17,opt,name=overflow,proto3" json:"overflow,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -487,6 +498,13 @@ func (x *Decision) GetUnlimited() bool {
 		return x.Unlimited
 	}
 	return false
+}
+
+func (x *Decision) GetOverflow() string {
+	if x != nil {
+		return x.Overflow
+	}
+	return ""
 }
 
 // RegionPart is the state of one limit in one region.
@@ -743,8 +761,10 @@ type SettleRequest struct {
 	// Request id makes the call idempotent: repeats within ten minutes change nothing.
 	// It may equal the request id of the check.
 	RequestId string `protobuf:"bytes,6,opt,name=request_id,json=requestId,proto3" json:"request_id,omitempty"`
-	// Time of the check, as its response gave it. Absent means the current quota period.
-	CheckedAtMs   int64 `protobuf:"varint,7,opt,name=checked_at_ms,json=checkedAtMs,proto3" json:"checked_at_ms,omitempty"`
+	// Time of the check, as its response gave it. Without it or a receipt, the current quota period is corrected.
+	CheckedAtMs int64 `protobuf:"varint,7,opt,name=checked_at_ms,json=checkedAtMs,proto3" json:"checked_at_ms,omitempty"`
+	// Receipt from the check's response. It selects the quotas, periods and regions that the check charged.
+	Receipt       string `protobuf:"bytes,8,opt,name=receipt,proto3" json:"receipt,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -826,6 +846,13 @@ func (x *SettleRequest) GetCheckedAtMs() int64 {
 		return x.CheckedAtMs
 	}
 	return 0
+}
+
+func (x *SettleRequest) GetReceipt() string {
+	if x != nil {
+		return x.Receipt
+	}
+	return ""
 }
 
 // SettleResponse lists the corrections.
@@ -977,8 +1004,10 @@ type RefundRequest struct {
 	// Request id makes the call idempotent: repeats within ten minutes change nothing.
 	// It may equal the request id of the check.
 	RequestId string `protobuf:"bytes,4,opt,name=request_id,json=requestId,proto3" json:"request_id,omitempty"`
-	// Time of the check, as its response gave it. Absent means the current quota period.
-	CheckedAtMs   int64 `protobuf:"varint,5,opt,name=checked_at_ms,json=checkedAtMs,proto3" json:"checked_at_ms,omitempty"`
+	// Time of the check, as its response gave it. Without it or a receipt, the current quota period is corrected.
+	CheckedAtMs int64 `protobuf:"varint,5,opt,name=checked_at_ms,json=checkedAtMs,proto3" json:"checked_at_ms,omitempty"`
+	// Receipt from the check's response. It selects the quotas, periods and regions that the check charged.
+	Receipt       string `protobuf:"bytes,6,opt,name=receipt,proto3" json:"receipt,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1046,6 +1075,13 @@ func (x *RefundRequest) GetCheckedAtMs() int64 {
 		return x.CheckedAtMs
 	}
 	return 0
+}
+
+func (x *RefundRequest) GetReceipt() string {
+	if x != nil {
+		return x.Receipt
+	}
+	return ""
 }
 
 // RefundResponse lists the refunds.
@@ -1578,7 +1614,7 @@ const file_weir_v1_limiter_proto_rawDesc = "" +
 	"CostsEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\x03R\x05value:\x028\x01B\a\n" +
-	"\x05_cost\"\xcb\x02\n" +
+	"\x05_cost\"\xe5\x02\n" +
 	"\rCheckResponse\x12\x1d\n" +
 	"\aallowed\x18\x01 \x01(\bH\x00R\aallowed\x88\x01\x01\x12/\n" +
 	"\tdecisions\x18\x02 \x03(\v2\x11.weir.v1.DecisionR\tdecisions\x12)\n" +
@@ -1588,12 +1624,14 @@ const file_weir_v1_limiter_proto_rawDesc = "" +
 	"\x06holder\x18\x06 \x01(\tR\x06holder\x12\"\n" +
 	"\rchecked_at_ms\x18\a \x01(\x03R\vcheckedAtMs\x12\x19\n" +
 	"\blease_ms\x18\b \x01(\x03R\aleaseMs\x12\x1a\n" +
-	"\bwarnings\x18\t \x03(\tR\bwarningsB\n" +
+	"\bwarnings\x18\t \x03(\tR\bwarnings\x12\x18\n" +
+	"\areceipt\x18\n" +
+	" \x01(\tR\areceiptB\n" +
 	"\n" +
 	"\b_allowed\"2\n" +
 	"\x06Header\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x14\n" +
-	"\x05value\x18\x02 \x01(\tR\x05value\"\xcf\x03\n" +
+	"\x05value\x18\x02 \x01(\tR\x05value\"\xeb\x03\n" +
 	"\bDecision\x12\x16\n" +
 	"\x06policy\x18\x01 \x01(\tR\x06policy\x12\x1d\n" +
 	"\aallowed\x18\x02 \x01(\bH\x00R\aallowed\x88\x01\x01\x12\x14\n" +
@@ -1612,7 +1650,8 @@ const file_weir_v1_limiter_proto_rawDesc = "" +
 	"\x04rate\x18\r \x01(\x03R\x04rate\x12\x1b\n" +
 	"\twindow_ms\x18\x0e \x01(\x03R\bwindowMs\x12\x19\n" +
 	"\breset_ms\x18\x0f \x01(\x03R\aresetMs\x12\x1c\n" +
-	"\tunlimited\x18\x10 \x01(\bR\tunlimitedB\n" +
+	"\tunlimited\x18\x10 \x01(\bR\tunlimited\x12\x1a\n" +
+	"\boverflow\x18\x11 \x01(\tR\boverflowB\n" +
 	"\n" +
 	"\b_allowed\"\xa5\x01\n" +
 	"\n" +
@@ -1633,7 +1672,7 @@ const file_weir_v1_limiter_proto_rawDesc = "" +
 	"\bresponse\x18\x01 \x01(\v2\x16.weir.v1.CheckResponseR\bresponse\x12\x14\n" +
 	"\x05error\x18\x02 \x01(\tR\x05error\x12\x14\n" +
 	"\x05check\x18\x03 \x01(\x04R\x05check\x12\x12\n" +
-	"\x04code\x18\x04 \x01(\rR\x04code\"\xff\x03\n" +
+	"\x04code\x18\x04 \x01(\rR\x04code\"\x99\x04\n" +
 	"\rSettleRequest\x12F\n" +
 	"\n" +
 	"attributes\x18\x01 \x03(\v2&.weir.v1.SettleRequest.AttributesEntryR\n" +
@@ -1644,7 +1683,8 @@ const file_weir_v1_limiter_proto_rawDesc = "" +
 	"\x05costs\x18\x05 \x03(\v2!.weir.v1.SettleRequest.CostsEntryR\x05costs\x12\x1d\n" +
 	"\n" +
 	"request_id\x18\x06 \x01(\tR\trequestId\x12\"\n" +
-	"\rchecked_at_ms\x18\a \x01(\x03R\vcheckedAtMs\x1a=\n" +
+	"\rchecked_at_ms\x18\a \x01(\x03R\vcheckedAtMs\x12\x18\n" +
+	"\areceipt\x18\b \x01(\tR\areceipt\x1a=\n" +
 	"\x0fAttributesEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\x1a<\n" +
@@ -1664,7 +1704,7 @@ const file_weir_v1_limiter_proto_rawDesc = "" +
 	"\x04unit\x18\x02 \x01(\tR\x04unit\x12\x1a\n" +
 	"\brefunded\x18\x03 \x01(\x03R\brefunded\x12\x18\n" +
 	"\acharged\x18\x04 \x01(\x03R\acharged\x12\x1a\n" +
-	"\brepeated\x18\x05 \x01(\bR\brepeated\"\xee\x02\n" +
+	"\brepeated\x18\x05 \x01(\bR\brepeated\"\x88\x03\n" +
 	"\rRefundRequest\x12F\n" +
 	"\n" +
 	"attributes\x18\x01 \x03(\v2&.weir.v1.RefundRequest.AttributesEntryR\n" +
@@ -1673,7 +1713,8 @@ const file_weir_v1_limiter_proto_rawDesc = "" +
 	"\x05costs\x18\x03 \x03(\v2!.weir.v1.RefundRequest.CostsEntryR\x05costs\x12\x1d\n" +
 	"\n" +
 	"request_id\x18\x04 \x01(\tR\trequestId\x12\"\n" +
-	"\rchecked_at_ms\x18\x05 \x01(\x03R\vcheckedAtMs\x1a=\n" +
+	"\rchecked_at_ms\x18\x05 \x01(\x03R\vcheckedAtMs\x12\x18\n" +
+	"\areceipt\x18\x06 \x01(\tR\areceipt\x1a=\n" +
 	"\x0fAttributesEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\x1a8\n" +

@@ -956,6 +956,7 @@ type RegionCall struct {
 	//	*RegionCall_FreeNewest
 	//	*RegionCall_SyncQuota
 	//	*RegionCall_DecideQuota
+	//	*RegionCall_ReturnQuota
 	Call          isRegionCall_Call `protobuf_oneof:"call"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -1052,6 +1053,15 @@ func (x *RegionCall) GetDecideQuota() *QuotaRequest {
 	return nil
 }
 
+func (x *RegionCall) GetReturnQuota() *QuotaReturn {
+	if x != nil {
+		if x, ok := x.Call.(*RegionCall_ReturnQuota); ok {
+			return x.ReturnQuota
+		}
+	}
+	return nil
+}
+
 type isRegionCall_Call interface {
 	isRegionCall_Call()
 }
@@ -1086,6 +1096,11 @@ type RegionCall_DecideQuota struct {
 	DecideQuota *QuotaRequest `protobuf:"bytes,6,opt,name=decide_quota,json=decideQuota,proto3,oneof"`
 }
 
+type RegionCall_ReturnQuota struct {
+	// Return quota gives units back to a quota.
+	ReturnQuota *QuotaReturn `protobuf:"bytes,7,opt,name=return_quota,json=returnQuota,proto3,oneof"`
+}
+
 func (*RegionCall_Take) isRegionCall_Call() {}
 
 func (*RegionCall_Give) isRegionCall_Call() {}
@@ -1097,6 +1112,8 @@ func (*RegionCall_FreeNewest) isRegionCall_Call() {}
 func (*RegionCall_SyncQuota) isRegionCall_Call() {}
 
 func (*RegionCall_DecideQuota) isRegionCall_Call() {}
+
+func (*RegionCall_ReturnQuota) isRegionCall_Call() {}
 
 // RegionResult answers a RegionCall.
 type RegionResult struct {
@@ -1110,6 +1127,7 @@ type RegionResult struct {
 	//	*RegionResult_Record
 	//	*RegionResult_Decision
 	//	*RegionResult_Failure
+	//	*RegionResult_Returned
 	Result        isRegionResult_Result `protobuf_oneof:"result"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -1215,6 +1233,15 @@ func (x *RegionResult) GetFailure() *CallFailure {
 	return nil
 }
 
+func (x *RegionResult) GetReturned() int64 {
+	if x != nil {
+		if x, ok := x.Result.(*RegionResult_Returned); ok {
+			return x.Returned
+		}
+	}
+	return 0
+}
+
 type isRegionResult_Result interface {
 	isRegionResult_Result()
 }
@@ -1254,6 +1281,11 @@ type RegionResult_Failure struct {
 	Failure *CallFailure `protobuf:"bytes,7,opt,name=failure,proto3,oneof"`
 }
 
+type RegionResult_Returned struct {
+	// Answer to return_quota: the units given back.
+	Returned int64 `protobuf:"varint,8,opt,name=returned,proto3,oneof"`
+}
+
 func (*RegionResult_Take) isRegionResult_Result() {}
 
 func (*RegionResult_Give) isRegionResult_Result() {}
@@ -1267,6 +1299,8 @@ func (*RegionResult_Record) isRegionResult_Result() {}
 func (*RegionResult_Decision) isRegionResult_Result() {}
 
 func (*RegionResult_Failure) isRegionResult_Result() {}
+
+func (*RegionResult_Returned) isRegionResult_Result() {}
 
 // CallFailure is the error of one call in a batch.
 type CallFailure struct {
@@ -1517,7 +1551,7 @@ func (x *Level) GetUnreported() float64 {
 // QuotaRequest is regional.QuotaRequest.
 type QuotaRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// Account to charge; its record is empty.
+	// Account to charge; its record holds only the terms of the check.
 	Account *QuotaUsage `protobuf:"bytes,1,opt,name=account,proto3" json:"account,omitempty"`
 	// Cost in units.
 	Cost int64 `protobuf:"varint,2,opt,name=cost,proto3" json:"cost,omitempty"`
@@ -1578,6 +1612,88 @@ func (x *QuotaRequest) GetFailClosed() bool {
 	return false
 }
 
+// QuotaReturn is quota.Return.
+type QuotaReturn struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// Account to correct; its record is empty.
+	Account *QuotaUsage `protobuf:"bytes,1,opt,name=account,proto3" json:"account,omitempty"`
+	// Units to give back.
+	Units int64 `protobuf:"varint,2,opt,name=units,proto3" json:"units,omitempty"`
+	// Id recognises a repeat of this call.
+	Id string `protobuf:"bytes,3,opt,name=id,proto3" json:"id,omitempty"`
+	// Time of the check in Unix microseconds, if it is known.
+	CheckedAtUs *int64 `protobuf:"varint,4,opt,name=checked_at_us,json=checkedAtUs,proto3,oneof" json:"checked_at_us,omitempty"`
+	// Region that charged the check, if it is known.
+	Region        string `protobuf:"bytes,5,opt,name=region,proto3" json:"region,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *QuotaReturn) Reset() {
+	*x = QuotaReturn{}
+	mi := &file_weir_v1_node_proto_msgTypes[21]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *QuotaReturn) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*QuotaReturn) ProtoMessage() {}
+
+func (x *QuotaReturn) ProtoReflect() protoreflect.Message {
+	mi := &file_weir_v1_node_proto_msgTypes[21]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use QuotaReturn.ProtoReflect.Descriptor instead.
+func (*QuotaReturn) Descriptor() ([]byte, []int) {
+	return file_weir_v1_node_proto_rawDescGZIP(), []int{21}
+}
+
+func (x *QuotaReturn) GetAccount() *QuotaUsage {
+	if x != nil {
+		return x.Account
+	}
+	return nil
+}
+
+func (x *QuotaReturn) GetUnits() int64 {
+	if x != nil {
+		return x.Units
+	}
+	return 0
+}
+
+func (x *QuotaReturn) GetId() string {
+	if x != nil {
+		return x.Id
+	}
+	return ""
+}
+
+func (x *QuotaReturn) GetCheckedAtUs() int64 {
+	if x != nil && x.CheckedAtUs != nil {
+		return *x.CheckedAtUs
+	}
+	return 0
+}
+
+func (x *QuotaReturn) GetRegion() string {
+	if x != nil {
+		return x.Region
+	}
+	return ""
+}
+
 // QuotaDecision is regional.QuotaDecision.
 type QuotaDecision struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -1593,7 +1709,7 @@ type QuotaDecision struct {
 
 func (x *QuotaDecision) Reset() {
 	*x = QuotaDecision{}
-	mi := &file_weir_v1_node_proto_msgTypes[21]
+	mi := &file_weir_v1_node_proto_msgTypes[22]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1605,7 +1721,7 @@ func (x *QuotaDecision) String() string {
 func (*QuotaDecision) ProtoMessage() {}
 
 func (x *QuotaDecision) ProtoReflect() protoreflect.Message {
-	mi := &file_weir_v1_node_proto_msgTypes[21]
+	mi := &file_weir_v1_node_proto_msgTypes[22]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1618,7 +1734,7 @@ func (x *QuotaDecision) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use QuotaDecision.ProtoReflect.Descriptor instead.
 func (*QuotaDecision) Descriptor() ([]byte, []int) {
-	return file_weir_v1_node_proto_rawDescGZIP(), []int{21}
+	return file_weir_v1_node_proto_rawDescGZIP(), []int{22}
 }
 
 func (x *QuotaDecision) GetAdmitted() bool {
@@ -1655,7 +1771,7 @@ type ForgetRequest struct {
 
 func (x *ForgetRequest) Reset() {
 	*x = ForgetRequest{}
-	mi := &file_weir_v1_node_proto_msgTypes[22]
+	mi := &file_weir_v1_node_proto_msgTypes[23]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1667,7 +1783,7 @@ func (x *ForgetRequest) String() string {
 func (*ForgetRequest) ProtoMessage() {}
 
 func (x *ForgetRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_weir_v1_node_proto_msgTypes[22]
+	mi := &file_weir_v1_node_proto_msgTypes[23]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1680,7 +1796,7 @@ func (x *ForgetRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ForgetRequest.ProtoReflect.Descriptor instead.
 func (*ForgetRequest) Descriptor() ([]byte, []int) {
-	return file_weir_v1_node_proto_rawDescGZIP(), []int{22}
+	return file_weir_v1_node_proto_rawDescGZIP(), []int{23}
 }
 
 func (x *ForgetRequest) GetKey() string {
@@ -1706,7 +1822,7 @@ type ForgetResponse struct {
 
 func (x *ForgetResponse) Reset() {
 	*x = ForgetResponse{}
-	mi := &file_weir_v1_node_proto_msgTypes[23]
+	mi := &file_weir_v1_node_proto_msgTypes[24]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1718,7 +1834,7 @@ func (x *ForgetResponse) String() string {
 func (*ForgetResponse) ProtoMessage() {}
 
 func (x *ForgetResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_weir_v1_node_proto_msgTypes[23]
+	mi := &file_weir_v1_node_proto_msgTypes[24]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1731,7 +1847,7 @@ func (x *ForgetResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ForgetResponse.ProtoReflect.Descriptor instead.
 func (*ForgetResponse) Descriptor() ([]byte, []int) {
-	return file_weir_v1_node_proto_rawDescGZIP(), []int{23}
+	return file_weir_v1_node_proto_rawDescGZIP(), []int{24}
 }
 
 var File_weir_v1_node_proto protoreflect.FileDescriptor
@@ -1796,7 +1912,7 @@ const file_weir_v1_node_proto_rawDesc = "" +
 	"\fBatchRequest\x12)\n" +
 	"\x05calls\x18\x01 \x03(\v2\x13.weir.v1.RegionCallR\x05calls\"@\n" +
 	"\rBatchResponse\x12/\n" +
-	"\aresults\x18\x01 \x03(\v2\x15.weir.v1.RegionResultR\aresults\"\xc2\x02\n" +
+	"\aresults\x18\x01 \x03(\v2\x15.weir.v1.RegionResultR\aresults\"\xfd\x02\n" +
 	"\n" +
 	"RegionCall\x12*\n" +
 	"\x04take\x18\x01 \x01(\v2\x14.weir.v1.TakeRequestH\x00R\x04take\x12*\n" +
@@ -1806,8 +1922,9 @@ const file_weir_v1_node_proto_rawDesc = "" +
 	"freeNewest\x124\n" +
 	"\n" +
 	"sync_quota\x18\x05 \x01(\v2\x13.weir.v1.QuotaUsageH\x00R\tsyncQuota\x12:\n" +
-	"\fdecide_quota\x18\x06 \x01(\v2\x15.weir.v1.QuotaRequestH\x00R\vdecideQuotaB\x06\n" +
-	"\x04call\"\xca\x02\n" +
+	"\fdecide_quota\x18\x06 \x01(\v2\x15.weir.v1.QuotaRequestH\x00R\vdecideQuota\x129\n" +
+	"\freturn_quota\x18\a \x01(\v2\x14.weir.v1.QuotaReturnH\x00R\vreturnQuotaB\x06\n" +
+	"\x04call\"\xe8\x02\n" +
 	"\fRegionResult\x12+\n" +
 	"\x04take\x18\x01 \x01(\v2\x15.weir.v1.TakeResponseH\x00R\x04take\x12+\n" +
 	"\x04give\x18\x02 \x01(\v2\x15.weir.v1.GiveResponseH\x00R\x04give\x12&\n" +
@@ -1815,7 +1932,8 @@ const file_weir_v1_node_proto_rawDesc = "" +
 	"\x05freed\x18\x04 \x01(\bH\x00R\x05freed\x12.\n" +
 	"\x06record\x18\x05 \x01(\v2\x14.weir.v1.QuotaRecordH\x00R\x06record\x124\n" +
 	"\bdecision\x18\x06 \x01(\v2\x16.weir.v1.QuotaDecisionH\x00R\bdecision\x120\n" +
-	"\afailure\x18\a \x01(\v2\x14.weir.v1.CallFailureH\x00R\afailureB\b\n" +
+	"\afailure\x18\a \x01(\v2\x14.weir.v1.CallFailureH\x00R\afailure\x12\x1c\n" +
+	"\breturned\x18\b \x01(\x03H\x00R\breturnedB\b\n" +
 	"\x06result\"H\n" +
 	"\vCallFailure\x12\x18\n" +
 	"\amessage\x18\x01 \x01(\tR\amessage\x12\x1f\n" +
@@ -1842,7 +1960,14 @@ const file_weir_v1_node_proto_rawDesc = "" +
 	"\aaccount\x18\x01 \x01(\v2\x13.weir.v1.QuotaUsageR\aaccount\x12\x12\n" +
 	"\x04cost\x18\x02 \x01(\x03R\x04cost\x12\x1f\n" +
 	"\vfail_closed\x18\x03 \x01(\bR\n" +
-	"failClosed\"y\n" +
+	"failClosed\"\xb5\x01\n" +
+	"\vQuotaReturn\x12-\n" +
+	"\aaccount\x18\x01 \x01(\v2\x13.weir.v1.QuotaUsageR\aaccount\x12\x14\n" +
+	"\x05units\x18\x02 \x01(\x03R\x05units\x12\x0e\n" +
+	"\x02id\x18\x03 \x01(\tR\x02id\x12'\n" +
+	"\rchecked_at_us\x18\x04 \x01(\x03H\x00R\vcheckedAtUs\x88\x01\x01\x12\x16\n" +
+	"\x06region\x18\x05 \x01(\tR\x06regionB\x10\n" +
+	"\x0e_checked_at_us\"y\n" +
 	"\rQuotaDecision\x12\x1a\n" +
 	"\badmitted\x18\x01 \x01(\bR\badmitted\x12\x1e\n" +
 	"\n" +
@@ -1890,7 +2015,7 @@ func file_weir_v1_node_proto_rawDescGZIP() []byte {
 }
 
 var file_weir_v1_node_proto_enumTypes = make([]protoimpl.EnumInfo, 1)
-var file_weir_v1_node_proto_msgTypes = make([]protoimpl.MessageInfo, 26)
+var file_weir_v1_node_proto_msgTypes = make([]protoimpl.MessageInfo, 27)
 var file_weir_v1_node_proto_goTypes = []any{
 	(TransferOp)(0),        // 0: weir.v1.TransferOp
 	(*FollowRequest)(nil),  // 1: weir.v1.FollowRequest
@@ -1914,17 +2039,18 @@ var file_weir_v1_node_proto_goTypes = []any{
 	(*Transfer)(nil),       // 19: weir.v1.Transfer
 	(*Level)(nil),          // 20: weir.v1.Level
 	(*QuotaRequest)(nil),   // 21: weir.v1.QuotaRequest
-	(*QuotaDecision)(nil),  // 22: weir.v1.QuotaDecision
-	(*ForgetRequest)(nil),  // 23: weir.v1.ForgetRequest
-	(*ForgetResponse)(nil), // 24: weir.v1.ForgetResponse
-	nil,                    // 25: weir.v1.FollowResponse.SharesEntry
-	nil,                    // 26: weir.v1.ReportRequest.DemandEntry
-	(*QuotaUsage)(nil),     // 27: weir.v1.QuotaUsage
-	(*QuotaRecord)(nil),    // 28: weir.v1.QuotaRecord
+	(*QuotaReturn)(nil),    // 22: weir.v1.QuotaReturn
+	(*QuotaDecision)(nil),  // 23: weir.v1.QuotaDecision
+	(*ForgetRequest)(nil),  // 24: weir.v1.ForgetRequest
+	(*ForgetResponse)(nil), // 25: weir.v1.ForgetResponse
+	nil,                    // 26: weir.v1.FollowResponse.SharesEntry
+	nil,                    // 27: weir.v1.ReportRequest.DemandEntry
+	(*QuotaUsage)(nil),     // 28: weir.v1.QuotaUsage
+	(*QuotaRecord)(nil),    // 29: weir.v1.QuotaRecord
 }
 var file_weir_v1_node_proto_depIdxs = []int32{
-	25, // 0: weir.v1.FollowResponse.shares:type_name -> weir.v1.FollowResponse.SharesEntry
-	26, // 1: weir.v1.ReportRequest.demand:type_name -> weir.v1.ReportRequest.DemandEntry
+	26, // 0: weir.v1.FollowResponse.shares:type_name -> weir.v1.FollowResponse.SharesEntry
+	27, // 1: weir.v1.ReportRequest.demand:type_name -> weir.v1.ReportRequest.DemandEntry
 	8,  // 2: weir.v1.TakeRequest.entries:type_name -> weir.v1.Entry
 	11, // 3: weir.v1.TakeResponse.results:type_name -> weir.v1.TakeResult
 	8,  // 4: weir.v1.GiveRequest.entries:type_name -> weir.v1.Entry
@@ -1934,40 +2060,42 @@ var file_weir_v1_node_proto_depIdxs = []int32{
 	12, // 8: weir.v1.RegionCall.give:type_name -> weir.v1.GiveRequest
 	19, // 9: weir.v1.RegionCall.transfer:type_name -> weir.v1.Transfer
 	8,  // 10: weir.v1.RegionCall.free_newest:type_name -> weir.v1.Entry
-	27, // 11: weir.v1.RegionCall.sync_quota:type_name -> weir.v1.QuotaUsage
+	28, // 11: weir.v1.RegionCall.sync_quota:type_name -> weir.v1.QuotaUsage
 	21, // 12: weir.v1.RegionCall.decide_quota:type_name -> weir.v1.QuotaRequest
-	10, // 13: weir.v1.RegionResult.take:type_name -> weir.v1.TakeResponse
-	13, // 14: weir.v1.RegionResult.give:type_name -> weir.v1.GiveResponse
-	20, // 15: weir.v1.RegionResult.level:type_name -> weir.v1.Level
-	28, // 16: weir.v1.RegionResult.record:type_name -> weir.v1.QuotaRecord
-	22, // 17: weir.v1.RegionResult.decision:type_name -> weir.v1.QuotaDecision
-	18, // 18: weir.v1.RegionResult.failure:type_name -> weir.v1.CallFailure
-	0,  // 19: weir.v1.Transfer.op:type_name -> weir.v1.TransferOp
-	27, // 20: weir.v1.QuotaRequest.account:type_name -> weir.v1.QuotaUsage
-	28, // 21: weir.v1.QuotaDecision.record:type_name -> weir.v1.QuotaRecord
-	1,  // 22: weir.v1.CoordinatorService.Follow:input_type -> weir.v1.FollowRequest
-	3,  // 23: weir.v1.CoordinatorService.Report:input_type -> weir.v1.ReportRequest
-	5,  // 24: weir.v1.PeerService.Borrow:input_type -> weir.v1.Loan
-	5,  // 25: weir.v1.PeerService.Lend:input_type -> weir.v1.Loan
-	9,  // 26: weir.v1.PeerService.Take:input_type -> weir.v1.TakeRequest
-	12, // 27: weir.v1.PeerService.Give:input_type -> weir.v1.GiveRequest
-	14, // 28: weir.v1.RegionService.Batch:input_type -> weir.v1.BatchRequest
-	19, // 29: weir.v1.NeighbourService.TransferLocal:input_type -> weir.v1.Transfer
-	23, // 30: weir.v1.NeighbourService.Forget:input_type -> weir.v1.ForgetRequest
-	2,  // 31: weir.v1.CoordinatorService.Follow:output_type -> weir.v1.FollowResponse
-	4,  // 32: weir.v1.CoordinatorService.Report:output_type -> weir.v1.ReportResponse
-	6,  // 33: weir.v1.PeerService.Borrow:output_type -> weir.v1.BorrowResponse
-	7,  // 34: weir.v1.PeerService.Lend:output_type -> weir.v1.LendResponse
-	10, // 35: weir.v1.PeerService.Take:output_type -> weir.v1.TakeResponse
-	13, // 36: weir.v1.PeerService.Give:output_type -> weir.v1.GiveResponse
-	15, // 37: weir.v1.RegionService.Batch:output_type -> weir.v1.BatchResponse
-	20, // 38: weir.v1.NeighbourService.TransferLocal:output_type -> weir.v1.Level
-	24, // 39: weir.v1.NeighbourService.Forget:output_type -> weir.v1.ForgetResponse
-	31, // [31:40] is the sub-list for method output_type
-	22, // [22:31] is the sub-list for method input_type
-	22, // [22:22] is the sub-list for extension type_name
-	22, // [22:22] is the sub-list for extension extendee
-	0,  // [0:22] is the sub-list for field type_name
+	22, // 13: weir.v1.RegionCall.return_quota:type_name -> weir.v1.QuotaReturn
+	10, // 14: weir.v1.RegionResult.take:type_name -> weir.v1.TakeResponse
+	13, // 15: weir.v1.RegionResult.give:type_name -> weir.v1.GiveResponse
+	20, // 16: weir.v1.RegionResult.level:type_name -> weir.v1.Level
+	29, // 17: weir.v1.RegionResult.record:type_name -> weir.v1.QuotaRecord
+	23, // 18: weir.v1.RegionResult.decision:type_name -> weir.v1.QuotaDecision
+	18, // 19: weir.v1.RegionResult.failure:type_name -> weir.v1.CallFailure
+	0,  // 20: weir.v1.Transfer.op:type_name -> weir.v1.TransferOp
+	28, // 21: weir.v1.QuotaRequest.account:type_name -> weir.v1.QuotaUsage
+	28, // 22: weir.v1.QuotaReturn.account:type_name -> weir.v1.QuotaUsage
+	29, // 23: weir.v1.QuotaDecision.record:type_name -> weir.v1.QuotaRecord
+	1,  // 24: weir.v1.CoordinatorService.Follow:input_type -> weir.v1.FollowRequest
+	3,  // 25: weir.v1.CoordinatorService.Report:input_type -> weir.v1.ReportRequest
+	5,  // 26: weir.v1.PeerService.Borrow:input_type -> weir.v1.Loan
+	5,  // 27: weir.v1.PeerService.Lend:input_type -> weir.v1.Loan
+	9,  // 28: weir.v1.PeerService.Take:input_type -> weir.v1.TakeRequest
+	12, // 29: weir.v1.PeerService.Give:input_type -> weir.v1.GiveRequest
+	14, // 30: weir.v1.RegionService.Batch:input_type -> weir.v1.BatchRequest
+	19, // 31: weir.v1.NeighbourService.TransferLocal:input_type -> weir.v1.Transfer
+	24, // 32: weir.v1.NeighbourService.Forget:input_type -> weir.v1.ForgetRequest
+	2,  // 33: weir.v1.CoordinatorService.Follow:output_type -> weir.v1.FollowResponse
+	4,  // 34: weir.v1.CoordinatorService.Report:output_type -> weir.v1.ReportResponse
+	6,  // 35: weir.v1.PeerService.Borrow:output_type -> weir.v1.BorrowResponse
+	7,  // 36: weir.v1.PeerService.Lend:output_type -> weir.v1.LendResponse
+	10, // 37: weir.v1.PeerService.Take:output_type -> weir.v1.TakeResponse
+	13, // 38: weir.v1.PeerService.Give:output_type -> weir.v1.GiveResponse
+	15, // 39: weir.v1.RegionService.Batch:output_type -> weir.v1.BatchResponse
+	20, // 40: weir.v1.NeighbourService.TransferLocal:output_type -> weir.v1.Level
+	25, // 41: weir.v1.NeighbourService.Forget:output_type -> weir.v1.ForgetResponse
+	33, // [33:42] is the sub-list for method output_type
+	24, // [24:33] is the sub-list for method input_type
+	24, // [24:24] is the sub-list for extension type_name
+	24, // [24:24] is the sub-list for extension extendee
+	0,  // [0:24] is the sub-list for field type_name
 }
 
 func init() { file_weir_v1_node_proto_init() }
@@ -1984,6 +2112,7 @@ func file_weir_v1_node_proto_init() {
 		(*RegionCall_FreeNewest)(nil),
 		(*RegionCall_SyncQuota)(nil),
 		(*RegionCall_DecideQuota)(nil),
+		(*RegionCall_ReturnQuota)(nil),
 	}
 	file_weir_v1_node_proto_msgTypes[16].OneofWrappers = []any{
 		(*RegionResult_Take)(nil),
@@ -1993,14 +2122,16 @@ func file_weir_v1_node_proto_init() {
 		(*RegionResult_Record)(nil),
 		(*RegionResult_Decision)(nil),
 		(*RegionResult_Failure)(nil),
+		(*RegionResult_Returned)(nil),
 	}
+	file_weir_v1_node_proto_msgTypes[21].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_weir_v1_node_proto_rawDesc), len(file_weir_v1_node_proto_rawDesc)),
 			NumEnums:      1,
-			NumMessages:   26,
+			NumMessages:   27,
 			NumExtensions: 0,
 			NumServices:   4,
 		},

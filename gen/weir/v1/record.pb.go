@@ -30,7 +30,21 @@ type QuotaRecord struct {
 	// Waived is the usage at the last reset.
 	Waived int64 `protobuf:"varint,3,opt,name=waived,proto3" json:"waived,omitempty"`
 	// Agreed is a total of spent units that every region has seen.
-	Agreed        int64 `protobuf:"varint,4,opt,name=agreed,proto3" json:"agreed,omitempty"`
+	Agreed int64 `protobuf:"varint,4,opt,name=agreed,proto3" json:"agreed,omitempty"`
+	// Withdrawn is the sum of the top-ups that were taken back.
+	Withdrawn int64 `protobuf:"varint,5,opt,name=withdrawn,proto3" json:"withdrawn,omitempty"`
+	// Unwaived is waived usage that was returned afterwards.
+	Unwaived int64 `protobuf:"varint,6,opt,name=unwaived,proto3" json:"unwaived,omitempty"`
+	// Voided is what concurrent returns gave back beyond the usage.
+	Voided int64 `protobuf:"varint,7,opt,name=voided,proto3" json:"voided,omitempty"`
+	// Time of the last reset in Unix microseconds.
+	ResetAtUs *int64 `protobuf:"varint,8,opt,name=reset_at_us,json=resetAtUs,proto3,oneof" json:"reset_at_us,omitempty"`
+	// Terms of the latest check.
+	Terms *QuotaTerms `protobuf:"bytes,9,opt,name=terms,proto3" json:"terms,omitempty"`
+	// Included is the highest included amount among the admitted checks.
+	Included *QuotaAmount `protobuf:"bytes,10,opt,name=included,proto3" json:"included,omitempty"`
+	// Compared says that the record is known not to have been lost and started again.
+	Compared      bool `protobuf:"varint,11,opt,name=compared,proto3" json:"compared,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -93,6 +107,229 @@ func (x *QuotaRecord) GetAgreed() int64 {
 	return 0
 }
 
+func (x *QuotaRecord) GetWithdrawn() int64 {
+	if x != nil {
+		return x.Withdrawn
+	}
+	return 0
+}
+
+func (x *QuotaRecord) GetUnwaived() int64 {
+	if x != nil {
+		return x.Unwaived
+	}
+	return 0
+}
+
+func (x *QuotaRecord) GetVoided() int64 {
+	if x != nil {
+		return x.Voided
+	}
+	return 0
+}
+
+func (x *QuotaRecord) GetResetAtUs() int64 {
+	if x != nil && x.ResetAtUs != nil {
+		return *x.ResetAtUs
+	}
+	return 0
+}
+
+func (x *QuotaRecord) GetTerms() *QuotaTerms {
+	if x != nil {
+		return x.Terms
+	}
+	return nil
+}
+
+func (x *QuotaRecord) GetIncluded() *QuotaAmount {
+	if x != nil {
+		return x.Included
+	}
+	return nil
+}
+
+func (x *QuotaRecord) GetCompared() bool {
+	if x != nil {
+		return x.Compared
+	}
+	return false
+}
+
+// QuotaTerms is quota.Terms.
+type QuotaTerms struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// Time of the check in Unix microseconds.
+	AtUs int64 `protobuf:"varint,1,opt,name=at_us,json=atUs,proto3" json:"at_us,omitempty"`
+	// Plans that matched; the first one decided.
+	Plans []*QuotaPlan `protobuf:"bytes,2,rep,name=plans,proto3" json:"plans,omitempty"`
+	// Time zone of the period; empty for UTC.
+	Zone          string `protobuf:"bytes,3,opt,name=zone,proto3" json:"zone,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *QuotaTerms) Reset() {
+	*x = QuotaTerms{}
+	mi := &file_weir_v1_record_proto_msgTypes[1]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *QuotaTerms) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*QuotaTerms) ProtoMessage() {}
+
+func (x *QuotaTerms) ProtoReflect() protoreflect.Message {
+	mi := &file_weir_v1_record_proto_msgTypes[1]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use QuotaTerms.ProtoReflect.Descriptor instead.
+func (*QuotaTerms) Descriptor() ([]byte, []int) {
+	return file_weir_v1_record_proto_rawDescGZIP(), []int{1}
+}
+
+func (x *QuotaTerms) GetAtUs() int64 {
+	if x != nil {
+		return x.AtUs
+	}
+	return 0
+}
+
+func (x *QuotaTerms) GetPlans() []*QuotaPlan {
+	if x != nil {
+		return x.Plans
+	}
+	return nil
+}
+
+func (x *QuotaTerms) GetZone() string {
+	if x != nil {
+		return x.Zone
+	}
+	return ""
+}
+
+// QuotaPlan is quota.Plan.
+type QuotaPlan struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// Policy id.
+	Policy string `protobuf:"bytes,1,opt,name=policy,proto3" json:"policy,omitempty"`
+	// Amount that the policy allows.
+	Amount        *QuotaAmount `protobuf:"bytes,2,opt,name=amount,proto3" json:"amount,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *QuotaPlan) Reset() {
+	*x = QuotaPlan{}
+	mi := &file_weir_v1_record_proto_msgTypes[2]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *QuotaPlan) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*QuotaPlan) ProtoMessage() {}
+
+func (x *QuotaPlan) ProtoReflect() protoreflect.Message {
+	mi := &file_weir_v1_record_proto_msgTypes[2]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use QuotaPlan.ProtoReflect.Descriptor instead.
+func (*QuotaPlan) Descriptor() ([]byte, []int) {
+	return file_weir_v1_record_proto_rawDescGZIP(), []int{2}
+}
+
+func (x *QuotaPlan) GetPolicy() string {
+	if x != nil {
+		return x.Policy
+	}
+	return ""
+}
+
+func (x *QuotaPlan) GetAmount() *QuotaAmount {
+	if x != nil {
+		return x.Amount
+	}
+	return nil
+}
+
+// QuotaAmount is quota.Amount.
+type QuotaAmount struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// Limit in units.
+	Limit int64 `protobuf:"varint,1,opt,name=limit,proto3" json:"limit,omitempty"`
+	// Unlimited says that there is no limit.
+	Unlimited     bool `protobuf:"varint,2,opt,name=unlimited,proto3" json:"unlimited,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *QuotaAmount) Reset() {
+	*x = QuotaAmount{}
+	mi := &file_weir_v1_record_proto_msgTypes[3]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *QuotaAmount) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*QuotaAmount) ProtoMessage() {}
+
+func (x *QuotaAmount) ProtoReflect() protoreflect.Message {
+	mi := &file_weir_v1_record_proto_msgTypes[3]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use QuotaAmount.ProtoReflect.Descriptor instead.
+func (*QuotaAmount) Descriptor() ([]byte, []int) {
+	return file_weir_v1_record_proto_rawDescGZIP(), []int{3}
+}
+
+func (x *QuotaAmount) GetLimit() int64 {
+	if x != nil {
+		return x.Limit
+	}
+	return 0
+}
+
+func (x *QuotaAmount) GetUnlimited() bool {
+	if x != nil {
+		return x.Unlimited
+	}
+	return false
+}
+
 // QuotaCounts is quota.Counts.
 type QuotaCounts struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -106,7 +343,7 @@ type QuotaCounts struct {
 
 func (x *QuotaCounts) Reset() {
 	*x = QuotaCounts{}
-	mi := &file_weir_v1_record_proto_msgTypes[1]
+	mi := &file_weir_v1_record_proto_msgTypes[4]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -118,7 +355,7 @@ func (x *QuotaCounts) String() string {
 func (*QuotaCounts) ProtoMessage() {}
 
 func (x *QuotaCounts) ProtoReflect() protoreflect.Message {
-	mi := &file_weir_v1_record_proto_msgTypes[1]
+	mi := &file_weir_v1_record_proto_msgTypes[4]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -131,7 +368,7 @@ func (x *QuotaCounts) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use QuotaCounts.ProtoReflect.Descriptor instead.
 func (*QuotaCounts) Descriptor() ([]byte, []int) {
-	return file_weir_v1_record_proto_rawDescGZIP(), []int{1}
+	return file_weir_v1_record_proto_rawDescGZIP(), []int{4}
 }
 
 func (x *QuotaCounts) GetSpent() int64 {
@@ -174,14 +411,16 @@ type QuotaUsage struct {
 	// Denied reports that the quota denied a check.
 	Denied bool `protobuf:"varint,11,opt,name=denied,proto3" json:"denied,omitempty"`
 	// Time of the check that had this policy and limit; absent when it is not known.
-	At            *timestamppb.Timestamp `protobuf:"bytes,12,opt,name=at,proto3" json:"at,omitempty"`
+	At *timestamppb.Timestamp `protobuf:"bytes,12,opt,name=at,proto3" json:"at,omitempty"`
+	// Handover asks the receiving region to report the record, because the sender holds it only in memory.
+	Handover      bool `protobuf:"varint,13,opt,name=handover,proto3" json:"handover,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *QuotaUsage) Reset() {
 	*x = QuotaUsage{}
-	mi := &file_weir_v1_record_proto_msgTypes[2]
+	mi := &file_weir_v1_record_proto_msgTypes[5]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -193,7 +432,7 @@ func (x *QuotaUsage) String() string {
 func (*QuotaUsage) ProtoMessage() {}
 
 func (x *QuotaUsage) ProtoReflect() protoreflect.Message {
-	mi := &file_weir_v1_record_proto_msgTypes[2]
+	mi := &file_weir_v1_record_proto_msgTypes[5]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -206,7 +445,7 @@ func (x *QuotaUsage) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use QuotaUsage.ProtoReflect.Descriptor instead.
 func (*QuotaUsage) Descriptor() ([]byte, []int) {
-	return file_weir_v1_record_proto_rawDescGZIP(), []int{2}
+	return file_weir_v1_record_proto_rawDescGZIP(), []int{5}
 }
 
 func (x *QuotaUsage) GetKey() string {
@@ -293,22 +532,49 @@ func (x *QuotaUsage) GetAt() *timestamppb.Timestamp {
 	return nil
 }
 
+func (x *QuotaUsage) GetHandover() bool {
+	if x != nil {
+		return x.Handover
+	}
+	return false
+}
+
 var File_weir_v1_record_proto protoreflect.FileDescriptor
 
 const file_weir_v1_record_proto_rawDesc = "" +
 	"\n" +
-	"\x14weir/v1/record.proto\x12\aweir.v1\x1a\x1fgoogle/protobuf/timestamp.proto\"\xe6\x01\n" +
+	"\x14weir/v1/record.proto\x12\aweir.v1\x1a\x1fgoogle/protobuf/timestamp.proto\"\xe6\x03\n" +
 	"\vQuotaRecord\x12;\n" +
 	"\awriters\x18\x01 \x03(\v2!.weir.v1.QuotaRecord.WritersEntryR\awriters\x12\x18\n" +
 	"\agranted\x18\x02 \x01(\x03R\agranted\x12\x16\n" +
 	"\x06waived\x18\x03 \x01(\x03R\x06waived\x12\x16\n" +
-	"\x06agreed\x18\x04 \x01(\x03R\x06agreed\x1aP\n" +
+	"\x06agreed\x18\x04 \x01(\x03R\x06agreed\x12\x1c\n" +
+	"\twithdrawn\x18\x05 \x01(\x03R\twithdrawn\x12\x1a\n" +
+	"\bunwaived\x18\x06 \x01(\x03R\bunwaived\x12\x16\n" +
+	"\x06voided\x18\a \x01(\x03R\x06voided\x12#\n" +
+	"\vreset_at_us\x18\b \x01(\x03H\x00R\tresetAtUs\x88\x01\x01\x12)\n" +
+	"\x05terms\x18\t \x01(\v2\x13.weir.v1.QuotaTermsR\x05terms\x120\n" +
+	"\bincluded\x18\n" +
+	" \x01(\v2\x14.weir.v1.QuotaAmountR\bincluded\x12\x1a\n" +
+	"\bcompared\x18\v \x01(\bR\bcompared\x1aP\n" +
 	"\fWritersEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12*\n" +
-	"\x05value\x18\x02 \x01(\v2\x14.weir.v1.QuotaCountsR\x05value:\x028\x01\"?\n" +
+	"\x05value\x18\x02 \x01(\v2\x14.weir.v1.QuotaCountsR\x05value:\x028\x01B\x0e\n" +
+	"\f_reset_at_us\"_\n" +
+	"\n" +
+	"QuotaTerms\x12\x13\n" +
+	"\x05at_us\x18\x01 \x01(\x03R\x04atUs\x12(\n" +
+	"\x05plans\x18\x02 \x03(\v2\x12.weir.v1.QuotaPlanR\x05plans\x12\x12\n" +
+	"\x04zone\x18\x03 \x01(\tR\x04zone\"Q\n" +
+	"\tQuotaPlan\x12\x16\n" +
+	"\x06policy\x18\x01 \x01(\tR\x06policy\x12,\n" +
+	"\x06amount\x18\x02 \x01(\v2\x14.weir.v1.QuotaAmountR\x06amount\"A\n" +
+	"\vQuotaAmount\x12\x14\n" +
+	"\x05limit\x18\x01 \x01(\x03R\x05limit\x12\x1c\n" +
+	"\tunlimited\x18\x02 \x01(\bR\tunlimited\"?\n" +
 	"\vQuotaCounts\x12\x14\n" +
 	"\x05spent\x18\x01 \x01(\x03R\x05spent\x12\x1a\n" +
-	"\breturned\x18\x02 \x01(\x03R\breturned\"\x86\x03\n" +
+	"\breturned\x18\x02 \x01(\x03R\breturned\"\xa2\x03\n" +
 	"\n" +
 	"QuotaUsage\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
@@ -323,7 +589,8 @@ const file_weir_v1_record_proto_rawDesc = "" +
 	"\x06record\x18\n" +
 	" \x01(\v2\x14.weir.v1.QuotaRecordR\x06record\x12\x16\n" +
 	"\x06denied\x18\v \x01(\bR\x06denied\x12*\n" +
-	"\x02at\x18\f \x01(\v2\x1a.google.protobuf.TimestampR\x02atB+Z)github.com/weirhq/weir/gen/weir/v1;weirv1b\x06proto3"
+	"\x02at\x18\f \x01(\v2\x1a.google.protobuf.TimestampR\x02at\x12\x1a\n" +
+	"\bhandover\x18\r \x01(\bR\bhandoverB+Z)github.com/weirhq/weir/gen/weir/v1;weirv1b\x06proto3"
 
 var (
 	file_weir_v1_record_proto_rawDescOnce sync.Once
@@ -337,26 +604,33 @@ func file_weir_v1_record_proto_rawDescGZIP() []byte {
 	return file_weir_v1_record_proto_rawDescData
 }
 
-var file_weir_v1_record_proto_msgTypes = make([]protoimpl.MessageInfo, 4)
+var file_weir_v1_record_proto_msgTypes = make([]protoimpl.MessageInfo, 7)
 var file_weir_v1_record_proto_goTypes = []any{
 	(*QuotaRecord)(nil),           // 0: weir.v1.QuotaRecord
-	(*QuotaCounts)(nil),           // 1: weir.v1.QuotaCounts
-	(*QuotaUsage)(nil),            // 2: weir.v1.QuotaUsage
-	nil,                           // 3: weir.v1.QuotaRecord.WritersEntry
-	(*timestamppb.Timestamp)(nil), // 4: google.protobuf.Timestamp
+	(*QuotaTerms)(nil),            // 1: weir.v1.QuotaTerms
+	(*QuotaPlan)(nil),             // 2: weir.v1.QuotaPlan
+	(*QuotaAmount)(nil),           // 3: weir.v1.QuotaAmount
+	(*QuotaCounts)(nil),           // 4: weir.v1.QuotaCounts
+	(*QuotaUsage)(nil),            // 5: weir.v1.QuotaUsage
+	nil,                           // 6: weir.v1.QuotaRecord.WritersEntry
+	(*timestamppb.Timestamp)(nil), // 7: google.protobuf.Timestamp
 }
 var file_weir_v1_record_proto_depIdxs = []int32{
-	3, // 0: weir.v1.QuotaRecord.writers:type_name -> weir.v1.QuotaRecord.WritersEntry
-	4, // 1: weir.v1.QuotaUsage.start:type_name -> google.protobuf.Timestamp
-	4, // 2: weir.v1.QuotaUsage.end:type_name -> google.protobuf.Timestamp
-	0, // 3: weir.v1.QuotaUsage.record:type_name -> weir.v1.QuotaRecord
-	4, // 4: weir.v1.QuotaUsage.at:type_name -> google.protobuf.Timestamp
-	1, // 5: weir.v1.QuotaRecord.WritersEntry.value:type_name -> weir.v1.QuotaCounts
-	6, // [6:6] is the sub-list for method output_type
-	6, // [6:6] is the sub-list for method input_type
-	6, // [6:6] is the sub-list for extension type_name
-	6, // [6:6] is the sub-list for extension extendee
-	0, // [0:6] is the sub-list for field type_name
+	6,  // 0: weir.v1.QuotaRecord.writers:type_name -> weir.v1.QuotaRecord.WritersEntry
+	1,  // 1: weir.v1.QuotaRecord.terms:type_name -> weir.v1.QuotaTerms
+	3,  // 2: weir.v1.QuotaRecord.included:type_name -> weir.v1.QuotaAmount
+	2,  // 3: weir.v1.QuotaTerms.plans:type_name -> weir.v1.QuotaPlan
+	3,  // 4: weir.v1.QuotaPlan.amount:type_name -> weir.v1.QuotaAmount
+	7,  // 5: weir.v1.QuotaUsage.start:type_name -> google.protobuf.Timestamp
+	7,  // 6: weir.v1.QuotaUsage.end:type_name -> google.protobuf.Timestamp
+	0,  // 7: weir.v1.QuotaUsage.record:type_name -> weir.v1.QuotaRecord
+	7,  // 8: weir.v1.QuotaUsage.at:type_name -> google.protobuf.Timestamp
+	4,  // 9: weir.v1.QuotaRecord.WritersEntry.value:type_name -> weir.v1.QuotaCounts
+	10, // [10:10] is the sub-list for method output_type
+	10, // [10:10] is the sub-list for method input_type
+	10, // [10:10] is the sub-list for extension type_name
+	10, // [10:10] is the sub-list for extension extendee
+	0,  // [0:10] is the sub-list for field type_name
 }
 
 func init() { file_weir_v1_record_proto_init() }
@@ -364,13 +638,14 @@ func file_weir_v1_record_proto_init() {
 	if File_weir_v1_record_proto != nil {
 		return
 	}
+	file_weir_v1_record_proto_msgTypes[0].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_weir_v1_record_proto_rawDesc), len(file_weir_v1_record_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   4,
+			NumMessages:   7,
 			NumExtensions: 0,
 			NumServices:   0,
 		},

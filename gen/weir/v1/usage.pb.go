@@ -41,20 +41,24 @@ type UsageEntry struct {
 	Used int64 `protobuf:"varint,8,opt,name=used,proto3" json:"used,omitempty"`
 	// Limit at the latest check, without grants; absent for an unlimited customer.
 	Limit *int64 `protobuf:"varint,9,opt,name=limit,proto3,oneof" json:"limit,omitempty"`
-	// Granted is the sum of the top-ups.
+	// Granted is the sum of the top-ups that were not withdrawn.
 	Granted int64 `protobuf:"varint,10,opt,name=granted,proto3" json:"granted,omitempty"`
 	// Waived is the usage that a reset stopped counting against the limit.
 	Waived int64 `protobuf:"varint,11,opt,name=waived,proto3" json:"waived,omitempty"`
 	// Remaining units; absent for an unlimited customer.
 	Remaining *int64 `protobuf:"varint,12,opt,name=remaining,proto3,oneof" json:"remaining,omitempty"`
-	// Overage is the usage beyond the limit and the top-ups.
+	// Overage is the usage beyond the included amount, the top-ups and the waived usage.
 	Overage int64 `protobuf:"varint,13,opt,name=overage,proto3" json:"overage,omitempty"`
 	// Percent of the limit and the top-ups that is used; 0 for an unlimited customer.
 	Percent float64 `protobuf:"fixed64,14,opt,name=percent,proto3" json:"percent,omitempty"`
 	// Regions splits used by the region that recorded each charge or refund.
 	Regions map[string]int64 `protobuf:"bytes,15,rep,name=regions,proto3" json:"regions,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"varint,2,opt,name=value"`
 	// Final reports that the period no longer accepts corrections.
-	Final         bool `protobuf:"varint,16,opt,name=final,proto3" json:"final,omitempty"`
+	Final bool `protobuf:"varint,16,opt,name=final,proto3" json:"final,omitempty"`
+	// Included is the highest included amount of the period's admitted checks; absent if that was unlimited.
+	Included *int64 `protobuf:"varint,17,opt,name=included,proto3,oneof" json:"included,omitempty"`
+	// Days splits used by day, oldest first; only if the request set daily.
+	Days          []*DailyUsage `protobuf:"bytes,18,rep,name=days,proto3" json:"days,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -201,6 +205,75 @@ func (x *UsageEntry) GetFinal() bool {
 	return false
 }
 
+func (x *UsageEntry) GetIncluded() int64 {
+	if x != nil && x.Included != nil {
+		return *x.Included
+	}
+	return 0
+}
+
+func (x *UsageEntry) GetDays() []*DailyUsage {
+	if x != nil {
+		return x.Days
+	}
+	return nil
+}
+
+// DailyUsage is the usage of one day.
+type DailyUsage struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// Day in the period's time zone, for example 2026-12-24. It is empty for usage whose day is not recorded.
+	Day string `protobuf:"bytes,1,opt,name=day,proto3" json:"day,omitempty"`
+	// Used is charged minus refunded units. A refund for an earlier day can make it negative.
+	Used          int64 `protobuf:"varint,2,opt,name=used,proto3" json:"used,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *DailyUsage) Reset() {
+	*x = DailyUsage{}
+	mi := &file_weir_v1_usage_proto_msgTypes[1]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *DailyUsage) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*DailyUsage) ProtoMessage() {}
+
+func (x *DailyUsage) ProtoReflect() protoreflect.Message {
+	mi := &file_weir_v1_usage_proto_msgTypes[1]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use DailyUsage.ProtoReflect.Descriptor instead.
+func (*DailyUsage) Descriptor() ([]byte, []int) {
+	return file_weir_v1_usage_proto_rawDescGZIP(), []int{1}
+}
+
+func (x *DailyUsage) GetDay() string {
+	if x != nil {
+		return x.Day
+	}
+	return ""
+}
+
+func (x *DailyUsage) GetUsed() int64 {
+	if x != nil {
+		return x.Used
+	}
+	return 0
+}
+
 // GetUsageRequest names a customer by either attributes or customer.
 type GetUsageRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -215,14 +288,16 @@ type GetUsageRequest struct {
 	// Page size: 100 by default, at most 1000.
 	PageSize int32 `protobuf:"varint,5,opt,name=page_size,json=pageSize,proto3" json:"page_size,omitempty"`
 	// Page token from the previous response.
-	PageToken     string `protobuf:"bytes,6,opt,name=page_token,json=pageToken,proto3" json:"page_token,omitempty"`
+	PageToken string `protobuf:"bytes,6,opt,name=page_token,json=pageToken,proto3" json:"page_token,omitempty"`
+	// Daily adds the usage by day to each entry.
+	Daily         bool `protobuf:"varint,7,opt,name=daily,proto3" json:"daily,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *GetUsageRequest) Reset() {
 	*x = GetUsageRequest{}
-	mi := &file_weir_v1_usage_proto_msgTypes[1]
+	mi := &file_weir_v1_usage_proto_msgTypes[2]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -234,7 +309,7 @@ func (x *GetUsageRequest) String() string {
 func (*GetUsageRequest) ProtoMessage() {}
 
 func (x *GetUsageRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_weir_v1_usage_proto_msgTypes[1]
+	mi := &file_weir_v1_usage_proto_msgTypes[2]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -247,7 +322,7 @@ func (x *GetUsageRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetUsageRequest.ProtoReflect.Descriptor instead.
 func (*GetUsageRequest) Descriptor() ([]byte, []int) {
-	return file_weir_v1_usage_proto_rawDescGZIP(), []int{1}
+	return file_weir_v1_usage_proto_rawDescGZIP(), []int{2}
 }
 
 func (x *GetUsageRequest) GetMeter() string {
@@ -292,6 +367,13 @@ func (x *GetUsageRequest) GetPageToken() string {
 	return ""
 }
 
+func (x *GetUsageRequest) GetDaily() bool {
+	if x != nil {
+		return x.Daily
+	}
+	return false
+}
+
 // GetUsageResponse is one page of periods.
 type GetUsageResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -305,7 +387,7 @@ type GetUsageResponse struct {
 
 func (x *GetUsageResponse) Reset() {
 	*x = GetUsageResponse{}
-	mi := &file_weir_v1_usage_proto_msgTypes[2]
+	mi := &file_weir_v1_usage_proto_msgTypes[3]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -317,7 +399,7 @@ func (x *GetUsageResponse) String() string {
 func (*GetUsageResponse) ProtoMessage() {}
 
 func (x *GetUsageResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_weir_v1_usage_proto_msgTypes[2]
+	mi := &file_weir_v1_usage_proto_msgTypes[3]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -330,7 +412,7 @@ func (x *GetUsageResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetUsageResponse.ProtoReflect.Descriptor instead.
 func (*GetUsageResponse) Descriptor() ([]byte, []int) {
-	return file_weir_v1_usage_proto_rawDescGZIP(), []int{2}
+	return file_weir_v1_usage_proto_rawDescGZIP(), []int{3}
 }
 
 func (x *GetUsageResponse) GetEntries() []*UsageEntry {
@@ -364,7 +446,7 @@ type ListUsageRequest struct {
 
 func (x *ListUsageRequest) Reset() {
 	*x = ListUsageRequest{}
-	mi := &file_weir_v1_usage_proto_msgTypes[3]
+	mi := &file_weir_v1_usage_proto_msgTypes[4]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -376,7 +458,7 @@ func (x *ListUsageRequest) String() string {
 func (*ListUsageRequest) ProtoMessage() {}
 
 func (x *ListUsageRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_weir_v1_usage_proto_msgTypes[3]
+	mi := &file_weir_v1_usage_proto_msgTypes[4]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -389,7 +471,7 @@ func (x *ListUsageRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListUsageRequest.ProtoReflect.Descriptor instead.
 func (*ListUsageRequest) Descriptor() ([]byte, []int) {
-	return file_weir_v1_usage_proto_rawDescGZIP(), []int{3}
+	return file_weir_v1_usage_proto_rawDescGZIP(), []int{4}
 }
 
 func (x *ListUsageRequest) GetMeter() string {
@@ -433,7 +515,7 @@ type ListUsageResponse struct {
 
 func (x *ListUsageResponse) Reset() {
 	*x = ListUsageResponse{}
-	mi := &file_weir_v1_usage_proto_msgTypes[4]
+	mi := &file_weir_v1_usage_proto_msgTypes[5]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -445,7 +527,7 @@ func (x *ListUsageResponse) String() string {
 func (*ListUsageResponse) ProtoMessage() {}
 
 func (x *ListUsageResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_weir_v1_usage_proto_msgTypes[4]
+	mi := &file_weir_v1_usage_proto_msgTypes[5]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -458,7 +540,7 @@ func (x *ListUsageResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListUsageResponse.ProtoReflect.Descriptor instead.
 func (*ListUsageResponse) Descriptor() ([]byte, []int) {
-	return file_weir_v1_usage_proto_rawDescGZIP(), []int{4}
+	return file_weir_v1_usage_proto_rawDescGZIP(), []int{5}
 }
 
 func (x *ListUsageResponse) GetEntries() []*UsageEntry {
@@ -487,14 +569,16 @@ type ExportUsageRequest struct {
 	// Ends before selects periods that end before this time.
 	EndsBefore *timestamppb.Timestamp `protobuf:"bytes,4,opt,name=ends_before,json=endsBefore,proto3" json:"ends_before,omitempty"`
 	// Format is csv (default) or json.
-	Format        string `protobuf:"bytes,5,opt,name=format,proto3" json:"format,omitempty"`
+	Format string `protobuf:"bytes,5,opt,name=format,proto3" json:"format,omitempty"`
+	// Daily exports one row per customer, period and day.
+	Daily         bool `protobuf:"varint,6,opt,name=daily,proto3" json:"daily,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *ExportUsageRequest) Reset() {
 	*x = ExportUsageRequest{}
-	mi := &file_weir_v1_usage_proto_msgTypes[5]
+	mi := &file_weir_v1_usage_proto_msgTypes[6]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -506,7 +590,7 @@ func (x *ExportUsageRequest) String() string {
 func (*ExportUsageRequest) ProtoMessage() {}
 
 func (x *ExportUsageRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_weir_v1_usage_proto_msgTypes[5]
+	mi := &file_weir_v1_usage_proto_msgTypes[6]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -519,7 +603,7 @@ func (x *ExportUsageRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExportUsageRequest.ProtoReflect.Descriptor instead.
 func (*ExportUsageRequest) Descriptor() ([]byte, []int) {
-	return file_weir_v1_usage_proto_rawDescGZIP(), []int{5}
+	return file_weir_v1_usage_proto_rawDescGZIP(), []int{6}
 }
 
 func (x *ExportUsageRequest) GetMeter() string {
@@ -557,6 +641,13 @@ func (x *ExportUsageRequest) GetFormat() string {
 	return ""
 }
 
+func (x *ExportUsageRequest) GetDaily() bool {
+	if x != nil {
+		return x.Daily
+	}
+	return false
+}
+
 // ExportUsageResponse is the next part of the file.
 type ExportUsageResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -568,7 +659,7 @@ type ExportUsageResponse struct {
 
 func (x *ExportUsageResponse) Reset() {
 	*x = ExportUsageResponse{}
-	mi := &file_weir_v1_usage_proto_msgTypes[6]
+	mi := &file_weir_v1_usage_proto_msgTypes[7]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -580,7 +671,7 @@ func (x *ExportUsageResponse) String() string {
 func (*ExportUsageResponse) ProtoMessage() {}
 
 func (x *ExportUsageResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_weir_v1_usage_proto_msgTypes[6]
+	mi := &file_weir_v1_usage_proto_msgTypes[7]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -593,7 +684,7 @@ func (x *ExportUsageResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExportUsageResponse.ProtoReflect.Descriptor instead.
 func (*ExportUsageResponse) Descriptor() ([]byte, []int) {
-	return file_weir_v1_usage_proto_rawDescGZIP(), []int{6}
+	return file_weir_v1_usage_proto_rawDescGZIP(), []int{7}
 }
 
 func (x *ExportUsageResponse) GetData() []byte {
@@ -622,7 +713,7 @@ type GrantRequest struct {
 
 func (x *GrantRequest) Reset() {
 	*x = GrantRequest{}
-	mi := &file_weir_v1_usage_proto_msgTypes[7]
+	mi := &file_weir_v1_usage_proto_msgTypes[8]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -634,7 +725,7 @@ func (x *GrantRequest) String() string {
 func (*GrantRequest) ProtoMessage() {}
 
 func (x *GrantRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_weir_v1_usage_proto_msgTypes[7]
+	mi := &file_weir_v1_usage_proto_msgTypes[8]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -647,7 +738,7 @@ func (x *GrantRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GrantRequest.ProtoReflect.Descriptor instead.
 func (*GrantRequest) Descriptor() ([]byte, []int) {
-	return file_weir_v1_usage_proto_rawDescGZIP(), []int{7}
+	return file_weir_v1_usage_proto_rawDescGZIP(), []int{8}
 }
 
 func (x *GrantRequest) GetId() string {
@@ -700,7 +791,7 @@ type GrantResponse struct {
 
 func (x *GrantResponse) Reset() {
 	*x = GrantResponse{}
-	mi := &file_weir_v1_usage_proto_msgTypes[8]
+	mi := &file_weir_v1_usage_proto_msgTypes[9]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -712,7 +803,7 @@ func (x *GrantResponse) String() string {
 func (*GrantResponse) ProtoMessage() {}
 
 func (x *GrantResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_weir_v1_usage_proto_msgTypes[8]
+	mi := &file_weir_v1_usage_proto_msgTypes[9]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -725,7 +816,7 @@ func (x *GrantResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GrantResponse.ProtoReflect.Descriptor instead.
 func (*GrantResponse) Descriptor() ([]byte, []int) {
-	return file_weir_v1_usage_proto_rawDescGZIP(), []int{8}
+	return file_weir_v1_usage_proto_rawDescGZIP(), []int{9}
 }
 
 func (x *GrantResponse) GetEntry() *UsageEntry {
@@ -760,7 +851,7 @@ type ReportUsageRequest struct {
 
 func (x *ReportUsageRequest) Reset() {
 	*x = ReportUsageRequest{}
-	mi := &file_weir_v1_usage_proto_msgTypes[9]
+	mi := &file_weir_v1_usage_proto_msgTypes[10]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -772,7 +863,7 @@ func (x *ReportUsageRequest) String() string {
 func (*ReportUsageRequest) ProtoMessage() {}
 
 func (x *ReportUsageRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_weir_v1_usage_proto_msgTypes[9]
+	mi := &file_weir_v1_usage_proto_msgTypes[10]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -785,7 +876,7 @@ func (x *ReportUsageRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReportUsageRequest.ProtoReflect.Descriptor instead.
 func (*ReportUsageRequest) Descriptor() ([]byte, []int) {
-	return file_weir_v1_usage_proto_rawDescGZIP(), []int{9}
+	return file_weir_v1_usage_proto_rawDescGZIP(), []int{10}
 }
 
 func (x *ReportUsageRequest) GetUsages() []*QuotaUsage {
@@ -806,7 +897,7 @@ type ReportUsageResponse struct {
 
 func (x *ReportUsageResponse) Reset() {
 	*x = ReportUsageResponse{}
-	mi := &file_weir_v1_usage_proto_msgTypes[10]
+	mi := &file_weir_v1_usage_proto_msgTypes[11]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -818,7 +909,7 @@ func (x *ReportUsageResponse) String() string {
 func (*ReportUsageResponse) ProtoMessage() {}
 
 func (x *ReportUsageResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_weir_v1_usage_proto_msgTypes[10]
+	mi := &file_weir_v1_usage_proto_msgTypes[11]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -831,7 +922,7 @@ func (x *ReportUsageResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReportUsageResponse.ProtoReflect.Descriptor instead.
 func (*ReportUsageResponse) Descriptor() ([]byte, []int) {
-	return file_weir_v1_usage_proto_rawDescGZIP(), []int{10}
+	return file_weir_v1_usage_proto_rawDescGZIP(), []int{11}
 }
 
 func (x *ReportUsageResponse) GetRecords() []*QuotaRecord {
@@ -845,7 +936,7 @@ var File_weir_v1_usage_proto protoreflect.FileDescriptor
 
 const file_weir_v1_usage_proto_rawDesc = "" +
 	"\n" +
-	"\x13weir/v1/usage.proto\x12\aweir.v1\x1a\x1fgoogle/protobuf/timestamp.proto\x1a\x14weir/v1/record.proto\"\xc0\x04\n" +
+	"\x13weir/v1/usage.proto\x12\aweir.v1\x1a\x1fgoogle/protobuf/timestamp.proto\x1a\x14weir/v1/record.proto\"\x97\x05\n" +
 	"\n" +
 	"UsageEntry\x12\x14\n" +
 	"\x05meter\x18\x01 \x01(\tR\x05meter\x12\x1a\n" +
@@ -864,13 +955,20 @@ const file_weir_v1_usage_proto_rawDesc = "" +
 	"\aoverage\x18\r \x01(\x03R\aoverage\x12\x18\n" +
 	"\apercent\x18\x0e \x01(\x01R\apercent\x12:\n" +
 	"\aregions\x18\x0f \x03(\v2 .weir.v1.UsageEntry.RegionsEntryR\aregions\x12\x14\n" +
-	"\x05final\x18\x10 \x01(\bR\x05final\x1a:\n" +
+	"\x05final\x18\x10 \x01(\bR\x05final\x12\x1f\n" +
+	"\bincluded\x18\x11 \x01(\x03H\x02R\bincluded\x88\x01\x01\x12'\n" +
+	"\x04days\x18\x12 \x03(\v2\x13.weir.v1.DailyUsageR\x04days\x1a:\n" +
 	"\fRegionsEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\x03R\x05value:\x028\x01B\b\n" +
 	"\x06_limitB\f\n" +
 	"\n" +
-	"_remaining\"\xa0\x02\n" +
+	"_remainingB\v\n" +
+	"\t_included\"2\n" +
+	"\n" +
+	"DailyUsage\x12\x10\n" +
+	"\x03day\x18\x01 \x01(\tR\x03day\x12\x12\n" +
+	"\x04used\x18\x02 \x01(\x03R\x04used\"\xb6\x02\n" +
 	"\x0fGetUsageRequest\x12\x14\n" +
 	"\x05meter\x18\x01 \x01(\tR\x05meter\x12H\n" +
 	"\n" +
@@ -880,7 +978,8 @@ const file_weir_v1_usage_proto_rawDesc = "" +
 	"\x06period\x18\x04 \x01(\tR\x06period\x12\x1b\n" +
 	"\tpage_size\x18\x05 \x01(\x05R\bpageSize\x12\x1d\n" +
 	"\n" +
-	"page_token\x18\x06 \x01(\tR\tpageToken\x1a=\n" +
+	"page_token\x18\x06 \x01(\tR\tpageToken\x12\x14\n" +
+	"\x05daily\x18\a \x01(\bR\x05daily\x1a=\n" +
 	"\x0fAttributesEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"i\n" +
@@ -895,14 +994,15 @@ const file_weir_v1_usage_proto_rawDesc = "" +
 	"page_token\x18\x04 \x01(\tR\tpageToken\"j\n" +
 	"\x11ListUsageResponse\x12-\n" +
 	"\aentries\x18\x01 \x03(\v2\x13.weir.v1.UsageEntryR\aentries\x12&\n" +
-	"\x0fnext_page_token\x18\x02 \x01(\tR\rnextPageToken\"\xd0\x01\n" +
+	"\x0fnext_page_token\x18\x02 \x01(\tR\rnextPageToken\"\xe6\x01\n" +
 	"\x12ExportUsageRequest\x12\x14\n" +
 	"\x05meter\x18\x01 \x01(\tR\x05meter\x12\x16\n" +
 	"\x06period\x18\x02 \x01(\tR\x06period\x127\n" +
 	"\tends_from\x18\x03 \x01(\v2\x1a.google.protobuf.TimestampR\bendsFrom\x12;\n" +
 	"\vends_before\x18\x04 \x01(\v2\x1a.google.protobuf.TimestampR\n" +
 	"endsBefore\x12\x16\n" +
-	"\x06format\x18\x05 \x01(\tR\x06format\")\n" +
+	"\x06format\x18\x05 \x01(\tR\x06format\x12\x14\n" +
+	"\x05daily\x18\x06 \x01(\bR\x05daily\")\n" +
 	"\x13ExportUsageResponse\x12\x12\n" +
 	"\x04data\x18\x01 \x01(\fR\x04data\"\xee\x01\n" +
 	"\fGrantRequest\x12\x0e\n" +
@@ -944,54 +1044,56 @@ func file_weir_v1_usage_proto_rawDescGZIP() []byte {
 	return file_weir_v1_usage_proto_rawDescData
 }
 
-var file_weir_v1_usage_proto_msgTypes = make([]protoimpl.MessageInfo, 14)
+var file_weir_v1_usage_proto_msgTypes = make([]protoimpl.MessageInfo, 15)
 var file_weir_v1_usage_proto_goTypes = []any{
 	(*UsageEntry)(nil),            // 0: weir.v1.UsageEntry
-	(*GetUsageRequest)(nil),       // 1: weir.v1.GetUsageRequest
-	(*GetUsageResponse)(nil),      // 2: weir.v1.GetUsageResponse
-	(*ListUsageRequest)(nil),      // 3: weir.v1.ListUsageRequest
-	(*ListUsageResponse)(nil),     // 4: weir.v1.ListUsageResponse
-	(*ExportUsageRequest)(nil),    // 5: weir.v1.ExportUsageRequest
-	(*ExportUsageResponse)(nil),   // 6: weir.v1.ExportUsageResponse
-	(*GrantRequest)(nil),          // 7: weir.v1.GrantRequest
-	(*GrantResponse)(nil),         // 8: weir.v1.GrantResponse
-	(*ReportUsageRequest)(nil),    // 9: weir.v1.ReportUsageRequest
-	(*ReportUsageResponse)(nil),   // 10: weir.v1.ReportUsageResponse
-	nil,                           // 11: weir.v1.UsageEntry.RegionsEntry
-	nil,                           // 12: weir.v1.GetUsageRequest.AttributesEntry
-	nil,                           // 13: weir.v1.GrantRequest.AttributesEntry
-	(*timestamppb.Timestamp)(nil), // 14: google.protobuf.Timestamp
-	(*QuotaUsage)(nil),            // 15: weir.v1.QuotaUsage
-	(*QuotaRecord)(nil),           // 16: weir.v1.QuotaRecord
+	(*DailyUsage)(nil),            // 1: weir.v1.DailyUsage
+	(*GetUsageRequest)(nil),       // 2: weir.v1.GetUsageRequest
+	(*GetUsageResponse)(nil),      // 3: weir.v1.GetUsageResponse
+	(*ListUsageRequest)(nil),      // 4: weir.v1.ListUsageRequest
+	(*ListUsageResponse)(nil),     // 5: weir.v1.ListUsageResponse
+	(*ExportUsageRequest)(nil),    // 6: weir.v1.ExportUsageRequest
+	(*ExportUsageResponse)(nil),   // 7: weir.v1.ExportUsageResponse
+	(*GrantRequest)(nil),          // 8: weir.v1.GrantRequest
+	(*GrantResponse)(nil),         // 9: weir.v1.GrantResponse
+	(*ReportUsageRequest)(nil),    // 10: weir.v1.ReportUsageRequest
+	(*ReportUsageResponse)(nil),   // 11: weir.v1.ReportUsageResponse
+	nil,                           // 12: weir.v1.UsageEntry.RegionsEntry
+	nil,                           // 13: weir.v1.GetUsageRequest.AttributesEntry
+	nil,                           // 14: weir.v1.GrantRequest.AttributesEntry
+	(*timestamppb.Timestamp)(nil), // 15: google.protobuf.Timestamp
+	(*QuotaUsage)(nil),            // 16: weir.v1.QuotaUsage
+	(*QuotaRecord)(nil),           // 17: weir.v1.QuotaRecord
 }
 var file_weir_v1_usage_proto_depIdxs = []int32{
-	14, // 0: weir.v1.UsageEntry.start:type_name -> google.protobuf.Timestamp
-	14, // 1: weir.v1.UsageEntry.end:type_name -> google.protobuf.Timestamp
-	11, // 2: weir.v1.UsageEntry.regions:type_name -> weir.v1.UsageEntry.RegionsEntry
-	12, // 3: weir.v1.GetUsageRequest.attributes:type_name -> weir.v1.GetUsageRequest.AttributesEntry
-	0,  // 4: weir.v1.GetUsageResponse.entries:type_name -> weir.v1.UsageEntry
-	0,  // 5: weir.v1.ListUsageResponse.entries:type_name -> weir.v1.UsageEntry
-	14, // 6: weir.v1.ExportUsageRequest.ends_from:type_name -> google.protobuf.Timestamp
-	14, // 7: weir.v1.ExportUsageRequest.ends_before:type_name -> google.protobuf.Timestamp
-	13, // 8: weir.v1.GrantRequest.attributes:type_name -> weir.v1.GrantRequest.AttributesEntry
-	0,  // 9: weir.v1.GrantResponse.entry:type_name -> weir.v1.UsageEntry
-	15, // 10: weir.v1.ReportUsageRequest.usages:type_name -> weir.v1.QuotaUsage
-	16, // 11: weir.v1.ReportUsageResponse.records:type_name -> weir.v1.QuotaRecord
-	1,  // 12: weir.v1.UsageService.GetUsage:input_type -> weir.v1.GetUsageRequest
-	3,  // 13: weir.v1.UsageService.ListUsage:input_type -> weir.v1.ListUsageRequest
-	5,  // 14: weir.v1.UsageService.ExportUsage:input_type -> weir.v1.ExportUsageRequest
-	7,  // 15: weir.v1.UsageService.Grant:input_type -> weir.v1.GrantRequest
-	9,  // 16: weir.v1.LedgerService.ReportUsage:input_type -> weir.v1.ReportUsageRequest
-	2,  // 17: weir.v1.UsageService.GetUsage:output_type -> weir.v1.GetUsageResponse
-	4,  // 18: weir.v1.UsageService.ListUsage:output_type -> weir.v1.ListUsageResponse
-	6,  // 19: weir.v1.UsageService.ExportUsage:output_type -> weir.v1.ExportUsageResponse
-	8,  // 20: weir.v1.UsageService.Grant:output_type -> weir.v1.GrantResponse
-	10, // 21: weir.v1.LedgerService.ReportUsage:output_type -> weir.v1.ReportUsageResponse
-	17, // [17:22] is the sub-list for method output_type
-	12, // [12:17] is the sub-list for method input_type
-	12, // [12:12] is the sub-list for extension type_name
-	12, // [12:12] is the sub-list for extension extendee
-	0,  // [0:12] is the sub-list for field type_name
+	15, // 0: weir.v1.UsageEntry.start:type_name -> google.protobuf.Timestamp
+	15, // 1: weir.v1.UsageEntry.end:type_name -> google.protobuf.Timestamp
+	12, // 2: weir.v1.UsageEntry.regions:type_name -> weir.v1.UsageEntry.RegionsEntry
+	1,  // 3: weir.v1.UsageEntry.days:type_name -> weir.v1.DailyUsage
+	13, // 4: weir.v1.GetUsageRequest.attributes:type_name -> weir.v1.GetUsageRequest.AttributesEntry
+	0,  // 5: weir.v1.GetUsageResponse.entries:type_name -> weir.v1.UsageEntry
+	0,  // 6: weir.v1.ListUsageResponse.entries:type_name -> weir.v1.UsageEntry
+	15, // 7: weir.v1.ExportUsageRequest.ends_from:type_name -> google.protobuf.Timestamp
+	15, // 8: weir.v1.ExportUsageRequest.ends_before:type_name -> google.protobuf.Timestamp
+	14, // 9: weir.v1.GrantRequest.attributes:type_name -> weir.v1.GrantRequest.AttributesEntry
+	0,  // 10: weir.v1.GrantResponse.entry:type_name -> weir.v1.UsageEntry
+	16, // 11: weir.v1.ReportUsageRequest.usages:type_name -> weir.v1.QuotaUsage
+	17, // 12: weir.v1.ReportUsageResponse.records:type_name -> weir.v1.QuotaRecord
+	2,  // 13: weir.v1.UsageService.GetUsage:input_type -> weir.v1.GetUsageRequest
+	4,  // 14: weir.v1.UsageService.ListUsage:input_type -> weir.v1.ListUsageRequest
+	6,  // 15: weir.v1.UsageService.ExportUsage:input_type -> weir.v1.ExportUsageRequest
+	8,  // 16: weir.v1.UsageService.Grant:input_type -> weir.v1.GrantRequest
+	10, // 17: weir.v1.LedgerService.ReportUsage:input_type -> weir.v1.ReportUsageRequest
+	3,  // 18: weir.v1.UsageService.GetUsage:output_type -> weir.v1.GetUsageResponse
+	5,  // 19: weir.v1.UsageService.ListUsage:output_type -> weir.v1.ListUsageResponse
+	7,  // 20: weir.v1.UsageService.ExportUsage:output_type -> weir.v1.ExportUsageResponse
+	9,  // 21: weir.v1.UsageService.Grant:output_type -> weir.v1.GrantResponse
+	11, // 22: weir.v1.LedgerService.ReportUsage:output_type -> weir.v1.ReportUsageResponse
+	18, // [18:23] is the sub-list for method output_type
+	13, // [13:18] is the sub-list for method input_type
+	13, // [13:13] is the sub-list for extension type_name
+	13, // [13:13] is the sub-list for extension extendee
+	0,  // [0:13] is the sub-list for field type_name
 }
 
 func init() { file_weir_v1_usage_proto_init() }
@@ -1007,7 +1109,7 @@ func file_weir_v1_usage_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_weir_v1_usage_proto_rawDesc), len(file_weir_v1_usage_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   14,
+			NumMessages:   15,
 			NumExtensions: 0,
 			NumServices:   2,
 		},
