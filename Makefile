@@ -23,6 +23,9 @@ dev: build ## run a coordinator, three regions and traffic in one process (needs
 test: ## run every test with -race on real Redis, PostgreSQL and proxies
 	@scripts/test.sh -race ./... --then -C deploy/helm -count=1 ./...
 
+test-interop: ## test with Envoy, Traefik, Valkey, Kubernetes and other pinned programs; SUITES selects some (needs micromamba)
+	@scripts/interop.sh $(SUITES)
+
 quick: ## run the tests that need no servers
 	go test -short ./...
 

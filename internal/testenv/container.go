@@ -34,11 +34,14 @@ const (
 	orphanAge = 3 * time.Hour
 )
 
+// envNoContainers selects the programs in the PATH even where Docker runs.
+const envNoContainers = "WEIR_TEST_NO_CONTAINERS"
+
 // dockerAnswers decides between containers and processes, as scripts/need.sh does.
 var dockerAnswers = sync.OnceValue(func() bool {
 	ctx, cancel := context.WithTimeout(context.Background(), 30*time.Second)
 	defer cancel()
-	return exec.CommandContext(ctx, "docker", "version").Run() == nil
+	return os.Getenv(envNoContainers) == "" && exec.CommandContext(ctx, "docker", "version").Run() == nil
 })
 
 // prepare runs once per process, before the first container.

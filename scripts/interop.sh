@@ -1,0 +1,52 @@
+#!/usr/bin/env bash
+# interop.sh [SUITE...] tests Weir with programs that Debian does not have. The default is every suite.
+# Go tests that need such a program have the build tag interop, and a name that starts with TestInterop.
+set -euo pipefail
+cd "$(dirname "$0")/.."
+. scripts/need.sh
+. scripts/interop/programs.sh
+
+# Each function suite_NAME is a suite.
+suite_valkey() { use valkey && redis_tests; }
+
+suite_redis() { use redis && redis_tests; }
+
+suite_postgresql() {
+	need pgbouncer pgbouncer
+	# Under root the server runs as nobody, who may have no access to this checkout.
+	if [ "$(id -u)" = 0 ] && ! runuser -u nobody -- test -x "$PWD/scripts"; then
+		programs=$(mktemp -d)
+		trap 'rm -rf "$programs"' EXIT
+		chmod 755 "$programs"
+	fi
+	use postgresql
+	go_test ./migrations ./policystore/postgres ./coordinator/postgres
+	go_test -run Conformance ./usage
+}
+
+redis_tests() {
+	go_test ./lua
+	go_test -run 'Redis|StoresGiveTheSameAnswers|LimitsHoldUnderParallelCalls' ./regional ./internal/doctor ./internal/app
+}
+
+go_test() { go test "$@" -count=1 -timeout 10m; }
+
+# A missing backend fails, and every backend is a program from the PATH.
+export CI=true WEIR_TEST_NO_CONTAINERS=true
+unset WEIR_TEST_REDIS_CLUSTER WEIR_TEST_POSTGRES
+
+read -ra suites <<<"$(compgen -A function suite_ | sed 's/^suite_//' | xargs)"
+if [ $# = 1 ]; then
+	[[ " ${suites[*]} " == *" $1 "* ]] || { echo "interop: no suite is named $1; use one of: ${suites[*]}" >&2 && exit 2; }
+	"suite_$1"
+	exit
+fi
+
+# Each suite gets a process, and so a PATH, of its own. All of them run, even after a failure.
+failed=()
+for suite in "${@:-${suites[@]}}"; do
+	began=$SECONDS
+	scripts/interop.sh "$suite" || failed+=("$suite")
+	echo "interop: $suite took $((SECONDS - began)) s"
+done
+[ ${#failed[@]} = 0 ] || { echo "interop: failed: ${failed[*]}" >&2 && exit 1; }
