@@ -25,25 +25,28 @@ import (
 // start with "weir." are described in docs/guides/envoy-and-istio.md.
 //
 // Unlike in the reference service, every matching policy applies, a limit inside the
-// request is not used, and a denied request costs nothing. Returning its log entries and
-// concurrency slots needs a Limiter that also has the methods Refund and Release.
+// request is not used, and a denied request costs nothing (but see DeniedHits). Returning its log
+// entries and concurrency slots needs a Limiter that also has the methods Refund and Release.
 func RegisterEnvoy(s grpc.ServiceRegistrar, l Limiter) {
 	s.RegisterService(envoyService(), &envoy{limiter: l})
 }
 
 type envoy struct {
 	limiter Limiter
+	renames map[string]string
+	reports reportDetector
 	log     throttle.Log
 }
 
-// answer is the outcome of one descriptor. check and res are nil for a correction.
+// answer is the outcome of one descriptor. res is nil for a correction.
 type answer struct {
-	check *weirv1.CheckRequest
-	res   *weirv1.CheckResponse
-	err   error
+	descriptor requestDescriptor
+	res        *weirv1.CheckResponse
+	err        error
 }
 
-func (a answer) denied() bool { return a.res != nil && !a.res.GetAllowed() }
+func (a answer) denied() bool  { return a.res != nil && !a.res.GetAllowed() }
+func (a answer) charged() bool { return a.res.GetAllowed() && len(a.res.GetDecisions()) > 0 }
 
 // ShouldRateLimit decides one request of Envoy's.
 func (e *envoy) ShouldRateLimit(ctx context.Context, req *rlsv3.RateLimitRequest) (*rlsv3.RateLimitResponse, error) {
@@ -65,7 +68,7 @@ func (e *envoy) ShouldRateLimit(ctx context.Context, req *rlsv3.RateLimitRequest
 		}
 	}
 	if denied {
-		e.undoAll(ctx, answers)
+		e.correctDenial(ctx, answers)
 	}
 	return envoyResponse(answers), nil
 }
@@ -85,7 +88,7 @@ func (e *envoy) askAll(ctx context.Context, req *rlsv3.RateLimitRequest) []answe
 }
 
 func (e *envoy) ask(ctx context.Context, req *rlsv3.RateLimitRequest, message *commonv3.RateLimitDescriptor) answer {
-	d, err := readDescriptor(req, message)
+	d, err := readDescriptor(req, message, e.renames)
 	if err != nil {
 		return answer{err: err}
 	}
@@ -96,26 +99,31 @@ func (e *envoy) ask(ctx context.Context, req *rlsv3.RateLimitRequest, message *c
 		_, err := e.limiter.Settle(ctx, d.correction(message.GetIsNegativeHits()))
 		return answer{err: err}
 	}
-	a := answer{check: d.check()}
-	a.res, a.err = e.limiter.Check(ctx, a.check)
+	a := answer{descriptor: d}
+	a.res, a.err = e.limiter.Check(ctx, d.check())
+	e.reports.observe(a)
 	return a
 }
 
-// undoWait bounds how long a denial waits for its refunds. They may cross regions, and
+// correctionWait bounds how long a denial waits for its corrections. They may cross regions, and
 // a denial that misses Envoy's timeout (20 ms by default) would let the request pass.
-const undoWait = 100 * time.Millisecond
+const correctionWait = 100 * time.Millisecond
 
-// undoAll returns what the admitted descriptors of a denied request took.
-func (e *envoy) undoAll(ctx context.Context, answers []answer) {
+// correctDenial makes a denied request cost nothing, and a denied report of usage cost all its hits.
+func (e *envoy) correctDenial(ctx context.Context, answers []answer) {
+	needed, correct, failure := answer.charged, e.undo, "a denied Envoy request was not fully refunded"
+	if slices.ContainsFunc(answers, func(a answer) bool { return e.reports.deniedReport(ctx, a) }) {
+		needed, correct, failure = answer.denied, e.chargeIntoDebt, "usage that Envoy reported was not fully charged"
+	}
 	var pending []chan struct{}
 	for _, a := range answers {
-		if a.res.GetAllowed() && len(a.res.GetDecisions()) > 0 {
+		if needed(a) {
 			done := make(chan struct{})
 			pending = append(pending, done)
 			go func() {
 				defer close(done)
-				if err := e.undo(context.WithoutCancel(ctx), a); err != nil {
-					e.log.Warn(ctx, "a denied Envoy request was not fully refunded", "error", err)
+				if err := correct(context.WithoutCancel(ctx), a); err != nil {
+					e.log.Warn(ctx, failure, "error", err)
 				}
 			}()
 		}
@@ -123,7 +131,7 @@ func (e *envoy) undoAll(ctx context.Context, answers []answer) {
 	if len(pending) == 0 {
 		return
 	}
-	wait := undoWait
+	wait := correctionWait
 	if deadline, ok := ctx.Deadline(); ok {
 		wait = min(wait, time.Until(deadline)/2)
 	}
@@ -137,12 +145,18 @@ func (e *envoy) undoAll(ctx context.Context, answers []answer) {
 	}
 }
 
+func (e *envoy) chargeIntoDebt(ctx context.Context, a answer) error {
+	_, err := e.limiter.Settle(ctx, a.descriptor.correction(false))
+	return err
+}
+
 func (e *envoy) undo(ctx context.Context, a answer) error {
-	attributes, cost := a.check.GetAttributes(), a.check.GetCost()
+	check := a.descriptor.check()
+	attributes, cost := check.GetAttributes(), check.GetCost()
 	node, ok := e.limiter.(reverser)
 	if !ok {
 		refund := &weirv1.SettleRequest{
-			Attributes: attributes, Estimate: cost, Estimates: a.check.GetCosts(), Costs: map[string]int64{}, CheckedAtMs: a.res.GetCheckedAtMs(),
+			Attributes: attributes, Estimate: cost, Estimates: check.GetCosts(), Costs: map[string]int64{}, CheckedAtMs: a.res.GetCheckedAtMs(),
 		}
 		for unit := range refund.GetEstimates() {
 			refund.Costs[unit] = 0
@@ -156,7 +170,7 @@ func (e *envoy) undo(ctx context.Context, a answer) error {
 	}
 	if cost > 0 {
 		_, refunded = node.Refund(ctx, &weirv1.RefundRequest{
-			Attributes: attributes, Cost: &cost, Costs: a.check.GetCosts(), CheckedAtMs: a.res.GetCheckedAtMs(),
+			Attributes: attributes, Cost: &cost, Costs: check.GetCosts(), CheckedAtMs: a.res.GetCheckedAtMs(),
 		})
 	}
 	return errors.Join(released, refunded)

@@ -1,6 +1,7 @@
 package gateway
 
 import (
+	"cmp"
 	"fmt"
 	"math"
 	"slices"
@@ -19,20 +20,22 @@ import (
 type requestDescriptor struct {
 	attributes map[string]string
 	hits       int64
+	// ownHits is false when the hits are those of the whole request.
+	ownHits bool
 	// unit of the hits; empty when they are the plain cost.
 	unit   string
 	settle bool
 }
 
-func readDescriptor(req *rlsv3.RateLimitRequest, message *commonv3.RateLimitDescriptor) (requestDescriptor, error) {
+func readDescriptor(req *rlsv3.RateLimitRequest, message *commonv3.RateLimitDescriptor, renames map[string]string) (requestDescriptor, error) {
 	d := requestDescriptor{attributes: map[string]string{}, hits: int64(max(req.GetHitsAddend(), 1))}
 	if hits := message.GetHitsAddend(); hits != nil {
-		d.hits = int64(min(hits.GetValue(), math.MaxInt64))
+		d.hits, d.ownHits = int64(min(hits.GetValue(), math.MaxInt64)), true
 	}
 	keys, values := make([]string, 0, 8), make([]string, 0, 8)
 	var request httpEntries
 	for _, e := range message.GetEntries() {
-		switch key, value := e.GetKey(), e.GetValue(); key {
+		switch key, value := cmp.Or(renames[e.GetKey()], e.GetKey()), e.GetValue(); key {
 		case "settle":
 			d.settle = true
 		case "weir.unit":
@@ -50,8 +53,8 @@ func readDescriptor(req *rlsv3.RateLimitRequest, message *commonv3.RateLimitDesc
 		}
 	}
 	for i, name := range attributeNames(keys) {
-		if strings.HasPrefix(name, "weir.") {
-			return d, fmt.Errorf("%w: unknown entry %.100q; use weir.method, weir.path, weir.api_key, weir.authorization or weir.unit", quota.ErrInvalid, name)
+		if err := checkEntryName(name); err != nil {
+			return d, fmt.Errorf("%w: %w", quota.ErrInvalid, err)
 		}
 		d.attributes[name] = values[i]
 	}
@@ -59,6 +62,16 @@ func readDescriptor(req *rlsv3.RateLimitRequest, message *commonv3.RateLimitDesc
 	err := request.addTo(d.attributes)
 	headers.Fit(d.attributes)
 	return d, err
+}
+
+// weirEntries are the names with the reserved prefix that readDescriptor knows.
+var weirEntries = []string{"weir.method", "weir.path", "weir.api_key", "weir.authorization", "weir.unit"}
+
+func checkEntryName(name string) error {
+	if strings.HasPrefix(name, "weir.") && !slices.Contains(weirEntries, name) {
+		return fmt.Errorf("unknown entry %.100q; use one of %s", name, strings.Join(weirEntries, ", "))
+	}
+	return nil
 }
 
 // httpEntries are the entries that become the attributes that other gateways send.

@@ -1,0 +1,45 @@
+package gateway
+
+import (
+	"context"
+	"log/slog"
+	"sync"
+)
+
+// reportDetector tells usage that Envoy reports after a response from the cost of a request
+// that it has yet to admit. docs/adr/0021-denied-envoy-hits-may-be-usage.md has the reasoning.
+type reportDetector struct {
+	mode DeniedHits
+	// budgets has the ids of the policies that were checked with hits of 0.
+	budgets sync.Map
+	advise  sync.Once
+}
+
+// observe learns from a checked descriptor.
+func (r *reportDetector) observe(a answer) {
+	if a.descriptor.hits == 0 {
+		for _, d := range a.res.GetDecisions() {
+			r.budgets.LoadOrStore(d.GetPolicy(), struct{}{})
+		}
+	}
+}
+
+// deniedReport reports whether a descriptor was denied although its hits are already used.
+func (r *reportDetector) deniedReport(ctx context.Context, a answer) bool {
+	switch {
+	case !a.denied() || a.descriptor.hits <= 1 || r.mode == DeniedHitsFree:
+		return false
+	case r.mode == DeniedHitsCharge:
+		return true
+	}
+	for _, d := range a.res.GetDecisions() {
+		if _, budget := r.budgets.Load(d.GetPolicy()); budget && a.descriptor.ownHits && !d.GetAllowed() && !d.GetShadow() {
+			return true
+		}
+	}
+	r.advise.Do(func() {
+		slog.WarnContext(ctx, "Envoy's hits were denied and not charged; set --envoy-denied-hits to charge if Envoy reports them "+
+			"after the response (apply_on_stream_done), or else to free", "policy", a.first().GetPolicy(), "hits", a.descriptor.hits)
+	})
+	return false
+}
