@@ -7,7 +7,7 @@ import (
 	"testing"
 	"testing/synctest"
 
-	"github.com/prometheus/client_golang/prometheus/testutil"
+	dto "github.com/prometheus/client_model/go"
 	"github.com/stretchr/testify/assert"
 
 	"github.com/weirhq/weir/internal/background"
@@ -18,17 +18,22 @@ import (
 func TestAFullQueueDropsRetriesFirst(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		k := New(Config{Work: background.NewGroup(), Metrics: observe.NewMetrics(nil)})
+		dropped := func() float64 {
+			var m dto.Metric
+			assert.NoError(t, k.syncs.dropped.Write(&m))
+			return m.GetCounter().GetValue()
+		}
 		var ran atomic.Int64
 		k.syncs.run = func(_ context.Context, jobs []job) { ran.Add(int64(len(jobs))) }
 		for i := range 25_010 {
 			k.syncs.retry(job{Usage: quota.Usage{Account: quota.Account{Key: "old" + strconv.Itoa(i)}}})
 		}
-		assert.InDelta(t, 10, testutil.ToFloat64(k.syncs.dropped), 0)
+		assert.InDelta(t, 10, dropped(), 0)
 		for i := range 25_100 {
 			k.syncs.add(job{Usage: quota.Usage{Account: quota.Account{Key: strconv.Itoa(i)}}})
 		}
 		k.work.Close()
 		assert.EqualValues(t, 50_000, ran.Load())
-		assert.InDelta(t, 110, testutil.ToFloat64(k.syncs.dropped), 0)
+		assert.InDelta(t, 110, dropped(), 0)
 	})
 }
