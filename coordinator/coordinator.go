@@ -131,8 +131,8 @@ func (c *Coordinator) limits(set quota.Set, now time.Time) map[string]Limit {
 		}
 	}
 	for _, o := range c.overrides.Overrides() {
-		if l, ok := limits[o.Policy]; ok && (o.Expires.IsZero() || now.Before(o.Expires)) {
-			l.Full = max(l.Full, full(o.Numbers))
+		if l, ok := limits[o.Policy]; ok && o.InForce(now) != nil {
+			l.Full = max(l.Full, full(o.InForce(now).Numbers))
 			limits[o.Policy] = l
 		}
 	}

@@ -126,11 +126,7 @@ func auditKey(p *quota.Policy, key []string) []string {
 		}
 		p.Secret = p.Key
 	}
-	attributes := map[string]string{}
-	for i, name := range p.Key {
-		attributes[name] = key[i]
-	}
-	return p.Customer(attributes)
+	return p.Customer(keyAttributes(p, key))
 }
 
 // Record appends entries for changes made outside this store. It fills in a missing ID and Time.

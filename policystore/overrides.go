@@ -1,8 +1,11 @@
 package policystore
 
 import (
+	"cmp"
 	"context"
+	"errors"
 	"fmt"
+	"reflect"
 	"slices"
 	"strings"
 	"time"
@@ -16,63 +19,151 @@ const remember = 24 * time.Hour
 // lastYear bounds expiries: JSON times end with 9999, in every time zone.
 const lastYear = 9998
 
-// SetOverride gives one key of a policy numbers of its own, or removes them when Numbers is nil.
+// OverrideKind selects among the overrides of a key.
+type OverrideKind int
+
+// A key has at most one standing override and one temporary override, which wins until it expires.
+const (
+	BothOverrides OverrideKind = iota
+	StandingOverride
+	TemporaryOverride
+)
+
+// SetOverride sets a key's standing override, or its temporary one when o expires. A time zone
+// or billing day that o leaves out is kept. When Numbers is nil, it removes both overrides.
 func (s *Store) SetOverride(ctx context.Context, o quota.Override) error {
-	if o.Numbers == nil {
-		o.Expires = now()
-	} else if err := s.checkOverride(ctx, &o); err != nil {
-		return err
-	}
+	_, err := s.ChangeOverride(ctx, o, BothOverrides)
+	return err
+}
+
+// ChangeOverride is SetOverride with a choice of what a removal removes. Its
+// warnings describe the parts of the change that do not apply at once.
+func (s *Store) ChangeOverride(ctx context.Context, o quota.Override, remove OverrideKind) (warnings []string, err error) {
 	set, err := s.Newest(ctx)
 	if err != nil {
-		return err
+		return nil, err
 	}
-	shown := auditKey(set.Policy(o.Policy), o.Key)
+	if o.Standing = nil; o.Numbers != nil {
+		if remove != BothOverrides {
+			return nil, fmt.Errorf("%w: remove: is for removals; omit it or the numbers", quota.ErrInvalid)
+		}
+		if err := checkOverride(set.Policy(o.Policy), &o); err != nil {
+			return nil, err
+		}
+	}
 	// Whoever changes overrides clears away the old ones, so that nobody else has to.
 	if err := s.rows.DropOverrides(ctx, now().Add(-remember)); err != nil {
-		return err
+		return nil, err
 	}
-	if err := s.audited(ctx, func(rows Backend) ([]AuditEntry, error) { return putOverride(ctx, rows, o, shown) }); err != nil {
-		return fmt.Errorf("override of %s [%s]: %w", o.Policy, strings.Join(o.Key, ", "), err)
+	for {
+		e, err := s.planOverride(ctx, set, o, remove)
+		if err == nil {
+			err = s.audited(ctx, func(rows Backend) ([]AuditEntry, error) { return e.save(ctx, rows) })
+		}
+		if err == nil {
+			s.Wake()
+			return e.warnings(), nil
+		}
+		if !errors.Is(err, errStale) {
+			return nil, fmt.Errorf("override of %s [%s]: %w", o.Policy, strings.Join(o.Key, ", "), err)
+		}
 	}
-	s.Wake()
-	return nil
 }
 
-// overrideState is an override as the audit log shows it.
-type overrideState struct {
-	Numbers *quota.Numbers `json:"numbers"`
-	Expires time.Time      `json:"expires,omitzero"`
+// overrideEdit is a planned change. Planning can wait for regions, so it holds no lock.
+type overrideEdit struct {
+	quota.Override               // as requested
+	policy         *quota.Policy // nil once it is deleted
+	before, after  layers
+	calendar       *rescheduling // nil when no schedule changes
 }
 
-func putOverride(ctx context.Context, rows Backend, o quota.Override, shownKey []string) ([]AuditEntry, error) {
-	if _, audited := rows.(AuditBackend); !audited {
-		return nil, rows.PutOverride(ctx, o)
+func (s *Store) planOverride(ctx context.Context, set quota.Set, o quota.Override, remove OverrideKind) (e *overrideEdit, err error) {
+	e = &overrideEdit{Override: o, policy: set.Policy(o.Policy)}
+	if e.before, err = readLayers(ctx, s.rows, o.Policy, o.Key); err != nil {
+		return nil, err
 	}
-	found, err := findOverrides(ctx, rows, OverrideQuery{Policy: o.Policy, Key: o.Key, Limit: 1})
+	switch _, layered := s.rows.(ScheduleBackend); {
+	case o.Numbers == nil:
+		if e.after = e.before.without(remove); e.after == e.before {
+			return nil, quota.ErrNotFound
+		}
+	case layered:
+		e.after = e.before.with(e.policy, o)
+	default:
+		e.after = layersOf(&o)
+	}
+	if s.usage != nil && isQuotaKey(e.policy, o.Key) && (e.before.namesCalendar() || e.after.namesCalendar()) {
+		e.calendar, err = s.reschedule(ctx, quotasByMeter(set.Policies)[e.policy.MeterName()], e)
+	}
+	return e, err
+}
+
+func isQuotaKey(p *quota.Policy, key []string) bool {
+	return p != nil && p.Algorithm == quota.Quota && len(p.Key) == len(key)
+}
+
+func readLayers(ctx context.Context, rows Backend, policy string, key []string) (layers, error) {
+	found, err := findOverrides(ctx, rows, OverrideQuery{Policy: policy, Key: key, Limit: 1})
+	if len(found) == 0 || found[0].Policy != policy || !slices.Equal(found[0].Key, key) {
+		return layers{}, err
+	}
+	return layersOf(&found[0]), err
+}
+
+func (e *overrideEdit) save(ctx context.Context, rows Backend) ([]AuditEntry, error) {
+	current, err := readLayers(ctx, rows, e.Policy, e.Key)
 	if err != nil {
 		return nil, err
 	}
-	var before, after *overrideState
-	if len(found) > 0 && slices.Equal(found[0].Key, o.Key) {
-		before = &overrideState{found[0].Numbers, found[0].Expires.UTC()}
+	if !reflect.DeepEqual(current, e.before) {
+		return nil, errStale
 	}
-	if o.Numbers != nil {
-		after = &overrideState{o.Numbers, o.Expires.UTC().Truncate(time.Microsecond)}
+	entries, err := e.auditEntries()
+	if err == nil && e.calendar != nil {
+		err = e.calendar.customer.save(ctx, rows, e.calendar.schedule)
 	}
-	e, err := describe(AuditEntry{Actor: o.Author, Kind: AuditOverride, Subject: o.Policy, Key: shownKey, Message: o.Message}, before, after)
 	if err != nil {
 		return nil, err
 	}
-	return []AuditEntry{e}, rows.PutOverride(ctx, o)
+	removal := e.Override
+	removal.Expires = now()
+	return entries, rows.PutOverride(ctx, *cmp.Or(e.after.row(), &removal))
 }
 
-func (s *Store) checkOverride(ctx context.Context, o *quota.Override) error {
-	set, err := s.Newest(ctx)
-	if err != nil {
-		return err
+func (e *overrideEdit) auditEntries() ([]AuditEntry, error) {
+	blank := AuditEntry{Actor: e.Author, Kind: AuditOverride, Subject: e.Policy, Key: auditKey(e.policy, e.Key), Message: e.Message}
+	entry, err := describe(blank, e.before.state(), e.after.state())
+	if err != nil || e.calendar == nil || e.calendar.from == e.calendar.to {
+		return []AuditEntry{entry}, err
 	}
-	p := set.Policy(o.Policy)
+	type calendarState struct {
+		quota.Calendar
+		Starts time.Time `json:"starts,omitzero"`
+	}
+	starts, _, _ := e.rescheduledLimit().NextCalendar(now())
+	moved, err := describe(blank, &calendarState{Calendar: e.calendar.from}, &calendarState{e.calendar.to, starts})
+	moved.Action = "reschedule"
+	return []AuditEntry{entry, moved}, err
+}
+
+func (e *overrideEdit) rescheduledLimit() *quota.Limit {
+	return limitOf(e.policy, e.Key, nil, e.calendar.customer.meter, &e.calendar.schedule)
+}
+
+func (e *overrideEdit) warnings() (list []string) {
+	if t := e.after.temporary; t != nil && e.Numbers != nil && e.Expires.IsZero() {
+		list = append(list, fmt.Sprintf("a temporary override wins until %s; remove it to apply this one now", t.Expires.UTC().Format(time.RFC3339)))
+	}
+	if e.calendar != nil {
+		if pending := describePending(e.rescheduledLimit()); pending != "" {
+			list = append(list, pending)
+		}
+	}
+	return list
+}
+
+func checkOverride(p *quota.Policy, o *quota.Override) error {
 	if p == nil {
 		return fmt.Errorf("%w: there is no policy %q", quota.ErrNotFound, o.Policy)
 	}
@@ -89,7 +180,7 @@ func (s *Store) checkOverride(ctx context.Context, o *quota.Override) error {
 	if o.Expires.Year() > lastYear {
 		return fmt.Errorf("%w: expires: is too far in the future; omit it for an override that never expires", quota.ErrInvalid)
 	}
-	_, err = p.With(*o.Numbers)
+	_, err := p.With(*o.Numbers)
 	return err
 }
 
@@ -102,18 +193,17 @@ func (s *Store) ListOverrides(ctx context.Context, policy string, after quota.Ov
 // ChangedOverrides lists the overrides that changed after a position, and says
 // the position to go on from. After 0 it lists all that are in force. One that was
 // removed, or has expired, comes with Numbers nil. That an override expires is not
-// a change: whoever uses it looks at Expires. Removals are remembered for a day: a
+// a change: whoever uses it calls InForce. Removals are remembered for a day: a
 // reader that slept longer starts again at 0.
 func (s *Store) ChangedOverrides(ctx context.Context, after int64) (list []quota.Override, position int64, err error) {
 	rows, position, err := s.rows.ChangedOverrides(ctx, after)
 	for _, o := range rows {
-		if !o.Expires.IsZero() && !o.Expires.After(now()) {
-			if after == 0 {
-				continue
-			}
+		if current := o.InForce(now()); current != nil {
+			list = append(list, *current)
+		} else if after != 0 {
 			o.Numbers = nil
+			list = append(list, o)
 		}
-		list = append(list, o)
 	}
 	return list, max(position, after), err
 }

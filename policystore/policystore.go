@@ -1,5 +1,5 @@
 // Package policystore keeps the policies, as numbered revisions of the whole set,
-// overrides of single keys, API tokens and the audit log. The rules are written here, once; a
+// overrides of single keys, calendar schedules, API tokens and the audit log. The rules are written here, once; a
 // Backend only keeps rows.
 package policystore
 
@@ -62,6 +62,11 @@ type Revision struct {
 // Store keeps policies. All its methods may run concurrently, in many processes over one backend.
 type Store struct {
 	rows Backend
+
+	// usage and upgraded are nil without ProtectUsage.
+	usage    Usage
+	upgraded func() error
+	adopted  adoption
 
 	mu      sync.Mutex
 	changed chan struct{}
@@ -131,11 +136,15 @@ func (s *Store) Apply(ctx context.Context, c Change) (Applied, error) {
 			return Applied{}, err
 		}
 		done := Applied{Revision: newest, Changes: quota.Diff(before, after), Warnings: quota.Lint(c.Policies)}
-		idle, err := s.idleOverrides(ctx, before, after)
+		stranded, err := s.strandedOverrides(ctx, before, after)
 		if err != nil {
 			return Applied{}, err
 		}
-		done.Warnings = append(done.Warnings, idle...)
+		meters, err := s.planMeters(ctx, before, after, c.DryRun)
+		if err != nil {
+			return Applied{}, err
+		}
+		done.Warnings = slices.Concat(done.Warnings, stranded, meters.warnings)
 		// The first revision counts even when it is empty: nodes wait for one.
 		if c.DryRun || len(done.Changes) == 0 && newest.Number > 0 {
 			return done, nil
@@ -145,8 +154,13 @@ func (s *Store) Apply(ctx context.Context, c Change) (Applied, error) {
 			return Applied{}, err
 		}
 		done.Revision = next
-		err = s.audited(ctx, func(rows Backend) ([]AuditEntry, error) { return entries, rows.AddRevision(ctx, next, policies) })
-		if errors.Is(err, quota.ErrConflict) {
+		err = s.audited(ctx, func(rows Backend) ([]AuditEntry, error) {
+			if err := putMeterSchedules(ctx, rows, newest.Number, meters.schedules); err != nil {
+				return nil, err
+			}
+			return entries, rows.AddRevision(ctx, next, policies)
+		})
+		if errors.Is(err, quota.ErrConflict) || errors.Is(err, errStale) {
 			continue // somebody was faster: the same change to what is the newest now
 		}
 		if err == nil {
@@ -201,27 +215,6 @@ func (s *Store) conflict(ctx context.Context, expected int64, newest Revision, p
 	}
 	return fmt.Errorf("%w: expected revision %d, but the newest is %d, by %s. Changed since:\n%s\nRepeat your change on the newest revision",
 		quota.ErrConflict, expected, newest.Number, cmp.Or(newest.Author, "somebody"), strings.Join(changes, "\n"))
-}
-
-// idleOverrides warns of overrides whose numbers or keys were meant for what a policy was before.
-func (s *Store) idleOverrides(ctx context.Context, before, after []quota.Policy) (warnings []string, err error) {
-	for _, is := range after {
-		was := quota.Set{Policies: before}.Policy(is.ID)
-		if was == nil || was.Algorithm == is.Algorithm && slices.Equal(was.Key, is.Key) {
-			continue
-		}
-		list, err := s.rows.Overrides(ctx, now(), is.ID, quota.Override{}, 1)
-		if err != nil {
-			return nil, err
-		}
-		if len(list) == 0 {
-			continue
-		}
-		if _, unfit := is.With(*list[0].Numbers); unfit != nil || !slices.Equal(was.Key, is.Key) {
-			warnings = append(warnings, is.ID+": has overrides for its previous key or algorithm; set them again or remove them")
-		}
-	}
-	return warnings, nil
 }
 
 // Rollback applies the policies of an earlier revision. Of c it uses only Author, Message, DryRun and Admit.

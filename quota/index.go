@@ -12,7 +12,7 @@ import (
 // DefaultLease is how long a concurrency slot is held without Renew.
 const DefaultLease = 30 * time.Second
 
-// Index finds the limits that a request meets. Overrides may change while it is in use.
+// Index finds the limits that a request meets. Overrides and schedules may change while it is in use.
 type Index struct {
 	set     Set
 	lookup  *lookup
@@ -21,21 +21,15 @@ type Index struct {
 	fullMatchers func() []*matcher
 
 	mu        sync.RWMutex
-	overrides map[string]indexedOverride // by the store key of the policy and the override's values
-}
-
-type indexedOverride struct {
-	Override
-	// inForce is nil when the override or its policy is skipped, or the policy was deleted.
-	inForce    *Numbers
-	skipReason string
+	overrides map[string]*indexedOverride // by the store key of the policy and the override's values
+	schedules map[scheduleID]*indexedSchedule
 }
 
 // NewIndex returns the index of a set of policies and the overrides in force.
 // It leaves out those that this version cannot apply; Skipped lists them.
 func NewIndex(set Set, overrides []Override) *Index {
 	set.Policies = slices.SortedFunc(slices.Values(set.Policies), byID)
-	x := &Index{set: set, overrides: map[string]indexedOverride{}}
+	x := &Index{set: set, overrides: map[string]*indexedOverride{}, schedules: map[scheduleID]*indexedSchedule{}}
 	var usable []int
 	for i := range set.Policies {
 		if reason := set.Policies[i].unusable(); reason != "" {
@@ -65,7 +59,7 @@ func (x *Index) Override(changed []Override) {
 	x.mu.Lock()
 	defer x.mu.Unlock()
 	now := time.Now()
-	maps.DeleteFunc(x.overrides, func(_ string, o indexedOverride) bool { return !o.Expires.IsZero() && o.Expires.Before(now) })
+	maps.DeleteFunc(x.overrides, func(_ string, o *indexedOverride) bool { return o.InForce(now) == nil })
 	for _, o := range changed {
 		p, values := x.policy(o.Policy), slices.Clone(o.Key)
 		if p != nil && len(values) == len(p.Key) {
@@ -78,13 +72,7 @@ func (x *Index) Override(changed []Override) {
 			delete(x.overrides, key)
 			continue
 		}
-		indexed := indexedOverride{Override: o}
-		if p != nil {
-			if indexed.skipReason = o.unusable(p); indexed.skipReason == "" {
-				indexed.inForce = p.overridden(o.Numbers)
-			}
-		}
-		x.overrides[key] = indexed
+		x.overrides[key] = indexOverride(p, o)
 	}
 }
 
@@ -136,12 +124,12 @@ func (x *Index) limit(p *Policy, attributes map[string]string) (l Limit, counted
 		l.MissingKey = p.Key[i]
 	}
 	x.mu.RLock()
-	if len(x.overrides) > 0 {
-		if o, ok := x.overrides[l.Key]; ok && o.inForce != nil && (o.Expires.IsZero() || time.Now().Before(o.Expires)) {
-			l.Numbers = o.inForce
-		}
-	}
+	stored := x.overrides[l.Key]
 	x.mu.RUnlock()
+	var own Calendar
+	if o := stored.current(); o != nil {
+		l.Numbers, own = o.inForce, Calendar{TimeZone: o.Numbers.TimeZone, ResetDay: o.Numbers.ResetDay}
+	}
 	if l.Numbers.Unlimited && p.Algorithm != Quota {
 		return l, false
 	}
@@ -158,6 +146,7 @@ func (x *Index) limit(p *Policy, attributes map[string]string) (l Limit, counted
 			l.Key = storeKey(p.Meter, values)
 		}
 		l.Key += "#quota"
+		l.timeline = x.timelineOf(&l, own)
 		if !l.Numbers.Unlimited {
 			l.Capacity = float64(*l.Numbers.Limit)
 		}

@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"regexp"
 	"sort"
+	"strings"
 	"sync"
 	"time"
 	_ "time/tzdata" // named zones must work on hosts and in images without a zone database
@@ -34,32 +35,37 @@ type Period struct {
 // Lifetime reports whether the period never ends.
 func (p Period) Lifetime() bool { return p.Label == PeriodLifetime }
 
-// calendar divides time into periods.
-type calendar struct {
-	period, zone string
-	resetDay     int
-}
+const bridgeSuffix = "-bridge"
+
+// Bridge reports whether the period leads from one calendar to the next. It is the
+// rest of a period of the new calendar, and is named after it: month:2026-12-bridge.
+func (p Period) Bridge() bool { return strings.HasSuffix(p.Label, bridgeSuffix) }
 
 // Both caches are bounded by the number of valid zones and billing days.
 var (
 	zones         sync.Map // name to *time.Location
-	latestPeriods sync.Map // calendar to the *Period that was asked for last
+	latestPeriods sync.Map // Calendar to the *Period that was asked for last
 )
 
 // PeriodAt returns the period of a quota that contains t, by the customer's time zone and billing day.
 func (l *Limit) PeriodAt(t time.Time) Period {
-	if l.Policy.Period == PeriodLifetime {
+	if l.timeline != nil {
+		return l.timeline.periodAt(t)
+	}
+	return Calendar{Period: l.Policy.Period}.With(Calendar{TimeZone: l.Numbers.TimeZone, ResetDay: l.Numbers.ResetDay}).periodAt(t)
+}
+
+// periodAt needs a calendar that With returned.
+func (c Calendar) periodAt(t time.Time) Period {
+	if c.Period == PeriodLifetime {
 		return Period{Label: PeriodLifetime}
 	}
-	c := calendar{l.Policy.Period, l.Numbers.TimeZone, max(1, l.Numbers.ResetDay)}
 	cached, _ := latestPeriods.Load(c)
 	if p, ok := cached.(*Period); ok && !t.Before(p.Start) && t.Before(p.End) {
 		return *p
 	}
-	p := c.periodAt(t)
-	if c.zone != "UTC" {
-		p.Zone = c.zone
-	}
+	p := c.findPeriod(t)
+	p.Zone = c.TimeZone
 	latestPeriods.Store(c, &p)
 	return p
 }
@@ -84,25 +90,25 @@ func loadZone(name string) (*time.Location, bool) {
 	return zone, true
 }
 
-func (c calendar) periodAt(t time.Time) Period {
-	zone, _ := loadZone(c.zone) // an Index skips policies and overrides with unknown zones
+func (c Calendar) findPeriod(t time.Time) Period {
+	zone, _ := loadZone(c.TimeZone) // an Index skips policies and overrides with unknown zones
 	t = t.In(zone)
-	if c.period == PeriodHour {
+	if c.Period == PeriodHour {
 		return hourAt(t)
 	}
 	for n := -1; ; n++ { // before the billing day, t lies in the previous month's period
 		next, _ := c.firstDay(t, n+1)
 		if end := startOfDay(next, zone); t.Before(end) {
 			first, name := c.firstDay(t, n)
-			return Period{Label: c.period + ":" + name, Start: startOfDay(first, zone), End: end}
+			return Period{Label: c.Period + ":" + name, Start: startOfDay(first, zone), End: end}
 		}
 	}
 }
 
 // firstDay returns the date and name of the period that starts n days, weeks, months or years after t's.
-func (c calendar) firstDay(t time.Time, n int) (first time.Time, name string) {
+func (c Calendar) firstDay(t time.Time, n int) (first time.Time, name string) {
 	year, month, day := t.Date()
-	switch c.period {
+	switch c.Period {
 	case PeriodDay:
 		first = date(year, month, day+n)
 		return first, first.Format(time.DateOnly)
@@ -114,7 +120,7 @@ func (c calendar) firstDay(t time.Time, n int) (first time.Time, name string) {
 	case PeriodMonth:
 		month += time.Month(n)
 		lastDay := date(year, month+1, 0).Day()
-		first = date(year, month, min(c.resetDay, lastDay))
+		first = date(year, month, min(c.ResetDay, lastDay))
 		return first, first.Format("2006-01")
 	default:
 		first = date(year+n, time.January, 1)

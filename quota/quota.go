@@ -182,6 +182,8 @@ type Override struct { //nolint:recvcheck // marshalling must work on values
 	Expires time.Time `json:"expires,omitzero"`
 	Author  string    `json:"author,omitempty"`
 	Message string    `json:"message,omitempty"`
+	// Standing is the key's override without expiry, which returns when this one expires.
+	Standing *Override `json:"standing,omitempty"`
 
 	// Unreadable is set, in place of Numbers, when the override's JSON was written by a newer version.
 	Unreadable *Unreadable `json:"-"`
@@ -205,4 +207,6 @@ type Limit struct {
 	MissingKey string
 	// OtherAPIKey stands in for the request's apiKey when the limit counts one of its OtherAPIKeys.
 	OtherAPIKey string
+
+	timeline *timeline // of a quota with a schedule
 }

@@ -18,8 +18,10 @@ func (x *Index) Skipped() []Skipped {
 	x.mu.RLock()
 	defer x.mu.RUnlock()
 	for _, o := range x.overrides {
-		if o.skipReason != "" {
-			list = append(list, Skipped{o.Policy, "override: " + o.skipReason})
+		for ; o != nil; o = o.standing {
+			if o.skipReason != "" {
+				list = append(list, Skipped{o.Policy, "override: " + o.skipReason})
+			}
 		}
 	}
 	slices.SortFunc(list, func(a, b Skipped) int { return cmp.Or(cmp.Compare(a.ID, b.ID), cmp.Compare(a.Reason, b.Reason)) })

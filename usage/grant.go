@@ -172,7 +172,7 @@ func (l *Ledger) audit(ctx context.Context, policy string, g Grant, a quota.Acco
 
 // push sends an entry to the regions. It returns the entry with their current usage, and those that did not answer.
 func (l *Ledger) push(ctx context.Context, e Entry) (current Entry, pending []string) {
-	if at, expires := e.Account.Expires(); expires && time.Now().After(at) {
+	if expired(e.Account) {
 		return e, nil
 	}
 	regions := slices.Clone(l.regions.Regions())

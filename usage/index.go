@@ -14,13 +14,14 @@ const indexLifetime = time.Hour
 
 // indexCache saves reading every customer's override for each grant.
 type indexCache struct {
-	mu       sync.Mutex
-	index    *quota.Index
-	built    time.Time
-	position int64 // of the last override in index
+	mu    sync.Mutex
+	index *quota.Index
+	built time.Time
+	// The positions of the last override and schedule in index.
+	overrides, schedules int64
 }
 
-// current returns the policies and overrides in force.
+// current returns the policies, overrides and schedules in force.
 func (c *indexCache) current(ctx context.Context, policies *policystore.Store) (*quota.Index, error) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -29,13 +30,18 @@ func (c *indexCache) current(ctx context.Context, policies *policystore.Store) (
 		return nil, err
 	}
 	if c.index == nil || c.index.Set().Revision != set.Revision || time.Since(c.built) > indexLifetime {
-		c.index, c.built, c.position = quota.NewIndex(set, nil), time.Now(), 0
+		c.index, c.built, c.overrides, c.schedules = quota.NewIndex(set, nil), time.Now(), 0, 0
 	}
-	changed, position, err := policies.ChangedOverrides(ctx, c.position)
+	overrides, lastOverride, err := policies.ChangedOverrides(ctx, c.overrides)
 	if err != nil {
 		return nil, err
 	}
-	c.index.Override(changed)
-	c.position = position
+	schedules, lastSchedule, err := policies.ChangedSchedules(ctx, c.schedules)
+	if err != nil {
+		return nil, err
+	}
+	c.index.Reschedule(schedules)
+	c.index.Override(overrides)
+	c.overrides, c.schedules = lastOverride, lastSchedule
 	return c.index, nil
 }

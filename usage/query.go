@@ -85,12 +85,12 @@ func (l *Ledger) page(ctx context.Context, q Query, r PageRequest) (Page, error)
 }
 
 // periodLabel matches quota.Period.Label.
-var periodLabel = regexp.MustCompile(`^(lifetime|year:\d{4}|month:\d{4}-(0[1-9]|1[0-2])|week:\d{4}-W\d\d|day:\d{4}-\d\d-\d\d|hour:\d{4}-\d\d-\d\dT\d\d:\d\dZ)$`)
+var periodLabel = regexp.MustCompile(`^(lifetime|(year:\d{4}|month:\d{4}-(0[1-9]|1[0-2])|week:\d{4}-W\d\d|day:\d{4}-\d\d-\d\d|hour:\d{4}-\d\d-\d\dT\d\d:\d\dZ)(-bridge)?)$`)
 
 // checkFilter rejects mistakes that would otherwise look like a period without usage.
 func (l *Ledger) checkFilter(ctx context.Context, f Filter) error {
 	if f.Period != "" && !periodLabel.MatchString(f.Period) {
-		return fmt.Errorf("%w: period: %q is not a period label; write it like hour:2026-12-24T09:00Z, day:2026-12-24, week:2026-W52, month:2026-12, year:2026 or lifetime", quota.ErrInvalid, f.Period)
+		return fmt.Errorf("%w: period: %q is not a period label; write it like hour:2026-12-24T09:00Z, day:2026-12-24, week:2026-W52, month:2026-12, month:2026-12-bridge, year:2026 or lifetime", quota.ErrInvalid, f.Period)
 	}
 	if !f.EndsBefore.IsZero() && !f.EndsBefore.After(f.EndsFrom) {
 		return fmt.Errorf("%w: endsBefore: must be later than endsFrom", quota.ErrInvalid)

@@ -20,6 +20,7 @@ type Backend struct {
 	revisions []policystore.Revision
 	policies  [][]byte
 	overrides map[string]override
+	schedules map[scheduleID]schedule
 	position  int64
 	tokens    map[string]policystore.Token
 	audit     auditLog
@@ -34,7 +35,10 @@ var _ policystore.Backend = (*Backend)(nil)
 
 // New returns an empty backend.
 func New() *Backend {
-	return &Backend{overrides: map[string]override{}, tokens: map[string]policystore.Token{}, audit: auditLog{ids: map[string]bool{}}}
+	return &Backend{
+		overrides: map[string]override{}, schedules: map[scheduleID]schedule{},
+		tokens: map[string]policystore.Token{}, audit: auditLog{ids: map[string]bool{}},
+	}
 }
 
 // AddRevision adds the next revision.
@@ -79,7 +83,7 @@ func (b *Backend) PutOverride(_ context.Context, o quota.Override) error {
 }
 
 func (o override) inForce(now time.Time) bool {
-	return o.Numbers != nil && (o.Expires.IsZero() || o.Expires.After(now))
+	return o.InForce(now) != nil
 }
 
 // Overrides lists those in force by policy and key.
@@ -99,7 +103,7 @@ func (b *Backend) FindOverrides(_ context.Context, now time.Time, q policystore.
 		beyond := len(page) > 0 && len(page) == q.Limit && order(o.Override, page[len(page)-1]) > 0
 		if !beyond && o.inForce(now) && q.Matches(&o.Override) && order(o.Override, q.After) > 0 {
 			i, _ := slices.BinarySearchFunc(page, o.Override, order)
-			page = slices.Insert(page, i, o.Override)
+			page = slices.Insert(page, i, *o.InForce(now))
 			page = page[:min(q.Limit, len(page))]
 		}
 	}
@@ -123,7 +127,9 @@ func (b *Backend) ChangedOverrides(_ context.Context, after int64) ([]quota.Over
 func (b *Backend) DropOverrides(_ context.Context, expired time.Time) error {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	maps.DeleteFunc(b.overrides, func(_ string, o override) bool { return !o.Expires.IsZero() && o.Expires.Before(expired) })
+	maps.DeleteFunc(b.overrides, func(_ string, o override) bool {
+		return o.Standing == nil && !o.Expires.IsZero() && o.Expires.Before(expired)
+	})
 	return nil
 }
 

@@ -5,6 +5,7 @@ package postgres
 import (
 	"cmp"
 	"context"
+	"encoding/json"
 	"errors"
 	"fmt"
 	"log/slog"
@@ -73,22 +74,34 @@ func (b *Backend) Policies(ctx context.Context, revision int64) (policies []byte
 
 // PutOverride stores an override at the next position.
 func (b *Backend) PutOverride(ctx context.Context, o quota.Override) error {
+	var standing zeronull.Text
+	if o.Standing != nil {
+		text, err := json.Marshal(o.Standing)
+		if err != nil {
+			return err
+		}
+		standing = zeronull.Text(text)
+	}
 	// The lock on the one row of override_position is held until the commit.
 	return b.exec(ctx, `
 		WITH next AS (UPDATE override_position SET last = last + 1 RETURNING last)
 		INSERT INTO overrides
-		SELECT $1, $2, $3::jsonb, $4, $5, $6, last FROM next
+		SELECT $1, $2, $3::jsonb, $4, $5, $6, last, $7::jsonb, last FROM next
 		WHERE $3::jsonb IS NOT NULL OR EXISTS (
-			SELECT FROM overrides WHERE policy = $1 AND key = $2 AND numbers IS NOT NULL AND (expires IS NULL OR expires > $4))
-		ON CONFLICT (policy, key) DO UPDATE SET (numbers, expires, author, message, position)
-			= (excluded.numbers, excluded.expires, excluded.author, excluded.message, excluded.position)`,
-		o.Policy, notNull(o.Key), o.Numbers, zeronull.Timestamptz(o.Expires), o.Author, o.Message)
+			SELECT FROM overrides WHERE policy = $1 AND key = $2 AND numbers IS NOT NULL AND (expires IS NULL OR expires > $4 OR `+hasStanding+`))
+		ON CONFLICT (policy, key) DO UPDATE SET (numbers, expires, author, message, position, standing, standing_position)
+			= (excluded.numbers, excluded.expires, excluded.author, excluded.message, excluded.position, excluded.standing, excluded.position)`,
+		o.Policy, notNull(o.Key), o.Numbers, zeronull.Timestamptz(o.Expires), o.Author, o.Message, standing)
 }
 
 // notNull makes an empty array of nil, which would be NULL.
 func notNull(key []string) []string { return append([]string{}, key...) }
 
-const overrideColumns = `SELECT policy, key, numbers, expires, author, message, position FROM overrides `
+const (
+	// hasStanding is false for a row that an older coordinator has replaced since.
+	hasStanding     = `(standing IS NOT NULL AND standing_position = position)`
+	overrideColumns = `SELECT policy, key, numbers, expires, author, message, position, CASE WHEN ` + hasStanding + ` THEN standing END FROM overrides `
+)
 
 // Overrides lists those in force by policy and key.
 func (b *Backend) Overrides(ctx context.Context, now time.Time, policy string, after quota.Override, limit int) ([]quota.Override, error) {
@@ -107,11 +120,15 @@ func (b *Backend) FindOverrides(ctx context.Context, now time.Time, q policystor
 	if q.Policy != "" && q.After.Policy == q.Policy && slices.Compare(q.After.Key, start) > 0 {
 		start = q.After.Key
 	}
-	return query(ctx, b, scanOverride(new(int64)), overrideColumns+`
-		WHERE numbers IS NOT NULL AND (expires IS NULL OR expires > $1) AND ($2 = '' OR policy = $2) AND (policy, key) > ($3, $4)
+	list, err := query(ctx, b, scanOverride(new(int64)), overrideColumns+`
+		WHERE numbers IS NOT NULL AND (expires IS NULL OR expires > $1 OR `+hasStanding+`) AND ($2 = '' OR policy = $2) AND (policy, key) > ($3, $4)
 			AND ($5::text[] = '{}' OR key >= $5) AND ($6::text[] = '{}' OR key < $6)
 			AND ($7 = '' OR EXISTS (SELECT FROM unnest(key) value WHERE strpos(value, $7) > 0))
 		ORDER BY policy, key LIMIT $8`, now, q.Policy, q.After.Policy, notNull(q.After.Key), start, end, q.Search, q.Limit)
+	for i := range list {
+		list[i] = *cmp.Or(list[i].InForce(now), &list[i])
+	}
+	return list, err
 }
 
 // ChangedOverrides lists what changed after a position.
@@ -122,14 +139,14 @@ func (b *Backend) ChangedOverrides(ctx context.Context, after int64) (list []quo
 
 func scanOverride(position *int64) pgx.RowToFunc[quota.Override] {
 	return func(row pgx.CollectableRow) (o quota.Override, err error) {
-		err = row.Scan(&o.Policy, &o.Key, &o.Numbers, (*zeronull.Timestamptz)(&o.Expires), &o.Author, &o.Message, position)
+		err = row.Scan(&o.Policy, &o.Key, &o.Numbers, (*zeronull.Timestamptz)(&o.Expires), &o.Author, &o.Message, position, &o.Standing)
 		return o, err
 	}
 }
 
 // DropOverrides forgets those that expired long ago.
 func (b *Backend) DropOverrides(ctx context.Context, expired time.Time) error {
-	_, err := b.db.Exec(ctx, `DELETE FROM overrides WHERE expires < $1`, expired)
+	_, err := b.db.Exec(ctx, `DELETE FROM overrides WHERE expires < $1 AND NOT `+hasStanding, expired)
 	return Translate(err)
 }
 

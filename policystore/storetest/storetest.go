@@ -26,6 +26,8 @@ func Run(t *testing.T, newBackend func(*testing.T) policystore.Backend) {
 		"Overrides":       overrides,
 		"BadOverrides":    badOverrides,
 		"Expiry":          expiry,
+		"Standing":        standingOverrides,
+		"Schedules":       schedules,
 		"Positions":       positions,
 		"FindOverrides":   findOverrides,
 		"Audit":           audit,

@@ -1,0 +1,171 @@
+package policystore
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"reflect"
+	"slices"
+	"time"
+
+	"github.com/weirhq/weir/quota"
+)
+
+// customer holds the rows that decide the periods of one key on one meter.
+type customer struct {
+	key       []string
+	policies  []quota.Policy // of the meter
+	overrides []layers       // of each policy
+	// meter and own are nil when no schedule is stored.
+	meter, own *quota.Schedule
+}
+
+func readCustomer(ctx context.Context, rows Backend, policies []quota.Policy, key []string) (c *customer, err error) {
+	c = &customer{key: key, policies: policies, overrides: make([]layers, len(policies))}
+	for i := range policies {
+		if c.overrides[i], err = readLayers(ctx, rows, policies[i].ID, key); err != nil {
+			return nil, err
+		}
+	}
+	if c.meter, err = readSchedule(ctx, rows, c.meterName(), ""); err != nil {
+		return nil, err
+	}
+	c.own, err = readSchedule(ctx, rows, c.meterName(), c.limit(0).Key)
+	return c, err
+}
+
+func (c *customer) meterName() string { return c.policies[0].MeterName() }
+
+func (c *customer) position(policy string) int {
+	return slices.IndexFunc(c.policies, func(p quota.Policy) bool { return p.ID == policy })
+}
+
+func (c *customer) limit(policy int) *quota.Limit {
+	return limitOf(&c.policies[policy], c.key, c.overrides[policy].row(), c.meter, c.own)
+}
+
+// save stores the customer's schedule, or returns errStale if the rows are no longer those that c holds.
+func (c *customer) save(ctx context.Context, rows Backend, s quota.Schedule) error {
+	current, err := readCustomer(ctx, rows, c.policies, c.key)
+	if err != nil {
+		return err
+	}
+	if !reflect.DeepEqual(current, c) {
+		return errStale
+	}
+	return putSchedules(ctx, rows, s)
+}
+
+// recentAccounts returns the accounts of the current and the previous period under each policy.
+func (c *customer) recentAccounts() (accounts []quota.Account) {
+	for i := range c.policies {
+		l := c.limit(i)
+		attributes := keyAttributes(l.Policy, c.key)
+		current := l.Account(attributes, now())
+		accounts = append(accounts, current)
+		if !current.Start.IsZero() {
+			accounts = append(accounts, l.Account(attributes, current.Start.Add(-time.Second)))
+		}
+	}
+	slices.SortFunc(accounts, func(a, b quota.Account) int { return cmp.Compare(a.Key, b.Key) })
+	return slices.CompactFunc(accounts, func(a, b quota.Account) bool { return a.Key == b.Key })
+}
+
+// schedule returns the customer's schedule, and whether they have reported usage. Without a stored
+// one, each policy has its own calendar, and that of the latest check is the one to continue.
+func (c *customer) schedule(ctx context.Context, u Usage) (s quota.Schedule, reported bool, err error) {
+	policy, reported, err := u.LastPolicy(ctx, c.meterName(), auditKey(&c.policies[0], c.key))
+	if c.own != nil {
+		return *c.own, reported, err
+	}
+	i := c.position(policy)
+	if i < 0 {
+		i = max(0, slices.IndexFunc(c.overrides, layers.namesCalendar))
+	}
+	l := c.overrides[i]
+	s = quota.Schedule{Meter: c.meterName(), Key: c.limit(i).Key, First: calendarOf(l.row())}
+	if l.temporary != nil {
+		changeCalendar(&s, l.temporary.Expires, calendarOf(l.standing))
+	}
+	return s, reported, err
+}
+
+// rescheduling is the effect of an override change on a customer's calendar.
+type rescheduling struct {
+	customer *customer
+	schedule quota.Schedule
+	// from and to differ when the change has to wait for the end of a period.
+	from, to quota.Calendar
+}
+
+// reschedule plans the schedule that follows from an edit. It returns nil when none is to be stored.
+func (s *Store) reschedule(ctx context.Context, policies []quota.Policy, e *overrideEdit) (*rescheduling, error) {
+	c, err := readCustomer(ctx, s.rows, policies, e.Key)
+	if err != nil {
+		return nil, err
+	}
+	schedule, reported, err := c.schedule(ctx, s.usage)
+	if err != nil {
+		return nil, err
+	}
+	overrides := slices.Clone(c.overrides)
+	overrides[c.position(e.Policy)] = e.after
+	at, base := now().Add(notice), policies[0].Calendar()
+	from := base.With(schedule.Wanted(at))
+	followOverrides(&schedule, at, e.standingCalendar(lastCalendar(&schedule), overrides), overrides)
+	to := base.With(schedule.Wanted(at))
+	if from != to && !reported && s.usage.Unused(ctx, c.recentAccounts()) {
+		schedule.First, from = schedule.Wanted(at), to
+		schedule.Changes = slices.DeleteFunc(schedule.Changes, func(c quota.CalendarChange) bool { return !c.At.After(at) })
+	}
+	switch err := s.upgraded(); {
+	case err != nil && from != to:
+		return nil, fmt.Errorf("changing the billing day or time zone of a customer who may have usage %w", err)
+	case err != nil && c.own == nil: // all versions follow the override until AdoptCalendars runs
+		return nil, nil
+	}
+	return &rescheduling{c, schedule, from, to}, nil
+}
+
+// standingCalendar returns the customer's lasting calendar after the edit. The latest
+// override to name a field sets it. overrides are those that remain on the meter.
+func (e *overrideEdit) standingCalendar(current quota.Calendar, overrides []layers) quota.Calendar {
+	if e.Numbers != nil && e.Expires.IsZero() {
+		return overlay(current, calendarOf(&e.Override))
+	}
+	var zones []string
+	var days []int
+	for _, l := range overrides {
+		c := calendarOf(l.standing)
+		zones, days = append(zones, c.TimeZone), append(days, c.ResetDay)
+	}
+	was := calendarOf(e.before.standing)
+	return quota.Calendar{TimeZone: release(current.TimeZone, was.TimeZone, zones), ResetDay: release(current.ResetDay, was.ResetDay, days)}
+}
+
+// release keeps a field's value, unless it came from a removed override and no remaining one names it.
+func release[T comparable](current, removed T, remaining []T) T {
+	if current != removed || slices.Contains(remaining, current) {
+		return current
+	}
+	return cmp.Or(remaining...)
+}
+
+// followOverrides asks for the standing calendar from a time on, except while a temporary
+// override names another. Its end is scheduled now, so that nodes need no coordinator then.
+func followOverrides(s *quota.Schedule, from time.Time, standing quota.Calendar, overrides []layers) {
+	times := []time.Time{from}
+	for _, l := range overrides {
+		if l.temporary.InForce(from) != nil {
+			times = append(times, l.temporary.Expires)
+		}
+	}
+	slices.SortFunc(times, time.Time.Compare)
+	for _, at := range times {
+		wanted := standing
+		for _, l := range overrides {
+			wanted = overlay(wanted, calendarOf(l.temporary.InForce(at)))
+		}
+		changeCalendar(s, at, wanted)
+	}
+}

@@ -1,0 +1,160 @@
+package policystore
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/weirhq/weir/quota"
+)
+
+// notice is how long before a period's end a new calendar must be stored to start
+// at that end. A node that learned of it later would open a period of the old one.
+const notice = time.Minute
+
+// errStale restarts a change that was planned for rows that have changed since.
+var errStale = errors.New("the rows have changed")
+
+// ScheduleBackend is an AuditBackend that keeps schedules and Override.Standing. It lists
+// and keeps an override for as long as Override.InForce returns one. Over any other
+// backend, a key has one override and a new calendar applies at once.
+type ScheduleBackend interface {
+	AuditBackend
+	// PutSchedule stores a schedule at the next position. Within Audited, it may precede the change's one write.
+	PutSchedule(ctx context.Context, s quota.Schedule) error
+	// Schedule returns nil when the meter has none with this key.
+	Schedule(ctx context.Context, meter, key string) (*quota.Schedule, error)
+	// ChangedSchedules lists all behind a position, and says the last one's position.
+	ChangedSchedules(ctx context.Context, after int64) (list []quota.Schedule, position int64, err error)
+}
+
+// Usage tells a Store what a change would affect. *usage.Ledger implements it.
+type Usage interface {
+	// LastPolicy returns the policy of a customer's latest reported check or grant on a meter.
+	LastPolicy(ctx context.Context, meter string, customer []string) (policy string, found bool, err error)
+	// Unused reports whether every region confirms that it has counted nothing in these accounts.
+	Unused(ctx context.Context, accounts []quota.Account) bool
+	// MeterUsage summarises what was reported for a meter.
+	MeterUsage(ctx context.Context, meter string) (MeterUsage, error)
+}
+
+// ProtectUsage makes the store schedule new calendars so that periods never overlap, and
+// refuse to mix units on a meter. Readers must then follow ChangedSchedules. upgraded
+// returns an error while a process runs that does not. Call it before the first change.
+func (s *Store) ProtectUsage(u Usage, upgraded func() error) {
+	if _, ok := s.rows.(ScheduleBackend); ok {
+		s.usage, s.upgraded = u, upgraded
+	}
+}
+
+// ChangedSchedules lists the schedules that changed after a position, and says the position to go
+// on from. Read it after the policies and overrides, so that none arrives without its schedule.
+func (s *Store) ChangedSchedules(ctx context.Context, after int64) (list []quota.Schedule, position int64, err error) {
+	if rows, ok := s.rows.(ScheduleBackend); ok {
+		list, position, err = rows.ChangedSchedules(ctx, after)
+	}
+	return list, max(position, after), err
+}
+
+// Index returns a new index of the policies, overrides and schedules in force.
+func (s *Store) Index(ctx context.Context) (*quota.Index, error) {
+	set, err := s.Newest(ctx)
+	if err != nil {
+		return nil, err
+	}
+	overrides, _, err := s.ChangedOverrides(ctx, 0)
+	if err != nil {
+		return nil, err
+	}
+	schedules, _, err := s.ChangedSchedules(ctx, 0)
+	if err != nil {
+		return nil, err
+	}
+	index := quota.NewIndex(set, overrides)
+	index.Reschedule(schedules)
+	return index, nil
+}
+
+// PendingCalendar says when a new calendar starts for a key of a quota, or returns "" if none is scheduled.
+func (s *Store) PendingCalendar(ctx context.Context, p *quota.Policy, key []string) (string, error) {
+	c, err := readCustomer(ctx, s.rows, []quota.Policy{*p}, key)
+	if err != nil {
+		return "", err
+	}
+	return describePending(c.limit(0)), nil
+}
+
+func describePending(l *quota.Limit) string {
+	start, first, ok := l.NextCalendar(now())
+	if !ok {
+		return ""
+	}
+	text := "the current calendar runs until " + start.Format(time.RFC3339)
+	if first.Bridge() {
+		text += fmt.Sprintf("; the period %s then has the whole limit until the new one starts at %s", first.Label, first.End.Format(time.RFC3339))
+	}
+	return text
+}
+
+func readSchedule(ctx context.Context, rows Backend, meter, key string) (*quota.Schedule, error) {
+	if rows, ok := rows.(ScheduleBackend); ok {
+		return rows.Schedule(ctx, meter, key)
+	}
+	return nil, nil
+}
+
+func putSchedules(ctx context.Context, rows Backend, list ...quota.Schedule) error {
+	for _, s := range list {
+		rows, ok := rows.(ScheduleBackend)
+		if !ok {
+			return fmt.Errorf("%w: the backend keeps no schedules within an audited change", errors.ErrUnsupported)
+		}
+		if err := rows.PutSchedule(ctx, s); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// lastCalendar returns the calendar that a schedule ends with.
+func lastCalendar(s *quota.Schedule) quota.Calendar {
+	if len(s.Changes) == 0 {
+		return s.First
+	}
+	return s.Changes[len(s.Changes)-1].To
+}
+
+// changeCalendar asks for a calendar at a time, in place of all later changes.
+func changeCalendar(s *quota.Schedule, at time.Time, to quota.Calendar) {
+	s.Changes = slices.DeleteFunc(slices.Clone(s.Changes), func(c quota.CalendarChange) bool { return !c.At.Before(at) })
+	if lastCalendar(s) != to {
+		s.Changes = append(s.Changes, quota.CalendarChange{At: at.UTC(), To: to})
+	}
+}
+
+// limitOf applies a quota to a key. The override and any schedule may be nil.
+func limitOf(p *quota.Policy, key []string, o *quota.Override, schedules ...*quota.Schedule) *quota.Limit {
+	index := quota.NewIndex(quota.Set{Policies: []quota.Policy{*p}}, nil)
+	if o != nil {
+		index.Override([]quota.Override{*o})
+	}
+	for _, s := range schedules {
+		if s != nil {
+			index.Reschedule([]quota.Schedule{*s})
+		}
+	}
+	if l, ok := index.Limit(p.ID, keyAttributes(p, key)); ok {
+		return &l
+	}
+	return &quota.Limit{Policy: p, Numbers: &p.Numbers}
+}
+
+func keyAttributes(p *quota.Policy, key []string) map[string]string {
+	attributes := map[string]string{}
+	for i := range min(len(p.Key), len(key)) {
+		attributes[p.Key[i]] = key[i]
+	}
+	return attributes
+}

@@ -1,0 +1,126 @@
+package quota
+
+import (
+	"cmp"
+	"sync/atomic"
+	"time"
+)
+
+// Calendar divides time into the periods of a quota. A customer's calendar has
+// no Period, and takes the fields that it leaves out from its meter's.
+type Calendar struct {
+	Period   string `json:"period,omitempty"`
+	TimeZone string `json:"timeZone,omitempty"`
+	ResetDay int    `json:"resetDay,omitempty"`
+}
+
+// Calendar returns the calendar of a quota's customers who have none of their own.
+func (p *Policy) Calendar() Calendar {
+	return Calendar{Period: p.Period}.With(Calendar{TimeZone: p.TimeZone, ResetDay: p.ResetDay})
+}
+
+// With returns a meter's calendar for a customer who has their own time zone or
+// billing day. Defaults are spelled in one way, so results can be compared.
+func (c Calendar) With(own Calendar) Calendar {
+	merged := Calendar{Period: c.Period}
+	if zone := cmp.Or(own.TimeZone, c.TimeZone); zone != "UTC" && c.Period != PeriodLifetime {
+		merged.TimeZone = zone
+	}
+	if c.Period == PeriodMonth {
+		merged.ResetDay = max(1, cmp.Or(own.ResetDay, c.ResetDay))
+	}
+	return merged
+}
+
+// Schedule is the history of the calendar of a meter, or of one of its customers.
+// Every process derives the same periods from it.
+type Schedule struct {
+	Meter string `json:"meter"`
+	// Key is the customer's Limit.Key. The meter's own schedule has none.
+	Key string `json:"key,omitempty"`
+	// Unit is what the meter counts. It is kept here because it must outlive the meter's policies.
+	Unit string `json:"unit,omitempty"`
+	// First applies until the first change starts.
+	First Calendar `json:"first"`
+	// Changes are sorted by time.
+	Changes []CalendarChange `json:"changes,omitempty"`
+}
+
+// CalendarChange starts a calendar at the end of the period that contains At.
+// If that period is a bridge, it starts one period later.
+type CalendarChange struct {
+	At time.Time `json:"at"`
+	To Calendar  `json:"to"`
+}
+
+// Wanted returns the calendar of the last change up to t, which may not have started yet.
+func (s *Schedule) Wanted(t time.Time) Calendar {
+	wanted := s.First
+	for _, c := range s.Changes {
+		if !c.At.After(t) {
+			wanted = c.To
+		}
+	}
+	return wanted
+}
+
+type scheduleID struct{ meter, key string }
+
+// indexedSchedule derives its timeline at the first check that needs it.
+type indexedSchedule struct {
+	Schedule
+	derived atomic.Pointer[derivedTimeline]
+}
+
+type derivedTimeline struct {
+	timeline
+	meter *indexedSchedule // that it was derived with
+}
+
+// Reschedule puts schedules into force. Call it before Override with the overrides that caused them.
+func (x *Index) Reschedule(changed []Schedule) {
+	x.mu.Lock()
+	defer x.mu.Unlock()
+	for _, s := range changed {
+		x.schedules[scheduleID{s.Meter, s.Key}] = &indexedSchedule{Schedule: s}
+	}
+}
+
+// Schedules returns the schedules in force.
+func (x *Index) Schedules() (list []Schedule) {
+	x.mu.RLock()
+	defer x.mu.RUnlock()
+	for _, s := range x.schedules {
+		list = append(list, s.Schedule)
+	}
+	return list
+}
+
+// timelineOf returns nil when no schedule concerns a quota, so that its numbers alone
+// decide. own is the calendar of its override, which counts until the customer has a schedule.
+func (x *Index) timelineOf(l *Limit, own Calendar) *timeline {
+	name := l.Policy.MeterName()
+	x.mu.RLock()
+	meter, customer := x.schedules[scheduleID{meter: name}], x.schedules[scheduleID{name, l.Key}]
+	x.mu.RUnlock()
+	holder := cmp.Or(customer, meter)
+	if holder == nil {
+		return nil
+	}
+	if customer == nil && own != (Calendar{}) {
+		return new(newTimeline(&meter.Schedule, &Schedule{First: own}))
+	}
+	if d := holder.derived.Load(); d != nil && d.meter == meter {
+		return &d.timeline
+	}
+	ofMeter, ofCustomer := Schedule{First: l.Policy.Calendar()}, Schedule{}
+	if meter != nil {
+		ofMeter = meter.Schedule
+	}
+	if customer != nil {
+		ofCustomer = customer.Schedule
+	}
+	d := &derivedTimeline{newTimeline(&ofMeter, &ofCustomer), meter}
+	holder.derived.Store(d)
+	return &d.timeline
+}
