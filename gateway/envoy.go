@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"slices"
-	"sync"
 	"time"
 
 	commonv3 "github.com/envoyproxy/go-control-plane/envoy/extensions/common/ratelimit/v3"
@@ -13,6 +12,7 @@ import (
 	"google.golang.org/grpc"
 
 	weirv1 "github.com/weirhq/weir/gen/weir/v1"
+	"github.com/weirhq/weir/internal/background"
 	"github.com/weirhq/weir/internal/throttle"
 	"github.com/weirhq/weir/quota"
 )
@@ -79,11 +79,7 @@ func (e *envoy) askAll(ctx context.Context, req *rlsv3.RateLimitRequest) []answe
 		return []answer{e.ask(ctx, req, descriptors[0])}
 	}
 	answers := make([]answer, len(descriptors))
-	var all sync.WaitGroup
-	for i, d := range descriptors {
-		all.Go(func() { answers[i] = e.ask(ctx, req, d) })
-	}
-	all.Wait()
+	background.Parallel(descriptors, func(i int, d *commonv3.RateLimitDescriptor) { answers[i] = e.ask(ctx, req, d) })
 	return answers
 }
 
@@ -122,6 +118,7 @@ func (e *envoy) correctDenial(ctx context.Context, answers []answer) {
 			pending = append(pending, done)
 			go func() {
 				defer close(done)
+				defer background.Recover()
 				if err := correct(context.WithoutCancel(ctx), a); err != nil {
 					e.log.Warn(ctx, failure, "error", err)
 				}

@@ -26,6 +26,7 @@ import (
 	"github.com/weirhq/weir/gateway"
 	"github.com/weirhq/weir/gen/weir/v1/weirv1connect"
 	"github.com/weirhq/weir/internal/app/follow"
+	"github.com/weirhq/weir/internal/background"
 	"github.com/weirhq/weir/internal/rpc"
 	"github.com/weirhq/weir/internal/rpc/auth"
 	"github.com/weirhq/weir/internal/rpc/node"
@@ -222,6 +223,9 @@ func reachable(a net.Addr) string {
 func newRegistry() *prometheus.Registry {
 	reg := prometheus.NewRegistry()
 	reg.MustRegister(collectors.NewGoCollector(), collectors.NewProcessCollector(collectors.ProcessCollectorOpts{}), collectors.NewBuildInfoCollector())
+	promauto.With(reg).NewCounterFunc(prometheus.CounterOpts{
+		Name: "weir_panics_total", Help: "Panics that this process recovered from. Each is a bug, and the log has its stack.",
+	}, func() float64 { return float64(background.Panics()) })
 	return reg
 }
 

@@ -78,6 +78,10 @@ var admitted = map[string]string{
 	"weir/v1/access.proto":        allowMembers,
 }
 
+func allowedFor(m protoreflect.MethodDescriptor) string {
+	return cmp.Or(admitted[fmt.Sprint(m.Parent().Name(), ".", m.Name())], admitted[m.ParentFile().Path()])
+}
+
 // malformedMessage gets as far as a handler's decoder, and so changes nothing.
 const malformedMessage = "\xff"
 
@@ -99,8 +103,8 @@ func TestRoleTable(t *testing.T) {
 			client, ctx := tlsClient(t, files, token), withBearer(t.Context(), token)
 			conns := []*grpc.ClientConn{dialTLS(t, files, n.grpc), dialTLS(t, files, n.url), dialTLS(t, files, s.coordinator)}
 			for path, m := range methods {
-				allowed := cmp.Or(admitted[fmt.Sprint(m.Parent().Name(), ".", m.Name())], admitted[m.ParentFile().Path()])
-				require.NotEmpty(t, allowed, "add %s to this table and to the rules of package rpc", path)
+				allowed := allowedFor(m)
+				require.NotEmpty(t, allowed, "add %s to this table and to the rules of package auth", path)
 				got := append(admittedOverGRPC(ctx, t, path, conns), admittedOverHTTP(t, client, n.url+path, s.coordinator+path)...)
 				assert.Equal(t, []bool{is(allowed)}, slices.Compact(got), "%s; empty means that it is not served or has no rule", path)
 			}

@@ -2,8 +2,9 @@ package background
 
 import (
 	"context"
-	"log/slog"
 	"time"
+
+	"github.com/weirhq/weir/internal/throttle"
 )
 
 // Sleep pauses for d. It returns false, early, when ctx ends.
@@ -23,18 +24,20 @@ func Every(ctx context.Context, pause time.Duration, job func()) {
 	}
 }
 
-// Repeat is Every for a job that also runs at once and can fail. It logs the first of a series of failures.
+// NowAndEvery is Every for a job that also runs at once.
+func NowAndEvery(ctx context.Context, pause time.Duration, job func()) {
+	Run(job)
+	Every(ctx, pause, job)
+}
+
+// Repeat is NowAndEvery for a job that can fail. It logs failures once a minute.
 func Repeat(ctx context.Context, name string, pause time.Duration, job func(context.Context) error) {
-	failing := false
-	attempt := func() {
-		err := job(ctx)
-		if err != nil && !failing && ctx.Err() == nil {
-			slog.Warn("background job failed and will be retried", "job", name, "error", err)
+	var log throttle.Log
+	NowAndEvery(ctx, pause, func() {
+		if err := job(ctx); err != nil && ctx.Err() == nil {
+			log.Warn(ctx, "background job failed and will be retried", "job", name, "error", err)
 		}
-		failing = err != nil
-	}
-	Run(attempt)
-	Every(ctx, pause, attempt)
+	})
 }
 
 // Run runs a job in this goroutine. A panic is logged and counted, and ends only the job.

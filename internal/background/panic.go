@@ -1,6 +1,7 @@
 package background
 
 import (
+	"errors"
 	"fmt"
 	"log/slog"
 	"runtime/debug"
@@ -24,6 +25,19 @@ func Recovered(value any) bool {
 	panics.Add(1)
 	slog.Error("recovered from a panic; please report this bug", "panic", value, "stack", string(debug.Stack()))
 	return true
+}
+
+// ErrPanic is what a caller learns of a recovered panic.
+var ErrPanic = errors.New("internal error; the server's log has the details")
+
+// Try runs a job in this goroutine. A panic is logged and counted, and returned as ErrPanic.
+func Try(job func() error) (err error) {
+	defer func() {
+		if Recovered(recover()) {
+			err = ErrPanic
+		}
+	}()
+	return job()
 }
 
 // Parallel runs do for each item concurrently and waits for all of them. A panic continues

@@ -5,9 +5,9 @@ import (
 	"context"
 	"net/http"
 	"slices"
-	"sync"
 
 	weirv1 "github.com/weirhq/weir/gen/weir/v1"
+	"github.com/weirhq/weir/internal/background"
 	"github.com/weirhq/weir/policystore"
 	"github.com/weirhq/weir/quota"
 )
@@ -93,20 +93,16 @@ func (c *Console) customerView(ctx context.Context, ref reference) (customerView
 // completeCards adds what the monitor and the database know.
 func (c *Console) completeCards(ctx context.Context, cards []*card, policies *catalogue, attributes map[string]string) {
 	hot, _, _ := c.monitor.hotKeys()
-	var reads sync.WaitGroup
-	for _, k := range cards {
+	background.Parallel(cards, func(_ int, k *card) {
 		k.Customer, k.Lacks = policies.Customer(k.Policy, attributes), lacks(k.Policy, attributes)
 		for _, spot := range hot {
 			if spot.GetDenied() > 0 && spot.GetPolicy() == k.Policy.ID && slices.Equal(spot.GetCustomer(), k.Customer) {
 				k.Recent = spot
 			}
 		}
-		reads.Go(func() {
-			k.Missing = c.database.try(ctx, func(ctx context.Context) error { return c.readStored(ctx, k, attributes) })
-			k.Inputs = defaultInputs(k)
-		})
-	}
-	reads.Wait()
+		k.Missing = c.database.try(ctx, func(ctx context.Context) error { return c.readStored(ctx, k, attributes) })
+		k.Inputs = defaultInputs(k)
+	})
 }
 
 // lacks returns the first key attribute without a value, if any.

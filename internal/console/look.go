@@ -5,11 +5,11 @@ import (
 	"context"
 	"fmt"
 	"slices"
-	"sync"
 
 	"connectrpc.com/connect"
 
 	weirv1 "github.com/weirhq/weir/gen/weir/v1"
+	"github.com/weirhq/weir/internal/background"
 	"github.com/weirhq/weir/internal/rpc/wire"
 	"github.com/weirhq/weir/quota"
 	"github.com/weirhq/weir/regional"
@@ -34,13 +34,11 @@ func (c *Console) look(ctx context.Context, r *weirv1.LookUpRequest) outlook {
 	slices.SortStableFunc(nodes, func(a, b nodeRow) int { return cmp.Compare(a.Region, b.Region) })
 	nodes = slices.CompactFunc(nodes, func(a, b nodeRow) bool { return a.Region == b.Region })
 	answers, errs := make([]*weirv1.CheckResponse, len(nodes)), make([]error, len(nodes))
-	var calls sync.WaitGroup
-	for i, n := range nodes {
+	background.Parallel(nodes, func(i int, n nodeRow) {
 		if errs[i] = n.err; n.err == nil { // the page does not wait for a node that failed its last poll
-			calls.Go(func() { answers[i], errs[i] = c.Fleet.Node(n.URL).LookUp(ctx, r) })
+			answers[i], errs[i] = c.Fleet.Node(n.URL).LookUp(ctx, r)
 		}
-	}
-	calls.Wait()
+	})
 	o := outlook{decisions: map[string]*weirv1.Decision{}}
 	if len(nodes) == 0 {
 		o.miss(errNoNodes)

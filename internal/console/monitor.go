@@ -8,6 +8,7 @@ import (
 	"time"
 
 	weirv1 "github.com/weirhq/weir/gen/weir/v1"
+	"github.com/weirhq/weir/internal/background"
 	"github.com/weirhq/weir/internal/rpc/control"
 	"github.com/weirhq/weir/regional"
 )
@@ -23,21 +24,10 @@ const (
 
 // Run polls the nodes and the database until ctx ends.
 func (c *Console) Run(ctx context.Context) {
-	var work sync.WaitGroup
-	defer work.Wait()
-	work.Go(func() { repeat(ctx, func() { c.database.refresh(ctx) }) })
-	repeat(ctx, func() { c.monitor.tick(ctx, &work) })
-}
-
-func repeat(ctx context.Context, do func()) {
-	ticks := time.Tick(pollInterval)
-	for ctx.Err() == nil {
-		do()
-		select {
-		case <-ctx.Done():
-		case <-ticks:
-		}
-	}
+	work := background.NewGroup()
+	defer work.Close()
+	work.Go(func() { background.NowAndEvery(ctx, pollInterval, func() { c.database.refresh(ctx) }) })
+	background.NowAndEvery(ctx, pollInterval, func() { c.monitor.tick(ctx, work) })
 }
 
 // monitor keeps what the nodes reported.
@@ -86,7 +76,7 @@ func (m *monitor) watch() {
 }
 
 // tick starts the calls that are due and drops old data.
-func (m *monitor) tick(ctx context.Context, work *sync.WaitGroup) {
+func (m *monitor) tick(ctx context.Context, work *background.Group) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	now := time.Now()

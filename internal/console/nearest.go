@@ -6,6 +6,7 @@ import (
 	"time"
 
 	weirv1 "github.com/weirhq/weir/gen/weir/v1"
+	"github.com/weirhq/weir/internal/background"
 )
 
 const (
@@ -34,6 +35,7 @@ func (c *Console) nearestQuota(ctx context.Context) *nearest {
 		done := make(chan struct{})
 		go func() {
 			defer close(done)
+			defer background.Recover()
 			c.rankUsage(context.WithoutCancel(ctx))
 		}()
 		select {

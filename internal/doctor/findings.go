@@ -3,9 +3,9 @@ package doctor
 import (
 	"cmp"
 	"slices"
-	"sync"
 
 	weirv1 "github.com/weirhq/weir/gen/weir/v1"
+	"github.com/weirhq/weir/internal/background"
 )
 
 // Findings are the results of checks.
@@ -54,10 +54,6 @@ func merge(f Findings) (merged Findings) {
 // gather examines all items concurrently, so that one that hangs does not use up the others' time.
 func gather[T any](items []T, examine func(T) Findings) Findings {
 	results := make([]Findings, len(items))
-	var wg sync.WaitGroup
-	for i, item := range items {
-		wg.Go(func() { results[i] = examine(item) })
-	}
-	wg.Wait()
+	background.Parallel(items, func(i int, item T) { results[i] = examine(item) })
 	return slices.Concat(results...)
 }

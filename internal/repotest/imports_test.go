@@ -20,7 +20,8 @@ const module = "github.com/weirhq/weir/"
 // imports its own folder and those above it, and not its neighbours in the same line.
 var layers = [][]string{
 	{"internal/harness"}, // starts servers, and knows Weir only as a program
-	{"quota", "gen", "migrations", "internal/trace", "internal/credentials", "internal/version", "internal/throttle", "internal/background"},
+	{"quota", "gen", "migrations", "internal/trace", "internal/credentials", "internal/version", "internal/throttle"},
+	{"internal/background"},
 	{"internal/batch"},
 	{"splitter", "lua", "policystore", "headers"},
 	{"regional/internal/cluster", "regional/internal/memstore", "regional/internal/observe"},

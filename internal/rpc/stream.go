@@ -10,6 +10,7 @@ import (
 	"golang.org/x/sync/semaphore"
 
 	weirv1 "github.com/weirhq/weir/gen/weir/v1"
+	"github.com/weirhq/weir/internal/background"
 	"github.com/weirhq/weir/internal/rpc/wire"
 )
 
@@ -50,12 +51,12 @@ func (c Stream) Serve(ctx context.Context, s Limiter) error {
 				c.Stop = nil
 			}
 			if more && failed == nil {
-				failed = c.Send(m)
+				failed = background.Try(func() error { return c.Send(m) })
 			}
 		}
 		sent <- failed
 	}()
-	err := s.receiveChecks(ctx, c.Receive, results)
+	err := background.Try(func() error { return s.receiveChecks(ctx, c.Receive, results) })
 	close(results)
 	if errors.Is(err, io.EOF) {
 		err = nil
@@ -81,11 +82,27 @@ func (s Limiter) receiveChecks(ctx context.Context, receive func() (*weirv1.Chec
 			number += uint64(len(checks))
 			work.run(func() {
 				defer inFlight.Release(int64(len(checks)))
-				s.checkAll(ctx, checks, func(i int, r *weirv1.CheckResult) {
+				s.answerAll(ctx, checks, func(i int, r *weirv1.CheckResult) {
 					r.Check = first + uint64(i)
 					results <- r
 				})
 			})
+		}
+	}
+}
+
+// answerAll is checkAll outside a handler's goroutine. After a panic it fails the checks that have no answer yet.
+func (s Limiter) answerAll(ctx context.Context, checks []*weirv1.CheckRequest, answer func(i int, r *weirv1.CheckResult)) {
+	answered := make([]bool, len(checks))
+	background.Run(func() {
+		s.checkAll(ctx, checks, func(i int, r *weirv1.CheckResult) {
+			answered[i] = true
+			answer(i, r)
+		})
+	})
+	for i := range checks {
+		if !answered[i] {
+			answer(i, failed(background.ErrPanic))
 		}
 	}
 }

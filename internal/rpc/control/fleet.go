@@ -13,6 +13,7 @@ import (
 
 	weirv1 "github.com/weirhq/weir/gen/weir/v1"
 	"github.com/weirhq/weir/gen/weir/v1/weirv1connect"
+	"github.com/weirhq/weir/internal/background"
 	"github.com/weirhq/weir/internal/rpc/wire"
 	"github.com/weirhq/weir/quota"
 	"github.com/weirhq/weir/regional"
@@ -43,7 +44,7 @@ func (f Fleet) each(call func(weirv1connect.MonitorServiceClient) error) map[str
 	failed := map[string]string{}
 	for name, url := range f.View().URLs {
 		calls.Go(func() {
-			err := call(f.Node(url))
+			err := background.Try(func() error { return call(f.Node(url)) })
 			mu.Lock()
 			defer mu.Unlock()
 			if wire.IsUnimplemented(err) {
@@ -68,10 +69,7 @@ func (f Fleet) AwaitNumbers(ctx context.Context, policy string, attributes map[s
 	return f.each(func(node weirv1connect.MonitorServiceClient) error {
 		_, err := node.AwaitNumbers(ctx, &weirv1.AwaitNumbersRequest{Policy: policy, Attributes: attributes, Numbers: text})
 		if wire.IsUnimplemented(err) {
-			select {
-			case <-ctx.Done():
-			case <-time.After(overrideDelay):
-			}
+			background.Sleep(ctx, overrideDelay)
 		}
 		return err
 	}), nil

@@ -6,7 +6,6 @@ import (
 	"github.com/weirhq/weir/gateway"
 	weirv1 "github.com/weirhq/weir/gen/weir/v1"
 	"github.com/weirhq/weir/internal/rpc"
-	"github.com/weirhq/weir/internal/rpc/wire"
 )
 
 // RegisterGRPC adds LimiterService and Envoy's rate limit service. It is a serve.GRPC.Register.
@@ -23,5 +22,5 @@ type native struct {
 
 // CheckStream decides checks as they come.
 func (n native) CheckStream(c grpc.BidiStreamingServer[weirv1.CheckBatchRequest, weirv1.CheckBatchResponse]) error {
-	return wire.ToGRPC(n.serveStream(c.Context(), rpc.Stream{Receive: c.Recv, Send: c.Send, Stop: n.stop}))
+	return n.serveStream(c.Context(), rpc.Stream{Receive: c.Recv, Send: c.Send, Stop: n.stop})
 }

@@ -19,6 +19,7 @@ import (
 	"google.golang.org/protobuf/types/known/timestamppb"
 
 	weirv1 "github.com/weirhq/weir/gen/weir/v1"
+	"github.com/weirhq/weir/internal/background"
 	"github.com/weirhq/weir/internal/credentials"
 	"github.com/weirhq/weir/internal/rpc"
 	"github.com/weirhq/weir/internal/rpc/auth"
@@ -99,6 +100,7 @@ func (m *Monitor) probe(ctx context.Context) (redis *weirv1.Probe, regions map[s
 	redis, regions = &weirv1.Probe{}, map[string]*weirv1.Probe{}
 	start := func(p *weirv1.Probe, ping func(context.Context) (time.Duration, error)) {
 		probes.Go(func() {
+			defer background.Recover()
 			if took, err := ping(ctx); err != nil {
 				p.Outcome = &weirv1.Probe_Error{Error: err.Error()}
 			} else {

@@ -9,6 +9,7 @@ import (
 	"connectrpc.com/connect"
 
 	weirv1 "github.com/weirhq/weir/gen/weir/v1"
+	"github.com/weirhq/weir/internal/background"
 	"github.com/weirhq/weir/quota"
 )
 
@@ -101,6 +102,8 @@ func (p *Client) send(ctx context.Context, region string, l *lane, b *batch) {
 	}
 	p.mu.Unlock()
 	defer close(b.done)
+	defer background.Recover()
+	b.err = background.ErrPanic // unless the call below returns
 	ctx, cancel := context.WithDeadline(ctx, b.deadline)
 	defer cancel()
 	b.err = p.anyNode(region, func(n *peerNode) error {

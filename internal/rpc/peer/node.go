@@ -15,6 +15,7 @@ import (
 
 	weirv1 "github.com/weirhq/weir/gen/weir/v1"
 	"github.com/weirhq/weir/gen/weir/v1/weirv1connect"
+	"github.com/weirhq/weir/internal/background"
 	"github.com/weirhq/weir/quota"
 )
 
@@ -63,7 +64,7 @@ func (p *Client) node(name string) *peerNode {
 // KeepConnected holds a connection open to every node except self, until ctx ends.
 // The TCP and TLS handshakes would cost a check two more round trips, which can exceed borrowWait.
 func (p *Client) KeepConnected(ctx context.Context, self string) {
-	for {
+	background.NowAndEvery(ctx, probeEvery, func() {
 		for name := range p.view().URLs {
 			if name == self {
 				continue
@@ -73,12 +74,7 @@ func (p *Client) KeepConnected(ctx context.Context, self string) {
 				n.probe()
 			}
 		}
-		select {
-		case <-ctx.Done():
-			return
-		case <-time.After(probeEvery):
-		}
-	}
+	})
 }
 
 // anyNode calls a node of a region, preferring those that answer. It tries a second
@@ -136,6 +132,7 @@ func (n *peerNode) probe() {
 		return
 	}
 	go func() {
+		defer background.Recover()
 		ctx, cancel := context.WithTimeout(context.Background(), probeEvery)
 		defer cancel()
 		_, err := n.region.Batch(ctx, &weirv1.BatchRequest{})

@@ -2,6 +2,7 @@
 package peer
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -9,6 +10,7 @@ import (
 	"sync"
 
 	weirv1 "github.com/weirhq/weir/gen/weir/v1"
+	"github.com/weirhq/weir/internal/background"
 	"github.com/weirhq/weir/internal/rpc/wire"
 	"github.com/weirhq/weir/quota"
 	"github.com/weirhq/weir/regional"
@@ -19,20 +21,26 @@ type Server struct{ Limiter *regional.Limiter }
 
 // Borrow answers a neighbour's short check.
 func (p Server) Borrow(ctx context.Context, m *weirv1.Loan) (*weirv1.BorrowResponse, error) {
+	if err := cmp.Or(validLoan(m), between("want", m.GetWant(), 0, maxAmount)); err != nil {
+		return nil, err
+	}
 	b := p.Limiter.Borrow(ctx, fromLoan(m))
 	return &weirv1.BorrowResponse{Granted: b.Granted, Others: b.Others, WaitMs: b.Wait.Milliseconds(), Exhausted: &b.Exhausted}, nil
 }
 
 // Lend moves tokens between this region's part and another region.
 func (p Server) Lend(ctx context.Context, m *weirv1.Loan) (*weirv1.LendResponse, error) {
+	if err := validLoan(m); err != nil {
+		return nil, err
+	}
 	moved, left, err := p.Limiter.Lend(ctx, fromLoan(m))
 	return &weirv1.LendResponse{Moved: moved, Left: left}, err
 }
 
 // Take decides limits whose home is this region.
 func (p Server) Take(ctx context.Context, m *weirv1.TakeRequest) (*weirv1.TakeResponse, error) {
-	if len(m.GetEntries()) == 0 {
-		return nil, fmt.Errorf("%w: entries: is empty; send at least one", quota.ErrInvalid)
+	if err := validTake(m.GetEntries()); err != nil {
+		return nil, err
 	}
 	results, err := p.Limiter.Take(ctx, fromEntries(m.GetEntries()))
 	out := &weirv1.TakeResponse{}
@@ -44,16 +52,25 @@ func (p Server) Take(ctx context.Context, m *weirv1.TakeRequest) (*weirv1.TakeRe
 
 // Give gives back what Take took, or resets.
 func (p Server) Give(ctx context.Context, m *weirv1.GiveRequest) (*weirv1.GiveResponse, error) {
+	if err := validEntries(m.GetEntries()); err != nil {
+		return nil, err
+	}
 	return &weirv1.GiveResponse{}, p.Limiter.Give(ctx, fromEntries(m.GetEntries()))
 }
 
 // TransferLocal changes this node's local part of a bucket.
 func (p Server) TransferLocal(ctx context.Context, m *weirv1.Transfer) (*weirv1.Level, error) {
+	if err := validTransfer(m); err != nil {
+		return nil, err
+	}
 	return toLevel(p.Limiter.TransferLocal(ctx, fromTransfer(m))), nil
 }
 
 // Forget drops this node's cached denial of a key.
 func (p Server) Forget(ctx context.Context, m *weirv1.ForgetRequest) (*weirv1.ForgetResponse, error) {
+	if err := validKey(m.GetKey()); err != nil {
+		return nil, err
+	}
 	p.Limiter.Forget(ctx, regional.Notice{Key: m.GetKey(), Reset: m.GetFull()})
 	return &weirv1.ForgetResponse{}, nil
 }
@@ -71,8 +88,11 @@ func runCalls(ctx context.Context, calls []*weirv1.RegionCall, run func(context.
 	var wg sync.WaitGroup
 	for i, call := range calls {
 		wg.Go(func() {
-			var err error
-			if results[i], err = run(ctx, call); err != nil {
+			err := background.Try(func() (err error) {
+				results[i], err = run(ctx, call)
+				return err
+			})
+			if err != nil {
 				failure := &weirv1.CallFailure{Message: strings.ToValidUTF8(err.Error(), "?"), NotApplied: errors.Is(err, quota.ErrNotApplied)}
 				results[i] = &weirv1.RegionResult{Result: &weirv1.RegionResult_Failure{Failure: failure}}
 			}
@@ -91,19 +111,28 @@ func (p Server) run(ctx context.Context, call *weirv1.RegionCall) (*weirv1.Regio
 		m, err := p.Give(ctx, c.Give)
 		return &weirv1.RegionResult{Result: &weirv1.RegionResult_Give{Give: m}}, err
 	case *weirv1.RegionCall_Transfer:
-		if _, tag, _ := strings.Cut(c.Transfer.GetKey(), "rl:{"); !strings.Contains(tag, "}") || strings.Count(c.Transfer.GetKey(), "}") != 1 {
-			return nil, fmt.Errorf("%w: key: must have the form rl:{tag}:policy", quota.ErrInvalid)
+		if err := validTransfer(c.Transfer); err != nil {
+			return nil, err
 		}
 		level, err := p.Limiter.Transfer(ctx, fromTransfer(c.Transfer))
 		return &weirv1.RegionResult{Result: &weirv1.RegionResult_Level{Level: toLevel(level)}}, err
 	case *weirv1.RegionCall_FreeNewest:
+		if err := validEntry(c.FreeNewest); err != nil {
+			return nil, err
+		}
 		freed, err := p.Limiter.FreeNewest(ctx, c.FreeNewest.GetKey(), millis(c.FreeNewest.GetWindowMs()))
 		return &weirv1.RegionResult{Result: &weirv1.RegionResult_Freed{Freed: freed}}, err
 	case *weirv1.RegionCall_SyncQuota:
+		if err := validUsage(c.SyncQuota); err != nil {
+			return nil, err
+		}
 		record, err := p.Limiter.SyncQuota(ctx, wire.FromUsage(c.SyncQuota))
 		return &weirv1.RegionResult{Result: &weirv1.RegionResult_Record{Record: wire.ToRecord(record)}}, err
 	case *weirv1.RegionCall_DecideQuota:
 		r := c.DecideQuota
+		if err := cmp.Or(validUsage(r.GetAccount()), between("cost", r.GetCost(), 0, maxAmount)); err != nil {
+			return nil, err
+		}
 		d, err := p.Limiter.DecideQuota(ctx, regional.QuotaRequest{Account: wire.FromUsage(r.GetAccount()).Account, Cost: r.GetCost(), FailClosed: r.GetFailClosed()})
 		m := &weirv1.QuotaDecision{Admitted: d.Admitted, Incomplete: d.Incomplete, Record: wire.ToRecord(d.Record)}
 		return &weirv1.RegionResult{Result: &weirv1.RegionResult_Decision{Decision: m}}, err

@@ -9,6 +9,8 @@ import (
 	"google.golang.org/protobuf/encoding/protowire"
 	"google.golang.org/protobuf/proto"
 	"google.golang.org/protobuf/reflect/protoreflect"
+
+	"github.com/weirhq/weir/internal/background"
 )
 
 // The codecs in this file count a message's elements before they decode it.
@@ -74,7 +76,8 @@ type boundedGRPC struct {
 func (c boundedGRPC) Unmarshal(data mem.BufferSlice, into any) error {
 	buffer := data.MaterializeToBuffer(mem.DefaultBufferPool())
 	defer buffer.Free()
-	return boundedProto{c.bounds}.Unmarshal(buffer.ReadOnlyData(), into)
+	// A unary message is decoded before any interceptor runs.
+	return background.Try(func() error { return boundedProto{c.bounds}.Unmarshal(buffer.ReadOnlyData(), into) })
 }
 
 // boundedJSON wraps a JSON codec.

@@ -4,7 +4,9 @@ import (
 	"context"
 
 	"connectrpc.com/connect"
+	"google.golang.org/grpc"
 
+	"github.com/weirhq/weir/internal/background"
 	"github.com/weirhq/weir/internal/rpc/wire"
 )
 
@@ -24,4 +26,17 @@ func (edge) WrapStreamingHandler(next connect.StreamingHandlerFunc) connect.Stre
 
 func (edge) WrapStreamingClient(next connect.StreamingClientFunc) connect.StreamingClientFunc {
 	return next
+}
+
+// unaryEdge and streamEdge do the same for grpc-go, in which a handler's panic would end the process.
+func unaryEdge(ctx context.Context, request any, _ *grpc.UnaryServerInfo, next grpc.UnaryHandler) (response any, err error) {
+	err = background.Try(func() (err error) {
+		response, err = next(ctx, request)
+		return err
+	})
+	return response, wire.ToGRPC(err)
+}
+
+func streamEdge(service any, stream grpc.ServerStream, _ *grpc.StreamServerInfo, next grpc.StreamHandler) error {
+	return wire.ToGRPC(background.Try(func() error { return next(service, stream) }))
 }

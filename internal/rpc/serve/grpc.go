@@ -18,6 +18,7 @@ import (
 	"google.golang.org/grpc/reflection"
 	"google.golang.org/grpc/tap"
 
+	"github.com/weirhq/weir/internal/background"
 	"github.com/weirhq/weir/internal/rpc/wire"
 )
 
@@ -49,10 +50,7 @@ func (g *GRPC) Serve(ctx context.Context, l net.Listener) error {
 		// Half a second leaves room for jitter in pings that are sent each second.
 		grpc.KeepaliveEnforcementPolicy(keepalive.EnforcementPolicy{MinTime: time.Second / 2, PermitWithoutStream: true}),
 		grpc.InTapHandle(g.admit),
-		grpc.UnaryInterceptor(func(ctx context.Context, req any, _ *grpc.UnaryServerInfo, next grpc.UnaryHandler) (any, error) {
-			response, err := next(ctx, req)
-			return response, wire.ToGRPC(err)
-		}),
+		grpc.UnaryInterceptor(unaryEdge), grpc.StreamInterceptor(streamEdge),
 	}
 	if g.TLS != nil {
 		options = append(options, grpc.Creds(credentials.NewTLS(g.TLS)))
@@ -76,14 +74,18 @@ func (g *GRPC) Serve(ctx context.Context, l net.Listener) error {
 
 // admit guards a call before its message is read, and bounds how long that message may take.
 func (g *GRPC) admit(ctx context.Context, call *tap.Info) (context.Context, error) {
+	admitted := ctx
 	var err error
 	if g.Admit != nil {
-		ctx, err = g.Admit(ctx, call)
+		err = background.Try(func() (err error) {
+			admitted, err = g.Admit(ctx, call)
+			return err
+		})
 	}
 	if err != nil || streams()[call.FullMethodName] != nil {
-		return ctx, wire.ToGRPC(err)
+		return admitted, wire.ToGRPC(err)
 	}
-	ctx, cancel := context.WithTimeout(ctx, requestTimeout) //nolint:gosec // grpc-go cancels the parent when the call ends
+	ctx, cancel := context.WithTimeout(admitted, requestTimeout) //nolint:gosec // grpc-go cancels the parent when the call ends
 	_ = cancel
 	return ctx, nil
 }
@@ -103,10 +105,8 @@ func (g *GRPC) serveHealth(ctx context.Context, s *grpc.Server) {
 	context.AfterFunc(ctx, h.Shutdown)
 	go func() {
 		for g.Ready != nil && g.Ready() != nil {
-			select {
-			case <-ctx.Done():
+			if !background.Sleep(ctx, 50*time.Millisecond) {
 				return
-			case <-time.After(50 * time.Millisecond):
 			}
 		}
 		set(healthv1.HealthCheckResponse_SERVING)

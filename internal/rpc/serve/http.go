@@ -7,6 +7,9 @@ import (
 	"net"
 	"net/http"
 	"time"
+
+	"github.com/weirhq/weir/internal/background"
+	"github.com/weirhq/weir/internal/rpc/wire"
 )
 
 // drain is how long calls under way may take when the server stops. None needs half of it.
@@ -22,7 +25,7 @@ func HTTP(ctx context.Context, l net.Listener, h http.Handler) error {
 	base, cancel := context.WithCancel(context.WithoutCancel(ctx))
 	defer cancel()
 	server := &http.Server{
-		Handler: h, Protocols: &protocols,
+		Handler: recovering(h), Protocols: &protocols,
 		ReadHeaderTimeout: headerTimeout, ReadTimeout: requestTimeout, WriteTimeout: responseTimeout, IdleTimeout: idleTimeout,
 		HTTP2:       &http.HTTP2Config{MaxConcurrentStreams: 1000, SendPingTimeout: pingAfter, WriteByteTimeout: responseTimeout},
 		BaseContext: func(net.Listener) context.Context { return base },
@@ -45,4 +48,20 @@ func HTTP(ctx context.Context, l net.Listener, h http.Handler) error {
 	}
 	<-stopped
 	return nil
+}
+
+// recovering counts a handler's panic and answers with an error, where net/http would drop the connection.
+func recovering(next http.Handler) http.Handler {
+	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		defer func() {
+			value := recover()
+			if err, _ := value.(error); errors.Is(err, http.ErrAbortHandler) {
+				panic(value) //nolint:forbidigo // the handler asks net/http to drop the connection
+			}
+			if background.Recovered(value) {
+				wire.WriteError(w, r, background.ErrPanic)
+			}
+		}()
+		next.ServeHTTP(w, r)
+	})
 }

@@ -13,6 +13,7 @@ import (
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
+	"github.com/weirhq/weir/internal/background"
 	"github.com/weirhq/weir/quota"
 )
 
@@ -25,6 +26,7 @@ var codeOf = []struct {
 	{quota.ErrConflict, connect.CodeAborted},
 	{quota.ErrUnavailable, connect.CodeUnavailable},
 	{quota.ErrOverloaded, connect.CodeResourceExhausted},
+	{background.ErrPanic, connect.CodeInternal},
 	{context.DeadlineExceeded, connect.CodeDeadlineExceeded},
 	{context.Canceled, connect.CodeCanceled},
 }

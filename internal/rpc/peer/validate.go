@@ -1,0 +1,98 @@
+package peer
+
+import (
+	"cmp"
+	"fmt"
+	"math"
+	"strings"
+	"time"
+
+	weirv1 "github.com/weirhq/weir/gen/weir/v1"
+	"github.com/weirhq/weir/quota"
+)
+
+// The limiter and its stores trust their arguments, so everything from another node is checked here.
+
+const (
+	// maxAmount is above any number that a policy or a debt can produce, and leaves room for sums.
+	maxAmount = 1e18
+	// maxWindowMs is the longest time.Duration.
+	maxWindowMs = int64(math.MaxInt64 / time.Millisecond)
+	maxKeyBytes = 4096
+)
+
+func invalid(format string, args ...any) error {
+	return fmt.Errorf("%w: %s (%w)", quota.ErrInvalid, fmt.Sprintf(format, args...), quota.ErrNotApplied)
+}
+
+// between also refuses NaN.
+func between[N int64 | float64](field string, n, least, most N) error {
+	if n >= least && n <= most {
+		return nil
+	}
+	return invalid("%s: cannot be %v; use %v to %v", field, n, least, most)
+}
+
+// validKey also keeps a peer away from the keys of other applications in the same Redis.
+func validKey(key string) error {
+	if !strings.HasPrefix(key, "rl:{") || strings.HasPrefix(key, "rl:{}") || strings.Count(key, "}") != 1 || len(key) > maxKeyBytes {
+		return invalid("key: must have the form rl:{tag}:policy and at most %d bytes", maxKeyBytes)
+	}
+	return nil
+}
+
+func validLimit(key string, capacity, refill float64) error {
+	return cmp.Or(validKey(key), between("capacity", capacity, 0, maxAmount), between("refill", refill, 0, maxAmount))
+}
+
+func validLoan(m *weirv1.Loan) error {
+	return cmp.Or(validLimit(m.GetKey(), m.GetCapacity(), m.GetRefill()), between("want", m.GetWant(), -maxAmount, maxAmount),
+		between("part", m.GetPart(), 0, 1), between("keep", m.GetKeep(), -maxAmount, maxAmount))
+}
+
+func validTransfer(m *weirv1.Transfer) error {
+	if _, known := weirv1.TransferOp_name[int32(m.GetOp())]; !known || m.GetOp() == weirv1.TransferOp_TRANSFER_OP_UNSPECIFIED {
+		return invalid("op: this node does not know operation %d; send a TransferOp, or upgrade the node", m.GetOp())
+	}
+	return cmp.Or(validLimit(m.GetKey(), m.GetCapacity(), m.GetRefill()), between("amount", m.GetAmount(), -maxAmount, maxAmount),
+		between("fraction", m.GetFraction(), 0, 1), between("keep", m.GetKeep(), -maxAmount, maxAmount))
+}
+
+func validEntry(m *weirv1.Entry) error {
+	return cmp.Or(validLimit(m.GetKey(), m.GetCapacity(), m.GetRefill()),
+		between("cost", m.GetCost(), 0, maxAmount), between("window_ms", m.GetWindowMs(), 0, maxWindowMs))
+}
+
+func validEntries(entries []*weirv1.Entry) error {
+	for i, m := range entries {
+		if err := validEntry(m); err != nil {
+			return fmt.Errorf("entries[%d]: %w", i, err)
+		}
+	}
+	return nil
+}
+
+func validTake(entries []*weirv1.Entry) error {
+	if len(entries) == 0 {
+		return invalid("entries: is empty; send at least one")
+	}
+	if err := validEntries(entries); err != nil {
+		return err
+	}
+	for i, m := range entries {
+		if quota.Slot(m.GetKey()) != quota.Slot(entries[0].GetKey()) {
+			return invalid("entries[%d]: key: has a different hash tag from the first; send it in another call", i)
+		}
+	}
+	return nil
+}
+
+func validUsage(m *weirv1.QuotaUsage) error {
+	count := func(field string, n int64) error { return between(field, n, 0, maxAmount) }
+	r := m.GetRecord()
+	err := cmp.Or(validKey(m.GetKey()), count("limit", m.GetLimit()), count("granted", r.GetGranted()), count("waived", r.GetWaived()))
+	for _, c := range r.GetWriters() {
+		err = cmp.Or(err, count("spent", c.GetSpent()), count("returned", c.GetReturned()))
+	}
+	return err
+}
