@@ -13,9 +13,10 @@ package coordinator
 
 import (
 	"context"
-	"log/slog"
 	"time"
 
+	"github.com/weirhq/weir/internal/background"
+	"github.com/weirhq/weir/internal/throttle"
 	"github.com/weirhq/weir/policystore"
 	"github.com/weirhq/weir/quota"
 )
@@ -64,18 +65,13 @@ func New(store Store, policies *policystore.Store, living func() []Node, interva
 
 // Run rebalances until ctx ends, and returns its error. Without its store the shares stand still.
 func (c *Coordinator) Run(ctx context.Context) error {
-	ticker := time.NewTicker(c.interval / looks)
-	defer ticker.Stop()
-	for {
-		select {
-		case <-ctx.Done():
-			return ctx.Err()
-		case <-ticker.C:
-			if err := c.Rebalance(ctx); err != nil && ctx.Err() == nil {
-				slog.Warn("cannot rebalance shares", "error", err)
-			}
+	var log throttle.Log
+	background.Every(ctx, c.interval/looks, func() {
+		if err := c.Rebalance(ctx); err != nil && ctx.Err() == nil {
+			log.Warn(ctx, "cannot rebalance shares", "error", err)
 		}
-	}
+	})
+	return ctx.Err()
 }
 
 // Rebalance is one step of Run, which takes ten in each interval. Most change nothing.

@@ -12,6 +12,7 @@ import (
 
 	"github.com/weirhq/weir/internal/background"
 	"github.com/weirhq/weir/internal/gossip"
+	"github.com/weirhq/weir/internal/throttle"
 )
 
 // reload rereads the certificates, the secrets and any further credentials each second
@@ -27,7 +28,7 @@ func (p protection) reload(ctx context.Context, g *gossip.Gossip, reg prometheus
 		Name: "weir_credentials_reload_ok", Help: "1 if the last reload of certificate, secret and token files succeeded.",
 	})
 	ok.Set(1)
-	logged := ""
+	var log throttle.Log
 	background.Every(ctx, time.Second, func() {
 		before := p.secrets.All()
 		err := errors.Join(p.tls.Reload(), p.secrets.Reload())
@@ -40,14 +41,10 @@ func (p protection) reload(ctx context.Context, g *gossip.Gossip, reg prometheus
 		}
 		if err == nil {
 			ok.Set(1)
-			logged = ""
 			return
 		}
 		ok.Set(0)
-		if err.Error() != logged {
-			logged = err.Error()
-			slog.Error("cannot reload credentials; the previous ones stay in use", "error", err)
-		}
+		log.Error(ctx, "cannot reload credentials; the previous ones stay in use", err)
 	})
 	return nil
 }

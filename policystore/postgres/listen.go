@@ -2,12 +2,14 @@ package postgres
 
 import (
 	"context"
-	"log/slog"
 	"time"
 
 	"github.com/jackc/pgx/v5"
 	"github.com/jackc/pgx/v5/pgconn"
 	"github.com/jackc/pgx/v5/pgxpool"
+
+	"github.com/weirhq/weir/internal/background"
+	"github.com/weirhq/weir/internal/throttle"
 )
 
 // poll is how long a change may stay unseen when its notification was lost.
@@ -20,17 +22,11 @@ const pause = time.Second
 // It owns one connection beside the pool. A lost notification delays the call by at
 // most 30 s. Behind a connection pooler such as PgBouncer it polls every second.
 func Listen(ctx context.Context, pool *pgxpool.Pool, wake func()) {
-	var logged time.Time
+	var log throttle.Log
 	for ctx.Err() == nil {
 		if err := listen(ctx, pool.Config().ConnConfig, wake); ctx.Err() == nil && !pgconn.Timeout(err) {
-			if time.Since(logged) > poll {
-				logged = time.Now()
-				slog.Warn("cannot listen for database changes; retrying", "error", err)
-			}
-			select {
-			case <-ctx.Done():
-			case <-time.After(pause):
-			}
+			log.Warn(ctx, "cannot listen for database changes; retrying", "error", err)
+			background.Sleep(ctx, pause)
 		}
 		wake()
 	}

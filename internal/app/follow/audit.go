@@ -6,7 +6,6 @@ import (
 	"log/slog"
 	"slices"
 	"sync"
-	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
 
@@ -61,10 +60,7 @@ func (f *Follower) Record(e policystore.AuditEntry) {
 // flushAudit sends the queued entries, and keeps those that no coordinator takes. Calls must not overlap.
 func (f *Follower) flushAudit(ctx context.Context) {
 	for batch := range slices.Chunk(f.audit.pending(), wire.MaxAuditBatch) {
-		if err := f.sendAudit(ctx, batch); wire.IsInvalid(err) {
-			slog.Error("the coordinator refused audit entries", "count", len(batch), "error", err)
-			f.audit.dropped.Add(float64(len(batch)))
-		} else if err != nil {
+		if f.sendAudit(ctx, batch) != nil {
 			return
 		}
 		f.audit.removeOldest(len(batch))
@@ -72,18 +68,19 @@ func (f *Follower) flushAudit(ctx context.Context) {
 	}
 }
 
-// sendAudit tries the coordinators in turn.
+// sendAudit fails if the batch must be sent again.
 func (f *Follower) sendAudit(ctx context.Context, batch []policystore.AuditEntry) error {
 	text, err := json.Marshal(batch)
 	if err != nil {
 		return err
 	}
-	for _, url := range f.Coordinators {
-		call, cancel := context.WithTimeout(ctx, 5*time.Second)
-		_, err = weirv1connect.NewAccessServiceClient(f.Client, url).RecordAudit(call, &weirv1.RecordAuditRequest{Entries: text})
-		if cancel(); err == nil {
-			break
+	return f.auditors.call(ctx, func(ctx context.Context, url string) error {
+		_, err := weirv1connect.NewAccessServiceClient(f.Client, url).RecordAudit(ctx, &weirv1.RecordAuditRequest{Entries: text})
+		if !wire.IsInvalid(err) {
+			return err
 		}
-	}
-	return err
+		slog.Error("the coordinator refused audit entries", "count", len(batch), "error", err)
+		f.audit.dropped.Add(float64(len(batch)))
+		return nil
+	})
 }

@@ -3,11 +3,12 @@
 package follow
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
 	"fmt"
-	"log/slog"
+	"io"
 	"net/http"
 	"sync"
 	"sync/atomic"
@@ -22,6 +23,7 @@ import (
 	"github.com/weirhq/weir/internal/background"
 	"github.com/weirhq/weir/internal/rpc/auth"
 	"github.com/weirhq/weir/internal/rpc/wire"
+	"github.com/weirhq/weir/internal/throttle"
 	"github.com/weirhq/weir/policystore"
 	"github.com/weirhq/weir/quota"
 	"github.com/weirhq/weir/regional"
@@ -45,21 +47,24 @@ type Config struct {
 }
 
 // New returns a Follower that does nothing until Start.
-func New(c Config) *Follower { return &Follower{Config: c, reported: time.Now()} }
+func New(c Config) *Follower {
+	return &Follower{Config: c, auditors: failover{urls: c.Coordinators}, reported: time.Now()}
+}
 
 // Follower keeps a node's policies, shares and tokens up to date.
 type Follower struct {
 	Config
-	audit auditQueue
+	audit    auditQueue
+	auditors failover
+	log      throttle.Log
 
 	files    []quota.File // of --policies
 	revision int64
 	reported time.Time
 	heard    prometheus.Gauge
 
-	regions    []string    // in the snapshot
-	changed    atomic.Bool // since the snapshot was written
-	saveFailed bool
+	regions []string    // in the snapshot
+	changed atomic.Bool // since the snapshot was written
 }
 
 // Start follows the policy file or the coordinators until ctx ends.
@@ -84,7 +89,7 @@ func (f *Follower) Start(ctx context.Context, group *errgroup.Group, reg prometh
 		})
 	}
 	group.Go(func() error { background.Every(ctx, time.Second/4, func() { f.flushAudit(ctx) }); return nil })
-	group.Go(func() error { background.Every(ctx, saveEvery, f.save); return nil })
+	group.Go(func() error { background.Every(ctx, saveEvery, func() { f.save(ctx) }); return nil })
 }
 
 // Finish hands over or saves what is pending, after everything that Start began has ended.
@@ -92,7 +97,7 @@ func (f *Follower) Finish(ctx context.Context) {
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), time.Second)
 	defer cancel()
 	f.flushAudit(ctx)
-	f.save()
+	f.save(ctx)
 }
 
 // Ready returns why the node cannot decide checks yet.
@@ -104,28 +109,24 @@ func (f *Follower) Ready() error {
 }
 
 // follow reads a stream from one coordinator, and from the next when it ends or falls
-// silent. read calls heard for each message. The warning is logged once per outage.
+// silent. read calls heard for each message.
 func (f *Follower) follow(ctx context.Context, warning string, read func(ctx context.Context, url string, heard func()) error) error {
-	warned := false
-	for i := 0; ctx.Err() == nil; i++ {
-		url := f.Coordinators[i%len(f.Coordinators)]
-		call, cancel := context.WithCancelCause(ctx)
-		silence := time.AfterFunc(3*wire.Heartbeat, func() { cancel(errors.New("the coordinator sent no heartbeat")) })
-		err := read(call, url, func() {
-			silence.Reset(3 * wire.Heartbeat)
-			warned = false
+	const maxSilence = 3 * wire.Heartbeat
+	coordinators := failover{urls: f.Coordinators}
+	background.NowAndEvery(ctx, time.Second, func() {
+		_ = coordinators.try(func(url string) error { // logs its own error
+			call, cancel := context.WithCancelCause(ctx)
+			defer cancel(nil)
+			silence := time.AfterFunc(maxSilence, func() { cancel(errors.New("the coordinator sent no heartbeat")) })
+			defer silence.Stop()
+			err := read(call, url, func() { silence.Reset(maxSilence) })
+			err = cmp.Or(context.Cause(call), err, io.EOF)
+			if ctx.Err() == nil {
+				f.log.Warn(ctx, warning, "coordinator", url, "error", err)
+			}
+			return err
 		})
-		if ctx.Err() == nil && !warned {
-			warned = true
-			slog.Warn(warning, "coordinator", url, "error", errors.Join(err, context.Cause(call)))
-		}
-		silence.Stop()
-		cancel(nil)
-		select {
-		case <-ctx.Done():
-		case <-time.After(time.Second):
-		}
-	}
+	})
 	return nil
 }
 
@@ -213,21 +214,16 @@ func (f *Follower) take(m *weirv1.FollowResponse, first bool) error {
 
 // report tells the demand, now and at each interval.
 func (f *Follower) report(ctx context.Context, c weirv1connect.CoordinatorServiceClient) {
-	for {
+	background.NowAndEvery(ctx, f.ReportInterval, func() {
 		demand := f.Limiter.Demand()
 		for policy := range demand {
 			demand[policy] /= time.Since(f.reported).Seconds()
 		}
 		f.reported = time.Now()
-		call, cancel := context.WithTimeout(ctx, 5*time.Second)
+		call, cancel := context.WithTimeout(ctx, callTimeout)
+		defer cancel()
 		if _, err := c.Report(call, &weirv1.ReportRequest{Node: f.Name, Region: f.Region, Demand: demand}); err != nil && ctx.Err() == nil {
-			slog.Warn("cannot report demand; shares are not rebalanced", "error", err)
+			f.log.Warn(ctx, "cannot report demand; shares are not rebalanced", "error", err)
 		}
-		cancel()
-		select {
-		case <-ctx.Done():
-			return
-		case <-time.After(f.ReportInterval):
-		}
-	}
+	})
 }

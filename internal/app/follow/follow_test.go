@@ -1,7 +1,11 @@
 package follow
 
 import (
+	"context"
+	"fmt"
 	"testing"
+	"testing/synctest"
+	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
 	"github.com/stretchr/testify/assert"
@@ -9,6 +13,7 @@ import (
 
 	weirv1 "github.com/weirhq/weir/gen/weir/v1"
 	"github.com/weirhq/weir/internal/rpc/auth"
+	"github.com/weirhq/weir/policystore"
 	"github.com/weirhq/weir/regional"
 )
 
@@ -28,9 +33,9 @@ func TestWhatANodeKeeps(t *testing.T) {
 	}
 	f := start()
 	require.NoError(t, f.take(&weirv1.FollowResponse{Policies: policies("5"), Overrides: []byte(`[{"policy":"p","key":["x"],"numbers":{"unlimited":true}}]`), Shares: map[string]float64{"p": 0.4}}, true))
-	f.save()
+	f.save(t.Context())
 	require.NoError(t, f.take(&weirv1.FollowResponse{Shares: map[string]float64{"p": 0.1}}, false))
-	f.save()
+	f.save(t.Context())
 
 	f = start()
 	// Whole regions may start without a coordinator: even parts would be more than the limit.
@@ -40,4 +45,29 @@ func TestWhatANodeKeeps(t *testing.T) {
 	require.NoError(t, f.take(&weirv1.FollowResponse{Policies: []byte(`{"revision":0}`)}, true))
 	require.NoError(t, f.take(&weirv1.FollowResponse{Policies: policies("1")}, false))
 	assert.Empty(t, f.Limiter.Index().Overrides())
+}
+
+func TestASilentCoordinatorIsLeft(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		ctx, cancel := context.WithTimeout(t.Context(), 90*time.Second)
+		defer cancel()
+		began := time.Now()
+		var calls []string
+		require.NoError(t, New(Config{Coordinators: []string{"a", "b"}}).follow(ctx, "lost", func(ctx context.Context, url string, heard func()) error {
+			calls = append(calls, fmt.Sprint(url, " ", time.Since(began)))
+			time.Sleep(10 * time.Second)
+			heard()
+			<-ctx.Done()
+			return ctx.Err()
+		}))
+		assert.Equal(t, []string{"a 0s", "b 41s", "a 1m22s"}, calls)
+	})
+}
+
+func TestTheAuditQueueIsBounded(t *testing.T) {
+	q := auditQueue{dropped: prometheus.NewCounter(prometheus.CounterOpts{Name: "dropped_total", Help: "Dropped."})}
+	for range 10_001 {
+		q.add(policystore.AuditEntry{})
+	}
+	assert.Len(t, q.pending(), 10_000)
 }

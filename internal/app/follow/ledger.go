@@ -2,12 +2,9 @@ package follow
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"net/http"
 	"strings"
-	"sync/atomic"
-	"time"
 
 	weirv1 "github.com/weirhq/weir/gen/weir/v1"
 	"github.com/weirhq/weir/gen/weir/v1/weirv1connect"
@@ -15,19 +12,15 @@ import (
 	"github.com/weirhq/weir/quota"
 )
 
-// ledgerTimeout bounds the wait for one coordinator.
-const ledgerTimeout = 5 * time.Second
-
 // LedgerClient reports a node's usage. It stays with one coordinator until a call fails.
 type LedgerClient struct {
-	client  *http.Client
-	urls    []string
-	current atomic.Int64 // index into urls
+	client       *http.Client
+	coordinators failover
 }
 
 // NewLedgerClient returns a client for at least one coordinator. The HTTP client must send the cluster's secret.
 func NewLedgerClient(client *http.Client, coordinators []string) *LedgerClient {
-	return &LedgerClient{client: client, urls: coordinators}
+	return &LedgerClient{client: client, coordinators: failover{urls: coordinators}}
 }
 
 // ReportUsage implements regional.Ledger. Reports are idempotent, so any failure moves on to the next coordinator.
@@ -41,25 +34,15 @@ func (c *LedgerClient) ReportUsage(ctx context.Context, batch []quota.Usage) ([]
 		}
 		request.Usages = append(request.Usages, m)
 	}
-	var failures []error
-	for range c.urls {
-		i := c.current.Load()
-		records, err := c.reportTo(ctx, c.urls[i], request)
-		if err == nil {
-			return records, nil
-		}
-		failures = append(failures, fmt.Errorf("report usage to %s: %w", c.urls[i], err))
-		c.current.CompareAndSwap(i, (i+1)%int64(len(c.urls)))
-		if ctx.Err() != nil {
-			break
-		}
-	}
-	return nil, errors.Join(failures...)
+	var records []quota.Record
+	err := c.coordinators.call(ctx, func(ctx context.Context, url string) (err error) {
+		records, err = c.reportTo(ctx, url, request)
+		return err
+	})
+	return records, err
 }
 
 func (c *LedgerClient) reportTo(ctx context.Context, url string, request *weirv1.ReportUsageRequest) ([]quota.Record, error) {
-	ctx, cancel := context.WithTimeout(ctx, ledgerTimeout)
-	defer cancel()
 	response, err := weirv1connect.NewLedgerServiceClient(c.client, url).ReportUsage(ctx, request)
 	if err != nil {
 		return nil, err

@@ -3,9 +3,7 @@ package follow
 import (
 	"context"
 	"fmt"
-	"log/slog"
 	"slices"
-	"strings"
 	"time"
 
 	"github.com/weirhq/weir/internal/background"
@@ -36,16 +34,10 @@ func (f *Follower) watchFile(ctx context.Context) error {
 	if err := f.readPolicies(); err != nil {
 		return err
 	}
-	last := ""
 	background.Every(ctx, time.Second, func() {
-		message := ""
 		if err := f.readPolicies(); err != nil {
-			message = err.Error()
+			f.log.Error(ctx, "cannot reload the policy file; keeping the current policies", err)
 		}
-		if message != last && message != "" {
-			slog.Error("cannot reload the policy file; keeping the current policies", "error", strings.ReplaceAll(message, "\n", "; "))
-		}
-		last = message
 	})
 	return nil
 }

@@ -1,6 +1,7 @@
 package follow
 
 import (
+	"context"
 	"encoding/json"
 	"errors"
 	"log/slog"
@@ -79,7 +80,7 @@ func (f *Follower) restore(s Snapshot) {
 }
 
 // save writes the snapshot if it is out of date. Calls must not overlap.
-func (f *Follower) save() {
+func (f *Follower) save(ctx context.Context) {
 	index, view := f.Limiter.Index(), f.View()
 	if f.Snapshot == "" || index == nil {
 		return
@@ -96,12 +97,8 @@ func (f *Follower) save() {
 		Shares: f.Limiter.Shares(), Tokens: f.Tokens.ListIssued(), Audit: f.audit.pending(),
 	}
 	s.Set.Policies, s.Extended = wire.SplitPolicies(index.Set().Policies, "")
-	err := s.write(f.Snapshot)
-	if err != nil {
+	if err := s.write(f.Snapshot); err != nil {
 		f.changed.Store(true)
-		if !f.saveFailed {
-			slog.Warn("cannot write the snapshot; retrying", "file", f.Snapshot, "error", err)
-		}
+		f.log.Warn(ctx, "cannot write the snapshot; retrying", "file", f.Snapshot, "error", err)
 	}
-	f.saveFailed = err != nil
 }
