@@ -3,6 +3,9 @@ package follow
 import (
 	"context"
 	"fmt"
+	"os"
+	"path/filepath"
+	"syscall"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -70,4 +73,17 @@ func TestTheAuditQueueIsBounded(t *testing.T) {
 		q.add(policystore.AuditEntry{})
 	}
 	assert.Len(t, q.pending(), 10_000)
+}
+
+func TestASnapshotIsSyncedBeforeAndAfterItsRename(t *testing.T) {
+	file := filepath.Join(t.TempDir(), "state", "snapshot")
+	var synced []string
+	require.NoError(t, (&Snapshot{Regions: []string{"a"}}).write(file, func(f *os.File) error {
+		synced = append(synced, fmt.Sprint(filepath.Base(f.Name()), ReadSnapshot(file+".new").Regions, ReadSnapshot(file).Regions))
+		return f.Sync()
+	}))
+	assert.Equal(t, []string{"snapshot.new[a] []", "state[] [a]"}, synced)
+
+	require.ErrorIs(t, (&Snapshot{}).write(file, func(*os.File) error { return syscall.ENOSPC }), syscall.ENOSPC)
+	assert.Equal(t, []string{"a"}, ReadSnapshot(file).Regions, "a failed write keeps the previous snapshot")
 }

@@ -7,6 +7,7 @@ import (
 	"log/slog"
 	"os"
 	"path/filepath"
+	"runtime"
 	"slices"
 	"strings"
 	"time"
@@ -47,8 +48,9 @@ func ReadSnapshot(file string) (s Snapshot) {
 	return s
 }
 
-// write replaces the file atomically, and creates its directory if needed.
-func (s *Snapshot) write(file string) error {
+// write replaces the file atomically and durably, and creates its directory if needed.
+// flush is File.Sync.
+func (s *Snapshot) write(file string, flush func(*os.File) error) error {
 	text, err := json.Marshal(s)
 	if err != nil {
 		return err
@@ -56,10 +58,23 @@ func (s *Snapshot) write(file string) error {
 	if err := os.MkdirAll(filepath.Dir(file), 0o700); err != nil {
 		return err
 	}
-	if err := os.WriteFile(file+".new", text, 0o600); err != nil {
+	next, err := os.OpenFile(file+".new", os.O_WRONLY|os.O_CREATE|os.O_TRUNC, 0o600) //nolint:gosec // the operator names it
+	if err != nil {
 		return err
 	}
-	return os.Rename(file+".new", file)
+	// The content must reach the disk before the name, or a crash leaves an empty snapshot.
+	_, err = next.Write(text)
+	if err := errors.Join(err, flush(next), next.Close()); err != nil {
+		return err
+	}
+	if err := os.Rename(next.Name(), file); err != nil || runtime.GOOS == "windows" { // which cannot sync a directory
+		return err
+	}
+	directory, err := os.Open(filepath.Dir(file))
+	if err != nil {
+		return err
+	}
+	return errors.Join(flush(directory), directory.Close())
 }
 
 // restore starts from what the node knew before it stopped.
@@ -97,7 +112,7 @@ func (f *Follower) save(ctx context.Context) {
 		Shares: f.Limiter.Shares(), Tokens: f.Tokens.ListIssued(), Audit: f.audit.pending(),
 	}
 	s.Set.Policies, s.Extended = wire.SplitPolicies(index.Set().Policies, "")
-	if err := s.write(f.Snapshot); err != nil {
+	if err := s.write(f.Snapshot, (*os.File).Sync); err != nil {
 		f.changed.Store(true)
 		f.log.Warn(ctx, "cannot write the snapshot; retrying", "file", f.Snapshot, "error", err)
 	}
