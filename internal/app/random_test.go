@@ -27,6 +27,7 @@ import (
 
 // Every procedure in the descriptors, on every listener, gets an empty message and random ones.
 func TestNoMessageCausesAPanic(t *testing.T) {
+	t.Parallel()
 	const messages = 60
 	before := background.Panics()
 	s := startSecured(t, migratedDatabase(t))
