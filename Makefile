@@ -1,8 +1,8 @@
 # Everything a developer runs. `make` alone lists the targets.
 
 GOLANGCI_LINT_VERSION := 2.15.0
-# The release that make compat protects.
-RELEASED := 816d17712820a681a104352ca606bb69a1e9e31a
+# The releases that make compat protects.
+RELEASED := 816d17712820a681a104352ca606bb69a1e9e31a 1ffa2f9522857e73f2baaf8cc17ba82b733bc57f
 
 .DEFAULT_GOAL := help
 MAKEFLAGS += --no-print-directory
@@ -29,7 +29,7 @@ test-interop: ## test with Envoy, Traefik, Valkey, Kubernetes and other pinned p
 quick: ## run the tests that need no servers
 	go test -short ./...
 
-compat: ## check the API, flags, routes, stored data and mixed clusters against the release
+compat: ## check the API, flags, routes, stored data and mixed clusters against each release
 	@scripts/compat.sh $(RELEASED)
 
 soak: ## test 10,000 random schedules against the oracle, and 1,000 membership changes
@@ -54,7 +54,7 @@ up: image images ## start three regions in containers, with TLS and tokens
 down: ## stop the containers of make up
 	@deploy/compose/compose.sh down
 
-chaos: image images ## run the failure scenarios in containers, and write docs/chaos.md (about 25 minutes)
+chaos: ## run the failure scenarios on processes (after make up, on its containers), and write docs/chaos.md (about 25 minutes)
 	chaos/all.sh >docs/chaos.md
 
 fuzz: ## run every fuzz target for FUZZTIME (default 1m)

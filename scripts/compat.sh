@@ -1,23 +1,21 @@
 #!/usr/bin/env bash
-# compat.sh COMMIT [go test flags]: fails if the working tree breaks users of that release.
+# compat.sh COMMIT... [go test flags]: fails if the working tree breaks users of those releases.
 # docs/upgrades.md lists the checks. Each one runs even if an earlier one failed.
 set -euo pipefail
 cd "$(dirname "$0")/.."
 . scripts/need.sh
-release=$1
-shift
-
-if ! git cat-file -e "$release^{commit}" 2>/dev/null; then
-	echo "compat: the released commit $release is not in this checkout. Use a full clone, or run: git fetch --unshallow" >&2
-	exit 1
-fi
+releases=()
+while [[ $# -gt 0 && $1 != -* ]]; do
+	need_commit "$1"
+	releases+=("$1")
+	shift
+done
+[ ${#releases[@]} -gt 0 ] || { echo "usage: compat.sh COMMIT... [go test flags]" >&2 && exit 2; }
 need protoc protobuf-compiler libprotobuf-dev
 need_backends
 
 tmp=$(mktemp -d)
 trap 'rm -rf "$tmp"' EXIT
-mkdir "$tmp/release"
-git archive "$release" | tar -x -C "$tmp/release"
 
 # The tools run for seconds, so optimising them would cost more than it saves.
 # protoc-gen-buf-breaking is `buf breaking` without the rest of buf.
@@ -29,32 +27,37 @@ PATH=$PWD/bin:$PATH
 go_api() {
 	local module changes
 	module=$(go list -m)
-	(cd "$tmp/release" && apidiff -m -w "$tmp/api" "$module") || return
+	(cd "$source" && apidiff -m -w "$tmp/api" "$module") || return
 	# apidiff exits with 0 whatever it finds.
 	changes=$(apidiff -m -incompatible "$tmp/api" "$module" 2> >(grep -v '^Ignoring internal package' >&2)) || return
 	[ -z "$changes" ] || { echo "$changes" && false; }
 }
 
 protos() {
-	(cd "$tmp/release" && protoc -I proto --include_imports -o "$tmp/release.binpb" proto/weir/v1/*.proto) || return
+	(cd "$source" && protoc -I proto --include_imports -o "$tmp/release.binpb" proto/weir/v1/*.proto) || return
 	protoc -I proto --buf-breaking_out="$tmp" proto/weir/v1/*.proto --buf-breaking_opt='{
 		"against_input": "'"$tmp/release.binpb"'", "exclude_imports": true, "timeout": 300000000000,
 		"input_config": {"version": "v1", "breaking": {"use": ["FILE"]}}}'
 }
 
 binaries() {
-	go -C "$tmp/release" build -ldflags='-s -w' -o "$tmp/weir-released" ./cmd/weir || return
+	build_release "$release" "$tmp/weir-released" || return
 	go build -ldflags='-s -w' -o "$tmp/weir-current" ./cmd/weir || return
-	CI=true go test -tags compat -count=1 ./internal/compat "$@" -args -released "$tmp/weir-released" -current "$tmp/weir-current"
+	local tags=compat
+	[ ! -d "$source/usage" ] || tags+=,quotas
+	CI=true go test -tags $tags -parallel 4 -count=1 ./internal/compat "$@" -args -released "$tmp/weir-released" -current "$tmp/weir-current"
 }
 
 status=0
-for check in go_api protos binaries; do
-	if "$check" "$@"; then
-		echo "compat: $check: compatible with ${release:0:7}"
-	else
-		echo "compat: $check: FAILED against ${release:0:7}" >&2
-		status=1
-	fi
+for release in "${releases[@]}"; do
+	source=$(release_source "$release")
+	for check in go_api protos binaries; do
+		if "$check" "$@"; then
+			echo "compat: $check: compatible with ${release:0:7}"
+		else
+			echo "compat: $check: FAILED against ${release:0:7}" >&2
+			status=1
+		fi
+	done
 done
 exit $status

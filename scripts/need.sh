@@ -32,3 +32,27 @@ need_backends() {
 	need redis-server redis-server
 	if docker_answers; then scripts/images.sh; else need_postgres; fi
 }
+
+need_commit() {
+	git cat-file -e "$1^{commit}" 2>/dev/null ||
+		{ echo "the released commit $1 is not in this checkout. Use a full clone, or run: git fetch --unshallow" >&2; exit 1; }
+}
+
+# release_source COMMIT prints a directory with the files of that commit. Its path is stable, so Go's build cache applies.
+release_source() {
+	need_commit "$1"
+	local cache=${XDG_CACHE_HOME:-$HOME/.cache}/weir commit partial
+	commit=$(git rev-parse "$1^{commit}")
+	if [ ! -d "$cache/$commit" ]; then
+		mkdir -p "$cache" && partial=$(mktemp -d "$cache/partial.XXXXXX") || return
+		git archive --prefix="$commit/" "$commit" | tar -x -C "$partial" && mv "$partial/$commit" "$cache/"
+		rm -rf "$partial"
+	fi
+	[ -d "$cache/$commit" ] && echo "$cache/$commit"
+}
+
+# build_release COMMIT FILE builds the weir program of that commit. FILE is an absolute path.
+build_release() {
+	local source
+	source=$(release_source "$1") && go -C "$source" build -buildvcs=false -ldflags='-s -w' -o "$2" ./cmd/weir
+}

@@ -4,7 +4,6 @@ package compat
 
 import (
 	"flag"
-	"fmt"
 	"io"
 	"net/http"
 	"os/exec"
@@ -17,6 +16,7 @@ import (
 
 	weirv1 "github.com/weirhq/weir/gen/weir/v1"
 	"github.com/weirhq/weir/gen/weir/v1/weirv1connect"
+	"github.com/weirhq/weir/internal/harness"
 	"github.com/weirhq/weir/internal/testenv"
 )
 
@@ -31,81 +31,65 @@ func TestMain(m *testing.M) {
 // run runs a command that must succeed and returns its standard output.
 func run(t *testing.T, binary string, args ...string) string {
 	t.Helper()
-	var stderr strings.Builder
-	cmd := exec.CommandContext(t.Context(), binary, args...)
-	cmd.Stderr = &stderr
-	out, err := cmd.Output()
-	require.NoError(t, err, "%s: %s", cmd, &stderr)
-	return strings.TrimSpace(string(out))
+	out, err := harness.Output(exec.CommandContext(t.Context(), binary, args...))
+	require.NoError(t, err)
+	return out
 }
 
 // cluster is an installation. Its database, Redis servers and snapshots outlive its processes.
 type cluster struct {
-	postgres, snapshots, token string
-	redis                      map[string]string // address by region
-	servers                    []*server
+	harness.Cluster
+	redis map[string]*testenv.RedisServer // by region
 }
 
 type server struct {
-	*testenv.Process
+	*harness.Server
 	weirv1connect.LimiterServiceClient
-	name, url, gossip, grpc string
 }
 
 // newCluster creates the database with the released binary.
 func newCluster(t *testing.T) *cluster {
 	t.Helper()
-	c := &cluster{postgres: testenv.Postgres(t), snapshots: t.TempDir(), redis: map[string]string{}}
-	run(t, released, "migrate", "--postgres", c.postgres)
+	c := &cluster{redis: map[string]*testenv.RedisServer{}, Cluster: harness.Cluster{
+		Database: testenv.Postgres(t), Group: testenv.Group(t), Binary: released, Env: []string{"WEIR_SECRET=compat", "WEIR_REPORT_INTERVAL=1h"},
+	}}
+	require.NoError(t, c.Migrate(t.Context()))
 	return c
-}
-
-func (c *cluster) start(t *testing.T, binary, name string, args ...string) *server {
-	t.Helper()
-	addr := testenv.Address(t)
-	s := &server{name: name, url: "http://" + addr, gossip: testenv.Address(t)}
-	s.LimiterServiceClient = weirv1connect.NewLimiterServiceClient(http.DefaultClient, s.url)
-	args = append(args, "--name", name, "--listen", addr, "--gossip", s.gossip, "--secret", "compat", "--report-interval", "1h")
-	for _, other := range c.servers {
-		args = append(args, "--join", other.gossip)
-	}
-	s.Process = testenv.StartProcess(t, exec.CommandContext(t.Context(), binary, args...), addr)
-	s.get(t, "/livez")
-	c.servers = append(c.servers, s)
-	return s
 }
 
 func (c *cluster) coordinator(t *testing.T, binary, name string) *server {
 	t.Helper()
-	return c.start(t, binary, name, "coordinator", "--postgres", c.postgres)
+	s, err := c.StartCoordinator(t.Context(), harness.ServerOptions{Name: name, Binary: binary})
+	require.NoError(t, err)
+	return &server{Server: s}
 }
 
 // node starts a node whose name is REGION-SUFFIX.
 func (c *cluster) node(t *testing.T, binary, name string, coordinator *server) *server {
 	t.Helper()
 	region, _, _ := strings.Cut(name, "-")
-	if c.redis[region] == "" {
-		c.redis[region] = testenv.Redis(t).Addr
+	if c.redis[region] == nil {
+		c.redis[region] = testenv.Redis(t)
 	}
-	grpc := testenv.Address(t)
-	s := c.start(t, binary, name, "regional", "--region", region, "--grpc", grpc, "--coordinator", coordinator.url,
-		"--redis", c.redis[region], "--store-deadline", "1s", "--snapshot", filepath.Join(c.snapshots, name))
-	s.grpc = "http://" + grpc
-	return s
+	s, err := c.StartNode(t.Context(), harness.ServerOptions{
+		Name: name, Region: region, Binary: binary, Flags: []string{"--store-deadline", "1s", "--snapshot", filepath.Join(c.Dir, name+".snapshot")},
+	}, c.redis[region].Addr, coordinator.Server)
+	require.NoError(t, err)
+	return &server{s, weirv1connect.NewLimiterServiceClient(http.DefaultClient, s.URL)}
 }
 
 // admin runs a command against a coordinator. The first call creates the admin token.
 func (c *cluster) admin(t *testing.T, binary string, coordinator *server, command string) string {
 	t.Helper()
-	if c.token == "" {
-		c.token = run(t, binary, "token", "create", "root", "--role", "admin", "--server", coordinator.url)
+	if c.Token == "" {
+		c.Token = run(t, binary, "token", "create", "root", "--role", "admin", "--server", coordinator.URL)
 	}
-	return run(t, binary, append(strings.Fields(command), "--server", coordinator.url, "--token", c.token)...)
+	return run(t, binary, append(strings.Fields(command), "--server", coordinator.URL, "--token", c.Token)...)
 }
 
 func (s *server) get(t *testing.T, path string) string {
 	t.Helper()
-	_, body := send(t, http.DefaultClient, "GET "+s.url+path, "", "")
+	_, body := send(t, http.DefaultClient, "GET "+s.URL+path, "", "")
 	return body
 }
 
@@ -130,9 +114,7 @@ func send(t *testing.T, client *http.Client, route, contentType, body string) (s
 func awaitRegions(t *testing.T, regions int, nodes ...*server) {
 	t.Helper()
 	for _, n := range nodes {
-		region, _, _ := strings.Cut(n.name, "-")
-		want := fmt.Sprintf("weir_regions{region=%q} %d\n", region, regions)
-		require.Eventually(t, func() bool { return strings.Contains(n.get(t, "/metrics"), want) }, time.Minute, 50*time.Millisecond, n.name)
+		require.NoError(t, n.AwaitRegions(t.Context(), regions))
 	}
 }
 
@@ -142,7 +124,7 @@ func awaitRevision(t *testing.T, revision int64, nodes ...*server) {
 		require.Eventually(t, func() bool {
 			res, _ := n.Check(t.Context(), &weirv1.CheckRequest{})
 			return res.GetRevision() == revision
-		}, time.Minute, 20*time.Millisecond, n.name)
+		}, time.Minute, 20*time.Millisecond, n.Name)
 	}
 }
 
@@ -157,8 +139,8 @@ func admitted(t *testing.T, checks int, attributes map[string]string, nodes ...*
 	for i := range checks {
 		node := nodes[i%len(nodes)]
 		res, err := node.Check(t.Context(), &weirv1.CheckRequest{Attributes: attributes})
-		require.NoError(t, err, node.name)
-		require.NotEqual(t, "failure-mode", res.GetDecisions()[0].GetSource(), node.name)
+		require.NoError(t, err, node.Name)
+		require.NotEqual(t, "failure-mode", res.GetDecisions()[0].GetSource(), node.Name)
 		if res.GetAllowed() {
 			passed++
 		}

@@ -33,6 +33,7 @@ func flagsOf(help string) map[string]flagSpec {
 }
 
 func TestReleasedFlagsRemain(t *testing.T) {
+	t.Parallel()
 	compared := 0
 	for queue := []string{""}; len(queue) > 0; queue = queue[1:] {
 		command := queue[0]
@@ -78,8 +79,9 @@ func procedures() []string {
 
 // Each route that the release serves answers an empty request with the same status.
 func TestReleasedRoutesAndMetricsRemain(t *testing.T) {
+	t.Parallel()
 	c := newCluster(t)
-	run(t, current, "migrate", "--postgres", c.postgres)
+	run(t, current, "migrate", "--postgres", c.Database)
 	oldCoordinator, newCoordinator := c.coordinator(t, released, "old"), c.coordinator(t, current, "new")
 	oldNode, newNode := c.node(t, released, "us-old", oldCoordinator), c.node(t, current, "us-new", newCoordinator)
 	c.admin(t, released, newCoordinator, "policy apply -f testdata/policies.yaml")
@@ -91,7 +93,7 @@ func TestReleasedRoutesAndMetricsRemain(t *testing.T) {
 	h2c := &http.Client{Transport: &http.Transport{Protocols: &protocols}}
 	defer h2c.CloseIdleConnections()
 	compared := 0
-	for was, is := range map[string]string{oldCoordinator.url: newCoordinator.url, oldNode.url: newNode.url, oldNode.grpc: newNode.grpc} {
+	for was, is := range map[string]string{oldCoordinator.URL: newCoordinator.URL, oldNode.URL: newNode.URL, "http://" + oldNode.GRPC: "http://" + newNode.GRPC} {
 		compare := func(method, path, contentType, body string) {
 			want, _ := send(t, h2c, method+" "+was+path, contentType, body)
 			if slices.Contains([]string{"404 Not Found", "415 Unsupported Media Type", "grpc 12"}, want) {
@@ -107,12 +109,12 @@ func TestReleasedRoutesAndMetricsRemain(t *testing.T) {
 				message, frame = `{"seconds": 1}`, "\x00\x00\x00\x00\x02\x08\x01"
 			}
 			compare("POST", path, "application/grpc", frame)
-			if was != oldNode.grpc {
+			if was != "http://"+oldNode.GRPC {
 				compare("POST", path, "application/json", message)
 			}
 		}
 		for _, path := range []string{"/livez", "/readyz", "/metrics", "/v1/forward-auth", "/v1/forward-auth/policy=partner&deny=403"} {
-			if was != oldNode.grpc {
+			if was != "http://"+oldNode.GRPC {
 				compare("GET", path, "", "")
 			}
 		}

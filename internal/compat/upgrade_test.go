@@ -15,6 +15,7 @@ import (
 // The release writes a database, Redis keys and snapshots. The current version
 // continues from them, and after a rollback the release continues from its data.
 func TestStoredDataSurvivesUpgradeAndRollback(t *testing.T) {
+	t.Parallel()
 	c := newCluster(t)
 	coordinator := c.coordinator(t, released, "old")
 	var nodes []*server
@@ -59,7 +60,7 @@ func TestStoredDataSurvivesUpgradeAndRollback(t *testing.T) {
 	assert.Zero(t, admitted(t, 4, debtor, nodes...), "debt")
 	assert.Equal(t, 40, admitted(t, 44, customer("bucket", "vip"), nodes...), "override")
 
-	run(t, current, "migrate", "--postgres", c.postgres)
+	run(t, current, "migrate", "--postgres", c.Database)
 	for name, binary := range map[string]string{"upgraded": current, "rolled-back": released} {
 		s := c.coordinator(t, binary, name)
 		for command, want := range listings {
@@ -81,9 +82,10 @@ func TestStoredDataSurvivesUpgradeAndRollback(t *testing.T) {
 
 // One region is half upgraded, one not at all and one fully. Nodes follow a coordinator of the other version.
 func TestMixedVersionsEnforceOneLimit(t *testing.T) {
+	t.Parallel()
 	c := newCluster(t)
 	oldCoordinator := c.coordinator(t, released, "old")
-	run(t, current, "migrate", "--postgres", c.postgres)
+	run(t, current, "migrate", "--postgres", c.Database)
 	newCoordinator := c.coordinator(t, current, "new")
 	usOld, eu := c.node(t, released, "us-old", newCoordinator), c.node(t, released, "eu-old", newCoordinator)
 	usNew, ap := c.node(t, current, "us-new", oldCoordinator), c.node(t, current, "ap-new", oldCoordinator)
@@ -95,7 +97,7 @@ func TestMixedVersionsEnforceOneLimit(t *testing.T) {
 	// each runs a scenario through every node. Several customers cover all home regions and borrowing nodes.
 	each := func(scenario string, play func(t *testing.T, via *server, name string)) {
 		for _, via := range nodes {
-			t.Run(scenario+"/"+via.name, func(t *testing.T) {
+			t.Run(scenario+"/"+via.Name, func(t *testing.T) {
 				for i := range 6 {
 					play(t, via, fmt.Sprint(t.Name(), i))
 				}
