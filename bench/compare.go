@@ -20,6 +20,7 @@ import (
 
 	"github.com/weirhq/weir/chaos"
 	weirv1 "github.com/weirhq/weir/gen/weir/v1"
+	"github.com/weirhq/weir/internal/harness/wan"
 )
 
 const (
@@ -120,17 +121,5 @@ func delay(ctx context.Context, near, far string) error {
 	if err != nil {
 		return err
 	}
-	context.AfterFunc(ctx, func() { _ = l.Close() })
-	for {
-		in, err := l.Accept()
-		if err != nil {
-			return err
-		}
-		if out, err := (&net.Dialer{}).DialContext(ctx, "tcp", far); err == nil {
-			go chaos.Relay(in, out)
-			go chaos.Relay(out, in)
-		} else {
-			_ = in.Close()
-		}
-	}
+	return wan.Forward(ctx, l, far, chaos.OneWay)
 }

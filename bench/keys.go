@@ -1,67 +1,62 @@
 package main
 
 import (
-	"cmp"
 	"context"
 	"fmt"
 	"io"
-	"net/http"
 	"os"
 	"regexp"
 	"slices"
 	"strconv"
 	"strings"
+	"sync/atomic"
 	"time"
 
 	"github.com/weirhq/weir/chaos"
 	weirv1 "github.com/weirhq/weir/gen/weir/v1"
 	"github.com/weirhq/weir/gen/weir/v1/weirv1connect"
-	rpcwire "github.com/weirhq/weir/internal/rpc/wire"
+	"github.com/weirhq/weir/internal/harness"
 )
 
 // keys plays the lines of the named suites and prints a table for each.
-func keys(ctx context.Context, out io.Writer, coordinator, regionCount, roundTrips, names string) error {
-	ctx, fail := context.WithCancelCause(ctx)
-	defer fail(nil)
+func keys(ctx context.Context, out io.Writer, weir, regionCount, roundTrips, names string) error {
 	count, err := strconv.Atoi(regionCount)
 	if err != nil {
 		return fmt.Errorf("REGIONS: %w", err)
 	}
-	b := keyBench{out: out, status: weirv1connect.NewStatusServiceClient(http.DefaultClient, coordinator, rpcwire.WithToken(os.Getenv("WEIR_TOKEN")))}
-	if b.network, err = newNetwork(roundTrips); err != nil {
+	b := keyBench{out: out}
+	if b.roundTrips, err = parseRoundTrips(roundTrips); err != nil {
 		return err
 	}
 	if b.only, err = regexp.Compile(os.Getenv("ONLY")); err != nil {
 		return fmt.Errorf("ONLY: %w", err)
 	}
-	// A node closes a connection that was never used after 10 s, which would race with a request.
-	client := &http.Client{Transport: &http.Transport{MaxIdleConnsPerHost: 5000, IdleConnTimeout: 5 * time.Second}, Timeout: 5 * time.Second}
-	for region := range count {
-		go func() { fail(b.network.serve(ctx, region)) }()
-		b.regions = append(b.regions, []chaos.Node{
-			weirv1connect.NewLimiterServiceClient(client, "http://"+address(region, 81)),
-			weirv1connect.NewLimiterServiceClient(client, "http://"+address(region, 82)),
-		})
-	}
-	time.Sleep(3 * time.Second) // until gossip has reached every node
 	for name := range strings.SplitSeq(names, ",") {
 		if suites[name] == nil {
 			return fmt.Errorf("SUITES: there is no suite %q; write usual, remaining or distance", name)
 		}
-		fmt.Fprintf(out, "\nSuite %s, %d regions, round trip %s:\n\n", name, count, roundTrips)
-		if err := b.playSuite(ctx, name); err != nil {
-			return cmp.Or(context.Cause(ctx), err)
-		}
 	}
-	return nil
+	return harness.WithGroup(ctx, func(group *harness.Group) error {
+		if err := b.startCluster(ctx, group, weir, count); err != nil {
+			return err
+		}
+		for name := range strings.SplitSeq(names, ",") {
+			fmt.Fprintf(out, "\nSuite %s, %d regions, round trip %s:\n\n", name, count, roundTrips)
+			if err := b.playSuite(ctx, name); err != nil {
+				return err
+			}
+		}
+		return nil
+	})
 }
 
 type keyBench struct {
-	out     io.Writer
-	status  weirv1connect.StatusServiceClient
-	network *network
-	only    *regexp.Regexp // selects lines by name
-	regions [][]chaos.Node
+	out        io.Writer
+	status     weirv1connect.StatusServiceClient
+	roundTrips []time.Duration
+	calls      atomic.Int64   // between regions
+	only       *regexp.Regexp // selects lines by name
+	regions    [][]chaos.Node
 }
 
 func (b *keyBench) playSuite(ctx context.Context, suite string) error {
@@ -72,7 +67,7 @@ func (b *keyBench) playSuite(ctx context.Context, suite string) error {
 		if !b.only.MatchString(l.name) {
 			continue
 		}
-		b.network.calls.Store(0)
+		b.calls.Store(0)
 		customers := l.play(ctx, b.regions, policyID(suite, i))
 		moves, err := b.moves(ctx, policyID(suite, i))
 		if err != nil {
@@ -87,10 +82,10 @@ func (b *keyBench) playSuite(ctx context.Context, suite string) error {
 		if _, mayTimeOut := l.traffic.(impatient); v.Err != nil && !mayTimeOut {
 			return fmt.Errorf("%s: %w", l.name, v.Err)
 		}
-		waited := slices.DeleteFunc(answers, func(a chaos.Answer) bool { return a.Done.Sub(a.Sent) < slices.Min(b.network.roundTrips) })
+		waited := slices.DeleteFunc(answers, func(a chaos.Answer) bool { return a.Done.Sub(a.Sent) < slices.Min(b.roundTrips) })
 		percent := func(n int) float64 { return 100 * float64(n) / float64(v.Checks) }
 		fmt.Fprintf(b.out, "| %s | %d | %.2f | %.1f | %.0f | %.2f | %.1f | %.1f | %.2f |\n", l.name, v.Checks, percent(v.Wrong), percent(len(waited)), v.Took(99),
-			float64(b.network.calls.Load())/float64(v.Checks), 100*float64(v.Allowed)/float64(v.Central), v.Excess, percent(v.FailureMode))
+			float64(b.calls.Load())/float64(v.Checks), 100*float64(v.Allowed)/float64(v.Central), v.Excess, percent(v.FailureMode))
 		if note := l.note(customers, &v); note != "" {
 			notes = append(notes, fmt.Sprintf("- %s: %s.", l.name, note))
 		}

@@ -1,5 +1,5 @@
-// Command bench measures Weir from outside, on the processes that the scripts
-// beside it start. It prints Markdown for docs/benchmarks.md.
+// Command bench measures Weir from outside, on real processes. The scripts
+// beside it run it. It prints Markdown for docs/benchmarks.md.
 package main
 
 import (

@@ -1,19 +1,22 @@
 #!/usr/bin/env bash
-# Brings up the containers of deploy/compose, runs every failure scenario, and
-# prints docs/chaos.md. Takes 25 minutes.
+# Runs every failure scenario, and prints docs/chaos.md. Takes 25 minutes.
+# On containers (see scenario.sh), it builds their images first, and removes the containers at the end.
 set -euo pipefail
 cd "$(dirname "$0")/.."
+. chaos/target.sh
+compose() { [ "$CHAOS_ON" = processes ] || deploy/compose/compose.sh "$1" >&2; }
+[ "$CHAOS_ON" = processes ] || make image images >&2
 results=$(mktemp)
-trap 'deploy/compose/compose.sh down >&2' EXIT
-deploy/compose/compose.sh up >&2
+trap 'compose down' EXIT
+compose up
 
 broken=0
-for script in cold-start zone-loss redis-failover region-loss partition postgres-loss rolling-upgrade; do
+for script in cold-start zone-loss zone-hang redis-failover region-loss partition postgres-loss rolling-upgrade; do
 	chaos/$script.sh >>"$results" || broken=1
 done
-deploy/compose/compose.sh down >&2
+compose down
 trap - EXIT
-chaos/rotation.sh >>"$results" || broken=1 # on containers of its own
+chaos/rotation.sh >>"$results" || broken=1 # on regions of its own
 chaos/page.sh "$results"
 rm "$results"
 exit $broken

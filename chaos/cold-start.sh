@@ -1,15 +1,19 @@
 #!/usr/bin/env bash
 # Everything stops, and starts in any order. All limiter nodes must decide by their Redis again within 30 s.
-. "$(dirname "$0")/containers.sh"
-all=$(for region in weir us-east eu-west ap-south; do of $region; done | shuf)
-docker stop -t 1 $all >/dev/null
-docker start $all >/dev/null
+. "$(dirname "$0")/scenario.sh"
+regions_up
+all=$(for region in weir us-east eu-west ap-south; do lab of $region; done | shuf)
+lab stop $all
+lab start $all
 began=$SECONDS
-REGION=us-east deploy/compose/cluster.sh
+lab restore-redis us-east
 for node in us-east-{a,b,c} eu-west-{a,b} ap-south-{a,b}; do
-	until [[ $(weir_inside check -o json --server "https://$node:8081" play=api customer=$RANDOM 2>&1) == *'"store"'* ]]; do sleep 0.2; done
+	until [[ $(weir_on $node check -o json play=api customer=$RANDOM 2>&1) == *'"store"'* ]]; do
+		[ $((SECONDS - began)) -lt 120 ] || { echo "$node does not decide from Redis after two minutes" >&2 && exit 1; }
+		sleep 0.2
+	done
 done
 took=$((SECONDS - began))
-printf '\n## Cold start in random order\n\nAll nodes decided from Redis %d s after the last container started. The bound is 30 s.\n' "$took"
+printf '\n## Cold start in random order\n\nAll nodes decided from Redis %d s after the last server started. The bound is 30 s.\n' "$took"
 [ $took -le 30 ] || broken=1
 exit $broken

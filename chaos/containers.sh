@@ -1,31 +1,59 @@
-# Scenarios on the containers of deploy/compose. Source this file, then:
-#
-#	begin TITLE                starts the traffic
-#	phase CALM BEYOND TEXT     starts a phase, with the seconds allowed for recovery (0: unbounded) and the
-#	                           tokens that a customer may get beyond the limit
-#	end                        stops the traffic and prints the results as Markdown
-#
-#	of REGION [ZONE]           lists containers; "weir" are the coordinators and PostgreSQL
-#	deafen REGION FROM...      lets nothing arrive from other regions
-#	silence REGION TO...       lets nothing out to them
-#	heal REGION                ends both
-set -euo pipefail
-cd "$(dirname "${BASH_SOURCE[0]}")/.."
-. bin/compose.env
+# The commands of scenario.sh on the containers of deploy/compose.
 . deploy/compose/credentials.sh
 
-begin() {
-	printf '\n## %s\n\n' "$1"
-	exec {phases}> >(docker run -i "${as_client[@]}" -e SCHEMES -e ANSWER_ALL -e GOMAXPROCS=1 -v "$PWD/bin/bench:/bench:ro" --entrypoint /bench weir/test-redis:7 \
-		play us-east-a,us-east-b,us-east-c eu-west-a,eu-west-b ap-south-a,ap-south-b)
-	driver=$!
+regions_up() {
+	[ -e bin/compose.env ] || { echo "the containers are not running; run make up first" >&2 && exit 1; }
+	. bin/compose.env
 }
-phase() { echo "$*" >&"$phases"; }
-end() {
-	exec {phases}>&-
-	wait $driver || broken=1
+
+own_regions() {
+	trap 'deploy/compose/compose.sh down >&2' EXIT
+	MODE=$2 WEIR_IMAGE=$1 deploy/compose/compose.sh up >&2
+	regions_up
 }
-broken=0 # how the script ends
+
+lab() {
+	local verb=$1
+	shift
+	case $verb in
+	kill | start | pause) docker "$verb" "$@" >/dev/null ;;
+	resume) docker unpause "$@" >/dev/null ;;
+	stop) docker stop -t 1 "$@" >/dev/null ;;
+	of | heal) "$verb" "$@" ;;
+	cut)
+		deafen "$@"
+		silence "$@"
+		;;
+	cut-inbound) deafen "$@" ;;
+	restore-redis) REGION=$1 deploy/compose/cluster.sh ;;
+	upgrade) MODE=$2 deploy/compose/compose.sh upgrade "$1" >&2 ;;
+	*) echo "lab: containers have no verb $verb; chaos/scenario.sh lists the verbs" >&2 && return 1 ;;
+	esac
+}
+
+current_build() { echo weir:dev; }
+# Compose replaces a container only if its image has another name.
+next_build() { docker tag weir:dev weir:next && echo weir:next; }
+released_build() (
+	set -e
+	if ! docker image inspect "weir:$1" >/dev/null 2>&1; then
+		old=$(mktemp -d)
+		git archive "$1" | tar -x -C "$old"
+		cp scripts/build.sh "$old/scripts/"
+		"$old/scripts/build.sh" deploy/images/weir/weir
+		docker build -t "weir:$1" "$old/deploy/images/weir" >&2
+		rm -r "$old"
+	fi
+	echo "weir:$1"
+)
+
+declare -A published_ports=([coordinator-1]=9080 [us-east-a]=9081)
+published() { echo "127.0.0.1:${published_ports[$1]}"; }
+weir_on() { weir_inside "${@:2}" --server "https://$1:8081"; }
+play() {
+	docker run -i "${as_client[@]}" -e SCHEMES -e ANSWER_ALL -e GOMAXPROCS=1 -v "$PWD/bin/bench:/bench:ro" --entrypoint /bench weir/test-redis:7 \
+		play us-east-a,us-east-b,us-east-c eu-west-a,eu-west-b ap-south-a,ap-south-b
+}
 
 of() { docker ps -aq --filter "label=com.docker.compose.project=$1" ${2:+--filter "label=zone=$2"}; }
 

@@ -1,18 +1,19 @@
 #!/usr/bin/env bash
 # A region is cut off from the others: wholly, one way only, and from the coordinators only. Each side may then
 # admit the limit once: 120 checks in the 10 s that a customer stays.
-. "$(dirname "$0")/containers.sh"
-trap 'heal eu-west' EXIT
+needs_cuts=1
+. "$(dirname "$0")/scenario.sh"
+regions_up
+[ "$CHAOS_ON" = processes ] || trap 'lab heal eu-west' EXIT # containers outlive the script
 
 begin "A region is partitioned"
 phase 5 2 "before"
 sleep 10
 phase 0 120 "eu-west is isolated"
-deafen eu-west us-east ap-south weir
-silence eu-west us-east ap-south weir
+lab cut eu-west us-east ap-south weir
 sleep 90
 phase 30 120 "healed"
-heal eu-west
+lab heal eu-west
 sleep 30
 end
 
@@ -20,10 +21,10 @@ begin "A region is partitioned in one direction"
 phase 5 2 "before"
 sleep 10
 phase 0 120 "traffic to eu-west is dropped"
-deafen eu-west us-east ap-south weir
+lab cut-inbound eu-west us-east ap-south weir
 sleep 45
 phase 30 120 "healed"
-heal eu-west
+lab heal eu-west
 sleep 30
 end
 
@@ -31,11 +32,10 @@ begin "A region loses the coordinators"
 phase 5 2 "before"
 sleep 10
 phase 5 2 "eu-west cannot reach a coordinator"
-deafen eu-west weir
-silence eu-west weir
+lab cut eu-west weir
 sleep 75
 phase 5 2 "healed"
-heal eu-west
+lab heal eu-west
 sleep 10
 end
 exit $broken

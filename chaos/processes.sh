@@ -1,40 +1,42 @@
-# Real processes for scripts. Source this file from the root of the repository:
+# Real processes for scripts, through internal/harness. Source this file from the root of the repository:
 #
-#	start NAME COMMAND...   runs a command in the background
-#	ready NAME URL          waits until it answers
-#	crash NAME              kill -9; start it again with start
-#	machine                 says on what a table was measured
+#	lab run NAME COMMAND...        runs a server
+#	lab ready NAME URL             waits until it answers
+#	lab port                       prints a free port; the nine after it are free too
+#	lab redis NAME                 starts a Redis and prints its address
+#	lab redis-cluster NAME         starts the shards NAME-1 to NAME-3 and prints their addresses
+#	start_node NAME REDIS FLAG...  starts bin/weir regional, and sets http[NAME], grpc[NAME] and gossip[NAME]
+#	lab kill|stop|start|pause|resume|pid NAME...
+#	lab running                    lists the names of the live servers
+#	lab limit-cpu NAME CORES       throttles a server, as a container's CPU limit does
+#	machine                        says on what a table was measured
 #
-# When the script ends, so do its processes; when it fails, the ends of their logs are printed.
+# $logs is a temporary directory. When the script ends, so do its servers; when it fails, the ends of their logs are printed.
 set -euo pipefail
 . scripts/need.sh
 need redis-server redis-server
-need curl curl
+scripts/build.sh bin/weir
+go build -o bin/lab ./chaos/internal/lab
+
+# A script that cuts networks starts again in a network namespace of its own, after everything is downloaded.
+if [[ ${needs_cuts:-} && ${LAB_UNSHARED:-} != "$$" ]]; then
+	need ip iproute2
+	need nft nftables
+	unshare=(unshare --net)
+	[ "$(id -u)" = 0 ] || unshare+=(--map-current-user --keep-caps)
+	"${unshare[@]}" ip link set lo up ||
+		{ echo "this scenario needs network namespaces; run it as root, allow unprivileged user namespaces, or run make up first" >&2; exit 1; }
+	LAB_UNSHARED=$$ exec "${unshare[@]}" "$BASH" "$scenario" "$@"
+fi
+
 logs=$(mktemp -d)
-declare -A pid
+lab() { bin/lab "$logs/lab.sock" "$@"; }
 
-start() {
-	local name=$1
-	shift
-	"$@" >>"$logs/$name.log" 2>&1 &
-	pid[$name]=$!
-}
-
-ready() {
-	local deadline=$((SECONDS + 30))
-	until curl -fs -o /dev/null "$2"; do
-		if [ $SECONDS -gt $deadline ] || ! kill -0 "${pid[$1]}" 2>/dev/null; then
-			echo "$1 is not ready" >&2
-			exit 1
-		fi
-		sleep 0.1
-	done
-}
-
-crash() {
-	kill -9 "${pid[$1]}"
-	wait "${pid[$1]}" || true
-	unset "pid[$1]"
+declare -A http grpc gossip
+start_node() {
+	local addresses
+	addresses=$(lab node "$@")
+	read -r "http[$1]" "grpc[$1]" "gossip[$1]" <<<"$addresses"
 }
 
 machine() {
@@ -44,9 +46,17 @@ machine() {
 finish() {
 	local code=$?
 	set +e
-	[ $code = 0 ] || tail -n 20 "$logs"/*.log >&2
-	kill "${pid[@]}" 2>/dev/null
-	wait
+	[ -z "${driver:-}" ] || kill -KILL "$driver" 2>/dev/null
+	[ $code = 0 ] || lab logs >&2 2>/dev/null
+	kill "$lab_pid" 2>/dev/null
+	wait "$lab_pid"
 	rm -rf "$logs"
 }
+
+bin/lab "$logs/lab.sock" serve "$PWD/bin/weir" &
+lab_pid=$!
 trap finish EXIT
+until lab running 2>/dev/null; do
+	kill -0 $lab_pid
+	sleep 0.05
+done

@@ -8,14 +8,13 @@
 #	chaos/quota.sh scale          100,000 to 1,000,000 customers
 cd "$(dirname "$0")/.."
 . chaos/processes.sh
-need redis-cli redis-tools
-scripts/images.sh >&2
+need_postgres
 
-go build -o "$logs" ./cmd/weir ./chaos/cmd/quota
+go build -o "$logs" ./chaos/cmd/quota
+cp bin/weir "$logs" # a build during the run must not change it
 if [[ $# = 0 || $* = *older-node* ]]; then
 	# The last release without quotas.
-	git archive --prefix=released/ 816d17712820a681a104352ca606bb69a1e9e31a | tar -x -C "$logs"
-	go -C "$logs/released" build ./cmd/weir
+	build_release 816d177 "$logs/released"
 fi
 machine
-"$logs/quota" -weir "$logs/weir" -released "$logs/released/weir" "$@" | tee "$logs/table.log"
+"$logs/quota" -weir "$logs/weir" -released "$logs/released" "$@"

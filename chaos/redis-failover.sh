@@ -1,16 +1,17 @@
 #!/usr/bin/env bash
 # One Redis primary of a cluster dies, and the only Redis of a region hangs for a minute.
-. "$(dirname "$0")/containers.sh"
+. "$(dirname "$0")/scenario.sh"
+regions_up
 
 begin "A Redis primary is lost"
 phase 5 2 "before"
 sleep 15
 phase 10 7 "a primary of us-east is killed"
-docker kill us-east-redis-2 >/dev/null
+lab kill us-east-redis-2
 sleep 20
 phase 5 2 "the primary is restored"
-docker start us-east-redis-2 >/dev/null
-REGION=us-east deploy/compose/cluster.sh
+lab start us-east-redis-2
+lab restore-redis us-east
 sleep 15
 end
 
@@ -18,10 +19,10 @@ begin "Redis hangs"
 phase 5 2 "before"
 sleep 15
 phase 0 7 "the Redis of eu-west hangs"
-docker pause eu-west-redis-1 >/dev/null
+lab pause eu-west-redis-1
 sleep 60
 phase 2 7 "Redis resumes"
-docker unpause eu-west-redis-1 >/dev/null
+lab resume eu-west-redis-1
 sleep 15
 end
 exit $broken

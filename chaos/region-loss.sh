@@ -1,6 +1,7 @@
 #!/usr/bin/env bash
 # A region dies, its customers go to the others, and it comes back.
-. "$(dirname "$0")/containers.sh"
+. "$(dirname "$0")/scenario.sh"
+regions_up
 has_share() { bin/weir status | grep "^api .*eu-west" >&2; }
 until has_share; do sleep 1; done # shares are even until a coordinator has watched for a minute
 
@@ -8,12 +9,12 @@ begin "A region is lost"
 phase 5 2 "before"
 sleep 15
 phase 90 9 "eu-west is killed"
-docker kill $(of eu-west) >/dev/null
+lab kill $(lab of eu-west)
 while has_share; do sleep 1; done
 phase 5 9 "its shares are reassigned"
 sleep 15
 phase 30 9 "restored"
-docker start $(of eu-west) >/dev/null
+lab start $(lab of eu-west)
 sleep 30
 end
 exit $broken

@@ -1,13 +1,14 @@
 #!/usr/bin/env bash
-# Every process of Weir is replaced by another image, one by one: weir:dev under another name, if none is given.
-. "$(dirname "$0")/containers.sh"
-docker tag weir:dev weir:next
+# Every process of Weir is replaced one by one: by the given binary (on containers, image), or by the same build.
+. "$(dirname "$0")/scenario.sh"
+regions_up
+next=${1:-$(next_build)}
 
 begin "Rolling upgrade"
 phase 5 2 "before"
 sleep 15
 phase 0 2 "processes are replaced one by one"
-deploy/compose/compose.sh upgrade "${1:-weir:next}" >&2
+lab upgrade "$next" protected
 phase 5 2 "after"
 sleep 15
 end

@@ -1,22 +1,11 @@
 #!/usr/bin/env bash
 # Under load: upgrades from the first release, switches TLS and access control on, and rotates the
-# certificate, the CA and the cluster secret. No check may fail. Starts and removes its own containers,
-# so run `make down` first. Needs `make image images`, and takes about five minutes.
-set -euo pipefail
-cd "$(dirname "$0")/.."
-release=816d177
-
-if ! docker image inspect weir:$release >/dev/null 2>&1; then
-	old=$(mktemp -d)
-	git archive $release | tar -x -C "$old"
-	cp scripts/build.sh "$old/scripts/"
-	"$old/scripts/build.sh" deploy/images/weir/weir
-	docker build -t weir:$release "$old/deploy/images/weir" >&2
-	rm -r "$old"
-fi
-trap 'deploy/compose/compose.sh down >&2' EXIT
-MODE=plain WEIR_IMAGE=weir:$release deploy/compose/compose.sh up >&2
-. chaos/containers.sh
+# certificate, the CA and the cluster secret. No check may fail. Starts and removes its own regions.
+# With CHAOS_ON=containers, run `make down` and `make image images` first.
+CHAOS_ON=${CHAOS_ON:-processes}
+. "$(dirname "$0")/scenario.sh"
+released=$(released_build 816d177)
+own_regions "$released" plain
 export ANSWER_ALL=1
 
 # step COMMAND...: changes a file, and leaves every process time to reload it.
@@ -27,14 +16,14 @@ SCHEMES="http https" begin "Upgrade from the first release, then TLS and access 
 phase 0 2 "before"
 sleep 10
 phase 0 2 "processes are upgraded one by one"
-MODE=plain deploy/compose/compose.sh upgrade weir:dev >&2
+lab upgrade "$(current_build)" plain
 phase 0 2 "TLS and access control are switched on one by one"
-deploy/compose/compose.sh upgrade weir:dev >&2
+lab upgrade "$(current_build)" protected
 phase 5 2 "after"
 sleep 5
 end
 
-export WEIR_SERVER=https://127.0.0.1:9080
+WEIR_SERVER=https://$(published coordinator-1)
 caller=$(bin/weir token create gateways --role caller)
 WEIR_TOKEN=$caller begin "Certificate, CA and cluster secret are rotated"
 phase 0 2 "before"
@@ -58,5 +47,5 @@ end
 # The rotation took effect: all nodes are in one cluster, and the old secret is refused.
 [ "$(bin/weir status | grep -c ' alive ')" = 7 ] || broken=1
 [ "$(curl -s -o /dev/null -w '%{http_code}' --cacert "$private/second.pem" -H "Authorization: Bearer $before" \
-	--json '{}' https://127.0.0.1:9081/weir.v1.PeerService/Give)" = 401 ] || broken=1
+	--json '{}' "https://$(published us-east-a)/weir.v1.PeerService/Give")" = 401 ] || broken=1
 exit $broken

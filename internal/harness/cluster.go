@@ -92,15 +92,36 @@ func (c *Cluster) StartNode(ctx context.Context, o ServerOptions, redis string, 
 		return nil, err
 	}
 	s.GRPC = c.Hosts[s.Region].Address(s.port + 2)
-	args := []string{"regional", "--region", s.Region, "--grpc", s.GRPC, "--advertise", s.advertised, "--redis", redis}
+	args := []string{"regional", "--region", s.Region, "--grpc", s.GRPC, "--advertise", s.Advertised, "--redis", redis}
 	for _, coordinator := range coordinators {
-		args = append(args, "--coordinator", coordinator.advertised)
+		args = append(args, "--coordinator", coordinator.Advertised)
 	}
 	if err := c.launch(ctx, s, o, args...); err != nil {
 		return nil, err
 	}
 	c.nodes = replace(c.nodes, s)
 	return s, nil
+}
+
+// Region is a Redis server with its nodes.
+type Region struct {
+	Redis *Redis
+	Nodes []*Server
+}
+
+// StartRegion starts the server NAME-redis, and the nodes NAME-1, NAME-2 and so on, which follow all coordinators.
+func (c *Cluster) StartRegion(ctx context.Context, name string, nodes int, flags ...string) (r Region, err error) {
+	if r.Redis, err = c.Redis(ctx, RedisOptions{Name: name + "-redis", Host: c.Hosts[name]}); err != nil {
+		return Region{}, err
+	}
+	for i := range nodes {
+		node, err := c.StartNode(ctx, ServerOptions{Name: fmt.Sprint(name, "-", i+1), Region: name, Flags: flags}, r.Redis.Addr, c.coordinators...)
+		if err != nil {
+			return Region{}, err
+		}
+		r.Nodes = append(r.Nodes, node)
+	}
+	return r, nil
 }
 
 // place chooses a server's addresses.
@@ -116,9 +137,9 @@ func (c *Cluster) place(o ServerOptions) (s *Server, err error) {
 		scheme = "https://"
 	}
 	s.Addr, s.Gossip = host.Address(s.port), host.Address(s.port+1)
-	s.URL, s.advertised = scheme+s.Addr, scheme+s.Addr
+	s.URL, s.Advertised = scheme+s.Addr, scheme+s.Addr
 	if c.Network != nil {
-		s.advertised = fmt.Sprint(scheme, s.Region, regionSuffix, ":", s.port)
+		s.Advertised = fmt.Sprint(scheme, s.Region, regionSuffix, ":", s.port)
 	}
 	return s, nil
 }

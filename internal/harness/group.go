@@ -2,6 +2,8 @@ package harness
 
 import (
 	"cmp"
+	"context"
+	"errors"
 	"fmt"
 	"os"
 	"path/filepath"
@@ -26,6 +28,19 @@ func NewGroup() (*Group, error) {
 		return nil, err
 	}
 	return &Group{Dir: dir}, os.Chmod(dir, 0o711) //nolint:gosec // under root, PostgreSQL runs as another user
+}
+
+// WithGroup runs an experiment and then ends its processes. If it fails before ctx ends, its logs are kept.
+func WithGroup(ctx context.Context, experiment func(*Group) error) error {
+	g, err := NewGroup()
+	if err != nil {
+		return err
+	}
+	if err = experiment(g); err != nil && ctx.Err() == nil {
+		g.Kill()
+		return fmt.Errorf("%w (logs in %s)", err, g.Dir)
+	}
+	return errors.Join(err, g.Close())
 }
 
 // Start runs a program. It may take the name of a process that has ended.

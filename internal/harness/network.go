@@ -21,11 +21,17 @@ type Network struct {
 	// RoundTrip returns the latency between two different regions.
 	RoundTrip func(from, to string) time.Duration
 	// Observe, if set, sees each call between regions. It is called concurrently.
-	Observe func(path string, body []byte)
+	Observe func(Call)
 
 	mu      sync.Mutex
 	regions map[string]*site
 	stall   time.Duration
+}
+
+// Call is a request from one region to another.
+type Call struct {
+	From, To, Path string
+	Body           []byte
 }
 
 type site struct {
@@ -87,7 +93,7 @@ func (n *Network) route(from string, r *http.Request, body []byte) wan.Link {
 		return wan.Link{}
 	}
 	if n.Observe != nil {
-		n.Observe(r.URL.Path, body)
+		n.Observe(Call{From: from, To: to, Path: r.URL.Path, Body: body})
 	}
 	n.mu.Lock()
 	defer n.mu.Unlock()

@@ -13,11 +13,12 @@ type Server struct {
 	Region string
 	// URL reaches Addr directly, whatever the Network does.
 	URL string
+	// Advertised is the URL that other servers call.
+	Advertised string
 	// Addr, Gossip and GRPC are the listeners, as host:port. Only nodes have GRPC.
 	Addr, Gossip, GRPC string
 
-	port       int
-	advertised string // the URL that other servers call
+	port int
 }
 
 // AwaitReady waits until /readyz succeeds.

@@ -6,7 +6,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"net/http/httputil"
 	"os"
 	"os/signal"
 	"syscall"
@@ -25,7 +24,7 @@ func main() {
 func run(ctx context.Context, args []string) error {
 	switch {
 	case len(args) == 2 && args[0] == "wire":
-		return serveProxy(ctx, args[1], tunnels(&httputil.ReverseProxy{Rewrite: func(*httputil.ProxyRequest) {}, Transport: delayedTransport{}}))
+		return wire(ctx, args[1])
 	case len(args) == 4 && args[0] == "play":
 		return play(ctx, os.Stdin, os.Stdout, args[1:])
 	}

@@ -113,16 +113,19 @@ type phase struct {
 	began  int
 }
 
-// dialRegions returns a client for each region, given as comma-separated hosts. It tries
+// dialRegions returns a client for each region, given as comma-separated HOST[:PORT]. It tries
 // each host with each of the space-separated SCHEMES, and sends WEIR_TOKEN.
 func dialRegions(tls *credentials.TLS, regions []string) [][]chaos.Node {
 	client := &http.Client{Transport: credentials.NewTransport(tls, func() string { return os.Getenv("WEIR_TOKEN") })}
 	all := make([][]*node, len(regions))
 	for i, names := range regions {
 		for name := range strings.SplitSeq(names, ",") {
+			if !strings.Contains(name, ":") {
+				name += ":8081"
+			}
 			h := &host{}
 			for scheme := range strings.FieldsSeq(cmp.Or(os.Getenv("SCHEMES"), "https")) {
-				h.schemes = append(h.schemes, weirv1connect.NewLimiterServiceClient(client, scheme+"://"+name+":8081"))
+				h.schemes = append(h.schemes, weirv1connect.NewLimiterServiceClient(client, scheme+"://"+name))
 			}
 			all[i] = append(all[i], &node{Node: h})
 		}
@@ -137,7 +140,7 @@ func dialRegions(tls *credentials.TLS, regions []string) [][]chaos.Node {
 
 // play sends load until the script's lines end, and prints what the customers saw.
 func play(ctx context.Context, script io.Reader, out io.Writer, regions []string) error {
-	tls, err := credentials.LoadTLS(credentials.TLSFiles{CA: os.Getenv("WEIR_TLS_CA")})
+	tls, err := credentials.LoadTLS(credentials.TLSFiles{CA: os.Getenv("WEIR_TLS_CA"), ServerName: os.Getenv("WEIR_TLS_SERVER_NAME")})
 	if err != nil {
 		return err
 	}

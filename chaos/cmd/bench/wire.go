@@ -9,29 +9,24 @@ import (
 	"time"
 
 	"github.com/weirhq/weir/chaos"
-	"github.com/weirhq/weir/internal/rpc/serve"
+	"github.com/weirhq/weir/internal/harness/wan"
 )
 
-// delayedTransport delays calls between regions.
-type delayedTransport struct{}
-
-// transport waits as long as the longest outage of a scenario.
-var transport = &http.Transport{DialContext: (&net.Dialer{Timeout: time.Minute}).DialContext, ResponseHeaderTimeout: time.Minute, MaxIdleConnsPerHost: 1000}
-
-// RoundTrip takes chaos.OneWay longer each way.
-func (delayedTransport) RoundTrip(r *http.Request) (*http.Response, error) {
-	if slices.Contains([]string{"Lend", "Take", "Give"}, path.Base(r.URL.Path)) || path.Dir(r.URL.Path) == "/weir.v1.RegionService" {
-		time.Sleep(chaos.OneWay)
-		defer time.Sleep(chaos.OneWay)
-	}
-	// A message arrives even if its sender has stopped waiting.
-	return transport.RoundTrip(r.WithContext(context.WithoutCancel(r.Context())))
-}
-
-func serveProxy(ctx context.Context, address string, proxy http.Handler) error {
+// wire is the proxy through which the containers of a region call other regions.
+func wire(ctx context.Context, address string) error {
 	l, err := (&net.ListenConfig{}).Listen(ctx, "tcp", address)
 	if err != nil {
 		return err
 	}
-	return serve.HTTP(ctx, l, proxy)
+	// The dialer waits as long as the longest outage of a scenario.
+	return wan.Proxy{Route: route, Dial: (&net.Dialer{Timeout: time.Minute}).DialContext}.Serve(ctx, l)
+}
+
+// route delays calls between regions, and the tunnels that carry them under TLS.
+func route(r *http.Request, _ []byte) wan.Link {
+	if r.Method == http.MethodConnect ||
+		slices.Contains([]string{"Lend", "Take", "Give"}, path.Base(r.URL.Path)) || path.Dir(r.URL.Path) == "/weir.v1.RegionService" {
+		return wan.Link{Out: chaos.OneWay, Back: chaos.OneWay}
+	}
+	return wan.Link{}
 }

@@ -92,7 +92,7 @@ func pace(ctx context.Context, calls, perSecond int, call func(i int)) {
 func (u *customer) exported(ctx context.Context) (used int64) {
 	c := u.cluster
 	var rows []usage.Summary
-	c.must(json.Unmarshal([]byte(c.output(c.weir(ctx, "usage", "export", u.plan, "--format", "json"))), &rows))
+	c.must(json.Unmarshal([]byte(c.output(c.Command(ctx, "usage", "export", u.plan, "--format", "json"))), &rows))
 	for _, row := range rows {
 		used += row.Used
 	}

@@ -5,6 +5,7 @@ import (
 	"context"
 	"fmt"
 	"io"
+	"os/exec"
 	"strconv"
 	"strings"
 	"sync"
@@ -12,6 +13,7 @@ import (
 	"time"
 
 	weirv1 "github.com/weirhq/weir/gen/weir/v1"
+	"github.com/weirhq/weir/internal/harness"
 	"github.com/weirhq/weir/quota"
 )
 
@@ -30,16 +32,16 @@ func scale(ctx context.Context, c *cluster, out io.Writer) {
 		checked := time.Since(began)
 		c.expect(poll(ctx, 15*time.Minute, func() bool {
 			for _, n := range c.nodes {
-				memory = max(memory, metric(ctx, n.address, "process_resident_memory_bytes"))
+				memory = max(memory, c.metric(ctx, n, "process_resident_memory_bytes"))
 			}
 			sleep(ctx, 2*time.Second)
 			return c.sql(ctx, `SELECT count(*) FROM usage_entries WHERE percent > 0`) == total
 		}), "not all of %d customers reached PostgreSQL", total)
 		stored := time.Since(began)
 		var lines lineCounter
-		export = timed(func() { c.must(run(c.weir(ctx, "usage", "export", "api-calls"), &lines)) })
+		export = timed(func() { c.must(harness.Run(c.Command(ctx, "usage", "export", "api-calls"), &lines)) })
 		c.expect(int(lines) == total+1, "exported %d lines for %d customers", lines, total)
-		top := timed(func() { c.output(c.weir(ctx, "usage", "top")) })
+		top := timed(func() { c.output(c.Command(ctx, "usage", "top")) })
 		fmt.Fprintf(out, "| %d | %.0f | %.0f | %d | %.0f | %d | %d | %.1f | %.2f |\n", total, checked.Seconds(), stored.Seconds(), failureMode, memory/(1<<20),
 			c.redisBytesPerKey(ctx), c.sql(ctx, `SELECT pg_total_relation_size('usage_entries')`)/total, export.Seconds(), top.Seconds())
 		if total == wave {
@@ -79,7 +81,7 @@ func firstChecks(ctx context.Context, c *cluster, from, to int) (failureMode int
 }
 
 func (c *cluster) sql(ctx context.Context, query string) int {
-	return c.number(c.docker(ctx, "exec", c.postgres, "psql", "-h", "/tmp", "-U", "postgres", "-Atc", query))
+	return c.number(c.output(exec.CommandContext(ctx, "psql", "-XAtc", query, c.Database))) //nolint:gosec // the driver's own query
 }
 
 func (c *cluster) redisBytesPerKey(ctx context.Context) int {

@@ -5,10 +5,10 @@ import (
 	"fmt"
 	"strconv"
 	"strings"
-	"syscall"
 	"time"
 
 	weirv1 "github.com/weirhq/weir/gen/weir/v1"
+	"github.com/weirhq/weir/internal/harness"
 	"github.com/weirhq/weir/quota"
 )
 
@@ -60,15 +60,16 @@ func partition(ctx context.Context, c *cluster) {
 		u.send(ctx, 300, c.nodes)
 		u.maxOverspend = limit - 300
 	}
-	for _, isolated := range []*string{new("ap"), nil} {
-		sleep(ctx, syncTime)
-		c.isolated.Store(isolated)
-		if isolated == nil {
-			sleep(ctx, 2*syncTime)
-		}
-		for _, u := range c.customers {
-			u.exhaust(ctx, c.nodes)
-		}
+	sleep(ctx, syncTime)
+	c.Network.Cut("ap")
+	for _, u := range c.customers {
+		u.exhaust(ctx, c.nodes)
+	}
+	sleep(ctx, syncTime)
+	c.Network.Heal()
+	sleep(ctx, 2*syncTime)
+	for _, u := range c.customers {
+		u.exhaust(ctx, c.nodes)
 	}
 }
 
@@ -77,19 +78,19 @@ func longSilence(ctx context.Context, c *cluster) {
 	u := c.newCustomer(ctx, "Region dropped by gossip, `closed`", limit, quota.Closed)
 	u.send(ctx, 300, c.nodes)
 	sleep(ctx, syncTime)
-	c.isolated.Store(new("ap"))
+	c.Network.Cut("ap")
 	silent := c.in("ap")
 	u.exhaust(ctx, silent)
 	for _, n := range silent {
-		c.signal(n.name, syscall.SIGSTOP)
+		n.Pause()
 	}
 	c.nodes = c.in("us", "eu")
 	c.awaitGossip(ctx)
 	u.exhaust(ctx, c.nodes)
 
-	c.isolated.Store(nil)
+	c.Network.Heal()
 	for _, n := range silent {
-		c.signal(n.name, syscall.SIGCONT)
+		n.Resume()
 	}
 	c.nodes = append(c.nodes, silent...)
 	c.awaitGossip(ctx)
@@ -103,9 +104,9 @@ func lateReplies(ctx context.Context, c *cluster) {
 	u.send(ctx, limit-2, c.nodes)
 	sleep(ctx, syncTime)
 	u.maxOverspend, u.maxUnbilled = 2*2, 2 // two other regions, with two units left
-	c.stalled.Store(true)
+	c.Network.Stall(2 * time.Second)
 	pace(ctx, 2, 100, func(i int) { u.check(ctx, c.nodes[2*i]) })
-	c.stalled.Store(false)
+	c.Network.Heal()
 	sleep(ctx, 2*syncTime)
 	u.exhaust(ctx, c.nodes)
 }
@@ -114,11 +115,11 @@ func missedGrant(ctx context.Context, c *cluster) {
 	u := c.newCustomer(ctx, "Region misses a grant", limit-100, quota.Closed)
 	u.exhaust(ctx, c.nodes)
 	sleep(ctx, reportTime)
-	c.isolated.Store(new("ap"))
-	out, err := c.weir(ctx, "grant", u.plan, "tenant=acme", "--amount", "100", "--id", "order").CombinedOutput()
+	c.Network.Cut("ap")
+	out, err := c.Command(ctx, "grant", u.plan, "tenant=acme", "--amount", "100", "--id", "order").CombinedOutput()
 	c.expect(err == nil && strings.Contains(string(out), "no answer from ap;"), "grant: %s", out)
 	u.limit += 100
-	c.isolated.Store(nil)
+	c.Network.Heal()
 	c.expect(poll(ctx, reportTime, func() bool { return u.check(ctx, c.in("ap")[0]).GetAllowed() }), "ap did not learn of the grant")
 	u.exhaust(ctx, c.nodes)
 }
@@ -131,7 +132,7 @@ func regionLost(ctx context.Context, c *cluster) {
 	sleep(ctx, syncTime)
 	u.send(ctx, unsynced, c.in("ap"))
 	c.killNodes("ap-1", "ap-2")
-	c.kill("ap-redis")
+	c.stores["ap"].Kill()
 	u.exhaust(ctx, c.nodes)
 }
 
@@ -169,7 +170,7 @@ func staleReplica(ctx context.Context, c *cluster) {
 	c.redis(ctx, "eu", "SAVE")
 	u.send(ctx, lost, c.in("eu"))
 	sleep(ctx, syncTime)
-	c.kill("eu-redis")
+	c.stores["eu"].Kill()
 	c.startRedis(ctx, "eu")
 	sleep(ctx, syncTime)
 	u.exhaust(ctx, c.nodes)
@@ -177,12 +178,11 @@ func staleReplica(ctx context.Context, c *cluster) {
 
 func redisDown(ctx context.Context, c *cluster) {
 	redisOutage(ctx, c, "Redis down", []string{quota.Closed, quota.Local, quota.Open},
-		func() { c.redis(ctx, "eu", "SAVE"); c.kill("eu-redis") }, func() { c.startRedis(ctx, "eu") })
+		func() { c.redis(ctx, "eu", "SAVE"); c.stores["eu"].Kill() }, func() { c.startRedis(ctx, "eu") })
 }
 
 func redisHangs(ctx context.Context, c *cluster) {
-	redisOutage(ctx, c, "Redis hangs", []string{quota.Open},
-		func() { c.signal("eu-redis", syscall.SIGSTOP) }, func() { c.signal("eu-redis", syscall.SIGCONT) })
+	redisOutage(ctx, c, "Redis hangs", []string{quota.Open}, c.stores["eu"].Pause, c.stores["eu"].Resume)
 }
 
 // redisOutage sends 100 checks to a region without Redis when 50 units are left.
@@ -215,7 +215,7 @@ func nodeKilled(ctx context.Context, c *cluster) {
 	u.send(ctx, 1, victim)
 	sleep(ctx, syncTime)
 	u.send(ctx, 5, victim)
-	c.killNodes(victim[0].name)
+	c.killNodes(victim[0].Name)
 	c.expect(u.exported(ctx) < 6, "the node had no unreported usage")
 	c.expect(poll(ctx, sweepTime, func() bool { return u.exported(ctx) == 6 }), "the dead node's usage was not reported")
 	u.exhaust(ctx, c.nodes)
@@ -223,11 +223,16 @@ func nodeKilled(ctx context.Context, c *cluster) {
 
 func postgresGone(ctx context.Context, c *cluster) {
 	u := c.newCustomer(ctx, "PostgreSQL killed", limit, quota.Closed)
-	c.docker(ctx, "kill", c.postgres)
+	postgres, err := c.Process("postgres")
+	if err != nil {
+		c.fail(err)
+		return
+	}
+	postgres.Kill()
 	u.exhaust(ctx, c.nodes)
 	sleep(ctx, reportTime)
-	c.docker(ctx, "start", c.postgres)
-	c.await(ctx, "PostgreSQL", func() bool { return c.weir(ctx, "usage", "top").Run() == nil })
+	c.must(postgres.Start())
+	c.await(ctx, "PostgreSQL", func() bool { return c.Command(ctx, "usage", "top").Run() == nil })
 }
 
 func limitLowered(ctx context.Context, c *cluster) {
@@ -268,16 +273,21 @@ func billingDay(ctx context.Context, c *cluster) {
 	u := c.newCustomer(ctx, "Billing day changed", limit, quota.Open)
 	u.maxOverspend = limit
 	u.exhaust(ctx, c.nodes)
-	out, err := c.weir(ctx, "override", "set", u.plan, "acme", "--numbers", "resetDay=31,limit="+strconv.Itoa(limit)).CombinedOutput()
+	out, err := c.Command(ctx, "override", "set", u.plan, "acme", "--numbers", "resetDay=31,limit="+strconv.Itoa(limit)).CombinedOutput()
 	c.expect(err == nil && strings.Contains(string(out), "warning"), "override set did not warn: %s", out)
 	sleep(ctx, 3*time.Second)
 	u.exhaust(ctx, c.nodes)
 }
 
 func olderNode(ctx context.Context, c *cluster) {
-	c.startNode(ctx, c.released, "eu", "eu-old")
+	old, err := c.StartNode(ctx, harness.ServerOptions{Name: "eu-old", Region: "eu", Binary: c.released}, c.stores["eu"].Addr, c.coordinator)
+	if err != nil {
+		c.fail(err)
+		return
+	}
+	c.addNode(old)
 	c.awaitGossip(ctx)
-	err := c.apply(ctx, "early", limit, quota.Open)
+	err = c.apply(ctx, "early", limit, quota.Open)
 	c.expect(err != nil && strings.Contains(err.Error(), "eu-old"), "the quota was not refused because of the older node: %v", err)
 	c.killNodes("eu-old")
 	c.await(ctx, "the quota to be accepted", func() bool { return c.apply(ctx, "early", limit, quota.Open) == nil })

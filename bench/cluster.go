@@ -1,0 +1,101 @@
+package main
+
+import (
+	"bytes"
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"net/http"
+	"slices"
+	"strings"
+	"time"
+
+	"google.golang.org/protobuf/proto"
+
+	"github.com/weirhq/weir/chaos"
+	weirv1 "github.com/weirhq/weir/gen/weir/v1"
+	"github.com/weirhq/weir/gen/weir/v1/weirv1connect"
+	"github.com/weirhq/weir/internal/harness"
+	rpcwire "github.com/weirhq/weir/internal/rpc/wire"
+)
+
+// control is the coordinator's site. Its calls are neither delayed nor counted.
+const control = "control"
+
+// parseRoundTrips reads a list such as "70ms,150ms,230ms".
+func parseRoundTrips(list string) (roundTrips []time.Duration, err error) {
+	for text := range strings.SplitSeq(list, ",") {
+		d, err := time.ParseDuration(text)
+		if err != nil {
+			return nil, fmt.Errorf("RTT: %w; write for example 230ms or 70ms,150ms,230ms", err)
+		}
+		roundTrips = append(roundTrips, d)
+	}
+	return roundTrips, nil
+}
+
+// startCluster starts PostgreSQL, a coordinator, and regions with a Redis and two nodes each.
+func (b *keyBench) startCluster(ctx context.Context, group *harness.Group, weir string, regionCount int) error {
+	var regions []string
+	for i := range regionCount {
+		regions = append(regions, fmt.Sprint("region", i+1))
+	}
+	c := &harness.Cluster{Group: group, Binary: weir, Env: []string{harness.SecretEnv}, Network: b.network(regions)}
+	coordinator, err := c.StartControlPlane(ctx, control)
+	if err != nil {
+		return err
+	}
+	b.status = weirv1connect.NewStatusServiceClient(http.DefaultClient, coordinator.URL, rpcwire.WithToken(c.Token))
+	var file bytes.Buffer
+	policies(&file)
+	apply := c.Command(ctx, "policy", "apply", "-f", "-")
+	apply.Stdin = &file
+	if err := harness.Run(apply, io.Discard); err != nil {
+		return err
+	}
+
+	// A node closes a connection that was never used after 10 s, which would race with a request.
+	client := &http.Client{Transport: &http.Transport{MaxIdleConnsPerHost: 5000, IdleConnTimeout: 5 * time.Second}, Timeout: 5 * time.Second}
+	b.regions = make([][]chaos.Node, regionCount)
+	var all []*harness.Server
+	for i, name := range regions {
+		region, err := c.StartRegion(ctx, name, 2, "--store-deadline", "100ms")
+		if err != nil {
+			return err
+		}
+		for _, n := range region.Nodes {
+			all, b.regions[i] = append(all, n), append(b.regions[i], weirv1connect.NewLimiterServiceClient(client, n.URL))
+		}
+	}
+	for _, n := range all {
+		if err := errors.Join(n.AwaitReady(ctx), n.AwaitRegions(ctx, regionCount)); err != nil {
+			return err
+		}
+	}
+	time.Sleep(3 * time.Second) // until gossip has told every node of every other
+	return nil
+}
+
+// network assigns the round trips to the pairs of regions in turn, and counts the calls between them.
+func (b *keyBench) network(regions []string) *harness.Network {
+	return &harness.Network{
+		RoundTrip: func(from, to string) time.Duration {
+			if from == control || to == control {
+				return 0
+			}
+			return b.roundTrips[(slices.Index(regions, from)+slices.Index(regions, to)-1)%len(b.roundTrips)]
+		},
+		Observe: func(call harness.Call) {
+			if call.From == control || call.To == control {
+				return
+			}
+			var batch weirv1.BatchRequest
+			if call.Path == weirv1connect.RegionServiceBatchProcedure && proto.Unmarshal(call.Body, &batch) == nil {
+				b.calls.Add(int64(len(batch.GetCalls())))
+			} else {
+				b.calls.Add(1)
+			}
+		},
+	}
+}

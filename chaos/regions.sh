@@ -1,0 +1,36 @@
+# The commands of scenario.sh on processes.
+need_postgres
+need openssl openssl
+need curl curl
+go build -o bin/play ./chaos/cmd/bench
+. chaos/processes.sh
+
+# Neither the credentials nor the CLI's settings are those of `make up`.
+unset "${!WEIR_@}"
+pushd "$logs" >/dev/null
+. "$OLDPWD/deploy/compose/credentials.sh"
+popd >/dev/null
+export WEIR_SERVER WEIR_TOKEN WEIR_TLS_CA=$credentials/ca.pem WEIR_TLS_SERVER_NAME=localhost NO_PROXY='*'
+
+regions_up() { own_regions "$(current_build)" protected; }
+
+own_regions() {
+	echo "starting three regions as processes" >&2
+	{ new_authority first && trust first && issue first; } 2> >(grep -v '^-----$' >&2) # openssl's progress line
+	use_secrets "$(openssl rand -hex 32)"
+	[ -z "${needs_cuts:-}" ] || lab namespaces
+	WEIR_SERVER=$(lab up "$1" "$2" "$credentials")
+	WEIR_TOKEN=$(bin/weir token bootstrap chaos --secret-file "$credentials/secret")
+	bin/weir policy apply -f deploy/compose/policies.yaml >/dev/null
+	lab await-nodes
+}
+
+current_build() { echo "$PWD/bin/weir"; }
+next_build() { current_build; }
+released_build() { build_release "$1" "$logs/weir-$1" && echo "$logs/weir-$1"; }
+
+published() { lab address "$1"; }
+weir_on() { bin/weir "${@:2}" --server "https://$(lab address "$1")"; }
+play() {
+	GOMAXPROCS=1 exec bin/play play "$(lab address us-east-{a,b,c})" "$(lab address eu-west-{a,b})" "$(lab address ap-south-{a,b})"
+}

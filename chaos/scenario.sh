@@ -1,0 +1,46 @@
+# Failure scenarios. After `make up` they act on its containers; otherwise each starts the same layout as
+# processes, and removes it when it ends. CHAOS_ON=containers or CHAOS_ON=processes overrides that choice.
+#
+# The regions are us-east (zones a, b, c), eu-west and ap-south (a, b), and "weir": the coordinators and PostgreSQL.
+# Source this file, then:
+#
+#	regions_up                       makes sure that the regions run, and lets bin/weir talk to them
+#	begin TITLE                      starts the traffic
+#	phase CALM BEYOND TEXT           starts a phase, with the seconds allowed for recovery (0: unbounded) and the
+#	                                 tokens that a customer may get beyond the limit
+#	end                              stops the traffic and prints the results as Markdown
+#
+#	lab of REGION [ZONE]             lists servers
+#	lab kill|stop|start NAME...
+#	lab pause|resume NAME...
+#	lab restore-redis REGION         undoes failovers, once the lost Redis servers have started
+#	lab cut REGION OTHER...          drops all packets between a region and others; set needs_cuts=1 before sourcing
+#	lab cut-inbound REGION OTHER...  drops only those that the region would receive
+#	lab heal REGION                  ends its cuts
+#	lab upgrade BUILD MODE           replaces Weir's servers one by one with a binary or image; MODE is plain or protected
+#	weir_on NODE ARGS...             runs a command of weir against a node
+#
+# containers.sh and regions.sh implement these, and also:
+#
+#	current_build, next_build, released_build COMMIT   print a BUILD
+#	own_regions BUILD MODE           starts new regions, which are removed when the script ends
+#	published NAME                   prints the address of coordinator-1 or us-east-a
+#	play                             becomes the traffic driver
+set -euo pipefail
+scenario=$(realpath "$0")
+cd "$(dirname "${BASH_SOURCE[0]}")/.."
+. chaos/target.sh
+if [ "$CHAOS_ON" = containers ]; then . chaos/containers.sh; else . chaos/regions.sh; fi
+
+begin() {
+	printf '\n## %s\n\n' "$1"
+	exec {phases}> >(play)
+	driver=$!
+}
+phase() { echo "$*" >&"$phases"; }
+end() {
+	exec {phases}>&-
+	wait $driver || broken=1
+	driver=
+}
+broken=0 # how the script ends
