@@ -3,6 +3,7 @@ package main
 import (
 	"context"
 	"errors"
+	"fmt"
 
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
@@ -33,6 +34,7 @@ func (c *cli) servers() (commands []*cobra.Command) {
 
 func (c *cli) migrate() *cobra.Command {
 	var database app.Database
+	var paths []string
 	cmd := c.local("migrate", "Bring the database's schema up to date", func(ctx context.Context) error {
 		url, err := database.URL()
 		if err != nil {
@@ -41,8 +43,29 @@ func (c *cli) migrate() *cobra.Command {
 		if url == "" {
 			return exitError{misuse, errors.New("set the database URL with --postgres or WEIR_POSTGRES")}
 		}
-		return migrations.Up(ctx, url)
+		if len(paths) == 0 {
+			return migrations.Up(ctx, url)
+		}
+		policies, err := c.readPolicies(paths) // first, so that a mistake leaves the database as it is
+		if err != nil {
+			return err
+		}
+		if err := migrations.Up(ctx, url); err != nil {
+			return err
+		}
+		applied, err := database.ApplyPolicies(ctx, policies, "weir migrate")
+		if err != nil {
+			return err
+		}
+		for _, warning := range applied.Warnings {
+			fmt.Fprintln(c.err, "warning:", warning)
+		}
+		for _, change := range applied.Changes {
+			fmt.Fprintln(c.out, change)
+		}
+		return nil
 	})
 	database.Register(cmd.Flags())
+	cmd.Flags().StringArrayVar(&paths, "apply-policies", nil, "afterwards, create or update the policies in this file or directory; may be repeated")
 	return cmd
 }

@@ -10,6 +10,7 @@ import (
 	"github.com/weirhq/weir/internal/credentials"
 	"github.com/weirhq/weir/policystore"
 	"github.com/weirhq/weir/policystore/postgres"
+	"github.com/weirhq/weir/quota"
 )
 
 // Database holds the flags that name PostgreSQL.
@@ -39,6 +40,9 @@ func (d *Database) open(ctx context.Context) (*pgxpool.Pool, error) {
 	return pool, nil
 }
 
+// directAuthor is the author of changes that bypass the coordinators.
+const directAuthor = "(database access)"
+
 // CreateToken creates a token without a coordinator, and returns its secret.
 func (d *Database) CreateToken(ctx context.Context, t policystore.Token) (string, error) {
 	pool, err := d.open(ctx)
@@ -46,5 +50,15 @@ func (d *Database) CreateToken(ctx context.Context, t policystore.Token) (string
 		return "", err
 	}
 	defer pool.Close()
-	return policystore.New(postgres.New(pool)).CreateTokenAs(ctx, "(database access)", t)
+	return policystore.New(postgres.New(pool)).CreateTokenAs(ctx, directAuthor, t)
+}
+
+// ApplyPolicies creates or updates policies without a coordinator.
+func (d *Database) ApplyPolicies(ctx context.Context, policies []quota.Policy, message string) (policystore.Applied, error) {
+	pool, err := d.open(ctx)
+	if err != nil {
+		return policystore.Applied{}, err
+	}
+	defer pool.Close()
+	return policystore.New(postgres.New(pool)).Apply(ctx, policystore.Change{Policies: policies, Author: directAuthor, Message: message})
 }

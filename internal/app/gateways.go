@@ -1,6 +1,7 @@
 package app
 
 import (
+	"fmt"
 	"net/http"
 	"strings"
 
@@ -10,15 +11,31 @@ import (
 	"github.com/weirhq/weir/headers"
 )
 
-// GatewayConfig is what a node knows about the reverse proxies that call it.
+// GatewayConfig is what a node knows about the gateways that call it.
 type GatewayConfig struct {
 	TrustedProxies headers.Proxies
+	Envoy          gateway.EnvoyOptions
 }
 
 // Register adds the flags.
 func (c *GatewayConfig) Register(f *pflag.FlagSet) {
 	f.Var((*proxiesFlag)(&c.TrustedProxies), "trusted-proxies",
 		"addresses or CIDR networks of the gateways that call forward auth and of the load balancers in front of them (default: gateways on private networks)")
+	f.StringToStringVar(&c.Envoy.Entries, "envoy-entry", nil, "rename entries of Envoy's descriptors, as `FROM=TO`, for example path=weir.path; may be repeated")
+	f.Lookup("envoy-entry").DefValue = ""
+	f.StringVar((*string)(&c.Envoy.DeniedHits), "envoy-denied-hits", string(gateway.DeniedHitsAuto),
+		"Envoy's hits that exceed a limit: charge (usage reported after the response), free (the cost of a refused request), "+
+			"or auto (charge where Envoy checks with hits of 0)")
+}
+
+func (c *GatewayConfig) validate() error {
+	if err := (gateway.EnvoyOptions{Entries: c.Envoy.Entries}).Validate(); err != nil {
+		return fmt.Errorf("--envoy-entry: %w", err)
+	}
+	if err := c.Envoy.Validate(); err != nil {
+		return fmt.Errorf("--envoy-denied-hits: %w", err)
+	}
+	return nil
 }
 
 func (c *GatewayConfig) forwardAuth(l gateway.Limiter) http.Handler {

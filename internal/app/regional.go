@@ -44,6 +44,7 @@ type RegionalConfig struct {
 	redisConfig
 	Region, Zone, Advertise string
 	GRPC                    string
+	GRPCMaxAge              time.Duration
 	Coordinators            []string
 	Policies, Snapshot      string
 	Gateways                GatewayConfig
@@ -55,6 +56,7 @@ type RegionalConfig struct {
 func (c *RegionalConfig) Register(f *pflag.FlagSet) {
 	c.cluster.register(f, ":8081", ":7947")
 	f.StringVar(&c.GRPC, "grpc", ":9081", "address to serve gRPC on, for Envoy and for streams of checks")
+	f.Var(quota.DurationFlag(&c.GRPCMaxAge, 5*time.Minute), "grpc-max-connection-age", "ask gRPC clients to reconnect after this time, so that they spread over new nodes; 0 never does")
 	f.StringVar(&c.Region, "region", "local", "region of this node")
 	f.StringVar(&c.Zone, "zone", "", "zone of this node, which weir status shows in its name")
 	f.StringVar(&c.Advertise, "advertise", "", "URL at which other nodes reach this one (default: host and port of --listen, with https under --tls-cert)")
@@ -74,6 +76,8 @@ func (c *RegionalConfig) validate() error {
 		return errors.New("set either --coordinator or --policies")
 	case c.ReportInterval < time.Millisecond:
 		return errReportInterval
+	case c.GRPCMaxAge < 0:
+		return errors.New("--grpc-max-connection-age must be positive, or 0 for no limit")
 	case c.StaticTokens != "" && !c.authRequired():
 		return errors.New("--static-tokens needs --auth required")
 	case c.authRequired() && c.Policies != "" && c.StaticTokens == "" && clientAuthModes[c.ClientAuth] == tls.NoClientCert:
@@ -81,7 +85,7 @@ func (c *RegionalConfig) validate() error {
 	case c.TLS.Cert != "" && strings.HasPrefix(c.Advertise, "http://"):
 		return errors.New("--advertise must start with https:// when --tls-cert is set")
 	}
-	return nil
+	return c.Gateways.validate()
 }
 
 var errReportInterval = errors.New("--report-interval must be at least 1ms")
@@ -157,7 +161,7 @@ func (c *RegionalConfig) run(ctx context.Context, r nodeResources) error {
 	if c.authRequired() {
 		guard.Tokens = r.tokens
 	}
-	service := node.Service{Limiter: rpc.Limiter{Limiter: limiter}, Name: c.Name, Record: f.Record}
+	service := node.Service{Limiter: rpc.Limiter{Limiter: limiter}, Name: c.Name, Record: f.Record, Envoy: c.Gateways.Envoy}
 	mux := c.serve(service)
 	servePeers(mux, limiter)
 	mux.Handle(weirv1connect.NewMonitorServiceHandler(&node.Monitor{
@@ -168,7 +172,7 @@ func (c *RegionalConfig) run(ctx context.Context, r nodeResources) error {
 	traces := export.Start(ctx, c.Region, c.Name)
 	defer traces.Stop()
 	handler := traces.Handler(guard.Handler(mux))
-	grpcServer := serve.GRPC{Register: service.RegisterGRPC, Admit: guard.AdmitGRPC, TLS: p.server, Ready: f.Ready, Options: traces.ServerOptions()}
+	grpcServer := serve.GRPC{Register: service.RegisterGRPC, MaxAge: c.GRPCMaxAge, Admit: guard.AdmitGRPC, TLS: p.server, Ready: f.Ready, Options: traces.ServerOptions()}
 
 	group, ctx := errgroup.WithContext(ctx)
 	f.Start(ctx, group, reg, before)

@@ -209,6 +209,8 @@ func TestContradictorySecurityFlagsAreRefused(t *testing.T) {
 		"--tls-client-auth=true":                "use none, optional or required",
 		"--tls-client-auth=optional" + pair:     "--tls-ca", // or any public certificate would be a caller
 		"--advertise=http://127.0.0.1:1" + pair: "must start with https://",
+		"--envoy-entry=path=weir.url":           "--envoy-entry: unknown entry",
+		"--envoy-denied-hits=yes":               "--envoy-denied-hits: denied hits cannot be",
 		"--report-interval=0s":                  "at least 1ms",
 	} {
 		config, set := &app.RegionalConfig{}, pflag.NewFlagSet("", pflag.ContinueOnError)

@@ -1,26 +1,29 @@
 package node
 
 import (
+	"context"
+
 	"google.golang.org/grpc"
 
-	"github.com/weirhq/weir/gateway"
 	weirv1 "github.com/weirhq/weir/gen/weir/v1"
 	"github.com/weirhq/weir/internal/rpc"
 )
 
 // RegisterGRPC adds LimiterService and Envoy's rate limit service. It is a serve.GRPC.Register.
-func (n Service) RegisterGRPC(s *grpc.Server, stop <-chan struct{}) {
-	weirv1.RegisterLimiterServiceServer(s, native{n, stop})
-	gateway.RegisterEnvoy(s, n)
+func (n Service) RegisterGRPC(s *grpc.Server, lifetime func() (context.Context, context.CancelFunc)) error {
+	weirv1.RegisterLimiterServiceServer(s, native{n, lifetime})
+	return n.Envoy.Register(s, n)
 }
 
 // native is LimiterService for grpc-go.
 type native struct {
 	Service
-	stop <-chan struct{}
+	lifetime func() (context.Context, context.CancelFunc)
 }
 
 // CheckStream decides checks as they come.
 func (n native) CheckStream(c grpc.BidiStreamingServer[weirv1.CheckBatchRequest, weirv1.CheckBatchResponse]) error {
-	return n.serveStream(c.Context(), rpc.Stream{Receive: c.Recv, Send: c.Send, Stop: n.stop})
+	lifetime, cancel := n.lifetime()
+	defer cancel()
+	return n.serveStream(c.Context(), rpc.Stream{Receive: c.Recv, Send: c.Send, Stop: lifetime.Done()})
 }

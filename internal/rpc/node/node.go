@@ -13,6 +13,7 @@ import (
 
 	"connectrpc.com/connect"
 
+	"github.com/weirhq/weir/gateway"
 	weirv1 "github.com/weirhq/weir/gen/weir/v1"
 	"github.com/weirhq/weir/internal/rpc"
 	"github.com/weirhq/weir/internal/rpc/auth"
@@ -28,6 +29,8 @@ type Service struct {
 	Name string
 	// Record, when set, receives an entry for each limit that is reset. It must not block.
 	Record func(policystore.AuditEntry)
+	// Envoy configures the rate limit service of RegisterGRPC.
+	Envoy gateway.EnvoyOptions
 }
 
 // Check lets a viewer look at a limit but not charge it.

@@ -24,8 +24,12 @@ import (
 
 // GRPC is a native gRPC listener with health and reflection. A check costs half the CPU that it does over HTTP.
 type GRPC struct {
-	// Register adds the services. stop is closed when the server begins to shut down.
-	Register func(s *grpc.Server, stop <-chan struct{})
+	// Register adds the services. A stream calls lifetime when it opens, and asks its client
+	// to move to another stream when that context ends: at shutdown, or because of MaxAge.
+	Register func(s *grpc.Server, lifetime func() (context.Context, context.CancelFunc)) error
+	// MaxAge is how long clients may start calls on one connection; 0 is no limit.
+	// Reconnecting spreads them over the nodes behind a TCP load balancer.
+	MaxAge time.Duration
 	// Admit, when set, guards each call. It must not block: it runs on a connection's reader.
 	Admit tap.ServerInHandle
 	// TLS is nil for plain text.
@@ -46,7 +50,11 @@ func (g *GRPC) Serve(ctx context.Context, l net.Listener) error {
 		grpc.MaxConcurrentStreams(maxInFlight),
 		grpc.MaxRecvMsgSize(NodeBounds.Bytes),
 		grpc.ForceServerCodecV2(boundedGRPC{encoding.GetCodecV2("proto"), NodeBounds}),
-		grpc.KeepaliveParams(keepalive.ServerParameters{MaxConnectionIdle: idleTimeout, Time: pingAfter}),
+		grpc.KeepaliveParams(keepalive.ServerParameters{
+			MaxConnectionIdle: idleTimeout, Time: pingAfter,
+			// The last stream of a connection has time to reach its own age and finish its checks.
+			MaxConnectionAge: g.MaxAge, MaxConnectionAgeGrace: g.streamAge() + requestTimeout,
+		}),
 		// Half a second leaves room for jitter in pings that are sent each second.
 		grpc.KeepaliveEnforcementPolicy(keepalive.EnforcementPolicy{MinTime: time.Second / 2, PermitWithoutStream: true}),
 		grpc.InTapHandle(g.admit),
@@ -56,7 +64,16 @@ func (g *GRPC) Serve(ctx context.Context, l net.Listener) error {
 		options = append(options, grpc.Creds(credentials.NewTLS(g.TLS)))
 	}
 	s := grpc.NewServer(append(options, g.Options...)...)
-	g.Register(s, ctx.Done())
+	lifetime := func() (context.Context, context.CancelFunc) {
+		if g.MaxAge == 0 {
+			return context.WithCancel(ctx)
+		}
+		return context.WithTimeout(ctx, g.streamAge())
+	}
+	if err := g.Register(s, lifetime); err != nil {
+		s.Stop()
+		return err
+	}
 	g.serveHealth(ctx, s)
 	reflection.Register(s)
 	stopped := make(chan struct{})
@@ -71,6 +88,9 @@ func (g *GRPC) Serve(ctx context.Context, l net.Listener) error {
 	<-stopped
 	return nil
 }
+
+// streamAge exceeds MaxAge and the 10 % by which grpc-go varies it, so the next stream gets a new connection.
+func (g *GRPC) streamAge() time.Duration { return g.MaxAge + g.MaxAge/8 }
 
 // admit guards a call before its message is read, and bounds how long that message may take.
 func (g *GRPC) admit(ctx context.Context, call *tap.Info) (context.Context, error) {
