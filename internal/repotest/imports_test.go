@@ -34,7 +34,7 @@ var layers = [][]string{
 	{"internal/console", "internal/doctor"},
 	{"internal/app"},
 	{"internal/app/dev"},
-	{"cmd", "embedded", "examples", "chaos/cmd", "bench", "internal/compat"},
+	{"cmd", "clients", "internal/openapi", "embedded", "examples", "chaos/cmd", "bench", "internal/compat"},
 }
 
 // owners says where a dependency may be imported: elsewhere its types must not show.

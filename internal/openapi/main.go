@@ -1,0 +1,110 @@
+// Command openapi is a protoc plugin that describes the JSON form of unary methods in openapi.json.
+package main
+
+import (
+	"encoding/json"
+	"fmt"
+	"strings"
+
+	"google.golang.org/protobuf/compiler/protogen"
+	"google.golang.org/protobuf/types/pluginpb"
+)
+
+type document struct {
+	OpenAPI    string                          `json:"openapi"`
+	Info       map[string]string               `json:"info"`
+	Servers    []map[string]string             `json:"servers"`
+	Security   []map[string][]string           `json:"security"`
+	Paths      map[string]map[string]operation `json:"paths"`
+	Components components                      `json:"components"`
+}
+
+type components struct {
+	SecuritySchemes map[string]map[string]string `json:"securitySchemes"`
+	Schemas         schemas                      `json:"schemas"`
+}
+
+type operation struct {
+	ID          string          `json:"operationId"`
+	Tags        []string        `json:"tags"`
+	Description string          `json:"description"`
+	Parameters  []parameter     `json:"parameters"`
+	RequestBody body            `json:"requestBody"`
+	Responses   map[string]body `json:"responses"`
+}
+
+type parameter struct {
+	Name        string `json:"name"`
+	In          string `json:"in"`
+	Description string `json:"description"`
+	Schema      schema `json:"schema"`
+}
+
+type body struct {
+	Description string  `json:"description,omitempty"`
+	Required    bool    `json:"required,omitempty"`
+	Content     content `json:"content"`
+}
+
+type content map[string]map[string]schema
+
+func asJSON(s schema) content { return content{"application/json": {"schema": s}} }
+
+func main() { protogen.Options{}.Run(generate) }
+
+func generate(plugin *protogen.Plugin) error {
+	plugin.SupportedFeatures = uint64(pluginpb.CodeGeneratorResponse_FEATURE_PROTO3_OPTIONAL)
+	d := document{
+		OpenAPI:  "3.0.3",
+		Info:     map[string]string{"title": "Weir", "version": "v1"},
+		Servers:  []map[string]string{{"url": "http://localhost:8081", "description": "A node's HTTP port."}},
+		Security: []map[string][]string{{"token": {}}, {}},
+		Paths:    map[string]map[string]operation{},
+		Components: components{
+			SecuritySchemes: map[string]map[string]string{"token": {"type": "http", "scheme": "bearer"}},
+			Schemas:         schemas{"Error": errorSchema},
+		},
+	}
+	for _, name := range plugin.Request.GetFileToGenerate() {
+		for _, service := range plugin.FilesByPath[name].Services {
+			d.Info["description"] += prose(service.Comments)
+			for _, method := range service.Methods {
+				if err := d.add(method); err != nil {
+					return err
+				}
+			}
+		}
+	}
+	out := json.NewEncoder(plugin.NewGeneratedFile("openapi.json", ""))
+	out.SetIndent("", "  ")
+	return out.Encode(d)
+}
+
+func (d *document) add(m *protogen.Method) error {
+	if m.Desc.IsStreamingClient() || m.Desc.IsStreamingServer() {
+		return nil // a stream is not a JSON body
+	}
+	input, err := d.Components.Schemas.message(m.Input, request)
+	if err != nil {
+		return err
+	}
+	output, err := d.Components.Schemas.message(m.Output, response)
+	if err != nil {
+		return err
+	}
+	d.Paths[fmt.Sprintf("/%s/%s", m.Parent.Desc.FullName(), m.Desc.Name())] = map[string]operation{"post": {
+		ID: m.GoName, Tags: []string{m.Parent.GoName}, Description: prose(m.Comments),
+		Parameters: []parameter{{
+			Name: "Connect-Timeout-Ms", In: "header", Schema: schema{Type: "integer"},
+			Description: "The caller's timeout. The node stops waiting for other regions in time to answer.",
+		}},
+		RequestBody: body{Required: true, Content: asJSON(input)},
+		Responses: map[string]body{
+			"200":     {Description: prose(m.Output.Comments), Content: asJSON(output)},
+			"default": {Description: "The call failed.", Content: asJSON(reference("Error"))},
+		},
+	}}
+	return nil
+}
+
+func prose(c protogen.CommentSet) string { return strings.Join(strings.Fields(string(c.Leading)), " ") }
