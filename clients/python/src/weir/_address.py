@@ -1,0 +1,48 @@
+"""The address to count a request by."""
+
+import re
+from collections.abc import Sequence
+from ipaddress import IPv4Address, IPv4Network, IPv6Address, IPv6Network, ip_address, ip_network
+
+_MAX_HOPS = 16
+_WITH_PORT = re.compile(r"(\[.*:.*\]|[^:\[\]]*):([0-9]{1,5})")
+
+
+class Proxies:
+    """The proxies whose X-Forwarded-For is trusted."""
+
+    def __init__(self, networks: Sequence[str]) -> None:
+        self._networks = [_parse_network(n) for n in (networks.split(",") if isinstance(networks, str) else networks)]
+
+    def client(self, peer: str, forwarded: Sequence[str]) -> str:
+        """Return the right-most address that is not a trusted proxy. An IPv6 address stands for its /64."""
+        client = _parse_address(peer)
+        if client is None:
+            return ""
+        for hop in reversed(",".join(forwarded).split(",")[-_MAX_HOPS:]):
+            if not any(client in n for n in self._networks) or (sender := _parse_address(hop.strip(" \t"))) is None:
+                break
+            client = sender
+        return str(client if client.version == 4 else IPv6Network((int(client), 64), strict=False))
+
+
+def _parse_network(text: str) -> IPv4Network | IPv6Network:
+    try:
+        network = ip_network(text.strip(), strict=False)
+    except ValueError:
+        raise ValueError(f"trusted_proxies: {text!r} must be an IP address or a network, such as 10.0.0.0/8") from None
+    if isinstance(network, IPv6Network) and (mapped := network.network_address.ipv4_mapped):
+        return IPv4Network((mapped, network.prefixlen - 96))
+    return network
+
+
+def _parse_address(text: str) -> IPv4Address | IPv6Address | None:
+    if (match := _WITH_PORT.fullmatch(text)) and int(match[2]) <= 0xFFFF:
+        text = match[1]
+    try:
+        address = ip_address(text.removeprefix("[").removesuffix("]"))
+    except ValueError:
+        return None
+    if isinstance(address, IPv6Address):
+        address = address.ipv4_mapped or address
+    return None if address.is_unspecified else address

@@ -1,0 +1,96 @@
+"""Middleware for FastAPI, Starlette, Django and other ASGI applications."""
+
+from collections.abc import Awaitable, Callable, Mapping, MutableMapping, Sequence
+from dataclasses import KW_ONLY, dataclass
+from typing import Any, TypeVar
+from urllib.parse import quote
+
+from . import _refusal
+from ._address import Proxies
+from ._async_client import AsyncClient
+from ._attributes import Request, describe
+from ._errors import InvalidRequestError
+from ._result import Attributes, Result
+
+# These are the types that frameworks declare, so narrower ones would not fit them.
+Scope = MutableMapping[str, Any]
+Event = MutableMapping[str, Any]
+Receive = Callable[[], Awaitable[Event]]
+Send = Callable[[Event], Awaitable[None]]
+
+T = TypeVar("T")
+FromScope = Callable[[Scope], T | Awaitable[T]]
+
+_RESPONSE_STARTS = ("http.response.start", "websocket.accept", "websocket.http.response.start")
+
+
+@dataclass(eq=False)
+class ASGIMiddleware:
+    """Checks each request and WebSocket handshake, and leaves the result in `scope["weir.result"]`.
+
+    The options are those of WSGIMiddleware. Their functions receive the scope, and may be async.
+    """
+
+    app: Callable[[Scope, Receive, Send], Awaitable[None]]
+    client: AsyncClient
+    _: KW_ONLY
+    trusted_proxies: Sequence[str] = ()
+    key_header: str | None = None
+    attributes: FromScope[Attributes] | None = None
+    cost: FromScope[int] | None = None
+    costs: FromScope[Mapping[str, int]] | None = None
+
+    def __post_init__(self) -> None:
+        if not isinstance(self.client, AsyncClient):
+            raise TypeError("client must be a weir.AsyncClient; a weir.Client would block the event loop")
+        self._proxies = Proxies(self.trusted_proxies)
+
+    async def __call__(self, scope: Scope, receive: Receive, send: Send) -> None:
+        if scope["type"] not in ("http", "websocket"):
+            return await self.app(scope, receive, send)
+        try:
+            result = scope["weir.result"] = await self._check(scope)
+        except InvalidRequestError as error:
+            self.client._report("refusing an invalid request", error)
+            return await _refuse(_refusal.invalid(error), scope, send)
+        if not result:
+            return await _refuse(_refusal.denied(result), scope, send)
+
+        async def send_with_headers(event: Event) -> None:
+            if event["type"] in _RESPONSE_STARTS:
+                event = {**event, "headers": [*event.get("headers", ()), *_encode(result.headers)]}
+            await send(event)
+
+        async with self.client._holding(result):
+            return await self.app(scope, receive, send_with_headers)
+
+    async def _check(self, scope: Scope) -> Result:
+        request = Request(
+            method=scope.get("method", "GET"),
+            uri=scope.get("raw_path") or quote(scope["path"]).encode(),
+            peer=scope["client"][0] if scope.get("client") else "",
+            header=lambda wanted: [value for name, value in scope["headers"] if name.lower() == wanted.encode()],
+        )
+        known = await _resolve(self.attributes(scope)) if self.attributes else {}
+        return await self.client.check(
+            describe(request, known, self._proxies, self.key_header),
+            cost=await _resolve(self.cost(scope)) if self.cost else 1,
+            costs=await _resolve(self.costs(scope)) if self.costs else None,
+        )
+
+
+async def _resolve(value: T | Awaitable[T]) -> T:
+    return await value if isinstance(value, Awaitable) else value
+
+
+def _encode(headers: Mapping[str, str]) -> list[tuple[bytes, bytes]]:
+    return [(name.lower().encode(), value.encode()) for name, value in headers.items()]
+
+
+async def _refuse(refusal: _refusal.Refusal, scope: Scope, send: Send) -> None:
+    kind = "http.response" if scope["type"] == "http" else "websocket.http.response"
+    if scope["type"] == "websocket" and kind not in (scope.get("extensions") or ()):
+        await send({"type": "websocket.close"})  # the server answers 403
+        return
+    await send({"type": f"{kind}.start", "status": refusal.status.value, "headers": _encode(refusal.headers)})
+    await send({"type": f"{kind}.body", "body": refusal.body})

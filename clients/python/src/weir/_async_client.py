@@ -1,0 +1,156 @@
+"""The asyncio client."""
+
+import asyncio
+from collections.abc import AsyncIterator, Mapping
+from contextlib import AsyncExitStack, aclosing, asynccontextmanager
+from typing import Self
+
+import httpx
+
+from . import _wire
+from ._base import BaseClient, Patience
+from ._call import ATTEMPT_ERRORS, Method
+from ._charge import Charge, Message
+from ._errors import UnavailableError
+from ._result import Attributes, Correction, Result, Slot
+
+
+class AsyncClient(BaseClient[httpx.AsyncHTTPTransport]):
+    """Client for asyncio. Share one between the tasks of an event loop."""
+
+    async def check(
+        self,
+        attributes: Attributes,
+        *,
+        cost: int = 1,
+        costs: Mapping[str, int] | None = None,
+        request_id: str | None = None,
+        require_remaining: bool = False,
+    ) -> Result:
+        """Decide a request, and charge all matching policies or none.
+
+        A denial and an outage are results. Only an invalid check raises, with InvalidRequestError.
+        """
+        charge, message = self._new_check(attributes, cost, costs, request_id)
+        if require_remaining:
+            message["requireRemaining"] = True
+        return await self._check(charge, message)
+
+    async def acquire(
+        self, attributes: Attributes, *, cost: int = 1, costs: Mapping[str, int] | None = None, max_wait: float = 30
+    ) -> Result:
+        """Sleep until the request may proceed. Raise DeniedError if that would take more than `max_wait` seconds."""
+        patience = Patience(max_wait)
+        while True:
+            charge, message = self._new_check(attributes, cost, costs)
+            if result := await self._check(charge, message | patience.fields()):
+                if result.wait:
+                    await self._await_turn(result)
+                return result
+            await asyncio.sleep(patience.pause_after(result))
+
+    @asynccontextmanager
+    async def hold(
+        self, attributes: Attributes, *, cost: int = 1, costs: Mapping[str, int] | None = None, max_wait: float = 0
+    ) -> AsyncIterator[Slot]:
+        """Acquire, renew the concurrency slots while the block runs, and release them."""
+        async with self._holding(await self.acquire(attributes, cost=cost, costs=costs, max_wait=max_wait)) as slot:
+            yield slot
+
+    async def settle(
+        self, result: Result, *, cost: int | None = None, costs: Mapping[str, int] | None = None
+    ) -> list[Correction]:
+        """Replace a check's estimate with the true cost. Costs that are left out stay as charged.
+
+        A check can be settled or refunded once. After UnavailableError, it is safe to repeat the call.
+        """
+        with result._charge.correcting(result.allowed):
+            return self._corrected(await self._call("Settle", result._charge.settlement(cost, costs or {})))
+
+    async def refund(self, result: Result) -> list[Correction]:
+        """Return what a check was charged, under the same conditions as `settle`."""
+        with result._charge.correcting(result.allowed):
+            return [] if result.error else self._corrected(await self._call("Refund", result._charge.refund()))
+
+    async def release(self, result: Result) -> None:
+        """Free the concurrency slots that `check` or `acquire` took, if any."""
+        if result._charge.renewal_interval:
+            with self._reporting("slot stays taken until its lease ends"):
+                await self._call("Release", result._charge.slots())
+
+    async def aclose(self) -> None:
+        """Close the idle connections."""
+        for transport in self._drain(asyncio.get_running_loop()):
+            await transport.aclose()
+
+    async def __aenter__(self) -> Self:
+        return self
+
+    async def __aexit__(self, *_: object) -> None:
+        await self.aclose()
+
+    async def _check(self, charge: Charge, message: Message) -> Result:
+        try:
+            return self._answered(charge, await self._call("Check", message))
+        except UnavailableError as error:
+            return self._unanswered(charge, error)
+
+    async def _await_turn(self, result: Result) -> None:
+        async def abandon() -> None:
+            await self.release(result)
+            with self._reporting("abandoned check stays charged"):
+                await self.refund(result)
+
+        try:
+            async with self._renewing(result):
+                await asyncio.sleep(result.wait)
+        except asyncio.CancelledError:
+            await asyncio.shield(abandon())
+            raise
+
+    @asynccontextmanager
+    async def _holding(self, result: Result) -> AsyncIterator[Slot]:
+        if result._charge.renewal_interval is None:
+            yield Slot(result)
+            return
+        stack = AsyncExitStack()
+        stack.push_async_callback(self.release, result)
+        try:
+            yield await stack.enter_async_context(self._renewing(result))
+        finally:
+            await asyncio.shield(stack.aclose())  # frameworks on anyio cancel every await of a cancelled task
+
+    @asynccontextmanager
+    async def _renewing(self, result: Result) -> AsyncIterator[Slot]:
+        slot, in_flight = Slot(result), asyncio.Lock()
+
+        async def renew() -> None:
+            while interval := result._charge.renewal_interval:
+                await asyncio.sleep(interval)
+                async with in_flight:
+                    with self._reporting("slot not renewed"):
+                        self._renewed(slot, await self._call("Renew", result._charge.slots()))
+
+        renewer = asyncio.create_task(renew())
+        try:
+            yield slot
+        finally:
+            try:
+                await in_flight.acquire()  # a renewal after the release would take the slots again
+            finally:
+                renewer.cancel()
+
+    async def _call(self, method: Method, message: Message) -> _wire.Response:
+        call = self._new_call(method, message)
+        for node, request, deadline in call.attempts(self._nodes.order()):
+            try:
+                with self._connection(node, asyncio.get_running_loop()) as transport:
+                    async with asyncio.timeout(deadline.left()):
+                        async with aclosing(await transport.handle_async_request(request)) as r:
+                            return call.read(node, r.status_code, await r.aread())
+            except ATTEMPT_ERRORS as error:
+                call.failed(node, error)
+        raise call.error()
+
+    def _new_transport(self) -> httpx.AsyncHTTPTransport:
+        return httpx.AsyncHTTPTransport(verify=self._tls)

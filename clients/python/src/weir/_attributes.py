@@ -1,0 +1,91 @@
+"""The attributes of an HTTP request, spelt as the Go middleware and the gateways spell them."""
+
+import hashlib
+import posixpath
+import re
+from collections.abc import Callable
+from dataclasses import dataclass
+from urllib.parse import unquote_to_bytes
+
+from ._address import Proxies
+from ._errors import InvalidRequestError
+from ._result import Attributes
+
+_MAX_KEYS = 4
+_MAX_VALUE = 1024
+_MAX_SEGMENT = 64
+
+
+class TooManyKeysError(InvalidRequestError):
+    """A request cannot be counted under all its API keys."""
+
+
+@dataclass(frozen=True, slots=True)
+class Request:
+    method: str
+    uri: bytes
+    """Still percent-encoded."""
+    peer: str
+    header: Callable[[str], list[bytes]]
+    """Returns the lines of a header, given its name in lower case."""
+
+
+def hash_api_key(key: str | bytes) -> str:
+    """Return the `apiKey` attribute that gateways and middleware send for a raw key."""
+    return hashlib.sha256(key.encode() if isinstance(key, str) else key).hexdigest()[:16]
+
+
+def describe(request: Request, known: Attributes, proxies: Proxies, key_header: str | None) -> Attributes:
+    forwarded = [line.decode("latin-1") for line in request.header("x-forwarded-for")]
+    attributes: dict[str, str | int] = {"route": _route(request), "ip": proxies.client(request.peer, forwarded)}
+    if known.get("apiKey") is None:
+        hashes = list(dict.fromkeys(hash_api_key(key) for key in _keys(request, key_header) if key))
+        if len(hashes) > _MAX_KEYS:
+            raise TooManyKeysError(f"the request carries more than {_MAX_KEYS} different API keys; send one")
+        if hashes:
+            attributes["apiKey"] = hashes[0]
+        if hashes[1:]:
+            attributes["weir.otherApiKeys"] = ",".join(hashes[1:])
+    attributes.update((name, value) for name, value in known.items() if value is not None)
+    return {name: _fit(value) if isinstance(value, str) else value for name, value in attributes.items()}
+
+
+def _keys(request: Request, key_header: str | None) -> list[bytes]:
+    """Return everything that the application might read as the request's key."""
+    if key_header and key_header.lower() != "authorization":
+        return request.header(key_header.lower())
+    credentials = [key for line in request.header("authorization") for key in _credentials(line)]
+    return credentials if key_header else request.header("x-api-key") + credentials
+
+
+def _credentials(authorization: bytes) -> list[bytes]:
+    words = [w.encode(errors="surrogateescape") for w in authorization.decode(errors="surrogateescape").split()]
+    if len(words) < 2:
+        return words
+    if words[1].partition(b"=")[2].strip(b"=") and words[0].lower() != b"bearer":
+        return words[-1:]  # a list of parameters, as in Digest
+    return words[1:]
+
+
+def _route(request: Request) -> str:
+    method, path = request.method, re.split(rb"[?#]", request.uri, maxsplit=1)[0]
+    if not path.startswith(b"/") and b"://" in path:
+        path = b"/" + path.partition(b"://")[2].partition(b"/")[2]
+    if path.startswith(b"/"):
+        path = re.sub(rb";[^/]*", b"", unquote_to_bytes(path))
+        path = path.replace(b"%", b"%25").replace(b"?", b"%3F").replace(b"#", b"%23")
+        method, path = method.upper(), posixpath.normpath(b"/" + path.lstrip(b"/"))
+    route = method.encode() + b" " + path
+    if len(route) > _MAX_VALUE:  # cutting off the end would let a padded id escape a policy on /users/{id}/posts
+        half = _MAX_SEGMENT // 2
+        route = b"/".join(s[:half] + s[-half:] if len(s) > _MAX_SEGMENT else s for s in route.split(b"/"))
+    return _decode(route, "!")
+
+
+def _fit(value: str) -> str:
+    return _decode(value.encode(errors="surrogatepass")[:_MAX_VALUE], "?")
+
+
+def _decode(text: bytes, replacement: str) -> str:
+    """Decode UTF-8, replacing each run of invalid bytes."""
+    return re.sub("[\udc80-\udcff]+", replacement, text.decode(errors="surrogateescape"))

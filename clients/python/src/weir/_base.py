@@ -1,0 +1,175 @@
+"""Everything that Client and AsyncClient do without I/O."""
+
+import logging
+import math
+import random
+import re
+import secrets
+import ssl
+import time
+from abc import ABC, abstractmethod
+from collections import deque
+from collections.abc import Callable, Iterator, Mapping, Sequence
+from contextlib import contextmanager, suppress
+from typing import Generic, TypeVar
+
+from . import _wire
+from ._call import Call, Deadline, Method
+from ._charge import Charge, Message
+from ._errors import DeniedError, InvalidRequestError, UnavailableError, WeirError
+from ._nodes import Node, Nodes
+from ._result import Attributes, Correction, Result, Slot, read_correction, read_result
+
+Transport = TypeVar("Transport")
+
+_logger = logging.getLogger("weir")
+_LOG_INTERVAL = 10.0
+_CORRECTION_TIMEOUT = 6.0
+"""Two attempts, each with several round trips between regions."""
+_MAX_WAIT = 86_400
+
+
+class BaseClient(ABC, Generic[Transport]):
+    def __init__(
+        self,
+        urls: str | Sequence[str],
+        *,
+        token: str | None = None,
+        tls: ssl.SSLContext | None = None,
+        timeout: float = 0.8,
+        fail_closed: bool | Callable[[Attributes], bool] = False,
+        on_error: Callable[[WeirError], None] | None = None,
+        legacy_headers: bool = False,
+    ) -> None:
+        """Configure a client. It connects on first use.
+
+        Args:
+            urls: The nodes of one region, as a list or separated by commas.
+            token: A bearer token with the role `caller`.
+            tls: Holds a private CA or a client certificate.
+            timeout: Seconds for a check, including failover.
+            fail_closed: Whether to deny a check that no node answers. A function decides for each check.
+            on_error: Receives every error that is not raised. The default logs a warning.
+            legacy_headers: Add RateLimit-Limit, -Remaining and -Reset to the headers.
+        """
+        if not 0 < timeout <= _MAX_WAIT:
+            raise ValueError(f"timeout is {timeout!r}; use a positive number of seconds, for example 0.8")
+        self._headers = {"Content-Type": "application/json"}
+        if token:
+            if not re.fullmatch(r"[ -~]+", token.strip()):
+                raise ValueError("token must be one line of ASCII text")
+            self._headers["Authorization"] = f"Bearer {token.strip()}"
+        self._nodes = Nodes(urls, tls=tls is not None)
+        https = any(node.url.startswith("https:") for node in self._nodes.all)  # loading the system's CAs is slow
+        self._tls = tls or (ssl.create_default_context() if https else ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT))
+        self._timeout, self._fail_closed, self._on_error = timeout, fail_closed, on_error
+        self._legacy_headers = legacy_headers
+        self._logged_at: dict[str, float] = {}
+        self._idle: dict[Node, deque[tuple[object, Transport]]] = {node: deque() for node in self._nodes.all}
+        self._new_transport()  # httpx imports its backend now, and not during the first check
+
+    @abstractmethod
+    def _new_transport(self) -> Transport: ...
+
+    @contextmanager
+    def _connection(self, node: Node, owner: object) -> Iterator[Transport]:
+        """Lend a transport that holds one connection of `owner`, a process or an event loop.
+
+        httpx's own pool takes quadratic time in the number of calls in flight, so a burst would time out and fail open.
+        """
+        try:
+            opened_by, transport = self._idle[node].pop()
+        except IndexError:
+            opened_by, transport = owner, self._new_transport()
+        if opened_by != owner:
+            transport = self._new_transport()
+        try:
+            yield transport
+        finally:
+            self._idle[node].append((owner, transport))
+
+    def _drain(self, owner: object) -> Iterator[Transport]:
+        for idle in self._idle.values():
+            with suppress(IndexError):
+                while True:
+                    opened_by, transport = idle.pop()
+                    if opened_by == owner:
+                        yield transport
+
+    def _new_call(self, method: Method, message: Message) -> Call:
+        timeout = max(self._timeout, _CORRECTION_TIMEOUT) if method in ("Settle", "Refund") else self._timeout
+        return Call(method, message, self._headers, timeout)
+
+    def _new_check(
+        self, attributes: Attributes, cost: int, costs: Mapping[str, int] | None, request_id: str | None = None
+    ) -> tuple[Charge, Message]:
+        given = {name: value for name, value in attributes.items() if value is not None}
+        charge = Charge(given, cost, dict(costs or {}), request_id or secrets.token_hex(16))
+        message = charge.slots() | {"cost": cost}
+        if costs:
+            message["costs"] = charge.costs
+        if request_id or len(self._nodes.all) > 1:  # an id costs a key in Redis, and only failover needs one
+            message["requestId"] = charge.id
+        if self._legacy_headers:
+            message["legacyHeaders"] = True
+        return charge, message
+
+    def _answered(self, charge: Charge, response: _wire.Response) -> Result:
+        self._log_warnings(response)
+        return read_result(charge, response)
+
+    def _unanswered(self, charge: Charge, error: UnavailableError) -> Result:
+        closed = self._fail_closed(charge.attributes) if callable(self._fail_closed) else self._fail_closed
+        self._report("failing closed" if closed else "failing open", error)
+        return Result(not closed, charge, retry_after=1 if closed else None, error=error)
+
+    def _corrected(self, response: _wire.Response) -> list[Correction]:
+        self._log_warnings(response)
+        return [read_correction(c) for c in response.get("corrections", ())]
+
+    def _renewed(self, slot: Slot, response: _wire.Response) -> None:
+        if not response.get("held"):
+            slot.lost = True
+            self._report("slot lost", WeirError("a concurrency slot expired and another caller took it"))
+
+    @contextmanager
+    def _reporting(self, consequence: str) -> Iterator[None]:
+        try:
+            yield
+        except WeirError as error:
+            self._report(consequence, error)
+
+    def _report(self, consequence: str, error: WeirError) -> None:
+        if self._on_error:
+            self._on_error(error)
+        else:
+            self._log(consequence, str(error))
+
+    def _log_warnings(self, response: _wire.Response) -> None:
+        if warnings := response.get("warnings"):
+            self._log("input had no effect", "; ".join(warnings))
+
+    def _log(self, topic: str, detail: str) -> None:
+        if time.monotonic() - self._logged_at.get(topic, -math.inf) >= _LOG_INTERVAL:
+            self._logged_at[topic] = time.monotonic()
+            _logger.warning("weir: %s: %s", topic, detail)
+
+
+class Patience:
+    """How much longer `acquire` or `hold` may wait."""
+
+    def __init__(self, max_wait: float) -> None:
+        if not 0 <= max_wait <= _MAX_WAIT:
+            raise InvalidRequestError(f"max_wait is {max_wait!r}; use 0 to {_MAX_WAIT} seconds")
+        self._deadline = Deadline(max_wait)
+
+    def fields(self) -> Message:
+        milliseconds = round(self._deadline.left() * 1000)
+        return {"maxWaitMs": milliseconds} if milliseconds > 0 else {}
+
+    def pause_after(self, denied: Result) -> float:
+        """Return the time to sleep before the next check, or raise DeniedError if that would be too late."""
+        left = self._deadline.left()
+        if denied.retry_after is None or denied.retry_after > left:
+            raise DeniedError(denied)
+        return min(left, denied.retry_after * random.uniform(1, 1.1))

@@ -1,0 +1,79 @@
+"""What a check took, and the messages that refer to it afterwards."""
+
+from collections.abc import Iterator, Mapping
+from contextlib import contextmanager
+from dataclasses import dataclass
+
+from . import _wire
+from ._errors import InvalidRequestError
+
+Message = dict[str, object]
+
+_MAX_COST = 1 << 40
+_DEFAULT_LEASE_MS = 30_000  # older nodes do not report the lease
+_RENEWALS_PER_LEASE = 3  # so that one may fail
+
+
+@dataclass(slots=True)
+class Charge:
+    attributes: dict[str, str | int]
+    cost: int
+    costs: dict[str, int]
+    id: str
+    """Names the holder of the slots, and makes repeated calls harmless."""
+    response: _wire.Response | None = None
+    corrected: bool = False
+
+    def __post_init__(self) -> None:
+        _validate_costs(self.cost, self.costs)
+
+    @property
+    def renewal_interval(self) -> float | None:
+        """None if the check holds no slots."""
+        if not self.response or not self.response["allowed"] or "holder" not in self.response:
+            return None
+        return int(self.response.get("leaseMs", _DEFAULT_LEASE_MS)) / 1000 / _RENEWALS_PER_LEASE
+
+    def slots(self) -> Message:
+        return {"attributes": self.attributes, "holder": self.id}
+
+    def settlement(self, cost: int | None, costs: Mapping[str, int]) -> Message:
+        def charged(estimate: int, used: int) -> int:
+            # An unanswered check may not have been charged, so none of its estimate comes back.
+            return estimate if self.response else min(estimate, used)
+
+        if cost is None and not costs:
+            raise InvalidRequestError("settle needs the true cost; pass cost or costs")
+        cost = self.cost if cost is None else cost
+        _validate_costs(cost, costs)
+        return self._correction(cost, costs) | {
+            "estimate": charged(self.cost, cost),
+            "estimates": {unit: charged(self.costs.get(unit, 0), used) for unit, used in costs.items()},
+        }
+
+    def refund(self) -> Message:
+        return self._correction(self.cost, self.costs)
+
+    def _correction(self, cost: int, costs: Mapping[str, int]) -> Message:
+        echoed = {name: value for name, value in (self.response or {}).items() if name in ("checkedAtMs", "receipt")}
+        return {"attributes": self.attributes, "requestId": self.id, "cost": cost, "costs": dict(costs), **echoed}
+
+    @contextmanager
+    def correcting(self, allowed: bool) -> Iterator[None]:
+        """Permit one successful correction. A second would return the estimate twice."""
+        if not allowed:
+            raise InvalidRequestError("the check was denied and cost nothing; correct only allowed checks")
+        if self.corrected:
+            raise InvalidRequestError("the check is already settled or refunded")
+        self.corrected = True
+        try:
+            yield
+        except BaseException:
+            self.corrected = False
+            raise
+
+
+def _validate_costs(cost: int, costs: Mapping[str, int]) -> None:
+    for name, value in [("cost", cost), *((f"costs[{unit!r}]", value) for unit, value in costs.items())]:
+        if not isinstance(value, int) or not 0 <= value <= _MAX_COST:
+            raise InvalidRequestError(f"{name} is {value!r}; use a whole number from 0 to {_MAX_COST}")

@@ -1,0 +1,160 @@
+"""The blocking client."""
+
+import os
+import threading
+import time
+from collections.abc import Iterator, Mapping
+from contextlib import closing, contextmanager
+from typing import Self
+
+import httpx
+
+from . import _wire
+from ._base import BaseClient, Patience
+from ._call import ATTEMPT_ERRORS, Deadline, Method
+from ._charge import Charge, Message
+from ._errors import UnavailableError
+from ._result import Attributes, Correction, Result, Slot
+
+
+class Client(BaseClient[httpx.HTTPTransport]):
+    """Calls the nodes of one region. Share one client between threads; in a coroutine, use AsyncClient."""
+
+    def check(
+        self,
+        attributes: Attributes,
+        *,
+        cost: int = 1,
+        costs: Mapping[str, int] | None = None,
+        request_id: str | None = None,
+        require_remaining: bool = False,
+    ) -> Result:
+        """Decide a request, and charge all matching policies or none.
+
+        A denial and an outage are results. Only an invalid check raises, with InvalidRequestError.
+        """
+        charge, message = self._new_check(attributes, cost, costs, request_id)
+        if require_remaining:
+            message["requireRemaining"] = True
+        return self._check(charge, message)
+
+    def acquire(
+        self, attributes: Attributes, *, cost: int = 1, costs: Mapping[str, int] | None = None, max_wait: float = 30
+    ) -> Result:
+        """Sleep until the request may proceed. Raise DeniedError if that would take more than `max_wait` seconds."""
+        patience = Patience(max_wait)
+        while True:
+            charge, message = self._new_check(attributes, cost, costs)
+            if result := self._check(charge, message | patience.fields()):
+                if result.wait:
+                    self._await_turn(result)
+                return result
+            time.sleep(patience.pause_after(result))
+
+    @contextmanager
+    def hold(
+        self, attributes: Attributes, *, cost: int = 1, costs: Mapping[str, int] | None = None, max_wait: float = 0
+    ) -> Iterator[Slot]:
+        """Acquire, renew the concurrency slots while the block runs, and release them."""
+        with self._holding(self.acquire(attributes, cost=cost, costs=costs, max_wait=max_wait)) as slot:
+            yield slot
+
+    def settle(
+        self, result: Result, *, cost: int | None = None, costs: Mapping[str, int] | None = None
+    ) -> list[Correction]:
+        """Replace a check's estimate with the true cost. Costs that are left out stay as charged.
+
+        A check can be settled or refunded once. After UnavailableError, it is safe to repeat the call.
+        """
+        with result._charge.correcting(result.allowed):
+            return self._corrected(self._call("Settle", result._charge.settlement(cost, costs or {})))
+
+    def refund(self, result: Result) -> list[Correction]:
+        """Return what a check was charged, under the same conditions as `settle`."""
+        with result._charge.correcting(result.allowed):
+            return [] if result.error else self._corrected(self._call("Refund", result._charge.refund()))
+
+    def release(self, result: Result) -> None:
+        """Free the concurrency slots that `check` or `acquire` took, if any."""
+        if result._charge.renewal_interval:
+            with self._reporting("slot stays taken until its lease ends"):
+                self._call("Release", result._charge.slots())
+
+    def close(self) -> None:
+        """Close the idle connections."""
+        for transport in self._drain(os.getpid()):
+            transport.close()
+
+    def __enter__(self) -> Self:
+        return self
+
+    def __exit__(self, *_: object) -> None:
+        self.close()
+
+    def _check(self, charge: Charge, message: Message) -> Result:
+        try:
+            return self._answered(charge, self._call("Check", message))
+        except UnavailableError as error:
+            return self._unanswered(charge, error)
+
+    def _await_turn(self, result: Result) -> None:
+        try:
+            with self._renewing(result):
+                time.sleep(result.wait)
+        except BaseException:
+            self.release(result)
+            with self._reporting("abandoned check stays charged"):
+                self.refund(result)
+            raise
+
+    @contextmanager
+    def _holding(self, result: Result) -> Iterator[Slot]:
+        try:
+            with self._renewing(result) as slot:
+                yield slot
+        finally:
+            self.release(result)
+
+    @contextmanager
+    def _renewing(self, result: Result) -> Iterator[Slot]:
+        slot, interval = Slot(result), result._charge.renewal_interval
+        if interval is None:
+            yield slot
+            return
+        ended = threading.Event()
+
+        def renew() -> None:
+            while not ended.wait(interval):
+                with self._reporting("slot not renewed"):
+                    self._renewed(slot, self._call("Renew", result._charge.slots()))
+
+        renewer = threading.Thread(target=renew, name="weir-renew", daemon=True)
+        renewer.start()
+        try:
+            yield slot
+        finally:
+            ended.set()
+            renewer.join()  # a renewal after the release would take the slots again
+
+    def _call(self, method: Method, message: Message) -> _wire.Response:
+        call = self._new_call(method, message)
+        for node, request, deadline in call.attempts(self._nodes.order()):
+            request.extensions = {"timeout": deadline}
+            try:
+                with self._connection(node, os.getpid()) as transport, closing(transport.handle_request(request)) as r:
+                    return call.read(node, r.status_code, _read_body(r, deadline))
+            except ATTEMPT_ERRORS as error:
+                call.failed(node, error)
+        raise call.error()
+
+    def _new_transport(self) -> httpx.HTTPTransport:
+        return httpx.HTTPTransport(verify=self._tls)
+
+
+def _read_body(response: httpx.Response, deadline: Deadline) -> bytes:
+    body = b""
+    for chunk in response.iter_raw():
+        if body and deadline.left() < 0:
+            raise TimeoutError
+        body += chunk
+    return body

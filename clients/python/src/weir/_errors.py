@@ -1,0 +1,32 @@
+"""The exceptions of the package."""
+
+from typing import TYPE_CHECKING
+
+if TYPE_CHECKING:
+    from ._result import Result
+
+
+class WeirError(Exception):
+    """Base class of the errors of a call."""
+
+
+class InvalidRequestError(WeirError, ValueError):
+    """The call itself is wrong. It is never retried and never fails open."""
+
+
+class UnavailableError(WeirError):
+    """No node answered in time, or the nodes refused the client's credentials."""
+
+
+class DeniedError(WeirError):
+    """`acquire` or `hold` was not admitted within its maximum wait."""
+
+    def __init__(self, result: "Result") -> None:
+        super().__init__(result)
+        self.result = result
+
+    def __str__(self) -> str:
+        denial, wait = self.result.denial, self.result.retry_after
+        cause = f"policy {denial.policy}" if denial else self.result.error
+        advice = "waiting will not help" if wait is None else f"retry in {wait:g} s"
+        return f"{self.result.reason} ({cause}); {advice}"

@@ -1,0 +1,70 @@
+"""Which node to call next: round robin, failover and a circuit breaker."""
+
+import itertools
+import threading
+import time
+from collections.abc import Sequence
+from dataclasses import dataclass
+
+import httpx
+
+_TRIAL_INTERVAL = 5.0
+"""Seconds between calls to a failed node while others are healthy."""
+_BREAKER_FAILURES = 5
+_BREAKER_INTERVAL = 1.0
+"""Seconds between calls to a node that keeps failing while no other is healthy."""
+
+
+@dataclass(eq=False, slots=True)
+class Node:
+    url: str
+    failures: int = 0
+    tried_at: float = 0
+
+    def failed(self) -> None:
+        self.failures += 1
+        self.tried_at = time.monotonic()
+
+    def claim_trial(self, interval: float) -> bool:
+        """Let one call in each interval through."""
+        due = time.monotonic() - self.tried_at >= interval
+        if due:
+            self.tried_at = time.monotonic()
+        return due
+
+
+class Nodes:
+    def __init__(self, urls: str | Sequence[str], *, tls: bool) -> None:
+        urls = urls.split(",") if isinstance(urls, str) else urls
+        if not urls:
+            raise ValueError("urls is empty; list at least one node, for example http://weir:8081")
+        self.all = [Node(_parse_url(url.strip(), number, tls)) for number, url in enumerate(urls, 1)]
+        self._turns = itertools.count()
+        self._lock = threading.Lock()
+
+    def order(self) -> list[Node]:
+        """Return the nodes for one call to try. There are none while the circuit breaker is open."""
+        with self._lock:
+            healthy = [n for n in self.all if not n.failures]
+            failed = sorted((n for n in self.all if n not in healthy), key=lambda n: n.tried_at)
+            if not healthy:
+                return [n for n in failed if n.failures < _BREAKER_FAILURES or n.claim_trial(_BREAKER_INTERVAL)]
+            trial = [failed.pop(0)] if failed and failed[0].claim_trial(_TRIAL_INTERVAL) else []
+            first = next(self._turns) % len(healthy)
+            return trial + healthy[first:] + healthy[:first] + failed
+
+
+def _parse_url(text: str, number: int, tls: bool) -> str:
+    # The errors omit the URL, which may hold a password.
+    malformed = f"node URL {number} must be host:port or an http or https URL, for example http://weir:8081"
+    try:
+        url = httpx.URL(text if "://" in text else f"{'https' if tls else 'http'}://{text}")
+    except httpx.InvalidURL:
+        raise ValueError(malformed) from None
+    if url.scheme not in ("http", "https") or not url.host or url.query or url.fragment or (url.port or 0) > 0xFFFF:
+        raise ValueError(malformed)
+    if url.userinfo:
+        raise ValueError(f"node URL {number} must not hold credentials; pass a token instead")
+    if tls and url.scheme != "https":
+        raise ValueError(f"node URL {number} must start with https:// when tls is set")
+    return str(url).rstrip("/")

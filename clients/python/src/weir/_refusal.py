@@ -1,0 +1,68 @@
+"""The application/problem+json responses of the middleware."""
+
+import json
+import math
+from collections.abc import Mapping
+from dataclasses import dataclass
+from http import HTTPStatus
+
+from ._attributes import TooManyKeysError
+from ._errors import InvalidRequestError
+from ._result import Result
+
+_KINDS = {
+    "rate_limited": (HTTPStatus.TOO_MANY_REQUESTS, "Too many requests"),
+    "quota_exceeded": (HTTPStatus.TOO_MANY_REQUESTS, "Quota exceeded"),
+    "missing_key": (HTTPStatus.TOO_MANY_REQUESTS, "Missing rate limit key"),
+    "unavailable": (HTTPStatus.SERVICE_UNAVAILABLE, "Service unavailable"),
+    "invalid_request": (HTTPStatus.BAD_REQUEST, "Invalid request"),
+}
+
+
+@dataclass(frozen=True, slots=True)
+class Refusal:
+    status: HTTPStatus
+    headers: Mapping[str, str]
+    body: bytes
+
+
+def invalid(error: InvalidRequestError) -> Refusal:
+    detail = "The request's cost or attributes are outside the rate limiter's bounds."
+    return _refusal("invalid_request", {}, detail=str(error) if isinstance(error, TooManyKeysError) else detail)
+
+
+def denied(result: Result) -> Refusal:
+    denial, seconds = result.denial, math.ceil(result.retry_after or 0)
+    return _refusal(
+        result.reason,
+        {**result.headers, "Retry-After": str(seconds)} if seconds else result.headers,
+        detail=_detail(result, seconds),
+        policy=denial and denial.policy,
+        retryAfterSeconds=seconds,
+        period=denial.period if denial and result.reason == "quota_exceeded" else None,
+        attribute=denial and denial.missing_key,
+    )
+
+
+def _detail(result: Result, seconds: int) -> str:
+    match result.reason:
+        case "unavailable":
+            return "The rate limiter cannot decide now."
+        case "missing_key" if result.denial:
+            return f"The request has no {result.denial.missing_key}, which the rate limit requires."
+        case "quota_exceeded" if seconds:
+            return f"The remaining quota does not cover this request. It resets in {seconds} s."
+        case "quota_exceeded":
+            return "The remaining quota does not cover this request, and waiting will not help."
+        case _ if seconds:
+            return f"Try again in {seconds} s."
+        case _:
+            return "This request asks for more than the limit ever allows; make it smaller."
+
+
+def _refusal(kind: str, headers: Mapping[str, str], **fields: object) -> Refusal:
+    status, title = _KINDS[kind]
+    problem = {"type": f"/errors/{kind.replace('_', '-')}", "title": title, "status": status, "code": kind.upper()}
+    body = json.dumps(problem | {name: value for name, value in fields.items() if value}).encode()
+    own = {"Content-Type": "application/problem+json", "Content-Length": str(len(body)), "Cache-Control": "no-store"}
+    return Refusal(status, {**headers, **own}, body)

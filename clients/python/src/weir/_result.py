@@ -1,0 +1,142 @@
+"""What calls return. Times are in seconds."""
+
+from collections.abc import Mapping
+from dataclasses import dataclass, field
+from typing import Literal
+
+from . import _wire
+from ._charge import Charge
+from ._errors import UnavailableError
+
+Attributes = Mapping[str, str | int | None]
+"""What policies match and count by. An attribute that is None is left out."""
+
+Reason = Literal["allowed", "rate_limited", "quota_exceeded", "missing_key", "unavailable"]
+
+
+@dataclass(frozen=True, slots=True)
+class Decision:
+    """The result for one policy."""
+
+    policy: str
+    allowed: bool
+    limit: int
+    remaining: int
+    retry_after: float | None
+    reset: float | None
+    source: str
+    shadow: bool
+    unlimited: bool
+    unit: str | None
+    period: str | None
+    missing_key: str | None
+
+
+@dataclass(frozen=True, slots=True)
+class Result:
+    """The answer to a check. It is true if the request may proceed."""
+
+    allowed: bool
+    _charge: Charge = field(repr=False)
+    decisions: tuple[Decision, ...] = ()
+    """One for each matching policy, the most restrictive first."""
+    headers: Mapping[str, str] = field(default_factory=dict)
+    """RateLimit and Retry-After headers for your response."""
+    retry_after: float | None = None
+    """None if the request is allowed, or if waiting cannot help."""
+    wait: float = 0
+    """The wait in line, which `acquire` and `hold` have already slept."""
+    warnings: tuple[str, ...] = ()
+    error: UnavailableError | None = None
+    """Why no node decided. `allowed` then follows the client's `fail_closed`."""
+
+    def __bool__(self) -> bool:
+        return self.allowed
+
+    @property
+    def denial(self) -> Decision | None:
+        """The decision that denied the request."""
+        return next((d for d in self.decisions if not d.allowed and not d.shadow), None)
+
+    @property
+    def remaining(self) -> int | None:
+        """What is left of the most restrictive enforced limit, if there is one."""
+        return next((d.remaining for d in self.decisions if not d.shadow and not d.unlimited), None)
+
+    @property
+    def reason(self) -> Reason:
+        """Why the request was allowed or denied."""
+        if self.error:
+            return "unavailable"
+        if self.allowed:
+            return "allowed"
+        denial = self.denial
+        if denial and denial.missing_key:
+            return "missing_key"
+        if denial and denial.period and denial.source != "failure-mode":  # an outage says nothing about usage
+            return "quota_exceeded"
+        return "rate_limited"
+
+
+@dataclass(slots=True)
+class Slot:
+    """The concurrency slots that `hold` renews."""
+
+    result: Result
+    lost: bool = False
+    """Becomes true if a slot expired and another caller took it. The work should then stop."""
+
+
+@dataclass(frozen=True, slots=True)
+class Correction:
+    """The effect of `settle` or `refund` on one policy."""
+
+    policy: str
+    unit: str | None
+    refunded: int
+    charged: int
+    repeated: bool
+
+
+def read_result(charge: Charge, response: _wire.Response) -> Result:
+    charge.response = response
+    return Result(
+        response["allowed"],
+        charge,
+        decisions=tuple(map(_read_decision, response.get("decisions", ()))),
+        headers={h["name"]: h["value"] for h in response.get("headers", ())},
+        retry_after=_seconds(response.get("retryAfterMs")),
+        wait=_seconds(response.get("waitMs")) or 0,
+        warnings=tuple(response.get("warnings", ())),
+    )
+
+
+def _read_decision(d: _wire.Decision) -> Decision:
+    return Decision(
+        policy=d["policy"],
+        allowed=d["allowed"],
+        limit=int(d.get("limit", 0)),
+        remaining=int(d.get("remaining", 0)),
+        retry_after=_seconds(d.get("retryAfterMs")),
+        reset=_seconds(d.get("resetMs")),
+        source=d.get("source", ""),
+        shadow=d.get("shadow", False),
+        unlimited=d.get("unlimited", False),
+        unit=d.get("unit"),
+        period=d.get("period"),
+        missing_key=d.get("missingKey"),
+    )
+
+
+def read_correction(c: _wire.Correction) -> Correction:
+    return Correction(
+        policy=c["policy"],
+        unit=c.get("unit"),
+        refunded=int(c.get("refunded", 0)),
+        charged=int(c.get("charged", 0)),
+        repeated=c.get("repeated", False),
+    )
+
+
+def _seconds(milliseconds: str | None) -> float | None:
+    return None if milliseconds is None else int(milliseconds) / 1000

@@ -1,0 +1,54 @@
+"""The responses of the JSON API, which omits zeros and writes 64-bit integers as strings."""
+
+from typing import Required, TypedDict
+
+
+class Header(TypedDict):
+    name: str
+    value: str
+
+
+class Decision(TypedDict, total=False):
+    policy: Required[str]
+    allowed: Required[bool]
+    limit: str
+    remaining: str
+    retryAfterMs: str
+    resetMs: str
+    source: str
+    shadow: bool
+    unlimited: bool
+    unit: str
+    period: str
+    missingKey: str
+
+
+class Correction(TypedDict, total=False):
+    policy: Required[str]
+    unit: str
+    refunded: str
+    charged: str
+    repeated: bool
+
+
+class Response(TypedDict, total=False):
+    """The fields of all the responses that the client reads."""
+
+    # Check
+    allowed: bool
+    decisions: list[Decision]
+    headers: list[Header]
+    retryAfterMs: str
+    waitMs: str
+    holder: str
+    leaseMs: str
+    checkedAtMs: str
+    receipt: str
+    warnings: list[str]
+    # Settle and Refund
+    corrections: list[Correction]
+    # Renew
+    held: bool
+    # Errors
+    code: str
+    message: str

@@ -1,0 +1,91 @@
+"""Middleware for Flask, Django and other WSGI applications."""
+
+from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
+from contextlib import ExitStack
+from dataclasses import KW_ONLY, dataclass
+from typing import TYPE_CHECKING
+from urllib.parse import quote
+from wsgiref.types import StartResponse, WSGIApplication, WSGIEnvironment
+
+from . import _refusal
+from ._address import Proxies
+from ._attributes import Request, describe
+from ._client import Client
+from ._errors import InvalidRequestError
+from ._result import Attributes, Result
+
+if TYPE_CHECKING:
+    from _typeshed import OptExcInfo
+
+
+@dataclass(eq=False)
+class WSGIMiddleware:
+    """Checks each request by `route`, `ip` and `apiKey`, and leaves the result in `environ["weir.result"]`."""
+
+    app: WSGIApplication
+    client: Client
+    _: KW_ONLY
+    trusted_proxies: Sequence[str] = ()
+    """The addresses and networks whose X-Forwarded-For is trusted."""
+    key_header: str | None = None
+    """The header that holds the API key. The default counts both X-Api-Key and Authorization."""
+    attributes: Callable[[WSGIEnvironment], Attributes] | None = None
+    """Returns further attributes, which replace the derived ones."""
+    cost: Callable[[WSGIEnvironment], int] | None = None
+    costs: Callable[[WSGIEnvironment], Mapping[str, int]] | None = None
+
+    def __post_init__(self) -> None:
+        if not isinstance(self.client, Client):
+            raise TypeError("client must be a weir.Client")
+        self._proxies = Proxies(self.trusted_proxies)
+
+    def __call__(self, environ: WSGIEnvironment, start_response: StartResponse) -> Iterable[bytes]:
+        try:
+            result = environ["weir.result"] = self._check(environ)
+        except InvalidRequestError as error:
+            self.client._report("refusing an invalid request", error)
+            return _refuse(_refusal.invalid(error), start_response)
+        if not result:
+            return _refuse(_refusal.denied(result), start_response)
+
+        def start(
+            status: str, headers: list[tuple[str, str]], exc_info: "OptExcInfo | None" = None
+        ) -> Callable[[bytes], object]:
+            return start_response(status, [*headers, *result.headers.items()], exc_info)
+
+        if result._charge.renewal_interval is None:
+            return self.app(environ, start)  # unwrapped, so that the server can still use sendfile
+        with ExitStack() as cleanup:
+            cleanup.enter_context(self.client._holding(result))
+            body = self.app(environ, start)
+            if hasattr(body, "close"):
+                cleanup.callback(body.close)
+            return _Body(body, cleanup.pop_all().close)
+
+    def _check(self, environ: WSGIEnvironment) -> Result:
+        def header(name: str) -> list[bytes]:
+            return [environ.get("HTTP_" + name.upper().replace("-", "_"), "").encode("latin-1")]
+
+        path = quote(environ.get("SCRIPT_NAME", "") + environ.get("PATH_INFO", ""), safe="/:*", encoding="latin-1")
+        request = Request(environ["REQUEST_METHOD"], path.encode() or b"/", environ.get("REMOTE_ADDR", ""), header)
+        return self.client.check(
+            describe(request, self.attributes(environ) if self.attributes else {}, self._proxies, self.key_header),
+            cost=self.cost(environ) if self.cost else 1,
+            costs=self.costs(environ) if self.costs else None,
+        )
+
+
+@dataclass
+class _Body:
+    """A response body. Unlike a generator, it also cleans up if the server closes it unread."""
+
+    chunks: Iterable[bytes]
+    close: Callable[[], None]
+
+    def __iter__(self) -> Iterator[bytes]:
+        return iter(self.chunks)
+
+
+def _refuse(refusal: _refusal.Refusal, start_response: StartResponse) -> list[bytes]:
+    start_response(f"{refusal.status.value} {refusal.status.phrase}", list(refusal.headers.items()))
+    return [refusal.body]

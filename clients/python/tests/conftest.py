@@ -1,0 +1,124 @@
+import asyncio
+import json
+import os
+import threading
+import uuid
+from collections.abc import Awaitable, Callable, Iterator
+from contextlib import AbstractAsyncContextManager, AbstractContextManager, suppress
+from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
+from typing import TypeVar
+
+import pytest
+
+import weir
+
+T = TypeVar("T")
+PATIENT = 30
+"""A timeout that only a broken test reaches."""
+
+
+class FakeNode(ThreadingHTTPServer):
+    """Records calls, and answers each method with its entry in `replies`."""
+
+    request_queue_size = 256
+
+    def __init__(self) -> None:
+        super().__init__(("127.0.0.1", 0), _Handler)
+        self.url = f"http://127.0.0.1:{self.server_port}"
+        self.replies: dict[str, tuple[int, object]] = {"Check": (200, {"allowed": True})}
+        self.calls: list[tuple[str, dict]] = []
+        self.connections: set[tuple[str, int]] = set()
+        self.answering = threading.Event()
+        self.answering.set()
+
+    def methods(self) -> list[str]:
+        return [method for method, _ in self.calls]
+
+
+class _Handler(BaseHTTPRequestHandler):
+    protocol_version = "HTTP/1.1"
+    disable_nagle_algorithm = True
+    server: FakeNode
+
+    def do_POST(self) -> None:
+        method = self.path.rpartition("/")[2]
+        status, reply = self.server.replies.get(method, (200, {}))
+        self.server.calls.append((method, json.loads(self.rfile.read(int(self.headers["Content-Length"])))))
+        self.server.connections.add(self.client_address)
+        self.server.answering.wait()
+        body = json.dumps(reply).encode()
+        with suppress(ConnectionError):
+            self.send_response_only(status)
+            self.send_header("Content-Length", str(len(body)))
+            self.end_headers()
+            self.wfile.write(body)
+
+
+def _serve() -> Iterator[FakeNode]:
+    with FakeNode() as server:
+        threading.Thread(target=server.serve_forever, args=(0.005,)).start()
+        yield server
+        server.answering.set()
+        server.shutdown()
+
+
+fake = pytest.fixture(_serve, name="fake")
+other = pytest.fixture(_serve, name="other")
+
+
+@pytest.fixture
+def node() -> str:
+    """A real node with the policies in testdata. `scripts/clients.sh test` starts it."""
+    return os.environ["WEIR_TEST_NODE"]
+
+
+@pytest.fixture
+def user() -> str:
+    return str(uuid.uuid4())
+
+
+class Blocking(AbstractContextManager):
+    """Gives an AsyncClient, or its `hold`, the interface of the blocking one."""
+
+    def __init__(self, target: AbstractAsyncContextManager, loop: asyncio.AbstractEventLoop) -> None:
+        self._target, self._loop = target, loop
+
+    def _run(self, call: Awaitable[T]) -> T:
+        return asyncio.run_coroutine_threadsafe(call, self._loop).result()
+
+    def __getattr__(self, name: str) -> Callable[..., object]:
+        def call(*args: object, **options: object) -> object:
+            started = getattr(self._target, name)(*args, **options)
+            return Blocking(started, self._loop) if name == "hold" else self._run(started)
+
+        return call
+
+    def __enter__(self) -> object:
+        return self._run(self._target.__aenter__())
+
+    def __exit__(self, *exception: object) -> bool | None:
+        return self._run(self._target.__aexit__(*exception))
+
+
+Connect = Callable[..., weir.Client]
+
+
+@pytest.fixture(params=["sync", "async"])
+def connect(request: pytest.FixtureRequest) -> Iterator[Connect]:
+    """Runs a test once with each client."""
+    loop, clients = asyncio.new_event_loop(), []
+    thread = threading.Thread(target=loop.run_forever, daemon=True)
+    thread.start()
+
+    def make(urls: str | list[str], **options: object) -> weir.Client:
+        options.setdefault("timeout", PATIENT)
+        sync = request.param == "sync"
+        clients.append(weir.Client(urls, **options) if sync else Blocking(weir.AsyncClient(urls, **options), loop))
+        return clients[-1]
+
+    yield make
+    for client in clients:
+        client.__exit__(None, None, None)
+    loop.call_soon_threadsafe(loop.stop)
+    thread.join()
+    loop.close()

@@ -1,0 +1,131 @@
+import asyncio
+import json
+from collections.abc import Callable, Iterator
+from pathlib import Path
+from urllib.parse import unquote
+from wsgiref.types import StartResponse, WSGIEnvironment
+
+import anyio
+import pytest
+from conftest import PATIENT, FakeNode
+
+import weir
+
+VECTORS = json.loads((Path(__file__).parents[2] / "testdata/vectors.json").read_bytes())
+Response = tuple[int, list[tuple[str, str]], bytes]
+Serve = Callable[[str, dict], Response]
+
+
+def options_of(request: dict) -> dict:
+    return {
+        "trusted_proxies": request["trustedProxies"],
+        "key_header": request.get("keyHeader"),
+        "attributes": lambda _: request["known"],
+    }
+
+
+def wsgi_app(_: WSGIEnvironment, start: StartResponse) -> Iterator[bytes]:
+    start("200 OK", [])
+    yield b"null"
+
+
+def wsgi(url: str, request: dict) -> Response:
+    environ = {
+        "REQUEST_METHOD": request["method"],
+        "PATH_INFO": unquote(request["uri"].partition("?")[0], "latin-1"),
+        "REMOTE_ADDR": request["peer"],
+    }
+    for name, lines in request["headers"].items():
+        environ["HTTP_" + name.upper().replace("-", "_")] = ",".join(lines).encode().decode("latin-1")
+    started = []
+    with weir.Client(url, timeout=PATIENT, fail_closed=request["failClosed"]) as client:
+        app = weir.WSGIMiddleware(wsgi_app, client, **options_of(request))
+        body = b"".join(app(environ, lambda *args: started.extend(args)))
+    return int(started[0][:3]), started[1], body
+
+
+def asgi_events(url: str, request: dict, **scope: object) -> list[dict]:
+    scope = {
+        "type": "http",
+        "method": request["method"],
+        "raw_path": request["uri"].encode(),
+        "client": (request["peer"], 1),
+        "headers": [(name.encode(), line.encode()) for name, lines in request["headers"].items() for line in lines],
+    } | scope
+    events = asyncio.Queue()
+
+    async def app(_scope: dict, _receive: Callable, send: Callable) -> None:
+        await send({"type": "http.response.start", "status": 200})
+        await send({"type": "http.response.body", "body": b"null"})
+
+    async def serve() -> None:
+        async with weir.AsyncClient(url, timeout=PATIENT, fail_closed=request["failClosed"]) as client:
+            await weir.ASGIMiddleware(app, client, **options_of(request))(scope, None, events.put)
+
+    asyncio.run(serve())
+    return [events.get_nowait() for _ in range(events.qsize())]
+
+
+def asgi(url: str, request: dict) -> Response:
+    start, body = asgi_events(url, request)
+    return start["status"], [(name.decode(), value.decode()) for name, value in start["headers"]], body["body"]
+
+
+@pytest.mark.parametrize("vector", VECTORS["attributes"])
+def test_attribute_vectors(fake: FakeNode, vector: dict) -> None:
+    request = VECTORS["defaultRequest"] | vector
+    # A WSGI server joins repeated headers, for the application too, so they are one key.
+    for serve in [asgi] if len(request["headers"].get("x-api-key", ())) > 1 else [asgi, wsgi]:
+        serve(fake.url, request)
+        assert fake.calls.pop()[1]["attributes"] == VECTORS["defaultAttributes"] | vector["want"]
+
+
+@pytest.mark.parametrize("serve", [asgi, wsgi])
+@pytest.mark.parametrize("vector", VECTORS["responses"], ids=lambda vector: vector["name"])
+def test_response_vectors(fake: FakeNode, serve: Serve, vector: dict) -> None:
+    fake.replies["Check"], want = (vector["node"]["status"], vector["node"]["body"]), vector["want"]
+    status, headers, body = serve(fake.url, VECTORS["defaultRequest"] | vector)
+    assert status == want["status"]
+    assert sorted((n.lower(), v) for n, v in headers if n.lower() != "content-length") == sorted(
+        want["headers"].items()
+    )
+    assert json.loads(body) == want.get("problem")
+
+
+def test_a_websocket_handshake_is_limited(fake: FakeNode) -> None:
+    fake.replies["Check"], request = (200, {"allowed": False}), VECTORS["defaultRequest"]
+    assert asgi_events(fake.url, request, type="websocket") == [{"type": "websocket.close"}]
+    start, _ = asgi_events(fake.url, request, type="websocket", extensions={"websocket.http.response": {}})
+    assert (start["type"], start["status"]) == ("websocket.http.response.start", 429)
+
+
+def test_wsgi_holds_a_slot_until_the_body_is_closed(node: str, user: str) -> None:
+    export = {"api": "export", "user": user}
+    with weir.Client(node, timeout=PATIENT) as client:
+        body = weir.WSGIMiddleware(wsgi_app, client, attributes=lambda _: export)({"REQUEST_METHOD": "GET"}, None)
+        assert not client.check(export)
+        body.close()
+        assert client.check(export)
+
+
+def test_asgi_releases_the_slot_of_a_cancelled_request(node: str, user: str) -> None:
+    client = weir.AsyncClient(node, timeout=PATIENT)
+
+    async def export(_: object = None) -> weir.Attributes:
+        return {"api": "export", "user": user}
+
+    async def app(scope: dict, *_: object) -> None:
+        assert scope["weir.result"].remaining == 0
+        assert not await client.check(await export())
+        scope["cancel"]()
+        await anyio.sleep_forever()
+
+    async def serve() -> None:
+        async with client:
+            with anyio.CancelScope() as request:
+                scope = {"type": "http", "path": "/", "headers": [], "cancel": request.cancel}
+                await weir.ASGIMiddleware(app, client, attributes=export)(scope, None, None)
+            await asyncio.gather(*asyncio.all_tasks() - {asyncio.current_task()}, return_exceptions=True)
+            assert await client.check(await export())
+
+    asyncio.run(serve())

@@ -1,0 +1,7 @@
+# The policies of the node that the clients' own tests and benchmarks call.
+x-common: &common { key: user, onStoreFailure: closed }
+policies:
+  - { <<: *common, id: requests, match: { api: chat }, limit: 2/day }
+  - { <<: *common, id: tokens, match: { api: chat }, unit: tokens, algorithm: quota, period: lifetime, limit: 1000 }
+  - { <<: *common, id: exports, match: { api: export }, algorithm: concurrency, limit: 1 }
+  - { <<: *common, id: bench, match: { api: bench }, limit: 1000000/s }

@@ -1,0 +1,119 @@
+package clients_test
+
+import (
+	"context"
+	"encoding/json"
+	"maps"
+	"net/http"
+	"net/http/httptest"
+	"os"
+	"strings"
+	"testing"
+
+	"connectrpc.com/connect"
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
+	weirv1 "github.com/weirhq/weir/gen/weir/v1"
+	"github.com/weirhq/weir/gen/weir/v1/weirv1connect"
+	"github.com/weirhq/weir/headers"
+	"github.com/weirhq/weir/middleware"
+)
+
+type requestVector struct {
+	Method, URI, Peer, KeyHeader string
+	Headers                      map[string][]string
+	TrustedProxies               []string
+	Known                        map[string]string
+	FailClosed                   bool
+}
+
+// serve sends the request through the Go middleware.
+func (v *requestVector) serve(t *testing.T, node middleware.Node) *httptest.ResponseRecorder {
+	t.Helper()
+	proxies, err := headers.ParseProxies(v.TrustedProxies)
+	require.NoError(t, err)
+	w, r := httptest.NewRecorder(), httptest.NewRequestWithContext(t.Context(), v.Method, v.URI, http.NoBody)
+	r.RemoteAddr = v.Peer
+	for name, lines := range v.Headers {
+		r.Header[http.CanonicalHeaderKey(name)] = lines
+	}
+	middleware.New(middleware.Config{
+		Node: node, Proxies: proxies, KeyHeader: v.KeyHeader,
+		Attributes: func(*http.Request) map[string]string { return v.Known },
+		Closed:     func(map[string]string) bool { return v.FailClosed },
+	}).HTTP(http.HandlerFunc(func(http.ResponseWriter, *http.Request) {})).ServeHTTP(w, r)
+	return w
+}
+
+type recordingNode struct {
+	middleware.Node
+	attributes map[string]string
+}
+
+func (n *recordingNode) Check(_ context.Context, m *weirv1.CheckRequest) (*weirv1.CheckResponse, error) {
+	n.attributes = m.GetAttributes()
+	return &weirv1.CheckResponse{Allowed: new(true)}, nil
+}
+
+type cannedReply struct {
+	Status int
+	Body   json.RawMessage
+}
+
+func (c cannedReply) Do(*http.Request) (*http.Response, error) {
+	w := httptest.NewRecorder()
+	w.Header().Set("Content-Type", "application/json")
+	w.WriteHeader(c.Status)
+	_, err := w.Write(c.Body)
+	return w.Result(), err
+}
+
+func TestGoMiddlewareMeetsTheVectors(t *testing.T) {
+	text, err := os.ReadFile("testdata/vectors.json")
+	require.NoError(t, err)
+	var vectors struct {
+		DefaultRequest        json.RawMessage
+		DefaultAttributes     map[string]string
+		Attributes, Responses []json.RawMessage
+	}
+	require.NoError(t, json.Unmarshal(text, &vectors))
+	require.NotEmpty(t, vectors.Attributes)
+	require.NotEmpty(t, vectors.Responses)
+
+	for _, vector := range vectors.Attributes {
+		v := struct {
+			requestVector
+			Want map[string]string
+		}{Want: maps.Clone(vectors.DefaultAttributes)}
+		require.NoError(t, json.Unmarshal(vectors.DefaultRequest, &v))
+		require.NoError(t, json.Unmarshal(vector, &v))
+		var node recordingNode
+		v.serve(t, &node)
+		assert.Equal(t, v.Want, node.attributes, "%s", vector)
+	}
+	for _, vector := range vectors.Responses {
+		var v struct {
+			requestVector
+			Name string
+			Node cannedReply
+			Want struct {
+				Status  int
+				Headers map[string]string
+				Problem json.RawMessage
+			}
+		}
+		require.NoError(t, json.Unmarshal(vectors.DefaultRequest, &v))
+		require.NoError(t, json.Unmarshal(vector, &v))
+		w := v.serve(t, weirv1connect.NewLimiterServiceClient(v.Node, "http://weir.invalid", connect.WithProtoJSON()))
+		sent := map[string]string{}
+		for name, lines := range w.Header() {
+			sent[strings.ToLower(name)] = strings.Join(lines, ", ")
+		}
+		assert.Equal(t, v.Want.Status, w.Code, v.Name)
+		assert.Equal(t, v.Want.Headers, sent, v.Name)
+		if v.Want.Problem != nil {
+			assert.JSONEq(t, string(v.Want.Problem), w.Body.String(), v.Name)
+		}
+	}
+}
