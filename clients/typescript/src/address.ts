@@ -1,0 +1,69 @@
+// The address to count a request by. Addresses are 128-bit numbers, with IPv4 mapped into ::ffff:0:0/96.
+
+const MAX_HOPS = 16;
+const MAPPED = 0xffffn << 32n;
+const WITH_PORT = /^(\[.*:.*\]|[^:[\]]*):(\d{1,5})$/;
+
+/** The proxies whose X-Forwarded-For is trusted. */
+export class Proxies {
+  readonly #networks: ((address: bigint) => boolean)[];
+
+  constructor(networks: string | readonly string[]) {
+    this.#networks = (typeof networks === "string" ? networks.split(",") : networks).map(parseNetwork);
+  }
+
+  /** Returns the right-most address that is not a trusted proxy. An IPv6 address stands for its /64. */
+  client(peer: string, forwarded: readonly string[]): string {
+    let client = parseAddress(peer);
+    if (client === undefined) return "";
+    for (const hop of forwarded.join(",").split(",").slice(-MAX_HOPS).reverse()) {
+      const sender: bigint | undefined = this.#trusts(client) ? parseAddress(hop.trim()) : undefined;
+      if (sender === undefined) break;
+      client = sender;
+    }
+    return format(client);
+  }
+
+  #trusts(address: bigint): boolean {
+    return this.#networks.some((contains) => contains(address));
+  }
+}
+
+function isV4(address: bigint): boolean {
+  return address >> 32n === 0xffffn;
+}
+
+function format(address: bigint): string {
+  if (isV4(address)) return [24n, 16n, 8n, 0n].map((shift) => (address >> shift) & 0xffn).join(".");
+  const groups = [112n, 96n, 80n, 64n].map((shift) => ((address >> shift) & 0xffffn).toString(16));
+  while (groups.at(-1) === "0") groups.pop();
+  return `${groups.join(":")}::/64`;
+}
+
+function parseNetwork(text: string): (address: bigint) => boolean {
+  const [, host = "", prefix] = /^([^/]+)(?:\/(\d+))?$/.exec(text.trim()) ?? [];
+  const base = parseIp(host);
+  const hostBits = prefix === undefined ? 0n : (host.includes(":") ? 128n : 32n) - BigInt(prefix);
+  if (base === undefined || hostBits < 0n) {
+    throw new TypeError(`trustedProxies: "${text}" must be an IP address or a network, such as 10.0.0.0/8`);
+  }
+  const v4 = isV4(base) && hostBits <= 32n;
+  return (address) => isV4(address) === v4 && address >> hostBits === base >> hostBits;
+}
+
+/** Reads an address with or without a port, brackets and a zone. */
+function parseAddress(text: string): bigint | undefined {
+  const [, host = text, port = 0] = WITH_PORT.exec(text) ?? [];
+  const address = parseIp(host.replace(/^\[|\]$/g, ""));
+  return Number(port) > 0xffff || address === 0n || address === MAPPED ? undefined : address;
+}
+
+function parseIp(text: string): bigint | undefined {
+  const v6 = text.includes(":") ? text.replace(/%.+/, "") : text.includes(".") ? `::ffff:${text}` : "";
+  const url = `http://[${v6}]`;
+  if (!/^[\da-f:.]+$/i.test(v6) || !URL.canParse(url)) return undefined;
+  // URL validates the address, and rewrites it as hexadecimal groups.
+  const [head = [], tail = []] = new URL(url).hostname.split("::").map((half) => half.match(/\w+/g) ?? []);
+  const groups = [...head, ...Array<string>(8 - head.length - tail.length).fill("0"), ...tail];
+  return BigInt(`0x${groups.map((group) => group.padStart(4, "0")).join("")}`);
+}

@@ -1,0 +1,112 @@
+// The attributes of an HTTP request, spelt as the Go middleware and the gateways spell them.
+
+import type { Proxies } from "./address.js";
+import { InvalidRequestError } from "./errors.js";
+
+/** A string with one character for each byte, as Node.js and Fetch present headers. */
+type Bytes = string;
+
+export interface HttpRequest {
+  method: string;
+  /** Still percent-encoded. */
+  uri: Bytes;
+  peer: string;
+  /** Returns the lines of a header, given its name in lower case. */
+  header(name: string): Bytes[];
+}
+
+/** A request cannot be counted under all its API keys. */
+export class TooManyKeysError extends InvalidRequestError {}
+
+const MAX_KEYS = 4;
+const MAX_VALUE = 1024;
+const MAX_SEGMENT = 64;
+/** Unicode white space in UTF-8. */
+const SPACE = /[\t-\r ]|\xc2[\x85\xa0]|\xe1\x9a\x80|\xe2\x80[\x80-\x8a\xa8\xa9\xaf]|\xe2\x81\x9f|\xe3\x80\x80/;
+const ASCII = /^[ -~]*$/;
+
+const encoder = new TextEncoder();
+const decoder = new TextDecoder("utf-8", { ignoreBOM: true });
+
+/** Returns the `apiKey` attribute that gateways and middleware send for a raw key. */
+export function hashApiKey(key: string): Promise<string> {
+  return hash(encode(key));
+}
+
+export async function describe(
+  request: HttpRequest,
+  known: Record<string, string>,
+  proxies: Proxies,
+  keyHeader: string | undefined,
+): Promise<Record<string, string>> {
+  const derived: Record<string, string> = { route: route(request), ip: proxies.client(request.peer, request.header("x-forwarded-for")) };
+  if (known.apiKey === undefined) {
+    const distinct = [...new Set(keys(request, keyHeader?.toLowerCase()))].filter(Boolean);
+    if (distinct.length > MAX_KEYS) throw new TooManyKeysError(`the request carries more than ${MAX_KEYS} different API keys; send one`);
+    const [first, ...others] = await Promise.all(distinct.map(hash));
+    if (first) derived.apiKey = first;
+    if (others.length > 0) derived["weir.otherApiKeys"] = others.join(",");
+  }
+  return Object.fromEntries(Object.entries({ ...derived, ...known }).map(([name, value]) => [name, fit(value)]));
+}
+
+/** Returns everything that the application might read as the request's key. */
+function keys(request: HttpRequest, keyHeader: string | undefined): Bytes[] {
+  if (keyHeader && keyHeader !== "authorization") return request.header(keyHeader);
+  return [...(keyHeader ? [] : request.header("x-api-key")), ...request.header("authorization").flatMap(credentials)];
+}
+
+function credentials(authorization: Bytes): Bytes[] {
+  const words = authorization.split(SPACE).filter(Boolean);
+  const [scheme, first] = words;
+  if (scheme === undefined || first === undefined) return words;
+  const hasParameters = /=[^=]/.test(first) && scheme.toLowerCase() !== "bearer"; // as in Digest
+  return words.slice(hasParameters ? -1 : 1);
+}
+
+async function hash(key: Bytes): Promise<string> {
+  const digest = await crypto.subtle.digest("SHA-256", toArray(key));
+  return new DataView(digest).getBigUint64(0).toString(16).padStart(16, "0");
+}
+
+function route({ method, uri }: HttpRequest): string {
+  const path = uri.replace(/[?#].*/s, "").replace(/^(?!\/).*?:\/\/[^/]*\/?/s, "/");
+  const text = path.startsWith("/") ? `${method.toUpperCase()} ${canonicalPath(path)}` : `${method} ${path}`;
+  // Cutting off the end would let a padded id escape a policy on /users/{id}/posts.
+  const shorten = (s: Bytes) => (s.length > MAX_SEGMENT ? s.slice(0, MAX_SEGMENT / 2) + s.slice(-MAX_SEGMENT / 2) : s);
+  return decode(text.length > MAX_VALUE ? text.split("/").map(shorten).join("/") : text, "!");
+}
+
+function canonicalPath(path: Bytes): Bytes {
+  const decoded = path
+    .replace(/%([\da-f]{2})/gi, (_, hex: string) => String.fromCharCode(parseInt(hex, 16)))
+    .replace(/;[^/]*/g, "")
+    .replace(/[%?#]/g, encodeURIComponent);
+  const segments: Bytes[] = [];
+  for (const segment of decoded.split("/")) {
+    if (segment === "..") segments.pop();
+    else if (segment !== "" && segment !== ".") segments.push(segment);
+  }
+  return `/${segments.join("/")}`;
+}
+
+function fit(value: string): string {
+  return decode(encode(value.slice(0, MAX_VALUE + 1)).slice(0, MAX_VALUE), "?");
+}
+
+function encode(text: string): Bytes {
+  return ASCII.test(text) ? text : Array.from(encoder.encode(text), (byte) => String.fromCharCode(byte)).join("");
+}
+
+/** Decodes UTF-8, replacing each run of invalid bytes. A U+FFFD that was sent is kept. */
+function decode(bytes: Bytes, replacement: string): string {
+  if (ASCII.test(bytes)) return bytes;
+  return bytes
+    .split(encode("\ufffd"))
+    .map((part) => decoder.decode(toArray(part)).replace(/\ufffd+/g, replacement))
+    .join("\ufffd");
+}
+
+function toArray(bytes: Bytes): Uint8Array<ArrayBuffer> {
+  return Uint8Array.from(bytes, (character) => character.charCodeAt(0));
+}

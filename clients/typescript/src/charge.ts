@@ -1,0 +1,89 @@
+// What a check took, and the messages that refer to it afterwards.
+
+import { InvalidRequestError } from "./errors.js";
+import type { CheckResponse } from "./wire.js";
+
+/** What policies match and count by. An attribute that is null or undefined is left out. */
+export type Attributes = Readonly<Record<string, string | number | boolean | null | undefined>>;
+
+export interface Cost {
+  /** The charge to policies without a unit. A check's default is 1. */
+  cost?: number | undefined;
+  /** The charges to policies with a unit, such as `{ tokens: 2000 }`. */
+  costs?: Readonly<Record<string, number>> | undefined;
+}
+
+export interface Charge {
+  attributes: Record<string, string>;
+  cost: number;
+  costs: Cost["costs"];
+  /** Names the holder of the slots, and makes repeated calls harmless. */
+  id: string;
+  response?: CheckResponse;
+  corrected?: boolean;
+}
+
+const MAX_COST = 2 ** 40;
+const DEFAULT_LEASE_MS = 30_000; // older nodes do not report the lease
+const RENEWALS_PER_LEASE = 3; // so that one may fail
+
+export function newCharge(attributes: Attributes, { cost = 1, costs }: Cost, requestId?: string): Charge {
+  validateCosts(cost, costs);
+  return { attributes: asText(attributes), cost, costs: costs && { ...costs }, id: requestId || crypto.randomUUID() };
+}
+
+export function asText(attributes: Attributes): Record<string, string> {
+  // A string, Map or Promise has no useful entries, so the check would match no policy and pass.
+  if (Object.prototype.toString.call(attributes) !== "[object Object]") {
+    throw new InvalidRequestError('attributes must be a plain object, for example { user: "anna" }');
+  }
+  const text: Record<string, string> = {};
+  for (const [name, value] of Object.entries(attributes)) {
+    if (value === undefined || value === null) continue;
+    if (typeof value === "object" || typeof value === "function") {
+      throw new InvalidRequestError(`attributes.${name} must be a string, a number or a boolean`);
+    }
+    text[name] = String(value);
+  }
+  return text;
+}
+
+/** Returns undefined if the check holds no slots. */
+export function renewalIntervalMs({ response }: Charge): number | undefined {
+  if (!response?.allowed || !response.holder) return undefined;
+  return Number(response.leaseMs ?? DEFAULT_LEASE_MS) / RENEWALS_PER_LEASE;
+}
+
+export function slotsMessage({ attributes, id }: Charge): object {
+  return { attributes, holder: id };
+}
+
+export function refundMessage({ attributes, id, cost, costs, response }: Charge): object {
+  return { attributes, requestId: id, cost, costs, checkedAtMs: response?.checkedAtMs, receipt: response?.receipt };
+}
+
+export function settleMessage(charge: Charge, used: Cost): object {
+  if (used.cost === undefined && used.costs === undefined) {
+    throw new InvalidRequestError("settle needs the true cost; pass { cost } or { costs }");
+  }
+  const { cost = charge.cost, costs = {} } = used;
+  validateCosts(cost, costs);
+  // An unanswered check may not have been charged, so none of its estimate comes back.
+  const charged = (estimate: number, actual: number) => (charge.response ? estimate : Math.min(estimate, actual));
+  const estimates = Object.fromEntries(
+    Object.entries(costs).map(([unit, actual]) => [unit, charged(charge.costs?.[unit] ?? 0, actual)]),
+  );
+  return { ...refundMessage(charge), cost, costs, estimate: charged(charge.cost, cost), estimates };
+}
+
+function validateCosts(cost: number, costs: Cost["costs"] = {}): void {
+  validateInteger("cost", cost, MAX_COST);
+  for (const [unit, value] of Object.entries(costs)) validateInteger(`costs.${unit}`, value, MAX_COST);
+}
+
+/** JSON writes NaN as null, which a node would read as the default. */
+export function validateInteger(field: string, value: number, max: number): void {
+  if (!Number.isInteger(value) || value < 0 || value > max) {
+    throw new InvalidRequestError(`${field} is ${value}; use a whole number from 0 to ${max}`);
+  }
+}

@@ -1,0 +1,241 @@
+import { newCharge, refundMessage, renewalIntervalMs, settleMessage, slotsMessage, validateInteger } from "./charge.js";
+import type { Attributes, Cost } from "./charge.js";
+import { DeniedError, InvalidRequestError, UnavailableError, WeirError } from "./errors.js";
+import { Nodes } from "./nodes.js";
+import { rejectUnknown } from "./options.js";
+import { answered, readCorrections, unanswered, type Correction, type Result } from "./result.js";
+import { Transport, type Fetch } from "./transport.js";
+
+export interface WeirOptions {
+  /** A bearer token with the role `caller`. */
+  token?: string | undefined;
+  /** The time for a check, including failover. The default is 800. */
+  timeoutMs?: number;
+  /** Whether to deny a check that no node answers. A function decides for each check. */
+  failClosed?: boolean | ((attributes: Readonly<Record<string, string>>) => boolean);
+  /** Receives every error that is not thrown. The default logs a warning. */
+  onError?: (error: WeirError) => void;
+  /** Add RateLimit-Limit, -Remaining and -Reset to the headers. */
+  legacyHeaders?: boolean;
+  /** Replaces the global fetch, for example to present a client certificate. */
+  fetch?: Fetch;
+}
+
+export interface CheckOptions extends Cost {
+  /** Makes your own retry of the check free. Never take it from an end client. */
+  requestId?: string;
+  /** Deny a check of cost 0 when nothing is left. */
+  requireRemaining?: boolean;
+}
+
+export interface AcquireOptions extends Cost {
+  /** The default is 30,000 for `acquire` and 0 for `hold`. */
+  maxWaitMs?: number;
+  /** Ends the wait, and refunds the check. */
+  signal?: AbortSignal;
+}
+
+/** The concurrency slots that `hold` renews. */
+export interface Slot {
+  result: Result;
+  /** Aborts if a slot expired and another caller took it. The work should then stop. */
+  signal: AbortSignal;
+}
+
+/** Two attempts, each with several round trips between regions. */
+const CORRECTION_TIMEOUT_MS = 6000;
+const LOG_INTERVAL_MS = 10_000;
+const MAX_WAIT_MS = 86_400_000;
+
+/** Calls the nodes of one region. Create one client and share it. */
+export class Weir {
+  readonly #options: WeirOptions;
+  readonly #timeoutMs: number;
+  readonly #transport: Transport;
+  readonly #loggedAt = new Map<string, number>();
+
+  /** @param urls The nodes, as a list or separated by commas. */
+  constructor(urls: string | readonly string[], options: WeirOptions = {}) {
+    rejectUnknown(options, ["token", "timeoutMs", "failClosed", "onError", "legacyHeaders", "fetch"]);
+    this.#options = options;
+    this.#timeoutMs = options.timeoutMs ?? 800;
+    if (!Number.isInteger(this.#timeoutMs) || this.#timeoutMs < 1 || this.#timeoutMs > MAX_WAIT_MS) {
+      throw new TypeError(`timeoutMs is ${this.#timeoutMs}; use a positive whole number, for example 800`);
+    }
+    this.#transport = new Transport(new Nodes(urls), options.token, options.fetch);
+  }
+
+  /**
+   * Decides a request, and charges all matching policies or none.
+   * A denial and an outage are results. An invalid check throws InvalidRequestError.
+   */
+  async check(attributes: Attributes, options: CheckOptions = {}): Promise<Result> {
+    rejectUnknown(options, ["cost", "costs", "requestId", "requireRemaining"]);
+    return this.#check(attributes, options);
+  }
+
+  /** Waits until the request may proceed. Throws DeniedError if that would take more than `maxWaitMs`. */
+  async acquire(attributes: Attributes, options: AcquireOptions = {}): Promise<Result> {
+    rejectUnknown(options, ["cost", "costs", "maxWaitMs", "signal"]);
+    const { maxWaitMs = 30_000, signal } = options;
+    validateInteger("maxWaitMs", maxWaitMs, MAX_WAIT_MS);
+    const deadline = performance.now() + maxWaitMs;
+    const left = () => Math.max(0, Math.round(deadline - performance.now()));
+    signal?.throwIfAborted();
+    for (;;) {
+      const result = await this.#check(attributes, options, left() || undefined);
+      if (result.allowed) {
+        if (result.waitMs > 0 || signal?.aborted) await this.#awaitTurn(result, signal);
+        return result;
+      }
+      if (result.retryAfterMs === undefined || result.retryAfterMs > left()) throw new DeniedError(result);
+      await sleep(Math.min(left(), result.retryAfterMs * (1 + Math.random() / 10)), signal);
+      signal?.throwIfAborted();
+    }
+  }
+
+  /** Acquires, renews the concurrency slots while `work` runs, and releases them. */
+  async hold<T>(attributes: Attributes, work: (slot: Slot) => T | Promise<T>, options: AcquireOptions = {}): Promise<T> {
+    const result = await this.acquire(attributes, { ...options, maxWaitMs: options.maxWaitMs ?? 0 });
+    const lost = new AbortController();
+    const release = this.keep(result, lost);
+    try {
+      return await work({ result, signal: lost.signal });
+    } finally {
+      await release?.();
+    }
+  }
+
+  /**
+   * Replaces a check's estimate with the true cost. Costs that are left out stay as charged.
+   * A check can be settled or refunded once. After UnavailableError, it is safe to repeat the call.
+   */
+  async settle(result: Result, used: Cost): Promise<Correction[]> {
+    rejectUnknown(used, ["cost", "costs"]);
+    return this.#correct(result, "Settle", settleMessage(result.charge, used));
+  }
+
+  /** Returns what a check was charged, under the same conditions as `settle`. */
+  async refund(result: Result): Promise<Correction[]> {
+    return result.allowed && result.error ? [] : this.#correct(result, "Refund", refundMessage(result.charge));
+  }
+
+  /** Frees the concurrency slots that `check` or `acquire` took, if any. */
+  async release({ charge }: Result): Promise<void> {
+    if (renewalIntervalMs(charge) === undefined) return;
+    await this.#transport
+      .call("Release", slotsMessage(charge), this.#timeoutMs)
+      .catch((error: unknown) => this.report("slot stays taken until its lease ends", error));
+  }
+
+  /** @internal Renews a check's slots, if it has any, until the returned function releases them. */
+  keep(result: Result, lost?: AbortController): (() => Promise<void>) | undefined {
+    const stop = this.#renew(result, lost);
+    let released: Promise<void> | undefined;
+    return stop && (() => (released ??= stop().then(() => this.release(result))));
+  }
+
+  /** @internal */
+  report(consequence: string, error: unknown): void {
+    if (!(error instanceof WeirError)) throw error;
+    if (this.#options.onError) this.#options.onError(error);
+    else this.#log(consequence, error.message);
+  }
+
+  async #check(attributes: Attributes, options: CheckOptions, maxWaitMs?: number): Promise<Result> {
+    const charge = newCharge(attributes, options, options.requestId);
+    const { failClosed, legacyHeaders } = this.#options;
+    const message = {
+      attributes: charge.attributes,
+      holder: charge.id,
+      cost: options.cost,
+      costs: charge.costs,
+      // An id costs a key in Redis, and only failover needs one.
+      requestId: this.#transport.nodes.all.length > 1 ? charge.id : options.requestId,
+      requireRemaining: options.requireRemaining,
+      legacyHeaders,
+      maxWaitMs,
+    };
+    try {
+      const response = await this.#transport.call("Check", message, this.#timeoutMs);
+      this.#logWarnings(response.warnings);
+      return answered(charge, response);
+    } catch (error) {
+      if (!(error instanceof UnavailableError)) throw error;
+      const closed = typeof failClosed === "function" ? failClosed(charge.attributes) : failClosed;
+      this.report(closed ? "failing closed" : "failing open", error);
+      return unanswered(charge, error, !closed);
+    }
+  }
+
+  async #awaitTurn(result: Result, signal: AbortSignal | undefined): Promise<void> {
+    const stop = this.#renew(result);
+    await sleep(result.waitMs, signal);
+    await stop?.();
+    if (signal?.aborted) {
+      await this.release(result);
+      await this.refund(result).catch((error: unknown) => this.report("abandoned check stays charged", error));
+      signal.throwIfAborted();
+    }
+  }
+
+  async #correct({ allowed, charge }: Result, method: "Settle" | "Refund", message: object): Promise<Correction[]> {
+    if (!allowed) throw new InvalidRequestError("the check was denied and cost nothing; correct only allowed checks");
+    if (charge.corrected) throw new InvalidRequestError("the check is already settled or refunded");
+    charge.corrected = true;
+    try {
+      const response = await this.#transport.call(method, message, Math.max(this.#timeoutMs, CORRECTION_TIMEOUT_MS));
+      this.#logWarnings(response.warnings);
+      return readCorrections(response);
+    } catch (error) {
+      charge.corrected = false;
+      throw error;
+    }
+  }
+
+  /** Renews a check's slots, if it has any, until the returned function is called. */
+  #renew({ charge }: Result, lost?: AbortController): (() => Promise<void>) | undefined {
+    const intervalMs = renewalIntervalMs(charge);
+    if (intervalMs === undefined) return undefined;
+    const renewOnce = async () => {
+      const { held } = await this.#transport.call("Renew", slotsMessage(charge), this.#timeoutMs);
+      if (held) return;
+      const error = new WeirError("a concurrency slot expired and another caller took it");
+      lost?.abort(error);
+      this.report("slot lost", error);
+    };
+    let inFlight: Promise<void> | undefined;
+    const timer = setInterval(() => {
+      inFlight ??= renewOnce()
+        .catch((error: unknown) => this.report("slot not renewed", error))
+        .finally(() => (inFlight = undefined));
+    }, Math.min(intervalMs, MAX_WAIT_MS));
+    return async () => {
+      clearInterval(timer);
+      await inFlight; // a renewal after the release would take the slots again
+    };
+  }
+
+  #logWarnings(warnings: string[] | undefined): void {
+    if (warnings) this.#log("input had no effect", warnings.join("; "));
+  }
+
+  #log(topic: string, detail: string): void {
+    if (performance.now() - (this.#loggedAt.get(topic) ?? -Infinity) < LOG_INTERVAL_MS) return;
+    this.#loggedAt.set(topic, performance.now());
+    console.warn(`weir: ${topic}: ${detail}`);
+  }
+}
+
+/** Resolves after a time, or as soon as the signal aborts. */
+function sleep(ms: number, signal: AbortSignal | undefined): Promise<void> {
+  return new Promise((resolve) => {
+    const wake = () => {
+      clearTimeout(timer);
+      signal?.removeEventListener("abort", wake);
+      resolve();
+    };
+    const timer = setTimeout(wake, signal?.aborted ? 0 : Math.ceil(ms));
+    signal?.addEventListener("abort", wake);
+  });
+}

@@ -1,0 +1,27 @@
+import type { Result } from "./result.js";
+
+/** Base class of the errors of a call. */
+export class WeirError extends Error {
+  override name = "WeirError";
+}
+
+/** The call itself is wrong. It is never retried and never fails open. */
+export class InvalidRequestError extends WeirError {
+  override name = "InvalidRequestError";
+}
+
+/** No node answered in time, or the nodes refused the client's credentials. */
+export class UnavailableError extends WeirError {
+  override name = "UnavailableError";
+}
+
+/** `acquire` or `hold` was not admitted within its maximum wait. */
+export class DeniedError extends WeirError {
+  override name = "DeniedError";
+
+  constructor(readonly result: Result) {
+    const cause = result.error?.message ?? `policy ${result.denial?.policy ?? "unknown"}`;
+    const advice = result.retryAfterMs === undefined ? "waiting will not help" : `retry in ${result.retryAfterMs} ms`;
+    super(`${result.reason} (${cause}); ${advice}`);
+  }
+}

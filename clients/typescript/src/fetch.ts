@@ -1,0 +1,52 @@
+import { admitter, type MiddlewareOptions } from "./admission.js";
+import type { Weir } from "./client.js";
+
+export interface FetchOptions<Rest extends unknown[]> extends MiddlewareOptions<Request> {
+  /** Returns the address of the connection's other end, which a Request lacks. It receives the handler's arguments. */
+  peer: (request: Request, ...rest: Rest) => string | null | undefined;
+}
+
+/** Wraps a Fetch handler, such as Hono's `app.fetch`, and checks each request by `route`, `ip` and `apiKey`. */
+export function withRateLimit<Rest extends unknown[]>(
+  weir: Weir,
+  handler: (request: Request, ...rest: Rest) => Response | Promise<Response>,
+  options: FetchOptions<Rest>,
+): (request: Request, ...rest: Rest) => Promise<Response> {
+  const { peer, ...common } = { ...options };
+  if (typeof peer !== "function") throw new TypeError("peer must be a function that returns the caller's address");
+  const admit = admitter(weir, common);
+
+  return async (request, ...rest) => {
+    const outcome = await admit(request, {
+      method: request.method,
+      uri: request.url,
+      peer: peer(request, ...rest) ?? "",
+      header: (name) => [request.headers.get(name) ?? ""],
+    });
+    if ("status" in outcome) return new Response(outcome.body, outcome);
+    const { headers, release } = outcome;
+    try {
+      const response = await handler(request, ...rest);
+      if (!release || request.method === "HEAD" || !response.body) {
+        await release?.();
+        return withHeaders(response, headers);
+      }
+      // The slots are held until the body has been read or the client has gone.
+      const { readable, writable } = new TransformStream<Uint8Array, Uint8Array>();
+      request.signal.addEventListener("abort", () => void release());
+      if (request.signal.aborted) await release();
+      void response.body.pipeTo(writable).then(release, release);
+      return withHeaders(new Response(readable, response), headers);
+    } catch (error) {
+      await release?.();
+      throw error;
+    }
+  };
+}
+
+function withHeaders(response: Response, headers: Record<string, string>): Response {
+  if (response.status < 200) return response; // an upgrade cannot be copied
+  const copy = new Response(response.body, response); // the headers of a redirect or a fetched response are immutable
+  for (const [name, value] of Object.entries(headers)) copy.headers.append(name, value);
+  return copy;
+}

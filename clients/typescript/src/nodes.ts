@@ -1,0 +1,57 @@
+// Which node to call next: round robin, failover and a circuit breaker.
+
+/** The time between calls to a failed node while others are healthy. */
+const TRIAL_INTERVAL_MS = 5000;
+const BREAKER_FAILURES = 5;
+/** The time between calls to a node that keeps failing while no other is healthy. */
+const BREAKER_INTERVAL_MS = 1000;
+
+export class Node {
+  failures = 0;
+  triedAt = 0;
+
+  constructor(readonly url: string) {}
+
+  failed(): void {
+    this.failures++;
+    this.triedAt = performance.now();
+  }
+
+  /** Lets one call in each interval through. */
+  claimTrial(intervalMs: number): boolean {
+    const due = performance.now() - this.triedAt >= intervalMs;
+    if (due) this.triedAt = performance.now();
+    return due;
+  }
+}
+
+export class Nodes {
+  readonly all: Node[];
+  #turn = 0;
+
+  constructor(urls: string | readonly string[] | undefined) {
+    if (!urls?.length) throw new TypeError("urls is empty; list at least one node, for example http://weir:8081");
+    this.all = (typeof urls === "string" ? urls.split(",") : urls).map((url, i) => new Node(parseUrl(url.trim(), i + 1)));
+  }
+
+  /** Returns the nodes for one call to try. There are none while the circuit breaker is open. */
+  order(): Node[] {
+    const healthy = this.all.filter((n) => n.failures === 0);
+    const failed = this.all.filter((n) => n.failures > 0).sort((a, b) => a.triedAt - b.triedAt);
+    if (healthy.length === 0) return failed.filter((n) => n.failures < BREAKER_FAILURES || n.claimTrial(BREAKER_INTERVAL_MS));
+    const trial = failed[0]?.claimTrial(TRIAL_INTERVAL_MS) ? failed.splice(0, 1) : [];
+    const first = this.#turn++ % healthy.length;
+    return [...trial, ...healthy.slice(first), ...healthy.slice(0, first), ...failed];
+  }
+}
+
+// The errors omit the URL, which may hold a password.
+function parseUrl(text: string, position: number): string {
+  const absolute = text.includes("://") ? text : `http://${text}`;
+  const url = URL.canParse(absolute) ? new URL(absolute) : undefined;
+  if (!url || !["http:", "https:"].includes(url.protocol) || url.search || url.hash) {
+    throw new TypeError(`node URL ${position} must be host:port or an http or https URL, for example http://weir:8081`);
+  }
+  if (url.username || url.password) throw new TypeError(`node URL ${position} must not hold credentials; pass a token instead`);
+  return url.href.replace(/\/+$/, "");
+}

@@ -1,0 +1,42 @@
+// The responses of the JSON API, which omits zeros and writes 64-bit integers as strings.
+
+export interface Decision {
+  policy: string;
+  allowed: boolean;
+  limit?: string;
+  remaining?: string;
+  retryAfterMs?: string;
+  resetMs?: string;
+  source?: string;
+  shadow?: boolean;
+  unlimited?: boolean;
+  unit?: string;
+  period?: string;
+  missingKey?: string;
+}
+
+export interface CheckResponse {
+  allowed: boolean;
+  decisions?: Decision[];
+  headers?: { name: string; value: string }[];
+  retryAfterMs?: string;
+  waitMs?: string;
+  holder?: string;
+  leaseMs?: string;
+  checkedAtMs?: string;
+  receipt?: string;
+  warnings?: string[];
+}
+
+export interface CorrectionResponse {
+  corrections?: { policy: string; unit?: string; refunded?: string; charged?: string; repeated?: boolean }[];
+  warnings?: string[];
+}
+
+export interface Responses {
+  Check: CheckResponse;
+  Settle: CorrectionResponse;
+  Refund: CorrectionResponse;
+  Renew: { held: boolean };
+  Release: object;
+}

@@ -1,0 +1,116 @@
+import assert from "node:assert/strict";
+import { once } from "node:events";
+import { readFileSync } from "node:fs";
+import { Socket, type AddressInfo } from "node:net";
+import { test } from "node:test";
+import type { HttpBindings } from "@hono/node-server";
+import { hashApiKey, rateLimit, resultOf, withRateLimit, type NodeResponse } from "@weirhq/client";
+import express from "express";
+import { Hono } from "hono";
+import { FakeNodes, until, type Reply } from "./support.js";
+
+interface RequestVector {
+  method: string;
+  uri: string;
+  peer: string;
+  headers: Record<string, string[]>;
+  trustedProxies: string[];
+  keyHeader?: string;
+  known: Record<string, string>;
+  failClosed: boolean;
+}
+
+const vectors = JSON.parse(readFileSync(new URL("../../testdata/vectors.json", import.meta.url), "utf8")) as {
+  defaultRequest: RequestVector;
+  defaultAttributes: Record<string, string>;
+  attributes: (Partial<RequestVector> & { want: Record<string, string> })[];
+  responses: (Partial<RequestVector> & { name: string; node: Reply; want: object })[];
+};
+const SLOT = { Check: { body: { allowed: true, holder: "h", leaseMs: "600000" } } };
+
+function setUp(fake: FakeNodes, { failClosed, trustedProxies, keyHeader, known, headers }: RequestVector) {
+  const asReceived = (line: string) => Buffer.from(line).toString("latin1");
+  return {
+    weir: fake.connect({ failClosed }),
+    options: { trustedProxies, keyHeader, attributes: () => known },
+    headers: Object.fromEntries(Object.entries(headers).map(([name, lines]) => [name, lines.map(asReceived)])),
+  };
+}
+
+function viaExpress(fake: FakeNodes, v: RequestVector): Promise<Response> {
+  const { weir, options, headers } = setUp(fake, v);
+  const socket = Object.defineProperty(new Socket(), "remoteAddress", { value: v.peer });
+  return new Promise((resolve) => {
+    const sent = new Headers();
+    const end = (body: unknown) => resolve(new Response(body as string, { status: response.statusCode, headers: sent }));
+    const response: NodeResponse = { statusCode: 200, headersSent: false, setHeader: sent.set.bind(sent), end, once: () => 0 };
+    rateLimit(weir, options)({ method: v.method, url: v.uri, headers, socket }, response, end);
+  });
+}
+
+function viaFetch(fake: FakeNodes, v: RequestVector): Promise<Response> {
+  const { weir, options, headers } = setUp(fake, v);
+  const request = new Request(v.uri.replace(/^\//, "http://app.invalid/"), { method: v.method, headers });
+  return withRateLimit(weir, () => new Response(), { ...options, peer: () => v.peer })(request);
+}
+
+test("attribute vectors", async () => {
+  assert.equal(await hashApiKey("abc"), "ba7816bf8f01cfea");
+  for (const vector of vectors.attributes) {
+    const request = { ...vectors.defaultRequest, ...vector };
+    // A Request needs a URL. It joins repeated headers, for the application too, so they are one key.
+    const fitsFetch = request.uri !== "*" && (request.headers["x-api-key"] ?? []).length <= 1;
+    for (const serve of fitsFetch ? [viaExpress, viaFetch] : [viaExpress]) {
+      const fake = new FakeNodes();
+      await serve(fake, request);
+      assert.deepEqual(fake.calls[0]?.message.attributes, { ...vectors.defaultAttributes, ...vector.want }, JSON.stringify(vector));
+    }
+  }
+});
+
+for (const vector of vectors.responses) {
+  test(`response vector: ${vector.name}`, async () => {
+    for (const serve of [viaExpress, viaFetch]) {
+      const response = await serve(new FakeNodes({ Check: vector.node }), { ...vectors.defaultRequest, ...vector });
+      const body = response.body && { problem: await response.json() };
+      assert.deepEqual({ status: response.status, headers: Object.fromEntries(response.headers), ...body }, vector.want);
+    }
+  });
+}
+
+test("Express holds a slot until the response ends or the client hangs up", async (t) => {
+  const fake = new FakeNodes(SLOT);
+  const app = express();
+  app.use("/v1", rateLimit(fake.connect(), { cost: (request: express.Request) => Number(request.query.cost) }));
+  app.get("/v1/stream", (_, response) => response.write("never ends"));
+  app.get("/v1/reason", (request, response) => response.send(resultOf(request).reason));
+  const server = app.listen(0, "127.0.0.1");
+  t.after(() => server.close().closeAllConnections());
+  await once(server, "listening");
+  const get = (path: string) => fetch(`http://127.0.0.1:${(server.address() as AddressInfo).port}/v1/${path}`);
+
+  assert.equal((await get("stream?cost=many")).status, 400);
+  const stream = await get("stream?cost=3");
+  const { attributes, cost } = fake.calls[0]?.message ?? {};
+  assert.deepEqual([fake.methods, attributes, cost], [["Check"], { route: "GET /v1/stream", ip: "127.0.0.1" }, 3]);
+  await stream.body?.cancel();
+  await until(() => fake.calls.length === 2);
+  assert.equal(await (await get("reason?cost=1")).text(), "allowed");
+  await until(() => fake.methods.join() === "Check,Release,Check,Release");
+});
+
+test("a Fetch handler holds a slot until its body is read or cancelled, or it throws", async () => {
+  const app = new Hono().get("/", (c) => c.text(resultOf(c.req.raw).reason));
+  for (const finish of [(r: Response) => r.text(), (r: Response) => r.body?.cancel()]) {
+    const fake = new FakeNodes(SLOT);
+    const handler = withRateLimit(fake.connect(), app.fetch, { peer: (_, env) => (env as HttpBindings).incoming.socket.remoteAddress });
+    const response = await handler(new Request("http://app.invalid"), { incoming: { socket: {} } });
+    assert.deepEqual([response.status, fake.methods], [200, ["Check"]]);
+    await finish(response);
+    await until(() => fake.methods.join() === "Check,Release");
+  }
+  const fake = new FakeNodes(SLOT);
+  const failing = withRateLimit(fake.connect(), () => Promise.reject(new RangeError()), { peer: () => undefined });
+  await assert.rejects(failing(new Request("http://app.invalid")), RangeError);
+  assert.deepEqual(fake.methods, ["Check", "Release"]);
+});

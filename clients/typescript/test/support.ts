@@ -1,0 +1,46 @@
+import assert from "node:assert/strict";
+import { setTimeout } from "node:timers/promises";
+import { Weir, type WeirError, type WeirOptions } from "@weirhq/client";
+
+/** A timeout that only a broken test reaches. */
+const PATIENT_MS = 30_000;
+
+/** A real node with the policies in testdata. `scripts/clients.sh test` starts it. */
+export const nodeUrl = process.env.WEIR_TEST_NODE ?? assert.fail("WEIR_TEST_NODE is not set");
+export const real = new Weir(nodeUrl, { timeoutMs: PATIENT_MS });
+
+export interface Reply {
+  status?: number;
+  body: unknown;
+}
+
+/** Records calls, and answers each with the entry in `replies` for its host or its method. */
+export class FakeNodes {
+  readonly calls: { host: string; method: string; message: Record<string, unknown> }[] = [];
+  readonly errors: WeirError[] = [];
+
+  constructor(public replies: Record<string, Reply> = {}) {}
+
+  get methods(): string[] {
+    return this.calls.map((call) => call.method);
+  }
+
+  connect(options: WeirOptions = {}, urls = "a.invalid"): Weir {
+    const fetch = (url: string, init: RequestInit) => {
+      const host = new URL(url).host;
+      const method = url.slice(url.lastIndexOf("/") + 1);
+      this.calls.push({ host, method, message: JSON.parse(init.body as string) as Record<string, unknown> });
+      const { status, body } = this.replies[host] ?? this.replies[method] ?? { body: { allowed: true, held: true } };
+      return Promise.resolve(Response.json(body, { status }));
+    };
+    return new Weir(urls, { timeoutMs: PATIENT_MS, fetch, onError: (error) => this.errors.push(error), ...options });
+  }
+}
+
+export async function until(condition: () => boolean): Promise<void> {
+  const deadline = Date.now() + PATIENT_MS;
+  while (!condition()) {
+    assert.ok(Date.now() < deadline);
+    await setTimeout(5);
+  }
+}
