@@ -14,7 +14,7 @@ help: ## list the targets
 build: ## build bin/weir
 	scripts/build.sh bin/weir
 
-dist: ## write release archives for Linux and macOS, with checksums, to dist/ (VERSION=v1.2.3)
+dist: ## write release archives for Linux and macOS, the client packages and checksums to dist/ (VERSION=v1.2.3)
 	@scripts/dist.sh
 
 dev: build ## run a coordinator, three regions and traffic in one process (needs Go only)
@@ -45,6 +45,9 @@ bench: build ## measure the hot paths, and compare CPU per check with envoyproxy
 bench-keys: build ## compare each customer's decisions with those of an ideal central limiter
 	bench/keys.sh
 
+bench-clients: ## compare the Python and TypeScript clients with a bare POST
+	@scripts/clients.sh bench
+
 compare: build ## compare Weir with envoyproxy/ratelimit and gubernator in three regions
 	bench/compare.sh
 
@@ -62,6 +65,9 @@ fuzz: ## run every fuzz target for FUZZTIME (default 1m)
 
 lint: ## run go vet, gofmt and golangci-lint
 	@scripts/lint.sh $(GOLANGCI_LINT_VERSION)
+
+lint-clients: ## run ruff, mypy, ESLint and tsc (needs Python and Node.js)
+	@scripts/clients.sh lint
 
 tidy: ## run go mod tidy in both modules
 	go mod tidy

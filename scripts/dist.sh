@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# Writes release archives and their checksums to dist/. VERSION defaults to `git describe`.
+# Writes release archives, the client packages and their checksums to dist/. VERSION defaults to `git describe`.
 set -euo pipefail
 cd "$(dirname "$0")/.."
 VERSION=${VERSION:-$(git describe --tags --always --dirty)}
@@ -20,5 +20,6 @@ for platform in {linux,darwin}_{amd64,arm64}; do
 	cp LICENSE README.md CHANGELOG.md "$tmp/$name"
 	tar -C "$tmp" --owner=0 --group=0 -czf "dist/$name.tar.gz" "$name"
 done
+scripts/clients.sh dist
 cd dist
-shasum -a 256 -- *.tar.gz | tee SHA256SUMS
+shasum -a 256 -- *.tar.gz *.whl *.tgz | tee SHA256SUMS

@@ -7,6 +7,8 @@ cd "$(dirname "$0")/.."
 . scripts/interop/programs.sh
 
 # Each function suite_NAME is a suite.
+suite_clients() { scripts/clients.sh test; }
+
 suite_valkey() { use valkey && redis_tests; }
 
 suite_redis() { use redis && redis_tests; }

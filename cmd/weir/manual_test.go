@@ -1,7 +1,6 @@
 package main
 
 import (
-	"net"
 	"net/http"
 	"os"
 	"os/exec"
@@ -62,7 +61,6 @@ func TestManual(t *testing.T) {
 		dev.run(t, dev.localise(t, guide.Read(t, "testdata/customers.md")), "Policies", "Corrections", "Overrides")
 	})
 	t.Run("other languages", func(t *testing.T) { runOtherLanguages(t, dev) })
-	t.Run("Python with a token", func(t *testing.T) { runPythonWithToken(t, bin) })
 	t.Run("runbook", func(t *testing.T) { runRunbook(t, dev) })
 	t.Run("top-up behind a proxy", func(t *testing.T) { runProxyTopUp(t, dev) })
 }
@@ -73,43 +71,7 @@ var patientPolicy = []string{"    onStoreFailure:", "    borrowWait: 2s\n    onS
 func runOtherLanguages(t *testing.T, dev *devProcess) {
 	t.Helper()
 	page := dev.localise(t, guide.Read(t, "../../docs/guides/other-languages.md").Replace(patientPolicy...))
-	patient, app := startPython(t, page.Replace("--max-time 0.4", "--max-time 20", "TIMEOUT_MS = 400", "TIMEOUT_MS = 20000"), dev.address(1))
-	dev.run(t, patient, "Add a policy", "Check with curl", "Python")
-	require.Equal(t, "Bad Request", inCheckout(t, "curl -s "+app+"/"+strings.Repeat("x", 5000)), "an invalid check must not fail open")
-
-	silent, err := new(net.ListenConfig).Listen(t.Context(), "tcp", testenv.Address(t))
-	require.NoError(t, err)
-	page, _ = startPython(t, page, silent.Addr().String())
-	page.Section(t, "When Weir is down").Run(t) // the check times out
-	require.NoError(t, silent.Close())
-	page.Section(t, "When Weir is down").Run(t) // the connection is refused
-}
-
-func runPythonWithToken(t *testing.T, bin string) {
-	t.Helper()
-	const token = "0123456789abcdef"
-	tokens := filepath.Join(t.TempDir(), "tokens")
-	require.NoError(t, os.WriteFile(tokens, []byte("app caller "+token+"\n"), 0o600))
-	page := guide.Read(t, "../../docs/guides/other-languages.md").Replace("TIMEOUT_MS = 400", "TIMEOUT_MS = 20000")
-	node := guide.Node(t, bin, page.Blocks(t, "yaml")[0], "--auth", "required", "--secret", token+token, "--static-tokens", tokens)
-	statuses := func(token string) string {
-		_, app := startPython(t, page, node, "WEIR_TOKEN="+token)
-		return inCheckout(t, "curl -s -o /dev/null -w '%{http_code} ' -H 'X-Api-Key: anna' '"+app+"/reports?try=[1-3]'")
-	}
-	require.Equal(t, "200 200 429 ", statuses(token))
-	require.Equal(t, "200 200 200 ", statuses("wrong"), "a wrong token fails open")
-}
-
-// startPython runs a page's application, and returns the page with the application's address in it.
-func startPython(t *testing.T, page guide.Page, node string, env ...string) (_ guide.Page, address string) {
-	t.Helper()
-	port := strconv.Itoa(testenv.Port(t))
-	address = "127.0.0.1:" + port
-	page = page.Replace("localhost:8000", address, ", 8000,", ", "+port+",")
-	cmd := exec.CommandContext(t.Context(), "python3", "-c", page.Blocks(t, "python")[0])
-	cmd.Env = append([]string{"WEIR=http://" + node}, env...)
-	guide.Serve(t, cmd, address)
-	return page, address
+	dev.run(t, page.Replace("--max-time 0.4", "--max-time 20"), "Add a policy", "Check with curl")
 }
 
 // inCheckout runs a shell command that must succeed, and returns its output.

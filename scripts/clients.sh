@@ -1,0 +1,74 @@
+#!/usr/bin/env bash
+# clients.sh lint|test|bench|dist works on the Python and TypeScript clients. Further arguments go to `go test`.
+# It needs Python 3.11 and Node.js 20 or later, and installs pinned tools into a temporary copy of clients/.
+set -euo pipefail
+cd "$(dirname "$0")/.."
+. scripts/need.sh
+
+task_lint() {
+	prepare ruff mypy httpx
+	(cd "$python" && ruff check && ruff format --diff && mypy)
+	(cd "$typescript" && npm run --silent lint)
+}
+
+task_test() {
+	need curl curl
+	prepare flit_core pytest openapi-spec-validator fastapi uvicorn flask django gunicorn
+	install_packages
+	go test -tags interop -count=1 -run TestInterop ./clients "$@"
+}
+
+task_bench() {
+	prepare flit_core
+	install_packages
+	go test -tags interop -run '^$' -bench Clients -benchtime 1x ./clients "$@"
+}
+
+task_dist() {
+	prepare flit_core
+	pack "$PWD/dist"
+}
+
+# prepare PACKAGE... makes the copy, with these Python packages and the locked npm packages.
+prepare() {
+	if ! python3 -c 'import sys, ensurepip; sys.exit(sys.version_info < (3, 11))' || ! node -e 'process.exit(+(parseInt(process.versions.node) < 20))'; then
+		echo "clients: install Python 3.11 or later with venv, and Node.js 20 or later with npm" >&2
+		exit 1
+	fi
+	work=$(mktemp -d)
+	trap 'wait; rm -rf "$work"' EXIT
+	python=$work/clients/python typescript=$work/clients/typescript
+	tar -c --exclude={node_modules,dist,build,__pycache__,.venv} clients gen/openapi.json | tar -x -C "$work"
+	(cd "$typescript" && npm ci "${npm_flags[@]}") &
+	local npm=$!
+	python3 -m venv "$work/venv"
+	export PATH=$work/venv/bin:$PATH
+	pip_install "$@"
+	wait "$npm"
+}
+
+npm_flags=(--prefer-offline --ignore-scripts --no-audit --no-fund --loglevel=error)
+
+pip_install() { pip install --quiet --no-compile --constraint "$python/constraints.txt" "$@"; }
+
+# pack DIR writes the wheel and the npm tarball.
+pack() {
+	mkdir -p "$1"
+	cp LICENSE "$python"
+	cp LICENSE "$typescript"
+	pip wheel --quiet --no-deps --no-build-isolation --wheel-dir "$1" "$python"
+	(cd "$typescript" && npm pack --loglevel=error --pack-destination "$1")
+}
+
+# install_packages replaces the copied sources with the built packages, so that tests import what users get.
+install_packages() {
+	need redis-server redis-server
+	pack "$work/dist"
+	rm -r "$python/src" "$typescript"/{src,dist}
+	pip_install "$work"/dist/*.whl
+	(cd "$typescript" && npm pkg set name=application && npm install "${npm_flags[@]}" "$work"/dist/*.tgz && npx tsc -p test)
+	export WEIR_TEST_CLIENTS=$work/clients CI=true
+}
+
+declare -F "task_${1:-}" >/dev/null || { echo "usage: scripts/clients.sh lint|test|bench|dist" >&2 && exit 2; }
+"task_$1" "${@:2}"
