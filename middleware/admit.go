@@ -13,6 +13,7 @@ import (
 
 	weirv1 "github.com/weirhq/weir/gen/weir/v1"
 	"github.com/weirhq/weir/headers"
+	"github.com/weirhq/weir/internal/background"
 )
 
 // admission is the outcome of one request's check.
@@ -50,7 +51,8 @@ func (l *Limiter) admit(ctx context.Context, r *http.Request) *admission {
 		a.refusal = new(headers.Invalid("The request's cost or attributes are outside the rate limiter's bounds."))
 	case err != nil:
 		if !errors.Is(err, ErrOverloaded) && !errors.Is(err, circuitbreaker.ErrOpen) {
-			a.release = func() { l.release(ctx, a.check) } // the check was sent, and may have taken a slot
+			// The check may have taken a slot. The response must not wait for a hung node a second time.
+			a.release = func() { go background.Run(func() { l.release(ctx, a.check) }) }
 		}
 		if l.config.Closed != nil && l.config.Closed(a.check.GetAttributes()) {
 			a.refusal = new(headers.Unavailable("The rate limiter cannot decide now."))

@@ -8,6 +8,7 @@ import (
 	"context"
 	"errors"
 	"net/http"
+	"sync/atomic"
 	"time"
 
 	"connectrpc.com/connect"
@@ -72,6 +73,8 @@ type Limiter struct {
 	breaker circuitbreaker.CircuitBreaker[any]
 	window  window
 	log     throttle.Log
+
+	shed, failed atomic.Int64
 }
 
 // New returns a limiter.
@@ -82,6 +85,17 @@ func New(c Config) *Limiter {
 	}
 }
 
+// Stats counts the checks that got no decision. Their requests passed uncounted, unless Config.Closed selected them.
+type Stats struct {
+	// Shed checks were not sent because too many were in flight, or were refused by an overloaded node.
+	Shed int64
+	// Failed checks ended in a timeout or another error, or met the open circuit breaker.
+	Failed int64
+}
+
+// Stats returns the counts since New, for the service's own metrics.
+func (l *Limiter) Stats() Stats { return Stats{Shed: l.shed.Load(), Failed: l.failed.Load()} }
+
 // ErrOverloaded says that a node is asked more than it answers.
 var ErrOverloaded = errors.New("the rate limiter is overloaded")
 
@@ -89,26 +103,35 @@ var ErrOverloaded = errors.New("the rate limiter is overloaded")
 // answers, and for a moment after five in a row had no answer.
 func (l *Limiter) Check(ctx context.Context, req *weirv1.CheckRequest) (*weirv1.CheckResponse, error) {
 	if !l.window.enter() {
+		l.shed.Add(1)
+		l.log.Warn(ctx, "shedding rate limit checks because too many are in flight", "shed", l.shed.Load())
 		return nil, ErrOverloaded
 	}
-	sent, answered := time.Now(), true
-	defer func() { l.window.leave(sent, answered) }()
+	sent, result := time.Now(), answered
+	defer func() { l.window.leave(sent, result) }()
 	if !l.breaker.TryAcquirePermit() {
+		l.failed.Add(1)
 		return nil, circuitbreaker.ErrOpen
 	}
 	limited, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
 	res, err := l.config.Node.Check(limited, req)
-	// That a client hung up, or sent nonsense, says nothing about the node.
-	answered = err == nil || ctx.Err() != nil || invalid(err)
-	if connect.CodeOf(err) == connect.CodeResourceExhausted {
-		err = ErrOverloaded
-	}
-	if answered || errors.Is(err, ErrOverloaded) {
+	switch {
+	case connect.CodeOf(err) == connect.CodeResourceExhausted, errors.Is(err, ErrOverloaded):
+		l.shed.Add(1)
+		l.log.Warn(ctx, "the rate limiter is overloaded and sheds checks", "shed", l.shed.Load(), "error", err)
 		l.breaker.RecordSuccess()
-	} else if !l.breaker.IsOpen() {
-		l.breaker.RecordFailure()
+		if result = overloaded; !errors.Is(err, ErrOverloaded) {
+			err = ErrOverloaded
+		}
+	case err == nil, ctx.Err() != nil, invalid(err): // a client that hung up, or sent nonsense, says nothing about the node
+		l.breaker.RecordSuccess()
+	default:
+		l.failed.Add(1)
 		l.log.Warn(ctx, "rate limit check failed", "error", err)
+		if result = unanswered; !l.breaker.IsOpen() {
+			l.breaker.RecordFailure()
+		}
 	}
 	return res, err
 }

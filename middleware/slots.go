@@ -7,6 +7,7 @@ import (
 	"time"
 
 	weirv1 "github.com/weirhq/weir/gen/weir/v1"
+	"github.com/weirhq/weir/internal/background"
 	"github.com/weirhq/weir/quota"
 )
 
@@ -29,7 +30,7 @@ func (l *Limiter) hold(ctx context.Context, check *weirv1.CheckRequest, lease ti
 				case <-ended:
 					return
 				case <-tick:
-					l.renew(ctx, node, check)
+					background.Run(func() { l.renew(ctx, node, check) })
 				}
 			}
 		})

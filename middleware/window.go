@@ -5,41 +5,58 @@ import (
 	"time"
 )
 
-// Checks that may be under way at a node: at first, and at the least and the most.
+// Checks that may be in flight: at first, and at the least and the most.
 const (
 	firstWindow = 256
 	leastWindow = 5
 	mostWindow  = 1000
 )
 
-// window bounds how many checks are under way at a node, as TCP does with packets: it
-// grows while the node answers, and halves when that was too much. Who finds no room
-// fails here, at once, and costs the node nothing.
+// recoverAfter this long without halving, a window is at least firstWindow again. It grows only
+// while it is in use, so light traffic would leave it too small for the next burst.
+const recoverAfter = 2 * time.Second
+
+// outcome is what a check shows about the load on a node.
+type outcome int
+
+const (
+	answered outcome = iota
+	unanswered
+	overloaded // the node said so
+)
+
+// window bounds the checks in flight, as TCP does with packets: it grows while the node
+// answers, and halves under overload. A check that finds no room costs the node nothing.
 type window struct {
 	mu             sync.Mutex
-	size, underWay float64
+	size, inFlight float64
 	halved         time.Time
 }
 
 func (w *window) enter() bool {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	if w.underWay >= w.size {
+	if w.size < firstWindow && time.Since(w.halved) >= recoverAfter {
+		w.size = firstWindow
+	}
+	if w.inFlight >= w.size {
 		return false
 	}
-	w.underWay++
+	w.inFlight++
 	return true
 }
 
-// leave ends a check that was sent at a time, and says whether the node answered it.
-func (w *window) leave(sent time.Time, answered bool) {
+// leave ends a check that was sent at a time.
+func (w *window) leave(sent time.Time, o outcome) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
+	inUse := w.inFlight > w.size/2 // otherwise neither an answer nor a timeout says anything about the size
 	switch {
-	case answered && w.underWay > w.size/2: // nobody knows whether more would be too much until it is tried
+	case o == answered && inUse:
 		w.size = min(w.size+1/w.size, mostWindow)
-	case !answered && sent.After(w.halved): // what was sent before says nothing about the new size
-		w.size, w.halved = max(w.underWay/2, leastWindow), time.Now()
+	case !sent.After(w.halved): // sent under the previous size
+	case o == overloaded, o == unanswered && inUse:
+		w.size, w.halved = max(w.size/2, leastWindow), time.Now()
 	}
-	w.underWay--
+	w.inFlight--
 }

@@ -3,7 +3,9 @@ package middleware_test
 import (
 	"context"
 	"errors"
+	"log/slog"
 	"math/rand/v2"
+	"strings"
 	"sync"
 	"sync/atomic"
 	"testing"
@@ -67,4 +69,77 @@ func TestANodeIsNotAskedTooMuch(t *testing.T) {
 		assert.Greater(t, answered.Load(), int64(18_000))
 		assert.Greater(t, refused.Load(), int64(36_000))
 	})
+}
+
+// troubledNode denies each check after 1 ms, unless it has a fault.
+type troubledNode struct {
+	fault    func(context.Context) error
+	releases atomic.Int64
+}
+
+func (n *troubledNode) Check(ctx context.Context, _ *weirv1.CheckRequest) (*weirv1.CheckResponse, error) {
+	if time.Sleep(time.Millisecond); n.fault != nil {
+		return nil, n.fault(ctx)
+	}
+	return &weirv1.CheckResponse{}, nil
+}
+
+func (n *troubledNode) Release(ctx context.Context, _ *weirv1.ReleaseRequest) (*weirv1.ReleaseResponse, error) {
+	n.releases.Add(1)
+	return nil, hang(ctx)
+}
+
+func hang(ctx context.Context) error {
+	<-ctx.Done()
+	return ctx.Err()
+}
+
+// burst sends n requests at once, and returns how many passed.
+func burst(l *middleware.Limiter, n int) int {
+	var passed atomic.Int64
+	var all sync.WaitGroup
+	for range n {
+		all.Go(func() {
+			if get(l.HTTP(ok), "/").Code == 204 {
+				passed.Add(1)
+			}
+		})
+	}
+	all.Wait()
+	return int(passed.Load())
+}
+
+func TestASlowCheckCostsOneTimeoutAndNothingLater(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		n, began := &troubledNode{fault: hang}, time.Now()
+		l := middleware.New(middleware.Config{Node: n})
+		assert.Equal(t, 1, burst(l, 1))
+		assert.Equal(t, 400*time.Millisecond, time.Since(began))
+		n.fault = nil
+		assert.Zero(t, burst(l, 256))
+		time.Sleep(5 * time.Second)
+		assert.Zero(t, burst(l, 100))
+		assert.EqualValues(t, 1, n.releases.Load())
+		assert.Equal(t, middleware.Stats{Failed: 1}, l.Stats())
+	})
+}
+
+func TestSheddingIsReportedAndEndsWithTheOverload(t *testing.T) {
+	var log strings.Builder
+	defer slog.SetDefault(slog.Default())
+	slog.SetDefault(slog.New(slog.NewTextHandler(&log, nil)))
+	synctest.Test(t, func(t *testing.T) {
+		n := &troubledNode{fault: func(context.Context) error { return connect.NewError(connect.CodeResourceExhausted, nil) }}
+		l := middleware.New(middleware.Config{Node: n})
+		for range 20 {
+			burst(l, 1)
+		}
+		n.fault = nil
+		assert.Equal(t, 95, burst(l, 100), "five checks are still sent")
+		assert.Equal(t, middleware.Stats{Shed: 20 + 95}, l.Stats())
+		time.Sleep(2 * time.Second)
+		assert.Equal(t, 300-256, burst(l, 300))
+	})
+	assert.Equal(t, 1, strings.Count(log.String(), "too many are in flight"))
+	assert.Equal(t, 1, strings.Count(log.String(), "is overloaded"))
 }

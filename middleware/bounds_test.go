@@ -1,0 +1,44 @@
+package middleware
+
+import (
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/assert"
+
+	weirv1 "github.com/weirhq/weir/gen/weir/v1"
+)
+
+func TestTheWindowStopsGrowing(t *testing.T) {
+	w, admitted := window{size: 990}, 0
+	for range 20_000 {
+		for w.enter() {
+			admitted++
+		}
+		w.leave(time.Time{}, answered)
+	}
+	assert.Equal(t, 999, admitted-20_000)
+}
+
+// sizeRecorder keeps the number of checks in each message.
+type sizeRecorder struct {
+	checkStream
+	sizes []int
+}
+
+func (r *sizeRecorder) Send(m *weirv1.CheckBatchRequest) error {
+	r.sizes = append(r.sizes, len(m.GetChecks()))
+	return nil
+}
+
+func TestMessagesOfAStreamAreBounded(t *testing.T) {
+	for size, want := range map[int][]int{1: {1000, 100}, 512: {512, 512, 76}} {
+		r := &sizeRecorder{}
+		send(r, slices.Repeat([]*call{{size: size}}, 1100))
+		assert.Equal(t, want, r.sizes)
+	}
+	_, err := (&Stream{}).Check(t.Context(), &weirv1.CheckRequest{Holder: strings.Repeat("x", 512<<10)})
+	assert.ErrorContains(t, err, "too large")
+}
