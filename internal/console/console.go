@@ -122,9 +122,10 @@ func (c *Console) guarded(procedure string, h handler) http.HandlerFunc {
 			return
 		}
 		r := &request{raw, user}
-		// A refused form is read too, so that the error page can return its text.
-		if unreadable := parseForm(w, raw); err == nil {
-			err = unreadable
+		if err == nil {
+			err = parseForm(w, raw, maxFormBytes)
+		} else if raw.ContentLength <= maxAnonymousBytes {
+			_ = parseForm(w, raw, maxAnonymousBytes) // so that the error page can return a draft
 		}
 		if err == nil {
 			c.monitor.watch()
@@ -136,11 +137,13 @@ func (c *Console) guarded(procedure string, h handler) http.HandlerFunc {
 	}
 }
 
-func parseForm(w http.ResponseWriter, r *http.Request) error {
-	r.Body = http.MaxBytesReader(w, r.Body, maxFormBytes)
+func parseForm(w http.ResponseWriter, r *http.Request, limit int64) error {
+	r.Body = http.MaxBytesReader(w, r.Body, limit)
 	err := r.ParseForm()
 	if _, large := errors.AsType[*http.MaxBytesError](err); large {
-		return invalid("the form is larger than %d MiB; apply large files with weir policy apply", maxFormBytes>>20)
+		return invalid("the form is larger than %d MiB; apply large files with weir policy apply", limit>>20)
+	} else if connect.CodeOf(err) == connect.CodeResourceExhausted {
+		return err
 	} else if err != nil {
 		return invalid("the address or the form is malformed; open the page again from the menu")
 	}

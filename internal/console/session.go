@@ -17,7 +17,8 @@ import (
 const (
 	cookieName      = "weir_session"
 	sessionLifetime = 12 * time.Hour
-	maxSignInBytes  = 64 << 10
+	// maxAnonymousBytes bounds the form of a user who is not signed in, or lacks the role.
+	maxAnonymousBytes = 64 << 10
 
 	// readProcedure guards every page that changes nothing. It admits viewers, also during a database outage.
 	readProcedure = weirv1connect.StatusServiceStatusProcedure
@@ -65,7 +66,7 @@ func (c *Console) signInPage(w http.ResponseWriter, r *http.Request) {
 }
 
 func (c *Console) signIn(w http.ResponseWriter, r *http.Request) {
-	r.Body = http.MaxBytesReader(w, r.Body, maxSignInBytes)
+	r.Body = http.MaxBytesReader(w, r.Body, maxAnonymousBytes)
 	token, next := strings.TrimSpace(r.PostFormValue("token")), localPage(r.PostFormValue("next"))
 	var sealed string
 	_, _, err := c.authorise(r.Context(), readProcedure, token)

@@ -17,6 +17,9 @@ import (
 // maxInFlight bounds the checks on one stream. Further ones wait.
 const maxInFlight = 5000
 
+// checkBytes is the text that counts as one check in flight, which holds a stream to about 5 MiB.
+const checkBytes = 1 << 10
+
 // Stream is one call of CheckStream, in any protocol.
 type Stream struct {
 	Receive func() (*weirv1.CheckBatchRequest, error)
@@ -75,13 +78,14 @@ func (s Limiter) receiveChecks(ctx context.Context, receive func() (*weirv1.Chec
 			return err
 		}
 		for checks := range slices.Chunk(m.GetChecks(), wire.MaxBatch) {
-			if err := inFlight.Acquire(ctx, int64(len(checks))); err != nil {
+			weight := weigh(checks)
+			if err := inFlight.Acquire(ctx, weight); err != nil {
 				return err
 			}
 			first := number
 			number += uint64(len(checks))
 			work.run(func() {
-				defer inFlight.Release(int64(len(checks)))
+				defer inFlight.Release(weight)
 				s.answerAll(ctx, checks, func(i int, r *weirv1.CheckResult) {
 					r.Check = first + uint64(i)
 					results <- r
@@ -105,4 +109,19 @@ func (s Limiter) answerAll(ctx context.Context, checks []*weirv1.CheckRequest, a
 			answer(i, failed(background.ErrPanic))
 		}
 	}
+}
+
+// weigh returns how much of maxInFlight the checks take. It is cheaper than proto.Size.
+func weigh(checks []*weirv1.CheckRequest) int64 {
+	size := 0
+	for _, c := range checks {
+		size += len(c.GetRequestId()) + len(c.GetHolder()) + len(c.ProtoReflect().GetUnknown())
+		for name, value := range c.GetAttributes() {
+			size += len(name) + len(value)
+		}
+		for unit := range c.GetCosts() {
+			size += len(unit)
+		}
+	}
+	return int64(min(max(len(checks), size/checkBytes), maxInFlight))
 }

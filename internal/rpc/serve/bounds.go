@@ -1,9 +1,7 @@
 package serve
 
 import (
-	"compress/gzip"
 	"fmt"
-	"io"
 	"net/http"
 	"strings"
 	"sync"
@@ -41,48 +39,70 @@ type Bounds struct {
 
 var (
 	// NodeBounds fit a batch of 1,000 checks with 64 attributes each.
-	NodeBounds = Bounds{Bytes: 4 << 20, Elements: 100_000}
+	NodeBounds = Bounds{Bytes: 16 << 20, Elements: 100_000}
 	// CoordinatorBounds fit 25,000 policies of nine fields each.
-	CoordinatorBounds = Bounds{Bytes: 16_000_000, Elements: 250_000}
+	CoordinatorBounds = Bounds{Bytes: 16 << 20, Elements: 250_000}
 )
 
 // Options returns the options for a node's handlers.
 func Options() connect.HandlerOption { return NodeBounds.Options() }
 
-// Options returns the options for handlers with these bounds.
+// Options returns the options for handlers with these bounds. Their mux needs Handler too.
 func (b Bounds) Options() connect.HandlerOption {
 	return connect.WithHandlerOptions(
 		connect.WithInterceptors(edge{}),
 		connect.WithCompressMinBytes(compressFrom),
 		connect.WithReadMaxBytes(b.Bytes),
-		connect.WithCompression("gzip",
-			func() connect.Decompressor { return &boundedGzip{bounds: b} },
-			func() connect.Compressor { return gzip.NewWriter(io.Discard) }),
 		connect.WithCodec(boundedProto{b}),
 		connect.WithCodec(boundedJSON{wire.JSONCodec("json"), b}), connect.WithCodec(boundedJSON{wire.JSONCodec("json; charset=utf-8"), b}),
 	)
 }
 
-// Handler refuses an oversize body without reading it to its end, and lifts the server's deadlines for streams.
+// Handler bounds the size of each request body and of all together, and lifts the server's deadlines for streams.
 func (b Bounds) Handler(next http.Handler) http.Handler {
-	const envelope = 5 // bytes before a gRPC message
+	inFlight := &budget{}
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		stream := streams()[r.URL.Path]
+		in := body{ReadCloser: r.Body, bounds: b, budget: inFlight}
+		stream, api := streams()[r.URL.Path], strings.HasPrefix(r.URL.Path, "/weir.")
 		if stream != nil {
 			_ = http.NewResponseController(w).SetWriteDeadline(time.Time{})
 		}
+		if api {
+			in.framed, in.gzipped = encodingOf(r.Header)
+		}
 		switch {
-		case !strings.HasPrefix(r.URL.Path, "/weir."): // forward auth may carry the length of a client's upload
+		case !api: // forward auth may carry the length of a client's upload
 		case stream != nil && stream.IsStreamingClient() && r.ProtoMajor > 1:
-			_ = http.NewResponseController(w).SetReadDeadline(time.Time{})
-		case r.ContentLength > int64(b.Bytes+envelope):
+			in.stream = http.NewResponseController(w)
+			_ = in.stream.SetReadDeadline(time.Time{})
+		case r.ContentLength > int64(b.Bytes+prefixSize):
 			wire.WriteError(w, r, b.tooLarge())
 			return
 		case r.ContentLength < 0:
-			r.Body = http.MaxBytesReader(w, r.Body, int64(b.Bytes+envelope))
+			in.ReadCloser = http.MaxBytesReader(w, r.Body, int64(b.Bytes+prefixSize))
+		}
+		if in.gzipped || r.ContentLength < 0 || r.ContentLength > smallMessage {
+			charged := new(in)
+			defer charged.release()
+			r = r.Clone(r.Context())
+			if r.Body = charged; in.gzipped && !in.framed {
+				r.Header.Del("Content-Encoding")
+				r.ContentLength = -1
+			}
 		}
 		next.ServeHTTP(w, r)
 	})
+}
+
+// encodingOf reads the headers of the gRPC, gRPC-Web and Connect protocols.
+func encodingOf(h http.Header) (framed, gzipped bool) {
+	switch kind := strings.ToLower(strings.TrimSpace(h.Get("Content-Type"))); {
+	case strings.HasPrefix(kind, "application/grpc"):
+		return true, h.Get("Grpc-Encoding") == "gzip"
+	case strings.HasPrefix(kind, "application/connect+"):
+		return true, h.Get("Connect-Content-Encoding") == "gzip"
+	}
+	return false, h.Get("Content-Encoding") == "gzip"
 }
 
 func (b Bounds) tooLarge() error {
@@ -101,23 +121,3 @@ var streams = sync.OnceValue(func() map[string]protoreflect.MethodDescriptor {
 	}
 	return all
 })
-
-// boundedGzip stops at the limit. Connect would inflate the rest to report its size.
-type boundedGzip struct {
-	gzip.Reader
-	bounds Bounds
-	read   int
-}
-
-func (z *boundedGzip) Reset(r io.Reader) error {
-	z.read = 0
-	return z.Reader.Reset(r)
-}
-
-func (z *boundedGzip) Read(p []byte) (int, error) {
-	n, err := z.Reader.Read(p)
-	if z.read += n; z.read > z.bounds.Bytes {
-		return 0, z.bounds.tooLarge()
-	}
-	return n, err
-}

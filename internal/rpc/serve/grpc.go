@@ -48,7 +48,7 @@ func (g *GRPC) Serve(ctx context.Context, l net.Listener) error {
 		grpc.ConnectionTimeout(headerTimeout),
 		grpc.MaxHeaderListSize(http.DefaultMaxHeaderBytes),
 		grpc.MaxConcurrentStreams(maxInFlight),
-		grpc.MaxRecvMsgSize(NodeBounds.Bytes),
+		grpc.MaxRecvMsgSize(maxGRPCBytes),
 		grpc.ForceServerCodecV2(boundedGRPC{encoding.GetCodecV2("proto"), NodeBounds}),
 		grpc.KeepaliveParams(keepalive.ServerParameters{
 			MaxConnectionIdle: idleTimeout, Time: pingAfter,
@@ -135,6 +135,9 @@ func (g *GRPC) serveHealth(ctx context.Context, s *grpc.Server) {
 
 // maxInFlight bounds the calls on one connection. Further ones wait.
 const maxInFlight = 5000
+
+// maxGRPCBytes bounds a message. grpc-go reads each whole before any hook runs, so there is no bound on their sum.
+const maxGRPCBytes = 4 << 20
 
 // streamWindow is the flow control window of a call, in bytes.
 const streamWindow = 64 << 10

@@ -62,6 +62,7 @@ func serveBoundedHTTP(ctx context.Context, l net.Listener) error {
 	defer limiter.Limiter.Close()
 	mux.Handle(weirv1connect.NewLimiterServiceHandler(limiter, serve.Options()))
 	mux.Handle(weirv1connect.NewAccessServiceHandler(control.Access{Store: policystore.New(memory.New())}, serve.Options()))
+	mux.Handle(weirv1connect.NewPolicyServiceHandler(weirv1connect.UnimplementedPolicyServiceHandler{}, serve.CoordinatorBounds.Options()))
 	return serve.HTTP(ctx, l, serve.NodeBounds.Handler(mux))
 }
 

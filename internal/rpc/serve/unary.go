@@ -15,12 +15,8 @@ import (
 	"github.com/weirhq/weir/quota"
 )
 
-const (
-	// plainSize is the largest body, in bytes, that is decoded without counting its elements first.
-	plainSize = 128 << 10
-	// maxTimeoutDigits is set by the Connect protocol.
-	maxTimeoutDigits = 10
-)
+// maxTimeoutDigits is set by the Connect protocol.
+const maxTimeoutDigits = 10
 
 // message is a pointer to a generated type.
 type message[T any] interface {
@@ -74,5 +70,5 @@ func plainCall(r *http.Request) bool {
 	version := r.Header.Get("Connect-Protocol-Version")
 	return r.Method == http.MethodPost && (version == "" || version == "1") &&
 		r.Header.Get("Content-Type") == "application/proto" && r.Header.Get("Content-Encoding") == "" &&
-		r.ContentLength >= 0 && r.ContentLength <= plainSize
+		r.ContentLength >= 0 && r.ContentLength <= smallMessage
 }
