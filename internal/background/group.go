@@ -35,6 +35,18 @@ func (g *Group) Go(job func()) {
 	})
 }
 
+// After is Go after a delay, or as soon as the group closes. No goroutine waits meanwhile,
+// so a user's test passes synctest and leak checks without closing its limiter.
+func (g *Group) After(d time.Duration, job func()) {
+	g.running.Add(1)
+	due, cancel := context.WithTimeout(g.closing, d)
+	context.AfterFunc(due, func() {
+		defer g.running.Done()
+		cancel()
+		Run(job)
+	})
+}
+
 // TryGo is Go for a job that may be dropped. It reports false when too many are in flight.
 func (g *Group) TryGo(job func()) bool {
 	if g.optional.Add(1) > maxOptional {

@@ -9,7 +9,7 @@ import (
 )
 
 // Collector holds values by key. The first change starts a batch, which is flushed after
-// the delay, or when the group closes. An idle collector has no goroutine.
+// the delay, or when the group closes.
 type Collector[K comparable, V any] struct {
 	group *background.Group
 	delay time.Duration
@@ -30,13 +30,12 @@ func (c *Collector[K, V]) Update(change func(open map[K]V)) {
 	defer c.mu.Unlock()
 	if c.open == nil {
 		c.open = map[K]V{}
-		c.group.Go(c.flushLater)
+		c.group.After(c.delay, c.flushOpen)
 	}
 	change(c.open)
 }
 
-func (c *Collector[K, V]) flushLater() {
-	c.group.Sleep(c.delay)
+func (c *Collector[K, V]) flushOpen() {
 	c.mu.Lock()
 	collected := c.open
 	c.open = nil
