@@ -10,6 +10,7 @@ import (
 	weirv1 "github.com/weirhq/weir/gen/weir/v1"
 	"github.com/weirhq/weir/internal/background"
 	"github.com/weirhq/weir/internal/rpc/control"
+	"github.com/weirhq/weir/internal/rpc/wire"
 	"github.com/weirhq/weir/regional"
 )
 
@@ -145,12 +146,7 @@ func since(before, now *weirv1.CheckCounts) traffic {
 
 func (m *monitor) sample(ctx context.Context) {
 	keys, missing := m.fleet.Sample(ctx, int32(pollInterval/time.Second))
-	kept := control.Busiest(keys, keptKeys)
-	for _, k := range control.MostDenied(keys, keptKeys) {
-		if !slices.Contains(kept, k) {
-			kept = append(kept, k)
-		}
-	}
+	kept := wire.Hottest(keys, keptKeys, (*weirv1.HotSpot).GetChecks, (*weirv1.HotSpot).GetDenied)
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	m.samples = append(m.samples, sample{time.Now(), kept, missing})

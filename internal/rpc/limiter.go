@@ -7,7 +7,6 @@ import (
 	"cmp"
 	"context"
 	"fmt"
-	"slices"
 	"time"
 
 	"connectrpc.com/connect"
@@ -98,8 +97,7 @@ func (s Limiter) Top(ctx context.Context, m *weirv1.TopRequest) (*weirv1.TopResp
 		for key, count := range counts {
 			keys = append(keys, &weirv1.HotKey{Key: key, Count: count})
 		}
-		slices.SortFunc(keys, func(a, b *weirv1.HotKey) int { return cmp.Compare(b.GetCount(), a.GetCount()) })
-		return keys[:min(hotKeys, len(keys))]
+		return wire.Rank(keys, hotKeys, (*weirv1.HotKey).GetCount)
 	}
 	return &weirv1.TopResponse{Requests: keys(requests), Denials: keys(denials)}, nil
 }

@@ -99,7 +99,7 @@ func (f Fleet) ListHotSpots(ctx context.Context, r *weirv1.ListHotSpotsRequest) 
 	return &weirv1.ListHotSpotsResponse{Busiest: Busiest(keys, hotSpotRows), MostDenied: MostDenied(keys, hotSpotRows), Missing: missing}, nil
 }
 
-// SumHotSpots returns one new element for each limit, with the sums of its counts.
+// SumHotSpots returns one new element for each limit, with the sums of its counts, ordered by key.
 func SumHotSpots(spots []*weirv1.HotSpot) (sums []*weirv1.HotSpot) {
 	type limit struct {
 		policy, key string
@@ -116,23 +116,16 @@ func SumHotSpots(spots []*weirv1.HotSpot) (sums []*weirv1.HotSpot) {
 			sums = append(sums, seen[id])
 		}
 	}
+	slices.SortFunc(sums, func(a, b *weirv1.HotSpot) int { return cmp.Compare(a.GetKey(), b.GetKey()) })
 	return sums
 }
 
 // Busiest returns the n keys with the most checks.
 func Busiest(spots []*weirv1.HotSpot, n int) []*weirv1.HotSpot {
-	return rank(spots, n, (*weirv1.HotSpot).GetChecks)
+	return wire.Rank(spots, n, (*weirv1.HotSpot).GetChecks)
 }
 
 // MostDenied returns the n keys with the most denials.
 func MostDenied(spots []*weirv1.HotSpot, n int) []*weirv1.HotSpot {
-	return rank(spots, n, (*weirv1.HotSpot).GetDenied)
-}
-
-func rank(spots []*weirv1.HotSpot, n int, count func(*weirv1.HotSpot) int64) []*weirv1.HotSpot {
-	spots = slices.DeleteFunc(slices.Clone(spots), func(s *weirv1.HotSpot) bool { return count(s) == 0 })
-	slices.SortFunc(spots, func(a, b *weirv1.HotSpot) int {
-		return cmp.Or(cmp.Compare(count(b), count(a)), cmp.Compare(a.GetKey(), b.GetKey()))
-	})
-	return spots[:min(n, len(spots))]
+	return wire.Rank(spots, n, (*weirv1.HotSpot).GetDenied)
 }

@@ -1,7 +1,6 @@
 package node
 
 import (
-	"cmp"
 	"context"
 	"encoding/json"
 	"fmt"
@@ -144,12 +143,7 @@ func (m *Monitor) SampleKeys(ctx context.Context, r *weirv1.SampleKeysRequest) (
 		return nil, err
 	}
 	keys := m.limiter().SampleKeys(ctx, time.Duration(r.GetSeconds())*time.Second)
-	slices.SortFunc(keys, func(a, b *regional.HotKey) int { return cmp.Compare(b.Checks, a.Checks) })
-	if len(keys) > sampledKeys {
-		denied := slices.DeleteFunc(keys[sampledKeys:], func(k *regional.HotKey) bool { return k.Denied == 0 })
-		slices.SortFunc(denied, func(a, b *regional.HotKey) int { return cmp.Compare(b.Denied, a.Denied) })
-		keys = keys[:sampledKeys+min(sampledKeys, len(denied))]
-	}
+	keys = wire.Hottest(keys, sampledKeys, func(k *regional.HotKey) int64 { return k.Checks }, func(k *regional.HotKey) int64 { return k.Denied })
 	out, vocabulary := &weirv1.SampleKeysResponse{}, m.facts().vocabulary
 	for _, k := range keys {
 		if k.OtherAPIKey != "" {
