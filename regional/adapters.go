@@ -35,7 +35,7 @@ func (a tokenAdapter) LendTracked(ctx context.Context, loan quota.Loan, tracking
 }
 
 func (a tokenAdapter) Transfer(ctx context.Context, region string, t tokens.Transfer) (tokens.Level, error) {
-	level, err := a.l.regionPeers().Transfer(ctx, region, exportTransfer(t))
+	level, err := a.l.transferIn(ctx, region, exportTransfer(t))
 	a.l.metrics.Asked(region, err)
 	return tokens.Level{Balance: level.Balance, Share: level.Share}, err
 }

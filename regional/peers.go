@@ -43,15 +43,23 @@ func (l *Limiter) regionPeers() RegionPeers {
 	if p, ok := l.Peers.(RegionPeers); ok {
 		return p
 	}
-	return basicPeers{l.Peers}
+	return basicPeers{}
 }
 
-// basicPeers provides as much of RegionPeers as Peers allows.
-type basicPeers struct{ Peers }
+// transferIn falls back to Lend where the Peers, or the node that they reach, have no Transfer.
+func (l *Limiter) transferIn(ctx context.Context, region string, t Transfer) (Level, error) {
+	if level, err := l.regionPeers().Transfer(ctx, region, t); !errors.Is(err, errors.ErrUnsupported) {
+		return level, err
+	}
+	moved, left, err := l.Peers.Lend(ctx, region, t.Loan())
+	return Level{Balance: quota.Balance{Moved: moved, Left: left}, Share: 1 / float64(len(l.Peers.Regions()))}, err
+}
 
-func (p basicPeers) Transfer(ctx context.Context, region string, t Transfer) (Level, error) {
-	moved, left, err := p.Lend(ctx, region, t.Loan())
-	return Level{Balance: quota.Balance{Moved: moved, Left: left}, Share: 1 / float64(len(p.Regions()))}, err
+// basicPeers stands in for Peers that are not RegionPeers.
+type basicPeers struct{}
+
+func (basicPeers) Transfer(context.Context, string, Transfer) (Level, error) {
+	return Level{}, errors.ErrUnsupported
 }
 
 func (basicPeers) FreeNewest(context.Context, string, string, time.Duration) (bool, error) {

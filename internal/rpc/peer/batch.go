@@ -51,6 +51,17 @@ type batch struct {
 	err     error
 }
 
+// errOldNode fails a batch for a node without RegionService.
+var errOldNode = fmt.Errorf("%w: the node is too old for this call; upgrade it (%w)", quota.ErrUnavailable, quota.ErrNotApplied)
+
+// unsupportedIfOld makes the limiter fall back as it does for Peers that lack the call.
+func unsupportedIfOld(err error) error {
+	if errors.Is(err, errOldNode) {
+		return errors.ErrUnsupported
+	}
+	return err
+}
+
 var errIncomplete = errors.New("the other region's answer is incomplete")
 
 // call sends one call with the next batch of a lane, and waits for its result.
@@ -114,31 +125,9 @@ func (p *Client) send(ctx context.Context, region string, l *lane, b *batch) {
 			}
 		}
 		n.probe() // notices an upgrade
-		b.results = runCalls(ctx, b.calls, func(ctx context.Context, call *weirv1.RegionCall) (*weirv1.RegionResult, error) {
-			return p.runLegacy(ctx, n, call)
-		})
-		return nil
+		return errOldNode
 	})
 	if b.err == nil && len(b.results) != len(b.calls) {
 		b.err = errIncomplete
 	}
-}
-
-// runLegacy makes a call through PeerService, for a node without RegionService.
-func (p *Client) runLegacy(ctx context.Context, n *peerNode, call *weirv1.RegionCall) (*weirv1.RegionResult, error) {
-	switch c := call.GetCall().(type) {
-	case *weirv1.RegionCall_Take:
-		m, err := n.peer.Take(ctx, c.Take)
-		return &weirv1.RegionResult{Result: &weirv1.RegionResult_Take{Take: m}}, err
-	case *weirv1.RegionCall_Give:
-		m, err := n.peer.Give(ctx, c.Give)
-		return &weirv1.RegionResult{Result: &weirv1.RegionResult_Give{Give: m}}, err
-	case *weirv1.RegionCall_Transfer:
-		m, err := n.peer.Lend(ctx, toLoan(fromTransfer(c.Transfer).Loan()))
-		level := &weirv1.Level{Moved: m.GetMoved(), Left: m.GetLeft(), Share: 1 / float64(len(p.Regions()))}
-		return &weirv1.RegionResult{Result: &weirv1.RegionResult_Level{Level: level}}, err
-	case *weirv1.RegionCall_FreeNewest:
-		return &weirv1.RegionResult{Result: &weirv1.RegionResult_Freed{Freed: false}}, nil
-	}
-	return nil, errUnknownCall
 }

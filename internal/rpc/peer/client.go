@@ -2,6 +2,7 @@ package peer
 
 import (
 	"context"
+	"errors"
 	"net/http"
 	"sync"
 	"time"
@@ -80,7 +81,7 @@ func (p *Client) Forget(ctx context.Context, node string, n regional.Notice) err
 	return err
 }
 
-// Lend moves tokens out of another region's part or into it. A Limiter uses Transfer instead.
+// Lend moves tokens out of another region's part or into it. A Limiter uses it for nodes without Transfer.
 func (p *Client) Lend(ctx context.Context, region string, l quota.Loan) (moved, left float64, err error) {
 	var m *weirv1.LendResponse
 	err = p.anyNode(region, func(n *peerNode) (err error) {
@@ -93,21 +94,28 @@ func (p *Client) Lend(ctx context.Context, region string, l quota.Loan) (moved, 
 // Transfer changes or reads another region's part of a bucket.
 func (p *Client) Transfer(ctx context.Context, region string, t regional.Transfer) (regional.Level, error) {
 	r, err := p.call(ctx, laneID{region, checkLane}, &weirv1.RegionCall{Call: &weirv1.RegionCall_Transfer{Transfer: toTransfer(t)}})
-	return fromLevel(r.GetLevel()), err
+	return fromLevel(r.GetLevel()), unsupportedIfOld(err)
 }
 
 // Take has a key's home region decide.
 func (p *Client) Take(ctx context.Context, region string, entries []quota.Entry) ([]quota.Result, error) {
 	request := &weirv1.TakeRequest{Entries: toEntries(entries)}
 	r, err := p.call(ctx, laneID{region, checkLane}, &weirv1.RegionCall{Call: &weirv1.RegionCall_Take{Take: request}})
+	taken := r.GetTake()
+	if errors.Is(err, errOldNode) {
+		err = p.anyNode(region, func(n *peerNode) (err error) {
+			taken, err = n.peer.Take(ctx, request)
+			return err
+		})
+	}
 	if err != nil {
 		return nil, err
 	}
-	if len(r.GetTake().GetResults()) != len(entries) {
+	if len(taken.GetResults()) != len(entries) {
 		return nil, errIncomplete
 	}
 	results := make([]quota.Result, len(entries))
-	for i, m := range r.GetTake().GetResults() {
+	for i, m := range taken.GetResults() {
 		results[i] = quota.Result{OK: m.GetOk(), Left: m.GetLeft(), Wait: millis(m.GetWaitMs())}
 	}
 	return results, nil
@@ -117,6 +125,12 @@ func (p *Client) Take(ctx context.Context, region string, entries []quota.Entry)
 func (p *Client) Give(ctx context.Context, region string, entries []quota.Entry) error {
 	request := &weirv1.GiveRequest{Entries: toEntries(entries)}
 	_, err := p.call(ctx, laneID{region, updateLane}, &weirv1.RegionCall{Call: &weirv1.RegionCall_Give{Give: request}})
+	if errors.Is(err, errOldNode) {
+		return p.anyNode(region, func(n *peerNode) error {
+			_, err := n.peer.Give(ctx, request)
+			return err
+		})
+	}
 	return err
 }
 
@@ -124,7 +138,7 @@ func (p *Client) Give(ctx context.Context, region string, entries []quota.Entry)
 func (p *Client) FreeNewest(ctx context.Context, region, key string, window time.Duration) (bool, error) {
 	entry := &weirv1.Entry{Key: key, WindowMs: window.Milliseconds()}
 	r, err := p.call(ctx, laneID{region, updateLane}, &weirv1.RegionCall{Call: &weirv1.RegionCall_FreeNewest{FreeNewest: entry}})
-	return r.GetFreed(), err
+	return r.GetFreed(), unsupportedIfOld(err)
 }
 
 // SyncQuota merges a usage record into a region's copy and returns the result.

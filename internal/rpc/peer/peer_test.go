@@ -30,7 +30,8 @@ import (
 type network struct {
 	nodes    map[string]rpc.Limiter
 	requests atomic.Int64
-	dead     string // a node that accepts requests and never answers
+	old      atomic.Bool // no node has RegionService
+	dead     string      // a node that accepts requests and never answers
 }
 
 type link struct {
@@ -50,7 +51,9 @@ func (l link) RoundTrip(r *http.Request) (*http.Response, error) {
 	}
 	mux, server, w := http.NewServeMux(), peer.Server{Limiter: l.nodes[r.URL.Host].Limiter}, httptest.NewRecorder()
 	mux.Handle(weirv1connect.NewPeerServiceHandler(server, serve.Options()))
-	mux.Handle(weirv1connect.NewRegionServiceHandler(server, serve.Options()))
+	if !l.old.Load() {
+		mux.Handle(weirv1connect.NewRegionServiceHandler(server, serve.Options()))
+	}
 	mux.Handle(weirv1connect.NewNeighbourServiceHandler(server, serve.Options()))
 	mux.ServeHTTP(w, r)
 	return w.Result(), nil
@@ -92,6 +95,42 @@ func TestHomeCallsTravelInBatches(t *testing.T) {
 			})
 		}
 	}
+}
+
+func TestNodesOfTheFirstReleaseLendDecideAndReset(t *testing.T) {
+	for _, fields := range []string{"capacity: 10, refillPerDay: 1", "algorithm: sliding-log, limit: 10, window: 1h"} {
+		inNetwork(t, "", fields, func(t *testing.T, n *network) {
+			n.old.Store(true)
+			customer := map[string]string{"k": "1"}
+			for _, name := range []string{"a1", "b1", "a2"} {
+				for i := range 12 {
+					answer, err := n.nodes[name].Check(t.Context(), &weirv1.CheckRequest{Attributes: customer})
+					require.NoError(t, err)
+					assert.Equal(t, i < 10, answer.GetAllowed(), "%s: check %d on %s", fields, i, name)
+					time.Sleep(time.Second)
+				}
+				_, err := n.nodes[name].Reset(t.Context(), &weirv1.ResetRequest{Attributes: customer})
+				require.NoError(t, err)
+				time.Sleep(time.Second)
+			}
+		})
+	}
+}
+
+func TestMoreCallsThanOneBatchHolds(t *testing.T) {
+	inNetwork(t, "", "capacity: 20, refillPerSecond: 10", func(t *testing.T, n *network) {
+		view := regional.NewView([]regional.Member{{Name: "b1", Region: "b", URL: "http://b1"}})
+		client := peer.NewClient("a", func() *regional.View { return view }, link{n, "a"})
+		var calls sync.WaitGroup
+		for i := range 1002 {
+			calls.Go(func() { assert.NoError(t, client.Give(t.Context(), "b", nil)) })
+			if i == 0 {
+				synctest.Wait() // leaves at once
+			}
+		}
+		calls.Wait()
+		assert.EqualValues(t, 1+5, n.requests.Load())
+	})
 }
 
 func TestADeadNodeIsAvoidedBeforeGossipKnows(t *testing.T) {

@@ -80,16 +80,16 @@ func (p Server) Batch(ctx context.Context, m *weirv1.BatchRequest) (*weirv1.Batc
 	if n := len(m.GetCalls()); n > wire.MaxBatch {
 		return nil, fmt.Errorf("%w: calls: %d are too many for one batch; send at most %d", quota.ErrInvalid, n, wire.MaxBatch)
 	}
-	return &weirv1.BatchResponse{Results: runCalls(ctx, m.GetCalls(), p.run)}, nil
+	return &weirv1.BatchResponse{Results: p.runAll(ctx, m.GetCalls())}, nil
 }
 
-func runCalls(ctx context.Context, calls []*weirv1.RegionCall, run func(context.Context, *weirv1.RegionCall) (*weirv1.RegionResult, error)) []*weirv1.RegionResult {
+func (p Server) runAll(ctx context.Context, calls []*weirv1.RegionCall) []*weirv1.RegionResult {
 	results := make([]*weirv1.RegionResult, len(calls))
 	var wg sync.WaitGroup
 	for i, call := range calls {
 		wg.Go(func() {
 			err := background.Try(func() (err error) {
-				results[i], err = run(ctx, call)
+				results[i], err = p.run(ctx, call)
 				return err
 			})
 			if err != nil {
