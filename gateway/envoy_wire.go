@@ -14,6 +14,8 @@ import (
 	"google.golang.org/protobuf/encoding/protowire"
 	"google.golang.org/protobuf/proto"
 	"google.golang.org/protobuf/types/known/emptypb"
+
+	"github.com/weirhq/weir/internal/background"
 )
 
 // Input limits of one Envoy request.
@@ -41,7 +43,7 @@ func envoyService() *grpc.ServiceDesc {
 				return err
 			}
 			wire := raw.ProtoReflect().GetUnknown()
-			err := prepareRequest(wire)
+			err := background.Try(func() error { return prepareRequest(wire) }) // runs before any interceptor
 			if err == nil {
 				err = proto.Unmarshal(wire, request.(proto.Message)) //nolint:errcheck // the generated handler passes its request
 			}

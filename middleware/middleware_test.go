@@ -295,6 +295,7 @@ func TestSlotsThatWereTakenTooLate(t *testing.T) {
 		assert.Equal(t, 503, get(l.HTTP(ok), "/export").Code)
 		_, err := l.Unary(t.Context(), nil, &grpc.UnaryServerInfo{}, nil)
 		require.Error(t, err)
+		synctest.Wait() // for the releases in the background
 		assert.Equal(t, 204, get(middleware.New(middleware.Config{Node: n}).HTTP(ok), "/export").Code, "both slots are free again")
 	})
 }

@@ -11,6 +11,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"slices"
 	"strconv"
 	"strings"
 	"testing"
@@ -19,7 +20,10 @@ import (
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
+	weirv1 "github.com/weirhq/weir/gen/weir/v1"
 	"github.com/weirhq/weir/gen/weir/v1/weirv1connect"
+	"github.com/weirhq/weir/internal/background"
+	"github.com/weirhq/weir/internal/rpc/wire"
 	"github.com/weirhq/weir/internal/testenv"
 	"github.com/weirhq/weir/internal/testenv/guide"
 )
@@ -105,6 +109,26 @@ func BenchmarkOversizeInput(b *testing.B) {
 			assert.Less(b, growth, 64.0)
 		})
 	}
+}
+
+// BenchmarkLargeRequestsAtOnce sends 16 checks of 4 MB at once to a fresh weir dev, ten times, and reports its peak resident memory.
+func BenchmarkLargeRequestsAtOnce(b *testing.B) {
+	weir, port := filepath.Join(guide.Build(b, "cmd/weir"), "weir"), testenv.Port(b)
+	address := fmt.Sprint("127.0.0.1:", port+1)
+	server := testenv.StartProcess(b, exec.CommandContext(b.Context(), weir, "dev", "--port", strconv.Itoa(port)), address)
+	defer http.DefaultClient.CloseIdleConnections()
+	awaitReady(b, http.DefaultClient, "http://"+address)
+	client := weirv1connect.NewLimiterServiceClient(http.DefaultClient, "http://"+address, wire.WithJSON())
+	check := &weirv1.CheckRequest{Attributes: map[string]string{"k": strings.Repeat("x", 4e6)}}
+	for b.Loop() {
+		for range 10 {
+			background.Parallel(slices.Repeat([]*weirv1.CheckRequest{check}, 16), func(_ int, m *weirv1.CheckRequest) {
+				_, err := client.Check(b.Context(), m)
+				assert.ErrorContains(b, err, "too many")
+			})
+		}
+	}
+	b.ReportMetric(peakMegabytes(b, server.PID()), "peak-MB")
 }
 
 func (in *oversizeInput) send(b *testing.B, client *http.Client, address string) {
