@@ -85,10 +85,11 @@ type fixture struct {
 	index    *quota.Index
 	now      time.Time
 
-	mu       sync.Mutex
-	pushed   quota.Record // to the region us
-	status   int          // that the receiver answers
-	received []delivery
+	mu         sync.Mutex
+	pushed     quota.Record // to the region us
+	status     int          // that the receiver answers
+	retryAfter string
+	received   []delivery
 }
 
 type delivery struct {
@@ -140,6 +141,7 @@ func (f *fixture) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	defer f.mu.Unlock()
 	f.received = append(f.received, d)
 	w.Header().Set("Location", "/moved")
+	w.Header().Set("Retry-After", f.retryAfter)
 	w.WriteHeader(f.status)
 }
 

@@ -2,6 +2,7 @@ package usage
 
 import (
 	"context"
+	"errors"
 	"log/slog"
 	"math/rand/v2"
 	"time"
@@ -31,6 +32,9 @@ func (l *Ledger) deliverDue(ctx context.Context, now time.Time) error {
 }
 
 func (l *Ledger) deliverBatch(ctx context.Context, now time.Time) (claimed int, err error) {
+	if !l.webhook.receiver.accepts(now) {
+		return 0, nil
+	}
 	ctx, cancel := context.WithTimeout(ctx, claimDuration)
 	defer cancel()
 	events, err := l.store.ClaimEvents(ctx, now, now.Add(claimDuration), parallelDeliveries)
@@ -56,7 +60,7 @@ func (l *Ledger) deliver(ctx context.Context, e Event, now time.Time) error {
 		}
 	}
 	e.Attempts++
-	switch err := l.webhook.send(ctx, e); {
+	switch wait, err := l.attempt(ctx, e, now); {
 	case err == nil:
 		e.Finished = true
 		l.metrics.delivered.Inc()
@@ -65,11 +69,27 @@ func (l *Ledger) deliver(ctx context.Context, e Event, now time.Time) error {
 		l.metrics.abandoned.Inc()
 		slog.Error("webhook abandoned", "event", e.ID, "attempts", e.Attempts, "error", err)
 	default:
-		e.Due = now.Add(backoff(e.Attempts))
+		e.Due = now.Add(max(wait, backoff(e.Attempts)))
 		l.metrics.failed.Inc()
 		slog.Warn("webhook failed and will be retried", "event", e.ID, "attempts", e.Attempts, "error", err)
 	}
 	return l.store.UpdateEvent(ctx, e)
+}
+
+// attempt sends an event, and returns for how long from now the receiver does not want it again.
+func (l *Ledger) attempt(ctx context.Context, e Event, now time.Time) (wait time.Duration, err error) {
+	began := time.Now()
+	err = l.webhook.send(ctx, e)
+	refusal, ok := errors.AsType[*refusalError](err)
+	if !ok {
+		return 0, err
+	}
+	took := time.Since(began)
+	if l.webhook.receiver.heed(refusal, now.Add(took)) {
+		l.metrics.disabled.Set(1)
+		slog.Error("webhook disabled because the receiver answered 410 Gone; events are kept; check --webhook-url and restart this coordinator")
+	}
+	return took + refusal.wait, err
 }
 
 // backoff doubles with each failure up to longestRetry, less up to 20 % of jitter.

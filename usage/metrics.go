@@ -8,6 +8,7 @@ import (
 type metrics struct {
 	merged, rejected             prometheus.Counter
 	delivered, failed, abandoned prometheus.Counter
+	disabled                     prometheus.Gauge
 }
 
 func newMetrics(reg prometheus.Registerer) metrics {
@@ -20,5 +21,8 @@ func newMetrics(reg prometheus.Registerer) metrics {
 	return metrics{
 		merged: records.WithLabelValues("merged"), rejected: records.WithLabelValues("rejected"),
 		delivered: attempts.WithLabelValues("delivered"), failed: attempts.WithLabelValues("failed"), abandoned: attempts.WithLabelValues("abandoned"),
+		disabled: promauto.With(reg).NewGauge(prometheus.GaugeOpts{
+			Name: "weir_webhook_disabled", Help: "1 after the receiver answered 410 Gone, until this coordinator restarts.",
+		}),
 	}
 }

@@ -27,9 +27,10 @@ const (
 
 // Webhook posts events to one URL, signed according to Standard Webhooks.
 type Webhook struct {
-	url     string
-	signers []*standardwebhooks.Webhook
-	client  *http.Client
+	url      string
+	signers  []*standardwebhooks.Webhook
+	client   *http.Client
+	receiver receiver
 }
 
 // NewWebhook returns a webhook that signs with each secret, so that a receiver can rotate its own.
@@ -89,7 +90,7 @@ func (w *Webhook) send(ctx context.Context, e Event) error {
 	defer response.Body.Close()
 	_, _ = io.CopyN(io.Discard, response.Body, 4<<10) // lets the connection be reused
 	if response.StatusCode/100 != 2 {
-		return fmt.Errorf("receiver answered with status %d", response.StatusCode)
+		return &refusalError{response.StatusCode, retryAfter(response.Header.Get("Retry-After"))}
 	}
 	return nil
 }

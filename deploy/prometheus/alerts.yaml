@@ -115,3 +115,8 @@ groups:
         labels: { severity: warning }
         annotations:
           summary: "Most attempts to deliver quota events fail"
+      - alert: WeirWebhookDisabled
+        expr: max(weir_webhook_disabled) > 0
+        labels: { severity: warning }
+        annotations:
+          summary: "The webhook receiver answered 410 Gone, so quota events are not sent"

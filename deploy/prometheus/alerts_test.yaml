@@ -166,6 +166,7 @@ tests:
       - { series: 'weir_quota_dropped_total{region="us", queue="replay"}', values: 0x20 1+1x30 }
       - { series: 'weir_webhook_attempts_total{result="delivered"}', values: 0+1x20 20x30 }
       - { series: 'weir_webhook_attempts_total{result="failed"}', values: 0x20 10+10x30 }
+      - { series: weir_webhook_disabled, values: 0x40 1x10 }
     alert_rule_test:
       - { eval_time: 20m, alertname: WeirQuotaSyncLag }
       - eval_time: 45m
@@ -191,3 +192,9 @@ tests:
         exp_alerts:
           - exp_labels: { severity: warning }
             exp_annotations: { summary: "Most attempts to deliver quota events fail" }
+      - { eval_time: 20m, alertname: WeirWebhookDisabled }
+      - eval_time: 45m
+        alertname: WeirWebhookDisabled
+        exp_alerts:
+          - exp_labels: { severity: warning }
+            exp_annotations: { summary: "The webhook receiver answered 410 Gone, so quota events are not sent" }
