@@ -135,7 +135,7 @@ func (s *Store) Apply(ctx context.Context, c Change) (Applied, error) {
 		if err != nil {
 			return Applied{}, err
 		}
-		done := Applied{Revision: newest, Changes: quota.Diff(before, after), Warnings: quota.Lint(c.Policies)}
+		done := Applied{Revision: newest, Changes: quota.Diff(before, after), Warnings: quota.Lint(c.concerned(before, after))}
 		stranded, err := s.strandedOverrides(ctx, before, after)
 		if err != nil {
 			return Applied{}, err
@@ -188,6 +188,23 @@ func (c Change) apply(before []quota.Policy) ([]quota.Policy, error) {
 		after[p.ID] = p
 	}
 	return slices.SortedFunc(maps.Values(after), func(a, b quota.Policy) int { return strings.Compare(a.ID, b.ID) }), nil
+}
+
+// concerned returns the policies of the change, and those that share a meter with one that it sets or deletes.
+func (c Change) concerned(before, after []quota.Policy) []quota.Policy {
+	ids, meters := map[string]bool{}, map[string]bool{}
+	for _, p := range c.Policies {
+		ids[p.ID] = true
+	}
+	for _, id := range c.Delete {
+		ids[id] = true
+	}
+	for _, p := range slices.Concat(before, c.Policies) {
+		if ids[p.ID] && p.Algorithm == quota.Quota {
+			meters[p.MeterName()] = true
+		}
+	}
+	return slices.DeleteFunc(slices.Clone(after), func(p quota.Policy) bool { return !ids[p.ID] && !meters[p.MeterName()] })
 }
 
 func (c Change) admit(changed []AuditEntry, after []quota.Policy) error {

@@ -42,7 +42,7 @@ func Lint(policies []Policy) []string {
 			}
 		}
 	}
-	return warnings
+	return append(warnings, lintCaps(policies)...)
 }
 
 // attributeNames returns each attribute of key, match and except once.

@@ -1,0 +1,39 @@
+package quota_test
+
+import (
+	"fmt"
+	"testing"
+
+	"github.com/stretchr/testify/assert"
+
+	"github.com/weirhq/weir/quota"
+)
+
+func TestLintWarnsOfACapWithoutItsSoftQuota(t *testing.T) {
+	for _, c := range []struct {
+		hard     string
+		softs    []string
+		warnings int
+	}{
+		{"match: {plan: a}", []string{"match: {plan: a}"}, 0},
+		{"match: {plan: b}", []string{"match: {plan: a}"}, 0},
+		{"except: [{plan: a}]", []string{"match: {plan: a}"}, 0},
+		{"match: {plan: pro-1, zone: x}", []string{"match: {plan: pro-*}"}, 0},
+		{"match: {plan: [a, b]}", []string{"match: {plan: a}", "match: {plan: b}"}, 0},
+		{"match: {route: GET /v1/chat}", []string{"match: {route: /v1/*}"}, 0},
+		{"except: [{user: bot}]", []string{"except: [{user: bot}]"}, 0},
+		{"", []string{"match: {plan: a}"}, 1},
+		{"match: {plan: [a, b]}", []string{"match: {plan: a}"}, 1},
+		{"match: {route: /v1/*}", []string{"match: {route: GET /v1/chat}"}, 1},
+		{"match: {ip: 10.0.0.0/8}", []string{"match: {ip: 10.1.0.0/16}"}, 1},
+		{"", []string{"except: [{user: bot}]"}, 1},
+		{"", []string{"onMissingKey: skip"}, 1},
+	} {
+		const common = "algorithm: quota, meter: m, key: [tenant], period: month, onStoreFailure: open"
+		text := fmt.Sprintf("policies:\n- {id: cap, limit: 5000, %s, %s}", common, c.hard)
+		for i, soft := range c.softs {
+			text += fmt.Sprintf("\n- {id: soft%d, limit: 1000, soft: true, %s, %s}", i, common, soft)
+		}
+		assert.Len(t, quota.Lint(parse(t, text)), c.warnings, text)
+	}
+}
