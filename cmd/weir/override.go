@@ -58,13 +58,12 @@ func (c *cli) overrideSet() *cobra.Command {
 		if expires != 0 {
 			o.Expires = timestamppb.New(time.Now().Add(expires))
 		}
-		if _, err := c.policies().SetOverride(ctx, &weirv1.SetOverrideRequest{Override: o}); err != nil {
+		set, err := c.policies().SetOverride(ctx, &weirv1.SetOverrideRequest{Override: o})
+		if err != nil {
 			return err
 		}
 		c.hintAtKey(ctx, o)
-		if numbers["resetDay"] != "" || numbers["timeZone"] != "" {
-			c.printWarnings([]string{"changing resetDay or timeZone can start a new period, which gives this customer the whole limit once more"})
-		}
+		c.printWarnings(set.GetWarnings())
 		if !fill {
 			return nil
 		}
@@ -75,7 +74,7 @@ func (c *cli) overrideSet() *cobra.Command {
 	})
 	cmd.Example = "  weir override set api-free --api-key sk_live_123 --numbers capacity=200,refillPerMinute=1000 --expires 1d --fill"
 	cmd.Flags().StringToStringVarP(&numbers, "numbers", "n", nil, "numbers that replace the policy's")
-	cmd.Flags().Var(quota.DurationFlag(&expires, 0), "expires", "remove the override after this time")
+	cmd.Flags().Var(quota.DurationFlag(&expires, 0), "expires", "make the override temporary; a standing one returns after this time")
 	cmd.Flags().StringVarP(&o.Message, "message", "m", "", "reason, for the audit log")
 	cmd.Flags().StringVar(&apiKey, "api-key", "", apiKeyHelp)
 	cmd.Flags().BoolVar(&fill, "fill", false, "also fill the limit, so that a customer who has used it up passes at once")
@@ -159,13 +158,21 @@ func (c *call) fill(ctx context.Context, node string, p *quota.Policy, key []str
 
 func (c *cli) overrideDelete() *cobra.Command {
 	var apiKey string
-	cmd := c.ask("delete POLICY VALUE...", "Remove an override, so that the policy's numbers apply again", coordinatorURL, cobra.MinimumNArgs(1), func(ctx context.Context, c *call, args []string) error {
-		key, err := c.overrideKey(ctx, args, apiKey)
-		if err == nil {
-			_, err = c.policies().SetOverride(ctx, &weirv1.SetOverrideRequest{Override: &weirv1.Override{Policy: args[0], Key: key}})
+	r := &weirv1.SetOverrideRequest{}
+	cmd := c.ask("delete POLICY VALUE...", "Remove a key's overrides, so that the policy's numbers apply again", coordinatorURL, cobra.MinimumNArgs(1), func(ctx context.Context, c *call, args []string) error {
+		if !slices.Contains([]string{"", "standing", "temporary"}, r.GetRemove()) {
+			return exitError{misuse, errors.New("--only: must be standing or temporary; omit it to remove both")}
 		}
+		key, err := c.overrideKey(ctx, args, apiKey)
+		if err != nil {
+			return err
+		}
+		r.Override = &weirv1.Override{Policy: args[0], Key: key}
+		removed, err := c.policies().SetOverride(ctx, r)
+		c.printWarnings(removed.GetWarnings())
 		return err
 	})
+	cmd.Flags().StringVar(&r.Remove, "only", "", "remove only the standing or the temporary override (default both)")
 	cmd.Flags().StringVar(&apiKey, "api-key", "", apiKeyHelp)
 	return cmd
 }
@@ -194,7 +201,9 @@ func (c *cli) overrideList() *cobra.Command {
 		}
 		rows := [][]string{{"POLICY", "KEY", "NUMBERS", "EXPIRES", "AUTHOR", "MESSAGE"}}
 		for _, o := range all.GetOverrides() {
-			rows = append(rows, []string{o.GetPolicy(), strings.Join(o.GetKey(), " "), inline(o.GetNumbers().AsMap()), when(o.GetExpires()), o.GetAuthor(), o.GetMessage()})
+			for ; o != nil; o = o.GetStanding() {
+				rows = append(rows, []string{o.GetPolicy(), strings.Join(o.GetKey(), " "), inline(o.GetNumbers().AsMap()), when(o.GetExpires()), o.GetAuthor(), o.GetMessage()})
+			}
 		}
 		if all.GetMore() {
 			fmt.Fprintln(c.err, "more overrides match; continue with --after POLICY,VALUE... of the last row")

@@ -152,7 +152,12 @@ func (c *cli) policyDiff() *cobra.Command {
 			})
 		}
 		changes := quota.Diff(before, after)
-		if err := c.print(&weirv1.ApplyResponse{Changes: changes}, slices.Collect(slices.Chunk(changes, 1))...); err != nil || len(changes) == 0 {
+		var warnings []string
+		if len(changes) > 0 && r.GetRevision() == 0 {
+			warnings = c.previewApply(ctx, after, replace)
+		}
+		c.printWarnings(warnings)
+		if err := c.print(&weirv1.ApplyResponse{Changes: changes, Warnings: warnings}, slices.Collect(slices.Chunk(changes, 1))...); err != nil || len(changes) == 0 {
 			return err
 		}
 		return exitError{code: failed}
@@ -161,6 +166,22 @@ func (c *cli) policyDiff() *cobra.Command {
 	cmd.Flags().BoolVar(&replace, "replace", false, "count policies that the files do not list as removed")
 	cmd.Flags().Int64Var(&r.Revision, "revision", 0, "revision to compare with (default the newest)")
 	return cmd
+}
+
+// previewApply returns what apply would warn of, or why it would fail. The diff is valid either way.
+func (c *call) previewApply(ctx context.Context, policies []quota.Policy, replace bool) []string {
+	objects, err := wire.JSON[[]*structpb.Struct](policies)
+	if err != nil {
+		return []string{err.Error()}
+	}
+	trial, err := c.policies().Apply(ctx, &weirv1.ApplyRequest{Policies: objects, Replace: replace, DryRun: true})
+	switch {
+	case wire.IsInvalid(err):
+		return []string{"apply would fail: " + wire.Message(err)}
+	case err != nil:
+		return []string{"the effect on overrides, usage and credits was not checked: " + wire.Message(err)}
+	}
+	return trial.GetWarnings()
 }
 
 func (c *cli) policyHistory() *cobra.Command {

@@ -102,6 +102,7 @@ func (c *CoordinatorConfig) Run(ctx context.Context) error {
 	defer transport.CloseIdleConnections()
 	ledger.Store, ledger.Policies, ledger.Regions, ledger.Registerer = entries, policies, peer.NewClient("", g.View, transport), reg
 	accounts := usage.New(ledger)
+	protectUsage(ctx, group, policies, accounts, members)
 	serveUsage(ctx, group, mux, accounts)
 	handleOps(mux, reg, func() error { return nil })
 	observed := &observedShares{Store: shares}

@@ -13,9 +13,12 @@ import (
 
 	"github.com/weirhq/weir/gen/weir/v1/weirv1connect"
 	"github.com/weirhq/weir/internal/app/follow"
+	"github.com/weirhq/weir/internal/background"
 	"github.com/weirhq/weir/internal/credentials"
 	"github.com/weirhq/weir/internal/rpc/control"
 	"github.com/weirhq/weir/internal/rpc/serve"
+	"github.com/weirhq/weir/internal/rpc/wire"
+	"github.com/weirhq/weir/policystore"
 	"github.com/weirhq/weir/quota"
 	"github.com/weirhq/weir/regional"
 	"github.com/weirhq/weir/usage"
@@ -47,6 +50,20 @@ func (c *UsageConfig) LedgerConfig() (usage.Config, error) {
 	}
 	config.Webhook, err = usage.NewWebhook(c.WebhookURL, strings.FieldsFunc(secrets, func(r rune) bool { return r == ',' || unicode.IsSpace(r) }))
 	return config, err
+}
+
+// adoptEvery also gives gossip time to find older processes after a start.
+const adoptEvery = 30 * time.Second
+
+// protectUsage makes changes of policies and overrides respect what the ledger has counted.
+func protectUsage(ctx context.Context, group *errgroup.Group, policies *policystore.Store, ledger *usage.Ledger, members func() []regional.Member) {
+	policies.ProtectUsage(ledger, func() error { return control.Require(members(), wire.FeatureSchedules) })
+	group.Go(func() error {
+		if background.Sleep(ctx, adoptEvery) {
+			background.Repeat(ctx, "adopt calendars", adoptEvery, policies.AdoptCalendars)
+		}
+		return nil
+	})
 }
 
 // serveUsage routes a ledger's services and runs its background jobs.

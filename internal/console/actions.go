@@ -104,9 +104,6 @@ func (*card) RefillUnits() []string { return []string{"second", "minute", "hour"
 
 // submittedNumbers reads an override's numbers. Those that the form has no field for are kept.
 func submittedNumbers(r *request, p *quota.Policy, existing *quota.Override) (n quota.Numbers, err error) {
-	if p.Algorithm == quota.Quota && existing != nil && existing.Numbers != nil {
-		n.TimeZone, n.ResetDay = existing.Numbers.TimeZone, existing.Numbers.ResetDay
-	}
 	if n.Unlimited = r.PostForm.Has("unlimited"); n.Unlimited {
 		return n, nil
 	}
@@ -163,8 +160,7 @@ func (c *Console) override(ctx context.Context, r *request, t target) error {
 	if err != nil {
 		return err
 	}
-	inForce, err := t.policy.With(numbers)
-	if err != nil {
+	if _, err := t.policy.With(numbers); err != nil {
 		return err
 	}
 	o := &weirv1.Override{Policy: t.policy.ID, Key: t.key, Message: r.PostForm.Get("message")}
@@ -174,12 +170,16 @@ func (c *Console) override(ctx context.Context, r *request, t target) error {
 	if o.Numbers, err = wire.JSON[*structpb.Struct](numbers); err != nil {
 		return err
 	}
-	if err := c.setOverride(ctx, o); err != nil {
+	if err := c.setOverride(ctx, &weirv1.SetOverrideRequest{Override: o}); err != nil {
+		return err
+	}
+	inForce, err := c.storedNumbers(ctx, t)
+	if err != nil {
 		return err
 	}
 	// The fill comes last, since a node with the old numbers would clamp the bucket again.
-	unconfirmed := c.awaitNumbers(ctx, t, inForce.Numbers)
-	if fill && !numbers.Unlimited {
+	unconfirmed := c.awaitNumbers(ctx, t, inForce)
+	if fill && !inForce.Unlimited {
 		if err := c.reset(ctx, r, t); err != nil {
 			return fmt.Errorf("%w: the override is saved, but the limit was not filled: %s", quota.ErrUnavailable, wire.Message(err))
 		}
@@ -188,22 +188,35 @@ func (c *Console) override(ctx context.Context, r *request, t target) error {
 }
 
 // setOverride keeps the store's message, which quotes the key, off the page.
-func (c *Console) setOverride(ctx context.Context, o *weirv1.Override) error {
-	_, err := c.Policies.SetOverride(ctx, &weirv1.SetOverrideRequest{Override: o})
+func (c *Console) setOverride(ctx context.Context, r *weirv1.SetOverrideRequest) error {
+	_, err := c.Policies.SetOverride(ctx, r)
 	switch {
 	case errors.Is(err, quota.ErrNotFound):
 		return fmt.Errorf("%w: the override or its policy no longer exists", quota.ErrNotFound)
 	case errors.Is(err, quota.ErrUnavailable), errors.Is(err, context.DeadlineExceeded):
 		return errDatabase
+	case errors.Is(err, wire.ErrOutdated):
+		return errors.Unwrap(err)
 	}
 	return err
 }
 
 func (c *Console) removeOverride(ctx context.Context, r *request, t target) error {
-	if err := c.setOverride(ctx, &weirv1.Override{Policy: t.policy.ID, Key: t.key, Message: r.PostForm.Get("message")}); err != nil {
+	o := &weirv1.Override{Policy: t.policy.ID, Key: t.key, Message: r.PostForm.Get("message")}
+	if err := c.setOverride(ctx, &weirv1.SetOverrideRequest{Override: o, Remove: r.PostForm.Get("remove")}); err != nil {
 		return err
 	}
-	return c.awaitNumbers(ctx, t, t.policy.Numbers)
+	inForce, err := c.storedNumbers(ctx, t)
+	if err != nil {
+		return err
+	}
+	return c.awaitNumbers(ctx, t, inForce)
+}
+
+// storedNumbers returns the numbers of the override that wins, or else the policy's.
+func (c *Console) storedNumbers(ctx context.Context, t target) (quota.Numbers, error) {
+	stored, err := c.findOverride(ctx, t.policy, t.key)
+	return overridden(t.policy, stored).Numbers, err
 }
 
 func (c *Console) awaitNumbers(ctx context.Context, t target, n quota.Numbers) error {

@@ -24,6 +24,10 @@ type card struct {
 	Recent   *weirv1.HotSpot
 	Override *quota.Override
 	Usage    []*weirv1.UsageEntry
+	// Afterwards has the numbers that apply once the override has expired.
+	Afterwards *quota.Policy
+	// NextCalendar says when a new billing day, time zone or period starts, if one is scheduled.
+	NextCalendar string
 	// Missing says why the override and the usage are unknown.
 	Missing string
 	// Inputs are the values of the forms, and Open names the one that was refused.

@@ -182,6 +182,7 @@ func TestEachAlgorithmInWordsAndInTheOverrideForm(t *testing.T) {
 		form := defaultInputs(&card{Policy: p, Override: existing})
 		numbers, err := submittedNumbers(&request{Request: &http.Request{Form: form, PostForm: form}}, p, existing)
 		require.NoError(t, err)
+		p.TimeZone, p.ResetDay = "", 0 // the store keeps them; naming them could undo a change on another plan
 		assert.Equal(t, p.Numbers, numbers)
 		expires, err := submittedExpiry(form.Get("expires"), existing)
 		require.NoError(t, err)

@@ -151,10 +151,17 @@ func (c *Console) readStored(ctx context.Context, k *card, attributes map[string
 	if k.Override, err = c.findOverride(ctx, k.Policy, keyValues(k.Policy, attributes)); err != nil {
 		return err
 	}
-	k.Policy = overridden(k.Policy, k.Override)
-	if k.IsQuota() {
-		k.Usage, err = c.usage(ctx, k.Policy.MeterName(), k.Policy.Customer(attributes))
+	stored := k.Policy
+	if k.Override != nil {
+		k.Afterwards = overridden(stored, k.Override.Standing)
 	}
+	if k.Policy = overridden(stored, k.Override); !k.IsQuota() {
+		return nil
+	}
+	if k.NextCalendar, err = c.Policies.Store.PendingCalendar(ctx, stored, keyValues(stored, attributes)); err != nil {
+		return err
+	}
+	k.Usage, err = c.usage(ctx, k.Policy.MeterName(), k.Policy.Customer(attributes))
 	return err
 }
 

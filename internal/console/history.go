@@ -38,6 +38,7 @@ type revisionView struct {
 	Newest           int64
 	Diff             diff
 	Message, Problem string
+	Warnings         []string
 }
 
 func (c *Console) findRevision(ctx context.Context, r *request) (v revisionView, err error) {
@@ -92,6 +93,10 @@ func (c *Console) rollback(ctx context.Context, w http.ResponseWriter, r *reques
 	}
 	if v.Diff, err = c.compare(ctx, v.Newest, v.Revision.Number); err != nil {
 		return err
+	}
+	trial, err := c.Policies.Rollback(ctx, &weirv1.RollbackRequest{Revision: v.Revision.Number, DryRun: true})
+	if v.Warnings = trial.GetWarnings(); v.Problem == "" {
+		_, v.Problem = explain(err)
 	}
 	p.View = v
 	c.render(w, r, p)

@@ -125,6 +125,9 @@ func (c *Console) policy(ctx context.Context, w http.ResponseWriter, r *request)
 				return err
 			}
 			v.Overrides = append(v.Overrides, overrideRow{o, who, overridden(p, &o)})
+			if o.Standing != nil {
+				v.Overrides = append(v.Overrides, overrideRow{*o.Standing, who, overridden(p, o.Standing)})
+			}
 		}
 		return err
 	})

@@ -83,7 +83,7 @@ var menu = []choice{{"Overview", ""}, {"Customer", "customer"}, {"Hot spots", "h
 
 // notices confirm an action after its redirect. The URL holds only the name, so a link cannot put text on a page.
 var notices = map[string]string{
-	"override": "The override is in force.",
+	"override": "The override is saved.",
 	"remove":   "The override is removed.",
 	"grant":    "The top-up is added.",
 	"reset":    "The limit is reset.",

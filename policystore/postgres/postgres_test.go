@@ -118,3 +118,21 @@ func TestPoll(t *testing.T) {
 	}
 	<-changed
 }
+
+// An older coordinator writes only the columns that it knows.
+func TestARemovalByAnOlderCoordinatorEndsTheStandingOverride(t *testing.T) {
+	pool := open(t)
+	rows := postgres.New(pool)
+	o := quota.Override{Policy: "p", Numbers: &quota.Numbers{Unlimited: true}}
+	o.Standing, o.Expires = new(o), time.Now().Add(time.Hour)
+	if err := rows.PutOverride(t.Context(), o); err != nil {
+		t.Fatal(err)
+	}
+	// It removes the override, and sets another, which has expired by now.
+	if _, err := pool.Exec(t.Context(), `UPDATE overrides SET expires = now() - interval '1 hour', position = position + 2`); err != nil {
+		t.Fatal(err)
+	}
+	if list, _, err := policystore.New(rows).ChangedOverrides(t.Context(), 0); err != nil || len(list) > 0 {
+		t.Errorf("got %v, %v; want no override", list, err)
+	}
+}

@@ -268,10 +268,9 @@ func corrections(ctx context.Context, c *cluster) {
 	u.exhaust(ctx, c.nodes)
 }
 
-// billingDay moves the billing day to 31, which changes the period's label except on the last day of a month.
+// billingDay moves the billing day to 31, which must wait for the end of the period.
 func billingDay(ctx context.Context, c *cluster) {
 	u := c.newCustomer(ctx, "Billing day changed", limit, quota.Open)
-	u.maxOverspend = limit
 	u.exhaust(ctx, c.nodes)
 	out, err := c.Command(ctx, "override", "set", u.plan, "acme", "--numbers", "resetDay=31,limit="+strconv.Itoa(limit)).CombinedOutput()
 	c.expect(err == nil && strings.Contains(string(out), "warning"), "override set did not warn: %s", out)

@@ -138,7 +138,9 @@ type FollowResponse struct {
 	// Overrides that changed, as a JSON list (quota.Override).
 	Overrides []byte `protobuf:"bytes,2,opt,name=overrides,proto3" json:"overrides,omitempty"`
 	// Shares of the region by policy, all of them when any changed.
-	Shares        map[string]float64 `protobuf:"bytes,3,rep,name=shares,proto3" json:"shares,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"fixed64,2,opt,name=value"`
+	Shares map[string]float64 `protobuf:"bytes,3,rep,name=shares,proto3" json:"shares,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"fixed64,2,opt,name=value"`
+	// Schedules of quota calendars that changed, as a JSON list (quota.Schedule).
+	Schedules     []byte `protobuf:"bytes,4,opt,name=schedules,proto3" json:"schedules,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -190,6 +192,13 @@ func (x *FollowResponse) GetOverrides() []byte {
 func (x *FollowResponse) GetShares() map[string]float64 {
 	if x != nil {
 		return x.Shares
+	}
+	return nil
+}
+
+func (x *FollowResponse) GetSchedules() []byte {
+	if x != nil {
+		return x.Schedules
 	}
 	return nil
 }
@@ -1856,11 +1865,12 @@ const file_weir_v1_node_proto_rawDesc = "" +
 	"\n" +
 	"\x12weir/v1/node.proto\x12\aweir.v1\x1a\x14weir/v1/record.proto\"'\n" +
 	"\rFollowRequest\x12\x16\n" +
-	"\x06region\x18\x01 \x01(\tR\x06region\"\xc2\x01\n" +
+	"\x06region\x18\x01 \x01(\tR\x06region\"\xe0\x01\n" +
 	"\x0eFollowResponse\x12\x1a\n" +
 	"\bpolicies\x18\x01 \x01(\fR\bpolicies\x12\x1c\n" +
 	"\toverrides\x18\x02 \x01(\fR\toverrides\x12;\n" +
-	"\x06shares\x18\x03 \x03(\v2#.weir.v1.FollowResponse.SharesEntryR\x06shares\x1a9\n" +
+	"\x06shares\x18\x03 \x03(\v2#.weir.v1.FollowResponse.SharesEntryR\x06shares\x12\x1c\n" +
+	"\tschedules\x18\x04 \x01(\fR\tschedules\x1a9\n" +
 	"\vSharesEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\x01R\x05value:\x028\x01\"\xb2\x01\n" +

@@ -529,7 +529,9 @@ type Override struct {
 	// Author is the name of the token that set it.
 	Author string `protobuf:"bytes,5,opt,name=author,proto3" json:"author,omitempty"`
 	// Message gives the reason for the change.
-	Message       string `protobuf:"bytes,6,opt,name=message,proto3" json:"message,omitempty"`
+	Message string `protobuf:"bytes,6,opt,name=message,proto3" json:"message,omitempty"`
+	// Standing is the key's override without expiry, which returns when this one ends. Only lists hold it.
+	Standing      *Override `protobuf:"bytes,7,opt,name=standing,proto3" json:"standing,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -606,11 +608,20 @@ func (x *Override) GetMessage() string {
 	return ""
 }
 
+func (x *Override) GetStanding() *Override {
+	if x != nil {
+		return x.Standing
+	}
+	return nil
+}
+
 // SetOverrideRequest sets or removes an override.
 type SetOverrideRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// Override to set; without numbers it is removed.
-	Override      *Override `protobuf:"bytes,1,opt,name=override,proto3" json:"override,omitempty"`
+	// Override to set: the key's temporary one if it expires, else its standing one. Without numbers, both are removed.
+	Override *Override `protobuf:"bytes,1,opt,name=override,proto3" json:"override,omitempty"`
+	// Remove limits a removal to the "standing" or the "temporary" override.
+	Remove        string `protobuf:"bytes,2,opt,name=remove,proto3" json:"remove,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -652,9 +663,18 @@ func (x *SetOverrideRequest) GetOverride() *Override {
 	return nil
 }
 
-// SetOverrideResponse is empty.
+func (x *SetOverrideRequest) GetRemove() string {
+	if x != nil {
+		return x.Remove
+	}
+	return ""
+}
+
+// SetOverrideResponse confirms the change.
 type SetOverrideResponse struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// Warnings about the parts of the change that do not apply at once.
+	Warnings      []string `protobuf:"bytes,1,rep,name=warnings,proto3" json:"warnings,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -687,6 +707,13 @@ func (x *SetOverrideResponse) ProtoReflect() protoreflect.Message {
 // Deprecated: Use SetOverrideResponse.ProtoReflect.Descriptor instead.
 func (*SetOverrideResponse) Descriptor() ([]byte, []int) {
 	return file_weir_v1_policy_proto_rawDescGZIP(), []int{10}
+}
+
+func (x *SetOverrideResponse) GetWarnings() []string {
+	if x != nil {
+		return x.Warnings
+	}
+	return nil
 }
 
 // ListOverridesRequest asks for overrides.
@@ -1477,17 +1504,20 @@ const file_weir_v1_policy_proto_rawDesc = "" +
 	"\x06before\x18\x01 \x01(\x03R\x06before\x12\x14\n" +
 	"\x05limit\x18\x02 \x01(\x05R\x05limit\"B\n" +
 	"\x0fHistoryResponse\x12/\n" +
-	"\trevisions\x18\x01 \x03(\v2\x11.weir.v1.RevisionR\trevisions\"\xcf\x01\n" +
+	"\trevisions\x18\x01 \x03(\v2\x11.weir.v1.RevisionR\trevisions\"\xfe\x01\n" +
 	"\bOverride\x12\x16\n" +
 	"\x06policy\x18\x01 \x01(\tR\x06policy\x12\x10\n" +
 	"\x03key\x18\x02 \x03(\tR\x03key\x121\n" +
 	"\anumbers\x18\x03 \x01(\v2\x17.google.protobuf.StructR\anumbers\x124\n" +
 	"\aexpires\x18\x04 \x01(\v2\x1a.google.protobuf.TimestampR\aexpires\x12\x16\n" +
 	"\x06author\x18\x05 \x01(\tR\x06author\x12\x18\n" +
-	"\amessage\x18\x06 \x01(\tR\amessage\"C\n" +
+	"\amessage\x18\x06 \x01(\tR\amessage\x12-\n" +
+	"\bstanding\x18\a \x01(\v2\x11.weir.v1.OverrideR\bstanding\"[\n" +
 	"\x12SetOverrideRequest\x12-\n" +
-	"\boverride\x18\x01 \x01(\v2\x11.weir.v1.OverrideR\boverride\"\x15\n" +
-	"\x13SetOverrideResponse\"\x97\x01\n" +
+	"\boverride\x18\x01 \x01(\v2\x11.weir.v1.OverrideR\boverride\x12\x16\n" +
+	"\x06remove\x18\x02 \x01(\tR\x06remove\"1\n" +
+	"\x13SetOverrideResponse\x12\x1a\n" +
+	"\bwarnings\x18\x01 \x03(\tR\bwarnings\"\x97\x01\n" +
 	"\x14ListOverridesRequest\x12\x16\n" +
 	"\x06policy\x18\x01 \x01(\tR\x06policy\x12'\n" +
 	"\x05after\x18\x02 \x01(\v2\x11.weir.v1.OverrideR\x05after\x12\x14\n" +
@@ -1607,44 +1637,45 @@ var file_weir_v1_policy_proto_depIdxs = []int32{
 	0,  // 5: weir.v1.HistoryResponse.revisions:type_name -> weir.v1.Revision
 	27, // 6: weir.v1.Override.numbers:type_name -> google.protobuf.Struct
 	26, // 7: weir.v1.Override.expires:type_name -> google.protobuf.Timestamp
-	8,  // 8: weir.v1.SetOverrideRequest.override:type_name -> weir.v1.Override
-	8,  // 9: weir.v1.ListOverridesRequest.after:type_name -> weir.v1.Override
-	8,  // 10: weir.v1.ListOverridesResponse.overrides:type_name -> weir.v1.Override
-	26, // 11: weir.v1.Token.created:type_name -> google.protobuf.Timestamp
-	26, // 12: weir.v1.Token.expires:type_name -> google.protobuf.Timestamp
-	13, // 13: weir.v1.CreateTokenRequest.token:type_name -> weir.v1.Token
-	13, // 14: weir.v1.ListTokensResponse.tokens:type_name -> weir.v1.Token
-	22, // 15: weir.v1.StatusResponse.nodes:type_name -> weir.v1.NodeStatus
-	23, // 16: weir.v1.StatusResponse.policies:type_name -> weir.v1.PolicyStatus
-	26, // 17: weir.v1.NodeStatus.last_report:type_name -> google.protobuf.Timestamp
-	24, // 18: weir.v1.PolicyStatus.shares:type_name -> weir.v1.PolicyStatus.SharesEntry
-	25, // 19: weir.v1.PolicyStatus.demand:type_name -> weir.v1.PolicyStatus.DemandEntry
-	26, // 20: weir.v1.PolicyStatus.moved:type_name -> google.protobuf.Timestamp
-	1,  // 21: weir.v1.PolicyService.Apply:input_type -> weir.v1.ApplyRequest
-	3,  // 22: weir.v1.PolicyService.Rollback:input_type -> weir.v1.RollbackRequest
-	4,  // 23: weir.v1.PolicyService.Get:input_type -> weir.v1.GetRequest
-	6,  // 24: weir.v1.PolicyService.History:input_type -> weir.v1.HistoryRequest
-	9,  // 25: weir.v1.PolicyService.SetOverride:input_type -> weir.v1.SetOverrideRequest
-	11, // 26: weir.v1.PolicyService.ListOverrides:input_type -> weir.v1.ListOverridesRequest
-	14, // 27: weir.v1.TokenService.CreateToken:input_type -> weir.v1.CreateTokenRequest
-	16, // 28: weir.v1.TokenService.ListTokens:input_type -> weir.v1.ListTokensRequest
-	18, // 29: weir.v1.TokenService.RevokeToken:input_type -> weir.v1.RevokeTokenRequest
-	20, // 30: weir.v1.StatusService.Status:input_type -> weir.v1.StatusRequest
-	2,  // 31: weir.v1.PolicyService.Apply:output_type -> weir.v1.ApplyResponse
-	2,  // 32: weir.v1.PolicyService.Rollback:output_type -> weir.v1.ApplyResponse
-	5,  // 33: weir.v1.PolicyService.Get:output_type -> weir.v1.GetResponse
-	7,  // 34: weir.v1.PolicyService.History:output_type -> weir.v1.HistoryResponse
-	10, // 35: weir.v1.PolicyService.SetOverride:output_type -> weir.v1.SetOverrideResponse
-	12, // 36: weir.v1.PolicyService.ListOverrides:output_type -> weir.v1.ListOverridesResponse
-	15, // 37: weir.v1.TokenService.CreateToken:output_type -> weir.v1.CreateTokenResponse
-	17, // 38: weir.v1.TokenService.ListTokens:output_type -> weir.v1.ListTokensResponse
-	19, // 39: weir.v1.TokenService.RevokeToken:output_type -> weir.v1.RevokeTokenResponse
-	21, // 40: weir.v1.StatusService.Status:output_type -> weir.v1.StatusResponse
-	31, // [31:41] is the sub-list for method output_type
-	21, // [21:31] is the sub-list for method input_type
-	21, // [21:21] is the sub-list for extension type_name
-	21, // [21:21] is the sub-list for extension extendee
-	0,  // [0:21] is the sub-list for field type_name
+	8,  // 8: weir.v1.Override.standing:type_name -> weir.v1.Override
+	8,  // 9: weir.v1.SetOverrideRequest.override:type_name -> weir.v1.Override
+	8,  // 10: weir.v1.ListOverridesRequest.after:type_name -> weir.v1.Override
+	8,  // 11: weir.v1.ListOverridesResponse.overrides:type_name -> weir.v1.Override
+	26, // 12: weir.v1.Token.created:type_name -> google.protobuf.Timestamp
+	26, // 13: weir.v1.Token.expires:type_name -> google.protobuf.Timestamp
+	13, // 14: weir.v1.CreateTokenRequest.token:type_name -> weir.v1.Token
+	13, // 15: weir.v1.ListTokensResponse.tokens:type_name -> weir.v1.Token
+	22, // 16: weir.v1.StatusResponse.nodes:type_name -> weir.v1.NodeStatus
+	23, // 17: weir.v1.StatusResponse.policies:type_name -> weir.v1.PolicyStatus
+	26, // 18: weir.v1.NodeStatus.last_report:type_name -> google.protobuf.Timestamp
+	24, // 19: weir.v1.PolicyStatus.shares:type_name -> weir.v1.PolicyStatus.SharesEntry
+	25, // 20: weir.v1.PolicyStatus.demand:type_name -> weir.v1.PolicyStatus.DemandEntry
+	26, // 21: weir.v1.PolicyStatus.moved:type_name -> google.protobuf.Timestamp
+	1,  // 22: weir.v1.PolicyService.Apply:input_type -> weir.v1.ApplyRequest
+	3,  // 23: weir.v1.PolicyService.Rollback:input_type -> weir.v1.RollbackRequest
+	4,  // 24: weir.v1.PolicyService.Get:input_type -> weir.v1.GetRequest
+	6,  // 25: weir.v1.PolicyService.History:input_type -> weir.v1.HistoryRequest
+	9,  // 26: weir.v1.PolicyService.SetOverride:input_type -> weir.v1.SetOverrideRequest
+	11, // 27: weir.v1.PolicyService.ListOverrides:input_type -> weir.v1.ListOverridesRequest
+	14, // 28: weir.v1.TokenService.CreateToken:input_type -> weir.v1.CreateTokenRequest
+	16, // 29: weir.v1.TokenService.ListTokens:input_type -> weir.v1.ListTokensRequest
+	18, // 30: weir.v1.TokenService.RevokeToken:input_type -> weir.v1.RevokeTokenRequest
+	20, // 31: weir.v1.StatusService.Status:input_type -> weir.v1.StatusRequest
+	2,  // 32: weir.v1.PolicyService.Apply:output_type -> weir.v1.ApplyResponse
+	2,  // 33: weir.v1.PolicyService.Rollback:output_type -> weir.v1.ApplyResponse
+	5,  // 34: weir.v1.PolicyService.Get:output_type -> weir.v1.GetResponse
+	7,  // 35: weir.v1.PolicyService.History:output_type -> weir.v1.HistoryResponse
+	10, // 36: weir.v1.PolicyService.SetOverride:output_type -> weir.v1.SetOverrideResponse
+	12, // 37: weir.v1.PolicyService.ListOverrides:output_type -> weir.v1.ListOverridesResponse
+	15, // 38: weir.v1.TokenService.CreateToken:output_type -> weir.v1.CreateTokenResponse
+	17, // 39: weir.v1.TokenService.ListTokens:output_type -> weir.v1.ListTokensResponse
+	19, // 40: weir.v1.TokenService.RevokeToken:output_type -> weir.v1.RevokeTokenResponse
+	21, // 41: weir.v1.StatusService.Status:output_type -> weir.v1.StatusResponse
+	32, // [32:42] is the sub-list for method output_type
+	22, // [22:32] is the sub-list for method input_type
+	22, // [22:22] is the sub-list for extension type_name
+	22, // [22:22] is the sub-list for extension extendee
+	0,  // [0:22] is the sub-list for field type_name
 }
 
 func init() { file_weir_v1_policy_proto_init() }

@@ -58,7 +58,8 @@ type Follower struct {
 	auditors failover
 	log      throttle.Log
 
-	files    []quota.File // of --policies
+	files    []quota.File      // of --policies
+	units    map[string]string // of each meter that the files have had
 	revision int64
 	reported time.Time
 	heard    prometheus.Gauge
@@ -182,13 +183,19 @@ func (f *Follower) take(m *weirv1.FollowResponse, first bool) error {
 		f.Limiter.SetShares(m.GetShares())
 		f.changed.Store(true)
 	}
-	if len(m.GetPolicies()) == 0 && len(m.GetOverrides()) == 0 {
+	if len(m.GetPolicies()) == 0 && len(m.GetOverrides()) == 0 && len(m.GetSchedules()) == 0 {
 		return nil
 	}
 	var overrides []quota.Override
 	if len(m.GetOverrides()) > 0 {
 		if err := json.Unmarshal(m.GetOverrides(), &overrides); err != nil {
 			return fmt.Errorf("overrides: %w", err)
+		}
+	}
+	var schedules []quota.Schedule
+	if len(m.GetSchedules()) > 0 {
+		if err := json.Unmarshal(m.GetSchedules(), &schedules); err != nil {
+			return fmt.Errorf("schedules: %w", err)
 		}
 	}
 	index := f.Limiter.Index()
@@ -201,11 +208,13 @@ func (f *Follower) take(m *weirv1.FollowResponse, first bool) error {
 			return nil // nobody has applied any yet
 		}
 		if !first && index != nil && set.Revision > index.Set().Revision { // else the database began anew
-			overrides = append(index.Overrides(), overrides...)
+			overrides, schedules = append(index.Overrides(), overrides...), append(index.Schedules(), schedules...)
 		}
 		index = quota.NewIndex(set, overrides)
+		index.Reschedule(schedules)
 		f.Limiter.SetPolicies(index)
 	} else if index != nil {
+		index.Reschedule(schedules)
 		index.Override(overrides)
 	}
 	f.changed.Store(true)

@@ -20,27 +20,29 @@ import (
 	"github.com/weirhq/weir/regional"
 )
 
+func startFrom(t *testing.T, file string) *Follower {
+	view := regional.NewView([]regional.Member{{Name: "n", Region: "a"}})
+	f := New(Config{
+		Snapshot: file, Tokens: &auth.TokenCache{}, View: func() *regional.View { return view },
+		Limiter: regional.New(regional.Config{Region: "a", Node: "n", Store: regional.NewMemory(), Metrics: regional.NewMetrics(prometheus.NewRegistry())}),
+	})
+	t.Cleanup(f.Limiter.Close)
+	f.restore(ReadSnapshot(file))
+	return f
+}
+
 func TestWhatANodeKeeps(t *testing.T) {
 	file := t.TempDir() + "/snapshot"
-	start := func() *Follower {
-		view := regional.NewView([]regional.Member{{Name: "n", Region: "a"}})
-		f := New(Config{
-			Snapshot: file, Tokens: &auth.TokenCache{}, View: func() *regional.View { return view },
-			Limiter: regional.New(regional.Config{Region: "a", Node: "n", Store: regional.NewMemory(), Metrics: regional.NewMetrics(prometheus.NewRegistry())}),
-		})
-		f.restore(ReadSnapshot(file))
-		return f
-	}
 	policies := func(revision string) []byte {
 		return []byte(`{"revision":` + revision + `,"policies":[{"id":"p","key":["k"],"capacity":20,"refillPerDay":1,"onStoreFailure":"local"}]}`)
 	}
-	f := start()
+	f := startFrom(t, file)
 	require.NoError(t, f.take(&weirv1.FollowResponse{Policies: policies("5"), Overrides: []byte(`[{"policy":"p","key":["x"],"numbers":{"unlimited":true}}]`), Shares: map[string]float64{"p": 0.4}}, true))
 	f.save(t.Context())
 	require.NoError(t, f.take(&weirv1.FollowResponse{Shares: map[string]float64{"p": 0.1}}, false))
 	f.save(t.Context())
 
-	f = start()
+	f = startFrom(t, file)
 	// Whole regions may start without a coordinator: even parts would be more than the limit.
 	assert.InDelta(t, 0.1, f.Limiter.Shares()["p"], 0)
 	assert.Len(t, f.Limiter.Index().Overrides(), 1)
@@ -86,4 +88,40 @@ func TestASnapshotIsSyncedBeforeAndAfterItsRename(t *testing.T) {
 
 	require.ErrorIs(t, (&Snapshot{}).write(file, func(*os.File) error { return syscall.ENOSPC }), syscall.ENOSPC)
 	assert.Equal(t, []string{"a"}, ReadSnapshot(file).Regions, "a failed write keeps the previous snapshot")
+}
+
+func TestStandingOverridesAndSchedulesNeedNoCoordinator(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		const policies = `"policies":[{"id":"p","algorithm":"quota","period":"month","limit":1,"onStoreFailure":"open"}]}`
+		file := t.TempDir() + "/snapshot"
+		f := startFrom(t, file)
+		for i, m := range []*weirv1.FollowResponse{
+			{Policies: []byte(`{"revision":1,` + policies)},
+			{Overrides: []byte(`[{"policy":"p","numbers":{"limit":9},"expires":"2000-01-01T00:00:30Z","standing":{"policy":"p","numbers":{"limit":5}}}]`)},
+			{Schedules: []byte(`[{"meter":"p","key":"rl:{p}:p#quota","changes":[{"at":"2000-01-02T00:00:00Z","to":{"resetDay":20}}]}]`)},
+			{Policies: []byte(`{"revision":2,` + policies)},
+		} {
+			require.NoError(t, f.take(m, i == 0))
+		}
+		f.save(t.Context())
+		assert.Nil(t, ReadSnapshot(file).Overrides[0].Standing, "an older version would skip the override")
+		time.Sleep(time.Minute)
+		l, _ := startFrom(t, file).Limiter.Index().Limit("p", nil)
+		assert.InDelta(t, 5, l.Capacity, 0)
+		assert.Equal(t, "month:2000-01-bridge", l.PeriodAt(time.Now().AddDate(0, 1, 0)).Label)
+	})
+}
+
+func TestAReloadNeverSumsUnits(t *testing.T) {
+	f := startFrom(t, "")
+	f.Policies = t.TempDir() + "/policies.yaml"
+	load := func(fields string) error {
+		require.NoError(t, os.WriteFile(f.Policies, []byte("policies: [{id: p, algorithm: quota, limit: 5/month, onStoreFailure: open, "+fields+"}]"), 0o600))
+		return f.readPolicies()
+	}
+	require.NoError(t, load("unit: tokens"))
+	require.ErrorContains(t, load("unit: cents"), "p.unit: ")
+	require.NoError(t, load("unit: cents, meter: spend"))
+	require.ErrorContains(t, load("unit: cents"), "p.unit: ", "the first meter still holds tokens")
+	require.NoError(t, load("unit: tokens"))
 }

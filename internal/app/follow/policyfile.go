@@ -3,6 +3,7 @@ package follow
 import (
 	"context"
 	"fmt"
+	"maps"
 	"slices"
 	"time"
 
@@ -23,8 +24,29 @@ func (f *Follower) readPolicies() error {
 	if err != nil {
 		return err
 	}
+	if err := f.keepUnits(policies); err != nil {
+		return err
+	}
 	f.files, f.revision = files, f.revision+1
 	f.Limiter.SetPolicies(quota.NewIndex(quota.Set{Revision: f.revision, Policies: policies}, nil))
+	return nil
+}
+
+// keepUnits refuses policies that would add another unit to a meter's usage.
+func (f *Follower) keepUnits(policies []quota.Policy) error {
+	units := map[string]string{}
+	maps.Copy(units, f.units)
+	for _, p := range policies {
+		if p.Algorithm != quota.Quota {
+			continue
+		}
+		if unit, known := units[p.MeterName()]; known && unit != p.Unit {
+			return fmt.Errorf("%w: %s.unit: meter %s has counted %q, to which %q cannot be added; keep the unit, or set a new meter",
+				quota.ErrInvalid, p.ID, p.MeterName(), unit, p.Unit)
+		}
+		units[p.MeterName()] = p.Unit
+	}
+	f.units = units
 	return nil
 }
 

@@ -29,6 +29,9 @@ type Snapshot struct {
 	Overrides []quota.Override   `json:"overrides"`
 	Regions   []string           `json:"regions"`
 	Shares    map[string]float64 `json:"shares"`
+	// Layered repeats the overrides that carry a standing one. Overrides has them without it, since older versions would skip them.
+	Layered   []quota.Override `json:"layeredOverrides,omitempty"`
+	Schedules []quota.Schedule `json:"schedules,omitempty"`
 	// Tokens holds hashes. It is nil when the node has not received any list.
 	Tokens []policystore.Token `json:"tokens,omitzero"`
 	// Audit holds the entries that no coordinator has stored yet.
@@ -83,7 +86,9 @@ func (f *Follower) restore(s Snapshot) {
 	if s.Set.Revision > 0 {
 		s.Set.Policies = append(s.Set.Policies, s.Extended...)
 		slices.SortFunc(s.Set.Policies, func(a, b quota.Policy) int { return strings.Compare(a.ID, b.ID) })
-		f.Limiter.SetPolicies(quota.NewIndex(s.Set, s.Overrides))
+		index := quota.NewIndex(s.Set, slices.Concat(s.Overrides, s.Layered))
+		index.Reschedule(s.Schedules)
+		f.Limiter.SetPolicies(index)
 		f.Limiter.SetShares(s.Shares)
 	}
 	if s.Tokens != nil && f.Tokens.Follows {
@@ -108,8 +113,13 @@ func (f *Follower) save(ctx context.Context) {
 		f.regions = view.Regions
 	}
 	s := Snapshot{
-		Set: quota.Set{Revision: index.Set().Revision}, Overrides: index.Overrides(), Regions: f.regions,
+		Set: quota.Set{Revision: index.Set().Revision}, Overrides: index.Overrides(), Schedules: index.Schedules(), Regions: f.regions,
 		Shares: f.Limiter.Shares(), Tokens: f.Tokens.ListIssued(), Audit: f.audit.pending(),
+	}
+	for i, o := range s.Overrides {
+		if o.Standing != nil {
+			s.Layered, s.Overrides[i].Standing = append(s.Layered, o), nil
+		}
 	}
 	s.Set.Policies, s.Extended = wire.SplitPolicies(index.Set().Policies, "")
 	if err := s.write(f.Snapshot, (*os.File).Sync); err != nil {

@@ -29,9 +29,20 @@ func (p Policies) admit(policy *quota.Policy) error {
 	if p.Members == nil || len(policy.Features()) == 0 {
 		return nil
 	}
+	if err := Require(p.Members(), policy.Features()...); err != nil {
+		return connect.NewError(connect.CodeFailedPrecondition, fmt.Errorf("policy %s %w", policy.ID, err))
+	}
+	return nil
+}
+
+// Require returns a wire.ErrOutdated that names the members which lack one of the features, if any do.
+func Require(members []regional.Member, features ...string) error {
 	var lacking []string
-	for _, m := range p.Members() {
-		if missing := wire.MissingFeatures(policy, m.Features); len(missing) > 0 {
+	for _, m := range members {
+		if m.Features == wire.Features() {
+			continue
+		}
+		if missing := slices.DeleteFunc(slices.Clone(features), func(f string) bool { return wire.Supports(m.Features, f) }); len(missing) > 0 {
 			lacking = append(lacking, describeMember(m)+" lacks "+strings.Join(missing, ", "))
 		}
 	}
@@ -42,8 +53,7 @@ func (p Policies) admit(policy *quota.Policy) error {
 	if more := len(lacking) - 5; more > 0 {
 		lacking = append(lacking[:5], fmt.Sprintf("and %d more", more))
 	}
-	return connect.NewError(connect.CodeFailedPrecondition,
-		fmt.Errorf("policy %s needs a newer version of Weir: %s; upgrade first", policy.ID, strings.Join(lacking, "; ")))
+	return fmt.Errorf("%w: %s; upgrade first", wire.ErrOutdated, strings.Join(lacking, "; "))
 }
 
 func describeMember(m regional.Member) string {

@@ -44,7 +44,7 @@ func (c *Coordinator) Follow(ctx context.Context, req *weirv1.FollowRequest, str
 	}
 	var (
 		revision = int64(-1)
-		position int64
+		feed     = overrideFeed{store: c.Policies, older: !wire.Supports(wire.AnnouncedFeatures(ctx), wire.FeatureSchedules)}
 		shares   map[string]float64
 	)
 	return onChange(ctx, c.Policies, func() error {
@@ -65,14 +65,8 @@ func (c *Coordinator) Follow(ctx context.Context, req *weirv1.FollowRequest, str
 				return err
 			}
 		}
-		overrides, next, err := c.Policies.ChangedOverrides(ctx, position)
-		if err != nil {
+		if err := feed.fill(ctx, message); err != nil {
 			return err
-		}
-		if position = next; len(overrides) > 0 {
-			if message.Overrides, err = json.Marshal(overrides); err != nil {
-				return err
-			}
 		}
 		now, err := c.Shares.Shares(ctx, req.GetRegion())
 		if err != nil {

@@ -80,9 +80,17 @@ func (p Policies) History(ctx context.Context, req *weirv1.HistoryRequest) (*wei
 	return response, err
 }
 
+var overrideKinds = map[string]policystore.OverrideKind{
+	"": policystore.BothOverrides, "standing": policystore.StandingOverride, "temporary": policystore.TemporaryOverride,
+}
+
 // SetOverride sets or removes an override.
 func (p Policies) SetOverride(ctx context.Context, req *weirv1.SetOverrideRequest) (*weirv1.SetOverrideResponse, error) {
 	m := req.GetOverride()
+	remove, known := overrideKinds[req.GetRemove()]
+	if !known {
+		return nil, fmt.Errorf("%w: remove: must be standing or temporary; omit it to remove both", quota.ErrInvalid)
+	}
 	o := quota.Override{Policy: m.GetPolicy(), Key: m.GetKey(), Expires: instant(m.GetExpires()), Author: auth.Author(ctx), Message: m.GetMessage()}
 	if m.GetNumbers() != nil {
 		n, err := quota.DecodeNumbers(m.GetNumbers().AsMap())
@@ -91,7 +99,11 @@ func (p Policies) SetOverride(ctx context.Context, req *weirv1.SetOverrideReques
 		}
 		o.Numbers = &n
 	}
-	return &weirv1.SetOverrideResponse{}, p.Store.SetOverride(ctx, o)
+	warnings, err := p.Store.ChangeOverride(ctx, o, remove)
+	if m.GetStanding() != nil { // no error, since programs send back what they have listed
+		warnings = append(warnings, "standing: is only read from lists; to change the standing override, send it by itself")
+	}
+	return &weirv1.SetOverrideResponse{Warnings: warnings}, err
 }
 
 // ListOverrides lists the overrides in force.
@@ -105,15 +117,21 @@ func (p Policies) ListOverrides(ctx context.Context, req *weirv1.ListOverridesRe
 	}
 	response := &weirv1.ListOverridesResponse{More: more}
 	for _, o := range list {
-		numbers, err := wire.JSON[*structpb.Struct](o.Numbers)
+		m, err := toOverride(&o)
 		if err != nil {
 			return nil, err
 		}
-		response.Overrides = append(response.Overrides, &weirv1.Override{
-			Policy: o.Policy, Key: o.Key, Numbers: numbers, Expires: timestamp(o.Expires), Author: o.Author, Message: o.Message,
-		})
+		response.Overrides = append(response.Overrides, m)
 	}
 	return response, nil
+}
+
+func toOverride(o *quota.Override) (m *weirv1.Override, err error) {
+	m = &weirv1.Override{Policy: o.Policy, Key: o.Key, Expires: timestamp(o.Expires), Author: o.Author, Message: o.Message}
+	if m.Numbers, err = wire.JSON[*structpb.Struct](o.Numbers); err == nil && o.Standing != nil {
+		m.Standing, err = toOverride(o.Standing)
+	}
+	return m, err
 }
 
 // timestamp is absent for the zero time, and instant is its inverse.

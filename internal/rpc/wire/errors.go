@@ -17,6 +17,9 @@ import (
 	"github.com/weirhq/weir/quota"
 )
 
+// ErrOutdated refuses a change that a live process would misread.
+var ErrOutdated = errors.New("needs a newer version of Weir")
+
 var codeOf = []struct {
 	err  error
 	code connect.Code
@@ -27,6 +30,7 @@ var codeOf = []struct {
 	{quota.ErrUnavailable, connect.CodeUnavailable},
 	{quota.ErrOverloaded, connect.CodeResourceExhausted},
 	{background.ErrPanic, connect.CodeInternal},
+	{ErrOutdated, connect.CodeFailedPrecondition},
 	{context.DeadlineExceeded, connect.CodeDeadlineExceeded},
 	{context.Canceled, connect.CodeCanceled},
 }

@@ -15,8 +15,18 @@ import (
 // The first release sends none, and panics on a policy that it does not understand.
 const featuresHeader = "Weir-Features"
 
-// Features returns this build's policy features, as in regional.Member.Features.
-var Features = sync.OnceValue(func() string { return strings.Join(quota.SupportedFeatures(), ",") })
+// FeatureSchedules is the support for quota.Schedule and Override.Standing.
+const FeatureSchedules = "schedules"
+
+// Features returns this build's features, as in regional.Member.Features.
+var Features = sync.OnceValue(func() string {
+	return strings.Join(append(quota.SupportedFeatures(), FeatureSchedules), ",")
+})
+
+// Supports reports whether a comma-separated list has a feature.
+func Supports(supported, feature string) bool {
+	return slices.Contains(strings.Split(supported, ","), feature)
+}
 
 // AnnounceFeatures returns a context for one call, which tells the server this build's features.
 func AnnounceFeatures(ctx context.Context) context.Context {
@@ -38,7 +48,7 @@ func MissingFeatures(p *quota.Policy, supported string) []string {
 	if supported == Features() {
 		return nil
 	}
-	return slices.DeleteFunc(p.Features(), func(f string) bool { return slices.Contains(strings.Split(supported, ","), f) })
+	return slices.DeleteFunc(p.Features(), func(f string) bool { return Supports(supported, f) })
 }
 
 // patternFeatures give a wider meaning to match values that were always valid. A node without

@@ -1,0 +1,66 @@
+package control
+
+import (
+	"context"
+	"encoding/json"
+	"slices"
+	"time"
+
+	weirv1 "github.com/weirhq/weir/gen/weir/v1"
+	"github.com/weirhq/weir/policystore"
+	"github.com/weirhq/weir/quota"
+)
+
+// overrideFeed is one node's position in the overrides and schedules.
+type overrideFeed struct {
+	store *policystore.Store
+	// older says that the node lacks wire.FeatureSchedules, and would skip an override that carries another.
+	older bool
+	// held has the overrides whose standing one an older node is sent when they expire.
+	held                 []quota.Override
+	overrides, schedules int64
+}
+
+// fill adds what has changed to a message.
+func (f *overrideFeed) fill(ctx context.Context, m *weirv1.FollowResponse) (err error) {
+	var overrides []quota.Override
+	if overrides, f.overrides, err = f.store.ChangedOverrides(ctx, f.overrides); err != nil {
+		return err
+	}
+	var schedules []quota.Schedule
+	if f.older {
+		overrides = f.oneAtATime(overrides)
+	} else if schedules, f.schedules, err = f.store.ChangedSchedules(ctx, f.schedules); err != nil {
+		return err
+	}
+	if len(overrides) > 0 {
+		m.Overrides, err = json.Marshal(overrides)
+	}
+	if err == nil && len(schedules) > 0 {
+		m.Schedules, err = json.Marshal(schedules)
+	}
+	return err
+}
+
+// oneAtATime holds standing overrides back until they apply.
+func (f *overrideFeed) oneAtATime(changed []quota.Override) (send []quota.Override) {
+	var held []quota.Override
+	for _, o := range f.held {
+		switch {
+		case slices.ContainsFunc(changed, func(c quota.Override) bool { return c.Policy == o.Policy && slices.Equal(c.Key, o.Key) }):
+		case time.Now().Before(o.Expires):
+			held = append(held, o)
+		default:
+			send = append(send, *o.Standing)
+		}
+	}
+	for _, o := range changed {
+		if o.Standing != nil {
+			held = append(held, o)
+		}
+		o.Standing = nil
+		send = append(send, o)
+	}
+	f.held = held
+	return send
+}
