@@ -5,6 +5,7 @@ import (
 	"errors"
 	"io"
 	"slices"
+	"sync"
 
 	"connectrpc.com/connect"
 	"golang.org/x/sync/semaphore"
@@ -69,8 +70,8 @@ func (c Stream) Serve(ctx context.Context, s Limiter) error {
 
 // receiveChecks decides a stream's checks until it ends, and returns after the last result.
 func (s Limiter) receiveChecks(ctx context.Context, receive func() (*weirv1.CheckBatchRequest, error), results chan<- *weirv1.CheckResult) error {
-	work := workers{idle: make(chan func())}
-	defer work.stop()
+	var work sync.WaitGroup
+	defer work.Wait()
 	inFlight := semaphore.NewWeighted(maxInFlight) // holds back a client that does not read its results
 	for number := uint64(0); ; {
 		m, err := receive()
@@ -84,7 +85,7 @@ func (s Limiter) receiveChecks(ctx context.Context, receive func() (*weirv1.Chec
 			}
 			first := number
 			number += uint64(len(checks))
-			work.run(func() {
+			work.Go(func() {
 				defer inFlight.Release(weight)
 				s.answerAll(ctx, checks, func(i int, r *weirv1.CheckResult) {
 					r.Check = first + uint64(i)

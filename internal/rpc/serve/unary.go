@@ -25,7 +25,7 @@ type message[T any] interface {
 }
 
 // Unary is a fast path for small, uncompressed Connect calls in binary protobuf, which
-// saves a tenth of a check's time. Everything else goes to next, Connect's own handler.
+// saves a tenth of a busy node's CPU time. Everything else goes to next, Connect's own handler.
 // That includes malformed calls, so both give the same answers.
 func Unary[Q, R any, PQ message[Q], PR message[R]](call func(context.Context, PQ) (PR, error), next http.Handler) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
