@@ -31,6 +31,8 @@ type body struct {
 	budget *budget
 	// framed messages have a prefix each. Otherwise the whole body is one message.
 	framed, gzipped bool
+	// collect hands over only whole messages. Otherwise bytes pass through as the handler reads them.
+	collect bool
 	// stream is set when the client may send messages for any length of time.
 	stream *http.ResponseController
 
@@ -40,7 +42,7 @@ type body struct {
 }
 
 func (b *body) Read(p []byte) (int, error) {
-	if !b.framed && !b.gzipped && b.err == nil {
+	if !b.collect && b.err == nil {
 		n, err := b.ReadCloser.Read(p)
 		if b.err = b.charge(n); b.err == nil {
 			return n, err
@@ -49,7 +51,7 @@ func (b *body) Read(p []byte) (int, error) {
 	if len(b.unread) == 0 && b.err == nil {
 		if b.framed {
 			b.unread, b.err = b.nextFrame()
-		} else if b.unread, _, b.err = b.message(b.ReadCloser, true); b.err == nil {
+		} else if b.unread, _, b.err = b.message(b.ReadCloser, b.gzipped); b.err == nil {
 			b.err = io.EOF
 		}
 	}

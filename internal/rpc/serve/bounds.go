@@ -69,6 +69,7 @@ func (b Bounds) Handler(next http.Handler) http.Handler {
 		}
 		if api {
 			in.framed, in.gzipped = encodingOf(r.Header)
+			in.collect = in.framed || in.gzipped || r.ContentLength < 0
 		}
 		switch {
 		case !api: // forward auth may carry the length of a client's upload
