@@ -30,10 +30,10 @@ func TestLintWarnsOfACapWithoutItsSoftQuota(t *testing.T) {
 		{"", []string{"onMissingKey: skip"}, 1},
 	} {
 		const common = "algorithm: quota, meter: m, key: [tenant], period: month, onStoreFailure: open"
-		text := fmt.Sprintf("policies:\n- {id: cap, limit: 5000, %s, %s}", common, c.hard)
+		text := fmt.Appendf(nil, "policies:\n- {id: cap, limit: 5000, %s, %s}", common, c.hard)
 		for i, soft := range c.softs {
-			text += fmt.Sprintf("\n- {id: soft%d, limit: 1000, soft: true, %s, %s}", i, common, soft)
+			text = fmt.Appendf(text, "\n- {id: soft%d, limit: 1000, soft: true, %s, %s}", i, common, soft)
 		}
-		assert.Len(t, quota.Lint(parse(t, text)), c.warnings, text)
+		assert.Len(t, quota.Lint(parse(t, string(text))), c.warnings, "%s", text)
 	}
 }

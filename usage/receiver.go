@@ -23,7 +23,7 @@ func (e *refusalError) Error() string {
 // retryAfter reads seconds or an HTTP date, up to the time for which an event is retried.
 func retryAfter(header string) time.Duration {
 	if seconds, err := strconv.ParseUint(header, 10, 32); err == nil || errors.Is(err, strconv.ErrRange) {
-		return min(time.Duration(seconds)*time.Second, abandonAfter) //nolint:gosec // 32 bits
+		return min(time.Duration(seconds)*time.Second, abandonAfter)
 	}
 	if at, err := http.ParseTime(header); err == nil {
 		return min(max(0, time.Until(at)), abandonAfter)
