@@ -3,7 +3,6 @@ package embedded_test
 import (
 	"testing"
 
-	"github.com/prometheus/client_golang/prometheus"
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
@@ -19,7 +18,7 @@ func TestSetPolicies(t *testing.T) {
 		require.NoError(t, err)
 		return policies
 	}
-	l := embedded.New(regional.NewMemory(), parse("policies: [{ id: p, capacity: 5, refillPerHour: 1, onStoreFailure: closed }]"), prometheus.NewRegistry())
+	l := embedded.New(regional.NewMemory(), parse("policies: [{ id: p, capacity: 5, refillPerHour: 1, onStoreFailure: closed }]"), nil)
 	for _, allowed := range []bool{true, false} {
 		a, err := l.Check(t.Context(), &weirv1.CheckRequest{})
 		require.NoError(t, err)

@@ -94,8 +94,7 @@ func (c *CoordinatorConfig) Run(ctx context.Context) error {
 		group.Go(func() error { return lastKnown.Mirror(ctx, policies) })
 		group.Go(func() error { postgres.Listen(ctx, pool, policies.Wake); return nil })
 	}
-	living := func() []coordinator.Node { return limiterNodes(g.View()) }
-	members := func() []regional.Member { return g.View().Members }
+	living, members := membership(g.View)
 	mux := serveCoordinator(&control.Coordinator{Policies: policies, Shares: shares, Living: living, Members: members})
 	mux.Handle(c.doctorRoute(c.newDoctor(p, g, l.Addr()), policies))
 	transport := p.transport()
@@ -120,6 +119,11 @@ func (c *CoordinatorConfig) Run(ctx context.Context) error {
 	group.Go(func() error { _ = coordinator.New(observed, policies, living, c.ReportInterval).Run(ctx); return nil })
 	slog.Info("coordinator is up", "name", c.Name, "address", l.Addr())
 	return group.Wait()
+}
+
+// membership returns functions that list the live limiter nodes, and all live members.
+func membership(view func() *regional.View) (living func() []coordinator.Node, members func() []regional.Member) {
+	return func() []coordinator.Node { return limiterNodes(view()) }, func() []regional.Member { return view().Members }
 }
 
 func limiterNodes(view *regional.View) (nodes []coordinator.Node) {

@@ -37,7 +37,7 @@ func TestNoMessageCausesAPanic(t *testing.T) {
   - { id: log, key: [k], algorithm: sliding-log, limit: 30, window: 1s, onStoreFailure: open }
   - { id: slots, key: [k], algorithm: concurrency, limit: 30, onStoreFailure: open }
   - { id: q, key: [k], algorithm: quota, limit: 30, period: lifetime, onStoreFailure: closed }`)
-	replaceFile(t, policies+".tokens", "admin admin "+s.tokens["admin"])
+	replaceFile(t, policies+".tokens", "tester admin "+s.tokens["admin"])
 	flags := []string{"--policies=" + policies, "--static-tokens=" + policies + ".tokens"}
 	n, other := s.startNode(t, "a", flags...), s.startNode(t, "b", flags...)
 	s.awaitPage(t, n.url+"/metrics", `weir_regions{region="a"} 2`)

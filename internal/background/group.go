@@ -23,7 +23,7 @@ type Group struct {
 // NewGroup returns an open group.
 func NewGroup() *Group {
 	g := &Group{}
-	g.closing, g.close = context.WithCancel(context.Background()) //nolint:gosec // Close cancels it
+	g.closing, g.close = context.WithCancel(context.Background())
 	return g
 }
 

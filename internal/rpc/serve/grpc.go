@@ -98,7 +98,7 @@ func (g *GRPC) admit(ctx context.Context, call *tap.Info) (context.Context, erro
 	var err error
 	if g.Admit != nil {
 		err = background.Try(func() (err error) {
-			admitted, err = g.Admit(ctx, call)
+			admitted, err = g.Admit(ctx, call) //nolint:fatcontext // runs once
 			return err
 		})
 	}
