@@ -199,7 +199,7 @@ func TestNodeFails(t *testing.T) {
 			assert.Equal(t, 5, hung.calls, "then the breaker opens")
 			assert.Equal(t, 5*400*time.Millisecond, time.Since(began))
 			time.Sleep(time.Second)
-		synctest.Wait() // for the releases in the background
+			synctest.Wait() // for the releases in the background
 			hung.err = errors.New("gone")
 			get(h, "/")
 			assert.Equal(t, 6, hung.calls, "and tries again")
