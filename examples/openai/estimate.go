@@ -94,6 +94,13 @@ func (e endpoint) outputTokens(request object) (int64, error) {
 	return cmp.Or(each, defaultOutput) * min(max(choices, 1)*int64(max(len(prompts), 1)), maxChoices), err
 }
 
+// attachments maps the types of input that are not text to the field with their encoded content.
+var attachments = map[string]string{
+	"image_url": "image_url", "input_audio": "input_audio", "file": "file",
+	"input_image": "image_url", "input_file": "file_data",
+	"computer_screenshot": "image_url", "image_generation_call": "result", "image": "url", "base64": "data",
+}
+
 // inputTokens estimates the size of decoded JSON.
 func inputTokens(value any) (tokens int64) {
 	switch v := value.(type) {
@@ -104,16 +111,19 @@ func inputTokens(value any) (tokens int64) {
 			tokens += max(inputTokens(item), 1)
 		}
 	case map[string]any:
-		switch kind, _ := v["type"].(string); kind {
-		case "image_url", "input_image", "input_audio", "file", "input_file":
+		kind, _ := v["type"].(string)
+		encoded, attachment := attachments[kind]
+		if attachment {
 			tokens = attachmentTokens
-			v = maps.Clone(v)
-			for _, encoded := range []string{"type", "image_url", "input_audio", "file", "file_data"} {
-				delete(v, encoded)
-			}
 		}
-		for _, item := range v {
-			tokens += inputTokens(item)
+		for name, item := range v {
+			switch {
+			case attachment && (name == "type" || name == encoded):
+			case name == "input_image_mask": // an image without a type
+				tokens += attachmentTokens
+			default:
+				tokens += inputTokens(item)
+			}
 		}
 	}
 	return tokens

@@ -113,6 +113,30 @@ func TestBudget(t *testing.T) {
 	}
 }
 
+func describeOperator(h http.Header) {
+	for _, name := range []string{"Openai-Organization", "Openai-Project", "X-Ratelimit-Remaining-Tokens", "Ratelimit", "Set-Cookie"} {
+		h.Set(name, "operator")
+	}
+	h.Set("X-Request-Id", "req-1")
+}
+
+func TestCustomersDoNotSeeTheOperatorsAccount(t *testing.T) {
+	for status, answer := range map[int]string{200: `{}`, 401: `wrong key operator`, 429: `organisation operator is over its limit`} {
+		f := setup(t, func(w http.ResponseWriter, _ *http.Request) {
+			describeOperator(w.Header())
+			http.Error(w, answer, status)
+		})
+		res, err := f.post(t.Context(), chat, `{}`)
+		require.NoError(t, err)
+		body, err := io.ReadAll(res.Body)
+		require.NoError(t, errors.Join(err, res.Body.Close()))
+		assert.Equal(t, status, res.StatusCode)
+		assert.True(t, json.Valid(body))
+		assert.NotContains(t, fmt.Sprint(res.Header, string(body)), "operator")
+		assert.Equal(t, "req-1", res.Header.Get("X-Request-Id"))
+	}
+}
+
 func TestInterruptedRequests(t *testing.T) {
 	t.Run("the client hangs up before the answer", func(t *testing.T) {
 		ctx, hangUp := context.WithCancel(t.Context())
@@ -162,6 +186,9 @@ func TestReservation(t *testing.T) {
 		{chat, `{"max_tokens":5e3,"MAX_TOKENS":1,"max_completion_tokens":1}`, 5000},
 		{chat, `{"max_tokens":10,"messages":[{"content":[{"type":"image_url","image_url":{"url":` + image + `}}]}]}`, 1510},
 		{responses, `{"max_output_tokens":7000,"input":[{"content":[{"type":"input_image","image_url":` + image + `}]}]}`, 8500},
+		{responses, `{"max_output_tokens":10,"input":[{"output":{"type":"computer_screenshot","image_url":` + image + `}}]}`, 1510},
+		{responses, `{"max_output_tokens":10,"input":[{"type":"image_generation_call","result":` + image + `}]}`, 1510},
+		{responses, `{"max_output_tokens":10,"tools":[{"input_image_mask":{"image_url":` + image + `}}]}`, 1510},
 		{"/v1/completions", `{"max_tokens":10,"best_of":2,"prompt":["a","b","c"]}`, 63},
 		{"/v1/completions", `{"max_tokens":10,"prompt":[1,2,3]}`, 13},
 		{"/v1/embeddings", `{"input":"12345678"}`, 2},

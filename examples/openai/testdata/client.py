@@ -1,0 +1,41 @@
+"""Calls the proxy at the URL in the first argument with the official client, and prints what it sees."""
+
+import sys
+
+import openai
+from openai.types.chat import ChatCompletionMessageParam
+
+
+def main(url: str) -> None:
+    client = openai.OpenAI(base_url=url + "/v1", api_key="customer", organization="theirs", max_retries=0)
+    messages: list[ChatCompletionMessageParam] = [{"role": "user", "content": "Hi"}]
+
+    raw = client.chat.completions.with_raw_response.create(model="m", messages=messages)
+    print("chat:", raw.parse().choices[0].message.content)
+    print("headers:", *sorted(raw.headers))
+
+    chunks = client.chat.completions.create(model="m", messages=messages, stream=True)
+    print("stream:", "".join(choice.delta.content or "" for chunk in chunks for choice in chunk.choices))
+
+    image = "data:image/png;base64," + "A" * 2_000_000
+    events = client.responses.create(
+        model="m",
+        input=[{"type": "computer_call_output", "call_id": "c", "output": {"type": "computer_screenshot", "image_url": image}}],
+        stream=True,
+    )
+    print("screenshot:", *(event.type for event in events))
+    print("embedding:", client.embeddings.create(model="m", input="Hi").data[0].embedding)
+    print("models:", *(model.id for model in client.models.list()))
+
+    try:
+        client.chat.completions.create(model="m", messages=messages, max_tokens=99_999_999)
+    except openai.BadRequestError as error:
+        print("invalid:", error.code)
+    try:
+        client.chat.completions.create(model="m", messages=messages, max_tokens=99_000)
+    except openai.RateLimitError as error:
+        print("over budget:", error.code, "retry-after" in error.response.headers)
+
+
+if __name__ == "__main__":
+    main(sys.argv[1])
