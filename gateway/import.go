@@ -39,7 +39,8 @@ func ImportFiles(files []quota.File) ([]quota.Policy, []string, error) {
 		return nil, nil, fmt.Errorf("%w: %w", quota.ErrInvalid, err)
 	}
 	if len(i.policies) > 0 {
-		i.notes = append(i.notes, "all policies have onStoreFailure: local; change it to closed for logins and other security limits")
+		i.notes = append(i.notes, "all policies have onStoreFailure: local; change it to closed for logins and other security limits",
+			"if Envoy reports usage after the response (apply_on_stream_done), see --envoy-denied-hits in weir regional --help")
 	}
 	return i.policies, i.notes, nil
 }

@@ -28,7 +28,7 @@ import (
 const snippets = "../deploy/gateways/"
 
 // programs run the shipped configuration file, which is their last argument.
-// scripts/test.sh installs them.
+// scripts/test.sh installs them. Envoy and Traefik are tested under the build tag interop.
 var programs = map[string][]string{
 	"nginx.conf":  {"nginx", "-e", "stderr", "-g", "daemon off; pid nginx.pid;", "-p", ".", "-c"},
 	"Caddyfile":   {"caddy", "run", "--adapter", "caddyfile", "--config"},
@@ -36,31 +36,68 @@ var programs = map[string][]string{
 }
 
 // patient keeps a busy machine from looking like an outage.
-var patient = strings.NewReplacer(" 100ms", " 20s", " 400ms", " 20s")
+var patient = strings.NewReplacer(" 100ms", " 20s", " 400ms", " 20s", " 0.4s", " 20s", "timeout: 1s", "timeout: 20s")
 
 const hourly = `policies: [{ id: free, match: { plan: free }, key: [apiKey], capacity: 2, refillPerHour: 1, onStoreFailure: local }]`
 
 // TestReverseProxies runs the shipped files in the real proxies.
 func TestReverseProxies(t *testing.T) {
 	eachProxy(t, func(t *testing.T, file string) {
-		s := newSite(t, file, patient.Replace(shipped(t, file)))
-		for name, test := range map[string]func(*testing.T){
-			"admits and denies": s.admitsAndDenies, "no header escapes": s.noHeaderEscapes, "client address": s.clientAddress,
-			"missing key": s.missingKey, "quota": s.spentQuota, "app fails": s.appFails, "websocket": s.webSocket, "refused gateway": s.refusedGateway,
-		} {
-			s.enforce(t, hourly)
-			s.app.calls.Store(0)
-			t.Run(name, test)
-		}
+		s := newSite(t, starter(file), patient.Replace(shipped(t, file)))
+		s.runSuite(t)
+		s.runForwardAuthSuite(t)
 	})
+}
+
+// runSuite has what every gateway must do.
+func (s *site) runSuite(t *testing.T) {
+	for name, test := range map[string]func(*testing.T){
+		"admits and denies": s.admitsAndDenies, "no header escapes": s.noHeaderEscapes, "missing key": s.missingKey, "quota": s.spentQuota,
+		"app fails": s.appFails, "websocket": s.webSocket, "request unchanged": s.requestUnchanged, "streamed answer": s.streamedAnswer,
+	} {
+		s.enforce(t, hourly)
+		s.app.calls.Store(0)
+		t.Run(name, test)
+	}
+}
+
+func (s *site) runForwardAuthSuite(t *testing.T) {
+	t.Run("client address", s.clientAddress)
+	t.Run("refused gateway", s.refusedGateway)
+}
+
+func (s *site) requestUnchanged(t *testing.T) {
+	const uri = "/a%20b/C;v=1/%C3%BC?x=1&x=%2F&y"
+	sent := http.Header{"Authorization": {"Bearer b"}, "X-Api-Key": {"k"}, "Cookie": {"a=1; b=2"}, "Content-Type": {"text/plain"}, "X-Other": {"1", "2"}}
+	c := s.dial(t)
+	fmt.Fprint(c, "PUT "+uri+" HTTP/1.1\r\nHost: shop.example:8443\r\nTransfer-Encoding: chunked\r\n")
+	require.NoError(t, sent.Write(c))
+	fmt.Fprint(c, "\r\n2\r\nhe\r\n3\r\nllo\r\n0\r\n\r\n")
+	require.Equal(t, "PUT "+uri+" hello", readReply(bufio.NewReader(c)).body)
+	got := s.app.last.Load()
+	assert.Equal(t, "shop.example:8443", got.Host)
+	assert.Subset(t, got.Header, sent)
+}
+
+// The app never ends this answer, so a gateway that buffers it delivers nothing.
+func (s *site) streamedAnswer(t *testing.T) {
+	c := s.dial(t)
+	fmt.Fprint(c, "GET /events?pause=1h HTTP/1.1\r\nHost: example\r\n\r\n")
+	res, err := http.ReadResponse(bufio.NewReader(c), nil) //nolint:bodyclose // closing it would wait for its end
+	require.NoError(t, err)
+	event, err := bufio.NewReader(res.Body).ReadString('\n')
+	require.NoError(t, err)
+	assert.Equal(t, "data: first\n", event)
 }
 
 func (s *site) admitsAndDenies(t *testing.T) {
 	r := s.post(t, "/v1/items?plan=gold", "X-Api-Key: k", "Weir-User: admin", "Weir-Token: mine")
 	assert.Equal(t, 200, r.status)
 	assert.Equal(t, "POST /v1/items?plan=gold hello", r.body)
-	assert.Equal(t, []string{`"free";q=1;w=3600`}, r.header["Ratelimit-Policy"])
-	assert.Equal(t, []string{`"free";r=1;t=3600`}, r.header["Ratelimit"])
+	if !s.headersOnDenialsOnly {
+		assert.Equal(t, []string{`"free";q=1;w=3600`}, r.header["Ratelimit-Policy"])
+		assert.Equal(t, []string{`"free";r=1;t=3600`}, r.header["Ratelimit"])
+	}
 	assert.Empty(t, r.header.Get("Saw-Weir-Headers"))
 
 	r = s.post(t, "/forbidden", "X-Api-Key: k")
@@ -114,7 +151,9 @@ func (s *site) noHeaderEscapes(t *testing.T) {
 		assert.NotEqual(t, 200, s.post(t, path, spent).status, "%.40q", path)
 	}
 	assert.EqualValues(t, 2, s.app.calls.Load())
-	assert.NotContains(t, s.post(t, "/", "X-Api-Key: fresh", spent).header.Get("Saw-Keys"), "spent")
+	for _, first := range []string{"X-Api-Key: fresh", "X-Api-Key:", "Connection: X-Api-Key"} {
+		assert.NotContains(t, s.post(t, "/", first, spent).header.Get("Saw-Keys"), "spent", first)
+	}
 }
 
 func (s *site) clientAddress(t *testing.T) {
@@ -160,7 +199,7 @@ func (s *site) spentQuota(t *testing.T) {
 func (s *site) appFails(t *testing.T) {
 	c := s.dial(t)
 	fmt.Fprint(c, "POST /crash HTTP/1.1\r\nHost: example\r\nContent-Length: 0\r\n\r\n") // a body could not be sent twice
-	assert.Equal(t, 502, readReply(bufio.NewReader(c)).status)
+	assert.Equal(t, s.appFailure, readReply(bufio.NewReader(c)).status)
 	assert.EqualValues(t, 1, s.app.calls.Load())
 }
 
@@ -173,7 +212,7 @@ func (s *site) webSocket(t *testing.T) {
 	echo, err := in.ReadString('\n')
 	require.NoError(t, err)
 	assert.Equal(t, "ping\n", echo)
-	assert.Contains(t, s.post(t, "/").header.Get("RateLimit"), "r=0", "the handshake was counted")
+	assert.Equal(t, []int{200, 429}, s.statuses(t, 2, "/"), "the handshake was counted")
 }
 
 func (s *site) refusedGateway(t *testing.T) {
@@ -183,7 +222,7 @@ func (s *site) refusedGateway(t *testing.T) {
 
 func TestReverseProxiesFailOpen(t *testing.T) {
 	eachProxy(t, func(t *testing.T, file string) {
-		s := newSite(t, file, shipped(t, file))
+		s := newSite(t, starter(file), shipped(t, file))
 		passes := func(when string) {
 			r := s.post(t, "/v1/items?a=b", "Weir-User: admin")
 			assert.Equal(t, 200, r.status, when)
@@ -230,14 +269,28 @@ type site struct {
 	app     *echoApp
 	weir    *httptest.Server
 	handler atomic.Pointer[http.Handler]
+	// protocol is how the gateway calls a limiter.
+	protocol func(gateway.Limiter) http.Handler
 }
 
-func newSite(t *testing.T, file, config string) *site {
+func newSite(t *testing.T, start startFunc, config string) *site {
 	t.Helper()
-	s := &site{app: newEchoApp(t)}
-	s.weir = httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) { (*s.handler.Load()).ServeHTTP(w, r) }))
+	s := newBackends(t, gateway.PrivateForwardAuth)
+	s.proxy = start(t, strings.NewReplacer("weir:8081", s.weir.Listener.Addr().String(), "app:3000", s.app.address).Replace(config))
+	return s
+}
+
+// newBackends returns a site that still lacks its proxy.
+func newBackends(t *testing.T, protocol func(gateway.Limiter) http.Handler) *site {
+	t.Helper()
+	s := &site{app: newEchoApp(t), protocol: protocol}
+	s.enforce(t, hourly)
+	s.weir = httptest.NewUnstartedServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) { (*s.handler.Load()).ServeHTTP(w, r) }))
+	s.weir.Config.Protocols = &http.Protocols{}
+	s.weir.Config.Protocols.SetHTTP1(true)
+	s.weir.Config.Protocols.SetUnencryptedHTTP2(true)
+	s.weir.Start()
 	t.Cleanup(s.weir.Close)
-	s.proxy = startProxy(t, file, strings.NewReplacer("weir:8081", s.weir.Listener.Addr().String(), "app:3000", s.app.address).Replace(config))
 	return s
 }
 
@@ -245,12 +298,13 @@ func (s *site) answer(h http.Handler) { s.handler.Store(&h) }
 
 func (s *site) enforce(t *testing.T, policies string) {
 	t.Helper()
-	s.answer(gateway.PrivateForwardAuth(limiter(t, policies)))
+	s.answer(s.protocol(limiter(t, policies)))
 }
 
 type echoApp struct {
 	address string
 	calls   atomic.Int32
+	last    atomic.Pointer[http.Request]
 }
 
 func newEchoApp(t *testing.T) *echoApp {
@@ -264,12 +318,17 @@ func newEchoApp(t *testing.T) *echoApp {
 
 func (a *echoApp) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	a.calls.Add(1)
+	a.last.Store(r.Clone(r.Context()))
 	body, _ := io.ReadAll(r.Body)
+	w.Header()["X-Used-Tokens"] = r.URL.Query()["tokens"]
 	w.Header().Set("Saw-Keys", strings.Join(r.Header.Values("X-Api-Key"), ","))
 	w.Header().Set("Saw-Weir-Headers", r.Header.Get("Weir-User")+r.Header.Get("Weir-Token"))
 	switch {
 	case r.URL.Path == "/crash":
 		panic(http.ErrAbortHandler)
+	case r.URL.Path == "/events":
+		sendEvents(w, r)
+		return
 	case r.URL.Path == "/forbidden":
 		w.WriteHeader(http.StatusForbidden)
 	case r.Header.Get("Upgrade") == "websocket":
@@ -283,12 +342,37 @@ func (a *echoApp) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	fmt.Fprint(w, r.Method+" "+r.URL.RequestURI()+" "+string(body))
 }
 
-type proxy struct{ address string }
+// sendEvents sends two events, with the query's pause between them.
+func sendEvents(w http.ResponseWriter, r *http.Request) {
+	pause, _ := time.ParseDuration(r.FormValue("pause"))
+	w.Header().Set("Content-Type", "text/event-stream")
+	fmt.Fprint(w, "data: first\n\n")
+	_ = http.NewResponseController(w).Flush()
+	select {
+	case <-time.After(pause):
+		fmt.Fprint(w, "data: last\n\n")
+	case <-r.Context().Done():
+	}
+}
+
+type proxy struct {
+	address string
+	// appFailure is the status when the app drops the connection.
+	appFailure           int
+	headersOnDenialsOnly bool
+}
+
+// startFunc runs a configuration in one kind of gateway.
+type startFunc func(t *testing.T, config string) proxy
+
+func starter(file string, env ...string) startFunc {
+	return func(t *testing.T, config string) proxy { return startProxy(t, file, config, env...) }
+}
 
 // startProxy runs a configuration on a free port, in a directory of its own.
 func startProxy(t *testing.T, file, config string, env ...string) proxy {
 	t.Helper()
-	p, dir, command := proxy{testenv.Address(t)}, t.TempDir(), programs[file]
+	p, dir, command := proxy{address: testenv.Address(t), appFailure: 502}, t.TempDir(), programs[file]
 	_, port, _ := net.SplitHostPort(p.address)
 	config = strings.NewReplacer(
 		"listen 80;", "listen "+p.address+"; access_log off;", "bind :80", "bind "+p.address,
@@ -308,7 +392,7 @@ func (p proxy) dial(t *testing.T) net.Conn {
 	c, err := (&net.Dialer{}).DialContext(t.Context(), "tcp", p.address)
 	require.NoError(t, err)
 	t.Cleanup(func() { _ = c.Close() })
-	require.NoError(t, c.SetDeadline(time.Now().Add(15*time.Second)))
+	require.NoError(t, c.SetDeadline(time.Now().Add(time.Minute)))
 	return c
 }
 
@@ -320,6 +404,15 @@ func (p proxy) post(t *testing.T, path string, lines ...string) reply {
 	head := append([]string{"POST " + path + " HTTP/1.1", "Host: example", "Content-Length: 5"}, lines...)
 	fmt.Fprint(c, strings.Join(head, "\r\n")+"\r\n\r\nhello")
 	return readReply(bufio.NewReader(c))
+}
+
+// statuses sends the same request n times.
+func (p proxy) statuses(t *testing.T, n int, path string, lines ...string) (got []int) {
+	t.Helper()
+	for range n {
+		got = append(got, p.post(t, path, lines...).status)
+	}
+	return got
 }
 
 // reply is empty if the proxy closed the connection instead.

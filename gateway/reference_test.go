@@ -18,6 +18,7 @@ import (
 
 	"github.com/weirhq/weir/gateway"
 	"github.com/weirhq/weir/internal/testenv"
+	"github.com/weirhq/weir/internal/testenv/guide"
 	"github.com/weirhq/weir/quota"
 )
 
@@ -73,7 +74,7 @@ func TestReferenceService(t *testing.T) {
 	require.Empty(t, quota.Lint(policies))
 	document, err := quota.Marshal(policies)
 	require.NoError(t, err)
-	ours, theirs := envoy(t, string(document)), referenceService(t, configs)
+	ours, theirs := envoy(t, string(document)), dialService(t, referenceService(t, configs))
 
 	var denied, counted int
 	for _, config := range configs {
@@ -98,7 +99,8 @@ func TestReferenceService(t *testing.T) {
 	assert.Greater(t, min(denied, counted), 300)
 }
 
-func referenceService(t *testing.T, configs []quota.File) rlsv3.RateLimitServiceClient {
+// referenceService starts envoyproxy/ratelimit and returns its gRPC address.
+func referenceService(t *testing.T, configs []quota.File) string {
 	t.Helper()
 	dir := t.TempDir()
 	install := exec.CommandContext(t.Context(), "go", "install", reference)
@@ -117,9 +119,12 @@ func referenceService(t *testing.T, configs []quota.File) rlsv3.RateLimitService
 	service.Env = append(os.Environ(), "HOST=127.0.0.1", "GRPC_HOST=127.0.0.1", "DEBUG_HOST=127.0.0.1", "DISABLE_STATS=true",
 		"GRPC_PORT="+port(address), "PORT="+port(testenv.Address(t)), "DEBUG_PORT="+port(testenv.Address(t)),
 		"REDIS_SOCKET_TYPE=tcp", "REDIS_URL="+miniredis.RunT(t).Addr(), "RUNTIME_ROOT="+filepath.Join(dir, "current"), "RUNTIME_WATCH_ROOT=false")
-	service.Stderr = t.Output()
-	require.NoError(t, service.Start())
-	t.Cleanup(func() { _ = service.Wait() })
+	guide.Serve(t, service, address)
+	return address
+}
+
+func dialService(t *testing.T, address string) rlsv3.RateLimitServiceClient {
+	t.Helper()
 	c, err := grpc.NewClient(address, grpc.WithTransportCredentials(insecure.NewCredentials()), grpc.WithDefaultCallOptions(grpc.WaitForReady(true)))
 	require.NoError(t, err)
 	t.Cleanup(func() { _ = c.Close() })

@@ -12,6 +12,7 @@ static_resources:
           use_remote_address: true
           # The number of load balancers in front of Envoy.
           xff_num_trusted_hops: 0
+          upgrade_configs: [{ upgrade_type: websocket }]
           http_filters:
           - name: envoy.filters.http.header_mutation
             typed_config:
@@ -21,9 +22,22 @@ static_resources:
                 # Drop the client's copies of trusted headers.
                 - remove: weir-tenant
                 - remove: weir-user
+                - remove: weir-cost
+                - remove: weir-token
                 - append: { header: { key: weir-plan, value: free }, append_action: OVERWRITE_IF_EXISTS_OR_ADD }
-                # Envoy reports only a header's first line, so the app must not see a second one.
-                - append: { header: { key: x-api-key, value: "%REQ(x-api-key)%" }, append_action: OVERWRITE_IF_EXISTS_OR_ADD }
+          - name: weir.one_key
+            typed_config:
+              "@type": type.googleapis.com/envoy.extensions.filters.http.lua.v3.Lua
+              default_source_code:
+                inline_string: |
+                  -- Envoy reports only a header's first line, so keep one: the first that has a key.
+                  function envoy_on_request(handle)
+                    local headers = handle:headers()
+                    for i = 0, headers:getNumValues("x-api-key") - 1 do
+                      local key = headers:getAtIndex("x-api-key", i)
+                      if key ~= "" then return headers:replace("x-api-key", key) end
+                    end
+                  end
           # Authentication that sets weir-plan, weir-tenant or weir-user goes here.
           - name: envoy.filters.http.ratelimit
             typed_config:
@@ -51,6 +65,8 @@ static_resources:
               - match: { prefix: / }
                 route:
                   cluster: app
+                  # The default of 15 s cuts off streamed answers. A silent stream still ends after 5 minutes.
+                  timeout: 0s
                   rate_limits:
                   # Without skip_if_absent, a request that lacks the header is not checked at all.
                   - actions:
@@ -64,6 +80,8 @@ static_resources:
   clusters:
   - name: weir
     type: STRICT_DNS
+    # Checks beyond the default of 1,024 in flight would fail open.
+    circuit_breakers: { thresholds: [{ max_requests: 100000, max_pending_requests: 100000 }] }
     health_checks:
     - { grpc_health_check: {}, timeout: 1s, interval: 2s, no_traffic_interval: 2s, healthy_threshold: 1, unhealthy_threshold: 2 }
     typed_extension_protocol_options:

@@ -24,9 +24,10 @@ http:
       forwardAuth:
         address: http://weir:8081/v1/forward-auth/undecided=200&trust=listed&keyHeader=X-Api-Key&plan=free&header.plan=Weir-Plan&header.tenant=Weir-Tenant&header.user=Weir-User&costHeader=Weir-Cost
         authRequestHeaders: [X-Api-Key, X-Forwarded-For, Weir-Plan, Weir-Tenant, Weir-User, Weir-Cost, Weir-Token]
-        # Pass on all of X-Forwarded-For. The node's --trusted-proxies decides which hops count.
-        trustForwardHeader: true
-        maxResponseBodySize: 16384
+        # Behind a load balancer:
+        # trustForwardHeader: true
+        # For a node with TLS:
+        # tls: { ca: /etc/weir/ca.pem }
     weir-cleanup:
       headers:
         customRequestHeaders:

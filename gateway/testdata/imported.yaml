@@ -8,6 +8,8 @@ notes:
   as it does in the service'
 - 'all policies have onStoreFailure: local; change it to closed for logins and other
   security limits'
+- if Envoy reports usage after the response (apply_on_stream_done), see --envoy-denied-hits
+  in weir regional --help
 policies:
 - id: web/remote_address
   match: {descriptor: remote_address, domain: web}

@@ -43,6 +43,12 @@ func Serve(tb testing.TB, cmd *exec.Cmd, address string) {
 // It returns the node's HTTP address once the node is ready.
 func Node(tb testing.TB, bin, policies string, flags ...string) string {
 	tb.Helper()
+	return StartNode(tb, bin, policies, flags...).Addr
+}
+
+// StartNode is Node for tests that need the gRPC port or the process.
+func StartNode(tb testing.TB, bin, policies string, flags ...string) *harness.Server {
+	tb.Helper()
 	file, redis := filepath.Join(tb.TempDir(), "policies.yaml"), miniredis.RunT(tb).Addr()
 	require.NoError(tb, os.WriteFile(file, []byte(policies), 0o600))
 	cluster := harness.Cluster{Group: testenv.Group(tb), Binary: filepath.Join(bin, "weir"), TLS: slices.Contains(flags, "--tls-cert")}
@@ -50,5 +56,5 @@ func Node(tb testing.TB, bin, policies string, flags ...string) string {
 	node, err := cluster.StartNode(tb.Context(), harness.ServerOptions{Name: "node", Flags: flags}, redis)
 	require.NoError(tb, err)
 	require.NoError(tb, node.AwaitReady(tb.Context()))
-	return node.Addr
+	return node
 }

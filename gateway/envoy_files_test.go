@@ -1,0 +1,46 @@
+package gateway_test
+
+import (
+	"encoding/json"
+	"testing"
+
+	bootstrapv3 "github.com/envoyproxy/go-control-plane/envoy/config/bootstrap/v3"
+	_ "github.com/envoyproxy/go-control-plane/envoy/extensions/filters/http/header_mutation/v3" // types in the configurations
+	_ "github.com/envoyproxy/go-control-plane/envoy/extensions/filters/http/lua/v3"
+	_ "github.com/envoyproxy/go-control-plane/envoy/extensions/filters/http/ratelimit/v3"
+	_ "github.com/envoyproxy/go-control-plane/envoy/extensions/filters/http/router/v3"
+	_ "github.com/envoyproxy/go-control-plane/envoy/extensions/filters/network/http_connection_manager/v3"
+	_ "github.com/envoyproxy/go-control-plane/envoy/extensions/upstreams/http/v3"
+	"github.com/stretchr/testify/require"
+	"go.yaml.in/yaml/v4"
+	"google.golang.org/protobuf/encoding/protojson"
+	"google.golang.org/protobuf/reflect/protopath"
+	"google.golang.org/protobuf/reflect/protorange"
+	"google.golang.org/protobuf/reflect/protoreflect"
+)
+
+// This finds mistakes without Envoy. The tests with the build tag interop run the files.
+func TestEnvoyFilesAreValid(t *testing.T) {
+	for _, file := range []string{"envoy.yaml", "envoy-usage.yaml"} {
+		var config bootstrapv3.Bootstrap
+		require.NoError(t, protojson.Unmarshal(yamlToJSON(t, shipped(t, file)), &config), file)
+		// Validate alone does not look inside a typed_config.
+		require.NoError(t, protorange.Range(config.ProtoReflect(), func(path protopath.Values) error {
+			if message, ok := path.Index(-1).Value.Interface().(protoreflect.Message); ok {
+				if v, ok := message.Interface().(interface{ Validate() error }); ok {
+					return v.Validate()
+				}
+			}
+			return nil
+		}), file)
+	}
+}
+
+func yamlToJSON(t *testing.T, text string) []byte {
+	t.Helper()
+	var tree any
+	require.NoError(t, yaml.Load([]byte(text), &tree))
+	object, err := json.Marshal(tree)
+	require.NoError(t, err)
+	return object
+}

@@ -1,0 +1,136 @@
+//go:build interop
+
+package gateway_test
+
+import (
+	"encoding/base64"
+	"encoding/json"
+	"fmt"
+	"os"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+)
+
+// The controllers of the Kubernetes gateways do not run. These tests translate the shipped resources in their place.
+
+func (g envoyGuide) istio(t *testing.T) {
+	ca, flags := secured(t)
+	var filter struct {
+		Spec struct {
+			ConfigPatches [3]struct {
+				Patch struct{ Value json.RawMessage }
+			}
+		}
+	}
+	var rule struct {
+		Spec struct {
+			Host          string
+			TrafficPolicy struct {
+				PortLevelSettings [1]struct {
+					Port struct{ Number int }
+					TLS  struct{ SubjectAltNames [1]string }
+				}
+			}
+		}
+	}
+	decodeYAML(t, strings.Replace(patient.Replace(shipped(t, "istio.yaml")), "CALLER_TOKEN", token, 1), &filter, &rule)
+	value := func(i int) string { return string(filter.Spec.ConfigPatches[i].Patch.Value) }
+	port := rule.Spec.TrafficPolicy.PortLevelSettings[0]
+	cluster := grpcCluster(fmt.Sprintf("outbound|%d||%s", port.Port.Number, rule.Spec.Host), upstreamTLS(ca.File, port.TLS.SubjectAltNames[0], ""))
+	config := bareEnvoy(t, value(0)+","+value(1), strings.Trim(value(2), "{}"), cluster)
+	expectLimits(t, startEnvoy(t, config, g.node(t, flags...).GRPC, g.app), "X-Api-Key:", "X-Api-Key: secret")
+}
+
+func (g envoyGuide) envoyGateway(t *testing.T) {
+	ca, flags := secured(t)
+	pem, err := os.ReadFile(ca.File)
+	require.NoError(t, err)
+	var policy struct {
+		Spec struct {
+			JSONPatches [4]struct {
+				Operation struct{ Value json.RawMessage }
+			}
+		}
+	}
+	filled := strings.NewReplacer("CALLER_TOKEN", token, "CA_BASE64", base64.StdEncoding.EncodeToString(pem))
+	decodeYAML(t, filled.Replace(patient.Replace(shipped(t, "envoy-gateway.yaml"))), &policy)
+	value := func(i int) string { return string(policy.Spec.JSONPatches[i].Operation.Value) }
+	cluster := strings.Replace(value(3), `{"address":"weir-node-headless.weir.svc.cluster.local","port_value":9081}`, " { address: weir, port_value: 9081 }", 1)
+	config := bareEnvoy(t, value(0)+","+value(1), "rate_limits: "+value(2), cluster)
+	expectLimits(t, startEnvoy(t, config, g.node(t, flags...).GRPC, g.app), "X-Api-Key:", "X-Api-Key: secret")
+}
+
+func (g envoyGuide) kgateway(t *testing.T) {
+	var policy struct {
+		Spec struct {
+			RateLimit struct {
+				Global struct {
+					Descriptors [1]struct {
+						Entries []struct{ Type, Header string }
+					}
+				}
+			}
+		}
+	}
+	var values struct{ Node struct{ ExtraArgs []string } }
+	decodeYAML(t, shipped(t, "kgateway.yaml"), &policy)
+	decodeYAML(t, shipped(t, "../helm/weir/examples/kgateway.yaml"), &values)
+	var actions []string
+	for _, e := range policy.Spec.RateLimit.Global.Descriptors[0].Entries {
+		actions = append(actions, map[string]string{
+			"RemoteAddress": `{ remote_address: {} }`,
+			"Path":          `{ request_headers: { header_name: ":path", descriptor_key: path } }`,
+			"Header":        fmt.Sprintf(`{ request_headers: { header_name: %q, descriptor_key: %[1]q } }`, e.Header),
+		}[e.Type])
+	}
+	ca, flags := secured(t)
+	node := g.node(t, append(append(flags, "--tls-ca", ca.File, "--tls-client-auth", "optional"), values.Node.ExtraArgs...)...)
+	cert, key := ca.Issue(t, time.Now().Add(time.Hour))
+	tls := upstreamTLS(ca.File, "weir.internal", fmt.Sprintf("{ certificate_chain: { filename: %q }, private_key: { filename: %q } }", cert, key))
+	p := startEnvoy(t, bareEnvoy(t, rateLimitFilter, perRoute("{ actions: ["+strings.Join(actions, ",")+"] }"), grpcCluster("weir", tls)), node.GRPC, g.app)
+	expectLimits(t, p, "X-Api-Key: secret")
+	assert.NotContains(t, p.post(t, "/v1/items").header, "Ratelimit", "the guide warns that a request without a key is not checked")
+}
+
+// decodeYAML reads the first documents of a text by the rules of encoding/json.
+func decodeYAML(t *testing.T, text string, into ...any) {
+	t.Helper()
+	for i, document := range strings.Split(text, "\n---\n")[:len(into)] {
+		require.NoError(t, json.Unmarshal(yamlToJSON(t, document), into[i]))
+	}
+}
+
+// bareEnvoy returns a whole configuration. Its parts, like those below, are YAML in flow style.
+func bareEnvoy(t *testing.T, filters, hostFields, cluster string) string {
+	t.Helper()
+	text, err := os.ReadFile("testdata/envoy.yaml")
+	require.NoError(t, err)
+	return strings.NewReplacer("FILTERS", filters, "HOST_FIELDS", hostFields, "CLUSTER", cluster).Replace(string(text))
+}
+
+const extension = `"@type": type.googleapis.com/envoy.extensions.`
+
+const rateLimitFilter = `{ name: limit, typed_config: { ` + extension + `filters.http.ratelimit.v3.RateLimit, domain: web, timeout: 20s,
+    rate_limit_service: { transport_api_version: V3, grpc_service: { envoy_grpc: { cluster_name: weir } } } } }`
+
+func perRoute(rateLimits string) string {
+	return `typed_per_filter_config: { limit: { ` + extension + `filters.http.ratelimit.v3.RateLimitPerRoute, rate_limits: [` + rateLimits + `] } }`
+}
+
+func grpcCluster(name, transportSocket string) string {
+	return fmt.Sprintf(`{ name: %q, transport_socket: %s,
+    typed_extension_protocol_options: { envoy.extensions.upstreams.http.v3.HttpProtocolOptions: {
+      `+extension+`upstreams.http.v3.HttpProtocolOptions, explicit_http_config: { http2_protocol_options: {} } } },
+    load_assignment: { cluster_name: weir, endpoints: [{ lb_endpoints: [
+      { endpoint: { address: { socket_address: { address: weir, port_value: 9081 } } } }] }] } }`, name, transportSocket)
+}
+
+func upstreamTLS(caFile, serverName, certificates string) string {
+	return fmt.Sprintf(`{ name: tls, typed_config: { `+extension+`transport_sockets.tls.v3.UpstreamTlsContext, common_tls_context: {
+    validation_context: { trusted_ca: { filename: %q }, match_typed_subject_alt_names: [{ san_type: DNS, matcher: { exact: %q } }] },
+    alpn_protocols: [h2], tls_certificates: [%s] } } }`, caFile, serverName, certificates)
+}
