@@ -9,6 +9,23 @@ cd "$(dirname "$0")/.."
 # Each function suite_NAME is a suite.
 suite_clients() { scripts/clients.sh test; }
 
+suite_gateways() {
+	need curl curl
+	use envoy traefik
+	go_test -tags interop -run '^TestInterop' ./gateway
+}
+
+suite_kubernetes() {
+	need openssl openssl
+	use etcd kubernetes kubectl helm
+	go_test -C deploy/helm -tags interop -run '^TestInterop' .
+}
+
+suite_openai() {
+	use openai
+	go_test -tags interop -run '^TestInterop' ./examples/openai
+}
+
 suite_valkey() { use valkey && redis_tests; }
 
 suite_redis() { use redis && redis_tests; }

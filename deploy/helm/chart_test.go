@@ -13,6 +13,8 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/labels"
 	"k8s.io/apimachinery/pkg/util/validation"
+
+	"github.com/weirhq/weir/quota"
 )
 
 const minimal = "{region: a, redis: {addresses: [redis]}}"
@@ -113,18 +115,45 @@ func TestEachPodIsScrapedOnceAsJobWeir(t *testing.T) {
 	assert.Contains(t, r.rules[0].Spec.Groups[0].Rules[0].Annotations["summary"], "{{ $labels.region }}")
 }
 
+func TestGatewaysUseHTTP2ForTheGRPCPort(t *testing.T) {
+	for values, want := range map[string]string{"{}": "grpc https", "tls: {enabled: false}": "grpc http", "node: {grpcAppProtocol: https}": "https https"} {
+		got := map[string]string{}
+		for _, s := range render(t, "weir", minimal, values).services {
+			if ports := s.Spec.Ports; ports[0].Name == "grpc" {
+				got[s.Name] = *ports[0].AppProtocol + " " + *ports[1].AppProtocol
+			}
+		}
+		assert.Equal(t, map[string]string{"weir-node": want, "weir-node-headless": want}, got)
+	}
+}
+
+func TestMigrationJob(t *testing.T) {
+	const policies = `policies:
+  - { id: sold, match: { plan: "010", note: "{{ a }} <ü> \" $(B)" }, algorithm: quota, limit: 1000000000000, period: month, onStoreFailure: open }`
+	r := render(t, "weir", minimal, policies, `{coordinator: {podAnnotations: {vault: a, mesh: b}}, migration: {podAnnotations: {mesh: c}}}`)
+	assert.Equal(t, map[string]string{"vault": "a", "mesh": "c"}, r.jobs[0].Spec.Template.Annotations)
+	assert.Equal(t, map[string]string{"vault": "a", "mesh": "b"}, r.deployments[0].Spec.Template.Annotations)
+	want, err := quota.Parse([]byte(policies))
+	require.NoError(t, err)
+	got, err := quota.Parse([]byte(r.configMaps[0].Data["policies.yaml"]))
+	require.NoError(t, err)
+	assert.Equal(t, want, got)
+}
+
 func TestBadValuesNameTheField(t *testing.T) {
 	for values, field := range map[string]string{
-		`region: ""`:                             "/region",
-		"node: {replica: 2}":                     "replica",
-		"redis: {addresses: []}":                 "/redis/addresses",
-		"redis: {deadline: 5}":                   "/redis/deadline",
-		"tls: {clientAuth: required}":            "/tls/clientAuth",
-		"redis: {addresses: ['redis://u:pw@h']}": "redis.passwordSecretName",
-		"coordinator: {enabled: false}":          "remoteCoordinators:",
-		"remoteCoordinators: ['https://c']":      "join:",
-		"join: ['other:7947']":                   "networkPolicy.regions:",
-		"monitoring: {serviceMonitor: true}":     "networkPolicy.scrapers:",
+		`region: ""`:                                        "/region",
+		"node: {replica: 2}":                                "replica",
+		"redis: {addresses: []}":                            "/redis/addresses",
+		"redis: {deadline: 5}":                              "/redis/deadline",
+		"tls: {clientAuth: required}":                       "/tls/clientAuth",
+		"redis: {addresses: ['redis://u:pw@h']}":            "redis.passwordSecretName",
+		"policies: [{capacity: 1}]":                         "/policies/0",
+		"{policies: [{id: a}], postgres: {migrate: false}}": "policies:",
+		"coordinator: {enabled: false}":                     "remoteCoordinators:",
+		"remoteCoordinators: ['https://c']":                 "join:",
+		"join: ['other:7947']":                              "networkPolicy.regions:",
+		"monitoring: {serviceMonitor: true}":                "networkPolicy.scrapers:",
 	} {
 		_, err := template(t, "weir", minimal, values)
 		assert.ErrorContains(t, err, field, values)

@@ -24,12 +24,13 @@ import (
 
 // host stands in for Kubernetes: it runs one process on loopback for each Job and Deployment.
 type host struct {
-	bin, dir  string
-	page      guide.Page
-	secrets   map[string]map[string]string // file by Secret and key
-	addresses []string                     // pairs of an address in the examples and its replacement
-	ports     map[string]ports             // by region
-	probes    []string
+	bin, dir   string
+	page       guide.Page
+	secrets    map[string]map[string]string // file by Secret and key
+	configMaps map[string]map[string]string // text by ConfigMap and key
+	addresses  []string                     // pairs of an address in the examples and its replacement
+	ports      map[string]ports             // by region
+	probes     []string
 }
 
 type ports struct{ coordinator, coordinatorGossip, node, nodeGossip, grpc int }
@@ -80,6 +81,10 @@ func (h *host) install(t *testing.T, region string, values ...string) {
 		port := int(s.Spec.Ports[0].Port)
 		h.addresses = append(h.addresses, fmt.Sprintf("%s.%s.svc:%d", s.Name, s.Namespace, port), loopback(port))
 	}
+	h.configMaps = map[string]map[string]string{}
+	for _, m := range r.configMaps {
+		h.configMaps[m.Name] = m.Data
+	}
 	for _, job := range r.jobs {
 		out, err := h.command(t, job.Name, job.Spec.Template.Spec).CombinedOutput()
 		require.NoError(t, err, "%s", out)
@@ -112,6 +117,11 @@ func (h *host) command(t *testing.T, name string, pod corev1.PodSpec) *exec.Cmd 
 		dir := t.TempDir()
 		pairs = append(pairs, mount.MountPath+"/", dir+"/")
 		volume := pod.Volumes[slices.IndexFunc(pod.Volumes, func(v corev1.Volume) bool { return v.Name == mount.Name })]
+		if volume.ConfigMap != nil {
+			for key, text := range h.configMaps[volume.ConfigMap.Name] {
+				require.NoError(t, os.WriteFile(filepath.Join(dir, key), []byte(text), 0o600))
+			}
+		}
 		if volume.Secret != nil {
 			require.Contains(t, h.secrets, volume.Secret.SecretName)
 			for key, file := range h.secrets[volume.Secret.SecretName] {
@@ -130,7 +140,7 @@ func (h *host) command(t *testing.T, name string, pod corev1.PodSpec) *exec.Cmd 
 // verify follows the rest of the guide, and then spends one customer's limit across all regions.
 func (h *host) verify(t *testing.T) {
 	t.Helper()
-	script := strings.TrimSuffix(h.page.Section(t, "Apply policies").Blocks(t, "sh")[0], "weir doctor\n")
+	script := strings.TrimSuffix(h.page.Section(t, "Create tokens").Blocks(t, "sh")[0], "weir doctor\n")
 	out, err := h.shell(t, script)
 	require.NoError(t, err, out)
 	exports, _, _ := strings.Cut(script, "\n")
@@ -176,7 +186,7 @@ func TestExamplesRunTheRealBinary(t *testing.T) {
 	t.Run("one region", func(t *testing.T) {
 		h := newHost(t, bin, "us-east")
 		h.addresses = append(h.addresses, "redis.example:6379", testenv.Redis(t, config).Addr)
-		h.install(t, "us-east", example(t, "one-region"))
+		h.install(t, "us-east", example(t, "one-region"), example(t, "kgateway"))
 		h.verify(t)
 	})
 	t.Run("three regions", func(t *testing.T) {

@@ -32,6 +32,7 @@ func TestMain(m *testing.M) { testenv.Main(m) }
 type release struct {
 	deployments []appsv1.Deployment
 	jobs        []batchv1.Job
+	configMaps  []corev1.ConfigMap
 	services    []corev1.Service
 	budgets     []policyv1.PodDisruptionBudget
 	policies    []networkingv1.NetworkPolicy
@@ -77,6 +78,8 @@ func render(t *testing.T, name string, documents ...string) (r release) {
 				decode(t, document, &r.deployments)
 			case "batch/v1 Job":
 				decode(t, document, &r.jobs)
+			case "v1 ConfigMap":
+				decode(t, document, &r.configMaps)
 			case "v1 Service":
 				decode(t, document, &r.services)
 			case "policy/v1 PodDisruptionBudget":

@@ -56,10 +56,19 @@ postgres:
   # Run `weir migrate` before each install and upgrade of a release with coordinators.
   migrate: true
 
+# The job that runs `weir migrate` has the coordinators' pod settings.
+migration:
+  podAnnotations: {} # added to coordinator.podAnnotations, and preferred to them
+
+# Policies as in a policy file. The migration job creates or updates them at each install and upgrade, and deletes none.
+policies: []
+
 node:
   replicas: 3
   ports: { http: 8081, grpc: 9081, gossip: 7947 }
   service: { type: ClusterIP, annotations: {} }
+  # Gateways use HTTP/2 only for grpc. Set https if callers start TLS themselves behind a mesh sidecar.
+  grpcAppProtocol: grpc
   # Set no CPU limit: throttling pauses a node for longer than the Redis deadline.
   resources:
     requests: { cpu: "1", memory: 256Mi }

@@ -10,3 +10,5 @@ networkPolicy:
     - namespaceSelector: { matchLabels: { kubernetes.io/metadata.name: gateway } }
   scrapers:
     - namespaceSelector: { matchLabels: { kubernetes.io/metadata.name: monitoring } }
+policies:
+  - { id: api, key: [apiKey], capacity: 30, refillPerDay: 30, onStoreFailure: local }

@@ -27,6 +27,14 @@ helm.sh/chart: {{ print .Chart.Name "-" .Chart.Version | replace "+" "_" }}
 {{ ternary "https" "http" .Values.tls.enabled }}
 {{- end }}
 
+{{/* The ports for callers. Takes a list of the root context and a component's values. */}}
+{{- define "weir.servicePorts" -}}
+{{- $protocols := dict "http" (include "weir.scheme" (first .)) "grpc" ((first .).Values.node.grpcAppProtocol | default "grpc") }}
+{{- range $port, $number := omit (last .).ports "gossip" }}
+- { name: {{ $port }}, port: {{ $number }}, targetPort: {{ $port }}, appProtocol: {{ get $protocols $port | quote }} }
+{{- end }}
+{{- end }}
+
 {{/* Pod settings. Takes a list of the root context and a component's values. */}}
 {{- define "weir.pod" -}}
 automountServiceAccountToken: false

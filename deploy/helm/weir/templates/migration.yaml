@@ -1,5 +1,20 @@
 {{- if and .Values.coordinator.enabled .Values.postgres.migrate }}
 {{- $secrets := include "weir.coordinator.secrets" . | fromYaml }}
+{{- with .Values.policies }}
+apiVersion: v1
+kind: ConfigMap
+metadata:
+  name: {{ include "weir.fullname" $ }}-policies
+  namespace: {{ quote $.Release.Namespace }}
+  labels: {{- include "weir.labels" $ | nindent 4 }}
+  annotations:
+    helm.sh/hook: pre-install,pre-upgrade
+    helm.sh/hook-weight: "-1"
+    helm.sh/hook-delete-policy: before-hook-creation,hook-succeeded
+data:
+  policies.yaml: {{ dict "policies" . | toPrettyJson | quote }}
+---
+{{- end }}
 apiVersion: batch/v1
 kind: Job
 metadata:
@@ -15,15 +30,27 @@ spec:
     metadata:
       labels: {{- include "weir.selectorLabels" . | nindent 8 }}
         app.kubernetes.io/component: migrate
+      annotations: {{ merge dict ((.Values.migration).podAnnotations | default dict) .Values.coordinator.podAnnotations | toJson }}
     spec:
       restartPolicy: Never
       {{- include "weir.pod" (list . .Values.coordinator) | nindent 6 }}
       containers:
         - name: weir
           {{- include "weir.container" . | nindent 10 }}
-          args: [migrate, --postgres-file=/etc/weir/postgres/url]
+          args:
+            - migrate
+            - --postgres-file=/etc/weir/postgres/url
+            {{- if .Values.policies }}
+            - --apply-policies=/etc/weir/policies/policies.yaml
+            {{- end }}
           env: {{ toJson .Values.coordinator.extraEnv }}
           resources: {{ toJson .Values.coordinator.resources }}
           volumeMounts: {{- include "weir.secretMounts" $secrets | trim | nindent 12 }}
+            {{- if .Values.policies }}
+            - { name: policies, mountPath: /etc/weir/policies, readOnly: true }
+            {{- end }}
       volumes: {{- include "weir.secretVolumes" $secrets | trim | nindent 8 }}
+        {{- if .Values.policies }}
+        - { name: policies, configMap: { name: {{ include "weir.fullname" . }}-policies } }
+        {{- end }}
 {{- end }}

@@ -12,13 +12,7 @@ spec:
   type: {{ $component.service.type }}
   selector: {{- include "weir.selectorLabels" $ | nindent 4 }}
     app.kubernetes.io/component: {{ $name }}
-  ports:
-    {{- range $port, $number := omit $component.ports "gossip" }}
-    - name: {{ $port }}
-      port: {{ $number }}
-      targetPort: {{ $port }}
-      appProtocol: {{ ternary "https" $port $.Values.tls.enabled }}
-    {{- end }}
+  ports: {{- include "weir.servicePorts" (list $ $component) | trim | nindent 4 }}
 ---
 apiVersion: v1
 kind: Service
@@ -37,3 +31,17 @@ spec:
     - { name: gossip, port: {{ $component.ports.gossip }}, targetPort: gossip, protocol: TCP }
     - { name: gossip-udp, port: {{ $component.ports.gossip }}, targetPort: gossip-udp, protocol: UDP }
 {{- end }}
+---
+# Resolves to the ready nodes, for clients that balance their calls themselves.
+apiVersion: v1
+kind: Service
+metadata:
+  name: {{ include "weir.fullname" . }}-node-headless
+  namespace: {{ quote .Release.Namespace }}
+  labels: {{- include "weir.labels" . | nindent 4 }}
+    app.kubernetes.io/component: node-headless
+spec:
+  clusterIP: None
+  selector: {{- include "weir.selectorLabels" . | nindent 4 }}
+    app.kubernetes.io/component: node
+  ports: {{- include "weir.servicePorts" (list . .Values.node) | trim | nindent 4 }}

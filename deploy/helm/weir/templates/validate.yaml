@@ -12,6 +12,9 @@
 {{- if and .networkPolicy.enabled .monitoring.serviceMonitor (not .networkPolicy.scrapers) }}
 {{- fail "networkPolicy.scrapers: select your Prometheus, or it cannot reach the pods" }}
 {{- end }}
+{{- if and .policies (not (and .coordinator.enabled .postgres.migrate)) }}
+{{- fail "policies: the migration job applies them; list them in a release with coordinator.enabled and postgres.migrate" }}
+{{- end }}
 {{- if contains "@" (join "," .redis.addresses) }}
 {{- fail "redis.addresses: credentials here would be visible in the pod spec; use redis.username and redis.passwordSecretName" }}
 {{- end }}
