@@ -36,11 +36,12 @@ soak: ## test 10,000 random schedules against the oracle, and 1,000 membership c
 	WEIR_SCHEDULES=10000 go test -timeout 1h -run 'Schedule' ./regional
 	WEIR_MEMBERS=100 go test -run 'ComeAndGo' ./internal/gossip
 
-bench: build ## measure the hot paths, and compare CPU per check with envoyproxy/ratelimit
+bench: build ## measure the hot paths, and compare with envoyproxy/ratelimit, directly and through Envoy
 	go test -p 1 -run '^$$' -bench . -benchmem ./quota ./lua ./regional
 	go test -run '^$$' -bench . ./cmd/weir
 	go test -run '^$$' -bench Console -benchtime 20x ./internal/app
 	bench/speed.sh
+	bench/speed.sh envoy
 
 bench-keys: build ## compare each customer's decisions with those of an ideal central limiter
 	bench/keys.sh

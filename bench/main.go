@@ -34,6 +34,8 @@ func run(ctx context.Context, args []string) error {
 		})
 	case len(args) > 6 && args[0] == "compare":
 		return compare(ctx, os.Stdout, args[1], args[2], args[3:6], args[6:])
+	case len(args) == 3 && args[0] == "envoy":
+		return throughEnvoy(ctx, os.Stdout, args[1], args[2])
 	case len(args) == 3 && args[0] == "delay":
 		return delay(ctx, args[1], args[2])
 	}

@@ -1,6 +1,8 @@
 #!/usr/bin/env bash
 # The processor time that a check costs, beside envoyproxy/ratelimit on the same
 # Redis. Prints the table of docs/benchmarks.md; takes two minutes once both are built.
+# "speed.sh envoy" measures both through a real Envoy instead, in little over a minute.
+[[ $# = 0 || $* = envoy ]] || { echo "usage: $0 [envoy]" >&2; exit 2; }
 cd "$(dirname "$0")/.."
 . chaos/processes.sh
 
@@ -30,4 +32,10 @@ node weir '{id: bench, key: [customer], capacity: 100000, refillPerMinute: 10000
 node quota '{id: monthly, key: [tenant], algorithm: quota, limit: 1000000000, period: month, onStoreFailure: open}'
 
 machine
+if [ "${1:-}" = envoy ]; then
+	. scripts/interop/programs.sh
+	use envoy
+	bin/measure envoy 127.0.0.1:$((port + 1)) "${grpc[weir]}"
+	exit
+fi
 bin/measure speed 127.0.0.1:$((port + 1)) "$(lab pid ratelimit)" "${http[weir]}" "${grpc[weir]}" "$(lab pid weir)" "$(lab pid redis)" "${grpc[quota]}" "$(lab pid quota)"
