@@ -116,11 +116,11 @@ func TestEachPodIsScrapedOnceAsJobWeir(t *testing.T) {
 }
 
 func TestGatewaysUseHTTP2ForTheGRPCPort(t *testing.T) {
-	for values, want := range map[string]string{"{}": "grpc https", "tls: {enabled: false}": "grpc http", "node: {grpcAppProtocol: https}": "https https"} {
+	for values, want := range map[string]string{"{}": "grpc,https", "tls: {enabled: false}": "grpc,http", "node: {grpcAppProtocol: https}": "https,https"} {
 		got := map[string]string{}
 		for _, s := range render(t, "weir", minimal, values).services {
 			if ports := s.Spec.Ports; ports[0].Name == "grpc" {
-				got[s.Name] = *ports[0].AppProtocol + " " + *ports[1].AppProtocol
+				got[s.Name] = *ports[0].AppProtocol + "," + *ports[1].AppProtocol
 			}
 		}
 		assert.Equal(t, map[string]string{"weir-node": want, "weir-node-headless": want}, got)

@@ -80,7 +80,7 @@ func TestInteropKubernetes(t *testing.T) {
 		k.run(t, "git -C deploy/.. archive --prefix first/ "+firstChart+":deploy | tar -x")
 		k.helm(t, upgrade+"first/helm/weir -f first/helm/weir/examples/one-region.yaml")
 		k.helm(t, upgrade+"deploy/helm/weir --reuse-values")
-		assert.Equal(t, "grpc grpc", k.run(t, "kubectl -n weir get service weir-node weir-node-headless -o jsonpath='{.items[*].spec.ports[0].appProtocol}'"))
+		assert.Equal(t, []string{"grpc", "grpc"}, strings.Fields(k.run(t, "kubectl -n weir get service weir-node weir-node-headless -o jsonpath='{.items[*].spec.ports[0].appProtocol}'")))
 	})
 	t.Run("hostNetwork is not restricted", func(t *testing.T) {
 		assert.ErrorContains(t, k.admit(t, render(t, "weir", minimal, "hostNetwork: true").deployments[0].Spec.Template), "violates PodSecurity")

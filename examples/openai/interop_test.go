@@ -25,7 +25,7 @@ func TestInteropOfficialClient(t *testing.T) {
 		responses: {`{"type":"response.completed","response":{"usage":{"total_tokens":4000}}}`},
 	}
 	f := setup(t, func(w http.ResponseWriter, r *http.Request) {
-		assert.Empty(t, r.Header.Get("Openai-Organization"))
+		assert.Empty(t, r.Header.Get("Openai-Organization")) //nolint:misspell // the name of a header
 		var request struct{ Stream bool }
 		_ = json.NewDecoder(r.Body).Decode(&request) // a GET has no body
 		describeOperator(w.Header())

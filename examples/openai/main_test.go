@@ -114,7 +114,7 @@ func TestBudget(t *testing.T) {
 }
 
 func describeOperator(h http.Header) {
-	for _, name := range []string{"Openai-Organization", "Openai-Project", "X-Ratelimit-Remaining-Tokens", "Ratelimit", "Set-Cookie"} {
+	for _, name := range []string{"Openai-Organization", "Openai-Project", "X-Ratelimit-Remaining-Tokens", "Ratelimit", "Set-Cookie"} { //nolint:misspell // the name of a header
 		h.Set(name, "operator")
 	}
 	h.Set("X-Request-Id", "req-1")
