@@ -16,6 +16,15 @@ local function write_bucket(b)
   redis.call('PSETEX', b.key, integer(ttl < 1e12 and math.floor(ttl) + 1 or 1e12), value)
 end
 
+-- Extends the life of a bucket that is only read, if it was written for a faster refill or a smaller capacity.
+local function keep_bucket(b)
+  local missing = math.max(b.capacity - b.left, (b.whole - b.total) * b.share)
+  local until_full = missing / b.refill / 1e3
+  if missing > 0 and redis.call('PTTL', b.key) + 1 < until_full then
+    redis.call('PEXPIRE', b.key, integer(math.min(until_full + 1, 1e12)))
+  end
+end
+
 local function read_bucket(key, capacity, refill, share)
   local whole = share > 0 and capacity / share or capacity
   local b = {key = key, capacity = capacity, refill = refill, share = share, whole = whole, left = capacity, total = whole, unreported = 0}
@@ -51,18 +60,23 @@ local function tally(b, amount, regions, at_once)
   return due and unreported or 0
 end
 
+-- Returns the us until a cost fits, or -1 if it never does.
+local function bucket_wait(b, cost)
+  if cost <= 0 or cost <= b.left + 1e-6 then return 0 end
+  local wait = math.ceil((cost - b.left) / b.refill)
+  return (cost > b.capacity + 1e-6 or wait >= 1e15) and -1 or wait
+end
+
 function check.bucket(key, capacity, cost, at)
-  local b, wait = read_bucket(key, capacity, ARGV[at] + 0, ARGV[at + 1] + 0), 0
-  if cost > 0 and cost > b.left + 1e-6 then
-    wait = math.ceil((cost - b.left) / b.refill)
-    if cost > capacity + 1e-6 or wait >= 1e15 then wait = -1 end
-  end
-  return 3, wait, function(take)
+  local b = read_bucket(key, capacity, ARGV[at] + 0, ARGV[at + 1] + 0)
+  return 3, bucket_wait(b, cost), function(take)
     local report = 0
     if take and cost > 0 then
       b.left = b.left - cost
       if b.share > 0 then report = tally(b, cost, ARGV[at + 2] + 0) end
       write_bucket(b)
+    else
+      keep_bucket(b)
     end
     if b.share == 0 then return fraction(b.left), 0, 0, 0, 0 end
     return fraction(b.left), fraction(b.total), fraction(b.unreported), fraction(report), 0

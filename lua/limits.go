@@ -50,6 +50,9 @@ func (s *Store) Take(ctx context.Context, groups ...[]quota.Entry) ([][]quota.Re
 
 // appendTake appends the command for one group.
 func appendTake(args []any, entries []quota.Entry) []any {
+	if entries[0].MaxWait > 0 {
+		return appendTurn(args, entries)
+	}
 	if e := &entries[0]; oneBucket(entries) && e.Cost > 0 {
 		if !e.Tracking.Enabled() && e.Capacity <= maxTakeOne {
 			return append(args, "evalsha", takeOneSHA, 1, e.Key, e.Capacity, e.Refill/1e6, e.Cost, refillMillis(e))
@@ -78,6 +81,18 @@ func appendTake(args []any, entries []quota.Entry) []any {
 
 func oneBucket(entries []quota.Entry) bool {
 	return len(entries) == 1 && entries[0].Window == 0 && entries[0].Quota == nil
+}
+
+func appendTurn(args []any, entries []quota.Entry) []any {
+	args = append(args, "evalsha", turnSHA, len(entries))
+	for i := range entries {
+		args = append(args, entries[i].Key)
+	}
+	for i := range entries {
+		e := &entries[i]
+		args = append(args, e.Capacity, e.Cost, e.Refill/1e6, e.MaxWait.Microseconds())
+	}
+	return args
 }
 
 func appendBucket(args []any, e *quota.Entry) []any {
@@ -121,7 +136,7 @@ func (s *Store) Lend(ctx context.Context, l quota.Loan) (moved, left float64, er
 // LendTracked is Lend that also applies a tally to the bucket's estimate.
 func (s *Store) LendTracked(ctx context.Context, l quota.Loan, tracking quota.Tracking, tally quota.Tally) (quota.Balance, error) {
 	c := newCall(ctx, l.Key, "evalsha", lendSHA, 1, l.Key, l.Capacity, l.Refill/1e6, l.Want, l.Part, l.Keep,
-		tracking.Share, tracking.Regions, string(tally.Kind), tally.Amount)
+		tracking.Share, tracking.Regions, string(tally.Kind), tally.Amount, l.NotIntoDebt)
 	if err := s.do(ctx, c); err != nil {
 		return quota.Balance{}, err
 	}

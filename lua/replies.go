@@ -43,7 +43,7 @@ func appendResults(results []quota.Result, reply any, entries []quota.Entry) ([]
 			r.Receipt = quota.Receipt{Own: quota.Counts{Spent: n.integer(), Returned: n.integer()}, Unagreed: n.integer(), Created: n.integer() == 1}
 		} else {
 			r.Estimate = n.estimate(entries[i].Tracking)
-			n.integer() // padding
+			r.Turn = time.Duration(n.integer()) * time.Microsecond
 		}
 		results = append(results, r)
 	}

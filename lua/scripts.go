@@ -24,6 +24,8 @@ var (
 	takeTrackedLua string
 	//go:embed take.lua
 	takeLua string
+	//go:embed turn.lua
+	turnLua string
 	//go:embed lend.lua
 	lendLua string
 	//go:embed free.lua
@@ -41,6 +43,7 @@ var (
 	takeSHA        = register(commonLua + bucketLua + setLua + recordLua + takeLua)
 	takeBucketsSHA = register(commonLua + bucketLua + takeLua)
 	takeQuotasSHA  = register(commonLua + recordLua + takeLua)
+	turnSHA        = register(commonLua + bucketLua + turnLua)
 	lendSHA        = register(commonLua + bucketLua + lendLua)
 	freeSHA        = register(commonLua + setLua + freeLua)
 	updateSHA      = register(commonLua + recordLua + updateLua)

@@ -1,16 +1,22 @@
 -- A sliding log or concurrency limit is a sorted set, scored by the time at which each member ends.
 -- No call changes more than MAX_MEMBERS members. When a shorter window affects more than
 -- that, the set's clock moves forward instead; the member SHIFT holds minus that offset.
-local MAX_MEMBERS, SHIFT = 256, '\0'
+-- The member WINDOW holds minus the window that the scores assume. Under a longer window, the
+-- set's clock runs behind by the difference, so that every member counts that much longer.
+local MAX_MEMBERS, SHIFT, WINDOW = 256, '\0', '\255'
 
--- Returns the time on the set's clock and the number of members that have not ended.
+-- Returns the time on the set's clock, the number of members that have not ended, and WINDOW if it is there.
 local function read_set(key, window)
-  local shift = redis.pcall('ZSCORE', key, SHIFT)
-  if type(shift) == 'table' then
+  local settings = redis.pcall('ZRANGEBYSCORE', key, '-inf', '(0', 'WITHSCORES', 'LIMIT', 0, 2)
+  if settings.err then
     discard(key)
     return now, 0
   end
-  local time = now + math.max(0, -(finite(shift) or 0))
+  for i = 1, #settings, 2 do settings[settings[i]] = finite(-settings[i + 1]) end
+  local scored_for = settings[WINDOW]
+  local lag = math.max(0, window - (scored_for or window))
+  if scored_for and window < scored_for then redis.call('ZADD', key, integer(-window), WINDOW) end
+  local time = now - lag + (settings[SHIFT] or 0)
   local latest = integer(time + window)
   local too_late = redis.call('ZRANGEBYSCORE', key, '(' .. latest, '+inf', 'LIMIT', 0, MAX_MEMBERS + 1)
   if #too_late > MAX_MEMBERS then
@@ -20,18 +26,23 @@ local function read_set(key, window)
       return now, 0
     end
     time = last - window
-    redis.call('ZADD', key, integer(now - time), SHIFT)
+    redis.call('ZADD', key, integer(now - lag - time), SHIFT)
   else
     for _, member in ipairs(too_late) do redis.call('ZADD', key, latest, member) end
   end
   local ended = redis.call('ZRANGEBYSCORE', key, 0, integer(time), 'LIMIT', 0, MAX_MEMBERS)
   if #ended > 0 then redis.call('ZREM', key, unpack(ended)) end
-  return time, redis.call('ZCOUNT', key, '(' .. integer(time), '+inf')
+  local members = redis.call('ZCOUNT', key, '(' .. integer(time), '+inf')
+  if lag > 0 and members > 0 then
+    local ttl = math.floor((redis.call('ZRANGE', key, -1, -1, 'WITHSCORES')[2] - time) / 1e3)
+    if redis.call('PTTL', key) < ttl then redis.call('PEXPIRE', key, integer(ttl + 2)) end
+  end
+  return time, members, scored_for
 end
 
 function check.set(key, capacity, cost, at)
   local window, member = ARGV[at] + 0, ARGV[at + 1]
-  local time, members = read_set(key, window)
+  local time, members, scored_for = read_set(key, window)
   local left, need, wait = capacity - members, cost, 0
   if (finite(redis.call('ZSCORE', key, member)) or 0) > time then need = 0 end -- a renewal is free
   if need > 0 and need > left + 1e-6 then
@@ -45,6 +56,7 @@ function check.set(key, capacity, cost, at)
     if take and cost > 0 then
       left = left - need
       redis.call('ZADD', key, integer(time + window), member)
+      if not scored_for then redis.call('ZADD', key, integer(-window), WINDOW) end
       redis.call('PEXPIRE', key, integer(math.floor(window / 1e3) + 1))
     end
     return fraction(left), 0, 0, 0, 0

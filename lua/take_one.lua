@@ -37,6 +37,10 @@ end
 if now < time then -- the clock stepped back: refill continues from now
   call('SET', key, ('%.17g %d'):format(left, now), 'KEEPTTL')
 end
+local until_full = (capacity - left) / ARGV[2] / 1e3
+if left < capacity and call('PTTL', key) + 1 < until_full then -- written for a faster refill or a smaller capacity
+  call('PEXPIRE', key, ('%d'):format(math.min(until_full + 1, 1e12)))
+end
 local wait = math.ceil((cost - left) / ARGV[2])
 if cost > capacity + 1e-6 or wait >= 1e15 then wait = -1 end
 return {('%.17e'):format(left), wait, 0, 0, 0, 0}

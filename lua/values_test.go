@@ -114,3 +114,19 @@ func TestARecordCarriesItsAccount(t *testing.T) {
 	require.NoError(t, s.ScanRecords(t.Context(), func(c quota.Copy) { found = append(found, c) }))
 	assert.Equal(t, []quota.Copy{{Account: account, Record: merged.Record, Version: merged.Version, Unreported: true}}, found)
 }
+
+func TestADeniedCheckKeepsItsKeyForTheNewLimit(t *testing.T) {
+	s, client := standalone(t)
+	for _, e := range []quota.Entry{
+		{Key: "bucket", Refill: 1. / 600},
+		{Key: "tracked", Refill: 1. / 600, Tracking: quota.Tracking{Share: 0.5, Regions: 2}},
+		{Key: "line", Refill: 1. / 600, MaxWait: time.Second},
+		{Key: "log", Window: 10 * time.Minute},
+	} {
+		e.Capacity, e.Cost, e.Member = 1, 1, "first"
+		require.True(t, take(t, s, e).OK)
+		e.Refill, e.Window, e.Member = e.Refill/6, e.Window*6, "second"
+		assert.InDelta(t, 60, take(t, s, e).Wait.Minutes(), 1, e.Key)
+		assert.InDelta(t, 60, client.PTTL(t.Context(), e.Key).Val().Minutes(), 1, e.Key)
+	}
+}

@@ -16,6 +16,7 @@ var features = []struct {
 	{"innerWildcard", anyPattern(func(_, pattern string) bool { return strings.Contains(strings.TrimSuffix(pattern, "*"), "*") })},
 	{"longBorrowWait", func(p *Policy) bool { return p.BorrowWait != nil && *p.BorrowWait > Duration(DefaultBorrowWait) }},
 	{"matchList", func(p *Policy) bool { return len(p.MatchAny) > 0 }},
+	{"maxWait", func(p *Policy) bool { return p.MaxWait != 0 }},
 	{"onMissingKey", func(p *Policy) bool { return p.OnMissingKey != "" && p.OnMissingKey != MissingShare }},
 	{"quota", func(p *Policy) bool { return p.Algorithm == Quota }},
 	{"routePattern", anyPattern(func(attribute, pattern string) bool {

@@ -68,6 +68,9 @@ func (x *Index) Override(changed []Override) {
 			}
 		}
 		key := storeKey(o.Policy, values)
+		if p != nil {
+			key = p.storeKey(values)
+		}
 		if o.Numbers == nil && o.Unreadable == nil {
 			delete(x.overrides, key)
 			continue
@@ -119,7 +122,7 @@ func (x *Index) limit(p *Policy, attributes map[string]string) (l Limit, counted
 	for _, a := range p.Key {
 		values = append(values, p.keyValue(a, attributes[a]))
 	}
-	l = Limit{Policy: p, Numbers: &p.Numbers, Key: storeKey(p.ID, values)}
+	l = Limit{Policy: p, Numbers: &p.Numbers, Key: p.storeKey(values)}
 	if i := slices.Index(values, ""); i >= 0 {
 		l.MissingKey = p.Key[i]
 	}

@@ -26,6 +26,15 @@ func storeKey(policy string, values []string) string {
 	return string(key)
 }
 
+// storeKey names what the policy counts for these values. Buckets with a maxWait and no key
+// share one slot, so that a request gets one turn in all of them.
+func (p *Policy) storeKey(values []string) string {
+	if p.MaxWait > 0 && len(values) == 0 {
+		return "rl:{maxWait}:" + p.ID
+	}
+	return storeKey(p.ID, values)
+}
+
 // appendDigest hashes values so that no two lists meet: each goes in with its length.
 func appendDigest(key []byte, values []string) []byte {
 	var stack [256]byte

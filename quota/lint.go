@@ -23,7 +23,7 @@ func Lint(policies []Policy) []string {
 			continue
 		}
 		warn(len(p.Key) == 0 && !p.Unlimited, "has no key, so all requests that match share one limit")
-		if p.Shared() && p.Capacity != nil {
+		if p.Shared() && p.Capacity != nil && p.MaxWait == 0 {
 			least := math.Ceil(p.Refill() * DefaultBorrowWait.Seconds())
 			warn(float64(*p.Capacity) < least, fmt.Sprintf("refills faster than regions can borrow, so some checks may be denied wrongly; a capacity of %.0f or more, or scope: regional, avoids it", least))
 		}

@@ -142,6 +142,7 @@ func TestFeatures(t *testing.T) {
 		`except: {ip: 10.0.0.0/8}`:           "cidr except",
 		`key: route, ignoreRouteCase: true`:  "ignoreRouteCase",
 		`secret: [k]`:                        "secret",
+		`maxWait: 30s`:                       "maxWait",
 		`borrowWait: 1s, onMissingKey: skip`: "longBorrowWait onMissingKey",
 		`algorithm: quota, unit: tokens`:     "quota unit",
 	} {

@@ -71,6 +71,8 @@ type Policy struct { //nolint:recvcheck // marshalling must work on values
 	Enforcement string `yaml:"enforcement,omitempty" json:"enforcement,omitempty"`
 	// SubBuckets spreads a hot key over so many slots of the store.
 	SubBuckets int `yaml:"subBuckets,omitempty" json:"subBuckets,omitempty"`
+	// MaxWait lets checks wait in line for a token bucket, at most this long. The bucket is then not divided.
+	MaxWait Duration `yaml:"maxWait,omitempty" json:"maxWait,omitempty"`
 	// Shadow policies are decided and reported, not enforced.
 	Shadow bool `yaml:"shadow,omitempty" json:"shadow,omitempty"`
 

@@ -20,6 +20,9 @@ type Entry struct {
 	Tracking Tracking
 	// Quota, when not nil, says that Key is a usage record. Only stores that keep records receive it.
 	Quota *Charge
+	// MaxWait lets a cost fit that refills within this time. If the first entry of a group has one, all
+	// are untracked buckets, and are charged as at the moment when every cost fits. Stores may ignore it.
+	MaxWait time.Duration
 }
 
 // Result is a store's answer to one entry.
@@ -34,6 +37,8 @@ type Result struct {
 	Estimate Estimate
 	// Receipt of a usage record.
 	Receipt Receipt
+	// Turn is the time until a group that was taken with a MaxWait may proceed.
+	Turn time.Duration
 }
 
 // Loan moves tokens between a bucket and somebody who spends them elsewhere:
@@ -49,6 +54,8 @@ type Loan struct {
 	Part float64
 	// Keep is what must stay in the bucket; negative allows debt.
 	Keep float64
+	// NotIntoDebt puts nothing into a bucket that is below zero.
+	NotIntoDebt bool
 }
 
 // GroupErrors is the error of a Take in which some groups failed. It has one element

@@ -50,6 +50,7 @@ var (
 	optionFields = map[string][]string{
 		"unit":       {TokenBucket, Quota},
 		"subBuckets": {TokenBucket},
+		"maxWait":    {TokenBucket},
 		"period":     {Quota},
 		"timeZone":   {Quota},
 		"resetDay":   {Quota},
@@ -92,6 +93,9 @@ func (p *Policy) Validate() []Problem {
 	c.want(p.Unit == "" || unitPattern.MatchString(p.Unit), "unit", "must be a letter followed by up to 63 letters, digits or _ . -", "write a name like tokens")
 	c.want(p.BorrowWait == nil || *p.BorrowWait >= 0 && *p.BorrowWait <= Duration(MaxBorrowWait), "borrowWait", "must be between 0s and 2s", "write 0s to never wait for other regions")
 	c.want(p.SubBuckets >= 0 && p.SubBuckets <= 64, "subBuckets", "must be between 0 and 64", "write for example 8 for a key that is too hot for one shard")
+	if p.MaxWait != 0 {
+		c.maxWait(p)
+	}
 
 	algorithm := p.algorithm()
 	if !slices.Contains(choices["algorithm"], algorithm) {
@@ -173,6 +177,14 @@ func (c *checks) quota(p *Policy) {
 		c.want(!seen[percent], path, "appears twice", "remove one of the two")
 		seen[percent] = true
 	}
+}
+
+func (c *checks) maxWait(p *Policy) {
+	const divided, remedy = "cannot be combined with maxWait, which needs one undivided bucket", "remove one of the two"
+	c.want(p.MaxWait >= Duration(time.Millisecond) && p.MaxWait <= Duration(24*time.Hour), "maxWait", "must be between 1ms and 24h", "write for example 30s")
+	c.want(p.Scope != Replicated, "scope", "replicated "+divided, remedy)
+	c.want(p.Enforcement != Leased, "enforcement", "leased "+divided, remedy)
+	c.want(p.SubBuckets <= 1, "subBuckets", divided, remedy)
 }
 
 func (c *checks) resetDay(day int) {

@@ -18,6 +18,8 @@ type Answer struct {
 	Time time.Time
 	// Parts of each limit by its Key; only for a look.
 	Parts map[string][]Part
+	// Wait is the time until an allowed request may proceed. It is 0 without Request.MaxWait.
+	Wait time.Duration
 }
 
 // The sources of a verdict.
@@ -79,6 +81,9 @@ func (l *Limiter) answer(k *check, result outcome) Answer {
 			a.Parts[c.Key] = c.parts
 		}
 		a.Verdicts = append(a.Verdicts, c.verdict())
+	}
+	if len(k.line) > 0 && a.Allowed {
+		a.Wait = k.wait()
 	}
 	if !k.Look {
 		l.observe(k, &a)

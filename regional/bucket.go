@@ -104,7 +104,9 @@ func (tokenBucket) look(ctx context.Context, l *Limiter, c *charge) {
 	c.state, c.remaining = fits, left
 	if c.need > 0 && available < c.need-epsilon || c.refillWait() == Never {
 		c.state, c.remaining = denied, available
-		c.wait = c.refillWait()
+		if c.wait = c.refillWait(); c.wait <= c.entry.MaxWait {
+			c.state, c.untilTurn = fits, c.wait
+		}
 	}
 }
 

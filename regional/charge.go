@@ -23,6 +23,8 @@ type charge struct {
 	remaining float64
 	// wait until the need is available, for a charge that is not admitted.
 	wait time.Duration
+	// untilTurn is the wait in line of a charge that is admitted.
+	untilTurn time.Duration
 	// failure is why the failure mode decided.
 	failure error
 	// parts is filled by a look.
@@ -146,7 +148,7 @@ func (l *Limiter) recordResults(group []*charge, results []quota.Result, source 
 	taken := !slices.ContainsFunc(results, func(r quota.Result) bool { return !r.OK })
 	for i, c := range group {
 		r := &results[i]
-		c.source, c.remaining, c.wait = source, r.Left, r.Wait
+		c.source, c.remaining, c.wait, c.untilTurn = source, r.Left, r.Wait, r.Turn
 		switch {
 		case !r.OK || c.need > c.entry.Cost && r.Left < c.need-epsilon:
 			c.state = denied

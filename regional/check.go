@@ -30,6 +30,8 @@ type Request struct {
 	Costs map[string]int64
 	// RequireRemaining denies a Cost of 0 when nothing is left.
 	RequireRemaining bool
+	// MaxWait is how long the caller will wait in line for buckets whose policy has a MaxWait.
+	MaxWait time.Duration
 }
 
 // check is a request on its way through the stages.
@@ -41,6 +43,9 @@ type check struct {
 	charges []charge
 	// Enforced charges are decided together, and each shadow by itself.
 	enforced, shadows []*charge
+	// line holds the buckets that the check may wait for, and turn is when they admit it.
+	line []*charge
+	turn time.Time
 	// marker recognises a repeat. It is among the enforced charges, or nil without a request id.
 	marker *charge
 	// slotHolder is set when a concurrency limit matches.
@@ -102,7 +107,7 @@ func (l *Limiter) CheckAll(ctx context.Context, requests []Request, answer func(
 
 	var open []int
 	for i := range checks {
-		if k := &checks[i]; len(k.shadows) == 0 && !onlyRead(k.marker) && allIn(k.enforced, charged) {
+		if k := &checks[i]; len(k.shadows)+len(k.line) == 0 && !onlyRead(k.marker) && allIn(k.enforced, charged) {
 			answer(i, l.answer(k, admitted))
 		} else {
 			open = append(open, i)
@@ -139,6 +144,9 @@ func (l *Limiter) finish(ctx context.Context, k *check) outcome {
 		return l.look(ctx, k)
 	}
 	result := l.decide(ctx, k.enforced, k.marker)
+	if len(k.line) > 0 {
+		result = l.joinLine(ctx, k, result)
+	}
 	if result == admitted {
 		background.Parallel(k.shadows, func(_ int, c *charge) {
 			ctx, cancel := context.WithDeadline(ctx, k.at.Add(cmp.Or(cluster.BorrowWait(c.Policy), quota.DefaultBorrowWait)))

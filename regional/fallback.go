@@ -47,7 +47,7 @@ func (l *Limiter) localEntry(c *charge) quota.Entry {
 	share := l.self.LocalShare(&c.Placement)
 	return quota.Entry{
 		Key: c.Key, Capacity: max(min(1, c.Capacity), share*c.Capacity), Refill: share * c.Refill,
-		Window: c.Window, Cost: c.entry.Cost, Member: c.entry.Member,
+		Window: c.Window, Cost: c.entry.Cost, Member: c.entry.Member, MaxWait: c.entry.MaxWait,
 	}
 }
 
@@ -58,6 +58,6 @@ func (l *Limiter) undoLocal(ctx context.Context, c *charge) {
 	if e := l.localEntry(c); e.Window > 0 {
 		_ = l.local.Give(ctx, e.Key, e.Member)
 	} else {
-		_, _, _ = l.local.Lend(ctx, quota.Loan{Key: e.Key, Capacity: e.Capacity, Refill: e.Refill, Want: -e.Cost})
+		_, _, _ = l.local.Lend(ctx, quota.Loan{Key: e.Key, Capacity: e.Capacity, Refill: e.Refill, Want: -e.Cost, NotIntoDebt: c.Policy.MaxWait > 0})
 	}
 }

@@ -62,6 +62,9 @@ func (l *Limiter) planCheck(k *check, limits []quota.Limit) {
 			k.enforced = append(k.enforced, c)
 		}
 	}
+	if k.MaxWait > 0 {
+		k.planLine()
+	}
 	if k.ID != "" && !k.Look && len(k.enforced) > 0 && !anyIn(k.enforced, denied) {
 		k.marker = l.planMarker(k.enforced, k.ID)
 		k.enforced = append(k.enforced, k.marker)

@@ -150,6 +150,7 @@ func sameAnswers(t *testing.T, s regional.Store, timePasses bool) {
 					t.Fatalf("%+v: %+v from the store, %+v from memory", entries[i], got[i], want[i])
 				}
 				same("left", got[i].Left, want[i].Left, 1e-6)
+				same("turn", got[i].Turn.Seconds(), want[i].Turn.Seconds(), 2e-6)
 				sameEstimate(got[i].Estimate, want[i].Estimate)
 				same("wait", got[i].Wait.Seconds(), want[i].Wait.Seconds(), map[bool]float64{true: 2e-6, false: 20}[timePasses])
 				fits, wait = fits && want[i].OK, max(wait, got[i].Wait)
@@ -178,11 +179,16 @@ func sameAnswers(t *testing.T, s regional.Store, timePasses bool) {
 					}
 				}
 			},
+			"turn": func(*rapid.T) {
+				e := get(2)
+				e.Cost, e.MaxWait = max(0, tokens("cost")), 10*time.Second+time.Millisecond/8 // no wait ends exactly then
+				take([]quota.Entry{e})
+			},
 			"lend": func(t *rapid.T) {
 				e := get(rapid.IntRange(0, 2).Draw(t, "key"))
 				l := quota.Loan{
 					Key: e.Key, Capacity: e.Capacity, Refill: e.Refill, Want: tokens("want") * rapid.SampledFrom([]float64{1, -1}).Draw(t, "sign"),
-					Part: rapid.SampledFrom([]float64{0, 0.5, 1}).Draw(t, "part"), Keep: tokens("keep"),
+					Part: rapid.SampledFrom([]float64{0, 0.5, 1}).Draw(t, "part"), Keep: tokens("keep"), NotIntoDebt: rapid.Bool().Draw(t, "notIntoDebt"),
 				}
 				var tally quota.Tally
 				if e.Tracking.Enabled() {

@@ -45,7 +45,7 @@ func (k *card) Denies() bool { return denies(k.Decision) }
 
 // PerRegion reports whether a request can spend only its own region's balance.
 func (k *card) PerRegion() bool {
-	return !k.Policy.Shared() || k.IsBucket() && k.Policy.BorrowWait != nil && *k.Policy.BorrowWait == 0
+	return !k.Policy.Shared() || k.IsBucket() && k.Policy.MaxWait == 0 && k.Policy.BorrowWait != nil && *k.Policy.BorrowWait == 0
 }
 
 // Measured reports whether the decision holds a balance.

@@ -109,6 +109,7 @@ func behaviour(p *quota.Policy) (notes []string) {
 	note(p.ResetDay > 1, fmt.Sprintf("A period starts on day %d of the month.", p.ResetDay))
 	note(p.TimeZone != "", "Periods follow the time zone "+p.TimeZone+".")
 	note(p.Enforcement == quota.Leased, "Nodes decide from tokens that they lease in advance.")
+	note(p.MaxWait > 0, "Callers may wait in line for up to "+duration(time.Duration(p.MaxWait))+".")
 	note(p.OnMissingKey == quota.MissingSkip, "Skips requests that lack a key attribute.")
 	note(p.OnMissingKey == quota.MissingDeny, "Denies requests that lack a key attribute.")
 	note(p.OnStoreFailure == quota.Local, "If Redis fails, each node enforces its part from memory.")

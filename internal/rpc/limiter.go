@@ -44,9 +44,10 @@ func request(m *weirv1.CheckRequest) (regional.Request, error) {
 	r := regional.Request{
 		Attributes: m.GetAttributes(), Cost: costOrOne(m.Cost), Costs: m.GetCosts(), RequireRemaining: m.GetRequireRemaining(),
 		ID: m.GetRequestId(), Holder: m.GetHolder(), Look: m.GetLook(),
+		MaxWait: time.Duration(min(m.GetMaxWaitMs(), regional.Never.Milliseconds())) * time.Millisecond,
 	}
 	return r, cmp.Or(ValidAttributes(r.Attributes), validCost("cost", r.Cost), validCosts("costs", r.Costs),
-		ValidText("request_id", r.ID), ValidText("holder", r.Holder))
+		ValidText("request_id", r.ID), ValidText("holder", r.Holder), validMaxWait(m.GetMaxWaitMs()))
 }
 
 func costOrOne(cost *int64) int64 {

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/weirhq/weir/quota"
+	"github.com/weirhq/weir/regional"
 )
 
 // maxClockSkew is how far in the future the time of a check on another node may lie.
@@ -33,6 +34,23 @@ func validCosts(field string, costs map[string]int64) error {
 		}
 	}
 	return nil
+}
+
+func validMaxWait(ms int64) error {
+	if ms < 0 {
+		return fmt.Errorf("%w: max_wait_ms %d: use 0 or more", quota.ErrInvalid, ms)
+	}
+	return nil
+}
+
+// bucketsWithoutLine warns of buckets that denied a check which was willing to wait.
+func bucketsWithoutLine(verdicts []regional.Verdict) (warnings []string) {
+	for i := range verdicts {
+		if v := &verdicts[i]; !v.Allowed && v.Refill > 0 && v.Policy.MaxWait == 0 && !v.Policy.Shadow {
+			warnings = append(warnings, fmt.Sprintf("max_wait_ms: policy %s has no maxWait; add one to let checks wait in line", v.Policy.ID))
+		}
+	}
+	return warnings
 }
 
 // ValidText returns a quota.ErrInvalid for a field that is too long.

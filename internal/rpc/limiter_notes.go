@@ -23,6 +23,9 @@ func notes(v *regional.Verdict, parts []regional.Part) []string {
 	if v.MissingKey != "" {
 		notes = append(notes, fmt.Sprintf("no %s was given: all requests without one share this limit", v.MissingKey))
 	}
+	if v.Policy.MaxWait > 0 {
+		notes = append(notes, fmt.Sprintf("checks may wait in line for up to %s; a balance below 0 is what those in line have taken", time.Duration(v.Policy.MaxWait)))
+	}
 	if v.Policy.Shadow {
 		notes = append(notes, "this is a shadow policy: it is reported and not enforced")
 	}
@@ -40,6 +43,8 @@ func notes(v *regional.Verdict, parts []regional.Part) []string {
 func remedy(v *regional.Verdict) string {
 	missing := math.Ceil(max(1, v.Cost) - v.Remaining - 1e-6)
 	switch {
+	case v.Allowed && v.Policy.MaxWait > 0 && v.Cost > 0 && missing > 0:
+		return fmt.Sprintf("cost %.0f would wait in line", v.Cost)
 	case v.Allowed:
 		return fmt.Sprintf("cost %.0f would pass now", v.Cost)
 	case v.Source == regional.ByFailure:

@@ -23,6 +23,9 @@ func Response(s Limiter, m *weirv1.CheckRequest, a regional.Answer) *weirv1.Chec
 	if m.GetLook() {
 		out.Warnings = append(out.Warnings, s.uncheckedPolicies(m.GetAttributes())...)
 	}
+	if m.GetMaxWaitMs() > 0 {
+		out.WaitMs, out.Warnings = wire.CeilMillis(a.Wait), append(out.Warnings, bucketsWithoutLine(a.Verdicts)...)
+	}
 	var few [4]headers.Policy
 	policies := few[:0]
 	var wait time.Duration

@@ -44,8 +44,11 @@ type CheckRequest struct {
 	// Require remaining denies a check of cost 0 when nothing is left. Unlike a look,
 	// it asks other regions only when this region's part is empty.
 	RequireRemaining bool `protobuf:"varint,8,opt,name=require_remaining,json=requireRemaining,proto3" json:"require_remaining,omitempty"`
-	unknownFields    protoimpl.UnknownFields
-	sizeCache        protoimpl.SizeCache
+	// Max wait is how long the caller will wait in line for token buckets that have a maxWait.
+	// A caller that sets it must obey wait_ms.
+	MaxWaitMs     int64 `protobuf:"varint,30,opt,name=max_wait_ms,json=maxWaitMs,proto3" json:"max_wait_ms,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
 }
 
 func (x *CheckRequest) Reset() {
@@ -134,6 +137,13 @@ func (x *CheckRequest) GetRequireRemaining() bool {
 	return false
 }
 
+func (x *CheckRequest) GetMaxWaitMs() int64 {
+	if x != nil {
+		return x.MaxWaitMs
+	}
+	return 0
+}
+
 // CheckResponse answers a check.
 type CheckResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -157,7 +167,9 @@ type CheckResponse struct {
 	// Warnings name input that had no effect, such as a unit that no policy counts.
 	Warnings []string `protobuf:"bytes,9,rep,name=warnings,proto3" json:"warnings,omitempty"`
 	// Receipt is opaque text that says which quotas an admitted check charged, and where. Pass it to Settle or Refund.
-	Receipt       string `protobuf:"bytes,10,opt,name=receipt,proto3" json:"receipt,omitempty"`
+	Receipt string `protobuf:"bytes,10,opt,name=receipt,proto3" json:"receipt,omitempty"`
+	// Wait is how long an allowed request must sleep until its turn. Only checks with max_wait_ms get one.
+	WaitMs        int64 `protobuf:"varint,30,opt,name=wait_ms,json=waitMs,proto3" json:"wait_ms,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -260,6 +272,13 @@ func (x *CheckResponse) GetReceipt() string {
 		return x.Receipt
 	}
 	return ""
+}
+
+func (x *CheckResponse) GetWaitMs() int64 {
+	if x != nil {
+		return x.WaitMs
+	}
+	return 0
 }
 
 // Header is a field of an HTTP response.
@@ -1594,7 +1613,7 @@ var File_weir_v1_limiter_proto protoreflect.FileDescriptor
 
 const file_weir_v1_limiter_proto_rawDesc = "" +
 	"\n" +
-	"\x15weir/v1/limiter.proto\x12\aweir.v1\"\xc7\x03\n" +
+	"\x15weir/v1/limiter.proto\x12\aweir.v1\"\xe7\x03\n" +
 	"\fCheckRequest\x12E\n" +
 	"\n" +
 	"attributes\x18\x01 \x03(\v2%.weir.v1.CheckRequest.AttributesEntryR\n" +
@@ -1606,7 +1625,8 @@ const file_weir_v1_limiter_proto_rawDesc = "" +
 	"\x06holder\x18\x05 \x01(\tR\x06holder\x12%\n" +
 	"\x0elegacy_headers\x18\x06 \x01(\bR\rlegacyHeaders\x126\n" +
 	"\x05costs\x18\a \x03(\v2 .weir.v1.CheckRequest.CostsEntryR\x05costs\x12+\n" +
-	"\x11require_remaining\x18\b \x01(\bR\x10requireRemaining\x1a=\n" +
+	"\x11require_remaining\x18\b \x01(\bR\x10requireRemaining\x12\x1e\n" +
+	"\vmax_wait_ms\x18\x1e \x01(\x03R\tmaxWaitMs\x1a=\n" +
 	"\x0fAttributesEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\x1a8\n" +
@@ -1614,7 +1634,7 @@ const file_weir_v1_limiter_proto_rawDesc = "" +
 	"CostsEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\x03R\x05value:\x028\x01B\a\n" +
-	"\x05_cost\"\xe5\x02\n" +
+	"\x05_cost\"\xfe\x02\n" +
 	"\rCheckResponse\x12\x1d\n" +
 	"\aallowed\x18\x01 \x01(\bH\x00R\aallowed\x88\x01\x01\x12/\n" +
 	"\tdecisions\x18\x02 \x03(\v2\x11.weir.v1.DecisionR\tdecisions\x12)\n" +
@@ -1626,7 +1646,8 @@ const file_weir_v1_limiter_proto_rawDesc = "" +
 	"\blease_ms\x18\b \x01(\x03R\aleaseMs\x12\x1a\n" +
 	"\bwarnings\x18\t \x03(\tR\bwarnings\x12\x18\n" +
 	"\areceipt\x18\n" +
-	" \x01(\tR\areceiptB\n" +
+	" \x01(\tR\areceipt\x12\x17\n" +
+	"\await_ms\x18\x1e \x01(\x03R\x06waitMsB\n" +
 	"\n" +
 	"\b_allowed\"2\n" +
 	"\x06Header\x12\x12\n" +

@@ -546,7 +546,9 @@ type Entry struct {
 	// Cost in tokens or members.
 	Cost float64 `protobuf:"fixed64,5,opt,name=cost,proto3" json:"cost,omitempty"`
 	// Member to add to a set.
-	Member        string `protobuf:"bytes,6,opt,name=member,proto3" json:"member,omitempty"`
+	Member string `protobuf:"bytes,6,opt,name=member,proto3" json:"member,omitempty"`
+	// Max wait lets a cost fit that refills within this time.
+	MaxWaitMs     int64 `protobuf:"varint,30,opt,name=max_wait_ms,json=maxWaitMs,proto3" json:"max_wait_ms,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -621,6 +623,13 @@ func (x *Entry) GetMember() string {
 		return x.Member
 	}
 	return ""
+}
+
+func (x *Entry) GetMaxWaitMs() int64 {
+	if x != nil {
+		return x.MaxWaitMs
+	}
+	return 0
 }
 
 // TakeRequest holds limits with one home.
@@ -723,7 +732,9 @@ type TakeResult struct {
 	// Left after the decision.
 	Left float64 `protobuf:"fixed64,2,opt,name=left,proto3" json:"left,omitempty"`
 	// Wait until the cost fits.
-	WaitMs        int64 `protobuf:"varint,3,opt,name=wait_ms,json=waitMs,proto3" json:"wait_ms,omitempty"`
+	WaitMs int64 `protobuf:"varint,3,opt,name=wait_ms,json=waitMs,proto3" json:"wait_ms,omitempty"`
+	// Turn is the time until a request that waits in line may proceed.
+	TurnUs        int64 `protobuf:"varint,30,opt,name=turn_us,json=turnUs,proto3" json:"turn_us,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -775,6 +786,13 @@ func (x *TakeResult) GetLeft() float64 {
 func (x *TakeResult) GetWaitMs() int64 {
 	if x != nil {
 		return x.WaitMs
+	}
+	return 0
+}
+
+func (x *TakeResult) GetTurnUs() int64 {
+	if x != nil {
+		return x.TurnUs
 	}
 	return 0
 }
@@ -1899,23 +1917,25 @@ const file_weir_v1_node_proto_rawDesc = "" +
 	"_exhausted\"8\n" +
 	"\fLendResponse\x12\x14\n" +
 	"\x05moved\x18\x01 \x01(\x01R\x05moved\x12\x12\n" +
-	"\x04left\x18\x02 \x01(\x01R\x04left\"\x96\x01\n" +
+	"\x04left\x18\x02 \x01(\x01R\x04left\"\xb6\x01\n" +
 	"\x05Entry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x1a\n" +
 	"\bcapacity\x18\x02 \x01(\x01R\bcapacity\x12\x16\n" +
 	"\x06refill\x18\x03 \x01(\x01R\x06refill\x12\x1b\n" +
 	"\twindow_ms\x18\x04 \x01(\x03R\bwindowMs\x12\x12\n" +
 	"\x04cost\x18\x05 \x01(\x01R\x04cost\x12\x16\n" +
-	"\x06member\x18\x06 \x01(\tR\x06member\"7\n" +
+	"\x06member\x18\x06 \x01(\tR\x06member\x12\x1e\n" +
+	"\vmax_wait_ms\x18\x1e \x01(\x03R\tmaxWaitMs\"7\n" +
 	"\vTakeRequest\x12(\n" +
 	"\aentries\x18\x01 \x03(\v2\x0e.weir.v1.EntryR\aentries\"=\n" +
 	"\fTakeResponse\x12-\n" +
-	"\aresults\x18\x01 \x03(\v2\x13.weir.v1.TakeResultR\aresults\"I\n" +
+	"\aresults\x18\x01 \x03(\v2\x13.weir.v1.TakeResultR\aresults\"b\n" +
 	"\n" +
 	"TakeResult\x12\x0e\n" +
 	"\x02ok\x18\x01 \x01(\bR\x02ok\x12\x12\n" +
 	"\x04left\x18\x02 \x01(\x01R\x04left\x12\x17\n" +
-	"\await_ms\x18\x03 \x01(\x03R\x06waitMs\"7\n" +
+	"\await_ms\x18\x03 \x01(\x03R\x06waitMs\x12\x17\n" +
+	"\aturn_us\x18\x1e \x01(\x03R\x06turnUs\"7\n" +
 	"\vGiveRequest\x12(\n" +
 	"\aentries\x18\x01 \x03(\v2\x0e.weir.v1.EntryR\aentries\"\x0e\n" +
 	"\fGiveResponse\"9\n" +

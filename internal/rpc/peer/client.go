@@ -116,7 +116,7 @@ func (p *Client) Take(ctx context.Context, region string, entries []quota.Entry)
 	}
 	results := make([]quota.Result, len(entries))
 	for i, m := range taken.GetResults() {
-		results[i] = quota.Result{OK: m.GetOk(), Left: m.GetLeft(), Wait: millis(m.GetWaitMs())}
+		results[i] = quota.Result{OK: m.GetOk(), Left: m.GetLeft(), Wait: millis(m.GetWaitMs()), Turn: time.Duration(m.GetTurnUs()) * time.Microsecond}
 	}
 	return results, nil
 }

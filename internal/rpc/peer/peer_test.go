@@ -97,6 +97,21 @@ func TestHomeCallsTravelInBatches(t *testing.T) {
 	}
 }
 
+func TestTurnsCrossRegions(t *testing.T) {
+	inNetwork(t, "", "limit: 1/m, maxWait: 1h", func(t *testing.T, n *network) {
+		var turns []time.Time
+		for _, node := range []string{"a1", "b1", "a2", "b2"} {
+			answer, err := n.nodes[node].Check(t.Context(), &weirv1.CheckRequest{MaxWaitMs: 1<<63 - 1, RequestId: node})
+			require.NoError(t, err)
+			turns = append(turns, time.Now().Add(time.Duration(answer.GetWaitMs())*time.Millisecond))
+		}
+		assert.WithinDuration(t, turns[1].Add(time.Minute), turns[2], 2*time.Millisecond)
+		assert.WithinDuration(t, turns[2].Add(time.Minute), turns[3], 2*time.Millisecond)
+		_, err := n.nodes["a1"].Check(t.Context(), &weirv1.CheckRequest{MaxWaitMs: -1})
+		assert.ErrorContains(t, err, "max_wait_ms -1")
+	})
+}
+
 func TestNodesOfTheFirstReleaseLendDecideAndReset(t *testing.T) {
 	for _, fields := range []string{"capacity: 10, refillPerDay: 1", "algorithm: sliding-log, limit: 10, window: 1h"} {
 		inNetwork(t, "", fields, func(t *testing.T, n *network) {

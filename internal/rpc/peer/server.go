@@ -45,7 +45,7 @@ func (p Server) Take(ctx context.Context, m *weirv1.TakeRequest) (*weirv1.TakeRe
 	results, err := p.Limiter.Take(ctx, fromEntries(m.GetEntries()))
 	out := &weirv1.TakeResponse{}
 	for _, r := range results {
-		out.Results = append(out.Results, &weirv1.TakeResult{Ok: r.OK, Left: r.Left, WaitMs: wire.CeilMillis(r.Wait)})
+		out.Results = append(out.Results, &weirv1.TakeResult{Ok: r.OK, Left: r.Left, WaitMs: wire.CeilMillis(r.Wait), TurnUs: r.Turn.Microseconds()})
 	}
 	return out, err
 }

@@ -60,7 +60,8 @@ func validTransfer(m *weirv1.Transfer) error {
 
 func validEntry(m *weirv1.Entry) error {
 	return cmp.Or(validLimit(m.GetKey(), m.GetCapacity(), m.GetRefill()),
-		between("cost", m.GetCost(), 0, maxAmount), between("window_ms", m.GetWindowMs(), 0, maxWindowMs))
+		between("cost", m.GetCost(), 0, maxAmount), between("window_ms", m.GetWindowMs(), 0, maxWindowMs),
+		between("max_wait_ms", m.GetMaxWaitMs(), 0, maxWindowMs))
 }
 
 func validEntries(entries []*weirv1.Entry) error {
@@ -82,6 +83,9 @@ func validTake(entries []*weirv1.Entry) error {
 	for i, m := range entries {
 		if quota.Slot(m.GetKey()) != quota.Slot(entries[0].GetKey()) {
 			return invalid("entries[%d]: key: has a different hash tag from the first; send it in another call", i)
+		}
+		if entries[0].GetMaxWaitMs() > 0 && m.GetWindowMs() > 0 {
+			return invalid("entries[%d]: window_ms: only buckets can be waited for; send it in another call", i)
 		}
 	}
 	return nil

@@ -20,6 +20,7 @@ func TestInvalidCallsAreRefusedByField(t *testing.T) {
 		{`"take":{}`, "entries: is empty"},
 		{`"take":{"entries":[{` + key + `},{"key":"rl:{b}:p"}]}`, "different hash tag"},
 		{`"take":{"entries":[{` + key + `,"cost":-1}]}`, "cost:"},
+		{`"take":{"entries":[{` + key + `,"maxWaitMs":1,"windowMs":1}]}`, "only buckets"},
 		{`"give":{"entries":[{"key":"session:{a}"}]}`, "key:"},
 		{`"give":{"entries":[{"key":"rl:{a}` + strings.Repeat("p", 4096) + `"}]}`, "key:"},
 		{`"transfer":{` + key + `,"op":99}`, "op:"},

@@ -28,6 +28,7 @@ type record struct {
 	at       time.Duration  // when there were so many
 	estimate quota.Estimate // at the same time
 	members  map[string]time.Duration
+	window   time.Duration // that the ends of the members assume
 	expires  time.Duration // from then on the record says the same as none: full
 }
 
@@ -52,6 +53,10 @@ func (m *Store) Take(_ context.Context, groups ...[]quota.Entry) ([][]quota.Resu
 	now := time.Since(m.start)
 	all := make([][]quota.Result, len(groups))
 	for g, entries := range groups {
+		if len(entries) > 0 && entries[0].MaxWait > 0 {
+			all[g] = m.takeTurnLocked(entries, now)
+			continue
+		}
 		results, needs, fits := make([]quota.Result, len(entries)), make([]float64, len(entries)), true
 		for i, e := range entries {
 			if e.Quota != nil {
@@ -91,13 +96,17 @@ func (m *Store) LendTracked(_ context.Context, l quota.Loan, tracking quota.Trac
 	r := m.find(l.Key, now)
 	left := r.level(l.Capacity, l.Refill, now)
 	out := max(0, min(left-l.Keep, max(l.Want, l.Part*left)))
-	if l.Want < 0 {
+	if l.Want < 0 && l.NotIntoDebt && left < -Epsilon {
+		out = 0
+	} else if l.Want < 0 {
 		out = max(l.Want, left-l.Capacity)
 	}
 	e := quota.Entry{Capacity: l.Capacity, Refill: l.Refill, Tracking: tracking}
 	estimate := applyTally(r.estimateAt(e, now), e, tally)
 	if out != 0 || tally != (quota.Tally{}) {
 		r.fill(e, left-out, estimate, now)
+	} else {
+		r.keep(e, left, estimate, now)
 	}
 	return quota.Balance{Moved: math.Abs(out), Left: left - out, Estimate: estimate}, nil
 }
@@ -156,16 +165,13 @@ func (r *record) look(e quota.Entry, now time.Duration) (result quota.Result, ne
 	need, result.Left = e.Cost, r.level(e.Capacity, e.Refill, now)
 	result.Estimate = r.estimateAt(e, now)
 	if e.Window > 0 {
-		for k, ends := range r.members {
-			// A window that became shorter holds for old members too.
-			if r.members[k] = min(ends, now+e.Window); ends <= now {
-				delete(r.members, k)
-			}
-		}
+		r.applyWindow(e.Window, now)
 		if r.members[e.Member] > 0 {
 			need = 0
 		}
 		result.Left = e.Capacity - float64(len(r.members))
+	} else {
+		r.keep(e, result.Left, result.Estimate, now)
 	}
 	short := need - result.Left
 	switch {
@@ -174,11 +180,33 @@ func (r *record) look(e quota.Entry, now time.Duration) (result quota.Result, ne
 	case e.Cost > e.Capacity+Epsilon: // it never fits
 	case e.Window > 0:
 		ends := slices.Sorted(maps.Values(r.members))
-		result.Wait = ends[int(math.Ceil(short-Epsilon))-1] - now
+		result.Wait = ends[int(math.Ceil(short-Epsilon))-1] + e.Window - r.window - now
 	default:
 		result.Wait = RefillTime(short/e.Refill) % forever
 	}
 	return result, need
+}
+
+// applyWindow drops the members that have ended. A changed window holds for old members too.
+func (r *record) applyWindow(window, now time.Duration) {
+	r.window = min(r.window, window)
+	for k, ends := range r.members {
+		r.members[k] = min(ends, now+r.window)
+		if ends = r.members[k] + window - r.window; ends <= now {
+			delete(r.members, k)
+		}
+		r.expires = max(r.expires, ends)
+	}
+}
+
+// keep extends the life of a bucket that was written for a faster refill or a smaller capacity.
+func (r *record) keep(e quota.Entry, tokens float64, estimate quota.Estimate, now time.Duration) {
+	if estimate.Known {
+		tokens = min(tokens, estimate.Total*e.Tracking.Share)
+	}
+	if tokens < e.Capacity-Epsilon {
+		r.expires = max(r.expires, now+RefillTime((e.Capacity-tokens)/e.Refill))
+	}
 }
 
 // take charges an entry that fits. result.Left is the level after the charge.
@@ -189,9 +217,9 @@ func (r *record) take(e quota.Entry, result *quota.Result, now time.Duration) {
 		return
 	}
 	if r.members == nil {
-		r.members = map[string]time.Duration{}
+		r.members, r.window = map[string]time.Duration{}, e.Window
 	}
-	r.members[e.Member] = now + e.Window
+	r.members[e.Member] = now + r.window
 	r.expires = now + e.Window
 }
 

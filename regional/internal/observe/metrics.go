@@ -19,6 +19,8 @@ type Metrics struct {
 	node     atomic.Pointer[Node]
 	policies *sync.Map // *policyCounts by id
 
+	Waits prometheus.Observer
+
 	checks                       [len(sources)]prometheus.Observer
 	questions, Dropped           *prometheus.CounterVec
 	Flooded, Refused             prometheus.Counter
@@ -54,6 +56,10 @@ func NewMetrics(reg prometheus.Registerer) *Metrics {
 		questions: with.NewCounterVec(prometheus.CounterOpts{
 			Name: "weir_questions_total", Help: "Calls to other regions, by region and by whether they were answered.",
 		}, []string{"to", "result"}),
+		Waits: with.NewHistogram(prometheus.HistogramOpts{
+			Name: "weir_wait_seconds", Help: "Waits in line that admitted checks were given, for checks and policies that allow waiting.",
+			Buckets: []float64{0, .1, .5, 1, 2.5, 5, 10, 30, 60, 300},
+		}),
 		Flooded: with.NewCounter(prometheus.CounterOpts{
 			Name: "weir_questions_refused_total", Help: "Checks denied without borrowing because too many borrow requests were in flight.",
 		}),

@@ -12,7 +12,7 @@ const trackFromSeconds = 30
 // placeBucket places a token bucket. p is nil when another region knows a policy that this node does not.
 func (k *Bank) placeBucket(p *quota.Policy, b Bucket) cluster.Placement {
 	regions := len(k.self.Regions())
-	if b.Capacity < float64(regions) {
+	if b.Capacity < float64(regions) || hasLine(p) {
 		return k.self.PlaceWhole(p, b.Key)
 	}
 	place := cluster.Placement{Region: k.self.Region, Share: 1, SubBuckets: 1}
@@ -31,6 +31,9 @@ func (k *Bank) placeBucket(p *quota.Policy, b Bucket) cluster.Placement {
 	}
 	return place
 }
+
+// hasLine reports whether checks may wait in line for a policy's buckets.
+func hasLine(p *quota.Policy) bool { return p != nil && p.MaxWait > 0 }
 
 // reachable returns the regions whose parts a check in this region can spend, nearest first.
 func (k *Bank) reachable(c *cluster.Placed) []string {

@@ -89,7 +89,8 @@ func (k *Bank) Lend(ctx context.Context, loan quota.Loan) (moved, left float64, 
 
 // Transfer applies an operation to this region's part of a bucket.
 func (k *Bank) Transfer(ctx context.Context, t Transfer) (Level, error) {
-	place := k.placeBucket(k.self.Policy(t.Policy), t.Bucket)
+	policy := k.self.Policy(t.Policy)
+	place := k.placeBucket(policy, t.Bucket)
 	var tally quota.Tally
 	if t.Op == Report || t.Op == Replicate {
 		tally = quota.Tally{Kind: quota.SpentElsewhere, Amount: t.Amount}
@@ -97,7 +98,9 @@ func (k *Bank) Transfer(ctx context.Context, t Transfer) (Level, error) {
 	var balance quota.Balance
 	var err error
 	if place.SubBuckets == 1 {
-		balance, err = k.lendTracked(ctx, t.loanFor(place.Share), place.Tracking, tally)
+		loan := t.loanFor(place.Share)
+		loan.NotIntoDebt = hasLine(policy) // a smaller debt would give the next check a turn that is taken
+		balance, err = k.lendTracked(ctx, loan, place.Tracking, tally)
 	} else {
 		balance, err = k.transferSpread(ctx, t, &place, tally)
 	}

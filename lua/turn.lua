@@ -1,0 +1,34 @@
+-- Gives a request one turn in several buckets, or none. Follows common.lua and bucket.lua.
+-- The turn is the first moment at which every cost fits. A bucket's debt is the line before it.
+--
+-- KEYS  the buckets, all different and in one hash slot
+-- ARGV  for each its capacity, cost, refill per us, and the longest wait in us
+-- Returns six per key, as take.lua does: what is left, the us until the cost fits if that is
+-- too long (otherwise 0; -1: never), 0, 0, 0, and the us until the turn if it was taken
+local buckets, turn, fits = {}, 0, true
+for i, key in ipairs(KEYS) do
+  local at = 4 * i - 3
+  local b = read_bucket(key, ARGV[at] + 0, ARGV[at + 2] + 0, 0)
+  b.cost = ARGV[at + 1] + 0
+  b.wait = bucket_wait(b, b.cost)
+  if b.wait >= 0 and b.wait <= ARGV[at + 3] + 0 then
+    turn = math.max(turn, b.wait)
+    b.wait = 0
+  else
+    fits = false
+  end
+  buckets[i] = b
+end
+
+local result = {}
+for _, b in ipairs(buckets) do
+  if fits and b.cost > 0 then
+    -- A bucket that is full before the turn refills no further until then. The turn was rounded up by under 1 us.
+    b.left = math.min(b.left, b.capacity - math.max(0, turn - 1) * b.refill) - b.cost
+    write_bucket(b)
+  else
+    keep_bucket(b)
+  end
+  for _, n in ipairs({fraction(b.left), b.wait, 0, 0, 0, fits and turn or 0}) do result[#result + 1] = n end
+end
+return result

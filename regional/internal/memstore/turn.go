@@ -1,0 +1,31 @@
+package memstore
+
+import (
+	"time"
+
+	"github.com/weirhq/weir/quota"
+)
+
+// takeTurnLocked gives a request one turn in several buckets, or none, as turn.lua does.
+func (m *Store) takeTurnLocked(entries []quota.Entry, now time.Duration) []quota.Result {
+	results, turn, fits := make([]quota.Result, len(entries)), time.Duration(0), true
+	for i, e := range entries {
+		r := &results[i]
+		if *r, _ = m.find(e.Key, now).look(e, now); r.Wait > 0 && r.Wait <= e.MaxWait {
+			turn, r.OK, r.Wait = max(turn, r.Wait), true, 0
+		}
+		fits = fits && r.OK
+	}
+	if !fits {
+		return results
+	}
+	for i, e := range entries {
+		r := &results[i]
+		if r.Turn = turn; e.Cost > 0 {
+			// A bucket that is full before the turn refills no further until then. The turn was rounded up by under 1 ns.
+			r.Left = min(r.Left, e.Capacity-max(0, turn-1).Seconds()*e.Refill) - e.Cost
+			m.find(e.Key, now).take(e, r, now)
+		}
+	}
+	return results
+}

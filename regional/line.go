@@ -1,0 +1,131 @@
+package regional
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/weirhq/weir/internal/background"
+	"github.com/weirhq/weir/quota"
+	"github.com/weirhq/weir/regional/internal/cluster"
+	"github.com/weirhq/weir/regional/internal/memstore"
+)
+
+// planLine lets a check wait for the buckets that have a maxWait. They move from k.enforced to
+// k.line and are charged last, because a turn cannot be returned once others wait behind it.
+func (k *check) planLine() {
+	canWait := func(c *charge) bool { return c.Policy.MaxWait > 0 && c.entry.Cost > 0 && c.state == pending }
+	longest := k.MaxWait
+	for _, c := range k.enforced {
+		if canWait(c) {
+			k.line, longest = append(k.line, c), min(longest, time.Duration(c.Policy.MaxWait))
+		}
+	}
+	for _, c := range slices.Concat(k.line, k.shadows) {
+		if canWait(c) {
+			c.entry.MaxWait = min(longest, time.Duration(c.Policy.MaxWait))
+		}
+	}
+	if !k.Look {
+		k.enforced = slices.DeleteFunc(k.enforced, canWait)
+	}
+}
+
+// lineGroup is the buckets in one hash slot and region, which give a check one common turn.
+type lineGroup struct {
+	buckets []*charge
+	// ticket is the marker of the request id, or nil. It is charged at the turn, so a repeat can read the turn from it.
+	ticket *charge
+	turn   time.Time
+}
+
+// joinLine completes the decision of a check whose other limits had the given result.
+func (l *Limiter) joinLine(ctx context.Context, k *check, result outcome) outcome {
+	var groups []*lineGroup
+	for _, buckets := range appendGroups(appendGroups(nil, k.line, viaStore), k.line, viaHome) {
+		groups = append(groups, newLineGroup(k, buckets))
+	}
+	if result == rejected || len(groups) > 1 {
+		background.Parallel(groups, func(_ int, g *lineGroup) { l.chargeLine(ctx, g, g.blocker()) })
+	}
+	if result == rejected {
+		return rejected
+	}
+	if !anyIn(k.line, denied) {
+		background.Parallel(groups, func(_ int, g *lineGroup) { l.chargeLine(ctx, g) })
+	}
+	if anyIn(k.line, denied) {
+		l.undo(ctx, k.enforced, rejected)
+		for _, g := range groups {
+			l.undo(ctx, g.charges(), rejected)
+		}
+		return rejected
+	}
+	k.turn = slices.MaxFunc(groups, func(a, b *lineGroup) int { return a.turn.Compare(b.turn) }).turn
+	l.metrics.Waits.Observe(k.wait().Seconds())
+	return result
+}
+
+func newLineGroup(k *check, buckets []*charge) *lineGroup {
+	g := &lineGroup{buckets: buckets}
+	if k.ID != "" {
+		id := fmt.Sprintf("turn %s %q %s", buckets[0].Key, k.Attributes, k.ID) // customers in one line can use the same ids
+		g.ticket = g.beside(quota.RequestEntry(buckets[0].Key, id), quota.Open)
+	}
+	return g
+}
+
+// blocker never fits. With it, the store only reports on the buckets and takes nothing.
+func (g *lineGroup) blocker() *charge {
+	return g.beside(quota.Entry{Key: g.buckets[0].Key + "#look", Cost: 1}, quota.Closed)
+}
+
+func (g *lineGroup) beside(e quota.Entry, onFailure string) *charge {
+	first := g.buckets[0]
+	return &charge{plan: plan{
+		Placed: cluster.Placed{Placement: first.Placement}, route: first.route, counter: requestMarker{}, entry: e, onFailure: onFailure,
+	}}
+}
+
+func (g *lineGroup) charges() []*charge {
+	if g.ticket == nil {
+		return g.buckets
+	}
+	return append(slices.Clip(g.buckets), g.ticket)
+}
+
+// chargeLine asks for a group's turn. A repeated check gets the turn of the first.
+func (l *Limiter) chargeLine(ctx context.Context, g *lineGroup, extra ...*charge) {
+	charges, sent := slices.Concat(g.charges(), extra), time.Now()
+	for _, c := range charges {
+		c.state = pending
+	}
+	l.chargePending(ctx, charges)
+	wait := untilTurn(g.buckets)
+	if t := g.ticket; t != nil && t.state == denied {
+		wait = memstore.RefillTime(max(0, -t.remaining) / t.entry.Refill)
+		for _, c := range g.buckets {
+			c.state = fits
+		}
+	}
+	if g.buckets[0].source == ByHome {
+		wait -= time.Since(sent) / 2 // spent on the way back; otherwise a distant caller would run into the next turn
+	}
+	g.turn = time.Now().Add(wait)
+}
+
+func untilTurn(charges []*charge) (wait time.Duration) {
+	for _, c := range charges {
+		wait = max(wait, c.untilTurn)
+	}
+	return wait
+}
+
+// wait is the time from now until the turn of an admitted check.
+func (k *check) wait() time.Duration {
+	if k.Look {
+		return untilTurn(k.line)
+	}
+	return max(0, time.Until(k.turn))
+}
