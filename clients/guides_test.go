@@ -23,21 +23,21 @@ import (
 
 type language struct {
 	// name is that of the client's folder and of its guide.
-	name, fence string
+	name, title, fence string
 	// patient is an argument that lets a client wait for a busy machine.
 	patient    string
 	frameworks []string
 }
 
 var (
-	python     = language{"python", "python", "timeout=30", []string{"FastAPI", "Flask", "Django"}}
-	typescript = language{"typescript", "js", "{ timeoutMs: 30000 }", []string{"Express", "Hono"}}
+	python     = language{"python", "Python", "python", "timeout=30", []string{"FastAPI", "Flask", "Django"}}
+	typescript = language{"typescript", "TypeScript", "js", "{ timeoutMs: 30000 }", []string{"Express", "Hono"}}
 
 	instructions = regexp.MustCompile("Save this as `(.+)`, and run `(.+)`")
 	clientLine   = regexp.MustCompile(`.*\("localhost:8081"\).*`)
 )
 
-const token = "0123456789abcdef" //nolint:gosec // of the test's own nodes
+const token = "0123456789abcdef"
 
 func (l language) guide(t *testing.T) guide.Page {
 	t.Helper()
@@ -110,6 +110,13 @@ func TestInteropGuides(t *testing.T) {
 			t.Parallel()
 			job := l.onPlainNode(t, weir, l.guide(t)).Section(t, "Call Weir yourself")
 			assert.Equal(t, job.Blocks(t, "text")[0], run(t, l.program(t, job)))
+		})
+		t.Run(l.name+" worker", func(t *testing.T) {
+			t.Parallel()
+			worker := l.onPlainNode(t, weir, guide.Read(t, "../docs/guides/share-an-outside-limit.md")).Section(t, l.title)
+			began := time.Now()
+			assert.Regexp(t, `(?s)^job 0 waited 0.0 s.* waited 0.[12] s`, run(t, l.program(t, worker)))
+			assert.GreaterOrEqual(t, time.Since(began), 9*time.Second/5)
 		})
 		t.Run(l.name+" credentials", func(t *testing.T) {
 			t.Parallel()

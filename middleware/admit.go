@@ -67,14 +67,8 @@ func (l *Limiter) admit(ctx context.Context, r *http.Request) *admission {
 
 // describe builds the check for a request.
 func (l *Limiter) describe(ctx context.Context, r *http.Request) (*weirv1.CheckRequest, error) {
-	c := &l.config
-	known := map[string]string{}
-	if c.Attributes != nil {
-		maps.Copy(known, c.Attributes(r))
-	}
-	if c.Identify != nil {
-		maps.Copy(known, c.Identify(ctx))
-	}
+	c, known := &l.config, map[string]string{}
+	c.addKnown(ctx, r, known)
 	attributes, err := headers.Request{
 		Method: r.Method, URI: r.URL.RequestURI(), Header: r.Header, KeyHeader: c.KeyHeader, Known: known,
 		Client: c.Proxies.Client(r.RemoteAddr, r.Header.Values("X-Forwarded-For")),
@@ -82,9 +76,23 @@ func (l *Limiter) describe(ctx context.Context, r *http.Request) (*weirv1.CheckR
 	if err != nil {
 		return nil, err
 	}
-	var cost Cost
-	if c.Cost != nil {
-		cost = c.Cost(r)
-	}
+	cost := c.cost(r)
 	return &weirv1.CheckRequest{Attributes: attributes, Cost: cost.Plain, Costs: cost.Units, LegacyHeaders: c.Legacy, Holder: rand.Text()}, nil
+}
+
+// addKnown adds the attributes that the service supplies.
+func (c *Config) addKnown(ctx context.Context, r *http.Request, known map[string]string) {
+	if c.Attributes != nil {
+		maps.Copy(known, c.Attributes(r))
+	}
+	if c.Identify != nil {
+		maps.Copy(known, c.Identify(ctx))
+	}
+}
+
+func (c *Config) cost(r *http.Request) Cost {
+	if c.Cost == nil {
+		return Cost{}
+	}
+	return c.Cost(r)
 }

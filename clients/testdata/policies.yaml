@@ -4,4 +4,5 @@ policies:
   - { <<: *common, id: requests, match: { api: chat }, limit: 2/day }
   - { <<: *common, id: tokens, match: { api: chat }, unit: tokens, algorithm: quota, period: lifetime, limit: 1000 }
   - { <<: *common, id: exports, match: { api: export }, algorithm: concurrency, limit: 1 }
+  - { <<: *common, id: line, match: { api: line }, limit: 1/hour, maxWait: 1h }
   - { <<: *common, id: bench, match: { api: bench }, limit: 1000000/s }

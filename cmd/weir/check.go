@@ -10,6 +10,7 @@ import (
 	"github.com/spf13/cobra"
 
 	weirv1 "github.com/weirhq/weir/gen/weir/v1"
+	"github.com/weirhq/weir/internal/acquire"
 )
 
 // customerCommands are the commands that act on one customer's limits.
@@ -45,15 +46,20 @@ var errNoAttributes = exitError{misuse, errors.New("describe the request with at
 
 func (c *cli) decide(use, short string, look bool) *cobra.Command {
 	r := &weirv1.CheckRequest{Look: look, Cost: new(int64)}
-	cmd := c.askAbout(use, short, func(ctx context.Context, c *call, attributes map[string]string) error {
+	var wait time.Duration
+	var cmd *cobra.Command
+	cmd = c.askAbout(use, short, func(_ context.Context, c *call, attributes map[string]string) error {
 		if r.Attributes = attributes; len(attributes) == 0 {
 			return errNoAttributes
 		}
-		a, err := c.limiter().Check(ctx, r)
+		a, err := c.checkAndWait(cmd.Context(), r, wait) //nolint:contextcheck // a wait may outlast the timeout of one call
 		if err != nil {
 			return err
 		}
 		rows := [][]string{{verdict(a.GetAllowed(), a.GetRetryAfterMs())}}
+		if ms := a.GetWaitMs(); ms > 0 {
+			rows[0][0] += fmt.Sprintf(" after %s in line", time.Duration(ms)*time.Millisecond)
+		}
 		for _, d := range a.GetDecisions() {
 			rows = append(rows, decisionRows(d)...)
 		}
@@ -71,7 +77,27 @@ func (c *cli) decide(use, short string, look bool) *cobra.Command {
 	})
 	cmd.Flags().Int64Var(r.Cost, "cost", 1, "cost of the request for policies without a unit")
 	cmd.Flags().StringToInt64Var(&r.Costs, "costs", nil, "costs by unit, for example tokens=2000")
+	if !look {
+		cmd.Flags().DurationVar(&wait, "wait", 0, "sleep until the request may proceed, at most this long, for example 30s")
+	}
 	return cmd
+}
+
+// checkAndWait returns a denial, or an admission whose turn has come.
+func (c *call) checkAndWait(ctx context.Context, r *weirv1.CheckRequest, wait time.Duration) (*weirv1.CheckResponse, error) {
+	if wait < 0 {
+		return nil, exitError{misuse, fmt.Errorf("--wait: cannot be %s; write a time such as 30s", wait)}
+	}
+	a, err := acquire.Retry(ctx, wait, func(maxWaitMs int64) (*weirv1.CheckResponse, error) {
+		ctx, cancel := context.WithTimeout(ctx, callTimeout)
+		defer cancel()
+		r.MaxWaitMs = maxWaitMs
+		return c.limiter().Check(ctx, r)
+	})
+	if err != nil {
+		return nil, err
+	}
+	return a, acquire.AwaitTurn(ctx, a)
 }
 
 func (c *cli) printWarnings(warnings []string) {

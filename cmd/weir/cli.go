@@ -110,6 +110,8 @@ func group(use, short string, commands ...*cobra.Command) *cobra.Command {
 	return g
 }
 
+const callTimeout = 30 * time.Second
+
 // call is one command that asks a server.
 type call struct {
 	*cli
@@ -129,7 +131,7 @@ func (c *cli) ask(use, short, server string, args cobra.PositionalArgs, do func(
 			return err
 		}
 		defer k.http.CloseIdleConnections()
-		ctx, cancel := context.WithTimeout(cmd.Context(), 30*time.Second)
+		ctx, cancel := context.WithTimeout(cmd.Context(), callTimeout)
 		defer cancel()
 		return wire.Plain(k.server, do(ctx, k, args))
 	}}

@@ -60,6 +60,10 @@ func TestManual(t *testing.T) {
 	t.Run("customer commands", func(t *testing.T) {
 		dev.run(t, dev.localise(t, guide.Read(t, "testdata/customers.md")), "Policies", "Corrections", "Overrides")
 	})
+	t.Run("waiting in line", func(t *testing.T) {
+		page := guide.Read(t, "../../docs/guides/share-an-outside-limit.md").Replace("key: host,", "key: host, borrowWait: 2s,")
+		dev.run(t, dev.localise(t, page), "Add the policies", "Wait in a shell")
+	})
 	t.Run("other languages", func(t *testing.T) { runOtherLanguages(t, dev) })
 	t.Run("runbook", func(t *testing.T) { runRunbook(t, dev) })
 	t.Run("top-up behind a proxy", func(t *testing.T) { runProxyTopUp(t, dev) })

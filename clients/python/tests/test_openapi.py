@@ -22,7 +22,10 @@ def test_every_operation_matches_a_real_node(node: str, user: str) -> None:
 
     chat = {"attributes": {"api": "chat", "user": user}}
     slot = {"attributes": {"api": "export", "user": user}, "holder": "job"}
+    line = {"attributes": {"api": "line", "user": user}, "maxWaitMs": 3_600_000}
     calls = [
+        ("Check", line, 200),
+        ("Check", line, 200),
         ("Check", chat | {"cost": 2, "costs": {"tokens": 10, "misspelt": 1}, "legacyHeaders": True}, 200),
         ("Check", chat, 200),
         ("Check", chat | {"look": True}, 200),

@@ -1,0 +1,108 @@
+package middleware
+
+import (
+	"context"
+	"crypto/rand"
+	"errors"
+	"fmt"
+	"maps"
+	"sync"
+	"time"
+
+	weirv1 "github.com/weirhq/weir/gen/weir/v1"
+	"github.com/weirhq/weir/headers"
+	"github.com/weirhq/weir/internal/acquire"
+	"github.com/weirhq/weir/internal/background"
+	"github.com/weirhq/weir/quota"
+)
+
+// undecidedPause is the time before Acquire repeats a check that was shed or failed closed.
+const undecidedPause = 200 * time.Millisecond
+
+// DeniedError says that a request was not admitted within its maximum wait.
+type DeniedError struct {
+	// Response is the last denial.
+	Response *weirv1.CheckResponse
+}
+
+func (e *DeniedError) Error() string {
+	p := headers.Limited(e.Response)
+	return fmt.Sprintf("denied by rate limit %s: %s", p.Policy, p.Detail)
+}
+
+// Permit is a request whose turn has come.
+type Permit struct{ admission *admission }
+
+// Response returns the node's answer, or nil if no node answered and the request failed open.
+func (p *Permit) Response() *weirv1.CheckResponse { return p.admission.res }
+
+// Release frees the request's concurrency slots, which are renewed until then. It is safe to repeat.
+func (p *Permit) Release() { p.admission.release() }
+
+// Settle is the function Settle for this request.
+func (p *Permit) Settle(ctx context.Context, used Cost) error {
+	return Settle(p.admission.attach(ctx), used)
+}
+
+// Refund is the function Refund for this request.
+func (p *Permit) Refund(ctx context.Context) error { return Refund(p.admission.attach(ctx)) }
+
+// Acquire sleeps until a request may proceed. It waits in line for buckets with a maxWait, and
+// retries after other denials. If that would take longer than maxWait or pass the deadline of ctx,
+// it returns a *DeniedError at once. If ctx ends during the wait, the request is refunded.
+//
+// When no node answers, the request passes unless Config.Closed selects it. Acquire then keeps
+// trying for maxWait, as it does under overload. Release the permit when the work ends.
+func (l *Limiter) Acquire(ctx context.Context, attributes map[string]string, cost Cost, maxWait time.Duration) (*Permit, error) {
+	if maxWait < 0 {
+		return nil, fmt.Errorf("%w: maxWait is %s; use 0 or more", quota.ErrInvalid, maxWait)
+	}
+	a, err := l.reserve(ctx, maps.Clone(attributes), cost, maxWait)
+	if err != nil {
+		return nil, err
+	}
+	if a.res.GetHolder() != "" {
+		a.release = sync.OnceFunc(l.hold(context.WithoutCancel(ctx), a.check, time.Duration(a.res.GetLeaseMs())*time.Millisecond))
+	}
+	permit := &Permit{a}
+	if err := acquire.AwaitTurn(ctx, a.res); err != nil {
+		go background.Run(func() {
+			permit.Release()
+			if err := permit.Refund(ctx); err != nil {
+				l.log.Warn(ctx, "an abandoned request stays charged", "error", err)
+			}
+		})
+		return nil, err
+	}
+	return permit, nil
+}
+
+// reserve checks until the request is admitted or fails open.
+func (l *Limiter) reserve(ctx context.Context, attributes map[string]string, cost Cost, maxWait time.Duration) (*admission, error) {
+	a := &admission{node: l.config.Node, release: func() {}}
+	closed := l.config.Closed != nil && l.config.Closed(attributes)
+	var failure error
+	_, err := acquire.Retry(ctx, maxWait, func(maxWaitMs int64) (*weirv1.CheckResponse, error) {
+		a.check = &weirv1.CheckRequest{
+			Attributes: attributes, Cost: cost.Plain, Costs: maps.Clone(cost.Units),
+			MaxWaitMs: maxWaitMs, LegacyHeaders: l.config.Legacy, Holder: rand.Text(),
+		}
+		a.res, failure = l.Check(context.WithoutCancel(ctx), a.check) // only the answer says what to return
+		switch {
+		case invalid(failure):
+			return nil, failure
+		case failure != nil && (closed || errors.Is(failure, ErrOverloaded)):
+			return &weirv1.CheckResponse{RetryAfterMs: undecidedPause.Milliseconds()}, nil
+		}
+		return a.res, nil
+	})
+	switch {
+	case err != nil:
+		return nil, err
+	case failure != nil && closed:
+		return nil, fmt.Errorf("the rate limiter cannot decide: %w", failure)
+	case failure == nil && !a.res.GetAllowed():
+		return nil, &DeniedError{a.res}
+	}
+	return a, nil
+}
