@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# Runs every failure scenario, and prints docs/chaos.md. Takes 25 minutes.
+# Runs every failure scenario, and prints docs/chaos.md. Takes about 25 minutes.
 # On containers (see scenario.sh), it builds their images first, and removes the containers at the end.
 set -euo pipefail
 cd "$(dirname "$0")/.."

@@ -25,16 +25,36 @@ thirds of each limit is available, and most customers in these tests need 80 %.
 
 [Guarantees](guarantees.md) states the bounds. Calendar quotas have [their own scenarios](quotas.md#failures).
 
+## Run a scenario
+
+Each script in \`chaos/\` starts its regions as processes on Linux, prints its tables, and cleans up. It exits with 1 if a bound is
+broken, so run it on an idle machine. After \`make up\`, the scripts act on those containers instead; \`CHAOS_ON=processes\` or
+\`CHAOS_ON=containers\` overrides the choice.
+
+| Script | Fault |
+|---|---|
+| \`chaos/zone-loss.sh\` | A zone with a node, two Redis primaries and three replicas is killed |
+| \`chaos/zone-hang.sh\` | The same zone goes silent, so calls time out instead of being refused |
+| \`chaos/redis-failover.sh\` | A Redis primary is killed; a region's only Redis hangs |
+| \`chaos/region-loss.sh\` | A region is killed |
+| \`chaos/partition.sh\` | Packets between regions are dropped, including gossip. Needs root or unprivileged user namespaces |
+| \`chaos/postgres-loss.sh\` | PostgreSQL and both coordinators are killed |
+| \`chaos/cold-start.sh\` | All servers stop, and start in random order |
+| \`chaos/rolling-upgrade.sh\` | Coordinators and nodes are replaced one by one |
+| \`chaos/rotation.sh\` | An upgrade, then TLS, then new credentials. Uses containers only with \`CHAOS_ON=containers\` |
+
+[chaos/scenario.sh](../chaos/scenario.sh) lists the verbs for writing another.
+
 ## Method
 
-\`make chaos\` writes this page, here on $(nproc) cores ($(sed -n 's/^model name.*: //p' /proc/cpuinfo | head -n 1)).
+\`make chaos\` writes this page, here with ${CHAOS_ON:-processes} on $(nproc) cores ($(sed -n 's/^model name.*: //p' /proc/cpuinfo | head -n 1)).
 MD
 cat <<'MD'
-It starts three regions in containers, a 100 ms round trip apart, with TLS and access control. us-east has a Redis Cluster over three
+The three regions are a 100 ms round trip apart, with TLS and access control. us-east has a Redis Cluster over three
 zones; eu-west and ap-south have one Redis each. Customers send about 300 checks a second: most stay under a bucket of 20 and 10 a
 second, some send twice that, and some try passwords. They call any node of their region, fail over to the next, and time out after 1 s.
-Nodes run with `GOMAXPROCS=1` and a store deadline of 50 ms. The Docker commands that cause and repair a fault use the same cores,
-which raises the p99 of those phases. On two cores, zone loss can fail because checks time out while its six containers start again.
+Nodes run with `GOMAXPROCS=1` and a store deadline of 50 ms. Causing and repairing a fault uses the same cores,
+which raises the p99 of those phases. With containers on two cores, checks can time out while a zone's six containers start again.
 
 - **Wrong denials** are checks that one central limiter would have admitted. The customers at twice the limit are left out.
 - **Failure mode** counts checks that `onStoreFailure` decided.

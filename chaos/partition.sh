@@ -4,6 +4,7 @@
 needs_cuts=1
 . "$(dirname "$0")/scenario.sh"
 regions_up
+await_shares
 [ "$CHAOS_ON" = processes ] || trap 'lab heal eu-west' EXIT # containers outlive the script
 
 begin "A region is partitioned"

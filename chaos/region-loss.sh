@@ -2,15 +2,14 @@
 # A region dies, its customers go to the others, and it comes back.
 . "$(dirname "$0")/scenario.sh"
 regions_up
-has_share() { bin/weir status | grep "^api .*eu-west" >&2; }
-until has_share; do sleep 1; done # shares are even until a coordinator has watched for a minute
+await_shares
 
 begin "A region is lost"
 phase 5 2 "before"
 sleep 15
 phase 90 9 "eu-west is killed"
 lab kill $(lab of eu-west)
-while has_share; do sleep 1; done
+while has_share eu-west; do sleep 1; done
 phase 5 9 "its shares are reassigned"
 sleep 15
 phase 30 9 "restored"

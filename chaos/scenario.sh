@@ -5,6 +5,7 @@
 # Source this file, then:
 #
 #	regions_up                       makes sure that the regions run, and lets bin/weir talk to them
+#	await_shares                     waits for assigned shares; they are even until a coordinator has watched for a minute
 #	begin TITLE                      starts the traffic
 #	phase CALM BEYOND TEXT           starts a phase, with the seconds allowed for recovery (0: unbounded) and the
 #	                                 tokens that a customer may get beyond the limit
@@ -43,4 +44,8 @@ end() {
 	wait $driver || broken=1
 	driver=
 }
+
+has_share() { bin/weir status | grep "^api .*$1" >&2; }
+await_shares() { until has_share eu-west; do sleep 1; done; }
+
 broken=0 # how the script ends
