@@ -23,5 +23,7 @@ need python3 python3
 need_backends
 
 go build -o bin/testrun ./internal/testenv/cmd/testrun
+# The race detector would wait a second at the end of each package.
+export GORACE="atexit_sleep_ms=0 ${GORACE:-}"
 # -count=1: a cached result says nothing about a server that was started a second ago.
 bin/testrun -count=1 -timeout 20m "$@"
