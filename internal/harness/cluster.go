@@ -11,7 +11,7 @@ import (
 )
 
 // SecretEnv gives a Cluster a secret, as part of its Env.
-const SecretEnv = "WEIR_SECRET=harness-secret-0123456789abcdefghij" //nolint:gosec // for local experiments
+const SecretEnv = "WEIR_SECRET=harness-secret-0123456789abcdefghij"
 
 // Cluster is an installation of Weir. Changes to its fields apply to servers that start afterwards.
 // Servers must be started one at a time.

@@ -45,7 +45,7 @@ func (g *Group) Postgres(ctx context.Context, host Host, settings ...string) (*P
 	if _, err := Output(initdb); err != nil {
 		return nil, err
 	}
-	if err := os.WriteFile(filepath.Join(dir, "pg_hba.conf"), []byte("host all all "+host.IP()+"/24 trust\n"), 0o600); err != nil {
+	if err := os.WriteFile(filepath.Join(dir, "pg_hba.conf"), []byte("host all all "+host.IP()+"/24 trust\n"), 0o600); err != nil { //nolint:dupword // all databases, all users
 		return nil, err
 	}
 

@@ -26,7 +26,7 @@ func enterNamespace(namespace *os.File) error {
 }
 
 func cpuTime(pid int) (time.Duration, error) {
-	clock := int32(^pid<<3 | 2) //nolint:gosec // as clock_getcpuclockid(3) computes it
+	clock := int32(^pid<<3 | 2) // as clock_getcpuclockid(3) computes it
 	var t unix.Timespec
 	err := unix.ClockGettime(clock, &t)
 	return time.Duration(t.Nano()), err

@@ -100,7 +100,7 @@ func serve(ctx context.Context, socket, weir string) (err error) {
 		if err != nil {
 			answer.Error = err.Error()
 		}
-		_ = json.NewEncoder(conn).Encode(answer) // the client reports a missing answer
+		_ = json.NewEncoder(conn).Encode(answer) //nolint:errchkjson // the client reports a missing answer
 		_ = conn.Close()
 	}
 }
