@@ -3,6 +3,8 @@ package regional
 import (
 	"maps"
 	"slices"
+
+	"github.com/weirhq/weir/quota"
 )
 
 // Member is a living node of the cluster: a limiter node, or a coordinator, which has no region.
@@ -40,3 +42,10 @@ func NewView(members []Member) *View {
 	v.Regions = slices.Sorted(maps.Keys(v.Nodes))
 	return v
 }
+
+// SetRegions sets the coordinators' list of regions. A draining or removed region holds no
+// shares and no homes. Without a list, every region of Peers is active.
+func (l *Limiter) SetRegions(list quota.RegionList) { l.self.SetList(list) }
+
+// Regions returns the list last set.
+func (l *Limiter) Regions() quota.RegionList { return maps.Clone(l.self.List()) }

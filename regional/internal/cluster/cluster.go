@@ -4,6 +4,7 @@ package cluster
 import (
 	"cmp"
 	"slices"
+	"sync/atomic"
 
 	"github.com/cespare/xxhash/v2"
 
@@ -23,6 +24,8 @@ type View interface {
 type Self struct {
 	Region, Node string
 	View
+
+	list atomic.Pointer[quota.RegionList]
 }
 
 // OtherRegions returns the live regions apart from this one.

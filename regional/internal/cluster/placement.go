@@ -23,7 +23,7 @@ func (s *Self) PlaceWhole(p *quota.Policy, key string) Placement {
 	if !p.Shared() {
 		return Placement{Region: s.Region, Share: 1, SubBuckets: 1}
 	}
-	return Placement{Region: Pick(s.Regions(), quota.Slot(key)), Share: 1, Homed: true, SubBuckets: 1}
+	return Placement{Region: Pick(s.Active(), quota.Slot(key)), Share: 1, Homed: true, SubBuckets: 1}
 }
 
 // Placed is a limit and its placement.

@@ -1,0 +1,38 @@
+package cluster
+
+import (
+	"maps"
+	"slices"
+
+	"github.com/weirhq/weir/quota"
+)
+
+// SetList puts the coordinators' list of regions into force.
+func (s *Self) SetList(list quota.RegionList) {
+	list = maps.Clone(list)
+	s.list.Store(&list)
+}
+
+// List returns the coordinators' list of regions, which the caller must not change. It is empty without a coordinator.
+func (s *Self) List() quota.RegionList {
+	if list := s.list.Load(); list != nil {
+		return *list
+	}
+	return nil
+}
+
+// Retired reports whether a region is draining or removed.
+func (s *Self) Retired(region string) bool { return s.List()[region].Retired() }
+
+// Active returns the live regions that hold shares and homes, which the caller must not change.
+// When all live regions are retired it returns them, because somebody has to decide.
+func (s *Self) Active() []string {
+	live := s.Regions()
+	if !slices.ContainsFunc(live, s.Retired) {
+		return live
+	}
+	if active := slices.DeleteFunc(slices.Clone(live), s.Retired); len(active) > 0 {
+		return active
+	}
+	return live
+}
