@@ -153,7 +153,8 @@ func (e *envoy) undo(ctx context.Context, a answer) error {
 	node, ok := e.limiter.(reverser)
 	if !ok {
 		refund := &weirv1.SettleRequest{
-			Attributes: attributes, Estimate: cost, Estimates: check.GetCosts(), Costs: map[string]int64{}, CheckedAtMs: a.res.GetCheckedAtMs(),
+			Attributes: attributes, Estimate: cost, Estimates: check.GetCosts(), Costs: map[string]int64{},
+			CheckedAtMs: a.res.GetCheckedAtMs(), Receipt: a.res.GetReceipt(),
 		}
 		for unit := range refund.GetEstimates() {
 			refund.Costs[unit] = 0
@@ -167,7 +168,7 @@ func (e *envoy) undo(ctx context.Context, a answer) error {
 	}
 	if cost > 0 {
 		_, refunded = node.Refund(ctx, &weirv1.RefundRequest{
-			Attributes: attributes, Cost: &cost, Costs: check.GetCosts(), CheckedAtMs: a.res.GetCheckedAtMs(),
+			Attributes: attributes, Cost: &cost, Costs: check.GetCosts(), CheckedAtMs: a.res.GetCheckedAtMs(), Receipt: a.res.GetReceipt(),
 		})
 	}
 	return errors.Join(released, refunded)

@@ -20,6 +20,7 @@ import (
 	"google.golang.org/protobuf/types/known/wrapperspb"
 
 	"github.com/weirhq/weir/gateway"
+	weirv1 "github.com/weirhq/weir/gen/weir/v1"
 )
 
 const web = `
@@ -177,6 +178,36 @@ func TestDeniedEnvoyRequestCostsNothing(t *testing.T) {
 	passes := func() bool { return askEnvoy(t, client, everything).GetOverallCode() == rlsv3.RateLimitResponse_OK }
 	require.Eventually(t, passes, 5*time.Second, time.Millisecond, "on a busy machine the refund ends after the denial")
 	assert.False(t, passes())
+}
+
+// receipting admits checks of the tenant "open" with a receipt, and passes on those of the corrections.
+type receipting chan string
+
+func (receipting) Check(_ context.Context, r *weirv1.CheckRequest) (*weirv1.CheckResponse, error) {
+	allowed := r.GetAttributes()["tenant"] == "open"
+	return &weirv1.CheckResponse{Allowed: &allowed, Decisions: []*weirv1.Decision{{Policy: "p", Allowed: &allowed}}, Receipt: "opaque"}, nil
+}
+
+func (n receipting) Settle(_ context.Context, r *weirv1.SettleRequest) (*weirv1.SettleResponse, error) {
+	n <- "settle " + r.GetReceipt()
+	return &weirv1.SettleResponse{}, nil
+}
+
+func (n receipting) Refund(_ context.Context, r *weirv1.RefundRequest) (*weirv1.RefundResponse, error) {
+	n <- "refund " + r.GetReceipt()
+	return &weirv1.RefundResponse{}, nil
+}
+
+func (receipting) Release(context.Context, *weirv1.ReleaseRequest) (*weirv1.ReleaseResponse, error) {
+	return &weirv1.ReleaseResponse{}, nil
+}
+
+func TestTheRefundOfADeniedEnvoyRequestCarriesTheReceipt(t *testing.T) {
+	n := make(receipting, 1)
+	for want, node := range map[string]gateway.Limiter{"refund opaque": n, "settle opaque": struct{ gateway.Limiter }{n}} {
+		askEnvoy(t, rlsv3.NewRateLimitServiceClient(serveEnvoy(t, node)), entries("tenant", "open"), entries("tenant", "blocked"))
+		assert.Equal(t, want, <-n)
+	}
 }
 
 func TestZeroHitsTakeNothing(t *testing.T) {

@@ -113,6 +113,38 @@ func TestCorrections(t *testing.T) {
 	assert.ErrorContains(t, middleware.Refund(t.Context()), "Config.Corrections")
 }
 
+// receipting gives each check a receipt, and keeps those of the corrections.
+type receipting struct {
+	middleware.Node
+	receipts []string
+}
+
+func (*receipting) Check(context.Context, *weirv1.CheckRequest) (*weirv1.CheckResponse, error) {
+	return &weirv1.CheckResponse{Allowed: new(true), Receipt: "opaque"}, nil
+}
+
+func (n *receipting) Settle(_ context.Context, r *weirv1.SettleRequest) (*weirv1.SettleResponse, error) {
+	n.receipts = append(n.receipts, "settle "+r.GetReceipt())
+	return &weirv1.SettleResponse{}, nil
+}
+
+func (n *receipting) Refund(_ context.Context, r *weirv1.RefundRequest) (*weirv1.RefundResponse, error) {
+	n.receipts = append(n.receipts, "refund "+r.GetReceipt())
+	return &weirv1.RefundResponse{}, nil
+}
+
+func TestCorrectionsCarryTheReceipt(t *testing.T) {
+	n := &receipting{}
+	l := middleware.New(middleware.Config{Node: n, Corrections: true})
+	get(l.HTTP(http.HandlerFunc(func(_ http.ResponseWriter, r *http.Request) {
+		assert.NoError(t, middleware.Settle(r.Context(), middleware.Cost{Plain: new(int64(2))}))
+	})), "/")
+	permit, err := l.Acquire(t.Context(), nil, middleware.Cost{}, 0)
+	require.NoError(t, err)
+	require.NoError(t, permit.Refund(t.Context()))
+	assert.Equal(t, []string{"settle opaque", "refund opaque"}, n.receipts)
+}
+
 func TestQuotaIsSettledInItsOwnPeriod(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) { // starts at midnight
 		n := nodeWith(t, `policies: [{ id: sold, algorithm: quota, limit: 2, period: hour, onStoreFailure: closed }]`)

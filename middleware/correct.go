@@ -45,7 +45,7 @@ func Refund(ctx context.Context) error {
 		}
 		_, err := node.Refund(ctx, &weirv1.RefundRequest{
 			Attributes: a.check.GetAttributes(), Cost: a.check.Cost, Costs: a.check.GetCosts(),
-			RequestId: a.check.GetHolder(), CheckedAtMs: a.res.GetCheckedAtMs(),
+			RequestId: a.check.GetHolder(), CheckedAtMs: a.res.GetCheckedAtMs(), Receipt: a.res.GetReceipt(),
 		})
 		return err
 	})
@@ -60,7 +60,7 @@ func (a *admission) settlement(used Cost) *weirv1.SettleRequest {
 	}
 	s := &weirv1.SettleRequest{
 		Attributes: a.check.GetAttributes(), Estimates: map[string]int64{}, Costs: used.Units,
-		RequestId: a.check.GetHolder(), CheckedAtMs: a.res.GetCheckedAtMs(),
+		RequestId: a.check.GetHolder(), CheckedAtMs: a.res.GetCheckedAtMs(), Receipt: a.res.GetReceipt(),
 	}
 	if used.Plain != nil {
 		s.Estimate, s.Cost = charged(*cmp.Or(a.check.Cost, new(int64(1))), *used.Plain), *used.Plain

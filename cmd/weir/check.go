@@ -97,7 +97,26 @@ func (c *call) checkAndWait(ctx context.Context, r *weirv1.CheckRequest, wait ti
 	if err != nil {
 		return nil, err
 	}
-	return a, acquire.AwaitTurn(ctx, a)
+	if err := acquire.AwaitTurn(ctx, a); err != nil && a.GetAllowed() {
+		return nil, errors.Join(err, c.abandon(ctx, r, a))
+	}
+	return a, nil
+}
+
+// abandon returns what an admitted check took, after its wait was interrupted.
+func (c *call) abandon(ctx context.Context, r *weirv1.CheckRequest, a *weirv1.CheckResponse) error {
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), callTimeout)
+	defer cancel()
+	_, err := c.limiter().Refund(ctx, &weirv1.RefundRequest{
+		Attributes: r.GetAttributes(), Cost: r.Cost, Costs: r.GetCosts(), CheckedAtMs: a.GetCheckedAtMs(), Receipt: a.GetReceipt(),
+	})
+	if err == nil && a.GetHolder() != "" {
+		_, err = c.limiter().Release(ctx, &weirv1.ReleaseRequest{Attributes: r.GetAttributes(), Holder: a.GetHolder()})
+	}
+	if err != nil {
+		return fmt.Errorf("the interrupted check stays charged: %w", err)
+	}
+	return nil
 }
 
 func (c *cli) printWarnings(warnings []string) {
@@ -112,6 +131,9 @@ func decisionRows(d *weirv1.Decision) [][]string {
 		left = "unlimited"
 	}
 	rows := [][]string{{d.GetPolicy(), verdict(d.GetAllowed(), d.GetRetryAfterMs()), left, "source: " + d.GetSource()}}
+	if d.GetOverflow() != "" {
+		rows = append(rows, []string{"  the cost did not fit, and went to " + d.GetOverflow()})
+	}
 	for _, p := range d.GetParts() {
 		state := fmt.Sprintf("%.1f left", p.GetRemaining())
 		if !p.GetAnswered() {

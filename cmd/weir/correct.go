@@ -30,7 +30,7 @@ func (c *cli) settle() *cobra.Command {
 	cmd.Flags().Int64Var(&r.Cost, "cost", 0, "true cost for policies without a unit")
 	cmd.Flags().StringToInt64Var(&r.Estimates, "estimates", nil, "costs that the check took by unit, for example tokens=2000")
 	cmd.Flags().StringToInt64Var(&r.Costs, "costs", nil, "true costs by unit, for example tokens=1250")
-	correctionFlags(cmd, &r.RequestId, &r.CheckedAtMs)
+	correctionFlags(cmd, &r.RequestId, &r.Receipt, &r.CheckedAtMs)
 	return cmd
 }
 
@@ -49,12 +49,13 @@ func (c *cli) refund() *cobra.Command {
 	})
 	cmd.Flags().Int64Var(r.Cost, "cost", 1, "cost to return to policies without a unit")
 	cmd.Flags().StringToInt64Var(&r.Costs, "costs", nil, "costs to return by unit, for example tokens=2000")
-	correctionFlags(cmd, &r.RequestId, &r.CheckedAtMs)
+	correctionFlags(cmd, &r.RequestId, &r.Receipt, &r.CheckedAtMs)
 	return cmd
 }
 
-func correctionFlags(cmd *cobra.Command, id *string, checkedAt *int64) {
+func correctionFlags(cmd *cobra.Command, id, receipt *string, checkedAt *int64) {
 	cmd.Flags().StringVar(id, "request-id", "", "id that makes repeats within ten minutes change nothing")
+	cmd.Flags().StringVar(receipt, "receipt", "", "receipt from weir check -o json, which selects the quotas, periods and regions that the check charged")
 	cmd.Flags().Int64Var(checkedAt, "checked-at-ms", 0, "checkedAtMs of the check, which selects the quota period (default the current one)")
 }
 

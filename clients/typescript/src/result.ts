@@ -18,6 +18,8 @@ export interface Decision {
   unit?: string;
   period?: string;
   missingKey?: string;
+  /** The quota that took the cost because it did not fit this one. */
+  overflow?: string;
 }
 
 /** The answer to a check. It can pass through JSON, to be settled by another process. */
@@ -104,6 +106,7 @@ function readDecision(d: wire.Decision): Decision {
     unit: d.unit,
     period: d.period,
     missingKey: d.missingKey,
+    overflow: d.overflow,
   };
 }
 

@@ -13,6 +13,7 @@ export interface Decision {
   unit?: string;
   period?: string;
   missingKey?: string;
+  overflow?: string;
 }
 
 export interface CheckResponse {

@@ -30,6 +30,8 @@ class Decision:
     unit: str | None
     period: str | None
     missing_key: str | None
+    overflow: str | None
+    """The quota that took the cost because it did not fit this one."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -125,6 +127,7 @@ def _read_decision(d: _wire.Decision) -> Decision:
         unit=d.get("unit"),
         period=d.get("period"),
         missing_key=d.get("missingKey"),
+        overflow=d.get("overflow"),
     )
 
 

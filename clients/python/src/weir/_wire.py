@@ -21,6 +21,7 @@ class Decision(TypedDict, total=False):
     unit: str
     period: str
     missingKey: str
+    overflow: str
 
 
 class Correction(TypedDict, total=False):
