@@ -92,7 +92,12 @@ func (c *Coordinator) Rebalance(ctx context.Context) error {
 		if err != nil {
 			return nil, err
 		}
-		changes := Rebalance(s, c.limits(set, s.Now), c.view(), c.interval)
+		regions, err := c.policies.Regions(ctx)
+		if err != nil {
+			return nil, err
+		}
+		s, view := withoutRetired(s, c.view(), policystore.RegionStates(regions))
+		changes := Rebalance(s, c.limits(set, s.Now), view, c.interval)
 		moved = len(changes) > 0
 		return changes, nil
 	})

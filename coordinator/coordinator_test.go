@@ -3,6 +3,7 @@ package coordinator_test
 import (
 	"maps"
 	"math"
+	"reflect"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -128,6 +129,46 @@ func TestBlindCoordinator(t *testing.T) {
 		c.expect("it has just started", 55*time.Second, 1./3, 1./3, 1./3)
 		c.expect("it is cut off with a region and the store", 25*time.Second, 0, 1, 0)
 	})
+}
+
+func TestSharesLeaveADrainingRegion(t *testing.T) {
+	run(t, func(c *cluster) {
+		set := func(region string, state quota.RegionState) {
+			if err := c.policies.ChangeRegion(c.Context(), policystore.RegionChange{Name: region, State: state}); err != nil {
+				c.Fatal(err)
+			}
+		}
+		for region := range c.demand {
+			_ = c.policies.RegisterRegion(c.Context(), region, "1") // never fails
+		}
+		c.start(c.living)
+		c.expect("all are active", 2*time.Minute, 1./3, 1./3, 1./3)
+		set("ap", quota.RegionDraining)
+		c.expect("ap drains", 7*time.Second, 0, .5, .5)
+		c.demand["ap"] = 1000
+		c.expect("its traffic brings nothing back", 5*time.Minute, 0, .5, .5)
+		set("ap", quota.RegionActive)
+		c.expect("it resumes", 20*time.Minute, 4./6, 1./6, 1./6)
+		set("ap", quota.RegionDraining)
+		delete(c.demand, "eu")
+		delete(c.demand, "us")
+		c.expect("only the draining region is left", 5*time.Minute, 1, 0, 0)
+	})
+}
+
+func TestVacate(t *testing.T) {
+	state := coordinator.State{Divisions: map[string]coordinator.Division{
+		"uneven":    {Shares: map[string]float64{"ap": .5, "eu": .125, "us": .375}},
+		"only ap":   {Shares: map[string]float64{"ap": 1}},
+		"elsewhere": {Shares: map[string]float64{"eu": 1}},
+	}}
+	got := coordinator.Vacate(state, quota.RegionList{"ap": quota.RegionRemoved, "eu": quota.RegionActive, "us": quota.RegionActive})
+	if want := (coordinator.Changes{"uneven": {"eu": .25, "us": .75}, "only ap": {"eu": .5, "us": .5}}); !reflect.DeepEqual(got, want) {
+		t.Errorf("got %v, want %v", got, want)
+	}
+	if got := coordinator.Vacate(state, quota.RegionList{"ap": quota.RegionRemoved, "eu": quota.RegionRemoved, "us": quota.RegionRemoved}); len(got) > 0 {
+		t.Errorf("no region can take the shares, yet they become %v", got)
+	}
 }
 
 // The slowest override decides how often a policy moves.

@@ -63,3 +63,12 @@ func (m *Memory) Report(_ context.Context, node Node, demand map[string]float64)
 	m.state.Reports[node] = Report{Demand: demand, Seen: time.Now()}
 	return nil
 }
+
+// Forget deletes the reports of a region.
+func (m *Memory) Forget(_ context.Context, region string) error {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	m.state.Reports = maps.Clone(m.state.Reports)
+	maps.DeleteFunc(m.state.Reports, func(n Node, _ Report) bool { return n.Region == region })
+	return nil
+}

@@ -57,6 +57,16 @@ func (s State) Demand(nodes []Node) map[string]map[string]float64 {
 	return demand
 }
 
+// LastReport returns when a node of the region last reported, or zero.
+func (s State) LastReport(region string) (last time.Time) {
+	for node, r := range s.Reports {
+		if node.Region == region && r.Seen.After(last) {
+			last = r.Seen
+		}
+	}
+	return last
+}
+
 // View is what gossip shows.
 type View struct {
 	Living []Node

@@ -23,9 +23,10 @@ const (
 	AuditToken    = "token"
 	AuditGrant    = "grant"
 	AuditReset    = "reset"
+	AuditRegion   = "region"
 )
 
-var auditKinds = []string{AuditPolicy, AuditOverride, AuditToken, AuditGrant, AuditReset}
+var auditKinds = []string{AuditPolicy, AuditOverride, AuditToken, AuditGrant, AuditReset, AuditRegion}
 
 // AuditEntry records one change.
 type AuditEntry struct {
@@ -39,7 +40,7 @@ type AuditEntry struct {
 	Kind  string `json:"kind"`
 	// Action is "create", "update" or "delete", or a verb of the kind's own, such as "reset".
 	Action string `json:"action"`
-	// Subject is a policy's id or a token's name.
+	// Subject is a policy's id, or the name of a token or region.
 	Subject string `json:"subject"`
 	// Key holds the customer's key values as quota.Policy.Customer shows them, with secrets hashed.
 	Key []string `json:"key,omitempty"`

@@ -1,6 +1,6 @@
 // Package policystore keeps the policies, as numbered revisions of the whole set,
-// overrides of single keys, calendar schedules, API tokens and the audit log. The rules are written here, once; a
-// Backend only keeps rows.
+// overrides of single keys, calendar schedules, API tokens, the region list and the audit log.
+// The rules are written here, once; a Backend only keeps rows.
 package policystore
 
 import (

@@ -99,3 +99,9 @@ func (s *Store) Report(ctx context.Context, node coordinator.Node, demand map[st
 	}
 	return postgres.Translate(err)
 }
+
+// Forget deletes the reports of a region.
+func (s *Store) Forget(ctx context.Context, region string) error {
+	_, err := s.pool.Exec(ctx, `DELETE FROM nodes WHERE region = $1`, region)
+	return postgres.Translate(err)
+}

@@ -71,6 +71,8 @@ func TestStores(t *testing.T) {
 		look(s.Update(ctx, put(coordinator.Changes{"p": {"us": 1. / 3, "eu": 2. / 3}, "q": {"eu": 1}, "r": {"us": 1}})))
 		look(s.Update(ctx, put(coordinator.Changes{"p": {"ap": 0.1, "us": 0.9}, "r": nil, "unknown": nil})))
 		look(s.Update(ctx, put(nil)))
+		forgetter, _ := s.(coordinator.Forgetter)
+		look(forgetter.Forget(ctx, "us"))
 		return seen
 	}
 	if m, p := do(coordinator.NewMemory()), do(postgres.New(open(t))); !reflect.DeepEqual(m, p) {

@@ -104,10 +104,13 @@ func (c *CoordinatorConfig) Run(ctx context.Context) error {
 	protectUsage(ctx, group, policies, accounts, members)
 	serveUsage(ctx, group, mux, accounts)
 	handleOps(mux, reg, func() error { return nil })
+	fleet := control.Fleet{View: g.View, Client: &http.Client{Transport: transport}}
+	regions := control.Regions{Store: policies, Shares: shares, Fleet: fleet}
+	mux.Handle(weirv1connect.NewTopologyServiceHandler(regions, serve.CoordinatorBounds.Options()))
 	observed := &observedShares{Store: shares}
 	if err := serveConsole(ctx, group, mux, console.Config{
 		Guard: &guard, Policies: control.Policies{Store: policies, Members: members}, Usage: control.Usage{Ledger: accounts},
-		Fleet: control.Fleet{View: g.View, Client: &http.Client{Transport: transport}}, Shares: observed.last, Playground: c.Playground,
+		Fleet: fleet, Shares: observed.last, Playground: c.Playground,
 	}); err != nil {
 		return err
 	}

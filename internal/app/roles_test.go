@@ -60,6 +60,11 @@ var admitted = map[string]string{
 	"TokenService.ListTokens":       allowAdmins,
 	"TokenService.RevokeToken":      allowAdmins,
 
+	"TopologyService.ListRegions":  allowViewers,
+	"TopologyService.DrainRegion":  allowAdmins,
+	"TopologyService.ResumeRegion": allowAdmins,
+	"TopologyService.RemoveRegion": allowAdmins,
+
 	"DoctorService.Diagnose": allowViewers,
 	"DoctorService.Inspect":  allowMembers,
 

@@ -23,6 +23,7 @@ type Backend struct {
 	schedules map[scheduleID]schedule
 	position  int64
 	tokens    map[string]policystore.Token
+	regions   map[string]policystore.Region
 	audit     auditLog
 }
 
@@ -36,7 +37,7 @@ var _ policystore.Backend = (*Backend)(nil)
 // New returns an empty backend.
 func New() *Backend {
 	return &Backend{
-		overrides: map[string]override{}, schedules: map[scheduleID]schedule{},
+		overrides: map[string]override{}, schedules: map[scheduleID]schedule{}, regions: map[string]policystore.Region{},
 		tokens: map[string]policystore.Token{}, audit: auditLog{ids: map[string]bool{}},
 	}
 }

@@ -33,6 +33,7 @@ func Run(t *testing.T, newBackend func(*testing.T) policystore.Backend) {
 		"Audit":           audit,
 		"AuditSecrets":    auditSecrets,
 		"AuditRaces":      auditRaces,
+		"Regions":         regions,
 		"Tokens":          tokens,
 	} {
 		t.Run(name, func(t *testing.T) {

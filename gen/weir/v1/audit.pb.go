@@ -30,11 +30,11 @@ type AuditEntry struct {
 	Time *timestamppb.Timestamp `protobuf:"bytes,2,opt,name=time,proto3" json:"time,omitempty"`
 	// Actor is the name of the token that made the change; empty when none was needed.
 	Actor string `protobuf:"bytes,3,opt,name=actor,proto3" json:"actor,omitempty"`
-	// Kind is "policy", "override", "token", "grant" or "reset".
+	// Kind is "policy", "override", "token", "grant", "reset" or "region".
 	Kind string `protobuf:"bytes,4,opt,name=kind,proto3" json:"kind,omitempty"`
 	// Action is "create", "update" or "delete", or a verb of the kind's own, such as "reset".
 	Action string `protobuf:"bytes,5,opt,name=action,proto3" json:"action,omitempty"`
-	// Subject is a policy's id or a token's name.
+	// Subject is a policy's id, or the name of a token or region.
 	Subject string `protobuf:"bytes,6,opt,name=subject,proto3" json:"subject,omitempty"`
 	// Key holds the customer's key values, for changes that concern one customer.
 	Key []string `protobuf:"bytes,7,rep,name=key,proto3" json:"key,omitempty"`
@@ -155,7 +155,7 @@ type ListAuditEntriesRequest struct {
 	Kinds []string `protobuf:"bytes,1,rep,name=kinds,proto3" json:"kinds,omitempty"`
 	// Actor who made the change.
 	Actor string `protobuf:"bytes,2,opt,name=actor,proto3" json:"actor,omitempty"`
-	// Subject is a policy's id or a token's name.
+	// Subject is a policy's id, or the name of a token or region.
 	Subject string `protobuf:"bytes,3,opt,name=subject,proto3" json:"subject,omitempty"`
 	// Key holds all of a customer's key values.
 	Key []string `protobuf:"bytes,4,rep,name=key,proto3" json:"key,omitempty"`

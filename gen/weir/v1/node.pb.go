@@ -140,7 +140,11 @@ type FollowResponse struct {
 	// Shares of the region by policy, all of them when any changed.
 	Shares map[string]float64 `protobuf:"bytes,3,rep,name=shares,proto3" json:"shares,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"fixed64,2,opt,name=value"`
 	// Schedules of quota calendars that changed, as a JSON list (quota.Schedule).
-	Schedules     []byte `protobuf:"bytes,4,opt,name=schedules,proto3" json:"schedules,omitempty"`
+	Schedules []byte `protobuf:"bytes,4,opt,name=schedules,proto3" json:"schedules,omitempty"`
+	// Regions, when present, is the whole region list.
+	Regions *RegionStates `protobuf:"bytes,5,opt,name=regions,proto3" json:"regions,omitempty"`
+	// Roll call asks the node to report now.
+	RollCall      bool `protobuf:"varint,6,opt,name=roll_call,json=rollCall,proto3" json:"roll_call,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -203,6 +207,66 @@ func (x *FollowResponse) GetSchedules() []byte {
 	return nil
 }
 
+func (x *FollowResponse) GetRegions() *RegionStates {
+	if x != nil {
+		return x.Regions
+	}
+	return nil
+}
+
+func (x *FollowResponse) GetRollCall() bool {
+	if x != nil {
+		return x.RollCall
+	}
+	return false
+}
+
+// RegionStates is quota.RegionList.
+type RegionStates struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// States by region: "active", "draining" or "removed".
+	States        map[string]string `protobuf:"bytes,1,rep,name=states,proto3" json:"states,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *RegionStates) Reset() {
+	*x = RegionStates{}
+	mi := &file_weir_v1_node_proto_msgTypes[2]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *RegionStates) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*RegionStates) ProtoMessage() {}
+
+func (x *RegionStates) ProtoReflect() protoreflect.Message {
+	mi := &file_weir_v1_node_proto_msgTypes[2]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use RegionStates.ProtoReflect.Descriptor instead.
+func (*RegionStates) Descriptor() ([]byte, []int) {
+	return file_weir_v1_node_proto_rawDescGZIP(), []int{2}
+}
+
+func (x *RegionStates) GetStates() map[string]string {
+	if x != nil {
+		return x.States
+	}
+	return nil
+}
+
 // ReportRequest is a node's demand.
 type ReportRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -218,7 +282,7 @@ type ReportRequest struct {
 
 func (x *ReportRequest) Reset() {
 	*x = ReportRequest{}
-	mi := &file_weir_v1_node_proto_msgTypes[2]
+	mi := &file_weir_v1_node_proto_msgTypes[3]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -230,7 +294,7 @@ func (x *ReportRequest) String() string {
 func (*ReportRequest) ProtoMessage() {}
 
 func (x *ReportRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_weir_v1_node_proto_msgTypes[2]
+	mi := &file_weir_v1_node_proto_msgTypes[3]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -243,7 +307,7 @@ func (x *ReportRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReportRequest.ProtoReflect.Descriptor instead.
 func (*ReportRequest) Descriptor() ([]byte, []int) {
-	return file_weir_v1_node_proto_rawDescGZIP(), []int{2}
+	return file_weir_v1_node_proto_rawDescGZIP(), []int{3}
 }
 
 func (x *ReportRequest) GetNode() string {
@@ -276,7 +340,7 @@ type ReportResponse struct {
 
 func (x *ReportResponse) Reset() {
 	*x = ReportResponse{}
-	mi := &file_weir_v1_node_proto_msgTypes[3]
+	mi := &file_weir_v1_node_proto_msgTypes[4]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -288,7 +352,7 @@ func (x *ReportResponse) String() string {
 func (*ReportResponse) ProtoMessage() {}
 
 func (x *ReportResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_weir_v1_node_proto_msgTypes[3]
+	mi := &file_weir_v1_node_proto_msgTypes[4]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -301,7 +365,247 @@ func (x *ReportResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReportResponse.ProtoReflect.Descriptor instead.
 func (*ReportResponse) Descriptor() ([]byte, []int) {
-	return file_weir_v1_node_proto_rawDescGZIP(), []int{3}
+	return file_weir_v1_node_proto_rawDescGZIP(), []int{4}
+}
+
+// ProbeRequest is empty.
+type ProbeRequest struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ProbeRequest) Reset() {
+	*x = ProbeRequest{}
+	mi := &file_weir_v1_node_proto_msgTypes[5]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ProbeRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ProbeRequest) ProtoMessage() {}
+
+func (x *ProbeRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_weir_v1_node_proto_msgTypes[5]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ProbeRequest.ProtoReflect.Descriptor instead.
+func (*ProbeRequest) Descriptor() ([]byte, []int) {
+	return file_weir_v1_node_proto_rawDescGZIP(), []int{5}
+}
+
+// ProbeResponse is empty.
+type ProbeResponse struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ProbeResponse) Reset() {
+	*x = ProbeResponse{}
+	mi := &file_weir_v1_node_proto_msgTypes[6]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ProbeResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ProbeResponse) ProtoMessage() {}
+
+func (x *ProbeResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_weir_v1_node_proto_msgTypes[6]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ProbeResponse.ProtoReflect.Descriptor instead.
+func (*ProbeResponse) Descriptor() ([]byte, []int) {
+	return file_weir_v1_node_proto_rawDescGZIP(), []int{6}
+}
+
+// AwaitDrainingRequest names a region.
+type AwaitDrainingRequest struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// Region that drains.
+	Region        string `protobuf:"bytes,1,opt,name=region,proto3" json:"region,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *AwaitDrainingRequest) Reset() {
+	*x = AwaitDrainingRequest{}
+	mi := &file_weir_v1_node_proto_msgTypes[7]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *AwaitDrainingRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*AwaitDrainingRequest) ProtoMessage() {}
+
+func (x *AwaitDrainingRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_weir_v1_node_proto_msgTypes[7]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use AwaitDrainingRequest.ProtoReflect.Descriptor instead.
+func (*AwaitDrainingRequest) Descriptor() ([]byte, []int) {
+	return file_weir_v1_node_proto_rawDescGZIP(), []int{7}
+}
+
+func (x *AwaitDrainingRequest) GetRegion() string {
+	if x != nil {
+		return x.Region
+	}
+	return ""
+}
+
+// AwaitDrainingResponse is empty.
+type AwaitDrainingResponse struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *AwaitDrainingResponse) Reset() {
+	*x = AwaitDrainingResponse{}
+	mi := &file_weir_v1_node_proto_msgTypes[8]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *AwaitDrainingResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*AwaitDrainingResponse) ProtoMessage() {}
+
+func (x *AwaitDrainingResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_weir_v1_node_proto_msgTypes[8]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use AwaitDrainingResponse.ProtoReflect.Descriptor instead.
+func (*AwaitDrainingResponse) Descriptor() ([]byte, []int) {
+	return file_weir_v1_node_proto_rawDescGZIP(), []int{8}
+}
+
+// FlushUsageRequest identifies a flush.
+type FlushUsageRequest struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// Id is the same in calls that wait for one flush.
+	Id            string `protobuf:"bytes,1,opt,name=id,proto3" json:"id,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *FlushUsageRequest) Reset() {
+	*x = FlushUsageRequest{}
+	mi := &file_weir_v1_node_proto_msgTypes[9]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *FlushUsageRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*FlushUsageRequest) ProtoMessage() {}
+
+func (x *FlushUsageRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_weir_v1_node_proto_msgTypes[9]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use FlushUsageRequest.ProtoReflect.Descriptor instead.
+func (*FlushUsageRequest) Descriptor() ([]byte, []int) {
+	return file_weir_v1_node_proto_rawDescGZIP(), []int{9}
+}
+
+func (x *FlushUsageRequest) GetId() string {
+	if x != nil {
+		return x.Id
+	}
+	return ""
+}
+
+// FlushUsageResponse is empty.
+type FlushUsageResponse struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *FlushUsageResponse) Reset() {
+	*x = FlushUsageResponse{}
+	mi := &file_weir_v1_node_proto_msgTypes[10]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *FlushUsageResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*FlushUsageResponse) ProtoMessage() {}
+
+func (x *FlushUsageResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_weir_v1_node_proto_msgTypes[10]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use FlushUsageResponse.ProtoReflect.Descriptor instead.
+func (*FlushUsageResponse) Descriptor() ([]byte, []int) {
+	return file_weir_v1_node_proto_rawDescGZIP(), []int{10}
 }
 
 // Loan is quota.Loan, with the numbers of the whole limit.
@@ -327,7 +631,7 @@ type Loan struct {
 
 func (x *Loan) Reset() {
 	*x = Loan{}
-	mi := &file_weir_v1_node_proto_msgTypes[4]
+	mi := &file_weir_v1_node_proto_msgTypes[11]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -339,7 +643,7 @@ func (x *Loan) String() string {
 func (*Loan) ProtoMessage() {}
 
 func (x *Loan) ProtoReflect() protoreflect.Message {
-	mi := &file_weir_v1_node_proto_msgTypes[4]
+	mi := &file_weir_v1_node_proto_msgTypes[11]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -352,7 +656,7 @@ func (x *Loan) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Loan.ProtoReflect.Descriptor instead.
 func (*Loan) Descriptor() ([]byte, []int) {
-	return file_weir_v1_node_proto_rawDescGZIP(), []int{4}
+	return file_weir_v1_node_proto_rawDescGZIP(), []int{11}
 }
 
 func (x *Loan) GetPolicy() string {
@@ -421,7 +725,7 @@ type BorrowResponse struct {
 
 func (x *BorrowResponse) Reset() {
 	*x = BorrowResponse{}
-	mi := &file_weir_v1_node_proto_msgTypes[5]
+	mi := &file_weir_v1_node_proto_msgTypes[12]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -433,7 +737,7 @@ func (x *BorrowResponse) String() string {
 func (*BorrowResponse) ProtoMessage() {}
 
 func (x *BorrowResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_weir_v1_node_proto_msgTypes[5]
+	mi := &file_weir_v1_node_proto_msgTypes[12]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -446,7 +750,7 @@ func (x *BorrowResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BorrowResponse.ProtoReflect.Descriptor instead.
 func (*BorrowResponse) Descriptor() ([]byte, []int) {
-	return file_weir_v1_node_proto_rawDescGZIP(), []int{5}
+	return file_weir_v1_node_proto_rawDescGZIP(), []int{12}
 }
 
 func (x *BorrowResponse) GetGranted() bool {
@@ -490,7 +794,7 @@ type LendResponse struct {
 
 func (x *LendResponse) Reset() {
 	*x = LendResponse{}
-	mi := &file_weir_v1_node_proto_msgTypes[6]
+	mi := &file_weir_v1_node_proto_msgTypes[13]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -502,7 +806,7 @@ func (x *LendResponse) String() string {
 func (*LendResponse) ProtoMessage() {}
 
 func (x *LendResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_weir_v1_node_proto_msgTypes[6]
+	mi := &file_weir_v1_node_proto_msgTypes[13]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -515,7 +819,7 @@ func (x *LendResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LendResponse.ProtoReflect.Descriptor instead.
 func (*LendResponse) Descriptor() ([]byte, []int) {
-	return file_weir_v1_node_proto_rawDescGZIP(), []int{6}
+	return file_weir_v1_node_proto_rawDescGZIP(), []int{13}
 }
 
 func (x *LendResponse) GetMoved() float64 {
@@ -555,7 +859,7 @@ type Entry struct {
 
 func (x *Entry) Reset() {
 	*x = Entry{}
-	mi := &file_weir_v1_node_proto_msgTypes[7]
+	mi := &file_weir_v1_node_proto_msgTypes[14]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -567,7 +871,7 @@ func (x *Entry) String() string {
 func (*Entry) ProtoMessage() {}
 
 func (x *Entry) ProtoReflect() protoreflect.Message {
-	mi := &file_weir_v1_node_proto_msgTypes[7]
+	mi := &file_weir_v1_node_proto_msgTypes[14]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -580,7 +884,7 @@ func (x *Entry) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Entry.ProtoReflect.Descriptor instead.
 func (*Entry) Descriptor() ([]byte, []int) {
-	return file_weir_v1_node_proto_rawDescGZIP(), []int{7}
+	return file_weir_v1_node_proto_rawDescGZIP(), []int{14}
 }
 
 func (x *Entry) GetKey() string {
@@ -643,7 +947,7 @@ type TakeRequest struct {
 
 func (x *TakeRequest) Reset() {
 	*x = TakeRequest{}
-	mi := &file_weir_v1_node_proto_msgTypes[8]
+	mi := &file_weir_v1_node_proto_msgTypes[15]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -655,7 +959,7 @@ func (x *TakeRequest) String() string {
 func (*TakeRequest) ProtoMessage() {}
 
 func (x *TakeRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_weir_v1_node_proto_msgTypes[8]
+	mi := &file_weir_v1_node_proto_msgTypes[15]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -668,7 +972,7 @@ func (x *TakeRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TakeRequest.ProtoReflect.Descriptor instead.
 func (*TakeRequest) Descriptor() ([]byte, []int) {
-	return file_weir_v1_node_proto_rawDescGZIP(), []int{8}
+	return file_weir_v1_node_proto_rawDescGZIP(), []int{15}
 }
 
 func (x *TakeRequest) GetEntries() []*Entry {
@@ -689,7 +993,7 @@ type TakeResponse struct {
 
 func (x *TakeResponse) Reset() {
 	*x = TakeResponse{}
-	mi := &file_weir_v1_node_proto_msgTypes[9]
+	mi := &file_weir_v1_node_proto_msgTypes[16]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -701,7 +1005,7 @@ func (x *TakeResponse) String() string {
 func (*TakeResponse) ProtoMessage() {}
 
 func (x *TakeResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_weir_v1_node_proto_msgTypes[9]
+	mi := &file_weir_v1_node_proto_msgTypes[16]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -714,7 +1018,7 @@ func (x *TakeResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TakeResponse.ProtoReflect.Descriptor instead.
 func (*TakeResponse) Descriptor() ([]byte, []int) {
-	return file_weir_v1_node_proto_rawDescGZIP(), []int{9}
+	return file_weir_v1_node_proto_rawDescGZIP(), []int{16}
 }
 
 func (x *TakeResponse) GetResults() []*TakeResult {
@@ -741,7 +1045,7 @@ type TakeResult struct {
 
 func (x *TakeResult) Reset() {
 	*x = TakeResult{}
-	mi := &file_weir_v1_node_proto_msgTypes[10]
+	mi := &file_weir_v1_node_proto_msgTypes[17]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -753,7 +1057,7 @@ func (x *TakeResult) String() string {
 func (*TakeResult) ProtoMessage() {}
 
 func (x *TakeResult) ProtoReflect() protoreflect.Message {
-	mi := &file_weir_v1_node_proto_msgTypes[10]
+	mi := &file_weir_v1_node_proto_msgTypes[17]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -766,7 +1070,7 @@ func (x *TakeResult) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TakeResult.ProtoReflect.Descriptor instead.
 func (*TakeResult) Descriptor() ([]byte, []int) {
-	return file_weir_v1_node_proto_rawDescGZIP(), []int{10}
+	return file_weir_v1_node_proto_rawDescGZIP(), []int{17}
 }
 
 func (x *TakeResult) GetOk() bool {
@@ -808,7 +1112,7 @@ type GiveRequest struct {
 
 func (x *GiveRequest) Reset() {
 	*x = GiveRequest{}
-	mi := &file_weir_v1_node_proto_msgTypes[11]
+	mi := &file_weir_v1_node_proto_msgTypes[18]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -820,7 +1124,7 @@ func (x *GiveRequest) String() string {
 func (*GiveRequest) ProtoMessage() {}
 
 func (x *GiveRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_weir_v1_node_proto_msgTypes[11]
+	mi := &file_weir_v1_node_proto_msgTypes[18]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -833,7 +1137,7 @@ func (x *GiveRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GiveRequest.ProtoReflect.Descriptor instead.
 func (*GiveRequest) Descriptor() ([]byte, []int) {
-	return file_weir_v1_node_proto_rawDescGZIP(), []int{11}
+	return file_weir_v1_node_proto_rawDescGZIP(), []int{18}
 }
 
 func (x *GiveRequest) GetEntries() []*Entry {
@@ -852,7 +1156,7 @@ type GiveResponse struct {
 
 func (x *GiveResponse) Reset() {
 	*x = GiveResponse{}
-	mi := &file_weir_v1_node_proto_msgTypes[12]
+	mi := &file_weir_v1_node_proto_msgTypes[19]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -864,7 +1168,7 @@ func (x *GiveResponse) String() string {
 func (*GiveResponse) ProtoMessage() {}
 
 func (x *GiveResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_weir_v1_node_proto_msgTypes[12]
+	mi := &file_weir_v1_node_proto_msgTypes[19]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -877,7 +1181,7 @@ func (x *GiveResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GiveResponse.ProtoReflect.Descriptor instead.
 func (*GiveResponse) Descriptor() ([]byte, []int) {
-	return file_weir_v1_node_proto_rawDescGZIP(), []int{12}
+	return file_weir_v1_node_proto_rawDescGZIP(), []int{19}
 }
 
 // BatchRequest holds up to 1000 calls.
@@ -891,7 +1195,7 @@ type BatchRequest struct {
 
 func (x *BatchRequest) Reset() {
 	*x = BatchRequest{}
-	mi := &file_weir_v1_node_proto_msgTypes[13]
+	mi := &file_weir_v1_node_proto_msgTypes[20]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -903,7 +1207,7 @@ func (x *BatchRequest) String() string {
 func (*BatchRequest) ProtoMessage() {}
 
 func (x *BatchRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_weir_v1_node_proto_msgTypes[13]
+	mi := &file_weir_v1_node_proto_msgTypes[20]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -916,7 +1220,7 @@ func (x *BatchRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BatchRequest.ProtoReflect.Descriptor instead.
 func (*BatchRequest) Descriptor() ([]byte, []int) {
-	return file_weir_v1_node_proto_rawDescGZIP(), []int{13}
+	return file_weir_v1_node_proto_rawDescGZIP(), []int{20}
 }
 
 func (x *BatchRequest) GetCalls() []*RegionCall {
@@ -937,7 +1241,7 @@ type BatchResponse struct {
 
 func (x *BatchResponse) Reset() {
 	*x = BatchResponse{}
-	mi := &file_weir_v1_node_proto_msgTypes[14]
+	mi := &file_weir_v1_node_proto_msgTypes[21]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -949,7 +1253,7 @@ func (x *BatchResponse) String() string {
 func (*BatchResponse) ProtoMessage() {}
 
 func (x *BatchResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_weir_v1_node_proto_msgTypes[14]
+	mi := &file_weir_v1_node_proto_msgTypes[21]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -962,7 +1266,7 @@ func (x *BatchResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BatchResponse.ProtoReflect.Descriptor instead.
 func (*BatchResponse) Descriptor() ([]byte, []int) {
-	return file_weir_v1_node_proto_rawDescGZIP(), []int{14}
+	return file_weir_v1_node_proto_rawDescGZIP(), []int{21}
 }
 
 func (x *BatchResponse) GetResults() []*RegionResult {
@@ -991,7 +1295,7 @@ type RegionCall struct {
 
 func (x *RegionCall) Reset() {
 	*x = RegionCall{}
-	mi := &file_weir_v1_node_proto_msgTypes[15]
+	mi := &file_weir_v1_node_proto_msgTypes[22]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1003,7 +1307,7 @@ func (x *RegionCall) String() string {
 func (*RegionCall) ProtoMessage() {}
 
 func (x *RegionCall) ProtoReflect() protoreflect.Message {
-	mi := &file_weir_v1_node_proto_msgTypes[15]
+	mi := &file_weir_v1_node_proto_msgTypes[22]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1016,7 +1320,7 @@ func (x *RegionCall) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RegionCall.ProtoReflect.Descriptor instead.
 func (*RegionCall) Descriptor() ([]byte, []int) {
-	return file_weir_v1_node_proto_rawDescGZIP(), []int{15}
+	return file_weir_v1_node_proto_rawDescGZIP(), []int{22}
 }
 
 func (x *RegionCall) GetCall() isRegionCall_Call {
@@ -1162,7 +1466,7 @@ type RegionResult struct {
 
 func (x *RegionResult) Reset() {
 	*x = RegionResult{}
-	mi := &file_weir_v1_node_proto_msgTypes[16]
+	mi := &file_weir_v1_node_proto_msgTypes[23]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1174,7 +1478,7 @@ func (x *RegionResult) String() string {
 func (*RegionResult) ProtoMessage() {}
 
 func (x *RegionResult) ProtoReflect() protoreflect.Message {
-	mi := &file_weir_v1_node_proto_msgTypes[16]
+	mi := &file_weir_v1_node_proto_msgTypes[23]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1187,7 +1491,7 @@ func (x *RegionResult) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RegionResult.ProtoReflect.Descriptor instead.
 func (*RegionResult) Descriptor() ([]byte, []int) {
-	return file_weir_v1_node_proto_rawDescGZIP(), []int{16}
+	return file_weir_v1_node_proto_rawDescGZIP(), []int{23}
 }
 
 func (x *RegionResult) GetResult() isRegionResult_Result {
@@ -1342,7 +1646,7 @@ type CallFailure struct {
 
 func (x *CallFailure) Reset() {
 	*x = CallFailure{}
-	mi := &file_weir_v1_node_proto_msgTypes[17]
+	mi := &file_weir_v1_node_proto_msgTypes[24]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1354,7 +1658,7 @@ func (x *CallFailure) String() string {
 func (*CallFailure) ProtoMessage() {}
 
 func (x *CallFailure) ProtoReflect() protoreflect.Message {
-	mi := &file_weir_v1_node_proto_msgTypes[17]
+	mi := &file_weir_v1_node_proto_msgTypes[24]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1367,7 +1671,7 @@ func (x *CallFailure) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CallFailure.ProtoReflect.Descriptor instead.
 func (*CallFailure) Descriptor() ([]byte, []int) {
-	return file_weir_v1_node_proto_rawDescGZIP(), []int{17}
+	return file_weir_v1_node_proto_rawDescGZIP(), []int{24}
 }
 
 func (x *CallFailure) GetMessage() string {
@@ -1411,7 +1715,7 @@ type Transfer struct {
 
 func (x *Transfer) Reset() {
 	*x = Transfer{}
-	mi := &file_weir_v1_node_proto_msgTypes[18]
+	mi := &file_weir_v1_node_proto_msgTypes[25]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1423,7 +1727,7 @@ func (x *Transfer) String() string {
 func (*Transfer) ProtoMessage() {}
 
 func (x *Transfer) ProtoReflect() protoreflect.Message {
-	mi := &file_weir_v1_node_proto_msgTypes[18]
+	mi := &file_weir_v1_node_proto_msgTypes[25]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1436,7 +1740,7 @@ func (x *Transfer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Transfer.ProtoReflect.Descriptor instead.
 func (*Transfer) Descriptor() ([]byte, []int) {
-	return file_weir_v1_node_proto_rawDescGZIP(), []int{18}
+	return file_weir_v1_node_proto_rawDescGZIP(), []int{25}
 }
 
 func (x *Transfer) GetPolicy() string {
@@ -1519,7 +1823,7 @@ type Level struct {
 
 func (x *Level) Reset() {
 	*x = Level{}
-	mi := &file_weir_v1_node_proto_msgTypes[19]
+	mi := &file_weir_v1_node_proto_msgTypes[26]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1531,7 +1835,7 @@ func (x *Level) String() string {
 func (*Level) ProtoMessage() {}
 
 func (x *Level) ProtoReflect() protoreflect.Message {
-	mi := &file_weir_v1_node_proto_msgTypes[19]
+	mi := &file_weir_v1_node_proto_msgTypes[26]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1544,7 +1848,7 @@ func (x *Level) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Level.ProtoReflect.Descriptor instead.
 func (*Level) Descriptor() ([]byte, []int) {
-	return file_weir_v1_node_proto_rawDescGZIP(), []int{19}
+	return file_weir_v1_node_proto_rawDescGZIP(), []int{26}
 }
 
 func (x *Level) GetMoved() float64 {
@@ -1590,7 +1894,7 @@ type QuotaRequest struct {
 
 func (x *QuotaRequest) Reset() {
 	*x = QuotaRequest{}
-	mi := &file_weir_v1_node_proto_msgTypes[20]
+	mi := &file_weir_v1_node_proto_msgTypes[27]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1602,7 +1906,7 @@ func (x *QuotaRequest) String() string {
 func (*QuotaRequest) ProtoMessage() {}
 
 func (x *QuotaRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_weir_v1_node_proto_msgTypes[20]
+	mi := &file_weir_v1_node_proto_msgTypes[27]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1615,7 +1919,7 @@ func (x *QuotaRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use QuotaRequest.ProtoReflect.Descriptor instead.
 func (*QuotaRequest) Descriptor() ([]byte, []int) {
-	return file_weir_v1_node_proto_rawDescGZIP(), []int{20}
+	return file_weir_v1_node_proto_rawDescGZIP(), []int{27}
 }
 
 func (x *QuotaRequest) GetAccount() *QuotaUsage {
@@ -1658,7 +1962,7 @@ type QuotaReturn struct {
 
 func (x *QuotaReturn) Reset() {
 	*x = QuotaReturn{}
-	mi := &file_weir_v1_node_proto_msgTypes[21]
+	mi := &file_weir_v1_node_proto_msgTypes[28]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1670,7 +1974,7 @@ func (x *QuotaReturn) String() string {
 func (*QuotaReturn) ProtoMessage() {}
 
 func (x *QuotaReturn) ProtoReflect() protoreflect.Message {
-	mi := &file_weir_v1_node_proto_msgTypes[21]
+	mi := &file_weir_v1_node_proto_msgTypes[28]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1683,7 +1987,7 @@ func (x *QuotaReturn) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use QuotaReturn.ProtoReflect.Descriptor instead.
 func (*QuotaReturn) Descriptor() ([]byte, []int) {
-	return file_weir_v1_node_proto_rawDescGZIP(), []int{21}
+	return file_weir_v1_node_proto_rawDescGZIP(), []int{28}
 }
 
 func (x *QuotaReturn) GetAccount() *QuotaUsage {
@@ -1736,7 +2040,7 @@ type QuotaDecision struct {
 
 func (x *QuotaDecision) Reset() {
 	*x = QuotaDecision{}
-	mi := &file_weir_v1_node_proto_msgTypes[22]
+	mi := &file_weir_v1_node_proto_msgTypes[29]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1748,7 +2052,7 @@ func (x *QuotaDecision) String() string {
 func (*QuotaDecision) ProtoMessage() {}
 
 func (x *QuotaDecision) ProtoReflect() protoreflect.Message {
-	mi := &file_weir_v1_node_proto_msgTypes[22]
+	mi := &file_weir_v1_node_proto_msgTypes[29]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1761,7 +2065,7 @@ func (x *QuotaDecision) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use QuotaDecision.ProtoReflect.Descriptor instead.
 func (*QuotaDecision) Descriptor() ([]byte, []int) {
-	return file_weir_v1_node_proto_rawDescGZIP(), []int{22}
+	return file_weir_v1_node_proto_rawDescGZIP(), []int{29}
 }
 
 func (x *QuotaDecision) GetAdmitted() bool {
@@ -1798,7 +2102,7 @@ type ForgetRequest struct {
 
 func (x *ForgetRequest) Reset() {
 	*x = ForgetRequest{}
-	mi := &file_weir_v1_node_proto_msgTypes[23]
+	mi := &file_weir_v1_node_proto_msgTypes[30]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1810,7 +2114,7 @@ func (x *ForgetRequest) String() string {
 func (*ForgetRequest) ProtoMessage() {}
 
 func (x *ForgetRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_weir_v1_node_proto_msgTypes[23]
+	mi := &file_weir_v1_node_proto_msgTypes[30]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1823,7 +2127,7 @@ func (x *ForgetRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ForgetRequest.ProtoReflect.Descriptor instead.
 func (*ForgetRequest) Descriptor() ([]byte, []int) {
-	return file_weir_v1_node_proto_rawDescGZIP(), []int{23}
+	return file_weir_v1_node_proto_rawDescGZIP(), []int{30}
 }
 
 func (x *ForgetRequest) GetKey() string {
@@ -1849,7 +2153,7 @@ type ForgetResponse struct {
 
 func (x *ForgetResponse) Reset() {
 	*x = ForgetResponse{}
-	mi := &file_weir_v1_node_proto_msgTypes[24]
+	mi := &file_weir_v1_node_proto_msgTypes[31]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1861,7 +2165,7 @@ func (x *ForgetResponse) String() string {
 func (*ForgetResponse) ProtoMessage() {}
 
 func (x *ForgetResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_weir_v1_node_proto_msgTypes[24]
+	mi := &file_weir_v1_node_proto_msgTypes[31]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1874,7 +2178,7 @@ func (x *ForgetResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ForgetResponse.ProtoReflect.Descriptor instead.
 func (*ForgetResponse) Descriptor() ([]byte, []int) {
-	return file_weir_v1_node_proto_rawDescGZIP(), []int{24}
+	return file_weir_v1_node_proto_rawDescGZIP(), []int{31}
 }
 
 var File_weir_v1_node_proto protoreflect.FileDescriptor
@@ -1883,15 +2187,22 @@ const file_weir_v1_node_proto_rawDesc = "" +
 	"\n" +
 	"\x12weir/v1/node.proto\x12\aweir.v1\x1a\x14weir/v1/record.proto\"'\n" +
 	"\rFollowRequest\x12\x16\n" +
-	"\x06region\x18\x01 \x01(\tR\x06region\"\xe0\x01\n" +
+	"\x06region\x18\x01 \x01(\tR\x06region\"\xae\x02\n" +
 	"\x0eFollowResponse\x12\x1a\n" +
 	"\bpolicies\x18\x01 \x01(\fR\bpolicies\x12\x1c\n" +
 	"\toverrides\x18\x02 \x01(\fR\toverrides\x12;\n" +
 	"\x06shares\x18\x03 \x03(\v2#.weir.v1.FollowResponse.SharesEntryR\x06shares\x12\x1c\n" +
-	"\tschedules\x18\x04 \x01(\fR\tschedules\x1a9\n" +
+	"\tschedules\x18\x04 \x01(\fR\tschedules\x12/\n" +
+	"\aregions\x18\x05 \x01(\v2\x15.weir.v1.RegionStatesR\aregions\x12\x1b\n" +
+	"\troll_call\x18\x06 \x01(\bR\brollCall\x1a9\n" +
 	"\vSharesEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
-	"\x05value\x18\x02 \x01(\x01R\x05value:\x028\x01\"\xb2\x01\n" +
+	"\x05value\x18\x02 \x01(\x01R\x05value:\x028\x01\"\x84\x01\n" +
+	"\fRegionStates\x129\n" +
+	"\x06states\x18\x01 \x03(\v2!.weir.v1.RegionStates.StatesEntryR\x06states\x1a9\n" +
+	"\vStatesEntry\x12\x10\n" +
+	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
+	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\xb2\x01\n" +
 	"\rReportRequest\x12\x12\n" +
 	"\x04node\x18\x01 \x01(\tR\x04node\x12\x16\n" +
 	"\x06region\x18\x02 \x01(\tR\x06region\x12:\n" +
@@ -1899,7 +2210,15 @@ const file_weir_v1_node_proto_rawDesc = "" +
 	"\vDemandEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\x01R\x05value:\x028\x01\"\x10\n" +
-	"\x0eReportResponse\"\xa0\x01\n" +
+	"\x0eReportResponse\"\x0e\n" +
+	"\fProbeRequest\"\x0f\n" +
+	"\rProbeResponse\".\n" +
+	"\x14AwaitDrainingRequest\x12\x16\n" +
+	"\x06region\x18\x01 \x01(\tR\x06region\"\x17\n" +
+	"\x15AwaitDrainingResponse\"#\n" +
+	"\x11FlushUsageRequest\x12\x0e\n" +
+	"\x02id\x18\x01 \x01(\tR\x02id\"\x14\n" +
+	"\x12FlushUsageResponse\"\xa0\x01\n" +
 	"\x04Loan\x12\x16\n" +
 	"\x06policy\x18\x01 \x01(\tR\x06policy\x12\x10\n" +
 	"\x03key\x18\x02 \x01(\tR\x03key\x12\x1a\n" +
@@ -2020,7 +2339,12 @@ const file_weir_v1_node_proto_rawDesc = "" +
 	"\x12TRANSFER_OP_CREDIT\x10\a2\x8c\x01\n" +
 	"\x12CoordinatorService\x12;\n" +
 	"\x06Follow\x12\x16.weir.v1.FollowRequest\x1a\x17.weir.v1.FollowResponse0\x01\x129\n" +
-	"\x06Report\x12\x16.weir.v1.ReportRequest\x1a\x17.weir.v1.ReportResponse2\xd7\x01\n" +
+	"\x06Report\x12\x16.weir.v1.ReportRequest\x1a\x17.weir.v1.ReportResponse2\xdd\x01\n" +
+	"\fDrainService\x126\n" +
+	"\x05Probe\x12\x15.weir.v1.ProbeRequest\x1a\x16.weir.v1.ProbeResponse\x12N\n" +
+	"\rAwaitDraining\x12\x1d.weir.v1.AwaitDrainingRequest\x1a\x1e.weir.v1.AwaitDrainingResponse\x12E\n" +
+	"\n" +
+	"FlushUsage\x12\x1a.weir.v1.FlushUsageRequest\x1a\x1b.weir.v1.FlushUsageResponse2\xd7\x01\n" +
 	"\vPeerService\x120\n" +
 	"\x06Borrow\x12\r.weir.v1.Loan\x1a\x17.weir.v1.BorrowResponse\x12,\n" +
 	"\x04Lend\x12\r.weir.v1.Loan\x1a\x15.weir.v1.LendResponse\x123\n" +
@@ -2045,87 +2369,103 @@ func file_weir_v1_node_proto_rawDescGZIP() []byte {
 }
 
 var file_weir_v1_node_proto_enumTypes = make([]protoimpl.EnumInfo, 1)
-var file_weir_v1_node_proto_msgTypes = make([]protoimpl.MessageInfo, 27)
+var file_weir_v1_node_proto_msgTypes = make([]protoimpl.MessageInfo, 35)
 var file_weir_v1_node_proto_goTypes = []any{
-	(TransferOp)(0),        // 0: weir.v1.TransferOp
-	(*FollowRequest)(nil),  // 1: weir.v1.FollowRequest
-	(*FollowResponse)(nil), // 2: weir.v1.FollowResponse
-	(*ReportRequest)(nil),  // 3: weir.v1.ReportRequest
-	(*ReportResponse)(nil), // 4: weir.v1.ReportResponse
-	(*Loan)(nil),           // 5: weir.v1.Loan
-	(*BorrowResponse)(nil), // 6: weir.v1.BorrowResponse
-	(*LendResponse)(nil),   // 7: weir.v1.LendResponse
-	(*Entry)(nil),          // 8: weir.v1.Entry
-	(*TakeRequest)(nil),    // 9: weir.v1.TakeRequest
-	(*TakeResponse)(nil),   // 10: weir.v1.TakeResponse
-	(*TakeResult)(nil),     // 11: weir.v1.TakeResult
-	(*GiveRequest)(nil),    // 12: weir.v1.GiveRequest
-	(*GiveResponse)(nil),   // 13: weir.v1.GiveResponse
-	(*BatchRequest)(nil),   // 14: weir.v1.BatchRequest
-	(*BatchResponse)(nil),  // 15: weir.v1.BatchResponse
-	(*RegionCall)(nil),     // 16: weir.v1.RegionCall
-	(*RegionResult)(nil),   // 17: weir.v1.RegionResult
-	(*CallFailure)(nil),    // 18: weir.v1.CallFailure
-	(*Transfer)(nil),       // 19: weir.v1.Transfer
-	(*Level)(nil),          // 20: weir.v1.Level
-	(*QuotaRequest)(nil),   // 21: weir.v1.QuotaRequest
-	(*QuotaReturn)(nil),    // 22: weir.v1.QuotaReturn
-	(*QuotaDecision)(nil),  // 23: weir.v1.QuotaDecision
-	(*ForgetRequest)(nil),  // 24: weir.v1.ForgetRequest
-	(*ForgetResponse)(nil), // 25: weir.v1.ForgetResponse
-	nil,                    // 26: weir.v1.FollowResponse.SharesEntry
-	nil,                    // 27: weir.v1.ReportRequest.DemandEntry
-	(*QuotaUsage)(nil),     // 28: weir.v1.QuotaUsage
-	(*QuotaRecord)(nil),    // 29: weir.v1.QuotaRecord
+	(TransferOp)(0),               // 0: weir.v1.TransferOp
+	(*FollowRequest)(nil),         // 1: weir.v1.FollowRequest
+	(*FollowResponse)(nil),        // 2: weir.v1.FollowResponse
+	(*RegionStates)(nil),          // 3: weir.v1.RegionStates
+	(*ReportRequest)(nil),         // 4: weir.v1.ReportRequest
+	(*ReportResponse)(nil),        // 5: weir.v1.ReportResponse
+	(*ProbeRequest)(nil),          // 6: weir.v1.ProbeRequest
+	(*ProbeResponse)(nil),         // 7: weir.v1.ProbeResponse
+	(*AwaitDrainingRequest)(nil),  // 8: weir.v1.AwaitDrainingRequest
+	(*AwaitDrainingResponse)(nil), // 9: weir.v1.AwaitDrainingResponse
+	(*FlushUsageRequest)(nil),     // 10: weir.v1.FlushUsageRequest
+	(*FlushUsageResponse)(nil),    // 11: weir.v1.FlushUsageResponse
+	(*Loan)(nil),                  // 12: weir.v1.Loan
+	(*BorrowResponse)(nil),        // 13: weir.v1.BorrowResponse
+	(*LendResponse)(nil),          // 14: weir.v1.LendResponse
+	(*Entry)(nil),                 // 15: weir.v1.Entry
+	(*TakeRequest)(nil),           // 16: weir.v1.TakeRequest
+	(*TakeResponse)(nil),          // 17: weir.v1.TakeResponse
+	(*TakeResult)(nil),            // 18: weir.v1.TakeResult
+	(*GiveRequest)(nil),           // 19: weir.v1.GiveRequest
+	(*GiveResponse)(nil),          // 20: weir.v1.GiveResponse
+	(*BatchRequest)(nil),          // 21: weir.v1.BatchRequest
+	(*BatchResponse)(nil),         // 22: weir.v1.BatchResponse
+	(*RegionCall)(nil),            // 23: weir.v1.RegionCall
+	(*RegionResult)(nil),          // 24: weir.v1.RegionResult
+	(*CallFailure)(nil),           // 25: weir.v1.CallFailure
+	(*Transfer)(nil),              // 26: weir.v1.Transfer
+	(*Level)(nil),                 // 27: weir.v1.Level
+	(*QuotaRequest)(nil),          // 28: weir.v1.QuotaRequest
+	(*QuotaReturn)(nil),           // 29: weir.v1.QuotaReturn
+	(*QuotaDecision)(nil),         // 30: weir.v1.QuotaDecision
+	(*ForgetRequest)(nil),         // 31: weir.v1.ForgetRequest
+	(*ForgetResponse)(nil),        // 32: weir.v1.ForgetResponse
+	nil,                           // 33: weir.v1.FollowResponse.SharesEntry
+	nil,                           // 34: weir.v1.RegionStates.StatesEntry
+	nil,                           // 35: weir.v1.ReportRequest.DemandEntry
+	(*QuotaUsage)(nil),            // 36: weir.v1.QuotaUsage
+	(*QuotaRecord)(nil),           // 37: weir.v1.QuotaRecord
 }
 var file_weir_v1_node_proto_depIdxs = []int32{
-	26, // 0: weir.v1.FollowResponse.shares:type_name -> weir.v1.FollowResponse.SharesEntry
-	27, // 1: weir.v1.ReportRequest.demand:type_name -> weir.v1.ReportRequest.DemandEntry
-	8,  // 2: weir.v1.TakeRequest.entries:type_name -> weir.v1.Entry
-	11, // 3: weir.v1.TakeResponse.results:type_name -> weir.v1.TakeResult
-	8,  // 4: weir.v1.GiveRequest.entries:type_name -> weir.v1.Entry
-	16, // 5: weir.v1.BatchRequest.calls:type_name -> weir.v1.RegionCall
-	17, // 6: weir.v1.BatchResponse.results:type_name -> weir.v1.RegionResult
-	9,  // 7: weir.v1.RegionCall.take:type_name -> weir.v1.TakeRequest
-	12, // 8: weir.v1.RegionCall.give:type_name -> weir.v1.GiveRequest
-	19, // 9: weir.v1.RegionCall.transfer:type_name -> weir.v1.Transfer
-	8,  // 10: weir.v1.RegionCall.free_newest:type_name -> weir.v1.Entry
-	28, // 11: weir.v1.RegionCall.sync_quota:type_name -> weir.v1.QuotaUsage
-	21, // 12: weir.v1.RegionCall.decide_quota:type_name -> weir.v1.QuotaRequest
-	22, // 13: weir.v1.RegionCall.return_quota:type_name -> weir.v1.QuotaReturn
-	10, // 14: weir.v1.RegionResult.take:type_name -> weir.v1.TakeResponse
-	13, // 15: weir.v1.RegionResult.give:type_name -> weir.v1.GiveResponse
-	20, // 16: weir.v1.RegionResult.level:type_name -> weir.v1.Level
-	29, // 17: weir.v1.RegionResult.record:type_name -> weir.v1.QuotaRecord
-	23, // 18: weir.v1.RegionResult.decision:type_name -> weir.v1.QuotaDecision
-	18, // 19: weir.v1.RegionResult.failure:type_name -> weir.v1.CallFailure
-	0,  // 20: weir.v1.Transfer.op:type_name -> weir.v1.TransferOp
-	28, // 21: weir.v1.QuotaRequest.account:type_name -> weir.v1.QuotaUsage
-	28, // 22: weir.v1.QuotaReturn.account:type_name -> weir.v1.QuotaUsage
-	29, // 23: weir.v1.QuotaDecision.record:type_name -> weir.v1.QuotaRecord
-	1,  // 24: weir.v1.CoordinatorService.Follow:input_type -> weir.v1.FollowRequest
-	3,  // 25: weir.v1.CoordinatorService.Report:input_type -> weir.v1.ReportRequest
-	5,  // 26: weir.v1.PeerService.Borrow:input_type -> weir.v1.Loan
-	5,  // 27: weir.v1.PeerService.Lend:input_type -> weir.v1.Loan
-	9,  // 28: weir.v1.PeerService.Take:input_type -> weir.v1.TakeRequest
-	12, // 29: weir.v1.PeerService.Give:input_type -> weir.v1.GiveRequest
-	14, // 30: weir.v1.RegionService.Batch:input_type -> weir.v1.BatchRequest
-	19, // 31: weir.v1.NeighbourService.TransferLocal:input_type -> weir.v1.Transfer
-	24, // 32: weir.v1.NeighbourService.Forget:input_type -> weir.v1.ForgetRequest
-	2,  // 33: weir.v1.CoordinatorService.Follow:output_type -> weir.v1.FollowResponse
-	4,  // 34: weir.v1.CoordinatorService.Report:output_type -> weir.v1.ReportResponse
-	6,  // 35: weir.v1.PeerService.Borrow:output_type -> weir.v1.BorrowResponse
-	7,  // 36: weir.v1.PeerService.Lend:output_type -> weir.v1.LendResponse
-	10, // 37: weir.v1.PeerService.Take:output_type -> weir.v1.TakeResponse
-	13, // 38: weir.v1.PeerService.Give:output_type -> weir.v1.GiveResponse
-	15, // 39: weir.v1.RegionService.Batch:output_type -> weir.v1.BatchResponse
-	20, // 40: weir.v1.NeighbourService.TransferLocal:output_type -> weir.v1.Level
-	25, // 41: weir.v1.NeighbourService.Forget:output_type -> weir.v1.ForgetResponse
-	33, // [33:42] is the sub-list for method output_type
-	24, // [24:33] is the sub-list for method input_type
-	24, // [24:24] is the sub-list for extension type_name
-	24, // [24:24] is the sub-list for extension extendee
-	0,  // [0:24] is the sub-list for field type_name
+	33, // 0: weir.v1.FollowResponse.shares:type_name -> weir.v1.FollowResponse.SharesEntry
+	3,  // 1: weir.v1.FollowResponse.regions:type_name -> weir.v1.RegionStates
+	34, // 2: weir.v1.RegionStates.states:type_name -> weir.v1.RegionStates.StatesEntry
+	35, // 3: weir.v1.ReportRequest.demand:type_name -> weir.v1.ReportRequest.DemandEntry
+	15, // 4: weir.v1.TakeRequest.entries:type_name -> weir.v1.Entry
+	18, // 5: weir.v1.TakeResponse.results:type_name -> weir.v1.TakeResult
+	15, // 6: weir.v1.GiveRequest.entries:type_name -> weir.v1.Entry
+	23, // 7: weir.v1.BatchRequest.calls:type_name -> weir.v1.RegionCall
+	24, // 8: weir.v1.BatchResponse.results:type_name -> weir.v1.RegionResult
+	16, // 9: weir.v1.RegionCall.take:type_name -> weir.v1.TakeRequest
+	19, // 10: weir.v1.RegionCall.give:type_name -> weir.v1.GiveRequest
+	26, // 11: weir.v1.RegionCall.transfer:type_name -> weir.v1.Transfer
+	15, // 12: weir.v1.RegionCall.free_newest:type_name -> weir.v1.Entry
+	36, // 13: weir.v1.RegionCall.sync_quota:type_name -> weir.v1.QuotaUsage
+	28, // 14: weir.v1.RegionCall.decide_quota:type_name -> weir.v1.QuotaRequest
+	29, // 15: weir.v1.RegionCall.return_quota:type_name -> weir.v1.QuotaReturn
+	17, // 16: weir.v1.RegionResult.take:type_name -> weir.v1.TakeResponse
+	20, // 17: weir.v1.RegionResult.give:type_name -> weir.v1.GiveResponse
+	27, // 18: weir.v1.RegionResult.level:type_name -> weir.v1.Level
+	37, // 19: weir.v1.RegionResult.record:type_name -> weir.v1.QuotaRecord
+	30, // 20: weir.v1.RegionResult.decision:type_name -> weir.v1.QuotaDecision
+	25, // 21: weir.v1.RegionResult.failure:type_name -> weir.v1.CallFailure
+	0,  // 22: weir.v1.Transfer.op:type_name -> weir.v1.TransferOp
+	36, // 23: weir.v1.QuotaRequest.account:type_name -> weir.v1.QuotaUsage
+	36, // 24: weir.v1.QuotaReturn.account:type_name -> weir.v1.QuotaUsage
+	37, // 25: weir.v1.QuotaDecision.record:type_name -> weir.v1.QuotaRecord
+	1,  // 26: weir.v1.CoordinatorService.Follow:input_type -> weir.v1.FollowRequest
+	4,  // 27: weir.v1.CoordinatorService.Report:input_type -> weir.v1.ReportRequest
+	6,  // 28: weir.v1.DrainService.Probe:input_type -> weir.v1.ProbeRequest
+	8,  // 29: weir.v1.DrainService.AwaitDraining:input_type -> weir.v1.AwaitDrainingRequest
+	10, // 30: weir.v1.DrainService.FlushUsage:input_type -> weir.v1.FlushUsageRequest
+	12, // 31: weir.v1.PeerService.Borrow:input_type -> weir.v1.Loan
+	12, // 32: weir.v1.PeerService.Lend:input_type -> weir.v1.Loan
+	16, // 33: weir.v1.PeerService.Take:input_type -> weir.v1.TakeRequest
+	19, // 34: weir.v1.PeerService.Give:input_type -> weir.v1.GiveRequest
+	21, // 35: weir.v1.RegionService.Batch:input_type -> weir.v1.BatchRequest
+	26, // 36: weir.v1.NeighbourService.TransferLocal:input_type -> weir.v1.Transfer
+	31, // 37: weir.v1.NeighbourService.Forget:input_type -> weir.v1.ForgetRequest
+	2,  // 38: weir.v1.CoordinatorService.Follow:output_type -> weir.v1.FollowResponse
+	5,  // 39: weir.v1.CoordinatorService.Report:output_type -> weir.v1.ReportResponse
+	7,  // 40: weir.v1.DrainService.Probe:output_type -> weir.v1.ProbeResponse
+	9,  // 41: weir.v1.DrainService.AwaitDraining:output_type -> weir.v1.AwaitDrainingResponse
+	11, // 42: weir.v1.DrainService.FlushUsage:output_type -> weir.v1.FlushUsageResponse
+	13, // 43: weir.v1.PeerService.Borrow:output_type -> weir.v1.BorrowResponse
+	14, // 44: weir.v1.PeerService.Lend:output_type -> weir.v1.LendResponse
+	17, // 45: weir.v1.PeerService.Take:output_type -> weir.v1.TakeResponse
+	20, // 46: weir.v1.PeerService.Give:output_type -> weir.v1.GiveResponse
+	22, // 47: weir.v1.RegionService.Batch:output_type -> weir.v1.BatchResponse
+	27, // 48: weir.v1.NeighbourService.TransferLocal:output_type -> weir.v1.Level
+	32, // 49: weir.v1.NeighbourService.Forget:output_type -> weir.v1.ForgetResponse
+	38, // [38:50] is the sub-list for method output_type
+	26, // [26:38] is the sub-list for method input_type
+	26, // [26:26] is the sub-list for extension type_name
+	26, // [26:26] is the sub-list for extension extendee
+	0,  // [0:26] is the sub-list for field type_name
 }
 
 func init() { file_weir_v1_node_proto_init() }
@@ -2134,8 +2474,8 @@ func file_weir_v1_node_proto_init() {
 		return
 	}
 	file_weir_v1_record_proto_init()
-	file_weir_v1_node_proto_msgTypes[5].OneofWrappers = []any{}
-	file_weir_v1_node_proto_msgTypes[15].OneofWrappers = []any{
+	file_weir_v1_node_proto_msgTypes[12].OneofWrappers = []any{}
+	file_weir_v1_node_proto_msgTypes[22].OneofWrappers = []any{
 		(*RegionCall_Take)(nil),
 		(*RegionCall_Give)(nil),
 		(*RegionCall_Transfer)(nil),
@@ -2144,7 +2484,7 @@ func file_weir_v1_node_proto_init() {
 		(*RegionCall_DecideQuota)(nil),
 		(*RegionCall_ReturnQuota)(nil),
 	}
-	file_weir_v1_node_proto_msgTypes[16].OneofWrappers = []any{
+	file_weir_v1_node_proto_msgTypes[23].OneofWrappers = []any{
 		(*RegionResult_Take)(nil),
 		(*RegionResult_Give)(nil),
 		(*RegionResult_Level)(nil),
@@ -2154,16 +2494,16 @@ func file_weir_v1_node_proto_init() {
 		(*RegionResult_Failure)(nil),
 		(*RegionResult_Returned)(nil),
 	}
-	file_weir_v1_node_proto_msgTypes[21].OneofWrappers = []any{}
+	file_weir_v1_node_proto_msgTypes[28].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_weir_v1_node_proto_rawDesc), len(file_weir_v1_node_proto_rawDesc)),
 			NumEnums:      1,
-			NumMessages:   27,
+			NumMessages:   35,
 			NumExtensions: 0,
-			NumServices:   4,
+			NumServices:   5,
 		},
 		GoTypes:           file_weir_v1_node_proto_goTypes,
 		DependencyIndexes: file_weir_v1_node_proto_depIdxs,

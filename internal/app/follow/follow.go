@@ -48,7 +48,16 @@ type Config struct {
 
 // New returns a Follower that does nothing until Start.
 func New(c Config) *Follower {
-	return &Follower{Config: c, auditors: failover{urls: c.Coordinators}, reported: time.Now()}
+	f := &Follower{Config: c, auditors: failover{urls: c.Coordinators}, reported: time.Now()}
+	f.drain = &drainService{regions: f.Regions, flush: f.flushUsage, work: background.NewGroup()}
+	return f
+}
+
+func (f *Follower) flushUsage(ctx context.Context) error {
+	if l, ok := any(f.Limiter).(interface{ FlushUsage(context.Context) error }); ok {
+		return l.FlushUsage(ctx)
+	}
+	return errors.ErrUnsupported
 }
 
 // Follower keeps a node's policies, shares and tokens up to date.
@@ -56,6 +65,7 @@ type Follower struct {
 	Config
 	audit    auditQueue
 	auditors failover
+	drain    *drainService
 	log      throttle.Log
 
 	files    []quota.File      // of --policies
@@ -63,6 +73,7 @@ type Follower struct {
 	revision int64
 	reported time.Time
 	heard    prometheus.Gauge
+	answered atomic.Bool
 
 	regions []string    // in the snapshot
 	changed atomic.Bool // since the snapshot was written
@@ -70,6 +81,7 @@ type Follower struct {
 
 // Start follows the policy file or the coordinators until ctx ends.
 func (f *Follower) Start(ctx context.Context, group *errgroup.Group, reg prometheus.Registerer, before Snapshot) {
+	group.Go(func() error { <-ctx.Done(); f.drain.work.Close(); return nil })
 	if f.Policies != "" {
 		group.Go(func() error { return f.watchFile(ctx) })
 		return
@@ -108,6 +120,9 @@ func (f *Follower) Ready() error {
 	}
 	return f.Tokens.Ready()
 }
+
+// Heard reports whether a coordinator has answered since the start, with or without policies.
+func (f *Follower) Heard() bool { return f.answered.Load() }
 
 // follow reads a stream from one coordinator, and from the next when it ends or falls
 // silent. read calls heard for each message.
@@ -163,15 +178,20 @@ func (f *Follower) readPolicyStream(ctx context.Context, url string, heard func(
 	var reports sync.WaitGroup
 	defer reports.Wait()
 	defer cancel()
+	rollCall := make(chan struct{}, 1)
 	for first := true; stream.Receive(); first = false {
 		if err := f.take(stream.Msg(), first); err != nil {
 			return err
 		}
 		heard()
 		f.heard.SetToCurrentTime()
+		f.answered.Store(true)
 		if first {
 			// A report confirms that the node has the latest shares, so only a following node sends one.
-			reports.Go(func() { f.report(ctx, c) })
+			reports.Go(func() { f.keepReporting(ctx, c, rollCall) })
+		}
+		if stream.Msg().GetRollCall() && len(rollCall) == 0 {
+			rollCall <- struct{}{}
 		}
 	}
 	return stream.Err()
@@ -179,6 +199,9 @@ func (f *Follower) readPolicyStream(ctx context.Context, url string, heard func(
 
 // take puts what changed into force. The first message of a stream holds everything.
 func (f *Follower) take(m *weirv1.FollowResponse, first bool) error {
+	if m.GetRegions() != nil {
+		f.takeRegions(m.GetRegions())
+	}
 	if len(m.GetShares()) > 0 {
 		f.Limiter.SetShares(m.GetShares())
 		f.changed.Store(true)
@@ -221,18 +244,28 @@ func (f *Follower) take(m *weirv1.FollowResponse, first bool) error {
 	return nil
 }
 
-// report tells the demand, now and at each interval.
+// keepReporting reports now, at each interval and at each roll call.
+func (f *Follower) keepReporting(ctx context.Context, c weirv1connect.CoordinatorServiceClient, rollCall <-chan struct{}) {
+	for ctx.Err() == nil {
+		background.Run(func() { f.report(ctx, c) })
+		select {
+		case <-ctx.Done():
+		case <-rollCall:
+		case <-time.After(f.ReportInterval):
+		}
+	}
+}
+
+// report tells the demand since the last report.
 func (f *Follower) report(ctx context.Context, c weirv1connect.CoordinatorServiceClient) {
-	background.NowAndEvery(ctx, f.ReportInterval, func() {
-		demand := f.Limiter.Demand()
-		for policy := range demand {
-			demand[policy] /= time.Since(f.reported).Seconds()
-		}
-		f.reported = time.Now()
-		call, cancel := context.WithTimeout(ctx, callTimeout)
-		defer cancel()
-		if _, err := c.Report(call, &weirv1.ReportRequest{Node: f.Name, Region: f.Region, Demand: demand}); err != nil && ctx.Err() == nil {
-			f.log.Warn(ctx, "cannot report demand; shares are not rebalanced", "error", err)
-		}
-	})
+	demand := f.Limiter.Demand()
+	for policy := range demand {
+		demand[policy] /= time.Since(f.reported).Seconds()
+	}
+	f.reported = time.Now()
+	call, cancel := context.WithTimeout(ctx, callTimeout)
+	defer cancel()
+	if _, err := c.Report(call, &weirv1.ReportRequest{Node: f.Name, Region: f.Region, Demand: demand}); err != nil && ctx.Err() == nil {
+		f.log.Warn(ctx, "cannot report demand; shares are not rebalanced", "error", err)
+	}
 }

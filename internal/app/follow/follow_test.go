@@ -17,6 +17,7 @@ import (
 	weirv1 "github.com/weirhq/weir/gen/weir/v1"
 	"github.com/weirhq/weir/internal/rpc/auth"
 	"github.com/weirhq/weir/policystore"
+	"github.com/weirhq/weir/quota"
 	"github.com/weirhq/weir/regional"
 )
 
@@ -39,13 +40,14 @@ func TestWhatANodeKeeps(t *testing.T) {
 	f := startFrom(t, file)
 	require.NoError(t, f.take(&weirv1.FollowResponse{Policies: policies("5"), Overrides: []byte(`[{"policy":"p","key":["x"],"numbers":{"unlimited":true}}]`), Shares: map[string]float64{"p": 0.4}}, true))
 	f.save(t.Context())
-	require.NoError(t, f.take(&weirv1.FollowResponse{Shares: map[string]float64{"p": 0.1}}, false))
+	require.NoError(t, f.take(&weirv1.FollowResponse{Shares: map[string]float64{"p": 0.1}, Regions: &weirv1.RegionStates{States: map[string]string{"a": "active", "b": "draining"}}}, false))
 	f.save(t.Context())
 
 	f = startFrom(t, file)
 	// Whole regions may start without a coordinator: even parts would be more than the limit.
 	assert.InDelta(t, 0.1, f.Limiter.Shares()["p"], 0)
 	assert.Len(t, f.Limiter.Index().Overrides(), 1)
+	assert.Equal(t, quota.RegionList{"a": quota.RegionActive, "b": quota.RegionDraining}, f.Regions())
 	// The database is lost, and begins anew while the node listens.
 	require.NoError(t, f.take(&weirv1.FollowResponse{Policies: []byte(`{"revision":0}`)}, true))
 	require.NoError(t, f.take(&weirv1.FollowResponse{Policies: policies("1")}, false))

@@ -32,6 +32,8 @@ type Snapshot struct {
 	// Layered repeats the overrides that carry a standing one. Overrides has them without it, since older versions would skip them.
 	Layered   []quota.Override `json:"layeredOverrides,omitempty"`
 	Schedules []quota.Schedule `json:"schedules,omitempty"`
+	// RegionList is the coordinators' list, while Regions holds those that gossip reached.
+	RegionList quota.RegionList `json:"regionList,omitempty"`
 	// Tokens holds hashes. It is nil when the node has not received any list.
 	Tokens []policystore.Token `json:"tokens,omitzero"`
 	// Audit holds the entries that no coordinator has stored yet.
@@ -83,6 +85,7 @@ func (s *Snapshot) write(file string, flush func(*os.File) error) error {
 // restore starts from what the node knew before it stopped.
 func (f *Follower) restore(s Snapshot) {
 	f.regions = s.Regions
+	f.Limiter.SetRegions(s.RegionList)
 	if s.Set.Revision > 0 {
 		s.Set.Policies = append(s.Set.Policies, s.Extended...)
 		slices.SortFunc(s.Set.Policies, func(a, b quota.Policy) int { return strings.Compare(a.ID, b.ID) })
@@ -114,7 +117,7 @@ func (f *Follower) save(ctx context.Context) {
 	}
 	s := Snapshot{
 		Set: quota.Set{Revision: index.Set().Revision}, Overrides: index.Overrides(), Schedules: index.Schedules(), Regions: f.regions,
-		Shares: f.Limiter.Shares(), Tokens: f.Tokens.ListIssued(), Audit: f.audit.pending(),
+		Shares: f.Limiter.Shares(), Tokens: f.Tokens.ListIssued(), Audit: f.audit.pending(), RegionList: f.Regions(),
 	}
 	for i, o := range s.Overrides {
 		if o.Standing != nil {

@@ -58,6 +58,11 @@ var rules = withClusterServices(map[string]rule{
 	weirv1connect.TokenServiceListTokensProcedure:       admins,
 	weirv1connect.TokenServiceRevokeTokenProcedure:      admins,
 
+	weirv1connect.TopologyServiceListRegionsProcedure:  viewers,
+	weirv1connect.TopologyServiceDrainRegionProcedure:  admins,
+	weirv1connect.TopologyServiceResumeRegionProcedure: admins,
+	weirv1connect.TopologyServiceRemoveRegionProcedure: admins,
+
 	weirv1connect.DoctorServiceDiagnoseProcedure: viewers,
 	weirv1connect.DoctorServiceInspectProcedure:  {members: true},
 

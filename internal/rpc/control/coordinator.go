@@ -45,6 +45,7 @@ func (c *Coordinator) Follow(ctx context.Context, req *weirv1.FollowRequest, str
 	var (
 		revision = int64(-1)
 		feed     = overrideFeed{store: c.Policies, older: !wire.Supports(wire.AnnouncedFeatures(ctx), wire.FeatureSchedules)}
+		regions  = regionFeed{store: c.Policies, region: req.GetRegion()}
 		shares   map[string]float64
 	)
 	return onChange(ctx, c.Policies, func() error {
@@ -66,6 +67,9 @@ func (c *Coordinator) Follow(ctx context.Context, req *weirv1.FollowRequest, str
 			}
 		}
 		if err := feed.fill(ctx, message); err != nil {
+			return err
+		}
+		if err := regions.fill(ctx, message); err != nil {
 			return err
 		}
 		now, err := c.Shares.Shares(ctx, req.GetRegion())
@@ -98,7 +102,7 @@ func onChange(ctx context.Context, store *policystore.Store, send func() error) 
 	}
 }
 
-// Report keeps a node's demand.
+// Report keeps a node's demand, and registers its region.
 func (c *Coordinator) Report(ctx context.Context, req *weirv1.ReportRequest) (*weirv1.ReportResponse, error) {
 	if req.GetRegion() == "" || req.GetNode() == "" {
 		return nil, fmt.Errorf("%w: region or node is missing; send both", quota.ErrInvalid)
@@ -109,7 +113,10 @@ func (c *Coordinator) Report(ctx context.Context, req *weirv1.ReportRequest) (*w
 		}
 	}
 	node := coordinator.Node{Region: req.GetRegion(), Name: req.GetNode()}
-	return &weirv1.ReportResponse{}, c.Shares.Report(ctx, node, req.GetDemand())
+	if err := c.Shares.Report(ctx, node, req.GetDemand()); err != nil || c.Policies == nil {
+		return &weirv1.ReportResponse{}, err
+	}
+	return &weirv1.ReportResponse{}, c.Policies.RegisterRegion(ctx, node.Region, node.Name)
 }
 
 // Status shows nodes, shares and demand. Without the database it shows the live nodes.

@@ -3,6 +3,7 @@ package control
 import (
 	"context"
 	"encoding/json"
+	"maps"
 	"slices"
 	"time"
 
@@ -63,4 +64,33 @@ func (f *overrideFeed) oneAtATime(changed []quota.Override) (send []quota.Overri
 	}
 	f.held = held
 	return send
+}
+
+// regionFeed is what one node knows of the region list.
+type regionFeed struct {
+	store     *policystore.Store
+	region    string
+	sent      *weirv1.RegionStates
+	rollCalls int64
+}
+
+// fill adds the list to a message if it has changed, and passes on a roll call.
+func (f *regionFeed) fill(ctx context.Context, m *weirv1.FollowResponse) error {
+	regions, err := f.store.Regions(ctx)
+	if err != nil {
+		return err
+	}
+	states := map[string]string{}
+	for _, r := range regions {
+		states[r.Name] = string(r.State)
+		if r.Name == f.region {
+			// A node reports after the first message anyway.
+			m.RollCall, f.rollCalls = f.sent != nil && r.RollCalls > f.rollCalls, r.RollCalls
+		}
+	}
+	if f.sent == nil || !maps.Equal(states, f.sent.GetStates()) {
+		f.sent = &weirv1.RegionStates{States: states}
+		m.Regions = f.sent
+	}
+	return nil
 }

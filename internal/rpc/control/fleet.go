@@ -39,18 +39,28 @@ func (f Fleet) Node(url string) weirv1connect.MonitorServiceClient {
 
 // each calls all live nodes at once and returns, by name, why calls failed.
 func (f Fleet) each(call func(weirv1connect.MonitorServiceClient) error) map[string]string {
+	reasons := map[string]string{}
+	for name, err := range callEach(f.View().URLs, func(url string) error { return call(f.Node(url)) }) {
+		if wire.IsUnimplemented(err) {
+			reasons[name] = "is too old to answer; upgrade it"
+		} else {
+			reasons[name] = "does not answer: " + wire.Message(err)
+		}
+	}
+	return reasons
+}
+
+// callEach calls nodes at once, given their URLs by name, and returns the errors by name.
+func callEach(urls map[string]string, call func(url string) error) map[string]error {
 	var calls sync.WaitGroup
 	var mu sync.Mutex
-	failed := map[string]string{}
-	for name, url := range f.View().URLs {
+	failed := map[string]error{}
+	for name, url := range urls {
 		calls.Go(func() {
-			err := background.Try(func() error { return call(f.Node(url)) })
-			mu.Lock()
-			defer mu.Unlock()
-			if wire.IsUnimplemented(err) {
-				failed[name] = "is too old to answer; upgrade it"
-			} else if err != nil {
-				failed[name] = "does not answer: " + wire.Message(err)
+			if err := background.Try(func() error { return call(url) }); err != nil {
+				mu.Lock()
+				defer mu.Unlock()
+				failed[name] = err
 			}
 		})
 	}

@@ -18,9 +18,12 @@ const featuresHeader = "Weir-Features"
 // FeatureSchedules is the support for quota.Schedule and Override.Standing.
 const FeatureSchedules = "schedules"
 
+// FeatureRegions is the support for quota.RegionList.
+const FeatureRegions = "regions"
+
 // Features returns this build's features, as in regional.Member.Features.
 var Features = sync.OnceValue(func() string {
-	return strings.Join(append(quota.SupportedFeatures(), FeatureSchedules), ",")
+	return strings.Join(append(quota.SupportedFeatures(), FeatureSchedules, FeatureRegions), ",")
 })
 
 // Supports reports whether a comma-separated list has a feature.

@@ -23,6 +23,8 @@ const _ = connect.IsAtLeastVersion1_13_0
 const (
 	// CoordinatorServiceName is the fully-qualified name of the CoordinatorService service.
 	CoordinatorServiceName = "weir.v1.CoordinatorService"
+	// DrainServiceName is the fully-qualified name of the DrainService service.
+	DrainServiceName = "weir.v1.DrainService"
 	// PeerServiceName is the fully-qualified name of the PeerService service.
 	PeerServiceName = "weir.v1.PeerService"
 	// RegionServiceName is the fully-qualified name of the RegionService service.
@@ -45,6 +47,13 @@ const (
 	// CoordinatorServiceReportProcedure is the fully-qualified name of the CoordinatorService's Report
 	// RPC.
 	CoordinatorServiceReportProcedure = "/weir.v1.CoordinatorService/Report"
+	// DrainServiceProbeProcedure is the fully-qualified name of the DrainService's Probe RPC.
+	DrainServiceProbeProcedure = "/weir.v1.DrainService/Probe"
+	// DrainServiceAwaitDrainingProcedure is the fully-qualified name of the DrainService's
+	// AwaitDraining RPC.
+	DrainServiceAwaitDrainingProcedure = "/weir.v1.DrainService/AwaitDraining"
+	// DrainServiceFlushUsageProcedure is the fully-qualified name of the DrainService's FlushUsage RPC.
+	DrainServiceFlushUsageProcedure = "/weir.v1.DrainService/FlushUsage"
 	// PeerServiceBorrowProcedure is the fully-qualified name of the PeerService's Borrow RPC.
 	PeerServiceBorrowProcedure = "/weir.v1.PeerService/Borrow"
 	// PeerServiceLendProcedure is the fully-qualified name of the PeerService's Lend RPC.
@@ -66,7 +75,7 @@ const (
 type CoordinatorServiceClient interface {
 	// Follow streams policies, overrides and the region's shares: the full state, and then changes.
 	Follow(context.Context, *v1.FollowRequest) (*connect.ServerStreamForClient[v1.FollowResponse], error)
-	// Report sends the demand that a node saw since its last report.
+	// Report sends the demand that a node saw since its last report. The first one adds the region to the list.
 	Report(context.Context, *v1.ReportRequest) (*v1.ReportResponse, error)
 }
 
@@ -120,7 +129,7 @@ func (c *coordinatorServiceClient) Report(ctx context.Context, req *v1.ReportReq
 type CoordinatorServiceHandler interface {
 	// Follow streams policies, overrides and the region's shares: the full state, and then changes.
 	Follow(context.Context, *v1.FollowRequest, *connect.ServerStream[v1.FollowResponse]) error
-	// Report sends the demand that a node saw since its last report.
+	// Report sends the demand that a node saw since its last report. The first one adds the region to the list.
 	Report(context.Context, *v1.ReportRequest) (*v1.ReportResponse, error)
 }
 
@@ -164,6 +173,148 @@ func (UnimplementedCoordinatorServiceHandler) Follow(context.Context, *v1.Follow
 
 func (UnimplementedCoordinatorServiceHandler) Report(context.Context, *v1.ReportRequest) (*v1.ReportResponse, error) {
 	return nil, connect.NewError(connect.CodeUnimplemented, errors.New("weir.v1.CoordinatorService.Report is not implemented"))
+}
+
+// DrainServiceClient is a client for the weir.v1.DrainService service.
+type DrainServiceClient interface {
+	// Probe shows that the node runs.
+	Probe(context.Context, *v1.ProbeRequest) (*v1.ProbeResponse, error)
+	// AwaitDraining returns once the node places nothing in a region.
+	AwaitDraining(context.Context, *v1.AwaitDrainingRequest) (*v1.AwaitDrainingResponse, error)
+	// FlushUsage returns once the usage that the node and its Redis hold has reached the other regions
+	// and PostgreSQL. The flush continues after a call has timed out.
+	FlushUsage(context.Context, *v1.FlushUsageRequest) (*v1.FlushUsageResponse, error)
+}
+
+// NewDrainServiceClient constructs a client for the weir.v1.DrainService service. By default, it
+// uses the Connect protocol with the binary Protobuf Codec, asks for gzipped responses, and sends
+// uncompressed requests. To use the gRPC or gRPC-Web protocols, supply the connect.WithGRPC() or
+// connect.WithGRPCWeb() options.
+//
+// The URL supplied here should be the base URL for the Connect or gRPC server (for example,
+// http://api.acme.com or https://acme.com/grpc).
+func NewDrainServiceClient(httpClient connect.HTTPClient, baseURL string, opts ...connect.ClientOption) DrainServiceClient {
+	baseURL = strings.TrimRight(baseURL, "/")
+	drainServiceMethods := v1.File_weir_v1_node_proto.Services().ByName("DrainService").Methods()
+	return &drainServiceClient{
+		probe: connect.NewClient[v1.ProbeRequest, v1.ProbeResponse](
+			httpClient,
+			baseURL+DrainServiceProbeProcedure,
+			connect.WithSchema(drainServiceMethods.ByName("Probe")),
+			connect.WithClientOptions(opts...),
+		),
+		awaitDraining: connect.NewClient[v1.AwaitDrainingRequest, v1.AwaitDrainingResponse](
+			httpClient,
+			baseURL+DrainServiceAwaitDrainingProcedure,
+			connect.WithSchema(drainServiceMethods.ByName("AwaitDraining")),
+			connect.WithClientOptions(opts...),
+		),
+		flushUsage: connect.NewClient[v1.FlushUsageRequest, v1.FlushUsageResponse](
+			httpClient,
+			baseURL+DrainServiceFlushUsageProcedure,
+			connect.WithSchema(drainServiceMethods.ByName("FlushUsage")),
+			connect.WithClientOptions(opts...),
+		),
+	}
+}
+
+// drainServiceClient implements DrainServiceClient.
+type drainServiceClient struct {
+	probe         *connect.Client[v1.ProbeRequest, v1.ProbeResponse]
+	awaitDraining *connect.Client[v1.AwaitDrainingRequest, v1.AwaitDrainingResponse]
+	flushUsage    *connect.Client[v1.FlushUsageRequest, v1.FlushUsageResponse]
+}
+
+// Probe calls weir.v1.DrainService.Probe.
+func (c *drainServiceClient) Probe(ctx context.Context, req *v1.ProbeRequest) (*v1.ProbeResponse, error) {
+	response, err := c.probe.CallUnary(ctx, connect.NewRequest(req))
+	if response != nil {
+		return response.Msg, err
+	}
+	return nil, err
+}
+
+// AwaitDraining calls weir.v1.DrainService.AwaitDraining.
+func (c *drainServiceClient) AwaitDraining(ctx context.Context, req *v1.AwaitDrainingRequest) (*v1.AwaitDrainingResponse, error) {
+	response, err := c.awaitDraining.CallUnary(ctx, connect.NewRequest(req))
+	if response != nil {
+		return response.Msg, err
+	}
+	return nil, err
+}
+
+// FlushUsage calls weir.v1.DrainService.FlushUsage.
+func (c *drainServiceClient) FlushUsage(ctx context.Context, req *v1.FlushUsageRequest) (*v1.FlushUsageResponse, error) {
+	response, err := c.flushUsage.CallUnary(ctx, connect.NewRequest(req))
+	if response != nil {
+		return response.Msg, err
+	}
+	return nil, err
+}
+
+// DrainServiceHandler is an implementation of the weir.v1.DrainService service.
+type DrainServiceHandler interface {
+	// Probe shows that the node runs.
+	Probe(context.Context, *v1.ProbeRequest) (*v1.ProbeResponse, error)
+	// AwaitDraining returns once the node places nothing in a region.
+	AwaitDraining(context.Context, *v1.AwaitDrainingRequest) (*v1.AwaitDrainingResponse, error)
+	// FlushUsage returns once the usage that the node and its Redis hold has reached the other regions
+	// and PostgreSQL. The flush continues after a call has timed out.
+	FlushUsage(context.Context, *v1.FlushUsageRequest) (*v1.FlushUsageResponse, error)
+}
+
+// NewDrainServiceHandler builds an HTTP handler from the service implementation. It returns the
+// path on which to mount the handler and the handler itself.
+//
+// By default, handlers support the Connect, gRPC, and gRPC-Web protocols with the binary Protobuf
+// and JSON codecs. They also support gzip compression.
+func NewDrainServiceHandler(svc DrainServiceHandler, opts ...connect.HandlerOption) (string, http.Handler) {
+	drainServiceMethods := v1.File_weir_v1_node_proto.Services().ByName("DrainService").Methods()
+	drainServiceProbeHandler := connect.NewUnaryHandlerSimple(
+		DrainServiceProbeProcedure,
+		svc.Probe,
+		connect.WithSchema(drainServiceMethods.ByName("Probe")),
+		connect.WithHandlerOptions(opts...),
+	)
+	drainServiceAwaitDrainingHandler := connect.NewUnaryHandlerSimple(
+		DrainServiceAwaitDrainingProcedure,
+		svc.AwaitDraining,
+		connect.WithSchema(drainServiceMethods.ByName("AwaitDraining")),
+		connect.WithHandlerOptions(opts...),
+	)
+	drainServiceFlushUsageHandler := connect.NewUnaryHandlerSimple(
+		DrainServiceFlushUsageProcedure,
+		svc.FlushUsage,
+		connect.WithSchema(drainServiceMethods.ByName("FlushUsage")),
+		connect.WithHandlerOptions(opts...),
+	)
+	return "/weir.v1.DrainService/", http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		switch r.URL.Path {
+		case DrainServiceProbeProcedure:
+			drainServiceProbeHandler.ServeHTTP(w, r)
+		case DrainServiceAwaitDrainingProcedure:
+			drainServiceAwaitDrainingHandler.ServeHTTP(w, r)
+		case DrainServiceFlushUsageProcedure:
+			drainServiceFlushUsageHandler.ServeHTTP(w, r)
+		default:
+			http.NotFound(w, r)
+		}
+	})
+}
+
+// UnimplementedDrainServiceHandler returns CodeUnimplemented from all methods.
+type UnimplementedDrainServiceHandler struct{}
+
+func (UnimplementedDrainServiceHandler) Probe(context.Context, *v1.ProbeRequest) (*v1.ProbeResponse, error) {
+	return nil, connect.NewError(connect.CodeUnimplemented, errors.New("weir.v1.DrainService.Probe is not implemented"))
+}
+
+func (UnimplementedDrainServiceHandler) AwaitDraining(context.Context, *v1.AwaitDrainingRequest) (*v1.AwaitDrainingResponse, error) {
+	return nil, connect.NewError(connect.CodeUnimplemented, errors.New("weir.v1.DrainService.AwaitDraining is not implemented"))
+}
+
+func (UnimplementedDrainServiceHandler) FlushUsage(context.Context, *v1.FlushUsageRequest) (*v1.FlushUsageResponse, error) {
+	return nil, connect.NewError(connect.CodeUnimplemented, errors.New("weir.v1.DrainService.FlushUsage is not implemented"))
 }
 
 // PeerServiceClient is a client for the weir.v1.PeerService service.
