@@ -20,6 +20,112 @@ const (
 	_ = protoimpl.EnforceVersion(protoimpl.MaxVersion - 20)
 )
 
+// QuotaOverflow is quota.Overflow.
+type QuotaOverflow int32
+
+const (
+	// All units are for this record.
+	QuotaOverflow_QUOTA_OVERFLOW_UNSPECIFIED QuotaOverflow = 0
+	// A charge overflows if it does not fit, and a return goes first to what overflowed.
+	QuotaOverflow_QUOTA_OVERFLOW_AS_NEEDED QuotaOverflow = 1
+	// All units are for the overflow quota.
+	QuotaOverflow_QUOTA_OVERFLOW_ALL QuotaOverflow = 2
+)
+
+// Enum value maps for QuotaOverflow.
+var (
+	QuotaOverflow_name = map[int32]string{
+		0: "QUOTA_OVERFLOW_UNSPECIFIED",
+		1: "QUOTA_OVERFLOW_AS_NEEDED",
+		2: "QUOTA_OVERFLOW_ALL",
+	}
+	QuotaOverflow_value = map[string]int32{
+		"QUOTA_OVERFLOW_UNSPECIFIED": 0,
+		"QUOTA_OVERFLOW_AS_NEEDED":   1,
+		"QUOTA_OVERFLOW_ALL":         2,
+	}
+)
+
+func (x QuotaOverflow) Enum() *QuotaOverflow {
+	p := new(QuotaOverflow)
+	*p = x
+	return p
+}
+
+func (x QuotaOverflow) String() string {
+	return protoimpl.X.EnumStringOf(x.Descriptor(), protoreflect.EnumNumber(x))
+}
+
+func (QuotaOverflow) Descriptor() protoreflect.EnumDescriptor {
+	return file_weir_v1_record_proto_enumTypes[0].Descriptor()
+}
+
+func (QuotaOverflow) Type() protoreflect.EnumType {
+	return &file_weir_v1_record_proto_enumTypes[0]
+}
+
+func (x QuotaOverflow) Number() protoreflect.EnumNumber {
+	return protoreflect.EnumNumber(x)
+}
+
+// Deprecated: Use QuotaOverflow.Descriptor instead.
+func (QuotaOverflow) EnumDescriptor() ([]byte, []int) {
+	return file_weir_v1_record_proto_rawDescGZIP(), []int{0}
+}
+
+// QuotaOrigin is quota.Origin.
+type QuotaOrigin int32
+
+const (
+	// The check may have been charged in any region.
+	QuotaOrigin_QUOTA_ORIGIN_UNSPECIFIED QuotaOrigin = 0
+	// The receiving region holds the check's charge.
+	QuotaOrigin_QUOTA_ORIGIN_HERE QuotaOrigin = 1
+	// The charge may still be in the memory of a node whose Redis did not answer.
+	QuotaOrigin_QUOTA_ORIGIN_PENDING QuotaOrigin = 2
+)
+
+// Enum value maps for QuotaOrigin.
+var (
+	QuotaOrigin_name = map[int32]string{
+		0: "QUOTA_ORIGIN_UNSPECIFIED",
+		1: "QUOTA_ORIGIN_HERE",
+		2: "QUOTA_ORIGIN_PENDING",
+	}
+	QuotaOrigin_value = map[string]int32{
+		"QUOTA_ORIGIN_UNSPECIFIED": 0,
+		"QUOTA_ORIGIN_HERE":        1,
+		"QUOTA_ORIGIN_PENDING":     2,
+	}
+)
+
+func (x QuotaOrigin) Enum() *QuotaOrigin {
+	p := new(QuotaOrigin)
+	*p = x
+	return p
+}
+
+func (x QuotaOrigin) String() string {
+	return protoimpl.X.EnumStringOf(x.Descriptor(), protoreflect.EnumNumber(x))
+}
+
+func (QuotaOrigin) Descriptor() protoreflect.EnumDescriptor {
+	return file_weir_v1_record_proto_enumTypes[1].Descriptor()
+}
+
+func (QuotaOrigin) Type() protoreflect.EnumType {
+	return &file_weir_v1_record_proto_enumTypes[1]
+}
+
+func (x QuotaOrigin) Number() protoreflect.EnumNumber {
+	return protoreflect.EnumNumber(x)
+}
+
+// Deprecated: Use QuotaOrigin.Descriptor instead.
+func (QuotaOrigin) EnumDescriptor() ([]byte, []int) {
+	return file_weir_v1_record_proto_rawDescGZIP(), []int{1}
+}
+
 // QuotaRecord is quota.Record: one customer's usage of one meter in one period.
 type QuotaRecord struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -33,8 +139,8 @@ type QuotaRecord struct {
 	Agreed int64 `protobuf:"varint,4,opt,name=agreed,proto3" json:"agreed,omitempty"`
 	// Withdrawn is the sum of the top-ups that were taken back.
 	Withdrawn int64 `protobuf:"varint,5,opt,name=withdrawn,proto3" json:"withdrawn,omitempty"`
-	// Unwaived is waived usage that was returned afterwards.
-	Unwaived int64 `protobuf:"varint,6,opt,name=unwaived,proto3" json:"unwaived,omitempty"`
+	// Lapsed is what was waived beyond the usage that later returns left.
+	Lapsed int64 `protobuf:"varint,6,opt,name=lapsed,proto3" json:"lapsed,omitempty"`
 	// Voided is what concurrent returns gave back beyond the usage.
 	Voided int64 `protobuf:"varint,7,opt,name=voided,proto3" json:"voided,omitempty"`
 	// Time of the last reset in Unix microseconds.
@@ -44,7 +150,9 @@ type QuotaRecord struct {
 	// Included is the highest included amount among the admitted checks.
 	Included *QuotaAmount `protobuf:"bytes,10,opt,name=included,proto3" json:"included,omitempty"`
 	// Compared says that the record is known not to have been lost and started again.
-	Compared      bool `protobuf:"varint,11,opt,name=compared,proto3" json:"compared,omitempty"`
+	Compared bool `protobuf:"varint,11,opt,name=compared,proto3" json:"compared,omitempty"`
+	// Newest top-ups by a digest of their ids.
+	Grants        map[string]*QuotaGrant `protobuf:"bytes,12,rep,name=grants,proto3" json:"grants,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -114,9 +222,9 @@ func (x *QuotaRecord) GetWithdrawn() int64 {
 	return 0
 }
 
-func (x *QuotaRecord) GetUnwaived() int64 {
+func (x *QuotaRecord) GetLapsed() int64 {
 	if x != nil {
-		return x.Unwaived
+		return x.Lapsed
 	}
 	return 0
 }
@@ -156,6 +264,77 @@ func (x *QuotaRecord) GetCompared() bool {
 	return false
 }
 
+func (x *QuotaRecord) GetGrants() map[string]*QuotaGrant {
+	if x != nil {
+		return x.Grants
+	}
+	return nil
+}
+
+// QuotaGrant is quota.Grant.
+type QuotaGrant struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// Amount of units.
+	Amount int64 `protobuf:"varint,1,opt,name=amount,proto3" json:"amount,omitempty"`
+	// Time of the grant in Unix seconds.
+	AtS int64 `protobuf:"varint,2,opt,name=at_s,json=atS,proto3" json:"at_s,omitempty"`
+	// Withdrawn says that it was taken back.
+	Withdrawn     bool `protobuf:"varint,3,opt,name=withdrawn,proto3" json:"withdrawn,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *QuotaGrant) Reset() {
+	*x = QuotaGrant{}
+	mi := &file_weir_v1_record_proto_msgTypes[1]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *QuotaGrant) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*QuotaGrant) ProtoMessage() {}
+
+func (x *QuotaGrant) ProtoReflect() protoreflect.Message {
+	mi := &file_weir_v1_record_proto_msgTypes[1]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use QuotaGrant.ProtoReflect.Descriptor instead.
+func (*QuotaGrant) Descriptor() ([]byte, []int) {
+	return file_weir_v1_record_proto_rawDescGZIP(), []int{1}
+}
+
+func (x *QuotaGrant) GetAmount() int64 {
+	if x != nil {
+		return x.Amount
+	}
+	return 0
+}
+
+func (x *QuotaGrant) GetAtS() int64 {
+	if x != nil {
+		return x.AtS
+	}
+	return 0
+}
+
+func (x *QuotaGrant) GetWithdrawn() bool {
+	if x != nil {
+		return x.Withdrawn
+	}
+	return false
+}
+
 // QuotaTerms is quota.Terms.
 type QuotaTerms struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -171,7 +350,7 @@ type QuotaTerms struct {
 
 func (x *QuotaTerms) Reset() {
 	*x = QuotaTerms{}
-	mi := &file_weir_v1_record_proto_msgTypes[1]
+	mi := &file_weir_v1_record_proto_msgTypes[2]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -183,7 +362,7 @@ func (x *QuotaTerms) String() string {
 func (*QuotaTerms) ProtoMessage() {}
 
 func (x *QuotaTerms) ProtoReflect() protoreflect.Message {
-	mi := &file_weir_v1_record_proto_msgTypes[1]
+	mi := &file_weir_v1_record_proto_msgTypes[2]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -196,7 +375,7 @@ func (x *QuotaTerms) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use QuotaTerms.ProtoReflect.Descriptor instead.
 func (*QuotaTerms) Descriptor() ([]byte, []int) {
-	return file_weir_v1_record_proto_rawDescGZIP(), []int{1}
+	return file_weir_v1_record_proto_rawDescGZIP(), []int{2}
 }
 
 func (x *QuotaTerms) GetAtUs() int64 {
@@ -233,7 +412,7 @@ type QuotaPlan struct {
 
 func (x *QuotaPlan) Reset() {
 	*x = QuotaPlan{}
-	mi := &file_weir_v1_record_proto_msgTypes[2]
+	mi := &file_weir_v1_record_proto_msgTypes[3]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -245,7 +424,7 @@ func (x *QuotaPlan) String() string {
 func (*QuotaPlan) ProtoMessage() {}
 
 func (x *QuotaPlan) ProtoReflect() protoreflect.Message {
-	mi := &file_weir_v1_record_proto_msgTypes[2]
+	mi := &file_weir_v1_record_proto_msgTypes[3]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -258,7 +437,7 @@ func (x *QuotaPlan) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use QuotaPlan.ProtoReflect.Descriptor instead.
 func (*QuotaPlan) Descriptor() ([]byte, []int) {
-	return file_weir_v1_record_proto_rawDescGZIP(), []int{2}
+	return file_weir_v1_record_proto_rawDescGZIP(), []int{3}
 }
 
 func (x *QuotaPlan) GetPolicy() string {
@@ -288,7 +467,7 @@ type QuotaAmount struct {
 
 func (x *QuotaAmount) Reset() {
 	*x = QuotaAmount{}
-	mi := &file_weir_v1_record_proto_msgTypes[3]
+	mi := &file_weir_v1_record_proto_msgTypes[4]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -300,7 +479,7 @@ func (x *QuotaAmount) String() string {
 func (*QuotaAmount) ProtoMessage() {}
 
 func (x *QuotaAmount) ProtoReflect() protoreflect.Message {
-	mi := &file_weir_v1_record_proto_msgTypes[3]
+	mi := &file_weir_v1_record_proto_msgTypes[4]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -313,7 +492,7 @@ func (x *QuotaAmount) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use QuotaAmount.ProtoReflect.Descriptor instead.
 func (*QuotaAmount) Descriptor() ([]byte, []int) {
-	return file_weir_v1_record_proto_rawDescGZIP(), []int{3}
+	return file_weir_v1_record_proto_rawDescGZIP(), []int{4}
 }
 
 func (x *QuotaAmount) GetLimit() int64 {
@@ -336,14 +515,20 @@ type QuotaCounts struct {
 	// Spent units.
 	Spent int64 `protobuf:"varint,1,opt,name=spent,proto3" json:"spent,omitempty"`
 	// Returned units.
-	Returned      int64 `protobuf:"varint,2,opt,name=returned,proto3" json:"returned,omitempty"`
+	Returned int64 `protobuf:"varint,2,opt,name=returned,proto3" json:"returned,omitempty"`
+	// Unwaived is the part of returned that a reset had waived.
+	Unwaived int64 `protobuf:"varint,3,opt,name=unwaived,proto3" json:"unwaived,omitempty"`
+	// Overflowed units were charged to the overflow quota instead.
+	Overflowed int64 `protobuf:"varint,4,opt,name=overflowed,proto3" json:"overflowed,omitempty"`
+	// Recovered units were returned to the overflow quota.
+	Recovered     int64 `protobuf:"varint,5,opt,name=recovered,proto3" json:"recovered,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *QuotaCounts) Reset() {
 	*x = QuotaCounts{}
-	mi := &file_weir_v1_record_proto_msgTypes[4]
+	mi := &file_weir_v1_record_proto_msgTypes[5]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -355,7 +540,7 @@ func (x *QuotaCounts) String() string {
 func (*QuotaCounts) ProtoMessage() {}
 
 func (x *QuotaCounts) ProtoReflect() protoreflect.Message {
-	mi := &file_weir_v1_record_proto_msgTypes[4]
+	mi := &file_weir_v1_record_proto_msgTypes[5]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -368,7 +553,7 @@ func (x *QuotaCounts) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use QuotaCounts.ProtoReflect.Descriptor instead.
 func (*QuotaCounts) Descriptor() ([]byte, []int) {
-	return file_weir_v1_record_proto_rawDescGZIP(), []int{4}
+	return file_weir_v1_record_proto_rawDescGZIP(), []int{5}
 }
 
 func (x *QuotaCounts) GetSpent() int64 {
@@ -381,6 +566,27 @@ func (x *QuotaCounts) GetSpent() int64 {
 func (x *QuotaCounts) GetReturned() int64 {
 	if x != nil {
 		return x.Returned
+	}
+	return 0
+}
+
+func (x *QuotaCounts) GetUnwaived() int64 {
+	if x != nil {
+		return x.Unwaived
+	}
+	return 0
+}
+
+func (x *QuotaCounts) GetOverflowed() int64 {
+	if x != nil {
+		return x.Overflowed
+	}
+	return 0
+}
+
+func (x *QuotaCounts) GetRecovered() int64 {
+	if x != nil {
+		return x.Recovered
 	}
 	return 0
 }
@@ -412,15 +618,17 @@ type QuotaUsage struct {
 	Denied bool `protobuf:"varint,11,opt,name=denied,proto3" json:"denied,omitempty"`
 	// Time of the check that had this policy and limit; absent when it is not known.
 	At *timestamppb.Timestamp `protobuf:"bytes,12,opt,name=at,proto3" json:"at,omitempty"`
-	// Handover asks the receiving region to report the record, because the sender holds it only in memory.
-	Handover      bool `protobuf:"varint,13,opt,name=handover,proto3" json:"handover,omitempty"`
+	// Denied cost is the lowest cost that the quota denied.
+	DeniedCost int64 `protobuf:"varint,13,opt,name=denied_cost,json=deniedCost,proto3" json:"denied_cost,omitempty"`
+	// Readings date the usage of a report.
+	Readings      []*QuotaReading `protobuf:"bytes,14,rep,name=readings,proto3" json:"readings,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *QuotaUsage) Reset() {
 	*x = QuotaUsage{}
-	mi := &file_weir_v1_record_proto_msgTypes[5]
+	mi := &file_weir_v1_record_proto_msgTypes[6]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -432,7 +640,7 @@ func (x *QuotaUsage) String() string {
 func (*QuotaUsage) ProtoMessage() {}
 
 func (x *QuotaUsage) ProtoReflect() protoreflect.Message {
-	mi := &file_weir_v1_record_proto_msgTypes[5]
+	mi := &file_weir_v1_record_proto_msgTypes[6]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -445,7 +653,7 @@ func (x *QuotaUsage) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use QuotaUsage.ProtoReflect.Descriptor instead.
 func (*QuotaUsage) Descriptor() ([]byte, []int) {
-	return file_weir_v1_record_proto_rawDescGZIP(), []int{5}
+	return file_weir_v1_record_proto_rawDescGZIP(), []int{6}
 }
 
 func (x *QuotaUsage) GetKey() string {
@@ -532,9 +740,235 @@ func (x *QuotaUsage) GetAt() *timestamppb.Timestamp {
 	return nil
 }
 
-func (x *QuotaUsage) GetHandover() bool {
+func (x *QuotaUsage) GetDeniedCost() int64 {
 	if x != nil {
-		return x.Handover
+		return x.DeniedCost
+	}
+	return 0
+}
+
+func (x *QuotaUsage) GetReadings() []*QuotaReading {
+	if x != nil {
+		return x.Readings
+	}
+	return nil
+}
+
+// QuotaReading is quota.Reading.
+type QuotaReading struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// Time in Unix microseconds.
+	AtUs int64 `protobuf:"varint,1,opt,name=at_us,json=atUs,proto3" json:"at_us,omitempty"`
+	// Spent units of all writers.
+	Spent int64 `protobuf:"varint,2,opt,name=spent,proto3" json:"spent,omitempty"`
+	// Returned units of all writers.
+	Returned      int64 `protobuf:"varint,3,opt,name=returned,proto3" json:"returned,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *QuotaReading) Reset() {
+	*x = QuotaReading{}
+	mi := &file_weir_v1_record_proto_msgTypes[7]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *QuotaReading) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*QuotaReading) ProtoMessage() {}
+
+func (x *QuotaReading) ProtoReflect() protoreflect.Message {
+	mi := &file_weir_v1_record_proto_msgTypes[7]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use QuotaReading.ProtoReflect.Descriptor instead.
+func (*QuotaReading) Descriptor() ([]byte, []int) {
+	return file_weir_v1_record_proto_rawDescGZIP(), []int{7}
+}
+
+func (x *QuotaReading) GetAtUs() int64 {
+	if x != nil {
+		return x.AtUs
+	}
+	return 0
+}
+
+func (x *QuotaReading) GetSpent() int64 {
+	if x != nil {
+		return x.Spent
+	}
+	return 0
+}
+
+func (x *QuotaReading) GetReturned() int64 {
+	if x != nil {
+		return x.Returned
+	}
+	return 0
+}
+
+// QuotaCorrection is quota.Correction.
+type QuotaCorrection struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// Account to correct; its record holds only the terms for a record without any.
+	Account *QuotaUsage `protobuf:"bytes,1,opt,name=account,proto3" json:"account,omitempty"`
+	// Units to charge, or to give back if negative.
+	Units int64 `protobuf:"varint,2,opt,name=units,proto3" json:"units,omitempty"`
+	// Markers are the keys that recognise a repeat.
+	Markers []string `protobuf:"bytes,3,rep,name=markers,proto3" json:"markers,omitempty"`
+	// Time of the check in Unix microseconds, if it is known.
+	CheckedAtUs *int64 `protobuf:"varint,4,opt,name=checked_at_us,json=checkedAtUs,proto3,oneof" json:"checked_at_us,omitempty"`
+	// Overflow says how the units are divided with the overflow quota.
+	Overflow QuotaOverflow `protobuf:"varint,5,opt,name=overflow,proto3,enum=weir.v1.QuotaOverflow" json:"overflow,omitempty"`
+	// Origin says where the check was charged.
+	Origin        QuotaOrigin `protobuf:"varint,6,opt,name=origin,proto3,enum=weir.v1.QuotaOrigin" json:"origin,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *QuotaCorrection) Reset() {
+	*x = QuotaCorrection{}
+	mi := &file_weir_v1_record_proto_msgTypes[8]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *QuotaCorrection) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*QuotaCorrection) ProtoMessage() {}
+
+func (x *QuotaCorrection) ProtoReflect() protoreflect.Message {
+	mi := &file_weir_v1_record_proto_msgTypes[8]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use QuotaCorrection.ProtoReflect.Descriptor instead.
+func (*QuotaCorrection) Descriptor() ([]byte, []int) {
+	return file_weir_v1_record_proto_rawDescGZIP(), []int{8}
+}
+
+func (x *QuotaCorrection) GetAccount() *QuotaUsage {
+	if x != nil {
+		return x.Account
+	}
+	return nil
+}
+
+func (x *QuotaCorrection) GetUnits() int64 {
+	if x != nil {
+		return x.Units
+	}
+	return 0
+}
+
+func (x *QuotaCorrection) GetMarkers() []string {
+	if x != nil {
+		return x.Markers
+	}
+	return nil
+}
+
+func (x *QuotaCorrection) GetCheckedAtUs() int64 {
+	if x != nil && x.CheckedAtUs != nil {
+		return *x.CheckedAtUs
+	}
+	return 0
+}
+
+func (x *QuotaCorrection) GetOverflow() QuotaOverflow {
+	if x != nil {
+		return x.Overflow
+	}
+	return QuotaOverflow_QUOTA_OVERFLOW_UNSPECIFIED
+}
+
+func (x *QuotaCorrection) GetOrigin() QuotaOrigin {
+	if x != nil {
+		return x.Origin
+	}
+	return QuotaOrigin_QUOTA_ORIGIN_UNSPECIFIED
+}
+
+// QuotaCorrected is quota.Corrected.
+type QuotaCorrected struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// Applied units; negative for units given back.
+	Applied int64 `protobuf:"varint,1,opt,name=applied,proto3" json:"applied,omitempty"`
+	// Overflow is the units that are left to the overflow quota.
+	Overflow int64 `protobuf:"varint,2,opt,name=overflow,proto3" json:"overflow,omitempty"`
+	// Repeated says that the correction was applied before.
+	Repeated      bool `protobuf:"varint,3,opt,name=repeated,proto3" json:"repeated,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *QuotaCorrected) Reset() {
+	*x = QuotaCorrected{}
+	mi := &file_weir_v1_record_proto_msgTypes[9]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *QuotaCorrected) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*QuotaCorrected) ProtoMessage() {}
+
+func (x *QuotaCorrected) ProtoReflect() protoreflect.Message {
+	mi := &file_weir_v1_record_proto_msgTypes[9]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use QuotaCorrected.ProtoReflect.Descriptor instead.
+func (*QuotaCorrected) Descriptor() ([]byte, []int) {
+	return file_weir_v1_record_proto_rawDescGZIP(), []int{9}
+}
+
+func (x *QuotaCorrected) GetApplied() int64 {
+	if x != nil {
+		return x.Applied
+	}
+	return 0
+}
+
+func (x *QuotaCorrected) GetOverflow() int64 {
+	if x != nil {
+		return x.Overflow
+	}
+	return 0
+}
+
+func (x *QuotaCorrected) GetRepeated() bool {
+	if x != nil {
+		return x.Repeated
 	}
 	return false
 }
@@ -543,24 +977,33 @@ var File_weir_v1_record_proto protoreflect.FileDescriptor
 
 const file_weir_v1_record_proto_rawDesc = "" +
 	"\n" +
-	"\x14weir/v1/record.proto\x12\aweir.v1\x1a\x1fgoogle/protobuf/timestamp.proto\"\xe6\x03\n" +
+	"\x14weir/v1/record.proto\x12\aweir.v1\x1a\x1fgoogle/protobuf/timestamp.proto\"\xec\x04\n" +
 	"\vQuotaRecord\x12;\n" +
 	"\awriters\x18\x01 \x03(\v2!.weir.v1.QuotaRecord.WritersEntryR\awriters\x12\x18\n" +
 	"\agranted\x18\x02 \x01(\x03R\agranted\x12\x16\n" +
 	"\x06waived\x18\x03 \x01(\x03R\x06waived\x12\x16\n" +
 	"\x06agreed\x18\x04 \x01(\x03R\x06agreed\x12\x1c\n" +
-	"\twithdrawn\x18\x05 \x01(\x03R\twithdrawn\x12\x1a\n" +
-	"\bunwaived\x18\x06 \x01(\x03R\bunwaived\x12\x16\n" +
+	"\twithdrawn\x18\x05 \x01(\x03R\twithdrawn\x12\x16\n" +
+	"\x06lapsed\x18\x06 \x01(\x03R\x06lapsed\x12\x16\n" +
 	"\x06voided\x18\a \x01(\x03R\x06voided\x12#\n" +
 	"\vreset_at_us\x18\b \x01(\x03H\x00R\tresetAtUs\x88\x01\x01\x12)\n" +
 	"\x05terms\x18\t \x01(\v2\x13.weir.v1.QuotaTermsR\x05terms\x120\n" +
 	"\bincluded\x18\n" +
 	" \x01(\v2\x14.weir.v1.QuotaAmountR\bincluded\x12\x1a\n" +
-	"\bcompared\x18\v \x01(\bR\bcompared\x1aP\n" +
+	"\bcompared\x18\v \x01(\bR\bcompared\x128\n" +
+	"\x06grants\x18\f \x03(\v2 .weir.v1.QuotaRecord.GrantsEntryR\x06grants\x1aP\n" +
 	"\fWritersEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12*\n" +
-	"\x05value\x18\x02 \x01(\v2\x14.weir.v1.QuotaCountsR\x05value:\x028\x01B\x0e\n" +
-	"\f_reset_at_us\"_\n" +
+	"\x05value\x18\x02 \x01(\v2\x14.weir.v1.QuotaCountsR\x05value:\x028\x01\x1aN\n" +
+	"\vGrantsEntry\x12\x10\n" +
+	"\x03key\x18\x01 \x01(\tR\x03key\x12)\n" +
+	"\x05value\x18\x02 \x01(\v2\x13.weir.v1.QuotaGrantR\x05value:\x028\x01B\x0e\n" +
+	"\f_reset_at_us\"U\n" +
+	"\n" +
+	"QuotaGrant\x12\x16\n" +
+	"\x06amount\x18\x01 \x01(\x03R\x06amount\x12\x11\n" +
+	"\x04at_s\x18\x02 \x01(\x03R\x03atS\x12\x1c\n" +
+	"\twithdrawn\x18\x03 \x01(\bR\twithdrawn\"_\n" +
 	"\n" +
 	"QuotaTerms\x12\x13\n" +
 	"\x05at_us\x18\x01 \x01(\x03R\x04atUs\x12(\n" +
@@ -571,10 +1014,15 @@ const file_weir_v1_record_proto_rawDesc = "" +
 	"\x06amount\x18\x02 \x01(\v2\x14.weir.v1.QuotaAmountR\x06amount\"A\n" +
 	"\vQuotaAmount\x12\x14\n" +
 	"\x05limit\x18\x01 \x01(\x03R\x05limit\x12\x1c\n" +
-	"\tunlimited\x18\x02 \x01(\bR\tunlimited\"?\n" +
+	"\tunlimited\x18\x02 \x01(\bR\tunlimited\"\x99\x01\n" +
 	"\vQuotaCounts\x12\x14\n" +
 	"\x05spent\x18\x01 \x01(\x03R\x05spent\x12\x1a\n" +
-	"\breturned\x18\x02 \x01(\x03R\breturned\"\xa2\x03\n" +
+	"\breturned\x18\x02 \x01(\x03R\breturned\x12\x1a\n" +
+	"\bunwaived\x18\x03 \x01(\x03R\bunwaived\x12\x1e\n" +
+	"\n" +
+	"overflowed\x18\x04 \x01(\x03R\n" +
+	"overflowed\x12\x1c\n" +
+	"\trecovered\x18\x05 \x01(\x03R\trecovered\"\xda\x03\n" +
 	"\n" +
 	"QuotaUsage\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
@@ -589,8 +1037,34 @@ const file_weir_v1_record_proto_rawDesc = "" +
 	"\x06record\x18\n" +
 	" \x01(\v2\x14.weir.v1.QuotaRecordR\x06record\x12\x16\n" +
 	"\x06denied\x18\v \x01(\bR\x06denied\x12*\n" +
-	"\x02at\x18\f \x01(\v2\x1a.google.protobuf.TimestampR\x02at\x12\x1a\n" +
-	"\bhandover\x18\r \x01(\bR\bhandoverB+Z)github.com/weirhq/weir/gen/weir/v1;weirv1b\x06proto3"
+	"\x02at\x18\f \x01(\v2\x1a.google.protobuf.TimestampR\x02at\x12\x1f\n" +
+	"\vdenied_cost\x18\r \x01(\x03R\n" +
+	"deniedCost\x121\n" +
+	"\breadings\x18\x0e \x03(\v2\x15.weir.v1.QuotaReadingR\breadings\"U\n" +
+	"\fQuotaReading\x12\x13\n" +
+	"\x05at_us\x18\x01 \x01(\x03R\x04atUs\x12\x14\n" +
+	"\x05spent\x18\x02 \x01(\x03R\x05spent\x12\x1a\n" +
+	"\breturned\x18\x03 \x01(\x03R\breturned\"\x8d\x02\n" +
+	"\x0fQuotaCorrection\x12-\n" +
+	"\aaccount\x18\x01 \x01(\v2\x13.weir.v1.QuotaUsageR\aaccount\x12\x14\n" +
+	"\x05units\x18\x02 \x01(\x03R\x05units\x12\x18\n" +
+	"\amarkers\x18\x03 \x03(\tR\amarkers\x12'\n" +
+	"\rchecked_at_us\x18\x04 \x01(\x03H\x00R\vcheckedAtUs\x88\x01\x01\x122\n" +
+	"\boverflow\x18\x05 \x01(\x0e2\x16.weir.v1.QuotaOverflowR\boverflow\x12,\n" +
+	"\x06origin\x18\x06 \x01(\x0e2\x14.weir.v1.QuotaOriginR\x06originB\x10\n" +
+	"\x0e_checked_at_us\"b\n" +
+	"\x0eQuotaCorrected\x12\x18\n" +
+	"\aapplied\x18\x01 \x01(\x03R\aapplied\x12\x1a\n" +
+	"\boverflow\x18\x02 \x01(\x03R\boverflow\x12\x1a\n" +
+	"\brepeated\x18\x03 \x01(\bR\brepeated*e\n" +
+	"\rQuotaOverflow\x12\x1e\n" +
+	"\x1aQUOTA_OVERFLOW_UNSPECIFIED\x10\x00\x12\x1c\n" +
+	"\x18QUOTA_OVERFLOW_AS_NEEDED\x10\x01\x12\x16\n" +
+	"\x12QUOTA_OVERFLOW_ALL\x10\x02*\\\n" +
+	"\vQuotaOrigin\x12\x1c\n" +
+	"\x18QUOTA_ORIGIN_UNSPECIFIED\x10\x00\x12\x15\n" +
+	"\x11QUOTA_ORIGIN_HERE\x10\x01\x12\x18\n" +
+	"\x14QUOTA_ORIGIN_PENDING\x10\x02B+Z)github.com/weirhq/weir/gen/weir/v1;weirv1b\x06proto3"
 
 var (
 	file_weir_v1_record_proto_rawDescOnce sync.Once
@@ -604,33 +1078,47 @@ func file_weir_v1_record_proto_rawDescGZIP() []byte {
 	return file_weir_v1_record_proto_rawDescData
 }
 
-var file_weir_v1_record_proto_msgTypes = make([]protoimpl.MessageInfo, 7)
+var file_weir_v1_record_proto_enumTypes = make([]protoimpl.EnumInfo, 2)
+var file_weir_v1_record_proto_msgTypes = make([]protoimpl.MessageInfo, 12)
 var file_weir_v1_record_proto_goTypes = []any{
-	(*QuotaRecord)(nil),           // 0: weir.v1.QuotaRecord
-	(*QuotaTerms)(nil),            // 1: weir.v1.QuotaTerms
-	(*QuotaPlan)(nil),             // 2: weir.v1.QuotaPlan
-	(*QuotaAmount)(nil),           // 3: weir.v1.QuotaAmount
-	(*QuotaCounts)(nil),           // 4: weir.v1.QuotaCounts
-	(*QuotaUsage)(nil),            // 5: weir.v1.QuotaUsage
-	nil,                           // 6: weir.v1.QuotaRecord.WritersEntry
-	(*timestamppb.Timestamp)(nil), // 7: google.protobuf.Timestamp
+	(QuotaOverflow)(0),            // 0: weir.v1.QuotaOverflow
+	(QuotaOrigin)(0),              // 1: weir.v1.QuotaOrigin
+	(*QuotaRecord)(nil),           // 2: weir.v1.QuotaRecord
+	(*QuotaGrant)(nil),            // 3: weir.v1.QuotaGrant
+	(*QuotaTerms)(nil),            // 4: weir.v1.QuotaTerms
+	(*QuotaPlan)(nil),             // 5: weir.v1.QuotaPlan
+	(*QuotaAmount)(nil),           // 6: weir.v1.QuotaAmount
+	(*QuotaCounts)(nil),           // 7: weir.v1.QuotaCounts
+	(*QuotaUsage)(nil),            // 8: weir.v1.QuotaUsage
+	(*QuotaReading)(nil),          // 9: weir.v1.QuotaReading
+	(*QuotaCorrection)(nil),       // 10: weir.v1.QuotaCorrection
+	(*QuotaCorrected)(nil),        // 11: weir.v1.QuotaCorrected
+	nil,                           // 12: weir.v1.QuotaRecord.WritersEntry
+	nil,                           // 13: weir.v1.QuotaRecord.GrantsEntry
+	(*timestamppb.Timestamp)(nil), // 14: google.protobuf.Timestamp
 }
 var file_weir_v1_record_proto_depIdxs = []int32{
-	6,  // 0: weir.v1.QuotaRecord.writers:type_name -> weir.v1.QuotaRecord.WritersEntry
-	1,  // 1: weir.v1.QuotaRecord.terms:type_name -> weir.v1.QuotaTerms
-	3,  // 2: weir.v1.QuotaRecord.included:type_name -> weir.v1.QuotaAmount
-	2,  // 3: weir.v1.QuotaTerms.plans:type_name -> weir.v1.QuotaPlan
-	3,  // 4: weir.v1.QuotaPlan.amount:type_name -> weir.v1.QuotaAmount
-	7,  // 5: weir.v1.QuotaUsage.start:type_name -> google.protobuf.Timestamp
-	7,  // 6: weir.v1.QuotaUsage.end:type_name -> google.protobuf.Timestamp
-	0,  // 7: weir.v1.QuotaUsage.record:type_name -> weir.v1.QuotaRecord
-	7,  // 8: weir.v1.QuotaUsage.at:type_name -> google.protobuf.Timestamp
-	4,  // 9: weir.v1.QuotaRecord.WritersEntry.value:type_name -> weir.v1.QuotaCounts
-	10, // [10:10] is the sub-list for method output_type
-	10, // [10:10] is the sub-list for method input_type
-	10, // [10:10] is the sub-list for extension type_name
-	10, // [10:10] is the sub-list for extension extendee
-	0,  // [0:10] is the sub-list for field type_name
+	12, // 0: weir.v1.QuotaRecord.writers:type_name -> weir.v1.QuotaRecord.WritersEntry
+	4,  // 1: weir.v1.QuotaRecord.terms:type_name -> weir.v1.QuotaTerms
+	6,  // 2: weir.v1.QuotaRecord.included:type_name -> weir.v1.QuotaAmount
+	13, // 3: weir.v1.QuotaRecord.grants:type_name -> weir.v1.QuotaRecord.GrantsEntry
+	5,  // 4: weir.v1.QuotaTerms.plans:type_name -> weir.v1.QuotaPlan
+	6,  // 5: weir.v1.QuotaPlan.amount:type_name -> weir.v1.QuotaAmount
+	14, // 6: weir.v1.QuotaUsage.start:type_name -> google.protobuf.Timestamp
+	14, // 7: weir.v1.QuotaUsage.end:type_name -> google.protobuf.Timestamp
+	2,  // 8: weir.v1.QuotaUsage.record:type_name -> weir.v1.QuotaRecord
+	14, // 9: weir.v1.QuotaUsage.at:type_name -> google.protobuf.Timestamp
+	9,  // 10: weir.v1.QuotaUsage.readings:type_name -> weir.v1.QuotaReading
+	8,  // 11: weir.v1.QuotaCorrection.account:type_name -> weir.v1.QuotaUsage
+	0,  // 12: weir.v1.QuotaCorrection.overflow:type_name -> weir.v1.QuotaOverflow
+	1,  // 13: weir.v1.QuotaCorrection.origin:type_name -> weir.v1.QuotaOrigin
+	7,  // 14: weir.v1.QuotaRecord.WritersEntry.value:type_name -> weir.v1.QuotaCounts
+	3,  // 15: weir.v1.QuotaRecord.GrantsEntry.value:type_name -> weir.v1.QuotaGrant
+	16, // [16:16] is the sub-list for method output_type
+	16, // [16:16] is the sub-list for method input_type
+	16, // [16:16] is the sub-list for extension type_name
+	16, // [16:16] is the sub-list for extension extendee
+	0,  // [0:16] is the sub-list for field type_name
 }
 
 func init() { file_weir_v1_record_proto_init() }
@@ -639,18 +1127,20 @@ func file_weir_v1_record_proto_init() {
 		return
 	}
 	file_weir_v1_record_proto_msgTypes[0].OneofWrappers = []any{}
+	file_weir_v1_record_proto_msgTypes[8].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_weir_v1_record_proto_rawDesc), len(file_weir_v1_record_proto_rawDesc)),
-			NumEnums:      0,
-			NumMessages:   7,
+			NumEnums:      2,
+			NumMessages:   12,
 			NumExtensions: 0,
 			NumServices:   0,
 		},
 		GoTypes:           file_weir_v1_record_proto_goTypes,
 		DependencyIndexes: file_weir_v1_record_proto_depIdxs,
+		EnumInfos:         file_weir_v1_record_proto_enumTypes,
 		MessageInfos:      file_weir_v1_record_proto_msgTypes,
 	}.Build()
 	File_weir_v1_record_proto = out.File

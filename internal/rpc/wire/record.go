@@ -1,6 +1,8 @@
 package wire
 
 import (
+	"time"
+
 	"google.golang.org/protobuf/types/known/timestamppb"
 
 	weirv1 "github.com/weirhq/weir/gen/weir/v1"
@@ -9,20 +11,93 @@ import (
 
 // ToRecord converts a usage record to its message.
 func ToRecord(r quota.Record) *weirv1.QuotaRecord {
-	m := &weirv1.QuotaRecord{Writers: make(map[string]*weirv1.QuotaCounts, len(r.Writers)), Granted: r.Granted, Waived: r.Waived, Agreed: r.Agreed}
+	m := &weirv1.QuotaRecord{
+		Writers: make(map[string]*weirv1.QuotaCounts, len(r.Writers)), Granted: r.Granted, Waived: r.Waived, Agreed: r.Agreed,
+		Withdrawn: r.Withdrawn, Voided: r.Voided, Lapsed: r.Lapsed, ResetAtUs: toMicros(r.ResetAt), Terms: toTerms(r.Terms), Compared: r.Compared,
+	}
 	for name, c := range r.Writers {
-		m.Writers[name] = &weirv1.QuotaCounts{Spent: c.Spent, Returned: c.Returned}
+		m.Writers[name] = &weirv1.QuotaCounts{Spent: c.Spent, Returned: c.Returned, Unwaived: c.Unwaived, Overflowed: c.Overflowed, Recovered: c.Recovered}
+	}
+	if len(r.Grants) > 0 {
+		m.Grants = make(map[string]*weirv1.QuotaGrant, len(r.Grants))
+	}
+	for id, g := range r.Grants {
+		m.Grants[id] = &weirv1.QuotaGrant{Amount: g.Amount, AtS: g.At.Unix(), Withdrawn: g.Withdrawn}
+	}
+	if r.Included != nil {
+		m.Included = toAmount(*r.Included)
 	}
 	return m
 }
 
 // FromRecord is the inverse of ToRecord.
 func FromRecord(m *weirv1.QuotaRecord) quota.Record {
-	r := quota.Record{Writers: make(map[string]quota.Counts, len(m.GetWriters())), Granted: m.GetGranted(), Waived: m.GetWaived(), Agreed: m.GetAgreed()}
+	r := quota.Record{
+		Writers: make(map[string]quota.Counts, len(m.GetWriters())), Granted: m.GetGranted(), Waived: m.GetWaived(), Agreed: m.GetAgreed(),
+		Withdrawn: m.GetWithdrawn(), Voided: m.GetVoided(), Lapsed: m.GetLapsed(), Terms: fromTerms(m.GetTerms()), Compared: m.GetCompared(),
+	}
+	if m != nil {
+		r.ResetAt = fromMicros(m.ResetAtUs)
+	}
 	for name, c := range m.GetWriters() {
-		r.Writers[name] = quota.Counts{Spent: c.GetSpent(), Returned: c.GetReturned()}
+		r.Writers[name] = quota.Counts{
+			Spent: c.GetSpent(), Returned: c.GetReturned(), Unwaived: c.GetUnwaived(), Overflowed: c.GetOverflowed(), Recovered: c.GetRecovered(),
+		}
+	}
+	if len(m.GetGrants()) > 0 {
+		r.Grants = make(map[string]quota.Grant, len(m.GetGrants()))
+	}
+	for id, g := range m.GetGrants() {
+		r.Grants[id] = quota.Grant{Amount: g.GetAmount(), At: time.Unix(g.GetAtS(), 0).UTC(), Withdrawn: g.GetWithdrawn()}
+	}
+	if m.GetIncluded() != nil {
+		r.Included = new(fromAmount(m.GetIncluded()))
 	}
 	return r
+}
+
+func toTerms(t quota.Terms) *weirv1.QuotaTerms {
+	if !t.Known() {
+		return nil
+	}
+	m := &weirv1.QuotaTerms{AtUs: t.At.UnixMicro(), Zone: t.Zone}
+	for _, p := range t.Plans {
+		m.Plans = append(m.Plans, &weirv1.QuotaPlan{Policy: p.Policy, Amount: toAmount(p.Amount)})
+	}
+	return m
+}
+
+func fromTerms(m *weirv1.QuotaTerms) (t quota.Terms) {
+	if len(m.GetPlans()) == 0 {
+		return t
+	}
+	t.At, t.Zone = time.UnixMicro(m.GetAtUs()).UTC(), m.GetZone()
+	for _, p := range m.GetPlans() {
+		t.Plans = append(t.Plans, quota.Plan{Policy: p.GetPolicy(), Amount: fromAmount(p.GetAmount())})
+	}
+	return t
+}
+
+func toAmount(a quota.Amount) *weirv1.QuotaAmount {
+	return &weirv1.QuotaAmount{Limit: a.Limit, Unlimited: a.Unlimited}
+}
+
+func fromAmount(m *weirv1.QuotaAmount) quota.Amount {
+	return quota.Amount{Limit: m.GetLimit(), Unlimited: m.GetUnlimited()}
+}
+
+func toMicros(t time.Time) *int64 {
+	if t.IsZero() {
+		return nil
+	}
+	return new(t.UnixMicro())
+}
+
+func fromMicros(us *int64) (t time.Time) {
+	if us != nil {
+		t = time.UnixMicro(*us).UTC()
+	}
+	return t
 }
 
 // ToUsage converts an account and its record to their message.
@@ -30,7 +105,10 @@ func ToUsage(u quota.Usage) *weirv1.QuotaUsage {
 	a := &u.Account
 	m := &weirv1.QuotaUsage{
 		Key: a.Key, Meter: a.Meter, Customer: a.Customer, Period: a.Period,
-		Policy: a.Policy, Limit: a.Limit, Unlimited: a.Unlimited, Record: ToRecord(u.Record), Denied: u.Denied,
+		Policy: a.Policy, Limit: a.Limit, Unlimited: a.Unlimited, Record: ToRecord(u.Record), Denied: u.Denied, DeniedCost: u.DeniedCost,
+	}
+	for _, r := range u.Readings {
+		m.Readings = append(m.Readings, &weirv1.QuotaReading{AtUs: r.At.UnixMicro(), Spent: r.Spent, Returned: r.Returned})
 	}
 	if !a.At.IsZero() {
 		m.At = timestamppb.New(a.At)
@@ -53,5 +131,9 @@ func FromUsage(m *weirv1.QuotaUsage) quota.Usage {
 	if m.GetEnd() != nil {
 		a.Start, a.End = m.GetStart().AsTime(), m.GetEnd().AsTime()
 	}
-	return quota.Usage{Account: a, Record: FromRecord(m.GetRecord()), Denied: m.GetDenied()}
+	u := quota.Usage{Account: a, Record: FromRecord(m.GetRecord()), Denied: m.GetDenied(), DeniedCost: m.GetDeniedCost()}
+	for _, r := range m.GetReadings() {
+		u.Readings = append(u.Readings, quota.Reading{At: time.UnixMicro(r.GetAtUs()).UTC(), Spent: r.GetSpent(), Returned: r.GetReturned()})
+	}
+	return u
 }

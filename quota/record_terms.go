@@ -1,0 +1,58 @@
+package quota
+
+import (
+	"cmp"
+	"slices"
+	"strings"
+	"time"
+)
+
+// Amount is what a quota allows in a period, without top-ups.
+type Amount struct {
+	// Limit is 0 when Unlimited is set.
+	Limit     int64 `json:"limit"`
+	Unlimited bool  `json:"unlimited,omitempty"`
+}
+
+// Less reports whether a allows less than b.
+func (a Amount) Less(b Amount) bool { return !a.Unlimited && (b.Unlimited || a.Limit < b.Limit) }
+
+// Plan is a quota policy and the amount that it allowed a customer, including an override.
+type Plan struct {
+	Policy string `json:"policy"`
+	Amount
+}
+
+// Terms are the quotas that one check matched on a meter.
+type Terms struct {
+	// At is the time of the check. Stores keep microseconds.
+	At time.Time `json:"at"`
+	// Plans that matched. The first one decided the check.
+	Plans []Plan `json:"plans"`
+	// Zone is the time zone of the period; empty for UTC.
+	Zone string `json:"zone,omitempty"`
+}
+
+// Known reports whether the terms are those of a check. Records of older versions have none.
+func (t Terms) Known() bool { return len(t.Plans) > 0 }
+
+// Included returns the lowest amount among the plans. The terms must be known.
+func (t Terms) Included() Amount {
+	lowest := t.Plans[0].Amount
+	for _, p := range t.Plans[1:] {
+		if p.Less(lowest) {
+			lowest = p.Amount
+		}
+	}
+	return lowest
+}
+
+// After reports whether t replaces other in a record. Plans break a tie, so that copies agree.
+func (t Terms) After(other Terms) bool {
+	if !t.Known() || !other.Known() {
+		return t.Known()
+	}
+	return cmp.Or(cmp.Compare(t.At.UnixMicro(), other.At.UnixMicro()), slices.CompareFunc(t.Plans, other.Plans, func(a, b Plan) int {
+		return cmp.Or(strings.Compare(a.Policy, b.Policy), cmp.Compare(a.Limit, b.Limit))
+	})) > 0
+}
