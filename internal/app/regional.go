@@ -164,6 +164,7 @@ func (c *RegionalConfig) run(ctx context.Context, r nodeResources) error {
 	service := node.Service{Limiter: rpc.Limiter{Limiter: limiter}, Name: c.Name, Record: f.Record, Envoy: c.Gateways.Envoy}
 	mux := c.serve(service)
 	servePeers(mux, limiter)
+	f.Route(mux)
 	mux.Handle(weirv1connect.NewMonitorServiceHandler(&node.Monitor{
 		Node: service, Started: time.Now(), Secrets: p.secrets, PingRedis: store.Ping, View: g.View, Client: client,
 	}, serve.Options()))
