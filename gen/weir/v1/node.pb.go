@@ -1287,7 +1287,7 @@ type RegionCall struct {
 	//	*RegionCall_FreeNewest
 	//	*RegionCall_SyncQuota
 	//	*RegionCall_DecideQuota
-	//	*RegionCall_ReturnQuota
+	//	*RegionCall_CorrectQuota
 	Call          isRegionCall_Call `protobuf_oneof:"call"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -1384,10 +1384,10 @@ func (x *RegionCall) GetDecideQuota() *QuotaRequest {
 	return nil
 }
 
-func (x *RegionCall) GetReturnQuota() *QuotaReturn {
+func (x *RegionCall) GetCorrectQuota() *QuotaCorrection {
 	if x != nil {
-		if x, ok := x.Call.(*RegionCall_ReturnQuota); ok {
-			return x.ReturnQuota
+		if x, ok := x.Call.(*RegionCall_CorrectQuota); ok {
+			return x.CorrectQuota
 		}
 	}
 	return nil
@@ -1427,9 +1427,9 @@ type RegionCall_DecideQuota struct {
 	DecideQuota *QuotaRequest `protobuf:"bytes,6,opt,name=decide_quota,json=decideQuota,proto3,oneof"`
 }
 
-type RegionCall_ReturnQuota struct {
-	// Return quota gives units back to a quota.
-	ReturnQuota *QuotaReturn `protobuf:"bytes,7,opt,name=return_quota,json=returnQuota,proto3,oneof"`
+type RegionCall_CorrectQuota struct {
+	// Correct quota applies a Settle or Refund to a quota.
+	CorrectQuota *QuotaCorrection `protobuf:"bytes,7,opt,name=correct_quota,json=correctQuota,proto3,oneof"`
 }
 
 func (*RegionCall_Take) isRegionCall_Call() {}
@@ -1444,7 +1444,7 @@ func (*RegionCall_SyncQuota) isRegionCall_Call() {}
 
 func (*RegionCall_DecideQuota) isRegionCall_Call() {}
 
-func (*RegionCall_ReturnQuota) isRegionCall_Call() {}
+func (*RegionCall_CorrectQuota) isRegionCall_Call() {}
 
 // RegionResult answers a RegionCall.
 type RegionResult struct {
@@ -1458,7 +1458,7 @@ type RegionResult struct {
 	//	*RegionResult_Record
 	//	*RegionResult_Decision
 	//	*RegionResult_Failure
-	//	*RegionResult_Returned
+	//	*RegionResult_Corrected
 	Result        isRegionResult_Result `protobuf_oneof:"result"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -1564,13 +1564,13 @@ func (x *RegionResult) GetFailure() *CallFailure {
 	return nil
 }
 
-func (x *RegionResult) GetReturned() int64 {
+func (x *RegionResult) GetCorrected() *QuotaCorrected {
 	if x != nil {
-		if x, ok := x.Result.(*RegionResult_Returned); ok {
-			return x.Returned
+		if x, ok := x.Result.(*RegionResult_Corrected); ok {
+			return x.Corrected
 		}
 	}
-	return 0
+	return nil
 }
 
 type isRegionResult_Result interface {
@@ -1612,9 +1612,9 @@ type RegionResult_Failure struct {
 	Failure *CallFailure `protobuf:"bytes,7,opt,name=failure,proto3,oneof"`
 }
 
-type RegionResult_Returned struct {
-	// Answer to return_quota: the units given back.
-	Returned int64 `protobuf:"varint,8,opt,name=returned,proto3,oneof"`
+type RegionResult_Corrected struct {
+	// Answer to correct_quota.
+	Corrected *QuotaCorrected `protobuf:"bytes,8,opt,name=corrected,proto3,oneof"`
 }
 
 func (*RegionResult_Take) isRegionResult_Result() {}
@@ -1631,7 +1631,7 @@ func (*RegionResult_Decision) isRegionResult_Result() {}
 
 func (*RegionResult_Failure) isRegionResult_Result() {}
 
-func (*RegionResult_Returned) isRegionResult_Result() {}
+func (*RegionResult_Corrected) isRegionResult_Result() {}
 
 // CallFailure is the error of one call in a batch.
 type CallFailure struct {
@@ -1943,88 +1943,6 @@ func (x *QuotaRequest) GetFailClosed() bool {
 	return false
 }
 
-// QuotaReturn is quota.Return.
-type QuotaReturn struct {
-	state protoimpl.MessageState `protogen:"open.v1"`
-	// Account to correct; its record is empty.
-	Account *QuotaUsage `protobuf:"bytes,1,opt,name=account,proto3" json:"account,omitempty"`
-	// Units to give back.
-	Units int64 `protobuf:"varint,2,opt,name=units,proto3" json:"units,omitempty"`
-	// Id recognises a repeat of this call.
-	Id string `protobuf:"bytes,3,opt,name=id,proto3" json:"id,omitempty"`
-	// Time of the check in Unix microseconds, if it is known.
-	CheckedAtUs *int64 `protobuf:"varint,4,opt,name=checked_at_us,json=checkedAtUs,proto3,oneof" json:"checked_at_us,omitempty"`
-	// Region that charged the check, if it is known.
-	Region        string `protobuf:"bytes,5,opt,name=region,proto3" json:"region,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
-}
-
-func (x *QuotaReturn) Reset() {
-	*x = QuotaReturn{}
-	mi := &file_weir_v1_node_proto_msgTypes[28]
-	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
-	ms.StoreMessageInfo(mi)
-}
-
-func (x *QuotaReturn) String() string {
-	return protoimpl.X.MessageStringOf(x)
-}
-
-func (*QuotaReturn) ProtoMessage() {}
-
-func (x *QuotaReturn) ProtoReflect() protoreflect.Message {
-	mi := &file_weir_v1_node_proto_msgTypes[28]
-	if x != nil {
-		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
-		if ms.LoadMessageInfo() == nil {
-			ms.StoreMessageInfo(mi)
-		}
-		return ms
-	}
-	return mi.MessageOf(x)
-}
-
-// Deprecated: Use QuotaReturn.ProtoReflect.Descriptor instead.
-func (*QuotaReturn) Descriptor() ([]byte, []int) {
-	return file_weir_v1_node_proto_rawDescGZIP(), []int{28}
-}
-
-func (x *QuotaReturn) GetAccount() *QuotaUsage {
-	if x != nil {
-		return x.Account
-	}
-	return nil
-}
-
-func (x *QuotaReturn) GetUnits() int64 {
-	if x != nil {
-		return x.Units
-	}
-	return 0
-}
-
-func (x *QuotaReturn) GetId() string {
-	if x != nil {
-		return x.Id
-	}
-	return ""
-}
-
-func (x *QuotaReturn) GetCheckedAtUs() int64 {
-	if x != nil && x.CheckedAtUs != nil {
-		return *x.CheckedAtUs
-	}
-	return 0
-}
-
-func (x *QuotaReturn) GetRegion() string {
-	if x != nil {
-		return x.Region
-	}
-	return ""
-}
-
 // QuotaDecision is regional.QuotaDecision.
 type QuotaDecision struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -2040,7 +1958,7 @@ type QuotaDecision struct {
 
 func (x *QuotaDecision) Reset() {
 	*x = QuotaDecision{}
-	mi := &file_weir_v1_node_proto_msgTypes[29]
+	mi := &file_weir_v1_node_proto_msgTypes[28]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2052,7 +1970,7 @@ func (x *QuotaDecision) String() string {
 func (*QuotaDecision) ProtoMessage() {}
 
 func (x *QuotaDecision) ProtoReflect() protoreflect.Message {
-	mi := &file_weir_v1_node_proto_msgTypes[29]
+	mi := &file_weir_v1_node_proto_msgTypes[28]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2065,7 +1983,7 @@ func (x *QuotaDecision) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use QuotaDecision.ProtoReflect.Descriptor instead.
 func (*QuotaDecision) Descriptor() ([]byte, []int) {
-	return file_weir_v1_node_proto_rawDescGZIP(), []int{29}
+	return file_weir_v1_node_proto_rawDescGZIP(), []int{28}
 }
 
 func (x *QuotaDecision) GetAdmitted() bool {
@@ -2102,7 +2020,7 @@ type ForgetRequest struct {
 
 func (x *ForgetRequest) Reset() {
 	*x = ForgetRequest{}
-	mi := &file_weir_v1_node_proto_msgTypes[30]
+	mi := &file_weir_v1_node_proto_msgTypes[29]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2114,7 +2032,7 @@ func (x *ForgetRequest) String() string {
 func (*ForgetRequest) ProtoMessage() {}
 
 func (x *ForgetRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_weir_v1_node_proto_msgTypes[30]
+	mi := &file_weir_v1_node_proto_msgTypes[29]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2127,7 +2045,7 @@ func (x *ForgetRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ForgetRequest.ProtoReflect.Descriptor instead.
 func (*ForgetRequest) Descriptor() ([]byte, []int) {
-	return file_weir_v1_node_proto_rawDescGZIP(), []int{30}
+	return file_weir_v1_node_proto_rawDescGZIP(), []int{29}
 }
 
 func (x *ForgetRequest) GetKey() string {
@@ -2153,7 +2071,7 @@ type ForgetResponse struct {
 
 func (x *ForgetResponse) Reset() {
 	*x = ForgetResponse{}
-	mi := &file_weir_v1_node_proto_msgTypes[31]
+	mi := &file_weir_v1_node_proto_msgTypes[30]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2165,7 +2083,7 @@ func (x *ForgetResponse) String() string {
 func (*ForgetResponse) ProtoMessage() {}
 
 func (x *ForgetResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_weir_v1_node_proto_msgTypes[31]
+	mi := &file_weir_v1_node_proto_msgTypes[30]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2178,7 +2096,7 @@ func (x *ForgetResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ForgetResponse.ProtoReflect.Descriptor instead.
 func (*ForgetResponse) Descriptor() ([]byte, []int) {
-	return file_weir_v1_node_proto_rawDescGZIP(), []int{31}
+	return file_weir_v1_node_proto_rawDescGZIP(), []int{30}
 }
 
 var File_weir_v1_node_proto protoreflect.FileDescriptor
@@ -2261,7 +2179,7 @@ const file_weir_v1_node_proto_rawDesc = "" +
 	"\fBatchRequest\x12)\n" +
 	"\x05calls\x18\x01 \x03(\v2\x13.weir.v1.RegionCallR\x05calls\"@\n" +
 	"\rBatchResponse\x12/\n" +
-	"\aresults\x18\x01 \x03(\v2\x15.weir.v1.RegionResultR\aresults\"\xfd\x02\n" +
+	"\aresults\x18\x01 \x03(\v2\x15.weir.v1.RegionResultR\aresults\"\x83\x03\n" +
 	"\n" +
 	"RegionCall\x12*\n" +
 	"\x04take\x18\x01 \x01(\v2\x14.weir.v1.TakeRequestH\x00R\x04take\x12*\n" +
@@ -2271,9 +2189,9 @@ const file_weir_v1_node_proto_rawDesc = "" +
 	"freeNewest\x124\n" +
 	"\n" +
 	"sync_quota\x18\x05 \x01(\v2\x13.weir.v1.QuotaUsageH\x00R\tsyncQuota\x12:\n" +
-	"\fdecide_quota\x18\x06 \x01(\v2\x15.weir.v1.QuotaRequestH\x00R\vdecideQuota\x129\n" +
-	"\freturn_quota\x18\a \x01(\v2\x14.weir.v1.QuotaReturnH\x00R\vreturnQuotaB\x06\n" +
-	"\x04call\"\xe8\x02\n" +
+	"\fdecide_quota\x18\x06 \x01(\v2\x15.weir.v1.QuotaRequestH\x00R\vdecideQuota\x12?\n" +
+	"\rcorrect_quota\x18\a \x01(\v2\x18.weir.v1.QuotaCorrectionH\x00R\fcorrectQuotaB\x06\n" +
+	"\x04call\"\x83\x03\n" +
 	"\fRegionResult\x12+\n" +
 	"\x04take\x18\x01 \x01(\v2\x15.weir.v1.TakeResponseH\x00R\x04take\x12+\n" +
 	"\x04give\x18\x02 \x01(\v2\x15.weir.v1.GiveResponseH\x00R\x04give\x12&\n" +
@@ -2281,8 +2199,8 @@ const file_weir_v1_node_proto_rawDesc = "" +
 	"\x05freed\x18\x04 \x01(\bH\x00R\x05freed\x12.\n" +
 	"\x06record\x18\x05 \x01(\v2\x14.weir.v1.QuotaRecordH\x00R\x06record\x124\n" +
 	"\bdecision\x18\x06 \x01(\v2\x16.weir.v1.QuotaDecisionH\x00R\bdecision\x120\n" +
-	"\afailure\x18\a \x01(\v2\x14.weir.v1.CallFailureH\x00R\afailure\x12\x1c\n" +
-	"\breturned\x18\b \x01(\x03H\x00R\breturnedB\b\n" +
+	"\afailure\x18\a \x01(\v2\x14.weir.v1.CallFailureH\x00R\afailure\x127\n" +
+	"\tcorrected\x18\b \x01(\v2\x17.weir.v1.QuotaCorrectedH\x00R\tcorrectedB\b\n" +
 	"\x06result\"H\n" +
 	"\vCallFailure\x12\x18\n" +
 	"\amessage\x18\x01 \x01(\tR\amessage\x12\x1f\n" +
@@ -2309,14 +2227,7 @@ const file_weir_v1_node_proto_rawDesc = "" +
 	"\aaccount\x18\x01 \x01(\v2\x13.weir.v1.QuotaUsageR\aaccount\x12\x12\n" +
 	"\x04cost\x18\x02 \x01(\x03R\x04cost\x12\x1f\n" +
 	"\vfail_closed\x18\x03 \x01(\bR\n" +
-	"failClosed\"\xb5\x01\n" +
-	"\vQuotaReturn\x12-\n" +
-	"\aaccount\x18\x01 \x01(\v2\x13.weir.v1.QuotaUsageR\aaccount\x12\x14\n" +
-	"\x05units\x18\x02 \x01(\x03R\x05units\x12\x0e\n" +
-	"\x02id\x18\x03 \x01(\tR\x02id\x12'\n" +
-	"\rchecked_at_us\x18\x04 \x01(\x03H\x00R\vcheckedAtUs\x88\x01\x01\x12\x16\n" +
-	"\x06region\x18\x05 \x01(\tR\x06regionB\x10\n" +
-	"\x0e_checked_at_us\"y\n" +
+	"failClosed\"y\n" +
 	"\rQuotaDecision\x12\x1a\n" +
 	"\badmitted\x18\x01 \x01(\bR\badmitted\x12\x1e\n" +
 	"\n" +
@@ -2369,7 +2280,7 @@ func file_weir_v1_node_proto_rawDescGZIP() []byte {
 }
 
 var file_weir_v1_node_proto_enumTypes = make([]protoimpl.EnumInfo, 1)
-var file_weir_v1_node_proto_msgTypes = make([]protoimpl.MessageInfo, 35)
+var file_weir_v1_node_proto_msgTypes = make([]protoimpl.MessageInfo, 34)
 var file_weir_v1_node_proto_goTypes = []any{
 	(TransferOp)(0),               // 0: weir.v1.TransferOp
 	(*FollowRequest)(nil),         // 1: weir.v1.FollowRequest
@@ -2400,21 +2311,22 @@ var file_weir_v1_node_proto_goTypes = []any{
 	(*Transfer)(nil),              // 26: weir.v1.Transfer
 	(*Level)(nil),                 // 27: weir.v1.Level
 	(*QuotaRequest)(nil),          // 28: weir.v1.QuotaRequest
-	(*QuotaReturn)(nil),           // 29: weir.v1.QuotaReturn
-	(*QuotaDecision)(nil),         // 30: weir.v1.QuotaDecision
-	(*ForgetRequest)(nil),         // 31: weir.v1.ForgetRequest
-	(*ForgetResponse)(nil),        // 32: weir.v1.ForgetResponse
-	nil,                           // 33: weir.v1.FollowResponse.SharesEntry
-	nil,                           // 34: weir.v1.RegionStates.StatesEntry
-	nil,                           // 35: weir.v1.ReportRequest.DemandEntry
-	(*QuotaUsage)(nil),            // 36: weir.v1.QuotaUsage
+	(*QuotaDecision)(nil),         // 29: weir.v1.QuotaDecision
+	(*ForgetRequest)(nil),         // 30: weir.v1.ForgetRequest
+	(*ForgetResponse)(nil),        // 31: weir.v1.ForgetResponse
+	nil,                           // 32: weir.v1.FollowResponse.SharesEntry
+	nil,                           // 33: weir.v1.RegionStates.StatesEntry
+	nil,                           // 34: weir.v1.ReportRequest.DemandEntry
+	(*QuotaUsage)(nil),            // 35: weir.v1.QuotaUsage
+	(*QuotaCorrection)(nil),       // 36: weir.v1.QuotaCorrection
 	(*QuotaRecord)(nil),           // 37: weir.v1.QuotaRecord
+	(*QuotaCorrected)(nil),        // 38: weir.v1.QuotaCorrected
 }
 var file_weir_v1_node_proto_depIdxs = []int32{
-	33, // 0: weir.v1.FollowResponse.shares:type_name -> weir.v1.FollowResponse.SharesEntry
+	32, // 0: weir.v1.FollowResponse.shares:type_name -> weir.v1.FollowResponse.SharesEntry
 	3,  // 1: weir.v1.FollowResponse.regions:type_name -> weir.v1.RegionStates
-	34, // 2: weir.v1.RegionStates.states:type_name -> weir.v1.RegionStates.StatesEntry
-	35, // 3: weir.v1.ReportRequest.demand:type_name -> weir.v1.ReportRequest.DemandEntry
+	33, // 2: weir.v1.RegionStates.states:type_name -> weir.v1.RegionStates.StatesEntry
+	34, // 3: weir.v1.ReportRequest.demand:type_name -> weir.v1.ReportRequest.DemandEntry
 	15, // 4: weir.v1.TakeRequest.entries:type_name -> weir.v1.Entry
 	18, // 5: weir.v1.TakeResponse.results:type_name -> weir.v1.TakeResult
 	15, // 6: weir.v1.GiveRequest.entries:type_name -> weir.v1.Entry
@@ -2424,18 +2336,18 @@ var file_weir_v1_node_proto_depIdxs = []int32{
 	19, // 10: weir.v1.RegionCall.give:type_name -> weir.v1.GiveRequest
 	26, // 11: weir.v1.RegionCall.transfer:type_name -> weir.v1.Transfer
 	15, // 12: weir.v1.RegionCall.free_newest:type_name -> weir.v1.Entry
-	36, // 13: weir.v1.RegionCall.sync_quota:type_name -> weir.v1.QuotaUsage
+	35, // 13: weir.v1.RegionCall.sync_quota:type_name -> weir.v1.QuotaUsage
 	28, // 14: weir.v1.RegionCall.decide_quota:type_name -> weir.v1.QuotaRequest
-	29, // 15: weir.v1.RegionCall.return_quota:type_name -> weir.v1.QuotaReturn
+	36, // 15: weir.v1.RegionCall.correct_quota:type_name -> weir.v1.QuotaCorrection
 	17, // 16: weir.v1.RegionResult.take:type_name -> weir.v1.TakeResponse
 	20, // 17: weir.v1.RegionResult.give:type_name -> weir.v1.GiveResponse
 	27, // 18: weir.v1.RegionResult.level:type_name -> weir.v1.Level
 	37, // 19: weir.v1.RegionResult.record:type_name -> weir.v1.QuotaRecord
-	30, // 20: weir.v1.RegionResult.decision:type_name -> weir.v1.QuotaDecision
+	29, // 20: weir.v1.RegionResult.decision:type_name -> weir.v1.QuotaDecision
 	25, // 21: weir.v1.RegionResult.failure:type_name -> weir.v1.CallFailure
-	0,  // 22: weir.v1.Transfer.op:type_name -> weir.v1.TransferOp
-	36, // 23: weir.v1.QuotaRequest.account:type_name -> weir.v1.QuotaUsage
-	36, // 24: weir.v1.QuotaReturn.account:type_name -> weir.v1.QuotaUsage
+	38, // 22: weir.v1.RegionResult.corrected:type_name -> weir.v1.QuotaCorrected
+	0,  // 23: weir.v1.Transfer.op:type_name -> weir.v1.TransferOp
+	35, // 24: weir.v1.QuotaRequest.account:type_name -> weir.v1.QuotaUsage
 	37, // 25: weir.v1.QuotaDecision.record:type_name -> weir.v1.QuotaRecord
 	1,  // 26: weir.v1.CoordinatorService.Follow:input_type -> weir.v1.FollowRequest
 	4,  // 27: weir.v1.CoordinatorService.Report:input_type -> weir.v1.ReportRequest
@@ -2448,7 +2360,7 @@ var file_weir_v1_node_proto_depIdxs = []int32{
 	19, // 34: weir.v1.PeerService.Give:input_type -> weir.v1.GiveRequest
 	21, // 35: weir.v1.RegionService.Batch:input_type -> weir.v1.BatchRequest
 	26, // 36: weir.v1.NeighbourService.TransferLocal:input_type -> weir.v1.Transfer
-	31, // 37: weir.v1.NeighbourService.Forget:input_type -> weir.v1.ForgetRequest
+	30, // 37: weir.v1.NeighbourService.Forget:input_type -> weir.v1.ForgetRequest
 	2,  // 38: weir.v1.CoordinatorService.Follow:output_type -> weir.v1.FollowResponse
 	5,  // 39: weir.v1.CoordinatorService.Report:output_type -> weir.v1.ReportResponse
 	7,  // 40: weir.v1.DrainService.Probe:output_type -> weir.v1.ProbeResponse
@@ -2460,7 +2372,7 @@ var file_weir_v1_node_proto_depIdxs = []int32{
 	20, // 46: weir.v1.PeerService.Give:output_type -> weir.v1.GiveResponse
 	22, // 47: weir.v1.RegionService.Batch:output_type -> weir.v1.BatchResponse
 	27, // 48: weir.v1.NeighbourService.TransferLocal:output_type -> weir.v1.Level
-	32, // 49: weir.v1.NeighbourService.Forget:output_type -> weir.v1.ForgetResponse
+	31, // 49: weir.v1.NeighbourService.Forget:output_type -> weir.v1.ForgetResponse
 	38, // [38:50] is the sub-list for method output_type
 	26, // [26:38] is the sub-list for method input_type
 	26, // [26:26] is the sub-list for extension type_name
@@ -2482,7 +2394,7 @@ func file_weir_v1_node_proto_init() {
 		(*RegionCall_FreeNewest)(nil),
 		(*RegionCall_SyncQuota)(nil),
 		(*RegionCall_DecideQuota)(nil),
-		(*RegionCall_ReturnQuota)(nil),
+		(*RegionCall_CorrectQuota)(nil),
 	}
 	file_weir_v1_node_proto_msgTypes[23].OneofWrappers = []any{
 		(*RegionResult_Take)(nil),
@@ -2492,16 +2404,15 @@ func file_weir_v1_node_proto_init() {
 		(*RegionResult_Record)(nil),
 		(*RegionResult_Decision)(nil),
 		(*RegionResult_Failure)(nil),
-		(*RegionResult_Returned)(nil),
+		(*RegionResult_Corrected)(nil),
 	}
-	file_weir_v1_node_proto_msgTypes[28].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_weir_v1_node_proto_rawDesc), len(file_weir_v1_node_proto_rawDesc)),
 			NumEnums:      1,
-			NumMessages:   35,
+			NumMessages:   34,
 			NumExtensions: 0,
 			NumServices:   5,
 		},
