@@ -21,9 +21,12 @@ const FeatureSchedules = "schedules"
 // FeatureRegions is the support for quota.RegionList.
 const FeatureRegions = "regions"
 
+// FeatureWithdrawals is the support for quota.Record.Withdrawn.
+const FeatureWithdrawals = "withdrawals"
+
 // Features returns this build's features, as in regional.Member.Features.
 var Features = sync.OnceValue(func() string {
-	return strings.Join(append(quota.SupportedFeatures(), FeatureSchedules, FeatureRegions), ",")
+	return strings.Join(append(quota.SupportedFeatures(), FeatureSchedules, FeatureRegions, FeatureWithdrawals), ",")
 })
 
 // Supports reports whether a comma-separated list has a feature.
