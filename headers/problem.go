@@ -51,7 +51,7 @@ func Limited(res *weirv1.CheckResponse) Problem {
 		p.Type, p.Title, p.Code = "/errors/missing-key", "Missing rate limit key", "MISSING_KEY"
 		p.Attribute = denial.GetMissingKey()
 		p.Detail = "The request has no " + p.Attribute + ", which the rate limit requires."
-	case denial.GetPeriod() != "" && denial.GetSource() != "failure-mode": // an outage says nothing about usage
+	case denial.GetPeriod() != "" && denial.GetSource() != "failure-mode" && denial.GetSource() != "deadline": // an outage or a timeout says nothing about usage
 		p.Type, p.Title, p.Code = "/errors/quota-exceeded", "Quota exceeded", "QUOTA_EXCEEDED"
 		p.Period = denial.GetPeriod()
 		p.Detail = "The remaining quota does not cover this request, and waiting will not help."

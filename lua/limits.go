@@ -68,8 +68,10 @@ func appendTake(args []any, entries []quota.Entry) []any {
 	for i := range entries {
 		switch e := &entries[i]; {
 		case e.Quota != nil:
-			args = append(args, "quota", e.Quota.Account.Limit, e.Cost, e.Quota.Regions, e.Quota.Force)
-			args = appendAccount(args, e.Quota.Region, &e.Quota.Account)
+			args = append(args, "quota", e.Quota.Account.Limit, e.Cost, e.Quota.Regions, quotaMode(e.Quota))
+			args = appendTerms(appendAccount(args, e.Quota.Region, &e.Quota.Account), &e.Quota.Terms)
+		case e.Note != "":
+			args = append(args, "note", e.Capacity, e.Cost, refillMillis(e), e.Note)
 		case e.Window > 0:
 			args = append(args, "set", e.Capacity, e.Cost, e.Window.Microseconds(), e.Member)
 		default:
@@ -80,7 +82,17 @@ func appendTake(args []any, entries []quota.Entry) []any {
 }
 
 func oneBucket(entries []quota.Entry) bool {
-	return len(entries) == 1 && entries[0].Window == 0 && entries[0].Quota == nil
+	return len(entries) == 1 && entries[0].Window == 0 && entries[0].Quota == nil && entries[0].Note == ""
+}
+
+func quotaMode(c *quota.Charge) any {
+	switch {
+	case c.Force:
+		return "force"
+	case c.Cautious:
+		return "cautious"
+	}
+	return ""
 }
 
 func appendTurn(args []any, entries []quota.Entry) []any {
@@ -111,7 +123,7 @@ func refillMillis(e *quota.Entry) int64 {
 func takeScript(entries []quota.Entry) any {
 	buckets, quotas := 0, 0
 	for i := range entries {
-		if entries[i].Quota != nil {
+		if entries[i].Quota != nil || entries[i].Note != "" {
 			quotas++
 		} else if entries[i].Window == 0 {
 			buckets++

@@ -1,33 +1,62 @@
 -- A usage record is a hash, see quota.Record. Field names are short because there is one per customer:
 --   w  this region's writer    s, r  its spent and returned    @NAME  "spent returned" of another writer
---   g  granted    v  waived    a  agreed
---   o  the other writers' spent    k  granted + waived + the other writers' returned
+--   ~NAME  "unwaived overflowed recovered" of any writer    +ID  "amount time withdrawn" of a grant
+--   g  granted    d  withdrawn    v  waived    l  lapsed    u  voided    e  time of the last reset    a  agreed
+--   p, m  plans and time of the latest check    i  included    n  present until the record is compared
+--   o  the other writers' spent    k  granted + waived + the other writers' returned    x  the part of k that no longer counts
 --   y, z  s + r as last synced, and as last reported    c  the customer    t  the terms of the account
+-- A record without usage or grant is not stored. Once compared, it leaves a short-lived hash with the one field f,
+-- which older versions replace like any unreadable key, so that they never add usage to a key that expires early.
 
--- Returns the numbers that a check needs, or nil when there is no record.
+-- Returns the numbers that a check needs. Those of a record that is not stored are 0.
 local function read_record(key)
-  local f = redis.pcall('HMGET', key, 's', 'r', 'o', 'k', 'a')
+  local f = redis.pcall('HMGET', key, 's', 'r', 'o', 'k', 'a', 'x', 'n', 'p', 'm', 'f')
   local r = {spent = finite(f[1]), returned = finite(f[2]), others = finite(f[3]), credit = finite(f[4]), agreed = finite(f[5])}
-  if r.spent and r.returned and r.others and r.credit and r.agreed then return r end
-  if redis.call('EXISTS', key) == 1 then discard(key) end
+  if r.spent and r.returned and r.others and r.credit and r.agreed then
+    r.stored, r.credit, r.compared, r.plans, r.checked = true, r.credit - (finite(f[6]) or 0), not f[7], f[8], finite(f[9])
+    return r
+  end
+  if not f[10] and redis.call('EXISTS', key) == 1 then discard(key) end
+  return {spent = 0, returned = 0, others = 0, credit = 0, agreed = 0, compared = f[10] and true}
 end
 
 -- ttl is in ms, or empty for a record that never expires.
-local function create_record(key, region, customer, terms, ttl)
+local function create_record(key, compared, region, customer, terms, ttl)
+  if compared then redis.call('UNLINK', key) else redis.call('HSET', key, 'n', '1') end
   redis.call('HSET', key, 'w', region .. '@' .. integer(now), 's', '0', 'r', '0', 'o', '0', 'k', '0', 'a', '0', 'c', customer, 't', terms)
   if ttl ~= '' then redis.call('PEXPIRE', key, ttl) end
-  return {spent = 0, returned = 0, others = 0, credit = 0, agreed = 0, created = 1}
 end
 
 function check.quota(key, limit, cost, at)
-  local r = read_record(key) or create_record(key, unpack(ARGV, at + 2, at + 5))
-  local spent, room = r.spent + r.others, limit + r.credit + r.returned
-  local fits = cost == 0 or ARGV[at + 1] == '1' or spent + cost <= room and (spent + cost - r.agreed) * ARGV[at] <= room - r.agreed
-  return 6, fits and 0 or -1, function(take)
+  local r, mode, plans, checked = read_record(key), ARGV[at + 1], ARGV[at + 6], ARGV[at + 7]
+  local spent, room, uncompared = r.spent + r.others, limit + r.credit + r.returned, mode == 'cautious' and not r.compared
+  local fits = cost == 0 or mode == 'force' or spent + cost <= room and (spent + cost - r.agreed) * ARGV[at] <= room - r.agreed
+    and (not uncompared or r.spent == 0 or (r.spent + cost) * 100 <= limit)
+  return 8, fits and 0 or -1, function(take)
+    local latest = plans ~= '' and checked + 0 >= (r.checked or 0)
+    local new_terms = latest and r.stored and plans ~= r.plans
     if take and cost > 0 then
+      if not r.stored then create_record(key, r.compared, unpack(ARGV, at + 2, at + 5)) end
       spent, r.spent = spent + cost, r.spent + cost
-      redis.call('HSET', key, 's', integer(r.spent))
+      if latest then
+        redis.call('HSET', key, 's', integer(r.spent), 'p', plans, 'm', checked)
+      else
+        redis.call('HSET', key, 's', integer(r.spent))
+      end
+    elseif new_terms then -- other denials write nothing; the sync that follows brings their time
+      redis.call('HSET', key, 'p', plans, 'm', checked)
     end
-    return room - spent, r.spent, r.returned, spent - r.agreed, r.created or 0
+    local created = not r.stored and (take and cost > 0 or not r.compared)
+    return room - spent, r.spent, r.returned, spent - r.agreed, (created and 1 or 0) + (uncompared and 2 or 0) + (new_terms and 4 or 0)
+  end
+end
+
+-- The marker of a request that charges a quota is a string, which holds the request's receipt.
+function check.note(key, _, cost, at)
+  local note = redis.pcall('GET', key)
+  if type(note) ~= 'string' then note = nil end
+  return 2, note and cost > 0 and -1 or 0, function(take)
+    if take and cost > 0 then redis.call('SET', key, ARGV[at + 1], 'PX', ARGV[at]) end
+    return (note or take and cost > 0) and 0 or 1, note or '', 0, 0, 0
   end
 end

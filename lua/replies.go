@@ -31,23 +31,39 @@ func appendResults(results []quota.Result, reply any, entries []quota.Entry) ([]
 	}
 	n := numbersOf(reply)
 	for i := range entries {
-		var r quota.Result
-		if entries[i].Quota != nil {
-			r.Left = float64(n.integer())
-		} else {
-			r.Left = n.fraction()
-		}
-		wait := n.integer()
-		r.OK, r.Wait = wait == 0, time.Duration(max(0, wait))*time.Microsecond
-		if entries[i].Quota != nil {
-			r.Receipt = quota.Receipt{Own: quota.Counts{Spent: n.integer(), Returned: n.integer()}, Unagreed: n.integer(), Created: n.integer() == 1}
-		} else {
-			r.Estimate = n.estimate(entries[i].Tracking)
-			r.Turn = time.Duration(n.integer()) * time.Microsecond
-		}
-		results = append(results, r)
+		results = append(results, n.result(&entries[i]))
 	}
 	return results, n.complete()
+}
+
+// The flags of a quota's result in take.lua.
+const (
+	flagCreated = 1 << iota
+	flagUncompared
+	flagNewTerms
+)
+
+// result reads the six values of one entry.
+func (n *numbers) result(e *quota.Entry) (r quota.Result) {
+	if e.Quota != nil || e.Note != "" {
+		r.Left = float64(n.integer())
+	} else {
+		r.Left = n.fraction()
+	}
+	wait := n.integer()
+	r.OK, r.Wait = wait == 0, time.Duration(max(0, wait))*time.Microsecond
+	switch {
+	case e.Quota != nil:
+		r.Receipt = quota.Receipt{Own: quota.Counts{Spent: n.integer(), Returned: n.integer()}, Unagreed: n.integer()}
+		flags := n.integer()
+		r.Receipt.Created, r.Receipt.Uncompared, r.Receipt.NewTerms = flags&flagCreated != 0, flags&flagUncompared != 0, flags&flagNewTerms != 0
+	case e.Note != "":
+		r.Note, _, _, _ = n.text(), n.integer(), n.integer(), n.integer()
+	default:
+		r.Estimate = n.estimate(e.Tracking)
+		r.Turn = time.Duration(n.integer()) * time.Microsecond
+	}
+	return r
 }
 
 // trackedResult decodes the reply of take_tracked.lua.
@@ -89,6 +105,12 @@ func (n *numbers) next() (v any) {
 
 func (n *numbers) integer() int64 {
 	v, ok := n.next().(int64)
+	n.failed = n.failed || !ok
+	return v
+}
+
+func (n *numbers) text() string {
+	v, ok := n.next().(string)
 	n.failed = n.failed || !ok
 	return v
 }

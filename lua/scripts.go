@@ -17,6 +17,8 @@ var (
 	setLua string
 	//go:embed record.lua
 	recordLua string
+	//go:embed record_edit.lua
+	recordEditLua string
 
 	//go:embed take_one.lua
 	takeOneLua string
@@ -32,6 +34,8 @@ var (
 	freeLua string
 	//go:embed update.lua
 	updateLua string
+	//go:embed record_correct.lua
+	correctLua string
 )
 
 var (
@@ -46,7 +50,8 @@ var (
 	turnSHA        = register(commonLua + bucketLua + turnLua)
 	lendSHA        = register(commonLua + bucketLua + lendLua)
 	freeSHA        = register(commonLua + setLua + freeLua)
-	updateSHA      = register(commonLua + recordLua + updateLua)
+	updateSHA      = register(commonLua + recordLua + recordEditLua + updateLua)
+	correctSHA     = register(commonLua + recordLua + recordEditLua + correctLua)
 )
 
 // register returns a script's hash as a command argument, so that no call allocates for it.

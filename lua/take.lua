@@ -5,12 +5,14 @@
 -- ARGV  for each key its kind, capacity and cost, and then by kind:
 --         bucket  refill per us, share (0: not tracked), regions
 --         set     window in us, member
---         quota   regions, force (0 or 1), region, customer, terms, ttl in ms
+--         quota   regions, mode (force, cautious or empty), region, customer, terms, ttl in ms, plans, time of the check
+--         note    ttl in ms, text
 -- Returns six per key: what is left, the us until the cost fits (0: now, -1: not by waiting), and by kind:
 --         bucket  total, unreported, report, 0
 --         set     0, 0, 0, 0
---         quota   own spent, own returned, unagreed, created (0 or 1)
--- Numbers of tokens and members are encoded by fraction().
+--         quota   own spent, own returned, unagreed, flags (1 created, 2 uncompared, 4 new terms)
+--         note    the text that was there, 0, 0, 0
+-- Numbers of tokens and members of buckets and sets are encoded by fraction().
 local waits, finish, fits, at = {}, {}, true, 1
 for i = 1, #KEYS do
   local arguments, wait, last_step = check[ARGV[at]](KEYS[i], ARGV[at + 1] + 0, ARGV[at + 2] + 0, at + 3)

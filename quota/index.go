@@ -17,6 +17,8 @@ type Index struct {
 	set     Set
 	lookup  *lookup
 	skipped []Skipped
+	// overflows holds the ids that quotas name as their overflow.
+	overflows map[string]bool
 	// fullMatchers are compiled when Unchecked first needs them.
 	fullMatchers func() []*matcher
 
@@ -38,6 +40,7 @@ func NewIndex(set Set, overrides []Override) *Index {
 			usable = append(usable, i)
 		}
 	}
+	x.overflows = overflowIDs(set.Policies)
 	x.lookup = newLookup(set.Policies, usable)
 	x.fullMatchers = sync.OnceValue(func() []*matcher { return newFullMatchers(set.Policies, usable) })
 	x.Override(overrides)
@@ -94,6 +97,7 @@ func (x *Index) Overrides() (list []Override) {
 
 // Resolve returns the limits that apply to a request with these attributes, sorted by policy id.
 // It leaves out unlimited ones, except quotas. Quotas that share a meter have the same Key.
+// An overflow quota applies only beside a quota that names it.
 func (x *Index) Resolve(attributes map[string]string) []Limit {
 	var buffer [16]int
 	found := x.lookup.find(buffer[:], attributes)
@@ -103,7 +107,7 @@ func (x *Index) Resolve(attributes map[string]string) []Limit {
 			limits = append(limits, l)
 		}
 	}
-	return x.withOtherKeys(limits, attributes)
+	return x.withOtherKeys(x.withoutIdleOverflows(limits), attributes)
 }
 
 // Limit applies one policy to these attributes, whether or not its conditions hold. It reports

@@ -150,6 +150,7 @@ func TestFeatures(t *testing.T) {
 		assert.Equal(t, want, strings.Join(got, " "), fields)
 		seen = append(seen, got...)
 	}
+	seen = append(seen, (&quota.Policy{Overflow: "credits"}).Features()...)
 	assert.Equal(t, quota.SupportedFeatures(), slices.Compact(slices.Sorted(slices.Values(seen))))
 }
 

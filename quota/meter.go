@@ -36,7 +36,8 @@ func (p *Policy) isSecret(attribute string) bool {
 	return attribute == "apiKey" || slices.Contains(p.Secret, attribute)
 }
 
-// ValidateMeters returns an InvalidError if quotas that share a meter disagree on what it counts.
+// ValidateMeters returns an InvalidError if quotas that share a meter disagree on what it counts,
+// or if a quota names an overflow that cannot take its costs.
 // Parse checks one document; call this for a set that was merged from several.
 func ValidateMeters(policies []Policy) error {
 	var problems []Problem
@@ -49,6 +50,7 @@ func ValidateMeters(policies []Policy) error {
 
 // checkMeters compares each quota with the first one on its meter.
 func checkMeters(policies []Policy, report func(policy int, p Problem)) {
+	checkOverflows(policies, report)
 	firsts := map[string]*Policy{}
 	for i := range policies {
 		p := &policies[i]

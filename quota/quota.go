@@ -58,6 +58,8 @@ type Policy struct { //nolint:recvcheck // marshalling must work on values
 	NotifyAt []int `yaml:"notifyAt,omitempty,flow" json:"notifyAt,omitempty"`
 	// Soft quotas count past their limit and deny nothing.
 	Soft bool `yaml:"soft,omitempty" json:"soft,omitempty"`
+	// Overflow names the quota that takes a cost which does not fit this one. That quota is charged in no other way.
+	Overflow string `yaml:"overflow,omitempty" json:"overflow,omitempty"`
 	// Secret lists the key attributes that usage reports show only as a digest; see Customer.
 	Secret []string `yaml:"secret,omitempty,flow" json:"secret,omitempty"`
 

@@ -193,6 +193,8 @@ type Usage struct {
 	Denied bool
 	// DeniedCost is the lowest cost that it denied. Older nodes leave it 0.
 	DeniedCost int64
+	// Handover asks the receiving region to report the record, because the sender holds it only in memory.
+	Handover bool
 	// Readings date the usage of a report, which can arrive late: the last one of each day, oldest first.
 	Readings []Reading
 }

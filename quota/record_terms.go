@@ -36,6 +36,12 @@ type Terms struct {
 // Known reports whether the terms are those of a check. Records of older versions have none.
 func (t Terms) Known() bool { return len(t.Plans) > 0 }
 
+// Location returns the time zone of the period; UTC for one that this machine does not know.
+func (t Terms) Location() *time.Location {
+	zone, _ := loadZone(t.Zone)
+	return zone
+}
+
 // Included returns the lowest amount among the plans. The terms must be known.
 func (t Terms) Included() Amount {
 	lowest := t.Plans[0].Amount

@@ -23,6 +23,8 @@ type Entry struct {
 	// MaxWait lets a cost fit that refills within this time. If the first entry of a group has one, all
 	// are untracked buckets, and are charged as at the moment when every cost fits. Stores may ignore it.
 	MaxWait time.Duration
+	// Note is kept with the marker of a request (see RequestEntry), for its repeats. Stores may ignore it.
+	Note string
 }
 
 // Result is a store's answer to one entry.
@@ -39,6 +41,8 @@ type Result struct {
 	Receipt Receipt
 	// Turn is the time until a group that was taken with a MaxWait may proceed.
 	Turn time.Duration
+	// Note that the marker of a request already held.
+	Note string
 }
 
 // Loan moves tokens between a bucket and somebody who spends them elsewhere:

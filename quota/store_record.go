@@ -14,6 +14,10 @@ type Charge struct {
 	Force bool
 	// Patient waits beyond the store deadline, for callers that need to know the outcome.
 	Patient bool
+	// Cautious lets a record that is not Compared admit only its first cost, or 1 % of the limit.
+	Cautious bool
+	// Terms of the check. They are merged into a record that exists afterwards, whether or not the cost fits.
+	Terms Terms
 }
 
 // Receipt is the part of a Result that is specific to quotas.
@@ -24,9 +28,14 @@ type Receipt struct {
 	Unagreed int64
 	// Created reports that the region had no record before.
 	Created bool
+	// Uncompared reports that a Cautious charge met a record that is not Compared.
+	Uncompared bool
+	// NewTerms reports that the record had other plans before.
+	NewTerms bool
 }
 
 // Update changes a region's copy of a record atomically. With only an Account, it reads.
+// Of an Empty record, a store keeps only whether it is Compared, for EmptyRecordLifetime.
 type Update struct {
 	Account Account
 	// Region names the writer if the record is new.
@@ -57,6 +66,9 @@ type Copy struct {
 	// Returned is how much of Update.Return was given back.
 	Returned int64
 }
+
+// EmptyRecordLifetime is how long a store remembers that no copy of a record had usage or grants.
+const EmptyRecordLifetime = 10 * time.Minute
 
 // RecordKeys is the Redis pattern of all keys that hold a usage record.
 const RecordKeys = "rl:*#quota:*"

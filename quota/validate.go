@@ -57,6 +57,7 @@ var (
 		"meter":      {Quota},
 		"notifyAt":   {Quota},
 		"soft":       {Quota},
+		"overflow":   {Quota},
 	}
 )
 
@@ -163,6 +164,8 @@ func (c *checks) quota(p *Policy) {
 	c.want(p.Period != "", "period", "is missing", advice("", choices["period"]))
 	c.want(p.Shared(), "scope", "must be global in a quota", "remove it; for a quota per region, add an attribute that names the region to the key")
 	c.name("meter", p.Meter)
+	c.name("overflow", p.Overflow)
+	c.want(p.Overflow == "" || !p.Soft && !p.Shadow, "overflow", "has no effect in a soft or shadow quota, which every cost fits", "remove one of the two")
 	_, known := loadZone(p.TimeZone)
 	c.want(known, "timeZone", fmt.Sprintf("%q is not a known time zone", clip(p.TimeZone)), "write an IANA name such as Europe/Berlin or UTC")
 	c.want(p.TimeZone == "" || p.Period != PeriodLifetime, "timeZone", "has no effect with period: lifetime", "remove it")

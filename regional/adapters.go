@@ -2,6 +2,7 @@ package regional
 
 import (
 	"context"
+	"errors"
 
 	"github.com/weirhq/weir/quota"
 	"github.com/weirhq/weir/regional/internal/records"
@@ -68,6 +69,18 @@ func (a recordAdapter) SyncQuota(ctx context.Context, region string, u quota.Usa
 func (a recordAdapter) DecideQuota(ctx context.Context, region string, r records.Request) (records.Decision, error) {
 	d, err := a.l.regionPeers().DecideQuota(ctx, region, QuotaRequest(r))
 	return records.Decision(d), err
+}
+
+func (a recordAdapter) CorrectQuota(ctx context.Context, region string, c quota.Correction) (quota.Corrected, error) {
+	peers, ok := a.l.Peers.(CorrectionPeers)
+	if !ok {
+		return quota.Corrected{}, errors.ErrUnsupported
+	}
+	result, err := peers.CorrectQuota(ctx, region, c)
+	if !errors.Is(err, errors.ErrUnsupported) {
+		a.l.metrics.Asked(region, err)
+	}
+	return result, err
 }
 
 func (a recordAdapter) HasLedger() bool { return a.l.Ledger != nil }

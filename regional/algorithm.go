@@ -17,13 +17,19 @@ type counter interface {
 
 // resolver is a counter that may need other regions to decide.
 type resolver interface {
-	// resolve leaves a short or uncertain charge either charged or denied.
+	// resolve leaves a short or uncertain charge charged or denied, or once pending.
 	resolve(ctx context.Context, l *Limiter, c *charge)
 }
 
 // committer is a counter with work to start once a charge is final.
 type committer interface {
 	commit(l *Limiter, c *charge)
+}
+
+// corrector is an algorithm that Settle and Refund change. Quotas are corrected in quota_correct.go.
+type corrector interface {
+	// correction returns how Settle or Refund changes the limit, or nil when it does not.
+	correction(l *Limiter, c *charge, a *Adjustment) (correction, error)
 }
 
 // algorithm is one way to count a policy's requests.
@@ -33,8 +39,6 @@ type algorithm interface {
 	plan(l *Limiter, c *charge, k *check)
 	// look decides a charge from the state of all regions and takes nothing.
 	look(ctx context.Context, l *Limiter, c *charge)
-	// correction returns how Settle or Refund changes the limit, or nil when it does not.
-	correction(l *Limiter, c *charge, a *Adjustment) (correction, error)
 	// reset fills the limit in all regions.
 	reset(ctx context.Context, l *Limiter, c *charge) error
 }

@@ -20,6 +20,8 @@ type Answer struct {
 	Parts map[string][]Part
 	// Wait is the time until an allowed request may proceed. It is 0 without Request.MaxWait.
 	Wait time.Duration
+	// Receipt says what an admitted check charged to quotas, for Adjustment.Receipt. It is empty without a quota.
+	Receipt string
 }
 
 // The sources of a verdict.
@@ -30,6 +32,8 @@ const (
 	ByLease      = observe.ByLease
 	ByFailure    = observe.ByFailure
 	ByMissingKey = observe.ByMissingKey
+	// ByDeadline denies a check that needed other regions, because its caller could not wait for them.
+	ByDeadline = observe.ByDeadline
 )
 
 // Verdict is the decision of one limit.
@@ -45,6 +49,8 @@ type Verdict struct {
 	Cost float64
 	// Account of a quota; nil for other algorithms.
 	Account *quota.Account
+	// Overflow is the id of the quota that took the cost, because it did not fit this one.
+	Overflow string
 }
 
 // Part is the state of a limit in one region.
@@ -67,13 +73,18 @@ func (l *Limiter) answer(k *check, result outcome) Answer {
 	if k.Look {
 		a.Parts = map[string][]Part{}
 	}
+	if a.Allowed && !k.Look {
+		l.addReceipt(k, result, &a)
+	}
 	for i := range k.charges {
 		c := &k.charges[i]
-		if c.Policy.Shadow && result != admitted && !k.Look {
+		if c.Policy.Shadow && result != admitted && !k.Look || c.unasked() {
 			continue
 		}
 		if c.coveredBy != nil {
 			followMeter(c)
+		} else if c.entry.Quota != nil && !k.Look {
+			l.concludeQuota(c, result)
 		} else if final, ok := c.counter.(committer); ok && c.state == charged && !k.Look {
 			final.commit(l, c)
 		}
@@ -113,6 +124,9 @@ func (c *charge) verdict() Verdict {
 	}
 	if c.entry.Quota != nil {
 		v.Account = &c.entry.Quota.Account
+	}
+	if c.state == overflowed && c.overflow.state != denied && (c.overflow.state == charged || c.parts != nil) { // or a look
+		v.Overflow = c.overflow.Policy.ID
 	}
 	return v
 }

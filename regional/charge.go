@@ -29,6 +29,9 @@ type charge struct {
 	failure error
 	// parts is filled by a look.
 	parts []Part
+	quota quotaProgress
+	// note is what the marker of a repeated request holds.
+	note string
 }
 
 // state is how far a charge has come.
@@ -41,14 +44,16 @@ const (
 	short                  // this part is too small, and others may have the rest
 	uncertain              // only all regions together can tell; decided after all other charges
 	denied
+	reserved   // an overflow quota that is not needed so far
+	overflowed // the cost did not fit, and goes to the overflow quota
 )
 
 func anyIn(charges []*charge, s state) bool {
 	return slices.ContainsFunc(charges, func(c *charge) bool { return c.state == s })
 }
 
-func allIn(charges []*charge, s state) bool {
-	return !slices.ContainsFunc(charges, func(c *charge) bool { return c.state != s })
+func allCharged(charges []*charge) bool {
+	return !slices.ContainsFunc(charges, func(c *charge) bool { return c.state != charged && c.state != reserved })
 }
 
 func inState(charges []*charge, s state) []*charge {

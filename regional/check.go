@@ -50,6 +50,8 @@ type check struct {
 	marker *charge
 	// slotHolder is set when a concurrency limit matches.
 	slotHolder string
+	// byName says that the policies were listed and not matched, so an overflow quota stands for itself.
+	byName bool
 }
 
 // checkPool reuses checks and their charges, which are most of what a check would allocate.
@@ -107,7 +109,7 @@ func (l *Limiter) CheckAll(ctx context.Context, requests []Request, answer func(
 
 	var open []int
 	for i := range checks {
-		if k := &checks[i]; len(k.shadows)+len(k.line) == 0 && !onlyRead(k.marker) && allIn(k.enforced, charged) {
+		if k := &checks[i]; len(k.shadows)+len(k.line) == 0 && !onlyRead(k.marker) && allCharged(k.enforced) {
 			answer(i, l.answer(k, admitted))
 		} else {
 			open = append(open, i)
@@ -143,30 +145,36 @@ func (l *Limiter) finish(ctx context.Context, k *check) outcome {
 	if k.Look {
 		return l.look(ctx, k)
 	}
-	result := l.decide(ctx, k.enforced, k.marker)
+	result := l.decide(ctx, k, k.enforced, k.marker)
 	if len(k.line) > 0 {
 		result = l.joinLine(ctx, k, result)
 	}
 	if result == admitted {
+		l.noteOverflows(ctx, k.enforced)
 		background.Parallel(k.shadows, func(_ int, c *charge) {
 			ctx, cancel := context.WithDeadline(ctx, k.at.Add(cmp.Or(cluster.BorrowWait(c.Policy), quota.DefaultBorrowWait)))
 			defer cancel()
-			l.decide(ctx, []*charge{c}, nil)
+			l.decide(ctx, k, []*charge{c}, nil)
 		})
 	}
 	return result
 }
 
 // decide takes all charges or none. Every pass settles at least one of them.
-func (l *Limiter) decide(ctx context.Context, charges []*charge, marker *charge) outcome {
+func (l *Limiter) decide(ctx context.Context, k *check, charges []*charge, marker *charge) outcome {
 	for {
+		if marker != nil && marker.state == pending && marker.entry.Note != "" {
+			marker.entry.Note = l.receiptOf(k)
+		}
 		l.chargePending(ctx, charges)
+		moveToOverflows(charges)
 		switch {
 		case marker != nil && marker.state == denied:
 			l.undo(ctx, charges, repeated)
 			return repeated
 		case anyIn(charges, denied):
 			l.undo(ctx, charges, rejected)
+			denyWithOverflows(charges)
 			return rejected
 		case anyIn(charges, short):
 			l.resolve(ctx, inState(charges, short))

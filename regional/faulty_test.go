@@ -51,6 +51,13 @@ func (s *faulty) UpdateRecord(ctx context.Context, u quota.Update) (quota.Copy, 
 	return s.Memory.UpdateRecord(ctx, u)
 }
 
+func (s *faulty) CorrectRecord(ctx context.Context, c quota.Correction) (quota.Corrected, error) {
+	if s.away.Load() {
+		return quota.Corrected{}, errAway
+	}
+	return s.Memory.CorrectRecord(ctx, c)
+}
+
 func healthy(testing.TB) regional.Store { return &faulty{Memory: regional.NewMemory()} }
 
 func away(testing.TB) regional.Store {

@@ -70,6 +70,7 @@ func New(c Config) *Limiter {
 // Close returns leases, sends unsynced usage and waits for background work. No check may follow.
 func (l *Limiter) Close() {
 	l.work.Close()
+	l.records.Closed()
 }
 
 // SetPolicies puts a set into force for the next check.

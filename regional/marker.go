@@ -2,6 +2,8 @@ package regional
 
 import (
 	"context"
+	"slices"
+	"strings"
 
 	"github.com/weirhq/weir/quota"
 )
@@ -12,10 +14,18 @@ type requestMarker struct{}
 // planMarker places the marker in the slot of the first charge. If one script decides all charges,
 // it also takes the marker. Otherwise the marker is only read at first and taken last, so that
 // no repeat passes on the marker of a check that is then denied.
-func (l *Limiter) planMarker(charges []*charge, id string) *charge {
+func (l *Limiter) planMarker(k *check) *charge {
+	note, charges := l.receiptOf(k), k.enforced
+	if len(charges) == 0 {
+		charges = k.shadows
+	}
 	beside := charges[0]
-	c := &charge{plan: plan{counter: requestMarker{}, entry: quota.RequestEntry(beside.Key, id), need: 1, onFailure: quota.Open}}
-	for _, other := range charges {
+	if note != "" && beside.Region != l.Region { // only this region's store keeps a note
+		beside = &k.charges[slices.IndexFunc(k.charges, func(c charge) bool { return c.entry.Quota != nil })]
+	}
+	c := &charge{plan: plan{counter: requestMarker{}, entry: quota.RequestEntry(beside.Key, k.identity()), need: 1, onFailure: quota.Open}}
+	c.entry.Note = note
+	for _, other := range k.enforced {
 		if other.route == viaLease || other.Region != beside.Region || other.need > other.entry.Cost || quota.Slot(other.entry.Key) != quota.Slot(beside.Key) {
 			c.entry.Cost = 0
 		}
@@ -26,7 +36,25 @@ func (l *Limiter) planMarker(charges []*charge, id string) *charge {
 	return c
 }
 
-func (requestMarker) interpret(*Limiter, *charge, quota.Result) {}
+// identity is the request id and the check's limits, so that an id repeats only a check of the same limits.
+// A quota counts by its meter: a retry may arrive in the next period, or after a change of plan.
+func (k *check) identity() string {
+	var few [4]string
+	keys := few[:0]
+	for i := range k.charges {
+		switch c := &k.charges[i]; {
+		case c.isOverflow:
+		case c.entry.Quota != nil:
+			keys = append(keys, meterKey(c))
+		default:
+			keys = append(keys, c.Key)
+		}
+	}
+	slices.Sort(keys)
+	return strings.Join(append(slices.Compact(keys), k.ID), "\n")
+}
+
+func (requestMarker) interpret(_ *Limiter, c *charge, r quota.Result) { c.note = r.Note }
 
 func (requestMarker) undo(ctx context.Context, l *Limiter, c *charge) {
 	_ = l.removeIn(ctx, c.Region, c.entry) // at worst one repeat passes

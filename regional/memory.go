@@ -45,6 +45,11 @@ func (m *Memory) UpdateRecord(ctx context.Context, update quota.Update) (quota.C
 	return m.store.UpdateRecord(ctx, update)
 }
 
+// CorrectRecord implements CorrectionStore.
+func (m *Memory) CorrectRecord(ctx context.Context, c quota.Correction) (quota.Corrected, error) {
+	return m.store.CorrectRecord(ctx, c)
+}
+
 // ScanRecords implements RecordStore.
 func (m *Memory) ScanRecords(ctx context.Context, visit func(quota.Copy)) error {
 	return m.store.ScanRecords(ctx, visit)

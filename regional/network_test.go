@@ -100,6 +100,10 @@ func (p peers) DecideQuota(ctx context.Context, region string, r regional.QuotaR
 	})
 }
 
+func (p peers) CorrectQuota(ctx context.Context, region string, c quota.Correction) (quota.Corrected, error) {
+	return remote(ctx, p, region, func(l *regional.Limiter) (quota.Corrected, error) { return l.CorrectQuota(ctx, c) })
+}
+
 func (p peers) TransferLocal(ctx context.Context, node string, t regional.Transfer) (regional.Level, error) {
 	return p.neighbour(node).TransferLocal(ctx, t), nil
 }

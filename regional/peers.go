@@ -33,6 +33,12 @@ type RegionPeers interface {
 	DecideQuota(ctx context.Context, region string, r QuotaRequest) (QuotaDecision, error)
 }
 
+// CorrectionPeers is Peers that can call Limiter.CorrectQuota in another region. Without it, or
+// if the call returns errors.ErrUnsupported, each region corrects its own copy of a record.
+type CorrectionPeers interface {
+	CorrectQuota(ctx context.Context, region string, c quota.Correction) (quota.Corrected, error)
+}
+
 // NeighbourPeers is Peers with calls that concern the memory of one node in this region.
 type NeighbourPeers interface {
 	TransferLocal(ctx context.Context, node string, t Transfer) (Level, error)

@@ -23,6 +23,9 @@ type plan struct {
 	keptOnRepeat bool
 	// coveredBy is the charge of another policy on the same meter. A meter is charged once.
 	coveredBy *charge
+	// overflow is the charge that replaces this one if its quota is used up. isOverflow is set in that charge.
+	overflow   *charge
+	isOverflow bool
 }
 
 // route is the way to a limit's state.
@@ -53,6 +56,9 @@ func (l *Limiter) planCheck(k *check, limits []quota.Limit) {
 		}
 	}
 	coverSharedMeters(k.charges)
+	if !k.byName {
+		reserveOverflows(k.charges)
+	}
 	for i := range k.charges {
 		switch c := &k.charges[i]; {
 		case c.coveredBy != nil:
@@ -65,8 +71,8 @@ func (l *Limiter) planCheck(k *check, limits []quota.Limit) {
 	if k.MaxWait > 0 {
 		k.planLine()
 	}
-	if k.ID != "" && !k.Look && len(k.enforced) > 0 && !anyIn(k.enforced, denied) {
-		k.marker = l.planMarker(k.enforced, k.ID)
+	if k.ID != "" && !k.Look && len(k.enforced)+len(k.shadows) > 0 && !anyIn(k.enforced, denied) {
+		k.marker = l.planMarker(k)
 		k.enforced = append(k.enforced, k.marker)
 	}
 }
@@ -100,13 +106,21 @@ func (l *Limiter) planCharge(c *charge, limit *quota.Limit, k *check) {
 
 // planMatching plans a charge of 1 for each limit that a check with these attributes is charged to.
 func (l *Limiter) planMatching(attributes map[string]string, holder string, at time.Time) ([]*charge, error) {
+	k, err := l.planLook(attributes, holder, at)
+	if err != nil {
+		return nil, err
+	}
+	return k.applicable(), nil
+}
+
+func (l *Limiter) planLook(attributes map[string]string, holder string, at time.Time) (*check, error) {
 	index := l.Index()
 	if index == nil {
 		return nil, errNoPolicies
 	}
-	k := check{Request: Request{Attributes: attributes, Cost: 1, Holder: holder, Look: true}, at: at}
-	l.planCheck(&k, index.Resolve(attributes))
-	return k.applicable(), nil
+	k := &check{Request: Request{Attributes: attributes, Cost: 1, Holder: holder, Look: true}, at: at}
+	l.planCheck(k, index.Resolve(attributes))
+	return k, nil
 }
 
 // applicable returns the charges of a planned check that have state to act on, by policy id.

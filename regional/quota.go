@@ -3,7 +3,6 @@ package regional
 import (
 	"context"
 	"errors"
-	"fmt"
 	"maps"
 	"slices"
 	"strings"
@@ -11,6 +10,7 @@ import (
 
 	"github.com/weirhq/weir/quota"
 	"github.com/weirhq/weir/regional/internal/cluster"
+	"github.com/weirhq/weir/regional/internal/records"
 )
 
 // calendarQuota is the algorithm quota. The store admits a check that fits into this region's
@@ -18,17 +18,45 @@ import (
 // uncertain; see quota_home.go.
 type calendarQuota struct{}
 
+// quotaProgress is the part of a charge that only quotas use.
+type quotaProgress struct {
+	// urgent has the record synced with the next batch.
+	urgent bool
+	// deniedBelow is set when the need does not fit: it will not while less than this is left.
+	deniedBelow int64
+	// uncompared says that the record may have been lost, and must be compared before it decides.
+	uncompared bool
+	// waitEnds is when the policy's borrowWait ends; zero before the first wait.
+	waitEnds time.Time
+	// held is the charge in the node's memory, if other copies admitted it while the store was down.
+	held *records.Held
+}
+
 func (calendarQuota) plan(l *Limiter, c *charge, k *check) {
-	regions := len(l.records.Regions())
-	q := &quota.Charge{Account: c.Account(k.Attributes, k.at), Region: l.Region, Regions: regions, Force: c.Policy.Soft || c.Numbers.Unlimited}
+	regions, counts := len(l.records.Regions()), c.Policy.Soft || c.Numbers.Unlimited
+	// A shadow counts every request that passes, since it denies none.
+	force := counts || c.Policy.Shadow && !k.Look
+	planned := &struct { // one allocation
+		quota.Charge
+		plans [1]quota.Plan
+	}{Charge: quota.Charge{
+		Account: c.Account(k.Attributes, k.at), Region: l.Region, Regions: regions, Force: force,
+		Cautious: l.records.HasOtherCopies() && cluster.BorrowWait(c.Policy) > 0,
+	}}
+	q := &planned.Charge
+	planned.plans[0] = quota.Plan{Policy: c.Policy.ID, Amount: quota.Amount{Limit: q.Account.Limit, Unlimited: q.Account.Unlimited}}
+	q.Terms = quota.Terms{At: k.at, Plans: planned.plans[:], Zone: c.PeriodAt(k.at).Zone}
 	c.Placement = cluster.Placement{Region: l.Region, Share: 1 / float64(regions), SubBuckets: 1}
 	c.Key, c.entry.Key, c.entry.Quota = q.Account.Key, q.Account.Key, q
-	if q.Force {
-		c.need, c.onFailure = 0, quota.Open
+	if counts {
+		c.need = 0
+	}
+	if force {
+		c.onFailure = quota.Open
 	}
 }
 
-// coverSharedMeters leaves one charge per meter, that of the strictest policy.
+// coverSharedMeters leaves one charge per meter, that of the strictest policy. Its terms list the others too.
 func coverSharedMeters(charges []charge) {
 	for i := range charges {
 		c := &charges[i]
@@ -43,8 +71,9 @@ func coverSharedMeters(charges []charge) {
 				strictest = other
 			}
 		}
-		if strictest != c {
-			c.coveredBy = strictest
+		if strictest != nil && strictest != c {
+			terms := &strictest.entry.Quota.Terms
+			c.coveredBy, terms.Plans = strictest, append(terms.Plans, c.entry.Quota.Terms.Plans[0])
 		}
 	}
 }
@@ -65,30 +94,42 @@ func stricter(a, b *quota.Charge) bool {
 // followMeter derives the result of a covered charge from the one that was decided.
 func followMeter(c *charge) {
 	by := c.coveredBy
-	c.state, c.source, c.wait, c.parts = fits, by.source, by.wait, by.parts
+	c.state, c.source, c.wait, c.parts, c.overflow = fits, by.source, by.wait, by.parts, by.overflow
 	c.remaining = by.remaining + c.Capacity - by.Capacity
-	if by.state == denied && c.need > max(0, c.remaining) {
-		c.state = denied
+	if (by.state == denied || by.state == overflowed) && c.need > max(0, c.remaining) {
+		c.state = by.state
 	}
 }
 
 func (calendarQuota) interpret(l *Limiter, c *charge, r quota.Result) {
 	if c.source == ByFailure {
-		if c.wait = cluster.FailureWait; c.entry.Cost > 0 && !errors.Is(c.failure, quota.ErrNotApplied) {
-			l.metrics.UnknownOutcomes.Inc()
-		}
+		interpretFailure(l, c)
 		return
 	}
-	if c.state == denied && r.Left >= c.need {
+	c.quota.uncompared = r.Receipt.Uncompared
+	c.quota.urgent = c.quota.urgent || r.Receipt.Created || r.Receipt.NewTerms || c.state == charged && c.entry.Cost > 0 && syncsAtOnce(&r, c.entry.Cost)
+	switch {
+	case c.state == denied && !c.entry.Quota.Force && (r.Left >= c.need || r.Receipt.Uncompared):
 		c.state = uncertain
-	} else if c.state == denied {
-		c.wait = c.periodWait()
+	case c.state == denied, c.Policy.Shadow && c.need > 0 && r.Left < 0:
+		c.exhaust(int64(c.need))
 	}
-	if c.state == denied {
-		l.records.Denied(c.entry.Quota.Account, int64(c.need), r.Receipt.Created)
-	} else if c.state == charged && c.entry.Cost > 0 || r.Receipt.Created {
-		l.records.Changed(c.entry.Quota.Account, r.Receipt.Created || syncsAtOnce(&r, c.entry.Cost))
+}
+
+func interpretFailure(l *Limiter, c *charge) {
+	certain := errors.Is(c.failure, quota.ErrNotApplied)
+	if c.wait = cluster.FailureWait; c.entry.Cost > 0 && !certain {
+		l.metrics.UnknownOutcomes.Inc()
 	}
+	// The node's part of the limit knows nothing of grants, or of what the other parts have left.
+	if c.state == denied && certain && c.onFailure == quota.Local && cluster.BorrowWait(c.Policy) > 0 && l.records.HasOtherCopies() {
+		c.state = uncertain
+	}
+}
+
+// exhaust denies a charge that cannot pass while less than below is left.
+func (c *charge) exhaust(below int64) {
+	c.state, c.wait, c.quota.deniedBelow = denied, c.periodWait(), below
 }
 
 // syncsAtOnce reports whether a charge brings the unagreed usage to 1 % of what is left.
@@ -106,23 +147,54 @@ func (c *charge) periodWait() time.Duration {
 }
 
 func (calendarQuota) undo(ctx context.Context, l *Limiter, c *charge) {
-	l.records.Undo(ctx, c.entry.Quota.Account, int64(c.entry.Cost))
+	if c.quota.held != nil {
+		l.records.UndoHeld(ctx, c.entry.Quota.Account, *c.quota.held, int64(c.entry.Cost))
+	} else {
+		l.records.Undo(ctx, c.entry.Quota.Account, int64(c.entry.Cost))
+	}
 }
 
-// commit queues what the failure mode admitted. A call that timed out usually reaches
-// Redis after all, so only those that certainly did not are charged later.
-func (calendarQuota) commit(l *Limiter, c *charge) {
-	if c.source == ByFailure && c.entry.Cost > 0 && errors.Is(c.failure, quota.ErrNotApplied) {
-		l.records.ChargeLater(c.entry.Quota.Account, int64(c.entry.Cost))
+// missedStore reports whether the failure mode admitted a charge that the store certainly lacks.
+// A call that timed out usually reaches Redis after all, and must not be billed twice.
+func (c *charge) missedStore() bool {
+	return c.state == charged && c.source == ByFailure && errors.Is(c.failure, quota.ErrNotApplied)
+}
+
+// concludeQuota tells the record how a check ended.
+func (l *Limiter) concludeQuota(c *charge, result outcome) {
+	q := c.entry.Quota
+	switch {
+	case result == admitted && c.missedStore():
+		l.records.Hold(q.Account, q.Terms, int64(c.entry.Cost))
+	case result == admitted && c.quota.held != nil:
+		l.records.Hold(q.Account, q.Terms, 0)
+	case c.source != ByMissingKey:
+		check := records.Check{Account: q.Account, Terms: q.Terms, Admitted: result == admitted, Urgent: c.quota.urgent}
+		if c.quota.deniedBelow > 0 && result != repeated {
+			check.DeniedCost, check.DeniedBelow = int64(c.need), c.quota.deniedBelow
+		}
+		l.records.Checked(&check)
 	}
 }
 
 func (calendarQuota) look(ctx context.Context, l *Limiter, c *charge) {
+	l.lookAtQuota(ctx, c)
+	if c.overflow != nil {
+		l.lookAtQuota(ctx, c.overflow)
+		c.lookPastOverflow()
+	}
+}
+
+func (l *Limiter) lookAtQuota(ctx context.Context, c *charge) {
 	account := c.entry.Quota.Account
 	record, missing, err := l.records.Read(ctx, account)
 	if err != nil {
 		c.parts = []Part{{Region: l.Region}}
-		l.lookWithoutStore(ctx, c, err)
+		if l.lookWithoutStore(ctx, c, err); c.onFailure == quota.Local && l.records.HasOtherCopies() {
+			if record, err = l.records.ReadHeld(ctx, account); err == nil && c.need <= float64(record.Remaining(account.Limit)) {
+				c.state, c.remaining = fits, float64(record.Remaining(account.Limit))
+			}
+		}
 		return
 	}
 	used := map[string]int64{}
@@ -138,21 +210,20 @@ func (calendarQuota) look(ctx context.Context, l *Limiter, c *charge) {
 	}
 	c.state, c.source, c.remaining = fits, ByStore, float64(record.Remaining(account.Limit))
 	if c.need > max(0, c.remaining) {
-		c.state, c.wait = denied, c.periodWait()
+		c.exhaust(int64(c.need))
+	} else if len(missing) > 0 && c.onFailure == quota.Closed && c.entry.Cost > 0 && !l.records.FitsAlone(&record, account.Limit, int64(c.entry.Cost)) {
+		c.state, c.source, c.wait = denied, ByFailure, cluster.FailureWait // as a check would be
 	}
-}
-
-func (calendarQuota) correction(l *Limiter, c *charge, a *Adjustment) (correction, error) {
-	account := c.entry.Quota.Account
-	if at, expires := account.Expires(); expires && time.Now().After(at) {
-		return nil, fmt.Errorf("%w: checked_at_ms: period %s of policy %s became final at %s; omit the field to correct the current period",
-			quota.ErrInvalid, account.Period, c.Policy.ID, at.UTC().Format(time.RFC3339))
-	}
-	return a.ifChanged(c.Policy, func(ctx context.Context, extra float64) (float64, error) {
-		return l.records.Correct(ctx, account, extra, c.entry.Quota.Force)
-	}), nil
 }
 
 func (calendarQuota) reset(ctx context.Context, l *Limiter, c *charge) error {
 	return l.records.Reset(ctx, c.entry.Quota.Account)
 }
+
+// FlushUsage returns nil once the quota usage that this node and its region's store hold has reached
+// the live regions and the ledger. Checks that run meanwhile can add more.
+func (l *Limiter) FlushUsage(ctx context.Context) error { return l.records.Flush(ctx) }
+
+// ReportAllUsage sends every usage record in the region's store to a ledger that may have lost some.
+// It reads the store at the bounded rate of a scan.
+func (l *Limiter) ReportAllUsage(ctx context.Context) error { return l.records.ReportAll(ctx) }

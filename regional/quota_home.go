@@ -2,6 +2,8 @@ package regional
 
 import (
 	"context"
+	"errors"
+	"time"
 
 	"github.com/weirhq/weir/quota"
 	"github.com/weirhq/weir/regional/internal/cluster"
@@ -14,6 +16,8 @@ type QuotaRequest struct {
 	Cost    int64
 	// FailClosed denies the check when a region does not answer.
 	FailClosed bool
+	// Terms of the check.
+	Terms quota.Terms
 }
 
 // QuotaDecision answers a QuotaRequest.
@@ -38,26 +42,77 @@ func (l *Limiter) SyncQuota(ctx context.Context, u quota.Usage) (quota.Record, e
 	return l.records.SyncQuota(ctx, u)
 }
 
-// resolve has the home region decide.
+// resolve asks the other copies of the record. It leaves the charge pending if the store can now decide.
 func (calendarQuota) resolve(ctx context.Context, l *Limiter, c *charge) {
+	q := c.entry.Quota
+	canSync := l.records.CanSync(ctx)
 	if c.Policy.BorrowWait != nil {
+		if c.quota.waitEnds.IsZero() {
+			c.quota.waitEnds = time.Now().Add(cluster.BorrowWait(c.Policy))
+		}
+		// A caller who waits as long as the policy does gets the policy's answer.
+		deadline, ok := ctx.Deadline()
+		canSync = canSync || !ok || !deadline.Before(c.quota.waitEnds) || cluster.BorrowWait(c.Policy) == 0
 		var cancel context.CancelFunc
-		ctx, cancel = context.WithTimeout(ctx, cluster.BorrowWait(c.Policy))
+		ctx, cancel = context.WithDeadlineCause(ctx, c.quota.waitEnds, records.ErrBorrowWait)
 		defer cancel()
 	}
-	if ctx.Err() != nil {
+	r := records.Request{Account: q.Account, Cost: int64(c.entry.Cost), FailClosed: c.onFailure == quota.Closed, Terms: q.Terms}
+	switch {
+	case c.source == ByFailure:
+		l.decideHeld(ctx, c, r)
+	case c.quota.uncompared:
+		l.compare(ctx, c)
+	case !canSync && !l.records.Partitioned():
+		l.leaveUndecided(c)
+	case !canSync || ctx.Err() != nil:
 		l.decideAlone(ctx, c)
+	default:
+		l.askHome(ctx, c, r)
+	}
+}
+
+func (l *Limiter) compare(ctx context.Context, c *charge) {
+	if err := l.records.Compare(ctx, c.entry.Quota.Account); err != nil && ctx.Err() != nil && !errors.Is(context.Cause(ctx), records.ErrBorrowWait) {
+		l.leaveUndecided(c)
 		return
 	}
-	r := records.Request{Account: c.entry.Quota.Account, Cost: int64(c.entry.Cost), FailClosed: c.onFailure == quota.Closed}
+	c.state, c.entry.Quota.Cautious = pending, false
+}
+
+// leaveUndecided denies a check whose caller cannot wait for the other regions. The sync that
+// follows renews this region's fraction, so a retry passes unless only the last few units are left.
+func (l *Limiter) leaveUndecided(c *charge) {
+	c.source, c.wait, c.quota.urgent = ByDeadline, quota.DefaultBorrowWait, true
+	if lastFew := c.need * float64(c.entry.Quota.Regions); !c.quota.uncompared && c.remaining < lastFew {
+		c.quota.deniedBelow = int64(lastFew)
+	}
+}
+
+func (l *Limiter) askHome(ctx context.Context, c *charge, r records.Request) {
 	d, err := l.records.AskHome(ctx, r)
-	if err != nil {
+	switch {
+	case errors.Is(err, records.ErrUndecided):
+		l.leaveUndecided(c)
+	case err != nil:
 		l.fallBack(ctx, []*charge{c}, err)
-		return
+	default:
+		l.applyDecision(c, &d)
 	}
-	c.source, c.wait = ByHome, c.periodWait()
+}
+
+// decideHeld has the other copies decide a check that the node's part of the limit denied while the store is down.
+func (l *Limiter) decideHeld(ctx context.Context, c *charge, r records.Request) {
+	d, held := l.records.DecideHeld(ctx, r, int64(c.need))
+	if l.applyDecision(c, &d); d.Admitted {
+		c.quota.held = &held
+	}
+}
+
+func (l *Limiter) applyDecision(c *charge, d *records.Decision) {
+	c.source, c.quota.urgent = ByHome, true
 	if !d.Record.Empty() {
-		c.remaining = float64(d.Record.Remaining(r.Account.Limit))
+		c.remaining = float64(d.Record.Remaining(c.entry.Quota.Account.Limit))
 	} else if d.Admitted { // the sync was cut short
 		c.remaining -= c.entry.Cost
 	}
@@ -68,15 +123,15 @@ func (calendarQuota) resolve(ctx context.Context, l *Limiter, c *charge) {
 		c.source, c.wait = ByFailure, cluster.FailureWait
 	default:
 		c.remaining = min(c.remaining, c.need-1)
-		l.records.Denied(r.Account, r.Cost, true)
+		c.exhaust(int64(c.need))
 	}
 	if d.Incomplete {
 		l.metrics.Unconfirmed.Inc()
 	}
 }
 
-// decideAlone decides an uncertain charge whose caller cannot wait for the other regions,
-// like one after an incomplete sync.
+// decideAlone decides an uncertain charge like one after an incomplete sync: its policy
+// does not wait for the other regions, or its caller cannot and one of them is silent.
 func (l *Limiter) decideAlone(ctx context.Context, c *charge) {
 	l.metrics.Unconfirmed.Inc()
 	if c.onFailure == quota.Closed {

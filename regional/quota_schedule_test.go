@@ -4,6 +4,7 @@ import (
 	"context"
 	"maps"
 	"math/rand/v2"
+	"strconv"
 	"sync"
 	"sync/atomic"
 	"testing"
@@ -32,6 +33,7 @@ const (
 type recordStore interface {
 	regional.Store
 	regional.RecordStore
+	regional.CorrectionStore
 }
 
 type breakingStore struct {
@@ -180,16 +182,24 @@ func quotaSchedule(t *testing.T, seed uint64, store func(testing.TB) regional.St
 			wg.Wait()
 			return
 		}
+		checks := 0
 		for range 12 {
 			node := w.any(w.names[r.IntN(len(w.names))])
 			for range 1 + r.IntN(4) {
 				cost, refund, elsewhere := 1+r.Int64N(largest), r.IntN(4) < refunds, w.any(w.names[r.IntN(len(w.names))])
+				checks++
+				id := strconv.Itoa(checks)
 				wg.Go(func() {
 					if a, _ := node.Check(deciding(t.Context()), regional.Request{Attributes: customer, Cost: cost}); a.Allowed {
 						if count(cost); refund {
 							time.Sleep(100 * ms)
 							count(-cost)
-							assert.NoError(t, elsewhere.Settle(t.Context(), customer, -cost))
+							refund := regional.Adjustment{Attributes: customer, Extra: -cost, ID: id, Receipt: map[bool]string{true: a.Receipt}[cost%2 == 0]}
+							_, err := elsewhere.Adjust(t.Context(), refund)
+							for retries := 20; err != nil && retries > 0; retries-- {
+								_, err = elsewhere.Adjust(t.Context(), refund)
+							}
+							assert.NoError(t, err)
 						}
 					}
 				})

@@ -60,7 +60,7 @@ func (l *Limiter) planPolicies(attributes map[string]string, ids []string) (*che
 			limits = append(limits, limit)
 		}
 	}
-	k := &check{Request: Request{Attributes: attributes, Cost: 1, Look: true}, at: time.Now(), revision: index.Set().Revision}
+	k := &check{Request: Request{Attributes: attributes, Cost: 1, Look: true}, at: time.Now(), revision: index.Set().Revision, byName: true}
 	l.planCheck(k, limits)
 	return k, nil
 }

@@ -12,10 +12,8 @@ import (
 	"github.com/weirhq/weir/internal/background"
 	"github.com/weirhq/weir/quota"
 	"github.com/weirhq/weir/regional/internal/cluster"
+	"github.com/weirhq/weir/regional/internal/receipt"
 )
-
-// adjustmentMemory is how long the id of a Settle or Refund is recognised.
-const adjustmentMemory = 10 * time.Minute
 
 // Adjustment is a Settle or a Refund.
 type Adjustment struct {
@@ -31,6 +29,8 @@ type Adjustment struct {
 	ID string
 	// CheckedAt selects the period of quotas. Zero is the current one.
 	CheckedAt time.Time
+	// Receipt from the check's answer. It selects the quotas, their periods, and the region that corrects them.
+	Receipt string
 }
 
 // Correction is the effect of an Adjustment on one limit.
@@ -46,12 +46,32 @@ type Correction struct {
 // wraps quota.ErrNotApplied only if the limit is certainly unchanged.
 type correction func(ctx context.Context) (extra float64, err error)
 
+// step corrects one limit, or a quota and its overflow quota.
+type step struct {
+	policy *quota.Policy
+	apply  func(ctx context.Context) ([]Correction, error)
+}
+
+// retriableError is the failure of a correction that a repeat with the same id applies exactly once.
+type retriableError struct{ error }
+
+func (e retriableError) Unwrap() error { return e.error }
+
+func (a *Adjustment) extra(p *quota.Policy) int64 {
+	if p.Unit != "" {
+		return a.Extras[p.Unit]
+	}
+	return a.Extra
+}
+
+// markerKey names the marker of this adjustment for a limit's key.
+func (a *Adjustment) markerKey(key string) string {
+	return quota.RequestEntry(key, fmt.Sprintf("%s %t %s", key, a.Refund, a.ID)).Key + "#adjusted"
+}
+
 // ifChanged binds apply to the adjustment's amount for a policy. It returns nil if that is 0.
 func (a *Adjustment) ifChanged(p *quota.Policy, apply func(ctx context.Context, extra float64) (float64, error)) correction {
-	extra := a.Extra
-	if p.Unit != "" {
-		extra = a.Extras[p.Unit]
-	}
+	extra := a.extra(p)
 	if extra == 0 {
 		return nil
 	}
@@ -67,47 +87,68 @@ func (l *Limiter) Settle(ctx context.Context, attributes map[string]string, more
 // Adjust corrects what a check took, into debt if need be. Invalid input changes nothing. After
 // any other error some limits may be corrected; a repeat with the same ID corrects only the others.
 func (l *Limiter) Adjust(ctx context.Context, a Adjustment) ([]Correction, error) {
-	if a.CheckedAt.IsZero() {
-		a.CheckedAt = time.Now()
-	}
-	matching, err := l.planMatching(a.Attributes, "", a.CheckedAt)
+	steps, err := l.planAdjustment(&a)
 	if err != nil {
 		return nil, err
 	}
-	var charges []*charge
-	var steps []correction
-	for _, c := range matching {
-		step, err := algorithmOf(c.Policy).correction(l, c, &a)
+	ctx = context.WithoutCancel(ctx) // stopping halfway would lose tokens; every call has its own timeout
+	results, errs := make([][]Correction, len(steps)), make([]error, len(steps))
+	background.Parallel(steps, func(i int, s step) {
+		if results[i], errs[i] = s.apply(ctx); errs[i] != nil {
+			advice := "the correction may have been applied, and a retry with the same request_id will not apply it again"
+			if _, retriable := errors.AsType[retriableError](errs[i]); retriable || errors.Is(errs[i], quota.ErrNotApplied) {
+				advice = "retry with the same request_id"
+			}
+			errs[i] = fmt.Errorf("%w: policy %s: %s; %s", quota.ErrUnavailable, s.policy.ID, errs[i].Error(), advice)
+		}
+	})
+	return slices.Concat(results...), errors.Join(errs...)
+}
+
+// planAdjustment returns the steps by policy id.
+func (l *Limiter) planAdjustment(a *Adjustment) (steps []step, err error) {
+	var r receipt.Receipt
+	if a.Receipt != "" {
+		if r, err = a.readReceipt(); err != nil {
+			return nil, err
+		}
+	}
+	at := a.CheckedAt
+	if at.IsZero() {
+		at = time.Now()
+	}
+	k, err := l.planLook(a.Attributes, "", at)
+	if err != nil {
+		return nil, err
+	}
+	if steps, err = l.quotaSteps(k, a, &r); err != nil {
+		return nil, err
+	}
+	for _, c := range k.applicable() {
+		algorithm, ok := algorithmOf(c.Policy).(corrector)
+		if !ok {
+			continue
+		}
+		apply, err := algorithm.correction(l, c, a)
 		if err != nil {
 			return nil, err
 		}
-		if step != nil {
-			charges, steps = append(charges, c), append(steps, step)
+		if apply != nil {
+			steps = append(steps, step{c.Policy, func(ctx context.Context) ([]Correction, error) { return l.correctOnce(ctx, c, a, apply) }})
 		}
 	}
-	ctx = context.WithoutCancel(ctx) // stopping halfway would lose tokens; every call has its own timeout
-	results, errs := make([]Correction, len(charges)), make([]error, len(charges))
-	background.Parallel(charges, func(i int, c *charge) {
-		if results[i], errs[i] = l.correctOnce(ctx, c, &a, steps[i]); errs[i] != nil {
-			advice := "the correction may have been applied, and a retry with the same request_id will not apply it again"
-			if errors.Is(errs[i], quota.ErrNotApplied) {
-				advice = "retry with the same request_id"
-			}
-			errs[i] = fmt.Errorf("%w: policy %s: %s; %s", quota.ErrUnavailable, c.Policy.ID, errs[i].Error(), advice)
-		}
-	})
-	return results, errors.Join(errs...)
+	slices.SortStableFunc(steps, func(x, y step) int { return cmp.Compare(x.policy.ID, y.policy.ID) })
+	return steps, nil
 }
 
 // correctOnce applies a correction unless its id was seen before.
-func (l *Limiter) correctOnce(ctx context.Context, c *charge, a *Adjustment, apply correction) (result Correction, err error) {
-	result.Policy = c.Policy
+func (l *Limiter) correctOnce(ctx context.Context, c *charge, a *Adjustment, apply correction) (_ []Correction, err error) {
+	result := Correction{Policy: c.Policy}
 	if a.ID == "" {
 		result.Extra, err = apply(ctx)
-		return result, err
+		return []Correction{result}, err
 	}
-	id := fmt.Sprintf("%s %t %s", c.Key, a.Refund, a.ID)
-	marker := quota.Entry{Key: quota.RequestEntry(c.Key, id).Key + "#adjusted", Capacity: 1, Window: adjustmentMemory, Cost: 1, Member: rand.Text()}
+	marker := quota.Entry{Key: a.markerKey(c.Key), Capacity: 1, Window: quota.CorrectionMemory, Cost: 1, Member: rand.Text()}
 	regions := l.Peers.Regions()
 	if c.Policy.Scope == quota.Regional {
 		regions = []string{l.Region}
@@ -118,7 +159,7 @@ func (l *Limiter) correctOnce(ctx context.Context, c *charge, a *Adjustment, app
 	if errors.Is(err, quota.ErrNotApplied) {
 		background.Parallel(regions, func(_ int, region string) { l.removeMarker(ctx, region, marker) })
 	}
-	return result, err
+	return []Correction{result}, err
 }
 
 // removeMarker frees the id of an adjustment that was not applied. The store that failed the
@@ -153,7 +194,7 @@ func (l *Limiter) placeMarker(ctx context.Context, marker quota.Entry, regions [
 		return false, cluster.NotApplied(cmp.Or(errs...))
 	}
 	for i, r := range results {
-		if errs[i] == nil && !r[0].OK && (i == first || adjustmentMemory-r[0].Wait > timeout) {
+		if errs[i] == nil && !r[0].OK && (i == first || quota.CorrectionMemory-r[0].Wait > timeout) {
 			return true, nil
 		}
 	}

@@ -25,9 +25,6 @@ func (s concurrency) plan(l *Limiter, c *charge, k *check) {
 	c.keptOnRepeat = true
 }
 
-// correction leaves slots alone: Release returns them.
-func (concurrency) correction(*Limiter, *charge, *Adjustment) (correction, error) { return nil, nil }
-
 func (l *Limiter) planSlots(attributes map[string]string, holder string) ([]*charge, error) {
 	charges, err := l.planMatching(attributes, holder, time.Now())
 	return slices.DeleteFunc(charges, func(c *charge) bool { return c.Policy.Algorithm != quota.Concurrency }), err

@@ -40,7 +40,14 @@ type RecordStore interface {
 	ScanRecords(ctx context.Context, visit func(quota.Copy)) error
 }
 
-// Ledger is the durable copy of all usage records. No check waits for it.
+// CorrectionStore is a RecordStore that applies a correction and its marker in one step. With other
+// stores, a Settle or Refund that times out cannot be retried, and only a receipt leads to an overflow quota.
+type CorrectionStore interface {
+	CorrectRecord(ctx context.Context, c quota.Correction) (quota.Corrected, error)
+}
+
+// Ledger is the durable copy of all usage records. A check waits for it only
+// when no region has the record, or its own store is down.
 type Ledger interface {
 	// ReportUsage merges records into the ledger and returns its own, in the same order.
 	ReportUsage(ctx context.Context, usage []quota.Usage) ([]quota.Record, error)

@@ -6,8 +6,8 @@ import (
 	"github.com/weirhq/weir/regional/internal/cluster"
 )
 
-// undo returns what a rejected or repeated request took, and leaves every charge as fits
-// or denied. A cost that cannot be returned is lost until it refills, never granted twice.
+// undo returns what a rejected or repeated request took, and leaves every charge as fits,
+// overflowed or denied. A cost that cannot be returned is lost until it refills, never granted twice.
 func (l *Limiter) undo(ctx context.Context, charges []*charge, why outcome) {
 	for _, c := range charges {
 		if c.state == charged && c.entry.Cost > 0 && (why == rejected || !c.keptOnRepeat) {
@@ -17,9 +17,11 @@ func (l *Limiter) undo(ctx context.Context, charges []*charge, why outcome) {
 			}
 		}
 		// The other regions are not asked for a short charge; its estimate has to do.
-		if why == rejected && (c.state == denied || c.state == short && c.remaining < c.need-epsilon) {
+		switch {
+		case why == rejected && (c.state == denied || c.state == short && c.remaining < c.need-epsilon):
 			c.state = denied
-		} else {
+		case why == rejected && c.state == overflowed: // stays, for denyWithOverflows
+		default:
 			c.state = fits
 		}
 	}

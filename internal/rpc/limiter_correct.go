@@ -26,7 +26,7 @@ func (s Limiter) Settle(ctx context.Context, m *weirv1.SettleRequest) (*weirv1.S
 		}
 		extras[unit] -= estimate
 	}
-	a := regional.Adjustment{Attributes: m.GetAttributes(), Extra: m.GetCost() - m.GetEstimate(), Extras: extras, ID: m.GetRequestId()}
+	a := regional.Adjustment{Attributes: m.GetAttributes(), Extra: m.GetCost() - m.GetEstimate(), Extras: extras, ID: m.GetRequestId(), Receipt: m.GetReceipt()}
 	corrections, err := s.adjust(ctx, a, m.GetCheckedAtMs())
 	return &weirv1.SettleResponse{Corrections: corrections, Warnings: s.unknownUnits(extras)}, err
 }
@@ -40,13 +40,13 @@ func (s Limiter) Refund(ctx context.Context, m *weirv1.RefundRequest) (*weirv1.R
 	for unit, cost := range extras {
 		extras[unit] = -cost
 	}
-	a := regional.Adjustment{Attributes: m.GetAttributes(), Extra: -costOrOne(m.Cost), Extras: extras, Refund: true, ID: m.GetRequestId()}
+	a := regional.Adjustment{Attributes: m.GetAttributes(), Extra: -costOrOne(m.Cost), Extras: extras, Refund: true, ID: m.GetRequestId(), Receipt: m.GetReceipt()}
 	corrections, err := s.adjust(ctx, a, m.GetCheckedAtMs())
 	return &weirv1.RefundResponse{Corrections: corrections, Warnings: s.unknownUnits(extras)}, err
 }
 
 func (s Limiter) adjust(ctx context.Context, a regional.Adjustment, checkedAtMs int64) ([]*weirv1.Correction, error) {
-	if err := cmp.Or(ValidAttributes(a.Attributes), ValidText("request_id", a.ID)); err != nil {
+	if err := cmp.Or(ValidAttributes(a.Attributes), ValidText("request_id", a.ID), ValidText("receipt", a.Receipt)); err != nil {
 		return nil, err
 	}
 	if checkedAtMs < 0 || checkedAtMs > time.Now().Add(maxClockSkew).UnixMilli() {

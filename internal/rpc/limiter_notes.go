@@ -35,7 +35,7 @@ func notes(v *regional.Verdict, parts []regional.Part) []string {
 		}
 	}
 	if v.Source == regional.ByFailure {
-		notes = append(notes, "Redis or the home region did not answer in time, so onStoreFailure decides: "+v.Policy.OnStoreFailure)
+		notes = append(notes, "Redis or another region did not answer in time, so onStoreFailure decides: "+v.Policy.OnStoreFailure)
 	}
 	return append(notes, remedy(v), "key in Redis and in the logs: "+v.Key)
 }
@@ -43,12 +43,14 @@ func notes(v *regional.Verdict, parts []regional.Part) []string {
 func remedy(v *regional.Verdict) string {
 	missing := math.Ceil(max(1, v.Cost) - v.Remaining - 1e-6)
 	switch {
+	case v.Overflow != "":
+		return fmt.Sprintf("cost %.0f does not fit, and would go to %s", v.Cost, v.Overflow)
 	case v.Allowed && v.Policy.MaxWait > 0 && v.Cost > 0 && missing > 0:
 		return fmt.Sprintf("cost %.0f would wait in line", v.Cost)
 	case v.Allowed:
 		return fmt.Sprintf("cost %.0f would pass now", v.Cost)
 	case v.Source == regional.ByFailure:
-		return "may pass when Redis and the home region answer again"
+		return "may pass when Redis and the other regions answer again"
 	case v.Account != nil && v.Wait == regional.Never:
 		return "the quota has too little left; add a top-up with weir grant, or raise the limit"
 	case v.Account != nil:

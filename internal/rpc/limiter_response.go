@@ -17,7 +17,7 @@ import (
 // Response builds the API's answer to a check.
 func Response(s Limiter, m *weirv1.CheckRequest, a regional.Answer) *weirv1.CheckResponse {
 	out := &weirv1.CheckResponse{
-		Allowed: new(a.Allowed), Revision: a.Revision, Holder: a.Holder,
+		Allowed: new(a.Allowed), Revision: a.Revision, Holder: a.Holder, Receipt: a.Receipt,
 		Decisions: make([]*weirv1.Decision, len(a.Verdicts)), Warnings: s.unknownUnits(m.GetCosts()),
 	}
 	if m.GetLook() {
@@ -42,7 +42,7 @@ func Response(s Limiter, m *weirv1.CheckRequest, a regional.Answer) *weirv1.Chec
 		if v.Account != nil {
 			out.CheckedAtMs = a.Time.UnixMilli()
 		}
-		if !v.Policy.Shadow && !d.GetUnlimited() {
+		if !v.Policy.Shadow && !d.GetUnlimited() && v.Overflow == "" { // a used-up allowance would make clients pause
 			wait, policies = max(wait, v.Wait), append(policies, p)
 		}
 	}
@@ -88,7 +88,7 @@ func decision(v *regional.Verdict, p *headers.Policy) *weirv1.Decision {
 	d := &weirv1.Decision{
 		Policy: v.Policy.ID, Allowed: &v.Allowed, Limit: int64(v.Capacity), Remaining: p.Remaining, Unit: v.Policy.Unit,
 		RetryAfterMs: wire.CeilMillis(advice(v.Wait)), Source: v.Source, Shadow: v.Policy.Shadow,
-		Rate: p.Quota, WindowMs: wire.CeilMillis(p.Window), ResetMs: wire.CeilMillis(p.Reset),
+		Rate: p.Quota, WindowMs: wire.CeilMillis(p.Window), ResetMs: wire.CeilMillis(p.Reset), Overflow: v.Overflow,
 	}
 	if v.Source == regional.ByMissingKey {
 		d.MissingKey = v.MissingKey

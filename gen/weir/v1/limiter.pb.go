@@ -349,7 +349,8 @@ type Decision struct {
 	Remaining int64 `protobuf:"varint,4,opt,name=remaining,proto3" json:"remaining,omitempty"`
 	// Retry after is the wait until the cost fits.
 	RetryAfterMs int64 `protobuf:"varint,5,opt,name=retry_after_ms,json=retryAfterMs,proto3" json:"retry_after_ms,omitempty"`
-	// Source of the decision: "store", "borrowed", "home", "lease", "failure-mode" or "missing-key".
+	// Source of the decision: "store", "borrowed", "home", "lease", "failure-mode", "missing-key", or
+	// "deadline" for a quota that needed other regions, for which the caller's deadline left no time.
 	Source string `protobuf:"bytes,6,opt,name=source,proto3" json:"source,omitempty"`
 	// Shadow policies are reported and not enforced.
 	Shadow bool `protobuf:"varint,7,opt,name=shadow,proto3" json:"shadow,omitempty"`

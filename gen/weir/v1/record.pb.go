@@ -621,7 +621,9 @@ type QuotaUsage struct {
 	// Denied cost is the lowest cost that the quota denied.
 	DeniedCost int64 `protobuf:"varint,13,opt,name=denied_cost,json=deniedCost,proto3" json:"denied_cost,omitempty"`
 	// Readings date the usage of a report.
-	Readings      []*QuotaReading `protobuf:"bytes,14,rep,name=readings,proto3" json:"readings,omitempty"`
+	Readings []*QuotaReading `protobuf:"bytes,14,rep,name=readings,proto3" json:"readings,omitempty"`
+	// Handover asks the receiving region to report the record, because the sender holds it only in memory.
+	Handover      bool `protobuf:"varint,15,opt,name=handover,proto3" json:"handover,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -752,6 +754,13 @@ func (x *QuotaUsage) GetReadings() []*QuotaReading {
 		return x.Readings
 	}
 	return nil
+}
+
+func (x *QuotaUsage) GetHandover() bool {
+	if x != nil {
+		return x.Handover
+	}
+	return false
 }
 
 // QuotaReading is quota.Reading.
@@ -1022,7 +1031,7 @@ const file_weir_v1_record_proto_rawDesc = "" +
 	"\n" +
 	"overflowed\x18\x04 \x01(\x03R\n" +
 	"overflowed\x12\x1c\n" +
-	"\trecovered\x18\x05 \x01(\x03R\trecovered\"\xda\x03\n" +
+	"\trecovered\x18\x05 \x01(\x03R\trecovered\"\xf6\x03\n" +
 	"\n" +
 	"QuotaUsage\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
@@ -1040,7 +1049,8 @@ const file_weir_v1_record_proto_rawDesc = "" +
 	"\x02at\x18\f \x01(\v2\x1a.google.protobuf.TimestampR\x02at\x12\x1f\n" +
 	"\vdenied_cost\x18\r \x01(\x03R\n" +
 	"deniedCost\x121\n" +
-	"\breadings\x18\x0e \x03(\v2\x15.weir.v1.QuotaReadingR\breadings\"U\n" +
+	"\breadings\x18\x0e \x03(\v2\x15.weir.v1.QuotaReadingR\breadings\x12\x1a\n" +
+	"\bhandover\x18\x0f \x01(\bR\bhandover\"U\n" +
 	"\fQuotaReading\x12\x13\n" +
 	"\x05at_us\x18\x01 \x01(\x03R\x04atUs\x12\x14\n" +
 	"\x05spent\x18\x02 \x01(\x03R\x05spent\x12\x1a\n" +

@@ -26,9 +26,10 @@ const (
 type laneKind int
 
 const (
-	checkLane  laneKind = iota // answered within the store deadline
-	updateLane                 // waits for a slow store
-	decideLane                 // waits for other regions
+	checkLane   laneKind = iota // answered within the store deadline
+	updateLane                  // waits for a slow store
+	decideLane                  // waits for other regions
+	correctLane                 // waits for other regions several times
 )
 
 type laneID struct {

@@ -14,7 +14,7 @@ import (
 	"github.com/weirhq/weir/regional"
 )
 
-// Client calls other nodes. It implements regional.Peers, RegionPeers and NeighbourPeers.
+// Client calls other nodes. It implements regional.Peers and its optional interfaces.
 type Client struct {
 	region string
 	view   func() *regional.View
@@ -26,8 +26,9 @@ type Client struct {
 }
 
 var (
-	_ regional.RegionPeers    = (*Client)(nil)
-	_ regional.NeighbourPeers = (*Client)(nil)
+	_ regional.RegionPeers     = (*Client)(nil)
+	_ regional.NeighbourPeers  = (*Client)(nil)
+	_ regional.CorrectionPeers = (*Client)(nil)
 )
 
 // Alone returns the client of a node that is the only member of its cluster.
@@ -149,8 +150,26 @@ func (p *Client) SyncQuota(ctx context.Context, region string, u quota.Usage) (q
 
 // DecideQuota has a key's home region decide a check near the end of a quota.
 func (p *Client) DecideQuota(ctx context.Context, region string, q regional.QuotaRequest) (regional.QuotaDecision, error) {
-	request := &weirv1.QuotaRequest{Account: wire.ToUsage(quota.Usage{Account: q.Account}), Cost: q.Cost, FailClosed: q.FailClosed}
+	account := wire.ToUsage(quota.Usage{Account: q.Account, Record: quota.Record{Terms: q.Terms}})
+	request := &weirv1.QuotaRequest{Account: account, Cost: q.Cost, FailClosed: q.FailClosed}
 	r, err := p.call(ctx, laneID{region, decideLane}, &weirv1.RegionCall{Call: &weirv1.RegionCall_DecideQuota{DecideQuota: request}})
 	d := r.GetDecision()
 	return regional.QuotaDecision{Admitted: d.GetAdmitted(), Incomplete: d.GetIncomplete(), Record: wire.FromRecord(d.GetRecord())}, err
+}
+
+// CorrectQuota applies a Settle or Refund to a region's copy of a record. It is
+// unsupported while that region has an older node, which might receive the call.
+func (p *Client) CorrectQuota(ctx context.Context, region string, c quota.Correction) (quota.Corrected, error) {
+	for _, m := range p.view().Members {
+		if m.Region == region && !wire.Supports(m.Features, "overflow") { // the call came with that policy feature
+			return quota.Corrected{}, errors.ErrUnsupported
+		}
+	}
+	kind := correctLane
+	if c.Units == 0 { // only looks for the markers
+		kind = updateLane
+	}
+	r, err := p.call(ctx, laneID{region, kind}, &weirv1.RegionCall{Call: &weirv1.RegionCall_CorrectQuota{CorrectQuota: wire.ToCorrection(c)}})
+	m := r.GetCorrected()
+	return quota.Corrected{Applied: m.GetApplied(), Overflow: m.GetOverflow(), Repeated: m.GetRepeated()}, err
 }

@@ -133,9 +133,17 @@ func (p Server) run(ctx context.Context, call *weirv1.RegionCall) (*weirv1.Regio
 		if err := cmp.Or(validUsage(r.GetAccount()), between("cost", r.GetCost(), 0, maxAmount)); err != nil {
 			return nil, err
 		}
-		d, err := p.Limiter.DecideQuota(ctx, regional.QuotaRequest{Account: wire.FromUsage(r.GetAccount()).Account, Cost: r.GetCost(), FailClosed: r.GetFailClosed()})
+		u := wire.FromUsage(r.GetAccount())
+		d, err := p.Limiter.DecideQuota(ctx, regional.QuotaRequest{Account: u.Account, Terms: u.Record.Terms, Cost: r.GetCost(), FailClosed: r.GetFailClosed()})
 		m := &weirv1.QuotaDecision{Admitted: d.Admitted, Incomplete: d.Incomplete, Record: wire.ToRecord(d.Record)}
 		return &weirv1.RegionResult{Result: &weirv1.RegionResult_Decision{Decision: m}}, err
+	case *weirv1.RegionCall_CorrectQuota:
+		if err := validCorrection(c.CorrectQuota); err != nil {
+			return nil, err
+		}
+		r, err := p.Limiter.CorrectQuota(ctx, wire.FromCorrection(c.CorrectQuota))
+		m := &weirv1.QuotaCorrected{Applied: r.Applied, Overflow: r.Overflow, Repeated: r.Repeated}
+		return &weirv1.RegionResult{Result: &weirv1.RegionResult_Corrected{Corrected: m}}, err
 	}
 	return nil, errUnknownCall
 }

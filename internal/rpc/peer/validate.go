@@ -94,9 +94,35 @@ func validTake(entries []*weirv1.Entry) error {
 func validUsage(m *weirv1.QuotaUsage) error {
 	count := func(field string, n int64) error { return between(field, n, 0, maxAmount) }
 	r := m.GetRecord()
-	err := cmp.Or(validKey(m.GetKey()), count("limit", m.GetLimit()), count("granted", r.GetGranted()), count("waived", r.GetWaived()))
+	err := cmp.Or(validKey(m.GetKey()), count("limit", m.GetLimit()), count("granted", r.GetGranted()), count("waived", r.GetWaived()),
+		count("withdrawn", r.GetWithdrawn()), count("voided", r.GetVoided()), count("lapsed", r.GetLapsed()), count("included", r.GetIncluded().GetLimit()))
 	for _, c := range r.GetWriters() {
-		err = cmp.Or(err, count("spent", c.GetSpent()), count("returned", c.GetReturned()))
+		err = cmp.Or(err, count("spent", c.GetSpent()), count("returned", c.GetReturned()),
+			count("unwaived", c.GetUnwaived()), count("overflowed", c.GetOverflowed()), count("recovered", c.GetRecovered()))
+	}
+	for _, g := range r.GetGrants() {
+		err = cmp.Or(err, count("amount", g.GetAmount()))
 	}
 	return err
+}
+
+// maxMarkers is one for the period, and one for the period before.
+const maxMarkers = 2
+
+func validCorrection(m *weirv1.QuotaCorrection) error {
+	_, knownOverflow := weirv1.QuotaOverflow_name[int32(m.GetOverflow())]
+	_, knownOrigin := weirv1.QuotaOrigin_name[int32(m.GetOrigin())]
+	if !knownOverflow || !knownOrigin {
+		return invalid("overflow, origin: this node does not know the value; upgrade it")
+	}
+	if err := cmp.Or(validUsage(m.GetAccount()), between("units", m.GetUnits(), -maxAmount, maxAmount),
+		between("markers", int64(len(m.GetMarkers())), 0, maxMarkers)); err != nil {
+		return err
+	}
+	for i, key := range m.GetMarkers() {
+		if validKey(key) != nil || !quota.IsRequestKey(key) || quota.Slot(key) != quota.Slot(m.GetAccount().GetKey()) {
+			return invalid("markers[%d]: must be the key of a request with the hash tag of the account", i)
+		}
+	}
+	return nil
 }

@@ -105,7 +105,7 @@ func ToUsage(u quota.Usage) *weirv1.QuotaUsage {
 	a := &u.Account
 	m := &weirv1.QuotaUsage{
 		Key: a.Key, Meter: a.Meter, Customer: a.Customer, Period: a.Period,
-		Policy: a.Policy, Limit: a.Limit, Unlimited: a.Unlimited, Record: ToRecord(u.Record), Denied: u.Denied, DeniedCost: u.DeniedCost,
+		Policy: a.Policy, Limit: a.Limit, Unlimited: a.Unlimited, Record: ToRecord(u.Record), Denied: u.Denied, DeniedCost: u.DeniedCost, Handover: u.Handover,
 	}
 	for _, r := range u.Readings {
 		m.Readings = append(m.Readings, &weirv1.QuotaReading{AtUs: r.At.UnixMicro(), Spent: r.Spent, Returned: r.Returned})
@@ -131,9 +131,26 @@ func FromUsage(m *weirv1.QuotaUsage) quota.Usage {
 	if m.GetEnd() != nil {
 		a.Start, a.End = m.GetStart().AsTime(), m.GetEnd().AsTime()
 	}
-	u := quota.Usage{Account: a, Record: FromRecord(m.GetRecord()), Denied: m.GetDenied(), DeniedCost: m.GetDeniedCost()}
+	u := quota.Usage{Account: a, Record: FromRecord(m.GetRecord()), Denied: m.GetDenied(), DeniedCost: m.GetDeniedCost(), Handover: m.GetHandover()}
 	for _, r := range m.GetReadings() {
 		u.Readings = append(u.Readings, quota.Reading{At: time.UnixMicro(r.GetAtUs()).UTC(), Spent: r.GetSpent(), Returned: r.GetReturned()})
 	}
 	return u
+}
+
+// ToCorrection converts a correction to its message.
+func ToCorrection(c quota.Correction) *weirv1.QuotaCorrection {
+	return &weirv1.QuotaCorrection{
+		Account: ToUsage(quota.Usage{Account: c.Account, Record: quota.Record{Terms: c.Terms}}), Units: c.Units, Markers: c.Markers,
+		CheckedAtUs: toMicros(c.CheckedAt), Overflow: weirv1.QuotaOverflow(c.Overflow), Origin: weirv1.QuotaOrigin(c.Origin),
+	}
+}
+
+// FromCorrection is the inverse of ToCorrection. The message must not be nil.
+func FromCorrection(m *weirv1.QuotaCorrection) quota.Correction {
+	u := FromUsage(m.GetAccount())
+	return quota.Correction{
+		Account: u.Account, Terms: u.Record.Terms, Units: m.GetUnits(), Markers: m.GetMarkers(),
+		CheckedAt: fromMicros(m.CheckedAtUs), Overflow: quota.Overflow(m.GetOverflow()), Origin: quota.Origin(m.GetOrigin()),
+	}
 }

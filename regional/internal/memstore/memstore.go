@@ -29,6 +29,7 @@ type record struct {
 	estimate quota.Estimate // at the same time
 	members  map[string]time.Duration
 	window   time.Duration // that the ends of the members assume
+	note     string        // of a request's marker
 	expires  time.Duration // from then on the record says the same as none: full
 }
 
@@ -70,7 +71,7 @@ func (m *Store) Take(_ context.Context, groups ...[]quota.Entry) ([][]quota.Resu
 			switch {
 			case !fits || e.Cost <= 0:
 			case e.Quota != nil:
-				m.usage[e.Key].charge(int64(e.Cost), &results[i])
+				m.chargeQuotaLocked(e, &results[i])
 			default:
 				results[i].Left -= needs[i]
 				m.find(e.Key, now).take(e, &results[i], now)
@@ -162,7 +163,7 @@ func (m *Store) find(key string, now time.Duration) *record {
 
 // look says whether an entry fits, and what it needs: a member that is there is renewed for free.
 func (r *record) look(e quota.Entry, now time.Duration) (result quota.Result, need float64) {
-	need, result.Left = e.Cost, r.level(e.Capacity, e.Refill, now)
+	need, result.Left, result.Note = e.Cost, r.level(e.Capacity, e.Refill, now), r.note
 	result.Estimate = r.estimateAt(e, now)
 	if e.Window > 0 {
 		r.applyWindow(e.Window, now)
@@ -214,6 +215,7 @@ func (r *record) take(e quota.Entry, result *quota.Result, now time.Duration) {
 	if e.Window == 0 {
 		result.Estimate = applyTally(result.Estimate, e, quota.Tally{Kind: quota.SpentHere, Amount: e.Cost})
 		r.fill(e, result.Left, result.Estimate, now)
+		r.note = e.Note
 		return
 	}
 	if r.members == nil {

@@ -4,6 +4,7 @@ import (
 	"context"
 	"crypto/rand"
 	"maps"
+	"slices"
 	"time"
 
 	"github.com/weirhq/weir/quota"
@@ -15,47 +16,98 @@ type usageRecord struct {
 	record           quota.Record
 	writer           string
 	synced, reported int64
+	// forgetAt ends the life of a record that is still empty then.
+	forgetAt time.Time
 }
 
-func (m *Store) createRecordLocked(account quota.Account, region string) *usageRecord {
-	u := &usageRecord{account: account, writer: region + "@" + rand.Text(), record: quota.Record{Writers: map[string]quota.Counts{}}}
-	m.usage[account.Key] = u
-	return u
+// openLocked returns a record, or a new one that saveLocked has yet to store.
+func (m *Store) openLocked(account quota.Account, region string) *usageRecord {
+	if u := m.usage[account.Key]; u != nil && !u.expired() {
+		return u
+	}
+	return &usageRecord{
+		account: account, writer: region + "@" + rand.Text(), record: quota.Record{Writers: map[string]quota.Counts{}},
+		forgetAt: time.Now().Add(quota.EmptyRecordLifetime),
+	}
+}
+
+func (m *Store) saveLocked(u *usageRecord) {
+	if u.writeOff(); u.record.Empty() {
+		u.record = quota.Record{Writers: u.record.Writers, Compared: u.record.Compared}
+	}
+	if !u.record.Empty() || u.record.Compared {
+		m.usage[u.account.Key] = u
+	}
+}
+
+func (u *usageRecord) expired() bool { return u.record.Empty() && !time.Now().Before(u.forgetAt) }
+
+// writeOff keeps returns beyond the usage, and waivers of usage that was returned, from paying for later checks.
+func (u *usageRecord) writeOff() {
+	r, total := &u.record, u.record.Total()
+	r.Voided = max(r.Voided, total.Returned-total.Spent)
+	r.Lapsed = max(r.Lapsed, r.Waived-total.Unwaived-r.Used())
 }
 
 func (m *Store) checkQuotaLocked(e quota.Entry) quota.Result {
-	u, found := m.usage[e.Key]
-	if !found {
-		u = m.createRecordLocked(e.Quota.Account, e.Quota.Region)
+	q, cost := e.Quota, int64(e.Cost)
+	u := m.openLocked(q.Account, q.Region)
+	r, own := &u.record, u.record.Writers[u.writer]
+	left, unagreed := r.Remaining(q.Account.Limit), r.Total().Spent-r.Agreed
+	receipt := quota.Receipt{
+		Own: quota.Counts{Spent: own.Spent, Returned: own.Returned}, Unagreed: unagreed,
+		Created: r.Empty() && !r.Compared, Uncompared: q.Cautious && !q.Force && !r.Compared,
+		NewTerms: !r.Empty() && isLatest(q.Terms, r.Terms) && (!slices.Equal(q.Terms.Plans, r.Terms.Plans) || q.Terms.Zone != r.Terms.Zone),
 	}
-	total, agreed, cost := u.record.Total(), u.record.Agreed, int64(e.Cost)
-	room := e.Quota.Account.Limit + u.record.Granted + u.record.Waived + total.Returned
-	fits := total.Spent+cost <= room && (total.Spent+cost-agreed)*int64(e.Quota.Regions) <= room-agreed
-	return quota.Result{
-		OK: fits || cost == 0 || e.Quota.Force, Left: float64(room - total.Spent),
-		Receipt: quota.Receipt{Own: u.record.Writers[u.writer], Unagreed: total.Spent - agreed, Created: !found},
+	if receipt.NewTerms {
+		r.Terms = storedTerms(q.Terms)
 	}
+	fits := cost <= left && (unagreed+cost)*int64(q.Regions) <= left+unagreed &&
+		(!receipt.Uncompared || own.Spent == 0 || (own.Spent+cost)*100 <= q.Account.Limit)
+	return quota.Result{OK: fits || cost == 0 || q.Force, Left: float64(left), Receipt: receipt}
 }
 
-// charge adds a cost to the record and to the result of its check.
-func (u *usageRecord) charge(cost int64, result *quota.Result) {
-	result.Left -= float64(cost)
+func isLatest(check, stored quota.Terms) bool {
+	return check.Known() && check.At.UnixMicro() >= stored.At.UnixMicro()
+}
+
+func storedTerms(t quota.Terms) quota.Terms {
+	t.At = time.UnixMicro(t.At.UnixMicro()).UTC()
+	return t
+}
+
+// chargeQuotaLocked adds a cost to the record and to the result of its check.
+func (m *Store) chargeQuotaLocked(e quota.Entry, result *quota.Result) {
+	u, cost := m.openLocked(e.Quota.Account, e.Quota.Region), int64(e.Cost)
+	result.Receipt.Created = u.record.Empty()
+	result.Left -= e.Cost
 	result.Receipt.Unagreed += cost
 	result.Receipt.Own.Spent += cost
-	u.record.Writers[u.writer] = result.Receipt.Own
+	u.add(quota.Counts{Spent: cost})
+	if isLatest(e.Quota.Terms, u.record.Terms) {
+		u.record.Terms = storedTerms(e.Quota.Terms)
+	}
+	m.usage[e.Key] = u
+}
+
+func (u *usageRecord) add(more quota.Counts) {
+	if own := u.record.Writers[u.writer]; more != (quota.Counts{}) {
+		u.record.Writers[u.writer] = quota.Counts{
+			Spent: own.Spent + more.Spent, Returned: own.Returned + more.Returned, Unwaived: own.Unwaived + more.Unwaived,
+			Overflowed: own.Overflowed + more.Overflowed, Recovered: own.Recovered + more.Recovered,
+		}
+	}
 }
 
 // UpdateRecord applies an update to a usage record and returns the result.
 func (m *Store) UpdateRecord(_ context.Context, update quota.Update) (quota.Copy, error) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	u := m.usage[update.Account.Key]
-	if u == nil {
-		if update.Merge.Empty() {
-			return quota.Copy{Account: update.Account}, nil
-		}
-		u = m.createRecordLocked(update.Account, update.Region)
+	u := m.openLocked(update.Account, update.Region)
+	if update.Merge.Terms.At.UnixMicro() == u.record.Terms.At.UnixMicro() {
+		update.Merge.Terms = u.record.Terms // as in update.lua, a tie changes nothing
 	}
+	update.Merge.Terms = storedTerms(update.Merge.Terms)
 	u.account, u.record = update.Account, u.record.Merge(update.Merge)
 	if update.Synced.Writer == u.writer {
 		u.synced = max(u.synced, update.Synced.Changes)
@@ -63,15 +115,64 @@ func (m *Store) UpdateRecord(_ context.Context, update quota.Update) (quota.Copy
 	if update.Reported.Writer == u.writer {
 		u.reported = max(u.reported, update.Reported.Changes)
 	}
-	returned := min(update.Return, u.record.Used())
-	if returned > 0 {
-		own := u.record.Writers[u.writer]
-		own.Returned += returned
-		u.record.Writers[u.writer] = own
-	}
+	u.writeOff()
+	returned := max(0, min(update.Return, u.record.Used()))
+	u.add(quota.Counts{Returned: returned})
+	m.saveLocked(u)
 	c := u.snapshot()
 	c.Returned = returned
 	return c, nil
+}
+
+// CorrectRecord applies a correction to a usage record, unless it is a repeat.
+func (m *Store) CorrectRecord(_ context.Context, c quota.Correction) (result quota.Corrected, _ error) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	now := time.Since(m.start)
+	for _, key := range c.Markers {
+		for member := range m.find(key, now).members {
+			return quota.RepeatOf(member), nil
+		}
+	}
+	if c.Units == 0 {
+		return result, nil
+	}
+	u := m.openLocked(c.Account, c.Region)
+	if c.Terms.Known() && !u.record.Terms.Known() && len(u.record.Writers) == 0 {
+		u.record = u.record.Merge(quota.Record{Terms: storedTerms(c.Terms), Included: new(c.Terms.Included())})
+	}
+	u.account, result = c.Account, u.correct(&c)
+	m.saveLocked(u)
+	if len(c.Markers) > 0 {
+		m.find(c.Markers[0], now).take(quota.Entry{Window: quota.CorrectionMemory, Member: result.Member()}, nil, now)
+	}
+	return result, nil
+}
+
+func (u *usageRecord) correct(c *quota.Correction) quota.Corrected {
+	r, total := &u.record, u.record.Total()
+	if c.Units > 0 {
+		if c.Overflow == quota.OverflowAll || c.Overflow == quota.OverflowAsNeeded && c.Units > r.Remaining(c.Account.Limit) {
+			u.add(quota.Counts{Overflowed: c.Units})
+			return quota.Corrected{Overflow: c.Units}
+		}
+		u.add(quota.Counts{Spent: c.Units})
+		return quota.Corrected{Applied: c.Units}
+	}
+	var change quota.Counts
+	if c.Overflow != quota.OverflowNone {
+		change.Recovered = max(0, min(-c.Units, total.Overflowed-total.Recovered))
+	}
+	overflow := -change.Recovered
+	if c.Overflow == quota.OverflowAll {
+		overflow = c.Units
+	}
+	change.Returned = min(overflow-c.Units, r.Used())
+	if !c.CheckedAt.IsZero() && c.CheckedAt.UnixMicro() < r.ResetAt.UnixMicro() {
+		change.Unwaived = min(change.Returned, r.NetWaived())
+	}
+	u.add(change)
+	return quota.Corrected{Applied: -change.Returned, Overflow: overflow}
 }
 
 // ScanRecords visits every usage record, and forgets those that have expired.
@@ -79,9 +180,9 @@ func (m *Store) ScanRecords(_ context.Context, visit func(quota.Copy)) error {
 	var copies []quota.Copy
 	m.mu.Lock()
 	for key, u := range m.usage {
-		if at, expires := u.account.Expires(); expires && time.Now().After(at) {
+		if at, expires := u.account.Expires(); expires && time.Now().After(at) || u.expired() {
 			delete(m.usage, key)
-		} else {
+		} else if !u.record.Empty() {
 			copies = append(copies, u.snapshot())
 		}
 	}
@@ -94,7 +195,10 @@ func (m *Store) ScanRecords(_ context.Context, visit func(quota.Copy)) error {
 
 func (u *usageRecord) snapshot() quota.Copy {
 	record, own := u.record, u.record.Writers[u.writer]
-	record.Writers = maps.Clone(record.Writers)
+	record.Writers, record.Grants = maps.Clone(record.Writers), maps.Clone(record.Grants)
+	if record.Empty() {
+		return quota.Copy{Account: u.account, Record: record}
+	}
 	changes := own.Spent + own.Returned
 	return quota.Copy{
 		Account: u.account, Record: record, Version: quota.Version{Writer: u.writer, Changes: changes},

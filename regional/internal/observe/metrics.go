@@ -31,7 +31,7 @@ type Metrics struct {
 
 // The values of labels. Sources go from the fastest to the slowest.
 var (
-	sources        = [...]string{ByMissingKey, ByLease, ByStore, ByFailure, ByHome, ByBorrowed}
+	sources        = [...]string{ByMissingKey, ByLease, ByStore, ByDeadline, ByFailure, ByHome, ByBorrowed}
 	decisions      = [...]string{decisionAllowed: "allowed", decisionDenied: "denied", decisionShadowDenied: "shadow-denied"}
 	missingActions = [...]string{quota.MissingShare, quota.MissingSkip, quota.MissingDeny}
 )
@@ -73,7 +73,7 @@ func NewMetrics(reg prometheus.Registerer) *Metrics {
 			Name: "weir_quota_unconfirmed_total", Help: "Checks near the end of a quota that were decided without an answer from every region.",
 		}),
 		Dropped: with.NewCounterVec(prometheus.CounterOpts{
-			Name: "weir_quota_dropped_total", Help: "Quota jobs dropped from a full queue. Syncs and reports are recovered by a scan. A dropped replay leaves usage from a Redis outage unbilled.",
+			Name: "weir_quota_dropped_total", Help: "Quota jobs dropped from a full queue. Syncs and reports are recovered by a scan. A dropped replay, or one that is left when the node stops, leaves usage from a Redis outage unbilled.",
 		}, []string{"queue"}),
 	}
 	checks := with.NewHistogramVec(prometheus.HistogramOpts{

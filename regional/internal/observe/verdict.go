@@ -9,6 +9,7 @@ const (
 	ByHome       = "home"
 	ByLease      = "lease"
 	ByFailure    = "failure-mode"
+	ByDeadline   = "deadline"
 	ByMissingKey = "missing-key"
 )
 

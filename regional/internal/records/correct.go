@@ -2,46 +2,168 @@ package records
 
 import (
 	"context"
+	"errors"
 	"fmt"
-	"math"
+	"slices"
 	"strings"
+	"time"
 
+	"github.com/weirhq/weir/internal/background"
 	"github.com/weirhq/weir/quota"
 	"github.com/weirhq/weir/regional/internal/cluster"
 )
 
-// Correct charges extra units, or returns negative ones, and reports how many it applied.
-func (k *Keeper) Correct(ctx context.Context, account quota.Account, extra float64, soft bool) (float64, error) {
-	before, err := k.updateRecord(ctx, quota.Update{Account: account})
+// CorrectionStore is a Store that applies a correction and its marker in one step.
+type CorrectionStore interface {
+	CorrectRecord(ctx context.Context, c quota.Correction) (quota.Corrected, error)
+}
+
+// Correct applies a correction in this region. A call that fails can be repeated with the same markers.
+func (k *Keeper) Correct(ctx context.Context, c quota.Correction) (quota.Corrected, error) {
+	if _, ok := k.store.(CorrectionStore); !ok {
+		return quota.Corrected{}, cluster.NotApplied(errors.ErrUnsupported)
+	}
+	if c.Units == 0 {
+		return k.correctRecord(ctx, c)
+	}
+	return k.correct(ctx, c, k.correctRecord)
+}
+
+// CorrectWithoutMarker is Correct for any Store. It knows neither repeats nor overflow.
+func (k *Keeper) CorrectWithoutMarker(ctx context.Context, c quota.Correction) (quota.Corrected, error) {
+	return k.correct(ctx, c, func(ctx context.Context, c quota.Correction) (result quota.Corrected, err error) {
+		result.Applied, err = k.addUnits(ctx, c.Account, c.Units)
+		return result, err
+	})
+}
+
+func (k *Keeper) correct(ctx context.Context, c quota.Correction, apply func(context.Context, quota.Correction) (quota.Corrected, error)) (quota.Corrected, error) {
+	before, earlier, err := k.prepare(ctx, &c)
 	if err != nil {
-		return 0, cluster.NotApplied(err)
+		return quota.Corrected{}, cluster.NotApplied(err)
 	}
-	if float64(before.Record.Used()) < -extra { // the check may have been charged in another region
-		_, _ = k.syncAndRestore(ctx, account, int64(-extra))
+	if earlier.Repeated {
+		return earlier, nil
 	}
-	applied, err := k.addUnits(ctx, account, int64(extra))
-	if err != nil {
-		return 0, err
+	if reason := usageInDoubt(&c, &before); reason != "" {
+		c.Units = 0
+		if result, err := apply(ctx, c); err == nil && result.Repeated {
+			return result, nil
+		}
+		return quota.Corrected{}, cluster.NotApplied(errors.New("less usage is known than this call gives back, and " + reason))
 	}
+	result, err := apply(ctx, c)
 	// A correction of 1 % of what is left is known everywhere when the call returns.
-	urgent := !soft && 100*math.Abs(extra) >= float64(before.Record.Remaining(account.Limit))
+	left := before.Record.Remaining(c.Account.Limit)
+	urgent := !c.Account.Unlimited && left+max(0, -result.Applied) > 0 && 100*max(result.Applied, -result.Applied) >= left && result.Applied != 0
 	if urgent {
-		_, _ = k.syncRecord(ctx, account) // the queue tries again
+		_, _ = k.syncRecord(ctx, c.Account) // the queue tries again
 	}
-	k.syncs.add(job{Usage: quota.Usage{Account: account}, urgent: urgent || before.Record.Empty()})
-	return float64(applied), nil
+	k.syncs.add(jobFor(c.Account, urgent || before.Record.Empty()))
+	return result, err
+}
+
+// prepare returns this region's copy, synced unless it is enough to decide the correction.
+// If an earlier call may have left its marker only in other regions, it also returns what they know of it.
+func (k *Keeper) prepare(ctx context.Context, c *quota.Correction) (before syncResult, earlier quota.Corrected, err error) {
+	if before.Copy, err = k.updateRecord(ctx, quota.Update{Account: c.Account}); err != nil {
+		return before, earlier, err
+	}
+	var asks []func()
+	if !k.decidesAlone(c, &before.Record) {
+		expected := returnsToRecord(c, &before.Record)
+		asks = append(asks, func() { before, err = k.syncAndRestore(ctx, c.Account, expected) })
+	}
+	if len(c.Markers) > 0 && (c.Origin != quota.OriginHere || k.mayHaveLostData(&before.Copy)) {
+		asks = append(asks, func() { earlier = k.findMarker(ctx, c) })
+	}
+	background.Parallel(asks, func(_ int, ask func()) { ask() })
+	return before, earlier, err
+}
+
+// mayHaveLostData reports whether a copy is new, or follows another writer of this region.
+func (k *Keeper) mayHaveLostData(c *quota.Copy) bool {
+	for writer := range c.Record.Writers {
+		if writer != c.Version.Writer && quota.WriterRegion(writer) == k.self.Region {
+			return true
+		}
+	}
+	return len(c.Record.Writers) == 0
+}
+
+// findMarker asks the other regions whether they know a correction.
+func (k *Keeper) findMarker(ctx context.Context, c *quota.Correction) quota.Corrected {
+	ctx, cancel := context.WithTimeout(ctx, cluster.PeerTimeout(k.self.Policy(c.Account.Policy)))
+	defer cancel()
+	regions := slices.DeleteFunc(k.self.OtherRegions(), k.isSilent)
+	results := make([]quota.Corrected, len(regions))
+	background.Parallel(regions, func(i int, region string) {
+		results[i], _ = k.peers.CorrectQuota(ctx, region, quota.Correction{Account: c.Account, Markers: c.Markers})
+	})
+	if i := slices.IndexFunc(results, func(r quota.Corrected) bool { return r.Repeated }); i >= 0 {
+		return results[i]
+	}
+	return quota.Corrected{}
+}
+
+func (k *Keeper) decidesAlone(c *quota.Correction, r *quota.Record) bool {
+	if c.Units < 0 {
+		// A return must not be applied to a copy that lacks its charge: merged with other returns, it would be written off.
+		total := r.Total()
+		return c.Origin == quota.OriginHere && r.Used() >= returnsToRecord(c, r) && (c.Overflow != quota.OverflowAll || total.Overflowed-total.Recovered >= -c.Units)
+	}
+	if c.Overflow != quota.OverflowAsNeeded {
+		return true
+	}
+	return r.Compared && (c.Units > r.Remaining(c.Account.Limit) || k.FitsAlone(r, c.Account.Limit, c.Units))
+}
+
+// returnsToRecord is the part of a correction that comes out of the record's own usage.
+func returnsToRecord(c *quota.Correction, r *quota.Record) int64 {
+	switch total := r.Total(); c.Overflow {
+	case quota.OverflowAll:
+		return 0
+	case quota.OverflowAsNeeded:
+		return max(0, -c.Units-max(0, total.Overflowed-total.Recovered))
+	default:
+		return max(0, -c.Units)
+	}
+}
+
+// usageInDoubt says why a return that exceeds the known usage must wait instead of being cut down to it, or returns "".
+func usageInDoubt(c *quota.Correction, synced *syncResult) string {
+	switch {
+	case synced.Record.Used() >= returnsToRecord(c, &synced.Record):
+		return ""
+	case len(synced.missing) > 0:
+		return "region " + strings.Join(synced.missing, ", ") + " did not answer"
+	case c.Origin == quota.OriginPending && time.Since(c.CheckedAt) < quota.CorrectionMemory:
+		return "its check was admitted while Redis did not answer"
+	}
+	return ""
+}
+
+// Overflowed notes that a check was charged to the overflow quota, for returns without a receipt.
+func (k *Keeper) Overflowed(ctx context.Context, account quota.Account, terms quota.Terms, units int64) {
+	_, err := k.correctRecord(ctx, quota.Correction{Account: account, Terms: terms, Units: units, Overflow: quota.OverflowAll})
+	if errors.Is(err, quota.ErrNotApplied) && !errors.Is(err, errors.ErrUnsupported) {
+		k.hold(account, quota.Record{Terms: terms}, quota.Counts{Overflowed: units})
+	}
 }
 
 // Reset waives the current usage. Deleting the record would not work: other copies would restore it.
 func (k *Keeper) Reset(ctx context.Context, account quota.Account) error {
+	began := time.Now()
 	synced, err := k.syncAndRestore(ctx, account, 1)
 	if err != nil || synced.Record.Empty() && len(synced.missing) == 0 {
 		return err
 	}
-	if _, err := k.updateRecord(ctx, quota.Update{Account: account, Merge: quota.Record{Waived: synced.Record.Used()}}); err != nil {
+	r := synced.Record
+	r.Waived, r.ResetAt = r.Used()+r.Total().Unwaived+r.Lapsed, began
+	if _, err := k.updateRecord(ctx, quota.Update{Account: account, Merge: r}); err != nil {
 		return err
 	}
-	k.syncs.add(job{Usage: quota.Usage{Account: account}, urgent: true})
+	k.syncs.add(jobFor(account, true))
 	if synced, err = k.syncRecord(ctx, account); err == nil && len(synced.missing) > 0 {
 		return fmt.Errorf("no answer from region %s", strings.Join(synced.missing, ", "))
 	}

@@ -15,6 +15,7 @@ type Request struct {
 	Account    quota.Account
 	Cost       int64
 	FailClosed bool
+	Terms      quota.Terms
 }
 
 // Decision is regional.QuotaDecision.
@@ -35,7 +36,13 @@ func (k *Keeper) DecideQuota(ctx context.Context, r Request) (Decision, error) {
 
 // decideHere is DecideQuota for a check of this node. The end of ctx leaves the sync incomplete.
 func (k *Keeper) decideHere(ctx context.Context, r Request) (Decision, error) {
-	result, err := k.chargeRecord(ctx, quota.Charge{Account: r.Account}, r.Cost)
+	charge := quota.Charge{Account: r.Account, Terms: r.Terms, Cautious: true}
+	result, err := k.chargeRecord(ctx, charge, r.Cost)
+	if err == nil && !result.OK && result.Receipt.Uncompared {
+		_ = k.Compare(ctx, r.Account) // the sync below decides in any case
+		charge.Cautious = false
+		result, err = k.chargeRecord(context.WithoutCancel(ctx), charge, r.Cost)
+	}
 	if err != nil {
 		return Decision{}, err
 	}
@@ -45,15 +52,34 @@ func (k *Keeper) decideHere(ctx context.Context, r Request) (Decision, error) {
 	synced, err := k.joinSync(ctx, r.Account)
 	// Later charges of this writer decide after this one, so neither they nor their returns count here.
 	atCharge := quota.Record{}.Merge(synced.Record)
-	atCharge.Writers[synced.Version.Writer] = result.Receipt.Own
+	own := atCharge.Writers[synced.Version.Writer]
+	own.Spent, own.Returned = result.Receipt.Own.Spent, result.Receipt.Own.Returned
+	atCharge.Writers[synced.Version.Writer] = own
 	fits := err != nil || atCharge.Remaining(r.Account.Limit) >= 0
 	d := Decision{Incomplete: fits && (err != nil || len(synced.missing) > 0), Record: synced.Record}
 	d.Admitted = fits && (!d.Incomplete || !r.FailClosed)
+	if err != nil && k.CallerLeft(ctx) {
+		k.Undo(context.WithoutCancel(ctx), r.Account, r.Cost)
+		return Decision{}, ErrUndecided
+	}
 	if !d.Admitted {
 		d.Record = d.Record.Merge(k.Undo(context.WithoutCancel(ctx), r.Account, r.Cost))
 	}
-	k.syncs.add(job{Usage: quota.Usage{Account: r.Account}, urgent: true})
+	k.syncs.add(jobFor(r.Account, true))
 	return d, nil
+}
+
+var (
+	// ErrUndecided says that the caller's deadline ended the wait for other regions. Nothing is charged.
+	ErrUndecided = cluster.NotApplied(errors.New("the deadline is too short to ask the other regions"))
+	// ErrBorrowWait is the cause of a context that the policy's borrowWait has ended.
+	ErrBorrowWait = errors.New("borrowWait has passed")
+)
+
+// CallerLeft reports whether the caller's own deadline has ended a wait that the other regions would
+// have answered. That is no partition, so onStoreFailure must not admit the check.
+func (k *Keeper) CallerLeft(ctx context.Context) bool {
+	return ctx.Err() != nil && !errors.Is(context.Cause(ctx), ErrBorrowWait) && !k.Partitioned()
 }
 
 // lateDecision is how long a home's answer is still expected after its check has gone on without it.
@@ -91,9 +117,12 @@ func (k *Keeper) awaitDecision(ctx context.Context, r Request, decide func(conte
 
 // AskHome asks the key's home among the regions that answer, and decides here if it cannot be reached.
 func (k *Keeper) AskHome(ctx context.Context, r Request) (Decision, error) {
-	home := cluster.Pick(append(slices.DeleteFunc(k.self.OtherRegions(), k.isSilent), k.self.Region), quota.Slot(r.Account.Key))
+	home := k.self.Region
+	if answering := slices.DeleteFunc(slices.Clone(k.self.Active()), k.isSilent); len(answering) > 0 {
+		home = cluster.Pick(answering, quota.Slot(r.Account.Key))
+	}
 	// A caller with little time saves the round trip to the home.
-	if deadline, ok := ctx.Deadline(); home == k.self.Region || ok && time.Until(deadline) < quota.DefaultBorrowWait {
+	if deadline, ok := ctx.Deadline(); home == k.self.Region || ok && time.Until(deadline) < max(quota.DefaultBorrowWait, 5*k.syncTime()/2) {
 		return k.decideHere(ctx, r)
 	}
 	timeout := 2 * cluster.PeerTimeout(k.self.Policy(r.Account.Policy))
@@ -115,8 +144,11 @@ func (k *Keeper) AskHome(ctx context.Context, r Request) (Decision, error) {
 	case err == nil:
 		return d, nil
 	case storeTimedOut(err): // the charge usually lands after all, so it is not made again
-		k.syncs.add(job{Usage: quota.Usage{Account: r.Account}, urgent: true}) // finds out whether the home is silent
+		k.syncs.add(jobFor(r.Account, true)) // finds out whether the home is silent
 		return d, err
+	}
+	if k.CallerLeft(ctx) {
+		return Decision{}, ErrUndecided
 	}
 	homeMayHaveCharged := errors.Is(err, errStoppedWaiting)
 	d, err = k.decideHere(ctx, r)

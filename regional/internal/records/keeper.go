@@ -26,6 +26,7 @@ type Store interface {
 type Peers interface {
 	SyncQuota(ctx context.Context, region string, u quota.Usage) (quota.Record, error)
 	DecideQuota(ctx context.Context, region string, r Request) (Decision, error)
+	CorrectQuota(ctx context.Context, region string, c quota.Correction) (quota.Corrected, error)
 }
 
 // Ledger reaches the durable copies.
@@ -55,23 +56,25 @@ type Keeper struct {
 	work    *background.Group
 	metrics *observe.Metrics
 
-	updates                 chan struct{}
-	replays, syncs, reports *jobQueue
-	health                  sync.Map // *regionHealth by region
-	regions                 atomic.Pointer[regionList]
-	gathering               sync.Map // *sharedSync by record key
-	scans                   sync.Once
-	ledgerDown              atomic.Bool
-	warnings                throttle.Log
+	updates, ledgerReads              chan struct{}
+	held                              heldRecords
+	replays, syncs, reports           *jobQueue
+	health                            sync.Map // *regionHealth by region
+	regions                           atomic.Pointer[regionList]
+	decisions, comparisons, handovers flights
+	scans                             sync.Once
+	ledgerDown                        atomic.Bool
+	warnings                          throttle.Log
 }
 
 // New returns an idle keeper.
 func New(c Config) *Keeper {
 	k := &Keeper{self: c.Self, store: c.Store, peers: c.Peers, ledger: c.Ledger, work: c.Work, metrics: c.Metrics}
 	k.regions.Store(&regionList{})
-	k.updates = make(chan struct{}, maxRecordUpdates)
+	k.updates, k.ledgerReads = make(chan struct{}, maxRecordUpdates), make(chan struct{}, maxLedgerReads)
+	k.held.byKey = map[string]*heldRecord{}
 	dropped := c.Metrics.Dropped.WithLabelValues
-	k.replays = &jobQueue{work: c.Work, dropped: dropped("replay"), delay: replayDelay, batch: maxRecordUpdates, workers: 1, maxRetries: 2 * maxJobs, run: k.replay}
+	k.replays = &jobQueue{work: c.Work, dropped: dropped("replay"), delay: replayDelay, batch: 256, workers: 2, maxRetries: 2 * maxJobs, run: k.replay}
 	k.syncs = &jobQueue{work: c.Work, dropped: dropped("sync"), delay: syncDelay, batch: 64, workers: 4, maxRetries: maxJobs / 2, run: k.sync}
 	k.reports = &jobQueue{work: c.Work, dropped: dropped("report"), delay: reportDelay, batch: 500, workers: 2, maxRetries: maxJobs / 2, run: k.reportUsage}
 	return k
@@ -85,17 +88,23 @@ func (k *Keeper) Lag() (regions, ledger time.Duration) {
 	return max(k.syncs.lag(), k.replays.lag()), k.reports.lag()
 }
 
-// Changed queues the sync of a record. An urgent one joins the next batch.
-func (k *Keeper) Changed(account quota.Account, urgent bool) {
-	k.syncs.add(job{Usage: quota.Usage{Account: account}, urgent: urgent})
+// Check is what a record has to learn of a check, beside its charge.
+type Check struct {
+	Account  quota.Account
+	Terms    quota.Terms
+	Admitted bool
+	// DeniedCost is the cost that did not fit, or 0. It will not fit while less than DeniedBelow is left.
+	DeniedCost, DeniedBelow int64
+	// Urgent has the record synced with the next batch.
+	Urgent bool
 }
 
-// Denied is Changed for a check that did not fit.
-func (k *Keeper) Denied(account quota.Account, cost int64, urgent bool) {
-	k.syncs.add(job{Usage: quota.Usage{Account: account, Denied: true}, deniedCost: cost, urgent: urgent})
-}
-
-// ChargeLater charges units when the store is back.
-func (k *Keeper) ChargeLater(account quota.Account, units int64) {
-	k.replays.add(job{Usage: quota.Usage{Account: account}, units: units})
+// Checked queues the sync and the report of a record.
+func (k *Keeper) Checked(c *Check) {
+	j := jobFor(c.Account, c.Urgent)
+	j.Denied, j.DeniedCost, j.deniedBelow = c.DeniedCost > 0, c.DeniedCost, c.DeniedBelow
+	if j.Record.Terms = c.Terms; c.Admitted {
+		j.Record.Included = new(c.Terms.Included())
+	}
+	k.syncs.add(j)
 }

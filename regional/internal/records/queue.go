@@ -10,7 +10,6 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"github.com/weirhq/weir/internal/background"
-	"github.com/weirhq/weir/quota"
 )
 
 const (
@@ -21,36 +20,6 @@ const (
 	// drainTime is how long a queue keeps working after Close.
 	drainTime = 3 * time.Second
 )
-
-// job is pending work on one usage record.
-type job struct {
-	quota.Usage
-	urgent bool
-	// deniedCost is the cost of the check that set Denied.
-	deniedCost int64
-	// units that a replay charges, or returns if negative.
-	units int64
-	// missing lists the regions that a retried sync has yet to reach.
-	missing []string
-	// version of the record that a report carries.
-	version quota.Version
-	// created is the time of the oldest change that the job covers.
-	created, due time.Time
-}
-
-// absorb adds an earlier job for the same record.
-func (j *job) absorb(earlier *job) {
-	j.units += earlier.units
-	if earlier.Denied && !j.Denied && earlier.Account.Limit == j.Account.Limit && earlier.Record.Granted == j.Record.Granted {
-		j.Denied, j.deniedCost = true, earlier.deniedCost
-	}
-	if !earlier.Record.Empty() {
-		j.Record = j.Record.Merge(earlier.Record)
-	}
-	if j.created.IsZero() || !earlier.created.IsZero() && earlier.created.Before(j.created) {
-		j.created = earlier.created
-	}
-}
 
 // jobQueue holds at most one job per record, and runs them in batches: urgent ones at the
 // next tick, others after a delay. It has a goroutine only while it has jobs.
@@ -67,6 +36,7 @@ type jobQueue struct {
 	byKey           map[string]*list.Element // nil while no goroutine runs
 	urgent, delayed list.List                // of *job, oldest first
 	running         list.List                // of []job
+	wake            chan struct{}            // tells the goroutine of an urgent job or a finished batch
 }
 
 func jobOf(e *list.Element) *job {
@@ -86,6 +56,7 @@ func (q *jobQueue) add(j job) {
 	waiting := jobOf(e)
 	if j.urgent && !waiting.urgent {
 		q.byKey[j.Account.Key] = q.urgent.PushBack(q.delayed.Remove(e))
+		q.wakeLocked()
 	}
 	j.absorb(waiting)
 	j.urgent, j.due = j.urgent || waiting.urgent, waiting.due
@@ -115,7 +86,7 @@ func (q *jobQueue) pushLocked(j job, limit int) {
 		return
 	}
 	if q.byKey == nil {
-		q.byKey = map[string]*list.Element{}
+		q.byKey, q.wake = map[string]*list.Element{}, make(chan struct{}, 1)
 		q.work.Go(q.serve)
 	}
 	if j.due = time.Now().Add(q.delay); j.created.IsZero() {
@@ -124,6 +95,7 @@ func (q *jobQueue) pushLocked(j job, limit int) {
 	lane := &q.delayed
 	if j.urgent {
 		lane = &q.urgent
+		q.wakeLocked()
 	}
 	q.byKey[j.Account.Key] = lane.PushBack(&j)
 }
@@ -133,8 +105,9 @@ func (q *jobQueue) serve() {
 	workers.SetLimit(q.workers)
 	defer func() { _ = workers.Wait() }()
 	for !q.stopIfIdle() {
-		dueBy, until := time.Now().Add(jobTick), time.Now().Add(drainTime)
+		q.awaitWork()
 		closing := !q.work.Sleep(jobTick)
+		dueBy, until := time.Now(), time.Now().Add(drainTime)
 		if closing {
 			dueBy = until.Add(q.delay)
 		}
@@ -154,6 +127,30 @@ func (q *jobQueue) serve() {
 				return
 			}
 		}
+	}
+}
+
+func (q *jobQueue) wakeLocked() {
+	select {
+	case q.wake <- struct{}{}:
+	default:
+	}
+}
+
+// awaitWork returns when a job is due at the next tick, or the queue may have become idle.
+func (q *jobQueue) awaitWork() {
+	q.mu.Lock()
+	pause, wake := q.delay, q.wake
+	if q.urgent.Len() > 0 {
+		pause = 0
+	} else if first := q.delayed.Front(); first != nil {
+		pause = time.Until(jobOf(first).due)
+	}
+	q.mu.Unlock()
+	select {
+	case <-wake:
+	case <-q.work.Context().Done():
+	case <-time.After(pause - jobTick):
 	}
 }
 
@@ -180,6 +177,7 @@ func (q *jobQueue) take(dueBy time.Time) (jobs []job, finished func()) {
 		q.mu.Lock()
 		defer q.mu.Unlock()
 		q.running.Remove(e)
+		q.wakeLocked()
 	}
 }
 
@@ -192,19 +190,29 @@ func (q *jobQueue) stopIfIdle() bool {
 	return q.byKey == nil
 }
 
-// lag returns the age of the oldest change that is waiting or in flight.
-func (q *jobQueue) lag() (oldest time.Duration) {
+// each visits the jobs that are waiting or in flight.
+func (q *jobQueue) each(visit func(*job)) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
-	now := time.Now()
 	for _, e := range q.byKey {
-		oldest = max(oldest, now.Sub(jobOf(e).created))
+		visit(jobOf(e))
 	}
 	for e := q.running.Front(); e != nil; e = e.Next() {
 		jobs, _ := e.Value.([]job)
 		for i := range jobs {
-			oldest = max(oldest, now.Sub(jobs[i].created))
+			visit(&jobs[i])
 		}
 	}
+}
+
+func (q *jobQueue) pending() (jobs []job) {
+	q.each(func(j *job) { jobs = append(jobs, *j) })
+	return jobs
+}
+
+// lag returns the age of the oldest change that is waiting or in flight.
+func (q *jobQueue) lag() (oldest time.Duration) {
+	now := time.Now()
+	q.each(func(j *job) { oldest = max(oldest, now.Sub(j.created)) })
 	return oldest
 }

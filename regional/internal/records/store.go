@@ -26,6 +26,15 @@ func (k *Keeper) updateRecord(ctx context.Context, u quota.Update) (quota.Copy, 
 	return k.store.UpdateRecord(ctx, u)
 }
 
+func (k *Keeper) correctRecord(ctx context.Context, c quota.Correction) (quota.Corrected, error) {
+	store, ok := k.store.(CorrectionStore)
+	if !ok {
+		return quota.Corrected{}, cluster.NotApplied(errors.ErrUnsupported)
+	}
+	c.Region = k.self.Region
+	return store.CorrectRecord(ctx, c)
+}
+
 // chargeRecord charges a cost that only has to fit the known total.
 func (k *Keeper) chargeRecord(ctx context.Context, c quota.Charge, cost int64) (quota.Result, error) {
 	if k.store == nil {
@@ -59,13 +68,13 @@ func (k *Keeper) addUnits(ctx context.Context, account quota.Account, units int6
 func (k *Keeper) Undo(ctx context.Context, account quota.Account, units int64) quota.Record {
 	after, err := k.updateRecord(ctx, quota.Update{Account: account, Return: units})
 	if errors.Is(err, quota.ErrNotApplied) {
-		k.replays.add(job{Usage: quota.Usage{Account: account}, units: -units})
+		k.replays.add(job{Usage: quota.Usage{Account: account}, returns: units})
 	} else if err != nil {
 		k.metrics.UnknownOutcomes.Inc()
 	}
 	// A charge that was large enough to be synced at once must be withdrawn at once.
 	unagreed := after.Record.Total().Spent - after.Record.Agreed
 	urgent := !account.Unlimited && 100*max(units, unagreed) >= after.Record.Remaining(account.Limit)-units
-	k.syncs.add(job{Usage: quota.Usage{Account: account}, urgent: urgent})
+	k.syncs.add(jobFor(account, urgent))
 	return after.Record
 }

@@ -36,76 +36,59 @@ type syncResult struct {
 // SyncQuota merges a record into this region's copy and returns the result.
 func (k *Keeper) SyncQuota(ctx context.Context, u quota.Usage) (quota.Record, error) {
 	merged, err := k.updateRecord(ctx, quota.Update{Account: u.Account, Merge: u.Record})
+	if err == nil && u.Handover {
+		k.syncs.add(jobFor(u.Account, false))
+	}
 	return merged.Record, err
 }
 
 // syncRecord exchanges a record with all other regions. It fails only when this region's store does.
 func (k *Keeper) syncRecord(ctx context.Context, account quota.Account) (syncResult, error) {
-	return k.syncWithin(ctx, account, cluster.PeerTimeout(k.self.Policy(account.Policy)))
+	return k.syncWithin(ctx, quota.Usage{Account: account}, cluster.PeerTimeout(k.self.Policy(account.Policy)))
 }
 
-// sharedSync is one sync for all decisions on a record that were charged within gatherTime.
-type sharedSync struct {
-	done   chan struct{}
-	result syncResult
-	err    error
-}
-
-// joinSync is syncRecord for a flood of decisions. A sync stops accepting them before it
-// reads the record, so it carries the charge of each.
+// joinSync is syncRecord for all decisions on a record that were charged within gatherTime.
+// A sync stops accepting them before it reads the record, so it carries the charge of each.
 func (k *Keeper) joinSync(ctx context.Context, account quota.Account) (syncResult, error) {
-	stored, joined := k.gathering.LoadOrStore(account.Key, &sharedSync{done: make(chan struct{})})
-	s, _ := stored.(*sharedSync)
-	if !joined {
-		k.work.Go(func() {
-			defer close(s.done)
-			time.Sleep(gatherTime)
-			k.gathering.Delete(account.Key)
-			s.result, s.err = k.syncRecord(context.WithoutCancel(ctx), account)
-		})
-	}
-	select {
-	case <-ctx.Done():
-		return syncResult{}, ctx.Err()
-	case <-s.done:
-		return s.result, s.err
-	}
+	return k.decisions.join(ctx, k.work, account.Key, func(ctx context.Context, depart func()) (syncResult, error) {
+		time.Sleep(gatherTime)
+		depart()
+		return k.syncRecord(ctx, account)
+	})
 }
 
-func (k *Keeper) syncWithin(ctx context.Context, account quota.Account, timeout time.Duration) (syncResult, error) {
+// syncWithin is syncRecord with a timeout, which first merges u.Record into the region's copy.
+func (k *Keeper) syncWithin(ctx context.Context, u quota.Usage, timeout time.Duration) (syncResult, error) {
 	sent, err := retry(ctx, timeout, func(ctx context.Context) (quota.Copy, error) {
-		return k.updateRecord(ctx, quota.Update{Account: account})
+		return k.updateRecord(ctx, quota.Update{Account: u.Account, Merge: u.Record})
 	})
 	if err != nil {
 		return syncResult{}, err
 	}
-	update := quota.Update{Account: account}
+	if sent.Record.Empty() { // the store has dropped the terms, but another region may have usage
+		sent.Record = sent.Record.Merge(u.Record)
+	}
+	update := quota.Update{Account: u.Account}
 	var missing []string
-	update.Merge, missing = k.exchange(ctx, quota.Usage{Account: account, Record: sent.Record}, timeout)
+	update.Merge, missing = k.exchange(ctx, quota.Usage{Account: u.Account, Record: sent.Record}, timeout)
 	if len(missing) == 0 {
 		update.Merge.Agreed, update.Synced = max(update.Merge.Agreed, sent.Record.Total().Spent), sent.Version
 	}
+	update.Merge.Compared = update.Merge.Compared || !k.ledgerAnswers()
 	merged, err := k.updateRecord(ctx, update)
 	if err != nil { // the replies still decide this sync
 		merged = sent
+	}
+	if err != nil || merged.Record.Empty() {
 		merged.Record = update.Merge
 	}
 	return syncResult{Copy: merged, missing: missing}, nil
 }
 
-// syncAndRestore is syncRecord that also asks the ledger if the regions know less usage than
-// expected, which happens when all of them have lost their data.
-func (k *Keeper) syncAndRestore(ctx context.Context, account quota.Account, expected int64) (syncResult, error) {
-	synced, err := k.syncRecord(ctx, account)
-	if err != nil || !k.ledger.HasLedger() || synced.Record.Used() >= expected {
-		return synced, err
-	}
-	calling, cancel := context.WithTimeout(ctx, cluster.PeerTimeout(nil))
-	defer cancel()
-	if records, _ := k.ledger.ReportUsage(calling, []quota.Usage{{Account: account, Record: synced.Record}}); len(records) == 1 {
-		synced.Copy, err = k.updateRecord(ctx, quota.Update{Account: account, Merge: records[0]})
-	}
-	return synced, err
+// FitsAlone reports whether a cost fits this region's fraction of a record.
+func (k *Keeper) FitsAlone(r *quota.Record, limit, cost int64) bool {
+	unagreed := r.Total().Spent - r.Agreed
+	return (unagreed+cost)*int64(len(k.Regions())) <= r.Remaining(limit)+unagreed
 }
 
 // exchange sends a record to all other regions and merges their replies into it. It does not wait
@@ -152,6 +135,7 @@ func (k *Keeper) syncWith(ctx context.Context, region string, u quota.Usage, tim
 	k.metrics.Asked(region, err)
 	if err == nil {
 		health.answered.Store(new(time.Now()))
+		health.roundTrip.Store(int64(time.Since(began)))
 	}
 	// One lost message is no outage: the region must have answered nothing since.
 	last := health.answered.Load()

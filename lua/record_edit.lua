@@ -1,0 +1,111 @@
+-- Edits the usage record KEYS[1] in memory; save() writes it. Follows record.lua.
+-- ARGV starts with region, customer, terms and ttl in ms.
+local key = KEYS[1]
+local found, fields, changed = read_record(key), {}, {}
+if found.stored then
+  local stored = redis.call('HGETALL', key)
+  for i = 1, #stored, 2 do fields[stored[i]] = stored[i + 1] end
+else
+  fields.w, fields.t = ARGV[1] .. '@' .. integer(now), ARGV[3]
+end
+
+local function set(name, value)
+  if fields[name] ~= value then fields[name], changed[name] = value, true end
+end
+local function get(name) return finite(fields[name]) or 0 end
+local function raise(name, n)
+  if n + 0 > get(name) then set(name, integer(n + 0)) end
+end
+
+-- Returns the two or three numbers of a field.
+local function numbers(name)
+  local a, b, c = (fields[name] or ''):match('^(%d+) (%d+) ?(%d*)$')
+  return finite(a) or 0, finite(b) or 0, finite(c) or 0
+end
+local function raise_three(name, a, b, c)
+  local x, y, z = numbers(name)
+  if a > x or b > y or c > z then set(name, ('%d %d %d'):format(math.max(a, x), math.max(b, y), math.max(c, z))) end
+end
+
+-- Merges the terms of a check and an included amount. Either is empty when it is not known.
+local function merge_terms(plans, checked, included)
+  if plans ~= '' and checked + 0 > get('m') then
+    set('p', plans)
+    set('m', checked)
+  end
+  if included ~= '' and fields.i ~= 'unlimited' and (included == 'unlimited' or included + 0 >= get('i')) then set('i', included) end
+end
+
+-- Sums the writers. Returns that overlapped in time can exceed the usage, or leave more waived than used.
+-- The excess is written off first, so that it cannot pay for later checks.
+local function totals()
+  local t = {others_spent = 0, others_returned = 0, unwaived = 0, overflowed = 0, grants = {}}
+  for name in pairs(fields) do
+    local kind = name:sub(1, 1)
+    if kind == '@' then
+      local spent, returned = numbers(name)
+      t.others_spent, t.others_returned, t.active = t.others_spent + spent, t.others_returned + returned, true
+    elseif kind == '~' then
+      local unwaived, overflowed, recovered = numbers(name)
+      t.unwaived, t.overflowed, t.active = t.unwaived + unwaived, t.overflowed + overflowed - recovered, true
+    elseif kind == '+' then
+      t.grants[#t.grants + 1] = name
+    end
+  end
+  local net = get('s') - get('r') + t.others_spent - t.others_returned
+  raise('u', -net)
+  t.used = net + get('u')
+  raise('l', get('v') - t.unwaived - t.used)
+  t.waived, t.granted = math.max(0, get('v') - t.unwaived - get('l')), math.max(0, get('g') - get('d'))
+  return t
+end
+
+-- Keeps the newest quota.MaxRecordGrants.
+local function trim_grants(names)
+  if #names <= 32 then return end
+  table.sort(names, function(a, b)
+    local _, x = numbers(a)
+    local _, y = numbers(b)
+    return x < y or x == y and a < b
+  end)
+  for i = 1, #names - 32 do
+    fields[names[i]], changed[names[i]] = nil, nil
+    redis.call('HDEL', key, names[i])
+  end
+end
+
+-- Writes the changes, and leaves in fields what Redis holds.
+local function save(compared)
+  local t = totals()
+  compared = compared or found.compared
+  if not t.active and get('s') + get('r') + get('g') == 0 then
+    if found.stored or compared and not found.compared then -- older versions stored empty records
+      redis.call('UNLINK', key)
+      redis.call('HSET', key, 'f', '1')
+      redis.call('PEXPIRE', key, '600000') -- quota.EmptyRecordLifetime
+    end
+    fields = {f = compared and '1' or nil}
+    return
+  end
+  if not found.stored then
+    create_record(key, compared, unpack(ARGV, 1, 4))
+  elseif compared and not found.compared then
+    redis.call('HDEL', key, 'n')
+  end
+  fields.n = not compared and '1' or nil
+  trim_grants(t.grants)
+  set('o', integer(t.others_spent))
+  set('k', integer(get('g') + get('v') + t.others_returned))
+  local void = get('g') - t.granted + get('v') - t.waived + get('u')
+  if void ~= get('x') then set('x', integer(void)) end
+  if fields.t ~= ARGV[3] then -- a new billing day or time zone can move the period's end
+    set('t', ARGV[3])
+    if ARGV[4] ~= '' and redis.call('PTTL', key) < ARGV[4] + 0 then redis.call('PEXPIRE', key, ARGV[4]) end
+  end
+  local changes = {}
+  for name in pairs(changed) do
+    changes[#changes + 1] = name
+    changes[#changes + 1] = fields[name]
+  end
+  if #changes > 0 then redis.call('HSET', key, unpack(changes)) end
+end

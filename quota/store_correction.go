@@ -1,0 +1,81 @@
+package quota
+
+import (
+	"strconv"
+	"strings"
+	"time"
+)
+
+// CorrectionMemory is how long the id of a Settle or Refund is recognised.
+const CorrectionMemory = 10 * time.Minute
+
+// Correction is a Settle or Refund of one record. A store applies it and places its marker atomically.
+type Correction struct {
+	Account Account
+	// Region names the writer if the record is new.
+	Region string
+	// Units to charge beyond any limit, or to give back if negative, at most the known usage.
+	// With 0, the store only looks for the markers.
+	Units int64
+	// Markers are keys of sets in the record's slot. The correction is a repeat if any has a member.
+	// Otherwise Corrected.Member joins the first, for CorrectionMemory.
+	Markers []string
+	// CheckedAt is the time of the check; zero when it is not known. Units that
+	// are given back for a check before the last reset come out of the waived usage.
+	CheckedAt time.Time
+	// Terms are used, with their included amount, if the record has none.
+	Terms    Terms
+	Overflow Overflow
+	// Origin tells the region whether to sync first. Stores ignore it.
+	Origin Origin
+}
+
+// Overflow says how a Correction is divided between a quota and its overflow quota.
+type Overflow int32
+
+// The values of Overflow.
+const (
+	// OverflowNone applies all units to the record.
+	OverflowNone Overflow = iota
+	// OverflowAsNeeded passes on a charge that does not fit, and a return as far as units have overflowed.
+	OverflowAsNeeded
+	// OverflowAll passes on all units.
+	OverflowAll
+)
+
+// Origin says where the check of a Correction was charged.
+type Origin int32
+
+// The values of Origin.
+const (
+	// OriginUnknown may be any region.
+	OriginUnknown Origin = iota
+	// OriginHere is the region that receives the correction.
+	OriginHere
+	// OriginPending is a node whose store did not answer. The charge may not have left it yet.
+	OriginPending
+)
+
+// Corrected is the result of a Correction.
+type Corrected struct {
+	// Applied units; negative for units given back, and 0 for a repeat.
+	Applied int64
+	// Overflow is the units that the caller must apply to the overflow quota. A repeat has those of the first call.
+	Overflow int64
+	Repeated bool
+}
+
+const overflowMember = "overflow "
+
+// Member returns the member of the marker, from which a repeat reads Overflow.
+func (c Corrected) Member() string { return overflowMember + strconv.FormatInt(c.Overflow, 10) }
+
+// RepeatOf returns the result of a repeat whose marker has this member. Older nodes wrote random ones.
+func RepeatOf(member string) Corrected {
+	text, found := strings.CutPrefix(member, overflowMember)
+	units, err := strconv.ParseInt(text, 10, 64)
+	if !found || err != nil {
+		units = 0
+	}
+	return Corrected{Overflow: units, Repeated: true}
+}

@@ -1,0 +1,100 @@
+// Package receipt encodes what a check charged to quotas, so that a later Settle or Refund finds it.
+// A receipt holds no amount and no secret, and needs no signature: its caller can correct any usage anyway.
+package receipt
+
+import (
+	"encoding/base64"
+	"encoding/binary"
+	"errors"
+	"time"
+
+	"github.com/cespare/xxhash/v2"
+)
+
+// Receipt lists the meters that a check charged.
+type Receipt struct {
+	// At is the time of the check, in microseconds. It selects the periods.
+	At      time.Time
+	Entries []Entry
+}
+
+// Entry is the charge to one meter.
+type Entry struct {
+	Meter string
+	// Customer is Digest of the record's key without its period.
+	Customer uint32
+	// Region that applies corrections.
+	Region string
+	// OverflowMeter is the meter of the quota's overflow; empty without one.
+	OverflowMeter string
+	// Overflowed says that OverflowMeter took the cost.
+	Overflowed bool
+	// Pending says that the store did not answer, so Region may not have the charge yet.
+	Pending bool
+}
+
+// Digest tells the customers of a meter apart well enough to notice a receipt that was mixed up.
+func Digest(key string) uint32 { return uint32(xxhash.Sum64String(key)) }
+
+const (
+	version = 1
+
+	flagOverflowed = 1
+	flagPending    = 2
+)
+
+// String returns the opaque text, which is safe in headers and URLs.
+func (r Receipt) String() string {
+	var space [96]byte
+	b := binary.AppendVarint(append(space[:0], version), r.At.UnixMicro())
+	for i := range r.Entries {
+		e := &r.Entries[i]
+		var flags byte
+		if e.Overflowed {
+			flags |= flagOverflowed
+		}
+		if e.Pending {
+			flags |= flagPending
+		}
+		b = binary.LittleEndian.AppendUint32(append(b, flags), e.Customer)
+		for _, text := range [...]string{e.Meter, e.Region, e.OverflowMeter} {
+			b = append(binary.AppendUvarint(b, uint64(len(text))), text...)
+		}
+	}
+	b = binary.LittleEndian.AppendUint32(b, uint32(xxhash.Sum64(b)))
+	var encoded [128]byte
+	return string(base64.RawURLEncoding.AppendEncode(encoded[:0], b))
+}
+
+// ErrMalformed is text that String did not return.
+var ErrMalformed = errors.New("is not the receipt of a check")
+
+// Parse is the inverse of String.
+func Parse(text string) (r Receipt, err error) {
+	b, err := base64.RawURLEncoding.DecodeString(text)
+	end := len(b) - 4
+	if err != nil || end < 2 || b[0] != version || binary.LittleEndian.Uint32(b[end:]) != uint32(xxhash.Sum64(b[:end])) {
+		return r, ErrMalformed
+	}
+	micros, n := binary.Varint(b[1:end])
+	if n <= 0 {
+		return r, ErrMalformed
+	}
+	r.At = time.UnixMicro(micros)
+	for b = b[1+n : end]; len(b) > 0; {
+		if len(b) < 5 {
+			return Receipt{}, ErrMalformed
+		}
+		e := Entry{Overflowed: b[0]&flagOverflowed != 0, Pending: b[0]&flagPending != 0, Customer: binary.LittleEndian.Uint32(b[1:])}
+		b = b[5:]
+		for _, field := range [...]*string{&e.Meter, &e.Region, &e.OverflowMeter} {
+			length, n := binary.Uvarint(b)
+			if n <= 0 || length > uint64(len(b[n:])) {
+				return Receipt{}, ErrMalformed
+			}
+			*field, b = string(b[n:][:length]), b[n:][length:]
+		}
+		r.Entries = append(r.Entries, e)
+	}
+	return r, nil
+}

@@ -1,0 +1,94 @@
+package records
+
+import (
+	"slices"
+	"time"
+
+	"github.com/weirhq/weir/quota"
+)
+
+// job is pending work on one usage record. Its Record holds what the store may not know yet.
+type job struct {
+	quota.Usage
+	urgent bool
+	// deniedBelow is the balance below which the check that set Denied would still be denied.
+	deniedBelow int64
+	// returns are the units that a replay gives back.
+	returns int64
+	// missing lists the regions that a retried sync has yet to reach.
+	missing []string
+	// reported says that the change behind a retried sync is already on its way to the ledger.
+	reported bool
+	// found says that a scan found the change, which is then as old as the record's latest check.
+	found bool
+	// version of the record that a report carries.
+	version quota.Version
+	// created is the time of the oldest change that the job covers.
+	created, due time.Time
+}
+
+func jobFor(account quota.Account, urgent bool) job {
+	return job{Usage: quota.Usage{Account: account}, urgent: urgent}
+}
+
+// absorb adds an earlier job for the same record.
+func (j *job) absorb(earlier *job) {
+	j.returns += earlier.returns
+	j.reported, j.found = j.reported && earlier.reported, j.found && earlier.found
+	j.absorbDenial(earlier)
+	if earlier.Record.Empty() { // a job of checks, which a flood merges without allocating
+		j.absorbTerms(&earlier.Record)
+	} else {
+		j.Record = j.Record.Merge(earlier.Record)
+	}
+	if len(earlier.Readings) > 0 {
+		j.Readings = lastOfEachDay(slices.Concat(earlier.Readings, j.Readings), j.Record.Terms)
+	}
+	if j.created.IsZero() || !earlier.created.IsZero() && earlier.created.Before(j.created) {
+		j.created = earlier.created
+	}
+}
+
+// absorbDenial keeps the cheapest denial, unless the customer's allowance has changed since.
+func (j *job) absorbDenial(earlier *job) {
+	sameAllowance := earlier.Account.Limit == j.Account.Limit && earlier.Record.NetGranted() == j.Record.NetGranted()
+	if earlier.Denied && sameAllowance && (!j.Denied || earlier.DeniedCost < j.DeniedCost) {
+		j.Denied, j.DeniedCost, j.deniedBelow = true, earlier.DeniedCost, earlier.deniedBelow
+	}
+}
+
+func (j *job) absorbTerms(earlier *quota.Record) {
+	if earlier.Terms.After(j.Record.Terms) {
+		j.Record.Terms = earlier.Terms
+	}
+	if earlier.Included != nil && (j.Record.Included == nil || j.Record.Included.Less(*earlier.Included)) {
+		j.Record.Included = earlier.Included
+	}
+}
+
+// maxReadings bounds the days that a report keeps apart while the ledger is down. The oldest join the next.
+const maxReadings = 32
+
+func lastOfEachDay(readings []quota.Reading, terms quota.Terms) []quota.Reading {
+	slices.SortStableFunc(readings, func(a, b quota.Reading) int { return b.At.Compare(a.At) })
+	zone := terms.Location()
+	day := func(r quota.Reading) string { return r.At.In(zone).Format(time.DateOnly) }
+	readings = slices.CompactFunc(readings, func(a, b quota.Reading) bool { return day(a) == day(b) })
+	readings = readings[:min(len(readings), maxReadings)]
+	slices.Reverse(readings)
+	return readings
+}
+
+// usageOf returns a record as the ledger receives it, with its totals dated.
+func usageOf(account quota.Account, record quota.Record, at time.Time) quota.Usage {
+	// Older coordinators take the plan from the account with the latest time.
+	if account.At = record.Terms.At; record.Terms.Known() {
+		plan := record.Terms.Plans[0]
+		account.Policy, account.Limit, account.Unlimited = plan.Policy, plan.Limit, plan.Unlimited
+	}
+	u := quota.Usage{Account: account, Record: record}
+	if total := record.Total(); !at.IsZero() && total.Spent > 0 {
+		u.Readings = []quota.Reading{{At: at, Spent: total.Spent, Returned: total.Returned - record.Voided}}
+	}
+	return u
+}

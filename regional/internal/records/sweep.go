@@ -1,0 +1,135 @@
+package records
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/weirhq/weir/internal/background"
+	"github.com/weirhq/weir/quota"
+	"github.com/weirhq/weir/regional/internal/cluster"
+)
+
+// scanPause separates scans for records that a crashed node left behind.
+const scanPause = 30 * time.Second
+
+// StartScans has one node of the region look for records whose jobs were lost in a crash or dropped.
+//
+//nolint:contextcheck,nolintlint // scans last until Close; the finding would be at the callers
+func (k *Keeper) StartScans() {
+	if k.Supported() {
+		k.scans.Do(func() {
+			k.work.Go(func() { background.Every(k.work.Context(), scanPause, k.scan) })
+		})
+	}
+}
+
+func (k *Keeper) scan() {
+	k.Regions() // an idle node must also know the regions before it loses one
+	if cluster.Pick(append(k.self.Neighbours(), k.self.Node), "scan") != k.self.Node {
+		return
+	}
+	ctx := k.work.Context()
+	if err := k.store.ScanRecords(ctx, k.requeue); err != nil && ctx.Err() == nil {
+		k.warnings.Warn(ctx, "cannot scan Redis for usage that a crashed node left unreported; the Redis user needs SCAN and HGETALL", "region", k.self.Region, "error", err)
+	}
+}
+
+// requeue also syncs the empty lifetime records of older versions, which then expire.
+func (k *Keeper) requeue(c quota.Copy) {
+	if k.isBehind(c) || c.Record.Empty() && c.Account.End.IsZero() {
+		k.syncs.retry(job{Usage: quota.Usage{Account: c.Account}, found: true})
+	}
+}
+
+func (k *Keeper) isBehind(c quota.Copy) bool {
+	return c.Unsynced || c.Unreported && k.ledger.HasLedger()
+}
+
+// Flush sends the usage that this node and its region's store hold to the live regions and the ledger.
+func (k *Keeper) Flush(ctx context.Context) error {
+	if !k.Supported() {
+		return nil
+	}
+	if n := k.held.count(); n > 0 {
+		return fmt.Errorf("%d usage records wait in memory for Redis to answer", n)
+	}
+	// Queued jobs hold terms and denials that the store lacks. They stay queued, which does no harm.
+	for batch := range slices.Chunk(slices.Concat(k.syncs.pending(), k.reports.pending()), k.syncs.batch) {
+		if err := k.flush(ctx, batch); err != nil {
+			return err
+		}
+	}
+	return k.sweep(ctx, k.syncs.batch, k.isBehind, func(copies []quota.Copy) error {
+		jobs := make([]job, len(copies))
+		for i, c := range copies {
+			jobs[i] = job{Usage: quota.Usage{Account: c.Account}, found: true}
+		}
+		return k.flush(ctx, jobs)
+	})
+}
+
+func (k *Keeper) flush(ctx context.Context, jobs []job) error {
+	reports, errs := make([]job, len(jobs)), make([]error, len(jobs))
+	background.Parallel(jobs, func(i int, j job) {
+		synced, err := k.syncWithin(ctx, j.Usage, syncTimeout)
+		if at := slices.IndexFunc(synced.missing, func(r string) bool { return slices.Contains(k.self.Regions(), r) }); at >= 0 {
+			err = fmt.Errorf("no answer from region %s", synced.missing[at])
+		}
+		reports[i], errs[i] = reportOf(&j, &synced.Copy), err
+	})
+	if i := slices.IndexFunc(errs, func(err error) bool { return err != nil }); i >= 0 {
+		return errs[i]
+	}
+	if !k.ledger.HasLedger() {
+		return nil
+	}
+	_, err := k.sendReports(ctx, reports)
+	return err
+}
+
+// ReportAll sends every record in the region's store to the ledger, at the rate of a scan.
+func (k *Keeper) ReportAll(ctx context.Context) error {
+	if !k.Supported() || !k.ledger.HasLedger() {
+		return nil
+	}
+	return k.sweep(ctx, k.reports.batch, func(c quota.Copy) bool { return !c.Record.Empty() }, func(copies []quota.Copy) error {
+		jobs := make([]job, len(copies))
+		for i := range copies {
+			jobs[i] = reportOf(&job{Usage: quota.Usage{Account: copies[i].Account}, found: true}, &copies[i])
+		}
+		_, err := k.sendReports(ctx, jobs)
+		return err
+	})
+}
+
+// sweep scans the store and passes the wanted records on in batches, one at a time. It stops at the first error.
+func (k *Keeper) sweep(ctx context.Context, size int, wanted func(quota.Copy) bool, send func([]quota.Copy) error) error {
+	scanning, stop := context.WithCancel(ctx)
+	defer stop()
+	var mu sync.Mutex
+	var batch []quota.Copy
+	var failure error
+	err := k.store.ScanRecords(scanning, func(c quota.Copy) {
+		mu.Lock()
+		defer mu.Unlock()
+		if failure != nil || !wanted(c) {
+			return
+		}
+		if batch = append(batch, c); len(batch) == size {
+			if failure, batch = send(batch), nil; failure != nil {
+				stop()
+			}
+		}
+	})
+	if failure != nil {
+		return failure
+	}
+	if len(batch) > 0 {
+		err = errors.Join(err, send(batch))
+	}
+	return err
+}
