@@ -51,7 +51,7 @@ func TestConformance(t *testing.T) {
 	t.Run("PostgreSQL through PgBouncer", func(t *testing.T) {
 		pool := openPool(t, testenv.PgBouncer(t, testenv.Postgres(t)))
 		run(t, func(t *testing.T) usage.Store {
-			_, err := pool.Exec(t.Context(), `TRUNCATE usage_entries CASCADE`)
+			_, err := pool.Exec(t.Context(), `TRUNCATE usage_entries, usage_events CASCADE`)
 			require.NoError(t, err)
 			return postgres.New(pool)
 		})

@@ -56,7 +56,7 @@ func (l *Ledger) deliver(ctx context.Context, e Event, now time.Time) error {
 			return err
 		}
 		if !holds {
-			return l.withdraw(ctx, e)
+			return l.retract(ctx, e)
 		}
 	}
 	e.Attempts++

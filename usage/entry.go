@@ -2,6 +2,7 @@ package usage
 
 import (
 	"maps"
+	"slices"
 	"time"
 
 	"github.com/weirhq/weir/quota"
@@ -12,60 +13,83 @@ const reportMargin = time.Minute
 
 // Entry is the durable copy of one customer's usage of one meter in one period.
 type Entry struct {
-	// Account holds the terms of the latest check.
+	// Account holds the terms of the latest check. Before any check, it holds the plan that a grant named, and At is zero.
 	Account quota.Account
-	// Record never holds Agreed, which only regions can establish.
+	// Record never holds Agreed or Compared, which only regions can establish.
 	Record quota.Record
 	Unit   string
 	// Denied reports that a check was denied since the limit, the grants or the waived usage last changed.
+	// An oversized check does not count.
 	Denied bool
 	// Version counts the writes of the entry.
 	Version int64
+	// Days date the usage, oldest first; see Daily.
+	Days []Day
 }
 
 // merge returns the entry with a report added. Reports may repeat and arrive in any order.
 func (e Entry) merge(u quota.Usage) Entry {
 	before := termsOf(e.Account, e.Record)
-	u.Account.At = u.Account.At.Truncate(time.Microsecond) // as PostgreSQL stores it
+	e = e.completed()
+	e.Record = e.Record.Merge(u.Record).Merge(impliedTerms(u, e.Record))
+	e.Record.Agreed, e.Record.Compared = 0, false
 	if !u.Account.At.Before(e.Account.At) {
 		e.Account = u.Account
 	}
-	e.Record = e.Record.Merge(u.Record)
-	e.Record.Agreed = 0
-	after := termsOf(e.Account, e.Record)
-	e.Denied = e.Denied && before == after || u.Denied && termsOf(u.Account, u.Record) == after
+	if t := e.Record.Terms; t.Known() {
+		e.Account = withPlan(e.Account, t.Plans[0])
+		e.Account.At = t.At.Truncate(time.Microsecond) // as PostgreSQL stores it
+	}
+	e.Denied = e.Denied && before == termsOf(e.Account, e.Record) || e.sharesDenial(u) && !oversized(u)
 	return e
 }
 
+// sharesDenial reports whether a report has a denial under the entry's terms.
+func (e Entry) sharesDenial(u quota.Usage) bool {
+	return u.Denied && termsOf(u.Account, u.Record) == termsOf(e.Account, e.Record)
+}
+
+// oversized reports whether a denied cost exceeds all the usage that counts, so that the denial says little about exhaustion.
+func oversized(u quota.Usage) bool {
+	return max(1, u.DeniedCost) > u.Record.Used()-u.Record.NetWaived()
+}
+
+// unused reports whether a record has neither usage nor a grant. Such a record is not stored.
+func unused(r quota.Record) bool { return r.Total() == quota.Counts{} && r.Granted == 0 }
+
 // terms are the numbers that decide how much a customer may use.
 type terms struct {
-	limit, granted, waived int64
-	unlimited              bool
+	limit, granted, withdrawn, waived int64
+	unlimited                         bool
 }
 
 func termsOf(a quota.Account, r quota.Record) terms {
-	return terms{limit: a.Limit, granted: r.Granted, waived: r.Waived, unlimited: a.Unlimited}
+	return terms{limit: a.Limit, granted: r.Granted, withdrawn: r.Withdrawn, waived: r.Waived, unlimited: a.Unlimited}
 }
 
-// differs reports whether a merge changed a stored entry.
+// differs reports whether a merge changed a completed entry.
 func (e Entry) differs(stored Entry) bool {
-	return !maps.Equal(e.Record.Writers, stored.Record.Writers) ||
-		termsOf(e.Account, e.Record) != termsOf(stored.Account, stored.Record) ||
-		!e.Account.At.Equal(stored.Account.At) || e.Account.Policy != stored.Account.Policy ||
-		e.Denied != stored.Denied || e.Unit != stored.Unit
+	r, s := e.Record, stored.Record
+	sameGrant := func(a, b quota.Grant) bool { return a.Withdrawn == b.Withdrawn && a.At.Equal(b.At) }
+	return !maps.Equal(r.Writers, s.Writers) || !maps.EqualFunc(r.Grants, s.Grants, sameGrant) ||
+		termsOf(e.Account, r) != termsOf(stored.Account, s) || r.Terms.After(s.Terms) ||
+		(r.Included == nil) != (s.Included == nil) || e.included() != stored.included() ||
+		r.Voided != s.Voided || r.Lapsed != s.Lapsed || !r.ResetAt.Equal(s.ResetAt) ||
+		e.Account.Policy != stored.Account.Policy || e.Denied != stored.Denied || e.Unit != stored.Unit ||
+		!slices.Equal(e.Days, stored.Days)
 }
 
 // Percent returns how much of the limit and the grants is used. It is 0 for an
 // unlimited customer, and 100 for a customer who may use nothing.
 func (e Entry) Percent() float64 {
-	allowance := e.Account.Limit + e.Record.Granted
+	allowance := e.Account.Limit + e.Record.NetGranted()
 	switch {
 	case e.Account.Unlimited:
 		return 0
 	case allowance == 0:
 		return 100
 	}
-	return 100 * float64(max(0, e.Record.Used()-e.Record.Waived)) / float64(allowance)
+	return 100 * float64(e.Record.Used()-e.Record.NetWaived()) / float64(allowance)
 }
 
 // Summary is an entry as exports and events show it.
@@ -88,6 +112,9 @@ type Summary struct {
 	Regions map[string]int64 `json:"regions"`
 	// Final reports that the period no longer accepts corrections.
 	Final bool `json:"final"`
+	// Included is the highest included amount of the period's admitted checks; nil if that was unlimited.
+	// Overage is the usage beyond it, Granted and Waived.
+	Included *int64 `json:"included"`
 }
 
 // Summary returns the figures of an entry that was read at the given time.
@@ -96,12 +123,14 @@ func (e Entry) Summary(now time.Time) Summary {
 	expiry, expires := a.Expires()
 	s := Summary{
 		Meter: a.Meter, Customer: append([]string{}, a.Customer...), Period: a.Period, Start: a.Start.UTC(), End: a.End.UTC(),
-		Policy: a.Policy, Unit: e.Unit, Used: e.Record.Used(), Granted: e.Record.Granted, Waived: e.Record.Waived,
+		Policy: a.Policy, Unit: e.Unit, Used: e.Record.Used(), Granted: e.Record.NetGranted(), Waived: e.Record.NetWaived(),
 		Regions: map[string]int64{}, Final: expires && now.After(expiry.Add(reportMargin)),
 	}
 	if !a.Unlimited {
-		left := e.Record.Remaining(a.Limit)
-		s.Limit, s.Remaining, s.Overage = new(a.Limit), new(max(0, left)), max(0, -left)
+		s.Limit, s.Remaining = new(a.Limit), new(max(0, e.Record.Remaining(a.Limit)))
+	}
+	if included := e.completed().included(); !included.Unlimited {
+		s.Included, s.Overage = new(included.Limit), max(0, -e.Record.Remaining(included.Limit))
 	}
 	for writer, c := range e.Record.Writers {
 		if c.Spent != c.Returned {

@@ -42,7 +42,10 @@ type Crossing struct {
 	Denied bool `json:"denied"`
 	// Shadow reports that the policy is not enforced.
 	Shadow bool `json:"shadow"`
+	// Summary has the policy, limit and remaining units of the quota that reached the threshold.
 	Summary
+	// Oversized reports that the denied check cost more than all usage so far. The threshold fires again at exhaustion.
+	Oversized bool `json:"oversized"`
 }
 
 // reached reports whether the usage is at the threshold. A denial counts as 100 %,
@@ -56,29 +59,56 @@ func (c Crossing) reached() bool {
 	return c.Used-c.Waived >= max(1, units) || c.Denied && c.Threshold == 100
 }
 
-// addEvents queues an event for each threshold that the entries are at or above. The
-// outbox ignores those it has, so a repeated report makes up for a failed call.
-func (l *Ledger) addEvents(ctx context.Context, set quota.Set, entries map[string]Entry) error {
-	if l.webhook == nil {
-		return nil
+// crossing describes the entry under one of its plans. Only the first plan denies checks.
+func (e Entry) crossing(plan quota.Plan, threshold int, now time.Time) Crossing {
+	c := Crossing{Threshold: threshold, Denied: e.Denied && plan == e.plans()[0], Summary: e.Summary(now)}
+	c.Policy, c.Limit, c.Remaining = plan.Policy, nil, nil
+	if !plan.Unlimited {
+		c.Limit, c.Remaining = new(plan.Limit), new(max(0, e.Record.Remaining(plan.Limit)))
 	}
-	var events []Event
+	return c
+}
+
+// events returns an event for each threshold that a completed entry is at or above.
+func (e Entry) events(set quota.Set, deniedOversized bool) (events []Event) {
 	now := time.Now().UTC()
-	for key, e := range entries {
-		p := set.Policy(e.Account.Policy)
-		if p == nil {
+	for i, plan := range e.plans() {
+		p := set.Policy(plan.Policy)
+		if p == nil || plan.Unlimited {
 			continue
 		}
-		summary := e.Summary(now)
 		for _, threshold := range p.NotifyAt {
-			c := Crossing{Threshold: threshold, Denied: e.Denied, Shadow: p.Shadow, Summary: summary}
+			c := e.crossing(plan, threshold, now)
+			c.Shadow = p.Shadow
+			if !c.reached() && deniedOversized && i == 0 && plan.Limit+c.Granted > 0 {
+				c.Denied, c.Oversized = true, true
+			}
 			if c.reached() {
 				events = append(events, Event{
-					ID: eventID(e, threshold), Key: key, Due: now.Add(holdBack),
+					ID: eventID(e, plan, c), Key: e.Account.Key, Due: now.Add(holdBack),
 					Payload: Payload{Type: "quota.threshold_reached", Timestamp: now, Data: c},
 				})
 			}
 		}
+	}
+	return events
+}
+
+// addEvents queues the events of completed entries, after the reports were merged into them.
+// The outbox ignores those it has, so a repeated report makes up for a failed call.
+func (l *Ledger) addEvents(ctx context.Context, set quota.Set, entries map[string]Entry, reports []quota.Usage) error {
+	if l.webhook == nil {
+		return nil
+	}
+	deniedOversized := map[string]bool{}
+	for _, u := range reports {
+		if entries[u.Account.Key].sharesDenial(u) && oversized(u) {
+			deniedOversized[u.Account.Key] = true
+		}
+	}
+	var events []Event
+	for key, e := range entries {
+		events = append(events, e.events(set, deniedOversized[key])...)
 	}
 	if len(events) == 0 {
 		return nil
@@ -86,21 +116,43 @@ func (l *Ledger) addEvents(ctx context.Context, set quota.Set, entries map[strin
 	return l.store.AddEvents(ctx, events)
 }
 
-func eventID(e Entry, threshold int) string {
-	sum := sha256.Sum256(fmt.Appendln(nil, e.Account.Key, threshold, e.Account.Limit+e.Record.Granted, e.Record.Waived))
+// announce queues the events of one entry.
+func (l *Ledger) announce(ctx context.Context, e Entry) error {
+	set, err := l.policies.Newest(ctx)
+	if err != nil {
+		return err
+	}
+	return l.addEvents(ctx, set, map[string]Entry{e.Account.Key: e.completed()}, nil)
+}
+
+// eventID must not change for an event that an older version could send, or that event fires again.
+func eventID(e Entry, plan quota.Plan, c Crossing) string {
+	text := fmt.Appendln(nil, e.Account.Key, c.Threshold, plan.Limit+e.Record.Granted, e.Record.Waived)
+	if e.Record.Withdrawn > 0 || c.Oversized {
+		text = fmt.Appendln(text, e.Record.Withdrawn, c.Oversized)
+	}
+	sum := sha256.Sum256(text)
 	return fmt.Sprintf("evt_%x", sum[:16])
 }
 
 // confirm updates an event with the stored usage, and reports whether it still holds.
 func (l *Ledger) confirm(ctx context.Context, event *Event) (bool, error) {
+	c := &event.Payload.Data
+	if c.Oversized {
+		return true, nil
+	}
 	entries, err := l.store.Load(ctx, []string{event.Key})
 	if err != nil {
 		return false, err
 	}
-	e, c := entries[event.Key], &event.Payload.Data
-	if !e.Account.Unlimited && eventID(e, c.Threshold) == event.ID {
-		c.Summary, c.Denied = e.Summary(time.Now()), e.Denied
-		return c.reached(), nil
+	e := entries[event.Key].completed()
+	for _, plan := range e.plans() {
+		if !plan.Unlimited && eventID(e, plan, *c) == event.ID {
+			shadow := c.Shadow
+			*c = e.crossing(plan, c.Threshold, time.Now())
+			c.Shadow = shadow
+			return c.reached(), nil
+		}
 	}
 	// A later grant or upgrade does not undo a crossing under the earlier terms.
 	earlier := *c
@@ -108,13 +160,9 @@ func (l *Ledger) confirm(ctx context.Context, event *Event) (bool, error) {
 	return earlier.reached(), nil
 }
 
-// withdraw deletes an event that no longer holds. It then reads the entry again,
+// retract deletes an event that no longer holds. It then reads the entry again,
 // because the event may have masked a real crossing reported in the meantime.
-func (l *Ledger) withdraw(ctx context.Context, event Event) error {
-	set, err := l.policies.Newest(ctx)
-	if err != nil {
-		return err
-	}
+func (l *Ledger) retract(ctx context.Context, event Event) error {
 	if err := l.store.DeleteEvent(ctx, event.ID); err != nil {
 		return err
 	}
@@ -122,5 +170,5 @@ func (l *Ledger) withdraw(ctx context.Context, event Event) error {
 	if err != nil {
 		return err
 	}
-	return l.addEvents(ctx, set, entries)
+	return l.announce(ctx, entries[event.Key])
 }

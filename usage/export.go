@@ -6,9 +6,9 @@ import (
 	"encoding/json"
 	"fmt"
 	"io"
-	"iter"
 	"regexp"
 	"strconv"
+	"strings"
 	"time"
 
 	"github.com/weirhq/weir/quota"
@@ -23,102 +23,164 @@ const (
 	JSON Format = "json"
 )
 
-// Export writes each selected entry once, oldest period first. It reads a page at a
-// time, so a slow reader holds neither a database connection nor much memory.
+// ExportRequest selects the rows of an export.
+type ExportRequest struct {
+	Filter
+	Format Format
+	// Daily asks for one DailySummary per entry and day, in place of one Summary per entry.
+	Daily bool
+}
+
+// DailySummary is one day of an entry, as exports show it.
+type DailySummary struct {
+	Meter    string   `json:"meter"`
+	Customer []string `json:"customer"`
+	Period   string   `json:"period"`
+	Unit     string   `json:"unit,omitempty"`
+	DailyUsage
+	// Final is that of the period.
+	Final bool `json:"final"`
+}
+
+// Export is ExportFile without days and warnings.
 func (l *Ledger) Export(ctx context.Context, w io.Writer, f Filter, format Format) error {
-	if err := l.checkFilter(ctx, f); err != nil {
-		return err
-	}
-	switch format {
-	case CSV:
-		return writeCSV(w, l.summaries(ctx, f))
-	case JSON:
-		return writeJSON(w, l.summaries(ctx, f))
-	}
-	return fmt.Errorf("%w: format: must be csv or json, not %q", quota.ErrInvalid, format)
-}
-
-func (l *Ledger) summaries(ctx context.Context, f Filter) iter.Seq2[Summary, error] {
-	return func(yield func(Summary, error) bool) {
-		q, now := Query{Filter: f, Order: OldestFirst, Limit: maxPageSize}, time.Now()
-		for {
-			entries, err := l.store.Find(ctx, q)
-			if err != nil {
-				yield(Summary{}, err)
-				return
-			}
-			for _, e := range entries {
-				if !yield(e.Summary(now), nil) {
-					return
-				}
-			}
-			if len(entries) < q.Limit {
-				return
-			}
-			q.After = cursorOf(entries[len(entries)-1])
-		}
-	}
-}
-
-// writeJSON writes an array with one element per line. A truncated export does not parse.
-func writeJSON(w io.Writer, summaries iter.Seq2[Summary, error]) error {
-	if _, err := io.WriteString(w, "["); err != nil {
-		return err
-	}
-	separator := ""
-	for s, err := range summaries {
-		if err != nil {
-			return err
-		}
-		text, err := json.Marshal(s)
-		if err != nil {
-			return err
-		}
-		if _, err := fmt.Fprintf(w, "%s\n%s", separator, text); err != nil {
-			return err
-		}
-		separator = ","
-	}
-	_, err := io.WriteString(w, "\n]\n")
+	_, err := l.ExportFile(ctx, w, ExportRequest{Filter: f, Format: format})
 	return err
 }
 
-func writeCSV(w io.Writer, summaries iter.Seq2[Summary, error]) error {
-	out := csv.NewWriter(w)
-	if err := out.Write([]string{"meter", "customer", "period", "start", "end", "policy", "unit", "used", "limit", "granted", "waived", "overage", "final"}); err != nil {
-		return err
+// ExportFile writes each selected entry once, oldest period first. It reads a page at a time, so a
+// slow reader holds neither a database connection nor much memory. The warnings say why usage may be missing.
+func (l *Ledger) ExportFile(ctx context.Context, w io.Writer, r ExportRequest) (warnings []string, err error) {
+	if err := l.checkFilter(ctx, r.Filter); err != nil {
+		return nil, err
 	}
-	for s, err := range summaries {
+	if r.Format != CSV && r.Format != JSON {
+		return nil, fmt.Errorf("%w: format: must be csv or json, not %q", quota.ErrInvalid, r.Format)
+	}
+	gaps, err := l.findGaps(ctx, r.Filter)
+	if err != nil {
+		return nil, err
+	}
+	var file rowWriter = &jsonWriter{w: w}
+	if r.Format == CSV {
+		file = newCSVWriter(w, r.Daily)
+	}
+	q, now := Query{Filter: r.Filter, Order: OldestFirst, Limit: maxPageSize}, time.Now()
+	for {
+		entries, err := l.store.Find(ctx, q)
 		if err != nil {
-			return err
+			return nil, err
 		}
-		if err := out.Write(csvRow(s)); err != nil {
-			return err
+		for _, e := range entries {
+			gaps.check(e.Account)
+			for _, row := range e.rows(r.Daily, now) {
+				if err := file.write(row); err != nil {
+					return nil, err
+				}
+			}
 		}
+		if len(entries) < q.Limit {
+			return gaps.warnings(), file.close()
+		}
+		q.After = cursorOf(entries[len(entries)-1])
 	}
-	out.Flush()
-	return out.Error()
 }
 
-func csvRow(s Summary) []string {
-	number := func(n int64) string { return strconv.FormatInt(n, 10) }
-	var customer, start, end, limit string
-	if len(s.Customer) == 1 {
-		customer = s.Customer[0]
-	} else if len(s.Customer) > 1 {
-		text, _ := json.Marshal(s.Customer) //nolint:errchkjson // strings always encode
-		customer = string(text)
+// row is a Summary or a DailySummary.
+type row interface{ cells() []string }
+
+func (e Entry) rows(daily bool, now time.Time) (rows []row) {
+	s := e.Summary(now)
+	if !daily {
+		return []row{s}
 	}
+	for _, d := range e.Daily() {
+		rows = append(rows, DailySummary{Meter: s.Meter, Customer: s.Customer, Period: s.Period, Unit: s.Unit, DailyUsage: d, Final: s.Final})
+	}
+	return rows
+}
+
+type rowWriter interface {
+	write(r row) error
+	close() error
+}
+
+// jsonWriter writes an array with one element per line. A truncated export does not parse.
+type jsonWriter struct {
+	w      io.Writer
+	opened bool
+}
+
+func (j *jsonWriter) write(r row) error {
+	text, err := json.Marshal(r)
+	if err != nil {
+		return err
+	}
+	separator := ","
+	if !j.opened {
+		separator, j.opened = "[", true
+	}
+	_, err = fmt.Fprintf(j.w, "%s\n%s", separator, text)
+	return err
+}
+
+func (j *jsonWriter) close() error {
+	end := "\n]\n"
+	if !j.opened {
+		end = "[" + end
+	}
+	_, err := io.WriteString(j.w, end)
+	return err
+}
+
+type csvWriter struct{ w *csv.Writer }
+
+func newCSVWriter(w io.Writer, daily bool) csvWriter {
+	header := []string{"meter", "customer", "period", "start", "end", "policy", "unit", "used", "limit", "granted", "waived", "overage", "final", "included"}
+	if daily {
+		header = []string{"meter", "customer", "period", "day", "unit", "used", "final"}
+	}
+	c := csvWriter{csv.NewWriter(w)}
+	_ = c.w.Write(header) // close returns the error
+	return c
+}
+
+func (c csvWriter) write(r row) error { return c.w.Write(r.cells()) }
+
+func (c csvWriter) close() error {
+	c.w.Flush()
+	return c.w.Error()
+}
+
+func (s Summary) cells() []string {
+	var start, end string
 	if !s.End.IsZero() {
 		start, end = s.Start.Format(time.RFC3339), s.End.Format(time.RFC3339)
 	}
-	if s.Limit != nil {
-		limit = number(*s.Limit)
-	}
 	return []string{
-		escapeFormula(s.Meter), escapeFormula(customer), s.Period, start, end, escapeFormula(s.Policy), escapeFormula(s.Unit),
-		number(s.Used), limit, number(s.Granted), number(s.Waived), number(s.Overage), strconv.FormatBool(s.Final),
+		escapeFormula(s.Meter), customerCell(s.Customer), s.Period, start, end, escapeFormula(s.Policy), escapeFormula(s.Unit),
+		numberCell(&s.Used), numberCell(s.Limit), numberCell(&s.Granted), numberCell(&s.Waived), numberCell(&s.Overage),
+		strconv.FormatBool(s.Final), numberCell(s.Included),
 	}
+}
+
+func (d DailySummary) cells() []string {
+	return []string{escapeFormula(d.Meter), customerCell(d.Customer), d.Period, d.Day, escapeFormula(d.Unit), numberCell(&d.Used), strconv.FormatBool(d.Final)}
+}
+
+func numberCell(n *int64) string {
+	if n == nil {
+		return ""
+	}
+	return strconv.FormatInt(*n, 10)
+}
+
+func customerCell(values []string) string {
+	if len(values) < 2 {
+		return escapeFormula(strings.Join(values, ""))
+	}
+	text, _ := json.Marshal(values) //nolint:errchkjson // strings always encode
+	return escapeFormula(string(text))
 }
 
 // formulaStart matches where a spreadsheet could see a formula: at the start of the text,

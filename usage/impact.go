@@ -62,7 +62,7 @@ func (l *Ledger) MeterUsage(ctx context.Context, meter string) (policystore.Mete
 	for _, e := range current[:min(maxPageSize, len(current))] {
 		u.Customers++
 		u.Used += e.Record.Used()
-		u.Credits += max(0, min(e.Record.Granted, e.Record.Remaining(e.Account.Limit)))
+		u.Credits += max(0, min(e.Record.NetGranted(), e.Record.Remaining(e.Account.Limit)))
 	}
 	return u, err
 }

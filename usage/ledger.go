@@ -21,6 +21,9 @@ import (
 // MinRetention is the shortest retention that outlasts a period's corrections and the retries of its events.
 const MinRetention = 5 * 24 * time.Hour
 
+// looseEventLife is how long an event without an entry is remembered, so that it does not fire again.
+const looseEventLife = 31 * 24 * time.Hour
+
 // Regions reaches the regions' copies of a record.
 type Regions interface {
 	// Regions lists the regions that have live nodes.
@@ -51,6 +54,8 @@ type Ledger struct {
 	webhook   *Webhook
 	retention time.Duration
 	metrics   metrics
+	// mayWithdraw is nil without a gate.
+	mayWithdraw func() error
 }
 
 // New returns a ledger. Call Run to deliver events and apply the retention.
@@ -69,6 +74,18 @@ func (l *Ledger) Run(ctx context.Context) {
 	}
 	if l.retention > 0 {
 		jobs.Go(func() { repeat(ctx, "delete old usage", time.Hour, l.prune) })
+	}
+	if sweeper, ok := l.store.(Sweeper); ok {
+		jobs.Go(func() {
+			repeat(ctx, "delete unused entries", 24*time.Hour, func(ctx context.Context, now time.Time) error {
+				return sweeper.Sweep(ctx, now.Add(-looseEventLife))
+			})
+		})
+	}
+	if store, ok := l.store.(CheckpointStore); ok {
+		jobs.Go(func() {
+			repeat(ctx, "delete old checkpoints", time.Minute, func(ctx context.Context, _ time.Time) error { return store.PruneCheckpoints(ctx) })
+		})
 	}
 	<-ctx.Done()
 	jobs.Wait()

@@ -16,12 +16,13 @@ type Memory struct {
 	mu      sync.Mutex
 	entries map[string]Entry
 	grants  map[string]Grant
+	topUps  map[string]TopUp // by digest and key
 	events  map[string]Event
 }
 
 // NewMemory returns an empty store.
 func NewMemory() *Memory {
-	return &Memory{entries: map[string]Entry{}, grants: map[string]Grant{}, events: map[string]Event{}}
+	return &Memory{entries: map[string]Entry{}, grants: map[string]Grant{}, topUps: map[string]TopUp{}, events: map[string]Event{}}
 }
 
 // Load implements EntryStore.
@@ -98,6 +99,7 @@ func (m *Memory) Prune(_ context.Context, endedBefore time.Time) error {
 	defer m.mu.Unlock()
 	old := func(key string) bool { return Filter{EndsBefore: endedBefore}.matches(m.entries[key].Account) }
 	maps.DeleteFunc(m.grants, func(_ string, g Grant) bool { return old(g.Key) })
+	maps.DeleteFunc(m.topUps, func(_ string, t TopUp) bool { return old(t.Key) })
 	maps.DeleteFunc(m.events, func(_ string, e Event) bool { return old(e.Key) })
 	maps.DeleteFunc(m.entries, func(key string, _ Entry) bool { return old(key) })
 	return nil
@@ -122,6 +124,55 @@ func (m *Memory) SaveGrant(_ context.Context, g Grant, e Entry) error {
 		return quota.ErrConflict
 	}
 	m.grants[g.ID] = g
+	return nil
+}
+
+// TopUp implements TopUpStore.
+func (m *Memory) TopUp(_ context.Context, digest string) (TopUp, error) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	for _, t := range m.topUps {
+		if t.Digest == digest {
+			return t, nil
+		}
+	}
+	return TopUp{}, quota.ErrNotFound
+}
+
+// TopUps implements TopUpStore.
+func (m *Memory) TopUps(_ context.Context, key string) ([]TopUp, error) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	all := slices.Collect(maps.Values(m.topUps))
+	for _, g := range m.grants {
+		all = append(all, g.TopUp())
+	}
+	return slices.DeleteFunc(all, func(t TopUp) bool { return t.Key != key }), nil
+}
+
+// SaveTopUps implements TopUpStore.
+func (m *Memory) SaveTopUps(_ context.Context, topUps []TopUp, e Entry) error {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	if !m.saveLocked(e) {
+		return quota.ErrConflict
+	}
+	for _, t := range topUps {
+		t.Withdrawn = t.Withdrawn || m.topUps[t.Digest+t.Key].Withdrawn
+		m.topUps[t.Digest+t.Key] = t
+	}
+	return nil
+}
+
+// Sweep implements Sweeper.
+func (m *Memory) Sweep(_ context.Context, dueBefore time.Time) error {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	maps.DeleteFunc(m.entries, func(_ string, e Entry) bool { return unused(e.Record) })
+	maps.DeleteFunc(m.events, func(_ string, e Event) bool {
+		_, stored := m.entries[e.Key]
+		return !stored && e.Due.Before(dueBefore)
+	})
 	return nil
 }
 

@@ -6,7 +6,7 @@ import (
 )
 
 type metrics struct {
-	merged, rejected             prometheus.Counter
+	merged, rejected, recoveries prometheus.Counter
 	delivered, failed, abandoned prometheus.Counter
 	disabled                     prometheus.Gauge
 }
@@ -21,6 +21,9 @@ func newMetrics(reg prometheus.Registerer) metrics {
 	return metrics{
 		merged: records.WithLabelValues("merged"), rejected: records.WithLabelValues("rejected"),
 		delivered: attempts.WithLabelValues("delivered"), failed: attempts.WithLabelValues("failed"), abandoned: attempts.WithLabelValues("abandoned"),
+		recoveries: promauto.With(reg).NewCounter(prometheus.CounterOpts{
+			Name: "weir_usage_recoveries_total", Help: "Times that a region found reports missing from the database, and began to report all records again.",
+		}),
 		disabled: promauto.With(reg).NewGauge(prometheus.GaugeOpts{
 			Name: "weir_webhook_disabled", Help: "1 after the receiver answered 410 Gone, until this coordinator restarts.",
 		}),

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"log/slog"
+	"maps"
 	"slices"
 	"strings"
 	"time"
@@ -20,19 +21,9 @@ const maxText = 1000
 // An empty record without a denial changes nothing: nodes read that way after losing data.
 // A malformed record is logged and returned unmerged, so that it cannot block its batch.
 func (l *Ledger) ReportUsage(ctx context.Context, batch []quota.Usage) ([]quota.Record, error) {
-	set, err := l.policies.Newest(ctx)
-	if err != nil {
-		return nil, err
-	}
 	valid := slices.DeleteFunc(slices.Clone(batch), malformed)
-	entries, err := l.mergeBatch(ctx, set, valid)
-	for errors.Is(err, quota.ErrConflict) {
-		entries, err = l.mergeBatch(ctx, set, valid)
-	}
+	entries, err := l.record(ctx, valid)
 	if err != nil {
-		return nil, err
-	}
-	if err := l.addEvents(ctx, set, entries); err != nil {
 		return nil, err
 	}
 	l.metrics.merged.Add(float64(len(valid)))
@@ -49,6 +40,25 @@ func (l *Ledger) ReportUsage(ctx context.Context, batch []quota.Usage) ([]quota.
 	return records, nil
 }
 
+// record merges reports, queues their events, and returns all entries that they name.
+func (l *Ledger) record(ctx context.Context, batch []quota.Usage) (map[string]Entry, error) {
+	if len(batch) == 0 {
+		return nil, nil
+	}
+	set, err := l.policies.Newest(ctx)
+	if err != nil {
+		return nil, err
+	}
+	entries, err := l.mergeBatch(ctx, set, batch)
+	for errors.Is(err, quota.ErrConflict) {
+		entries, err = l.mergeBatch(ctx, set, batch)
+	}
+	if err != nil {
+		return nil, err
+	}
+	return entries, l.addEvents(ctx, set, entries, batch)
+}
+
 // mergeBatch writes the entries that the batch changes, and returns all that it names.
 func (l *Ledger) mergeBatch(ctx context.Context, set quota.Set, batch []quota.Usage) (map[string]Entry, error) {
 	keys := make([]string, len(batch))
@@ -59,25 +69,30 @@ func (l *Ledger) mergeBatch(ctx context.Context, set quota.Set, batch []quota.Us
 	if err != nil {
 		return nil, err
 	}
-	merged := make(map[string]Entry, len(batch))
+	recovering, err := l.openRecoveries(ctx)
+	if err != nil {
+		return nil, err
+	}
+	merged, returned := make(map[string]Entry, len(batch)), map[string][]TopUp{}
 	for _, u := range batch {
-		e, repeated := merged[u.Account.Key]
+		key := u.Account.Key
+		e, repeated := merged[key]
 		if !repeated {
-			e = stored[u.Account.Key]
+			e = stored[key].completed()
+			stored[key] = e
 		}
-		if u.Record.Empty() && !u.Denied { // only a read
-			merged[u.Account.Key] = e
-			continue
+		if !u.Record.Empty() || u.Denied { // else only a read
+			e = e.report(u, set, recovering)
 		}
-		e = e.merge(u)
-		if p := set.Policy(e.Account.Policy); p != nil {
-			e.Unit = p.Unit
-		}
-		merged[u.Account.Key] = e
+		merged[key], returned[key] = e, append(returned[key], unlisted(u, stored[key].Record)...)
 	}
 	var changed []Entry
 	for key, e := range merged {
-		if e.differs(stored[key]) {
+		if topUps, ok := l.store.(TopUpStore); ok && len(returned[key]) > 0 {
+			if merged[key], err = saveTopUps(ctx, topUps, returned[key], e); err != nil {
+				return nil, err
+			}
+		} else if !unused(e.Record) && e.differs(stored[key]) {
 			e.Version++
 			changed = append(changed, e)
 		}
@@ -85,16 +100,44 @@ func (l *Ledger) mergeBatch(ctx context.Context, set quota.Set, batch []quota.Us
 	return merged, l.store.Save(ctx, changed)
 }
 
-func malformed(u quota.Usage) bool {
-	a := u.Account
-	badName := func(s string) bool { return s == "" || !plainText(s) }
-	for writer := range u.Record.Writers {
-		if badName(writer) {
-			return true
+// report is merge that also sets the unit, and dates the new usage.
+func (e Entry) report(u quota.Usage, set quota.Set, recovering []Recovery) Entry {
+	undated, now := totalsOf(e.Record), time.Now()
+	e = e.merge(u)
+	zone := e.Record.Terms.Zone
+	if p := set.Policy(e.Account.Policy); p != nil {
+		e.Unit = p.Unit
+		if zone == "" && !u.Record.Terms.Known() { // an older node does not name it
+			zone = p.TimeZone
 		}
 	}
-	return slices.ContainsFunc([]string{a.Key, a.Meter, a.Period, a.Policy}, badName) ||
-		slices.ContainsFunc([]time.Time{a.Start, a.End, a.At}, func(t time.Time) bool { return t.Year() < 1 || t.Year() > 9999 })
+	if totalsOf(e.Record) == undated && len(u.Readings) == 0 {
+		return e
+	}
+	for _, r := range recovering {
+		if dayOf(r.LostAfter, e.Account, zone) != dayOf(now, e.Account, zone) { // the report may hold usage of any day since
+			undated = totalsOf(e.Record)
+		}
+	}
+	e.Days = e.dated(u.Readings, undated, zone, now)
+	return e
+}
+
+func malformed(u quota.Usage) bool {
+	a, r := u.Account, u.Record
+	names := slices.AppendSeq([]string{a.Key, a.Meter, a.Period, a.Policy}, maps.Keys(r.Writers))
+	times := []time.Time{a.Start, a.End, a.At, r.Terms.At, r.ResetAt}
+	for _, p := range r.Terms.Plans {
+		names = append(names, p.Policy)
+	}
+	for digest, g := range r.Grants {
+		names, times = append(names, digest), append(times, g.At)
+	}
+	for _, reading := range u.Readings {
+		times = append(times, reading.At)
+	}
+	return !plainText(r.Terms.Zone) || slices.ContainsFunc(names, func(s string) bool { return s == "" || !plainText(s) }) ||
+		slices.ContainsFunc(times, func(t time.Time) bool { return t.Year() < 1 || t.Year() > 9999 })
 }
 
 // plainText reports whether s is a short line that any store accepts.

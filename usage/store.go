@@ -34,6 +34,24 @@ type GrantStore interface {
 	SaveGrant(ctx context.Context, g Grant, e Entry) error
 }
 
+// TopUpStore is a further interface of a Store. It lets a Ledger withdraw grants, and take back those that a restore lost.
+type TopUpStore interface {
+	// TopUp returns what SaveTopUps stored under a digest, or quota.ErrNotFound.
+	TopUp(ctx context.Context, digest string) (TopUp, error)
+	// TopUps returns what SaveGrant and SaveTopUps stored for an entry. A digest can occur twice.
+	TopUps(ctx context.Context, key string) ([]TopUp, error)
+	// SaveTopUps stores an entry and distinct top-ups of it, or neither. A withdrawn top-up
+	// stays withdrawn. It returns quota.ErrConflict if Save would leave the entry out.
+	SaveTopUps(ctx context.Context, topUps []TopUp, e Entry) error
+}
+
+// Sweeper is a further interface of a Store.
+type Sweeper interface {
+	// Sweep deletes the entries without usage or grant, which older versions stored,
+	// and the events without an entry that were last due before a time.
+	Sweep(ctx context.Context, dueBefore time.Time) error
+}
+
 // Outbox keeps events until they are delivered.
 type Outbox interface {
 	// AddEvents stores the events whose ids are new.

@@ -19,6 +19,12 @@ import (
 // Store is a usage.Store on the tables of package migrations.
 type Store struct{ pool *pgxpool.Pool }
 
+var (
+	_ usage.TopUpStore      = (*Store)(nil)
+	_ usage.Sweeper         = (*Store)(nil)
+	_ usage.CheckpointStore = (*Store)(nil)
+)
+
 // New returns a store over a pool from policystore/postgres.Open, which the caller closes.
 func New(pool *pgxpool.Pool) *Store { return &Store{pool} }
 
@@ -81,11 +87,68 @@ func (s *Store) Grant(ctx context.Context, id string) (usage.Grant, error) {
 	return g, postgres.Translate(err)
 }
 
+// TopUp implements usage.TopUpStore.
+func (s *Store) TopUp(ctx context.Context, digest string) (usage.TopUp, error) {
+	rows, _ := s.pool.Query(ctx, `SELECT digest, key, amount, withdrawn FROM usage_top_ups WHERE digest = $1 ORDER BY key`, digest)
+	t, err := pgx.CollectOneRow(rows, pgx.RowToStructByName[usage.TopUp])
+	if errors.Is(err, pgx.ErrNoRows) {
+		return t, quota.ErrNotFound
+	}
+	return t, postgres.Translate(err)
+}
+
+// TopUps implements usage.TopUpStore.
+func (s *Store) TopUps(ctx context.Context, key string) ([]usage.TopUp, error) {
+	rows, _ := s.pool.Query(ctx, `SELECT digest, key, amount, withdrawn FROM usage_top_ups WHERE key = $1`, key)
+	topUps, err := pgx.CollectRows(rows, pgx.RowToStructByName[usage.TopUp])
+	if err != nil {
+		return nil, postgres.Translate(err)
+	}
+	rows, _ = s.pool.Query(ctx, `SELECT id, key, amount FROM usage_grants WHERE key = $1`, key)
+	grants, err := pgx.CollectRows(rows, pgx.RowToStructByNameLax[usage.Grant])
+	for _, g := range grants {
+		topUps = append(topUps, g.TopUp())
+	}
+	return topUps, postgres.Translate(err)
+}
+
+// SaveTopUps implements usage.TopUpStore.
+func (s *Store) SaveTopUps(ctx context.Context, topUps []usage.TopUp, e usage.Entry) error {
+	var digests []string
+	var amounts []int64
+	var withdrawn []bool
+	for _, t := range topUps {
+		digests, amounts, withdrawn = append(digests, t.Digest), append(amounts, t.Amount), append(withdrawn, t.Withdrawn)
+	}
+	return s.write(ctx, `WITH saved AS (`+upsert+` RETURNING key), listed AS (
+			INSERT INTO usage_top_ups AS t (key, digest, amount, withdrawn) SELECT * FROM saved, unnest($2::text[], $3::bigint[], $4::boolean[])
+			ON CONFLICT (digest, key) DO UPDATE SET withdrawn = t.withdrawn OR excluded.withdrawn)
+		SELECT FROM saved`, []usage.Entry{e}, digests, amounts, withdrawn)
+}
+
 // Prune implements usage.EntryStore. It deletes in batches to keep transactions short.
 func (s *Store) Prune(ctx context.Context, endedBefore time.Time) error {
+	return s.repeat(ctx, `WITH old AS (DELETE FROM usage_entries WHERE key = ANY(ARRAY(
+				SELECT key FROM usage_entries WHERE period_end < $1 ORDER BY period_end LIMIT 1000 FOR UPDATE SKIP LOCKED)) RETURNING key),
+			events AS (DELETE FROM usage_events WHERE key = ANY(ARRAY(SELECT key FROM old)))
+		SELECT FROM old`, endedBefore)
+}
+
+// Sweep implements usage.Sweeper.
+func (s *Store) Sweep(ctx context.Context, dueBefore time.Time) error {
+	err := s.repeat(ctx, `DELETE FROM usage_entries WHERE key = ANY(ARRAY(
+		SELECT key FROM usage_entries WHERE granted = 0 AND details IS NULL AND writers::text !~ '": ?[1-9]' LIMIT 10000 FOR UPDATE SKIP LOCKED))`)
+	if err != nil {
+		return err
+	}
+	return s.repeat(ctx, `DELETE FROM usage_events WHERE id = ANY(ARRAY(
+		SELECT id FROM usage_events v WHERE due_at < $1 AND NOT EXISTS (SELECT FROM usage_entries WHERE key = v.key) LIMIT 10000))`, dueBefore)
+}
+
+// repeat runs a statement until it affects no row.
+func (s *Store) repeat(ctx context.Context, statement string, args ...any) error {
 	for {
-		tag, err := s.pool.Exec(ctx, `DELETE FROM usage_entries WHERE key = ANY(ARRAY(
-			SELECT key FROM usage_entries WHERE period_end < $1 ORDER BY period_end LIMIT 1000 FOR UPDATE SKIP LOCKED))`, endedBefore)
+		tag, err := s.pool.Exec(ctx, statement, args...)
 		if err != nil || tag.RowsAffected() == 0 {
 			return postgres.Translate(err)
 		}

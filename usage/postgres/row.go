@@ -1,7 +1,10 @@
 package postgres
 
 import (
+	"cmp"
 	"encoding/json"
+	"fmt"
+	"maps"
 	"time"
 
 	"github.com/jackc/pgx/v5"
@@ -14,7 +17,8 @@ import (
 const (
 	columns         = `key, ` + columnsAfterKey
 	columnsAfterKey = `version, meter, customer, period, period_start, period_end, checked_at,
-		policy, unit, plan_limit, unlimited, denied, granted, waived, writers, percent`
+		policy, unit, plan_limit, unlimited, denied, granted, waived, writers, percent,
+		withdrawn, voided, lapsed, reset_at, terms, included, grants, details, days`
 )
 
 // row is an entry as json_populate_recordset reads it.
@@ -36,6 +40,16 @@ type row struct {
 	Waived    int64                   `json:"waived"`
 	Writers   map[string]quota.Counts `json:"writers"`
 	Percent   float64                 `json:"percent"`
+
+	Withdrawn int64                   `json:"withdrawn"`
+	Voided    int64                   `json:"voided"`
+	Lapsed    int64                   `json:"lapsed"`
+	ResetAt   time.Time               `json:"reset_at,omitzero"`
+	Terms     quota.Terms             `json:"terms,omitzero"`
+	Included  *quota.Amount           `json:"included,omitempty"`
+	Grants    map[string]quota.Grant  `json:"grants,omitempty"`
+	Details   map[string]quota.Counts `json:"details,omitempty"`
+	Days      string                  `json:"days,omitempty"`
 }
 
 func rowOf(e usage.Entry) row {
@@ -43,10 +57,14 @@ func rowOf(e usage.Entry) row {
 	if r.Writers == nil {
 		r.Writers = map[string]quota.Counts{}
 	}
+	details := maps.Clone(r.Writers)
+	maps.DeleteFunc(details, func(_ string, c quota.Counts) bool { return c == quota.Counts{Spent: c.Spent, Returned: c.Returned} })
 	return row{
 		Key: a.Key, Version: e.Version, Meter: a.Meter, Customer: encodeCustomer(a.Customer), Period: a.Period,
 		Start: a.Start, End: a.End, CheckedAt: a.At, Policy: a.Policy, Unit: e.Unit, Limit: a.Limit, Unlimited: a.Unlimited,
 		Denied: e.Denied, Granted: r.Granted, Waived: r.Waived, Writers: r.Writers, Percent: e.Percent(),
+		Withdrawn: r.Withdrawn, Voided: r.Voided, Lapsed: r.Lapsed, ResetAt: r.ResetAt, Terms: r.Terms, Included: r.Included,
+		Grants: r.Grants, Details: details, Days: fmt.Sprintf(`\x%x`, encodeDays(e.Days)),
 	}
 }
 
@@ -57,12 +75,22 @@ func encodeCustomer(values []string) string {
 
 func scanEntry(from pgx.CollectableRow) (usage.Entry, error) {
 	var e usage.Entry
-	var customer []byte
+	var customer, days []byte
+	var terms *quota.Terms
+	var details map[string]quota.Counts
 	a, r := &e.Account, &e.Record
 	err := from.Scan(&a.Key, &e.Version, &a.Meter, &customer, &a.Period, (*zeronull.Timestamptz)(&a.Start), (*zeronull.Timestamptz)(&a.End), &a.At,
-		&a.Policy, &e.Unit, &a.Limit, &a.Unlimited, &e.Denied, &r.Granted, &r.Waived, &r.Writers, nil)
-	if err == nil {
-		err = json.Unmarshal(customer, &a.Customer)
+		&a.Policy, &e.Unit, &a.Limit, &a.Unlimited, &e.Denied, &r.Granted, &r.Waived, &r.Writers, nil,
+		&r.Withdrawn, &r.Voided, &r.Lapsed, (*zeronull.Timestamptz)(&r.ResetAt), &terms, &r.Included, &r.Grants, &details, &days)
+	if err != nil {
+		return e, err
 	}
-	return e, err
+	if terms != nil {
+		r.Terms = *terms
+	}
+	if details != nil {
+		*r = r.Merge(quota.Record{Writers: details})
+	}
+	e.Days, err = decodeDays(days)
+	return e, cmp.Or(err, json.Unmarshal(customer, &a.Customer))
 }

@@ -1,0 +1,83 @@
+package usage
+
+import (
+	"context"
+	"log/slog"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/weirhq/weir/quota"
+)
+
+// pushTimeout bounds each wait for the regions.
+const pushTimeout = 2 * time.Second
+
+// exchange merges a record into the copy of each region. It returns the copies, and the regions that did not answer.
+func (l *Ledger) exchange(ctx context.Context, u quota.Usage) (copies []quota.Record, silent []string) {
+	if expired(u.Account) {
+		return nil, nil
+	}
+	regions := slices.Clone(l.regions.Regions())
+	for writer := range u.Record.Writers { // gossip no longer lists a region that is cut off
+		regions = append(regions, quota.WriterRegion(writer))
+	}
+	slices.Sort(regions)
+	regions = slices.Compact(regions)
+
+	ctx, cancel := context.WithTimeout(ctx, pushTimeout)
+	defer cancel()
+	records, errs := make([]quota.Record, len(regions)), make([]error, len(regions))
+	var calls sync.WaitGroup
+	for i, region := range regions {
+		calls.Go(func() { records[i], errs[i] = l.regions.SyncQuota(ctx, region, u) })
+	}
+	calls.Wait()
+	for i, region := range regions {
+		if errs[i] != nil {
+			slog.Warn("region did not answer for a grant", "region", region, "error", errs[i])
+			silent = append(silent, region)
+		} else {
+			copies = append(copies, records[i])
+		}
+	}
+	return copies, silent
+}
+
+// push sends an entry to the regions. It returns the entry with their current usage, and those that did not answer.
+func (l *Ledger) push(ctx context.Context, e Entry) (current Entry, pending []string) {
+	copies, pending := l.exchange(ctx, quota.Usage{Account: e.Account, Record: e.Record})
+	for _, record := range copies {
+		e = e.merge(quota.Usage{Account: e.Account, Record: record})
+	}
+	return e, pending
+}
+
+// refresh stores the regions' copies of the accounts, which may hold grants that a restored store has lost.
+func (l *Ledger) refresh(ctx context.Context, accounts ...quota.Account) error {
+	keys := make([]string, len(accounts))
+	for i, a := range accounts {
+		keys[i] = a.Key
+	}
+	stored, err := l.store.Load(ctx, keys)
+	if err != nil {
+		return err
+	}
+	reports := make([][]quota.Usage, len(accounts))
+	var reads sync.WaitGroup
+	for i, a := range accounts {
+		if e, ok := stored[a.Key]; ok {
+			a = e.Account // an older node adopts the plan of any account that it is sent
+		}
+		a.At = time.Time{}
+		reads.Go(func() {
+			copies, _ := l.exchange(ctx, quota.Usage{Account: a})
+			for _, record := range copies {
+				reports[i] = append(reports[i], quota.Usage{Account: a, Record: record})
+			}
+		})
+	}
+	reads.Wait()
+	_, err = l.record(ctx, slices.DeleteFunc(slices.Concat(reports...), malformed))
+	return err
+}

@@ -1,0 +1,64 @@
+package usage
+
+import (
+	"time"
+
+	"github.com/weirhq/weir/quota"
+)
+
+// Older nodes and coordinators describe a check only by its Account. This file turns
+// that into the terms and the included amount that newer ones keep in the record.
+
+func planOf(a quota.Account) quota.Plan {
+	return quota.Plan{Policy: a.Policy, Amount: quota.Amount{Limit: a.Limit, Unlimited: a.Unlimited}}
+}
+
+func withPlan(a quota.Account, p quota.Plan) quota.Account {
+	a.Policy, a.Limit, a.Unlimited = p.Policy, p.Limit, p.Unlimited
+	return a
+}
+
+// impliedTerms returns a record with only what an account says beyond its record.
+// If the same plan decided the known terms, the check is taken to have matched the same quotas.
+func impliedTerms(u quota.Usage, known quota.Record) (implied quota.Record) {
+	at := u.Account.At.Truncate(time.Microsecond)
+	if u.Record.Terms.Known() && !at.After(u.Record.Terms.At) {
+		return implied
+	}
+	terms := quota.Terms{At: at, Plans: []quota.Plan{planOf(u.Account)}, Zone: known.Terms.Zone}
+	if known.Terms.Known() && known.Terms.Plans[0] == terms.Plans[0] {
+		terms.Plans = known.Terms.Plans
+	}
+	if !at.IsZero() {
+		implied.Terms = terms
+	}
+	admitted := !at.IsZero() && (!u.Denied || u.Record.Total().Spent > known.Total().Spent)
+	if u.Record.Total().Spent > 0 && (admitted || known.Included == nil && u.Record.Included == nil) {
+		implied.Included = new(terms.Included())
+	}
+	return implied
+}
+
+// completed returns an entry with the terms of a check that an older coordinator stored.
+func (e Entry) completed() Entry {
+	if implied := impliedTerms(quota.Usage{Account: e.Account, Record: e.Record, Denied: e.Denied}, e.Record); implied.Terms.Known() || implied.Included != nil {
+		e.Record = e.Record.Merge(implied)
+	}
+	return e
+}
+
+// plans returns the quotas of a completed entry's latest check, or else the one that its grant named.
+func (e Entry) plans() []quota.Plan {
+	if e.Record.Terms.Known() {
+		return e.Record.Terms.Plans
+	}
+	return []quota.Plan{planOf(e.Account)}
+}
+
+// included returns what a completed entry may use without overage, apart from grants.
+func (e Entry) included() quota.Amount {
+	if e.Record.Included != nil {
+		return *e.Record.Included
+	}
+	return quota.Terms{Plans: e.plans()}.Included()
+}
