@@ -5,7 +5,6 @@ import (
 	"time"
 
 	"github.com/weirhq/weir/quota"
-	"github.com/weirhq/weir/regional/internal/cluster"
 	"github.com/weirhq/weir/regional/internal/memstore"
 	"github.com/weirhq/weir/regional/internal/tokens"
 )
@@ -26,7 +25,7 @@ func (c *charge) attempt() tokens.Attempt {
 }
 
 func (tokenBucket) interpret(l *Limiter, c *charge, r quota.Result) {
-	borrows := c.Divided() && cluster.BorrowWait(c.Policy) > 0
+	borrows := c.Divided() && l.self.BorrowWait(c.Policy) > 0
 	if c.source == ByFailure {
 		borrows = borrows && c.onFailure == quota.Local && c.Share < 1
 	} else if borrows {
@@ -36,7 +35,7 @@ func (tokenBucket) interpret(l *Limiter, c *charge, r quota.Result) {
 		return
 	}
 	if borrows || c.wait == 0 {
-		c.wait = c.refillWait()
+		c.wait = c.refillWait(l)
 	}
 	if borrows && c.wait != Never {
 		c.state = short
@@ -44,9 +43,9 @@ func (tokenBucket) interpret(l *Limiter, c *charge, r quota.Result) {
 }
 
 // refillWait is the time until the bucket holds what the charge needs.
-func (c *charge) refillWait() time.Duration {
+func (c *charge) refillWait(l *Limiter) time.Duration {
 	capacity, refill := c.Capacity, c.Refill
-	if cluster.BorrowWait(c.Policy) == 0 {
+	if l.self.BorrowWait(c.Policy) == 0 {
 		capacity, refill = c.entry.Capacity, c.entry.Refill
 	}
 	if c.need > capacity+epsilon {
@@ -64,9 +63,9 @@ func (tokenBucket) resolve(ctx context.Context, l *Limiter, c *charge) {
 	case b.Granted:
 		c.state = charged
 	case b.Exhausted:
-		c.wait = max(b.Wait, c.refillWait())
+		c.wait = max(b.Wait, c.refillWait(l))
 	default: // the estimate may still count tokens that could not be reached in time
-		c.wait = max(b.Wait, c.refillWait(), cluster.BorrowWait(c.Policy))
+		c.wait = max(b.Wait, c.refillWait(l), l.self.BorrowWait(c.Policy))
 	}
 }
 
@@ -102,9 +101,9 @@ func (tokenBucket) look(ctx context.Context, l *Limiter, c *charge) {
 		available += c.remaining
 	}
 	c.state, c.remaining = fits, left
-	if c.need > 0 && available < c.need-epsilon || c.refillWait() == Never {
+	if c.need > 0 && available < c.need-epsilon || c.refillWait(l) == Never {
 		c.state, c.remaining = denied, available
-		if c.wait = c.refillWait(); c.wait <= c.entry.MaxWait {
+		if c.wait = c.refillWait(l); c.wait <= c.entry.MaxWait {
 			c.state, c.untilTurn = fits, c.wait
 		}
 	}

@@ -36,6 +36,7 @@ type peerNode struct {
 	peer      weirv1connect.PeerServiceClient
 	region    weirv1connect.RegionServiceClient
 	neighbour weirv1connect.NeighbourServiceClient
+	heartbeat weirv1connect.HeartbeatServiceClient
 
 	silent atomic.Bool // a call is overdue, and no probe was answered since
 	legacy atomic.Bool // the node has no RegionService
@@ -55,6 +56,7 @@ func (p *Client) node(name string) *peerNode {
 			peer:      weirv1connect.NewPeerServiceClient(p.client, url),
 			region:    weirv1connect.NewRegionServiceClient(p.client, url),
 			neighbour: weirv1connect.NewNeighbourServiceClient(p.client, url),
+			heartbeat: weirv1connect.NewHeartbeatServiceClient(p.client, url),
 		}
 		p.nodes[url] = n
 	}

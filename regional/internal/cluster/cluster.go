@@ -25,7 +25,9 @@ type Self struct {
 	Region, Node string
 	View
 
-	list atomic.Pointer[quota.RegionList]
+	list     atomic.Pointer[quota.RegionList]
+	contacts contacts
+	side     atomic.Pointer[Side]
 }
 
 // OtherRegions returns the live regions apart from this one.

@@ -8,12 +8,17 @@ type Placement struct {
 	Region string
 	// Share of the limit that is kept there.
 	Share float64
+	// TakenOver is the share of the refill that the part gets on top, while regions are silent.
+	TakenOver float64
 	// Homed limits are kept whole in one region, for all regions.
 	Homed bool
 	// SubBuckets that the region's part is spread over; 1 when it is not spread.
 	SubBuckets int
 	Tracking   quota.Tracking
 }
+
+// RefillShare is the share of the limit's refill that the part gets.
+func (p *Placement) RefillShare() float64 { return p.Share + p.TakenOver }
 
 // Divided reports whether the limit has other parts, in other regions or sub-buckets.
 func (p *Placement) Divided() bool { return p.Share < 1 || p.SubBuckets > 1 }

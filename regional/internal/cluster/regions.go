@@ -3,6 +3,7 @@ package cluster
 import (
 	"maps"
 	"slices"
+	"time"
 
 	"github.com/weirhq/weir/quota"
 )
@@ -35,4 +36,16 @@ func (s *Self) Active() []string {
 		return active
 	}
 	return live
+}
+
+// Leaving reports whether this region is retired and relies on others.
+func (s *Self) Leaving() bool { return s.Retired(s.Region) && !slices.Contains(s.Active(), s.Region) }
+
+// BorrowWait is how long a check in this region may wait for another. A leaving region has
+// nothing of its own, so it waits even where the policy says not to.
+func (s *Self) BorrowWait(p *quota.Policy) time.Duration {
+	if wait := BorrowWait(p); wait > 0 || !p.Shared() || !s.Leaving() {
+		return wait
+	}
+	return quota.DefaultBorrowWait
 }

@@ -21,7 +21,7 @@ type Borrowed struct {
 
 // borrowFor obtains tokens through the node that borrows for the key. A want of 0 borrows ahead.
 func (k *Bank) borrowFor(ctx context.Context, c *cluster.Placed, want float64) Borrowed {
-	ctx, cancel := context.WithTimeout(ctx, cluster.BorrowWait(c.Policy))
+	ctx, cancel := context.WithTimeout(ctx, k.self.BorrowWait(c.Policy))
 	defer cancel()
 	loan := Transfer{Bucket: bucket(c), Op: Withdraw, Amount: want, Keep: reserve(c)}.Loan()
 	if node := cluster.Pick(k.self.Nodes(), c.Key); node != k.self.Node {

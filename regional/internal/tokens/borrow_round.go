@@ -105,7 +105,7 @@ func (b *borrower) withdrawOwn(ctx context.Context) {
 // prepare returns what to ask of the other regions, if anything.
 func (b *borrower) prepare(ctx context.Context) (request Transfer, needed bool) {
 	request = b.transfer(Withdraw, b.queue.missing(b.round))
-	request.Keep, request.Fraction = b.loan.Keep, 1/float64(len(b.self.Regions()))
+	request.Keep, request.Fraction = b.loan.Keep, 1/float64(len(b.self.Active()))
 	if request.Amount > 0 {
 		b.withdrawOwn(ctx)
 		if b.round.final || b.queue.drainsFast() {

@@ -14,8 +14,8 @@ func bucket(c *cluster.Placed) Bucket {
 // Place sets the placement of a bucket, and narrows its entry to the part that this check charges.
 func (k *Bank) Place(c *cluster.Placed, e *quota.Entry) {
 	c.Placement = k.placeBucket(c.Policy, bucket(c))
-	share := c.Share / float64(c.SubBuckets)
-	e.Capacity, e.Refill = share*c.Capacity, share*c.Refill
+	n := float64(c.SubBuckets)
+	e.Capacity, e.Refill = c.Share/n*c.Capacity, c.RefillShare()/n*c.Refill
 	if c.SubBuckets > 1 {
 		e.Key = quota.SubKey(c.Key, k.nextSubBucket(c.Key, c.SubBuckets))
 	} else {

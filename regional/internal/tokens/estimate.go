@@ -81,7 +81,7 @@ func (k *Bank) belowShare(b Bucket, share, own, total float64) bool {
 
 // rebalanceGap is the tokens by which one part may differ from its share. All regions but one can be low at once.
 func (k *Bank) rebalanceGap(b Bucket) float64 {
-	return (maxImbalance*b.Capacity + 2) / float64(max(2, len(k.self.Regions())-1))
+	return (maxImbalance*b.Capacity + 2) / float64(max(2, len(k.self.Active())-1))
 }
 
 // tally changes the estimate in this region's store. After a failure the estimate is unknown.
@@ -89,7 +89,7 @@ func (k *Bank) tally(ctx context.Context, b Bucket, place *cluster.Placement, t 
 	if !place.Tracking.Enabled() {
 		return quota.Balance{}
 	}
-	loan := Transfer{Bucket: b, Op: Read}.loanFor(place.Share)
+	loan := Transfer{Bucket: b, Op: Read}.loanFor(place.Share, place.RefillShare())
 	if place.SubBuckets > 1 && (t.Kind == quota.SpentHere || t.Kind == quota.CorrectedHere) {
 		loan.Want = t.Amount // no check spends this key's tokens; they show how much of the spending has refilled
 	}

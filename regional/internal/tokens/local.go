@@ -18,7 +18,7 @@ func (k *Bank) TransferLocal(ctx context.Context, t Transfer) Level {
 	level := Level{Share: k.self.LocalShare(&place)}
 	if level.Share*t.Capacity >= 1-epsilon {
 		t.Fraction = 0
-		level.Moved, level.Left, _ = k.local.Lend(ctx, t.loanFor(level.Share))
+		level.Moved, level.Left, _ = k.local.Lend(ctx, t.loanFor(level.Share, level.Share))
 	}
 	return level
 }

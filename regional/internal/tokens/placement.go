@@ -11,7 +11,7 @@ const trackFromSeconds = 30
 
 // placeBucket places a token bucket. p is nil when another region knows a policy that this node does not.
 func (k *Bank) placeBucket(p *quota.Policy, b Bucket) cluster.Placement {
-	regions := len(k.self.Regions())
+	regions := len(k.self.Active())
 	if b.Capacity < float64(regions) || hasLine(p) {
 		return k.self.PlaceWhole(p, b.Key)
 	}
@@ -21,13 +21,15 @@ func (k *Bank) placeBucket(p *quota.Policy, b Bucket) cluster.Placement {
 	}
 	if !p.Shared() {
 		regions = 1
-	} else if share, ok := k.Shares()[b.Policy]; ok {
-		place.Share = share
 	} else {
-		place.Share = 1 / float64(regions)
+		place.Share = shareOf(k.ownShares(), b.Policy)
+		if side := k.self.Side(); side != nil {
+			place.Share, place.TakenOver = takeOver(side, p, b, place.Share)
+		}
 	}
 	if place.Divided() && cluster.BorrowWait(p) > 0 && b.Capacity >= trackFromSeconds*b.Refill && k.store.Tracks() {
-		place.Tracking = quota.Tracking{Share: place.Share, Regions: regions}
+		// After a takeover the estimate covers the reachable parts, which refill at the whole rate.
+		place.Tracking = quota.Tracking{Share: place.RefillShare(), Regions: regions}
 	}
 	return place
 }
@@ -37,7 +39,7 @@ func hasLine(p *quota.Policy) bool { return p != nil && p.MaxWait > 0 }
 
 // reachable returns the regions whose parts a check in this region can spend, nearest first.
 func (k *Bank) reachable(c *cluster.Placed) []string {
-	if cluster.BorrowWait(c.Policy) == 0 {
+	if k.self.BorrowWait(c.Policy) == 0 {
 		return []string{c.Region}
 	}
 	return k.holders(c)
@@ -56,5 +58,5 @@ func (k *Bank) lenders(p *quota.Policy) []string {
 	if !p.Shared() {
 		return nil
 	}
-	return k.self.OtherRegions()
+	return cluster.Without(k.self.Active(), k.self.Region)
 }

@@ -61,7 +61,7 @@ func (k *Bank) visitSubBuckets(ctx context.Context, t Transfer, place *cluster.P
 		if evenly {
 			sub.Amount /= float64(n - visited)
 		}
-		moved, left, err := k.store.Lend(ctx, sub.loanFor(place.Share/float64(n)))
+		moved, left, err := k.store.Lend(ctx, sub.loanFor(place.Share/float64(n), place.RefillShare()/float64(n)))
 		if err != nil {
 			return sum, err
 		}

@@ -52,10 +52,10 @@ type Level struct {
 const maxDebt = 1e15
 
 // Loan encodes a transfer for stores, and for nodes that only know Lend.
-func (t Transfer) Loan() quota.Loan { return t.loanFor(1) }
+func (t Transfer) Loan() quota.Loan { return t.loanFor(1, 1) }
 
-func (t Transfer) loanFor(share float64) quota.Loan {
-	loan := quota.Loan{Policy: t.Policy, Key: t.Key, Capacity: share * t.Capacity, Refill: share * t.Refill}
+func (t Transfer) loanFor(share, refillShare float64) quota.Loan {
+	loan := quota.Loan{Policy: t.Policy, Key: t.Key, Capacity: share * t.Capacity, Refill: refillShare * t.Refill}
 	switch t.Op {
 	case Withdraw:
 		loan.Want, loan.Part, loan.Keep = t.Amount, t.Fraction, share*t.Keep
@@ -98,7 +98,7 @@ func (k *Bank) Transfer(ctx context.Context, t Transfer) (Level, error) {
 	var balance quota.Balance
 	var err error
 	if place.SubBuckets == 1 {
-		loan := t.loanFor(place.Share)
+		loan := t.loanFor(place.Share, place.RefillShare())
 		loan.NotIntoDebt = hasLine(policy) // a smaller debt would give the next check a turn that is taken
 		balance, err = k.lendTracked(ctx, loan, place.Tracking, tally)
 	} else {

@@ -1,0 +1,21 @@
+package app
+
+import (
+	"context"
+
+	"github.com/prometheus/client_golang/prometheus"
+	"github.com/prometheus/client_golang/prometheus/promauto"
+
+	"github.com/weirhq/weir/regional"
+)
+
+// watchRegions returns the job that sends a node's heartbeats until ctx ends.
+func watchRegions(ctx context.Context, limiter *regional.Limiter, reg prometheus.Registerer) func() error {
+	promauto.With(reg).NewGaugeFunc(prometheus.GaugeOpts{
+		Name: "weir_silent_regions", Help: "Regions that no reachable region hears, and whose refill this node's side has taken over.",
+	}, func() float64 { return float64(len(limiter.SilentRegions())) })
+	return func() error {
+		limiter.WatchRegions(ctx)
+		return nil
+	}
+}

@@ -1,0 +1,189 @@
+package cluster
+
+import (
+	"context"
+	"errors"
+	"log/slog"
+	"maps"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/weirhq/weir/internal/background"
+)
+
+const (
+	heartbeatEvery = 500 * time.Millisecond
+	// heartbeatTimeout is the longest round trip of a region that is only slow. Heartbeats overlap.
+	heartbeatTimeout = 5 * time.Second
+	// silentAfter is how many heartbeats leave without any answer arriving before a region is
+	// silent. It is a count and not a time, so that a node that was paused does not blame the others.
+	silentAfter = 5
+	// sharesAfter is the count from which heartbeats ask for shares, to have them in time.
+	sharesAfter = 2
+	// rememberUnlisted is how long a region is missed that neither gossip nor the list names.
+	rememberUnlisted = time.Hour
+)
+
+// Heartbeat is regional.Heartbeat.
+type Heartbeat struct {
+	Hears     []string
+	Shares    map[string]float64
+	EvenShare float64
+}
+
+// Ask sends a heartbeat to a node of a region. A node without the call answers errors.ErrUnsupported.
+type Ask func(ctx context.Context, region string, withShares bool) (Heartbeat, error)
+
+// contacts holds what heartbeats have shown about the other active regions.
+type contacts struct {
+	mu       sync.Mutex
+	byRegion map[string]*contact
+}
+
+type contact struct {
+	// unanswered counts the heartbeats sent since an answer last arrived.
+	unanswered int
+	// met says that an answer has ever arrived.
+	met bool
+	// since is when the last one did, or else when the first heartbeat left.
+	since time.Time
+	// named is when gossip or the list last named the region.
+	named time.Time
+	// report is the last answer, or nil if it came without shares.
+	report *Heartbeat
+}
+
+func (c *contact) silent() bool { return c.unanswered >= silentAfter }
+
+// Watch sends heartbeats to the other regions until ctx ends, and keeps Side up to date.
+func (s *Self) Watch(ctx context.Context, ask Ask) {
+	var calls sync.WaitGroup
+	background.NowAndEvery(ctx, heartbeatEvery, func() {
+		regions, withShares := s.nextHeartbeat()
+		for _, region := range regions {
+			calls.Go(func() {
+				defer background.Recover()
+				ctx, cancel := context.WithTimeout(ctx, heartbeatTimeout)
+				defer cancel()
+				switch h, err := ask(ctx, region, withShares); {
+				case err == nil && withShares:
+					s.heard(region, &h)
+				case err == nil, errors.Is(err, errors.ErrUnsupported):
+					s.heard(region, nil)
+				}
+			})
+		}
+	})
+	calls.Wait()
+	s.setSide(nil)
+}
+
+// nextHeartbeat judges the heartbeats so far, and counts one more for each region that it returns.
+func (s *Self) nextHeartbeat() (regions []string, withShares bool) {
+	s.contacts.mu.Lock()
+	defer s.contacts.mu.Unlock()
+	if s.contacts.byRegion == nil {
+		s.contacts.byRegion = map[string]*contact{}
+	}
+	all := s.contacts.byRegion
+	for _, region := range Without(slices.Concat(s.Regions(), s.List().Expected()), s.Region) {
+		if all[region] == nil {
+			all[region] = &contact{since: time.Now()}
+		}
+		all[region].named = time.Now()
+	}
+	maps.DeleteFunc(all, func(region string, c *contact) bool {
+		return s.Retired(region) || time.Since(c.named) > rememberUnlisted
+	})
+	s.setSide(sideOf(all))
+	for region, c := range all {
+		withShares = withShares || c.unanswered >= sharesAfter
+		regions = append(regions, region)
+		c.unanswered++
+	}
+	return regions, withShares
+}
+
+func (s *Self) heard(region string, report *Heartbeat) {
+	s.contacts.mu.Lock()
+	defer s.contacts.mu.Unlock()
+	if c := s.contacts.byRegion[region]; c != nil {
+		c.unanswered, c.met, c.since, c.report = 0, true, time.Now(), report
+		if s.Side() != nil {
+			s.setSide(sideOf(s.contacts.byRegion))
+		}
+	}
+}
+
+// Hears returns the other regions that answer this node's heartbeats.
+func (s *Self) Hears() (regions []string) {
+	s.contacts.mu.Lock()
+	defer s.contacts.mu.Unlock()
+	for region, c := range s.contacts.byRegion {
+		if c.met && !c.silent() {
+			regions = append(regions, region)
+		}
+	}
+	slices.Sort(regions)
+	return regions
+}
+
+// Side is the part of the cluster that this node reaches while other regions are silent.
+type Side struct {
+	// Silent are the active regions that no region of this side hears, sorted.
+	Silent []string
+	// Since is when the last of them fell silent.
+	Since time.Time
+	// Met says that one of them has answered this node before.
+	Met bool
+	// Others holds the last answer of each other region of this side.
+	Others []Heartbeat
+}
+
+// sideOf returns nil unless a region is silent, and all others confirm it and have told their shares.
+func sideOf(all map[string]*contact) *Side {
+	side := &Side{}
+	for region, c := range all {
+		switch {
+		case c.silent():
+			side.Silent, side.Met = append(side.Silent, region), side.Met || c.met
+			if c.since.After(side.Since) {
+				side.Since = c.since
+			}
+		case c.report == nil:
+			return nil
+		default:
+			side.Others = append(side.Others, *c.report)
+		}
+	}
+	confirmed := !slices.ContainsFunc(side.Others, func(h Heartbeat) bool {
+		return slices.ContainsFunc(h.Hears, func(region string) bool { return slices.Contains(side.Silent, region) })
+	})
+	if len(side.Silent) == 0 || !confirmed {
+		return nil
+	}
+	slices.Sort(side.Silent)
+	return side
+}
+
+// Side returns nil while no region is silent.
+func (s *Self) Side() *Side { return s.side.Load() }
+
+// Silent returns the regions whose refill this side has taken over, which the caller must not change.
+func (s *Self) Silent() []string {
+	if side := s.Side(); side != nil {
+		return side.Silent
+	}
+	return nil
+}
+
+func (s *Self) setSide(side *Side) {
+	before := s.Silent()
+	s.side.Store(side)
+	if side == nil && before != nil {
+		slog.Info("the takeover of refill has ended", "region", s.Region, "from", before)
+	} else if side != nil && !slices.Equal(before, side.Silent) {
+		slog.Warn("regions are silent; taking over their refill for local and open policies", "region", s.Region, "silent", side.Silent)
+	}
+}
