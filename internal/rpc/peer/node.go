@@ -39,6 +39,7 @@ type peerNode struct {
 	heartbeat weirv1connect.HeartbeatServiceClient
 
 	silent atomic.Bool // a call is overdue, and no probe was answered since
+	warm   atomic.Bool // a probe was answered, so a connection is open
 	legacy atomic.Bool // the node has no RegionService
 	probed atomic.Pointer[time.Time]
 }
@@ -50,8 +51,7 @@ func (p *Client) node(name string) *peerNode {
 	defer p.mu.Unlock()
 	n := p.nodes[url]
 	if n == nil {
-		live := slices.Collect(maps.Values(urls))
-		maps.DeleteFunc(p.nodes, func(url string, _ *peerNode) bool { return !slices.Contains(live, url) })
+		p.forgetDepartedLocked(urls)
 		n = &peerNode{
 			peer:      weirv1connect.NewPeerServiceClient(p.client, url),
 			region:    weirv1connect.NewRegionServiceClient(p.client, url),
@@ -63,11 +63,20 @@ func (p *Client) node(name string) *peerNode {
 	return n
 }
 
+func (p *Client) forgetDepartedLocked(urls map[string]string) {
+	live := slices.Collect(maps.Values(urls))
+	maps.DeleteFunc(p.nodes, func(url string, _ *peerNode) bool { return !slices.Contains(live, url) })
+}
+
 // KeepConnected holds a connection open to every node except self, until ctx ends.
 // The TCP and TLS handshakes would cost a check two more round trips, which can exceed borrowWait.
 func (p *Client) KeepConnected(ctx context.Context, self string) {
 	background.NowAndEvery(ctx, probeEvery, func() {
-		for name := range p.view().URLs {
+		urls := p.view().URLs
+		p.mu.Lock()
+		p.forgetDepartedLocked(urls) // one that comes back at its URL needs a new connection
+		p.mu.Unlock()
+		for name := range urls {
 			if name == self {
 				continue
 			}
@@ -79,20 +88,22 @@ func (p *Client) KeepConnected(ctx context.Context, self string) {
 	})
 }
 
-// anyNode calls a node of a region, preferring those that answer. It tries a second
+// anyNode calls a node of a region, preferring those that answer on an open connection. It tries a second
 // node only if the first could not be connected to, since nothing was applied then.
 func (p *Client) anyNode(region string, call func(*peerNode) error) error {
 	names := p.view().Nodes[region]
-	var healthy, suspects []*peerNode
+	var healthy, cold, suspects []*peerNode
 	for _, i := range rand.Perm(len(names)) {
 		if n := p.node(names[i]); n.suspect() {
 			suspects = append(suspects, n)
+		} else if !n.warm.Load() {
+			cold = append(cold, n)
 		} else if healthy = append(healthy, n); len(healthy) == 2 {
 			break
 		}
 	}
 	err := errors.New("no live node in region " + region)
-	for _, n := range append(healthy, suspects...)[:min(2, len(names))] {
+	for _, n := range slices.Concat(healthy, cold, suspects)[:min(2, len(names))] {
 		overdue := n.watch()
 		err = call(n)
 		overdue.Stop()
@@ -140,6 +151,7 @@ func (n *peerNode) probe() {
 		_, err := n.region.Batch(ctx, &weirv1.BatchRequest{})
 		legacy := connect.CodeOf(err) == connect.CodeUnimplemented
 		n.legacy.Store(legacy)
+		n.warm.Store(err == nil || legacy)
 		n.silent.Store(err != nil && !legacy)
 	}()
 }
