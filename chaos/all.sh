@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# Runs every failure scenario, and prints docs/chaos.md. Takes about 25 minutes.
+# Runs every failure scenario, and prints docs/chaos.md. Takes about 40 minutes.
 # On containers (see scenario.sh), it builds their images first, and removes the containers at the end.
 set -euo pipefail
 cd "$(dirname "$0")/.."
@@ -11,7 +11,7 @@ trap 'compose down' EXIT
 compose up
 
 broken=0
-for script in cold-start zone-loss zone-hang redis-failover region-loss partition postgres-loss rolling-upgrade; do
+for script in cold-start zone-loss zone-hang redis-failover region-loss partition saturation postgres-loss rolling-upgrade; do
 	chaos/$script.sh >>"$results" || broken=1
 done
 compose down

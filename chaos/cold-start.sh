@@ -14,6 +14,7 @@ for node in us-east-{a,b,c} eu-west-{a,b} ap-south-{a,b}; do
 	done
 done
 took=$((SECONDS - began))
-printf '\n## Cold start in random order\n\nAll nodes decided from Redis %d s after the last server started. The bound is 30 s.\n' "$took"
+heading "Cold start in random order"
+printf 'All nodes decided from Redis %d s after the last server started. The bound is 30 s.\n' "$took"
 [ $took -le 30 ] || broken=1
 exit $broken

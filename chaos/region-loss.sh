@@ -7,10 +7,10 @@ await_shares
 begin "A region is lost"
 phase 5 2 "before"
 sleep 15
-phase 90 9 "eu-west is killed"
+WRONG=0.5 phase 15 9 "eu-west is killed"
 lab kill $(lab of eu-west)
 while has_share eu-west; do sleep 1; done
-phase 5 9 "its shares are reassigned"
+WRONG=0.5 phase 5 9 "its shares are reassigned"
 sleep 15
 phase 30 9 "restored"
 lab start $(lab of eu-west)

@@ -8,7 +8,8 @@
 #	await_shares                     waits for assigned shares; they are even until a coordinator has watched for a minute
 #	begin TITLE                      starts the traffic
 #	phase CALM BEYOND TEXT           starts a phase, with the seconds allowed for recovery (0: unbounded) and the
-#	                                 tokens that a customer may get beyond the limit
+#	                                 tokens that a customer may get beyond the limit; WRONG=2 before it bounds
+#	                                 the wrong denials, in percent
 #	end                              stops the traffic and prints the results as Markdown
 #
 #	lab of REGION [ZONE]             lists servers
@@ -33,12 +34,16 @@ cd "$(dirname "${BASH_SOURCE[0]}")/.."
 . chaos/target.sh
 if [ "$CHAOS_ON" = containers ]; then . chaos/containers.sh; else . chaos/regions.sh; fi
 
+heading() {
+	printf '\n## %s\n\nMeasured with %s on %s cores (%s).\n\n' "$1" "$CHAOS_ON" "$(nproc)" "$(sed -n 's/^model name.*: //p' /proc/cpuinfo | head -n 1)"
+}
+
 begin() {
-	printf '\n## %s\n\n' "$1"
+	heading "$1"
 	exec {phases}> >(play)
 	driver=$!
 }
-phase() { echo "$*" >&"$phases"; }
+phase() { echo "$1 $2 ${WRONG:-100} ${*:3}" >&"$phases"; }
 end() {
 	exec {phases}>&-
 	wait $driver || broken=1

@@ -105,10 +105,12 @@ func (n nodes) Check(ctx context.Context, r *weirv1.CheckRequest) (a *weirv1.Che
 }
 
 // phase of a scenario begins when the script says so, in a line: the seconds until
-// all has to be calm again (0: no promise), what a customer may get beyond the limit, and a name.
+// all has to be calm again (0: no promise), what a customer may get beyond the limit, the
+// percentage of checks that may be denied wrongly, and a name.
 type phase struct {
 	steady int
 	excess float64
+	wrong  float64
 	name   string
 	began  int
 }
@@ -194,10 +196,10 @@ func play(ctx context.Context, script io.Reader, out io.Writer, regions []string
 	var phases []phase
 	for lines := bufio.NewScanner(script); lines.Scan(); {
 		p := phase{began: int(time.Since(began).Seconds())}
-		if _, err := fmt.Sscan(lines.Text(), &p.steady, &p.excess); err != nil {
+		if _, err := fmt.Sscan(lines.Text(), &p.steady, &p.excess, &p.wrong); err != nil {
 			return fmt.Errorf("phase %q: %w", lines.Text(), err)
 		}
-		p.name = strings.SplitN(lines.Text(), " ", 3)[2]
+		p.name = strings.SplitN(lines.Text(), " ", 4)[3]
 		phases = append(phases, p)
 	}
 	stop()
@@ -232,6 +234,9 @@ func report(out io.Writer, phases []phase, seconds [][]chaos.Answer) error {
 			percent(all.Checks-all.Failed), percent(all.Wrong), percent(all.FailureMode), all.Excess, p.excess, all.Took(99), steady, promised)
 		if all.Failed > 0 && os.Getenv("ANSWER_ALL") != "" {
 			broken = append(broken, fmt.Errorf("%s: %d checks failed: %w", p.name, all.Failed, all.Err))
+		}
+		if percent(all.Wrong) > p.wrong {
+			broken = append(broken, fmt.Errorf("%s: more than %g %% of the checks were denied wrongly", p.name, p.wrong))
 		}
 		if late := chaos.Count(slices.Concat(seconds[min(end, p.began+p.steady):end]...)); p.steady > 0 && late.FailureMode*100 > late.Checks {
 			broken = append(broken, fmt.Errorf("%s: the failure mode still decided over 1 %% of the checks after %d s", p.name, p.steady))
