@@ -32,7 +32,8 @@ quick: ## run the tests that need no servers
 compat: ## check the API, flags, routes, stored data and mixed clusters against each release
 	@scripts/compat.sh $(RELEASED)
 
-soak: ## test 10,000 random schedules against the oracle, and 1,000 membership changes
+soak: ## test 10,000 random schedules and 20,000 customer lives against their oracles, and 1,000 membership changes
+	WEIR_LIVES=20000 go test -timeout 0 -run TestLives ./internal/lives
 	WEIR_SCHEDULES=10000 go test -timeout 1h -run 'Schedule' ./regional
 	WEIR_MEMBERS=100 go test -run 'ComeAndGo' ./internal/gossip
 

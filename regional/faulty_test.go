@@ -1,6 +1,7 @@
 package regional_test
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"sync/atomic"
@@ -15,14 +16,15 @@ var errAway = fmt.Errorf("%w: %w", quota.ErrUnavailable, quota.ErrNotApplied)
 // faulty is a store that can become unreachable.
 type faulty struct {
 	*regional.Memory
-	away atomic.Bool
+	away     atomic.Bool
+	replaced atomic.Pointer[regional.Memory]
 }
 
 func (s *faulty) Take(ctx context.Context, groups ...[]quota.Entry) ([][]quota.Result, error) {
 	if s.away.Load() {
 		return make([][]quota.Result, len(groups)), errAway
 	}
-	return s.Memory.Take(ctx, groups...)
+	return s.data().Take(ctx, groups...)
 }
 
 func (s *faulty) Lend(ctx context.Context, l quota.Loan) (moved, left float64, err error) {
@@ -34,29 +36,38 @@ func (s *faulty) LendTracked(ctx context.Context, l quota.Loan, tracking quota.T
 	if s.away.Load() {
 		return quota.Balance{}, errAway
 	}
-	return s.Memory.LendTracked(ctx, l, tracking, tally)
+	return s.data().LendTracked(ctx, l, tracking, tally)
 }
 
 func (s *faulty) Give(ctx context.Context, key, member string) error {
 	if s.away.Load() {
 		return errAway
 	}
-	return s.Memory.Give(ctx, key, member)
+	return s.data().Give(ctx, key, member)
 }
 
 func (s *faulty) UpdateRecord(ctx context.Context, u quota.Update) (quota.Copy, error) {
 	if s.away.Load() {
 		return quota.Copy{}, errAway
 	}
-	return s.Memory.UpdateRecord(ctx, u)
+	return s.data().UpdateRecord(ctx, u)
 }
 
 func (s *faulty) CorrectRecord(ctx context.Context, c quota.Correction) (quota.Corrected, error) {
 	if s.away.Load() {
 		return quota.Corrected{}, errAway
 	}
-	return s.Memory.CorrectRecord(ctx, c)
+	return s.data().CorrectRecord(ctx, c)
 }
+
+func (s *faulty) ScanRecords(ctx context.Context, visit func(quota.Copy)) error {
+	return s.data().ScanRecords(ctx, visit)
+}
+
+// Empty loses all data.
+func (s *faulty) Empty() { s.replaced.Store(regional.NewMemory()) }
+
+func (s *faulty) data() *regional.Memory { return cmp.Or(s.replaced.Load(), s.Memory) }
 
 func healthy(testing.TB) regional.Store { return &faulty{Memory: regional.NewMemory()} }
 

@@ -24,7 +24,7 @@ var layers = [][]string{
 	{"internal/background"},
 	{"internal/batch", "internal/acquire"},
 	{"splitter", "lua", "policystore", "headers"},
-	{"regional/internal/cluster", "regional/internal/memstore", "regional/internal/observe"},
+	{"regional/internal/cluster", "regional/internal/memstore", "regional/internal/observe", "regional/internal/receipt"},
 	{"regional/internal/tokens", "regional/internal/records"},
 	{"regional", "coordinator", "usage", "gateway", "middleware"},
 	{"chaos"}, // plays customers against the API
@@ -34,7 +34,7 @@ var layers = [][]string{
 	{"internal/console", "internal/doctor"},
 	{"internal/app"},
 	{"internal/app/dev"},
-	{"cmd", "clients", "internal/openapi", "embedded", "examples", "chaos/cmd", "bench", "internal/compat"},
+	{"cmd", "clients", "internal/openapi", "embedded", "examples", "chaos/cmd", "bench", "internal/compat", "internal/lives"},
 }
 
 // owners says where a dependency may be imported: elsewhere its types must not show.

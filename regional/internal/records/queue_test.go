@@ -12,6 +12,7 @@ import (
 
 	"github.com/weirhq/weir/internal/background"
 	"github.com/weirhq/weir/quota"
+	"github.com/weirhq/weir/regional/internal/cluster"
 	"github.com/weirhq/weir/regional/internal/observe"
 )
 
@@ -35,5 +36,17 @@ func TestAFullQueueDropsRetriesFirst(t *testing.T) {
 		k.work.Close()
 		assert.EqualValues(t, 50_000, ran.Load())
 		assert.InDelta(t, 110, dropped(), 0)
+	})
+}
+
+func TestHeldRecordsAreBounded(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		k := New(Config{Self: &cluster.Self{}, Work: background.NewGroup(), Metrics: observe.NewMetrics(nil)})
+		defer k.work.Close()
+		k.replays.run = func(context.Context, []job) {}
+		for i := range 50_010 {
+			k.hold(quota.Account{Key: strconv.Itoa(i)}, quota.Record{}, quota.Counts{Spent: 1})
+		}
+		assert.Equal(t, 50_000, k.held.count())
 	})
 }

@@ -1,0 +1,33 @@
+package receipt
+
+import (
+	"encoding/base64"
+	"encoding/binary"
+	"testing"
+	"time"
+
+	"github.com/cespare/xxhash/v2"
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+)
+
+func FuzzParse(f *testing.F) {
+	want := Receipt{At: time.UnixMicro(1798221600123456), Entries: []Entry{
+		{Meter: "calls", Customer: 7, Region: "eu", OverflowMeter: "credits", Overflowed: true}, {Meter: "tokens", Region: "us", Pending: true},
+	}}
+	got, err := Parse(want.String())
+	require.NoError(f, err)
+	require.Equal(f, want, got)
+	whole, _ := base64.RawURLEncoding.DecodeString(want.String())
+	for end := range len(whole) - 3 {
+		f.Add(whole[:end])
+	}
+	f.Fuzz(func(t *testing.T, body []byte) {
+		sealed := binary.LittleEndian.AppendUint32(body[:len(body):len(body)], uint32(xxhash.Sum64(body)))
+		if r, err := Parse(base64.RawURLEncoding.EncodeToString(sealed)); err == nil {
+			again, err := Parse(r.String())
+			require.NoError(t, err)
+			assert.Equal(t, r, again)
+		}
+	})
+}
