@@ -18,14 +18,18 @@ type customer struct {
 	cluster     *cluster
 	title, plan string
 	limit       int64
-	admitted    atomic.Int64 // less refunds
+	admitted    atomic.Int64  // less refunds
+	deadline    time.Duration // of each check
 
 	// The bounds that the scenario allows: beyond the limit, and missing from the export.
 	maxOverspend, maxUnbilled int64
 }
 
+// patience is the deadline of a caller who waits for any answer.
+const patience = 30 * time.Second
+
 func (c *cluster) newCustomer(ctx context.Context, title string, limit int64, onStoreFailure string) *customer {
-	u := &customer{cluster: c, title: title, plan: "plan-" + strconv.Itoa(len(c.customers)), limit: limit}
+	u := &customer{cluster: c, title: title, plan: "plan-" + strconv.Itoa(len(c.customers)), limit: limit, deadline: patience}
 	c.must(c.apply(ctx, u.plan, limit, onStoreFailure))
 	c.customers = append(c.customers, u)
 	return u
@@ -36,7 +40,7 @@ func (u *customer) attributes() map[string]string {
 }
 
 func (u *customer) check(ctx context.Context, n node) *weirv1.CheckResponse {
-	ctx, cancel := context.WithTimeout(ctx, 30*time.Second)
+	ctx, cancel := context.WithTimeout(ctx, u.deadline)
 	defer cancel()
 	response, err := n.Check(ctx, &weirv1.CheckRequest{Attributes: u.attributes()})
 	u.cluster.must(err)
@@ -54,7 +58,7 @@ func (u *customer) send(ctx context.Context, checks int, nodes []node) {
 }
 
 // exhaust runs one client per node until each is denied. A client retries three
-// denials by the failure mode, and stops at five times the limit.
+// denials in a row by the failure mode or its deadline, and stops at five times the limit.
 func (u *customer) exhaust(ctx context.Context, nodes []node) {
 	var clients sync.WaitGroup
 	for _, n := range nodes {
@@ -62,9 +66,10 @@ func (u *customer) exhaust(ctx context.Context, nodes []node) {
 			for retries := 3; u.admitted.Load() < 5*u.limit; {
 				response := u.check(ctx, n)
 				if response.GetAllowed() {
+					retries = 3
 					continue
 				}
-				if retries--; retries < 0 || !byFailureMode(response) {
+				if retries--; retries < 0 || !worthARetry(response) {
 					return
 				}
 				sleep(ctx, time.Second)
@@ -74,8 +79,8 @@ func (u *customer) exhaust(ctx context.Context, nodes []node) {
 	clients.Wait()
 }
 
-func byFailureMode(response *weirv1.CheckResponse) bool {
-	return slices.ContainsFunc(response.GetDecisions(), func(d *weirv1.Decision) bool { return d.GetSource() == "failure-mode" })
+func worthARetry(response *weirv1.CheckResponse) bool {
+	return slices.ContainsFunc(response.GetDecisions(), func(d *weirv1.Decision) bool { return d.GetSource() == "failure-mode" || d.GetSource() == "deadline" })
 }
 
 // pace starts calls at a fixed rate, however long each takes.

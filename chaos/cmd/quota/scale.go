@@ -69,7 +69,7 @@ func firstChecks(ctx context.Context, c *cluster, from, to int) (failureMode int
 				c.must(err)
 				for _, result := range response.GetResults() {
 					c.expect(result.GetResponse().GetAllowed(), "a first check was not admitted: %v", result)
-					if byFailureMode(result.GetResponse()) {
+					if worthARetry(result.GetResponse()) {
 						count.Add(1)
 					}
 				}

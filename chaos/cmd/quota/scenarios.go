@@ -15,6 +15,7 @@ import (
 var scenarios = []scenario{
 	{"exact", exact},
 	{"flood", flood},
+	{"short-deadline", shortDeadline},
 	{"partition", partition},
 	{"long-silence", longSilence},
 	{"late-replies", lateReplies},
@@ -26,6 +27,8 @@ var scenarios = []scenario{
 	{"stale-replica", staleReplica},
 	{"redis-down", redisDown},
 	{"redis-hangs", redisHangs},
+	{"credits", creditsWithoutRedis},
+	{"node-stopped", nodeStopped},
 	{"node-killed", nodeKilled},
 	{"postgres-gone", postgresGone},
 	{"limit-lowered", limitLowered},
@@ -36,6 +39,9 @@ var scenarios = []scenario{
 
 // limit is the quota of the fault scenarios.
 const limit = 900
+
+// uncompared is what a region admits by itself on a record that it may have lost.
+const uncompared = limit / 100
 
 func exact(ctx context.Context, c *cluster) {
 	for _, size := range []int64{1, 10, 10_000} {
@@ -51,6 +57,17 @@ func flood(ctx context.Context, c *cluster) {
 		u := c.newCustomer(ctx, "No fault, 3,000 checks/s", size, quota.Open)
 		pace(ctx, int(size)+2*floodRate, floodRate, func(i int) { u.check(ctx, c.nodes[i%len(c.nodes)]) })
 	}
+}
+
+// shortDeadline has callers whose deadline is one round trip. They retry as advised, and cannot reach the last two units.
+func shortDeadline(ctx context.Context, c *cluster) {
+	u := c.newCustomer(ctx, "No fault, deadline of 100 ms", limit, quota.Open)
+	u.deadline = 100 * time.Millisecond
+	u.exhaust(ctx, c.nodes)
+	admitted := u.admitted.Load()
+	c.expect(admitted >= limit-2 && admitted <= limit, "admitted %d with the short deadline", admitted)
+	u.deadline = patience
+	u.exhaust(ctx, c.nodes)
 }
 
 func partition(ctx context.Context, c *cluster) {
@@ -138,7 +155,7 @@ func regionLost(ctx context.Context, c *cluster) {
 
 func regionNew(ctx context.Context, c *cluster) {
 	u := c.newCustomer(ctx, "Region added", limit, quota.Open)
-	u.maxOverspend = limit / 4
+	u.maxOverspend = uncompared
 	u.exhaust(ctx, c.nodes)
 	c.addRegions(ctx, "sa")
 	c.must(c.apply(ctx, u.plan, limit, quota.Open)) // returns when the new nodes have the policy
@@ -150,7 +167,7 @@ func redisEmptied(ctx context.Context, c *cluster, title string, regions ...stri
 	half := c.newCustomer(ctx, title+", quota half used", limit, quota.Open)
 	half.send(ctx, limit/2, c.nodes)
 	spent := c.newCustomer(ctx, title+", quota used up", limit, quota.Open)
-	spent.maxOverspend = limit / 3 * int64(len(regions))
+	spent.maxOverspend = uncompared * int64(len(regions))
 	spent.exhaust(ctx, c.nodes)
 	sleep(ctx, reportTime)
 	for _, region := range regions {
@@ -206,6 +223,38 @@ func redisOutage(ctx context.Context, c *cluster, title string, modes []string, 
 	for _, u := range c.customers {
 		u.exhaust(ctx, c.nodes)
 	}
+}
+
+// creditsWithoutRedis has customers with nothing but a grant, in a region whose Redis is emptied, and then down.
+func creditsWithoutRedis(ctx context.Context, c *cluster) {
+	const credits = 90
+	buy := func(title string) *customer {
+		u := c.newCustomer(ctx, title, 0, quota.Local)
+		c.output(c.Command(ctx, "grant", u.plan, "tenant=acme", "--amount", strconv.Itoa(credits), "--id", u.plan))
+		u.limit = credits
+		return u
+	}
+	emptied, down := buy("Only credits, Redis emptied"), buy("Only credits, Redis down, `local`")
+	c.redis(ctx, "eu", "FLUSHALL")
+	c.expect(emptied.check(ctx, c.in("eu")[0]).GetAllowed(), "the first check after the loss was denied")
+	emptied.exhaust(ctx, c.in("eu"))
+	sleep(ctx, syncTime)
+	c.stores["eu"].Kill()
+	down.exhaust(ctx, c.in("eu"))
+	c.startRedis(ctx, "eu")
+}
+
+// nodeStopped stops a node that has admitted checks without Redis. The export must have them although Redis never does.
+func nodeStopped(ctx context.Context, c *cluster) {
+	u := c.newCustomer(ctx, "Node stopped while its Redis is down", limit, quota.Open)
+	victim := c.in("eu")[:1]
+	c.stores["eu"].Kill()
+	u.send(ctx, 500, victim)
+	u.maxUnbilled = c.count(ctx, unknownOutcomes)
+	u.maxOverspend = u.maxUnbilled
+	victim[0].Stop()
+	c.killNodes(victim[0].Name)
+	u.exhaust(ctx, c.in("us"))
 }
 
 // nodeKilled sends no check until the export is complete, so only a sweep of Redis can find the usage.
