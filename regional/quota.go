@@ -22,7 +22,9 @@ type calendarQuota struct{}
 type quotaProgress struct {
 	// urgent has the record synced with the next batch.
 	urgent bool
-	// deniedBelow is set when the need does not fit: it will not while less than this is left.
+	// noRoom says that no retry will pass, so an overflow quota takes the cost.
+	noRoom bool
+	// deniedBelow is set when the quota counts as used up, which it does while less than this is left.
 	deniedBelow int64
 	// uncompared says that the record may have been lost, and must be compared before it decides.
 	uncompared bool
@@ -112,7 +114,7 @@ func (calendarQuota) interpret(l *Limiter, c *charge, r quota.Result) {
 	case c.state == denied && !c.entry.Quota.Force && (r.Left >= c.need || r.Receipt.Uncompared):
 		c.state = uncertain
 	case c.state == denied, c.Policy.Shadow && c.need > 0 && r.Left < 0:
-		c.exhaust(int64(c.need))
+		c.exhaust()
 	}
 }
 
@@ -127,9 +129,9 @@ func interpretFailure(l *Limiter, c *charge) {
 	}
 }
 
-// exhaust denies a charge that cannot pass while less than below is left.
-func (c *charge) exhaust(below int64) {
-	c.state, c.wait, c.quota.deniedBelow = denied, c.periodWait(), below
+// exhaust denies a charge that does not fit what is left.
+func (c *charge) exhaust() {
+	c.state, c.wait, c.quota.noRoom, c.quota.deniedBelow = denied, c.periodWait(), true, int64(c.need)
 }
 
 // syncsAtOnce reports whether a charge brings the unagreed usage to 1 % of what is left.
@@ -210,7 +212,7 @@ func (l *Limiter) lookAtQuota(ctx context.Context, c *charge) {
 	}
 	c.state, c.source, c.remaining = fits, ByStore, float64(record.Remaining(account.Limit))
 	if c.need > max(0, c.remaining) {
-		c.exhaust(int64(c.need))
+		c.exhaust()
 	} else if len(missing) > 0 && c.onFailure == quota.Closed && c.entry.Cost > 0 && !l.records.FitsAlone(&record, account.Limit, int64(c.entry.Cost)) {
 		c.state, c.source, c.wait = denied, ByFailure, cluster.FailureWait // as a check would be
 	}

@@ -84,8 +84,12 @@ func (l *Limiter) compare(ctx context.Context, c *charge) {
 // follows renews this region's fraction, so a retry passes unless only the last few units are left.
 func (l *Limiter) leaveUndecided(c *charge) {
 	c.source, c.wait, c.quota.urgent = ByDeadline, quota.DefaultBorrowWait, true
-	if lastFew := c.need * float64(c.entry.Quota.Regions); !c.quota.uncompared && c.remaining < lastFew {
-		c.quota.deniedBelow = int64(lastFew)
+	q := c.entry.Quota
+	if unreachable := int64(c.need) * int64(q.Regions); !c.quota.uncompared && int64(c.remaining) < unreachable {
+		c.quota.noRoom = true
+		if usedUp := max(int64(q.Regions), q.Account.Limit/100) + 1; int64(c.remaining) < usedUp {
+			c.quota.deniedBelow = min(unreachable, usedUp)
+		}
 	}
 }
 
@@ -123,7 +127,7 @@ func (l *Limiter) applyDecision(c *charge, d *records.Decision) {
 		c.source, c.wait = ByFailure, cluster.FailureWait
 	default:
 		c.remaining = min(c.remaining, c.need-1)
-		c.exhaust(int64(c.need))
+		c.exhaust()
 	}
 	if d.Incomplete {
 		l.metrics.Unconfirmed.Inc()

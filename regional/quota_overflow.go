@@ -29,7 +29,7 @@ func reserveOverflows(charges []charge) {
 
 // overflows reports whether a charge was denied because its quota is used up, and has another to go to.
 func (c *charge) overflows() bool {
-	return c.state == denied && c.overflow != nil && c.quota.deniedBelow > 0
+	return c.state == denied && c.overflow != nil && c.quota.noRoom
 }
 
 // moveToOverflows replaces such charges. Their overflow quotas are taken with the other charges that fit.
@@ -46,7 +46,7 @@ func denyWithOverflows(charges []*charge) {
 	for _, c := range charges {
 		if c.state == overflowed && c.overflow.state == denied {
 			c.wait = min(c.wait, c.overflow.wait)
-			if c.overflow.wait = c.wait; c.overflow.quota.deniedBelow > 0 {
+			if c.overflow.wait = c.wait; c.overflow.quota.noRoom {
 				c.state = denied
 			}
 		}

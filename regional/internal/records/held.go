@@ -233,7 +233,7 @@ func (k *Keeper) handToLedger(ctx context.Context, snapshots []*heldRecord, time
 	}
 	usage := make([]quota.Usage, len(snapshots))
 	for i, h := range snapshots {
-		usage[i] = usageOf(h.account, h.record, time.Now())
+		usage[i] = usageOf(h.account, h.record)
 	}
 	records, err := k.report(ctx, usage, timeout)
 	for i, record := range records {

@@ -19,8 +19,6 @@ type job struct {
 	missing []string
 	// reported says that the change behind a retried sync is already on its way to the ledger.
 	reported bool
-	// found says that a scan found the change, which is then as old as the record's latest check.
-	found bool
 	// version of the record that a report carries.
 	version quota.Version
 	// created is the time of the oldest change that the job covers.
@@ -34,7 +32,7 @@ func jobFor(account quota.Account, urgent bool) job {
 // absorb adds an earlier job for the same record.
 func (j *job) absorb(earlier *job) {
 	j.returns += earlier.returns
-	j.reported, j.found = j.reported && earlier.reported, j.found && earlier.found
+	j.reported = j.reported && earlier.reported
 	j.absorbDenial(earlier)
 	if earlier.Record.Empty() { // a job of checks, which a flood merges without allocating
 		j.absorbTerms(&earlier.Record)
@@ -80,15 +78,15 @@ func lastOfEachDay(readings []quota.Reading, terms quota.Terms) []quota.Reading 
 }
 
 // usageOf returns a record as the ledger receives it, with its totals dated.
-func usageOf(account quota.Account, record quota.Record, at time.Time) quota.Usage {
+func usageOf(account quota.Account, record quota.Record) quota.Usage {
 	// Older coordinators take the plan from the account with the latest time.
 	if account.At = record.Terms.At; record.Terms.Known() {
 		plan := record.Terms.Plans[0]
 		account.Policy, account.Limit, account.Unlimited = plan.Policy, plan.Limit, plan.Unlimited
 	}
 	u := quota.Usage{Account: account, Record: record}
-	if total := record.Total(); !at.IsZero() && total.Spent > 0 {
-		u.Readings = []quota.Reading{{At: at, Spent: total.Spent, Returned: total.Returned - record.Voided}}
+	if total := record.Total(); total.Spent > 0 {
+		u.Readings = []quota.Reading{{At: time.Now(), Spent: total.Spent, Returned: total.Returned - record.Voided}}
 	}
 	return u
 }

@@ -44,11 +44,7 @@ func (k *Keeper) sync(ctx context.Context, jobs []job) {
 
 // reportOf returns the job that reports a record after its sync.
 func reportOf(j *job, synced *quota.Copy) job {
-	at := time.Now()
-	if j.found {
-		at = synced.Record.Terms.At
-	}
-	report := job{Usage: usageOf(j.Account, synced.Record, at), version: synced.Version}
+	report := job{Usage: usageOf(j.Account, synced.Record), version: synced.Version}
 	report.Readings = append(slices.Clone(j.Readings), report.Readings...)
 	// A grant, a refund or another plan that arrived since the denial makes it obsolete.
 	samePlan := report.Account.Limit == j.Account.Limit && !report.Account.Unlimited

@@ -41,7 +41,7 @@ func (k *Keeper) scan() {
 // requeue also syncs the empty lifetime records of older versions, which then expire.
 func (k *Keeper) requeue(c quota.Copy) {
 	if k.isBehind(c) || c.Record.Empty() && c.Account.End.IsZero() {
-		k.syncs.retry(job{Usage: quota.Usage{Account: c.Account}, found: true})
+		k.syncs.retry(jobFor(c.Account, false))
 	}
 }
 
@@ -66,7 +66,7 @@ func (k *Keeper) Flush(ctx context.Context) error {
 	return k.sweep(ctx, k.syncs.batch, k.isBehind, func(copies []quota.Copy) error {
 		jobs := make([]job, len(copies))
 		for i, c := range copies {
-			jobs[i] = job{Usage: quota.Usage{Account: c.Account}, found: true}
+			jobs[i] = jobFor(c.Account, false)
 		}
 		return k.flush(ctx, jobs)
 	})
@@ -98,8 +98,9 @@ func (k *Keeper) ReportAll(ctx context.Context) error {
 	}
 	return k.sweep(ctx, k.reports.batch, func(c quota.Copy) bool { return !c.Record.Empty() }, func(copies []quota.Copy) error {
 		jobs := make([]job, len(copies))
-		for i := range copies {
-			jobs[i] = reportOf(&job{Usage: quota.Usage{Account: copies[i].Account}, found: true}, &copies[i])
+		for i, c := range copies {
+			jobs[i] = job{Usage: usageOf(c.Account, c.Record), version: c.Version}
+			jobs[i].Readings = nil // the usage is not today's
 		}
 		_, err := k.sendReports(ctx, jobs)
 		return err
