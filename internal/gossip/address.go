@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"net"
+	"slices"
 	"strconv"
 	"strings"
 
@@ -21,6 +22,9 @@ func setAddresses(conf *memberlist.Config, bind, advertise string) error {
 		conf.BindAddr = local.IP.String()
 	}
 	if advertise == "" {
+		if net.ParseIP(conf.BindAddr).IsUnspecified() && onlyLoopback() {
+			conf.AdvertiseAddr = "127.0.0.1" // memberlist would look for a private address, and fail
+		}
 		return nil
 	}
 	if _, _, err := net.SplitHostPort(advertise); err != nil {
@@ -38,3 +42,15 @@ func setAddresses(conf *memberlist.Config, bind, advertise string) error {
 	conf.AdvertiseAddr, conf.AdvertisePort = public.IP.String(), public.Port
 	return nil
 }
+
+// onlyLoopback reports whether this host has no address at which another could reach it.
+func onlyLoopback() bool {
+	addresses, err := interfaceAddrs()
+	return err == nil && !slices.ContainsFunc(addresses, func(a net.Addr) bool {
+		network, ok := a.(*net.IPNet)
+		return ok && network.IP.IsGlobalUnicast()
+	})
+}
+
+// interfaceAddrs is replaced in tests.
+var interfaceAddrs = net.InterfaceAddrs

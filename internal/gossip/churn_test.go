@@ -1,6 +1,7 @@
 package gossip_test
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -32,10 +33,10 @@ type network struct {
 
 type member struct {
 	*network
-	region, addr string
-	packets      chan *memberlist.Packet
-	streams      chan net.Conn
-	stop         func()
+	name, region, addr string
+	packets            chan *memberlist.Packet
+	streams            chan net.Conn
+	stop               func()
 	*gossip.Gossip
 }
 
@@ -82,36 +83,50 @@ func (m *member) DialTimeout(addr string, timeout time.Duration) (net.Conn, erro
 
 // join starts a member. The first ones are everybody's seeds.
 func (n *network) join(region string) *member {
+	return n.start(gossip.Config{Self: regional.Member{Region: region}}, "")
+}
+
+// start gives a member the next address unless one is given, and names it by its address unless it has a name.
+func (n *network) start(c gossip.Config, addr string) *member {
 	ctx, cancel := context.WithCancel(context.Background())
 	n.Lock()
 	n.joined++
 	m := &member{
-		network: n, region: region, addr: fmt.Sprintf("127.0.0.1:%d", n.joined),
+		network: n, region: c.Self.Region, addr: cmp.Or(addr, fmt.Sprintf("127.0.0.1:%d", n.joined)),
 		packets: make(chan *memberlist.Packet, 1000), streams: make(chan net.Conn),
 	}
 	n.members[m.addr] = m
 	n.Unlock()
 	var err error
-	m.Gossip, err = gossip.Start(gossip.Config{
-		Self: regional.Member{Name: m.addr, Region: region}, Bind: "127.0.0.1:0", Join: []string{"127.0.0.1:1", "127.0.0.1:2"}, Transport: m,
-	})
+	m.name = cmp.Or(c.Self.Name, m.addr)
+	c.Self.Name, c.Bind, c.Join, c.Transport = m.name, "127.0.0.1:0", []string{"127.0.0.1:1", "127.0.0.1:2"}, m
+	m.Gossip, err = gossip.Start(c)
 	require.NoError(n.t, err)
 	done := make(chan struct{})
 	go func() { _ = m.Run(ctx); close(done) }()
 	m.stop = func() {
 		cancel()
 		<-done
-		n.Lock()
-		defer n.Unlock()
-		delete(n.members, m.addr)
+		m.unplug()
 	}
 	return m
+}
+
+// unplug drops everything to and from the member.
+func (m *member) unplug() {
+	m.Lock()
+	defer m.Unlock()
+	delete(m.members, m.addr)
+}
+
+func newNetwork(t *testing.T) *network {
+	return &network{t: t, members: map[string]*member{}, cut: "none"}
 }
 
 // run gives a test members of some regions, and lets them go at its end.
 func run(t *testing.T, regions []string, test func(n *network, all []*member)) {
 	synctest.Test(t, func(t *testing.T) {
-		n := &network{t: t, members: map[string]*member{}, cut: "none"}
+		n := newNetwork(t)
 		var all []*member
 		for _, region := range regions {
 			all = append(all, n.join(region))

@@ -17,6 +17,7 @@ import (
 
 	"github.com/hashicorp/memberlist"
 
+	"github.com/weirhq/weir/internal/background"
 	"github.com/weirhq/weir/quota"
 	"github.com/weirhq/weir/regional"
 )
@@ -27,11 +28,15 @@ const (
 	rejoin = 15 * time.Second
 	// reclaim is when the name of a dead node may come back at another address.
 	reclaim = 10 * time.Second
+	// rememberDeparture is longer than a node's last report counts as recent.
+	rememberDeparture = 10 * time.Minute
 )
 
 // Config of a member.
 type Config struct {
 	Self regional.Member
+	// Hidden keeps this member out of the others' views until Announce. It sees them meanwhile.
+	Hidden bool
 	// Bind is host:port for TCP and UDP.
 	Bind string
 	// Advertise is the host or host:port at which others reach Bind. When empty it is derived from Bind.
@@ -56,17 +61,24 @@ type Gossip struct {
 	join     []string
 	self     regional.Member
 	regions  []string
+	changed  chan struct{} // wakes publish
 
-	mu      sync.Mutex
-	members map[string]regional.Member
-	rival   *memberlist.Node              // has the same name
-	view    atomic.Pointer[regional.View] // nil after a change
+	mu        sync.Mutex
+	hidden    bool
+	members   map[string]metadata // with this one, hidden or not
+	departed  map[string]time.Time
+	published []byte                        // this member's metadata, as memberlist has it
+	rival     *memberlist.Node              // has the same name
+	view      atomic.Pointer[regional.View] // nil after a change
 }
 
 // Start joins the cluster. It goes on alone while no seed answers.
 func Start(c Config) (*Gossip, error) {
-	g := &Gossip{join: c.Join, self: c.Self, regions: c.Regions, members: map[string]regional.Member{}}
-	if excess := len((*delegate)(g).NodeMeta(0)) - memberlist.MetaMaxSize; excess > 0 {
+	g := &Gossip{
+		join: c.Join, self: c.Self, regions: c.Regions, changed: make(chan struct{}, 1), hidden: c.Hidden,
+		members: map[string]metadata{c.Self.Name: {Member: c.Self}}, departed: map[string]time.Time{},
+	}
+	if excess := len(metadata{Member: c.Self}.encode()) + maxStatusBytes - memberlist.MetaMaxSize; excess > 0 {
 		return nil, fmt.Errorf("%w: --region and --advertise are too long; shorten them by %d bytes", quota.ErrInvalid, excess)
 	}
 	conf := memberlist.DefaultLANConfig()
@@ -94,7 +106,7 @@ func Start(c Config) (*Gossip, error) {
 	// Silent seeds take long, and hold nobody up.
 	joined := make(chan struct{})
 	go func() {
-		if _, err := g.list.Join(g.join); err != nil && len(g.View().Members) == 1 {
+		if err := g.seed(); err != nil && len(g.View().Members) == 1 {
 			slog.Warn("cannot join the cluster yet; retrying", "join", g.join, "regions", g.View().Regions, "error", err)
 		}
 		close(joined)
@@ -107,6 +119,16 @@ func Start(c Config) (*Gossip, error) {
 		return nil, errors.Join(err, g.list.Shutdown())
 	}
 	return g, nil
+}
+
+// seed exchanges state with all seeds at once. It fails if none answers.
+func (g *Gossip) seed() error {
+	errs := make([]error, len(g.join))
+	background.Parallel(g.join, func(i int, seed string) { _, errs[i] = g.list.Join([]string{seed}) })
+	if slices.Contains(errs, nil) {
+		return nil
+	}
+	return errors.Join(errs...)
 }
 
 // unique fails when another member has this one's name and lives. One that does not
@@ -127,7 +149,7 @@ func (g *Gossip) unique() error {
 // Run keeps the cluster together until ctx ends, then leaves it.
 func (g *Gossip) Run(ctx context.Context) error {
 	go g.keepSeeding(ctx) // silent seeds do not hold up who leaves
-	<-ctx.Done()
+	g.publish(ctx)
 	_ = g.list.Leave(time.Second) // if nobody hears it, they notice
 	return g.list.Shutdown()
 }
@@ -142,7 +164,7 @@ func (g *Gossip) keepSeeding(ctx context.Context) {
 		case <-ctx.Done():
 			return
 		case <-time.After(wait):
-			_, _ = g.list.Join(g.join)
+			_ = g.seed()
 		}
 	}
 }
@@ -160,7 +182,11 @@ func (g *Gossip) View() *regional.View {
 	}
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	v := regional.NewView(slices.Collect(maps.Values(g.members)))
+	var members []regional.Member
+	for _, m := range g.members {
+		members = append(members, m.Member)
+	}
+	v := regional.NewView(members)
 	if len(v.Members) > 1 {
 		g.regions = nil
 	} else if g.regions != nil {
@@ -170,20 +196,30 @@ func (g *Gossip) View() *regional.View {
 	return v
 }
 
+// Departed returns when a member recently left the view, or the zero time.
+func (g *Gossip) Departed(name string) time.Time {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	return g.departed[name]
+}
+
 // delegate is what memberlist calls. It must not call memberlist back.
 type delegate Gossip
 
 func (d *delegate) set(n *memberlist.Node, alive bool) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	m := regional.Member{Name: n.Name}
-	if !alive && n.Name == d.self.Name {
-		return // leaving; checks under way still need to know where they are
+	if n.Name == d.self.Name {
+		d.published = n.Meta
+		return // it stays in its own view while it leaves, for the checks under way
 	}
-	if err := json.Unmarshal(n.Meta, &m); err != nil || !alive {
-		delete(d.members, n.Name)
-	} else {
+	m := metadata{Member: regional.Member{Name: n.Name}}
+	if err := json.Unmarshal(n.Meta, &m); err == nil && alive {
 		d.members[n.Name] = m
+	} else {
+		delete(d.members, n.Name)
+		maps.DeleteFunc(d.departed, func(_ string, at time.Time) bool { return time.Since(at) > rememberDeparture })
+		d.departed[n.Name] = time.Now()
 	}
 	d.view.Store(nil)
 }
@@ -201,13 +237,14 @@ func (d *delegate) NotifyConflict(known, other *memberlist.Node) {
 	}
 }
 
-// NodeMeta says where this member lives.
+// NodeMeta is empty while this member is hidden. Every release ignores a member whose metadata it cannot parse.
 func (d *delegate) NodeMeta(int) []byte {
-	meta, err := json.Marshal(d.self)
-	if err != nil {
-		return nil // strings only: it does not fail
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	if d.hidden {
+		return nil
 	}
-	return meta
+	return d.members[d.self.Name].encode()
 }
 
 func (d *delegate) NotifyMsg([]byte)                {}

@@ -1,0 +1,84 @@
+package gossip
+
+import (
+	"bytes"
+	"context"
+	"encoding/json"
+	"time"
+
+	"github.com/weirhq/weir/regional"
+)
+
+// Status is the part of a member's announcement that changes while it runs.
+type Status struct {
+	// Redis is the id in the marker of a node's Redis, of at most 16 bytes. It is empty while the node cannot read it.
+	Redis string `json:"s,omitempty"`
+	// NoDatabase says that a coordinator cannot use its database.
+	NoDatabase bool `json:"d,omitempty"`
+}
+
+// maxStatusBytes is the room that the metadata keeps for a Status.
+const maxStatusBytes = len(`,"s":"0123456789abcdef","d":true`)
+
+// metadata is what a member announces.
+type metadata struct {
+	regional.Member
+	Status
+}
+
+func (m metadata) encode() []byte {
+	text, _ := json.Marshal(m) //nolint:errchkjson // strings and a bool cannot fail
+	return text
+}
+
+// Announce shows a hidden member to the others. Like SetStatus, it takes effect while Run runs.
+func (g *Gossip) Announce() {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	g.hidden = false
+	g.wake()
+}
+
+// SetStatus replaces this member's status.
+func (g *Gossip) SetStatus(s Status) {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	g.members[g.self.Name] = metadata{g.self, s}
+	g.wake()
+}
+
+// Status returns that of a live member. Older releases announce none.
+func (g *Gossip) Status(name string) Status {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	return g.members[name].Status
+}
+
+func (g *Gossip) wake() {
+	select {
+	case g.changed <- struct{}{}:
+	default:
+	}
+}
+
+// publish spreads changes of this member's metadata until ctx ends.
+func (g *Gossip) publish(ctx context.Context) {
+	for {
+		select {
+		case <-ctx.Done():
+			return
+		case <-g.changed:
+		}
+		// memberlist drops an update that coincides with its refutation of a rumour, so check the result.
+		for ctx.Err() == nil && !g.isPublished() {
+			_ = g.list.UpdateNode(time.Millisecond) // the broadcast continues after the timeout
+		}
+	}
+}
+
+func (g *Gossip) isPublished() bool {
+	want := (*delegate)(g).NodeMeta(0)
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	return bytes.Equal(want, g.published)
+}
