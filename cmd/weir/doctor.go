@@ -41,9 +41,9 @@ func (c *cli) doctor() *cobra.Command {
 	})
 	cmd.Long = `Check a running installation and say how to fix each problem.
 
---server is any node or coordinator. It inspects the other processes: Redis settings
-and latency, round trips between regions, clocks, versions, certificates and open
-access. Nothing is changed. The exit code is 1 if a check finds an error.`
+--server is any node or coordinator. It inspects the other processes: Redis settings,
+permissions and latency, the regions and their gossip, clocks, versions, certificates
+and open access. No limit is changed. The exit code is 1 if a check finds an error.`
 	cmd.Flags().BoolVar(&all, "all", false, "also list the checks that passed")
 	cmd.Flags().BoolVar(&strict, "strict", false, "exit with 1 on warnings too")
 	return cmd

@@ -12,11 +12,24 @@ groups:
         annotations:
           summary: "{{ $labels.region }}: onStoreFailure decides {{ $value | humanizePercentage }} of the checks of {{ $labels.policy }}"
       - alert: WeirRegionMissing
-        expr: min by (region) (weir_regions) < scalar(max(max_over_time(weir_regions[1h])))
+        expr: |
+          min by (region) (weir_regions) < scalar(max(max_over_time(weir_regions[1h])))
+            unless min by (region) (weir_regions) >= (max by (region) (weir_regions_active) > 0)
         for: 1m
         labels: { severity: critical }
         annotations:
           summary: "{{ $labels.region }} sees {{ $value }} regions, fewer than before"
+      # The processes have already waited out restarts, so these two rules need no "for".
+      - alert: WeirInstallationError
+        expr: max by (check) (weir_findings{severity="error"}) > 0
+        labels: { severity: critical }
+        annotations:
+          summary: "The check {{ $labels.check }} fails; weir doctor gives the cause and the remedy"
+      - alert: WeirInstallationWarning
+        expr: max by (check) (weir_findings{severity="warning"}) > 0
+        labels: { severity: warning }
+        annotations:
+          summary: "The check {{ $labels.check }} warns; weir doctor gives the cause and the remedy"
       - alert: WeirDeniesMore
         expr: |
           sum by (policy) (rate(weir_decisions_total{decision="allowed"}[10m] offset 1h))

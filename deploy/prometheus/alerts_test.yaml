@@ -198,3 +198,36 @@ tests:
         exp_alerts:
           - exp_labels: { severity: warning }
             exp_annotations: { summary: "The webhook receiver answered 410 Gone, so quota events are not sent" }
+
+  - name: a finding alerts at once, and once for all processes
+    interval: 30s
+    input_series:
+      - { series: 'weir_findings{instance="n1", check="redis-split", severity="error"}', values: 0 1 1 0 }
+      - { series: 'weir_findings{instance="n2", check="redis-split", severity="error"}', values: 0 1 1 0 }
+      - { series: 'weir_findings{instance="n1", check="flags", severity="warning"}', values: 1x3 }
+    alert_rule_test:
+      - eval_time: 30s
+        alertname: WeirInstallationError
+        exp_alerts:
+          - exp_labels: { severity: critical, check: redis-split }
+            exp_annotations: { summary: "The check redis-split fails; weir doctor gives the cause and the remedy" }
+      - eval_time: 30s
+        alertname: WeirInstallationWarning
+        exp_alerts:
+          - exp_labels: { severity: warning, check: flags }
+            exp_annotations: { summary: "The check flags warns; weir doctor gives the cause and the remedy" }
+      - { eval_time: 90s, alertname: WeirInstallationError }
+
+  - name: a retired region is missed only by nodes that have no region list
+    interval: 30s
+    input_series:
+      - { series: 'weir_regions{region="us"}', values: 3x10 2x20 }
+      - { series: 'weir_regions_active{region="us"}', values: 3x5 2x25 }
+      - { series: 'weir_regions{region="eu"}', values: 3x10 2x20 }
+      - { series: 'weir_regions_active{region="eu"}', values: 0x30 }
+    alert_rule_test:
+      - eval_time: 10m
+        alertname: WeirRegionMissing
+        exp_alerts:
+          - exp_labels: { severity: critical, region: eu }
+            exp_annotations: { summary: "eu sees 2 regions, fewer than before" }

@@ -12,6 +12,7 @@ import (
 	"os"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/spf13/pflag"
 
@@ -30,6 +31,8 @@ type cluster struct {
 	Secrets                 credentials.SecretSource
 	TLS                     credentials.TLSFiles
 	Auth, ClientAuth        string
+	// FindingsGrace replaces doctor.DefaultGrace in tests. It has no flag.
+	FindingsGrace time.Duration
 }
 
 func (c *cluster) register(f *pflag.FlagSet, listen, gossip string) {
@@ -102,11 +105,11 @@ func (p protection) transport() *credentials.Transport {
 	return credentials.NewTransport(p.tls, p.secrets.Primary)
 }
 
-// startGossip announces this process, with its version and features.
+// startGossip joins the cluster with this process's version and features. A node stays hidden until it is announced.
 func (c *cluster) startGossip(p protection, self regional.Member, regions []string) (*gossip.Gossip, error) {
 	self.Version, self.Features = version.String(), wire.Features()
 	return gossip.Start(gossip.Config{
-		Self: self, Bind: c.Gossip, Advertise: c.GossipAdvertise, Join: c.Join, Regions: regions,
+		Self: self, Hidden: self.Region != "", Bind: c.Gossip, Advertise: c.GossipAdvertise, Join: c.Join, Regions: regions,
 		Secret: p.secrets.Primary(), Accept: p.secrets.All(),
 	})
 }

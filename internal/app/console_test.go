@@ -255,7 +255,7 @@ func (v *visitor) request(status int, method, page string, form url.Values) stri
 	return string(body)
 }
 
-var consolePages = []string{"", "banner", "customer?a.plan=pro&a.tenant=acme", "usage?meter=monthly&customer=x", "hot-spots", "policies", "policy?id=pro", "history", "audit"}
+var consolePages = []string{"", "banner", "customer?a.plan=pro&a.tenant=acme", "usage?meter=monthly&customer=x", "hot-spots", "policies", "policy?id=pro", "history", "audit", "regions"}
 
 func TestConsoleAccess(t *testing.T) {
 	t.Parallel()
@@ -270,9 +270,9 @@ func TestConsoleAccess(t *testing.T) {
 	for _, page := range append([]string{"revision?number=1"}, consolePages...) {
 		assert.Contains(t, anonymous.get(page), "<h1>Sign in</h1>", page)
 		assert.Contains(t, revoked.get(page), "<h1>Sign in</h1>", page)
-		assert.NotRegexp(t, `policies/edit|rollback|customer/|playground|create token|Sign in`, viewer.get(page), page)
+		assert.NotRegexp(t, `policies/edit|rollback|regions/|customer/|playground|create token|Sign in`, viewer.get(page), page)
 	}
-	for _, action := range []string{"customer/override", "customer/remove", "customer/grant", "customer/reset", "policies/edit", "rollback"} {
+	for _, action := range []string{"customer/override", "customer/remove", "customer/grant", "customer/reset", "policies/edit", "rollback", "regions/drain", "regions/resume", "regions/remove"} {
 		for _, v := range []*visitor{anonymous, viewer, revoked, otherSite} {
 			v.post(http.StatusForbidden, action, nil)
 		}

@@ -96,7 +96,6 @@ func (c *CoordinatorConfig) Run(ctx context.Context) error {
 	}
 	living, members := membership(g.View)
 	mux := serveCoordinator(&control.Coordinator{Policies: policies, Shares: shares, Living: living, Members: members})
-	mux.Handle(c.doctorRoute(c.newDoctor(p, g, l.Addr()), policies))
 	transport := p.transport()
 	defer transport.CloseIdleConnections()
 	ledger.Store, ledger.Policies, ledger.Regions, ledger.Registerer = entries, policies, peer.NewClient("", g.View, transport), reg
@@ -107,10 +106,13 @@ func (c *CoordinatorConfig) Run(ctx context.Context) error {
 	fleet := control.Fleet{View: g.View, Client: &http.Client{Transport: transport}}
 	regions := control.Regions{Store: policies, Shares: shares, Fleet: fleet}
 	mux.Handle(weirv1connect.NewTopologyServiceHandler(regions, serve.CoordinatorBounds.Options()))
+	watch := c.newWatch(g, regions, reg)
+	group.Go(func() error { watch.Run(ctx); return nil })
+	mux.Handle(c.doctorRoute(c.newDoctor(p, g, l.Addr()), watch, policies))
 	observed := &observedShares{Store: shares}
 	if err := serveConsole(ctx, group, mux, console.Config{
 		Guard: &guard, Policies: control.Policies{Store: policies, Members: members}, Usage: control.Usage{Ledger: accounts},
-		Fleet: fleet, Shares: observed.last, Playground: c.Playground,
+		Fleet: fleet, Regions: regions, Findings: watch.Findings, Shares: observed.last, Playground: c.Playground,
 	}); err != nil {
 		return err
 	}

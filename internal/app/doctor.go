@@ -20,29 +20,29 @@ func (c *cluster) newDoctor(p protection, g *gossip.Gossip, listeners ...net.Add
 	missing := c.missingProtection(p, g.Loopback(), listeners)
 	return &doctor.Service{
 		Name: c.Name, Version: version.String(), View: g.View, Client: &http.Client{Transport: p.transport()},
-		Checks: []doctor.Check{doctor.Access(missing), doctor.Certificates("--tls-", p.tls.Expiries), doctor.Gossip(g.View, c.Join)},
+		Checks: []doctor.Check{doctor.Access(missing), doctor.Certificates("--tls-", p.tls.Expiries)},
 	}
 }
 
 // doctorRoute adds a node's checks and returns the arguments for ServeMux.Handle.
-func (c *RegionalConfig) doctorRoute(d *doctor.Service, store *lua.Store, limiter *regional.Limiter) (string, http.Handler) {
+func (c *RegionalConfig) doctorRoute(d *doctor.Service, w *doctor.Watch, store *lua.Store, limiter *regional.Limiter) (string, http.Handler) {
 	redis := doctor.Redis
 	if c.InProcess {
 		redis = doctor.InProcessRedis
 	}
-	d.Coordinators = c.Coordinators
-	d.Checks = append(d.Checks,
+	d.Coordinators = c.followed()
+	d.Checks = append(d.Checks, w.Check,
 		redis(store, cmp.Or(c.StoreDeadline, defaultStoreDeadline)),
 		doctor.Certificates("--redis-tls-", c.redisExpiries),
 		doctor.Regions(d.Client, c.Region, d.View, limiter.Index),
-		doctor.Coordinators(d.Client, c.Coordinators),
+		doctor.Coordinators(d.Client, d.Coordinators),
 		doctor.Policies(limiter.Index),
 	)
 	return weirv1connect.NewDoctorServiceHandler(d, serve.Options())
 }
 
 // doctorRoute adds a coordinator's checks and returns the arguments for ServeMux.Handle.
-func (*CoordinatorConfig) doctorRoute(d *doctor.Service, policies *policystore.Store) (string, http.Handler) {
-	d.Checks = append(d.Checks, doctor.Database(policies))
+func (*CoordinatorConfig) doctorRoute(d *doctor.Service, w *doctor.Watch, policies *policystore.Store) (string, http.Handler) {
+	d.Checks = append(d.Checks, w.Check, doctor.Database(policies))
 	return weirv1connect.NewDoctorServiceHandler(d, serve.Options())
 }

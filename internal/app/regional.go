@@ -27,6 +27,7 @@ import (
 	"github.com/weirhq/weir/gen/weir/v1/weirv1connect"
 	"github.com/weirhq/weir/internal/app/follow"
 	"github.com/weirhq/weir/internal/background"
+	"github.com/weirhq/weir/internal/gossip"
 	"github.com/weirhq/weir/internal/rpc"
 	"github.com/weirhq/weir/internal/rpc/auth"
 	"github.com/weirhq/weir/internal/rpc/node"
@@ -140,9 +141,6 @@ func (c *RegionalConfig) run(ctx context.Context, r nodeResources) error {
 	c.warnIfUnverifiable(p)
 	all := newRegistry()
 	reg := prometheus.WrapRegistererWith(prometheus.Labels{"region": c.Region}, all)
-	promauto.With(reg).NewGaugeFunc(prometheus.GaugeOpts{
-		Name: "weir_regions", Help: "Regions in which this node sees a live node.",
-	}, func() float64 { return float64(len(g.View().Regions)) })
 	store := lua.New(r.store, reg)
 	transport := p.transport()
 	defer transport.CloseIdleConnections()
@@ -151,6 +149,7 @@ func (c *RegionalConfig) run(ctx context.Context, r nodeResources) error {
 		Region: c.Region, Node: c.Name, Store: store, Peers: peers,
 		Metrics: regional.NewMetrics(reg), Ledger: c.ledger(transport),
 	})
+	countRegions(reg, g, limiter)
 	client := &http.Client{Transport: transport}
 	f := follow.New(follow.Config{
 		Name: c.Name, Region: c.Region, Policies: c.Policies, Coordinators: c.Coordinators, Client: client,
@@ -162,13 +161,14 @@ func (c *RegionalConfig) run(ctx context.Context, r nodeResources) error {
 		guard.Tokens = r.tokens
 	}
 	service := node.Service{Limiter: rpc.Limiter{Limiter: limiter}, Name: c.Name, Record: f.Record, Envoy: c.Gateways.Envoy}
+	watch := c.newWatch(g, store, client, reg)
 	mux := c.serve(service)
 	servePeers(mux, limiter)
 	f.Route(mux)
 	mux.Handle(weirv1connect.NewMonitorServiceHandler(&node.Monitor{
-		Node: service, Started: time.Now(), Secrets: p.secrets, PingRedis: store.Ping, View: g.View, Client: client,
+		Node: service, Started: time.Now(), Secrets: p.secrets, PingRedis: store.Ping, View: g.View, Client: client, Findings: watch.Findings,
 	}, serve.Options()))
-	mux.Handle(c.doctorRoute(c.newDoctor(p, g, l.Addr(), native.Addr()), store, limiter))
+	mux.Handle(c.doctorRoute(c.newDoctor(p, g, l.Addr(), native.Addr()), watch, store, limiter))
 	handleOps(mux, all, f.Ready)
 	traces := export.Start(ctx, c.Region, c.Name)
 	defer traces.Stop()
@@ -181,19 +181,47 @@ func (c *RegionalConfig) run(ctx context.Context, r nodeResources) error {
 	group.Go(func() error { return serve.HTTP(serving, p.listener(l), serve.NodeBounds.Handler(handler)) })
 	group.Go(func() error { return grpcServer.Serve(serving, native) })
 	group.Go(func() error { return p.reload(ctx, g, reg, r.tokens.ReloadStatic) })
-	group.Go(func() error {
-		peers.KeepConnected(ctx, c.Name)
-		return nil
-	})
+	group.Go(func() error { peers.KeepConnected(ctx, c.Name); return nil })
+	group.Go(func() error { watch.Run(ctx); return nil })
 	group.Go(func() error {
 		defer stop() // when the other nodes know that this one leaves
 		return g.Run(ctx)
 	})
 	slog.Info("limiter node is up", "region", c.Region, "name", c.Name, "address", l.Addr())
+	announce(ctx, g, f)
 	err = group.Wait()
 	limiter.Close()
 	f.Finish(ctx)
 	return errors.Join(err, store.Close())
+}
+
+func countRegions(reg prometheus.Registerer, g *gossip.Gossip, limiter *regional.Limiter) {
+	promauto.With(reg).NewGaugeFunc(prometheus.GaugeOpts{
+		Name: "weir_regions", Help: "Regions in which this node sees a live node.",
+	}, func() float64 { return float64(len(g.View().Regions)) })
+	promauto.With(reg).NewGaugeFunc(prometheus.GaugeOpts{
+		Name: "weir_regions_active", Help: "Active regions in this node's copy of the region list; 0 without a list.",
+	}, func() (active float64) {
+		for _, state := range limiter.Regions() {
+			if !state.Retired() {
+				active++
+			}
+		}
+		return active
+	})
+}
+
+// announceWait bounds how long a node without policies stays hidden. Status and doctor see it only afterwards.
+const announceWait = 5 * time.Second
+
+// announce shows a serving node to the others once it has the policies that their calls refer to, if there are any.
+func announce(ctx context.Context, g *gossip.Gossip, f *follow.Follower) {
+	for began := time.Now(); f.Limiter.Index() == nil && !f.Heard() && time.Since(began) < announceWait; {
+		if !background.Sleep(ctx, 5*time.Millisecond) {
+			return
+		}
+	}
+	g.Announce()
 }
 
 // warnIfUnverifiable warns when other nodes will refuse this node's certificate. A single node works regardless.

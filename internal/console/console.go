@@ -18,6 +18,7 @@ import (
 	"connectrpc.com/connect"
 
 	"github.com/weirhq/weir/coordinator"
+	weirv1 "github.com/weirhq/weir/gen/weir/v1"
 	api "github.com/weirhq/weir/gen/weir/v1/weirv1connect"
 	"github.com/weirhq/weir/internal/rpc/auth"
 	"github.com/weirhq/weir/internal/rpc/control"
@@ -43,6 +44,9 @@ type Config struct {
 	Policies control.Policies
 	Usage    control.Usage
 	Fleet    control.Fleet
+	Regions  control.Regions
+	// Findings returns the problems that this coordinator reports. It must not block.
+	Findings func() []*weirv1.Finding
 	// Shares returns the shares and demand as last read. It must not block.
 	Shares func() coordinator.State
 	// Playground is nil except in weir dev.
@@ -77,7 +81,7 @@ func (c *Console) Handler() http.Handler {
 	mux := http.NewServeMux()
 	for path, page := range map[string]handler{
 		"{$}": c.overview, "banner": c.banner, "customer": c.customer, "usage": c.usageOfDigest, "hot-spots": c.hotSpots,
-		"policies": c.policies, "policy": c.policy, "history": c.history, "revision": c.revision, "audit": c.audit,
+		"policies": c.policies, "policy": c.policy, "history": c.history, "revision": c.revision, "audit": c.audit, "regions": c.regions,
 		"": func(context.Context, http.ResponseWriter, *request) error {
 			return fmt.Errorf("%w: the console has no such page", quota.ErrNotFound)
 		},
@@ -93,6 +97,9 @@ func (c *Console) Handler() http.Handler {
 	mux.Handle("POST /console/policies/edit", c.guarded(api.PolicyServiceApplyProcedure, c.submitEditor))
 	mux.Handle("GET /console/rollback", c.guarded(api.PolicyServiceRollbackProcedure, c.rollback))
 	mux.Handle("POST /console/rollback", c.guarded(api.PolicyServiceRollbackProcedure, c.rollback))
+	mux.Handle("POST /console/regions/drain", c.guarded(api.TopologyServiceDrainRegionProcedure, c.drainRegion))
+	mux.Handle("POST /console/regions/resume", c.guarded(api.TopologyServiceResumeRegionProcedure, c.resumeRegion))
+	mux.Handle("POST /console/regions/remove", c.guarded(api.TopologyServiceRemoveRegionProcedure, c.removeRegion))
 	if c.Playground != nil {
 		mux.Handle("POST /console/playground", c.guarded(api.PolicyServiceApplyProcedure, c.play))
 	}

@@ -75,7 +75,7 @@ func newConsole(t *testing.T, n *steadyNode) *Console {
 		Guard: &auth.Guard{Secrets: secrets}, Policies: control.Policies{Store: store},
 		Usage:  control.Usage{Ledger: usage.New(usage.Config{Store: usage.NewMemory(), Policies: store})},
 		Fleet:  control.Fleet{View: func() *regional.View { return view }, Client: &http.Client{Transport: n}},
-		Shares: func() coordinator.State { return coordinator.State{} },
+		Shares: func() coordinator.State { return coordinator.State{} }, Findings: func() []*weirv1.Finding { return nil },
 	})
 	require.NoError(t, err)
 	return c

@@ -30,6 +30,7 @@ type database struct {
 	err      error
 	revision policystore.Revision
 	derive   func() *catalogue // nil before the first read
+	regions  quota.RegionList
 }
 
 // catalogue is a set of policies and what pages derive from it. It never changes.
@@ -68,6 +69,23 @@ func (d *database) refresh(ctx context.Context) {
 		d.revision = revision
 		d.derive = sync.OnceValue(func() *catalogue { return newCatalogue(quota.Set{Revision: revision.Number, Policies: policies}) })
 	}
+}
+
+// refreshRegions keeps the last list if the read fails; refresh notices the outage.
+func (d *database) refreshRegions(ctx context.Context) {
+	ctx, cancel := context.WithTimeout(ctx, databaseWait)
+	defer cancel()
+	if regions, err := d.store.Regions(ctx); err == nil {
+		d.mu.Lock()
+		defer d.mu.Unlock()
+		d.regions = policystore.RegionStates(regions)
+	}
+}
+
+func (d *database) regionList() quota.RegionList {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	return d.regions
 }
 
 // outage is nil while the database answers.

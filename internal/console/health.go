@@ -9,6 +9,7 @@ import (
 	"strings"
 	"time"
 
+	weirv1 "github.com/weirhq/weir/gen/weir/v1"
 	"github.com/weirhq/weir/internal/rpc/wire"
 	"github.com/weirhq/weir/policystore"
 	"github.com/weirhq/weir/regional"
@@ -74,7 +75,8 @@ func (n *node) condition(newest policystore.Revision) condition {
 
 // health is the state of the cluster, for the banner and the overview.
 type health struct {
-	Nodes []nodeRow
+	Nodes    []nodeRow
+	Findings []findingRow
 	// Degraded says that checks are affected, and not only the console.
 	Degraded           bool
 	Warnings           []string
@@ -87,6 +89,29 @@ type nodeRow struct {
 	node
 	Zone, Host, Error string
 	Condition         condition
+}
+
+// findingRow is a problem that a process reports.
+type findingRow struct {
+	*weirv1.Finding
+	// Tone is a CSS class.
+	Tone, Headline, Reporters string
+}
+
+// findings merges those of this coordinator and of the nodes that answer.
+func (c *Console) findings(nodes []nodeRow) (rows []findingRow) {
+	all := c.Findings()
+	for _, n := range nodes {
+		all = append(all, n.Activity.GetFindings()...)
+	}
+	for _, f := range wire.MergeFindings(all) {
+		row := findingRow{Finding: f, Tone: "warn", Headline: "Warning: " + f.GetMessage(), Reporters: some(f.GetProcesses())}
+		if f.GetSeverity() == weirv1.Finding_SEVERITY_ERROR {
+			row.Tone, row.Headline = "bad", "Error: "+f.GetMessage()
+		}
+		rows = append(rows, row)
+	}
+	return rows
 }
 
 // knownNodes adds to the polled nodes those that have just joined, and those that left before this coordinator started.
@@ -107,7 +132,7 @@ func (c *Console) knownNodes(view *regional.View) map[string]node {
 }
 
 func (c *Console) health() health {
-	view := c.Fleet.View()
+	view, listed := c.Fleet.View(), c.database.regionList()
 	h := health{Revision: c.database.newest(), RegionsUp: len(view.Nodes), Live: len(view.URLs)}
 	nodes, affected, lost := c.knownNodes(view), map[condition][]string{}, map[string]bool{}
 	for _, name := range slices.Sorted(maps.Keys(nodes)) {
@@ -115,6 +140,8 @@ func (c *Console) health() health {
 		switch _, live := view.URLs[name]; {
 		case live:
 			row.Condition = row.condition(h.Revision)
+		case listed[row.Region].Retired():
+			continue // it was stopped on purpose
 		case len(view.Nodes[row.Region]) == 0:
 			lost[row.Region] = true
 		case time.Since(row.seen) > showGone:
@@ -130,6 +157,7 @@ func (c *Console) health() health {
 		row.Zone, row.Host = strings.TrimSuffix(zone, "/"), host
 		h.Nodes, affected[row.Condition] = append(h.Nodes, row), append(affected[row.Condition], name)
 	}
+	h.Findings = c.findings(h.Nodes)
 	h.Regions, h.Healthy, h.Degraded = h.RegionsUp+len(lost), len(affected[healthy]), len(lost) > 0
 	for _, region := range slices.Sorted(maps.Keys(lost)) {
 		h.Warnings = append(h.Warnings, fmt.Sprintf("Region %s is down. Its share of each limit moves to the regions that are up.", region))

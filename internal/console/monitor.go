@@ -28,6 +28,7 @@ func (c *Console) Run(ctx context.Context) {
 	work := background.NewGroup()
 	defer work.Close()
 	work.Go(func() { background.NowAndEvery(ctx, pollInterval, func() { c.database.refresh(ctx) }) })
+	work.Go(func() { background.NowAndEvery(ctx, pollInterval, func() { c.database.refreshRegions(ctx) }) })
 	background.NowAndEvery(ctx, pollInterval, func() { c.monitor.tick(ctx, work) })
 }
 

@@ -79,7 +79,7 @@ type frame struct {
 // choice is an entry of a menu.
 type choice struct{ Label, Value string }
 
-var menu = []choice{{"Overview", ""}, {"Customer", "customer"}, {"Hot spots", "hot-spots"}, {"Policies", "policies"}, {"History", "history"}}
+var menu = []choice{{"Overview", ""}, {"Customer", "customer"}, {"Hot spots", "hot-spots"}, {"Policies", "policies"}, {"Regions", "regions"}, {"History", "history"}}
 
 // notices confirm an action after its redirect. The URL holds only the name, so a link cannot put text on a page.
 var notices = map[string]string{
@@ -89,6 +89,10 @@ var notices = map[string]string{
 	"reset":    "The limit is reset.",
 	"apply":    "Your change is applied.",
 	"rollback": "The policies are rolled back.",
+
+	"drain-region":  "The region is drained. You can stop its nodes, and then remove it.",
+	"resume-region": "The region is active again.",
+	"remove-region": "The region is removed.",
 }
 
 func (c *Console) render(w http.ResponseWriter, r *request, p page) {

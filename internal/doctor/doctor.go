@@ -1,6 +1,9 @@
 // Package doctor implements `weir doctor`. Each process checks its own configuration
 // and connections. The process that the operator asks collects those results, so the
 // operator needs to reach only one address and needs no Redis or database credentials.
+//
+// A Watch repeats the checks of the topology in the background, and holds the one list of
+// findings behind the log, the metric, the console's banner and that part of `weir doctor`.
 package doctor
 
 import (
@@ -15,6 +18,7 @@ import (
 
 	weirv1 "github.com/weirhq/weir/gen/weir/v1"
 	"github.com/weirhq/weir/gen/weir/v1/weirv1connect"
+	"github.com/weirhq/weir/internal/rpc/wire"
 	"github.com/weirhq/weir/regional"
 )
 
@@ -59,7 +63,7 @@ func (s *Service) Diagnose(ctx context.Context, _ *weirv1.DiagnoseRequest) (*wei
 		ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), 2*inspectTimeout)
 		defer cancel()
 		defer s.Client.CloseIdleConnections()
-		return merge(gather(s.targets(), func(t target) Findings { return s.examine(ctx, t) })), nil
+		return Findings(wire.MergeFindings(gather(s.targets(), func(t target) Findings { return s.examine(ctx, t) }))), nil
 	})
 	findings, _ := shared.(Findings)
 	return &weirv1.DiagnoseResponse{Findings: findings}, err

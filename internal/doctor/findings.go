@@ -1,7 +1,6 @@
 package doctor
 
 import (
-	"cmp"
 	"slices"
 
 	weirv1 "github.com/weirhq/weir/gen/weir/v1"
@@ -31,24 +30,12 @@ func about(process string, f Findings) Findings {
 	return f
 }
 
-// merge sorts findings by severity and joins those that differ only in their process.
-func merge(f Findings) (merged Findings) {
-	order := func(a, b *weirv1.Finding) int {
-		return cmp.Or(cmp.Compare(b.GetSeverity(), a.GetSeverity()), cmp.Compare(a.GetCheck(), b.GetCheck()), cmp.Compare(a.GetMessage(), b.GetMessage()))
-	}
-	slices.SortFunc(f, order)
+// concerning sets the subject of all findings.
+func (f Findings) concerning(subject string) Findings {
 	for _, finding := range f {
-		if last := len(merged) - 1; last >= 0 && order(merged[last], finding) == 0 {
-			merged[last].Processes = append(merged[last].Processes, finding.GetProcesses()...)
-		} else {
-			merged = append(merged, finding)
-		}
+		finding.Subject = subject
 	}
-	for _, finding := range merged {
-		slices.Sort(finding.Processes)
-		finding.Processes = slices.Compact(finding.Processes)
-	}
-	return merged
+	return f
 }
 
 // gather examines all items concurrently, so that one that hangs does not use up the others' time.
@@ -57,3 +44,5 @@ func gather[T any](items []T, examine func(T) Findings) Findings {
 	background.Parallel(items, func(i int, item T) { results[i] = examine(item) })
 	return slices.Concat(results...)
 }
+
+func passed(f *weirv1.Finding) bool { return f.GetSeverity() == weirv1.Finding_SEVERITY_OK }

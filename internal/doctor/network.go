@@ -13,19 +13,6 @@ import (
 	"github.com/weirhq/weir/regional"
 )
 
-// Gossip checks that a process with --join addresses has found another member.
-func Gossip(view func() *regional.View, join []string) Check {
-	return func(context.Context) (f Findings) {
-		if v := view(); len(join) > 0 && len(v.Members) < 2 {
-			f.fail("gossip", "has found no other member at "+strings.Join(join, ", "),
-				"open the gossip ports for TCP and UDP, and check --join, --gossip-advertise and the cluster secret")
-		} else {
-			f.pass("gossip", fmt.Sprintf("members: %d, regions: %v", len(v.Members), v.Regions))
-		}
-		return f
-	}
-}
-
 // Regions compares the round trip from region own to each other region with the shortest borrowWait.
 func Regions(client *http.Client, own string, view func() *regional.View, index func() *quota.Index) Check {
 	return func(ctx context.Context) Findings {

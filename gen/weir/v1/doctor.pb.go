@@ -172,7 +172,9 @@ type Finding struct {
 	// Message says what was observed.
 	Message string `protobuf:"bytes,4,opt,name=message,proto3" json:"message,omitempty"`
 	// Remedy says what to do. It is empty for a passed check.
-	Remedy        string `protobuf:"bytes,5,opt,name=remedy,proto3" json:"remedy,omitempty"`
+	Remedy string `protobuf:"bytes,5,opt,name=remedy,proto3" json:"remedy,omitempty"`
+	// Subject is the region, server or flag that a problem concerns, where one check covers several.
+	Subject       string `protobuf:"bytes,6,opt,name=subject,proto3" json:"subject,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -238,6 +240,13 @@ func (x *Finding) GetMessage() string {
 func (x *Finding) GetRemedy() string {
 	if x != nil {
 		return x.Remedy
+	}
+	return ""
+}
+
+func (x *Finding) GetSubject() string {
+	if x != nil {
+		return x.Subject
 	}
 	return ""
 }
@@ -368,13 +377,14 @@ const file_weir_v1_doctor_proto_rawDesc = "" +
 	"\x14weir/v1/doctor.proto\x12\aweir.v1\x1a\x1fgoogle/protobuf/timestamp.proto\"\x11\n" +
 	"\x0fDiagnoseRequest\"@\n" +
 	"\x10DiagnoseResponse\x12,\n" +
-	"\bfindings\x18\x01 \x03(\v2\x10.weir.v1.FindingR\bfindings\"\x87\x02\n" +
+	"\bfindings\x18\x01 \x03(\v2\x10.weir.v1.FindingR\bfindings\"\xa1\x02\n" +
 	"\aFinding\x125\n" +
 	"\bseverity\x18\x01 \x01(\x0e2\x19.weir.v1.Finding.SeverityR\bseverity\x12\x14\n" +
 	"\x05check\x18\x02 \x01(\tR\x05check\x12\x1c\n" +
 	"\tprocesses\x18\x03 \x03(\tR\tprocesses\x12\x18\n" +
 	"\amessage\x18\x04 \x01(\tR\amessage\x12\x16\n" +
-	"\x06remedy\x18\x05 \x01(\tR\x06remedy\"_\n" +
+	"\x06remedy\x18\x05 \x01(\tR\x06remedy\x12\x18\n" +
+	"\asubject\x18\x06 \x01(\tR\asubject\"_\n" +
 	"\bSeverity\x12\x18\n" +
 	"\x14SEVERITY_UNSPECIFIED\x10\x00\x12\x0f\n" +
 	"\vSEVERITY_OK\x10\x01\x12\x14\n" +

@@ -85,7 +85,9 @@ type GetActivityResponse struct {
 	// Redis is present after a probe.
 	Redis *Probe `protobuf:"bytes,7,opt,name=redis,proto3" json:"redis,omitempty"`
 	// Regions holds the probes of the other regions.
-	Regions       map[string]*Probe `protobuf:"bytes,8,rep,name=regions,proto3" json:"regions,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
+	Regions map[string]*Probe `protobuf:"bytes,8,rep,name=regions,proto3" json:"regions,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
+	// Findings are the problems that the node reports now.
+	Findings      []*Finding `protobuf:"bytes,9,rep,name=findings,proto3" json:"findings,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -172,6 +174,13 @@ func (x *GetActivityResponse) GetRedis() *Probe {
 func (x *GetActivityResponse) GetRegions() map[string]*Probe {
 	if x != nil {
 		return x.Regions
+	}
+	return nil
+}
+
+func (x *GetActivityResponse) GetFindings() []*Finding {
+	if x != nil {
+		return x.Findings
 	}
 	return nil
 }
@@ -625,9 +634,9 @@ var File_weir_v1_monitor_proto protoreflect.FileDescriptor
 
 const file_weir_v1_monitor_proto_rawDesc = "" +
 	"\n" +
-	"\x15weir/v1/monitor.proto\x12\aweir.v1\x1a\x1egoogle/protobuf/duration.proto\x1a\x1fgoogle/protobuf/timestamp.proto\x1a\x15weir/v1/hotspot.proto\x1a\x15weir/v1/limiter.proto\"*\n" +
+	"\x15weir/v1/monitor.proto\x12\aweir.v1\x1a\x1egoogle/protobuf/duration.proto\x1a\x1fgoogle/protobuf/timestamp.proto\x1a\x14weir/v1/doctor.proto\x1a\x15weir/v1/hotspot.proto\x1a\x15weir/v1/limiter.proto\"*\n" +
 	"\x12GetActivityRequest\x12\x14\n" +
-	"\x05probe\x18\x01 \x01(\bR\x05probe\"\xaf\x04\n" +
+	"\x05probe\x18\x01 \x01(\bR\x05probe\"\xdd\x04\n" +
 	"\x13GetActivityResponse\x124\n" +
 	"\astarted\x18\x01 \x01(\v2\x1a.google.protobuf.TimestampR\astarted\x12\x1f\n" +
 	"\brevision\x18\x02 \x01(\x03H\x00R\brevision\x88\x01\x01\x12*\n" +
@@ -636,7 +645,8 @@ const file_weir_v1_monitor_proto_rawDesc = "" +
 	"\toverloads\x18\x05 \x01(\x03R\toverloads\x12C\n" +
 	"\ashadows\x18\x06 \x03(\v2).weir.v1.GetActivityResponse.ShadowsEntryR\ashadows\x12$\n" +
 	"\x05redis\x18\a \x01(\v2\x0e.weir.v1.ProbeR\x05redis\x12C\n" +
-	"\aregions\x18\b \x03(\v2).weir.v1.GetActivityResponse.RegionsEntryR\aregions\x1aP\n" +
+	"\aregions\x18\b \x03(\v2).weir.v1.GetActivityResponse.RegionsEntryR\aregions\x12,\n" +
+	"\bfindings\x18\t \x03(\v2\x10.weir.v1.FindingR\bfindings\x1aP\n" +
 	"\fShadowsEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12*\n" +
 	"\x05value\x18\x02 \x01(\v2\x14.weir.v1.CheckCountsR\x05value:\x028\x01\x1aJ\n" +
@@ -714,11 +724,12 @@ var file_weir_v1_monitor_proto_goTypes = []any{
 	nil,                           // 12: weir.v1.LookUpRequest.AttributesEntry
 	nil,                           // 13: weir.v1.AwaitNumbersRequest.AttributesEntry
 	(*timestamppb.Timestamp)(nil), // 14: google.protobuf.Timestamp
-	(*durationpb.Duration)(nil),   // 15: google.protobuf.Duration
-	(*HotSpot)(nil),               // 16: weir.v1.HotSpot
-	(*ResetRequest)(nil),          // 17: weir.v1.ResetRequest
-	(*CheckResponse)(nil),         // 18: weir.v1.CheckResponse
-	(*ResetResponse)(nil),         // 19: weir.v1.ResetResponse
+	(*Finding)(nil),               // 15: weir.v1.Finding
+	(*durationpb.Duration)(nil),   // 16: google.protobuf.Duration
+	(*HotSpot)(nil),               // 17: weir.v1.HotSpot
+	(*ResetRequest)(nil),          // 18: weir.v1.ResetRequest
+	(*CheckResponse)(nil),         // 19: weir.v1.CheckResponse
+	(*ResetResponse)(nil),         // 20: weir.v1.ResetResponse
 }
 var file_weir_v1_monitor_proto_depIdxs = []int32{
 	14, // 0: weir.v1.GetActivityResponse.started:type_name -> google.protobuf.Timestamp
@@ -726,28 +737,29 @@ var file_weir_v1_monitor_proto_depIdxs = []int32{
 	10, // 2: weir.v1.GetActivityResponse.shadows:type_name -> weir.v1.GetActivityResponse.ShadowsEntry
 	3,  // 3: weir.v1.GetActivityResponse.redis:type_name -> weir.v1.Probe
 	11, // 4: weir.v1.GetActivityResponse.regions:type_name -> weir.v1.GetActivityResponse.RegionsEntry
-	15, // 5: weir.v1.Probe.round_trip:type_name -> google.protobuf.Duration
-	16, // 6: weir.v1.SampleKeysResponse.keys:type_name -> weir.v1.HotSpot
-	12, // 7: weir.v1.LookUpRequest.attributes:type_name -> weir.v1.LookUpRequest.AttributesEntry
-	13, // 8: weir.v1.AwaitNumbersRequest.attributes:type_name -> weir.v1.AwaitNumbersRequest.AttributesEntry
-	17, // 9: weir.v1.ResetAsRequest.request:type_name -> weir.v1.ResetRequest
-	2,  // 10: weir.v1.GetActivityResponse.ShadowsEntry.value:type_name -> weir.v1.CheckCounts
-	3,  // 11: weir.v1.GetActivityResponse.RegionsEntry.value:type_name -> weir.v1.Probe
-	0,  // 12: weir.v1.MonitorService.GetActivity:input_type -> weir.v1.GetActivityRequest
-	4,  // 13: weir.v1.MonitorService.SampleKeys:input_type -> weir.v1.SampleKeysRequest
-	6,  // 14: weir.v1.MonitorService.LookUp:input_type -> weir.v1.LookUpRequest
-	7,  // 15: weir.v1.MonitorService.AwaitNumbers:input_type -> weir.v1.AwaitNumbersRequest
-	9,  // 16: weir.v1.MonitorService.ResetAs:input_type -> weir.v1.ResetAsRequest
-	1,  // 17: weir.v1.MonitorService.GetActivity:output_type -> weir.v1.GetActivityResponse
-	5,  // 18: weir.v1.MonitorService.SampleKeys:output_type -> weir.v1.SampleKeysResponse
-	18, // 19: weir.v1.MonitorService.LookUp:output_type -> weir.v1.CheckResponse
-	8,  // 20: weir.v1.MonitorService.AwaitNumbers:output_type -> weir.v1.AwaitNumbersResponse
-	19, // 21: weir.v1.MonitorService.ResetAs:output_type -> weir.v1.ResetResponse
-	17, // [17:22] is the sub-list for method output_type
-	12, // [12:17] is the sub-list for method input_type
-	12, // [12:12] is the sub-list for extension type_name
-	12, // [12:12] is the sub-list for extension extendee
-	0,  // [0:12] is the sub-list for field type_name
+	15, // 5: weir.v1.GetActivityResponse.findings:type_name -> weir.v1.Finding
+	16, // 6: weir.v1.Probe.round_trip:type_name -> google.protobuf.Duration
+	17, // 7: weir.v1.SampleKeysResponse.keys:type_name -> weir.v1.HotSpot
+	12, // 8: weir.v1.LookUpRequest.attributes:type_name -> weir.v1.LookUpRequest.AttributesEntry
+	13, // 9: weir.v1.AwaitNumbersRequest.attributes:type_name -> weir.v1.AwaitNumbersRequest.AttributesEntry
+	18, // 10: weir.v1.ResetAsRequest.request:type_name -> weir.v1.ResetRequest
+	2,  // 11: weir.v1.GetActivityResponse.ShadowsEntry.value:type_name -> weir.v1.CheckCounts
+	3,  // 12: weir.v1.GetActivityResponse.RegionsEntry.value:type_name -> weir.v1.Probe
+	0,  // 13: weir.v1.MonitorService.GetActivity:input_type -> weir.v1.GetActivityRequest
+	4,  // 14: weir.v1.MonitorService.SampleKeys:input_type -> weir.v1.SampleKeysRequest
+	6,  // 15: weir.v1.MonitorService.LookUp:input_type -> weir.v1.LookUpRequest
+	7,  // 16: weir.v1.MonitorService.AwaitNumbers:input_type -> weir.v1.AwaitNumbersRequest
+	9,  // 17: weir.v1.MonitorService.ResetAs:input_type -> weir.v1.ResetAsRequest
+	1,  // 18: weir.v1.MonitorService.GetActivity:output_type -> weir.v1.GetActivityResponse
+	5,  // 19: weir.v1.MonitorService.SampleKeys:output_type -> weir.v1.SampleKeysResponse
+	19, // 20: weir.v1.MonitorService.LookUp:output_type -> weir.v1.CheckResponse
+	8,  // 21: weir.v1.MonitorService.AwaitNumbers:output_type -> weir.v1.AwaitNumbersResponse
+	20, // 22: weir.v1.MonitorService.ResetAs:output_type -> weir.v1.ResetResponse
+	18, // [18:23] is the sub-list for method output_type
+	13, // [13:18] is the sub-list for method input_type
+	13, // [13:13] is the sub-list for extension type_name
+	13, // [13:13] is the sub-list for extension extendee
+	0,  // [0:13] is the sub-list for field type_name
 }
 
 func init() { file_weir_v1_monitor_proto_init() }
@@ -755,6 +767,7 @@ func file_weir_v1_monitor_proto_init() {
 	if File_weir_v1_monitor_proto != nil {
 		return
 	}
+	file_weir_v1_doctor_proto_init()
 	file_weir_v1_hotspot_proto_init()
 	file_weir_v1_limiter_proto_init()
 	file_weir_v1_monitor_proto_msgTypes[1].OneofWrappers = []any{}

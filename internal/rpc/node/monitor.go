@@ -42,6 +42,8 @@ type Monitor struct {
 	PingRedis func(context.Context) (time.Duration, error)
 	View      func() *regional.View
 	Client    *http.Client
+	// Findings returns the problems that the node reports now.
+	Findings func() []*weirv1.Finding
 
 	derived atomic.Pointer[indexFacts]
 }
@@ -75,7 +77,7 @@ func (m *Monitor) facts() *indexFacts {
 
 // GetActivity returns the node's counters.
 func (m *Monitor) GetActivity(ctx context.Context, r *weirv1.GetActivityRequest) (*weirv1.GetActivityResponse, error) {
-	out := &weirv1.GetActivityResponse{Started: timestamppb.New(m.Started), Shadows: map[string]*weirv1.CheckCounts{}}
+	out := &weirv1.GetActivityResponse{Started: timestamppb.New(m.Started), Shadows: map[string]*weirv1.CheckCounts{}, Findings: m.Findings()}
 	if r.GetProbe() {
 		out.Redis, out.Regions = m.probe(ctx)
 	}

@@ -1,0 +1,63 @@
+package app
+
+import (
+	"cmp"
+	"context"
+	"net/http"
+	"time"
+
+	"github.com/prometheus/client_golang/prometheus"
+
+	"github.com/weirhq/weir/coordinator"
+	"github.com/weirhq/weir/internal/doctor"
+	"github.com/weirhq/weir/internal/gossip"
+	"github.com/weirhq/weir/internal/rpc/control"
+	"github.com/weirhq/weir/lua"
+	"github.com/weirhq/weir/policystore"
+	"github.com/weirhq/weir/quota"
+)
+
+func (c *cluster) grace() time.Duration { return cmp.Or(c.FindingsGrace, doctor.DefaultGrace) }
+
+// newWatch returns the checks that a node repeats in the background.
+func (c *RegionalConfig) newWatch(g *gossip.Gossip, store *lua.Store, client *http.Client, reg prometheus.Registerer) *doctor.Watch {
+	w := doctor.NewWatch(c.Name, c.grace(), reg)
+	w.AtOnce(doctor.IgnoredFlags(c.ignoredFlags()), doctor.Scripts(store))
+	w.AfterGrace(doctor.Gossip(g.View, c.Join, client, c.followed()), doctor.Marker(store.Mark, c.Region, g))
+	return w
+}
+
+// followed returns the coordinators that the node takes its policies from.
+func (c *RegionalConfig) followed() []string {
+	if c.Policies != "" {
+		return nil
+	}
+	return c.Coordinators
+}
+
+// ignoredFlags lists the flags that --policies makes ineffective. Earlier releases accepted them, so they are no error.
+func (c *RegionalConfig) ignoredFlags() (flags []string) {
+	if c.Policies != "" && len(c.Coordinators) > 0 {
+		flags = append(flags, "--coordinator")
+	}
+	if c.Policies != "" && c.Snapshot != "" {
+		flags = append(flags, "--snapshot")
+	}
+	return flags
+}
+
+// newWatch returns the checks that a coordinator repeats in the background.
+func (c *CoordinatorConfig) newWatch(g *gossip.Gossip, regions control.Regions, reg prometheus.Registerer) *doctor.Watch {
+	topology := &doctor.Topology{Members: g, ReportInterval: c.ReportInterval, Joined: time.Now().Add(c.grace())}
+	topology.Read = func(ctx context.Context) (quota.RegionList, coordinator.State, error) {
+		list, err := regions.Store.Regions(ctx)
+		if err != nil {
+			return nil, coordinator.State{}, err
+		}
+		state, err := regions.Shares.State(ctx)
+		return policystore.RegionStates(list), state, err
+	}
+	w := doctor.NewWatch(c.Name, c.grace(), reg)
+	w.AfterGrace(doctor.Gossip(g.View, c.Join, regions.Fleet.Client, nil), topology.Check)
+	return w
+}

@@ -1,0 +1,69 @@
+package doctor
+
+import (
+	"context"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+
+	"github.com/weirhq/weir/internal/gossip"
+	"github.com/weirhq/weir/lua"
+)
+
+// Marker checks that a node's region has exactly one Redis, and has it to itself. The node announces
+// the id in its Redis's marker, and compares it with the ids that the other nodes announce.
+func Marker(mark func(ctx context.Context, region string) (lua.Marker, error), region string, members Members) Check {
+	return func(ctx context.Context) (f Findings) {
+		own, err := mark(ctx, region)
+		members.SetStatus(gossip.Status{Redis: own.ID})
+		if err != nil {
+			return nil // Redis and Scripts report why
+		}
+		// The marker's region reveals a sharer that gossip does not reach.
+		sharers, neighbours := map[string]bool{region: true, own.Region: true}, map[string][]string{}
+		for _, m := range members.View().Members {
+			id := members.Status(m.Name).Redis
+			if id == own.ID {
+				sharers[m.Region] = true
+			}
+			if id != "" && m.Region == region {
+				neighbours[id] = append(neighbours[id], m.Name)
+			}
+		}
+		if len(sharers) > 1 {
+			f.fail("redis-shared", fmt.Sprintf("regions %s use the same Redis, so customers get only part of each limit", strings.Join(slices.Sorted(maps.Keys(sharers)), " and ")),
+				"give each region its own Redis with --redis; if a --region is mistyped, correct it and run weir region remove with the wrong name")
+		}
+		if len(neighbours) > 1 {
+			var groups []string
+			for _, names := range neighbours {
+				groups = append(groups, "["+some(names)+"]")
+			}
+			slices.Sort(groups)
+			f.fail("redis-split", fmt.Sprintf("region %s uses %d different Redis deployments, and each admits the region's whole share: %s", region, len(groups), strings.Join(groups, " ")),
+				"give all nodes of a region the same --redis and database number, or correct their --region")
+		}
+		if len(f) == 0 {
+			f.pass("redis-marker", "region "+region+" has one Redis of its own")
+		}
+		return f
+	}
+}
+
+// Scripts checks that each Redis primary permits the scripts of every kind of limit.
+func Scripts(store *lua.Store) Check {
+	return func(ctx context.Context) (all Findings) {
+		for addr, err := range store.ProbeScripts(ctx) {
+			var f Findings
+			if err != nil {
+				f.fail("redis-scripts", fmt.Sprintf("Redis %s does not run the scripts of %v", addr, err),
+					"give Weir's Redis user the commands and the key pattern ~rl:* that docs/operations.md lists under Redis settings")
+			} else {
+				f.pass("redis-scripts", addr+" runs the scripts of all algorithms")
+			}
+			all = append(all, f.concerning(addr)...)
+		}
+		return all
+	}
+}

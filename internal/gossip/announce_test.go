@@ -1,0 +1,148 @@
+package gossip_test
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"sync"
+	"sync/atomic"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
+	"github.com/weirhq/weir/coordinator"
+	"github.com/weirhq/weir/internal/background"
+	"github.com/weirhq/weir/internal/doctor"
+	"github.com/weirhq/weir/internal/gossip"
+	"github.com/weirhq/weir/lua"
+	"github.com/weirhq/weir/quota"
+	"github.com/weirhq/weir/regional"
+)
+
+func TestAHiddenMemberSeesAndIsNotSeen(t *testing.T) {
+	run(t, []string{"", "a"}, func(n *network, all []*member) {
+		hidden := n.start(gossip.Config{Self: regional.Member{Name: "new", Region: "b"}, Hidden: true}, "")
+		defer hidden.stop()
+		hidden.SetStatus(gossip.Status{Redis: "id"})
+		time.Sleep(time.Minute)
+		assert.Equal(t, []string{"a", "b"}, hidden.View().Regions)
+		assert.Equal(t, []string{"a"}, all[1].View().Regions)
+		assert.Len(t, all[1].View().Members, 2)
+
+		hidden.Announce()
+		time.Sleep(time.Second)
+		assert.Equal(t, []string{"a", "b"}, all[1].View().Regions)
+		assert.Equal(t, "id", all[1].Status("new").Redis)
+	})
+}
+
+// fleet runs members with the checks and the timing of production. Redis and the database are in memory.
+type fleet struct {
+	*network
+	database *coordinator.Memory
+	// flushes changes the id of every Redis marker.
+	flushes atomic.Int64
+
+	mu      sync.Mutex
+	watches map[*member]*doctor.Watch
+}
+
+func (f *fleet) start(region, name, addr string) *member {
+	m := f.network.start(gossip.Config{Self: regional.Member{Name: name, Region: region}, Hidden: region != ""}, addr)
+	ctx, cancel := context.WithCancel(context.Background())
+	var jobs sync.WaitGroup
+	w := doctor.NewWatch(name, doctor.DefaultGrace, nil)
+	w.AfterGrace(doctor.Gossip(m.View, []string{"the seeds"}, nil, nil))
+	if region == "" {
+		w.AfterGrace((&doctor.Topology{Members: m, Read: f.read, ReportInterval: time.Minute, Joined: time.Now().Add(doctor.DefaultGrace)}).Check)
+	} else {
+		w.AfterGrace(doctor.Marker(f.mark, region, m))
+		m.Announce()
+		jobs.Go(func() {
+			background.NowAndEvery(ctx, time.Minute, func() {
+				assert.NoError(f.t, f.database.Report(ctx, coordinator.Node{Region: region, Name: name}, nil))
+			})
+		})
+	}
+	jobs.Go(func() { w.Run(ctx) })
+	leave := m.stop
+	m.stop = sync.OnceFunc(func() {
+		cancel()
+		jobs.Wait()
+		leave()
+		f.mu.Lock()
+		defer f.mu.Unlock()
+		delete(f.watches, m)
+	})
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	f.watches[m] = w
+	return m
+}
+
+func (f *fleet) read(ctx context.Context) (quota.RegionList, coordinator.State, error) {
+	state, err := f.database.State(ctx)
+	return quota.RegionList{"a": quota.RegionActive, "b": quota.RegionActive}, state, err
+}
+
+func (f *fleet) mark(_ context.Context, region string) (lua.Marker, error) {
+	return lua.Marker{ID: fmt.Sprint(region, f.flushes.Load()), Region: region}, nil
+}
+
+// findings returns all that were reported at any second of a time span.
+func (f *fleet) findings(span time.Duration) (messages []string) {
+	for range span / time.Second {
+		time.Sleep(time.Second)
+		f.mu.Lock()
+		for _, w := range f.watches {
+			for _, finding := range w.Findings() {
+				messages = append(messages, finding.GetMessage())
+			}
+		}
+		f.mu.Unlock()
+	}
+	slices.Sort(messages)
+	return slices.Compact(messages)
+}
+
+func TestARollingRestartIsNoFinding(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		f := &fleet{network: newNetwork(t), database: coordinator.NewMemory(), watches: map[*member]*doctor.Watch{}}
+		var all []*member
+		for i, region := range []string{"", "", "a", "a", "b"} {
+			all = append(all, f.start(region, fmt.Sprint("n", i), ""))
+		}
+		defer func() {
+			for _, m := range all {
+				m.stop()
+			}
+			time.Sleep(10 * time.Second) // memberlist ends what it has under way
+		}()
+		require.Empty(t, f.findings(time.Minute))
+
+		for round, how := range []string{"same name", "new name", "crash"} {
+			for i, m := range all {
+				name := m.name
+				switch how {
+				case "new name":
+					name = fmt.Sprint("n", i, "-", round)
+				case "crash":
+					m.unplug()
+				}
+				m.stop()
+				require.Empty(t, f.findings(10*time.Second), "%s: %s is down", how, name)
+				f.flushes.Add(1)
+				all[i] = f.start(m.region, name, m.addr)
+				require.Empty(t, f.findings(3*time.Second), "%s: %s is back", how, name)
+			}
+		}
+		require.Empty(t, f.findings(2*time.Minute))
+
+		all[4].unplug()
+		all[4].stop()
+		assert.Equal(t, []string{"region b is active, but gossip reaches none of its nodes"}, f.findings(45*time.Second))
+	})
+}

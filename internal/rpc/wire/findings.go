@@ -1,0 +1,29 @@
+package wire
+
+import (
+	"cmp"
+	"slices"
+
+	"google.golang.org/protobuf/proto"
+
+	weirv1 "github.com/weirhq/weir/gen/weir/v1"
+)
+
+// MergeFindings returns copies of the findings, the most severe first, and joins those that differ only in their process.
+func MergeFindings(findings []*weirv1.Finding) (merged []*weirv1.Finding) {
+	order := func(a, b *weirv1.Finding) int {
+		return cmp.Or(cmp.Compare(b.GetSeverity(), a.GetSeverity()), cmp.Compare(a.GetCheck(), b.GetCheck()), cmp.Compare(a.GetMessage(), b.GetMessage()))
+	}
+	for _, f := range slices.SortedFunc(slices.Values(findings), order) {
+		if last := len(merged) - 1; last >= 0 && order(merged[last], f) == 0 {
+			merged[last].Processes = append(merged[last].Processes, f.GetProcesses()...)
+		} else {
+			merged = append(merged, proto.CloneOf(f))
+		}
+	}
+	for _, f := range merged {
+		slices.Sort(f.Processes)
+		f.Processes = slices.Compact(f.Processes)
+	}
+	return merged
+}
