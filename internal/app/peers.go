@@ -15,4 +15,5 @@ func servePeers(mux *http.ServeMux, limiter *regional.Limiter) {
 	mux.Handle(weirv1connect.NewPeerServiceHandler(server, serve.Options()))
 	mux.Handle(weirv1connect.NewRegionServiceHandler(server, serve.Options()))
 	mux.Handle(weirv1connect.NewNeighbourServiceHandler(server, serve.Options()))
+	mux.Handle(weirv1connect.NewHeartbeatServiceHandler(server, serve.Options()))
 }

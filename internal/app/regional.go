@@ -182,6 +182,7 @@ func (c *RegionalConfig) run(ctx context.Context, r nodeResources) error {
 	group.Go(func() error { return grpcServer.Serve(serving, native) })
 	group.Go(func() error { return p.reload(ctx, g, reg, r.tokens.ReloadStatic) })
 	group.Go(func() error { peers.KeepConnected(ctx, c.Name); return nil })
+	group.Go(watchRegions(ctx, limiter, reg))
 	group.Go(func() error { watch.Run(ctx); return nil })
 	group.Go(func() error {
 		defer stop() // when the other nodes know that this one leaves
