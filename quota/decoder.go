@@ -154,9 +154,25 @@ func (d *decoder) fill(path string, n *yaml.Node, out reflect.Value) {
 			d.fill(e.path, e.value, item)
 			out.SetMapIndex(reflect.ValueOf(e.name), item)
 		}
+	case isWhole(t) && ambiguous(n.Value, false), t.Kind() == reflect.Float64 && ambiguous(n.Value, true):
+		d.ambiguous(path, n.Value)
 	case n.Kind != yaml.ScalarNode || !decodeScalar(n, out):
 		d.mismatch(path, t)
 	}
+}
+
+func isWhole(t reflect.Type) bool {
+	return t == reflect.TypeFor[int]() || t == reflect.TypeFor[int64]() || t == reflect.TypeFor[*int64]()
+}
+
+// withoutPercentSigns returns a copy of a value or list in which 80% is 80.
+func withoutPercentSigns(n *yaml.Node) *yaml.Node {
+	plain := *dealias(n)
+	plain.Value, plain.Content = strings.TrimSuffix(strings.TrimSpace(plain.Value), "%"), slices.Clone(plain.Content)
+	for i, item := range plain.Content {
+		plain.Content[i] = withoutPercentSigns(item)
+	}
+	return &plain
 }
 
 func (d *decoder) fillField(e entry, out reflect.Value, known []reflect.StructField) {
@@ -166,6 +182,9 @@ func (d *decoder) fillField(e entry, out reflect.Value, known []reflect.StructFi
 		return
 	}
 	field := out.FieldByIndex(known[i].Index)
+	if e.name == "notifyAt" {
+		e.value = withoutPercentSigns(e.value)
+	}
 	d.fill(e.path, e.value, field)
 	switch {
 	case choices[e.name] != nil:
@@ -206,13 +225,10 @@ func (d *decoder) unknownField(e entry, known []reflect.StructField) {
 	}
 }
 
-var (
-	leadingZeros  = regexp.MustCompile(`^([+-]?)0[0_]*(\d)`)
-	groupedDigits = regexp.MustCompile(`^` + wholeNumber + `$`)
-)
+var leadingZeros = regexp.MustCompile(`^([+-]?)0[0_]*(\d)`)
 
-// decodeScalar is Node.Decode, except that numbers and booleans may be quoted, whole
-// numbers may have commas between their thousands, and a leading zero does not mean octal.
+// decodeScalar is Node.Decode, except that numbers and booleans may be quoted, numbers
+// may be written as numberText says, and a leading zero does not mean octal.
 func decodeScalar(n *yaml.Node, out reflect.Value) bool {
 	target := out.Addr().Interface()
 	text := strings.TrimSpace(n.Value)
@@ -224,10 +240,16 @@ func decodeScalar(n *yaml.Node, out reflect.Value) bool {
 		}
 		return n.Decode(target) == nil
 	case *int, *int64, **int64:
-		if groupedDigits.MatchString(text) {
-			text = strings.ReplaceAll(text, ",", "")
+		if number, ok := parseNumber(text); ok && !number.IsInt() {
+			return false
+		} else if ok {
+			text = number.Num().String()
 		}
-	case *float64, *bool:
+	case *float64:
+		if number, ok := parseNumber(text); ok && strings.ContainsAny(text, "kKM") {
+			text = number.FloatString(9)
+		}
+	case *bool:
 	default:
 		return n.Decode(target) == nil
 	}
@@ -259,5 +281,7 @@ var kinds = map[reflect.Type]struct{ what, example, schema string }{
 	reflect.TypeFor[Conditions]():        {"a mapping of attributes to patterns", "{ plan: free }", "object"},
 	reflect.TypeFor[map[string]string](): {"a mapping of attributes to values", "{ plan: free }", "object"},
 	reflect.TypeFor[Policy]():            {"a policy", "{ id: api-free, key: apiKey, limit: 100 per minute, onStoreFailure: local }", "object"},
+	reflect.TypeFor[TestStep]():          {"a step", "{ after: 1s, checks: 5, allowed: 1 }", "object"},
+	reflect.TypeFor[map[string]int64]():  {"a mapping of units to costs", "{ tokens: 500 }", "object"},
 	reflect.TypeFor[TestCase]():          {"a test", "{ request: { plan: free }, expect: [api-free] }", "object"},
 }

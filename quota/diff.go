@@ -36,13 +36,46 @@ func Diff(before, after []Policy) (changes []string) {
 				if reflect.DeepEqual(a.Interface(), b.Interface()) {
 					continue // much faster than their texts
 				}
-				if a, b := text(a), text(b); a != b {
+				if a, b := was.fieldText(f), is.fieldText(f); a != b {
 					changes = append(changes, fmt.Sprintf("%s: %s %s -> %s", id, f.Name, a, b))
 				}
 			}
 		}
 	}
 	return changes
+}
+
+// fieldText writes the value of a field, or the default that applies without one.
+func (p *Policy) fieldText(f reflect.StructField) string {
+	v := p.field(f)
+	if algorithms, limited := optionFields[f.Name]; !v.IsZero() || limited && !slices.Contains(algorithms, p.algorithm()) {
+		return text(v)
+	}
+	if value := p.defaultOf(f.Name); value != "" {
+		return value + " (default)"
+	}
+	if v.Kind() == reflect.Bool {
+		return "false"
+	}
+	return text(v)
+}
+
+func (p *Policy) defaultOf(field string) string {
+	switch {
+	case choices[field] != nil && field != "period" && field != "onStoreFailure":
+		return choices[field][0]
+	case field == "borrowWait":
+		return DefaultBorrowWait.String()
+	case field == "lease" && p.Algorithm == Concurrency && !p.Unlimited:
+		return DefaultLease.String()
+	case field == "meter":
+		return p.ID
+	case field == "timeZone" && p.Period != PeriodLifetime:
+		return "UTC"
+	case field == "resetDay" && p.Period == PeriodMonth:
+		return "1"
+	}
+	return ""
 }
 
 // field returns the value that documents write for a field.

@@ -33,6 +33,15 @@ func ParseFiles(files []File) ([]Policy, error) {
 	return r.finish()
 }
 
+// LintFiles warns of spellings in valid files that Lint cannot see in the parsed policies.
+func LintFiles(files []File) []string {
+	var r setReader
+	for _, file := range files {
+		r.file(file, "policies", r.policy)
+	}
+	return r.warnings
+}
+
 // Decode reads policies that came as JSON objects, as strictly as Parse.
 func Decode(objects []map[string]any) ([]Policy, error) {
 	var total size
@@ -51,13 +60,35 @@ func Decode(objects []map[string]any) ([]Policy, error) {
 
 // DecodeNumbers reads the numbers of an override; Policy.With checks them.
 func DecodeNumbers(object map[string]any) (Numbers, error) {
+	return decodeNumbers(object, func(d *decoder, n *Numbers) { d.fill("", d.root, reflect.ValueOf(n).Elem()) })
+}
+
+// DecodeNumbers is the function of that name for an override of p. It also reads a rate in limit, and burst.
+func (p *Policy) DecodeNumbers(object map[string]any) (Numbers, error) {
+	return decodeNumbers(object, func(d *decoder, n *Numbers) {
+		own, known := Policy{Algorithm: p.Algorithm}, fields(reflect.TypeFor[Numbers]())
+		var amount shorthand
+		for _, e := range d.entries("", d.root) {
+			if !amount.read(d, e) {
+				d.fillField(e, reflect.ValueOf(&own.Numbers).Elem(), known)
+			}
+		}
+		r, _ := amount.expand(d, &own)
+		var c checks
+		c.want(!r.capitalM, "limit", "is ambiguous, since M can be minutes or months", "write min or month")
+		c.want(own.Period == "" || own.Period == p.Period, "limit", "is per "+own.Period+", but the quota counts per "+p.Period, "write the limit for one "+p.Period)
+		d.addAll(c)
+		*n = own.Numbers
+	})
+}
+
+func decodeNumbers(object map[string]any, fill func(*decoder, *Numbers)) (n Numbers, err error) {
 	root, problem := new(size).node(object, 0)
 	if problem != nil {
-		return Numbers{}, invalid([]Problem{*problem})
+		return n, invalid([]Problem{*problem})
 	}
 	var r reader
-	var n Numbers
-	r.decoder("", "", root).fill("", root, reflect.ValueOf(&n).Elem())
+	fill(r.decoder("", "", root), &n)
 	return n, r.err()
 }
 
@@ -65,7 +96,11 @@ func DecodeNumbers(object map[string]any) (Numbers, error) {
 func Marshal(policies []Policy) ([]byte, error) { return yaml.Dump(document{policies}) }
 
 // reader walks files that hold a list, and collects their problems.
-type reader struct{ problems []Problem }
+type reader struct {
+	problems []Problem
+	// warnings are about spellings that the policies no longer show.
+	warnings []string
+}
 
 func (r *reader) full() bool { return len(r.problems) >= maxProblems }
 
@@ -157,36 +192,21 @@ func (d *decoder) policy() (p Policy) {
 		d.mismatch("", out.Type())
 		return p
 	}
-	var rateText *yaml.Node
+	var amount shorthand
 	for _, e := range d.entries("", d.root) {
 		switch {
 		case e.name == "match":
 			var all Conditions
 			d.fill(e.path, e.value, reflect.ValueOf(&all).Elem())
 			p.addConditions(all)
-		case e.name == "limit" && e.value.ShortTag() == "!!str" && !decodeScalar(e.value, reflect.ValueOf(new(int64)).Elem()):
-			rateText = e.value
-		default:
+		case !amount.read(d, e):
 			d.fillField(e, out, policyFieldList)
 		}
 	}
-	if rateText != nil {
-		d.expandRate(rateText.Value, &p)
+	p.Description = strings.TrimSpace(p.Description)
+	if r, ok := amount.expand(d, &p); ok && r.capitalM {
+		d.reader.warnings = append(d.reader.warnings, fmt.Sprintf("%s: limit %q is per minute; write min, or month with algorithm: quota", p.ID, amount.rate.Value))
 	}
 	d.addAll(p.Validate())
 	return p
-}
-
-func (d *decoder) expandRate(text string, p *Policy) {
-	if r, ok := parseRate(text); ok {
-		d.addAll(r.expand(p))
-	} else {
-		d.add("limit", "must be a whole number or a rate", `write for example 10, "5 per minute" or "1,000/min, burst 200"`)
-	}
-	if d.reported["limit"] { // the fields that it would have set are not missing as well
-		d.reported["period"] = true
-		for field := range amountFields {
-			d.reported[field] = true
-		}
-	}
 }

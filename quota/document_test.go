@@ -223,7 +223,7 @@ func TestDiff(t *testing.T) {
 	want := []string{
 		"api-free: match {plan: free} -> {plan: pro}",
 		"api-free: capacity 20 -> 30",
-		"api-free: shadow none -> true",
+		"api-free: shadow false -> true",
 		"login: removed",
 		"sign-in: added",
 	}
@@ -256,7 +256,7 @@ func TestSchema(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	for _, want := range []string{`"required":["id","onStoreFailure"]`, `"enum":["local","open","closed"]`, `"capacity":{"type":"integer"}`} {
+	for _, want := range []string{`"required":["id","onStoreFailure"]`, `"enum":["local","open","closed"]`, `"capacity":{"type":["integer","string"]}`} {
 		if !strings.Contains(string(text), want) {
 			t.Errorf("%s is not in %s", want, text)
 		}

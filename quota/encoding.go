@@ -84,7 +84,10 @@ func (p Policy) MarshalYAML() (any, error) {
 	if err := n.Encode(policyFields(p)); err != nil {
 		return nil, err
 	}
-	const afterID = 2
+	afterID := 2
+	if p.Description != "" {
+		afterID += 2
+	}
 	n.Content = slices.Insert(n.Content, afterID, &yaml.Node{Kind: yaml.ScalarNode, Value: "match"}, match)
 	return &n, nil
 }

@@ -11,6 +11,7 @@ var features = []struct {
 		_, ok := parseNetwork(attribute, pattern)
 		return ok
 	})},
+	{"description", func(p *Policy) bool { return p.Description != "" }},
 	{"except", func(p *Policy) bool { return len(p.Except) > 0 }},
 	{"ignoreRouteCase", func(p *Policy) bool { return p.IgnoreRouteCase }},
 	{"innerWildcard", anyPattern(func(_, pattern string) bool { return strings.Contains(strings.TrimSuffix(pattern, "*"), "*") })},

@@ -3,9 +3,8 @@ package quota
 import (
 	"fmt"
 	"math"
-	"net/netip"
-	"regexp"
 	"slices"
+	"strconv"
 	"strings"
 )
 
@@ -28,18 +27,23 @@ func Lint(policies []Policy) []string {
 			warn(float64(*p.Capacity) < least, fmt.Sprintf("refills faster than regions can borrow, so some checks may be denied wrongly; a capacity of %.0f or more, or scope: regional, avoids it", least))
 		}
 		warn(p.Algorithm == SlidingLog && !p.Unlimited && *p.Limit > 10_000, "keeps an entry of about 100 bytes per request in the window; a token bucket needs one entry per key")
+		warn(p.OnStoreFailure == Closed && p.Soft, "onStoreFailure: closed has no effect in a soft quota, which denies nothing; write open, and cap the meter with a hard quota")
+		warn(p.OnStoreFailure == Closed && p.Unlimited && p.OnMissingKey != MissingDeny, "onStoreFailure: closed has no effect without a limit, except on keys with an override; write open")
+		warn(p.BorrowWait != nil && !p.Shared() && p.SubBuckets <= 1, "borrowWait has no effect with scope: "+p.Scope+", which never waits for another region; remove it")
 		envoyEntries := strings.Split(p.Match["descriptor"], ",") // they hold any text, whatever their names
 		for _, attribute := range p.attributeNames() {
-			for _, known := range []string{"apiKey", ipAttribute, routeAttribute} {
-				if attribute != known && strings.EqualFold(attribute, known) && !slices.Contains(envoyEntries, attribute) {
-					warn(true, fmt.Sprintf("gateways send %s, not %s; attribute names are case-sensitive", known, attribute))
-				}
-			}
+			text := lintAttribute(attribute)
+			warn(text != "" && !slices.Contains(envoyEntries, attribute), text)
 		}
 		for attribute, pattern := range p.patterns() {
-			if text := lintPattern(attribute, pattern); text != "" && !slices.Contains(envoyEntries, attribute) {
-				warn(true, fmt.Sprintf("%s %q %s", attribute, pattern, text))
+			text, shown := lintPattern(attribute, pattern), strconv.Quote(pattern)
+			if p.isSecret(attribute) {
+				shown = "pattern"
 			}
+			warn(text != "" && !slices.Contains(envoyEntries, attribute), attribute+" "+shown+" "+text)
+		}
+		for _, text := range lintParentRoutes(&p) {
+			warn(!slices.Contains(envoyEntries, routeAttribute), text)
 		}
 	}
 	return append(warnings, lintCaps(policies)...)
@@ -53,46 +57,4 @@ func (p *Policy) attributeNames() []string {
 	}
 	slices.Sort(names)
 	return slices.Compact(names)
-}
-
-var (
-	methodName = regexp.MustCompile(`^([A-Za-z-]*|\*)$`)
-	// otherSyntax finds regular expressions and the placeholders of other routers.
-	otherSyntax = regexp.MustCompile(`/:\w|/\.[*+]|[{}<>^|\[\\]|\$$`)
-)
-
-// lintPattern warns about a pattern that gateways never match. It is not an error,
-// because a caller of the API may send exactly that text.
-func lintPattern(attribute, pattern string) string {
-	switch {
-	case pattern != strings.TrimSpace(pattern):
-		return "starts or ends with white space; remove it"
-	case strings.Contains(pattern, ", "):
-		return "is one value; write a list in brackets, such as [free, trial]"
-	case attribute == routeAttribute:
-		return lintRoute(pattern)
-	case attribute == ipAttribute && pattern != "" && !strings.Contains(pattern, "*"):
-		_, isNetwork := parseNetwork(attribute, pattern)
-		if _, err := netip.ParseAddr(pattern); err != nil && !isNetwork {
-			return "is neither an address nor a network; write 10.1.2.3, 10.0.0.0/8 or a list of them"
-		}
-	}
-	return ""
-}
-
-func lintRoute(pattern string) string {
-	r, ok := splitRoute(pattern)
-	switch {
-	case !ok && (!strings.ContainsAny(pattern, "/ ") || strings.HasPrefix(pattern, "*") || strings.HasSuffix(pattern, " *")):
-		return "" // a route's name, or a plain wildcard
-	case !ok || !methodName.MatchString(r.method) || strings.EqualFold(r.method, "ANY") || strings.Contains(r.path, " /"):
-		return `never matches behind a gateway; write "GET /path", "/path" for any method, or a list of them`
-	case strings.ContainsAny(pattern, "?#"):
-		return "never matches behind a gateway, which removes the query and fragment; write the path alone"
-	case strings.Contains(pattern, ";"):
-		return "matches with any ;parameters or none; write the path alone"
-	case otherSyntax.MatchString(placeholder.ReplaceAllString(restPlaceholder.ReplaceAllString(r.path, "x"), "x")):
-		return "has pattern syntax that is taken literally; write {name} for one segment and * for any text"
-	}
-	return ""
 }

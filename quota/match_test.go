@@ -141,6 +141,7 @@ func TestFeatures(t *testing.T) {
 		`match: {plan: [a, "*b"]}`:           "innerWildcard matchList",
 		`except: {ip: 10.0.0.0/8}`:           "cidr except",
 		`key: route, ignoreRouteCase: true`:  "ignoreRouteCase",
+		`description: Free plan`:             "description",
 		`secret: [k]`:                        "secret",
 		`maxWait: 30s`:                       "maxWait",
 		`borrowWait: 1s, onMissingKey: skip`: "longBorrowWait onMissingKey",

@@ -30,6 +30,8 @@ var (
 type Policy struct { //nolint:recvcheck // marshalling must work on values
 	// ID names the policy everywhere: in keys, headers, metrics and logs.
 	ID string `yaml:"id" json:"id"`
+	// Description is a note for people, which the console shows.
+	Description string `yaml:"description,omitempty" json:"description,omitempty"`
 	// Match holds the conditions, which all must hold: attribute and pattern. A pattern is
 	// a value, text with "*" wildcards, a CIDR network or a route template; see docs/policies.md.
 	Match map[string]string `yaml:"match,omitempty,flow" json:"match,omitempty"`

@@ -2,16 +2,16 @@ package quota
 
 import (
 	"cmp"
+	"math"
+	"math/big"
 	"regexp"
 	"strconv"
 	"strings"
 	"time"
 )
 
-// wholeNumber may have commas between its thousands.
-const wholeNumber = `([1-9]\d{0,2}(?:,\d{3})+|\d+)`
-
-var ratePattern = regexp.MustCompile(`^` + wholeNumber + ` ?(?:r|reqs?|requests?)? ?(?:/|per |an? |every ) ?([1-9]\d{0,3})? ?([a-z]+)(?: ?,? ?burst[ :=]+` + wholeNumber + `)?$`)
+var ratePattern = regexp.MustCompile(`^(` + numberText + `)(?i: ?(?:r|reqs?|requests?|calls?)? ?(?:/|per |an? |every ) ?([1-9]\d{0,3})? ?([a-z]+)| ?[rq]p([smhd]))` +
+	`(?:(?i: ?,? ?burst[ :=]+)(` + numberText + `))?$`)
 
 // rateUnit is a unit of time in a rate. A month or year has no fixed length, and a second or minute is no period.
 type rateUnit struct {
@@ -32,30 +32,44 @@ var rateUnits = []rateUnit{
 
 // rate is a limit in words, such as "1,000/min, burst 200" or "10 per 15 minutes": count per units times unit.
 type rate struct {
-	count, units int64
-	unit         rateUnit
-	burst        *int64
+	count *big.Rat
+	units int64
+	unit  rateUnit
+	burst *int64
+	// capitalM says that the unit was written M, which is read as minutes and may have meant months.
+	capitalM bool
 }
 
 func parseRate(text string) (rate, bool) {
-	m := ratePattern.FindStringSubmatch(strings.Join(strings.Fields(strings.ToLower(text)), " "))
+	m := ratePattern.FindStringSubmatch(strings.Join(strings.Fields(text), " "))
 	if m == nil {
 		return rate{}, false
 	}
-	number := func(digits string) int64 {
-		n, _ := strconv.ParseInt(strings.ReplaceAll(digits, ",", ""), 10, 64) // an overflow yields the maximum, which Validate refuses
-		return n
+	count, ok := parseNumber(m[1])
+	if !ok {
+		return rate{}, false
 	}
-	r := rate{count: number(m[1]), units: number(cmp.Or(m[2], "1"))}
-	if m[4] != "" {
-		r.burst = new(number(m[4]))
+	r := rate{count: count, capitalM: m[3] == "M"}
+	r.units, _ = strconv.ParseInt(cmp.Or(m[2], "1"), 10, 64)
+	if m[5] != "" {
+		burst, ok := parseNumber(m[5])
+		if !ok || !burst.IsInt() || ambiguous(m[5], false) {
+			return rate{}, false
+		}
+		r.burst = new(roundedUp(burst))
 	}
 	for _, r.unit = range rateUnits {
-		if strings.Contains(" "+r.unit.names+" ", " "+m[3]+" ") {
+		if strings.Contains(" "+r.unit.names+" ", " "+strings.ToLower(m[3]+m[4])+" ") {
 			return r, true
 		}
 	}
 	return rate{}, false
+}
+
+// roundedUp returns the maximum for a number that is too large, which Validate refuses.
+func roundedUp(n *big.Rat) int64 {
+	f, _ := n.Float64()
+	return int64(min(math.Ceil(f), 1<<62))
 }
 
 // expand sets the fields that the rate stands for under the policy's algorithm.
@@ -63,11 +77,14 @@ func (r rate) expand(p *Policy) (c checks) {
 	span := time.Duration(r.units) * r.unit.length
 	c.want(r.burst == nil || p.algorithm() == TokenBucket, "limit", "has a burst, which is for token buckets", "remove the burst")
 	c.want(span > 0 || p.Algorithm == Quota, "limit", "is per calendar "+r.unit.period, "write algorithm: quota, or a rate per day")
+	c.want(r.count.IsInt() || p.algorithm() == TokenBucket, "limit", "has a fraction, which is for token buckets", `write a whole number in a longer time, such as "1 per 2 seconds"`)
+	exact, _ := r.count.Float64()
+	count := roundedUp(r.count)
 	switch p.algorithm() {
 	case TokenBucket:
 		c.want(p.Capacity == nil && p.Refill() == 0, "limit", "is a rate, which already sets the capacity and refill", `remove those fields and write, for example, "60/min, burst 20"`)
-		p.Capacity = cmp.Or(r.burst, &r.count)
-		switch perUnit := float64(r.count) / float64(r.units); r.unit.length {
+		p.Capacity = cmp.Or(r.burst, &count)
+		switch perUnit := exact / float64(r.units); r.unit.length {
 		case time.Second:
 			p.RefillPerSecond = perUnit
 		case time.Minute:
@@ -75,15 +92,15 @@ func (r rate) expand(p *Policy) (c checks) {
 		case time.Hour:
 			p.RefillPerHour = perUnit
 		default:
-			p.RefillPerDay = float64(r.count) / (span.Hours() / 24)
+			p.RefillPerDay = exact / (span.Hours() / 24)
 		}
 	case SlidingLog:
 		c.want(p.Window == 0, "limit", "is a rate, which already sets the window", "remove window")
-		p.Limit, p.Window = &r.count, Duration(span)
+		p.Limit, p.Window = &count, Duration(span)
 	case Quota:
 		c.want(r.units == 1 && r.unit.period != "", "limit", "must be per hour, day, week, month or year in a quota", "change the rate or the algorithm")
 		c.want(p.Period == "", "limit", "is a rate, which already sets the period", "remove period")
-		p.Limit, p.Period = &r.count, r.unit.period
+		p.Limit, p.Period = &count, r.unit.period
 	case Concurrency:
 		c.want(false, "limit", "cannot be a rate in a concurrency limit", "write the number of requests in flight")
 	}

@@ -34,8 +34,12 @@ func schema(t reflect.Type) map[string]any {
 			switch f.Name {
 			case "match":
 				property = schema(reflect.TypeFor[Conditions]())
-			case "limit": // or a rate
+			case "limit", "capacity": // or a rate, or 10k
 				property["type"] = []string{"integer", "string"}
+				properties["burst"] = property
+			case "notifyAt": // or 80%
+				percent := map[string]any{"type": []string{"integer", "string"}}
+				property = map[string]any{"anyOf": []map[string]any{{"type": "array", "items": percent}, percent}}
 			}
 			if known := choices[f.Name]; known != nil {
 				property["enum"] = known

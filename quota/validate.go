@@ -62,8 +62,9 @@ var (
 )
 
 const (
-	maxCount = 1 << 40
-	tenYears = 10 * 365 * 24 * time.Hour
+	maxCount       = 1 << 40
+	maxDescription = 1000
+	tenYears       = 10 * 365 * 24 * time.Hour
 )
 
 type checks []Problem
@@ -84,6 +85,8 @@ func (p *Policy) Validate() []Problem {
 	}
 	c.want(p.ID != "", "id", "is missing", "write a name like api-free")
 	c.name("id", p.ID)
+	c.want(len(p.Description) <= maxDescription && !strings.ContainsFunc(p.Description, func(r rune) bool { return unicode.IsControl(r) && r != '\n' }),
+		"description", fmt.Sprintf("must be at most %d bytes of text without control characters", maxDescription), "shorten it, or use a YAML comment")
 	c.selection(p)
 	for _, s := range p.chosen() {
 		if known := choices[s.field]; s.value != "" && !slices.Contains(known, s.value) {

@@ -96,7 +96,7 @@ func (l *Limiter) answer(k *check, result outcome) Answer {
 	if len(k.line) > 0 && a.Allowed {
 		a.Wait = k.wait()
 	}
-	if !k.Look {
+	if !k.Look && l.simulated == nil {
 		l.observe(k, &a)
 	}
 	return a
@@ -115,6 +115,7 @@ func (l *Limiter) observe(k *check, a *Answer) {
 	}
 	l.hotKeys.See(a.Allowed, verdicts, k.Attributes)
 	l.metrics.Decided(a.Allowed, verdicts, time.Since(k.at))
+	l.traffic.See(k.at, len(k.charges) > 0, k.Attributes)
 }
 
 func (c *charge) verdict() Verdict {

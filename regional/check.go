@@ -85,7 +85,7 @@ func (l *Limiter) CheckAll(ctx context.Context, requests []Request, answer func(
 	if index == nil {
 		return errNoPolicies
 	}
-	now := time.Now()
+	now := l.now()
 	pooled, _ := checkPool.Get().(*[]check)
 	defer checkPool.Put(pooled)
 	*pooled = slices.Grow((*pooled)[:0], len(requests))
@@ -152,7 +152,7 @@ func (l *Limiter) finish(ctx context.Context, k *check) outcome {
 	if result == admitted {
 		l.noteOverflows(ctx, k.enforced)
 		background.Parallel(k.shadows, func(_ int, c *charge) {
-			ctx, cancel := context.WithDeadline(ctx, k.at.Add(cmp.Or(cluster.BorrowWait(c.Policy), quota.DefaultBorrowWait)))
+			ctx, cancel := context.WithTimeout(ctx, k.at.Add(cmp.Or(cluster.BorrowWait(c.Policy), quota.DefaultBorrowWait)).Sub(l.now()))
 			defer cancel()
 			l.decide(ctx, k, []*charge{c}, nil)
 		})

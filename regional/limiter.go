@@ -4,6 +4,7 @@ import (
 	"log/slog"
 	"slices"
 	"sync/atomic"
+	"time"
 
 	"github.com/weirhq/weir/internal/background"
 	"github.com/weirhq/weir/quota"
@@ -35,6 +36,7 @@ type Limiter struct {
 	storeCalls atomic.Int64    // checks and batches that wait for the store
 	local      *memstore.Store // decides while the store does not answer
 	work       *background.Group
+	simulated  *SimulatedMemory // the store, if it is one
 
 	tokens  *tokens.Bank
 	records *records.Keeper
@@ -43,6 +45,7 @@ type Limiter struct {
 	denials *observe.Denials
 	demand  observe.Demand
 	hotKeys observe.HotKeys
+	traffic *observe.Traffic
 }
 
 // policies is an index and what the limiter derives from it.
@@ -62,6 +65,8 @@ func New(c Config) *Limiter {
 	l.tokens = tokens.New(tokens.Config{Self: &l.self, Store: tokenAdapter{l}, Peers: tokenAdapter{l}, Local: l.local, Work: l.work, Metrics: l.metrics})
 	store, _ := c.Store.(records.Store)
 	l.records = records.New(records.Config{Self: &l.self, Store: store, Peers: recordAdapter{l}, Ledger: recordAdapter{l}, Work: l.work, Metrics: l.metrics})
+	l.simulated, _ = c.Store.(*SimulatedMemory)
+	l.traffic = observe.NewTraffic(l.metrics)
 	l.denials = observe.NewDenials(l.work, c.Region)
 	l.metrics.Watch(observe.Node{Policy: l.policy, Skipped: l.skipped, Lag: l.records.Lag})
 	return l
@@ -84,7 +89,9 @@ func (l *Limiter) SetPolicies(x *quota.Index) {
 			}
 		}
 	}
-	l.policies.Store(next)
+	if before := l.policies.Swap(next).index; before == nil || x == nil || before.Set().Revision != x.Set().Revision {
+		l.traffic.Restart(time.Now())
+	}
 	for _, s := range l.skipped() {
 		slog.Error("skipping a policy that this node cannot apply", "policy", s.ID, "reason", s.Reason, "region", l.Region)
 	}

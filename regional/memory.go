@@ -15,6 +15,27 @@ type Memory struct{ store *memstore.Store }
 // NewMemory returns an empty store, in which every limit is full.
 func NewMemory() *Memory { return &Memory{memstore.New()} }
 
+// SimulatedMemory is a Memory for tests, whose clock only Advance moves. The checks of
+// a limiter on it select their quota periods by that clock, and are neither logged nor counted
+// in metrics. Leases, corrections and the expiry of overrides keep to real time.
+type SimulatedMemory struct{ Memory }
+
+// NewSimulatedMemory returns an empty store whose clock stands at start.
+func NewSimulatedMemory(start time.Time) *SimulatedMemory {
+	return &SimulatedMemory{Memory{memstore.NewStopped(start)}}
+}
+
+// Advance moves the clock forward.
+func (m *SimulatedMemory) Advance(d time.Duration) { m.store.Advance(d) }
+
+// now returns the time of a check.
+func (l *Limiter) now() time.Time {
+	if l.simulated != nil {
+		return l.simulated.store.Now()
+	}
+	return time.Now()
+}
+
 // Take implements Store.
 func (m *Memory) Take(ctx context.Context, groups ...[]quota.Entry) ([][]quota.Result, error) {
 	return m.store.Take(ctx, groups...)

@@ -114,7 +114,7 @@ func (calendarQuota) interpret(l *Limiter, c *charge, r quota.Result) {
 	case c.state == denied && !c.entry.Quota.Force && (r.Left >= c.need || r.Receipt.Uncompared):
 		c.state = uncertain
 	case c.state == denied, c.Policy.Shadow && c.need > 0 && r.Left < 0:
-		c.exhaust()
+		c.exhaust(l.now())
 	}
 }
 
@@ -130,8 +130,8 @@ func interpretFailure(l *Limiter, c *charge) {
 }
 
 // exhaust denies a charge that does not fit what is left.
-func (c *charge) exhaust() {
-	c.state, c.wait, c.quota.noRoom, c.quota.deniedBelow = denied, c.periodWait(), true, int64(c.need)
+func (c *charge) exhaust(now time.Time) {
+	c.state, c.wait, c.quota.noRoom, c.quota.deniedBelow = denied, c.periodWait(now), true, int64(c.need)
 }
 
 // syncsAtOnce reports whether a charge brings the unagreed usage to 1 % of what is left.
@@ -140,12 +140,12 @@ func syncsAtOnce(r *quota.Result, cost float64) bool {
 }
 
 // periodWait is the time until a new period has room for the charge.
-func (c *charge) periodWait() time.Duration {
+func (c *charge) periodWait(now time.Time) time.Duration {
 	account := &c.entry.Quota.Account
 	if account.End.IsZero() || c.need > c.Capacity {
 		return Never
 	}
-	return max(time.Millisecond, time.Until(account.End))
+	return max(time.Millisecond, account.End.Sub(now))
 }
 
 func (calendarQuota) undo(ctx context.Context, l *Limiter, c *charge) {
@@ -212,7 +212,7 @@ func (l *Limiter) lookAtQuota(ctx context.Context, c *charge) {
 	}
 	c.state, c.source, c.remaining = fits, ByStore, float64(record.Remaining(account.Limit))
 	if c.need > max(0, c.remaining) {
-		c.exhaust()
+		c.exhaust(l.now())
 	} else if len(missing) > 0 && c.onFailure == quota.Closed && c.entry.Cost > 0 && !l.records.FitsAlone(&record, account.Limit, int64(c.entry.Cost)) {
 		c.state, c.source, c.wait = denied, ByFailure, cluster.FailureWait // as a check would be
 	}

@@ -62,7 +62,7 @@ func (calendarQuota) resolve(ctx context.Context, l *Limiter, c *charge) {
 	case c.source == ByFailure:
 		l.decideHeld(ctx, c, r)
 	case c.quota.uncompared:
-		l.compare(ctx, c)
+		l.compare(ctx, c, canSync)
 	case !canSync && !l.records.Partitioned():
 		l.leaveUndecided(c)
 	case !canSync || ctx.Err() != nil:
@@ -72,7 +72,12 @@ func (calendarQuota) resolve(ctx context.Context, l *Limiter, c *charge) {
 	}
 }
 
-func (l *Limiter) compare(ctx context.Context, c *charge) {
+func (l *Limiter) compare(ctx context.Context, c *charge, canWait bool) {
+	if !canWait { // the comparison runs on, for the retry
+		var cancel context.CancelFunc
+		ctx, cancel = context.WithCancel(ctx)
+		cancel()
+	}
 	if err := l.records.Compare(ctx, c.entry.Quota.Account); err != nil && ctx.Err() != nil && !errors.Is(context.Cause(ctx), records.ErrBorrowWait) {
 		l.leaveUndecided(c)
 		return
@@ -127,7 +132,7 @@ func (l *Limiter) applyDecision(c *charge, d *records.Decision) {
 		c.source, c.wait = ByFailure, cluster.FailureWait
 	default:
 		c.remaining = min(c.remaining, c.need-1)
-		c.exhaust()
+		c.exhaust(l.now())
 	}
 	if d.Incomplete {
 		l.metrics.Unconfirmed.Inc()

@@ -38,8 +38,8 @@ func (l *Limiter) undoCharge(ctx context.Context, c charge) {
 		defer cancel()
 		c.counter.undo(ctx, l, &c)
 	}
-	if _, marker := c.counter.(requestMarker); marker {
-		undo() // before the answer, or a retry would find the marker and pass
+	if _, marker := c.counter.(requestMarker); marker || l.simulated != nil {
+		undo() // before the answer, or a retry would find the marker and pass, and a simulation would depend on chance
 	} else {
 		l.work.Go(undo)
 	}

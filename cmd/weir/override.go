@@ -7,6 +7,7 @@ import (
 	"errors"
 	"fmt"
 	"math"
+	"regexp"
 	"slices"
 	"strconv"
 	"strings"
@@ -72,7 +73,7 @@ func (c *cli) overrideSet() *cobra.Command {
 		}
 		return nil
 	})
-	cmd.Example = "  weir override set api-free --api-key sk_live_123 --numbers capacity=200,refillPerMinute=1000 --expires 1d --fill"
+	cmd.Example = "  weir override set api-free --api-key sk_live_123 --numbers limit=1000/min,burst=200 --expires 1d --fill"
 	cmd.Flags().StringToStringVarP(&numbers, "numbers", "n", nil, "numbers that replace the policy's")
 	cmd.Flags().Var(quota.DurationFlag(&expires, 0), "expires", "make the override temporary; a standing one returns after this time")
 	cmd.Flags().StringVarP(&o.Message, "message", "m", "", "reason, for the audit log")
@@ -233,15 +234,18 @@ func (c *call) listOverrides(ctx context.Context, r *weirv1.ListOverridesRequest
 	return all, nil
 }
 
+// threeDecimals is sent as text, so that the coordinator can see whether 10.000 is ambiguous.
+var threeDecimals = regexp.MustCompile(`\.\d{3}$`)
+
 // object makes the JSON object that capacity=20,window=60s stands for.
 func object(fields map[string]string) (*structpb.Struct, error) {
 	if len(fields) == 0 {
-		return nil, exitError{misuse, errors.New("--numbers is missing; give the new limit, for example --numbers capacity=200,refillPerMinute=1000")}
+		return nil, exitError{misuse, errors.New("--numbers is missing; give the new limit, for example --numbers limit=1000/min,burst=200")}
 	}
 	values := map[string]any{}
 	for name, text := range fields {
 		var v any
-		if json.Unmarshal([]byte(text), &v) != nil {
+		if json.Unmarshal([]byte(text), &v) != nil || threeDecimals.MatchString(text) {
 			v = text
 		}
 		values[name] = v

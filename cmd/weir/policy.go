@@ -124,7 +124,7 @@ func (c *cli) policyList() *cobra.Command {
 			}
 			key, _ := p["key"].([]any)
 			row := []string{fmt.Sprint(p["id"]), strings.TrimSpace(strings.Join(conditions, " except ")), strings.Trim(fmt.Sprint(key), "[]")}
-			for _, shown := range []string{"id", "match", "except", "key"} {
+			for _, shown := range []string{"id", "match", "except", "key", "description"} {
 				delete(p, shown)
 			}
 			rows = append(rows, append(row, inline(p)))

@@ -8,14 +8,19 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/weirhq/weir/gateway"
+	"github.com/weirhq/weir/internal/policytest"
 	"github.com/weirhq/weir/quota"
 )
 
 func (c *cli) policyLint() *cobra.Command {
 	var paths []string
 	cmd := c.local("lint", "Check policy files for errors and likely mistakes; needs no server", func(context.Context) error {
-		policies, err := c.readPolicies(paths)
-		for _, warning := range quota.Lint(policies) {
+		files, err := c.readFiles(paths)
+		if err != nil {
+			return err
+		}
+		policies, err := quota.ParseFiles(files)
+		for _, warning := range append(quota.LintFiles(files), quota.Lint(policies)...) {
 			fmt.Fprintln(c.out, warning)
 		}
 		return err
@@ -27,7 +32,7 @@ func (c *cli) policyLint() *cobra.Command {
 func (c *cli) policyTest() *cobra.Command {
 	var paths []string
 	var cmd *cobra.Command
-	cmd = c.local("test -f POLICIES TESTS...", "Check which policies example requests match; needs no server", func(context.Context) error {
+	cmd = c.local("test -f POLICIES TESTS...", "Check which policies example requests match, and how many pass; needs no server", func(ctx context.Context) error {
 		policies, policiesErr := c.readPolicies(paths)
 		tests, testsErr := c.readTests(cmd.Flags().Args())
 		if err := errors.Join(policiesErr, testsErr); err != nil {
@@ -35,7 +40,11 @@ func (c *cli) policyTest() *cobra.Command {
 		}
 		index, failures := quota.NewIndex(quota.Set{Policies: policies}, nil), 0
 		for _, test := range tests {
-			lines := test.Run(index)
+			lines, err := policytest.Play(ctx, policies, &test)
+			if err != nil {
+				return err
+			}
+			lines = append(test.Run(index), lines...)
 			for _, line := range lines {
 				fmt.Fprintf(c.out, "%s: %s: %s\n", test.Place, test.Name, line)
 			}
@@ -58,6 +67,13 @@ TESTS are files or directories in this form:
     - name: a free customer logs in
       request: { plan: free, route: POST /login }
       expect: [api-free, login]
+    - name: the burst is 20
+      request: { plan: free, apiKey: k1 }
+      steps:
+        - { checks: 21, allowed: 20, deniedBy: api-free }
+        - { after: 1s, checks: 5, allowed: 1 }
+
+Steps run in simulated time, on one node with empty limits.
 
 The exit code is 1 if a test fails, and 2 if a file is invalid.`
 	fileFlag(cmd, &paths, "policy")
@@ -113,6 +129,7 @@ func (c *cli) readPolicies(paths []string) ([]quota.Policy, error) {
 	if err != nil {
 		return nil, err
 	}
+	c.printWarnings(quota.LintFiles(files))
 	return quota.ParseFiles(files)
 }
 

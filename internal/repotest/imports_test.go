@@ -30,7 +30,7 @@ var layers = [][]string{
 	{"chaos"}, // plays customers against the API
 	{"internal/rpc/wire"},
 	{"internal/gossip", "internal/rpc", "internal/rpc/serve", "internal/rpc/auth", "internal/rpc/peer"},
-	{"internal/rpc/node", "internal/rpc/control", "internal/app/follow"},
+	{"internal/rpc/node", "internal/rpc/control", "internal/app/follow", "internal/policytest"},
 	{"internal/console", "internal/doctor"},
 	{"internal/app"},
 	{"internal/app/dev"},

@@ -93,5 +93,9 @@ func (s Limiter) Release(ctx context.Context, m *weirv1.ReleaseRequest) (*weirv1
 	if err := cmp.Or(ValidAttributes(m.GetAttributes()), ValidText("holder", m.GetHolder())); err != nil {
 		return nil, err
 	}
-	return &weirv1.ReleaseResponse{}, s.Limiter.Release(ctx, m.GetAttributes(), m.GetHolder())
+	out := &weirv1.ReleaseResponse{}
+	if m.GetHolder() == "" { // no error, since the first release accepted it
+		out.Warnings = []string{"holder: is missing, so no slot was released; send the holder from the check's response"}
+	}
+	return out, s.Limiter.Release(ctx, m.GetAttributes(), m.GetHolder())
 }

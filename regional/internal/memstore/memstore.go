@@ -18,8 +18,11 @@ import (
 type Store struct {
 	start time.Time // all times count from here, on the monotonic clock
 	mu    sync.Mutex
-	keys  map[string]*record
-	usage map[string]*usageRecord
+	// stopped says that only Advance moves the clock, and skipped is by how much it has.
+	stopped bool
+	skipped time.Duration
+	keys    map[string]*record
+	usage   map[string]*usageRecord
 }
 
 // record is a bucket, or a set with the time at which each member ends.
@@ -51,7 +54,7 @@ func New() *Store {
 func (m *Store) Take(_ context.Context, groups ...[]quota.Entry) ([][]quota.Result, error) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	now := time.Since(m.start)
+	now := m.elapsedLocked()
 	all := make([][]quota.Result, len(groups))
 	for g, entries := range groups {
 		if len(entries) > 0 && entries[0].MaxWait > 0 {
@@ -93,7 +96,7 @@ func (m *Store) Lend(ctx context.Context, l quota.Loan) (moved, left float64, er
 func (m *Store) LendTracked(_ context.Context, l quota.Loan, tracking quota.Tracking, tally quota.Tally) (quota.Balance, error) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	now := time.Since(m.start)
+	now := m.elapsedLocked()
 	r := m.find(l.Key, now)
 	left := r.level(l.Capacity, l.Refill, now)
 	out := max(0, min(left-l.Keep, max(l.Want, l.Part*left)))
@@ -116,7 +119,7 @@ func (m *Store) LendTracked(_ context.Context, l quota.Loan, tracking quota.Trac
 func (m *Store) FreeNewest(_ context.Context, key string, window time.Duration) (bool, error) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	now := time.Since(m.start)
+	now := m.elapsedLocked()
 	r := m.find(key, now)
 	r.look(quota.Entry{Window: window}, now) // drops the entries that have ended
 	if len(r.members) == 0 {
@@ -132,7 +135,7 @@ func (m *Store) FreeNewest(_ context.Context, key string, window time.Duration) 
 func (m *Store) Give(_ context.Context, key, member string) error {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	if delete(m.find(key, time.Since(m.start)).members, member); member == "" {
+	if delete(m.find(key, m.elapsedLocked()).members, member); member == "" {
 		delete(m.keys, key)
 	}
 	return nil

@@ -22,12 +22,12 @@ type usageRecord struct {
 
 // openLocked returns a record, or a new one that saveLocked has yet to store.
 func (m *Store) openLocked(account quota.Account, region string) *usageRecord {
-	if u := m.usage[account.Key]; u != nil && !u.expired() {
+	if u := m.usage[account.Key]; u != nil && !u.expired(m.nowLocked()) {
 		return u
 	}
 	return &usageRecord{
 		account: account, writer: region + "@" + rand.Text(), record: quota.Record{Writers: map[string]quota.Counts{}},
-		forgetAt: time.Now().Add(quota.EmptyRecordLifetime),
+		forgetAt: m.nowLocked().Add(quota.EmptyRecordLifetime),
 	}
 }
 
@@ -40,7 +40,7 @@ func (m *Store) saveLocked(u *usageRecord) {
 	}
 }
 
-func (u *usageRecord) expired() bool { return u.record.Empty() && !time.Now().Before(u.forgetAt) }
+func (u *usageRecord) expired(now time.Time) bool { return u.record.Empty() && !now.Before(u.forgetAt) }
 
 // writeOff keeps returns beyond the usage, and waivers of usage that was returned, from paying for later checks.
 func (u *usageRecord) writeOff() {
@@ -128,7 +128,7 @@ func (m *Store) UpdateRecord(_ context.Context, update quota.Update) (quota.Copy
 func (m *Store) CorrectRecord(_ context.Context, c quota.Correction) (result quota.Corrected, _ error) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	now := time.Since(m.start)
+	now := m.elapsedLocked()
 	for _, key := range c.Markers {
 		for member := range m.find(key, now).members {
 			return quota.RepeatOf(member), nil
@@ -180,7 +180,7 @@ func (m *Store) ScanRecords(_ context.Context, visit func(quota.Copy)) error {
 	var copies []quota.Copy
 	m.mu.Lock()
 	for key, u := range m.usage {
-		if at, expires := u.account.Expires(); expires && time.Now().After(at) || u.expired() {
+		if at, expires := u.account.Expires(); expires && m.nowLocked().After(at) || u.expired(m.nowLocked()) {
 			delete(m.usage, key)
 		} else if !u.record.Empty() {
 			copies = append(copies, u.snapshot())

@@ -59,7 +59,7 @@ func (k *Keeper) decideHere(ctx context.Context, r Request) (Decision, error) {
 	d := Decision{Incomplete: fits && (err != nil || len(synced.missing) > 0), Record: synced.Record}
 	d.Admitted = fits && (!d.Incomplete || !r.FailClosed)
 	if err != nil && k.CallerLeft(ctx) {
-		k.Undo(context.WithoutCancel(ctx), r.Account, r.Cost)
+		k.work.Go(func() { k.Undo(context.WithoutCancel(ctx), r.Account, r.Cost) }) // the answer is due now
 		return Decision{}, ErrUndecided
 	}
 	if !d.Admitted {

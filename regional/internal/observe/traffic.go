@@ -1,0 +1,118 @@
+package observe
+
+import (
+	"maps"
+	"slices"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/weirhq/weir/quota"
+)
+
+const (
+	// TrafficWindow is the time that a report covers, to within markEvery.
+	TrafficWindow = time.Hour
+	markEvery     = 5 * time.Minute
+	// sampleEvery separates the checks whose attribute names are noted.
+	sampleEvery = 20 * time.Millisecond
+	// Callers choose the names, so their number and length are bounded.
+	maxNames, maxNameBytes = 200, 64
+)
+
+// Traffic tells which policies recent checks matched, and which attribute names they had. It keeps no values.
+type Traffic struct {
+	metrics           *Metrics
+	checks, unmatched atomic.Int64
+	nextSample        atomic.Int64 // Unix nanoseconds
+
+	mu    sync.Mutex
+	marks []TrafficCounts // running totals at earlier times, oldest first
+	names map[string]time.Time
+}
+
+// TrafficCounts are checks since a time.
+type TrafficCounts struct {
+	Since             time.Time
+	Checks, Unmatched int64
+	// Matched and MissingKey count by policy id.
+	Matched, MissingKey map[string]int64
+}
+
+// NewTraffic reads the policies' counters from the metrics.
+func NewTraffic(m *Metrics) *Traffic { return &Traffic{metrics: m, names: map[string]time.Time{}} }
+
+// Restart forgets the checks so far, which other policies decided.
+func (t *Traffic) Restart(now time.Time) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	t.marks = []TrafficCounts{t.totals(now)}
+}
+
+// See counts a check that the metrics have counted.
+func (t *Traffic) See(now time.Time, matched bool, attributes map[string]string) {
+	if t.checks.Add(1); !matched {
+		t.unmatched.Add(1)
+	}
+	if due := t.nextSample.Load(); now.UnixNano() >= due && t.nextSample.CompareAndSwap(due, now.Add(sampleEvery).UnixNano()) {
+		t.sample(now, attributes)
+	}
+}
+
+func (t *Traffic) sample(now time.Time, attributes map[string]string) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	if n := len(t.marks); n > 0 && now.Sub(t.marks[n-1].Since) >= markEvery {
+		// Marks are made only by checks, so the window ends with the traffic and not with the clock.
+		for t.marks = append(t.marks, t.totals(now)); now.Sub(t.marks[1].Since) >= TrafficWindow; {
+			t.marks = slices.Delete(t.marks, 0, 1)
+		}
+		maps.DeleteFunc(t.names, func(_ string, seen time.Time) bool { return seen.Before(t.marks[0].Since) })
+	}
+	for name, value := range attributes {
+		if _, known := t.names[name]; value != "" && (known || len(t.names) < maxNames && len(name) <= maxNameBytes) {
+			t.names[name] = now
+		}
+	}
+}
+
+func (t *Traffic) totals(now time.Time) TrafficCounts {
+	c := TrafficCounts{Since: now, Checks: t.checks.Load(), Unmatched: t.unmatched.Load(), Matched: map[string]int64{}, MissingKey: map[string]int64{}}
+	t.metrics.policies.Range(func(key, value any) bool {
+		id, _ := key.(string)
+		counts, _ := value.(*policyCounts)
+		c.Matched[id], c.MissingKey[id] = counts.matches()
+		return true
+	})
+	return c
+}
+
+// Report returns the counts of the window, and the sorted names.
+func (t *Traffic) Report(now time.Time) (c TrafficCounts, names []string) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	if c = t.totals(now); len(t.marks) > 0 {
+		first := &t.marks[0]
+		c.Since, c.Checks, c.Unmatched = first.Since, c.Checks-first.Checks, c.Unmatched-first.Unmatched
+		for id := range c.Matched {
+			c.Matched[id], c.MissingKey[id] = max(0, c.Matched[id]-first.Matched[id]), max(0, c.MissingKey[id]-first.MissingKey[id])
+		}
+	}
+	return c, slices.Sorted(maps.Keys(t.names))
+}
+
+// matches returns how many checks matched a policy, and how many of them lacked a key attribute.
+func (p *policyCounts) matches() (matched, missingKey int64) {
+	for d := range p.decisions {
+		for s := range p.decisions[d] {
+			matched += p.decisions[d][s].Load()
+		}
+	}
+	for i, action := range missingActions {
+		n := p.missingKeys[i].Load()
+		if missingKey += n; action == quota.MissingSkip {
+			matched += n
+		}
+	}
+	return matched, missingKey
+}

@@ -1,0 +1,21 @@
+package regional
+
+import "time"
+
+// Traffic describes a node's checks in their last hour, or since its policies last changed. It holds no attribute values.
+type Traffic struct {
+	Since time.Time
+	// Checks leaves out looks. Unmatched ones were counted by no policy.
+	Checks, Unmatched int64
+	// Matched counts checks by policy id, and MissingKey those of them that lacked a key attribute.
+	// Unlimited rate limits are not counted, and overflow quotas only when they are asked.
+	Matched, MissingKey map[string]int64
+	// Attributes are the sorted names that a sample of the checks had, at most 200.
+	Attributes []string
+}
+
+// Traffic tells which policies recent checks matched.
+func (l *Limiter) Traffic() Traffic {
+	c, names := l.traffic.Report(time.Now())
+	return Traffic{Since: c.Since, Checks: c.Checks, Unmatched: c.Unmatched, Matched: c.Matched, MissingKey: c.MissingKey, Attributes: names}
+}
