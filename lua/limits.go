@@ -70,6 +70,11 @@ func appendTake(args []any, entries []quota.Entry) []any {
 		case e.Quota != nil:
 			args = append(args, "quota", e.Quota.Account.Limit, e.Cost, e.Quota.Regions, quotaMode(e.Quota))
 			args = appendTerms(appendAccount(args, e.Quota.Region, &e.Quota.Account), &e.Quota.Terms)
+			if e.Quota.Final && e.Quota.Terms.Known() {
+				args = append(args, includedArgument(new(e.Quota.Terms.Included())))
+			} else {
+				args = append(args, "")
+			}
 		case e.Note != "":
 			args = append(args, "note", e.Capacity, e.Cost, refillMillis(e), e.Note)
 		case e.Window > 0:

@@ -4,16 +4,17 @@
 --   g  granted    d  withdrawn    v  waived    l  lapsed    u  voided    e  time of the last reset    a  agreed
 --   p, m  plans and time of the latest check    i  included    n  present until the record is compared
 --   o  the other writers' spent    k  granted + waived + the other writers' returned    x  the part of k that no longer counts
---   y, z  s + r as last synced, and as last reported    c  the customer    t  the terms of the account
+--   y, z  s + r as last synced, and as last reported; -1 after new terms    c  the customer    t  the terms of the account
 -- A record without usage or grant is not stored. Once compared, it leaves a short-lived hash with the one field f,
 -- which older versions replace like any unreadable key, so that they never add usage to a key that expires early.
 
 -- Returns the numbers that a check needs. Those of a record that is not stored are 0.
 local function read_record(key)
-  local f = redis.pcall('HMGET', key, 's', 'r', 'o', 'k', 'a', 'x', 'n', 'p', 'm', 'f')
+  local f = redis.pcall('HMGET', key, 's', 'r', 'o', 'k', 'a', 'x', 'n', 'p', 'm', 'f', 'i')
   local r = {spent = finite(f[1]), returned = finite(f[2]), others = finite(f[3]), credit = finite(f[4]), agreed = finite(f[5])}
   if r.spent and r.returned and r.others and r.credit and r.agreed then
-    r.stored, r.credit, r.compared, r.plans, r.checked = true, r.credit - (finite(f[6]) or 0), not f[7], f[8], finite(f[9])
+    r.stored, r.credit, r.compared = true, r.credit - (finite(f[6]) or 0), not f[7]
+    r.plans, r.checked, r.included = f[8], finite(f[9]), f[11]
     return r
   end
   if not f[10] and redis.call('EXISTS', key) == 1 then discard(key) end
@@ -27,24 +28,30 @@ local function create_record(key, compared, region, customer, terms, ttl)
   if ttl ~= '' then redis.call('PEXPIRE', key, ttl) end
 end
 
+-- Reports whether an included amount, which is empty when it is not known, replaces the stored one.
+local function includes_more(amount, stored)
+  return amount ~= '' and amount ~= stored and stored ~= 'unlimited' and (amount == 'unlimited' or amount + 0 >= (finite(stored) or 0))
+end
+
 function check.quota(key, limit, cost, at)
   local r, mode, plans, checked = read_record(key), ARGV[at + 1], ARGV[at + 6], ARGV[at + 7]
   local spent, room, uncompared = r.spent + r.others, limit + r.credit + r.returned, mode == 'cautious' and not r.compared
   local fits = cost == 0 or mode == 'force' or spent + cost <= room and (spent + cost - r.agreed) * ARGV[at] <= room - r.agreed
     and (not uncompared or r.spent == 0 or (r.spent + cost) * 100 <= limit)
-  return 8, fits and 0 or -1, function(take)
+  return 9, fits and 0 or -1, function(take)
     local latest = plans ~= '' and checked + 0 >= (r.checked or 0)
     local new_terms = latest and r.stored and plans ~= r.plans
     if take and cost > 0 then
       if not r.stored then create_record(key, r.compared, unpack(ARGV, at + 2, at + 5)) end
       spent, r.spent = spent + cost, r.spent + cost
+      if includes_more(ARGV[at + 8], r.included) then redis.call('HSET', key, 'i', ARGV[at + 8]) end
       if latest then
         redis.call('HSET', key, 's', integer(r.spent), 'p', plans, 'm', checked)
       else
         redis.call('HSET', key, 's', integer(r.spent))
       end
     elseif new_terms then -- other denials write nothing; the sync that follows brings their time
-      redis.call('HSET', key, 'p', plans, 'm', checked)
+      redis.call('HSET', key, 'p', plans, 'm', checked, 'y', '-1', 'z', '-1')
     end
     local created = not r.stored and (take and cost > 0 or not r.compared)
     return room - spent, r.spent, r.returned, spent - r.agreed, (created and 1 or 0) + (uncompared and 2 or 0) + (new_terms and 4 or 0)

@@ -33,7 +33,7 @@ local function merge_terms(plans, checked, included)
     set('p', plans)
     set('m', checked)
   end
-  if included ~= '' and fields.i ~= 'unlimited' and (included == 'unlimited' or included + 0 >= get('i')) then set('i', included) end
+  if includes_more(included, fields.i) then set('i', included) end
 end
 
 -- Sums the writers. Returns that overlapped in time can exceed the usage, or leave more waived than used.

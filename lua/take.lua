@@ -5,7 +5,7 @@
 -- ARGV  for each key its kind, capacity and cost, and then by kind:
 --         bucket  refill per us, share (0: not tracked), regions
 --         set     window in us, member
---         quota   regions, mode (force, cautious or empty), region, customer, terms, ttl in ms, plans, time of the check
+--         quota   regions, mode (force, cautious or empty), region, customer, terms, ttl in ms, plans, time of the check, included
 --         note    ttl in ms, text
 -- Returns six per key: what is left, the us until the cost fits (0: now, -1: not by waiting), and by kind:
 --         bucket  total, unreported, report, 0

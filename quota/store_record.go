@@ -18,6 +18,8 @@ type Charge struct {
 	Cautious bool
 	// Terms of the check. They are merged into a record that exists afterwards, whether or not the cost fits.
 	Terms Terms
+	// Final says that the check is admitted if this group is taken. The charge then raises Record.Included.
+	Final bool
 }
 
 // Receipt is the part of a Result that is specific to quotas.

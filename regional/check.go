@@ -180,6 +180,9 @@ func (l *Limiter) decide(ctx context.Context, k *check, charges []*charge, marke
 			l.resolve(ctx, inState(charges, short))
 		case anyIn(charges, fits):
 			for _, c := range inState(charges, fits) {
+				if c.entry.Quota != nil && anyIn(charges, uncertain) {
+					c.entry.Quota.Final = false
+				}
 				if c.state = pending; c == marker && anyIn(charges, uncertain) {
 					c.entry.Cost = 0
 				}

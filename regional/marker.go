@@ -25,10 +25,8 @@ func (l *Limiter) planMarker(k *check) *charge {
 	}
 	c := &charge{plan: plan{counter: requestMarker{}, entry: quota.RequestEntry(beside.Key, k.identity()), need: 1, onFailure: quota.Open}}
 	c.entry.Note = note
-	for _, other := range k.enforced {
-		if other.route == viaLease || other.Region != beside.Region || other.need > other.entry.Cost || quota.Slot(other.entry.Key) != quota.Slot(beside.Key) {
-			c.entry.Cost = 0
-		}
+	if !k.oneScript(beside) {
+		c.entry.Cost = 0
 	}
 	if c.Region = beside.Region; c.Region != l.Region {
 		c.route = viaHome

@@ -71,10 +71,22 @@ func (l *Limiter) planCheck(k *check, limits []quota.Limit) {
 	if k.MaxWait > 0 {
 		k.planLine()
 	}
+	for i := range k.charges {
+		if c := &k.charges[i]; c.entry.Quota != nil {
+			c.entry.Quota.Final = c.Policy.Shadow || len(k.line) == 0 && !anyIn(k.enforced, denied) && k.oneScript(c)
+		}
+	}
 	if k.ID != "" && !k.Look && len(k.enforced)+len(k.shadows) > 0 && !anyIn(k.enforced, denied) {
 		k.marker = l.planMarker(k)
 		k.enforced = append(k.enforced, k.marker)
 	}
+}
+
+// oneScript reports whether the script that takes a charge decides all enforced charges.
+func (k *check) oneScript(c *charge) bool {
+	return !slices.ContainsFunc(k.enforced, func(other *charge) bool {
+		return other.route == viaLease || other.Region != c.Region || other.need > other.entry.Cost || quota.Slot(other.entry.Key) != quota.Slot(c.Key)
+	})
 }
 
 // skips reports whether a matching limit does not apply after all.

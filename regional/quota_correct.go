@@ -79,7 +79,7 @@ func stillOpen(c *charge, a *Adjustment) error {
 // correctQuota corrects a quota, and then its overflow quota by the units that the first passed on.
 func (l *Limiter) correctQuota(ctx context.Context, t *quotaTarget, a *Adjustment) ([]Correction, error) {
 	correction := l.newCorrection(t.charge, a, a.extra(t.charge.Policy))
-	if correction.Origin = t.origin; t.overflow != nil {
+	if correction.Origin = t.origin; t.overflow != nil && (correction.Units < 0 || !correction.Account.Unlimited) {
 		correction.Overflow = quota.OverflowAsNeeded
 	}
 	if correction.Units < 0 && a.Receipt != "" {

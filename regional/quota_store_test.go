@@ -53,7 +53,7 @@ func TestStoresKeepTheSameRecords(t *testing.T) {
 			"check": func(*rapid.T) {
 				charge := &quota.Charge{
 					Account: account, Region: "eu", Regions: 1 + int(small("regions")%3), Terms: terms(),
-					Force: small("force") == 12, Cautious: rapid.Bool().Draw(rt, "cautious"),
+					Force: small("force") == 12, Final: rapid.Bool().Draw(rt, "final"), Cautious: rapid.Bool().Draw(rt, "cautious"),
 				}
 				entries := []quota.Entry{{Key: account.Key, Cost: float64(small("cost")), Quota: charge}}
 				if rapid.Bool().Draw(rt, "with an id") {

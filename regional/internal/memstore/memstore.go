@@ -72,6 +72,8 @@ func (m *Store) Take(_ context.Context, groups ...[]quota.Entry) ([][]quota.Resu
 		}
 		for i, e := range entries {
 			switch {
+			case (!fits || e.Cost <= 0) && e.Quota != nil:
+				m.refuseQuotaLocked(e, &results[i])
 			case !fits || e.Cost <= 0:
 			case e.Quota != nil:
 				m.chargeQuotaLocked(e, &results[i])

@@ -59,9 +59,6 @@ func (m *Store) checkQuotaLocked(e quota.Entry) quota.Result {
 		Created: r.Empty() && !r.Compared, Uncompared: q.Cautious && !q.Force && !r.Compared,
 		NewTerms: !r.Empty() && isLatest(q.Terms, r.Terms) && (!slices.Equal(q.Terms.Plans, r.Terms.Plans) || q.Terms.Zone != r.Terms.Zone),
 	}
-	if receipt.NewTerms {
-		r.Terms = storedTerms(q.Terms)
-	}
 	fits := cost <= left && (unagreed+cost)*int64(q.Regions) <= left+unagreed &&
 		(!receipt.Uncompared || own.Spent == 0 || (own.Spent+cost)*100 <= q.Account.Limit)
 	return quota.Result{OK: fits || cost == 0 || q.Force, Left: float64(left), Receipt: receipt}
@@ -76,6 +73,13 @@ func storedTerms(t quota.Terms) quota.Terms {
 	return t
 }
 
+// refuseQuotaLocked keeps the new terms of a check that takes nothing, and has a scan find them.
+func (m *Store) refuseQuotaLocked(e quota.Entry, result *quota.Result) {
+	if u := m.usage[e.Key]; result.Receipt.NewTerms {
+		u.record.Terms, u.synced, u.reported = storedTerms(e.Quota.Terms), -1, -1
+	}
+}
+
 // chargeQuotaLocked adds a cost to the record and to the result of its check.
 func (m *Store) chargeQuotaLocked(e quota.Entry, result *quota.Result) {
 	u, cost := m.openLocked(e.Quota.Account, e.Quota.Region), int64(e.Cost)
@@ -86,6 +90,9 @@ func (m *Store) chargeQuotaLocked(e quota.Entry, result *quota.Result) {
 	u.add(quota.Counts{Spent: cost})
 	if isLatest(e.Quota.Terms, u.record.Terms) {
 		u.record.Terms = storedTerms(e.Quota.Terms)
+	}
+	if q := e.Quota; q.Final && q.Terms.Known() && (u.record.Included == nil || u.record.Included.Less(q.Terms.Included())) {
+		u.record.Included = new(q.Terms.Included())
 	}
 	m.usage[e.Key] = u
 }

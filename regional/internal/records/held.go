@@ -25,6 +25,8 @@ type heldRecord struct {
 	record quota.Record
 	// handed is the writer's counts as another copy last received them.
 	handed quota.Counts
+	// handedIncluded is the included amount that went with them.
+	handedIncluded *quota.Amount
 	// askedAt is when the other copies last answered a check; zero if they never did.
 	askedAt time.Time
 }
@@ -68,6 +70,12 @@ func (h *heldRecord) add(facts quota.Record, more quota.Counts) {
 }
 
 func (h *heldRecord) own() quota.Counts { return h.record.Writers[h.writer] }
+
+// hasNews reports whether the other copies lack something that changes the bill.
+func (h *heldRecord) hasNews() bool {
+	included := h.record.Included
+	return h.own() != h.handed || included != nil && (h.handedIncluded == nil || h.handedIncluded.Less(*included))
+}
 
 // change calls edit if the record is held, and returns a snapshot from afterwards.
 func (r *heldRecords) change(key string, edit func(*heldRecord)) (heldRecord, bool) {
@@ -190,7 +198,7 @@ func (k *Keeper) replay(ctx context.Context, jobs []job) {
 			if stored = !errors.Is(err, quota.ErrNotApplied); stored {
 				k.syncs.add(jobFor(j.Account, true))
 			}
-		} else if !stored && h.own() != h.handed {
+		} else if !stored && h.hasNews() {
 			k.handToRegions(ctx, &h)
 			waiting[i] = &h
 		}
@@ -209,7 +217,8 @@ func (k *Keeper) release(ctx context.Context, h *heldRecord) bool {
 	k.syncs.add(jobFor(h.account, true))
 	k.held.mu.Lock()
 	defer k.held.mu.Unlock()
-	if now := k.held.byKey[h.account.Key]; now != nil && now.writer == h.writer && now.own() == h.own() && !now.record.Terms.After(h.record.Terms) {
+	if now := k.held.byKey[h.account.Key]; now != nil && now.writer == h.writer && now.own() == h.own() &&
+		!now.record.Terms.After(h.record.Terms) && now.record.Included == h.record.Included {
 		delete(k.held.byKey, h.account.Key)
 	}
 	return true
@@ -248,7 +257,7 @@ func (k *Keeper) handedOver(snapshot *heldRecord, reply quota.Record) {
 	snapshot.record = snapshot.record.Merge(reply)
 	k.held.change(snapshot.account.Key, func(h *heldRecord) {
 		if h.record = h.record.Merge(reply); h.writer == snapshot.writer && sent.Spent >= h.handed.Spent && sent.Returned >= h.handed.Returned {
-			h.handed = sent
+			h.handed, h.handedIncluded = sent, snapshot.record.Included
 		}
 	})
 }

@@ -64,11 +64,11 @@ func (k *Keeper) isSilent(region string) bool { return k.regionHealth(region).si
 
 // isAwaited reports whether a region is silent and still counts.
 func (k *Keeper) isAwaited(region string) bool {
-	return k.isSilent(region) && slices.Contains(k.Regions(), region)
+	return k.isSilent(region) && !k.self.Retired(region) && slices.Contains(k.Regions(), region)
 }
 
 // Partitioned reports whether a region that counts is known not to answer.
-func (k *Keeper) Partitioned() bool { return slices.ContainsFunc(k.Regions(), k.isSilent) }
+func (k *Keeper) Partitioned() bool { return slices.ContainsFunc(k.Regions(), k.isAwaited) }
 
 // syncTime estimates how long a decision waits for its sync.
 func (k *Keeper) syncTime() (slowest time.Duration) {

@@ -71,6 +71,8 @@ func (k *Keeper) syncWithin(ctx context.Context, u quota.Usage, timeout time.Dur
 	update := quota.Update{Account: u.Account}
 	var missing []string
 	update.Merge, missing = k.exchange(ctx, quota.Usage{Account: u.Account, Record: sent.Record}, timeout)
+	// A drained region may be switched off at any moment, and gossip needs seconds to notice.
+	missing = slices.DeleteFunc(missing, func(region string) bool { return k.self.Retired(region) && k.isSilent(region) })
 	if len(missing) == 0 {
 		update.Merge.Agreed, update.Synced = max(update.Merge.Agreed, sent.Record.Total().Spent), sent.Version
 	}
