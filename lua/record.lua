@@ -45,8 +45,9 @@ function check.quota(key, limit, cost, at)
       if not r.stored then create_record(key, r.compared, unpack(ARGV, at + 2, at + 5)) end
       spent, r.spent = spent + cost, r.spent + cost
       if includes_more(ARGV[at + 8], r.included) then redis.call('HSET', key, 'i', ARGV[at + 8]) end
+      if latest and plans ~= r.plans then redis.call('HSET', key, 'p', plans) end
       if latest then
-        redis.call('HSET', key, 's', integer(r.spent), 'p', plans, 'm', checked)
+        redis.call('HSET', key, 's', integer(r.spent), 'm', checked)
       else
         redis.call('HSET', key, 's', integer(r.spent))
       end

@@ -57,7 +57,7 @@ func TestStoresKeepTheSameRecords(t *testing.T) {
 				}
 				entries := []quota.Entry{{Key: account.Key, Cost: float64(small("cost")), Quota: charge}}
 				if rapid.Bool().Draw(rt, "with an id") {
-					marker := quota.RequestEntry(account.Key, fmt.Sprint(small("id")))
+					marker := quota.RequestEntry(account.Key, fmt.Sprint("id ", small("id")))
 					marker.Note = fmt.Sprint("note ", small("note"))
 					entries = append(entries, marker)
 				}

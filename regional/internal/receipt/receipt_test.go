@@ -3,6 +3,7 @@ package receipt
 import (
 	"encoding/base64"
 	"encoding/binary"
+	"slices"
 	"testing"
 	"time"
 
@@ -23,7 +24,7 @@ func FuzzParse(f *testing.F) {
 		f.Add(whole[:end])
 	}
 	f.Fuzz(func(t *testing.T, body []byte) {
-		sealed := binary.LittleEndian.AppendUint32(body[:len(body):len(body)], uint32(xxhash.Sum64(body)))
+		sealed := binary.LittleEndian.AppendUint32(slices.Clip(body), uint32(xxhash.Sum64(body)))
 		if r, err := Parse(base64.RawURLEncoding.EncodeToString(sealed)); err == nil {
 			again, err := Parse(r.String())
 			require.NoError(t, err)

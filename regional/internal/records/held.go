@@ -245,11 +245,14 @@ func (k *Keeper) handToLedger(ctx context.Context, snapshots []*heldRecord, time
 		usage[i] = usageOf(h.account, h.record)
 	}
 	records, err := k.report(ctx, usage, timeout)
-	for i, record := range records {
-		record.Compared = true
-		k.handedOver(snapshots[i], record)
+	if err != nil {
+		return false
 	}
-	return err == nil
+	for i, h := range snapshots {
+		records[i].Compared = true
+		k.handedOver(h, records[i])
+	}
+	return true
 }
 
 func (k *Keeper) handedOver(snapshot *heldRecord, reply quota.Record) {
