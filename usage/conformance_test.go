@@ -42,6 +42,12 @@ func TestConformance(t *testing.T) {
 			"bad input changes nothing":       testBadInput,
 			"thresholds fire once":            testThresholds,
 			"tentative charges do not fire":   testTentativeCharge,
+			"plan changes keep the bill":      testPlanChanges,
+			"the whole record returns":        testWholeRecord,
+			"unused records leave no row":     testUnusedRecords,
+			"usage is split by day":           testDays,
+			"grants are withdrawn once":       testWithdrawals,
+			"lost grants count once":          testLostGrants,
 			"deliveries are retried":          testRetries,
 		} {
 			t.Run(name, func(t *testing.T) { test(t, setup(t, empty(t))) })
@@ -81,13 +87,14 @@ var secrets = []string{"whsec_AAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAA", "whsec_BBBBBBBB
 type fixture struct {
 	*usage.Ledger
 	tb       testing.TB
+	store    usage.Store
 	policies *policystore.Store
 	index    *quota.Index
 	now      time.Time
 
 	mu         sync.Mutex
-	pushed     quota.Record // to the region us
-	status     int          // that the receiver answers
+	pushed     map[string]quota.Record // to the region us, by key
+	status     int                     // that the receiver answers
 	retryAfter string
 	received   []delivery
 }
@@ -103,7 +110,7 @@ func setup(tb testing.TB, store usage.Store) *fixture {
 	require.NoError(tb, err)
 	f := &fixture{
 		tb: tb, policies: policystore.New(memory.New()), index: quota.NewIndex(quota.Set{Policies: policies}, nil),
-		now: time.Now(), status: http.StatusNoContent,
+		store: store, pushed: map[string]quota.Record{}, now: time.Now(), status: http.StatusNoContent,
 	}
 	_, err = f.policies.Apply(tb.Context(), policystore.Change{Policies: policies})
 	require.NoError(tb, err)
@@ -123,8 +130,8 @@ func (f *fixture) SyncQuota(_ context.Context, region string, u quota.Usage) (qu
 	}
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	f.pushed = f.pushed.Merge(u.Record)
-	return u.Record, nil
+	f.pushed[u.Account.Key] = f.pushed[u.Account.Key].Merge(u.Record)
+	return f.pushed[u.Account.Key], nil
 }
 
 func (f *fixture) ServeHTTP(w http.ResponseWriter, r *http.Request) {

@@ -76,7 +76,7 @@ func dayOf(t time.Time, a quota.Account, zone string) int64 {
 func (e Entry) dated(readings []quota.Reading, undated Totals, zone string, now time.Time) []Day {
 	days, current := slices.Clone(e.Days), totalsOf(e.Record)
 	for _, r := range readings {
-		if r.At.Before(now) {
+		if !r.At.IsZero() && r.At.Before(now) {
 			days = reach(days, dayOf(r.At, e.Account, zone), Totals{Spent: r.Spent, Returned: r.Returned}, undated)
 		}
 	}

@@ -1,6 +1,7 @@
 package usage
 
 import (
+	"cmp"
 	"maps"
 	"slices"
 	"time"
@@ -124,7 +125,7 @@ func (e Entry) Summary(now time.Time) Summary {
 	s := Summary{
 		Meter: a.Meter, Customer: append([]string{}, a.Customer...), Period: a.Period, Start: a.Start.UTC(), End: a.End.UTC(),
 		Policy: a.Policy, Unit: e.Unit, Used: e.Record.Used(), Granted: e.Record.NetGranted(), Waived: e.Record.NetWaived(),
-		Regions: map[string]int64{}, Final: expires && now.After(expiry.Add(reportMargin)),
+		Regions: byRegion(e.Record), Final: expires && now.After(expiry.Add(reportMargin)),
 	}
 	if !a.Unlimited {
 		s.Limit, s.Remaining = new(a.Limit), new(max(0, e.Record.Remaining(a.Limit)))
@@ -132,10 +133,25 @@ func (e Entry) Summary(now time.Time) Summary {
 	if included := e.completed().included(); !included.Unlimited {
 		s.Included, s.Overage = new(included.Limit), max(0, -e.Record.Remaining(included.Limit))
 	}
-	for writer, c := range e.Record.Writers {
-		if c.Spent != c.Returned {
-			s.Regions[quota.WriterRegion(writer)] += c.Spent - c.Returned
-		}
-	}
 	return s
+}
+
+// byRegion splits the usage. Returns beyond it come off the regions that gave back most, so that the parts add up.
+func byRegion(r quota.Record) map[string]int64 {
+	parts, excess := map[string]int64{}, r.Used()
+	for writer, c := range r.Writers {
+		parts[quota.WriterRegion(writer)] += c.Spent - c.Returned
+		excess -= c.Spent - c.Returned
+	}
+	lowestFirst := func(a, b string) int { return cmp.Or(cmp.Compare(parts[a], parts[b]), cmp.Compare(a, b)) }
+	regions := slices.SortedFunc(maps.Keys(parts), lowestFirst)
+	for _, region := range regions {
+		voided := min(excess, max(0, -parts[region]))
+		parts[region], excess = parts[region]+voided, excess-voided
+	}
+	if excess > 0 && len(regions) > 0 {
+		parts[regions[0]] += excess
+	}
+	maps.DeleteFunc(parts, func(_ string, n int64) bool { return n == 0 })
+	return parts
 }

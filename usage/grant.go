@@ -86,6 +86,9 @@ func (l *Ledger) Grant(ctx context.Context, r GrantRequest) (GrantResult, error)
 	if err := l.audit(ctx, grantChange{action: "grant", policy: r.Policy, before: g.Previous, after: g.Previous + g.Amount}, g, e.Account); err != nil {
 		return GrantResult{}, fmt.Errorf("the grant is stored but not yet in the audit log; repeat it with the same id: %w", err)
 	}
+	if err := l.announce(ctx, e); err != nil {
+		return GrantResult{}, fmt.Errorf("the grant is stored but not yet in force; repeat it with the same id: %w", err)
+	}
 	result.Entry, result.PendingRegions = l.push(ctx, e)
 	return result, nil
 }

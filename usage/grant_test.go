@@ -36,7 +36,7 @@ func testGrants(t *testing.T, f *fixture) {
 	}
 	callers.Wait()
 	require.EqualValues(t, 5, added.Load())
-	require.EqualValues(t, 500, f.pushed.Granted)
+	require.EqualValues(t, 500, f.pushed[f.spent("credits", "acme", 0).Account.Key].Granted)
 
 	_, otherAmount := f.grant("0", "credits", "acme", 101)
 	_, otherCustomer := f.grant("0", "credits", "globex", 100)

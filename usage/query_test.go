@@ -7,6 +7,7 @@ import (
 	"encoding/json"
 	"io"
 	"strconv"
+	"strings"
 	"testing"
 	"time"
 
@@ -51,6 +52,14 @@ func (f *fixture) export(filter usage.Filter, format usage.Format) *bytes.Buffer
 	var out bytes.Buffer
 	require.NoError(f.tb, f.Export(f.tb.Context(), &out, filter, format))
 	return &out
+}
+
+func (f *fixture) exportDays(format usage.Format) string {
+	f.tb.Helper()
+	var out strings.Builder
+	_, err := f.ExportFile(f.tb.Context(), &out, usage.ExportRequest{Format: format, Daily: true})
+	require.NoError(f.tb, err)
+	return out.String()
 }
 
 func testExport(t *testing.T, f *fixture) {
@@ -114,6 +123,8 @@ func testBadInput(t *testing.T, f *fixture) {
 		"meter:":                    top(usage.Filter{Meter: "\x00"}, usage.PageRequest{}),
 		"period:":                   top(usage.Filter{Period: "2024-01"}, usage.PageRequest{}),
 		"pageSize:":                 top(usage.Filter{}, usage.PageRequest{Size: -1}),
+		"between 1 and 1000":        top(usage.Filter{}, usage.PageRequest{Size: 1001}),
+		"at most 1000 bytes":        grant(func(r *usage.GrantRequest) { r.ID = strings.Repeat("x", 1001) }),
 		"pageToken:":                top(usage.Filter{}, usage.PageRequest{Token: "2"}),
 		"format:":                   f.Export(t.Context(), io.Discard, usage.Filter{}, "xml"),
 		"endsBefore:":               f.Export(t.Context(), io.Discard, usage.Filter{EndsFrom: month(2), EndsBefore: month(1)}, usage.CSV),

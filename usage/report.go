@@ -114,8 +114,12 @@ func (e Entry) report(u quota.Usage, set quota.Set, recovering []Recovery) Entry
 	if totalsOf(e.Record) == undated && len(u.Readings) == 0 {
 		return e
 	}
+	first := now
+	if len(u.Readings) > 0 {
+		first = u.Readings[0].At
+	}
 	for _, r := range recovering {
-		if dayOf(r.LostAfter, e.Account, zone) != dayOf(now, e.Account, zone) { // the report may hold usage of any day since
+		if dayOf(r.LostAfter, e.Account, zone) < dayOf(first, e.Account, zone) { // the report may hold usage of any day since
 			undated = totalsOf(e.Record)
 		}
 	}

@@ -64,6 +64,9 @@ func (l *Ledger) Withdraw(ctx context.Context, r WithdrawRequest) (WithdrawResul
 	if err := l.audit(ctx, grantChange{action: "withdraw", policy: e.Account.Policy, before: after + g.Amount, after: after}, g, e.Account); err != nil {
 		return WithdrawResult{}, fmt.Errorf("the withdrawal is stored but not yet in the audit log; repeat it: %w", err)
 	}
+	if err := l.announce(ctx, e); err != nil {
+		return WithdrawResult{}, fmt.Errorf("the withdrawal is stored but not yet in force; repeat it: %w", err)
+	}
 	e, pending := l.push(ctx, e)
 	return WithdrawResult{Entry: e, Amount: g.Amount, Duplicate: duplicate, PendingRegions: pending}, nil
 }
@@ -95,8 +98,6 @@ func (l *Ledger) markWithdrawn(ctx context.Context, g Grant) (e Entry, duplicate
 	e = e.list(t)
 	e.Record.Withdrawn += g.Amount
 	e.Denied = false
-	if e, err = saveTopUps(ctx, store, []TopUp{t}, e); err != nil {
-		return e, false, err
-	}
-	return e, false, l.announce(ctx, e)
+	e, err = saveTopUps(ctx, store, []TopUp{t}, e)
+	return e, false, err
 }

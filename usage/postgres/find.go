@@ -20,6 +20,7 @@ var orders = map[usage.Order]struct{ by, after string }{
 // Find implements usage.EntryStore.
 func (s *Store) Find(ctx context.Context, q usage.Query) (entries []usage.Entry, err error) {
 	var batch pgx.Batch // runs as one implicit transaction
+	requireRestored(&batch)
 	if q.Order == usage.OldestFirst {
 		// An export must walk the index. Without statistics on a new period, the
 		// planner would sort the whole period again for each page.

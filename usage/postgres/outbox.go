@@ -24,7 +24,7 @@ func (s *Store) AddEvents(ctx context.Context, events []usage.Event) error {
 	}
 	_, err := s.pool.Exec(ctx, `INSERT INTO usage_events (id, key, payload, due_at, attempts, finished)
 		SELECT *, 0, false FROM unnest($1::text[], $2::text[], $3::text[], $4::timestamptz[]) ORDER BY 1
-		ON CONFLICT DO NOTHING`, ids, keys, payloads, due)
+		ON CONFLICT (id) DO NOTHING`, ids, keys, payloads, due)
 	return postgres.Translate(err)
 }
 

@@ -6,6 +6,7 @@ import (
 	"context"
 	"encoding/json"
 	"errors"
+	"fmt"
 	"time"
 
 	"github.com/jackc/pgx/v5"
@@ -27,6 +28,20 @@ var (
 
 // New returns a store over a pool from policystore/postgres.Open, which the caller closes.
 func New(pool *pgxpool.Pool) *Store { return &Store{pool} }
+
+// requireRestored fails a batch while a restore is in progress, so that an empty table is not taken for
+// an answer. pg_restore adds a table's primary key after its rows. Writes need that key for ON CONFLICT.
+func requireRestored(batch *pgx.Batch) {
+	batch.Queue(`SELECT bool_and(EXISTS (SELECT FROM pg_index WHERE indrelid = t AND indisprimary))
+		FROM unnest('{usage_entries, usage_grants, usage_top_ups, usage_checkpoints, usage_recoveries}'::regclass[]) AS t`,
+	).QueryRow(func(row pgx.Row) error {
+		var restored bool
+		if err := row.Scan(&restored); err != nil || restored {
+			return err
+		}
+		return fmt.Errorf("%w: the database is being restored; try again when that has finished", quota.ErrUnavailable)
+	})
+}
 
 // Load implements usage.EntryStore.
 func (s *Store) Load(ctx context.Context, keys []string) (map[string]usage.Entry, error) {
@@ -78,9 +93,14 @@ func (s *Store) write(ctx context.Context, statement string, entries []usage.Ent
 }
 
 // Grant implements usage.GrantStore.
-func (s *Store) Grant(ctx context.Context, id string) (usage.Grant, error) {
-	rows, _ := s.pool.Query(ctx, `SELECT id, key, amount, previous, author, message FROM usage_grants WHERE id = $1`, id)
-	g, err := pgx.CollectOneRow(rows, pgx.RowToStructByName[usage.Grant])
+func (s *Store) Grant(ctx context.Context, id string) (g usage.Grant, err error) {
+	var batch pgx.Batch
+	requireRestored(&batch)
+	batch.Queue(`SELECT id, key, amount, previous, author, message FROM usage_grants WHERE id = $1`, id).Query(func(rows pgx.Rows) (err error) {
+		g, err = pgx.CollectOneRow(rows, pgx.RowToStructByName[usage.Grant])
+		return err
+	})
+	err = s.pool.SendBatch(ctx, &batch).Close()
 	if errors.Is(err, pgx.ErrNoRows) {
 		return g, quota.ErrNotFound
 	}
