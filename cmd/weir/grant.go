@@ -29,6 +29,9 @@ func (c *cli) grant() *cobra.Command {
 		if granted.GetDuplicate() {
 			verb = "already granted"
 		}
+		if granted.GetWithdrawn() {
+			verb = "already granted and withdrew"
+		}
 		if e.GetUsed() == 0 {
 			c.printWarnings([]string{"this customer has no reported usage in this period; if you expected some, check the key"})
 			c.noteUnhashedKey(r.GetAttributes())

@@ -23,7 +23,7 @@ import (
 )
 
 func (c *cli) usage() *cobra.Command {
-	return group("usage", "Show and export the usage of calendar quotas", c.usageShow(), c.usageTop(), c.usageExport())
+	return group("usage", "Show and export the usage of calendar quotas, and withdraw grants", c.usageShow(), c.usageTop(), c.usageExport(), c.usageWithdraw())
 }
 
 func (c *call) usageClient() weirv1connect.UsageServiceClient {
@@ -42,22 +42,41 @@ func (c *cli) usageShow() *cobra.Command {
 		if err != nil {
 			return err
 		}
-		rows := [][]string{{"PERIOD", "POLICY", "USED", "LIMIT", "GRANTED", "REMAINING", "REGIONS"}}
-		for _, e := range page.GetEntries() {
-			var regions []string
-			for _, region := range slices.Sorted(maps.Keys(e.GetRegions())) {
-				regions = append(regions, fmt.Sprintf("%s=%d", region, e.GetRegions()[region]))
-			}
-			rows = append(rows, slices.Concat([]string{e.GetPeriod(), e.GetPolicy()}, balanceCells(e), []string{strings.Join(regions, " ")}))
+		if r.GetDaily() {
+			return c.printUsagePage(page, page.GetNextPageToken(), dayRows(page.GetEntries()))
 		}
-		return c.printUsagePage(page, page.GetNextPageToken(), rows)
+		return c.printUsagePage(page, page.GetNextPageToken(), periodRows(page.GetEntries()))
 	})
 	cmd.Example = "  weir usage show api-calls tenant=acme"
 	key.register(cmd)
 	cmd.Flags().StringArrayVar(&r.Customer, "customer", nil, "key value as reports show it, in place of NAME=VALUE; repeat for each part of the key")
 	cmd.Flags().StringVar(&r.Period, "period", "", "show only this period, for example month:2026-12")
+	cmd.Flags().BoolVar(&r.Daily, "daily", false, "split each period's usage by day")
 	usagePageFlags(cmd, &r.PageSize, &r.PageToken)
 	return cmd
+}
+
+func periodRows(entries []*weirv1.UsageEntry) [][]string {
+	rows := [][]string{{"PERIOD", "POLICY", "USED", "LIMIT", "GRANTED", "REMAINING", "REGIONS", "INCLUDED", "OVERAGE"}}
+	for _, e := range entries {
+		var regions []string
+		for _, region := range slices.Sorted(maps.Keys(e.GetRegions())) {
+			regions = append(regions, fmt.Sprintf("%s=%d", region, e.GetRegions()[region]))
+		}
+		bill := []string{cmp.Or(strings.Join(regions, " "), "-"), unitsOrUnlimited(e.Included), strconv.FormatInt(e.GetOverage(), 10)}
+		rows = append(rows, slices.Concat([]string{e.GetPeriod(), e.GetPolicy()}, balanceCells(e), bill))
+	}
+	return rows
+}
+
+func dayRows(entries []*weirv1.UsageEntry) [][]string {
+	rows := [][]string{{"PERIOD", "DAY", "USED"}}
+	for _, e := range entries {
+		for _, d := range e.GetDays() {
+			rows = append(rows, []string{e.GetPeriod(), cmp.Or(d.GetDay(), "unknown"), strconv.FormatInt(d.GetUsed(), 10)})
+		}
+	}
+	return rows
 }
 
 func (c *cli) usageTop() *cobra.Command {
@@ -103,6 +122,7 @@ func (c *cli) usageExport() *cobra.Command {
 	f.StringVar(&k.server, "server", coordinatorURL, "URL of a coordinator")
 	k.register(f)
 	f.StringVar(&r.Format, "format", "csv", "csv or json")
+	f.BoolVar(&r.Daily, "daily", false, "write one row per customer, period and day")
 	f.StringVar(&r.Period, "period", "", "export only this period, for example month:2026-12")
 	f.TimeVar(&from, "ends-from", time.Time{}, layouts, "export periods that end at or after this date (UTC) or RFC 3339 time")
 	f.TimeVar(&before, "ends-before", time.Time{}, layouts, "export periods that end before this date (UTC) or RFC 3339 time")
@@ -123,6 +143,7 @@ func (c *call) exportUsage(ctx context.Context, r *weirv1.ExportUsageRequest) er
 		if _, err := c.out.Write(stream.Msg().GetData()); err != nil {
 			return err
 		}
+		c.printWarnings(stream.Msg().GetWarnings())
 	}
 	return stream.Err()
 }

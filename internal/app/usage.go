@@ -55,9 +55,10 @@ func (c *UsageConfig) LedgerConfig() (usage.Config, error) {
 // adoptEvery also gives gossip time to find older processes after a start.
 const adoptEvery = 30 * time.Second
 
-// protectUsage makes changes of policies and overrides respect what the ledger has counted.
+// protectUsage makes changes of policies and overrides respect what the ledger has counted, and keeps withdrawals from older processes.
 func protectUsage(ctx context.Context, group *errgroup.Group, policies *policystore.Store, ledger *usage.Ledger, members func() []regional.Member) {
 	policies.ProtectUsage(ledger, func() error { return control.Require(members(), wire.FeatureSchedules) })
+	ledger.GateWithdrawals(func() error { return control.Require(members(), wire.FeatureWithdrawals) })
 	group.Go(func() error {
 		if background.Sleep(ctx, adoptEvery) {
 			background.Repeat(ctx, "adopt calendars", adoptEvery, policies.AdoptCalendars)
@@ -70,6 +71,7 @@ func protectUsage(ctx context.Context, group *errgroup.Group, policies *policyst
 func serveUsage(ctx context.Context, group *errgroup.Group, mux *http.ServeMux, ledger *usage.Ledger) {
 	options := serve.CoordinatorBounds.Options()
 	mux.Handle(weirv1connect.NewUsageServiceHandler(control.Usage{Ledger: ledger}, options))
+	mux.Handle(weirv1connect.NewGrantServiceHandler(control.Usage{Ledger: ledger}, options))
 	mux.Handle(weirv1connect.NewLedgerServiceHandler(control.Ledger{Ledger: ledger}, options))
 	group.Go(func() error { ledger.Run(ctx); return nil })
 }
@@ -80,4 +82,14 @@ func (c *RegionalConfig) ledger(transport http.RoundTripper) regional.Ledger {
 		return nil
 	}
 	return follow.NewLedgerClient(&http.Client{Transport: transport}, c.Coordinators)
+}
+
+// recoverUsage lets a node that reports to coordinators replace the usage that a restore of their database loses.
+func recoverUsage(ctx context.Context, group *errgroup.Group, limiter *regional.Limiter, store follow.CheckpointStore) {
+	if ledger, ok := limiter.Ledger.(*follow.LedgerClient); ok {
+		group.Go(func() error {
+			ledger.Recover(ctx, follow.Recovery{Region: limiter.Region, Node: limiter.Node, Store: store, ReportAll: limiter.ReportAllUsage})
+			return nil
+		})
+	}
 }

@@ -57,7 +57,7 @@ type UsageEntry struct {
 	Final bool `protobuf:"varint,16,opt,name=final,proto3" json:"final,omitempty"`
 	// Included is the highest included amount of the period's admitted checks; absent if that was unlimited.
 	Included *int64 `protobuf:"varint,17,opt,name=included,proto3,oneof" json:"included,omitempty"`
-	// Days splits used by day, oldest first; only if the request set daily.
+	// Days splits used by day, oldest first and without days of 0; only if the request set daily.
 	Days          []*DailyUsage `protobuf:"bytes,18,rep,name=days,proto3" json:"days,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -652,7 +652,9 @@ func (x *ExportUsageRequest) GetDaily() bool {
 type ExportUsageResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// Data to append.
-	Data          []byte `protobuf:"bytes,1,opt,name=data,proto3" json:"data,omitempty"`
+	Data []byte `protobuf:"bytes,1,opt,name=data,proto3" json:"data,omitempty"`
+	// Warnings say why the file may lack usage, for example after a restore of the database. Only the last message has them.
+	Warnings      []string `protobuf:"bytes,2,rep,name=warnings,proto3" json:"warnings,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -690,6 +692,13 @@ func (*ExportUsageResponse) Descriptor() ([]byte, []int) {
 func (x *ExportUsageResponse) GetData() []byte {
 	if x != nil {
 		return x.Data
+	}
+	return nil
+}
+
+func (x *ExportUsageResponse) GetWarnings() []string {
+	if x != nil {
+		return x.Warnings
 	}
 	return nil
 }
@@ -785,8 +794,10 @@ type GrantResponse struct {
 	Duplicate bool `protobuf:"varint,2,opt,name=duplicate,proto3" json:"duplicate,omitempty"`
 	// Pending regions did not answer. They receive the grant with their next usage report.
 	PendingRegions []string `protobuf:"bytes,3,rep,name=pending_regions,json=pendingRegions,proto3" json:"pending_regions,omitempty"`
-	unknownFields  protoimpl.UnknownFields
-	sizeCache      protoimpl.SizeCache
+	// Withdrawn reports that the grant with this id has been taken back. Repeating it does not restore it.
+	Withdrawn     bool `protobuf:"varint,4,opt,name=withdrawn,proto3" json:"withdrawn,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
 }
 
 func (x *GrantResponse) Reset() {
@@ -840,11 +851,24 @@ func (x *GrantResponse) GetPendingRegions() []string {
 	return nil
 }
 
+func (x *GrantResponse) GetWithdrawn() bool {
+	if x != nil {
+		return x.Withdrawn
+	}
+	return false
+}
+
 // ReportUsageRequest is a batch of changed records.
 type ReportUsageRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// Usages to merge.
-	Usages        []*QuotaUsage `protobuf:"bytes,1,rep,name=usages,proto3" json:"usages,omitempty"`
+	Usages []*QuotaUsage `protobuf:"bytes,1,rep,name=usages,proto3" json:"usages,omitempty"`
+	// Region of a node that wants a checkpoint.
+	Region string `protobuf:"bytes,2,opt,name=region,proto3" json:"region,omitempty"`
+	// Checkpoints of earlier responses. If the database lacks one, the region must report all records again.
+	CheckpointsUs []int64 `protobuf:"varint,3,rep,packed,name=checkpoints_us,json=checkpointsUs,proto3" json:"checkpoints_us,omitempty"`
+	// Claim offers to do that. It needs a region.
+	Claim         *RecoveryClaim `protobuf:"bytes,4,opt,name=claim,proto3" json:"claim,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -886,18 +910,98 @@ func (x *ReportUsageRequest) GetUsages() []*QuotaUsage {
 	return nil
 }
 
+func (x *ReportUsageRequest) GetRegion() string {
+	if x != nil {
+		return x.Region
+	}
+	return ""
+}
+
+func (x *ReportUsageRequest) GetCheckpointsUs() []int64 {
+	if x != nil {
+		return x.CheckpointsUs
+	}
+	return nil
+}
+
+func (x *ReportUsageRequest) GetClaim() *RecoveryClaim {
+	if x != nil {
+		return x.Claim
+	}
+	return nil
+}
+
+// RecoveryClaim is a node's offer to report all records of its region again.
+type RecoveryClaim struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// Node name.
+	Node string `protobuf:"bytes,1,opt,name=node,proto3" json:"node,omitempty"`
+	// Recovered is the last recover_us whose work the node has completed.
+	RecoveredUs   int64 `protobuf:"varint,2,opt,name=recovered_us,json=recoveredUs,proto3" json:"recovered_us,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *RecoveryClaim) Reset() {
+	*x = RecoveryClaim{}
+	mi := &file_weir_v1_usage_proto_msgTypes[11]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *RecoveryClaim) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*RecoveryClaim) ProtoMessage() {}
+
+func (x *RecoveryClaim) ProtoReflect() protoreflect.Message {
+	mi := &file_weir_v1_usage_proto_msgTypes[11]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use RecoveryClaim.ProtoReflect.Descriptor instead.
+func (*RecoveryClaim) Descriptor() ([]byte, []int) {
+	return file_weir_v1_usage_proto_rawDescGZIP(), []int{11}
+}
+
+func (x *RecoveryClaim) GetNode() string {
+	if x != nil {
+		return x.Node
+	}
+	return ""
+}
+
+func (x *RecoveryClaim) GetRecoveredUs() int64 {
+	if x != nil {
+		return x.RecoveredUs
+	}
+	return 0
+}
+
 // ReportUsageResponse holds the durable copies.
 type ReportUsageResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// Records after the merge, in the order of the request.
-	Records       []*QuotaRecord `protobuf:"bytes,1,rep,name=records,proto3" json:"records,omitempty"`
+	Records []*QuotaRecord `protobuf:"bytes,1,rep,name=records,proto3" json:"records,omitempty"`
+	// Checkpoint, in Unix microseconds, that replaces those of the request.
+	CheckpointUs *int64 `protobuf:"varint,2,opt,name=checkpoint_us,json=checkpointUs,proto3,oneof" json:"checkpoint_us,omitempty"`
+	// Recover accepts the claim. It is when the loss was found, in Unix microseconds.
+	RecoverUs     *int64 `protobuf:"varint,3,opt,name=recover_us,json=recoverUs,proto3,oneof" json:"recover_us,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *ReportUsageResponse) Reset() {
 	*x = ReportUsageResponse{}
-	mi := &file_weir_v1_usage_proto_msgTypes[11]
+	mi := &file_weir_v1_usage_proto_msgTypes[12]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -909,7 +1013,7 @@ func (x *ReportUsageResponse) String() string {
 func (*ReportUsageResponse) ProtoMessage() {}
 
 func (x *ReportUsageResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_weir_v1_usage_proto_msgTypes[11]
+	mi := &file_weir_v1_usage_proto_msgTypes[12]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -922,7 +1026,7 @@ func (x *ReportUsageResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReportUsageResponse.ProtoReflect.Descriptor instead.
 func (*ReportUsageResponse) Descriptor() ([]byte, []int) {
-	return file_weir_v1_usage_proto_rawDescGZIP(), []int{11}
+	return file_weir_v1_usage_proto_rawDescGZIP(), []int{12}
 }
 
 func (x *ReportUsageResponse) GetRecords() []*QuotaRecord {
@@ -930,6 +1034,20 @@ func (x *ReportUsageResponse) GetRecords() []*QuotaRecord {
 		return x.Records
 	}
 	return nil
+}
+
+func (x *ReportUsageResponse) GetCheckpointUs() int64 {
+	if x != nil && x.CheckpointUs != nil {
+		return *x.CheckpointUs
+	}
+	return 0
+}
+
+func (x *ReportUsageResponse) GetRecoverUs() int64 {
+	if x != nil && x.RecoverUs != nil {
+		return *x.RecoverUs
+	}
+	return 0
 }
 
 var File_weir_v1_usage_proto protoreflect.FileDescriptor
@@ -1002,9 +1120,10 @@ const file_weir_v1_usage_proto_rawDesc = "" +
 	"\vends_before\x18\x04 \x01(\v2\x1a.google.protobuf.TimestampR\n" +
 	"endsBefore\x12\x16\n" +
 	"\x06format\x18\x05 \x01(\tR\x06format\x12\x14\n" +
-	"\x05daily\x18\x06 \x01(\bR\x05daily\")\n" +
+	"\x05daily\x18\x06 \x01(\bR\x05daily\"E\n" +
 	"\x13ExportUsageResponse\x12\x12\n" +
-	"\x04data\x18\x01 \x01(\fR\x04data\"\xee\x01\n" +
+	"\x04data\x18\x01 \x01(\fR\x04data\x12\x1a\n" +
+	"\bwarnings\x18\x02 \x03(\tR\bwarnings\"\xee\x01\n" +
 	"\fGrantRequest\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x16\n" +
 	"\x06policy\x18\x02 \x01(\tR\x06policy\x12E\n" +
@@ -1015,15 +1134,27 @@ const file_weir_v1_usage_proto_rawDesc = "" +
 	"\amessage\x18\x05 \x01(\tR\amessage\x1a=\n" +
 	"\x0fAttributesEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
-	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\x81\x01\n" +
+	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\x9f\x01\n" +
 	"\rGrantResponse\x12)\n" +
 	"\x05entry\x18\x01 \x01(\v2\x13.weir.v1.UsageEntryR\x05entry\x12\x1c\n" +
 	"\tduplicate\x18\x02 \x01(\bR\tduplicate\x12'\n" +
-	"\x0fpending_regions\x18\x03 \x03(\tR\x0ependingRegions\"A\n" +
+	"\x0fpending_regions\x18\x03 \x03(\tR\x0ependingRegions\x12\x1c\n" +
+	"\twithdrawn\x18\x04 \x01(\bR\twithdrawn\"\xae\x01\n" +
 	"\x12ReportUsageRequest\x12+\n" +
-	"\x06usages\x18\x01 \x03(\v2\x13.weir.v1.QuotaUsageR\x06usages\"E\n" +
+	"\x06usages\x18\x01 \x03(\v2\x13.weir.v1.QuotaUsageR\x06usages\x12\x16\n" +
+	"\x06region\x18\x02 \x01(\tR\x06region\x12%\n" +
+	"\x0echeckpoints_us\x18\x03 \x03(\x03R\rcheckpointsUs\x12,\n" +
+	"\x05claim\x18\x04 \x01(\v2\x16.weir.v1.RecoveryClaimR\x05claim\"F\n" +
+	"\rRecoveryClaim\x12\x12\n" +
+	"\x04node\x18\x01 \x01(\tR\x04node\x12!\n" +
+	"\frecovered_us\x18\x02 \x01(\x03R\vrecoveredUs\"\xb4\x01\n" +
 	"\x13ReportUsageResponse\x12.\n" +
-	"\arecords\x18\x01 \x03(\v2\x14.weir.v1.QuotaRecordR\arecords2\x97\x02\n" +
+	"\arecords\x18\x01 \x03(\v2\x14.weir.v1.QuotaRecordR\arecords\x12(\n" +
+	"\rcheckpoint_us\x18\x02 \x01(\x03H\x00R\fcheckpointUs\x88\x01\x01\x12\"\n" +
+	"\n" +
+	"recover_us\x18\x03 \x01(\x03H\x01R\trecoverUs\x88\x01\x01B\x10\n" +
+	"\x0e_checkpoint_usB\r\n" +
+	"\v_recover_us2\x97\x02\n" +
 	"\fUsageService\x12?\n" +
 	"\bGetUsage\x12\x18.weir.v1.GetUsageRequest\x1a\x19.weir.v1.GetUsageResponse\x12B\n" +
 	"\tListUsage\x12\x19.weir.v1.ListUsageRequest\x1a\x1a.weir.v1.ListUsageResponse\x12J\n" +
@@ -1044,7 +1175,7 @@ func file_weir_v1_usage_proto_rawDescGZIP() []byte {
 	return file_weir_v1_usage_proto_rawDescData
 }
 
-var file_weir_v1_usage_proto_msgTypes = make([]protoimpl.MessageInfo, 15)
+var file_weir_v1_usage_proto_msgTypes = make([]protoimpl.MessageInfo, 16)
 var file_weir_v1_usage_proto_goTypes = []any{
 	(*UsageEntry)(nil),            // 0: weir.v1.UsageEntry
 	(*DailyUsage)(nil),            // 1: weir.v1.DailyUsage
@@ -1057,43 +1188,45 @@ var file_weir_v1_usage_proto_goTypes = []any{
 	(*GrantRequest)(nil),          // 8: weir.v1.GrantRequest
 	(*GrantResponse)(nil),         // 9: weir.v1.GrantResponse
 	(*ReportUsageRequest)(nil),    // 10: weir.v1.ReportUsageRequest
-	(*ReportUsageResponse)(nil),   // 11: weir.v1.ReportUsageResponse
-	nil,                           // 12: weir.v1.UsageEntry.RegionsEntry
-	nil,                           // 13: weir.v1.GetUsageRequest.AttributesEntry
-	nil,                           // 14: weir.v1.GrantRequest.AttributesEntry
-	(*timestamppb.Timestamp)(nil), // 15: google.protobuf.Timestamp
-	(*QuotaUsage)(nil),            // 16: weir.v1.QuotaUsage
-	(*QuotaRecord)(nil),           // 17: weir.v1.QuotaRecord
+	(*RecoveryClaim)(nil),         // 11: weir.v1.RecoveryClaim
+	(*ReportUsageResponse)(nil),   // 12: weir.v1.ReportUsageResponse
+	nil,                           // 13: weir.v1.UsageEntry.RegionsEntry
+	nil,                           // 14: weir.v1.GetUsageRequest.AttributesEntry
+	nil,                           // 15: weir.v1.GrantRequest.AttributesEntry
+	(*timestamppb.Timestamp)(nil), // 16: google.protobuf.Timestamp
+	(*QuotaUsage)(nil),            // 17: weir.v1.QuotaUsage
+	(*QuotaRecord)(nil),           // 18: weir.v1.QuotaRecord
 }
 var file_weir_v1_usage_proto_depIdxs = []int32{
-	15, // 0: weir.v1.UsageEntry.start:type_name -> google.protobuf.Timestamp
-	15, // 1: weir.v1.UsageEntry.end:type_name -> google.protobuf.Timestamp
-	12, // 2: weir.v1.UsageEntry.regions:type_name -> weir.v1.UsageEntry.RegionsEntry
+	16, // 0: weir.v1.UsageEntry.start:type_name -> google.protobuf.Timestamp
+	16, // 1: weir.v1.UsageEntry.end:type_name -> google.protobuf.Timestamp
+	13, // 2: weir.v1.UsageEntry.regions:type_name -> weir.v1.UsageEntry.RegionsEntry
 	1,  // 3: weir.v1.UsageEntry.days:type_name -> weir.v1.DailyUsage
-	13, // 4: weir.v1.GetUsageRequest.attributes:type_name -> weir.v1.GetUsageRequest.AttributesEntry
+	14, // 4: weir.v1.GetUsageRequest.attributes:type_name -> weir.v1.GetUsageRequest.AttributesEntry
 	0,  // 5: weir.v1.GetUsageResponse.entries:type_name -> weir.v1.UsageEntry
 	0,  // 6: weir.v1.ListUsageResponse.entries:type_name -> weir.v1.UsageEntry
-	15, // 7: weir.v1.ExportUsageRequest.ends_from:type_name -> google.protobuf.Timestamp
-	15, // 8: weir.v1.ExportUsageRequest.ends_before:type_name -> google.protobuf.Timestamp
-	14, // 9: weir.v1.GrantRequest.attributes:type_name -> weir.v1.GrantRequest.AttributesEntry
+	16, // 7: weir.v1.ExportUsageRequest.ends_from:type_name -> google.protobuf.Timestamp
+	16, // 8: weir.v1.ExportUsageRequest.ends_before:type_name -> google.protobuf.Timestamp
+	15, // 9: weir.v1.GrantRequest.attributes:type_name -> weir.v1.GrantRequest.AttributesEntry
 	0,  // 10: weir.v1.GrantResponse.entry:type_name -> weir.v1.UsageEntry
-	16, // 11: weir.v1.ReportUsageRequest.usages:type_name -> weir.v1.QuotaUsage
-	17, // 12: weir.v1.ReportUsageResponse.records:type_name -> weir.v1.QuotaRecord
-	2,  // 13: weir.v1.UsageService.GetUsage:input_type -> weir.v1.GetUsageRequest
-	4,  // 14: weir.v1.UsageService.ListUsage:input_type -> weir.v1.ListUsageRequest
-	6,  // 15: weir.v1.UsageService.ExportUsage:input_type -> weir.v1.ExportUsageRequest
-	8,  // 16: weir.v1.UsageService.Grant:input_type -> weir.v1.GrantRequest
-	10, // 17: weir.v1.LedgerService.ReportUsage:input_type -> weir.v1.ReportUsageRequest
-	3,  // 18: weir.v1.UsageService.GetUsage:output_type -> weir.v1.GetUsageResponse
-	5,  // 19: weir.v1.UsageService.ListUsage:output_type -> weir.v1.ListUsageResponse
-	7,  // 20: weir.v1.UsageService.ExportUsage:output_type -> weir.v1.ExportUsageResponse
-	9,  // 21: weir.v1.UsageService.Grant:output_type -> weir.v1.GrantResponse
-	11, // 22: weir.v1.LedgerService.ReportUsage:output_type -> weir.v1.ReportUsageResponse
-	18, // [18:23] is the sub-list for method output_type
-	13, // [13:18] is the sub-list for method input_type
-	13, // [13:13] is the sub-list for extension type_name
-	13, // [13:13] is the sub-list for extension extendee
-	0,  // [0:13] is the sub-list for field type_name
+	17, // 11: weir.v1.ReportUsageRequest.usages:type_name -> weir.v1.QuotaUsage
+	11, // 12: weir.v1.ReportUsageRequest.claim:type_name -> weir.v1.RecoveryClaim
+	18, // 13: weir.v1.ReportUsageResponse.records:type_name -> weir.v1.QuotaRecord
+	2,  // 14: weir.v1.UsageService.GetUsage:input_type -> weir.v1.GetUsageRequest
+	4,  // 15: weir.v1.UsageService.ListUsage:input_type -> weir.v1.ListUsageRequest
+	6,  // 16: weir.v1.UsageService.ExportUsage:input_type -> weir.v1.ExportUsageRequest
+	8,  // 17: weir.v1.UsageService.Grant:input_type -> weir.v1.GrantRequest
+	10, // 18: weir.v1.LedgerService.ReportUsage:input_type -> weir.v1.ReportUsageRequest
+	3,  // 19: weir.v1.UsageService.GetUsage:output_type -> weir.v1.GetUsageResponse
+	5,  // 20: weir.v1.UsageService.ListUsage:output_type -> weir.v1.ListUsageResponse
+	7,  // 21: weir.v1.UsageService.ExportUsage:output_type -> weir.v1.ExportUsageResponse
+	9,  // 22: weir.v1.UsageService.Grant:output_type -> weir.v1.GrantResponse
+	12, // 23: weir.v1.LedgerService.ReportUsage:output_type -> weir.v1.ReportUsageResponse
+	19, // [19:24] is the sub-list for method output_type
+	14, // [14:19] is the sub-list for method input_type
+	14, // [14:14] is the sub-list for extension type_name
+	14, // [14:14] is the sub-list for extension extendee
+	0,  // [0:14] is the sub-list for field type_name
 }
 
 func init() { file_weir_v1_usage_proto_init() }
@@ -1103,13 +1236,14 @@ func file_weir_v1_usage_proto_init() {
 	}
 	file_weir_v1_record_proto_init()
 	file_weir_v1_usage_proto_msgTypes[0].OneofWrappers = []any{}
+	file_weir_v1_usage_proto_msgTypes[12].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_weir_v1_usage_proto_rawDesc), len(file_weir_v1_usage_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   15,
+			NumMessages:   16,
 			NumExtensions: 0,
 			NumServices:   2,
 		},

@@ -4,7 +4,9 @@ import (
 	"context"
 	"fmt"
 	"net/http"
+	"slices"
 	"strings"
+	"sync/atomic"
 
 	weirv1 "github.com/weirhq/weir/gen/weir/v1"
 	"github.com/weirhq/weir/gen/weir/v1/weirv1connect"
@@ -16,6 +18,7 @@ import (
 type LedgerClient struct {
 	client       *http.Client
 	coordinators failover
+	checkpoints  atomic.Pointer[checkpoints] // nil until Recover runs
 }
 
 // NewLedgerClient returns a client for at least one coordinator. The HTTP client must send the cluster's secret.
@@ -34,25 +37,31 @@ func (c *LedgerClient) ReportUsage(ctx context.Context, batch []quota.Usage) ([]
 		}
 		request.Usages = append(request.Usages, m)
 	}
-	var records []quota.Record
-	err := c.coordinators.call(ctx, func(ctx context.Context, url string) (err error) {
-		records, err = c.reportTo(ctx, url, request)
-		return err
-	})
-	return records, err
-}
-
-func (c *LedgerClient) reportTo(ctx context.Context, url string, request *weirv1.ReportUsageRequest) ([]quota.Record, error) {
-	response, err := weirv1connect.NewLedgerServiceClient(c.client, url).ReportUsage(ctx, request)
+	response, err := c.send(ctx, request, slices.ContainsFunc(batch, func(u quota.Usage) bool { return !u.Record.Empty() }))
 	if err != nil {
 		return nil, err
-	}
-	if got, want := len(response.GetRecords()), len(request.GetUsages()); got != want {
-		return nil, fmt.Errorf("received %d records, expected %d", got, want)
 	}
 	records := make([]quota.Record, len(response.GetRecords()))
 	for i, m := range response.GetRecords() {
 		records[i] = wire.FromRecord(m)
 	}
 	return records, nil
+}
+
+func (c *LedgerClient) send(ctx context.Context, request *weirv1.ReportUsageRequest, checkpoint bool) (response *weirv1.ReportUsageResponse, err error) {
+	held := c.checkpoints.Load()
+	if checkpoint = checkpoint && held != nil; checkpoint {
+		held.addTo(request)
+	}
+	err = c.coordinators.call(ctx, func(ctx context.Context, url string) (err error) {
+		response, err = weirv1connect.NewLedgerServiceClient(c.client, url).ReportUsage(ctx, request)
+		if got, want := len(response.GetRecords()), len(request.GetUsages()); err == nil && got != want {
+			return fmt.Errorf("received %d records, expected %d", got, want)
+		}
+		return err
+	})
+	if err == nil && checkpoint && response.CheckpointUs != nil {
+		held.replace(ctx, request.GetCheckpointsUs(), response.GetCheckpointUs())
+	}
+	return response, err
 }

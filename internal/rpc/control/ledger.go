@@ -2,6 +2,7 @@ package control
 
 import (
 	"context"
+	"time"
 
 	weirv1 "github.com/weirhq/weir/gen/weir/v1"
 	"github.com/weirhq/weir/internal/rpc/wire"
@@ -12,16 +13,41 @@ import (
 // Ledger implements LedgerService.
 type Ledger struct{ Ledger *usage.Ledger }
 
-// ReportUsage merges a node's records.
+// ReportUsage merges a node's records, and keeps its region's checkpoints and recoveries.
 func (l Ledger) ReportUsage(ctx context.Context, r *weirv1.ReportUsageRequest) (*weirv1.ReportUsageResponse, error) {
 	batch := make([]quota.Usage, len(r.GetUsages()))
 	for i, m := range r.GetUsages() {
 		batch[i] = wire.FromUsage(m)
 	}
-	records, err := l.Ledger.ReportUsage(ctx, batch)
 	response := &weirv1.ReportUsageResponse{}
-	for _, record := range records {
-		response.Records = append(response.Records, wire.ToRecord(record))
+	report := func() error {
+		records, err := l.Ledger.ReportUsage(ctx, batch)
+		for _, record := range records {
+			response.Records = append(response.Records, wire.ToRecord(record))
+		}
+		return err
 	}
+	if r.GetRegion() == "" {
+		return response, report()
+	}
+	held := make([]time.Time, len(r.GetCheckpointsUs()))
+	for i, us := range r.GetCheckpointsUs() {
+		held[i] = time.UnixMicro(us)
+	}
+	checkpoint, err := l.Ledger.Checkpointed(ctx, r.GetRegion(), held, report)
+	response.CheckpointUs = microsOrNil(checkpoint)
+	if err != nil || r.GetClaim() == nil {
+		return response, err
+	}
+	claim := usage.Claim{Region: r.GetRegion(), Node: r.GetClaim().GetNode(), Recovered: time.UnixMicro(r.GetClaim().GetRecoveredUs())}
+	detected, err := l.Ledger.ClaimRecovery(ctx, claim)
+	response.RecoverUs = microsOrNil(detected)
 	return response, err
+}
+
+func microsOrNil(t time.Time) *int64 {
+	if t.IsZero() {
+		return nil
+	}
+	return new(t.UnixMicro())
 }

@@ -19,7 +19,7 @@ import (
 // exportChunk is the size of an export's messages, in bytes.
 const exportChunk = 32 << 10
 
-// Usage implements UsageService.
+// Usage implements UsageService and GrantService.
 type Usage struct{ Ledger *usage.Ledger }
 
 // GetUsage returns one customer's periods.
@@ -37,7 +37,15 @@ func (u Usage) GetUsage(ctx context.Context, r *weirv1.GetUsageRequest) (_ *weir
 		return nil, err
 	}
 	page, err := u.Ledger.History(ctx, f, usage.PageRequest{Size: int(r.GetPageSize()), Token: r.GetPageToken()})
-	return &weirv1.GetUsageResponse{Entries: toUsageEntries(page.Entries), NextPageToken: page.NextToken}, err
+	entries := toUsageEntries(page.Entries)
+	if r.GetDaily() {
+		for i, e := range page.Entries {
+			for _, d := range e.Daily() {
+				entries[i].Days = append(entries[i].Days, &weirv1.DailyUsage{Day: d.Day, Used: d.Used})
+			}
+		}
+	}
+	return &weirv1.GetUsageResponse{Entries: entries, NextPageToken: page.NextToken}, err
 }
 
 // ListUsage lists the customers nearest their limit.
@@ -57,10 +65,14 @@ func (u Usage) ExportUsage(ctx context.Context, r *weirv1.ExportUsageRequest, st
 		f.EndsBefore = r.GetEndsBefore().AsTime()
 	}
 	w := bufio.NewWriterSize(exportWriter{stream}, exportChunk)
-	if err := u.Ledger.Export(ctx, w, f, cmp.Or(usage.Format(r.GetFormat()), usage.CSV)); err != nil {
+	warnings, err := u.Ledger.ExportFile(ctx, w, usage.ExportRequest{Filter: f, Format: cmp.Or(usage.Format(r.GetFormat()), usage.CSV), Daily: r.GetDaily()})
+	if err != nil {
 		return err
 	}
-	return w.Flush()
+	if err := w.Flush(); err != nil || len(warnings) == 0 {
+		return err
+	}
+	return stream.Send(&weirv1.ExportUsageResponse{Warnings: warnings})
 }
 
 type exportWriter struct {
@@ -82,7 +94,16 @@ func (u Usage) Grant(ctx context.Context, r *weirv1.GrantRequest) (*weirv1.Grant
 	if err != nil {
 		return nil, err
 	}
-	return &weirv1.GrantResponse{Entry: toUsageEntry(result.Entry), Duplicate: result.Duplicate, PendingRegions: result.PendingRegions}, nil
+	return &weirv1.GrantResponse{Entry: toUsageEntry(result.Entry), Duplicate: result.Duplicate, PendingRegions: result.PendingRegions, Withdrawn: result.Withdrawn}, nil
+}
+
+// WithdrawGrant takes a top-up back.
+func (u Usage) WithdrawGrant(ctx context.Context, r *weirv1.WithdrawGrantRequest) (*weirv1.WithdrawGrantResponse, error) {
+	result, err := u.Ledger.Withdraw(ctx, usage.WithdrawRequest{ID: r.GetId(), Author: auth.Author(ctx), Message: r.GetMessage()})
+	if err != nil {
+		return nil, err
+	}
+	return &weirv1.WithdrawGrantResponse{Entry: toUsageEntry(result.Entry), Amount: result.Amount, Duplicate: result.Duplicate, PendingRegions: result.PendingRegions}, nil
 }
 
 func toUsageEntries(entries []usage.Entry) []*weirv1.UsageEntry {
@@ -98,7 +119,7 @@ func toUsageEntry(e usage.Entry) *weirv1.UsageEntry {
 	m := &weirv1.UsageEntry{
 		Meter: s.Meter, Customer: s.Customer, Period: s.Period, Policy: s.Policy, Unit: s.Unit,
 		Used: s.Used, Limit: s.Limit, Granted: s.Granted, Waived: s.Waived, Remaining: s.Remaining, Overage: s.Overage,
-		Percent: e.Percent(), Regions: s.Regions, Final: s.Final,
+		Percent: e.Percent(), Regions: s.Regions, Final: s.Final, Included: s.Included,
 	}
 	if !s.End.IsZero() {
 		m.Start, m.End = timestamppb.New(s.Start), timestamppb.New(s.End)

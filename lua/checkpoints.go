@@ -1,0 +1,44 @@
+package lua
+
+import (
+	"context"
+	"fmt"
+	"strconv"
+
+	"github.com/redis/go-redis/v9"
+
+	"github.com/weirhq/weir/quota"
+)
+
+// checkpointsKey is a hash whose fields are the checkpoints that a region holds for its usage reports.
+// It lives beside the records, so it is lost only together with them.
+const checkpointsKey = "rl:{weir.checkpoints}"
+
+// Checkpoints returns the numbers that ReplaceCheckpoints left.
+func (s *Store) Checkpoints(ctx context.Context) (held []int64, err error) {
+	fields, err := s.client.HGetAll(ctx, checkpointsKey).Result()
+	if err != nil {
+		return nil, fmt.Errorf("redis: %w: %w", quota.ErrUnavailable, err)
+	}
+	for field := range fields {
+		if n, err := strconv.ParseInt(field, 10, 64); err == nil {
+			held = append(held, n)
+		}
+	}
+	return held, nil
+}
+
+// ReplaceCheckpoints adds a checkpoint, and then removes those that it replaces.
+func (s *Store) ReplaceCheckpoints(ctx context.Context, old []int64, next int64) error {
+	_, err := s.client.Pipelined(ctx, func(p redis.Pipeliner) error {
+		p.HSet(ctx, checkpointsKey, strconv.FormatInt(next, 10), "")
+		for _, n := range old {
+			p.HDel(ctx, checkpointsKey, strconv.FormatInt(n, 10))
+		}
+		return nil
+	})
+	if err != nil {
+		return fmt.Errorf("redis: %w: %w", quota.ErrUnavailable, err)
+	}
+	return nil
+}
