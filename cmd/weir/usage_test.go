@@ -8,8 +8,10 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"slices"
 	"strconv"
 	"strings"
+	"sync"
 	"testing"
 	"time"
 
@@ -33,11 +35,11 @@ func TestGuideSellAPIPlans(t *testing.T) {
 	dir, port := guide.Build(t, "cmd/weir"), testenv.Port(t)
 	address := func(i int) string { return "127.0.0.1:" + strconv.Itoa(port+i) }
 	env := []string{"PATH=" + dir + ":" + os.Getenv("PATH"), "WEIR_STORE_DEADLINE=5s", "WEIR_SERVER=http://" + address(0)}
-	plans := filepath.Join(dir, "plans.yaml")
+	plans, credits := filepath.Join(dir, "plans.yaml"), filepath.Join(dir, "credits.yaml")
 	receiver, events := receiveWebhooks(t, filepath.Join(dir, "webhook.secret"))
 	local := []string{
 		"\nweir dev --port 8080", "\nexec weir dev --port " + strconv.Itoa(port), "http://localhost:9000", receiver, "plans.yaml", plans,
-		"localhost:8081", address(1), "localhost:8082", address(2), "localhost:8083", address(3),
+		"credits.yaml", credits, "localhost:8081", address(1), "localhost:8082", address(2), "localhost:8083", address(3),
 	}
 	page := guide.Read(t, "../../docs/guides/sell-api-plans.md").Replace(local...)
 	dev := exec.CommandContext(t.Context(), "bash", "-c", page.Blocks(t, "sh")[0])
@@ -48,7 +50,7 @@ func TestGuideSellAPIPlans(t *testing.T) {
 			node := weirv1connect.NewLimiterServiceClient(http.DefaultClient, "http://"+address(i))
 			require.Eventually(t, func() bool {
 				r, _ := node.Check(t.Context(), &weirv1.CheckRequest{Look: true, Attributes: map[string]string{"plan": plan, "tenant": "probe"}})
-				return len(r.GetDecisions()) == 1 && len(r.GetDecisions()[0].GetParts()) == 3
+				return len(r.GetDecisions()) > 0 && len(r.GetDecisions()[0].GetParts()) == 3
 			}, time.Minute, 50*time.Millisecond, "each node must know the plan and all regions")
 		}
 	}
@@ -67,14 +69,53 @@ func TestGuideSellAPIPlans(t *testing.T) {
 	require.Equal(t, want.Type, second.Type)
 	require.Subset(t, second.Data, want.Data)
 
-	for _, heading := range []string{"Sell a top-up", "Read and bill the usage", "Upgrade a customer"} {
+	for _, heading := range []string{"Sell a top-up", "Read the usage", "Upgrade a customer"} {
 		page.Section(t, heading).Run(t, env...)
 	}
+	require.NoError(t, os.WriteFile(credits, []byte(page.Blocks(t, "yaml")[1]), 0o600))
+	page.Section(t, "Sell prepaid credits").Run(t, env...)
+	awaitPlan("team")
+	page.Section(t, "Spend the credits").Run(t, env...)
+	followInvoiceGuide(t, "http://"+address(0), local, env)
 
 	more := guide.Read(t, "testdata/usage.md").Replace(append(local, "HASHED", headers.HashAPIKey("sk_1"))...)
 	more.Section(t, "Set up").Run(t, env...)
 	awaitPlan("prepaid")
 	more.Section(t, "Commands").Run(t, env...)
+}
+
+// followInvoiceGuide continues on the installation of TestGuideSellAPIPlans.
+func followInvoiceGuide(t *testing.T, coordinator string, local, env []string) {
+	t.Helper()
+	type total struct {
+		Customer, Period string
+		Overage          int64
+	}
+	var mu sync.Mutex
+	overages := map[string]int64{}
+	billing := httptest.NewServer(http.HandlerFunc(func(_ http.ResponseWriter, r *http.Request) {
+		var sent total
+		assert.NoError(t, json.NewDecoder(r.Body).Decode(&sent))
+		assert.Contains(t, sent.Period, "month:")
+		mu.Lock()
+		defer mu.Unlock()
+		overages[sent.Customer] = sent.Overage
+	}))
+	defer billing.Close()
+	script := filepath.Join(t.TempDir(), "send-usage.sh")
+	page := guide.Read(t, "../../docs/guides/invoice-usage.md").Replace(slices.Concat(local, []string{"http://localhost:9001", billing.URL, "send-usage.sh", script})...)
+	require.NoError(t, os.WriteFile(script, []byte(page.Blocks(t, "bash")[0]), 0o600))
+
+	page.Section(t, "Run up an overage").Run(t, env...)
+	require.Eventually(t, func() bool {
+		r, _ := weirv1connect.NewUsageServiceClient(http.DefaultClient, coordinator).GetUsage(t.Context(), &weirv1.GetUsageRequest{Meter: "calls", Customer: []string{"initech"}})
+		return len(r.GetEntries()) == 1
+	}, time.Minute, 50*time.Millisecond)
+	page.Section(t, "Read the bill").Run(t, env...)
+	page.Section(t, "Send running totals").Run(t, env...)
+	mu.Lock()
+	defer mu.Unlock()
+	require.Subset(t, overages, map[string]int64{"acme": 0, "initech": 200000})
 }
 
 // receiveWebhooks verifies and decodes events as a billing system would.
