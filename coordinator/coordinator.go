@@ -51,6 +51,7 @@ type Coordinator struct {
 
 	overrides *quota.Index // of nothing else
 	position  int64        // up to which it has them
+	history   policystore.Cursor
 }
 
 // New returns a coordinator that moves shares once in an interval, which is a
@@ -78,15 +79,12 @@ func (c *Coordinator) Run(ctx context.Context) error {
 func (c *Coordinator) Rebalance(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, c.interval)
 	defer cancel()
-	changed, position, err := c.policies.ChangedOverrides(ctx, c.position)
-	if err != nil {
+	if err := c.readOverrides(ctx); err != nil {
 		c.overrides, c.position = quota.NewIndex(quota.Set{}, nil), 0 // the database may begin anew
 		return err
 	}
-	c.overrides.Override(changed)
-	c.position = position
 	moved := false
-	err = c.store.Update(ctx, func(s State) (Changes, error) {
+	err := c.store.Update(ctx, func(s State) (Changes, error) {
 		// Under the lock, so that nobody decides by policies of long ago.
 		set, err := c.policies.Newest(ctx)
 		if err != nil {
@@ -104,6 +102,21 @@ func (c *Coordinator) Rebalance(ctx context.Context) error {
 	if err == nil && moved {
 		c.policies.Wake()
 	}
+	return err
+}
+
+// readOverrides brings the overrides up to date.
+func (c *Coordinator) readOverrides(ctx context.Context) error {
+	continuous, err := c.policies.Advance(ctx, &c.history)
+	if err != nil {
+		return err
+	}
+	if !continuous {
+		c.overrides, c.position = quota.NewIndex(quota.Set{}, nil), 0
+	}
+	changed, position, err := c.policies.ChangedOverrides(ctx, c.position)
+	c.overrides.Override(changed)
+	c.position = position
 	return err
 }
 

@@ -12,6 +12,7 @@ import (
 type adoption struct {
 	mu                 sync.Mutex
 	revision, position int64
+	history            Cursor
 }
 
 // AdoptCalendars stores schedules for the calendars that were set by or beside an older version,
@@ -23,6 +24,13 @@ func (s *Store) AdoptCalendars(ctx context.Context) error {
 	}
 	s.adopted.mu.Lock()
 	defer s.adopted.mu.Unlock()
+	continuous, err := s.Advance(ctx, &s.adopted.history)
+	if err != nil {
+		return err
+	}
+	if !continuous {
+		s.adopted.revision, s.adopted.position = 0, 0
+	}
 	set, err := s.Newest(ctx)
 	if err != nil {
 		return err

@@ -24,9 +24,10 @@ const (
 	AuditGrant    = "grant"
 	AuditReset    = "reset"
 	AuditRegion   = "region"
+	AuditDatabase = "database"
 )
 
-var auditKinds = []string{AuditPolicy, AuditOverride, AuditToken, AuditGrant, AuditReset, AuditRegion}
+var auditKinds = []string{AuditPolicy, AuditOverride, AuditToken, AuditGrant, AuditReset, AuditRegion, AuditDatabase}
 
 // AuditEntry records one change.
 type AuditEntry struct {

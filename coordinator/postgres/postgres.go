@@ -34,6 +34,9 @@ func (s *Store) Update(ctx context.Context, change func(coordinator.State) (coor
 				return err
 			}
 		}
+		if err := postgres.RequireComplete(ctx, tx); err != nil {
+			return err
+		}
 		state, err := scan(tx.QueryRow(ctx, everything))
 		if err != nil {
 			return err

@@ -82,6 +82,7 @@ func (c *CoordinatorConfig) Run(ctx context.Context) error {
 	group, ctx := errgroup.WithContext(ctx)
 	policies, shares, entries := c.InMemory, coordinator.Store(coordinator.NewMemory()), usage.Store(usage.NewMemory())
 	guard := auth.Guard{Secrets: p.secrets, AnonymousBootstrap: !c.authRequired(), Refused: auth.NewRefusedCounter(reg)}
+	database, streams := &databaseWatch{}, &control.Streams{}
 	if c.InMemory == nil {
 		pool, err := c.Database.open(ctx)
 		if err != nil {
@@ -93,16 +94,18 @@ func (c *CoordinatorConfig) Run(ctx context.Context) error {
 		guard.Tokens, guard.LastKnown, guard.Bootstrap = auth.StoredTokens{Store: policies}, lastKnown, policies
 		group.Go(func() error { return lastKnown.Mirror(ctx, policies) })
 		group.Go(func() error { postgres.Listen(ctx, pool, policies.Wake); return nil })
+		database = newDatabaseWatch()
+		group.Go(func() error { database.run(ctx, pool, policies, streams); return nil })
 	}
 	living, members := membership(g.View)
-	mux := serveCoordinator(&control.Coordinator{Policies: policies, Shares: shares, Living: living, Members: members})
+	mux := serveCoordinator(&control.Coordinator{Policies: policies, Shares: shares, Living: living, Members: members, Streams: streams})
 	transport := p.transport()
 	defer transport.CloseIdleConnections()
 	ledger.Store, ledger.Policies, ledger.Regions, ledger.Registerer = entries, policies, peer.NewClient("", g.View, transport), reg
 	accounts := usage.New(ledger)
 	protectUsage(ctx, group, policies, accounts, members)
 	serveUsage(ctx, group, mux, accounts)
-	handleOps(mux, reg, func() error { return nil })
+	handleOps(mux, reg, database.ready)
 	fleet := control.Fleet{View: g.View, Client: &http.Client{Transport: transport}}
 	regions := control.Regions{Store: policies, Shares: shares, Fleet: fleet}
 	mux.Handle(weirv1connect.NewTopologyServiceHandler(regions, serve.CoordinatorBounds.Options()))
@@ -146,7 +149,8 @@ func serveCoordinator(service *control.Coordinator) *http.ServeMux {
 	mux.Handle(weirv1connect.NewPolicyServiceHandler(control.Policies{Store: store, Members: service.Members}, options))
 	mux.Handle(weirv1connect.NewTokenServiceHandler(control.Tokens{Store: store}, options))
 	mux.Handle(weirv1connect.NewAuditServiceHandler(control.Audit{Store: store}, options))
-	mux.Handle(weirv1connect.NewAccessServiceHandler(control.Access{Store: store}, options))
+	mux.Handle(weirv1connect.NewAccessServiceHandler(control.Access{Store: store, Streams: service.Streams}, options))
+	mux.Handle(weirv1connect.NewRestoreServiceHandler(control.Restores{Store: store}, options))
 	mux.Handle(weirv1connect.NewStatusServiceHandler(service, options))
 	mux.Handle(weirv1connect.NewCoordinatorServiceHandler(service, options))
 	return mux

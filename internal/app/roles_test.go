@@ -65,6 +65,9 @@ var admitted = map[string]string{
 	"TopologyService.ResumeRegion": allowAdmins,
 	"TopologyService.RemoveRegion": allowAdmins,
 
+	"RestoreService.GetRestore":         allowViewers,
+	"RestoreService.AcknowledgeRestore": allowAdmins,
+
 	"DoctorService.Diagnose": allowViewers,
 	"DoctorService.Inspect":  allowMembers,
 

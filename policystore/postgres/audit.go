@@ -23,6 +23,9 @@ func (b *Backend) Audited(ctx context.Context, change func(policystore.Backend) 
 		pg_advisory_xact_lock(hashtextextended('weir audit ' || current_schema(), 0))`); err != nil {
 		return Translate(err)
 	}
+	if err := RequireComplete(ctx, tx); err != nil {
+		return err
+	}
 	entries, err := change(&Backend{pool: b.pool, db: tx})
 	if err != nil {
 		return err

@@ -6,11 +6,8 @@ import (
 	"cmp"
 	"context"
 	"encoding/json"
-	"errors"
 	"fmt"
-	"log/slog"
 	"slices"
-	"strings"
 	"time"
 
 	"github.com/jackc/pgx/v5"
@@ -31,6 +28,7 @@ func Open(ctx context.Context, url string) (*pgxpool.Pool, error) {
 	}
 	config.ConnConfig.DefaultQueryExecMode = pgx.QueryExecModeExec
 	config.ConnConfig.ConnectTimeout = cmp.Or(config.ConnConfig.ConnectTimeout, 5*time.Second)
+	config.PingTimeout = cmp.Or(config.PingTimeout, answerWait)
 	config.AfterConnect = func(_ context.Context, conn *pgx.Conn) error {
 		conn.TypeMap().RegisterDefaultPgType(&quota.Numbers{}, "jsonb")
 		return nil
@@ -155,12 +153,22 @@ func (b *Backend) AddToken(ctx context.Context, t policystore.Token) error {
 	return b.exec(ctx, `INSERT INTO tokens VALUES ($1, $2, $3, $4, $5)`, t.Name, t.Role, t.Hash, t.Created, zeronull.Timestamptz(t.Expires))
 }
 
-// Tokens lists all by name.
+// Tokens lists all by name. It fails during a restore, when a valid token could be missing.
 func (b *Backend) Tokens(ctx context.Context) ([]policystore.Token, error) {
+	if tokens, err := b.tokensIfComplete(ctx); err != nil || len(tokens) > 0 {
+		return tokens, err
+	}
+	if err := require(ctx, b.db, `SELECT `+tokensComplete); err != nil {
+		return nil, err
+	}
+	return b.tokensIfComplete(ctx) // a restore may have just ended
+}
+
+func (b *Backend) tokensIfComplete(ctx context.Context) ([]policystore.Token, error) {
 	return query(ctx, b, func(row pgx.CollectableRow) (t policystore.Token, err error) {
 		err = row.Scan(&t.Name, &t.Role, &t.Hash, &t.Created, (*zeronull.Timestamptz)(&t.Expires))
 		return t, err
-	}, `SELECT name, role, hash, created, expires FROM tokens ORDER BY name`)
+	}, `SELECT name, role, hash, created, expires FROM tokens WHERE `+tokensComplete+` ORDER BY name`)
 }
 
 // DeleteToken removes a token.
@@ -184,30 +192,4 @@ func query[T any](ctx context.Context, b *Backend, scan pgx.RowToFunc[T], sql st
 	}
 	list, err := pgx.CollectRows(rows, scan)
 	return list, Translate(err)
-}
-
-// outages are the SQLSTATE classes of a database that cannot be used now: connection failure (also a
-// pooler's), read-only after a failover, login refused, no such database, out of resources, shutting down, I/O error.
-var outages = []string{"08", "25", "28", "3D", "53", "57", "58"}
-
-// Translate turns errors of the driver into errors of the domain.
-func Translate(err error) error {
-	var pg *pgconn.PgError
-	var connecting *pgconn.ConnectError
-	switch {
-	case err == nil, errors.Is(err, quota.ErrUnavailable), errors.Is(err, context.Canceled),
-		errors.Is(err, context.DeadlineExceeded) && !errors.As(err, &connecting):
-		return err
-	case !errors.As(err, &pg), slices.Contains(outages, pg.Code[:min(2, len(pg.Code))]):
-		// Callers need not learn where the database is.
-		slog.Warn("PostgreSQL is unavailable", "error", err)
-		return fmt.Errorf("%w: the database cannot be reached; the coordinator's log has the cause", quota.ErrUnavailable)
-	case pg.Code == "23505": // unique_violation
-		return quota.ErrConflict
-	case pg.Code == "42P01": // undefined_table
-		return fmt.Errorf("%w: the database schema is missing or out of date; run weir migrate", quota.ErrUnavailable)
-	case strings.HasPrefix(pg.Code, "22"): // data exceptions, such as a zero byte in a text
-		return fmt.Errorf("%w: %s", quota.ErrInvalid, pg.Message)
-	}
-	return fmt.Errorf("postgres: %w", err)
 }

@@ -7,6 +7,7 @@ package weirv1
 import (
 	protoreflect "google.golang.org/protobuf/reflect/protoreflect"
 	protoimpl "google.golang.org/protobuf/runtime/protoimpl"
+	timestamppb "google.golang.org/protobuf/types/known/timestamppb"
 	reflect "reflect"
 	sync "sync"
 	unsafe "unsafe"
@@ -88,7 +89,9 @@ func (TransferOp) EnumDescriptor() ([]byte, []int) {
 type FollowRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// Region of the node.
-	Region        string `protobuf:"bytes,1,opt,name=region,proto3" json:"region,omitempty"`
+	Region string `protobuf:"bytes,1,opt,name=region,proto3" json:"region,omitempty"`
+	// Position that the node received last, also before a restart. It reveals a restore of the database.
+	Position      *HistoryPosition `protobuf:"bytes,2,opt,name=position,proto3" json:"position,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -130,6 +133,68 @@ func (x *FollowRequest) GetRegion() string {
 	return ""
 }
 
+func (x *FollowRequest) GetPosition() *HistoryPosition {
+	if x != nil {
+		return x.Position
+	}
+	return nil
+}
+
+// HistoryPosition is policystore.Position.
+type HistoryPosition struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// Id of an audit entry.
+	Id string `protobuf:"bytes,1,opt,name=id,proto3" json:"id,omitempty"`
+	// Time of that entry.
+	Time          *timestamppb.Timestamp `protobuf:"bytes,2,opt,name=time,proto3" json:"time,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *HistoryPosition) Reset() {
+	*x = HistoryPosition{}
+	mi := &file_weir_v1_node_proto_msgTypes[1]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *HistoryPosition) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*HistoryPosition) ProtoMessage() {}
+
+func (x *HistoryPosition) ProtoReflect() protoreflect.Message {
+	mi := &file_weir_v1_node_proto_msgTypes[1]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use HistoryPosition.ProtoReflect.Descriptor instead.
+func (*HistoryPosition) Descriptor() ([]byte, []int) {
+	return file_weir_v1_node_proto_rawDescGZIP(), []int{1}
+}
+
+func (x *HistoryPosition) GetId() string {
+	if x != nil {
+		return x.Id
+	}
+	return ""
+}
+
+func (x *HistoryPosition) GetTime() *timestamppb.Timestamp {
+	if x != nil {
+		return x.Time
+	}
+	return nil
+}
+
 // FollowResponse is an update. Absent fields are unchanged.
 type FollowResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -144,14 +209,16 @@ type FollowResponse struct {
 	// Regions, when present, is the whole region list.
 	Regions *RegionStates `protobuf:"bytes,5,opt,name=regions,proto3" json:"regions,omitempty"`
 	// Roll call asks the node to report now.
-	RollCall      bool `protobuf:"varint,6,opt,name=roll_call,json=rollCall,proto3" json:"roll_call,omitempty"`
+	RollCall bool `protobuf:"varint,6,opt,name=roll_call,json=rollCall,proto3" json:"roll_call,omitempty"`
+	// Position of the database, when it has changed.
+	Position      *HistoryPosition `protobuf:"bytes,7,opt,name=position,proto3" json:"position,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *FollowResponse) Reset() {
 	*x = FollowResponse{}
-	mi := &file_weir_v1_node_proto_msgTypes[1]
+	mi := &file_weir_v1_node_proto_msgTypes[2]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -163,7 +230,7 @@ func (x *FollowResponse) String() string {
 func (*FollowResponse) ProtoMessage() {}
 
 func (x *FollowResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_weir_v1_node_proto_msgTypes[1]
+	mi := &file_weir_v1_node_proto_msgTypes[2]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -176,7 +243,7 @@ func (x *FollowResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FollowResponse.ProtoReflect.Descriptor instead.
 func (*FollowResponse) Descriptor() ([]byte, []int) {
-	return file_weir_v1_node_proto_rawDescGZIP(), []int{1}
+	return file_weir_v1_node_proto_rawDescGZIP(), []int{2}
 }
 
 func (x *FollowResponse) GetPolicies() []byte {
@@ -221,6 +288,13 @@ func (x *FollowResponse) GetRollCall() bool {
 	return false
 }
 
+func (x *FollowResponse) GetPosition() *HistoryPosition {
+	if x != nil {
+		return x.Position
+	}
+	return nil
+}
+
 // RegionStates is quota.RegionList.
 type RegionStates struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -232,7 +306,7 @@ type RegionStates struct {
 
 func (x *RegionStates) Reset() {
 	*x = RegionStates{}
-	mi := &file_weir_v1_node_proto_msgTypes[2]
+	mi := &file_weir_v1_node_proto_msgTypes[3]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -244,7 +318,7 @@ func (x *RegionStates) String() string {
 func (*RegionStates) ProtoMessage() {}
 
 func (x *RegionStates) ProtoReflect() protoreflect.Message {
-	mi := &file_weir_v1_node_proto_msgTypes[2]
+	mi := &file_weir_v1_node_proto_msgTypes[3]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -257,7 +331,7 @@ func (x *RegionStates) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RegionStates.ProtoReflect.Descriptor instead.
 func (*RegionStates) Descriptor() ([]byte, []int) {
-	return file_weir_v1_node_proto_rawDescGZIP(), []int{2}
+	return file_weir_v1_node_proto_rawDescGZIP(), []int{3}
 }
 
 func (x *RegionStates) GetStates() map[string]string {
@@ -282,7 +356,7 @@ type ReportRequest struct {
 
 func (x *ReportRequest) Reset() {
 	*x = ReportRequest{}
-	mi := &file_weir_v1_node_proto_msgTypes[3]
+	mi := &file_weir_v1_node_proto_msgTypes[4]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -294,7 +368,7 @@ func (x *ReportRequest) String() string {
 func (*ReportRequest) ProtoMessage() {}
 
 func (x *ReportRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_weir_v1_node_proto_msgTypes[3]
+	mi := &file_weir_v1_node_proto_msgTypes[4]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -307,7 +381,7 @@ func (x *ReportRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReportRequest.ProtoReflect.Descriptor instead.
 func (*ReportRequest) Descriptor() ([]byte, []int) {
-	return file_weir_v1_node_proto_rawDescGZIP(), []int{3}
+	return file_weir_v1_node_proto_rawDescGZIP(), []int{4}
 }
 
 func (x *ReportRequest) GetNode() string {
@@ -340,7 +414,7 @@ type ReportResponse struct {
 
 func (x *ReportResponse) Reset() {
 	*x = ReportResponse{}
-	mi := &file_weir_v1_node_proto_msgTypes[4]
+	mi := &file_weir_v1_node_proto_msgTypes[5]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -352,7 +426,7 @@ func (x *ReportResponse) String() string {
 func (*ReportResponse) ProtoMessage() {}
 
 func (x *ReportResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_weir_v1_node_proto_msgTypes[4]
+	mi := &file_weir_v1_node_proto_msgTypes[5]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -365,7 +439,7 @@ func (x *ReportResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReportResponse.ProtoReflect.Descriptor instead.
 func (*ReportResponse) Descriptor() ([]byte, []int) {
-	return file_weir_v1_node_proto_rawDescGZIP(), []int{4}
+	return file_weir_v1_node_proto_rawDescGZIP(), []int{5}
 }
 
 // ProbeRequest is empty.
@@ -377,7 +451,7 @@ type ProbeRequest struct {
 
 func (x *ProbeRequest) Reset() {
 	*x = ProbeRequest{}
-	mi := &file_weir_v1_node_proto_msgTypes[5]
+	mi := &file_weir_v1_node_proto_msgTypes[6]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -389,7 +463,7 @@ func (x *ProbeRequest) String() string {
 func (*ProbeRequest) ProtoMessage() {}
 
 func (x *ProbeRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_weir_v1_node_proto_msgTypes[5]
+	mi := &file_weir_v1_node_proto_msgTypes[6]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -402,7 +476,7 @@ func (x *ProbeRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ProbeRequest.ProtoReflect.Descriptor instead.
 func (*ProbeRequest) Descriptor() ([]byte, []int) {
-	return file_weir_v1_node_proto_rawDescGZIP(), []int{5}
+	return file_weir_v1_node_proto_rawDescGZIP(), []int{6}
 }
 
 // ProbeResponse is empty.
@@ -414,7 +488,7 @@ type ProbeResponse struct {
 
 func (x *ProbeResponse) Reset() {
 	*x = ProbeResponse{}
-	mi := &file_weir_v1_node_proto_msgTypes[6]
+	mi := &file_weir_v1_node_proto_msgTypes[7]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -426,7 +500,7 @@ func (x *ProbeResponse) String() string {
 func (*ProbeResponse) ProtoMessage() {}
 
 func (x *ProbeResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_weir_v1_node_proto_msgTypes[6]
+	mi := &file_weir_v1_node_proto_msgTypes[7]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -439,7 +513,7 @@ func (x *ProbeResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ProbeResponse.ProtoReflect.Descriptor instead.
 func (*ProbeResponse) Descriptor() ([]byte, []int) {
-	return file_weir_v1_node_proto_rawDescGZIP(), []int{6}
+	return file_weir_v1_node_proto_rawDescGZIP(), []int{7}
 }
 
 // AwaitDrainingRequest names a region.
@@ -453,7 +527,7 @@ type AwaitDrainingRequest struct {
 
 func (x *AwaitDrainingRequest) Reset() {
 	*x = AwaitDrainingRequest{}
-	mi := &file_weir_v1_node_proto_msgTypes[7]
+	mi := &file_weir_v1_node_proto_msgTypes[8]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -465,7 +539,7 @@ func (x *AwaitDrainingRequest) String() string {
 func (*AwaitDrainingRequest) ProtoMessage() {}
 
 func (x *AwaitDrainingRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_weir_v1_node_proto_msgTypes[7]
+	mi := &file_weir_v1_node_proto_msgTypes[8]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -478,7 +552,7 @@ func (x *AwaitDrainingRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AwaitDrainingRequest.ProtoReflect.Descriptor instead.
 func (*AwaitDrainingRequest) Descriptor() ([]byte, []int) {
-	return file_weir_v1_node_proto_rawDescGZIP(), []int{7}
+	return file_weir_v1_node_proto_rawDescGZIP(), []int{8}
 }
 
 func (x *AwaitDrainingRequest) GetRegion() string {
@@ -497,7 +571,7 @@ type AwaitDrainingResponse struct {
 
 func (x *AwaitDrainingResponse) Reset() {
 	*x = AwaitDrainingResponse{}
-	mi := &file_weir_v1_node_proto_msgTypes[8]
+	mi := &file_weir_v1_node_proto_msgTypes[9]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -509,7 +583,7 @@ func (x *AwaitDrainingResponse) String() string {
 func (*AwaitDrainingResponse) ProtoMessage() {}
 
 func (x *AwaitDrainingResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_weir_v1_node_proto_msgTypes[8]
+	mi := &file_weir_v1_node_proto_msgTypes[9]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -522,7 +596,7 @@ func (x *AwaitDrainingResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AwaitDrainingResponse.ProtoReflect.Descriptor instead.
 func (*AwaitDrainingResponse) Descriptor() ([]byte, []int) {
-	return file_weir_v1_node_proto_rawDescGZIP(), []int{8}
+	return file_weir_v1_node_proto_rawDescGZIP(), []int{9}
 }
 
 // FlushUsageRequest identifies a flush.
@@ -536,7 +610,7 @@ type FlushUsageRequest struct {
 
 func (x *FlushUsageRequest) Reset() {
 	*x = FlushUsageRequest{}
-	mi := &file_weir_v1_node_proto_msgTypes[9]
+	mi := &file_weir_v1_node_proto_msgTypes[10]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -548,7 +622,7 @@ func (x *FlushUsageRequest) String() string {
 func (*FlushUsageRequest) ProtoMessage() {}
 
 func (x *FlushUsageRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_weir_v1_node_proto_msgTypes[9]
+	mi := &file_weir_v1_node_proto_msgTypes[10]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -561,7 +635,7 @@ func (x *FlushUsageRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FlushUsageRequest.ProtoReflect.Descriptor instead.
 func (*FlushUsageRequest) Descriptor() ([]byte, []int) {
-	return file_weir_v1_node_proto_rawDescGZIP(), []int{9}
+	return file_weir_v1_node_proto_rawDescGZIP(), []int{10}
 }
 
 func (x *FlushUsageRequest) GetId() string {
@@ -580,7 +654,7 @@ type FlushUsageResponse struct {
 
 func (x *FlushUsageResponse) Reset() {
 	*x = FlushUsageResponse{}
-	mi := &file_weir_v1_node_proto_msgTypes[10]
+	mi := &file_weir_v1_node_proto_msgTypes[11]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -592,7 +666,7 @@ func (x *FlushUsageResponse) String() string {
 func (*FlushUsageResponse) ProtoMessage() {}
 
 func (x *FlushUsageResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_weir_v1_node_proto_msgTypes[10]
+	mi := &file_weir_v1_node_proto_msgTypes[11]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -605,7 +679,7 @@ func (x *FlushUsageResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FlushUsageResponse.ProtoReflect.Descriptor instead.
 func (*FlushUsageResponse) Descriptor() ([]byte, []int) {
-	return file_weir_v1_node_proto_rawDescGZIP(), []int{10}
+	return file_weir_v1_node_proto_rawDescGZIP(), []int{11}
 }
 
 // Loan is quota.Loan, with the numbers of the whole limit.
@@ -631,7 +705,7 @@ type Loan struct {
 
 func (x *Loan) Reset() {
 	*x = Loan{}
-	mi := &file_weir_v1_node_proto_msgTypes[11]
+	mi := &file_weir_v1_node_proto_msgTypes[12]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -643,7 +717,7 @@ func (x *Loan) String() string {
 func (*Loan) ProtoMessage() {}
 
 func (x *Loan) ProtoReflect() protoreflect.Message {
-	mi := &file_weir_v1_node_proto_msgTypes[11]
+	mi := &file_weir_v1_node_proto_msgTypes[12]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -656,7 +730,7 @@ func (x *Loan) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Loan.ProtoReflect.Descriptor instead.
 func (*Loan) Descriptor() ([]byte, []int) {
-	return file_weir_v1_node_proto_rawDescGZIP(), []int{11}
+	return file_weir_v1_node_proto_rawDescGZIP(), []int{12}
 }
 
 func (x *Loan) GetPolicy() string {
@@ -725,7 +799,7 @@ type BorrowResponse struct {
 
 func (x *BorrowResponse) Reset() {
 	*x = BorrowResponse{}
-	mi := &file_weir_v1_node_proto_msgTypes[12]
+	mi := &file_weir_v1_node_proto_msgTypes[13]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -737,7 +811,7 @@ func (x *BorrowResponse) String() string {
 func (*BorrowResponse) ProtoMessage() {}
 
 func (x *BorrowResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_weir_v1_node_proto_msgTypes[12]
+	mi := &file_weir_v1_node_proto_msgTypes[13]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -750,7 +824,7 @@ func (x *BorrowResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BorrowResponse.ProtoReflect.Descriptor instead.
 func (*BorrowResponse) Descriptor() ([]byte, []int) {
-	return file_weir_v1_node_proto_rawDescGZIP(), []int{12}
+	return file_weir_v1_node_proto_rawDescGZIP(), []int{13}
 }
 
 func (x *BorrowResponse) GetGranted() bool {
@@ -794,7 +868,7 @@ type LendResponse struct {
 
 func (x *LendResponse) Reset() {
 	*x = LendResponse{}
-	mi := &file_weir_v1_node_proto_msgTypes[13]
+	mi := &file_weir_v1_node_proto_msgTypes[14]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -806,7 +880,7 @@ func (x *LendResponse) String() string {
 func (*LendResponse) ProtoMessage() {}
 
 func (x *LendResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_weir_v1_node_proto_msgTypes[13]
+	mi := &file_weir_v1_node_proto_msgTypes[14]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -819,7 +893,7 @@ func (x *LendResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LendResponse.ProtoReflect.Descriptor instead.
 func (*LendResponse) Descriptor() ([]byte, []int) {
-	return file_weir_v1_node_proto_rawDescGZIP(), []int{13}
+	return file_weir_v1_node_proto_rawDescGZIP(), []int{14}
 }
 
 func (x *LendResponse) GetMoved() float64 {
@@ -859,7 +933,7 @@ type Entry struct {
 
 func (x *Entry) Reset() {
 	*x = Entry{}
-	mi := &file_weir_v1_node_proto_msgTypes[14]
+	mi := &file_weir_v1_node_proto_msgTypes[15]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -871,7 +945,7 @@ func (x *Entry) String() string {
 func (*Entry) ProtoMessage() {}
 
 func (x *Entry) ProtoReflect() protoreflect.Message {
-	mi := &file_weir_v1_node_proto_msgTypes[14]
+	mi := &file_weir_v1_node_proto_msgTypes[15]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -884,7 +958,7 @@ func (x *Entry) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Entry.ProtoReflect.Descriptor instead.
 func (*Entry) Descriptor() ([]byte, []int) {
-	return file_weir_v1_node_proto_rawDescGZIP(), []int{14}
+	return file_weir_v1_node_proto_rawDescGZIP(), []int{15}
 }
 
 func (x *Entry) GetKey() string {
@@ -947,7 +1021,7 @@ type TakeRequest struct {
 
 func (x *TakeRequest) Reset() {
 	*x = TakeRequest{}
-	mi := &file_weir_v1_node_proto_msgTypes[15]
+	mi := &file_weir_v1_node_proto_msgTypes[16]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -959,7 +1033,7 @@ func (x *TakeRequest) String() string {
 func (*TakeRequest) ProtoMessage() {}
 
 func (x *TakeRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_weir_v1_node_proto_msgTypes[15]
+	mi := &file_weir_v1_node_proto_msgTypes[16]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -972,7 +1046,7 @@ func (x *TakeRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TakeRequest.ProtoReflect.Descriptor instead.
 func (*TakeRequest) Descriptor() ([]byte, []int) {
-	return file_weir_v1_node_proto_rawDescGZIP(), []int{15}
+	return file_weir_v1_node_proto_rawDescGZIP(), []int{16}
 }
 
 func (x *TakeRequest) GetEntries() []*Entry {
@@ -993,7 +1067,7 @@ type TakeResponse struct {
 
 func (x *TakeResponse) Reset() {
 	*x = TakeResponse{}
-	mi := &file_weir_v1_node_proto_msgTypes[16]
+	mi := &file_weir_v1_node_proto_msgTypes[17]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1005,7 +1079,7 @@ func (x *TakeResponse) String() string {
 func (*TakeResponse) ProtoMessage() {}
 
 func (x *TakeResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_weir_v1_node_proto_msgTypes[16]
+	mi := &file_weir_v1_node_proto_msgTypes[17]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1018,7 +1092,7 @@ func (x *TakeResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TakeResponse.ProtoReflect.Descriptor instead.
 func (*TakeResponse) Descriptor() ([]byte, []int) {
-	return file_weir_v1_node_proto_rawDescGZIP(), []int{16}
+	return file_weir_v1_node_proto_rawDescGZIP(), []int{17}
 }
 
 func (x *TakeResponse) GetResults() []*TakeResult {
@@ -1045,7 +1119,7 @@ type TakeResult struct {
 
 func (x *TakeResult) Reset() {
 	*x = TakeResult{}
-	mi := &file_weir_v1_node_proto_msgTypes[17]
+	mi := &file_weir_v1_node_proto_msgTypes[18]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1057,7 +1131,7 @@ func (x *TakeResult) String() string {
 func (*TakeResult) ProtoMessage() {}
 
 func (x *TakeResult) ProtoReflect() protoreflect.Message {
-	mi := &file_weir_v1_node_proto_msgTypes[17]
+	mi := &file_weir_v1_node_proto_msgTypes[18]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1070,7 +1144,7 @@ func (x *TakeResult) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TakeResult.ProtoReflect.Descriptor instead.
 func (*TakeResult) Descriptor() ([]byte, []int) {
-	return file_weir_v1_node_proto_rawDescGZIP(), []int{17}
+	return file_weir_v1_node_proto_rawDescGZIP(), []int{18}
 }
 
 func (x *TakeResult) GetOk() bool {
@@ -1112,7 +1186,7 @@ type GiveRequest struct {
 
 func (x *GiveRequest) Reset() {
 	*x = GiveRequest{}
-	mi := &file_weir_v1_node_proto_msgTypes[18]
+	mi := &file_weir_v1_node_proto_msgTypes[19]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1124,7 +1198,7 @@ func (x *GiveRequest) String() string {
 func (*GiveRequest) ProtoMessage() {}
 
 func (x *GiveRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_weir_v1_node_proto_msgTypes[18]
+	mi := &file_weir_v1_node_proto_msgTypes[19]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1137,7 +1211,7 @@ func (x *GiveRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GiveRequest.ProtoReflect.Descriptor instead.
 func (*GiveRequest) Descriptor() ([]byte, []int) {
-	return file_weir_v1_node_proto_rawDescGZIP(), []int{18}
+	return file_weir_v1_node_proto_rawDescGZIP(), []int{19}
 }
 
 func (x *GiveRequest) GetEntries() []*Entry {
@@ -1156,7 +1230,7 @@ type GiveResponse struct {
 
 func (x *GiveResponse) Reset() {
 	*x = GiveResponse{}
-	mi := &file_weir_v1_node_proto_msgTypes[19]
+	mi := &file_weir_v1_node_proto_msgTypes[20]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1168,7 +1242,7 @@ func (x *GiveResponse) String() string {
 func (*GiveResponse) ProtoMessage() {}
 
 func (x *GiveResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_weir_v1_node_proto_msgTypes[19]
+	mi := &file_weir_v1_node_proto_msgTypes[20]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1181,7 +1255,7 @@ func (x *GiveResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GiveResponse.ProtoReflect.Descriptor instead.
 func (*GiveResponse) Descriptor() ([]byte, []int) {
-	return file_weir_v1_node_proto_rawDescGZIP(), []int{19}
+	return file_weir_v1_node_proto_rawDescGZIP(), []int{20}
 }
 
 // BatchRequest holds up to 1000 calls.
@@ -1195,7 +1269,7 @@ type BatchRequest struct {
 
 func (x *BatchRequest) Reset() {
 	*x = BatchRequest{}
-	mi := &file_weir_v1_node_proto_msgTypes[20]
+	mi := &file_weir_v1_node_proto_msgTypes[21]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1207,7 +1281,7 @@ func (x *BatchRequest) String() string {
 func (*BatchRequest) ProtoMessage() {}
 
 func (x *BatchRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_weir_v1_node_proto_msgTypes[20]
+	mi := &file_weir_v1_node_proto_msgTypes[21]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1220,7 +1294,7 @@ func (x *BatchRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BatchRequest.ProtoReflect.Descriptor instead.
 func (*BatchRequest) Descriptor() ([]byte, []int) {
-	return file_weir_v1_node_proto_rawDescGZIP(), []int{20}
+	return file_weir_v1_node_proto_rawDescGZIP(), []int{21}
 }
 
 func (x *BatchRequest) GetCalls() []*RegionCall {
@@ -1241,7 +1315,7 @@ type BatchResponse struct {
 
 func (x *BatchResponse) Reset() {
 	*x = BatchResponse{}
-	mi := &file_weir_v1_node_proto_msgTypes[21]
+	mi := &file_weir_v1_node_proto_msgTypes[22]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1253,7 +1327,7 @@ func (x *BatchResponse) String() string {
 func (*BatchResponse) ProtoMessage() {}
 
 func (x *BatchResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_weir_v1_node_proto_msgTypes[21]
+	mi := &file_weir_v1_node_proto_msgTypes[22]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1266,7 +1340,7 @@ func (x *BatchResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BatchResponse.ProtoReflect.Descriptor instead.
 func (*BatchResponse) Descriptor() ([]byte, []int) {
-	return file_weir_v1_node_proto_rawDescGZIP(), []int{21}
+	return file_weir_v1_node_proto_rawDescGZIP(), []int{22}
 }
 
 func (x *BatchResponse) GetResults() []*RegionResult {
@@ -1295,7 +1369,7 @@ type RegionCall struct {
 
 func (x *RegionCall) Reset() {
 	*x = RegionCall{}
-	mi := &file_weir_v1_node_proto_msgTypes[22]
+	mi := &file_weir_v1_node_proto_msgTypes[23]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1307,7 +1381,7 @@ func (x *RegionCall) String() string {
 func (*RegionCall) ProtoMessage() {}
 
 func (x *RegionCall) ProtoReflect() protoreflect.Message {
-	mi := &file_weir_v1_node_proto_msgTypes[22]
+	mi := &file_weir_v1_node_proto_msgTypes[23]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1320,7 +1394,7 @@ func (x *RegionCall) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RegionCall.ProtoReflect.Descriptor instead.
 func (*RegionCall) Descriptor() ([]byte, []int) {
-	return file_weir_v1_node_proto_rawDescGZIP(), []int{22}
+	return file_weir_v1_node_proto_rawDescGZIP(), []int{23}
 }
 
 func (x *RegionCall) GetCall() isRegionCall_Call {
@@ -1466,7 +1540,7 @@ type RegionResult struct {
 
 func (x *RegionResult) Reset() {
 	*x = RegionResult{}
-	mi := &file_weir_v1_node_proto_msgTypes[23]
+	mi := &file_weir_v1_node_proto_msgTypes[24]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1478,7 +1552,7 @@ func (x *RegionResult) String() string {
 func (*RegionResult) ProtoMessage() {}
 
 func (x *RegionResult) ProtoReflect() protoreflect.Message {
-	mi := &file_weir_v1_node_proto_msgTypes[23]
+	mi := &file_weir_v1_node_proto_msgTypes[24]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1491,7 +1565,7 @@ func (x *RegionResult) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RegionResult.ProtoReflect.Descriptor instead.
 func (*RegionResult) Descriptor() ([]byte, []int) {
-	return file_weir_v1_node_proto_rawDescGZIP(), []int{23}
+	return file_weir_v1_node_proto_rawDescGZIP(), []int{24}
 }
 
 func (x *RegionResult) GetResult() isRegionResult_Result {
@@ -1646,7 +1720,7 @@ type CallFailure struct {
 
 func (x *CallFailure) Reset() {
 	*x = CallFailure{}
-	mi := &file_weir_v1_node_proto_msgTypes[24]
+	mi := &file_weir_v1_node_proto_msgTypes[25]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1658,7 +1732,7 @@ func (x *CallFailure) String() string {
 func (*CallFailure) ProtoMessage() {}
 
 func (x *CallFailure) ProtoReflect() protoreflect.Message {
-	mi := &file_weir_v1_node_proto_msgTypes[24]
+	mi := &file_weir_v1_node_proto_msgTypes[25]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1671,7 +1745,7 @@ func (x *CallFailure) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CallFailure.ProtoReflect.Descriptor instead.
 func (*CallFailure) Descriptor() ([]byte, []int) {
-	return file_weir_v1_node_proto_rawDescGZIP(), []int{24}
+	return file_weir_v1_node_proto_rawDescGZIP(), []int{25}
 }
 
 func (x *CallFailure) GetMessage() string {
@@ -1715,7 +1789,7 @@ type Transfer struct {
 
 func (x *Transfer) Reset() {
 	*x = Transfer{}
-	mi := &file_weir_v1_node_proto_msgTypes[25]
+	mi := &file_weir_v1_node_proto_msgTypes[26]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1727,7 +1801,7 @@ func (x *Transfer) String() string {
 func (*Transfer) ProtoMessage() {}
 
 func (x *Transfer) ProtoReflect() protoreflect.Message {
-	mi := &file_weir_v1_node_proto_msgTypes[25]
+	mi := &file_weir_v1_node_proto_msgTypes[26]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1740,7 +1814,7 @@ func (x *Transfer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Transfer.ProtoReflect.Descriptor instead.
 func (*Transfer) Descriptor() ([]byte, []int) {
-	return file_weir_v1_node_proto_rawDescGZIP(), []int{25}
+	return file_weir_v1_node_proto_rawDescGZIP(), []int{26}
 }
 
 func (x *Transfer) GetPolicy() string {
@@ -1823,7 +1897,7 @@ type Level struct {
 
 func (x *Level) Reset() {
 	*x = Level{}
-	mi := &file_weir_v1_node_proto_msgTypes[26]
+	mi := &file_weir_v1_node_proto_msgTypes[27]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1835,7 +1909,7 @@ func (x *Level) String() string {
 func (*Level) ProtoMessage() {}
 
 func (x *Level) ProtoReflect() protoreflect.Message {
-	mi := &file_weir_v1_node_proto_msgTypes[26]
+	mi := &file_weir_v1_node_proto_msgTypes[27]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1848,7 +1922,7 @@ func (x *Level) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Level.ProtoReflect.Descriptor instead.
 func (*Level) Descriptor() ([]byte, []int) {
-	return file_weir_v1_node_proto_rawDescGZIP(), []int{26}
+	return file_weir_v1_node_proto_rawDescGZIP(), []int{27}
 }
 
 func (x *Level) GetMoved() float64 {
@@ -1894,7 +1968,7 @@ type QuotaRequest struct {
 
 func (x *QuotaRequest) Reset() {
 	*x = QuotaRequest{}
-	mi := &file_weir_v1_node_proto_msgTypes[27]
+	mi := &file_weir_v1_node_proto_msgTypes[28]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1906,7 +1980,7 @@ func (x *QuotaRequest) String() string {
 func (*QuotaRequest) ProtoMessage() {}
 
 func (x *QuotaRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_weir_v1_node_proto_msgTypes[27]
+	mi := &file_weir_v1_node_proto_msgTypes[28]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1919,7 +1993,7 @@ func (x *QuotaRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use QuotaRequest.ProtoReflect.Descriptor instead.
 func (*QuotaRequest) Descriptor() ([]byte, []int) {
-	return file_weir_v1_node_proto_rawDescGZIP(), []int{27}
+	return file_weir_v1_node_proto_rawDescGZIP(), []int{28}
 }
 
 func (x *QuotaRequest) GetAccount() *QuotaUsage {
@@ -1958,7 +2032,7 @@ type QuotaDecision struct {
 
 func (x *QuotaDecision) Reset() {
 	*x = QuotaDecision{}
-	mi := &file_weir_v1_node_proto_msgTypes[28]
+	mi := &file_weir_v1_node_proto_msgTypes[29]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1970,7 +2044,7 @@ func (x *QuotaDecision) String() string {
 func (*QuotaDecision) ProtoMessage() {}
 
 func (x *QuotaDecision) ProtoReflect() protoreflect.Message {
-	mi := &file_weir_v1_node_proto_msgTypes[28]
+	mi := &file_weir_v1_node_proto_msgTypes[29]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1983,7 +2057,7 @@ func (x *QuotaDecision) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use QuotaDecision.ProtoReflect.Descriptor instead.
 func (*QuotaDecision) Descriptor() ([]byte, []int) {
-	return file_weir_v1_node_proto_rawDescGZIP(), []int{28}
+	return file_weir_v1_node_proto_rawDescGZIP(), []int{29}
 }
 
 func (x *QuotaDecision) GetAdmitted() bool {
@@ -2020,7 +2094,7 @@ type ForgetRequest struct {
 
 func (x *ForgetRequest) Reset() {
 	*x = ForgetRequest{}
-	mi := &file_weir_v1_node_proto_msgTypes[29]
+	mi := &file_weir_v1_node_proto_msgTypes[30]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2032,7 +2106,7 @@ func (x *ForgetRequest) String() string {
 func (*ForgetRequest) ProtoMessage() {}
 
 func (x *ForgetRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_weir_v1_node_proto_msgTypes[29]
+	mi := &file_weir_v1_node_proto_msgTypes[30]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2045,7 +2119,7 @@ func (x *ForgetRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ForgetRequest.ProtoReflect.Descriptor instead.
 func (*ForgetRequest) Descriptor() ([]byte, []int) {
-	return file_weir_v1_node_proto_rawDescGZIP(), []int{29}
+	return file_weir_v1_node_proto_rawDescGZIP(), []int{30}
 }
 
 func (x *ForgetRequest) GetKey() string {
@@ -2071,7 +2145,7 @@ type ForgetResponse struct {
 
 func (x *ForgetResponse) Reset() {
 	*x = ForgetResponse{}
-	mi := &file_weir_v1_node_proto_msgTypes[30]
+	mi := &file_weir_v1_node_proto_msgTypes[31]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2083,7 +2157,7 @@ func (x *ForgetResponse) String() string {
 func (*ForgetResponse) ProtoMessage() {}
 
 func (x *ForgetResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_weir_v1_node_proto_msgTypes[30]
+	mi := &file_weir_v1_node_proto_msgTypes[31]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2096,23 +2170,28 @@ func (x *ForgetResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ForgetResponse.ProtoReflect.Descriptor instead.
 func (*ForgetResponse) Descriptor() ([]byte, []int) {
-	return file_weir_v1_node_proto_rawDescGZIP(), []int{30}
+	return file_weir_v1_node_proto_rawDescGZIP(), []int{31}
 }
 
 var File_weir_v1_node_proto protoreflect.FileDescriptor
 
 const file_weir_v1_node_proto_rawDesc = "" +
 	"\n" +
-	"\x12weir/v1/node.proto\x12\aweir.v1\x1a\x14weir/v1/record.proto\"'\n" +
+	"\x12weir/v1/node.proto\x12\aweir.v1\x1a\x1fgoogle/protobuf/timestamp.proto\x1a\x14weir/v1/record.proto\"]\n" +
 	"\rFollowRequest\x12\x16\n" +
-	"\x06region\x18\x01 \x01(\tR\x06region\"\xae\x02\n" +
+	"\x06region\x18\x01 \x01(\tR\x06region\x124\n" +
+	"\bposition\x18\x02 \x01(\v2\x18.weir.v1.HistoryPositionR\bposition\"Q\n" +
+	"\x0fHistoryPosition\x12\x0e\n" +
+	"\x02id\x18\x01 \x01(\tR\x02id\x12.\n" +
+	"\x04time\x18\x02 \x01(\v2\x1a.google.protobuf.TimestampR\x04time\"\xe4\x02\n" +
 	"\x0eFollowResponse\x12\x1a\n" +
 	"\bpolicies\x18\x01 \x01(\fR\bpolicies\x12\x1c\n" +
 	"\toverrides\x18\x02 \x01(\fR\toverrides\x12;\n" +
 	"\x06shares\x18\x03 \x03(\v2#.weir.v1.FollowResponse.SharesEntryR\x06shares\x12\x1c\n" +
 	"\tschedules\x18\x04 \x01(\fR\tschedules\x12/\n" +
 	"\aregions\x18\x05 \x01(\v2\x15.weir.v1.RegionStatesR\aregions\x12\x1b\n" +
-	"\troll_call\x18\x06 \x01(\bR\brollCall\x1a9\n" +
+	"\troll_call\x18\x06 \x01(\bR\brollCall\x124\n" +
+	"\bposition\x18\a \x01(\v2\x18.weir.v1.HistoryPositionR\bposition\x1a9\n" +
 	"\vSharesEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\x01R\x05value:\x028\x01\"\x84\x01\n" +
@@ -2280,104 +2359,109 @@ func file_weir_v1_node_proto_rawDescGZIP() []byte {
 }
 
 var file_weir_v1_node_proto_enumTypes = make([]protoimpl.EnumInfo, 1)
-var file_weir_v1_node_proto_msgTypes = make([]protoimpl.MessageInfo, 34)
+var file_weir_v1_node_proto_msgTypes = make([]protoimpl.MessageInfo, 35)
 var file_weir_v1_node_proto_goTypes = []any{
 	(TransferOp)(0),               // 0: weir.v1.TransferOp
 	(*FollowRequest)(nil),         // 1: weir.v1.FollowRequest
-	(*FollowResponse)(nil),        // 2: weir.v1.FollowResponse
-	(*RegionStates)(nil),          // 3: weir.v1.RegionStates
-	(*ReportRequest)(nil),         // 4: weir.v1.ReportRequest
-	(*ReportResponse)(nil),        // 5: weir.v1.ReportResponse
-	(*ProbeRequest)(nil),          // 6: weir.v1.ProbeRequest
-	(*ProbeResponse)(nil),         // 7: weir.v1.ProbeResponse
-	(*AwaitDrainingRequest)(nil),  // 8: weir.v1.AwaitDrainingRequest
-	(*AwaitDrainingResponse)(nil), // 9: weir.v1.AwaitDrainingResponse
-	(*FlushUsageRequest)(nil),     // 10: weir.v1.FlushUsageRequest
-	(*FlushUsageResponse)(nil),    // 11: weir.v1.FlushUsageResponse
-	(*Loan)(nil),                  // 12: weir.v1.Loan
-	(*BorrowResponse)(nil),        // 13: weir.v1.BorrowResponse
-	(*LendResponse)(nil),          // 14: weir.v1.LendResponse
-	(*Entry)(nil),                 // 15: weir.v1.Entry
-	(*TakeRequest)(nil),           // 16: weir.v1.TakeRequest
-	(*TakeResponse)(nil),          // 17: weir.v1.TakeResponse
-	(*TakeResult)(nil),            // 18: weir.v1.TakeResult
-	(*GiveRequest)(nil),           // 19: weir.v1.GiveRequest
-	(*GiveResponse)(nil),          // 20: weir.v1.GiveResponse
-	(*BatchRequest)(nil),          // 21: weir.v1.BatchRequest
-	(*BatchResponse)(nil),         // 22: weir.v1.BatchResponse
-	(*RegionCall)(nil),            // 23: weir.v1.RegionCall
-	(*RegionResult)(nil),          // 24: weir.v1.RegionResult
-	(*CallFailure)(nil),           // 25: weir.v1.CallFailure
-	(*Transfer)(nil),              // 26: weir.v1.Transfer
-	(*Level)(nil),                 // 27: weir.v1.Level
-	(*QuotaRequest)(nil),          // 28: weir.v1.QuotaRequest
-	(*QuotaDecision)(nil),         // 29: weir.v1.QuotaDecision
-	(*ForgetRequest)(nil),         // 30: weir.v1.ForgetRequest
-	(*ForgetResponse)(nil),        // 31: weir.v1.ForgetResponse
-	nil,                           // 32: weir.v1.FollowResponse.SharesEntry
-	nil,                           // 33: weir.v1.RegionStates.StatesEntry
-	nil,                           // 34: weir.v1.ReportRequest.DemandEntry
-	(*QuotaUsage)(nil),            // 35: weir.v1.QuotaUsage
-	(*QuotaCorrection)(nil),       // 36: weir.v1.QuotaCorrection
-	(*QuotaRecord)(nil),           // 37: weir.v1.QuotaRecord
-	(*QuotaCorrected)(nil),        // 38: weir.v1.QuotaCorrected
+	(*HistoryPosition)(nil),       // 2: weir.v1.HistoryPosition
+	(*FollowResponse)(nil),        // 3: weir.v1.FollowResponse
+	(*RegionStates)(nil),          // 4: weir.v1.RegionStates
+	(*ReportRequest)(nil),         // 5: weir.v1.ReportRequest
+	(*ReportResponse)(nil),        // 6: weir.v1.ReportResponse
+	(*ProbeRequest)(nil),          // 7: weir.v1.ProbeRequest
+	(*ProbeResponse)(nil),         // 8: weir.v1.ProbeResponse
+	(*AwaitDrainingRequest)(nil),  // 9: weir.v1.AwaitDrainingRequest
+	(*AwaitDrainingResponse)(nil), // 10: weir.v1.AwaitDrainingResponse
+	(*FlushUsageRequest)(nil),     // 11: weir.v1.FlushUsageRequest
+	(*FlushUsageResponse)(nil),    // 12: weir.v1.FlushUsageResponse
+	(*Loan)(nil),                  // 13: weir.v1.Loan
+	(*BorrowResponse)(nil),        // 14: weir.v1.BorrowResponse
+	(*LendResponse)(nil),          // 15: weir.v1.LendResponse
+	(*Entry)(nil),                 // 16: weir.v1.Entry
+	(*TakeRequest)(nil),           // 17: weir.v1.TakeRequest
+	(*TakeResponse)(nil),          // 18: weir.v1.TakeResponse
+	(*TakeResult)(nil),            // 19: weir.v1.TakeResult
+	(*GiveRequest)(nil),           // 20: weir.v1.GiveRequest
+	(*GiveResponse)(nil),          // 21: weir.v1.GiveResponse
+	(*BatchRequest)(nil),          // 22: weir.v1.BatchRequest
+	(*BatchResponse)(nil),         // 23: weir.v1.BatchResponse
+	(*RegionCall)(nil),            // 24: weir.v1.RegionCall
+	(*RegionResult)(nil),          // 25: weir.v1.RegionResult
+	(*CallFailure)(nil),           // 26: weir.v1.CallFailure
+	(*Transfer)(nil),              // 27: weir.v1.Transfer
+	(*Level)(nil),                 // 28: weir.v1.Level
+	(*QuotaRequest)(nil),          // 29: weir.v1.QuotaRequest
+	(*QuotaDecision)(nil),         // 30: weir.v1.QuotaDecision
+	(*ForgetRequest)(nil),         // 31: weir.v1.ForgetRequest
+	(*ForgetResponse)(nil),        // 32: weir.v1.ForgetResponse
+	nil,                           // 33: weir.v1.FollowResponse.SharesEntry
+	nil,                           // 34: weir.v1.RegionStates.StatesEntry
+	nil,                           // 35: weir.v1.ReportRequest.DemandEntry
+	(*timestamppb.Timestamp)(nil), // 36: google.protobuf.Timestamp
+	(*QuotaUsage)(nil),            // 37: weir.v1.QuotaUsage
+	(*QuotaCorrection)(nil),       // 38: weir.v1.QuotaCorrection
+	(*QuotaRecord)(nil),           // 39: weir.v1.QuotaRecord
+	(*QuotaCorrected)(nil),        // 40: weir.v1.QuotaCorrected
 }
 var file_weir_v1_node_proto_depIdxs = []int32{
-	32, // 0: weir.v1.FollowResponse.shares:type_name -> weir.v1.FollowResponse.SharesEntry
-	3,  // 1: weir.v1.FollowResponse.regions:type_name -> weir.v1.RegionStates
-	33, // 2: weir.v1.RegionStates.states:type_name -> weir.v1.RegionStates.StatesEntry
-	34, // 3: weir.v1.ReportRequest.demand:type_name -> weir.v1.ReportRequest.DemandEntry
-	15, // 4: weir.v1.TakeRequest.entries:type_name -> weir.v1.Entry
-	18, // 5: weir.v1.TakeResponse.results:type_name -> weir.v1.TakeResult
-	15, // 6: weir.v1.GiveRequest.entries:type_name -> weir.v1.Entry
-	23, // 7: weir.v1.BatchRequest.calls:type_name -> weir.v1.RegionCall
-	24, // 8: weir.v1.BatchResponse.results:type_name -> weir.v1.RegionResult
-	16, // 9: weir.v1.RegionCall.take:type_name -> weir.v1.TakeRequest
-	19, // 10: weir.v1.RegionCall.give:type_name -> weir.v1.GiveRequest
-	26, // 11: weir.v1.RegionCall.transfer:type_name -> weir.v1.Transfer
-	15, // 12: weir.v1.RegionCall.free_newest:type_name -> weir.v1.Entry
-	35, // 13: weir.v1.RegionCall.sync_quota:type_name -> weir.v1.QuotaUsage
-	28, // 14: weir.v1.RegionCall.decide_quota:type_name -> weir.v1.QuotaRequest
-	36, // 15: weir.v1.RegionCall.correct_quota:type_name -> weir.v1.QuotaCorrection
-	17, // 16: weir.v1.RegionResult.take:type_name -> weir.v1.TakeResponse
-	20, // 17: weir.v1.RegionResult.give:type_name -> weir.v1.GiveResponse
-	27, // 18: weir.v1.RegionResult.level:type_name -> weir.v1.Level
-	37, // 19: weir.v1.RegionResult.record:type_name -> weir.v1.QuotaRecord
-	29, // 20: weir.v1.RegionResult.decision:type_name -> weir.v1.QuotaDecision
-	25, // 21: weir.v1.RegionResult.failure:type_name -> weir.v1.CallFailure
-	38, // 22: weir.v1.RegionResult.corrected:type_name -> weir.v1.QuotaCorrected
-	0,  // 23: weir.v1.Transfer.op:type_name -> weir.v1.TransferOp
-	35, // 24: weir.v1.QuotaRequest.account:type_name -> weir.v1.QuotaUsage
-	37, // 25: weir.v1.QuotaDecision.record:type_name -> weir.v1.QuotaRecord
-	1,  // 26: weir.v1.CoordinatorService.Follow:input_type -> weir.v1.FollowRequest
-	4,  // 27: weir.v1.CoordinatorService.Report:input_type -> weir.v1.ReportRequest
-	6,  // 28: weir.v1.DrainService.Probe:input_type -> weir.v1.ProbeRequest
-	8,  // 29: weir.v1.DrainService.AwaitDraining:input_type -> weir.v1.AwaitDrainingRequest
-	10, // 30: weir.v1.DrainService.FlushUsage:input_type -> weir.v1.FlushUsageRequest
-	12, // 31: weir.v1.PeerService.Borrow:input_type -> weir.v1.Loan
-	12, // 32: weir.v1.PeerService.Lend:input_type -> weir.v1.Loan
-	16, // 33: weir.v1.PeerService.Take:input_type -> weir.v1.TakeRequest
-	19, // 34: weir.v1.PeerService.Give:input_type -> weir.v1.GiveRequest
-	21, // 35: weir.v1.RegionService.Batch:input_type -> weir.v1.BatchRequest
-	26, // 36: weir.v1.NeighbourService.TransferLocal:input_type -> weir.v1.Transfer
-	30, // 37: weir.v1.NeighbourService.Forget:input_type -> weir.v1.ForgetRequest
-	2,  // 38: weir.v1.CoordinatorService.Follow:output_type -> weir.v1.FollowResponse
-	5,  // 39: weir.v1.CoordinatorService.Report:output_type -> weir.v1.ReportResponse
-	7,  // 40: weir.v1.DrainService.Probe:output_type -> weir.v1.ProbeResponse
-	9,  // 41: weir.v1.DrainService.AwaitDraining:output_type -> weir.v1.AwaitDrainingResponse
-	11, // 42: weir.v1.DrainService.FlushUsage:output_type -> weir.v1.FlushUsageResponse
-	13, // 43: weir.v1.PeerService.Borrow:output_type -> weir.v1.BorrowResponse
-	14, // 44: weir.v1.PeerService.Lend:output_type -> weir.v1.LendResponse
-	17, // 45: weir.v1.PeerService.Take:output_type -> weir.v1.TakeResponse
-	20, // 46: weir.v1.PeerService.Give:output_type -> weir.v1.GiveResponse
-	22, // 47: weir.v1.RegionService.Batch:output_type -> weir.v1.BatchResponse
-	27, // 48: weir.v1.NeighbourService.TransferLocal:output_type -> weir.v1.Level
-	31, // 49: weir.v1.NeighbourService.Forget:output_type -> weir.v1.ForgetResponse
-	38, // [38:50] is the sub-list for method output_type
-	26, // [26:38] is the sub-list for method input_type
-	26, // [26:26] is the sub-list for extension type_name
-	26, // [26:26] is the sub-list for extension extendee
-	0,  // [0:26] is the sub-list for field type_name
+	2,  // 0: weir.v1.FollowRequest.position:type_name -> weir.v1.HistoryPosition
+	36, // 1: weir.v1.HistoryPosition.time:type_name -> google.protobuf.Timestamp
+	33, // 2: weir.v1.FollowResponse.shares:type_name -> weir.v1.FollowResponse.SharesEntry
+	4,  // 3: weir.v1.FollowResponse.regions:type_name -> weir.v1.RegionStates
+	2,  // 4: weir.v1.FollowResponse.position:type_name -> weir.v1.HistoryPosition
+	34, // 5: weir.v1.RegionStates.states:type_name -> weir.v1.RegionStates.StatesEntry
+	35, // 6: weir.v1.ReportRequest.demand:type_name -> weir.v1.ReportRequest.DemandEntry
+	16, // 7: weir.v1.TakeRequest.entries:type_name -> weir.v1.Entry
+	19, // 8: weir.v1.TakeResponse.results:type_name -> weir.v1.TakeResult
+	16, // 9: weir.v1.GiveRequest.entries:type_name -> weir.v1.Entry
+	24, // 10: weir.v1.BatchRequest.calls:type_name -> weir.v1.RegionCall
+	25, // 11: weir.v1.BatchResponse.results:type_name -> weir.v1.RegionResult
+	17, // 12: weir.v1.RegionCall.take:type_name -> weir.v1.TakeRequest
+	20, // 13: weir.v1.RegionCall.give:type_name -> weir.v1.GiveRequest
+	27, // 14: weir.v1.RegionCall.transfer:type_name -> weir.v1.Transfer
+	16, // 15: weir.v1.RegionCall.free_newest:type_name -> weir.v1.Entry
+	37, // 16: weir.v1.RegionCall.sync_quota:type_name -> weir.v1.QuotaUsage
+	29, // 17: weir.v1.RegionCall.decide_quota:type_name -> weir.v1.QuotaRequest
+	38, // 18: weir.v1.RegionCall.correct_quota:type_name -> weir.v1.QuotaCorrection
+	18, // 19: weir.v1.RegionResult.take:type_name -> weir.v1.TakeResponse
+	21, // 20: weir.v1.RegionResult.give:type_name -> weir.v1.GiveResponse
+	28, // 21: weir.v1.RegionResult.level:type_name -> weir.v1.Level
+	39, // 22: weir.v1.RegionResult.record:type_name -> weir.v1.QuotaRecord
+	30, // 23: weir.v1.RegionResult.decision:type_name -> weir.v1.QuotaDecision
+	26, // 24: weir.v1.RegionResult.failure:type_name -> weir.v1.CallFailure
+	40, // 25: weir.v1.RegionResult.corrected:type_name -> weir.v1.QuotaCorrected
+	0,  // 26: weir.v1.Transfer.op:type_name -> weir.v1.TransferOp
+	37, // 27: weir.v1.QuotaRequest.account:type_name -> weir.v1.QuotaUsage
+	39, // 28: weir.v1.QuotaDecision.record:type_name -> weir.v1.QuotaRecord
+	1,  // 29: weir.v1.CoordinatorService.Follow:input_type -> weir.v1.FollowRequest
+	5,  // 30: weir.v1.CoordinatorService.Report:input_type -> weir.v1.ReportRequest
+	7,  // 31: weir.v1.DrainService.Probe:input_type -> weir.v1.ProbeRequest
+	9,  // 32: weir.v1.DrainService.AwaitDraining:input_type -> weir.v1.AwaitDrainingRequest
+	11, // 33: weir.v1.DrainService.FlushUsage:input_type -> weir.v1.FlushUsageRequest
+	13, // 34: weir.v1.PeerService.Borrow:input_type -> weir.v1.Loan
+	13, // 35: weir.v1.PeerService.Lend:input_type -> weir.v1.Loan
+	17, // 36: weir.v1.PeerService.Take:input_type -> weir.v1.TakeRequest
+	20, // 37: weir.v1.PeerService.Give:input_type -> weir.v1.GiveRequest
+	22, // 38: weir.v1.RegionService.Batch:input_type -> weir.v1.BatchRequest
+	27, // 39: weir.v1.NeighbourService.TransferLocal:input_type -> weir.v1.Transfer
+	31, // 40: weir.v1.NeighbourService.Forget:input_type -> weir.v1.ForgetRequest
+	3,  // 41: weir.v1.CoordinatorService.Follow:output_type -> weir.v1.FollowResponse
+	6,  // 42: weir.v1.CoordinatorService.Report:output_type -> weir.v1.ReportResponse
+	8,  // 43: weir.v1.DrainService.Probe:output_type -> weir.v1.ProbeResponse
+	10, // 44: weir.v1.DrainService.AwaitDraining:output_type -> weir.v1.AwaitDrainingResponse
+	12, // 45: weir.v1.DrainService.FlushUsage:output_type -> weir.v1.FlushUsageResponse
+	14, // 46: weir.v1.PeerService.Borrow:output_type -> weir.v1.BorrowResponse
+	15, // 47: weir.v1.PeerService.Lend:output_type -> weir.v1.LendResponse
+	18, // 48: weir.v1.PeerService.Take:output_type -> weir.v1.TakeResponse
+	21, // 49: weir.v1.PeerService.Give:output_type -> weir.v1.GiveResponse
+	23, // 50: weir.v1.RegionService.Batch:output_type -> weir.v1.BatchResponse
+	28, // 51: weir.v1.NeighbourService.TransferLocal:output_type -> weir.v1.Level
+	32, // 52: weir.v1.NeighbourService.Forget:output_type -> weir.v1.ForgetResponse
+	41, // [41:53] is the sub-list for method output_type
+	29, // [29:41] is the sub-list for method input_type
+	29, // [29:29] is the sub-list for extension type_name
+	29, // [29:29] is the sub-list for extension extendee
+	0,  // [0:29] is the sub-list for field type_name
 }
 
 func init() { file_weir_v1_node_proto_init() }
@@ -2386,8 +2470,8 @@ func file_weir_v1_node_proto_init() {
 		return
 	}
 	file_weir_v1_record_proto_init()
-	file_weir_v1_node_proto_msgTypes[12].OneofWrappers = []any{}
-	file_weir_v1_node_proto_msgTypes[22].OneofWrappers = []any{
+	file_weir_v1_node_proto_msgTypes[13].OneofWrappers = []any{}
+	file_weir_v1_node_proto_msgTypes[23].OneofWrappers = []any{
 		(*RegionCall_Take)(nil),
 		(*RegionCall_Give)(nil),
 		(*RegionCall_Transfer)(nil),
@@ -2396,7 +2480,7 @@ func file_weir_v1_node_proto_init() {
 		(*RegionCall_DecideQuota)(nil),
 		(*RegionCall_CorrectQuota)(nil),
 	}
-	file_weir_v1_node_proto_msgTypes[23].OneofWrappers = []any{
+	file_weir_v1_node_proto_msgTypes[24].OneofWrappers = []any{
 		(*RegionResult_Take)(nil),
 		(*RegionResult_Give)(nil),
 		(*RegionResult_Level)(nil),
@@ -2412,7 +2496,7 @@ func file_weir_v1_node_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_weir_v1_node_proto_rawDesc), len(file_weir_v1_node_proto_rawDesc)),
 			NumEnums:      1,
-			NumMessages:   34,
+			NumMessages:   35,
 			NumExtensions: 0,
 			NumServices:   5,
 		},

@@ -49,15 +49,8 @@ type Config struct {
 // New returns a Follower that does nothing until Start.
 func New(c Config) *Follower {
 	f := &Follower{Config: c, auditors: failover{urls: c.Coordinators}, reported: time.Now()}
-	f.drain = &drainService{regions: f.Regions, flush: f.flushUsage, work: background.NewGroup()}
+	f.drain = &drainService{regions: f.Regions, flush: c.Limiter.FlushUsage, work: background.NewGroup()}
 	return f
-}
-
-func (f *Follower) flushUsage(ctx context.Context) error {
-	if l, ok := any(f.Limiter).(interface{ FlushUsage(context.Context) error }); ok {
-		return l.FlushUsage(ctx)
-	}
-	return errors.ErrUnsupported
 }
 
 // Follower keeps a node's policies, shares and tokens up to date.
@@ -74,6 +67,9 @@ type Follower struct {
 	reported time.Time
 	heard    prometheus.Gauge
 	answered atomic.Bool
+
+	// position is the database's when the node last heard of it.
+	position atomic.Pointer[weirv1.HistoryPosition]
 
 	regions []string    // in the snapshot
 	changed atomic.Bool // since the snapshot was written
@@ -135,7 +131,12 @@ func (f *Follower) follow(ctx context.Context, warning string, read func(ctx con
 			defer cancel(nil)
 			silence := time.AfterFunc(maxSilence, func() { cancel(errors.New("the coordinator sent no heartbeat")) })
 			defer silence.Stop()
-			err := read(call, url, func() { silence.Reset(maxSilence) })
+			heard := func() { silence.Reset(maxSilence) }
+			err := read(call, url, heard)
+			// After a restore or failover of its database, the same coordinator sends everything again.
+			for wire.IsAborted(err) && background.Sleep(call, 50*time.Millisecond) {
+				err = read(call, url, heard)
+			}
 			err = cmp.Or(context.Cause(call), err, io.EOF)
 			if ctx.Err() == nil {
 				f.log.Warn(ctx, warning, "coordinator", url, "error", err)
@@ -170,7 +171,7 @@ func (f *Follower) readPolicyStream(ctx context.Context, url string, heard func(
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	c := weirv1connect.NewCoordinatorServiceClient(f.Client, url)
-	stream, err := c.Follow(wire.AnnounceFeatures(ctx), &weirv1.FollowRequest{Region: f.Region})
+	stream, err := c.Follow(wire.AnnounceFeatures(ctx), &weirv1.FollowRequest{Region: f.Region, Position: f.position.Load()})
 	if err != nil {
 		return err
 	}
@@ -199,6 +200,10 @@ func (f *Follower) readPolicyStream(ctx context.Context, url string, heard func(
 
 // take puts what changed into force. The first message of a stream holds everything.
 func (f *Follower) take(m *weirv1.FollowResponse, first bool) error {
+	if m.GetPosition() != nil {
+		f.position.Store(m.GetPosition())
+		f.changed.Store(true)
+	}
 	if m.GetRegions() != nil {
 		f.takeRegions(m.GetRegions())
 	}
@@ -229,6 +234,9 @@ func (f *Follower) take(m *weirv1.FollowResponse, first bool) error {
 		}
 		if set.Revision == 0 {
 			return nil // nobody has applied any yet
+		}
+		if first && len(m.GetShares()) == 0 {
+			f.Limiter.SetShares(nil) // a restored database may have none
 		}
 		if !first && index != nil && set.Revision > index.Set().Revision { // else the database began anew
 			overrides, schedules = append(index.Overrides(), overrides...), append(index.Schedules(), schedules...)

@@ -12,6 +12,9 @@ import (
 	"strings"
 	"time"
 
+	"google.golang.org/protobuf/types/known/timestamppb"
+
+	weirv1 "github.com/weirhq/weir/gen/weir/v1"
 	"github.com/weirhq/weir/internal/rpc/wire"
 	"github.com/weirhq/weir/policystore"
 	"github.com/weirhq/weir/quota"
@@ -34,6 +37,8 @@ type Snapshot struct {
 	Schedules []quota.Schedule `json:"schedules,omitempty"`
 	// RegionList is the coordinators' list, while Regions holds those that gossip reached.
 	RegionList quota.RegionList `json:"regionList,omitempty"`
+	// Position lets a coordinator notice a restore that happened while everything was stopped.
+	Position policystore.Position `json:"position,omitzero"`
 	// Tokens holds hashes. It is nil when the node has not received any list.
 	Tokens []policystore.Token `json:"tokens,omitzero"`
 	// Audit holds the entries that no coordinator has stored yet.
@@ -85,6 +90,7 @@ func (s *Snapshot) write(file string, flush func(*os.File) error) error {
 // restore starts from what the node knew before it stopped.
 func (f *Follower) restore(s Snapshot) {
 	f.regions = s.Regions
+	f.position.Store(&weirv1.HistoryPosition{Id: s.Position.ID, Time: timestamppb.New(s.Position.Time)})
 	f.Limiter.SetRegions(s.RegionList)
 	if s.Set.Revision > 0 {
 		s.Set.Policies = append(s.Set.Policies, s.Extended...)
@@ -118,6 +124,9 @@ func (f *Follower) save(ctx context.Context) {
 	s := Snapshot{
 		Set: quota.Set{Revision: index.Set().Revision}, Overrides: index.Overrides(), Schedules: index.Schedules(), Regions: f.regions,
 		Shares: f.Limiter.Shares(), Tokens: f.Tokens.ListIssued(), Audit: f.audit.pending(), RegionList: f.Regions(),
+	}
+	if p := f.position.Load(); p.GetId() != "" {
+		s.Position = policystore.Position{ID: p.GetId(), Time: p.GetTime().AsTime()}
 	}
 	for i, o := range s.Overrides {
 		if o.Standing != nil {

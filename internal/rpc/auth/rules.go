@@ -63,6 +63,9 @@ var rules = withClusterServices(map[string]rule{
 	weirv1connect.TopologyServiceResumeRegionProcedure: admins,
 	weirv1connect.TopologyServiceRemoveRegionProcedure: admins,
 
+	weirv1connect.RestoreServiceGetRestoreProcedure:         viewers,
+	weirv1connect.RestoreServiceAcknowledgeRestoreProcedure: admins,
+
 	weirv1connect.DoctorServiceDiagnoseProcedure: viewers,
 	weirv1connect.DoctorServiceInspectProcedure:  {members: true},
 

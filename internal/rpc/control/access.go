@@ -17,23 +17,26 @@ import (
 )
 
 // Access is AccessService.
-type Access struct{ Store *policystore.Store }
+type Access struct {
+	Store *policystore.Store
+	// Streams may be nil.
+	Streams *Streams
+}
 
 // WatchTokens sends all tokens whenever they have changed, and otherwise a heartbeat.
 func (a Access) WatchTokens(ctx context.Context, _ *weirv1.WatchTokensRequest, stream *connect.ServerStream[weirv1.WatchTokensResponse]) error {
-	var sent []byte
-	return onChange(ctx, a.Store, func() error {
+	var read, sent []byte
+	feed := changeFeed{store: a.Store, streams: a.Streams}
+	return feed.run(ctx, func(ctx context.Context) error {
 		tokens, err := a.Store.Tokens(ctx)
-		if err != nil {
-			return err
+		if err == nil {
+			read, err = json.Marshal(append([]policystore.Token{}, tokens...))
 		}
-		text, err := json.Marshal(append([]policystore.Token{}, tokens...))
-		if err != nil {
-			return err
-		}
+		return err
+	}, func() error {
 		message := &weirv1.WatchTokensResponse{}
-		if !bytes.Equal(text, sent) {
-			sent, message.Tokens = text, text
+		if !bytes.Equal(read, sent) {
+			sent, message.Tokens = read, read
 		}
 		return stream.Send(message)
 	})

@@ -4,13 +4,10 @@ package control
 import (
 	"cmp"
 	"context"
-	"encoding/json"
 	"errors"
 	"fmt"
-	"log/slog"
 	"maps"
 	"slices"
-	"time"
 
 	"connectrpc.com/connect"
 	"google.golang.org/protobuf/types/known/timestamppb"
@@ -33,6 +30,8 @@ type Coordinator struct {
 	Living func() []coordinator.Node
 	// Members returns what the live members announce. It may be nil.
 	Members func() []regional.Member
+	// Streams may be nil.
+	Streams *Streams
 }
 
 // Follow sends what a node has to know: all of it, then what changed, else a
@@ -42,64 +41,31 @@ func (c *Coordinator) Follow(ctx context.Context, req *weirv1.FollowRequest, str
 	if req.GetRegion() == "" {
 		return fmt.Errorf("%w: region is missing; send the node's region", quota.ErrInvalid)
 	}
+	known := policystore.Position{ID: req.GetPosition().GetId(), Time: instant(req.GetPosition().GetTime())}
 	var (
-		revision = int64(-1)
-		feed     = overrideFeed{store: c.Policies, older: !wire.Supports(wire.AnnouncedFeatures(ctx), wire.FeatureSchedules)}
-		regions  = regionFeed{store: c.Policies, region: req.GetRegion()}
-		shares   map[string]float64
+		features  = wire.AnnouncedFeatures(ctx)
+		feed      = changeFeed{store: c.Policies, streams: c.Streams, cursor: policystore.Cursor{Head: policystore.Head{Position: known}}}
+		policies  = policyFeed{store: c.Policies, features: features, region: req.GetRegion(), address: stream.Conn().Peer().Addr}
+		overrides = overrideFeed{store: c.Policies, older: !wire.Supports(features, wire.FeatureSchedules)}
+		regions   = regionFeed{store: c.Policies, region: req.GetRegion()}
+		shares    = shareFeed{store: c.Shares, region: req.GetRegion()}
+		message   *weirv1.FollowResponse
 	)
-	return onChange(ctx, c.Policies, func() error {
-		message := &weirv1.FollowResponse{}
-		set, err := c.Policies.Newest(ctx)
-		if err != nil {
-			return err
-		}
-		if set.Revision != revision {
-			revision = set.Revision
-			features := wire.AnnouncedFeatures(ctx)
-			if ids := unsupported(set.Policies, features); len(ids) > 0 {
-				slog.Warn("a node is too old for some policies and does not enforce them; upgrade it",
-					"region", req.GetRegion(), "address", stream.Conn().Peer().Addr, "policies", ids)
-			}
-			set.Policies, _ = wire.SplitPolicies(set.Policies, features)
-			if message.Policies, err = json.Marshal(set); err != nil {
+	return feed.run(ctx, func(ctx context.Context) error {
+		message = &weirv1.FollowResponse{}
+		for _, fill := range []func(context.Context, *weirv1.FollowResponse) error{policies.fill, overrides.fill, regions.fill, shares.fill} {
+			if err := fill(ctx, message); err != nil {
 				return err
 			}
 		}
-		if err := feed.fill(ctx, message); err != nil {
-			return err
-		}
-		if err := regions.fill(ctx, message); err != nil {
-			return err
-		}
-		now, err := c.Shares.Shares(ctx, req.GetRegion())
-		if err != nil {
-			return err
-		}
-		if !maps.Equal(now, shares) {
-			shares, message.Shares = now, now
+		return nil
+	}, func() error {
+		if feed.cursor.ID != known.ID {
+			known = feed.cursor.Position
+			message.Position = &weirv1.HistoryPosition{Id: known.ID, Time: timestamp(known.Time)}
 		}
 		return stream.Send(message)
 	})
-}
-
-// onChange calls send now, after each change and at each heartbeat, while the stream's credentials are valid.
-func onChange(ctx context.Context, store *policystore.Store, send func() error) error {
-	for {
-		changed := store.Changed()
-		if err := auth.Reauthorise(ctx); err != nil {
-			return err
-		}
-		if err := send(); err != nil {
-			return err
-		}
-		select {
-		case <-ctx.Done():
-			return ctx.Err()
-		case <-changed:
-		case <-time.After(wire.Heartbeat):
-		}
-	}
 }
 
 // Report keeps a node's demand, and registers its region.

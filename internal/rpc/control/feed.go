@@ -3,14 +3,55 @@ package control
 import (
 	"context"
 	"encoding/json"
+	"log/slog"
 	"maps"
 	"slices"
 	"time"
 
+	"github.com/weirhq/weir/coordinator"
 	weirv1 "github.com/weirhq/weir/gen/weir/v1"
+	"github.com/weirhq/weir/internal/rpc/wire"
 	"github.com/weirhq/weir/policystore"
 	"github.com/weirhq/weir/quota"
 )
+
+// policyFeed is the revision that one node has.
+type policyFeed struct {
+	store                     *policystore.Store
+	features, region, address string // of the node
+	sent                      *int64
+}
+
+// fill adds the policies that the node can run to a message, if they have changed.
+func (f *policyFeed) fill(ctx context.Context, m *weirv1.FollowResponse) error {
+	set, err := f.store.Newest(ctx)
+	if err != nil || f.sent != nil && *f.sent == set.Revision {
+		return err
+	}
+	f.sent = &set.Revision
+	if ids := unsupported(set.Policies, f.features); len(ids) > 0 {
+		slog.Warn("a node is too old for some policies and does not enforce them; upgrade it", "region", f.region, "address", f.address, "policies", ids)
+	}
+	set.Policies, _ = wire.SplitPolicies(set.Policies, f.features)
+	m.Policies, err = json.Marshal(set)
+	return err
+}
+
+// shareFeed is the shares that one node has.
+type shareFeed struct {
+	store  coordinator.Store
+	region string
+	sent   map[string]float64
+}
+
+// fill adds the region's shares to a message, if any has changed.
+func (f *shareFeed) fill(ctx context.Context, m *weirv1.FollowResponse) error {
+	shares, err := f.store.Shares(ctx, f.region)
+	if err == nil && !maps.Equal(shares, f.sent) {
+		f.sent, m.Shares = shares, shares
+	}
+	return err
+}
 
 // overrideFeed is one node's position in the overrides and schedules.
 type overrideFeed struct {

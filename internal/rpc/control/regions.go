@@ -97,6 +97,11 @@ func (s Regions) mayDrain(ctx context.Context, name string) error {
 	case !slices.ContainsFunc(view.Regions, func(other string) bool { return other != name && !states[other].Retired() }):
 		return failedPrecondition("no other active region is reachable to take over from %s; add or resume one first", name)
 	}
+	for _, r := range regions {
+		if !r.State.Retired() && len(view.Nodes[r.Name]) == 0 {
+			return failedPrecondition("region %s is unreachable, and would not learn of the drain; restore it, or run weir region remove %[1]s", r.Name)
+		}
+	}
 	if err := Require(view.Members, wire.FeatureRegions); err != nil {
 		return fmt.Errorf("draining a region %w", err)
 	}

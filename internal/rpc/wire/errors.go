@@ -54,6 +54,9 @@ func ToConnect(err error) error {
 // IsInvalid reports whether a server refused a request as invalid, so that a retry cannot succeed.
 func IsInvalid(err error) bool { return connect.CodeOf(err) == connect.CodeInvalidArgument }
 
+// IsAborted reports whether a call met a concurrent change, so that it can be repeated at once.
+func IsAborted(err error) bool { return connect.CodeOf(err) == connect.CodeAborted }
+
 // IsUnimplemented reports whether a server does not know a procedure.
 func IsUnimplemented(err error) bool { return connect.CodeOf(err) == connect.CodeUnimplemented }
 

@@ -1,0 +1,62 @@
+package postgres
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/jackc/pgx/v5/pgconn"
+
+	"github.com/weirhq/weir/internal/throttle"
+	"github.com/weirhq/weir/policystore"
+	"github.com/weirhq/weir/quota"
+)
+
+// Callers learn the kind of an outage, but not where the database is.
+var (
+	errUnreachable = &policystore.Outage{Cause: "the database cannot be reached", Remedy: "the coordinator's log has the cause"}
+	errNoDatabase  = &policystore.Outage{Cause: "PostgreSQL has no database of this name", Remedy: "correct the name in --postgres, or create the database"}
+	errLogin       = &policystore.Outage{Cause: "the database refuses the login", Remedy: "check the user and password in --postgres, and pg_hba.conf"}
+	errReadOnly    = &policystore.Outage{Cause: "the database is read-only", Remedy: "point --postgres at the primary, or promote the standby"}
+	errIncomplete  = &policystore.Outage{
+		Cause:  "the database schema is missing, out of date or being restored",
+		Remedy: "wait if a restore is in progress, and otherwise run weir migrate",
+	}
+)
+
+// outages are the SQLSTATE classes of a database that cannot be used now: connection failure (also a
+// pooler's), read-only after a failover, login refused, no such database, out of resources, shutting down, I/O error.
+var outages = []string{"08", "25", "28", "3D", "53", "57", "58"}
+
+// causes names the outages that have a remedy of their own, by SQLSTATE.
+var causes = map[string]*policystore.Outage{"3D000": errNoDatabase, "28000": errLogin, "28P01": errLogin, "25006": errReadOnly}
+
+var outageLog throttle.Log
+
+// Translate turns errors of the driver into errors of the domain.
+func Translate(err error) error {
+	var pg *pgconn.PgError
+	var connecting *pgconn.ConnectError
+	switch {
+	case err == nil, errors.Is(err, quota.ErrUnavailable), errors.Is(err, context.Canceled),
+		errors.Is(err, context.DeadlineExceeded) && !errors.As(err, &connecting):
+		return err
+	case !errors.As(err, &pg), slices.Contains(outages, pg.Code[:min(2, len(pg.Code))]):
+		outageLog.Warn(context.Background(), "PostgreSQL is unavailable", "error", err)
+		if pg != nil && causes[pg.Code] != nil {
+			return causes[pg.Code]
+		}
+		return errUnreachable
+	case pg.Code == "23505": // unique_violation
+		return quota.ErrConflict
+	case pg.Code == "42P01", pg.Code == "42P10": // undefined_table; ON CONFLICT without its index
+		return errIncomplete
+	case pg.Code == "40P01": // deadlock_detected, as with a restore in one transaction
+		return fmt.Errorf("%w: the database is busy; try again", quota.ErrUnavailable)
+	case strings.HasPrefix(pg.Code, "22"): // data exceptions, such as a zero byte in a text
+		return fmt.Errorf("%w: %s", quota.ErrInvalid, pg.Message)
+	}
+	return fmt.Errorf("postgres: %w", err)
+}
