@@ -77,6 +77,8 @@ var admitted = map[string]string{
 	"UsageService.Grant":        allowEditors,
 	"LedgerService.ReportUsage": allowMembers,
 
+	"GrantService.WithdrawGrant": allowEditors,
+
 	"ServerReflection.ServerReflectionInfo": allowAnyRole,
 
 	"grpc/health/v1/health.proto": allowEveryone,

@@ -75,6 +75,8 @@ var rules = withClusterServices(map[string]rule{
 	weirv1connect.UsageServiceGrantProcedure:        editors,
 	weirv1connect.LedgerServiceReportUsageProcedure: {members: true},
 
+	weirv1connect.GrantServiceWithdrawGrantProcedure: editors,
+
 	reflectionv1.ServerReflection_ServerReflectionInfo_FullMethodName:      anyToken,
 	reflectionv1alpha.ServerReflection_ServerReflectionInfo_FullMethodName: anyToken,
 
