@@ -7,6 +7,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/weirhq/weir/policystore"
 	"github.com/weirhq/weir/quota"
 )
 
@@ -18,12 +19,17 @@ func (l *Ledger) exchange(ctx context.Context, u quota.Usage) (copies []quota.Re
 	if expired(u.Account) {
 		return nil, nil
 	}
-	regions := slices.Clone(l.regions.Regions())
+	live := l.regions.Regions()
+	regions := slices.Clone(live)
 	for writer := range u.Record.Writers { // gossip no longer lists a region that is cut off
 		regions = append(regions, quota.WriterRegion(writer))
 	}
 	slices.Sort(regions)
 	regions = slices.Compact(regions)
+	if listed, err := l.policies.Regions(ctx); err == nil { // else a removed region only shows as silent
+		states := policystore.RegionStates(listed)
+		regions = slices.DeleteFunc(regions, func(r string) bool { return states[r] == quota.RegionRemoved && !slices.Contains(live, r) })
+	}
 
 	ctx, cancel := context.WithTimeout(ctx, pushTimeout)
 	defer cancel()
