@@ -22,7 +22,7 @@ func TestProbeFindsWhatAnACLForbids(t *testing.T) {
 	for change, want := range map[string]string{
 		"": "", "resetkeys ~weir:*": "token buckets", "-evalsha": "token buckets", "-get": "token buckets", "-psetex": "token buckets",
 		"-unlink": "token buckets", "-@sortedset": "sliding logs", "-zrem": "sliding logs",
-		"-@hash": "quotas", "-hmget": "quotas", "-hgetall": "quotas", "-scan": "quotas",
+		"-@hash": "quotas", "-hmget": "quotas", "-hgetall": "quotas", "-hdel": "quotas", "-scan": "quotas",
 	} {
 		server.Do(t, "FLUSHALL")
 		server.Do(t, strings.Fields("ACL SETUSER weir reset on >secret "+string(recommended[1])+" "+change)...)
