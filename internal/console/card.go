@@ -3,6 +3,7 @@ package console
 import (
 	"cmp"
 	"net/url"
+	"slices"
 	"time"
 
 	weirv1 "github.com/weirhq/weir/gen/weir/v1"
@@ -51,7 +52,7 @@ func (k *card) PerRegion() bool {
 // Measured reports whether the decision holds a balance.
 func (k *card) Measured() bool {
 	d := k.Decision
-	return d != nil && !d.GetUnlimited() && d.GetSource() != regional.ByFailure && d.GetSource() != regional.ByMissingKey
+	return d != nil && !d.GetUnlimited() && !slices.Contains([]string{regional.ByFailure, regional.ByDeadline, regional.ByMissingKey}, d.GetSource())
 }
 
 // Size is the limit, including this period's top-ups.
@@ -75,6 +76,8 @@ func (k *card) Remedy() string {
 		return "Requests pass only when they carry " + k.Decision.GetMissingKey() + "."
 	case k.Decision.GetSource() == regional.ByFailure:
 		return "Redis or the home region does not answer. Requests can pass when it is back."
+	case k.Decision.GetSource() == regional.ByDeadline:
+		return "The other regions did not answer in time. Look again."
 	case k.IsQuota() && wait > 0:
 		return "The quota renews on " + when(time.Now().Add(wait).Round(time.Minute)) + ". A top-up or a higher limit lets requests through now."
 	case k.IsQuota():

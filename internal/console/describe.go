@@ -103,6 +103,7 @@ func behaviour(p *quota.Policy) (notes []string) {
 	}
 	note(p.Shadow, "Reports what it would deny, and denies nothing.")
 	note(p.Soft, "Counts past the limit, and denies nothing.")
+	note(p.Overflow != "", "A cost that does not fit is charged to "+p.Overflow+".")
 	note(p.Shared() && p.Unreadable == nil, "All regions share one limit.")
 	note(p.Scope == quota.Replicated, "Each region decides alone and charges the others afterwards.")
 	note(p.Meter != "", "Shares its usage with the other quotas on meter "+p.Meter+".")
