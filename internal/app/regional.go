@@ -177,6 +177,7 @@ func (c *RegionalConfig) run(ctx context.Context, r nodeResources) error {
 
 	group, ctx := errgroup.WithContext(ctx)
 	f.Start(ctx, group, reg, before)
+	recoverUsage(ctx, group, limiter, store)
 	serving, stop := context.WithCancel(context.WithoutCancel(ctx))
 	group.Go(func() error { return serve.HTTP(serving, p.listener(l), serve.NodeBounds.Handler(handler)) })
 	group.Go(func() error { return grpcServer.Serve(serving, native) })
