@@ -3,10 +3,12 @@
 package compat
 
 import (
+	"encoding/csv"
 	"encoding/json"
 	"fmt"
 	"os"
 	"path/filepath"
+	"slices"
 	"strconv"
 	"strings"
 	"testing"
@@ -178,7 +180,7 @@ type handover struct {
 	control  *server
 	nodes    []*server
 	accounts []*account
-	export   string
+	export   []string
 }
 
 func newHandover(t *testing.T, first, next string) *handover {
@@ -193,10 +195,25 @@ func newHandover(t *testing.T, first, next string) *handover {
 	for _, n := range h.nodes {
 		n.Stop()
 	}
-	h.export = h.admin(t, released, h.control, "usage export")
+	h.export = h.releasedColumns(t)
 	h.control.Stop()
 	run(t, current, "migrate", "--postgres", h.Database)
 	return h
+}
+
+// releasedColumns returns the lines of the CSV export up to the column final. Newer versions add columns after it.
+func (h *handover) releasedColumns(t *testing.T) (lines []string) {
+	t.Helper()
+	rows, err := csv.NewReader(strings.NewReader(h.admin(t, released, h.control, "usage export"))).ReadAll()
+	require.NoError(t, err)
+	end := slices.Index(rows[0], "final") + 1
+	require.Equal(t, 13, end)
+	for i, row := range rows {
+		if lines = append(lines, strings.Join(row[:end], ",")); i > 0 && len(row) > end {
+			assert.Equal(t, strconv.Itoa(quotaLimit), row[end], "included")
+		}
+	}
+	return lines
 }
 
 func (h *handover) startNodes(t *testing.T, binary string) {
@@ -223,7 +240,7 @@ func (h *handover) fromPostgres(t *testing.T) {
 		redis.Do(t, "FLUSHALL")
 	}
 	h.control = h.coordinator(t, h.next, "coordinator")
-	assert.ElementsMatch(t, strings.Split(h.export, "\n"), strings.Split(h.admin(t, released, h.control, "usage export"), "\n"))
+	assert.ElementsMatch(t, h.export, h.releasedColumns(t))
 	h.startNodes(t, h.next)
 	var open []*account
 	for _, a := range h.accounts {
