@@ -93,7 +93,7 @@ func (p Policies) SetOverride(ctx context.Context, req *weirv1.SetOverrideReques
 	}
 	o := quota.Override{Policy: m.GetPolicy(), Key: m.GetKey(), Expires: instant(m.GetExpires()), Author: auth.Author(ctx), Message: m.GetMessage()}
 	if m.GetNumbers() != nil {
-		n, err := quota.DecodeNumbers(m.GetNumbers().AsMap())
+		n, err := p.decodeNumbers(ctx, o.Policy, m.GetNumbers().AsMap())
 		if err != nil {
 			return nil, err
 		}
@@ -104,6 +104,18 @@ func (p Policies) SetOverride(ctx context.Context, req *weirv1.SetOverrideReques
 		warnings = append(warnings, "standing: is only read from lists; to change the standing override, send it by itself")
 	}
 	return &weirv1.SetOverrideResponse{Warnings: warnings}, err
+}
+
+// decodeNumbers reads an override's numbers, which may be a rate. The store refuses an unknown policy.
+func (p Policies) decodeNumbers(ctx context.Context, id string, object map[string]any) (quota.Numbers, error) {
+	set, err := p.Store.Newest(ctx)
+	if err != nil {
+		return quota.Numbers{}, err
+	}
+	if policy := set.Policy(id); policy != nil {
+		return policy.DecodeNumbers(object)
+	}
+	return quota.DecodeNumbers(object)
 }
 
 // ListOverrides lists the overrides in force.

@@ -108,6 +108,15 @@ func TestPolicyAndTokenService(t *testing.T) {
 	if o := list.GetOverrides()[0]; o.GetAuthor() != "editor" || o.GetNumbers().AsMap()["capacity"] != 5.0 || o.GetExpires() == nil {
 		t.Fatalf("got %v", list)
 	}
+	override.Numbers, err = structpb.NewStruct(map[string]any{"limit": "100/min", "burst": 20})
+	must(err)
+	_, err = editor.SetOverride(ctx, &weirv1.SetOverrideRequest{Override: override})
+	must(err)
+	list, err = viewer.ListOverrides(ctx, &weirv1.ListOverridesRequest{Policy: "login"})
+	must(err)
+	if n := list.GetOverrides()[0].GetNumbers().AsMap(); n["capacity"] != 20.0 || n["refillPerMinute"] != 100.0 {
+		t.Fatalf("got %v", n)
+	}
 	override.Numbers = nil
 	_, err = editor.SetOverride(ctx, &weirv1.SetOverrideRequest{Override: override})
 	must(err)
