@@ -3,6 +3,7 @@ package follow
 import (
 	"context"
 	"fmt"
+	"log/slog"
 	"maps"
 	"slices"
 	"time"
@@ -26,6 +27,9 @@ func (f *Follower) readPolicies() error {
 	}
 	if err := f.keepUnits(policies); err != nil {
 		return err
+	}
+	for _, warning := range append(quota.LintFiles(files), quota.Lint(policies)...) {
+		slog.Warn("a policy may not do what you expect", "warning", warning)
 	}
 	f.files, f.revision = files, f.revision+1
 	f.Limiter.SetPolicies(quota.NewIndex(quota.Set{Revision: f.revision, Policies: policies}, nil))
