@@ -84,6 +84,7 @@ var admitted = map[string]string{
 	"grpc/health/v1/health.proto": allowEveryone,
 	"weir/v1/node.proto":          allowMembers,
 	"weir/v1/monitor.proto":       allowMembers,
+	"weir/v1/heartbeat.proto":     allowMembers,
 	"weir/v1/hotspot.proto":       allowViewers,
 	"weir/v1/access.proto":        allowMembers,
 }

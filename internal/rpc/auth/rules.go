@@ -88,7 +88,7 @@ var rules = withClusterServices(map[string]rule{
 	"/livez":   everyone,
 	"/readyz":  everyone,
 	"/metrics": everyone,
-}, weirv1.File_weir_v1_node_proto, weirv1.File_weir_v1_access_proto, weirv1.File_weir_v1_monitor_proto)
+}, weirv1.File_weir_v1_node_proto, weirv1.File_weir_v1_heartbeat_proto, weirv1.File_weir_v1_access_proto, weirv1.File_weir_v1_monitor_proto)
 
 // withClusterServices reserves every procedure of the files for members of the cluster.
 func withClusterServices(rules map[string]rule, files ...protoreflect.FileDescriptor) map[string]rule {
