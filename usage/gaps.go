@@ -20,14 +20,17 @@ const (
 
 // gaps collects why an export may lack usage.
 type gaps struct {
-	now        time.Time
+	filter Filter
+	now    time.Time
+	// latestEnd is the latest end among the exported periods.
+	latestEnd  time.Time
 	recoveries []Recovery
 	regions    []string                   // warnings
 	periods    map[string]map[string]bool // by meter: labels that left Redis before they were recovered
 }
 
 func (l *Ledger) findGaps(ctx context.Context, f Filter) (*gaps, error) {
-	g := &gaps{now: time.Now(), periods: map[string]map[string]bool{}}
+	g := &gaps{filter: f, now: time.Now(), periods: map[string]map[string]bool{}}
 	store, ok := l.store.(CheckpointStore)
 	if !ok {
 		return g, nil
@@ -55,21 +58,21 @@ func (l *Ledger) findGaps(ctx context.Context, f Filter) (*gaps, error) {
 	}
 	set, err := l.policies.Newest(ctx)
 	for _, p := range meters(set) {
-		g.checkCalendar(p, f)
+		g.checkCalendar(p)
 	}
 	return g, err
 }
 
 // checkCalendar checks a meter's periods around each loss, since a period that was lost whole has no entry.
-func (g *gaps) checkCalendar(p *quota.Policy, f Filter) {
+func (g *gaps) checkCalendar(p *quota.Policy) {
 	limit := quota.Limit{Policy: p, Numbers: &p.Numbers}
 	for _, r := range g.recoveries {
 		if r.LostAfter.IsZero() || p.Period == quota.PeriodLifetime {
 			continue
 		}
 		for period := limit.PeriodAt(r.LostAfter); period.End.Before(r.end(g.now)); period = limit.PeriodAt(period.End) {
-			a := quota.Account{Meter: p.MeterName(), Customer: f.Customer, Period: period.Label, Start: period.Start, End: period.End}
-			if f.matches(a) {
+			a := quota.Account{Meter: p.MeterName(), Customer: g.filter.Customer, Period: period.Label, Start: period.Start, End: period.End}
+			if g.filter.matches(a) {
 				g.check(a)
 			}
 		}
@@ -78,6 +81,9 @@ func (g *gaps) checkCalendar(p *quota.Policy, f Filter) {
 
 // check notes an account's period if it was in Redis when the store's history ended, and gone before a recovery had read it.
 func (g *gaps) check(a quota.Account) {
+	if a.End.After(g.latestEnd) {
+		g.latestEnd = a.End
+	}
 	at, expires := a.Expires()
 	if expires && slices.ContainsFunc(g.recoveries, func(r Recovery) bool { return at.After(r.LostAfter) && at.Before(r.end(g.now)) }) {
 		if g.periods[a.Meter] == nil {
@@ -98,10 +104,16 @@ func (g *gaps) warnings() []string {
 		warnings = append(warnings, fmt.Sprintf("meter %s may lack usage in periods that left Redis before a restored database had caught up: %s; compare them with an earlier export",
 			meter, strings.Join(labels, ", ")))
 	}
-	if i := slices.IndexFunc(g.recoveries, func(r Recovery) bool { return r.LostAfter.IsZero() }); i >= 0 {
+	if i := slices.IndexFunc(g.recoveries, func(r Recovery) bool { return r.LostAfter.IsZero() && g.reachesBefore(r.Detected) }); i >= 0 {
 		warnings = append(warnings, fmt.Sprintf("the database was replaced by an empty or much older one, so periods that were final by %s may be missing", utc(g.recoveries[i].Detected)))
 	}
 	return warnings
+}
+
+// reachesBefore reports whether the filter can select a period that ended before a time.
+func (g *gaps) reachesBefore(t time.Time) bool {
+	f := g.filter
+	return f.EndsFrom.Before(t) && f.Period != quota.PeriodLifetime && (f.Period == "" || g.latestEnd.Before(t))
 }
 
 func utc(t time.Time) string { return t.UTC().Format(time.RFC3339) }

@@ -117,6 +117,10 @@ func TestAPrunedCheckpointIsNotLost(t *testing.T) {
 	d.checkpoint(held)
 	require.NotZero(t, d.claim("a", time.Time{}))
 	require.Contains(t, d.warnings(usage.Filter{}), "replaced by an empty or much older one")
+	d.claim("a", d.claim("a", time.Time{}))
+	u := d.spent("free", "acme", 1)
+	d.report(u)
+	require.Empty(t, d.warnings(usage.Filter{Period: u.Account.Period}), "the current period has returned")
 }
 
 func TestALostCheckpointStartsOneRecovery(t *testing.T) {

@@ -107,3 +107,17 @@ func testLostGrants(t *testing.T, f *fixture) {
 	}
 	expect("reversed", "cut off", 500, true, 700)
 }
+
+func TestARemovedRegionIsNotPending(t *testing.T) {
+	f := setup(t, usage.NewMemory())
+	u := f.spent("credits", "acme", 1)
+	u.Record.Writers["ap@1"] = quota.Counts{Spent: 1}
+	f.report(u)
+	require.NoError(t, f.policies.RegisterRegion(t.Context(), "ap", "node"))
+	before, err := f.grant("1", "credits", "acme", 5)
+	require.NoError(t, err)
+	require.NoError(t, f.policies.ChangeRegion(t.Context(), policystore.RegionChange{Name: "ap", State: quota.RegionRemoved}))
+	after, err := f.grant("2", "credits", "acme", 5)
+	require.NoError(t, err)
+	require.Equal(t, [][]string{{"ap", "eu"}, {"eu"}}, [][]string{before.PendingRegions, after.PendingRegions})
+}
