@@ -19,12 +19,21 @@ type indexCache struct {
 	built time.Time
 	// The positions of the last override and schedule in index.
 	overrides, schedules int64
+	// history reveals a restore, after which the positions mean nothing.
+	history policystore.Cursor
 }
 
 // current returns the policies, overrides and schedules in force.
 func (c *indexCache) current(ctx context.Context, policies *policystore.Store) (*quota.Index, error) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
+	continuous, err := policies.Advance(ctx, &c.history)
+	if err != nil {
+		return nil, err
+	}
+	if !continuous {
+		c.index = nil
+	}
 	set, err := policies.Newest(ctx)
 	if err != nil {
 		return nil, err
