@@ -14,6 +14,7 @@ import (
 	"github.com/redis/go-redis/v9"
 	"go.opentelemetry.io/otel/codes"
 
+	"github.com/weirhq/weir/internal/throttle"
 	"github.com/weirhq/weir/internal/trace"
 	"github.com/weirhq/weir/quota"
 )
@@ -30,8 +31,6 @@ const (
 	eachLook = 50
 	// maxPipeline keeps the first command of a pipeline from waiting long for the last.
 	maxPipeline = 256
-	// keyErrorLogInterval limits how often a shard logs errors that concern a single key.
-	keyErrorLogInterval = 10 * time.Second
 )
 
 // call is one command.
@@ -88,9 +87,8 @@ type shard struct {
 	looks     int       // in a row that found Redis asked, and nothing from it
 	openUntil time.Time // of the circuit breaker; zero while the shard is healthy
 
-	// Only the goroutine in serve uses these two.
-	failed         bool // the last pipeline
-	keyErrorLogged time.Time
+	failed bool // the last pipeline; only the goroutine in serve uses it
+	log    throttle.Log
 
 	socketsMu sync.Mutex
 	sockets   []socket
@@ -258,7 +256,7 @@ func (s *shard) send(calls []*call) (again []*call, failure error) {
 			again = append(again, c)
 		case c.failedByKey():
 			served = true
-			s.reportKeyError(c)
+			s.reportKeyError(ctx, c)
 		case redis.IsReadOnlyError(err) && c.sentTo != nil:
 			// The address now leads to a new primary, but open connections still lead to the old one.
 			c.sentTo.disconnect()
@@ -276,10 +274,7 @@ func (s *shard) send(calls []*call) (again []*call, failure error) {
 	return again, failure
 }
 
-func (s *shard) reportKeyError(c *call) {
+func (s *shard) reportKeyError(ctx context.Context, c *call) {
 	s.store.metrics.keyErrors.Inc()
-	if time.Since(s.keyErrorLogged) >= keyErrorLogInterval {
-		s.keyErrorLogged = time.Now()
-		slog.Warn("redis rejected a command", "shard", c.sentTo.addr, "key", c.key, "error", c.Err())
-	}
+	s.log.Warn(ctx, "redis rejected a command", "shard", c.sentTo.addr, "key", c.key, "error", c.Err())
 }
