@@ -1,7 +1,6 @@
 package main
 
 import (
-	"bytes"
 	"context"
 	"errors"
 	"fmt"
@@ -36,7 +35,7 @@ func parseRoundTrips(list string) (roundTrips []time.Duration, err error) {
 }
 
 // startCluster starts PostgreSQL, a coordinator, and regions with a Redis and two nodes each.
-func (b *keyBench) startCluster(ctx context.Context, group *harness.Group, weir string, regionCount int) error {
+func (b *keyBench) startCluster(ctx context.Context, group *harness.Group, weir string, regionCount int, policies io.Reader) error {
 	var regions []string
 	for i := range regionCount {
 		regions = append(regions, fmt.Sprint("region", i+1))
@@ -47,10 +46,8 @@ func (b *keyBench) startCluster(ctx context.Context, group *harness.Group, weir 
 		return err
 	}
 	b.status = weirv1connect.NewStatusServiceClient(http.DefaultClient, coordinator.URL, rpcwire.WithToken(c.Token))
-	var file bytes.Buffer
-	policies(&file)
 	apply := c.Command(ctx, "policy", "apply", "-f", "-")
-	apply.Stdin = &file
+	apply.Stdin = policies
 	if err := harness.Run(apply, io.Discard); err != nil {
 		return err
 	}

@@ -1,6 +1,7 @@
 package main
 
 import (
+	"bytes"
 	"context"
 	"fmt"
 	"io"
@@ -36,8 +37,10 @@ func keys(ctx context.Context, out io.Writer, weir, regionCount, roundTrips, nam
 			return fmt.Errorf("SUITES: there is no suite %q; write usual, remaining or distance", name)
 		}
 	}
+	var file bytes.Buffer
+	policies(&file)
 	return harness.WithGroup(ctx, func(group *harness.Group) error {
-		if err := b.startCluster(ctx, group, weir, count); err != nil {
+		if err := b.startCluster(ctx, group, weir, count, &file); err != nil {
 			return err
 		}
 		for name := range strings.SplitSeq(names, ",") {

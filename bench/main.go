@@ -36,6 +36,8 @@ func run(ctx context.Context, args []string) error {
 		return compare(ctx, os.Stdout, args[1], args[2], args[3:6], args[6:])
 	case len(args) == 3 && args[0] == "envoy":
 		return throughEnvoy(ctx, os.Stdout, args[1], args[2])
+	case len(args) == 2 && args[0] == "workers":
+		return workers(ctx, os.Stdout, args[1])
 	case len(args) == 3 && args[0] == "delay":
 		return delay(ctx, args[1], args[2])
 	}

@@ -1,0 +1,9 @@
+#!/usr/bin/env bash
+# Twenty workers in three regions wait in line for one limit. Prints the table of docs/benchmarks.md; takes 80 seconds.
+cd "$(dirname "$0")/.."
+. chaos/processes.sh
+
+need_postgres
+go build -o bin/measure ./bench
+machine
+bin/measure workers bin/weir
