@@ -17,6 +17,7 @@ import (
 	"testing"
 	"time"
 
+	"connectrpc.com/connect"
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
@@ -113,22 +114,33 @@ func BenchmarkOversizeInput(b *testing.B) {
 
 // BenchmarkLargeRequestsAtOnce sends 16 checks of 4 MB at once to a fresh weir dev, ten times, and reports its peak resident memory.
 func BenchmarkLargeRequestsAtOnce(b *testing.B) {
-	weir, port := filepath.Join(guide.Build(b, "cmd/weir"), "weir"), testenv.Port(b)
-	address := fmt.Sprint("127.0.0.1:", port+1)
-	server := testenv.StartProcess(b, exec.CommandContext(b.Context(), weir, "dev", "--port", strconv.Itoa(port)), address)
-	defer http.DefaultClient.CloseIdleConnections()
-	awaitReady(b, http.DefaultClient, "http://"+address)
-	client := weirv1connect.NewLimiterServiceClient(http.DefaultClient, "http://"+address, wire.WithJSON())
+	weir := filepath.Join(guide.Build(b, "cmd/weir"), "weir")
 	check := &weirv1.CheckRequest{Attributes: map[string]string{"k": strings.Repeat("x", 4e6)}}
-	for b.Loop() {
-		for range 10 {
-			background.Parallel(slices.Repeat([]*weirv1.CheckRequest{check}, 16), func(_ int, m *weirv1.CheckRequest) {
-				_, err := client.Check(b.Context(), m)
-				assert.ErrorContains(b, err, "too many")
-			})
-		}
+	for _, protocol := range []string{"JSON", "gRPC"} {
+		b.Run(protocol, func(b *testing.B) {
+			port := testenv.Port(b)
+			address := fmt.Sprint("127.0.0.1:", port+1)
+			server := testenv.StartProcess(b, exec.CommandContext(b.Context(), weir, "dev", "--port", strconv.Itoa(port)), address)
+			defer http.DefaultClient.CloseIdleConnections()
+			awaitReady(b, http.DefaultClient, "http://"+address)
+			client := weirv1connect.NewLimiterServiceClient(http.DefaultClient, "http://"+address, wire.WithJSON())
+			if protocol == "gRPC" {
+				transport := &http.Transport{Protocols: &http.Protocols{}}
+				transport.Protocols.SetUnencryptedHTTP2(true)
+				defer transport.CloseIdleConnections()
+				client = weirv1connect.NewLimiterServiceClient(&http.Client{Transport: transport}, fmt.Sprint("http://127.0.0.1:", port+1001), connect.WithGRPC())
+			}
+			for b.Loop() {
+				for range 10 {
+					background.Parallel(slices.Repeat([]*weirv1.CheckRequest{check}, 16), func(_ int, m *weirv1.CheckRequest) {
+						_, err := client.Check(b.Context(), m)
+						assert.ErrorContains(b, err, "too many")
+					})
+				}
+			}
+			b.ReportMetric(peakMegabytes(b, server.PID()), "peak-MB")
+		})
 	}
-	b.ReportMetric(peakMegabytes(b, server.PID()), "peak-MB")
 }
 
 func (in *oversizeInput) send(b *testing.B, client *http.Client, address string) {
