@@ -57,7 +57,7 @@ func TestClient(t *testing.T) {
 		{proxy, "\t198.51.100.7 \t", "198.51.100.7"},
 		{proxy, "0x7f.1", "10.0.0.1"},
 		{proxy, "198.51.100.7;evil", "10.0.0.1"},
-		{proxy, strings.Repeat("10.0.0.2,", 100) + "10.0.0.3", "10.0.0.2"},
+		{proxy, "10.0.0.4," + strings.Repeat("10.0.0.2,", 15) + "10.0.0.3", "10.0.0.2"},
 	} {
 		var lines []string
 		if c.forwarded != "-" {

@@ -85,6 +85,7 @@ func TestBudget(t *testing.T) {
 		{"upstream fails", chat, `{}`, `{"error":"busy"}`, 500, 0},
 		{"over budget", chat, `{"max_tokens":1000,"n":101}`, "", 429, 0},
 		{"invalid", chat, `{"max_tokens":-1}`, "", 400, 0},
+		{"too large", chat, strings.Repeat(" ", 20<<20) + `{}`, "", 413, 0},
 		{"unknown route", "/v1/images/generations", `{}`, "", 404, 0},
 	} {
 		t.Run(c.name, func(t *testing.T) {
@@ -199,6 +200,7 @@ func TestReservation(t *testing.T) {
 	}
 	for body, cause := range map[string]string{
 		`null`: "JSON object", `{"max_tokens":9e18}`: "max_tokens", `{"n":"8"}`: "n must", `{"stream":1}`: "stream", `{"background":true}`: "background",
+		`{"max_tokens":10000001}`: "max_tokens", `{"best_of":10001}`: "best_of",
 	} {
 		_, err := endpoints[chat].read([]byte(body))
 		assert.ErrorContains(t, err, cause)
