@@ -126,11 +126,7 @@ func (c *cli) printWarnings(warnings []string) {
 }
 
 func decisionRows(d *weirv1.Decision) [][]string {
-	left := strings.TrimSpace(fmt.Sprintf("%d of %d %s", d.GetRemaining(), d.GetLimit(), d.GetUnit())) + " left"
-	if d.GetUnlimited() {
-		left = "unlimited"
-	}
-	rows := [][]string{{d.GetPolicy(), verdict(d.GetAllowed(), d.GetRetryAfterMs()), left, "source: " + d.GetSource()}}
+	rows := [][]string{{d.GetPolicy(), verdict(d.GetAllowed(), d.GetRetryAfterMs()), balance(d), "source: " + d.GetSource()}}
 	if d.GetOverflow() != "" {
 		rows = append(rows, []string{"  the cost did not fit, and went to " + d.GetOverflow()})
 	}
@@ -147,6 +143,18 @@ func decisionRows(d *weirv1.Decision) [][]string {
 		rows = append(rows, []string{"  " + note})
 	}
 	return rows
+}
+
+func balance(d *weirv1.Decision) string {
+	withUnit := func(n int64) string { return strings.TrimSpace(fmt.Sprint(n, " ", d.GetUnit())) }
+	switch {
+	case d.GetUnlimited():
+		return "unlimited"
+	case d.GetRemaining() > d.GetLimit():
+		return fmt.Sprintf("%s left (limit %d plus top-ups)", withUnit(d.GetRemaining()), d.GetLimit())
+	default:
+		return fmt.Sprintf("%d of %s left", d.GetRemaining(), withUnit(d.GetLimit()))
+	}
 }
 
 func verdict(allowed bool, wait int64) string {

@@ -69,3 +69,14 @@ func TestCommandsCarryTheReceipt(t *testing.T) {
 	require.Len(t, node.calls, 2)
 	assert.Equal(t, []string{"refund opaque", "release holder"}, []string{<-node.calls, <-node.calls})
 }
+
+func TestABalanceAboveTheLimitNamesTopUps(t *testing.T) {
+	for want, d := range map[string]*weirv1.Decision{
+		"1000 of 1000 tokens left":               {Remaining: 1000, Limit: 1000, Unit: "tokens"},
+		"1049 left (limit 1000 plus top-ups)":    {Remaining: 1049, Limit: 1000},
+		"500 tokens left (limit 0 plus top-ups)": {Remaining: 500, Unit: "tokens"},
+		"unlimited":                              {Unlimited: true},
+	} {
+		assert.Equal(t, want, balance(d))
+	}
+}
