@@ -127,6 +127,30 @@ func TestGatewaysUseHTTP2ForTheGRPCPort(t *testing.T) {
 	}
 }
 
+func TestTheHeadlessServiceListsOnlyReadyNodes(t *testing.T) {
+	r := render(t, "weir", minimal)
+	i := slices.IndexFunc(r.services, func(s corev1.Service) bool { return s.Name == "weir-node-headless" })
+	require.NotEqual(t, -1, i)
+	service := r.services[i].Spec
+	assert.Equal(t, corev1.ClusterIPNone, service.ClusterIP)
+	assert.False(t, service.PublishNotReadyAddresses)
+	assert.Equal(t, "node", r.selected(t, service.Selector).Labels["app.kubernetes.io/component"])
+}
+
+func TestGatewayExamplesPassTheNetworkPolicy(t *testing.T) {
+	for gateway, namespace := range map[string]string{"istio": "istio-system", "envoy-gateway": "envoy-gateway-system", "kgateway": "kgateway-system"} {
+		var ports []string
+		for _, policy := range render(t, "weir", example(t, "one-region"), example(t, gateway)).policies {
+			for _, rule := range policy.Spec.Ingress {
+				if s := rule.From[0].NamespaceSelector; s != nil && s.MatchLabels[corev1.LabelMetadataName] == namespace {
+					ports = append(ports, policy.Name+":"+rule.Ports[0].Port.String())
+				}
+			}
+		}
+		assert.Equal(t, []string{"weir-node:9081"}, ports, gateway)
+	}
+}
+
 func TestMigrationJob(t *testing.T) {
 	const policies = `policies:
   - { id: sold, match: { plan: "010", note: "{{ a }} <ü> \" $(B)" }, algorithm: quota, limit: 1000000000000, period: month, onStoreFailure: open }`
