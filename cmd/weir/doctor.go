@@ -29,6 +29,7 @@ func (c *cli) doctor() *cobra.Command {
 				rows = append(rows, findingRows(f)...)
 			}
 		}
+		rows = append(rows, hintRows(res.GetHints(), all)...)
 		failures, warnings := count[weirv1.Finding_SEVERITY_ERROR], count[weirv1.Finding_SEVERITY_WARNING]
 		summary := fmt.Sprintf("processes: %d, passed: %d, warnings: %d, errors: %d", len(processes), count[weirv1.Finding_SEVERITY_OK], warnings, failures)
 		if err := c.print(res, append(rows, []string{summary})...); err != nil {
@@ -43,10 +44,23 @@ func (c *cli) doctor() *cobra.Command {
 
 --server is any node or coordinator. It inspects the other processes: Redis settings,
 permissions and latency, the regions and their gossip, clocks, versions, certificates
-and open access. No limit is changed. The exit code is 1 if a check finds an error.`
-	cmd.Flags().BoolVar(&all, "all", false, "also list the checks that passed")
+and open access. No limit is changed. The exit code is 1 if a check finds an error.
+
+Hints name policies that recent checks did not use. They never change the exit code.`
+	cmd.Flags().BoolVar(&all, "all", false, "also list the checks that passed, and every hint")
 	cmd.Flags().BoolVar(&strict, "strict", false, "exit with 1 on warnings too")
 	return cmd
+}
+
+func hintRows(hints []*weirv1.Hint, all bool) (rows [][]string) {
+	const most = 20
+	for i, h := range hints {
+		if i == most && !all {
+			return append(rows, []string{"", fmt.Sprintf("and %d more; --all lists them", len(hints)-most)})
+		}
+		rows = append(rows, []string{"HINT", h.GetMessage()})
+	}
+	return rows
 }
 
 func findingRows(f *weirv1.Finding) [][]string {

@@ -5,9 +5,11 @@ import (
 	"net"
 	"net/http"
 
+	weirv1 "github.com/weirhq/weir/gen/weir/v1"
 	"github.com/weirhq/weir/gen/weir/v1/weirv1connect"
 	"github.com/weirhq/weir/internal/doctor"
 	"github.com/weirhq/weir/internal/gossip"
+	"github.com/weirhq/weir/internal/rpc/node"
 	"github.com/weirhq/weir/internal/rpc/serve"
 	"github.com/weirhq/weir/internal/version"
 	"github.com/weirhq/weir/lua"
@@ -31,6 +33,7 @@ func (c *RegionalConfig) doctorRoute(d *doctor.Service, w *doctor.Watch, store *
 		redis = doctor.InProcessRedis
 	}
 	d.Coordinators = c.followed()
+	d.Traffic = func() *weirv1.Traffic { return node.Traffic(limiter) }
 	d.Checks = append(d.Checks, w.Check,
 		redis(store, cmp.Or(c.StoreDeadline, defaultStoreDeadline)),
 		doctor.Certificates("--redis-tls-", c.redisExpiries),

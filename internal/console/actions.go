@@ -7,11 +7,11 @@ import (
 	"errors"
 	"fmt"
 	"maps"
-	"math"
 	"net/http"
 	"net/url"
 	"slices"
 	"strconv"
+	"strings"
 	"time"
 
 	"google.golang.org/protobuf/types/known/structpb"
@@ -107,29 +107,36 @@ func submittedNumbers(r *request, p *quota.Policy, existing *quota.Override) (n 
 	if n.Unlimited = r.PostForm.Has("unlimited"); n.Unlimited {
 		return n, nil
 	}
-	size, err := r.number("limit")
-	if err != nil {
-		return n, err
-	}
+	typed := map[string]any{"limit": strings.TrimSpace(r.PostForm.Get("limit"))}
 	switch p.Algorithm {
-	case quota.Quota:
-		n.Limit = &size
-	case quota.Concurrency:
-		n.Limit, n.Lease = &size, cmp.Or(overridden(p, existing).Lease, p.Lease)
+	case quota.Quota, quota.Concurrency:
 	case quota.SlidingLog:
-		if n.Limit = &size; n.Window.UnmarshalText([]byte(r.PostForm.Get("window"))) != nil {
-			return n, invalid("window: must be a duration, for example 60s or 15m")
-		}
+		typed["window"] = r.PostForm.Get("window")
 	default:
-		field := refills(&n)[r.PostForm.Get("per")]
-		rate, err := strconv.ParseFloat(r.PostForm.Get("refill"), 64)
-		if field == nil || err != nil || math.IsNaN(rate) || math.IsInf(rate, 0) {
-			return n, invalid("refill: must be a number per second, minute, hour or day")
+		field, known := refillFields[r.PostForm.Get("per")]
+		if !known {
+			return n, invalid("per: must be second, minute, hour or day")
 		}
-		n.Capacity, *field = &size, rate
+		typed = map[string]any{"capacity": typed["limit"], field: strings.TrimSpace(r.PostForm.Get("refill"))}
 	}
-	return n, nil
+	n, err = quota.DecodeNumbers(typed)
+	if faults, ok := errors.AsType[*quota.InvalidError](err); ok {
+		for i, problem := range faults.Problems { // name the form's fields
+			if problem.Path == "capacity" {
+				faults.Problems[i].Path = "limit"
+			} else if strings.HasPrefix(problem.Path, "refill") {
+				faults.Problems[i].Path = "refill"
+			}
+		}
+	}
+	if p.Algorithm == quota.Concurrency {
+		n.Lease = cmp.Or(overridden(p, existing).Lease, p.Lease)
+	}
+	return n, err
 }
+
+// refillFields names the field of a policy for each choice of RefillUnits.
+var refillFields = map[string]string{"second": "refillPerSecond", "minute": "refillPerMinute", "hour": "refillPerHour", "day": "refillPerDay"}
 
 // submittedExpiry returns nil for an override that stays.
 func submittedExpiry(text string, existing *quota.Override) (*timestamppb.Timestamp, error) {

@@ -57,13 +57,21 @@ func (k *card) Measured() bool {
 
 // Size is the limit, including this period's top-ups.
 func (k *card) Size() int64 {
-	size := k.Decision.GetLimit()
+	return max(k.Decision.GetLimit()+k.granted(), k.Decision.GetRemaining())
+}
+
+// TopUpPending reports that the balance has a top-up whose size the usage history does not show.
+func (k *card) TopUpPending() bool {
+	return k.IsQuota() && k.Decision.GetRemaining() > k.Decision.GetLimit()+k.granted()
+}
+
+func (k *card) granted() (units int64) {
 	for _, e := range k.Usage {
 		if e.GetPeriod() == k.Decision.GetPeriod() {
-			size += e.GetGranted()
+			units += e.GetGranted()
 		}
 	}
-	return max(size, k.Decision.GetRemaining())
+	return units
 }
 
 func (k *card) PercentLeft() float64 { return percentOf(k.Decision.GetRemaining(), k.Size()) }

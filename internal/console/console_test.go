@@ -163,6 +163,23 @@ func TestASessionSurvivesSecretRotationAndExpires(t *testing.T) {
 	})
 }
 
+func TestTheOverrideFormReadsNumbersAsFilesDo(t *testing.T) {
+	submit := func(limit, refill string) (quota.Numbers, error) {
+		form := url.Values{"limit": {limit}, "refill": {refill}, "per": {"minute"}}
+		return submittedNumbers(&request{Request: &http.Request{Form: form, PostForm: form}}, &quota.Policy{}, nil)
+	}
+	n, err := submit("1,000", "10k")
+	require.NoError(t, err)
+	assert.Equal(t, quota.Numbers{Capacity: new(int64(1000)), RefillPerMinute: 10000}, n)
+	for typed, want := range map[[2]string]string{
+		{"10.000", "1"}: "limit: 10.000 is ambiguous", {"1", "10.000"}: "refill: 10.000 is ambiguous",
+		{"many", "1"}: "limit: must be a whole number", {"", "1"}: "limit: ", {"1", "NaN"}: "refill: ",
+	} {
+		_, err := submit(typed[0], typed[1])
+		assert.ErrorContains(t, err, want)
+	}
+}
+
 // An override form that is submitted as it was shown must change nothing, including the numbers that it has no field for.
 func TestEachAlgorithmInWordsAndInTheOverrideForm(t *testing.T) {
 	for fields, want := range map[string]string{

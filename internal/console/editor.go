@@ -161,6 +161,6 @@ func (c *Console) review(ctx context.Context, e *editor) (*weirv1.ApplyRequest, 
 		return nil, err
 	}
 	mine, err := newDiff(before, after)
-	e.Review, e.Warnings, change.DryRun = &mine, trial.GetWarnings(), false
+	e.Review, e.Warnings, change.DryRun = &mine, append(quota.LintFiles([]quota.File{{Text: e.YAML}}), trial.GetWarnings()...), false
 	return change, err
 }

@@ -19,6 +19,8 @@ const (
 	nodeWait     = 5 * time.Second
 	// hotWindow is the span of the hot spots. Probes and sampling stop this long after the last page was served.
 	hotWindow = time.Minute
+	// usesInterval is how often an open console asks which policies are unused. The answer can be long.
+	usesInterval = 10 * time.Second
 	// keptKeys bounds the busiest keys, and the most denied, that are kept of each sample.
 	keptKeys = 100
 )
@@ -58,6 +60,9 @@ type node struct {
 	// Rate, fellBack and overloaded cover the time between the last two answers.
 	Rate                 traffic
 	fellBack, overloaded bool
+	// uses is the node's last comparison of policies and checks, asked for at usesAsked.
+	uses      *weirv1.Traffic
+	usesAsked time.Time
 }
 
 type sample struct {
@@ -93,7 +98,11 @@ func (m *monitor) tick(ctx context.Context, work *background.Group) {
 		n := m.nodes[member.Name]
 		if n.Member, n.seen = member, now; !n.polling {
 			n.polling = true
-			work.Go(func() { m.poll(ctx, n, member.URL, open) })
+			req := &weirv1.GetActivityRequest{Probe: open, Traffic: open && now.Sub(n.usesAsked) >= usesInterval}
+			if req.GetTraffic() {
+				n.usesAsked = now
+			}
+			work.Go(func() { m.poll(ctx, n, member.URL, req) })
 		}
 	}
 	if open {
@@ -104,12 +113,15 @@ func (m *monitor) tick(ctx context.Context, work *background.Group) {
 	m.samples = slices.DeleteFunc(m.samples, func(s sample) bool { return now.Sub(s.ended) > hotWindow })
 }
 
-func (m *monitor) poll(ctx context.Context, n *node, url string, probe bool) {
+func (m *monitor) poll(ctx context.Context, n *node, url string, req *weirv1.GetActivityRequest) {
 	ctx, cancel := context.WithTimeout(ctx, nodeWait)
 	defer cancel()
-	a, err := m.fleet.Node(url).GetActivity(ctx, &weirv1.GetActivityRequest{Probe: probe})
+	a, err := m.fleet.Node(url).GetActivity(ctx, req)
 	m.mu.Lock()
 	defer m.mu.Unlock()
+	if req.GetTraffic() || !req.GetProbe() || err != nil {
+		n.uses = a.GetTraffic() // nil unless it is current
+	}
 	if n.polling, n.err = false, err; err == nil {
 		m.recordLocked(n, a, time.Now())
 	}
@@ -171,6 +183,20 @@ func (m *monitor) shadow(policy string) traffic {
 		return s.sum(time.Now().Add(-retention), time.Now())
 	}
 	return traffic{}
+}
+
+// hints returns messages by policy id, and under "" the one about all traffic.
+func (m *monitor) hints() map[string]string {
+	var uses []*weirv1.Traffic
+	nodes := m.snapshot()
+	for name := range m.fleet.View().URLs {
+		uses = append(uses, nodes[name].uses)
+	}
+	hints := map[string]string{}
+	for _, h := range control.Hints(uses) {
+		hints[h.GetPolicy()] = h.GetMessage()
+	}
+	return hints
 }
 
 func (m *monitor) snapshot() map[string]node {

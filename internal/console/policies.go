@@ -51,11 +51,13 @@ type policiesView struct {
 	Search, After, Next string
 	Found, Total        int64
 	EditAll             bool
+	Hints               map[string]string
 }
 
 func (c *Console) policies(ctx context.Context, w http.ResponseWriter, r *request) error {
 	all := c.database.catalogue(ctx).Policies
 	v := policiesView{Search: strings.TrimSpace(r.Form.Get("q")), After: r.Form.Get("after"), Total: int64(len(all)), EditAll: len(all) <= maxEdited}
+	v.Hints = c.monitor.hints()
 	search := strings.ToLower(v.Search)
 	for i := range all {
 		p := &all[i]
@@ -75,7 +77,7 @@ func (c *Console) policies(ctx context.Context, w http.ResponseWriter, r *reques
 }
 
 func searchText(p *quota.Policy) string {
-	words := append([]string{p.ID, p.Algorithm, algorithmName(p)}, p.Key...)
+	words := append([]string{p.ID, p.Description, p.Algorithm, algorithmName(p)}, p.Key...)
 	for name, patterns := range p.Conditions() {
 		words = append(append(words, name), patterns...)
 	}
@@ -88,6 +90,7 @@ func searchText(p *quota.Policy) string {
 type policyView struct {
 	Row       policyRow
 	YAML      string
+	Hint      string
 	Denied    ranking
 	Overrides []overrideRow
 	More      bool
@@ -113,7 +116,7 @@ func (c *Console) policy(ctx context.Context, w http.ResponseWriter, r *request)
 	keys, span, _ := c.monitor.hotKeys()
 	keys = slices.DeleteFunc(keys, func(k *weirv1.HotSpot) bool { return k.GetPolicy() != p.ID || k.GetShadow() != p.Shadow })
 	v := policyView{
-		Row: c.policyRow(p), YAML: strings.Join(lines, "\n"),
+		Row: c.policyRow(p), YAML: strings.Join(lines, "\n"), Hint: c.monitor.hints()[p.ID],
 		Denied: newRanking(control.MostDenied(keys, hotRows), int(span.Seconds()), "None of the most denied keys belongs to this policy."),
 	}
 	v.Missing = c.database.try(ctx, func(ctx context.Context) error {

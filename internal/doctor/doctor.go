@@ -18,6 +18,7 @@ import (
 
 	weirv1 "github.com/weirhq/weir/gen/weir/v1"
 	"github.com/weirhq/weir/gen/weir/v1/weirv1connect"
+	"github.com/weirhq/weir/internal/rpc/control"
 	"github.com/weirhq/weir/internal/rpc/wire"
 	"github.com/weirhq/weir/regional"
 )
@@ -42,6 +43,8 @@ type Service struct {
 	Coordinators []string
 	// Client authenticates with the cluster secret. Its idle connections are closed after each call.
 	Client *http.Client
+	// Traffic returns a node's recent checks. It is nil on a coordinator.
+	Traffic func() *weirv1.Traffic
 
 	diagnosis singleflight.Group
 }
@@ -53,6 +56,9 @@ func (s *Service) Inspect(ctx context.Context, _ *weirv1.InspectRequest) (*weirv
 	defer s.Client.CloseIdleConnections()
 	res := &weirv1.InspectResponse{Name: s.Name, Version: s.Version, Started: timestamppb.Now()}
 	res.Findings = about(s.Name, gather(s.Checks, func(check Check) Findings { return check(ctx) }))
+	if s.Traffic != nil {
+		res.Traffic = s.Traffic()
+	}
 	res.Finished = timestamppb.Now()
 	return res, nil
 }
@@ -63,36 +69,52 @@ func (s *Service) Diagnose(ctx context.Context, _ *weirv1.DiagnoseRequest) (*wei
 		ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), 2*inspectTimeout)
 		defer cancel()
 		defer s.Client.CloseIdleConnections()
-		return Findings(wire.MergeFindings(gather(s.targets(), func(t target) Findings { return s.examine(ctx, t) }))), nil
+		return s.diagnose(ctx), nil
 	})
-	findings, _ := shared.(Findings)
-	return &weirv1.DiagnoseResponse{Findings: findings}, err
+	res, _ := shared.(*weirv1.DiagnoseResponse)
+	return res, err
+}
+
+func (s *Service) diagnose(ctx context.Context) *weirv1.DiagnoseResponse {
+	targets := s.targets()
+	findings := gather(targets, func(t *target) Findings { return s.examine(ctx, t) })
+	var traffic []*weirv1.Traffic
+	for _, t := range targets {
+		if t.isNode {
+			traffic = append(traffic, t.traffic)
+		}
+	}
+	return &weirv1.DiagnoseResponse{Findings: wire.MergeFindings(findings), Hints: control.Hints(traffic)}
 }
 
 type target struct {
 	name   string
 	client weirv1connect.DoctorServiceClient
+	isNode bool
+	// traffic is set by examine.
+	traffic *weirv1.Traffic
 }
 
-func (s *Service) targets() []target {
-	targets := []target{{s.Name, s}}
+func (s *Service) targets() []*target {
+	targets := []*target{{name: s.Name, client: s, isNode: s.Traffic != nil}}
 	for name, url := range s.View().URLs {
 		if name != s.Name {
-			targets = append(targets, target{name, weirv1connect.NewDoctorServiceClient(s.Client, url)})
+			targets = append(targets, &target{name: name, client: weirv1connect.NewDoctorServiceClient(s.Client, url), isNode: true})
 		}
 	}
 	for _, url := range s.Coordinators {
-		targets = append(targets, target{url, weirv1connect.NewDoctorServiceClient(s.Client, url)})
+		targets = append(targets, &target{name: url, client: weirv1connect.NewDoctorServiceClient(s.Client, url)})
 	}
 	return targets
 }
 
 // examine inspects one process and compares its version and clock with this one's.
-func (s *Service) examine(ctx context.Context, t target) (f Findings) {
+func (s *Service) examine(ctx context.Context, t *target) (f Findings) {
 	const finishUpgrade = "finish the upgrade or the rollback; see docs/upgrades.md"
 	sent := time.Now()
 	res, err := t.client.Inspect(ctx, &weirv1.InspectRequest{})
 	received := time.Now()
+	t.traffic = res.GetTraffic()
 	switch {
 	case connect.CodeOf(err) == connect.CodeUnimplemented:
 		f.warn("version", "runs an older version that cannot be inspected", finishUpgrade)

@@ -74,7 +74,7 @@ func (x Finding_Severity) Number() protoreflect.EnumNumber {
 
 // Deprecated: Use Finding_Severity.Descriptor instead.
 func (Finding_Severity) EnumDescriptor() ([]byte, []int) {
-	return file_weir_v1_doctor_proto_rawDescGZIP(), []int{2, 0}
+	return file_weir_v1_doctor_proto_rawDescGZIP(), []int{5, 0}
 }
 
 // DiagnoseRequest has no options.
@@ -118,7 +118,9 @@ func (*DiagnoseRequest) Descriptor() ([]byte, []int) {
 type DiagnoseResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// Findings, the most severe first. Passed checks are included.
-	Findings      []*Finding `protobuf:"bytes,1,rep,name=findings,proto3" json:"findings,omitempty"`
+	Findings []*Finding `protobuf:"bytes,1,rep,name=findings,proto3" json:"findings,omitempty"`
+	// Hints about policies that do not fit the traffic. There are none if a node did not answer.
+	Hints         []*Hint `protobuf:"bytes,2,rep,name=hints,proto3" json:"hints,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -160,6 +162,223 @@ func (x *DiagnoseResponse) GetFindings() []*Finding {
 	return nil
 }
 
+func (x *DiagnoseResponse) GetHints() []*Hint {
+	if x != nil {
+		return x.Hints
+	}
+	return nil
+}
+
+// Hint is an observation about recent checks that may or may not be a mistake.
+type Hint struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// Policy that it concerns; empty for the traffic as a whole.
+	Policy string `protobuf:"bytes,1,opt,name=policy,proto3" json:"policy,omitempty"`
+	// Message says what was observed.
+	Message       string `protobuf:"bytes,2,opt,name=message,proto3" json:"message,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Hint) Reset() {
+	*x = Hint{}
+	mi := &file_weir_v1_doctor_proto_msgTypes[2]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Hint) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Hint) ProtoMessage() {}
+
+func (x *Hint) ProtoReflect() protoreflect.Message {
+	mi := &file_weir_v1_doctor_proto_msgTypes[2]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Hint.ProtoReflect.Descriptor instead.
+func (*Hint) Descriptor() ([]byte, []int) {
+	return file_weir_v1_doctor_proto_rawDescGZIP(), []int{2}
+}
+
+func (x *Hint) GetPolicy() string {
+	if x != nil {
+		return x.Policy
+	}
+	return ""
+}
+
+func (x *Hint) GetMessage() string {
+	if x != nil {
+		return x.Message
+	}
+	return ""
+}
+
+// Traffic describes a node's checks of the last hour, or since its policies changed. It holds no attribute values.
+type Traffic struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// Since is the start of the counts.
+	Since *timestamppb.Timestamp `protobuf:"bytes,1,opt,name=since,proto3" json:"since,omitempty"`
+	// Checks, without looks.
+	Checks int64 `protobuf:"varint,2,opt,name=checks,proto3" json:"checks,omitempty"`
+	// Unmatched checks were counted by no policy.
+	Unmatched int64 `protobuf:"varint,3,opt,name=unmatched,proto3" json:"unmatched,omitempty"`
+	// Attributes are the names that a sample of the checks had.
+	Attributes []string `protobuf:"bytes,4,rep,name=attributes,proto3" json:"attributes,omitempty"`
+	// Unused are the policies that no check with all key attributes has matched.
+	Unused        []*UnusedPolicy `protobuf:"bytes,5,rep,name=unused,proto3" json:"unused,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Traffic) Reset() {
+	*x = Traffic{}
+	mi := &file_weir_v1_doctor_proto_msgTypes[3]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Traffic) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Traffic) ProtoMessage() {}
+
+func (x *Traffic) ProtoReflect() protoreflect.Message {
+	mi := &file_weir_v1_doctor_proto_msgTypes[3]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Traffic.ProtoReflect.Descriptor instead.
+func (*Traffic) Descriptor() ([]byte, []int) {
+	return file_weir_v1_doctor_proto_rawDescGZIP(), []int{3}
+}
+
+func (x *Traffic) GetSince() *timestamppb.Timestamp {
+	if x != nil {
+		return x.Since
+	}
+	return nil
+}
+
+func (x *Traffic) GetChecks() int64 {
+	if x != nil {
+		return x.Checks
+	}
+	return 0
+}
+
+func (x *Traffic) GetUnmatched() int64 {
+	if x != nil {
+		return x.Unmatched
+	}
+	return 0
+}
+
+func (x *Traffic) GetAttributes() []string {
+	if x != nil {
+		return x.Attributes
+	}
+	return nil
+}
+
+func (x *Traffic) GetUnused() []*UnusedPolicy {
+	if x != nil {
+		return x.Unused
+	}
+	return nil
+}
+
+// UnusedPolicy is a policy and the attributes that it needs.
+type UnusedPolicy struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// Id of the policy.
+	Id string `protobuf:"bytes,1,opt,name=id,proto3" json:"id,omitempty"`
+	// Matched checks, each of which lacked a key attribute.
+	Matched int64 `protobuf:"varint,2,opt,name=matched,proto3" json:"matched,omitempty"`
+	// Conditions are the attribute names that it matches on.
+	Conditions []string `protobuf:"bytes,3,rep,name=conditions,proto3" json:"conditions,omitempty"`
+	// Key lists the attributes that it counts by.
+	Key           []string `protobuf:"bytes,4,rep,name=key,proto3" json:"key,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *UnusedPolicy) Reset() {
+	*x = UnusedPolicy{}
+	mi := &file_weir_v1_doctor_proto_msgTypes[4]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *UnusedPolicy) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*UnusedPolicy) ProtoMessage() {}
+
+func (x *UnusedPolicy) ProtoReflect() protoreflect.Message {
+	mi := &file_weir_v1_doctor_proto_msgTypes[4]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use UnusedPolicy.ProtoReflect.Descriptor instead.
+func (*UnusedPolicy) Descriptor() ([]byte, []int) {
+	return file_weir_v1_doctor_proto_rawDescGZIP(), []int{4}
+}
+
+func (x *UnusedPolicy) GetId() string {
+	if x != nil {
+		return x.Id
+	}
+	return ""
+}
+
+func (x *UnusedPolicy) GetMatched() int64 {
+	if x != nil {
+		return x.Matched
+	}
+	return 0
+}
+
+func (x *UnusedPolicy) GetConditions() []string {
+	if x != nil {
+		return x.Conditions
+	}
+	return nil
+}
+
+func (x *UnusedPolicy) GetKey() []string {
+	if x != nil {
+		return x.Key
+	}
+	return nil
+}
+
 // Finding is the result of one check.
 type Finding struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -181,7 +400,7 @@ type Finding struct {
 
 func (x *Finding) Reset() {
 	*x = Finding{}
-	mi := &file_weir_v1_doctor_proto_msgTypes[2]
+	mi := &file_weir_v1_doctor_proto_msgTypes[5]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -193,7 +412,7 @@ func (x *Finding) String() string {
 func (*Finding) ProtoMessage() {}
 
 func (x *Finding) ProtoReflect() protoreflect.Message {
-	mi := &file_weir_v1_doctor_proto_msgTypes[2]
+	mi := &file_weir_v1_doctor_proto_msgTypes[5]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -206,7 +425,7 @@ func (x *Finding) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Finding.ProtoReflect.Descriptor instead.
 func (*Finding) Descriptor() ([]byte, []int) {
-	return file_weir_v1_doctor_proto_rawDescGZIP(), []int{2}
+	return file_weir_v1_doctor_proto_rawDescGZIP(), []int{5}
 }
 
 func (x *Finding) GetSeverity() Finding_Severity {
@@ -260,7 +479,7 @@ type InspectRequest struct {
 
 func (x *InspectRequest) Reset() {
 	*x = InspectRequest{}
-	mi := &file_weir_v1_doctor_proto_msgTypes[3]
+	mi := &file_weir_v1_doctor_proto_msgTypes[6]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -272,7 +491,7 @@ func (x *InspectRequest) String() string {
 func (*InspectRequest) ProtoMessage() {}
 
 func (x *InspectRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_weir_v1_doctor_proto_msgTypes[3]
+	mi := &file_weir_v1_doctor_proto_msgTypes[6]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -285,7 +504,7 @@ func (x *InspectRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use InspectRequest.ProtoReflect.Descriptor instead.
 func (*InspectRequest) Descriptor() ([]byte, []int) {
-	return file_weir_v1_doctor_proto_rawDescGZIP(), []int{3}
+	return file_weir_v1_doctor_proto_rawDescGZIP(), []int{6}
 }
 
 // InspectResponse is the state of one process.
@@ -300,14 +519,16 @@ type InspectResponse struct {
 	// Finished is when it ended, by the same clock.
 	Finished *timestamppb.Timestamp `protobuf:"bytes,4,opt,name=finished,proto3" json:"finished,omitempty"`
 	// Findings about this process.
-	Findings      []*Finding `protobuf:"bytes,5,rep,name=findings,proto3" json:"findings,omitempty"`
+	Findings []*Finding `protobuf:"bytes,5,rep,name=findings,proto3" json:"findings,omitempty"`
+	// Traffic of a node that has policies.
+	Traffic       *Traffic `protobuf:"bytes,6,opt,name=traffic,proto3" json:"traffic,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *InspectResponse) Reset() {
 	*x = InspectResponse{}
-	mi := &file_weir_v1_doctor_proto_msgTypes[4]
+	mi := &file_weir_v1_doctor_proto_msgTypes[7]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -319,7 +540,7 @@ func (x *InspectResponse) String() string {
 func (*InspectResponse) ProtoMessage() {}
 
 func (x *InspectResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_weir_v1_doctor_proto_msgTypes[4]
+	mi := &file_weir_v1_doctor_proto_msgTypes[7]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -332,7 +553,7 @@ func (x *InspectResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use InspectResponse.ProtoReflect.Descriptor instead.
 func (*InspectResponse) Descriptor() ([]byte, []int) {
-	return file_weir_v1_doctor_proto_rawDescGZIP(), []int{4}
+	return file_weir_v1_doctor_proto_rawDescGZIP(), []int{7}
 }
 
 func (x *InspectResponse) GetName() string {
@@ -370,14 +591,40 @@ func (x *InspectResponse) GetFindings() []*Finding {
 	return nil
 }
 
+func (x *InspectResponse) GetTraffic() *Traffic {
+	if x != nil {
+		return x.Traffic
+	}
+	return nil
+}
+
 var File_weir_v1_doctor_proto protoreflect.FileDescriptor
 
 const file_weir_v1_doctor_proto_rawDesc = "" +
 	"\n" +
 	"\x14weir/v1/doctor.proto\x12\aweir.v1\x1a\x1fgoogle/protobuf/timestamp.proto\"\x11\n" +
-	"\x0fDiagnoseRequest\"@\n" +
+	"\x0fDiagnoseRequest\"e\n" +
 	"\x10DiagnoseResponse\x12,\n" +
-	"\bfindings\x18\x01 \x03(\v2\x10.weir.v1.FindingR\bfindings\"\xa1\x02\n" +
+	"\bfindings\x18\x01 \x03(\v2\x10.weir.v1.FindingR\bfindings\x12#\n" +
+	"\x05hints\x18\x02 \x03(\v2\r.weir.v1.HintR\x05hints\"8\n" +
+	"\x04Hint\x12\x16\n" +
+	"\x06policy\x18\x01 \x01(\tR\x06policy\x12\x18\n" +
+	"\amessage\x18\x02 \x01(\tR\amessage\"\xc0\x01\n" +
+	"\aTraffic\x120\n" +
+	"\x05since\x18\x01 \x01(\v2\x1a.google.protobuf.TimestampR\x05since\x12\x16\n" +
+	"\x06checks\x18\x02 \x01(\x03R\x06checks\x12\x1c\n" +
+	"\tunmatched\x18\x03 \x01(\x03R\tunmatched\x12\x1e\n" +
+	"\n" +
+	"attributes\x18\x04 \x03(\tR\n" +
+	"attributes\x12-\n" +
+	"\x06unused\x18\x05 \x03(\v2\x15.weir.v1.UnusedPolicyR\x06unused\"j\n" +
+	"\fUnusedPolicy\x12\x0e\n" +
+	"\x02id\x18\x01 \x01(\tR\x02id\x12\x18\n" +
+	"\amatched\x18\x02 \x01(\x03R\amatched\x12\x1e\n" +
+	"\n" +
+	"conditions\x18\x03 \x03(\tR\n" +
+	"conditions\x12\x10\n" +
+	"\x03key\x18\x04 \x03(\tR\x03key\"\xa1\x02\n" +
 	"\aFinding\x125\n" +
 	"\bseverity\x18\x01 \x01(\x0e2\x19.weir.v1.Finding.SeverityR\bseverity\x12\x14\n" +
 	"\x05check\x18\x02 \x01(\tR\x05check\x12\x1c\n" +
@@ -390,13 +637,14 @@ const file_weir_v1_doctor_proto_rawDesc = "" +
 	"\vSEVERITY_OK\x10\x01\x12\x14\n" +
 	"\x10SEVERITY_WARNING\x10\x02\x12\x12\n" +
 	"\x0eSEVERITY_ERROR\x10\x03\"\x10\n" +
-	"\x0eInspectRequest\"\xdb\x01\n" +
+	"\x0eInspectRequest\"\x87\x02\n" +
 	"\x0fInspectResponse\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x18\n" +
 	"\aversion\x18\x02 \x01(\tR\aversion\x124\n" +
 	"\astarted\x18\x03 \x01(\v2\x1a.google.protobuf.TimestampR\astarted\x126\n" +
 	"\bfinished\x18\x04 \x01(\v2\x1a.google.protobuf.TimestampR\bfinished\x12,\n" +
-	"\bfindings\x18\x05 \x03(\v2\x10.weir.v1.FindingR\bfindings2\x8e\x01\n" +
+	"\bfindings\x18\x05 \x03(\v2\x10.weir.v1.FindingR\bfindings\x12*\n" +
+	"\atraffic\x18\x06 \x01(\v2\x10.weir.v1.TrafficR\atraffic2\x8e\x01\n" +
 	"\rDoctorService\x12?\n" +
 	"\bDiagnose\x12\x18.weir.v1.DiagnoseRequest\x1a\x19.weir.v1.DiagnoseResponse\x12<\n" +
 	"\aInspect\x12\x17.weir.v1.InspectRequest\x1a\x18.weir.v1.InspectResponseB+Z)github.com/weirhq/weir/gen/weir/v1;weirv1b\x06proto3"
@@ -414,31 +662,38 @@ func file_weir_v1_doctor_proto_rawDescGZIP() []byte {
 }
 
 var file_weir_v1_doctor_proto_enumTypes = make([]protoimpl.EnumInfo, 1)
-var file_weir_v1_doctor_proto_msgTypes = make([]protoimpl.MessageInfo, 5)
+var file_weir_v1_doctor_proto_msgTypes = make([]protoimpl.MessageInfo, 8)
 var file_weir_v1_doctor_proto_goTypes = []any{
 	(Finding_Severity)(0),         // 0: weir.v1.Finding.Severity
 	(*DiagnoseRequest)(nil),       // 1: weir.v1.DiagnoseRequest
 	(*DiagnoseResponse)(nil),      // 2: weir.v1.DiagnoseResponse
-	(*Finding)(nil),               // 3: weir.v1.Finding
-	(*InspectRequest)(nil),        // 4: weir.v1.InspectRequest
-	(*InspectResponse)(nil),       // 5: weir.v1.InspectResponse
-	(*timestamppb.Timestamp)(nil), // 6: google.protobuf.Timestamp
+	(*Hint)(nil),                  // 3: weir.v1.Hint
+	(*Traffic)(nil),               // 4: weir.v1.Traffic
+	(*UnusedPolicy)(nil),          // 5: weir.v1.UnusedPolicy
+	(*Finding)(nil),               // 6: weir.v1.Finding
+	(*InspectRequest)(nil),        // 7: weir.v1.InspectRequest
+	(*InspectResponse)(nil),       // 8: weir.v1.InspectResponse
+	(*timestamppb.Timestamp)(nil), // 9: google.protobuf.Timestamp
 }
 var file_weir_v1_doctor_proto_depIdxs = []int32{
-	3, // 0: weir.v1.DiagnoseResponse.findings:type_name -> weir.v1.Finding
-	0, // 1: weir.v1.Finding.severity:type_name -> weir.v1.Finding.Severity
-	6, // 2: weir.v1.InspectResponse.started:type_name -> google.protobuf.Timestamp
-	6, // 3: weir.v1.InspectResponse.finished:type_name -> google.protobuf.Timestamp
-	3, // 4: weir.v1.InspectResponse.findings:type_name -> weir.v1.Finding
-	1, // 5: weir.v1.DoctorService.Diagnose:input_type -> weir.v1.DiagnoseRequest
-	4, // 6: weir.v1.DoctorService.Inspect:input_type -> weir.v1.InspectRequest
-	2, // 7: weir.v1.DoctorService.Diagnose:output_type -> weir.v1.DiagnoseResponse
-	5, // 8: weir.v1.DoctorService.Inspect:output_type -> weir.v1.InspectResponse
-	7, // [7:9] is the sub-list for method output_type
-	5, // [5:7] is the sub-list for method input_type
-	5, // [5:5] is the sub-list for extension type_name
-	5, // [5:5] is the sub-list for extension extendee
-	0, // [0:5] is the sub-list for field type_name
+	6,  // 0: weir.v1.DiagnoseResponse.findings:type_name -> weir.v1.Finding
+	3,  // 1: weir.v1.DiagnoseResponse.hints:type_name -> weir.v1.Hint
+	9,  // 2: weir.v1.Traffic.since:type_name -> google.protobuf.Timestamp
+	5,  // 3: weir.v1.Traffic.unused:type_name -> weir.v1.UnusedPolicy
+	0,  // 4: weir.v1.Finding.severity:type_name -> weir.v1.Finding.Severity
+	9,  // 5: weir.v1.InspectResponse.started:type_name -> google.protobuf.Timestamp
+	9,  // 6: weir.v1.InspectResponse.finished:type_name -> google.protobuf.Timestamp
+	6,  // 7: weir.v1.InspectResponse.findings:type_name -> weir.v1.Finding
+	4,  // 8: weir.v1.InspectResponse.traffic:type_name -> weir.v1.Traffic
+	1,  // 9: weir.v1.DoctorService.Diagnose:input_type -> weir.v1.DiagnoseRequest
+	7,  // 10: weir.v1.DoctorService.Inspect:input_type -> weir.v1.InspectRequest
+	2,  // 11: weir.v1.DoctorService.Diagnose:output_type -> weir.v1.DiagnoseResponse
+	8,  // 12: weir.v1.DoctorService.Inspect:output_type -> weir.v1.InspectResponse
+	11, // [11:13] is the sub-list for method output_type
+	9,  // [9:11] is the sub-list for method input_type
+	9,  // [9:9] is the sub-list for extension type_name
+	9,  // [9:9] is the sub-list for extension extendee
+	0,  // [0:9] is the sub-list for field type_name
 }
 
 func init() { file_weir_v1_doctor_proto_init() }
@@ -452,7 +707,7 @@ func file_weir_v1_doctor_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_weir_v1_doctor_proto_rawDesc), len(file_weir_v1_doctor_proto_rawDesc)),
 			NumEnums:      1,
-			NumMessages:   5,
+			NumMessages:   8,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

@@ -25,7 +25,9 @@ const (
 type GetActivityRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// Probe also measures the round trips to Redis and to the other regions.
-	Probe         bool `protobuf:"varint,1,opt,name=probe,proto3" json:"probe,omitempty"`
+	Probe bool `protobuf:"varint,1,opt,name=probe,proto3" json:"probe,omitempty"`
+	// Traffic also compares the policies with recent checks.
+	Traffic       bool `protobuf:"varint,2,opt,name=traffic,proto3" json:"traffic,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -67,6 +69,13 @@ func (x *GetActivityRequest) GetProbe() bool {
 	return false
 }
 
+func (x *GetActivityRequest) GetTraffic() bool {
+	if x != nil {
+		return x.Traffic
+	}
+	return false
+}
+
 // GetActivityResponse holds counters that only grow while the node runs.
 type GetActivityResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -87,7 +96,9 @@ type GetActivityResponse struct {
 	// Regions holds the probes of the other regions.
 	Regions map[string]*Probe `protobuf:"bytes,8,rep,name=regions,proto3" json:"regions,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
 	// Findings are the problems that the node reports now.
-	Findings      []*Finding `protobuf:"bytes,9,rep,name=findings,proto3" json:"findings,omitempty"`
+	Findings []*Finding `protobuf:"bytes,9,rep,name=findings,proto3" json:"findings,omitempty"`
+	// Traffic is present if it was asked for and the node has policies.
+	Traffic       *Traffic `protobuf:"bytes,10,opt,name=traffic,proto3" json:"traffic,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -181,6 +192,13 @@ func (x *GetActivityResponse) GetRegions() map[string]*Probe {
 func (x *GetActivityResponse) GetFindings() []*Finding {
 	if x != nil {
 		return x.Findings
+	}
+	return nil
+}
+
+func (x *GetActivityResponse) GetTraffic() *Traffic {
+	if x != nil {
+		return x.Traffic
 	}
 	return nil
 }
@@ -634,9 +652,10 @@ var File_weir_v1_monitor_proto protoreflect.FileDescriptor
 
 const file_weir_v1_monitor_proto_rawDesc = "" +
 	"\n" +
-	"\x15weir/v1/monitor.proto\x12\aweir.v1\x1a\x1egoogle/protobuf/duration.proto\x1a\x1fgoogle/protobuf/timestamp.proto\x1a\x14weir/v1/doctor.proto\x1a\x15weir/v1/hotspot.proto\x1a\x15weir/v1/limiter.proto\"*\n" +
+	"\x15weir/v1/monitor.proto\x12\aweir.v1\x1a\x1egoogle/protobuf/duration.proto\x1a\x1fgoogle/protobuf/timestamp.proto\x1a\x14weir/v1/doctor.proto\x1a\x15weir/v1/hotspot.proto\x1a\x15weir/v1/limiter.proto\"D\n" +
 	"\x12GetActivityRequest\x12\x14\n" +
-	"\x05probe\x18\x01 \x01(\bR\x05probe\"\xdd\x04\n" +
+	"\x05probe\x18\x01 \x01(\bR\x05probe\x12\x18\n" +
+	"\atraffic\x18\x02 \x01(\bR\atraffic\"\x89\x05\n" +
 	"\x13GetActivityResponse\x124\n" +
 	"\astarted\x18\x01 \x01(\v2\x1a.google.protobuf.TimestampR\astarted\x12\x1f\n" +
 	"\brevision\x18\x02 \x01(\x03H\x00R\brevision\x88\x01\x01\x12*\n" +
@@ -646,7 +665,9 @@ const file_weir_v1_monitor_proto_rawDesc = "" +
 	"\ashadows\x18\x06 \x03(\v2).weir.v1.GetActivityResponse.ShadowsEntryR\ashadows\x12$\n" +
 	"\x05redis\x18\a \x01(\v2\x0e.weir.v1.ProbeR\x05redis\x12C\n" +
 	"\aregions\x18\b \x03(\v2).weir.v1.GetActivityResponse.RegionsEntryR\aregions\x12,\n" +
-	"\bfindings\x18\t \x03(\v2\x10.weir.v1.FindingR\bfindings\x1aP\n" +
+	"\bfindings\x18\t \x03(\v2\x10.weir.v1.FindingR\bfindings\x12*\n" +
+	"\atraffic\x18\n" +
+	" \x01(\v2\x10.weir.v1.TrafficR\atraffic\x1aP\n" +
 	"\fShadowsEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12*\n" +
 	"\x05value\x18\x02 \x01(\v2\x14.weir.v1.CheckCountsR\x05value:\x028\x01\x1aJ\n" +
@@ -725,11 +746,12 @@ var file_weir_v1_monitor_proto_goTypes = []any{
 	nil,                           // 13: weir.v1.AwaitNumbersRequest.AttributesEntry
 	(*timestamppb.Timestamp)(nil), // 14: google.protobuf.Timestamp
 	(*Finding)(nil),               // 15: weir.v1.Finding
-	(*durationpb.Duration)(nil),   // 16: google.protobuf.Duration
-	(*HotSpot)(nil),               // 17: weir.v1.HotSpot
-	(*ResetRequest)(nil),          // 18: weir.v1.ResetRequest
-	(*CheckResponse)(nil),         // 19: weir.v1.CheckResponse
-	(*ResetResponse)(nil),         // 20: weir.v1.ResetResponse
+	(*Traffic)(nil),               // 16: weir.v1.Traffic
+	(*durationpb.Duration)(nil),   // 17: google.protobuf.Duration
+	(*HotSpot)(nil),               // 18: weir.v1.HotSpot
+	(*ResetRequest)(nil),          // 19: weir.v1.ResetRequest
+	(*CheckResponse)(nil),         // 20: weir.v1.CheckResponse
+	(*ResetResponse)(nil),         // 21: weir.v1.ResetResponse
 }
 var file_weir_v1_monitor_proto_depIdxs = []int32{
 	14, // 0: weir.v1.GetActivityResponse.started:type_name -> google.protobuf.Timestamp
@@ -738,28 +760,29 @@ var file_weir_v1_monitor_proto_depIdxs = []int32{
 	3,  // 3: weir.v1.GetActivityResponse.redis:type_name -> weir.v1.Probe
 	11, // 4: weir.v1.GetActivityResponse.regions:type_name -> weir.v1.GetActivityResponse.RegionsEntry
 	15, // 5: weir.v1.GetActivityResponse.findings:type_name -> weir.v1.Finding
-	16, // 6: weir.v1.Probe.round_trip:type_name -> google.protobuf.Duration
-	17, // 7: weir.v1.SampleKeysResponse.keys:type_name -> weir.v1.HotSpot
-	12, // 8: weir.v1.LookUpRequest.attributes:type_name -> weir.v1.LookUpRequest.AttributesEntry
-	13, // 9: weir.v1.AwaitNumbersRequest.attributes:type_name -> weir.v1.AwaitNumbersRequest.AttributesEntry
-	18, // 10: weir.v1.ResetAsRequest.request:type_name -> weir.v1.ResetRequest
-	2,  // 11: weir.v1.GetActivityResponse.ShadowsEntry.value:type_name -> weir.v1.CheckCounts
-	3,  // 12: weir.v1.GetActivityResponse.RegionsEntry.value:type_name -> weir.v1.Probe
-	0,  // 13: weir.v1.MonitorService.GetActivity:input_type -> weir.v1.GetActivityRequest
-	4,  // 14: weir.v1.MonitorService.SampleKeys:input_type -> weir.v1.SampleKeysRequest
-	6,  // 15: weir.v1.MonitorService.LookUp:input_type -> weir.v1.LookUpRequest
-	7,  // 16: weir.v1.MonitorService.AwaitNumbers:input_type -> weir.v1.AwaitNumbersRequest
-	9,  // 17: weir.v1.MonitorService.ResetAs:input_type -> weir.v1.ResetAsRequest
-	1,  // 18: weir.v1.MonitorService.GetActivity:output_type -> weir.v1.GetActivityResponse
-	5,  // 19: weir.v1.MonitorService.SampleKeys:output_type -> weir.v1.SampleKeysResponse
-	19, // 20: weir.v1.MonitorService.LookUp:output_type -> weir.v1.CheckResponse
-	8,  // 21: weir.v1.MonitorService.AwaitNumbers:output_type -> weir.v1.AwaitNumbersResponse
-	20, // 22: weir.v1.MonitorService.ResetAs:output_type -> weir.v1.ResetResponse
-	18, // [18:23] is the sub-list for method output_type
-	13, // [13:18] is the sub-list for method input_type
-	13, // [13:13] is the sub-list for extension type_name
-	13, // [13:13] is the sub-list for extension extendee
-	0,  // [0:13] is the sub-list for field type_name
+	16, // 6: weir.v1.GetActivityResponse.traffic:type_name -> weir.v1.Traffic
+	17, // 7: weir.v1.Probe.round_trip:type_name -> google.protobuf.Duration
+	18, // 8: weir.v1.SampleKeysResponse.keys:type_name -> weir.v1.HotSpot
+	12, // 9: weir.v1.LookUpRequest.attributes:type_name -> weir.v1.LookUpRequest.AttributesEntry
+	13, // 10: weir.v1.AwaitNumbersRequest.attributes:type_name -> weir.v1.AwaitNumbersRequest.AttributesEntry
+	19, // 11: weir.v1.ResetAsRequest.request:type_name -> weir.v1.ResetRequest
+	2,  // 12: weir.v1.GetActivityResponse.ShadowsEntry.value:type_name -> weir.v1.CheckCounts
+	3,  // 13: weir.v1.GetActivityResponse.RegionsEntry.value:type_name -> weir.v1.Probe
+	0,  // 14: weir.v1.MonitorService.GetActivity:input_type -> weir.v1.GetActivityRequest
+	4,  // 15: weir.v1.MonitorService.SampleKeys:input_type -> weir.v1.SampleKeysRequest
+	6,  // 16: weir.v1.MonitorService.LookUp:input_type -> weir.v1.LookUpRequest
+	7,  // 17: weir.v1.MonitorService.AwaitNumbers:input_type -> weir.v1.AwaitNumbersRequest
+	9,  // 18: weir.v1.MonitorService.ResetAs:input_type -> weir.v1.ResetAsRequest
+	1,  // 19: weir.v1.MonitorService.GetActivity:output_type -> weir.v1.GetActivityResponse
+	5,  // 20: weir.v1.MonitorService.SampleKeys:output_type -> weir.v1.SampleKeysResponse
+	20, // 21: weir.v1.MonitorService.LookUp:output_type -> weir.v1.CheckResponse
+	8,  // 22: weir.v1.MonitorService.AwaitNumbers:output_type -> weir.v1.AwaitNumbersResponse
+	21, // 23: weir.v1.MonitorService.ResetAs:output_type -> weir.v1.ResetResponse
+	19, // [19:24] is the sub-list for method output_type
+	14, // [14:19] is the sub-list for method input_type
+	14, // [14:14] is the sub-list for extension type_name
+	14, // [14:14] is the sub-list for extension extendee
+	0,  // [0:14] is the sub-list for field type_name
 }
 
 func init() { file_weir_v1_monitor_proto_init() }

@@ -81,6 +81,9 @@ func (m *Monitor) GetActivity(ctx context.Context, r *weirv1.GetActivityRequest)
 	if r.GetProbe() {
 		out.Redis, out.Regions = m.probe(ctx)
 	}
+	if r.GetTraffic() {
+		out.Traffic = Traffic(m.limiter())
+	}
 	facts, metrics := m.facts(), m.limiter().Metrics
 	if facts.index != nil {
 		out.Revision = new(facts.index.Set().Revision)

@@ -1,0 +1,56 @@
+package app_test
+
+import (
+	"path/filepath"
+	"testing"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
+	weirv1 "github.com/weirhq/weir/gen/weir/v1"
+	"github.com/weirhq/weir/gen/weir/v1/weirv1connect"
+	"github.com/weirhq/weir/internal/rpc/control"
+)
+
+func TestHintsNameUnusedPolicies(t *testing.T) {
+	t.Parallel()
+	i, file := newInstallation(t), filepath.Join(t.TempDir(), "policies.yaml")
+	replaceFile(t, file, `policies:
+- {id: p, match: {tier: free}, limit: 9/s, onStoreFailure: open}
+- {id: keyless, match: {plan: free}, key: [api_key], onMissingKey: skip, limit: 9/s, onStoreFailure: open}
+- {id: one-region, match: {site: eu}, limit: 9/s, scope: regional, onStoreFailure: open}
+- {id: exempt, match: {plan: staff}, unlimited: true, onStoreFailure: open}`)
+	diagnose := func(c require.TestingT, at process) (hints []string) {
+		res, err := weirv1connect.NewDoctorServiceClient(i.client, at.url).Diagnose(t.Context(), &weirv1.DiagnoseRequest{})
+		require.NoError(c, err)
+		for _, h := range res.GetHints() {
+			hints = append(hints, h.GetMessage())
+		}
+		return hints
+	}
+	var node process
+	for _, site := range []string{"us", "eu"} {
+		assert.Empty(t, diagnose(t, i.coordinator), "too few checks")
+		node = i.startNode(site, "n1", i.redis(), i.join(), "--policies="+file)
+		i.awaitText(node.url+"/readyz", "")
+		for range 60 {
+			_, err := weirv1connect.NewLimiterServiceClient(i.client, node.url).Check(t.Context(), &weirv1.CheckRequest{
+				Attributes: map[string]string{"site": site, "plan": "free", "apiKey": "hidden", markup: "1"},
+			})
+			require.NoError(t, err)
+		}
+	}
+	for _, at := range []process{i.coordinator, node} {
+		await(t, func(c *assert.CollectT) {
+			hints := diagnose(c, at)
+			require.Len(c, hints, 3)
+			assert.Regexp(c, `^60 of 120 checks \(50%\) since .* matched no policy; callers sent the attributes .*"apiKey" "plan" "site"]$`, hints[0])
+			assert.Regexp(c, `^policy keyless matched 120 checks .* no sampled check had "api_key", but some had "apiKey"$`, hints[1])
+			assert.Regexp(c, `^policy p matched none of the 120 checks .* no sampled check had "tier"$`, hints[2])
+		})
+	}
+	i.awaitText(i.coordinator.url+"/console/policies", "Policy p matched none of the 120 checks")
+	assert.NotRegexp(t, "<script>throw|>hidden<", i.console().get("policies"))
+	assert.NotContains(t, i.console().get("banner"), "matched")
+	assert.Empty(t, control.Hints([]*weirv1.Traffic{{Checks: 1000, Unmatched: 1000}, nil}), "a node did not answer")
+}

@@ -1,0 +1,84 @@
+package control
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+
+	weirv1 "github.com/weirhq/weir/gen/weir/v1"
+	"github.com/weirhq/weir/quota"
+)
+
+// minChecks is the least traffic from which a hint is drawn.
+const minChecks = 100
+
+// Hints compares the policies with the traffic of all nodes. There are none if a node's
+// report is nil, since that node may have seen the very checks that the others lack.
+func Hints(nodes []*weirv1.Traffic) (hints []*weirv1.Hint) {
+	if len(nodes) == 0 || slices.Contains(nodes, nil) {
+		return nil
+	}
+	var checks, unmatched int64
+	var sent []string
+	since, unusedOn, matched := nodes[0].GetSince().AsTime(), map[string]int{}, map[string]int64{}
+	for _, n := range nodes {
+		checks, unmatched, sent = checks+n.GetChecks(), unmatched+n.GetUnmatched(), append(sent, n.GetAttributes()...)
+		if t := n.GetSince().AsTime(); t.Before(since) {
+			since = t
+		}
+		for _, p := range n.GetUnused() {
+			unusedOn[p.GetId()]++
+			matched[p.GetId()] += p.GetMatched()
+		}
+	}
+	if checks < minChecks {
+		return nil
+	}
+	slices.Sort(sent)
+	sent = slices.Compact(sent)
+	window := "since " + since.Format("2006-01-02 15:04 UTC")
+	if unmatched > 0 {
+		hints = append(hints, &weirv1.Hint{Message: fmt.Sprintf("%d of %d checks (%.3g%%) %s matched no policy; callers sent %s",
+			unmatched, checks, 100*float64(unmatched)/float64(checks), window, attributeList(sent))})
+	}
+	for _, p := range nodes[0].GetUnused() {
+		var message string
+		switch n := matched[p.GetId()]; {
+		case unusedOn[p.GetId()] < len(nodes), n > 0 && n < minChecks:
+			continue
+		case n == 0:
+			message = fmt.Sprintf("matched none of the %d checks %s%s", checks, window, notSent(slices.Concat(p.GetConditions(), p.GetKey()), sent))
+		default:
+			message = fmt.Sprintf("matched %d checks %s, and each lacked an attribute of its key %q%s", n, window, p.GetKey(), notSent(p.GetKey(), sent))
+		}
+		hints = append(hints, &weirv1.Hint{Policy: p.GetId(), Message: "policy " + p.GetId() + " " + message})
+	}
+	return hints
+}
+
+// notSent names the attributes that callers did not send, each with the likely one that they did.
+func notSent(needed, sent []string) string {
+	var text strings.Builder
+	for _, name := range slices.Compact(slices.Sorted(slices.Values(needed))) {
+		if slices.Contains(sent, name) {
+			continue
+		}
+		fmt.Fprintf(&text, "; no sampled check had %q", name)
+		if near := quota.NearestAttribute(name, sent); near != "" {
+			fmt.Fprintf(&text, ", but some had %q", near)
+		}
+	}
+	return text.String()
+}
+
+// attributeList quotes the names, since callers choose them and a terminal shows them.
+func attributeList(names []string) string {
+	const most = 12
+	switch {
+	case len(names) == 0:
+		return "no attributes"
+	case len(names) > most:
+		return fmt.Sprintf("the attributes %q and %d more", names[:most], len(names)-most)
+	}
+	return fmt.Sprintf("the attributes %q", names)
+}

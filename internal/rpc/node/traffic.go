@@ -1,0 +1,43 @@
+package node
+
+import (
+	"maps"
+	"slices"
+	"unicode/utf8"
+
+	"google.golang.org/protobuf/types/known/timestamppb"
+
+	weirv1 "github.com/weirhq/weir/gen/weir/v1"
+	"github.com/weirhq/weir/quota"
+	"github.com/weirhq/weir/regional"
+)
+
+// Traffic returns a node's recent checks, and the policies that counted none of them under a full key.
+// It is nil for a node without policies.
+func Traffic(l *regional.Limiter) *weirv1.Traffic {
+	index := l.Index()
+	if index == nil {
+		return nil
+	}
+	t := l.Traffic()
+	out := &weirv1.Traffic{Since: timestamppb.New(t.Since), Checks: t.Checks, Unmatched: t.Unmatched}
+	for _, name := range t.Attributes {
+		if utf8.ValidString(name) { // one invalid string would fail the whole response
+			out.Attributes = append(out.Attributes, name)
+		}
+	}
+	policies, overflows := index.Set().Policies, map[string]bool{}
+	for i := range policies {
+		overflows[policies[i].Overflow] = true
+	}
+	for i := range policies {
+		p := &policies[i]
+		counted := p.Unreadable == nil && !overflows[p.ID] && (!p.Unlimited || p.Algorithm == quota.Quota)
+		if counted && t.MissingKey[p.ID] >= t.Matched[p.ID] {
+			out.Unused = append(out.Unused, &weirv1.UnusedPolicy{
+				Id: p.ID, Matched: t.Matched[p.ID], Conditions: slices.Sorted(maps.Keys(p.Conditions())), Key: p.Key,
+			})
+		}
+	}
+	return out
+}
