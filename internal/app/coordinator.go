@@ -109,9 +109,9 @@ func (c *CoordinatorConfig) Run(ctx context.Context) error {
 	fleet := control.Fleet{View: g.View, Client: &http.Client{Transport: transport}}
 	regions := control.Regions{Store: policies, Shares: shares, Fleet: fleet}
 	mux.Handle(weirv1connect.NewTopologyServiceHandler(regions, serve.CoordinatorBounds.Options()))
-	watch := c.newWatch(g, regions, reg)
+	watch := c.newWatch(g, watchedState{database, regions, accounts}, reg)
 	group.Go(func() error { watch.Run(ctx); return nil })
-	mux.Handle(c.doctorRoute(c.newDoctor(p, g, l.Addr()), watch, policies))
+	mux.Handle(c.doctorRoute(c.newDoctor(p, g, l.Addr()), watch, database))
 	observed := &observedShares{Store: shares}
 	if err := serveConsole(ctx, group, mux, console.Config{
 		Guard: &guard, Policies: control.Policies{Store: policies, Members: members}, Usage: control.Usage{Ledger: accounts},

@@ -13,7 +13,6 @@ import (
 	"github.com/weirhq/weir/internal/rpc/serve"
 	"github.com/weirhq/weir/internal/version"
 	"github.com/weirhq/weir/lua"
-	"github.com/weirhq/weir/policystore"
 	"github.com/weirhq/weir/regional"
 )
 
@@ -45,7 +44,8 @@ func (c *RegionalConfig) doctorRoute(d *doctor.Service, w *doctor.Watch, store *
 }
 
 // doctorRoute adds a coordinator's checks and returns the arguments for ServeMux.Handle.
-func (*CoordinatorConfig) doctorRoute(d *doctor.Service, w *doctor.Watch, policies *policystore.Store) (string, http.Handler) {
-	d.Checks = append(d.Checks, w.Check, doctor.Database(policies))
+// It shows a database outage without the watch's delay; the two findings merge once both exist.
+func (*CoordinatorConfig) doctorRoute(d *doctor.Service, w *doctor.Watch, database *databaseWatch) (string, http.Handler) {
+	d.Checks = append(d.Checks, w.Check, doctor.Database(database.outage))
 	return weirv1connect.NewDoctorServiceHandler(d, serve.Options())
 }

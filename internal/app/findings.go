@@ -15,6 +15,7 @@ import (
 	"github.com/weirhq/weir/lua"
 	"github.com/weirhq/weir/policystore"
 	"github.com/weirhq/weir/quota"
+	"github.com/weirhq/weir/usage"
 )
 
 func (c *cluster) grace() time.Duration { return cmp.Or(c.FindingsGrace, doctor.DefaultGrace) }
@@ -46,18 +47,27 @@ func (c *RegionalConfig) ignoredFlags() (flags []string) {
 	return flags
 }
 
+// watchedState is what a coordinator's checks read.
+type watchedState struct {
+	database *databaseWatch
+	regions  control.Regions
+	ledger   *usage.Ledger
+}
+
 // newWatch returns the checks that a coordinator repeats in the background.
-func (c *CoordinatorConfig) newWatch(g *gossip.Gossip, regions control.Regions, reg prometheus.Registerer) *doctor.Watch {
+func (c *CoordinatorConfig) newWatch(g *gossip.Gossip, state watchedState, reg prometheus.Registerer) *doctor.Watch {
+	regions, outage := state.regions, state.database.outage
 	topology := &doctor.Topology{Members: g, ReportInterval: c.ReportInterval, Joined: time.Now().Add(c.grace())}
 	topology.Read = func(ctx context.Context) (quota.RegionList, coordinator.State, error) {
 		list, err := regions.Store.Regions(ctx)
 		if err != nil {
 			return nil, coordinator.State{}, err
 		}
-		state, err := regions.Shares.State(ctx)
-		return policystore.RegionStates(list), state, err
+		reports, err := regions.Shares.State(ctx)
+		return policystore.RegionStates(list), reports, err
 	}
 	w := doctor.NewWatch(c.Name, c.grace(), reg)
-	w.AfterGrace(doctor.Gossip(g.View, c.Join, regions.Fleet.Client, nil), topology.Check)
+	w.AtOnce(doctor.Restore(regions.Store.Restore), doctor.UsageRecovery(state.ledger.Recoveries))
+	w.AfterGrace(doctor.Gossip(g.View, c.Join, regions.Fleet.Client, nil), topology.Check, doctor.Database(outage), doctor.OtherDatabases(outage, g))
 	return w
 }

@@ -30,7 +30,7 @@ import (
 )
 
 const (
-	testGrace    = time.Second
+	testGrace    = 500 * time.Millisecond
 	testPolicies = "policies: [{id: p, key: [k], capacity: 30, refillPerSecond: 30, onStoreFailure: local}]"
 )
 
@@ -182,6 +182,12 @@ func TestFindingNewRegionWithoutJoin(t *testing.T) {
 	node := i.startNode("eu", "n1", redis)
 	i.awaitFinding(node, "gossip", "error", "has no --join", "--join")
 	i.awaitFinding(i.coordinator, "region", "error", "gossip does not reach nodes of region eu", "--join", i.coordinator)
+	client := weirv1connect.NewLimiterServiceClient(i.client, node.url)
+	await(t, func(c *assert.CollectT) {
+		a, err := client.Check(t.Context(), &weirv1.CheckRequest{Attributes: map[string]string{"k": "1"}})
+		require.NoError(c, err)
+		assert.True(c, a.GetAllowed(), "it serves as if cut off")
+	})
 
 	node.stop()
 	i.awaitNoFindings(i.startNode("eu", "n1", redis, i.join()))
@@ -244,6 +250,28 @@ func TestFindingCoordinatorBesidePolicies(t *testing.T) {
 	i.awaitFinding(node, "flags", "warning", "ignores --coordinator", "remove either", i.coordinator)
 }
 
+func TestFindingWrongDatabase(t *testing.T) {
+	t.Parallel()
+	database, err := url.Parse(testenv.Postgres(t))
+	require.NoError(t, err)
+	database.Path = "/wier"
+	i := newInstallation(t)
+	wrong := i.startCoordinator(&app.CoordinatorConfig{}, "c2", "--gossip="+testenv.Address(t), i.join(), "--postgres="+database.String())
+	i.awaitFinding(i.coordinator, "database", "error", "coordinator "+wrong.name+" cannot use its database", "--postgres", i.coordinator)
+	i.awaitText(wrong.url+"/metrics", `weir_findings{check="database",severity="error"} 1`)
+	assert.Regexp(t, "found a problem process="+wrong.name+" check=database cause=.*no database of this name", logged().String())
+}
+
+// expectRestoreFinding is part of the tests of restores and failovers.
+func (s *secured) expectRestoreFinding(t *testing.T) {
+	t.Helper()
+	res, err := weirv1connect.NewDoctorServiceClient(s.as(t, "admin"), s.coordinator).Diagnose(t.Context(), &weirv1.DiagnoseRequest{})
+	require.NoError(t, err)
+	assert.Regexp(t, `SEVERITY_ERROR\s+check:\s*"restore"`, res.String())
+	s.awaitPage(t, s.coordinator+"/metrics", `weir_findings{check="restore",severity="error"} 1`)
+	assert.Contains(t, signedIn(t, s.client(t, ""), s.coordinator, s.tokens["admin"]).get("banner"), "Review tokens, since revoked ones work again")
+}
+
 // A seed that never answers holds up the start, long after another seed has answered.
 func TestANodeIsAnnouncedOnlyOnceItServes(t *testing.T) {
 	t.Parallel()
@@ -259,4 +287,30 @@ func TestANodeIsAnnouncedOnlyOnceItServes(t *testing.T) {
 	})
 	code, text := exchange(t.Context(), i.client, http.MethodGet, node.url+"/readyz", nil)
 	assert.Equal(t, http.StatusOK, code, text)
+}
+
+func TestConsoleRetiresARegion(t *testing.T) {
+	t.Parallel()
+	i := newInstallation(t)
+	name := "eu " + markup
+	us, eu := i.startNode("us", "n1", i.redis(), i.join()), i.startNode(name, "n1", i.redis(), i.join())
+	for _, node := range []process{us, eu} {
+		i.awaitText(i.coordinator.url+"/console/regions", "Live nodes: "+node.name)
+	}
+	v, reason := i.console(), url.Values{"message": {"closing"}}
+	act := func(action string) string {
+		return v.post(http.StatusOK, "regions/"+action+"?name="+url.QueryEscape(name), reason)
+	}
+	assert.NotContains(t, v.get("regions"), markup)
+	assert.Contains(t, v.post(http.StatusNotFound, "regions/drain?name=mars", reason), "There is no region")
+	assert.Contains(t, act("drain"), "The region is drained.")
+	assert.Contains(t, act("resume"), "The region is active again.")
+	assert.Contains(t, act("drain"), ">draining<")
+
+	eu.stop()
+	i.awaitFinding(i.coordinator, "region", "warning", "is draining and its nodes have stopped", "weir region remove", i.coordinator)
+	assert.NotContains(t, v.get("banner"), "is down")
+	assert.Contains(t, act("remove"), ">removed<")
+	i.awaitNoFindings(us)
+	assert.Contains(t, v.get("audit?kind=region"), "closing")
 }

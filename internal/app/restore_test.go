@@ -106,6 +106,7 @@ func (r *restorable) expectRecovery(t *testing.T) {
 	log, err := weirv1connect.NewAuditServiceClient(r.as(t, "admin"), r.coordinator).ListAuditEntries(t.Context(), &weirv1.ListAuditEntriesRequest{Kinds: []string{"database"}})
 	require.NoError(t, err)
 	assert.Len(t, log.GetEntries(), 1, "one entry, however many noticed")
+	r.expectRestoreFinding(t)
 	_, err = restores.AcknowledgeRestore(t.Context(), &weirv1.AcknowledgeRestoreRequest{})
 	require.NoError(t, err)
 	r.expectNoRestore(t)

@@ -6,7 +6,6 @@ import (
 	"strings"
 	"time"
 
-	"github.com/weirhq/weir/policystore"
 	"github.com/weirhq/weir/quota"
 )
 
@@ -55,18 +54,6 @@ func Policies(index func() *quota.Index) Check {
 		f.pass("policies", fmt.Sprint("enforces revision ", x.Set().Revision))
 		for _, skipped := range x.Skipped() {
 			f.fail("policies", fmt.Sprintf("skips policy %s: %s", skipped.ID, skipped.Reason), "upgrade the node, or change the policy or its override")
-		}
-		return f
-	}
-}
-
-// Database checks that a coordinator can read its policies.
-func Database(store *policystore.Store) Check {
-	return func(ctx context.Context) (f Findings) {
-		if set, err := store.Newest(ctx); err != nil {
-			f.fail("database", "cannot read the policies: "+err.Error(), "check PostgreSQL and --postgres, and run weir migrate")
-		} else {
-			f.pass("database", fmt.Sprint("holds revision ", set.Revision))
 		}
 		return f
 	}

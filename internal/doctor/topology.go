@@ -120,7 +120,7 @@ func IgnoredFlags(flags []string) Check {
 // some lists the first few names.
 func some(names []string) string {
 	const most = 5
-	names = slices.Sorted(slices.Values(names))
+	names = slices.Compact(slices.Sorted(slices.Values(names)))
 	if len(names) > most {
 		return fmt.Sprintf("%s and %d more", strings.Join(names[:most], ", "), len(names)-most)
 	}

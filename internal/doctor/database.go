@@ -1,0 +1,97 @@
+package doctor
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"time"
+
+	"github.com/weirhq/weir/internal/gossip"
+	"github.com/weirhq/weir/policystore"
+	"github.com/weirhq/weir/usage"
+)
+
+// Database checks that a coordinator can use its database. outage returns why it cannot.
+func Database(outage func() error) Check {
+	return func(context.Context) (f Findings) {
+		err := outage()
+		if known, ok := errors.AsType[*policystore.Outage](err); ok {
+			f.fail("database", known.Cause, known.Remedy)
+		} else if err != nil {
+			f.fail("database", "the database cannot be read: "+err.Error(), "check PostgreSQL and --postgres, and run weir migrate")
+		} else {
+			f.pass("database", "the database answers and is writable")
+		}
+		return f
+	}
+}
+
+// OtherDatabases announces whether this coordinator can use its database, and reports the others that cannot.
+// Nobody can sign in at those, since the tokens are in the database.
+func OtherDatabases(outage func() error, members Members) Check {
+	return func(context.Context) (all Findings) {
+		down := outage() != nil
+		if members.SetStatus(gossip.Status{NoDatabase: down}); down {
+			return nil // Database reports it, with the cause
+		}
+		for _, m := range members.View().Members {
+			if members.Status(m.Name).NoDatabase {
+				var f Findings
+				f.fail("database", fmt.Sprintf("coordinator %s cannot use its database, although others can use theirs", m.Name),
+					"check that its --postgres names the right database on the primary server; its log gives the cause")
+				all = append(all, f.concerning(m.Name)...)
+			}
+		}
+		return all
+	}
+}
+
+// Restore reports that the database has lost changes, until an operator acknowledges it.
+func Restore(latest func(context.Context) (*policystore.Restore, error)) Check {
+	return keptOnError(func(ctx context.Context) (f Findings, err error) {
+		r, err := latest(ctx)
+		if r == nil {
+			f.pass("restore", "no loss of changes awaits review")
+			return f, err
+		}
+		lost := "all changes to policies, overrides, tokens and regions are lost"
+		if !r.Kept.IsZero() {
+			lost = "changes after " + moment(r.Kept) + " are lost"
+		}
+		f.fail("restore", fmt.Sprintf("the database was restored or failed over (noticed at %s), and %s", moment(r.Detected), lost),
+			"review tokens, since revoked ones work again, and repeat lost changes to policies, overrides, grants and regions; "+
+				"then run weir restore acknowledge; see docs/guides/back-up-and-restore.md")
+		return f, err
+	})
+}
+
+// UsageRecovery warns while regions report their usage again because the database has lost it.
+func UsageRecovery(recoveries func(context.Context) ([]usage.Recovery, error)) Check {
+	return keptOnError(func(ctx context.Context) (f Findings, err error) {
+		all, err := recoveries(ctx)
+		var regions []string
+		for _, r := range all {
+			if r.Open(time.Now()) {
+				regions = append(regions, r.Region)
+			}
+		}
+		if len(regions) > 0 {
+			f.warn("usage-recovery", "the database has lost usage, and exports are incomplete until these regions have reported it again: "+some(regions),
+				"do not invoice until this ends; if it lasts, check that those nodes reach their Redis and a coordinator")
+		}
+		return f, err
+	})
+}
+
+// keptOnError repeats a check's last result while its source does not answer, so that an outage resolves nothing.
+func keptOnError(check func(context.Context) (Findings, error)) Check {
+	var last Findings
+	return func(ctx context.Context) Findings {
+		if f, err := check(ctx); err == nil {
+			last = f
+		}
+		return last
+	}
+}
+
+func moment(t time.Time) string { return t.UTC().Format(time.RFC3339) }
