@@ -62,8 +62,9 @@ chaos/region-loss.sh >result.md && chaos/page.sh docs/chaos.md result.md >page.m
 
 ## Method
 
-`make chaos` writes this page. The three regions are a 100 ms round trip apart, with TLS and access control. us-east has a Redis Cluster over three
-zones; eu-west and ap-south have one Redis each. Customers send about 300 checks a second: most stay under a bucket of 20 and 10 a
+`make chaos` writes this page. The three regions are a 100 ms round trip apart, with TLS and access control.
+us-east has a Redis Cluster over three zones; eu-west and ap-south have one Redis each.
+Customers send about 300 checks a second: most stay under a bucket of 20 and 10 a
 second, some send twice that, and some try passwords. They call any node of their region, fail over to the next, and time out after 1 s.
 Nodes run with `GOMAXPROCS=1` and a store deadline of 50 ms. Causing and repairing a fault uses the same cores,
 which raises the p99 of those phases. With containers on two cores, checks can time out while a zone's six containers start again.
