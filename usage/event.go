@@ -147,7 +147,7 @@ func (l *Ledger) confirm(ctx context.Context, event *Event) (bool, error) {
 	}
 	e := entries[event.Key].completed()
 	for _, plan := range e.plans() {
-		if !plan.Unlimited && eventID(e, plan, *c) == event.ID {
+		if plan.Policy == c.Policy && !plan.Unlimited && eventID(e, plan, *c) == event.ID {
 			shadow := c.Shadow
 			*c = e.crossing(plan, c.Threshold, time.Now())
 			c.Shadow = shadow

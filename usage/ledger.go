@@ -54,8 +54,8 @@ type Ledger struct {
 	webhook   *Webhook
 	retention time.Duration
 	metrics   metrics
-	// mayWithdraw is nil without a gate.
-	mayWithdraw func() error
+	// mayWithdraw is nil without a gate. The pointer keeps Ledger comparable.
+	mayWithdraw *func() error
 }
 
 // New returns a ledger. Call Run to deliver events and apply the retention.

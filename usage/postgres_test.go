@@ -40,8 +40,8 @@ func (d database) exec(statement string, args ...any) {
 // writeAsOlder stores a row as a coordinator of schema 4 does.
 func (d database) writeAsOlder(a quota.Account, writers string, granted int64) {
 	d.exec(`INSERT INTO usage_entries AS e (key, version, meter, customer, period, period_start, period_end, checked_at,
-			policy, unit, plan_limit, unlimited, denied, granted, waived, writers, percent)
-		VALUES ($1, 1, $2, $3, $4, $5, $6, $7, $8, '', $9, false, false, $10, 0, $11, 0)
+			policy, unit, plan_limit, unlimited, granted, denied, waived, writers, percent)
+		VALUES ($1, 1, $2, $3, $4, $5, $6, $7, $8, '', $9, false, $10, false, 0, $11, 0)
 		ON CONFLICT (key) DO UPDATE SET (version, checked_at, policy, plan_limit, writers) = (e.version + 1, $7, $8, $9, $11)`,
 		a.Key, a.Meter, fmt.Sprintf("%q", a.Customer), a.Period, a.Start, a.End, a.At, a.Policy, a.Limit, granted, writers)
 }

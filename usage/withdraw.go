@@ -27,7 +27,7 @@ type WithdrawResult struct {
 }
 
 // GateWithdrawals makes Withdraw fail while ready does. Call it before the ledger is in use.
-func (l *Ledger) GateWithdrawals(ready func() error) { l.mayWithdraw = ready }
+func (l *Ledger) GateWithdrawals(ready func() error) { l.mayWithdraw = &ready }
 
 // Withdraw takes a grant back and tells all regions. Units that were already used become overage.
 // It returns quota.ErrNotFound for an unknown id, and quota.ErrInvalid if the grant's period is closed.
@@ -89,7 +89,7 @@ func (l *Ledger) markWithdrawn(ctx context.Context, g Grant) (e Entry, duplicate
 			quota.ErrInvalid, g.ID, e.Account.Period, closed.UTC().Format(time.RFC3339))
 	}
 	if l.mayWithdraw != nil {
-		if err := l.mayWithdraw(); err != nil {
+		if err := (*l.mayWithdraw)(); err != nil {
 			return e, false, fmt.Errorf("a withdrawal %w", err)
 		}
 	}

@@ -28,7 +28,7 @@ func testWithdrawals(t *testing.T, f *fixture) {
 	f.GateWithdrawals(func() error { return errOlder })
 	_, err := f.withdraw("0")
 	require.ErrorIs(t, err, errOlder)
-	f.GateWithdrawals(nil)
+	f.GateWithdrawals(func() error { return nil })
 
 	var withdrawn atomic.Int64
 	var callers sync.WaitGroup
