@@ -14,7 +14,7 @@ if units == 0 then return {0, 0} end
 local t, own = totals(), '~' .. fields.w
 local unwaived, overflowed, recovered = numbers(own)
 local applied, overflow = 0, 0
-if not fields.p and not t.active and get('s') + get('r') == 0 then merge_terms(ARGV[10], ARGV[11], ARGV[12]) end
+if units > 0 and not fields.p and not t.active and get('s') + get('r') == 0 then merge_terms(ARGV[10], ARGV[11], ARGV[12]) end
 if units < 0 then
   local outstanding = (all or as_needed) and math.max(0, math.min(-units, t.overflowed)) or 0
   overflow, recovered = all and units or 0 - outstanding, recovered + outstanding

@@ -23,7 +23,7 @@ type Correction struct {
 	// CheckedAt is the time of the check; zero when it is not known. Units that
 	// are given back for a check before the last reset come out of the waived usage.
 	CheckedAt time.Time
-	// Terms are used, with their included amount, if the record has none.
+	// Terms are used, with their included amount, by a charge to a record that has none and no usage.
 	Terms    Terms
 	Overflow Overflow
 	// Origin tells the region whether to sync first. Stores ignore it.

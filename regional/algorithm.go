@@ -29,7 +29,7 @@ type committer interface {
 // corrector is an algorithm that Settle and Refund change. Quotas are corrected in quota_correct.go.
 type corrector interface {
 	// correction returns how Settle or Refund changes the limit, or nil when it does not.
-	correction(l *Limiter, c *charge, a *Adjustment) (correction, error)
+	correction(l *Limiter, c *charge, a *Adjustment) correction
 }
 
 // algorithm is one way to count a policy's requests.

@@ -73,10 +73,10 @@ func (tokenBucket) undo(ctx context.Context, l *Limiter, c *charge) {
 	l.tokens.Undo(ctx, &c.Placed, c.entry.Cost)
 }
 
-func (tokenBucket) correction(l *Limiter, c *charge, a *Adjustment) (correction, error) {
+func (tokenBucket) correction(l *Limiter, c *charge, a *Adjustment) correction {
 	return a.ifChanged(c.Policy, func(ctx context.Context, extra float64) (float64, error) {
 		return l.tokens.Correct(ctx, &c.Placed, extra)
-	}), nil
+	})
 }
 
 func (tokenBucket) commit(l *Limiter, c *charge) {

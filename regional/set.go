@@ -58,9 +58,9 @@ type slidingLog struct{ memberSet }
 func (s slidingLog) plan(l *Limiter, c *charge, _ *check) { s.planMember(l, c, rand.Text()) }
 
 // correction frees one entry for a Refund. A log counts requests, so Settle leaves it alone.
-func (slidingLog) correction(l *Limiter, c *charge, a *Adjustment) (correction, error) {
+func (slidingLog) correction(l *Limiter, c *charge, a *Adjustment) correction {
 	if !a.Refund {
-		return nil, nil
+		return nil
 	}
 	return a.ifChanged(c.Policy, func(ctx context.Context, _ float64) (float64, error) {
 		ctx, cancel := context.WithTimeout(ctx, cluster.PeerTimeout(c.Policy))
@@ -79,7 +79,7 @@ func (slidingLog) correction(l *Limiter, c *charge, a *Adjustment) (correction, 
 			return 0, err
 		}
 		return -1, nil
-	}), nil
+	})
 }
 
 // FreeNewest removes the newest entry of a sliding log whose home is this region.

@@ -129,11 +129,7 @@ func (l *Limiter) planAdjustment(a *Adjustment) (steps []step, err error) {
 		if !ok {
 			continue
 		}
-		apply, err := algorithm.correction(l, c, a)
-		if err != nil {
-			return nil, err
-		}
-		if apply != nil {
+		if apply := algorithm.correction(l, c, a); apply != nil {
 			steps = append(steps, step{c.Policy, func(ctx context.Context) ([]Correction, error) { return l.correctOnce(ctx, c, a, apply) }})
 		}
 	}

@@ -145,7 +145,7 @@ func (m *Store) CorrectRecord(_ context.Context, c quota.Correction) (result quo
 		return result, nil
 	}
 	u := m.openLocked(c.Account, c.Region)
-	if c.Terms.Known() && !u.record.Terms.Known() && len(u.record.Writers) == 0 {
+	if c.Units > 0 && c.Terms.Known() && !u.record.Terms.Known() && len(u.record.Writers) == 0 {
 		u.record = u.record.Merge(quota.Record{Terms: storedTerms(c.Terms), Included: new(c.Terms.Included())})
 	}
 	u.account, result = c.Account, u.correct(&c)

@@ -147,6 +147,9 @@ func (q *jobQueue) awaitWork() {
 		pause = time.Until(jobOf(first).due)
 	}
 	q.mu.Unlock()
+	if pause <= jobTick {
+		return
+	}
 	select {
 	case <-wake:
 	case <-q.work.Context().Done():
