@@ -1,0 +1,125 @@
+package lives
+
+import (
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+	"sync"
+	"time"
+
+	weirv1 "github.com/weirhq/weir/gen/weir/v1"
+	"github.com/weirhq/weir/quota"
+)
+
+// correction is a Settle of a purchase to its true cost, or its Refund.
+type correction struct {
+	*purchase
+	by         proof
+	refund     bool
+	trueCost   int64
+	region, id string
+}
+
+func (c correction) String() string {
+	verb := fmt.Sprintf("settles %d to %d", c.cost, c.trueCost)
+	if c.refund {
+		verb = fmt.Sprint("refunds ", c.cost)
+	}
+	return fmt.Sprintf("%s on %s %s (%s in %s at %s) %s in %s as %q",
+		c.tenant, c.plan, verb, c.result, c.call.region, c.at.UTC().Format("01-02 15:04:05"), c.by, c.region, c.id)
+}
+
+// sendCorrection asks Weir alone, and returns the change of each meter. It may run concurrently.
+func (l *life) sendCorrection(c correction) (changes map[string]int64, err error) {
+	var receipt string
+	var checkedAt int64
+	switch c.by {
+	case byReceipt:
+		receipt = c.response.GetReceipt()
+	case byTime:
+		checkedAt = c.response.GetCheckedAtMs()
+	}
+	var response interface{ GetCorrections() []*weirv1.Correction }
+	n := l.cluster.anyNode(c.region).service()
+	estimate, estimates := l.costs(c.cost)
+	if cost, costs := l.costs(c.trueCost); c.refund {
+		response, err = n.Refund(l.t.Context(), &weirv1.RefundRequest{
+			Attributes: c.attributes(), Cost: &estimate, Costs: estimates, RequestId: c.id, Receipt: receipt, CheckedAtMs: checkedAt,
+		})
+	} else {
+		response, err = n.Settle(l.t.Context(), &weirv1.SettleRequest{
+			Attributes: c.attributes(), Estimate: estimate, Estimates: estimates, Cost: cost, Costs: costs, RequestId: c.id, Receipt: receipt, CheckedAtMs: checkedAt,
+		})
+	}
+	changes = map[string]int64{}
+	for _, made := range response.GetCorrections() {
+		changes[offerNamed(made.GetPolicy()).meter] += made.GetCharged() - made.GetRefunded()
+	}
+	return changes, err
+}
+
+// correct sends corrections at once. Those with equal ids are repeats, and the others must commute.
+func (l *life) correct(all ...correction) {
+	now, answers, errs := time.Now(), make([]map[string]int64, len(all)), make([]error, len(all))
+	var calls sync.WaitGroup
+	for i, c := range all {
+		l.tell("%v", c)
+		calls.Go(func() { answers[i], errs[i] = l.sendCorrection(c) })
+	}
+	calls.Wait()
+	surplus, accepted := map[string]int64{}, true
+	for i, c := range all {
+		if c.id == "" || !slices.ContainsFunc(all[:i], func(other correction) bool { return other.id == c.id }) {
+			var want map[string]int64
+			want, accepted = l.oracle.correct(c.sale, c.by, c.trueCost-c.cost, now)
+			for meter, units := range want {
+				surplus[meter] -= units
+			}
+		}
+		for meter, units := range answers[i] {
+			surplus[meter] += units
+		}
+		if accepted {
+			l.must(errs[i])
+		} else if !errors.Is(errs[i], quota.ErrInvalid) {
+			l.differs("the period has closed, but the correction is answered with %v", errs[i])
+		}
+	}
+	if maps.DeleteFunc(surplus, func(_ string, units int64) bool { return units == 0 }); len(surplus) > 0 {
+		l.differs("the corrections report %v, which is off by %v", answers, surplus)
+	}
+	time.Sleep(syncTime)
+}
+
+// repeatCorrection sends a correction whose id has been applied. It must change nothing.
+func (l *life) repeatCorrection(c correction) {
+	l.tell("%v again", c)
+	changes, err := l.sendCorrection(c)
+	if !errors.Is(err, quota.ErrInvalid) { // the period may have closed since
+		l.must(err)
+	}
+	for meter, units := range changes {
+		if units != 0 {
+			l.differs("the repeat changed %s by %d", meter, units)
+		}
+	}
+	time.Sleep(syncTime)
+}
+
+// reset waives a customer's usage of the quotas that a request matches, or of the named ones.
+func (l *life) reset(c call, policies ...string) {
+	l.tell("%s on %s is reset in %s for %s %v", c.tenant, c.plan, c.region, c.route, policies)
+	now := time.Now()
+	_, err := l.cluster.anyNode(c.region).service().Reset(l.t.Context(), &weirv1.ResetRequest{Attributes: c.attributes(), Policies: policies})
+	l.must(err)
+	if len(policies) == 0 {
+		if policies = []string{l.oracle.planTerms(c.tenant, c.plan, now)[0].id}; c.route == shadowRoute {
+			policies = append(policies, "trial")
+		}
+	}
+	for _, id := range policies {
+		l.oracle.reset(c.tenant, id, now)
+	}
+	time.Sleep(syncTime)
+}

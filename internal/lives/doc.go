@@ -1,0 +1,11 @@
+// Package lives holds a model test of billing. It plays random customer lives on real nodes and a
+// coordinator in simulated time, and compares every answer, export field and event with an oracle.
+//
+// The oracle (oracle_*_test.go) is a list of charges on one machine. It follows the documented
+// rules and imports nothing from Weir, so that the two cannot share a mistake. Each method of life
+// performs one action on both and compares the results. To add an operation, write such a method
+// and list it in operations.
+//
+// WEIR_LIVES sets the number of lives, and WEIR_LIVES_SEED the first seed. A failure prints its
+// seed and the life without the steps that the difference does not need.
+package lives
