@@ -47,6 +47,9 @@ bench: build ## measure the hot paths, and compare with envoyproxy/ratelimit, di
 bench-keys: build ## compare each customer's decisions with those of an ideal central limiter
 	bench/keys.sh
 
+bench-workers: build ## let 20 workers in three regions wait in line for one bucket
+	bench/workers.sh
+
 bench-clients: ## compare the Python and TypeScript clients with a bare POST
 	@scripts/clients.sh bench
 
@@ -59,7 +62,7 @@ up: image images ## start three regions in containers, with TLS and tokens
 down: ## stop the containers of make up
 	@deploy/compose/compose.sh down
 
-chaos: ## run the failure scenarios on processes (after make up, on its containers), and write docs/chaos.md (about 25 minutes)
+chaos: ## run the failure scenarios on processes (after make up, on its containers), and write docs/chaos.md (about 40 minutes)
 	chaos/all.sh >docs/chaos.md
 
 fuzz: ## run every fuzz target for FUZZTIME (default 1m)
