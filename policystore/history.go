@@ -27,21 +27,21 @@ type Head struct {
 // HistoryBackend is an AuditBackend that can be restored from a backup or replaced by a replica.
 type HistoryBackend interface {
 	AuditBackend
-	// Head returns an *Outage while the rows may be incomplete or stale.
+	// Head returns an *OutageError while the rows may be incomplete or stale.
 	Head(ctx context.Context) (Head, error)
 	// Lost reports whether the history lacks a position for another reason than
 	// pruning. If so, kept is the time of the last earlier change, or zero.
 	Lost(ctx context.Context, p Position) (lost bool, kept time.Time, err error)
 }
 
-// Outage is a quota.ErrUnavailable that says why the database cannot be used. It reveals no address.
-type Outage struct{ Cause, Remedy string }
+// OutageError is a quota.ErrUnavailable that says why the database cannot be used. It reveals no address.
+type OutageError struct{ Cause, Remedy string }
 
-func (o *Outage) Error() string {
+func (o *OutageError) Error() string {
 	return fmt.Sprintf("%v: %s; %s", quota.ErrUnavailable, o.Cause, o.Remedy)
 }
 
-func (*Outage) Unwrap() error { return quota.ErrUnavailable }
+func (*OutageError) Unwrap() error { return quota.ErrUnavailable }
 
 // Cursor tells a reader of changes when it has to start again. It is not safe for concurrent use.
 type Cursor struct {

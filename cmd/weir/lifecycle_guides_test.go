@@ -160,7 +160,7 @@ func (c *installation) runRestoreGuide(t *testing.T) {
 	page.Section(t, "Back up").Run(t, c.shell...)
 	// A reader types more slowly than a change travels to the nodes.
 	c.weir(t, "override set plan ann -n limit=91")
-	require.NoError(t, c.nodes[0].Await(t.Context(), func(context.Context) error {
+	require.NoError(t, c.nodes[0].Await(t.Context(), func(context.Context) error { //nolint:contextcheck // admitted uses the test's context
 		if admitted(t, c.nodes[0].URL, "ann", 1) == 0 {
 			return errors.New("the node lacks the override")
 		}

@@ -9,6 +9,7 @@ import (
 	"net/http"
 	"time"
 
+	"github.com/jackc/pgx/v5/pgxpool"
 	"github.com/spf13/pflag"
 	"golang.org/x/sync/errgroup"
 
@@ -90,12 +91,7 @@ func (c *CoordinatorConfig) Run(ctx context.Context) error {
 		}
 		defer pool.Close()
 		policies, shares, entries = policystore.New(postgres.New(pool)), sharespg.New(pool), usagepg.New(pool)
-		lastKnown := &auth.TokenCache{}
-		guard.Tokens, guard.LastKnown, guard.Bootstrap = auth.StoredTokens{Store: policies}, lastKnown, policies
-		group.Go(func() error { return lastKnown.Mirror(ctx, policies) })
-		group.Go(func() error { postgres.Listen(ctx, pool, policies.Wake); return nil })
-		database = newDatabaseWatch()
-		group.Go(func() error { database.run(ctx, pool, policies, streams); return nil })
+		database = followDatabase(ctx, group, pool, &guard, policies, streams)
 	}
 	living, members := membership(g.View)
 	mux := serveCoordinator(&control.Coordinator{Policies: policies, Shares: shares, Living: living, Members: members, Streams: streams})
@@ -127,6 +123,16 @@ func (c *CoordinatorConfig) Run(ctx context.Context) error {
 	group.Go(func() error { _ = coordinator.New(observed, policies, living, c.ReportInterval).Run(ctx); return nil })
 	slog.Info("coordinator is up", "name", c.Name, "address", l.Addr())
 	return group.Wait()
+}
+
+// followDatabase has the guard verify stored tokens, and starts the jobs that notice changes and outages.
+func followDatabase(ctx context.Context, group *errgroup.Group, pool *pgxpool.Pool, guard *auth.Guard, policies *policystore.Store, streams *control.Streams) *databaseWatch {
+	lastKnown, database := &auth.TokenCache{}, newDatabaseWatch()
+	guard.Tokens, guard.LastKnown, guard.Bootstrap = auth.StoredTokens{Store: policies}, lastKnown, policies
+	group.Go(func() error { return lastKnown.Mirror(ctx, policies) })
+	group.Go(func() error { postgres.Listen(ctx, pool, policies.Wake); return nil })
+	group.Go(func() error { database.run(ctx, pool, policies, streams); return nil })
+	return database
 }
 
 // membership returns functions that list the live limiter nodes, and all live members.

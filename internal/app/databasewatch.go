@@ -23,8 +23,8 @@ const (
 )
 
 var (
-	errNotAsked = &policystore.Outage{Cause: "the database has not answered yet", Remedy: "check --postgres"}
-	errSlow     = &policystore.Outage{Cause: "queries to the database time out", Remedy: "wait if a restore or migration is in progress, and otherwise check its load"}
+	errNotAsked = &policystore.OutageError{Cause: "the database has not answered yet", Remedy: "check --postgres"}
+	errSlow     = &policystore.OutageError{Cause: "queries to the database time out", Remedy: "wait if a restore or migration is in progress, and otherwise check its load"}
 )
 
 // databaseWatch notices outages, restores and failovers of a coordinator's database.
@@ -43,7 +43,7 @@ func (w *databaseWatch) ready() error {
 	return w.unready
 }
 
-// outage returns why the database cannot be used now, normally as a *policystore.Outage.
+// outage returns why the database cannot be used now, normally as a *policystore.OutageError.
 func (w *databaseWatch) outage() error {
 	w.mu.Lock()
 	defer w.mu.Unlock()

@@ -1,6 +1,7 @@
 package app
 
 import (
+	"crypto/x509"
 	"fmt"
 	"net"
 	"net/url"
@@ -71,6 +72,7 @@ func TestRedisTLSAndSentinel(t *testing.T) {
 	for _, flags := range []string{server, server + " --redis-tls-server-name=redis.internal", sentinel + " --redis-sentinel-password=hunter3"} {
 		assert.NoError(t, connectRedis(t, flags+trust+identity)(), flags)
 	}
+	_, _ = x509.SystemCertPool() // on a busy machine, the first load can outlast a dial
 	for flags, want := range map[string]string{
 		server + identity: "set --redis-tls-ca",
 		server + trust:    "check --redis-tls-cert",

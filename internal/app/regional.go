@@ -156,10 +156,7 @@ func (c *RegionalConfig) run(ctx context.Context, r nodeResources) error {
 		Snapshot: c.Snapshot, ReportInterval: c.ReportInterval, Limiter: limiter, Tokens: r.tokens, View: g.View,
 	})
 
-	guard := auth.Guard{Secrets: p.secrets, Refused: auth.NewRefusedCounter(reg)}
-	if c.authRequired() {
-		guard.Tokens = r.tokens
-	}
+	guard := c.newGuard(&r, reg)
 	service := node.Service{Limiter: rpc.Limiter{Limiter: limiter}, Name: c.Name, Record: f.Record, Envoy: c.Gateways.Envoy}
 	watch := c.newWatch(g, store, client, reg)
 	mux := c.serve(service)
@@ -195,6 +192,14 @@ func (c *RegionalConfig) run(ctx context.Context, r nodeResources) error {
 	limiter.Close()
 	f.Finish(ctx)
 	return errors.Join(err, store.Close())
+}
+
+func (c *RegionalConfig) newGuard(r *nodeResources, reg prometheus.Registerer) *auth.Guard {
+	guard := &auth.Guard{Secrets: r.protection.secrets, Refused: auth.NewRefusedCounter(reg)}
+	if c.authRequired() {
+		guard.Tokens = r.tokens
+	}
+	return guard
 }
 
 func countRegions(reg prometheus.Registerer, g *gossip.Gossip, limiter *regional.Limiter) {

@@ -68,7 +68,7 @@ func TestAccessControlAndAuditSurviveACoordinatorOutage(t *testing.T) {
 	await(t, func(c *assert.CollectT) {
 		page, err := audit.ListAuditEntries(ctx, &weirv1.ListAuditEntriesRequest{})
 		require.NoError(c, err)
-		require.Len(c, page.GetEntries(), 2, "the policy and the reset; a viewer sees no tokens")
+		require.Len(c, page.GetEntries(), 3, "the policy, the region and the reset; a viewer sees no tokens")
 		e := page.GetEntries()[0]
 		assert.Equal(c, "editor reset p [zero\ufffdbyte] map[remaining:18] map[remaining:30]\n",
 			fmt.Sprintln(e.GetActor(), e.GetKind(), e.GetSubject(), e.GetKey(), e.GetBefore().AsMap(), e.GetAfter().AsMap()))

@@ -15,7 +15,7 @@ import (
 func Database(outage func() error) Check {
 	return func(context.Context) (f Findings) {
 		err := outage()
-		if known, ok := errors.AsType[*policystore.Outage](err); ok {
+		if known, ok := errors.AsType[*policystore.OutageError](err); ok {
 			f.fail("database", known.Cause, known.Remedy)
 		} else if err != nil {
 			f.fail("database", "the database cannot be read: "+err.Error(), "check PostgreSQL and --postgres, and run weir migrate")

@@ -28,6 +28,9 @@ func (l *Log) Warn(ctx context.Context, message string, args ...any) {
 	}
 }
 
+// Due reports whether the caller should write a message now. It is for code without a context.
+func (l *Log) Due(message string) bool { return l.due(message, "") }
+
 // Error logs a constant message with an error, and at once if the error has changed.
 // It is for files that an operator is correcting.
 func (l *Log) Error(ctx context.Context, message string, err error) {

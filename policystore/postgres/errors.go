@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"log/slog"
 	"slices"
 	"strings"
 
@@ -16,11 +17,11 @@ import (
 
 // Callers learn the kind of an outage, but not where the database is.
 var (
-	errUnreachable = &policystore.Outage{Cause: "the database cannot be reached", Remedy: "the coordinator's log has the cause"}
-	errNoDatabase  = &policystore.Outage{Cause: "PostgreSQL has no database of this name", Remedy: "correct the name in --postgres, or create the database"}
-	errLogin       = &policystore.Outage{Cause: "the database refuses the login", Remedy: "check the user and password in --postgres, and pg_hba.conf"}
-	errReadOnly    = &policystore.Outage{Cause: "the database is read-only", Remedy: "point --postgres at the primary, or promote the standby"}
-	errIncomplete  = &policystore.Outage{
+	errUnreachable = &policystore.OutageError{Cause: "the database cannot be reached", Remedy: "the coordinator's log has the cause"}
+	errNoDatabase  = &policystore.OutageError{Cause: "PostgreSQL has no database of this name", Remedy: "correct the name in --postgres, or create the database"}
+	errLogin       = &policystore.OutageError{Cause: "the database refuses the login", Remedy: "check the user and password in --postgres, and pg_hba.conf"}
+	errReadOnly    = &policystore.OutageError{Cause: "the database is read-only", Remedy: "point --postgres at the primary, or promote the standby"}
+	errIncomplete  = &policystore.OutageError{
 		Cause:  "the database schema is missing, out of date or being restored",
 		Remedy: "wait if a restore is in progress, and otherwise run weir migrate",
 	}
@@ -31,7 +32,9 @@ var (
 var outages = []string{"08", "25", "28", "3D", "53", "57", "58"}
 
 // causes names the outages that have a remedy of their own, by SQLSTATE.
-var causes = map[string]*policystore.Outage{"3D000": errNoDatabase, "28000": errLogin, "28P01": errLogin, "25006": errReadOnly}
+var causes = map[string]*policystore.OutageError{"3D000": errNoDatabase, "28000": errLogin, "28P01": errLogin, "25006": errReadOnly}
+
+const outageMessage = "PostgreSQL is unavailable"
 
 var outageLog throttle.Log
 
@@ -44,7 +47,9 @@ func Translate(err error) error {
 		errors.Is(err, context.DeadlineExceeded) && !errors.As(err, &connecting):
 		return err
 	case !errors.As(err, &pg), slices.Contains(outages, pg.Code[:min(2, len(pg.Code))]):
-		outageLog.Warn(context.Background(), "PostgreSQL is unavailable", "error", err)
+		if outageLog.Due(outageMessage) {
+			slog.Warn(outageMessage, "error", err)
+		}
 		if pg != nil && causes[pg.Code] != nil {
 			return causes[pg.Code]
 		}

@@ -19,7 +19,7 @@ const (
 	// key before the table, and creates it after the rows, also in a parallel restore.
 	complete = `(SELECT count(*) = cardinality(` + tables + `) FROM pg_constraint WHERE contype = 'p' AND conrelid = ANY(` + tables + `))`
 	// tokensComplete is complete for one table.
-	tokensComplete = `EXISTS (SELECT FROM pg_constraint WHERE contype = 'p' AND conrelid = 'tokens'::regclass)`
+	tokensComplete = `EXISTS (SELECT FROM pg_constraint WHERE contype = 'p' AND conrelid = 'tokens'::regclass)` //nolint:gosec // no credential
 	// generation differs on another server, after a restart, and once a table was dropped or truncated.
 	generation = `extract(epoch FROM pg_postmaster_start_time())::text || ARRAY(SELECT pg_relation_filenode(t) FROM unnest(` + tables + `) t)::text`
 )
@@ -48,8 +48,8 @@ func (b *Backend) Lost(ctx context.Context, p policystore.Position) (lost bool, 
 	}
 	err = b.db.QueryRow(ctx, `SELECT max(time) FROM audit WHERE time <= $1`, p.Time).Scan((*zeronull.Timestamptz)(&kept))
 	if err == nil && kept.IsZero() {
-		// Pruning also removes all earlier entries, but unlike a new database it leaves the revisions.
-		err = b.db.QueryRow(ctx, `SELECT NOT EXISTS (SELECT FROM revisions WHERE time <= $1)`, p.Time).Scan(&lost)
+		// Pruning also removes all earlier entries, but unlike a new database it leaves the revisions and tokens.
+		err = b.db.QueryRow(ctx, `SELECT NOT EXISTS (SELECT FROM revisions WHERE time <= $1 UNION ALL SELECT FROM tokens WHERE created <= $1)`, p.Time).Scan(&lost)
 	}
 	return lost, kept, Translate(err)
 }

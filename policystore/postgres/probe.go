@@ -11,7 +11,7 @@ import (
 // answerWait is how long an open connection may take to answer a trivial query.
 const answerWait = 2 * time.Second
 
-// Probe returns a *policystore.Outage unless the pool reaches a database that accepts writes.
+// Probe returns a *policystore.OutageError unless the pool reaches a database that accepts writes.
 // It replaces the pool's connections when their server has fallen silent or become read-only,
 // since after a failover only new connections reach the new primary.
 func Probe(ctx context.Context, pool *pgxpool.Pool) error {

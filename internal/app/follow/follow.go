@@ -227,27 +227,30 @@ func (f *Follower) take(m *weirv1.FollowResponse, first bool) error {
 		}
 	}
 	index := f.Limiter.Index()
-	if len(m.GetPolicies()) > 0 {
-		var set quota.Set
-		if err := json.Unmarshal(m.GetPolicies(), &set); err != nil {
-			return fmt.Errorf("policies: %w", err)
+	if len(m.GetPolicies()) == 0 {
+		if index != nil {
+			index.Reschedule(schedules)
+			index.Override(overrides)
 		}
-		if set.Revision == 0 {
-			return nil // nobody has applied any yet
-		}
-		if first && len(m.GetShares()) == 0 {
-			f.Limiter.SetShares(nil) // a restored database may have none
-		}
-		if !first && index != nil && set.Revision > index.Set().Revision { // else the database began anew
-			overrides, schedules = append(index.Overrides(), overrides...), append(index.Schedules(), schedules...)
-		}
-		index = quota.NewIndex(set, overrides)
-		index.Reschedule(schedules)
-		f.Limiter.SetPolicies(index)
-	} else if index != nil {
-		index.Reschedule(schedules)
-		index.Override(overrides)
+		f.changed.Store(true)
+		return nil
 	}
+	var set quota.Set
+	if err := json.Unmarshal(m.GetPolicies(), &set); err != nil {
+		return fmt.Errorf("policies: %w", err)
+	}
+	if set.Revision == 0 {
+		return nil // nobody has applied any yet
+	}
+	if first && len(m.GetShares()) == 0 {
+		f.Limiter.SetShares(nil) // a restored database may have none
+	}
+	if !first && index != nil && set.Revision > index.Set().Revision { // else the database began anew
+		overrides, schedules = append(index.Overrides(), overrides...), append(index.Schedules(), schedules...)
+	}
+	index = quota.NewIndex(set, overrides)
+	index.Reschedule(schedules)
+	f.Limiter.SetPolicies(index)
 	f.changed.Store(true)
 	return nil
 }
