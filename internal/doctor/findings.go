@@ -8,7 +8,7 @@ import (
 )
 
 // Findings are the results of checks.
-type Findings []*weirv1.Finding
+type Findings []*weirv1.Finding //nolint:recvcheck // only adding needs a pointer
 
 func (f *Findings) pass(check, message string) {
 	*f = append(*f, &weirv1.Finding{Severity: weirv1.Finding_SEVERITY_OK, Check: check, Message: message})
