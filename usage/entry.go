@@ -34,7 +34,7 @@ func (e Entry) merge(u quota.Usage) Entry {
 	e = e.completed()
 	e.Record = e.Record.Merge(u.Record).Merge(impliedTerms(u, e.Record))
 	e.Record.Agreed, e.Record.Compared = 0, false
-	if !u.Account.At.Before(e.Account.At) {
+	if e.Account.Key == "" || !u.Account.At.IsZero() && !u.Account.At.Before(e.Account.At) { // only a check has a time
 		e.Account = u.Account
 	}
 	if t := e.Record.Terms; t.Known() {

@@ -338,7 +338,6 @@ func (o *oracle) correct(s sale, by proof, extra int64, now time.Time) (changes 
 func (o *oracle) reset(tenant, offer string, now time.Time) {
 	t := o.term(tenant, offer, now)
 	a := o.account(t.meter, tenant, now)
-	a.name(terms{t})
 	a.reset(now)
 	o.events.note(a)
 }
