@@ -95,6 +95,10 @@ func (l *life) compareRows() {
 		for _, t := range a.terms {
 			want = append(want, a.row(t, t[0], l.oracle.unit))
 		}
+		if a.restored && !a.checked { // no rule chooses a plan, but the figures must fit the one shown
+			shown := term{offer{id: got.policy}, got.limit}
+			want = append(want, a.row(terms{shown}, shown, l.oracle.unit))
+		}
 		if !slices.Contains(want, got) {
 			l.differs("the export has\n\t%+v, and should have\n\t%+v", got, want[len(want)-1])
 		}

@@ -28,6 +28,7 @@ func (l *life) withoutCoordinator(act func()) {
 	l.tell("the coordinator stops")
 	l.cluster.stopCoordinator()
 	act()
+	l.oracle.events.denialsMayLag()
 	l.tell("a coordinator starts")
 	l.must(l.cluster.startCoordinator())
 	l.rest()

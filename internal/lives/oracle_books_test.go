@@ -20,6 +20,8 @@ type account struct {
 	// checked says that a check has left its terms, and highest is the most that an admitted one included.
 	checked bool
 	highest *int64
+	// restored says that the database has lost writes. Only it knew which plan a grant named.
+	restored bool
 	resets  []time.Time
 	// overflowed went to the credits instead, and was not returned.
 	overflowed    int64

@@ -101,7 +101,12 @@ func (o *oracle) forgetDenials() {
 	for _, a := range o.accounts {
 		a.denials = nil
 	}
-	for i := range o.events.possible {
-		o.events.possible[i].denied = false
+	o.events.denialsMayLag()
+}
+
+// denialsMayLag lets the events so far fire before the ledger has heard of a denial, since another node can report the usage first.
+func (e *expectedEvents) denialsMayLag() {
+	for i := range e.possible {
+		e.possible[i].denied = false
 	}
 }

@@ -46,6 +46,9 @@ func (l *life) restore(position int, meanwhile func()) {
 	l.tell("the database loses its last %d writes", l.cluster.usageRows.position()-position)
 	l.cluster.stopCoordinator()
 	l.cluster.usageRows = l.cluster.usageRows.upTo(position)
+	for _, a := range l.oracle.accounts {
+		a.restored = true
+	}
 	l.must(l.cluster.startCoordinator())
 	meanwhile()
 	l.tell("the regions report all records")
