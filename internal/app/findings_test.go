@@ -285,8 +285,12 @@ func TestANodeIsAnnouncedOnlyOnceItServes(t *testing.T) {
 		require.NoError(c, err)
 		require.True(c, slices.ContainsFunc(status.GetNodes(), (*weirv1.NodeStatus).GetAlive))
 	})
-	code, text := exchange(t.Context(), i.client, http.MethodGet, node.url+"/readyz", nil)
-	assert.Equal(t, http.StatusOK, code, text)
+	_, err = weirv1connect.NewLimiterServiceClient(i.client, node.url).Check(t.Context(), &weirv1.CheckRequest{})
+	require.NoError(t, err)
+	await(t, func(c *assert.CollectT) {
+		code, text := exchange(t.Context(), i.client, http.MethodGet, node.url+"/readyz", nil)
+		assert.Equal(c, http.StatusOK, code, text)
+	})
 }
 
 func TestConsoleRetiresARegion(t *testing.T) {

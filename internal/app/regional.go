@@ -166,11 +166,11 @@ func (c *RegionalConfig) run(ctx context.Context, r nodeResources) error {
 		Node: service, Started: time.Now(), Secrets: p.secrets, PingRedis: store.Ping, View: g.View, Client: client, Findings: watch.Findings,
 	}, serve.Options()))
 	mux.Handle(c.doctorRoute(c.newDoctor(p, g, l.Addr(), native.Addr()), watch, store, limiter))
-	handleOps(mux, all, f.Ready)
+	handleOps(mux, all, readiness(f, g))
 	traces := export.Start(ctx, c.Region, c.Name)
 	defer traces.Stop()
 	handler := traces.Handler(guard.Handler(mux))
-	grpcServer := serve.GRPC{Register: service.RegisterGRPC, MaxAge: c.GRPCMaxAge, Admit: guard.AdmitGRPC, TLS: p.server, Ready: f.Ready, Options: traces.ServerOptions()}
+	grpcServer := serve.GRPC{Register: service.RegisterGRPC, MaxAge: c.GRPCMaxAge, Admit: guard.AdmitGRPC, TLS: p.server, Ready: readiness(f, g), Options: traces.ServerOptions()}
 
 	group, ctx := errgroup.WithContext(ctx)
 	f.Start(ctx, group, reg, before)
@@ -216,6 +216,18 @@ func countRegions(reg prometheus.Registerer, g *gossip.Gossip, limiter *regional
 		}
 		return active
 	})
+}
+
+var errUnannounced = errors.New("this node is announcing itself to the cluster")
+
+// readiness waits for the seeds to know this node, so that a rolling restart does not stop the next one too early.
+func readiness(f *follow.Follower, g *gossip.Gossip) func() error {
+	return func() error {
+		if err := f.Ready(); err != nil || g.Announced() {
+			return err
+		}
+		return errUnannounced
+	}
 }
 
 // announceWait bounds how long a node without policies stays hidden. Status and doctor see it only afterwards.

@@ -55,13 +55,14 @@ type Config struct {
 
 // Gossip is one member of the cluster.
 type Gossip struct {
-	list     *memberlist.Memberlist
-	keyring  *memberlist.Keyring // nil without a secret
-	loopback bool
-	join     []string
-	self     regional.Member
-	regions  []string
-	changed  chan struct{} // wakes publish
+	list      *memberlist.Memberlist
+	keyring   *memberlist.Keyring // nil without a secret
+	loopback  bool
+	join      []string
+	self      regional.Member
+	regions   []string
+	changed   chan struct{} // wakes publish
+	announced atomic.Bool
 
 	mu        sync.Mutex
 	hidden    bool
@@ -103,22 +104,30 @@ func Start(c Config) (*Gossip, error) {
 	if g.list, err = memberlist.Create(conf); err != nil {
 		return nil, fmt.Errorf("--gossip %s: %w; it must be a free address of this host, and the one that others use goes in --gossip-advertise", c.Bind, err)
 	}
-	// Silent seeds take long, and hold nobody up.
-	joined := make(chan struct{})
-	go func() {
-		if err := g.seed(); err != nil && len(g.View().Members) == 1 {
+	g.seedBriefly(func(err error) {
+		if len(g.View().Members) == 1 {
 			slog.Warn("cannot join the cluster yet; retrying", "join", g.join, "regions", g.View().Regions, "error", err)
 		}
-		close(joined)
-	}()
-	select {
-	case <-joined:
-	case <-time.After(2 * time.Second):
-	}
+	})
 	if err := g.unique(); err != nil {
 		return nil, errors.Join(err, g.list.Shutdown())
 	}
 	return g, nil
+}
+
+// seedBriefly is seed that leaves silent seeds to the background, so that they hold nobody up.
+func (g *Gossip) seedBriefly(failed func(error)) {
+	done := make(chan struct{})
+	go func() {
+		defer close(done)
+		if err := g.seed(); err != nil {
+			failed(err)
+		}
+	}()
+	select {
+	case <-done:
+	case <-time.After(2 * time.Second):
+	}
 }
 
 // seed exchanges state with all seeds at once. It fails if none answers.

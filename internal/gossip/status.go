@@ -39,6 +39,9 @@ func (g *Gossip) Announce() {
 	g.wake()
 }
 
+// Announced reports whether the seeds have been told of this member since Announce, or have had 2 s to answer.
+func (g *Gossip) Announced() bool { return g.announced.Load() }
+
 // SetStatus replaces this member's status.
 func (g *Gossip) SetStatus(s Status) {
 	g.mu.Lock()
@@ -63,7 +66,7 @@ func (g *Gossip) wake() {
 
 // publish spreads changes of this member's metadata until ctx ends.
 func (g *Gossip) publish(ctx context.Context) {
-	for {
+	for introduced := false; ; {
 		select {
 		case <-ctx.Done():
 			return
@@ -72,6 +75,13 @@ func (g *Gossip) publish(ctx context.Context) {
 		// memberlist drops an update that coincides with its refutation of a rumour, so check the result.
 		for ctx.Err() == nil && !g.isPublished() {
 			_ = g.list.UpdateNode(time.Millisecond) // the broadcast continues after the timeout
+		}
+		if visible := (*delegate)(g).NodeMeta(0) != nil; visible && !introduced && g.isPublished() {
+			introduced = true
+			go func() {
+				g.seedBriefly(func(error) {}) // keepSeeding tries again
+				g.announced.Store(true)
+			}()
 		}
 	}
 }
