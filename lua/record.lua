@@ -4,7 +4,7 @@
 --   g  granted    d  withdrawn    v  waived    l  lapsed    u  voided    e  time of the last reset    a  agreed
 --   p, m  plans and time of the latest check    i  included    n  present until the record is compared
 --   o  the other writers' spent    k  granted + waived + the other writers' returned    x  the part of k that no longer counts
---   y, z  s + r as last synced, and as last reported; -1 after new terms    c  the customer    t  the terms of the account
+--   y, z  s + r as last synced, and as last reported; -1 after other changes    c  the customer    t  the terms of the account
 -- A record without usage or grant is not stored. Once compared, it leaves a short-lived hash with the one field f,
 -- which older versions replace like any unreadable key, so that they never add usage to a key that expires early.
 

@@ -28,6 +28,10 @@ else
   raise('s', get('s') + units)
   applied = units
 end
+if applied == 0 and overflow ~= 0 then -- for a scan to find
+  set('y', '-1')
+  set('z', '-1')
+end
 raise_three(own, unwaived, overflowed, recovered)
 save(false)
 

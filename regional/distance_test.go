@@ -82,6 +82,7 @@ func (w *world) judge(name string, plan func(*rand.Rand) []request) (v chaos.Ver
 }
 
 func TestSteadyLoadAtRealDistances(t *testing.T) {
+	t.Parallel()
 	atDistances(t, "capacity: 20, refillPerSecond: 10", func(t *testing.T, w *world) {
 		for name, where := range map[string]func(*rand.Rand) string{"one": one, "mostly": mostly, "anywhere": anywhere} {
 			v, wrong := w.judge(name, steady(9, where))

@@ -81,6 +81,7 @@ func TestHomesAreSpread(t *testing.T) {
 
 // Whatever a document and an override may say, checks that meet it have an answer.
 func TestWhateverIsValidCanBeAsked(t *testing.T) {
+	t.Parallel()
 	random := rand.New(rand.NewPCG(1, 2))
 	one := func(of ...string) string { return of[random.IntN(len(of))] }
 	numbers := func() string {

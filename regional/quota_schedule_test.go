@@ -213,6 +213,7 @@ func quotaSchedule(t *testing.T, seed uint64, store func(testing.TB) regional.St
 }
 
 func TestNoScheduleOverspendsAQuota(t *testing.T) {
+	t.Parallel()
 	for seed := range uint64(schedules(200)) {
 		store := inMemory
 		if seed%50 == 0 {
@@ -223,6 +224,7 @@ func TestNoScheduleOverspendsAQuota(t *testing.T) {
 }
 
 func TestEachQuotaRuleIsNeeded(t *testing.T) {
+	t.Parallel()
 	for broken := mergeBeforeAgreed; broken <= ownCountsAtTheCharge; broken++ {
 		seed := uint64(0)
 		for seed < 5000 && quotaSchedule(t, seed, inMemory, broken) == 0 {

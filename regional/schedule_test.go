@@ -193,6 +193,7 @@ func onScripts(tb testing.TB) regional.Store {
 }
 
 func TestNoScheduleAdmitsMoreThanTheLimit(t *testing.T) {
+	t.Parallel()
 	for seed := range uint64(schedules(200)) {
 		newStore := inMemory
 		if seed%10 == 0 {

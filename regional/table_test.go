@@ -49,6 +49,7 @@ func mostly(r *rand.Rand) string {
 // The lines of docs/benchmarks.md in virtual time, with fewer customers: real
 // nodes, 100 ms between regions. bench/keys.sh plays them on real processes.
 func TestOneCustomerBesideOneCentralBucket(t *testing.T) {
+	t.Parallel()
 	number := func(n int64) *int64 { return &n }
 	bucket := func(capacity int64, refill float64) quota.Policy {
 		return quota.Policy{ID: "p", Key: []string{"k"}, Numbers: quota.Numbers{Capacity: number(capacity), RefillPerSecond: refill}}

@@ -64,6 +64,7 @@ func TestEachSideOfAPartitionHasTheWholeRefill(t *testing.T) {
 }
 
 func TestASideAdmitsAtMostTheWholeLimit(t *testing.T) {
+	t.Parallel()
 	for name, c := range map[string]struct {
 		store func(testing.TB) regional.Store
 		quota.Policy

@@ -173,6 +173,7 @@ func truthSchedule(t *testing.T, seed uint64, store func(testing.TB) regional.St
 }
 
 func TestNoScheduleGivesAWrongAnswer(t *testing.T) {
+	t.Parallel()
 	for seed := range uint64(schedules(100)) {
 		store := inMemory
 		if seed%100 == 0 {

@@ -57,6 +57,7 @@ func (w *world) offer(t *testing.T, regions []string) (admitted int64) {
 }
 
 func TestEveryWayToCountOnAHotKey(t *testing.T) {
+	t.Parallel()
 	for _, c := range []struct {
 		options string
 		regions []string

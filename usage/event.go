@@ -138,9 +138,6 @@ func eventID(e Entry, plan quota.Plan, c Crossing) string {
 // confirm updates an event with the stored usage, and reports whether it still holds.
 func (l *Ledger) confirm(ctx context.Context, event *Event) (bool, error) {
 	c := &event.Payload.Data
-	if c.Oversized {
-		return true, nil
-	}
 	entries, err := l.store.Load(ctx, []string{event.Key})
 	if err != nil {
 		return false, err
@@ -148,16 +145,16 @@ func (l *Ledger) confirm(ctx context.Context, event *Event) (bool, error) {
 	e := entries[event.Key].completed()
 	for _, plan := range e.plans() {
 		if plan.Policy == c.Policy && !plan.Unlimited && eventID(e, plan, *c) == event.ID {
-			shadow := c.Shadow
+			first := *c
 			*c = e.crossing(plan, c.Threshold, time.Now())
-			c.Shadow = shadow
+			c.Shadow, c.Oversized, c.Denied = first.Shadow, first.Oversized, c.Denied || first.Oversized
 			return c.reached(), nil
 		}
 	}
 	// A later grant or upgrade does not undo a crossing under the earlier terms.
 	earlier := *c
 	earlier.Used = e.Record.Used()
-	return earlier.reached(), nil
+	return c.Oversized || earlier.reached(), nil
 }
 
 // retract deletes an event that no longer holds. It then reads the entry again,

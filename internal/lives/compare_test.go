@@ -195,7 +195,7 @@ func (l *life) compareEvents() {
 		got := alert{crossing: crossing{accountID: r.accountID, threshold: d.Threshold, limit: r.limit, oversized: d.Oversized}, row: r, shadow: d.Shadow, denied: d.Denied}
 		l.events = append(l.events, fmt.Sprintf("%s %d%% at %d", r.policy, d.Threshold, r.used))
 		if want, ok := expected.explain(got); ok && event.Type == "quota.threshold_reached" {
-			expected.fired[want] = true
+			expected.fired[want], expected.firedFor = true, append(expected.firedFor, got)
 		} else {
 			similar := slices.DeleteFunc(slices.Clone(expected.possible), func(a alert) bool { return a.accountID != got.accountID || a.threshold != got.threshold })
 			l.differs("an event is false or repeated:\n\t%v; possible were\n\t%v", got, similar[max(0, len(similar)-3):])

@@ -22,7 +22,7 @@ type account struct {
 	highest *int64
 	// restored says that the database has lost writes. Only it knew which plan a grant named.
 	restored bool
-	resets  []time.Time
+	resets   []time.Time
 	// overflowed went to the credits instead, and was not returned.
 	overflowed    int64
 	hasOverflowed bool

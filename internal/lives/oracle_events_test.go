@@ -26,8 +26,10 @@ type alert struct {
 // expectedEvents follows the events between two comparisons. Reports take time, so a state that
 // has passed may have fired its events, and the last state must have.
 type expectedEvents struct {
-	unit     string
-	fired    map[crossing]bool
+	unit  string
+	fired map[crossing]bool
+	// firedFor lists the events so far. A new limit and new grants that add up to an earlier allowance repeat none.
+	firedFor []alert
 	possible []alert
 	// usedStates lists the usage after each change since the last comparison.
 	usedStates map[accountID][]int64
@@ -88,7 +90,10 @@ func (e *expectedEvents) missing(a *account) []alert {
 	return slices.DeleteFunc(e.alerts(a, a.terms[0], a.denials), func(due alert) bool {
 		exhausted := due.crossing
 		exhausted.oversized = false
-		return e.fired[due.crossing] || e.fired[exhausted]
+		return e.fired[due.crossing] || e.fired[exhausted] || slices.ContainsFunc(e.firedFor, func(earlier alert) bool {
+			return earlier.accountID == due.accountID && earlier.threshold == due.threshold && earlier.oversized == due.oversized &&
+				earlier.limit != due.limit && earlier.limit+earlier.row.granted == due.limit+due.row.granted
+		})
 	})
 }
 

@@ -148,7 +148,9 @@ func (m *Store) CorrectRecord(_ context.Context, c quota.Correction) (result quo
 	if c.Units > 0 && c.Terms.Known() && !u.record.Terms.Known() && len(u.record.Writers) == 0 {
 		u.record = u.record.Merge(quota.Record{Terms: storedTerms(c.Terms), Included: new(c.Terms.Included())})
 	}
-	u.account, result = c.Account, u.correct(&c)
+	if u.account, result = c.Account, u.correct(&c); result.Applied == 0 && result.Overflow != 0 && !u.record.Empty() {
+		u.synced, u.reported = -1, -1 // for a scan to find
+	}
 	m.saveLocked(u)
 	if len(c.Markers) > 0 {
 		m.find(c.Markers[0], now).take(quota.Entry{Window: quota.CorrectionMemory, Member: result.Member()}, nil, now)

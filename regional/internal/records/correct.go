@@ -52,6 +52,9 @@ func (k *Keeper) correct(ctx context.Context, c quota.Correction, apply func(con
 		}
 		return quota.Corrected{}, cluster.NotApplied(errors.New("less usage is known than this call gives back, and " + reason))
 	}
+	if len(before.missing) > 0 {
+		c.Terms = quota.Terms{}
+	}
 	result, err := apply(ctx, c)
 	// A correction of 1 % of what is left is known everywhere when the call returns.
 	left := before.Record.Remaining(c.Account.Limit)
@@ -111,6 +114,9 @@ func (k *Keeper) decidesAlone(c *quota.Correction, r *quota.Record) bool {
 		// A return must not be applied to a copy that lacks its charge: merged with other returns, it would be written off.
 		total := r.Total()
 		return c.Origin == quota.OriginHere && r.Used() >= returnsToRecord(c, r) && (c.Overflow != quota.OverflowAll || total.Overflowed-total.Recovered >= -c.Units)
+	}
+	if len(r.Writers) == 0 { // the correction's terms must not replace those of checks that other copies know
+		return false
 	}
 	if c.Overflow != quota.OverflowAsNeeded {
 		return true

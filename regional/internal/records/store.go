@@ -3,6 +3,7 @@ package records
 import (
 	"context"
 	"errors"
+	"time"
 
 	"github.com/weirhq/weir/quota"
 	"github.com/weirhq/weir/regional/internal/cluster"
@@ -75,6 +76,8 @@ func (k *Keeper) Undo(ctx context.Context, account quota.Account, units int64) q
 	// A charge that was large enough to be synced at once must be withdrawn at once.
 	unagreed := after.Record.Total().Spent - after.Record.Agreed
 	urgent := !account.Unlimited && 100*max(units, unagreed) >= after.Record.Remaining(account.Limit)-units
+	// So must one that waited for another region: a sync from elsewhere may have read and reported it meanwhile.
+	urgent = urgent || !account.At.IsZero() && time.Since(account.At) >= jobTick
 	k.syncs.add(jobFor(account, urgent))
 	return after.Record
 }
