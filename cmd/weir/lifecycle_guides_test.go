@@ -160,8 +160,8 @@ func (c *installation) runRestoreGuide(t *testing.T) {
 	page.Section(t, "Back up").Run(t, c.shell...)
 	// A reader types more slowly than a change travels to the nodes.
 	c.weir(t, "override set plan ann -n limit=91")
-	require.NoError(t, c.nodes[0].Await(t.Context(), func(context.Context) error { //nolint:contextcheck // admitted uses the test's context
-		if admitted(t, c.nodes[0].URL, "ann", 1) == 0 {
+	require.NoError(t, c.nodes[0].Await(t.Context(), func(context.Context) error {
+		if admitted(t, c.nodes[0].URL, "ann", 1) == 0 { //nolint:contextcheck // it uses the test's context
 			return errors.New("the node lacks the override")
 		}
 		return nil

@@ -102,8 +102,7 @@ func (c *CoordinatorConfig) Run(ctx context.Context) error {
 	protectUsage(ctx, group, policies, accounts, members)
 	serveUsage(ctx, group, mux, accounts)
 	handleOps(mux, reg, database.ready)
-	fleet := control.Fleet{View: g.View, Client: &http.Client{Transport: transport}}
-	regions := control.Regions{Store: policies, Shares: shares, Fleet: fleet}
+	regions := control.Regions{Store: policies, Shares: shares, Fleet: control.Fleet{View: g.View, Client: &http.Client{Transport: transport}}}
 	mux.Handle(weirv1connect.NewTopologyServiceHandler(regions, serve.CoordinatorBounds.Options()))
 	watch := c.newWatch(g, watchedState{database, regions, accounts}, reg)
 	group.Go(func() error { watch.Run(ctx); return nil })
@@ -111,7 +110,7 @@ func (c *CoordinatorConfig) Run(ctx context.Context) error {
 	observed := &observedShares{Store: shares}
 	if err := serveConsole(ctx, group, mux, console.Config{
 		Guard: &guard, Policies: control.Policies{Store: policies, Members: members}, Usage: control.Usage{Ledger: accounts},
-		Fleet: fleet, Regions: regions, Findings: watch.Findings, Shares: observed.last, Playground: c.Playground,
+		Fleet: regions.Fleet, Regions: regions, Findings: watch.Findings, Shares: observed.last, Playground: c.Playground,
 	}); err != nil {
 		return err
 	}

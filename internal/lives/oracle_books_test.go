@@ -248,7 +248,11 @@ func (o *oracle) book(r request, result outcome, now time.Time) {
 		o.account(callsMeter, r.tenant, now).overflow(r.cost)
 	}
 	if enter(t, result == admitted) && t[0].overflows || result == overflowed {
-		enter(terms{o.term(r.tenant, "credits", now)}, result == overflowed)
+		credits := o.account(creditsMeter, r.tenant, now)
+		before := slices.Clone(credits.terms)
+		if enter(terms{o.term(r.tenant, "credits", now)}, result == overflowed); r.rateLimited() { // they need not have been asked
+			credits.terms = append(before, credits.terms...)
+		}
 	}
 	if result != denied && r.route == shadowRoute {
 		enter(terms{o.term(r.tenant, "trial", now)}, true)
