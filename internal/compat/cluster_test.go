@@ -125,6 +125,7 @@ func awaitRevision(t *testing.T, revision int64, nodes ...*server) {
 			res, _ := n.Check(t.Context(), &weirv1.CheckRequest{})
 			return res.GetRevision() == revision
 		}, time.Minute, 20*time.Millisecond, n.Name)
+		require.NoError(t, n.AwaitReady(t.Context())) // the others know it from then on
 	}
 }
 

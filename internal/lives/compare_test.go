@@ -207,6 +207,7 @@ func (l *life) compareEvents() {
 		}
 		a.recentDenials = nil
 	}
+	expected.passed = append(expected.passed, expected.possible...)
 	expected.possible, expected.usedStates = nil, map[accountID][]int64{}
 }
 

@@ -31,6 +31,8 @@ type expectedEvents struct {
 	// firedFor lists the events so far. A new limit and new grants that add up to an earlier allowance repeat none.
 	firedFor []alert
 	possible []alert
+	// passed were possible before the last comparison. A restore can bring back their state, and a pending event with it.
+	passed []alert
 	// usedStates lists the usage after each change since the last comparison.
 	usedStates map[accountID][]int64
 }

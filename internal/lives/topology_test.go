@@ -1,6 +1,7 @@
 package lives
 
 import (
+	"slices"
 	"time"
 
 	"github.com/weirhq/weir/policystore"
@@ -46,6 +47,7 @@ func (l *life) restore(position int, meanwhile func()) {
 	l.tell("the database loses its last %d writes", l.cluster.usageRows.position()-position)
 	l.cluster.stopCoordinator()
 	l.cluster.usageRows = l.cluster.usageRows.upTo(position)
+	l.oracle.events.possible = slices.Concat(l.oracle.events.passed, l.oracle.events.possible)
 	for _, a := range l.oracle.accounts {
 		a.restored = true
 	}
