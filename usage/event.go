@@ -148,7 +148,12 @@ func (l *Ledger) confirm(ctx context.Context, event *Event) (bool, error) {
 			first := *c
 			*c = e.crossing(plan, c.Threshold, time.Now())
 			c.Shadow, c.Oversized, c.Denied = first.Shadow, first.Oversized, c.Denied || first.Oversized
-			return c.reached(), nil
+			holds := c.reached()
+			// Either reading can contain a tentative charge, so the lower one is the safer. A denial keeps it at the threshold.
+			if c.Denied && c.Threshold == 100 && first.Used < c.Used {
+				c.Summary = first.Summary
+			}
+			return holds, nil
 		}
 	}
 	// A later grant or upgrade does not undo a crossing under the earlier terms.
