@@ -175,6 +175,9 @@ func (l *Limiter) concludeQuota(c *charge, result outcome) {
 		if c.quota.deniedBelow > 0 && result != repeated {
 			check.DeniedCost, check.DeniedBelow = int64(c.need), c.quota.deniedBelow
 		}
+		if c.source == ByStore {
+			check.Left = int64(c.remaining)
+		}
 		l.records.Checked(&check)
 	}
 }

@@ -13,6 +13,8 @@ type job struct {
 	urgent bool
 	// deniedBelow is the balance below which the check that set Denied would still be denied.
 	deniedBelow int64
+	// deniedLeft is the balance that it met.
+	deniedLeft int64
 	// returns are the units that a replay gives back.
 	returns int64
 	// missing lists the regions that a retried sync has yet to reach.
@@ -51,7 +53,7 @@ func (j *job) absorb(earlier *job) {
 func (j *job) absorbDenial(earlier *job) {
 	sameAllowance := earlier.Account.Limit == j.Account.Limit && earlier.Record.NetGranted() == j.Record.NetGranted()
 	if earlier.Denied && sameAllowance && (!j.Denied || earlier.DeniedCost < j.DeniedCost) {
-		j.Denied, j.DeniedCost, j.deniedBelow = true, earlier.DeniedCost, earlier.deniedBelow
+		j.Denied, j.DeniedCost, j.deniedBelow, j.deniedLeft = true, earlier.DeniedCost, earlier.deniedBelow, earlier.deniedLeft
 	}
 }
 

@@ -49,7 +49,11 @@ func reportOf(j *job, synced *quota.Copy) job {
 	// A grant, a refund or another plan that arrived since the denial makes it obsolete.
 	samePlan := report.Account.Limit == j.Account.Limit && !report.Account.Unlimited
 	if j.Denied && samePlan && synced.Record.Remaining(j.Account.Limit) < j.deniedBelow {
-		report.Denied, report.DeniedCost, report.deniedBelow = true, j.DeniedCost, j.deniedBelow
+		report.Denied, report.DeniedCost, report.deniedBelow, report.deniedLeft = true, j.DeniedCost, j.deniedBelow, j.deniedLeft
+		// A cost above all usage at the time must still be above it, although later or tentative charges are reported with it.
+		if r := &synced.Record; j.DeniedCost > j.Account.Limit+r.NetGranted()-j.deniedLeft {
+			report.DeniedCost = max(j.DeniedCost, r.Used()-r.NetWaived()+1)
+		}
 	}
 	report.urgent = j.urgent || report.Denied || !synced.Record.Compared
 	return report

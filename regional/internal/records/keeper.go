@@ -95,6 +95,8 @@ type Check struct {
 	Admitted bool
 	// DeniedCost is the cost that did not fit, or 0. It will not fit while less than DeniedBelow is left.
 	DeniedCost, DeniedBelow int64
+	// Left is the balance that a denied check met in the store; 0 if another copy decided.
+	Left int64
 	// Urgent has the record synced with the next batch.
 	Urgent bool
 }
@@ -102,7 +104,7 @@ type Check struct {
 // Checked queues the sync and the report of a record.
 func (k *Keeper) Checked(c *Check) {
 	j := jobFor(c.Account, c.Urgent)
-	j.Denied, j.DeniedCost, j.deniedBelow = c.DeniedCost > 0, c.DeniedCost, c.DeniedBelow
+	j.Denied, j.DeniedCost, j.deniedBelow, j.deniedLeft = c.DeniedCost > 0, c.DeniedCost, c.DeniedBelow, c.Left
 	if j.Record.Terms = c.Terms; c.Admitted {
 		j.Record.Included = new(c.Terms.Included())
 	}
