@@ -20,8 +20,8 @@ import (
 //go:embed envoy.yaml
 var envoyConfig string
 
-// envoyRates are the offered loads, in requests per second.
-var envoyRates = [...]int{1000, 3000}
+// envoyRates are the offered loads, in requests per second. They must stay below what one slow core serves.
+var envoyRates = [...]int{500, 1000}
 
 // envoyRoute is one limiter behind Envoy, and its measurements.
 type envoyRoute struct {
