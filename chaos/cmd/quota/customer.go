@@ -2,6 +2,7 @@ package main
 
 import (
 	"context"
+	"crypto/rand"
 	"encoding/json"
 	"slices"
 	"strconv"
@@ -40,9 +41,23 @@ func (u *customer) attributes() map[string]string {
 }
 
 func (u *customer) check(ctx context.Context, n node) *weirv1.CheckResponse {
-	ctx, cancel := context.WithTimeout(ctx, u.deadline)
-	defer cancel()
-	response, err := n.Check(ctx, &weirv1.CheckRequest{Attributes: u.attributes()})
+	request := &weirv1.CheckRequest{Attributes: u.attributes()}
+	send := func() (*weirv1.CheckResponse, bool, error) {
+		ctx, cancel := context.WithTimeout(ctx, u.deadline)
+		defer cancel()
+		began := time.Now()
+		response, err := n.Check(ctx, request)
+		return response, err != nil && time.Since(began) >= u.deadline*9/10, err
+	}
+	retries := 0
+	if u.deadline < patience { // the machine can be slower than that, so the caller repeats with a request id
+		request.RequestId, retries = rand.Text(), 5
+	}
+	response, late, err := send()
+	for ; late && retries > 0; retries-- {
+		sleep(ctx, time.Second)
+		response, late, err = send()
+	}
 	u.cluster.must(err)
 	if response.GetAllowed() {
 		u.admitted.Add(1)
