@@ -191,7 +191,7 @@ type Usage struct {
 	Record  Record
 	// Denied reports that the quota denied a check under Account.Limit and Record.Granted.
 	Denied bool
-	// DeniedCost is the lowest cost that it denied. One that exceeded the usage then is raised to exceed it still. Older nodes leave it 0.
+	// DeniedCost is the lowest cost that it denied. If it exceeded all usage, it is raised above a tentative charge too. Older nodes leave it 0.
 	DeniedCost int64
 	// Handover asks the receiving region to report the record, because the sender holds it only in memory.
 	Handover bool

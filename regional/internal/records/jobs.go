@@ -50,8 +50,8 @@ func reportOf(j *job, synced *quota.Copy) job {
 	samePlan := report.Account.Limit == j.Account.Limit && !report.Account.Unlimited
 	if j.Denied && samePlan && synced.Record.Remaining(j.Account.Limit) < j.deniedBelow {
 		report.Denied, report.DeniedCost, report.deniedBelow, report.deniedLeft = true, j.DeniedCost, j.deniedBelow, j.deniedLeft
-		// A cost above all usage at the time must still be above it, although later or tentative charges are reported with it.
-		if r := &synced.Record; j.DeniedCost > j.Account.Limit+r.NetGranted()-j.deniedLeft {
+		// A record beyond its limit can hold a tentative charge. A cost that exceeded all usage must not look small beside it.
+		if r := &synced.Record; r.Remaining(j.Account.Limit) < 0 && j.DeniedCost > j.Account.Limit+r.NetGranted()-j.deniedLeft {
 			report.DeniedCost = max(j.DeniedCost, r.Used()-r.NetWaived()+1)
 		}
 	}
