@@ -46,6 +46,8 @@ local function read_bucket(key, capacity, refill, share)
     b.total = total and math.min(whole, total + refilled / share) or b.left + whole - capacity
     -- Spending that has refilled needs no report.
     b.unreported = math.min(finite(unreported) or 0, math.max(capacity - b.left, whole - b.total))
+    -- Nor does a return, after a whole refill. The key expires at about that time, but only to the ms.
+    if refilled + 1e-6 >= capacity then b.unreported = math.max(0, b.unreported) end
   end
   if now < time then write_bucket(b) end -- the clock stepped back: refill continues from now
   return b

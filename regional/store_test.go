@@ -92,6 +92,25 @@ func TestStoresGiveTheSameAnswers(t *testing.T) {
 	})
 }
 
+// Redis keeps a key for up to 2 ms longer than memory does.
+func TestAReturnIsForgottenAfterAWholeRefill(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		loan, tracking := quota.Loan{Key: "{a}b", Capacity: 5.75, Refill: 1000}, quota.Tracking{Share: 0.25, Regions: 1}
+		for _, s := range []regional.TrackingStore{testenv.Scripts(t), regional.NewMemory()} {
+			for _, step := range []struct {
+				tally quota.Tally
+				want  float64
+			}{{quota.Tally{Kind: quota.SpentHere, Amount: -0.25}, -0.25}, {quota.Tally{}, -0.25}, {quota.Tally{}, 0}} {
+				got, err := s.LendTracked(t.Context(), loan, tracking, step.tally)
+				if err != nil || got.Estimate.Unreported != step.want {
+					t.Errorf("%T: %v unreported, want %v; error %v", s, got.Estimate.Unreported, step.want, err)
+				}
+				time.Sleep(2900 * time.Microsecond)
+			}
+		}
+	})
+}
+
 // sameAnswers calls a store and Memory alike. When time can pass it does, and
 // limits stay; otherwise buckets do not refill, and limits change from call to call.
 func sameAnswers(t *testing.T, s regional.Store, timePasses bool) {

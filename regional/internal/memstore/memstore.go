@@ -251,7 +251,11 @@ func (r *record) estimateAt(e quota.Entry, now time.Duration) quota.Estimate {
 	if r.estimate.Known {
 		total = min(whole, r.estimate.Total+(now-r.at).Seconds()*e.Refill/e.Tracking.Share)
 	}
-	return quota.Estimate{Known: true, Total: total, Unreported: min(r.estimate.Unreported, max(deficit, whole-total))}
+	unreported := min(r.estimate.Unreported, max(deficit, whole-total))
+	if (now-r.at).Seconds()*e.Refill+Epsilon >= e.Capacity {
+		unreported = max(0, unreported)
+	}
+	return quota.Estimate{Known: true, Total: total, Unreported: unreported}
 }
 
 func applyTally(estimate quota.Estimate, e quota.Entry, tally quota.Tally) quota.Estimate {
