@@ -47,6 +47,9 @@ bench: build ## measure the hot paths, and compare with envoyproxy/ratelimit, di
 bench-keys: build ## compare each customer's decisions with those of an ideal central limiter
 	bench/keys.sh
 
+bench-regions: build ## measure what more regions add to the cost of a check
+	bench/regions.sh
+
 bench-workers: build ## let 20 workers in three regions wait in line for one bucket
 	bench/workers.sh
 

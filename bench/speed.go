@@ -229,9 +229,9 @@ func cpu(pids ...string) (sum time.Duration, err error) {
 		if err != nil {
 			return 0, err
 		}
-		// Behind the name in brackets, user and system time are the 12th and 13th field, in hundredths of a second.
+		// Behind the name in brackets, fields 12 to 15 are user and system time in hundredths of a second: its own, and that of children that have ended.
 		_, rest, _ := strings.Cut(string(text), ") ")
-		for _, field := range strings.Fields(rest)[11:13] {
+		for _, field := range strings.Fields(rest)[11:15] {
 			hundredths, _ := strconv.Atoi(field) // the kernel writes numbers
 			sum += time.Duration(hundredths) * 10 * time.Millisecond
 		}

@@ -7,6 +7,7 @@ import (
 	"net/http"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/weirhq/weir/internal/harness/wan"
@@ -22,6 +23,8 @@ type Network struct {
 	RoundTrip func(from, to string) time.Duration
 	// Observe, if set, sees each call between regions. It is called concurrently.
 	Observe func(Call)
+	// Bytes counts what has passed between regions in both directions, HTTP headers included.
+	Bytes atomic.Int64
 
 	mu      sync.Mutex
 	regions map[string]*site
@@ -77,7 +80,13 @@ func (n *Network) proxy(ctx context.Context, region string, host Host) (string, 
 	}
 	proxy := wan.Proxy{
 		Route: func(r *http.Request, body []byte) wan.Link { return n.route(region, r, body) },
-		Dial:  func(ctx context.Context, _, address string) (net.Conn, error) { return n.dial(ctx, host, address) },
+		Dial: func(ctx context.Context, _, address string) (net.Conn, error) {
+			conn, err := n.dial(ctx, host, address)
+			if err != nil || strings.HasPrefix(address, region+regionSuffix+":") {
+				return conn, err
+			}
+			return countedConn{conn, &n.Bytes}, nil
+		},
 	}
 	go func() { _ = proxy.Serve(ctx, l) }() // a failure shows as failed calls
 	if n.regions == nil {
@@ -117,4 +126,21 @@ func (n *Network) dial(ctx context.Context, from Host, address string) (conn net
 		return err
 	})
 	return conn, err
+}
+
+type countedConn struct {
+	net.Conn
+	bytes *atomic.Int64
+}
+
+func (c countedConn) Read(b []byte) (int, error) {
+	n, err := c.Conn.Read(b)
+	c.bytes.Add(int64(n))
+	return n, err
+}
+
+func (c countedConn) Write(b []byte) (int, error) {
+	n, err := c.Conn.Write(b)
+	c.bytes.Add(int64(n))
+	return n, err
 }
