@@ -9,7 +9,6 @@ import (
 	"net/http"
 	"time"
 
-	"github.com/jackc/pgx/v5/pgxpool"
 	"github.com/spf13/pflag"
 	"golang.org/x/sync/errgroup"
 
@@ -85,13 +84,14 @@ func (c *CoordinatorConfig) Run(ctx context.Context) error {
 	guard := auth.Guard{Secrets: p.secrets, AnonymousBootstrap: !c.authRequired(), Refused: auth.NewRefusedCounter(reg)}
 	database, streams := &databaseWatch{}, &control.Streams{}
 	if c.InMemory == nil {
-		pool, err := c.Database.open(ctx)
+		pools, err := c.Database.openPools(ctx)
 		if err != nil {
 			return err
 		}
-		defer pool.Close()
+		defer pools.close()
+		pool := pools.work
 		policies, shares, entries = policystore.New(postgres.New(pool)), sharespg.New(pool), usagepg.New(pool)
-		database = followDatabase(ctx, group, pool, &guard, policies, streams)
+		database = followDatabase(ctx, group, pools, &guard, policies, streams)
 	}
 	living, members := membership(g.View)
 	mux := serveCoordinator(&control.Coordinator{Policies: policies, Shares: shares, Living: living, Members: members, Streams: streams})
@@ -125,12 +125,12 @@ func (c *CoordinatorConfig) Run(ctx context.Context) error {
 }
 
 // followDatabase has the guard verify stored tokens, and starts the jobs that notice changes and outages.
-func followDatabase(ctx context.Context, group *errgroup.Group, pool *pgxpool.Pool, guard *auth.Guard, policies *policystore.Store, streams *control.Streams) *databaseWatch {
+func followDatabase(ctx context.Context, group *errgroup.Group, pools *pools, guard *auth.Guard, policies *policystore.Store, streams *control.Streams) *databaseWatch {
 	lastKnown, database := &auth.TokenCache{}, newDatabaseWatch()
 	guard.Tokens, guard.LastKnown, guard.Bootstrap = auth.StoredTokens{Store: policies}, lastKnown, policies
 	group.Go(func() error { return lastKnown.Mirror(ctx, policies) })
-	group.Go(func() error { postgres.Listen(ctx, pool, policies.Wake); return nil })
-	group.Go(func() error { database.run(ctx, pool, policies, streams); return nil })
+	group.Go(func() error { postgres.Listen(ctx, pools.work, policies.Wake); return nil })
+	group.Go(func() error { database.run(ctx, pools, policies, streams); return nil })
 	return database
 }
 

@@ -6,8 +6,6 @@ import (
 	"sync"
 	"time"
 
-	"github.com/jackc/pgx/v5/pgxpool"
-
 	"github.com/weirhq/weir/internal/background"
 	"github.com/weirhq/weir/internal/rpc/auth"
 	"github.com/weirhq/weir/internal/rpc/control"
@@ -66,19 +64,20 @@ func newDatabaseWatch() *databaseWatch {
 }
 
 // run watches until ctx ends. It wakes the streams to nodes after a change, and restarts them after a restore or failover.
-func (w *databaseWatch) run(ctx context.Context, pool *pgxpool.Pool, store *policystore.Store, streams *control.Streams) {
+func (w *databaseWatch) run(ctx context.Context, pools *pools, store *policystore.Store, streams *control.Streams) {
 	var cursor policystore.Cursor
+	history := policystore.New(postgres.New(pools.watch))
 	background.NowAndEvery(ctx, watchEvery, func() {
 		connecting, cancel := context.WithTimeout(ctx, connectWait)
 		defer cancel()
-		if err := postgres.Probe(connecting, pool); err != nil {
+		if err := pools.probe(connecting); err != nil {
 			w.set(false, err)
 			return
 		}
 		reading, cancel := context.WithTimeout(ctx, auth.DatabaseWait)
 		defer cancel()
 		before := cursor.Head
-		continuous, err := store.Advance(reading, &cursor)
+		continuous, err := history.Advance(reading, &cursor)
 		if errors.Is(err, context.DeadlineExceeded) {
 			err = errSlow
 		}
@@ -86,7 +85,7 @@ func (w *databaseWatch) run(ctx context.Context, pool *pgxpool.Pool, store *poli
 			return
 		}
 		if !continuous && before.Generation != "" {
-			pool.Reset() // some connections may lead to the former server
+			pools.work.Reset() // some connections may lead to the former server
 			streams.Restart()
 		}
 		if !continuous || cursor.ID != before.ID {

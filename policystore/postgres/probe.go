@@ -11,32 +11,35 @@ import (
 // answerWait is how long an open connection may take to answer a trivial query.
 const answerWait = 2 * time.Second
 
-// Probe returns a *policystore.OutageError unless the pool reaches a database that accepts writes.
+// Probe returns when the server started, or a *policystore.OutageError unless it accepts writes.
 // It replaces the pool's connections when their server has fallen silent or become read-only,
-// since after a failover only new connections reach the new primary.
-func Probe(ctx context.Context, pool *pgxpool.Pool) error {
-	err := probe(ctx, pool)
+// since after a failover only new connections reach the new primary. Give it a pool of its own.
+func Probe(ctx context.Context, pool *pgxpool.Pool) (started time.Time, err error) {
+	started, err = probe(ctx, pool, answerWait/2)
+	if errors.Is(err, context.DeadlineExceeded) && ctx.Err() == nil {
+		started, err = probe(ctx, pool, answerWait)
+	}
 	if errors.Is(err, context.DeadlineExceeded) {
 		outageLog.Warn(ctx, "PostgreSQL is unavailable", "error", err)
-		return errUnreachable
+		return started, errUnreachable
 	}
-	return Translate(err)
+	return started, Translate(err)
 }
 
-func probe(ctx context.Context, pool *pgxpool.Pool) error {
+func probe(ctx context.Context, pool *pgxpool.Pool, wait time.Duration) (started time.Time, err error) {
 	conn, err := pool.Acquire(ctx)
 	if err != nil {
-		return err
+		return started, err
 	}
 	defer conn.Release()
-	ctx, cancel := context.WithTimeout(ctx, answerWait)
+	ctx, cancel := context.WithTimeout(ctx, wait)
 	defer cancel()
 	var readOnly bool
-	if err = conn.QueryRow(ctx, `SELECT current_setting('transaction_read_only')::boolean`).Scan(&readOnly); readOnly {
+	if err = conn.QueryRow(ctx, `SELECT current_setting('transaction_read_only')::boolean, pg_postmaster_start_time()`).Scan(&readOnly, &started); readOnly {
 		err = errReadOnly
 	}
 	if err != nil {
 		pool.Reset()
 	}
-	return err
+	return started, err
 }
