@@ -18,6 +18,8 @@ for platform in {linux,darwin}_{amd64,arm64}; do
 	echo "dist: building $name" >&2
 	GOOS=${platform%_*} GOARCH=${platform#*_} scripts/build.sh "$tmp/$name/weir"
 	cp LICENSE README.md CHANGELOG.md "$tmp/$name"
+	mkdir -p "$tmp/$name/deploy"
+	cp -R deploy/systemd deploy/gateways "$tmp/$name/deploy"
 	tar -C "$tmp" --owner=0 --group=0 -czf "dist/$name.tar.gz" "$name"
 done
 scripts/clients.sh dist

@@ -21,6 +21,7 @@ func (c *cli) servers() (commands []*cobra.Command) {
 			Run(ctx context.Context) error
 		}
 	}{
+		{"serve", "Run a node and a coordinator in one process, for one machine", &app.SingleConfig{Out: c.out}},
 		{"regional", "Run a limiter node", &app.RegionalConfig{}},
 		{"coordinator", "Run a coordinator", &app.CoordinatorConfig{}},
 		{"dev", "Run a coordinator and three regions in this process, to try Weir", &dev.Config{Out: c.out}},

@@ -1,0 +1,161 @@
+package main
+
+import (
+	"context"
+	"errors"
+	"io"
+	"net/http"
+	"net/http/httptest"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"regexp"
+	"strings"
+	"testing"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
+	weirv1 "github.com/weirhq/weir/gen/weir/v1"
+	"github.com/weirhq/weir/gen/weir/v1/weirv1connect"
+	"github.com/weirhq/weir/internal/harness"
+	"github.com/weirhq/weir/internal/testenv"
+	"github.com/weirhq/weir/internal/testenv/guide"
+)
+
+// machine is the reader's machine in the guide one-machine.md.
+type machine struct {
+	*harness.Group
+	page guide.Page
+	// shell is the reader's environment, and ports moves weir serve to free ports.
+	shell, ports   []string
+	node, frontend string
+}
+
+func TestOneMachineGuide(t *testing.T) {
+	if testing.Short() {
+		t.Skip("needs PostgreSQL, Redis and nginx")
+	}
+	m := &machine{Group: testenv.Group(t), node: testenv.Address(t), frontend: testenv.Address(t)}
+	postgres, err := m.Postgres(t.Context(), harness.Host{})
+	require.NoError(t, err)
+	redis, err := m.Redis(t.Context(), harness.RedisOptions{Name: "redis"})
+	require.NoError(t, err)
+	coordinator, gossip := testenv.Address(t), testenv.Address(t)
+	port := func(address string) string { return address[strings.LastIndexByte(address, ':'):] }
+	m.shell = []string{"PATH=" + guide.Build(t, "cmd/weir") + ":" + os.Getenv("PATH"), "WEIR_SERVER=http://" + coordinator, "WEIR_STORE_DEADLINE=5s"}
+	m.ports = []string{
+		"WEIR_LISTEN=" + port(m.node), "WEIR_GRPC=" + port(testenv.Address(t)), "WEIR_GOSSIP=" + port(testenv.Address(t)),
+		"WEIR_COORDINATOR_LISTEN=" + port(coordinator), "WEIR_COORDINATOR_GOSSIP=" + port(gossip),
+	}
+	m.page = guide.Read(t, "../../docs/guides/one-machine.md").Replace(
+		"postgres://weir:PASSWORD@localhost/weir", "'"+postgres.URL+"'", "http://localhost/", "http://"+m.frontend+"/",
+		"m1.example:8080", coordinator, "m1.example:7946", gossip, "/min,", "/hour,",
+		"policies.yaml", filepath.Join(m.Dir, "policies.yaml"), "customers.csv", filepath.Join(m.Dir, "customers.csv"))
+
+	serve := m.page.Replace("localhost:6379", redis.Addr).Section(t, "Start Weir").Blocks(t, "sh")[0]
+	weir := m.run(t, "first", serve, m.ports...)
+	require.NoError(t, weir.AwaitURL(t.Context(), "http://"+coordinator+"/readyz"))
+	token := regexp.MustCompile(`export (WEIR_TOKEN=weir_\w+)`).FindStringSubmatch(logOf(t, weir))
+	require.NotNil(t, token, logOf(t, weir))
+	assert.NotContains(t, logOf(t, weir), "beyond loopback")
+	m.shell = append(m.shell, token[1])
+	m.runTrial(t, weir)
+
+	t.Log("everything restarts, and Redis forgets")
+	weir.Stop()
+	redis.Kill()
+	postgres.Kill()
+	require.NoError(t, redis.Start())
+	weir = m.run(t, "second", serve, m.ports...)
+	m.awaitLook(t, weir, m.node, "key-of-anna", "pro-monthly", 1_000_000) // only PostgreSQL has the usage, but the snapshot has the plan
+	require.NoError(t, postgres.Start())
+	m.awaitLook(t, weir, m.node, "key-of-acme", "pro-monthly", 999_998)
+	m.page.Section(t, "Read the usage").Run(t, m.shell...)
+	assert.NotContains(t, logOf(t, weir), "WEIR_TOKEN")
+
+	weir.Stop()
+	m.addRegion(t, redis)
+}
+
+func logOf(t *testing.T, p *harness.Process) string {
+	t.Helper()
+	log, err := p.Log()
+	require.NoError(t, err)
+	return log
+}
+
+// run starts a command line of the guide.
+func (m *machine) run(t *testing.T, name, command string, env ...string) *harness.Process {
+	t.Helper()
+	p, err := m.Start(harness.Program{Name: name, Dir: m.Dir, Args: []string{"bash", "-c", "exec " + command}, Env: append(env, m.shell...)})
+	require.NoError(t, err)
+	return p
+}
+
+// awaitLook waits until a key has so much left of a policy.
+func (m *machine) awaitLook(t *testing.T, weir *harness.Process, node, key, policy string, left int64) {
+	t.Helper()
+	client := weirv1connect.NewLimiterServiceClient(http.DefaultClient, "http://"+node)
+	require.NoError(t, weir.Await(t.Context(), func(ctx context.Context) error {
+		a, err := client.Check(ctx, &weirv1.CheckRequest{Look: true, Attributes: map[string]string{"apiKey": key}})
+		for _, d := range a.GetDecisions() {
+			if d.GetPolicy() == policy && d.GetRemaining() == left {
+				return nil
+			}
+		}
+		return errors.Join(err, errors.New("the look is "+a.String()))
+	}))
+}
+
+func (m *machine) runTrial(t *testing.T, weir *harness.Process) {
+	t.Helper()
+	plans := m.page.Section(t, "Add plans and customers")
+	require.NoError(t, os.WriteFile(filepath.Join(m.Dir, "policies.yaml"), []byte(plans.Blocks(t, "yaml")[0]), 0o600))
+	require.NoError(t, os.WriteFile(filepath.Join(m.Dir, "customers.csv"), []byte(plans.Blocks(t, "csv")[0]), 0o600))
+	plans.Run(t, m.shell...)
+	m.awaitLook(t, weir, m.node, "key-of-acme", "pro-monthly", 1_000_000)
+
+	app := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) { _, _ = io.WriteString(w, "items") }))
+	t.Cleanup(app.Close)
+	config := guide.Read(t, "../../deploy/gateways/nginx.conf").Replace(
+		"weir:8081", m.node, "app:3000", app.Listener.Addr().String(), "listen 80;", "listen "+m.frontend+";", " 100ms", " 20s", " 400ms", " 20s",
+		"http {", "http { access_log off;")
+	nginx := exec.CommandContext(t.Context(), "nginx", "-e", "stderr", "-g", "daemon off; pid nginx.pid;", "-p", ".", "-c", "nginx.conf")
+	nginx.Dir = t.TempDir()
+	require.NoError(t, os.WriteFile(filepath.Join(nginx.Dir, "nginx.conf"), []byte(config), 0o600))
+	guide.Serve(t, nginx, m.frontend)
+	m.page.Section(t, "Put nginx in front").Run(t, m.shell...)
+	m.page.Section(t, "Change a plan").Replace("sleep 1;", "until WEIR_SERVER=http://"+m.node+" weir explain customer=anna | grep -q pro-monthly; do sleep 0.1; done;").Run(t, m.shell...)
+}
+
+// addRegion keeps both regions on loopback.
+func (m *machine) addRegion(t *testing.T, first *harness.Redis) {
+	t.Helper()
+	second, err := m.Redis(t.Context(), harness.RedisOptions{Name: "second-redis"})
+	require.NoError(t, err)
+	blocks := m.page.Section(t, "Add a second region").Replace("0.0.0.0", "127.0.0.1").Blocks(t, "sh")
+	_, serve, _ := strings.Cut(blocks[0], "\n")
+	m.shell = append(m.shell, harness.SecretEnv)
+	m.run(t, "third", strings.Replace(serve, "localhost:6379", first.Addr, 1), m.ports...)
+	listen := testenv.Address(t)
+	node := m.run(t, "eu-west", strings.NewReplacer("localhost:6379", second.Addr, "snapshot.json", "eu-west.json").Replace(blocks[1]),
+		"WEIR_LISTEN="+listen, "WEIR_GRPC="+testenv.Address(t), "WEIR_GOSSIP="+testenv.Address(t))
+	require.NoError(t, node.AwaitURL(t.Context(), "http://"+listen+"/readyz"))
+	require.NoError(t, (&harness.Server{Process: node, URL: "http://" + listen}).AwaitRegions(t.Context(), 2))
+	m.awaitLook(t, node, listen, "second-key-of-acme", "pro-monthly", 999_998)
+}
+
+func TestServeRefusesMistakes(t *testing.T) {
+	for args, want := range map[string]string{
+		"":                                      "set the database URL with --postgres",
+		"--postgres=x --bind=localhost:80":      `--bind: "localhost:80" is no IP address`,
+		"--postgres=x --coordinator-listen=808": `--coordinator-listen: "808" has no port`,
+		"--policies=policies.yaml":              "unknown flag: --policies",
+		"--postgres=postgres://" + testenv.Address(t) + "/weir": "--postgres: unavailable: the database cannot be reached",
+	} {
+		var out strings.Builder
+		assert.NotZero(t, newCLI(nil, io.Discard, &out).run(t.Context(), strings.Fields("serve "+args)), args)
+		assert.Contains(t, out.String(), want)
+	}
+}

@@ -1,0 +1,149 @@
+package app
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"log/slog"
+	"net"
+	"net/netip"
+	"time"
+
+	"github.com/spf13/pflag"
+	"golang.org/x/sync/errgroup"
+
+	"github.com/weirhq/weir/internal/app/follow"
+	"github.com/weirhq/weir/internal/background"
+	"github.com/weirhq/weir/internal/throttle"
+	"github.com/weirhq/weir/migrations"
+	"github.com/weirhq/weir/policystore"
+	"github.com/weirhq/weir/policystore/postgres"
+	"github.com/weirhq/weir/quota"
+)
+
+// SingleConfig is weir serve: a node and a coordinator in one process.
+type SingleConfig struct {
+	// Out receives the first admin token.
+	Out io.Writer
+
+	node        RegionalConfig
+	coordinator CoordinatorConfig
+	bind        string
+}
+
+// Register adds the flags of a node, and those that only a coordinator has.
+func (c *SingleConfig) Register(f *pflag.FlagSet) {
+	node := pflag.NewFlagSet("node", pflag.ContinueOnError)
+	c.node.Register(node)
+	node.Lookup("listen").Usage = "address of the node's HTTP listener, for checks"
+	node.Lookup("coordinator").Usage = "URLs of further coordinators, to which the node fails over"
+	node.VisitAll(func(flag *pflag.Flag) {
+		if flag.Name != "policies" {
+			f.AddFlag(flag)
+		}
+	})
+	c.coordinator.Database.Register(f)
+	c.coordinator.RegisterUsage(f)
+	f.StringVar(&c.coordinator.Listen, "coordinator-listen", ":8080", "address of the coordinator's HTTP listener, for the console and the CLI")
+	f.StringVar(&c.coordinator.Gossip, "coordinator-gossip", ":7946", "address of the coordinator's gossip listener, TCP and UDP")
+	f.StringVar(&c.bind, "bind", "127.0.0.1", "IP address of each listener that names no host; 0.0.0.0 accepts connections from other machines")
+}
+
+// connect completes the addresses, gives the coordinator the settings that both parts share, and points the node at it.
+func (c *SingleConfig) connect() (coordinatorURL string, err error) {
+	if _, err := netip.ParseAddr(c.bind); err != nil {
+		return "", fmt.Errorf("--bind: %q is no IP address; write one such as 127.0.0.1 or 0.0.0.0, without a port", c.bind)
+	}
+	node, coordinator := &c.node, &c.coordinator
+	for flag, address := range map[string]*string{
+		"listen": &node.Listen, "grpc": &node.GRPC, "gossip": &node.Gossip,
+		"coordinator-listen": &coordinator.Listen, "coordinator-gossip": &coordinator.Gossip,
+	} {
+		host, port, err := net.SplitHostPort(*address)
+		if err != nil || port == "0" || port == "" {
+			return "", fmt.Errorf("--%s: %q has no port; write :PORT or HOST:PORT", flag, *address)
+		}
+		if host == "" {
+			*address = net.JoinHostPort(c.bind, port)
+		}
+	}
+	shared := node.cluster
+	shared.Listen, shared.Gossip = coordinator.Listen, coordinator.Gossip
+	if host, _, err := net.SplitHostPort(shared.GossipAdvertise); err == nil {
+		shared.GossipAdvertise = host // the port is the node's
+	}
+	coordinator.cluster, coordinator.ReportInterval = shared, node.ReportInterval
+	p, err := node.protect()
+	coordinatorURL = p.scheme() + onThisHost(coordinator.Listen)
+	node.Coordinators = append([]string{coordinatorURL}, node.Coordinators...)
+	node.Join = append([]string{onThisHost(coordinator.Gossip)}, node.Join...)
+	return coordinatorURL, errors.Join(err, node.validate(), coordinator.validate())
+}
+
+// onThisHost returns an address under which this process reaches one of its listeners.
+func onThisHost(listener string) string {
+	host, port, _ := net.SplitHostPort(listener)
+	if net.ParseIP(host).IsUnspecified() {
+		host = "127.0.0.1"
+	}
+	return net.JoinHostPort(host, port)
+}
+
+// Run serves until ctx ends. The node stops first, since it hands its last usage to the coordinator.
+func (c *SingleConfig) Run(ctx context.Context) error {
+	coordinatorURL, err := c.connect()
+	if err != nil {
+		return fmt.Errorf("%w: %w", quota.ErrInvalid, err)
+	}
+	// With a snapshot the node can enforce limits, so a database that is down must not keep it from starting.
+	unprepared := c.prepare(ctx)
+	if unprepared != nil && follow.ReadSnapshot(c.node.Snapshot).Set.Revision == 0 {
+		return unprepared
+	}
+	group, ctx := errgroup.WithContext(ctx)
+	coordinating, stop := context.WithCancel(context.WithoutCancel(ctx))
+	group.Go(func() error { return c.coordinator.Run(coordinating) })
+	group.Go(func() error { defer stop(); return c.node.Run(ctx) })
+	group.Go(func() error {
+		var log throttle.Log
+		for err := unprepared; err != nil && background.Sleep(ctx, time.Second); err = c.prepare(ctx) {
+			log.Warn(ctx, "cannot migrate the database; serving from the snapshot and retrying", "error", err)
+		}
+		return nil
+	})
+	slog.Info("starting a node and a coordinator", "console", coordinatorURL+"/console/")
+	return group.Wait()
+}
+
+// prepare migrates the database, and prints an admin token if there is no token yet.
+func (c *SingleConfig) prepare(ctx context.Context) error {
+	database := &c.coordinator.Database
+	url, err := database.URL()
+	if err != nil {
+		return err
+	}
+	pool, err := database.open(ctx)
+	if err != nil {
+		return err
+	}
+	defer pool.Close()
+	if _, err := postgres.Probe(ctx, pool); err != nil { // unlike a migration, it has a timeout and names the remedy
+		return fmt.Errorf("--postgres: %w", err)
+	}
+	if err := migrations.Up(ctx, url); err != nil {
+		return err
+	}
+	store := policystore.New(postgres.New(pool))
+	if tokens, err := store.Tokens(ctx); err != nil || len(tokens) > 0 {
+		return err
+	}
+	secret, err := store.BootstrapToken(ctx, "weir serve", policystore.Token{Name: "admin", Role: policystore.Admin})
+	if errors.Is(err, quota.ErrConflict) { // another process has printed one
+		return nil
+	} else if err != nil {
+		return err
+	}
+	_, err = fmt.Fprintf(c.Out, "This admin token is shown only once. Save it, for the CLI and the console:\n\n  export WEIR_TOKEN=%s\n\n", secret)
+	return err
+}
