@@ -1,0 +1,213 @@
+package directory
+
+import (
+	"fmt"
+	"maps"
+	"regexp"
+	"slices"
+	"strings"
+	"sync"
+	"time"
+	"unicode"
+	"unicode/utf8"
+
+	"github.com/weirhq/weir/quota"
+)
+
+// Bounds of a customer.
+const (
+	MaxIDBytes             = 128
+	MaxNameBytes           = 256
+	MaxAttributes          = 32
+	MaxAttributeNameBytes  = 64
+	MaxAttributeValueBytes = 256
+	MaxKeys                = 1000
+	// MaxKeyBytes bounds a raw key.
+	MaxKeyBytes      = 4096
+	MaxTimeZoneBytes = 64
+	MaxRegionBytes   = 64
+	MaxBillingDay    = 31
+)
+
+// Names of a customer's fields in errors, and of their columns in a spreadsheet.
+const (
+	FieldID         = "id"
+	FieldName       = "name"
+	FieldKey        = KeyAttribute
+	FieldKeyEnds    = "apiKeyEnds"
+	FieldBillingDay = "billingDay"
+	FieldTimeZone   = "timeZone"
+	FieldRegion     = "region"
+)
+
+// FieldError is a quota.ErrInvalid that names a field or an attribute.
+type FieldError struct {
+	Field string
+	// Problem ends with the remedy.
+	Problem string
+}
+
+func (e *FieldError) Error() string {
+	return fmt.Sprintf("%v: %s: %s", quota.ErrInvalid, e.Field, e.Problem)
+}
+
+func (*FieldError) Unwrap() error { return quota.ErrInvalid }
+
+// Validate returns the first of the customer's Problems, or nil.
+func (c *Customer) Validate() error {
+	if problems := c.Problems(); len(problems) > 0 {
+		return problems[0]
+	}
+	return nil
+}
+
+// Problems returns what is wrong with each field.
+func (c *Customer) Problems() []*FieldError {
+	problems := []*FieldError{checkID(c.ID)}
+	if c.Name != "" {
+		problems = append(problems, checkText(FieldName, c.Name, MaxNameBytes))
+	}
+	if c.BillingDay < 0 || c.BillingDay > MaxBillingDay {
+		problems = append(problems, &FieldError{FieldBillingDay, fmt.Sprintf("cannot be %d; use a day of the month from 1 to %d", c.BillingDay, MaxBillingDay)})
+	}
+	if c.TimeZone != "" {
+		problems = append(problems, checkTimeZone(c.TimeZone))
+	}
+	if c.Region != "" {
+		problems = append(problems, checkText(FieldRegion, c.Region, MaxRegionBytes))
+	}
+	if len(c.Keys) > MaxKeys {
+		problems = append(problems, &FieldError{FieldKey, fmt.Sprintf("a customer can have at most %d keys; remove some", MaxKeys)})
+	}
+	problems = append(problems, checkAttributes(c.Attributes)...)
+	return slices.DeleteFunc(problems, func(e *FieldError) bool { return e == nil })
+}
+
+// ValidateID returns a *FieldError for a text that cannot be a customer's id.
+func ValidateID(id string) error { return asError(checkID(id)) }
+
+// ValidateText returns a *FieldError unless a text is one line, neither empty nor too long.
+func ValidateText(field, text string, maxBytes int) error {
+	return asError(checkText(field, text, maxBytes))
+}
+
+func asError(e *FieldError) error {
+	if e == nil {
+		return nil
+	}
+	return e
+}
+
+func checkID(id string) *FieldError {
+	switch {
+	case strings.Contains(id, "="):
+		return &FieldError{FieldID, `cannot contain "=", which commands read as NAME=VALUE; give an id such as acme`}
+	case strings.HasPrefix(id, digestPrefix):
+		return &FieldError{FieldID, "cannot start with " + digestPrefix + ", which marks a key; give an id such as acme"}
+	}
+	return checkText(FieldID, id, MaxIDBytes)
+}
+
+func checkAttributes(attributes map[string]string) (problems []*FieldError) {
+	if len(attributes) > MaxAttributes {
+		return []*FieldError{{"attributes", fmt.Sprintf("%d are too many; keep at most %d, those that policies name", len(attributes), MaxAttributes)}}
+	}
+	names := slices.Sorted(maps.Keys(attributes))
+	for i, name := range names {
+		if problem := AttributeNameProblem(name); problem != nil {
+			problems = append(problems, problem)
+		} else if twin := slices.IndexFunc(names[:i], func(n string) bool { return strings.EqualFold(n, name) }); twin >= 0 {
+			problems = append(problems, &FieldError{name, fmt.Sprintf("differs from the attribute %s only in letter case; keep one", names[twin])})
+		} else {
+			problems = append(problems, checkText(name, attributes[name], MaxAttributeValueBytes))
+		}
+	}
+	return problems
+}
+
+// FieldNamed returns the field that a name spells, in any letter case and with any of " _-" between its words.
+func FieldNamed(name string) (field string, ok bool) {
+	field, ok = fields[compact(name)]
+	return field, ok
+}
+
+var fields = map[string]string{
+	"id": FieldID, "name": FieldName, "apikey": FieldKey, "apikeyends": FieldKeyEnds,
+	"billingday": FieldBillingDay, "timezone": FieldTimeZone, "region": FieldRegion,
+}
+
+func compact(name string) string {
+	return strings.Map(func(r rune) rune {
+		if r == ' ' || r == '_' || r == '-' {
+			return -1
+		}
+		return unicode.ToLower(r)
+	}, name)
+}
+
+// remedies has the reserved names, in their compact form.
+var remedies = map[string]string{
+	CustomerAttribute: "Weir sets it to the customer's id",
+	"id":              "give the id as the first argument",
+	"name":            "use --name",
+	"billingday":      "use --billing-day",
+	"timezone":        "use --time-zone",
+	"region":          "use --region for the customer's home region, or choose another name",
+	"route":           "it describes a request, so choose another name",
+	"ip":              "it describes a request, so choose another name",
+}
+
+// AttributeNameProblem returns nil for a name that a customer's attribute can have.
+func AttributeNameProblem(name string) *FieldError {
+	if problem := checkText("attribute name", name, MaxAttributeNameBytes); problem != nil {
+		return problem
+	}
+	switch short := compact(name); {
+	case remedies[short] != "":
+		return &FieldError{name, "is reserved and cannot be an attribute; " + remedies[short]}
+	case strings.HasPrefix(short, ReservedPrefix):
+		return &FieldError{name, "names that start with " + ReservedPrefix + " are reserved; choose another name"}
+	case strings.Contains(short, "apikey"):
+		return &FieldError{name, "cannot be an attribute, since its value would be stored as it is; use weir customer key add, or the column apiKey with one row per key"}
+	case strings.Contains(name, "="):
+		return &FieldError{name, `an attribute's name cannot contain "="; choose another name`}
+	}
+	return nil
+}
+
+// zoneName excludes, as policies do, the files that only some hosts have, such as localtime and posix/CET.
+var zoneName = regexp.MustCompile(`^[A-Z][\w+-]*(/[A-Z][\w+-]*)*$`)
+
+// knownZones spares an import a file read for each row. It holds only zones that exist.
+var knownZones sync.Map
+
+func checkTimeZone(zone string) *FieldError {
+	if _, ok := knownZones.Load(zone); ok {
+		return nil
+	}
+	if problem := checkText(FieldTimeZone, zone, MaxTimeZoneBytes); problem != nil {
+		return problem
+	}
+	if _, err := time.LoadLocation(zone); err != nil || zone == "Local" || !zoneName.MatchString(zone) {
+		return &FieldError{FieldTimeZone, fmt.Sprintf("%q is unknown; use an IANA name such as Europe/Berlin", zone)}
+	}
+	knownZones.Store(zone, nil)
+	return nil
+}
+
+// checkText accepts one line of text. It never quotes the text, which may be a secret.
+func checkText(field, text string, maxBytes int) *FieldError {
+	switch {
+	case text == "":
+		return &FieldError{field, "is empty; give a value"}
+	case len(text) > maxBytes:
+		return &FieldError{field, fmt.Sprintf("has %d bytes; use at most %d", len(text), maxBytes)}
+	case !utf8.ValidString(text):
+		return &FieldError{field, "is not valid UTF-8; convert it"}
+	case strings.ContainsFunc(text, unicode.IsControl):
+		return &FieldError{field, "contains a line break or another control character; remove it"}
+	case strings.TrimSpace(text) != text:
+		return &FieldError{field, "starts or ends with white space; remove it"}
+	}
+	return nil
+}
