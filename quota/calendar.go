@@ -96,31 +96,43 @@ func (x *Index) Schedules() (list []Schedule) {
 	return list
 }
 
-// timelineOf returns nil when no schedule concerns a quota, so that its numbers alone
-// decide. own is the calendar of its override, which counts until the customer has a schedule.
-func (x *Index) timelineOf(l *Limit, own Calendar) *timeline {
+// UseCalendars makes each quota whose key starts with the attribute customer follow that customer's
+// schedule, except where an override names a calendar. of returns nil for a customer without one.
+// Call it before the index is in use.
+func (x *Index) UseCalendars(of func(customer string) *Schedule) { x.calendars = of }
+
+// timelineOf returns nil when no schedule concerns a quota, so that its numbers alone decide.
+// own is the calendar of its override, which counts until the key has a schedule.
+func (x *Index) timelineOf(l *Limit, values []string, own Calendar) *timeline {
+	var directory *Schedule
+	if x.calendars != nil && len(values) > 0 && l.Policy.Key[0] == "customer" {
+		directory = x.calendars(values[0])
+	}
 	name := l.Policy.MeterName()
 	x.mu.RLock()
-	meter, customer := x.schedules[scheduleID{meter: name}], x.schedules[scheduleID{name, l.Key}]
+	meter, key := x.schedules[scheduleID{meter: name}], x.schedules[scheduleID{name, l.Key}]
 	x.mu.RUnlock()
-	holder := cmp.Or(customer, meter)
-	if holder == nil {
+	holder := cmp.Or(key, meter)
+	if holder == nil && directory == nil {
 		return nil
 	}
-	if customer == nil && own != (Calendar{}) {
-		return new(newTimeline(&meter.Schedule, &Schedule{First: own}))
+	// A timeline is kept only if it follows from the holder and the meter alone.
+	keep := directory == nil && (key != nil || own == Calendar{})
+	if keep {
+		if d := holder.derived.Load(); d != nil && d.meter == meter {
+			return &d.timeline
+		}
 	}
-	if d := holder.derived.Load(); d != nil && d.meter == meter {
-		return &d.timeline
-	}
-	ofMeter, ofCustomer := Schedule{First: l.Policy.Calendar()}, Schedule{}
+	ofMeter, ofKey := Schedule{First: l.Policy.Calendar()}, Schedule{First: own}
 	if meter != nil {
 		ofMeter = meter.Schedule
 	}
-	if customer != nil {
-		ofCustomer = customer.Schedule
+	if key != nil {
+		ofKey = key.Schedule
 	}
-	d := &derivedTimeline{newTimeline(&ofMeter, &ofCustomer), meter}
-	holder.derived.Store(d)
+	d := &derivedTimeline{newTimeline(&ofMeter, cmp.Or(directory, &Schedule{}), &ofKey), meter}
+	if keep {
+		holder.derived.Store(d)
+	}
 	return &d.timeline
 }

@@ -21,6 +21,8 @@ type Index struct {
 	overflows map[string]bool
 	// fullMatchers are compiled when Unchecked first needs them.
 	fullMatchers func() []*matcher
+	// calendars is nil without UseCalendars.
+	calendars func(customer string) *Schedule
 
 	mu        sync.RWMutex
 	overrides map[string]*indexedOverride // by the store key of the policy and the override's values
@@ -153,7 +155,7 @@ func (x *Index) limit(p *Policy, attributes map[string]string) (l Limit, counted
 			l.Key = storeKey(p.Meter, values)
 		}
 		l.Key += "#quota"
-		l.timeline = x.timelineOf(&l, own)
+		l.timeline = x.timelineOf(&l, values, own)
 		if !l.Numbers.Unlimited {
 			l.Capacity = float64(*l.Numbers.Limit)
 		}

@@ -16,14 +16,14 @@ type era struct {
 	bridge *Period
 }
 
-// newTimeline replays the changes of a meter and a customer. A change never alters
-// the period that contains it or an earlier one, so a longer history keeps the past.
-func newTimeline(meter, customer *Schedule) timeline {
-	line := timeline{[]era{{calendar: meter.First.With(customer.First)}}}
-	changes := slices.Concat(meter.Changes, customer.Changes)
+// newTimeline replays the changes of a meter, of a customer in the directory, and of a key's overrides. Each wins over
+// those before it. A change never alters the period that contains it or an earlier one, so a longer history keeps the past.
+func newTimeline(meter, directory, key *Schedule) timeline {
+	line := timeline{[]era{{calendar: meter.First.With(directory.First).With(key.First)}}}
+	changes := slices.Concat(meter.Changes, directory.Changes, key.Changes)
 	slices.SortFunc(changes, func(a, b CalendarChange) int { return a.At.Compare(b.At) })
 	for _, c := range changes {
-		line.change(c.At, meter.Wanted(c.At).With(customer.Wanted(c.At)))
+		line.change(c.At, meter.Wanted(c.At).With(directory.Wanted(c.At)).With(key.Wanted(c.At)))
 	}
 	return line
 }

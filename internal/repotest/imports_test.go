@@ -21,12 +21,13 @@ const module = "github.com/weirhq/weir/"
 var layers = [][]string{
 	{"internal/harness"}, // starts servers, and knows Weir only as a program
 	{"quota", "gen", "migrations", "internal/trace", "internal/credentials", "internal/version", "internal/throttle"},
-	{"internal/background"},
+	{"internal/background", "internal/directory"},
 	{"internal/batch", "internal/acquire"},
 	{"splitter", "lua", "policystore", "headers"},
 	{"regional/internal/cluster", "regional/internal/memstore", "regional/internal/observe", "regional/internal/receipt"},
 	{"regional/internal/tokens", "regional/internal/records"},
 	{"regional", "coordinator", "usage", "gateway", "middleware"},
+	{"internal/customers"},
 	{"chaos"}, // plays customers against the API
 	{"internal/rpc/wire"},
 	{"internal/gossip", "internal/rpc", "internal/rpc/serve", "internal/rpc/auth", "internal/rpc/peer"},
