@@ -6,11 +6,10 @@ import (
 	"encoding/json"
 	"fmt"
 	"io"
-	"regexp"
 	"strconv"
-	"strings"
 	"time"
 
+	"github.com/weirhq/weir/internal/spreadsheet"
 	"github.com/weirhq/weir/quota"
 )
 
@@ -158,14 +157,14 @@ func (s Summary) cells() []string {
 		start, end = s.Start.Format(time.RFC3339), s.End.Format(time.RFC3339)
 	}
 	return []string{
-		escapeFormula(s.Meter), customerCell(s.Customer), s.Period, start, end, escapeFormula(s.Policy), escapeFormula(s.Unit),
+		spreadsheet.Escape(s.Meter), spreadsheet.Key(s.Customer), s.Period, start, end, spreadsheet.Escape(s.Policy), spreadsheet.Escape(s.Unit),
 		numberCell(&s.Used), numberCell(s.Limit), numberCell(&s.Granted), numberCell(&s.Waived), numberCell(&s.Overage),
 		strconv.FormatBool(s.Final), numberCell(s.Included),
 	}
 }
 
 func (d DailySummary) cells() []string {
-	return []string{escapeFormula(d.Meter), customerCell(d.Customer), d.Period, d.Day, escapeFormula(d.Unit), numberCell(&d.Used), strconv.FormatBool(d.Final)}
+	return []string{spreadsheet.Escape(d.Meter), spreadsheet.Key(d.Customer), d.Period, d.Day, spreadsheet.Escape(d.Unit), numberCell(&d.Used), strconv.FormatBool(d.Final)}
 }
 
 func numberCell(n *int64) string {
@@ -174,18 +173,3 @@ func numberCell(n *int64) string {
 	}
 	return strconv.FormatInt(*n, 10)
 }
-
-func customerCell(values []string) string {
-	if len(values) < 2 {
-		return escapeFormula(strings.Join(values, ""))
-	}
-	text, _ := json.Marshal(values) //nolint:errchkjson // strings always encode
-	return escapeFormula(string(text))
-}
-
-// formulaStart matches where a spreadsheet could see a formula: at the start of the text,
-// or after a character at which some locales start a new cell. It also matches an
-// apostrophe there, so that two customers never get the same escaped name.
-var formulaStart = regexp.MustCompile(`(^|[;\t\r\n])([\pZ"\x00]*[-=+@＝＋－＠'])`)
-
-func escapeFormula(text string) string { return formulaStart.ReplaceAllString(text, "$1'$2") }

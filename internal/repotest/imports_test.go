@@ -22,7 +22,7 @@ var layers = [][]string{
 	{"internal/harness"}, // starts servers, and knows Weir only as a program
 	{"quota", "gen", "migrations", "internal/trace", "internal/credentials", "internal/version", "internal/throttle"},
 	{"internal/background", "internal/directory"},
-	{"internal/batch", "internal/acquire"},
+	{"internal/batch", "internal/acquire", "internal/spreadsheet"},
 	{"splitter", "lua", "policystore", "headers"},
 	{"regional/internal/cluster", "regional/internal/memstore", "regional/internal/observe", "regional/internal/receipt"},
 	{"regional/internal/tokens", "regional/internal/records"},
