@@ -234,7 +234,7 @@ func (s *Store) conflict(ctx context.Context, expected int64, newest Revision, p
 		quota.ErrConflict, expected, newest.Number, cmp.Or(newest.Author, "somebody"), strings.Join(changes, "\n"))
 }
 
-// Rollback applies the policies of an earlier revision. Of c it uses only Author, Message, DryRun and Admit.
+// Rollback applies the policies of an earlier revision. Of c it uses only Expected, Author, Message, DryRun and Admit.
 func (s *Store) Rollback(ctx context.Context, revision int64, c Change) (Applied, error) {
 	if revision <= 0 {
 		return Applied{}, fmt.Errorf("%w: revision must be 1 or more; see weir policy history", quota.ErrInvalid)
@@ -246,7 +246,7 @@ func (s *Store) Rollback(ctx context.Context, revision int64, c Change) (Applied
 	if c.Message == "" {
 		c.Message = fmt.Sprintf("back to revision %d", revision)
 	}
-	return s.Apply(ctx, Change{Policies: policies, Replace: true, DryRun: c.DryRun, Author: c.Author, Message: c.Message, Admit: c.Admit})
+	return s.Apply(ctx, Change{Policies: policies, Replace: true, Expected: c.Expected, DryRun: c.DryRun, Author: c.Author, Message: c.Message, Admit: c.Admit})
 }
 
 // Get returns a revision and its policies by id; 0 is the newest, whose number is

@@ -11,6 +11,7 @@ import (
 	"google.golang.org/protobuf/types/known/structpb"
 
 	weirv1 "github.com/weirhq/weir/gen/weir/v1"
+	"github.com/weirhq/weir/gen/weir/v1/weirv1connect"
 	"github.com/weirhq/weir/internal/rpc/wire"
 	"github.com/weirhq/weir/quota"
 )
@@ -204,13 +205,20 @@ func (c *cli) policyHistory() *cobra.Command {
 
 func (c *cli) policyRollback() *cobra.Command {
 	r := &weirv1.RollbackRequest{}
+	var expected int64
 	cmd := c.ask("rollback REVISION", "Restore an earlier revision as a new one", coordinatorURL, cobra.ExactArgs(1), func(ctx context.Context, c *call, args []string) (err error) {
 		if r.Revision, err = strconv.ParseInt(args[0], 10, 64); err != nil {
 			return exitError{misuse, fmt.Errorf("%q is not a revision number; weir policy history lists them", args[0])}
 		}
-		a, err := c.policies().Rollback(ctx, r)
+		policies := c.policies()
+		if expected >= 0 {
+			// An older coordinator refuses the field in JSON, and would ignore it in the binary encoding.
+			r.ExpectedRevision, policies = &expected, weirv1connect.NewPolicyServiceClient(c.http, c.server, wire.WithJSON())
+		}
+		a, err := policies.Rollback(ctx, r)
 		return c.printApplied(a, r.GetDryRun(), err)
 	})
+	cmd.Flags().Int64Var(&expected, "expected-revision", -1, "fail unless this is the newest revision")
 	cmd.Flags().StringVarP(&r.Message, "message", "m", "", "reason for the change, shown in the history")
 	cmd.Flags().BoolVar(&r.DryRun, "dry-run", false, "show the changes without applying them")
 	return cmd

@@ -2,6 +2,7 @@ package console
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"net/http"
 
@@ -108,8 +109,9 @@ func (c *Console) applyRollback(ctx context.Context, r *request, v revisionView)
 	if err != nil {
 		return nil, err
 	}
-	if base != v.Newest {
-		return nil, fmt.Errorf("%w: revision %d was applied in the meantime, so nothing was rolled back; check the new diff", quota.ErrConflict, v.Newest)
+	a, err := c.Policies.Rollback(ctx, &weirv1.RollbackRequest{Revision: v.Revision.Number, Message: v.Message, ExpectedRevision: &base})
+	if errors.Is(err, quota.ErrConflict) {
+		return nil, fmt.Errorf("%w: another revision was applied in the meantime, so nothing was rolled back; check the new diff", quota.ErrConflict)
 	}
-	return c.Policies.Rollback(ctx, &weirv1.RollbackRequest{Revision: v.Revision.Number, Message: v.Message})
+	return a, err
 }

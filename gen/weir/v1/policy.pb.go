@@ -257,9 +257,11 @@ type RollbackRequest struct {
 	// Message gives the reason for the change.
 	Message string `protobuf:"bytes,2,opt,name=message,proto3" json:"message,omitempty"`
 	// Dry run reports the changes without applying them.
-	DryRun        bool `protobuf:"varint,3,opt,name=dry_run,json=dryRun,proto3" json:"dry_run,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	DryRun bool `protobuf:"varint,3,opt,name=dry_run,json=dryRun,proto3" json:"dry_run,omitempty"`
+	// Expected revision, when present, must still be the newest, or the call fails as aborted.
+	ExpectedRevision *int64 `protobuf:"varint,4,opt,name=expected_revision,json=expectedRevision,proto3,oneof" json:"expected_revision,omitempty"`
+	unknownFields    protoimpl.UnknownFields
+	sizeCache        protoimpl.SizeCache
 }
 
 func (x *RollbackRequest) Reset() {
@@ -311,6 +313,13 @@ func (x *RollbackRequest) GetDryRun() bool {
 		return x.DryRun
 	}
 	return false
+}
+
+func (x *RollbackRequest) GetExpectedRevision() int64 {
+	if x != nil && x.ExpectedRevision != nil {
+		return *x.ExpectedRevision
+	}
+	return 0
 }
 
 // GetRequest names a revision.
@@ -1489,11 +1498,13 @@ const file_weir_v1_policy_proto_rawDesc = "" +
 	"\rApplyResponse\x12-\n" +
 	"\brevision\x18\x01 \x01(\v2\x11.weir.v1.RevisionR\brevision\x12\x18\n" +
 	"\achanges\x18\x02 \x03(\tR\achanges\x12\x1a\n" +
-	"\bwarnings\x18\x03 \x03(\tR\bwarnings\"`\n" +
+	"\bwarnings\x18\x03 \x03(\tR\bwarnings\"\xa8\x01\n" +
 	"\x0fRollbackRequest\x12\x1a\n" +
 	"\brevision\x18\x01 \x01(\x03R\brevision\x12\x18\n" +
 	"\amessage\x18\x02 \x01(\tR\amessage\x12\x17\n" +
-	"\adry_run\x18\x03 \x01(\bR\x06dryRun\"(\n" +
+	"\adry_run\x18\x03 \x01(\bR\x06dryRun\x120\n" +
+	"\x11expected_revision\x18\x04 \x01(\x03H\x00R\x10expectedRevision\x88\x01\x01B\x14\n" +
+	"\x12_expected_revision\"(\n" +
 	"\n" +
 	"GetRequest\x12\x1a\n" +
 	"\brevision\x18\x01 \x01(\x03R\brevision\"q\n" +
@@ -1684,6 +1695,7 @@ func file_weir_v1_policy_proto_init() {
 		return
 	}
 	file_weir_v1_policy_proto_msgTypes[1].OneofWrappers = []any{}
+	file_weir_v1_policy_proto_msgTypes[3].OneofWrappers = []any{}
 	file_weir_v1_policy_proto_msgTypes[22].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{

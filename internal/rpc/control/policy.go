@@ -48,7 +48,7 @@ func (p Policies) Apply(ctx context.Context, req *weirv1.ApplyRequest) (*weirv1.
 // Rollback makes a new revision equal to an earlier one.
 func (p Policies) Rollback(ctx context.Context, req *weirv1.RollbackRequest) (*weirv1.ApplyResponse, error) {
 	return applied(p.Store.Rollback(ctx, req.GetRevision(), policystore.Change{
-		DryRun: req.GetDryRun(), Author: auth.Author(ctx), Message: req.GetMessage(), Admit: p.admit,
+		Expected: req.ExpectedRevision, DryRun: req.GetDryRun(), Author: auth.Author(ctx), Message: req.GetMessage(), Admit: p.admit,
 	}))
 }
 

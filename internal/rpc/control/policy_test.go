@@ -82,7 +82,9 @@ func TestPolicyAndTokenService(t *testing.T) {
 	login.Fields["capcity"] = structpb.NewNumberValue(7)
 	_, err = editor.Apply(ctx, change)
 	fails(err, connect.CodeInvalidArgument, "policies[0].capcity")
-	back, err := editor.Rollback(ctx, &weirv1.RollbackRequest{Revision: 1})
+	_, err = editor.Rollback(ctx, &weirv1.RollbackRequest{Revision: 1, ExpectedRevision: new(int64(1))})
+	fails(err, connect.CodeAborted, "expected revision 1, but the newest is 2")
+	back, err := editor.Rollback(ctx, &weirv1.RollbackRequest{Revision: 1, ExpectedRevision: new(int64(2))})
 	must(err)
 	if len(back.GetChanges()) != 1 || !strings.HasPrefix(back.GetChanges()[0], "login: capacity 7 -> 1") {
 		t.Fatalf("got %v", back)
