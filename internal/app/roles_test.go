@@ -68,6 +68,9 @@ var admitted = map[string]string{
 	"RestoreService.GetRestore":         allowViewers,
 	"RestoreService.AcknowledgeRestore": allowAdmins,
 
+	"DenialService.ListDenials":   allowViewers,
+	"DenialService.ReportDenials": allowMembers,
+
 	"DoctorService.Diagnose": allowViewers,
 	"DoctorService.Inspect":  allowMembers,
 

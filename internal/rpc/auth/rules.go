@@ -66,6 +66,9 @@ var rules = withClusterServices(map[string]rule{
 	weirv1connect.RestoreServiceGetRestoreProcedure:         viewers,
 	weirv1connect.RestoreServiceAcknowledgeRestoreProcedure: admins,
 
+	weirv1connect.DenialServiceListDenialsProcedure:   viewers,
+	weirv1connect.DenialServiceReportDenialsProcedure: {members: true},
+
 	weirv1connect.DoctorServiceDiagnoseProcedure: viewers,
 	weirv1connect.DoctorServiceInspectProcedure:  {members: true},
 
