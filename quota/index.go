@@ -2,7 +2,6 @@ package quota
 
 import (
 	"cmp"
-	"maps"
 	"slices"
 	"strings"
 	"sync"
@@ -63,8 +62,7 @@ func (x *Index) policy(id string) *Policy {
 func (x *Index) Override(changed []Override) {
 	x.mu.Lock()
 	defer x.mu.Unlock()
-	now := time.Now()
-	maps.DeleteFunc(x.overrides, func(_ string, o *indexedOverride) bool { return o.InForce(now) == nil })
+	x.dropExpiredLocked(64 + 4*len(changed))
 	for _, o := range changed {
 		p, values := x.policy(o.Policy), slices.Clone(o.Key)
 		if p != nil && len(values) == len(p.Key) {
@@ -84,13 +82,35 @@ func (x *Index) Override(changed []Override) {
 	}
 }
 
+// dropExpiredLocked looks at n overrides, from a random one on. A change thus costs
+// the same at any size, and expired overrides stay a small part of all.
+func (x *Index) dropExpiredLocked(n int) {
+	now := time.Now()
+	for key, o := range x.overrides {
+		if n--; n < 0 {
+			return
+		}
+		if o.InForce(now) == nil {
+			delete(x.overrides, key)
+		}
+	}
+}
+
+// Len returns the number of overrides and schedules that the index holds.
+func (x *Index) Len() int {
+	x.mu.RLock()
+	defer x.mu.RUnlock()
+	return len(x.overrides) + len(x.schedules)
+}
+
 // Set returns the policies that the index was built from, skipped ones included.
 func (x *Index) Set() Set { return x.set }
 
-// Overrides returns the overrides that have not ended, skipped ones included.
+// Overrides returns the overrides that were not removed, skipped ones included. Some may have expired.
 func (x *Index) Overrides() (list []Override) {
 	x.mu.RLock()
 	defer x.mu.RUnlock()
+	list = slices.Grow(list, len(x.overrides))
 	for _, o := range x.overrides {
 		list = append(list, o.Override)
 	}
