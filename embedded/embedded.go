@@ -8,6 +8,7 @@ package embedded
 import (
 	"github.com/prometheus/client_golang/prometheus"
 
+	"github.com/weirhq/weir/internal/directory/lookup"
 	"github.com/weirhq/weir/internal/rpc"
 	"github.com/weirhq/weir/internal/rpc/peer"
 	"github.com/weirhq/weir/quota"
@@ -28,7 +29,7 @@ func New(store regional.Store, policies []quota.Policy, reg prometheus.Registere
 	const region, node = "local", "embedded"
 	l := Limiter{rpc.Limiter{Limiter: regional.New(regional.Config{
 		Region: region, Node: node, Store: store, Metrics: regional.NewMetrics(reg),
-		Peers: peer.Alone(region, node),
+		Peers: peer.Alone(region, node), Customers: lookup.New(),
 	})}}
 	l.SetPolicies(policies)
 	return l

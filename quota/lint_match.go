@@ -15,6 +15,9 @@ var otherNames = map[string][]string{
 	routeAttribute: {"route", "path", "method", "httpmethod", "url", "uri"},
 }
 
+// knownAttribute is "true" when a node has found a request's customer, and absent otherwise.
+const knownAttribute = "weir.known"
+
 var separators = strings.NewReplacer("_", "", "-", "", ".", "", " ", "")
 
 // NearestAttribute returns the name among sent that was most likely meant by one that callers do not send, or "".
@@ -41,6 +44,8 @@ func gatewayName(attribute string) string {
 // lintAttribute warns about a name that gateways do not send, but that resembles one which they do.
 func lintAttribute(attribute string) string {
 	switch known := gatewayName(attribute); {
+	case attribute != knownAttribute && strings.EqualFold(separators.Replace(attribute), "weirknown"):
+		return fmt.Sprintf("nodes set %s, not %s; write that", knownAttribute, attribute)
 	case known == "" || known == attribute:
 		return ""
 	case strings.EqualFold(attribute, known):
@@ -79,6 +84,8 @@ func lintPattern(attribute, pattern string) string {
 		return "is taken literally, not as a regular expression; write * for any text, and a list for alternatives"
 	case attribute == "apiKey" && pattern != "" && pattern != "*" && !gatewayHash.MatchString(pattern):
 		return "never matches behind a gateway, which sends the first 16 hex digits of the key's SHA-256; write those, or use weir override set --api-key"
+	case attribute == knownAttribute && !slices.Contains([]string{"", "true", "*"}, pattern):
+		return `never matches; write "true" for customers of the directory, or "" for strangers`
 	case attribute == routeAttribute:
 		return lintRoute(pattern)
 	case attribute == ipAttribute && pattern != "" && !strings.Contains(pattern, "*"):

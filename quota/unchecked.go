@@ -39,7 +39,7 @@ func newFullMatchers(policies []Policy, usable []int) []*matcher {
 func (m *matcher) missing(r *request) (names []string) {
 	for i := range m.match {
 		if c := &m.match[i]; !c.holds(r) {
-			if r.attributes[c.attribute] != "" {
+			if r.attributes[c.attribute] != "" || c.attribute == knownAttribute { // which no caller can give
 				return nil
 			}
 			names = append(names, c.attribute)

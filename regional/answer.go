@@ -22,6 +22,8 @@ type Answer struct {
 	Wait time.Duration
 	// Receipt says what an admitted check charged to quotas, for Adjustment.Receipt. It is empty without a quota.
 	Receipt string
+	// Customer is the id of the request's customer in the directory. It is empty for a stranger.
+	Customer string
 }
 
 // The sources of a verdict.
@@ -70,6 +72,7 @@ const Never = time.Duration(1<<63 - 1)
 // answer makes the charges of a check final and reports them.
 func (l *Limiter) answer(k *check, result outcome) Answer {
 	a := Answer{Allowed: result != rejected, Revision: k.revision, Holder: k.slotHolder, Time: k.at, Verdicts: make([]Verdict, 0, len(k.charges))}
+	a.Customer = k.customer.ID
 	if k.Look {
 		a.Parts = map[string][]Part{}
 	}
@@ -108,13 +111,17 @@ func (l *Limiter) observe(k *check, a *Answer) {
 	verdicts := few[:0]
 	for i := range a.Verdicts {
 		v := &a.Verdicts[i]
-		verdicts = append(verdicts, observe.Verdict{Limit: &v.Limit, Allowed: v.Allowed, Source: v.Source})
+		_, attributes := k.customerOf(&v.Limit)
+		verdicts = append(verdicts, observe.Verdict{Limit: &v.Limit, Allowed: v.Allowed, Source: v.Source, Attributes: attributes})
 	}
 	if !a.Allowed {
 		l.denials.Add(verdicts, a.Revision)
 	}
-	l.hotKeys.See(a.Allowed, verdicts, k.Attributes)
+	l.hotKeys.See(a.Allowed, verdicts)
 	l.metrics.Decided(a.Allowed, verdicts, time.Since(k.at))
+	if a.Customer != "" {
+		l.metrics.KnownChecks.Inc()
+	}
 	l.traffic.See(k.at, len(k.charges) > 0, k.Attributes)
 }
 

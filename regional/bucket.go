@@ -12,9 +12,13 @@ import (
 // tokenBucket is the algorithm token-bucket.
 type tokenBucket struct{}
 
-func (tokenBucket) plan(l *Limiter, c *charge, _ *check) {
+func (tokenBucket) plan(l *Limiter, c *charge, k *check) {
 	e := &c.entry
-	l.tokens.Place(&c.Placed, e)
+	if home := k.homeOf(&c.Limit); home != "" {
+		l.tokens.PlaceAt(home, &c.Placed, e)
+	} else {
+		l.tokens.Place(&c.Placed, e)
+	}
 	if c.Policy.Enforcement == quota.Leased && e.Cost > 0 && e.Cost <= e.Capacity {
 		c.route = viaLease
 	}

@@ -37,6 +37,9 @@ type Request struct {
 // check is a request on its way through the stages.
 type check struct {
 	Request
+	caller
+	// resolved is memory for the attributes, which must not change in the caller's map.
+	resolved map[string]string
 	at       time.Time
 	revision int64
 	// charges has one element per matching policy, sorted by id.
@@ -81,9 +84,9 @@ func (l *Limiter) Check(ctx context.Context, r Request) (a Answer, err error) {
 // CheckAll decides each request by itself, but calls the store once for all of them.
 // Requests that need another region do not delay the others.
 func (l *Limiter) CheckAll(ctx context.Context, requests []Request, answer func(i int, a Answer)) error {
-	index := l.Index()
-	if index == nil {
-		return errNoPolicies
+	index, err := l.ready()
+	if err != nil {
+		return err
 	}
 	now := l.now()
 	pooled, _ := checkPool.Get().(*[]check)
@@ -92,8 +95,9 @@ func (l *Limiter) CheckAll(ctx context.Context, requests []Request, answer func(
 	checks, groups := (*pooled)[:len(requests)], make([][]*charge, 0, len(requests))
 	for i, r := range requests {
 		k := &checks[i]
-		*k = check{Request: r, at: now, revision: index.Set().Revision, charges: k.charges, enforced: k.enforced}
-		l.planCheck(k, index.Resolve(k.Attributes))
+		*k = check{Request: r, at: now, revision: index.Set().Revision, charges: k.charges, enforced: k.enforced, resolved: k.resolved}
+		l.identify(k)
+		l.planCheck(k, k.match(index))
 		if !k.Look {
 			k.addDemand(&l.demand)
 			groups = appendGroups(groups, k.enforced, viaStore)

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/weirhq/weir/internal/background"
+	"github.com/weirhq/weir/internal/directory/lookup"
 	"github.com/weirhq/weir/quota"
 	"github.com/weirhq/weir/regional/internal/cluster"
 	"github.com/weirhq/weir/regional/internal/memstore"
@@ -23,6 +24,8 @@ type Config struct {
 	Metrics      *Metrics
 	// Ledger receives the usage of quotas. Nil keeps it in the regions' stores only.
 	Ledger Ledger
+	// Customers is the directory of Weir's own nodes. Nil leaves the attributes of requests as they are.
+	Customers *lookup.Table
 }
 
 const epsilon = memstore.Epsilon

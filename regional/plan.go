@@ -118,21 +118,19 @@ func (l *Limiter) planCharge(c *charge, limit *quota.Limit, k *check) {
 
 // planMatching plans a charge of 1 for each limit that a check with these attributes is charged to.
 func (l *Limiter) planMatching(attributes map[string]string, holder string, at time.Time) ([]*charge, error) {
-	k, err := l.planLook(attributes, holder, at)
+	index, err := l.ready()
 	if err != nil {
 		return nil, err
 	}
+	k := newLook(attributes, at)
+	k.Holder = holder
+	l.identify(k)
+	l.planCheck(k, k.match(index))
 	return k.applicable(), nil
 }
 
-func (l *Limiter) planLook(attributes map[string]string, holder string, at time.Time) (*check, error) {
-	index := l.Index()
-	if index == nil {
-		return nil, errNoPolicies
-	}
-	k := &check{Request: Request{Attributes: attributes, Cost: 1, Holder: holder, Look: true}, at: at}
-	l.planCheck(k, index.Resolve(attributes))
-	return k, nil
+func newLook(attributes map[string]string, at time.Time) *check {
+	return &check{Request: Request{Attributes: attributes, Cost: 1, Look: true}, at: at}
 }
 
 // applicable returns the charges of a planned check that have state to act on, by policy id.

@@ -38,11 +38,12 @@ func (calendarQuota) plan(l *Limiter, c *charge, k *check) {
 	regions, counts := len(l.records.Regions()), c.Policy.Soft || c.Numbers.Unlimited
 	// A shadow counts every request that passes, since it denies none.
 	force := counts || c.Policy.Shadow && !k.Look
+	_, attributes := k.customerOf(&c.Limit)
 	planned := &struct { // one allocation
 		quota.Charge
 		plans [1]quota.Plan
 	}{Charge: quota.Charge{
-		Account: c.Account(k.Attributes, k.at), Region: l.Region, Regions: regions, Force: force,
+		Account: c.Account(attributes, k.at), Region: l.Region, Regions: regions, Force: force,
 		Cautious: l.records.HasOtherCopies() && cluster.BorrowWait(c.Policy) > 0,
 	}}
 	q := &planned.Charge

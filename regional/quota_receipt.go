@@ -36,7 +36,7 @@ func (l *Limiter) receiptOf(k *check) string {
 	if len(entries) == 0 {
 		return ""
 	}
-	return receipt.Receipt{At: k.at, Entries: entries}.String()
+	return receipt.Receipt{At: k.at, Customer: k.customer.ID, Entries: entries}.String()
 }
 
 // addReceipt completes the answer to an admitted check. A repeat gets the receipt and time of the first check.

@@ -41,10 +41,13 @@ func (l *Limiter) LookPolicies(ctx context.Context, attributes map[string]string
 }
 
 func (l *Limiter) planPolicies(attributes map[string]string, ids []string) (*check, error) {
-	index := l.Index()
-	if index == nil {
-		return nil, errNoPolicies
+	index, err := l.ready()
+	if err != nil {
+		return nil, err
 	}
+	k := newLook(attributes, time.Now())
+	k.revision, k.byName = index.Set().Revision, true
+	l.identify(k)
 	var limits []quota.Limit
 	for _, id := range slices.Compact(slices.Sorted(slices.Values(ids))) {
 		p := index.Set().Policy(id)
@@ -52,15 +55,14 @@ func (l *Limiter) planPolicies(attributes map[string]string, ids []string) (*che
 			return nil, fmt.Errorf("%w: policies: there is no policy %.100q; weir policy list shows the ids", quota.ErrNotFound, id)
 		}
 		for _, name := range p.Key {
-			if _, given := attributes[name]; !given {
+			if _, given := k.Attributes[name]; !given {
 				return nil, fmt.Errorf("%w: attributes: policy %s counts by %s; add %[3]s=VALUE", quota.ErrInvalid, id, name)
 			}
 		}
-		if limit, ok := index.Limit(id, attributes); ok {
+		if limit, ok := index.Limit(id, k.Attributes); ok {
 			limits = append(limits, limit)
 		}
 	}
-	k := &check{Request: Request{Attributes: attributes, Cost: 1, Look: true}, at: time.Now(), revision: index.Set().Revision, byName: true}
 	l.planCheck(k, limits)
 	return k, nil
 }

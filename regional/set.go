@@ -14,8 +14,8 @@ import (
 // key's home region with one member per request.
 type memberSet struct{}
 
-func (memberSet) planMember(l *Limiter, c *charge, member string) {
-	c.Placement = l.self.PlaceWhole(c.Policy, c.Key)
+func (memberSet) planMember(l *Limiter, c *charge, k *check, member string) {
+	c.Placement = l.self.PlaceAt(k.homeOf(&c.Limit), c.Policy, c.Key)
 	c.entry.Member, c.entry.Cost, c.need = member, min(1, c.entry.Cost), min(1, c.need)
 }
 
@@ -55,7 +55,7 @@ func (memberSet) reset(ctx context.Context, l *Limiter, c *charge) error {
 // slidingLog is the algorithm sliding-log.
 type slidingLog struct{ memberSet }
 
-func (s slidingLog) plan(l *Limiter, c *charge, _ *check) { s.planMember(l, c, rand.Text()) }
+func (s slidingLog) plan(l *Limiter, c *charge, k *check) { s.planMember(l, c, k, rand.Text()) }
 
 // correction frees one entry for a Refund. A log counts requests, so Settle leaves it alone.
 func (slidingLog) correction(l *Limiter, c *charge, a *Adjustment) correction {

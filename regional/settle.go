@@ -117,10 +117,17 @@ func (l *Limiter) planAdjustment(a *Adjustment) (steps []step, err error) {
 	if at.IsZero() {
 		at = time.Now()
 	}
-	k, err := l.planLook(a.Attributes, "", at)
+	index, err := l.ready()
 	if err != nil {
 		return nil, err
 	}
+	k := newLook(a.Attributes, at)
+	if a.Receipt != "" {
+		l.identifyAsChecked(k, r.Customer)
+	} else {
+		l.identify(k)
+	}
+	l.planCheck(k, k.match(index))
 	if steps, err = l.quotaSteps(k, a, &r); err != nil {
 		return nil, err
 	}

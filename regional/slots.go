@@ -21,7 +21,7 @@ func (s concurrency) plan(l *Limiter, c *charge, k *check) {
 	if k.slotHolder = cmp.Or(k.slotHolder, k.Holder, k.ID); k.slotHolder == "" {
 		k.slotHolder = rand.Text()
 	}
-	s.planMember(l, c, k.slotHolder)
+	s.planMember(l, c, k, k.slotHolder)
 	c.keptOnRepeat = true
 }
 

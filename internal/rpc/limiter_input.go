@@ -92,7 +92,7 @@ const maxUnchecked = 5
 
 // uncheckedPolicies warns of policies that may deny this customer although the look does not match them.
 func (s Limiter) uncheckedPolicies(attributes map[string]string) (warnings []string) {
-	for p, missing := range s.Limiter.Index().Unchecked(attributes) {
+	for p, missing := range s.Limiter.Index().Unchecked(s.Limiter.Customers.Resolve(attributes, time.Now())) {
 		if p.Shadow {
 			continue
 		}

@@ -12,8 +12,11 @@ import (
 )
 
 // notes explain a look in words: what the limit allows, and what would let the request through.
-func notes(v *regional.Verdict, parts []regional.Part) []string {
+func notes(v *regional.Verdict, customer string, parts []regional.Part) []string {
 	notes := []string{allows(&v.Limit)}
+	if customer != "" && v.OtherAPIKey == "" {
+		notes = append(notes, fmt.Sprintf("the request belongs to customer %q of the directory", customer))
+	}
 	if v.Source == regional.ByMissingKey {
 		return append(notes, fmt.Sprintf("the request has no %s, and the policy says onMissingKey: deny", v.MissingKey))
 	}

@@ -34,7 +34,7 @@ func Response(s Limiter, m *weirv1.CheckRequest, a regional.Answer) *weirv1.Chec
 		p := headerPolicy(v, a.Time)
 		d := decision(v, &p)
 		if out.Decisions[i] = d; m.GetLook() {
-			d.Parts, d.Notes = parts(v, a.Parts[v.Key]), notes(v, a.Parts[v.Key])
+			d.Parts, d.Notes = parts(v, a.Parts[v.Key]), notes(v, a.Customer, a.Parts[v.Key])
 		}
 		if lease := v.Window.Milliseconds(); v.Policy.Algorithm == quota.Concurrency {
 			out.LeaseMs = min(lease, cmp.Or(out.LeaseMs, lease))

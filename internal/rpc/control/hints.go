@@ -6,6 +6,8 @@ import (
 	"strings"
 
 	weirv1 "github.com/weirhq/weir/gen/weir/v1"
+	"github.com/weirhq/weir/internal/directory"
+	"github.com/weirhq/weir/internal/directory/lookup"
 	"github.com/weirhq/weir/quota"
 )
 
@@ -63,7 +65,15 @@ func notSent(needed, sent []string) string {
 		if slices.Contains(sent, name) {
 			continue
 		}
+		if name == lookup.Known {
+			text.WriteString("; no sampled check came from a customer of the directory")
+			continue
+		}
 		fmt.Fprintf(&text, "; no sampled check had %q", name)
+		if name == directory.CustomerAttribute && slices.Contains(sent, directory.KeyAttribute) {
+			text.WriteString(", and the directory knew none of their API keys (see weir customer key add)")
+			continue
+		}
 		if near := quota.NearestAttribute(name, sent); near != "" {
 			fmt.Fprintf(&text, ", but some had %q", near)
 		}

@@ -52,9 +52,10 @@ func (n Service) Reset(ctx context.Context, m *weirv1.ResetRequest) (*weirv1.Res
 	before := n.remaining(ctx, m)
 	response, err := n.Limiter.Reset(ctx, m)
 	after := n.remaining(ctx, m)
+	attributes := n.Limiter.Limiter.Customers.Resolve(m.GetAttributes(), time.Now())
 	attempted := response.GetPolicies()
 	if errors.Is(err, quota.ErrUnavailable) {
-		attempted = resetTargets(index, m)
+		attempted = resetTargets(index, m.GetPolicies(), attributes)
 	}
 	for _, id := range attempted {
 		message := "on node " + n.Name
@@ -66,7 +67,7 @@ func (n Service) Reset(ctx context.Context, m *weirv1.ResetRequest) (*weirv1.Res
 			Subject: id, Before: before[id], After: after[id], Message: message,
 		}
 		if p := index.Set().Policy(id); p != nil {
-			for _, value := range p.Customer(m.GetAttributes()) {
+			for _, value := range p.Customer(attributes) {
 				// PostgreSQL refuses a zero byte.
 				e.Key = append(e.Key, fmt.Sprintf("%.256s", strings.ReplaceAll(value, "\x00", "\ufffd")))
 			}
@@ -77,11 +78,11 @@ func (n Service) Reset(ctx context.Context, m *weirv1.ResetRequest) (*weirv1.Res
 }
 
 // resetTargets returns the policies that a request names, or else those that match it.
-func resetTargets(index *quota.Index, m *weirv1.ResetRequest) (ids []string) {
-	if named := m.GetPolicies(); len(named) > 0 {
+func resetTargets(index *quota.Index, named []string, attributes map[string]string) (ids []string) {
+	if len(named) > 0 {
 		return slices.Compact(slices.Sorted(slices.Values(named)))
 	}
-	for _, l := range index.Resolve(m.GetAttributes()) {
+	for _, l := range index.Resolve(attributes) {
 		ids = append(ids, l.Policy.ID)
 	}
 	return ids

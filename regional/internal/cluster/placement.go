@@ -1,6 +1,10 @@
 package cluster
 
-import "github.com/weirhq/weir/quota"
+import (
+	"slices"
+
+	"github.com/weirhq/weir/quota"
+)
 
 // Placement says where a limit is kept, as seen from this region.
 type Placement struct {
@@ -29,6 +33,14 @@ func (s *Self) PlaceWhole(p *quota.Policy, key string) Placement {
 		return Placement{Region: s.Region, Share: 1, SubBuckets: 1}
 	}
 	return Placement{Region: Pick(s.Active(), quota.Slot(key)), Share: 1, Homed: true, SubBuckets: 1}
+}
+
+// PlaceAt is PlaceWhole with a chosen home, which counts while that region is active. An empty one leaves the choice to the key.
+func (s *Self) PlaceAt(home string, p *quota.Policy, key string) Placement {
+	if home != "" && slices.Contains(s.Active(), home) {
+		return Placement{Region: home, Share: 1, Homed: true, SubBuckets: 1}
+	}
+	return s.PlaceWhole(p, key)
 }
 
 // Placed is a limit and its placement.

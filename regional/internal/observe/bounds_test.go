@@ -27,7 +27,7 @@ func TestAFloodOfKeysIsBounded(t *testing.T) {
 		denials := NewDenials(work, "a")
 		for i := range 100_100 {
 			verdicts := []Verdict{{Limit: &quota.Limit{Policy: policy, Key: strconv.Itoa(i)}}}
-			hot.See(false, verdicts, nil)
+			hot.See(false, verdicts)
 			denials.Add(verdicts, 1)
 		}
 		work.Close()

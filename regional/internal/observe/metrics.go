@@ -25,6 +25,7 @@ type Metrics struct {
 	questions, Dropped           *prometheus.CounterVec
 	Flooded, Refused             prometheus.Counter
 	UnknownOutcomes, Unconfirmed prometheus.Counter
+	KnownChecks                  prometheus.Counter
 
 	denied atomic.Int64 // checks, for Activity
 }
@@ -56,6 +57,9 @@ func NewMetrics(reg prometheus.Registerer) *Metrics {
 		questions: with.NewCounterVec(prometheus.CounterOpts{
 			Name: "weir_questions_total", Help: "Calls to other regions, by region and by whether they were answered.",
 		}, []string{"to", "result"}),
+		KnownChecks: with.NewCounter(prometheus.CounterOpts{
+			Name: "weir_customer_checks_total", Help: "Checks for which the directory knew the customer.",
+		}),
 		Waits: with.NewHistogram(prometheus.HistogramOpts{
 			Name: "weir_wait_seconds", Help: "Waits in line that admitted checks were given, for checks and policies that allow waiting.",
 			Buckets: []float64{0, .1, .5, 1, 2.5, 5, 10, 30, 60, 300},

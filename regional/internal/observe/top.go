@@ -75,14 +75,14 @@ func (h *HotKeys) updateTop(change func(top) top) {
 }
 
 // See adds a check to the running counts.
-func (h *HotKeys) See(allowed bool, verdicts []Verdict, attributes map[string]string) {
+func (h *HotKeys) See(allowed bool, verdicts []Verdict) {
 	t := h.top.Load()
 	if t == nil {
 		return
 	}
 	for _, c := range *t {
 		if c.exact {
-			c.add(verdicts, nil, 1)
+			c.add(verdicts, 1)
 			continue
 		}
 		sampled := &c.denied
@@ -92,7 +92,7 @@ func (h *HotKeys) See(allowed bool, verdicts []Verdict, attributes map[string]st
 		// A check that is sampled with probability 1/weight stands for weight checks.
 		if weight := int64(1) << (sampled.Load() / samplesPerStep); rand.Int64()&(weight-1) == 0 {
 			sampled.Add(1)
-			c.add(verdicts, attributes, weight)
+			c.add(verdicts, weight)
 		}
 	}
 }
@@ -109,7 +109,7 @@ type keyCounter struct {
 	keys map[hotKeyID]*HotKey
 }
 
-func (c *keyCounter) add(verdicts []Verdict, attributes map[string]string, weight int64) {
+func (c *keyCounter) add(verdicts []Verdict, weight int64) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	for i := range verdicts {
@@ -120,7 +120,9 @@ func (c *keyCounter) add(verdicts []Verdict, attributes map[string]string, weigh
 			if len(c.keys) == maxHot {
 				continue
 			}
-			k = &HotKey{Limit: *v.Limit, Attributes: maps.Clone(attributes)}
+			if k = (&HotKey{Limit: *v.Limit}); !c.exact {
+				k.Attributes = maps.Clone(v.Attributes)
+			}
 			c.keys[id] = k
 		}
 		if k.Checks += weight; !v.Allowed {

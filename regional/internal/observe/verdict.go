@@ -18,4 +18,6 @@ type Verdict struct {
 	*quota.Limit
 	Allowed bool
 	Source  string
+	// Attributes that the limit matched.
+	Attributes map[string]string
 }

@@ -14,8 +14,10 @@ import (
 // Receipt lists the meters that a check charged.
 type Receipt struct {
 	// At is the time of the check, in microseconds. It selects the periods.
-	At      time.Time
-	Entries []Entry
+	At time.Time
+	// Customer is the id of the check's customer in the directory, if it had one.
+	Customer string
+	Entries  []Entry
 }
 
 // Entry is the charge to one meter.
@@ -38,6 +40,8 @@ func Digest(key string) uint32 { return uint32(xxhash.Sum64String(key)) }
 
 const (
 	version = 1
+	// versionWithCustomer has Receipt.Customer after the time.
+	versionWithCustomer = 2
 
 	flagOverflowed = 1
 	flagPending    = 2
@@ -47,6 +51,10 @@ const (
 func (r Receipt) String() string {
 	var space [96]byte
 	b := binary.AppendVarint(append(space[:0], version), r.At.UnixMicro())
+	if r.Customer != "" {
+		b[0] = versionWithCustomer
+		b = appendText(b, r.Customer)
+	}
 	for i := range r.Entries {
 		e := &r.Entries[i]
 		var flags byte
@@ -58,7 +66,7 @@ func (r Receipt) String() string {
 		}
 		b = binary.LittleEndian.AppendUint32(append(b, flags), e.Customer)
 		for _, text := range [...]string{e.Meter, e.Region, e.OverflowMeter} {
-			b = append(binary.AppendUvarint(b, uint64(len(text))), text...)
+			b = appendText(b, text)
 		}
 	}
 	b = binary.LittleEndian.AppendUint32(b, uint32(xxhash.Sum64(b)))
@@ -73,7 +81,7 @@ var ErrMalformed = errors.New("is not the receipt of a check")
 func Parse(text string) (r Receipt, err error) {
 	b, err := base64.RawURLEncoding.DecodeString(text)
 	end := len(b) - 4
-	if err != nil || end < 2 || b[0] != version || binary.LittleEndian.Uint32(b[end:]) != uint32(xxhash.Sum64(b[:end])) {
+	if err != nil || end < 2 || b[0] != version && b[0] != versionWithCustomer || binary.LittleEndian.Uint32(b[end:]) != uint32(xxhash.Sum64(b[:end])) {
 		return r, ErrMalformed
 	}
 	micros, n := binary.Varint(b[1:end])
@@ -81,20 +89,36 @@ func Parse(text string) (r Receipt, err error) {
 		return r, ErrMalformed
 	}
 	r.At = time.UnixMicro(micros)
-	for b = b[1+n : end]; len(b) > 0; {
+	hasCustomer, ok := b[0] == versionWithCustomer, true
+	if b = b[1+n : end]; hasCustomer {
+		if r.Customer, b, ok = cutText(b); !ok || r.Customer == "" {
+			return Receipt{}, ErrMalformed
+		}
+	}
+	for len(b) > 0 {
 		if len(b) < 5 {
 			return Receipt{}, ErrMalformed
 		}
 		e := Entry{Overflowed: b[0]&flagOverflowed != 0, Pending: b[0]&flagPending != 0, Customer: binary.LittleEndian.Uint32(b[1:])}
 		b = b[5:]
 		for _, field := range [...]*string{&e.Meter, &e.Region, &e.OverflowMeter} {
-			length, n := binary.Uvarint(b)
-			if n <= 0 || length > uint64(len(b[n:])) {
+			if *field, b, ok = cutText(b); !ok {
 				return Receipt{}, ErrMalformed
 			}
-			*field, b = string(b[n:][:length]), b[n:][length:]
 		}
 		r.Entries = append(r.Entries, e)
 	}
 	return r, nil
+}
+
+func appendText(b []byte, text string) []byte {
+	return append(binary.AppendUvarint(b, uint64(len(text))), text...)
+}
+
+func cutText(b []byte) (text string, rest []byte, ok bool) {
+	length, n := binary.Uvarint(b)
+	if n <= 0 || length > uint64(len(b[n:])) {
+		return "", nil, false
+	}
+	return string(b[n:][:length]), b[n:][length:], true
 }

@@ -23,6 +23,12 @@ func (k *Bank) Place(c *cluster.Placed, e *quota.Entry) {
 	}
 }
 
+// PlaceAt is Place for a bucket that is kept whole in a chosen region.
+func (k *Bank) PlaceAt(home string, c *cluster.Placed, e *quota.Entry) {
+	c.Key += wholeSuffix
+	c.Placement, e.Key = k.self.PlaceAt(home, c.Policy, c.Key), c.Key
+}
+
 // Attempt is what a check asked of this region's part.
 type Attempt struct {
 	// Need must be available, and Cost is taken.

@@ -104,7 +104,7 @@ func (k *Bank) shrinkLease(ctx context.Context, p *lease, keep float64) {
 	}
 	level, err := k.Transfer(ctx, deposit)
 	p.left = level.Left
-	if deposit.Amount -= level.Moved; err == nil && deposit.Amount > epsilon {
+	if deposit.Amount -= level.Moved; err == nil && deposit.Amount > epsilon && !deposit.hasChosenHome() {
 		k.work.Go(func() {
 			_, _ = k.depositInTurn(context.Background(), deposit, k.lenders(k.self.Policy(deposit.Policy)))
 		})

@@ -1,6 +1,8 @@
 package tokens
 
 import (
+	"strings"
+
 	"github.com/weirhq/weir/quota"
 	"github.com/weirhq/weir/regional/internal/cluster"
 )
@@ -9,10 +11,16 @@ import (
 // bucket is full again before a client could act on a better figure.
 const trackFromSeconds = 30
 
+// wholeSuffix ends the key of a bucket with a chosen home. It tells the region that receives a transfer
+// to apply no share, and keeps the bucket apart from the divided one that the key had before.
+const wholeSuffix = "#home"
+
+func (b Bucket) hasChosenHome() bool { return strings.HasSuffix(b.Key, wholeSuffix) }
+
 // placeBucket places a token bucket. p is nil when another region knows a policy that this node does not.
 func (k *Bank) placeBucket(p *quota.Policy, b Bucket) cluster.Placement {
 	regions := len(k.self.Active())
-	if b.Capacity < float64(regions) || hasLine(p) {
+	if b.Capacity < float64(regions) || hasLine(p) || b.hasChosenHome() {
 		return k.self.PlaceWhole(p, b.Key)
 	}
 	place := cluster.Placement{Region: k.self.Region, Share: 1, SubBuckets: 1}

@@ -1,0 +1,134 @@
+package regional
+
+import (
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+
+	"github.com/weirhq/weir/internal/directory/lookup"
+	"github.com/weirhq/weir/quota"
+)
+
+var errNoCustomers = fmt.Errorf("this node has not loaded the customer directory yet: %w", quota.ErrUnavailable)
+
+// caller is a request as the directory sees it.
+type caller struct {
+	// customer is zero for a stranger.
+	customer lookup.Match
+	// others are further customers whose keys the request carries. The application may accept any of
+	// the keys, so each of them is charged too.
+	others []otherCustomer
+}
+
+type otherCustomer struct {
+	lookup.Match
+	attributes map[string]string
+}
+
+// ready returns the policies in force, or why the node cannot decide yet.
+func (l *Limiter) ready() (*quota.Index, error) {
+	index := l.Index()
+	switch {
+	case index == nil:
+		return nil, errNoPolicies
+	case !l.Customers.Loaded():
+		return nil, errNoCustomers
+	}
+	return index, nil
+}
+
+// identify is the step before matching. It replaces k.Attributes with those that policies see.
+func (l *Limiter) identify(k *check) {
+	if l.Customers != nil {
+		var few [1]lookup.Match
+		k.identifyAs(l.Customers.Identify(few[:0], k.Attributes, k.at))
+	}
+}
+
+// identifyAsChecked is identify for the correction of a check that was counted for a customer, or
+// for none if id is empty. The check's key may have been added, moved or removed since.
+func (l *Limiter) identifyAsChecked(k *check, id string) {
+	if l.Customers == nil {
+		return
+	}
+	var found []lookup.Match
+	if id != "" {
+		found = l.Customers.Identify(nil, k.Attributes, k.at)
+		if len(found) == 0 || found[0].ID != id {
+			customer, _ := l.Customers.Customer(id)
+			customer.ID = id // also of a deleted one, whose usage is kept
+			// The first key that was known then cannot have counted for anybody else.
+			found = append([]lookup.Match{customer}, found[min(1, len(found)):]...)
+		}
+	}
+	k.identifyAs(found)
+}
+
+func (k *check) identifyAs(found []lookup.Match) {
+	sent := k.Attributes
+	if _, forged := sent[lookup.Known]; len(found) == 0 && !forged {
+		return
+	}
+	if k.resolved == nil {
+		k.resolved = map[string]string{}
+	}
+	clear(k.resolved)
+	maps.Copy(k.resolved, sent)
+	if k.Attributes = k.resolved; len(found) == 0 {
+		delete(k.Attributes, lookup.Known)
+		return
+	}
+	k.customer = found[0]
+	k.customer.AddTo(k.Attributes)
+	for _, m := range found[1:] {
+		if m.ID != k.customer.ID {
+			k.addOtherCustomer(m, sent)
+		}
+	}
+}
+
+// addOtherCustomer takes a key out of the request, and counts it with its own customer's attributes.
+func (k *check) addOtherCustomer(m lookup.Match, sent map[string]string) {
+	rest := slices.DeleteFunc(strings.Split(k.Attributes[quota.OtherAPIKeys], ","), func(key string) bool { return key == m.Key })
+	k.Attributes[quota.OtherAPIKeys] = strings.Join(rest, ",")
+	attributes := maps.Clone(sent)
+	delete(attributes, quota.OtherAPIKeys)
+	attributes["apiKey"] = m.Key
+	m.AddTo(attributes)
+	k.others = append(k.others, otherCustomer{m, attributes})
+}
+
+// match returns the limits of an identified request, sorted by policy id.
+func (k *check) match(index *quota.Index) []quota.Limit {
+	limits := index.Resolve(k.Attributes)
+	for _, other := range k.others {
+		for _, l := range index.Resolve(other.attributes) {
+			if !slices.ContainsFunc(limits, func(have quota.Limit) bool { return have.Key == l.Key && have.Policy == l.Policy }) {
+				l.OtherAPIKey = other.Key
+				limits = append(limits, l)
+			}
+		}
+		slices.SortStableFunc(limits, func(a, b quota.Limit) int { return strings.Compare(a.Policy.ID, b.Policy.ID) })
+	}
+	return limits
+}
+
+// customerOf returns the customer that a limit counts, and the attributes that it matched.
+func (k *check) customerOf(l *quota.Limit) (customer *lookup.Match, attributes map[string]string) {
+	for i := range k.others {
+		if other := &k.others[i]; other.Key == l.OtherAPIKey {
+			return &other.Match, other.attributes
+		}
+	}
+	return &k.customer, k.Attributes
+}
+
+// homeOf returns the region that a customer has chosen for a rate limit, or "".
+func (k *check) homeOf(l *quota.Limit) string {
+	customer, _ := k.customerOf(l)
+	if p := l.Policy; customer.Region == "" || !p.Shared() || len(p.Key) == 0 || p.Key[0] != "customer" {
+		return ""
+	}
+	return customer.Region
+}
