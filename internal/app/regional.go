@@ -12,7 +12,6 @@ import (
 	"net/http"
 	"os"
 	"path"
-	"runtime/debug"
 	"strings"
 	"time"
 
@@ -27,6 +26,7 @@ import (
 	"github.com/weirhq/weir/gen/weir/v1/weirv1connect"
 	"github.com/weirhq/weir/internal/app/follow"
 	"github.com/weirhq/weir/internal/background"
+	"github.com/weirhq/weir/internal/directory/lookup"
 	"github.com/weirhq/weir/internal/gossip"
 	"github.com/weirhq/weir/internal/rpc"
 	"github.com/weirhq/weir/internal/rpc/auth"
@@ -65,7 +65,7 @@ func (c *RegionalConfig) Register(f *pflag.FlagSet) {
 	c.Gateways.Register(f)
 	f.StringSliceVar(&c.Coordinators, "coordinator", nil, "URLs of the coordinators; the node fails over between them")
 	f.StringVar(&c.Policies, "policies", "", "read policies from this file or directory instead of from a coordinator")
-	f.StringVar(&c.Snapshot, "snapshot", "", "keep the last policies, overrides, shares and token hashes in this file, to start without a coordinator")
+	f.StringVar(&c.Snapshot, "snapshot", "", "keep the last policies, overrides, customers, shares and token hashes in this file and beside it, to start without a coordinator")
 	f.StringVar(&c.StaticTokens, "static-tokens", "", "file of further API tokens, one NAME ROLE SECRET per line; reloaded when it changes")
 	f.Var(quota.DurationFlag(&c.ReportInterval, time.Minute), "report-interval", "interval between demand reports; use the same value on the coordinators")
 }
@@ -93,9 +93,6 @@ var errReportInterval = errors.New("--report-interval must be at least 1ms")
 
 // Run serves until ctx ends.
 func (c *RegionalConfig) Run(ctx context.Context) error {
-	if os.Getenv("GOGC") == "" {
-		debug.SetGCPercent(400) // a node keeps a few megabytes, and makes much garbage
-	}
 	tokens := &auth.TokenCache{File: c.StaticTokens, Follows: c.authRequired() && c.Policies == ""}
 	p, err := c.protect()
 	if err := cmp.Or(err, c.validate(), tokens.ReloadStatic()); err != nil {
@@ -147,7 +144,7 @@ func (c *RegionalConfig) run(ctx context.Context, r nodeResources) error {
 	peers := peer.NewClient(c.Region, g.View, transport)
 	limiter := regional.New(regional.Config{
 		Region: c.Region, Node: c.Name, Store: store, Peers: peers,
-		Metrics: regional.NewMetrics(reg), Ledger: c.ledger(transport),
+		Metrics: regional.NewMetrics(reg), Ledger: c.ledger(transport), Customers: &lookup.Table{},
 	})
 	countRegions(reg, g, limiter)
 	client := &http.Client{Transport: transport}
@@ -173,6 +170,7 @@ func (c *RegionalConfig) run(ctx context.Context, r nodeResources) error {
 	grpcServer := serve.GRPC{Register: service.RegisterGRPC, MaxAge: c.GRPCMaxAge, Admit: guard.AdmitGRPC, TLS: p.server, Ready: readiness(f, g), Options: traces.ServerOptions()}
 
 	group, ctx := errgroup.WithContext(ctx)
+	group.Go(func() error { paceGC(ctx, f.DataBytes); return nil })
 	f.Start(ctx, group, reg, before)
 	recoverUsage(ctx, group, limiter, store)
 	serving, stop := context.WithCancel(context.WithoutCancel(ctx))

@@ -91,7 +91,9 @@ type FollowRequest struct {
 	// Region of the node.
 	Region string `protobuf:"bytes,1,opt,name=region,proto3" json:"region,omitempty"`
 	// Position that the node received last, also before a restart. It reveals a restore of the database.
-	Position      *HistoryPosition `protobuf:"bytes,2,opt,name=position,proto3" json:"position,omitempty"`
+	Position *HistoryPosition `protobuf:"bytes,2,opt,name=position,proto3" json:"position,omitempty"`
+	// Directory, when present, asks for the customer directory, and says how much of it the node has.
+	Directory     *DirectoryPosition `protobuf:"bytes,3,opt,name=directory,proto3" json:"directory,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -136,6 +138,13 @@ func (x *FollowRequest) GetRegion() string {
 func (x *FollowRequest) GetPosition() *HistoryPosition {
 	if x != nil {
 		return x.Position
+	}
+	return nil
+}
+
+func (x *FollowRequest) GetDirectory() *DirectoryPosition {
+	if x != nil {
+		return x.Directory
 	}
 	return nil
 }
@@ -211,7 +220,11 @@ type FollowResponse struct {
 	// Roll call asks the node to report now.
 	RollCall bool `protobuf:"varint,6,opt,name=roll_call,json=rollCall,proto3" json:"roll_call,omitempty"`
 	// Position of the database, when it has changed.
-	Position      *HistoryPosition `protobuf:"bytes,7,opt,name=position,proto3" json:"position,omitempty"`
+	Position *HistoryPosition `protobuf:"bytes,7,opt,name=position,proto3" json:"position,omitempty"`
+	// Directory, when it was asked for and has changed. Only an older coordinator omits it from the first message.
+	Directory *DirectoryUpdate `protobuf:"bytes,8,opt,name=directory,proto3" json:"directory,omitempty"`
+	// Blocks that began or ended, as a JSON array. The first message holds all that are in force.
+	Blocks        []byte `protobuf:"bytes,9,opt,name=blocks,proto3" json:"blocks,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -295,6 +308,294 @@ func (x *FollowResponse) GetPosition() *HistoryPosition {
 	return nil
 }
 
+func (x *FollowResponse) GetDirectory() *DirectoryUpdate {
+	if x != nil {
+		return x.Directory
+	}
+	return nil
+}
+
+func (x *FollowResponse) GetBlocks() []byte {
+	if x != nil {
+		return x.Blocks
+	}
+	return nil
+}
+
+// DirectoryPosition is a place in the changes of the customer directory.
+type DirectoryPosition struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// Change is the position of the last change; 0 precedes all.
+	Change int64 `protobuf:"varint,1,opt,name=change,proto3" json:"change,omitempty"`
+	// History of the database when that change was read. A database that lacks it may have reused the position.
+	History       *HistoryPosition `protobuf:"bytes,2,opt,name=history,proto3" json:"history,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *DirectoryPosition) Reset() {
+	*x = DirectoryPosition{}
+	mi := &file_weir_v1_node_proto_msgTypes[3]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *DirectoryPosition) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*DirectoryPosition) ProtoMessage() {}
+
+func (x *DirectoryPosition) ProtoReflect() protoreflect.Message {
+	mi := &file_weir_v1_node_proto_msgTypes[3]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use DirectoryPosition.ProtoReflect.Descriptor instead.
+func (*DirectoryPosition) Descriptor() ([]byte, []int) {
+	return file_weir_v1_node_proto_rawDescGZIP(), []int{3}
+}
+
+func (x *DirectoryPosition) GetChange() int64 {
+	if x != nil {
+		return x.Change
+	}
+	return 0
+}
+
+func (x *DirectoryPosition) GetHistory() *HistoryPosition {
+	if x != nil {
+		return x.History
+	}
+	return nil
+}
+
+// DirectoryUpdate is a page of changes of the customer directory. A node's snapshot stores these messages too.
+type DirectoryUpdate struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// Whole begins a new copy of the directory, which replaces the node's after the first page without more.
+	Whole bool `protobuf:"varint,1,opt,name=whole,proto3" json:"whole,omitempty"`
+	// More says that the next page follows at once.
+	More bool `protobuf:"varint,2,opt,name=more,proto3" json:"more,omitempty"`
+	// Records in the order of their changes.
+	Records []*DirectoryRecord `protobuf:"bytes,3,rep,name=records,proto3" json:"records,omitempty"`
+	// Position after these records.
+	Position      *DirectoryPosition `protobuf:"bytes,4,opt,name=position,proto3" json:"position,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *DirectoryUpdate) Reset() {
+	*x = DirectoryUpdate{}
+	mi := &file_weir_v1_node_proto_msgTypes[4]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *DirectoryUpdate) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*DirectoryUpdate) ProtoMessage() {}
+
+func (x *DirectoryUpdate) ProtoReflect() protoreflect.Message {
+	mi := &file_weir_v1_node_proto_msgTypes[4]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use DirectoryUpdate.ProtoReflect.Descriptor instead.
+func (*DirectoryUpdate) Descriptor() ([]byte, []int) {
+	return file_weir_v1_node_proto_rawDescGZIP(), []int{4}
+}
+
+func (x *DirectoryUpdate) GetWhole() bool {
+	if x != nil {
+		return x.Whole
+	}
+	return false
+}
+
+func (x *DirectoryUpdate) GetMore() bool {
+	if x != nil {
+		return x.More
+	}
+	return false
+}
+
+func (x *DirectoryUpdate) GetRecords() []*DirectoryRecord {
+	if x != nil {
+		return x.Records
+	}
+	return nil
+}
+
+func (x *DirectoryUpdate) GetPosition() *DirectoryPosition {
+	if x != nil {
+		return x.Position
+	}
+	return nil
+}
+
+// DirectoryRecord is what a node needs of a directory.Record. It replaces all under its id.
+type DirectoryRecord struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// Id of the customer.
+	Id string `protobuf:"bytes,1,opt,name=id,proto3" json:"id,omitempty"`
+	// Deleted says that only the schedule remains, if there is one.
+	Deleted bool `protobuf:"varint,2,opt,name=deleted,proto3" json:"deleted,omitempty"`
+	// Attributes that the customer's requests get.
+	Attributes map[string]string `protobuf:"bytes,3,rep,name=attributes,proto3" json:"attributes,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
+	// Keys of the customer.
+	Keys []*DirectoryKey `protobuf:"bytes,4,rep,name=keys,proto3" json:"keys,omitempty"`
+	// Region that is the home of the customer's global rate limits.
+	Region string `protobuf:"bytes,5,opt,name=region,proto3" json:"region,omitempty"`
+	// Schedule of the customer's calendar, as JSON (quota.Schedule).
+	Schedule      []byte `protobuf:"bytes,6,opt,name=schedule,proto3" json:"schedule,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *DirectoryRecord) Reset() {
+	*x = DirectoryRecord{}
+	mi := &file_weir_v1_node_proto_msgTypes[5]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *DirectoryRecord) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*DirectoryRecord) ProtoMessage() {}
+
+func (x *DirectoryRecord) ProtoReflect() protoreflect.Message {
+	mi := &file_weir_v1_node_proto_msgTypes[5]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use DirectoryRecord.ProtoReflect.Descriptor instead.
+func (*DirectoryRecord) Descriptor() ([]byte, []int) {
+	return file_weir_v1_node_proto_rawDescGZIP(), []int{5}
+}
+
+func (x *DirectoryRecord) GetId() string {
+	if x != nil {
+		return x.Id
+	}
+	return ""
+}
+
+func (x *DirectoryRecord) GetDeleted() bool {
+	if x != nil {
+		return x.Deleted
+	}
+	return false
+}
+
+func (x *DirectoryRecord) GetAttributes() map[string]string {
+	if x != nil {
+		return x.Attributes
+	}
+	return nil
+}
+
+func (x *DirectoryRecord) GetKeys() []*DirectoryKey {
+	if x != nil {
+		return x.Keys
+	}
+	return nil
+}
+
+func (x *DirectoryRecord) GetRegion() string {
+	if x != nil {
+		return x.Region
+	}
+	return ""
+}
+
+func (x *DirectoryRecord) GetSchedule() []byte {
+	if x != nil {
+		return x.Schedule
+	}
+	return nil
+}
+
+// DirectoryKey is directory.Key.
+type DirectoryKey struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// Hash is the first 8 bytes of the key's SHA-256, big-endian.
+	Hash uint64 `protobuf:"fixed64,1,opt,name=hash,proto3" json:"hash,omitempty"`
+	// Ends is absent for a key without an end.
+	Ends          *timestamppb.Timestamp `protobuf:"bytes,2,opt,name=ends,proto3" json:"ends,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *DirectoryKey) Reset() {
+	*x = DirectoryKey{}
+	mi := &file_weir_v1_node_proto_msgTypes[6]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *DirectoryKey) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*DirectoryKey) ProtoMessage() {}
+
+func (x *DirectoryKey) ProtoReflect() protoreflect.Message {
+	mi := &file_weir_v1_node_proto_msgTypes[6]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use DirectoryKey.ProtoReflect.Descriptor instead.
+func (*DirectoryKey) Descriptor() ([]byte, []int) {
+	return file_weir_v1_node_proto_rawDescGZIP(), []int{6}
+}
+
+func (x *DirectoryKey) GetHash() uint64 {
+	if x != nil {
+		return x.Hash
+	}
+	return 0
+}
+
+func (x *DirectoryKey) GetEnds() *timestamppb.Timestamp {
+	if x != nil {
+		return x.Ends
+	}
+	return nil
+}
+
 // RegionStates is quota.RegionList.
 type RegionStates struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -306,7 +607,7 @@ type RegionStates struct {
 
 func (x *RegionStates) Reset() {
 	*x = RegionStates{}
-	mi := &file_weir_v1_node_proto_msgTypes[3]
+	mi := &file_weir_v1_node_proto_msgTypes[7]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -318,7 +619,7 @@ func (x *RegionStates) String() string {
 func (*RegionStates) ProtoMessage() {}
 
 func (x *RegionStates) ProtoReflect() protoreflect.Message {
-	mi := &file_weir_v1_node_proto_msgTypes[3]
+	mi := &file_weir_v1_node_proto_msgTypes[7]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -331,7 +632,7 @@ func (x *RegionStates) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RegionStates.ProtoReflect.Descriptor instead.
 func (*RegionStates) Descriptor() ([]byte, []int) {
-	return file_weir_v1_node_proto_rawDescGZIP(), []int{3}
+	return file_weir_v1_node_proto_rawDescGZIP(), []int{7}
 }
 
 func (x *RegionStates) GetStates() map[string]string {
@@ -356,7 +657,7 @@ type ReportRequest struct {
 
 func (x *ReportRequest) Reset() {
 	*x = ReportRequest{}
-	mi := &file_weir_v1_node_proto_msgTypes[4]
+	mi := &file_weir_v1_node_proto_msgTypes[8]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -368,7 +669,7 @@ func (x *ReportRequest) String() string {
 func (*ReportRequest) ProtoMessage() {}
 
 func (x *ReportRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_weir_v1_node_proto_msgTypes[4]
+	mi := &file_weir_v1_node_proto_msgTypes[8]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -381,7 +682,7 @@ func (x *ReportRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReportRequest.ProtoReflect.Descriptor instead.
 func (*ReportRequest) Descriptor() ([]byte, []int) {
-	return file_weir_v1_node_proto_rawDescGZIP(), []int{4}
+	return file_weir_v1_node_proto_rawDescGZIP(), []int{8}
 }
 
 func (x *ReportRequest) GetNode() string {
@@ -414,7 +715,7 @@ type ReportResponse struct {
 
 func (x *ReportResponse) Reset() {
 	*x = ReportResponse{}
-	mi := &file_weir_v1_node_proto_msgTypes[5]
+	mi := &file_weir_v1_node_proto_msgTypes[9]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -426,7 +727,7 @@ func (x *ReportResponse) String() string {
 func (*ReportResponse) ProtoMessage() {}
 
 func (x *ReportResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_weir_v1_node_proto_msgTypes[5]
+	mi := &file_weir_v1_node_proto_msgTypes[9]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -439,7 +740,7 @@ func (x *ReportResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReportResponse.ProtoReflect.Descriptor instead.
 func (*ReportResponse) Descriptor() ([]byte, []int) {
-	return file_weir_v1_node_proto_rawDescGZIP(), []int{5}
+	return file_weir_v1_node_proto_rawDescGZIP(), []int{9}
 }
 
 // ProbeRequest is empty.
@@ -451,7 +752,7 @@ type ProbeRequest struct {
 
 func (x *ProbeRequest) Reset() {
 	*x = ProbeRequest{}
-	mi := &file_weir_v1_node_proto_msgTypes[6]
+	mi := &file_weir_v1_node_proto_msgTypes[10]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -463,7 +764,7 @@ func (x *ProbeRequest) String() string {
 func (*ProbeRequest) ProtoMessage() {}
 
 func (x *ProbeRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_weir_v1_node_proto_msgTypes[6]
+	mi := &file_weir_v1_node_proto_msgTypes[10]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -476,7 +777,7 @@ func (x *ProbeRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ProbeRequest.ProtoReflect.Descriptor instead.
 func (*ProbeRequest) Descriptor() ([]byte, []int) {
-	return file_weir_v1_node_proto_rawDescGZIP(), []int{6}
+	return file_weir_v1_node_proto_rawDescGZIP(), []int{10}
 }
 
 // ProbeResponse is empty.
@@ -488,7 +789,7 @@ type ProbeResponse struct {
 
 func (x *ProbeResponse) Reset() {
 	*x = ProbeResponse{}
-	mi := &file_weir_v1_node_proto_msgTypes[7]
+	mi := &file_weir_v1_node_proto_msgTypes[11]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -500,7 +801,7 @@ func (x *ProbeResponse) String() string {
 func (*ProbeResponse) ProtoMessage() {}
 
 func (x *ProbeResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_weir_v1_node_proto_msgTypes[7]
+	mi := &file_weir_v1_node_proto_msgTypes[11]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -513,7 +814,7 @@ func (x *ProbeResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ProbeResponse.ProtoReflect.Descriptor instead.
 func (*ProbeResponse) Descriptor() ([]byte, []int) {
-	return file_weir_v1_node_proto_rawDescGZIP(), []int{7}
+	return file_weir_v1_node_proto_rawDescGZIP(), []int{11}
 }
 
 // AwaitDrainingRequest names a region.
@@ -527,7 +828,7 @@ type AwaitDrainingRequest struct {
 
 func (x *AwaitDrainingRequest) Reset() {
 	*x = AwaitDrainingRequest{}
-	mi := &file_weir_v1_node_proto_msgTypes[8]
+	mi := &file_weir_v1_node_proto_msgTypes[12]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -539,7 +840,7 @@ func (x *AwaitDrainingRequest) String() string {
 func (*AwaitDrainingRequest) ProtoMessage() {}
 
 func (x *AwaitDrainingRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_weir_v1_node_proto_msgTypes[8]
+	mi := &file_weir_v1_node_proto_msgTypes[12]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -552,7 +853,7 @@ func (x *AwaitDrainingRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AwaitDrainingRequest.ProtoReflect.Descriptor instead.
 func (*AwaitDrainingRequest) Descriptor() ([]byte, []int) {
-	return file_weir_v1_node_proto_rawDescGZIP(), []int{8}
+	return file_weir_v1_node_proto_rawDescGZIP(), []int{12}
 }
 
 func (x *AwaitDrainingRequest) GetRegion() string {
@@ -571,7 +872,7 @@ type AwaitDrainingResponse struct {
 
 func (x *AwaitDrainingResponse) Reset() {
 	*x = AwaitDrainingResponse{}
-	mi := &file_weir_v1_node_proto_msgTypes[9]
+	mi := &file_weir_v1_node_proto_msgTypes[13]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -583,7 +884,7 @@ func (x *AwaitDrainingResponse) String() string {
 func (*AwaitDrainingResponse) ProtoMessage() {}
 
 func (x *AwaitDrainingResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_weir_v1_node_proto_msgTypes[9]
+	mi := &file_weir_v1_node_proto_msgTypes[13]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -596,7 +897,7 @@ func (x *AwaitDrainingResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AwaitDrainingResponse.ProtoReflect.Descriptor instead.
 func (*AwaitDrainingResponse) Descriptor() ([]byte, []int) {
-	return file_weir_v1_node_proto_rawDescGZIP(), []int{9}
+	return file_weir_v1_node_proto_rawDescGZIP(), []int{13}
 }
 
 // FlushUsageRequest identifies a flush.
@@ -610,7 +911,7 @@ type FlushUsageRequest struct {
 
 func (x *FlushUsageRequest) Reset() {
 	*x = FlushUsageRequest{}
-	mi := &file_weir_v1_node_proto_msgTypes[10]
+	mi := &file_weir_v1_node_proto_msgTypes[14]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -622,7 +923,7 @@ func (x *FlushUsageRequest) String() string {
 func (*FlushUsageRequest) ProtoMessage() {}
 
 func (x *FlushUsageRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_weir_v1_node_proto_msgTypes[10]
+	mi := &file_weir_v1_node_proto_msgTypes[14]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -635,7 +936,7 @@ func (x *FlushUsageRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FlushUsageRequest.ProtoReflect.Descriptor instead.
 func (*FlushUsageRequest) Descriptor() ([]byte, []int) {
-	return file_weir_v1_node_proto_rawDescGZIP(), []int{10}
+	return file_weir_v1_node_proto_rawDescGZIP(), []int{14}
 }
 
 func (x *FlushUsageRequest) GetId() string {
@@ -654,7 +955,7 @@ type FlushUsageResponse struct {
 
 func (x *FlushUsageResponse) Reset() {
 	*x = FlushUsageResponse{}
-	mi := &file_weir_v1_node_proto_msgTypes[11]
+	mi := &file_weir_v1_node_proto_msgTypes[15]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -666,7 +967,7 @@ func (x *FlushUsageResponse) String() string {
 func (*FlushUsageResponse) ProtoMessage() {}
 
 func (x *FlushUsageResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_weir_v1_node_proto_msgTypes[11]
+	mi := &file_weir_v1_node_proto_msgTypes[15]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -679,7 +980,7 @@ func (x *FlushUsageResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FlushUsageResponse.ProtoReflect.Descriptor instead.
 func (*FlushUsageResponse) Descriptor() ([]byte, []int) {
-	return file_weir_v1_node_proto_rawDescGZIP(), []int{11}
+	return file_weir_v1_node_proto_rawDescGZIP(), []int{15}
 }
 
 // Loan is quota.Loan, with the numbers of the whole limit.
@@ -705,7 +1006,7 @@ type Loan struct {
 
 func (x *Loan) Reset() {
 	*x = Loan{}
-	mi := &file_weir_v1_node_proto_msgTypes[12]
+	mi := &file_weir_v1_node_proto_msgTypes[16]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -717,7 +1018,7 @@ func (x *Loan) String() string {
 func (*Loan) ProtoMessage() {}
 
 func (x *Loan) ProtoReflect() protoreflect.Message {
-	mi := &file_weir_v1_node_proto_msgTypes[12]
+	mi := &file_weir_v1_node_proto_msgTypes[16]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -730,7 +1031,7 @@ func (x *Loan) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Loan.ProtoReflect.Descriptor instead.
 func (*Loan) Descriptor() ([]byte, []int) {
-	return file_weir_v1_node_proto_rawDescGZIP(), []int{12}
+	return file_weir_v1_node_proto_rawDescGZIP(), []int{16}
 }
 
 func (x *Loan) GetPolicy() string {
@@ -799,7 +1100,7 @@ type BorrowResponse struct {
 
 func (x *BorrowResponse) Reset() {
 	*x = BorrowResponse{}
-	mi := &file_weir_v1_node_proto_msgTypes[13]
+	mi := &file_weir_v1_node_proto_msgTypes[17]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -811,7 +1112,7 @@ func (x *BorrowResponse) String() string {
 func (*BorrowResponse) ProtoMessage() {}
 
 func (x *BorrowResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_weir_v1_node_proto_msgTypes[13]
+	mi := &file_weir_v1_node_proto_msgTypes[17]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -824,7 +1125,7 @@ func (x *BorrowResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BorrowResponse.ProtoReflect.Descriptor instead.
 func (*BorrowResponse) Descriptor() ([]byte, []int) {
-	return file_weir_v1_node_proto_rawDescGZIP(), []int{13}
+	return file_weir_v1_node_proto_rawDescGZIP(), []int{17}
 }
 
 func (x *BorrowResponse) GetGranted() bool {
@@ -868,7 +1169,7 @@ type LendResponse struct {
 
 func (x *LendResponse) Reset() {
 	*x = LendResponse{}
-	mi := &file_weir_v1_node_proto_msgTypes[14]
+	mi := &file_weir_v1_node_proto_msgTypes[18]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -880,7 +1181,7 @@ func (x *LendResponse) String() string {
 func (*LendResponse) ProtoMessage() {}
 
 func (x *LendResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_weir_v1_node_proto_msgTypes[14]
+	mi := &file_weir_v1_node_proto_msgTypes[18]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -893,7 +1194,7 @@ func (x *LendResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LendResponse.ProtoReflect.Descriptor instead.
 func (*LendResponse) Descriptor() ([]byte, []int) {
-	return file_weir_v1_node_proto_rawDescGZIP(), []int{14}
+	return file_weir_v1_node_proto_rawDescGZIP(), []int{18}
 }
 
 func (x *LendResponse) GetMoved() float64 {
@@ -933,7 +1234,7 @@ type Entry struct {
 
 func (x *Entry) Reset() {
 	*x = Entry{}
-	mi := &file_weir_v1_node_proto_msgTypes[15]
+	mi := &file_weir_v1_node_proto_msgTypes[19]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -945,7 +1246,7 @@ func (x *Entry) String() string {
 func (*Entry) ProtoMessage() {}
 
 func (x *Entry) ProtoReflect() protoreflect.Message {
-	mi := &file_weir_v1_node_proto_msgTypes[15]
+	mi := &file_weir_v1_node_proto_msgTypes[19]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -958,7 +1259,7 @@ func (x *Entry) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Entry.ProtoReflect.Descriptor instead.
 func (*Entry) Descriptor() ([]byte, []int) {
-	return file_weir_v1_node_proto_rawDescGZIP(), []int{15}
+	return file_weir_v1_node_proto_rawDescGZIP(), []int{19}
 }
 
 func (x *Entry) GetKey() string {
@@ -1021,7 +1322,7 @@ type TakeRequest struct {
 
 func (x *TakeRequest) Reset() {
 	*x = TakeRequest{}
-	mi := &file_weir_v1_node_proto_msgTypes[16]
+	mi := &file_weir_v1_node_proto_msgTypes[20]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1033,7 +1334,7 @@ func (x *TakeRequest) String() string {
 func (*TakeRequest) ProtoMessage() {}
 
 func (x *TakeRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_weir_v1_node_proto_msgTypes[16]
+	mi := &file_weir_v1_node_proto_msgTypes[20]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1046,7 +1347,7 @@ func (x *TakeRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TakeRequest.ProtoReflect.Descriptor instead.
 func (*TakeRequest) Descriptor() ([]byte, []int) {
-	return file_weir_v1_node_proto_rawDescGZIP(), []int{16}
+	return file_weir_v1_node_proto_rawDescGZIP(), []int{20}
 }
 
 func (x *TakeRequest) GetEntries() []*Entry {
@@ -1067,7 +1368,7 @@ type TakeResponse struct {
 
 func (x *TakeResponse) Reset() {
 	*x = TakeResponse{}
-	mi := &file_weir_v1_node_proto_msgTypes[17]
+	mi := &file_weir_v1_node_proto_msgTypes[21]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1079,7 +1380,7 @@ func (x *TakeResponse) String() string {
 func (*TakeResponse) ProtoMessage() {}
 
 func (x *TakeResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_weir_v1_node_proto_msgTypes[17]
+	mi := &file_weir_v1_node_proto_msgTypes[21]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1092,7 +1393,7 @@ func (x *TakeResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TakeResponse.ProtoReflect.Descriptor instead.
 func (*TakeResponse) Descriptor() ([]byte, []int) {
-	return file_weir_v1_node_proto_rawDescGZIP(), []int{17}
+	return file_weir_v1_node_proto_rawDescGZIP(), []int{21}
 }
 
 func (x *TakeResponse) GetResults() []*TakeResult {
@@ -1119,7 +1420,7 @@ type TakeResult struct {
 
 func (x *TakeResult) Reset() {
 	*x = TakeResult{}
-	mi := &file_weir_v1_node_proto_msgTypes[18]
+	mi := &file_weir_v1_node_proto_msgTypes[22]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1131,7 +1432,7 @@ func (x *TakeResult) String() string {
 func (*TakeResult) ProtoMessage() {}
 
 func (x *TakeResult) ProtoReflect() protoreflect.Message {
-	mi := &file_weir_v1_node_proto_msgTypes[18]
+	mi := &file_weir_v1_node_proto_msgTypes[22]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1144,7 +1445,7 @@ func (x *TakeResult) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TakeResult.ProtoReflect.Descriptor instead.
 func (*TakeResult) Descriptor() ([]byte, []int) {
-	return file_weir_v1_node_proto_rawDescGZIP(), []int{18}
+	return file_weir_v1_node_proto_rawDescGZIP(), []int{22}
 }
 
 func (x *TakeResult) GetOk() bool {
@@ -1186,7 +1487,7 @@ type GiveRequest struct {
 
 func (x *GiveRequest) Reset() {
 	*x = GiveRequest{}
-	mi := &file_weir_v1_node_proto_msgTypes[19]
+	mi := &file_weir_v1_node_proto_msgTypes[23]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1198,7 +1499,7 @@ func (x *GiveRequest) String() string {
 func (*GiveRequest) ProtoMessage() {}
 
 func (x *GiveRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_weir_v1_node_proto_msgTypes[19]
+	mi := &file_weir_v1_node_proto_msgTypes[23]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1211,7 +1512,7 @@ func (x *GiveRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GiveRequest.ProtoReflect.Descriptor instead.
 func (*GiveRequest) Descriptor() ([]byte, []int) {
-	return file_weir_v1_node_proto_rawDescGZIP(), []int{19}
+	return file_weir_v1_node_proto_rawDescGZIP(), []int{23}
 }
 
 func (x *GiveRequest) GetEntries() []*Entry {
@@ -1230,7 +1531,7 @@ type GiveResponse struct {
 
 func (x *GiveResponse) Reset() {
 	*x = GiveResponse{}
-	mi := &file_weir_v1_node_proto_msgTypes[20]
+	mi := &file_weir_v1_node_proto_msgTypes[24]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1242,7 +1543,7 @@ func (x *GiveResponse) String() string {
 func (*GiveResponse) ProtoMessage() {}
 
 func (x *GiveResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_weir_v1_node_proto_msgTypes[20]
+	mi := &file_weir_v1_node_proto_msgTypes[24]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1255,7 +1556,7 @@ func (x *GiveResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GiveResponse.ProtoReflect.Descriptor instead.
 func (*GiveResponse) Descriptor() ([]byte, []int) {
-	return file_weir_v1_node_proto_rawDescGZIP(), []int{20}
+	return file_weir_v1_node_proto_rawDescGZIP(), []int{24}
 }
 
 // BatchRequest holds up to 1000 calls.
@@ -1269,7 +1570,7 @@ type BatchRequest struct {
 
 func (x *BatchRequest) Reset() {
 	*x = BatchRequest{}
-	mi := &file_weir_v1_node_proto_msgTypes[21]
+	mi := &file_weir_v1_node_proto_msgTypes[25]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1281,7 +1582,7 @@ func (x *BatchRequest) String() string {
 func (*BatchRequest) ProtoMessage() {}
 
 func (x *BatchRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_weir_v1_node_proto_msgTypes[21]
+	mi := &file_weir_v1_node_proto_msgTypes[25]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1294,7 +1595,7 @@ func (x *BatchRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BatchRequest.ProtoReflect.Descriptor instead.
 func (*BatchRequest) Descriptor() ([]byte, []int) {
-	return file_weir_v1_node_proto_rawDescGZIP(), []int{21}
+	return file_weir_v1_node_proto_rawDescGZIP(), []int{25}
 }
 
 func (x *BatchRequest) GetCalls() []*RegionCall {
@@ -1315,7 +1616,7 @@ type BatchResponse struct {
 
 func (x *BatchResponse) Reset() {
 	*x = BatchResponse{}
-	mi := &file_weir_v1_node_proto_msgTypes[22]
+	mi := &file_weir_v1_node_proto_msgTypes[26]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1327,7 +1628,7 @@ func (x *BatchResponse) String() string {
 func (*BatchResponse) ProtoMessage() {}
 
 func (x *BatchResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_weir_v1_node_proto_msgTypes[22]
+	mi := &file_weir_v1_node_proto_msgTypes[26]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1340,7 +1641,7 @@ func (x *BatchResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BatchResponse.ProtoReflect.Descriptor instead.
 func (*BatchResponse) Descriptor() ([]byte, []int) {
-	return file_weir_v1_node_proto_rawDescGZIP(), []int{22}
+	return file_weir_v1_node_proto_rawDescGZIP(), []int{26}
 }
 
 func (x *BatchResponse) GetResults() []*RegionResult {
@@ -1369,7 +1670,7 @@ type RegionCall struct {
 
 func (x *RegionCall) Reset() {
 	*x = RegionCall{}
-	mi := &file_weir_v1_node_proto_msgTypes[23]
+	mi := &file_weir_v1_node_proto_msgTypes[27]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1381,7 +1682,7 @@ func (x *RegionCall) String() string {
 func (*RegionCall) ProtoMessage() {}
 
 func (x *RegionCall) ProtoReflect() protoreflect.Message {
-	mi := &file_weir_v1_node_proto_msgTypes[23]
+	mi := &file_weir_v1_node_proto_msgTypes[27]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1394,7 +1695,7 @@ func (x *RegionCall) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RegionCall.ProtoReflect.Descriptor instead.
 func (*RegionCall) Descriptor() ([]byte, []int) {
-	return file_weir_v1_node_proto_rawDescGZIP(), []int{23}
+	return file_weir_v1_node_proto_rawDescGZIP(), []int{27}
 }
 
 func (x *RegionCall) GetCall() isRegionCall_Call {
@@ -1540,7 +1841,7 @@ type RegionResult struct {
 
 func (x *RegionResult) Reset() {
 	*x = RegionResult{}
-	mi := &file_weir_v1_node_proto_msgTypes[24]
+	mi := &file_weir_v1_node_proto_msgTypes[28]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1552,7 +1853,7 @@ func (x *RegionResult) String() string {
 func (*RegionResult) ProtoMessage() {}
 
 func (x *RegionResult) ProtoReflect() protoreflect.Message {
-	mi := &file_weir_v1_node_proto_msgTypes[24]
+	mi := &file_weir_v1_node_proto_msgTypes[28]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1565,7 +1866,7 @@ func (x *RegionResult) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RegionResult.ProtoReflect.Descriptor instead.
 func (*RegionResult) Descriptor() ([]byte, []int) {
-	return file_weir_v1_node_proto_rawDescGZIP(), []int{24}
+	return file_weir_v1_node_proto_rawDescGZIP(), []int{28}
 }
 
 func (x *RegionResult) GetResult() isRegionResult_Result {
@@ -1720,7 +2021,7 @@ type CallFailure struct {
 
 func (x *CallFailure) Reset() {
 	*x = CallFailure{}
-	mi := &file_weir_v1_node_proto_msgTypes[25]
+	mi := &file_weir_v1_node_proto_msgTypes[29]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1732,7 +2033,7 @@ func (x *CallFailure) String() string {
 func (*CallFailure) ProtoMessage() {}
 
 func (x *CallFailure) ProtoReflect() protoreflect.Message {
-	mi := &file_weir_v1_node_proto_msgTypes[25]
+	mi := &file_weir_v1_node_proto_msgTypes[29]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1745,7 +2046,7 @@ func (x *CallFailure) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CallFailure.ProtoReflect.Descriptor instead.
 func (*CallFailure) Descriptor() ([]byte, []int) {
-	return file_weir_v1_node_proto_rawDescGZIP(), []int{25}
+	return file_weir_v1_node_proto_rawDescGZIP(), []int{29}
 }
 
 func (x *CallFailure) GetMessage() string {
@@ -1789,7 +2090,7 @@ type Transfer struct {
 
 func (x *Transfer) Reset() {
 	*x = Transfer{}
-	mi := &file_weir_v1_node_proto_msgTypes[26]
+	mi := &file_weir_v1_node_proto_msgTypes[30]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1801,7 +2102,7 @@ func (x *Transfer) String() string {
 func (*Transfer) ProtoMessage() {}
 
 func (x *Transfer) ProtoReflect() protoreflect.Message {
-	mi := &file_weir_v1_node_proto_msgTypes[26]
+	mi := &file_weir_v1_node_proto_msgTypes[30]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1814,7 +2115,7 @@ func (x *Transfer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Transfer.ProtoReflect.Descriptor instead.
 func (*Transfer) Descriptor() ([]byte, []int) {
-	return file_weir_v1_node_proto_rawDescGZIP(), []int{26}
+	return file_weir_v1_node_proto_rawDescGZIP(), []int{30}
 }
 
 func (x *Transfer) GetPolicy() string {
@@ -1897,7 +2198,7 @@ type Level struct {
 
 func (x *Level) Reset() {
 	*x = Level{}
-	mi := &file_weir_v1_node_proto_msgTypes[27]
+	mi := &file_weir_v1_node_proto_msgTypes[31]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1909,7 +2210,7 @@ func (x *Level) String() string {
 func (*Level) ProtoMessage() {}
 
 func (x *Level) ProtoReflect() protoreflect.Message {
-	mi := &file_weir_v1_node_proto_msgTypes[27]
+	mi := &file_weir_v1_node_proto_msgTypes[31]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1922,7 +2223,7 @@ func (x *Level) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Level.ProtoReflect.Descriptor instead.
 func (*Level) Descriptor() ([]byte, []int) {
-	return file_weir_v1_node_proto_rawDescGZIP(), []int{27}
+	return file_weir_v1_node_proto_rawDescGZIP(), []int{31}
 }
 
 func (x *Level) GetMoved() float64 {
@@ -1968,7 +2269,7 @@ type QuotaRequest struct {
 
 func (x *QuotaRequest) Reset() {
 	*x = QuotaRequest{}
-	mi := &file_weir_v1_node_proto_msgTypes[28]
+	mi := &file_weir_v1_node_proto_msgTypes[32]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1980,7 +2281,7 @@ func (x *QuotaRequest) String() string {
 func (*QuotaRequest) ProtoMessage() {}
 
 func (x *QuotaRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_weir_v1_node_proto_msgTypes[28]
+	mi := &file_weir_v1_node_proto_msgTypes[32]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1993,7 +2294,7 @@ func (x *QuotaRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use QuotaRequest.ProtoReflect.Descriptor instead.
 func (*QuotaRequest) Descriptor() ([]byte, []int) {
-	return file_weir_v1_node_proto_rawDescGZIP(), []int{28}
+	return file_weir_v1_node_proto_rawDescGZIP(), []int{32}
 }
 
 func (x *QuotaRequest) GetAccount() *QuotaUsage {
@@ -2032,7 +2333,7 @@ type QuotaDecision struct {
 
 func (x *QuotaDecision) Reset() {
 	*x = QuotaDecision{}
-	mi := &file_weir_v1_node_proto_msgTypes[29]
+	mi := &file_weir_v1_node_proto_msgTypes[33]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2044,7 +2345,7 @@ func (x *QuotaDecision) String() string {
 func (*QuotaDecision) ProtoMessage() {}
 
 func (x *QuotaDecision) ProtoReflect() protoreflect.Message {
-	mi := &file_weir_v1_node_proto_msgTypes[29]
+	mi := &file_weir_v1_node_proto_msgTypes[33]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2057,7 +2358,7 @@ func (x *QuotaDecision) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use QuotaDecision.ProtoReflect.Descriptor instead.
 func (*QuotaDecision) Descriptor() ([]byte, []int) {
-	return file_weir_v1_node_proto_rawDescGZIP(), []int{29}
+	return file_weir_v1_node_proto_rawDescGZIP(), []int{33}
 }
 
 func (x *QuotaDecision) GetAdmitted() bool {
@@ -2094,7 +2395,7 @@ type ForgetRequest struct {
 
 func (x *ForgetRequest) Reset() {
 	*x = ForgetRequest{}
-	mi := &file_weir_v1_node_proto_msgTypes[30]
+	mi := &file_weir_v1_node_proto_msgTypes[34]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2106,7 +2407,7 @@ func (x *ForgetRequest) String() string {
 func (*ForgetRequest) ProtoMessage() {}
 
 func (x *ForgetRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_weir_v1_node_proto_msgTypes[30]
+	mi := &file_weir_v1_node_proto_msgTypes[34]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2119,7 +2420,7 @@ func (x *ForgetRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ForgetRequest.ProtoReflect.Descriptor instead.
 func (*ForgetRequest) Descriptor() ([]byte, []int) {
-	return file_weir_v1_node_proto_rawDescGZIP(), []int{30}
+	return file_weir_v1_node_proto_rawDescGZIP(), []int{34}
 }
 
 func (x *ForgetRequest) GetKey() string {
@@ -2145,7 +2446,7 @@ type ForgetResponse struct {
 
 func (x *ForgetResponse) Reset() {
 	*x = ForgetResponse{}
-	mi := &file_weir_v1_node_proto_msgTypes[31]
+	mi := &file_weir_v1_node_proto_msgTypes[35]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2157,7 +2458,7 @@ func (x *ForgetResponse) String() string {
 func (*ForgetResponse) ProtoMessage() {}
 
 func (x *ForgetResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_weir_v1_node_proto_msgTypes[31]
+	mi := &file_weir_v1_node_proto_msgTypes[35]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2170,20 +2471,21 @@ func (x *ForgetResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ForgetResponse.ProtoReflect.Descriptor instead.
 func (*ForgetResponse) Descriptor() ([]byte, []int) {
-	return file_weir_v1_node_proto_rawDescGZIP(), []int{31}
+	return file_weir_v1_node_proto_rawDescGZIP(), []int{35}
 }
 
 var File_weir_v1_node_proto protoreflect.FileDescriptor
 
 const file_weir_v1_node_proto_rawDesc = "" +
 	"\n" +
-	"\x12weir/v1/node.proto\x12\aweir.v1\x1a\x1fgoogle/protobuf/timestamp.proto\x1a\x14weir/v1/record.proto\"]\n" +
+	"\x12weir/v1/node.proto\x12\aweir.v1\x1a\x1fgoogle/protobuf/timestamp.proto\x1a\x14weir/v1/record.proto\"\x97\x01\n" +
 	"\rFollowRequest\x12\x16\n" +
 	"\x06region\x18\x01 \x01(\tR\x06region\x124\n" +
-	"\bposition\x18\x02 \x01(\v2\x18.weir.v1.HistoryPositionR\bposition\"Q\n" +
+	"\bposition\x18\x02 \x01(\v2\x18.weir.v1.HistoryPositionR\bposition\x128\n" +
+	"\tdirectory\x18\x03 \x01(\v2\x1a.weir.v1.DirectoryPositionR\tdirectory\"Q\n" +
 	"\x0fHistoryPosition\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12.\n" +
-	"\x04time\x18\x02 \x01(\v2\x1a.google.protobuf.TimestampR\x04time\"\xe4\x02\n" +
+	"\x04time\x18\x02 \x01(\v2\x1a.google.protobuf.TimestampR\x04time\"\xb4\x03\n" +
 	"\x0eFollowResponse\x12\x1a\n" +
 	"\bpolicies\x18\x01 \x01(\fR\bpolicies\x12\x1c\n" +
 	"\toverrides\x18\x02 \x01(\fR\toverrides\x12;\n" +
@@ -2191,10 +2493,35 @@ const file_weir_v1_node_proto_rawDesc = "" +
 	"\tschedules\x18\x04 \x01(\fR\tschedules\x12/\n" +
 	"\aregions\x18\x05 \x01(\v2\x15.weir.v1.RegionStatesR\aregions\x12\x1b\n" +
 	"\troll_call\x18\x06 \x01(\bR\brollCall\x124\n" +
-	"\bposition\x18\a \x01(\v2\x18.weir.v1.HistoryPositionR\bposition\x1a9\n" +
+	"\bposition\x18\a \x01(\v2\x18.weir.v1.HistoryPositionR\bposition\x126\n" +
+	"\tdirectory\x18\b \x01(\v2\x18.weir.v1.DirectoryUpdateR\tdirectory\x12\x16\n" +
+	"\x06blocks\x18\t \x01(\fR\x06blocks\x1a9\n" +
 	"\vSharesEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
-	"\x05value\x18\x02 \x01(\x01R\x05value:\x028\x01\"\x84\x01\n" +
+	"\x05value\x18\x02 \x01(\x01R\x05value:\x028\x01\"_\n" +
+	"\x11DirectoryPosition\x12\x16\n" +
+	"\x06change\x18\x01 \x01(\x03R\x06change\x122\n" +
+	"\ahistory\x18\x02 \x01(\v2\x18.weir.v1.HistoryPositionR\ahistory\"\xa7\x01\n" +
+	"\x0fDirectoryUpdate\x12\x14\n" +
+	"\x05whole\x18\x01 \x01(\bR\x05whole\x12\x12\n" +
+	"\x04more\x18\x02 \x01(\bR\x04more\x122\n" +
+	"\arecords\x18\x03 \x03(\v2\x18.weir.v1.DirectoryRecordR\arecords\x126\n" +
+	"\bposition\x18\x04 \x01(\v2\x1a.weir.v1.DirectoryPositionR\bposition\"\xa3\x02\n" +
+	"\x0fDirectoryRecord\x12\x0e\n" +
+	"\x02id\x18\x01 \x01(\tR\x02id\x12\x18\n" +
+	"\adeleted\x18\x02 \x01(\bR\adeleted\x12H\n" +
+	"\n" +
+	"attributes\x18\x03 \x03(\v2(.weir.v1.DirectoryRecord.AttributesEntryR\n" +
+	"attributes\x12)\n" +
+	"\x04keys\x18\x04 \x03(\v2\x15.weir.v1.DirectoryKeyR\x04keys\x12\x16\n" +
+	"\x06region\x18\x05 \x01(\tR\x06region\x12\x1a\n" +
+	"\bschedule\x18\x06 \x01(\fR\bschedule\x1a=\n" +
+	"\x0fAttributesEntry\x12\x10\n" +
+	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
+	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"R\n" +
+	"\fDirectoryKey\x12\x12\n" +
+	"\x04hash\x18\x01 \x01(\x06R\x04hash\x12.\n" +
+	"\x04ends\x18\x02 \x01(\v2\x1a.google.protobuf.TimestampR\x04ends\"\x84\x01\n" +
 	"\fRegionStates\x129\n" +
 	"\x06states\x18\x01 \x03(\v2!.weir.v1.RegionStates.StatesEntryR\x06states\x1a9\n" +
 	"\vStatesEntry\x12\x10\n" +
@@ -2359,109 +2686,122 @@ func file_weir_v1_node_proto_rawDescGZIP() []byte {
 }
 
 var file_weir_v1_node_proto_enumTypes = make([]protoimpl.EnumInfo, 1)
-var file_weir_v1_node_proto_msgTypes = make([]protoimpl.MessageInfo, 35)
+var file_weir_v1_node_proto_msgTypes = make([]protoimpl.MessageInfo, 40)
 var file_weir_v1_node_proto_goTypes = []any{
 	(TransferOp)(0),               // 0: weir.v1.TransferOp
 	(*FollowRequest)(nil),         // 1: weir.v1.FollowRequest
 	(*HistoryPosition)(nil),       // 2: weir.v1.HistoryPosition
 	(*FollowResponse)(nil),        // 3: weir.v1.FollowResponse
-	(*RegionStates)(nil),          // 4: weir.v1.RegionStates
-	(*ReportRequest)(nil),         // 5: weir.v1.ReportRequest
-	(*ReportResponse)(nil),        // 6: weir.v1.ReportResponse
-	(*ProbeRequest)(nil),          // 7: weir.v1.ProbeRequest
-	(*ProbeResponse)(nil),         // 8: weir.v1.ProbeResponse
-	(*AwaitDrainingRequest)(nil),  // 9: weir.v1.AwaitDrainingRequest
-	(*AwaitDrainingResponse)(nil), // 10: weir.v1.AwaitDrainingResponse
-	(*FlushUsageRequest)(nil),     // 11: weir.v1.FlushUsageRequest
-	(*FlushUsageResponse)(nil),    // 12: weir.v1.FlushUsageResponse
-	(*Loan)(nil),                  // 13: weir.v1.Loan
-	(*BorrowResponse)(nil),        // 14: weir.v1.BorrowResponse
-	(*LendResponse)(nil),          // 15: weir.v1.LendResponse
-	(*Entry)(nil),                 // 16: weir.v1.Entry
-	(*TakeRequest)(nil),           // 17: weir.v1.TakeRequest
-	(*TakeResponse)(nil),          // 18: weir.v1.TakeResponse
-	(*TakeResult)(nil),            // 19: weir.v1.TakeResult
-	(*GiveRequest)(nil),           // 20: weir.v1.GiveRequest
-	(*GiveResponse)(nil),          // 21: weir.v1.GiveResponse
-	(*BatchRequest)(nil),          // 22: weir.v1.BatchRequest
-	(*BatchResponse)(nil),         // 23: weir.v1.BatchResponse
-	(*RegionCall)(nil),            // 24: weir.v1.RegionCall
-	(*RegionResult)(nil),          // 25: weir.v1.RegionResult
-	(*CallFailure)(nil),           // 26: weir.v1.CallFailure
-	(*Transfer)(nil),              // 27: weir.v1.Transfer
-	(*Level)(nil),                 // 28: weir.v1.Level
-	(*QuotaRequest)(nil),          // 29: weir.v1.QuotaRequest
-	(*QuotaDecision)(nil),         // 30: weir.v1.QuotaDecision
-	(*ForgetRequest)(nil),         // 31: weir.v1.ForgetRequest
-	(*ForgetResponse)(nil),        // 32: weir.v1.ForgetResponse
-	nil,                           // 33: weir.v1.FollowResponse.SharesEntry
-	nil,                           // 34: weir.v1.RegionStates.StatesEntry
-	nil,                           // 35: weir.v1.ReportRequest.DemandEntry
-	(*timestamppb.Timestamp)(nil), // 36: google.protobuf.Timestamp
-	(*QuotaUsage)(nil),            // 37: weir.v1.QuotaUsage
-	(*QuotaCorrection)(nil),       // 38: weir.v1.QuotaCorrection
-	(*QuotaRecord)(nil),           // 39: weir.v1.QuotaRecord
-	(*QuotaCorrected)(nil),        // 40: weir.v1.QuotaCorrected
+	(*DirectoryPosition)(nil),     // 4: weir.v1.DirectoryPosition
+	(*DirectoryUpdate)(nil),       // 5: weir.v1.DirectoryUpdate
+	(*DirectoryRecord)(nil),       // 6: weir.v1.DirectoryRecord
+	(*DirectoryKey)(nil),          // 7: weir.v1.DirectoryKey
+	(*RegionStates)(nil),          // 8: weir.v1.RegionStates
+	(*ReportRequest)(nil),         // 9: weir.v1.ReportRequest
+	(*ReportResponse)(nil),        // 10: weir.v1.ReportResponse
+	(*ProbeRequest)(nil),          // 11: weir.v1.ProbeRequest
+	(*ProbeResponse)(nil),         // 12: weir.v1.ProbeResponse
+	(*AwaitDrainingRequest)(nil),  // 13: weir.v1.AwaitDrainingRequest
+	(*AwaitDrainingResponse)(nil), // 14: weir.v1.AwaitDrainingResponse
+	(*FlushUsageRequest)(nil),     // 15: weir.v1.FlushUsageRequest
+	(*FlushUsageResponse)(nil),    // 16: weir.v1.FlushUsageResponse
+	(*Loan)(nil),                  // 17: weir.v1.Loan
+	(*BorrowResponse)(nil),        // 18: weir.v1.BorrowResponse
+	(*LendResponse)(nil),          // 19: weir.v1.LendResponse
+	(*Entry)(nil),                 // 20: weir.v1.Entry
+	(*TakeRequest)(nil),           // 21: weir.v1.TakeRequest
+	(*TakeResponse)(nil),          // 22: weir.v1.TakeResponse
+	(*TakeResult)(nil),            // 23: weir.v1.TakeResult
+	(*GiveRequest)(nil),           // 24: weir.v1.GiveRequest
+	(*GiveResponse)(nil),          // 25: weir.v1.GiveResponse
+	(*BatchRequest)(nil),          // 26: weir.v1.BatchRequest
+	(*BatchResponse)(nil),         // 27: weir.v1.BatchResponse
+	(*RegionCall)(nil),            // 28: weir.v1.RegionCall
+	(*RegionResult)(nil),          // 29: weir.v1.RegionResult
+	(*CallFailure)(nil),           // 30: weir.v1.CallFailure
+	(*Transfer)(nil),              // 31: weir.v1.Transfer
+	(*Level)(nil),                 // 32: weir.v1.Level
+	(*QuotaRequest)(nil),          // 33: weir.v1.QuotaRequest
+	(*QuotaDecision)(nil),         // 34: weir.v1.QuotaDecision
+	(*ForgetRequest)(nil),         // 35: weir.v1.ForgetRequest
+	(*ForgetResponse)(nil),        // 36: weir.v1.ForgetResponse
+	nil,                           // 37: weir.v1.FollowResponse.SharesEntry
+	nil,                           // 38: weir.v1.DirectoryRecord.AttributesEntry
+	nil,                           // 39: weir.v1.RegionStates.StatesEntry
+	nil,                           // 40: weir.v1.ReportRequest.DemandEntry
+	(*timestamppb.Timestamp)(nil), // 41: google.protobuf.Timestamp
+	(*QuotaUsage)(nil),            // 42: weir.v1.QuotaUsage
+	(*QuotaCorrection)(nil),       // 43: weir.v1.QuotaCorrection
+	(*QuotaRecord)(nil),           // 44: weir.v1.QuotaRecord
+	(*QuotaCorrected)(nil),        // 45: weir.v1.QuotaCorrected
 }
 var file_weir_v1_node_proto_depIdxs = []int32{
 	2,  // 0: weir.v1.FollowRequest.position:type_name -> weir.v1.HistoryPosition
-	36, // 1: weir.v1.HistoryPosition.time:type_name -> google.protobuf.Timestamp
-	33, // 2: weir.v1.FollowResponse.shares:type_name -> weir.v1.FollowResponse.SharesEntry
-	4,  // 3: weir.v1.FollowResponse.regions:type_name -> weir.v1.RegionStates
-	2,  // 4: weir.v1.FollowResponse.position:type_name -> weir.v1.HistoryPosition
-	34, // 5: weir.v1.RegionStates.states:type_name -> weir.v1.RegionStates.StatesEntry
-	35, // 6: weir.v1.ReportRequest.demand:type_name -> weir.v1.ReportRequest.DemandEntry
-	16, // 7: weir.v1.TakeRequest.entries:type_name -> weir.v1.Entry
-	19, // 8: weir.v1.TakeResponse.results:type_name -> weir.v1.TakeResult
-	16, // 9: weir.v1.GiveRequest.entries:type_name -> weir.v1.Entry
-	24, // 10: weir.v1.BatchRequest.calls:type_name -> weir.v1.RegionCall
-	25, // 11: weir.v1.BatchResponse.results:type_name -> weir.v1.RegionResult
-	17, // 12: weir.v1.RegionCall.take:type_name -> weir.v1.TakeRequest
-	20, // 13: weir.v1.RegionCall.give:type_name -> weir.v1.GiveRequest
-	27, // 14: weir.v1.RegionCall.transfer:type_name -> weir.v1.Transfer
-	16, // 15: weir.v1.RegionCall.free_newest:type_name -> weir.v1.Entry
-	37, // 16: weir.v1.RegionCall.sync_quota:type_name -> weir.v1.QuotaUsage
-	29, // 17: weir.v1.RegionCall.decide_quota:type_name -> weir.v1.QuotaRequest
-	38, // 18: weir.v1.RegionCall.correct_quota:type_name -> weir.v1.QuotaCorrection
-	18, // 19: weir.v1.RegionResult.take:type_name -> weir.v1.TakeResponse
-	21, // 20: weir.v1.RegionResult.give:type_name -> weir.v1.GiveResponse
-	28, // 21: weir.v1.RegionResult.level:type_name -> weir.v1.Level
-	39, // 22: weir.v1.RegionResult.record:type_name -> weir.v1.QuotaRecord
-	30, // 23: weir.v1.RegionResult.decision:type_name -> weir.v1.QuotaDecision
-	26, // 24: weir.v1.RegionResult.failure:type_name -> weir.v1.CallFailure
-	40, // 25: weir.v1.RegionResult.corrected:type_name -> weir.v1.QuotaCorrected
-	0,  // 26: weir.v1.Transfer.op:type_name -> weir.v1.TransferOp
-	37, // 27: weir.v1.QuotaRequest.account:type_name -> weir.v1.QuotaUsage
-	39, // 28: weir.v1.QuotaDecision.record:type_name -> weir.v1.QuotaRecord
-	1,  // 29: weir.v1.CoordinatorService.Follow:input_type -> weir.v1.FollowRequest
-	5,  // 30: weir.v1.CoordinatorService.Report:input_type -> weir.v1.ReportRequest
-	7,  // 31: weir.v1.DrainService.Probe:input_type -> weir.v1.ProbeRequest
-	9,  // 32: weir.v1.DrainService.AwaitDraining:input_type -> weir.v1.AwaitDrainingRequest
-	11, // 33: weir.v1.DrainService.FlushUsage:input_type -> weir.v1.FlushUsageRequest
-	13, // 34: weir.v1.PeerService.Borrow:input_type -> weir.v1.Loan
-	13, // 35: weir.v1.PeerService.Lend:input_type -> weir.v1.Loan
-	17, // 36: weir.v1.PeerService.Take:input_type -> weir.v1.TakeRequest
-	20, // 37: weir.v1.PeerService.Give:input_type -> weir.v1.GiveRequest
-	22, // 38: weir.v1.RegionService.Batch:input_type -> weir.v1.BatchRequest
-	27, // 39: weir.v1.NeighbourService.TransferLocal:input_type -> weir.v1.Transfer
-	31, // 40: weir.v1.NeighbourService.Forget:input_type -> weir.v1.ForgetRequest
-	3,  // 41: weir.v1.CoordinatorService.Follow:output_type -> weir.v1.FollowResponse
-	6,  // 42: weir.v1.CoordinatorService.Report:output_type -> weir.v1.ReportResponse
-	8,  // 43: weir.v1.DrainService.Probe:output_type -> weir.v1.ProbeResponse
-	10, // 44: weir.v1.DrainService.AwaitDraining:output_type -> weir.v1.AwaitDrainingResponse
-	12, // 45: weir.v1.DrainService.FlushUsage:output_type -> weir.v1.FlushUsageResponse
-	14, // 46: weir.v1.PeerService.Borrow:output_type -> weir.v1.BorrowResponse
-	15, // 47: weir.v1.PeerService.Lend:output_type -> weir.v1.LendResponse
-	18, // 48: weir.v1.PeerService.Take:output_type -> weir.v1.TakeResponse
-	21, // 49: weir.v1.PeerService.Give:output_type -> weir.v1.GiveResponse
-	23, // 50: weir.v1.RegionService.Batch:output_type -> weir.v1.BatchResponse
-	28, // 51: weir.v1.NeighbourService.TransferLocal:output_type -> weir.v1.Level
-	32, // 52: weir.v1.NeighbourService.Forget:output_type -> weir.v1.ForgetResponse
-	41, // [41:53] is the sub-list for method output_type
-	29, // [29:41] is the sub-list for method input_type
-	29, // [29:29] is the sub-list for extension type_name
-	29, // [29:29] is the sub-list for extension extendee
-	0,  // [0:29] is the sub-list for field type_name
+	4,  // 1: weir.v1.FollowRequest.directory:type_name -> weir.v1.DirectoryPosition
+	41, // 2: weir.v1.HistoryPosition.time:type_name -> google.protobuf.Timestamp
+	37, // 3: weir.v1.FollowResponse.shares:type_name -> weir.v1.FollowResponse.SharesEntry
+	8,  // 4: weir.v1.FollowResponse.regions:type_name -> weir.v1.RegionStates
+	2,  // 5: weir.v1.FollowResponse.position:type_name -> weir.v1.HistoryPosition
+	5,  // 6: weir.v1.FollowResponse.directory:type_name -> weir.v1.DirectoryUpdate
+	2,  // 7: weir.v1.DirectoryPosition.history:type_name -> weir.v1.HistoryPosition
+	6,  // 8: weir.v1.DirectoryUpdate.records:type_name -> weir.v1.DirectoryRecord
+	4,  // 9: weir.v1.DirectoryUpdate.position:type_name -> weir.v1.DirectoryPosition
+	38, // 10: weir.v1.DirectoryRecord.attributes:type_name -> weir.v1.DirectoryRecord.AttributesEntry
+	7,  // 11: weir.v1.DirectoryRecord.keys:type_name -> weir.v1.DirectoryKey
+	41, // 12: weir.v1.DirectoryKey.ends:type_name -> google.protobuf.Timestamp
+	39, // 13: weir.v1.RegionStates.states:type_name -> weir.v1.RegionStates.StatesEntry
+	40, // 14: weir.v1.ReportRequest.demand:type_name -> weir.v1.ReportRequest.DemandEntry
+	20, // 15: weir.v1.TakeRequest.entries:type_name -> weir.v1.Entry
+	23, // 16: weir.v1.TakeResponse.results:type_name -> weir.v1.TakeResult
+	20, // 17: weir.v1.GiveRequest.entries:type_name -> weir.v1.Entry
+	28, // 18: weir.v1.BatchRequest.calls:type_name -> weir.v1.RegionCall
+	29, // 19: weir.v1.BatchResponse.results:type_name -> weir.v1.RegionResult
+	21, // 20: weir.v1.RegionCall.take:type_name -> weir.v1.TakeRequest
+	24, // 21: weir.v1.RegionCall.give:type_name -> weir.v1.GiveRequest
+	31, // 22: weir.v1.RegionCall.transfer:type_name -> weir.v1.Transfer
+	20, // 23: weir.v1.RegionCall.free_newest:type_name -> weir.v1.Entry
+	42, // 24: weir.v1.RegionCall.sync_quota:type_name -> weir.v1.QuotaUsage
+	33, // 25: weir.v1.RegionCall.decide_quota:type_name -> weir.v1.QuotaRequest
+	43, // 26: weir.v1.RegionCall.correct_quota:type_name -> weir.v1.QuotaCorrection
+	22, // 27: weir.v1.RegionResult.take:type_name -> weir.v1.TakeResponse
+	25, // 28: weir.v1.RegionResult.give:type_name -> weir.v1.GiveResponse
+	32, // 29: weir.v1.RegionResult.level:type_name -> weir.v1.Level
+	44, // 30: weir.v1.RegionResult.record:type_name -> weir.v1.QuotaRecord
+	34, // 31: weir.v1.RegionResult.decision:type_name -> weir.v1.QuotaDecision
+	30, // 32: weir.v1.RegionResult.failure:type_name -> weir.v1.CallFailure
+	45, // 33: weir.v1.RegionResult.corrected:type_name -> weir.v1.QuotaCorrected
+	0,  // 34: weir.v1.Transfer.op:type_name -> weir.v1.TransferOp
+	42, // 35: weir.v1.QuotaRequest.account:type_name -> weir.v1.QuotaUsage
+	44, // 36: weir.v1.QuotaDecision.record:type_name -> weir.v1.QuotaRecord
+	1,  // 37: weir.v1.CoordinatorService.Follow:input_type -> weir.v1.FollowRequest
+	9,  // 38: weir.v1.CoordinatorService.Report:input_type -> weir.v1.ReportRequest
+	11, // 39: weir.v1.DrainService.Probe:input_type -> weir.v1.ProbeRequest
+	13, // 40: weir.v1.DrainService.AwaitDraining:input_type -> weir.v1.AwaitDrainingRequest
+	15, // 41: weir.v1.DrainService.FlushUsage:input_type -> weir.v1.FlushUsageRequest
+	17, // 42: weir.v1.PeerService.Borrow:input_type -> weir.v1.Loan
+	17, // 43: weir.v1.PeerService.Lend:input_type -> weir.v1.Loan
+	21, // 44: weir.v1.PeerService.Take:input_type -> weir.v1.TakeRequest
+	24, // 45: weir.v1.PeerService.Give:input_type -> weir.v1.GiveRequest
+	26, // 46: weir.v1.RegionService.Batch:input_type -> weir.v1.BatchRequest
+	31, // 47: weir.v1.NeighbourService.TransferLocal:input_type -> weir.v1.Transfer
+	35, // 48: weir.v1.NeighbourService.Forget:input_type -> weir.v1.ForgetRequest
+	3,  // 49: weir.v1.CoordinatorService.Follow:output_type -> weir.v1.FollowResponse
+	10, // 50: weir.v1.CoordinatorService.Report:output_type -> weir.v1.ReportResponse
+	12, // 51: weir.v1.DrainService.Probe:output_type -> weir.v1.ProbeResponse
+	14, // 52: weir.v1.DrainService.AwaitDraining:output_type -> weir.v1.AwaitDrainingResponse
+	16, // 53: weir.v1.DrainService.FlushUsage:output_type -> weir.v1.FlushUsageResponse
+	18, // 54: weir.v1.PeerService.Borrow:output_type -> weir.v1.BorrowResponse
+	19, // 55: weir.v1.PeerService.Lend:output_type -> weir.v1.LendResponse
+	22, // 56: weir.v1.PeerService.Take:output_type -> weir.v1.TakeResponse
+	25, // 57: weir.v1.PeerService.Give:output_type -> weir.v1.GiveResponse
+	27, // 58: weir.v1.RegionService.Batch:output_type -> weir.v1.BatchResponse
+	32, // 59: weir.v1.NeighbourService.TransferLocal:output_type -> weir.v1.Level
+	36, // 60: weir.v1.NeighbourService.Forget:output_type -> weir.v1.ForgetResponse
+	49, // [49:61] is the sub-list for method output_type
+	37, // [37:49] is the sub-list for method input_type
+	37, // [37:37] is the sub-list for extension type_name
+	37, // [37:37] is the sub-list for extension extendee
+	0,  // [0:37] is the sub-list for field type_name
 }
 
 func init() { file_weir_v1_node_proto_init() }
@@ -2470,8 +2810,8 @@ func file_weir_v1_node_proto_init() {
 		return
 	}
 	file_weir_v1_record_proto_init()
-	file_weir_v1_node_proto_msgTypes[13].OneofWrappers = []any{}
-	file_weir_v1_node_proto_msgTypes[23].OneofWrappers = []any{
+	file_weir_v1_node_proto_msgTypes[17].OneofWrappers = []any{}
+	file_weir_v1_node_proto_msgTypes[27].OneofWrappers = []any{
 		(*RegionCall_Take)(nil),
 		(*RegionCall_Give)(nil),
 		(*RegionCall_Transfer)(nil),
@@ -2480,7 +2820,7 @@ func file_weir_v1_node_proto_init() {
 		(*RegionCall_DecideQuota)(nil),
 		(*RegionCall_CorrectQuota)(nil),
 	}
-	file_weir_v1_node_proto_msgTypes[24].OneofWrappers = []any{
+	file_weir_v1_node_proto_msgTypes[28].OneofWrappers = []any{
 		(*RegionResult_Take)(nil),
 		(*RegionResult_Give)(nil),
 		(*RegionResult_Level)(nil),
@@ -2496,7 +2836,7 @@ func file_weir_v1_node_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_weir_v1_node_proto_rawDesc), len(file_weir_v1_node_proto_rawDesc)),
 			NumEnums:      1,
-			NumMessages:   35,
+			NumMessages:   40,
 			NumExtensions: 0,
 			NumServices:   5,
 		},

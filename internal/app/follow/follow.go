@@ -1,5 +1,5 @@
-// Package follow is a node's link to its coordinators or its policy file. It keeps policies, shares
-// and tokens up to date, saves them in a snapshot, and reports demand, usage and resets.
+// Package follow is a node's link to its coordinators or its policy file. It keeps policies, customers,
+// shares and tokens up to date, saves them in a snapshot, and reports demand, usage and resets.
 package follow
 
 import (
@@ -15,12 +15,12 @@ import (
 	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
-	"github.com/prometheus/client_golang/prometheus/promauto"
 	"golang.org/x/sync/errgroup"
 
 	weirv1 "github.com/weirhq/weir/gen/weir/v1"
 	"github.com/weirhq/weir/gen/weir/v1/weirv1connect"
 	"github.com/weirhq/weir/internal/background"
+	"github.com/weirhq/weir/internal/directory/lookup"
 	"github.com/weirhq/weir/internal/rpc/auth"
 	"github.com/weirhq/weir/internal/rpc/wire"
 	"github.com/weirhq/weir/internal/throttle"
@@ -41,6 +41,7 @@ type Config struct {
 	Snapshot       string
 	ReportInterval time.Duration
 
+	// Limiter has a table of Customers, which the Follower loads.
 	Limiter *regional.Limiter
 	Tokens  *auth.TokenCache
 	View    func() *regional.View
@@ -48,7 +49,8 @@ type Config struct {
 
 // New returns a Follower that does nothing until Start.
 func New(c Config) *Follower {
-	f := &Follower{Config: c, auditors: failover{urls: c.Coordinators}, reported: time.Now()}
+	f := &Follower{Config: c, auditors: failover{urls: c.Coordinators}, reported: time.Now(), older: map[string]bool{}}
+	f.customers.table, f.customers.saved = c.Limiter.Customers, c.Snapshot != ""
 	f.drain = &drainService{regions: f.Regions, flush: c.Limiter.FlushUsage, work: background.NewGroup()}
 	return f
 }
@@ -71,25 +73,31 @@ type Follower struct {
 	// position is the database's when the node last heard of it.
 	position atomic.Pointer[weirv1.HistoryPosition]
 
-	regions []string    // in the snapshot
-	changed atomic.Bool // since the snapshot was written
+	customers customerCopy
+	older     map[string]bool // the coordinators that sent no directory
+
+	regions      []string    // in the snapshot
+	changed      atomic.Bool // since the snapshot was written
+	unsaved      unsavedIndex
+	journalID    string
+	snapshotFile journalSize
+	customerFile journalSize
+	written      atomic.Int64 // bytes
 }
 
 // Start follows the policy file or the coordinators until ctx ends.
 func (f *Follower) Start(ctx context.Context, group *errgroup.Group, reg prometheus.Registerer, before Snapshot) {
 	group.Go(func() error { <-ctx.Done(); f.drain.work.Close(); return nil })
 	if f.Policies != "" {
+		f.customers.table.Replace(lookup.New())
 		group.Go(func() error { return f.watchFile(ctx) })
 		return
 	}
-	f.heard = promauto.With(reg).NewGauge(prometheus.GaugeOpts{
-		Name: "weir_coordinator_heard_timestamp_seconds", Help: "Time at which a coordinator last confirmed this node's policies and shares.",
-	})
-	f.audit.dropped = promauto.With(reg).NewCounter(prometheus.CounterOpts{
-		Name: "weir_audit_dropped_total", Help: "Resets that will not reach the audit log.",
-	})
+	f.register(reg)
 	f.restore(before)
+	required := before.NeedsCustomers // the goroutine must not keep the whole snapshot in memory
 	group.Go(func() error {
+		f.loadCustomers(ctx, required)
 		return f.follow(ctx, "cannot reach a coordinator; keeping the current policies", f.readPolicyStream)
 	})
 	if f.Tokens.Follows {
@@ -106,13 +114,27 @@ func (f *Follower) Finish(ctx context.Context) {
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), time.Second)
 	defer cancel()
 	f.flushAudit(ctx)
+	f.foldJournal()
 	f.save(ctx)
+}
+
+// DataBytes estimates the memory of the node's customers, overrides and schedules.
+func (f *Follower) DataBytes() int {
+	const overrideBytes = 400
+	n := f.customers.bytes()
+	if index := f.Limiter.Index(); index != nil {
+		n += overrideBytes * index.Len()
+	}
+	return n
 }
 
 // Ready returns why the node cannot decide checks yet.
 func (f *Follower) Ready() error {
 	if f.Limiter.Index() == nil {
 		return errors.New("no policies yet: apply some, and check that a coordinator can be reached")
+	}
+	if !f.customers.table.Loaded() {
+		return errors.New("the customer directory is not loaded yet: if this lasts, check that a coordinator can be reached")
 	}
 	return f.Tokens.Ready()
 }
@@ -171,7 +193,7 @@ func (f *Follower) readPolicyStream(ctx context.Context, url string, heard func(
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	c := weirv1connect.NewCoordinatorServiceClient(f.Client, url)
-	stream, err := c.Follow(wire.AnnounceFeatures(ctx), &weirv1.FollowRequest{Region: f.Region, Position: f.position.Load()})
+	stream, err := c.Follow(wire.AnnounceFeatures(ctx), &weirv1.FollowRequest{Region: f.Region, Position: f.position.Load(), Directory: f.customers.resumeAt()})
 	if err != nil {
 		return err
 	}
@@ -180,8 +202,13 @@ func (f *Follower) readPolicyStream(ctx context.Context, url string, heard func(
 	defer reports.Wait()
 	defer cancel()
 	rollCall := make(chan struct{}, 1)
+	connected, older := time.Now(), false
 	for first := true; stream.Receive(); first = false {
-		if err := f.take(stream.Msg(), first); err != nil {
+		err := f.take(stream.Msg(), first)
+		if older = older || first && stream.Msg().GetDirectory() == nil; older && err == nil {
+			err = f.stayWithOlder(url, connected)
+		}
+		if err != nil {
 			return err
 		}
 		heard()
@@ -211,6 +238,17 @@ func (f *Follower) take(m *weirv1.FollowResponse, first bool) error {
 		f.Limiter.SetShares(m.GetShares())
 		f.changed.Store(true)
 	}
+	if m.GetDirectory() != nil {
+		if err := f.customers.take(m.GetDirectory()); err != nil {
+			return err
+		}
+		f.changed.Store(true)
+	}
+	return f.takeIndex(m, first)
+}
+
+// takeIndex puts a message's policies, overrides and schedules into force.
+func (f *Follower) takeIndex(m *weirv1.FollowResponse, first bool) error {
 	if len(m.GetPolicies()) == 0 && len(m.GetOverrides()) == 0 && len(m.GetSchedules()) == 0 {
 		return nil
 	}
@@ -231,8 +269,8 @@ func (f *Follower) take(m *weirv1.FollowResponse, first bool) error {
 		if index != nil {
 			index.Reschedule(schedules)
 			index.Override(overrides)
+			f.noteUnsaved(indexChanges{overrides: overrides, schedules: schedules})
 		}
-		f.changed.Store(true)
 		return nil
 	}
 	var set quota.Set
@@ -248,11 +286,23 @@ func (f *Follower) take(m *weirv1.FollowResponse, first bool) error {
 	if !first && index != nil && set.Revision > index.Set().Revision { // else the database began anew
 		overrides, schedules = append(index.Overrides(), overrides...), append(index.Schedules(), schedules...)
 	}
-	index = quota.NewIndex(set, overrides)
-	index.Reschedule(schedules)
-	f.Limiter.SetPolicies(index)
-	f.changed.Store(true)
+	f.setIndex(set, overrides, schedules)
+	f.noteUnsaved(indexChanges{replaced: true})
 	return nil
+}
+
+func (f *Follower) setIndex(set quota.Set, overrides []quota.Override, schedules []quota.Schedule) {
+	index := quota.NewIndex(set, overrides)
+	index.Reschedule(schedules)
+	index.UseCalendars(f.customers.table.Calendar)
+	f.Limiter.SetPolicies(index)
+}
+
+func (f *Follower) noteUnsaved(c indexChanges) {
+	if f.Snapshot != "" {
+		f.unsaved.add(c)
+		f.changed.Store(true)
+	}
 }
 
 // keepReporting reports now, at each interval and at each roll call.

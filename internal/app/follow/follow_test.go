@@ -15,6 +15,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	weirv1 "github.com/weirhq/weir/gen/weir/v1"
+	"github.com/weirhq/weir/internal/directory/lookup"
 	"github.com/weirhq/weir/internal/rpc/auth"
 	"github.com/weirhq/weir/policystore"
 	"github.com/weirhq/weir/quota"
@@ -25,10 +26,12 @@ func startFrom(t *testing.T, file string) *Follower {
 	view := regional.NewView([]regional.Member{{Name: "n", Region: "a"}})
 	f := New(Config{
 		Snapshot: file, Tokens: &auth.TokenCache{}, View: func() *regional.View { return view },
-		Limiter: regional.New(regional.Config{Region: "a", Node: "n", Store: regional.NewMemory(), Metrics: regional.NewMetrics(prometheus.NewRegistry())}),
+		Limiter: regional.New(regional.Config{Region: "a", Node: "n", Store: regional.NewMemory(), Customers: &lookup.Table{}, Metrics: regional.NewMetrics(prometheus.NewRegistry())}),
 	})
 	t.Cleanup(f.Limiter.Close)
-	f.restore(ReadSnapshot(file))
+	before := ReadSnapshot(file)
+	f.restore(before)
+	f.loadCustomers(t.Context(), before.NeedsCustomers)
 	return f
 }
 
@@ -60,7 +63,7 @@ func TestASilentCoordinatorIsLeft(t *testing.T) {
 		defer cancel()
 		began := time.Now()
 		var calls []string
-		require.NoError(t, New(Config{Coordinators: []string{"a", "b"}}).follow(ctx, "lost", func(ctx context.Context, url string, heard func()) error {
+		require.NoError(t, (&Follower{Config: Config{Coordinators: []string{"a", "b"}}}).follow(ctx, "lost", func(ctx context.Context, url string, heard func()) error {
 			calls = append(calls, fmt.Sprint(url, " ", time.Since(began)))
 			time.Sleep(10 * time.Second)
 			heard()
@@ -82,13 +85,15 @@ func TestTheAuditQueueIsBounded(t *testing.T) {
 func TestASnapshotIsSyncedBeforeAndAfterItsRename(t *testing.T) {
 	file := filepath.Join(t.TempDir(), "state", "snapshot")
 	var synced []string
-	require.NoError(t, (&Snapshot{Regions: []string{"a"}}).write(file, func(f *os.File) error {
+	_, err := (&Snapshot{Regions: []string{"a"}}).write(file, func(f *os.File) error {
 		synced = append(synced, fmt.Sprint(filepath.Base(f.Name()), ReadSnapshot(file+".new").Regions, ReadSnapshot(file).Regions))
 		return f.Sync()
-	}))
+	})
+	require.NoError(t, err)
 	assert.Equal(t, []string{"snapshot.new[a] []", "state[] [a]"}, synced)
 
-	require.ErrorIs(t, (&Snapshot{}).write(file, func(*os.File) error { return syscall.ENOSPC }), syscall.ENOSPC)
+	_, err = (&Snapshot{}).write(file, func(*os.File) error { return syscall.ENOSPC })
+	require.ErrorIs(t, err, syscall.ENOSPC)
 	assert.Equal(t, []string{"a"}, ReadSnapshot(file).Regions, "a failed write keeps the previous snapshot")
 }
 

@@ -2,12 +2,12 @@ package follow
 
 import (
 	"context"
+	"crypto/rand"
 	"encoding/json"
 	"errors"
+	"io"
 	"log/slog"
 	"os"
-	"path/filepath"
-	"runtime"
 	"slices"
 	"strings"
 	"time"
@@ -43,6 +43,14 @@ type Snapshot struct {
 	Tokens []policystore.Token `json:"tokens,omitzero"`
 	// Audit holds the entries that no coordinator has stored yet.
 	Audit []policystore.AuditEntry `json:"audit,omitempty"`
+	// NeedsCustomers says that the directory may not be empty, so that the node is not ready without the customers' file.
+	NeedsCustomers bool `json:"needsCustomers,omitempty"`
+	// Journal is a random id that the journal's entries repeat. Entries with another id are left from an earlier snapshot.
+	Journal string `json:"journal,omitempty"`
+
+	// journaled says that a journal was replayed, and replayed holds its overrides in their order.
+	journaled bool
+	replayed  []quota.Override
 }
 
 // ReadSnapshot returns an empty snapshot at the first start.
@@ -51,6 +59,9 @@ func ReadSnapshot(file string) (s Snapshot) {
 	if err == nil {
 		err = json.Unmarshal(text, &s)
 	}
+	if err == nil {
+		err = s.replayJournal(file)
+	}
 	if err != nil && !errors.Is(err, os.ErrNotExist) {
 		slog.Warn("cannot read the snapshot; waiting for a coordinator", "file", file, "error", err)
 		return Snapshot{}
@@ -58,33 +69,16 @@ func ReadSnapshot(file string) (s Snapshot) {
 	return s
 }
 
-// write replaces the file atomically and durably, and creates its directory if needed.
-// flush is File.Sync.
-func (s *Snapshot) write(file string, flush func(*os.File) error) error {
+// write replaces the file, and returns its size. flush is File.Sync.
+func (s *Snapshot) write(file string, flush func(*os.File) error) (size int64, err error) {
 	text, err := json.Marshal(s)
 	if err != nil {
-		return err
+		return 0, err
 	}
-	if err := os.MkdirAll(filepath.Dir(file), 0o700); err != nil {
+	return int64(len(text)), replaceFile(file, flush, func(w io.Writer) error {
+		_, err := w.Write(text)
 		return err
-	}
-	next, err := os.OpenFile(file+".new", os.O_WRONLY|os.O_CREATE|os.O_TRUNC, 0o600) //nolint:gosec // the operator names it
-	if err != nil {
-		return err
-	}
-	// The content must reach the disk before the name, or a crash leaves an empty snapshot.
-	_, err = next.Write(text)
-	if err := errors.Join(err, flush(next), next.Close()); err != nil {
-		return err
-	}
-	if err := os.Rename(next.Name(), file); err != nil || runtime.GOOS == "windows" { // which cannot sync a directory
-		return err
-	}
-	directory, err := os.Open(filepath.Dir(file))
-	if err != nil {
-		return err
-	}
-	return errors.Join(flush(directory), directory.Close())
+	})
 }
 
 // restore starts from what the node knew before it stopped.
@@ -95,9 +89,8 @@ func (f *Follower) restore(s Snapshot) {
 	if s.Set.Revision > 0 {
 		s.Set.Policies = append(s.Set.Policies, s.Extended...)
 		slices.SortFunc(s.Set.Policies, func(a, b quota.Policy) int { return strings.Compare(a.ID, b.ID) })
-		index := quota.NewIndex(s.Set, slices.Concat(s.Overrides, s.Layered))
-		index.Reschedule(s.Schedules)
-		f.Limiter.SetPolicies(index)
+		f.setIndex(s.Set, slices.Concat(s.Overrides, s.Layered, s.replayed), s.Schedules)
+		f.changed.Store(s.journaled)
 		f.Limiter.SetShares(s.Shares)
 	}
 	if s.Tokens != nil && f.Tokens.Follows {
@@ -108,12 +101,24 @@ func (f *Follower) restore(s Snapshot) {
 	}
 }
 
-// save writes the snapshot if it is out of date. Calls must not overlap.
+// save brings the snapshot's files up to date. Calls must not overlap.
 func (f *Follower) save(ctx context.Context) {
-	index, view := f.Limiter.Index(), f.View()
-	if f.Snapshot == "" || index == nil {
-		return
+	if f.Snapshot != "" && f.Limiter.Index() != nil {
+		f.saveSnapshot(ctx) // first, since it says that the customers' file is needed
+		f.saveCustomers(ctx)
 	}
+}
+
+// foldJournal makes the next save write the whole snapshot if it has a journal, which older versions do not read.
+func (f *Follower) foldJournal() {
+	if f.snapshotFile.changes > 0 {
+		f.changed.Store(true)
+	}
+	f.snapshotFile = journalSize{}
+}
+
+func (f *Follower) saveSnapshot(ctx context.Context) {
+	view := f.View()
 	moved := len(view.Members) > 1 && !slices.Equal(view.Regions, f.regions) // an isolated node keeps the regions it knew
 	if !f.changed.Swap(false) && !moved {
 		return
@@ -122,20 +127,40 @@ func (f *Follower) save(ctx context.Context) {
 		f.regions = view.Regions
 	}
 	s := Snapshot{
-		Set: quota.Set{Revision: index.Set().Revision}, Overrides: index.Overrides(), Schedules: index.Schedules(), Regions: f.regions,
-		Shares: f.Limiter.Shares(), Tokens: f.Tokens.ListIssued(), Audit: f.audit.pending(), RegionList: f.Regions(),
+		Regions: f.regions, Shares: f.Limiter.Shares(), Tokens: f.Tokens.ListIssued(), Audit: f.audit.pending(), RegionList: f.Regions(),
+		NeedsCustomers: !f.customers.table.Loaded() || f.customers.table.Size().Records > 0,
 	}
 	if p := f.position.Load(); p.GetId() != "" {
 		s.Position = policystore.Position{ID: p.GetId(), Time: p.GetTime().AsTime()}
 	}
+	var err error
+	if changes := f.unsaved.take(); changes.replaced || f.snapshotFile.dueForRewrite() {
+		err = f.saveWhole(&s)
+	} else {
+		err = f.appendToJournal(&s, changes)
+	}
+	if err != nil {
+		f.snapshotFile = journalSize{}
+		f.changed.Store(true)
+		f.log.Warn(ctx, "cannot write the snapshot; retrying", "file", f.Snapshot, "error", err)
+	}
+}
+
+// saveWhole adds the index to a snapshot, and writes it in place of the last one and its journal.
+func (f *Follower) saveWhole(s *Snapshot) error {
+	index := f.Limiter.Index()
+	s.Set, s.Overrides, s.Schedules, s.Journal = quota.Set{Revision: index.Set().Revision}, index.Overrides(), index.Schedules(), rand.Text()
 	for i, o := range s.Overrides {
 		if o.Standing != nil {
 			s.Layered, s.Overrides[i].Standing = append(s.Layered, o), nil
 		}
 	}
 	s.Set.Policies, s.Extended = wire.SplitPolicies(index.Set().Policies, "")
-	if err := s.write(f.Snapshot, (*os.File).Sync); err != nil {
-		f.changed.Store(true)
-		f.log.Warn(ctx, "cannot write the snapshot; retrying", "file", f.Snapshot, "error", err)
+	size, err := s.write(f.Snapshot, (*os.File).Sync)
+	if err != nil {
+		return err
 	}
+	f.journalID, f.snapshotFile = s.Journal, journalSize{whole: size}
+	f.written.Add(size)
+	return removeFile(f.Snapshot + journalSuffix)
 }

@@ -14,6 +14,7 @@ import (
 
 	"github.com/weirhq/weir/coordinator"
 	weirv1 "github.com/weirhq/weir/gen/weir/v1"
+	"github.com/weirhq/weir/internal/directory"
 	"github.com/weirhq/weir/internal/rpc/auth"
 	"github.com/weirhq/weir/internal/rpc/wire"
 	"github.com/weirhq/weir/internal/version"
@@ -32,6 +33,8 @@ type Coordinator struct {
 	Members func() []regional.Member
 	// Streams may be nil.
 	Streams *Streams
+	// Customers may be nil, which is an empty directory.
+	Customers directory.Feed
 }
 
 // Follow sends what a node has to know: all of it, then what changed, else a
@@ -49,11 +52,13 @@ func (c *Coordinator) Follow(ctx context.Context, req *weirv1.FollowRequest, str
 		overrides = overrideFeed{store: c.Policies, older: !wire.Supports(features, wire.FeatureSchedules)}
 		regions   = regionFeed{store: c.Policies, region: req.GetRegion()}
 		shares    = shareFeed{store: c.Shares, region: req.GetRegion()}
+		customers = customerFeed{changes: c.Customers, store: c.Policies, asked: req.GetDirectory()}
 		message   *weirv1.FollowResponse
 	)
+	feed.more = func() bool { return message.GetDirectory().GetMore() }
 	return feed.run(ctx, func(ctx context.Context) error {
 		message = &weirv1.FollowResponse{}
-		for _, fill := range []func(context.Context, *weirv1.FollowResponse) error{policies.fill, overrides.fill, regions.fill, shares.fill} {
+		for _, fill := range []func(context.Context, *weirv1.FollowResponse) error{policies.fill, overrides.fill, regions.fill, shares.fill, customers.fill} {
 			if err := fill(ctx, message); err != nil {
 				return err
 			}
@@ -63,6 +68,9 @@ func (c *Coordinator) Follow(ctx context.Context, req *weirv1.FollowRequest, str
 		if feed.cursor.ID != known.ID {
 			known = feed.cursor.Position
 			message.Position = &weirv1.HistoryPosition{Id: known.ID, Time: timestamp(known.Time)}
+		}
+		if update := message.GetDirectory(); update != nil {
+			update.Position.History = &weirv1.HistoryPosition{Id: known.ID, Time: timestamp(known.Time)}
 		}
 		return stream.Send(message)
 	})

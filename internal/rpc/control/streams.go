@@ -32,6 +32,8 @@ type changeFeed struct {
 	store   *policystore.Store
 	streams *Streams // may be nil
 	cursor  policystore.Cursor
+	// more, when set, reports that the last read left something for the next.
+	more func() bool
 }
 
 // run reads and sends now, after each change and at each heartbeat, while the stream's credentials are valid.
@@ -46,7 +48,7 @@ func (f *changeFeed) run(ctx context.Context, read func(context.Context) error, 
 	_, err := f.store.Advance(ctx, &f.cursor)
 	for err == nil {
 		changed := f.store.Changed()
-		if err = f.step(ctx, read, send); err == nil {
+		if err = f.step(ctx, read, send); err == nil && (f.more == nil || !f.more()) {
 			select {
 			case <-ctx.Done():
 				err = ctx.Err()

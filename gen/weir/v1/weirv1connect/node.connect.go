@@ -73,7 +73,7 @@ const (
 
 // CoordinatorServiceClient is a client for the weir.v1.CoordinatorService service.
 type CoordinatorServiceClient interface {
-	// Follow streams policies, overrides and the region's shares: the full state, and then changes.
+	// Follow streams policies, overrides, customers and the region's shares: the full state, and then changes.
 	// It ends with code aborted after a restore or failover of the database.
 	Follow(context.Context, *v1.FollowRequest) (*connect.ServerStreamForClient[v1.FollowResponse], error)
 	// Report sends the demand that a node saw since its last report. The first one adds the region to the list.
@@ -128,7 +128,7 @@ func (c *coordinatorServiceClient) Report(ctx context.Context, req *v1.ReportReq
 
 // CoordinatorServiceHandler is an implementation of the weir.v1.CoordinatorService service.
 type CoordinatorServiceHandler interface {
-	// Follow streams policies, overrides and the region's shares: the full state, and then changes.
+	// Follow streams policies, overrides, customers and the region's shares: the full state, and then changes.
 	// It ends with code aborted after a restore or failover of the database.
 	Follow(context.Context, *v1.FollowRequest, *connect.ServerStream[v1.FollowResponse]) error
 	// Report sends the demand that a node saw since its last report. The first one adds the region to the list.

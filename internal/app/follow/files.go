@@ -1,0 +1,126 @@
+package follow
+
+import (
+	"bufio"
+	"encoding/binary"
+	"errors"
+	"hash/crc32"
+	"io"
+	"os"
+	"path/filepath"
+	"runtime"
+)
+
+// replaceFile writes a file atomically and durably, and creates its directory if needed. flush is File.Sync.
+func replaceFile(file string, flush func(*os.File) error, write func(io.Writer) error) error {
+	if err := os.MkdirAll(filepath.Dir(file), 0o700); err != nil {
+		return err
+	}
+	next, err := os.OpenFile(file+".new", os.O_WRONLY|os.O_CREATE|os.O_TRUNC, 0o600) //nolint:gosec // the operator names it
+	if err != nil {
+		return err
+	}
+	// The content must reach the disk before the name, or a crash leaves an empty file.
+	if err := errors.Join(write(next), flush(next), next.Close()); err != nil {
+		return err
+	}
+	if err := os.Rename(next.Name(), file); err != nil {
+		return err
+	}
+	return flushDirectory(file, flush)
+}
+
+func flushDirectory(file string, flush func(*os.File) error) error {
+	if runtime.GOOS == "windows" { // which cannot sync a directory
+		return nil
+	}
+	directory, err := os.Open(filepath.Dir(file))
+	if err != nil {
+		return err
+	}
+	return errors.Join(flush(directory), directory.Close())
+}
+
+func removeFile(file string) error {
+	if err := os.Remove(file); !errors.Is(err, os.ErrNotExist) {
+		return err
+	}
+	return nil
+}
+
+// A journal is a file of entries, each behind its length and checksum. A crash can leave a
+// part of the last entry, which readers ignore and the next write replaces.
+const entryHeader = 8
+
+func appendEntry(journal, entry []byte) []byte {
+	journal = binary.LittleEndian.AppendUint32(journal, uint32(len(entry))) //nolint:gosec // entries are far smaller
+	return append(binary.LittleEndian.AppendUint32(journal, crc32.ChecksumIEEE(entry)), entry...)
+}
+
+// readJournal passes each entry before the first damaged one to read, with the offset of its end.
+func readJournal(file string, read func(entry []byte, end int64) error) error {
+	f, err := os.Open(file) //nolint:gosec // the operator names it
+	if err != nil {
+		return err
+	}
+	defer func() { _ = f.Close() }()
+	info, err := f.Stat()
+	if err != nil {
+		return err
+	}
+	in := bufio.NewReader(f)
+	for end := int64(0); end+entryHeader <= info.Size(); {
+		var header [entryHeader]byte
+		if _, err := io.ReadFull(in, header[:]); err != nil {
+			return err
+		}
+		length := int64(binary.LittleEndian.Uint32(header[:]))
+		if end += entryHeader + length; length == 0 || end > info.Size() { // a crash can also leave zeros
+			break
+		}
+		entry := make([]byte, length)
+		if _, err := io.ReadFull(in, entry); err != nil {
+			return err
+		}
+		if crc32.ChecksumIEEE(entry) != binary.LittleEndian.Uint32(header[4:]) {
+			break
+		}
+		if err := read(entry, end); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// extendJournal durably writes entries behind the first size bytes of a journal. Size 0 creates it.
+func extendJournal(file string, size int64, entries []byte) error {
+	mode := os.O_WRONLY
+	if size == 0 {
+		mode |= os.O_CREATE
+	}
+	f, err := os.OpenFile(file, mode, 0o600) //nolint:gosec // the operator names it
+	if err != nil {
+		return err
+	}
+	if err = f.Truncate(size); err == nil {
+		_, err = f.WriteAt(entries, size)
+	}
+	if err := errors.Join(err, f.Sync(), f.Close()); err != nil || size > 0 {
+		return err
+	}
+	return flushDirectory(file, (*os.File).Sync)
+}
+
+// journalSize tells when a file is written anew. Waiting until the changes are as large as the
+// whole keeps the bytes written below a fixed multiple of the changes, at any size.
+type journalSize struct {
+	// whole is what the last complete write took, and 0 when the next must be complete.
+	whole int64
+	// changes were appended since.
+	changes int64
+}
+
+// smallFile is the size up to which a file is always written whole.
+const smallFile = 64 << 10
+
+func (s journalSize) dueForRewrite() bool { return s.whole <= smallFile || s.changes > s.whole }

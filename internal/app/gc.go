@@ -1,0 +1,40 @@
+package app
+
+import (
+	"context"
+	"os"
+	"runtime/debug"
+	"runtime/metrics"
+	"time"
+
+	"github.com/weirhq/weir/internal/background"
+)
+
+// How far the heap may grow between collections, in percent of what it holds.
+const (
+	// workingGrowth suits a node that keeps a few megabytes, and makes much garbage.
+	workingGrowth = 400
+	// dataGrowth applies to customers and overrides, which would otherwise take five times their size.
+	dataGrowth = 50
+)
+
+// paceGC adjusts the garbage collector to the bytes of data that the node holds, unless GOGC is set.
+func paceGC(ctx context.Context, data func() int) {
+	if os.Getenv("GOGC") != "" {
+		return
+	}
+	percent, live := workingGrowth, []metrics.Sample{{Name: "/gc/heap/live:bytes"}}
+	debug.SetGCPercent(percent)
+	background.Every(ctx, time.Second/4, func() {
+		metrics.Read(live)
+		// Setting it stops all goroutines for a moment, so small differences wait.
+		if next := gcPercent(float64(live[0].Value.Uint64()), float64(data())); 10*max(next-percent, percent-next) > percent {
+			percent = next
+			debug.SetGCPercent(percent)
+		}
+	})
+}
+
+func gcPercent(live, data float64) int {
+	return int(workingGrowth - (workingGrowth-dataGrowth)*data/max(live, data, 1))
+}
