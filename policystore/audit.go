@@ -25,9 +25,10 @@ const (
 	AuditReset    = "reset"
 	AuditRegion   = "region"
 	AuditDatabase = "database"
+	AuditCustomer = "customer"
 )
 
-var auditKinds = []string{AuditPolicy, AuditOverride, AuditToken, AuditGrant, AuditReset, AuditRegion, AuditDatabase}
+var auditKinds = []string{AuditPolicy, AuditOverride, AuditToken, AuditGrant, AuditReset, AuditRegion, AuditDatabase, AuditCustomer}
 
 // AuditEntry records one change.
 type AuditEntry struct {
@@ -41,7 +42,7 @@ type AuditEntry struct {
 	Kind  string `json:"kind"`
 	// Action is "create", "update" or "delete", or a verb of the kind's own, such as "reset".
 	Action string `json:"action"`
-	// Subject is a policy's id, or the name of a token or region.
+	// Subject is the id of a policy or customer, or the name of a token or region.
 	Subject string `json:"subject"`
 	// Key holds the customer's key values as quota.Policy.Customer shows them, with secrets hashed.
 	Key []string `json:"key,omitempty"`

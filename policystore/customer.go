@@ -18,6 +18,8 @@ type customer struct {
 	overrides []layers       // of each policy
 	// meter and own are nil when no schedule is stored.
 	meter, own *quota.Schedule
+	// directory is nil unless the customer directory has a calendar for the key.
+	directory *quota.Schedule
 }
 
 func readCustomer(ctx context.Context, rows Backend, policies []quota.Policy, key []string) (c *customer, err error) {
@@ -41,7 +43,15 @@ func (c *customer) position(policy string) int {
 }
 
 func (c *customer) limit(policy int) *quota.Limit {
-	return limitOf(&c.policies[policy], c.key, c.overrides[policy].row(), c.meter, c.own)
+	return limitOf(&c.policies[policy], c.key, c.overrides[policy].row(), c.directory, c.meter, c.own)
+}
+
+// base returns the calendar that is asked for at a time, without overrides.
+func (c *customer) base(at time.Time) quota.Calendar {
+	if c.directory == nil {
+		return c.policies[0].Calendar()
+	}
+	return c.policies[0].Calendar().With(c.directory.Wanted(at))
 }
 
 // save stores the customer's schedule, or returns errStale if the rows are no longer those that c holds.
@@ -50,7 +60,7 @@ func (c *customer) save(ctx context.Context, rows Backend, s quota.Schedule) err
 	if err != nil {
 		return err
 	}
-	if !reflect.DeepEqual(current, c) {
+	if current.directory = c.directory; !reflect.DeepEqual(current, c) { // the directory has a lock of its own
 		return errStale
 	}
 	return putSchedules(ctx, rows, s)
@@ -100,7 +110,7 @@ type rescheduling struct {
 
 // reschedule plans the schedule that follows from an edit. It returns nil when none is to be stored.
 func (s *Store) reschedule(ctx context.Context, policies []quota.Policy, e *overrideEdit) (*rescheduling, error) {
-	c, err := readCustomer(ctx, s.rows, policies, e.Key)
+	c, err := s.readCustomer(ctx, policies, e.Key)
 	if err != nil {
 		return nil, err
 	}
@@ -110,7 +120,8 @@ func (s *Store) reschedule(ctx context.Context, policies []quota.Policy, e *over
 	}
 	overrides := slices.Clone(c.overrides)
 	overrides[c.position(e.Policy)] = e.after
-	at, base := now().Add(notice), policies[0].Calendar()
+	at := now().Add(notice)
+	base := c.base(at)
 	from := base.With(schedule.Wanted(at))
 	followOverrides(&schedule, at, e.standingCalendar(lastCalendar(&schedule), overrides), overrides)
 	to := base.With(schedule.Wanted(at))

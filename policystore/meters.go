@@ -146,7 +146,7 @@ func (m *meterPlan) change(ctx context.Context, known *quota.Schedule, p *quota.
 	}
 	changeCalendar(known, now().Add(notice), p.Calendar())
 	m.schedules = append(m.schedules, *known)
-	if pending := describePending(limitOf(p, nil, nil, known)); pending != "" {
+	if pending := describePending(limitOf(p, nil, nil, nil, known)); pending != "" {
 		switch was.Period {
 		case p.Period:
 		case quota.PeriodLifetime:

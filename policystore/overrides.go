@@ -148,7 +148,7 @@ func (e *overrideEdit) auditEntries() ([]AuditEntry, error) {
 }
 
 func (e *overrideEdit) rescheduledLimit() *quota.Limit {
-	return limitOf(e.policy, e.Key, nil, e.calendar.customer.meter, &e.calendar.schedule)
+	return limitOf(e.policy, e.Key, nil, e.calendar.customer.directory, e.calendar.customer.meter, &e.calendar.schedule)
 }
 
 func (e *overrideEdit) warnings() (list []string) {

@@ -67,6 +67,8 @@ type Store struct {
 	usage    Usage
 	upgraded func() error
 	adopted  adoption
+	// calendars is nil without UseCalendars.
+	calendars func(ctx context.Context, customer string) (*quota.Schedule, error)
 
 	mu      sync.Mutex
 	changed chan struct{}

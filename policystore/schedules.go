@@ -79,7 +79,7 @@ func (s *Store) Index(ctx context.Context) (*quota.Index, error) {
 
 // PendingCalendar says when a new calendar starts for a key of a quota, or returns "" if none is scheduled.
 func (s *Store) PendingCalendar(ctx context.Context, p *quota.Policy, key []string) (string, error) {
-	c, err := readCustomer(ctx, s.rows, []quota.Policy{*p}, key)
+	c, err := s.readCustomer(ctx, []quota.Policy{*p}, key)
 	if err != nil {
 		return "", err
 	}
@@ -135,8 +135,9 @@ func changeCalendar(s *quota.Schedule, at time.Time, to quota.Calendar) {
 }
 
 // limitOf applies a quota to a key. The override and any schedule may be nil.
-func limitOf(p *quota.Policy, key []string, o *quota.Override, schedules ...*quota.Schedule) *quota.Limit {
+func limitOf(p *quota.Policy, key []string, o *quota.Override, directory *quota.Schedule, schedules ...*quota.Schedule) *quota.Limit {
 	index := quota.NewIndex(quota.Set{Policies: []quota.Policy{*p}}, nil)
+	index.UseCalendars(func(string) *quota.Schedule { return directory })
 	if o != nil {
 		index.Override([]quota.Override{*o})
 	}

@@ -119,16 +119,9 @@ func (r GrantRequest) validate() error {
 
 // blankEntry returns an entry without usage for the customer's current period, and the account of the period before, if there is one.
 func (l *Ledger) blankEntry(ctx context.Context, policy string, attributes map[string]string) (blank Entry, previous []quota.Account, err error) {
-	index, err := l.index.current(ctx, l.policies)
+	limit, err := l.index.limit(ctx, l.policies, policy, attributes)
 	if err != nil {
 		return Entry{}, nil, err
-	}
-	if index.Set().Policy(policy) == nil {
-		return Entry{}, nil, fmt.Errorf("%w: policy: %q does not exist; give the id of the customer's quota policy", quota.ErrNotFound, policy)
-	}
-	limit, ok := index.Limit(policy, attributes)
-	if !ok || limit.Policy.Algorithm != quota.Quota {
-		return Entry{}, nil, fmt.Errorf("%w: policy: %s is not a quota; use an override to raise a rate limit", quota.ErrInvalid, policy)
 	}
 	if err := checkKey(limit.Policy, attributes); err != nil {
 		return Entry{}, nil, err

@@ -2,6 +2,7 @@ package usage
 
 import (
 	"context"
+	"fmt"
 	"sync"
 	"time"
 
@@ -23,10 +24,32 @@ type indexCache struct {
 	history policystore.Cursor
 }
 
-// current returns the policies, overrides and schedules in force.
-func (c *indexCache) current(ctx context.Context, policies *policystore.Store) (*quota.Index, error) {
+// limit applies a quota to a customer.
+func (c *indexCache) limit(ctx context.Context, policies *policystore.Store, policy string, attributes map[string]string) (quota.Limit, error) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
+	index, err := c.currentLocked(ctx, policies)
+	if err != nil {
+		return quota.Limit{}, err
+	}
+	p := index.Set().Policy(policy)
+	if p == nil {
+		return quota.Limit{}, fmt.Errorf("%w: policy: %q does not exist; give the id of the customer's quota policy", quota.ErrNotFound, policy)
+	}
+	schedule, err := policies.CustomerSchedule(ctx, p, attributes)
+	if err != nil {
+		return quota.Limit{}, err
+	}
+	index.UseCalendars(func(string) *quota.Schedule { return schedule })
+	limit, ok := index.Limit(policy, attributes)
+	if !ok || limit.Policy.Algorithm != quota.Quota {
+		return quota.Limit{}, fmt.Errorf("%w: policy: %s is not a quota; use an override to raise a rate limit", quota.ErrInvalid, policy)
+	}
+	return limit, nil
+}
+
+// currentLocked returns the policies, overrides and schedules in force.
+func (c *indexCache) currentLocked(ctx context.Context, policies *policystore.Store) (*quota.Index, error) {
 	continuous, err := policies.Advance(ctx, &c.history)
 	if err != nil {
 		return nil, err

@@ -95,14 +95,48 @@ func (o Order) compare(a, b *Cursor) int {
 
 // Prune implements EntryStore.
 func (m *Memory) Prune(_ context.Context, endedBefore time.Time) error {
+	m.delete(func(key string) bool { return Filter{EndsBefore: endedBefore}.matches(m.entries[key].Account) })
+	return nil
+}
+
+// Delete removes entries with their grants and events.
+func (m *Memory) Delete(_ context.Context, keys []string) error {
+	m.delete(func(key string) bool { return slices.Contains(keys, key) })
+	return nil
+}
+
+// delete calls old with the lock held.
+func (m *Memory) delete(old func(key string) bool) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	old := func(key string) bool { return Filter{EndsBefore: endedBefore}.matches(m.entries[key].Account) }
 	maps.DeleteFunc(m.grants, func(_ string, g Grant) bool { return old(g.Key) })
 	maps.DeleteFunc(m.topUps, func(_ string, t TopUp) bool { return old(t.Key) })
 	maps.DeleteFunc(m.events, func(_ string, e Event) bool { return old(e.Key) })
 	maps.DeleteFunc(m.entries, func(key string, _ Entry) bool { return old(key) })
-	return nil
+}
+
+// MetersByFirstValue returns, for each of the values that starts the key of some entries, their meters.
+func (m *Memory) MetersByFirstValue(ctx context.Context, values []string) (map[string][]string, error) {
+	entries, err := m.FindByValue(ctx, values)
+	meters := map[string][]string{}
+	for _, e := range entries {
+		if first := e.Account.Customer[0]; slices.Contains(values, first) && !slices.Contains(meters[first], e.Account.Meter) {
+			meters[first] = append(meters[first], e.Account.Meter)
+		}
+	}
+	return meters, err
+}
+
+// FindByValue returns the entries that have one of the values anywhere in their key.
+func (m *Memory) FindByValue(_ context.Context, values []string) (found []Entry, err error) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	for _, e := range m.entries {
+		if slices.ContainsFunc(e.Account.Customer, func(value string) bool { return slices.Contains(values, value) }) {
+			found = append(found, e)
+		}
+	}
+	return found, nil
 }
 
 // Grant implements GrantStore.

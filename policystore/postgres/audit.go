@@ -18,10 +18,8 @@ func (b *Backend) Audited(ctx context.Context, change func(policystore.Backend) 
 		return Translate(err)
 	}
 	defer func() { _ = tx.Rollback(ctx) }() // does nothing after the commit
-	// The timeout releases the lock of a coordinator that hangs.
-	if _, err := tx.Exec(ctx, `SELECT set_config('idle_in_transaction_session_timeout', '10s', true),
-		pg_advisory_xact_lock(hashtextextended('weir audit ' || current_schema(), 0))`); err != nil {
-		return Translate(err)
+	if err := lockAudit(ctx, tx); err != nil {
+		return err
 	}
 	if err := RequireComplete(ctx, tx); err != nil {
 		return err
@@ -30,14 +28,29 @@ func (b *Backend) Audited(ctx context.Context, change func(policystore.Backend) 
 	if err != nil {
 		return err
 	}
-	if err := AppendAudit(ctx, tx, entries); err != nil {
+	if err := appendAudit(ctx, tx, entries); err != nil {
 		return err
 	}
 	return Translate(tx.Commit(ctx))
 }
 
+// lockAudit makes entries commit in the order of their numbers. The timeout releases the lock of a coordinator that hangs.
+func lockAudit(ctx context.Context, tx pgx.Tx) error {
+	_, err := tx.Exec(ctx, `SELECT set_config('idle_in_transaction_session_timeout', '10s', true),
+		pg_advisory_xact_lock(hashtextextended('weir audit ' || current_schema(), 0))`)
+	return Translate(err)
+}
+
 // AppendAudit adds entries to the audit log within the caller's transaction. Each needs its ID and Time.
+// Other audited changes wait from then on, so make it the last step.
 func AppendAudit(ctx context.Context, tx pgx.Tx, entries []policystore.AuditEntry) error {
+	if err := lockAudit(ctx, tx); err != nil {
+		return err
+	}
+	return appendAudit(ctx, tx, entries)
+}
+
+func appendAudit(ctx context.Context, tx pgx.Tx, entries []policystore.AuditEntry) error {
 	if len(entries) == 0 {
 		return nil
 	}
