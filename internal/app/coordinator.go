@@ -16,6 +16,9 @@ import (
 	sharespg "github.com/weirhq/weir/coordinator/postgres"
 	"github.com/weirhq/weir/gen/weir/v1/weirv1connect"
 	"github.com/weirhq/weir/internal/console"
+	"github.com/weirhq/weir/internal/customers"
+	customersmem "github.com/weirhq/weir/internal/customers/memory"
+	customerspg "github.com/weirhq/weir/internal/customers/postgres"
 	"github.com/weirhq/weir/internal/rpc/auth"
 	"github.com/weirhq/weir/internal/rpc/control"
 	"github.com/weirhq/weir/internal/rpc/peer"
@@ -80,7 +83,8 @@ func (c *CoordinatorConfig) Run(ctx context.Context) error {
 	c.warnIfExposed(p, g, l.Addr())
 	reg := newRegistry()
 	group, ctx := errgroup.WithContext(ctx)
-	policies, shares, entries := c.InMemory, coordinator.Store(coordinator.NewMemory()), usage.Store(usage.NewMemory())
+	policies, shares, entries := c.InMemory, coordinator.Store(coordinator.NewMemory()), usageStore(usage.NewMemory())
+	customerRows := customers.Backend(customersmem.New(c.InMemory))
 	guard := auth.Guard{Secrets: p.secrets, AnonymousBootstrap: !c.authRequired(), Refused: auth.NewRefusedCounter(reg)}
 	database, streams := &databaseWatch{}, &control.Streams{}
 	if c.InMemory == nil {
@@ -90,7 +94,7 @@ func (c *CoordinatorConfig) Run(ctx context.Context) error {
 		}
 		defer pools.close()
 		pool := pools.work
-		policies, shares, entries = policystore.New(postgres.New(pool)), sharespg.New(pool), usagepg.New(pool)
+		policies, shares, entries, customerRows = policystore.New(postgres.New(pool)), sharespg.New(pool), usagepg.New(pool), customerspg.New(pool)
 		database = followDatabase(ctx, group, pools, &guard, policies, streams)
 	}
 	living, members := membership(g.View)
@@ -99,6 +103,7 @@ func (c *CoordinatorConfig) Run(ctx context.Context) error {
 	defer transport.CloseIdleConnections()
 	ledger.Store, ledger.Policies, ledger.Regions, ledger.Registerer = entries, policies, peer.NewClient("", g.View, transport), reg
 	accounts := usage.New(ledger)
+	serveCustomers(ctx, group, mux, customers.Config{Backend: customerRows, Policies: policies, Ledger: accounts, Usage: entries}, members)
 	protectUsage(ctx, group, policies, accounts, members)
 	serveUsage(ctx, group, mux, accounts)
 	handleOps(mux, reg, database.ready)

@@ -65,6 +65,10 @@ var admitted = map[string]string{
 	"TopologyService.ResumeRegion": allowAdmins,
 	"TopologyService.RemoveRegion": allowAdmins,
 
+	"CustomerService.GetCustomer":   allowViewers,
+	"CustomerService.ListCustomers": allowViewers,
+	"weir/v1/customer.proto":        allowEditors,
+
 	"RestoreService.GetRestore":         allowViewers,
 	"RestoreService.AcknowledgeRestore": allowAdmins,
 

@@ -63,6 +63,14 @@ var rules = withClusterServices(map[string]rule{
 	weirv1connect.TopologyServiceResumeRegionProcedure: admins,
 	weirv1connect.TopologyServiceRemoveRegionProcedure: admins,
 
+	weirv1connect.CustomerServiceGetCustomerProcedure:       viewers,
+	weirv1connect.CustomerServiceListCustomersProcedure:     viewers,
+	weirv1connect.CustomerServiceSetCustomerProcedure:       editors,
+	weirv1connect.CustomerServiceAddCustomerKeyProcedure:    editors,
+	weirv1connect.CustomerServiceRemoveCustomerKeyProcedure: editors,
+	weirv1connect.CustomerServiceDeleteCustomerProcedure:    editors, // control.Customers holds purges to admins
+	weirv1connect.CustomerServiceImportCustomersProcedure:   editors,
+
 	weirv1connect.RestoreServiceGetRestoreProcedure:         viewers,
 	weirv1connect.RestoreServiceAcknowledgeRestoreProcedure: admins,
 

@@ -24,9 +24,12 @@ const FeatureRegions = "regions"
 // FeatureWithdrawals is the support for quota.Record.Withdrawn.
 const FeatureWithdrawals = "withdrawals"
 
+// FeatureCustomers is the support for the customer directory.
+const FeatureCustomers = "customers"
+
 // Features returns this build's features, as in regional.Member.Features.
 var Features = sync.OnceValue(func() string {
-	return strings.Join(append(quota.SupportedFeatures(), FeatureSchedules, FeatureRegions, FeatureWithdrawals), ",")
+	return strings.Join(append(quota.SupportedFeatures(), FeatureSchedules, FeatureRegions, FeatureWithdrawals, FeatureCustomers), ",")
 })
 
 // Supports reports whether a comma-separated list has a feature.

@@ -1,0 +1,171 @@
+package control
+
+import (
+	"context"
+	"fmt"
+	"math"
+	"time"
+
+	"connectrpc.com/connect"
+
+	weirv1 "github.com/weirhq/weir/gen/weir/v1"
+	"github.com/weirhq/weir/internal/customers"
+	"github.com/weirhq/weir/internal/directory"
+	"github.com/weirhq/weir/internal/rpc"
+	"github.com/weirhq/weir/internal/rpc/auth"
+	"github.com/weirhq/weir/internal/rpc/wire"
+	"github.com/weirhq/weir/policystore"
+	"github.com/weirhq/weir/quota"
+)
+
+// Customers is CustomerService.
+type Customers struct{ Store *customers.Store }
+
+// GetCustomer returns one customer.
+func (s Customers) GetCustomer(ctx context.Context, req *weirv1.GetCustomerRequest) (*weirv1.GetCustomerResponse, error) {
+	c, err := s.Store.Get(ctx, req.GetId())
+	if err != nil {
+		return nil, err
+	}
+	shown, err := s.show(ctx, c)
+	if err != nil {
+		return nil, err
+	}
+	warnings, err := s.Store.Warnings(ctx, &c)
+	return &weirv1.GetCustomerResponse{Customer: shown[0], Warnings: warnings}, err
+}
+
+// ListCustomers returns one page of customers.
+func (s Customers) ListCustomers(ctx context.Context, req *weirv1.ListCustomersRequest) (*weirv1.ListCustomersResponse, error) {
+	found, err := s.Store.Search(ctx, directory.Query{Text: req.GetSearch(), After: req.GetPageToken(), Limit: int(req.GetPageSize())})
+	if err != nil {
+		return nil, err
+	}
+	shown, err := s.show(ctx, found.Customers...)
+	return &weirv1.ListCustomersResponse{Customers: shown, NextPageToken: found.Next, Total: found.Total, PrefixOnly: found.PrefixOnly}, err
+}
+
+// show converts customers. Viewers get digests for the values of secret attributes.
+func (s Customers) show(ctx context.Context, list ...directory.Customer) (shown []*weirv1.Customer, err error) {
+	var secrets customers.Secrets
+	if !auth.HasRole(ctx, policystore.Editor) {
+		if secrets, err = s.Store.Secrets(ctx); err != nil {
+			return nil, err
+		}
+	}
+	for _, c := range list {
+		c.Attributes, c.Keys = secrets.Hide(c.Attributes), c.KeysAt(time.Now())
+		shown = append(shown, wire.CustomerMessage(&c))
+	}
+	return shown, nil
+}
+
+// SetCustomer creates or changes a customer.
+func (s Customers) SetCustomer(ctx context.Context, req *weirv1.SetCustomerRequest) (*weirv1.SetCustomerResponse, error) {
+	by, err := customerAuthor(ctx, req.GetMessage())
+	if err != nil {
+		return nil, err
+	}
+	edit, err := wire.CustomerEdit(req.GetCustomer())
+	if err != nil {
+		return nil, err
+	}
+	result, err := s.Store.Set(ctx, edit, by)
+	if err != nil {
+		return nil, err
+	}
+	return &weirv1.SetCustomerResponse{Customer: wire.CustomerMessage(&result.Customer), Created: result.Created, Warnings: result.Warnings}, nil
+}
+
+// AddCustomerKey gives a customer a key.
+func (s Customers) AddCustomerKey(ctx context.Context, req *weirv1.AddCustomerKeyRequest) (*weirv1.AddCustomerKeyResponse, error) {
+	by, err := customerAuthor(ctx, req.GetMessage())
+	if err != nil {
+		return nil, err
+	}
+	hash, err := directory.ParseKey(req.GetApiKey())
+	if err != nil {
+		return nil, err
+	}
+	return &weirv1.AddCustomerKeyResponse{Key: wire.KeyMessage(directory.Key{Hash: hash})}, s.Store.AddKey(ctx, req.GetId(), hash, by)
+}
+
+// RemoveCustomerKey ends a key.
+func (s Customers) RemoveCustomerKey(ctx context.Context, req *weirv1.RemoveCustomerKeyRequest) (*weirv1.RemoveCustomerKeyResponse, error) {
+	by, err := customerAuthor(ctx, req.GetMessage())
+	if err != nil {
+		return nil, err
+	}
+	after := time.Duration(min(max(req.GetAfterMs(), -1), math.MaxInt64/int64(time.Millisecond))) * time.Millisecond
+	key, err := s.Store.RemoveKey(ctx, req.GetId(), req.GetApiKey(), after, by)
+	return &weirv1.RemoveCustomerKeyResponse{Key: wire.KeyMessage(key)}, err
+}
+
+// DeleteCustomer removes a customer. Only admins may purge, which destroys the basis of invoices.
+func (s Customers) DeleteCustomer(ctx context.Context, req *weirv1.DeleteCustomerRequest) (*weirv1.DeleteCustomerResponse, error) {
+	by, err := customerAuthor(ctx, req.GetMessage())
+	if err == nil && req.GetPurge() {
+		err = auth.RequireRole(ctx, policystore.Admin)
+	}
+	if err != nil {
+		return nil, err
+	}
+	d, err := s.Store.Delete(ctx, req.GetId(), req.GetPurge(), by)
+	//nolint:gosec // counts of one customer
+	return &weirv1.DeleteCustomerResponse{Keys: int32(d.Keys), Overrides: int32(d.Overrides), Purged: int32(d.Purged), Remains: d.Remains}, err
+}
+
+// ImportCustomers applies a stream of edits, all or none.
+func (s Customers) ImportCustomers(ctx context.Context, stream *connect.ClientStream[weirv1.ImportCustomersRequest]) (*weirv1.ImportCustomersResponse, error) {
+	if !stream.Receive() {
+		return &weirv1.ImportCustomersResponse{}, stream.Err()
+	}
+	first := stream.Msg()
+	by, err := customerAuthor(ctx, first.GetMessage())
+	if err != nil {
+		return nil, err
+	}
+	result, err := s.Store.Import(ctx, customers.Import{
+		Author: by, DryRun: first.GetDryRun(), Total: first.GetTotal(),
+		Batches: func(yield func([]directory.Edit, error) bool) {
+			for more := yield(editsOf(ctx, first)); more; {
+				if !stream.Receive() {
+					yield(nil, stream.Err())
+					return
+				}
+				if m := stream.Msg(); m.GetTotal() != 0 || m.GetDryRun() || m.GetMessage() != "" {
+					more = yield(nil, fmt.Errorf("%w: total, dryRun and message belong in the first message only", quota.ErrInvalid))
+				} else {
+					more = yield(editsOf(ctx, m))
+				}
+			}
+		},
+	})
+	response := &weirv1.ImportCustomersResponse{
+		Created: result.Created, Updated: result.Updated, Unchanged: result.Unchanged, KeysAdded: result.KeysAdded,
+		Warnings: result.Warnings, ProblemCount: result.ProblemCount,
+	}
+	for _, p := range result.Problems {
+		problem := &weirv1.CustomerProblem{Id: p.ID, Field: p.Field, Problem: p.Problem}
+		if p.Key != nil {
+			problem.KeyDigest = p.Key.String()
+		}
+		response.Problems = append(response.Problems, problem)
+	}
+	return response, err
+}
+
+// editsOf reads one message of an import, if the stream's token is still valid.
+func editsOf(ctx context.Context, m *weirv1.ImportCustomersRequest) (edits []directory.Edit, err error) {
+	edits = make([]directory.Edit, len(m.GetCustomers()))
+	for i, e := range m.GetCustomers() {
+		if edits[i], err = wire.CustomerEdit(e); err != nil {
+			return nil, fmt.Errorf("customer %.128q: %w", e.GetId(), err)
+		}
+	}
+	return edits, auth.Reauthorise(ctx)
+}
+
+func customerAuthor(ctx context.Context, message string) (customers.Author, error) {
+	return customers.Author{Name: auth.Author(ctx), Message: message}, rpc.ValidText("message", message)
+}
