@@ -51,8 +51,8 @@ func (c *cli) audit() *cobra.Command {
 		for _, e := range page.GetEntries() {
 			subject := strings.Join(append([]string{e.GetSubject()}, e.GetKey()...), " ")
 			rows = append(rows, []string{
-				when(e.GetTime()), auditCell(cmp.Or(e.GetActor(), "-")), e.GetKind(), auditCell(e.GetAction()),
-				auditCell(subject), auditCell(auditChange(e.GetBefore(), e.GetAfter())), auditCell(e.GetMessage()),
+				when(e.GetTime()), cmp.Or(e.GetActor(), "-"), e.GetKind(), e.GetAction(),
+				subject, auditChange(e.GetBefore(), e.GetAfter()), e.GetMessage(),
 			})
 			r.Before = e.GetNumber()
 		}
@@ -105,12 +105,4 @@ func auditFields(object *structpb.Struct) map[string]string {
 		}
 	}
 	return fields
-}
-
-// auditCell quotes text that could forge a row or control the terminal.
-func auditCell(text string) string {
-	if strings.ContainsFunc(text, func(r rune) bool { return !strconv.IsPrint(r) }) {
-		return strconv.Quote(text)
-	}
-	return text
 }

@@ -43,10 +43,11 @@ const (
 
 // cli is what all commands share.
 type cli struct {
-	in       io.Reader
-	out, err io.Writer
-	root     *cobra.Command
-	started  bool // false while the arguments are still being read
+	in io.Reader
+	// out and err escape control characters. data is the standard output for exports.
+	out, err, data io.Writer
+	root           *cobra.Command
+	started        bool // false while the arguments are still being read
 }
 
 func newCLI(in io.Reader, out, errOut io.Writer) *cli {
@@ -59,7 +60,7 @@ func newCLI(in io.Reader, out, errOut io.Writer) *cli {
 		SilenceUsage:      true,
 		PersistentPreRunE: func(cmd *cobra.Command, _ []string) error { return fromEnvironment(cmd.Flags()) },
 	}
-	c := &cli{in: in, out: out, err: errOut, root: root}
+	c := &cli{in: in, out: &textWriter{to: out}, err: &textWriter{to: errOut}, data: dataWriter(out), root: root}
 	root.SetVersionTemplate("weir {{.Version}}\n")
 	root.SetOut(out)
 	root.SetErr(errOut)
@@ -164,7 +165,11 @@ func (c *call) print(answer proto.Message, rows ...[]string) error {
 	}
 	w := tabwriter.NewWriter(c.out, 0, 0, 2, ' ', 0)
 	for _, row := range rows {
-		fmt.Fprintln(w, strings.TrimRight(strings.Join(row, "\t"), "\t"))
+		cells := make([]string, len(row))
+		for i, text := range row {
+			cells[i] = cell(text)
+		}
+		fmt.Fprintln(w, strings.TrimRight(strings.Join(cells, "\t"), "\t"))
 	}
 	return w.Flush()
 }

@@ -140,7 +140,7 @@ func (c *call) exportUsage(ctx context.Context, r *weirv1.ExportUsageRequest) er
 	}
 	defer stream.Close()
 	for stream.Receive() {
-		if _, err := c.out.Write(stream.Msg().GetData()); err != nil {
+		if _, err := c.data.Write(stream.Msg().GetData()); err != nil {
 			return err
 		}
 		c.printWarnings(stream.Msg().GetWarnings())

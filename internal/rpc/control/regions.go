@@ -56,7 +56,7 @@ func (s Regions) ListRegions(ctx context.Context, _ *weirv1.ListRegionsRequest) 
 // DrainRegion marks a region as draining, and waits a while for the nodes to follow.
 func (s Regions) DrainRegion(ctx context.Context, req *weirv1.DrainRegionRequest) (*weirv1.DrainRegionResponse, error) {
 	name := req.GetName()
-	if err := s.mayDrain(ctx, name); err != nil {
+	if err := cmp.Or(wire.ValidMessage(req.GetMessage()), s.mayDrain(ctx, name)); err != nil {
 		return nil, err
 	}
 	if err := s.retire(ctx, policystore.RegionChange{Name: name, State: quota.RegionDraining, Author: auth.Author(ctx), Message: req.GetMessage()}); err != nil {
@@ -114,12 +114,18 @@ func errNoNodes(region string) error {
 
 // ResumeRegion undoes a drain. The region's shares then grow in steps, like those of a new one.
 func (s Regions) ResumeRegion(ctx context.Context, req *weirv1.ResumeRegionRequest) (*weirv1.ResumeRegionResponse, error) {
+	if err := wire.ValidMessage(req.GetMessage()); err != nil {
+		return nil, err
+	}
 	change := policystore.RegionChange{Name: req.GetName(), State: quota.RegionActive, Author: auth.Author(ctx), Message: req.GetMessage()}
 	return &weirv1.ResumeRegionResponse{}, s.Store.ChangeRegion(ctx, change)
 }
 
 // RemoveRegion forgets a region in which nothing runs.
 func (s Regions) RemoveRegion(ctx context.Context, req *weirv1.RemoveRegionRequest) (*weirv1.RemoveRegionResponse, error) {
+	if err := wire.ValidMessage(req.GetMessage()); err != nil {
+		return nil, err
+	}
 	name := req.GetName()
 	if _, err := s.Store.Region(ctx, name); err != nil {
 		return nil, err

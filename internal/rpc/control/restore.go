@@ -5,6 +5,7 @@ import (
 
 	weirv1 "github.com/weirhq/weir/gen/weir/v1"
 	"github.com/weirhq/weir/internal/rpc/auth"
+	"github.com/weirhq/weir/internal/rpc/wire"
 	"github.com/weirhq/weir/policystore"
 )
 
@@ -22,5 +23,8 @@ func (s Restores) GetRestore(ctx context.Context, _ *weirv1.GetRestoreRequest) (
 
 // AcknowledgeRestore records that the loss was reviewed.
 func (s Restores) AcknowledgeRestore(ctx context.Context, req *weirv1.AcknowledgeRestoreRequest) (*weirv1.AcknowledgeRestoreResponse, error) {
+	if err := wire.ValidMessage(req.GetMessage()); err != nil {
+		return nil, err
+	}
 	return &weirv1.AcknowledgeRestoreResponse{}, s.Store.AcknowledgeRestore(ctx, auth.Author(ctx), req.GetMessage())
 }

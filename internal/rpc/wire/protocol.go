@@ -2,7 +2,9 @@ package wire
 
 import (
 	"fmt"
+	"strings"
 	"time"
+	"unicode/utf8"
 
 	"google.golang.org/protobuf/reflect/protoreflect"
 
@@ -25,6 +27,20 @@ const MaxAuditBatch = 100
 func ValidSeconds(seconds int32) error {
 	if seconds < 1 || seconds > 10 {
 		return fmt.Errorf("%w: seconds: cannot be %d; use 1 to 10", quota.ErrInvalid, seconds)
+	}
+	return nil
+}
+
+// MaxMessageBytes bounds the reason that is given for a change.
+const MaxMessageBytes = 4096
+
+// ValidMessage checks the reason for a change.
+func ValidMessage(text string) error {
+	switch {
+	case len(text) > MaxMessageBytes:
+		return fmt.Errorf("%w: message: has %d bytes; use at most %d", quota.ErrInvalid, len(text), MaxMessageBytes)
+	case !utf8.ValidString(text), strings.Contains(text, "\x00"):
+		return fmt.Errorf("%w: message: has a zero byte or is not valid UTF-8; write plain text", quota.ErrInvalid)
 	}
 	return nil
 }
