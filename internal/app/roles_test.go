@@ -86,6 +86,13 @@ var admitted = map[string]string{
 
 	"GrantService.WithdrawGrant": allowEditors,
 
+	"BlockService.ListBlocks":  allowViewers,
+	"BlockService.SetBlock":    allowEditors,
+	"BlockService.RemoveBlock": allowEditors,
+
+	"NameService.ResolveName": allowViewers,
+	"NameService.Recall":      allowMembers,
+
 	"ServerReflection.ServerReflectionInfo": allowAnyRole,
 
 	"grpc/health/v1/health.proto": allowEveryone,

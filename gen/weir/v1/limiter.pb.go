@@ -168,6 +168,8 @@ type CheckResponse struct {
 	Warnings []string `protobuf:"bytes,9,rep,name=warnings,proto3" json:"warnings,omitempty"`
 	// Receipt is opaque text that says which quotas an admitted check charged, and where. Pass it to Settle or Refund.
 	Receipt string `protobuf:"bytes,10,opt,name=receipt,proto3" json:"receipt,omitempty"`
+	// Blocked is present when a block denies the request. No policy is then asked or charged, so only a look has decisions.
+	Blocked *Blocked `protobuf:"bytes,11,opt,name=blocked,proto3" json:"blocked,omitempty"`
 	// Wait is how long an allowed request must sleep until its turn. Only checks with max_wait_ms get one.
 	WaitMs        int64 `protobuf:"varint,30,opt,name=wait_ms,json=waitMs,proto3" json:"wait_ms,omitempty"`
 	unknownFields protoimpl.UnknownFields
@@ -274,9 +276,80 @@ func (x *CheckResponse) GetReceipt() string {
 	return ""
 }
 
+func (x *CheckResponse) GetBlocked() *Blocked {
+	if x != nil {
+		return x.Blocked
+	}
+	return nil
+}
+
 func (x *CheckResponse) GetWaitMs() int64 {
 	if x != nil {
 		return x.WaitMs
+	}
+	return 0
+}
+
+// Blocked describes the block that denies a request. Of several, it is the one that lasts longest.
+type Blocked struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// Attribute that is blocked, such as customer, apiKey or ip.
+	Attribute string `protobuf:"bytes,1,opt,name=attribute,proto3" json:"attribute,omitempty"`
+	// Value that is blocked, as lists of blocks show it; only for a look.
+	Value string `protobuf:"bytes,2,opt,name=value,proto3" json:"value,omitempty"`
+	// End of the block in Unix milliseconds; absent when it lasts until it is removed.
+	ExpiresAtMs   int64 `protobuf:"varint,3,opt,name=expires_at_ms,json=expiresAtMs,proto3" json:"expires_at_ms,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Blocked) Reset() {
+	*x = Blocked{}
+	mi := &file_weir_v1_limiter_proto_msgTypes[2]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Blocked) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Blocked) ProtoMessage() {}
+
+func (x *Blocked) ProtoReflect() protoreflect.Message {
+	mi := &file_weir_v1_limiter_proto_msgTypes[2]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Blocked.ProtoReflect.Descriptor instead.
+func (*Blocked) Descriptor() ([]byte, []int) {
+	return file_weir_v1_limiter_proto_rawDescGZIP(), []int{2}
+}
+
+func (x *Blocked) GetAttribute() string {
+	if x != nil {
+		return x.Attribute
+	}
+	return ""
+}
+
+func (x *Blocked) GetValue() string {
+	if x != nil {
+		return x.Value
+	}
+	return ""
+}
+
+func (x *Blocked) GetExpiresAtMs() int64 {
+	if x != nil {
+		return x.ExpiresAtMs
 	}
 	return 0
 }
@@ -294,7 +367,7 @@ type Header struct {
 
 func (x *Header) Reset() {
 	*x = Header{}
-	mi := &file_weir_v1_limiter_proto_msgTypes[2]
+	mi := &file_weir_v1_limiter_proto_msgTypes[3]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -306,7 +379,7 @@ func (x *Header) String() string {
 func (*Header) ProtoMessage() {}
 
 func (x *Header) ProtoReflect() protoreflect.Message {
-	mi := &file_weir_v1_limiter_proto_msgTypes[2]
+	mi := &file_weir_v1_limiter_proto_msgTypes[3]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -319,7 +392,7 @@ func (x *Header) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Header.ProtoReflect.Descriptor instead.
 func (*Header) Descriptor() ([]byte, []int) {
-	return file_weir_v1_limiter_proto_rawDescGZIP(), []int{2}
+	return file_weir_v1_limiter_proto_rawDescGZIP(), []int{3}
 }
 
 func (x *Header) GetName() string {
@@ -380,7 +453,7 @@ type Decision struct {
 
 func (x *Decision) Reset() {
 	*x = Decision{}
-	mi := &file_weir_v1_limiter_proto_msgTypes[3]
+	mi := &file_weir_v1_limiter_proto_msgTypes[4]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -392,7 +465,7 @@ func (x *Decision) String() string {
 func (*Decision) ProtoMessage() {}
 
 func (x *Decision) ProtoReflect() protoreflect.Message {
-	mi := &file_weir_v1_limiter_proto_msgTypes[3]
+	mi := &file_weir_v1_limiter_proto_msgTypes[4]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -405,7 +478,7 @@ func (x *Decision) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Decision.ProtoReflect.Descriptor instead.
 func (*Decision) Descriptor() ([]byte, []int) {
-	return file_weir_v1_limiter_proto_rawDescGZIP(), []int{3}
+	return file_weir_v1_limiter_proto_rawDescGZIP(), []int{4}
 }
 
 func (x *Decision) GetPolicy() string {
@@ -544,7 +617,7 @@ type RegionPart struct {
 
 func (x *RegionPart) Reset() {
 	*x = RegionPart{}
-	mi := &file_weir_v1_limiter_proto_msgTypes[4]
+	mi := &file_weir_v1_limiter_proto_msgTypes[5]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -556,7 +629,7 @@ func (x *RegionPart) String() string {
 func (*RegionPart) ProtoMessage() {}
 
 func (x *RegionPart) ProtoReflect() protoreflect.Message {
-	mi := &file_weir_v1_limiter_proto_msgTypes[4]
+	mi := &file_weir_v1_limiter_proto_msgTypes[5]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -569,7 +642,7 @@ func (x *RegionPart) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RegionPart.ProtoReflect.Descriptor instead.
 func (*RegionPart) Descriptor() ([]byte, []int) {
-	return file_weir_v1_limiter_proto_rawDescGZIP(), []int{4}
+	return file_weir_v1_limiter_proto_rawDescGZIP(), []int{5}
 }
 
 func (x *RegionPart) GetRegion() string {
@@ -611,7 +684,7 @@ type CheckBatchRequest struct {
 
 func (x *CheckBatchRequest) Reset() {
 	*x = CheckBatchRequest{}
-	mi := &file_weir_v1_limiter_proto_msgTypes[5]
+	mi := &file_weir_v1_limiter_proto_msgTypes[6]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -623,7 +696,7 @@ func (x *CheckBatchRequest) String() string {
 func (*CheckBatchRequest) ProtoMessage() {}
 
 func (x *CheckBatchRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_weir_v1_limiter_proto_msgTypes[5]
+	mi := &file_weir_v1_limiter_proto_msgTypes[6]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -636,7 +709,7 @@ func (x *CheckBatchRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CheckBatchRequest.ProtoReflect.Descriptor instead.
 func (*CheckBatchRequest) Descriptor() ([]byte, []int) {
-	return file_weir_v1_limiter_proto_rawDescGZIP(), []int{5}
+	return file_weir_v1_limiter_proto_rawDescGZIP(), []int{6}
 }
 
 func (x *CheckBatchRequest) GetChecks() []*CheckRequest {
@@ -657,7 +730,7 @@ type CheckBatchResponse struct {
 
 func (x *CheckBatchResponse) Reset() {
 	*x = CheckBatchResponse{}
-	mi := &file_weir_v1_limiter_proto_msgTypes[6]
+	mi := &file_weir_v1_limiter_proto_msgTypes[7]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -669,7 +742,7 @@ func (x *CheckBatchResponse) String() string {
 func (*CheckBatchResponse) ProtoMessage() {}
 
 func (x *CheckBatchResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_weir_v1_limiter_proto_msgTypes[6]
+	mi := &file_weir_v1_limiter_proto_msgTypes[7]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -682,7 +755,7 @@ func (x *CheckBatchResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CheckBatchResponse.ProtoReflect.Descriptor instead.
 func (*CheckBatchResponse) Descriptor() ([]byte, []int) {
-	return file_weir_v1_limiter_proto_rawDescGZIP(), []int{6}
+	return file_weir_v1_limiter_proto_rawDescGZIP(), []int{7}
 }
 
 func (x *CheckBatchResponse) GetResults() []*CheckResult {
@@ -709,7 +782,7 @@ type CheckResult struct {
 
 func (x *CheckResult) Reset() {
 	*x = CheckResult{}
-	mi := &file_weir_v1_limiter_proto_msgTypes[7]
+	mi := &file_weir_v1_limiter_proto_msgTypes[8]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -721,7 +794,7 @@ func (x *CheckResult) String() string {
 func (*CheckResult) ProtoMessage() {}
 
 func (x *CheckResult) ProtoReflect() protoreflect.Message {
-	mi := &file_weir_v1_limiter_proto_msgTypes[7]
+	mi := &file_weir_v1_limiter_proto_msgTypes[8]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -734,7 +807,7 @@ func (x *CheckResult) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CheckResult.ProtoReflect.Descriptor instead.
 func (*CheckResult) Descriptor() ([]byte, []int) {
-	return file_weir_v1_limiter_proto_rawDescGZIP(), []int{7}
+	return file_weir_v1_limiter_proto_rawDescGZIP(), []int{8}
 }
 
 func (x *CheckResult) GetResponse() *CheckResponse {
@@ -791,7 +864,7 @@ type SettleRequest struct {
 
 func (x *SettleRequest) Reset() {
 	*x = SettleRequest{}
-	mi := &file_weir_v1_limiter_proto_msgTypes[8]
+	mi := &file_weir_v1_limiter_proto_msgTypes[9]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -803,7 +876,7 @@ func (x *SettleRequest) String() string {
 func (*SettleRequest) ProtoMessage() {}
 
 func (x *SettleRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_weir_v1_limiter_proto_msgTypes[8]
+	mi := &file_weir_v1_limiter_proto_msgTypes[9]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -816,7 +889,7 @@ func (x *SettleRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SettleRequest.ProtoReflect.Descriptor instead.
 func (*SettleRequest) Descriptor() ([]byte, []int) {
-	return file_weir_v1_limiter_proto_rawDescGZIP(), []int{8}
+	return file_weir_v1_limiter_proto_rawDescGZIP(), []int{9}
 }
 
 func (x *SettleRequest) GetAttributes() map[string]string {
@@ -888,7 +961,7 @@ type SettleResponse struct {
 
 func (x *SettleResponse) Reset() {
 	*x = SettleResponse{}
-	mi := &file_weir_v1_limiter_proto_msgTypes[9]
+	mi := &file_weir_v1_limiter_proto_msgTypes[10]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -900,7 +973,7 @@ func (x *SettleResponse) String() string {
 func (*SettleResponse) ProtoMessage() {}
 
 func (x *SettleResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_weir_v1_limiter_proto_msgTypes[9]
+	mi := &file_weir_v1_limiter_proto_msgTypes[10]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -913,7 +986,7 @@ func (x *SettleResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SettleResponse.ProtoReflect.Descriptor instead.
 func (*SettleResponse) Descriptor() ([]byte, []int) {
-	return file_weir_v1_limiter_proto_rawDescGZIP(), []int{9}
+	return file_weir_v1_limiter_proto_rawDescGZIP(), []int{10}
 }
 
 func (x *SettleResponse) GetCorrections() []*Correction {
@@ -949,7 +1022,7 @@ type Correction struct {
 
 func (x *Correction) Reset() {
 	*x = Correction{}
-	mi := &file_weir_v1_limiter_proto_msgTypes[10]
+	mi := &file_weir_v1_limiter_proto_msgTypes[11]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -961,7 +1034,7 @@ func (x *Correction) String() string {
 func (*Correction) ProtoMessage() {}
 
 func (x *Correction) ProtoReflect() protoreflect.Message {
-	mi := &file_weir_v1_limiter_proto_msgTypes[10]
+	mi := &file_weir_v1_limiter_proto_msgTypes[11]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -974,7 +1047,7 @@ func (x *Correction) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Correction.ProtoReflect.Descriptor instead.
 func (*Correction) Descriptor() ([]byte, []int) {
-	return file_weir_v1_limiter_proto_rawDescGZIP(), []int{10}
+	return file_weir_v1_limiter_proto_rawDescGZIP(), []int{11}
 }
 
 func (x *Correction) GetPolicy() string {
@@ -1034,7 +1107,7 @@ type RefundRequest struct {
 
 func (x *RefundRequest) Reset() {
 	*x = RefundRequest{}
-	mi := &file_weir_v1_limiter_proto_msgTypes[11]
+	mi := &file_weir_v1_limiter_proto_msgTypes[12]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1046,7 +1119,7 @@ func (x *RefundRequest) String() string {
 func (*RefundRequest) ProtoMessage() {}
 
 func (x *RefundRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_weir_v1_limiter_proto_msgTypes[11]
+	mi := &file_weir_v1_limiter_proto_msgTypes[12]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1059,7 +1132,7 @@ func (x *RefundRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RefundRequest.ProtoReflect.Descriptor instead.
 func (*RefundRequest) Descriptor() ([]byte, []int) {
-	return file_weir_v1_limiter_proto_rawDescGZIP(), []int{11}
+	return file_weir_v1_limiter_proto_rawDescGZIP(), []int{12}
 }
 
 func (x *RefundRequest) GetAttributes() map[string]string {
@@ -1117,7 +1190,7 @@ type RefundResponse struct {
 
 func (x *RefundResponse) Reset() {
 	*x = RefundResponse{}
-	mi := &file_weir_v1_limiter_proto_msgTypes[12]
+	mi := &file_weir_v1_limiter_proto_msgTypes[13]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1129,7 +1202,7 @@ func (x *RefundResponse) String() string {
 func (*RefundResponse) ProtoMessage() {}
 
 func (x *RefundResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_weir_v1_limiter_proto_msgTypes[12]
+	mi := &file_weir_v1_limiter_proto_msgTypes[13]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1142,7 +1215,7 @@ func (x *RefundResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RefundResponse.ProtoReflect.Descriptor instead.
 func (*RefundResponse) Descriptor() ([]byte, []int) {
-	return file_weir_v1_limiter_proto_rawDescGZIP(), []int{12}
+	return file_weir_v1_limiter_proto_rawDescGZIP(), []int{13}
 }
 
 func (x *RefundResponse) GetCorrections() []*Correction {
@@ -1173,7 +1246,7 @@ type ResetRequest struct {
 
 func (x *ResetRequest) Reset() {
 	*x = ResetRequest{}
-	mi := &file_weir_v1_limiter_proto_msgTypes[13]
+	mi := &file_weir_v1_limiter_proto_msgTypes[14]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1185,7 +1258,7 @@ func (x *ResetRequest) String() string {
 func (*ResetRequest) ProtoMessage() {}
 
 func (x *ResetRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_weir_v1_limiter_proto_msgTypes[13]
+	mi := &file_weir_v1_limiter_proto_msgTypes[14]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1198,7 +1271,7 @@ func (x *ResetRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ResetRequest.ProtoReflect.Descriptor instead.
 func (*ResetRequest) Descriptor() ([]byte, []int) {
-	return file_weir_v1_limiter_proto_rawDescGZIP(), []int{13}
+	return file_weir_v1_limiter_proto_rawDescGZIP(), []int{14}
 }
 
 func (x *ResetRequest) GetAttributes() map[string]string {
@@ -1226,7 +1299,7 @@ type ResetResponse struct {
 
 func (x *ResetResponse) Reset() {
 	*x = ResetResponse{}
-	mi := &file_weir_v1_limiter_proto_msgTypes[14]
+	mi := &file_weir_v1_limiter_proto_msgTypes[15]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1238,7 +1311,7 @@ func (x *ResetResponse) String() string {
 func (*ResetResponse) ProtoMessage() {}
 
 func (x *ResetResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_weir_v1_limiter_proto_msgTypes[14]
+	mi := &file_weir_v1_limiter_proto_msgTypes[15]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1251,7 +1324,7 @@ func (x *ResetResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ResetResponse.ProtoReflect.Descriptor instead.
 func (*ResetResponse) Descriptor() ([]byte, []int) {
-	return file_weir_v1_limiter_proto_rawDescGZIP(), []int{14}
+	return file_weir_v1_limiter_proto_rawDescGZIP(), []int{15}
 }
 
 func (x *ResetResponse) GetPolicies() []string {
@@ -1274,7 +1347,7 @@ type RenewRequest struct {
 
 func (x *RenewRequest) Reset() {
 	*x = RenewRequest{}
-	mi := &file_weir_v1_limiter_proto_msgTypes[15]
+	mi := &file_weir_v1_limiter_proto_msgTypes[16]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1286,7 +1359,7 @@ func (x *RenewRequest) String() string {
 func (*RenewRequest) ProtoMessage() {}
 
 func (x *RenewRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_weir_v1_limiter_proto_msgTypes[15]
+	mi := &file_weir_v1_limiter_proto_msgTypes[16]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1299,7 +1372,7 @@ func (x *RenewRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RenewRequest.ProtoReflect.Descriptor instead.
 func (*RenewRequest) Descriptor() ([]byte, []int) {
-	return file_weir_v1_limiter_proto_rawDescGZIP(), []int{15}
+	return file_weir_v1_limiter_proto_rawDescGZIP(), []int{16}
 }
 
 func (x *RenewRequest) GetAttributes() map[string]string {
@@ -1327,7 +1400,7 @@ type RenewResponse struct {
 
 func (x *RenewResponse) Reset() {
 	*x = RenewResponse{}
-	mi := &file_weir_v1_limiter_proto_msgTypes[16]
+	mi := &file_weir_v1_limiter_proto_msgTypes[17]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1339,7 +1412,7 @@ func (x *RenewResponse) String() string {
 func (*RenewResponse) ProtoMessage() {}
 
 func (x *RenewResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_weir_v1_limiter_proto_msgTypes[16]
+	mi := &file_weir_v1_limiter_proto_msgTypes[17]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1352,7 +1425,7 @@ func (x *RenewResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RenewResponse.ProtoReflect.Descriptor instead.
 func (*RenewResponse) Descriptor() ([]byte, []int) {
-	return file_weir_v1_limiter_proto_rawDescGZIP(), []int{16}
+	return file_weir_v1_limiter_proto_rawDescGZIP(), []int{17}
 }
 
 func (x *RenewResponse) GetHeld() bool {
@@ -1375,7 +1448,7 @@ type ReleaseRequest struct {
 
 func (x *ReleaseRequest) Reset() {
 	*x = ReleaseRequest{}
-	mi := &file_weir_v1_limiter_proto_msgTypes[17]
+	mi := &file_weir_v1_limiter_proto_msgTypes[18]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1387,7 +1460,7 @@ func (x *ReleaseRequest) String() string {
 func (*ReleaseRequest) ProtoMessage() {}
 
 func (x *ReleaseRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_weir_v1_limiter_proto_msgTypes[17]
+	mi := &file_weir_v1_limiter_proto_msgTypes[18]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1400,7 +1473,7 @@ func (x *ReleaseRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReleaseRequest.ProtoReflect.Descriptor instead.
 func (*ReleaseRequest) Descriptor() ([]byte, []int) {
-	return file_weir_v1_limiter_proto_rawDescGZIP(), []int{17}
+	return file_weir_v1_limiter_proto_rawDescGZIP(), []int{18}
 }
 
 func (x *ReleaseRequest) GetAttributes() map[string]string {
@@ -1428,7 +1501,7 @@ type ReleaseResponse struct {
 
 func (x *ReleaseResponse) Reset() {
 	*x = ReleaseResponse{}
-	mi := &file_weir_v1_limiter_proto_msgTypes[18]
+	mi := &file_weir_v1_limiter_proto_msgTypes[19]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1440,7 +1513,7 @@ func (x *ReleaseResponse) String() string {
 func (*ReleaseResponse) ProtoMessage() {}
 
 func (x *ReleaseResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_weir_v1_limiter_proto_msgTypes[18]
+	mi := &file_weir_v1_limiter_proto_msgTypes[19]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1453,7 +1526,7 @@ func (x *ReleaseResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReleaseResponse.ProtoReflect.Descriptor instead.
 func (*ReleaseResponse) Descriptor() ([]byte, []int) {
-	return file_weir_v1_limiter_proto_rawDescGZIP(), []int{18}
+	return file_weir_v1_limiter_proto_rawDescGZIP(), []int{19}
 }
 
 func (x *ReleaseResponse) GetWarnings() []string {
@@ -1474,7 +1547,7 @@ type TopRequest struct {
 
 func (x *TopRequest) Reset() {
 	*x = TopRequest{}
-	mi := &file_weir_v1_limiter_proto_msgTypes[19]
+	mi := &file_weir_v1_limiter_proto_msgTypes[20]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1486,7 +1559,7 @@ func (x *TopRequest) String() string {
 func (*TopRequest) ProtoMessage() {}
 
 func (x *TopRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_weir_v1_limiter_proto_msgTypes[19]
+	mi := &file_weir_v1_limiter_proto_msgTypes[20]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1499,7 +1572,7 @@ func (x *TopRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TopRequest.ProtoReflect.Descriptor instead.
 func (*TopRequest) Descriptor() ([]byte, []int) {
-	return file_weir_v1_limiter_proto_rawDescGZIP(), []int{19}
+	return file_weir_v1_limiter_proto_rawDescGZIP(), []int{20}
 }
 
 func (x *TopRequest) GetSeconds() int32 {
@@ -1522,7 +1595,7 @@ type TopResponse struct {
 
 func (x *TopResponse) Reset() {
 	*x = TopResponse{}
-	mi := &file_weir_v1_limiter_proto_msgTypes[20]
+	mi := &file_weir_v1_limiter_proto_msgTypes[21]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1534,7 +1607,7 @@ func (x *TopResponse) String() string {
 func (*TopResponse) ProtoMessage() {}
 
 func (x *TopResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_weir_v1_limiter_proto_msgTypes[20]
+	mi := &file_weir_v1_limiter_proto_msgTypes[21]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1547,7 +1620,7 @@ func (x *TopResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TopResponse.ProtoReflect.Descriptor instead.
 func (*TopResponse) Descriptor() ([]byte, []int) {
-	return file_weir_v1_limiter_proto_rawDescGZIP(), []int{20}
+	return file_weir_v1_limiter_proto_rawDescGZIP(), []int{21}
 }
 
 func (x *TopResponse) GetRequests() []*HotKey {
@@ -1577,7 +1650,7 @@ type HotKey struct {
 
 func (x *HotKey) Reset() {
 	*x = HotKey{}
-	mi := &file_weir_v1_limiter_proto_msgTypes[21]
+	mi := &file_weir_v1_limiter_proto_msgTypes[22]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1589,7 +1662,7 @@ func (x *HotKey) String() string {
 func (*HotKey) ProtoMessage() {}
 
 func (x *HotKey) ProtoReflect() protoreflect.Message {
-	mi := &file_weir_v1_limiter_proto_msgTypes[21]
+	mi := &file_weir_v1_limiter_proto_msgTypes[22]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1602,7 +1675,7 @@ func (x *HotKey) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HotKey.ProtoReflect.Descriptor instead.
 func (*HotKey) Descriptor() ([]byte, []int) {
-	return file_weir_v1_limiter_proto_rawDescGZIP(), []int{21}
+	return file_weir_v1_limiter_proto_rawDescGZIP(), []int{22}
 }
 
 func (x *HotKey) GetKey() string {
@@ -1644,7 +1717,7 @@ const file_weir_v1_limiter_proto_rawDesc = "" +
 	"CostsEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\x03R\x05value:\x028\x01B\a\n" +
-	"\x05_cost\"\xfe\x02\n" +
+	"\x05_cost\"\xaa\x03\n" +
 	"\rCheckResponse\x12\x1d\n" +
 	"\aallowed\x18\x01 \x01(\bH\x00R\aallowed\x88\x01\x01\x12/\n" +
 	"\tdecisions\x18\x02 \x03(\v2\x11.weir.v1.DecisionR\tdecisions\x12)\n" +
@@ -1656,10 +1729,15 @@ const file_weir_v1_limiter_proto_rawDesc = "" +
 	"\blease_ms\x18\b \x01(\x03R\aleaseMs\x12\x1a\n" +
 	"\bwarnings\x18\t \x03(\tR\bwarnings\x12\x18\n" +
 	"\areceipt\x18\n" +
-	" \x01(\tR\areceipt\x12\x17\n" +
+	" \x01(\tR\areceipt\x12*\n" +
+	"\ablocked\x18\v \x01(\v2\x10.weir.v1.BlockedR\ablocked\x12\x17\n" +
 	"\await_ms\x18\x1e \x01(\x03R\x06waitMsB\n" +
 	"\n" +
-	"\b_allowed\"2\n" +
+	"\b_allowed\"a\n" +
+	"\aBlocked\x12\x1c\n" +
+	"\tattribute\x18\x01 \x01(\tR\tattribute\x12\x14\n" +
+	"\x05value\x18\x02 \x01(\tR\x05value\x12\"\n" +
+	"\rexpires_at_ms\x18\x03 \x01(\x03R\vexpiresAtMs\"2\n" +
 	"\x06Header\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\tR\x05value\"\xeb\x03\n" +
@@ -1821,85 +1899,87 @@ func file_weir_v1_limiter_proto_rawDescGZIP() []byte {
 	return file_weir_v1_limiter_proto_rawDescData
 }
 
-var file_weir_v1_limiter_proto_msgTypes = make([]protoimpl.MessageInfo, 32)
+var file_weir_v1_limiter_proto_msgTypes = make([]protoimpl.MessageInfo, 33)
 var file_weir_v1_limiter_proto_goTypes = []any{
 	(*CheckRequest)(nil),       // 0: weir.v1.CheckRequest
 	(*CheckResponse)(nil),      // 1: weir.v1.CheckResponse
-	(*Header)(nil),             // 2: weir.v1.Header
-	(*Decision)(nil),           // 3: weir.v1.Decision
-	(*RegionPart)(nil),         // 4: weir.v1.RegionPart
-	(*CheckBatchRequest)(nil),  // 5: weir.v1.CheckBatchRequest
-	(*CheckBatchResponse)(nil), // 6: weir.v1.CheckBatchResponse
-	(*CheckResult)(nil),        // 7: weir.v1.CheckResult
-	(*SettleRequest)(nil),      // 8: weir.v1.SettleRequest
-	(*SettleResponse)(nil),     // 9: weir.v1.SettleResponse
-	(*Correction)(nil),         // 10: weir.v1.Correction
-	(*RefundRequest)(nil),      // 11: weir.v1.RefundRequest
-	(*RefundResponse)(nil),     // 12: weir.v1.RefundResponse
-	(*ResetRequest)(nil),       // 13: weir.v1.ResetRequest
-	(*ResetResponse)(nil),      // 14: weir.v1.ResetResponse
-	(*RenewRequest)(nil),       // 15: weir.v1.RenewRequest
-	(*RenewResponse)(nil),      // 16: weir.v1.RenewResponse
-	(*ReleaseRequest)(nil),     // 17: weir.v1.ReleaseRequest
-	(*ReleaseResponse)(nil),    // 18: weir.v1.ReleaseResponse
-	(*TopRequest)(nil),         // 19: weir.v1.TopRequest
-	(*TopResponse)(nil),        // 20: weir.v1.TopResponse
-	(*HotKey)(nil),             // 21: weir.v1.HotKey
-	nil,                        // 22: weir.v1.CheckRequest.AttributesEntry
-	nil,                        // 23: weir.v1.CheckRequest.CostsEntry
-	nil,                        // 24: weir.v1.SettleRequest.AttributesEntry
-	nil,                        // 25: weir.v1.SettleRequest.EstimatesEntry
-	nil,                        // 26: weir.v1.SettleRequest.CostsEntry
-	nil,                        // 27: weir.v1.RefundRequest.AttributesEntry
-	nil,                        // 28: weir.v1.RefundRequest.CostsEntry
-	nil,                        // 29: weir.v1.ResetRequest.AttributesEntry
-	nil,                        // 30: weir.v1.RenewRequest.AttributesEntry
-	nil,                        // 31: weir.v1.ReleaseRequest.AttributesEntry
+	(*Blocked)(nil),            // 2: weir.v1.Blocked
+	(*Header)(nil),             // 3: weir.v1.Header
+	(*Decision)(nil),           // 4: weir.v1.Decision
+	(*RegionPart)(nil),         // 5: weir.v1.RegionPart
+	(*CheckBatchRequest)(nil),  // 6: weir.v1.CheckBatchRequest
+	(*CheckBatchResponse)(nil), // 7: weir.v1.CheckBatchResponse
+	(*CheckResult)(nil),        // 8: weir.v1.CheckResult
+	(*SettleRequest)(nil),      // 9: weir.v1.SettleRequest
+	(*SettleResponse)(nil),     // 10: weir.v1.SettleResponse
+	(*Correction)(nil),         // 11: weir.v1.Correction
+	(*RefundRequest)(nil),      // 12: weir.v1.RefundRequest
+	(*RefundResponse)(nil),     // 13: weir.v1.RefundResponse
+	(*ResetRequest)(nil),       // 14: weir.v1.ResetRequest
+	(*ResetResponse)(nil),      // 15: weir.v1.ResetResponse
+	(*RenewRequest)(nil),       // 16: weir.v1.RenewRequest
+	(*RenewResponse)(nil),      // 17: weir.v1.RenewResponse
+	(*ReleaseRequest)(nil),     // 18: weir.v1.ReleaseRequest
+	(*ReleaseResponse)(nil),    // 19: weir.v1.ReleaseResponse
+	(*TopRequest)(nil),         // 20: weir.v1.TopRequest
+	(*TopResponse)(nil),        // 21: weir.v1.TopResponse
+	(*HotKey)(nil),             // 22: weir.v1.HotKey
+	nil,                        // 23: weir.v1.CheckRequest.AttributesEntry
+	nil,                        // 24: weir.v1.CheckRequest.CostsEntry
+	nil,                        // 25: weir.v1.SettleRequest.AttributesEntry
+	nil,                        // 26: weir.v1.SettleRequest.EstimatesEntry
+	nil,                        // 27: weir.v1.SettleRequest.CostsEntry
+	nil,                        // 28: weir.v1.RefundRequest.AttributesEntry
+	nil,                        // 29: weir.v1.RefundRequest.CostsEntry
+	nil,                        // 30: weir.v1.ResetRequest.AttributesEntry
+	nil,                        // 31: weir.v1.RenewRequest.AttributesEntry
+	nil,                        // 32: weir.v1.ReleaseRequest.AttributesEntry
 }
 var file_weir_v1_limiter_proto_depIdxs = []int32{
-	22, // 0: weir.v1.CheckRequest.attributes:type_name -> weir.v1.CheckRequest.AttributesEntry
-	23, // 1: weir.v1.CheckRequest.costs:type_name -> weir.v1.CheckRequest.CostsEntry
-	3,  // 2: weir.v1.CheckResponse.decisions:type_name -> weir.v1.Decision
-	2,  // 3: weir.v1.CheckResponse.headers:type_name -> weir.v1.Header
-	4,  // 4: weir.v1.Decision.parts:type_name -> weir.v1.RegionPart
-	0,  // 5: weir.v1.CheckBatchRequest.checks:type_name -> weir.v1.CheckRequest
-	7,  // 6: weir.v1.CheckBatchResponse.results:type_name -> weir.v1.CheckResult
-	1,  // 7: weir.v1.CheckResult.response:type_name -> weir.v1.CheckResponse
-	24, // 8: weir.v1.SettleRequest.attributes:type_name -> weir.v1.SettleRequest.AttributesEntry
-	25, // 9: weir.v1.SettleRequest.estimates:type_name -> weir.v1.SettleRequest.EstimatesEntry
-	26, // 10: weir.v1.SettleRequest.costs:type_name -> weir.v1.SettleRequest.CostsEntry
-	10, // 11: weir.v1.SettleResponse.corrections:type_name -> weir.v1.Correction
-	27, // 12: weir.v1.RefundRequest.attributes:type_name -> weir.v1.RefundRequest.AttributesEntry
-	28, // 13: weir.v1.RefundRequest.costs:type_name -> weir.v1.RefundRequest.CostsEntry
-	10, // 14: weir.v1.RefundResponse.corrections:type_name -> weir.v1.Correction
-	29, // 15: weir.v1.ResetRequest.attributes:type_name -> weir.v1.ResetRequest.AttributesEntry
-	30, // 16: weir.v1.RenewRequest.attributes:type_name -> weir.v1.RenewRequest.AttributesEntry
-	31, // 17: weir.v1.ReleaseRequest.attributes:type_name -> weir.v1.ReleaseRequest.AttributesEntry
-	21, // 18: weir.v1.TopResponse.requests:type_name -> weir.v1.HotKey
-	21, // 19: weir.v1.TopResponse.denials:type_name -> weir.v1.HotKey
-	0,  // 20: weir.v1.LimiterService.Check:input_type -> weir.v1.CheckRequest
-	5,  // 21: weir.v1.LimiterService.CheckBatch:input_type -> weir.v1.CheckBatchRequest
-	5,  // 22: weir.v1.LimiterService.CheckStream:input_type -> weir.v1.CheckBatchRequest
-	8,  // 23: weir.v1.LimiterService.Settle:input_type -> weir.v1.SettleRequest
-	11, // 24: weir.v1.LimiterService.Refund:input_type -> weir.v1.RefundRequest
-	13, // 25: weir.v1.LimiterService.Reset:input_type -> weir.v1.ResetRequest
-	15, // 26: weir.v1.LimiterService.Renew:input_type -> weir.v1.RenewRequest
-	17, // 27: weir.v1.LimiterService.Release:input_type -> weir.v1.ReleaseRequest
-	19, // 28: weir.v1.LimiterService.Top:input_type -> weir.v1.TopRequest
-	1,  // 29: weir.v1.LimiterService.Check:output_type -> weir.v1.CheckResponse
-	6,  // 30: weir.v1.LimiterService.CheckBatch:output_type -> weir.v1.CheckBatchResponse
-	6,  // 31: weir.v1.LimiterService.CheckStream:output_type -> weir.v1.CheckBatchResponse
-	9,  // 32: weir.v1.LimiterService.Settle:output_type -> weir.v1.SettleResponse
-	12, // 33: weir.v1.LimiterService.Refund:output_type -> weir.v1.RefundResponse
-	14, // 34: weir.v1.LimiterService.Reset:output_type -> weir.v1.ResetResponse
-	16, // 35: weir.v1.LimiterService.Renew:output_type -> weir.v1.RenewResponse
-	18, // 36: weir.v1.LimiterService.Release:output_type -> weir.v1.ReleaseResponse
-	20, // 37: weir.v1.LimiterService.Top:output_type -> weir.v1.TopResponse
-	29, // [29:38] is the sub-list for method output_type
-	20, // [20:29] is the sub-list for method input_type
-	20, // [20:20] is the sub-list for extension type_name
-	20, // [20:20] is the sub-list for extension extendee
-	0,  // [0:20] is the sub-list for field type_name
+	23, // 0: weir.v1.CheckRequest.attributes:type_name -> weir.v1.CheckRequest.AttributesEntry
+	24, // 1: weir.v1.CheckRequest.costs:type_name -> weir.v1.CheckRequest.CostsEntry
+	4,  // 2: weir.v1.CheckResponse.decisions:type_name -> weir.v1.Decision
+	3,  // 3: weir.v1.CheckResponse.headers:type_name -> weir.v1.Header
+	2,  // 4: weir.v1.CheckResponse.blocked:type_name -> weir.v1.Blocked
+	5,  // 5: weir.v1.Decision.parts:type_name -> weir.v1.RegionPart
+	0,  // 6: weir.v1.CheckBatchRequest.checks:type_name -> weir.v1.CheckRequest
+	8,  // 7: weir.v1.CheckBatchResponse.results:type_name -> weir.v1.CheckResult
+	1,  // 8: weir.v1.CheckResult.response:type_name -> weir.v1.CheckResponse
+	25, // 9: weir.v1.SettleRequest.attributes:type_name -> weir.v1.SettleRequest.AttributesEntry
+	26, // 10: weir.v1.SettleRequest.estimates:type_name -> weir.v1.SettleRequest.EstimatesEntry
+	27, // 11: weir.v1.SettleRequest.costs:type_name -> weir.v1.SettleRequest.CostsEntry
+	11, // 12: weir.v1.SettleResponse.corrections:type_name -> weir.v1.Correction
+	28, // 13: weir.v1.RefundRequest.attributes:type_name -> weir.v1.RefundRequest.AttributesEntry
+	29, // 14: weir.v1.RefundRequest.costs:type_name -> weir.v1.RefundRequest.CostsEntry
+	11, // 15: weir.v1.RefundResponse.corrections:type_name -> weir.v1.Correction
+	30, // 16: weir.v1.ResetRequest.attributes:type_name -> weir.v1.ResetRequest.AttributesEntry
+	31, // 17: weir.v1.RenewRequest.attributes:type_name -> weir.v1.RenewRequest.AttributesEntry
+	32, // 18: weir.v1.ReleaseRequest.attributes:type_name -> weir.v1.ReleaseRequest.AttributesEntry
+	22, // 19: weir.v1.TopResponse.requests:type_name -> weir.v1.HotKey
+	22, // 20: weir.v1.TopResponse.denials:type_name -> weir.v1.HotKey
+	0,  // 21: weir.v1.LimiterService.Check:input_type -> weir.v1.CheckRequest
+	6,  // 22: weir.v1.LimiterService.CheckBatch:input_type -> weir.v1.CheckBatchRequest
+	6,  // 23: weir.v1.LimiterService.CheckStream:input_type -> weir.v1.CheckBatchRequest
+	9,  // 24: weir.v1.LimiterService.Settle:input_type -> weir.v1.SettleRequest
+	12, // 25: weir.v1.LimiterService.Refund:input_type -> weir.v1.RefundRequest
+	14, // 26: weir.v1.LimiterService.Reset:input_type -> weir.v1.ResetRequest
+	16, // 27: weir.v1.LimiterService.Renew:input_type -> weir.v1.RenewRequest
+	18, // 28: weir.v1.LimiterService.Release:input_type -> weir.v1.ReleaseRequest
+	20, // 29: weir.v1.LimiterService.Top:input_type -> weir.v1.TopRequest
+	1,  // 30: weir.v1.LimiterService.Check:output_type -> weir.v1.CheckResponse
+	7,  // 31: weir.v1.LimiterService.CheckBatch:output_type -> weir.v1.CheckBatchResponse
+	7,  // 32: weir.v1.LimiterService.CheckStream:output_type -> weir.v1.CheckBatchResponse
+	10, // 33: weir.v1.LimiterService.Settle:output_type -> weir.v1.SettleResponse
+	13, // 34: weir.v1.LimiterService.Refund:output_type -> weir.v1.RefundResponse
+	15, // 35: weir.v1.LimiterService.Reset:output_type -> weir.v1.ResetResponse
+	17, // 36: weir.v1.LimiterService.Renew:output_type -> weir.v1.RenewResponse
+	19, // 37: weir.v1.LimiterService.Release:output_type -> weir.v1.ReleaseResponse
+	21, // 38: weir.v1.LimiterService.Top:output_type -> weir.v1.TopResponse
+	30, // [30:39] is the sub-list for method output_type
+	21, // [21:30] is the sub-list for method input_type
+	21, // [21:21] is the sub-list for extension type_name
+	21, // [21:21] is the sub-list for extension extendee
+	0,  // [0:21] is the sub-list for field type_name
 }
 
 func init() { file_weir_v1_limiter_proto_init() }
@@ -1909,17 +1989,17 @@ func file_weir_v1_limiter_proto_init() {
 	}
 	file_weir_v1_limiter_proto_msgTypes[0].OneofWrappers = []any{}
 	file_weir_v1_limiter_proto_msgTypes[1].OneofWrappers = []any{}
-	file_weir_v1_limiter_proto_msgTypes[3].OneofWrappers = []any{}
 	file_weir_v1_limiter_proto_msgTypes[4].OneofWrappers = []any{}
-	file_weir_v1_limiter_proto_msgTypes[11].OneofWrappers = []any{}
-	file_weir_v1_limiter_proto_msgTypes[16].OneofWrappers = []any{}
+	file_weir_v1_limiter_proto_msgTypes[5].OneofWrappers = []any{}
+	file_weir_v1_limiter_proto_msgTypes[12].OneofWrappers = []any{}
+	file_weir_v1_limiter_proto_msgTypes[17].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_weir_v1_limiter_proto_rawDesc), len(file_weir_v1_limiter_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   32,
+			NumMessages:   33,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

@@ -529,7 +529,8 @@ type Override struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// Policy id.
 	Policy string `protobuf:"bytes,1,opt,name=policy,proto3" json:"policy,omitempty"`
-	// Key holds the values that the policy counts by, in the policy's order.
+	// Key holds the values that the policy counts by, in the policy's order. A secret one may be given as
+	// its digest, and is listed as that for a token without the role editor.
 	Key []string `protobuf:"bytes,2,rep,name=key,proto3" json:"key,omitempty"`
 	// Numbers replace the policy's: the same fields, such as capacity and refillPerMinute.
 	Numbers *structpb.Struct `protobuf:"bytes,3,opt,name=numbers,proto3" json:"numbers,omitempty"`
@@ -540,7 +541,9 @@ type Override struct {
 	// Message gives the reason for the change.
 	Message string `protobuf:"bytes,6,opt,name=message,proto3" json:"message,omitempty"`
 	// Standing is the key's override without expiry, which returns when this one ends. Only lists hold it.
-	Standing      *Override `protobuf:"bytes,7,opt,name=standing,proto3" json:"standing,omitempty"`
+	Standing *Override `protobuf:"bytes,7,opt,name=standing,proto3" json:"standing,omitempty"`
+	// Customer is the key with digests for its secret values, as reports show it. Only lists hold it.
+	Customer      []string `protobuf:"bytes,8,rep,name=customer,proto3" json:"customer,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -620,6 +623,13 @@ func (x *Override) GetMessage() string {
 func (x *Override) GetStanding() *Override {
 	if x != nil {
 		return x.Standing
+	}
+	return nil
+}
+
+func (x *Override) GetCustomer() []string {
+	if x != nil {
+		return x.Customer
 	}
 	return nil
 }
@@ -736,7 +746,8 @@ type ListOverridesRequest struct {
 	Limit int32 `protobuf:"varint,3,opt,name=limit,proto3" json:"limit,omitempty"`
 	// Key lists only overrides whose key starts with these values.
 	Key []string `protobuf:"bytes,4,rep,name=key,proto3" json:"key,omitempty"`
-	// Search lists only overrides with a key value that contains this text.
+	// Search lists only overrides with a key value that contains this text, or has this digest.
+	// Without the role editor, a secret value has to equal the text.
 	Search        string `protobuf:"bytes,5,opt,name=search,proto3" json:"search,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -1515,7 +1526,7 @@ const file_weir_v1_policy_proto_rawDesc = "" +
 	"\x06before\x18\x01 \x01(\x03R\x06before\x12\x14\n" +
 	"\x05limit\x18\x02 \x01(\x05R\x05limit\"B\n" +
 	"\x0fHistoryResponse\x12/\n" +
-	"\trevisions\x18\x01 \x03(\v2\x11.weir.v1.RevisionR\trevisions\"\xfe\x01\n" +
+	"\trevisions\x18\x01 \x03(\v2\x11.weir.v1.RevisionR\trevisions\"\x9a\x02\n" +
 	"\bOverride\x12\x16\n" +
 	"\x06policy\x18\x01 \x01(\tR\x06policy\x12\x10\n" +
 	"\x03key\x18\x02 \x03(\tR\x03key\x121\n" +
@@ -1523,7 +1534,8 @@ const file_weir_v1_policy_proto_rawDesc = "" +
 	"\aexpires\x18\x04 \x01(\v2\x1a.google.protobuf.TimestampR\aexpires\x12\x16\n" +
 	"\x06author\x18\x05 \x01(\tR\x06author\x12\x18\n" +
 	"\amessage\x18\x06 \x01(\tR\amessage\x12-\n" +
-	"\bstanding\x18\a \x01(\v2\x11.weir.v1.OverrideR\bstanding\"[\n" +
+	"\bstanding\x18\a \x01(\v2\x11.weir.v1.OverrideR\bstanding\x12\x1a\n" +
+	"\bcustomer\x18\b \x03(\tR\bcustomer\"[\n" +
 	"\x12SetOverrideRequest\x12-\n" +
 	"\boverride\x18\x01 \x01(\v2\x11.weir.v1.OverrideR\boverride\x12\x16\n" +
 	"\x06remove\x18\x02 \x01(\tR\x06remove\"1\n" +

@@ -88,6 +88,13 @@ var rules = withClusterServices(map[string]rule{
 
 	weirv1connect.GrantServiceWithdrawGrantProcedure: editors,
 
+	weirv1connect.BlockServiceListBlocksProcedure:  viewers,
+	weirv1connect.BlockServiceSetBlockProcedure:    editors,
+	weirv1connect.BlockServiceRemoveBlockProcedure: editors,
+
+	weirv1connect.NameServiceResolveNameProcedure: viewers,
+	weirv1connect.NameServiceRecallProcedure:      {members: true},
+
 	reflectionv1.ServerReflection_ServerReflectionInfo_FullMethodName:      anyToken,
 	reflectionv1alpha.ServerReflection_ServerReflectionInfo_FullMethodName: anyToken,
 
