@@ -31,6 +31,8 @@ func (r *reportDetector) deniedReport(ctx context.Context, a answer) bool {
 		return false
 	case r.mode == DeniedHitsCharge:
 		return true
+	case a.res.GetBlocked() != nil: // no policy was asked, so nothing shows that the hits are usage
+		return false
 	}
 	for _, d := range a.res.GetDecisions() {
 		if _, budget := r.budgets.Load(d.GetPolicy()); budget && a.descriptor.ownHits && !d.GetAllowed() && !d.GetShadow() {

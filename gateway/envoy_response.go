@@ -22,7 +22,7 @@ func envoyResponse(answers []answer) *rlsv3.RateLimitResponse {
 		if a.denied() {
 			res.OverallCode = rlsv3.RateLimitResponse_OVER_LIMIT
 		}
-		if x, y := a.first(), tightest.first(); x != nil && (y == nil || headers.Compare(x, y) < 0) {
+		if a.tighterThan(tightest) {
 			tightest = a
 		}
 	}
@@ -36,6 +36,15 @@ func envoyResponse(answers []answer) *rlsv3.RateLimitResponse {
 	}
 	res.ResponseHeadersToAdd = add
 	return res
+}
+
+// tighterThan puts blocks before all limits, and the longest block first.
+func (a answer) tighterThan(b answer) bool {
+	if x, y := a.res.GetBlocked(), b.res.GetBlocked(); x != nil || y != nil {
+		return y == nil || x != nil && y.GetExpiresAtMs() != 0 && (x.GetExpiresAtMs() == 0 || x.GetExpiresAtMs() > y.GetExpiresAtMs())
+	}
+	x, y := a.first(), b.first()
+	return x != nil && (y == nil || headers.Compare(x, y) < 0)
 }
 
 // first returns the decision of the most restrictive enforced policy, or nil.
@@ -56,11 +65,13 @@ func (a answer) status() *rlsv3.RateLimitResponse_DescriptorStatus {
 	case a.denied():
 		s.Code = rlsv3.RateLimitResponse_OVER_LIMIT
 	}
+	ms := a.res.GetRetryAfterMs() // of a block, which has no decision
 	if d := a.first(); d != nil {
 		s.CurrentLimit, s.LimitRemaining = currentLimit(d), clamp(d.GetRemaining())
-		if ms := max(d.GetResetMs(), d.GetRetryAfterMs()); ms > 0 {
-			s.DurationUntilReset = &durationpb.Duration{Seconds: ceilSeconds(ms)} // Envoy drops fractions
-		}
+		ms = max(d.GetResetMs(), d.GetRetryAfterMs())
+	}
+	if ms > 0 {
+		s.DurationUntilReset = &durationpb.Duration{Seconds: ceilSeconds(ms)} // Envoy drops fractions
 	}
 	return s
 }

@@ -28,7 +28,7 @@ type Problem struct {
 }
 
 // Limited is the problem of a request that was denied. Its status is 429, and its code
-// is RATE_LIMITED, QUOTA_EXCEEDED or MISSING_KEY.
+// is RATE_LIMITED, QUOTA_EXCEEDED, MISSING_KEY or BLOCKED.
 func Limited(res *weirv1.CheckResponse) Problem {
 	var denial *weirv1.Decision
 	for _, d := range res.GetDecisions() {
@@ -47,6 +47,12 @@ func Limited(res *weirv1.CheckResponse) Problem {
 		p.Detail = "Try again in " + strconv.FormatInt(p.RetryAfterSeconds, 10) + " s."
 	}
 	switch {
+	case res.GetBlocked() != nil:
+		p.Type, p.Title, p.Code, p.Policy = "/errors/blocked", "Blocked", "BLOCKED", ""
+		p.Detail = "This client is blocked until further notice."
+		if p.RetryAfterSeconds > 0 {
+			p.Detail = "This client is blocked for another " + strconv.FormatInt(p.RetryAfterSeconds, 10) + " s."
+		}
 	case denial.GetMissingKey() != "":
 		p.Type, p.Title, p.Code = "/errors/missing-key", "Missing rate limit key", "MISSING_KEY"
 		p.Attribute = denial.GetMissingKey()
@@ -58,6 +64,8 @@ func Limited(res *weirv1.CheckResponse) Problem {
 		if p.RetryAfterSeconds > 0 {
 			p.Detail = "The remaining quota does not cover this request. It resets in " + strconv.FormatInt(p.RetryAfterSeconds, 10) + " s."
 		}
+	case p.RetryAfterSeconds == 0 && denial.GetLimit() == 0:
+		p.Detail = "The limit for this client is 0, so no request can pass."
 	}
 	return p
 }

@@ -27,6 +27,9 @@ type DeniedError struct {
 
 func (e *DeniedError) Error() string {
 	p := headers.Limited(e.Response)
+	if e.Response.GetBlocked() != nil {
+		return "denied by a block: " + p.Detail
+	}
 	return fmt.Sprintf("denied by rate limit %s: %s", p.Policy, p.Detail)
 }
 
@@ -49,7 +52,8 @@ func (p *Permit) Refund(ctx context.Context) error { return Refund(p.admission.a
 
 // Acquire sleeps until a request may proceed. It waits in line for buckets with a maxWait, and
 // retries after other denials. If that would take longer than maxWait or pass the deadline of ctx,
-// it returns a *DeniedError at once. If ctx ends during the wait, the request is refunded.
+// or if the request is blocked, it returns a *DeniedError at once.
+// If ctx ends during the wait, the request is refunded.
 //
 // When no node answers, the request passes unless Config.Closed selects it. Acquire then keeps
 // trying for maxWait, as it does under overload. Release the permit when the work ends.

@@ -77,7 +77,9 @@ func (a *admission) answerGRPC(ctx context.Context) error {
 	}
 	pushback := "-1" // do not retry
 	if p.RetryAfterSeconds > 0 {
-		pushback = strconv.FormatInt(a.res.GetRetryAfterMs(), 10)
+		if a.res.GetBlocked() == nil { // a client's retry policy would sleep until the block ends
+			pushback = strconv.FormatInt(a.res.GetRetryAfterMs(), 10)
+		}
 		if detailed, err := s.WithDetails(retryInfo(p)); err == nil {
 			s = detailed
 		}

@@ -9,7 +9,7 @@ import (
 	weirv1 "github.com/weirhq/weir/gen/weir/v1"
 )
 
-// Retry calls check with what is left of maxWait, until it is allowed, fails, or is denied
+// Retry calls check with what is left of maxWait, until it is allowed, fails, is blocked, or is denied
 // for longer than is left. The caller still has to wait for the turn of an allowed check.
 func Retry(ctx context.Context, maxWait time.Duration, check func(maxWaitMs int64) (*weirv1.CheckResponse, error)) (*weirv1.CheckResponse, error) {
 	end := time.Now().Add(maxWait)
@@ -19,7 +19,7 @@ func Retry(ctx context.Context, maxWait time.Duration, check func(maxWaitMs int6
 	for ctx.Err() == nil {
 		res, err := check(max(0, time.Until(end).Round(time.Millisecond).Milliseconds()))
 		pause := time.Duration(res.GetRetryAfterMs()) * time.Millisecond
-		if err != nil || res.GetAllowed() || pause <= 0 || pause > time.Until(end) {
+		if err != nil || res.GetAllowed() || res.GetBlocked() != nil || pause <= 0 || pause > time.Until(end) {
 			return res, err
 		}
 		sleep(ctx, min(time.Until(end), pause+rand.N(pause/10)))

@@ -143,6 +143,13 @@ def test_acquire_retries_a_denial_and_sleeps_until_its_turn(connect: Connect, fa
     assert 30_000 >= fake.calls[1][1]["maxWaitMs"] > fake.calls[2][1]["maxWaitMs"]
 
 
+def test_acquire_does_not_wait_for_the_end_of_a_block(connect: Connect, fake: FakeNode) -> None:
+    fake.replies["Check"] = (200, {"allowed": False, "blocked": {"attribute": "customer"}, "retryAfterMs": "20"})
+    with pytest.raises(weir.DeniedError, match=r"blocked \(attribute customer\); retry in 0.02 s") as denied:
+        connect(fake.url).acquire({})
+    assert (denied.value.result.reason, len(fake.calls)) == ("blocked", 1)
+
+
 def test_a_cancelled_wait_is_refunded(fake: FakeNode) -> None:
     fake.replies = {"Check": (200, SLOT | {"waitMs": "60000"}), "Renew": (200, {"held": True})}
 

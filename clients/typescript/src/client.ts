@@ -88,7 +88,9 @@ export class Weir {
         if (result.waitMs > 0 || signal?.aborted) await this.#awaitTurn(result, signal);
         return result;
       }
-      if (result.retryAfterMs === undefined || result.retryAfterMs > left()) throw new DeniedError(result);
+      if (result.blocked || result.retryAfterMs === undefined || result.retryAfterMs > left()) {
+        throw new DeniedError(result);
+      }
       await sleep(Math.min(left(), result.retryAfterMs * (1 + Math.random() / 10)), signal);
       signal?.throwIfAborted();
     }

@@ -15,12 +15,13 @@ export class UnavailableError extends WeirError {
   override name = "UnavailableError";
 }
 
-/** `acquire` or `hold` was not admitted within its maximum wait. */
+/** `acquire` or `hold` was blocked, or was not admitted within its maximum wait. */
 export class DeniedError extends WeirError {
   override name = "DeniedError";
 
   constructor(readonly result: Result) {
-    const cause = result.error?.message ?? `policy ${result.denial?.policy ?? "unknown"}`;
+    const denier = result.blocked ? `attribute ${result.blocked}` : `policy ${result.denial?.policy ?? "unknown"}`;
+    const cause = result.error?.message ?? denier;
     const advice = result.retryAfterMs === undefined ? "waiting will not help" : `retry in ${result.retryAfterMs} ms`;
     super(`${result.reason} (${cause}); ${advice}`);
   }

@@ -14,6 +14,7 @@ const KINDS = {
   rate_limited: { status: 429, title: "Too many requests" },
   quota_exceeded: { status: 429, title: "Quota exceeded" },
   missing_key: { status: 429, title: "Missing rate limit key" },
+  blocked: { status: 429, title: "Blocked" },
   unavailable: { status: 503, title: "Service unavailable" },
   invalid_request: { status: 400, title: "Invalid request" },
 };
@@ -39,13 +40,19 @@ export function refusalOf(result: Result): Refusal | undefined {
 
 function detailOf({ reason, denial }: Result, seconds: number | undefined): string {
   if (reason === "unavailable") return "The rate limiter cannot decide now.";
+  if (reason === "blocked") {
+    return seconds ? `This client is blocked for another ${seconds} s.` : "This client is blocked until further notice.";
+  }
   if (denial?.missingKey) return `The request has no ${denial.missingKey}, which the rate limit requires.`;
   if (reason === "quota_exceeded") {
     return seconds
       ? `The remaining quota does not cover this request. It resets in ${seconds} s.`
       : "The remaining quota does not cover this request, and waiting will not help.";
   }
-  return seconds ? `Try again in ${seconds} s.` : "This request asks for more than the limit ever allows; make it smaller.";
+  if (seconds) return `Try again in ${seconds} s.`;
+  return denial?.limit
+    ? "This request asks for more than the limit ever allows; make it smaller."
+    : "The limit for this client is 0, so no request can pass.";
 }
 
 function refusal(kind: keyof typeof KINDS, headers: Record<string, string>, fields: object): Refusal {

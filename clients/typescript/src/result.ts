@@ -2,7 +2,7 @@ import type { Charge } from "./charge.js";
 import type { UnavailableError } from "./errors.js";
 import type * as wire from "./wire.js";
 
-export type Reason = "allowed" | "rate_limited" | "quota_exceeded" | "missing_key" | "unavailable";
+export type Reason = "allowed" | "rate_limited" | "quota_exceeded" | "missing_key" | "blocked" | "unavailable";
 
 /** The result for one policy. */
 export interface Decision {
@@ -36,6 +36,8 @@ export interface Result {
   decisions: Decision[];
   /** The decision that denied the request. */
   denial?: Decision;
+  /** The attribute that an operator has blocked, such as `customer`. There are then no decisions. */
+  blocked?: string;
   /** RateLimit and Retry-After headers for your response. */
   headers: Record<string, string>;
   warnings: string[];
@@ -59,12 +61,13 @@ export function answered(charge: Charge, response: wire.CheckResponse): Result {
   const denial = decisions.find((d) => !d.allowed && !d.shadow);
   return {
     allowed: response.allowed,
-    reason: response.allowed ? "allowed" : reasonOf(denial),
+    reason: response.allowed ? "allowed" : reasonOf(response, denial),
     remaining: decisions.find((d) => !d.shadow && !d.unlimited)?.remaining,
     retryAfterMs: optionalNumber(response.retryAfterMs),
     waitMs: Number(response.waitMs ?? 0),
     decisions,
     denial,
+    blocked: response.blocked?.attribute,
     headers: Object.fromEntries((response.headers ?? []).map((h) => [h.name, h.value])),
     warnings: response.warnings ?? [],
     charge: { ...charge, response },
@@ -86,7 +89,8 @@ export function readCorrections({ corrections = [] }: wire.CorrectionResponse): 
   }));
 }
 
-function reasonOf(denial: Decision | undefined): Reason {
+function reasonOf(response: wire.CheckResponse, denial: Decision | undefined): Reason {
+  if (response.blocked) return "blocked";
   if (denial?.missingKey) return "missing_key";
   // An outage says nothing about usage.
   return denial?.period && denial.source !== "failure-mode" ? "quota_exceeded" : "rate_limited";

@@ -18,6 +18,7 @@ export interface Decision {
 
 export interface CheckResponse {
   allowed: boolean;
+  blocked?: { attribute: string };
   decisions?: Decision[];
   headers?: { name: string; value: string }[];
   retryAfterMs?: string;

@@ -134,6 +134,12 @@ test("acquire retries a denial and sleeps until its turn", async () => {
   assert.ok(Number(fake.calls[1]?.message.maxWaitMs) > Number(fake.calls[2]?.message.maxWaitMs));
 });
 
+test("acquire does not wait for the end of a block", async () => {
+  const fake = new FakeNodes({ Check: { body: { allowed: false, blocked: { attribute: "ip" }, retryAfterMs: "20" } } });
+  await assert.rejects(fake.connect().acquire({}), { message: "blocked (attribute ip); retry in 20 ms" });
+  assert.equal(fake.calls.length, 1);
+});
+
 test("an aborted wait is refunded", async () => {
   const fake = new FakeNodes({ Check: { body: { ...SLOT, waitMs: "60000" } } });
   const abort = new AbortController();

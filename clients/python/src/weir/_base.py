@@ -168,8 +168,8 @@ class Patience:
         return {"maxWaitMs": milliseconds} if milliseconds > 0 else {}
 
     def pause_after(self, denied: Result) -> float:
-        """Return the time to sleep before the next check, or raise DeniedError if that would be too late."""
+        """Return the time to sleep before the next check, or raise DeniedError for a block or too long a wait."""
         left = self._deadline.left()
-        if denied.retry_after is None or denied.retry_after > left:
+        if denied.blocked or denied.retry_after is None or denied.retry_after > left:
             raise DeniedError(denied)
         return min(left, denied.retry_after * random.uniform(1, 1.1))

@@ -19,7 +19,7 @@ class UnavailableError(WeirError):
 
 
 class DeniedError(WeirError):
-    """`acquire` or `hold` was not admitted within its maximum wait."""
+    """`acquire` or `hold` was blocked, or was not admitted within its maximum wait."""
 
     def __init__(self, result: "Result") -> None:
         super().__init__(result)
@@ -28,5 +28,7 @@ class DeniedError(WeirError):
     def __str__(self) -> str:
         denial, wait = self.result.denial, self.result.retry_after
         cause = f"policy {denial.policy}" if denial else self.result.error
+        if self.result.blocked:
+            cause = f"attribute {self.result.blocked}"
         advice = "waiting will not help" if wait is None else f"retry in {wait:g} s"
         return f"{self.result.reason} ({cause}); {advice}"

@@ -14,6 +14,7 @@ _KINDS = {
     "rate_limited": (HTTPStatus.TOO_MANY_REQUESTS, "Too many requests"),
     "quota_exceeded": (HTTPStatus.TOO_MANY_REQUESTS, "Quota exceeded"),
     "missing_key": (HTTPStatus.TOO_MANY_REQUESTS, "Missing rate limit key"),
+    "blocked": (HTTPStatus.TOO_MANY_REQUESTS, "Blocked"),
     "unavailable": (HTTPStatus.SERVICE_UNAVAILABLE, "Service unavailable"),
     "invalid_request": (HTTPStatus.BAD_REQUEST, "Invalid request"),
 }
@@ -48,6 +49,10 @@ def _detail(result: Result, seconds: int) -> str:
     match result.reason:
         case "unavailable":
             return "The rate limiter cannot decide now."
+        case "blocked" if seconds:
+            return f"This client is blocked for another {seconds} s."
+        case "blocked":
+            return "This client is blocked until further notice."
         case "missing_key" if result.denial:
             return f"The request has no {result.denial.missing_key}, which the rate limit requires."
         case "quota_exceeded" if seconds:
@@ -56,6 +61,8 @@ def _detail(result: Result, seconds: int) -> str:
             return "The remaining quota does not cover this request, and waiting will not help."
         case _ if seconds:
             return f"Try again in {seconds} s."
+        case _ if not result.denial or not result.denial.limit:
+            return "The limit for this client is 0, so no request can pass."
         case _:
             return "This request asks for more than the limit ever allows; make it smaller."
 

@@ -11,7 +11,7 @@ from ._errors import UnavailableError
 Attributes = Mapping[str, str | int | None]
 """What policies match and count by. An attribute that is None is left out."""
 
-Reason = Literal["allowed", "rate_limited", "quota_exceeded", "missing_key", "unavailable"]
+Reason = Literal["allowed", "rate_limited", "quota_exceeded", "missing_key", "blocked", "unavailable"]
 
 
 @dataclass(frozen=True, slots=True)
@@ -51,6 +51,8 @@ class Result:
     warnings: tuple[str, ...] = ()
     error: UnavailableError | None = None
     """Why no node decided. `allowed` then follows the client's `fail_closed`."""
+    blocked: str | None = None
+    """The attribute that an operator has blocked, such as `customer`. There are then no decisions."""
 
     def __bool__(self) -> bool:
         return self.allowed
@@ -72,6 +74,8 @@ class Result:
             return "unavailable"
         if self.allowed:
             return "allowed"
+        if self.blocked:
+            return "blocked"
         denial = self.denial
         if denial and denial.missing_key:
             return "missing_key"
@@ -110,6 +114,7 @@ def read_result(charge: Charge, response: _wire.Response) -> Result:
         retry_after=_seconds(response.get("retryAfterMs")),
         wait=_seconds(response.get("waitMs")) or 0,
         warnings=tuple(response.get("warnings", ())),
+        blocked=response["blocked"]["attribute"] if "blocked" in response else None,
     )
 
 

@@ -24,6 +24,10 @@ class Decision(TypedDict, total=False):
     overflow: str
 
 
+class Blocked(TypedDict):
+    attribute: str
+
+
 class Correction(TypedDict, total=False):
     policy: Required[str]
     unit: str
@@ -37,6 +41,7 @@ class Response(TypedDict, total=False):
 
     # Check
     allowed: bool
+    blocked: Blocked
     decisions: list[Decision]
     headers: list[Header]
     retryAfterMs: str
