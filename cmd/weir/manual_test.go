@@ -60,6 +60,12 @@ func TestManual(t *testing.T) {
 	t.Run("customer commands", func(t *testing.T) {
 		dev.run(t, dev.localise(t, guide.Read(t, "testdata/customers.md")), "Policies", "Corrections", "Overrides")
 	})
+	t.Run("customers", func(t *testing.T) {
+		page, file := dev.localise(t, guide.Read(t, "../../docs/customers.md")), filepath.Join(t.TempDir(), "customers.csv")
+		require.NoError(t, os.WriteFile(file, []byte(page.Blocks(t, "csv")[0]), 0o600))
+		page.Replace("customers.csv", file).Run(t, dev.env...)
+		dev.awaitNodes(t)
+	})
 	t.Run("waiting in line", func(t *testing.T) {
 		page := guide.Read(t, "../../docs/guides/share-an-outside-limit.md").Replace("key: host,", "key: host, borrowWait: 2s,")
 		dev.run(t, dev.localise(t, page), "Add the policies", "Wait in a shell")

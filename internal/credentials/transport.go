@@ -13,6 +13,8 @@ import (
 type Transport struct {
 	tls   *TLS
 	token func() string
+	// h2c speaks HTTP/2 to http:// URLs too.
+	h2c bool
 
 	mu    sync.Mutex
 	pools *pools
@@ -32,6 +34,11 @@ type pools struct {
 // NewTransport returns a transport that calls token for each request. An empty token is not sent.
 func NewTransport(tls *TLS, token func() string) *Transport {
 	return &Transport{tls: tls, token: token}
+}
+
+// NewStreamTransport is NewTransport for long request streams. It uses HTTP/2 also without TLS.
+func NewStreamTransport(tls *TLS, token func() string) *Transport {
+	return &Transport{tls: tls, token: token, h2c: true}
 }
 
 // RoundTrip sends one request. The token does not follow a redirect to another host or to plain HTTP.
@@ -71,6 +78,11 @@ func (t *Transport) current() *pools {
 		config := t.tls.ClientConfig()
 		t.pools = &pools{roots: config.RootCAs, multiplexed: newPool(config), parallel: newPool(config)}
 		t.pools.multiplexed.MaxConnsPerHost = 3 // over HTTP/1.1, room for a node's two streams and a call
+		if t.h2c {
+			t.pools.parallel.Protocols = &http.Protocols{}
+			t.pools.parallel.Protocols.SetHTTP2(true)
+			t.pools.parallel.Protocols.SetUnencryptedHTTP2(true)
+		}
 	}
 	return t.pools
 }

@@ -11,7 +11,6 @@ import (
 	weirv1 "github.com/weirhq/weir/gen/weir/v1"
 	"github.com/weirhq/weir/internal/customers"
 	"github.com/weirhq/weir/internal/directory"
-	"github.com/weirhq/weir/internal/rpc"
 	"github.com/weirhq/weir/internal/rpc/auth"
 	"github.com/weirhq/weir/internal/rpc/wire"
 	"github.com/weirhq/weir/policystore"
@@ -167,5 +166,5 @@ func editsOf(ctx context.Context, m *weirv1.ImportCustomersRequest) (edits []dir
 }
 
 func customerAuthor(ctx context.Context, message string) (customers.Author, error) {
-	return customers.Author{Name: auth.Author(ctx), Message: message}, rpc.ValidText("message", message)
+	return customers.Author{Name: auth.Author(ctx), Message: message}, wire.ValidMessage(message)
 }

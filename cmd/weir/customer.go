@@ -1,0 +1,218 @@
+package main
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/spf13/cobra"
+	"github.com/spf13/pflag"
+
+	weirv1 "github.com/weirhq/weir/gen/weir/v1"
+	"github.com/weirhq/weir/gen/weir/v1/weirv1connect"
+	"github.com/weirhq/weir/internal/directory"
+	"github.com/weirhq/weir/quota"
+)
+
+const reasonHelp = "reason, for the audit log"
+
+func (c *cli) customer() *cobra.Command {
+	return group("customer", "Manage customers, their plans and their API keys",
+		c.setCustomer(), group("key", "Add and remove a customer's API keys", c.addCustomerKey(), c.removeCustomerKey()),
+		c.importCustomers(), c.exportCustomers(), c.listCustomers(), c.showCustomer(), c.deleteCustomer())
+}
+
+func (c *call) customers() weirv1connect.CustomerServiceClient {
+	return weirv1connect.NewCustomerServiceClient(c.http, c.server)
+}
+
+func (c *cli) setCustomer() *cobra.Command {
+	var name, zone, region, message string
+	var day int32
+	fields := pflag.NewFlagSet("", pflag.ContinueOnError)
+	fields.StringVar(&name, "name", "", "name for people")
+	fields.Int32Var(&day, "billing-day", 0, "day of the month on which the customer's monthly quotas start; 0 clears it")
+	fields.StringVar(&zone, "time-zone", "", "time zone of the customer's quotas, for example Europe/Berlin")
+	fields.StringVar(&region, "region", "", "home region of the customer's global rate limits")
+	cmd := c.ask("set ID [NAME=VALUE...]", "Create a customer, or change the given fields", coordinatorURL, cobra.MinimumNArgs(1), func(ctx context.Context, c *call, args []string) error {
+		attributes, err := pairs(args[1:])
+		if err != nil {
+			return err
+		}
+		a, err := c.customers().SetCustomer(ctx, &weirv1.SetCustomerRequest{Message: message, Customer: &weirv1.CustomerEdit{
+			Id: args[0], Attributes: attributes, Name: ifGiven(fields, "name", name), BillingDay: ifGiven(fields, "billing-day", day),
+			TimeZone: ifGiven(fields, "time-zone", zone), Region: ifGiven(fields, "region", region),
+		}})
+		if err != nil {
+			return err
+		}
+		c.printWarnings(a.GetWarnings())
+		if a.GetCreated() {
+			return c.print(a, []string{"created customer " + args[0]})
+		}
+		return c.print(a, []string{"updated customer " + args[0]})
+	})
+	cmd.Long = `Create a customer, or change the given fields and attributes. An empty value clears one.
+
+The four fields are never read from the environment, where WEIR_NAME and WEIR_REGION describe a node.`
+	cmd.Example = `  weir customer set acme plan=pro --name "Acme Ltd" --billing-day 15`
+	cmd.Flags().AddFlagSet(fields)
+	cmd.Flags().StringVarP(&message, "message", "m", "", reasonHelp)
+	cmd.PersistentPreRunE = func(cmd *cobra.Command, _ []string) error {
+		others := pflag.NewFlagSet("", pflag.ContinueOnError)
+		cmd.Flags().VisitAll(func(f *pflag.Flag) {
+			if fields.Lookup(f.Name) == nil {
+				others.AddFlag(f)
+			}
+		})
+		return fromEnvironment(others)
+	}
+	return cmd
+}
+
+func ifGiven[T any](flags *pflag.FlagSet, name string, value T) *T {
+	if !flags.Changed(name) {
+		return nil
+	}
+	return &value
+}
+
+const customerKeyHelp = "the raw key, or its digest; only the hash is sent and stored"
+
+// keyDigest hashes --api-key, so that a raw key never leaves this process.
+func keyDigest(key string) (string, error) {
+	if key == "" {
+		return "", exitError{misuse, errors.New("--api-key: is missing; give the key there or in WEIR_API_KEY")}
+	}
+	hash, err := directory.ParseKey(key)
+	if err != nil {
+		return "", exitError{misuse, err}
+	}
+	return hash.String(), nil
+}
+
+func (c *cli) addCustomerKey() *cobra.Command {
+	var key, message string
+	cmd := c.ask("add ID --api-key KEY", "Give a customer an API key, or cancel its removal", coordinatorURL, cobra.ExactArgs(1), func(ctx context.Context, c *call, args []string) error {
+		digest, err := keyDigest(key)
+		if err != nil {
+			return err
+		}
+		a, err := c.customers().AddCustomerKey(ctx, &weirv1.AddCustomerKeyRequest{Id: args[0], ApiKey: digest, Message: message})
+		if err != nil {
+			return err
+		}
+		return c.print(a, []string{"key " + a.GetKey().GetDigest() + " belongs to " + args[0]})
+	})
+	cmd.Flags().StringVar(&key, "api-key", "", customerKeyHelp)
+	cmd.Flags().StringVarP(&message, "message", "m", "", reasonHelp)
+	return cmd
+}
+
+func (c *cli) removeCustomerKey() *cobra.Command {
+	var key, message string
+	var after time.Duration
+	cmd := c.ask("remove ID --api-key KEY", "Remove a customer's API key, at once or after a delay", coordinatorURL, cobra.ExactArgs(1), func(ctx context.Context, c *call, args []string) error {
+		digest, err := keyDigest(key)
+		if err != nil {
+			return err
+		}
+		a, err := c.customers().RemoveCustomerKey(ctx, &weirv1.RemoveCustomerKeyRequest{Id: args[0], ApiKey: digest, AfterMs: after.Milliseconds(), Message: message})
+		if err != nil {
+			return err
+		}
+		if after.Milliseconds() > 0 {
+			return c.print(a, []string{"key " + a.GetKey().GetDigest() + " ends at " + when(a.GetKey().GetEnds())})
+		}
+		return c.print(a, []string{"removed key " + a.GetKey().GetDigest()})
+	})
+	cmd.Example = "  weir customer key remove acme --api-key OLD_KEY --after 24h"
+	cmd.Flags().StringVar(&key, "api-key", "", customerKeyHelp)
+	cmd.Flags().Var(quota.DurationFlag(&after, 0), "after", "keep the key for this long, for example 24h")
+	cmd.Flags().StringVarP(&message, "message", "m", "", reasonHelp)
+	return cmd
+}
+
+func (c *cli) listCustomers() *cobra.Command {
+	r := &weirv1.ListCustomersRequest{}
+	cmd := c.ask("list [SEARCH]", "List customers, or search their ids and names", coordinatorURL, cobra.MaximumNArgs(1), func(ctx context.Context, c *call, args []string) error {
+		r.Search = strings.Join(args, "")
+		a, err := c.customers().ListCustomers(ctx, r)
+		if err != nil {
+			return err
+		}
+		if a.GetPrefixOnly() {
+			fmt.Fprintln(c.err, "note: in a directory of this size, a search matches only the start of an id or name")
+		}
+		rows := [][]string{{"ID", "NAME", "KEYS", "ATTRIBUTES"}}
+		for _, m := range a.GetCustomers() {
+			rows = append(rows, []string{m.GetId(), cmp.Or(m.GetName(), "-"), strconv.Itoa(len(m.GetKeys())), attributesCell(m)})
+		}
+		return c.printUsagePage(a, a.GetNextPageToken(), rows)
+	})
+	usagePageFlags(cmd, &r.PageSize, &r.PageToken)
+	return cmd
+}
+
+func attributesCell(m *weirv1.Customer) string {
+	var cells []string
+	for _, name := range slices.Sorted(maps.Keys(m.GetAttributes())) {
+		cells = append(cells, name+"="+m.GetAttributes()[name])
+	}
+	return cmp.Or(strings.Join(cells, ", "), "-")
+}
+
+func (c *cli) showCustomer() *cobra.Command {
+	return c.ask("show ID", "Show a customer's attributes and keys", coordinatorURL, cobra.ExactArgs(1), func(ctx context.Context, c *call, args []string) error {
+		a, err := c.customers().GetCustomer(ctx, &weirv1.GetCustomerRequest{Id: args[0]})
+		if err != nil {
+			return err
+		}
+		c.printWarnings(a.GetWarnings())
+		return c.print(a, customerRows(a.GetCustomer())...)
+	})
+}
+
+func customerRows(m *weirv1.Customer) [][]string {
+	var day string
+	if m.GetBillingDay() != 0 {
+		day = fmt.Sprint(m.GetBillingDay())
+	}
+	rows := slices.DeleteFunc([][]string{
+		{"id", m.GetId()}, {"name", m.GetName()}, {"attributes", attributesCell(m)},
+		{"billing day", day}, {"time zone", m.GetTimeZone()}, {"region", m.GetRegion()},
+	}, func(row []string) bool { return row[1] == "" })
+	for _, k := range m.GetKeys() {
+		text := k.GetDigest()
+		if k.GetEnds() != nil {
+			text += " until " + when(k.GetEnds())
+		}
+		rows = append(rows, []string{"key", text})
+	}
+	return rows
+}
+
+func (c *cli) deleteCustomer() *cobra.Command {
+	r := &weirv1.DeleteCustomerRequest{}
+	cmd := c.ask("delete ID", "Remove a customer with their keys and overrides", coordinatorURL, cobra.ExactArgs(1), func(ctx context.Context, c *call, args []string) error {
+		r.Id = args[0]
+		a, err := c.customers().DeleteCustomer(ctx, r)
+		if err != nil {
+			return err
+		}
+		rows := [][]string{{fmt.Sprintf("deleted customer %s (keys: %d, overrides: %d, usage rows: %d)", args[0], a.GetKeys(), a.GetOverrides(), a.GetPurged())}}
+		for _, kept := range a.GetRemains() {
+			rows = append(rows, []string{"kept: " + kept})
+		}
+		return c.print(a, rows...)
+	})
+	cmd.Flags().BoolVar(&r.Purge, "purge", false, "also remove the usage of final periods; needs role admin, and can be repeated later")
+	cmd.Flags().StringVarP(&r.Message, "message", "m", "", reasonHelp)
+	return cmd
+}

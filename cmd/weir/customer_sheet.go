@@ -1,0 +1,176 @@
+package main
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"net/http"
+	"os"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/spf13/cobra"
+	"google.golang.org/protobuf/proto"
+
+	weirv1 "github.com/weirhq/weir/gen/weir/v1"
+	"github.com/weirhq/weir/gen/weir/v1/weirv1connect"
+	"github.com/weirhq/weir/internal/credentials"
+	"github.com/weirhq/weir/internal/customers"
+	"github.com/weirhq/weir/internal/customers/sheet"
+	"github.com/weirhq/weir/internal/directory"
+	"github.com/weirhq/weir/internal/rpc/wire"
+)
+
+const (
+	// importBytes and importElements keep a message well within serve.CoordinatorBounds.
+	importBytes    = 2 << 20
+	importElements = 100_000
+	progressEvery  = 2 * time.Second
+)
+
+func (c *cli) importCustomers() *cobra.Command {
+	var cmd *cobra.Command
+	first := &weirv1.ImportCustomersRequest{}
+	//nolint:contextcheck // callTimeout would cut off a large import
+	cmd = c.ask("import FILE", "Create and update customers from a CSV file, all or none", coordinatorURL, cobra.ExactArgs(1), func(_ context.Context, c *call, args []string) error {
+		s, err := c.readSheet(args[0])
+		if err != nil {
+			return err
+		}
+		if c.printWarnings(s.Warnings); s.ProblemCount > 0 {
+			return c.refuseSheet(s.Problems, int64(s.ProblemCount))
+		}
+		ctx, cancel := context.WithTimeout(cmd.Context(), customers.ImportTime+callTimeout)
+		defer cancel()
+		a, err := c.sendSheet(ctx, s, first)
+		if err != nil {
+			return err
+		}
+		if a.GetProblemCount() > 0 {
+			var problems []sheet.Problem
+			for _, p := range a.GetProblems() {
+				problems = append(problems, s.Locate(p.GetId(), p.GetField(), p.GetKeyDigest(), p.GetProblem()))
+			}
+			slices.SortStableFunc(problems, func(a, b sheet.Problem) int { return a.Row - b.Row })
+			return c.refuseSheet(problems, a.GetProblemCount())
+		}
+		c.printWarnings(a.GetWarnings())
+		summary := fmt.Sprintf("customers: %d created, %d updated, %d unchanged; keys: %d added", a.GetCreated(), a.GetUpdated(), a.GetUnchanged(), a.GetKeysAdded())
+		if first.GetDryRun() {
+			summary += " (dry run; nothing was changed)"
+		}
+		return c.print(a, []string{summary})
+	})
+	cmd.Long = `Create and update customers from a file that a spreadsheet saved; - reads standard input.
+
+The columns are id, name, apiKey, apiKeyEnds, billingDay, timeZone and region. Only id is
+required, and any other column is an attribute. Give each further key a row of its own.
+An empty cell clears its field. Customers, keys and fields that the file leaves out are kept.`
+	cmd.Flags().BoolVar(&first.DryRun, "dry-run", false, "check the file and count the changes, without making them")
+	cmd.Flags().StringVarP(&first.Message, "message", "m", "", reasonHelp)
+	return cmd
+}
+
+func (c *call) readSheet(file string) (*sheet.Sheet, error) {
+	read := os.ReadFile
+	if file == "-" {
+		read = func(string) ([]byte, error) { return io.ReadAll(c.in) }
+	}
+	data, err := read(file)
+	if err != nil {
+		return nil, err
+	}
+	if len(data) > importBytes {
+		fmt.Fprintf(c.err, "reading %d MB\n", len(data)/1e6)
+	}
+	s, err := sheet.Read(data)
+	if err != nil {
+		return nil, fmt.Errorf("%s: %w", file, err)
+	}
+	return s, nil
+}
+
+// refuseSheet lists problems: as text on standard error, or as JSON on standard output.
+func (c *call) refuseSheet(problems []sheet.Problem, count int64) (err error) {
+	if c.output == "json" {
+		err = c.printJSON(struct {
+			Problems []sheet.Problem `json:"problems"`
+			Count    int64           `json:"problemCount,string"`
+		}{problems, count})
+	} else {
+		for _, p := range problems {
+			fmt.Fprintln(c.err, p)
+		}
+	}
+	return errors.Join(err, fmt.Errorf("nothing was imported; problems: %d, shown: %d", count, len(problems)))
+}
+
+// sendSheet streams a sheet in batches. The coordinator reads one only after storing the last, so sending is progress.
+func (c *call) sendSheet(ctx context.Context, s *sheet.Sheet, first *weirv1.ImportCustomersRequest) (*weirv1.ImportCustomersResponse, error) {
+	batch, client := first, c.http
+	batch.Total, batch.Customers = int64(s.Len()), nextBatch(s, 0)
+	if len(batch.GetCustomers()) < s.Len() { // HTTP/1.1 passes more proxies, but bounds the size and time of a request
+		client = &http.Client{Transport: credentials.NewStreamTransport(c.certificates, func() string { return c.token })}
+		defer client.CloseIdleConnections()
+	}
+	stream, err := weirv1connect.NewCustomerServiceClient(client, c.server).ImportCustomers(ctx)
+	if err != nil {
+		return nil, err
+	}
+	for sent, shown := 0, time.Now(); ; {
+		if err := stream.Send(batch); err != nil {
+			break // the response has the cause
+		}
+		if sent += len(batch.GetCustomers()); sent == s.Len() {
+			break
+		}
+		if time.Since(shown) >= progressEvery {
+			fmt.Fprintf(c.err, "sent %d of %d customers (%d%%)\n", sent, s.Len(), 100*sent/s.Len())
+			shown = time.Now()
+		}
+		batch = &weirv1.ImportCustomersRequest{Customers: nextBatch(s, sent)}
+	}
+	return stream.CloseAndReceive()
+}
+
+func nextBatch(s *sheet.Sheet, from int) (batch []*weirv1.CustomerEdit) {
+	for size, elements := 0, 0; from < s.Len() && len(batch) < customers.MaxBatch && size < importBytes && elements < importElements; from++ {
+		e := wire.EditMessage(new(s.Edit(from)))
+		batch, size, elements = append(batch, e), size+proto.Size(e), elements+1+len(e.GetAttributes())+len(e.GetKeys())
+	}
+	return batch
+}
+
+// exportCustomers does not use ask, whose timeout would cut off a large export.
+func (c *cli) exportCustomers() *cobra.Command {
+	k := &call{cli: c}
+	cmd := &cobra.Command{
+		Use: "export [SEARCH]", Short: "Write customers to standard output, as CSV that import reads", Args: cobra.MaximumNArgs(1),
+		Example: "  weir customer export > customers.csv",
+		RunE: func(cmd *cobra.Command, args []string) error {
+			c.started = true
+			if err := k.open(); err != nil {
+				return err
+			}
+			defer k.http.CloseIdleConnections()
+			return wire.Plain(k.server, sheet.Export(c.data, func(after string) (directory.Found, error) {
+				return k.customerPage(cmd.Context(), &weirv1.ListCustomersRequest{Search: strings.Join(args, ""), PageSize: 1000, PageToken: after})
+			}))
+		},
+	}
+	cmd.Flags().StringVar(&k.server, "server", coordinatorURL, "URL of a coordinator")
+	k.register(cmd.Flags())
+	return cmd
+}
+
+func (c *call) customerPage(ctx context.Context, r *weirv1.ListCustomersRequest) (directory.Found, error) {
+	ctx, cancel := context.WithTimeout(ctx, callTimeout)
+	defer cancel()
+	a, err := c.customers().ListCustomers(ctx, r)
+	if err != nil {
+		return directory.Found{}, err
+	}
+	return wire.CustomerPage(a)
+}

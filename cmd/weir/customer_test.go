@@ -1,0 +1,168 @@
+package main
+
+import (
+	"bytes"
+	"fmt"
+	"net"
+	"net/http"
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
+	"github.com/weirhq/weir/gen/weir/v1/weirv1connect"
+	"github.com/weirhq/weir/internal/customers"
+	customersmem "github.com/weirhq/weir/internal/customers/memory"
+	customerspg "github.com/weirhq/weir/internal/customers/postgres"
+	"github.com/weirhq/weir/internal/directory"
+	"github.com/weirhq/weir/internal/rpc/auth"
+	"github.com/weirhq/weir/internal/rpc/control"
+	"github.com/weirhq/weir/internal/rpc/peer"
+	"github.com/weirhq/weir/internal/rpc/serve"
+	"github.com/weirhq/weir/internal/testenv"
+	"github.com/weirhq/weir/migrations"
+	"github.com/weirhq/weir/policystore"
+	"github.com/weirhq/weir/policystore/memory"
+	"github.com/weirhq/weir/policystore/postgres"
+	"github.com/weirhq/weir/quota"
+	"github.com/weirhq/weir/regional"
+	ledger "github.com/weirhq/weir/usage"
+	usagepg "github.com/weirhq/weir/usage/postgres"
+)
+
+// directoryServer serves CustomerService as a coordinator without nodes does.
+type directoryServer struct {
+	url    string
+	tokens map[string]string // by role
+}
+
+func startDirectory(tb testing.TB, c customers.Config, bounds serve.Bounds) *directoryServer {
+	tb.Helper()
+	policies, err := quota.Parse([]byte(`policies:
+  - { id: pro, match: { plan: pro }, key: customer, algorithm: quota, period: month, limit: 9, onStoreFailure: local }
+  - { id: mail, key: email, secret: [email], limit: 9/s, onStoreFailure: local }`))
+	require.NoError(tb, err)
+	_, err = c.Policies.Apply(tb.Context(), policystore.Change{Policies: policies})
+	require.NoError(tb, err)
+	s := &directoryServer{tokens: map[string]string{}}
+	for _, role := range []string{policystore.Admin, policystore.Editor, policystore.Viewer} {
+		s.tokens[role], err = c.Policies.CreateTokenAs(tb.Context(), "", policystore.Token{Name: role, Role: role})
+		require.NoError(tb, err)
+	}
+	c.Ledger = ledger.New(ledger.Config{Policies: c.Policies, Regions: peer.NewClient("", func() *regional.View { return regional.NewView(nil) }, http.DefaultTransport)})
+	mux, guard := http.NewServeMux(), auth.Guard{Tokens: c.Policies}
+	mux.Handle(weirv1connect.NewCustomerServiceHandler(control.Customers{Store: customers.New(c)}, bounds.Options()))
+	l, err := new(net.ListenConfig).Listen(tb.Context(), "tcp", "127.0.0.1:0")
+	require.NoError(tb, err)
+	stopped := make(chan error)
+	go func() { stopped <- serve.HTTP(tb.Context(), l, bounds.Handler(guard.Handler(mux))) }()
+	tb.Cleanup(func() { assert.NoError(tb, <-stopped) })
+	s.url = "http://" + l.Addr().String()
+	return s
+}
+
+func startMemoryDirectory(t *testing.T, bounds serve.Bounds) *directoryServer {
+	t.Helper()
+	policies := policystore.New(memory.New())
+	return startDirectory(t, customers.Config{Backend: customersmem.New(policies), Policies: policies, Usage: ledger.NewMemory()}, bounds)
+}
+
+// run types a customer command, expects an exit code, and returns standard output and error.
+func (s *directoryServer) run(tb testing.TB, code int, role, command, input string) (stdout, stderr string) {
+	tb.Helper()
+	var out, errOut bytes.Buffer
+	args := append([]string{"customer"}, append(strings.Fields(command), "--server", s.url, "--token", s.tokens[role])...)
+	require.Equal(tb, code, newCLI(strings.NewReader(input), &out, &errOut).run(tb.Context(), args), "%s: %s", command, &errOut)
+	return out.String(), errOut.String()
+}
+
+func TestCustomerCommands(t *testing.T) {
+	t.Setenv("WEIR_REGION", "of-a-node")
+	s, digest := startMemoryDirectory(t, serve.CoordinatorBounds), directory.HashKey("k1").String()
+	for _, step := range []struct {
+		code                       int
+		role, command, input, want string
+	}{
+		{0, "editor", "set acme plan=por email=a@b --name =A1 --billing-day 15", "", `no policy matches plan="por"`},
+		{1, "editor", "set acme apiKey=k1", "", "use weir customer key add"},
+		{1, "editor", "set plan=pro", "", "give an id"},
+		{2, "editor", "key add acme", "", "--api-key: is missing"},
+		{0, "editor", "key add acme --api-key k1", "", digest},
+		{0, "editor", "key add acme --api-key k2", "", "belongs to acme"},
+		{0, "editor", "key remove acme --api-key k2 --after 24h", "", "ends at"},
+		{1, "editor", "key remove acme --api-key k1 --after -1h", "", "after"},
+		{0, "viewer", "show acme", "", "email=" + directory.HashKey("a@b").String()},
+		{0, "editor", "list -o json", "", `"email": "a@b"`},
+		{1, "editor", "import -", "id,apiKey\nb,k3\n\nb,k1", `row 4, column B (apiKey): the key belongs to customer "acme"`},
+		{1, "editor", "import - -o json", "id,billingDay\nb,32", `"row": 2`},
+		{1, "viewer", "import -", "id\nb", "needs a token of role editor"},
+		{0, "editor", "import - --dry-run", "id,plan\nb,pro\nacme,pro", "1 created, 1 updated, 0 unchanged"},
+		{1, "viewer", "show b", "", `there is no customer "b"`},
+		{0, "editor", "import -", "id\nb", "1 created"},
+		{1, "editor", "delete b --purge", "", "needs a token of role admin"},
+		{0, "admin", "delete b --purge", "", "kept: the customer's entries in the audit log"},
+	} {
+		out, errOut := s.run(t, step.code, step.role, step.command, step.input)
+		assert.Contains(t, out+errOut, step.want, step.command)
+	}
+	file, _ := s.run(t, 0, "editor", "export", "")
+	assert.Contains(t, file, "\nacme,'=A1,"+digest+",,15,,,a@b,por\n")
+	other := startMemoryDirectory(t, serve.CoordinatorBounds)
+	other.run(t, 0, "editor", "import -", file)
+	again, _ := other.run(t, 0, "editor", "export", "")
+	assert.Equal(t, file, again)
+}
+
+func TestAnImportMayExceedTheRequestLimit(t *testing.T) {
+	const rows = 2*customers.MaxBatch + 1
+	s := startMemoryDirectory(t, serve.Bounds{Bytes: 10 * customers.MaxBatch, Elements: rows})
+	var file strings.Builder
+	for i := range rows {
+		fmt.Fprintf(&file, "\n%05d", i)
+	}
+	out, _ := s.run(t, 0, "editor", "import -", "id"+file.String())
+	assert.Contains(t, out, fmt.Sprint(rows, " created"))
+}
+
+// BenchmarkCustomerImport imports customers with a key, a plan and a billing day into PostgreSQL, and then times single commands.
+func BenchmarkCustomerImport(b *testing.B) {
+	for _, rows := range []int{100_000, 1_000_000} {
+		b.Run(fmt.Sprint(rows), func(b *testing.B) {
+			text := []byte("id,name,apiKey,plan,billingDay\n")
+			for i := range rows {
+				id := directory.HashKey(fmt.Sprint(i)).Hex() // in no order, like the ids of a billing system
+				text = fmt.Appendf(text, "cus_%s,Customer %d Ltd,sk_live_%[1]s,pro,%[3]d\n", id, i, 1+i%28)
+			}
+			file := filepath.Join(b.TempDir(), "customers.csv")
+			require.NoError(b, os.WriteFile(file, text, 0o600))
+			for b.Loop() {
+				s := startPostgresDirectory(b)
+				timed := func(unit, command string) {
+					began := time.Now()
+					s.run(b, 0, "editor", command, "")
+					b.ReportMetric(time.Since(began).Seconds(), unit+"-s")
+				}
+				timed("import", "import "+file)
+				timed("search-all", "list customer --page-size 100")
+				timed("search-id", "list cus_f --page-size 100")
+				timed("search-none", "list nobody")
+				timed("change", "set cus_"+directory.HashKey("7").Hex()+" plan=free")
+				timed("export", "export")
+			}
+		})
+	}
+}
+
+func startPostgresDirectory(b *testing.B) *directoryServer {
+	b.Helper()
+	url := testenv.Postgres(b)
+	require.NoError(b, migrations.Up(b.Context(), url))
+	pool, err := postgres.Open(b.Context(), url)
+	require.NoError(b, err)
+	b.Cleanup(pool.Close)
+	return startDirectory(b, customers.Config{Backend: customerspg.New(pool), Policies: policystore.New(postgres.New(pool)), Usage: usagepg.New(pool)}, serve.CoordinatorBounds)
+}
