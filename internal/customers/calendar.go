@@ -122,10 +122,10 @@ func (s *Store) mayHaveUsage(ctx context.Context, rules *rules, ids []string) (m
 
 // markReported marks the customers who have stored usage that their calendar could divide anew.
 func (s *Store) markReported(ctx context.Context, rules *rules, ids []string, used map[string]bool) error {
-	// A meter without policies may get them back.
-	follows := func(meter string) bool {
+	// Any meter counts, since its key may be about to change from tenant, say, to customer.
+	hasPeriods := func(meter string) bool {
 		p := rules.meters[meter]
-		return p == nil || startsWithCustomer(p) && p.Period != quota.PeriodLifetime
+		return p == nil || p.Period != quota.PeriodLifetime
 	}
 	for batch := range slices.Chunk(ids, MaxBatch) {
 		byValue := make(map[string]string, len(batch))
@@ -139,7 +139,7 @@ func (s *Store) markReported(ctx context.Context, rules *rules, ids []string, us
 			return err
 		}
 		for value, names := range meters {
-			if slices.ContainsFunc(names, follows) {
+			if slices.ContainsFunc(names, hasPeriods) {
 				used[byValue[value]] = true
 			}
 		}

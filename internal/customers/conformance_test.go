@@ -14,11 +14,13 @@ import (
 
 	"github.com/weirhq/weir/internal/customers"
 	"github.com/weirhq/weir/internal/directory"
+	"github.com/weirhq/weir/internal/testenv"
 	"github.com/weirhq/weir/quota"
 	"github.com/weirhq/weir/usage"
 )
 
 func TestConformance(t *testing.T) {
+	t.Parallel()
 	for backend, open := range map[string]func(testing.TB) *bundle{"memory": inMemory, "postgres": inPostgres} {
 		for name, test := range map[string]func(*testing.T, *bundle){
 			"set": testSet, "keys": testKeys, "stream": testStream, "races": testRaces, "search": testSearch,
@@ -30,6 +32,11 @@ func TestConformance(t *testing.T) {
 			})
 		}
 	}
+}
+
+func TestImportThroughPgBouncer(t *testing.T) {
+	t.Parallel()
+	testImport(t, inDatabase(t, testenv.PgBouncer(t, testenv.Postgres(t))))
 }
 
 func testSet(t *testing.T, b *bundle) {
@@ -239,7 +246,7 @@ func testImport(t *testing.T, b *bundle) {
 	assert.Equal(t, []string{"import ", "update old", "create a", "create same", "create old"}, actions)
 }
 
-// A calendar starts at once unless the customer has usage on a meter that would follow it.
+// A calendar starts at once unless the customer has usage, under whatever attribute.
 func testFirstCalendar(t *testing.T, b *bundle) {
 	now := time.Now()
 	for way, change := range map[string]func(directory.Edit){"set": func(e directory.Edit) { b.set(t, e) }, "import": func(e directory.Edit) { b.load(t, false, e) }} {
@@ -247,7 +254,7 @@ func testFirstCalendar(t *testing.T, b *bundle) {
 		b.report(t, b.account(t, "free", customer(reported), now))
 		b.report(t, b.account(t, "per-user", map[string]string{"user": asUser, "customer": "other"}, now))
 		b.region.keys = append(b.region.keys, b.account(t, "free", customer(unreported), now).Key)
-		for id, day := range map[string]int{fresh: 15, reported: 1, unreported: 1, asUser: 15} {
+		for id, day := range map[string]int{fresh: 15, reported: 1, unreported: 1, asUser: 1} {
 			change(directory.Edit{ID: id, BillingDay: new(15)})
 			assert.Equal(t, day, b.account(t, "pro", customer(id), now).Start.Day(), id)
 			assert.Equal(t, 15, b.account(t, "pro", customer(id), now.AddDate(0, 4, 0)).Start.Day(), id)

@@ -61,7 +61,11 @@ func inMemory(tb testing.TB) *bundle {
 
 func inPostgres(tb testing.TB) *bundle {
 	tb.Helper()
-	url := testenv.Postgres(tb)
+	return inDatabase(tb, testenv.Postgres(tb))
+}
+
+func inDatabase(tb testing.TB, url string) *bundle {
+	tb.Helper()
 	require.NoError(tb, migrations.Up(tb.Context(), url))
 	pool, err := policypg.Open(tb.Context(), url)
 	require.NoError(tb, err)

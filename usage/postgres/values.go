@@ -26,6 +26,8 @@ func (s *Store) MetersByFirstValue(ctx context.Context, values []string) (map[st
 	meters := map[string][]string{}
 	var batch pgx.Batch
 	requireRestored(&batch)
+	// An import asks hundreds of times, so no call may read the whole table.
+	batch.Queue(`SELECT set_config('enable_hashjoin', 'off', true), set_config('enable_mergejoin', 'off', true), set_config('enable_seqscan', 'off', true), set_config('jit', 'off', true)`)
 	batch.Queue(`SELECT DISTINCT wanted.value, meter FROM unnest($1::text[], $2::text[]) wanted (start, value)
 		JOIN usage_entries ON hashtextextended(`+firstValue+`, 0) = hashtextextended(start, 0) AND `+firstValue+` = start`, starts, owners,
 	).Query(func(rows pgx.Rows) error {
