@@ -169,7 +169,7 @@ func attributesCell(m *weirv1.Customer) string {
 }
 
 func (c *cli) showCustomer() *cobra.Command {
-	return c.ask("show ID", "Show a customer's attributes and keys", coordinatorURL, cobra.ExactArgs(1), func(ctx context.Context, c *call, args []string) error {
+	return c.ask("show ID|DIGEST", "Show a customer, given their id or the digest of a key", coordinatorURL, cobra.ExactArgs(1), func(ctx context.Context, c *call, args []string) error {
 		a, err := c.customers().GetCustomer(ctx, &weirv1.GetCustomerRequest{Id: args[0]})
 		if err != nil {
 			return err

@@ -96,6 +96,7 @@ func TestCustomerCommands(t *testing.T) {
 		{0, "editor", "key remove acme --api-key k2 --after 24h", "", "ends at"},
 		{1, "editor", "key remove acme --api-key k1 --after -1h", "", "after"},
 		{0, "viewer", "show acme", "", "email=" + directory.HashKey("a@b").String()},
+		{0, "viewer", "show " + digest, "", "acme"},
 		{0, "editor", "list -o json", "", `"email": "a@b"`},
 		{1, "editor", "import -", "id,apiKey\nb,k3\n\nb,k1", `row 4, column B (apiKey): the key belongs to customer "acme"`},
 		{1, "editor", "import - -o json", "id,billingDay\nb,32", `"row": 2`},
@@ -151,7 +152,6 @@ func BenchmarkCustomerImport(b *testing.B) {
 				timed("search-id", "list cus_f --page-size 100")
 				timed("search-none", "list nobody")
 				timed("change", "set cus_"+directory.HashKey("7").Hex()+" plan=free")
-				timed("export", "export")
 			}
 		})
 	}

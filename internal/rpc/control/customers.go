@@ -22,7 +22,7 @@ type Customers struct{ Store *customers.Store }
 
 // GetCustomer returns one customer.
 func (s Customers) GetCustomer(ctx context.Context, req *weirv1.GetCustomerRequest) (*weirv1.GetCustomerResponse, error) {
-	c, err := s.Store.Get(ctx, req.GetId())
+	c, err := s.find(ctx, req.GetId())
 	if err != nil {
 		return nil, err
 	}
@@ -32,6 +32,15 @@ func (s Customers) GetCustomer(ctx context.Context, req *weirv1.GetCustomerReque
 	}
 	warnings, err := s.Store.Warnings(ctx, &c)
 	return &weirv1.GetCustomerResponse{Customer: shown[0], Warnings: warnings}, err
+}
+
+// find takes an id, or the digest of a key.
+func (s Customers) find(ctx context.Context, name string) (directory.Customer, error) {
+	if hash, isKey := directory.ParseDigest(name); isKey {
+		c, _, err := s.Store.Owner(ctx, hash)
+		return c, err
+	}
+	return s.Store.Get(ctx, name)
 }
 
 // ListCustomers returns one page of customers.
