@@ -33,6 +33,7 @@ var layouts = []layout{
 // regionBench compares layouts with their baselines.
 type regionBench struct {
 	weir      string
+	rate      int // checks a second
 	loadTime  time.Duration
 	baselines map[baselineKey]periodCosts
 	homedRows []string
@@ -40,10 +41,13 @@ type regionBench struct {
 
 type baselineKey struct{ regions, customers int }
 
-func regionCosts(ctx context.Context, out io.Writer, weir, counts, only, loadTime string) (err error) {
+func regionCosts(ctx context.Context, out io.Writer, weir, counts, only, rate, loadTime string) (err error) {
 	b := &regionBench{weir: weir, baselines: map[baselineKey]periodCosts{}}
 	if b.loadTime, err = time.ParseDuration(loadTime); err != nil {
 		return fmt.Errorf("FOR: %w; write for example 30s", err)
+	}
+	if b.rate, err = strconv.Atoi(rate); err != nil || b.rate < 1 {
+		return fmt.Errorf("RATE: %q is no number of checks a second; write for example 400", rate)
 	}
 	selected, err := regexp.Compile(only)
 	if err != nil {
@@ -110,7 +114,7 @@ func (b *regionBench) measure(ctx context.Context, l layout, regions int) (costs
 			return err
 		}
 		for i := range costs {
-			if costs[i], err = w.costOfLoad(ctx, b.loadTime); err != nil {
+			if costs[i], err = w.costOfLoad(ctx, b.rate, b.loadTime); err != nil {
 				return err
 			}
 		}

@@ -7,6 +7,7 @@ import (
 	"math/rand/v2"
 	"slices"
 	"strconv"
+	"strings"
 	"sync"
 	"time"
 
@@ -16,7 +17,6 @@ import (
 )
 
 const (
-	checksPerSecond = 400
 	// zipfExponent gives the busiest of 10,000 customers a tenth of the checks.
 	zipfExponent = 1.01
 	// localCustomers call the first region, where the directory has their home.
@@ -27,7 +27,7 @@ const (
 type checkCost struct{ micros, idleMicros, bytes, idleBytes, p99 float64 }
 
 // costOfLoad sends the same checks at each call, and includes the work that follows them.
-func (w *world) costOfLoad(ctx context.Context, duration time.Duration) (checkCost, error) {
+func (w *world) costOfLoad(ctx context.Context, perSecond int, duration time.Duration) (checkCost, error) {
 	idle, err := w.idleRate(5 * time.Second)
 	if err != nil {
 		return checkCost{}, err
@@ -36,7 +36,7 @@ func (w *world) costOfLoad(ctx context.Context, duration time.Duration) (checkCo
 	if err != nil {
 		return checkCost{}, err
 	}
-	v := chaos.Count(w.sendZipf(ctx, int(duration.Seconds()*checksPerSecond)))
+	v := chaos.Count(w.sendZipf(ctx, perSecond, int(duration.Seconds()*float64(perSecond))))
 	if v.Err != nil {
 		return checkCost{}, fmt.Errorf("%d checks failed: %w", v.Failed, v.Err)
 	}
@@ -46,18 +46,18 @@ func (w *world) costOfLoad(ctx context.Context, duration time.Duration) (checkCo
 	after, err := w.consumed()
 	tail, checks := (after.at.Sub(before.at) - duration).Seconds(), float64(v.Checks)
 	return checkCost{
-		micros: (float64((after.cpu - before.cpu).Microseconds()) - tail*idle.micros) / checks, idleMicros: idle.micros / checksPerSecond,
-		bytes: (float64(after.bytes-before.bytes) - tail*idle.bytes) / checks, idleBytes: idle.bytes / checksPerSecond, p99: v.Took(99),
+		micros: (float64((after.cpu - before.cpu).Microseconds()) - tail*idle.micros) / checks, idleMicros: idle.micros / float64(perSecond),
+		bytes: (float64(after.bytes-before.bytes) - tail*idle.bytes) / checks, idleBytes: idle.bytes / float64(perSecond), p99: v.Took(99),
 	}, err
 }
 
-func (w *world) sendZipf(ctx context.Context, checks int) []chaos.Answer {
+func (w *world) sendZipf(ctx context.Context, perSecond, checks int) []chaos.Answer {
 	random := rand.New(rand.NewPCG(1, 2))
 	customers := rand.NewZipf(random, zipfExponent, 1, uint64(w.customers-1)) //nolint:gosec // positive
 	answers := make([]chaos.Answer, checks)
 	var calls sync.WaitGroup
 	for i, began := 0, time.Now(); i < checks; i++ {
-		time.Sleep(time.Duration(i)*time.Second/checksPerSecond - time.Since(began))
+		time.Sleep(time.Duration(i)*time.Second/time.Duration(perSecond) - time.Since(began))
 		customer := int(customers.Uint64()) //nolint:gosec // below w.customers
 		nodes := w.regions[customer%len(w.regions)]
 		node, a := nodes[random.IntN(len(nodes))], &answers[i]
@@ -125,7 +125,7 @@ func idleRegion(ctx context.Context, out io.Writer, weir string) error {
 		if err != nil {
 			return err
 		}
-		w.sendZipf(ctx, 1)
+		w.sendZipf(ctx, 1, 1)
 		if err := w.awaitQuiet(ctx); err != nil {
 			return err
 		}
@@ -138,7 +138,14 @@ func idleRegion(ctx context.Context, out io.Writer, weir string) error {
 		}
 		time.Sleep(30 * time.Second) // until a scan has begun
 		full, err := w.idleRate(20 * time.Second)
-		fmt.Fprintf(out, "\nAn idle region uses %.1f %% of a core when it is empty, and %.1f %% with a million quota records.\n", empty.micros/1e4, full.micros/1e4)
+		if err != nil {
+			return err
+		}
+		info, err := w.stores[0].Do(ctx, "INFO", "memory")
+		_, used, _ := strings.Cut(info, "used_memory:")
+		bytes, _ := strconv.ParseFloat(strings.Fields(used + " 0")[0], 64)
+		fmt.Fprintf(out, "\nAn idle region uses %.1f %% of a core when it is empty, and %.1f %% with a million quota records of %.0f bytes each.\n",
+			empty.micros/1e4, full.micros/1e4, bytes/1e6)
 		return err
 	})
 }
