@@ -6,6 +6,7 @@ import (
 	"github.com/weirhq/weir/gen/weir/v1/weirv1connect"
 	"github.com/weirhq/weir/internal/rpc/peer"
 	"github.com/weirhq/weir/internal/rpc/serve"
+	"github.com/weirhq/weir/internal/rpc/wire"
 	"github.com/weirhq/weir/regional"
 )
 
@@ -13,7 +14,7 @@ import (
 func servePeers(mux *http.ServeMux, limiter *regional.Limiter) {
 	server := peer.Server{Limiter: limiter}
 	mux.Handle(weirv1connect.NewPeerServiceHandler(server, serve.Options()))
-	mux.Handle(weirv1connect.NewRegionServiceHandler(server, serve.Options()))
+	mux.Handle(weirv1connect.NewRegionServiceHandler(server, serve.Options(), wire.CompressBatchReplies()))
 	mux.Handle(weirv1connect.NewNeighbourServiceHandler(server, serve.Options()))
 	mux.Handle(weirv1connect.NewHeartbeatServiceHandler(server, serve.Options()))
 }

@@ -72,7 +72,7 @@ func serveUsage(ctx context.Context, group *errgroup.Group, mux *http.ServeMux, 
 	options := serve.CoordinatorBounds.Options()
 	mux.Handle(weirv1connect.NewUsageServiceHandler(control.Usage{Ledger: ledger}, options))
 	mux.Handle(weirv1connect.NewGrantServiceHandler(control.Usage{Ledger: ledger}, options))
-	mux.Handle(weirv1connect.NewLedgerServiceHandler(control.Ledger{Ledger: ledger}, options))
+	mux.Handle(weirv1connect.NewLedgerServiceHandler(control.Ledger{Ledger: ledger}, options, wire.CompressBatchReplies()))
 	group.Go(func() error { ledger.Run(ctx); return nil })
 }
 

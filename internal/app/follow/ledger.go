@@ -54,7 +54,7 @@ func (c *LedgerClient) send(ctx context.Context, request *weirv1.ReportUsageRequ
 		held.addTo(request)
 	}
 	err = c.coordinators.call(ctx, func(ctx context.Context, url string) (err error) {
-		response, err = weirv1connect.NewLedgerServiceClient(c.client, url).ReportUsage(ctx, request)
+		response, err = weirv1connect.NewLedgerServiceClient(c.client, url, wire.CompressBatches()).ReportUsage(ctx, request)
 		if got, want := len(response.GetRecords()), len(request.GetUsages()); err == nil && got != want {
 			return fmt.Errorf("received %d records, expected %d", got, want)
 		}

@@ -16,6 +16,7 @@ import (
 	weirv1 "github.com/weirhq/weir/gen/weir/v1"
 	"github.com/weirhq/weir/gen/weir/v1/weirv1connect"
 	"github.com/weirhq/weir/internal/background"
+	"github.com/weirhq/weir/internal/rpc/wire"
 	"github.com/weirhq/weir/quota"
 )
 
@@ -54,7 +55,7 @@ func (p *Client) node(name string) *peerNode {
 		p.forgetDepartedLocked(urls)
 		n = &peerNode{
 			peer:      weirv1connect.NewPeerServiceClient(p.client, url),
-			region:    weirv1connect.NewRegionServiceClient(p.client, url),
+			region:    weirv1connect.NewRegionServiceClient(p.client, url, wire.CompressBatches()),
 			neighbour: weirv1connect.NewNeighbourServiceClient(p.client, url),
 			heartbeat: weirv1connect.NewHeartbeatServiceClient(p.client, url),
 		}

@@ -22,7 +22,7 @@ const (
 )
 
 // jobQueue holds at most one job per record, and runs them in batches: urgent ones at the
-// next tick, others after a delay. It has a goroutine only while it has jobs.
+// next tick, others within a delay. It has a goroutine only while it has jobs.
 type jobQueue struct {
 	work           *background.Group
 	dropped        prometheus.Counter
@@ -65,6 +65,7 @@ func (q *jobQueue) add(j job) {
 
 // retry queues an old job for after the delay, unless the limiter is closing.
 func (q *jobQueue) retry(j job) {
+	j.routine = false
 	select {
 	case <-q.work.Context().Done():
 		return
@@ -107,7 +108,7 @@ func (q *jobQueue) serve() {
 	for !q.stopIfIdle() {
 		q.awaitWork()
 		closing := !q.work.Sleep(jobTick)
-		dueBy, until := time.Now(), time.Now().Add(drainTime)
+		dueBy, until := q.dueBy(), time.Now().Add(drainTime)
 		if closing {
 			dueBy = until.Add(q.delay)
 		}
@@ -128,6 +129,17 @@ func (q *jobQueue) serve() {
 			}
 		}
 	}
+}
+
+// dueBy returns the time up to which delayed jobs run now. Once the first is due, those of the next quarter of the delay join it.
+func (q *jobQueue) dueBy() time.Time {
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	now := time.Now()
+	if first := q.delayed.Front(); first != nil && !jobOf(first).due.After(now) {
+		return now.Add(q.delay / 4)
+	}
+	return now
 }
 
 func (q *jobQueue) wakeLocked() {
