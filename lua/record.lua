@@ -33,11 +33,20 @@ local function includes_more(amount, stored)
   return amount ~= '' and amount ~= stored and stored ~= 'unlimited' and (amount == 'unlimited' or amount + 0 >= (finite(stored) or 0))
 end
 
+-- Reports whether a limit is below that of the stored plans, which are "zone policy limit ...".
+local function lowers(limit, plans)
+  local before = (plans or ''):match('^%S* %S+ (%S+)')
+  return before == 'unlimited' or limit < (finite(before) or 0)
+end
+
 function check.quota(key, limit, cost, at)
   local r, mode, plans, checked = read_record(key), ARGV[at + 1], ARGV[at + 6], ARGV[at + 7]
   local spent, room, uncompared = r.spent + r.others, limit + r.credit + r.returned, mode == 'cautious' and not r.compared
   local fits = cost == 0 or mode == 'force' or spent + cost <= room and (spent + cost - r.agreed) * ARGV[at] <= room - r.agreed
     and (not uncompared or r.spent == 0 or (r.spent + cost) * 100 <= limit)
+  -- The regions that have charged the record may hold more usage, up to 1 % of what the former limit left.
+  local stale = mode == 'cautious' and r.spent == 0 and r.others > 0 and spent + cost <= room and lowers(limit, r.plans)
+  fits, uncompared = fits and not stale, uncompared or stale
   return 9, fits and 0 or -1, function(take)
     local latest = plans ~= '' and checked + 0 >= (r.checked or 0)
     local new_terms = latest and r.stored and plans ~= r.plans
@@ -51,7 +60,7 @@ function check.quota(key, limit, cost, at)
       else
         redis.call('HSET', key, 's', integer(r.spent))
       end
-    elseif new_terms then -- other denials write nothing; the sync that follows brings their time
+    elseif new_terms and not stale then -- other denials write nothing; the sync that follows brings their time
       redis.call('HSET', key, 'p', plans, 'm', checked, 'y', '-1', 'z', '-1')
     end
     local created = not r.stored and (take and cost > 0 or not r.compared)

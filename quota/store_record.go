@@ -30,7 +30,8 @@ type Receipt struct {
 	Unagreed int64
 	// Created reports that the region had no record before.
 	Created bool
-	// Uncompared reports that a Cautious charge met a record that is not Compared.
+	// Uncompared reports that a Cautious charge met a record that is not Compared,
+	// or lowers the limit of one that only other regions have charged.
 	Uncompared bool
 	// NewTerms reports that the record had other plans before.
 	NewTerms bool

@@ -83,6 +83,14 @@ func (a recordAdapter) CorrectQuota(ctx context.Context, region string, c quota.
 	return result, err
 }
 
+// backupPeers is Peers that know the versions of all nodes.
+type backupPeers interface{ BacksUp() bool }
+
+func (a recordAdapter) BacksUp() bool {
+	peers, ok := a.l.Peers.(backupPeers)
+	return ok && peers.BacksUp()
+}
+
 func (a recordAdapter) HasLedger() bool { return a.l.Ledger != nil }
 
 func (a recordAdapter) ReportUsage(ctx context.Context, usage []quota.Usage) ([]quota.Record, error) {

@@ -63,6 +63,8 @@ func (l link) Regions() []string {
 	return l.cluster.regionNames()
 }
 
+func (link) BacksUp() bool { return true }
+
 func (l link) Nodes() (names []string) {
 	for i := range nodesPerRegion {
 		names = append(names, nodeName(l.region, i))

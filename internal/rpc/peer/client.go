@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"net/http"
+	"slices"
 	"sync"
 	"time"
 
@@ -146,6 +147,13 @@ func (p *Client) FreeNewest(ctx context.Context, region, key string, window time
 func (p *Client) SyncQuota(ctx context.Context, region string, u quota.Usage) (quota.Record, error) {
 	r, err := p.call(ctx, laneID{region, updateLane}, &weirv1.RegionCall{Call: &weirv1.RegionCall_SyncQuota{SyncQuota: wire.ToUsage(u)}})
 	return wire.FromRecord(r.GetRecord()), err
+}
+
+// BacksUp reports whether every node has wire.FeatureBackups.
+func (p *Client) BacksUp() bool {
+	return !slices.ContainsFunc(p.view().Members, func(m regional.Member) bool {
+		return m.Region != "" && m.Features != wire.Features() && !wire.Supports(m.Features, wire.FeatureBackups)
+	})
 }
 
 // DecideQuota has a key's home region decide a check near the end of a quota.

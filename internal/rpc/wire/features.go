@@ -27,9 +27,12 @@ const FeatureWithdrawals = "withdrawals"
 // FeatureCustomers is the support for the customer directory.
 const FeatureCustomers = "customers"
 
+// FeatureBackups is the care for quota usage that has reached only one other region.
+const FeatureBackups = "backups"
+
 // Features returns this build's features, as in regional.Member.Features.
 var Features = sync.OnceValue(func() string {
-	return strings.Join(append(quota.SupportedFeatures(), FeatureSchedules, FeatureRegions, FeatureWithdrawals, FeatureCustomers), ",")
+	return strings.Join(append(quota.SupportedFeatures(), FeatureSchedules, FeatureRegions, FeatureWithdrawals, FeatureBackups, FeatureCustomers), ",")
 })
 
 // Supports reports whether a comma-separated list has a feature.

@@ -61,7 +61,16 @@ func (m *Store) checkQuotaLocked(e quota.Entry) quota.Result {
 	}
 	fits := cost <= left && (unagreed+cost)*int64(q.Regions) <= left+unagreed &&
 		(!receipt.Uncompared || own.Spent == 0 || (own.Spent+cost)*100 <= q.Account.Limit)
-	return quota.Result{OK: fits || cost == 0 || q.Force, Left: float64(left), Receipt: receipt}
+	stale := u.isStale(q, cost)
+	receipt.Uncompared = receipt.Uncompared || stale
+	return quota.Result{OK: (fits || cost == 0 || q.Force) && !stale, Left: float64(left), Receipt: receipt}
+}
+
+// isStale reports whether a charge lowers the limit of a record that only other regions have charged, and seems to fit.
+func (u *usageRecord) isStale(q *quota.Charge, cost int64) bool {
+	r := &u.record
+	lowers := r.Terms.Known() && (r.Terms.Plans[0].Unlimited || q.Account.Limit < r.Terms.Plans[0].Limit)
+	return lowers && q.Cautious && !q.Force && r.Writers[u.writer].Spent == 0 && r.Total().Spent > 0 && cost <= r.Remaining(q.Account.Limit)
 }
 
 func isLatest(check, stored quota.Terms) bool {
@@ -75,7 +84,7 @@ func storedTerms(t quota.Terms) quota.Terms {
 
 // refuseQuotaLocked keeps the new terms of a check that takes nothing, and has a scan find them.
 func (m *Store) refuseQuotaLocked(e quota.Entry, result *quota.Result) {
-	if u := m.usage[e.Key]; result.Receipt.NewTerms {
+	if u := m.usage[e.Key]; result.Receipt.NewTerms && !u.isStale(e.Quota, int64(e.Cost)) {
 		u.record.Terms, u.synced, u.reported = storedTerms(e.Quota.Terms), -1, -1
 	}
 }

@@ -14,7 +14,7 @@ const maxLedgerReads = 32
 func (k *Keeper) HasOtherCopies() bool { return len(k.Regions()) > 1 || k.ledger.HasLedger() }
 
 // Compare restores a record that the store may have lost. It asks the other regions, and waits for
-// the ledger only if none of them has a compared copy. The record counts as compared even if some did not answer.
+// the ledger only if that may know more. The record counts as compared even if some did not answer.
 func (k *Keeper) Compare(ctx context.Context, account quota.Account) error {
 	_, err := k.comparisons.join(ctx, k.work, account.Key, func(ctx context.Context, _ func()) (syncResult, error) {
 		fromLedger := make(chan quota.Record, 1)
@@ -24,7 +24,7 @@ func (k *Keeper) Compare(ctx context.Context, account quota.Account) error {
 			fromLedger <- record
 		})
 		synced, err := k.syncRecord(ctx, account)
-		if err != nil || synced.Record.Compared {
+		if err != nil || !needsLedger(&synced.Copy) {
 			return synced, err
 		}
 		update := quota.Update{Account: account, Merge: <-fromLedger}
@@ -57,11 +57,10 @@ func (k *Keeper) readLedger(ctx context.Context, account quota.Account) (record 
 
 func (k *Keeper) ledgerAnswers() bool { return k.ledger.HasLedger() && !k.ledgerDown.Load() }
 
-// syncAndRestore is syncRecord that also asks the ledger if all regions may have lost their data:
-// the record is not compared, or has less usage than expected.
+// syncAndRestore is syncRecord that also asks the ledger if that may know more, or the record has less usage than expected.
 func (k *Keeper) syncAndRestore(ctx context.Context, account quota.Account, expected int64) (syncResult, error) {
 	synced, err := k.syncRecord(ctx, account)
-	if err != nil || synced.Record.Compared && synced.Record.Used() >= expected {
+	if err != nil || !needsLedger(&synced.Copy) && synced.Record.Used() >= expected {
 		return synced, err
 	}
 	if record, answered := k.readLedger(ctx, account); answered {

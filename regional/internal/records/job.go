@@ -11,6 +11,10 @@ import (
 type job struct {
 	quota.Usage
 	urgent bool
+	// routine says that the job covers only checks that the other regions need not know of yet.
+	routine bool
+	// newTerms says that it covers a change of plan.
+	newTerms bool
 	// deniedBelow is the balance below which the check that set Denied would still be denied.
 	deniedBelow int64
 	// deniedLeft is the balance that it met.
@@ -35,6 +39,7 @@ func jobFor(account quota.Account, urgent bool) job {
 func (j *job) absorb(earlier *job) {
 	j.returns += earlier.returns
 	j.reported = j.reported && earlier.reported
+	j.routine, j.newTerms = j.routine && earlier.routine, j.newTerms || earlier.newTerms
 	j.absorbDenial(earlier)
 	if earlier.Record.Empty() { // a job of checks, which a flood merges without allocating
 		j.absorbTerms(&earlier.Record)

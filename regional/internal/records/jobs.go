@@ -12,7 +12,7 @@ import (
 )
 
 const (
-	// A change that is not urgent reaches the other regions within 5 s and the ledger within 30 s.
+	// A change that is not urgent reaches another region within 5 s and the ledger within 30 s.
 	syncDelay   = 4 * time.Second
 	reportDelay = 20 * time.Second
 	// replayDelay separates attempts to give the store what it missed.
@@ -29,7 +29,7 @@ func (k *Keeper) sync(ctx context.Context, jobs []job) {
 			k.syncs.retry(j)
 			return
 		}
-		synced, err := k.syncWithin(ctx, j.Usage, syncTimeout)
+		synced, err := k.syncJob(ctx, &j)
 		if err == nil && k.ledger.HasLedger() && (!j.reported || synced.Unreported) {
 			if report := reportOf(&j, &synced.Copy); !synced.Record.Empty() || report.Denied || !synced.Record.Compared {
 				k.reports.add(report)
@@ -40,6 +40,25 @@ func (k *Keeper) sync(ctx context.Context, jobs []job) {
 			k.syncs.retry(j)
 		}
 	})
+}
+
+// syncJob sends a job's record to all regions, or to its backup.
+func (k *Keeper) syncJob(ctx context.Context, j *job) (syncResult, error) {
+	sent, err := k.copyToSend(ctx, j.Usage, syncTimeout)
+	if err != nil {
+		return syncResult{}, err
+	}
+	if region, enough := k.backupRegion(j, &sent); enough {
+		return k.backUp(ctx, j.Account, &sent, region)
+	}
+	synced := k.syncWithAll(ctx, j.Usage, sent, syncTimeout)
+	// The ledger may hold more of a record that this region had lost.
+	j.urgent = j.urgent || !sent.Record.Compared
+	// A region that has the new terms takes its copy as complete, so it needs what the replies revealed.
+	if j.newTerms && synced.Record.Total().Spent > sent.Record.Total().Spent {
+		k.syncs.add(jobFor(j.Account, true))
+	}
+	return synced, nil
 }
 
 // reportOf returns the job that reports a record after its sync.

@@ -27,6 +27,8 @@ type Peers interface {
 	SyncQuota(ctx context.Context, region string, u quota.Usage) (quota.Record, error)
 	DecideQuota(ctx context.Context, region string, r Request) (Decision, error)
 	CorrectQuota(ctx context.Context, region string, c quota.Correction) (quota.Corrected, error)
+	// BacksUp reports whether all nodes know that usage may have reached only one other region.
+	BacksUp() bool
 }
 
 // Ledger reaches the durable copies.
@@ -99,12 +101,17 @@ type Check struct {
 	Left int64
 	// Urgent has the record synced with the next batch.
 	Urgent bool
+	// NewTerms says that the record had other plans before.
+	NewTerms bool
+	// Alone says that the policy decides without waiting for other regions, which must therefore know all usage.
+	Alone bool
 }
 
 // Checked queues the sync and the report of a record.
 func (k *Keeper) Checked(c *Check) {
 	j := jobFor(c.Account, c.Urgent)
 	j.Denied, j.DeniedCost, j.deniedBelow, j.deniedLeft = c.DeniedCost > 0, c.DeniedCost, c.DeniedBelow, c.Left
+	j.routine, j.newTerms = !c.Urgent && !c.Alone && !j.Denied, c.NewTerms
 	if j.Record.Terms = c.Terms; c.Admitted {
 		j.Record.Included = new(c.Terms.Included())
 	}

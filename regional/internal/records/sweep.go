@@ -63,7 +63,8 @@ func (k *Keeper) Flush(ctx context.Context) error {
 			return err
 		}
 	}
-	return k.sweep(ctx, k.syncs.batch, k.isBehind, func(copies []quota.Copy) error {
+	wanted := func(c quota.Copy) bool { return k.isBehind(c) || mayHaveBackup(&c.Record) }
+	return k.sweep(ctx, k.syncs.batch, wanted, func(copies []quota.Copy) error {
 		jobs := make([]job, len(copies))
 		for i, c := range copies {
 			jobs[i] = jobFor(c.Account, false)

@@ -39,6 +39,10 @@ func (k *Keeper) SyncQuota(ctx context.Context, u quota.Usage) (quota.Record, er
 	if err == nil && u.Handover {
 		k.syncs.add(jobFor(u.Account, false))
 	}
+	// After a withdrawal, usage that was small beside the grant may no longer be.
+	if _, wrote := merged.Record.Writers[merged.Version.Writer]; wrote && merged.Record.Withdrawn > 0 && mayHaveBackup(&merged.Record) {
+		k.syncs.add(jobFor(u.Account, true))
+	}
 	return merged.Record, err
 }
 
@@ -59,12 +63,21 @@ func (k *Keeper) joinSync(ctx context.Context, account quota.Account) (syncResul
 
 // syncWithin is syncRecord with a timeout, which first merges u.Record into the region's copy.
 func (k *Keeper) syncWithin(ctx context.Context, u quota.Usage, timeout time.Duration) (syncResult, error) {
-	sent, err := retry(ctx, timeout, func(ctx context.Context) (quota.Copy, error) {
-		return k.updateRecord(ctx, quota.Update{Account: u.Account, Merge: u.Record})
-	})
+	sent, err := k.copyToSend(ctx, u, timeout)
 	if err != nil {
 		return syncResult{}, err
 	}
+	return k.syncWithAll(ctx, u, sent, timeout), nil
+}
+
+// copyToSend merges u.Record into the region's copy, and returns that.
+func (k *Keeper) copyToSend(ctx context.Context, u quota.Usage, timeout time.Duration) (quota.Copy, error) {
+	return retry(ctx, timeout, func(ctx context.Context) (quota.Copy, error) {
+		return k.updateRecord(ctx, quota.Update{Account: u.Account, Merge: u.Record})
+	})
+}
+
+func (k *Keeper) syncWithAll(ctx context.Context, u quota.Usage, sent quota.Copy, timeout time.Duration) syncResult {
 	if sent.Record.Empty() { // the store has dropped the terms, but another region may have usage
 		sent.Record = sent.Record.Merge(u.Record)
 	}
@@ -84,7 +97,7 @@ func (k *Keeper) syncWithin(ctx context.Context, u quota.Usage, timeout time.Dur
 	if err != nil || merged.Record.Empty() {
 		merged.Record = update.Merge
 	}
-	return syncResult{Copy: merged, missing: missing}, nil
+	return syncResult{Copy: merged, missing: missing}
 }
 
 // FitsAlone reports whether a cost fits this region's fraction of a record.
