@@ -31,10 +31,6 @@ const (
 	offerFor = 2 * time.Second
 	maxRate  = 100_000 // one computer hardly sends more
 	sharing  = 200     // clients with one key
-	spare    = 4. / 3  // what to have for each unit of the expected load: peaks come, and nodes fail
-	cores    = 4       // of the nodes to recommend
-	// bytesPerBucket is what TestKeysLeaveNoTraceInANode finds with a million keys.
-	bytesPerBucket = 201
 )
 
 // bench measures nodes as their users see them.
@@ -62,7 +58,7 @@ func (c *cli) bench() *cobra.Command {
 	var servers []string
 	var conn connection
 	var stop string
-	var checks, keys float64
+	var expected expectation
 	cmd := c.local("bench", "Measure the peak throughput of nodes, and size a cluster for a given load", func(ctx context.Context) error {
 		if err := conn.open(); err != nil {
 			return err
@@ -80,7 +76,10 @@ func (c *cli) bench() *cobra.Command {
 			}
 			b.nodes = append(b.nodes, node)
 		}
-		peak, err := b.measure(ctx, checks, keys)
+		if err := expected.sample(ctx, c); err != nil {
+			return err
+		}
+		peak, err := b.measure(ctx, &expected)
 		if err != nil || stop == "" {
 			return err
 		}
@@ -99,8 +98,7 @@ and overloads the nodes.`
 	cmd.Flags().StringSliceVar(&servers, "server", nil, "URLs of all nodes to load")
 	conn.register(cmd.Flags())
 	cmd.Flags().StringVar(&stop, "stop", "", "shell command that stops a Redis shard; the measurement is then repeated")
-	cmd.Flags().Float64Var(&checks, "checks-per-second", 1e6, "expected load, for the sizing")
-	cmd.Flags().Float64Var(&keys, "keys", 10e6, "expected number of active keys, for the sizing")
+	expected.register(cmd.Flags())
 	_ = cmd.MarkFlagRequired("server") // it exists
 	return cmd
 }
@@ -124,7 +122,7 @@ func counts(ctx context.Context, node chaos.Node) error {
 }
 
 // measure prints what the nodes do, and what a load needs. It returns the most checks a second that they keep up with.
-func (b *bench) measure(ctx context.Context, checks, keys float64) (int, error) {
+func (b *bench) measure(ctx context.Context, expected *expectation) (int, error) {
 	before, err := b.usage(ctx)
 	if err != nil {
 		return 0, err
@@ -147,11 +145,7 @@ func (b *bench) measure(ctx context.Context, checks, keys float64) (int, error) 
 		return peak, nil
 	}
 	core, shard := (after.checks-before.checks)/(after.nodes-before.nodes), (after.calls-before.calls)/(after.redis-before.redis)
-	shards := math.Ceil(checks * spare / shard)
-	fmt.Fprintf(b.out, "\nSizing for %.0f checks/s on %.0f keys, with a third more throughput as headroom:\n\n| resource | needed | basis |\n|---|---|---|\n", checks, keys)
-	fmt.Fprintf(b.out, "| nodes with %d cores | %.0f | %.0f checks/s per core |\n", cores, math.Ceil(checks*spare/core/cores), core)
-	fmt.Fprintf(b.out, "| Redis shards, each with a replica | %.0f | %.0f calls/s per shard |\n", shards, shard)
-	fmt.Fprintf(b.out, "| memory per shard | %.0f MB | %d bytes per key |\n", math.Ceil(keys*bytesPerBucket/shards/1e6), bytesPerBucket)
+	expected.print(b.out, core, shard)
 	return peak, nil
 }
 

@@ -20,6 +20,7 @@ import (
 	weirv1 "github.com/weirhq/weir/gen/weir/v1"
 	"github.com/weirhq/weir/internal/rpc"
 	"github.com/weirhq/weir/internal/rpc/peer"
+	"github.com/weirhq/weir/internal/sizing"
 	"github.com/weirhq/weir/middleware"
 	"github.com/weirhq/weir/quota"
 	"github.com/weirhq/weir/regional"
@@ -60,7 +61,9 @@ func TestBench(t *testing.T) {
 			n := float64(node.checks)
 			return usage{checks: n, nodes: n * 100e-6, calls: n, redis: n * 16e-6}, nil
 		}}
-		_, err = b.measure(t.Context(), 1e6, 10e6)
+		expected := &expectation{Load: sizing.Load{Regions: 1, ChecksPerSecond: 1e6, Customers: 10e6}}
+		require.NoError(t, expected.sample(t.Context(), b.cli))
+		_, err = b.measure(t.Context(), expected)
 		require.NoError(t, err)
 		if *update {
 			require.NoError(t, os.WriteFile("testdata/bench.md", out.Bytes(), 0o600))
@@ -69,6 +72,19 @@ func TestBench(t *testing.T) {
 		require.NoError(t, err)
 		assert.Equal(t, string(want), out.String())
 	})
+}
+
+func TestSizingCountsTheWorkBehindACheck(t *testing.T) {
+	e := expectation{
+		Load: sizing.Load{Regions: 3, ChecksPerSecond: 900_000, Customers: 6e6},
+		work: sizing.Work{Buckets: 2, Records: 3, Calls: 1, Bytes: 100, Rows: 0.5, RateLimits: 1, Meters: 1},
+	}
+	var out strings.Builder
+	e.print(&out, 10_000, 80_000)
+	// With headroom, a region gets 400,000 checks a second.
+	for _, row := range []string{"cores | 50 |", "replica | 40 |", "shard | 71 MB |", "regions | 320 Mbit/s |", "regions | 600000 rows/s |"} {
+		assert.Contains(t, out.String(), row)
+	}
 }
 
 func TestUsedReadsMetrics(t *testing.T) {

@@ -32,7 +32,7 @@ var layers = [][]string{
 	{"internal/rpc/wire"},
 	{"internal/gossip", "internal/rpc", "internal/rpc/serve", "internal/rpc/auth", "internal/rpc/peer"},
 	{"internal/rpc/node", "internal/rpc/control", "internal/app/follow", "internal/policytest"},
-	{"internal/console", "internal/doctor"},
+	{"internal/console", "internal/doctor", "internal/sizing"},
 	{"internal/app"},
 	{"internal/app/dev"},
 	{"cmd", "clients", "internal/openapi", "embedded", "examples", "chaos/cmd", "bench", "internal/compat", "internal/lives"},
