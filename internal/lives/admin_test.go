@@ -15,7 +15,7 @@ import (
 func (c catalog) document() string {
 	var text strings.Builder
 	for _, o := range offers {
-		fmt.Fprintf(&text, "- {id: %s, meter: %s, key: tenant, algorithm: quota, onStoreFailure: %s, soft: %t, shadow: %t, notifyAt: %s",
+		fmt.Fprintf(&text, "- {id: %s, meter: %s, key: customer, onMissingKey: skip, algorithm: quota, onStoreFailure: %s, soft: %t, shadow: %t, notifyAt: %s",
 			o.id, o.meter, c.onStoreFailure, o.soft, o.shadow, strings.ReplaceAll(fmt.Sprint(o.notifyAt), " ", ", "))
 		fmt.Fprintf(&text, ", limit: %d", c.limits[o.id])
 		switch o.meter {
@@ -38,7 +38,7 @@ func (c catalog) document() string {
 		}
 		text.WriteString("}\n")
 	}
-	fmt.Fprintf(&text, "- {id: blocked, match: {route: %s}, key: tenant, capacity: 0, onStoreFailure: closed}\n", blockedRoute)
+	fmt.Fprintf(&text, "- {id: blocked, match: {route: %s}, key: customer, capacity: 0, onStoreFailure: closed}\n", blockedRoute)
 	fmt.Fprintf(&text, "- {id: banned, match: {route: %s}, key: ip, capacity: 0, onStoreFailure: closed}\n", bannedRoute)
 	return text.String()
 }
@@ -128,7 +128,7 @@ func (l *life) grant(tenant, offer string, amount int64) {
 func (l *life) sendGrant(g *grant, repeat bool) {
 	l.tell("grant %d on %s to %s as %s", g.amount, g.offer, g.account.tenant, g.id)
 	result, err := l.ledger().Grant(l.t.Context(), usage.GrantRequest{
-		ID: g.id, Policy: g.offer, Attributes: map[string]string{"tenant": g.account.tenant}, Amount: g.amount,
+		ID: g.id, Policy: g.offer, Attributes: map[string]string{"customer": g.account.tenant}, Amount: g.amount,
 	})
 	if l.must(err); result.Duplicate != repeat || len(result.PendingRegions) > 0 {
 		l.differs("the grant is a duplicate: %t, and pending in %v", result.Duplicate, result.PendingRegions)

@@ -34,14 +34,11 @@ func (c call) String() string {
 	return text
 }
 
-func (r request) attributes() map[string]string {
-	return map[string]string{"tenant": r.tenant, "plan": r.plan, "route": r.route, "ip": "192.0.2.1"}
-}
-
 // purchase is a check with Weir's answer.
 type purchase struct {
 	sale
 	call     call
+	sent     map[string]string // its attributes
 	response *weirv1.CheckResponse
 }
 
@@ -57,9 +54,9 @@ func (l *life) costs(amount int64) (plain int64, byUnit map[string]int64) {
 func (l *life) send(c call) *purchase {
 	ctx, cancel := context.WithTimeout(l.t.Context(), cmp.Or(c.deadline, time.Minute))
 	defer cancel()
-	p := &purchase{sale: sale{c.request, time.Now(), denied}, call: c}
+	p := &purchase{sale: sale{c.request, time.Now(), denied}, call: c, sent: l.attributes(c.request)}
 	cost, costs := l.costs(c.cost)
-	p.response, _ = l.cluster.anyNode(c.region).service().Check(ctx, &weirv1.CheckRequest{Attributes: c.attributes(), Cost: &cost, Costs: costs, RequestId: c.id})
+	p.response, _ = l.cluster.anyNode(c.region).service().Check(ctx, &weirv1.CheckRequest{Attributes: p.sent, Cost: &cost, Costs: costs, RequestId: c.id})
 	if p.response.GetAllowed() {
 		p.result = admitted
 		if slices.ContainsFunc(p.response.GetDecisions(), func(d *weirv1.Decision) bool { return d.GetOverflow() == "credits" }) {
@@ -215,7 +212,7 @@ func (l *life) hurry(c call) {
 func (l *life) look(c call) {
 	l.tell("%s on %s looks in %s", c.tenant, c.plan, c.region)
 	now := time.Now()
-	response, err := l.cluster.anyNode(c.region).service().Check(l.t.Context(), &weirv1.CheckRequest{Attributes: c.attributes(), Look: true})
+	response, err := l.cluster.anyNode(c.region).service().Check(l.t.Context(), &weirv1.CheckRequest{Attributes: l.attributes(c.request), Look: true})
 	l.must(err)
 	for _, t := range l.oracle.planTerms(c.tenant, c.plan, now) {
 		d, left := l.judgeDecision(response, c.tenant, t, now), max(0, l.oracle.account(callsMeter, c.tenant, now).left(t.limit))

@@ -9,6 +9,9 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/weirhq/weir/internal/customers"
+	customersmem "github.com/weirhq/weir/internal/customers/memory"
+	"github.com/weirhq/weir/internal/directory/lookup"
 	"github.com/weirhq/weir/internal/rpc"
 	"github.com/weirhq/weir/policystore"
 	"github.com/weirhq/weir/policystore/memory"
@@ -20,10 +23,11 @@ const nodesPerRegion = 2
 
 // cluster is real nodes and a coordinator on stores in memory. It runs in a synctest bubble.
 type cluster struct {
-	policyRows *memory.Backend
-	usageRows  *database
-	receiver   *receiver
-	metrics    *regional.Metrics
+	policyRows   *memory.Backend
+	customerRows customers.Backend
+	usageRows    *database
+	receiver     *receiver
+	metrics      *regional.Metrics
 
 	regions     atomic.Pointer[map[string]*region]
 	coordinator atomic.Pointer[coordinator] // nil while it is down
@@ -40,18 +44,22 @@ type node struct {
 	*regional.Limiter
 	// killed cuts the node off from everything.
 	killed atomic.Bool
+	// position is that of the node in the directory's changes.
+	position int64
 }
 
 func (n *node) service() rpc.Limiter { return rpc.Limiter{Limiter: n.Limiter} }
 
 type coordinator struct {
-	policies *policystore.Store
-	ledger   *usage.Ledger
-	stop     func()
+	policies  *policystore.Store
+	ledger    *usage.Ledger
+	customers *customers.Store
+	stop      func()
 }
 
 func startCluster() (*cluster, error) {
 	c := &cluster{policyRows: memory.New(), receiver: newReceiver(), metrics: regional.NewMetrics(nil)}
+	c.customerRows = customersmem.New(policystore.New(c.policyRows))
 	c.usageRows = &database{Memory: usage.NewMemory(), cluster: c}
 	c.regions.Store(&map[string]*region{})
 	return c, c.startCoordinator()
@@ -118,7 +126,7 @@ func (c *cluster) newNode(region string, i int, r *redis) *node {
 	n := &node{}
 	wires := link{c, region, n}
 	n.Limiter = regional.New(regional.Config{
-		Region: region, Node: nodeName(region, i), Store: connection{r, n}, Peers: wires, Ledger: wires, Metrics: c.metrics,
+		Region: region, Node: nodeName(region, i), Store: connection{r, n}, Peers: wires, Ledger: wires, Metrics: c.metrics, Customers: lookup.New(),
 	})
 	return n
 }
@@ -130,6 +138,8 @@ func (c *cluster) restartNode(name string, i int, kill bool) {
 	old.killed.Store(kill)
 	old.Close()
 	next := c.newNode(name, i, &r.redis)
+	next.Customers.Replace(old.Customers)
+	next.position = old.position
 	next.SetPolicies(old.Index())
 	next.SetRegions(old.Regions())
 	r.nodes[i].Store(next)
@@ -146,7 +156,8 @@ func (c *cluster) startCoordinator() error {
 	ctx, cancel := context.WithCancel(context.Background())
 	var running sync.WaitGroup
 	running.Go(func() { ledger.Run(ctx) })
-	c.coordinator.Store(&coordinator{policies, ledger, func() { cancel(); running.Wait() }})
+	directory := customers.New(customers.Config{Backend: c.customerRows, Policies: policies, Ledger: ledger, Usage: c.usageRows})
+	c.coordinator.Store(&coordinator{policies, ledger, directory, func() { cancel(); running.Wait() }})
 	return nil
 }
 
@@ -156,22 +167,37 @@ func (c *cluster) stopCoordinator() {
 	}
 }
 
-// publish brings the stored policies, overrides, schedules and regions to all nodes.
+// publish brings the stored policies, overrides, schedules, customers and regions to all nodes.
 func (c *cluster) publish(ctx context.Context) error {
 	policies := c.coordinator.Load().policies
-	index, err := policies.Index(ctx)
-	if err != nil {
-		return err
-	}
 	regions, err := policies.Regions(ctx)
 	if err != nil {
 		return err
 	}
 	for _, n := range c.nodes() {
-		n.SetPolicies(index)
+		if err := n.follow(ctx, c.coordinator.Load()); err != nil {
+			return err
+		}
 		n.SetRegions(policystore.RegionStates(regions))
 	}
 	return nil
+}
+
+func (n *node) follow(ctx context.Context, c *coordinator) error {
+	page, err := c.customers.Changes(ctx, n.position)
+	if err != nil {
+		return err
+	}
+	for _, change := range page.Changes {
+		n.Customers.Put(change.Record)
+	}
+	n.position = page.Position
+	index, err := c.policies.Index(ctx)
+	if err == nil {
+		index.UseCalendars(n.Customers.Calendar)
+		n.SetPolicies(index)
+	}
+	return err
 }
 
 // skipTo lets an idle cluster pass a long time. Its periodic jobs would tick a million times a

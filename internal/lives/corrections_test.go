@@ -34,9 +34,14 @@ func (c correction) String() string {
 func (l *life) sendCorrection(c correction) (changes map[string]int64, err error) {
 	var receipt string
 	var checkedAt int64
+	attributes := l.attributes(c.request)
+	if l.listed[c.tenant] != nil { // a key may not have existed at the time of the check
+		delete(attributes, "apiKey")
+		attributes["customer"] = c.tenant
+	}
 	switch c.by {
 	case byReceipt:
-		receipt = c.response.GetReceipt()
+		receipt, attributes = c.response.GetReceipt(), c.sent // with a key that may have been removed since
 	case byTime:
 		checkedAt = c.response.GetCheckedAtMs()
 	}
@@ -45,11 +50,11 @@ func (l *life) sendCorrection(c correction) (changes map[string]int64, err error
 	estimate, estimates := l.costs(c.cost)
 	if cost, costs := l.costs(c.trueCost); c.refund {
 		response, err = n.Refund(l.t.Context(), &weirv1.RefundRequest{
-			Attributes: c.attributes(), Cost: &estimate, Costs: estimates, RequestId: c.id, Receipt: receipt, CheckedAtMs: checkedAt,
+			Attributes: attributes, Cost: &estimate, Costs: estimates, RequestId: c.id, Receipt: receipt, CheckedAtMs: checkedAt,
 		})
 	} else {
 		response, err = n.Settle(l.t.Context(), &weirv1.SettleRequest{
-			Attributes: c.attributes(), Estimate: estimate, Estimates: estimates, Cost: cost, Costs: costs, RequestId: c.id, Receipt: receipt, CheckedAtMs: checkedAt,
+			Attributes: attributes, Estimate: estimate, Estimates: estimates, Cost: cost, Costs: costs, RequestId: c.id, Receipt: receipt, CheckedAtMs: checkedAt,
 		})
 	}
 	changes = map[string]int64{}
@@ -57,6 +62,14 @@ func (l *life) sendCorrection(c correction) (changes map[string]int64, err error
 		changes[offerNamed(made.GetPolicy()).meter] += made.GetCharged() - made.GetRefunded()
 	}
 	return changes, err
+}
+
+// planOf returns the plan under which a correction is made: a listed customer's current one, or that of the check.
+func (l *life) planOf(c correction) string {
+	if listed := l.listed[c.tenant]; listed != nil {
+		return listed.plan
+	}
+	return c.plan
 }
 
 // correct sends corrections at once. Those with equal ids are repeats, and the others must commute.
@@ -72,7 +85,7 @@ func (l *life) correct(all ...correction) {
 	for i, c := range all {
 		if c.id == "" || !slices.ContainsFunc(all[:i], func(other correction) bool { return other.id == c.id }) {
 			var want map[string]int64
-			want, accepted = l.oracle.correct(c.sale, c.by, c.trueCost-c.cost, now)
+			want, accepted = l.oracle.correct(c.sale, l.planOf(c), c.by, c.trueCost-c.cost, now)
 			for meter, units := range want {
 				surplus[meter] -= units
 			}
@@ -111,7 +124,7 @@ func (l *life) repeatCorrection(c correction) {
 func (l *life) reset(c call, policies ...string) {
 	l.tell("%s on %s is reset in %s for %s %v", c.tenant, c.plan, c.region, c.route, policies)
 	now := time.Now()
-	_, err := l.cluster.anyNode(c.region).service().Reset(l.t.Context(), &weirv1.ResetRequest{Attributes: c.attributes(), Policies: policies})
+	_, err := l.cluster.anyNode(c.region).service().Reset(l.t.Context(), &weirv1.ResetRequest{Attributes: l.attributes(c.request), Policies: policies})
 	l.must(err)
 	if len(policies) == 0 {
 		if policies = []string{l.oracle.planTerms(c.tenant, c.plan, now)[0].id}; c.route == shadowRoute {

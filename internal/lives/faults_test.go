@@ -73,5 +73,5 @@ func (l *life) correctAcrossOutage(c correction, down string) {
 		time.Sleep(syncTime)
 	}
 	l.must(err)
-	l.oracle.correct(c.sale, c.by, c.trueCost-c.cost, now)
+	l.oracle.correct(c.sale, l.planOf(c), c.by, c.trueCost-c.cost, now)
 }

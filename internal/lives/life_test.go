@@ -26,6 +26,7 @@ type life struct {
 
 	ids       int
 	purchases []*purchase
+	listed    map[string]*listing
 	// revisions holds the catalog of each stored revision, the first at 0.
 	revisions   []catalog
 	everyRegion map[string]bool
@@ -50,9 +51,9 @@ func live(t *testing.T, born time.Time, c catalog, play func(*life)) (failure st
 	synctest.Test(t, func(t *testing.T) {
 		time.Sleep(time.Until(born))
 		l := &life{
-			t: t, everyRegion: map[string]bool{}, forgotten: map[regionCopy]bool{}, invoiced: map[accountID]row{},
+			t: t, listed: map[string]*listing{}, everyRegion: map[string]bool{}, forgotten: map[regionCopy]bool{}, invoiced: map[accountID]row{},
 			oracle: &oracle{
-				contracts: contracts{born: born, ownWishes: map[string]wishes{}},
+				contracts: contracts{born: born, ownWishes: map[string]wishes{}, listedWishes: map[string]wishes{}},
 				events:    expectedEvents{unit: c.unit, fired: map[crossing]bool{}, usedStates: map[accountID][]int64{}},
 			},
 		}

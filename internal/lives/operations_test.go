@@ -40,6 +40,10 @@ var operations = []struct {
 	{1, (*player).newRegion},
 	{1, (*player).regionRetirement},
 	{2, (*player).databaseLoss},
+	{4, (*player).listCustomer},
+	{3, (*player).rotateKey},
+	{3, (*player).someBillingCalendar},
+	{2, (*player).customerDeletion},
 }
 
 var (
@@ -244,7 +248,9 @@ func (p *player) grantAgainOrWithdraw() {
 
 func (p *player) changePlan() {
 	tenant := pick(p.Rand, tenants...)
-	p.plans[tenant] = pick(p.Rand, plans...)
+	if p.plans[tenant] = pick(p.Rand, plans...); p.listed[tenant] != nil {
+		p.list(tenant, p.plans[tenant])
+	}
 	p.check(p.callOf(tenant))
 }
 

@@ -300,7 +300,7 @@ const (
 
 // correct charges extra units, or returns negative ones, and returns the change of each meter.
 // It refuses the whole correction if a period has closed.
-func (o *oracle) correct(s sale, by proof, extra int64, now time.Time) (changes map[string]int64, ok bool) {
+func (o *oracle) correct(s sale, plan string, by proof, extra int64, now time.Time) (changes map[string]int64, ok bool) {
 	at, checkedAt := s.at, s.at
 	if by == byNothing {
 		at, checkedAt = now, time.Time{}
@@ -321,10 +321,14 @@ func (o *oracle) correct(s sale, by proof, extra int64, now time.Time) (changes 
 			o.events.note(a)
 		}
 	}
-	t := o.planTerms(s.tenant, s.plan, now)
+	t := o.planTerms(s.tenant, plan, now)
+	overflows := t[0].overflows
+	if by == byReceipt {
+		overflows = o.planTerms(s.tenant, s.plan, now)[0].overflows
+	}
 	var toCredits int64
 	switch {
-	case !t[0].overflows:
+	case !overflows:
 	case extra > 0 && extra > calls.left(t[0].limit), extra < 0 && by == byReceipt && s.result == overflowed:
 		toCredits = extra
 	case extra < 0 && by != byReceipt:

@@ -126,8 +126,8 @@ func (w wishes) ask(from time.Time, c calendar) wishes {
 
 // periodAt walks a customer's periods from the start of the life to t. At the end of each whole
 // period it looks at the calendar that is wanted then, and bridges to it if that is a new one.
-func periodAt(meter, own wishes, born, t time.Time) period {
-	wanted := func(t time.Time) calendar { return own.at(t).under(meter.at(t)) }
+func periodAt(meter, listed, own wishes, born, t time.Time) period {
+	wanted := func(t time.Time) calendar { return own.at(t).under(listed.at(t).under(meter.at(t))) }
 	inForce := wanted(time.Time{})
 	p, lastLabel := inForce.around(born), map[string]string{}
 	for !p.end.IsZero() && !t.Before(p.end) {

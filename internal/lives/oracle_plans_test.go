@@ -89,9 +89,9 @@ type contracts struct {
 	catalog
 	born      time.Time
 	overrides []override
-	// The calendars of the meter calls, and of its customers.
-	meterWishes wishes
-	ownWishes   map[string]wishes
+	// The calendars of the meter calls, and of its customers: from overrides, and from the directory.
+	meterWishes             wishes
+	ownWishes, listedWishes map[string]wishes
 }
 
 func (c *contracts) term(tenant, id string, at time.Time) term {
@@ -130,9 +130,9 @@ func (c *contracts) period(meter, tenant string, at time.Time) period {
 	case creditsMeter:
 		return calendar{period: "lifetime", zone: "UTC"}.around(at)
 	case trialMeter:
-		return calendar{period: "week", zone: "UTC"}.around(at)
+		return periodAt(wishes{{calendar: calendar{period: "week"}}}, c.listedWishes[tenant], nil, c.born, at)
 	}
-	return periodAt(c.meterWishes, c.ownWishes[tenant], c.born, at)
+	return periodAt(c.meterWishes, c.listedWishes[tenant], c.ownWishes[tenant], c.born, at)
 }
 
 // notice is the least time between a change of calendar and its start.
@@ -219,7 +219,8 @@ func (c *contracts) ownCalendar(tenant string, at time.Time) (own calendar) {
 // followOverrides asks for the calendar of a customer's overrides, now and after each expiry.
 func (c *contracts) followOverrides(tenant string, now time.Time, used bool) {
 	from, w := now.Add(notice), c.ownWishes[tenant]
-	if own := c.ownCalendar(tenant, from); used || own.under(c.calendar) == w.at(from).under(c.calendar) {
+	base := c.listedWishes[tenant].at(from).under(c.calendar)
+	if own := c.ownCalendar(tenant, from); used || own.under(base) == w.at(from).under(base) {
 		w = w.ask(from, own)
 	} else {
 		w = wishes{{calendar: own}}
@@ -231,4 +232,15 @@ func (c *contracts) followOverrides(tenant string, now time.Time, used bool) {
 		}
 	}
 	c.ownWishes[tenant] = w
+}
+
+// askInDirectory asks for a customer's calendar in the directory. Overrides win over it.
+func (c *contracts) askInDirectory(tenant string, wanted calendar, now time.Time, used bool) {
+	switch w := c.listedWishes[tenant]; {
+	case w.at(now.Add(notice)) == wanted:
+	case used:
+		c.listedWishes[tenant] = w.ask(now.Add(notice), wanted)
+	default:
+		c.listedWishes[tenant] = wishes{{calendar: wanted}}
+	}
 }
