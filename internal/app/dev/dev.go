@@ -97,7 +97,12 @@ func (c *Config) Run(ctx context.Context) error {
 	for _, region := range devRegions {
 		group.Go(func() error { return sim.SetNode(region, true) })
 	}
-	group.Go(func() error { return sim.play(ctx) })
+	group.Go(func() error {
+		if err := addCustomers(ctx, weirv1connect.NewCustomerServiceClient(client, "http://"+address(0))); err != nil {
+			return err
+		}
+		return sim.play(ctx)
+	})
 	fmt.Fprintf(c.Out, "Weir is up: three regions share each limit.\n\n  console             http://%s/console/\n", address(0))
 	for i, region := range devRegions {
 		fmt.Fprintf(c.Out, "  %-19s http://%s\n", region, address(i+1))

@@ -48,3 +48,25 @@ policies:
     limit: 50
     window: 15m
     onStoreFailure: closed
+  # The plans of the example customers, who send only their API key.
+  - id: hobby
+    match: { plan: hobby }
+    key: [customer]
+    limit: 60/min, burst 10
+    onStoreFailure: local
+  - id: hobby-monthly
+    match: { plan: hobby }
+    key: [customer]
+    algorithm: quota
+    meter: api-calls
+    limit: 1000
+    period: month
+    onStoreFailure: open
+  - id: growth-monthly
+    match: { plan: growth }
+    key: [customer]
+    algorithm: quota
+    meter: api-calls
+    limit: 100000
+    period: month
+    onStoreFailure: open

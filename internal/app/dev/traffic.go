@@ -74,6 +74,9 @@ func simulatedRequest(days float64) map[string]string {
 		return map[string]string{"plan": "free", "apiKey": headers.HashAPIKey("sk_demo")}
 	case percent < 21:
 		return map[string]string{"plan": "pro", "tenant": "globex", "route": "GET /search"}
+	case percent < 25:
+		// The first example customer sends half of these.
+		return map[string]string{"apiKey": keyOf(devCustomers[bits.TrailingZeros32(rand.Uint32())%len(devCustomers)].id)}
 	case percent < 64:
 		return map[string]string{"plan": "pro", "tenant": "tenant-" + strconv.Itoa(rand.IntN(20))}
 	case percent < 86+14*math.Sin(4*math.Pi*days):
