@@ -26,9 +26,10 @@ const (
 	AuditRegion   = "region"
 	AuditDatabase = "database"
 	AuditCustomer = "customer"
+	AuditBlock    = "block"
 )
 
-var auditKinds = []string{AuditPolicy, AuditOverride, AuditToken, AuditGrant, AuditReset, AuditRegion, AuditDatabase, AuditCustomer}
+var auditKinds = []string{AuditPolicy, AuditOverride, AuditToken, AuditGrant, AuditReset, AuditRegion, AuditDatabase, AuditCustomer, AuditBlock}
 
 // AuditEntry records one change.
 type AuditEntry struct {
@@ -42,7 +43,7 @@ type AuditEntry struct {
 	Kind  string `json:"kind"`
 	// Action is "create", "update" or "delete", or a verb of the kind's own, such as "reset".
 	Action string `json:"action"`
-	// Subject is the id of a policy or customer, or the name of a token or region.
+	// Subject is the id of a policy or customer, the name of a token or region, or a block's attribute.
 	Subject string `json:"subject"`
 	// Key holds the customer's key values as quota.Policy.Customer shows them, with secrets hashed.
 	Key []string `json:"key,omitempty"`

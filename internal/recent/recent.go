@@ -1,0 +1,93 @@
+// Package recent remembers the key values of the limits that a node has lately decided, since
+// the hashes in its logs and reports cannot be reversed. It keeps them in memory only.
+package recent
+
+import (
+	"iter"
+	"maps"
+	"strings"
+	"sync"
+
+	"github.com/weirhq/weir/quota"
+)
+
+const (
+	// Remembered is the least number of limits that is remembered of each Kind. The most is twice that.
+	Remembered = 4096
+	// maxBytes bounds the key values of a limit that is remembered.
+	maxBytes = 1 << 10
+)
+
+// Kind separates the limits, so that many of one kind do not displace the others.
+type Kind int
+
+// The kinds, by where their hashes are printed.
+const (
+	Logged   Kind = iota // denied or explained
+	Reported             // quotas
+	Other
+)
+
+// Limits is safe for concurrent use. The zero value is empty, and nil remembers nothing.
+type Limits [Other + 1]generations
+
+// generations forgets the older half when the newer one is full.
+type generations struct {
+	mu           sync.RWMutex
+	newer, older map[string]Limit // by Redis key
+}
+
+// Limit is the key of a policy with its values.
+type Limit struct {
+	Attributes, Values []string
+}
+
+// See remembers a limit, given the attributes that it matched.
+func (m *Limits) See(kind Kind, l *quota.Limit, attributes map[string]string) {
+	if m == nil || len(l.Policy.Key) == 0 {
+		return
+	}
+	g := &m[kind]
+	g.mu.RLock()
+	_, known := g.newer[l.Key]
+	g.mu.RUnlock()
+	if known {
+		return
+	}
+	values, size := make([]string, len(l.Policy.Key)), 0
+	for i, name := range l.Policy.Key {
+		value := attributes[name]
+		if name == "apiKey" && l.OtherAPIKey != "" {
+			value = l.OtherAPIKey
+		}
+		if size += len(value); size > maxBytes {
+			return
+		}
+		values[i] = strings.Clone(value) // or it would keep its whole request alive
+	}
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	if g.newer == nil || len(g.newer) == Remembered {
+		g.older, g.newer = g.newer, make(map[string]Limit, len(g.newer))
+	}
+	g.newer[l.Key] = Limit{l.Policy.Key, values}
+}
+
+// All yields the limits, some more than once.
+func (m *Limits) All() iter.Seq[Limit] {
+	return func(yield func(Limit) bool) {
+		for i := 0; m != nil && i < len(m); i++ {
+			g := &m[i]
+			g.mu.RLock()
+			newer, older := maps.Clone(g.newer), g.older
+			g.mu.RUnlock()
+			for _, limits := range []map[string]Limit{newer, older} {
+				for _, l := range limits {
+					if !yield(l) {
+						return
+					}
+				}
+			}
+		}
+	}
+}
