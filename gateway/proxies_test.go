@@ -54,6 +54,7 @@ func (s *site) runSuite(t *testing.T) {
 	for name, test := range map[string]func(*testing.T){
 		"admits and denies": s.admitsAndDenies, "no header escapes": s.noHeaderEscapes, "missing key": s.missingKey, "quota": s.spentQuota,
 		"app fails": s.appFails, "websocket": s.webSocket, "request unchanged": s.requestUnchanged, "streamed answer": s.streamedAnswer,
+		"blocked": s.blocked,
 	} {
 		s.enforce(t, hourly)
 		s.app.calls.Store(0)

@@ -3,6 +3,7 @@ package regional
 import (
 	"time"
 
+	"github.com/weirhq/weir/internal/block"
 	"github.com/weirhq/weir/quota"
 	"github.com/weirhq/weir/regional/internal/observe"
 )
@@ -24,6 +25,8 @@ type Answer struct {
 	Receipt string
 	// Customer is the id of the request's customer in the directory. It is empty for a stranger.
 	Customer string
+	// Block, unless nil, denies the request. Only a look then has verdicts.
+	Block *block.Block
 }
 
 // The sources of a verdict.
@@ -71,8 +74,8 @@ const Never = time.Duration(1<<63 - 1)
 
 // answer makes the charges of a check final and reports them.
 func (l *Limiter) answer(k *check, result outcome) Answer {
-	a := Answer{Allowed: result != rejected, Revision: k.revision, Holder: k.slotHolder, Time: k.at, Verdicts: make([]Verdict, 0, len(k.charges))}
-	a.Customer = k.customer.ID
+	a := Answer{Allowed: result != rejected && k.block == nil, Revision: k.revision, Holder: k.slotHolder, Time: k.at, Verdicts: make([]Verdict, 0, len(k.charges))}
+	a.Customer, a.Block = k.customer.ID, k.block
 	if k.Look {
 		a.Parts = map[string][]Part{}
 	}
@@ -99,6 +102,7 @@ func (l *Limiter) answer(k *check, result outcome) Answer {
 	if len(k.line) > 0 && a.Allowed {
 		a.Wait = k.wait()
 	}
+	l.remember(k, a.Verdicts)
 	if !k.Look && l.simulated == nil {
 		l.observe(k, &a)
 	}
@@ -107,6 +111,10 @@ func (l *Limiter) answer(k *check, result outcome) Answer {
 
 // observe passes an answer to the metrics, the log and the counts of hot keys.
 func (l *Limiter) observe(k *check, a *Answer) {
+	if a.Block != nil {
+		l.metrics.Blocked()
+		return
+	}
 	var few [4]observe.Verdict
 	verdicts := few[:0]
 	for i := range a.Verdicts {

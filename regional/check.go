@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/weirhq/weir/internal/background"
+	"github.com/weirhq/weir/internal/block"
 	"github.com/weirhq/weir/quota"
 	"github.com/weirhq/weir/regional/internal/cluster"
 	"github.com/weirhq/weir/regional/internal/observe"
@@ -42,6 +43,8 @@ type check struct {
 	resolved map[string]string
 	at       time.Time
 	revision int64
+	// block denies the check, which then has charges only if it is a look.
+	block *block.Block
 	// charges has one element per matching policy, sorted by id.
 	charges []charge
 	// Enforced charges are decided together, and each shadow by itself.
@@ -97,7 +100,11 @@ func (l *Limiter) CheckAll(ctx context.Context, requests []Request, answer func(
 		k := &checks[i]
 		*k = check{Request: r, at: now, revision: index.Set().Revision, charges: k.charges, enforced: k.enforced, resolved: k.resolved}
 		l.identify(k)
-		l.planCheck(k, k.match(index))
+		var limits []quota.Limit
+		if k.block = l.blockOf(k); k.block == nil || k.Look {
+			limits = k.match(index)
+		}
+		l.planCheck(k, limits)
 		if !k.Look {
 			k.addDemand(&l.demand)
 			groups = appendGroups(groups, k.enforced, viaStore)

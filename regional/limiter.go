@@ -1,13 +1,16 @@
 package regional
 
 import (
+	"cmp"
 	"log/slog"
 	"slices"
 	"sync/atomic"
 	"time"
 
 	"github.com/weirhq/weir/internal/background"
+	"github.com/weirhq/weir/internal/block"
 	"github.com/weirhq/weir/internal/directory/lookup"
+	"github.com/weirhq/weir/internal/recent"
 	"github.com/weirhq/weir/quota"
 	"github.com/weirhq/weir/regional/internal/cluster"
 	"github.com/weirhq/weir/regional/internal/memstore"
@@ -26,6 +29,10 @@ type Config struct {
 	Ledger Ledger
 	// Customers is the directory of Weir's own nodes. Nil leaves the attributes of requests as they are.
 	Customers *lookup.Table
+	// Blocks deny requests before any policy is asked. Nil starts with none.
+	Blocks *block.Set
+	// Recent, unless nil, remembers the key values of checks for Weir's own nodes.
+	Recent *recent.Limits
 }
 
 const epsilon = memstore.Epsilon
@@ -62,6 +69,7 @@ func New(c Config) *Limiter {
 	if c.Metrics == nil {
 		c.Metrics = NewMetrics(nil)
 	}
+	c.Blocks = cmp.Or(c.Blocks, &block.Set{})
 	l := &Limiter{Config: c, local: memstore.New(), work: background.NewGroup(), metrics: c.Metrics.counts}
 	l.policies.Store(&policies{})
 	l.self = cluster.Self{Region: c.Region, Node: c.Node, View: viewAdapter{l}}

@@ -60,6 +60,8 @@ func remedy(v *regional.Verdict) string {
 		return fmt.Sprintf("the quota has too little left until %s; add a top-up with weir grant, or raise the limit", v.Account.End.UTC().Format(time.RFC3339))
 	case v.Wait == regional.Never && v.Cost <= v.Capacity && v.Capacity > 0:
 		return fmt.Sprintf("cost %.0f is above this region's share, and borrowWait is 0s; lower the cost or allow borrowing", v.Cost)
+	case v.Wait == regional.Never && v.Capacity == 0:
+		return "no request can pass a limit of 0; raise the limit, or delete the override that sets it"
 	case v.Wait == regional.Never:
 		return fmt.Sprintf("cost %.0f can never pass a limit of %.0f; lower the cost or raise the limit", v.Cost, v.Capacity)
 	case v.Window > 0:

@@ -49,6 +49,9 @@ func Response(s Limiter, m *weirv1.CheckRequest, a regional.Answer) *weirv1.Chec
 	slices.SortStableFunc(out.Decisions, tightestFirst)
 	out.RetryAfterMs = wire.CeilMillis(advice(wait))
 	out.Headers = headers.For(policies, m.GetLegacyHeaders())
+	if a.Block != nil {
+		s.addBlock(out, a, m.GetLook())
+	}
 	return out
 }
 

@@ -238,6 +238,9 @@ func (f *Follower) take(m *weirv1.FollowResponse, first bool) error {
 		f.Limiter.SetShares(m.GetShares())
 		f.changed.Store(true)
 	}
+	if err := f.takeBlocks(m, first); err != nil {
+		return err
+	}
 	if m.GetDirectory() != nil {
 		if err := f.customers.take(m.GetDirectory()); err != nil {
 			return err

@@ -6,17 +6,19 @@ import (
 	"os"
 	"sync"
 
+	"github.com/weirhq/weir/internal/block"
 	"github.com/weirhq/weir/quota"
 )
 
 // A large snapshot is followed by a journal, so that a change does not rewrite all overrides.
 const journalSuffix = ".journal"
 
-// journalEntry is a later Snapshot without its policies, overrides and schedules, and the changes of those.
+// journalEntry is a later Snapshot without its policies, overrides, schedules and blocks, and the changes of those.
 type journalEntry struct {
 	Snapshot
 	ChangedOverrides []quota.Override `json:"changedOverrides,omitempty"`
 	ChangedSchedules []quota.Schedule `json:"changedSchedules,omitempty"`
+	ChangedBlocks    []block.Change   `json:"changedBlocks,omitempty"`
 }
 
 // replayJournal brings a snapshot up to date.
@@ -28,7 +30,7 @@ func (s *Snapshot) replayJournal(file string) error {
 		}
 		e.Set, e.Extended, e.Overrides, e.Layered = s.Set, s.Extended, s.Overrides, s.Layered
 		e.Schedules, e.replayed = append(s.Schedules, e.ChangedSchedules...), append(s.replayed, e.ChangedOverrides...)
-		e.journaled = true
+		e.Blocks, e.journaled = append(s.Blocks, e.ChangedBlocks...), true
 		*s = e.Snapshot
 		return nil
 	})
@@ -44,6 +46,7 @@ type indexChanges struct {
 	replaced  bool
 	overrides []quota.Override
 	schedules []quota.Schedule
+	blocks    []block.Change
 }
 
 // unsavedIndex passes indexChanges from the stream to the writer of the snapshot.
@@ -61,6 +64,7 @@ func (u *unsavedIndex) add(c indexChanges) {
 		return
 	}
 	u.overrides, u.schedules = append(u.overrides, c.overrides...), append(u.schedules, c.schedules...)
+	u.blocks = append(u.blocks, c.blocks...)
 }
 
 func (u *unsavedIndex) take() (c indexChanges) {
@@ -73,7 +77,7 @@ func (u *unsavedIndex) take() (c indexChanges) {
 // appendToJournal saves a snapshot that lacks its index.
 func (f *Follower) appendToJournal(s *Snapshot, c indexChanges) error {
 	s.Journal = f.journalID
-	text, err := json.Marshal(journalEntry{Snapshot: *s, ChangedOverrides: c.overrides, ChangedSchedules: c.schedules})
+	text, err := json.Marshal(journalEntry{Snapshot: *s, ChangedOverrides: c.overrides, ChangedSchedules: c.schedules, ChangedBlocks: c.blocks})
 	if err != nil {
 		return err
 	}

@@ -1,6 +1,8 @@
 package follow
 
 import (
+	"time"
+
 	"github.com/prometheus/client_golang/prometheus"
 	"github.com/prometheus/client_golang/prometheus/promauto"
 )
@@ -19,6 +21,9 @@ func (f *Follower) register(reg prometheus.Registerer) {
 	with.NewGaugeFunc(prometheus.GaugeOpts{
 		Name: "weir_customer_keys", Help: "API keys in this node's copy of the directory, including those that have ended.",
 	}, func() float64 { return float64(f.customers.table.Size().Keys) })
+	with.NewGaugeFunc(prometheus.GaugeOpts{
+		Name: "weir_blocks", Help: "Blocks in force on this node.",
+	}, func() float64 { return float64(len(f.Limiter.Blocks.All(time.Now()))) })
 	with.NewCounterFunc(prometheus.CounterOpts{
 		Name: "weir_customer_loads_total", Help: "Times that a coordinator sent this node the whole directory instead of its changes.",
 	}, func() float64 { return float64(f.customers.loads.Load()) })

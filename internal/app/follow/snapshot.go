@@ -15,6 +15,7 @@ import (
 	"google.golang.org/protobuf/types/known/timestamppb"
 
 	weirv1 "github.com/weirhq/weir/gen/weir/v1"
+	"github.com/weirhq/weir/internal/block"
 	"github.com/weirhq/weir/internal/rpc/wire"
 	"github.com/weirhq/weir/policystore"
 	"github.com/weirhq/weir/quota"
@@ -35,6 +36,7 @@ type Snapshot struct {
 	// Layered repeats the overrides that carry a standing one. Overrides has them without it, since older versions would skip them.
 	Layered   []quota.Override `json:"layeredOverrides,omitempty"`
 	Schedules []quota.Schedule `json:"schedules,omitempty"`
+	Blocks    []block.Change   `json:"blocks,omitempty"`
 	// RegionList is the coordinators' list, while Regions holds those that gossip reached.
 	RegionList quota.RegionList `json:"regionList,omitempty"`
 	// Position lets a coordinator notice a restore that happened while everything was stopped.
@@ -86,6 +88,7 @@ func (f *Follower) restore(s Snapshot) {
 	f.regions = s.Regions
 	f.position.Store(&weirv1.HistoryPosition{Id: s.Position.ID, Time: timestamppb.New(s.Position.Time)})
 	f.Limiter.SetRegions(s.RegionList)
+	f.Limiter.Blocks.Replace(s.Blocks)
 	if s.Set.Revision > 0 {
 		s.Set.Policies = append(s.Set.Policies, s.Extended...)
 		slices.SortFunc(s.Set.Policies, func(a, b quota.Policy) int { return strings.Compare(a.ID, b.ID) })
@@ -150,6 +153,7 @@ func (f *Follower) saveSnapshot(ctx context.Context) {
 func (f *Follower) saveWhole(s *Snapshot) error {
 	index := f.Limiter.Index()
 	s.Set, s.Overrides, s.Schedules, s.Journal = quota.Set{Revision: index.Set().Revision}, index.Overrides(), index.Schedules(), rand.Text()
+	s.Blocks = f.Limiter.Blocks.All(time.Now())
 	for i, o := range s.Overrides {
 		if o.Standing != nil {
 			s.Layered, s.Overrides[i].Standing = append(s.Layered, o), nil

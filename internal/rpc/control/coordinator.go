@@ -14,6 +14,7 @@ import (
 
 	"github.com/weirhq/weir/coordinator"
 	weirv1 "github.com/weirhq/weir/gen/weir/v1"
+	"github.com/weirhq/weir/internal/blocklist"
 	"github.com/weirhq/weir/internal/directory"
 	"github.com/weirhq/weir/internal/rpc/auth"
 	"github.com/weirhq/weir/internal/rpc/wire"
@@ -35,6 +36,8 @@ type Coordinator struct {
 	Streams *Streams
 	// Customers may be nil, which is an empty directory.
 	Customers directory.Feed
+	// Blocks may be nil.
+	Blocks *blocklist.Store
 }
 
 // Follow sends what a node has to know: all of it, then what changed, else a
@@ -53,12 +56,13 @@ func (c *Coordinator) Follow(ctx context.Context, req *weirv1.FollowRequest, str
 		regions   = regionFeed{store: c.Policies, region: req.GetRegion()}
 		shares    = shareFeed{store: c.Shares, region: req.GetRegion()}
 		customers = customerFeed{changes: c.Customers, store: c.Policies, asked: req.GetDirectory()}
+		blocks    = blockFeed{store: c.Blocks}
 		message   *weirv1.FollowResponse
 	)
 	feed.more = func() bool { return message.GetDirectory().GetMore() }
 	return feed.run(ctx, func(ctx context.Context) error {
 		message = &weirv1.FollowResponse{}
-		for _, fill := range []func(context.Context, *weirv1.FollowResponse) error{policies.fill, overrides.fill, regions.fill, shares.fill, customers.fill} {
+		for _, fill := range []func(context.Context, *weirv1.FollowResponse) error{policies.fill, overrides.fill, regions.fill, shares.fill, blocks.fill, customers.fill} {
 			if err := fill(ctx, message); err != nil {
 				return err
 			}

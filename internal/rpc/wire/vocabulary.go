@@ -3,6 +3,7 @@ package wire
 import (
 	"slices"
 
+	"github.com/weirhq/weir/internal/block"
 	"github.com/weirhq/weir/internal/credentials"
 	"github.com/weirhq/weir/quota"
 )
@@ -39,14 +40,25 @@ func NewVocabulary(policies []quota.Policy) Vocabulary {
 
 // Public reports whether an attribute's values may be shown. An unknown name may be a misspelt secret one.
 func (v Vocabulary) Public(name string) bool {
-	return v.Uses[name] > 0 && !slices.Contains(v.secret, name)
+	return v.Uses[name] > 0 && !v.Secret(name)
 }
+
+// Secret reports whether an attribute is an API key, or a policy lists it as secret.
+func (v Vocabulary) Secret(name string) bool { return slices.Contains(v.secret, name) }
 
 // Customer is Policy.Customer with the secret attributes of all policies.
 func (v Vocabulary) Customer(p *quota.Policy, attributes map[string]string) []string {
 	strict := *p
 	strict.Secret = slices.Concat(v.secret, p.Secret)
 	return strict.Customer(attributes)
+}
+
+// Target hides the value of a block whose attribute has become secret since.
+func (v Vocabulary) Target(t block.Target) block.Target {
+	if shown, err := block.NewTarget(t.Attribute, t.Value, v.Secret(t.Attribute)); err == nil {
+		return shown
+	}
+	return t
 }
 
 // Seal separates the public attributes and encrypts the others, if there are any.

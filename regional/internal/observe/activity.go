@@ -10,7 +10,8 @@ type Activity struct{ Checks, Denied, Fallbacks, Overloads int64 }
 
 // Activity returns the current counts.
 func (m *Metrics) Activity() Activity {
-	a := Activity{Denied: m.denied.Load(), Overloads: int64(read(m.Refused).GetCounter().GetValue())}
+	blocked := m.blocked.Load()
+	a := Activity{Checks: blocked, Denied: blocked + m.denied.Load(), Overloads: int64(read(m.Refused).GetCounter().GetValue())}
 	for i, observer := range m.checks {
 		histogram, _ := observer.(prometheus.Metric)
 		n := int64(read(histogram).GetHistogram().GetSampleCount())

@@ -27,7 +27,7 @@ type Metrics struct {
 	UnknownOutcomes, Unconfirmed prometheus.Counter
 	KnownChecks                  prometheus.Counter
 
-	denied atomic.Int64 // checks, for Activity
+	denied, blocked atomic.Int64 // checks, for Activity
 }
 
 // The values of labels. Sources go from the fastest to the slowest.
@@ -80,6 +80,9 @@ func NewMetrics(reg prometheus.Registerer) *Metrics {
 			Name: "weir_quota_dropped_total", Help: "Quota jobs dropped from a full queue. Syncs and reports are recovered by a scan. A dropped replay, or one that is left when the node stops, leaves usage from a Redis outage unbilled.",
 		}, []string{"queue"}),
 	}
+	with.NewCounterFunc(prometheus.CounterOpts{
+		Name: "weir_blocked_checks_total", Help: "Checks that a block denied.",
+	}, func() float64 { return float64(m.blocked.Load()) })
 	checks := with.NewHistogramVec(prometheus.HistogramOpts{
 		Name: "weir_check_seconds", Help: "Time to decide a check, by the slowest source that it needed.",
 		Buckets: []float64{.0001, .00025, .0005, .001, .0025, .005, .01, .025, .05, .1, .25, .5, 1},
@@ -128,6 +131,9 @@ func (m *Metrics) countsOf(policy string) *policyCounts {
 func (m *Metrics) MissingKey(p *quota.Policy) {
 	m.countsOf(p.ID).missingKeys[slices.Index(missingActions[:], cmp.Or(p.OnMissingKey, quota.MissingShare))].Add(1)
 }
+
+// Blocked counts a check that a block denied.
+func (m *Metrics) Blocked() { m.blocked.Add(1) }
 
 // Decided counts a check.
 func (m *Metrics) Decided(allowed bool, verdicts []Verdict, took time.Duration) {

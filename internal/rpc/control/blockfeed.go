@@ -1,0 +1,30 @@
+package control
+
+import (
+	"context"
+	"encoding/json"
+
+	weirv1 "github.com/weirhq/weir/gen/weir/v1"
+	"github.com/weirhq/weir/internal/blocklist"
+)
+
+// blockFeed is one node's position in the blocks.
+type blockFeed struct {
+	store    *blocklist.Store // may be nil
+	position int64
+}
+
+// fill adds what has changed to a message.
+func (f *blockFeed) fill(ctx context.Context, m *weirv1.FollowResponse) error {
+	if f.store == nil {
+		return nil
+	}
+	changes, position, err := f.store.Changes(ctx, f.position)
+	if err != nil {
+		return err
+	}
+	if f.position = position; len(changes) > 0 {
+		m.Blocks, err = json.Marshal(changes)
+	}
+	return err
+}

@@ -1,0 +1,32 @@
+package regional
+
+import (
+	"github.com/weirhq/weir/internal/block"
+	"github.com/weirhq/weir/internal/recent"
+)
+
+// blockOf returns the longest block on an identified request or on any of its customers, or nil.
+func (l *Limiter) blockOf(k *check) *block.Block {
+	longest := l.Blocks.Match(k.Attributes, k.at)
+	for i := range k.others {
+		longest = block.Longer(longest, l.Blocks.Match(k.others[i].attributes, k.at))
+	}
+	return longest
+}
+
+// remember keeps the values behind the keys that logs and reports will show only as hashes.
+func (l *Limiter) remember(k *check, verdicts []Verdict) {
+	if l.Recent == nil {
+		return
+	}
+	for i := range verdicts {
+		v, kind := &verdicts[i], recent.Other
+		if !v.Allowed || k.Look {
+			kind = recent.Logged
+		} else if v.Account != nil {
+			kind = recent.Reported
+		}
+		_, attributes := k.customerOf(&v.Limit)
+		l.Recent.See(kind, &v.Limit, attributes)
+	}
+}
