@@ -65,7 +65,7 @@ func (s *Store) ChangeOverride(ctx context.Context, o quota.Override, remove Ove
 			return e.warnings(), nil
 		}
 		if !errors.Is(err, errStale) {
-			return nil, fmt.Errorf("override of %s [%s]: %w", o.Policy, strings.Join(o.Key, ", "), err)
+			return nil, fmt.Errorf("override of %s [%s]: %w", o.Policy, strings.Join(auditKey(set.Policy(o.Policy), o.Key), ", "), err)
 		}
 	}
 }

@@ -14,7 +14,7 @@ type OverrideQuery struct {
 	Policy string
 	// Key holds the first values of the key, or all of them.
 	Key []string
-	// Search is text that one of the key's values must contain.
+	// Search is text that one of the key's values must contain, or the digest of one, as quota.Policy.Customer shows it.
 	Search string
 	// After continues a listing behind this policy and key.
 	After quota.Override
@@ -26,7 +26,8 @@ type OverrideQuery struct {
 func (q *OverrideQuery) Matches(o *quota.Override) bool {
 	return (q.Policy == "" || o.Policy == q.Policy) &&
 		len(o.Key) >= len(q.Key) && slices.Equal(o.Key[:len(q.Key)], q.Key) &&
-		(q.Search == "" || slices.ContainsFunc(o.Key, func(value string) bool { return strings.Contains(value, q.Search) }))
+		(q.Search == "" || slices.ContainsFunc(o.Key, func(value string) bool { return strings.Contains(value, q.Search) }) ||
+			strings.HasPrefix(q.Search, "sha256:") && slices.Contains(auditKey(nil, o.Key), q.Search))
 }
 
 // OverrideFinder is a Backend that filters overrides itself. A Store reads through those of any other backend.

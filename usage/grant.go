@@ -32,7 +32,7 @@ type GrantRequest struct {
 	// ID makes the request idempotent for as long as the entry is retained.
 	ID     string
 	Policy string
-	// Attributes holds exactly the policy's key attributes.
+	// Attributes holds exactly the policy's key attributes. A customer who has usage in the period may be named by digests.
 	Attributes      map[string]string
 	Amount          int64
 	Author, Message string
@@ -126,12 +126,37 @@ func (l *Ledger) blankEntry(ctx context.Context, policy string, attributes map[s
 	if err := checkKey(limit.Policy, attributes); err != nil {
 		return Entry{}, nil, err
 	}
+	if customer, hasDigest := reported(limit.Policy, attributes); hasDigest {
+		return l.reportedEntry(ctx, limit.Policy, customer)
+	}
 	blank = Entry{Account: limit.Account(attributes, time.Now()), Unit: limit.Policy.Unit}
 	blank.Account.At = time.Time{} // a grant is no check
 	if start := blank.Account.Start; !start.IsZero() {
 		previous = append(previous, limit.Account(attributes, start.Add(-time.Second)))
 	}
 	return blank, previous, nil
+}
+
+// reportedEntry is blankEntry for a customer whose Redis key only their stored entry knows.
+func (l *Ledger) reportedEntry(ctx context.Context, p *quota.Policy, customer []string) (blank Entry, previous []quota.Account, err error) {
+	activeAt := func(t time.Time) ([]Entry, error) {
+		return l.store.Find(ctx, Query{Filter: Filter{Meter: p.MeterName(), Customer: customer, ActiveAt: t}, Order: NewestFirst, Limit: 1})
+	}
+	found, err := activeAt(time.Now())
+	if err != nil {
+		return Entry{}, nil, err
+	}
+	if len(found) == 0 {
+		return Entry{}, nil, fmt.Errorf("%w: attributes: no customer with this digest has usage of meter %s in the current period; "+
+			"give the value that the customer's checks carry", quota.ErrInvalid, p.MeterName())
+	}
+	blank = Entry{Account: found[0].Account, Unit: found[0].Unit}
+	if start := blank.Account.Start; !start.IsZero() {
+		if found, err = activeAt(start.Add(-time.Second)); len(found) > 0 {
+			previous = append(previous, found[0].Account)
+		}
+	}
+	return blank, previous, err
 }
 
 // addGrant stores g unless its id is taken, and returns the grant that has the id.

@@ -86,7 +86,7 @@ func TestGrantRetriedInTheNextPeriodAddsNothing(t *testing.T) {
 	require.Len(t, f.history(), 1)
 }
 
-func TestAGrantToADigestIsRefused(t *testing.T) {
+func TestAGrantToADigestNeedsItsEntry(t *testing.T) {
 	const digest = "sha256:ca978112ca1bbdca" // of "a"
 	f := setup(t, usage.NewMemory())
 	keyed := *f.index.Set().Policy("credits")
@@ -97,12 +97,18 @@ func TestAGrantToADigestIsRefused(t *testing.T) {
 	r := usage.GrantRequest{ID: "order-1", Policy: "keyed", Attributes: map[string]string{"apiKey": digest}, Amount: 5}
 	_, err = f.Grant(t.Context(), r)
 	require.ErrorIs(t, err, quota.ErrInvalid)
-	require.ErrorContains(t, err, "apiKey is a digest")
+	require.ErrorContains(t, err, "no customer with this digest has usage")
 
 	r.Attributes["apiKey"] = "a"
 	granted, err := f.Grant(t.Context(), r)
 	require.NoError(t, err, "the refused grant must not use up its id")
 	assert.Equal(t, []string{digest}, granted.Entry.Account.Customer)
+
+	r.ID, r.Attributes["apiKey"] = "order-3", digest
+	again, err := f.Grant(t.Context(), r)
+	require.NoError(t, err)
+	assert.Equal(t, granted.Entry.Account.Key, again.Entry.Account.Key)
+	assert.EqualValues(t, 10, again.Entry.Record.Granted)
 
 	_, err = f.grant("order-2", "free", digest, 5)
 	assert.NoError(t, err, "reports show a value that is not secret as it is")

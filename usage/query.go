@@ -32,7 +32,7 @@ type Page struct {
 	NextToken string
 }
 
-// Customer returns how reports name the customer who has these key attributes.
+// Customer returns how reports name the customer who has these key attributes. A secret one may be given as its digest.
 func (l *Ledger) Customer(ctx context.Context, meter string, attributes map[string]string) ([]string, error) {
 	set, err := l.policies.Newest(ctx)
 	if err != nil {
@@ -45,7 +45,19 @@ func (l *Ledger) Customer(ctx context.Context, meter string, attributes map[stri
 	if err := checkKey(p, attributes); err != nil {
 		return nil, err
 	}
-	return p.Customer(attributes), nil
+	customer, _ := reported(p, attributes)
+	return customer, nil
+}
+
+// reported is Policy.Customer for attributes whose secret values may be digests already. It reports whether any is.
+func reported(p *quota.Policy, attributes map[string]string) (customer []string, hasDigest bool) {
+	customer = p.Customer(attributes)
+	for i, name := range p.Key {
+		if given := attributes[name]; given != customer[i] && quota.IsDigest(given) {
+			customer[i], hasDigest = given, true
+		}
+	}
+	return customer, hasDigest
 }
 
 // History lists entries, newest period first.
@@ -129,15 +141,10 @@ func unknownMeter(set quota.Set, meter string) error {
 	return fmt.Errorf("%w: meter: no policy has the meter %q; %s", quota.ErrNotFound, meter, remedy)
 }
 
-// checkKey requires exactly the key attributes, so that a typo or a pasted digest cannot select another customer.
+// checkKey requires exactly the key attributes, so that a typo cannot select another customer.
 func checkKey(p *quota.Policy, attributes map[string]string) error {
 	key := strings.Join(p.Key, ", ")
-	reported := p.Customer(attributes)
-	for i, name := range p.Key {
-		hiddenInReports := reported[i] != attributes[name]
-		if hiddenInReports && quota.IsDigest(attributes[name]) {
-			return fmt.Errorf("%w: attributes: %s is a digest from a report; give the value that the customer's checks carry", quota.ErrInvalid, name)
-		}
+	for _, name := range p.Key {
 		if attributes[name] == "" {
 			return fmt.Errorf("%w: attributes: meter %s counts by [%s]; give a value for %s", quota.ErrInvalid, p.MeterName(), key, name)
 		}

@@ -15,10 +15,13 @@ import (
 	"github.com/weirhq/weir/coordinator"
 	sharespg "github.com/weirhq/weir/coordinator/postgres"
 	"github.com/weirhq/weir/gen/weir/v1/weirv1connect"
+	"github.com/weirhq/weir/internal/blocklist"
+	blockspg "github.com/weirhq/weir/internal/blocklist/postgres"
 	"github.com/weirhq/weir/internal/console"
 	"github.com/weirhq/weir/internal/customers"
 	customersmem "github.com/weirhq/weir/internal/customers/memory"
 	customerspg "github.com/weirhq/weir/internal/customers/postgres"
+	"github.com/weirhq/weir/internal/naming"
 	"github.com/weirhq/weir/internal/rpc/auth"
 	"github.com/weirhq/weir/internal/rpc/control"
 	"github.com/weirhq/weir/internal/rpc/peer"
@@ -84,7 +87,7 @@ func (c *CoordinatorConfig) Run(ctx context.Context) error {
 	reg := newRegistry()
 	group, ctx := errgroup.WithContext(ctx)
 	policies, shares, entries := c.InMemory, coordinator.Store(coordinator.NewMemory()), usageStore(usage.NewMemory())
-	customerRows := customers.Backend(customersmem.New(c.InMemory))
+	customerRows, blockRows := customers.Backend(customersmem.New(c.InMemory)), blocklist.NewMemory(c.InMemory)
 	guard := auth.Guard{Secrets: p.secrets, AnonymousBootstrap: !c.authRequired(), Refused: auth.NewRefusedCounter(reg)}
 	database, streams := &databaseWatch{}, &control.Streams{}
 	if c.InMemory == nil {
@@ -93,28 +96,34 @@ func (c *CoordinatorConfig) Run(ctx context.Context) error {
 			return err
 		}
 		defer pools.close()
-		pool := pools.work
-		policies, shares, entries, customerRows = policystore.New(postgres.New(pool)), sharespg.New(pool), usagepg.New(pool), customerspg.New(pool)
+		policies, shares, entries = policystore.New(postgres.New(pools.work)), sharespg.New(pools.work), usagepg.New(pools.work)
+		customerRows, blockRows = customerspg.New(pools.work), blockspg.New(pools.work)
 		database = followDatabase(ctx, group, pools, &guard, policies, streams)
 	}
 	living, members := membership(g.View)
-	mux := serveCoordinator(&control.Coordinator{Policies: policies, Shares: shares, Living: living, Members: members, Streams: streams})
+	mux, blocks := http.NewServeMux(), blocklist.New(blockRows, policies.Wake)
 	transport := p.transport()
 	defer transport.CloseIdleConnections()
 	ledger.Store, ledger.Policies, ledger.Regions, ledger.Registerer = entries, policies, peer.NewClient("", g.View, transport), reg
 	accounts := usage.New(ledger)
-	serveCustomers(ctx, group, mux, customers.Config{Backend: customerRows, Policies: policies, Ledger: accounts, Usage: entries}, members)
-	protectUsage(ctx, group, policies, accounts, members)
-	serveUsage(ctx, group, mux, accounts)
-	handleOps(mux, reg, database.ready)
+	directory := serveCustomers(ctx, group, mux, customers.Config{Backend: customerRows, Policies: policies, Ledger: accounts, Usage: entries}, members)
 	regions := control.Regions{Store: policies, Shares: shares, Fleet: control.Fleet{View: g.View, Client: &http.Client{Transport: transport}}}
+	names := coordinatorNames(policies, directory, regions.Fleet)
+	serveCoordinator(mux, &control.Coordinator{
+		Policies: policies, Shares: shares, Living: living, Members: members, Streams: streams, Customers: directory, Blocks: blocks,
+	}, names)
+	blockService := control.Blocks{Store: blocks, Names: names, Customers: directory, Members: members}
+	serveBlocks(mux, blockService)
+	protectUsage(ctx, group, policies, accounts, members)
+	serveUsage(ctx, group, mux, control.Usage{Ledger: accounts, Names: names})
+	handleOps(mux, reg, database.ready)
 	mux.Handle(weirv1connect.NewTopologyServiceHandler(regions, serve.CoordinatorBounds.Options()))
 	watch := c.newWatch(g, watchedState{database, regions, accounts}, reg)
 	group.Go(func() error { watch.Run(ctx); return nil })
 	mux.Handle(c.doctorRoute(c.newDoctor(p, g, l.Addr()), watch, database))
 	observed := &observedShares{Store: shares}
 	if err := serveConsole(ctx, group, mux, console.Config{
-		Guard: &guard, Policies: control.Policies{Store: policies, Members: members}, Usage: control.Usage{Ledger: accounts},
+		Guard: &guard, Policies: control.Policies{Store: policies, Members: members, Names: names}, Usage: control.Usage{Ledger: accounts, Names: names},
 		Fleet: regions.Fleet, Regions: regions, Findings: watch.Findings, Shares: observed.last, Playground: c.Playground,
 	}); err != nil {
 		return err
@@ -154,14 +163,13 @@ func limiterNodes(view *regional.View) (nodes []coordinator.Node) {
 }
 
 // serveCoordinator routes a coordinator's services. Each procedure needs a rule in package auth.
-func serveCoordinator(service *control.Coordinator) *http.ServeMux {
-	mux, store, options := http.NewServeMux(), service.Policies, serve.CoordinatorBounds.Options()
-	mux.Handle(weirv1connect.NewPolicyServiceHandler(control.Policies{Store: store, Members: service.Members}, options))
+func serveCoordinator(mux *http.ServeMux, service *control.Coordinator, names *naming.Resolver) {
+	store, options := service.Policies, serve.CoordinatorBounds.Options()
+	mux.Handle(weirv1connect.NewPolicyServiceHandler(control.Policies{Store: store, Members: service.Members, Names: names}, options))
 	mux.Handle(weirv1connect.NewTokenServiceHandler(control.Tokens{Store: store}, options))
 	mux.Handle(weirv1connect.NewAuditServiceHandler(control.Audit{Store: store}, options))
 	mux.Handle(weirv1connect.NewAccessServiceHandler(control.Access{Store: store, Streams: service.Streams}, options))
 	mux.Handle(weirv1connect.NewRestoreServiceHandler(control.Restores{Store: store}, options))
 	mux.Handle(weirv1connect.NewStatusServiceHandler(service, options))
 	mux.Handle(weirv1connect.NewCoordinatorServiceHandler(service, options))
-	return mux
 }

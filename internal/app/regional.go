@@ -28,6 +28,7 @@ import (
 	"github.com/weirhq/weir/internal/background"
 	"github.com/weirhq/weir/internal/directory/lookup"
 	"github.com/weirhq/weir/internal/gossip"
+	"github.com/weirhq/weir/internal/recent"
 	"github.com/weirhq/weir/internal/rpc"
 	"github.com/weirhq/weir/internal/rpc/auth"
 	"github.com/weirhq/weir/internal/rpc/node"
@@ -144,7 +145,7 @@ func (c *RegionalConfig) run(ctx context.Context, r nodeResources) error {
 	peers := peer.NewClient(c.Region, g.View, transport)
 	limiter := regional.New(regional.Config{
 		Region: c.Region, Node: c.Name, Store: store, Peers: peers,
-		Metrics: regional.NewMetrics(reg), Ledger: c.ledger(transport), Customers: &lookup.Table{},
+		Metrics: regional.NewMetrics(reg), Ledger: c.ledger(transport), Customers: &lookup.Table{}, Recent: &recent.Limits{},
 	})
 	countRegions(reg, g, limiter)
 	client := &http.Client{Transport: transport}
@@ -153,10 +154,10 @@ func (c *RegionalConfig) run(ctx context.Context, r nodeResources) error {
 		Snapshot: c.Snapshot, ReportInterval: c.ReportInterval, Limiter: limiter, Tokens: r.tokens, View: g.View,
 	})
 
-	guard := c.newGuard(&r, reg)
-	service := node.Service{Limiter: rpc.Limiter{Limiter: limiter}, Name: c.Name, Record: f.Record, Envoy: c.Gateways.Envoy}
+	guard, names := c.newGuard(&r, reg), nodeNames(limiter, g.View, client)
+	service := node.Service{Limiter: rpc.Limiter{Limiter: limiter}, Name: c.Name, Record: f.Record, Envoy: c.Gateways.Envoy, Names: names.Resolver}
 	watch := c.newWatch(g, store, client, reg)
-	mux := c.serve(service)
+	mux := c.serve(service, names)
 	servePeers(mux, limiter)
 	f.Route(mux)
 	mux.Handle(weirv1connect.NewMonitorServiceHandler(&node.Monitor{
@@ -249,12 +250,13 @@ func (c *RegionalConfig) warnIfUnverifiable(p protection) {
 }
 
 // serve answers clients and gateways.
-func (c *RegionalConfig) serve(service node.Service) *http.ServeMux {
+func (c *RegionalConfig) serve(service node.Service, names weirv1connect.NameServiceHandler) *http.ServeMux {
 	mux := http.NewServeMux()
 	path, calls := weirv1connect.NewLimiterServiceHandler(service, serve.Options())
 	mux.Handle(path, calls)
 	mux.Handle(weirv1connect.LimiterServiceCheckProcedure, serve.Unary(service.Check, calls))
 	mux.Handle(weirv1connect.LimiterServiceCheckBatchProcedure, serve.Unary(service.CheckBatch, calls))
+	mux.Handle(weirv1connect.NewNameServiceHandler(names, serve.Options()))
 	forward := c.Gateways.forwardAuth(service)
 	mux.Handle(gateway.ForwardAuthPath, forward)
 	mux.Handle(gateway.ForwardAuthPath+"/", forward)

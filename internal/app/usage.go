@@ -68,10 +68,10 @@ func protectUsage(ctx context.Context, group *errgroup.Group, policies *policyst
 }
 
 // serveUsage routes a ledger's services and runs its background jobs.
-func serveUsage(ctx context.Context, group *errgroup.Group, mux *http.ServeMux, ledger *usage.Ledger) {
-	options := serve.CoordinatorBounds.Options()
-	mux.Handle(weirv1connect.NewUsageServiceHandler(control.Usage{Ledger: ledger}, options))
-	mux.Handle(weirv1connect.NewGrantServiceHandler(control.Usage{Ledger: ledger}, options))
+func serveUsage(ctx context.Context, group *errgroup.Group, mux *http.ServeMux, service control.Usage) {
+	ledger, options := service.Ledger, serve.CoordinatorBounds.Options()
+	mux.Handle(weirv1connect.NewUsageServiceHandler(service, options))
+	mux.Handle(weirv1connect.NewGrantServiceHandler(service, options))
 	mux.Handle(weirv1connect.NewLedgerServiceHandler(control.Ledger{Ledger: ledger}, options, wire.CompressBatchReplies()))
 	group.Go(func() error { ledger.Run(ctx); return nil })
 }

@@ -9,6 +9,7 @@ import (
 	"google.golang.org/protobuf/types/known/timestamppb"
 
 	weirv1 "github.com/weirhq/weir/gen/weir/v1"
+	"github.com/weirhq/weir/internal/naming"
 	"github.com/weirhq/weir/internal/rpc/auth"
 	"github.com/weirhq/weir/internal/rpc/wire"
 	"github.com/weirhq/weir/policystore"
@@ -21,6 +22,8 @@ type Policies struct {
 	Store *policystore.Store
 	// Members returns the live members, all of which must support a policy. It may be nil.
 	Members func() []regional.Member
+	// Names finds the values of digests beyond those in stored overrides. It may be nil.
+	Names *naming.Resolver
 }
 
 // maxApply is the most policies in one Apply.
@@ -30,6 +33,9 @@ const maxApply = 50_000
 func (p Policies) Apply(ctx context.Context, req *weirv1.ApplyRequest) (*weirv1.ApplyResponse, error) {
 	if n := len(req.GetPolicies()); n > maxApply {
 		return nil, fmt.Errorf("%w: policies: %d are too many for one change; send at most %d", quota.ErrInvalid, n, maxApply)
+	}
+	if err := wire.ValidMessage(req.GetMessage()); err != nil {
+		return nil, err
 	}
 	objects := make([]map[string]any, len(req.GetPolicies()))
 	for i, object := range req.GetPolicies() {
@@ -47,6 +53,9 @@ func (p Policies) Apply(ctx context.Context, req *weirv1.ApplyRequest) (*weirv1.
 
 // Rollback makes a new revision equal to an earlier one.
 func (p Policies) Rollback(ctx context.Context, req *weirv1.RollbackRequest) (*weirv1.ApplyResponse, error) {
+	if err := wire.ValidMessage(req.GetMessage()); err != nil {
+		return nil, err
+	}
 	return applied(p.Store.Rollback(ctx, req.GetRevision(), policystore.Change{
 		Expected: req.ExpectedRevision, DryRun: req.GetDryRun(), Author: auth.Author(ctx), Message: req.GetMessage(), Admit: p.admit,
 	}))
@@ -91,6 +100,9 @@ func (p Policies) SetOverride(ctx context.Context, req *weirv1.SetOverrideReques
 	if !known {
 		return nil, fmt.Errorf("%w: remove: must be standing or temporary; omit it to remove both", quota.ErrInvalid)
 	}
+	if err := wire.ValidMessage(m.GetMessage()); err != nil {
+		return nil, err
+	}
 	o := quota.Override{Policy: m.GetPolicy(), Key: m.GetKey(), Expires: instant(m.GetExpires()), Author: auth.Author(ctx), Message: m.GetMessage()}
 	if m.GetNumbers() != nil {
 		n, err := p.decodeNumbers(ctx, o.Policy, m.GetNumbers().AsMap())
@@ -99,7 +111,15 @@ func (p Policies) SetOverride(ctx context.Context, req *weirv1.SetOverrideReques
 		}
 		o.Numbers = &n
 	}
+	keys, err := p.overrideKeys(ctx)
+	if err == nil {
+		o.Key, err = keys.reveal(ctx, o)
+	}
+	if err != nil {
+		return nil, err
+	}
 	warnings, err := p.Store.ChangeOverride(ctx, o, remove)
+	warnings = append(warnings, keys.literalPairs(&o)...)
 	if m.GetStanding() != nil { // no error, since programs send back what they have listed
 		warnings = append(warnings, "standing: is only read from lists; to change the standing override, send it by itself")
 	}
@@ -118,18 +138,25 @@ func (p Policies) decodeNumbers(ctx context.Context, id string, object map[strin
 	return quota.DecodeNumbers(object)
 }
 
-// ListOverrides lists the overrides in force.
+// ListOverrides lists the overrides in force. Only editors get secret values, which they may have stored.
 func (p Policies) ListOverrides(ctx context.Context, req *weirv1.ListOverridesRequest) (*weirv1.ListOverridesResponse, error) {
-	after := quota.Override{Policy: req.GetAfter().GetPolicy(), Key: req.GetAfter().GetKey()}
-	list, more, err := p.Store.FindOverrides(ctx, policystore.OverrideQuery{
-		Policy: req.GetPolicy(), Key: req.GetKey(), Search: req.GetSearch(), After: after, Limit: int(req.GetLimit()),
-	})
+	keys, err := p.overrideKeys(ctx)
+	if err != nil {
+		return nil, err
+	}
+	editor := auth.HasRole(ctx, policystore.Editor)
+	list, more, err := keys.find(ctx, req, editor)
 	if err != nil {
 		return nil, err
 	}
 	response := &weirv1.ListOverridesResponse{More: more}
 	for _, o := range list {
 		m, err := toOverride(&o)
+		for layer := m; layer != nil; layer = layer.GetStanding() {
+			if layer.Customer = keys.shown(&o); !editor {
+				layer.Key = layer.GetCustomer()
+			}
+		}
 		if err != nil {
 			return nil, err
 		}

@@ -11,6 +11,7 @@ import (
 	"google.golang.org/protobuf/types/known/timestamppb"
 
 	weirv1 "github.com/weirhq/weir/gen/weir/v1"
+	"github.com/weirhq/weir/internal/naming"
 	"github.com/weirhq/weir/internal/rpc/auth"
 	"github.com/weirhq/weir/quota"
 	"github.com/weirhq/weir/usage"
@@ -20,7 +21,19 @@ import (
 const exportChunk = 32 << 10
 
 // Usage implements UsageService and GrantService.
-type Usage struct{ Ledger *usage.Ledger }
+type Usage struct {
+	Ledger *usage.Ledger
+	// Names may be nil.
+	Names *naming.Resolver
+}
+
+// reveal replaces the digests whose values are known. The ledger looks for the others in its entries.
+func (u Usage) reveal(ctx context.Context, attributes map[string]string) map[string]string {
+	if u.Names != nil {
+		attributes, _ = u.Names.Reveal(ctx, attributes)
+	}
+	return attributes
+}
 
 // GetUsage returns one customer's periods.
 func (u Usage) GetUsage(ctx context.Context, r *weirv1.GetUsageRequest) (_ *weirv1.GetUsageResponse, err error) {
@@ -29,7 +42,7 @@ func (u Usage) GetUsage(ctx context.Context, r *weirv1.GetUsageRequest) (_ *weir
 	case f.Meter == "":
 		err = fmt.Errorf("%w: meter: is required; a policy without a meter uses its id", quota.ErrInvalid)
 	case len(f.Customer) == 0:
-		f.Customer, err = u.Ledger.Customer(ctx, f.Meter, r.GetAttributes())
+		f.Customer, err = u.Ledger.Customer(ctx, f.Meter, u.reveal(ctx, r.GetAttributes()))
 	case len(r.GetAttributes()) > 0:
 		err = fmt.Errorf("%w: customer: give either customer or attributes, not both", quota.ErrInvalid)
 	}
@@ -89,7 +102,7 @@ func (w exportWriter) Write(data []byte) (int, error) {
 // Grant tops up a customer's quota.
 func (u Usage) Grant(ctx context.Context, r *weirv1.GrantRequest) (*weirv1.GrantResponse, error) {
 	result, err := u.Ledger.Grant(ctx, usage.GrantRequest{
-		ID: r.GetId(), Policy: r.GetPolicy(), Attributes: r.GetAttributes(), Amount: r.GetAmount(), Author: auth.Author(ctx), Message: r.GetMessage(),
+		ID: r.GetId(), Policy: r.GetPolicy(), Attributes: u.reveal(ctx, r.GetAttributes()), Amount: r.GetAmount(), Author: auth.Author(ctx), Message: r.GetMessage(),
 	})
 	if err != nil {
 		return nil, err

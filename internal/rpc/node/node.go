@@ -12,9 +12,11 @@ import (
 	"time"
 
 	"connectrpc.com/connect"
+	"google.golang.org/protobuf/proto"
 
 	"github.com/weirhq/weir/gateway"
 	weirv1 "github.com/weirhq/weir/gen/weir/v1"
+	"github.com/weirhq/weir/internal/naming"
 	"github.com/weirhq/weir/internal/rpc"
 	"github.com/weirhq/weir/internal/rpc/auth"
 	"github.com/weirhq/weir/policystore"
@@ -31,6 +33,8 @@ type Service struct {
 	Record func(policystore.AuditEntry)
 	// Envoy configures the rate limit service of RegisterGRPC.
 	Envoy gateway.EnvoyOptions
+	// Names, when set, lets looks and resets name a customer by digests.
+	Names *naming.Resolver
 }
 
 // Check lets a viewer look at a limit but not charge it.
@@ -39,12 +43,40 @@ func (n Service) Check(ctx context.Context, m *weirv1.CheckRequest) (*weirv1.Che
 		if err := auth.RequireRole(ctx, policystore.Caller); err != nil {
 			return nil, err
 		}
+	} else if n.Names != nil && auth.HasRole(ctx, policystore.Viewer) {
+		return n.lookRevealed(ctx, m)
 	}
 	return n.Limiter.Check(ctx, m)
 }
 
+// lookRevealed looks at the values behind digests. An unknown one is no error, since a caller may send such a value.
+func (n Service) lookRevealed(ctx context.Context, m *weirv1.CheckRequest) (*weirv1.CheckResponse, error) {
+	if err := rpc.ValidAttributes(m.GetAttributes()); err != nil {
+		return nil, err
+	}
+	m = proto.CloneOf(m)
+	var unknown error
+	m.Attributes, unknown = n.Names.Reveal(ctx, m.GetAttributes())
+	out, err := n.Limiter.Check(ctx, m)
+	if err == nil && unknown != nil {
+		out.Warnings = append(out.Warnings, unknown.Error())
+	}
+	return out, err
+}
+
 // Reset refills a customer's limits and records what remained before and after.
 func (n Service) Reset(ctx context.Context, m *weirv1.ResetRequest) (*weirv1.ResetResponse, error) {
+	if n.Names != nil && rpc.ValidAttributes(m.GetAttributes()) == nil {
+		revealed, err := n.Names.Reveal(ctx, m.GetAttributes())
+		if err != nil {
+			return nil, err
+		}
+		m = &weirv1.ResetRequest{Attributes: revealed, Policies: m.GetPolicies()}
+	}
+	return n.resetAndRecord(ctx, m)
+}
+
+func (n Service) resetAndRecord(ctx context.Context, m *weirv1.ResetRequest) (*weirv1.ResetResponse, error) {
 	index := n.Limiter.Limiter.Index()
 	if n.Record == nil || index == nil {
 		return n.Limiter.Reset(ctx, m)

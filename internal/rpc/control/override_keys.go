@@ -1,0 +1,186 @@
+package control
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+
+	weirv1 "github.com/weirhq/weir/gen/weir/v1"
+	"github.com/weirhq/weir/internal/naming"
+	"github.com/weirhq/weir/internal/rpc/wire"
+	"github.com/weirhq/weir/policystore"
+	"github.com/weirhq/weir/quota"
+)
+
+// OverriddenValues returns a source of the values in the keys of stored overrides. It knows only digests.
+func OverriddenValues(store *policystore.Store) naming.Source {
+	return func(ctx context.Context, identifier string) ([]naming.Meaning, error) {
+		if !quota.IsDigest(identifier) {
+			return nil, nil
+		}
+		set, err := store.Newest(ctx)
+		if err != nil {
+			return nil, err
+		}
+		found, _, err := store.FindOverrides(ctx, policystore.OverrideQuery{Search: identifier})
+		var meanings []naming.Meaning
+		for _, o := range found {
+			if p := set.Policy(o.Policy); p != nil && len(p.Key) == len(o.Key) {
+				if i := slices.IndexFunc(o.Key, func(value string) bool { return value == identifier || naming.Digest(value) == identifier }); i >= 0 {
+					meanings = append(meanings, naming.Meaning{p.Key[i]: o.Key[i]})
+				}
+			}
+		}
+		return meanings, err
+	}
+}
+
+// overrideKeys converts between the keys of overrides and the form in which they are shown.
+type overrideKeys struct {
+	Policies
+	set        quota.Set
+	vocabulary wire.Vocabulary
+}
+
+func (p Policies) overrideKeys(ctx context.Context) (overrideKeys, error) {
+	set, err := p.Store.Newest(ctx)
+	return overrideKeys{p, set, wire.NewVocabulary(set.Policies)}, err
+}
+
+// secret reports whether a value of a key is secret. All are when the policy no longer says which.
+func (k overrideKeys) secret(o *quota.Override, i int) bool {
+	p := k.set.Policy(o.Policy)
+	return o.Key[i] != "" && (p == nil || len(p.Key) != len(o.Key) || k.vocabulary.Secret(p.Key[i]))
+}
+
+// shown returns a key with digests in place of its secrets.
+func (k overrideKeys) shown(o *quota.Override) []string {
+	key := slices.Clone(o.Key)
+	for i, value := range key {
+		if k.secret(o, i) {
+			key[i] = naming.Digest(value)
+		}
+	}
+	return key
+}
+
+// stored returns the value of a stored override that has a digest, if there is one.
+func (k overrideKeys) stored(ctx context.Context, policy, digest string) (value string, ok bool, err error) {
+	found, _, err := k.Store.FindOverrides(ctx, policystore.OverrideQuery{Policy: policy, Search: digest, Limit: 1})
+	for _, o := range found {
+		for _, value := range o.Key {
+			if value == digest || naming.Digest(value) == digest {
+				return value, true, nil
+			}
+		}
+	}
+	return "", false, err
+}
+
+// reveal returns a key with the values of its digests. It returns quota.ErrNotFound for an unknown digest of a secret.
+func (k overrideKeys) reveal(ctx context.Context, o quota.Override) ([]string, error) {
+	key := slices.Clone(o.Key)
+	for i, digest := range o.Key {
+		if !quota.IsDigest(digest) {
+			continue
+		}
+		value, known, err := k.stored(ctx, o.Policy, digest)
+		if err == nil && !known && k.secret(&o, i) {
+			value, err = cmp.Or(k.Names, &naming.Resolver{}).Value(ctx, digest)
+		}
+		if err != nil {
+			return nil, err
+		}
+		key[i] = cmp.Or(value, digest)
+	}
+	return key, nil
+}
+
+// find returns one page of a listing.
+func (k overrideKeys) find(ctx context.Context, r *weirv1.ListOverridesRequest, seesSecrets bool) (list []quota.Override, more bool, err error) {
+	q := policystore.OverrideQuery{Policy: r.GetPolicy(), Search: r.GetSearch(), Limit: int(r.GetLimit())}
+	if q.Key, err = k.reveal(ctx, quota.Override{Policy: q.Policy, Key: r.GetKey()}); errors.Is(err, quota.ErrNotFound) {
+		return nil, false, nil
+	} else if err != nil {
+		return nil, false, err
+	}
+	if q.After, err = k.cursor(ctx, r.GetAfter(), seesSecrets); err != nil {
+		return nil, false, err
+	}
+	if seesSecrets || q.Search == "" || quota.IsDigest(q.Search) {
+		return k.Store.FindOverrides(ctx, q)
+	}
+	return k.searchForViewer(ctx, q)
+}
+
+// cursor returns the override behind which a listing continues. The order is that of the real
+// values, so a viewer who could name any value would find a secret by bisection.
+func (k overrideKeys) cursor(ctx context.Context, after *weirv1.Override, seesSecrets bool) (quota.Override, error) {
+	o := quota.Override{Policy: after.GetPolicy(), Key: slices.Clone(after.GetKey())}
+	for i, given := range after.GetKey() {
+		if !k.secret(&o, i) || seesSecrets && !quota.IsDigest(given) {
+			continue
+		}
+		if !quota.IsDigest(given) {
+			return o, fmt.Errorf("%w: after: give the last override of the previous page as it was listed", quota.ErrInvalid)
+		}
+		value, ok, err := k.stored(ctx, o.Policy, given)
+		if err != nil {
+			return o, err
+		}
+		if !ok {
+			return o, fmt.Errorf("%w: after: this override has ended; continue after an earlier one, or list again", quota.ErrConflict)
+		}
+		o.Key[i] = value
+	}
+	return o, nil
+}
+
+// searchForViewer is Store.FindOverrides, except that it finds a secret only by all of it. Its parts would spell it out.
+func (k overrideKeys) searchForViewer(ctx context.Context, q policystore.OverrideQuery) (list []quota.Override, more bool, err error) {
+	limit := min(q.Limit, maxOverridePage)
+	if q.Limit = maxOverridePage; limit <= 0 {
+		limit = defaultOverridePage
+	}
+	for more = true; more && len(list) <= limit; {
+		var page []quota.Override
+		if page, more, err = k.Store.FindOverrides(ctx, q); err != nil {
+			return nil, false, err
+		}
+		for _, o := range page {
+			if q.After = o; k.showsText(&o, q.Search) {
+				list = append(list, o)
+			}
+		}
+	}
+	return list[:min(limit, len(list))], len(list) > limit, nil
+}
+
+const (
+	defaultOverridePage = 100
+	maxOverridePage     = 1000
+)
+
+func (k overrideKeys) showsText(o *quota.Override, text string) bool {
+	for i, value := range o.Key {
+		if value == text || !k.secret(o, i) && strings.Contains(value, text) {
+			return true
+		}
+	}
+	return false
+}
+
+// literalPairs warns of values that repeat their attribute's name. The API takes them as they are.
+func (k overrideKeys) literalPairs(o *quota.Override) (warnings []string) {
+	if p := k.set.Policy(o.Policy); p != nil && o.Numbers != nil {
+		for i, name := range p.Key[:min(len(p.Key), len(o.Key))] {
+			if strings.HasPrefix(o.Key[i], name+"=") {
+				warnings = append(warnings, fmt.Sprintf("key: the value of %s starts with %q and was stored so; a key holds only the values", name, name+"="))
+			}
+		}
+	}
+	return warnings
+}
