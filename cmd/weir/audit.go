@@ -23,13 +23,13 @@ import (
 
 func (c *cli) audit() *cobra.Command {
 	r := &weirv1.ListAuditEntriesRequest{}
-	var apiKey string
+	var key customerKey
 	var since time.Duration
 	cmd := c.ask("audit [SUBJECT [VALUE...]]", "Show who changed what, newest first", coordinatorURL, cobra.ArbitraryArgs, func(ctx context.Context, c *call, args []string) error {
 		switch {
 		case r.GetLimit() < 1 || r.GetLimit() > 1000:
 			return exitError{misuse, errors.New("--limit: use 1 to 1000, and --before for further pages")}
-		case apiKey != "" && len(args) == 0:
+		case key.apiKey != "" && len(args) == 0:
 			return exitError{misuse, errors.New("--api-key: also name the policy")}
 		case since < 0:
 			return exitError{misuse, errors.New("--since: must be positive, for example 7d")}
@@ -37,11 +37,11 @@ func (c *cli) audit() *cobra.Command {
 			r.Since = timestamppb.New(time.Now().Add(-since))
 		}
 		if len(args) > 0 {
-			key, err := c.overrideKey(ctx, args, apiKey)
+			values, err := c.readKeyToSearch(ctx, key, args)
 			if err != nil {
 				return err
 			}
-			r.Subject, r.Key = args[0], key
+			r.Subject, r.Key = args[0], values
 		}
 		page, err := weirv1connect.NewAuditServiceClient(c.http, c.server).ListAuditEntries(ctx, r)
 		if err != nil {
@@ -49,7 +49,7 @@ func (c *cli) audit() *cobra.Command {
 		}
 		rows := [][]string{{"TIME", "ACTOR", "KIND", "ACTION", "SUBJECT", "CHANGE", "MESSAGE"}}
 		for _, e := range page.GetEntries() {
-			subject := strings.Join(append([]string{e.GetSubject()}, e.GetKey()...), " ")
+			subject := strings.TrimSuffix(e.GetSubject()+" "+keyCell(e.GetKey()), " ")
 			rows = append(rows, []string{
 				when(e.GetTime()), cmp.Or(e.GetActor(), "-"), e.GetKind(), e.GetAction(),
 				subject, auditChange(e.GetBefore(), e.GetAfter()), e.GetMessage(),
@@ -62,10 +62,10 @@ func (c *cli) audit() *cobra.Command {
 		fmt.Fprintf(c.err, "There are older entries; continue with --before %d\n", r.GetBefore())
 		return nil
 	})
-	cmd.Long = "Show who changed what, newest first.\n\nSUBJECT is a policy id or a token name. The VALUEs are one customer's key."
+	cmd.Long = "Show who changed what, newest first.\n\nSUBJECT is a policy id, a token name or a block's attribute. The VALUEs are one customer's key."
 	cmd.Example = "  weir audit --since 7d --kind override,reset\n  weir audit api-free ak_1"
 	cmd.Flags().StringSliceVar(&r.Kinds, "kind", nil, "only these kinds: "+strings.Join(policystore.AuditKinds(), ", "))
-	cmd.Flags().StringVar(&apiKey, "api-key", "", apiKeyHelp)
+	key.register(cmd)
 	cmd.Flags().StringVar(&r.Actor, "actor", "", "only changes made with the token of this name")
 	cmd.Flags().Var(quota.DurationFlag(&since, 0), "since", "only changes within this time, for example 7d")
 	cmd.Flags().Int32Var(&r.Limit, "limit", 50, "entries to show, at most 1000")

@@ -4,10 +4,12 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"maps"
 	"strings"
 	"time"
 
 	"github.com/spf13/cobra"
+	"google.golang.org/protobuf/types/known/timestamppb"
 
 	weirv1 "github.com/weirhq/weir/gen/weir/v1"
 	"github.com/weirhq/weir/internal/acquire"
@@ -16,24 +18,16 @@ import (
 // customerCommands are the commands that act on one customer's limits.
 func (c *cli) customerCommands() []*cobra.Command {
 	return []*cobra.Command{
-		c.decide("check NAME=VALUE...", "Charge a request and print the decision; exit code 3 if it is denied", false),
-		c.decide("explain NAME=VALUE...", "Show why a request would pass or not, from all regions, without charging it", true),
-		c.settle(), c.refund(), c.reset(),
+		c.check(), c.explain(), c.settle(), c.refund(), c.reset(), c.block(), c.unblock(),
 	}
 }
 
-const apiKeyHelp = "the customer's API key, hashed into the attribute apiKey as gateways do; it is not sent or stored"
-
-// askAbout makes a command that asks a node about the request that its arguments describe.
+// askAbout makes a command that charges or corrects the request that its arguments describe.
 func (c *cli) askAbout(use, short string, do func(ctx context.Context, c *call, attributes map[string]string) error) *cobra.Command {
 	var key customerKey
 	cmd := c.ask(use, short, nodeURL, cobra.ArbitraryArgs, func(ctx context.Context, c *call, args []string) error {
-		attributes, err := pairs(args)
+		attributes, err := c.readCharge(ctx, key, args)
 		if err != nil {
-			return err
-		}
-		c.warnOfDigests(attributes)
-		if err := key.addTo(attributes); err != nil {
 			return err
 		}
 		return do(ctx, c, attributes)
@@ -44,43 +38,84 @@ func (c *cli) askAbout(use, short string, do func(ctx context.Context, c *call, 
 
 var errNoAttributes = exitError{misuse, errors.New("describe the request with attributes such as plan=free, or with --api-key")}
 
-func (c *cli) decide(use, short string, look bool) *cobra.Command {
-	r := &weirv1.CheckRequest{Look: look, Cost: new(int64)}
+func (c *cli) check() *cobra.Command {
+	r := &weirv1.CheckRequest{}
 	var wait time.Duration
 	var cmd *cobra.Command
-	cmd = c.askAbout(use, short, func(_ context.Context, c *call, attributes map[string]string) error {
-		if r.Attributes = attributes; len(attributes) == 0 {
-			return errNoAttributes
-		}
+	cmd = c.askAbout("check NAME=VALUE...", "Charge a request and print the decision; exit code 3 if it is denied", func(_ context.Context, c *call, attributes map[string]string) error {
+		r.Attributes = attributes
 		a, err := c.checkAndWait(cmd.Context(), r, wait) //nolint:contextcheck // a wait may outlast the timeout of one call
 		if err != nil {
 			return err
 		}
-		rows := [][]string{{verdict(a.GetAllowed(), a.GetRetryAfterMs())}}
-		if ms := a.GetWaitMs(); ms > 0 {
-			rows[0][0] += fmt.Sprintf(" after %s in line", time.Duration(ms)*time.Millisecond)
-		}
-		for _, d := range a.GetDecisions() {
-			rows = append(rows, decisionRows(d)...)
-		}
-		if len(a.GetDecisions()) == 0 {
-			rows = append(rows, []string{"no policy matches these attributes"})
-		}
-		if look {
-			rows = append(rows, []string{fmt.Sprintf("by revision %d of the policies", a.GetRevision())})
-		}
 		c.printWarnings(a.GetWarnings())
-		if err := c.print(a, rows...); err != nil || a.GetAllowed() || look {
+		if err := c.print(a, answerRows(a)...); err != nil || a.GetAllowed() {
 			return err
 		}
 		return exitError{code: denied}
 	})
-	cmd.Flags().Int64Var(r.Cost, "cost", 1, "cost of the request for policies without a unit")
-	cmd.Flags().StringToInt64Var(&r.Costs, "costs", nil, "costs by unit, for example tokens=2000")
-	if !look {
-		cmd.Flags().DurationVar(&wait, "wait", 0, "sleep until the request may proceed, at most this long, for example 30s")
-	}
+	costFlags(cmd, r)
+	cmd.Flags().DurationVar(&wait, "wait", 0, "sleep until the request may proceed, at most this long, for example 30s")
 	return cmd
+}
+
+func (c *cli) explain() *cobra.Command {
+	r := &weirv1.CheckRequest{Look: true}
+	var key customerKey
+	cmd := c.ask("explain NAME=VALUE...", "Show why a request would pass or not, from all regions, without charging it", nodeURL, cobra.ArbitraryArgs, func(ctx context.Context, c *call, args []string) error {
+		name, err := c.readRequest(ctx, key, "", args)
+		if err != nil {
+			return err
+		}
+		if len(name.GetAttributes()) == 0 && name.GetPolicy() == "" {
+			return errNoAttributes
+		}
+		r.Attributes = map[string]string{}
+		maps.Copy(r.Attributes, name.GetConditions())
+		maps.Copy(r.Attributes, name.GetAttributes())
+		a, err := c.limiter().Check(ctx, r)
+		if err != nil {
+			return err
+		}
+		c.printWarnings(a.GetWarnings())
+		return c.print(a, append(answerRows(a), []string{fmt.Sprintf("by revision %d of the policies", a.GetRevision())})...)
+	})
+	key.register(cmd)
+	costFlags(cmd, r)
+	return cmd
+}
+
+func costFlags(cmd *cobra.Command, r *weirv1.CheckRequest) {
+	r.Cost = cmd.Flags().Int64("cost", 1, "cost of the request for policies without a unit")
+	cmd.Flags().StringToInt64Var(&r.Costs, "costs", nil, "costs by unit, for example tokens=2000")
+}
+
+func answerRows(a *weirv1.CheckResponse) [][]string {
+	rows := [][]string{{verdict(a.GetAllowed(), a.GetRetryAfterMs())}}
+	if ms := a.GetWaitMs(); ms > 0 {
+		rows[0][0] += fmt.Sprintf(" after %s in line", time.Duration(ms)*time.Millisecond)
+	}
+	if b := a.GetBlocked(); b != nil {
+		rows = append(rows, []string{describeBlock(b)})
+	} else if len(a.GetDecisions()) == 0 {
+		rows = append(rows, []string{"no policy matches these attributes"})
+	}
+	for _, d := range a.GetDecisions() {
+		rows = append(rows, decisionRows(d)...)
+	}
+	return rows
+}
+
+func describeBlock(b *weirv1.Blocked) string {
+	target, until := b.GetAttribute(), "it is unblocked"
+	if ms := b.GetExpiresAtMs(); ms != 0 {
+		until = when(timestamppb.New(time.UnixMilli(ms)))
+	}
+	if b.GetValue() == "" {
+		return fmt.Sprintf("%s is blocked until %s", target, until)
+	}
+	target += "=" + quoteValue(b.GetValue())
+	return fmt.Sprintf("%s is blocked until %s, whatever the policies allow; see weir block list, and weir unblock %[1]s", target, until)
 }
 
 // checkAndWait returns a denial, or an admission whose turn has come.
@@ -166,20 +201,4 @@ func verdict(allowed bool, wait int64) string {
 	default:
 		return "denied, retry in " + (time.Duration(wait) * time.Millisecond).String()
 	}
-}
-
-// pairs reads arguments like plan=free.
-func pairs(args []string) (map[string]string, error) {
-	m := map[string]string{}
-	for _, arg := range args {
-		name, value, ok := strings.Cut(arg, "=")
-		if !ok || name == "" {
-			return nil, exitError{misuse, fmt.Errorf("%q is not an attribute; write it like plan=free", arg)}
-		}
-		if _, twice := m[name]; twice {
-			return nil, exitError{misuse, fmt.Errorf("attribute %q is given twice; keep one", name)}
-		}
-		m[name] = value
-	}
-	return m, nil
 }

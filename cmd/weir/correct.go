@@ -16,9 +16,7 @@ import (
 func (c *cli) settle() *cobra.Command {
 	r := &weirv1.SettleRequest{}
 	cmd := c.askAbout("settle NAME=VALUE...", "Replace the estimated cost of a check with its true cost", func(ctx context.Context, c *call, attributes map[string]string) error {
-		if r.Attributes = attributes; len(attributes) == 0 {
-			return errNoAttributes
-		}
+		r.Attributes = attributes
 		a, err := c.limiter().Settle(ctx, r)
 		if err != nil {
 			return err
@@ -37,9 +35,7 @@ func (c *cli) settle() *cobra.Command {
 func (c *cli) refund() *cobra.Command {
 	r := &weirv1.RefundRequest{Cost: new(int64)}
 	cmd := c.askAbout("refund NAME=VALUE...", "Return the cost of a check", func(ctx context.Context, c *call, attributes map[string]string) error {
-		if r.Attributes = attributes; len(attributes) == 0 {
-			return errNoAttributes
-		}
+		r.Attributes = attributes
 		a, err := c.limiter().Refund(ctx, r)
 		if err != nil {
 			return err
@@ -77,20 +73,33 @@ func correctionRows(corrections []*weirv1.Correction) (rows [][]string) {
 
 func (c *cli) reset() *cobra.Command {
 	r := &weirv1.ResetRequest{}
-	cmd := c.askAbout("reset NAME=VALUE...", "Fill a customer's limits in all regions", func(ctx context.Context, c *call, attributes map[string]string) error {
-		if r.Attributes = attributes; len(attributes) == 0 && len(r.GetPolicies()) == 0 {
+	var key customerKey
+	cmd := c.ask("reset NAME=VALUE...", "Fill a customer's limits in all regions", nodeURL, cobra.ArbitraryArgs, func(ctx context.Context, c *call, args []string) error {
+		var only string
+		if len(r.GetPolicies()) == 1 {
+			only = r.GetPolicies()[0]
+		}
+		name, err := c.readRequest(ctx, key, only, args)
+		if err != nil {
+			return err
+		}
+		if len(r.GetPolicies()) == 0 && name.GetPolicy() != "" {
+			r.Policies = []string{name.GetPolicy()}
+		}
+		if r.Attributes = name.GetAttributes(); len(r.GetAttributes()) == 0 && len(r.GetPolicies()) == 0 {
 			return errNoAttributes
 		}
 		a, err := c.resetOn(ctx, c.server, r)
 		if err != nil {
 			return err
 		}
-		c.noteUnhashedKey(attributes)
+		c.noteUnhashedKey(r.GetAttributes())
 		if len(a.GetPolicies()) == 0 {
 			return errors.New("nothing was reset: no limit applies to these attributes; weir explain shows what matches")
 		}
 		return c.print(a, []string{"reset " + strings.Join(a.GetPolicies(), ", ")})
 	})
+	key.register(cmd)
 	cmd.Example = "  weir reset --policy api-free --api-key sk_live_123"
 	cmd.Flags().StringSliceVar(&r.Policies, "policy", nil, "reset only these policies (default all that match, including quotas and limits shared with other customers)")
 	return cmd

@@ -13,11 +13,12 @@ import (
 func (c *cli) grant() *cobra.Command {
 	r := &weirv1.GrantRequest{}
 	var key customerKey
-	cmd := c.ask("grant POLICY [NAME=VALUE...]", "Add units to a customer's quota for the current period", coordinatorURL, cobra.MinimumNArgs(1), func(ctx context.Context, c *call, args []string) (err error) {
-		r.Policy = args[0]
-		if r.Attributes, err = key.attributes(args[1:]); err != nil {
+	cmd := c.ask("grant POLICY [NAME=VALUE...]", "Add units to a customer's quota for the current period", coordinatorURL, cobra.MinimumNArgs(1), func(ctx context.Context, c *call, args []string) error {
+		name, err := c.readKey(ctx, key, &weirv1.ResolveNameRequest{Policy: args[0], Arguments: args[1:], Partial: true})
+		if err != nil {
 			return err
 		}
+		r.Policy, r.Attributes = args[0], name.GetAttributes()
 		granted, err := c.usageClient().Grant(ctx, r)
 		if err != nil {
 			return err

@@ -34,7 +34,7 @@ func (d *devProcess) awaitStatus(t *testing.T, status, node int, plan, key strin
 	}
 }
 
-// runRunbook blocks a customer in one region, and expects each remedy to unblock them in another.
+// runRunbook uses up a customer's limit in one region, and expects each remedy to lift it in another.
 func runRunbook(t *testing.T, dev *devProcess) {
 	t.Helper()
 	const policy = "policies: [{ id: api-free, match: { plan: free }, key: [apiKey], limit: 6/day, borrowWait: 2s, onStoreFailure: closed }]"
@@ -42,12 +42,13 @@ func runRunbook(t *testing.T, dev *devProcess) {
 	inCheckout(t, "weir policy apply -f "+dev.policyFile, dev.env...)
 	dev.awaitNodes(t)
 	page := guide.Read(t, "../../docs/runbook.md").Replace("n1.example:8081", dev.address(2), "rollback 12", "rollback 1")
+	remedies := guide.Read(t, "../../docs/blocking.md").Section(t, "Lift a limit").Replace("n1.example:8081", dev.address(2))
 	for i := range 2 {
 		key := fmt.Sprint("sk_live_", i)
-		commands := page.Replace("sk_live_123", key).Blocks(t, "sh")
+		explain, remedy := page.Replace("sk_live_123", key).Blocks(t, "sh")[0], remedies.Replace("sk_live_123", key).Blocks(t, "sh")[0]
 		dev.awaitStatus(t, http.StatusTooManyRequests, 1, "free", key)
-		require.Regexp(t, `(?s)denied, retry in.*rl:\{\w+\}:api-free`, inCheckout(t, commands[0]+"true", dev.env...))
-		inCheckout(t, strings.Split(commands[1], "\n")[i], dev.env...)
+		require.Regexp(t, `(?s)denied, retry in.*rl:\{\w+\}:api-free`, inCheckout(t, explain+"true", dev.env...))
+		inCheckout(t, strings.Split(remedy, "\n")[i], dev.env...)
 		dev.awaitStatus(t, http.StatusOK, 3, "free", key)
 	}
 	require.Contains(t, inCheckout(t, "set -e\n"+page.Section(t, "Alerts").Blocks(t, "sh")[0], dev.env...), "is in force")

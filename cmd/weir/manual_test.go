@@ -44,7 +44,7 @@ func TestManual(t *testing.T) {
 		sameInstall, start, _ := strings.Cut(page.Blocks(t, "sh")[0], "\n")
 		require.Contains(t, install, sameInstall)
 		dev := startDevProcess(t, bin, start)
-		dev.run(t, dev.localise(t, page), "Add a policy", "Reach the limit", "Find out why", "Unblock the customer")
+		dev.run(t, dev.localise(t, page), "Add a policy", "Reach the limit", "Find out why", "Lift the limit")
 	})
 
 	dev := startDevProcess(t, bin, "weir dev")
@@ -65,6 +65,13 @@ func TestManual(t *testing.T) {
 		require.NoError(t, os.WriteFile(file, []byte(page.Blocks(t, "csv")[0]), 0o600))
 		page.Replace("customers.csv", file).Run(t, dev.env...)
 		dev.awaitNodes(t)
+	})
+	t.Run("blocking", func(t *testing.T) {
+		page := dev.localise(t, guide.Read(t, "../../docs/blocking.md"))
+		page.Section(t, "Block").Run(t, dev.env...)
+		dev.awaitNodes(t)
+		dev.awaitStatus(t, http.StatusTooManyRequests, 1, "none&tenant=evil", "k")
+		dev.run(t, page, "What a blocked client gets", "Unblock")
 	})
 	t.Run("waiting in line", func(t *testing.T) {
 		page := guide.Read(t, "../../docs/guides/share-an-outside-limit.md").Replace("key: host,", "key: host, borrowWait: 2s,")

@@ -19,7 +19,6 @@ import (
 
 	weirv1 "github.com/weirhq/weir/gen/weir/v1"
 	"github.com/weirhq/weir/gen/weir/v1/weirv1connect"
-	"github.com/weirhq/weir/headers"
 	"github.com/weirhq/weir/quota"
 )
 
@@ -34,22 +33,24 @@ func (c *cli) overrideSet() *cobra.Command {
 	o := &weirv1.Override{}
 	var numbers map[string]string
 	var expires time.Duration
-	var apiKey, node string
+	var key customerKey
+	var node string
 	var fill bool
-	cmd := c.ask("set POLICY VALUE...", "Override a policy's numbers for the key with these values", coordinatorURL, cobra.MinimumNArgs(1), func(ctx context.Context, c *call, args []string) (err error) {
+	cmd := c.ask("set POLICY [NAME=]VALUE...", "Override a policy's numbers for the key with these values", coordinatorURL, cobra.MinimumNArgs(1), func(ctx context.Context, c *call, args []string) (err error) {
 		if o.Numbers, err = object(numbers); err != nil {
 			return err
 		}
 		if node != "" && !fill {
 			return exitError{misuse, errors.New("--node is only used by --fill; add that, or remove --node")}
 		}
-		o.Policy = args[0]
-		if o.Key, err = c.overrideKey(ctx, args, apiKey); err != nil {
+		name, err := c.readKey(ctx, key, &weirv1.ResolveNameRequest{Policy: args[0], Arguments: args[1:]})
+		if err != nil {
 			return err
 		}
-		var p quota.Policy
+		o.Policy, o.Key = args[0], name.GetKey()
 		if fill {
-			if p, err = c.policyByID(ctx, o.GetPolicy()); err != nil {
+			p, err := c.policyByID(ctx, o.GetPolicy())
+			if err != nil {
 				return err
 			}
 			if p.Algorithm == quota.Quota {
@@ -63,12 +64,12 @@ func (c *cli) overrideSet() *cobra.Command {
 		if err != nil {
 			return err
 		}
-		c.hintAtKey(ctx, o)
+		c.noteUnhashedKey(name.GetAttributes())
 		c.printWarnings(set.GetWarnings())
 		if !fill {
 			return nil
 		}
-		if err := c.fill(ctx, node, &p, o.GetKey()); err != nil {
+		if err := c.fill(ctx, node, &weirv1.ResetRequest{Policies: []string{o.GetPolicy()}, Attributes: name.GetAttributes()}); err != nil {
 			return fmt.Errorf("the override is set, but the limit was not filled: %s; repeat with --node URL", err.Error())
 		}
 		return nil
@@ -77,28 +78,10 @@ func (c *cli) overrideSet() *cobra.Command {
 	cmd.Flags().StringToStringVarP(&numbers, "numbers", "n", nil, "numbers that replace the policy's")
 	cmd.Flags().Var(quota.DurationFlag(&expires, 0), "expires", "make the override temporary; a standing one returns after this time")
 	cmd.Flags().StringVarP(&o.Message, "message", "m", "", "reason, for the audit log")
-	cmd.Flags().StringVar(&apiKey, "api-key", "", apiKeyHelp)
+	key.register(cmd)
 	cmd.Flags().BoolVar(&fill, "fill", false, "also fill the limit, so that a customer who has used it up passes at once")
 	cmd.Flags().StringVar(&node, "node", "", "URL of the node that --fill calls (default a live node from weir status)")
 	return cmd
-}
-
-// hintAtKey points out key values that probably name no customer. The override is already
-// stored, so a failure to read its policy does not fail the command.
-func (c *call) hintAtKey(ctx context.Context, o *weirv1.Override) {
-	if p, err := c.policyByID(ctx, o.GetPolicy()); err == nil {
-		attributes := keyAttributes(&p, o.GetKey())
-		c.warnOfDigests(attributes)
-		c.noteUnhashedKey(attributes)
-	}
-}
-
-func keyAttributes(p *quota.Policy, values []string) map[string]string {
-	attributes := map[string]string{}
-	for i := range min(len(p.Key), len(values)) {
-		attributes[p.Key[i]] = values[i]
-	}
-	return attributes
 }
 
 func (c *call) policyByID(ctx context.Context, id string) (quota.Policy, error) {
@@ -113,30 +96,8 @@ func (c *call) policyByID(ctx context.Context, id string) (quota.Policy, error) 
 	return policies[i], nil
 }
 
-// overrideKey returns the values of the arguments POLICY VALUE..., with the hash of apiKey in its place.
-func (c *call) overrideKey(ctx context.Context, args []string, apiKey string) ([]string, error) {
-	if apiKey == "" {
-		return args[1:], nil
-	}
-	if err := refuseDigest("--api-key", apiKey); err != nil {
-		return nil, err
-	}
-	p, err := c.policyByID(ctx, args[0])
-	if err != nil {
-		return nil, err
-	}
-	at := slices.Index(p.Key, "apiKey")
-	if at < 0 {
-		return nil, exitError{misuse, fmt.Errorf("--api-key: policy %s counts by %v, not by apiKey; give those values instead", p.ID, p.Key)}
-	}
-	if len(args) != len(p.Key) {
-		return nil, exitError{misuse, fmt.Errorf("policy %s counts by %v; with --api-key, give one value for each of the others", p.ID, p.Key)}
-	}
-	return slices.Insert(slices.Clone(args[1:]), at, headers.HashAPIKey(apiKey)), nil
-}
-
 // fill resets one key once all nodes have its override. A node without it would clamp the bucket again.
-func (c *call) fill(ctx context.Context, node string, p *quota.Policy, key []string) error {
+func (c *call) fill(ctx context.Context, node string, r *weirv1.ResetRequest) error {
 	if node == "" {
 		status, err := weirv1connect.NewStatusServiceClient(c.http, c.server).Status(ctx, &weirv1.StatusRequest{})
 		if err != nil {
@@ -148,7 +109,6 @@ func (c *call) fill(ctx context.Context, node string, p *quota.Policy, key []str
 		}
 		node = status.GetNodes()[i].GetUrl()
 	}
-	r := &weirv1.ResetRequest{Policies: []string{p.ID}, Attributes: keyAttributes(p, key)}
 	select {
 	case <-ctx.Done():
 	case <-time.After(overrideDelay):
@@ -158,40 +118,43 @@ func (c *call) fill(ctx context.Context, node string, p *quota.Policy, key []str
 }
 
 func (c *cli) overrideDelete() *cobra.Command {
-	var apiKey string
+	var key customerKey
 	r := &weirv1.SetOverrideRequest{}
-	cmd := c.ask("delete POLICY VALUE...", "Remove a key's overrides, so that the policy's numbers apply again", coordinatorURL, cobra.MinimumNArgs(1), func(ctx context.Context, c *call, args []string) error {
+	cmd := c.ask("delete POLICY [NAME=]VALUE...", "Remove a key's overrides, so that the policy's numbers apply again", coordinatorURL, cobra.MinimumNArgs(1), func(ctx context.Context, c *call, args []string) error {
 		if !slices.Contains([]string{"", "standing", "temporary"}, r.GetRemove()) {
 			return exitError{misuse, errors.New("--only: must be standing or temporary; omit it to remove both")}
 		}
-		key, err := c.overrideKey(ctx, args, apiKey)
-		if err != nil {
+		remove := func(values []string) error {
+			r.Override = &weirv1.Override{Policy: args[0], Key: values}
+			removed, err := c.policies().SetOverride(ctx, r)
+			c.printWarnings(removed.GetWarnings())
 			return err
 		}
-		r.Override = &weirv1.Override{Policy: args[0], Key: key}
-		removed, err := c.policies().SetOverride(ctx, r)
-		c.printWarnings(removed.GetWarnings())
+		name, err := c.readKey(ctx, key, &weirv1.ResolveNameRequest{Policy: args[0], Arguments: args[1:], Partial: true})
+		if err == nil && len(name.GetKey()) < len(name.GetAttributes()) {
+			return errGapInKey(args[0])
+		} else if err == nil {
+			err = remove(name.GetKey())
+		}
+		// The stored key may be from an earlier policy, or hold NAME=VALUE as its text.
+		if err != nil && key.apiKey == "" && !slices.Equal(name.GetKey(), args[1:]) && remove(args[1:]) == nil {
+			return nil
+		}
 		return err
 	})
 	cmd.Flags().StringVar(&r.Remove, "only", "", "remove only the standing or the temporary override (default both)")
-	cmd.Flags().StringVar(&apiKey, "api-key", "", apiKeyHelp)
+	key.register(cmd)
 	return cmd
 }
 
 func (c *cli) overrideList() *cobra.Command {
 	r := &weirv1.ListOverridesRequest{}
-	var apiKey string
+	var key customerKey
 	var limit uint32
 	var after []string
-	cmd := c.ask("list [POLICY [VALUE...]]", "List the overrides in force, optionally of one policy and its leading key values", coordinatorURL, cobra.ArbitraryArgs, func(ctx context.Context, c *call, args []string) error {
-		if len(args) > 0 {
-			r.Policy, r.Key = args[0], args[1:]
-		}
-		if err := refuseDigest("--api-key", apiKey); err != nil {
+	cmd := c.ask("list [POLICY [[NAME=]VALUE...]]", "List the overrides in force, optionally of one policy and its leading key values", coordinatorURL, cobra.ArbitraryArgs, func(ctx context.Context, c *call, args []string) error {
+		if err := c.selectOverrides(ctx, r, key, args); err != nil {
 			return err
-		}
-		if apiKey != "" {
-			r.Search = headers.HashAPIKey(apiKey)
 		}
 		if len(after) > 0 {
 			r.After = &weirv1.Override{Policy: after[0], Key: after[1:]}
@@ -202,8 +165,9 @@ func (c *cli) overrideList() *cobra.Command {
 		}
 		rows := [][]string{{"POLICY", "KEY", "NUMBERS", "EXPIRES", "AUTHOR", "MESSAGE"}}
 		for _, o := range all.GetOverrides() {
+			shown := cmp.Or(keyCell(o.GetCustomer()), keyCell(o.GetKey())) // older coordinators send only the key
 			for ; o != nil; o = o.GetStanding() {
-				rows = append(rows, []string{o.GetPolicy(), strings.Join(o.GetKey(), " "), inline(o.GetNumbers().AsMap()), when(o.GetExpires()), o.GetAuthor(), o.GetMessage()})
+				rows = append(rows, []string{o.GetPolicy(), shown, inline(o.GetNumbers().AsMap()), when(o.GetExpires()), o.GetAuthor(), o.GetMessage()})
 			}
 		}
 		if all.GetMore() {
@@ -211,12 +175,25 @@ func (c *cli) overrideList() *cobra.Command {
 		}
 		return c.print(all, rows...)
 	})
-	cmd.Flags().StringVar(&r.Search, "search", "", "list only overrides with a key value that contains this text")
-	cmd.Flags().StringVar(&apiKey, "api-key", "", apiKeyHelp)
+	cmd.Flags().StringVar(&r.Search, "search", "", "list only overrides with a key value that contains this text, or has this digest")
+	key.register(cmd)
 	cmd.Flags().Uint32Var(&limit, "limit", 0, "list at most this many (default all)")
 	cmd.Flags().StringSliceVar(&after, "after", nil, "continue after this override, given as POLICY,VALUE...")
 	cmd.MarkFlagsMutuallyExclusive("search", "api-key")
 	return cmd
+}
+
+// selectOverrides sets the filters for the arguments [POLICY [VALUE...]] and --api-key.
+func (c *call) selectOverrides(ctx context.Context, r *weirv1.ListOverridesRequest, key customerKey, args []string) (err error) {
+	if len(args) > 0 {
+		r.Policy = args[0]
+		if r.Key, err = c.readKeyToSearch(ctx, key, args); err == nil || key.apiKey == "" {
+			return err
+		}
+		r.Key = args[1:] // the API key is not the next value of the key
+	}
+	r.Search = cmp.Or(key.value(), r.GetSearch())
+	return nil
 }
 
 // listOverrides reads pages until one is empty, because older coordinators do not say whether there are more.

@@ -77,7 +77,7 @@ func hotSpotRows(heading string, spots []*weirv1.HotSpot) [][]string {
 		if s.GetShadow() {
 			policy += " (shadow)"
 		}
-		customer := cmp.Or(customerCell(&weirv1.UsageEntry{Customer: s.GetCustomer()}), "(all requests)")
+		customer := cmp.Or(keyCell(s.GetCustomer()), "(all requests)")
 		rows = append(rows, []string{customer, policy, strconv.FormatInt(s.GetChecks(), 10), strconv.FormatInt(s.GetDenied(), 10)})
 	}
 	return rows
@@ -93,7 +93,7 @@ func (c *call) nearestQuotaRows(ctx context.Context) [][]string {
 	}
 	rows := [][]string{nil, {"NEAREST QUOTA", "POLICY", "USED", "PERCENT"}}
 	for _, e := range a.GetEntries() {
-		rows = append(rows, []string{customerCell(e), e.GetPolicy(), strconv.FormatInt(e.GetUsed(), 10), fmt.Sprintf("%.1f", e.GetPercent())})
+		rows = append(rows, []string{keyCell(e.GetCustomer()), e.GetPolicy(), strconv.FormatInt(e.GetUsed(), 10), fmt.Sprintf("%.1f", e.GetPercent())})
 	}
 	return rows
 }

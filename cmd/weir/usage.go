@@ -3,7 +3,6 @@ package main
 import (
 	"cmp"
 	"context"
-	"errors"
 	"fmt"
 	"maps"
 	"math"
@@ -18,7 +17,6 @@ import (
 
 	weirv1 "github.com/weirhq/weir/gen/weir/v1"
 	"github.com/weirhq/weir/gen/weir/v1/weirv1connect"
-	"github.com/weirhq/weir/headers"
 	"github.com/weirhq/weir/internal/rpc/wire"
 )
 
@@ -33,10 +31,13 @@ func (c *call) usageClient() weirv1connect.UsageServiceClient {
 func (c *cli) usageShow() *cobra.Command {
 	r := &weirv1.GetUsageRequest{}
 	var key customerKey
-	cmd := c.ask("show METER [NAME=VALUE...]", "Show one customer's usage by period and region", coordinatorURL, cobra.MinimumNArgs(1), func(ctx context.Context, c *call, args []string) (err error) {
-		r.Meter = args[0]
-		if r.Attributes, err = key.attributes(args[1:]); err != nil {
-			return err
+	cmd := c.ask("show METER [NAME=VALUE...]", "Show one customer's usage by period and region", coordinatorURL, cobra.MinimumNArgs(1), func(ctx context.Context, c *call, args []string) error {
+		if r.Meter = args[0]; len(args) > 1 || key.apiKey != "" {
+			name, err := c.readKey(ctx, key, &weirv1.ResolveNameRequest{Meter: args[0], Arguments: args[1:], Partial: true})
+			if err != nil {
+				return err
+			}
+			r.Attributes = name.GetAttributes()
 		}
 		page, err := c.usageClient().GetUsage(ctx, r)
 		if err != nil {
@@ -90,7 +91,7 @@ func (c *cli) usageTop() *cobra.Command {
 		rows := [][]string{{"METER", "CUSTOMER", "PERIOD", "USED", "LIMIT", "GRANTED", "REMAINING", "PERCENT"}}
 		for _, e := range page.GetEntries() {
 			percent := fmt.Sprintf("%.0f", math.Floor(e.GetPercent()))
-			rows = append(rows, slices.Concat([]string{e.GetMeter(), customerCell(e), e.GetPeriod()}, balanceCells(e), []string{percent}))
+			rows = append(rows, slices.Concat([]string{e.GetMeter(), keyCell(e.GetCustomer()), e.GetPeriod()}, balanceCells(e), []string{percent}))
 		}
 		return c.printUsagePage(page, page.GetNextPageToken(), rows)
 	})
@@ -175,42 +176,4 @@ func unitsOrUnlimited(n *int64) string {
 		return "unlimited"
 	}
 	return strconv.FormatInt(*n, 10)
-}
-
-// customerCell quotes values that could break the table or control the terminal.
-func customerCell(e *weirv1.UsageEntry) string {
-	values := slices.Clone(e.GetCustomer())
-	for i, v := range values {
-		if quoted := strconv.Quote(v); v == "" || strings.Contains(v, " ") || quoted != `"`+v+`"` {
-			values[i] = quoted
-		}
-	}
-	return strings.Join(values, " ")
-}
-
-// customerKey reads a customer's key attributes from NAME=VALUE arguments and --api-key.
-type customerKey struct{ apiKey string }
-
-func (k *customerKey) register(cmd *cobra.Command) {
-	cmd.Flags().StringVar(&k.apiKey, "api-key", "", apiKeyHelp)
-}
-
-func (k *customerKey) attributes(args []string) (map[string]string, error) {
-	attributes, err := pairs(args)
-	if err := cmp.Or(err, refuseDigests(attributes)); err != nil {
-		return nil, err
-	}
-	return attributes, k.addTo(attributes)
-}
-
-// addTo sets the attribute apiKey from --api-key, if that was given.
-func (k *customerKey) addTo(attributes map[string]string) error {
-	if err := refuseDigest("--api-key", k.apiKey); err != nil || k.apiKey == "" {
-		return err
-	}
-	if _, both := attributes["apiKey"]; both {
-		return exitError{misuse, errors.New("--api-key and apiKey=VALUE both name the key; give one of them")}
-	}
-	attributes["apiKey"] = headers.HashAPIKey(k.apiKey)
-	return nil
 }

@@ -26,7 +26,7 @@ func (c *cli) usageWithdraw() *cobra.Command {
 		if withdrawn.GetDuplicate() {
 			verb = "already withdrew"
 		}
-		line := fmt.Sprintf("%s %d %s from %s for %s; %s remaining", verb, withdrawn.GetAmount(), e.GetMeter(), customerCell(e), e.GetPeriod(), unitsOrUnlimited(e.Remaining))
+		line := fmt.Sprintf("%s %d %s from %s for %s; %s remaining", verb, withdrawn.GetAmount(), e.GetMeter(), keyCell(e.GetCustomer()), e.GetPeriod(), unitsOrUnlimited(e.Remaining))
 		if e.GetOverage() > 0 {
 			line += fmt.Sprintf(", overage %d", e.GetOverage())
 		}

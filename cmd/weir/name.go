@@ -1,0 +1,215 @@
+package main
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+	"strconv"
+	"strings"
+
+	"github.com/spf13/cobra"
+
+	weirv1 "github.com/weirhq/weir/gen/weir/v1"
+	"github.com/weirhq/weir/gen/weir/v1/weirv1connect"
+	"github.com/weirhq/weir/headers"
+	"github.com/weirhq/weir/internal/directory"
+	"github.com/weirhq/weir/internal/naming"
+	"github.com/weirhq/weir/internal/rpc/names"
+	"github.com/weirhq/weir/internal/rpc/wire"
+	"github.com/weirhq/weir/quota"
+)
+
+// customerKey is the flag --api-key.
+type customerKey struct{ apiKey string }
+
+func (k *customerKey) register(cmd *cobra.Command) {
+	cmd.Flags().StringVar(&k.apiKey, "api-key", "", "the customer's API key, hashed into the attribute apiKey as gateways do; it is not sent or stored")
+}
+
+// value returns the attribute apiKey that the flag stands for, or "".
+func (k *customerKey) value() string {
+	if k.apiKey == "" || naming.IsIdentifier(k.apiKey) {
+		return k.apiKey
+	}
+	return headers.HashAPIKey(k.apiKey)
+}
+
+// addTo returns the arguments with the flag as one more.
+func (k *customerKey) addTo(args []string) ([]string, error) {
+	if k.apiKey == "" {
+		return args, nil
+	}
+	if slices.ContainsFunc(args, func(arg string) bool { return strings.HasPrefix(arg, "apiKey=") }) {
+		return nil, exitError{misuse, errors.New("--api-key and apiKey=VALUE both name the key; give one of them")}
+	}
+	return append(slices.Clone(args), "apiKey="+k.value()), nil
+}
+
+// isPair reports whether an argument is NAME=VALUE.
+func isPair(arg string) bool { return strings.Index(arg, "=") > 0 }
+
+// isHash reports whether an argument, or its value, is a digest or a Redis key.
+func isHash(arg string) bool {
+	_, value, _ := strings.Cut(arg, "=")
+	return naming.IsIdentifier(arg) || naming.IsIdentifier(value)
+}
+
+// isPlainPair reports whether an argument is NAME=VALUE with a real value.
+func isPlainPair(arg string) bool { return isPair(arg) && !isHash(arg) }
+
+// every reports whether each argument passes a test.
+func every(args []string, test func(string) bool) bool {
+	return !slices.ContainsFunc(args, func(arg string) bool { return !test(arg) })
+}
+
+// pairs reads arguments like plan=free.
+func pairs(args []string) (map[string]string, error) {
+	m := map[string]string{}
+	for _, arg := range args {
+		if !isPair(arg) {
+			return nil, exitError{misuse, fmt.Errorf("%q is not an attribute; write it like plan=free", arg)}
+		}
+		name, value, _ := strings.Cut(arg, "=")
+		if _, twice := m[name]; twice {
+			return nil, exitError{misuse, fmt.Errorf("attribute %q is given twice; keep one", name)}
+		}
+		m[name] = value
+	}
+	return m, nil
+}
+
+// resolve has the server read a customer's name.
+func (c *call) resolve(ctx context.Context, r *weirv1.ResolveNameRequest) (*weirv1.ResolveNameResponse, error) {
+	name, err := weirv1connect.NewNameServiceClient(c.http, c.server).ResolveName(ctx, r)
+	if wire.IsUnimplemented(err) {
+		name, err = c.resolveHere(ctx, r)
+	}
+	if wire.IsInvalid(err) || errors.Is(err, quota.ErrInvalid) {
+		return nil, exitError{misuse, errors.New(wire.Message(err))}
+	}
+	c.printWarnings(name.GetWarnings())
+	return name, err
+}
+
+// resolveHere stands in for an older server. It knows a coordinator's policies, but no directory and no hashes.
+func (c *call) resolveHere(ctx context.Context, r *weirv1.ResolveNameRequest) (*weirv1.ResolveNameResponse, error) {
+	if slices.ContainsFunc(r.GetArguments(), isHash) {
+		return nil, fmt.Errorf("%s is too old to read a digest or a Redis key; give the real value, or upgrade it", c.server)
+	}
+	if r.GetPolicy() == "" && r.GetMeter() == "" {
+		attributes, err := pairs(r.GetArguments())
+		return &weirv1.ResolveNameResponse{Attributes: attributes}, err
+	}
+	_, policies, err := c.get(ctx, &weirv1.GetRequest{})
+	if err != nil {
+		return nil, err
+	}
+	set := quota.Set{Policies: policies}
+	name, err := names.Resolve(ctx, &naming.Resolver{Policies: func(context.Context) (quota.Set, error) { return set, nil }}, set, r)
+	return &weirv1.ResolveNameResponse{Attributes: name.Attributes, Key: name.Key, Warnings: name.Warnings}, err
+}
+
+// readKey reads the arguments that name one key of a policy or meter.
+func (c *call) readKey(ctx context.Context, key customerKey, r *weirv1.ResolveNameRequest) (_ *weirv1.ResolveNameResponse, err error) {
+	if r.Arguments, err = key.addTo(r.GetArguments()); err != nil {
+		return nil, err
+	}
+	return c.resolve(ctx, r)
+}
+
+// readKeyToSearch is readKey for the arguments POLICY VALUE... of a listing. It takes the
+// values as they are when the policy no longer exists, or now has another key.
+func (c *call) readKeyToSearch(ctx context.Context, key customerKey, args []string) ([]string, error) {
+	if len(args) == 1 && key.apiKey == "" {
+		return nil, nil
+	}
+	name, err := c.readKey(ctx, key, &weirv1.ResolveNameRequest{Policy: args[0], Arguments: args[1:], Partial: true})
+	switch {
+	case err != nil && key.apiKey == "" && every(args[1:], isStoredValue):
+		return args[1:], nil
+	case err == nil && len(name.GetKey()) < len(name.GetAttributes()):
+		return nil, errGapInKey(args[0])
+	}
+	return name.GetKey(), err
+}
+
+func errGapInKey(policy string) error {
+	return exitError{misuse, fmt.Errorf("also give the values that come before these in the key of policy %s", policy)}
+}
+
+// isStoredValue reports whether an argument can be a key's value as lists show it.
+func isStoredValue(arg string) bool { return !isPair(arg) && (quota.IsDigest(arg) || !isHash(arg)) }
+
+// readAttributes reads arguments for a method that reverses identifiers among the values by itself.
+func (c *call) readAttributes(ctx context.Context, key customerKey, args []string) (map[string]string, error) {
+	args, err := key.addTo(args)
+	if err != nil {
+		return nil, err
+	}
+	if every(args, isPair) {
+		return pairs(args)
+	}
+	name, err := c.resolve(ctx, &weirv1.ResolveNameRequest{Arguments: args, Partial: true})
+	return name.GetAttributes(), err
+}
+
+// readRequest reads the arguments of a command that asks a node. policy may say what values without a name are.
+func (c *call) readRequest(ctx context.Context, key customerKey, policy string, args []string) (*weirv1.ResolveNameResponse, error) {
+	if slices.ContainsFunc(args, isPlainPair) { // which need not be part of the key
+		policy = ""
+	}
+	args, err := key.addTo(args)
+	if err != nil {
+		return nil, err
+	}
+	if !every(args, isPlainPair) {
+		return c.resolve(ctx, &weirv1.ResolveNameRequest{Arguments: args, Policy: policy})
+	}
+	attributes, err := pairs(args)
+	return &weirv1.ResolveNameResponse{Attributes: attributes}, err
+}
+
+// readCharge reads the arguments of a command that acts as a caller. Nodes take its values as they are.
+func (c *call) readCharge(ctx context.Context, key customerKey, args []string) (map[string]string, error) {
+	attributes, err := c.readAttributes(ctx, key, args)
+	if err == nil && len(attributes) == 0 {
+		return nil, errNoAttributes
+	}
+	for _, name := range slices.Sorted(maps.Keys(attributes)) {
+		if !naming.IsIdentifier(attributes[name]) {
+			continue
+		}
+		problem := name + ": a check carries real values, and this is a hash; give the real value (--api-key KEY behind a gateway), or customer=ID"
+		if !slices.Contains(args, name+"="+attributes[name]) {
+			return nil, exitError{misuse, errors.New(problem)}
+		}
+		c.printWarnings([]string{problem}) // a caller could send just this
+	}
+	return attributes, err
+}
+
+// noteUnhashedKey points out an apiKey that no gateway would send. It does not repeat the key, which may be a secret.
+func (c *cli) noteUnhashedKey(attributes map[string]string) {
+	key := attributes[directory.KeyAttribute]
+	if _, hashed := directory.ParseHex(key); key != "" && !hashed && !quota.IsDigest(key) {
+		fmt.Fprintln(c.err, "note: apiKey was used as given; for a customer behind a gateway or the middleware, use --api-key KEY")
+	}
+}
+
+// keyCell writes a key's values so that they can be pasted as arguments.
+func keyCell(values []string) string {
+	quoted := make([]string, len(values))
+	for i, v := range values {
+		quoted[i] = quoteValue(v)
+	}
+	return strings.Join(quoted, " ")
+}
+
+func quoteValue(v string) string {
+	if quoted := strconv.Quote(v); v == "" || strings.Contains(v, " ") || quoted != `"`+v+`"` {
+		return quoted
+	}
+	return v
+}
