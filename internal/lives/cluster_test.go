@@ -9,6 +9,8 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/weirhq/weir/internal/block"
+	"github.com/weirhq/weir/internal/blocklist"
 	"github.com/weirhq/weir/internal/customers"
 	customersmem "github.com/weirhq/weir/internal/customers/memory"
 	"github.com/weirhq/weir/internal/directory/lookup"
@@ -25,6 +27,7 @@ const nodesPerRegion = 2
 type cluster struct {
 	policyRows   *memory.Backend
 	customerRows customers.Backend
+	blockRows    blocklist.Backend
 	usageRows    *database
 	receiver     *receiver
 	metrics      *regional.Metrics
@@ -46,6 +49,7 @@ type node struct {
 	killed atomic.Bool
 	// position is that of the node in the directory's changes.
 	position int64
+	blocks   []block.Change
 }
 
 func (n *node) service() rpc.Limiter { return rpc.Limiter{Limiter: n.Limiter} }
@@ -54,12 +58,14 @@ type coordinator struct {
 	policies  *policystore.Store
 	ledger    *usage.Ledger
 	customers *customers.Store
+	blocks    *blocklist.Store
 	stop      func()
 }
 
 func startCluster() (*cluster, error) {
 	c := &cluster{policyRows: memory.New(), receiver: newReceiver(), metrics: regional.NewMetrics(nil)}
 	c.customerRows = customersmem.New(policystore.New(c.policyRows))
+	c.blockRows = blocklist.NewMemory(policystore.New(c.policyRows))
 	c.usageRows = &database{Memory: usage.NewMemory(), cluster: c}
 	c.regions.Store(&map[string]*region{})
 	return c, c.startCoordinator()
@@ -139,7 +145,8 @@ func (c *cluster) restartNode(name string, i int, kill bool) {
 	old.Close()
 	next := c.newNode(name, i, &r.redis)
 	next.Customers.Replace(old.Customers)
-	next.position = old.position
+	next.position, next.blocks = old.position, old.blocks
+	next.Blocks.Replace(old.blocks)
 	next.SetPolicies(old.Index())
 	next.SetRegions(old.Regions())
 	r.nodes[i].Store(next)
@@ -157,7 +164,7 @@ func (c *cluster) startCoordinator() error {
 	var running sync.WaitGroup
 	running.Go(func() { ledger.Run(ctx) })
 	directory := customers.New(customers.Config{Backend: c.customerRows, Policies: policies, Ledger: ledger, Usage: c.usageRows})
-	c.coordinator.Store(&coordinator{policies, ledger, directory, func() { cancel(); running.Wait() }})
+	c.coordinator.Store(&coordinator{policies, ledger, directory, blocklist.New(c.blockRows, policies.Wake), func() { cancel(); running.Wait() }})
 	return nil
 }
 
@@ -192,6 +199,10 @@ func (n *node) follow(ctx context.Context, c *coordinator) error {
 		n.Customers.Put(change.Record)
 	}
 	n.position = page.Position
+	if n.blocks, _, err = c.blocks.Changes(ctx, 0); err != nil {
+		return err
+	}
+	n.Blocks.Replace(n.blocks)
 	index, err := c.policies.Index(ctx)
 	if err == nil {
 		index.UseCalendars(n.Customers.Calendar)

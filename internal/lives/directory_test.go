@@ -11,6 +11,9 @@ import (
 	"github.com/weirhq/weir/internal/directory"
 )
 
+// address is that of every caller.
+const address = "192.0.2.1"
+
 // listing is a customer in the directory, whose requests carry a key instead of a name and a plan.
 type listing struct {
 	plan string
@@ -22,7 +25,7 @@ func (l *life) directory() *customers.Store { return l.cluster.coordinator.Load(
 
 // attributes are those that a caller sends now. A listed customer claims a plan that is not theirs.
 func (l *life) attributes(r request) map[string]string {
-	attributes := map[string]string{"customer": r.tenant, "plan": r.plan, "route": r.route, "ip": "192.0.2.1"}
+	attributes := map[string]string{"customer": r.tenant, "plan": r.plan, "route": r.route, "ip": address}
 	if c := l.listed[r.tenant]; c != nil {
 		key := c.keys[int(r.cost)%len(c.keys)]
 		if r.cost%3 == 0 {

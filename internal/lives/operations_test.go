@@ -44,6 +44,7 @@ var operations = []struct {
 	{3, (*player).rotateKey},
 	{3, (*player).someBillingCalendar},
 	{2, (*player).customerDeletion},
+	{3, (*player).someBlock},
 }
 
 var (
