@@ -64,9 +64,13 @@ func (l *life) sendCorrection(c correction) (changes map[string]int64, err error
 	return changes, err
 }
 
-// planOf returns the plan under which a correction is made: a listed customer's current one, or that of the check.
+// planOf returns the plan under which a correction is made. The directory's current one replaces
+// what the caller sends, unless a receipt says that the check was that of a stranger.
 func (l *life) planOf(c correction) string {
-	if listed := l.listed[c.tenant]; listed != nil {
+	switch listed := l.listed[c.tenant]; {
+	case c.by == byReceipt && (listed == nil || c.sent["apiKey"] == ""):
+		return c.sent["plan"]
+	case listed != nil:
 		return listed.plan
 	}
 	return c.plan
