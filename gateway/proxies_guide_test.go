@@ -24,11 +24,14 @@ func TestReverseProxyGuide(t *testing.T) {
 	}
 	page, bin, app := guide.Read(t, "../docs/guides/reverse-proxies.md"), guide.Build(t, "cmd/weir"), newEchoApp(t)
 	eachProxy(t, func(t *testing.T, file string) {
+		// Each section keeps the edits and policies of the one before.
+		config, policies := shipped(t, file), ""
 		for _, heading := range []string{"Free and pro plans", "Users, tenants and costs"} {
+			section := page.Section(t, heading)
+			config, policies = section.Patch(t, file, config), policies+strings.TrimPrefix(section.Blocks(t, "yaml")[0], "policies:\n")
 			t.Run(heading, func(t *testing.T) {
-				section := page.Section(t, heading)
-				node, config := guide.Node(t, bin, section.Blocks(t, "yaml")[0]), patient.Replace(section.Patch(t, file, shipped(t, file)))
-				p := startProxy(t, file, strings.NewReplacer("weir:8081", node, "app:3000", app.address).Replace(config))
+				node := guide.Node(t, bin, "policies:\n"+policies)
+				p := startProxy(t, file, strings.NewReplacer("weir:8081", node, "app:3000", app.address).Replace(patient.Replace(config)))
 				section.Replace("weir:8081", node, "localhost", p.address).Run(t, "PATH="+bin+":"+os.Getenv("PATH"))
 			})
 		}

@@ -58,7 +58,7 @@ func runRunbook(t *testing.T, dev *devProcess) {
 // runProxyTopUp runs the commands of the proxy guide that need a coordinator.
 func runProxyTopUp(t *testing.T, dev *devProcess) {
 	t.Helper()
-	page := dev.localise(t, guide.Read(t, "../../docs/guides/reverse-proxies.md").Replace("limit: 1000000", "limit: 3", "capacity: 2,", "capacity: 3,"))
+	page := dev.localise(t, guide.Read(t, "../../docs/guides/reverse-proxies.md").Replace("limit: 1000000", "limit: 3", "burst 2\"", "burst 3\""))
 	require.Contains(t, inCheckout(t, regexp.MustCompile(`weir policy apply -f \S+ --replace`).FindString(string(page)), dev.env...), "api-pro: removed")
 	dev.awaitNodes(t)
 	dev.awaitStatus(t, http.StatusTooManyRequests, 1, "pro", "key-of-acme")
