@@ -39,7 +39,7 @@ soak: ## test 10,000 random schedules and 20,000 customer lives against their or
 
 bench: build ## measure the hot paths, and compare with envoyproxy/ratelimit, directly and through Envoy
 	go test -p 1 -run '^$$' -bench . -benchmem ./quota ./lua ./regional
-	go test -run '^$$' -bench . ./cmd/weir
+	go test -run '^$$' -bench . -timeout 30m ./cmd/weir
 	go test -run '^$$' -bench Console -benchtime 20x ./internal/app
 	bench/speed.sh
 	bench/speed.sh envoy

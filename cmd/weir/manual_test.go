@@ -35,7 +35,9 @@ func TestManual(t *testing.T) {
 		require.True(t, found)
 		dev := startDevProcess(t, bin, recipe)
 		page := dev.localise(t, guide.Read(t, "../../README.md"))
-		page.Run(t, dev.env...)
+		// A reader types more slowly than a key travels to the nodes.
+		const known = "for _ in {1..300}; do WEIR_SERVER=http://NODE weir explain apiKey=sk_123 | grep -q hobby && break; sleep 0.1; done; "
+		page.Replace("$ curl", "$ "+strings.Replace(known, "NODE", dev.address(1), 1)+"curl").Run(t, dev.env...)
 		inCheckout(t, "weir policy diff -f "+dev.policyFile, dev.env...)
 	})
 
@@ -53,13 +55,7 @@ func TestManual(t *testing.T) {
 		require.Contains(t, out, "redis-latency")
 		require.NotContains(t, out, "redis-eviction")
 	})
-	t.Run("API", func(t *testing.T) {
-		page := dev.localise(t, guide.Read(t, "../../docs/api.md").Replace("scope: regional,", "scope: regional, borrowWait: 2s,"))
-		dev.run(t, page, "Example policies", "LimiterService", "Management services", "Errors")
-	})
-	t.Run("customer commands", func(t *testing.T) {
-		dev.run(t, dev.localise(t, guide.Read(t, "testdata/customers.md")), "Policies", "Corrections", "Overrides")
-	})
+	// The policies of the later pages would add warnings to these two.
 	t.Run("customers", func(t *testing.T) {
 		page, file := dev.localise(t, guide.Read(t, "../../docs/customers.md")), filepath.Join(t.TempDir(), "customers.csv")
 		require.NoError(t, os.WriteFile(file, []byte(page.Blocks(t, "csv")[0]), 0o600))
@@ -72,6 +68,13 @@ func TestManual(t *testing.T) {
 		dev.awaitNodes(t)
 		dev.awaitStatus(t, http.StatusTooManyRequests, 1, "none&tenant=evil", "k")
 		dev.run(t, page, "What a blocked client gets", "Unblock")
+	})
+	t.Run("API", func(t *testing.T) {
+		page := dev.localise(t, guide.Read(t, "../../docs/api.md").Replace("scope: regional,", "scope: regional, borrowWait: 2s,"))
+		dev.run(t, page, "Example policies", "LimiterService", "Management services", "Errors")
+	})
+	t.Run("customer commands", func(t *testing.T) {
+		dev.run(t, dev.localise(t, guide.Read(t, "testdata/customers.md")), "Policies", "Corrections", "Overrides")
 	})
 	t.Run("waiting in line", func(t *testing.T) {
 		page := guide.Read(t, "../../docs/guides/share-an-outside-limit.md").Replace("key: host,", "key: host, borrowWait: 2s,")
