@@ -169,14 +169,32 @@ func attributesCell(m *weirv1.Customer) string {
 }
 
 func (c *cli) showCustomer() *cobra.Command {
-	return c.ask("show ID|DIGEST", "Show a customer, given their id or the digest of a key", coordinatorURL, cobra.ExactArgs(1), func(ctx context.Context, c *call, args []string) error {
+	var denied bool
+	cmd := c.ask("show ID|DIGEST", "Show a customer, given their id or the digest of a key", coordinatorURL, cobra.ExactArgs(1), func(ctx context.Context, c *call, args []string) error {
 		a, err := c.customers().GetCustomer(ctx, &weirv1.GetCustomerRequest{Id: args[0]})
 		if err != nil {
 			return err
 		}
+		if denied {
+			return c.printDenials(ctx, a.GetCustomer().GetId())
+		}
 		c.printWarnings(a.GetWarnings())
 		return c.print(a, customerRows(a.GetCustomer())...)
 	})
+	cmd.Flags().BoolVar(&denied, "denials", false, "show instead the approximate denials of the last 30 days, by day and policy")
+	return cmd
+}
+
+func (c *call) printDenials(ctx context.Context, id string) error {
+	a, err := weirv1connect.NewDenialServiceClient(c.http, c.server).ListDenials(ctx, &weirv1.ListDenialsRequest{Customer: id})
+	if err != nil {
+		return err
+	}
+	rows := [][]string{{"DAY (UTC)", "REASON", "POLICY", "DENIED"}}
+	for _, d := range a.GetCounts() {
+		rows = append(rows, []string{d.GetDay(), d.GetReason(), d.GetPolicy(), fmt.Sprint(d.GetDenied())})
+	}
+	return c.print(a, rows...)
 }
 
 func customerRows(m *weirv1.Customer) [][]string {

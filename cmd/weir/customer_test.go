@@ -18,6 +18,7 @@ import (
 	"github.com/weirhq/weir/internal/customers"
 	customersmem "github.com/weirhq/weir/internal/customers/memory"
 	customerspg "github.com/weirhq/weir/internal/customers/postgres"
+	"github.com/weirhq/weir/internal/denials"
 	"github.com/weirhq/weir/internal/directory"
 	"github.com/weirhq/weir/internal/rpc/auth"
 	"github.com/weirhq/weir/internal/rpc/control"
@@ -34,7 +35,7 @@ import (
 	usagepg "github.com/weirhq/weir/usage/postgres"
 )
 
-// directoryServer serves CustomerService as a coordinator without nodes does.
+// directoryServer serves CustomerService and DenialService as a coordinator without nodes does.
 type directoryServer struct {
 	url    string
 	tokens map[string]string // by role
@@ -55,7 +56,11 @@ func startDirectory(tb testing.TB, c customers.Config, bounds serve.Bounds) *dir
 	}
 	c.Ledger = ledger.New(ledger.Config{Policies: c.Policies, Regions: peer.NewClient("", func() *regional.View { return regional.NewView(nil) }, http.DefaultTransport)})
 	mux, guard := http.NewServeMux(), auth.Guard{Tokens: c.Policies}
-	mux.Handle(weirv1connect.NewCustomerServiceHandler(control.Customers{Store: customers.New(c)}, bounds.Options()))
+	store, denied := customers.New(c), denials.NewMemory()
+	today := denials.Key{Customer: "acme", Day: denials.DayOf(time.Now()), Cause: denials.Cause{Reason: denials.Limit, Policy: "pro"}}
+	require.NoError(tb, denied.Add(tb.Context(), []denials.Count{{Key: today, Denied: 7}}))
+	mux.Handle(weirv1connect.NewCustomerServiceHandler(control.Customers{Store: store}, bounds.Options()))
+	mux.Handle(weirv1connect.NewDenialServiceHandler(denials.History{Store: denied, Customers: store}, bounds.Options()))
 	l, err := new(net.ListenConfig).Listen(tb.Context(), "tcp", "127.0.0.1:0")
 	require.NoError(tb, err)
 	stopped := make(chan error)
@@ -97,6 +102,7 @@ func TestCustomerCommands(t *testing.T) {
 		{1, "editor", "key remove acme --api-key k1 --after -1h", "", "after"},
 		{0, "viewer", "show acme", "", "email=" + directory.HashKey("a@b").String()},
 		{0, "viewer", "show " + digest, "", "acme"},
+		{0, "viewer", "show --denials " + digest, "", "limit   pro     7\n"},
 		{0, "editor", "list -o json", "", `"email": "a@b"`},
 		{1, "editor", "import -", "id,apiKey\nb,k3\n\nb,k1", `row 4, column B (apiKey): the key belongs to customer "acme"`},
 		{1, "editor", "import - -o json", "id,billingDay\nb,32", `"row": 2`},

@@ -21,6 +21,8 @@ import (
 	"github.com/weirhq/weir/internal/customers"
 	customersmem "github.com/weirhq/weir/internal/customers/memory"
 	customerspg "github.com/weirhq/weir/internal/customers/postgres"
+	"github.com/weirhq/weir/internal/denials"
+	denialspg "github.com/weirhq/weir/internal/denials/postgres"
 	"github.com/weirhq/weir/internal/naming"
 	"github.com/weirhq/weir/internal/rpc/auth"
 	"github.com/weirhq/weir/internal/rpc/control"
@@ -87,7 +89,7 @@ func (c *CoordinatorConfig) Run(ctx context.Context) error {
 	reg := newRegistry()
 	group, ctx := errgroup.WithContext(ctx)
 	policies, shares, entries := c.InMemory, coordinator.Store(coordinator.NewMemory()), usageStore(usage.NewMemory())
-	customerRows, blockRows := customers.Backend(customersmem.New(c.InMemory)), blocklist.NewMemory(c.InMemory)
+	customerRows, blockRows, denied := customers.Backend(customersmem.New(c.InMemory)), blocklist.NewMemory(c.InMemory), denials.Store(denials.NewMemory())
 	guard := auth.Guard{Secrets: p.secrets, AnonymousBootstrap: !c.authRequired(), Refused: auth.NewRefusedCounter(reg)}
 	database, streams := &databaseWatch{}, &control.Streams{}
 	if c.InMemory == nil {
@@ -97,7 +99,7 @@ func (c *CoordinatorConfig) Run(ctx context.Context) error {
 		}
 		defer pools.close()
 		policies, shares, entries = policystore.New(postgres.New(pools.work)), sharespg.New(pools.work), usagepg.New(pools.work)
-		customerRows, blockRows = customerspg.New(pools.work), blockspg.New(pools.work)
+		customerRows, blockRows, denied = customerspg.New(pools.work), blockspg.New(pools.work), denialspg.New(pools.work)
 		database = followDatabase(ctx, group, pools, &guard, policies, streams)
 	}
 	living, members := membership(g.View)
@@ -106,7 +108,7 @@ func (c *CoordinatorConfig) Run(ctx context.Context) error {
 	defer transport.CloseIdleConnections()
 	ledger.Store, ledger.Policies, ledger.Regions, ledger.Registerer = entries, policies, peer.NewClient("", g.View, transport), reg
 	accounts := usage.New(ledger)
-	directory := serveCustomers(ctx, group, mux, customers.Config{Backend: customerRows, Policies: policies, Ledger: accounts, Usage: entries}, members)
+	directory := serveCustomers(ctx, group, mux, customers.Config{Backend: customerRows, Policies: policies, Ledger: accounts, Usage: entries, Denials: denied}, members)
 	regions := control.Regions{Store: policies, Shares: shares, Fleet: control.Fleet{View: g.View, Client: &http.Client{Transport: transport}}}
 	names := coordinatorNames(policies, directory, regions.Fleet)
 	serveCoordinator(mux, &control.Coordinator{
@@ -114,6 +116,7 @@ func (c *CoordinatorConfig) Run(ctx context.Context) error {
 	}, names)
 	blockService := control.Blocks{Store: blocks, Names: names, Customers: directory, Members: members}
 	serveBlocks(mux, blockService)
+	serveDenials(ctx, group, mux, denials.History{Store: denied, Customers: directory})
 	protectUsage(ctx, group, policies, accounts, members)
 	serveUsage(ctx, group, mux, control.Usage{Ledger: accounts, Names: names})
 	handleOps(mux, reg, database.ready)

@@ -26,6 +26,7 @@ import (
 	"github.com/weirhq/weir/gen/weir/v1/weirv1connect"
 	"github.com/weirhq/weir/internal/app/follow"
 	"github.com/weirhq/weir/internal/background"
+	"github.com/weirhq/weir/internal/denials"
 	"github.com/weirhq/weir/internal/directory/lookup"
 	"github.com/weirhq/weir/internal/gossip"
 	"github.com/weirhq/weir/internal/recent"
@@ -151,11 +152,11 @@ func (c *RegionalConfig) run(ctx context.Context, r nodeResources) error {
 	client := &http.Client{Transport: transport}
 	f := follow.New(follow.Config{
 		Name: c.Name, Region: c.Region, Policies: c.Policies, Coordinators: c.Coordinators, Client: client,
-		Snapshot: c.Snapshot, ReportInterval: c.ReportInterval, Limiter: limiter, Tokens: r.tokens, View: g.View,
+		Snapshot: c.Snapshot, ReportInterval: c.ReportInterval, Limiter: limiter, Tokens: r.tokens, View: g.View, Denials: denials.NewTally(reg),
 	})
 
 	guard, names := c.newGuard(&r, reg), nodeNames(limiter, g.View, client)
-	service := node.Service{Limiter: rpc.Limiter{Limiter: limiter}, Name: c.Name, Record: f.Record, Envoy: c.Gateways.Envoy, Names: names.Resolver}
+	service := node.Service{Limiter: rpc.Limiter{Limiter: limiter, Denials: f.Denials}, Name: c.Name, Record: f.Record, Envoy: c.Gateways.Envoy, Names: names.Resolver}
 	watch := c.newWatch(g, store, client, reg)
 	mux := c.serve(service, names)
 	servePeers(mux, limiter)

@@ -24,7 +24,7 @@ type Deleted struct {
 }
 
 // Delete removes a customer with their keys and overrides, and keeps their usage. With purge it also removes the
-// usage of final periods, even of a customer who is gone. The steps are separate, so repeat a call that fails.
+// denials and the usage of final periods, even of a customer who is gone. The steps are separate, so repeat a call that fails.
 func (s *Store) Delete(ctx context.Context, id string, purge bool, by Author) (d Deleted, err error) {
 	rules, err := s.rules(ctx)
 	if err != nil {
@@ -40,7 +40,7 @@ func (s *Store) Delete(ctx context.Context, id string, purge bool, by Author) (d
 			return d, err
 		}
 	}
-	if r.Customer == nil && len(found.final) == 0 && len(found.remains) == 0 {
+	if r.Customer == nil && len(found.final) == 0 && len(found.remains) == 0 && !found.denied {
 		return d, errNoCustomer(id)
 	}
 	if d.Overrides, err = s.removeOverrides(ctx, rules, who, by); err != nil {
@@ -51,9 +51,12 @@ func (s *Store) Delete(ctx context.Context, id string, purge bool, by Author) (d
 		return d, err
 	}
 	if d.Purged, d.Remains = len(found.final), found.remains; !purge {
-		d.Remains = []string{"all usage, for invoices; --purge removes that of final periods"}
+		d.Remains = []string{"all usage, for invoices; --purge removes that of final periods", "denials by day, for up to 30 days; --purge removes them"}
 	}
 	err = s.change(ctx, by, func(tx Tx) ([]policystore.AuditEntry, error) { return rules.delete(ctx, tx, id, unused, purge, &d) })
+	if err == nil && purge {
+		err = s.denials.Forget(ctx, id)
+	}
 	if err != nil || len(found.final) == 0 {
 		return d, err
 	}
@@ -157,9 +160,15 @@ type usageOf struct {
 	final []string
 	// remains describes the others.
 	remains []string
+	// denied says that denials are stored.
+	denied bool
 }
 
 func (s *Store) findUsage(ctx context.Context, rules *rules, who identity) (found usageOf, err error) {
+	denied, err := s.denials.Counts(ctx, who.id)
+	if found.denied = len(denied) > 0; err != nil {
+		return found, err
+	}
 	names := []string{who.id, directory.HashKey(who.id).String()} // the second if the attribute is secret
 	values := slices.Clone(names)
 	for _, k := range who.keys {

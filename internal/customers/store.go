@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/weirhq/weir/internal/background"
+	"github.com/weirhq/weir/internal/denials"
 	"github.com/weirhq/weir/internal/directory"
 	"github.com/weirhq/weir/policystore"
 	"github.com/weirhq/weir/quota"
@@ -27,6 +28,8 @@ type Config struct {
 	// Ledger asks the regions for usage, and Usage is the ledger's store.
 	Ledger *usage.Ledger
 	Usage  UsageRows
+	// Denials are removed by a purge. Nil holds none.
+	Denials denials.Store
 	// Upgraded returns an error while a process runs that would ignore the directory. It may be nil.
 	Upgraded func() error
 }
@@ -37,6 +40,7 @@ type Store struct {
 	policies *policystore.Store
 	ledger   *usage.Ledger
 	usage    UsageRows
+	denials  denials.Store
 	upgraded func() error
 	// scanLimit is the size up to which a search reads every customer.
 	scanLimit int64
@@ -50,6 +54,7 @@ var (
 // New returns a store, and makes overrides and grants follow its calendars.
 func New(c Config) *Store {
 	s := &Store{rows: c.Backend, policies: c.Policies, ledger: c.Ledger, usage: c.Usage, upgraded: c.Upgraded, scanLimit: 100_000}
+	s.denials = cmp.Or[denials.Store](c.Denials, denials.NewMemory())
 	c.Policies.UseCalendars(func(ctx context.Context, id string) (*quota.Schedule, error) {
 		r, err := read(ctx, s.rows, id)
 		return r.Schedule, err

@@ -26,7 +26,7 @@ var layers = [][]string{
 	{"splitter", "lua", "policystore", "headers"},
 	{"regional/internal/cluster", "regional/internal/memstore", "regional/internal/observe", "regional/internal/receipt"},
 	{"regional/internal/tokens", "regional/internal/records"},
-	{"regional", "coordinator", "usage", "gateway", "middleware"},
+	{"regional", "coordinator", "usage", "internal/denials", "gateway", "middleware"},
 	{"internal/blocklist", "internal/customers"},
 	{"chaos"}, // plays customers against the API
 	{"internal/rpc/wire"},

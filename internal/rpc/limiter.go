@@ -12,6 +12,7 @@ import (
 	"connectrpc.com/connect"
 
 	weirv1 "github.com/weirhq/weir/gen/weir/v1"
+	"github.com/weirhq/weir/internal/denials"
 	"github.com/weirhq/weir/internal/rpc/wire"
 	"github.com/weirhq/weir/quota"
 	"github.com/weirhq/weir/regional"
@@ -25,7 +26,11 @@ const (
 )
 
 // Limiter is LimiterService.
-type Limiter struct{ Limiter *regional.Limiter }
+type Limiter struct {
+	Limiter *regional.Limiter
+	// Denials may be nil.
+	Denials *denials.Tally
+}
 
 // Check decides one request.
 func (s Limiter) Check(ctx context.Context, m *weirv1.CheckRequest) (*weirv1.CheckResponse, error) {
@@ -37,7 +42,7 @@ func (s Limiter) Check(ctx context.Context, m *weirv1.CheckRequest) (*weirv1.Che
 	if err != nil {
 		return nil, err
 	}
-	return Response(s, m, a), nil
+	return s.respond(m, a), nil
 }
 
 func request(m *weirv1.CheckRequest) (regional.Request, error) {
@@ -78,7 +83,7 @@ func (s Limiter) checkAll(ctx context.Context, checks []*weirv1.CheckRequest, an
 		}
 	}
 	err := s.Limiter.CheckAll(ctx, requests, func(n int, a regional.Answer) {
-		answer(at[n], &weirv1.CheckResult{Response: Response(s, checks[at[n]], a)})
+		answer(at[n], &weirv1.CheckResult{Response: s.respond(checks[at[n]], a)})
 	})
 	if err != nil {
 		for _, i := range at {

@@ -14,7 +14,7 @@ var _ policystore.HistoryBackend = (*Backend)(nil)
 
 const (
 	// tables are those from which nodes are served.
-	tables = `ARRAY(SELECT to_regclass(t)::oid FROM unnest('{revisions,overrides,schedules,tokens,regions,shares,nodes,audit,customers,customer_keys,customer_directory,blocks}'::text[]) t)`
+	tables = `ARRAY(SELECT to_regclass(t)::oid FROM unnest('{revisions,overrides,schedules,tokens,regions,shares,nodes,audit,customers,customer_keys,customer_directory,blocks,denials}'::text[]) t)`
 	// complete is false while a restore is in progress. pg_dump's output drops a table's primary
 	// key before the table, and creates it after the rows, also in a parallel restore.
 	complete = `(SELECT count(*) = cardinality(` + tables + `) FROM pg_constraint WHERE contype = 'p' AND conrelid = ANY(` + tables + `))`

@@ -20,6 +20,7 @@ import (
 	weirv1 "github.com/weirhq/weir/gen/weir/v1"
 	"github.com/weirhq/weir/gen/weir/v1/weirv1connect"
 	"github.com/weirhq/weir/internal/background"
+	"github.com/weirhq/weir/internal/denials"
 	"github.com/weirhq/weir/internal/directory/lookup"
 	"github.com/weirhq/weir/internal/rpc/auth"
 	"github.com/weirhq/weir/internal/rpc/wire"
@@ -45,12 +46,15 @@ type Config struct {
 	Limiter *regional.Limiter
 	Tokens  *auth.TokenCache
 	View    func() *regional.View
+	// Denials are reported to the coordinators. It may be nil.
+	Denials *denials.Tally
 }
 
 // New returns a Follower that does nothing until Start.
 func New(c Config) *Follower {
 	f := &Follower{Config: c, auditors: failover{urls: c.Coordinators}, reported: time.Now(), older: map[string]bool{}}
 	f.customers.table, f.customers.saved = c.Limiter.Customers, c.Snapshot != ""
+	f.denials = &denialReporter{tally: c.Denials, client: c.Client, coordinators: failover{urls: c.Coordinators}}
 	f.drain = &drainService{regions: f.Regions, flush: c.Limiter.FlushUsage, work: background.NewGroup()}
 	return f
 }
@@ -60,6 +64,7 @@ type Follower struct {
 	Config
 	audit    auditQueue
 	auditors failover
+	denials  *denialReporter
 	drain    *drainService
 	log      throttle.Log
 
@@ -106,6 +111,7 @@ func (f *Follower) Start(ctx context.Context, group *errgroup.Group, reg prometh
 		})
 	}
 	group.Go(func() error { background.Every(ctx, time.Second/4, func() { f.flushAudit(ctx) }); return nil })
+	group.Go(func() error { f.denials.run(ctx, f.ReportInterval); return nil })
 	group.Go(func() error { background.Every(ctx, saveEvery, func() { f.save(ctx) }); return nil })
 }
 
@@ -116,6 +122,7 @@ func (f *Follower) Finish(ctx context.Context) {
 	f.flushAudit(ctx)
 	f.foldJournal()
 	f.save(ctx)
+	f.denials.finish(ctx)
 }
 
 // DataBytes estimates the memory of the node's customers, overrides and schedules.

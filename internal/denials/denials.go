@@ -1,0 +1,69 @@
+// Package denials counts the denied checks of directory customers by day and cause. A node
+// collects them in a Tally, and a coordinator keeps them in a History. The counts are
+// approximate: a crash loses some, and a report whose answer is lost counts twice.
+package denials
+
+import (
+	"time"
+
+	weirv1 "github.com/weirhq/weir/gen/weir/v1"
+)
+
+const (
+	// Days is how many days are kept, including today.
+	Days = 30
+	// MaxReport bounds the counts in one report.
+	MaxReport = 2000
+
+	oneDay = 24 * time.Hour
+)
+
+// Reason says what kind of rule denied a check.
+type Reason string
+
+// The reasons of a denial.
+const (
+	Limit      Reason = "limit"
+	MissingKey Reason = "missing-key"
+	// Outage is a denial because Redis or another region did not answer in time.
+	Outage Reason = "outage"
+	// Block is the only reason without a policy.
+	Block Reason = "block"
+)
+
+// Cause is why a check was denied.
+type Cause struct {
+	Reason Reason
+	Policy string
+}
+
+// Key is what denials are counted by.
+type Key struct {
+	Customer string
+	// Day is a result of DayOf.
+	Day time.Time
+	Cause
+}
+
+// Count is the number of denied checks of a key.
+type Count struct {
+	Key
+	Denied int64
+}
+
+// DayOf returns the midnight in UTC with which a time's day starts.
+func DayOf(t time.Time) time.Time { return t.UTC().Truncate(oneDay) }
+
+// FirstDay returns the oldest day that is kept at a time.
+func FirstDay(now time.Time) time.Time { return DayOf(now).Add(-(Days - 1) * oneDay) }
+
+// Messages converts counts for the API.
+func Messages(counts []Count) []*weirv1.DenialCount {
+	messages := make([]*weirv1.DenialCount, len(counts))
+	for i, c := range counts {
+		messages[i] = &weirv1.DenialCount{
+			Customer: c.Customer, Day: c.Day.Format(time.DateOnly), Reason: string(c.Reason), Policy: c.Policy, Denied: c.Denied,
+		}
+	}
+	return messages
+}

@@ -1,0 +1,57 @@
+package denials
+
+import (
+	"context"
+	"maps"
+	"sync"
+	"time"
+)
+
+// Memory is the Store of weir dev.
+type Memory struct {
+	mu        sync.Mutex
+	customers map[string]map[Key]int64
+}
+
+// NewMemory returns an empty store.
+func NewMemory() *Memory { return &Memory{customers: map[string]map[Key]int64{}} }
+
+// Add implements Store.
+func (m *Memory) Add(_ context.Context, counts []Count) error {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	for _, c := range counts {
+		if m.customers[c.Customer] == nil {
+			m.customers[c.Customer] = map[Key]int64{}
+		}
+		m.customers[c.Customer][c.Key] += c.Denied
+	}
+	return nil
+}
+
+// Counts implements Store.
+func (m *Memory) Counts(_ context.Context, customer string) ([]Count, error) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	return countsOf(m.customers[customer]), nil
+}
+
+// Forget implements Store.
+func (m *Memory) Forget(_ context.Context, customer string) error {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	delete(m.customers, customer)
+	return nil
+}
+
+// Prune implements Store.
+func (m *Memory) Prune(_ context.Context, before time.Time) error {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	for customer, sums := range m.customers {
+		if maps.DeleteFunc(sums, func(k Key, _ int64) bool { return k.Day.Before(before) }); len(sums) == 0 {
+			delete(m.customers, customer)
+		}
+	}
+	return nil
+}

@@ -1,0 +1,86 @@
+package denials
+
+import (
+	"context"
+	"errors"
+	"maps"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/prometheus/client_golang/prometheus"
+	"github.com/prometheus/client_golang/prometheus/promauto"
+
+	"github.com/weirhq/weir/quota"
+)
+
+// maxPending bounds the keys that a node holds between two reports.
+const maxPending = 50_000
+
+// Tally holds a node's denials until a coordinator has stored them. It is safe for concurrent use.
+type Tally struct {
+	reported, dropped prometheus.Counter
+
+	mu      sync.Mutex
+	pending map[Key]int64
+}
+
+// NewTally returns an empty tally.
+func NewTally(reg prometheus.Registerer) *Tally {
+	results := promauto.With(reg).NewCounterVec(prometheus.CounterOpts{
+		Name: "weir_customer_denials_total",
+		Help: "Denied checks of directory customers: reported to a coordinator, or dropped from the history because too many were waiting or the report was refused.",
+	}, []string{"result"})
+	return &Tally{reported: results.WithLabelValues("reported"), dropped: results.WithLabelValues("dropped"), pending: map[Key]int64{}}
+}
+
+// Add counts a check that is denied now. While the tally is full, only the keys that it holds are counted.
+func (t *Tally) Add(customer string, cause Cause) {
+	key := Key{customer, DayOf(time.Now()), cause}
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	if denied, held := t.pending[key]; held || len(t.pending) < maxPending {
+		t.pending[key] = denied + 1
+	} else {
+		t.dropped.Inc()
+	}
+}
+
+// Flush passes the counts to report, at most MaxReport at a time, and stops at an error. It keeps the
+// unreported counts for the next call, except those refused with quota.ErrInvalid. Calls must not overlap.
+func (t *Tally) Flush(ctx context.Context, report func(context.Context, []Count) error) error {
+	t.mu.Lock()
+	pending := maps.Clone(t.pending)
+	t.mu.Unlock()
+	for batch := range slices.Chunk(countsOf(pending), MaxReport) {
+		err := report(ctx, batch)
+		if err == nil {
+			t.subtract(batch, t.reported)
+			continue
+		}
+		if errors.Is(err, quota.ErrInvalid) {
+			t.subtract(batch, t.dropped)
+		}
+		return err
+	}
+	return nil
+}
+
+func (t *Tally) subtract(counts []Count, result prometheus.Counter) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	for _, count := range counts {
+		result.Add(float64(count.Denied))
+		if t.pending[count.Key] -= count.Denied; t.pending[count.Key] == 0 {
+			delete(t.pending, count.Key)
+		}
+	}
+}
+
+func countsOf(sums map[Key]int64) []Count {
+	counts := make([]Count, 0, len(sums))
+	for key, denied := range sums {
+		counts = append(counts, Count{key, denied})
+	}
+	return counts
+}
