@@ -21,6 +21,9 @@ import (
 	weirv1 "github.com/weirhq/weir/gen/weir/v1"
 	"github.com/weirhq/weir/gen/weir/v1/weirv1connect"
 	"github.com/weirhq/weir/internal/app"
+	"github.com/weirhq/weir/internal/customers"
+	customerspg "github.com/weirhq/weir/internal/customers/postgres"
+	"github.com/weirhq/weir/internal/directory"
 	"github.com/weirhq/weir/internal/testenv"
 	"github.com/weirhq/weir/migrations"
 	"github.com/weirhq/weir/policystore"
@@ -30,19 +33,20 @@ import (
 	usagepg "github.com/weirhq/weir/usage/postgres"
 )
 
-const benchPolicies, benchCustomers = 10_000, 100_000
+// Of the directory's customers, the first benchCustomers have usage, an override and denials.
+const benchPolicies, benchCustomers, benchDirectory = 10_000, 100_000, 1_000_000
 
 func benchPolicyFile() string {
 	var text strings.Builder
-	text.WriteString("policies:\n- { id: monthly, match: { billed: monthly }, key: [tenant], algorithm: quota, limit: 200000, period: month, onStoreFailure: open }\n")
+	text.WriteString("policies:\n- { id: monthly, match: { billed: monthly }, key: [customer], algorithm: quota, limit: 200000, period: month, onStoreFailure: open }\n")
 	for i := 1; i < benchPolicies; i++ {
-		fmt.Fprintf(&text, "- { id: p%d, match: { plan: plan%[1]d }, key: [tenant], capacity: 100, refillPerMinute: 60, onStoreFailure: local }\n", i)
+		fmt.Fprintf(&text, "- { id: p%d, match: { plan: plan%[1]d }, key: [customer], capacity: 100, refillPerMinute: 60, onStoreFailure: local }\n", i)
 	}
 	return text.String()
 }
 
 func benchCustomer(i int) map[string]string {
-	return map[string]string{"tenant": fmt.Sprint("t", i), "plan": fmt.Sprint("plan", 1+i%(benchPolicies-1))}
+	return map[string]string{"customer": fmt.Sprint("t", i), "plan": fmt.Sprint("plan", 1+i%(benchPolicies-1))}
 }
 
 // sendChecks sends 500 batches a second for two seconds. A tenth of the checks come from a customer who is denied.
@@ -60,7 +64,7 @@ func sendChecks(b *testing.B, node string, batchSize int) {
 	}
 }
 
-// seedLargeDatabase stores two revisions and every customer's usage, and returns an admin token.
+// seedLargeDatabase stores two revisions, the directory, usage, overrides and denials, and returns an admin token.
 func seedLargeDatabase(b *testing.B, database string) string {
 	b.Helper()
 	require.NoError(b, migrations.Up(b.Context(), database))
@@ -83,9 +87,41 @@ func seedLargeDatabase(b *testing.B, database string) string {
 	for batch := range slices.Chunk(entries, 1000) {
 		require.NoError(b, usagepg.New(pool).Save(b.Context(), batch))
 	}
+	seedDirectory(b, customers.New(customers.Config{Backend: customerspg.New(pool), Policies: store}))
+	for _, statement := range []string{
+		`INSERT INTO overrides SELECT 'monthly', ARRAY['t' || i], '{"limit":300000}', NULL, '', '', i + 1 FROM generate_series(0, 99999) i`,
+		`UPDATE override_position SET last = 100000`,
+		`INSERT INTO denials SELECT 't' || i, current_date - d, 'limit', 'monthly', 1 + d FROM generate_series(0, 99999) i, generate_series(0, 29) d WHERE i < 10 OR d < 3`,
+		`ANALYSE`,
+	} {
+		_, err := pool.Exec(b.Context(), statement)
+		require.NoError(b, err)
+	}
 	token, err := store.CreateToken(b.Context(), policystore.Token{Name: "admin", Role: policystore.Admin})
 	require.NoError(b, err)
 	return token
+}
+
+func seedDirectory(b *testing.B, store *customers.Store) {
+	b.Helper()
+	batches := func(yield func([]directory.Edit, error) bool) {
+		for first := 0; first < benchDirectory; first += customers.MaxBatch {
+			edits := make([]directory.Edit, customers.MaxBatch)
+			for i := range edits {
+				c := benchCustomer(first + i)
+				edits[i] = directory.Edit{
+					ID: c["customer"], Name: new(fmt.Sprint("Company ", first+i)), Attributes: map[string]string{"plan": c["plan"], "billed": "monthly"},
+					Keys: []directory.Key{{Hash: directory.HashKey("sk_" + c["customer"])}},
+				}
+			}
+			if !yield(edits, nil) {
+				return
+			}
+		}
+	}
+	imported, err := store.Import(b.Context(), customers.Import{Total: benchDirectory, Batches: batches})
+	require.NoError(b, err)
+	require.EqualValues(b, benchDirectory, imported.Created, imported.Problems)
 }
 
 func awaitReady(b *testing.B, server string) {
@@ -93,7 +129,7 @@ func awaitReady(b *testing.B, server string) {
 	require.Eventually(b, func() bool {
 		code, _ := exchange(b.Context(), http.DefaultClient, http.MethodGet, server+"/readyz", nil)
 		return code == http.StatusOK
-	}, time.Minute, 100*time.Millisecond)
+	}, 5*time.Minute, 100*time.Millisecond)
 }
 
 // The time to answer each page, with three regions on real Redis and PostgreSQL.
@@ -125,7 +161,12 @@ func BenchmarkConsolePages(b *testing.B) {
 	}
 	for _, p := range []struct{ name, page, want string }{
 		{"overview", "?range=1h", "10,000"},
-		{"customer", "customer?a.tenant=t7&a.plan=plan8&a.billed=monthly", "month:"},
+		{"customers", "customers", "1,000,000 in all"},
+		{"customers-by-name", "customers?q=company+9999", "Company 99990"},
+		{"customers-none", "customers?q=nobody", "No customer matches"},
+		{"customer", "customer?a.customer=t7", "Yesterday"},
+		{"overrides", "overrides", "Company 0"},
+		{"overrides-search", "overrides?q=99999", "Company 99999"},
 		{"hot-spots", "hot-spots", "Renews"},
 		{"policies", "policies", "Next page"},
 		{"search", "policies?q=plan999", "11 of 10,000"},

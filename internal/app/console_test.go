@@ -127,6 +127,9 @@ func (c *consoleCluster) raiseALimit(t *testing.T, b *browser) {
 	b.follow("[data-form=override] button")
 	assert.Regexp(t, `(?s)Standing override.*70`, b.text("#limit-pro"))
 	assert.True(t, c.admits(t, 0, customer, 1000), "the temporary override wins")
+	b.open("overrides?q=textarea")
+	b.inspect("overrides")
+	b.open("customer?a.plan=pro&a.tenant=" + url.QueryEscape(markup))
 	b.click("[data-form=remove] summary")
 	b.inspect("customer-standing")
 	b.follow("[data-form=remove] button")
@@ -161,7 +164,7 @@ func (c *consoleCluster) topUpByAPIKey(t *testing.T, b *browser) {
 
 	b.open("hot-spots")
 	b.await("#quotas", "sha256:")
-	b.follow("#quotas a")
+	b.follow("#quotas td a")
 	assert.Contains(t, b.text("table"), "month:")
 	b.open("usage?meter=monthly&customer=sha256:0")
 	b.inspect("usage")
@@ -255,7 +258,10 @@ func (v *visitor) request(status int, method, page string, form url.Values) stri
 	return string(body)
 }
 
-var consolePages = []string{"", "banner", "customer?a.plan=pro&a.tenant=acme", "usage?meter=monthly&customer=x", "hot-spots", "policies", "policy?id=pro", "history", "audit", "regions"}
+var consolePages = []string{
+	"", "banner", "customer?a.plan=pro&a.tenant=acme", "usage?meter=monthly&customer=x", "hot-spots", "policies", "policy?id=pro", "history", "audit", "regions",
+	"customers", "customer?a.customer=acme", "overrides", "usage-export",
+}
 
 func TestConsoleAccess(t *testing.T) {
 	t.Parallel()
@@ -267,12 +273,15 @@ func TestConsoleAccess(t *testing.T) {
 	_, err := weirv1connect.NewTokenServiceClient(c.as(t, "admin"), c.coordinator).RevokeToken(t.Context(), &weirv1.RevokeTokenRequest{Name: "editor"})
 	require.NoError(t, err)
 
-	for _, page := range append([]string{"revision?number=1"}, consolePages...) {
+	for _, page := range append([]string{"revision?number=1", "customers.csv", "overrides.csv", "usage.csv"}, consolePages...) {
 		assert.Contains(t, anonymous.get(page), "<h1>Sign in</h1>", page)
 		assert.Contains(t, revoked.get(page), "<h1>Sign in</h1>", page)
 		assert.NotRegexp(t, `policies/edit|rollback|regions/|customer/|playground|create token|Sign in`, viewer.get(page), page)
 	}
-	for _, action := range []string{"customer/override", "customer/remove", "customer/grant", "customer/reset", "policies/edit", "rollback", "regions/drain", "regions/resume", "regions/remove"} {
+	for _, action := range []string{
+		"customer/override", "customer/remove", "customer/grant", "customer/reset", "customer/plan", "customer/block", "customer/unblock",
+		"policies/edit", "rollback", "regions/drain", "regions/resume", "regions/remove",
+	} {
 		for _, v := range []*visitor{anonymous, viewer, revoked, otherSite} {
 			v.post(http.StatusForbidden, action, nil)
 		}

@@ -58,7 +58,7 @@ func TestConsoleTour(t *testing.T) {
 	b.open("hot-spots")
 	awaitDenial("#denied", "sha256:", map[string]string{"plan": "free", "apiKey": headers.HashAPIKey("sk_demo")})
 	b.inspect("hot-spots")
-	b.follow("#denied a[href*=sealed]")
+	b.follow("#denied a[href*=api-free][href*=sealed]")
 	b.await("[data-policy=api-free]", "of 20 left")
 	b.open("customer")
 	b.inspect("customer-empty")
@@ -68,6 +68,8 @@ func TestConsoleTour(t *testing.T) {
 	b.await("[data-policy=api-pro] dl", "ap-south")
 	b.click("[data-form=override] summary")
 	b.inspect("customer")
+
+	b.tourTheDirectory()
 
 	b.open("policies")
 	assert.Contains(t, b.text("#policies"), "Allows a burst of 20 requests, then 100 per minute, for each apiKey.")
@@ -92,6 +94,12 @@ func TestConsoleTour(t *testing.T) {
 	b.await("#banner", "Region ap-south is down")
 	assert.Contains(t, b.text("#banner"), "Limiting is degraded")
 	b.inspect("overview-degraded")
+	b.open("regions")
+	b.click("[data-region=ap-south] [data-form=remove] summary")
+	if os.Getenv("WEIR_SCREENSHOT_PAGES") != "" {
+		b.await("#banner [data-check=region]", "ap-south") // a finding takes 25 s
+	}
+	b.inspect("regions")
 	b.open("customer?a.plan=pro&a.tenant=stark")
 	b.await("[data-policy=api-pro] dl", "us-east\nno answer")
 	b.open("")
@@ -108,6 +116,36 @@ func TestConsoleTour(t *testing.T) {
 		require.Contains(c, b.errors[0], "Content Security Policy")
 		b.errors = nil
 	})
+}
+
+func (b *browser) tourTheDirectory() {
+	earlier := &weirv1.ReportDenialsRequest{}
+	for days := 1; days < 28; days += 3 {
+		day := time.Now().UTC().AddDate(0, 0, -days).Format(time.DateOnly)
+		earlier.Counts = append(earlier.Counts,
+			&weirv1.DenialCount{Customer: "bakery", Day: day, Reason: "limit", Policy: "api-free", Denied: int64(400 / days)},
+			&weirv1.DenialCount{Customer: "bakery", Day: day, Reason: "block", Denied: int64(days)})
+	}
+	_, err := weirv1connect.NewDenialServiceClient(http.DefaultClient, b.server).ReportDenials(b.t.Context(), earlier)
+	require.NoError(b.t, err)
+
+	b.open("customers")
+	b.inspect("customers")
+	b.follow("#customers a[href$=bakery]")
+	assert.Contains(b.t, b.text("#denials"), "400")
+	b.click("[data-form=block] summary")
+	b.inspect("profile")
+	b.follow("[data-form=block] button")
+	b.await("#verdict", "Blocked by customer")
+	b.click("[data-form=unblock] summary")
+	b.inspect("profile-blocked")
+	b.follow("[data-form=unblock] button")
+	b.click("[data-form=plan] summary")
+	b.fill("[name=plan]", "growth")
+	b.follow("[data-form=plan] button")
+	assert.Contains(b.t, b.text("#profile dl"), "growth")
+	b.open("usage-export")
+	b.inspect("usage-export")
 }
 
 // inspect checks that a page fits a phone and labels its fields, and saves pictures of it on request.

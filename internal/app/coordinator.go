@@ -116,7 +116,6 @@ func (c *CoordinatorConfig) Run(ctx context.Context) error {
 	}, names)
 	blockService := control.Blocks{Store: blocks, Names: names, Customers: directory, Members: members}
 	serveBlocks(mux, blockService)
-	serveDenials(ctx, group, mux, denials.History{Store: denied, Customers: directory})
 	protectUsage(ctx, group, policies, accounts, members)
 	serveUsage(ctx, group, mux, control.Usage{Ledger: accounts, Names: names})
 	handleOps(mux, reg, database.ready)
@@ -128,6 +127,8 @@ func (c *CoordinatorConfig) Run(ctx context.Context) error {
 	if err := serveConsole(ctx, group, mux, console.Config{
 		Guard: &guard, Policies: control.Policies{Store: policies, Members: members, Names: names}, Usage: control.Usage{Ledger: accounts, Names: names},
 		Fleet: regions.Fleet, Regions: regions, Findings: watch.Findings, Shares: observed.last, Playground: c.Playground,
+		Customers: control.Customers{Store: directory}, Blocks: blockService,
+		Denials: serveDenials(ctx, group, mux, denials.History{Store: denied, Customers: directory}),
 	}); err != nil {
 		return err
 	}

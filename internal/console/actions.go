@@ -33,35 +33,43 @@ func (t target) attributes() map[string]string { return keyAttributes(t.policy, 
 // act runs an action of the customer page. After an error, the page shows the form as it was submitted.
 func (c *Console) act(name string, action func(context.Context, *request, target) error) handler {
 	return func(ctx context.Context, w http.ResponseWriter, r *request) error {
-		ref := referenceIn(r.URL.Query())
-		attributes, err := c.attributesOf(ref)
+		policies := c.database.catalogue(ctx)
+		s, err := c.subjectOf(ctx, policies, referenceIn(r.URL.Query()))
 		if err != nil {
 			return err
 		}
-		p, err := c.database.catalogue(ctx).find(r.PostForm.Get("target"))
+		p, err := policies.find(r.PostForm.Get("target"))
 		if err != nil {
 			return err
 		}
-		if attribute := lacks(p, attributes); attribute != "" {
+		if attribute := lacks(p, s.matched); attribute != "" {
 			return invalid("%s: is missing, and policy %s counts by it; add it to the look-up", attribute, p.ID)
 		}
-		problem := action(ctx, r, target{p, keyValues(p, attributes)})
-		if problem == nil {
-			redirect(w, ref.Link("customer", "done", name))
-			return nil
-		}
-		v, err := c.customerView(ctx, ref)
-		if err != nil {
-			return err
-		}
-		for _, k := range v.Cards {
-			if k.Policy.ID == p.ID {
-				k.keepInputs(name, r.PostForm)
+		problem := action(ctx, r, target{p, keyValues(p, s.matched)})
+		return c.conclude(ctx, w, r, name, problem, func(v *customerView) {
+			for _, k := range v.Cards {
+				if k.Policy.ID == p.ID {
+					k.keepInputs(name, r.PostForm)
+				}
 			}
-		}
-		c.renderCustomer(w, r, v, problem)
+		})
+	}
+}
+
+// conclude confirms an action, or shows the customer's page with its problem after keepInputs has refilled the form.
+func (c *Console) conclude(ctx context.Context, w http.ResponseWriter, r *request, action string, problem error, keepInputs func(*customerView)) error {
+	ref := referenceIn(r.URL.Query())
+	if problem == nil {
+		redirect(w, ref.Link("customer", "done", action))
 		return nil
 	}
+	v, err := c.customerView(ctx, ref)
+	if err != nil {
+		return err
+	}
+	keepInputs(&v)
+	c.renderCustomer(w, r, v, problem)
+	return nil
 }
 
 func defaultInputs(k *card) url.Values {

@@ -28,7 +28,8 @@ type auditView struct {
 
 type auditRow struct {
 	*weirv1.AuditEntry
-	Who     customerLink
+	// Who is nil for an entry without a key.
+	Who     *customerLink
 	Changes []fieldChange
 }
 
@@ -41,6 +42,7 @@ func (c *Console) audit(ctx context.Context, w http.ResponseWriter, r *request) 
 		return err
 	}
 	policies := c.database.catalogue(ctx)
+	var links []*customerLink
 	v.Missing = c.database.try(ctx, func(ctx context.Context) error {
 		a, err := control.Audit{Store: c.Policies.Store}.ListAuditEntries(ctx, &weirv1.ListAuditEntriesRequest{
 			Kinds: strings.Fields(v.Kind), Actor: v.Actor, Subject: v.Subject, Before: v.Before, Limit: pageSize,
@@ -50,25 +52,32 @@ func (c *Console) audit(ctx context.Context, w http.ResponseWriter, r *request) 
 			if err != nil {
 				return err
 			}
+			if who != nil {
+				links = append(links, who)
+			}
 			if v.Rows = append(v.Rows, auditRow{e, who, fieldChanges(e.GetBefore(), e.GetAfter())}); a.GetMore() {
 				v.Next = e.GetNumber()
 			}
 		}
 		return err
 	})
+	c.addNames(ctx, links)
 	c.render(w, r, page{template: "audit", Title: "Audit log", Section: "History", View: v})
 	return nil
 }
 
-func (c *Console) auditedCustomer(policies *catalogue, e *weirv1.AuditEntry) (customerLink, error) {
+func (c *Console) auditedCustomer(policies *catalogue, e *weirv1.AuditEntry) (*customerLink, error) {
 	if len(e.GetKey()) == 0 {
-		return customerLink{}, nil
+		return nil, nil
+	}
+	if e.GetKind() == policystore.AuditBlock { // the subject is an attribute, and the key its value
+		return newCustomerLink(&quota.Policy{Key: []string{e.GetSubject()}}, e.GetKey(), ""), nil
 	}
 	if p := policies.Policy(e.GetSubject()); p != nil && p.Algorithm == quota.Quota {
 		return c.linkAccount(policies, p.ID, p.MeterName(), e.GetKey())
 	}
 	if hashed(e.GetKey()) {
-		return customerLink{Name: customerName(e.GetKey())}, nil
+		return newCustomerLink(policies.Policy(e.GetSubject()), e.GetKey(), ""), nil
 	}
 	return c.linkKey(policies, e.GetSubject(), e.GetKey())
 }

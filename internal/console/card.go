@@ -17,6 +17,8 @@ type card struct {
 	Policy   *quota.Policy
 	Customer []string
 	Matches  bool
+	// Excluded says that the policy's conditions rule out this customer of the directory.
+	Excluded bool
 	// Lacks names a key attribute that was not given.
 	Lacks string
 	// Decision is nil for an unlimited key, and when no node answered.
@@ -25,6 +27,8 @@ type card struct {
 	Recent   *weirv1.HotSpot
 	Override *quota.Override
 	Usage    []*weirv1.UsageEntry
+	// Days is nil without usage in the chart's range.
+	Days *dayChart
 	// Afterwards has the numbers that apply once the override has expired.
 	Afterwards *quota.Policy
 	// NextCalendar says when a new billing day, time zone or period starts, if one is scheduled.
@@ -42,7 +46,7 @@ func (k *card) IsBucket() bool {
 	return cmp.Or(k.Policy.Algorithm, quota.TokenBucket) == quota.TokenBucket
 }
 
-func (k *card) Denies() bool { return denies(k.Decision) }
+func (k *card) Denies() bool { return !k.Excluded && denies(k.Decision) }
 
 // PerRegion reports whether a request can spend only its own region's balance.
 func (k *card) PerRegion() bool {
@@ -72,6 +76,11 @@ func (k *card) granted() (units int64) {
 		}
 	}
 	return units
+}
+
+// Download returns the URL of this customer's usage as CSV.
+func (k *card) Download() string {
+	return link("usage.csv") + "?" + url.Values{"meter": {k.Policy.MeterName()}, "customer": k.Customer, "daily": {"on"}}.Encode()
 }
 
 func (k *card) PercentLeft() float64 { return percentOf(k.Decision.GetRemaining(), k.Size()) }

@@ -20,6 +20,7 @@ import (
 	"github.com/weirhq/weir/coordinator"
 	weirv1 "github.com/weirhq/weir/gen/weir/v1"
 	api "github.com/weirhq/weir/gen/weir/v1/weirv1connect"
+	"github.com/weirhq/weir/internal/denials"
 	"github.com/weirhq/weir/internal/rpc/auth"
 	"github.com/weirhq/weir/internal/rpc/control"
 	"github.com/weirhq/weir/policystore"
@@ -45,6 +46,11 @@ type Config struct {
 	Usage    control.Usage
 	Fleet    control.Fleet
 	Regions  control.Regions
+
+	Customers control.Customers
+	Blocks    control.Blocks
+	Denials   denials.History
+
 	// Findings returns the problems that this coordinator reports. It must not block.
 	Findings func() []*weirv1.Finding
 	// Shares returns the shares and demand as last read. It must not block.
@@ -82,6 +88,8 @@ func (c *Console) Handler() http.Handler {
 	for path, page := range map[string]handler{
 		"{$}": c.overview, "banner": c.banner, "customer": c.customer, "usage": c.usageOfDigest, "hot-spots": c.hotSpots,
 		"policies": c.policies, "policy": c.policy, "history": c.history, "revision": c.revision, "audit": c.audit, "regions": c.regions,
+		"customers": c.customers, "overrides": c.overrides, "usage-export": c.usageExport,
+		"customers.csv": c.downloadCustomers, "overrides.csv": c.downloadOverrides, "usage.csv": c.downloadUsage,
 		"": func(context.Context, http.ResponseWriter, *request) error {
 			return fmt.Errorf("%w: the console has no such page", quota.ErrNotFound)
 		},
@@ -93,6 +101,9 @@ func (c *Console) Handler() http.Handler {
 	mux.Handle("POST /console/customer/remove", c.guarded(api.PolicyServiceSetOverrideProcedure, c.act("remove", c.removeOverride)))
 	mux.Handle("POST /console/customer/grant", c.guarded(api.UsageServiceGrantProcedure, c.act("grant", c.grant)))
 	mux.Handle("POST /console/customer/reset", c.guarded(api.LimiterServiceResetProcedure, c.act("reset", c.reset)))
+	mux.Handle("POST /console/customer/plan", c.guarded(api.CustomerServiceSetCustomerProcedure, c.actOnCustomer("plan", c.changePlan)))
+	mux.Handle("POST /console/customer/block", c.guarded(api.BlockServiceSetBlockProcedure, c.actOnCustomer("block", c.block)))
+	mux.Handle("POST /console/customer/unblock", c.guarded(api.BlockServiceRemoveBlockProcedure, c.actOnCustomer("unblock", c.unblock)))
 	mux.Handle("GET /console/policies/edit", c.guarded(api.PolicyServiceApplyProcedure, c.openEditor))
 	mux.Handle("POST /console/policies/edit", c.guarded(api.PolicyServiceApplyProcedure, c.submitEditor))
 	mux.Handle("GET /console/rollback", c.guarded(api.PolicyServiceRollbackProcedure, c.rollback))

@@ -18,7 +18,12 @@ import (
 	"github.com/weirhq/weir/coordinator"
 	weirv1 "github.com/weirhq/weir/gen/weir/v1"
 	"github.com/weirhq/weir/gen/weir/v1/weirv1connect"
+	"github.com/weirhq/weir/internal/blocklist"
 	"github.com/weirhq/weir/internal/credentials"
+	"github.com/weirhq/weir/internal/customers"
+	customersmem "github.com/weirhq/weir/internal/customers/memory"
+	"github.com/weirhq/weir/internal/denials"
+	"github.com/weirhq/weir/internal/naming"
 	"github.com/weirhq/weir/internal/rpc/auth"
 	"github.com/weirhq/weir/internal/rpc/control"
 	"github.com/weirhq/weir/policystore"
@@ -71,8 +76,12 @@ func newConsole(t *testing.T, n *steadyNode) *Console {
 	secrets, err := credentials.LoadSecrets(credentials.SecretSource{Secret: "first"})
 	require.NoError(t, err)
 	store, view := policystore.New(memory.New()), regional.NewView([]regional.Member{{Name: "a/n1", Region: "a", URL: "http://node.invalid"}})
+	directory := customers.New(customers.Config{Backend: customersmem.New(store), Policies: store})
+	names := &naming.Resolver{Policies: store.Newest, Customers: naming.Directory{Reader: directory}}
 	c, err := New(Config{
-		Guard: &auth.Guard{Secrets: secrets}, Policies: control.Policies{Store: store},
+		Guard: &auth.Guard{Secrets: secrets}, Policies: control.Policies{Store: store, Names: names},
+		Customers: control.Customers{Store: directory}, Denials: denials.History{Store: denials.NewMemory(), Customers: directory},
+		Blocks: control.Blocks{Store: blocklist.New(blocklist.NewMemory(store), store.Wake), Names: names, Customers: directory},
 		Usage:  control.Usage{Ledger: usage.New(usage.Config{Store: usage.NewMemory(), Policies: store})},
 		Fleet:  control.Fleet{View: func() *regional.View { return view }, Client: &http.Client{Transport: n}},
 		Shares: func() coordinator.State { return coordinator.State{} }, Findings: func() []*weirv1.Finding { return nil },
@@ -127,6 +136,8 @@ func TestAnEmptyClusterWithAnOldNode(t *testing.T) {
 			"":               "Too old to report to the console: a/n1",
 			"hot-spots":      "Node a/n1 is too old to answer",
 			"customer?a.k=1": "Node a/n1 is too old to answer",
+			"customers":      "Who are you helping?",
+			"overrides":      "No overrides",
 			"policies":       "No policies yet",
 			"history":        "No revisions yet",
 			"audit":          "No entries match",

@@ -3,19 +3,20 @@ package console
 import (
 	"cmp"
 	"context"
+	"maps"
 	"net/http"
 	"slices"
 
 	weirv1 "github.com/weirhq/weir/gen/weir/v1"
 	"github.com/weirhq/weir/internal/background"
+	"github.com/weirhq/weir/internal/directory"
 	"github.com/weirhq/weir/policystore"
 	"github.com/weirhq/weir/quota"
 )
 
 const (
-	maxCards     = 50
-	maxRelated   = 10
-	usagePeriods = 13
+	maxCards   = 50
+	maxRelated = 10
 )
 
 type customerView struct {
@@ -31,12 +32,26 @@ type customerView struct {
 	Related []*quota.Policy
 	// Needed names the attributes without which a related policy may deny unseen.
 	Needed []string
+	// Profile is nil unless the directory knows the customer. Stranger says that it has others.
+	Profile  *profile
+	Stranger bool
+	Blocks   []*weirv1.Block
+	// MissingDirectory says why the profile and the blocks are unknown.
+	MissingDirectory string
 }
 
 // RecentlyDenied reveals a customer who spends tokens as fast as they refill, and so passes some looks.
 func (v customerView) RecentlyDenied() bool {
-	return slices.ContainsFunc(v.Cards, func(k *card) bool { return k.Recent != nil && !k.Recent.GetShadow() })
+	return slices.ContainsFunc(v.Cards, func(k *card) bool { return k.Recent != nil && !k.Recent.GetShadow() && !k.Excluded })
 }
+
+// Enforced reports whether any policy matches that is not a shadow.
+func (v customerView) Enforced() bool {
+	return slices.ContainsFunc(v.Cards, func(k *card) bool { return k.Matches && !k.Policy.Shadow })
+}
+
+// Metered reports whether the page has a quota, and so usage by day.
+func (v customerView) Metered() bool { return slices.ContainsFunc(v.Cards, (*card).IsQuota) }
 
 func (c *Console) customer(ctx context.Context, w http.ResponseWriter, r *request) error {
 	v, err := c.customerView(ctx, referenceIn(r.URL.Query()))
@@ -45,7 +60,10 @@ func (c *Console) customer(ctx context.Context, w http.ResponseWriter, r *reques
 }
 
 func (c *Console) renderCustomer(w http.ResponseWriter, r *request, v customerView, problem error) {
-	p := page{template: "customer", Title: "Customer", Section: "Customer", live: v.Searched}
+	p := page{template: "customer", Title: "Customer", Section: "Customers", live: v.Searched}
+	if v.Profile != nil {
+		p.Title = cmp.Or(v.Profile.GetName(), v.Profile.GetId())
+	}
 	p.status, v.Problem = explain(problem)
 	p.View = v
 	c.render(w, r, p)
@@ -53,29 +71,14 @@ func (c *Console) renderCustomer(w http.ResponseWriter, r *request, v customerVi
 
 func (c *Console) customerView(ctx context.Context, ref reference) (customerView, error) {
 	policies := c.database.catalogue(ctx)
-	attributes, err := c.attributesOf(ref)
-	v := customerView{Form: newLookupForm(policies, ref, attributes), Ref: ref}
-	if err != nil || len(attributes) == 0 && ref.Policy == "" {
+	s, err := c.subjectOf(ctx, policies, ref)
+	v := customerView{Form: newLookupForm(policies, s), Ref: s.ref, MissingDirectory: s.missing}
+	if err != nil || len(s.sent) == 0 && ref.Policy == "" {
 		return v, err
 	}
 	v.Searched = true
-	look, cards := &weirv1.LookUpRequest{Attributes: attributes}, map[string]*card{}
-	for _, limit := range policies.index.Resolve(attributes) {
-		if limit.MissingKey == "" || limit.Policy.OnMissingKey != quota.MissingSkip {
-			cards[limit.Policy.ID] = &card{Policy: limit.Policy, Matches: true}
-		}
-	}
-	if p := policies.Policy(ref.Policy); p != nil && cards[p.ID] == nil && lacks(p, attributes) == "" {
-		cards[p.ID], look.Policy = &card{Policy: p}, p.ID
-	}
-	v.outlook = c.look(ctx, look)
-	for _, d := range v.decisions {
-		if p := policies.Policy(d.GetPolicy()); p != nil {
-			// An override can limit a key of a policy that is unlimited.
-			cards[p.ID] = cmp.Or(cards[p.ID], &card{Policy: p, Matches: true})
-			cards[p.ID].Decision = d
-		}
-	}
+	cards := c.matchingCards(ctx, &v, policies, s)
+	addRelated(&v, policies, s.matched, cards)
 	for i := range policies.Policies {
 		p := &policies.Policies[i]
 		if k := cards[p.ID]; k != nil && k.Denies() {
@@ -84,10 +87,59 @@ func (c *Console) customerView(ctx context.Context, ref reference) (customerView
 			v.Cards = append(v.Cards, k)
 		}
 	}
-	addRelated(&v, policies.index, attributes, cards)
 	v.Cards, v.Omitted = v.Cards[:min(maxCards, len(v.Cards))], max(0, len(v.Cards)-maxCards)
-	c.completeCards(ctx, v.Cards, policies, attributes)
+	c.completeCards(ctx, v.Cards, policies, s.matched)
+	if missing := c.database.try(ctx, func(ctx context.Context) error { return c.readDirectory(ctx, &v, policies, s) }); s.namesCustomer() {
+		v.MissingDirectory = cmp.Or(v.MissingDirectory, missing)
+	}
 	return v, nil
+}
+
+// matchingCards asks the regions, and returns by policy id the cards that match and the one that the reference adds.
+func (c *Console) matchingCards(ctx context.Context, v *customerView, policies *catalogue, s *subject) map[string]*card {
+	look, cards := &weirv1.LookUpRequest{Attributes: s.sent}, map[string]*card{}
+	for _, limit := range policies.index.Resolve(s.matched) {
+		if p := policies.Policy(limit.Policy.ID); limit.MissingKey == "" || p.OnMissingKey != quota.MissingSkip {
+			cards[p.ID] = &card{Policy: p, Matches: true}
+		}
+	}
+	if p := policies.Policy(s.ref.Policy); p != nil && cards[p.ID] == nil && lacks(p, s.matched) == "" {
+		cards[p.ID], look.Policy = &card{Policy: p, Excluded: s.customer != nil && len(p.Key) > 0}, p.ID
+	}
+	v.outlook = c.look(ctx, look)
+	for id, d := range v.decisions {
+		// Nodes know the directory during an outage, but may be a moment behind a change of plan.
+		if p := policies.Policy(id); p != nil && cards[id] == nil && s.customer == nil {
+			cards[id] = &card{Policy: p, Matches: true}
+		}
+		if cards[id] != nil {
+			cards[id].Decision = d
+		}
+	}
+	return cards
+}
+
+// readDirectory adds the profile and the blocks.
+func (c *Console) readDirectory(ctx context.Context, v *customerView, policies *catalogue, s *subject) (err error) {
+	blocked := s.sent
+	if s.customer != nil {
+		if v.Profile, err = c.readProfile(ctx, policies, s); err != nil {
+			return err
+		}
+		blocked = maps.Clone(s.matched)
+		delete(blocked, directory.KeyAttribute) // selects the blocks on all of the customer's keys
+	} else if s.namesCustomer() && s.missing == "" {
+		others, err := c.Customers.Store.Search(ctx, directory.Query{Limit: 1})
+		if v.Stranger = others.Total > 0; err != nil {
+			return err
+		}
+	}
+	if len(blocked) == 0 {
+		return nil
+	}
+	list, err := c.Blocks.ListBlocks(ctx, &weirv1.ListBlocksRequest{Attributes: blocked, Limit: maxShownKeys})
+	v.Blocks = list.GetBlocks()
+	return err
 }
 
 // completeCards adds what the monitor and the database know.
@@ -130,13 +182,14 @@ func keyAttributes(p *quota.Policy, values []string) map[string]string {
 }
 
 // addRelated lists the policies without a card that could match with further attributes.
-func addRelated(v *customerView, index *quota.Index, attributes map[string]string, cards map[string]*card) {
-	for p, missing := range index.Unchecked(attributes) {
-		if cards[p.ID] != nil {
+func addRelated(v *customerView, policies *catalogue, attributes map[string]string, cards map[string]*card) {
+	for p, missing := range policies.index.Unchecked(attributes) {
+		if k := cards[p.ID]; k != nil {
+			k.Excluded = false
 			continue
 		}
 		if len(v.Related) < maxRelated {
-			v.Related = append(v.Related, p)
+			v.Related = append(v.Related, policies.Policy(p.ID))
 		}
 		for _, name := range missing {
 			if !p.Shadow && len(v.Needed) < maxRelated && !slices.Contains(v.Needed, name) {
@@ -161,8 +214,7 @@ func (c *Console) readStored(ctx context.Context, k *card, attributes map[string
 	if k.NextCalendar, err = c.Policies.Store.PendingCalendar(ctx, stored, keyValues(stored, attributes)); err != nil {
 		return err
 	}
-	k.Usage, err = c.usage(ctx, k.Policy.MeterName(), k.Policy.Customer(attributes))
-	return err
+	return c.readUsage(ctx, k, k.Policy.MeterName(), k.Policy.Customer(attributes))
 }
 
 // findOverride returns nil when the key has none.
@@ -182,31 +234,4 @@ func overridden(p *quota.Policy, o *quota.Override) *quota.Policy {
 		}
 	}
 	return p
-}
-
-func (c *Console) usage(ctx context.Context, meter string, customer []string) ([]*weirv1.UsageEntry, error) {
-	a, err := c.Usage.GetUsage(ctx, &weirv1.GetUsageRequest{Meter: meter, Customer: customer, PageSize: usagePeriods})
-	return a.GetEntries(), err
-}
-
-// usageOfDigest shows a customer whom the database knows only by a digest.
-// Their limits can be found only while a sample holds the key itself.
-func (c *Console) usageOfDigest(ctx context.Context, w http.ResponseWriter, r *request) error {
-	k := &card{Customer: r.Form["customer"]}
-	policies := c.database.catalogue(ctx)
-	hot, _, _ := c.monitor.hotKeys()
-	for _, spot := range hot {
-		if p := policies.Policy(spot.GetPolicy()); p != nil && p.MeterName() == r.Form.Get("meter") && slices.Equal(spot.GetCustomer(), k.Customer) {
-			if _, err := c.attributesOf(referenceTo(spot)); err == nil {
-				redirect(w, referenceTo(spot).Link("customer"))
-				return nil
-			}
-		}
-	}
-	k.Missing = c.database.try(ctx, func(ctx context.Context) (err error) {
-		k.Usage, err = c.usage(ctx, r.Form.Get("meter"), k.Customer)
-		return err
-	})
-	c.render(w, r, page{template: "usage", Title: "Customer", Section: "Customer", View: k})
-	return nil
 }

@@ -9,6 +9,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/weirhq/weir/internal/customers"
 	"github.com/weirhq/weir/internal/rpc/wire"
 	"github.com/weirhq/weir/policystore"
 	"github.com/weirhq/weir/quota"
@@ -37,14 +38,22 @@ type database struct {
 type catalogue struct {
 	quota.Set
 	wire.Vocabulary
-	index *quota.Index // without overrides
+	// index finds the policies that match, also unlimited ones. Only their ids are meant to be read.
+	index   *quota.Index
+	secrets customers.Secrets
 	// suggestions holds, by attribute, values that conditions name.
 	suggestions map[string][]string
 }
 
 func newCatalogue(set quota.Set) *catalogue {
-	c := &catalogue{Set: set, Vocabulary: wire.NewVocabulary(set.Policies), index: quota.NewIndex(set, nil), suggestions: map[string][]string{}}
+	c := &catalogue{
+		Set: set, Vocabulary: wire.NewVocabulary(set.Policies), index: quota.NewIndex(allCounted(set), nil),
+		secrets: customers.Secrets{}, suggestions: map[string][]string{},
+	}
 	for i := range set.Policies {
+		for _, name := range set.Policies[i].Secret {
+			c.secrets[name] = true
+		}
 		for name, patterns := range set.Policies[i].Conditions() {
 			for _, p := range patterns {
 				if known := c.suggestions[name]; len(known) < maxSuggestions && !strings.ContainsAny(p, "*{") && !slices.Contains(known, p) {
@@ -54,6 +63,17 @@ func newCatalogue(set quota.Set) *catalogue {
 		}
 	}
 	return c
+}
+
+// allCounted gives unlimited policies a limit, since an index leaves out those that count nothing.
+func allCounted(set quota.Set) quota.Set {
+	set.Policies = slices.Clone(set.Policies)
+	for i := range set.Policies {
+		if p := &set.Policies[i]; p.Unlimited {
+			p.Unlimited, p.Capacity, p.Limit = false, new(int64(1)), new(int64(1))
+		}
+	}
+	return set
 }
 
 func (d *database) refresh(ctx context.Context) {

@@ -24,6 +24,8 @@ type outlook struct {
 	decisions map[string]*weirv1.Decision
 	// Admitting and Denying name regions. Missing says why others did not answer.
 	Admitting, Denying, Missing []string
+	// Blocked is set when a block denies the request in some region.
+	Blocked *weirv1.Blocked
 }
 
 // look asks the best node of each region.
@@ -47,6 +49,8 @@ func (c *Console) look(ctx context.Context, r *weirv1.LookUpRequest) outlook {
 		switch {
 		case errs[i] != nil:
 			o.miss(nodeError(n.Name, errs[i]))
+		case answers[i].GetBlocked() != nil:
+			o.Blocked, o.Denying = answers[i].GetBlocked(), append(o.Denying, n.Region)
 		case slices.ContainsFunc(answers[i].GetDecisions(), denies):
 			o.Denying = append(o.Denying, n.Region)
 		default:

@@ -10,6 +10,9 @@ import (
 	"strings"
 
 	"github.com/weirhq/weir/headers"
+	"github.com/weirhq/weir/internal/directory"
+	"github.com/weirhq/weir/internal/directory/lookup"
+	"github.com/weirhq/weir/internal/naming"
 	"github.com/weirhq/weir/internal/rpc"
 	"github.com/weirhq/weir/internal/rpc/wire"
 	"github.com/weirhq/weir/quota"
@@ -52,6 +55,13 @@ func (r reference) Link(page string, parameters ...string) string {
 	return link(page, append(parameters, "sealed", r.Sealed, "policy", r.Policy)...)
 }
 
+// referenceFor seals the attributes that a URL must not show.
+func (c *Console) referenceFor(policies *catalogue, attributes map[string]string, policy string) (ref reference, err error) {
+	ref.Policy = policy
+	ref.public, ref.Sealed, err = policies.Seal(c.Guard.Secrets, attributes)
+	return ref, err
+}
+
 // With returns the URL of the customer's page with one more policy.
 func (r reference) With(policy string) string {
 	r.Policy = policy
@@ -76,6 +86,8 @@ type lookupForm struct {
 	// Hidden describes the sealed attributes, which a new look-up can keep.
 	Hidden []string
 	Other  string
+	// Customer is the id of the directory's customer whose requests the form describes, if any.
+	Customer string
 }
 
 type lookupField struct {
@@ -84,12 +96,15 @@ type lookupField struct {
 	Suggestions []string
 }
 
-func newLookupForm(policies *catalogue, ref reference, attributes map[string]string) (f lookupForm) {
+// newLookupForm has no fields for the attributes that the directory would replace.
+func newLookupForm(policies *catalogue, s *subject) (f lookupForm) {
+	ref, attributes, supplied := s.ref, s.sent, lookup.With(nil, s.customer)
+	f.Customer = supplied[directory.CustomerAttribute]
 	names := slices.SortedFunc(maps.Keys(policies.Uses), func(a, b string) int {
 		return cmp.Or(cmp.Compare(policies.Uses[b], policies.Uses[a]), cmp.Compare(a, b))
 	})
 	for i, name := range names {
-		if name == "apiKey" || i >= lookupFields && ref.public[name] == "" {
+		if name == directory.KeyAttribute || name == lookup.Known || supplied[name] != "" || i >= lookupFields && ref.public[name] == "" {
 			continue
 		}
 		field := lookupField{Name: name, Secret: !policies.Public(name)}
@@ -99,6 +114,9 @@ func newLookupForm(policies *catalogue, ref reference, attributes map[string]str
 		f.Fields = append(f.Fields, field)
 	}
 	for _, name := range slices.Sorted(maps.Keys(attributes)) {
+		if supplied[name] != "" {
+			continue
+		}
 		if policies.Uses[name] == 0 {
 			f.Hidden = append(f.Hidden, name+" (no policy uses it)")
 		} else if !policies.Public(name) {
@@ -110,45 +128,82 @@ func newLookupForm(policies *catalogue, ref reference, attributes map[string]str
 
 // lookUp receives the form by POST, so that secrets are sealed before they reach a URL.
 func (c *Console) lookUp(ctx context.Context, w http.ResponseWriter, r *request) error {
+	return c.redirectToCustomer(ctx, w, r, r.PostForm)
+}
+
+// redirectToCustomer leads to the page for a look-up form, or shows the form with its problem.
+func (c *Console) redirectToCustomer(ctx context.Context, w http.ResponseWriter, r *request, form url.Values) error {
 	policies := c.database.catalogue(ctx)
-	ref := referenceIn(r.PostForm)
-	attributes, err := c.submittedAttributes(r.PostForm)
+	ref := referenceIn(form)
+	attributes, policy, err := c.submittedAttributes(ctx, form)
 	if err != nil {
-		v := customerView{Form: newLookupForm(policies, ref, nil)}
-		v.Form.Other = r.PostForm.Get("other")
+		v := customerView{Form: newLookupForm(policies, &subject{ref: ref})}
+		v.Form.Other = form.Get("other")
 		c.renderCustomer(w, r, v, err)
 		return nil
 	}
-	if ref.public, ref.Sealed, err = policies.Seal(c.Guard.Secrets, attributes); err != nil {
+	if ref, err = c.referenceFor(policies, attributes, cmp.Or(policy, ref.Policy)); err != nil {
 		return err
 	}
 	redirect(w, ref.Link("customer"))
 	return nil
 }
 
-func (c *Console) submittedAttributes(form url.Values) (map[string]string, error) {
-	attributes, err := c.attributesOf(referenceIn(form))
-	if err != nil {
-		return nil, err
+// submittedAttributes also returns the policy that a pasted Redis key belongs to.
+func (c *Console) submittedAttributes(ctx context.Context, form url.Values) (attributes map[string]string, policy string, err error) {
+	if attributes, err = c.attributesOf(referenceIn(form)); err != nil {
+		return nil, "", err
 	}
-	for name, value := range prefixed(form) {
-		attributes[name] = strings.TrimSpace(value)
+	typed, pasted, err := typedAttributes(form)
+	if err != nil {
+		return nil, "", err
+	}
+	for name, value := range typed {
+		if attributes[name] = value; naming.IsIdentifier(value) {
+			delete(attributes, name)
+			pasted = append(pasted, name+"="+value)
+		}
+	}
+	if len(pasted) > 0 {
+		name, err := c.Policies.Names.Resolve(ctx, "", pasted)
+		if err != nil {
+			return nil, "", err
+		}
+		for condition, value := range name.Conditions {
+			attributes[condition] = cmp.Or(attributes[condition], value)
+		}
+		maps.Copy(attributes, name.Attributes)
+		policy = name.Policy
+	}
+	if len(attributes) == 0 && policy == "" {
+		return nil, "", invalid("enter an API key or at least one attribute")
+	}
+	return attributes, policy, rpc.ValidAttributes(attributes)
+}
+
+// typedAttributes reads the form's fields. The lines without a name are returned as they are.
+func typedAttributes(form url.Values) (typed map[string]string, unnamed []string, err error) {
+	typed = prefixed(form)
+	for name, value := range typed {
+		typed[name] = strings.TrimSpace(value)
 	}
 	for i, line := range strings.Split(form.Get("other"), "\n") {
-		if name, value, ok := strings.Cut(strings.TrimSpace(line), "="); ok && name != "" {
-			attributes[strings.TrimSpace(name)] = strings.TrimSpace(value)
-		} else if ok || name != "" {
-			return nil, invalid("other attributes, line %d: write name=value, for example model=large", i+1)
+		line = strings.TrimSpace(line)
+		switch name, value, named := strings.Cut(line, "="); {
+		case line == "":
+		case !named || naming.IsIdentifier(line):
+			unnamed = append(unnamed, line)
+		case name == "":
+			return nil, nil, invalid("other attributes, line %d: write name=value, for example model=large", i+1)
+		default:
+			typed[strings.TrimSpace(name)] = strings.TrimSpace(value)
 		}
 	}
 	if key := strings.TrimSpace(form.Get("key")); key != "" {
-		if !form.Has("verbatim") {
+		if !form.Has("verbatim") && !naming.IsIdentifier(key) {
 			key = headers.HashAPIKey(key)
 		}
-		attributes["apiKey"] = key
+		typed[directory.KeyAttribute] = key
 	}
-	if len(attributes) == 0 {
-		return nil, invalid("enter an API key or at least one attribute")
-	}
-	return attributes, rpc.ValidAttributes(attributes)
+	return typed, unnamed, nil
 }

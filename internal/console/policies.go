@@ -9,7 +9,6 @@ import (
 
 	weirv1 "github.com/weirhq/weir/gen/weir/v1"
 	"github.com/weirhq/weir/internal/rpc/control"
-	"github.com/weirhq/weir/policystore"
 	"github.com/weirhq/weir/quota"
 )
 
@@ -92,15 +91,7 @@ type policyView struct {
 	YAML      string
 	Hint      string
 	Denied    ranking
-	Overrides []overrideRow
-	More      bool
-	Missing   string
-}
-
-type overrideRow struct {
-	quota.Override
-	Who     customerLink
-	InForce *quota.Policy
+	Overrides overridesView
 }
 
 func (c *Console) policy(ctx context.Context, w http.ResponseWriter, r *request) error {
@@ -117,23 +108,11 @@ func (c *Console) policy(ctx context.Context, w http.ResponseWriter, r *request)
 	keys = slices.DeleteFunc(keys, func(k *weirv1.HotSpot) bool { return k.GetPolicy() != p.ID || k.GetShadow() != p.Shadow })
 	v := policyView{
 		Row: c.policyRow(p), YAML: strings.Join(lines, "\n"), Hint: c.monitor.hints()[p.ID],
-		Denied: newRanking(control.MostDenied(keys, hotRows), int(span.Seconds()), "None of the most denied keys belongs to this policy."),
+		Overrides: overridesView{Policy: p.ID},
+		Denied:    newRanking(policies, control.MostDenied(keys, hotRows), int(span.Seconds()), "None of the most denied keys belongs to this policy."),
 	}
-	v.Missing = c.database.try(ctx, func(ctx context.Context) error {
-		overrides, more, err := c.Policies.Store.FindOverrides(ctx, policystore.OverrideQuery{Policy: p.ID, Limit: pageSize})
-		v.More = more
-		for _, o := range overrides {
-			who, err := c.linkKey(policies, p.ID, o.Key)
-			if err != nil {
-				return err
-			}
-			v.Overrides = append(v.Overrides, overrideRow{o, who, overridden(p, &o)})
-			if o.Standing != nil {
-				v.Overrides = append(v.Overrides, overrideRow{*o.Standing, who, overridden(p, o.Standing)})
-			}
-		}
-		return err
-	})
+	c.addNames(ctx, v.Denied.links())
+	c.readOverrides(ctx, policies, &v.Overrides)
 	c.render(w, r, page{template: "policy", Title: p.ID, Section: "Policies", live: true, View: v})
 	return nil
 }

@@ -79,7 +79,7 @@ type frame struct {
 // choice is an entry of a menu.
 type choice struct{ Label, Value string }
 
-var menu = []choice{{"Overview", ""}, {"Customer", "customer"}, {"Hot spots", "hot-spots"}, {"Policies", "policies"}, {"Regions", "regions"}, {"History", "history"}}
+var menu = []choice{{"Overview", ""}, {"Customers", "customers"}, {"Hot spots", "hot-spots"}, {"Policies", "policies"}, {"Regions", "regions"}, {"History", "history"}}
 
 // notices confirm an action after its redirect. The URL holds only the name, so a link cannot put text on a page.
 var notices = map[string]string{
@@ -87,6 +87,9 @@ var notices = map[string]string{
 	"remove":   "The override is removed.",
 	"grant":    "The top-up is added.",
 	"reset":    "The limit is reset.",
+	"plan":     "The plan is changed.",
+	"block":    "The block is set.",
+	"unblock":  "The block is removed.",
 	"apply":    "Your change is applied.",
 	"rollback": "The policies are rolled back.",
 

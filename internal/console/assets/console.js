@@ -57,6 +57,7 @@ async function keepFresh() {
 /** Marks a submitted form as busy. One with data-stay is sent without leaving the page. */
 async function submit(event) {
   const { target: form, submitter: button } = event;
+  if ("download" in form.dataset) return; // the page stays, so nothing would end the busy state
   button?.setAttribute("aria-busy", "true");
   if (!("stay" in form.dataset)) return;
   event.preventDefault();

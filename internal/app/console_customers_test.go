@@ -1,0 +1,224 @@
+package app_test
+
+import (
+	"encoding/csv"
+	"fmt"
+	"html"
+	"net/http"
+	"net/http/httptest"
+	"net/url"
+	"regexp"
+	"strings"
+	"testing"
+
+	"connectrpc.com/connect"
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+	"google.golang.org/protobuf/types/known/structpb"
+
+	weirv1 "github.com/weirhq/weir/gen/weir/v1"
+	"github.com/weirhq/weir/gen/weir/v1/weirv1connect"
+	"github.com/weirhq/weir/headers"
+	"github.com/weirhq/weir/internal/rpc/wire"
+	"github.com/weirhq/weir/quota"
+)
+
+const (
+	acmePage = "customer?a.customer=acme"
+	acmeName = "=Acme " + markup
+)
+
+// supportDesk is a cluster whose directory holds acme, on plan free with rawKey, and 30 others.
+type supportDesk struct {
+	*consoleCluster
+	viewer, editor *visitor
+}
+
+func openSupportDesk(t *testing.T) *supportDesk {
+	t.Helper()
+	c := &consoleCluster{secured: startSecured(t, migratedDatabase(t))}
+	policies, err := quota.Parse([]byte(`policies:
+  - { id: monthly, match: { plan: free }, key: [customer], algorithm: quota, limit: 5, period: month, borrowWait: 2s, onStoreFailure: closed }
+  - { id: per-key, match: { plan: pro }, key: [apiKey], scope: regional, capacity: 30, refillPerDay: 1, onStoreFailure: closed }
+  - { id: partners, match: { plan: partner }, key: [customer], unlimited: true, onStoreFailure: open }
+  - { id: trial, match: { plan: trial }, key: [customer], capacity: 30, refillPerDay: 1, shadow: true, onStoreFailure: open }`))
+	require.NoError(t, err)
+	objects, err := wire.JSON[[]*structpb.Struct](policies)
+	require.NoError(t, err)
+	_, err = weirv1connect.NewPolicyServiceClient(c.as(t, "admin"), c.coordinator).Apply(t.Context(), &weirv1.ApplyRequest{Policies: objects, Replace: true})
+	require.NoError(t, err)
+	for i := range 31 {
+		edit := &weirv1.CustomerEdit{Id: fmt.Sprintf("other-%02d", i), Attributes: map[string]string{"plan": "free"}}
+		if i == 0 {
+			edit.Id, edit.Name, edit.Keys = "acme", new(acmeName), []*weirv1.CustomerKey{{Digest: "sha256:" + headers.HashAPIKey(rawKey)}}
+		}
+		_, err := weirv1connect.NewCustomerServiceClient(c.as(t, "editor"), c.coordinator).SetCustomer(t.Context(), &weirv1.SetCustomerRequest{Customer: edit})
+		require.NoError(t, err)
+	}
+	older := httptest.NewServer(http.NotFoundHandler()) // a coordinator without the service
+	t.Cleanup(older.Close)
+	c.caller, c.nodes = c.as(t, "caller"), []*securedNode{c.startNode(t, "a", "--report-interval=100ms", "--coordinator="+older.URL)}
+	as := func(role string) *visitor { return signedIn(t, c.client(t, ""), c.coordinator, c.tokens[role]) }
+	return &supportDesk{c, as("viewer"), as("editor")}
+}
+
+// awaitText returns the first version of a page that matches a pattern.
+func (d *supportDesk) awaitText(t *testing.T, page, pattern string) (text string) {
+	t.Helper()
+	await(t, func(c *assert.CollectT) {
+		text = d.viewer.get(page)
+		assert.Regexp(c, "(?s)"+pattern, text)
+	})
+	assert.NotContains(t, text, markup)
+	assert.NotContains(t, text, rawKey)
+	assert.NotContains(t, text, "<form method=\"post\" action=\"/console/customer/", "a viewer has no actions")
+	return text
+}
+
+func (d *supportDesk) act(status int, action string, form ...string) string {
+	values := url.Values{"id": {"acme"}}
+	for i := 0; i < len(form); i += 2 {
+		values.Set(form[i], form[i+1])
+	}
+	return d.editor.post(status, "customer/"+action+"?a.customer=acme", values)
+}
+
+func (d *supportDesk) download(t *testing.T, file string) [][]string {
+	t.Helper()
+	rows, err := csv.NewReader(strings.NewReader(strings.TrimPrefix(d.viewer.get(file), "\ufeff"))).ReadAll()
+	require.NoError(t, err)
+	return rows
+}
+
+func nextPage(t *testing.T, page string) string {
+	t.Helper()
+	found := regexp.MustCompile(`rel="next" href="/console/([^"]+)"`).FindStringSubmatch(page)
+	require.NotNil(t, found)
+	return html.UnescapeString(found[1])
+}
+
+func TestConsoleCustomers(t *testing.T) {
+	t.Parallel()
+	d := openSupportDesk(t)
+	d.findCustomers(t)
+	d.explainDenials(t)
+	d.changePlans(t)
+	d.searchOverrides(t)
+	d.purgeDenials(t)
+}
+
+func (d *supportDesk) findCustomers(t *testing.T) {
+	first := d.awaitText(t, "customers", `31 in all.*=Acme &#34;&gt;.*other-24`)
+	d.awaitText(t, nextPage(t, first), `other-25.*other-30`)
+	assert.NotContains(t, d.awaitText(t, "customers?q=aCME", "a.customer=acme"), "other-")
+	d.awaitText(t, "customers?q=nobody", "No customer matches")
+	digest := "sha256:" + headers.HashAPIKey(rawKey)
+	for _, identifier := range []string{digest, "sha256:" + headers.HashAPIKey(headers.HashAPIKey(rawKey))} {
+		d.awaitText(t, "customers?q="+identifier, "<h1><bdi>=Acme.*"+digest)
+	}
+	assert.Contains(t, d.viewer.post(http.StatusOK, "customer", url.Values{"key": {rawKey}, "a.plan": {"pro"}}), `data-policy="monthly"`)
+	assert.Contains(t, d.viewer.post(http.StatusOK, "customer", url.Values{"key": {"invented"}}), "The directory does not know")
+
+	rows := d.download(t, "customers.csv")
+	require.Len(t, rows, 32)
+	assert.Subset(t, rows[1], []string{"acme", "'" + acmeName, digest, "free"})
+}
+
+func (d *supportDesk) explainDenials(t *testing.T) {
+	acme := map[string]string{"apiKey": headers.HashAPIKey(rawKey)}
+	require.True(t, d.admits(t, 0, acme, 5))
+	for range 3 {
+		require.False(t, d.admits(t, 0, acme, 1))
+	}
+	require.False(t, d.admits(t, 0, map[string]string{"customer": "stranger", "plan": "free"}, 6))
+	d.awaitText(t, acmePage, `Limited by monthly.*About 3 denied.*monthly</a> <span class="muted">limit reached`)
+	assert.Contains(t, d.act(http.StatusOK, "grant", "target", "monthly", "grant", "g1", "amount", "10"), "The top-up is added")
+	require.True(t, d.admits(t, 0, acme, 1))
+
+	assert.Contains(t, d.act(http.StatusBadRequest, "block", "for", "a while", "message", "my reason"), `value="my reason"`)
+	d.act(http.StatusOK, "block", "for", "1h", "message", markup)
+	d.awaitText(t, acmePage, `Blocked by customer.*Block on customer`)
+	require.False(t, d.admits(t, 0, acme, 1))
+	d.awaitText(t, acmePage, `About 4 denied.*<td>Blocked</td>`) // looks count nothing
+	d.act(http.StatusOK, "unblock", "attribute", "customer", "value", "acme")
+	d.act(http.StatusOK, "block", "for", "ever", "key", "sha256:"+acme["apiKey"])
+	value := regexp.MustCompile(`Block on apiKey <bdi>(.*?)</bdi>`).FindStringSubmatch(d.awaitText(t, acmePage, `Blocked by apiKey.*Block on apiKey`))[1]
+	d.act(http.StatusOK, "unblock", "attribute", "apiKey", "value", value)
+	d.awaitText(t, acmePage, `alert good"><h2>Not limited`)
+
+	await(t, func(c *assert.CollectT) {
+		d.admits(t, 0, acme, 100)
+		assert.Regexp(c, `(?s)id="denied".*<bdi>=Acme.*id="busiest"`, d.viewer.get("hot-spots"))
+	})
+}
+
+func (d *supportDesk) changePlans(t *testing.T) {
+	for _, step := range []struct{ plan, want string }{
+		{"por", `alert warn"><h2>No policy matches.*No policy matches plan=&#34;por&#34;`},
+		{"trial", `alert warn"><h2>No enforced policy matches`},
+		{"partner", `alert good"><h2>Not limited.*Allows everything`},
+		{"pro", `<b>30</b> of 30`},
+	} {
+		d.act(http.StatusOK, "plan", "plan", step.plan)
+		d.awaitText(t, acmePage, step.want)
+	}
+	require.True(t, d.admits(t, 0, map[string]string{"apiKey": headers.HashAPIKey(rawKey)}, 7))
+	d.awaitText(t, acmePage+"&policy=monthly", `Not limited.*Does not apply.*<b>23</b> of 30`)
+	d.awaitText(t, "customer?a.tenant=x&a.customer=ghost&a.plan=por&policy=monthly", `alert warn"><h2>No enforced policy matches`)
+	d.act(http.StatusNotFound, "plan", "id", "ghost", "plan", "pro")
+}
+
+func (d *supportDesk) searchOverrides(t *testing.T) {
+	set := func(policy, key string, numbers map[string]any) {
+		o := &weirv1.Override{Policy: policy, Key: []string{key}, Message: "=1+1"}
+		o.Numbers, _ = structpb.NewStruct(numbers)
+		_, err := weirv1connect.NewPolicyServiceClient(d.as(t, "editor"), d.coordinator).SetOverride(t.Context(), &weirv1.SetOverrideRequest{Override: o})
+		require.NoError(t, err)
+	}
+	set("monthly", "acme", map[string]any{"limit": 77})
+	set("per-key", rawKey, map[string]any{"unlimited": true})
+	for i := range 25 {
+		set("per-key", fmt.Sprint(rawKey, "-", i), map[string]any{"unlimited": true})
+	}
+	digest := "sha256:" + headers.HashAPIKey(rawKey)
+	second := d.awaitText(t, nextPage(t, d.awaitText(t, "policy?id=per-key", "=Acme")), "First page")
+	assert.Equal(t, 1, strings.Count(second, "Allows everything"))
+	for _, search := range []string{"q=cm", "q=customer%3Dacme&policy=monthly", "q=" + digest + "&policy=monthly"} {
+		d.awaitText(t, "overrides?"+search, "=Acme.*Allows 77")
+	}
+	d.awaitText(t, "overrides?q="+digest, "=Acme.*Allows everything")
+	d.awaitText(t, "overrides?q="+rawKey[:7], "No override matches")
+
+	rows := d.download(t, "overrides.csv")
+	require.Len(t, rows, 28)
+	assert.Equal(t, [][]string{{"monthly", "acme", `{"limit":77}`, "", "editor", "'=1+1"}, {"per-key", digest, `{"unlimited":true}`, "", "editor", "'=1+1"}}, rows[1:3])
+}
+
+func (d *supportDesk) purgeDenials(t *testing.T) {
+	list := func(customer string) ([]*weirv1.DenialCount, error) {
+		a, err := weirv1connect.NewDenialServiceClient(d.as(t, "viewer"), d.coordinator).ListDenials(t.Context(), &weirv1.ListDenialsRequest{Customer: customer})
+		return a.GetCounts(), err
+	}
+	// A node reports denials and usage when it stops.
+	d.nodes[0].stop()
+	d.nodes = []*securedNode{d.startNode(t, "a")}
+	require.False(t, d.admits(t, 0, map[string]string{"customer": "other-01"}, 6))
+	d.nodes[0].stop()
+	counts, err := list("other-01")
+	require.NoError(t, err)
+	require.Len(t, counts, 1)
+	d.awaitText(t, acmePage+"&policy=monthly", `6 requests in the last 30 days`)
+	assert.Equal(t, []string{"monthly", "acme"}, d.download(t, "usage.csv?meter=monthly&customer=acme&daily=on&anyway=true")[1][:2])
+	assert.Contains(t, d.viewer.request(http.StatusBadRequest, http.MethodGet, "usage.csv?period=December", nil), "is not a period label")
+
+	customers := weirv1connect.NewCustomerServiceClient(d.as(t, "admin"), d.coordinator)
+	_, err = customers.DeleteCustomer(t.Context(), &weirv1.DeleteCustomerRequest{Id: "other-01"})
+	require.NoError(t, err)
+	kept, err := list("other-01")
+	require.NoError(t, err)
+	assert.Len(t, kept, 1)
+	_, err = customers.DeleteCustomer(t.Context(), &weirv1.DeleteCustomerRequest{Id: "other-01", Purge: true})
+	require.NoError(t, err)
+	_, err = list("other-01")
+	assert.Equal(t, connect.CodeNotFound, connect.CodeOf(err))
+}

@@ -1,0 +1,76 @@
+package console
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"net/url"
+	"slices"
+
+	"github.com/weirhq/weir/internal/directory"
+	"github.com/weirhq/weir/quota"
+)
+
+// customerLink names a customer without revealing secrets. Link is empty when there is no page to lead to.
+type customerLink struct {
+	// Key shows the values by which a limit counts.
+	Key, Link string
+	// Owner is the id of the directory's customer, and Name their name or else that id; see addNames.
+	Owner, Name string
+
+	// id and digest are the key's values of customer and apiKey, if it has them.
+	id, digest string
+}
+
+// newCustomerLink takes a policy's key values as reports show them. The policy is nil if it is gone.
+func newCustomerLink(p *quota.Policy, shown []string, link string) *customerLink {
+	who := &customerLink{Key: customerName(shown), Link: link}
+	if p != nil && len(p.Key) == len(shown) {
+		attributes := keyAttributes(p, shown)
+		who.id, who.digest = attributes[directory.CustomerAttribute], attributes[directory.KeyAttribute]
+	}
+	return who
+}
+
+// linkKey names the customer who has these key values in a policy.
+func (c *Console) linkKey(policies *catalogue, policy string, key []string) (*customerLink, error) {
+	p := policies.Policy(policy)
+	if p == nil || len(p.Key) != len(key) { // it is no longer known which values are secret
+		return &customerLink{Key: "(key of an earlier policy)"}, nil
+	}
+	attributes := keyAttributes(p, key)
+	ref, err := c.referenceFor(policies, attributes, p.ID)
+	return newCustomerLink(p, policies.Customer(p, attributes), ref.Link("customer")), err
+}
+
+func hashed(customer []string) bool { return slices.ContainsFunc(customer, quota.IsDigest) }
+
+// linkAccount is linkKey for the values of a usage record, whose secrets are already hashed.
+func (c *Console) linkAccount(policies *catalogue, policy, meter string, customer []string) (*customerLink, error) {
+	p := policies.Policy(policy)
+	if !hashed(customer) && p != nil {
+		return c.linkKey(policies, policy, customer)
+	}
+	return newCustomerLink(p, customer, link("usage")+"?"+url.Values{"meter": {meter}, "customer": customer}.Encode()), nil
+}
+
+// addNames looks customers up in the directory. The keys name them well enough while it is unavailable.
+func (c *Console) addNames(ctx context.Context, links []*customerLink) {
+	c.database.try(ctx, func(ctx context.Context) error {
+		var ids []string
+		for _, who := range links {
+			ids = append(ids, who.id)
+		}
+		known, err := c.Customers.Store.GetMany(ctx, ids)
+		for _, who := range links {
+			customer, found := known[who.id]
+			if hash, isKey := directory.ParseDigest(who.digest); isKey && !found && err == nil {
+				if customer, _, err = c.Customers.Store.Owner(ctx, hash); errors.Is(err, quota.ErrNotFound) {
+					err = nil
+				}
+			}
+			who.Owner, who.Name = customer.ID, cmp.Or(customer.Name, customer.ID)
+		}
+		return err
+	})
+}

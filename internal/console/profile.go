@@ -1,0 +1,85 @@
+package console
+
+import (
+	"context"
+	"maps"
+	"net/url"
+	"slices"
+	"time"
+
+	weirv1 "github.com/weirhq/weir/gen/weir/v1"
+	"github.com/weirhq/weir/internal/directory"
+)
+
+const (
+	planAttribute = "plan"
+	maxShownKeys  = 20
+)
+
+// profile is what a customer's page shows of the directory.
+type profile struct {
+	// Customer has digests in place of secret values.
+	*weirv1.Customer
+	Warnings []string
+	Keys     []keyRow
+	MoreKeys int
+	// Plans are those that policies name.
+	Plans   []string
+	Denials denialsView
+	// Inputs are the values of the forms, and Open names the one that was refused.
+	Inputs url.Values
+	Open   string
+}
+
+type keyRow struct {
+	directory.Key
+	// Link leads to the limits of this key. It is empty when no policy uses keys, or when the page shows them.
+	Link  string
+	Shown bool
+}
+
+func (c *Console) readProfile(ctx context.Context, policies *catalogue, s *subject) (*profile, error) {
+	stored, err := c.Customers.GetCustomer(ctx, &weirv1.GetCustomerRequest{Id: s.customer.ID})
+	if err != nil {
+		return nil, err
+	}
+	p := &profile{Customer: stored.GetCustomer(), Warnings: stored.GetWarnings(), Plans: policies.suggestions[planAttribute]}
+	p.Attributes = policies.secrets.Hide(s.customer.Attributes) // also from editors
+	p.Inputs = url.Values{"for": {"1h"}}
+	if !policies.secrets[planAttribute] {
+		p.Inputs.Set("plan", s.customer.Attributes[planAttribute])
+	}
+	keys := s.customer.KeysAt(time.Now())
+	slices.Reverse(keys)
+	p.MoreKeys = max(0, len(keys)-maxShownKeys)
+	for _, key := range keys[:len(keys)-p.MoreKeys] {
+		row, err := c.keyRow(policies, s, key)
+		if err != nil {
+			return nil, err
+		}
+		p.Keys = append(p.Keys, row)
+	}
+	denied, err := c.Denials.ListDenials(ctx, &weirv1.ListDenialsRequest{Customer: s.customer.ID})
+	p.Denials = newDenialsView(denied.GetCounts(), time.Now())
+	return p, err
+}
+
+func (c *Console) keyRow(policies *catalogue, s *subject, key directory.Key) (keyRow, error) {
+	row, sent := keyRow{Key: key}, s.sent[directory.KeyAttribute]
+	if policies.Uses[directory.KeyAttribute] == 0 {
+		return row, nil
+	}
+	if row.Shown = sent == key.Hash.Hex() || directory.HashKey(sent) == key.Hash; row.Shown {
+		return row, nil
+	}
+	attributes := maps.Clone(s.sent)
+	attributes[directory.KeyAttribute] = key.Hash.Hex()
+	ref, err := c.referenceFor(policies, attributes, s.ref.Policy)
+	row.Link = ref.Link("customer")
+	return row, err
+}
+
+// BlockTimes lists the choices for the length of a block.
+func (*profile) BlockTimes() []choice {
+	return []choice{{"1 hour", "1h"}, {"1 day", "1d"}, {"1 week", "1w"}, {"30 days", "30d"}, {"Until unblocked", "ever"}}
+}

@@ -1,0 +1,84 @@
+package console
+
+import (
+	"context"
+	"fmt"
+	"maps"
+	"net/http"
+	"strings"
+
+	"google.golang.org/protobuf/types/known/durationpb"
+
+	weirv1 "github.com/weirhq/weir/gen/weir/v1"
+	"github.com/weirhq/weir/internal/directory"
+	"github.com/weirhq/weir/quota"
+)
+
+// actOnCustomer is act for an action that concerns no single limit.
+func (c *Console) actOnCustomer(name string, action func(context.Context, *request) error) handler {
+	return func(ctx context.Context, w http.ResponseWriter, r *request) error {
+		return c.conclude(ctx, w, r, name, action(ctx, r), func(v *customerView) {
+			if v.Profile != nil {
+				v.Profile.Open = name
+				maps.Copy(v.Profile.Inputs, r.PostForm)
+			}
+		})
+	}
+}
+
+// submittedCustomer returns the customer that a form names. Its page's key may have moved to another since.
+func (c *Console) submittedCustomer(ctx context.Context, r *request) (directory.Customer, error) {
+	if err := c.database.outage(); err != nil {
+		return directory.Customer{}, err
+	}
+	return c.Customers.Store.Get(ctx, r.PostForm.Get("id"))
+}
+
+func (c *Console) changePlan(ctx context.Context, r *request) error {
+	customer, err := c.submittedCustomer(ctx, r)
+	if err != nil {
+		return err
+	}
+	plan := strings.TrimSpace(r.PostForm.Get("plan"))
+	if plan == "" {
+		return invalid("plan: enter the name of a plan")
+	}
+	_, err = c.Customers.SetCustomer(ctx, &weirv1.SetCustomerRequest{
+		Customer: &weirv1.CustomerEdit{Id: customer.ID, Attributes: map[string]string{planAttribute: plan}}, Message: r.PostForm.Get("message"),
+	})
+	return err
+}
+
+func (c *Console) block(ctx context.Context, r *request) error {
+	customer, err := c.submittedCustomer(ctx, r)
+	if err != nil {
+		return err
+	}
+	block := &weirv1.SetBlockRequest{Attribute: directory.CustomerAttribute, Value: customer.ID, Message: r.PostForm.Get("message")}
+	if digest := r.PostForm.Get("key"); digest != "" {
+		hash, ok := directory.ParseDigest(digest)
+		if !ok {
+			return invalid("key: choose one of the customer's keys")
+		}
+		block.Attribute, block.Value = directory.KeyAttribute, hash.Hex()
+	}
+	if text := r.PostForm.Get("for"); text != "ever" {
+		d, err := quota.ParseDuration(text)
+		if err != nil {
+			return invalid("for: choose how long the block lasts")
+		}
+		block.Duration = durationpb.New(d)
+	}
+	_, err = c.Blocks.SetBlock(ctx, block)
+	return err
+}
+
+func (c *Console) unblock(ctx context.Context, r *request) error {
+	if err := c.database.outage(); err != nil {
+		return fmt.Errorf("%w, so the block stays", err)
+	}
+	_, err := c.Blocks.RemoveBlock(ctx, &weirv1.RemoveBlockRequest{
+		Attribute: r.PostForm.Get("attribute"), Value: r.PostForm.Get("value"), Message: r.PostForm.Get("message"),
+	})
+	return err
+}

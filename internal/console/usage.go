@@ -1,0 +1,70 @@
+package console
+
+import (
+	"cmp"
+	"context"
+	"net/http"
+	"slices"
+	"time"
+
+	weirv1 "github.com/weirhq/weir/gen/weir/v1"
+	"github.com/weirhq/weir/quota"
+)
+
+const usagePeriods = 13
+
+// chartPeriods says how many periods the days of a chart can span, where that is more than usagePeriods.
+var chartPeriods = map[string]int32{quota.PeriodHour: (chartDays + 1) * 24, quota.PeriodDay: chartDays + 3}
+
+// readUsage adds the last periods and their days to a card, whose policy may be nil.
+func (c *Console) readUsage(ctx context.Context, k *card, meter string, customer []string) error {
+	p := cmp.Or(k.Policy, &quota.Policy{})
+	a, err := c.Usage.GetUsage(ctx, &weirv1.GetUsageRequest{Meter: meter, Customer: customer, PageSize: max(usagePeriods, chartPeriods[p.Period]), Daily: true})
+	entries := a.GetEntries()
+	k.Usage, k.Days = entries[:min(usagePeriods, len(entries))], usageByDay(entries, time.Now(), cmp.Or(p.Unit, "requests"))
+	return err
+}
+
+type usageView struct {
+	Card *card
+	Who  *customerLink
+}
+
+// usageOfDigest shows a customer whom a usage record knows only by a digest.
+// It leads to their limits if a sample or the directory holds the value itself.
+func (c *Console) usageOfDigest(ctx context.Context, w http.ResponseWriter, r *request) error {
+	k, meter := &card{Customer: r.Form["customer"]}, r.Form.Get("meter")
+	policies := c.database.catalogue(ctx)
+	hot, _, _ := c.monitor.hotKeys()
+	for _, spot := range hot {
+		if p := policies.Policy(spot.GetPolicy()); p != nil && p.MeterName() == meter && slices.Equal(spot.GetCustomer(), k.Customer) {
+			if _, err := c.attributesOf(referenceTo(spot)); err == nil {
+				redirect(w, referenceTo(spot).Link("customer"))
+				return nil
+			}
+		}
+	}
+	if i := slices.IndexFunc(policies.Policies, func(p quota.Policy) bool { return p.Algorithm == quota.Quota && p.MeterName() == meter }); i >= 0 {
+		k.Policy = &policies.Policies[i]
+	}
+	v := usageView{k, newCustomerLink(k.Policy, k.Customer, "")}
+	c.addNames(ctx, []*customerLink{v.Who})
+	if v.Who.Owner != "" {
+		// The directory holds the value that gateways send. A raw key is another value, whose limits it cannot show.
+		attributes, err := c.Policies.Names.Reveal(ctx, keyAttributes(k.Policy, k.Customer))
+		if err == nil && slices.Equal(policies.Customer(k.Policy, attributes), k.Customer) {
+			var policy string // on a shared meter, the customer's plan selects it
+			if k.Policy.Meter == "" {
+				policy = k.Policy.ID
+			}
+			ref, err := c.referenceFor(policies, attributes, policy)
+			if err == nil {
+				redirect(w, ref.Link("customer"))
+			}
+			return err
+		}
+	}
+	k.Missing = c.database.try(ctx, func(ctx context.Context) error { return c.readUsage(ctx, k, meter, k.Customer) })
+	c.render(w, r, page{template: "usage", Title: "Customer", Section: "Customers", View: v})
+	return nil
+}
