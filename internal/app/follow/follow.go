@@ -127,7 +127,7 @@ func (f *Follower) Finish(ctx context.Context) {
 
 // DataBytes estimates the memory of the node's customers, overrides and schedules.
 func (f *Follower) DataBytes() int {
-	const overrideBytes = 400
+	const overrideBytes = 500
 	n := f.customers.bytes()
 	if index := f.Limiter.Index(); index != nil {
 		n += overrideBytes * index.Len()

@@ -156,13 +156,13 @@ type Size struct {
 	Records, Customers int
 	// Keys includes those that have ended.
 	Keys int
-	// Bytes estimates the memory.
+	// Bytes is an upper estimate of the memory.
 	Bytes int
 }
 
 // Size returns the table's size.
 func (t *Table) Size() Size {
-	const entryBytes = 42 // of either map, at its mean load
+	const entryBytes = 56 // of either map, when it has just grown
 	t.mu.RLock()
 	defer t.mu.RUnlock()
 	return Size{
