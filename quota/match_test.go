@@ -120,6 +120,15 @@ func TestLintFindsAttributesInTheWrongCase(t *testing.T) {
 	assert.Empty(t, quota.Lint(single(t, "key: [apikey], match: {descriptor: apikey}").Set().Policies))
 }
 
+func TestLintKnowsWhatNodesSet(t *testing.T) {
+	lint := func(match string) string {
+		return strings.Join(quota.Lint(single(t, "key: [ip], match: {"+match+"}").Set().Policies), "")
+	}
+	assert.Empty(t, lint(`weir.known: ""`)+lint("weir.known: true"))
+	assert.Contains(t, lint("weir.known: false"), `"" for strangers`)
+	assert.Contains(t, lint(`weir_known: ""`), "nodes set weir.known")
+}
+
 func TestLintFindsPatternsThatNeverMatch(t *testing.T) {
 	for _, condition := range []string{
 		`route: "GET /users/:id"`, `route: "GET users"`, `route: "GET|POST /a"`, `route: "GET /a, PUT /a"`, `route: "/a?b=c"`, `route: "^/a/.*"`,

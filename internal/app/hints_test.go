@@ -53,4 +53,8 @@ func TestHintsNameUnusedPolicies(t *testing.T) {
 	assert.NotRegexp(t, "<script>throw|>hidden<", i.console().get("policies"))
 	assert.NotContains(t, i.console().get("banner"), "matched")
 	assert.Empty(t, control.Hints([]*weirv1.Traffic{{Checks: 1000, Unmatched: 1000}, nil}), "a node did not answer")
+	strangers := control.Hints([]*weirv1.Traffic{{Checks: 1000, Attributes: []string{"apiKey"}, Unused: []*weirv1.UnusedPolicy{
+		{Id: "p", Conditions: []string{"weir.known"}, Key: []string{"customer"}},
+	}}})
+	assert.Regexp(t, "knew none of their API keys.*came from a customer of the directory$", strangers[0].GetMessage())
 }
