@@ -40,6 +40,11 @@ func (j *job) absorb(earlier *job) {
 	j.returns += earlier.returns
 	j.reported = j.reported && earlier.reported
 	j.routine, j.newTerms = j.routine && earlier.routine, j.newTerms || earlier.newTerms
+	// Background work carries the account of an old check, which must not replace that of a later one.
+	if earlier.Account.At.After(j.Account.At) {
+		j.Denied = j.Denied && j.Account.Limit == earlier.Account.Limit
+		j.Account = earlier.Account
+	}
 	j.absorbDenial(earlier)
 	if earlier.Record.Empty() { // a job of checks, which a flood merges without allocating
 		j.absorbTerms(&earlier.Record)

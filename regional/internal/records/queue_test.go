@@ -6,6 +6,7 @@ import (
 	"sync/atomic"
 	"testing"
 	"testing/synctest"
+	"time"
 
 	dto "github.com/prometheus/client_model/go"
 	"github.com/stretchr/testify/assert"
@@ -37,6 +38,14 @@ func TestAFullQueueDropsRetriesFirst(t *testing.T) {
 		assert.EqualValues(t, 50_000, ran.Load())
 		assert.InDelta(t, 110, dropped(), 0)
 	})
+}
+
+func TestBackgroundWorkKeepsTheDenialOfALaterCheck(t *testing.T) {
+	now := time.Now()
+	denied := job{Usage: quota.Usage{Account: quota.Account{Limit: 938, At: now}, Denied: true, DeniedCost: 823}}
+	restoring := jobFor(quota.Account{Limit: 1000, At: now.Add(-time.Minute)}, true)
+	restoring.absorb(&denied)
+	assert.Equal(t, denied.Usage, restoring.Usage)
 }
 
 func TestHeldRecordsAreBounded(t *testing.T) {
