@@ -87,6 +87,7 @@ func (a *account) see(t terms, admitted bool) {
 		return
 	}
 	a.terms, a.checked = []terms{t}, true
+	a.denials = slices.DeleteFunc(a.denials, func(d denial) bool { return d.limit != t[0].limit }) // another limit ends a denial
 	if admitted && (a.highest == nil || *a.highest < t.included()) {
 		a.highest = new(t.included())
 	}
