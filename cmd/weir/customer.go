@@ -200,7 +200,7 @@ func (c *call) printDenials(ctx context.Context, id string) error {
 func customerRows(m *weirv1.Customer) [][]string {
 	var day string
 	if m.GetBillingDay() != 0 {
-		day = fmt.Sprint(m.GetBillingDay())
+		day = strconv.Itoa(int(m.GetBillingDay()))
 	}
 	rows := slices.DeleteFunc([][]string{
 		{"id", m.GetId()}, {"name", m.GetName()}, {"attributes", attributesCell(m)},

@@ -7,6 +7,7 @@ import (
 	"net/http"
 	"os"
 	"path/filepath"
+	"strconv"
 	"strings"
 	"testing"
 	"time"
@@ -138,10 +139,10 @@ func TestAnImportMayExceedTheRequestLimit(t *testing.T) {
 // BenchmarkCustomerImport imports customers with a key, a plan and a billing day into PostgreSQL, and then times single commands.
 func BenchmarkCustomerImport(b *testing.B) {
 	for _, rows := range []int{100_000, 1_000_000} {
-		b.Run(fmt.Sprint(rows), func(b *testing.B) {
+		b.Run(strconv.Itoa(rows), func(b *testing.B) {
 			text := []byte("id,name,apiKey,plan,billingDay\n")
 			for i := range rows {
-				id := directory.HashKey(fmt.Sprint(i)).Hex() // in no order, like the ids of a billing system
+				id := directory.HashKey(strconv.Itoa(i)).Hex() // in no order, like the ids of a billing system
 				text = fmt.Appendf(text, "cus_%s,Customer %d Ltd,sk_live_%[1]s,pro,%[3]d\n", id, i, 1+i%28)
 			}
 			file := filepath.Join(b.TempDir(), "customers.csv")

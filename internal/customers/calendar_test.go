@@ -1,8 +1,8 @@
 package customers_test
 
 import (
-	"fmt"
 	"math/rand/v2"
+	"strconv"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -52,7 +52,7 @@ func TestAnImportOfManyCalendarsNeedsEveryRegion(t *testing.T) {
 		synctest.Test(t, func(t *testing.T) {
 			b, edits := inMemory(t), make([]directory.Edit, 101)
 			for i := range edits {
-				edits[i] = directory.Edit{ID: fmt.Sprint(i), BillingDay: new(15)}
+				edits[i] = directory.Edit{ID: strconv.Itoa(i), BillingDay: new(15)}
 			}
 			late := b.account(t, "free", customer("0"), time.Now())
 			time.AfterFunc(time.Second, func() { b.report(t, late) })

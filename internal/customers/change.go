@@ -155,9 +155,9 @@ func (s *Store) update(ctx context.Context, rules *rules, id string, by Author, 
 func takenKeys(ctx context.Context, tx Tx, writes []Write) (problems []Problem, err error) {
 	var hashes []directory.KeyHash
 	var claimants []string
-	for i := range writes {
-		for _, h := range keysOnlyOf(writes[i].Customer, writes[i].Old) {
-			hashes, claimants = append(hashes, h), append(claimants, writes[i].ID)
+	for _, w := range writes {
+		for _, h := range keysOnlyOf(w.Customer, w.Old) {
+			hashes, claimants = append(hashes, h), append(claimants, w.ID)
 		}
 	}
 	if len(hashes) == 0 {

@@ -4,6 +4,7 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"strconv"
 	"strings"
 	"sync"
 	"testing"
@@ -132,7 +133,8 @@ func testStream(t *testing.T, b *bundle) {
 	assert.Len(t, page.Changes, small)
 	page, err = b.Changes(ctx, page.Position)
 	require.NoError(t, err)
-	size, _ := json.Marshal(page.Changes[0].Customer)
+	size, err := json.Marshal(page.Changes[0].Customer)
+	require.NoError(t, err)
 	assert.Len(t, page.Changes, directory.PageBytes/len(size)+1)
 
 	head := page.Head
@@ -160,7 +162,7 @@ func testRaces(t *testing.T, b *bundle) {
 	claims := make([]error, writers)
 	for i := range writers {
 		running.Go(func() {
-			_, claims[i] = b.Set(t.Context(), directory.Edit{ID: fmt.Sprint(i), Keys: keys("k")}, ops)
+			_, claims[i] = b.Set(t.Context(), directory.Edit{ID: strconv.Itoa(i), Keys: keys("k")}, ops)
 			_, err := b.Set(t.Context(), directory.Edit{ID: "shared", Attributes: map[string]string{fmt.Sprint("a", i): "x"}}, ops)
 			assert.NoError(t, err)
 		})
@@ -174,7 +176,7 @@ func testRaces(t *testing.T, b *bundle) {
 	assert.Len(t, seen, 2)
 	assert.Len(t, seen["shared"].Customer.Attributes, writers)
 	for i, err := range claims {
-		if _, won := seen[fmt.Sprint(i)]; !won {
+		if _, won := seen[strconv.Itoa(i)]; !won {
 			assert.ErrorIs(t, err, quota.ErrConflict)
 		}
 	}

@@ -57,14 +57,13 @@ type Imported struct {
 
 // Problem is a reason to refuse an edit.
 type Problem struct {
-	ID string
-	directory.FieldError
+	ID, Field, Problem string
 	// Key is set when one key is the problem.
 	Key *directory.KeyHash
 }
 
 func keyProblem(id string, h directory.KeyHash, problem string) Problem {
-	return Problem{ID: id, FieldError: directory.FieldError{Field: directory.FieldKey, Problem: problem}, Key: &h}
+	return Problem{ID: id, Field: directory.FieldKey, Problem: problem, Key: &h}
 }
 
 // Import applies all edits in one transaction, or none. It holds one batch at a time, and other changes of customers wait for it.
@@ -186,11 +185,11 @@ func (m *importer) batch(ctx context.Context, tx Tx, edits []directory.Edit) err
 func (m *importer) check(e *directory.Edit, c *directory.Customer) bool {
 	before := m.result.ProblemCount
 	for _, problem := range m.rules.problems(e, c) {
-		m.refuse(Problem{ID: e.ID, FieldError: *problem})
+		m.refuse(Problem{ID: e.ID, Field: problem.Field, Problem: problem.Problem})
 	}
 	id := directory.HashKey(e.ID)
 	if m.ids[id] {
-		m.refuse(Problem{ID: e.ID, FieldError: directory.FieldError{Field: directory.FieldID, Problem: "appears twice; send one edit for each customer"}})
+		m.refuse(Problem{ID: e.ID, Field: directory.FieldID, Problem: "appears twice; send one edit for each customer"})
 	}
 	m.ids[id] = true
 	for _, k := range e.Keys {

@@ -5,6 +5,7 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"strconv"
 	"time"
 
 	"github.com/jackc/pgx/v5"
@@ -76,7 +77,7 @@ func (t *tx) lock(ctx context.Context) error {
 	var batch pgx.Batch
 	// The first timeout releases the lock of a coordinator that hangs, or of an import whose client does.
 	batch.Queue(`SELECT set_config('idle_in_transaction_session_timeout', '2min', true), set_config('lock_timeout', $1, true), `+preferIndexes,
-		fmt.Sprint(lockWait.Milliseconds()))
+		strconv.FormatInt(lockWait.Milliseconds(), 10))
 	batch.Queue(`SELECT head, customers FROM customer_directory FOR UPDATE`).QueryRow(func(row pgx.Row) error { return row.Scan(&t.head, &t.count) })
 	batch.Queue(`SET LOCAL lock_timeout TO DEFAULT`)
 	err := t.db.SendBatch(ctx, &batch).Close()
@@ -107,7 +108,7 @@ func (t *tx) Owners(ctx context.Context, hashes []directory.KeyHash) (map[direct
 	var owner string
 	rows, _ := t.db.Query(ctx, `SELECT hash, customer FROM customer_keys WHERE hash = ANY($1)`, wanted)
 	_, err := pgx.ForEachRow(rows, []any{&hash, &owner}, func() error {
-		found[directory.KeyHash(hash)] = owner //nolint:gosec // the same 64 bits
+		found[directory.KeyHash(hash)] = owner
 		return nil
 	})
 	return found, postgres.Translate(err)

@@ -103,7 +103,7 @@ func (b *Backend) Holders(ctx context.Context, h directory.KeyHash) (ids []strin
 	return ids, err
 }
 
-func signed(h directory.KeyHash) int64 { return int64(h) } //nolint:gosec // the same 64 bits
+func signed(h directory.KeyHash) int64 { return int64(h) }
 
 // Count implements customers.Backend.
 func (b *Backend) Count(ctx context.Context) (n int64, err error) {

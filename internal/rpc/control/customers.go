@@ -119,7 +119,6 @@ func (s Customers) DeleteCustomer(ctx context.Context, req *weirv1.DeleteCustome
 		return nil, err
 	}
 	d, err := s.Store.Delete(ctx, req.GetId(), req.GetPurge(), by)
-	//nolint:gosec // counts of one customer
 	return &weirv1.DeleteCustomerResponse{Keys: int32(d.Keys), Overrides: int32(d.Overrides), Purged: int32(d.Purged), Remains: d.Remains}, err
 }
 

@@ -16,7 +16,7 @@ import (
 func CustomerMessage(c *directory.Customer) *weirv1.Customer {
 	return &weirv1.Customer{
 		Id: c.ID, Name: c.Name, Attributes: maps.Clone(c.Attributes), Keys: keyMessages(c.Keys),
-		BillingDay: int32(c.BillingDay), TimeZone: c.TimeZone, Region: c.Region, //nolint:gosec // at most 31
+		BillingDay: int32(c.BillingDay), TimeZone: c.TimeZone, Region: c.Region,
 	}
 }
 
@@ -44,7 +44,7 @@ func CustomerPage(m *weirv1.ListCustomersResponse) (found directory.Found, err e
 func EditMessage(e *directory.Edit) *weirv1.CustomerEdit {
 	m := &weirv1.CustomerEdit{Id: e.ID, Name: e.Name, Attributes: e.Attributes, Keys: keyMessages(e.Keys), TimeZone: e.TimeZone, Region: e.Region}
 	if e.BillingDay != nil {
-		m.BillingDay = new(int32(*e.BillingDay)) //nolint:gosec // at most 31
+		m.BillingDay = new(int32(*e.BillingDay))
 	}
 	return m
 }
