@@ -170,8 +170,13 @@ func attributesCell(m *weirv1.Customer) string {
 
 func (c *cli) showCustomer() *cobra.Command {
 	var denied bool
-	cmd := c.ask("show ID|DIGEST", "Show a customer, given their id or the digest of a key", coordinatorURL, cobra.ExactArgs(1), func(ctx context.Context, c *call, args []string) error {
-		a, err := c.customers().GetCustomer(ctx, &weirv1.GetCustomerRequest{Id: args[0]})
+	var key customerKey
+	cmd := c.ask("show [ID]", "Show a customer, given their id, a key or another identifier", coordinatorURL, cobra.MaximumNArgs(1), func(ctx context.Context, c *call, args []string) error {
+		id, err := c.idOrDigest(ctx, key, args)
+		if err != nil {
+			return err
+		}
+		a, err := c.customers().GetCustomer(ctx, &weirv1.GetCustomerRequest{Id: id})
 		if err != nil {
 			return err
 		}
@@ -182,7 +187,28 @@ func (c *cli) showCustomer() *cobra.Command {
 		return c.print(a, customerRows(a.GetCustomer())...)
 	})
 	cmd.Flags().BoolVar(&denied, "denials", false, "show instead the approximate denials of the last 30 days, by day and policy")
+	key.register(cmd)
 	return cmd
+}
+
+// idOrDigest reads a customer's name into one of the two forms that GetCustomer takes.
+func (c *call) idOrDigest(ctx context.Context, key customerKey, args []string) (string, error) {
+	if (len(args) == 0) == (key.apiKey == "") {
+		return "", exitError{misuse, errors.New("name the customer either by an argument or by --api-key")}
+	}
+	if len(args) == 1 && isStoredValue(args[0]) {
+		return args[0], nil
+	}
+	attributes, err := c.readAttributes(ctx, key, args)
+	switch {
+	case err != nil:
+		return "", err
+	case attributes[directory.CustomerAttribute] != "":
+		return attributes[directory.CustomerAttribute], nil
+	case attributes[directory.KeyAttribute] != "":
+		return keyDigest(attributes[directory.KeyAttribute])
+	}
+	return "", exitError{misuse, errors.New("this names neither a customer nor a key; give an id, a digest or --api-key KEY")}
 }
 
 func (c *call) printDenials(ctx context.Context, id string) error {
