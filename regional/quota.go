@@ -22,8 +22,8 @@ type calendarQuota struct{}
 type quotaProgress struct {
 	// urgent has the record synced with the next batch.
 	urgent bool
-	// newTerms says that the record had other plans before.
-	newTerms bool
+	// created says that the region had no record, and newTerms that it had other plans before.
+	created, newTerms bool
 	// noRoom says that no retry will pass, so an overflow quota takes the cost.
 	noRoom bool
 	// deniedBelow is set when the quota counts as used up, which it does while less than this is left.
@@ -111,7 +111,8 @@ func (calendarQuota) interpret(l *Limiter, c *charge, r quota.Result) {
 		interpretFailure(l, c)
 		return
 	}
-	c.quota.uncompared, c.quota.newTerms = r.Receipt.Uncompared, c.quota.newTerms || r.Receipt.NewTerms
+	c.quota.uncompared = r.Receipt.Uncompared
+	c.quota.created, c.quota.newTerms = c.quota.created || r.Receipt.Created, c.quota.newTerms || r.Receipt.NewTerms
 	c.quota.urgent = c.quota.urgent || c.comparesAtOnce(&r.Receipt) || r.Receipt.NewTerms || c.state == charged && c.entry.Cost > 0 && syncsAtOnce(&r, c.entry.Cost)
 	switch {
 	case c.state == denied && !c.entry.Quota.Force && (r.Left >= c.need || r.Receipt.Uncompared):
@@ -138,7 +139,7 @@ func (c *charge) exhaust(now time.Time) {
 }
 
 // comparesAtOnce reports whether a record that may have been lost is compared with the next batch. A region admits
-// 1 % of the limit before that, so the first of at least ten such checks can leave it to a second, or to a routine sync.
+// 1 % of the limit before that, so the first of at least ten such checks can wait for a larger batch, unless a second comes.
 func (c *charge) comparesAtOnce(r *quota.Receipt) bool {
 	if r.Created {
 		return c.state != charged || c.Policy.Unit != "" || 1000*c.entry.Cost > c.Capacity
@@ -184,7 +185,7 @@ func (l *Limiter) concludeQuota(c *charge, result outcome) {
 		l.records.Hold(q.Account, q.Terms, 0)
 	case c.source != ByMissingKey:
 		check := records.Check{Account: q.Account, Terms: q.Terms, Admitted: result == admitted, Urgent: c.quota.urgent}
-		check.NewTerms, check.Alone = c.quota.newTerms, cluster.BorrowWait(c.Policy) == 0
+		check.Created, check.NewTerms, check.Alone = c.quota.created, c.quota.newTerms, cluster.BorrowWait(c.Policy) == 0
 		if c.quota.deniedBelow > 0 && result != repeated {
 			check.DeniedCost, check.DeniedBelow = int64(c.need), c.quota.deniedBelow
 		}

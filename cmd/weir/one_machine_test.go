@@ -68,9 +68,9 @@ func TestOneMachineGuide(t *testing.T) {
 	postgres.Kill()
 	require.NoError(t, redis.Start())
 	weir = m.run(t, "second", serve, m.ports...)
-	m.awaitLook(t, weir, m.node, "key-of-anna", "pro-monthly", 1_000_000) // only PostgreSQL has the usage, but the snapshot has the plan
+	m.awaitLook(t, weir, m.node, "key-of-anna", 1_000_000) // only PostgreSQL has the usage, but the snapshot has the plan
 	require.NoError(t, postgres.Start())
-	m.awaitLook(t, weir, m.node, "key-of-acme", "pro-monthly", 999_998)
+	m.awaitLook(t, weir, m.node, "key-of-acme", 999_998)
 	m.page.Section(t, "Read the usage").Run(t, m.shell...)
 	assert.NotContains(t, logOf(t, weir), "WEIR_TOKEN")
 
@@ -93,14 +93,14 @@ func (m *machine) run(t *testing.T, name, command string, env ...string) *harnes
 	return p
 }
 
-// awaitLook waits until a key has so much left of a policy.
-func (m *machine) awaitLook(t *testing.T, weir *harness.Process, node, key, policy string, left int64) {
+// awaitLook waits until a key has so much left of the monthly quota.
+func (m *machine) awaitLook(t *testing.T, weir *harness.Process, node, key string, left int64) {
 	t.Helper()
 	client := weirv1connect.NewLimiterServiceClient(http.DefaultClient, "http://"+node)
 	require.NoError(t, weir.Await(t.Context(), func(ctx context.Context) error {
 		a, err := client.Check(ctx, &weirv1.CheckRequest{Look: true, Attributes: map[string]string{"apiKey": key}})
 		for _, d := range a.GetDecisions() {
-			if d.GetPolicy() == policy && d.GetRemaining() == left {
+			if d.GetPolicy() == "pro-monthly" && d.GetRemaining() == left {
 				return nil
 			}
 		}
@@ -114,7 +114,7 @@ func (m *machine) runTrial(t *testing.T, weir *harness.Process) {
 	require.NoError(t, os.WriteFile(filepath.Join(m.Dir, "policies.yaml"), []byte(plans.Blocks(t, "yaml")[0]), 0o600))
 	require.NoError(t, os.WriteFile(filepath.Join(m.Dir, "customers.csv"), []byte(plans.Blocks(t, "csv")[0]), 0o600))
 	plans.Run(t, m.shell...)
-	m.awaitLook(t, weir, m.node, "key-of-acme", "pro-monthly", 1_000_000)
+	m.awaitLook(t, weir, m.node, "key-of-acme", 1_000_000)
 
 	app := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) { _, _ = io.WriteString(w, "items") }))
 	t.Cleanup(app.Close)
@@ -143,7 +143,7 @@ func (m *machine) addRegion(t *testing.T, first *harness.Redis) {
 		"WEIR_LISTEN="+listen, "WEIR_GRPC="+testenv.Address(t), "WEIR_GOSSIP="+testenv.Address(t))
 	require.NoError(t, node.AwaitURL(t.Context(), "http://"+listen+"/readyz"))
 	require.NoError(t, (&harness.Server{Process: node, URL: "http://" + listen}).AwaitRegions(t.Context(), 2))
-	m.awaitLook(t, node, listen, "second-key-of-acme", "pro-monthly", 999_998)
+	m.awaitLook(t, node, listen, "second-key-of-acme", 999_998)
 }
 
 func TestServeRefusesMistakes(t *testing.T) {

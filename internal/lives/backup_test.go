@@ -84,3 +84,15 @@ func TestTheLedgerRestoresUsageThatItsBackupLostToo(t *testing.T) {
 		})
 	}
 }
+
+func TestAFirstCheckIsReportedBeforeItsMeterCountsAsUnused(t *testing.T) {
+	example(t, "open", func(t *testing.T, l *life) {
+		l.look(acme("business", 1, "us")) // the record is then new, but compared
+		l.checkNow(acme("business", 1, "us"))
+		next := l.oracle.catalog
+		next.calendar.day = 10
+		l.apply(next, "the billing day is 10")
+		l.check(acme("business", 1, "eu"))
+		assert.Equal(t, "2027-01-01T00:00:00Z", l.bill(callsMeter, "acme").start)
+	})
+}

@@ -15,6 +15,8 @@ const (
 	// A change that is not urgent reaches another region within 5 s and the ledger within 30 s.
 	syncDelay   = 4 * time.Second
 	reportDelay = 20 * time.Second
+	// firstDelay is that of a new record. Coordinators take a meter for unused after 2 s without a report.
+	firstDelay = 500 * time.Millisecond
 	// replayDelay separates attempts to give the store what it missed.
 	replayDelay = time.Second
 	// syncTimeout is generous, so that a backlog slows syncs down instead of failing and repeating them.
@@ -42,6 +44,15 @@ func (k *Keeper) sync(ctx context.Context, jobs []job) {
 	})
 }
 
+// syncFirsts has new records reported at once: the ledger may hold more of one that this region had lost.
+func (k *Keeper) syncFirsts(ctx context.Context, jobs []job) {
+	jobs = slices.Clone(jobs) // the queue still reads them
+	for i := range jobs {
+		jobs[i].urgent = true
+	}
+	k.sync(ctx, jobs)
+}
+
 // syncJob sends a job's record to all regions, or to its backup.
 func (k *Keeper) syncJob(ctx context.Context, j *job) (syncResult, error) {
 	sent, err := k.copyToSend(ctx, j.Usage, syncTimeout)
@@ -52,8 +63,6 @@ func (k *Keeper) syncJob(ctx context.Context, j *job) (syncResult, error) {
 		return k.backUp(ctx, j.Account, &sent, region)
 	}
 	synced := k.syncWithAll(ctx, j.Usage, sent, syncTimeout)
-	// The ledger may hold more of a record that this region had lost.
-	j.urgent = j.urgent || !sent.Record.Compared
 	// A region that has the new terms takes its copy as complete, so it needs what the replies revealed.
 	if j.newTerms && synced.Record.Total().Spent > sent.Record.Total().Spent {
 		k.syncs.add(jobFor(j.Account, true))

@@ -50,6 +50,7 @@ type Config struct {
 }
 
 // Keeper is one node's work on usage records. A change passes from replays to syncs to reports.
+// firsts are the syncs of new records.
 type Keeper struct {
 	self    *cluster.Self
 	store   Store
@@ -60,7 +61,7 @@ type Keeper struct {
 
 	updates, ledgerReads              chan struct{}
 	held                              heldRecords
-	replays, syncs, reports           *jobQueue
+	replays, firsts, syncs, reports   *jobQueue
 	health                            sync.Map // *regionHealth by region
 	regions                           atomic.Pointer[regionList]
 	decisions, comparisons, handovers flights
@@ -78,6 +79,7 @@ func New(c Config) *Keeper {
 	dropped := c.Metrics.Dropped.WithLabelValues
 	k.replays = &jobQueue{work: c.Work, dropped: dropped("replay"), delay: replayDelay, batch: 256, workers: 2, maxRetries: 2 * maxJobs, run: k.replay}
 	k.syncs = &jobQueue{work: c.Work, dropped: dropped("sync"), delay: syncDelay, batch: 64, workers: 4, maxRetries: maxJobs / 2, run: k.sync}
+	k.firsts = &jobQueue{work: c.Work, dropped: dropped("sync"), delay: firstDelay, batch: 64, workers: 4, run: k.syncFirsts}
 	k.reports = &jobQueue{work: c.Work, dropped: dropped("report"), delay: reportDelay, batch: 500, workers: 2, maxRetries: maxJobs / 2, run: k.reportUsage}
 	return k
 }
@@ -87,7 +89,7 @@ func (k *Keeper) Supported() bool { return k.store != nil }
 
 // Lag returns the age of the oldest change that has not reached all regions, and the ledger.
 func (k *Keeper) Lag() (regions, ledger time.Duration) {
-	return max(k.syncs.lag(), k.replays.lag()), k.reports.lag()
+	return max(k.firsts.lag(), k.syncs.lag(), k.replays.lag()), k.reports.lag()
 }
 
 // Check is what a record has to learn of a check, beside its charge.
@@ -101,8 +103,8 @@ type Check struct {
 	Left int64
 	// Urgent has the record synced with the next batch.
 	Urgent bool
-	// NewTerms says that the record had other plans before.
-	NewTerms bool
+	// Created says that the region had no record, and NewTerms that it had other plans before.
+	Created, NewTerms bool
 	// Alone says that the policy decides without waiting for other regions, which must therefore know all usage.
 	Alone bool
 }
@@ -115,5 +117,9 @@ func (k *Keeper) Checked(c *Check) {
 	if j.Record.Terms = c.Terms; c.Admitted {
 		j.Record.Included = new(c.Terms.Included())
 	}
-	k.syncs.add(j)
+	if c.Created && !c.Urgent {
+		k.firsts.add(j)
+	} else {
+		k.syncs.add(j)
+	}
 }

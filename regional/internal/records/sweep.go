@@ -58,7 +58,7 @@ func (k *Keeper) Flush(ctx context.Context) error {
 		return fmt.Errorf("%d usage records wait in memory for Redis to answer", n)
 	}
 	// Queued jobs hold terms and denials that the store lacks. They stay queued, which does no harm.
-	for batch := range slices.Chunk(slices.Concat(k.syncs.pending(), k.reports.pending()), k.syncs.batch) {
+	for batch := range slices.Chunk(slices.Concat(k.firsts.pending(), k.syncs.pending(), k.reports.pending()), k.syncs.batch) {
 		if err := k.flush(ctx, batch); err != nil {
 			return err
 		}
