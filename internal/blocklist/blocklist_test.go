@@ -2,6 +2,7 @@ package blocklist_test
 
 import (
 	"fmt"
+	"strconv"
 	"sync"
 	"testing"
 	"time"
@@ -65,7 +66,7 @@ func conform(t *testing.T, s *blocklist.Store, policies *policystore.Store) {
 	var writers sync.WaitGroup
 	for i := range 10 {
 		writers.Go(func() {
-			_, err := s.Set(ctx, request(fmt.Sprint(i)), 0)
+			_, err := s.Set(ctx, request(strconv.Itoa(i)), 0)
 			assert.NoError(t, err)
 		})
 		follow()

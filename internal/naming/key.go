@@ -29,7 +29,9 @@ func (r *reading) makeKey(ctx context.Context, values []string) error {
 		if !given {
 			break
 		}
-		if r.Key = append(r.Key, value); !r.partial {
+		// A value that was looked up is in use, and its messages could reveal a secret.
+		typed := slices.Contains(r.arguments, value) || slices.Contains(r.arguments, name+"="+value)
+		if r.Key = append(r.Key, value); typed && !r.partial {
 			if err := r.checkValue(ctx, name, value); err != nil {
 				return err
 			}

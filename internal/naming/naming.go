@@ -10,6 +10,7 @@ import (
 	"maps"
 	"regexp"
 	"slices"
+	"strconv"
 	"strings"
 
 	"github.com/weirhq/weir/internal/directory"
@@ -53,6 +54,16 @@ func IsIdentifier(text string) bool { return quota.IsDigest(text) || redisKey.Ma
 
 // Digest returns the form in which Weir shows a secret value.
 func Digest(value string) string { return directory.HashKey(value).String() }
+
+// Unquote returns the value that a table shows as this text, whose quotes a shell may have removed. A text without escapes stays.
+func Unquote(text string) string {
+	for _, quoted := range []string{text, `"` + text + `"`} {
+		if value, err := strconv.Unquote(quoted); err == nil && quoted[0] == '"' {
+			return value
+		}
+	}
+	return text
+}
 
 // recall returns the meanings of an identifier that keep accepts.
 func (r *Resolver) recall(ctx context.Context, identifier string, keep func(Meaning) bool) ([]Meaning, error) {

@@ -28,21 +28,22 @@ type Name struct {
 // Resolve reads arguments, each NAME=VALUE or an identifier. Given a policy's id, it returns just
 // that policy's key, and arguments without a name stand for the missing values in their order.
 func (r *Resolver) Resolve(ctx context.Context, policy string, arguments []string) (Name, error) {
-	return (&reading{Resolver: r}).read(ctx, policy, arguments)
+	return (&reading{Resolver: r, arguments: arguments}).read(ctx, policy)
 }
 
 // ResolvePartly is Resolve for searches. It accepts the first values of a key alone, and keeps a digest whose value is unknown.
 func (r *Resolver) ResolvePartly(ctx context.Context, policy string, arguments []string) (Name, error) {
-	return (&reading{Resolver: r, partial: true}).read(ctx, policy, arguments)
+	return (&reading{Resolver: r, arguments: arguments, partial: true}).read(ctx, policy)
 }
 
 // reading is the state of one Resolve.
 type reading struct {
 	*Resolver
 	Name
-	partial bool
-	set     quota.Set
-	policy  *quota.Policy // nil when none was asked for
+	arguments []string
+	partial   bool
+	set       quota.Set
+	policy    *quota.Policy // nil when none was asked for
 }
 
 func invalid(format string, args ...any) error {
@@ -53,7 +54,7 @@ func (r *reading) warn(format string, args ...any) {
 	r.Warnings = append(r.Warnings, fmt.Sprintf(format, args...))
 }
 
-func (r *reading) read(ctx context.Context, policy string, arguments []string) (_ Name, err error) {
+func (r *reading) read(ctx context.Context, policy string) (_ Name, err error) {
 	if r.set, err = r.Policies(ctx); err != nil {
 		return Name{}, err
 	}
@@ -62,7 +63,10 @@ func (r *reading) read(ctx context.Context, policy string, arguments []string) (
 	}
 	r.Attributes = map[string]string{}
 	var values []string
-	for _, argument := range arguments {
+	for _, argument := range r.arguments {
+		if value := Unquote(argument); value != argument && !r.seen(ctx, argument) && r.seen(ctx, value) {
+			argument = value
+		}
 		switch name, value, _ := strings.Cut(argument, "="); {
 		case redisKey.MatchString(argument):
 			err = r.addRedisKey(ctx, argument)

@@ -117,7 +117,7 @@ func (b Blocks) target(ctx context.Context, vocabulary wire.Vocabulary, attribut
 func blockable(vocabulary wire.Vocabulary, attribute string) error {
 	describesRequest := func(name string) bool { return name == "route" || strings.HasPrefix(name, directory.ReservedPrefix) }
 	if describesRequest(attribute) {
-		return fmt.Errorf("%w: attribute: %.100s names no client; deny such requests with a policy that has limit: 0", quota.ErrInvalid, attribute)
+		return fmt.Errorf("%w: attribute: %.100s names no client; deny such requests with a policy that has capacity: 0", quota.ErrInvalid, attribute)
 	}
 	if vocabulary.Uses[attribute] > 0 {
 		return nil
@@ -163,7 +163,7 @@ func (b Blocks) RemoveBlock(ctx context.Context, r *weirv1.RemoveBlockRequest) (
 
 // spellings returns the targets in force that stand for a value or an identifier.
 func (b Blocks) spellings(ctx context.Context, vocabulary wire.Vocabulary, attribute, value string) (targets []block.Target, err error) {
-	wanted := block.Spellings(attribute, value)
+	wanted := slices.Concat(block.Spellings(attribute, value), block.Spellings(attribute, naming.Unquote(value)))
 	if naming.IsIdentifier(value) {
 		// A block is removed by the digest that lists show, whether or not its value can be found.
 		if name, err := b.Names.Resolve(ctx, "", []string{attribute + "=" + value}); err == nil {
