@@ -78,6 +78,7 @@ func (r *restorable) awaitCapacities(t *testing.T, role string, want map[string]
 			a, err := node.Check(t.Context(), &weirv1.CheckRequest{Look: true, Attributes: map[string]string{"k": key}})
 			require.NoError(c, err)
 			assert.Equal(c, capacity, a.GetDecisions()[0].GetLimit(), key)
+			assert.Equal(c, key == "lost" && capacity != 30, a.GetBlocked() != nil, "the block comes and goes with the override of %s", key)
 		}
 	})
 	t.Logf("the node had %v after %v", want, time.Since(began).Round(time.Millisecond))
@@ -87,6 +88,8 @@ func (r *restorable) awaitCapacities(t *testing.T, role string, want map[string]
 func (r *restorable) changeAfterBackup(t *testing.T) {
 	t.Helper()
 	_, err := weirv1connect.NewTokenServiceClient(r.as(t, "admin"), r.coordinator).RevokeToken(t.Context(), &weirv1.RevokeTokenRequest{Name: "viewer"})
+	require.NoError(t, err)
+	_, err = weirv1connect.NewBlockServiceClient(r.as(t, "admin"), r.coordinator).SetBlock(t.Context(), &weirv1.SetBlockRequest{Attribute: "k", Value: "lost"})
 	require.NoError(t, err)
 	r.override(t, "kept", 6)
 	r.override(t, "lost", 7)
