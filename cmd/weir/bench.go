@@ -84,8 +84,8 @@ func (c *cli) bench() *cobra.Command {
 			return err
 		}
 		fmt.Fprintln(c.err, "Running", stop)
-		sh := exec.CommandContext(ctx, "sh", "-c", stop) //nolint:gosec // the user's own command
-		sh.Stdin, sh.Stdout, sh.Stderr = c.in, c.err, c.err
+		sh := exec.CommandContext(ctx, "sh", "-c", stop)                                  //nolint:gosec // the user's own command
+		sh.Stdin, sh.Stdout, sh.Stderr = c.in, c.root.ErrOrStderr(), c.root.ErrOrStderr() // a file, which a daemon can keep open
 		if err := sh.Run(); err != nil {
 			return fmt.Errorf("--stop: %w", err)
 		}

@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -110,7 +111,7 @@ func (c *cli) blockList() *cobra.Command {
 				return err
 			}
 			for _, b := range page.GetBlocks() {
-				rows = append(rows, []string{blockCell(b), when(b.GetExpires()), when(b.GetCreated()), b.GetAuthor(), b.GetMessage()})
+				rows = append(rows, []string{blockCell(b), when(b.GetExpires()), when(b.GetCreated()), cmp.Or(b.GetAuthor(), "-"), cmp.Or(b.GetMessage(), "-")})
 				all.Blocks, r.After = append(all.Blocks, b), b
 			}
 			more = page.GetMore()

@@ -3,6 +3,8 @@ package main
 import (
 	"fmt"
 	"io"
+	"net/http"
+	"net/url"
 	"os"
 	"path/filepath"
 	"regexp"
@@ -75,9 +77,22 @@ func (t terminal) await(server int, line, pattern string) (group string) {
 	}
 }
 
+// lookUp searches in the console, and returns the page that it leads to.
+func (t terminal) lookUp(text string) string {
+	t.Helper()
+	page := fmt.Sprintf("http://127.0.0.1:%d/console/customer", t.port)
+	response, err := http.PostForm(page, url.Values{"other": {strings.ReplaceAll(text, " ", "\n")}}) //nolint:noctx // on loopback
+	require.NoError(t, err)
+	defer response.Body.Close()
+	body, err := io.ReadAll(response.Body)
+	require.NoError(t, err)
+	return string(body)
+}
+
 // printed collects the identifiers under which Weir shows the only customer of a policy.
 func (t terminal) printed(policy, name string) (redisKey string, all []string) {
 	t.ok(1, "check "+name)
+	t.ok(0, fmt.Sprintf("grant %s %s --amount 1 --id %[1]s", policy, name)) // makes the usage row at once
 	t.ok(0, fmt.Sprintf("override set %s %s -n limit=2000000", policy, name))
 	redisKey = t.await(1, "explain "+name, `in the logs: (\S+)`) // top and the log of denials print the same
 	all = []string{
@@ -103,6 +118,7 @@ func TestEveryPrintedIdentifierNamesItsCustomer(t *testing.T) {
 	} {
 		redisKey, printed := term.printed(policy, c.name)
 		shown := printed[1]
+		last := shown[strings.LastIndex(shown, " ")+1:]
 		assert.Equal(t, []string{shown, shown, shown}, printed[1:], "reports agree on one form")
 		assert.NotContains(t, shown, "sk_")
 		for _, id := range slices.Concat([]string{c.name, redisKey, shown}, c.other) {
@@ -119,12 +135,20 @@ func TestEveryPrintedIdentifierNamesItsCustomer(t *testing.T) {
 
 			grants++
 			granted := term.ok(0, fmt.Sprintf("grant %s %s --amount 1 --id %d -o json", policy, id, grants))
-			assert.Contains(t, granted, strings.Fields(shown)[strings.Count(shown, " ")])
+			assert.Contains(t, granted, last)
 			assert.Contains(t, term.ok(0, fmt.Sprintf("usage show %s %s", policy, id)), "lifetime")
 
 			term.ok(1, "check "+c.name)
 			term.await(3, fmt.Sprintf("reset --policy %s %s", policy, id), "^reset "+policy)
 
+			if !strings.HasPrefix(id, "--") {
+				page := term.lookUp(id)
+				assert.True(t, strings.Contains(page, policy) && strings.Contains(page, last), "the console shows %s of %s", policy, last)
+				assert.NotContains(t, page, "sk_")
+			}
+			if policy == "by-customer" && id != c.other[2] {
+				assert.Contains(t, term.ok(0, "customer show "+id), "initech")
+			}
 			if policy != "by-user" {
 				listed := strings.Fields(term.ok(0, "block "+id))[1]
 				term.await(1, "explain "+c.name, regexp.QuoteMeta(listed)+" is blocked")
@@ -178,6 +202,11 @@ func (t terminal) refusesWhatNamesNobody() {
 	assert.Contains(t, t.ok(1, "explain "+key), "by-address  denied")
 	assert.Equal(t, "reset by-address\n", t.ok(1, "reset "+key))
 	t.ok(1, "check api=login 203.0.113.7")
+
+	// A table quotes control characters, and the shell removes the quotes.
+	t.ok(1, "check tenant=\x1b[2J user=u")
+	assert.Equal(t, `blocked tenant="\x1b[2J" until it is unblocked`+"\n", t.ok(0, `block \x1b[2J`))
+	t.ok(0, `unblock tenant=\x1b[2J`)
 
 	t.ok(0, "override set by-address ip=203.0.113.7 -n capacity=0")
 	t.await(1, "explain "+key, "no request can pass a limit of 0")

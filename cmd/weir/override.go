@@ -167,7 +167,7 @@ func (c *cli) overrideList() *cobra.Command {
 		for _, o := range all.GetOverrides() {
 			shown := cmp.Or(keyCell(o.GetCustomer()), keyCell(o.GetKey())) // older coordinators send only the key
 			for ; o != nil; o = o.GetStanding() {
-				rows = append(rows, []string{o.GetPolicy(), shown, inline(o.GetNumbers().AsMap()), when(o.GetExpires()), o.GetAuthor(), o.GetMessage()})
+				rows = append(rows, []string{o.GetPolicy(), shown, inline(o.GetNumbers().AsMap()), when(o.GetExpires()), cmp.Or(o.GetAuthor(), "-"), cmp.Or(o.GetMessage(), "-")})
 			}
 		}
 		if all.GetMore() {

@@ -92,7 +92,7 @@ func (c *cli) policyGet() *cobra.Command {
 func (c *cli) printDocument(policies []quota.Policy) error {
 	text, err := quota.Marshal(policies)
 	if err == nil {
-		_, err = c.out.Write(text)
+		_, err = c.data.Write(text)
 	}
 	return err
 }
