@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
+	"net"
 	"net/http"
 	"time"
 
@@ -23,6 +24,7 @@ import (
 	customerspg "github.com/weirhq/weir/internal/customers/postgres"
 	"github.com/weirhq/weir/internal/denials"
 	denialspg "github.com/weirhq/weir/internal/denials/postgres"
+	"github.com/weirhq/weir/internal/gossip"
 	"github.com/weirhq/weir/internal/naming"
 	"github.com/weirhq/weir/internal/rpc/auth"
 	"github.com/weirhq/weir/internal/rpc/control"
@@ -86,7 +88,20 @@ func (c *CoordinatorConfig) Run(ctx context.Context) error {
 		return err
 	}
 	c.warnIfExposed(p, g, l.Addr())
-	reg := newRegistry()
+	return c.run(ctx, coordinatorResources{protection: p, ledger: ledger, http: l, gossip: g})
+}
+
+// coordinatorResources is what a coordinator loads and opens before its database.
+type coordinatorResources struct {
+	protection protection
+	ledger     usage.Config
+	http       net.Listener
+	gossip     *gossip.Gossip
+}
+
+// run opens the database and serves until ctx ends.
+func (c *CoordinatorConfig) run(ctx context.Context, r coordinatorResources) error {
+	p, ledger, l, g, reg := r.protection, r.ledger, r.http, r.gossip, newRegistry()
 	group, ctx := errgroup.WithContext(ctx)
 	policies, shares, entries := c.InMemory, coordinator.Store(coordinator.NewMemory()), usageStore(usage.NewMemory())
 	customerRows, blockRows, denied := customers.Backend(customersmem.New(c.InMemory)), blocklist.NewMemory(c.InMemory), denials.Store(denials.NewMemory())

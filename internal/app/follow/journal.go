@@ -29,8 +29,10 @@ func (s *Snapshot) replayJournal(file string) error {
 			return err
 		}
 		e.Set, e.Extended, e.Overrides, e.Layered = s.Set, s.Extended, s.Overrides, s.Layered
-		e.Schedules, e.replayed = append(s.Schedules, e.ChangedSchedules...), append(s.replayed, e.ChangedOverrides...)
-		e.Blocks, e.journaled = append(s.Blocks, e.ChangedBlocks...), true
+		e.Schedules, e.Blocks, e.replayed, e.journaled = s.Schedules, s.Blocks, s.replayed, true
+		e.Schedules = append(e.Schedules, e.ChangedSchedules...)
+		e.Blocks = append(e.Blocks, e.ChangedBlocks...)
+		e.replayed = append(e.replayed, e.ChangedOverrides...)
 		*s = e.Snapshot
 		return nil
 	})
