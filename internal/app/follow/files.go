@@ -53,7 +53,7 @@ func removeFile(file string) error {
 const entryHeader = 8
 
 func appendEntry(journal, entry []byte) []byte {
-	journal = binary.LittleEndian.AppendUint32(journal, uint32(len(entry))) //nolint:gosec // entries are far smaller
+	journal = binary.LittleEndian.AppendUint32(journal, uint32(len(entry)))
 	return append(binary.LittleEndian.AppendUint32(journal, crc32.ChecksumIEEE(entry)), entry...)
 }
 

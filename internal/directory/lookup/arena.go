@@ -35,7 +35,7 @@ func (a *arena) add(text []byte) ref {
 	if a.open == nil || a.open.Len()+size > a.open.Cap() {
 		a.openChunk(max(chunkBytes, size))
 	}
-	at, c := ref{a.last, uint32(a.open.Len())}, &a.chunks[a.last] //nolint:gosec // a chunk is small
+	at, c := ref{a.last, uint32(a.open.Len())}, &a.chunks[a.last]
 	a.open.Write(length)
 	a.open.Write(text)
 	c.text, c.used = a.open.String(), c.used+size
@@ -49,7 +49,7 @@ func (a *arena) openChunk(size int) {
 	if n := len(a.unused); n > 0 {
 		a.last, a.unused = a.unused[n-1], a.unused[:n-1]
 	} else {
-		a.last, a.chunks = uint32(len(a.chunks)), append(a.chunks, chunk{}) //nolint:gosec // memory ends first
+		a.last, a.chunks = uint32(len(a.chunks)), append(a.chunks, chunk{})
 	}
 	a.open = &strings.Builder{}
 	a.open.Grow(size)
@@ -76,7 +76,7 @@ func (a *arena) compact(move func(at ref, text string)) {
 		a.sparse = a.sparse[1:]
 		all := a.chunks[number].text
 		for rest := all; rest != ""; {
-			at := ref{number, uint32(len(all) - len(rest))} //nolint:gosec // a chunk is small
+			at := ref{number, uint32(len(all) - len(rest))}
 			var text string
 			text, rest = cutText(rest)
 			move(at, text)

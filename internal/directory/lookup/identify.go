@@ -23,7 +23,7 @@ type Match struct {
 	attributes string
 }
 
-func (r *record) match(key string) Match {
+func (r record) match(key string) Match {
 	return Match{ID: r.id, Region: r.region, Key: key, attributes: r.attributes}
 }
 

@@ -88,7 +88,7 @@ func addAttributes(to map[string]string, encoded string) {
 
 // appendKey writes the end as its distance from noEnd, so that most keys need one byte for it.
 func appendKey(b []byte, hash directory.KeyHash, ends keyEnd) []byte {
-	return appendNumber(appendNumber(b, uint64(hash)), uint64(ends-noEnd)) //nolint:gosec // allKeys converts it back
+	return appendNumber(appendNumber(b, uint64(hash)), uint64(ends-noEnd))
 }
 
 func (r record) allKeys() iter.Seq2[directory.KeyHash, keyEnd] {
@@ -97,7 +97,7 @@ func (r record) allKeys() iter.Seq2[directory.KeyHash, keyEnd] {
 			var hash, ends uint64
 			hash, rest = cutNumber(rest)
 			ends, rest = cutNumber(rest)
-			if !yield(directory.KeyHash(hash), keyEnd(ends)+noEnd) { //nolint:gosec // see appendKey
+			if !yield(directory.KeyHash(hash), keyEnd(ends)+noEnd) {
 				return
 			}
 		}

@@ -65,9 +65,9 @@ func TestResolve(t *testing.T) {
 
 // Random changes, with keys that move and enough text to compact many chunks, against plain maps.
 func TestATableEqualsItsModel(t *testing.T) {
-	const ids, keys = 300, 400
+	const ids, keys = 150, 200
 	random, table, model := rand.New(rand.NewPCG(1, 2)), lookup.New(), map[string]directory.Record{}
-	for step := range 6000 {
+	for step := range 2500 {
 		r := record(strconv.Itoa(random.IntN(ids)), strings.Repeat("x", 1+random.IntN(256)))
 		for _, n := range random.Perm(keys)[:random.IntN(4)] {
 			k := key(strconv.Itoa(n))

@@ -89,7 +89,8 @@ func Parse(text string) (r Receipt, err error) {
 		return r, ErrMalformed
 	}
 	r.At = time.UnixMicro(micros)
-	hasCustomer, ok := b[0] == versionWithCustomer, true
+	var ok bool
+	hasCustomer := b[0] == versionWithCustomer
 	if b = b[1+n : end]; hasCustomer {
 		if r.Customer, b, ok = cutText(b); !ok || r.Customer == "" {
 			return Receipt{}, ErrMalformed
