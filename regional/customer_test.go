@@ -145,9 +145,6 @@ func TestCorrectionsAndChangesFollowTheHomeRegion(t *testing.T) {
 			w.each(func(l *regional.Limiter) { l.SetRegions(quota.RegionList{"c": quota.RegionDraining}) })
 			assert.Equal(t, want, w.admitAll(t, "a", "b", "c"), "drained")
 			w.each(func(l *regional.Limiter) { l.SetRegions(nil) })
-			w.names = []string{"a", "b"}
-			assert.Zero(t, w.admitAll(t, "a", "b"), "gone")
-			w.names = []string{"a", "b", "c"}
 			assert.Zero(t, w.admitAll(t, "a", "b", "c"), "back")
 
 			enrol(table, "acme", "pro", "", "k")
@@ -156,5 +153,7 @@ func TestCorrectionsAndChangesFollowTheHomeRegion(t *testing.T) {
 			enrol(table, "acme", "pro", "c", "k")
 			assert.Zero(t, w.admitAll(t, "c"), "at home again")
 		}
+		enrol(table, "bolt", "pro", "gone", "k")
+		assert.Equal(t, 30, w.admitAll(t, "a", "b", "c"), "another region stands in")
 	})
 }
