@@ -106,6 +106,7 @@ func (t terminal) printed(policy, name string) (redisKey string, all []string) {
 }
 
 func TestEveryPrintedIdentifierNamesItsCustomer(t *testing.T) {
+	t.Parallel()
 	term := startTerminal(t)
 	grants := 0
 	for policy, c := range map[string]struct {
