@@ -57,7 +57,9 @@ func openSupportDesk(t *testing.T) *supportDesk {
 	}
 	older := httptest.NewServer(http.NotFoundHandler()) // a coordinator without the service
 	t.Cleanup(older.Close)
-	c.caller, c.nodes = c.as(t, "caller"), []*securedNode{c.startNode(t, "a", "--report-interval=100ms", "--coordinator="+older.URL)}
+	mixed := *c.secured
+	mixed.coordinator = older.URL + "," + c.coordinator
+	c.caller, c.nodes = c.as(t, "caller"), []*securedNode{mixed.startNode(t, "a", "--report-interval=100ms")}
 	as := func(role string) *visitor { return signedIn(t, c.client(t, ""), c.coordinator, c.tokens[role]) }
 	return &supportDesk{c, as("viewer"), as("editor")}
 }
@@ -137,12 +139,12 @@ func (d *supportDesk) explainDenials(t *testing.T) {
 
 	assert.Contains(t, d.act(http.StatusBadRequest, "block", "for", "a while", "message", "my reason"), `value="my reason"`)
 	d.act(http.StatusOK, "block", "for", "1h", "message", markup)
-	d.awaitText(t, acmePage, `Blocked by customer.*Block on customer`)
+	d.awaitText(t, acmePage, `This customer is blocked.*Block on customer`)
 	require.False(t, d.admits(t, 0, acme, 1))
 	d.awaitText(t, acmePage, `About 4 denied.*<td>Blocked</td>`) // looks count nothing
 	d.act(http.StatusOK, "unblock", "attribute", "customer", "value", "acme")
 	d.act(http.StatusOK, "block", "for", "ever", "key", "sha256:"+acme["apiKey"])
-	value := regexp.MustCompile(`Block on apiKey <bdi>(.*?)</bdi>`).FindStringSubmatch(d.awaitText(t, acmePage, `Blocked by apiKey.*Block on apiKey`))[1]
+	value := regexp.MustCompile(`Block on apiKey <bdi>(.*?)</bdi>`).FindStringSubmatch(d.awaitText(t, acmePage, `This apiKey is blocked.*Block on apiKey`))[1]
 	d.act(http.StatusOK, "unblock", "attribute", "apiKey", "value", value)
 	d.awaitText(t, acmePage, `alert good"><h2>Not limited`)
 

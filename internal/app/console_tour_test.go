@@ -136,7 +136,7 @@ func (b *browser) tourTheDirectory() {
 	b.click("[data-form=block] summary")
 	b.inspect("profile")
 	b.follow("[data-form=block] button")
-	b.await("#verdict", "Blocked by customer")
+	b.await("#verdict", "This customer is blocked")
 	b.click("[data-form=unblock] summary")
 	b.inspect("profile-blocked")
 	b.follow("[data-form=unblock] button")

@@ -1,0 +1,52 @@
+package console
+
+import (
+	"context"
+	"io"
+	"net/http"
+	"net/http/httptest"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/assert"
+
+	"github.com/weirhq/weir/quota"
+	"github.com/weirhq/weir/usage"
+)
+
+// silentRegion is a usage store to which the only region last reported an hour ago.
+type silentRegion struct {
+	usage.Store
+	usage.CheckpointStore
+}
+
+func (silentRegion) LatestCheckpoints(context.Context) (map[string]time.Time, error) {
+	return map[string]time.Time{"a": time.Now().Add(-time.Hour)}, nil
+}
+
+func (silentRegion) Recoveries(context.Context) ([]usage.Recovery, error) { return nil, nil }
+
+func (silentRegion) Regions() []string { return []string{"a"} }
+
+func (silentRegion) SyncQuota(context.Context, string, quota.Usage) (quota.Record, error) {
+	return quota.Record{}, quota.ErrUnavailable
+}
+
+func TestAnIncompleteDownloadNeverLooksComplete(t *testing.T) {
+	c, store := newConsole(t, &steadyNode{}), silentRegion{Store: usage.NewMemory()}
+	c.Usage.Ledger = usage.New(usage.Config{Store: store, Regions: store, Policies: c.Policies.Store})
+	warned := get(t, c, "usage.csv")
+	assert.Contains(t, warned.Body.String(), "Region a last reported")
+	assert.Empty(t, warned.Header().Get("Content-Disposition"))
+	file := get(t, c, "usage.csv?anyway=true")
+	assert.Equal(t, `attachment; filename="usage.csv"`, file.Header().Get("Content-Disposition"))
+	assert.Contains(t, file.Body.String(), "\ufeffmeter,customer,")
+
+	r := &request{Request: httptest.NewRequestWithContext(t.Context(), http.MethodGet, Path, nil)}
+	assert.PanicsWithValue(t, http.ErrAbortHandler, func() {
+		_ = c.download(t.Context(), httptest.NewRecorder(), r, "part.csv", func(_ context.Context, w io.Writer) error {
+			_, _ = io.WriteString(w, "first row\n")
+			return quota.ErrUnavailable
+		})
+	})
+}
