@@ -135,6 +135,9 @@ func (r *rules) attributeWarning(name, value string) string {
 }
 
 func (u *use) matches(name, value string) bool {
+	if u.matcher == nil && slices.Contains(u.patterns, value) { // spares a page of the console the matcher
+		return true
+	}
 	if u.matcher == nil {
 		var probes []quota.Policy
 		for i, pattern := range slices.Compact(slices.Sorted(slices.Values(u.patterns))) {

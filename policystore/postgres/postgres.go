@@ -121,6 +121,7 @@ func (b *Backend) FindOverrides(ctx context.Context, now time.Time, q policystor
 	list, err := query(ctx, b, scanOverride(new(int64)), overrideColumns+`
 		WHERE numbers IS NOT NULL AND (expires IS NULL OR expires > $1 OR `+hasStanding+`) AND ($2 = '' OR policy = $2) AND (policy, key) > ($3, $4)
 			AND ($5::text[] = '{}' OR key >= $5) AND ($6::text[] = '{}' OR key < $6)
+			AND ($7 = '' OR starts_with($7, 'sha256:') OR strpos(array_to_string(key, ''), $7) > 0) -- spares most rows the subquery
 			AND ($7 = '' OR EXISTS (SELECT FROM unnest(key) value WHERE strpos(value, $7) > 0
 				OR starts_with($7, 'sha256:') AND 'sha256:' || left(encode(sha256(convert_to(value, 'UTF8')), 'hex'), 16) = $7))
 		ORDER BY policy, key LIMIT $8`, now, q.Policy, q.After.Policy, notNull(q.After.Key), start, end, q.Search, q.Limit)
