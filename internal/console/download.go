@@ -55,7 +55,7 @@ func (c *Console) download(ctx context.Context, w http.ResponseWriter, r *reques
 	}
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), downloadTimeout)
 	defer cancel()
-	defer context.AfterFunc(r.Context(), cancel)()
+	defer context.AfterFunc(r.Context(), cancel)() //nolint:contextcheck // the browser's connection, without the page's timeout
 	// An expired read deadline also cancels the request. Only a test's recorder has no deadlines.
 	_ = http.NewResponseController(w).SetReadDeadline(time.Now().Add(downloadTimeout))
 	_ = http.NewResponseController(w).SetWriteDeadline(time.Now().Add(downloadTimeout))

@@ -49,22 +49,28 @@ func (c *Console) usageOfDigest(ctx context.Context, w http.ResponseWriter, r *r
 	}
 	v := usageView{k, newCustomerLink(k.Policy, k.Customer, "")}
 	c.addNames(ctx, []*customerLink{v.Who})
-	if v.Who.Owner != "" {
-		// The directory holds the value that gateways send. A raw key is another value, whose limits it cannot show.
-		attributes, err := c.Policies.Names.Reveal(ctx, keyAttributes(k.Policy, k.Customer))
-		if err == nil && slices.Equal(policies.Customer(k.Policy, attributes), k.Customer) {
-			var policy string // on a shared meter, the customer's plan selects it
-			if k.Policy.Meter == "" {
-				policy = k.Policy.ID
-			}
-			ref, err := c.referenceFor(policies, attributes, policy)
-			if err == nil {
-				redirect(w, ref.Link("customer"))
-			}
-			return err
-		}
+	if ref, ok := c.revealUsage(ctx, policies, v); ok {
+		redirect(w, ref.Link("customer"))
+		return nil
 	}
 	k.Missing = c.database.try(ctx, func(ctx context.Context) error { return c.readUsage(ctx, k, meter, k.Customer) })
 	c.render(w, r, page{template: "usage", Title: "Customer", Section: "Customers", View: v})
 	return nil
+}
+
+// revealUsage finds the value behind the digest of a directory's key. It may fail for a key that callers send raw.
+func (c *Console) revealUsage(ctx context.Context, policies *catalogue, v usageView) (ref reference, ok bool) {
+	if v.Who.Owner == "" {
+		return ref, false
+	}
+	p, shown := v.Card.Policy, v.Card.Customer
+	attributes, err := c.Policies.Names.Reveal(ctx, keyAttributes(p, shown))
+	if err != nil || !slices.Equal(policies.Customer(p, attributes), shown) {
+		return ref, false
+	}
+	ref, err = c.referenceFor(policies, attributes, "")
+	if p.Meter == "" { // on a shared meter, the customer's plan selects the policy
+		ref.Policy = p.ID
+	}
+	return ref, err == nil
 }

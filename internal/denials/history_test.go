@@ -3,6 +3,7 @@ package denials_test
 import (
 	"context"
 	"fmt"
+	"strconv"
 	"sync"
 	"testing"
 	"testing/synctest"
@@ -92,7 +93,7 @@ func TestAFullTallyKeepsCountingItsKeys(t *testing.T) {
 		reg := prometheus.NewRegistry()
 		tally := denials.NewTally(reg)
 		for i := range 50_010 {
-			tally.Add(fmt.Sprint(i), burst)
+			tally.Add(strconv.Itoa(i), burst)
 		}
 		tally.Add("0", burst)
 		require.NoError(t, tally.Flush(t.Context(), func(_ context.Context, counts []denials.Count) error {
