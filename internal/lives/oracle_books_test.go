@@ -241,6 +241,7 @@ func (o *oracle) book(r request, result outcome, now time.Time) {
 		o.events.note(a)
 		if r.rateLimited() { // the quota need not have been asked
 			a.denials = nil
+			o.events.note(a)
 		}
 		return full && !charged
 	}

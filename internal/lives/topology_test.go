@@ -49,7 +49,7 @@ func (l *life) restore(position int, meanwhile func()) {
 	l.cluster.usageRows = l.cluster.usageRows.upTo(position)
 	l.oracle.events.possible = slices.Concat(l.oracle.events.passed, l.oracle.events.possible)
 	for _, a := range l.oracle.accounts {
-		a.restored = true
+		a.restored, a.denials = true, nil // only the database knew of denials
 	}
 	l.must(l.cluster.startCoordinator())
 	meanwhile()
