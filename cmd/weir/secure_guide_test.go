@@ -57,7 +57,7 @@ func TestSecureAClusterGuide(t *testing.T) {
 		"weir status --token-file admin.token":          "VERSION",
 		"weir audit --limit 1 --token-file admin.token": "continue with --before ",
 		"weir audit bob --token-file admin.token":       "(database access)",
-		`weir token create $'a\nb' --token-file admin.token; weir audit $'a\nb' --token-file admin.token`: `"a\nb"`,
+		`weir token create $'a\nb' --token-file admin.token; weir audit $'a\nb' --token-file admin.token`: `create  a\nb `,
 		`[ "$(weir --version)" = "$(weir version)" ] && echo same`:                                        "same",
 	} {
 		out, _ := shell(script).CombinedOutput()

@@ -28,7 +28,7 @@ type auditView struct {
 
 type auditRow struct {
 	*weirv1.AuditEntry
-	// Who is nil for an entry without a key.
+	// The field Who is nil for an entry without a key.
 	Who     *customerLink
 	Changes []fieldChange
 }
