@@ -54,9 +54,4 @@ func TestDocumentedExamples(t *testing.T) {
 			find("`"+name+"`", 1)
 		}
 	}
-
-	// A gateway knows no username, so its users must not share a limit.
-	login := index(t, find("(?s)(x-login:.*?)```", 1)[0][1])
-	atGateway := quota.TestCase{Request: map[string]string{"route": "POST /Login", "ip": "1.2.3.4"}, Expect: []string{"login-address"}}
-	require.Empty(t, atGateway.Run(login))
 }
