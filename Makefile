@@ -4,6 +4,9 @@ GOLANGCI_LINT_VERSION := 2.15.0
 # The releases that make compat protects.
 RELEASED := 816d17712820a681a104352ca606bb69a1e9e31a 1ffa2f9522857e73f2baaf8cc17ba82b733bc57f
 
+# make test starts these first, so that none of them runs alone at the end.
+SLOWEST := ./regional ./internal/app ./cmd/weir
+
 .DEFAULT_GOAL := help
 MAKEFLAGS += --no-print-directory
 .PHONY: $(shell sed -n 's/^\([a-z][a-z-]*\):.*/\1/p' $(firstword $(MAKEFILE_LIST)))
@@ -21,7 +24,7 @@ dev: build ## run a coordinator, three regions and traffic in one process (needs
 	./bin/weir dev --traffic
 
 test: ## run every test with -race on real Redis, PostgreSQL and proxies
-	@scripts/test.sh -race ./... --then -C deploy/helm -count=1 ./...
+	@scripts/test.sh -race $(SLOWEST) ./... --then -C deploy/helm -count=1 ./...
 
 test-interop: ## test with Envoy, Traefik, Valkey, Kubernetes and other pinned programs; SUITES selects some (needs micromamba)
 	@scripts/interop.sh $(SUITES)
@@ -35,6 +38,7 @@ compat: ## check the API, flags, routes, stored data and mixed clusters against 
 soak: ## test 10,000 random schedules and 20,000 customer lives against their oracles, and 1,000 membership changes
 	WEIR_LIVES=20000 go test -timeout 0 -run TestLives ./internal/lives
 	WEIR_SCHEDULES=10000 go test -timeout 1h -run 'Schedule' ./regional
+	RAPID_CHECKS=2000 go test -timeout 1h -run 'TestStores' ./regional
 	WEIR_MEMBERS=100 go test -run 'ComeAndGo' ./internal/gossip
 
 bench: build ## measure the hot paths, and compare with envoyproxy/ratelimit, directly and through Envoy

@@ -25,7 +25,7 @@ need_backends
 go build -o bin/testrun ./internal/testenv/cmd/testrun
 # The race detector would wait a second at the end of each package.
 export GORACE="atexit_sleep_ms=0 ${GORACE:-}"
-# The same commit draws the same cases. make soak draws new ones.
+# The same commit draws the same cases. A plain go test, and make soak, draw new ones.
 export RAPID_SEED=${RAPID_SEED:-1}
 # -count=1: a cached result says nothing about a server that was started a second ago.
 bin/testrun -count=1 -timeout 20m "$@"
