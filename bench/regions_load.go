@@ -53,12 +53,12 @@ func (w *world) costOfLoad(ctx context.Context, perSecond int, duration time.Dur
 
 func (w *world) sendZipf(ctx context.Context, perSecond, checks int) []chaos.Answer {
 	random := rand.New(rand.NewPCG(1, 2))
-	customers := rand.NewZipf(random, zipfExponent, 1, uint64(w.customers-1)) //nolint:gosec // positive
+	customers := rand.NewZipf(random, zipfExponent, 1, uint64(w.customers-1))
 	answers := make([]chaos.Answer, checks)
 	var calls sync.WaitGroup
 	for i, began := 0, time.Now(); i < checks; i++ {
 		time.Sleep(time.Duration(i)*time.Second/time.Duration(perSecond) - time.Since(began))
-		customer := int(customers.Uint64()) //nolint:gosec // below w.customers
+		customer := int(customers.Uint64())
 		nodes := w.regions[customer%len(w.regions)]
 		node, a := nodes[random.IntN(len(nodes))], &answers[i]
 		calls.Go(func() {

@@ -85,7 +85,7 @@ func Sample(ctx context.Context, l *Load) (Work, error) {
 	zipf := rand.NewZipf(rand.New(rand.NewPCG(1, 2)), zipfExponent, 1, uint64(l.Customers*rate/l.ChecksPerSecond))
 	callers := make([]int, int(rate*SampleTime.Seconds()))
 	for i := range callers {
-		callers[i] = int(zipf.Uint64()) //nolint:gosec // at most 1e12
+		callers[i] = int(zipf.Uint64())
 	}
 	c := newCluster(l.index(), l.Regions)
 	if err := c.createRecords(ctx, l, callers); err != nil {
