@@ -218,7 +218,7 @@ func (c *call) printDenials(ctx context.Context, id string) error {
 	}
 	rows := [][]string{{"DAY (UTC)", "REASON", "POLICY", "DENIED"}}
 	for _, d := range a.GetCounts() {
-		rows = append(rows, []string{d.GetDay(), d.GetReason(), d.GetPolicy(), fmt.Sprint(d.GetDenied())})
+		rows = append(rows, []string{d.GetDay(), d.GetReason(), d.GetPolicy(), strconv.FormatInt(d.GetDenied(), 10)})
 	}
 	return c.print(a, rows...)
 }
