@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"math"
 	"regexp"
 	"slices"
 	"strconv"
@@ -86,6 +87,7 @@ func Read(data []byte) (*Sheet, error) {
 			return s, nil
 		case err != nil:
 			s.refuse(t.row, len(cells), `has a stray or missing quotation mark; enclose the cell in "..." and double each " within it`)
+		case len(cells) == 1 && cells[0] == "```": // the end of a Markdown block, whose start counts as a title
 		default:
 			s.readRow(t.row, cells)
 		}
@@ -215,8 +217,9 @@ func (s *Sheet) parse(cells []string) (c directory.Customer, problems []*directo
 		case directory.FieldRegion:
 			c.Region = cell
 		case directory.FieldBillingDay:
-			if day, _ := strconv.Atoi(cell); day >= 1 && day <= directory.MaxBillingDay {
-				c.BillingDay = day
+			// Programs write 15.0 in a column that has empty cells.
+			if day, _ := strconv.ParseFloat(strings.Replace(cell, ",", ".", 1), 64); day >= 1 && day <= directory.MaxBillingDay && day == math.Trunc(day) {
+				c.BillingDay = int(day)
 			} else {
 				problems = append(problems, &directory.FieldError{Field: name, Problem: fmt.Sprintf("must be a day of the month from 1 to %d, or empty", directory.MaxBillingDay)})
 			}

@@ -30,6 +30,7 @@ var forms = map[string]string{
 	"commas":       "id,name,apiKey,billingDay,tier\na,\"Café, \"\"€\"\"\",k1,15,gold\na,,k2,15,gold\nb\n",
 	"title":        "\uFEFFsep=;\r\nOur \"customers\", by id;;\r\n;;\r\n\r\n;ID;NAME;API Key;Billing_Day;Tier;\r\n; a ;\"Café, \"\"€\"\"\";;15;;\r\n;;;\r\n;a;;k1;;gold\r\n;a;;k2\r\n;a;;k1\r\n;b",
 	"tabs":         tabs,
+	"Markdown":     "```csv\n" + strings.Replace(tabs, "15", "15.0", 1) + "```\n",
 	"old Mac":      strings.ReplaceAll(tabs, "\n", ""),
 	"UTF-16":       utf16Of(binary.LittleEndian, "\uFEFF"+tabs),
 	"UTF-16BE":     utf16Of(binary.BigEndian, tabs),
