@@ -17,7 +17,6 @@ import (
 	"github.com/spf13/pflag"
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
-	"go.uber.org/goleak"
 	"google.golang.org/protobuf/types/known/structpb"
 
 	weirv1 "github.com/weirhq/weir/gen/weir/v1"
@@ -31,8 +30,7 @@ import (
 )
 
 func TestMain(m *testing.M) {
-	// A last question to a member that left ends by itself, within a second.
-	testenv.Main(m, goleak.IgnoreAnyFunction("github.com/hashicorp/memberlist.(*Memberlist).probeNode"))
+	testenv.Main(m)
 }
 
 type server interface {

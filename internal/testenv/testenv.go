@@ -30,6 +30,8 @@ func Main(m *testing.M, opts ...goleak.Option) {
 		code = max(code, 1)
 	}
 	if code == 0 {
+		// A probe in flight waits for its timeout after memberlist has shut down.
+		opts = append(opts, goleak.IgnoreAnyFunction("github.com/hashicorp/memberlist.(*Memberlist).probeNode"))
 		if err := goleak.Find(opts...); err != nil {
 			fmt.Fprintln(os.Stderr, "testenv: goroutines left after the tests:", err)
 			code = 1
