@@ -16,7 +16,7 @@ import (
 const (
 	spare = 4. / 3 // what to have for each unit of the expected load: peaks come, and nodes fail
 	cores = 4      // of the nodes to recommend
-	// bytesPerBucket is what TestKeysLeaveNoTraceInANode finds with a million keys, and bytesPerRecord what bench/regions.sh does.
+	// bytesPerBucket is what TestKeysLeaveNoTraceInANode finds with a million keys. bytesPerRecord is an estimate.
 	bytesPerBucket, bytesPerRecord = 201, 400
 	// recordScripts is the time of a quota's script in Redis, in scripts of a bucket. make bench measures it.
 	recordScripts = 2
