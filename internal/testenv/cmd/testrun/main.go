@@ -55,8 +55,7 @@ func run(ctx context.Context, args []string) (err error) {
 		if err != nil {
 			return err
 		}
-		total.passed += sum.passed
-		total.failed += sum.failed
+		total = total.plus(sum)
 	}
 	fmt.Println(total)
 	return total.err()

@@ -2,11 +2,13 @@ package main
 
 import (
 	"bufio"
-	"bytes"
 	"encoding/json"
 	"errors"
 	"fmt"
 	"io"
+	"maps"
+	"slices"
+	"strings"
 )
 
 // event is one line of `go test -json` (go doc test2json); build lines carry
@@ -22,12 +24,23 @@ type event struct {
 
 // summary counts tests and subtests. A skipped test counts as failed, and so
 // does a package that failed without one of its tests failing (it did not
-// build, timed out, or leaked).
+// build, crashed, timed out, or leaked).
 type summary struct {
 	passed, failed int
+	// recap has the start of each failure's output, for readers who see only the end of the log.
+	recap string
 }
 
-func (s summary) String() string { return fmt.Sprintf("%d passed, %d failed", s.passed, s.failed) }
+// recapLines is the most lines that the recap repeats of one failure.
+const recapLines = 15
+
+func (s summary) String() string {
+	return fmt.Sprintf("%s%d passed, %d failed", s.recap, s.passed, s.failed)
+}
+
+func (s summary) plus(o summary) summary {
+	return summary{s.passed + o.passed, s.failed + o.failed, s.recap + o.recap}
+}
 
 func (s summary) err() error {
 	switch {
@@ -40,13 +53,9 @@ func (s summary) err() error {
 }
 
 // summarise reads test events, prints one line per package and all that a failed
-// test printed, and counts.
+// or unfinished test printed, and counts.
 func summarise(events io.Reader, out io.Writer) (summary, error) {
-	var sum summary
-	type key struct{ pkg, test string }
-	printed := map[key]*bytes.Buffer{}
-	failures := map[string]int{}
-
+	r := report{out: out, packages: map[string]*packageRun{}}
 	lines := bufio.NewScanner(events)
 	lines.Buffer(nil, 16<<20)
 	for lines.Scan() {
@@ -56,50 +65,72 @@ func summarise(events io.Reader, out io.Writer) (summary, error) {
 			fmt.Fprintln(out, lines.Text())
 			continue
 		}
-		k := key{e.Package, e.Test}
-		switch e.Action {
-		case "build-output":
-			fmt.Fprint(out, e.Output)
-		case "output":
-			if printed[k] == nil {
-				printed[k] = &bytes.Buffer{}
-			}
-			printed[k].WriteString(e.Output)
-		case "pass":
-			if e.Test != "" {
-				sum.passed++
-			} else {
-				fmt.Fprintf(out, "ok    %s %.1fs\n", e.Package, e.Elapsed)
-			}
-			delete(printed, k)
-		case "skip":
-			if e.Test != "" {
-				sum.failed++
-				failures[e.Package]++
-				fmt.Fprintf(out, "SKIP  %s %s: a skipped test counts as failed\n%s", e.Package, e.Test, text(printed[k]))
-			}
-			delete(printed, k)
-		case "fail":
-			if e.Test != "" {
-				sum.failed++
-				failures[e.Package]++
-				fmt.Fprintf(out, "FAIL  %s %s\n%s", e.Package, e.Test, text(printed[k]))
-			} else {
-				if failures[e.Package] == 0 {
-					sum.failed++
-				}
-				fmt.Fprintf(out, "%sFAIL  %s %.1fs\n", text(printed[k]), e.Package, e.Elapsed)
-			}
-			delete(printed, k)
-		}
+		r.add(e)
 	}
-	return sum, lines.Err()
+	return r.sum, lines.Err()
 }
 
-// text is what was printed, or nothing.
-func text(b *bytes.Buffer) string {
-	if b == nil {
-		return ""
+// report is the state of summarise.
+type report struct {
+	out      io.Writer
+	sum      summary
+	packages map[string]*packageRun
+}
+
+// packageRun is a package whose tests are running.
+type packageRun struct {
+	// printed has the lines of each test that has not ended. The package's own are under "".
+	printed map[string][]string
+	failed  bool
+}
+
+func (r *report) add(e event) {
+	p := r.packages[e.Package]
+	if p == nil {
+		p = &packageRun{printed: map[string][]string{}}
+		r.packages[e.Package] = p
 	}
-	return b.String()
+	switch {
+	case e.Action == "build-output":
+		fmt.Fprint(r.out, e.Output)
+	case e.Action == "output" && !strings.HasPrefix(e.Output, "=== "):
+		p.printed[e.Test] = append(p.printed[e.Test], e.Output)
+	case e.Action == "pass" && e.Test == "":
+		fmt.Fprintf(r.out, "ok    %s %.1fs\n", e.Package, e.Elapsed)
+	case e.Action == "fail" && e.Test == "":
+		r.packageFailed(e, p)
+	case e.Action == "pass":
+		r.sum.passed++
+		delete(p.printed, e.Test)
+	case e.Action == "skip" && e.Test != "":
+		r.testFailed(p, e.Test, fmt.Sprintf("SKIP  %s %s: a skipped test counts as failed", e.Package, e.Test))
+	case e.Action == "fail":
+		r.testFailed(p, e.Test, fmt.Sprintf("FAIL  %s %s", e.Package, e.Test))
+	}
+}
+
+func (r *report) testFailed(p *packageRun, test, heading string) {
+	r.sum.failed++
+	p.failed = true
+	r.show(heading, p.printed[test])
+	delete(p.printed, test)
+}
+
+// packageFailed also shows the tests that never ended, because go test files
+// the report of a crash under the test that was running.
+func (r *report) packageFailed(e event, p *packageRun) {
+	if !p.failed {
+		r.sum.failed++
+	}
+	for _, test := range slices.Sorted(maps.Keys(p.printed)) {
+		if test != "" {
+			r.show(fmt.Sprintf("FAIL  %s %s did not finish", e.Package, test), p.printed[test])
+		}
+	}
+	r.show(fmt.Sprintf("FAIL  %s %.1fs", e.Package, e.Elapsed), p.printed[""])
+}
+
+func (r *report) show(heading string, lines []string) {
+	fmt.Fprintf(r.out, "%s\n%s", heading, strings.Join(lines, ""))
+	r.sum.recap += heading + "\n" + strings.Join(lines[:min(len(lines), recapLines)], "")
 }

@@ -12,6 +12,7 @@ func TestSummarise(t *testing.T) {
 		events string
 		want   summary
 		shows  string
+		recaps bool
 		ok     bool
 	}{
 		{
@@ -26,7 +27,7 @@ func TestSummarise(t *testing.T) {
 			events: `{"Action":"output","Package":"p","Test":"TestA","Output":"got 1\n"}
 {"Action":"fail","Package":"p","Test":"TestA"}
 {"Action":"fail","Package":"p"}`,
-			want: summary{failed: 1}, shows: "got 1",
+			want: summary{failed: 1}, shows: "got 1", recaps: true,
 		},
 		{
 			name: "a skip is a failure",
@@ -41,6 +42,13 @@ func TestSummarise(t *testing.T) {
 {"Action":"output","Package":"p","Output":"goroutines left\n"}
 {"Action":"fail","Package":"p"}`,
 			want: summary{passed: 1, failed: 1}, shows: "goroutines left",
+		},
+		{
+			name: "a crash shows what the running test printed",
+			events: `{"Action":"output","Package":"p","Test":"TestA","Output":"=== RUN   TestA\n"}
+{"Action":"output","Package":"p","Test":"TestA","Output":"fatal error: concurrent map writes\n"}
+{"Action":"fail","Package":"p"}`,
+			want: summary{failed: 1}, shows: "p TestA did not finish\nfatal error: concurrent map writes", recaps: true,
 		},
 		{
 			name: "a package that does not build",
@@ -67,7 +75,10 @@ func TestSummarise(t *testing.T) {
 			if err != nil {
 				t.Fatal(err)
 			}
-			if got != tc.want {
+			if tc.recaps && !strings.Contains(got.String(), tc.shows) {
+				t.Errorf("the summary is %q, want it to repeat %q", got, tc.shows)
+			}
+			if got.passed != tc.want.passed || got.failed != tc.want.failed {
 				t.Errorf("counted %v, want %v", got, tc.want)
 			}
 			if !strings.Contains(out.String(), tc.shows) {
