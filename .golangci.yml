@@ -72,6 +72,8 @@ linters:
           msg: write to an injected io.Writer, or log with slog
         - pattern: ^(panic|os\.Exit|log\.(Fatal|Panic)(|f|ln))$
           msg: below main, return the error
+        - pattern: ^synctest\.Test$
+          msg: use simtime.Test, which does not crash the race detector
     funlen:
       lines: 80
       statements: 50
@@ -173,6 +175,7 @@ linters:
       # Printing is what these programs and examples are for; a main ends its process.
       - path: ^(cmd/|internal/testenv/cmd/)|_test\.go
         linters: [forbidigo]
+        text: injected io.Writer|below main
 
 formatters:
   enable:

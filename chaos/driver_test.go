@@ -5,11 +5,11 @@ import (
 	"math/rand/v2"
 	"sync"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"github.com/weirhq/weir/chaos"
 	weirv1 "github.com/weirhq/weir/gen/weir/v1"
+	"github.com/weirhq/weir/internal/testenv/simtime"
 )
 
 // toy is a node over one central limiter per customer, up to 200 ms away.
@@ -38,7 +38,7 @@ func TestCustomers(t *testing.T) {
 	twice := chaos.Limit{Capacity: 40, Refill: 20}
 	play := func(product chaos.Limit, c chaos.Customers) chaos.Verdict {
 		var all []chaos.Answer
-		synctest.Test(t, func(t *testing.T) {
+		simtime.Test(t, func(t *testing.T) {
 			n := &toy{limit: product, keys: map[string]*chaos.Central{}}
 			regions := [][]chaos.Node{{n, n}, {n}, {n}}
 			for _, answers := range c.Play(t.Context(), regions, map[string]string{"line": "x"}) {

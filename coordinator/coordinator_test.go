@@ -5,10 +5,10 @@ import (
 	"math"
 	"reflect"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"github.com/weirhq/weir/coordinator"
+	"github.com/weirhq/weir/internal/testenv/simtime"
 	"github.com/weirhq/weir/policystore"
 	"github.com/weirhq/weir/policystore/memory"
 	"github.com/weirhq/weir/quota"
@@ -26,7 +26,7 @@ type cluster struct {
 // run plays a cluster in a bubble, whose clock does not wait.
 func run(t *testing.T, play func(*cluster)) {
 	t.Helper()
-	synctest.Test(t, func(t *testing.T) {
+	simtime.Test(t, func(t *testing.T) {
 		c := &cluster{t, coordinator.NewMemory(), policystore.New(memory.New()), map[string]float64{"ap": 0, "eu": 0, "us": 0}, nil}
 		capacity := int64(20)
 		if _, err := c.policies.Apply(t.Context(), policystore.Change{Policies: []quota.Policy{

@@ -3,7 +3,6 @@ package gateway_test
 import (
 	"fmt"
 	"testing"
-	"testing/synctest"
 
 	commonv3 "github.com/envoyproxy/go-control-plane/envoy/extensions/common/ratelimit/v3"
 	rlsv3 "github.com/envoyproxy/go-control-plane/envoy/service/ratelimit/v3"
@@ -12,6 +11,7 @@ import (
 
 	"github.com/weirhq/weir/gateway"
 	"github.com/weirhq/weir/headers"
+	"github.com/weirhq/weir/internal/testenv/simtime"
 )
 
 // askWith returns a function that calls the service without a network.
@@ -43,7 +43,7 @@ func TestDeniedHits(t *testing.T) {
 		{gateway.DeniedHitsCharge, 1, "denied for 804 s", 3197},
 		{gateway.DeniedHitsFree, 0, "400 left", 4400},
 	} {
-		synctest.Test(t, func(t *testing.T) {
+		simtime.Test(t, func(t *testing.T) {
 			ask := askWith(t, gateway.EnvoyOptions{DeniedHits: c.mode}, budgets)
 			var statuses []*rlsv3.RateLimitResponse_DescriptorStatus
 			for _, hits := range []uint64{c.hitsBefore, c.hitsBefore, c.hitsBefore, 600, 600, 600, 0} {

@@ -21,6 +21,7 @@ import (
 	"github.com/weirhq/weir/gateway"
 	"github.com/weirhq/weir/headers"
 	"github.com/weirhq/weir/internal/rpc"
+	"github.com/weirhq/weir/internal/testenv/simtime"
 	"github.com/weirhq/weir/quota"
 	"github.com/weirhq/weir/regional"
 )
@@ -119,7 +120,7 @@ func forward(t *testing.T, h http.Handler, options string, header ...string) *ht
 }
 
 func TestTwoKeysAreBothCounted(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	simtime.Test(t, func(t *testing.T) {
 		h := gateway.PrivateForwardAuth(limiter(t, `policies:
   - { id: key, key: [apiKey], capacity: 2, refillPerHour: 1, onStoreFailure: local }
   - { id: address, key: [ip], capacity: 10, refillPerHour: 1, onStoreFailure: local }`))

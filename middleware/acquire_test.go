@@ -16,6 +16,7 @@ import (
 	"github.com/weirhq/weir/embedded"
 	weirv1 "github.com/weirhq/weir/gen/weir/v1"
 	"github.com/weirhq/weir/internal/testenv/guide"
+	"github.com/weirhq/weir/internal/testenv/simtime"
 	"github.com/weirhq/weir/middleware"
 	"github.com/weirhq/weir/quota"
 	"github.com/weirhq/weir/regional"
@@ -43,7 +44,7 @@ func withLineNode(t *testing.T, test func(t *testing.T, n *lineNode)) {
   - { id: rows, match: { route: GET /export }, unit: rows, limit: 100/day, onStoreFailure: closed }
   - { id: plain, match: { job: mail }, limit: 1/m, onStoreFailure: closed }`))
 	require.NoError(t, err)
-	synctest.Test(t, func(t *testing.T) {
+	simtime.Test(t, func(t *testing.T) {
 		n := &lineNode{Limiter: embedded.New(regional.NewMemory(), policies, prometheus.NewRegistry())}
 		defer n.Close()
 		test(t, n)

@@ -21,6 +21,7 @@ import (
 
 	"github.com/weirhq/weir/embedded"
 	weirv1 "github.com/weirhq/weir/gen/weir/v1"
+	"github.com/weirhq/weir/internal/testenv/simtime"
 	"github.com/weirhq/weir/middleware"
 	"github.com/weirhq/weir/quota"
 	"github.com/weirhq/weir/regional"
@@ -56,7 +57,7 @@ func TestInvalidCostIsRefused(t *testing.T) {
 }
 
 func TestSlotsAreRenewed(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	simtime.Test(t, func(t *testing.T) {
 		l := middleware.New(middleware.Config{Node: nodeWith(t, `policies: [{ id: one, algorithm: concurrency, limit: 1, lease: 3s, onStoreFailure: local }]`)})
 		go get(l.HTTP(http.HandlerFunc(func(http.ResponseWriter, *http.Request) { time.Sleep(time.Minute) })), "/")
 		for second := 1; second < 70; second++ {
@@ -146,7 +147,7 @@ func TestCorrectionsCarryTheReceipt(t *testing.T) {
 }
 
 func TestQuotaIsSettledInItsOwnPeriod(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) { // starts at midnight
+	simtime.Test(t, func(t *testing.T) { // starts at midnight
 		n := nodeWith(t, `policies: [{ id: sold, algorithm: quota, limit: 2, period: hour, onStoreFailure: closed }]`)
 		defer n.Limiter.Limiter.Close()
 		l := middleware.New(middleware.Config{Node: n, Corrections: true})

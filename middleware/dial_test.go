@@ -10,7 +10,6 @@ import (
 	"sync"
 	"syscall"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"connectrpc.com/connect"
@@ -20,6 +19,7 @@ import (
 	weirv1 "github.com/weirhq/weir/gen/weir/v1"
 	"github.com/weirhq/weir/gen/weir/v1/weirv1connect"
 	"github.com/weirhq/weir/internal/testenv"
+	"github.com/weirhq/weir/internal/testenv/simtime"
 	"github.com/weirhq/weir/middleware"
 )
 
@@ -57,7 +57,7 @@ const nobody = `policies: [{ id: nobody, match: { route: "GET /" }, capacity: 0,
 
 func TestFailover(t *testing.T) {
 	for fault, uncounted := range map[string]int{"is down": 0, "is not ready": 0, "hangs": 1} {
-		synctest.Test(t, func(t *testing.T) {
+		simtime.Test(t, func(t *testing.T) {
 			f := &fleet{}
 			_, f.service = weirv1connect.NewLimiterServiceHandler(nodeWith(t, nobody))
 			client, err := middleware.DialNodes(middleware.DialConfig{URLs: []string{"a", "http://b/"}, HTTPClient: &http.Client{Transport: f}})

@@ -32,6 +32,7 @@ import (
 	weirv1 "github.com/weirhq/weir/gen/weir/v1"
 	"github.com/weirhq/weir/gen/weir/v1/weirv1connect"
 	"github.com/weirhq/weir/headers"
+	"github.com/weirhq/weir/internal/testenv/simtime"
 	"github.com/weirhq/weir/middleware"
 	"github.com/weirhq/weir/quota"
 	"github.com/weirhq/weir/regional"
@@ -80,7 +81,7 @@ func TestHTTP(t *testing.T) {
 }
 
 func TestWhoSleepsRetryAfterIsAdmitted(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	simtime.Test(t, func(t *testing.T) {
 		h := middleware.New(middleware.Config{Node: node(t), Identify: user}).HTTP(ok)
 		var all sync.WaitGroup
 		for i := range 1000 {
@@ -188,7 +189,7 @@ func (b *broken) Check(ctx context.Context, _ *weirv1.CheckRequest) (*weirv1.Che
 
 func TestNodeFails(t *testing.T) {
 	for _, closed := range []bool{false, true} {
-		synctest.Test(t, func(t *testing.T) {
+		simtime.Test(t, func(t *testing.T) {
 			hung := &broken{}
 			h := middleware.New(middleware.Config{Node: hung, Closed: func(map[string]string) bool { return closed }}).HTTP(ok)
 			want := map[bool]int{false: 204, true: 503}[closed]
@@ -287,7 +288,7 @@ func (l late) Check(ctx context.Context, r *weirv1.CheckRequest) (*weirv1.CheckR
 }
 
 func TestSlotsThatWereTakenTooLate(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	simtime.Test(t, func(t *testing.T) {
 		n := node(t)
 		l := middleware.New(middleware.Config{
 			Node: late{n}, Closed: func(map[string]string) bool { return true },
@@ -303,7 +304,7 @@ func TestSlotsThatWereTakenTooLate(t *testing.T) {
 
 // A node that hangs holds up a few requests, not all of those whose clients are impatient.
 func TestImpatientClientsOfAHungNode(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	simtime.Test(t, func(t *testing.T) {
 		served := 0
 		h := middleware.New(middleware.Config{Node: &broken{}}).HTTP(http.HandlerFunc(func(_ http.ResponseWriter, r *http.Request) {
 			if r.Context().Err() == nil {

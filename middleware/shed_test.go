@@ -7,12 +7,12 @@ import (
 	"net/http/httptest"
 	"sync"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"github.com/failsafe-go/failsafe-go/priority"
 	"github.com/stretchr/testify/assert"
 
+	"github.com/weirhq/weir/internal/testenv/simtime"
 	"github.com/weirhq/weir/middleware"
 )
 
@@ -69,13 +69,13 @@ func TestShedKeepsTheServiceUseful(t *testing.T) {
 	goodput := func(served map[priority.Priority]float64) float64 {
 		return (served[priority.High] + served[priority.Medium] + served[priority.Low]) / capacity / overload.Seconds()
 	}
-	synctest.Test(t, func(t *testing.T) {
+	simtime.Test(t, func(t *testing.T) {
 		served, offered := run(t, true)
 		t.Logf("served %v of %v, %.3f of the capacity", served, offered, goodput(served))
 		assert.GreaterOrEqual(t, goodput(served), 0.9)
 		assert.GreaterOrEqual(t, served[priority.High], 0.99*offered[priority.High])
 	})
-	synctest.Test(t, func(t *testing.T) {
+	simtime.Test(t, func(t *testing.T) {
 		served, offered := run(t, false)
 		t.Logf("without shedding, served %v of %v, %.3f of the capacity", served, offered, goodput(served))
 		assert.Less(t, goodput(served), 0.1)

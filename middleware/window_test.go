@@ -9,13 +9,13 @@ import (
 	"sync"
 	"sync/atomic"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"connectrpc.com/connect"
 	"github.com/stretchr/testify/assert"
 
 	weirv1 "github.com/weirhq/weir/gen/weir/v1"
+	"github.com/weirhq/weir/internal/testenv/simtime"
 	"github.com/weirhq/weir/middleware"
 )
 
@@ -41,7 +41,7 @@ func (n *slowNode) Check(ctx context.Context, _ *weirv1.CheckRequest) (*weirv1.C
 
 // Services that ask a node for three times what it can do get what it can do, and hear of the rest at once.
 func TestANodeIsNotAskedTooMuch(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	simtime.Test(t, func(t *testing.T) {
 		node := &slowNode{turn: make(chan struct{}, 1)}
 		var services [4]*middleware.Limiter
 		for i := range services {
@@ -110,7 +110,7 @@ func burst(l *middleware.Limiter, n int) int {
 }
 
 func TestASlowCheckCostsOneTimeoutAndNothingLater(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	simtime.Test(t, func(t *testing.T) {
 		n, began := &troubledNode{fault: hang}, time.Now()
 		l := middleware.New(middleware.Config{Node: n})
 		assert.Equal(t, 1, burst(l, 1))
@@ -128,7 +128,7 @@ func TestSheddingIsReportedAndEndsWithTheOverload(t *testing.T) {
 	var log strings.Builder
 	defer slog.SetDefault(slog.Default())
 	slog.SetDefault(slog.New(slog.NewTextHandler(&log, nil)))
-	synctest.Test(t, func(t *testing.T) {
+	simtime.Test(t, func(t *testing.T) {
 		n := &troubledNode{fault: func(context.Context) error { return connect.NewError(connect.CodeResourceExhausted, nil) }}
 		l := middleware.New(middleware.Config{Node: n})
 		for range 20 {

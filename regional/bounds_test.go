@@ -10,13 +10,13 @@ import (
 	"strings"
 	"sync/atomic"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
 	"github.com/weirhq/weir/internal/background"
+	"github.com/weirhq/weir/internal/testenv/simtime"
 	"github.com/weirhq/weir/quota"
 	"github.com/weirhq/weir/regional"
 )
@@ -54,7 +54,7 @@ func (sluggish) ScanRecords(context.Context, func(quota.Copy)) error {
 func onSluggishStore(t *testing.T, document string, test func(*testing.T, *regional.Limiter)) {
 	policies, err := quota.Parse([]byte(document))
 	require.NoError(t, err)
-	synctest.Test(t, func(t *testing.T) {
+	simtime.Test(t, func(t *testing.T) {
 		l := regional.New(regional.Config{Region: "a", Node: "a1", Store: sluggish{regional.NewMemory()}, Peers: alone{}, Metrics: regional.NewMetrics(nil)})
 		defer l.Close()
 		l.SetPolicies(quota.NewIndex(quota.Set{Revision: 1, Policies: policies}, nil))
@@ -63,8 +63,9 @@ func onSluggishStore(t *testing.T, document string, test func(*testing.T, *regio
 }
 
 func TestCallsToASlowStoreAreBounded(t *testing.T) {
+	bound := 256 * runtime.GOMAXPROCS(0) // simulated time may run on fewer processors
 	onSluggishStore(t, daily, func(t *testing.T, l *regional.Limiter) {
-		background.Parallel(make([]int, 256*runtime.GOMAXPROCS(0)+7), func(int, int) {
+		background.Parallel(make([]int, bound+7), func(int, int) {
 			_, _ = l.Check(t.Context(), regional.Request{Attributes: customer, Cost: 1})
 		})
 		assert.EqualValues(t, 7, l.Metrics.Activity().Overloads)

@@ -2,13 +2,13 @@ package regional_test
 
 import (
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
 	"github.com/weirhq/weir/internal/testenv"
+	"github.com/weirhq/weir/internal/testenv/simtime"
 	"github.com/weirhq/weir/quota"
 	"github.com/weirhq/weir/regional"
 )
@@ -22,7 +22,7 @@ func onBothStores(t *testing.T, document string, test func(t *testing.T, w *worl
 	}}
 	for name, store := range stores {
 		t.Run(name, func(t *testing.T) {
-			synctest.Test(t, func(t *testing.T) {
+			simtime.Test(t, func(t *testing.T) {
 				w := newWorld(t, 3, 1, store)
 				defer w.close()
 				w.applyDocument(t, document)

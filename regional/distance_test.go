@@ -9,13 +9,13 @@ import (
 	"strings"
 	"sync"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
 	"github.com/weirhq/weir/chaos"
+	"github.com/weirhq/weir/internal/testenv/simtime"
 	"github.com/weirhq/weir/quota"
 	"github.com/weirhq/weir/regional"
 )
@@ -28,7 +28,7 @@ func atDistances(t *testing.T, fields string, test func(t *testing.T, w *world))
 	require.NoError(t, err)
 	for name, regions := range map[string]int{"230 ms": 3, "unequal": 3, "five regions": 5} {
 		t.Run(name, func(t *testing.T) {
-			synctest.Test(t, func(t *testing.T) {
+			simtime.Test(t, func(t *testing.T) {
 				w := newWorld(t, regions, 1, healthy)
 				defer w.close()
 				if w.oneWay = 115 * ms; name == "unequal" {

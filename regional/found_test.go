@@ -11,6 +11,7 @@ import (
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
+	"github.com/weirhq/weir/internal/testenv/simtime"
 	"github.com/weirhq/weir/quota"
 	"github.com/weirhq/weir/regional"
 )
@@ -99,7 +100,7 @@ func TestFoundFaults(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			policies, err := quota.Parse([]byte("policies: " + c.policies))
 			require.NoError(t, err)
-			synctest.Test(t, func(t *testing.T) {
+			simtime.Test(t, func(t *testing.T) {
 				var stores []*faulty
 				w := newWorld(t, 3, 1, func(testing.TB) regional.Store {
 					stores = append(stores, &faulty{Memory: regional.NewMemory()})
@@ -124,7 +125,7 @@ func TestFoundFaults(t *testing.T) {
 func TestSlotsWithoutAStore(t *testing.T) {
 	policies, err := quota.Parse([]byte(`policies: [{ id: p, key: [k], algorithm: concurrency, limit: 12, lease: 30s, onStoreFailure: local }]`))
 	require.NoError(t, err)
-	synctest.Test(t, func(t *testing.T) {
+	simtime.Test(t, func(t *testing.T) {
 		store := &faulty{Memory: regional.NewMemory()}
 		w := newWorld(t, 1, 1, func(testing.TB) regional.Store { return store })
 		defer w.close()
@@ -217,7 +218,7 @@ func TestARegionDeniesByItself(t *testing.T) {
 	policies, err := quota.Parse([]byte(`policies: [{ id: p, key: [k], capacity: 90, refillPerSecond: 0.1, onStoreFailure: closed }]`))
 	require.NoError(t, err)
 	var calls atomic.Int64
-	synctest.Test(t, func(t *testing.T) {
+	simtime.Test(t, func(t *testing.T) {
 		w := newWorld(t, 3, 1, func(testing.TB) regional.Store { return counting{regional.NewMemory(), &calls} })
 		defer w.close()
 		w.apply(policies...)

@@ -7,19 +7,19 @@ import (
 	"sync"
 	"sync/atomic"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"github.com/stretchr/testify/assert"
 
 	"github.com/weirhq/weir/internal/testenv"
+	"github.com/weirhq/weir/internal/testenv/simtime"
 	"github.com/weirhq/weir/quota"
 	"github.com/weirhq/weir/regional"
 )
 
 // A Redis that answers nobody for two minutes costs a check its deadline, and nothing adds up meanwhile.
 func TestARedisThatHangsHoldsNobodyUp(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	simtime.Test(t, func(t *testing.T) {
 		var open atomic.Pointer[chan struct{}]
 		hang := func() (end func()) {
 			c := make(chan struct{})

@@ -12,6 +12,7 @@ import (
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
+	"github.com/weirhq/weir/internal/testenv/simtime"
 	"github.com/weirhq/weir/quota"
 	"github.com/weirhq/weir/regional"
 )
@@ -21,7 +22,7 @@ func inWorld(t *testing.T, document string, test func(t *testing.T, w *world)) {
 	t.Helper()
 	policies, err := quota.Parse([]byte(document))
 	require.NoError(t, err)
-	synctest.Test(t, func(t *testing.T) {
+	simtime.Test(t, func(t *testing.T) {
 		w := newWorld(t, 3, 1, healthy)
 		defer w.close()
 		w.apply(policies...)
@@ -113,7 +114,7 @@ func TestWithoutAStoreThePolicyDecides(t *testing.T) {
   - { id: open, match: { mode: open }, key: [k], capacity: 120, refillPerDay: 1, onStoreFailure: open }
   - { id: closed, match: { mode: closed }, key: [k], capacity: 120, refillPerDay: 1, onStoreFailure: closed }`))
 	require.NoError(t, err)
-	synctest.Test(t, func(t *testing.T) {
+	simtime.Test(t, func(t *testing.T) {
 		w := newWorld(t, 3, 1, away)
 		defer w.close()
 		w.apply(policies...)

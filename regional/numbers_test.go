@@ -6,12 +6,12 @@ import (
 	"slices"
 	"sync/atomic"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
+	"github.com/weirhq/weir/internal/testenv/simtime"
 	"github.com/weirhq/weir/quota"
 	"github.com/weirhq/weir/regional"
 )
@@ -41,7 +41,7 @@ func TestNumbersAtTheEdge(t *testing.T) {
 			policies, err := quota.Parse(fmt.Appendf(nil, "policies: [{ id: p, key: [k], onStoreFailure: closed, %s }]", numbers))
 			require.NoError(t, err)
 			quota.Lint(policies)
-			synctest.Test(t, func(t *testing.T) {
+			simtime.Test(t, func(t *testing.T) {
 				var calls atomic.Int64
 				w := newWorld(t, 3, 1, func(testing.TB) regional.Store { return counting{regional.NewMemory(), &calls} })
 				defer w.close()
@@ -100,7 +100,7 @@ func TestWhateverIsValidCanBeAsked(t *testing.T) {
 		"with a store": inMemory, "without": away,
 	} {
 		t.Run(name, func(t *testing.T) {
-			synctest.Test(t, func(t *testing.T) {
+			simtime.Test(t, func(t *testing.T) {
 				w := newWorld(t, 3, 1, store)
 				defer w.close()
 				for range 1000 {

@@ -6,7 +6,6 @@ import (
 	"sync"
 	"sync/atomic"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"github.com/stretchr/testify/assert"
@@ -14,6 +13,7 @@ import (
 
 	"github.com/weirhq/weir/chaos"
 	"github.com/weirhq/weir/internal/background"
+	"github.com/weirhq/weir/internal/testenv/simtime"
 	"github.com/weirhq/weir/quota"
 	"github.com/weirhq/weir/regional"
 )
@@ -30,7 +30,7 @@ func lone(t *testing.T, document string, l regional.Ledger, test func(*testing.T
 	t.Helper()
 	policies, err := quota.Parse([]byte(document))
 	require.NoError(t, err)
-	synctest.Test(t, func(t *testing.T) {
+	simtime.Test(t, func(t *testing.T) {
 		store := &faulty{Memory: regional.NewMemory()}
 		node := regional.New(regional.Config{Region: "a", Node: "a1", Store: store, Peers: alone{}, Ledger: l})
 		defer node.Close()
@@ -189,7 +189,7 @@ func TestAQuotaCountsAMissingRegionUnlessItIsRetired(t *testing.T) {
 	for state, want := range map[quota.RegionState]int{quota.RegionActive: 30, quota.RegionDraining: 90, quota.RegionRemoved: 90} {
 		policies, err := quota.Parse([]byte(monthly(90, "onStoreFailure: closed")))
 		require.NoError(t, err)
-		synctest.Test(t, func(t *testing.T) {
+		simtime.Test(t, func(t *testing.T) {
 			w, gone := newWorld(t, 3, 1, healthy), &atomic.Bool{}
 			defer w.close()
 			gone.Store(true)

@@ -13,6 +13,7 @@ import (
 
 	"github.com/stretchr/testify/assert"
 
+	"github.com/weirhq/weir/internal/testenv/simtime"
 	"github.com/weirhq/weir/quota"
 	"github.com/weirhq/weir/regional"
 )
@@ -129,7 +130,7 @@ func (p unorderedPeers) DecideQuota(ctx context.Context, region string, r region
 // quotaSchedule plays bursts and refunds, and returns by how much admitted minus refunded
 // ever exceeded the limit. It counts only what the caller sees.
 func quotaSchedule(t *testing.T, seed uint64, store func(testing.TB) regional.Store, broken rule) (overspend int64) {
-	synctest.Test(t, func(t *testing.T) {
+	simtime.Test(t, func(t *testing.T) {
 		r := rand.New(rand.NewPCG(seed, 4))
 		w := newWorld(t, 2+r.IntN(1+r.IntN(4)), seed, func(tb testing.TB) regional.Store {
 			tb.Helper()

@@ -8,13 +8,13 @@ import (
 	"sync"
 	"sync/atomic"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
 	"github.com/weirhq/weir/chaos"
+	"github.com/weirhq/weir/internal/testenv/simtime"
 	"github.com/weirhq/weir/quota"
 	"github.com/weirhq/weir/regional"
 )
@@ -57,7 +57,7 @@ func (l *ledger) billed() (used int) {
 func withLedger(t *testing.T, document string, test func(t *testing.T, w *world, l *ledger)) {
 	policies, err := quota.Parse([]byte(document))
 	require.NoError(t, err)
-	synctest.Test(t, func(t *testing.T) {
+	simtime.Test(t, func(t *testing.T) {
 		w, l := newWorld(t, 3, 1, healthy), &ledger{records: map[string]quota.Record{}}
 		defer w.close()
 		w.each(func(node *regional.Limiter) { node.Ledger = l })

@@ -7,7 +7,6 @@ import (
 	"strconv"
 	"sync"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"github.com/stretchr/testify/assert"
@@ -16,6 +15,7 @@ import (
 	"github.com/weirhq/weir/chaos"
 	"github.com/weirhq/weir/coordinator"
 	"github.com/weirhq/weir/internal/testenv"
+	"github.com/weirhq/weir/internal/testenv/simtime"
 	"github.com/weirhq/weir/policystore"
 	"github.com/weirhq/weir/policystore/memory"
 	"github.com/weirhq/weir/quota"
@@ -40,7 +40,7 @@ type fault struct {
 // shares move, calls between regions are late or lost, and the policy and its
 // overrides change. It returns the worst over-admission.
 func schedule(t *testing.T, seed uint64, newStore func(testing.TB) regional.Store, f fault) (excess float64) {
-	synctest.Test(t, func(t *testing.T) {
+	simtime.Test(t, func(t *testing.T) {
 		ctx, cancel := context.WithCancel(t.Context())
 		r := rand.New(rand.NewPCG(seed, 0))
 		w := newWorld(t, 2+r.IntN(3), seed, func(tb testing.TB) regional.Store {

@@ -10,12 +10,12 @@ import (
 	"sync"
 	"sync/atomic"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"pgregory.net/rapid"
 
 	"github.com/weirhq/weir/internal/testenv"
+	"github.com/weirhq/weir/internal/testenv/simtime"
 	"github.com/weirhq/weir/lua"
 	"github.com/weirhq/weir/quota"
 	"github.com/weirhq/weir/regional"
@@ -37,7 +37,7 @@ func TestLimitsHoldUnderParallelCalls(t *testing.T) {
 	}
 	t.Run("cluster", func(t *testing.T) { limitsHold(t, onCluster(t)) })
 	t.Run("scripts", func(t *testing.T) {
-		synctest.Test(t, func(t *testing.T) { limitsHold(t, testenv.Scripts(t)) })
+		simtime.Test(t, func(t *testing.T) { limitsHold(t, testenv.Scripts(t)) })
 	})
 }
 
@@ -88,13 +88,13 @@ func limitsHold(t *testing.T, s regional.Store) {
 func TestStoresGiveTheSameAnswers(t *testing.T) {
 	t.Run("cluster", func(t *testing.T) { sameAnswers(t, onCluster(t), false) })
 	t.Run("scripts", func(t *testing.T) {
-		synctest.Test(t, func(t *testing.T) { sameAnswers(t, testenv.Scripts(t), true) })
+		simtime.Test(t, func(t *testing.T) { sameAnswers(t, testenv.Scripts(t), true) })
 	})
 }
 
 // Redis keeps a key for up to 2 ms longer than memory does.
 func TestAReturnIsForgottenAfterAWholeRefill(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	simtime.Test(t, func(t *testing.T) {
 		loan, tracking := quota.Loan{Key: "{a}b", Capacity: 5.75, Refill: 1000}, quota.Tracking{Share: 0.25, Regions: 1}
 		for _, s := range []regional.TrackingStore{testenv.Scripts(t), regional.NewMemory()} {
 			for _, step := range []struct {

@@ -5,12 +5,12 @@ import (
 	"strconv"
 	"sync"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"github.com/stretchr/testify/assert"
 
 	"github.com/weirhq/weir/chaos"
+	"github.com/weirhq/weir/internal/testenv/simtime"
 	"github.com/weirhq/weir/quota"
 )
 
@@ -84,7 +84,7 @@ func TestOneCustomerBesideOneCentralBucket(t *testing.T) {
 		}
 		var all []chaos.Answer
 		var calls int64
-		synctest.Test(t, func(t *testing.T) {
+		simtime.Test(t, func(t *testing.T) {
 			w := newWorld(t, 3, uint64(i), inMemory)
 			w.apply(line.policy)
 			var mu sync.Mutex

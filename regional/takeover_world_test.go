@@ -9,10 +9,10 @@ import (
 	"strconv"
 	"sync"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"github.com/weirhq/weir/chaos"
+	"github.com/weirhq/weir/internal/testenv/simtime"
 	"github.com/weirhq/weir/quota"
 	"github.com/weirhq/weir/regional"
 )
@@ -40,7 +40,7 @@ func watch(t *testing.T, limit chaos.Limit, onStoreFailure string, test func(*te
 
 func watchOn(t *testing.T, store func(testing.TB) regional.Store, p quota.Policy, test func(*testing.T, *watched)) {
 	t.Helper()
-	synctest.Test(t, func(t *testing.T) {
+	simtime.Test(t, func(t *testing.T) {
 		p.ID, p.Key = "p", []string{"k"}
 		w := &watched{world: newWorld(t, 3, 1, store), policy: p}
 		w.apply(p)

@@ -11,12 +11,13 @@ import (
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
+	"github.com/weirhq/weir/internal/testenv/simtime"
 	"github.com/weirhq/weir/quota"
 	"github.com/weirhq/weir/regional"
 )
 
 func TestSamplingFindsHotKeysAndRareDenials(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	simtime.Test(t, func(t *testing.T) {
 		policies, err := quota.Parse([]byte(`policies: [{ id: p, key: [k], capacity: 100000, refillPerMinute: 1, onStoreFailure: local }]`))
 		require.NoError(t, err)
 		l := regional.New(regional.Config{Region: "a", Node: "a1", Store: regional.NewMemory(), Peers: alone{}, Metrics: regional.NewMetrics(prometheus.NewRegistry())})

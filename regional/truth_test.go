@@ -6,13 +6,13 @@ import (
 	"math"
 	"math/rand/v2"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
 	"github.com/weirhq/weir/chaos"
+	"github.com/weirhq/weir/internal/testenv/simtime"
 	"github.com/weirhq/weir/quota"
 	"github.com/weirhq/weir/regional"
 )
@@ -129,7 +129,7 @@ func (s *truthRun) reset() {
 // truthSchedule returns the wrong answers of one random schedule.
 func truthSchedule(t *testing.T, seed uint64, store func(testing.TB) regional.Store) (wrong map[string]string) {
 	wrong = map[string]string{}
-	synctest.Test(t, func(t *testing.T) {
+	simtime.Test(t, func(t *testing.T) {
 		r := rand.New(rand.NewPCG(seed, 2))
 		w := newWorld(t, 2+r.IntN(4), seed, store)
 		defer w.close()

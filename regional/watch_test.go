@@ -19,6 +19,7 @@ import (
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
+	"github.com/weirhq/weir/internal/testenv/simtime"
 	"github.com/weirhq/weir/quota"
 	"github.com/weirhq/weir/regional"
 )
@@ -82,7 +83,7 @@ func TestNoKeyIsALabel(t *testing.T) {
 
 // A node that is asked more than it can answer says so at once, and answers the others.
 func TestTooManyChecksAreRefused(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	simtime.Test(t, func(t *testing.T) {
 		answers := make(chan struct{})
 		l := regional.New(regional.Config{Region: "a", Node: "a1", Store: slow{answers: answers}, Peers: alone{}, Metrics: regional.NewMetrics(prometheus.NewRegistry())})
 		defer l.Close()

@@ -8,12 +8,12 @@ import (
 	"sync"
 	"sync/atomic"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
+	"github.com/weirhq/weir/internal/testenv/simtime"
 	"github.com/weirhq/weir/quota"
 	"github.com/weirhq/weir/regional"
 )
@@ -77,7 +77,7 @@ func TestEveryWayToCountOnAHotKey(t *testing.T) {
 			policies, err := quota.Parse(fmt.Appendf(nil, "policies: [{ id: p, key: [k], capacity: 1000, refillPerSecond: 1000, onStoreFailure: local, %s }]", c.options))
 			require.NoError(t, err)
 			var calls atomic.Int64
-			synctest.Test(t, func(t *testing.T) {
+			simtime.Test(t, func(t *testing.T) {
 				w := newWorld(t, 3, 1, func(testing.TB) regional.Store { return counting{regional.NewMemory(), &calls} })
 				defer w.close()
 				w.apply(policies...)
@@ -97,7 +97,7 @@ func TestChargesOfASpreadLimit(t *testing.T) {
 	policies, err := quota.Parse([]byte("policies: [{ id: p, key: [k], capacity: 1000, refillPerSecond: 10, scope: replicated, subBuckets: 64, onStoreFailure: closed }]"))
 	require.NoError(t, err)
 	var calls atomic.Int64
-	synctest.Test(t, func(t *testing.T) {
+	simtime.Test(t, func(t *testing.T) {
 		w := newWorld(t, 3, 1, func(testing.TB) regional.Store { return counting{regional.NewMemory(), &calls} })
 		defer w.close()
 		w.apply(policies...)

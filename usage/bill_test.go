@@ -6,12 +6,12 @@ import (
 	"net/http"
 	"strconv"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
+	"github.com/weirhq/weir/internal/testenv/simtime"
 	"github.com/weirhq/weir/policystore"
 	"github.com/weirhq/weir/policystore/memory"
 	"github.com/weirhq/weir/quota"
@@ -158,7 +158,7 @@ calls,acme,month:2024-01,2024-01-31,,10,true
 // TestLateReportsGiveTheSameDays delivers each day's report after a random delay, and some twice.
 func TestLateReportsGiveTheSameDays(t *testing.T) {
 	for seed := range uint64(50) {
-		synctest.Test(t, func(t *testing.T) {
+		simtime.Test(t, func(t *testing.T) {
 			random := rand.New(rand.NewPCG(seed, 0))
 			f := &fixture{tb: t, Ledger: usage.New(usage.Config{Store: usage.NewMemory(), Policies: policystore.New(memory.New())})}
 			account := quota.Account{Key: "k", Meter: "m", Policy: "p", Period: "lifetime", Customer: []string{"acme"}}

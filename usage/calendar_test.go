@@ -7,11 +7,11 @@ import (
 	"fmt"
 	"math/rand/v2"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/weirhq/weir/internal/testenv/simtime"
 	"github.com/weirhq/weir/policystore"
 	"github.com/weirhq/weir/policystore/memory"
 	"github.com/weirhq/weir/quota"
@@ -35,7 +35,7 @@ type business struct {
 
 func runBusiness(t *testing.T, test func(*testing.T, *business)) {
 	t.Helper()
-	synctest.Test(t, func(t *testing.T) {
+	simtime.Test(t, func(t *testing.T) {
 		time.Sleep(24*day + time.Hour)
 		b := &business{t: t, rows: memory.New()}
 		b.store = policystore.New(b.rows)

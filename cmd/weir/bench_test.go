@@ -9,7 +9,6 @@ import (
 	"os"
 	"strings"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
@@ -21,6 +20,7 @@ import (
 	"github.com/weirhq/weir/internal/rpc"
 	"github.com/weirhq/weir/internal/rpc/peer"
 	"github.com/weirhq/weir/internal/sizing"
+	"github.com/weirhq/weir/internal/testenv/simtime"
 	"github.com/weirhq/weir/middleware"
 	"github.com/weirhq/weir/quota"
 	"github.com/weirhq/weir/regional"
@@ -43,7 +43,7 @@ func (s *slow) Check(ctx context.Context, r *weirv1.CheckRequest) (*weirv1.Check
 
 // The benchmark finds out what a node can do. No time passes.
 func TestBench(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	simtime.Test(t, func(t *testing.T) {
 		policies, err := quota.Parse([]byte(benchPolicy))
 		require.NoError(t, err)
 		limiter := regional.New(regional.Config{

@@ -3,16 +3,16 @@ package background_test
 import (
 	"sync/atomic"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"github.com/stretchr/testify/assert"
 
 	"github.com/weirhq/weir/internal/background"
+	"github.com/weirhq/weir/internal/testenv/simtime"
 )
 
 func TestAPanicEndsOnlyItsJob(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	simtime.Test(t, func(t *testing.T) {
 		g, before := background.NewGroup(), background.Panics()
 		g.Go(func() { background.Every(g.Context(), time.Second, func() { panic("loop") }) })
 		g.Go(func() {
@@ -26,7 +26,7 @@ func TestAPanicEndsOnlyItsJob(t *testing.T) {
 }
 
 func TestOptionalJobsAreBounded(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	simtime.Test(t, func(t *testing.T) {
 		g := background.NewGroup()
 		defer g.Close()
 		var ran atomic.Int64

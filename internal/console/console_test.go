@@ -26,6 +26,7 @@ import (
 	"github.com/weirhq/weir/internal/naming"
 	"github.com/weirhq/weir/internal/rpc/auth"
 	"github.com/weirhq/weir/internal/rpc/control"
+	"github.com/weirhq/weir/internal/testenv/simtime"
 	"github.com/weirhq/weir/policystore"
 	"github.com/weirhq/weir/policystore/memory"
 	"github.com/weirhq/weir/quota"
@@ -101,7 +102,7 @@ func get(t *testing.T, c *Console, page string, cookies ...*http.Cookie) *httpte
 }
 
 func TestTheChartStaysLevelThroughMissedPollsAndRestarts(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	simtime.Test(t, func(t *testing.T) {
 		n := &steadyNode{started: time.Now().Add(-time.Hour), status: http.StatusOK}
 		c := newConsole(t, n)
 		go c.Run(t.Context())
@@ -127,7 +128,7 @@ func TestTheChartStaysLevelThroughMissedPollsAndRestarts(t *testing.T) {
 }
 
 func TestAnEmptyClusterWithAnOldNode(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	simtime.Test(t, func(t *testing.T) {
 		c := newConsole(t, &steadyNode{status: http.StatusNotFound})
 		assert.Contains(t, get(t, c, "hot-spots").Body.String(), "Sampling the nodes")
 		go c.Run(t.Context())
@@ -148,7 +149,7 @@ func TestAnEmptyClusterWithAnOldNode(t *testing.T) {
 }
 
 func TestASessionSurvivesSecretRotationAndExpires(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	simtime.Test(t, func(t *testing.T) {
 		c := newConsole(t, &steadyNode{})
 		c.Guard.Tokens = c.Policies.Store
 		token, err := c.Policies.Store.CreateToken(t.Context(), policystore.Token{Name: "ada", Role: policystore.Admin})

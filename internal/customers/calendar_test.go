@@ -4,13 +4,13 @@ import (
 	"math/rand/v2"
 	"strconv"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
 	"github.com/weirhq/weir/internal/directory"
+	"github.com/weirhq/weir/internal/testenv/simtime"
 	"github.com/weirhq/weir/quota"
 	"github.com/weirhq/weir/usage"
 )
@@ -21,7 +21,7 @@ const perModel = `policies: [{ id: models, algorithm: quota, period: month, key:
 
 // The clock of synctest starts on 1 January 2000.
 func TestBillingDayFollowsPlansAndYieldsToOverrides(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	simtime.Test(t, func(t *testing.T) {
 		b, acme := inMemory(t), customer("acme")
 		start := func(policy string, attributes map[string]string) string {
 			return b.account(t, policy, attributes, time.Now()).Start.Format("01-02 15h")
@@ -49,7 +49,7 @@ func TestBillingDayFollowsPlansAndYieldsToOverrides(t *testing.T) {
 
 func TestAnImportOfManyCalendarsNeedsEveryRegion(t *testing.T) {
 	for silent, want := range map[bool]int{false: 15, true: 1} {
-		synctest.Test(t, func(t *testing.T) {
+		simtime.Test(t, func(t *testing.T) {
 			b, edits := inMemory(t), make([]directory.Edit, 101)
 			for i := range edits {
 				edits[i] = directory.Edit{ID: strconv.Itoa(i), BillingDay: new(15)}
@@ -67,7 +67,7 @@ func TestAnImportOfManyCalendarsNeedsEveryRegion(t *testing.T) {
 // Whatever changes, a period that has usage keeps its bounds, and the next one starts at its end.
 func TestPeriodsNeitherOverlapNorLeaveGaps(t *testing.T) {
 	for seed := range uint64(20) {
-		synctest.Test(t, func(t *testing.T) {
+		simtime.Test(t, func(t *testing.T) {
 			b, acme, random := inMemory(t), customer("acme"), rand.New(rand.NewPCG(seed, 0))
 			zones := []string{"", "Pacific/Kiritimati", "America/Adak"}
 			last := b.account(t, "free", acme, time.Now())

@@ -6,7 +6,6 @@ import (
 	"strconv"
 	"sync"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
@@ -18,6 +17,7 @@ import (
 	denialspg "github.com/weirhq/weir/internal/denials/postgres"
 	"github.com/weirhq/weir/internal/directory"
 	"github.com/weirhq/weir/internal/testenv"
+	"github.com/weirhq/weir/internal/testenv/simtime"
 	"github.com/weirhq/weir/migrations"
 	"github.com/weirhq/weir/policystore/postgres"
 	"github.com/weirhq/weir/quota"
@@ -44,7 +44,7 @@ func (onlyAcme) GetMany(_ context.Context, ids []string) (map[string]directory.C
 }
 
 func TestDenialsAreKeptByDayForThirtyDays(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) { // starts on 2000-01-01
+	simtime.Test(t, func(t *testing.T) { // starts on 2000-01-01
 		tally, h := denials.NewTally(nil), denials.History{Store: denials.NewMemory(), Customers: onlyAcme{}}
 		go h.Run(t.Context())
 		report := func(ctx context.Context, counts []denials.Count) error {
@@ -89,7 +89,7 @@ func TestDenialsAreKeptByDayForThirtyDays(t *testing.T) {
 }
 
 func TestAFullTallyKeepsCountingItsKeys(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	simtime.Test(t, func(t *testing.T) {
 		reg := prometheus.NewRegistry()
 		tally := denials.NewTally(reg)
 		for i := range 50_010 {

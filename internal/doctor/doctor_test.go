@@ -7,7 +7,6 @@ import (
 	"net/http/httptest"
 	"strings"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"github.com/stretchr/testify/assert"
@@ -18,6 +17,7 @@ import (
 	"github.com/weirhq/weir/gen/weir/v1/weirv1connect"
 	"github.com/weirhq/weir/internal/doctor"
 	"github.com/weirhq/weir/internal/testenv"
+	"github.com/weirhq/weir/internal/testenv/simtime"
 	"github.com/weirhq/weir/lua"
 	"github.com/weirhq/weir/quota"
 	"github.com/weirhq/weir/regional"
@@ -96,7 +96,7 @@ func (n network) RoundTrip(r *http.Request) (*http.Response, error) {
 }
 
 func TestDiagnoseComparesProcesses(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	simtime.Test(t, func(t *testing.T) {
 		peers := network{
 			"healthy": {version: "v2", delay: 90 * time.Millisecond, skew: 500 * time.Millisecond},
 			"far":     {version: "v2", delay: 120 * time.Millisecond},

@@ -5,18 +5,18 @@ import (
 	"errors"
 	"sync/atomic"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"github.com/stretchr/testify/assert"
 
 	"github.com/weirhq/weir/internal/doctor"
+	"github.com/weirhq/weir/internal/testenv/simtime"
 	"github.com/weirhq/weir/policystore"
 	"github.com/weirhq/weir/usage"
 )
 
 func TestAnOutageResolvesNoFinding(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	simtime.Test(t, func(t *testing.T) {
 		var down, reviewed atomic.Bool
 		outage := func() error {
 			if down.Load() {

@@ -7,7 +7,6 @@ import (
 	"sync"
 	"sync/atomic"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"github.com/stretchr/testify/assert"
@@ -17,6 +16,7 @@ import (
 	"github.com/weirhq/weir/internal/background"
 	"github.com/weirhq/weir/internal/doctor"
 	"github.com/weirhq/weir/internal/gossip"
+	"github.com/weirhq/weir/internal/testenv/simtime"
 	"github.com/weirhq/weir/lua"
 	"github.com/weirhq/weir/quota"
 	"github.com/weirhq/weir/regional"
@@ -109,7 +109,7 @@ func (f *fleet) findings(span time.Duration) (messages []string) {
 }
 
 func TestARollingRestartIsNoFinding(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	simtime.Test(t, func(t *testing.T) {
 		f := &fleet{network: newNetwork(t), database: coordinator.NewMemory(), watches: map[*member]*doctor.Watch{}}
 		var all []*member
 		for i, region := range []string{"", "", "a", "a", "b"} {

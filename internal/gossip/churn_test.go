@@ -11,7 +11,6 @@ import (
 	"strconv"
 	"sync"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"github.com/hashicorp/memberlist"
@@ -19,6 +18,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/weirhq/weir/internal/gossip"
+	"github.com/weirhq/weir/internal/testenv/simtime"
 	"github.com/weirhq/weir/regional"
 )
 
@@ -125,7 +125,7 @@ func newNetwork(t *testing.T) *network {
 
 // run gives a test members of some regions, and lets them go at its end.
 func run(t *testing.T, regions []string, test func(n *network, all []*member)) {
-	synctest.Test(t, func(t *testing.T) {
+	simtime.Test(t, func(t *testing.T) {
 		n := newNetwork(t)
 		var all []*member
 		for _, region := range regions {

@@ -4,9 +4,9 @@ import (
 	"fmt"
 	"strings"
 	"testing"
-	"testing/synctest"
 	"time"
 
+	"github.com/weirhq/weir/internal/testenv/simtime"
 	"github.com/weirhq/weir/policystore"
 	"github.com/weirhq/weir/usage"
 )
@@ -48,7 +48,7 @@ type regionCopy struct {
 // live plays a life that starts at a given time. It returns the story if Weir and the oracle differ.
 func live(t *testing.T, born time.Time, c catalog, play func(*life)) (failure string) {
 	t.Helper()
-	synctest.Test(t, func(t *testing.T) {
+	simtime.Test(t, func(t *testing.T) {
 		time.Sleep(time.Until(born))
 		l := &life{
 			t: t, listed: map[string]*listing{}, everyRegion: map[string]bool{}, forgotten: map[regionCopy]bool{}, invoiced: map[accountID]row{},

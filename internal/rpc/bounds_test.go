@@ -19,6 +19,7 @@ import (
 	weirv1 "github.com/weirhq/weir/gen/weir/v1"
 	"github.com/weirhq/weir/internal/rpc"
 	"github.com/weirhq/weir/internal/rpc/node"
+	"github.com/weirhq/weir/internal/testenv/simtime"
 	"github.com/weirhq/weir/quota"
 	"github.com/weirhq/weir/regional"
 )
@@ -57,7 +58,7 @@ func TestBoundsOfCalls(t *testing.T) {
 }
 
 func TestHotKeysAreBounded(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	simtime.Test(t, func(t *testing.T) {
 		s, began := limiterWith(t, 1), time.Now()
 		monitor := &node.Monitor{Node: node.Service{Limiter: s}}
 		var samples sync.WaitGroup
@@ -85,7 +86,7 @@ func TestHotKeysAreBounded(t *testing.T) {
 // About 1,000 more checks are decided, and wait as results.
 func TestAStreamWhoseResultsAreNotReadIsHeldBack(t *testing.T) {
 	for size, most := range map[int]int{1: 5000, 4096: 1250} {
-		synctest.Test(t, func(t *testing.T) {
+		simtime.Test(t, func(t *testing.T) {
 			m := &weirv1.CheckBatchRequest{Checks: slices.Repeat([]*weirv1.CheckRequest{{Holder: strings.Repeat("x", size)}}, 50)}
 			s, received, gone := limiterWith(t, 1), 0, make(chan struct{})
 			stream := rpc.Stream{

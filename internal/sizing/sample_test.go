@@ -2,12 +2,12 @@ package sizing_test
 
 import (
 	"testing"
-	"testing/synctest"
 
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
 	"github.com/weirhq/weir/internal/sizing"
+	"github.com/weirhq/weir/internal/testenv/simtime"
 	"github.com/weirhq/weir/quota"
 )
 
@@ -24,7 +24,7 @@ func load(t *testing.T, plan string, regions int) *sizing.Load {
 
 func sample(t *testing.T, plan string, regions int) (w sizing.Work) {
 	t.Helper()
-	synctest.Test(t, func(t *testing.T) {
+	simtime.Test(t, func(t *testing.T) {
 		var err error
 		w, err = sizing.Sample(t.Context(), load(t, plan, regions))
 		require.NoError(t, err)

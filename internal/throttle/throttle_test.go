@@ -5,11 +5,11 @@ import (
 	"log/slog"
 	"strings"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"github.com/stretchr/testify/assert"
 
+	"github.com/weirhq/weir/internal/testenv/simtime"
 	"github.com/weirhq/weir/internal/throttle"
 )
 
@@ -17,7 +17,7 @@ func TestALineIsRepeatedAfterAMinuteOrForANewCause(t *testing.T) {
 	var out strings.Builder
 	defer slog.SetDefault(slog.Default())
 	slog.SetDefault(slog.New(slog.NewTextHandler(&out, nil)))
-	synctest.Test(t, func(t *testing.T) {
+	simtime.Test(t, func(t *testing.T) {
 		var log throttle.Log
 		for second := range 100 {
 			log.Warn(t.Context(), "slow", "second", second)

@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"github.com/stretchr/testify/assert"
@@ -12,10 +11,11 @@ import (
 
 	weirv1 "github.com/weirhq/weir/gen/weir/v1"
 	"github.com/weirhq/weir/internal/background"
+	"github.com/weirhq/weir/internal/testenv/simtime"
 )
 
 func TestAFlushOutlastsTheCallsThatWaitForIt(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	simtime.Test(t, func(t *testing.T) {
 		var flushes int
 		var failure error
 		d := &drainService{work: background.NewGroup(), flush: func(context.Context) error {

@@ -7,7 +7,6 @@ import (
 	"path/filepath"
 	"syscall"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
@@ -17,6 +16,7 @@ import (
 	weirv1 "github.com/weirhq/weir/gen/weir/v1"
 	"github.com/weirhq/weir/internal/directory/lookup"
 	"github.com/weirhq/weir/internal/rpc/auth"
+	"github.com/weirhq/weir/internal/testenv/simtime"
 	"github.com/weirhq/weir/policystore"
 	"github.com/weirhq/weir/quota"
 	"github.com/weirhq/weir/regional"
@@ -58,7 +58,7 @@ func TestWhatANodeKeeps(t *testing.T) {
 }
 
 func TestASilentCoordinatorIsLeft(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	simtime.Test(t, func(t *testing.T) {
 		ctx, cancel := context.WithTimeout(t.Context(), 90*time.Second)
 		defer cancel()
 		began := time.Now()
@@ -98,7 +98,7 @@ func TestASnapshotIsSyncedBeforeAndAfterItsRename(t *testing.T) {
 }
 
 func TestStandingOverridesAndSchedulesNeedNoCoordinator(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	simtime.Test(t, func(t *testing.T) {
 		const policies = `"policies":[{"id":"p","algorithm":"quota","period":"month","limit":1,"onStoreFailure":"open"}]}`
 		file := t.TempDir() + "/snapshot"
 		f := startFrom(t, file)

@@ -9,17 +9,17 @@ import (
 	"net/url"
 	"strings"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
 	"github.com/weirhq/weir/internal/harness/wan"
+	"github.com/weirhq/weir/internal/testenv/simtime"
 )
 
 func TestRelayDelaysWithoutLimitingThroughput(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	simtime.Test(t, func(t *testing.T) {
 		sender, from := net.Pipe()
 		to, receiver := net.Pipe()
 		go wan.Relay(from, to, time.Second)

@@ -6,7 +6,6 @@ import (
 	"net/http/httptest"
 	"strings"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"github.com/stretchr/testify/assert"
@@ -17,12 +16,13 @@ import (
 	"github.com/weirhq/weir/internal/rpc/auth"
 	"github.com/weirhq/weir/internal/rpc/control"
 	"github.com/weirhq/weir/internal/rpc/serve"
+	"github.com/weirhq/weir/internal/testenv/simtime"
 	"github.com/weirhq/weir/policystore"
 	"github.com/weirhq/weir/policystore/memory"
 )
 
 func TestTheClusterSecretCreatesAnAdminOnlyWhileThereIsNone(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	simtime.Test(t, func(t *testing.T) {
 		store := policystore.New(memory.New())
 		secrets, err := credentials.LoadSecrets(credentials.SecretSource{Secret: "cluster"})
 		require.NoError(t, err)

@@ -4,12 +4,12 @@ import (
 	"crypto/sha256"
 	"strings"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
+	"github.com/weirhq/weir/internal/testenv/simtime"
 	"github.com/weirhq/weir/policystore"
 	"github.com/weirhq/weir/quota"
 )
@@ -37,7 +37,7 @@ func FuzzStaticTokens(f *testing.F) {
 }
 
 func TestCachedTokensExpire(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	simtime.Test(t, func(t *testing.T) {
 		cache, hash := TokenCache{Follows: true}, sha256.Sum256([]byte("s"))
 		_, err := cache.Authenticate(t.Context(), "s")
 		require.ErrorIs(t, err, quota.ErrUnavailable, "so that the caller tries another node")

@@ -22,6 +22,7 @@ import (
 	"github.com/weirhq/weir/internal/rpc"
 	"github.com/weirhq/weir/internal/rpc/peer"
 	"github.com/weirhq/weir/internal/rpc/serve"
+	"github.com/weirhq/weir/internal/testenv/simtime"
 	"github.com/weirhq/weir/quota"
 	"github.com/weirhq/weir/regional"
 )
@@ -62,7 +63,7 @@ func (l link) RoundTrip(r *http.Request) (*http.Response, error) {
 func inNetwork(t *testing.T, dead, fields string, test func(t *testing.T, n *network)) {
 	policies, err := quota.Parse([]byte("policies: [{ id: p, key: [k], onStoreFailure: open, " + fields + " }]"))
 	require.NoError(t, err)
-	synctest.Test(t, func(t *testing.T) {
+	simtime.Test(t, func(t *testing.T) {
 		var members []regional.Member
 		for _, name := range []string{"a1", "a2", "b1", "b2"} {
 			members = append(members, regional.Member{Name: name, Region: name[:1], URL: "http://" + name})

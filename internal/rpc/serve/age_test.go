@@ -5,7 +5,6 @@ import (
 	"net"
 	"sync/atomic"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"github.com/stretchr/testify/assert"
@@ -16,6 +15,7 @@ import (
 	weirv1 "github.com/weirhq/weir/gen/weir/v1"
 	"github.com/weirhq/weir/internal/rpc/node"
 	"github.com/weirhq/weir/internal/rpc/serve"
+	"github.com/weirhq/weir/internal/testenv/simtime"
 	"github.com/weirhq/weir/middleware"
 )
 
@@ -34,7 +34,7 @@ func (c *connections) HandleConn(_ context.Context, event stats.ConnStats) {
 }
 
 func TestStreamsMoveToNewConnectionsWithoutLosingChecks(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	simtime.Test(t, func(t *testing.T) {
 		limiter, seen := emptyLimiter(), &connections{}
 		defer limiter.Limiter.Close()
 		server := serve.GRPC{Register: node.Service{Limiter: limiter}.RegisterGRPC, MaxAge: 5 * time.Minute, Options: []grpc.ServerOption{grpc.StatsHandler(seen)}}

@@ -23,6 +23,7 @@ import (
 	weirv1 "github.com/weirhq/weir/gen/weir/v1"
 	"github.com/weirhq/weir/gen/weir/v1/weirv1connect"
 	"github.com/weirhq/weir/internal/rpc/serve"
+	"github.com/weirhq/weir/internal/testenv/simtime"
 )
 
 // batchOf returns a valid batch of a little under so many MiB.
@@ -49,7 +50,7 @@ var encodings = map[string][]connect.ClientOption{
 }
 
 func TestMessageSize(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	simtime.Test(t, func(t *testing.T) {
 		shared := httpClient(t)
 		for name, options := range encodings {
 			client := weirv1connect.NewLimiterServiceClient(shared, "http://memory", options...)
@@ -70,7 +71,7 @@ func TestMessageSize(t *testing.T) {
 }
 
 func TestBytesInFlight(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	simtime.Test(t, func(t *testing.T) {
 		ctx, shared, before := t.Context(), httpClient(t), serve.Refused()
 		// A stream stalls one byte before the end of a message of 16 MiB.
 		body, upload := io.Pipe()
@@ -112,7 +113,7 @@ func TestBytesInFlight(t *testing.T) {
 }
 
 func TestElementsAndDepth(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	simtime.Test(t, func(t *testing.T) {
 		many, shared := &weirv1.CheckBatchRequest{Checks: slices.Repeat([]*weirv1.CheckRequest{{}}, 100_001)}, httpClient(t)
 		_, err := weirv1.NewLimiterServiceClient(dialInMemory(t, inMemory(t, serveBoundedGRPC))).CheckBatch(t.Context(), many)
 		assert.ErrorContains(t, err, "more than 100000")
@@ -134,7 +135,7 @@ func TestElementsAndDepth(t *testing.T) {
 
 func TestCallsOnOneConnectionAreBounded(t *testing.T) {
 	for want, server := range map[int]func(context.Context, net.Listener) error{1000: serveBoundedHTTP, 5000: serveBoundedGRPC} {
-		synctest.Test(t, func(t *testing.T) {
+		simtime.Test(t, func(t *testing.T) {
 			conn, err := inMemory(t, server).Dial()
 			require.NoError(t, err)
 			defer conn.Close()

@@ -5,7 +5,6 @@ import (
 	"net"
 	"net/http"
 	"testing"
-	"testing/synctest"
 
 	commonv3 "github.com/envoyproxy/go-control-plane/envoy/extensions/common/ratelimit/v3"
 	rlsv3 "github.com/envoyproxy/go-control-plane/envoy/service/ratelimit/v3"
@@ -21,11 +20,12 @@ import (
 	"github.com/weirhq/weir/internal/rpc/node"
 	"github.com/weirhq/weir/internal/rpc/peer"
 	"github.com/weirhq/weir/internal/rpc/serve"
+	"github.com/weirhq/weir/internal/testenv/simtime"
 )
 
 // Services without a limiter panic in every call.
 func TestAPanicFailsOnlyItsCall(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	simtime.Test(t, func(t *testing.T) {
 		ctx, before, mux := t.Context(), background.Panics(), http.NewServeMux()
 		mux.Handle(weirv1connect.NewLimiterServiceHandler(node.Service{}, serve.Options()))
 		mux.Handle(weirv1connect.NewRegionServiceHandler(peer.Server{}, serve.Options()))

@@ -7,7 +7,6 @@ import (
 	"net/http"
 	"sync"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
@@ -28,6 +27,7 @@ import (
 	"github.com/weirhq/weir/internal/rpc/node"
 	"github.com/weirhq/weir/internal/rpc/serve"
 	"github.com/weirhq/weir/internal/rpc/wire"
+	"github.com/weirhq/weir/internal/testenv/simtime"
 	"github.com/weirhq/weir/policystore"
 	"github.com/weirhq/weir/policystore/memory"
 	"github.com/weirhq/weir/quota"
@@ -81,7 +81,7 @@ func serveBoundedGRPC(ctx context.Context, l net.Listener) error {
 func TestStalledAndIdleConnectionsAreClosed(t *testing.T) {
 	const head = "POST /weir.v1.LimiterService/Check HTTP/1.1\r\nHost: weir\r\nContent-Type: application/json\r\nContent-Length: 2\r\n"
 	for sent, want := range map[string]time.Duration{"": 10 * time.Second, head: 10 * time.Second, head + "\r\n{": 30 * time.Second, head + "\r\n{}": 2 * time.Minute} {
-		synctest.Test(t, func(t *testing.T) {
+		simtime.Test(t, func(t *testing.T) {
 			conn, err := inMemory(t, serveBoundedHTTP).Dial()
 			require.NoError(t, err)
 			began := time.Now()
@@ -94,7 +94,7 @@ func TestStalledAndIdleConnectionsAreClosed(t *testing.T) {
 
 func TestStreamsOutliveTheRequestTimeouts(t *testing.T) {
 	for _, serve := range []func(context.Context, net.Listener) error{serveBoundedHTTP, serveBoundedGRPC} {
-		synctest.Test(t, func(t *testing.T) {
+		simtime.Test(t, func(t *testing.T) {
 			conn, began := dialInMemory(t, inMemory(t, serve)), time.Now()
 			stream, err := weirv1.NewLimiterServiceClient(conn).CheckStream(t.Context())
 			require.NoError(t, err)
@@ -108,7 +108,7 @@ func TestStreamsOutliveTheRequestTimeouts(t *testing.T) {
 			require.NoError(t, err)
 		})
 	}
-	synctest.Test(t, func(t *testing.T) { // a node follows over HTTP/1.1
+	simtime.Test(t, func(t *testing.T) { // a node follows over HTTP/1.1
 		l := inMemory(t, serveBoundedHTTP)
 		client := &http.Client{Transport: &http.Transport{DialContext: func(ctx context.Context, _, _ string) (net.Conn, error) { return l.DialContext(ctx) }}}
 		stream, err := weirv1connect.NewAccessServiceClient(client, "http://memory").WatchTokens(t.Context(), &weirv1.WatchTokensRequest{})
@@ -120,7 +120,7 @@ func TestStreamsOutliveTheRequestTimeouts(t *testing.T) {
 }
 
 func TestGRPCHealthAndKeepalive(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	simtime.Test(t, func(t *testing.T) {
 		conn := dialInMemory(t, inMemory(t, serveBoundedGRPC), grpc.WithKeepaliveParams(keepalive.ClientParameters{Time: 10 * time.Second, PermitWithoutStream: true}))
 		for _, want := range []string{"NOT_SERVING", "SERVING"} {
 			for _, service := range []string{"", "ratelimit", "weir.v1.LimiterService", "envoy.service.ratelimit.v3.RateLimitService"} {

@@ -7,7 +7,6 @@ import (
 	"net/http"
 	"net/http/httptest"
 	"testing"
-	"testing/synctest"
 
 	"connectrpc.com/connect"
 	"github.com/stretchr/testify/assert"
@@ -15,6 +14,7 @@ import (
 	weirv1 "github.com/weirhq/weir/gen/weir/v1"
 	"github.com/weirhq/weir/gen/weir/v1/weirv1connect"
 	"github.com/weirhq/weir/internal/rpc/serve"
+	"github.com/weirhq/weir/internal/testenv/simtime"
 	"github.com/weirhq/weir/quota"
 )
 
@@ -36,7 +36,7 @@ func FuzzUnary(f *testing.F) {
 	}
 	reference := connect.NewUnaryHandlerSimple(weirv1connect.LimiterServiceCheckProcedure, call, serve.Options())
 	f.Fuzz(func(t *testing.T, timeout, version, encoding string, body []byte) {
-		synctest.Test(t, func(t *testing.T) { // no timeout expires by chance
+		simtime.Test(t, func(t *testing.T) { // no timeout expires by chance
 			answer := func(h http.Handler) string {
 				r, w := httptest.NewRequestWithContext(t.Context(), http.MethodPost, weirv1connect.LimiterServiceCheckProcedure, bytes.NewReader(body)), httptest.NewRecorder()
 				r.Header = http.Header{

@@ -5,20 +5,20 @@ import (
 	"strconv"
 	"sync/atomic"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	dto "github.com/prometheus/client_model/go"
 	"github.com/stretchr/testify/assert"
 
 	"github.com/weirhq/weir/internal/background"
+	"github.com/weirhq/weir/internal/testenv/simtime"
 	"github.com/weirhq/weir/quota"
 	"github.com/weirhq/weir/regional/internal/cluster"
 	"github.com/weirhq/weir/regional/internal/observe"
 )
 
 func TestAFullQueueDropsRetriesFirst(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	simtime.Test(t, func(t *testing.T) {
 		k := New(Config{Work: background.NewGroup(), Metrics: observe.NewMetrics(nil)})
 		dropped := func() float64 {
 			var m dto.Metric
@@ -49,7 +49,7 @@ func TestBackgroundWorkKeepsTheDenialOfALaterCheck(t *testing.T) {
 }
 
 func TestHeldRecordsAreBounded(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	simtime.Test(t, func(t *testing.T) {
 		k := New(Config{Self: &cluster.Self{}, Work: background.NewGroup(), Metrics: observe.NewMetrics(nil)})
 		defer k.work.Close()
 		k.replays.run = func(context.Context, []job) {}

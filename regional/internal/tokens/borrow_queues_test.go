@@ -3,13 +3,14 @@ package tokens
 import (
 	"strconv"
 	"testing"
-	"testing/synctest"
 
 	"github.com/stretchr/testify/assert"
+
+	"github.com/weirhq/weir/internal/testenv/simtime"
 )
 
 func TestQueuesOfAFloodOfKeysAreForgotten(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	simtime.Test(t, func(t *testing.T) {
 		var queues borrowQueues
 		for i := range 200_001 {
 			queues.get(Bucket{Key: strconv.Itoa(i)})

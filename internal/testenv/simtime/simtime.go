@@ -1,0 +1,46 @@
+// Package simtime runs tests in the simulated time of [testing/synctest].
+package simtime
+
+import (
+	"runtime"
+	"sync"
+	"testing"
+	"testing/synctest"
+)
+
+// Test is [synctest.Test], made safe for the race detector.
+//
+// The timers of a bubble share one context of the race detector, and a timer that is
+// already due runs on the thread that waits for it. When two threads do that at once, the
+// process dies with "ThreadSanitizer: CHECK failed" (https://go.dev/issue/78156). Under
+// the race detector, the process therefore has one processor while any bubble runs. The
+// detector still finds races, because it compares synchronisation and not timing.
+func Test(t *testing.T, f func(*testing.T)) {
+	t.Helper()
+	if raceDetector {
+		defer oneProcessor()()
+	}
+	synctest.Test(t, f) //nolint:forbidigo // the one caller
+}
+
+var bubbles struct {
+	mu      sync.Mutex
+	running int
+	// procs is GOMAXPROCS before the first running bubble began.
+	procs int
+}
+
+func oneProcessor() (restore func()) {
+	bubbles.mu.Lock()
+	defer bubbles.mu.Unlock()
+	if bubbles.running++; bubbles.running == 1 {
+		bubbles.procs = runtime.GOMAXPROCS(1)
+	}
+	return func() {
+		bubbles.mu.Lock()
+		defer bubbles.mu.Unlock()
+		if bubbles.running--; bubbles.running == 0 {
+			runtime.GOMAXPROCS(bubbles.procs)
+		}
+	}
+}
