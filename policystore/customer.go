@@ -8,6 +8,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/weirhq/weir/internal/directory"
 	"github.com/weirhq/weir/quota"
 )
 
@@ -48,7 +49,7 @@ func (c *customer) limit(policy int) *quota.Limit {
 
 // base returns the calendar that is asked for at a time, without overrides.
 func (c *customer) base(at time.Time) quota.Calendar {
-	if c.directory == nil {
+	if c.directory == nil || !byCustomer(&c.policies[0]) {
 		return c.policies[0].Calendar()
 	}
 	return c.policies[0].Calendar().With(c.directory.Wanted(at))
@@ -120,7 +121,7 @@ func (s *Store) reschedule(ctx context.Context, policies []quota.Policy, e *over
 	}
 	overrides := slices.Clone(c.overrides)
 	overrides[c.position(e.Policy)] = e.after
-	at := now().Add(notice)
+	at := now().Add(directory.Notice)
 	base := c.base(at)
 	from := base.With(schedule.Wanted(at))
 	followOverrides(&schedule, at, e.standingCalendar(lastCalendar(&schedule), overrides), overrides)

@@ -14,8 +14,13 @@ func (s *Store) UseCalendars(of func(ctx context.Context, customer string) (*quo
 
 // CustomerSchedule returns the directory's schedule for a key of a quota, or nil. p may be nil.
 func (s *Store) CustomerSchedule(ctx context.Context, p *quota.Policy, attributes map[string]string) (*quota.Schedule, error) {
-	if s.calendars == nil || p == nil || len(p.Key) == 0 || p.Key[0] != "customer" {
+	if s.calendars == nil || p == nil || len(p.Key) == 0 {
 		return nil, nil
+	}
+	if !byCustomer(p) {
+		if meter, err := readSchedule(ctx, s.rows, p.MeterName(), ""); err != nil || meter == nil || len(meter.Rekeyed) == 0 {
+			return nil, err
+		}
 	}
 	return s.calendars(ctx, attributes[p.Key[0]])
 }

@@ -9,11 +9,9 @@ import (
 	"strconv"
 	"time"
 
+	"github.com/weirhq/weir/internal/directory"
 	"github.com/weirhq/weir/quota"
 )
-
-// firstReportDelay is the time in which a node reports a customer's first check of a period.
-const firstReportDelay = 2 * time.Second
 
 // MeterUsage summarises the reported usage of a meter.
 type MeterUsage struct {
@@ -47,8 +45,16 @@ func quotasByMeter(policies []quota.Policy) map[string][]quota.Policy {
 }
 
 func newMeterSchedule(p *quota.Policy) *quota.Schedule {
-	return &quota.Schedule{Meter: p.MeterName(), Unit: p.Unit, First: p.Calendar()}
+	return &quota.Schedule{Meter: p.MeterName(), Unit: p.Unit, First: p.Calendar(), ByCustomer: byCustomer(p)}
 }
+
+// byCustomer reports whether a quota follows the calendars of the customer directory.
+func byCustomer(p *quota.Policy) bool {
+	return len(p.Key) > 0 && p.Key[0] == directory.CustomerAttribute
+}
+
+// endsByCustomer reports whether a meter follows them after its last change.
+func endsByCustomer(s *quota.Schedule) bool { return s.ByCustomer != (len(s.Rekeyed)%2 == 1) }
 
 // meterPlan is the effect of a new revision on the meters.
 type meterPlan struct {
@@ -66,14 +72,14 @@ func (s *Store) planMeters(ctx context.Context, before, after []quota.Policy, dr
 		return plan, nil
 	}
 	if !dryRun {
-		plan.reportsDue = plan.reportsDue.Add(firstReportDelay)
+		plan.reportsDue = plan.reportsDue.Add(directory.FirstReportDelay)
 	}
 	olds, news := quotasByMeter(before), quotasByMeter(after)
 	names := slices.AppendSeq(slices.Collect(maps.Keys(olds)), maps.Keys(news))
 	slices.Sort(names)
 	for _, meter := range slices.Compact(names) {
 		was, is := olds[meter], news[meter]
-		if was != nil && is != nil && was[0].Calendar() == is[0].Calendar() && was[0].Unit == is[0].Unit {
+		if was != nil && is != nil && was[0].Calendar() == is[0].Calendar() && was[0].Unit == is[0].Unit && byCustomer(&was[0]) == byCustomer(&is[0]) {
 			continue
 		}
 		known, err := s.meterSchedule(ctx, meter, was)
@@ -104,6 +110,9 @@ func (s *Store) meterSchedule(ctx context.Context, meter string, policies []quot
 	if stored != nil && lastCalendar(stored) == known.First {
 		known.First, known.Changes = stored.First, stored.Changes
 	}
+	if stored != nil && endsByCustomer(stored) == known.ByCustomer {
+		known.ByCustomer, known.Rekeyed = stored.ByCustomer, stored.Rekeyed
+	}
 	return known, nil
 }
 
@@ -128,8 +137,8 @@ func (m *meterPlan) introduce(ctx context.Context, p *quota.Policy) error {
 }
 
 func (m *meterPlan) change(ctx context.Context, known *quota.Schedule, p *quota.Policy) error {
-	was := lastCalendar(known)
-	if was == p.Calendar() && known.Unit == p.Unit {
+	sameCalendar, sameKey := lastCalendar(known) == p.Calendar(), endsByCustomer(known) == byCustomer(p)
+	if sameCalendar && sameKey && known.Unit == p.Unit {
 		return nil
 	}
 	switch used, err := m.awaitUsage(ctx, known.Meter); {
@@ -141,11 +150,35 @@ func (m *meterPlan) change(ctx context.Context, known *quota.Schedule, p *quota.
 	case known.Unit != p.Unit:
 		return mixedUnits(p, known.Unit, used)
 	}
-	if err := m.store.upgraded(); err != nil {
-		return fmt.Errorf("policy %s: changing the period, billing day or time zone of a meter with usage %w", p.ID, err)
+	if !sameCalendar {
+		if err := m.store.upgraded(); err != nil {
+			return fmt.Errorf("policy %s: changing the period, billing day or time zone of a meter with usage %w", p.ID, err)
+		}
+		m.scheduleCalendar(known, p)
 	}
-	changeCalendar(known, now().Add(notice), p.Calendar())
+	if !sameKey {
+		m.rekey(known, p)
+	}
 	m.schedules = append(m.schedules, *known)
+	return nil
+}
+
+// rekey lets the calendars of the customer directory start or stop applying when each customer's period ends.
+func (m *meterPlan) rekey(known *quota.Schedule, p *quota.Policy) {
+	known.Rekeyed = append(slices.Clone(known.Rekeyed), now().Add(directory.Notice))
+	if p.Period == quota.PeriodLifetime {
+		return
+	}
+	effect := "no longer starts with customer, so billing days and time zones in the customer directory stop applying"
+	if byCustomer(p) {
+		effect = "now starts with customer, so billing days and time zones in the customer directory start to apply"
+	}
+	m.warnings = append(m.warnings, fmt.Sprintf("%s: its key %s when each customer's current period ends", p.ID, effect))
+}
+
+func (m *meterPlan) scheduleCalendar(known *quota.Schedule, p *quota.Policy) {
+	was := lastCalendar(known)
+	changeCalendar(known, now().Add(directory.Notice), p.Calendar())
 	if pending := describePending(limitOf(p, nil, nil, nil, known)); pending != "" {
 		switch was.Period {
 		case p.Period:
@@ -156,7 +189,6 @@ func (m *meterPlan) change(ctx context.Context, known *quota.Schedule, p *quota.
 		}
 		m.warnings = append(m.warnings, p.ID+": "+pending)
 	}
-	return nil
 }
 
 // awaitUsage takes a meter for unused only after reports in flight have had time to arrive.

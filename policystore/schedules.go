@@ -10,10 +10,6 @@ import (
 	"github.com/weirhq/weir/quota"
 )
 
-// notice is how long before a period's end a new calendar must be stored to start
-// at that end. A node that learned of it later would open a period of the old one.
-const notice = time.Minute
-
 // errStale restarts a change that was planned for rows that have changed since.
 var errStale = errors.New("the rows have changed")
 

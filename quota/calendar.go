@@ -44,6 +44,10 @@ type Schedule struct {
 	First Calendar `json:"first"`
 	// Changes are sorted by time.
 	Changes []CalendarChange `json:"changes,omitempty"`
+	// ByCustomer says that the meter's key started with customer at first, so that it followed the calendars
+	// of the customer directory. That is reversed at each time in Rekeyed, which counts like a CalendarChange.
+	ByCustomer bool        `json:"byCustomer,omitempty"`
+	Rekeyed    []time.Time `json:"rekeyed,omitempty"`
 }
 
 // CalendarChange starts a calendar at the end of the period that contains At.
@@ -62,6 +66,30 @@ func (s *Schedule) Wanted(t time.Time) Calendar {
 		}
 	}
 	return wanted
+}
+
+// whileByCustomer returns a customer's schedule as it applies to a meter that was rekeyed, or nil for nil.
+func (s *Schedule) whileByCustomer(customer *Schedule) *Schedule {
+	if customer == nil {
+		return nil
+	}
+	followed, byCustomer := &Schedule{}, s.ByCustomer
+	if byCustomer {
+		followed.First = customer.First
+	}
+	for rekeyed, changes := s.Rekeyed, customer.Changes; len(rekeyed)+len(changes) > 0; {
+		var next CalendarChange
+		if len(changes) == 0 || len(rekeyed) > 0 && rekeyed[0].Before(changes[0].At) {
+			next.At, rekeyed, byCustomer = rekeyed[0], rekeyed[1:], !byCustomer
+		} else {
+			next.At, changes = changes[0].At, changes[1:]
+		}
+		if byCustomer {
+			next.To = customer.Wanted(next.At)
+		}
+		followed.Changes = append(followed.Changes, next)
+	}
+	return followed
 }
 
 type scheduleID struct{ meter, key string }
@@ -104,14 +132,18 @@ func (x *Index) UseCalendars(of func(customer string) *Schedule) { x.calendars =
 // timelineOf returns nil when no schedule concerns a quota, so that its numbers alone decide.
 // own is the calendar of its override, which counts until the key has a schedule.
 func (x *Index) timelineOf(l *Limit, values []string, own Calendar) *timeline {
-	var directory *Schedule
-	if x.calendars != nil && len(values) > 0 && l.Policy.Key[0] == "customer" {
-		directory = x.calendars(values[0])
-	}
 	name := l.Policy.MeterName()
 	x.mu.RLock()
 	meter, key := x.schedules[scheduleID{meter: name}], x.schedules[scheduleID{name, l.Key}]
 	x.mu.RUnlock()
+	var directory *Schedule
+	if x.calendars != nil && len(values) > 0 {
+		if meter != nil && len(meter.Rekeyed) > 0 {
+			directory = meter.whileByCustomer(x.calendars(values[0]))
+		} else if l.Policy.Key[0] == "customer" {
+			directory = x.calendars(values[0])
+		}
+	}
 	holder := cmp.Or(key, meter)
 	if holder == nil && directory == nil {
 		return nil

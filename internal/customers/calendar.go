@@ -13,10 +13,6 @@ import (
 )
 
 const (
-	// notice is how long before a period's end a new calendar must be stored to start at that end (ADR 0023).
-	notice = time.Minute
-	// firstReportDelay is the time in which a node reports a customer's first check of a period.
-	firstReportDelay = 2 * time.Second
 	// askLimit is the most customers about whom the regions are asked one by one.
 	askLimit = 100
 	// nobody is an id that no customer can have.
@@ -93,7 +89,7 @@ func (s *Store) mayHaveUsage(ctx context.Context, rules *rules, ids []string) (m
 	// Regions can be asked only about whole keys, and only about a few. Reports reveal the rest.
 	askable := len(ids) <= askLimit && !slices.ContainsFunc(quotas, func(p *quota.Policy) bool { return len(p.Key) > 1 })
 	if !askable && len(quotas) > 0 {
-		if !background.Sleep(ctx, firstReportDelay) {
+		if !background.Sleep(ctx, directory.FirstReportDelay) {
 			return nil, ctx.Err()
 		}
 		if answering, err := s.unusedInRegions(ctx, quotas[:1], nobody); err != nil || !answering {

@@ -2,7 +2,9 @@ package customers_test
 
 import (
 	"math/rand/v2"
+	"slices"
 	"strconv"
+	"strings"
 	"testing"
 	"time"
 
@@ -11,6 +13,7 @@ import (
 
 	"github.com/weirhq/weir/internal/directory"
 	"github.com/weirhq/weir/internal/testenv/simtime"
+	"github.com/weirhq/weir/policystore"
 	"github.com/weirhq/weir/quota"
 	"github.com/weirhq/weir/usage"
 )
@@ -64,14 +67,65 @@ func TestAnImportOfManyCalendarsNeedsEveryRegion(t *testing.T) {
 	}
 }
 
+// keyMeterBy changes the key of all policies on a policy's meter.
+func (b *bundle) keyMeterBy(t *testing.T, policy, attribute string) (warnings []string) {
+	t.Helper()
+	set, err := b.policies.Newest(t.Context())
+	require.NoError(t, err)
+	var change policystore.Change
+	for _, p := range set.Policies {
+		if p.MeterName() == set.Policy(policy).MeterName() {
+			p.Key = []string{attribute}
+			change.Policies = append(change.Policies, p)
+		}
+	}
+	applied, err := b.policies.Apply(t.Context(), change)
+	require.NoError(t, err)
+	return applied.Warnings
+}
+
+func TestARenamedKeyFollowsBillingDaysFromTheNextPeriod(t *testing.T) {
+	simtime.Test(t, func(t *testing.T) {
+		b, key := inMemory(t), ""
+		rekey := func(to string) string {
+			key = to
+			return strings.Join(b.keyMeterBy(t, "free", key), "\n")
+		}
+		period := func() string {
+			acme := map[string]string{key: "acme"}
+			a := b.account(t, "free", acme, time.Now())
+			granted, err := b.ledger.Grant(t.Context(), usage.GrantRequest{ID: time.Now().Format(time.DateOnly), Policy: "free", Attributes: acme, Amount: 1})
+			require.NoError(t, err)
+			assert.Equal(t, a.Key, granted.Entry.Account.Key)
+			return a.Start.Format("01-02 to ") + a.End.Format("01-02")
+		}
+		rekey("tenant")
+		b.set(t, directory.Edit{ID: "acme", BillingDay: new(15)})
+		b.report(t, b.account(t, "free", map[string]string{"tenant": "acme"}, time.Now()))
+		time.Sleep(20 * day)
+		assert.Contains(t, rekey("customer"), "start to apply when each customer's current period ends")
+		var periods []string
+		for i := range 7 {
+			periods = append(periods, period())
+			if i == 3 {
+				rekey("tenant")
+			}
+			time.Sleep(14 * day)
+		}
+		assert.Equal(t, []string{"01-01 to 02-01", "02-01 to 02-15", "02-15 to 03-15", "03-15 to 04-01", "04-01 to 05-01"}, slices.Compact(periods))
+	})
+}
+
 // Whatever changes, a period that has usage keeps its bounds, and the next one starts at its end.
 func TestPeriodsNeitherOverlapNorLeaveGaps(t *testing.T) {
 	for seed := range uint64(20) {
 		simtime.Test(t, func(t *testing.T) {
 			b, acme, random := inMemory(t), customer("acme"), rand.New(rand.NewPCG(seed, 0))
+			acme["tenant"] = "acme"
 			zones := []string{"", "Pacific/Kiritimati", "America/Adak"}
 			last := b.account(t, "free", acme, time.Now())
 			b.report(t, last)
+			key := "customer"
 			for range 60 {
 				edit := directory.Edit{ID: "acme", BillingDay: new(random.IntN(32)), TimeZone: &zones[random.IntN(3)]}
 				override := quota.Override{Policy: "pro", Key: []string{"acme"}}
@@ -87,6 +141,9 @@ func TestPeriodsNeitherOverlapNorLeaveGaps(t *testing.T) {
 					require.NoError(t, b.policies.SetOverride(t.Context(), override))
 				case 4:
 					_ = b.policies.SetOverride(t.Context(), override)
+				case 5:
+					key = map[string]string{"customer": "tenant", "tenant": "customer"}[key]
+					b.keyMeterBy(t, "free", key)
 				}
 				require.Equal(t, last.End, b.account(t, "free", acme, last.Start).End, "seed %d", seed)
 				time.Sleep(time.Duration(random.Int64N(int64(10 * day))))

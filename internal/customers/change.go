@@ -132,7 +132,7 @@ func (s *Store) update(ctx context.Context, rules *rules, id string, by Author, 
 		if w = (Write{Record: old, Old: old.Customer}); err != nil || same(old.Customer, c) {
 			return nil, err
 		}
-		w.Customer, w.Schedule = c, reschedule(old.Schedule, calendarOf(c), unused, now().Add(notice))
+		w.Customer, w.Schedule = c, reschedule(old.Schedule, calendarOf(c), unused, now().Add(directory.Notice))
 		if err := s.admit(tx); err != nil {
 			return nil, err
 		}

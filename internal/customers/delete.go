@@ -73,7 +73,7 @@ func (r *rules) delete(ctx context.Context, tx Tx, id string, unused, purge bool
 	if err != nil {
 		return nil, err
 	}
-	w := Write{Record: directory.Record{ID: id, Schedule: reschedule(old.Schedule, quota.Calendar{}, unused, now().Add(notice))}, Old: old.Customer}
+	w := Write{Record: directory.Record{ID: id, Schedule: reschedule(old.Schedule, quota.Calendar{}, unused, now().Add(directory.Notice))}, Old: old.Customer}
 	if w.Schedule != nil {
 		d.Remains = append(d.Remains, "the id with its past billing days and time zones, so that periods never overlap")
 	}

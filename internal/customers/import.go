@@ -78,7 +78,7 @@ func (s *Store) Import(ctx context.Context, in Import) (Imported, error) {
 		return Imported{}, err
 	}
 	run := &importer{
-		Import: in, store: s, rules: rules, calendarsAt: now().Add(ImportTime + notice),
+		Import: in, store: s, rules: rules, calendarsAt: now().Add(ImportTime + directory.Notice),
 		ids: map[directory.KeyHash]bool{}, keys: map[directory.KeyHash]bool{}, warned: map[string]int{}, formerSchedules: map[string]*quota.Schedule{},
 	}
 	if err := s.change(ctx, in.Author, func(tx Tx) ([]policystore.AuditEntry, error) { return run.all(ctx, tx) }); err != nil {
