@@ -11,12 +11,11 @@ import (
 	"fmt"
 	"maps"
 	"math"
+	"reflect"
 	"slices"
 	"strings"
 	"sync"
 	"time"
-
-	"golang.org/x/sync/semaphore"
 
 	"github.com/weirhq/weir/quota"
 )
@@ -73,15 +72,12 @@ type Store struct {
 	mu      sync.Mutex
 	changed chan struct{}
 
-	// One reads a new revision, and those that waited find it in read. Revisions never change.
-	reading  *semaphore.Weighted
-	read     Revision
-	policies []quota.Policy
+	revisions revisionCache
 }
 
 // New returns a store over a backend.
 func New(rows Backend) *Store {
-	return &Store{rows: rows, changed: make(chan struct{}), reading: semaphore.NewWeighted(1)}
+	return &Store{rows: rows, changed: make(chan struct{}), revisions: newRevisionCache()}
 }
 
 // Change is what Apply does to the newest set.
@@ -114,6 +110,11 @@ type Applied struct {
 // kept, one after the other. When the expected revision is not the newest, the
 // error is a quota.ErrConflict that says what changed since.
 func (s *Store) Apply(ctx context.Context, c Change) (Applied, error) {
+	return s.apply(ctx, c, func([]quota.Policy) []quota.Policy { return c.Policies })
+}
+
+// apply is Apply. linted chooses the policies to warn about, given those that are new or changed.
+func (s *Store) apply(ctx context.Context, c Change, linted func(changed []quota.Policy) []quota.Policy) (Applied, error) {
 	for {
 		newest, before, err := s.Get(ctx, 0)
 		if err != nil {
@@ -130,14 +131,15 @@ func (s *Store) Apply(ctx context.Context, c Change) (Applied, error) {
 			return Applied{}, err
 		}
 		next := Revision{newest.Number + 1, c.Author, c.Message, now()}
-		entries, err := policyEntries(next, before, after)
+		was, is := differing(before, after)
+		entries, err := policyEntries(next, was, is)
 		if err == nil {
 			err = c.admit(entries, after)
 		}
 		if err != nil {
 			return Applied{}, err
 		}
-		done := Applied{Revision: newest, Changes: quota.Diff(before, after), Warnings: quota.Lint(c.concerned(before, after))}
+		done := Applied{Revision: newest, Changes: quota.Diff(was, is), Warnings: quota.Lint(concerned(linted(is), c.Delete, before, after))}
 		stranded, err := s.strandedOverrides(ctx, before, after)
 		if err != nil {
 			return Applied{}, err
@@ -192,16 +194,34 @@ func (c Change) apply(before []quota.Policy) ([]quota.Policy, error) {
 	return slices.SortedFunc(maps.Values(after), func(a, b quota.Policy) int { return strings.Compare(a.ID, b.ID) }), nil
 }
 
-// concerned returns the policies of the change, and those that share a meter with one that it sets or deletes.
-func (c Change) concerned(before, after []quota.Policy) []quota.Policy {
+// differing returns the policies of each set that the other lacks in that form. Both are sorted by id.
+func differing(before, after []quota.Policy) (was, is []quota.Policy) {
+	for len(before) > 0 && len(after) > 0 {
+		order := strings.Compare(before[0].ID, after[0].ID)
+		if order == 0 && reflect.DeepEqual(&before[0], &after[0]) {
+			before, after = before[1:], after[1:]
+			continue
+		}
+		if order <= 0 {
+			was, before = append(was, before[0]), before[1:]
+		}
+		if order >= 0 {
+			is, after = append(is, after[0]), after[1:]
+		}
+	}
+	return append(was, before...), append(is, after...)
+}
+
+// concerned returns the policies that are set, and those that share a meter with one that is set or deleted.
+func concerned(set []quota.Policy, deleted []string, before, after []quota.Policy) []quota.Policy {
 	ids, meters := map[string]bool{}, map[string]bool{}
-	for _, p := range c.Policies {
+	for _, p := range set {
 		ids[p.ID] = true
 	}
-	for _, id := range c.Delete {
+	for _, id := range deleted {
 		ids[id] = true
 	}
-	for _, p := range slices.Concat(before, c.Policies) {
+	for _, p := range slices.Concat(before, set) {
 		if ids[p.ID] && p.Algorithm == quota.Quota {
 			meters[p.MeterName()] = true
 		}
@@ -236,7 +256,8 @@ func (s *Store) conflict(ctx context.Context, expected int64, newest Revision, p
 		quota.ErrConflict, expected, newest.Number, cmp.Or(newest.Author, "somebody"), strings.Join(changes, "\n"))
 }
 
-// Rollback applies the policies of an earlier revision. Of c it uses only Expected, Author, Message, DryRun and Admit.
+// Rollback applies the policies of an earlier revision, and warns about those that change.
+// Of c it uses only Expected, Author, Message, DryRun and Admit.
 func (s *Store) Rollback(ctx context.Context, revision int64, c Change) (Applied, error) {
 	if revision <= 0 {
 		return Applied{}, fmt.Errorf("%w: revision must be 1 or more; see weir policy history", quota.ErrInvalid)
@@ -248,42 +269,8 @@ func (s *Store) Rollback(ctx context.Context, revision int64, c Change) (Applied
 	if c.Message == "" {
 		c.Message = fmt.Sprintf("back to revision %d", revision)
 	}
-	return s.Apply(ctx, Change{Policies: policies, Replace: true, Expected: c.Expected, DryRun: c.DryRun, Author: c.Author, Message: c.Message, Admit: c.Admit})
-}
-
-// Get returns a revision and its policies by id; 0 is the newest, whose number is
-// 0 when there is none. The policies are shared: do not change them.
-func (s *Store) Get(ctx context.Context, revision int64) (Revision, []quota.Policy, error) {
-	before := revision + 1
-	if revision == 0 {
-		before = math.MaxInt64
-	}
-	list, err := s.rows.Revisions(ctx, before, 1)
-	switch {
-	case err != nil:
-		return Revision{}, nil, err
-	case revision != 0 && (len(list) == 0 || list[0].Number != revision):
-		return Revision{}, nil, fmt.Errorf("%w: there is no revision %d; see weir policy history", quota.ErrNotFound, revision)
-	case len(list) == 0:
-		return Revision{}, nil, nil
-	}
-	if err := s.reading.Acquire(ctx, 1); err != nil {
-		return Revision{}, nil, err
-	}
-	defer s.reading.Release(1)
-	// In a database that began anew, the same number is another revision.
-	if s.read.Number != list[0].Number || !s.read.Time.Equal(list[0].Time) {
-		text, err := s.rows.Policies(ctx, list[0].Number)
-		if err != nil {
-			return Revision{}, nil, err
-		}
-		var policies []quota.Policy
-		if err := json.Unmarshal(text, &policies); err != nil {
-			return Revision{}, nil, fmt.Errorf("revision %d: %w", list[0].Number, err)
-		}
-		s.read, s.policies = list[0], policies
-	}
-	return list[0], s.policies, nil
+	c = Change{Policies: policies, Replace: true, Expected: c.Expected, DryRun: c.DryRun, Author: c.Author, Message: c.Message, Admit: c.Admit}
+	return s.apply(ctx, c, func(changed []quota.Policy) []quota.Policy { return changed })
 }
 
 // Newest returns the policies in force. Revision 0 says that none were ever
