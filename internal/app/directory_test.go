@@ -3,9 +3,12 @@ package app_test
 import (
 	"net/http"
 	"path/filepath"
+	"slices"
 	"testing"
 	"time"
 
+	commonv3 "github.com/envoyproxy/go-control-plane/envoy/extensions/common/ratelimit/v3"
+	rlsv3 "github.com/envoyproxy/go-control-plane/envoy/service/ratelimit/v3"
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 	"google.golang.org/protobuf/types/known/structpb"
@@ -37,6 +40,25 @@ func (s *secured) awaitPolicies(t *testing.T, n *securedNode, want map[string]st
 	})
 	t.Logf("the node had %v after %v", want, time.Since(began).Round(time.Millisecond))
 	return last
+}
+
+// admitsThroughGRPC checks an API key through Envoy's protocol, in a batch and on a stream.
+func (s *secured) admitsThroughGRPC(t *testing.T, n *securedNode, key string) (allowed []bool) {
+	t.Helper()
+	ctx, conn := withBearer(t.Context(), s.tokens["caller"]), dialTLS(t, s.files, n.grpc)
+	descriptor := &commonv3.RateLimitDescriptor{Entries: []*commonv3.RateLimitDescriptor_Entry{{Key: "apiKey", Value: key}}}
+	envoy, err := rlsv3.NewRateLimitServiceClient(conn).ShouldRateLimit(ctx, &rlsv3.RateLimitRequest{Domain: "d", Descriptors: []*commonv3.RateLimitDescriptor{descriptor}})
+	require.NoError(t, err)
+	checks := &weirv1.CheckBatchRequest{Checks: []*weirv1.CheckRequest{{Attributes: map[string]string{"apiKey": key}}}}
+	batch, err := weirv1.NewLimiterServiceClient(conn).CheckBatch(ctx, checks)
+	require.NoError(t, err)
+	stream, err := weirv1.NewLimiterServiceClient(conn).CheckStream(ctx)
+	require.NoError(t, err)
+	require.NoError(t, stream.Send(checks))
+	streamed, err := stream.Recv()
+	require.NoError(t, err)
+	require.NoError(t, stream.CloseSend())
+	return []bool{envoy.GetOverallCode() == rlsv3.RateLimitResponse_OK, batch.GetResults()[0].GetResponse().GetAllowed(), streamed.GetResults()[0].GetResponse().GetAllowed()}
 }
 
 func TestNodesFollowTheCustomerDirectory(t *testing.T) {
@@ -73,6 +95,7 @@ func TestNodesFollowTheCustomerDirectory(t *testing.T) {
 			"Weir-Token": {r.tokens["caller"]}, "X-Api-Key": {key}, "X-Forwarded-Method": {"GET"}, "X-Forwarded-Uri": {"/"},
 		})
 		assert.Equal(t, want, code, text)
+		assert.Equal(t, slices.Repeat([]bool{want == http.StatusOK}, 3), r.admitsThroughGRPC(t, r.node, key), key)
 	}
 	r.run(t, "pg_dump", "--format=custom", "--file", dump)
 
