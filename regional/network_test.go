@@ -6,6 +6,7 @@ import (
 	"errors"
 	"time"
 
+	"github.com/weirhq/weir/internal/batch"
 	"github.com/weirhq/weir/quota"
 	"github.com/weirhq/weir/regional"
 )
@@ -42,6 +43,7 @@ func (p peers) cross(ctx context.Context, to string) error {
 // remote calls a node of another region.
 func remote[T any](ctx context.Context, p peers, region string, call func(*regional.Limiter) (T, error)) (none T, err error) {
 	p.w.regionCalls.Add(1)
+	time.Sleep(batch.Patience(ctx)) // no other call takes it along
 	if err := p.cross(ctx, region); err != nil {
 		return none, err
 	}

@@ -10,6 +10,7 @@ import (
 
 	weirv1 "github.com/weirhq/weir/gen/weir/v1"
 	"github.com/weirhq/weir/internal/background"
+	"github.com/weirhq/weir/internal/batch"
 	"github.com/weirhq/weir/quota"
 )
 
@@ -39,13 +40,17 @@ type laneID struct {
 
 // lane collects the calls to one region. Client.mu guards it.
 type lane struct {
-	open     *batch
+	open     *request
 	lastSent time.Time
 }
 
-type batch struct {
+// request is one batch of calls.
+type request struct {
 	calls    []*weirv1.RegionCall
 	deadline time.Time
+	// leaves is when the least patient call must leave, and timer sends the request then.
+	leaves time.Time
+	timer  *time.Timer
 
 	done    chan struct{}
 	results []*weirv1.RegionResult
@@ -65,7 +70,8 @@ func unsupportedIfOld(err error) error {
 
 var errIncomplete = errors.New("the other region's answer is incomplete")
 
-// call sends one call with the next batch of a lane, and waits for its result.
+// call sends one call with the next batch of a lane, and waits for its result. A patient call
+// waits for the batch of one that is not.
 func (p *Client) call(ctx context.Context, id laneID, call *weirv1.RegionCall) (*weirv1.RegionResult, error) {
 	b, i := p.enqueue(ctx, id, call)
 	select {
@@ -86,7 +92,7 @@ func (p *Client) call(ctx context.Context, id laneID, call *weirv1.RegionCall) (
 	}
 }
 
-func (p *Client) enqueue(ctx context.Context, id laneID, call *weirv1.RegionCall) (b *batch, index int) {
+func (p *Client) enqueue(ctx context.Context, id laneID, call *weirv1.RegionCall) (b *request, index int) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	l := p.lanes[id]
@@ -94,11 +100,16 @@ func (p *Client) enqueue(ctx context.Context, id laneID, call *weirv1.RegionCall
 		l = &lane{}
 		p.lanes[id] = l
 	}
+	wait := max(batch.Patience(ctx), batchGap-time.Since(l.lastSent))
+	leaves := time.Now().Add(wait)
 	if b = l.open; b == nil || len(b.calls) == batchSize {
-		b = &batch{done: make(chan struct{}), deadline: time.Now().Add(minBatchTimeout)}
+		b = &request{done: make(chan struct{}), deadline: leaves.Add(minBatchTimeout), leaves: leaves}
 		l.open = b
 		// The batch appears in the trace of its first call.
-		time.AfterFunc(batchGap-time.Since(l.lastSent), func() { p.send(context.WithoutCancel(ctx), id.region, l, b) })
+		b.timer = time.AfterFunc(wait, func() { p.send(context.WithoutCancel(ctx), id.region, l, b) })
+	} else if leaves.Before(b.leaves) && b.timer.Stop() {
+		b.leaves = leaves
+		b.timer.Reset(wait)
 	}
 	if deadline, ok := ctx.Deadline(); ok && deadline.After(b.deadline) {
 		b.deadline = deadline
@@ -107,7 +118,7 @@ func (p *Client) enqueue(ctx context.Context, id laneID, call *weirv1.RegionCall
 	return b, len(b.calls) - 1
 }
 
-func (p *Client) send(ctx context.Context, region string, l *lane, b *batch) {
+func (p *Client) send(ctx context.Context, region string, l *lane, b *request) {
 	p.mu.Lock()
 	if l.lastSent = time.Now(); l.open == b {
 		l.open = nil

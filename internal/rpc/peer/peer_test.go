@@ -19,6 +19,7 @@ import (
 
 	weirv1 "github.com/weirhq/weir/gen/weir/v1"
 	"github.com/weirhq/weir/gen/weir/v1/weirv1connect"
+	"github.com/weirhq/weir/internal/batch"
 	"github.com/weirhq/weir/internal/rpc"
 	"github.com/weirhq/weir/internal/rpc/peer"
 	"github.com/weirhq/weir/internal/rpc/serve"
@@ -146,6 +147,28 @@ func TestMoreCallsThanOneBatchHolds(t *testing.T) {
 		}
 		calls.Wait()
 		assert.EqualValues(t, 1+5, n.requests.Load())
+	})
+}
+
+func TestPatientCallsShareARequestAndDelayNoOther(t *testing.T) {
+	inNetwork(t, "", "capacity: 20, refillPerSecond: 10", func(t *testing.T, n *network) {
+		view := regional.NewView([]regional.Member{{Name: "b1", Region: "b", URL: "http://b1"}})
+		client := peer.NewClient("a", func() *regional.View { return view }, link{n, "a"})
+		read := regional.Transfer{Bucket: regional.Bucket{Policy: "p", Key: "rl:{1}:p", Capacity: 20, Refill: 10}, Op: regional.Read}
+		began, patiences := time.Now(), []time.Duration{200, 200, 200, 200, 0, 200}
+		answered := make([]int64, len(patiences))
+		var calls sync.WaitGroup
+		for i, patience := range patiences {
+			calls.Go(func() {
+				_, err := client.Transfer(batch.WithPatience(t.Context(), patience*time.Millisecond), "b", read)
+				assert.NoError(t, err)
+				answered[i] = time.Since(began).Milliseconds()
+			})
+			time.Sleep(70 * time.Millisecond)
+		}
+		calls.Wait()
+		assert.Equal(t, []int64{300, 300, 300, 380, 380, 650}, answered, "the round trip is 100 ms")
+		assert.EqualValues(t, 3, n.requests.Load())
 	})
 }
 

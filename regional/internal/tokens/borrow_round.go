@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/weirhq/weir/internal/background"
+	"github.com/weirhq/weir/internal/batch"
 	"github.com/weirhq/weir/quota"
 	"github.com/weirhq/weir/regional/internal/cluster"
 )
@@ -18,6 +19,8 @@ const (
 	// holdSurplus is how long tokens that do not fit into this region's part wait for
 	// further checks before they go back.
 	holdSurplus = 100 * time.Millisecond
+	// minPatientTokens last a customer with 10 checks a second through patience and a round trip.
+	minPatientTokens = 5
 	// maxRounds bounds the rounds in flight on a node, so that a flood of keys stays in its region.
 	maxRounds = 2000
 )
@@ -77,8 +80,8 @@ func (b *borrower) transfer(op Op, amount float64) Transfer {
 func (b *borrower) run(ctx context.Context) {
 	began, plenty := time.Now(), true
 	b.queue.depart(b.round)
-	if request, needed := b.prepare(ctx); needed {
-		plenty = b.ask(ctx, request) && !b.round.final
+	if request, need := b.prepare(ctx); need != unneeded {
+		plenty = b.ask(ctx, request, need) && !b.round.final
 	}
 	b.queue.arrive(b.round)
 	if b.queue.missing(b.round) == 0 {
@@ -102,8 +105,24 @@ func (b *borrower) withdrawOwn(ctx context.Context) {
 	}
 }
 
+// urgency says how soon a round needs the other regions.
+type urgency int
+
+const (
+	unneeded urgency = iota
+	soon             // this region's part lasts for a while yet
+	atOnce
+)
+
+func atOnceIf(needed bool) urgency {
+	if needed {
+		return atOnce
+	}
+	return unneeded
+}
+
 // prepare returns what to ask of the other regions, if anything.
-func (b *borrower) prepare(ctx context.Context) (request Transfer, needed bool) {
+func (b *borrower) prepare(ctx context.Context) (request Transfer, need urgency) {
 	request = b.transfer(Withdraw, b.queue.missing(b.round))
 	request.Keep, request.Fraction = b.loan.Keep, 1/float64(len(b.self.Active()))
 	if request.Amount > 0 {
@@ -112,31 +131,41 @@ func (b *borrower) prepare(ctx context.Context) (request Transfer, needed bool) 
 			request.Fraction = 1
 		}
 		request.Amount = b.queue.missing(b.round)
-		return request, request.Amount > 0
+		return request, atOnceIf(request.Amount > 0)
 	}
 	b.queue.storeDown.Store(false)
 	// No check waits: the round borrows ahead, or its checks were served or ran out of time.
 	abandoned := b.queue.takeAbandoned()
 	if request.Amount = abandoned; abandoned > 0 {
-		return request, true
+		return request, atOnce
 	}
 	if place := b.placeBucket(b.policy, request.Bucket); !place.Tracking.Enabled() {
-		return request, b.loan.Want == 0
+		return request, atOnceIf(b.loan.Want == 0)
 	}
 	own := b.transferIn(ctx, b.self.Region, b.transfer(Read, 0))
 	request.Fraction, request.Keep = 1, max(request.Keep, own.Estimate.Total)
-	return request, own.Estimate.Known && b.belowShare(request.Bucket, own.Share, own.Left, own.Estimate.Total)
+	switch {
+	case !own.Estimate.Known || !b.belowShare(request.Bucket, own.Share, own.Left, own.Estimate.Total):
+		return request, unneeded
+	case own.Left >= max(own.Share*request.Capacity/2, minPatientTokens) && b.loan.Want == 0:
+		return request, soon
+	}
+	return request, atOnce
 }
 
 // ask sends the request to every other region, and reports whether one had all of it. Each is
 // asked for everything, so a region that gives less has no more.
-func (b *borrower) ask(ctx context.Context, request Transfer) (plenty bool) {
+func (b *borrower) ask(ctx context.Context, request Transfer, need urgency) (plenty bool) {
+	asking := ctx
+	if need == soon {
+		asking = batch.WithPatience(ctx, patience)
+	}
 	lenders := b.lenders(b.policy)
 	b.unanswered.Store(int32(len(lenders)))
 	replies := make(chan bool, len(lenders))
 	for _, region := range lenders {
 		b.work.Go(func() {
-			r := b.transferIn(ctx, region, request)
+			r := b.transferIn(asking, region, request)
 			if b.queue.receive(r, b.self.Region); r.err == nil {
 				b.unanswered.Add(-1)
 			}

@@ -26,6 +26,10 @@ const (
 	reconcilePause = 700 * time.Millisecond
 	// reportEvery is how long a node collects reports before it sends them.
 	reportEvery = 40 * time.Millisecond
+	// patience is how long a call for a slow key may wait for others to share its request.
+	patience = 200 * time.Millisecond
+	// A key is slow if its report is of at most what refills in slowSeconds.
+	slowSeconds = 3
 	// tallyEvery is how often a node writes the estimate of a leased or spread bucket.
 	tallyEvery = 50 * time.Millisecond
 )
@@ -44,9 +48,9 @@ func (k *Bank) Remaining(c *cluster.Placed, a Attempt, r *quota.Result) float64 
 	if !a.Leased {
 		own *= float64(c.SubBuckets)
 	}
-	if estimate.Known {
+	if estimate.Known && !isLoneCheck(c, a, own, estimate) {
 		k.reportLater(bucket(c), estimate.Report)
-	} else if c.Tracking.Enabled() {
+	} else if !estimate.Known && c.Tracking.Enabled() {
 		estimate = k.countBuffered(c, a)
 	}
 	if estimate.Known {
@@ -67,6 +71,14 @@ func (k *Bank) Remaining(c *cluster.Placed, a Attempt, r *quota.Result) float64 
 		}
 	}
 	return min(c.Capacity, own+elsewhere)
+}
+
+// isLoneCheck reports whether a check found the bucket full, and costs so little that one in every other
+// region would hide at most a tenth of the capacity. With many regions such a check reaches the
+// threshold of a report, although most customers make no second one before it has refilled.
+func isLoneCheck(c *cluster.Placed, a Attempt, own float64, estimate quota.Estimate) bool {
+	wasFull := own+a.Cost+epsilon >= c.Share*c.Capacity && estimate.Total+a.Cost+epsilon >= c.Capacity
+	return wasFull && estimate.Report <= a.Cost+epsilon && a.Cost*float64(c.Tracking.Regions-1) <= estimate.Total/10
 }
 
 func (k *Bank) rebalanceIfLow(c *cluster.Placed, need, own, total float64) {
@@ -164,7 +176,11 @@ func (k *Bank) reportLater(b Bucket, spent float64) {
 func (k *Bank) sendReports(due map[Bucket]float64) {
 	for b, spent := range due {
 		place := k.placeBucket(k.self.Policy(b.Policy), b)
-		k.work.TryGo(func() { k.report(context.Background(), b, &place, spent) })
+		ctx := context.Background()
+		if spent > 0 && spent <= slowSeconds*b.Refill {
+			ctx = batch.WithPatience(ctx, patience)
+		}
+		k.work.TryGo(func() { k.report(ctx, b, &place, spent) })
 	}
 }
 
