@@ -6,6 +6,8 @@ RELEASED := 816d17712820a681a104352ca606bb69a1e9e31a 1ffa2f9522857e73f2baaf8cc17
 
 # make test starts these first, so that none of them runs alone at the end.
 SLOWEST := ./regional ./internal/app ./cmd/weir
+# The tests that call simtime.Seeds. They run in part with the race detector, and whole without it.
+SEEDED := -run 'TestNoSchedule|TestWhateverIsValid|TestLives' ./regional ./internal/lives
 
 .DEFAULT_GOAL := help
 MAKEFLAGS += --no-print-directory
@@ -24,7 +26,7 @@ dev: build ## run a coordinator, three regions and traffic in one process (needs
 	./bin/weir dev --traffic
 
 test: ## run every test with -race on real Redis, PostgreSQL and proxies
-	@scripts/test.sh -race $(SLOWEST) ./... --then -C deploy/helm -count=1 ./...
+	@scripts/test.sh -race $(SLOWEST) ./... --then -count=1 $(SEEDED) --then -C deploy/helm -count=1 ./...
 
 test-interop: ## test with Envoy, Traefik, Valkey, Kubernetes and other pinned programs; SUITES selects some (needs micromamba)
 	@scripts/interop.sh $(SUITES)

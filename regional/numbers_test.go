@@ -103,7 +103,7 @@ func TestWhateverIsValidCanBeAsked(t *testing.T) {
 			simtime.Test(t, func(t *testing.T) {
 				w := newWorld(t, 3, 1, store)
 				defer w.close()
-				for range 1000 {
+				for range simtime.Seeds(1000) {
 					set := quota.Set{Policies: slices.Concat(policy("a"), policy("b"))}
 					var overrides []quota.Override
 					for _, p := range set.Policies {

@@ -27,7 +27,7 @@ func schedules(standard int) int {
 	if n, err := strconv.Atoi(os.Getenv("WEIR_SCHEDULES")); err == nil {
 		return n
 	}
-	return standard
+	return simtime.Seeds(standard)
 }
 
 // fault is what a test breaks on purpose, to see that the oracle notices.

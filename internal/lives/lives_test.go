@@ -16,6 +16,8 @@ import (
 
 	"github.com/stretchr/testify/require"
 	"go.uber.org/goleak"
+
+	"github.com/weirhq/weir/internal/testenv/simtime"
 )
 
 func TestMain(m *testing.M) {
@@ -26,7 +28,7 @@ func TestMain(m *testing.M) {
 }
 
 func TestLives(t *testing.T) {
-	first, count := setting(t, "WEIR_LIVES_SEED", 1), setting(t, "WEIR_LIVES", 200)
+	first, count := setting(t, "WEIR_LIVES_SEED", 1), setting(t, "WEIR_LIVES", uint64(simtime.Seeds(200)))
 	var played atomic.Uint64
 	for range runtime.GOMAXPROCS(0) {
 		t.Run("worker", func(t *testing.T) {

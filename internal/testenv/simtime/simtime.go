@@ -23,6 +23,15 @@ func Test(t *testing.T, f func(*testing.T)) {
 	synctest.Test(t, f) //nolint:forbidigo // the one caller
 }
 
+// Seeds returns how many of n seeded simulations to run: a fifth under the race detector, which makes
+// each about five times slower. make test runs all n in a second pass without it.
+func Seeds(n int) int {
+	if raceDetector {
+		return n / 5
+	}
+	return n
+}
+
 var bubbles struct {
 	mu      sync.Mutex
 	running int
