@@ -6,6 +6,8 @@
 #	chaos/quota.sh SCENARIO...    some of them, for example exact or partition
 #	chaos/quota.sh steady         a quota of 10,000 at 10 checks a second
 #	chaos/quota.sh scale          100,000 to 1,000,000 customers
+#
+# FLOOD_RATE (default 3000) sets the checks a second of the scenario flood, for a machine that sustains fewer.
 cd "$(dirname "$0")/.."
 . chaos/processes.sh
 need_postgres

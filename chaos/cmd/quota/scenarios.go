@@ -1,8 +1,10 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"fmt"
+	"os"
 	"strconv"
 	"strings"
 	"time"
@@ -54,11 +56,15 @@ func exact(ctx context.Context, c *cluster) {
 	}
 }
 
-// flood needs an idle machine: a region that is starved of CPU counts as silent.
+// flood needs a machine that sustains its rate: a region that is starved of CPU counts as silent.
 func flood(ctx context.Context, c *cluster) {
-	const floodRate = 3000
+	floodRate, err := strconv.Atoi(cmp.Or(os.Getenv("FLOOD_RATE"), "3000"))
+	if err != nil || floodRate < 1 {
+		c.must(fmt.Errorf("FLOOD_RATE: %q is no number of checks a second; write for example 1000", os.Getenv("FLOOD_RATE")))
+		return
+	}
 	for _, size := range []int64{1, 10, 10_000} {
-		u := c.newCustomer(ctx, "No fault, 3,000 checks/s", size, quota.Open)
+		u := c.newCustomer(ctx, fmt.Sprintf("No fault, %d checks/s", floodRate), size, quota.Open)
 		pace(ctx, int(size)+2*floodRate, floodRate, func(i int) { u.check(ctx, c.nodes[i%len(c.nodes)]) })
 	}
 }
