@@ -146,6 +146,41 @@ func TestARepeatedAdjustmentCountsOnce(t *testing.T) {
 	}
 }
 
+func TestASmallSettleOfABucketWithItsReceiptWaitsForNoOtherRegion(t *testing.T) {
+	for _, extra := range []int64{-30, 30} {
+		inWorld(t, policyWith("capacity: 900, refillPerDay: 1"), func(t *testing.T, w *world) {
+			a := regional.Adjustment{Extra: extra, ID: "r", Receipt: w.ask(t, "b", regional.Request{Cost: 50}).Receipt}
+			began := time.Now()
+			assert.InDelta(t, extra, w.adjust(t, "b", a)[0].Extra, 0.01)
+			assert.Zero(t, time.Since(began))
+			for _, region := range w.names {
+				assert.True(t, w.adjust(t, region, a)[0].Repeated, region)
+			}
+			w.setAway("b", true)
+			time.Sleep(time.Second)
+			assert.True(t, w.adjust(t, "c", a)[0].Repeated, "the marker outlasts its region")
+			w.setAway("b", false)
+			assert.Equal(t, []int{850 - int(extra)}, w.remaining(t, customer))
+		})
+	}
+}
+
+func TestARepeatThatTheRegionOfTheCheckMissedIsTakenBack(t *testing.T) {
+	for _, extra := range []int64{-40, 40} {
+		inWorld(t, policyWith("capacity: 900, refillPerDay: 1"), func(t *testing.T, w *world) {
+			a := regional.Adjustment{Extra: extra, ID: "r", Receipt: w.ask(t, "b", regional.Request{Cost: 250}).Receipt}
+			time.Sleep(time.Second)
+			w.silence("b")
+			assert.InDelta(t, extra, w.adjust(t, "c", a)[0].Extra, 0.01)
+			w.silence("")
+			time.Sleep(time.Second)
+			w.adjust(t, "b", a)
+			time.Sleep(2 * time.Second)
+			assert.Equal(t, []int{650 - int(extra)}, w.remaining(t, customer))
+		})
+	}
+}
+
 func TestNamedCosts(t *testing.T) {
 	inWorld(t, `policies:
   - { id: requests, key: [k], capacity: 60, refillPerDay: 60, onStoreFailure: closed }

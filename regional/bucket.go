@@ -12,6 +12,8 @@ import (
 // tokenBucket is the algorithm token-bucket.
 type tokenBucket struct{}
 
+func isBucket(p *quota.Policy) bool { return algorithmOf(p) == algorithm(tokenBucket{}) }
+
 func (tokenBucket) plan(l *Limiter, c *charge, k *check) {
 	e := &c.entry
 	if home := k.homeOf(&c.Limit); home != "" {

@@ -171,7 +171,7 @@ func (l *Limiter) correctHere(ctx context.Context, t *quotaTarget, a *Adjustment
 	if t.overflowed {
 		c = t.overflow
 	}
-	return l.correctOnce(ctx, c, a, func(ctx context.Context) (float64, error) {
+	return l.correctOnce(ctx, c, a, "", func(ctx context.Context) (float64, error) {
 		result, err := l.records.CorrectWithoutMarker(ctx, quota.Correction{Account: c.entry.Quota.Account, Units: a.extra(c.Policy)})
 		return float64(result.Applied), err
 	})

@@ -10,7 +10,7 @@ import (
 	"github.com/weirhq/weir/regional/internal/receipt"
 )
 
-// receiptOf returns the receipt of a check as it stands, or "" if it charges no quota.
+// receiptOf returns the receipt of a check as it stands, or "" if a correction would not need one.
 func (l *Limiter) receiptOf(k *check) string {
 	var few [2]receipt.Entry
 	entries := few[:0]
@@ -33,10 +33,21 @@ func (l *Limiter) receiptOf(k *check) string {
 		}
 		entries = append(entries, e)
 	}
-	if len(entries) == 0 {
+	if len(entries) == 0 && !l.estimatesSharedCost(k) {
 		return ""
 	}
-	return receipt.Receipt{At: k.at, Customer: k.customer.ID, Entries: entries}.String()
+	return receipt.Receipt{At: k.at, Customer: k.customer.ID, Region: l.Region, Entries: entries}.String()
+}
+
+// estimatesSharedCost reports whether a check is likely to be settled in a bucket that several regions share.
+func (l *Limiter) estimatesSharedCost(k *check) bool {
+	for i := range k.charges {
+		c := &k.charges[i]
+		if (c.Policy.Unit != "" || c.entry.Cost > 1) && isBucket(c.Policy) && c.Policy.Scope != quota.Regional {
+			return len(l.Peers.Regions()) > 1
+		}
+	}
+	return false
 }
 
 // addReceipt completes the answer to an admitted check. A repeat gets the receipt and time of the first check.

@@ -3,7 +3,6 @@ package regional
 import (
 	"cmp"
 	"context"
-	"crypto/rand"
 	"errors"
 	"fmt"
 	"slices"
@@ -11,7 +10,6 @@ import (
 
 	"github.com/weirhq/weir/internal/background"
 	"github.com/weirhq/weir/quota"
-	"github.com/weirhq/weir/regional/internal/cluster"
 	"github.com/weirhq/weir/regional/internal/receipt"
 )
 
@@ -137,69 +135,9 @@ func (l *Limiter) planAdjustment(a *Adjustment) (steps []step, err error) {
 			continue
 		}
 		if apply := algorithm.correction(l, c, a); apply != nil {
-			steps = append(steps, step{c.Policy, func(ctx context.Context) ([]Correction, error) { return l.correctOnce(ctx, c, a, apply) }})
+			steps = append(steps, step{c.Policy, func(ctx context.Context) ([]Correction, error) { return l.correctOnce(ctx, c, a, r.Region, apply) }})
 		}
 	}
 	slices.SortStableFunc(steps, func(x, y step) int { return cmp.Compare(x.policy.ID, y.policy.ID) })
 	return steps, nil
-}
-
-// correctOnce applies a correction unless its id was seen before.
-func (l *Limiter) correctOnce(ctx context.Context, c *charge, a *Adjustment, apply correction) (_ []Correction, err error) {
-	result := Correction{Policy: c.Policy}
-	if a.ID == "" {
-		result.Extra, err = apply(ctx)
-		return []Correction{result}, err
-	}
-	marker := quota.Entry{Key: a.markerKey(c.Key), Capacity: 1, Window: quota.CorrectionMemory, Cost: 1, Member: rand.Text()}
-	regions := l.Peers.Regions()
-	if c.Policy.Scope == quota.Regional {
-		regions = []string{l.Region}
-	}
-	if result.Repeated, err = l.placeMarker(ctx, marker, regions, cluster.PeerTimeout(c.Policy)); err == nil && !result.Repeated {
-		result.Extra, err = apply(ctx)
-	}
-	if errors.Is(err, quota.ErrNotApplied) {
-		background.Parallel(regions, func(_ int, region string) { l.removeMarker(ctx, region, marker) })
-	}
-	return []Correction{result}, err
-}
-
-// removeMarker frees the id of an adjustment that was not applied. The store that failed the
-// adjustment may fail this too, so it is tried again for a while.
-func (l *Limiter) removeMarker(ctx context.Context, region string, marker quota.Entry) {
-	removed := func() bool {
-		ctx, cancel := context.WithTimeout(ctx, cluster.PeerTimeout(nil))
-		defer cancel()
-		return l.removeIn(ctx, region, marker) == nil
-	}
-	if !removed() {
-		l.work.TryGo(func() {
-			for began := time.Now(); time.Since(began) < time.Minute && l.work.Sleep(cluster.FailureWait/2); {
-				if removed() {
-					return
-				}
-			}
-		})
-	}
-}
-
-// placeMarker stores the marker of an adjustment in every region, so that it outlasts the loss
-// of one, and reports whether it was there. Concurrent repeats may reach the regions in different
-// orders, so for a young marker only the first region that answers counts.
-func (l *Limiter) placeMarker(ctx context.Context, marker quota.Entry, regions []string, timeout time.Duration) (seen bool, err error) {
-	ctx, cancel := context.WithTimeout(ctx, timeout)
-	defer cancel()
-	results, errs := make([][]quota.Result, len(regions)), make([]error, len(regions))
-	background.Parallel(regions, func(i int, region string) { results[i], errs[i] = l.takeIn(ctx, region, marker) })
-	first := slices.Index(errs, nil)
-	if first < 0 {
-		return false, cluster.NotApplied(cmp.Or(errs...))
-	}
-	for i, r := range results {
-		if errs[i] == nil && !r[0].OK && (i == first || quota.CorrectionMemory-r[0].Wait > timeout) {
-			return true, nil
-		}
-	}
-	return false, nil
 }

@@ -166,7 +166,7 @@ type CheckResponse struct {
 	LeaseMs int64 `protobuf:"varint,8,opt,name=lease_ms,json=leaseMs,proto3" json:"lease_ms,omitempty"`
 	// Warnings name input that had no effect, such as a unit that no policy counts.
 	Warnings []string `protobuf:"bytes,9,rep,name=warnings,proto3" json:"warnings,omitempty"`
-	// Receipt is opaque text that says which quotas an admitted check charged, and where. Pass it to Settle or Refund.
+	// Receipt is opaque text that says where a check was admitted, and which quotas it charged. Pass it to Settle or Refund.
 	Receipt string `protobuf:"bytes,10,opt,name=receipt,proto3" json:"receipt,omitempty"`
 	// Blocked is present when a block denies the request. No policy is then asked or charged, so only a look has decisions.
 	Blocked *Blocked `protobuf:"bytes,11,opt,name=blocked,proto3" json:"blocked,omitempty"`

@@ -1,4 +1,4 @@
-// Package receipt encodes what a check charged to quotas, so that a later Settle or Refund finds it.
+// Package receipt encodes where a check was decided and what it charged to quotas, so that a later Settle or Refund finds it.
 // A receipt holds no amount and no secret, and needs no signature: its caller can correct any usage anyway.
 package receipt
 
@@ -17,7 +17,9 @@ type Receipt struct {
 	At time.Time
 	// Customer is the id of the check's customer in the directory, if it had one.
 	Customer string
-	Entries  []Entry
+	// Region that decided the check. It recognises repeated corrections of rate limits.
+	Region  string
+	Entries []Entry
 }
 
 // Entry is the charge to one meter.
@@ -39,9 +41,7 @@ type Entry struct {
 func Digest(key string) uint32 { return uint32(xxhash.Sum64String(key)) }
 
 const (
-	version = 1
-	// versionWithCustomer has Receipt.Customer after the time.
-	versionWithCustomer = 2
+	version = 3
 
 	flagOverflowed = 1
 	flagPending    = 2
@@ -51,10 +51,7 @@ const (
 func (r Receipt) String() string {
 	var space [96]byte
 	b := binary.AppendVarint(append(space[:0], version), r.At.UnixMicro())
-	if r.Customer != "" {
-		b[0] = versionWithCustomer
-		b = appendText(b, r.Customer)
-	}
+	b = appendText(appendText(b, r.Customer), r.Region)
 	for i := range r.Entries {
 		e := &r.Entries[i]
 		var flags byte
@@ -81,7 +78,7 @@ var ErrMalformed = errors.New("is not the receipt of a check")
 func Parse(text string) (r Receipt, err error) {
 	b, err := base64.RawURLEncoding.DecodeString(text)
 	end := len(b) - 4
-	if err != nil || end < 2 || b[0] != version && b[0] != versionWithCustomer || binary.LittleEndian.Uint32(b[end:]) != uint32(xxhash.Sum64(b[:end])) {
+	if err != nil || end < 2 || b[0] != version || binary.LittleEndian.Uint32(b[end:]) != uint32(xxhash.Sum64(b[:end])) {
 		return r, ErrMalformed
 	}
 	micros, n := binary.Varint(b[1:end])
@@ -90,9 +87,9 @@ func Parse(text string) (r Receipt, err error) {
 	}
 	r.At = time.UnixMicro(micros)
 	var ok bool
-	hasCustomer := b[0] == versionWithCustomer
-	if b = b[1+n : end]; hasCustomer {
-		if r.Customer, b, ok = cutText(b); !ok || r.Customer == "" {
+	b = b[1+n : end]
+	for _, field := range [...]*string{&r.Customer, &r.Region} {
+		if *field, b, ok = cutText(b); !ok {
 			return Receipt{}, ErrMalformed
 		}
 	}

@@ -13,7 +13,7 @@ import (
 )
 
 func FuzzParse(f *testing.F) {
-	want := Receipt{At: time.UnixMicro(1798221600123456), Entries: []Entry{
+	want := Receipt{At: time.UnixMicro(1798221600123456), Customer: "acme", Region: "eu", Entries: []Entry{
 		{Meter: "calls", Customer: 7, Region: "eu", OverflowMeter: "credits", Overflowed: true}, {Meter: "tokens", Region: "us", Pending: true},
 	}}
 	got, err := Parse(want.String())

@@ -10,6 +10,9 @@ import (
 	"github.com/weirhq/weir/regional/internal/cluster"
 )
 
+// maxUnannounced is the correction that the bound on remaining allows to be in flight, in tokens.
+const maxUnannounced = 3
+
 // Correct charges extra tokens, or refunds negative ones, and returns how many it applied.
 func (k *Bank) Correct(ctx context.Context, c *cluster.Placed, extra float64) (float64, error) {
 	nearest := k.transferIn(ctx, c.Region, Transfer{Bucket: bucket(c), Op: Read})
@@ -34,9 +37,13 @@ func (k *Bank) Correct(ctx context.Context, c *cluster.Placed, extra float64) (f
 // refundTokens returns tokens to a bucket and reports how many found room.
 func (k *Bank) refundTokens(ctx context.Context, c *cluster.Placed, tokens float64, nearest Level) (float64, error) {
 	deposit, regions := Transfer{Bucket: bucket(c), Op: Deposit, Amount: tokens}, k.holders(c)
-	// A small refund stays here. One that would overflow this part, or take it out of debt
-	// ahead of the others, goes to all regions.
-	if len(regions) == 1 && c.SubBuckets == 1 || nearest.Left >= 0 && tokens <= min(k.rebalanceGap(deposit.Bucket), c.Share*c.Capacity-nearest.Left) {
+	// A small refund stays here, and so does one that this part lacks of its share. One that would
+	// overflow the part, or take it out of debt ahead of the others, goes to all regions.
+	lacking := 0.0
+	if nearest.Estimate.Known {
+		lacking = max(0, c.Share*nearest.Estimate.Total-nearest.Left)
+	}
+	if len(regions) == 1 && c.SubBuckets == 1 || nearest.Left >= 0 && tokens <= min(lacking+k.rebalanceGap(deposit.Bucket), c.Share*c.Capacity-nearest.Left) {
 		return k.depositInTurn(ctx, deposit, regions)
 	}
 	return k.depositEvenly(ctx, deposit, k.surveyAtRest(ctx, deposit.Bucket, regions).answered()), nil
@@ -101,7 +108,7 @@ func (k *Bank) offsetDebt(ctx context.Context, b Bucket, parts levels) {
 }
 
 // announceCorrection updates estimates, replicas and cached denials. before is this region's
-// level before the correction. Near the limit, all regions know of it when the call returns.
+// level before the correction. If it is large or near the limit, all regions know of it when the call returns.
 func (k *Bank) announceCorrection(ctx context.Context, c *cluster.Placed, extra float64, before Level) {
 	if c.Policy.Scope == quota.Replicated {
 		k.Replicate(c, extra)
@@ -121,6 +128,10 @@ func (k *Bank) announceCorrection(ctx context.Context, c *cluster.Placed, extra 
 		tally.Kind = quota.CorrectedHere
 	}
 	after := k.tally(ctx, bucket(c), &c.Placement, tally)
-	k.report(ctx, bucket(c), &c.Placement, after.Estimate.Report)
+	if nearLimit || math.Abs(extra) > max(k.rebalanceGap(bucket(c)), maxUnannounced) {
+		k.report(ctx, bucket(c), &c.Placement, after.Estimate.Report)
+	} else {
+		k.reportLater(bucket(c), after.Estimate.Report)
+	}
 	k.rebalanceIfLow(c, 1, after.Left, after.Estimate.Total)
 }
