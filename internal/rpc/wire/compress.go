@@ -2,8 +2,8 @@ package wire
 
 import "connectrpc.com/connect"
 
-// compressBatchFrom is the size of about ten usage records, which differ in little more than their keys.
-const compressBatchFrom = 2 << 10
+// compressBatchFrom is the size of about five usage records, which differ in little more than their keys.
+const compressBatchFrom = 1 << 10
 
 // CompressBatches is the option of a client whose batches travel between regions.
 func CompressBatches() connect.ClientOption {

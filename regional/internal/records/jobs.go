@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/weirhq/weir/internal/background"
+	"github.com/weirhq/weir/internal/batch"
 	"github.com/weirhq/weir/quota"
 )
 
@@ -25,6 +26,10 @@ const (
 )
 
 func (k *Keeper) sync(ctx context.Context, jobs []job) {
+	// The store answers a few records at a time, and they would each leave in a request of their own.
+	if !slices.ContainsFunc(jobs, func(j job) bool { return j.urgent }) {
+		ctx = batch.WithPatience(ctx, jobTick)
+	}
 	background.Parallel(jobs, func(i int, j job) {
 		// During an outage, one job of each batch is enough to notice its end.
 		if i > 0 && len(j.missing) > 0 && len(slices.DeleteFunc(slices.Clone(j.missing), k.isAwaited)) == 0 {
@@ -50,7 +55,7 @@ func (k *Keeper) syncFirsts(ctx context.Context, jobs []job) {
 	for i := range jobs {
 		jobs[i].urgent = true
 	}
-	k.sync(ctx, jobs)
+	k.sync(batch.WithPatience(ctx, jobTick), jobs)
 }
 
 // syncJob sends a job's record to all regions, or to its backup.

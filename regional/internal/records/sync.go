@@ -6,6 +6,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/weirhq/weir/internal/batch"
 	"github.com/weirhq/weir/quota"
 	"github.com/weirhq/weir/regional/internal/cluster"
 )
@@ -150,7 +151,9 @@ func (k *Keeper) syncWith(ctx context.Context, region string, u quota.Usage, tim
 	k.metrics.Asked(region, err)
 	if err == nil {
 		health.answered.Store(new(time.Now()))
-		health.roundTrip.Store(int64(time.Since(began)))
+		if batch.Patience(ctx) == 0 || health.roundTrip.Load() == 0 {
+			health.roundTrip.Store(int64(time.Since(began)))
+		}
 	}
 	// One lost message is no outage: the region must have answered nothing since.
 	last := health.answered.Load()
