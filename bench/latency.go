@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"io"
+	"strings"
 	"sync"
 	"time"
 
@@ -12,12 +13,14 @@ import (
 
 // latencies offers the same loads to each server, in alternating rounds of a second.
 func latencies(ctx context.Context, out io.Writer, servers []*server) error {
-	fmt.Fprintln(out, "\n| server | offered checks per second | p50 (ms) | p99 (ms) |\n|---|---|---|---|")
+	fmt.Fprintln(out, "\n| server | offered checks per second | p50 (ms) | p99 (ms) | p99 of each round (ms) |\n|---|---|---|---|---|")
 	for _, rate := range []int{1000, 5000} {
-		answers := make([][]chaos.Answer, len(servers))
+		answers, rounds := make([][]chaos.Answer, len(servers)), make([][]string, len(servers))
 		for range 5 {
 			for i, s := range servers {
-				answers[i] = append(answers[i], s.offer(ctx, rate)...)
+				round := s.offer(ctx, rate)
+				v := chaos.Count(round)
+				answers[i], rounds[i] = append(answers[i], round...), append(rounds[i], fmt.Sprintf("%.0f", v.Took(99)))
 			}
 		}
 		for i, s := range servers {
@@ -25,7 +28,7 @@ func latencies(ctx context.Context, out io.Writer, servers []*server) error {
 			if v.Err != nil {
 				return fmt.Errorf("%s: %w", s.name, v.Err)
 			}
-			fmt.Fprintf(out, "| %s | %d | %.2f | %.2f |\n", s.name, rate, v.Took(50), v.Took(99))
+			fmt.Fprintf(out, "| %s | %d | %.2f | %.2f | %s |\n", s.name, rate, v.Took(50), v.Took(99), strings.Join(rounds[i], ", "))
 		}
 	}
 	return nil

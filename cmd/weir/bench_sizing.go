@@ -16,8 +16,9 @@ import (
 const (
 	spare = 4. / 3 // what to have for each unit of the expected load: peaks come, and nodes fail
 	cores = 4      // of the nodes to recommend
-	// bytesPerBucket is what TestKeysLeaveNoTraceInANode finds with a million keys. bytesPerRecord is an estimate.
-	bytesPerBucket, bytesPerRecord = 201, 400
+	// bytesPerBucket is what TestKeysLeaveNoTraceInANode finds with a million keys. bytesPerRecord is what
+	// bench/regions.sh finds with a million records, plus a field for another region.
+	bytesPerBucket, bytesPerRecord = 201, 320
 	// recordScripts is the time of a quota's script in Redis, in scripts of a bucket. make bench measures it.
 	recordScripts = 2
 )
