@@ -46,24 +46,26 @@ soak: ## test 10,000 random schedules and 20,000 customer lives against their or
 bench: build ## measure the hot paths, and compare with envoyproxy/ratelimit, directly and through Envoy
 	go test -p 1 -run '^$$' -bench . -benchmem ./quota ./lua ./regional
 	go test -run '^$$' -bench . -timeout 30m ./cmd/weir
-	go test -run '^$$' -bench Console -benchtime 20x ./internal/app
-	bench/speed.sh
-	bench/speed.sh envoy
+	go test -run '^$$' -bench Console -benchtime 20x -timeout 30m ./internal/app
+	bench/page.sh bench/speed.sh
+	bench/page.sh bench/speed.sh envoy
+	bench/page.sh bench/nodes.sh
+	bench/page.sh bench/overload.sh
 
 bench-keys: build ## compare each customer's decisions with those of an ideal central limiter
-	bench/keys.sh
+	bench/page.sh bench/keys.sh
 
 bench-regions: build ## measure what more regions add to the cost of a check
-	bench/regions.sh
+	bench/page.sh bench/regions.sh
 
 bench-workers: build ## let 20 workers in three regions wait in line for one bucket
-	bench/workers.sh
+	bench/page.sh bench/workers.sh
 
 bench-clients: ## compare the Python and TypeScript clients with a bare POST
 	@scripts/clients.sh bench
 
 compare: build ## compare Weir with envoyproxy/ratelimit and gubernator in three regions
-	bench/compare.sh
+	bench/page.sh bench/compare.sh
 
 up: image images ## start three regions in containers, with TLS and tokens
 	@deploy/compose/compose.sh up

@@ -13,10 +13,16 @@ cd "$(dirname "$0")/.."
 
 if [ -z "${RTT:-}${REGIONS:-}${SUITES:-}" ]; then
 	machine
-	SUITES=usual,remaining bench/keys.sh
-	SUITES=distance RTT=230ms bench/keys.sh
-	SUITES=distance RTT=70ms,150ms,230ms bench/keys.sh
-	SUITES=distance RTT=230ms REGIONS=5 bench/keys.sh
+	table() { # TITLE SETTING...
+		printf '### %s\n\n' "$1"
+		env "${@:2}" bench/keys.sh
+		echo
+	}
+	table 'Three regions, 100 ms round trip' SUITES=usual
+	table 'The error of `remaining`' SUITES=remaining
+	table 'Three regions, 230 ms round trip' SUITES=distance RTT=230ms
+	table 'Three regions, round trips of 70, 150 and 230 ms' SUITES=distance RTT=70ms,150ms,230ms
+	table 'Five regions, 230 ms round trip' SUITES=distance RTT=230ms REGIONS=5
 	exit
 fi
 [[ ${REGIONS:=3} == [3-9] ]] || { echo "REGIONS must be 3 to 9" >&2 && exit 2; }

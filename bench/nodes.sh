@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
 # `weir bench` on two nodes over a Redis Cluster of three shards, one of which
-# dies. Takes a minute.
+# dies, with the sizing for a million checks a second in three regions. Takes two minutes.
 cd "$(dirname "$0")/.."
 . chaos/processes.sh
 
@@ -8,5 +8,11 @@ redis=$(lab redis-cluster redis)
 echo 'policies: [{ id: weir-bench, match: { bench: "*" }, key: [customer, bench], capacity: 500, refillPerSecond: 100, onStoreFailure: local }]' >"$logs/policies.yaml"
 start_node node1 "$redis" --policies "$logs/policies.yaml"
 start_node node2 "$redis" --policies "$logs/policies.yaml" --join "${gossip[node1]}"
+cat >"$logs/plan.yaml" <<-YAML
+	policies:
+	- { id: rate, key: customer, limit: 60/min, onStoreFailure: local }
+	- { id: monthly, key: customer, algorithm: quota, limit: 10000/month, onStoreFailure: open }
+YAML
 machine
-bin/weir bench --server "http://${http[node1]},http://${http[node2]}" --stop "kill -9 $(lab pid redis-2)"
+bin/weir bench --server "http://${http[node1]},http://${http[node2]}" --regions 3 --sizing-policies "$logs/plan.yaml" \
+	--stop "kill -9 $(lab pid redis-2)" | sed 's/^After `kill.*/After one shard is killed:/'

@@ -2,6 +2,7 @@ package main
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"io"
 	"regexp"
@@ -37,12 +38,14 @@ type regionBench struct {
 	loadTime  time.Duration
 	baselines map[baselineKey]periodCosts
 	homedRows []string
+	// overloaded holds the numbers of regions in which this machine cannot sustain the rate with divided buckets.
+	overloaded map[int]bool
 }
 
-type baselineKey struct{ regions, customers int }
+type baselineKey struct{ regions, customers, rate int }
 
 func regionCosts(ctx context.Context, out io.Writer, weir, counts, only, rate, loadTime string) (err error) {
-	b := &regionBench{weir: weir, baselines: map[baselineKey]periodCosts{}}
+	b := &regionBench{weir: weir, baselines: map[baselineKey]periodCosts{}, overloaded: map[int]bool{}}
 	if b.loadTime, err = time.ParseDuration(loadTime); err != nil {
 		return fmt.Errorf("FOR: %w; write for example 30s", err)
 	}
@@ -61,8 +64,9 @@ func regionCosts(ctx context.Context, out io.Writer, weir, counts, only, rate, l
 		}
 		regions = append(regions, n)
 	}
-	fmt.Fprintln(out, "| set-up | regions | records | CPU per check (µs) | times not joined | the same, without idle CPU | bytes per check | of those, idle | p99 (ms) | p99 not joined (ms) |")
-	fmt.Fprintln(out, "|---|--:|---|--:|--:|--:|--:|--:|--:|--:|")
+	fmt.Fprintf(out, "Each load lasts %s.\n\n", b.loadTime)
+	fmt.Fprintln(out, "| set-up | regions | checks per second | records | CPU per check (µs) | times not joined | the same, without idle CPU | bytes per check | of those, idle | p99 (ms) | p99 not joined (ms) |")
+	fmt.Fprintln(out, "|---|--:|--:|---|--:|--:|--:|--:|--:|--:|--:|")
 	for _, l := range slices.DeleteFunc(slices.Clone(layouts), func(l layout) bool { return !selected.MatchString(l.name) }) {
 		for _, n := range regions {
 			if n == 1 && (!l.coordinator || l.homed) { // nothing differs from another row or the baseline
@@ -83,22 +87,31 @@ func regionCosts(ctx context.Context, out io.Writer, weir, counts, only, rate, l
 	return nil
 }
 
-func (b *regionBench) compare(ctx context.Context, out io.Writer, l layout, regions int) (err error) {
-	key := baselineKey{regions, l.customers}
+// compare prints the rows of a layout, at a third of the rate if the machine cannot sustain all of it.
+func (b *regionBench) compare(ctx context.Context, out io.Writer, l layout, regions int) error {
+	rate := b.rate
+	if b.overloaded[regions] && !l.homed {
+		rate = max(1, rate/3)
+	}
+	costs, err := b.measure(ctx, l, regions, rate)
+	if errors.Is(err, errOverloaded) && !b.overloaded[regions] {
+		b.overloaded[regions] = true
+		return b.compare(ctx, out, l, regions)
+	}
+	if err != nil {
+		return err
+	}
+	key := baselineKey{regions, l.customers, rate}
 	base, known := b.baselines[key]
 	if !known {
-		if base, err = b.measure(ctx, layout{customers: l.customers}, regions); err != nil {
+		if base, err = b.measure(ctx, layout{customers: l.customers}, regions, rate); err != nil {
 			return err
 		}
 		b.baselines[key] = base
 	}
-	costs, err := b.measure(ctx, l, regions)
-	if err != nil {
-		return err
-	}
 	for i, records := range []string{"new", "exist"} {
 		c, base := costs[i], base[i]
-		fmt.Fprintf(out, "| %s | %d | %s | %.0f | %.2f | %.2f | %.0f | %.0f | %.1f | %.1f |\n", l.name, regions, records,
+		fmt.Fprintf(out, "| %s | %d | %d | %s | %.0f | %.2f | %.2f | %.0f | %.0f | %.1f | %.1f |\n", l.name, regions, rate, records,
 			c.micros, c.micros/base.micros, (c.micros-c.idleMicros)/(base.micros-base.idleMicros), c.bytes, c.idleBytes, c.p99, base.p99)
 	}
 	return nil
@@ -107,14 +120,14 @@ func (b *regionBench) compare(ctx context.Context, out io.Writer, l layout, regi
 // periodCosts are the costs at the start of a period, and later.
 type periodCosts [2]checkCost
 
-func (b *regionBench) measure(ctx context.Context, l layout, regions int) (costs periodCosts, err error) {
+func (b *regionBench) measure(ctx context.Context, l layout, regions, rate int) (costs periodCosts, err error) {
 	err = harness.WithGroup(ctx, func(group *harness.Group) error {
 		w, err := startWorld(ctx, group, b.weir, l, regions)
 		if err != nil {
 			return err
 		}
 		for i := range costs {
-			if costs[i], err = w.costOfLoad(ctx, b.rate, b.loadTime); err != nil {
+			if costs[i], err = w.costOfLoad(ctx, rate, b.loadTime); err != nil {
 				return err
 			}
 		}

@@ -3,7 +3,7 @@
 #
 #	REGIONS=1,3,6   the numbers of regions
 #	ONLY=REGEXP     only the set-ups whose names match, for example ^file$ or idle
-#	RATE=400        checks a second, in all regions together
+#	RATE=400        checks a second, in all regions together; a third of it where checks then time out
 #	FOR=30s         the duration of each load
 cd "$(dirname "$0")/.."
 . chaos/processes.sh

@@ -2,6 +2,7 @@ package main
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"io"
 	"math/rand/v2"
@@ -23,6 +24,8 @@ const (
 	localCustomers, localPrefix = 40, "local-"
 )
 
+var errOverloaded = errors.New("the machine does not sustain the load; lower RATE")
+
 // checkCost is what all servers use per check. The idle figures are the parts that they would have used without any.
 type checkCost struct{ micros, idleMicros, bytes, idleBytes, p99 float64 }
 
@@ -38,7 +41,7 @@ func (w *world) costOfLoad(ctx context.Context, perSecond int, duration time.Dur
 	}
 	v := chaos.Count(w.sendZipf(ctx, perSecond, int(duration.Seconds()*float64(perSecond))))
 	if v.Err != nil {
-		return checkCost{}, fmt.Errorf("%d checks failed: %w", v.Failed, v.Err)
+		return checkCost{}, fmt.Errorf("%w: %d checks failed: %w", errOverloaded, v.Failed, v.Err)
 	}
 	if err := w.awaitQuiet(ctx); err != nil {
 		return checkCost{}, err

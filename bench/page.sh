@@ -1,0 +1,15 @@
+#!/usr/bin/env bash
+# page.sh COMMAND...: runs a benchmark, and writes its output into docs/benchmarks.md,
+# between the lines "<!-- COMMAND -->" and "<!-- end -->". A run that fails changes nothing.
+set -euo pipefail
+cd "$(dirname "$0")/.."
+page=docs/benchmarks.md marker="<!-- $* -->"
+grep -qxF "$marker" $page || { echo "$page has no line $marker; add it, followed by <!-- end -->" >&2; exit 2; }
+output=$(mktemp)
+trap 'rm -f "$output"' EXIT
+"$@" | tee "$output"
+text=$(RESULT=$(cat -s "$output") awk -v marker="$marker" '
+	$0 == "<!-- end -->" { replacing = 0 }
+	!replacing { print }
+	$0 == marker { print ENVIRON["RESULT"]; replacing = 1 }' $page)
+printf '%s\n' "$text" >$page
