@@ -163,15 +163,26 @@ func (c *call) print(answer proto.Message, rows ...[]string) error {
 		}
 		return c.printJSON(json.RawMessage(text))
 	}
-	w := tabwriter.NewWriter(c.out, 0, 0, 2, ' ', 0)
+	_, err := io.WriteString(c.out, aligned(rows))
+	return err
+}
+
+// aligned writes rows in columns. Rows with as many cells share their widths, also where the last cells are empty.
+func aligned(rows [][]string) string {
+	var padded, trimmed strings.Builder
+	w := tabwriter.NewWriter(&padded, 0, 0, 2, ' ', 0)
 	for _, row := range rows {
 		cells := make([]string, len(row))
 		for i, text := range row {
 			cells[i] = cell(text)
 		}
-		fmt.Fprintln(w, strings.TrimRight(strings.Join(cells, "\t"), "\t"))
+		fmt.Fprintln(w, strings.Join(cells, "\t"))
 	}
-	return w.Flush()
+	_ = w.Flush() // a Builder does not fail
+	for line := range strings.Lines(padded.String()) {
+		trimmed.WriteString(strings.TrimRight(line, " \n") + "\n")
+	}
+	return trimmed.String()
 }
 
 func (c *cli) printJSON(v any) error {

@@ -6,6 +6,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 )
 
@@ -35,4 +36,9 @@ func TestUsersTextStaysText(t *testing.T) {
 	_, err := c.data.Write([]byte(hostile))
 	require.NoError(t, err)
 	require.Equal(t, hostile, out.String(), "an export to a file is exact")
+}
+
+func TestAnEmptyLastCellKeepsColumnsAligned(t *testing.T) {
+	rows := [][]string{{"CHANGE", "MESSAGE"}, {"a long change", ""}, {"short", "why"}}
+	assert.Equal(t, "CHANGE         MESSAGE\na long change\nshort          why\n", aligned(rows))
 }

@@ -191,6 +191,7 @@ func (c *RegionalConfig) run(ctx context.Context, r nodeResources) error {
 	err = group.Wait()
 	limiter.Close()
 	f.Finish(ctx)
+	slog.Info("limiter node has stopped", "region", c.Region, "name", c.Name)
 	return errors.Join(err, store.Close())
 }
 
