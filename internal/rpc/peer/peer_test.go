@@ -155,12 +155,12 @@ func TestPatientCallsShareARequestAndDelayNoOther(t *testing.T) {
 		view := regional.NewView([]regional.Member{{Name: "b1", Region: "b", URL: "http://b1"}})
 		client := peer.NewClient("a", func() *regional.View { return view }, link{n, "a"})
 		read := regional.Transfer{Bucket: regional.Bucket{Policy: "p", Key: "rl:{1}:p", Capacity: 20, Refill: 10}, Op: regional.Read}
-		began, patiences := time.Now(), []time.Duration{200, 200, 200, 200, 0, 200}
+		began, patiences := time.Now(), []int{200, 200, 200, 200, 0, 200}
 		answered := make([]int64, len(patiences))
 		var calls sync.WaitGroup
 		for i, patience := range patiences {
 			calls.Go(func() {
-				_, err := client.Transfer(batch.WithPatience(t.Context(), patience*time.Millisecond), "b", read)
+				_, err := client.Transfer(batch.WithPatience(t.Context(), time.Duration(patience)*time.Millisecond), "b", read)
 				assert.NoError(t, err)
 				answered[i] = time.Since(began).Milliseconds()
 			})
