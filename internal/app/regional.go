@@ -189,10 +189,15 @@ func (c *RegionalConfig) run(ctx context.Context, r nodeResources) error {
 	slog.Info("limiter node is up", "region", c.Region, "name", c.Name, "address", l.Addr())
 	announce(ctx, g, f)
 	err = group.Wait()
+	c.finish(ctx, limiter, f)
+	return errors.Join(err, store.Close())
+}
+
+// finish hands over what the node still holds, after its listeners have closed.
+func (c *RegionalConfig) finish(ctx context.Context, limiter *regional.Limiter, f *follow.Follower) {
 	limiter.Close()
 	f.Finish(ctx)
 	slog.Info("limiter node has stopped", "region", c.Region, "name", c.Name)
-	return errors.Join(err, store.Close())
 }
 
 func (c *RegionalConfig) newGuard(r *nodeResources, reg prometheus.Registerer) *auth.Guard {
