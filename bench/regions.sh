@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# What more regions add to the cost of a check. Prints the tables of docs/benchmarks.md; takes 25 minutes.
+# What more regions add to the cost of a check. Prints the tables of docs/benchmarks.md; takes 30 minutes.
 #
 #	REGIONS=1,3,6   the numbers of regions
 #	ONLY=REGEXP     only the set-ups whose names match, for example ^file$ or idle
