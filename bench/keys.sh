@@ -15,7 +15,7 @@ if [ -z "${RTT:-}${REGIONS:-}${SUITES:-}" ]; then
 	machine
 	table() { # TITLE SETTING...
 		printf '### %s\n\n' "$1"
-		env "${@:2}" bench/keys.sh
+		env "${@:2}" bench/keys.sh | sed "/^Suite /,+1d"
 		echo
 	}
 	table 'Three regions, 100 ms round trip' SUITES=usual

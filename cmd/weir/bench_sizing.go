@@ -5,6 +5,7 @@ import (
 	"context"
 	"fmt"
 	"io"
+	"log/slog"
 	"math"
 
 	"github.com/spf13/pflag"
@@ -57,6 +58,7 @@ func (e *expectation) sample(ctx context.Context, c *cli) (err error) {
 	}
 	if e.work = (sizing.Work{Buckets: 1, RateLimits: 1}); len(e.files) > 0 || e.Regions > 1 {
 		fmt.Fprintf(c.err, "Playing a sample of the expected load in this process, for about %s.\n", sizing.SampleTime)
+		defer slog.SetLogLoggerLevel(slog.SetLogLoggerLevel(slog.LevelWarn)) // its busiest customers are denied all the time
 		e.work, err = sizing.Sample(ctx, &e.Load)
 	}
 	return err
