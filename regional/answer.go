@@ -21,7 +21,8 @@ type Answer struct {
 	Parts map[string][]Part
 	// Wait is the time until an allowed request may proceed. It is 0 without Request.MaxWait.
 	Wait time.Duration
-	// Receipt says what an admitted check charged to quotas, for Adjustment.Receipt. It is empty without a quota.
+	// Receipt says where a check was admitted and which quotas it charged, for Adjustment.Receipt.
+	// It is empty if the check charged no quota, and no named cost or cost above 1 to a shared bucket.
 	Receipt string
 	// Customer is the id of the request's customer in the directory. It is empty for a stranger.
 	Customer string
