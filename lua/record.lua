@@ -4,17 +4,18 @@
 --   g  granted    d  withdrawn    v  waived    l  lapsed    u  voided    e  time of the last reset    a  agreed
 --   p, m  plans and time of the latest check    i  included    n  present until the record is compared
 --   o  the other writers' spent    k  granted + waived + the other writers' returned    x  the part of k that no longer counts
---   y, z  s + r as last synced, and as last reported; -1 after other changes    c  the customer    t  the terms of the account
+--   y, z  s + r as last synced, and as last reported; -1 after other changes    c  the customer
+--   t  the terms of the account, as the latest check saw them if there is one
 -- A record without usage or grant is not stored. Once compared, it leaves a short-lived hash with the one field f,
 -- which older versions replace like any unreadable key, so that they never add usage to a key that expires early.
 
 -- Returns the numbers that a check needs. Those of a record that is not stored are 0.
 local function read_record(key)
-  local f = redis.pcall('HMGET', key, 's', 'r', 'o', 'k', 'a', 'x', 'n', 'p', 'm', 'f', 'i')
+  local f = redis.pcall('HMGET', key, 's', 'r', 'o', 'k', 'a', 'x', 'n', 'p', 'm', 'f', 'i', 't')
   local r = {spent = finite(f[1]), returned = finite(f[2]), others = finite(f[3]), credit = finite(f[4]), agreed = finite(f[5])}
   if r.spent and r.returned and r.others and r.credit and r.agreed then
     r.stored, r.credit, r.compared = true, r.credit - (finite(f[6]) or 0), not f[7]
-    r.plans, r.checked, r.included = f[8], finite(f[9]), f[11]
+    r.plans, r.checked, r.included, r.terms = f[8], finite(f[9]), f[11], f[12]
     return r
   end
   if not f[10] and redis.call('EXISTS', key) == 1 then discard(key) end
@@ -26,6 +27,11 @@ local function create_record(key, compared, region, customer, terms, ttl)
   if compared then redis.call('UNLINK', key) else redis.call('HSET', key, 'n', '1') end
   redis.call('HSET', key, 'w', region .. '@' .. integer(now), 's', '0', 'r', '0', 'o', '0', 'k', '0', 'a', '0', 'c', customer, 't', terms)
   if ttl ~= '' then redis.call('PEXPIRE', key, ttl) end
+end
+
+-- A new billing day or time zone can move the period's end.
+local function extend_record(key, ttl)
+  if ttl ~= '' and redis.call('PTTL', key) < ttl + 0 then redis.call('PEXPIRE', key, ttl) end
 end
 
 -- Reports whether an included amount, which is empty when it is not known, replaces the stored one.
@@ -50,6 +56,10 @@ function check.quota(key, limit, cost, at)
   return 9, fits and 0 or -1, function(take)
     local latest = plans ~= '' and checked + 0 >= (r.checked or 0)
     local new_terms = latest and r.stored and plans ~= r.plans
+    if latest and r.stored and r.terms ~= ARGV[at + 4] and (take and cost > 0 or new_terms and not stale) then
+      redis.call('HSET', key, 't', ARGV[at + 4])
+      extend_record(key, ARGV[at + 5])
+    end
     if take and cost > 0 then
       if not r.stored then create_record(key, r.compared, unpack(ARGV, at + 2, at + 5)) end
       spent, r.spent = spent + cost, r.spent + cost

@@ -32,6 +32,7 @@ local function merge_terms(plans, checked, included)
   if plans ~= '' and checked + 0 > get('m') then
     set('p', plans)
     set('m', checked)
+    set('t', ARGV[3])
   end
   if includes_more(included, fields.i) then set('i', included) end
 end
@@ -98,10 +99,8 @@ local function save(compared)
   set('k', integer(get('g') + get('v') + t.others_returned))
   local void = get('g') - t.granted + get('v') - t.waived + get('u')
   if void ~= get('x') then set('x', integer(void)) end
-  if fields.t ~= ARGV[3] then -- a new billing day or time zone can move the period's end
-    set('t', ARGV[3])
-    if ARGV[4] ~= '' and redis.call('PTTL', key) < ARGV[4] + 0 then redis.call('PEXPIRE', key, ARGV[4]) end
-  end
+  if not fields.p then set('t', ARGV[3]) end
+  if changed.t or fields.t ~= ARGV[3] then extend_record(key, ARGV[4]) end
   local changes = {}
   for name in pairs(changed) do
     changes[#changes + 1] = name

@@ -41,9 +41,7 @@ func decodeAccount(key string, fields map[string]string) (a quota.Account, ok bo
 		return a, false
 	}
 	a = quota.Account{Key: key, Policy: terms[0], Limit: count(terms[1]), Unlimited: terms[1] == unlimited}
-	if len(terms) == 4 {
-		a.Start, a.End = time.Unix(count(terms[2]), 0).UTC(), time.Unix(count(terms[3]), 0).UTC()
-	}
+	a.Start, a.End = decodeBounds(terms)
 	_, rest, _ := strings.Cut(key, "}:")
 	a.Meter, _, _ = strings.Cut(rest, "#")
 	_, a.Period, _ = strings.Cut(rest, "#quota:")
@@ -55,6 +53,13 @@ func decodeAccount(key string, fields map[string]string) (a quota.Account, ok bo
 		a.Customer = append(a.Customer, value)
 	}
 	return a, true
+}
+
+func decodeBounds(terms []string) (start, end time.Time) {
+	if len(terms) == 4 {
+		start, end = time.Unix(count(terms[2]), 0).UTC(), time.Unix(count(terms[3]), 0).UTC()
+	}
+	return start, end
 }
 
 func appendAmount(text []byte, a quota.Amount) []byte {
@@ -89,12 +94,13 @@ func appendTerms(args []any, t *quota.Terms) []any {
 	return append(args, string(text), t.At.UnixMicro())
 }
 
-func decodeTerms(plans, at string) (t quota.Terms) {
-	words := strings.Split(plans, " ")
+func decodeTerms(fields map[string]string) (t quota.Terms) {
+	words := strings.Split(fields["p"], " ")
 	if len(words) < 3 || len(words)%2 == 0 {
 		return t
 	}
-	t.At, t.Zone = time.UnixMicro(count(at)).UTC(), words[0]
+	t.At, t.Zone = time.UnixMicro(count(fields["m"])).UTC(), words[0]
+	t.Start, t.End = decodeBounds(strings.Fields(fields["t"]))
 	for words = words[1:]; len(words) > 0; words = words[2:] {
 		t.Plans = append(t.Plans, quota.Plan{Policy: words[0], Amount: decodeAmount(words[1])})
 	}
@@ -134,7 +140,7 @@ func appendNumbers(args []any, r *quota.Record) []any {
 func decodeCopy(account quota.Account, fields map[string]string) quota.Copy {
 	record := quota.Record{
 		Writers: map[string]quota.Counts{}, Granted: count(fields["g"]), Waived: count(fields["v"]), Agreed: count(fields["a"]),
-		Withdrawn: count(fields["d"]), Voided: count(fields["u"]), Lapsed: count(fields["l"]), Terms: decodeTerms(fields["p"], fields["m"]),
+		Withdrawn: count(fields["d"]), Voided: count(fields["u"]), Lapsed: count(fields["l"]), Terms: decodeTerms(fields),
 		Compared: fields["f"] != "" || fields["w"] != "" && fields["n"] == "",
 	}
 	if at := count(fields["e"]); at > 0 {

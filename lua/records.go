@@ -35,7 +35,8 @@ func (s *Store) UpdateRecord(ctx context.Context, u quota.Update) (quota.Copy, e
 }
 
 func updateCommand(u quota.Update) []any {
-	args := appendAccount([]any{"evalsha", updateSHA, 1, u.Account.Key}, u.Region, &u.Account)
+	account := u.Account.Under(u.Merge.Terms)
+	args := appendAccount([]any{"evalsha", updateSHA, 1, account.Key}, u.Region, &account)
 	args = append(args, u.Return, u.Synced.Writer, u.Synced.Changes, u.Reported.Writer, u.Reported.Changes, u.Merge.Compared)
 	args = append(appendTerms(args, &u.Merge.Terms), includedArgument(u.Merge.Included))
 	return appendNumbers(args, &u.Merge)

@@ -31,6 +31,22 @@ type Terms struct {
 	Plans []Plan `json:"plans"`
 	// Zone is the time zone of the period; empty for UTC.
 	Zone string `json:"zone,omitempty"`
+	// Start and End of the period. A customer's first calendar can move them without changing the record's key.
+	// They are zero for a lifetime, and may be left out where they equal those of the account.
+	Start time.Time `json:"start,omitzero"`
+	End   time.Time `json:"end,omitzero"`
+}
+
+// Under returns the account as the check with these terms saw it. Unknown terms change nothing.
+func (a Account) Under(t Terms) Account {
+	if !t.Known() {
+		return a
+	}
+	a.At, a.Policy, a.Limit, a.Unlimited = t.At, t.Plans[0].Policy, t.Plans[0].Limit, t.Plans[0].Unlimited
+	if !t.End.IsZero() {
+		a.Start, a.End = t.Start, t.End
+	}
+	return a
 }
 
 // Known reports whether the terms are those of a check. Records of older versions have none.

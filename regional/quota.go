@@ -50,7 +50,7 @@ func (calendarQuota) plan(l *Limiter, c *charge, k *check) {
 	}}
 	q := &planned.Charge
 	planned.plans[0] = quota.Plan{Policy: c.Policy.ID, Amount: quota.Amount{Limit: q.Account.Limit, Unlimited: q.Account.Unlimited}}
-	q.Terms = quota.Terms{At: k.at, Plans: planned.plans[:], Zone: c.PeriodAt(k.at).Zone}
+	q.Terms = quota.Terms{At: k.at, Plans: planned.plans[:], Zone: c.PeriodAt(k.at).Zone, Start: q.Account.Start, End: q.Account.End}
 	c.Placement = cluster.Placement{Region: l.Region, Share: 1 / float64(regions), SubBuckets: 1}
 	c.Key, c.entry.Key, c.entry.Quota = q.Account.Key, q.Account.Key, q
 	if counts {

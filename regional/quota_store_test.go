@@ -34,16 +34,25 @@ func TestStoresKeepTheSameRecords(t *testing.T) {
 		small := func(label string) int64 { return rapid.Int64Range(0, 12).Draw(rt, label) }
 		sometimes := func(label string) int64 { return max(0, rapid.Int64Range(-24, 12).Draw(rt, label)) }
 		moment := func() time.Time { return began.Add(time.Duration(small("second")) * time.Second) }
-		account := quota.Account{Key: slot + "m#quota:lifetime", Policy: "p", Limit: 20 * small("limit")}
+		account, lifetime := quota.Account{Key: slot + "m#quota:month:2026-12", Policy: "p", Limit: 20 * small("limit")}, rapid.Bool().Draw(rt, "lifetime")
+		bounds := func() (start, end time.Time) { // calendars can disagree on a period
+			if !lifetime {
+				start = began.AddDate(0, 0, -int(small("billing day")%3))
+				end = start.AddDate(0, 1, 0)
+			}
+			return start, end
+		}
 		terms := func() quota.Terms {
 			plans := []quota.Plan{{Policy: "p", Amount: quota.Amount{Limit: small("plan")}}, {Policy: "q", Amount: quota.Amount{Unlimited: true}}}
 			return quota.Terms{At: moment(), Zone: rapid.SampledFrom([]string{"", "Asia/Tokyo"}).Draw(rt, "zone"), Plans: plans[small("first")%2:]}
 		}
 		update := func(u quota.Update) {
+			account.Start, account.End = bounds()
 			u.Account, u.Region = account, "eu"
 			got, err := scripts.UpdateRecord(ctx, u)
 			require.NoError(rt, err)
 			want, _ := memory.UpdateRecord(ctx, u)
+			got.Account = want.Account // the scripts return the one that they were given
 			require.Equal(rt, anonymous(want), anonymous(got))
 			r := got.Record
 			require.LessOrEqual(rt, r.Remaining(account.Limit), account.Limit+r.Granted)
@@ -85,6 +94,7 @@ func TestStoresKeepTheSameRecords(t *testing.T) {
 				}
 				if rapid.Bool().Draw(rt, "with terms") {
 					r.Terms, r.ResetAt = terms(), moment()
+					r.Terms.Start, r.Terms.End = bounds()
 					r.Included = new(r.Terms.Included())
 				}
 				update(quota.Update{Merge: r, Return: sometimes("return")})

@@ -34,20 +34,25 @@ func (e Entry) merge(u quota.Usage) Entry {
 	e = e.completed()
 	e.Record = e.Record.Merge(u.Record).Merge(impliedTerms(u, e.Record))
 	e.Record.Agreed, e.Record.Compared = 0, false
+	if e.Account.Key != "" && e.Record.Granted > 0 && len(e.Record.Writers) == 0 && e.Record.Terms.Known() {
+		// The terms are those of a denial, which may be older than the calendar of the grant.
+		e.Record.Terms.Start, e.Record.Terms.End = e.Account.Start, e.Account.End
+	}
 	if e.Account.Key == "" || !u.Account.At.IsZero() && !u.Account.At.Before(e.Account.At) { // only a check has a time
 		e.Account = u.Account
 	}
 	if t := e.Record.Terms; t.Known() {
-		e.Account = withPlan(e.Account, t.Plans[0])
+		e.Account = e.Account.Under(t)
 		e.Account.At = t.At.Truncate(time.Microsecond) // as PostgreSQL stores it
 	}
 	e.Denied = e.Denied && before == termsOf(e.Account, e.Record) || e.sharesDenial(u) && !oversized(u)
 	return e
 }
 
-// sharesDenial reports whether a report has a denial under the entry's terms.
+// sharesDenial reports whether a report has a denial under the entry's terms and calendar.
 func (e Entry) sharesDenial(u quota.Usage) bool {
-	return u.Denied && termsOf(u.Account, u.Record) == termsOf(e.Account, e.Record)
+	sameBounds := u.Account.Start.Equal(e.Account.Start) && u.Account.End.Equal(e.Account.End)
+	return u.Denied && sameBounds && termsOf(u.Account, u.Record) == termsOf(e.Account, e.Record)
 }
 
 // oversized reports whether a denied cost exceeds all the usage that counts, so that the denial says little about exhaustion.

@@ -130,7 +130,7 @@ func (e Entry) report(u quota.Usage, set quota.Set, recovering []Recovery) Entry
 func malformed(u quota.Usage) bool {
 	a, r := u.Account, u.Record
 	names := slices.AppendSeq([]string{a.Key, a.Meter, a.Period, a.Policy}, maps.Keys(r.Writers))
-	times := []time.Time{a.Start, a.End, a.At, r.Terms.At, r.ResetAt}
+	times := []time.Time{a.Start, a.End, a.At, r.Terms.At, r.Terms.Start, r.Terms.End, r.ResetAt}
 	for _, p := range r.Terms.Plans {
 		names = append(names, p.Policy)
 	}

@@ -13,11 +13,6 @@ func planOf(a quota.Account) quota.Plan {
 	return quota.Plan{Policy: a.Policy, Amount: quota.Amount{Limit: a.Limit, Unlimited: a.Unlimited}}
 }
 
-func withPlan(a quota.Account, p quota.Plan) quota.Account {
-	a.Policy, a.Limit, a.Unlimited = p.Policy, p.Limit, p.Unlimited
-	return a
-}
-
 // impliedTerms returns a record with only what an account says beyond its record.
 // If the same plan decided the known terms, the check is taken to have matched the same quotas.
 func impliedTerms(u quota.Usage, known quota.Record) (implied quota.Record) {
@@ -25,7 +20,7 @@ func impliedTerms(u quota.Usage, known quota.Record) (implied quota.Record) {
 	if u.Record.Terms.Known() && !at.After(u.Record.Terms.At) {
 		return implied
 	}
-	terms := quota.Terms{At: at, Plans: []quota.Plan{planOf(u.Account)}, Zone: known.Terms.Zone}
+	terms := quota.Terms{At: at, Plans: []quota.Plan{planOf(u.Account)}, Zone: known.Terms.Zone, Start: u.Account.Start, End: u.Account.End}
 	if known.Terms.Known() && known.Terms.Plans[0] == terms.Plans[0] {
 		terms.Plans = known.Terms.Plans
 	}

@@ -55,8 +55,11 @@ func callRegion[T any](ctx context.Context, l link, region string, call func(*re
 }
 
 // Records pass through their messages, so that a field that those lack is lost here too.
-func sentUsage(u quota.Usage) quota.Usage    { return wire.FromUsage(wire.ToUsage(u)) }
-func sentRecord(r quota.Record) quota.Record { return wire.FromRecord(wire.ToRecord(r)) }
+func sentUsage(u quota.Usage) quota.Usage { return wire.FromUsage(wire.ToUsage(u)) }
+
+func sentRecord(r quota.Record, a *quota.Account) quota.Record {
+	return wire.FromRecord(wire.ToRecord(r, a), a)
+}
 
 func (l link) Regions() []string {
 	l.cluster.awaitThaw()
@@ -84,7 +87,7 @@ func (l link) ReportUsage(ctx context.Context, batch []quota.Usage) ([]quota.Rec
 		}
 		records, err := c.ledger.ReportUsage(ctx, sent)
 		for i, r := range records {
-			records[i] = sentRecord(r)
+			records[i] = sentRecord(r, &batch[i].Account)
 		}
 		return records, err
 	})
@@ -93,7 +96,7 @@ func (l link) ReportUsage(ctx context.Context, batch []quota.Usage) ([]quota.Rec
 func (l link) SyncQuota(ctx context.Context, region string, u quota.Usage) (quota.Record, error) {
 	return callRegion(ctx, l, region, func(n *regional.Limiter) (quota.Record, error) {
 		record, err := n.SyncQuota(ctx, sentUsage(u))
-		return sentRecord(record), err
+		return sentRecord(record, &u.Account), err
 	})
 }
 

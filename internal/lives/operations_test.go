@@ -45,6 +45,7 @@ var operations = []struct {
 	{3, (*player).someBillingCalendar},
 	{2, (*player).customerDeletion},
 	{3, (*player).someBlock},
+	{2, (*player).newCustomer},
 }
 
 var (
@@ -260,14 +261,18 @@ func untilHalfHour(t time.Time) time.Duration {
 	return t.Truncate(30 * time.Minute).Add(30 * time.Minute).Sub(t)
 }
 
-// mayChangeCalendar reports whether the rules say when a change of calendar would start. A change takes
-// a moment, so it first waits if that moment could decide whether a minute of a period is left.
+// mayChangeCalendar reports whether the rules say when a change of calendar would start.
 func (p *player) mayChangeCalendar(tenant string) bool {
+	avoidEndOfNotice()
+	_, sure := p.oracle.usedBy(tenant)
+	return sure
+}
+
+// avoidEndOfNotice waits if the moment that a change takes could decide whether a minute of a period is left.
+func avoidEndOfNotice() {
 	if (untilHalfHour(time.Now()) - notice).Abs() < 5*time.Second {
 		time.Sleep(10 * time.Second)
 	}
-	_, sure := p.oracle.usedBy(tenant)
-	return sure
 }
 
 func (p *player) someOverride() {

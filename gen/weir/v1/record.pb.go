@@ -343,7 +343,9 @@ type QuotaTerms struct {
 	// Plans that matched; the first one decided.
 	Plans []*QuotaPlan `protobuf:"bytes,2,rep,name=plans,proto3" json:"plans,omitempty"`
 	// Time zone of the period; empty for UTC.
-	Zone          string `protobuf:"bytes,3,opt,name=zone,proto3" json:"zone,omitempty"`
+	Zone string `protobuf:"bytes,3,opt,name=zone,proto3" json:"zone,omitempty"`
+	// Bounds of the period, if they differ from those of the QuotaUsage that holds or asked for the record.
+	Bounds        *QuotaBounds `protobuf:"bytes,4,opt,name=bounds,proto3" json:"bounds,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -399,6 +401,68 @@ func (x *QuotaTerms) GetZone() string {
 	return ""
 }
 
+func (x *QuotaTerms) GetBounds() *QuotaBounds {
+	if x != nil {
+		return x.Bounds
+	}
+	return nil
+}
+
+// QuotaBounds are the start and end of a period.
+type QuotaBounds struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// Inclusive start in Unix seconds.
+	StartS int64 `protobuf:"varint,1,opt,name=start_s,json=startS,proto3" json:"start_s,omitempty"`
+	// Exclusive end in Unix seconds.
+	EndS          int64 `protobuf:"varint,2,opt,name=end_s,json=endS,proto3" json:"end_s,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *QuotaBounds) Reset() {
+	*x = QuotaBounds{}
+	mi := &file_weir_v1_record_proto_msgTypes[3]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *QuotaBounds) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*QuotaBounds) ProtoMessage() {}
+
+func (x *QuotaBounds) ProtoReflect() protoreflect.Message {
+	mi := &file_weir_v1_record_proto_msgTypes[3]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use QuotaBounds.ProtoReflect.Descriptor instead.
+func (*QuotaBounds) Descriptor() ([]byte, []int) {
+	return file_weir_v1_record_proto_rawDescGZIP(), []int{3}
+}
+
+func (x *QuotaBounds) GetStartS() int64 {
+	if x != nil {
+		return x.StartS
+	}
+	return 0
+}
+
+func (x *QuotaBounds) GetEndS() int64 {
+	if x != nil {
+		return x.EndS
+	}
+	return 0
+}
+
 // QuotaPlan is quota.Plan.
 type QuotaPlan struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -412,7 +476,7 @@ type QuotaPlan struct {
 
 func (x *QuotaPlan) Reset() {
 	*x = QuotaPlan{}
-	mi := &file_weir_v1_record_proto_msgTypes[3]
+	mi := &file_weir_v1_record_proto_msgTypes[4]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -424,7 +488,7 @@ func (x *QuotaPlan) String() string {
 func (*QuotaPlan) ProtoMessage() {}
 
 func (x *QuotaPlan) ProtoReflect() protoreflect.Message {
-	mi := &file_weir_v1_record_proto_msgTypes[3]
+	mi := &file_weir_v1_record_proto_msgTypes[4]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -437,7 +501,7 @@ func (x *QuotaPlan) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use QuotaPlan.ProtoReflect.Descriptor instead.
 func (*QuotaPlan) Descriptor() ([]byte, []int) {
-	return file_weir_v1_record_proto_rawDescGZIP(), []int{3}
+	return file_weir_v1_record_proto_rawDescGZIP(), []int{4}
 }
 
 func (x *QuotaPlan) GetPolicy() string {
@@ -467,7 +531,7 @@ type QuotaAmount struct {
 
 func (x *QuotaAmount) Reset() {
 	*x = QuotaAmount{}
-	mi := &file_weir_v1_record_proto_msgTypes[4]
+	mi := &file_weir_v1_record_proto_msgTypes[5]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -479,7 +543,7 @@ func (x *QuotaAmount) String() string {
 func (*QuotaAmount) ProtoMessage() {}
 
 func (x *QuotaAmount) ProtoReflect() protoreflect.Message {
-	mi := &file_weir_v1_record_proto_msgTypes[4]
+	mi := &file_weir_v1_record_proto_msgTypes[5]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -492,7 +556,7 @@ func (x *QuotaAmount) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use QuotaAmount.ProtoReflect.Descriptor instead.
 func (*QuotaAmount) Descriptor() ([]byte, []int) {
-	return file_weir_v1_record_proto_rawDescGZIP(), []int{4}
+	return file_weir_v1_record_proto_rawDescGZIP(), []int{5}
 }
 
 func (x *QuotaAmount) GetLimit() int64 {
@@ -528,7 +592,7 @@ type QuotaCounts struct {
 
 func (x *QuotaCounts) Reset() {
 	*x = QuotaCounts{}
-	mi := &file_weir_v1_record_proto_msgTypes[5]
+	mi := &file_weir_v1_record_proto_msgTypes[6]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -540,7 +604,7 @@ func (x *QuotaCounts) String() string {
 func (*QuotaCounts) ProtoMessage() {}
 
 func (x *QuotaCounts) ProtoReflect() protoreflect.Message {
-	mi := &file_weir_v1_record_proto_msgTypes[5]
+	mi := &file_weir_v1_record_proto_msgTypes[6]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -553,7 +617,7 @@ func (x *QuotaCounts) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use QuotaCounts.ProtoReflect.Descriptor instead.
 func (*QuotaCounts) Descriptor() ([]byte, []int) {
-	return file_weir_v1_record_proto_rawDescGZIP(), []int{5}
+	return file_weir_v1_record_proto_rawDescGZIP(), []int{6}
 }
 
 func (x *QuotaCounts) GetSpent() int64 {
@@ -630,7 +694,7 @@ type QuotaUsage struct {
 
 func (x *QuotaUsage) Reset() {
 	*x = QuotaUsage{}
-	mi := &file_weir_v1_record_proto_msgTypes[6]
+	mi := &file_weir_v1_record_proto_msgTypes[7]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -642,7 +706,7 @@ func (x *QuotaUsage) String() string {
 func (*QuotaUsage) ProtoMessage() {}
 
 func (x *QuotaUsage) ProtoReflect() protoreflect.Message {
-	mi := &file_weir_v1_record_proto_msgTypes[6]
+	mi := &file_weir_v1_record_proto_msgTypes[7]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -655,7 +719,7 @@ func (x *QuotaUsage) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use QuotaUsage.ProtoReflect.Descriptor instead.
 func (*QuotaUsage) Descriptor() ([]byte, []int) {
-	return file_weir_v1_record_proto_rawDescGZIP(), []int{6}
+	return file_weir_v1_record_proto_rawDescGZIP(), []int{7}
 }
 
 func (x *QuotaUsage) GetKey() string {
@@ -778,7 +842,7 @@ type QuotaReading struct {
 
 func (x *QuotaReading) Reset() {
 	*x = QuotaReading{}
-	mi := &file_weir_v1_record_proto_msgTypes[7]
+	mi := &file_weir_v1_record_proto_msgTypes[8]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -790,7 +854,7 @@ func (x *QuotaReading) String() string {
 func (*QuotaReading) ProtoMessage() {}
 
 func (x *QuotaReading) ProtoReflect() protoreflect.Message {
-	mi := &file_weir_v1_record_proto_msgTypes[7]
+	mi := &file_weir_v1_record_proto_msgTypes[8]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -803,7 +867,7 @@ func (x *QuotaReading) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use QuotaReading.ProtoReflect.Descriptor instead.
 func (*QuotaReading) Descriptor() ([]byte, []int) {
-	return file_weir_v1_record_proto_rawDescGZIP(), []int{7}
+	return file_weir_v1_record_proto_rawDescGZIP(), []int{8}
 }
 
 func (x *QuotaReading) GetAtUs() int64 {
@@ -848,7 +912,7 @@ type QuotaCorrection struct {
 
 func (x *QuotaCorrection) Reset() {
 	*x = QuotaCorrection{}
-	mi := &file_weir_v1_record_proto_msgTypes[8]
+	mi := &file_weir_v1_record_proto_msgTypes[9]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -860,7 +924,7 @@ func (x *QuotaCorrection) String() string {
 func (*QuotaCorrection) ProtoMessage() {}
 
 func (x *QuotaCorrection) ProtoReflect() protoreflect.Message {
-	mi := &file_weir_v1_record_proto_msgTypes[8]
+	mi := &file_weir_v1_record_proto_msgTypes[9]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -873,7 +937,7 @@ func (x *QuotaCorrection) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use QuotaCorrection.ProtoReflect.Descriptor instead.
 func (*QuotaCorrection) Descriptor() ([]byte, []int) {
-	return file_weir_v1_record_proto_rawDescGZIP(), []int{8}
+	return file_weir_v1_record_proto_rawDescGZIP(), []int{9}
 }
 
 func (x *QuotaCorrection) GetAccount() *QuotaUsage {
@@ -933,7 +997,7 @@ type QuotaCorrected struct {
 
 func (x *QuotaCorrected) Reset() {
 	*x = QuotaCorrected{}
-	mi := &file_weir_v1_record_proto_msgTypes[9]
+	mi := &file_weir_v1_record_proto_msgTypes[10]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -945,7 +1009,7 @@ func (x *QuotaCorrected) String() string {
 func (*QuotaCorrected) ProtoMessage() {}
 
 func (x *QuotaCorrected) ProtoReflect() protoreflect.Message {
-	mi := &file_weir_v1_record_proto_msgTypes[9]
+	mi := &file_weir_v1_record_proto_msgTypes[10]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -958,7 +1022,7 @@ func (x *QuotaCorrected) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use QuotaCorrected.ProtoReflect.Descriptor instead.
 func (*QuotaCorrected) Descriptor() ([]byte, []int) {
-	return file_weir_v1_record_proto_rawDescGZIP(), []int{9}
+	return file_weir_v1_record_proto_rawDescGZIP(), []int{10}
 }
 
 func (x *QuotaCorrected) GetApplied() int64 {
@@ -1012,12 +1076,16 @@ const file_weir_v1_record_proto_rawDesc = "" +
 	"QuotaGrant\x12\x16\n" +
 	"\x06amount\x18\x01 \x01(\x03R\x06amount\x12\x11\n" +
 	"\x04at_s\x18\x02 \x01(\x03R\x03atS\x12\x1c\n" +
-	"\twithdrawn\x18\x03 \x01(\bR\twithdrawn\"_\n" +
+	"\twithdrawn\x18\x03 \x01(\bR\twithdrawn\"\x8d\x01\n" +
 	"\n" +
 	"QuotaTerms\x12\x13\n" +
 	"\x05at_us\x18\x01 \x01(\x03R\x04atUs\x12(\n" +
 	"\x05plans\x18\x02 \x03(\v2\x12.weir.v1.QuotaPlanR\x05plans\x12\x12\n" +
-	"\x04zone\x18\x03 \x01(\tR\x04zone\"Q\n" +
+	"\x04zone\x18\x03 \x01(\tR\x04zone\x12,\n" +
+	"\x06bounds\x18\x04 \x01(\v2\x14.weir.v1.QuotaBoundsR\x06bounds\";\n" +
+	"\vQuotaBounds\x12\x17\n" +
+	"\astart_s\x18\x01 \x01(\x03R\x06startS\x12\x13\n" +
+	"\x05end_s\x18\x02 \x01(\x03R\x04endS\"Q\n" +
 	"\tQuotaPlan\x12\x16\n" +
 	"\x06policy\x18\x01 \x01(\tR\x06policy\x12,\n" +
 	"\x06amount\x18\x02 \x01(\v2\x14.weir.v1.QuotaAmountR\x06amount\"A\n" +
@@ -1089,46 +1157,48 @@ func file_weir_v1_record_proto_rawDescGZIP() []byte {
 }
 
 var file_weir_v1_record_proto_enumTypes = make([]protoimpl.EnumInfo, 2)
-var file_weir_v1_record_proto_msgTypes = make([]protoimpl.MessageInfo, 12)
+var file_weir_v1_record_proto_msgTypes = make([]protoimpl.MessageInfo, 13)
 var file_weir_v1_record_proto_goTypes = []any{
 	(QuotaOverflow)(0),            // 0: weir.v1.QuotaOverflow
 	(QuotaOrigin)(0),              // 1: weir.v1.QuotaOrigin
 	(*QuotaRecord)(nil),           // 2: weir.v1.QuotaRecord
 	(*QuotaGrant)(nil),            // 3: weir.v1.QuotaGrant
 	(*QuotaTerms)(nil),            // 4: weir.v1.QuotaTerms
-	(*QuotaPlan)(nil),             // 5: weir.v1.QuotaPlan
-	(*QuotaAmount)(nil),           // 6: weir.v1.QuotaAmount
-	(*QuotaCounts)(nil),           // 7: weir.v1.QuotaCounts
-	(*QuotaUsage)(nil),            // 8: weir.v1.QuotaUsage
-	(*QuotaReading)(nil),          // 9: weir.v1.QuotaReading
-	(*QuotaCorrection)(nil),       // 10: weir.v1.QuotaCorrection
-	(*QuotaCorrected)(nil),        // 11: weir.v1.QuotaCorrected
-	nil,                           // 12: weir.v1.QuotaRecord.WritersEntry
-	nil,                           // 13: weir.v1.QuotaRecord.GrantsEntry
-	(*timestamppb.Timestamp)(nil), // 14: google.protobuf.Timestamp
+	(*QuotaBounds)(nil),           // 5: weir.v1.QuotaBounds
+	(*QuotaPlan)(nil),             // 6: weir.v1.QuotaPlan
+	(*QuotaAmount)(nil),           // 7: weir.v1.QuotaAmount
+	(*QuotaCounts)(nil),           // 8: weir.v1.QuotaCounts
+	(*QuotaUsage)(nil),            // 9: weir.v1.QuotaUsage
+	(*QuotaReading)(nil),          // 10: weir.v1.QuotaReading
+	(*QuotaCorrection)(nil),       // 11: weir.v1.QuotaCorrection
+	(*QuotaCorrected)(nil),        // 12: weir.v1.QuotaCorrected
+	nil,                           // 13: weir.v1.QuotaRecord.WritersEntry
+	nil,                           // 14: weir.v1.QuotaRecord.GrantsEntry
+	(*timestamppb.Timestamp)(nil), // 15: google.protobuf.Timestamp
 }
 var file_weir_v1_record_proto_depIdxs = []int32{
-	12, // 0: weir.v1.QuotaRecord.writers:type_name -> weir.v1.QuotaRecord.WritersEntry
+	13, // 0: weir.v1.QuotaRecord.writers:type_name -> weir.v1.QuotaRecord.WritersEntry
 	4,  // 1: weir.v1.QuotaRecord.terms:type_name -> weir.v1.QuotaTerms
-	6,  // 2: weir.v1.QuotaRecord.included:type_name -> weir.v1.QuotaAmount
-	13, // 3: weir.v1.QuotaRecord.grants:type_name -> weir.v1.QuotaRecord.GrantsEntry
-	5,  // 4: weir.v1.QuotaTerms.plans:type_name -> weir.v1.QuotaPlan
-	6,  // 5: weir.v1.QuotaPlan.amount:type_name -> weir.v1.QuotaAmount
-	14, // 6: weir.v1.QuotaUsage.start:type_name -> google.protobuf.Timestamp
-	14, // 7: weir.v1.QuotaUsage.end:type_name -> google.protobuf.Timestamp
-	2,  // 8: weir.v1.QuotaUsage.record:type_name -> weir.v1.QuotaRecord
-	14, // 9: weir.v1.QuotaUsage.at:type_name -> google.protobuf.Timestamp
-	9,  // 10: weir.v1.QuotaUsage.readings:type_name -> weir.v1.QuotaReading
-	8,  // 11: weir.v1.QuotaCorrection.account:type_name -> weir.v1.QuotaUsage
-	0,  // 12: weir.v1.QuotaCorrection.overflow:type_name -> weir.v1.QuotaOverflow
-	1,  // 13: weir.v1.QuotaCorrection.origin:type_name -> weir.v1.QuotaOrigin
-	7,  // 14: weir.v1.QuotaRecord.WritersEntry.value:type_name -> weir.v1.QuotaCounts
-	3,  // 15: weir.v1.QuotaRecord.GrantsEntry.value:type_name -> weir.v1.QuotaGrant
-	16, // [16:16] is the sub-list for method output_type
-	16, // [16:16] is the sub-list for method input_type
-	16, // [16:16] is the sub-list for extension type_name
-	16, // [16:16] is the sub-list for extension extendee
-	0,  // [0:16] is the sub-list for field type_name
+	7,  // 2: weir.v1.QuotaRecord.included:type_name -> weir.v1.QuotaAmount
+	14, // 3: weir.v1.QuotaRecord.grants:type_name -> weir.v1.QuotaRecord.GrantsEntry
+	6,  // 4: weir.v1.QuotaTerms.plans:type_name -> weir.v1.QuotaPlan
+	5,  // 5: weir.v1.QuotaTerms.bounds:type_name -> weir.v1.QuotaBounds
+	7,  // 6: weir.v1.QuotaPlan.amount:type_name -> weir.v1.QuotaAmount
+	15, // 7: weir.v1.QuotaUsage.start:type_name -> google.protobuf.Timestamp
+	15, // 8: weir.v1.QuotaUsage.end:type_name -> google.protobuf.Timestamp
+	2,  // 9: weir.v1.QuotaUsage.record:type_name -> weir.v1.QuotaRecord
+	15, // 10: weir.v1.QuotaUsage.at:type_name -> google.protobuf.Timestamp
+	10, // 11: weir.v1.QuotaUsage.readings:type_name -> weir.v1.QuotaReading
+	9,  // 12: weir.v1.QuotaCorrection.account:type_name -> weir.v1.QuotaUsage
+	0,  // 13: weir.v1.QuotaCorrection.overflow:type_name -> weir.v1.QuotaOverflow
+	1,  // 14: weir.v1.QuotaCorrection.origin:type_name -> weir.v1.QuotaOrigin
+	8,  // 15: weir.v1.QuotaRecord.WritersEntry.value:type_name -> weir.v1.QuotaCounts
+	3,  // 16: weir.v1.QuotaRecord.GrantsEntry.value:type_name -> weir.v1.QuotaGrant
+	17, // [17:17] is the sub-list for method output_type
+	17, // [17:17] is the sub-list for method input_type
+	17, // [17:17] is the sub-list for extension type_name
+	17, // [17:17] is the sub-list for extension extendee
+	0,  // [0:17] is the sub-list for field type_name
 }
 
 func init() { file_weir_v1_record_proto_init() }
@@ -1137,14 +1207,14 @@ func file_weir_v1_record_proto_init() {
 		return
 	}
 	file_weir_v1_record_proto_msgTypes[0].OneofWrappers = []any{}
-	file_weir_v1_record_proto_msgTypes[8].OneofWrappers = []any{}
+	file_weir_v1_record_proto_msgTypes[9].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_weir_v1_record_proto_rawDesc), len(file_weir_v1_record_proto_rawDesc)),
 			NumEnums:      2,
-			NumMessages:   12,
+			NumMessages:   13,
 			NumExtensions: 0,
 			NumServices:   0,
 		},

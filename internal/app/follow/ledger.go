@@ -41,9 +41,12 @@ func (c *LedgerClient) ReportUsage(ctx context.Context, batch []quota.Usage) ([]
 	if err != nil {
 		return nil, err
 	}
-	records := make([]quota.Record, len(response.GetRecords()))
+	if n := len(response.GetRecords()); n != len(batch) {
+		return nil, fmt.Errorf("the coordinator returned %d records for %d", n, len(batch))
+	}
+	records := make([]quota.Record, len(batch))
 	for i, m := range response.GetRecords() {
-		records[i] = wire.FromRecord(m)
+		records[i] = wire.FromRecord(m, &batch[i].Account)
 	}
 	return records, nil
 }

@@ -22,8 +22,8 @@ func (l Ledger) ReportUsage(ctx context.Context, r *weirv1.ReportUsageRequest) (
 	response := &weirv1.ReportUsageResponse{}
 	report := func() error {
 		records, err := l.Ledger.ReportUsage(ctx, batch)
-		for _, record := range records {
-			response.Records = append(response.Records, wire.ToRecord(record))
+		for i, record := range records {
+			response.Records = append(response.Records, wire.ToRecord(record, &batch[i].Account))
 		}
 		return err
 	}

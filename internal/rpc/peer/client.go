@@ -146,7 +146,7 @@ func (p *Client) FreeNewest(ctx context.Context, region, key string, window time
 // SyncQuota merges a usage record into a region's copy and returns the result.
 func (p *Client) SyncQuota(ctx context.Context, region string, u quota.Usage) (quota.Record, error) {
 	r, err := p.call(ctx, laneID{region, updateLane}, &weirv1.RegionCall{Call: &weirv1.RegionCall_SyncQuota{SyncQuota: wire.ToUsage(u)}})
-	return wire.FromRecord(r.GetRecord()), err
+	return wire.FromRecord(r.GetRecord(), &u.Account), err
 }
 
 // BacksUp reports whether every node has wire.FeatureBackups.
@@ -162,7 +162,7 @@ func (p *Client) DecideQuota(ctx context.Context, region string, q regional.Quot
 	request := &weirv1.QuotaRequest{Account: account, Cost: q.Cost, FailClosed: q.FailClosed}
 	r, err := p.call(ctx, laneID{region, decideLane}, &weirv1.RegionCall{Call: &weirv1.RegionCall_DecideQuota{DecideQuota: request}})
 	d := r.GetDecision()
-	return regional.QuotaDecision{Admitted: d.GetAdmitted(), Incomplete: d.GetIncomplete(), Record: wire.FromRecord(d.GetRecord())}, err
+	return regional.QuotaDecision{Admitted: d.GetAdmitted(), Incomplete: d.GetIncomplete(), Record: wire.FromRecord(d.GetRecord(), &q.Account)}, err
 }
 
 // CorrectQuota applies a Settle or Refund to a region's copy of a record. It is

@@ -126,8 +126,9 @@ func (p Server) run(ctx context.Context, call *weirv1.RegionCall) (*weirv1.Regio
 		if err := validUsage(c.SyncQuota); err != nil {
 			return nil, err
 		}
-		record, err := p.Limiter.SyncQuota(ctx, wire.FromUsage(c.SyncQuota))
-		return &weirv1.RegionResult{Result: &weirv1.RegionResult_Record{Record: wire.ToRecord(record)}}, err
+		u := wire.FromUsage(c.SyncQuota)
+		record, err := p.Limiter.SyncQuota(ctx, u)
+		return &weirv1.RegionResult{Result: &weirv1.RegionResult_Record{Record: wire.ToRecord(record, &u.Account)}}, err
 	case *weirv1.RegionCall_DecideQuota:
 		r := c.DecideQuota
 		if err := cmp.Or(validUsage(r.GetAccount()), between("cost", r.GetCost(), 0, maxAmount)); err != nil {
@@ -135,7 +136,7 @@ func (p Server) run(ctx context.Context, call *weirv1.RegionCall) (*weirv1.Regio
 		}
 		u := wire.FromUsage(r.GetAccount())
 		d, err := p.Limiter.DecideQuota(ctx, regional.QuotaRequest{Account: u.Account, Terms: u.Record.Terms, Cost: r.GetCost(), FailClosed: r.GetFailClosed()})
-		m := &weirv1.QuotaDecision{Admitted: d.Admitted, Incomplete: d.Incomplete, Record: wire.ToRecord(d.Record)}
+		m := &weirv1.QuotaDecision{Admitted: d.Admitted, Incomplete: d.Incomplete, Record: wire.ToRecord(d.Record, &u.Account)}
 		return &weirv1.RegionResult{Result: &weirv1.RegionResult_Decision{Decision: m}}, err
 	case *weirv1.RegionCall_CorrectQuota:
 		if err := validCorrection(c.CorrectQuota); err != nil {

@@ -9,11 +9,11 @@ import (
 	"github.com/weirhq/weir/quota"
 )
 
-// ToRecord converts a usage record to its message.
-func ToRecord(r quota.Record) *weirv1.QuotaRecord {
+// ToRecord converts a usage record to its message, for a receiver that has the account.
+func ToRecord(r quota.Record, a *quota.Account) *weirv1.QuotaRecord {
 	m := &weirv1.QuotaRecord{
 		Writers: make(map[string]*weirv1.QuotaCounts, len(r.Writers)), Granted: r.Granted, Waived: r.Waived, Agreed: r.Agreed,
-		Withdrawn: r.Withdrawn, Voided: r.Voided, Lapsed: r.Lapsed, ResetAtUs: toMicros(r.ResetAt), Terms: toTerms(r.Terms), Compared: r.Compared,
+		Withdrawn: r.Withdrawn, Voided: r.Voided, Lapsed: r.Lapsed, ResetAtUs: toMicros(r.ResetAt), Terms: toTerms(r.Terms, a), Compared: r.Compared,
 	}
 	for name, c := range r.Writers {
 		m.Writers[name] = &weirv1.QuotaCounts{Spent: c.Spent, Returned: c.Returned, Unwaived: c.Unwaived, Overflowed: c.Overflowed, Recovered: c.Recovered}
@@ -31,10 +31,10 @@ func ToRecord(r quota.Record) *weirv1.QuotaRecord {
 }
 
 // FromRecord is the inverse of ToRecord.
-func FromRecord(m *weirv1.QuotaRecord) quota.Record {
+func FromRecord(m *weirv1.QuotaRecord, a *quota.Account) quota.Record {
 	r := quota.Record{
 		Writers: make(map[string]quota.Counts, len(m.GetWriters())), Granted: m.GetGranted(), Waived: m.GetWaived(), Agreed: m.GetAgreed(),
-		Withdrawn: m.GetWithdrawn(), Voided: m.GetVoided(), Lapsed: m.GetLapsed(), Terms: fromTerms(m.GetTerms()), Compared: m.GetCompared(),
+		Withdrawn: m.GetWithdrawn(), Voided: m.GetVoided(), Lapsed: m.GetLapsed(), Terms: fromTerms(m.GetTerms(), a), Compared: m.GetCompared(),
 	}
 	if m != nil {
 		r.ResetAt = fromMicros(m.ResetAtUs)
@@ -56,22 +56,28 @@ func FromRecord(m *weirv1.QuotaRecord) quota.Record {
 	return r
 }
 
-func toTerms(t quota.Terms) *weirv1.QuotaTerms {
+func toTerms(t quota.Terms, a *quota.Account) *weirv1.QuotaTerms {
 	if !t.Known() {
 		return nil
 	}
 	m := &weirv1.QuotaTerms{AtUs: t.At.UnixMicro(), Zone: t.Zone}
+	if sameBounds := t.Start.Equal(a.Start) && t.End.Equal(a.End); !sameBounds && !t.End.IsZero() {
+		m.Bounds = &weirv1.QuotaBounds{StartS: t.Start.Unix(), EndS: t.End.Unix()}
+	}
 	for _, p := range t.Plans {
 		m.Plans = append(m.Plans, &weirv1.QuotaPlan{Policy: p.Policy, Amount: toAmount(p.Amount)})
 	}
 	return m
 }
 
-func fromTerms(m *weirv1.QuotaTerms) (t quota.Terms) {
+func fromTerms(m *weirv1.QuotaTerms, a *quota.Account) (t quota.Terms) {
 	if len(m.GetPlans()) == 0 {
 		return t
 	}
-	t.At, t.Zone = time.UnixMicro(m.GetAtUs()).UTC(), m.GetZone()
+	t.At, t.Zone, t.Start, t.End = time.UnixMicro(m.GetAtUs()).UTC(), m.GetZone(), a.Start, a.End
+	if b := m.GetBounds(); b != nil {
+		t.Start, t.End = time.Unix(b.GetStartS(), 0).UTC(), time.Unix(b.GetEndS(), 0).UTC()
+	}
 	for _, p := range m.GetPlans() {
 		t.Plans = append(t.Plans, quota.Plan{Policy: p.GetPolicy(), Amount: fromAmount(p.GetAmount())})
 	}
@@ -105,7 +111,7 @@ func ToUsage(u quota.Usage) *weirv1.QuotaUsage {
 	a := &u.Account
 	m := &weirv1.QuotaUsage{
 		Key: a.Key, Meter: a.Meter, Customer: a.Customer, Period: a.Period,
-		Policy: a.Policy, Limit: a.Limit, Unlimited: a.Unlimited, Record: ToRecord(u.Record), Denied: u.Denied, DeniedCost: u.DeniedCost, Handover: u.Handover,
+		Policy: a.Policy, Limit: a.Limit, Unlimited: a.Unlimited, Record: ToRecord(u.Record, a), Denied: u.Denied, DeniedCost: u.DeniedCost, Handover: u.Handover,
 	}
 	for _, r := range u.Readings {
 		m.Readings = append(m.Readings, &weirv1.QuotaReading{AtUs: r.At.UnixMicro(), Spent: r.Spent, Returned: r.Returned})
@@ -131,7 +137,7 @@ func FromUsage(m *weirv1.QuotaUsage) quota.Usage {
 	if m.GetEnd() != nil {
 		a.Start, a.End = m.GetStart().AsTime(), m.GetEnd().AsTime()
 	}
-	u := quota.Usage{Account: a, Record: FromRecord(m.GetRecord()), Denied: m.GetDenied(), DeniedCost: m.GetDeniedCost(), Handover: m.GetHandover()}
+	u := quota.Usage{Account: a, Record: FromRecord(m.GetRecord(), &a), Denied: m.GetDenied(), DeniedCost: m.GetDeniedCost(), Handover: m.GetHandover()}
 	for _, r := range m.GetReadings() {
 		u.Readings = append(u.Readings, quota.Reading{At: time.UnixMicro(r.GetAtUs()).UTC(), Spent: r.GetSpent(), Returned: r.GetReturned()})
 	}

@@ -23,6 +23,9 @@ type usageRecord struct {
 // openLocked returns a record, or a new one that saveLocked has yet to store.
 func (m *Store) openLocked(account quota.Account, region string) *usageRecord {
 	if u := m.usage[account.Key]; u != nil && !u.expired(m.nowLocked()) {
+		if u.record.Empty() { // in Redis, it would have no account yet
+			u.account = account
+		}
 		return u
 	}
 	return &usageRecord{
@@ -77,15 +80,17 @@ func isLatest(check, stored quota.Terms) bool {
 	return check.Known() && check.At.UnixMicro() >= stored.At.UnixMicro()
 }
 
-func storedTerms(t quota.Terms) quota.Terms {
-	t.At = time.UnixMicro(t.At.UnixMicro()).UTC()
-	return t
+// setTerms stores the terms of the latest check, and its account.
+func (u *usageRecord) setTerms(account quota.Account, t quota.Terms) {
+	t.At, t.Start, t.End = time.UnixMicro(t.At.UnixMicro()).UTC(), account.Start, account.End
+	u.account, u.record.Terms = account, t
 }
 
 // refuseQuotaLocked keeps the new terms of a check that takes nothing, and has a scan find them.
 func (m *Store) refuseQuotaLocked(e quota.Entry, result *quota.Result) {
 	if u := m.usage[e.Key]; result.Receipt.NewTerms && !u.isStale(e.Quota, int64(e.Cost)) {
-		u.record.Terms, u.synced, u.reported = storedTerms(e.Quota.Terms), -1, -1
+		u.setTerms(e.Quota.Account, e.Quota.Terms)
+		u.synced, u.reported = -1, -1
 	}
 }
 
@@ -98,7 +103,7 @@ func (m *Store) chargeQuotaLocked(e quota.Entry, result *quota.Result) {
 	result.Receipt.Own.Spent += cost
 	u.add(quota.Counts{Spent: cost})
 	if isLatest(e.Quota.Terms, u.record.Terms) {
-		u.record.Terms = storedTerms(e.Quota.Terms)
+		u.setTerms(e.Quota.Account, e.Quota.Terms)
 	}
 	if q := e.Quota; q.Final && q.Terms.Known() && (u.record.Included == nil || u.record.Included.Less(q.Terms.Included())) {
 		u.record.Included = new(q.Terms.Included())
@@ -120,11 +125,14 @@ func (m *Store) UpdateRecord(_ context.Context, update quota.Update) (quota.Copy
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	u := m.openLocked(update.Account, update.Region)
-	if update.Merge.Terms.At.UnixMicro() == u.record.Terms.At.UnixMicro() {
-		update.Merge.Terms = u.record.Terms // as in update.lua, a tie changes nothing
+	// As in update.lua, a tie changes nothing.
+	if t := update.Merge.Terms; t.Known() && t.At.UnixMicro() > u.record.Terms.At.UnixMicro() {
+		u.setTerms(update.Account.Under(t), t)
+	} else if !u.record.Terms.Known() {
+		u.account = update.Account
 	}
-	update.Merge.Terms = storedTerms(update.Merge.Terms)
-	u.account, u.record = update.Account, u.record.Merge(update.Merge)
+	update.Merge.Terms = u.record.Terms
+	u.record = u.record.Merge(update.Merge)
 	if update.Synced.Writer == u.writer {
 		u.synced = max(u.synced, update.Synced.Changes)
 	}
@@ -154,10 +162,13 @@ func (m *Store) CorrectRecord(_ context.Context, c quota.Correction) (result quo
 		return result, nil
 	}
 	u := m.openLocked(c.Account, c.Region)
-	if c.Units > 0 && c.Terms.Known() && !u.record.Terms.Known() && len(u.record.Writers) == 0 {
-		u.record = u.record.Merge(quota.Record{Terms: storedTerms(c.Terms), Included: new(c.Terms.Included())})
+	if !u.record.Terms.Known() {
+		if u.account = c.Account; c.Units > 0 && c.Terms.Known() && len(u.record.Writers) == 0 {
+			u.setTerms(c.Account, c.Terms)
+			u.record = u.record.Merge(quota.Record{Included: new(c.Terms.Included())})
+		}
 	}
-	if u.account, result = c.Account, u.correct(&c); result.Applied == 0 && result.Overflow != 0 && !u.record.Empty() {
+	if result = u.correct(&c); result.Applied == 0 && result.Overflow != 0 && !u.record.Empty() {
 		u.synced, u.reported = -1, -1 // for a scan to find
 	}
 	m.saveLocked(u)

@@ -92,11 +92,8 @@ func lastOfEachDay(readings []quota.Reading, terms quota.Terms) []quota.Reading 
 // usageOf returns a record as the ledger receives it, with its totals dated.
 func usageOf(account quota.Account, record quota.Record) quota.Usage {
 	// Older coordinators take the plan from the account with the latest time.
-	if account.At = record.Terms.At; record.Terms.Known() {
-		plan := record.Terms.Plans[0]
-		account.Policy, account.Limit, account.Unlimited = plan.Policy, plan.Limit, plan.Unlimited
-	}
-	u := quota.Usage{Account: account, Record: record}
+	account.At = time.Time{}
+	u := quota.Usage{Account: account.Under(record.Terms), Record: record}
 	if total := record.Total(); total.Spent > 0 {
 		u.Readings = []quota.Reading{{At: time.Now(), Spent: total.Spent, Returned: total.Returned - record.Voided}}
 	}
