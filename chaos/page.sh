@@ -31,7 +31,7 @@ awk -F '|' '
 cat <<'MD'
 
 Most customers in these tests need 80 % of their limit. The scripts allow 0.5 % wrong denials while a region is lost, and 2 % during
-and after a partition.
+and after a partition. They set no such bound while a link flaps.
 
 [Guarantees](guarantees.md) states the bounds. Calendar quotas have [their own scenarios](quotas.md#failures).
 
