@@ -2,6 +2,7 @@ package main
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"fmt"
 	"io"
@@ -19,6 +20,9 @@ import (
 	"github.com/weirhq/weir/internal/harness"
 )
 
+// maxThin leaves enough customers for a percentage.
+const maxThin = 10
+
 // keys plays the lines of the named suites and prints a table for each.
 func keys(ctx context.Context, out io.Writer, weir, regionCount, roundTrips, names string) error {
 	count, err := strconv.Atoi(regionCount)
@@ -31,6 +35,9 @@ func keys(ctx context.Context, out io.Writer, weir, regionCount, roundTrips, nam
 	}
 	if b.only, err = regexp.Compile(os.Getenv("ONLY")); err != nil {
 		return fmt.Errorf("ONLY: %w", err)
+	}
+	if b.thin, err = strconv.Atoi(cmp.Or(os.Getenv("THIN"), "1")); err != nil || b.thin < 1 || b.thin > maxThin {
+		return fmt.Errorf("THIN: must be a whole number from 1 to %d", maxThin)
 	}
 	for name := range strings.SplitSeq(names, ",") {
 		if suites[name] == nil {
@@ -59,6 +66,7 @@ type keyBench struct {
 	roundTrips []time.Duration
 	calls      atomic.Int64   // between regions
 	only       *regexp.Regexp // selects lines by name
+	thin       int            // one customer in so many plays
 	regions    [][]chaos.Node
 }
 
@@ -71,7 +79,7 @@ func (b *keyBench) playSuite(ctx context.Context, suite string) error {
 			continue
 		}
 		b.calls.Store(0)
-		customers := l.play(ctx, b.regions, policyID(suite, i))
+		customers := l.thinned(b.thin).play(ctx, b.regions, policyID(suite, i))
 		moves, err := b.moves(ctx, policyID(suite, i))
 		if err != nil {
 			return err

@@ -6,6 +6,7 @@
 #	REGIONS  3 to 9
 #	SUITES   any of usual,remaining,distance
 #	ONLY     regular expression that selects lines by name
+#	THIN     plays one customer in so many, for a machine that cannot sustain all
 #
 # With none of them set, it plays every table of that page, which takes 15 minutes.
 cd "$(dirname "$0")/.."
@@ -22,7 +23,7 @@ if [ -z "${RTT:-}${REGIONS:-}${SUITES:-}" ]; then
 	table 'The error of `remaining`' SUITES=remaining
 	table 'Three regions, 230 ms round trip' SUITES=distance RTT=230ms
 	table 'Three regions, round trips of 70, 150 and 230 ms' SUITES=distance RTT=70ms,150ms,230ms
-	table 'Five regions, 230 ms round trip' SUITES=distance RTT=230ms REGIONS=5
+	table 'Five regions, 230 ms round trip, a third of the customers' SUITES=distance RTT=230ms REGIONS=5 THIN=3
 	exit
 fi
 [[ ${REGIONS:=3} == [3-9] ]] || { echo "REGIONS must be 3 to 9" >&2 && exit 2; }
