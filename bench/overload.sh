@@ -10,4 +10,4 @@ echo 'policies: [{ id: weir-bench, match: { bench: "*" }, key: [customer, bench]
 start_node weir "$redis" --policies "$logs/policies.yaml" --store-deadline 20ms
 lab limit-cpu weir 0.5
 machine
-bin/weir bench --server "http://${http[weir]}"
+bin/weir bench --server "http://${http[weir]}" | sed -n '/^| load/,/^$/p' # sizing from a suspended node would mean nothing
