@@ -37,16 +37,17 @@ type Terms struct {
 	End   time.Time `json:"end,omitzero"`
 }
 
-// Under returns the account as the check with these terms saw it. Unknown terms change nothing.
-func (a Account) Under(t Terms) Account {
+// Under returns a copy of the account as the check with these terms saw it. Unknown terms change nothing.
+func (a *Account) Under(t Terms) Account {
+	seen := *a
 	if !t.Known() {
-		return a
+		return seen
 	}
-	a.At, a.Policy, a.Limit, a.Unlimited = t.At, t.Plans[0].Policy, t.Plans[0].Limit, t.Plans[0].Unlimited
+	seen.At, seen.Policy, seen.Limit, seen.Unlimited = t.At, t.Plans[0].Policy, t.Plans[0].Limit, t.Plans[0].Unlimited
 	if !t.End.IsZero() {
-		a.Start, a.End = t.Start, t.End
+		seen.Start, seen.End = t.Start, t.End
 	}
-	return a
+	return seen
 }
 
 // Known reports whether the terms are those of a check. Records of older versions have none.
