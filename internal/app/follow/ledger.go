@@ -16,14 +16,19 @@ import (
 
 // LedgerClient reports a node's usage. It stays with one coordinator until a call fails.
 type LedgerClient struct {
-	client       *http.Client
+	// clients are kept by URL, because each pools its compressors, which take a megabyte apiece.
+	clients      map[string]weirv1connect.LedgerServiceClient
 	coordinators failover
 	checkpoints  atomic.Pointer[checkpoints] // nil until Recover runs
 }
 
 // NewLedgerClient returns a client for at least one coordinator. The HTTP client must send the cluster's secret.
 func NewLedgerClient(client *http.Client, coordinators []string) *LedgerClient {
-	return &LedgerClient{client: client, coordinators: failover{urls: coordinators}}
+	c := &LedgerClient{clients: map[string]weirv1connect.LedgerServiceClient{}, coordinators: failover{urls: coordinators}}
+	for _, url := range coordinators {
+		c.clients[url] = weirv1connect.NewLedgerServiceClient(client, url, wire.CompressBatches())
+	}
+	return c
 }
 
 // ReportUsage implements regional.Ledger. Reports are idempotent, so any failure moves on to the next coordinator.
@@ -41,9 +46,6 @@ func (c *LedgerClient) ReportUsage(ctx context.Context, batch []quota.Usage) ([]
 	if err != nil {
 		return nil, err
 	}
-	if n := len(response.GetRecords()); n != len(batch) {
-		return nil, fmt.Errorf("the coordinator returned %d records for %d", n, len(batch))
-	}
 	records := make([]quota.Record, len(batch))
 	for i, m := range response.GetRecords() {
 		records[i] = wire.FromRecord(m, &batch[i].Account)
@@ -57,7 +59,7 @@ func (c *LedgerClient) send(ctx context.Context, request *weirv1.ReportUsageRequ
 		held.addTo(request)
 	}
 	err = c.coordinators.call(ctx, func(ctx context.Context, url string) (err error) {
-		response, err = weirv1connect.NewLedgerServiceClient(c.client, url, wire.CompressBatches()).ReportUsage(ctx, request)
+		response, err = c.clients[url].ReportUsage(ctx, request)
 		if got, want := len(response.GetRecords()), len(request.GetUsages()); err == nil && got != want {
 			return fmt.Errorf("received %d records, expected %d", got, want)
 		}
