@@ -46,7 +46,9 @@ func (p Proxy) Serve(ctx context.Context, l net.Listener) error {
 		case r.Method == http.MethodConnect:
 			p.tunnel(ctx, w, r.Host, link)
 		default:
-			forward := httputil.ReverseProxy{Rewrite: func(*httputil.ProxyRequest) {}, Transport: delayedTransport{transport, link}, ErrorLog: discard}
+			forward := httputil.ReverseProxy{
+				Rewrite: func(*httputil.ProxyRequest) {}, Transport: delayedTransport{transport, link}, ErrorLog: discard, BufferPool: smallBuffers{},
+			}
 			forward.ServeHTTP(w, r)
 		}
 	})}
@@ -55,6 +57,12 @@ func (p Proxy) Serve(ctx context.Context, l net.Listener) error {
 }
 
 var discard = log.New(io.Discard, "", 0)
+
+// smallBuffers replaces the 32 KiB that a ReverseProxy allocates per request. The proxy shares its cores with the servers that it measures.
+type smallBuffers struct{}
+
+func (smallBuffers) Get() []byte { return make([]byte, 1<<10) }
+func (smallBuffers) Put([]byte)  {}
 
 func (p Proxy) tunnel(ctx context.Context, w http.ResponseWriter, to string, link Link) {
 	dialling, cancel := context.WithTimeout(ctx, 5*time.Second)
