@@ -65,7 +65,7 @@ local function follow_shortcut(key, at)
       if not (busy and paused <= now and args[at + 10] == 'any' and (report > 0 or left < capacity / 2)) then
         -- %d truncates, and so does the reply, so adding a half rounds.
         left = left * 1e9 + 0.5
-        call('PSETEX', key, ('%d'):format(math.max(limit / rate, paused - now) / 1e3 + 1),
+        call('PSETEX', key, ('%d'):format(math.max(limit / rate, paused - now, paused > 0 and 60e6 or 0) / 1e3 + 1),
           ('%d.0e-9 %d %s p %d %d %d 0%s'):format(left, now, estimate, now, busy and 1 or 0, paused, rest))
         return left, 0, total * 1e9 + 0.5, unreported * 1e9 + 0.5, report * 1e9 + 0.5, 'p 0'
       end

@@ -65,6 +65,8 @@ local function write_follow(b)
       -- A part lives until it is full in any case, and until the other regions are, so that they can ask for its level.
       local lowest = b.capacity > 0 and math.min(0, b.left / b.capacity, b.total / b.whole) or 0
       ends = math.max(now + (1 - lowest) * b.limit / b.rate, b.level_at + (1 - b.level) * b.limit / b.rate, b.paused, b.claim_until)
+      -- A pause shows that several regions use the bucket, so the part keeps its last check, with which it refuses claims.
+      if b.paused > 0 then ends = math.max(ends, b.checked + MINUTE) end
     end
   end
   local fields = FIELDS[b.role]

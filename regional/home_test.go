@@ -138,6 +138,39 @@ func TestABucketThatSeveralRegionsUseStaysDivided(t *testing.T) {
 	})
 }
 
+// Until their first move, these customers cannot be told from one who stays, so that move waits for a home.
+func TestACustomerInSeveralRegionsWaitsNoMoreThanWithDividedBuckets(t *testing.T) {
+	t.Parallel()
+	for name, c := range map[string]struct {
+		limit chaos.Limit
+		burst int
+		every time.Duration
+	}{
+		"bursts of 15":         {perSecond, 15, 5 * time.Second},
+		"bursts of 24":         {perMinute, 24, 25 * time.Second},
+		"5 a minute, in pairs": {chaos.Limit{Capacity: 5, Refill: 5. / 60}, 2, 25 * time.Second},
+	} {
+		t.Run(name, func(t *testing.T) {
+			var waited [2]int
+			var checks int
+			for older := range waited {
+				follow(t, 3, c.limit, func(w *following) {
+					w.olderNode.Store(older == 1)
+					var answers []chaos.Answer
+					for i := range 36 {
+						answers = append(answers, w.burst(w.names[i%3], c.burst, 0)...)
+						time.Sleep(c.every)
+					}
+					assert.Zero(t, chaos.Judge(c.limit, answers).Wrong)
+					later := chaos.Count(answers[6*c.burst:])
+					waited[older], checks = later.Waited, later.Checks
+				})
+			}
+			assert.LessOrEqual(t, waited[0], waited[1]+checks/100)
+		})
+	}
+}
+
 func TestTwoClaimsAtOnceBothLose(t *testing.T) {
 	t.Parallel()
 	follow(t, 3, perDay, func(w *following) {
