@@ -1,6 +1,7 @@
 package lua
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"slices"
@@ -121,7 +122,7 @@ func appendTake(args []any, entries []quota.Entry, checks homeChecks) []any {
 	if e := &entries[0]; oneBucket(entries) && e.Cost > 0 {
 		switch c := checks.of(0); {
 		case c != nil && c.Capacity < maxTakeOne:
-			return appendFollowing(append(args, "evalsha", takeFollowSHA, 1, e.Key), e, c)
+			return append(appendFollowing(append(args, "evalsha", takeFollowSHA, 1, e.Key), e, c), millisToFill(c.Capacity, c.Refill))
 		case c != nil:
 		case !e.Tracking.Enabled() && e.Capacity <= maxTakeOne:
 			return append(args, "evalsha", takeOneSHA, 1, e.Key, e.Capacity, e.Refill/1e6, e.Cost, refillMillis(e))
@@ -129,7 +130,8 @@ func appendTake(args []any, entries []quota.Entry, checks homeChecks) []any {
 			return append(appendBucket(append(args, "evalsha", takeTrackedSHA, 1, e.Key), e), refillMillis(e))
 		}
 	}
-	args = append(args, "evalsha", takeScript(entries, checks), len(entries))
+	script := takeScript(entries, checks)
+	args = append(args, "evalsha", script, len(entries))
 	for i := range entries {
 		args = append(args, entries[i].Key)
 	}
@@ -152,6 +154,10 @@ func appendTake(args []any, entries []quota.Entry, checks homeChecks) []any {
 		default:
 			args = appendBucket(args, e)
 		}
+	}
+	if script == takeRoutineSHA {
+		c := cmp.Or(checks...)
+		args = append(args, millisToFill(c.Capacity, c.Refill))
 	}
 	return args
 }
@@ -191,8 +197,10 @@ func appendFollowing(args []any, e *quota.Entry, c *home.Check) []any {
 }
 
 // refillMillis is the lifetime of a bucket without debt.
-func refillMillis(e *quota.Entry) int64 {
-	if millis := 1e3 * e.Capacity / e.Refill; millis < maxTTLMillis {
+func refillMillis(e *quota.Entry) int64 { return millisToFill(e.Capacity, e.Refill) }
+
+func millisToFill(capacity, refill float64) int64 {
+	if millis := 1e3 * capacity / refill; millis < maxTTLMillis {
 		return int64(millis) + 1
 	}
 	return maxTTLMillis

@@ -32,8 +32,12 @@ func appendResults(results []quota.Result, reply any, entries []quota.Entry, che
 		}
 		return append(results, quota.Result{OK: true, Left: float64(short) / 1e9}), oneBucket(entries)
 	case string:
-		r, ok := trackedResult(short)
-		return append(results, r), ok && oneBucket(entries) && checks.of(0) == nil
+		decode := trackedResult
+		if c := checks.of(0); c != nil {
+			c.State, c.Due, decode = home.State{Role: home.Part}, false, partResult
+		}
+		r, ok := decode(short)
+		return append(results, r), ok && oneBucket(entries)
 	}
 	n := numbersOf(reply)
 	for i := range entries {
@@ -105,6 +109,18 @@ func trackedResult(reply string) (quota.Result, bool) {
 	}
 	estimate := quota.Estimate{Known: true, Total: fields[2], Unreported: fields[3], Report: fields[4]}
 	return quota.Result{OK: true, Left: fields[0], Estimate: estimate}, count >= len(fields)-1
+}
+
+// partResult decodes the stored value of a part, which take_follow.lua returns.
+func partResult(value string) (quota.Result, bool) {
+	bucket, _, isPart := strings.Cut(value, " p ")
+	if !strings.HasSuffix(bucket, " - -") {
+		r, ok := trackedResult(bucket)
+		return r, ok && isPart
+	}
+	tokens, _, _ := strings.Cut(bucket, " ")
+	left, err := strconv.ParseFloat(tokens, 64)
+	return quota.Result{OK: true, Left: left}, err == nil && isPart
 }
 
 // numbers reads a script's array in order. The values count only if complete returns true afterwards.

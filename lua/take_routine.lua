@@ -1,7 +1,7 @@
 -- A shortcut in front of take.lua, for a bucket that suits home_shortcut.lua and a quota, in either order.
 -- It decides when the record is routine and the cost fits the region's allowance. The rules are those of record.lua.
 --
--- KEYS, ARGV  as for take.lua
+-- KEYS, ARGV  as for take.lua, followed by the bucket's time to refill completely in ms
 -- Returns the reply of take.lua
 do
   local args, record, bucket, q, b = ARGV, KEYS[2], KEYS[1], 11, 0
