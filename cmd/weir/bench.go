@@ -178,13 +178,13 @@ func (b *bench) peak(ctx context.Context) (int, error) {
 // offer lets clients send so many checks a second together.
 func (b *bench) offer(ctx context.Context, nodes []chaos.Node, rate, clients int) (load, error) {
 	const width = 20 // of the progress bar; about as many offers are made
-	fmt.Fprintf(b.err, "\r[%-*s] %d checks a second ", width, strings.Repeat("=", min(width, len(b.loads)+1)), rate)
+	erase := b.showProgress(fmt.Sprintf("[%-*s] %d checks a second", width, strings.Repeat("=", min(width, len(b.loads)+1)), rate))
 	rounds := rate * int(offerFor/time.Second) / clients
 	c := chaos.Customers{Count: clients, Rounds: rounds, Every: offerFor / time.Duration(rounds), Burst: 1, Regions: []int{0}}
 	began := time.Now()
 	answers := slices.Concat(c.Play(ctx, [][]chaos.Node{nodes}, map[string]string{"bench": fmt.Sprint(b.run, len(b.loads))})...)
 	took := time.Since(began)
-	fmt.Fprintf(b.err, "\r%*s\r", 2*width, "")
+	erase()
 	reached := slices.DeleteFunc(slices.Clone(answers), func(a chaos.Answer) bool { return errors.Is(a.Err, middleware.ErrOverloaded) })
 	l := load{Verdict: chaos.Count(reached), rate: rate, refused: len(answers) - len(reached)}
 	l.decided = float64(l.Checks-l.Failed-l.FailureMode) / took.Seconds()

@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"context"
 	"fmt"
+	"io"
 	"net/http"
 	"net/http/httptest"
 	"os"
@@ -14,6 +15,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
+	"google.golang.org/protobuf/proto"
 
 	"github.com/weirhq/weir/chaos"
 	weirv1 "github.com/weirhq/weir/gen/weir/v1"
@@ -72,6 +74,32 @@ func TestBench(t *testing.T) {
 		require.NoError(t, err)
 		assert.Equal(t, string(want), out.String())
 	})
+}
+
+// admitAll is a node that admits every check at once.
+type admitAll struct{}
+
+func (admitAll) Check(context.Context, *weirv1.CheckRequest) (*weirv1.CheckResponse, error) {
+	return &weirv1.CheckResponse{Allowed: proto.Bool(true)}, nil
+}
+
+func TestBenchDrawsProgressOnlyOnATerminal(t *testing.T) {
+	erased := func(line string) string { return line + "\r" + strings.Repeat(" ", len(line)) + "\r" }
+	for terminal, want := range map[bool]string{
+		false: "",
+		true:  erased("[=                   ] 1000 checks a second") + erased("[==                  ] 50 checks a second"),
+	} {
+		simtime.Test(t, func(t *testing.T) {
+			var errOut bytes.Buffer
+			b := bench{cli: newCLI(nil, io.Discard, &errOut)}
+			b.errIsTerminal = terminal
+			for _, rate := range []int{1000, 50} {
+				_, err := b.offer(t.Context(), []chaos.Node{admitAll{}}, rate, 5)
+				require.NoError(t, err)
+			}
+			assert.Equal(t, want, errOut.String())
+		})
+	}
 }
 
 func TestSizingCountsTheWorkBehindACheck(t *testing.T) {

@@ -3,7 +3,6 @@ package main
 import (
 	"fmt"
 	"io"
-	"os"
 	"sync"
 	"unicode"
 	"unicode/utf8"
@@ -33,7 +32,8 @@ func cell(text string) string {
 	return string(out)
 }
 
-// textWriter escapes control characters other than tabs and line ends. All output of commands passes through one.
+// textWriter escapes control characters other than tabs and line ends. All output of commands passes through one,
+// except the carriage returns of showProgress.
 type textWriter struct {
 	to io.Writer
 
@@ -63,12 +63,20 @@ func (w *textWriter) Write(p []byte) (int, error) {
 	return len(p), nil
 }
 
+// showProgress shows a line on a terminal's standard error until erase is called. A file or pipe gets nothing.
+func (c *cli) showProgress(line string) (erase func()) {
+	if !c.errIsTerminal {
+		return func() {}
+	}
+	terminal, line := c.root.ErrOrStderr(), cell(line) // c.err would escape the carriage returns
+	fmt.Fprint(terminal, line)
+	return func() { fmt.Fprintf(terminal, "\r%*s\r", utf8.RuneCountInString(line), "") }
+}
+
 // dataWriter returns a writer for exports, which reach files and pipes unchanged.
 func dataWriter(out io.Writer) io.Writer {
-	if file, ok := out.(*os.File); ok {
-		if info, err := file.Stat(); err == nil && info.Mode()&os.ModeCharDevice != 0 {
-			return &textWriter{to: out}
-		}
+	if isTerminal(out) {
+		return &textWriter{to: out}
 	}
 	return out
 }
