@@ -21,7 +21,8 @@ import (
 )
 
 // timeout of a check, which may borrow from another region, and that takes up to
-// 300 ms. With a shorter one, bursts beyond the own region's part pass uncounted.
+// 300 ms. With a shorter one, the node would deny such checks before the deadline. A stream
+// sends no deadline, so there they would time out and pass uncounted.
 const timeout = 400 * time.Millisecond
 
 // Node decides checks. Dial, DialNodes, DialStream and embedded.New return one.
