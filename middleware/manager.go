@@ -59,7 +59,7 @@ func (m *Manager) UpdateCustomer(ctx context.Context, r *weirv1.UpdateCustomerRe
 	return m.app.UpdateCustomer(ctx, r)
 }
 
-// GetCustomer returns a customer, with the digests of their keys.
+// GetCustomer returns a customer, with their API key hashes.
 func (m *Manager) GetCustomer(ctx context.Context, r *weirv1.GetCustomerRequest) (*weirv1.GetCustomerResponse, error) {
 	return m.customers.GetCustomer(ctx, r)
 }

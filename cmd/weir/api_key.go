@@ -23,7 +23,7 @@ type customerKey struct {
 }
 
 func (k *customerKey) register(cmd *cobra.Command) {
-	cmd.Flags().StringVar(&k.apiKey, "api-key", "", "the customer's API key, hashed into the attribute apiKey as gateways do; it is not sent or stored")
+	cmd.Flags().StringVar(&k.apiKey, "api-key", "", "the customer's API key; only its API key hash is sent, in the attribute apiKey as gateways do")
 	k.flag = cmd.Flags().Lookup("api-key")
 }
 

@@ -94,7 +94,7 @@ func readFieldFlags(flags *pflag.FlagSet, e *directory.Edit) error {
 	return nil
 }
 
-const customerKeyHelp = "the raw key, or its digest; only the hash is sent and stored"
+const customerKeyHelp = "the raw API key, or its API key hash; only the hash is sent and stored"
 
 // keyDigest hashes --api-key, so that a raw key never leaves this process.
 func keyDigest(key string) (string, error) {
@@ -265,7 +265,7 @@ func (c *call) idOrDigest(ctx context.Context, key *customerKey, args []string) 
 	case attributes[directory.KeyAttribute] != "":
 		return keyDigest(attributes[directory.KeyAttribute])
 	}
-	return "", exitError{misuse, errors.New("this names neither a customer nor a key; give an id, a digest or --api-key KEY")}
+	return "", exitError{misuse, errors.New("this names neither a customer nor a key; give an id, an API key hash or --api-key KEY")}
 }
 
 func (c *call) printDenials(ctx context.Context, id string) error {

@@ -11,7 +11,7 @@ export interface Customer {
   billingDay?: number;
   timeZone?: string;
   region?: string;
-  /** Weir keeps only the digest of a key. */
+  /** Weir keeps only the API key hash, which is `digest`. */
   keys: { digest: string; ends?: Date }[];
   /** The key that this call generated. It cannot be shown again. */
   apiKey?: string;

@@ -73,7 +73,7 @@ export class Manager {
     return readCustomer(await this.#call<CustomerResponse>(`${APP}/UpdateCustomer`, request));
   }
 
-  /** Returns a customer, with the digests of their keys. */
+  /** Returns a customer, with their API key hashes. */
   async getCustomer(id: string): Promise<Customer> {
     return readCustomer(await this.#call<CustomerResponse>("weir.v1.CustomerService/GetCustomer", { id }));
   }
@@ -87,7 +87,7 @@ export class Manager {
     return readCustomer(await this.#call<CustomerResponse>(`${APP}/RotateCustomerKey`, request));
   }
 
-  /** Ends a key, given raw or as its digest, after `afterMs`. */
+  /** Ends a key, given raw or as its API key hash, after `afterMs`. */
   async revokeKey(id: string, apiKey: string, options: ChangeOptions & { afterMs?: number } = {}): Promise<void> {
     rejectUnknown(options, ["afterMs", "message"]);
     validateInteger("afterMs", options.afterMs ?? 0, Number.MAX_SAFE_INTEGER);

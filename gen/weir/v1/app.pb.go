@@ -29,7 +29,7 @@ type CreateCustomerRequest struct {
 	Customer *CustomerEdit `protobuf:"bytes,1,opt,name=customer,proto3" json:"customer,omitempty"`
 	// Generate key asks Weir for a random key.
 	GenerateKey bool `protobuf:"varint,2,opt,name=generate_key,json=generateKey,proto3" json:"generate_key,omitempty"`
-	// Api key is a key of your own, or its digest. It cannot be combined with generate_key.
+	// Api key is a key of your own, or its API key hash. It cannot be combined with generate_key.
 	ApiKey string `protobuf:"bytes,3,opt,name=api_key,json=apiKey,proto3" json:"api_key,omitempty"`
 	// Message gives the reason, for the audit log.
 	Message       string `protobuf:"bytes,4,opt,name=message,proto3" json:"message,omitempty"`
@@ -100,7 +100,7 @@ type CreateCustomerResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// Customer as stored.
 	Customer *Customer `protobuf:"bytes,1,opt,name=customer,proto3" json:"customer,omitempty"`
-	// Api key is the generated key. Weir keeps only its hash, and cannot show it again.
+	// Api key is the generated key. Weir keeps only its API key hash, and cannot show it again.
 	ApiKey string `protobuf:"bytes,2,opt,name=api_key,json=apiKey,proto3" json:"api_key,omitempty"`
 	// Warnings name settings that have no effect, such as a plan that no policy matches.
 	Warnings      []string `protobuf:"bytes,3,rep,name=warnings,proto3" json:"warnings,omitempty"`
@@ -274,11 +274,11 @@ type RotateCustomerKeyRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// Id of the customer.
 	Id string `protobuf:"bytes,1,opt,name=id,proto3" json:"id,omitempty"`
-	// Old key is the key to end: raw, or its digest. Without it, all of the customer's other keys end.
+	// Old key is the key to end: raw, or its API key hash. Without it, all of the customer's other keys end.
 	OldKey string `protobuf:"bytes,2,opt,name=old_key,json=oldKey,proto3" json:"old_key,omitempty"`
 	// After this many milliseconds the old keys end; 0 ends them at once. An earlier end stays.
 	AfterMs int64 `protobuf:"varint,3,opt,name=after_ms,json=afterMs,proto3" json:"after_ms,omitempty"`
-	// Api key is the new key, or its digest. Without it, Weir generates one.
+	// Api key is the new key, or its API key hash. Without it, Weir generates one.
 	ApiKey string `protobuf:"bytes,4,opt,name=api_key,json=apiKey,proto3" json:"api_key,omitempty"`
 	// Message gives the reason, for the audit log.
 	Message       string `protobuf:"bytes,5,opt,name=message,proto3" json:"message,omitempty"`
@@ -356,7 +356,7 @@ type RotateCustomerKeyResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// Customer with the keys that have not ended.
 	Customer *Customer `protobuf:"bytes,1,opt,name=customer,proto3" json:"customer,omitempty"`
-	// Api key is the generated key. Weir keeps only its hash, and cannot show it again.
+	// Api key is the generated key. Weir keeps only its API key hash, and cannot show it again.
 	ApiKey string `protobuf:"bytes,2,opt,name=api_key,json=apiKey,proto3" json:"api_key,omitempty"`
 	// Warnings name the overrides that end with the old keys.
 	Warnings      []string `protobuf:"bytes,3,rep,name=warnings,proto3" json:"warnings,omitempty"`

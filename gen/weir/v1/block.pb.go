@@ -117,7 +117,7 @@ type SetBlockRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// Attribute is customer, apiKey, ip, or another one that a policy uses.
 	Attribute string `protobuf:"bytes,1,opt,name=attribute,proto3" json:"attribute,omitempty"`
-	// Value to block. An apiKey may be raw, a gateway's hash or a digest. An ip may be a network.
+	// Value to block. An apiKey may be raw, an API key hash or a digest. An ip may be a network.
 	Value string `protobuf:"bytes,2,opt,name=value,proto3" json:"value,omitempty"`
 	// Duration of the block; absent means until it is removed.
 	Duration *durationpb.Duration `protobuf:"bytes,3,opt,name=duration,proto3" json:"duration,omitempty"`

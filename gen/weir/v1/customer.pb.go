@@ -120,10 +120,10 @@ func (x *Customer) GetRegion() string {
 	return ""
 }
 
-// CustomerKey is an API key. Weir keeps only its hash.
+// CustomerKey is an API key. Weir keeps only its API key hash.
 type CustomerKey struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// Digest is "sha256:" and the first 16 hex digits of the key's SHA-256.
+	// Digest is the API key hash: "sha256:" and the first 16 hex digits of the key's SHA-256.
 	Digest string `protobuf:"bytes,1,opt,name=digest,proto3" json:"digest,omitempty"`
 	// Ends is when the key stops naming the customer; absent means never.
 	Ends          *timestamppb.Timestamp `protobuf:"bytes,2,opt,name=ends,proto3" json:"ends,omitempty"`
@@ -526,7 +526,7 @@ func (x *GetCustomerResponse) GetStatus() *CustomerStatus {
 type ListCustomersRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// Search is part of an id, a name or an attribute's value, in any letter case; NAME=VALUE for an attribute's
-	// whole value; or an API key, raw or as a digest. Without it, all customers are listed by id.
+	// whole value; or an API key, raw or as its API key hash. Without it, all customers are listed by id.
 	Search string `protobuf:"bytes,1,opt,name=search,proto3" json:"search,omitempty"`
 	// Page size is 100 when 0, and at most 1,000.
 	PageSize int32 `protobuf:"varint,2,opt,name=page_size,json=pageSize,proto3" json:"page_size,omitempty"`
@@ -820,7 +820,7 @@ type AddCustomerKeyRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// Id of the customer.
 	Id string `protobuf:"bytes,1,opt,name=id,proto3" json:"id,omitempty"`
-	// Api key is the raw key of at most 4,096 bytes, or its digest.
+	// Api key is the raw key of at most 4,096 bytes, or its API key hash.
 	ApiKey string `protobuf:"bytes,2,opt,name=api_key,json=apiKey,proto3" json:"api_key,omitempty"`
 	// Message gives the reason, for the audit log.
 	Message       string `protobuf:"bytes,3,opt,name=message,proto3" json:"message,omitempty"`
@@ -930,7 +930,7 @@ type RemoveCustomerKeyRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// Id of the customer.
 	Id string `protobuf:"bytes,1,opt,name=id,proto3" json:"id,omitempty"`
-	// Api key is the raw key, or any hash of it that Weir shows.
+	// Api key is the raw key, its API key hash, or the digest that reports show for it.
 	ApiKey string `protobuf:"bytes,2,opt,name=api_key,json=apiKey,proto3" json:"api_key,omitempty"`
 	// After this many milliseconds the key ends; 0 removes it at once.
 	AfterMs int64 `protobuf:"varint,3,opt,name=after_ms,json=afterMs,proto3" json:"after_ms,omitempty"`
@@ -1470,7 +1470,7 @@ type CustomerProblem struct {
 	Id string `protobuf:"bytes,1,opt,name=id,proto3" json:"id,omitempty"`
 	// Field is the name of a field or attribute.
 	Field string `protobuf:"bytes,2,opt,name=field,proto3" json:"field,omitempty"`
-	// Key digest is set when one key is the problem.
+	// Key digest is the API key hash, when one key is the problem.
 	KeyDigest string `protobuf:"bytes,3,opt,name=key_digest,json=keyDigest,proto3" json:"key_digest,omitempty"`
 	// Problem and its remedy.
 	Problem       string `protobuf:"bytes,4,opt,name=problem,proto3" json:"problem,omitempty"`

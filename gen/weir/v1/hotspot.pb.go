@@ -136,7 +136,7 @@ type HotSpot struct {
 	Key string `protobuf:"bytes,1,opt,name=key,proto3" json:"key,omitempty"`
 	// Policy id.
 	Policy string `protobuf:"bytes,2,opt,name=policy,proto3" json:"policy,omitempty"`
-	// Customer holds the key values in the policy's order. Secret values are hashed.
+	// Customer holds the key values in the policy's order. Secret values are digests.
 	Customer []string `protobuf:"bytes,3,rep,name=customer,proto3" json:"customer,omitempty"`
 	// Checks, admitted or denied.
 	Checks int64 `protobuf:"varint,4,opt,name=checks,proto3" json:"checks,omitempty"`

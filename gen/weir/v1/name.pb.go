@@ -22,7 +22,8 @@ const (
 // ResolveNameRequest names one customer.
 type ResolveNameRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// Arguments are NAME=VALUE, or an identifier that Weir printed: a value, a customer's id, a digest or a Redis key.
+	// Arguments are NAME=VALUE, or an identifier that Weir printed: a value, a customer's id, an API key hash,
+	// a digest or a Redis key.
 	Arguments []string `protobuf:"bytes,1,rep,name=arguments,proto3" json:"arguments,omitempty"`
 	// Policy id, when the attributes are to be its key. Values without a name then follow the key's order.
 	Policy string `protobuf:"bytes,2,opt,name=policy,proto3" json:"policy,omitempty"`

@@ -580,7 +580,7 @@ func (x *DirectoryRecord) GetSchedule() []byte {
 // DirectoryKey is directory.Key.
 type DirectoryKey struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// Hash is the first 8 bytes of the key's SHA-256, big-endian.
+	// Hash is the API key hash: the first 8 bytes of the key's SHA-256, big-endian.
 	Hash uint64 `protobuf:"fixed64,1,opt,name=hash,proto3" json:"hash,omitempty"`
 	// Ends is absent for a key without an end.
 	Ends          *timestamppb.Timestamp `protobuf:"bytes,2,opt,name=ends,proto3" json:"ends,omitempty"`

@@ -151,7 +151,7 @@ type QuotaRecord struct {
 	Included *QuotaAmount `protobuf:"bytes,10,opt,name=included,proto3" json:"included,omitempty"`
 	// Compared says that the record is known not to have been lost and started again.
 	Compared bool `protobuf:"varint,11,opt,name=compared,proto3" json:"compared,omitempty"`
-	// Newest top-ups by a digest of their ids.
+	// Newest top-ups by a hash of their ids.
 	Grants        map[string]*QuotaGrant `protobuf:"bytes,12,rep,name=grants,proto3" json:"grants,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache

@@ -25,7 +25,7 @@ type UsageEntry struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// Meter name.
 	Meter string `protobuf:"bytes,1,opt,name=meter,proto3" json:"meter,omitempty"`
-	// Customer holds the key values in the policy's order. Secret values are hashed.
+	// Customer holds the key values in the policy's order. Secret values are digests.
 	Customer []string `protobuf:"bytes,2,rep,name=customer,proto3" json:"customer,omitempty"`
 	// Period label, for example month:2026-12.
 	Period string `protobuf:"bytes,3,opt,name=period,proto3" json:"period,omitempty"`

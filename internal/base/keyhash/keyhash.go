@@ -78,7 +78,7 @@ func (h Hash) MarshalText() ([]byte, error) { return []byte(h.String()), nil }
 func (h *Hash) UnmarshalText(text []byte) error {
 	parsed, ok := ParseDigest(string(text))
 	if !ok {
-		return fmt.Errorf("a key's hash must be %s and %d hex digits", Prefix, digits)
+		return fmt.Errorf("an API key hash must be %s and %d hex digits", Prefix, digits)
 	}
 	*h = parsed
 	return nil

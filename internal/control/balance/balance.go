@@ -85,7 +85,7 @@ func (r *Reader) customer(ctx context.Context, q Query) (c directory.Customer, e
 	case !hasKey:
 		return r.Customers.Get(ctx, q.ID)
 	case quota.IsDigest(key):
-		return c, fmt.Errorf("%w: attributes: apiKey is a digest; give the key as the customer's checks carry it", quota.ErrInvalid)
+		return c, fmt.Errorf("%w: attributes: apiKey is an API key hash or a digest; give the key as the customer's checks carry it", quota.ErrInvalid)
 	}
 	hash, err := directory.ParseKey(key)
 	if err != nil {

@@ -57,7 +57,7 @@ func (s *Store) Delete(ctx context.Context, id string, purge bool, by Author) (d
 		d.Remains = []string{"all usage, for invoices; --purge removes that of final periods", "denials by day, for up to 30 days; --purge removes them"}
 	}
 	if !purge || found.hadKeys && len(found.remains) > 0 {
-		d.Remains = append(d.Remains, "the digests of the customer's keys, until a purge leaves no usage")
+		d.Remains = append(d.Remains, "the customer's API key hashes, until a purge leaves no usage")
 	}
 	err = s.change(ctx, by, func(tx Tx) ([]policystore.AuditEntry, error) { return rules.delete(ctx, tx, id, unused, purge, &d) })
 	if err == nil && purge {

@@ -17,13 +17,13 @@ type Key struct {
 // InForce reports whether the key names its customer at t.
 func (k Key) InForce(t time.Time) bool { return k.Ends.IsZero() || t.Before(k.Ends) }
 
-// ParseKey reads a key that a person gives: its digest, or else the raw key. The error never quotes the text.
+// ParseKey reads a key that a person gives: its API key hash, or else the raw key. The error never quotes the text.
 func ParseKey(text string) (keyhash.Hash, error) {
 	if h, ok := keyhash.ParseDigest(text); ok {
 		return h, nil
 	}
 	if strings.HasPrefix(text, keyhash.Prefix) {
-		return 0, &FieldError{KeyAttribute, "is not a digest; give the raw key, or sha256: and the first 16 hex digits of its SHA-256 in lower case"}
+		return 0, &FieldError{KeyAttribute, "is not an API key hash; give the raw key, or sha256: and the first 16 hex digits of its SHA-256 in lower case"}
 	}
 	if err := checkText(KeyAttribute, text, MaxKeyBytes); err != nil {
 		return 0, err

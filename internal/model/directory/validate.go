@@ -94,7 +94,7 @@ func checkID(id string) *FieldError {
 	case strings.Contains(id, "="):
 		return &FieldError{FieldID, `cannot contain "=", which commands read as NAME=VALUE; give an id such as acme`}
 	case strings.HasPrefix(id, keyhash.Prefix):
-		return &FieldError{FieldID, "cannot start with " + keyhash.Prefix + ", which marks a key; give an id such as acme"}
+		return &FieldError{FieldID, "cannot start with " + keyhash.Prefix + ", which marks an API key hash; give an id such as acme"}
 	}
 	return checkText(FieldID, id, MaxIDBytes)
 }

@@ -8,7 +8,7 @@ from typing import Required, TypedDict
 
 @dataclass(frozen=True, slots=True)
 class Key:
-    """An API key, of which Weir keeps only the digest."""
+    """An API key, of which Weir keeps only the API key hash."""
 
     digest: str
     ends: datetime | None

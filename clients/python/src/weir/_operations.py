@@ -64,7 +64,7 @@ def update_customer(
 
 
 def get_customer(customer: str) -> Operation[Customer]:
-    """Return a customer, with the digests of their keys."""
+    """Return a customer, with their API key hashes."""
     return Operation("weir.v1.CustomerService/GetCustomer", {"id": customer}, _customer.read_customer)
 
 
@@ -83,7 +83,7 @@ def rotate_key(
 
 
 def revoke_key(customer: str, key: str, *, after: float = 0, message: str | None = None) -> Operation[None]:
-    """End a key, given raw or as its digest, after some seconds."""
+    """End a key, given raw or as its API key hash, after some seconds."""
     request: Message = {"id": customer, "apiKey": key, "afterMs": _milliseconds("after", after), "message": message}
     return Operation("weir.v1.CustomerService/RemoveCustomerKey", request, _log_warnings)
 

@@ -83,7 +83,7 @@ func (s *Sheet) parseKey(key, ends string) (k directory.Key, problem *directory.
 	case roundedNumber.MatchString(key):
 		return k, errRounded(directory.FieldKey)
 	case strings.ContainsAny(key, " ,;"):
-		return k, &directory.FieldError{Field: directory.FieldKey, Problem: "looks like a list; give one row per key, or the digest of a key with such characters"}
+		return k, &directory.FieldError{Field: directory.FieldKey, Problem: "looks like a list; give one row per key, or the API key hash of a key with such characters"}
 	case ends == "":
 		return k, nil
 	}
