@@ -56,7 +56,7 @@ func (c *cli) grant() *cobra.Command {
 
 CUSTOMER is an id, NAME=VALUE for each part of the policy's key, or --api-key.
 POLICY may be left out for a customer of the directory who has one quota.`
-	cmd.Example = "  weir grant acme --amount 50000 --id order-1041\n  weir grant pro-monthly tenant=acme --amount 50000 --id order-1042"
+	cmd.Example = "  weir grant acme --amount 50000 --id order-1041\n  weir grant pro-monthly customer=acme --amount 50000 --id order-1042"
 	key.register(cmd)
 	cmd.Flags().Int64Var(&r.Amount, "amount", 0, "units to add (required)")
 	cmd.Flags().StringVar(&r.Id, "id", "", "unique id, such as an order number; repeating it adds nothing (required)")

@@ -64,10 +64,10 @@ func TestManual(t *testing.T) {
 		dev.awaitNodes(t)
 	})
 	t.Run("blocking", func(t *testing.T) {
-		page := dev.localise(t, guide.Read(t, "../../docs/blocking.md").Replace("plan=team tenant=evil", "plan=team tenant=evil 2>/dev/null"))
+		page := dev.localise(t, guide.Read(t, "../../docs/blocking.md").Replace("plan=team customer=evil", "plan=team customer=evil 2>/dev/null"))
 		page.Section(t, "Block").Run(t, dev.env...)
 		dev.awaitNodes(t)
-		dev.awaitStatus(t, http.StatusTooManyRequests, 1, "none&tenant=evil", "k")
+		dev.awaitStatus(t, http.StatusTooManyRequests, 1, "none&customer=evil", "k")
 		dev.run(t, page, "What a blocked client gets", "Unblock")
 	})
 	t.Run("API", func(t *testing.T) {

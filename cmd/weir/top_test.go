@@ -29,7 +29,7 @@ func TestTopSumsAllNodes(t *testing.T) {
 		for node := 1; node <= 3; node++ {
 			checks.Go(func() {
 				time.Sleep(500 * time.Millisecond) // into the sample
-				on(node, "check", "plan=pro", "tenant=acme", "--cost=51")
+				on(node, "check", "plan=pro", "customer=acme", "--cost=51")
 				on(node, "check", "plan=free", "apiKey=ak_1", "--cost=0")
 			})
 		}

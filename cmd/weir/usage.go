@@ -58,7 +58,7 @@ func (c *cli) usageShow() *cobra.Command {
 
 CUSTOMER is an id, NAME=VALUE for each part of the meter's key, or --api-key.
 Without METER, it shows the meters of all quotas that apply to a customer of the directory.`
-	cmd.Example = "  weir usage show acme\n  weir usage show api-calls tenant=acme"
+	cmd.Example = "  weir usage show acme\n  weir usage show api-calls customer=acme"
 	key.register(cmd)
 	cmd.Flags().StringArrayVar(&r.Customer, "customer", nil, "key value as reports show it, in place of NAME=VALUE; repeat for each part of the key")
 	cmd.Flags().StringVar(&r.Period, "period", "", "show only this period, for example month:2026-12")

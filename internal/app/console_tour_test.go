@@ -62,7 +62,7 @@ func TestConsoleTour(t *testing.T) {
 	b.await("[data-policy=api-free]", "of 20 left")
 	b.open("customer")
 	b.inspect("customer-empty")
-	b.fill("[name='a.tenant']", "stark")
+	b.fill("[name='a.customer']", "stark")
 	b.follow("#lookup button")
 	b.follow("#related a[href*=api-pro]")
 	b.await("[data-policy=api-pro] dl", "ap-south")
@@ -73,11 +73,11 @@ func TestConsoleTour(t *testing.T) {
 
 	b.open("policies")
 	assert.Contains(t, b.text("#policies"), "Allows a burst of 20 requests, then 100 per minute, for each apiKey.")
-	search := map[string]string{"route": "GET /search", "tenant": "globex"}
+	search := map[string]string{"route": "GET /search", "customer": "duff"}
 	awaitDenial("#policies", "Would have denied", search)
 	b.inspect("policies")
 	b.open("policy?id=search")
-	awaitDenial("#activity", "globex", search)
+	awaitDenial("#activity", "duff", search)
 	b.inspect("policy")
 	b.follow("#delete")
 	assert.Contains(t, b.text("del"), "id: search")
@@ -100,7 +100,7 @@ func TestConsoleTour(t *testing.T) {
 		b.await("#banner [data-check=region]", "ap-south") // a finding takes 25 s
 	}
 	b.inspect("regions")
-	b.open("customer?a.plan=pro&a.tenant=stark")
+	b.open("customer?a.plan=pro&a.customer=stark")
 	b.await("[data-policy=api-pro] dl", "us-east\nno answer")
 	b.open("")
 	b.click(`[value="start-redis us-east"]`)

@@ -37,3 +37,28 @@ func TestDevListensWhereItIsBound(t *testing.T) {
 	_, err := new(net.Dialer).DialContext(t.Context(), "tcp", address(port))
 	assert.Error(t, err, "the default address is not served")
 }
+
+func TestDevPlansGiveEachDirectoryCustomerTheirOwnLimit(t *testing.T) {
+	port := testenv.Port(t)
+	start(t, &dev.Config{Out: io.Discard}, fmt.Sprintf("--port=%d", port), "--store-deadline=5s")
+	eventually(t, port+1, map[string]string{"plan": "free", "apiKey": "first"}, func(a *weirv1.CheckResponse) bool { return len(a.GetDecisions()) > 0 })
+	customers := weirv1connect.NewCustomerServiceClient(http.DefaultClient, "http://"+address(port))
+	node := weirv1connect.NewLimiterServiceClient(http.DefaultClient, "http://"+address(port+1))
+	for plan, limit := range map[string]int64{"pro": 50, "trial": 500} {
+		for _, id := range []string{plan + "-1", plan + "-2"} {
+			_, err := customers.SetCustomer(t.Context(), &weirv1.SetCustomerRequest{Customer: &weirv1.CustomerEdit{Id: id, Attributes: map[string]string{"plan": plan}}})
+			require.NoError(t, err)
+			attributes := map[string]string{"customer": id}
+			var look *weirv1.CheckResponse
+			await(t, func(c *assert.CollectT) {
+				look, err = node.Check(t.Context(), &weirv1.CheckRequest{Look: true, Attributes: attributes})
+				require.NoError(c, err)
+				require.Len(c, look.GetDecisions(), 1)
+				require.Len(c, look.GetDecisions()[0].GetParts(), 3)
+			})
+			assert.Equal(t, limit, look.GetDecisions()[0].GetRemaining(), id)
+			_, err = node.Check(t.Context(), &weirv1.CheckRequest{Attributes: attributes, Cost: new(int64(10))})
+			require.NoError(t, err)
+		}
+	}
+}

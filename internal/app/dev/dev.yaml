@@ -8,20 +8,20 @@ policies:
     onStoreFailure: local
   - id: api-pro
     match: { plan: pro }
-    key: [tenant]
+    key: [customer]
     capacity: 50
     refillPerSecond: 5
     onStoreFailure: local
   - id: search
     match: { route: "GET /search" }
-    key: [tenant]
+    key: [customer]
     capacity: 10
     refillPerSecond: 2
     onStoreFailure: local
     shadow: true             # reports what it would deny
   - id: trial-monthly
     match: { plan: trial }
-    key: [tenant]
+    key: [customer]
     algorithm: quota
     limit: 500
     period: month

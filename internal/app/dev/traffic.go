@@ -33,7 +33,8 @@ const (
 	burstTime = 5 * time.Second
 )
 
-var trialTenants = []string{"hooli", "initech", "umbrella", "soylent", "tyrell", "wonka"}
+// The simulated customers have ids that no guide adds to the directory, where the traffic would spend their quotas.
+var trialCustomers = []string{"vandelay", "cyberdyne", "oscorp", "soylent", "tyrell", "wonka"}
 
 // play sends the simulated traffic until ctx ends. Slow answers do not lower its rate.
 func (p *playground) play(ctx context.Context) error {
@@ -68,19 +69,19 @@ func (p *playground) sendOne(ctx context.Context, days float64) {
 func simulatedRequest(days float64) map[string]string {
 	switch percent := rand.Float64() * 100; {
 	case percent < 10:
-		// Each tenant sends half as much as the one before, so the first runs out in under two minutes.
-		return map[string]string{"plan": "trial", "tenant": trialTenants[bits.TrailingZeros32(rand.Uint32())%len(trialTenants)]}
+		// Each customer sends half as much as the one before, so the first runs out in under two minutes.
+		return map[string]string{"plan": "trial", "customer": trialCustomers[bits.TrailingZeros32(rand.Uint32())%len(trialCustomers)]}
 	case percent < 14:
 		return map[string]string{"plan": "free", "apiKey": headers.HashAPIKey("sk_demo")}
 	case percent < 21:
-		return map[string]string{"plan": "pro", "tenant": "globex", "route": "GET /search"}
+		return map[string]string{"plan": "pro", "customer": "duff", "route": "GET /search"}
 	case percent < 25:
 		// The first example customer sends half of these.
 		return map[string]string{"apiKey": keyOf(devCustomers[bits.TrailingZeros32(rand.Uint32())%len(devCustomers)].id)}
 	case percent < 64:
-		return map[string]string{"plan": "pro", "tenant": "tenant-" + strconv.Itoa(rand.IntN(20))}
+		return map[string]string{"plan": "pro", "customer": "customer-" + strconv.Itoa(rand.IntN(20))}
 	case percent < 86+14*math.Sin(4*math.Pi*days):
-		return map[string]string{"plan": "pro", "tenant": "stark"} // waves, always above the limit
+		return map[string]string{"plan": "pro", "customer": "stark"} // waves, always above the limit
 	}
 	return nil
 }
@@ -98,10 +99,10 @@ func (p *playground) check(ctx context.Context, region int, attributes map[strin
 	return nil, fmt.Errorf("%w: all regions are stopped", quota.ErrUnavailable)
 }
 
-// SendBurst lets a new tenant flood all regions at once.
+// SendBurst lets a new customer flood all regions at once.
 func (p *playground) SendBurst(ctx context.Context) error {
 	start := time.Now()
-	attributes := map[string]string{"plan": "pro", "tenant": "burst-" + start.UTC().Format("15:04:05.000")}
+	attributes := map[string]string{"plan": "pro", "customer": "burst-" + start.UTC().Format("15:04:05.000")}
 	var sent, admitted, fallbacks, failed atomic.Int64
 	var clients sync.WaitGroup
 	for client := range burstClients {
