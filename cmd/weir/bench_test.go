@@ -15,7 +15,6 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
-	"google.golang.org/protobuf/proto"
 
 	"github.com/weirhq/weir/chaos"
 	weirv1 "github.com/weirhq/weir/gen/weir/v1"
@@ -80,7 +79,7 @@ func TestBench(t *testing.T) {
 type admitAll struct{}
 
 func (admitAll) Check(context.Context, *weirv1.CheckRequest) (*weirv1.CheckResponse, error) {
-	return &weirv1.CheckResponse{Allowed: proto.Bool(true)}, nil
+	return &weirv1.CheckResponse{Allowed: new(true)}, nil
 }
 
 func TestBenchDrawsProgressOnlyOnATerminal(t *testing.T) {
