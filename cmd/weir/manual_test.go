@@ -64,7 +64,7 @@ func TestManual(t *testing.T) {
 		dev.awaitNodes(t)
 	})
 	t.Run("blocking", func(t *testing.T) {
-		page := dev.localise(t, guide.Read(t, "../../docs/blocking.md").Replace("plan=team customer=evil", "plan=team customer=evil 2>/dev/null"))
+		page := dev.localise(t, guide.Read(t, "../../docs/blocking.md").Replace("explain customer=evil", "explain customer=evil 2>/dev/null"))
 		page.Section(t, "Block").Run(t, dev.env...)
 		dev.awaitNodes(t)
 		dev.awaitStatus(t, http.StatusTooManyRequests, 1, "none&customer=evil", "k")
