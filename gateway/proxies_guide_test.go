@@ -32,7 +32,11 @@ func TestReverseProxyGuide(t *testing.T) {
 			t.Run(heading, func(t *testing.T) {
 				node := guide.Node(t, bin, "policies:\n"+policies)
 				p := startProxy(t, file, strings.NewReplacer("weir:8081", node, "app:3000", app.address).Replace(patient.Replace(config)))
-				section.Replace("weir:8081", node, "localhost", p.address).Run(t, "PATH="+bin+":"+os.Getenv("PATH"))
+				commands := section
+				if heading == "Free and pro plans" {
+					commands += guide.Read(t, "testdata/support.md")
+				}
+				commands.Replace("weir:8081", node, "localhost", p.address).Run(t, "PATH="+bin+":"+os.Getenv("PATH"))
 			})
 		}
 		runCommonSections(t, bin, file, shipped(t, file), starter(file, "WEIR_TOKEN="+token))

@@ -40,7 +40,13 @@ type charge struct {
 	note string
 }
 
-// state is how far a charge has come.
+// state is how far a charge has come:
+//
+//	pending ─┬─► charged
+//	         ├─► denied ─────► overflowed          a quota passes its cost to its overflow quota
+//	         ├─► fits ───────► pending             another limit in its script did not fit
+//	         ├─► short ──────► charged or denied   a bucket borrows
+//	         └─► uncertain ──► charged or denied   a quota asks other copies, after all other limits have passed
 type state uint8
 
 const (

@@ -2,14 +2,14 @@
 //
 // A check passes through these stages:
 //
-//	identify  add the customer's attributes, and end a blocked request
-//	plan      find the limits of the request, and what each is charged where
-//	charge    take the costs from the region's store, a lease or a key's home region
-//	borrow    fetch what a bucket lacks from the other regions
-//	line      charge the buckets that the check may wait for, and find its turn
-//	fallback  apply onStoreFailure where a store did not answer
-//	undo      return the costs when one limit denies
-//	answer    build the verdicts, metrics and log lines
+//	identify  customer.go, block.go  add the customer's attributes, and end a blocked request
+//	plan      plan.go                find the limits of the request, and what each is charged where
+//	charge    charge.go              take the costs from the region's store, a lease or a key's home region
+//	borrow    bucket.go              fetch what a bucket lacks from the other regions
+//	line      line.go                charge the buckets that the check may wait for, and find its turn
+//	fallback  fallback.go            apply onStoreFailure where a store did not answer
+//	undo      undo.go                return the costs when one limit denies
+//	answer    answer.go              build the verdicts, metrics and log lines
 //
 // check.go runs the stages. They reach limits through the algorithm interface, which
 // bucket.go, set.go, slots.go and quota.go implement, and know the meters and overflows of quotas.

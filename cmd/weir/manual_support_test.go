@@ -55,7 +55,7 @@ func runRunbook(t *testing.T, dev *devProcess) {
 	require.NotContains(t, inCheckout(t, "weir policy get", dev.env...), "borrowWait: 2s")
 }
 
-// runProxyTopUp runs the commands of the proxy guide that need a coordinator.
+// runProxyTopUp applies the policies of the proxy guide through a coordinator, and tops up their quota.
 func runProxyTopUp(t *testing.T, dev *devProcess) {
 	t.Helper()
 	page := dev.localise(t, guide.Read(t, "../../docs/guides/reverse-proxies.md").Replace("limit: 1000000", "limit: 3", "burst 2\"", "burst 3\""))
@@ -63,6 +63,6 @@ func runProxyTopUp(t *testing.T, dev *devProcess) {
 	dev.awaitNodes(t)
 	dev.awaitStatus(t, http.StatusTooManyRequests, 1, "pro", "key-of-acme")
 	dev.awaitStatus(t, http.StatusTooManyRequests, 3, "pro", "key-of-acme")
-	require.Contains(t, inCheckout(t, page.Blocks(t, "sh")[0], dev.env...), "granted 50000 pro-monthly")
+	require.Contains(t, inCheckout(t, "weir grant pro-monthly --api-key key-of-acme --amount 50000 --id order-1042", dev.env...), "granted 50000 pro-monthly")
 	dev.awaitStatus(t, http.StatusOK, 3, "pro", "key-of-acme")
 }
