@@ -221,7 +221,7 @@ func testSearchByAttributeAndKey(t *testing.T, b *bundle) {
 	longKey := strings.Repeat("k", 300)
 	for _, e := range []directory.Edit{
 		{ID: "a", Attributes: map[string]string{"plan": "pro", "contact": "Ann+1@Example.com"}, Keys: keys("key-of-a==", longKey, "ended")},
-		{ID: "b", Attributes: map[string]string{"plan": "pro-2", "city": "İzmir, ЖУК", "note": `<"a\b"> (x=1)`}},
+		{ID: "b", Attributes: map[string]string{"plan": "pro-2", "city": "İzmir, ЖУК", "unit": "5 \u212A_İ%", "note": `<"a\b"> (x=1)`}},
 		{ID: "c", Attributes: map[string]string{"session": "pro-secret"}},
 		{ID: "d", Attributes: map[string]string{"session": "pro-secret-2"}},
 		{ID: "e", Details: directory.Details{Name: "Prospect"}},
@@ -247,12 +247,13 @@ func testSearchByAttributeAndKey(t *testing.T, b *bundle) {
 	hash, pasted := keyhash.Of("key-of-a=="), " key-of-a== "
 	atAnySize := map[string]string{
 		"plan=PRO": "a", "plan=pr": "", "contact=pro": "", "plan=": "", "x=1": "b", "session=pro-secret": "c", "session=PRO-SECRET": "",
+		"city=izmir, жук": "b", "unit=5 K_I%": "b", "unit=5 k_i": "", `note=<"A\B"> (X=1)`: "b",
 		pasted: "a", hash.String(): "a", hash.Hex(): "a", hash.Rehashed().String(): "a", longKey: "a", "key-of": "", "ended": "",
 	}
 	expect(atAnySize)
 	expect(map[string]string{
 		"PRO": "a b e", "ann+1@example.": "a", "izmir": "b", "жук": "b", `"A\B">`: "b", "(": "b", ",": "b", "contact": "", ".*": "", "[": "",
-		"pro-secret": "c", "secret": "",
+		"pro-secret": "c", "secret": "", "k_i%": "b", "%": "b", "p_o": "", "IR, Жу": "b", "'": "",
 	})
 	b.SetScanLimit(4)
 	expect(atAnySize)
