@@ -29,7 +29,7 @@ type Backend interface {
 	Count(ctx context.Context) (int64, error)
 	// Select lists customers.
 	Select(ctx context.Context, s Selection) ([]directory.Customer, error)
-	// Scan calls each for all customers in the order of their ids, with their values of some attributes,
+	// Scan calls each for all customers in any order, with their values of some attributes,
 	// which are empty where they have none. each must not keep the slice, or call the backend.
 	Scan(ctx context.Context, attributes []string, each func(id string, values []string)) error
 	// Change commits what do writes together with the audit entries that it returns.

@@ -24,6 +24,7 @@ type coverage struct {
 	// names are the attributes that decide. The values of matched ones count, and the presence of the others.
 	names   []string
 	matched map[string]bool
+	ids     *idClasses
 	// known has the results for the most recent combinations of values.
 	known map[string][]*quota.Policy
 	key   []byte
@@ -38,6 +39,7 @@ func newCoverage(set quota.Set) *coverage {
 		overflows[set.Policies[i].Overflow] = true
 	}
 	var probes []quota.Policy
+	var idPatterns quota.Patterns
 	for i := range set.Policies {
 		p := &set.Policies[i]
 		if p.Shadow || p.Unreadable != nil || overflows[p.ID] {
@@ -52,6 +54,7 @@ func newCoverage(set quota.Set) *coverage {
 			for name := range conditions {
 				v.matched[name], names[name] = true, true
 			}
+			idPatterns = append(idPatterns, conditions[directory.CustomerAttribute]...)
 		}
 		for _, name := range p.Key {
 			names[name] = true
@@ -62,6 +65,7 @@ func newCoverage(set quota.Set) *coverage {
 		return describesRequest(name) || name == directory.CustomerAttribute || name == lookup.Known
 	})
 	v.names, v.index = slices.Sorted(maps.Keys(names)), quota.NewIndex(quota.Set{Policies: probes}, nil)
+	v.ids = newIDClasses(idPatterns)
 	return v
 }
 
@@ -84,10 +88,7 @@ func (v *coverage) values(c *directory.Customer) []string {
 
 // ofValues is of for a customer who has these values of v.names.
 func (v *coverage) ofValues(id string, values []string) []*quota.Policy {
-	v.key = v.key[:0]
-	if v.matched[directory.CustomerAttribute] {
-		v.key = append(v.key, id...)
-	}
+	v.key = v.ids.appendClass(v.key[:0], id)
 	for i, value := range values {
 		if value != "" && !v.matched[v.names[i]] {
 			value = "set"

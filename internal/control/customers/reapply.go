@@ -143,6 +143,7 @@ func (r *reapplier) each(ctx context.Context, stored RecordReader, write func([]
 	}); err != nil {
 		return err
 	}
+	slices.SortFunc(absent, func(a, b directory.Record) int { return strings.Compare(a.ID, b.ID) })
 	for page := range slices.Chunk(absent, MaxBatch) {
 		if err := r.batch(ctx, stored, page, write); err != nil {
 			return err

@@ -16,16 +16,24 @@ import (
 // maxNamed is the most customers that one warning names.
 const maxNamed = 20
 
-// some counts customers, and keeps the first few ids.
+// some counts customers, and keeps the lowest few ids.
 type some struct {
 	count int
 	ids   []string
 }
 
 func (s *some) add(id string) {
-	if s.count++; len(s.ids) < maxNamed {
-		s.ids = append(s.ids, id)
+	s.count++
+	s.ids = keepLowest(s.ids, id, maxNamed)
+}
+
+// keepLowest adds an id to a sorted list, and cuts the list to n.
+func keepLowest(ids []string, id string, n int) []string {
+	i, _ := slices.BinarySearch(ids, id)
+	if i == n {
+		return ids
 	}
+	return slices.Insert(ids[:min(len(ids), n-1)], i, id)
 }
 
 func (s *some) String() string {

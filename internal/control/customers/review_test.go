@@ -37,6 +37,18 @@ func TestSetNamesACustomerWithoutALimit(t *testing.T) {
 	assert.Empty(t, b.set(t, onPlan("blank", "pro")).Warnings)
 }
 
+func TestConcernsNameTheLowestIDs(t *testing.T) {
+	b := inMemory(t)
+	b.replace(t, tiers)
+	for id := 'z'; id >= 'a'; id-- {
+		b.set(t, directory.Edit{ID: string(id)})
+	}
+	concerns, err := b.Concerns(t.Context())
+	require.NoError(t, err)
+	require.Len(t, concerns, 1)
+	assert.Contains(t, concerns[0].Problem, ": a, b, c, d, e, f, g, h, i, j, k, l, m, n, o, p, q, r, s, t and 6 more")
+}
+
 func TestAGrantNeedsAKnownCustomer(t *testing.T) {
 	b, ctx := inMemory(t), t.Context()
 	b.replace(t, tiers)

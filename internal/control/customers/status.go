@@ -167,8 +167,8 @@ func (s *Store) WithoutLimit(ctx context.Context, after string, limit int) (foun
 			return
 		}
 		count++
-		if id > last && len(ids) <= size {
-			ids = append(ids, id)
+		if id > last {
+			ids = keepLowest(ids, id, size+1) // one more shows that a page follows
 		}
 	})
 	if err != nil {

@@ -106,6 +106,19 @@ func testStatus(t *testing.T, b *bundle) {
 	assert.Empty(t, b.withoutLimit(t), "with a catch-all")
 }
 
+func TestPatternsOfIDsTellCustomersApart(t *testing.T) {
+	b := inMemory(t)
+	b.replace(t, `
+x-common: &common { key: customer, limit: 5/s, onStoreFailure: local }
+policies:
+  - { <<: *common, id: named, match: { customer: [vip, 10.0.0.0/8] } }
+  - { <<: *common, id: staff, match: { customer: "staff-*" }, except: [{ customer: [staff-2, "*-test"] }] }`)
+	for _, id := range []string{"1", "10.1.2.3", "11.1.2.3", "other-test", "staff-1", "staff-2", "staff-3", "staff-test", "vip", "vip2"} {
+		b.set(t, directory.Edit{ID: id})
+	}
+	assert.Equal(t, []string{"1", "11.1.2.3", "other-test", "staff-2", "staff-test", "vip2"}, b.withoutLimit(t))
+}
+
 // BenchmarkWithoutLimit lists a page of the 1 % who have no limit among 100,000 customers, with their statuses.
 func BenchmarkWithoutLimit(b *testing.B) {
 	s := inPostgres(b)

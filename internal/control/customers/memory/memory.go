@@ -137,7 +137,6 @@ func (b *Backend) Scan(_ context.Context, attributes []string, each func(id stri
 		}
 	}
 	b.mu.Unlock()
-	slices.SortFunc(all, func(a, b *directory.Customer) int { return cmp.Compare(a.ID, b.ID) })
 	values := make([]string, len(attributes))
 	for _, c := range all {
 		for i, name := range attributes {

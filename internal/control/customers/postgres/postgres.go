@@ -153,7 +153,7 @@ func (b *Backend) Scan(ctx context.Context, attributes []string, each func(id st
 		cells = slices.AppendSeq(cells[:0], strings.SplitSeq(string(rows.RawValues()[0]), "\n"))
 		each(cells[0], cells[1:])
 		return nil
-	}, `SELECT array_to_string(ARRAY[`+strings.Join(line, ", ")+`], E'\n') FROM customers WHERE customer IS NOT NULL ORDER BY id`, args...)
+	}, `SELECT `+strings.Join(line, ` || E'\n' || `)+` FROM customers WHERE customer IS NOT NULL`, args...)
 }
 
 // Changes implements directory.Feed.
