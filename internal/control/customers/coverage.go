@@ -16,11 +16,19 @@ func describesRequest(name string) bool {
 	return slices.Contains([]string{"route", "ip", directory.KeyAttribute, "domain", "descriptor"}, name)
 }
 
+// listsKeys reports whether a policy is for a few API keys, which says nothing about the other customers.
+func listsKeys(p *quota.Policy) bool {
+	keys := p.Conditions()[directory.KeyAttribute]
+	return len(keys) > 0 && !slices.ContainsFunc(keys, func(key string) bool { return key == "" || strings.Contains(key, "*") })
+}
+
 // coverage finds the policies that apply to a customer, from what the directory holds. It takes a
 // condition on the request to hold, since some request meets it. It is not safe for concurrent use.
 type coverage struct {
 	set   quota.Set
 	index *quota.Index
+	// overflows has the ids of the quotas that apply only beside one that names them.
+	overflows map[string]bool
 	// names are the attributes that decide. The values of matched ones count, and the presence of the others.
 	names   []string
 	matched map[string]bool
@@ -33,16 +41,14 @@ type coverage struct {
 const maxKnownCombinations = 10_000
 
 func newCoverage(set quota.Set) *coverage {
-	v := &coverage{set: set, matched: map[string]bool{}, known: map[string][]*quota.Policy{}}
-	overflows, names := map[string]bool{}, map[string]bool{}
-	for i := range set.Policies {
-		overflows[set.Policies[i].Overflow] = true
-	}
+	v := &coverage{set: set, overflows: map[string]bool{}, matched: map[string]bool{}, known: map[string][]*quota.Policy{}}
+	names := map[string]bool{}
 	var probes []quota.Policy
 	var idPatterns quota.Patterns
 	for i := range set.Policies {
 		p := &set.Policies[i]
-		if p.Shadow || p.Unreadable != nil || overflows[p.ID] {
+		v.overflows[p.Overflow] = true
+		if p.Shadow || p.Unreadable != nil || listsKeys(p) {
 			continue
 		}
 		probe := probeOf(strconv.Itoa(i), p.Conditions())
@@ -112,16 +118,22 @@ func (v *coverage) resolve(id string, values []string) (policies []*quota.Policy
 		attributes[v.names[i]] = value
 	}
 	has := func(name string) bool { return attributes[name] != "" || name == directory.KeyAttribute }
+	var overflows []*quota.Policy
 	for _, l := range v.index.Resolve(attributes) {
 		i, _ := strconv.Atoi(l.Policy.ID) // as newCoverage wrote it
+		switch p := &v.set.Policies[i]; {
+		case v.overflows[p.ID]:
+			overflows = append(overflows, p)
 		// A limit for each address, or for all traffic together, is no customer's limit.
-		if p := &v.set.Policies[i]; len(l.Policy.MatchAny) > 0 || slices.ContainsFunc(p.Key, has) {
+		case len(l.Policy.MatchAny) > 0 || slices.ContainsFunc(p.Key, has):
 			policies = append(policies, p)
-			if overflow := v.set.Policy(p.Overflow); overflow != nil {
-				policies = append(policies, overflow)
-			}
+		}
+	}
+	for _, overflow := range overflows {
+		if slices.ContainsFunc(policies, func(p *quota.Policy) bool { return p.Overflow == overflow.ID }) {
+			policies = append(policies, overflow)
 		}
 	}
 	slices.SortFunc(policies, func(a, b *quota.Policy) int { return strings.Compare(a.ID, b.ID) })
-	return slices.Compact(policies)
+	return policies
 }

@@ -92,7 +92,7 @@ func (s *Store) spent(ctx context.Context, rules *rules, c *directory.Customer, 
 		}
 		// After a change of plan, an entry has the old limit until the next check.
 		spent := slices.ContainsFunc(entries, func(e usage.Entry) bool { return e.Account.Policy == p.ID && usedUp(e) })
-		if overflow := rules.set.Policy(p.Overflow); spent && overflow != nil {
+		if overflow := rules.set.Policy(p.Overflow); spent && slices.Contains(policies, overflow) {
 			spent = overflowUsedUp(overflow, entries)
 		}
 		if spent {

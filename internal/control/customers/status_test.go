@@ -9,6 +9,7 @@ import (
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
+	"github.com/weirhq/weir/internal/base/keyhash"
 	"github.com/weirhq/weir/internal/control/blocklist"
 	"github.com/weirhq/weir/internal/control/customers"
 	"github.com/weirhq/weir/internal/model/block"
@@ -117,6 +118,38 @@ policies:
 		b.set(t, directory.Edit{ID: id})
 	}
 	assert.Equal(t, []string{"1", "11.1.2.3", "other-test", "staff-2", "staff-test", "vip2"}, b.withoutLimit(t))
+}
+
+func TestAPolicyForListedKeysCoversNobody(t *testing.T) {
+	b := inMemory(t)
+	b.set(t, onPlan("acme", "", "own"))
+	for pattern, want := range map[string][]string{keyhash.Of("partner").Hex(): {"acme"}, "*": nil, "": nil} {
+		b.replace(t, fmt.Sprintf("policies: [{ id: p, match: { apiKey: %q }, key: apiKey, limit: 5/s, onStoreFailure: local }]", pattern))
+		assert.Equal(t, want, b.withoutLimit(t), pattern)
+	}
+}
+
+func TestAnOverflowServesOnlyTheCustomersThatItMatches(t *testing.T) {
+	b := inMemory(t)
+	b.replace(t, `
+x-quota: &quota { algorithm: quota, period: month, key: customer, onStoreFailure: local }
+policies:
+  - { <<: *quota, id: team, match: { plan: team }, limit: 3, overflow: extra }
+  - { <<: *quota, id: extra, match: { card: "*" }, limit: 100 }`)
+	list := []directory.Customer{
+		{ID: "card", Attributes: map[string]string{"plan": "team", "card": "visa"}},
+		{ID: "no-card", Attributes: map[string]string{"plan": "team"}},
+		{ID: "no-plan", Attributes: map[string]string{"card": "visa"}},
+	}
+	b.report(t, b.account(t, "team", customer("card"), time.Now()))
+	b.report(t, b.account(t, "team", customer("no-card"), time.Now()))
+	statuses, err := b.Statuses(t.Context(), list)
+	require.NoError(t, err)
+	assert.Len(t, statuses[0].Policies, 2)
+	assert.Empty(t, statuses[0].Spent)
+	assert.Len(t, statuses[1].Policies, 1)
+	assert.Equal(t, []string{"team"}, statuses[1].Spent)
+	assert.True(t, statuses[2].NoLimit())
 }
 
 // BenchmarkWithoutLimit lists a page of the 1 % who have no limit among 100,000 customers, with their statuses.
