@@ -108,6 +108,10 @@ func (s *Store) Import(ctx context.Context, in Import) (Imported, error) {
 		run.result.Warnings = append(run.result.Warnings,
 			fmt.Sprintf("revoked keys of these customers stay revoked: %s; to bring them back, use --restore-keys or weir customer key add", &run.withRevoked))
 	}
+	if run.withKeptEnds.count > 0 {
+		run.result.Warnings = append(run.result.Warnings,
+			fmt.Sprintf("keys of these customers keep their end, since the import gives them no other: %s; to cancel an end, use weir customer key add", &run.withKeptEnds))
+	}
 	run.result.Warnings = append(run.result.Warnings, texts(run.findings.concerns())...)
 	return run.result, nil
 }
@@ -131,8 +135,10 @@ type importer struct {
 	findings *findings
 	// withRevoked are the customers whose revoked keys were left out.
 	withRevoked some
-	entries     []policystore.AuditEntry
-	result      Imported
+	// withKeptEnds are those with a key that will end, although their edit lists it without an end.
+	withKeptEnds some
+	entries      []policystore.AuditEntry
+	result       Imported
 }
 
 func (m *importer) all(ctx context.Context, tx Tx) ([]policystore.AuditEntry, error) {
@@ -189,6 +195,9 @@ func (m *importer) batch(ctx context.Context, tx Tx, edits []directory.Edit) err
 		allowed, restored := m.admitKeys(*e, old.Customer, former[e.ID])
 		c := m.rules.apply(&allowed, old.Customer, at)
 		m.findings.addCustomer(c)
+		if old.Customer != nil && keepsEnd(e, c) {
+			m.withKeptEnds.add(e.ID)
+		}
 		switch {
 		case !m.check(e, old.Customer, c):
 		case same(old.Customer, c):
@@ -216,6 +225,12 @@ func (m *importer) admitKeys(e directory.Edit, old *directory.Customer, former F
 	m.withRevoked.add(e.ID)
 	e.Keys = slices.DeleteFunc(slices.Clone(e.Keys), func(k directory.Key) bool { return slices.Contains(hashes, k.Hash) })
 	return e, nil
+}
+
+// keepsEnd reports whether a key that an edit gives without an end has one in the resulting customer.
+func keepsEnd(e *directory.Edit, c *directory.Customer) bool {
+	ends := keyEnds(c)
+	return slices.ContainsFunc(e.Keys, func(k directory.Key) bool { return k.Ends.IsZero() && !ends[k.Hash].IsZero() })
 }
 
 // check notes the problems and warnings of an edit, and reports whether it is valid.

@@ -56,6 +56,15 @@ func testRevokedKeys(t *testing.T, b *bundle) {
 	assert.Equal(t, keys("removed", "rotated"), held(), "a deletion neither revokes keys nor forgets that one was")
 }
 
+func TestAnImportSaysThatAKeyKeepsItsEnd(t *testing.T) {
+	b, dated := inMemory(t), onPlan("a", "pro", "k")
+	dated.Keys[0].Ends = time.Now().AddDate(1, 0, 0)
+	assert.Empty(t, b.load(t, false, dated).Warnings)
+	result := b.load(t, false, onPlan("a", "pro", "k"), onPlan("b", "pro", "other"))
+	require.Len(t, result.Warnings, 1)
+	assert.Regexp(t, "keep their end.*: a;.*weir customer key add", result.Warnings[0])
+}
+
 func testPurgeAfterDelete(t *testing.T, b *bundle) {
 	ctx, now := t.Context(), time.Now()
 	b.set(t, onPlan("a", "pro", "kept", "rotated", "moved"))
