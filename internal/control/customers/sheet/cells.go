@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"math"
 	"regexp"
+	"slices"
 	"strconv"
 	"strings"
 
@@ -52,6 +53,11 @@ func (s *Sheet) parse(cells []cell) (c directory.Customer, problems []*directory
 
 func neverEnds(text string) bool {
 	return text == "-" || strings.EqualFold(text, "never") || strings.EqualFold(text, "none") || strings.EqualFold(text, "n/a")
+}
+
+// isPlaceholder reports whether a cell says that there is no value. As a key, anybody could guess it.
+func isPlaceholder(text string) bool {
+	return slices.Contains([]string{"-", "–", "—", "n/a", "#n/a", "none", "null", "tbd"}, strings.ToLower(text))
 }
 
 func parseField(f *directory.Field, cell string, into *directory.Details) *directory.FieldError {

@@ -18,6 +18,8 @@ const (
 	MonthFirst DateOrder = "mdy"
 )
 
+const shortYearLayout = "2 Jan 06"
+
 var orderNotes = map[DateOrder]string{DayFirst: "day before month", MonthFirst: "month before day"}
 
 var (
@@ -30,7 +32,7 @@ var (
 	// dateSeparators become spaces, so that few layouts suffice.
 	dateSeparators = strings.NewReplacer("-", " ", "/", " ", ".", " ", ",", " ")
 
-	dateLayouts  = []string{"2006 1 2", "2 Jan 2006", "2 January 2006", "Jan 2 2006", "January 2 2006", "2 Jan 06", "2006 Jan 2"}
+	dateLayouts  = []string{"2006 1 2", "2 Jan 2006", "2 January 2006", "Jan 2 2006", "January 2 2006", shortYearLayout, "2006 Jan 2"}
 	clockLayouts = []string{"15:04", "15:04:05", "3:04PM", "3:04:05PM", "15:04Z07:00", "15:04:05Z07:00", "15:04:05Z0700", "15:04:05Z07"}
 
 	errNoDate = errors.New("must be a date in UTC such as 2027-03-04 or 4 Mar 2027, a time such as 2027-03-04T12:00:00Z, or empty")
@@ -86,6 +88,9 @@ func (d dates) parse(cell string) (time.Time, error) {
 	for _, dateLayout := range dateLayouts {
 		for _, clockLayout := range clocks {
 			if t, err := time.Parse(dateLayout+"|"+clockLayout, date+"|"+clock); err == nil && !t.IsZero() {
+				if dateLayout == shortYearLayout && t.Year() < 2000 { // Go reads 99 as 1999
+					t = t.AddDate(100, 0, 0)
+				}
 				return t.UTC(), nil
 			}
 		}

@@ -99,6 +99,18 @@ type header struct {
 	// certain says that the id's column is named as such, and width counts the headings.
 	certain bool
 	width   int
+	// byLetter says that the id's column is given by its letter, so that every row names it.
+	byLetter bool
+	// reading is the position of open among the readings of the file.
+	reading int
+}
+
+// yieldsTo reports whether a row is probably a title above a later one.
+func (h *header) yieldsTo(later *header) bool {
+	if h.byLetter && h.reading == later.reading {
+		return later.width >= 2*h.width // a customer's row may have a cell more than the header
+	}
+	return later.width > h.width
 }
 
 var errNoHeader = errors.New(`no row near the top has a column such as id or Customer ID; add a header, or name that column with --column "HEADING=id"`)
@@ -107,7 +119,7 @@ var errNoHeader = errors.New(`no row near the top has a column such as id or Cus
 // except that a doubtful name, which may be a title, yields to a wider row.
 func (o *Options) findHeader(readings ...opener) (*header, error) {
 	var candidates []*header
-	for _, open := range readings {
+	for reading, open := range readings {
 		t := open()
 		for range maxTitleRows + 1 {
 			cells, err := t.next()
@@ -117,14 +129,14 @@ func (o *Options) findHeader(readings ...opener) (*header, error) {
 				break
 			}
 			if h := o.asHeader(cells); h != nil {
-				h.open, h.row = open, t.row()
+				h.open, h.row, h.reading = open, t.row(), reading
 				candidates = append(candidates, h)
 			}
 		}
 	}
 	slices.SortStableFunc(candidates, func(a, b *header) int { return cmp.Or(a.row-b.row, b.width-a.width) })
 	for i, h := range candidates {
-		if h.certain || !slices.ContainsFunc(candidates[i:], func(later *header) bool { return later.width > h.width }) {
+		if h.certain || !slices.ContainsFunc(candidates[i:], h.yieldsTo) {
 			return h, nil
 		}
 	}
@@ -135,13 +147,15 @@ func (o *Options) findHeader(readings ...opener) (*header, error) {
 func (o *Options) asHeader(cells []string) *header {
 	h, named := &header{cells: slices.Clone(cells)}, false
 	for i, cell := range cells {
-		if cell == "" {
+		m := o.mapping(i, cell)
+		if cell == "" && (m == nil || i > 0) { // programs leave the first heading empty, whereas a title leaves the later cells
 			continue
 		}
 		h.width++
-		if m := o.mapping(i, cell); m != nil {
-			field, _ := directory.FieldNamed(m.Name)
-			named = named || field == directory.FieldID
+		if m != nil {
+			if field, _ := directory.FieldNamed(m.Name); field == directory.FieldID {
+				named, h.byLetter = true, byLetters.MatchString(m.Heading)
+			}
 			continue
 		}
 		field, _ := directory.FieldNamed(cell)
@@ -195,6 +209,11 @@ func (s *Sheet) nameColumns(cells []string) error {
 			return fmt.Errorf("--column: %.64q is no heading in row %d, or is given twice; give a heading once, or a column's letter as in @F", m.Heading, s.headerRow)
 		}
 	}
+	s.applyAliases()
+	return nil
+}
+
+func (s *Sheet) applyAliases() {
 	byHeading := map[string][]*Column{}
 	for i := range s.Columns {
 		heading := plain(s.Columns[i].Heading)
@@ -203,7 +222,6 @@ func (s *Sheet) nameColumns(cells []string) error {
 	for _, a := range aliases {
 		s.applyAlias(a, byHeading)
 	}
-	return nil
 }
 
 // applyAlias gives a field without a column the likeliest one. An attribute that policies use stays one, unless the id needs it.

@@ -42,10 +42,18 @@ func TestHeadings(t *testing.T) {
 		{"id,organisation\na", "", "^id,organisation$"},
 		{"ID,Region\na,EMEA\nb,", "", "^id,salesRegion$"},
 		{"ID,Region\na,eu-wset\nb,eu-west", "", "^id,region$"},
+		{"ID,Region,Home Region\na,EMEA,eu-west", "", "^id,salesRegion,region$"},
+		{"ID,Zone,Region\na,eu-west,EMEA", "Zone=region", "^id,region,salesRegion$"},
 		{"ID,Region\na,EMEA", "Region=region", "^id,region$"},
 		{strings.Join(directory.Columns, ",") + "\na,,,,,,EMEA", "", ",region$"},
 		{"Our list\nKd-Nr,Key,Tier,Token\na,k,pro,t,stray", "kd-nr=id,KEY=apiKey,Tier=plan,Token=,@E=", "^id,apiKey,plan,,$"},
 		{"ID,Customer No\n1,a", "ID=row,Customer No=id", "^row,id$"},
+		{"Our list\nNr,Plan\na,pro,stray", "@A=id,@C=", "^id,plan,$"},
+		{"Nr,Plan\na,pro\nb,pro,stray", "@A=id", "row 3, column C: has a value but no header"},
+		{",Plan\na,pro", "@A=id", "^id,plan$"},
+		{"Our list,\nPlan,Nr\npro,a", "@B=id", "^plan,id$"},
+		{"Our list,,\nNr,Plan,Tier\na,pro,gold", "@A=id,@B=plan", "^id,plan,tier$"},
+		{"Customers, March\nNr;Plan;Tier\na;pro;gold", "@A=id", "^id,plan,tier$"},
 		{"ID,Tier\na", "Tear=plan", `"Tear" is no heading in row 1`},
 		{"Kd-Nr\na", "", `--column "HEADING=id"`},
 		{"ID,IP\na", "", "skip it with --column @B="},
@@ -71,7 +79,7 @@ func TestDates(t *testing.T) {
 	const march, noon = "2027-03-04T00:00:00Z", "2027-03-04T12:30:00Z"
 	for cells, want := range map[string]string{
 		"2027-03-04": march, "2027/03/04": march, "2027.3.4": march, "4 Mar 2027": march, "04-MAR-27": march, "March 4th, 2027": march, "4.3.2027": march,
-		"4 Sept 2027": "2027-09-04", "3/3/2027": "2027-03-03", "never": "0001-01-01",
+		"4 Sept 2027": "2027-09-04", "3/3/2027": "2027-03-03", "never": "0001-01-01", "31-Dec-99": "2099-12-31",
 		"2027-03-04 12:30": noon, "Mar 4, 2027, 12:30\u202fpm": noon, "2027-03-04T13:30:00+01:00": noon, "2027-03-04 12:30:00 UTC": noon,
 		"4/3/2027|25/12/2027": march, "3/4/2027|12/25/2027 9:00 AM": march, "dmy:4/3/27": march, "mdy:3-4-2027": march,
 		"3/4/2027|5/6/2027": "row 2.*--date-order", "27/03/04": "two digits", "13/4/2027|4/13/2027": "row 3.*one order", "mdy:25/12/2027": "one order",
@@ -91,6 +99,16 @@ func TestDates(t *testing.T) {
 		} else {
 			assert.Contains(t, s.Edit(0).Keys[0].Ends.Format(time.RFC3339), want, cells)
 		}
+	}
+}
+
+func TestAPlaceholderIsNoKey(t *testing.T) {
+	for _, text := range []string{"-", "—", "N/A", "#N/A", "None", "NULL", "tbd"} {
+		s, err := sheet.Read([]byte("ID,API Key,Key Expires\na,"+text+",-"), sheet.Options{})
+		require.NoError(t, err)
+		require.Empty(t, s.Problems)
+		assert.Empty(t, s.Edit(0).Keys, text)
+		assert.Contains(t, s.Columns[1].String(), "is no key")
 	}
 }
 

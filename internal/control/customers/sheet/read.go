@@ -154,12 +154,9 @@ func (c *Column) in(cells []string) string {
 
 // survey settles what only a whole column can: the order of its dates, and whether its regions are Weir's.
 func (s *Sheet) survey(h *header) error {
-	ends, region := s.find(directory.FieldKeyEnds), s.find(fieldRegion)
+	ends, region := s.find(directory.FieldKeyEnds), s.doubtfulRegion()
 	if ends == nil && s.options.DateOrder != "" {
 		return fmt.Errorf("--date-order: no column holds the ends of keys; name it with --column \"HEADING=%s\"", directory.FieldKeyEnds)
-	}
-	if region != nil && (region.chosen || plain(region.Heading) != fieldRegion || s.isExport || s.options.IsRegion == nil) {
-		region = nil
 	}
 	s.dates = dates{order: s.options.DateOrder, given: s.options.DateOrder != ""}
 	var named, known bool
@@ -184,8 +181,18 @@ func (s *Sheet) survey(h *header) error {
 	}
 	if named && !known {
 		region.Name, region.Note = salesRegion, "it names no region of Weir"
+		s.applyAliases() // a column Home Region can now have the field
 	}
 	return nil
+}
+
+// doubtfulRegion returns the column Region if only its values can tell whether it holds home regions, or else nil.
+func (s *Sheet) doubtfulRegion() *Column {
+	i := slices.IndexFunc(s.Columns, func(c Column) bool { return c.Name == fieldRegion && !c.chosen && plain(c.Heading) == fieldRegion })
+	if i < 0 || s.isExport || s.options.IsRegion == nil {
+		return nil
+	}
+	return &s.Columns[i]
 }
 
 func (s *Sheet) refuse(row int, c *Column, problem string) {
@@ -230,6 +237,9 @@ func (s *Sheet) filled(t table, texts []string) (cells []cell) {
 		c := s.columnAt(i)
 		switch {
 		case c.Name == "" && c.chosen:
+			continue
+		case c.Name == directory.FieldKey && isPlaceholder(text):
+			c.noteOnce(fmt.Sprintf("%q is no key", text))
 			continue
 		case c.Name == directory.FieldKeyEnds:
 			if stored, ok := t.date(i); ok {
