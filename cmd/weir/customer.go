@@ -151,6 +151,8 @@ func (c *cli) removeCustomerKey() *cobra.Command {
 	return cmd
 }
 
+const prefixOnlyNote = "note: in a directory of this size, a search matches only the start of an id or name; for an attribute, write NAME=VALUE"
+
 func (c *cli) listCustomers() *cobra.Command {
 	r := &weirv1.ListCustomersRequest{WithStatus: true}
 	cmd := c.ask("list [SEARCH]", "List customers, or search by id, name, attribute value, NAME=VALUE or API key", coordinatorURL, cobra.MaximumNArgs(1), func(ctx context.Context, c *call, args []string) error {
@@ -166,7 +168,7 @@ func (c *cli) listCustomers() *cobra.Command {
 			fmt.Fprintf(c.err, "customers without a limit: %d of %d\n", a.GetNoLimitCount(), a.GetTotal())
 		}
 		if a.GetPrefixOnly() {
-			fmt.Fprintln(c.err, "note: in a directory of this size, a search matches only the start of an id or name; for an attribute, write NAME=VALUE")
+			fmt.Fprintln(c.err, prefixOnlyNote)
 		}
 		rows := [][]string{{"ID", "NAME", "KEYS", "ATTRIBUTES", "STATUS"}}
 		for _, m := range a.GetCustomers() {

@@ -214,9 +214,16 @@ func (c *cli) exportCustomers() *cobra.Command {
 				return err
 			}
 			defer k.http.CloseIdleConnections()
-			return wire.Plain(k.server, sheet.Export(c.data, func(after string) (directory.Found, error) {
-				return k.customerPage(cmd.Context(), &weirv1.ListCustomersRequest{Search: strings.Join(args, ""), PageSize: paging.Max, PageToken: after})
-			}))
+			var prefixOnly bool
+			err := sheet.Export(c.data, func(after string) (directory.Found, error) {
+				found, err := k.customerPage(cmd.Context(), &weirv1.ListCustomersRequest{Search: strings.Join(args, ""), PageSize: paging.Max, PageToken: after})
+				prefixOnly = prefixOnly || found.PrefixOnly
+				return found, err
+			})
+			if prefixOnly {
+				fmt.Fprintln(c.err, prefixOnlyNote)
+			}
+			return wire.Plain(k.server, err)
 		},
 	}
 	cmd.Flags().StringVar(&k.server, "server", coordinatorURL, "URL of a coordinator")

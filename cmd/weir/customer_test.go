@@ -2,9 +2,11 @@ package main
 
 import (
 	"bytes"
+	"context"
 	"fmt"
 	"net"
 	"net/http"
+	"net/http/httptest"
 	"os"
 	"path/filepath"
 	"strconv"
@@ -15,6 +17,7 @@ import (
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
+	weirv1 "github.com/weirhq/weir/gen/weir/v1"
 	"github.com/weirhq/weir/gen/weir/v1/weirv1connect"
 	"github.com/weirhq/weir/internal/base/keyhash"
 	"github.com/weirhq/weir/internal/control"
@@ -120,6 +123,23 @@ func TestCustomerCommands(t *testing.T) {
 	other.run(t, 0, "editor", "import -", file)
 	again, _ := other.run(t, 0, "editor", "export", "")
 	assert.Equal(t, file, again)
+}
+
+// largeDirectory answers as one whose searches match only prefixes.
+type largeDirectory struct {
+	weirv1connect.UnimplementedCustomerServiceHandler
+}
+
+func (largeDirectory) ListCustomers(context.Context, *weirv1.ListCustomersRequest) (*weirv1.ListCustomersResponse, error) {
+	return &weirv1.ListCustomersResponse{PrefixOnly: true}, nil
+}
+
+func TestAnExportSaysThatItSearchedOnlyPrefixes(t *testing.T) {
+	_, handler := weirv1connect.NewCustomerServiceHandler(largeDirectory{})
+	server := httptest.NewServer(handler)
+	defer server.Close()
+	_, errOut := (&directoryServer{url: server.URL}).run(t, 0, "", "export pro", "")
+	assert.Equal(t, prefixOnlyNote+"\n", errOut)
 }
 
 func TestAnImportMayExceedTheRequestLimit(t *testing.T) {
