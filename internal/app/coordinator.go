@@ -128,6 +128,7 @@ func (c *CoordinatorConfig) run(ctx context.Context, r coordinatorResources) err
 	mux.Handle(console.Path, pages.Handler())
 	mux.Handle("GET /{$}", http.RedirectHandler(console.Path, http.StatusFound))
 	group.Go(func() error { stores.Run(ctx, c.ReportInterval); return nil })
+	group.Go(func() error { paceGC(ctx, coordinatorGrowth); return nil })
 	group.Go(func() error { watch.Run(ctx); return nil })
 	group.Go(func() error { pages.Run(ctx); return nil })
 	group.Go(func() error {

@@ -16,10 +16,15 @@ const (
 	workingGrowth = 400
 	// dataGrowth applies to customers and overrides, which would otherwise take five times their size.
 	dataGrowth = 50
+	// defaultGrowth is that of Go.
+	defaultGrowth = 100
 )
 
-// paceGC adjusts the garbage collector to the bytes of data that the node holds, unless GOGC is set.
-func paceGC(ctx context.Context, data func() int) {
+// coordinatorHeadroom is the most bytes of garbage for which a coordinator exceeds defaultGrowth.
+const coordinatorHeadroom = 64 << 20
+
+// paceGC adjusts the garbage collector to the bytes that the heap holds, unless GOGC is set.
+func paceGC(ctx context.Context, growth func(live float64) int) {
 	if os.Getenv("GOGC") != "" {
 		return
 	}
@@ -28,7 +33,7 @@ func paceGC(ctx context.Context, data func() int) {
 	background.Every(ctx, time.Second/4, func() {
 		metrics.Read(live)
 		// Setting it stops all goroutines for a moment, so small differences wait.
-		if next := gcPercent(float64(live[0].Value.Uint64()), float64(data())); 10*max(next-percent, percent-next) > percent {
+		if next := growth(float64(live[0].Value.Uint64())); 10*max(next-percent, percent-next) > percent {
 			percent = next
 			debug.SetGCPercent(percent)
 		}
@@ -37,4 +42,9 @@ func paceGC(ctx context.Context, data func() int) {
 
 func gcPercent(live, data float64) int {
 	return int(workingGrowth - (workingGrowth-dataGrowth)*data/max(live, data, 1))
+}
+
+// coordinatorGrowth suits usage reports, which are all garbage, and leaves large imports at the default.
+func coordinatorGrowth(live float64) int {
+	return int(max(defaultGrowth, min(workingGrowth, 100*coordinatorHeadroom/live)))
 }

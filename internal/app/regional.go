@@ -177,7 +177,10 @@ func (c *RegionalConfig) run(ctx context.Context, r nodeResources) error {
 	grpcServer := serve.GRPC{Register: service.RegisterGRPC, MaxAge: c.GRPCMaxAge, Admit: guard.AdmitGRPC, TLS: p.server, Ready: readiness(f, g), Options: traces.ServerOptions()}
 
 	group, ctx := errgroup.WithContext(ctx)
-	group.Go(func() error { paceGC(ctx, f.DataBytes); return nil })
+	group.Go(func() error {
+		paceGC(ctx, func(live float64) int { return gcPercent(live, float64(f.DataBytes())) })
+		return nil
+	})
 	f.Start(ctx, group, reg, before)
 	recoverUsage(ctx, group, limiter, store)
 	serving, stop := context.WithCancel(context.WithoutCancel(ctx))
