@@ -97,6 +97,48 @@ func TestOneNodeReportsABusyRecord(t *testing.T) {
 	})
 }
 
+func TestAScanLeavesQueuedUsageToItsNode(t *testing.T) {
+	withLedger(t, monthly(1_000_000, ""), func(t *testing.T, w *world, l *ledger) {
+		w.passing(t, 1, "a")
+		require.Equal(t, 1, l.billed())
+		time.Sleep(time.Until(time.Now().Truncate(30 * time.Second).Add(57 * time.Second))) // 3 s before a scan
+		var reports atomic.Int64
+		l.delay.Store(new(func([]quota.Usage) {
+			reports.Add(1)
+			time.Sleep(1500 * ms)
+		}))
+		w.passing(t, 1, "a")
+		assert.Equal(t, 2, l.billed())
+		assert.EqualValues(t, 1, reports.Load())
+	})
+}
+
+func TestNodesWhoseLoadBeginsAtOnceReportAtDifferentTimes(t *testing.T) {
+	withLedger(t, monthly(1_000_000, ""), func(t *testing.T, w *world, l *ledger) {
+		pass := func() {
+			for i := range 100 {
+				for _, region := range w.names {
+					_, _ = w.nodes[region][0].Check(t.Context(), regional.Request{Attributes: attributes{"k": region + strconv.Itoa(i)}, Cost: 1})
+				}
+				time.Sleep(100 * ms)
+			}
+		}
+		pass()
+		require.Equal(t, 300, l.billed())
+		var running, overlaps atomic.Int64
+		l.delay.Store(new(func([]quota.Usage) {
+			if running.Add(1) == 3 {
+				overlaps.Add(1)
+			}
+			time.Sleep(20 * ms)
+			running.Add(-1)
+		}))
+		pass()
+		assert.Equal(t, 600, l.billed())
+		assert.LessOrEqual(t, overlaps.Load(), int64(1), "only the first batches coincide")
+	})
+}
+
 func TestARefundLeavesARecordRoutine(t *testing.T) {
 	for _, region := range []string{"a", "b", "c"} {
 		withLedger(t, monthly(1_000_000, ""), func(t *testing.T, w *world, l *ledger) {

@@ -8,6 +8,8 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/cespare/xxhash/v2"
+
 	"github.com/weirhq/weir/internal/base/background"
 	"github.com/weirhq/weir/internal/base/throttle"
 	"github.com/weirhq/weir/internal/model/mark"
@@ -122,6 +124,9 @@ func New(c Config) *Keeper {
 	k.unbounded = &jobQueue{
 		work: c.Work, dropped: func(*job) {}, run: k.backUpOverdue, // the ledger still gets them
 		delay: maxUnboundedWait, early: reportEvery, batch: fixed(syncBatch), workers: 1, maxJobs: maxJobs,
+	}
+	for _, q := range []*jobQueue{k.syncs, k.firsts, k.reports, k.routine} {
+		q.phase = time.Duration(xxhash.Sum64String(c.Self.Node) % uint64(reportEvery))
 	}
 	return k
 }

@@ -29,6 +29,8 @@ type jobQueue struct {
 	delay   time.Duration
 	// early is how long before its time a delayed job may join a batch.
 	early time.Duration
+	// phase shifts this node's batches against those of other nodes, whose load began at the same moment.
+	phase time.Duration
 	// batch returns the size of the next batch.
 	batch   func() int
 	workers int
@@ -144,7 +146,7 @@ func (q *jobQueue) dueBy() time.Time {
 	defer q.mu.Unlock()
 	now := time.Now()
 	if first := q.delayed.Front(); first != nil && !jobOf(first).due.After(now) {
-		return now.Add(q.early)
+		return now.Add(-q.phase).Truncate(q.early).Add(q.phase + q.early)
 	}
 	return now
 }

@@ -36,8 +36,12 @@ func (k *Keeper) scan() {
 		return
 	}
 	ctx, began, kept := k.work.Context(), time.Now(), true
-	// The empty lifetime records of older versions expire after a sync.
-	wanted := func(c *quota.Copy) bool { return k.isBehind(c) || c.Record.Empty() && c.Account.End.IsZero() }
+	wanted := func(c *quota.Copy) bool {
+		if k.isBehind(c) {
+			return !k.readAgainLater(c)
+		}
+		return c.Record.Empty() && c.Account.End.IsZero() // the empty lifetime records of older versions expire after a sync
+	}
 	err := k.sweep(ctx, k.pace.batch, wanted, func(copies []quota.Copy) error {
 		kept = k.requeue(ctx, copies) && kept
 		return nil
@@ -48,6 +52,12 @@ func (k *Keeper) scan() {
 		k.Backlog() // which may still confirm the scan before this one
 		k.backlog.scanEnded(began)
 	}
+}
+
+// readAgainLater queues routine usage that is so recent that a node's job for it may not be due yet, and reports whether it did.
+// The scan would otherwise report it a second time.
+func (k *Keeper) readAgainLater(c *quota.Copy) bool {
+	return time.Since(c.Record.Terms.At) < syncDelay+reportEvery && k.isRoutine(c) && k.routine.add(jobFor(c.Account, false))
 }
 
 // requeue takes over the records that a scan found, and reports whether it had room for all. Routine usage
