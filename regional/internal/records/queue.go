@@ -146,7 +146,8 @@ func (q *jobQueue) dueBy() time.Time {
 	defer q.mu.Unlock()
 	now := time.Now()
 	if first := q.delayed.Front(); first != nil && !jobOf(first).due.After(now) {
-		return now.Add(-q.phase).Truncate(q.early).Add(q.phase + q.early)
+		end := now.Add(-q.phase).Truncate(q.early).Add(q.phase + q.early)
+		return now.Add(end.Sub(now)) // keeps the monotonic reading, which Truncate drops
 	}
 	return now
 }
