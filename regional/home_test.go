@@ -564,10 +564,17 @@ func TestAHomeIsChargedWithTheOtherLimitsOfACheck(t *testing.T) {
 // The same customers live with homes, and with an older node, which keeps every bucket divided.
 func TestNoScheduleOfClaimsDeniesMoreThanDividedBuckets(t *testing.T) {
 	t.Parallel()
-	var all [2][]chaos.Answer
-	for seed := range uint64(schedules(20)) {
-		for older := range all {
+	kinds := map[string]*[2][]chaos.Answer{"callers wait": {}, "callers cannot wait": {}, "messages are lost and repeated": {}}
+	for seed := range uint64(schedules(24)) {
+		for older := range 2 {
 			live(t, seed, func(l *life) {
+				all := kinds["callers wait"]
+				if l.deadline > 0 {
+					all = kinds["callers cannot wait"]
+				} else if seed%3 == 0 {
+					all = kinds["messages are lost and repeated"]
+					l.change(func() { l.lose, l.repeat = 0.05, 0.3 })
+				}
 				l.olderNode.Store(older == 1)
 				for range 6 {
 					l.spend()
@@ -576,13 +583,13 @@ func TestNoScheduleOfClaimsDeniesMoreThanDividedBuckets(t *testing.T) {
 				l.checks.Wait()
 				slices.SortStableFunc(l.answers, func(a, b chaos.Answer) int { return a.Sent.Compare(b.Sent) })
 				chaos.Judge(l.limit, l.answers)
-				if l.deadline == 0 {
-					all[older] = append(all[older], l.answers...)
-				}
+				all[older] = append(all[older], l.answers...)
 			})
 		}
 	}
-	homes, divided := chaos.Count(all[0]), chaos.Count(all[1])
-	t.Logf("of %d checks, denied wrongly: %d with homes, %d divided; waited: %d, %d", homes.Checks, homes.Wrong, divided.Wrong, homes.Waited, divided.Waited)
-	assert.LessOrEqual(t, homes.Wrong, divided.Wrong+homes.Checks/1000)
+	for kind, all := range kinds {
+		homes, divided := chaos.Count(all[0]), chaos.Count(all[1])
+		t.Logf("%s: of %d checks, denied wrongly: %d with homes, %d divided; waited: %d, %d", kind, homes.Checks, homes.Wrong, divided.Wrong, homes.Waited, divided.Waited)
+		assert.LessOrEqual(t, homes.Wrong, divided.Wrong+homes.Checks/1000, kind)
+	}
 }
