@@ -10,6 +10,7 @@ import (
 	"slices"
 	"sync"
 	"syscall"
+	"time"
 )
 
 // Group owns processes and a temporary directory. It is safe for concurrent use.
@@ -89,5 +90,10 @@ func (g *Group) Kill() {
 // Close ends all processes and removes the directory.
 func (g *Group) Close() error {
 	g.Kill()
-	return os.RemoveAll(g.Dir)
+	err := os.RemoveAll(g.Dir)
+	// The children of a browser write for a moment after it has ended.
+	for began := time.Now(); errors.Is(err, syscall.ENOTEMPTY) && time.Since(began) < 10*time.Second; err = os.RemoveAll(g.Dir) {
+		time.Sleep(100 * time.Millisecond)
+	}
+	return err
 }

@@ -37,11 +37,20 @@ func Port() (int, error) {
 	held := int(netip.MustParseAddrPort(first.Addr().String()).Port())
 	for start := time.Now(); time.Since(start) < portTimeout; time.Sleep(time.Millisecond) {
 		port := held + 10*int(1+handedOut.Add(1)%99)
-		if l, err := listen(port); err == nil {
-			return port, l.Close()
+		if l, err := listen(port); err == nil && l.Close() == nil && !answers(port) {
+			return port, nil
 		}
 	}
 	return 0, errors.New("all 99 ports of this process are in use")
+}
+
+// answers reports whether a port accepts connections. A child that was forked while it was tried keeps it open until its exec.
+func answers(port int) bool {
+	conn, err := net.Dial("tcp", Host{}.Address(port)) //nolint:noctx // it does not wait on loopback
+	if err == nil {
+		_ = conn.Close()
+	}
+	return err == nil
 }
 
 func listen(port int) (net.Listener, error) {
