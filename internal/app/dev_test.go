@@ -49,14 +49,12 @@ func TestDevPlansGiveEachDirectoryCustomerTheirOwnLimit(t *testing.T) {
 			_, err := customers.SetCustomer(t.Context(), &weirv1.SetCustomerRequest{Customer: &weirv1.CustomerEdit{Id: id, Attributes: map[string]string{"plan": plan}}})
 			require.NoError(t, err)
 			attributes := map[string]string{"customer": id}
-			var look *weirv1.CheckResponse
 			await(t, func(c *assert.CollectT) {
-				look, err = node.Check(t.Context(), &weirv1.CheckRequest{Look: true, Attributes: attributes})
+				look, err := node.Check(t.Context(), &weirv1.CheckRequest{Look: true, Attributes: attributes})
 				require.NoError(c, err)
 				require.Len(c, look.GetDecisions(), 1)
-				require.Len(c, look.GetDecisions()[0].GetParts(), 3)
+				assert.Equal(c, limit, look.GetDecisions()[0].GetRemaining(), id)
 			})
-			assert.Equal(t, limit, look.GetDecisions()[0].GetRemaining(), id)
 			_, err = node.Check(t.Context(), &weirv1.CheckRequest{Attributes: attributes, Cost: new(int64(10))})
 			require.NoError(t, err)
 		}

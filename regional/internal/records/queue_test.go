@@ -20,7 +20,7 @@ import (
 
 func TestAFullQueueDropsRetriesFirst(t *testing.T) {
 	simtime.Test(t, func(t *testing.T) {
-		k := New(Config{Work: background.NewGroup(), Metrics: observe.NewMetrics(nil)})
+		k := New(Config{Self: &cluster.Self{}, Work: background.NewGroup(), Metrics: observe.NewMetrics(nil)})
 		dropped := func() float64 {
 			var m dto.Metric
 			assert.NoError(t, k.metrics.Dropped.WithLabelValues("sync").Write(&m))
@@ -43,7 +43,7 @@ func TestAFullQueueDropsRetriesFirst(t *testing.T) {
 
 func TestTheBacklogIsBoundedAndKnowsWhatItDropped(t *testing.T) {
 	simtime.Test(t, func(t *testing.T) {
-		k := New(Config{Work: background.NewGroup(), Metrics: observe.NewMetrics(nil)})
+		k := New(Config{Self: &cluster.Self{}, Work: background.NewGroup(), Metrics: observe.NewMetrics(nil)})
 		defer k.work.Close()
 		k.routine.run = func(context.Context, []job) {}
 		began := time.Now()
