@@ -15,16 +15,17 @@ import (
 type usageRow struct {
 	name               string
 	regions, customers int
+	perSecond          int
 	layout
 }
 
-func usageRows(customers int) []usageRow {
+func usageRows(customers, perSecond int) []usageRow {
 	managed := layout{joined: true, coordinator: true}
 	return []usageRow{
-		{"three regions", 3, customers, managed},
-		{"six regions", 6, customers, managed},
-		{"three regions, ten times the customers", 3, 10 * customers, managed},
-		{"one region, from a file", 1, customers, layout{joined: true}},
+		{"three regions", 3, customers, perSecond, managed},
+		{"six regions, half the rate", 6, customers / 2, perSecond / 2, managed}, // twice the servers share the cores
+		{"three regions, ten times the customers", 3, 10 * customers, perSecond, managed},
+		{"one region, from a file", 1, customers, perSecond, layout{joined: true}},
 	}
 }
 
@@ -42,16 +43,17 @@ func usageCosts(ctx context.Context, out io.Writer, weir, released, only, rate, 
 	fmt.Fprintf(out, "%d customers, %d checks a second.\n\n", customers, l.perSecond)
 	fmt.Fprintln(out, "| set-up | record | scripts per check | CPU (floor = 1) | of that, coordinator and PostgreSQL | p99 (ms) | p99 of the floor (ms) | bytes per check between nodes | bytes per check in reports |")
 	fmt.Fprintln(out, "|---|---|--:|--:|--:|--:|--:|--:|--:|")
-	for _, row := range usageRows(customers) {
+	for _, row := range usageRows(customers, l.perSecond) {
 		if !selected.MatchString(row.name) {
 			continue
 		}
 		if _, known := floors[row.regions]; !known {
-			if floors[row.regions], err = measurePasses(ctx, weir, usageRow{"floor", row.regions, customers, layout{}}, "rate", l.perSecond); err != nil {
+			floor := usageRow{"floor", row.regions, min(customers, row.customers), row.perSecond, layout{}}
+			if floors[row.regions], err = measurePasses(ctx, weir, floor, "rate"); err != nil {
 				return err
 			}
 		}
-		costs, err := measurePasses(ctx, weir, row, "plain", l.perSecond)
+		costs, err := measurePasses(ctx, weir, row, "plain")
 		if err != nil {
 			return err
 		}
@@ -75,7 +77,7 @@ func usageCosts(ctx context.Context, out io.Writer, weir, released, only, rate, 
 // passCosts are the costs of each customer's first check, and of their second.
 type passCosts [2]checkCost
 
-func measurePasses(ctx context.Context, weir string, row usageRow, kind string, perSecond int) (costs passCosts, err error) {
+func measurePasses(ctx context.Context, weir string, row usageRow, kind string) (costs passCosts, err error) {
 	err = harness.WithGroup(ctx, func(group *harness.Group) error {
 		w, err := startWorld(ctx, group, weir, row.layout, row.regions)
 		if err != nil {
@@ -83,7 +85,7 @@ func measurePasses(ctx context.Context, weir string, row usageRow, kind string, 
 		}
 		for pass := range costs {
 			next := -1
-			l := evenLoad{kind: kind, perSecond: perSecond, duration: time.Duration(row.customers) * time.Second / time.Duration(perSecond)}
+			l := evenLoad{kind: kind, perSecond: row.perSecond, duration: time.Duration(row.customers) * time.Second / time.Duration(row.perSecond)}
 			if costs[pass], err = w.costOf(ctx, l, func() int { next++; return next }); err != nil {
 				return fmt.Errorf("%s: %w", row.name, err)
 			}
