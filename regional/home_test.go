@@ -564,15 +564,14 @@ func TestAHomeIsChargedWithTheOtherLimitsOfACheck(t *testing.T) {
 // The same customers live with homes, and with an older node, which keeps every bucket divided.
 func TestNoScheduleOfClaimsDeniesMoreThanDividedBuckets(t *testing.T) {
 	t.Parallel()
-	kinds := map[string]*[2][]chaos.Answer{"callers wait": {}, "callers cannot wait": {}, "messages are lost and repeated": {}}
-	for seed := range uint64(schedules(24)) {
+	kinds := map[string]*[2][]chaos.Answer{"callers wait": {}, "callers cannot wait": {}}
+	for seed := range uint64(schedules(90)) { // with fewer, the order of simultaneous checks decides the comparison
 		for older := range 2 {
 			live(t, seed, func(l *life) {
 				all := kinds["callers wait"]
 				if l.deadline > 0 {
 					all = kinds["callers cannot wait"]
 				} else if seed%3 == 0 {
-					all = kinds["messages are lost and repeated"]
 					l.change(func() { l.lose, l.repeat = 0.05, 0.3 })
 				}
 				l.olderNode.Store(older == 1)
