@@ -37,6 +37,9 @@ type CoordinatorConfig struct {
 	// InMemory, when set, replaces the database, and nobody is asked for a token. It and Playground are for weir dev.
 	InMemory   *control.Rows
 	Playground console.Playground
+
+	// besideNode says that the process also runs a node, which paces its garbage collector.
+	besideNode bool
 }
 
 // Register adds the flags.
@@ -128,7 +131,9 @@ func (c *CoordinatorConfig) run(ctx context.Context, r coordinatorResources) err
 	mux.Handle(console.Path, pages.Handler())
 	mux.Handle("GET /{$}", http.RedirectHandler(console.Path, http.StatusFound))
 	group.Go(func() error { stores.Run(ctx, c.ReportInterval); return nil })
-	group.Go(func() error { paceGC(ctx, coordinatorGrowth); return nil })
+	if !c.besideNode && c.InMemory == nil { // weir dev has nodes too
+		group.Go(func() error { paceGC(ctx, coordinatorGrowth); return nil })
+	}
 	group.Go(func() error { watch.Run(ctx); return nil })
 	group.Go(func() error { pages.Run(ctx); return nil })
 	group.Go(func() error {

@@ -75,7 +75,7 @@ func (c *SingleConfig) connect() (coordinatorURL string, err error) {
 	if host, _, err := net.SplitHostPort(shared.GossipAdvertise); err == nil {
 		shared.GossipAdvertise = host // the port is the node's
 	}
-	coordinator.cluster, coordinator.ReportInterval = shared, node.ReportInterval
+	coordinator.cluster, coordinator.ReportInterval, coordinator.besideNode = shared, node.ReportInterval, true
 	p, err := node.protect()
 	coordinatorURL = p.scheme() + OnThisHost(coordinator.Listen)
 	node.Coordinators = append([]string{coordinatorURL}, node.Coordinators...)
