@@ -168,3 +168,44 @@ func (s *Store) calendarWarnings(ctx context.Context, rules *rules, c *directory
 	}
 	return warnings
 }
+
+// delayCalendars makes the new calendars of customers with usage wait for the end of their periods.
+// It runs last, so that it also sees the usage that began during the import.
+func (m *importer) delayCalendars(ctx context.Context, tx Tx) error {
+	if len(m.formerSchedules) == 0 {
+		return nil
+	}
+	if len(m.rules.customerMeters()) == 0 {
+		m.warned[noCalendarQuota] = len(m.formerSchedules)
+	}
+	used, err := m.store.mayHaveUsage(ctx, m.rules, slices.Collect(maps.Keys(m.formerSchedules)))
+	if err != nil || len(used) == 0 {
+		return err
+	}
+	maps.DeleteFunc(m.calendars, func(id string, _ quota.Calendar) bool { return !used[id] })
+	resumes, err := m.store.resuming(ctx, m.rules, m.calendars)
+	maps.DeleteFunc(used, func(id string, _ bool) bool { return resumes[id] })
+	if err != nil || len(used) == 0 {
+		return err
+	}
+	m.warned["a new billing day or time zone starts when the current period ends, since there may be usage"] = len(used)
+	if m.DryRun {
+		return nil
+	}
+	for ids := range slices.Chunk(slices.Sorted(maps.Keys(used)), MaxBatch) {
+		records, err := tx.Records(ctx, ids)
+		if err != nil {
+			return err
+		}
+		writes := make([]Write, len(ids))
+		for i, id := range ids {
+			r := records[id]
+			r.Schedule = reschedule(m.formerSchedules[id], r.Customer.Calendar(), false, m.calendarsAt)
+			writes[i] = Write{Record: r, Old: r.Customer}
+		}
+		if err := tx.Put(ctx, writes); err != nil {
+			return err
+		}
+	}
+	return nil
+}
