@@ -23,7 +23,7 @@ func TestDocumentedExamples(t *testing.T) {
 		return found
 	}
 
-	examples := find("(?s)```yaml\n(.*?)```", 6)
+	examples := find("(?s)```yaml\n(.*?)```", 8)
 	for _, example := range examples {
 		if !strings.HasPrefix(example[1], "tests:") {
 			require.Empty(t, quota.Lint(parse(t, example[1])), example[1])
