@@ -23,7 +23,7 @@ func usageRows(customers, perSecond int) []usageRow {
 	managed := layout{joined: true, coordinator: true}
 	return []usageRow{
 		{"three regions", 3, customers, perSecond, managed},
-		{"six regions, half the rate", 6, customers / 2, perSecond / 2, managed}, // twice the servers share the cores
+		{"six regions, half the rate", 6, (customers + 1) / 2, (perSecond + 1) / 2, managed}, // twice the servers share the cores
 		{"three regions, ten times the customers", 3, 10 * customers, perSecond, managed},
 		{"one region, from a file", 1, customers, perSecond, layout{joined: true}},
 	}

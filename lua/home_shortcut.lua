@@ -10,7 +10,7 @@ local function follow_shortcut(key, at)
   local clock = call('TIME')
   local now, cost = clock[1] * 1e6 + clock[2], args[at + 3] * 1e9
   local value = redis.pcall('GET', key)
-  if value and value.err then return end
+  if value and value.err then return end -- a key of another type
 
   if value and value:find(' h ', 1, true) then
     local left, time, spent, strays, rest, voters, ends, life = value:match('^(%d+)%.0e%-9 (%d+) %- %- h (%d+) (%d+) ((%d+) (%d+) (%d+) 0 .*)')
@@ -63,6 +63,7 @@ local function follow_shortcut(key, at)
   end
   if busy and (report > 0 or left < capacity / 2) and paused <= now and args[at + 10] == 'any' then return end
   local life = args[#args]
+  -- As in write_follow, a part that has paused outlives its last check by a minute.
   if paused > 0 then life = ('%d'):format(math.max(life, (paused - now) / 1e3 + 1, 60001)) end
   -- %d truncates, and so does the reply, so adding a half rounds.
   left, total, unreported = left + 0.5, total + 0.5, unreported + 0.5
