@@ -130,6 +130,7 @@ func BenchmarkCheckScripts(b *testing.B) {
 			return errors.Join(errs...)
 		}
 	}
+	round := 0
 	later := map[string]func() error{
 		"transfer": each(func(i int) error {
 			e := bucket("part", i)
@@ -138,6 +139,13 @@ func BenchmarkCheckScripts(b *testing.B) {
 		}),
 		"update": each(func(i int) error {
 			_, err := store.UpdateRecord(b.Context(), quota.Update{Account: accounts[i], Merge: quota.Record{Agreed: 1, Compared: true}})
+			return err
+		}),
+		"simple-update": each(func(i int) error {
+			e := record(i)
+			e.Quota.Account.Key += ":" + strconv.Itoa(round)
+			first := quota.Record{Writers: map[string]quota.Counts{"us-east@1": {Spent: 1}}, Terms: e.Quota.Terms, Included: new(e.Quota.Terms.Included())}
+			_, err := store.UpdateRecord(b.Context(), quota.Update{Account: e.Quota.Account, Region: "eu-west", Merge: first})
 			return err
 		}),
 		"read": func() error { return reports.Read(b.Context(), accounts)[0].Err },
@@ -149,7 +157,7 @@ func BenchmarkCheckScripts(b *testing.B) {
 		},
 	}
 	ratios := map[string][]float64{}
-	for b.Loop() {
+	for ; b.Loop(); round++ {
 		base := redisCPU(b, client, keys, func() error { return take("plain", 1) })
 		ratios["plain-µs"] = append(ratios["plain-µs"], base)
 		for _, kinds := range []string{"divided", "part", "home", "quota", "plain+quota", "part+quota", "home+quota"} {

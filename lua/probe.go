@@ -90,7 +90,7 @@ func probe(ctx context.Context, server *redis.Client, prefix string) error {
 		{"token buckets", bucket, [][]any{{"pttl", bucket.Key}, {"set", bucket.Key, "", "px", 1000}, {"unlink", bucket.Key}}},
 		{"sliding logs and concurrency limits", log, [][]any{{"evalsha", freeSHA, 1, log.Key, log.Window.Microseconds()}, {"zrem", log.Key, "0"}}},
 		{"quotas", record, [][]any{
-			updateCommand(quota.Update{Account: account, Region: "probe"}), {"hdel", record.Key, "probe"}, {"scan", 0, "match", quota.RecordKeys, "count", 1},
+			updateCommand(&quota.Update{Account: account, Region: "probe"}), {"hdel", record.Key, "probe"}, {"scan", 0, "match", quota.RecordKeys, "count", 1},
 		}},
 	} {
 		if err := probeLimit(ctx, server, limit.entry, limit.more); err != nil {

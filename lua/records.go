@@ -9,12 +9,24 @@ import (
 
 // UpdateRecord applies an update to a usage record and returns the result.
 func (s *Store) UpdateRecord(ctx context.Context, u quota.Update) (quota.Copy, error) {
-	c := newCall(ctx, u.Account.Key, updateCommand(u)...)
+	c := newCall(ctx, u.Account.Key, updateCommand(&u)...)
 	c.patient = true
 	if err := s.do(ctx, c); err != nil {
 		return quota.Copy{}, err
 	}
-	return s.copyIn(ctx, c, u.Account)
+	return s.updatedCopy(ctx, c, &u)
+}
+
+// updatedCopy decodes the reply to an update.
+func (s *Store) updatedCopy(ctx context.Context, c *call, u *quota.Update) (quota.Copy, error) {
+	if !isSimple(u) || !isShortReply(c.Val()) {
+		return s.copyIn(ctx, c, u.Account)
+	}
+	reply := numbersOf(c.Val())
+	if stored := simpleCopy(u, reply); reply.complete() {
+		return stored, nil
+	}
+	return quota.Copy{}, s.malformed(ctx, c)
 }
 
 // copyIn decodes a reply that lists the fields and values of a record.
@@ -38,9 +50,12 @@ func fieldsIn(c *call) (fields map[string]string, ok bool) {
 	return fields, true
 }
 
-func updateCommand(u quota.Update) []any {
-	account := u.Account.Under(u.Merge.Terms)
-	args := appendAccount([]any{"evalsha", updateSHA, 1, account.Key}, u.Region, &account)
+func updateCommand(u *quota.Update) []any {
+	account, script := u.Account.Under(u.Merge.Terms), updateSHA
+	if isSimple(u) {
+		script = updateSimpleSHA
+	}
+	args := appendAccount(append(make([]any, 0, 24), "evalsha", script, 1, account.Key), u.Region, &account)
 	args = append(args, u.Return, u.Synced.Writer, u.Synced.Changes, u.Reported.Writer, u.Reported.Changes, u.Merge.Compared)
 	args = append(appendTerms(args, &u.Merge.Terms), includedArgument(u.Merge.Included))
 	return appendNumbers(args, &u.Merge)

@@ -48,6 +48,8 @@ var (
 	freeLua string
 	//go:embed update.lua
 	updateLua string
+	//go:embed update_simple.lua
+	updateSimpleLua string
 	//go:embed record_correct.lua
 	correctLua string
 	//go:embed record_mark.lua
@@ -58,21 +60,22 @@ var (
 	// sources holds the scripts by their hashes, for servers that answer NOSCRIPT.
 	sources = map[any]string{}
 
-	takeOneSHA     = register(takeOneLua)
-	takeTrackedSHA = register(takeTrackedLua + commonLua + bucketLua + takeLua)
-	takeSHA        = register(commonLua + bucketLua + setLua + recordLua + takeLua)
-	takeBucketsSHA = register(commonLua + bucketLua + takeLua)
-	takeQuotasSHA  = register(commonLua + recordLua + takeLua)
-	takeFollowSHA  = register(homeShortcutLua + takeFollowLua + commonLua + bucketLua + homeValueLua + homeLua + takeLua)
-	takeRoutineSHA = register(homeShortcutLua + takeRoutineLua + commonLua + bucketLua + homeValueLua + homeLua + recordLua + takeLua)
-	takeAnySHA     = register(commonLua + bucketLua + homeValueLua + homeLua + setLua + recordLua + takeLua)
-	visitSHA       = register(commonLua + bucketLua + moveLua + homeValueLua + homeLua + visitLua)
-	turnSHA        = register(commonLua + bucketLua + turnLua)
-	lendSHA        = register(commonLua + bucketLua + moveLua + lendLua)
-	freeSHA        = register(commonLua + setLua + freeLua)
-	updateSHA      = register(commonLua + recordLua + recordEditLua + updateLua)
-	correctSHA     = register(commonLua + recordLua + recordEditLua + correctLua)
-	markSHA        = register(markLua)
+	takeOneSHA      = register(takeOneLua)
+	takeTrackedSHA  = register(takeTrackedLua + commonLua + bucketLua + takeLua)
+	takeSHA         = register(commonLua + bucketLua + setLua + recordLua + takeLua)
+	takeBucketsSHA  = register(commonLua + bucketLua + takeLua)
+	takeQuotasSHA   = register(commonLua + recordLua + takeLua)
+	takeFollowSHA   = register(homeShortcutLua + takeFollowLua + commonLua + bucketLua + homeValueLua + homeLua + takeLua)
+	takeRoutineSHA  = register(homeShortcutLua + takeRoutineLua + commonLua + bucketLua + homeValueLua + homeLua + recordLua + takeLua)
+	takeAnySHA      = register(commonLua + bucketLua + homeValueLua + homeLua + setLua + recordLua + takeLua)
+	visitSHA        = register(commonLua + bucketLua + moveLua + homeValueLua + homeLua + visitLua)
+	turnSHA         = register(commonLua + bucketLua + turnLua)
+	lendSHA         = register(commonLua + bucketLua + moveLua + lendLua)
+	freeSHA         = register(commonLua + setLua + freeLua)
+	updateSHA       = register(commonLua + recordLua + recordEditLua + updateLua)
+	updateSimpleSHA = register(updateSimpleLua + commonLua + recordLua + recordEditLua + updateLua)
+	correctSHA      = register(commonLua + recordLua + recordEditLua + correctLua)
+	markSHA         = register(markLua)
 )
 
 // register returns a script's hash as a command argument, so that no call allocates for it.

@@ -1,5 +1,5 @@
 -- A shortcut in front of take.lua, for a bucket that suits home_shortcut.lua and a quota, in either order.
--- It decides when the record is routine and the cost fits the region's allowance. The rules are those of record.lua.
+-- It decides when the record is routine or new, and the cost fits the region's allowance. The rules are those of record.lua.
 --
 -- KEYS, ARGV  as for take.lua, followed by the bucket's time to refill completely in ms
 -- Returns the reply of take.lua
@@ -23,6 +23,23 @@ do
           if q == 0 then return {room - spent, 0, spent, returned, spent - agreed, flags, left, wait, total, unreported, report, state, f[14] or ''} end
           return {left, wait, total, unreported, report, state, room - spent, 0, spent, returned, spent - agreed, flags, f[14] or ''}
         end
+      end
+    end
+  elseif not f[1] and args[q + 13] == '1' and args[q + 11] + 0 >= 0 and redis.call('EXISTS', record) == 0 then
+    local cost, limit, mode = args[q + 3] + 0, args[q + 2] + 0, args[q + 5]
+    if cost > 0 and (mode == 'force' or cost * args[q + 4] <= limit and cost <= limit) then
+      local left, wait, total, unreported, report, state = follow_shortcut(bucket, b)
+      if left then
+        local spent, writer, flags = 0, '', mode == 'cautious' and 3 or 1
+        if wait == 0 then
+          local clock = redis.call('TIME')
+          spent, writer = cost, ('%s@%d'):format(args[q + 6], clock[1] * 1e6 + clock[2])
+          redis.call('HSET', record, 'w', writer, 's', ('%d'):format(cost), 'r', '0', 'o', '0', 'k', '0', 'a', '0', 'c', args[q + 7], 't', args[q + 8],
+            'n', '1', 'i', args[q + 12], 'p', args[q + 10], 'm', args[q + 11])
+          if args[q + 9] ~= '' then redis.call('PEXPIRE', record, args[q + 9]) end
+        end
+        if q == 0 then return {limit - spent, 0, spent, 0, spent, flags, left, wait, total, unreported, report, state, writer} end
+        return {left, wait, total, unreported, report, state, limit - spent, 0, spent, 0, spent, flags, writer}
       end
     end
   end
