@@ -52,6 +52,21 @@ func (r reports) Mark(ctx context.Context, by report.Receiver, sent []report.Sen
 	return results
 }
 
+func (r reports) Update(ctx context.Context, updates []quota.Update) []report.Result[quota.Copy] {
+	calls := make([]*call, len(updates))
+	for i := range updates {
+		calls[i] = newCall(ctx, updates[i].Account.Key, updateCommand(&updates[i])...)
+	}
+	r.store.doInBackground(ctx, calls)
+	results := make([]report.Result[quota.Copy], len(calls))
+	for i, c := range calls {
+		if results[i].Err = c.err; c.err == nil {
+			results[i].Value, results[i].Err = r.store.updatedCopy(ctx, c, &updates[i])
+		}
+	}
+	return results
+}
+
 // doInBackground runs patient calls, a few at a time. After a few that all failed, the rest get the same error.
 func (s *Store) doInBackground(ctx context.Context, calls []*call) {
 	var outage error

@@ -77,6 +77,21 @@ func (a recordAdapter) SyncQuota(ctx context.Context, region string, u quota.Usa
 	return a.l.regionPeers().SyncQuota(ctx, region, u)
 }
 
+// bulkPeers is Peers that send many records in one message.
+type bulkPeers interface {
+	SyncQuotas(ctx context.Context, region string, usage []quota.Usage) []report.Result[quota.Record]
+}
+
+func (a recordAdapter) SyncsInBulk() bool {
+	_, ok := a.l.Peers.(bulkPeers)
+	return ok
+}
+
+func (a recordAdapter) SyncQuotas(ctx context.Context, region string, usage []quota.Usage) []report.Result[quota.Record] {
+	peers, _ := a.l.Peers.(bulkPeers)
+	return peers.SyncQuotas(ctx, region, usage)
+}
+
 func (a recordAdapter) DecideQuota(ctx context.Context, region string, r records.Request) (records.Decision, error) {
 	d, err := a.l.regionPeers().DecideQuota(ctx, region, QuotaRequest(r))
 	return records.Decision(d), err

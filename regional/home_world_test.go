@@ -17,6 +17,7 @@ import (
 	"github.com/weirhq/weir/chaos"
 	"github.com/weirhq/weir/internal/base/hidden"
 	"github.com/weirhq/weir/internal/model/home"
+	"github.com/weirhq/weir/internal/rpc/peer"
 	"github.com/weirhq/weir/internal/test/testenv"
 	"github.com/weirhq/weir/internal/test/testenv/simtime"
 	"github.com/weirhq/weir/quota"
@@ -232,8 +233,7 @@ func (p followingPeers) Visit(ctx context.Context, region string, t regional.Tra
 		reply home.Reply
 	}
 	visit := func(l *regional.Limiter) (r result, err error) {
-		serve, _ := hidden.Get[func(context.Context, regional.Transfer, home.Message) (regional.Level, home.Reply, error)](l)
-		r.level, r.reply, err = serve(context.WithoutCancel(ctx), t, m)
+		r.level, r.reply, err = hidden.Value[peer.Calls](l).Visit(context.WithoutCancel(ctx), t, m)
 		return r, err
 	}
 	var lost, repeated bool

@@ -3,7 +3,6 @@ package regional
 import (
 	"context"
 
-	"github.com/weirhq/weir/internal/base/hidden"
 	"github.com/weirhq/weir/internal/model/home"
 	"github.com/weirhq/weir/quota"
 )
@@ -15,17 +14,11 @@ import (
 type homePeers interface {
 	// KeepHomes reports whether all nodes can answer Visit.
 	KeepHomes() bool
-	// Visit calls the visitFunc of a Limiter in another region. The reply counts even with an error.
+	// Visit calls Limiter.visit in another region. The reply counts even with an error.
 	Visit(ctx context.Context, region string, t Transfer, m home.Message) (Level, home.Reply, error)
 }
 
-type (
-	// visitFunc is Limiter.Transfer with a message and its reply.
-	visitFunc = func(context.Context, Transfer, home.Message) (Level, home.Reply, error)
-	// visitField offers it to the server of calls between nodes.
-	visitField = hidden.Field[visitFunc]
-)
-
+// visit is Limiter.Transfer with a message and its reply.
 func (l *Limiter) visit(ctx context.Context, t Transfer, m home.Message) (Level, home.Reply, error) {
 	transfer := t.internal()
 	transfer.Message = m

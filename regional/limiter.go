@@ -43,7 +43,7 @@ const epsilon = memstore.Epsilon
 // Limiter decides the checks of one node.
 type Limiter struct {
 	Config
-	visitField
+	callsField
 
 	homes      home.Store // Store, if it can keep learned homes
 	self       cluster.Self
@@ -81,7 +81,6 @@ func New(c Config) *Limiter {
 	l.self = cluster.Self{Region: c.Region, Node: c.Node, View: viewAdapter{l}}
 	extras := extra.Of(c.Store)
 	l.homes = extras.Homes
-	l.visitField = hidden.Of[visitFunc](l.visit)
 	l.tokens = tokens.New(tokens.Config{
 		Self: &l.self, Store: tokenAdapter{l}, Homes: l.homes, Peers: tokenAdapter{l}, Local: l.local, Work: l.work, Metrics: l.metrics,
 	})
@@ -89,6 +88,7 @@ func New(c Config) *Limiter {
 	l.records = records.New(records.Config{
 		Self: &l.self, Store: store, Reports: extras.Reports, Peers: recordAdapter{l}, Ledger: recordAdapter{l}, Work: l.work, Metrics: l.metrics,
 	})
+	l.callsField = hidden.Of(internalCalls{Visit: l.visit, SyncQuotas: l.records.SyncQuotas})
 	if ledger, ok := c.Ledger.(backlogLedger); ok {
 		ledger.TellBacklog(l.records.Backlog)
 	}

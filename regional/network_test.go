@@ -4,9 +4,13 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"slices"
 	"time"
 
 	"github.com/weirhq/weir/internal/base/batch"
+	"github.com/weirhq/weir/internal/base/hidden"
+	"github.com/weirhq/weir/internal/model/report"
+	"github.com/weirhq/weir/internal/rpc/peer"
 	"github.com/weirhq/weir/quota"
 	"github.com/weirhq/weir/regional"
 )
@@ -97,6 +101,16 @@ func (p peers) ReadFullReceipts() bool { return !p.w.basicReceipts }
 
 func (p peers) SyncQuota(ctx context.Context, region string, u quota.Usage) (quota.Record, error) {
 	return remote(ctx, p, region, func(l *regional.Limiter) (quota.Record, error) { return l.SyncQuota(ctx, u) })
+}
+
+func (p peers) SyncQuotas(ctx context.Context, region string, usage []quota.Usage) []report.Result[quota.Record] {
+	results, err := remote(ctx, p, region, func(l *regional.Limiter) ([]report.Result[quota.Record], error) {
+		return hidden.Value[peer.Calls](l).SyncQuotas(ctx, usage), nil
+	})
+	if err != nil {
+		return slices.Repeat([]report.Result[quota.Record]{{Err: err}}, len(usage))
+	}
+	return results
 }
 
 func (p peers) DecideQuota(ctx context.Context, region string, r regional.QuotaRequest) (regional.QuotaDecision, error) {

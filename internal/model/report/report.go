@@ -29,12 +29,16 @@ type Result[T any] struct {
 	Err   error
 }
 
-// Store reads and marks many records, at less cost than updates. It returns a result for each.
+// Store works on many records at once, and returns a result for each.
 type Store interface {
 	// Read returns the copies.
 	Read(ctx context.Context, accounts []quota.Account) []Result[quota.Copy]
 	// Mark notes what a receiver has, and reports which records have changed since.
 	Mark(ctx context.Context, by Receiver, sent []Sent) []Result[bool]
+	// Update applies updates that return no units.
+	Update(ctx context.Context, updates []quota.Update) []Result[quota.Copy]
+	// Scan is the store's ScanRecords for the records whose outline is wanted. It may call both functions concurrently.
+	Scan(ctx context.Context, wanted func(Outline) bool, visit func(quota.Copy)) error
 }
 
 // Adds reports whether a merge of r would change known, apart from Agreed and Compared.

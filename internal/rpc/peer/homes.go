@@ -15,9 +15,6 @@ import (
 	"github.com/weirhq/weir/regional"
 )
 
-// VisitFunc is a Limiter's answer to Client.Visit. hidden.Get finds it.
-type VisitFunc = func(context.Context, regional.Transfer, home.Message) (regional.Level, home.Reply, error)
-
 type visitLane = lane[*internalv1.Visit, *internalv1.VisitResult]
 
 // Visit is Transfer for a bucket that can have a learned home.
@@ -75,8 +72,7 @@ func (p Server) visit(ctx context.Context, from string, v *internalv1.Visit, res
 	if err := validVisit(v); err != nil {
 		return err
 	}
-	visit, _ := hidden.Get[VisitFunc](p.Limiter)
-	level, reply, err := visit(ctx, fromTransfer(v.GetTransfer()), home.Message{
+	level, reply, err := hidden.Value[Calls](p.Limiter).Visit(ctx, fromTransfer(v.GetTransfer()), home.Message{
 		From: from, Step: home.Step(v.GetStep()), End: fromEnd(v.GetEnd()), Claim: home.Claim{ID: v.GetClaimId(), Life: millis(v.GetLifeMs())},
 		Strays: int(v.GetStrays()), StoreDown: millis(v.GetStoreDownMs()),
 	})

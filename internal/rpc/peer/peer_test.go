@@ -64,6 +64,10 @@ func (l link) RoundTrip(r *http.Request) (*http.Response, error) {
 }
 
 func inNetwork(t *testing.T, dead, fields string, test func(t *testing.T, n *network)) {
+	inNetworkOf(t, func(string) regional.Store { return regional.NewMemory() }, dead, fields, test)
+}
+
+func inNetworkOf(t *testing.T, storeOf func(region string) regional.Store, dead, fields string, test func(t *testing.T, n *network)) {
 	policies, err := quota.Parse([]byte("policies: [{ id: p, key: [k], onStoreFailure: open, " + fields + " }]"))
 	require.NoError(t, err)
 	simtime.Test(t, func(t *testing.T) {
@@ -72,7 +76,7 @@ func inNetwork(t *testing.T, dead, fields string, test func(t *testing.T, n *net
 			members = append(members, regional.Member{Name: name, Region: name[:1], URL: "http://" + name})
 		}
 		view, n := regional.NewView(members), &network{nodes: map[string]rpc.Limiter{}, dead: dead}
-		stores := map[string]regional.Store{"a": regional.NewMemory(), "b": regional.NewMemory()}
+		stores := map[string]regional.Store{"a": storeOf("a"), "b": storeOf("b")}
 		for _, m := range members {
 			l := regional.New(regional.Config{
 				Region: m.Region, Node: m.Name, Store: stores[m.Region], Metrics: regional.NewMetrics(prometheus.NewRegistry()),

@@ -9,6 +9,8 @@ import (
 
 	weirv1 "github.com/weirhq/weir/gen/weir/v1"
 	"github.com/weirhq/weir/internal/base/background"
+	"github.com/weirhq/weir/internal/model/home"
+	"github.com/weirhq/weir/internal/model/report"
 	"github.com/weirhq/weir/internal/rpc/wire"
 	"github.com/weirhq/weir/quota"
 	"github.com/weirhq/weir/regional"
@@ -16,6 +18,12 @@ import (
 
 // Server serves the calls of other nodes: PeerService, RegionService, NeighbourService, HeartbeatService and HomeService.
 type Server struct{ Limiter *regional.Limiter }
+
+// Calls are a Limiter's answers to the methods of Client with these names. hidden.Value finds them.
+type Calls = struct {
+	Visit      func(context.Context, regional.Transfer, home.Message) (regional.Level, home.Reply, error)
+	SyncQuotas func(context.Context, []quota.Usage) []report.Result[quota.Record]
+}
 
 // Borrow answers a neighbour's short check.
 func (p Server) Borrow(ctx context.Context, m *weirv1.Loan) (*weirv1.BorrowResponse, error) {
@@ -77,6 +85,9 @@ func (p Server) Forget(ctx context.Context, m *weirv1.ForgetRequest) (*weirv1.Fo
 func (p Server) Batch(ctx context.Context, m *weirv1.BatchRequest) (*weirv1.BatchResponse, error) {
 	if n := len(m.GetCalls()); n > wire.MaxBatch {
 		return nil, fmt.Errorf("%w: calls: %d are too many for one batch; send at most %d", quota.ErrInvalid, n, wire.MaxBatch)
+	}
+	if usage, ok := manySyncs(m.GetCalls()); ok {
+		return &weirv1.BatchResponse{Results: p.syncAll(ctx, usage)}, nil
 	}
 	return &weirv1.BatchResponse{Results: p.runAll(ctx, m.GetCalls())}, nil
 }

@@ -3,11 +3,14 @@ package lives
 import (
 	"context"
 	"fmt"
+	"slices"
 	"sync/atomic"
 	"time"
 
 	"github.com/weirhq/weir/internal/base/background"
+	"github.com/weirhq/weir/internal/base/hidden"
 	"github.com/weirhq/weir/internal/model/report"
+	"github.com/weirhq/weir/internal/rpc/peer"
 	"github.com/weirhq/weir/internal/rpc/wire"
 	"github.com/weirhq/weir/quota"
 	"github.com/weirhq/weir/regional"
@@ -113,6 +116,23 @@ func (l link) SyncQuota(ctx context.Context, region string, u quota.Usage) (quot
 		record, err := n.SyncQuota(ctx, sentUsage(u))
 		return sentRecord(record, &u.Account), err
 	})
+}
+
+func (l link) SyncQuotas(ctx context.Context, region string, usage []quota.Usage) []report.Result[quota.Record] {
+	results, err := callRegion(ctx, l, region, func(n *regional.Limiter) ([]report.Result[quota.Record], error) {
+		sent := make([]quota.Usage, len(usage))
+		for i, u := range usage {
+			sent[i] = sentUsage(u)
+		}
+		return hidden.Value[peer.Calls](n).SyncQuotas(ctx, sent), nil
+	})
+	if err != nil {
+		return slices.Repeat([]report.Result[quota.Record]{{Err: err}}, len(usage))
+	}
+	for i := range results {
+		results[i].Value = sentRecord(results[i].Value, &usage[i].Account)
+	}
+	return results
 }
 
 func (l link) DecideQuota(ctx context.Context, region string, r regional.QuotaRequest) (regional.QuotaDecision, error) {

@@ -133,6 +133,16 @@ func (s countedReports) Mark(ctx context.Context, by report.Receiver, sent []rep
 	return s.Store.Mark(ctx, by, sent)
 }
 
+func (s countedReports) Update(ctx context.Context, updates []quota.Update) []report.Result[quota.Copy] {
+	s.counted.add(&s.counted.checks, Cost{LaterScripts: float64(len(updates)), RedisTime: recordUpdate * float64(len(updates))})
+	return s.Store.Update(ctx, updates)
+}
+
+// Scan finds nothing, like ScanRecords.
+func (countedReports) Scan(context.Context, func(report.Outline) bool, func(quota.Copy)) error {
+	return nil
+}
+
 type countedRows struct {
 	*usage.Memory
 	counted *counters

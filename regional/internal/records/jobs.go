@@ -38,31 +38,32 @@ func (k *Keeper) sync(ctx context.Context, jobs []job) {
 			return
 		}
 		synced, err := k.syncJob(ctx, &j)
-		if closing := k.work.Context().Err() != nil; err != nil && closing {
+		if err == nil {
+			k.concludeSync(&j, &synced)
+			return
+		}
+		if closing := k.work.Context().Err() != nil; closing {
 			k.handOverRecent(ctx, j.Account)
 		}
-		if err == nil && k.ledger.HasLedger() && (!j.reported || synced.Unreported) {
-			if report := reportOf(&j, &synced.Copy); !synced.Record.Empty() || report.Denied || !synced.Record.Compared {
-				if !j.reported {
-					report.created = j.created
-				}
-				k.reports.add(report)
-			}
-			j.reported, j.Denied = true, false
-		}
-		if j.missing = synced.missing; err != nil || len(j.missing) > 0 {
-			k.syncs.retry(j)
-		}
+		j.missing = nil
+		k.syncs.retry(j)
 	})
 }
 
-// syncFirsts has new records reported at once: the ledger may hold more of one that this region had lost.
-func (k *Keeper) syncFirsts(ctx context.Context, jobs []job) {
-	jobs = slices.Clone(jobs) // the queue still reads them
-	for i := range jobs {
-		jobs[i].urgent = true
+// concludeSync queues the report of a synced record, and another sync if a region did not answer.
+func (k *Keeper) concludeSync(j *job, synced *syncResult) {
+	if k.ledger.HasLedger() && (!j.reported || synced.Unreported) {
+		if report := reportOf(j, &synced.Copy); !synced.Record.Empty() || report.Denied || !synced.Record.Compared {
+			if !j.reported {
+				report.created = j.created
+			}
+			k.reports.add(report)
+		}
+		j.reported, j.Denied = true, false
 	}
-	k.sync(batch.WithPatience(ctx, jobTick), jobs)
+	if j.missing = synced.missing; len(j.missing) > 0 {
+		k.syncs.retry(*j)
+	}
 }
 
 // syncJob sends a job's record to all regions.

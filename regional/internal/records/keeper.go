@@ -29,6 +29,9 @@ type Store interface {
 // Peers reaches the keepers of other regions.
 type Peers interface {
 	SyncQuota(ctx context.Context, region string, u quota.Usage) (quota.Record, error)
+	// SyncQuotas is SyncQuota for many records in one message. It returns a result for each, and needs SyncsInBulk.
+	SyncQuotas(ctx context.Context, region string, usage []quota.Usage) []report.Result[quota.Record]
+	SyncsInBulk() bool
 	DecideQuota(ctx context.Context, region string, r Request) (Decision, error)
 	CorrectQuota(ctx context.Context, region string, c quota.Correction) (quota.Corrected, error)
 	// AllowRoutine reports whether all nodes and coordinators follow the rules of routine.go.
@@ -68,7 +71,8 @@ type Keeper struct {
 	work    *background.Group
 	metrics *observe.Metrics
 
-	updates, ledgerReads              chan struct{}
+	updates, bulkUpdates              chan struct{}
+	ledgerReads                       chan struct{}
 	held                              heldRecords
 	replays, firsts, syncs, reports   *jobQueue
 	routine, unbounded                *jobQueue
@@ -91,7 +95,8 @@ func New(c Config) *Keeper {
 		k.marks = byUpdates{k}
 	}
 	k.regions.Store(&regionList{})
-	k.updates, k.ledgerReads = make(chan struct{}, maxRecordUpdates), make(chan struct{}, maxLedgerReads)
+	k.updates, k.bulkUpdates = make(chan struct{}, maxRecordUpdates), make(chan struct{}, maxBulkUpdates)
+	k.ledgerReads = make(chan struct{}, maxLedgerReads)
 	k.held.byKey = map[string]*heldRecord{}
 	k.pace.size.Store(firstReportSize)
 	dropped := func(queue string) func(*job) {

@@ -72,20 +72,22 @@ func (k *Keeper) sendReports(ctx context.Context, jobs []job) (failed []job, err
 func (k *Keeper) acknowledge(ctx context.Context, by report.Receiver, jobs []job, replies []quota.Record) []error {
 	var merges, marks []int
 	var sent []report.Sent
+	var updates []quota.Update
 	for i := range jobs {
-		if j := &jobs[i]; report.Adds(&replies[i], &j.Record) || replies[i].Compared && !j.Record.Compared {
-			merges = append(merges, i)
+		j := &jobs[i]
+		if one := (report.Sent{Account: j.Account, Version: j.version}); report.Adds(&replies[i], &j.Record) || replies[i].Compared && !j.Record.Compared {
+			merges, updates = append(merges, i), append(updates, acknowledgement(by, one, replies[i]))
 		} else {
-			marks, sent = append(marks, i), append(sent, report.Sent{Account: j.Account, Version: j.version})
+			marks, sent = append(marks, i), append(sent, one)
 		}
 	}
 	results := make([]report.Result[bool], len(jobs))
 	for n, result := range k.marks.Mark(ctx, by, sent) {
 		results[marks[n]] = result
 	}
-	background.Parallel(merges, func(_, i int) {
-		results[i] = k.mergeAndMark(ctx, by, report.Sent{Account: jobs[i].Account, Version: jobs[i].version}, replies[i])
-	})
+	for n, stored := range k.updateRecords(ctx, updates) {
+		results[merges[n]] = changedAfter(by, stored)
+	}
 	errs := make([]error, len(jobs))
 	for i, changed := range results {
 		errs[i] = changed.Err

@@ -3,6 +3,7 @@ package records
 import (
 	"context"
 	"errors"
+	"slices"
 	"time"
 
 	"github.com/weirhq/weir/internal/base/background"
@@ -16,6 +17,26 @@ import (
 // maxRecordUpdates bounds a node's concurrent record updates, so that a wave of syncs
 // cannot fill the store's pipelines and push checks past their deadline.
 const maxRecordUpdates = 16
+
+// maxBulkUpdates does the same for batches, each of which gives the store a few updates at a time.
+const maxBulkUpdates = 2
+
+// updateRecords applies many updates that return no units.
+func (k *Keeper) updateRecords(ctx context.Context, updates []quota.Update) []report.Result[quota.Copy] {
+	if len(updates) == 0 {
+		return nil
+	}
+	select {
+	case k.bulkUpdates <- struct{}{}:
+	case <-ctx.Done():
+		return slices.Repeat([]report.Result[quota.Copy]{{Err: cluster.NotApplied(ctx.Err())}}, len(updates))
+	}
+	defer func() { <-k.bulkUpdates }()
+	for i := range updates {
+		updates[i].Region = k.self.Region
+	}
+	return k.marks.Update(ctx, updates)
+}
 
 func (k *Keeper) updateRecord(ctx context.Context, u quota.Update) (quota.Copy, error) {
 	if k.store == nil {
@@ -35,14 +56,20 @@ func (k *Keeper) updateRecord(ctx context.Context, u quota.Update) (quota.Copy, 
 	return c, err
 }
 
-// mergeAndMark is report.Store.Mark for one record, which also merges the receiver's reply.
-func (k *Keeper) mergeAndMark(ctx context.Context, by report.Receiver, sent report.Sent, reply quota.Record) report.Result[bool] {
+// acknowledgement returns the update that merges a receiver's reply, and notes which version the receiver has.
+func acknowledgement(by report.Receiver, sent report.Sent, reply quota.Record) quota.Update {
 	if by == report.Ledger {
-		c, err := k.updateRecord(ctx, quota.Update{Account: sent.Account, Merge: reply, Reported: sent.Version})
-		return report.Result[bool]{Value: c.Unreported, Err: err}
+		return quota.Update{Account: sent.Account, Merge: reply, Reported: sent.Version}
 	}
-	c, err := k.updateRecord(ctx, quota.Update{Account: sent.Account, Merge: reply, Synced: sent.Version})
-	return report.Result[bool]{Value: c.Unsynced, Err: err}
+	return quota.Update{Account: sent.Account, Merge: reply, Synced: sent.Version}
+}
+
+// changedAfter turns the result of an acknowledgement into that of report.Store.Mark.
+func changedAfter(by report.Receiver, stored report.Result[quota.Copy]) report.Result[bool] {
+	if by == report.Ledger {
+		return report.Result[bool]{Value: stored.Value.Unreported, Err: stored.Err}
+	}
+	return report.Result[bool]{Value: stored.Value.Unsynced, Err: stored.Err}
 }
 
 // byUpdates is the report.Store of a store that has none.
@@ -58,8 +85,25 @@ func (s byUpdates) Read(ctx context.Context, accounts []quota.Account) []report.
 
 func (s byUpdates) Mark(ctx context.Context, by report.Receiver, sent []report.Sent) []report.Result[bool] {
 	results := make([]report.Result[bool], len(sent))
-	background.Parallel(sent, func(i int, one report.Sent) { results[i] = s.keeper.mergeAndMark(ctx, by, one, quota.Record{}) })
+	background.Parallel(sent, func(i int, one report.Sent) {
+		c, err := s.keeper.updateRecord(ctx, acknowledgement(by, one, quota.Record{}))
+		results[i] = changedAfter(by, report.Result[quota.Copy]{Value: c, Err: err})
+	})
 	return results
+}
+
+func (s byUpdates) Update(ctx context.Context, updates []quota.Update) []report.Result[quota.Copy] {
+	results := make([]report.Result[quota.Copy], len(updates))
+	background.Parallel(updates, func(i int, u quota.Update) { results[i].Value, results[i].Err = s.keeper.updateRecord(ctx, u) })
+	return results
+}
+
+func (s byUpdates) Scan(ctx context.Context, wanted func(report.Outline) bool, visit func(quota.Copy)) error {
+	return s.keeper.store.ScanRecords(ctx, func(c quota.Copy) {
+		if wanted(report.OutlineOf(&c)) {
+			visit(c)
+		}
+	})
 }
 
 func (k *Keeper) correctRecord(ctx context.Context, c quota.Correction) (quota.Corrected, error) {

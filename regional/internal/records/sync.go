@@ -6,6 +6,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/weirhq/weir/internal/base/background"
 	"github.com/weirhq/weir/internal/base/batch"
 	"github.com/weirhq/weir/internal/model/report"
 	"github.com/weirhq/weir/quota"
@@ -37,11 +38,47 @@ type syncResult struct {
 
 // SyncQuota merges a record into this region's copy and returns the result.
 func (k *Keeper) SyncQuota(ctx context.Context, u quota.Usage) (quota.Record, error) {
-	u.Record.Compared = u.Record.Compared && !k.lostWriter(&u.Record, "")
-	merged, err := k.updateRecord(ctx, quota.Update{Account: u.Account, Merge: u.Record})
+	merged, err := k.updateRecord(ctx, k.updateFrom(&u))
 	if err == nil && k.lacksOwnUsage(&merged) {
 		merged, err = k.restore(ctx, &merged, k.askLedger(ctx, u.Account))
 	}
+	k.followSync(&u, &merged, err)
+	return merged.Record, err
+}
+
+// SyncQuotas is SyncQuota for many records.
+func (k *Keeper) SyncQuotas(ctx context.Context, usage []quota.Usage) []report.Result[quota.Record] {
+	updates := make([]quota.Update, len(usage))
+	for i := range usage {
+		updates[i] = k.updateFrom(&usage[i])
+	}
+	stored := k.updateRecords(ctx, updates)
+	var lost []*report.Result[quota.Copy]
+	for i := range stored {
+		if stored[i].Err == nil && k.lacksOwnUsage(&stored[i].Value) {
+			lost = append(lost, &stored[i])
+		}
+	}
+	background.Parallel(lost, func(_ int, r *report.Result[quota.Copy]) {
+		r.Value, r.Err = k.restore(ctx, &r.Value, k.askLedger(ctx, r.Value.Account))
+	})
+	results := make([]report.Result[quota.Record], len(usage))
+	for i := range stored {
+		k.followSync(&usage[i], &stored[i].Value, stored[i].Err)
+		results[i] = report.Result[quota.Record]{Value: stored[i].Value.Record, Err: stored[i].Err}
+	}
+	return results
+}
+
+// updateFrom returns the update that merges another region's record.
+func (k *Keeper) updateFrom(u *quota.Usage) quota.Update {
+	update := quota.Update{Account: u.Account, Merge: u.Record}
+	update.Merge.Compared = u.Record.Compared && !k.lostWriter(&u.Record, "")
+	return update
+}
+
+// followSync queues the work that another region's sync leaves to this one.
+func (k *Keeper) followSync(u *quota.Usage, merged *quota.Copy, err error) {
 	if err == nil && u.Handover {
 		k.syncs.add(jobFor(u.Account, false))
 	}
@@ -49,7 +86,6 @@ func (k *Keeper) SyncQuota(ctx context.Context, u quota.Usage) (quota.Record, er
 	if _, wrote := merged.Record.Writers[merged.Version.Writer]; wrote && merged.Record.Withdrawn > 0 && mayBeRoutine(&merged.Record) {
 		k.syncs.add(jobFor(u.Account, true))
 	}
-	return merged.Record, err
 }
 
 // syncRecord exchanges a record with all other regions. It fails only when this region's store does.
@@ -84,8 +120,8 @@ func (k *Keeper) syncWithin(ctx context.Context, u quota.Usage, timeout time.Dur
 func (k *Keeper) copyToSend(ctx context.Context, u quota.Usage, timeout time.Duration) (quota.Copy, error) {
 	if _, same := k.marks.(byUpdates); !same && u.Record.Empty() {
 		read := k.marks.Read(ctx, []quota.Account{u.Account})[0]
-		if c := &read.Value; read.Err == nil && c.Record.Terms.Known() && !c.Record.Empty() && !report.Adds(&u.Record, &c.Record) {
-			return *c, nil
+		if read.Err == nil && covers(&read.Value, &u.Record) {
+			return read.Value, nil
 		}
 	}
 	return retry(ctx, timeout, func(ctx context.Context) (quota.Copy, error) {
@@ -93,30 +129,51 @@ func (k *Keeper) copyToSend(ctx context.Context, u quota.Usage, timeout time.Dur
 	})
 }
 
+// covers reports whether a copy can be sent as it is, without a merge of what a job holds.
+func covers(c *quota.Copy, held *quota.Record) bool {
+	return c.Record.Terms.Known() && !c.Record.Empty() && !report.Adds(held, &c.Record)
+}
+
 func (k *Keeper) syncWithAll(ctx context.Context, u quota.Usage, sent quota.Copy, timeout time.Duration) syncResult {
 	if sent.Record.Empty() { // the store has dropped the terms, but another region may have usage
 		sent.Record = sent.Record.Merge(u.Record)
 	}
-	update, readAt := quota.Update{Account: u.Account}, time.Now()
-	var missing []string
-	update.Merge, missing = k.exchange(ctx, quota.Usage{Account: u.Account, Record: sent.Record}, timeout)
-	// A drained region may be switched off at any moment, and gossip needs seconds to notice.
-	missing = slices.DeleteFunc(missing, func(region string) bool { return k.self.Retired(region) && k.isSilent(region) })
+	readAt := time.Now()
+	merged, missing := k.exchange(ctx, quota.Usage{Account: u.Account, Record: sent.Record}, timeout)
+	missing = k.withoutDrained(missing)
+	update := k.updateAfterSync(u.Account, &sent, merged, missing)
+	stored, err := k.updateRecord(ctx, update)
+	return syncResult{Copy: k.copyAfterSync(&update, &sent, report.Result[quota.Copy]{Value: stored, Err: err}, readAt), missing: missing}
+}
+
+// withoutDrained excuses drained regions. One may be switched off at any moment, and gossip needs seconds to notice.
+func (k *Keeper) withoutDrained(missing []string) []string {
+	return slices.DeleteFunc(missing, func(region string) bool { return k.self.Retired(region) && k.isSilent(region) })
+}
+
+// updateAfterSync returns what the store has to learn from a sync, given the sent record merged with all replies.
+func (k *Keeper) updateAfterSync(account quota.Account, sent *quota.Copy, merged quota.Record, missing []string) quota.Update {
+	update := quota.Update{Account: account, Merge: merged}
 	if len(missing) == 0 {
-		update.Merge.Agreed, update.Synced = max(update.Merge.Agreed, sent.Record.Total().Spent), sent.Version
+		update.Merge.Agreed, update.Synced = max(merged.Agreed, sent.Record.Total().Spent), sent.Version
 	}
-	update.Merge.Compared = update.Merge.Compared && !k.lostWriter(&update.Merge, sent.Version.Writer) || !k.ledgerAnswers()
-	merged, err := k.updateRecord(ctx, update)
-	if err != nil { // the replies still decide this sync
-		merged = sent
+	update.Merge.Compared = merged.Compared && !k.lostWriter(&merged, sent.Version.Writer) || !k.ledgerAnswers()
+	return update
+}
+
+// copyAfterSync returns the copy that the store's answer to that update stands for. It queues a record that has changed since it was read.
+func (k *Keeper) copyAfterSync(update *quota.Update, sent *quota.Copy, stored report.Result[quota.Copy], readAt time.Time) quota.Copy {
+	merged := stored.Value
+	if stored.Err != nil { // the replies still decide this sync
+		merged = *sent
 	}
-	if err != nil || merged.Record.Empty() {
+	if stored.Err != nil || merged.Record.Empty() {
 		merged.Record = update.Merge
 	}
 	if merged.Version != sent.Version {
-		k.changedSince(u.Account, &sent.Record, sent.Version, readAt)
+		k.changedSince(update.Account, &sent.Record, sent.Version, readAt)
 	}
-	return syncResult{Copy: merged, missing: missing}
+	return merged
 }
 
 // FitsAlone reports whether a cost fits this region's fraction of a record.
@@ -156,16 +213,19 @@ func (k *Keeper) exchange(ctx context.Context, u quota.Usage, timeout time.Durat
 }
 
 func (k *Keeper) syncWith(ctx context.Context, region string, u quota.Usage, timeout time.Duration) (quota.Record, error) {
+	return askRegion(ctx, k, region, timeout, func(ctx context.Context) (quota.Record, error) { return k.peers.SyncQuota(ctx, region, u) })
+}
+
+// askRegion repeats a call until the timeout, and notes what that shows about the region. A silent region gets one call at a time.
+func askRegion[T any](ctx context.Context, k *Keeper, region string, timeout time.Duration, call func(context.Context) (T, error)) (reply T, err error) {
 	began, health := time.Now(), k.regionHealth(region)
 	if health.silent.Load() {
 		if !health.probing.CompareAndSwap(false, true) {
-			return quota.Record{}, quota.ErrUnavailable
+			return reply, quota.ErrUnavailable
 		}
 		defer health.probing.Store(false)
 	}
-	record, err := retry(ctx, timeout, func(ctx context.Context) (quota.Record, error) {
-		return k.peers.SyncQuota(ctx, region, u)
-	})
+	reply, err = retry(ctx, timeout, call)
 	k.metrics.Asked(region, err)
 	if err == nil {
 		health.answered.Store(new(time.Now()))
@@ -176,7 +236,7 @@ func (k *Keeper) syncWith(ctx context.Context, region string, u quota.Usage, tim
 	// One lost message is no outage: the region must have answered nothing since.
 	last := health.answered.Load()
 	health.silent.Store(err != nil && (last == nil || last.Before(began)))
-	return record, err
+	return reply, err
 }
 
 // retry repeats an idempotent call until it succeeds or the timeout has passed.

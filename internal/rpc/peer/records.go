@@ -1,0 +1,59 @@
+package peer
+
+import (
+	"context"
+	"slices"
+
+	weirv1 "github.com/weirhq/weir/gen/weir/v1"
+	"github.com/weirhq/weir/internal/base/hidden"
+	"github.com/weirhq/weir/internal/model/report"
+	"github.com/weirhq/weir/internal/rpc/wire"
+	"github.com/weirhq/weir/quota"
+)
+
+// minBulk is the number of syncs from which a goroutine for each costs more than it saves in waiting.
+const minBulk = 16
+
+// SyncQuotas is SyncQuota for up to wire.MaxBatch records, in a request of their own.
+func (p *Client) SyncQuotas(ctx context.Context, region string, usage []quota.Usage) []report.Result[quota.Record] {
+	calls := make([]*weirv1.RegionCall, len(usage))
+	for i := range usage {
+		calls[i] = &weirv1.RegionCall{Call: &weirv1.RegionCall_SyncQuota{SyncQuota: wire.ToUsage(usage[i])}}
+	}
+	replies, err := p.sendBatch(ctx, region, calls)
+	if err == nil && len(replies) != len(calls) {
+		err = errIncomplete
+	}
+	results := make([]report.Result[quota.Record], len(usage))
+	for i := range results {
+		if results[i].Err = err; err == nil {
+			results[i].Value, results[i].Err = wire.FromRecord(replies[i].GetRecord(), &usage[i].Account), fromFailure(replies[i].GetFailure())
+		}
+	}
+	return results
+}
+
+// manySyncs returns the records of a batch that consists of many valid syncs.
+func manySyncs(calls []*weirv1.RegionCall) (usage []quota.Usage, ok bool) {
+	other := func(c *weirv1.RegionCall) bool { return c.GetSyncQuota() == nil || validUsage(c.GetSyncQuota()) != nil }
+	if len(calls) < minBulk || slices.ContainsFunc(calls, other) {
+		return nil, false
+	}
+	usage = make([]quota.Usage, len(calls))
+	for i, call := range calls {
+		usage[i] = wire.FromUsage(call.GetSyncQuota())
+	}
+	return usage, true
+}
+
+func (p Server) syncAll(ctx context.Context, usage []quota.Usage) []*weirv1.RegionResult {
+	results := make([]*weirv1.RegionResult, len(usage))
+	for i, r := range hidden.Value[Calls](p.Limiter).SyncQuotas(ctx, usage) {
+		if r.Err == nil {
+			results[i] = &weirv1.RegionResult{Result: &weirv1.RegionResult_Record{Record: wire.ToRecord(r.Value, &usage[i].Account)}}
+		} else {
+			results[i] = &weirv1.RegionResult{Result: &weirv1.RegionResult_Failure{Failure: toFailure(r.Err)}}
+		}
+	}
+	return results
+}

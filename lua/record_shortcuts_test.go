@@ -1,0 +1,174 @@
+package lua_test
+
+import (
+	"math/rand/v2"
+	"slices"
+	"strconv"
+	"testing"
+	"time"
+
+	"github.com/alicebob/miniredis/v2"
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
+	"github.com/weirhq/weir/internal/model/extra"
+	"github.com/weirhq/weir/internal/model/home"
+	"github.com/weirhq/weir/internal/model/report"
+	"github.com/weirhq/weir/internal/test/testenv"
+	"github.com/weirhq/weir/internal/test/testenv/simtime"
+	"github.com/weirhq/weir/lua"
+	"github.com/weirhq/weir/quota"
+)
+
+// twins are two stores on one clock. The first may take shortcuts, and the second follows the general rules.
+type twins struct {
+	t      *testing.T
+	redis  [2]*miniredis.Miniredis
+	stores [2]*lua.Store
+}
+
+func newTwins(t *testing.T) *twins {
+	t.Helper()
+	w := &twins{t: t}
+	for i := range w.redis {
+		w.redis[i] = miniredis.NewMiniRedis()
+		w.stores[i] = testenv.ScriptsOn(t, w.redis[i])
+	}
+	return w
+}
+
+func (w *twins) requireSame(key string) {
+	w.t.Helper()
+	var fields [2]map[string]string
+	for i, redis := range w.redis {
+		names, _ := redis.HKeys(key) // none for a missing key
+		fields[i] = map[string]string{"ttl": redis.TTL(key).String()}
+		for _, name := range names {
+			fields[i][name] = redis.HGet(key, name)
+		}
+	}
+	require.Equal(w.t, fields[1], fields[0])
+}
+
+func (w *twins) check(bucket string, record quota.Entry, tokens float64, quotaFirst bool) {
+	w.t.Helper()
+	var answers [2][]quota.Result
+	for i, store := range w.stores {
+		c := newCopy(w.t, store, bucket)
+		group, checks := []quota.Entry{c.entry(tokens), record}, []*home.Check{{Terms: c.terms}, nil}
+		if quotaFirst {
+			slices.Reverse(group)
+			slices.Reverse(checks)
+		}
+		if i == 1 { // a third entry rules out the shortcut
+			group, checks = append(group, quota.Entry{Key: "rl:{k}:free", Capacity: 1, Refill: 1}), append(checks, nil)
+		}
+		results, err := c.homes().Take(w.t.Context(), [][]quota.Entry{group}, checks)
+		require.NoError(w.t, err)
+		if checks[slices.IndexFunc(checks, func(c *home.Check) bool { return c != nil })].Due {
+			c.visit(home.Visit{Message: home.Message{Step: home.Win, Claim: c.visit(home.Visit{Message: home.Message{Step: home.Open}}).Claim}})
+		}
+		answers[i] = results[0][:2]
+	}
+	for n, want := range answers[1] {
+		require.Equal(w.t, []any{want.OK, want.Receipt}, []any{answers[0][n].OK, answers[0][n].Receipt})
+		require.InDelta(w.t, want.Left, answers[0][n].Left, 0.003)
+	}
+	w.requireSame(record.Key)
+}
+
+func (w *twins) update(u quota.Update) quota.Copy {
+	w.t.Helper()
+	got, err := w.stores[0].UpdateRecord(w.t.Context(), u)
+	require.NoError(w.t, err)
+	if u.Return == 0 {
+		u.Return = -1 // returns nothing, and rules out the shortcut
+	}
+	want, err := w.stores[1].UpdateRecord(w.t.Context(), u)
+	require.NoError(w.t, err)
+	require.Equal(w.t, want, got)
+	w.requireSame(u.Account.Key)
+	return got
+}
+
+// randomCharge is a first check of a lifetime or a daily quota, on a clock with nanoseconds.
+func randomCharge(r *rand.Rand, customer int) quota.Entry {
+	e := quotaEntry("rl:{k}:m"+strconv.Itoa(customer), 30+r.Int64N(100), r.Int64N(1+r.Int64N(80)))
+	q := e.Quota
+	q.Terms.At = q.Terms.At.Add(time.Duration(r.IntN(1000)))
+	q.Force, q.Cautious, q.Final = r.IntN(6) == 0, r.IntN(4) > 0, r.IntN(8) > 0
+	if r.IntN(3) > 0 {
+		q.Account.Start = time.Now().Truncate(24 * time.Hour)
+		q.Account.End, q.Terms.Zone = q.Account.Start.Add(24*time.Hour), "Europe/Berlin"
+		q.Terms.Start, q.Terms.End = q.Account.Start, q.Account.End
+	}
+	return e
+}
+
+// playRecord takes a record through the steps of a new one, which other events sometimes disturb.
+func (w *twins) playRecord(r *rand.Rand, customer int) {
+	e := randomCharge(r, customer)
+	account, bucket := e.Quota.Account, strconv.Itoa(customer/12) // which some of the twelve find empty
+	charge := func() { w.check(bucket, e, float64(1+r.IntN(1+r.IntN(20))), r.IntN(2) == 0) }
+	foreign := quota.Record{
+		Writers: map[string]quota.Counts{"b@1": {Spent: 1 + r.Int64N(9)}}, Agreed: r.Int64N(2), Compared: r.IntN(2) == 0,
+		Terms: e.Quota.Terms, Included: new(e.Quota.Terms.Included()),
+	}
+	if r.IntN(3) == 0 {
+		w.update(quota.Update{Account: account, Region: "a", Merge: foreign})
+	} else {
+		charge()
+	}
+	for range 3 {
+		sent := w.update(quota.Update{Account: account, Region: "a"})
+		switch r.IntN(16) {
+		case 0:
+			charge()
+		case 1:
+			w.update(quota.Update{Account: account, Region: "a", Return: 1})
+		case 2:
+			w.update(quota.Update{Account: account, Region: "a", Merge: foreign})
+		case 3:
+			w.update(quota.Update{Account: account, Region: "a", Merge: quota.Record{Granted: 9, Withdrawn: r.Int64N(2), Waived: r.Int64N(3)}})
+		case 4:
+			w.update(quota.Update{Account: account, Region: "a", Merge: quota.Record{ResetAt: time.Now()}})
+		case 5:
+			sent.Version.Writer = "a@1"
+		case 6:
+			sent.Record.Terms.At = sent.Record.Terms.At.Add(time.Duration(r.IntN(3)-1) * time.Second)
+		}
+		u := quota.Update{Account: account, Region: "a", Merge: sent.Record}
+		if u.Merge.Compared = r.IntN(2) == 0; r.IntN(2) == 0 {
+			u.Merge.Agreed, u.Synced = sent.Record.Total().Spent, sent.Version
+		} else {
+			u.Reported = sent.Version
+		}
+		w.update(u)
+	}
+}
+
+func TestTheShortcutsForANewRecordAgreeWithTheRules(t *testing.T) {
+	simtime.Test(t, func(t *testing.T) {
+		w, r := newTwins(t), rand.New(rand.NewPCG(1, 2))
+		for customer := range 120 {
+			time.Sleep(time.Duration(r.ExpFloat64() * float64(time.Second)))
+			w.playRecord(r, customer)
+		}
+
+		var whole, outlines []report.Outline
+		var all, wanted []quota.Copy
+		require.NoError(t, w.stores[0].ScanRecords(t.Context(), func(c quota.Copy) {
+			if whole = append(whole, report.OutlineOf(&c)); c.Unreported {
+				all = append(all, c)
+			}
+		}))
+		require.NoError(t, extra.Of(w.stores[0]).Reports.Scan(t.Context(), func(o report.Outline) bool {
+			outlines = append(outlines, o)
+			return o.Unreported
+		}, func(c quota.Copy) { wanted = append(wanted, c) }))
+		assert.Equal(t, whole, outlines, "an outline in Redis is that of the whole record")
+		assert.Equal(t, all, wanted)
+		assert.Greater(t, len(wanted), 10)
+		assert.Greater(t, len(slices.DeleteFunc(outlines, func(o report.Outline) bool { return !o.Alone })), 10)
+	})
+}
