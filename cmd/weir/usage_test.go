@@ -84,6 +84,7 @@ func TestGuideSellAPIPlans(t *testing.T) {
 	more.Section(t, "Set up").Run(t, env...)
 	awaitPlan("prepaid", "")
 	more.Section(t, "Commands").Run(t, env...)
+	more.Section(t, "Changes").Run(t, env...)
 }
 
 // followInvoiceGuide continues on the installation of TestGuideSellAPIPlans.
