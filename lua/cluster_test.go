@@ -12,6 +12,7 @@ import (
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
+	"github.com/weirhq/weir/internal/model/extra"
 	"github.com/weirhq/weir/internal/test/testenv"
 	"github.com/weirhq/weir/lua"
 	"github.com/weirhq/weir/quota"
@@ -61,6 +62,30 @@ func TestCluster(t *testing.T) {
 	c := testenv.PrivateRedisCluster(t)
 	t.Run("changes under load", func(t *testing.T) { changes(t, c) })
 	t.Run("loses a shard", func(t *testing.T) { losesShard(t, c) })
+	t.Run("a batch waits once for a hanging shard", func(t *testing.T) { batchMeetsHangingShard(t, c) })
+}
+
+func batchMeetsHangingShard(t *testing.T, c *testenv.Cluster) {
+	s := open(t, lua.Options{Addrs: c.Addrs})
+	tags, accounts := []string{keyOn(t, c, 0), keyOn(t, c, 1)}, make([]quota.Account, 200)
+	for i := range accounts {
+		accounts[i].Key = fmt.Sprint(tags[i%2], "record", i)
+	}
+	reports := extra.Of(s).Reports
+	require.NoError(t, reports.Read(t.Context(), accounts)[0].Err)
+	c.Pause(t, 1)
+	results := reports.Read(t.Context(), accounts)
+	c.Resume(t, 1)
+	failures := map[error]bool{} // each call that was sent has an error of its own
+	for i, r := range results {
+		if i%2 == 0 {
+			require.NoError(t, r.Err)
+		} else {
+			require.ErrorIs(t, r.Err, quota.ErrUnavailable)
+			failures[r.Err] = true
+		}
+	}
+	assert.Len(t, failures, 16)
 }
 
 func changes(t *testing.T, c *testenv.Cluster) {

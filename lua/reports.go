@@ -2,8 +2,10 @@ package lua
 
 import (
 	"context"
+	"maps"
 	"slices"
 
+	"github.com/weirhq/weir/internal/base/background"
 	"github.com/weirhq/weir/internal/model/report"
 	"github.com/weirhq/weir/quota"
 )
@@ -67,8 +69,18 @@ func (r reports) Update(ctx context.Context, updates []quota.Update) []report.Re
 	return results
 }
 
-// doInBackground runs patient calls, a few at a time. After a few that all failed, the rest get the same error.
+// doInBackground runs patient calls, a few at a time on each shard, so that a shard that hangs costs one timeout.
 func (s *Store) doInBackground(ctx context.Context, calls []*call) {
+	byShard := map[*shard][]*call{}
+	for _, c := range calls {
+		sh := s.shardOf(ctx, c.key)
+		byShard[sh] = append(byShard[sh], c)
+	}
+	background.Parallel(slices.Collect(maps.Values(byShard)), func(_ int, calls []*call) { s.doInTurn(ctx, calls) })
+}
+
+// doInTurn runs the calls of one shard. After a few that all failed, the rest get the same error.
+func (s *Store) doInTurn(ctx context.Context, calls []*call) {
 	var outage error
 	for few := range slices.Chunk(calls, maxBackground) {
 		for _, c := range few {

@@ -3,7 +3,6 @@ package records
 import (
 	"context"
 	"errors"
-	"slices"
 	"time"
 
 	"github.com/weirhq/weir/internal/base/background"
@@ -18,8 +17,12 @@ import (
 // cannot fill the store's pipelines and push checks past their deadline.
 const maxRecordUpdates = 16
 
-// maxBulkUpdates does the same for batches, each of which gives the store a few updates at a time.
-const maxBulkUpdates = 2
+const (
+	// maxBulkUpdates does the same for batches, each of which gives a shard a few updates at a time.
+	maxBulkUpdates = 2
+	// bulkWait is how long a batch waits for its turn. Those before it may wait for a shard that hangs, and a check for this one.
+	bulkWait = 100 * time.Millisecond
+)
 
 // updateRecords applies many updates that return no units.
 func (k *Keeper) updateRecords(ctx context.Context, updates []quota.Update) []report.Result[quota.Copy] {
@@ -28,8 +31,8 @@ func (k *Keeper) updateRecords(ctx context.Context, updates []quota.Update) []re
 	}
 	select {
 	case k.bulkUpdates <- struct{}{}:
-	case <-ctx.Done():
-		return slices.Repeat([]report.Result[quota.Copy]{{Err: cluster.NotApplied(ctx.Err())}}, len(updates))
+	case <-time.After(bulkWait):
+		return byUpdates{k}.Update(ctx, updates)
 	}
 	defer func() { <-k.bulkUpdates }()
 	for i := range updates {
