@@ -33,7 +33,7 @@ func (s *Store) ScanRecords(ctx context.Context, visit func(quota.Copy)) error {
 	return s.scanKeys(ctx, func(ctx context.Context, keys []string) error { return s.visitRecords(ctx, keys, visit) })
 }
 
-// Scan reads only the outline of most records, which costs less than half.
+// Scan reads the outline of each record, and the whole of those that are wanted.
 func (r reports) Scan(ctx context.Context, wanted func(report.Outline) bool, visit func(quota.Copy)) error {
 	return r.store.scanKeys(ctx, func(ctx context.Context, keys []string) error {
 		var whole []string

@@ -16,6 +16,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/weirhq/weir/internal/base/background"
+	"github.com/weirhq/weir/internal/model/report"
 	"github.com/weirhq/weir/internal/test/testenv/simtime"
 	"github.com/weirhq/weir/quota"
 	"github.com/weirhq/weir/regional"
@@ -91,5 +92,45 @@ func logged(run func()) string {
 func TestAForbiddenScanIsLogged(t *testing.T) {
 	onSluggishStore(t, monthly(1, ""), func(t *testing.T, _ *regional.Limiter) {
 		assert.Regexp(t, "needs SCAN.*NOPERM", logged(func() { time.Sleep(40 * time.Second) }))
+	})
+}
+
+// endlessScan is a store with so many records that a scan lasts until the node stops.
+type endlessScan struct{ *faulty }
+
+func (endlessScan) ScanRecords(ctx context.Context, _ func(quota.Copy)) error {
+	<-ctx.Done()
+	return ctx.Err()
+}
+
+// heir is a ledger that notes whose usage a node leaves to it.
+type heir struct {
+	*ledger
+	customers map[string]bool
+}
+
+func (heir) TellBacklog(func() report.Backlog) {}
+
+func (h heir) Leave(_ context.Context, usage []quota.Usage) bool {
+	for _, u := range usage {
+		h.customers[u.Account.Customer[0]] = true
+	}
+	return true
+}
+
+func TestANodeForgetsOldUsageDuringALongScan(t *testing.T) {
+	simtime.Test(t, func(t *testing.T) {
+		store, h := endlessScan{&faulty{Memory: regional.NewMemory()}}, heir{&ledger{records: map[string]quota.Record{}}, map[string]bool{}}
+		l := regional.New(regional.Config{Region: "a", Node: "a1", Store: store, Peers: alone{}, Ledger: h})
+		l.SetPolicies(quota.NewIndex(quota.Set{Revision: 1, Policies: parsed(t, monthly(10_000, ""))}, nil))
+		for _, name := range []string{"oldest", "old", "recent"} {
+			time.Sleep(70 * time.Second)
+			_, err := l.Check(t.Context(), regional.Request{Attributes: attributes{"k": name}, Cost: 1})
+			assert.NoError(t, err)
+		}
+		time.Sleep(10 * time.Second)
+		store.away.Store(true)
+		l.Close()
+		assert.Equal(t, map[string]bool{"recent": true}, h.customers)
 	})
 }

@@ -24,15 +24,20 @@ func (k *Keeper) StartScans() {
 	if k.Supported() {
 		k.scans.Do(func() {
 			k.work.Go(func() { background.Every(k.work.Context(), scanPause, k.scan) })
+			k.work.Go(func() { background.Every(k.work.Context(), scanPause, k.refresh) })
 		})
 	}
 }
 
-func (k *Keeper) scan() {
+// refresh keeps what the node remembers up to date. It has its own loop, since a scan of many records takes minutes.
+func (k *Keeper) refresh() {
 	k.Regions() // an idle node must also know the regions before it loses one
 	if k.storeHasRecent(k.work.Context()) {
 		k.recent.age()
 	}
+}
+
+func (k *Keeper) scan() {
 	if !k.HasOtherCopies() || cluster.Pick(append(k.self.Neighbours(), k.self.Node), "scan") != k.self.Node {
 		return
 	}
