@@ -103,15 +103,15 @@ func (endlessScan) ScanRecords(ctx context.Context, _ func(quota.Copy)) error {
 	return ctx.Err()
 }
 
-// heir is a ledger that notes whose usage a node leaves to it.
-type heir struct {
+// shutdownLedger notes whose usage a node hands over when it stops.
+type shutdownLedger struct {
 	*ledger
 	customers map[string]bool
 }
 
-func (heir) TellBacklog(func() report.Backlog) {}
+func (shutdownLedger) TellBacklog(func() report.Backlog) {}
 
-func (h heir) Leave(_ context.Context, usage []quota.Usage) bool {
+func (h shutdownLedger) Leave(_ context.Context, usage []quota.Usage) bool {
 	for _, u := range usage {
 		h.customers[u.Account.Customer[0]] = true
 	}
@@ -120,7 +120,7 @@ func (h heir) Leave(_ context.Context, usage []quota.Usage) bool {
 
 func TestANodeForgetsOldUsageDuringALongScan(t *testing.T) {
 	simtime.Test(t, func(t *testing.T) {
-		store, h := endlessScan{&faulty{Memory: regional.NewMemory()}}, heir{&ledger{records: map[string]quota.Record{}}, map[string]bool{}}
+		store, h := endlessScan{&faulty{Memory: regional.NewMemory()}}, shutdownLedger{&ledger{records: map[string]quota.Record{}}, map[string]bool{}}
 		l := regional.New(regional.Config{Region: "a", Node: "a1", Store: store, Peers: alone{}, Ledger: h})
 		l.SetPolicies(quota.NewIndex(quota.Set{Revision: 1, Policies: parsed(t, monthly(10_000, ""))}, nil))
 		for _, name := range []string{"oldest", "old", "recent"} {

@@ -18,6 +18,7 @@ import (
 const scanPause = 30 * time.Second
 
 // StartScans has one node of the region look for records whose jobs were lost in a crash or dropped.
+// It also starts every node's refresh.
 //
 //nolint:contextcheck,nolintlint // scans last until Close; the finding would be at the callers
 func (k *Keeper) StartScans() {
@@ -29,7 +30,7 @@ func (k *Keeper) StartScans() {
 	}
 }
 
-// refresh keeps what the node remembers up to date. It has its own loop, since a scan of many records takes minutes.
+// refresh updates the list of regions and forgets old usage. It has its own loop, since a scan of many records takes minutes.
 func (k *Keeper) refresh() {
 	k.Regions() // an idle node must also know the regions before it loses one
 	if k.storeHasRecent(k.work.Context()) {
