@@ -1,7 +1,6 @@
 package lua
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -15,7 +14,6 @@ import (
 	"github.com/redis/go-redis/v9"
 
 	"github.com/weirhq/weir/internal/base/background"
-	"github.com/weirhq/weir/internal/model/report"
 	"github.com/weirhq/weir/quota"
 )
 
@@ -30,64 +28,15 @@ var errResharding = fmt.Errorf("%w: slots of the Redis Cluster moved during a sc
 // ScanRecords slowly visits every usage record, some more than once. It calls visit concurrently for different shards.
 // It returns an error if it may have missed a record, for example because slots moved meanwhile.
 func (s *Store) ScanRecords(ctx context.Context, visit func(quota.Copy)) error {
-	return s.scanKeys(ctx, func(ctx context.Context, keys []string) error { return s.visitRecords(ctx, keys, visit) })
-}
-
-// Scan reads the outline of each record, and the whole of those that are wanted.
-func (r reports) Scan(ctx context.Context, wanted func(report.Outline) bool, visit func(quota.Copy)) error {
-	return r.store.scanKeys(ctx, func(ctx context.Context, keys []string) error {
-		var whole []string
-		err := r.store.readKeys(ctx, keys, outlineCall, func(c *call) {
-			if outline, ok := outlineIn(c); ok && wanted(outline) {
-				whole = append(whole, c.key)
-			}
-		})
-		return cmp.Or(r.store.visitRecords(ctx, whole, visit), err)
-	})
-}
-
-func (s *Store) visitRecords(ctx context.Context, keys []string, visit func(quota.Copy)) error {
-	readWhole := func(ctx context.Context, key string) *call { return newCall(ctx, key, "hgetall", key) }
-	return s.readKeys(ctx, keys, readWhole, func(c *call) {
-		if fields, ok := fieldsIn(c); ok {
-			if account, ok := decodeAccount(c.key, fields); ok {
-				visit(decodeCopy(account, fields))
-			}
-		}
-	})
-}
-
-// readKeys runs a command for each key where the cluster says that it is, and visits the replies. It skips keys of other types.
-func (s *Store) readKeys(ctx context.Context, keys []string, command func(context.Context, string) *call, visit func(*call)) (unread error) {
-	calls := make([]*call, len(keys))
-	for i, key := range keys {
-		calls[i] = command(ctx, key)
-	}
-	s.doInBackground(ctx, calls)
-	for _, c := range calls {
-		if c.err == nil {
-			visit(c)
-		} else if !redis.HasErrorPrefix(c.Err(), "WRONGTYPE") {
-			unread = c.err
-		}
-	}
-	return unread
-}
-
-// pageReader reads some keys of records.
-type pageReader func(ctx context.Context, keys []string) error
-
-// scanKeys passes on the keys of all records, in pages.
-func (s *Store) scanKeys(ctx context.Context, read pageReader) error {
 	before, failures := s.layout(ctx) // a shard that is down must not keep the others from being scanned
 	failures = errors.Join(failures, s.client.ForEachMaster(ctx, func(ctx context.Context, server *redis.Client) error {
-		return scanServer(ctx, server, read)
+		return s.scanServer(ctx, server, visit)
 	}))
 	// A key that the scan of its source did not find has reached its target by now.
 	for addr, options := range before.targets {
 		options.Addr, options.PushNotificationProcessor = addr, nil
 		target := redis.NewClient(&options)
-		failures = errors.Join(failures, scanServer(ctx, target, read), target.Close())
+		failures = errors.Join(failures, s.scanServer(ctx, target, visit), target.Close())
 	}
 	after, err := s.layout(ctx)
 	if failures = errors.Join(failures, err); failures == nil && !maps.Equal(before.slots, after.slots) {
@@ -96,14 +45,27 @@ func (s *Store) scanKeys(ctx context.Context, read pageReader) error {
 	return failures
 }
 
-// scanServer passes on the keys of one server. It continues after a page that could not be read.
-func scanServer(ctx context.Context, server *redis.Client, read pageReader) (unread error) {
+// scanServer visits the records of one server. It reads each where the cluster says that it is.
+func (s *Store) scanServer(ctx context.Context, server *redis.Client, visit func(quota.Copy)) (unread error) {
 	for cursor := uint64(0); ; {
 		keys, next, err := server.Scan(ctx, cursor, quota.RecordKeys, scanPage).Result()
 		if err != nil {
 			return err
 		}
-		unread = cmp.Or(read(ctx, keys), unread)
+		calls := make([]*call, len(keys))
+		for i, key := range keys {
+			calls[i] = newCall(ctx, key, "hgetall", key)
+		}
+		s.doInBackground(ctx, calls)
+		for _, c := range calls {
+			if c.err != nil && !redis.HasErrorPrefix(c.Err(), "WRONGTYPE") {
+				unread = c.err
+			} else if fields, ok := fieldsIn(c); ok {
+				if account, ok := decodeAccount(c.key, fields); ok {
+					visit(decodeCopy(account, fields))
+				}
+			}
+		}
 		if cursor = next; cursor == 0 {
 			return unread
 		}

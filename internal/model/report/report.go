@@ -37,8 +37,6 @@ type Store interface {
 	Mark(ctx context.Context, by Receiver, sent []Sent) []Result[bool]
 	// Update applies updates that return no units.
 	Update(ctx context.Context, updates []quota.Update) []Result[quota.Copy]
-	// Scan is the store's ScanRecords for the records whose outline is wanted. It may call both functions concurrently.
-	Scan(ctx context.Context, wanted func(Outline) bool, visit func(quota.Copy)) error
 }
 
 // Adds reports whether a merge of r would change known, apart from Agreed and Compared.

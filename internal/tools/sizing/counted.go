@@ -138,11 +138,6 @@ func (s countedReports) Update(ctx context.Context, updates []quota.Update) []re
 	return s.Store.Update(ctx, updates)
 }
 
-// Scan finds nothing, like ScanRecords.
-func (countedReports) Scan(context.Context, func(report.Outline) bool, func(quota.Copy)) error {
-	return nil
-}
-
 type countedRows struct {
 	*usage.Memory
 	counted *counters

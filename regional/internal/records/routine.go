@@ -55,17 +55,24 @@ func mayBeRoutine(r *quota.Record) bool {
 }
 
 // isRoutine reports whether the other regions can do without this region's changes to a record.
-func (k *Keeper) isRoutine(o report.Outline) bool {
-	knownToBeUsedUp := o.Left+o.Unagreed <= 0
-	return o.Alone && (knownToBeUsedUp || 100*o.Unagreed < o.Left) && k.peers.AllowRoutine() && cluster.BorrowWait(k.self.Policy(o.Policy)) > 0
+func (k *Keeper) isRoutine(c *quota.Copy) bool {
+	r := &c.Record
+	spender, only := onlySpender(r)
+	if !only || spender != c.Version.Writer || !r.Compared || r.Agreed == 0 || r.Withdrawn > 0 || !k.peers.AllowRoutine() {
+		return false
+	}
+	account := c.Account.Under(r.Terms)
+	left, unagreed := r.Remaining(account.Limit), r.Total().Spent-r.Agreed
+	knownToBeUsedUp := left+unagreed <= 0
+	return (knownToBeUsedUp || 100*unagreed < left) && cluster.BorrowWait(k.self.Policy(account.Policy)) > 0
 }
 
 // isBehind reports whether a copy has changes that another copy needs.
-func (k *Keeper) isBehind(o report.Outline) bool {
+func (k *Keeper) isBehind(c *quota.Copy) bool {
 	if !k.ledger.HasLedger() {
-		return o.Unsynced
+		return c.Unsynced
 	}
-	return o.Unreported || o.Unsynced && !k.isRoutine(o)
+	return c.Unreported || c.Unsynced && !k.isRoutine(c)
 }
 
 func (k *Keeper) read(ctx context.Context, jobs []job) []report.Result[quota.Copy] {
@@ -80,15 +87,15 @@ func (k *Keeper) read(ctx context.Context, jobs []job) []report.Result[quota.Cop
 func (k *Keeper) reportRoutine(ctx context.Context, jobs []job) {
 	due := make([]job, 0, len(jobs))
 	for i, read := range k.read(ctx, jobs) {
-		switch j, c, outline := jobs[i], &read.Value, report.OutlineOf(&read.Value); {
+		switch j, c := jobs[i], &read.Value; {
 		case read.Err != nil:
 			k.syncs.retry(j)
 		case c.Record.Empty():
 			if at, expires := j.Account.Expires(); expires && time.Now().After(at) {
 				k.routine.dropped(&jobs[i])
 			}
-		case !k.isBehind(outline):
-		case !k.isRoutine(outline):
+		case !k.isBehind(c):
+		case !k.isRoutine(c):
 			j.urgent = true
 			k.syncs.add(j)
 		default:

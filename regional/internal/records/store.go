@@ -101,14 +101,6 @@ func (s byUpdates) Update(ctx context.Context, updates []quota.Update) []report.
 	return results
 }
 
-func (s byUpdates) Scan(ctx context.Context, wanted func(report.Outline) bool, visit func(quota.Copy)) error {
-	return s.keeper.store.ScanRecords(ctx, func(c quota.Copy) {
-		if wanted(report.OutlineOf(&c)) {
-			visit(c)
-		}
-	})
-}
-
 func (k *Keeper) correctRecord(ctx context.Context, c quota.Correction) (quota.Corrected, error) {
 	store, ok := k.store.(CorrectionStore)
 	if !ok {

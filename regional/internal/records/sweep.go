@@ -9,7 +9,6 @@ import (
 	"time"
 
 	"github.com/weirhq/weir/internal/base/background"
-	"github.com/weirhq/weir/internal/model/report"
 	"github.com/weirhq/weir/quota"
 	"github.com/weirhq/weir/regional/internal/cluster"
 )
@@ -44,20 +43,17 @@ func (k *Keeper) scan() {
 	}
 	ctx, began, kept := k.work.Context(), time.Now(), true
 	wanted := func(c *quota.Copy) bool {
-		if k.isBehind(report.OutlineOf(c)) {
+		if k.isBehind(c) {
 			return !k.readAgainLater(c)
 		}
 		return c.Record.Empty() && c.Account.End.IsZero() // the empty lifetime records of older versions expire after a sync
 	}
-	candidates := func(ctx context.Context, visit func(quota.Copy)) error {
-		return k.marks.Scan(ctx, func(o report.Outline) bool { return o.Empty || k.isBehind(o) }, visit)
-	}
-	err := sweep(ctx, candidates, k.pace.batch, wanted, func(copies []quota.Copy) error {
+	err := k.sweep(ctx, k.pace.batch, wanted, func(copies []quota.Copy) error {
 		kept = k.requeue(ctx, copies) && kept
 		return nil
 	})
 	if err != nil && ctx.Err() == nil {
-		k.warnings.Warn(ctx, "cannot scan Redis for usage that a crashed node left unreported; the Redis user needs SCAN, HMGET and HGETALL", "region", k.self.Region, "error", err)
+		k.warnings.Warn(ctx, "cannot scan Redis for usage that a crashed node left unreported; the Redis user needs SCAN and HGETALL", "region", k.self.Region, "error", err)
 	} else if err == nil && kept {
 		k.Backlog() // which may still confirm the scan before this one
 		k.backlog.scanEnded(began)
@@ -67,7 +63,7 @@ func (k *Keeper) scan() {
 // readAgainLater queues routine usage that is so recent that a node's job for it may not be due yet, and reports whether it did.
 // The scan would otherwise report it a second time.
 func (k *Keeper) readAgainLater(c *quota.Copy) bool {
-	return time.Since(c.Record.Terms.At) < syncDelay+reportEvery && k.isRoutine(report.OutlineOf(c)) && k.routine.add(jobFor(c.Account, false))
+	return time.Since(c.Record.Terms.At) < syncDelay+reportEvery && k.isRoutine(c) && k.routine.add(jobFor(c.Account, false))
 }
 
 // requeue takes over the records that a scan found, and reports whether it had room for all. Routine usage
@@ -76,7 +72,7 @@ func (k *Keeper) requeue(ctx context.Context, copies []quota.Copy) (kept bool) {
 	var routine []job
 	kept = true
 	for i := range copies {
-		if c := &copies[i]; k.isRoutine(report.OutlineOf(c)) {
+		if c := &copies[i]; k.isRoutine(c) {
 			routine = append(routine, routineJob(c, c.Record.Terms.At))
 		} else {
 			kept = k.syncs.retry(jobFor(c.Account, false)) && kept
@@ -99,8 +95,8 @@ func (k *Keeper) Flush(ctx context.Context) error {
 			return err
 		}
 	}
-	wanted := func(c *quota.Copy) bool { return k.isBehind(report.OutlineOf(c)) || mayBeRoutine(&c.Record) }
-	return sweep(ctx, k.store.ScanRecords, k.syncs.batch, wanted, func(copies []quota.Copy) error {
+	wanted := func(c *quota.Copy) bool { return k.isBehind(c) || mayBeRoutine(&c.Record) }
+	return k.sweep(ctx, k.syncs.batch, wanted, func(copies []quota.Copy) error {
 		jobs := make([]job, len(copies))
 		for i, c := range copies {
 			jobs[i] = jobFor(c.Account, false)
@@ -133,7 +129,7 @@ func (k *Keeper) ReportAll(ctx context.Context) error {
 	if !k.Supported() || !k.ledger.HasLedger() {
 		return nil
 	}
-	return sweep(ctx, k.store.ScanRecords, k.pace.batch, func(c *quota.Copy) bool { return !c.Record.Empty() }, func(copies []quota.Copy) error {
+	return k.sweep(ctx, k.pace.batch, func(c *quota.Copy) bool { return !c.Record.Empty() }, func(copies []quota.Copy) error {
 		jobs := make([]job, len(copies))
 		for i, c := range copies {
 			jobs[i] = job{Usage: usageOf(c.Account, c.Record), version: c.Version}
@@ -144,17 +140,14 @@ func (k *Keeper) ReportAll(ctx context.Context) error {
 	})
 }
 
-// scanner visits records of the store, possibly concurrently.
-type scanner func(ctx context.Context, visit func(quota.Copy)) error
-
-// sweep runs a scan and passes the wanted records on in batches, one at a time. It stops at the first error.
-func sweep(ctx context.Context, scan scanner, size func() int, wanted func(*quota.Copy) bool, send func([]quota.Copy) error) error {
+// sweep scans the store and passes the wanted records on in batches, one at a time. It stops at the first error.
+func (k *Keeper) sweep(ctx context.Context, size func() int, wanted func(*quota.Copy) bool, send func([]quota.Copy) error) error {
 	scanning, stop := context.WithCancel(ctx)
 	defer stop()
 	var mu sync.Mutex
 	var batch []quota.Copy
 	var failure error
-	err := scan(scanning, func(c quota.Copy) {
+	err := k.store.ScanRecords(scanning, func(c quota.Copy) {
 		mu.Lock()
 		defer mu.Unlock()
 		if failure != nil || !wanted(&c) {
