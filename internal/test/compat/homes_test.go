@@ -4,6 +4,8 @@ package compat
 
 import (
 	"fmt"
+	"os"
+	"path/filepath"
 	"testing"
 	"time"
 
@@ -12,6 +14,24 @@ import (
 
 	weirv1 "github.com/weirhq/weir/gen/weir/v1"
 )
+
+// quotasSchema is that of the first release that accepts a borrowWait above 300ms.
+const quotasSchema = 4
+
+// homePolicies writes a policy file and returns its path. Nothing refills during a test, so all counts are exact.
+// The longest borrowWait keeps a check from passing on credit after a slow heartbeat.
+func homePolicies(t *testing.T) string {
+	t.Helper()
+	borrowWait := "2s"
+	if schema < quotasSchema {
+		borrowWait = "300ms"
+	}
+	path := filepath.Join(t.TempDir(), "homes.yaml")
+	require.NoError(t, os.WriteFile(path, fmt.Appendf(nil, `policies:
+  - { id: follows, match: { policy: follows }, key: [customer], capacity: 90, refillPerDay: 90, borrowWait: %s, onStoreFailure: local }
+`, borrowWait), 0o600))
+	return path
+}
 
 // homeOf returns the region that a look names as the home of a customer's bucket, or "".
 func homeOf(t *testing.T, via *server, name string) string {
@@ -29,7 +49,7 @@ func TestHomesStayWithinTheLimitThroughARollback(t *testing.T) {
 	t.Parallel()
 	c := newCluster(t)
 	coordinator := c.coordinator(t, released, "old")
-	c.admin(t, released, coordinator, "policy apply -f testdata/homes.yaml")
+	c.admin(t, released, coordinator, "policy apply -f "+homePolicies(t))
 	nodes := make([]*server, 3)
 	replace := func(binary string, which ...int) {
 		for _, i := range which {
