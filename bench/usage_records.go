@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"io"
 	"strconv"
-	"strings"
 	"time"
 
 	"golang.org/x/sync/errgroup"
@@ -92,7 +91,7 @@ func copyRecord(ctx context.Context, redis *harness.Redis) error {
 	return err
 }
 
-// idleRegion measures the scan for records whose jobs were lost, and the size of a record.
+// idleRegion measures the scan for records whose jobs were lost.
 func idleRegion(ctx context.Context, out io.Writer, weir string) error {
 	return harness.WithGroup(ctx, func(group *harness.Group) error {
 		w, err := startWorld(ctx, group, weir, layout{joined: true, coordinator: true}, 1)
@@ -117,11 +116,8 @@ func idleRegion(ctx context.Context, out io.Writer, weir string) error {
 		if err != nil {
 			return err
 		}
-		info, err := w.stores[0].Do(ctx, "INFO", "memory")
-		_, used, _ := strings.Cut(info, "used_memory:")
-		bytes, _ := strconv.ParseFloat(strings.Fields(used + " 0")[0], 64)
-		fmt.Fprintf(out, "\nAn idle region and its coordinator use %.1f %% of a core when they are empty, and %.1f %% with a million quota records of %.0f bytes each.\n",
-			empty.micros/empty.seconds/1e4, full.micros/full.seconds/1e4, bytes/1e6)
-		return err
+		fmt.Fprintf(out, "\nAn idle region and its coordinator use %.1f %% of a core when they are empty, and %.1f %% with a million quota records.\n",
+			empty.micros/empty.seconds/1e4, full.micros/full.seconds/1e4)
+		return nil
 	})
 }

@@ -19,8 +19,8 @@ const (
 	spare = 4. / 3 // what to have for each unit of the expected load: peaks come, and nodes fail
 	cores = 4      // of the nodes to recommend
 	// bytesPerBucket is what TestKeysLeaveNoTraceInANode finds with a million keys, and bytesPerRecord what
-	// bench/usage.sh finds with a million records.
-	bytesPerBucket, bytesPerRecord = 201, 282
+	// `chaos/quota.sh scale` finds with a million records in three regions.
+	bytesPerBucket, bytesPerRecord = 201, 355
 	// bytesPerHomeCopy is a bucket that is away from its learned home, which BenchmarkHomeMemory measures. The home is smaller.
 	bytesPerHomeCopy = 310
 	// defaultLedgerRows keeps four cores of PostgreSQL half busy, at the 80 µs that a row costs them in bench/usage.sh.
