@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"io"
+	"os"
 	"strconv"
 	"time"
 
@@ -17,11 +18,15 @@ import (
 const startingCustomers = 100_000
 
 // periodStarts compares how soon two programs have the first usage of many customers in PostgreSQL.
+// The release's row goes to standard error, since the manual describes only this version.
 func periodStarts(ctx context.Context, out io.Writer, weir, released string) error {
 	fmt.Fprintf(out, "\n| %d customers start a period in three regions | all answered after (s) | all in PostgreSQL after (s) |\n|---|--:|--:|\n", startingCustomers)
-	for _, program := range [][2]string{{"this version", weir}, {"the last release", released}} {
+	for _, program := range []struct {
+		name, path string
+		out        io.Writer
+	}{{"this version", weir, out}, {"the last release", released, os.Stderr}} {
 		err := harness.WithGroup(ctx, func(group *harness.Group) error {
-			w, err := startWorld(ctx, group, program[1], layout{joined: true, coordinator: true}, 3)
+			w, err := startWorld(ctx, group, program.path, layout{joined: true, coordinator: true}, 3)
 			if err != nil {
 				return err
 			}
@@ -33,11 +38,11 @@ func periodStarts(ctx context.Context, out io.Writer, weir, released string) err
 			if err := w.awaitRows(ctx, startingCustomers); err != nil {
 				return err
 			}
-			fmt.Fprintf(out, "| %s | %.0f | %.0f |\n", program[0], answered.Seconds(), time.Since(began).Seconds())
+			fmt.Fprintf(program.out, "| %s | %.0f | %.0f |\n", program.name, answered.Seconds(), time.Since(began).Seconds())
 			return nil
 		})
 		if err != nil {
-			return fmt.Errorf("period start, %s: %w", program[0], err)
+			return fmt.Errorf("period start, %s: %w", program.name, err)
 		}
 	}
 	return nil
