@@ -75,6 +75,49 @@ func TestAQuietCustomerCostsFewScripts(t *testing.T) {
 	}
 }
 
+func TestSmallUsageReachesAllRegionsUnlessItIsRoutine(t *testing.T) {
+	for name, c := range map[string]struct {
+		policy    string
+		older     bool
+		elsewhere int64
+	}{
+		"routine":          {"onStoreFailure: open", false, 1},
+		"an older process": {"onStoreFailure: open", true, 4},
+		"never waits":      {"onStoreFailure: open, borrowWait: 0s", false, 4},
+	} {
+		withLedger(t, monthly(1_000_000, c.policy), func(t *testing.T, w *world, l *ledger) {
+			w.passing(t, 1, "a")
+			require.Equal(t, 1, l.billed())
+			w.noRoutine.Store(c.older)
+			w.passing(t, 3, "a")
+			time.Sleep(5 * time.Second)
+			var used []int64
+			for _, region := range []string{"b", "c"} {
+				store, _ := w.any(region).Store.(regional.RecordStore)
+				require.NoError(t, store.ScanRecords(t.Context(), func(c quota.Copy) { used = append(used, c.Record.Used()) }))
+			}
+			assert.Equal(t, []int64{c.elsewhere, c.elsewhere}, used, name)
+			assert.Equal(t, 4, l.billed(), name)
+		})
+	}
+}
+
+func TestUsageThatAFullQueueDroppedStillArrives(t *testing.T) {
+	const customers = 52_000
+	l := &ledger{records: map[string]quota.Record{}}
+	lone(t, monthly(10_000, ""), l, func(t *testing.T, node *regional.Limiter, _ *faulty) {
+		for i := range customers {
+			a, err := node.Check(t.Context(), regional.Request{Attributes: attributes{"k": strconv.Itoa(i)}, Cost: 1})
+			require.NoError(t, err)
+			require.True(t, a.Allowed)
+		}
+		time.Sleep(10 * time.Second)
+		require.Less(t, l.used(), customers, "the queue is bounded")
+		time.Sleep(time.Minute)
+		assert.Equal(t, customers, l.used())
+	})
+}
+
 func TestOneNodeReportsABusyRecord(t *testing.T) {
 	withLedger(t, monthly(1_000_000, ""), func(t *testing.T, w *world, l *ledger) {
 		w.passing(t, 1, "a")
@@ -223,6 +266,8 @@ func TestTheFirstChecksOfAPeriodNeedNotWait(t *testing.T) {
 				for _, a := range answers {
 					if a.Allowed {
 						admitted++
+					} else {
+						assert.Equal(t, regional.ByDeadline, a.Verdicts[len(a.Verdicts)-1].Source, mode)
 					}
 				}
 				switch {

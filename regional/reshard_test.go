@@ -61,6 +61,7 @@ func TestAMigratingSlotIsDecidedAndReported(t *testing.T) {
 	assert.InDelta(t, 100-8, check("old", regional.Request{ID: "last"}).Verdicts[1].Remaining, 0.5)
 
 	require.NoError(t, node.FlushUsage(t.Context()))
+	assert.Equal(t, 8, l.used(), "after a drain")
 	l.mu.Lock()
 	clear(l.records)
 	l.mu.Unlock()

@@ -31,6 +31,8 @@ type world struct {
 	distances map[string]time.Duration
 	// basicReceipts says that a node of 0.3.0 runs.
 	basicReceipts bool
+	// noRoutine says that a node or a coordinator of 0.3.0 runs.
+	noRoutine atomic.Bool
 	// Calls between regions, and between the nodes of one.
 	regionCalls, neighbourCalls atomic.Int64
 }
