@@ -71,7 +71,7 @@ func savePlans(t *testing.T, page guide.Page) string {
 
 func signUpWithoutKeys(t *testing.T, page guide.Page, env ...string) {
 	t.Helper()
-	section := page.Section(t, "If your app verifies keys itself")
+	section := page.Section(t, "If your app verifies API keys")
 	assert.Equal(t, section.Blocks(t, "text")[0], run(t, python.program(t, section, env...)))
 }
 

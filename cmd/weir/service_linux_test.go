@@ -33,7 +33,7 @@ func TestTheServiceReadsItsKeys(t *testing.T) {
 	page := guide.Read(t, "../../docs/guides/secure-a-cluster.md").Replace(underRoot...).Replace(
 		"groupadd --system weir-keys", "", "weir-keys", strconv.Itoa(group), "systemctl", "true", "postgres://weir@localhost/weir", database)
 	script := "install " + guide.Build(t, "cmd/weir") + "/weir .; PATH=$PWD:$PATH; mkdir -m 777 state\n" +
-		page.Section(t, "Create a certificate and a cluster secret").Blocks(t, "sh")[0] + page.Section(t, "Give the keys to the systemd unit").Blocks(t, "sh")[0]
+		page.Section(t, "Create a certificate and a cluster secret").Blocks(t, "sh")[0] + page.Section(t, "Give the credentials to the systemd unit").Blocks(t, "sh")[0]
 	shell := func(script string) *exec.Cmd {
 		cmd := exec.CommandContext(t.Context(), "bash", "-ec", script)
 		cmd.Dir = g.Dir
