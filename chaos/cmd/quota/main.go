@@ -8,6 +8,7 @@ import (
 	"fmt"
 	"os"
 	"os/signal"
+	"runtime/debug"
 	"syscall"
 )
 
@@ -19,6 +20,7 @@ func main() {
 	flag.StringVar(&b.current, "weir", "bin/weir", "binary under test")
 	flag.StringVar(&b.released, "released", "", "binary of the release without quotas")
 	flag.Parse()
+	debug.SetGCPercent(800) // the heap is small, and the servers need the CPU
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
 	var err error
 	switch flag.Arg(0) {
