@@ -115,7 +115,10 @@ func (p peers) SyncQuotas(ctx context.Context, region string, usage []quota.Usag
 
 func (p peers) DecideQuota(ctx context.Context, region string, r regional.QuotaRequest) (regional.QuotaDecision, error) {
 	return remote(ctx, p, region, func(l *regional.Limiter) (regional.QuotaDecision, error) {
+		p.w.mu.Lock()
 		defer time.Sleep(p.w.homeDelay)
+		p.w.homeDelay += p.w.homeDelayGrowth
+		p.w.mu.Unlock()
 		return l.DecideQuota(ctx, r)
 	})
 }

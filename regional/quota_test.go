@@ -196,12 +196,51 @@ func TestASilentRegionIsAwaitedOnce(t *testing.T) {
 func TestALateDecisionIsNotBilledTwice(t *testing.T) {
 	for _, region := range []string{"a", "b"} {
 		withLedger(t, monthly(100, ""), func(t *testing.T, w *world, l *ledger) {
-			w.mu.Lock()
-			w.homeDelay = 2 * time.Second
-			w.mu.Unlock()
+			w.delayHomes(2*time.Second, 0)
 			require.True(t, w.ask(t, region, regional.Request{Cost: 40}).Allowed)
 			assert.Equal(t, 40, l.billed())
 		})
+	}
+}
+
+func (w *world) delayHomes(first, growth time.Duration) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	w.homeDelay, w.homeDelayGrowth = first, growth
+}
+
+func TestAHomeThatFallsBehindLeavesNoUnitsUnused(t *testing.T) {
+	withLedger(t, monthly(900, ""), func(t *testing.T, w *world, l *ledger) {
+		requests := make([]request, 900)
+		for i := range requests {
+			requests[i] = request{at: time.Duration(i) * ms / 2, region: w.names[i%3], cost: 1}
+		}
+		w.delayHomes(0, 10*ms)
+		assert.Equal(t, 900, chaos.Count(w.play(customer, requests)).Allowed)
+		assert.Equal(t, 900, l.billed())
+	})
+}
+
+func TestACheckStopsWaitingForAHomeThatAnswersOnlyOthers(t *testing.T) {
+	for deadline, longest := range map[time.Duration]time.Duration{time.Minute: 4500 * ms, 3 * time.Second: 2700 * ms, 1600 * ms: 1500 * ms} {
+		for _, region := range []string{"a", "b"} {
+			withLedger(t, monthly(100, ""), func(t *testing.T, w *world, _ *ledger) {
+				w.delayHomes(8*time.Second, 0)
+				others := make([]request, 50)
+				for i := range others {
+					others[i] = request{at: time.Duration(i) * 100 * ms, region: region, cost: 1}
+				}
+				go w.play(attributes{"k": "other"}, others)
+				time.Sleep(500 * ms)
+				ctx, cancel := context.WithTimeout(t.Context(), deadline)
+				defer cancel()
+				began := time.Now()
+				a, err := w.any(region).Check(ctx, regional.Request{Attributes: customer, Cost: 40})
+				require.NoError(t, err)
+				assert.True(t, a.Allowed)
+				assert.LessOrEqual(t, time.Since(began), longest)
+			})
+		}
 	}
 }
 

@@ -25,8 +25,8 @@ type world struct {
 	lose   float64       // the part of calls between regions whose question or answer is lost, and as many come late
 	random *rand.Rand
 	mu     sync.Mutex
-	// homeDelay holds back the decisions of a quota's home region.
-	homeDelay time.Duration
+	// homeDelay holds back the decisions of a quota's home region, and grows with each.
+	homeDelay, homeDelayGrowth time.Duration
 	// distances replaces oneWay for pairs of regions such as "ab".
 	distances map[string]time.Duration
 	// basicReceipts says that a node of 0.3.0 runs.

@@ -82,14 +82,35 @@ func (k *Keeper) CallerLeft(ctx context.Context) bool {
 	return ctx.Err() != nil && !errors.Is(context.Cause(ctx), ErrBorrowWait) && !k.Partitioned()
 }
 
-// lateDecision is how long a home's answer is still expected after its check has gone on without it.
-const lateDecision = 4 * time.Second
+const (
+	// lateDecision is how long after its timeout a home's answer is still expected.
+	lateDecision = 4 * time.Second
+	// slowDecision is the part of that for which a check waits if the home is only slow.
+	slowDecision = 3 * time.Second
+)
 
 var errStoppedWaiting = errors.New("stopped waiting for the decision")
 
-// awaitDecision waits for a decision until ctx ends. The decision runs on, and if it
+// homePatience returns a function that says how much longer a check waits for its home. The timeout starts again with
+// each call that the home answers, because deciding here as well would charge the check twice for a while. Those charges
+// deny other checks, and double the work of a cluster that is already slow.
+func (k *Keeper) homePatience(ctx context.Context, home string, timeout time.Duration) func() time.Duration {
+	began, health, extension := time.Now(), k.regionHealth(home), slowDecision
+	if deadline, ok := ctx.Deadline(); ok { // half a timeout is kept for deciding here
+		extension = max(0, min(extension, deadline.Sub(began)-timeout*3/2))
+	}
+	return func() time.Duration {
+		left := timeout - time.Since(began)
+		if answered := health.answered.Load(); answered != nil {
+			left += max(0, min(extension, answered.Sub(began)))
+		}
+		return left
+	}
+}
+
+// awaitDecision waits for a decision until ctx or the patience ends. The decision runs on, and if it
 // admits too late, its charge is returned so that the check is not billed twice.
-func (k *Keeper) awaitDecision(ctx context.Context, r Request, decide func(context.Context, Request) (Decision, error)) (Decision, error) {
+func (k *Keeper) awaitDecision(ctx context.Context, r Request, patience func() time.Duration, decide func(context.Context, Request) (Decision, error)) (Decision, error) {
 	type reply struct {
 		decision Decision
 		err      error
@@ -106,13 +127,16 @@ func (k *Keeper) awaitDecision(ctx context.Context, r Request, decide func(conte
 			}
 		}
 	})
-	select {
-	case <-ctx.Done():
-		close(left)
-		return Decision{}, errStoppedWaiting
-	case got := <-replies:
-		return got.decision, got.err
+	for wait := patience(); wait > 0 && ctx.Err() == nil; wait = patience() {
+		select {
+		case <-ctx.Done():
+		case <-time.After(wait):
+		case got := <-replies:
+			return got.decision, got.err
+		}
 	}
+	close(left)
+	return Decision{}, errStoppedWaiting
 }
 
 // AskHome asks the key's home among the regions that answer, and decides here if it cannot be reached.
@@ -126,12 +150,13 @@ func (k *Keeper) AskHome(ctx context.Context, r Request) (Decision, error) {
 		return k.decideHere(ctx, r)
 	}
 	timeout := 2 * cluster.PeerTimeout(k.self.Policy(r.Account.Policy))
-	waiting, cancel := context.WithTimeout(ctx, timeout)
-	defer cancel()
-	d, err := k.awaitDecision(waiting, r, func(ctx context.Context, r Request) (Decision, error) {
+	d, err := k.awaitDecision(ctx, r, k.homePatience(ctx, home, timeout), func(ctx context.Context, r Request) (Decision, error) {
 		calling, cancel := context.WithTimeout(ctx, timeout+lateDecision)
 		defer cancel()
 		d, err := k.peers.DecideQuota(calling, home, r)
+		if err == nil {
+			k.regionHealth(home).answered.Store(new(time.Now()))
+		}
 		if k.metrics.Asked(home, err); !d.Record.Empty() && (!d.Admitted || d.Incomplete) {
 			// The home's sync brought its charge here, but not the return.
 			_, _ = k.updateRecord(ctx, quota.Update{Account: r.Account, Merge: d.Record})
