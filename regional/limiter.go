@@ -88,7 +88,7 @@ func New(c Config) *Limiter {
 	l.records = records.New(records.Config{
 		Self: &l.self, Store: store, Reports: extras.Reports, Peers: recordAdapter{l}, Ledger: recordAdapter{l}, Work: l.work, Metrics: l.metrics,
 	})
-	l.callsField = hidden.Of(internalCalls{Visit: l.visit, SyncQuotas: l.records.SyncQuotas})
+	l.callsField = hidden.Of(extra.Calls[Transfer, Level]{Visit: l.visit, SyncQuotas: l.records.SyncQuotas})
 	if ledger, ok := c.Ledger.(backlogLedger); ok {
 		ledger.TellBacklog(l.records.Backlog)
 	}

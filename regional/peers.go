@@ -8,8 +8,7 @@ import (
 
 	"github.com/weirhq/weir/internal/base/background"
 	"github.com/weirhq/weir/internal/base/hidden"
-	"github.com/weirhq/weir/internal/model/home"
-	"github.com/weirhq/weir/internal/model/report"
+	"github.com/weirhq/weir/internal/model/extra"
 	"github.com/weirhq/weir/internal/model/take"
 	"github.com/weirhq/weir/quota"
 	"github.com/weirhq/weir/regional/internal/tokens"
@@ -65,15 +64,8 @@ func (l *Limiter) transferIn(ctx context.Context, region string, t Transfer) (Le
 	return Level{Balance: quota.Balance{Moved: moved, Left: left}, Share: 1 / float64(len(l.Peers.Regions()))}, err
 }
 
-type (
-	// internalCalls are the calls between Weir's own nodes that are no part of this package's API.
-	internalCalls = struct {
-		Visit      func(context.Context, Transfer, home.Message) (Level, home.Reply, error)
-		SyncQuotas func(context.Context, []quota.Usage) []report.Result[quota.Record]
-	}
-	// callsField offers them to the server of calls between nodes.
-	callsField = hidden.Field[internalCalls]
-)
+// callsField offers the calls that are no part of this package's API to the server of calls between nodes.
+type callsField = hidden.Field[extra.Calls[Transfer, Level]]
 
 // basicPeers stands in for Peers that are not RegionPeers.
 type basicPeers struct{}

@@ -1,4 +1,4 @@
-// Package extra lists what the store of package lua offers to Weir's own nodes, beyond the released interfaces.
+// Package extra lists what the store of package lua and the limiter offer to Weir's own nodes, beyond the released interfaces.
 package extra
 
 import (
@@ -7,6 +7,7 @@ import (
 	"github.com/weirhq/weir/internal/base/hidden"
 	"github.com/weirhq/weir/internal/model/home"
 	"github.com/weirhq/weir/internal/model/report"
+	"github.com/weirhq/weir/quota"
 )
 
 // Store holds the further interfaces of a store.
@@ -22,4 +23,10 @@ type Store struct {
 func Of(store any) Store {
 	s, _ := hidden.Get[Store](store)
 	return s
+}
+
+// Calls are a limiter's further answers to other regions. Transfer and Level are the types of package regional, which imports this one.
+type Calls[Transfer, Level any] struct {
+	Visit      func(context.Context, Transfer, home.Message) (Level, home.Reply, error)
+	SyncQuotas func(context.Context, []quota.Usage) []report.Result[quota.Record]
 }

@@ -9,8 +9,7 @@ import (
 
 	weirv1 "github.com/weirhq/weir/gen/weir/v1"
 	"github.com/weirhq/weir/internal/base/background"
-	"github.com/weirhq/weir/internal/model/home"
-	"github.com/weirhq/weir/internal/model/report"
+	"github.com/weirhq/weir/internal/model/extra"
 	"github.com/weirhq/weir/internal/rpc/wire"
 	"github.com/weirhq/weir/quota"
 	"github.com/weirhq/weir/regional"
@@ -20,10 +19,7 @@ import (
 type Server struct{ Limiter *regional.Limiter }
 
 // Calls are a Limiter's answers to the methods of Client with these names. hidden.Value finds them.
-type Calls = struct {
-	Visit      func(context.Context, regional.Transfer, home.Message) (regional.Level, home.Reply, error)
-	SyncQuotas func(context.Context, []quota.Usage) []report.Result[quota.Record]
-}
+type Calls = extra.Calls[regional.Transfer, regional.Level]
 
 // Borrow answers a neighbour's short check.
 func (p Server) Borrow(ctx context.Context, m *weirv1.Loan) (*weirv1.BorrowResponse, error) {
