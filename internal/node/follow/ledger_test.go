@@ -10,6 +10,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	weirv1 "github.com/weirhq/weir/gen/weir/v1"
 	"github.com/weirhq/weir/gen/weir/v1/weirv1connect"
 	"github.com/weirhq/weir/internal/node/follow"
 	"github.com/weirhq/weir/internal/rpc/control"
@@ -73,5 +74,51 @@ func TestRecoveryGoesOnAfterAPanic(t *testing.T) {
 		go follow.NewLedgerClient(nil, nil).Recover(t.Context(), follow.Recovery{Store: store})
 		time.Sleep(time.Minute)
 		require.Greater(t, store.reads.Load(), int64(1))
+	})
+}
+
+type noCheckpoints struct{ follow.CheckpointStore }
+
+func (noCheckpoints) Checkpoints(context.Context) ([]int64, error) { return nil, nil }
+
+// openRecovery is a coordinator that asks for a recovery until a node says that it is done.
+type openRecovery struct {
+	http.Handler
+	done atomic.Bool
+}
+
+func (o *openRecovery) ReportUsage(_ context.Context, r *weirv1.ReportUsageRequest) (*weirv1.ReportUsageResponse, error) {
+	const detected = 7
+	if o.done.Store(r.GetClaim().GetRecoveredUs() == detected); o.done.Load() {
+		return &weirv1.ReportUsageResponse{}, nil
+	}
+	return &weirv1.ReportUsageResponse{RecoverUs: new(int64(detected))}, nil
+}
+
+func (o *openRecovery) RoundTrip(r *http.Request) (*http.Response, error) {
+	w := httptest.NewRecorder()
+	o.ServeHTTP(w, r)
+	return w.Result(), nil
+}
+
+func TestARecoveryIsDoneOnlyAfterAPassWithoutAnError(t *testing.T) {
+	simtime.Test(t, func(t *testing.T) {
+		coordinator := &openRecovery{}
+		_, coordinator.Handler = weirv1connect.NewLedgerServiceHandler(coordinator, serve.Options())
+		var passes atomic.Int64
+		client := follow.NewLedgerClient(&http.Client{Transport: coordinator}, []string{"http://coordinator"})
+		go client.Recover(t.Context(), follow.Recovery{Region: "us", Node: "us-1", Store: noCheckpoints{}, ReportAll: func(context.Context) error {
+			time.Sleep(12 * time.Second)
+			if passes.Add(1) <= 2 {
+				return quota.ErrUnavailable
+			}
+			return nil
+		}})
+		time.Sleep(35 * time.Second)
+		require.EqualValues(t, 2, passes.Load())
+		require.False(t, coordinator.done.Load())
+		time.Sleep(time.Minute)
+		require.EqualValues(t, 3, passes.Load())
+		require.True(t, coordinator.done.Load())
 	})
 }
