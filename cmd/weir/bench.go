@@ -30,7 +30,7 @@ var benchLimit = chaos.Limit{Capacity: 500, Refill: 100}
 const (
 	offerFor = 2 * time.Second
 	maxRate  = 100_000 // one computer hardly sends more
-	sharing  = 200     // clients with one key
+	sharing  = 200     // clients with one bucket
 )
 
 // bench measures nodes as their users see them.
@@ -193,7 +193,7 @@ func (b *bench) offer(ctx context.Context, nodes []chaos.Node, rate, clients int
 	return l, ctx.Err()
 }
 
-// table measures at parts of the peak, and with clients who share one key.
+// table measures at parts of the peak, and with clients who share one bucket.
 func (b *bench) table(ctx context.Context, peak int) error {
 	fmt.Fprintln(b.out, "| load | offered/s | decided/s | p50 | p95 | p99 | failure mode | shed | failed |\n|---|---|---|---|---|---|---|---|---|")
 	for _, percent := range []int{25, 50, 100, 300} {
@@ -212,7 +212,7 @@ func (b *bench) table(ctx context.Context, peak int) error {
 	}
 	l, err := b.offer(ctx, nodes, max(sharing, peak/2), sharing)
 	v := chaos.Judge(benchLimit, l.answers)
-	fmt.Fprintf(b.out, "\n%d clients who share one key sent %d checks. Its limit is %d, and %d were admitted: %.1f %%.\n",
+	fmt.Fprintf(b.out, "\n%d clients who share one bucket sent %d checks. Its limit is %d, and %d were admitted: %.1f %%.\n",
 		sharing, v.Checks, v.Central, v.Allowed, 100*float64(v.Allowed)/float64(v.Central))
 	return err
 }

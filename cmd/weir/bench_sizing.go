@@ -42,7 +42,7 @@ type expectation struct {
 
 func (e *expectation) register(f *pflag.FlagSet) {
 	f.Float64Var(&e.ChecksPerSecond, "checks-per-second", 1e6, "expected load of all regions, for the sizing")
-	f.Float64Var(&e.Customers, "keys", 10e6, "expected number of active keys or customers, for the sizing")
+	f.Float64Var(&e.Customers, "keys", 10e6, "expected number of active subjects, such as customers, for the sizing")
 	f.IntVar(&e.Regions, "regions", 1, "number of regions that share the load, for the sizing")
 	f.Float64Var(&e.shardScripts, "shard-scripts-per-second", 0, "scripts of one token bucket that a Redis shard runs, for the sizing (default: as measured)")
 	f.Float64Var(&e.ledgerRows, "postgres-rows-per-second", defaultLedgerRows, "usage records that PostgreSQL can write, for the sizing")
@@ -95,19 +95,19 @@ func (e *expectation) print(out io.Writer, perCore, perShard float64) {
 	}
 	shards := max(1, math.Ceil(checks*cost.RedisTime/perShard))
 	// Every region holds a copy of each quota record.
-	perKey := float64(w.RateLimits*bytesPerBucket)/regions + float64(w.Meters*bytesPerRecord)
+	perSubject := float64(w.RateLimits*bytesPerBucket)/regions + float64(w.Meters*bytesPerRecord)
 
 	where := "on"
 	if e.Regions > 1 {
 		where = fmt.Sprintf("in %d regions, per region, on", e.Regions)
 	}
-	fmt.Fprintf(out, "\nSizing for %.0f checks/s %s %.0f keys, with a third more throughput as headroom:\n\n| resource | needed | basis |\n|---|---|---|\n", e.ChecksPerSecond, where, e.Customers)
+	fmt.Fprintf(out, "\nSizing for %.0f checks/s %s %.0f subjects, with a third more throughput as headroom:\n\n| resource | needed | basis |\n|---|---|---|\n", e.ChecksPerSecond, where, e.Customers)
 	fmt.Fprintf(out, "| nodes with %d cores | %.0f | %s |\n", cores, nodes, nodeBasis)
 	fmt.Fprintf(out, "| Redis shards, each with a replica | %.0f | %.0f calls/s per shard%s |\n", shards, perShard, times(cost.RedisTime))
-	fmt.Fprintf(out, "| memory per shard | %.0f MB | %.0f bytes per key |\n", math.Ceil(e.Customers*perKey/shards/1e6), perKey)
+	fmt.Fprintf(out, "| memory per shard | %.0f MB | %.0f bytes per subject |\n", math.Ceil(e.Customers*perSubject/shards/1e6), perSubject)
 	if e.Regions > 1 && w.RateLimits > 0 { // every region then holds a copy
-		perKey := float64(w.RateLimits*bytesPerHomeCopy + w.Meters*bytesPerRecord)
-		fmt.Fprintf(out, "| the same, if every bucket has a learned home | %.0f MB | %.0f bytes per key |\n", math.Ceil(e.Customers*perKey/shards/1e6), perKey)
+		perSubject := float64(w.RateLimits*bytesPerHomeCopy + w.Meters*bytesPerRecord)
+		fmt.Fprintf(out, "| the same, if every bucket has a learned home | %.0f MB | %.0f bytes per subject |\n", math.Ceil(e.Customers*perSubject/shards/1e6), perSubject)
 	}
 	if e.Regions > 1 {
 		fmt.Fprintf(out, "| traffic to other regions | %.0f Mbit/s | %.0f bytes per check |\n", math.Ceil(checks*cost.Bytes*8/1e6), cost.Bytes)
