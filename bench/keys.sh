@@ -8,7 +8,7 @@
 #	ONLY     regular expression that selects lines by name
 #	RELEASE  a commit, such as 37c41b7, on which each line is played as well
 #
-# With none of them set, it plays every table of that page, which takes 25 minutes.
+# With none of them set, it plays the tables of that page, and four more on stderr, which takes 25 minutes.
 cd "$(dirname "$0")/.."
 . chaos/processes.sh
 
@@ -21,12 +21,14 @@ if [ -z "${RTT:-}${REGIONS:-}${SUITES:-}" ]; then
 	}
 	table 'Three regions, 100 ms round trip' SUITES=usual
 	table 'Customers in one region, after their first burst' SUITES=later
-	table 'The same in five regions' SUITES=later REGIONS=5
 	table 'Customers who stray or move, after their first burst' SUITES=roaming
-	table 'The error of `remaining`' SUITES=remaining
-	table 'Three regions, 230 ms round trip' SUITES=distance RTT=230ms
-	table 'Three regions, round trips of 70, 150 and 230 ms' SUITES=distance RTT=70ms,150ms,230ms
 	table 'Five regions, 230 ms round trip' SUITES=distance RTT=230ms REGIONS=5
+	{
+		table 'Customers in one of five regions, after their first burst' SUITES=later REGIONS=5
+		table 'The error of `remaining`' SUITES=remaining
+		table 'Three regions, 230 ms round trip' SUITES=distance RTT=230ms
+		table 'Three regions, round trips of 70, 150 and 230 ms' SUITES=distance RTT=70ms,150ms,230ms
+	} >&2
 	exit
 fi
 [[ ${REGIONS:=3} == [3-9] ]] || { echo "REGIONS must be 3 to 9" >&2 && exit 2; }
