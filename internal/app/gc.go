@@ -20,6 +20,9 @@ const (
 	defaultGrowth = 100
 )
 
+// maxWorkingHeap is the most bytes to which workingGrowth applies. More is usage that waits for a slow ledger, and counts as data.
+const maxWorkingHeap = 64 << 20
+
 // coordinatorHeadroom is the most bytes of garbage for which a coordinator exceeds defaultGrowth.
 const coordinatorHeadroom = 64 << 20
 
@@ -41,6 +44,7 @@ func paceGC(ctx context.Context, growth func(live float64) int) {
 }
 
 func gcPercent(live, data float64) int {
+	data = max(data, live-maxWorkingHeap)
 	return int(workingGrowth - (workingGrowth-dataGrowth)*data/max(live, data, 1))
 }
 

@@ -2,6 +2,8 @@ package records
 
 import (
 	"context"
+	"fmt"
+	"runtime"
 	"strconv"
 	"sync/atomic"
 	"testing"
@@ -76,4 +78,38 @@ func TestHeldRecordsAreBounded(t *testing.T) {
 		}
 		assert.Equal(t, 50_000, k.held.count())
 	})
+}
+
+// BenchmarkFullQueues measures the heap of a node whose ledger takes nothing, after twice the records that it can queue.
+func BenchmarkFullQueues(b *testing.B) {
+	heap := func() float64 {
+		var m runtime.MemStats
+		runtime.GC()
+		runtime.ReadMemStats(&m)
+		return float64(m.HeapAlloc) / 1e6
+	}
+	for b.Loop() {
+		k := New(Config{Self: &cluster.Self{}, Work: background.NewGroup(), Metrics: observe.NewMetrics(nil)})
+		queues := []*jobQueue{k.routine, k.unbounded, k.firsts, k.syncs, k.reports}
+		for _, q := range queues {
+			q.delay, q.run = time.Hour, func(context.Context, []job) {}
+		}
+		empty, sizes := heap(), []float64{}
+		for i := range 2 * report.MaxQueued {
+			customer := fmt.Sprintf("customer-%09d", i)
+			account := quota.Account{Key: fmt.Sprintf("rl:{%016x}:calls#quota:month:2027-01", i), Customer: []string{customer}}
+			record := quota.Record{Writers: map[string]quota.Counts{"us-east@0123456789": {Spent: 1}}, Terms: quota.Terms{Plans: make([]quota.Plan, 1)}}
+			k.recent.note(&account, func(s *seen) { s.terms = record.Terms })
+			k.routine.add(jobFor(account, false))
+			for _, q := range queues[1:] {
+				q.add(job{Usage: quota.Usage{Account: account, Record: record.Merge(record)}})
+			}
+			if (i+1)%report.MaxQueued == 0 {
+				sizes = append(sizes, heap()-empty)
+			}
+		}
+		b.ReportMetric(sizes[0], "MB")
+		b.ReportMetric(sizes[1]/sizes[0], "twice/full")
+		k.work.Close()
+	}
 }
