@@ -16,6 +16,6 @@ size() { # PLAN FLAG...
 		--sizing-policies "$logs/plans.yaml" --request "plan=$1" "${@:2}"
 }
 machine
-size rate | sed '/^```/,/^```/d'
+size rate | sed '/^```/,/^```/d; s/^Sizing/Rate limit only. &/'
 echo
-size monthly --stop "kill -9 $(lab pid redis-2)" | sed -n '/^Sizing/,$p' | sed 's/^After `kill.*/After one shard is killed:/'
+size monthly --stop "kill -9 $(lab pid redis-2)" | sed -n '/^Sizing/,$p' | sed 's/^Sizing/With the monthly quota. &/; s/^After `kill.*/After one shard is killed:/'
