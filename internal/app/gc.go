@@ -20,7 +20,7 @@ const (
 	defaultGrowth = 100
 )
 
-// maxWorkingHeap is the most bytes to which workingGrowth applies. More is usage that waits for a slow ledger, and counts as data.
+// maxWorkingHeap is the most bytes to which workingGrowth applies. The rest, such as usage that waits for a slow ledger, grows as data does.
 const maxWorkingHeap = 64 << 20
 
 // coordinatorHeadroom is the most bytes of garbage for which a coordinator exceeds defaultGrowth.
