@@ -71,6 +71,7 @@ node:
   # Gateways use HTTP/2 only for grpc. Set https if callers start TLS themselves behind a mesh sidecar.
   grpcAppProtocol: grpc
   # Set no CPU limit: throttling pauses a node for longer than the Redis deadline.
+  # With many quotas, request 1Gi: usage waits in memory while PostgreSQL falls behind.
   resources:
     requests: { cpu: "1", memory: 256Mi }
   extraArgs: []
