@@ -13,6 +13,7 @@ import (
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
+	"github.com/weirhq/weir/chaos"
 	"github.com/weirhq/weir/quota"
 	"github.com/weirhq/weir/regional"
 )
@@ -79,6 +80,33 @@ func TestAnEstimateRecoversFromLostReports(t *testing.T) {
 		require.Equal(t, 3, w.passing(t, 3, "c"))
 		time.Sleep(3 * time.Second)
 		assert.InDelta(t, 46, w.ask(t, "c", regional.Request{}).Verdicts[0].Remaining, 3)
+	})
+}
+
+func TestARepairDoesNotCountAReportInTransitTwice(t *testing.T) {
+	inWorld(t, policyWith("capacity: 900, refillPerMinute: 600, subBuckets: 2"), func(t *testing.T, w *world) {
+		w.oneWay = 50 * time.Millisecond
+		central := chaos.NewCentral(chaos.Limit{Capacity: 900, Refill: 10})
+		spend := func(region string, cost int64) {
+			require.True(t, w.ask(t, region, regional.Request{Cost: cost}).Allowed)
+			central.Charge(time.Now(), float64(cost))
+		}
+		w.silence("c")
+		for range 10 {
+			spend("a", 20)
+		}
+		time.Sleep(2 * time.Second)
+		w.silence("")
+		spend("c", 30)
+		// While c repairs its estimate, b spends in steps that are large enough to be reported, but not urgent.
+		for range 10 {
+			spend("b", 26)
+			time.Sleep(250 * time.Millisecond)
+		}
+		time.Sleep(time.Second)
+		excess := w.ask(t, "c", regional.Request{}).Verdicts[0].Remaining - central.Left(time.Now())
+		assert.GreaterOrEqual(t, excess, -0.01)
+		assert.Less(t, excess, 93.0)
 	})
 }
 

@@ -228,14 +228,15 @@ func (k *Bank) checkEstimate(b Bucket, place *cluster.Placement, excess float64)
 }
 
 // reconcile corrects the estimate if several surveys find it wrong. Tokens in transit are in no
-// part, so the survey that found most is the best one.
+// part, so the survey that found most is the best one. A report in transit looks like a lost one, but
+// is subtracted when it arrives. The most spent between two surveys is therefore left uncorrected.
 func (k *Bank) reconcile(ctx context.Context, b Bucket, place *cluster.Placement) {
 	if _, running := k.estimates.reconciling.LoadOrStore(b.Key, true); running {
 		return
 	}
 	defer k.estimates.reconciling.Delete(b.Key)
-	least, total, pause := math.Inf(1), 0.0, reconcilePause
-	for range reconcileSurveys {
+	least, total, inTransit, pause := math.Inf(1), 0.0, 0.0, reconcilePause
+	for i := range reconcileSurveys {
 		if !k.work.Sleep(pause) {
 			return
 		}
@@ -245,7 +246,13 @@ func (k *Bank) reconcile(ctx context.Context, b Bucket, place *cluster.Placement
 		if !ok || !drifted(b, excess) {
 			return
 		}
+		if i > 0 {
+			inTransit = max(inTransit, total-parts[0].Estimate.Total)
+		}
 		least, total = min(least, excess), parts[0].Estimate.Total
+	}
+	if least > 0 {
+		least = max(0, least-inTransit)
 	}
 	k.tally(ctx, b, place, quota.Tally{Kind: quota.Measured, Amount: total - least})
 }
