@@ -78,7 +78,7 @@ func startNginx(t *testing.T, config guide.Page, node, app string) (address stri
 	t.Helper()
 	address = testenv.Address(t)
 	config = config.Replace(
-		"weir:8081", node, "app:3000", app, "listen 80;", "listen "+address+";", " 100ms", " 20s", " 400ms", " 20s",
+		"weir:8081", node, "app:3000", app, "listen 80;", "listen "+address+";", " 100ms", " 20s", " 400ms", " 20s", "timeoutMs=350", "timeoutMs=19000",
 		"http {", "http { access_log off;")
 	nginx := exec.CommandContext(t.Context(), "nginx", "-e", "stderr", "-g", "daemon off; pid nginx.pid;", "-p", ".", "-c", "nginx.conf")
 	nginx.Dir = t.TempDir()

@@ -1,6 +1,7 @@
 package gateway
 
 import (
+	"context"
 	"errors"
 	"net/http"
 	"net/netip"
@@ -55,7 +56,7 @@ func (f *forwardAuth) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		return
 	}
 	if o.ineffective != "" {
-		f.log.Warn(ctx, "a forward-auth option has no effect; use legacy=true, undecided=200, deny=403 or trust=listed", "option", o.ineffective)
+		f.log.Warn(ctx, "a forward-auth option has no effect; use legacy=true, undecided=200, deny=403, trust=listed, or whole milliseconds as in timeoutMs=350", "option", o.ineffective)
 	}
 	if r.Header.Get("X-Forwarded-Method") == "" || r.Header.Get("X-Forwarded-Uri") == "" {
 		f.log.Warn(ctx, "a gateway does not send X-Forwarded-Method and X-Forwarded-Uri, which policies on route need", "peer", r.RemoteAddr)
@@ -64,6 +65,11 @@ func (f *forwardAuth) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	if err != nil {
 		o.refuse(w, headers.Invalid(err.Error()))
 		return
+	}
+	if o.timeout > 0 {
+		var cancel context.CancelFunc
+		ctx, cancel = context.WithTimeout(ctx, o.timeout)
+		defer cancel()
 	}
 	res, err := f.limiter.Check(ctx, check)
 	for _, h := range res.GetHeaders() {

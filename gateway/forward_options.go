@@ -7,6 +7,7 @@ import (
 	"net/url"
 	"strconv"
 	"strings"
+	"time"
 
 	"golang.org/x/net/http/httpguts"
 
@@ -27,7 +28,9 @@ type forwardOptions struct {
 	failOpen    bool
 	denyWith403 bool // for nginx, which accepts no 429 and drops the body
 	listedOnly  bool
-	// ineffective is a switch with an unknown value. It is still a valid attribute, so it is only logged.
+	// timeout is the deadline of a check, or 0 for none. Proxies do not send theirs.
+	timeout time.Duration
+	// ineffective is an option with an unknown value. It is still a valid attribute, so it is only logged.
 	ineffective string
 }
 
@@ -60,7 +63,21 @@ func parseForwardOptions(text string) (*forwardOptions, error) {
 	o.failOpen = o.switched("undecided", "200", "503")
 	o.denyWith403 = o.switched("deny", "403", "429")
 	o.listedOnly = o.switched("trust", "listed", "private")
+	o.timeout = o.milliseconds("timeoutMs")
 	return o, nil
+}
+
+// milliseconds takes a positive duration out of the attributes, and returns 0 without one.
+func (o *forwardOptions) milliseconds(name string) time.Duration {
+	value, given := o.attributes[name]
+	if ms, err := strconv.ParseInt(value, 10, 32); err == nil && ms > 0 {
+		delete(o.attributes, name)
+		return time.Duration(ms) * time.Millisecond
+	}
+	if given {
+		o.ineffective = name + "=" + value
+	}
+	return 0
 }
 
 // switched takes a two-valued option out of the attributes, and reports whether it is on.

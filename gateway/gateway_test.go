@@ -167,10 +167,11 @@ func TestMappedHeaders(t *testing.T) {
 
 func TestOptionsAreNoAttributes(t *testing.T) {
 	h := gateway.PrivateForwardAuth(limiter(t, `policies:
-  - { id: none, except: [{ deny: "*" }, { trust: "*" }, { legacy: "*" }, { undecided: "*" }], capacity: 0, onStoreFailure: local }`))
-	assert.Equal(t, 403, forward(t, h, "deny=403&trust=listed&legacy=true&undecided=200").Code)
+  - { id: none, except: [{ deny: "*" }, { trust: "*" }, { legacy: "*" }, { undecided: "*" }, { timeoutMs: "*" }], capacity: 0, onStoreFailure: local }`))
+	assert.Equal(t, 403, forward(t, h, "deny=403&trust=listed&legacy=true&undecided=200&timeoutMs=20000").Code)
 	assert.Equal(t, 429, forward(t, h, "deny=429&trust=private&legacy=false&undecided=503").Code)
 	assert.Equal(t, 200, forward(t, h, "trust=high").Code, "another value is an attribute")
+	assert.Equal(t, 200, forward(t, h, "timeoutMs=0").Code)
 }
 
 // Nothing in the path or the headers makes a working node answer 5xx, on which gateways fail open.

@@ -2,6 +2,7 @@ package gateway_test
 
 import (
 	"bufio"
+	"context"
 	"fmt"
 	"io"
 	"net"
@@ -20,6 +21,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/weirhq/weir/gateway"
+	weirv1 "github.com/weirhq/weir/gen/weir/v1"
 	"github.com/weirhq/weir/headers"
 	"github.com/weirhq/weir/internal/test/testenv"
 	"github.com/weirhq/weir/internal/test/testenv/guide"
@@ -36,7 +38,7 @@ var programs = map[string][]string{
 }
 
 // patient keeps a busy machine from looking like an outage.
-var patient = strings.NewReplacer(" 100ms", " 20s", " 400ms", " 20s", " 0.4s", " 20s", "timeout: 1s", "timeout: 20s")
+var patient = strings.NewReplacer(" 100ms", " 20s", " 400ms", " 20s", " 0.4s", " 20s", "timeout: 1s", "timeout: 20s", "timeoutMs=350", "timeoutMs=19000")
 
 const hourly = `policies: [{ id: free, match: { plan: free }, key: [apiKey], capacity: 2, refillPerHour: 1, onStoreFailure: local }]`
 
@@ -255,6 +257,25 @@ func TestReverseProxiesFailOpen(t *testing.T) {
 		passes("Weir cannot decide")
 		s.weir.Close()
 		passes("Weir is gone")
+	})
+}
+
+// waitingLimiter is a node whose checks wait for another region for as long as they may.
+type waitingLimiter struct{ gateway.Limiter }
+
+func (l waitingLimiter) Check(ctx context.Context, r *weirv1.CheckRequest) (*weirv1.CheckResponse, error) {
+	<-ctx.Done()
+	return l.Limiter.Check(context.WithoutCancel(ctx), r)
+}
+
+func TestACheckThatWaitsDoesNotFailOpen(t *testing.T) {
+	eachProxy(t, func(t *testing.T, file string) {
+		config := shipped(t, file)
+		require.Contains(t, config, "timeoutMs=350")
+		require.Regexp(t, `(read_timeout|header_timeout|timeout server) 400ms`, config)
+		s := newSite(t, starter(file), strings.Replace(patient.Replace(config), "timeoutMs=19000", "timeoutMs=350", 1))
+		s.answer(gateway.PrivateForwardAuth(waitingLimiter{limiter(t, hourly)}))
+		assert.Equal(t, []int{200, 200, 429}, s.statuses(t, 3, "/"))
 	})
 }
 
