@@ -138,6 +138,21 @@ func TestABurstSharesOneRound(t *testing.T) {
 	})
 }
 
+// With a round for every 10 ms of this burst, five regions would need 120 calls.
+func TestALongBurstJoinsTheRoundThatFetchesEverything(t *testing.T) {
+	atDistances(t, "capacity: 40, refillPerSecond: 10", func(t *testing.T, w *world) {
+		assert.Equal(t, 38, chaos.Count(w.play(customer, spread(38, 5*ms))).Allowed)
+		assert.LessOrEqual(t, int(w.regionCalls.Load()), 60)
+	})
+}
+
+// This bucket refills twice within a round trip, so one round at a time would fetch too little.
+func TestRoundsOverlapForAFastBucket(t *testing.T) {
+	atDistances(t, "capacity: 100, refillPerSecond: 1000", func(t *testing.T, w *world) {
+		assert.InEpsilon(t, 1600, chaos.Count(w.play(customer, spread(1600, time.Second/800))).Allowed, 0.005)
+	})
+}
+
 func TestALoneCheckDoesNotWaitForABurst(t *testing.T) {
 	inWorld(t, daily, func(t *testing.T, w *world) {
 		began := time.Now()

@@ -167,6 +167,16 @@ func (q *borrowQueue) depart(r *round) {
 	}
 }
 
+// makeFinal opens a departed round to further waiters, until enough has refilled to be worth another round.
+func (q *borrowQueue) makeFinal(r *round) {
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	if r.final = true; q.gathering == nil {
+		q.gathering = r
+		time.AfterFunc(q.pauseLocked(), func() { q.arrive(r) })
+	}
+}
+
 // arrive closes a round to further waiters.
 func (q *borrowQueue) arrive(r *round) {
 	q.mu.Lock()

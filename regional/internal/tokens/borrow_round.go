@@ -32,8 +32,8 @@ type round struct {
 	// previous is closed when the round before has ended; nil for the first.
 	previous <-chan struct{}
 	done     chan struct{}
-	// final marks the round of an overloaded key. It fetches everything, and waiters
-	// join it in flight, since a round of their own would find nothing.
+	// final marks the round of an overloaded key or of a long burst. It fetches everything, and
+	// waiters join it in flight, since a round of their own would find nothing.
 	final bool
 	// repeat says that the round has taken over the waiters of another.
 	repeat atomic.Bool
@@ -181,7 +181,12 @@ func atOnceIf(needed bool) urgency {
 
 // widen makes the request of a part ask for enough to spare the next checks a round, and says how urgent it is.
 func (b *borrower) widen(request *Transfer, place *cluster.Placement, own regionLevel, waiting bool) urgency {
-	request.Keep, request.Fraction = b.loan.Keep, 1/float64(len(b.self.Active()))
+	evenShare := 1 / float64(len(b.self.Active()))
+	request.Keep, request.Fraction = b.loan.Keep, evenShare
+	// Each lender is asked for all that a round lacks, so rounds that together lack an even part empty all of them.
+	if all := b.queue.missingInAll(); waiting && all > request.Amount+epsilon && all >= evenShare*request.Capacity {
+		b.queue.makeFinal(b.round)
+	}
 	switch {
 	case waiting && (b.round.final || b.queue.drainsFast()):
 		request.Fraction = 1
