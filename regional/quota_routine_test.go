@@ -231,6 +231,51 @@ func TestUsageWithoutABoundDoesNotWaitForASlowLedger(t *testing.T) {
 	})
 }
 
+// timingOutLedger takes 5 s for a report while it is slow. The third takes 17 s, and fails.
+type timingOutLedger struct {
+	*ledger
+	slow    atomic.Bool
+	reports atomic.Int64
+	refused atomic.Int64 // records
+}
+
+func (l *timingOutLedger) ReportUsage(ctx context.Context, usage []quota.Usage) ([]quota.Record, error) {
+	if l.slow.Load() {
+		time.Sleep(5 * time.Second)
+		if l.reports.Add(1) == 3 {
+			time.Sleep(12 * time.Second)
+			l.refused.Store(int64(len(usage)))
+			return nil, context.DeadlineExceeded
+		}
+	}
+	return l.ledger.ReportUsage(ctx, usage)
+}
+
+func TestOneTimeoutOfASlowLedgerDoesNotBackUpTheQueue(t *testing.T) {
+	withLedger(t, monthly(10_000, ""), func(t *testing.T, w *world, l *ledger) {
+		const customers = 3000
+		slow := &timingOutLedger{ledger: l}
+		w.each(func(node *regional.Limiter) { node.Ledger = slow })
+		checkAll := func() {
+			for i := range customers {
+				_, _ = w.nodes["a"][0].Check(t.Context(), regional.Request{Attributes: attributes{"k": strconv.Itoa(i)}, Cost: 1})
+			}
+		}
+		checkAll()
+		require.Equal(t, customers, l.billed())
+		w.regionCalls.Store(0)
+		slow.slow.Store(true)
+		checkAll()
+		time.Sleep(time.Minute)
+		require.Less(t, l.used(), 2*customers)
+		require.Positive(t, slow.refused.Load())
+		assert.Equal(t, slow.refused.Load(), w.regionCalls.Load(), "only the failed report is backed up")
+		slow.slow.Store(false)
+		time.Sleep(time.Minute)
+		assert.Equal(t, 2*customers, l.used())
+	})
+}
+
 // checkInAHurry checks with Envoy's default deadline.
 func checkInAHurry(t *testing.T, node *regional.Limiter, of attributes) regional.Answer {
 	t.Helper()

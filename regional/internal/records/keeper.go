@@ -83,8 +83,9 @@ type Keeper struct {
 	regions                           atomic.Pointer[regionList]
 	decisions, comparisons, handovers flights
 	scans                             sync.Once
-	// ledgerDown says that the last report failed, and ledgerLate that the last read took too long for a check.
+	// ledgerDown says that a report failed and none has succeeded since it began, and ledgerLate that the last read took too long for a check.
 	ledgerDown, ledgerLate atomic.Bool
+	ledgerReplies          atomic.Int64 // counts the reports that succeeded
 	warnings               throttle.Log
 }
 

@@ -107,16 +107,22 @@ func (k *Keeper) report(ctx context.Context, usage []quota.Usage, timeout time.D
 			cancel()
 		}
 	})()
-	began := time.Now()
+	began, replies := time.Now(), k.ledgerReplies.Load()
 	records, err := k.ledger.ReportUsage(calling, usage)
 	k.pace.adapt(len(usage), time.Since(began))
 	if err == nil && len(records) != len(usage) {
 		err = fmt.Errorf("the ledger returned %d records for %d", len(records), len(usage))
 	}
-	if k.ledgerDown.Store(err != nil); err != nil {
+	if err != nil {
+		// A ledger that has answered other reports meanwhile is only slow. Backing up the whole queue would add to the load.
+		if k.ledgerReplies.Load() == replies {
+			k.ledgerDown.Store(true)
+		}
 		k.warnings.Warn(ctx, "cannot report quota usage; it is kept and reported later", "region", k.self.Region, "error", err)
 		return nil, err
 	}
+	k.ledgerReplies.Add(1)
+	k.ledgerDown.Store(false)
 	return records, nil
 }
 
