@@ -209,6 +209,22 @@ func TestAHomeServesAFewStraysAndEndsAtMore(t *testing.T) {
 	})
 }
 
+func TestADeniedStrayCostsNothing(t *testing.T) {
+	t.Parallel()
+	for _, next := range []string{"a", "b", "c"} {
+		follow(t, 3, chaos.Limit{Capacity: 100, Refill: 100. / 86400}, func(w *following) {
+			require.Equal(t, 30, w.admits("a", 30))
+			time.Sleep(time.Second)
+			require.Equal(t, "haa", w.roles())
+			a, _ := w.check("b", 80, 0)
+			assert.False(t, a.Allowed)
+			assert.InDelta(t, 70, a.Verdicts[0].Remaining, 0.1)
+			time.Sleep(time.Second)
+			assert.Equal(t, 70, w.admits(next, 80), next)
+		})
+	}
+}
+
 func TestAHomeFollowsACustomerWhoMoves(t *testing.T) {
 	t.Parallel()
 	follow(t, 3, perSecond, func(w *following) {

@@ -214,11 +214,11 @@ func (q *borrowQueue) takeArrivals() (waiters int) {
 	return waiters
 }
 
-// forgetLenders drops the replies from the time when the bucket was divided.
-func (q *borrowQueue) forgetLenders() {
+// forgetLendersBut drops the replies from the time when the bucket was divided. That of the home stays, for the return of its tokens.
+func (q *borrowQueue) forgetLendersBut(home string) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
-	clear(q.lenders)
+	maps.DeleteFunc(q.lenders, func(region string, _ regionLevel) bool { return region != home })
 }
 
 // missing is what the waiters of one round lack. Held tokens count for the earliest waiter.

@@ -113,7 +113,7 @@ func (b *borrower) withdrawOwn(ctx context.Context, step home.Step) (own regionL
 		own = b.transferIn(ctx, b.self.Region, t)
 	}
 	if own.Role == home.Home || own.Role == home.Away {
-		b.queue.forgetLenders()
+		b.queue.forgetLendersBut(own.At)
 	}
 	return own
 }
