@@ -249,7 +249,7 @@ func decodeScalar(n *yaml.Node, out reflect.Value) bool {
 		if number, ok := parseNumber(text); ok && strings.ContainsAny(text, "kKM") {
 			text = number.FloatString(9)
 		}
-	case *bool:
+	case *bool, **bool:
 	default:
 		return n.Decode(target) == nil
 	}

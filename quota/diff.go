@@ -5,6 +5,7 @@ import (
 	"maps"
 	"reflect"
 	"slices"
+	"strconv"
 	"strings"
 
 	"go.yaml.in/yaml/v4"
@@ -66,6 +67,9 @@ func (p *Policy) defaultOf(field string) string {
 		return choices[field][0]
 	case field == "borrowWait":
 		return DefaultBorrowWait.String()
+	case field == "overdraft":
+		_, prevented := p.overdraftObstacle()
+		return strconv.FormatBool(!prevented)
 	case field == "lease" && p.Algorithm == Concurrency && !p.Unlimited:
 		return DefaultLease.String()
 	case field == "meter":

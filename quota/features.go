@@ -20,6 +20,7 @@ var features = []struct {
 	{"matchList", func(p *Policy) bool { return len(p.MatchAny) > 0 }},
 	{"maxWait", func(p *Policy) bool { return p.MaxWait != 0 }},
 	{"onMissingKey", func(p *Policy) bool { return p.OnMissingKey != "" && p.OnMissingKey != MissingShare }},
+	{"overdraft", func(p *Policy) bool { return p.Overdraft != nil }},
 	{"overflow", func(p *Policy) bool { return p.Overflow != "" }},
 	{"quota", func(p *Policy) bool { return p.Algorithm == Quota }},
 	{"routePattern", anyPattern(func(attribute, pattern string) bool {

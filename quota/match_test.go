@@ -172,6 +172,7 @@ func TestFeatures(t *testing.T) {
 		`key: route, ignoreRouteCase: true`:  "ignoreRouteCase",
 		`description: Free plan`:             "description",
 		`secret: [k]`:                        "secret",
+		`overdraft: false`:                   "overdraft",
 		`maxWait: 30s`:                       "maxWait",
 		`borrowWait: 1s, onMissingKey: skip`: "longBorrowWait onMissingKey",
 		`algorithm: quota, unit: tokens`:     "quota unit",

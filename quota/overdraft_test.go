@@ -1,0 +1,43 @@
+package quota_test
+
+import (
+	"testing"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/weirhq/weir/internal/model/home"
+	"github.com/weirhq/weir/quota"
+)
+
+func TestOverdraftIsAcceptedOnlyWhereItHasAnEffect(t *testing.T) {
+	const usual = "key: k, onStoreFailure: local, "
+	for fields, obstacle := range map[string]string{
+		usual + "borrowWait: 1ms":        "",
+		"key: k, onStoreFailure: open":   "",
+		"key: k, onStoreFailure: closed": "onStoreFailure: closed",
+		"onStoreFailure: local":          "no key",
+		usual + "scope: regional":        "scope: regional",
+		usual + "scope: replicated":      "scope: replicated",
+		usual + "enforcement: leased":    "enforcement: leased",
+		usual + "subBuckets: 2":          "subBuckets",
+		usual + "maxWait: 1s":            "maxWait",
+		usual + "borrowWait: 0s":         "borrowWait: 0s",
+		usual + "algorithm: sliding-log": "is for algorithm token-bucket",
+	} {
+		before := parse(t, "- { id: p, limit: 60/min, "+fields+" }")
+		p := before[0]
+		require.Equal(t, obstacle == "", home.Learned(&p) && p.Algorithm == "" && p.MaxWait == 0, fields)
+		if obstacle == "" {
+			after := parse(t, "- { id: p, limit: 60/min, overdraft: 'false', "+fields+" }")
+			require.Equal(t, []string{"p: overdraft true (default) -> false"}, quota.Diff(before, after))
+			continue
+		}
+		for _, value := range []bool{true, false} {
+			p.Overdraft = &value
+			problems := p.Validate()
+			require.Len(t, problems, 1, fields)
+			require.Equal(t, "overdraft", problems[0].Path)
+			require.Contains(t, problems[0].Reason, obstacle)
+		}
+	}
+}
