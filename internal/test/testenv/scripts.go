@@ -37,6 +37,10 @@ func ScriptsBehind(tb testing.TB, open func() <-chan struct{}) *lua.Store {
 func scripts(tb testing.TB, redis *miniredis.Miniredis, open func() <-chan struct{}) *lua.Store {
 	tb.Helper()
 	redis.ClockTTL(true)
+	in, err := newInterpreter(redis)
+	if err != nil {
+		tb.Fatal(err)
+	}
 	store := lua.New(lua.Options{
 		Addrs: []string{"127.0.0.1:6379"},
 		Dialer: func(context.Context, string, string) (net.Conn, error) {
@@ -47,12 +51,12 @@ func scripts(tb testing.TB, redis *miniredis.Miniredis, open func() <-chan struc
 				go func() { _, _ = io.Copy(io.Discard, silent) }()
 				return conn, nil
 			}
-			conn, err := redis.Dial()
-			return &buffered{Conn: conn, open: open}, err
+			return &buffered{Conn: in.dial(), open: open}, nil
 		},
 	}, nil)
 	tb.Cleanup(func() {
 		_ = store.Close()
+		in.front.Close()
 		redis.Close()
 		time.Sleep(300 * time.Millisecond) // until go-redis has stopped looking at the cluster; no time at all in a bubble
 	})
