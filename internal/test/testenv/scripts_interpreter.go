@@ -74,7 +74,13 @@ func (in *interpreter) serve(c *server.Peer, command string, args ...string) boo
 			in.run(c, hash, args[1:])
 		}
 	case "EVALSHA":
-		in.run(c, args[0], args[1:])
+		// miniredis lacks the script, but sees the call, so that a test can count it or make it fail.
+		_, err := in.ask(append([]string{command}, args...))
+		if in.scripts[args[0]] == nil || !strings.HasPrefix(err.Error(), "NOSCRIPT") {
+			c.WriteError(err.Error())
+		} else {
+			in.run(c, args[0], args[1:])
+		}
 	default:
 		in.back.Dispatch(c, append([]string{command}, args...))
 	}
@@ -101,17 +107,10 @@ func (in *interpreter) load(source string) (hash string, err error) {
 }
 
 func (in *interpreter) run(c *server.Peer, hash string, args []string) {
-	// miniredis lacks the script, but sees the call, so that a test can count it or make it fail.
-	_, err := in.ask(append([]string{"EVALSHA", hash}, args...))
-	script := in.scripts[hash]
-	if script == nil || !strings.HasPrefix(err.Error(), "NOSCRIPT") {
-		c.WriteError(err.Error())
-		return
-	}
 	keys, _ := strconv.Atoi(args[0])
 	in.setList("KEYS", args[1:1+keys])
 	in.setList("ARGV", args[1+keys:])
-	in.state.Push(in.state.NewFunctionFromProto(script))
+	in.state.Push(in.state.NewFunctionFromProto(in.scripts[hash]))
 	if err := in.state.PCall(0, 1, nil); err != nil {
 		c.WriteError("ERR " + err.Error())
 		return
