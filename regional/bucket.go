@@ -5,10 +5,10 @@ import (
 	"fmt"
 	"time"
 
-	"github.com/weirhq/weir/internal/model/home"
 	"github.com/weirhq/weir/quota"
 	"github.com/weirhq/weir/regional/internal/memstore"
 	"github.com/weirhq/weir/regional/internal/tokens"
+	"github.com/weirhq/weir/regional/internal/tokens/parts"
 )
 
 // tokenBucket is the algorithm token-bucket.
@@ -28,8 +28,8 @@ func (tokenBucket) plan(l *Limiter, c *charge, k *check) {
 	}
 }
 
-func (c *charge) attempt() tokens.Attempt {
-	return tokens.Attempt{Need: c.need, Cost: c.entry.Cost, Charged: c.state == charged, Leased: c.route == viaLease}
+func (c *charge) attempt() parts.Attempt {
+	return parts.Attempt{Need: c.need, Cost: c.entry.Cost, Charged: c.state == charged, Leased: c.route == viaLease}
 }
 
 func (tokenBucket) interpret(l *Limiter, c *charge, r quota.Result) {
@@ -37,15 +37,10 @@ func (tokenBucket) interpret(l *Limiter, c *charge, r quota.Result) {
 	switch {
 	case c.source == ByFailure:
 		borrows = borrows && c.onFailure == quota.Local && c.Share < 1
-	case c.home.State.Role == home.Home:
-		borrows = false
-	case c.home.State.Role == home.Away:
-		borrows, c.remaining = true, l.tokens.RemainingAtHome(&c.Placed)
+	case c.Follows:
+		c.remaining, borrows = l.tokens.Homes.Remaining(&c.Placed, c.attempt(), &r, &c.home)
 	case borrows:
 		c.remaining = l.tokens.Remaining(&c.Placed, c.attempt(), &r)
-	}
-	if c.home.Due && !(borrows && c.state == denied) { // a short check opens a round anyway
-		l.tokens.ClaimSoon(&c.Placed)
 	}
 	if c.state != denied {
 		return
@@ -72,14 +67,16 @@ func (c *charge) refillWait(l *Limiter) time.Duration {
 
 func (tokenBucket) resolve(ctx context.Context, l *Limiter, c *charge) {
 	var b tokens.Borrowed
-	if state := c.home.State; state.Role == home.Away {
-		c.source = ByHome
-		b, c.remaining = l.tokens.Stray(ctx, &c.Placed, c.attempt(), state.At)
+	atHome := false
+	if c.Follows {
+		b, c.remaining, atHome = l.tokens.Homes.Borrow(ctx, &c.Placed, c.attempt(), c.remaining, &c.home)
 	} else {
 		b, c.remaining = l.tokens.Borrow(ctx, &c.Placed, c.attempt(), c.remaining)
-		if b.Granted || c.source != ByFailure {
-			c.source = ByBorrowed
-		}
+	}
+	if atHome {
+		c.source = ByHome
+	} else if b.Granted || c.source != ByFailure {
+		c.source = ByBorrowed
 	}
 	switch {
 	case b.Granted:
@@ -139,7 +136,7 @@ func (tokenBucket) reset(ctx context.Context, l *Limiter, c *charge) error {
 		return fmt.Errorf("callers wait in line for another %s, and a full bucket would hand out their turns again", wait.Round(time.Millisecond))
 	}
 	if c.Follows {
-		return l.tokens.Reset(ctx, &c.Placed)
+		return l.tokens.Homes.Reset(ctx, &c.Placed)
 	}
 	keys := []quota.Entry{{Key: c.Key}}
 	for i := range c.Policy.SubBuckets {

@@ -100,7 +100,7 @@ func (l *Limiter) TransferLocal(ctx context.Context, t Transfer) Level {
 func (l *Limiter) Borrow(ctx context.Context, loan quota.Loan) Borrowed {
 	ctx, cancel := beforeDeadline(ctx) // tokens granted after the neighbour has left would be lost
 	defer cancel()
-	return Borrowed(l.tokens.Serve(ctx, loan))
+	return Borrowed(l.tokens.Rounds.Serve(ctx, loan))
 }
 
 // Forget drops this node's cached denial of a key.

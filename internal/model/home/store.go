@@ -70,6 +70,11 @@ type Visit struct {
 type Outcome struct {
 	quota.Balance
 	Reply
+	Effect
+}
+
+// Effect is what only the store's own region learns of a Visit.
+type Effect struct {
 	Event Event
 	// Claim is set when the event is Claimed or Renewing.
 	Claim Claim

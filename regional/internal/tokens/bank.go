@@ -1,11 +1,14 @@
-// Package tokens moves the tokens of rate limits between regions, sub-buckets and nodes:
-// borrowing, learned homes, estimates of the whole bucket, leases, replication and corrections.
+// Package tokens moves the tokens of rate limits between regions, sub-buckets and nodes. It keeps leases
+// and replicas itself, and passes everything else to one of three packages:
+//
+//	round  waiters, cached denials and held tokens
+//	parts  shares, lenders, estimates and takeover
+//	homes  claims, strays and renewal
 package tokens
 
 import (
 	"context"
 	"sync"
-	"sync/atomic"
 
 	"github.com/weirhq/weir/internal/base/background"
 	"github.com/weirhq/weir/internal/base/batch"
@@ -14,32 +17,41 @@ import (
 	"github.com/weirhq/weir/regional/internal/cluster"
 	"github.com/weirhq/weir/regional/internal/memstore"
 	"github.com/weirhq/weir/regional/internal/observe"
+	"github.com/weirhq/weir/regional/internal/tokens/homes"
+	"github.com/weirhq/weir/regional/internal/tokens/parts"
+	"github.com/weirhq/weir/regional/internal/tokens/round"
 )
 
 const epsilon = memstore.Epsilon
 
-// Store holds this region's parts.
-type Store interface {
-	Lend(ctx context.Context, l quota.Loan) (moved, left float64, err error)
-	// Tracks reports whether LendTracked may be called.
-	Tracks() bool
-	LendTracked(ctx context.Context, l quota.Loan, tracking quota.Tracking, tally quota.Tally) (quota.Balance, error)
-}
+// The types of the calls between nodes, which package regional documents.
+type (
+	// Bucket is regional.Bucket.
+	Bucket = parts.Bucket
+	// Op is regional.Op.
+	Op = parts.Op
+	// Transfer is regional.Transfer.
+	Transfer = parts.Transfer
+	// Level is regional.Level.
+	Level = parts.Level
+	// Notice is regional.Notice.
+	Notice = parts.Notice
+	// Borrowed is regional.Borrowed.
+	Borrowed = round.Borrowed
+)
 
 // Peers reaches the banks of other nodes.
 type Peers interface {
-	Transfer(ctx context.Context, region string, t Transfer) (Level, error)
+	parts.Peers
+	homes.Peers
 	Borrow(ctx context.Context, node string, l quota.Loan) (Borrowed, error)
-	TransferLocal(ctx context.Context, node string, t Transfer) (Level, error)
 	Forget(ctx context.Context, node string, n Notice) error
-	// KeepHomes reports whether all nodes know learned homes. Transfer then carries a message that names its sender.
-	KeepHomes() bool
 }
 
 // Config holds the dependencies of a Bank.
 type Config struct {
 	Self  *cluster.Self
-	Store Store
+	Store parts.Store
 	// Homes is nil for a store that knows no learned homes.
 	Homes home.Store
 	Peers Peers
@@ -49,37 +61,73 @@ type Config struct {
 	Metrics *observe.Metrics
 }
 
-// Bank is one node's state of token buckets.
+// Bank is one node's state of token buckets. Its methods replace those of parts.Keeper where a bucket's home matters.
 type Bank struct {
+	*parts.Keeper
+	// Homes serves the buckets whose placement says Follows.
+	Homes  *homes.Keeper
+	Rounds *round.Borrower
+
 	self    *cluster.Self
-	store   Store
-	homes   home.Store
 	peers   Peers
 	local   *memstore.Store
 	work    *background.Group
 	metrics *observe.Metrics
 
-	shares    atomic.Pointer[map[string]float64]
-	queues    borrowQueues
-	rounds    atomic.Int64 // borrow rounds in flight
-	estimates estimates
-	leases    sync.Map           // *lease by store key
-	turns     [256]atomic.Uint32 // for nextSubBucket, by the hash of a key
-	draws     atomic.Uint64
-	replicas  *batch.Collector[Bucket, float64]
+	leases   sync.Map // *lease by store key
+	replicas *batch.Collector[Bucket, float64]
 }
 
 // New returns a bank in which every policy has an even share.
 func New(c Config) *Bank {
-	k := &Bank{self: c.Self, store: c.Store, homes: c.Homes, peers: c.Peers, local: c.Local, work: c.Work, metrics: c.Metrics}
-	k.SetShares(map[string]float64{})
-	k.estimates.due = batch.New(c.Work, reportEvery, k.sendReports)
+	k := &Bank{self: c.Self, peers: c.Peers, local: c.Local, work: c.Work, metrics: c.Metrics}
+	k.Rounds = round.NewBorrower(round.Config{Self: c.Self, Work: c.Work, Neighbour: c.Peers.Borrow, NewSource: k.newSource, Refused: k.refused})
+	k.Keeper = parts.New(parts.Config{Self: c.Self, Store: c.Store, Peers: c.Peers, Local: c.Local, Work: c.Work, Rounds: k.Rounds, Notify: k.NotifyRegion})
+	if c.Homes != nil {
+		k.Homes = homes.New(homes.Config{
+			Self: c.Self, Store: c.Homes, Peers: c.Peers, Parts: k.Keeper, Rounds: k.Rounds, Work: c.Work, Metrics: c.Metrics, Notify: k.NotifyRegion,
+		})
+		k.UseHomes(k.Homes)
+	}
 	k.replicas = batch.New(c.Work, replicateAfter, k.sendReplicas)
 	return k
 }
 
-// SetShares sets the region's share of each policy.
-func (k *Bank) SetShares(shares map[string]float64) { k.shares.Store(&shares) }
+func (k *Bank) newSource(loan quota.Loan) round.Source {
+	divided := k.NewSource(loan)
+	if divided.Place.Follows {
+		return k.Homes.NewSource(divided)
+	}
+	return divided
+}
 
-// Shares returns the shares last set.
-func (k *Bank) Shares() map[string]float64 { return *k.shares.Load() }
+func (k *Bank) refused(ctx context.Context, loan quota.Loan) {
+	k.metrics.Flooded.Inc()
+	if loan.Want == 0 && k.Homes != nil {
+		k.Homes.Decline(ctx, round.BucketOf(loan))
+	}
+}
+
+// Look reads the parts that a check of this region can spend, nearest first.
+func (k *Bank) Look(ctx context.Context, c *cluster.Placed) []parts.Part {
+	if c.Follows {
+		return k.Homes.Look(ctx, c)
+	}
+	return k.Keeper.Look(ctx, c)
+}
+
+// Correct charges extra tokens, or refunds negative ones, and returns how many it applied.
+func (k *Bank) Correct(ctx context.Context, c *cluster.Placed, extra float64) (float64, error) {
+	nearest := k.TransferIn(ctx, c.Region, Transfer{Bucket: parts.BucketOf(c), Op: parts.Read})
+	switch {
+	case nearest.Err != nil:
+		return 0, cluster.NotApplied(nearest.Err)
+	case c.Follows:
+		return k.Homes.Correct(ctx, c, extra, nearest)
+	}
+	applied, err := k.Keeper.Correct(ctx, c, extra, nearest)
+	if err == nil && c.Policy.Scope == quota.Replicated {
+		k.Replicate(c, applied)
+	}
+	return applied, err
+}

@@ -7,6 +7,7 @@ import (
 
 	"github.com/weirhq/weir/quota"
 	"github.com/weirhq/weir/regional/internal/cluster"
+	"github.com/weirhq/weir/regional/internal/tokens/parts"
 )
 
 // LeaseTime is how long a node keeps tokens that it took ahead.
@@ -48,7 +49,7 @@ func (k *Bank) lockLease(key string) *lease {
 func (k *Bank) TakeLeased(ctx context.Context, c *cluster.Placed, cost float64) (quota.Result, error) {
 	p := k.lockLease(c.Key)
 	defer p.mu.Unlock()
-	p.bucket, p.cost = bucket(c), cost
+	p.bucket, p.cost = parts.BucketOf(c), cost
 	p.demand += cost
 	if p.tokens < cost-epsilon && !p.dry {
 		k.resizeLease(ctx, p, p.demand)
@@ -88,7 +89,7 @@ func (k *Bank) resizeLease(ctx context.Context, p *lease, want float64) {
 		p.dry = false
 		return
 	}
-	level, err := k.Transfer(ctx, Transfer{Bucket: p.bucket, Op: Withdraw, Amount: want - p.tokens})
+	level, err := k.Transfer(ctx, Transfer{Bucket: p.bucket, Op: parts.Withdraw, Amount: want - p.tokens})
 	p.tokens += level.Moved
 	p.failure, p.dry, p.left = err, err != nil || p.tokens < want-epsilon, level.Left
 	if err == nil && p.tokens < p.cost-epsilon {
@@ -98,15 +99,16 @@ func (k *Bank) resizeLease(ctx context.Context, p *lease, want float64) {
 
 // shrinkLease returns the tokens above keep, to other regions if this one has no room.
 func (k *Bank) shrinkLease(ctx context.Context, p *lease, keep float64) {
-	deposit := Transfer{Bucket: p.bucket, Op: Deposit, Amount: p.tokens - keep}
+	deposit := Transfer{Bucket: p.bucket, Op: parts.Deposit, Amount: p.tokens - keep}
 	if p.tokens = keep; deposit.Amount < epsilon {
 		return
 	}
 	level, err := k.Transfer(ctx, deposit)
 	p.left = level.Left
-	if deposit.Amount -= level.Moved; err == nil && deposit.Amount > epsilon && !deposit.hasChosenHome() {
+	deposit.Amount -= level.Moved
+	if err == nil && deposit.Amount > epsilon && !parts.HasChosenHome(deposit.Bucket) {
 		k.work.Go(func() {
-			_, _ = k.depositInTurn(context.Background(), deposit, k.lenders(k.self.Policy(deposit.Policy)))
+			_, _ = k.DepositInTurn(context.Background(), deposit, k.Lenders(k.self.Policy(deposit.Policy)))
 		})
 	}
 }

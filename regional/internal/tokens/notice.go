@@ -4,19 +4,12 @@ import (
 	"context"
 
 	"github.com/weirhq/weir/internal/base/background"
+	"github.com/weirhq/weir/regional/internal/tokens/parts"
 )
-
-// Notice is regional.Notice.
-type Notice struct {
-	Key   string
-	Reset bool
-}
 
 // Forget drops this node's cached denial of a key.
 func (k *Bank) Forget(ctx context.Context, n Notice) {
-	if q := k.queues.find(n.Key); q != nil {
-		q.forget(n)
-	}
+	k.Rounds.Forget(n.Key, n.Reset)
 	held, _ := k.leases.Load(n.Key)
 	if p, ok := held.(*lease); ok {
 		p.forget(n)
@@ -30,7 +23,7 @@ func (k *Bank) Forget(ctx context.Context, n Notice) {
 // the notice denies for at most maxDenialAge.
 func (k *Bank) NotifyRegion(ctx context.Context, n Notice) {
 	k.Forget(ctx, n)
-	ctx, cancel := context.WithTimeout(ctx, neighbourTimeout)
+	ctx, cancel := context.WithTimeout(ctx, parts.NeighbourTimeout)
 	defer cancel()
 	background.Parallel(k.self.Neighbours(), func(_ int, node string) { _ = k.peers.Forget(ctx, node, n) })
 }

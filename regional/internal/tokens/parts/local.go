@@ -1,4 +1,4 @@
-package tokens
+package parts
 
 import (
 	"context"
@@ -7,30 +7,31 @@ import (
 	"github.com/weirhq/weir/quota"
 )
 
-// neighbourTimeout bounds a call that a node of this region answers from memory.
-const neighbourTimeout = 100 * time.Millisecond
+// NeighbourTimeout bounds a call that a node of this region answers from memory.
+const NeighbourTimeout = 100 * time.Millisecond
 
 // TransferLocal applies a transfer to this node's local part of a bucket. It lends no more
 // than is needed now, so that a short store outage cannot move a full part into healthy stores.
 // A part that was rounded up to one token lends nothing.
-func (k *Bank) TransferLocal(ctx context.Context, t Transfer) Level {
-	place := k.placeBucket(k.self.Policy(t.Policy), t.Bucket)
+func (k *Keeper) TransferLocal(ctx context.Context, t Transfer) Level {
+	place := k.PlaceBucket(k.self.Policy(t.Policy), t.Bucket)
 	level := Level{Share: k.self.LocalShare(&place)}
 	if level.Share*t.Capacity >= 1-epsilon {
 		t.Fraction = 0
-		level.Moved, level.Left, _ = k.local.Lend(ctx, t.loanFor(level.Share, level.Share))
+		level.Moved, level.Left, _ = k.local.Lend(ctx, t.LoanFor(level.Share, level.Share))
 	}
 	return level
 }
 
 // transferWithoutStore applies a transfer to the local parts of this region's nodes, in turn.
-func (k *Bank) transferWithoutStore(ctx context.Context, t Transfer) quota.Balance {
+func (k *Keeper) transferWithoutStore(ctx context.Context, t Transfer) quota.Balance {
 	sum := k.TransferLocal(ctx, t).Balance
-	ctx, cancel := context.WithTimeout(ctx, neighbourTimeout)
+	ctx, cancel := context.WithTimeout(ctx, NeighbourTimeout)
 	defer cancel()
 	for _, node := range k.self.Neighbours() {
 		rest := t
-		if rest.Amount -= sum.Moved; rest.Amount < epsilon {
+		rest.Amount -= sum.Moved
+		if rest.Amount < epsilon {
 			break
 		}
 		level, err := k.peers.TransferLocal(ctx, node, rest)

@@ -1,4 +1,4 @@
-package tokens
+package parts
 
 import (
 	"context"
@@ -8,13 +8,11 @@ import (
 	"github.com/weirhq/weir/internal/model/home"
 	"github.com/weirhq/weir/quota"
 	"github.com/weirhq/weir/regional/internal/cluster"
+	"github.com/weirhq/weir/regional/internal/tokens/round"
 )
 
 // Bucket is regional.Bucket. That package documents the types of the calls between nodes.
-type Bucket struct {
-	Policy, Key      string
-	Capacity, Refill float64
-}
+type Bucket = round.Bucket
 
 // Op is regional.Op.
 type Op int
@@ -49,18 +47,18 @@ type Level struct {
 	Share float64
 	// local says that the nodes' local parts stood in for the store.
 	local bool
-	// event is what the transfer did in this region's own store, and claim is the one that it stored.
-	event home.Event
-	claim home.Claim
+	// Effect is set only for this region's own store.
+	home.Effect
 }
 
 // maxDebt is how far below zero a bucket may go.
 const maxDebt = 1e15
 
 // Loan encodes a transfer for stores, and for nodes that only know Lend.
-func (t Transfer) Loan() quota.Loan { return t.loanFor(1, 1) }
+func (t Transfer) Loan() quota.Loan { return t.LoanFor(1, 1) }
 
-func (t Transfer) loanFor(share, refillShare float64) quota.Loan {
+// LoanFor is Loan for a part with these shares of the capacity and the refill.
+func (t Transfer) LoanFor(share, refillShare float64) quota.Loan {
 	loan := quota.Loan{Policy: t.Policy, Key: t.Key, Capacity: share * t.Capacity, Refill: refillShare * t.Refill}
 	switch t.Op {
 	case Withdraw:
@@ -74,10 +72,6 @@ func (t Transfer) loanFor(share, refillShare float64) quota.Loan {
 	return loan
 }
 
-func bucketOf(loan quota.Loan) Bucket {
-	return Bucket{Policy: loan.Policy, Key: loan.Key, Capacity: loan.Capacity, Refill: loan.Refill}
-}
-
 // FromOlderNode gives a step to the transfer of a node that sends no messages, or does not see that all nodes know homes.
 func (t Transfer) FromOlderNode() Transfer {
 	if t.Op == Withdraw || t.Op == Report {
@@ -87,8 +81,8 @@ func (t Transfer) FromOlderNode() Transfer {
 }
 
 // Lend is Transfer for a loan with the numbers of the whole limit. left excludes what the loan says to keep.
-func (k *Bank) Lend(ctx context.Context, loan quota.Loan) (moved, left float64, err error) {
-	t := Transfer{Bucket: bucketOf(loan), Op: Withdraw, Amount: loan.Want, Fraction: loan.Part, Keep: loan.Keep}
+func (k *Keeper) Lend(ctx context.Context, loan quota.Loan) (moved, left float64, err error) {
+	t := Transfer{Bucket: round.BucketOf(loan), Op: Withdraw, Amount: loan.Want, Fraction: loan.Part, Keep: loan.Keep}
 	if loan.Want < 0 {
 		t.Op, t.Amount = Deposit, -loan.Want
 	} else if loan.Keep <= -maxDebt {
@@ -102,8 +96,8 @@ func (k *Bank) Lend(ctx context.Context, loan quota.Loan) (moved, left float64, 
 }
 
 // Transfer applies an operation to this region's part of a bucket.
-func (k *Bank) Transfer(ctx context.Context, t Transfer) (Level, error) {
-	place := k.placeBucket(k.self.Policy(t.Policy), t.Bucket)
+func (k *Keeper) Transfer(ctx context.Context, t Transfer) (Level, error) {
+	place := k.PlaceBucket(k.self.Policy(t.Policy), t.Bucket)
 	var tally quota.Tally
 	if t.Op == Report || t.Op == Replicate {
 		tally = quota.Tally{Kind: quota.SpentElsewhere, Amount: t.Amount}
@@ -114,21 +108,20 @@ func (k *Bank) Transfer(ctx context.Context, t Transfer) (Level, error) {
 		return Level{Balance: k.transferWithoutStore(ctx, t), Reply: level.Reply, Share: place.Share, local: true}, nil
 	}
 	if t.Op == Report && t.Amount < 0 {
-		k.NotifyRegion(ctx, Notice{Key: t.Key})
+		k.notify(ctx, Notice{Key: t.Key})
 	}
 	return level, err
 }
 
-func (k *Bank) transferInStore(ctx context.Context, t Transfer, place *cluster.Placement, tally quota.Tally) (level Level, err error) {
+func (k *Keeper) transferInStore(ctx context.Context, t Transfer, place *cluster.Placement, tally quota.Tally) (level Level, err error) {
 	level.Share = place.Share
-	switch {
 	// A sender that sees a home gets an answer about it, also from a node that does not know the policy yet.
-	case place.Follows || t.From != "" && k.homes != nil && !place.Homed && place.SubBuckets == 1:
-		v := k.newVisit(t, place)
-		v.Tally = tally
-		return k.visit(ctx, t.Bucket, place, v)
+	senderSeesHome := t.From != "" && k.homes != nil && !place.Homed && place.SubBuckets == 1
+	switch {
+	case place.Follows || senderSeesHome:
+		return k.homes.Visit(ctx, t, place, tally)
 	case place.SubBuckets == 1:
-		loan := t.loanFor(place.Share, place.RefillShare())
+		loan := t.LoanFor(place.Share, place.RefillShare())
 		loan.NotIntoDebt = hasLine(k.self.Policy(t.Policy)) // a smaller debt would give the next check a turn that is taken
 		level.Balance, err = k.lendTracked(ctx, loan, place.Tracking, tally)
 	default:
@@ -137,7 +130,7 @@ func (k *Bank) transferInStore(ctx context.Context, t Transfer, place *cluster.P
 	return level, err
 }
 
-func (k *Bank) lendTracked(ctx context.Context, loan quota.Loan, tracking quota.Tracking, tally quota.Tally) (quota.Balance, error) {
+func (k *Keeper) lendTracked(ctx context.Context, loan quota.Loan, tracking quota.Tracking, tally quota.Tally) (quota.Balance, error) {
 	if tracking.Enabled() {
 		return k.store.LendTracked(ctx, loan, tracking, tally)
 	}
@@ -145,15 +138,20 @@ func (k *Bank) lendTracked(ctx context.Context, loan quota.Loan, tracking quota.
 	return quota.Balance{Moved: moved, Left: left}, err
 }
 
-// regionLevel is the outcome of a transfer in one region. After an error the level is zero, apart from StoreDown.
-type regionLevel struct {
+// Reply is the outcome of a transfer in one region. After an error the level is zero, apart from StoreDown.
+type Reply struct {
 	Level
-	region string
-	err    error
+	Region string
+	Err    error
 }
 
-// transferIn applies a transfer in any region.
-func (k *Bank) transferIn(ctx context.Context, region string, t Transfer) regionLevel {
+// TransferHere is TransferIn for this region.
+func (k *Keeper) TransferHere(ctx context.Context, t Transfer) Reply {
+	return k.TransferIn(ctx, k.self.Region, t)
+}
+
+// TransferIn applies a transfer in any region.
+func (k *Keeper) TransferIn(ctx context.Context, region string, t Transfer) Reply {
 	var level Level
 	var err error
 	if region == k.self.Region {
@@ -164,15 +162,15 @@ func (k *Bank) transferIn(ctx context.Context, region string, t Transfer) region
 	if err != nil {
 		level = Level{Reply: home.Reply{StoreDown: level.StoreDown}}
 	}
-	return regionLevel{Level: level, region: region, err: err}
+	return Reply{Level: level, Region: region, Err: err}
 }
 
 // send applies a transfer in another region.
-func (k *Bank) send(ctx context.Context, region string, t Transfer) (Level, error) {
+func (k *Keeper) send(ctx context.Context, region string, t Transfer) (Level, error) {
 	policy := k.self.Policy(t.Policy)
 	ctx, cancel := context.WithTimeout(ctx, cluster.PeerTimeout(policy))
 	defer cancel()
-	if k.placeBucket(policy, t.Bucket).Follows {
+	if k.PlaceBucket(policy, t.Bucket).Follows {
 		t.From = k.self.Region
 	}
 	level, err := k.peers.Transfer(ctx, region, t)
@@ -182,9 +180,9 @@ func (k *Bank) send(ctx context.Context, region string, t Transfer) (Level, erro
 	return level, err
 }
 
-// transferAll applies the same transfer in several regions at once.
-func (k *Bank) transferAll(ctx context.Context, regions []string, t Transfer) levels {
-	all := make(levels, len(regions))
-	background.Parallel(regions, func(i int, region string) { all[i] = k.transferIn(ctx, region, t) })
+// TransferAll applies the same transfer in several regions at once.
+func (k *Keeper) TransferAll(ctx context.Context, regions []string, t Transfer) Replies {
+	all := make(Replies, len(regions))
+	background.Parallel(regions, func(i int, region string) { all[i] = k.TransferIn(ctx, region, t) })
 	return all
 }

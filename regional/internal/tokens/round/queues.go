@@ -1,4 +1,4 @@
-package tokens
+package round
 
 import (
 	"sync"
@@ -8,15 +8,15 @@ import (
 // maxQueues bounds the memory that a flood of keys can take, per generation.
 const maxQueues = 100_000
 
-// borrowQueues holds the queues of the keys that borrowed in the last minute or two.
-type borrowQueues struct {
+// queues holds the queues of the keys that borrowed in the last minute or two.
+type queues struct {
 	mu         sync.Mutex
-	young, old map[string]*borrowQueue
+	young, old map[string]*queue
 	rotated    time.Time
 }
 
 // find returns nil for a key that has not borrowed lately.
-func (qs *borrowQueues) find(key string) *borrowQueue {
+func (qs *queues) find(key string) *queue {
 	qs.mu.Lock()
 	defer qs.mu.Unlock()
 	if q := qs.young[key]; q != nil {
@@ -26,16 +26,16 @@ func (qs *borrowQueues) find(key string) *borrowQueue {
 }
 
 // get returns the queue of a bucket. New numbers end its cached denial.
-func (qs *borrowQueues) get(b Bucket) *borrowQueue {
+func (qs *queues) get(b Bucket) *queue {
 	qs.mu.Lock()
 	defer qs.mu.Unlock()
 	if time.Since(qs.rotated) > time.Minute || len(qs.young) >= maxQueues {
-		qs.young, qs.old, qs.rotated = map[string]*borrowQueue{}, qs.young, time.Now()
+		qs.young, qs.old, qs.rotated = map[string]*queue{}, qs.young, time.Now()
 	}
 	q := qs.young[b.Key]
 	if q == nil {
 		if q = qs.old[b.Key]; q == nil {
-			q = &borrowQueue{lenders: map[string]regionLevel{}, others: b.Capacity, heard: time.Now()}
+			q = &queue{findings: findings{lenders: map[string]Grant{}, others: b.Capacity, heard: time.Now()}}
 		}
 		qs.young[b.Key] = q
 	}

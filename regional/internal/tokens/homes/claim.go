@@ -1,4 +1,4 @@
-package tokens
+package homes
 
 import (
 	"context"
@@ -6,14 +6,14 @@ import (
 
 	"github.com/weirhq/weir/internal/base/background"
 	"github.com/weirhq/weir/internal/model/home"
-	"github.com/weirhq/weir/regional/internal/cluster"
+	"github.com/weirhq/weir/regional/internal/tokens/parts"
 )
 
 // claim collects the answers of the other regions to a claim that this region's store holds.
 type claim struct {
 	home.Claim
-	bank   *Bank
-	bucket Bucket
+	keeper *Keeper
+	bucket parts.Bucket
 	voters []string
 
 	mu      sync.Mutex
@@ -24,12 +24,9 @@ type claim struct {
 	end     *home.End
 }
 
-// ClaimSoon has the node that borrows for a key open a round, because the store says that one is due.
-func (k *Bank) ClaimSoon(c *cluster.Placed) { k.borrowAhead(c, 0, k.queues.get(bucket(c))) }
-
 // newClaim returns the claim that the store has just recorded. One without voters has won already.
-func (k *Bank) newClaim(ctx context.Context, b Bucket, stored home.Claim) *claim {
-	c := &claim{Claim: stored, bank: k, bucket: b, decided: make(chan struct{})}
+func (k *Keeper) newClaim(ctx context.Context, b parts.Bucket, stored home.Claim) *claim {
+	c := &claim{Claim: stored, keeper: k, bucket: b, decided: make(chan struct{})}
 	for _, region := range k.self.Active() {
 		if k.self.Votes(region) {
 			c.voters = append(c.voters, region)
@@ -43,7 +40,7 @@ func (k *Bank) newClaim(ctx context.Context, b Bucket, stored home.Claim) *claim
 }
 
 // count takes one region's answer, and reports whether it was the last agreement. That or the first refusal decides the claim.
-func (c *claim) count(ctx context.Context, r regionLevel) (last bool) {
+func (c *claim) count(ctx context.Context, r parts.Reply) (last bool) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	switch {
@@ -64,35 +61,33 @@ func (c *claim) count(ctx context.Context, r regionLevel) (last bool) {
 
 func (c *claim) decide(ctx context.Context, step home.Step) {
 	defer close(c.decided)
-	own, _ := c.bank.step(ctx, c.bucket, func(v *home.Visit) { // after an error the claim expires
+	own, _ := c.keeper.step(ctx, c.bucket, func(v *home.Visit) { // after an error the claim expires
 		v.Step, v.Claim, v.Frozen, v.Voters = step, c.Claim, c.frozen, len(c.voters)
 	})
 	c.end = own.End
-	c.bank.reportLater(c.bucket, own.Estimate.Report)
+	c.keeper.parts.Estimates.ReportLater(c.bucket, own.Estimate.Report)
 }
 
 // release waits for the decision. If the claim has lost, it thaws a region that agreed, or may have.
-func (c *claim) release(ctx context.Context, r regionLevel) {
+func (c *claim) release(ctx context.Context, r parts.Reply) {
 	<-c.decided
-	if c.end != nil && (r.Agreed || r.err != nil) {
-		c.bank.tell(ctx, r.region, c.bucket, c.end)
+	if c.end != nil && (r.Agreed || r.Err != nil) {
+		c.keeper.tell(ctx, r.Region, c.bucket, c.end)
 	}
 }
 
 // renew sends the claim of a home in the background. If it loses, the home ends, which tells all regions.
-func (k *Bank) renew(ctx context.Context, b Bucket, stored home.Claim) {
-	k.rounds.Add(1)
-	k.work.Go(func() {
-		defer k.rounds.Add(-1)
+func (k *Keeper) renew(ctx context.Context, b parts.Bucket, stored home.Claim) {
+	k.rounds.Go(func() {
 		c := k.newClaim(ctx, b, stored)
-		request := Transfer{Bucket: b, Op: Read, Message: home.Message{Step: home.Propose, Claim: stored}}
-		background.Parallel(c.voters, func(_ int, region string) { c.count(ctx, k.transferIn(ctx, region, request)) })
+		request := parts.Transfer{Bucket: b, Op: parts.Read, Message: home.Message{Step: home.Propose, Claim: stored}}
+		background.Parallel(c.voters, func(_ int, region string) { c.count(ctx, k.parts.TransferIn(ctx, region, request)) })
 	})
 }
 
-// decline tells the store that this node has too many rounds in flight to send a claim.
-func (k *Bank) decline(ctx context.Context, b Bucket) {
-	if k.placeBucket(k.self.Policy(b.Policy), b).Follows {
+// Decline tells the store that this node has too many rounds in flight to send a claim.
+func (k *Keeper) Decline(ctx context.Context, b parts.Bucket) {
+	if k.parts.PlaceBucket(k.self.Policy(b.Policy), b).Follows {
 		_, _ = k.step(ctx, b, func(v *home.Visit) { v.Step = home.Decline }) // the next check asks again
 	}
 }

@@ -1,4 +1,4 @@
-package tokens
+package round
 
 import (
 	"strconv"
@@ -11,11 +11,11 @@ import (
 
 func TestQueuesOfAFloodOfKeysAreForgotten(t *testing.T) {
 	simtime.Test(t, func(t *testing.T) {
-		var queues borrowQueues
+		var all queues
 		for i := range 200_001 {
-			queues.get(Bucket{Key: strconv.Itoa(i)})
+			all.get(Bucket{Key: strconv.Itoa(i)})
 		}
-		assert.Nil(t, queues.find("99999"))
-		assert.NotNil(t, queues.find("100000"))
+		assert.Nil(t, all.find("99999"))
+		assert.NotNil(t, all.find("100000"))
 	})
 }

@@ -1,4 +1,4 @@
-package tokens
+package parts
 
 import (
 	"time"
@@ -16,16 +16,17 @@ import (
 const reassignAfter = time.Minute
 
 // Heartbeat returns what this node tells the other regions.
-func (k *Bank) Heartbeat(withShares bool) cluster.Heartbeat {
+func (k *Keeper) Heartbeat(withShares bool) cluster.Heartbeat {
 	h := k.ownShares()
-	if h.Hears = k.self.Hears(); !withShares {
+	h.Hears = k.self.Hears()
+	if !withShares {
 		h.Shares = nil
 	}
 	return h
 }
 
 // ownShares returns the shares in force. A retired region has none, whatever it was last told.
-func (k *Bank) ownShares() cluster.Heartbeat {
+func (k *Keeper) ownShares() cluster.Heartbeat {
 	if k.self.Leaving() {
 		return cluster.Heartbeat{}
 	}
@@ -53,7 +54,8 @@ func takeOver(side *cluster.Side, p *quota.Policy, b Bucket, own float64) (share
 	// Without lenders it takes an even share, like a region that held one when it was cut off.
 	reachable := float64(1 + len(side.Others))
 	even := 1 / (reachable + float64(len(side.Silent)))
-	if held < even/2-epsilon && (!side.Met || silence >= reassignAfter || !closed && missed >= even*reachable) {
+	waitedEnough := !side.Met || silence >= reassignAfter || (!closed && missed >= even*reachable)
+	if held < even/2-epsilon && waitedEnough {
 		own, held = even, even*reachable
 	}
 	if closed || own == 0 || held >= 1 {

@@ -1,4 +1,4 @@
-package tokens
+package parts
 
 import (
 	"strings"
@@ -15,12 +15,13 @@ const trackFromSeconds = 30
 // to apply no share, and keeps the bucket apart from the divided one that the key had before.
 const wholeSuffix = "#home"
 
-func (b Bucket) hasChosenHome() bool { return strings.HasSuffix(b.Key, wholeSuffix) }
+// HasChosenHome reports whether a bucket is kept whole in its customer's region.
+func HasChosenHome(b Bucket) bool { return strings.HasSuffix(b.Key, wholeSuffix) }
 
-// placeBucket places a token bucket. p is nil when another region knows a policy that this node does not.
-func (k *Bank) placeBucket(p *quota.Policy, b Bucket) cluster.Placement {
+// PlaceBucket places a token bucket. p is nil when another region knows a policy that this node does not.
+func (k *Keeper) PlaceBucket(p *quota.Policy, b Bucket) cluster.Placement {
 	regions := len(k.self.Active())
-	if b.Capacity < float64(regions) || hasLine(p) || b.hasChosenHome() {
+	if b.Capacity < float64(regions) || hasLine(p) || HasChosenHome(b) {
 		return k.self.PlaceWhole(p, b.Key)
 	}
 	place := cluster.Placement{Region: k.self.Region, Share: 1, SubBuckets: 1}
@@ -35,7 +36,7 @@ func (k *Bank) placeBucket(p *quota.Policy, b Bucket) cluster.Placement {
 			place.Share, place.TakenOver = takeOver(side, p, b, place.Share)
 		}
 	}
-	place.Follows = k.follows(p, b)
+	place.Follows = k.homes != nil && k.homes.Follows(p, b)
 	if place.Divided() && cluster.BorrowWait(p) > 0 && b.Capacity >= trackFromSeconds*b.Refill && k.store.Tracks() {
 		// After a takeover the estimate covers the reachable parts, which refill at the whole rate.
 		place.Tracking = quota.Tracking{Share: place.RefillShare(), Regions: regions}
@@ -47,7 +48,7 @@ func (k *Bank) placeBucket(p *quota.Policy, b Bucket) cluster.Placement {
 func hasLine(p *quota.Policy) bool { return p != nil && p.MaxWait > 0 }
 
 // reachable returns the regions whose parts a check in this region can spend, nearest first.
-func (k *Bank) reachable(c *cluster.Placed) []string {
+func (k *Keeper) reachable(c *cluster.Placed) []string {
 	if k.self.BorrowWait(c.Policy) == 0 {
 		return []string{c.Region}
 	}
@@ -55,15 +56,20 @@ func (k *Bank) reachable(c *cluster.Placed) []string {
 }
 
 // holders returns the regions that hold a part of a bucket, nearest first.
-func (k *Bank) holders(c *cluster.Placed) []string {
+func (k *Keeper) holders(c *cluster.Placed) []string {
 	if c.Homed {
 		return []string{c.Region}
 	}
-	return append([]string{k.self.Region}, k.lenders(c.Policy)...)
+	return append([]string{k.self.Region}, k.Lenders(c.Policy)...)
 }
 
-// lenders returns the other regions that divide a policy's limits with this one.
-func (k *Bank) lenders(p *quota.Policy) []string {
+// sharers returns this region and its lenders.
+func (k *Keeper) sharers(b Bucket) []string {
+	return append([]string{k.self.Region}, k.Lenders(k.self.Policy(b.Policy))...)
+}
+
+// Lenders returns the other regions that divide a policy's limits with this one.
+func (k *Keeper) Lenders(p *quota.Policy) []string {
 	if !p.Shared() {
 		return nil
 	}

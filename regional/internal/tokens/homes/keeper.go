@@ -1,0 +1,56 @@
+// Package homes lets a token bucket live whole in the region that uses it.
+//
+// Such a bucket is a part, the home or away in each region. The store holds that role and the rules
+// (lua/home.lua, lua/visit.lua). This package carries their messages, and is the only one of the limiter
+// that reads a role. It leaves a bucket that is divided to package parts. See docs/design/buckets.md.
+package homes
+
+import (
+	"context"
+
+	"github.com/weirhq/weir/internal/base/background"
+	"github.com/weirhq/weir/internal/model/home"
+	"github.com/weirhq/weir/regional/internal/cluster"
+	"github.com/weirhq/weir/regional/internal/memstore"
+	"github.com/weirhq/weir/regional/internal/observe"
+	"github.com/weirhq/weir/regional/internal/tokens/parts"
+	"github.com/weirhq/weir/regional/internal/tokens/round"
+)
+
+const epsilon = memstore.Epsilon
+
+// Peers knows the versions of the other nodes.
+type Peers interface {
+	// KeepHomes reports whether all nodes know learned homes. A transfer then carries a message that names its sender.
+	KeepHomes() bool
+}
+
+// Config holds the dependencies of a Keeper.
+type Config struct {
+	Self    *cluster.Self
+	Store   home.Store
+	Peers   Peers
+	Parts   *parts.Keeper
+	Rounds  *round.Borrower
+	Work    *background.Group
+	Metrics *observe.Metrics
+	// Notify passes a notice to every node of this region.
+	Notify func(context.Context, parts.Notice)
+}
+
+// Keeper is one node's access to the buckets that follow their customers.
+type Keeper struct {
+	self    *cluster.Self
+	store   home.Store
+	peers   Peers
+	parts   *parts.Keeper
+	rounds  *round.Borrower
+	work    *background.Group
+	metrics *observe.Metrics
+	notify  func(context.Context, parts.Notice)
+}
+
+// New returns a keeper, for parts.Keeper.UseHomes.
+func New(c Config) *Keeper {
+	return &Keeper{self: c.Self, store: c.Store, peers: c.Peers, parts: c.Parts, rounds: c.Rounds, work: c.Work, metrics: c.Metrics, notify: c.Notify}
+}

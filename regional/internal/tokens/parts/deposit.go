@@ -1,0 +1,105 @@
+package parts
+
+import (
+	"context"
+	"slices"
+
+	"github.com/weirhq/weir/internal/base/background"
+	"github.com/weirhq/weir/quota"
+)
+
+// deposit is tokens on their way into the parts of a bucket. Those of a call that fails are dropped, because they may have arrived.
+type deposit struct {
+	parts *Keeper
+	// rest holds the tokens that have not been sent.
+	rest   Transfer
+	placed float64
+	// full lists the regions that had no more room, or failed.
+	full Replies
+}
+
+// inTurn offers the rest to each region that may have room.
+func (d *deposit) inTurn(ctx context.Context, regions []string) error {
+	for _, region := range regions {
+		if d.rest.Amount < epsilon || slices.Contains(d.full.regions(), region) {
+			continue
+		}
+		r := d.parts.TransferIn(ctx, region, d.rest)
+		d.count(r, d.rest.Amount)
+		if r.Err != nil {
+			return r.Err
+		}
+	}
+	return nil
+}
+
+// evenly divides the rest so that the parts approach the same fill level. Even parts leave a debt together, and none wastes its refill by being full.
+func (d *deposit) evenly(ctx context.Context, parts Replies) {
+	total := parts.sum()
+	if d.rest.Amount < epsilon || total.Share == 0 {
+		return
+	}
+	portions, allGaps := make([]float64, len(parts)), 0.0
+	for i, r := range parts {
+		portions[i] = max(0, r.Share/total.Share*(total.Left+d.rest.Amount)-r.Left)
+		allGaps += portions[i]
+	}
+	results := slices.Clone(parts)
+	background.Parallel(parts, func(i int, r Reply) {
+		results[i].Moved = 0
+		if portions[i] > 0 {
+			portions[i] *= d.rest.Amount / allGaps
+			portion := d.rest
+			portion.Op, portion.Amount = Credit, portions[i]
+			results[i] = d.parts.TransferIn(ctx, r.Region, portion)
+		}
+	})
+	for i, r := range results {
+		d.count(r, portions[i])
+	}
+	_ = d.inTurn(ctx, parts.regions()) // lost tokens refill
+}
+
+func (d *deposit) count(r Reply, offered float64) {
+	d.placed += r.Moved
+	if r.Err != nil {
+		d.rest.Amount -= offered
+	} else {
+		d.rest.Amount -= r.Moved
+	}
+	if r.Err != nil || r.Left >= r.Share*d.rest.Capacity-epsilon {
+		d.full = append(d.full, r)
+	}
+}
+
+// DepositInTurn offers a deposit to each region until it is placed, and returns what was placed.
+func (k *Keeper) DepositInTurn(ctx context.Context, t Transfer, regions []string) (placed float64, err error) {
+	d := deposit{parts: k, rest: t}
+	err = d.inTurn(ctx, regions)
+	return d.placed, err
+}
+
+// depositEvenly divides a deposit among parts, and returns what was placed.
+func (k *Keeper) depositEvenly(ctx context.Context, t Transfer, parts Replies) float64 {
+	d := deposit{parts: k, rest: t}
+	d.evenly(ctx, parts)
+	return d.placed
+}
+
+// restore puts tokens that were not spent back into a divided bucket: into the given parts, and then wherever there is room.
+func (k *Keeper) restore(ctx context.Context, t Transfer, first Replies) {
+	d := deposit{parts: k, rest: t}
+	d.evenly(ctx, first)
+	regions := k.sharers(t.Bucket)
+	_ = d.inTurn(ctx, regions) // lost tokens refill
+	// While a home begins or ends, no region has the room of those that are frozen.
+	if d.rest.Amount > epsilon && !k.allParts(d.full) && d.full.sum().Share < 1-epsilon {
+		d.full = nil
+		k.work.After(quota.DefaultBorrowWait, func() { _ = d.inTurn(context.WithoutCancel(ctx), regions) })
+	}
+}
+
+// allParts reports whether no reply tells of a learned home.
+func (k *Keeper) allParts(all Replies) bool {
+	return k.homes == nil || !slices.ContainsFunc(all, func(r Reply) bool { return !k.homes.IsPart(r.Level) })
+}

@@ -1,0 +1,148 @@
+package parts
+
+import (
+	"context"
+	"errors"
+
+	"github.com/weirhq/weir/internal/base/batch"
+	"github.com/weirhq/weir/quota"
+	"github.com/weirhq/weir/regional/internal/cluster"
+	"github.com/weirhq/weir/regional/internal/tokens/round"
+)
+
+// minPatientTokens last a customer with 10 checks a second through patience and a round trip.
+const minPatientTokens = 5
+
+// Source is the round.Source of a divided bucket.
+type Source struct {
+	Policy *quota.Policy
+	Place  cluster.Placement
+	// Own is the level that Open found in this region.
+	Own Reply
+	// Request is what Plan asks of each lender. If it is Patient, it may wait for other calls to share its message.
+	Request Transfer
+	Patient bool
+
+	parts *Keeper
+	loan  quota.Loan
+}
+
+// NewSource returns the source of a round that a loan starts.
+func (k *Keeper) NewSource(loan quota.Loan) *Source {
+	policy := k.self.Policy(loan.Policy)
+	return &Source{Policy: policy, Place: k.PlaceBucket(policy, round.BucketOf(loan)), parts: k, loan: loan}
+}
+
+// Transfer returns an operation on the round's bucket.
+func (s *Source) Transfer(op Op, amount float64) Transfer {
+	return Transfer{Bucket: round.BucketOf(s.loan), Op: op, Amount: amount, UseLocal: s.Policy != nil && s.Policy.OnStoreFailure == quota.Local}
+}
+
+// Grant describes the reply to a withdrawal.
+func (r Reply) Grant() round.Grant {
+	return round.Grant{Lender: r.Region, Tokens: r.Moved, Left: r.Left, Share: r.Share, Failed: r.Err != nil, FromMemory: r.local}
+}
+
+// Open implements round.Source.
+func (s *Source) Open(ctx context.Context, n round.Need) (round.Grant, bool) {
+	switch {
+	case n.Waiting:
+		s.Own = s.parts.TransferHere(ctx, s.Transfer(Withdraw, n.All))
+	case n.Tokens == 0 && s.Place.Tracking.Enabled():
+		s.Own = s.parts.TransferHere(ctx, s.Transfer(Read, 0))
+	}
+	return s.Own.Grant(), n.Waiting
+}
+
+// Plan asks for enough to spare the next checks a round.
+func (s *Source) Plan(_ context.Context, n round.Need) round.Plan {
+	evenShare := 1 / float64(len(s.parts.self.Active()))
+	s.Request = s.Transfer(Withdraw, n.Tokens)
+	s.Request.Keep, s.Request.Fraction = s.loan.Keep, evenShare
+	plan := round.Plan{
+		Tokens: n.Tokens,
+		// Each lender is asked for all that a round lacks, so rounds that together lack an even part empty all of them.
+		Final: n.Waiting && n.All > n.Tokens+epsilon && n.All >= evenShare*s.Request.Capacity,
+		// The round ends before its waiters do, so that a denial is cached even if a region is silent.
+		Timeout: cluster.PeerTimeout(s.Policy)/2 - round.GatherTime - 2*cluster.MaxAnswerMargin,
+	}
+	needed := n.Tokens > 0
+	switch {
+	case n.Waiting && (plan.Final || n.Everything):
+		s.Request.Fraction = 1
+	case n.Waiting || needed:
+	case s.Place.Tracking.Enabled():
+		needed = s.planRebalance(n)
+	default:
+		needed = n.Ahead
+	}
+	if needed {
+		plan.Lenders = s.parts.Lenders(s.Policy)
+	}
+	return plan
+}
+
+// planRebalance asks for all that the lenders hold above their shares of the estimate, if this part is below its own.
+func (s *Source) planRebalance(n round.Need) (needed bool) {
+	own, b := s.Own, s.Request.Bucket
+	if !own.Estimate.Known || !s.parts.belowShare(b, own.Share, own.Left, own.Estimate.Total) {
+		s.Request.Fraction = 0
+		return false
+	}
+	s.Request.Fraction, s.Request.Keep = 1, max(s.Request.Keep, own.Estimate.Total)
+	s.Patient = n.Ahead && own.Left >= max(own.Share*b.Capacity/2, minPatientTokens)
+	return true
+}
+
+// Send applies the request in a lender's region.
+func (s *Source) Send(ctx context.Context, lender string) Reply {
+	if s.Patient {
+		ctx = batch.WithPatience(ctx, patience)
+	}
+	return s.parts.TransferIn(ctx, lender, s.Request)
+}
+
+// Ask implements round.Source.
+func (s *Source) Ask(ctx context.Context, lender string) round.Grant {
+	return s.Send(ctx, lender).Grant()
+}
+
+// Withdraw implements round.Source.
+func (s *Source) Withdraw(ctx context.Context, tokens float64) round.Grant {
+	return s.parts.TransferHere(ctx, s.Transfer(Withdraw, tokens)).Grant()
+}
+
+// Deposit implements round.Source.
+func (s *Source) Deposit(ctx context.Context, surplus round.Surplus) (rest float64) {
+	deposit := s.Transfer(Deposit, surplus.Tokens)
+	// The advice for a denied cost counts on the refill of all parts, so this one must not fill up first.
+	if capacity := s.Place.Share * deposit.Capacity; surplus.DeniedCost*float64(s.Place.SubBuckets) > capacity {
+		to := []round.Grant{surplus.Own}
+		if surplus.DeniedCost > capacity {
+			to = append(to, surplus.Lenders...)
+		}
+		s.parts.restore(ctx, deposit, repliesOf(to))
+		return 0
+	}
+	if surplus.Own.FromMemory {
+		return surplus.Tokens - s.parts.transferWithoutStore(ctx, deposit).Moved
+	}
+	own := s.parts.TransferHere(ctx, deposit)
+	if own.Err != nil && !errors.Is(own.Err, quota.ErrNotApplied) {
+		return 0
+	}
+	return surplus.Tokens - own.Moved
+}
+
+// Return implements round.Source.
+func (s *Source) Return(ctx context.Context, surplus round.Surplus) {
+	s.parts.restore(ctx, s.Transfer(Deposit, surplus.Tokens), repliesOf(surplus.Lenders))
+}
+
+func repliesOf(grants []round.Grant) Replies {
+	all := make(Replies, len(grants))
+	for i, g := range grants {
+		all[i] = Reply{Region: g.Lender, Level: Level{Balance: quota.Balance{Left: g.Left}, Share: g.Share}}
+	}
+	return all
+}

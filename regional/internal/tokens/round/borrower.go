@@ -1,0 +1,156 @@
+package round
+
+import (
+	"context"
+	"sync/atomic"
+	"time"
+
+	"github.com/weirhq/weir/internal/base/background"
+	"github.com/weirhq/weir/quota"
+	"github.com/weirhq/weir/regional/internal/cluster"
+	"github.com/weirhq/weir/regional/internal/memstore"
+)
+
+const (
+	epsilon = memstore.Epsilon
+	// maxRounds bounds the rounds in flight on a node, so that a flood of keys stays in its region.
+	maxRounds = 2000
+)
+
+// Bucket is regional.Bucket.
+type Bucket struct {
+	Policy, Key      string
+	Capacity, Refill float64
+}
+
+// BucketOf returns the bucket of a loan that has the numbers of the whole limit.
+func BucketOf(loan quota.Loan) Bucket {
+	return Bucket{Policy: loan.Policy, Key: loan.Key, Capacity: loan.Capacity, Refill: loan.Refill}
+}
+
+// Borrowed is regional.Borrowed.
+type Borrowed struct {
+	Granted   bool
+	Others    float64
+	Wait      time.Duration
+	Exhausted bool
+}
+
+// Config holds the dependencies of a Borrower.
+type Config struct {
+	Self *cluster.Self
+	Work *background.Group
+	// Neighbour calls Serve on another node of this region.
+	Neighbour func(ctx context.Context, node string, loan quota.Loan) (Borrowed, error)
+	// NewSource returns the source of a round that a loan starts.
+	NewSource func(quota.Loan) Source
+	// Refused is told of each loan that finds too many rounds in flight.
+	Refused func(context.Context, quota.Loan)
+}
+
+// Borrower runs the rounds of one node.
+type Borrower struct {
+	config   Config
+	queues   queues
+	inFlight atomic.Int64
+}
+
+// NewBorrower returns a borrower without waiters.
+func NewBorrower(c Config) *Borrower { return &Borrower{config: c} }
+
+// Borrow obtains tokens through the node that borrows for the key, until ctx ends. A loan that wants nothing borrows ahead.
+func (b *Borrower) Borrow(ctx context.Context, loan quota.Loan) Borrowed {
+	q := b.queues.get(BucketOf(loan))
+	if loan.Want > 0 {
+		q.ranShort.Store(true)
+	}
+	if node := cluster.Pick(b.config.Self.Nodes(), loan.Key); node != b.config.Self.Node {
+		if denial, ok := q.cachedDenial(loan.Want); ok {
+			return denial
+		}
+		answer, err := b.config.Neighbour(ctx, node, loan)
+		if err == nil {
+			q.learn(loan.Want, answer)
+		}
+		if err == nil || ctx.Err() != nil {
+			return answer
+		}
+	}
+	return b.Serve(ctx, loan) // also when that node is down and gossip does not know yet
+}
+
+// BorrowAhead refills this region's copy in the background, before a check like the loan's has to wait.
+func (b *Borrower) BorrowAhead(loan quota.Loan) {
+	q := b.queues.get(BucketOf(loan))
+	if _, exhausted := q.cachedDenial(loan.Want); exhausted || !q.borrowingAhead.CompareAndSwap(false, true) {
+		return
+	}
+	loan.Want = 0
+	b.config.Work.Go(func() {
+		defer q.borrowingAhead.Store(false)
+		ctx, cancel := context.WithTimeout(context.Background(), b.config.Self.BorrowWait(b.config.Self.Policy(loan.Policy)))
+		defer cancel()
+		b.Borrow(ctx, loan)
+	})
+}
+
+// Serve answers a loan on the node that borrows for its key.
+func (b *Borrower) Serve(ctx context.Context, loan quota.Loan) Borrowed {
+	q := b.queues.get(BucketOf(loan))
+	if denial, ok := q.cachedDenial(loan.Want); ok {
+		return denial
+	}
+	if b.inFlight.Load() >= maxRounds {
+		b.config.Refused(ctx, loan)
+		return Borrowed{Others: q.lastOthers(), Wait: cluster.FailureWait}
+	}
+	start := b.starter(context.WithoutCancel(ctx), loan)
+	if loan.Want == 0 {
+		select {
+		case <-q.anyRound(start).done:
+		case <-ctx.Done():
+		}
+		return Borrowed{Granted: true, Others: q.lastOthers()}
+	}
+	w := q.add(loan.Want, start)
+	select {
+	case answer := <-w.result:
+		return answer
+	case <-ctx.Done():
+		q.abandon(w)
+		return <-w.result
+	}
+}
+
+// starter returns the function that runs a new round for a loan.
+func (b *Borrower) starter(ctx context.Context, loan quota.Loan) func(*round) {
+	return func(r *round) {
+		r.borrower, r.loan = b, loan
+		b.Go(func() { r.run(ctx) })
+	}
+}
+
+// Go runs a job in the background that counts as a round in flight.
+func (b *Borrower) Go(job func()) {
+	b.inFlight.Add(1)
+	b.config.Work.Go(func() {
+		defer b.inFlight.Add(-1)
+		job()
+	})
+}
+
+// Elsewhere estimates the tokens outside this region, which holds the given share. It reports false unless a check has lacked tokens lately.
+func (b *Borrower) Elsewhere(key string, share float64) (tokens float64, known bool) {
+	q := b.queues.find(key)
+	if q == nil || !q.ranShort.Load() {
+		return 0, false
+	}
+	return q.elsewhere(share), true
+}
+
+// Forget drops the cached denial of a key. After a reset, its held tokens are void too.
+func (b *Borrower) Forget(key string, reset bool) {
+	if q := b.queues.find(key); q != nil {
+		q.forget(reset)
+	}
+}

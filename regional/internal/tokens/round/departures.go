@@ -1,0 +1,88 @@
+package round
+
+import "time"
+
+// departures assigns the waiters of a queue to rounds.
+type departures struct {
+	// gathering is the round that new waiters join, and latest the one that started last.
+	gathering, latest *round
+	abandoned         float64 // cost of the last waiter that gave up before its round departed
+	arrivals          int     // waiters since a round last departed
+}
+
+// gatherLocked returns the round that takes new waiters, and starts one if necessary.
+func (q *queue) gatherLocked(start func(*round)) *round {
+	if q.gathering == nil {
+		overloaded := len(q.waiters) > 0 && time.Since(q.shortage.pausedUntil) < q.pauseLocked()
+		q.gathering = &round{queue: q, done: make(chan struct{}), final: overloaded}
+		if q.latest != nil {
+			q.gathering.previous = q.latest.done
+		}
+		q.latest = q.gathering
+		start(q.gathering)
+	}
+	return q.gathering
+}
+
+// anyRound returns the round in flight, or starts one.
+func (q *queue) anyRound(start func(*round)) *round {
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	if q.latest != nil {
+		select {
+		case <-q.latest.done:
+		default:
+			return q.latest
+		}
+	}
+	return q.gatherLocked(start)
+}
+
+// depart closes a round to further waiters, unless it is final, and returns what it needs.
+func (q *queue) depart(r *round) Need {
+	if !r.final {
+		q.close(r)
+	}
+	n := Need{Ahead: r.loan.Want == 0, RanShort: q.ranShort.Load()}
+	n.Tokens, n.All = q.missing(r)
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	n.Waiting, n.Everything = n.Tokens > 0, r.final || q.drainsFastLocked()
+	n.Arrivals, q.arrivals = q.arrivals, 0
+	if !n.Waiting {
+		n.Tokens, q.abandoned, q.own.FromMemory = q.abandoned, 0, false
+	}
+	return n
+}
+
+// makeFinal opens a departed round to further waiters, until enough has refilled to be worth another round.
+func (q *queue) makeFinal(r *round) {
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	r.final = true
+	if q.gathering == nil {
+		q.gathering = r
+		time.AfterFunc(q.pauseLocked(), func() { q.close(r) })
+	}
+}
+
+// close makes further waiters start a new round.
+func (q *queue) close(r *round) {
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	if q.gathering == r {
+		q.gathering = nil
+	}
+}
+
+// retry moves the waiters of a round to a new one.
+func (q *queue) retry(r *round, start func(*round)) {
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	for _, w := range q.waiters {
+		if w.round == r {
+			w.round = q.gatherLocked(start)
+			w.round.repeat.Store(true)
+		}
+	}
+}

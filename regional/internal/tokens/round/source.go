@@ -1,0 +1,78 @@
+package round
+
+import (
+	"context"
+	"time"
+)
+
+// Source moves the tokens of one round. Open and Plan are called once, in this order, and the others concurrently.
+type Source interface {
+	// Open withdraws up to n.All from this region's copy. It reports false if it had no need to call the store.
+	Open(ctx context.Context, n Need) (Grant, bool)
+	// Plan chooses the lenders for what is still needed.
+	Plan(ctx context.Context, n Need) Plan
+	// Ask withdraws the planned tokens from one lender.
+	Ask(ctx context.Context, lender string) Grant
+	// Withdraw takes up to this many tokens from this region's copy.
+	Withdraw(ctx context.Context, tokens float64) Grant
+	// Deposit offers a surplus to this region's copy, and returns the tokens that it has not placed.
+	Deposit(ctx context.Context, s Surplus) (rest float64)
+	// Return places a surplus with its lenders, or else wherever the bucket has room.
+	Return(ctx context.Context, s Surplus)
+}
+
+// Grant is a region's reply to a withdrawal.
+type Grant struct {
+	Lender string
+	// Tokens that the lender gave, and those that it has Left in its Share of the bucket.
+	Tokens, Left, Share float64
+	// Failed says that no reply came. Whatever the lender gave is lost in transit.
+	Failed bool
+	// Whole says that Left describes the whole bucket, so that earlier replies are out of date.
+	Whole bool
+	// FromMemory says that the nodes' local parts stood in for this region's store.
+	FromMemory bool
+	// Moving says that further tokens were out of reach for a moment, so that a second round may find them.
+	Moving bool
+	// Gained says that the reply has also added tokens to this region's copy.
+	Gained bool
+}
+
+// Need describes the waiters of a round that departs.
+type Need struct {
+	// Tokens that the round is to fetch, and what the waiters of All rounds lack.
+	Tokens, All float64
+	// Waiting says that checks waited for the round when it departed. Otherwise it borrows ahead, or they were served or gave up.
+	Waiting bool
+	// Ahead says that no check started the round.
+	Ahead bool
+	// Arrivals counts the waiters since the last round departed.
+	Arrivals int
+	// Everything says that the key is overloaded or drains fast, so that the round should empty its lenders.
+	Everything bool
+	// RanShort says that a check of the key has lacked tokens on this node.
+	RanShort bool
+}
+
+// Plan is what a round asks of other regions.
+type Plan struct {
+	Lenders []string
+	// Tokens are asked of each lender, so one that gives less has no more.
+	Tokens float64
+	// Final says that the round empties its lenders. Later waiters join it, since a round of their own would find nothing.
+	Final bool
+	// Timeout ends the round. Later replies still serve the next checks.
+	Timeout time.Duration
+	// Decided, unless nil, is closed when it is known how much room this region's copy has. A surplus waits for that.
+	Decided <-chan struct{}
+}
+
+// Surplus is fetched tokens for which no check waits.
+type Surplus struct {
+	Tokens float64
+	// Own is the last reply of this region's copy, and Lenders holds that of each other region that answered.
+	Own     Grant
+	Lenders []Grant
+	// DeniedCost is the largest cost that these tokens were too few for, or 0.
+	DeniedCost float64
+}
