@@ -62,6 +62,9 @@ bench: build ## measure the hot paths, and compare with envoyproxy/ratelimit, di
 	bench/page.sh bench/overload.sh
 
 bench-keys: build ## compare each customer's decisions with those of an ideal central limiter
+	bench/page.sh bench/moments.sh
+	bench/page.sh bench/moments.sh greedy
+	bench/page.sh bench/keys.sh five-regions
 	bench/page.sh bench/keys.sh
 
 bench-regions: build ## measure what more regions add to the cost of a check
@@ -89,7 +92,7 @@ chaos: ## run the failure scenarios on processes (after make up, on its containe
 fuzz: ## run every fuzz target for FUZZTIME (default 1m)
 	@scripts/fuzz.sh $(FUZZTIME)
 
-lint: ## run go vet, gofmt and golangci-lint
+lint: ## run go vet, gofmt, scripts/conditions.sh and golangci-lint
 	@scripts/lint.sh $(GOLANGCI_LINT_VERSION)
 
 lint-clients: ## run ruff, mypy, ESLint and tsc (needs Python and Node.js)
