@@ -45,6 +45,8 @@ type Limiter struct {
 	Config
 	callsField
 
+	store      storeCapabilities
+	peers      peerCapabilities
 	homes      home.Store // Store, if it can keep learned homes
 	self       cluster.Self
 	policies   atomic.Pointer[policies]
@@ -77,6 +79,8 @@ func New(c Config) *Limiter {
 	}
 	c.Blocks = cmp.Or(c.Blocks, &block.Set{})
 	l := &Limiter{Config: c, local: memstore.New(), work: background.NewGroup(), metrics: c.Metrics.counts}
+	l.store = storeCapabilities{field: &l.Store, resolve: resolveStore}
+	l.peers = peerCapabilities{field: &l.Peers, resolve: resolvePeers}
 	l.policies.Store(&policies{})
 	l.self = cluster.Self{Region: c.Region, Node: c.Node, View: viewAdapter{l}}
 	extras := extra.Of(c.Store)

@@ -3,7 +3,6 @@ package regional
 import (
 	"cmp"
 	"context"
-	"errors"
 	"time"
 
 	"github.com/weirhq/weir/internal/base/background"
@@ -48,43 +47,8 @@ type NeighbourPeers interface {
 	Forget(ctx context.Context, node string, n Notice) error
 }
 
-func (l *Limiter) regionPeers() RegionPeers {
-	if p, ok := l.Peers.(RegionPeers); ok {
-		return p
-	}
-	return basicPeers{}
-}
-
-// transferIn falls back to Lend where the Peers, or the node that they reach, have no Transfer.
-func (l *Limiter) transferIn(ctx context.Context, region string, t Transfer) (Level, error) {
-	if level, err := l.regionPeers().Transfer(ctx, region, t); !errors.Is(err, errors.ErrUnsupported) {
-		return level, err
-	}
-	moved, left, err := l.Peers.Lend(ctx, region, t.Loan())
-	return Level{Balance: quota.Balance{Moved: moved, Left: left}, Share: 1 / float64(len(l.Peers.Regions()))}, err
-}
-
 // callsField offers the calls that are no part of this package's API to the server of calls between nodes.
 type callsField = hidden.Field[extra.Calls[Transfer, Level]]
-
-// basicPeers stands in for Peers that are not RegionPeers.
-type basicPeers struct{}
-
-func (basicPeers) Transfer(context.Context, string, Transfer) (Level, error) {
-	return Level{}, errors.ErrUnsupported
-}
-
-func (basicPeers) FreeNewest(context.Context, string, string, time.Duration) (bool, error) {
-	return false, errors.ErrUnsupported
-}
-
-func (basicPeers) SyncQuota(context.Context, string, quota.Usage) (quota.Record, error) {
-	return quota.Record{}, errors.ErrUnsupported
-}
-
-func (basicPeers) DecideQuota(context.Context, string, QuotaRequest) (QuotaDecision, error) {
-	return QuotaDecision{}, errors.ErrUnsupported
-}
 
 // Take decides limits whose home is this region.
 func (l *Limiter) Take(ctx context.Context, entries []quota.Entry) ([]quota.Result, error) {

@@ -41,17 +41,11 @@ func (l *Limiter) receiptOf(k *check) string {
 	if len(entries) == 0 && !l.estimatesSharedCost(k) {
 		return ""
 	}
-	r := receipt.Receipt{At: k.at, Customer: k.customer.ID, Region: l.Region, Entries: entries, Basic: !l.fullReceipts()}
+	r := receipt.Receipt{At: k.at, Customer: k.customer.ID, Region: l.Region, Entries: entries, Basic: !l.peers.get().ReadFullReceipts()}
 	if r.Customer != "" {
 		r.Key = keyDigest(k.Attributes)
 	}
 	return r.String()
-}
-
-// fullReceipts reports whether every node that may get a receipt reads more than the basic form.
-func (l *Limiter) fullReceipts() bool {
-	peers, ok := l.Peers.(interface{ ReadFullReceipts() bool })
-	return ok && peers.ReadFullReceipts()
 }
 
 // keyDigest is the same for a request's API key and for a gateway's hash of it.

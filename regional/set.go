@@ -70,7 +70,7 @@ func (slidingLog) correction(l *Limiter, c *charge, a *Adjustment) correction {
 		if c.Region == l.Region {
 			freed, err = l.FreeNewest(ctx, c.Key, c.Window)
 		} else {
-			freed, err = l.regionPeers().FreeNewest(ctx, c.Region, c.Key, c.Window)
+			freed, err = l.peers.get().FreeNewest(ctx, c.Region, c.Key, c.Window)
 		}
 		switch {
 		case errors.Is(err, errors.ErrUnsupported): // an older node or store; the result says that nothing was freed
@@ -84,7 +84,7 @@ func (slidingLog) correction(l *Limiter, c *charge, a *Adjustment) correction {
 
 // FreeNewest removes the newest entry of a sliding log whose home is this region.
 func (l *Limiter) FreeNewest(ctx context.Context, key string, window time.Duration) (bool, error) {
-	if store, ok := l.Store.(LogStore); ok {
+	if store := l.store.get().logs; store != nil {
 		return store.FreeNewest(ctx, key, window)
 	}
 	return false, errors.ErrUnsupported

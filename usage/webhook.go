@@ -17,6 +17,7 @@ import (
 	standardwebhooks "github.com/standard-webhooks/standard-webhooks/libraries/go"
 
 	"github.com/weirhq/weir/internal/base/hidden"
+	"github.com/weirhq/weir/internal/model/extra"
 	"github.com/weirhq/weir/quota"
 )
 
@@ -37,7 +38,7 @@ type Webhook struct {
 }
 
 // disabledField reports whether the receiver has ended all deliveries.
-type disabledField = hidden.Field[func() bool]
+type disabledField = hidden.Field[extra.WebhookDisabled]
 
 // NewWebhook returns a webhook that signs with each secret, so that a receiver can rotate its own.
 func NewWebhook(target string, secrets []string) (*Webhook, error) {
@@ -52,7 +53,7 @@ func NewWebhook(target string, secrets []string) (*Webhook, error) {
 		// Following a redirect would turn the POST into a GET, or send customer data elsewhere.
 		CheckRedirect: func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse },
 	}}
-	w.disabledField = hidden.Of(w.receiver.isGone)
+	w.disabledField = hidden.Of[extra.WebhookDisabled](w.receiver.isGone)
 	for _, secret := range secrets {
 		key, err := base64.StdEncoding.DecodeString(strings.TrimPrefix(secret, "whsec_"))
 		if err != nil || len(key) < minSecretBytes {

@@ -13,6 +13,7 @@ import (
 	"github.com/weirhq/weir/internal/control"
 	"github.com/weirhq/weir/internal/doctor"
 	"github.com/weirhq/weir/internal/gossip"
+	"github.com/weirhq/weir/internal/model/extra"
 	"github.com/weirhq/weir/internal/node/follow"
 	"github.com/weirhq/weir/lua"
 	"github.com/weirhq/weir/policystore"
@@ -78,8 +79,7 @@ func (c *CoordinatorConfig) newWatch(g *gossip.Gossip, stores *control.Stores, d
 	w.AtOnce(doctor.Restore(regions.Store.Restore), doctor.UsageRecovery(stores.Ledger.Recoveries))
 	w.AfterGrace(doctor.Gossip(g.View, c.Join, regions.Fleet.Client, nil), topology.Check, doctor.Database(outage), doctor.OtherCoordinators(status, g))
 	if webhook != nil {
-		disabled, _ := hidden.Get[func() bool](webhook)
-		w.AtOnce(doctor.Webhook(disabled))
+		w.AtOnce(doctor.Webhook(hidden.Value[extra.WebhookDisabled](webhook)))
 	}
 	return w
 }

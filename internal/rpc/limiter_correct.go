@@ -10,10 +10,9 @@ import (
 	"strings"
 	"time"
 
-	"github.com/prometheus/client_golang/prometheus"
-
 	weirv1 "github.com/weirhq/weir/gen/weir/v1"
 	"github.com/weirhq/weir/internal/base/hidden"
+	"github.com/weirhq/weir/internal/model/extra"
 	"github.com/weirhq/weir/quota"
 	"github.com/weirhq/weir/regional"
 )
@@ -88,7 +87,7 @@ func (s Limiter) uncounted(a *regional.Adjustment, corrections []*weirv1.Correct
 	}
 	warnings := s.unknownUnits(a.Extras)
 	if len(fields) > 0 {
-		hidden.Value[prometheus.Counter](s.Limiter.Metrics).Inc()
+		hidden.Value[extra.UnmatchedCorrections](s.Limiter.Metrics).Inc()
 		warnings = append(warnings, strings.Join(fields, ", ")+": no policy counts this for these attributes, so it was not applied; "+
 			"send the check's attributes and its receipt, which outlasts the removal of a key")
 	}

@@ -1,4 +1,4 @@
-// Package extra lists what the store of package lua and the limiter offer to Weir's own nodes, beyond the released interfaces.
+// Package extra lists what the store of package lua, the limiter and the webhook offer to Weir's own nodes, beyond the released interfaces.
 package extra
 
 import (
@@ -30,3 +30,9 @@ type Calls[Transfer, Level any] struct {
 	Visit      func(context.Context, Transfer, home.Message) (Level, home.Reply, error)
 	SyncQuotas func(context.Context, []quota.Usage) []report.Result[quota.Record]
 }
+
+// UnmatchedCorrections counts the calls of Settle and Refund that no policy counted. regional.Metrics holds it.
+type UnmatchedCorrections interface{ Inc() }
+
+// WebhookDisabled reports whether the receiver has ended all deliveries. usage.Webhook holds it.
+type WebhookDisabled func() bool

@@ -15,6 +15,7 @@ import (
 
 	weirv1 "github.com/weirhq/weir/gen/weir/v1"
 	"github.com/weirhq/weir/internal/base/hidden"
+	"github.com/weirhq/weir/internal/model/extra"
 	"github.com/weirhq/weir/quota"
 )
 
@@ -76,7 +77,7 @@ func (l *life) settleAsStranger(bought *purchase, key string) {
 
 func (l *life) unmatchedCorrections() float64 {
 	var m dto.Metric
-	l.must(hidden.Value[prometheus.Counter](l.cluster.metrics).Write(&m))
+	l.must(hidden.Value[extra.UnmatchedCorrections](l.cluster.metrics).(prometheus.Counter).Write(&m))
 	return m.GetCounter().GetValue()
 }
 

@@ -1,0 +1,131 @@
+package regional
+
+import (
+	"context"
+	"errors"
+	"reflect"
+	"sync/atomic"
+	"time"
+
+	"github.com/weirhq/weir/internal/model/report"
+	"github.com/weirhq/weir/quota"
+)
+
+// capabilities resolves the optional interfaces of a field of Config once. Programs may replace
+// the field after New, so it does so again when the field has another value.
+type capabilities[Field comparable, Resolved any] struct {
+	field   *Field
+	resolve func(Field) Resolved
+	last    atomic.Pointer[resolution[Field, Resolved]]
+}
+
+type resolution[Field, Resolved any] struct {
+	of Field
+	to Resolved
+}
+
+func (c *capabilities[Field, Resolved]) get() *Resolved {
+	if last := c.last.Load(); last != nil && last.of == *c.field {
+		return &last.to
+	}
+	next := &resolution[Field, Resolved]{*c.field, c.resolve(*c.field)}
+	if reflect.ValueOf(next.of).Comparable() { // or else == would panic
+		c.last.Store(next)
+	}
+	return &next.to
+}
+
+type (
+	storeCapabilities = capabilities[Store, fullStore]
+	peerCapabilities  = capabilities[Peers, fullPeers]
+)
+
+// fullStore is a Store with its optional interfaces.
+type fullStore struct {
+	Store
+
+	logs     LogStore      // nil if the store cannot refund entries
+	tracking TrackingStore // nil if the store keeps no estimates
+}
+
+func resolveStore(s Store) fullStore {
+	return fullStore{Store: s, logs: optional[LogStore](s, nil), tracking: optional[TrackingStore](s, nil)}
+}
+
+// fullPeers is Peers with their optional interfaces. The embedded ones can always be called; the others may be nil.
+type fullPeers struct {
+	Peers
+	RegionPeers
+	CorrectionPeers
+	NeighbourPeers
+	routinePeers
+	receiptPeers
+
+	homes      homePeers
+	bulk       bulkPeers
+	heartbeats HeartbeatPeers
+}
+
+func resolvePeers(p Peers) fullPeers {
+	return fullPeers{
+		Peers:           p,
+		RegionPeers:     optional[RegionPeers](p, unsupported{}),
+		CorrectionPeers: optional[CorrectionPeers](p, unsupported{}),
+		NeighbourPeers:  optional[NeighbourPeers](p, unsupported{}),
+		routinePeers:    optional[routinePeers](p, unsupported{}),
+		receiptPeers:    optional[receiptPeers](p, unsupported{}),
+		homes:           optional[homePeers](p, nil),
+		bulk:            optional[bulkPeers](p, nil),
+		heartbeats:      optional[HeartbeatPeers](p, nil),
+	}
+}
+
+// bulkPeers is Peers that send many records in one message.
+type bulkPeers interface {
+	SyncQuotas(ctx context.Context, region string, usage []quota.Usage) []report.Result[quota.Record]
+}
+
+// routinePeers is Peers that know whether all nodes understand routine records.
+type routinePeers interface{ AllowRoutine() bool }
+
+// receiptPeers is Peers that know whether every node that may get a receipt reads more than the basic form.
+type receiptPeers interface{ ReadFullReceipts() bool }
+
+// optional returns value as an Interface, or the fallback if it is none.
+func optional[Interface any](value any, fallback Interface) Interface {
+	if implemented, ok := value.(Interface); ok {
+		return implemented
+	}
+	return fallback
+}
+
+// unsupported stands in for the optional interfaces that Peers lack.
+type unsupported struct{}
+
+func (unsupported) AllowRoutine() bool                           { return false }
+func (unsupported) ReadFullReceipts() bool                       { return false }
+func (unsupported) Forget(context.Context, string, Notice) error { return nil }
+
+func (unsupported) TransferLocal(context.Context, string, Transfer) (Level, error) {
+	return Level{}, nil
+}
+
+func (unsupported) CorrectQuota(context.Context, string, quota.Correction) (quota.Corrected, error) {
+	return quota.Corrected{}, errors.ErrUnsupported
+}
+
+func (unsupported) Transfer(context.Context, string, Transfer) (Level, error) {
+	return Level{}, errors.ErrUnsupported
+}
+
+func (unsupported) FreeNewest(context.Context, string, string, time.Duration) (bool, error) {
+	return false, errors.ErrUnsupported
+}
+
+func (unsupported) SyncQuota(context.Context, string, quota.Usage) (quota.Record, error) {
+	return quota.Record{}, errors.ErrUnsupported
+}
+
+func (unsupported) DecideQuota(context.Context, string, QuotaRequest) (QuotaDecision, error) {
+	return QuotaDecision{}, errors.ErrUnsupported
+}
