@@ -171,10 +171,7 @@ func policyEntries(r Revision, before, after []quota.Policy) (entries []AuditEnt
 		ids = append(ids, p.ID)
 	}
 	slices.Sort(ids)
-	message := fmt.Sprintf("revision %d", r.Number)
-	if r.Message != "" {
-		message += fmt.Sprintf(": %.200s", r.Message) // repeated for each policy; the revision has all of it
-	}
+	message := auditMessage(r)
 	for _, id := range slices.Compact(ids) {
 		e := AuditEntry{Time: r.Time, Actor: r.Author, Kind: AuditPolicy, Subject: id, Message: message}
 		if e, err = describe(e, quota.Set{Policies: before}.Policy(id), quota.Set{Policies: after}.Policy(id)); err != nil {
@@ -185,4 +182,12 @@ func policyEntries(r Revision, before, after []quota.Policy) (entries []AuditEnt
 		}
 	}
 	return entries, nil
+}
+
+func auditMessage(r Revision) string {
+	message := fmt.Sprintf("revision %d", r.Number)
+	if r.Message != "" {
+		message += fmt.Sprintf(": %.200s", r.Message) // repeated for each policy; the revision has all of it
+	}
+	return message
 }

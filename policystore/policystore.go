@@ -24,6 +24,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/weirhq/weir/internal/base/hidden"
 	"github.com/weirhq/weir/internal/control/paging"
 	"github.com/weirhq/weir/quota"
 )
@@ -68,6 +69,7 @@ type Revision struct {
 
 // Store keeps policies. All its methods may run concurrently, in many processes over one backend.
 type Store struct {
+	fillsField
 	rows *completeBackend
 
 	// usage and upgraded are nil without ProtectUsage.
@@ -85,7 +87,7 @@ type Store struct {
 
 // New returns a store over a backend.
 func New(rows Backend) *Store {
-	return &Store{rows: complete(rows), changed: make(chan struct{}), revisions: newRevisionCache()}
+	return &Store{fillsField: hidden.Of(fillsOf(rows)), rows: complete(rows), changed: make(chan struct{}), revisions: newRevisionCache()}
 }
 
 // Change is what Apply does to the newest set.
@@ -104,6 +106,8 @@ type Change struct {
 	Author, Message string
 	// Admit, when set, is called for each policy that is new or changed. An error refuses the whole change.
 	Admit func(*quota.Policy) error
+
+	plannerField
 }
 
 // Applied says what a change did, or would do.
@@ -156,7 +160,14 @@ func (s *Store) apply(ctx context.Context, c Change, linted func(changed []quota
 		if err != nil {
 			return Applied{}, err
 		}
-		done.Warnings = slices.Concat(done.Warnings, stranded, meters.warnings)
+		fills, err := c.planFills(before, after)
+		if err != nil {
+			return Applied{}, err
+		}
+		for _, id := range fills.Policies {
+			done.Changes = append(done.Changes, id+": filled for all subjects")
+		}
+		done.Warnings = slices.Concat(done.Warnings, stranded, meters.warnings, fills.Warnings)
 		// The first revision counts even when it is empty: nodes wait for one.
 		if c.DryRun || len(done.Changes) == 0 && newest.Number > 0 {
 			return done, nil
@@ -170,7 +181,11 @@ func (s *Store) apply(ctx context.Context, c Change, linted func(changed []quota
 			if err := putMeterSchedules(ctx, rows, newest.Number, meters.schedules); err != nil {
 				return nil, err
 			}
-			return entries, rows.AddRevision(ctx, next, policies)
+			filled, err := addFills(ctx, rows.Backend, next, fills.Policies)
+			if err != nil {
+				return nil, err
+			}
+			return append(entries, filled...), rows.AddRevision(ctx, next, policies)
 		})
 		if errors.Is(err, quota.ErrConflict) || errors.Is(err, errStale) {
 			continue // somebody was faster: the same change to what is the newest now
@@ -277,7 +292,7 @@ func (s *Store) Rollback(ctx context.Context, revision int64, c Change) (Applied
 	if c.Message == "" {
 		c.Message = fmt.Sprintf("back to revision %d", revision)
 	}
-	c = Change{Policies: policies, Replace: true, Expected: c.Expected, DryRun: c.DryRun, Author: c.Author, Message: c.Message, Admit: c.Admit}
+	c.Policies, c.Replace, c.Delete = policies, true, nil
 	return s.apply(ctx, c, func(changed []quota.Policy) []quota.Policy { return changed })
 }
 

@@ -6,6 +6,9 @@ import (
 	"strings"
 	"sync"
 	"time"
+
+	"github.com/weirhq/weir/internal/base/hidden"
+	"github.com/weirhq/weir/internal/model/mark"
 )
 
 // DefaultLease is how long a concurrency slot is held without Renew.
@@ -13,6 +16,8 @@ const DefaultLease = 30 * time.Second
 
 // Index finds the limits that a request meets. Overrides and schedules may change while it is in use.
 type Index struct {
+	generationsField // set before the index is in use
+
 	set     Set
 	lookup  *lookup
 	skipped []Skipped
@@ -27,6 +32,8 @@ type Index struct {
 	overrides map[string]*indexedOverride // by the store key of the policy and the override's values
 	schedules map[scheduleID]*indexedSchedule
 }
+
+type generationsField = hidden.Field[mark.Generations]
 
 // NewIndex returns the index of a set of policies and the overrides in force.
 // It leaves out those that this version cannot apply; Skipped lists them.
@@ -165,7 +172,7 @@ func (x *Index) limit(p *Policy, attributes map[string]string) (l Limit, counted
 	// Each algorithm has its own keys, so a policy whose algorithm changes starts empty.
 	switch p.Algorithm {
 	case SlidingLog:
-		l.Key += "#log"
+		l.Key = x.withGeneration(p, l.Key) + "#log"
 		l.Capacity, l.Window = float64(*l.Numbers.Limit), time.Duration(l.Numbers.Window)
 	case Concurrency:
 		l.Key += "#slots"
@@ -180,7 +187,15 @@ func (x *Index) limit(p *Policy, attributes map[string]string) (l Limit, counted
 			l.Capacity = float64(*l.Numbers.Limit)
 		}
 	default:
+		l.Key = x.withGeneration(p, l.Key)
 		l.Capacity, l.Refill = float64(*l.Numbers.Capacity), l.Numbers.Refill()
 	}
 	return l, true
+}
+
+func (x *Index) withGeneration(p *Policy, key string) string {
+	if generation, filled := hidden.Value[mark.Generations](x.generationsField)[p.ID]; filled {
+		return key + "#g" + generation
+	}
+	return key
 }

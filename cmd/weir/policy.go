@@ -18,7 +18,8 @@ import (
 
 func (c *cli) policy() *cobra.Command {
 	return group("policy", "Read and change the policies",
-		c.policyApply(), c.policyGet(), c.policyList(), c.policyDiff(), c.policyHistory(), c.policyRollback(), c.policyLint(), c.policyTest(), c.policyImport(),
+		c.policyApply(), c.policyGet(), c.policyList(), c.policyDiff(), c.policyHistory(), c.policyRollback(), c.policyFill(),
+		c.policyLint(), c.policyTest(), c.policyImport(),
 		c.local("schema", "Print the JSON Schema of policy files, for editors", func(context.Context) error { return c.printJSON(quota.Schema()) }))
 }
 
@@ -210,16 +211,33 @@ func (c *cli) policyRollback() *cobra.Command {
 		if r.Revision, err = strconv.ParseInt(args[0], 10, 64); err != nil {
 			return exitError{misuse, fmt.Errorf("%q is not a revision number; weir policy history lists them", args[0])}
 		}
-		policies := c.policies()
 		if expected >= 0 {
-			// An older coordinator refuses the field in JSON, and would ignore it in the binary encoding.
-			r.ExpectedRevision, policies = &expected, weirv1connect.NewPolicyServiceClient(c.http, c.server, wire.WithJSON())
+			r.ExpectedRevision = &expected
 		}
-		a, err := policies.Rollback(ctx, r)
+		a, err := c.strictPolicies().Rollback(ctx, r)
 		return c.printApplied(a, r.GetDryRun(), err)
 	})
+	cmd.Flags().BoolVar(&r.Fill, "fill", false, "also fill, for all subjects, the token buckets that the rollback raises")
+	mark(cmd.Flag("fill"), commandLineOnly) // WEIR_FILL is meant for one subject's override
 	cmd.Flags().Int64Var(&expected, "expected-revision", -1, "fail unless this is the newest revision")
 	cmd.Flags().StringVarP(&r.Message, "message", "m", "", "reason for the change, shown in the history")
 	cmd.Flags().BoolVar(&r.DryRun, "dry-run", false, "show the changes without applying them")
 	return cmd
+}
+
+func (c *cli) policyFill() *cobra.Command {
+	r := &weirv1.ApplyRequest{}
+	cmd := c.ask("fill ID...", "Reset rate limits for all their subjects", coordinatorURL, cobra.MinimumNArgs(1), func(ctx context.Context, c *call, args []string) error {
+		r.Fill = args
+		a, err := c.strictPolicies().Apply(ctx, r)
+		return c.printApplied(a, r.GetDryRun(), err)
+	})
+	cmd.Flags().StringVarP(&r.Message, "message", "m", "", "reason for the change, shown in the history")
+	cmd.Flags().BoolVar(&r.DryRun, "dry-run", false, "show the changes without applying them")
+	return cmd
+}
+
+// strictPolicies sends JSON, in which an older coordinator refuses a field that it would ignore in the binary encoding.
+func (c *call) strictPolicies() weirv1connect.PolicyServiceClient {
+	return weirv1connect.NewPolicyServiceClient(c.http, c.server, wire.WithJSON())
 }

@@ -276,11 +276,11 @@ func TestConsoleAccess(t *testing.T) {
 	for _, page := range append([]string{"revision?number=1", "customers.csv", "overrides.csv", "usage.csv"}, consolePages...) {
 		assert.Contains(t, anonymous.get(page), "<h1>Sign in</h1>", page)
 		assert.Contains(t, revoked.get(page), "<h1>Sign in</h1>", page)
-		assert.NotRegexp(t, `policies/edit|rollback|regions/|customer/|playground|create token|Sign in`, viewer.get(page), page)
+		assert.NotRegexp(t, `policies/(edit|fill)|rollback|regions/|customer/|playground|create token|Sign in`, viewer.get(page), page)
 	}
 	for _, action := range []string{
 		"customer/override", "customer/remove", "customer/grant", "customer/reset", "customer/plan", "customer/block", "customer/unblock",
-		"policies/edit", "rollback", "regions/drain", "regions/resume", "regions/remove",
+		"policies/edit", "policies/fill", "rollback", "regions/drain", "regions/resume", "regions/remove",
 	} {
 		for _, v := range []*visitor{anonymous, viewer, revoked, otherSite} {
 			v.post(http.StatusForbidden, action, nil)

@@ -128,6 +128,8 @@ func (c *Console) Handler() http.Handler {
 	mux.Handle("POST /console/customer/unblock", c.guarded(api.BlockServiceRemoveBlockProcedure, c.actOnCustomer("unblock", c.unblock)))
 	mux.Handle("GET /console/policies/edit", c.guarded(api.PolicyServiceApplyProcedure, c.openEditor))
 	mux.Handle("POST /console/policies/edit", c.guarded(api.PolicyServiceApplyProcedure, c.submitEditor))
+	mux.Handle("GET /console/policies/fill", c.guarded(api.PolicyServiceApplyProcedure, c.fillPolicy))
+	mux.Handle("POST /console/policies/fill", c.guarded(api.PolicyServiceApplyProcedure, c.fillPolicy))
 	mux.Handle("GET /console/rollback", c.guarded(api.PolicyServiceRollbackProcedure, c.rollback))
 	mux.Handle("POST /console/rollback", c.guarded(api.PolicyServiceRollbackProcedure, c.rollback))
 	mux.Handle("POST /console/regions/drain", c.guarded(api.TopologyServiceDrainRegionProcedure, c.drainRegion))

@@ -10,12 +10,14 @@ import (
 	"unicode"
 	"unicode/utf8"
 
+	"github.com/weirhq/weir/internal/model/fill"
 	"github.com/weirhq/weir/quota"
 )
 
 var functions = template.FuncMap{
 	"link": link, "count": count, "amount": amount, "percent": percent, "latency": latency, "when": when,
 	"sentence": sentence, "customer": customerName, "join": strings.Join,
+	"fillable":  fill.Possible,
 	"allowance": allowance, "audience": audience, "behaviour": behaviour, "algorithm": algorithmName,
 }
 

@@ -40,6 +40,7 @@ type revisionView struct {
 	Diff             diff
 	Message, Problem string
 	Warnings         []string
+	Fill             bool
 }
 
 func (c *Console) findRevision(ctx context.Context, r *request) (v revisionView, err error) {
@@ -84,7 +85,7 @@ func (c *Console) rollback(ctx context.Context, w http.ResponseWriter, r *reques
 	}
 	p := page{template: "rollback", Title: fmt.Sprint("Roll back to revision ", v.Revision.Number), Section: "History"}
 	if v.Message = p.Title; r.Method == http.MethodPost {
-		v.Message = r.PostForm.Get("message")
+		v.Message, v.Fill = r.PostForm.Get("message"), r.PostForm.Has("fill")
 		a, err := c.applyRollback(ctx, r, v)
 		if err == nil {
 			redirectToRevision(w, a, "rollback")
@@ -109,7 +110,7 @@ func (c *Console) applyRollback(ctx context.Context, r *request, v revisionView)
 	if err != nil {
 		return nil, err
 	}
-	a, err := c.Policies.Rollback(ctx, &weirv1.RollbackRequest{Revision: v.Revision.Number, Message: v.Message, ExpectedRevision: &base})
+	a, err := c.Policies.Rollback(ctx, &weirv1.RollbackRequest{Revision: v.Revision.Number, Message: v.Message, ExpectedRevision: &base, Fill: v.Fill})
 	if errors.Is(err, quota.ErrConflict) {
 		return nil, fmt.Errorf("%w: another revision was applied in the meantime, so nothing was rolled back; check the new diff", quota.ErrConflict)
 	}

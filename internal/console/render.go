@@ -94,6 +94,7 @@ var notices = map[string]string{
 	"block":    "The block is set.",
 	"unblock":  "The block is removed.",
 	"apply":    "Your change is applied.",
+	"fill":     "The limit is filled for everyone.",
 	"rollback": "The policies are rolled back.",
 
 	"sign-up":    "The customer is added.",

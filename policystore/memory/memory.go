@@ -13,15 +13,19 @@ import (
 	"sync"
 	"time"
 
+	"github.com/weirhq/weir/internal/base/hidden"
+	"github.com/weirhq/weir/internal/model/fill"
 	"github.com/weirhq/weir/policystore"
 	"github.com/weirhq/weir/quota"
 )
 
 // Backend is a policystore.Backend.
 type Backend struct {
+	fillsField
 	mu        sync.Mutex
 	revisions []policystore.Revision
 	policies  [][]byte
+	filled    []fillRow
 	overrides map[string]override
 	schedules map[scheduleID]schedule
 	position  int64
@@ -39,10 +43,12 @@ var _ policystore.Backend = (*Backend)(nil)
 
 // New returns an empty backend.
 func New() *Backend {
-	return &Backend{
+	b := &Backend{
 		overrides: map[string]override{}, schedules: map[scheduleID]schedule{}, regions: map[string]policystore.Region{},
 		tokens: map[string]policystore.Token{}, audit: auditLog{ids: map[string]bool{}},
 	}
+	b.fillsField = hidden.Of[fill.Rows](fills{b})
+	return b
 }
 
 // AddRevision adds the next revision.

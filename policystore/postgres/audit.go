@@ -14,7 +14,7 @@ var _ policystore.AuditBackend = (*Backend)(nil)
 // Audited runs a change and appends its entries in one transaction.
 func (b *Backend) Audited(ctx context.Context, change func(policystore.Backend) ([]policystore.AuditEntry, error)) error {
 	return pgtx.Run(ctx, b.pool, pgtx.AuditLock, func(tx pgx.Tx) ([]policystore.AuditEntry, error) {
-		return change(&Backend{pool: b.pool, db: tx})
+		return change(newBackend(b.pool, tx))
 	})
 }
 

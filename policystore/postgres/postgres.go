@@ -18,8 +18,10 @@ import (
 	"github.com/jackc/pgx/v5/pgtype/zeronull"
 	"github.com/jackc/pgx/v5/pgxpool"
 
+	"github.com/weirhq/weir/internal/base/hidden"
 	"github.com/weirhq/weir/internal/base/pgconfig"
 	"github.com/weirhq/weir/internal/control/pgtx"
+	"github.com/weirhq/weir/internal/model/fill"
 	"github.com/weirhq/weir/policystore"
 	"github.com/weirhq/weir/quota"
 )
@@ -46,6 +48,7 @@ func Translate(err error) error { return pgtx.Translate(err) }
 
 // Backend is a policystore.Backend.
 type Backend struct {
+	fillsField
 	pool *pgxpool.Pool
 	db   statements // the pool, or the transaction of an audited change
 }
@@ -59,7 +62,11 @@ type statements interface {
 var _ policystore.Backend = (*Backend)(nil)
 
 // New returns a backend over a pool that Open made and the caller closes.
-func New(pool *pgxpool.Pool) *Backend { return &Backend{pool: pool, db: pool} }
+func New(pool *pgxpool.Pool) *Backend { return newBackend(pool, pool) }
+
+func newBackend(pool *pgxpool.Pool, db statements) *Backend {
+	return &Backend{fillsField: hidden.Of[fill.Rows](fills{db}), pool: pool, db: db}
+}
 
 // AddRevision adds the next revision.
 func (b *Backend) AddRevision(ctx context.Context, r policystore.Revision, policies []byte) error {

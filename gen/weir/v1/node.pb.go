@@ -239,7 +239,9 @@ type FollowResponse struct {
 	// Keep copy says that the database has lost changes that the node has. The node sets its customers and blocks aside first.
 	KeepCopy bool `protobuf:"varint,11,opt,name=keep_copy,json=keepCopy,proto3" json:"keep_copy,omitempty"`
 	// Drop copy says that no restore awaits review any more.
-	DropCopy      bool `protobuf:"varint,12,opt,name=drop_copy,json=dropCopy,proto3" json:"drop_copy,omitempty"`
+	DropCopy bool `protobuf:"varint,12,opt,name=drop_copy,json=dropCopy,proto3" json:"drop_copy,omitempty"`
+	// Generations, beside policies, go into the Redis keys of the rate limits that were ever filled, by policy id.
+	Generations   map[string]string `protobuf:"bytes,13,rep,name=generations,proto3" json:"generations,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -356,6 +358,13 @@ func (x *FollowResponse) GetDropCopy() bool {
 		return x.DropCopy
 	}
 	return false
+}
+
+func (x *FollowResponse) GetGenerations() map[string]string {
+	if x != nil {
+		return x.Generations
+	}
+	return nil
 }
 
 // DirectoryPosition is a place in the changes of the customer directory.
@@ -2531,7 +2540,7 @@ const file_weir_v1_node_proto_rawDesc = "" +
 	"\bhas_copy\x18\x04 \x01(\bR\ahasCopy\"Q\n" +
 	"\x0fHistoryPosition\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12.\n" +
-	"\x04time\x18\x02 \x01(\v2\x1a.google.protobuf.TimestampR\x04time\"\x92\x04\n" +
+	"\x04time\x18\x02 \x01(\v2\x1a.google.protobuf.TimestampR\x04time\"\x9e\x05\n" +
 	"\x0eFollowResponse\x12\x1a\n" +
 	"\bpolicies\x18\x01 \x01(\fR\bpolicies\x12\x1c\n" +
 	"\toverrides\x18\x02 \x01(\fR\toverrides\x12;\n" +
@@ -2545,10 +2554,14 @@ const file_weir_v1_node_proto_rawDesc = "" +
 	"\finstallation\x18\n" +
 	" \x01(\tR\finstallation\x12\x1b\n" +
 	"\tkeep_copy\x18\v \x01(\bR\bkeepCopy\x12\x1b\n" +
-	"\tdrop_copy\x18\f \x01(\bR\bdropCopy\x1a9\n" +
+	"\tdrop_copy\x18\f \x01(\bR\bdropCopy\x12J\n" +
+	"\vgenerations\x18\r \x03(\v2(.weir.v1.FollowResponse.GenerationsEntryR\vgenerations\x1a9\n" +
 	"\vSharesEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
-	"\x05value\x18\x02 \x01(\x01R\x05value:\x028\x01\"_\n" +
+	"\x05value\x18\x02 \x01(\x01R\x05value:\x028\x01\x1a>\n" +
+	"\x10GenerationsEntry\x12\x10\n" +
+	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
+	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"_\n" +
 	"\x11DirectoryPosition\x12\x16\n" +
 	"\x06change\x18\x01 \x01(\x03R\x06change\x122\n" +
 	"\ahistory\x18\x02 \x01(\v2\x18.weir.v1.HistoryPositionR\ahistory\"\xa7\x01\n" +
@@ -2737,7 +2750,7 @@ func file_weir_v1_node_proto_rawDescGZIP() []byte {
 }
 
 var file_weir_v1_node_proto_enumTypes = make([]protoimpl.EnumInfo, 1)
-var file_weir_v1_node_proto_msgTypes = make([]protoimpl.MessageInfo, 40)
+var file_weir_v1_node_proto_msgTypes = make([]protoimpl.MessageInfo, 41)
 var file_weir_v1_node_proto_goTypes = []any{
 	(TransferOp)(0),               // 0: weir.v1.TransferOp
 	(*FollowRequest)(nil),         // 1: weir.v1.FollowRequest
@@ -2777,82 +2790,84 @@ var file_weir_v1_node_proto_goTypes = []any{
 	(*ForgetRequest)(nil),         // 35: weir.v1.ForgetRequest
 	(*ForgetResponse)(nil),        // 36: weir.v1.ForgetResponse
 	nil,                           // 37: weir.v1.FollowResponse.SharesEntry
-	nil,                           // 38: weir.v1.DirectoryRecord.AttributesEntry
-	nil,                           // 39: weir.v1.RegionStates.StatesEntry
-	nil,                           // 40: weir.v1.ReportRequest.DemandEntry
-	(*timestamppb.Timestamp)(nil), // 41: google.protobuf.Timestamp
-	(*QuotaUsage)(nil),            // 42: weir.v1.QuotaUsage
-	(*QuotaCorrection)(nil),       // 43: weir.v1.QuotaCorrection
-	(*QuotaRecord)(nil),           // 44: weir.v1.QuotaRecord
-	(*QuotaCorrected)(nil),        // 45: weir.v1.QuotaCorrected
+	nil,                           // 38: weir.v1.FollowResponse.GenerationsEntry
+	nil,                           // 39: weir.v1.DirectoryRecord.AttributesEntry
+	nil,                           // 40: weir.v1.RegionStates.StatesEntry
+	nil,                           // 41: weir.v1.ReportRequest.DemandEntry
+	(*timestamppb.Timestamp)(nil), // 42: google.protobuf.Timestamp
+	(*QuotaUsage)(nil),            // 43: weir.v1.QuotaUsage
+	(*QuotaCorrection)(nil),       // 44: weir.v1.QuotaCorrection
+	(*QuotaRecord)(nil),           // 45: weir.v1.QuotaRecord
+	(*QuotaCorrected)(nil),        // 46: weir.v1.QuotaCorrected
 }
 var file_weir_v1_node_proto_depIdxs = []int32{
 	2,  // 0: weir.v1.FollowRequest.position:type_name -> weir.v1.HistoryPosition
 	4,  // 1: weir.v1.FollowRequest.directory:type_name -> weir.v1.DirectoryPosition
-	41, // 2: weir.v1.HistoryPosition.time:type_name -> google.protobuf.Timestamp
+	42, // 2: weir.v1.HistoryPosition.time:type_name -> google.protobuf.Timestamp
 	37, // 3: weir.v1.FollowResponse.shares:type_name -> weir.v1.FollowResponse.SharesEntry
 	8,  // 4: weir.v1.FollowResponse.regions:type_name -> weir.v1.RegionStates
 	2,  // 5: weir.v1.FollowResponse.position:type_name -> weir.v1.HistoryPosition
 	5,  // 6: weir.v1.FollowResponse.directory:type_name -> weir.v1.DirectoryUpdate
-	2,  // 7: weir.v1.DirectoryPosition.history:type_name -> weir.v1.HistoryPosition
-	6,  // 8: weir.v1.DirectoryUpdate.records:type_name -> weir.v1.DirectoryRecord
-	4,  // 9: weir.v1.DirectoryUpdate.position:type_name -> weir.v1.DirectoryPosition
-	38, // 10: weir.v1.DirectoryRecord.attributes:type_name -> weir.v1.DirectoryRecord.AttributesEntry
-	7,  // 11: weir.v1.DirectoryRecord.keys:type_name -> weir.v1.DirectoryKey
-	41, // 12: weir.v1.DirectoryKey.ends:type_name -> google.protobuf.Timestamp
-	39, // 13: weir.v1.RegionStates.states:type_name -> weir.v1.RegionStates.StatesEntry
-	40, // 14: weir.v1.ReportRequest.demand:type_name -> weir.v1.ReportRequest.DemandEntry
-	20, // 15: weir.v1.TakeRequest.entries:type_name -> weir.v1.Entry
-	23, // 16: weir.v1.TakeResponse.results:type_name -> weir.v1.TakeResult
-	20, // 17: weir.v1.GiveRequest.entries:type_name -> weir.v1.Entry
-	28, // 18: weir.v1.BatchRequest.calls:type_name -> weir.v1.RegionCall
-	29, // 19: weir.v1.BatchResponse.results:type_name -> weir.v1.RegionResult
-	21, // 20: weir.v1.RegionCall.take:type_name -> weir.v1.TakeRequest
-	24, // 21: weir.v1.RegionCall.give:type_name -> weir.v1.GiveRequest
-	31, // 22: weir.v1.RegionCall.transfer:type_name -> weir.v1.Transfer
-	20, // 23: weir.v1.RegionCall.free_newest:type_name -> weir.v1.Entry
-	42, // 24: weir.v1.RegionCall.sync_quota:type_name -> weir.v1.QuotaUsage
-	33, // 25: weir.v1.RegionCall.decide_quota:type_name -> weir.v1.QuotaRequest
-	43, // 26: weir.v1.RegionCall.correct_quota:type_name -> weir.v1.QuotaCorrection
-	22, // 27: weir.v1.RegionResult.take:type_name -> weir.v1.TakeResponse
-	25, // 28: weir.v1.RegionResult.give:type_name -> weir.v1.GiveResponse
-	32, // 29: weir.v1.RegionResult.level:type_name -> weir.v1.Level
-	44, // 30: weir.v1.RegionResult.record:type_name -> weir.v1.QuotaRecord
-	34, // 31: weir.v1.RegionResult.decision:type_name -> weir.v1.QuotaDecision
-	30, // 32: weir.v1.RegionResult.failure:type_name -> weir.v1.CallFailure
-	45, // 33: weir.v1.RegionResult.corrected:type_name -> weir.v1.QuotaCorrected
-	0,  // 34: weir.v1.Transfer.op:type_name -> weir.v1.TransferOp
-	42, // 35: weir.v1.QuotaRequest.account:type_name -> weir.v1.QuotaUsage
-	44, // 36: weir.v1.QuotaDecision.record:type_name -> weir.v1.QuotaRecord
-	1,  // 37: weir.v1.CoordinatorService.Follow:input_type -> weir.v1.FollowRequest
-	9,  // 38: weir.v1.CoordinatorService.Report:input_type -> weir.v1.ReportRequest
-	11, // 39: weir.v1.DrainService.Probe:input_type -> weir.v1.ProbeRequest
-	13, // 40: weir.v1.DrainService.AwaitDraining:input_type -> weir.v1.AwaitDrainingRequest
-	15, // 41: weir.v1.DrainService.FlushUsage:input_type -> weir.v1.FlushUsageRequest
-	17, // 42: weir.v1.PeerService.Borrow:input_type -> weir.v1.Loan
-	17, // 43: weir.v1.PeerService.Lend:input_type -> weir.v1.Loan
-	21, // 44: weir.v1.PeerService.Take:input_type -> weir.v1.TakeRequest
-	24, // 45: weir.v1.PeerService.Give:input_type -> weir.v1.GiveRequest
-	26, // 46: weir.v1.RegionService.Batch:input_type -> weir.v1.BatchRequest
-	31, // 47: weir.v1.NeighbourService.TransferLocal:input_type -> weir.v1.Transfer
-	35, // 48: weir.v1.NeighbourService.Forget:input_type -> weir.v1.ForgetRequest
-	3,  // 49: weir.v1.CoordinatorService.Follow:output_type -> weir.v1.FollowResponse
-	10, // 50: weir.v1.CoordinatorService.Report:output_type -> weir.v1.ReportResponse
-	12, // 51: weir.v1.DrainService.Probe:output_type -> weir.v1.ProbeResponse
-	14, // 52: weir.v1.DrainService.AwaitDraining:output_type -> weir.v1.AwaitDrainingResponse
-	16, // 53: weir.v1.DrainService.FlushUsage:output_type -> weir.v1.FlushUsageResponse
-	18, // 54: weir.v1.PeerService.Borrow:output_type -> weir.v1.BorrowResponse
-	19, // 55: weir.v1.PeerService.Lend:output_type -> weir.v1.LendResponse
-	22, // 56: weir.v1.PeerService.Take:output_type -> weir.v1.TakeResponse
-	25, // 57: weir.v1.PeerService.Give:output_type -> weir.v1.GiveResponse
-	27, // 58: weir.v1.RegionService.Batch:output_type -> weir.v1.BatchResponse
-	32, // 59: weir.v1.NeighbourService.TransferLocal:output_type -> weir.v1.Level
-	36, // 60: weir.v1.NeighbourService.Forget:output_type -> weir.v1.ForgetResponse
-	49, // [49:61] is the sub-list for method output_type
-	37, // [37:49] is the sub-list for method input_type
-	37, // [37:37] is the sub-list for extension type_name
-	37, // [37:37] is the sub-list for extension extendee
-	0,  // [0:37] is the sub-list for field type_name
+	38, // 7: weir.v1.FollowResponse.generations:type_name -> weir.v1.FollowResponse.GenerationsEntry
+	2,  // 8: weir.v1.DirectoryPosition.history:type_name -> weir.v1.HistoryPosition
+	6,  // 9: weir.v1.DirectoryUpdate.records:type_name -> weir.v1.DirectoryRecord
+	4,  // 10: weir.v1.DirectoryUpdate.position:type_name -> weir.v1.DirectoryPosition
+	39, // 11: weir.v1.DirectoryRecord.attributes:type_name -> weir.v1.DirectoryRecord.AttributesEntry
+	7,  // 12: weir.v1.DirectoryRecord.keys:type_name -> weir.v1.DirectoryKey
+	42, // 13: weir.v1.DirectoryKey.ends:type_name -> google.protobuf.Timestamp
+	40, // 14: weir.v1.RegionStates.states:type_name -> weir.v1.RegionStates.StatesEntry
+	41, // 15: weir.v1.ReportRequest.demand:type_name -> weir.v1.ReportRequest.DemandEntry
+	20, // 16: weir.v1.TakeRequest.entries:type_name -> weir.v1.Entry
+	23, // 17: weir.v1.TakeResponse.results:type_name -> weir.v1.TakeResult
+	20, // 18: weir.v1.GiveRequest.entries:type_name -> weir.v1.Entry
+	28, // 19: weir.v1.BatchRequest.calls:type_name -> weir.v1.RegionCall
+	29, // 20: weir.v1.BatchResponse.results:type_name -> weir.v1.RegionResult
+	21, // 21: weir.v1.RegionCall.take:type_name -> weir.v1.TakeRequest
+	24, // 22: weir.v1.RegionCall.give:type_name -> weir.v1.GiveRequest
+	31, // 23: weir.v1.RegionCall.transfer:type_name -> weir.v1.Transfer
+	20, // 24: weir.v1.RegionCall.free_newest:type_name -> weir.v1.Entry
+	43, // 25: weir.v1.RegionCall.sync_quota:type_name -> weir.v1.QuotaUsage
+	33, // 26: weir.v1.RegionCall.decide_quota:type_name -> weir.v1.QuotaRequest
+	44, // 27: weir.v1.RegionCall.correct_quota:type_name -> weir.v1.QuotaCorrection
+	22, // 28: weir.v1.RegionResult.take:type_name -> weir.v1.TakeResponse
+	25, // 29: weir.v1.RegionResult.give:type_name -> weir.v1.GiveResponse
+	32, // 30: weir.v1.RegionResult.level:type_name -> weir.v1.Level
+	45, // 31: weir.v1.RegionResult.record:type_name -> weir.v1.QuotaRecord
+	34, // 32: weir.v1.RegionResult.decision:type_name -> weir.v1.QuotaDecision
+	30, // 33: weir.v1.RegionResult.failure:type_name -> weir.v1.CallFailure
+	46, // 34: weir.v1.RegionResult.corrected:type_name -> weir.v1.QuotaCorrected
+	0,  // 35: weir.v1.Transfer.op:type_name -> weir.v1.TransferOp
+	43, // 36: weir.v1.QuotaRequest.account:type_name -> weir.v1.QuotaUsage
+	45, // 37: weir.v1.QuotaDecision.record:type_name -> weir.v1.QuotaRecord
+	1,  // 38: weir.v1.CoordinatorService.Follow:input_type -> weir.v1.FollowRequest
+	9,  // 39: weir.v1.CoordinatorService.Report:input_type -> weir.v1.ReportRequest
+	11, // 40: weir.v1.DrainService.Probe:input_type -> weir.v1.ProbeRequest
+	13, // 41: weir.v1.DrainService.AwaitDraining:input_type -> weir.v1.AwaitDrainingRequest
+	15, // 42: weir.v1.DrainService.FlushUsage:input_type -> weir.v1.FlushUsageRequest
+	17, // 43: weir.v1.PeerService.Borrow:input_type -> weir.v1.Loan
+	17, // 44: weir.v1.PeerService.Lend:input_type -> weir.v1.Loan
+	21, // 45: weir.v1.PeerService.Take:input_type -> weir.v1.TakeRequest
+	24, // 46: weir.v1.PeerService.Give:input_type -> weir.v1.GiveRequest
+	26, // 47: weir.v1.RegionService.Batch:input_type -> weir.v1.BatchRequest
+	31, // 48: weir.v1.NeighbourService.TransferLocal:input_type -> weir.v1.Transfer
+	35, // 49: weir.v1.NeighbourService.Forget:input_type -> weir.v1.ForgetRequest
+	3,  // 50: weir.v1.CoordinatorService.Follow:output_type -> weir.v1.FollowResponse
+	10, // 51: weir.v1.CoordinatorService.Report:output_type -> weir.v1.ReportResponse
+	12, // 52: weir.v1.DrainService.Probe:output_type -> weir.v1.ProbeResponse
+	14, // 53: weir.v1.DrainService.AwaitDraining:output_type -> weir.v1.AwaitDrainingResponse
+	16, // 54: weir.v1.DrainService.FlushUsage:output_type -> weir.v1.FlushUsageResponse
+	18, // 55: weir.v1.PeerService.Borrow:output_type -> weir.v1.BorrowResponse
+	19, // 56: weir.v1.PeerService.Lend:output_type -> weir.v1.LendResponse
+	22, // 57: weir.v1.PeerService.Take:output_type -> weir.v1.TakeResponse
+	25, // 58: weir.v1.PeerService.Give:output_type -> weir.v1.GiveResponse
+	27, // 59: weir.v1.RegionService.Batch:output_type -> weir.v1.BatchResponse
+	32, // 60: weir.v1.NeighbourService.TransferLocal:output_type -> weir.v1.Level
+	36, // 61: weir.v1.NeighbourService.Forget:output_type -> weir.v1.ForgetResponse
+	50, // [50:62] is the sub-list for method output_type
+	38, // [38:50] is the sub-list for method input_type
+	38, // [38:38] is the sub-list for extension type_name
+	38, // [38:38] is the sub-list for extension extendee
+	0,  // [0:38] is the sub-list for field type_name
 }
 
 func init() { file_weir_v1_node_proto_init() }
@@ -2887,7 +2902,7 @@ func file_weir_v1_node_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_weir_v1_node_proto_rawDesc), len(file_weir_v1_node_proto_rawDesc)),
 			NumEnums:      1,
-			NumMessages:   40,
+			NumMessages:   41,
 			NumExtensions: 0,
 			NumServices:   5,
 		},

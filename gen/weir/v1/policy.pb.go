@@ -108,7 +108,9 @@ type ApplyRequest struct {
 	// Expected revision, when present, must still be the newest, or the call fails as aborted.
 	ExpectedRevision *int64 `protobuf:"varint,5,opt,name=expected_revision,json=expectedRevision,proto3,oneof" json:"expected_revision,omitempty"`
 	// Dry run reports the changes without applying them.
-	DryRun        bool `protobuf:"varint,6,opt,name=dry_run,json=dryRun,proto3" json:"dry_run,omitempty"`
+	DryRun bool `protobuf:"varint,6,opt,name=dry_run,json=dryRun,proto3" json:"dry_run,omitempty"`
+	// Fill names token buckets and sliding logs that start afresh for all their subjects with this revision.
+	Fill          []string `protobuf:"bytes,7,rep,name=fill,proto3" json:"fill,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -183,6 +185,13 @@ func (x *ApplyRequest) GetDryRun() bool {
 		return x.DryRun
 	}
 	return false
+}
+
+func (x *ApplyRequest) GetFill() []string {
+	if x != nil {
+		return x.Fill
+	}
+	return nil
 }
 
 // ApplyResponse says what changed.
@@ -260,8 +269,10 @@ type RollbackRequest struct {
 	DryRun bool `protobuf:"varint,3,opt,name=dry_run,json=dryRun,proto3" json:"dry_run,omitempty"`
 	// Expected revision, when present, must still be the newest, or the call fails as aborted.
 	ExpectedRevision *int64 `protobuf:"varint,4,opt,name=expected_revision,json=expectedRevision,proto3,oneof" json:"expected_revision,omitempty"`
-	unknownFields    protoimpl.UnknownFields
-	sizeCache        protoimpl.SizeCache
+	// Fill also fills, for all subjects, the token buckets whose capacity or refill the rollback raises.
+	Fill          bool `protobuf:"varint,5,opt,name=fill,proto3" json:"fill,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
 }
 
 func (x *RollbackRequest) Reset() {
@@ -320,6 +331,13 @@ func (x *RollbackRequest) GetExpectedRevision() int64 {
 		return *x.ExpectedRevision
 	}
 	return 0
+}
+
+func (x *RollbackRequest) GetFill() bool {
+	if x != nil {
+		return x.Fill
+	}
+	return false
 }
 
 // GetRequest names a revision.
@@ -1515,24 +1533,26 @@ const file_weir_v1_policy_proto_rawDesc = "" +
 	"\x06number\x18\x01 \x01(\x03R\x06number\x12\x16\n" +
 	"\x06author\x18\x02 \x01(\tR\x06author\x12\x18\n" +
 	"\amessage\x18\x03 \x01(\tR\amessage\x12.\n" +
-	"\x04time\x18\x04 \x01(\v2\x1a.google.protobuf.TimestampR\x04time\"\xf0\x01\n" +
+	"\x04time\x18\x04 \x01(\v2\x1a.google.protobuf.TimestampR\x04time\"\x84\x02\n" +
 	"\fApplyRequest\x123\n" +
 	"\bpolicies\x18\x01 \x03(\v2\x17.google.protobuf.StructR\bpolicies\x12\x18\n" +
 	"\areplace\x18\x02 \x01(\bR\areplace\x12\x16\n" +
 	"\x06delete\x18\x03 \x03(\tR\x06delete\x12\x18\n" +
 	"\amessage\x18\x04 \x01(\tR\amessage\x120\n" +
 	"\x11expected_revision\x18\x05 \x01(\x03H\x00R\x10expectedRevision\x88\x01\x01\x12\x17\n" +
-	"\adry_run\x18\x06 \x01(\bR\x06dryRunB\x14\n" +
+	"\adry_run\x18\x06 \x01(\bR\x06dryRun\x12\x12\n" +
+	"\x04fill\x18\a \x03(\tR\x04fillB\x14\n" +
 	"\x12_expected_revision\"t\n" +
 	"\rApplyResponse\x12-\n" +
 	"\brevision\x18\x01 \x01(\v2\x11.weir.v1.RevisionR\brevision\x12\x18\n" +
 	"\achanges\x18\x02 \x03(\tR\achanges\x12\x1a\n" +
-	"\bwarnings\x18\x03 \x03(\tR\bwarnings\"\xa8\x01\n" +
+	"\bwarnings\x18\x03 \x03(\tR\bwarnings\"\xbc\x01\n" +
 	"\x0fRollbackRequest\x12\x1a\n" +
 	"\brevision\x18\x01 \x01(\x03R\brevision\x12\x18\n" +
 	"\amessage\x18\x02 \x01(\tR\amessage\x12\x17\n" +
 	"\adry_run\x18\x03 \x01(\bR\x06dryRun\x120\n" +
-	"\x11expected_revision\x18\x04 \x01(\x03H\x00R\x10expectedRevision\x88\x01\x01B\x14\n" +
+	"\x11expected_revision\x18\x04 \x01(\x03H\x00R\x10expectedRevision\x88\x01\x01\x12\x12\n" +
+	"\x04fill\x18\x05 \x01(\bR\x04fillB\x14\n" +
 	"\x12_expected_revision\"(\n" +
 	"\n" +
 	"GetRequest\x12\x1a\n" +

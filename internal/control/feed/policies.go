@@ -10,8 +10,10 @@ import (
 
 	"github.com/weirhq/weir/coordinator"
 	weirv1 "github.com/weirhq/weir/gen/weir/v1"
+	"github.com/weirhq/weir/internal/base/hidden"
 	"github.com/weirhq/weir/internal/control/fleet"
 	"github.com/weirhq/weir/internal/control/installation"
+	"github.com/weirhq/weir/internal/model/fill"
 	"github.com/weirhq/weir/internal/rpc/wire"
 	"github.com/weirhq/weir/policystore"
 	"github.com/weirhq/weir/quota"
@@ -33,6 +35,9 @@ func (f *policyFeed) fill(ctx context.Context, m *weirv1.FollowResponse) error {
 	}
 	f.sent = &set.Revision
 	if m.Installation, err = f.installation.ID(ctx); err != nil {
+		return err
+	}
+	if m.Generations, err = hidden.Value[fill.Rows](f.store).At(ctx, set.Revision); err != nil {
 		return err
 	}
 	if ids := fleet.Unsupported(set.Policies, f.features); len(ids) > 0 {

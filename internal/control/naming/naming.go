@@ -45,8 +45,8 @@ type Resolver struct {
 	Sources []Source
 }
 
-// redisKey matches the key of a limit. The groups are its part without the algorithm, its policy or meter, and the mark of a quota.
-var redisKey = regexp.MustCompile(`^(rl:\{[^{}]+\}:([^#]+)(?:#[0-9a-f]{16})?)(?:#log|#slots|(#quota)(?::.+)?)?$`)
+// redisKey matches the key of a limit. The groups are its part without generation and algorithm, its policy or meter, and the mark of a quota.
+var redisKey = regexp.MustCompile(`^(rl:\{[^{}]+\}:([^#]+)(?:#[0-9a-f]{16})?)(?:#g[A-Z2-7]+)?(?:#log|#slots|(#quota)(?::.+)?)?$`)
 
 // IsIdentifier reports whether a text is a digest or a Redis key, which stand for a value but are none.
 func IsIdentifier(text string) bool { return quota.IsDigest(text) || redisKey.MatchString(text) }

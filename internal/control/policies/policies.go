@@ -5,9 +5,12 @@ package policies
 import (
 	"context"
 	"fmt"
+	"strings"
 
+	"github.com/weirhq/weir/internal/base/hidden"
 	"github.com/weirhq/weir/internal/control/fleet"
 	"github.com/weirhq/weir/internal/control/naming"
+	"github.com/weirhq/weir/internal/model/fill"
 	"github.com/weirhq/weir/policystore"
 	"github.com/weirhq/weir/quota"
 )
@@ -33,12 +36,16 @@ func CheckCount(n int) error {
 	return nil
 }
 
-// Apply makes a new revision, if all live members support it.
-func (e *Editor) Apply(ctx context.Context, c policystore.Change) (policystore.Applied, error) {
+// Apply makes a new revision, if all live members support it. It fills the named rate limits for all their subjects.
+func (e *Editor) Apply(ctx context.Context, c policystore.Change, toFill ...string) (policystore.Applied, error) {
 	if err := CheckCount(len(c.Policies)); err != nil {
 		return policystore.Applied{}, err
 	}
 	c.Admit = e.admit
+	if len(toFill) > 0 && c.Message == "" {
+		c.Message = fmt.Sprintf("fill %.200s", strings.Join(toFill, ", "))
+	}
+	hidden.Set(&c, e.fillNamed(toFill))
 	done, err := e.Store.Apply(ctx, c)
 	if err == nil {
 		done.Warnings = append(done.Warnings, e.review(ctx, c)...)
@@ -47,8 +54,14 @@ func (e *Editor) Apply(ctx context.Context, c policystore.Change) (policystore.A
 }
 
 // Rollback applies the policies of an earlier revision, if all live members support them.
-func (e *Editor) Rollback(ctx context.Context, revision int64, c policystore.Change) (policystore.Applied, error) {
+// When filling, it fills the token buckets whose numbers it raises.
+func (e *Editor) Rollback(ctx context.Context, revision int64, c policystore.Change, filling bool) (policystore.Applied, error) {
 	c.Admit = e.admit
+	planner := adviseFill
+	if filling {
+		planner = e.fillRaised
+	}
+	hidden.Set[fill.Planner](&c, planner)
 	done, err := e.Store.Rollback(ctx, revision, c)
 	if err != nil {
 		return done, err

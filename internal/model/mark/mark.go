@@ -1,4 +1,4 @@
-// Package mark holds what Weir's own stores add to the receipt of a quota's charge.
+// Package mark holds the hidden fields of package quota's types.
 package mark
 
 // Charge describes the record that a charge met. The zero value, which other stores give, has every check synced.
@@ -16,3 +16,6 @@ type Charge struct {
 
 // Wanted is part of a quota.Charge whose receipt should have marks. Other callers get none, so that their receipts stay comparable.
 type Wanted bool
+
+// Generations holds, by policy id, what an index adds to the keys of rate limits that were filled; see package fill.
+type Generations map[string]string

@@ -5,6 +5,8 @@ import (
 	"fmt"
 
 	weirv1 "github.com/weirhq/weir/gen/weir/v1"
+	"github.com/weirhq/weir/internal/base/hidden"
+	"github.com/weirhq/weir/internal/model/mark"
 	"github.com/weirhq/weir/quota"
 )
 
@@ -48,13 +50,14 @@ func (f *Follower) takeIndex(m *weirv1.FollowResponse, first bool) error {
 	if !first && index != nil && set.Revision > index.Set().Revision { // else the database began anew
 		overrides, schedules = append(index.Overrides(), overrides...), append(index.Schedules(), schedules...)
 	}
-	f.setIndex(set, overrides, schedules)
+	f.setIndex(set, m.GetGenerations(), overrides, schedules)
 	f.noteUnsaved(indexChanges{replaced: true})
 	return nil
 }
 
-func (f *Follower) setIndex(set quota.Set, overrides []quota.Override, schedules []quota.Schedule) {
+func (f *Follower) setIndex(set quota.Set, generations mark.Generations, overrides []quota.Override, schedules []quota.Schedule) {
 	index := quota.NewIndex(set, overrides)
+	hidden.Set(index, generations)
 	index.Reschedule(schedules)
 	index.UseCalendars(f.customers.table.Calendar)
 	f.Limiter.SetPolicies(index)

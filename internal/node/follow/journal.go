@@ -29,7 +29,7 @@ func (s *Snapshot) replayJournal(file string) error {
 		if err := json.Unmarshal(text, &e); err != nil || e.Journal != s.Journal {
 			return err
 		}
-		e.Set, e.Extended, e.Overrides, e.Layered = s.Set, s.Extended, s.Overrides, s.Layered
+		e.Set, e.Extended, e.Generations, e.Overrides, e.Layered = s.Set, s.Extended, s.Generations, s.Overrides, s.Layered
 		e.Schedules, e.Blocks, e.replayed, e.journaled = s.Schedules, s.Blocks, s.replayed, true
 		e.Schedules = append(e.Schedules, e.ChangedSchedules...)
 		e.Blocks = append(e.Blocks, e.ChangedBlocks...)

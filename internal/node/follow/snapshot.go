@@ -15,7 +15,9 @@ import (
 	"google.golang.org/protobuf/types/known/timestamppb"
 
 	weirv1 "github.com/weirhq/weir/gen/weir/v1"
+	"github.com/weirhq/weir/internal/base/hidden"
 	"github.com/weirhq/weir/internal/model/block"
+	"github.com/weirhq/weir/internal/model/mark"
 	"github.com/weirhq/weir/internal/rpc/wire"
 	"github.com/weirhq/weir/policystore"
 	"github.com/weirhq/weir/quota"
@@ -37,6 +39,8 @@ type Snapshot struct {
 	Layered   []quota.Override `json:"layeredOverrides,omitempty"`
 	Schedules []quota.Schedule `json:"schedules,omitempty"`
 	Blocks    []block.Change   `json:"blocks,omitempty"`
+	// Generations belong to the revision of Set.
+	Generations mark.Generations `json:"generations,omitempty"`
 	// RegionList is the coordinators' list, while Regions holds those that gossip reached.
 	RegionList quota.RegionList `json:"regionList,omitempty"`
 	// Position lets a coordinator notice a restore that happened while everything was stopped.
@@ -98,7 +102,7 @@ func (f *Follower) restore(s Snapshot) {
 	if s.Set.Revision > 0 {
 		s.Set.Policies = append(s.Set.Policies, s.Extended...)
 		slices.SortFunc(s.Set.Policies, func(a, b quota.Policy) int { return strings.Compare(a.ID, b.ID) })
-		f.setIndex(s.Set, slices.Concat(s.Overrides, s.Layered, s.replayed), s.Schedules)
+		f.setIndex(s.Set, s.Generations, slices.Concat(s.Overrides, s.Layered, s.replayed), s.Schedules)
 		f.changed.Store(s.journaled)
 		f.Limiter.SetShares(s.Shares)
 	}
@@ -162,6 +166,7 @@ func (f *Follower) saveSnapshot() (err error) {
 func (f *Follower) saveWhole(s *Snapshot) error {
 	index := f.Limiter.Index()
 	s.Set, s.Overrides, s.Schedules, s.Journal = quota.Set{Revision: index.Set().Revision}, index.Overrides(), index.Schedules(), rand.Text()
+	s.Generations = hidden.Value[mark.Generations](index)
 	s.Blocks = f.Limiter.Blocks.All(time.Now())
 	for i, o := range s.Overrides {
 		if o.Standing != nil {

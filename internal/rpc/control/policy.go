@@ -36,7 +36,7 @@ func (p Policies) Apply(ctx context.Context, req *weirv1.ApplyRequest) (*weirv1.
 	return applied(p.Editor.Apply(ctx, policystore.Change{
 		Policies: decoded, Replace: req.GetReplace(), Delete: req.GetDelete(), Expected: req.ExpectedRevision,
 		DryRun: req.GetDryRun(), Author: auth.Author(ctx), Message: req.GetMessage(),
-	}))
+	}, req.GetFill()...))
 }
 
 // Rollback makes a new revision equal to an earlier one.
@@ -46,7 +46,7 @@ func (p Policies) Rollback(ctx context.Context, req *weirv1.RollbackRequest) (*w
 	}
 	return applied(p.Editor.Rollback(ctx, req.GetRevision(), policystore.Change{
 		Expected: req.ExpectedRevision, DryRun: req.GetDryRun(), Author: auth.Author(ctx), Message: req.GetMessage(),
-	}))
+	}, req.GetFill()))
 }
 
 func applied(done policystore.Applied, err error) (*weirv1.ApplyResponse, error) {
