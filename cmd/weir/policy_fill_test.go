@@ -41,6 +41,7 @@ func TestPolicyFill(t *testing.T) {
 		policies, err := quota.Parse([]byte(strings.ReplaceAll(`
 - { id: daily, key: k, limit: N/day, onStoreFailure: local }
 - { id: fast, key: k, limit: N/s, onStoreFailure: local }
+- { id: line, key: k, limit: N/s, maxWait: 1s, onStoreFailure: local }
 - { id: slots, key: k, algorithm: concurrency, limit: N, onStoreFailure: local }`, "N", limit)))
 		require.NoError(t, err)
 		done, err := editor.Apply(ctx, policystore.Change{Policies: policies, DryRun: dryRun})
@@ -51,7 +52,7 @@ func TestPolicyFill(t *testing.T) {
 
 	apply("10000", false)
 	assert.Empty(t, apply("1001", true))
-	assert.Len(t, apply("1000", false), 3)
+	assert.Len(t, apply("1000", false), 4)
 	assert.Equal(t, []string{slow}, apply("10000", true))
 	assert.Contains(t, weir("rollback 1 --dry-run"), slow)
 	assert.Equal(t, 2, strings.Count(weir("rollback 1 --fill"), "filled for all subjects"))
@@ -74,7 +75,7 @@ func TestPolicyFill(t *testing.T) {
 	assert.Len(t, keys, 3, "each of the two fills begins with its revision")
 
 	view.Store(regional.NewView([]regional.Member{{Name: "old", Region: "eu"}}))
-	for id, want := range map[string]error{"slots": quota.ErrInvalid, "absent": quota.ErrNotFound, "daily": wire.ErrOutdated} {
+	for id, want := range map[string]error{"line": quota.ErrInvalid, "slots": quota.ErrInvalid, "absent": quota.ErrNotFound, "daily": wire.ErrOutdated} {
 		_, err := editor.Apply(ctx, policystore.Change{}, id)
 		require.ErrorIs(t, err, want, id)
 	}

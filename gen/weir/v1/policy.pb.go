@@ -109,7 +109,7 @@ type ApplyRequest struct {
 	ExpectedRevision *int64 `protobuf:"varint,5,opt,name=expected_revision,json=expectedRevision,proto3,oneof" json:"expected_revision,omitempty"`
 	// Dry run reports the changes without applying them.
 	DryRun bool `protobuf:"varint,6,opt,name=dry_run,json=dryRun,proto3" json:"dry_run,omitempty"`
-	// Fill names token buckets and sliding logs that start afresh for all their subjects with this revision.
+	// Fill names sliding logs, and token buckets without maxWait, that start afresh for all their subjects.
 	Fill          []string `protobuf:"bytes,7,rep,name=fill,proto3" json:"fill,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache

@@ -13,7 +13,7 @@ import (
 func (e *Editor) fillNamed(ids []string) fill.Planner {
 	ids = slices.Compact(slices.Sorted(slices.Values(ids)))
 	return func(before, after quota.Set) (fill.Plan, error) {
-		plan, err := e.planFills(after, ids)
+		plan := fill.Plan{Policies: ids}
 		for _, r := range resizes(before, after) {
 			_, filled := slices.BinarySearch(ids, r.is.ID)
 			switch {
@@ -23,22 +23,26 @@ func (e *Editor) fillNamed(ids []string) fill.Planner {
 				plan.Warnings = append(plan.Warnings, r.recoveryWarning())
 			}
 		}
-		return plan, err
+		return plan, e.checkFills(after, ids)
 	}
 }
 
 // fillRaised plans a rollback that fills. Sliding logs need no fill, so login lockouts stay.
 func (e *Editor) fillRaised(before, after quota.Set) (fill.Plan, error) {
-	var ids []string
+	var plan fill.Plan
 	for _, r := range resizes(before, after) {
-		if r.raisesBucket() {
-			ids = append(ids, r.is.ID)
+		switch {
+		case !r.raisesBucket():
+		case fill.Possible(r.is):
+			plan.Policies = append(plan.Policies, r.is.ID)
+		default:
+			plan.Warnings = append(plan.Warnings, r.recoveryWarning())
 		}
 	}
-	if len(ids) == 0 {
-		return fill.Plan{Warnings: []string{"fill: this rollback raises no token bucket, so it fills none; weir policy fill ID fills any rate limit"}}, nil
+	if len(plan.Policies) == 0 {
+		plan.Warnings = append(plan.Warnings, "fill: this rollback raises no bucket that can be filled, so it fills none; weir policy fill ID needs no rollback")
 	}
-	return e.planFills(after, ids)
+	return plan, e.checkFills(after, plan.Policies)
 }
 
 // adviseFill plans a plain rollback.
@@ -51,24 +55,21 @@ func adviseFill(before, after quota.Set) (plan fill.Plan, err error) {
 	return plan, nil
 }
 
-func (e *Editor) planFills(set quota.Set, ids []string) (fill.Plan, error) {
-	plan := fill.Plan{Policies: ids}
+func (e *Editor) checkFills(set quota.Set, ids []string) error {
 	if len(ids) == 0 {
-		return plan, nil
+		return nil
 	}
 	for _, id := range ids {
 		switch p := set.Policy(id); {
 		case p == nil:
-			return plan, fmt.Errorf("%w: fill: there is no policy %.100q; weir policy list shows the ids", quota.ErrNotFound, id)
+			return fmt.Errorf("%w: fill: there is no policy %.100q; weir policy list shows the ids", quota.ErrNotFound, id)
 		case !fill.Possible(p):
-			return plan, fmt.Errorf("%w: fill: policy %s is not a token bucket or sliding log; raise its limit, which applies at once, "+
-				"or reset one subject with weir reset --policy %[2]s", quota.ErrInvalid, id)
-		case p.MaxWait > 0:
-			plan.Warnings = append(plan.Warnings, id+": checks that are in line keep their turns, and pass in addition to the filled bucket")
+			return fmt.Errorf("%w: fill: policy %s is neither a sliding log nor a token bucket without maxWait; "+
+				"raise its limit, or reset one subject with weir reset --policy %[2]s", quota.ErrInvalid, id)
 		}
 	}
 	if err := e.Fleet.Require(wire.FeatureFills); err != nil {
-		return plan, fmt.Errorf("fill %w", err)
+		return fmt.Errorf("fill %w", err)
 	}
-	return plan, nil
+	return nil
 }

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"time"
 
+	"github.com/weirhq/weir/internal/model/fill"
 	"github.com/weirhq/weir/quota"
 )
 
@@ -60,12 +61,16 @@ func (r resize) refillTime() time.Duration {
 
 func (r resize) recoveryWarning() string {
 	wait, _ := quota.Duration(r.refillTime()).MarshalText() // does not fail
-	return fmt.Sprintf("%s: subjects keep what the lower limit left them, and need up to %s to refill; weir policy fill %[1]s fills them at once", r.is.ID, wait)
+	remedy := "weir policy fill " + r.is.ID + " fills them at once"
+	if !fill.Possible(r.is) {
+		remedy = "weir reset --policy " + r.is.ID + " fills one whose line is empty"
+	}
+	return fmt.Sprintf("%s: subjects keep what the lower limit left them, and need up to %s to refill; %s", r.is.ID, wait, remedy)
 }
 
 func (r resize) cutWarning() string {
 	undo := "weir policy rollback"
-	if algorithm(r.is) == quota.TokenBucket {
+	if algorithm(r.is) == quota.TokenBucket && fill.Possible(r.is) {
 		undo += " --fill"
 	}
 	return fmt.Sprintf("%s: this cuts the limit to a tenth or less; if that is a mistake, %s undoes it", r.is.ID, undo)

@@ -27,7 +27,8 @@ type Plan struct{ Policies, Warnings []string }
 // Planner plans the fills of a change, or refuses the change. A policystore.Change carries it as a hidden field.
 type Planner func(before, after quota.Set) (Plan, error)
 
-// Possible reports whether a policy is a rate limit. Quotas and concurrency limits count what must not be lost.
+// Possible reports whether a policy can be filled. Quotas and concurrency limits count what must
+// not be lost, and a bucket with a line would hand out the turns of waiting callers again.
 func Possible(p *quota.Policy) bool {
-	return p.Unreadable == nil && p.Algorithm != quota.Quota && p.Algorithm != quota.Concurrency
+	return p.Unreadable == nil && p.Algorithm != quota.Quota && p.Algorithm != quota.Concurrency && p.MaxWait == 0
 }
