@@ -28,6 +28,7 @@ func (c *RegionalConfig) newWatch(g *gossip.Gossip, store *lua.Store, f *follow.
 	w := doctor.NewWatch(c.Name, c.grace(), reg)
 	w.AtOnce(doctor.IgnoredFlags(c.ignoredFlags()), doctor.Scripts(store))
 	w.AfterGrace(doctor.Gossip(g.View, c.Join, client, c.followed()), doctor.Marker(store.Mark, c.Region, g), doctor.Advertise(client, c.Name, c.Advertise, g.View))
+	w.AfterGrace(doctor.MissingKeys(f.Limiter))
 	if c.Policies == "" {
 		w.AtOnce(doctor.Installation(f.Installation.Refusals, f.Installation.ClaimRedis))
 	}
