@@ -102,15 +102,26 @@ func (c *cli) reset() *cobra.Command {
 			fmt.Fprintln(c.err, "note: the key in WEIR_API_KEY was added to the arguments")
 		}
 		c.noteUnhashedKey(r.GetAttributes())
-		if len(a.GetPolicies()) == 0 {
-			return errors.New("nothing was reset: no limit applies to these attributes; weir explain shows what matches")
-		}
-		return c.print(a, []string{"reset " + strings.Join(a.GetPolicies(), ", ")})
+		return c.printReset(a)
 	})
 	key.register(cmd)
 	cmd.Example = "  weir reset --policy api-free --api-key sk_live_123"
 	cmd.Flags().StringSliceVar(&r.Policies, "policy", nil, "reset only these policies (default all that match, including quotas and limits shared with other customers)")
 	return cmd
+}
+
+func (c *call) printReset(a *weirv1.ResetResponse) error {
+	done := slices.Clone(a.GetPolicies())
+	for _, m := range a.GetMissed() {
+		fmt.Fprintf(c.err, "warning: policy %s was not reset for this customer; add %s=VALUE\n", m.GetPolicy(), strings.Join(m.GetAttributes(), "=VALUE "))
+		if i := slices.Index(done, m.GetPolicy()); i >= 0 {
+			done[i] += " (only for requests without " + strings.Join(m.GetAttributes(), " and ") + ")"
+		}
+	}
+	if len(done) == 0 {
+		return errors.New("nothing was reset: no limit applies to these attributes; weir explain shows what matches")
+	}
+	return c.print(a, []string{"reset " + strings.Join(done, ", ")})
 }
 
 // resetOn sends JSON, so that a node too old for the policies filter refuses the call instead of resetting everything.

@@ -103,6 +103,9 @@ func (s Limiter) Reset(ctx context.Context, m *weirv1.ResetRequest) (*weirv1.Res
 	out := &weirv1.ResetResponse{}
 	if len(m.GetPolicies()) == 0 {
 		out.Policies, err = s.Limiter.Reset(ctx, m.GetAttributes())
+		if err == nil {
+			out.Missed = s.missedByReset(m.GetAttributes())
+		}
 	} else {
 		out.Policies, err = s.Limiter.ResetPolicies(ctx, m.GetAttributes(), m.GetPolicies())
 	}

@@ -93,3 +93,28 @@ func TestUnary(t *testing.T) {
 		assert.Regexp(t, "unmarshal message|unknown field", string(text))
 	}
 }
+
+func TestResetNamesThePoliciesThatItMissed(t *testing.T) {
+	policies, err := quota.Parse([]byte(`
+x-all: &all { match: { action: login }, limit: 5/day, onStoreFailure: closed }
+policies:
+  - { <<: *all, id: account, key: user }
+  - { <<: *all, id: denies, key: [ip, device], onMissingKey: deny }
+  - { <<: *all, id: shares, key: [ip, user] }
+  - { <<: *all, id: skips, key: ip, onMissingKey: skip }`))
+	require.NoError(t, err)
+	s := embedded.New(regional.NewMemory(), policies, prometheus.NewRegistry())
+	for want, attributes := range map[string]map[string]string{
+		"denies:ip,device shares:ip skips:ip": {"action": "login", "user": "ada"},
+		"account:action":                      {"user": "ada"},
+		"":                                    {"action": "login", "user": "ada", "ip": "192.0.2.1", "device": ""},
+	} {
+		a, err := s.Reset(t.Context(), &weirv1.ResetRequest{Attributes: attributes})
+		require.NoError(t, err)
+		var got []string
+		for _, m := range a.GetMissed() {
+			got = append(got, m.GetPolicy()+":"+strings.Join(m.GetAttributes(), ","))
+		}
+		assert.Equal(t, want, strings.Join(got, " "))
+	}
+}

@@ -422,8 +422,11 @@ type Decision struct {
 	Remaining int64 `protobuf:"varint,4,opt,name=remaining,proto3" json:"remaining,omitempty"`
 	// Retry after is the wait until the cost fits.
 	RetryAfterMs int64 `protobuf:"varint,5,opt,name=retry_after_ms,json=retryAfterMs,proto3" json:"retry_after_ms,omitempty"`
-	// Source of the decision: "store", "borrowed", "home", "lease", "failure-mode", "missing-key", or
+	// Source of the decision: "store", "borrowed", "home", "lease", "failure-mode", "missing-key",
+	// "overdraft" for a bucket that admitted before the tokens were at hand and pays afterwards,
+	// "unconfirmed" for a bucket that denied without knowing that its limit is used up, or
 	// "deadline" for a quota that needed other regions, for which the caller's deadline left no time.
+	// Later versions may add sources.
 	Source string `protobuf:"bytes,6,opt,name=source,proto3" json:"source,omitempty"`
 	// Shadow policies are reported and not enforced.
 	Shadow bool `protobuf:"varint,7,opt,name=shadow,proto3" json:"shadow,omitempty"`
@@ -607,11 +610,11 @@ type RegionPart struct {
 	Region string `protobuf:"bytes,1,opt,name=region,proto3" json:"region,omitempty"`
 	// Answered is false when the region or its Redis did not answer. Always present.
 	Answered *bool `protobuf:"varint,2,opt,name=answered,proto3,oneof" json:"answered,omitempty"`
-	// Remaining in this region's part of a rate limit; negative for a debt. Absent when the region did not answer.
+	// Remaining in this region's part of a rate limit; negative for an overdraft or another debt. Absent when the region did not answer.
 	Remaining *float64 `protobuf:"fixed64,3,opt,name=remaining,proto3,oneof" json:"remaining,omitempty"`
 	// Used is what the region has charged to a quota, as far as is known.
 	Used *int64 `protobuf:"varint,4,opt,name=used,proto3,oneof" json:"used,omitempty"`
-	// Home says that this region holds the whole rate limit for all regions. It is then the only part.
+	// Home says that this region holds the whole rate limit for all regions. Any other part is then a debt.
 	Home          bool `protobuf:"varint,5,opt,name=home,proto3" json:"home,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -1301,7 +1304,10 @@ func (x *ResetRequest) GetPolicies() []string {
 type ResetResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// Policies whose limits were reset.
-	Policies      []string `protobuf:"bytes,1,rep,name=policies,proto3" json:"policies,omitempty"`
+	Policies []string `protobuf:"bytes,1,rep,name=policies,proto3" json:"policies,omitempty"`
+	// Missed lists up to 20 policies that may still limit the customer, because the request lacks an attribute.
+	// If one is in policies too, the reset reached only the limit that checks without that attribute share.
+	Missed        []*MissedPolicy `protobuf:"bytes,2,rep,name=missed,proto3" json:"missed,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1343,6 +1349,68 @@ func (x *ResetResponse) GetPolicies() []string {
 	return nil
 }
 
+func (x *ResetResponse) GetMissed() []*MissedPolicy {
+	if x != nil {
+		return x.Missed
+	}
+	return nil
+}
+
+// MissedPolicy is a policy that a reset could not apply to the customer.
+type MissedPolicy struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// Policy id.
+	Policy string `protobuf:"bytes,1,opt,name=policy,proto3" json:"policy,omitempty"`
+	// Attributes that the policy counts by or matches on, and that the request lacks.
+	Attributes    []string `protobuf:"bytes,2,rep,name=attributes,proto3" json:"attributes,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *MissedPolicy) Reset() {
+	*x = MissedPolicy{}
+	mi := &file_weir_v1_limiter_proto_msgTypes[16]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *MissedPolicy) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*MissedPolicy) ProtoMessage() {}
+
+func (x *MissedPolicy) ProtoReflect() protoreflect.Message {
+	mi := &file_weir_v1_limiter_proto_msgTypes[16]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use MissedPolicy.ProtoReflect.Descriptor instead.
+func (*MissedPolicy) Descriptor() ([]byte, []int) {
+	return file_weir_v1_limiter_proto_rawDescGZIP(), []int{16}
+}
+
+func (x *MissedPolicy) GetPolicy() string {
+	if x != nil {
+		return x.Policy
+	}
+	return ""
+}
+
+func (x *MissedPolicy) GetAttributes() []string {
+	if x != nil {
+		return x.Attributes
+	}
+	return nil
+}
+
 // RenewRequest names a holder.
 type RenewRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -1356,7 +1424,7 @@ type RenewRequest struct {
 
 func (x *RenewRequest) Reset() {
 	*x = RenewRequest{}
-	mi := &file_weir_v1_limiter_proto_msgTypes[16]
+	mi := &file_weir_v1_limiter_proto_msgTypes[17]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1368,7 +1436,7 @@ func (x *RenewRequest) String() string {
 func (*RenewRequest) ProtoMessage() {}
 
 func (x *RenewRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_weir_v1_limiter_proto_msgTypes[16]
+	mi := &file_weir_v1_limiter_proto_msgTypes[17]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1381,7 +1449,7 @@ func (x *RenewRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RenewRequest.ProtoReflect.Descriptor instead.
 func (*RenewRequest) Descriptor() ([]byte, []int) {
-	return file_weir_v1_limiter_proto_rawDescGZIP(), []int{16}
+	return file_weir_v1_limiter_proto_rawDescGZIP(), []int{17}
 }
 
 func (x *RenewRequest) GetAttributes() map[string]string {
@@ -1409,7 +1477,7 @@ type RenewResponse struct {
 
 func (x *RenewResponse) Reset() {
 	*x = RenewResponse{}
-	mi := &file_weir_v1_limiter_proto_msgTypes[17]
+	mi := &file_weir_v1_limiter_proto_msgTypes[18]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1421,7 +1489,7 @@ func (x *RenewResponse) String() string {
 func (*RenewResponse) ProtoMessage() {}
 
 func (x *RenewResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_weir_v1_limiter_proto_msgTypes[17]
+	mi := &file_weir_v1_limiter_proto_msgTypes[18]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1434,7 +1502,7 @@ func (x *RenewResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RenewResponse.ProtoReflect.Descriptor instead.
 func (*RenewResponse) Descriptor() ([]byte, []int) {
-	return file_weir_v1_limiter_proto_rawDescGZIP(), []int{17}
+	return file_weir_v1_limiter_proto_rawDescGZIP(), []int{18}
 }
 
 func (x *RenewResponse) GetHeld() bool {
@@ -1457,7 +1525,7 @@ type ReleaseRequest struct {
 
 func (x *ReleaseRequest) Reset() {
 	*x = ReleaseRequest{}
-	mi := &file_weir_v1_limiter_proto_msgTypes[18]
+	mi := &file_weir_v1_limiter_proto_msgTypes[19]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1469,7 +1537,7 @@ func (x *ReleaseRequest) String() string {
 func (*ReleaseRequest) ProtoMessage() {}
 
 func (x *ReleaseRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_weir_v1_limiter_proto_msgTypes[18]
+	mi := &file_weir_v1_limiter_proto_msgTypes[19]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1482,7 +1550,7 @@ func (x *ReleaseRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReleaseRequest.ProtoReflect.Descriptor instead.
 func (*ReleaseRequest) Descriptor() ([]byte, []int) {
-	return file_weir_v1_limiter_proto_rawDescGZIP(), []int{18}
+	return file_weir_v1_limiter_proto_rawDescGZIP(), []int{19}
 }
 
 func (x *ReleaseRequest) GetAttributes() map[string]string {
@@ -1510,7 +1578,7 @@ type ReleaseResponse struct {
 
 func (x *ReleaseResponse) Reset() {
 	*x = ReleaseResponse{}
-	mi := &file_weir_v1_limiter_proto_msgTypes[19]
+	mi := &file_weir_v1_limiter_proto_msgTypes[20]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1522,7 +1590,7 @@ func (x *ReleaseResponse) String() string {
 func (*ReleaseResponse) ProtoMessage() {}
 
 func (x *ReleaseResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_weir_v1_limiter_proto_msgTypes[19]
+	mi := &file_weir_v1_limiter_proto_msgTypes[20]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1535,7 +1603,7 @@ func (x *ReleaseResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReleaseResponse.ProtoReflect.Descriptor instead.
 func (*ReleaseResponse) Descriptor() ([]byte, []int) {
-	return file_weir_v1_limiter_proto_rawDescGZIP(), []int{19}
+	return file_weir_v1_limiter_proto_rawDescGZIP(), []int{20}
 }
 
 func (x *ReleaseResponse) GetWarnings() []string {
@@ -1556,7 +1624,7 @@ type TopRequest struct {
 
 func (x *TopRequest) Reset() {
 	*x = TopRequest{}
-	mi := &file_weir_v1_limiter_proto_msgTypes[20]
+	mi := &file_weir_v1_limiter_proto_msgTypes[21]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1568,7 +1636,7 @@ func (x *TopRequest) String() string {
 func (*TopRequest) ProtoMessage() {}
 
 func (x *TopRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_weir_v1_limiter_proto_msgTypes[20]
+	mi := &file_weir_v1_limiter_proto_msgTypes[21]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1581,7 +1649,7 @@ func (x *TopRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TopRequest.ProtoReflect.Descriptor instead.
 func (*TopRequest) Descriptor() ([]byte, []int) {
-	return file_weir_v1_limiter_proto_rawDescGZIP(), []int{20}
+	return file_weir_v1_limiter_proto_rawDescGZIP(), []int{21}
 }
 
 func (x *TopRequest) GetSeconds() int32 {
@@ -1604,7 +1672,7 @@ type TopResponse struct {
 
 func (x *TopResponse) Reset() {
 	*x = TopResponse{}
-	mi := &file_weir_v1_limiter_proto_msgTypes[21]
+	mi := &file_weir_v1_limiter_proto_msgTypes[22]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1616,7 +1684,7 @@ func (x *TopResponse) String() string {
 func (*TopResponse) ProtoMessage() {}
 
 func (x *TopResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_weir_v1_limiter_proto_msgTypes[21]
+	mi := &file_weir_v1_limiter_proto_msgTypes[22]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1629,7 +1697,7 @@ func (x *TopResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TopResponse.ProtoReflect.Descriptor instead.
 func (*TopResponse) Descriptor() ([]byte, []int) {
-	return file_weir_v1_limiter_proto_rawDescGZIP(), []int{21}
+	return file_weir_v1_limiter_proto_rawDescGZIP(), []int{22}
 }
 
 func (x *TopResponse) GetRequests() []*HotKey {
@@ -1659,7 +1727,7 @@ type HotKey struct {
 
 func (x *HotKey) Reset() {
 	*x = HotKey{}
-	mi := &file_weir_v1_limiter_proto_msgTypes[22]
+	mi := &file_weir_v1_limiter_proto_msgTypes[23]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1671,7 +1739,7 @@ func (x *HotKey) String() string {
 func (*HotKey) ProtoMessage() {}
 
 func (x *HotKey) ProtoReflect() protoreflect.Message {
-	mi := &file_weir_v1_limiter_proto_msgTypes[22]
+	mi := &file_weir_v1_limiter_proto_msgTypes[23]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1684,7 +1752,7 @@ func (x *HotKey) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HotKey.ProtoReflect.Descriptor instead.
 func (*HotKey) Descriptor() ([]byte, []int) {
-	return file_weir_v1_limiter_proto_rawDescGZIP(), []int{22}
+	return file_weir_v1_limiter_proto_rawDescGZIP(), []int{23}
 }
 
 func (x *HotKey) GetKey() string {
@@ -1852,9 +1920,15 @@ const file_weir_v1_limiter_proto_rawDesc = "" +
 	"\bpolicies\x18\x02 \x03(\tR\bpolicies\x1a=\n" +
 	"\x0fAttributesEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
-	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"+\n" +
+	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"Z\n" +
 	"\rResetResponse\x12\x1a\n" +
-	"\bpolicies\x18\x01 \x03(\tR\bpolicies\"\xac\x01\n" +
+	"\bpolicies\x18\x01 \x03(\tR\bpolicies\x12-\n" +
+	"\x06missed\x18\x02 \x03(\v2\x15.weir.v1.MissedPolicyR\x06missed\"F\n" +
+	"\fMissedPolicy\x12\x16\n" +
+	"\x06policy\x18\x01 \x01(\tR\x06policy\x12\x1e\n" +
+	"\n" +
+	"attributes\x18\x02 \x03(\tR\n" +
+	"attributes\"\xac\x01\n" +
 	"\fRenewRequest\x12E\n" +
 	"\n" +
 	"attributes\x18\x01 \x03(\v2%.weir.v1.RenewRequest.AttributesEntryR\n" +
@@ -1909,7 +1983,7 @@ func file_weir_v1_limiter_proto_rawDescGZIP() []byte {
 	return file_weir_v1_limiter_proto_rawDescData
 }
 
-var file_weir_v1_limiter_proto_msgTypes = make([]protoimpl.MessageInfo, 33)
+var file_weir_v1_limiter_proto_msgTypes = make([]protoimpl.MessageInfo, 34)
 var file_weir_v1_limiter_proto_goTypes = []any{
 	(*CheckRequest)(nil),       // 0: weir.v1.CheckRequest
 	(*CheckResponse)(nil),      // 1: weir.v1.CheckResponse
@@ -1927,27 +2001,28 @@ var file_weir_v1_limiter_proto_goTypes = []any{
 	(*RefundResponse)(nil),     // 13: weir.v1.RefundResponse
 	(*ResetRequest)(nil),       // 14: weir.v1.ResetRequest
 	(*ResetResponse)(nil),      // 15: weir.v1.ResetResponse
-	(*RenewRequest)(nil),       // 16: weir.v1.RenewRequest
-	(*RenewResponse)(nil),      // 17: weir.v1.RenewResponse
-	(*ReleaseRequest)(nil),     // 18: weir.v1.ReleaseRequest
-	(*ReleaseResponse)(nil),    // 19: weir.v1.ReleaseResponse
-	(*TopRequest)(nil),         // 20: weir.v1.TopRequest
-	(*TopResponse)(nil),        // 21: weir.v1.TopResponse
-	(*HotKey)(nil),             // 22: weir.v1.HotKey
-	nil,                        // 23: weir.v1.CheckRequest.AttributesEntry
-	nil,                        // 24: weir.v1.CheckRequest.CostsEntry
-	nil,                        // 25: weir.v1.SettleRequest.AttributesEntry
-	nil,                        // 26: weir.v1.SettleRequest.EstimatesEntry
-	nil,                        // 27: weir.v1.SettleRequest.CostsEntry
-	nil,                        // 28: weir.v1.RefundRequest.AttributesEntry
-	nil,                        // 29: weir.v1.RefundRequest.CostsEntry
-	nil,                        // 30: weir.v1.ResetRequest.AttributesEntry
-	nil,                        // 31: weir.v1.RenewRequest.AttributesEntry
-	nil,                        // 32: weir.v1.ReleaseRequest.AttributesEntry
+	(*MissedPolicy)(nil),       // 16: weir.v1.MissedPolicy
+	(*RenewRequest)(nil),       // 17: weir.v1.RenewRequest
+	(*RenewResponse)(nil),      // 18: weir.v1.RenewResponse
+	(*ReleaseRequest)(nil),     // 19: weir.v1.ReleaseRequest
+	(*ReleaseResponse)(nil),    // 20: weir.v1.ReleaseResponse
+	(*TopRequest)(nil),         // 21: weir.v1.TopRequest
+	(*TopResponse)(nil),        // 22: weir.v1.TopResponse
+	(*HotKey)(nil),             // 23: weir.v1.HotKey
+	nil,                        // 24: weir.v1.CheckRequest.AttributesEntry
+	nil,                        // 25: weir.v1.CheckRequest.CostsEntry
+	nil,                        // 26: weir.v1.SettleRequest.AttributesEntry
+	nil,                        // 27: weir.v1.SettleRequest.EstimatesEntry
+	nil,                        // 28: weir.v1.SettleRequest.CostsEntry
+	nil,                        // 29: weir.v1.RefundRequest.AttributesEntry
+	nil,                        // 30: weir.v1.RefundRequest.CostsEntry
+	nil,                        // 31: weir.v1.ResetRequest.AttributesEntry
+	nil,                        // 32: weir.v1.RenewRequest.AttributesEntry
+	nil,                        // 33: weir.v1.ReleaseRequest.AttributesEntry
 }
 var file_weir_v1_limiter_proto_depIdxs = []int32{
-	23, // 0: weir.v1.CheckRequest.attributes:type_name -> weir.v1.CheckRequest.AttributesEntry
-	24, // 1: weir.v1.CheckRequest.costs:type_name -> weir.v1.CheckRequest.CostsEntry
+	24, // 0: weir.v1.CheckRequest.attributes:type_name -> weir.v1.CheckRequest.AttributesEntry
+	25, // 1: weir.v1.CheckRequest.costs:type_name -> weir.v1.CheckRequest.CostsEntry
 	4,  // 2: weir.v1.CheckResponse.decisions:type_name -> weir.v1.Decision
 	3,  // 3: weir.v1.CheckResponse.headers:type_name -> weir.v1.Header
 	2,  // 4: weir.v1.CheckResponse.blocked:type_name -> weir.v1.Blocked
@@ -1955,41 +2030,42 @@ var file_weir_v1_limiter_proto_depIdxs = []int32{
 	0,  // 6: weir.v1.CheckBatchRequest.checks:type_name -> weir.v1.CheckRequest
 	8,  // 7: weir.v1.CheckBatchResponse.results:type_name -> weir.v1.CheckResult
 	1,  // 8: weir.v1.CheckResult.response:type_name -> weir.v1.CheckResponse
-	25, // 9: weir.v1.SettleRequest.attributes:type_name -> weir.v1.SettleRequest.AttributesEntry
-	26, // 10: weir.v1.SettleRequest.estimates:type_name -> weir.v1.SettleRequest.EstimatesEntry
-	27, // 11: weir.v1.SettleRequest.costs:type_name -> weir.v1.SettleRequest.CostsEntry
+	26, // 9: weir.v1.SettleRequest.attributes:type_name -> weir.v1.SettleRequest.AttributesEntry
+	27, // 10: weir.v1.SettleRequest.estimates:type_name -> weir.v1.SettleRequest.EstimatesEntry
+	28, // 11: weir.v1.SettleRequest.costs:type_name -> weir.v1.SettleRequest.CostsEntry
 	11, // 12: weir.v1.SettleResponse.corrections:type_name -> weir.v1.Correction
-	28, // 13: weir.v1.RefundRequest.attributes:type_name -> weir.v1.RefundRequest.AttributesEntry
-	29, // 14: weir.v1.RefundRequest.costs:type_name -> weir.v1.RefundRequest.CostsEntry
+	29, // 13: weir.v1.RefundRequest.attributes:type_name -> weir.v1.RefundRequest.AttributesEntry
+	30, // 14: weir.v1.RefundRequest.costs:type_name -> weir.v1.RefundRequest.CostsEntry
 	11, // 15: weir.v1.RefundResponse.corrections:type_name -> weir.v1.Correction
-	30, // 16: weir.v1.ResetRequest.attributes:type_name -> weir.v1.ResetRequest.AttributesEntry
-	31, // 17: weir.v1.RenewRequest.attributes:type_name -> weir.v1.RenewRequest.AttributesEntry
-	32, // 18: weir.v1.ReleaseRequest.attributes:type_name -> weir.v1.ReleaseRequest.AttributesEntry
-	22, // 19: weir.v1.TopResponse.requests:type_name -> weir.v1.HotKey
-	22, // 20: weir.v1.TopResponse.denials:type_name -> weir.v1.HotKey
-	0,  // 21: weir.v1.LimiterService.Check:input_type -> weir.v1.CheckRequest
-	6,  // 22: weir.v1.LimiterService.CheckBatch:input_type -> weir.v1.CheckBatchRequest
-	6,  // 23: weir.v1.LimiterService.CheckStream:input_type -> weir.v1.CheckBatchRequest
-	9,  // 24: weir.v1.LimiterService.Settle:input_type -> weir.v1.SettleRequest
-	12, // 25: weir.v1.LimiterService.Refund:input_type -> weir.v1.RefundRequest
-	14, // 26: weir.v1.LimiterService.Reset:input_type -> weir.v1.ResetRequest
-	16, // 27: weir.v1.LimiterService.Renew:input_type -> weir.v1.RenewRequest
-	18, // 28: weir.v1.LimiterService.Release:input_type -> weir.v1.ReleaseRequest
-	20, // 29: weir.v1.LimiterService.Top:input_type -> weir.v1.TopRequest
-	1,  // 30: weir.v1.LimiterService.Check:output_type -> weir.v1.CheckResponse
-	7,  // 31: weir.v1.LimiterService.CheckBatch:output_type -> weir.v1.CheckBatchResponse
-	7,  // 32: weir.v1.LimiterService.CheckStream:output_type -> weir.v1.CheckBatchResponse
-	10, // 33: weir.v1.LimiterService.Settle:output_type -> weir.v1.SettleResponse
-	13, // 34: weir.v1.LimiterService.Refund:output_type -> weir.v1.RefundResponse
-	15, // 35: weir.v1.LimiterService.Reset:output_type -> weir.v1.ResetResponse
-	17, // 36: weir.v1.LimiterService.Renew:output_type -> weir.v1.RenewResponse
-	19, // 37: weir.v1.LimiterService.Release:output_type -> weir.v1.ReleaseResponse
-	21, // 38: weir.v1.LimiterService.Top:output_type -> weir.v1.TopResponse
-	30, // [30:39] is the sub-list for method output_type
-	21, // [21:30] is the sub-list for method input_type
-	21, // [21:21] is the sub-list for extension type_name
-	21, // [21:21] is the sub-list for extension extendee
-	0,  // [0:21] is the sub-list for field type_name
+	31, // 16: weir.v1.ResetRequest.attributes:type_name -> weir.v1.ResetRequest.AttributesEntry
+	16, // 17: weir.v1.ResetResponse.missed:type_name -> weir.v1.MissedPolicy
+	32, // 18: weir.v1.RenewRequest.attributes:type_name -> weir.v1.RenewRequest.AttributesEntry
+	33, // 19: weir.v1.ReleaseRequest.attributes:type_name -> weir.v1.ReleaseRequest.AttributesEntry
+	23, // 20: weir.v1.TopResponse.requests:type_name -> weir.v1.HotKey
+	23, // 21: weir.v1.TopResponse.denials:type_name -> weir.v1.HotKey
+	0,  // 22: weir.v1.LimiterService.Check:input_type -> weir.v1.CheckRequest
+	6,  // 23: weir.v1.LimiterService.CheckBatch:input_type -> weir.v1.CheckBatchRequest
+	6,  // 24: weir.v1.LimiterService.CheckStream:input_type -> weir.v1.CheckBatchRequest
+	9,  // 25: weir.v1.LimiterService.Settle:input_type -> weir.v1.SettleRequest
+	12, // 26: weir.v1.LimiterService.Refund:input_type -> weir.v1.RefundRequest
+	14, // 27: weir.v1.LimiterService.Reset:input_type -> weir.v1.ResetRequest
+	17, // 28: weir.v1.LimiterService.Renew:input_type -> weir.v1.RenewRequest
+	19, // 29: weir.v1.LimiterService.Release:input_type -> weir.v1.ReleaseRequest
+	21, // 30: weir.v1.LimiterService.Top:input_type -> weir.v1.TopRequest
+	1,  // 31: weir.v1.LimiterService.Check:output_type -> weir.v1.CheckResponse
+	7,  // 32: weir.v1.LimiterService.CheckBatch:output_type -> weir.v1.CheckBatchResponse
+	7,  // 33: weir.v1.LimiterService.CheckStream:output_type -> weir.v1.CheckBatchResponse
+	10, // 34: weir.v1.LimiterService.Settle:output_type -> weir.v1.SettleResponse
+	13, // 35: weir.v1.LimiterService.Refund:output_type -> weir.v1.RefundResponse
+	15, // 36: weir.v1.LimiterService.Reset:output_type -> weir.v1.ResetResponse
+	18, // 37: weir.v1.LimiterService.Renew:output_type -> weir.v1.RenewResponse
+	20, // 38: weir.v1.LimiterService.Release:output_type -> weir.v1.ReleaseResponse
+	22, // 39: weir.v1.LimiterService.Top:output_type -> weir.v1.TopResponse
+	31, // [31:40] is the sub-list for method output_type
+	22, // [22:31] is the sub-list for method input_type
+	22, // [22:22] is the sub-list for extension type_name
+	22, // [22:22] is the sub-list for extension extendee
+	0,  // [0:22] is the sub-list for field type_name
 }
 
 func init() { file_weir_v1_limiter_proto_init() }
@@ -2002,14 +2078,14 @@ func file_weir_v1_limiter_proto_init() {
 	file_weir_v1_limiter_proto_msgTypes[4].OneofWrappers = []any{}
 	file_weir_v1_limiter_proto_msgTypes[5].OneofWrappers = []any{}
 	file_weir_v1_limiter_proto_msgTypes[12].OneofWrappers = []any{}
-	file_weir_v1_limiter_proto_msgTypes[17].OneofWrappers = []any{}
+	file_weir_v1_limiter_proto_msgTypes[18].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_weir_v1_limiter_proto_rawDesc), len(file_weir_v1_limiter_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   33,
+			NumMessages:   34,
 			NumExtensions: 0,
 			NumServices:   1,
 		},
