@@ -70,6 +70,15 @@ func TestInteropEnvoyFiles(t *testing.T) {
 	}
 }
 
+func TestInteropEnvoyKeepsItsOwnDeadline(t *testing.T) {
+	t.Parallel()
+	s := envoySite(t, patient.Replace(shipped(t, "envoy.yaml")))
+	s.enforce(t, hourly)
+	require.Equal(t, []int{200, 200, 429}, s.statuses(t, 3, "/"), "Envoy does not fail open")
+	s.answer(s.protocol(deadlineLimiter{}))
+	assert.Equal(t, []int{200}, s.statuses(t, 1, "/", hurry...))
+}
+
 // envoyGuide has what tests with a real node share.
 type envoyGuide struct {
 	bin string

@@ -474,3 +474,31 @@ func readReply(in *bufio.Reader) reply {
 	body, _ := io.ReadAll(res.Body)
 	return reply{res.StatusCode, res.Header, string(body)}
 }
+
+// deadlineLimiter is a node that admits only checks with more than 10 s left.
+type deadlineLimiter struct{ gateway.Limiter }
+
+func (deadlineLimiter) Check(ctx context.Context, _ *weirv1.CheckRequest) (*weirv1.CheckResponse, error) {
+	deadline, bounded := ctx.Deadline()
+	return &weirv1.CheckResponse{Allowed: new(bounded && time.Until(deadline) > 10*time.Second)}, nil
+}
+
+// hurry asks for a deadline of 10 s in every dialect.
+var hurry = []string{
+	"Grpc-Timeout: 10S", "Connect-Timeout-Ms: 10000", "X-Envoy-Expected-Rq-Timeout-Ms: 10000",
+	"X-Envoy-Upstream-Rq-Timeout-Ms: 10000", "X-Envoy-Upstream-Rq-Per-Try-Timeout-Ms: 10000",
+}
+
+// A short deadline earns overdrafts.
+func TestAClientCannotShortenTheDeadline(t *testing.T) {
+	node := gateway.PrivateForwardAuth(deadlineLimiter{})
+	assert.Equal(t, 429, forward(t, node, "timeoutMs=10000").Code, "the operator can")
+	for _, line := range hurry {
+		assert.Equal(t, 200, forward(t, node, "timeoutMs=19000", strings.Split(line, ": ")...).Code, line)
+	}
+	eachProxy(t, func(t *testing.T, file string) {
+		s := newSite(t, starter(file), patient.Replace(shipped(t, file)))
+		s.answer(node)
+		assert.Equal(t, []int{200}, s.statuses(t, 1, "/&timeoutMs=1?timeoutMs=1", hurry...))
+	})
+}

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	weirv1 "github.com/weirhq/weir/gen/weir/v1"
+	"github.com/weirhq/weir/internal/model/source"
 )
 
 // Problem is the body of a refusal, application/problem+json of RFC 9457.
@@ -68,6 +69,8 @@ func Limited(res *weirv1.CheckResponse) Problem {
 		} else if p.RetryAfterSeconds > 0 {
 			p.Detail = "The remaining quota does not cover this request. It resets in " + strconv.FormatInt(p.RetryAfterSeconds, 10) + " s."
 		}
+	case denial.GetSource() == source.Unconfirmed && p.RetryAfterSeconds > 0:
+		p.Detail = "The remaining limit could not be confirmed. " + p.Detail
 	case p.RetryAfterSeconds == 0 && denial.GetLimit() == 0:
 		p.Detail = "The limit for this client is 0, so no request can pass."
 	}

@@ -41,6 +41,7 @@ func (l *Limiter) admit(ctx context.Context, r *http.Request) *admission {
 		return a
 	}
 	// A client that hangs up must not cancel the check: only the answer says whether it took a slot.
+	// Nor may its deadline apply, since a short one earns overdrafts.
 	ctx = context.WithoutCancel(ctx)
 	began := time.Now()
 	a.res, err = l.Check(ctx, a.check)

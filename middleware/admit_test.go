@@ -166,3 +166,35 @@ func TestImportsStayLight(t *testing.T) {
 	require.NoError(t, err)
 	assert.Empty(t, regexp.MustCompile(`.*(otel/sdk|otel/exporters|opentelemetry.io/contrib|prometheus|redis|envoyproxy).*`).FindAllString(string(out), -1))
 }
+
+// clocked admits all checks, and notes the time that each had.
+type clocked struct {
+	embedded.Limiter
+	left []time.Duration
+}
+
+func (c *clocked) Check(ctx context.Context, _ *weirv1.CheckRequest) (*weirv1.CheckResponse, error) {
+	deadline, _ := ctx.Deadline()
+	c.left = append(c.left, time.Until(deadline))
+	return &weirv1.CheckResponse{Allowed: new(true)}, nil
+}
+
+// Servers turn grpc-timeout and its like into the context's deadline, and a short one would earn overdrafts.
+func TestAClientCannotShortenTheDeadline(t *testing.T) {
+	simtime.Test(t, func(t *testing.T) {
+		n := &clocked{}
+		l := middleware.New(middleware.Config{Node: n})
+		ctx, cancel := context.WithTimeout(t.Context(), time.Millisecond)
+		defer cancel()
+		get(l.HTTP(ok), "/", func(r *http.Request) {
+			*r = *r.WithContext(ctx)
+			r.Header = http.Header{"Grpc-Timeout": {"1m"}, "Connect-Timeout-Ms": {"1"}}
+		})
+		_, err := l.Unary(ctx, "request", &grpc.UnaryServerInfo{}, func(_ context.Context, m any) (any, error) { return m, nil })
+		require.NoError(t, err)
+		_, err = l.Acquire(ctx, nil, middleware.Cost{}, 0)
+		require.NoError(t, err)
+		const own = 400 * time.Millisecond
+		assert.Equal(t, []time.Duration{own, own, own}, n.left)
+	})
+}

@@ -21,7 +21,7 @@ import (
 )
 
 // timeout of a check, which may borrow from another region, and that takes up to
-// 300 ms. With a shorter one, the node would deny such checks before the deadline. A stream
+// 300 ms. With a shorter one, the node would overdraw or deny before the deadline. A stream
 // sends no deadline, so there they would time out and pass uncounted.
 const timeout = 400 * time.Millisecond
 
@@ -104,6 +104,9 @@ var ErrOverloaded = errors.New("the rate limiter is overloaded")
 
 // Check asks the node. It fails at once when more checks are under way than the node
 // answers, and for a moment after five in a row had no answer.
+//
+// The deadline of ctx applies, and a short one lets a bucket overdraw. If a client can set it,
+// as with grpc-timeout, pass context.WithoutCancel(ctx). The handlers and interceptors do so.
 func (l *Limiter) Check(ctx context.Context, req *weirv1.CheckRequest) (*weirv1.CheckResponse, error) {
 	if !l.window.enter() {
 		l.shed.Add(1)

@@ -13,6 +13,7 @@ import (
 
 	weirv1 "github.com/weirhq/weir/gen/weir/v1"
 	"github.com/weirhq/weir/internal/base/acquire"
+	"github.com/weirhq/weir/internal/model/source"
 )
 
 // customerCommands are the commands that act on one customer's limits.
@@ -165,19 +166,31 @@ func decisionRows(d *weirv1.Decision) [][]string {
 	if d.GetOverflow() != "" {
 		rows = append(rows, []string{"  the cost did not fit, and went to " + d.GetOverflow()})
 	}
+	switch {
+	case d.GetSource() == source.Overdraft && d.GetAllowed():
+		rows = append(rows, []string{"  the tokens are not in this region yet; the bucket pays afterwards"})
+	case d.GetSource() == source.Unconfirmed:
+		rows = append(rows, []string{"  the limit may not be used up: other regions did not answer in time"})
+	}
 	for _, p := range d.GetParts() {
-		state := fmt.Sprintf("%.1f left", p.GetRemaining())
-		if !p.GetAnswered() {
-			state = "no answer"
-		} else if p.Used != nil {
-			state = fmt.Sprintf("%d used", p.GetUsed())
-		}
-		rows = append(rows, []string{"  " + p.GetRegion() + ": " + state})
+		rows = append(rows, []string{"  " + p.GetRegion() + ": " + partState(p)})
 	}
 	for _, note := range d.GetNotes() {
 		rows = append(rows, []string{"  " + note})
 	}
 	return rows
+}
+
+func partState(p *weirv1.RegionPart) string {
+	switch {
+	case !p.GetAnswered():
+		return "no answer"
+	case p.Used != nil:
+		return fmt.Sprintf("%d used", p.GetUsed())
+	case p.GetRemaining() < 0:
+		return fmt.Sprintf("%.1f owed", -p.GetRemaining())
+	}
+	return fmt.Sprintf("%.1f left", p.GetRemaining())
 }
 
 func balance(d *weirv1.Decision) string {

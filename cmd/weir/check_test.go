@@ -80,3 +80,10 @@ func TestABalanceAboveTheLimitNamesTopUps(t *testing.T) {
 		assert.Equal(t, want, balance(d))
 	}
 }
+
+func TestADebtIsShownAsOwed(t *testing.T) {
+	rows := decisionRows(&weirv1.Decision{Source: "unconfirmed", Parts: []*weirv1.RegionPart{
+		{Region: "eu", Answered: new(true), Remaining: new(-8.3)}, {Region: "us"},
+	}})
+	assert.Equal(t, [][]string{{"  the limit may not be used up: other regions did not answer in time"}, {"  eu: 8.3 owed"}, {"  us: no answer"}}, rows[1:])
+}

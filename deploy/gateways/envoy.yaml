@@ -48,7 +48,7 @@ static_resources:
               "@type": type.googleapis.com/envoy.extensions.filters.http.ratelimit.v3.RateLimit
               domain: web
               # A check may borrow from another region, which takes up to 300 ms. With
-              # a shorter timeout, such checks are denied: Weir answers before the deadline.
+              # a shorter timeout, such checks overdraw or are denied: Weir answers before the deadline.
               timeout: 0.4s
               # Fail open when Weir is down.
               failure_mode_deny: false

@@ -11,6 +11,14 @@ groups:
         labels: { severity: critical }
         annotations:
           summary: "{{ $labels.region }}: onStoreFailure decides {{ $value | humanizePercentage }} of the checks of {{ $labels.policy }}"
+      - alert: WeirUnconfirmedDenials
+        expr: |
+          sum by (region, policy) (rate(weir_decisions_total{decision="denied", source="unconfirmed"}[1m]))
+            / sum by (region, policy) (rate(weir_decisions_total[1m])) > 0.001
+        for: 2m
+        labels: { severity: critical }
+        annotations:
+          summary: "{{ $labels.region }}: {{ $labels.policy }} denies {{ $value | humanizePercentage }} of its checks without knowing that the limit is used up"
       - alert: WeirRegionMissing
         expr: |
           min by (region) (weir_regions) < scalar(max(max_over_time(weir_regions[1h])))

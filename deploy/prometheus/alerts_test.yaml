@@ -36,6 +36,32 @@ tests:
           - exp_labels: { severity: critical, region: us, policy: api }
             exp_annotations: { summary: "us: onStoreFailure decides 100% of the checks of api" }
 
+  - name: lasting unconfirmed denials alert, and a single burst, a shadow policy and overdrafts do not
+    interval: 30s
+    input_series:
+      - { series: 'weir_decisions_total{region="us", policy="api", decision="allowed", source="store"}', values: 0+2970x20 }
+      - { series: 'weir_decisions_total{region="us", policy="api", decision="denied", source="unconfirmed"}', values: 0+30x20 }
+      - { series: 'weir_decisions_total{region="us", policy="burst", decision="allowed", source="overdraft"}', values: 0+3000x20 }
+      - { series: 'weir_decisions_total{region="us", policy="burst", decision="denied", source="unconfirmed"}', values: 0x14 900x5 }
+      - { series: 'weir_decisions_total{region="us", policy="trial", decision="shadow-denied", source="unconfirmed"}', values: 0+30x20 }
+    alert_rule_test:
+      - eval_time: 8m
+        alertname: WeirUnconfirmedDenials
+        exp_alerts:
+          - exp_labels: { severity: critical, region: us, policy: api }
+            exp_annotations: { summary: "us: api denies 1% of its checks without knowing that the limit is used up" }
+
+  - name: a deploy drops a key attribute
+    interval: 30s
+    input_series:
+      - { series: 'weir_findings{check="missing-key", severity="warning"}', values: 0 1 1 }
+    alert_rule_test:
+      - eval_time: 1m
+        alertname: WeirInstallationWarning
+        exp_alerts:
+          - exp_labels: { severity: warning, check: missing-key }
+            exp_annotations: { summary: "The check missing-key warns; weir doctor gives the cause and the remedy" }
+
   - name: one region sees the others no more
     interval: 30s
     input_series:

@@ -8,6 +8,7 @@ import (
 
 	weirv1 "github.com/weirhq/weir/gen/weir/v1"
 	"github.com/weirhq/weir/internal/model/directory"
+	"github.com/weirhq/weir/internal/model/source"
 	"github.com/weirhq/weir/quota"
 	"github.com/weirhq/weir/regional"
 )
@@ -98,6 +99,8 @@ func (k *card) Remedy() string {
 		return "Redis or the home region does not answer. Requests can pass when it is back."
 	case k.Decision.GetSource() == regional.ByDeadline:
 		return "The other regions did not answer in time. Look again."
+	case k.Decision.GetSource() == source.Unconfirmed:
+		return "The limit may not be used up: other regions did not answer in time. Requests can pass when they do."
 	case k.IsQuota() && wait > 0:
 		return "The quota renews on " + when(time.Now().Add(wait).Round(time.Minute)) + ". A top-up or a higher limit lets requests through now."
 	case k.IsQuota():

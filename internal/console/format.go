@@ -16,8 +16,7 @@ import (
 
 var functions = template.FuncMap{
 	"link": link, "count": count, "amount": amount, "percent": percent, "latency": latency, "when": when,
-	"sentence": sentence, "customer": customerName, "join": strings.Join,
-	"fillable":  fill.Possible,
+	"sentence": sentence, "customer": customerName, "join": strings.Join, "abs": math.Abs, "fillable": fill.Possible,
 	"allowance": allowance, "audience": audience, "behaviour": behaviour, "algorithm": algorithmName,
 }
 

@@ -3,6 +3,7 @@ package rpc
 import (
 	weirv1 "github.com/weirhq/weir/gen/weir/v1"
 	"github.com/weirhq/weir/internal/model/denial"
+	"github.com/weirhq/weir/internal/model/source"
 	"github.com/weirhq/weir/regional"
 )
 
@@ -31,7 +32,7 @@ func causeOf(r *weirv1.CheckResponse) denial.Cause {
 	switch denying.GetSource() {
 	case regional.ByMissingKey:
 		cause.Reason = denial.MissingKey
-	case regional.ByFailure, regional.ByDeadline:
+	case regional.ByFailure, regional.ByDeadline, source.Unconfirmed:
 		cause.Reason = denial.Outage
 	}
 	return cause

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	weirv1 "github.com/weirhq/weir/gen/weir/v1"
+	"github.com/weirhq/weir/internal/model/source"
 	"github.com/weirhq/weir/quota"
 	"github.com/weirhq/weir/regional"
 )
@@ -28,7 +29,7 @@ func notes(v *regional.Verdict, customer string, parts []*weirv1.RegionPart) []s
 		notes = append(notes, fmt.Sprintf("no %s was given: all requests without one share this limit", v.MissingKey))
 	}
 	if v.Policy.MaxWait > 0 {
-		notes = append(notes, fmt.Sprintf("checks may wait in line for up to %s; a balance below 0 is what those in line have taken", time.Duration(v.Policy.MaxWait)))
+		notes = append(notes, fmt.Sprintf("checks may wait in line for up to %s; any debt is what those in line have taken", time.Duration(v.Policy.MaxWait)))
 	}
 	if v.Policy.Shadow {
 		notes = append(notes, "this is a shadow policy: it is reported and not enforced")
@@ -36,6 +37,9 @@ func notes(v *regional.Verdict, customer string, parts []*weirv1.RegionPart) []s
 	for _, p := range parts {
 		if !p.GetAnswered() {
 			notes = append(notes, fmt.Sprintf("region %s did not answer, so the figures are incomplete", p.GetRegion()))
+		}
+		if p.GetRemaining() < 0 && v.Policy.MaxWait == 0 {
+			notes = append(notes, fmt.Sprintf("region %s has an unpaid overdraft or settlement; the refill or other regions' tokens pay it", p.GetRegion()))
 		}
 		if p.GetHome() {
 			notes = append(notes, fmt.Sprintf("region %s holds the whole limit; checks in other regions ask it", p.GetRegion()))
@@ -54,10 +58,14 @@ func remedy(v *regional.Verdict) string {
 		return fmt.Sprintf("cost %.0f does not fit, and would go to %s", v.Cost, v.Overflow)
 	case v.Allowed && v.Policy.MaxWait > 0 && v.Cost > 0 && missing > 0:
 		return fmt.Sprintf("cost %.0f would wait in line", v.Cost)
+	case v.Allowed && v.Source == source.Overdraft:
+		return fmt.Sprintf("cost %.0f would pass now, as an overdraft", v.Cost)
 	case v.Allowed:
 		return fmt.Sprintf("cost %.0f would pass now", v.Cost)
 	case v.Source == regional.ByFailure:
 		return "may pass when Redis and the other regions answer again"
+	case v.Source == source.Unconfirmed:
+		return "may pass when the other regions answer in time"
 	case v.Account != nil && v.Wait == regional.Never:
 		return "the quota has too little left; add a top-up with weir grant, or raise the limit"
 	case v.Account != nil:

@@ -9,6 +9,8 @@ import (
 
 	weirv1 "github.com/weirhq/weir/gen/weir/v1"
 	"github.com/weirhq/weir/headers"
+	"github.com/weirhq/weir/internal/base/hidden"
+	"github.com/weirhq/weir/internal/model/mark"
 	"github.com/weirhq/weir/internal/rpc/wire"
 	"github.com/weirhq/weir/quota"
 	"github.com/weirhq/weir/regional"
@@ -108,7 +110,8 @@ func decision(v *regional.Verdict, p *headers.Policy) *weirv1.Decision {
 func (s Limiter) parts(v *regional.Verdict, all []regional.Part) []*weirv1.RegionPart {
 	out := make([]*weirv1.RegionPart, len(all))
 	for i, p := range all {
-		out[i] = &weirv1.RegionPart{Region: p.Region, Answered: new(p.Answered)}
+		home, _ := hidden.Get[mark.Home](p)
+		out[i] = &weirv1.RegionPart{Region: p.Region, Answered: new(p.Answered), Home: bool(home)}
 		if v.Account != nil {
 			out[i].Used = new(p.Used)
 		} else if p.Answered {

@@ -27,6 +27,7 @@ class FakeNode(ThreadingHTTPServer):
         self.url = f"http://127.0.0.1:{self.server_port}"
         self.replies: dict[str, tuple[int, object]] = {"Check": (200, {"allowed": True})}
         self.calls: list[tuple[str, dict]] = []
+        self.timeouts_ms: list[int] = []
         self.connections: set[tuple[str, int]] = set()
         self.closed: set[tuple[str, int]] = set()
         self.answering = threading.Event()
@@ -49,6 +50,7 @@ class _Handler(BaseHTTPRequestHandler):
         method = self.path.rpartition("/")[2]
         status, reply = self.server.replies.get(method, (200, {}))
         self.server.calls.append((method, json.loads(self.rfile.read(int(self.headers["Content-Length"])))))
+        self.server.timeouts_ms.append(int(self.headers["Connect-Timeout-Ms"]))
         self.server.connections.add(self.client_address)
         self.server.answering.wait()
         body = json.dumps(reply).encode()

@@ -86,6 +86,13 @@ def test_attribute_vectors(fake: FakeNode, vector: dict) -> None:
         assert sent == VECTORS["defaultAttributes"] | vector["want"]
 
 
+@pytest.mark.parametrize("serve", [asgi, wsgi])
+def test_a_client_cannot_shorten_the_deadline(fake: FakeNode, serve: Serve) -> None:
+    headers = {"connect-timeout-ms": ["1"], "grpc-timeout": ["1m"], "x-envoy-expected-rq-timeout-ms": ["1"]}
+    serve(fake.url, VECTORS["defaultRequest"] | {"headers": headers})
+    assert min(fake.timeouts_ms) > 1
+
+
 @pytest.mark.parametrize("vector", VECTORS["routes"], ids=lambda vector: vector["uri"])
 def test_route_vectors(fake: FakeNode, vector: dict) -> None:
     def routes(serve: Serve) -> list[str]:

@@ -55,6 +55,9 @@ function detailOf({ reason, denial }: Result, seconds: number | undefined): stri
       ? `The remaining quota does not cover this request. It resets in ${seconds} s.`
       : "The remaining quota does not cover this request, and waiting will not help.";
   }
+  if (seconds && denial?.source === "unconfirmed") {
+    return `The remaining limit could not be confirmed. Try again in ${seconds} s.`;
+  }
   if (seconds) return `Try again in ${seconds} s.`;
   return denial?.limit
     ? "This request asks for more than the limit ever allows; make it smaller."

@@ -125,6 +125,15 @@ test("attribute vectors", async () => {
   }
 });
 
+test("a client cannot shorten the deadline", async () => {
+  const headers = { "connect-timeout-ms": ["1"], "grpc-timeout": ["1m"], "x-envoy-expected-rq-timeout-ms": ["1"] };
+  for (const serve of [viaExpress, viaFetch]) {
+    const fake = new FakeNodes();
+    await serve(fake, { ...vectors.defaultRequest, headers });
+    assert.ok(fake.timeoutsMs.some((ms) => ms > 1));
+  }
+});
+
 for (const vector of vectors.responses) {
   test(`response vector: ${vector.name}`, async () => {
     for (const serve of [viaExpress, viaFetch]) {

@@ -17,6 +17,7 @@ export interface Reply {
 /** Records calls, and answers each with the entry in `replies` for its host or its method. */
 export class FakeNodes {
   readonly calls: { host: string; method: string; message: Record<string, unknown> }[] = [];
+  readonly timeoutsMs: number[] = [];
   readonly errors: WeirError[] = [];
 
   constructor(public replies: Record<string, Reply> = {}) {}
@@ -30,6 +31,7 @@ export class FakeNodes {
       const host = new URL(url).host;
       const method = url.slice(url.lastIndexOf("/") + 1);
       this.calls.push({ host, method, message: JSON.parse(init.body as string) as Record<string, unknown> });
+      this.timeoutsMs.push(Number(new Headers(init.headers).get("connect-timeout-ms")));
       const { status, body } = this.replies[host] ?? this.replies[method] ?? { body: { allowed: true, held: true } };
       return Promise.resolve(Response.json(body, { status }));
     };

@@ -1,4 +1,4 @@
-// Package mark holds the hidden fields of package quota's types.
+// Package mark holds the hidden fields of released types.
 package mark
 
 // Charge describes the record that a charge met. The zero value, which other stores give, has every check synced.
@@ -19,3 +19,6 @@ type Wanted bool
 
 // Generations holds, by policy id, what an index adds to the keys of rate limits that were filled; see package fill.
 type Generations map[string]string
+
+// Home says that a part of a look is the bucket's learned home. Other regions' debts can stand beside it.
+type Home bool

@@ -70,6 +70,8 @@ def _detail(result: Result, seconds: int) -> str:
             return f"The remaining quota does not cover this request. It resets in {seconds} s."
         case "quota_exceeded":
             return "The remaining quota does not cover this request, and waiting will not help."
+        case _ if seconds and result.denial and result.denial.source == "unconfirmed":
+            return f"The remaining limit could not be confirmed. Try again in {seconds} s."
         case _ if seconds:
             return f"Try again in {seconds} s."
         case _ if not result.denial or not result.denial.limit:
