@@ -82,7 +82,7 @@ func BenchmarkCheckScripts(b *testing.B) {
 			Account: account, Region: "eu-west", Regions: 3, Cautious: true, Final: true, Terms: quota.Terms{At: now, Plans: plans},
 		}}
 	}
-	take := func(kinds string, cost float64) error {
+	take := func(kinds string) error {
 		groups, checks := make([][]quota.Entry, keys), []*home.Check{}
 		for i := range groups {
 			for kind := range strings.SplitSeq(kinds, "+") {
@@ -95,24 +95,16 @@ func BenchmarkCheckScripts(b *testing.B) {
 				case "part", "home":
 					check = &home.Check{Terms: terms}
 				}
-				e.Cost = cost
 				groups[i], checks = append(groups[i], e), append(checks, check)
 			}
 		}
 		_, err := homes.Take(b.Context(), groups, checks)
 		return err
 	}
-	require.NoError(b, errors.Join(take("home", 100_000), take("home+quota", 1)))
+	require.NoError(b, take("home+quota"))
 	for i := range keys {
-		e := bucket("home", i)
-		v := home.Visit{Terms: terms, Message: home.Message{Step: home.Open}, Loan: quota.Loan{Key: e.Key, Capacity: e.Capacity, Refill: e.Refill}, ClaimFor: time.Minute}
-		claimed, err := homes.Visit(b.Context(), &v)
-		require.NoError(b, err)
-		v.Step, v.Claim = home.Win, claimed.Claim
-		won, err := homes.Visit(b.Context(), &v)
-		require.NoError(b, err)
-		require.Equal(b, home.Home, won.Role)
-		_, err = store.UpdateRecord(b.Context(), quota.Update{Account: record(i).Quota.Account, Merge: quota.Record{Agreed: 1, Compared: true}})
+		winHome(b, homes, bucket("home", i), terms)
+		_, err := store.UpdateRecord(b.Context(), quota.Update{Account: record(i).Quota.Account, Merge: quota.Record{Agreed: 1, Compared: true}})
 		require.NoError(b, err)
 	}
 	reports, accounts := extra.Of(store).Reports, make([]quota.Account, keys)
@@ -158,10 +150,10 @@ func BenchmarkCheckScripts(b *testing.B) {
 	}
 	ratios := map[string][]float64{}
 	for ; b.Loop(); round++ {
-		base := redisCPU(b, client, keys, func() error { return take("plain", 1) })
+		base := redisCPU(b, client, keys, func() error { return take("plain") })
 		ratios["plain-µs"] = append(ratios["plain-µs"], base)
 		for _, kinds := range []string{"divided", "part", "home", "quota", "plain+quota", "part+quota", "home+quota"} {
-			ratios[kinds+"/plain"] = append(ratios[kinds+"/plain"], redisCPU(b, client, keys, func() error { return take(kinds, 1) })/base)
+			ratios[kinds+"/plain"] = append(ratios[kinds+"/plain"], redisCPU(b, client, keys, func() error { return take(kinds) })/base)
 		}
 		for name, call := range later {
 			ratios[name+"/plain"] = append(ratios[name+"/plain"], redisCPU(b, client, keys, call)/base)

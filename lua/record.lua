@@ -50,6 +50,7 @@ local function lowers(limit, plans)
   return before == 'unlimited' or limit < (finite(before) or 0)
 end
 
+-- A script that calls this starts with routine.lua.
 function check.quota(key, limit, cost, at)
   local r, mode, plans, checked = read_record(key), ARGV[at + 1], ARGV[at + 6], ARGV[at + 7]
   local spent, room, uncompared = r.spent + r.others, limit + r.credit + r.returned, mode == 'cautious' and not r.compared
@@ -67,9 +68,7 @@ function check.quota(key, limit, cost, at)
     end
     local flags = (uncompared and 2 or 0) + (new_terms and 4 or 0) + (stale and 32 or 0)
     local more = includes_more(ARGV[at + 8], r.included)
-    if r.stored and r.compared and r.agreed > 0 and r.others == 0 and r.void == 0 and plans == r.plans and not more then
-      flags = flags + (math.max(finite(r.synced) or 0, finite(r.reported) or 0) < r.spent + r.returned and 24 or 8)
-    end
+    flags = flags + routine_flags(r.compared, r.agreed, r.others, r.void, plans == r.plans and not more, r.spent + r.returned, r.synced, r.reported)
     if take and cost > 0 then
       if not r.stored then r.writer = create_record(key, r.compared, unpack(ARGV, at + 2, at + 5)) end
       spent, r.spent = spent + cost, r.spent + cost

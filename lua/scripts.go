@@ -23,6 +23,8 @@ var (
 	homeShortcutLua string
 	//go:embed set.lua
 	setLua string
+	//go:embed routine.lua
+	routineLua string
 	//go:embed record.lua
 	recordLua string
 	//go:embed record_edit.lua
@@ -62,12 +64,12 @@ var (
 
 	takeOneSHA      = register(takeOneLua)
 	takeTrackedSHA  = register(takeTrackedLua + commonLua + bucketLua + takeLua)
-	takeSHA         = register(commonLua + bucketLua + setLua + recordLua + takeLua)
+	takeSHA         = register(routineLua + commonLua + bucketLua + setLua + recordLua + takeLua)
 	takeBucketsSHA  = register(commonLua + bucketLua + takeLua)
-	takeQuotasSHA   = register(commonLua + recordLua + takeLua)
+	takeQuotasSHA   = register(routineLua + commonLua + recordLua + takeLua)
 	takeFollowSHA   = register(homeShortcutLua + takeFollowLua + commonLua + bucketLua + homeValueLua + homeLua + takeLua)
-	takeRoutineSHA  = register(homeShortcutLua + takeRoutineLua + commonLua + bucketLua + homeValueLua + homeLua + recordLua + takeLua)
-	takeAnySHA      = register(commonLua + bucketLua + homeValueLua + homeLua + setLua + recordLua + takeLua)
+	takeRoutineSHA  = register(routineLua + homeShortcutLua + takeRoutineLua + commonLua + bucketLua + homeValueLua + homeLua + recordLua + takeLua)
+	takeAnySHA      = register(routineLua + commonLua + bucketLua + homeValueLua + homeLua + setLua + recordLua + takeLua)
 	visitSHA        = register(commonLua + bucketLua + moveLua + homeValueLua + homeLua + visitLua)
 	turnSHA         = register(commonLua + bucketLua + turnLua)
 	lendSHA         = register(commonLua + bucketLua + moveLua + lendLua)

@@ -7,15 +7,15 @@ do
   local args, record, bucket, q, b = ARGV, KEYS[2], KEYS[1], 11, 0
   if args[1] == 'quota' then record, bucket, q, b = KEYS[1], KEYS[2], 0, 13 end
   local f = redis.pcall('HMGET', record, 'o', 'x', 'n', 'p', 't', 'i', 's', 'r', 'k', 'a', 'm', 'y', 'z', 'w')
-  if f[1] == '0' and not (f[2] or f[3]) and f[4] == args[q + 10] and f[5] == args[q + 8] and f[6] == args[q + 12] then
+  if f[1] and f[4] == args[q + 10] and f[5] == args[q + 8] and f[6] == args[q + 12] then
     local spent, returned, credit, agreed, checked = tonumber(f[7]), tonumber(f[8]), tonumber(f[9]), tonumber(f[10]), tonumber(f[11])
-    if spent and returned and credit and agreed and checked and agreed > 0 and (spent + returned + credit + agreed + checked) * 0 == 0 then
+    if spent and returned and credit and agreed and checked and (spent + returned + credit + agreed + checked) * 0 == 0 then
       local cost, room = args[q + 3] + 0, args[q + 2] + credit + returned
-      if args[q + 5] == 'force' or spent + cost <= room and (spent + cost - agreed) * args[q + 4] <= room - agreed then
+      local flags = routine_flags(not f[3], agreed, tonumber(f[1]), tonumber(f[2] or 0), true, spent + returned, f[12], f[13])
+      local fits = spent + cost <= room and (spent + cost - agreed) * args[q + 4] <= room - agreed
+      if flags > 0 and (fits or args[q + 5] == 'force') then
         local left, wait, total, unreported, report, state = follow_shortcut(bucket, b)
         if left then
-          local changes, flags = spent + returned, 8
-          if (tonumber(f[13]) or 0) < changes and (tonumber(f[12]) or 0) < changes then flags = 24 end
           if wait == 0 and cost > 0 then
             spent = spent + cost
             redis.call('HSET', record, 's', ('%d'):format(spent), 'm', args[q + 11] + 0 >= checked and args[q + 11] or f[11])
