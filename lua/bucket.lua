@@ -3,8 +3,8 @@
 
 local function format_bucket(b)
   if b.whole >= 1e6 or b.left <= -1e6 or b.total <= -1e6 or math.abs(b.unreported) >= 1e6 then
-    return (b.share > 0 and '%.17e %d %.17e %.17e' or '%.17e %d'):format(b.left, now, b.total, b.unreported)
-  elseif b.share > 0 then
+    return (b.tracked and '%.17e %d %.17e %.17e' or '%.17e %d'):format(b.left, now, b.total, b.unreported)
+  elseif b.tracked then
     return ('%d.0e-9 %d %d.0e-9 %d.0e-9'):format(fraction(b.left), now, fraction(b.total), fraction(b.unreported))
   end
   return ('%d.0e-9 %d'):format(fraction(b.left), now)
@@ -25,23 +25,29 @@ local function keep_bucket(b)
   end
 end
 
+-- Returns what tokens of an earlier time have become.
+local function refilled(tokens, time, refill, capacity) return math.min(capacity, tokens + math.max(0, now - time) * refill) end
+
 -- Sets a bucket to its stored numbers, and adds the refill since. total and unreported may be texts or missing.
 local function refill_bucket(b, tokens, time, total, unreported)
-  local refilled = math.max(0, now - time) * b.refill
-  b.left = math.min(b.capacity, tokens + refilled)
-  if b.share > 0 then
+  b.left = refilled(tokens, time, b.refill, b.capacity)
+  if b.tracked then
     total = finite(total)
-    b.total = total and math.min(b.whole, total + refilled / b.share) or b.left + b.whole - b.capacity
+    b.total = total and refilled(total, time, b.rate, b.whole) or b.left + b.whole - b.capacity
     -- Spending that has refilled needs no report.
     b.unreported = math.min(finite(unreported) or 0, math.max(b.capacity - b.left, b.whole - b.total))
     -- Nor does a return, after a whole refill. The key expires at about that time, but only to the ms.
-    if refilled + 1e-6 >= b.capacity then b.unreported = math.max(0, b.unreported) end
+    if b.unreported < 0 and refilled(1e-6, time, b.rate, b.whole) == b.whole then b.unreported = 0 end
   end
 end
 
 local function read_bucket(key, capacity, refill, share)
-  local whole = share > 0 and capacity / share or capacity
-  local b = {key = key, capacity = capacity, refill = refill, share = share, whole = whole, left = capacity, total = whole, unreported = 0}
+  local whole, rate = capacity, refill
+  if share > 0 then whole, rate = capacity / share, refill / share end
+  local b = {
+    key = key, capacity = capacity, refill = refill, left = capacity,
+    tracked = share > 0, share = share, whole = whole, rate = rate, total = whole, unreported = 0,
+  }
   local value = redis.pcall('GET', key)
   if not value then return b end
   local tokens, time, total, unreported
@@ -80,12 +86,12 @@ function check.bucket(key, capacity, cost, at)
     local report = 0
     if take and cost > 0 then
       b.left = b.left - cost
-      if b.share > 0 then report = tally(b, cost, ARGV[at + 2] + 0) end
+      if b.tracked then report = tally(b, cost, ARGV[at + 2] + 0) end
       write_bucket(b)
     else
       keep_bucket(b)
     end
-    if b.share == 0 then return fraction(b.left), 0, 0, 0, 0 end
+    if not b.tracked then return fraction(b.left), 0, 0, 0, 0 end
     return fraction(b.left), fraction(b.total), fraction(b.unreported), fraction(report), 0
   end
 end

@@ -31,33 +31,25 @@ local function follow_shortcut(key, at)
     return left, wait, 0, 0, 0, 'h 0'
   end
 
-  local capacity, refill, share = args[at + 2] * 1e9, args[at + 4] * 1e9, args[at + 5] + 0
-  local whole = share > 0 and capacity / share or capacity
+  local capacity, whole = args[at + 2] * 1e9, args[at + 7] * 1e9
   local left, total, unreported, paused, rest, time = capacity, whole, 0, 0, '0 0', nil
   if value then
-    if share > 0 then
-      left, time, total, unreported, rest, paused = value:match('^(%d+)%.0e%-9 (%d+) (%d+)%.0e%-9 (%d+)%.0e%-9 p %d+ %d ((%d+) 0.*)')
-    else
-      left, time, rest, paused = value:match('^(%d+)%.0e%-9 (%d+) %- %- p %d+ %d ((%d+) 0.*)')
-    end
-    local refilled = time and (now - time) * refill
-    if not time or refilled < 0 then return end
-    left, paused = left + refilled, paused + 0
+    left, time, total, unreported, rest, paused = value:match('^(%d+)%.0e%-9 (%d+) (%d+)%.0e%-9 (%d+)%.0e%-9 p %d+ %d ((%d+) 0.*)')
+    local elapsed = time and (now - time) * 1e9
+    if not time or elapsed < 0 then return end
+    left, total, unreported, paused = left + elapsed * args[at + 4], total + elapsed * args[at + 8], unreported + 0, paused + 0
     if left > capacity then left = capacity end
-    if share > 0 then
-      total, unreported = total + refilled / share, unreported + 0
-      if total > whole then total = whole end
-      local spent = capacity - left
-      if whole - total > spent then spent = whole - total end
-      if unreported > spent then unreported = spent end
-    end
+    if total > whole then total = whole end
+    local spent = capacity - left
+    if whole - total > spent then spent = whole - total end
+    if unreported > spent then unreported = spent end
   end
   if cost > left or cost > total then return end
 
   local busy, report = left < capacity - 1e3, 0
-  left = left - cost
-  if share > 0 then
-    total, unreported = total - cost, unreported + cost
+  left, total = left - cost, total - cost
+  if args[at + 6] ~= '0' then
+    unreported = unreported + cost
     local in_all_regions = (unreported + 1e3) * args[at + 6]
     if in_all_regions >= total / 10 and in_all_regions >= whole / 100 then report, unreported = unreported, 0 end
   end
@@ -67,11 +59,7 @@ local function follow_shortcut(key, at)
   if paused > 0 then life = ('%d'):format(math.max(life, (paused - now) / 1e3 + 1, 60001)) end
   -- %d truncates, and so does the reply, so adding a half rounds.
   left, total, unreported = left + 0.5, total + 0.5, unreported + 0.5
-  if share > 0 then
-    value = (busy and '%d.0e-9 %d %d.0e-9 %d.0e-9 p %d 1 %s' or '%d.0e-9 %d %d.0e-9 %d.0e-9 p %d 0 %s'):format(left, now, total, unreported, now, rest)
-  else
-    value = (busy and '%d.0e-9 %d - - p %d 1 %s' or '%d.0e-9 %d - - p %d 0 %s'):format(left, now, now, rest)
-  end
+  value = (busy and '%d.0e-9 %d %d.0e-9 %d.0e-9 p %d 1 %s' or '%d.0e-9 %d %d.0e-9 %d.0e-9 p %d 0 %s'):format(left, now, total, unreported, now, rest)
   call('PSETEX', key, life, value)
   return left, 0, total, unreported, report + 0.5, 'p 0', report == 0 and value
 end

@@ -1,6 +1,6 @@
 -- The stored form of a bucket that can have a home. Follows bucket.lua.
 --
--- The value is that of bucket.lua, with "- -" for a missing estimate, then a role and the role's fields. Scripts that know
+-- The value is that of bucket.lua, with "- -" for the estimate unless it is a part, then a role and the role's fields. Scripts that know
 -- no homes ignore these: to them a home is a part, and an away copy is an empty part, because its time lies in the future.
 -- Times are in us, and 0 is never.
 --
@@ -21,13 +21,14 @@
 --        at           the home, or the region that has claimed to be
 --        first        the claim that began this stay, and agreed the latest
 --        ends         when the stay ends by itself
---        frozen       the tokens that the part had at the time frozen_at, and frozen_total its estimate
---        credit_at    from when a check may pass on credit
---        spare        the tokens of a stranded copy at the time spare_at
+--        frozen       the tokens that the part had at the time frozen_at
+--        estimate     the total of bucket.lua at the time estimate_at, or at frozen_at in a value of 0.4.0
+--        credit_at    read only by 0.4.0
+--        spare        a debt if negative, or else the tokens of a stranded copy. It has had its refill until spare_at
 local FIELDS = {
   p = {'checked', 'busy', 'paused', 'claim_until', 'id', 'won', 'level', 'level_at', 'agreed', 'at'},
   h = {'spent', 'strays', 'voters', 'ends', 'life', 'claim_until', 'id', 'won'},
-  a = {'first', 'ends', 'frozen', 'frozen_total', 'frozen_at', 'credit_at', 'spare', 'spare_at', 'id', 'won', 'level', 'level_at', 'agreed', 'at'},
+  a = {'first', 'ends', 'frozen', 'estimate', 'frozen_at', 'credit_at', 'spare', 'spare_at', 'id', 'won', 'level', 'level_at', 'agreed', 'at', 'estimate_at'},
 }
 -- A part that has made no claim and agreed to none stores only the first of its fields.
 local PLAIN_PART_FIELDS = 4
@@ -35,13 +36,13 @@ local MINUTE = 60e6
 
 -- Gives a copy a role and that role's numbers, and fills it.
 local function set_role(b, role)
-  b.role, b.stranded = role, false
+  b.role, b.stranded, b.tracked = role, false, role == 'p'
   if role == 'h' then
-    b.capacity, b.refill, b.share = b.limit, b.rate, 0
+    b.capacity, b.refill = b.whole, b.rate
   else
-    b.capacity, b.refill, b.share = b.part_capacity, b.part_refill, role == 'p' and b.part_share or 0
+    b.capacity, b.refill = b.part_capacity, b.part_refill
   end
-  b.whole = b.share > 0 and b.capacity / b.share or b.capacity
+  b.share = b.refill / b.rate
   b.left, b.total, b.unreported = b.capacity, b.whole, 0
 end
 
@@ -53,18 +54,31 @@ local function start_part(b, level, pause)
   b.checked, b.busy, b.claim_until, b.paused, b.changed = 0, 0, 0, now + pause, true
 end
 
+-- Whether a copy tells other regions what it spends.
+local function reports(b) return b.role == 'p' and b.regions > 0 end
+
+-- start_part for a copy that is away. The level knows nothing of its debt.
+local function end_stay(b, level, pause)
+  local debt = math.max(0, -b.left)
+  start_part(b, level, pause)
+  b.left, b.total, b.unreported = b.left - debt, b.total - debt, reports(b) and debt or 0
+end
+
 local function write_follow(b)
   local words, ends = {'0 ' .. integer(b.ends) .. ' - -', b.role}, b.ends
   if b.role == 'a' then
-    if b.stranded then b.spare, b.spare_at = b.left, now end
+    if b.stranded then b.spare_at = now end
+    if b.stranded or b.left < 0 or b.spare < 0 then b.spare = b.left end
+    if b.left < 0 then ends = math.max(ends, now + (b.whole - b.left) / b.rate) end
+    b.estimate, b.estimate_at = b.total, now
   else
-    words[1] = format_bucket(b) .. (b.share > 0 and '' or ' - -')
+    words[1] = format_bucket(b) .. (b.tracked and '' or ' - -')
     if b.role == 'h' then
-      ends = math.max(ends, now + (b.limit - b.left) / b.rate)
+      ends = math.max(ends, now + (b.whole - b.left) / b.rate)
     else
       -- A part lives until it is full in any case, and until the other regions are, so that they can ask for its level.
-      local lowest = b.capacity > 0 and math.min(0, b.left / b.capacity, b.total / b.whole) or 0
-      ends = math.max(now + (1 - lowest) * b.limit / b.rate, b.level_at + (1 - b.level) * b.limit / b.rate, b.paused, b.claim_until)
+      local lowest = math.min(0, b.left / (b.capacity > 0 and b.capacity or b.whole), b.total / b.whole)
+      ends = math.max(now + (1 - lowest) * b.whole / b.rate, b.level_at + (1 - b.level) * b.whole / b.rate, b.paused, b.claim_until)
       -- A pause shows that several regions use the bucket, so the part keeps its last check, with which it refuses claims.
       if b.paused > 0 then ends = math.max(ends, b.checked + MINUTE) end
     end
@@ -100,31 +114,35 @@ local function outage_of(b, region)
   return last and b.outages:match('^%d+', last + 1) + 0
 end
 
--- An away copy holds nothing, unless its home cannot be used. It then refills from the start of that outage,
--- and becomes a full part after a minute. A flapping link therefore hands out no capacity.
+-- An away copy holds no tokens, unless its home cannot be used. It then refills from the start of that outage,
+-- and becomes a part after a minute. A flapping link therefore hands out no capacity.
 local function read_away(b)
-  b.left = 0
+  b.left, b.total = math.min(0, b.spare), refilled(b.estimate, math.max(b.estimate_at, b.frozen_at), b.rate, b.whole)
+  if now >= b.ends then return end_stay(b, 1, 0) end
   local outage = outage_of(b, b.at)
   if not outage then return end
   local began = math.max(now - outage, b.frozen_at)
+  if b.spare_at < began then b.spare, b.spare_at = b.left, began end
+  b.stranded, b.left = true, refilled(b.spare, b.spare_at, b.refill, b.capacity)
   if now - began >= MINUTE then
+    -- The estimate stands in for the level that the home cannot tell.
     -- Other nodes noticed the outage a moment later, and would refuse a claim until their minute is over.
-    return start_part(b, 1, math.max(0, began + MINUTE + 2e6 - now))
+    local left, total = b.left, b.total
+    end_stay(b, (total - math.min(0, left)) / b.whole, math.max(0, began + MINUTE + 2e6 - now))
+    b.left, b.total = left > 0 and math.max(left, b.left) or b.left, total
   end
-  if b.spare_at < began then b.spare, b.spare_at = 0, began end
-  b.stranded, b.left = true, math.min(b.capacity, b.spare + math.max(0, now - b.spare_at) * b.refill)
 end
 
--- ARGV from at: refill of the part per us, share (0: not tracked), regions, capacity of the whole limit,
+-- ARGV from at: refill of the part per us, overdraft (see home.Overdraft), regions (0: it sends no reports), capacity of the whole limit,
 -- its refill per us, voters, claims (see home.Claims), outages (see home.Outages)
 local FOLLOW_ARGUMENTS = 8
 local function read_follow(key, capacity, at)
   local b = {
-    key = key, part_capacity = capacity, part_refill = ARGV[at] + 0, part_share = ARGV[at + 1] + 0, regions = ARGV[at + 2] + 0,
-    limit = ARGV[at + 3] + 0, rate = ARGV[at + 4] + 0, voters_now = ARGV[at + 5] + 0, claims = ARGV[at + 6], outages = ARGV[at + 7],
+    key = key, part_capacity = capacity, part_refill = ARGV[at] + 0, overdraft = ARGV[at + 1], regions = ARGV[at + 2] + 0,
+    whole = ARGV[at + 3] + 0, rate = ARGV[at + 4] + 0, voters_now = ARGV[at + 5] + 0, claims = ARGV[at + 6], outages = ARGV[at + 7],
     checked = 0, busy = 0, paused = 0, claim_until = 0, id = 0, won = 0, level = 1, level_at = 0, agreed = 0, at = '-',
     spent = 0, strays = 0, voters = 0, ends = 0, life = 0,
-    first = 0, frozen = 0, frozen_total = 0, frozen_at = 0, credit_at = 0, spare = 0, spare_at = 0,
+    first = 0, frozen = 0, estimate = 0, estimate_at = 0, frozen_at = 0, credit_at = 0, spare = 0, spare_at = 0,
   }
   set_role(b, 'p')
   local value = redis.pcall('GET', key)
@@ -133,14 +151,14 @@ local function read_follow(key, capacity, at)
   if not tokens then
     discard(key)
   elseif b.role == 'a' then
-    if now < b.ends then read_away(b) else start_part(b, 1, 0) end
+    read_away(b)
   else
     refill_bucket(b, tokens, time, total, unreported)
     if now < time then -- the clock stepped back: refill continues from now
       b.checked, b.paused, b.claim_until, b.changed = math.min(b.checked, now), math.min(b.paused, now + MINUTE), 0, true
     end
     if b.claim_until <= now then b.claim_until = 0 end
-    if b.role == 'h' and b.ends <= now then start_part(b, b.left / b.limit, 0) end
+    if b.role == 'h' and b.ends <= now then start_part(b, b.left / b.whole, 0) end
   end
   return b
 end

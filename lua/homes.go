@@ -2,6 +2,7 @@ package lua
 
 import (
 	"context"
+	"slices"
 	"strings"
 	"time"
 
@@ -23,7 +24,8 @@ func (h homes) Down(ctx context.Context, key string) time.Duration {
 // stepNames are the functions in visit.lua.
 var stepNames = map[home.Step]string{
 	home.Neutral: "neutral", home.Spend: "spend", home.Stray: "stray", home.Propose: "propose", home.Reset: "reset",
-	home.Open: "open", home.Decline: "decline", home.Win: "win", home.Lose: "lose", home.Credit: "credit", home.Repaid: "repaid",
+	home.Open: "open", home.Decline: "decline", home.Win: "win", home.Lose: "lose",
+	home.Repay: "repay", home.Indebt: "indebt", home.Pay: "pay", home.Admit: "admit",
 }
 
 func (h homes) Visit(ctx context.Context, v *home.Visit) (home.Outcome, error) {
@@ -49,14 +51,20 @@ func (h homes) Visit(ctx context.Context, v *home.Visit) (home.Outcome, error) {
 
 func stepArguments(v *home.Visit) []any {
 	switch v.Step {
-	case home.Stray:
+	case home.Stray, home.Repay:
 		return []any{v.Strays}
 	case home.Propose, home.Win, home.Lose:
-		return []any{v.Claim.ID, v.Claim.Life.Microseconds(), v.Frozen}
+		return []any{v.Claim.ID, v.Claim.Life.Microseconds(), v.Frozen, v.ByEstimate}
 	case home.Open:
-		return []any{v.ClaimFor.Microseconds()}
-	case home.Repaid:
-		return []any{v.Debt.Microseconds()}
+		return []any{v.ClaimFor.Microseconds(), v.ByEstimate}
+	case home.Indebt:
+		return []any{v.Debt}
+	case home.Admit:
+		costs := make([]any, len(v.Costs))
+		for i, cost := range v.Costs {
+			costs[i] = cost
+		}
+		return costs
 	default:
 		return nil
 	}
@@ -64,8 +72,10 @@ func stepArguments(v *home.Visit) []any {
 
 // appendFollow appends the arguments of read_follow. refill is that of the part.
 func appendFollow(args []any, refill float64, tracking quota.Tracking, t *home.Terms) []any {
-	return append(args, refill/1e6, tracking.Share, tracking.Regions, t.Capacity, t.Refill/1e6, t.Voters, claimsArguments[t.Claims], string(t.Outages))
+	return append(args, refill/1e6, overdraftArguments[t.Overdraft], tracking.Regions, t.Capacity, t.Refill/1e6, t.Voters, claimsArguments[t.Claims], string(t.Outages))
 }
+
+var overdraftArguments = [...]any{home.NoOverdraft: "no", home.OverdraftIfStranded: "stranded", home.OverdraftNow: "now"}
 
 // claimsArguments spares each check an allocation.
 var claimsArguments = map[home.Claims]any{
@@ -74,17 +84,24 @@ var claimsArguments = map[home.Claims]any{
 
 // outcome reads the reply of visit.lua.
 func (n *numbers) outcome(tracking quota.Tracking) (o home.Outcome) {
-	o.Balance = quota.Balance{Moved: n.fraction(), Left: n.fraction(), Estimate: n.estimate(tracking)}
+	o.Balance = quota.Balance{Moved: n.fraction(), Left: n.fraction(), Estimate: n.anyEstimate()}
 	o.State = n.state(n.text(), n.text())
-	if o.Role != home.Part {
-		o.Estimate = quota.Estimate{}
-	}
+	o.Total, o.Estimate = o.Estimate.Total, reportedEstimate(o.Estimate, tracking, o.Role)
 	if end := (home.End{UpTo: n.integer(), Won: n.integer(), Level: n.fraction()}); end.UpTo != 0 {
 		o.End = &end
 	}
 	o.Agreed, o.Frozen, o.Event = n.integer() == 1, n.fraction(), home.Event(n.text())
 	o.Claim = home.Claim{ID: n.integer(), Life: time.Duration(n.integer()) * time.Microsecond}
+	o.Admitted, o.Ended = int(n.integer()), slices.Contains(home.Ends, o.Event)
 	return o
+}
+
+// reportedEstimate returns a copy's estimate if other regions report to it, and otherwise none.
+func reportedEstimate(e quota.Estimate, tracking quota.Tracking, role home.Role) quota.Estimate {
+	if !tracking.Enabled() || role != home.Part {
+		return quota.Estimate{}
+	}
+	return e
 }
 
 // checked reads the last result of check.follow into c.

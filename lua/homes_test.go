@@ -116,11 +116,11 @@ func (r *regionCopy) is(role home.Role, left float64) {
 
 func TestAHomeGathersTheTokensAndDividesThemAgain(t *testing.T) {
 	a, b, c := threeCopies(t)
-	b.visit(home.Visit{Loan: quota.Loan{Want: 35, Keep: -100}})
+	b.visit(home.Visit{Loan: quota.Loan{Want: 25}})
 	m := a.propose()
 	first := b.receive(m)
-	lent := c.visit(home.Visit{Message: m, Loan: quota.Loan{Want: 4, Part: 0.5}})
-	assert.InDeltaSlice(t, []float64{-5, 4, 26}, []float64{first.Frozen, lent.Moved, lent.Frozen}, 0.01)
+	lent := c.visit(home.Visit{Message: m, Loan: quota.Loan{Want: 14, Part: 0.5}})
+	assert.InDeltaSlice(t, []float64{5, 14, 16}, []float64{first.Frozen, lent.Moved, lent.Frozen}, 0.01)
 	assert.Equal(t, home.State{Role: home.Away, At: a.name}, first.State)
 	assert.Equal(t, first.Reply.Frozen, b.receive(m).Frozen, "a repeat gets the same answer") //nolint:testifylint // the same, not nearly
 

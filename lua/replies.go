@@ -32,11 +32,12 @@ func appendResults(results []quota.Result, reply any, entries []quota.Entry, che
 		}
 		return append(results, quota.Result{OK: true, Left: float64(short) / 1e9}), oneBucket(entries)
 	case string:
-		decode := trackedResult
+		bucket, _, isPart := strings.Cut(short, " p ")
+		r, ok := trackedResult(bucket)
 		if c := checks.of(0); c != nil {
-			c.State, c.Due, decode = home.State{Role: home.Part}, false, partResult
+			c.State, c.Due, c.Total = home.State{Role: home.Part}, false, r.Estimate.Total
+			r.Estimate, ok = reportedEstimate(r.Estimate, entries[0].Tracking, home.Part), ok && isPart
 		}
-		r, ok := decode(short)
 		return append(results, r), ok && oneBucket(entries)
 	}
 	n := numbersOf(reply)
@@ -77,10 +78,11 @@ func (n *numbers) result(r *quota.Result, e *quota.Entry, c *home.Check) {
 	r.OK, r.Wait = wait == 0, time.Duration(max(0, wait))*time.Microsecond
 	switch {
 	case c != nil:
-		r.Estimate = n.estimate(e.Tracking)
+		estimate := n.anyEstimate()
 		n.checked(c)
-		if c.State.Role != home.Part {
-			r.Estimate = quota.Estimate{}
+		r.Estimate = reportedEstimate(estimate, e.Tracking, c.State.Role)
+		if c.State.Role != home.Home {
+			c.Total = estimate.Total
 		}
 	case e.Quota != nil:
 		r.Receipt = quota.Receipt{Own: quota.Counts{Spent: n.integer(), Returned: n.integer()}, Unagreed: n.integer()}
@@ -109,18 +111,6 @@ func trackedResult(reply string) (quota.Result, bool) {
 	}
 	estimate := quota.Estimate{Known: true, Total: fields[2], Unreported: fields[3], Report: fields[4]}
 	return quota.Result{OK: true, Left: fields[0], Estimate: estimate}, count >= len(fields)-1
-}
-
-// partResult decodes the stored value of a part, which take_follow.lua returns.
-func partResult(value string) (quota.Result, bool) {
-	bucket, _, isPart := strings.Cut(value, " p ")
-	if !strings.HasSuffix(bucket, " - -") {
-		r, ok := trackedResult(bucket)
-		return r, ok && isPart
-	}
-	tokens, _, _ := strings.Cut(bucket, " ")
-	left, err := strconv.ParseFloat(tokens, 64)
-	return quota.Result{OK: true, Left: left}, err == nil && isPart
 }
 
 // numbers reads a script's array in order. The values count only if complete returns true afterwards.
@@ -172,10 +162,10 @@ func (n *numbers) fraction() float64 {
 	return 0
 }
 
+func (n *numbers) anyEstimate() quota.Estimate {
+	return quota.Estimate{Known: true, Total: n.fraction(), Unreported: n.fraction(), Report: n.fraction()}
+}
+
 func (n *numbers) estimate(tracking quota.Tracking) quota.Estimate {
-	e := quota.Estimate{Known: true, Total: n.fraction(), Unreported: n.fraction(), Report: n.fraction()}
-	if !tracking.Enabled() {
-		return quota.Estimate{}
-	}
-	return e
+	return reportedEstimate(n.anyEstimate(), tracking, home.Part)
 }

@@ -9,15 +9,20 @@
 --       16-18  its home.End: up to, won, level; up to is 0 if it sent none
 --       19     the step (see home.Step), followed by the arguments of that function in steps
 -- Returns the five results of lend.lua, then the role, the home, this region's home.End (up to is 0 if it has none),
--- 1 if it agreed, the tokens that it froze, the home.Event, and the id and life in us of a new claim.
+-- 1 if it agreed, the tokens that it froze, the home.Event, the id and life in us of a new claim, and the number of checks admitted.
 local b = read_follow(KEYS[1], ARGV[1] + 0, 2)
 local want, part, keep, from = ARGV[10] + 0, ARGV[11] + 0, ARGV[12] + 0, ARGV[15]
-local out, report, agreed, frozen, event, claim_id, claim_life = 0, 0, 0, 0, '', 0, 0
+local out, report, agreed, frozen, event, claim_id, claim_life, admitted = 0, 0, 0, 0, '', 0, 0, 0
 
 local FIRST_LIFE, LONGEST_LIFE = 5 * MINUTE, 60 * MINUTE
 -- A stay outlasts its home by this much, for clocks of different speed.
 local GRACE = 1e6
 local MAX_STRAYS = 3
+
+-- Takes as much of a deposit as the copy owes.
+local function pay()
+  if want < 0 and b.left < 0 then out = move(b, math.max(want, b.left), 0, 0) end
+end
 
 local function lend()
   if b.role == 'h' then
@@ -25,11 +30,13 @@ local function lend()
     b.spent = b.spent + math.ceil(math.max(0, out))
   elseif b.role == 'p' or b.stranded then
     out = move(b, want, part, keep)
+  else
+    pay()
   end
 end
 
 local function end_home(reason)
-  b.level, b.level_at, event = b.left / b.limit, now, reason
+  b.level, b.level_at, event = b.left / b.whole, now, reason
   start_part(b, b.level, MINUTE)
 end
 
@@ -41,21 +48,23 @@ end
 local function hear_end(up_to, won, level)
   if b.role ~= 'a' or b.at ~= from or up_to < b.agreed then return end
   if won >= b.first then
-    start_part(b, level, MINUTE)
+    end_stay(b, level, MINUTE)
   else
-    start_part(b, 1, MINUTE)
-    refill_bucket(b, b.frozen, b.frozen_at, b.frozen_total)
+    local total = b.total
+    end_stay(b, 0, MINUTE)
+    b.left, b.total = b.left + refilled(b.frozen, b.frozen_at, b.refill, b.capacity), total
   end
+  if ARGV[13] == '' then report = count(b, 0) end
   b.agreed = up_to
 end
 
 -- Returns this region's home.End. The id of its next claim is higher.
 local function own_end()
   if b.role == 'h' or b.claim_until > 0 then return 0, 0, 0 end
-  return math.max(b.id, now - 1), b.won, math.min(1, b.level + math.max(0, now - b.level_at) * b.rate / b.limit)
+  return math.max(b.id, now - 1), b.won, math.min(1, b.level + math.max(0, now - b.level_at) * b.rate / b.whole)
 end
 
-local steps = {}
+local steps = {pay = pay}
 local told -- the End of a first claim, from before that claim stood
 
 function steps.neutral()
@@ -85,17 +94,20 @@ function steps.stray(checks)
   end
 end
 
+function steps.repay(checks)
+  steps.stray(checks)
+  if b.role == 'h' and out < want - 1e-6 then end_home('debt') end
+end
+
 function steps.propose(id, life)
-  local idle = b.role == 'p' and b.claim_until == 0 and now - b.checked >= MINUTE
+  local idle = b.role == 'p' and b.claim_until == 0 and now - b.checked >= MINUTE and b.left >= -1e-6
   if idle and not (b.at == from and id <= b.agreed) and not outage_of(b, from) then
     out = move(b, want, 0, keep)
     b.at, b.first, b.agreed, b.ends = from, id, id, 0
-    b.frozen, b.frozen_total, b.frozen_at = b.left, b.total, now
-    b.spare, b.spare_at = 0, 0
-    -- A debt may be the check on credit of the last stay.
-    b.credit_at = b.left < 0 and now + math.min(life, math.ceil(-b.left / b.refill)) or 0
+    b.frozen, b.frozen_at, b.spare, b.spare_at = b.left, now, 0, 0
+    local total = b.total
     set_role(b, 'a')
-    b.left = 0
+    b.left, b.total = 0, total
   end
   if b.role == 'a' and b.at == from then
     agreed, frozen = 1, id == b.first and b.frozen or 0
@@ -112,15 +124,16 @@ function steps.reset()
   start_part(b, 1, MINUTE)
 end
 
-function steps.open(claim_for)
+function steps.open(claim_for, by_estimate)
   if b.role == 'h' and b.claims == 'none' then
     lend()
     return end_home('drain')
   end
-  lend()
-  if renewal_due(b) or may_claim(b) and b.busy == 1 then
+  local claims = may_claim(b) and b.busy == 1
+  if not (claims and by_estimate == 1) then lend() end -- the estimate would count lent tokens a second time
+  if claims or renewal_due(b) then
     told = {own_end()}
-    event, claim_life = 'claimed', math.ceil(math.max(FIRST_LIFE, 2 * b.limit / b.rate) / 1e3) * 1e3
+    event, claim_life = 'claimed', math.ceil(math.max(FIRST_LIFE, 2 * b.whole / b.rate) / 1e3) * 1e3
     if b.role == 'h' then event, claim_life = 'renewing', math.max(claim_life, math.min(2 * b.life, LONGEST_LIFE)) end
     claim_id = math.max(now, b.id + 1)
     b.id, b.claim_until, b.changed = claim_id, now + claim_for, true
@@ -141,37 +154,49 @@ function steps.lose(id)
   elseif b.id == id and b.claim_until > 0 then
     pause()
   end
-  if b.share > 0 then report, b.changed = tally(b, 0, b.regions), true end
+  if reports(b) then report, b.changed = count(b, 0), true end
 end
 
-function steps.win(id, life, all_frozen)
-  if b.id ~= id or b.claim_until == 0 then return steps.lose(id) end
+function steps.win(id, life, all_frozen, by_estimate)
+  local left = b.left + all_frozen
+  if by_estimate == 1 then left = math.max(left, b.total) end
+  -- A home in debt would let every other region overdraw anew. Frozen tokens have missed some refill.
+  local in_debt = b.role == 'p' and refilled(left, id, b.rate, b.whole) < -1e-6
+  if b.id ~= id or b.claim_until == 0 or in_debt then return steps.lose(id) end
   event = 'renewed'
   if b.role == 'p' then
-    local left = b.left + all_frozen
     set_role(b, 'h')
-    event, b.left, b.strays = 'won', math.min(b.limit, left), 0
+    event, b.left, b.strays = 'won', math.min(b.whole, left), 0
   end
   -- The life counts from before the claim was sent, so every stay ends later.
   b.won, b.claim_until, b.spent, b.voters, b.life, b.ends, b.changed = id, 0, 0, b.voters_now, life, math.min(id, now) + life, true
 end
 
-function steps.credit()
-  if b.role == 'a' and not b.stranded and b.credit_at <= now then event, b.credit_at, b.changed = 'credited', b.ends, true end
+-- Counts checks that hold borrowed tokens. If the copy has run into debt while they waited, the tokens
+-- belong to that debt, so the checks pass only as far as the estimate covers them.
+function steps.admit()
+  for i = 20, #ARGV do
+    local cost = ARGV[i] + 0
+    if b.left < -1e-6 and cost > b.total + 1e-6 then break end
+    admitted = admitted + 1
+    if b.role ~= 'h' then report, b.changed = report + count(b, cost), true end
+  end
 end
 
-function steps.repaid(debt)
-  if b.role == 'a' then b.credit_at, b.changed = now + debt, true end
+-- The debt includes all spending so far, so none is left to report.
+function steps.indebt(debt)
+  b.total, b.unreported, b.changed = math.min(b.total, -debt), 0, true
 end
 
 if ARGV[16] ~= '0' then hear_end(ARGV[16] + 0, ARGV[17] + 0, ARGV[18] + 0) end
-steps[ARGV[19]](tonumber(ARGV[20] or ''), tonumber(ARGV[21] or ''), tonumber(ARGV[22] or ''))
-if b.share > 0 and ARGV[13] ~= '' then
-  report, b.changed = apply_tally(b, ARGV[13], ARGV[14] + 0, b.regions), true
-  if b.claim_until > 0 then report = hold_back(b, report) end
-elseif b.role == 'a' and ARGV[13] == 'elsewhere' then -- for the case that the claim loses
-  b.frozen_total, b.changed = b.frozen_total - ARGV[14], true
+steps[ARGV[19]](tonumber(ARGV[20] or ''), tonumber(ARGV[21] or ''), tonumber(ARGV[22] or ''), tonumber(ARGV[23] or ''))
+local kind, amount = ARGV[13], ARGV[14] + 0
+if kind ~= '' and reports(b) then
+  report, b.changed = apply_tally(b, kind, amount, b.regions), true
+elseif kind ~= '' and kind ~= 'measured' and b.role ~= 'h' then
+  report, b.changed = count(b, amount), true
 end
+if b.claim_until > 0 then report = hold_back(b, report) end
 if b.changed or out ~= 0 then
   write_follow(b)
 elseif b.role == 'p' and b.refill > 0 then
@@ -181,5 +206,5 @@ end
 told = told or {own_end()}
 return {
   fraction(math.abs(out)), fraction(b.left), fraction(b.total), fraction(b.unreported), fraction(report),
-  role_of(b), b.role == 'a' and b.at or '', told[1], told[2], fraction(told[3]), agreed, fraction(frozen), event, claim_id, claim_life,
+  role_of(b), b.role == 'a' and b.at or '', told[1], told[2], fraction(told[3]), agreed, fraction(frozen), event, claim_id, claim_life, admitted,
 }

@@ -1,13 +1,16 @@
 package regional
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"time"
 
+	"github.com/weirhq/weir/internal/model/source"
 	"github.com/weirhq/weir/quota"
 	"github.com/weirhq/weir/regional/internal/memstore"
 	"github.com/weirhq/weir/regional/internal/tokens"
+	"github.com/weirhq/weir/regional/internal/tokens/homes"
 	"github.com/weirhq/weir/regional/internal/tokens/parts"
 )
 
@@ -29,7 +32,7 @@ func (tokenBucket) plan(l *Limiter, c *charge, k *check) {
 }
 
 func (c *charge) attempt() parts.Attempt {
-	return parts.Attempt{Need: c.need, Cost: c.entry.Cost, Charged: c.state == charged, Leased: c.route == viaLease}
+	return parts.Attempt{Need: c.need, Cost: c.entry.Cost, Charged: c.state == charged, Short: c.state == denied, Leased: c.route == viaLease}
 }
 
 func (tokenBucket) interpret(l *Limiter, c *charge, r quota.Result) {
@@ -38,7 +41,9 @@ func (tokenBucket) interpret(l *Limiter, c *charge, r quota.Result) {
 	case c.source == ByFailure:
 		borrows = borrows && c.onFailure == quota.Local && c.Share < 1
 	case c.Follows:
-		c.remaining, borrows = l.tokens.Homes.Remaining(&c.Placed, c.attempt(), &r, &c.home)
+		v := l.tokens.Homes.Read(&c.Placed, c.attempt(), &r, &c.home)
+		c.follow(v)
+		borrows = v.Outcome == homes.Short
 	case borrows:
 		c.remaining = l.tokens.Remaining(&c.Placed, c.attempt(), &r)
 	}
@@ -65,26 +70,45 @@ func (c *charge) refillWait(l *Limiter) time.Duration {
 	return max(time.Millisecond, memstore.RefillTime(max(0, c.need-c.remaining)/refill))
 }
 
+// follow applies a verdict on a bucket that follows its customer.
+func (c *charge) follow(v homes.Verdict) {
+	c.remaining, c.source = v.Remaining, cmp.Or(v.Source, c.source)
+	switch v.Outcome {
+	case homes.Admitted:
+		c.state = charged
+	case homes.Denied:
+		c.state, c.wait = denied, v.Wait
+	case homes.Again:
+		c.state = pending
+	case homes.Stands, homes.Short:
+	}
+}
+
 func (tokenBucket) resolve(ctx context.Context, l *Limiter, c *charge) {
 	var b tokens.Borrowed
-	atHome := false
-	if c.Follows {
-		b, c.remaining, atHome = l.tokens.Homes.Borrow(ctx, &c.Placed, c.attempt(), c.remaining, &c.home)
+	estimate := c.remaining
+	if c.Follows && c.source != ByFailure {
+		v := l.tokens.Homes.Borrow(ctx, &c.Placed, c.attempt(), estimate, &c.home)
+		c.follow(v)
+		b = v.Borrowed
 	} else {
-		b, c.remaining = l.tokens.Borrow(ctx, &c.Placed, c.attempt(), c.remaining)
+		b, c.remaining = l.tokens.Borrow(ctx, &c.Placed, c.attempt(), estimate)
+		if b.Granted {
+			c.state = charged
+		}
+		if b.Granted || c.source != ByFailure {
+			c.source = ByBorrowed
+		}
 	}
-	if atHome {
-		c.source = ByHome
-	} else if b.Granted || c.source != ByFailure {
-		c.source = ByBorrowed
+	if c.state != denied {
+		return
 	}
-	switch {
-	case b.Granted:
-		c.state = charged
-	case b.Exhausted:
-		c.wait = max(b.Wait, c.refillWait(l))
-	default: // the estimate may still count tokens that could not be reached in time
-		c.wait = max(b.Wait, c.refillWait(l), l.self.BorrowWait(c.Policy))
+	c.wait = max(b.Wait, c.refillWait(l))
+	if !b.Exhausted { // the estimate may still count tokens that could not be reached in time
+		c.wait = max(c.wait, l.self.BorrowWait(c.Policy))
+	}
+	if c.source != ByFailure && !l.tokens.UsedUp(&c.Placed, c.need, estimate, b) {
+		c.source = source.Unconfirmed
 	}
 }
 
@@ -121,6 +145,12 @@ func (tokenBucket) look(ctx context.Context, l *Limiter, c *charge) {
 		}
 		left += c.remaining // a local check can still borrow
 		available += c.remaining
+	}
+	if overdraft := parts[0].Overdraft; overdraft > max(0, available) {
+		if available < c.need-epsilon && overdraft >= c.need-epsilon {
+			c.source = source.Overdraft
+		}
+		left, available = overdraft, overdraft
 	}
 	c.state, c.remaining = fits, left
 	if c.need > 0 && available < c.need-epsilon || c.refillWait(l) == Never {

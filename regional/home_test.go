@@ -20,9 +20,6 @@ import (
 	"github.com/weirhq/weir/regional"
 )
 
-// perDay hardly refills during a test, so counts are exact.
-var perDay = chaos.Limit{Capacity: 90, Refill: 90. / 86400}
-
 func TestACustomerInOneRegionWaitsOnlyForTheFirstBurst(t *testing.T) {
 	t.Parallel()
 	for _, regions := range []int{3, 5} {
@@ -261,56 +258,6 @@ func TestALostEndIsRepeatedAtTheNextContact(t *testing.T) {
 	}
 }
 
-func TestOneCheckPassesOnCredit(t *testing.T) {
-	t.Parallel()
-	follow(t, 3, perDay, func(w *following) {
-		w.admits("a", 20)
-		time.Sleep(time.Second)
-		_, large := w.check("b", 10, hurried)
-		assert.False(t, large.Allowed, "more than a tenth of the capacity")
-		time.Sleep(time.Second)
-		_, small := w.check("b", 9, hurried)
-		assert.Equal(t, []any{true, small.Sent}, []any{small.Allowed, small.Done})
-		time.Sleep(time.Second)
-		assert.InDelta(t, 61, w.left("a"), 0.1)
-		_, next := w.check("b", 1, hurried)
-		assert.True(t, next.Allowed, "the last one is paid")
-	})
-	follow(t, 3, perDay, func(w *following) {
-		require.Equal(t, 90, w.admits("a", 90))
-		time.Sleep(time.Second)
-		assert.False(t, w.allows("c", 1), "a caller who can wait gets no credit")
-		assert.Equal(t, 1, chaos.Count(w.series("b", 2, time.Second, hurried)).Allowed)
-		assert.InDelta(t, -1, w.left("a"), 0.1)
-	})
-	follow(t, 3, perDay, func(w *following) {
-		w.admits("a", 20)
-		time.Sleep(time.Second)
-		assert.Equal(t, 1, chaos.Count(w.burst("b", 10, hurried)).Allowed, "a customer who moves gets one check in the first round trip")
-		time.Sleep(time.Second)
-		assert.Equal(t, 10, chaos.Count(w.burst("b", 10, hurried)).Allowed)
-		time.Sleep(time.Second)
-		assert.InDelta(t, 59, w.left("a"), 0.1)
-	})
-}
-
-func TestANewHomeGivesNoNewCredit(t *testing.T) {
-	t.Parallel()
-	follow(t, 3, perDay, func(w *following) {
-		require.Equal(t, 90, w.admits("a", 90))
-		onCredit := 0
-		for range 4 {
-			time.Sleep(time.Second)
-			require.Equal(t, "haa", w.roles())
-			onCredit += chaos.Count(w.series("b", 6, time.Second, hurried)).Allowed
-			require.Equal(t, "ppp", w.roles())
-			time.Sleep(65 * time.Second)
-			assert.Zero(t, w.admits("a", 2))
-		}
-		assert.Equal(t, 1, onCredit)
-	})
-}
-
 func TestAHomeIsRenewedWhileItIsUsedAndOtherwiseExpires(t *testing.T) {
 	t.Parallel()
 	follow(t, 3, perMinute, func(w *following) {
@@ -372,9 +319,10 @@ func TestAnEmptiedHomeGivesTheCapacityOnce(t *testing.T) {
 	}
 }
 
-func TestASideWithoutTheHomeHasNoBurstForAMinute(t *testing.T) {
+func TestWithoutOverdraftsASideWithoutTheHomeHasNoBurstForAMinute(t *testing.T) {
 	t.Parallel()
 	follow(t, 3, perDay, func(w *following) {
+		w.noOverdrafts.Store(true)
 		w.admits("a", 20)
 		time.Sleep(time.Second)
 		for range 5 {

@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/alicebob/miniredis/v2"
+	"github.com/alicebob/miniredis/v2/server"
 	"github.com/stretchr/testify/require"
 
 	"github.com/weirhq/weir/chaos"
@@ -31,6 +32,8 @@ type following struct {
 	redis map[string]*miniredis.Miniredis
 	// olderNode says that a node of release 0.3.0 is in the cluster.
 	olderNode atomic.Bool
+	// noOverdrafts says that a node of release 0.4.0 is in the cluster.
+	noOverdrafts atomic.Bool
 	// calls counts the transfers between regions.
 	calls atomic.Int64
 	// These are guarded by world.mu.
@@ -43,10 +46,13 @@ type following struct {
 const hurried = 20 * time.Millisecond
 
 var (
-	perMinute = chaos.Limit{Capacity: 60, Refill: 1} // has an estimate
+	perMinute = chaos.Limit{Capacity: 60, Refill: 1} // reports its spending
 	perSecond = chaos.Limit{Capacity: 20, Refill: 10}
 	theKey    = map[string]string{"k": "acme"}
 )
+
+// perDay hardly refills during a test, so counts are exact.
+var perDay = chaos.Limit{Capacity: 90, Refill: 90. / 86400}
 
 func numbersOf(l chaos.Limit) quota.Numbers {
 	return quota.Numbers{Capacity: new(int64(l.Capacity)), RefillPerSecond: l.Refill}
@@ -60,22 +66,37 @@ func follow(t *testing.T, regions int, limit chaos.Limit, test func(*following))
 
 func followSeed(t *testing.T, regions int, seed uint64, limit chaos.Limit, test func(*following)) {
 	t.Helper()
+	followOn(t, regions, seed, nil, func(w *following) {
+		w.setPolicy(quota.Policy{OnStoreFailure: quota.Local, Numbers: numbersOf(limit)})
+		test(w)
+	})
+}
+
+// followOn runs a test on regions without a policy. Stores other than nil replace the scripts, and keep every bucket divided.
+func followOn(t *testing.T, regions int, seed uint64, store func(testing.TB) regional.Store, test func(*following)) {
+	t.Helper()
 	simtime.Test(t, func(t *testing.T) {
 		w := &following{t: t, redis: map[string]*miniredis.Miniredis{}}
 		w.watched = &watched{world: newWorld(t, regions, seed, func(tb testing.TB) regional.Store {
 			tb.Helper()
+			if store != nil {
+				return store(tb)
+			}
 			redis := miniredis.NewMiniRedis()
 			w.redis[string(rune('a'+len(w.redis)))] = redis
 			return testenv.ScriptsOn(tb, redis)
 		})}
-		w.setPolicy(quota.Policy{OnStoreFailure: quota.Local, Numbers: numbersOf(limit)})
+		defer w.close()
+		if store != nil {
+			test(w)
+			return
+		}
 		w.each(func(l *regional.Limiter) {
 			l.Peers = followingPeers{watchedPeers{peers{w.world, l.Region}, w.watched}, w}
 		})
 		ctx, stop := context.WithCancel(t.Context())
 		var watching sync.WaitGroup
 		w.each(func(l *regional.Limiter) { watching.Go(func() { l.WatchRegions(ctx) }) })
-		defer w.close()
 		defer w.copies.Wait()
 		defer watching.Wait()
 		defer stop()
@@ -118,13 +139,30 @@ func (w *following) cutOff(region string) {
 func (w *following) key() string { return w.nodes["a"][0].Index().Resolve(theKey)[0].Key }
 
 // roles returns the stored role of theKey in each region, such as "haa". A missing key is a part.
-func (w *following) roles() string {
+func (w *following) roles() string { return w.rolesOf(theKey) }
+
+func (w *following) rolesOf(subject map[string]string) string {
+	key := w.nodes["a"][0].Index().Resolve(subject)[0].Key
 	var roles strings.Builder
 	for _, region := range w.names {
-		value, _ := w.redis[region].Get(w.key())
+		value, _ := w.redis[region].Get(key)
 		roles.WriteString(append(strings.Fields(value), "p", "p", "p", "p", "p")[4])
 	}
 	return roles.String()
+}
+
+// countScripts returns a counter of the scripts that run from now on.
+func (w *following) countScripts() *atomic.Int64 {
+	var scripts atomic.Int64
+	for _, redis := range w.redis {
+		redis.Server().SetPreHook(func(_ *server.Peer, command string, _ ...string) bool {
+			if command == "EVALSHA" {
+				scripts.Add(1)
+			}
+			return false
+		})
+	}
+	return &scripts
 }
 
 func (w *following) scripts() (n int) {
@@ -134,17 +172,49 @@ func (w *following) scripts() (n int) {
 	return n
 }
 
-// check sends a check of theKey. A deadline of 0 is none.
-func (w *following) check(region string, cost int64, deadline time.Duration) (regional.Answer, chaos.Answer) {
-	ctx := context.Background()
-	if deadline > 0 {
-		var cancel context.CancelFunc
-		ctx, cancel = context.WithTimeout(ctx, deadline)
-		defer cancel()
+// within returns the context of a caller. A deadline of 0 is none.
+func within(deadline time.Duration) (context.Context, context.CancelFunc) {
+	if deadline == 0 {
+		return context.WithCancel(context.Background())
 	}
+	return context.WithTimeout(context.Background(), deadline)
+}
+
+// copiesOf reads the tokens of a subject in each region.
+func (w *following) copiesOf(subject map[string]string) (left []float64) {
+	for _, region := range w.names {
+		node := w.nodes[region][0]
+		l := node.Index().Resolve(subject)[0]
+		if l.Capacity < float64(len(w.names)) && region != regional.Pick(w.names, quota.Slot(l.Key)) {
+			continue // too small to be divided
+		}
+		level, err := node.Transfer(context.Background(), regional.Transfer{Bucket: regional.Bucket{Policy: "p", Key: l.Key, Capacity: l.Capacity, Refill: l.Refill}, Op: regional.Read})
+		require.NoError(w.t, err)
+		left = append(left, level.Left)
+	}
+	return left
+}
+
+// tokensOf is the sum of all copies.
+func (w *following) tokensOf(subject map[string]string) (sum float64) {
+	for _, left := range w.copiesOf(subject) {
+		sum += left
+	}
+	return sum
+}
+
+func (w *following) setRoundTrip(d time.Duration) {
+	w.change(func() { w.oneWay, w.distances = d/2, nil })
+}
+
+// check sends a check of theKey.
+func (w *following) check(region string, cost int64, deadline time.Duration) (regional.Answer, chaos.Answer) {
+	ctx, cancel := within(deadline)
+	defer cancel()
 	sent := time.Now()
 	a, err := w.any(region).Check(ctx, regional.Request{Attributes: theKey, Cost: cost})
-	return a, chaos.Answer{Sent: sent, Done: time.Now(), Region: slices.Index(w.names, region), Cost: float64(cost), Allowed: a.Allowed, Err: err}
+	require.NoError(w.t, err)
+	return a, chaos.Answer{Sent: sent, Done: time.Now(), Region: slices.Index(w.names, region), Cost: float64(cost), Allowed: a.Allowed, Source: a.Verdicts[0].Source}
 }
 
 func (w *following) allows(region string, cost int64) bool {
@@ -199,6 +269,8 @@ type followingPeers struct {
 }
 
 func (p followingPeers) KeepHomes() bool { return !p.world.olderNode.Load() }
+
+func (p followingPeers) AllowOverdrafts() bool { return !p.world.noOverdrafts.Load() }
 
 // Heartbeat fails only over a link that is cut, so that a test decides when an outage begins.
 func (p followingPeers) Heartbeat(ctx context.Context, region string, withShares bool) (regional.Heartbeat, error) {

@@ -14,6 +14,8 @@ import (
 type homePeers interface {
 	// KeepHomes reports whether all nodes can answer Visit.
 	KeepHomes() bool
+	// AllowOverdrafts reports whether all nodes know overdrafts.
+	AllowOverdrafts() bool
 	// Visit calls Limiter.visit in another region. The reply counts even with an error.
 	Visit(ctx context.Context, region string, t Transfer, m home.Message) (Level, home.Reply, error)
 }
@@ -42,7 +44,7 @@ func (l *Limiter) takeFromStore(ctx context.Context, groups [][]*charge, entries
 		for _, c := range group {
 			var check *home.Check
 			if c.Follows {
-				c.home = home.Check{Terms: l.self.Terms(c.Capacity, c.Refill)}
+				l.tokens.Homes.Prepare(ctx, &c.Placed, &c.home)
 				check = &c.home
 			}
 			checks = append(checks, check)

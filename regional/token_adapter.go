@@ -39,6 +39,11 @@ func (a tokenAdapter) KeepHomes() bool {
 	return peers != nil && peers.KeepHomes()
 }
 
+func (a tokenAdapter) AllowOverdrafts() bool {
+	peers := a.l.peers.get().homes
+	return peers != nil && peers.AllowOverdrafts()
+}
+
 func (a tokenAdapter) Borrow(ctx context.Context, node string, loan quota.Loan) (tokens.Borrowed, error) {
 	b, err := a.l.Peers.Borrow(ctx, node, loan)
 	return tokens.Borrowed(b), err

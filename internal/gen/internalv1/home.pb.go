@@ -32,6 +32,8 @@ const (
 	Step_STEP_STRAY   Step = 2
 	Step_STEP_PROPOSE Step = 3
 	Step_STEP_RESET   Step = 4
+	Step_STEP_REPAY   Step = 5
+	Step_STEP_INDEBT  Step = 6
 )
 
 // Enum value maps for Step.
@@ -42,6 +44,8 @@ var (
 		2: "STEP_STRAY",
 		3: "STEP_PROPOSE",
 		4: "STEP_RESET",
+		5: "STEP_REPAY",
+		6: "STEP_INDEBT",
 	}
 	Step_value = map[string]int32{
 		"STEP_NEUTRAL": 0,
@@ -49,6 +53,8 @@ var (
 		"STEP_STRAY":   2,
 		"STEP_PROPOSE": 3,
 		"STEP_RESET":   4,
+		"STEP_REPAY":   5,
+		"STEP_INDEBT":  6,
 	}
 )
 
@@ -351,7 +357,9 @@ type VisitResult struct {
 	// Frozen tokens, which the region has set aside for the claimant.
 	Frozen float64 `protobuf:"fixed64,7,opt,name=frozen,proto3" json:"frozen,omitempty"`
 	// Store down is for how long the region's store has been failing.
-	StoreDownMs   int64 `protobuf:"varint,8,opt,name=store_down_ms,json=storeDownMs,proto3" json:"store_down_ms,omitempty"`
+	StoreDownMs int64 `protobuf:"varint,8,opt,name=store_down_ms,json=storeDownMs,proto3" json:"store_down_ms,omitempty"`
+	// Ended says that the region was the home until this visit.
+	Ended         bool `protobuf:"varint,9,opt,name=ended,proto3" json:"ended,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -442,6 +450,13 @@ func (x *VisitResult) GetStoreDownMs() int64 {
 	return 0
 }
 
+func (x *VisitResult) GetEnded() bool {
+	if x != nil {
+		return x.Ended
+	}
+	return false
+}
+
 // End is home.End.
 type End struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -523,7 +538,7 @@ const file_weir_internal_v1_home_proto_rawDesc = "" +
 	"\bclaim_id\x18\x04 \x01(\x03R\aclaimId\x12\x17\n" +
 	"\alife_ms\x18\x05 \x01(\x03R\x06lifeMs\x12\x16\n" +
 	"\x06strays\x18\x06 \x01(\x03R\x06strays\x12\"\n" +
-	"\rstore_down_ms\x18\a \x01(\x03R\vstoreDownMs\"\x9c\x02\n" +
+	"\rstore_down_ms\x18\a \x01(\x03R\vstoreDownMs\"\xb2\x02\n" +
 	"\vVisitResult\x12$\n" +
 	"\x05level\x18\x01 \x01(\v2\x0e.weir.v1.LevelR\x05level\x12.\n" +
 	"\afailure\x18\x02 \x01(\v2\x14.weir.v1.CallFailureR\afailure\x12*\n" +
@@ -532,11 +547,12 @@ const file_weir_internal_v1_home_proto_rawDesc = "" +
 	"\x03end\x18\x05 \x01(\v2\x15.weir.internal.v1.EndR\x03end\x12\x16\n" +
 	"\x06agreed\x18\x06 \x01(\bR\x06agreed\x12\x16\n" +
 	"\x06frozen\x18\a \x01(\x01R\x06frozen\x12\"\n" +
-	"\rstore_down_ms\x18\b \x01(\x03R\vstoreDownMs\"B\n" +
+	"\rstore_down_ms\x18\b \x01(\x03R\vstoreDownMs\x12\x14\n" +
+	"\x05ended\x18\t \x01(\bR\x05ended\"B\n" +
 	"\x03End\x12\x13\n" +
 	"\x05up_to\x18\x01 \x01(\x03R\x04upTo\x12\x10\n" +
 	"\x03won\x18\x02 \x01(\x03R\x03won\x12\x14\n" +
-	"\x05level\x18\x03 \x01(\x01R\x05level*Z\n" +
+	"\x05level\x18\x03 \x01(\x01R\x05level*{\n" +
 	"\x04Step\x12\x10\n" +
 	"\fSTEP_NEUTRAL\x10\x00\x12\x0e\n" +
 	"\n" +
@@ -545,7 +561,10 @@ const file_weir_internal_v1_home_proto_rawDesc = "" +
 	"STEP_STRAY\x10\x02\x12\x10\n" +
 	"\fSTEP_PROPOSE\x10\x03\x12\x0e\n" +
 	"\n" +
-	"STEP_RESET\x10\x04*F\n" +
+	"STEP_RESET\x10\x04\x12\x0e\n" +
+	"\n" +
+	"STEP_REPAY\x10\x05\x12\x0f\n" +
+	"\vSTEP_INDEBT\x10\x06*F\n" +
 	"\x04Role\x12\r\n" +
 	"\tROLE_PART\x10\x00\x12\r\n" +
 	"\tROLE_HOME\x10\x01\x12\r\n" +

@@ -13,7 +13,7 @@ const (
 	Part Role = iota
 	// Home is the whole capacity and refill.
 	Home
-	// Away holds nothing, because another region is the home or has claimed to be.
+	// Away holds no tokens, because another region is the home or has claimed to be.
 	Away
 	// Stranded is away from a home that cannot be used. It acts as a part that was empty when the outage began.
 	Stranded
@@ -41,22 +41,26 @@ const (
 	Propose
 	// Reset leaves a full part that makes no claim for a minute.
 	Reset
+	// Repay is a Stray for a debt. It ends a home that cannot cover it.
+	Repay
+	// Indebt lowers the estimate to the debt that a Settle has left in the whole bucket.
+	Indebt
 )
 
 // The steps of a node in its own region's store.
 const (
 	// Open begins a round of borrowing, and stores a claim if one is due.
-	Open Step = Reset + 1 + iota
+	Open Step = Indebt + 1 + iota
 	// Decline is Open on a node that cannot send a claim. It ends a home whose renewal is due.
 	Decline
 	// Win says that every region has agreed to a claim.
 	Win
 	// Lose says that one has not.
 	Lose
-	// Credit asks to admit a check that the home has yet to pay for.
-	Credit
-	// Repaid says that the home has been charged for that check.
-	Repaid
+	// Pay takes only as much of a deposit as the copy owes.
+	Pay
+	// Admit counts checks that have borrowed their costs.
+	Admit
 )
 
 // Claim is a region's bid to be the home, or to remain it.
@@ -95,6 +99,8 @@ type Reply struct {
 	State
 	// End is nil in a home, while a claim stands, and when the store failed.
 	End *End
+	// Ended says that the region was the home until this transfer.
+	Ended bool
 	// Agreed answers Propose. Frozen is the tokens that the region has set aside for the claimant.
 	Agreed bool
 	Frozen float64

@@ -38,7 +38,8 @@ type Terms struct {
 	Voters int
 	Claims Claims
 	// Outages are the regions that cannot be used as a home.
-	Outages Outages
+	Outages   Outages
+	Overdraft Overdraft
 }
 
 // Check is the part of a check that concerns the bucket's home.
@@ -46,6 +47,8 @@ type Check struct {
 	Terms
 	// State is the result.
 	State State
+	// Total is the estimate of a copy that is not the home: the capacity, less the spending that this region knows of.
+	Total float64
 	// Due says that the node should open a round, to claim the bucket, or to renew or end its home.
 	Due bool
 }
@@ -62,8 +65,12 @@ type Visit struct {
 	ClaimFor time.Duration
 	// Frozen is the sum of the tokens that the regions set aside for a Win.
 	Frozen float64
-	// Debt is how long the home needs to refill what it lacked, for Repaid.
-	Debt time.Duration
+	// ByEstimate, for Open and Win, has a new home start at its estimate. That includes the tokens
+	// of silent regions, which a home could not overdraw.
+	ByEstimate bool
+	// Debt is the argument of Indebt, and Costs that of Admit.
+	Debt  float64
+	Costs []float64
 }
 
 // Outcome is the result of a Visit.
@@ -78,6 +85,10 @@ type Effect struct {
 	Event Event
 	// Claim is set when the event is Claimed or Renewing.
 	Claim Claim
+	// Total is as in Check.
+	Total float64
+	// Admitted is how many of the Costs pass, from the first.
+	Admitted int
 }
 
 // Event is the change of state that a Visit caused.
@@ -90,8 +101,6 @@ const (
 	Renewing Event = "renewing"
 	Won      Event = "won"
 	Renewed  Event = "renewed"
-	// Credited admits a check on credit.
-	Credited Event = "credited"
 )
 
 // A home ends for one of these reasons.

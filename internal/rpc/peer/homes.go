@@ -28,7 +28,7 @@ func (p *Client) Visit(ctx context.Context, region string, t regional.Transfer, 
 	}
 	return fromLevel(r.GetLevel()), home.Reply{
 		State: home.State{Role: home.Role(r.GetRole()), At: r.GetAt()}, End: fromEnd(r.GetEnd()),
-		Agreed: r.GetAgreed(), Frozen: r.GetFrozen(), StoreDown: millis(r.GetStoreDownMs()),
+		Ended: r.GetEnded(), Agreed: r.GetAgreed(), Frozen: r.GetFrozen(), StoreDown: millis(r.GetStoreDownMs()),
 	}, fromFailure(r.GetFailure())
 }
 
@@ -79,7 +79,7 @@ func (p Server) visit(ctx context.Context, from string, v *internalv1.Visit, res
 	result.StoreDownMs = reply.StoreDown.Milliseconds()
 	if err == nil {
 		result.Level, result.Role, result.At, result.End = toLevel(level), internalv1.Role(reply.Role), reply.At, toEnd(reply.End)
-		result.Agreed, result.Frozen = reply.Agreed, reply.Frozen
+		result.Ended, result.Agreed, result.Frozen = reply.Ended, reply.Agreed, reply.Frozen
 	}
 	return err
 }

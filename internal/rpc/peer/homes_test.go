@@ -74,7 +74,7 @@ func TestABucketFindsItsHomeOnceAllNodesKnowHomes(t *testing.T) {
 func TestInvalidVisitsAreRefusedByField(t *testing.T) {
 	const transfer = `"transfer":{"key":"rl:{a}:p","op":1,"capacity":10,"refill":1}`
 	for visit, want := range map[string]string{
-		transfer + `,"step":5`: "step:",
+		transfer + `,"step":7`: "step:",
 		`"step":1`:             "op:",
 		`"transfer":{"key":"rl:{a}:p","op":1,"capacity":10}`: "capacity, refill:",
 		transfer + `,"end":{"level":"NaN"}`:                  "end.level:",

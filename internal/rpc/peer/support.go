@@ -9,8 +9,8 @@ import (
 
 // support is what the members of one view have in common. Each check asks for it.
 type support struct {
-	view                     *regional.View
-	homes, routine, receipts bool
+	view                                 *regional.View
+	homes, overdrafts, routine, receipts bool
 }
 
 func (p *Client) supported() *support {
@@ -20,10 +20,11 @@ func (p *Client) supported() *support {
 			return !slices.ContainsFunc(view.Members, func(m regional.Member) bool { return m.Region != "" && !wire.Supports(m.Features, feature) })
 		}
 		known = &support{
-			view:     view,
-			homes:    everyNode(wire.FeatureHomes),
-			receipts: everyNode(wire.FeatureReceipts),
-			routine:  !slices.ContainsFunc(view.Members, func(m regional.Member) bool { return !wire.Supports(m.Features, wire.FeatureRoutine) }),
+			view:       view,
+			homes:      everyNode(wire.FeatureHomes),
+			overdrafts: everyNode(wire.FeatureOverdraft),
+			receipts:   everyNode(wire.FeatureReceipts),
+			routine:    !slices.ContainsFunc(view.Members, func(m regional.Member) bool { return !wire.Supports(m.Features, wire.FeatureRoutine) }),
 		}
 		p.support.Store(known)
 	}
@@ -32,6 +33,9 @@ func (p *Client) supported() *support {
 
 // KeepHomes reports whether every node has wire.FeatureHomes.
 func (p *Client) KeepHomes() bool { return p.supported().homes }
+
+// AllowOverdrafts reports whether every node has wire.FeatureOverdraft.
+func (p *Client) AllowOverdrafts() bool { return p.supported().overdrafts }
 
 // AllowRoutine reports whether every node and coordinator has wire.FeatureRoutine.
 func (p *Client) AllowRoutine() bool { return p.supported().routine }

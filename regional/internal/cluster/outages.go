@@ -25,6 +25,8 @@ type homeView struct {
 	outages home.Outages
 	// blocked says that a region has not answered this node, although it is not silent to all.
 	blocked bool
+	// unreachable lists the active regions that fail their heartbeats.
+	unreachable []string
 }
 
 // NoteAway notes that a bucket is away at a region, which gossip may have dropped before this node started.
@@ -77,7 +79,7 @@ func (s *Self) viewOutagesLocked() {
 	maps.Copy(since, s.outages.gone)
 	for region, c := range s.contacts.byRegion {
 		if c.unusable() {
-			since[region] = c.since
+			since[region], view.unreachable = c.since, append(view.unreachable, region)
 		}
 		if (c.unusable() || !c.met) && !slices.Contains(s.Silent(), region) {
 			view.blocked = true
@@ -95,6 +97,9 @@ func (s *Self) viewOfHomes() homeView {
 	}
 	return homeView{}
 }
+
+// Unreachable returns the active regions that fail this node's heartbeats, which the caller must not change.
+func (s *Self) Unreachable() []string { return s.viewOfHomes().unreachable }
 
 // Alone reports whether this node knows of no other region, not even of a lost one.
 func (s *Self) Alone() bool {

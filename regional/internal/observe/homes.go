@@ -20,9 +20,6 @@ func newHomeEvents(with promauto.Factory) map[home.Event]prometheus.Counter {
 	counters := map[home.Event]prometheus.Counter{
 		home.Claimed: claims.WithLabelValues("first"), home.Renewing: claims.WithLabelValues("renewal"),
 		home.Won: won.WithLabelValues("first"), home.Renewed: won.WithLabelValues("renewal"),
-		home.Credited: with.NewCounter(prometheus.CounterOpts{
-			Name: "weir_home_credit_checks_total", Help: "Checks that could not wait for a bucket's home, and were admitted on credit.",
-		}),
 	}
 	for _, reason := range home.Ends {
 		counters[reason] = ended.WithLabelValues(string(reason))

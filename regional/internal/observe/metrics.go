@@ -12,6 +12,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus/promauto"
 
 	"github.com/weirhq/weir/internal/model/home"
+	"github.com/weirhq/weir/internal/model/source"
 	"github.com/weirhq/weir/quota"
 )
 
@@ -24,6 +25,7 @@ type Metrics struct {
 
 	checks                       [len(sources)]prometheus.Observer
 	questions, Dropped           *prometheus.CounterVec
+	AwayOverdrafts               prometheus.Counter
 	Flooded, Refused             prometheus.Counter
 	UnknownOutcomes, Unconfirmed prometheus.Counter
 	KnownChecks, Unmatched       prometheus.Counter
@@ -34,7 +36,7 @@ type Metrics struct {
 
 // The values of labels. Sources go from the fastest to the slowest.
 var (
-	sources        = [...]string{ByMissingKey, ByLease, ByStore, ByDeadline, ByFailure, ByHome, ByBorrowed}
+	sources        = [...]string{ByMissingKey, ByLease, ByStore, source.Overdraft, ByDeadline, ByFailure, ByHome, ByBorrowed, source.Unconfirmed}
 	decisions      = [...]string{decisionAllowed: "allowed", decisionDenied: "denied", decisionShadowDenied: "shadow-denied"}
 	missingActions = [...]string{quota.MissingShare, quota.MissingSkip, quota.MissingDeny}
 )
@@ -60,6 +62,9 @@ func NewMetrics(reg prometheus.Registerer) *Metrics {
 		questions: with.NewCounterVec(prometheus.CounterOpts{
 			Name: "weir_questions_total", Help: "Calls to other regions, by region and by whether they were answered.",
 		}, []string{"to", "result"}),
+		AwayOverdrafts: with.NewCounter(prometheus.CounterOpts{
+			Name: "weir_home_credit_checks_total", Help: "Checks that were admitted as overdrafts while another region was their bucket's home.",
+		}),
 		KnownChecks: with.NewCounter(prometheus.CounterOpts{
 			Name: "weir_customer_checks_total", Help: "Checks for which the directory knew the customer.",
 		}),
@@ -71,7 +76,7 @@ func NewMetrics(reg prometheus.Registerer) *Metrics {
 			Buckets: []float64{0, .1, .5, 1, 2.5, 5, 10, 30, 60, 300},
 		}),
 		Flooded: with.NewCounter(prometheus.CounterOpts{
-			Name: "weir_questions_refused_total", Help: "Checks denied without borrowing because too many borrow requests were in flight.",
+			Name: "weir_questions_refused_total", Help: "Checks that could not borrow because too many borrow requests were in flight.",
 		}),
 		Refused: with.NewCounter(prometheus.CounterOpts{
 			Name: "weir_checks_refused_total", Help: "Checks or batches refused because the node was overloaded.",

@@ -3,7 +3,7 @@
 //
 //	round  waiters, cached denials and held tokens
 //	parts  shares, lenders, estimates and takeover
-//	homes  claims, strays and renewal
+//	homes  claims, strays, renewal and overdrafts
 package tokens
 
 import (
@@ -125,7 +125,7 @@ func (k *Bank) Correct(ctx context.Context, c *cluster.Placed, extra float64) (f
 	case c.Follows:
 		return k.Homes.Correct(ctx, c, extra, nearest)
 	}
-	applied, err := k.Keeper.Correct(ctx, c, extra, nearest)
+	applied, _, err := k.Keeper.Correct(ctx, c, extra, nearest)
 	if err == nil && c.Policy.Scope == quota.Replicated {
 		k.Replicate(c, applied)
 	}

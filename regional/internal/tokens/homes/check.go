@@ -2,37 +2,134 @@ package homes
 
 import (
 	"context"
+	"time"
 
 	"github.com/weirhq/weir/internal/model/home"
 	"github.com/weirhq/weir/quota"
 	"github.com/weirhq/weir/regional/internal/cluster"
+	"github.com/weirhq/weir/regional/internal/observe"
 	"github.com/weirhq/weir/regional/internal/tokens/parts"
 	"github.com/weirhq/weir/regional/internal/tokens/round"
 )
 
-// Remaining extends the store's result for a check to the whole bucket, and reports whether other regions can lend to it.
-func (k *Keeper) Remaining(c *cluster.Placed, a parts.Attempt, r *quota.Result, check *home.Check) (remaining float64, borrows bool) {
-	remaining, borrows = r.Left, c.Divided()
-	switch role := check.State.Role; {
-	case role == home.Home:
-		borrows = false
-	case role == home.Away:
-		remaining, borrows = k.remainingAtHome(c), true
-	case borrows && (role == home.Part || !c.Tracking.Enabled()): // a stranded copy keeps no estimate
-		remaining = k.parts.Remaining(c, a, r)
-	}
-	if check.Due && (r.OK || !borrows) { // a short check opens a round anyway
-		k.rounds.BorrowAhead(parts.LoanOf(c, 0))
-	}
-	return remaining, borrows
+// Outcome is what becomes of a check.
+type Outcome int
+
+const (
+	// Stands leaves the check as the store decided it.
+	Stands Outcome = iota
+	// Short sends it to Borrow.
+	Short
+	// Admitted and Denied are final.
+	Admitted
+	Denied
+	// Again sends it to the store once more, where it may overdraw.
+	Again
+)
+
+// Verdict is the state of a check after a step.
+type Verdict struct {
+	Outcome Outcome
+	// Remaining in the whole bucket.
+	Remaining float64
+	// Source of the decision, or empty if it is the store.
+	Source string
+	// Wait is the advice for a check that Read has denied.
+	Wait time.Duration
+	// Borrowed is the answer to a check that Borrow has denied.
+	Borrowed round.Borrowed
 }
 
-// Borrow is parts.Keeper.Borrow for a bucket that can have a home. It also reports whether it asked a home.
-func (k *Keeper) Borrow(ctx context.Context, c *cluster.Placed, a parts.Attempt, remaining float64, check *home.Check) (b round.Borrowed, left float64, atHome bool) {
-	if check.State.Role == home.Away {
-		b, left = k.stray(ctx, c, a, check.State.At)
-		return b, left, true
+// Prepare sets the terms on which the store decides a check. One that has waited in vain does not wait again.
+func (k *Keeper) Prepare(ctx context.Context, c *cluster.Placed, check *home.Check) {
+	overdraft := max(check.Overdraft, k.overdraftFor(ctx, c.Policy))
+	*check = home.Check{Terms: k.self.Terms(c.Capacity, c.Refill)}
+	check.Overdraft = overdraft
+}
+
+// Read extends the store's result for a check to the whole bucket, and starts the rounds that are due.
+func (k *Keeper) Read(c *cluster.Placed, a parts.Attempt, r *quota.Result, check *home.Check) Verdict {
+	role := check.State.Role
+	whole := role == home.Home || (role == home.Part && !c.Divided())
+	inDebt, short := r.Left < -epsilon, a.Short && !whole && a.Need <= c.Capacity+epsilon
+	switch {
+	case short: // its own round does all that is due
+	case inDebt && !whole && check.Overdraft != home.NoOverdraft:
+		k.rounds.Repay(parts.LoanOf(c, 0))
+	case check.Due:
+		k.rounds.BorrowAhead(parts.LoanOf(c, 0))
 	}
-	b, left = k.parts.Borrow(ctx, c, a, remaining)
-	return b, left, false
+	if whole {
+		return Verdict{Remaining: r.Left}
+	}
+	v := Verdict{Remaining: k.remaining(c, a, r, check)}
+	overdrawn := inDebt && !a.Short
+	switch {
+	case (short || overdrawn) && check.Overdraft.Applies(role):
+		return k.readOverdraft(c, a, r.Left, check)
+	case a.Short:
+		v.Outcome = Short
+	}
+	return v
+}
+
+func (k *Keeper) remaining(c *cluster.Placed, a parts.Attempt, r *quota.Result, check *home.Check) float64 {
+	role := check.State.Role
+	switch {
+	case role == home.Away:
+		return check.Total
+	case role == home.Stranded && check.Overdraft.Applies(role):
+		return max(r.Left, headroom(c, role, r.Left, check.Total))
+	case role == home.Stranded && c.Tracking.Enabled():
+		return r.Left
+	}
+	return k.parts.Remaining(c, a, r)
+}
+
+// Borrow fetches what a short check lacks. remaining is that of Read.
+func (k *Keeper) Borrow(ctx context.Context, c *cluster.Placed, a parts.Attempt, remaining float64, check *home.Check) Verdict {
+	stray := check.State.Role == home.Away
+	v := Verdict{Outcome: Denied, Remaining: remaining, Source: observe.ByBorrowed, Borrowed: k.await(ctx, c, a.Need, check)}
+	b := v.Borrowed
+	if stray {
+		v.Source = observe.ByHome
+	}
+	if stray && b.Granted {
+		v.Remaining = b.Others + a.Need
+	}
+	switch {
+	case b.Granted && a.Cost == 0: // the token only proves that something is left
+		v.Outcome, v.Remaining = Admitted, max(v.Remaining, a.Need)
+		k.giveBack(*c, a.Need)
+	case b.Granted:
+		k.admit(c, a.Cost, &v)
+	case b.Exhausted:
+		v.Remaining = b.Others
+		if !stray {
+			k.parts.Estimates.Check(parts.BucketOf(c), &c.Placement, max(0, remaining-b.Others))
+		}
+	case check.Overdraft != home.NoOverdraft:
+		v.Outcome, check.Overdraft = Again, home.OverdraftNow
+	}
+	return v
+}
+
+// await waits for a round. A check that can overdraw waits only if that can help, and keeps time for its second script.
+func (k *Keeper) await(ctx context.Context, c *cluster.Placed, need float64, check *home.Check) round.Borrowed {
+	if check.Overdraft == home.NoOverdraft {
+		return k.parts.Await(ctx, c, need)
+	}
+	if check.State.Role == home.Away && k.timeToWait(ctx, c.Policy) < k.rounds.Pace.With(check.State.At) {
+		return round.Borrowed{}
+	}
+	if deadline, ok := ctx.Deadline(); ok {
+		var cancel context.CancelFunc
+		ctx, cancel = context.WithDeadline(ctx, deadline.Add(-secondScript))
+		defer cancel()
+	}
+	return k.parts.Await(ctx, c, need)
+}
+
+func (k *Keeper) giveBack(c cluster.Placed, tokens float64) {
+	k.work.Go(func() { k.parts.ReturnTokens(context.Background(), &c, tokens) })
 }

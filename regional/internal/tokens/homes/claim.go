@@ -39,8 +39,8 @@ func (k *Keeper) newClaim(ctx context.Context, b parts.Bucket, stored home.Claim
 	return c
 }
 
-// count takes one region's answer, and reports whether it was the last agreement. That or the first refusal decides the claim.
-func (c *claim) count(ctx context.Context, r parts.Reply) (last bool) {
+// count takes one region's answer, and reports whether it has won the claim. The last agreement or the first refusal decides the claim.
+func (c *claim) count(ctx context.Context, r parts.Reply) (won bool) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	switch {
@@ -52,20 +52,19 @@ func (c *claim) count(ctx context.Context, r parts.Reply) (last bool) {
 		c.waiting--
 		c.frozen += r.Frozen
 		if c.waiting == 0 {
-			c.decide(ctx, home.Win)
-			return true
+			return c.decide(ctx, home.Win) == home.Home
 		}
 	}
 	return false
 }
 
-func (c *claim) decide(ctx context.Context, step home.Step) {
+func (c *claim) decide(ctx context.Context, step home.Step) home.Role {
 	defer close(c.decided)
 	own, _ := c.keeper.step(ctx, c.bucket, func(v *home.Visit) { // after an error the claim expires
 		v.Step, v.Claim, v.Frozen, v.Voters = step, c.Claim, c.frozen, len(c.voters)
 	})
 	c.end = own.End
-	c.keeper.parts.Estimates.ReportLater(c.bucket, own.Estimate.Report)
+	return own.Role
 }
 
 // release waits for the decision. If the claim has lost, it thaws a region that agreed, or may have.

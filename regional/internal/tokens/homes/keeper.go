@@ -23,6 +23,8 @@ const epsilon = memstore.Epsilon
 type Peers interface {
 	// KeepHomes reports whether all nodes know learned homes. A transfer then carries a message that names its sender.
 	KeepHomes() bool
+	// AllowOverdrafts reports whether all nodes know overdrafts.
+	AllowOverdrafts() bool
 }
 
 // Config holds the dependencies of a Keeper.
@@ -48,6 +50,8 @@ type Keeper struct {
 	work    *background.Group
 	metrics *observe.Metrics
 	notify  func(context.Context, parts.Notice)
+
+	admissions admissions
 }
 
 // New returns a keeper, for parts.Keeper.UseHomes.

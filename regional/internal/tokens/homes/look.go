@@ -2,25 +2,34 @@ package homes
 
 import (
 	"context"
+	"slices"
 
 	"github.com/weirhq/weir/internal/model/home"
 	"github.com/weirhq/weir/regional/internal/cluster"
 	"github.com/weirhq/weir/regional/internal/tokens/parts"
 )
 
-// Look is parts.Keeper.Look for a bucket that can have a home. If the home does not answer, this region's empty copy precedes it.
+// Look is parts.Keeper.Look for a bucket that can have a home.
 func (k *Keeper) Look(ctx context.Context, c *cluster.Placed) []parts.Part {
-	read := parts.Transfer{Bucket: parts.BucketOf(c), Op: parts.Read}
-	own := k.parts.TransferHere(ctx, read)
+	own := k.parts.TransferHere(ctx, parts.Transfer{Bucket: parts.BucketOf(c), Op: parts.Read})
 	holder := own
 	if own.Role == home.Away {
-		holder = k.atHome(ctx, own.At, read)
+		holder = k.atHome(ctx, own.At, parts.Transfer{Bucket: parts.BucketOf(c), Op: parts.Read})
 	}
+	var all []parts.Part
 	switch {
+	case holder.Role == home.Home && own.Role == home.Away && own.Left < -epsilon:
+		return parts.Replies{holder, own}.Parts(c)
 	case holder.Role == home.Home:
 		return parts.Replies{holder}.Parts(c)
 	case own.Role == home.Away && holder.Err != nil && holder.StoreDown == 0:
-		return parts.Replies{own, holder}.Parts(c)
+		all = parts.Replies{own, holder}.Parts(c)
+	default:
+		all = k.parts.Look(ctx, c)
 	}
-	return k.parts.Look(ctx, c)
+	partial := own.Role == home.Stranded || len(k.self.Unreachable()) > 0 || slices.ContainsFunc(all, func(p parts.Part) bool { return p.Err != nil })
+	if partial && own.Err == nil && k.overdraws(c.Policy) {
+		all[0].Overdraft = max(0, headroom(c, own.Role, own.Left, own.Total))
+	}
+	return all
 }

@@ -2,24 +2,27 @@ package homes
 
 import (
 	"context"
+	"time"
 
 	"github.com/weirhq/weir/internal/model/home"
+	"github.com/weirhq/weir/regional/internal/cluster"
 	"github.com/weirhq/weir/regional/internal/tokens/parts"
 	"github.com/weirhq/weir/regional/internal/tokens/round"
 )
 
-// source is the round.Source of a bucket that can have a home. A part borrows as that of a divided bucket does,
+// roundSource is the round.Source of a bucket that can have a home. A part borrows as that of a divided bucket does,
 // and may claim in the same request. An away copy borrows from its home alone, and a home from nobody.
-type source struct {
+type roundSource struct {
 	*parts.Source
 	keeper *Keeper
 	// claim is the one that the round proposes, or nil.
 	claim *claim
+	plan  round.Plan
 }
 
 // NewSource extends the source of a divided bucket.
 func (k *Keeper) NewSource(divided *parts.Source) round.Source {
-	return &source{Source: divided, keeper: k}
+	return &roundSource{Source: divided, keeper: k}
 }
 
 func grantOf(r parts.Reply) round.Grant {
@@ -28,19 +31,40 @@ func grantOf(r parts.Reply) round.Grant {
 	return g
 }
 
-func (s *source) Open(ctx context.Context, n round.Need) (round.Grant, bool) {
+func (s *roundSource) Open(ctx context.Context, n round.Need) (round.Grant, bool) {
 	t := s.Transfer(parts.Withdraw, n.All)
 	t.Step = home.Open
 	s.Own = s.keeper.parts.TransferHere(ctx, t)
 	return grantOf(s.Own), true
 }
 
-func (s *source) Withdraw(ctx context.Context, tokens float64) round.Grant {
+func (s *roundSource) Withdraw(ctx context.Context, tokens float64) round.Grant {
 	return grantOf(s.keeper.parts.TransferHere(ctx, s.Transfer(parts.Withdraw, tokens)))
 }
 
-func (s *source) Plan(ctx context.Context, n round.Need) round.Plan {
-	plan := s.Source.Plan(ctx, n)
+func (s *roundSource) Plan(ctx context.Context, n round.Need) round.Plan {
+	repays, debt := s.keeper.overdraws(s.Policy), 0.0
+	if repays && s.Own.Left < -epsilon {
+		debt = -s.Own.Left
+		n.Tokens, n.All = n.Tokens+debt, n.All+debt
+	}
+	if s.Own.Event == home.Claimed && (debt > 0 || s.keeper.claimsByEstimate(s.Policy)) {
+		n.Tokens, n.All, n.Everything = 0, 0, false // the new home must count all tokens; if the claim loses, the next round asks
+	}
+	if !s.Place.Tracking.Enabled() && s.Own.Left >= s.Own.Share*s.Transfer(parts.Read, 0).Capacity/2 {
+		n.Ahead = false // an earlier round has done it
+	}
+	s.plan = s.Source.Plan(ctx, n)
+	s.plan.Debt = debt
+	s.planByRole(ctx, n)
+	if repays {
+		s.planOverdraft()
+	}
+	return s.plan
+}
+
+func (s *roundSource) planByRole(ctx context.Context, n round.Need) {
+	plan := &s.plan
 	s.Request.Message = home.Message{Step: home.Spend, End: s.Own.End, StoreDown: s.Own.StoreDown}
 	switch {
 	case s.Own.Role == home.Home:
@@ -57,20 +81,25 @@ func (s *source) Plan(ctx context.Context, n round.Need) round.Plan {
 	case s.Own.Event == home.Claimed:
 		s.claim = s.keeper.newClaim(ctx, s.Request.Bucket, s.Own.Claim)
 		s.Request.Step, s.Request.Claim, s.Patient = home.Propose, s.Own.Claim, false
-		plan.Lenders, plan.Decided = s.claim.voters, s.claim.decided
+		plan.Lenders, plan.Decided, plan.Patient = s.claim.voters, s.claim.decided, false
 		if !n.RanShort && !s.Place.Tracking.Enabled() { // a region that refuses keeps its tokens
 			s.Request.Fraction = 0
 		}
 	}
-	return plan
 }
 
-func (s *source) Ask(ctx context.Context, lender string) round.Grant {
-	r := s.Send(ctx, lender)
+func (s *roundSource) Ask(ctx context.Context, lender string) round.Grant {
+	sent := time.Now()
+	r := s.Send(ctx, lender, s.requestTo(lender))
 	g := grantOf(r)
+	g.Late = s.Request.MinTimeout > 0 && time.Since(sent) > cluster.PeerTimeout(s.Policy)
 	g.Moving = r.Role == home.Away
+	storeFailed := r.Role == home.Part && r.End == nil // the request has ended any claim
+	g.Partial = s.plan.Repays && (r.Role == home.Stranded || storeFailed)
+	if r.Ended || lender == s.Own.At {
+		s.keeper.hearEnd(ctx, s.Request, r)
+	}
 	if s.Own.Role == home.Away {
-		s.keeper.hearEnd(ctx, s.Request.Bucket, r)
 		g.Moving = g.Moving || r.End != nil || r.StoreDown > 0
 		if r.Role == home.Part && r.Share > 0 { // the home has ended, and all parts start at its level
 			g.Left, g.Share, g.Whole = r.Left/r.Share, 1, true
@@ -81,4 +110,11 @@ func (s *source) Ask(ctx context.Context, lender string) round.Grant {
 		s.keeper.work.Go(func() { s.claim.release(ctx, r) })
 	}
 	return g
+}
+
+func (s *roundSource) Deposit(ctx context.Context, surplus round.Surplus) (rest float64) {
+	if s.Own.Role == home.Away { // if the home has ended since it lent these tokens, the estimates lack them
+		s.keeper.parts.Estimates.Check(s.Request.Bucket, &s.Place, -surplus.Tokens)
+	}
+	return s.Source.Deposit(ctx, surplus)
 }

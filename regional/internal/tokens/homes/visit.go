@@ -2,7 +2,6 @@ package homes
 
 import (
 	"context"
-	"slices"
 	"time"
 
 	"github.com/weirhq/weir/internal/model/home"
@@ -25,9 +24,10 @@ func (k *Keeper) Follows(p *quota.Policy, b parts.Bucket) bool {
 
 // newVisit returns a transfer as the store of this region needs it.
 func (k *Keeper) newVisit(t parts.Transfer, place *cluster.Placement) *home.Visit {
+	policy := k.self.Policy(t.Policy)
 	return &home.Visit{
 		Terms: k.self.Terms(t.Capacity, t.Refill), Message: t.Message, Loan: t.LoanFor(place.Share, place.RefillShare()),
-		Tracking: place.Tracking, ClaimFor: 2 * cluster.PeerTimeout(k.self.Policy(t.Policy)),
+		Tracking: place.Tracking, ClaimFor: 2 * cluster.PeerTimeout(policy), ByEstimate: k.claimsByEstimate(policy),
 	}
 }
 
@@ -35,7 +35,14 @@ func (k *Keeper) newVisit(t parts.Transfer, place *cluster.Placement) *home.Visi
 func (k *Keeper) Visit(ctx context.Context, t parts.Transfer, place *cluster.Placement, tally quota.Tally) (parts.Level, error) {
 	v := k.newVisit(t, place)
 	v.Tally = tally
-	return k.visit(ctx, t.Bucket, place, v)
+	if t.Step == home.Indebt {
+		v.Debt = t.Amount
+	}
+	level, err := k.visit(ctx, t.Bucket, place, v)
+	if tally.Kind == "" { // the caller of a tally sends its report
+		k.parts.Estimates.ReportLater(t.Bucket, level.Estimate.Report)
+	}
+	return level, err
 }
 
 // IsPart implements parts.Homes.
@@ -54,7 +61,9 @@ func (k *Keeper) step(ctx context.Context, b parts.Bucket, set func(v *home.Visi
 	place := k.parts.PlaceBucket(k.self.Policy(b.Policy), b)
 	v := k.newVisit(parts.Transfer{Bucket: b, Op: parts.Read}, &place)
 	set(v)
-	return k.visit(ctx, b, &place, v)
+	level, err := k.visit(ctx, b, &place, v)
+	k.parts.Estimates.ReportLater(b, level.Estimate.Report)
+	return level, err
 }
 
 // visit calls the store, and tells the regions that the outcome concerns.
@@ -79,16 +88,17 @@ func (k *Keeper) visit(ctx context.Context, b parts.Bucket, place *cluster.Place
 		k.self.NoteAway(o.At)
 		if (v.Step == home.Spend || v.Step == home.Propose) && v.From != o.At { // a part stands beside the home, or the home has ended
 			k.work.TryGo(func() {
-				k.atHome(context.WithoutCancel(ctx), o.At, parts.Transfer{Bucket: b, Op: parts.Read, Message: home.Message{Step: home.Spend}})
+				k.atHome(context.WithoutCancel(ctx), o.At, parts.Transfer{Bucket: b, Op: parts.Read, Message: home.Message{Step: home.Spend}, MinTimeout: slowLink})
 			})
 		}
 	case home.Part, home.Stranded:
 	}
 	k.metrics.HomeEvent(o.Event)
 	// A reset goes to all regions anyway, and a node that declines has no room for further calls.
-	if v.Step != home.Reset && v.Step != home.Decline && slices.Contains(home.Ends, o.Event) {
+	if v.Step != home.Reset && v.Step != home.Decline && o.Ended {
+		stray := v.Step == home.Stray || v.Step == home.Repay
 		for _, region := range k.self.OtherRegions() {
-			if v.Step != home.Stray || region != v.From { // that region reads the end in the reply
+			if !stray || region != v.From { // that region reads the end in the reply
 				k.work.TryGo(func() { k.tell(context.WithoutCancel(ctx), region, b, o.End) })
 			}
 		}
@@ -105,20 +115,28 @@ func (k *Keeper) storeDown(ctx context.Context, b parts.Bucket) time.Duration {
 
 // tell sends this region's End to another. If it is lost, the next contact between the two repeats it.
 func (k *Keeper) tell(ctx context.Context, region string, b parts.Bucket, end *home.End) {
-	k.parts.TransferIn(ctx, region, parts.Transfer{Bucket: b, Op: parts.Read, Message: home.Message{End: end}})
+	k.parts.TransferIn(ctx, region, parts.Transfer{Bucket: b, Op: parts.Read, Message: home.Message{End: end}, MinTimeout: slowLink})
 }
 
 // atHome applies a transfer in the region at which this one is away. If that home has ended, this region is a part afterwards.
 func (k *Keeper) atHome(ctx context.Context, region string, t parts.Transfer) parts.Reply {
 	r := k.parts.TransferIn(ctx, region, t)
-	k.hearEnd(ctx, t.Bucket, r)
+	k.hearEnd(ctx, t, r)
 	return r
 }
 
-func (k *Keeper) hearEnd(ctx context.Context, b parts.Bucket, r parts.Reply) {
-	if r.End != nil {
-		_, _ = k.step(ctx, b, func(v *home.Visit) { v.From, v.End = r.Region, r.End }) // the next reply repeats it
+// hearEnd passes the End in the reply to a request on to this region's copy. If that fails, the next reply repeats it.
+func (k *Keeper) hearEnd(ctx context.Context, request parts.Transfer, r parts.Reply) {
+	if r.End == nil {
+		return
 	}
+	_, _ = k.step(ctx, request.Bucket, func(v *home.Visit) {
+		v.From, v.End = r.Region, r.End
+		// All estimates start at the home's level, which lacks the tokens that it lent last. They are not spent yet.
+		if r.Ended && request.Op == parts.Withdraw {
+			v.Tally = quota.Tally{Kind: quota.SpentHere, Amount: -r.Moved}
+		}
+	})
 }
 
 // Reset fills a bucket that follows its customer, in all regions. No region claims it for a minute,

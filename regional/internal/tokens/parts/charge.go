@@ -40,8 +40,8 @@ func (k *Keeper) PlaceAt(home string, c *cluster.Placed, e *quota.Entry) {
 type Attempt struct {
 	// Need must be available, and Cost is taken.
 	Need, Cost float64
-	// Charged says that the part had it, and Leased that a lease answered.
-	Charged, Leased bool
+	// Charged says that the cost was taken, Short that the part lacks the need, and Leased that a lease answered.
+	Charged, Short, Leased bool
 }
 
 // Await waits for borrowed tokens, for at most the policy's borrowWait.
@@ -62,13 +62,27 @@ func (k *Keeper) Borrow(ctx context.Context, c *cluster.Placed, a Attempt, remai
 		remaining -= a.Cost
 		if estimate := k.Estimates.CountSpent(BucketOf(c), &c.Placement, a.Cost); estimate.Known {
 			remaining = estimate.Total
-			k.rebalanceIfLow(c, a.Need, 0, estimate.Total)
+			k.RebalanceIfLow(c, a.Need, 0, estimate.Total)
 		}
 	case b.Exhausted:
 		k.Estimates.Check(BucketOf(c), &c.Placement, max(0, remaining-reserve(c)-b.Others))
 		remaining = b.Others
 	}
 	return b, remaining
+}
+
+// UsedUp reports whether Weir knows that a bucket has too little for a check that could not borrow.
+// estimate is what Remaining said before the check waited.
+func (k *Keeper) UsedUp(c *cluster.Placed, need, estimate float64, b round.Borrowed) bool {
+	low := estimate < need-epsilon
+	switch {
+	case low && c.Tracking.Enabled():
+		return true
+	case b.Exhausted:
+		return !c.Policy.Shared() || len(k.self.Unreachable()) == 0
+	}
+	// The estimate of a fast bucket is only as good as its last rounds.
+	return low && k.rounds.Pace.AllWithin(cluster.PeerTimeout(c.Policy)/2) && !k.rounds.Flooded()
 }
 
 // Undo returns the cost of a request that does not pass.

@@ -44,9 +44,8 @@ func (d *deposit) evenly(ctx context.Context, parts Replies) {
 		portions[i] = max(0, r.Share/total.Share*(total.Left+d.rest.Amount)-r.Left)
 		allGaps += portions[i]
 	}
-	results := slices.Clone(parts)
+	results := make(Replies, len(parts))
 	background.Parallel(parts, func(i int, r Reply) {
-		results[i].Moved = 0
 		if portions[i] > 0 {
 			portions[i] *= d.rest.Amount / allGaps
 			portion := d.rest
@@ -55,7 +54,9 @@ func (d *deposit) evenly(ctx context.Context, parts Replies) {
 		}
 	})
 	for i, r := range results {
-		d.count(r, portions[i])
+		if portions[i] > 0 {
+			d.count(r, portions[i])
+		}
 	}
 	_ = d.inTurn(ctx, parts.regions()) // lost tokens refill
 }

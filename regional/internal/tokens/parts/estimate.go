@@ -45,12 +45,12 @@ type Estimates struct {
 
 // tally changes the estimate in this region's store. After a failure the estimate is unknown.
 func (e *Estimates) tally(ctx context.Context, b Bucket, place *cluster.Placement, t quota.Tally) quota.Balance {
-	if !place.Tracking.Enabled() {
-		return quota.Balance{}
-	}
 	if place.Follows {
 		level, _ := e.parts.homes.Visit(ctx, Transfer{Bucket: b, Op: Read}, place, t)
 		return level.Balance
+	}
+	if !place.Tracking.Enabled() {
+		return quota.Balance{}
 	}
 	loan := Transfer{Bucket: b, Op: Read}.LoanFor(place.Share, place.RefillShare())
 	if place.SubBuckets > 1 && (t.Kind == quota.SpentHere || t.Kind == quota.CorrectedHere) {
@@ -160,7 +160,9 @@ func drifted(b Bucket, excess float64) bool { return math.Abs(excess) > maxDrift
 
 // Check starts a repair when an observation contradicts the estimate.
 func (e *Estimates) Check(b Bucket, place *cluster.Placement, excess float64) {
-	if place.Tracking.Enabled() && drifted(b, excess) {
+	// No survey finds the tokens of a lost region, which overdrafts stand in for.
+	measurable := !place.Follows || len(e.parts.self.Unreachable()) == 0
+	if place.Tracking.Enabled() && measurable && drifted(b, excess) {
 		place := *place
 		e.parts.work.TryGo(func() { e.reconcile(context.Background(), b, &place) })
 	}

@@ -13,6 +13,8 @@ type Part struct {
 	Region string
 	// Left in the part, and how much of it is Available to a check of this region.
 	Left, Available float64
+	// Overdraft is what a check of this region could take instead, because other tokens are out of reach.
+	Overdraft float64
 	// Err is why the region did not answer.
 	Err error
 }

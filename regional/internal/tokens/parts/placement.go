@@ -40,6 +40,9 @@ func (k *Keeper) PlaceBucket(p *quota.Policy, b Bucket) cluster.Placement {
 	if place.Divided() && cluster.BorrowWait(p) > 0 && b.Capacity >= trackFromSeconds*b.Refill && k.store.Tracks() {
 		// After a takeover the estimate covers the reachable parts, which refill at the whole rate.
 		place.Tracking = quota.Tracking{Share: place.RefillShare(), Regions: regions}
+		if place.Follows { // its estimate is of the whole limit, whatever the share
+			place.Tracking.Share = 1
+		}
 	}
 	return place
 }

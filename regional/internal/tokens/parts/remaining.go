@@ -25,11 +25,11 @@ func (k *Keeper) Remaining(c *cluster.Placed, a Attempt, r *quota.Result) float6
 	}
 	if estimate.Known {
 		remaining := estimate.Total
-		if c.SubBuckets == 1 {
+		if c.SubBuckets == 1 && c.Share > 0 {
 			remaining = max(remaining, min(own, own/c.Share))
 		}
 		if a.Charged {
-			k.rebalanceIfLow(c, a.Need, own, estimate.Total)
+			k.RebalanceIfLow(c, a.Need, own, estimate.Total)
 		}
 		return remaining
 	}
@@ -50,7 +50,8 @@ func isLoneCheck(c *cluster.Placed, a Attempt, own float64, estimate quota.Estim
 	return wasFull && estimate.Report <= a.Cost+epsilon && a.Cost*float64(c.Tracking.Regions-1) <= estimate.Total/10
 }
 
-func (k *Keeper) rebalanceIfLow(c *cluster.Placed, need, own, total float64) {
+// RebalanceIfLow borrows ahead if this region's part holds too little of the estimate.
+func (k *Keeper) RebalanceIfLow(c *cluster.Placed, need, own, total float64) {
 	if c.Share < 1 && k.belowShare(BucketOf(c), c.Share, own, total) {
 		k.rounds.BorrowAhead(LoanOf(c, need))
 	}

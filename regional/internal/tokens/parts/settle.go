@@ -22,21 +22,21 @@ func (k *Keeper) Lower(ctx context.Context, c *cluster.Placed, level float64) (e
 	return err
 }
 
-// Correct charges extra tokens, or refunds negative ones, and returns how many it applied. nearest is the level of this region's part.
-func (k *Keeper) Correct(ctx context.Context, c *cluster.Placed, extra float64, nearest Reply) (float64, error) {
-	var err error
+// Correct charges extra tokens, or refunds negative ones. nearest is the level of this region's part.
+// It returns how many it applied, and the debt that a charge is known to have left in the whole bucket.
+func (k *Keeper) Correct(ctx context.Context, c *cluster.Placed, extra float64, nearest Reply) (applied, debt float64, err error) {
 	if extra > 0 {
-		err = k.chargeExtra(ctx, c, extra)
+		debt, err = k.chargeExtra(ctx, c, extra)
 	} else {
 		var refunded float64
 		refunded, err = k.refundTokens(ctx, c, -extra, nearest.Level)
 		extra = -refunded
 	}
 	if err != nil {
-		return 0, err
+		return 0, 0, err
 	}
 	k.announceCorrection(ctx, c, extra, nearest.Level)
-	return extra, nil
+	return extra, debt, nil
 }
 
 // refundTokens returns tokens to a bucket and reports how many found room.
@@ -58,11 +58,11 @@ func (k *Keeper) refundTokens(ctx context.Context, c *cluster.Placed, tokens flo
 
 // chargeExtra takes tokens from all parts of a bucket. The shortfall becomes a debt that the
 // regions divide by their shares, so that all of them pay it off at the same moment.
-func (k *Keeper) chargeExtra(ctx context.Context, c *cluster.Placed, owed float64) error {
+func (k *Keeper) chargeExtra(ctx context.Context, c *cluster.Placed, owed float64) (debt float64, err error) {
 	b, regions := BucketOf(c), k.holders(c)
 	nearest := k.TransferIn(ctx, regions[0], Transfer{Bucket: b, Op: Withdraw, Amount: owed})
 	if nearest.Err != nil {
-		return nearest.Err
+		return 0, nearest.Err
 	}
 	owed -= nearest.Moved
 	debtors := Replies{nearest}
@@ -81,11 +81,11 @@ func (k *Keeper) chargeExtra(ctx context.Context, c *cluster.Placed, owed float6
 		}
 	}
 	if owed <= epsilon {
-		return nil
+		return 0, nil
 	}
 	shares, results := debtors.sum().Share, slices.Clone(debtors)
 	if shares == 0 {
-		return cluster.PartlyApplied(errNoDebtor)
+		return 0, cluster.PartlyApplied(errNoDebtor)
 	}
 	background.Parallel(debtors, func(i int, r Reply) { results[i] = k.debit(ctx, r.Region, b, owed*r.Share/shares) })
 	if len(debtors) > 1 {
@@ -98,10 +98,13 @@ func (k *Keeper) chargeExtra(ctx context.Context, c *cluster.Placed, owed float6
 	}
 	for _, r := range results {
 		if r.Err != nil {
-			return cluster.PartlyApplied(r.Err)
+			return 0, cluster.PartlyApplied(r.Err)
 		}
 	}
-	return nil
+	if len(results) < len(regions) || len(k.self.Unreachable()) > 0 || !k.allParts(results) {
+		return 0, nil
+	}
+	return max(0, -results.sum().Left), nil
 }
 
 var errNoDebtor = errors.New("no region that holds the bucket has answered")
@@ -144,6 +147,7 @@ func (k *Keeper) announceCorrection(ctx context.Context, c *cluster.Placed, extr
 		k.notify(ctx, Notice{Key: c.Key})
 	}
 	if !c.Tracking.Enabled() {
+		k.Estimates.CountSpent(BucketOf(c), &c.Placement, extra)
 		if nearLimit && extra < 0 {
 			k.TransferAll(ctx, k.holders(c)[1:], Transfer{Bucket: BucketOf(c), Op: Report, Amount: extra})
 		}
@@ -160,6 +164,6 @@ func (k *Keeper) announceCorrection(ctx context.Context, c *cluster.Placed, extr
 		k.Estimates.ReportLater(BucketOf(c), after.Estimate.Report)
 	}
 	if after.Estimate.Known {
-		k.rebalanceIfLow(c, 1, after.Left, after.Estimate.Total)
+		k.RebalanceIfLow(c, 1, after.Left, after.Estimate.Total)
 	}
 }

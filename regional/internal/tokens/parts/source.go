@@ -5,6 +5,7 @@ import (
 	"errors"
 
 	"github.com/weirhq/weir/internal/base/batch"
+	"github.com/weirhq/weir/internal/model/home"
 	"github.com/weirhq/weir/quota"
 	"github.com/weirhq/weir/regional/internal/cluster"
 	"github.com/weirhq/weir/regional/internal/tokens/round"
@@ -79,6 +80,7 @@ func (s *Source) Plan(_ context.Context, n round.Need) round.Plan {
 	if needed {
 		plan.Lenders = s.parts.Lenders(s.Policy)
 	}
+	plan.Patient = s.Patient
 	return plan
 }
 
@@ -94,17 +96,17 @@ func (s *Source) planRebalance(n round.Need) (needed bool) {
 	return true
 }
 
-// Send applies the request in a lender's region.
-func (s *Source) Send(ctx context.Context, lender string) Reply {
+// Send applies a request in a lender's region.
+func (s *Source) Send(ctx context.Context, lender string, request Transfer) Reply {
 	if s.Patient {
 		ctx = batch.WithPatience(ctx, patience)
 	}
-	return s.parts.TransferIn(ctx, lender, s.Request)
+	return s.parts.TransferIn(ctx, lender, request)
 }
 
 // Ask implements round.Source.
 func (s *Source) Ask(ctx context.Context, lender string) round.Grant {
-	return s.Send(ctx, lender).Grant()
+	return s.Send(ctx, lender, s.Request).Grant()
 }
 
 // Withdraw implements round.Source.
@@ -127,11 +129,24 @@ func (s *Source) Deposit(ctx context.Context, surplus round.Surplus) (rest float
 	if surplus.Own.FromMemory {
 		return surplus.Tokens - s.parts.transferWithoutStore(ctx, deposit).Moved
 	}
+	return s.parts.TransferHere(ctx, deposit).restOf(deposit)
+}
+
+// Pay implements round.Source. A store without homes takes all that fits.
+func (s *Source) Pay(ctx context.Context, tokens float64) round.Grant {
+	deposit := Transfer{Bucket: s.Request.Bucket, Op: Deposit, Amount: tokens, Message: home.Message{Step: home.Pay}}
 	own := s.parts.TransferHere(ctx, deposit)
-	if own.Err != nil && !errors.Is(own.Err, quota.ErrNotApplied) {
+	g := own.Grant()
+	g.Tokens = own.restOf(deposit)
+	return g
+}
+
+// restOf returns the tokens of a deposit that have certainly not arrived.
+func (r Reply) restOf(deposit Transfer) float64 {
+	if r.Err != nil && !errors.Is(r.Err, quota.ErrNotApplied) {
 		return 0
 	}
-	return surplus.Tokens - own.Moved
+	return deposit.Amount - r.Moved
 }
 
 // Return implements round.Source.

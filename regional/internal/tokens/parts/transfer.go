@@ -3,6 +3,7 @@ package parts
 import (
 	"context"
 	"errors"
+	"time"
 
 	"github.com/weirhq/weir/internal/base/background"
 	"github.com/weirhq/weir/internal/model/home"
@@ -37,6 +38,8 @@ type Transfer struct {
 	Op                     Op
 	Amount, Fraction, Keep float64
 	UseLocal               bool
+	// MinTimeout extends the time that another region has to reply.
+	MinTimeout time.Duration
 }
 
 // Level is the state of a region's part after a Transfer.
@@ -168,7 +171,7 @@ func (k *Keeper) TransferIn(ctx context.Context, region string, t Transfer) Repl
 // send applies a transfer in another region.
 func (k *Keeper) send(ctx context.Context, region string, t Transfer) (Level, error) {
 	policy := k.self.Policy(t.Policy)
-	ctx, cancel := context.WithTimeout(ctx, cluster.PeerTimeout(policy))
+	ctx, cancel := context.WithTimeout(ctx, max(cluster.PeerTimeout(policy), t.MinTimeout))
 	defer cancel()
 	if k.PlaceBucket(policy, t.Bucket).Follows {
 		t.From = k.self.Region

@@ -50,13 +50,17 @@ type Config struct {
 
 // Borrower runs the rounds of one node.
 type Borrower struct {
+	Pace Pace
+
 	config   Config
 	queues   queues
 	inFlight atomic.Int64
 }
 
 // NewBorrower returns a borrower without waiters.
-func NewBorrower(c Config) *Borrower { return &Borrower{config: c} }
+func NewBorrower(c Config) *Borrower {
+	return &Borrower{config: c, Pace: Pace{self: c.Self, recent: map[string]measurement{}}}
+}
 
 // Borrow obtains tokens through the node that borrows for the key, until ctx ends. A loan that wants nothing borrows ahead.
 func (b *Borrower) Borrow(ctx context.Context, loan quota.Loan) Borrowed {
@@ -79,28 +83,13 @@ func (b *Borrower) Borrow(ctx context.Context, loan quota.Loan) Borrowed {
 	return b.Serve(ctx, loan) // also when that node is down and gossip does not know yet
 }
 
-// BorrowAhead refills this region's copy in the background, before a check like the loan's has to wait.
-func (b *Borrower) BorrowAhead(loan quota.Loan) {
-	q := b.queues.get(BucketOf(loan))
-	if _, exhausted := q.cachedDenial(loan.Want); exhausted || !q.borrowingAhead.CompareAndSwap(false, true) {
-		return
-	}
-	loan.Want = 0
-	b.config.Work.Go(func() {
-		defer q.borrowingAhead.Store(false)
-		ctx, cancel := context.WithTimeout(context.Background(), b.config.Self.BorrowWait(b.config.Self.Policy(loan.Policy)))
-		defer cancel()
-		b.Borrow(ctx, loan)
-	})
-}
-
 // Serve answers a loan on the node that borrows for its key.
 func (b *Borrower) Serve(ctx context.Context, loan quota.Loan) Borrowed {
 	q := b.queues.get(BucketOf(loan))
 	if denial, ok := q.cachedDenial(loan.Want); ok {
 		return denial
 	}
-	if b.inFlight.Load() >= maxRounds {
+	if b.Flooded() {
 		b.config.Refused(ctx, loan)
 		return Borrowed{Others: q.lastOthers(), Wait: cluster.FailureWait}
 	}
@@ -130,6 +119,9 @@ func (b *Borrower) starter(ctx context.Context, loan quota.Loan) func(*round) {
 	}
 }
 
+// Flooded reports whether this node has too many rounds in flight to start another.
+func (b *Borrower) Flooded() bool { return b.inFlight.Load() >= maxRounds }
+
 // Go runs a job in the background that counts as a round in flight.
 func (b *Borrower) Go(job func()) {
 	b.inFlight.Add(1)
@@ -146,6 +138,12 @@ func (b *Borrower) Elsewhere(key string, share float64) (tokens float64, known b
 		return 0, false
 	}
 	return q.elsewhere(share), true
+}
+
+// Exhausted reports whether all regions have answered a round lately, and had too little for a cost.
+func (b *Borrower) Exhausted(key string, cost float64) bool {
+	q := b.queues.find(key)
+	return q != nil && q.exhausted(cost)
 }
 
 // Forget drops the cached denial of a key. After a reset, its held tokens are void too.

@@ -1,14 +1,29 @@
 package round
 
-import "time"
+import (
+	"sync/atomic"
+	"time"
+)
 
 // departures assigns the waiters of a queue to rounds.
 type departures struct {
 	// gathering is the round that new waiters join, and latest the one that started last.
 	gathering, latest *round
-	abandoned         float64 // cost of the last waiter that gave up before its round departed
-	arrivals          int     // waiters since a round last departed
+	// latestStage is how far that one has come, and again says that a request to borrow ahead has missed it.
+	latestStage stage
+	again       bool
+	exclusive   atomic.Pointer[round] // the round in flight with Plan.Exclusive, or nil
+	abandoned   float64               // cost of the last waiter that gave up before its round departed
+	arrivals    int                   // waiters since a round last departed
 }
+
+type stage int
+
+const (
+	over stage = iota
+	started
+	departed
+)
 
 // gatherLocked returns the round that takes new waiters, and starts one if necessary.
 func (q *queue) gatherLocked(start func(*round)) *round {
@@ -18,7 +33,7 @@ func (q *queue) gatherLocked(start func(*round)) *round {
 		if q.latest != nil {
 			q.gathering.previous = q.latest.done
 		}
-		q.latest = q.gathering
+		q.latest, q.latestStage, q.again = q.gathering, started, false
 		start(q.gathering)
 	}
 	return q.gathering
@@ -28,14 +43,22 @@ func (q *queue) gatherLocked(start func(*round)) *round {
 func (q *queue) anyRound(start func(*round)) *round {
 	q.mu.Lock()
 	defer q.mu.Unlock()
-	if q.latest != nil {
-		select {
-		case <-q.latest.done:
-		default:
-			return q.latest
-		}
+	if q.latestStage == over {
+		return q.gatherLocked(start)
 	}
-	return q.gatherLocked(start)
+	q.again = q.latestStage == departed
+	return q.latest
+}
+
+// finish lets the next request to borrow ahead start a round. It reports whether one has missed this round.
+func (q *queue) finish(r *round) (missed bool) {
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	if q.latest != r {
+		return false
+	}
+	q.latestStage = over
+	return q.again
 }
 
 // depart closes a round to further waiters, unless it is final, and returns what it needs.
@@ -48,6 +71,9 @@ func (q *queue) depart(r *round) Need {
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	n.Waiting, n.Everything = n.Tokens > 0, r.final || q.drainsFastLocked()
+	if q.latest == r {
+		q.latestStage = departed
+	}
 	n.Arrivals, q.arrivals = q.arrivals, 0
 	if !n.Waiting {
 		n.Tokens, q.abandoned, q.own.FromMemory = q.abandoned, 0, false

@@ -6,7 +6,8 @@
 //
 // # Why no token is lost
 //
-// Tokens enter as a [Grant], which names its lender, and are added to queue.held. They leave it in three ways:
+// Tokens enter as a [Grant], which names its lender. In round.fetch they first pay the debt of this region's
+// copy. The rest is added to queue.held, and leaves it in three ways:
 //
 //   - queue.grantLocked gives a waiter its whole cost. A waiter that is denied or gives up takes nothing.
 //   - round.placeSurplus takes all of them while nobody waits. It offers them to this region's copy, and
@@ -15,5 +16,6 @@
 //
 // No token stays held: placeSurplus follows every grant and every round, and each waiter belongs to a round
 // that ends after the waiter has left. So fetched = granted + returned + lost in transit, where the last are
-// the tokens of calls that failed. Such a call is never repeated, since it may have been applied.
+// the tokens of a call that failed, and those of a late grant beyond the debt. A call that failed is never
+// repeated, since it may have been applied.
 package round

@@ -10,6 +10,8 @@ import (
 const (
 	// maxDenialAge bounds how long a region denies from memory, so that a wrong denial does not last.
 	maxDenialAge = 500 * time.Millisecond
+	// recentShortage is how long a subject counts as being at its limit, whatever has refilled.
+	recentShortage = 2 * time.Second
 	// A key drains fast when it spends borrowed tokens within fastDrainTime, at over fastDrainRate times its refill.
 	fastDrainTime = 250 * time.Millisecond
 	fastDrainRate = 8
@@ -78,6 +80,13 @@ func (q *queue) cachedDenial(cost float64) (b Borrowed, denied bool) {
 	return b, cost > 0 && b.Wait > 0
 }
 
+func (q *queue) exhausted(cost float64) bool {
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	b := q.denialLocked(cost)
+	return b.Exhausted && (b.Others < cost || time.Since(q.shortage.answered) < recentShortage)
+}
+
 func (q *queue) denialLocked(cost float64) Borrowed {
 	s := &q.shortage
 	if s.answered.IsZero() {
@@ -109,7 +118,23 @@ func (q *queue) learn(cost float64, b Borrowed) {
 func (q *queue) elsewhere(share float64) float64 {
 	q.mu.Lock()
 	defer q.mu.Unlock()
+	return q.elsewhereLocked(share)
+}
+
+func (q *queue) elsewhereLocked(share float64) float64 {
 	return min((1-share)*q.bucket.Capacity, q.others+time.Since(q.heard).Seconds()*(1-share)*q.bucket.Refill)
+}
+
+func (q *queue) inDebt() bool {
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	return q.own.Left < -epsilon
+}
+
+func (q *queue) pause() time.Duration {
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	return q.pauseLocked()
 }
 
 func (q *queue) lastOthers() float64 {

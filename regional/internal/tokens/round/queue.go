@@ -11,8 +11,9 @@ import (
 // queue holds the waiters of one key and the tokens fetched for them. On nodes that do not
 // borrow for the key, it only caches the answers of the node that does. Only this file changes held.
 type queue struct {
-	borrowingAhead atomic.Bool
-	ranShort       atomic.Bool // a check has lacked tokens; borrowing ahead also creates a queue
+	inBackground atomic.Bool // this node has a request without a check in flight
+	overdrawn    atomic.Bool // a check has left a debt since that request was sent
+	ranShort     atomic.Bool // a check has lacked tokens; borrowing ahead also creates a queue
 
 	mu         sync.Mutex
 	bucket     Bucket
@@ -55,7 +56,7 @@ func (q *queue) abandon(w *waiter) {
 		if w.round == q.gathering {
 			q.abandoned = w.cost
 		}
-		w.result <- Borrowed{Others: q.others}
+		w.result <- Borrowed{Others: q.elsewhereLocked(q.own.Share)}
 		q.serveLocked()
 	}
 }

@@ -31,29 +31,75 @@ type round struct {
 	done     chan struct{}
 	// final marks the round of an overloaded key or of a long burst, see Plan.Final.
 	final bool
-	// repeat says that the round has taken over the waiters of another.
+	// repeat says that the round has taken over the waiters or the debt of another.
 	repeat atomic.Bool
+	// whole says that this region's copy has turned out to be the whole bucket.
+	whole    atomic.Bool
+	departed time.Time
 }
 
 // replies sums up the grants that reached a round in time.
 type replies struct {
 	answered int
+	tokens   float64
 	// plenty says that a lender had all that the round asked for.
-	plenty, moving bool
+	plenty, moving, partial bool
 }
 
 func (r *round) run(ctx context.Context) {
+	var got replies
+	r.source = r.borrower.config.NewSource(r.loan)
 	background.Run(func() { // the next round waits for this one, even after a panic
 		r.gather()
-		began := time.Now()
-		r.source = r.borrower.config.NewSource(r.loan)
+		if r.awaitExclusive() {
+			return
+		}
 		r.open(ctx)
-		got := r.ask(ctx)
+		got = r.ask(ctx)
 		r.queue.close(r)
-		r.conclude(ctx, began, got)
+		r.conclude(ctx, got)
 	})
+	r.queue.exclusive.CompareAndSwap(r, nil)
 	close(r.done)
+	if r.plan.Debt > 0 {
+		r.borrower.config.Work.Go(func() { r.followUp(ctx, got) })
+	} else {
+		r.followUp(ctx, got)
+	}
 	r.placeSurplus(ctx)
+}
+
+// awaitExclusive gathers until an exclusive round has ended, and reports whether that has made this one needless.
+func (r *round) awaitExclusive() (needless bool) {
+	exclusive := r.queue.exclusive.Load()
+	if exclusive == nil {
+		return false
+	}
+	<-exclusive.done
+	if !exclusive.whole.Load() {
+		return false
+	}
+	r.queue.close(r)
+	return r.missing() == 0
+}
+
+// followUp starts a round for a debt that this one came too early for. A round that found
+// too little is followed only after a pause, and only if a new check has asked for it.
+func (r *round) followUp(ctx context.Context, got replies) {
+	divided := r.plan.Repays && !r.whole.Load()
+	unpaid := divided && got.tokens < r.plan.Debt-epsilon
+	repeat := unpaid && (got.moving || r.plan.Exclusive) && !r.repeat.Load()
+	if unpaid && !repeat {
+		r.borrower.config.Work.Sleep(r.queue.pause())
+	}
+	if missed := r.queue.finish(r); repeat || (missed && divided) {
+		ahead := r.loan
+		ahead.Want = 0
+		r.queue.anyRound(func(next *round) {
+			next.repeat.Store(repeat)
+			r.borrower.starter(ctx, ahead)(next)
+		})
+	}
 }
 
 func (r *round) missing() float64 {
@@ -74,14 +120,19 @@ func (r *round) gather() {
 
 // open takes what this region's copy has, and plans the rest.
 func (r *round) open(ctx context.Context) {
+	r.departed = time.Now()
 	need := r.queue.depart(r)
 	if own, called := r.source.Open(ctx, need); called {
+		r.whole.Store(own.Whole)
 		r.queue.receive(own, true)
 	}
 	if need.Waiting {
 		need.Tokens, need.All = r.queue.missing(r)
 	}
 	r.plan = r.source.Plan(ctx, need)
+	if r.plan.Exclusive {
+		r.queue.exclusive.Store(r)
+	}
 	if r.plan.Final {
 		r.queue.makeFinal(r)
 	}
@@ -104,7 +155,7 @@ func (r *round) ask(ctx context.Context) (got replies) {
 	for range r.plan.Lenders {
 		select {
 		case g := <-grants:
-			got.moving = got.moving || g.Moving
+			got.tokens, got.moving, got.partial = got.tokens+g.Tokens, got.moving || g.Moving, got.partial || g.Partial
 			if !g.Failed {
 				got.answered++
 				got.plenty = got.plenty || (!r.final && g.Tokens >= r.plan.Tokens-epsilon)
@@ -118,8 +169,21 @@ func (r *round) ask(ctx context.Context) (got replies) {
 
 func (r *round) fetch(ctx context.Context, lender string) Grant {
 	g := r.source.Ask(ctx, lender)
-	r.queue.receive(g, false)
+	if !r.plan.Patient {
+		r.borrower.Pace.measure(lender, time.Since(r.departed))
+	}
+	rest := g
+	if g.Tokens > 0 && r.plan.Repays && (g.Late || r.queue.inDebt()) {
+		own := r.source.Pay(ctx, g.Tokens)
+		rest.Tokens, own.Tokens = own.Tokens, 0
+		r.queue.receive(own, true)
+	}
+	if g.Late {
+		rest.Tokens = 0
+	}
+	r.queue.receive(rest, false)
 	if g.Gained {
+		r.whole.Store(true)
 		r.withdrawOwn(ctx) // also for the waiters of later rounds
 	}
 	return g
@@ -135,7 +199,7 @@ func (r *round) withdrawOwn(ctx context.Context) (own Grant) {
 }
 
 // conclude answers the round's remaining waiters, or moves them to a new round.
-func (r *round) conclude(ctx context.Context, began time.Time, got replies) {
+func (r *round) conclude(ctx context.Context, got replies) {
 	if r.missing() == 0 {
 		return
 	}
@@ -148,7 +212,8 @@ func (r *round) conclude(ctx context.Context, began time.Time, got replies) {
 	if moreElsewhere && !own.Whole {
 		r.queue.retry(r, r.borrower.starter(ctx, r.loan))
 	} else {
-		r.queue.deny(r, began, got.answered == len(r.plan.Lenders))
+		complete := got.answered == len(r.plan.Lenders) && !got.partial && !r.plan.Partial
+		r.queue.deny(r, r.departed, complete || own.Whole)
 	}
 }
 

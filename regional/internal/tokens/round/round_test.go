@@ -53,7 +53,8 @@ func (e *erratic) Open(ctx context.Context, n Need) (Grant, bool) {
 }
 
 func (e *erratic) Plan(_ context.Context, n Need) Plan {
-	return Plan{Lenders: []string{"b", "c"}[:int(3*e.draw(0))], Tokens: n.Tokens, Final: e.sometimes(), Timeout: 270 * time.Millisecond}
+	return Plan{Lenders: []string{"b", "c"}[:int(3*e.draw(0))], Tokens: n.Tokens, Final: e.sometimes(),
+		Exclusive: e.sometimes(), Repays: true, Debt: e.draw(0), Timeout: 270 * time.Millisecond}
 }
 
 func (e *erratic) Ask(_ context.Context, lender string) Grant {
@@ -64,7 +65,11 @@ func (e *erratic) Ask(_ context.Context, lender string) Grant {
 }
 
 func (e *erratic) Withdraw(_ context.Context, tokens float64) Grant {
-	return Grant{Lender: "a", Tokens: e.count(min(tokens, e.draw(time.Millisecond))), Whole: e.sometimes()}
+	return Grant{Lender: "a", Left: e.draw(0) - 0.5, Tokens: e.count(min(tokens, e.draw(time.Millisecond))), Whole: e.sometimes()}
+}
+
+func (e *erratic) Pay(ctx context.Context, tokens float64) Grant {
+	return Grant{Lender: "a", Tokens: e.Deposit(ctx, Surplus{Tokens: tokens})}
 }
 
 func (e *erratic) Deposit(_ context.Context, s Surplus) float64 {

@@ -15,6 +15,8 @@ type Source interface {
 	Ask(ctx context.Context, lender string) Grant
 	// Withdraw takes up to this many tokens from this region's copy.
 	Withdraw(ctx context.Context, tokens float64) Grant
+	// Pay offers tokens for the debt of this region's copy. It returns the copy's reply, whose Tokens are those that it did not take.
+	Pay(ctx context.Context, tokens float64) Grant
 	// Deposit offers a surplus to this region's copy, and returns the tokens that it has not placed.
 	Deposit(ctx context.Context, s Surplus) (rest float64)
 	// Return places a surplus with its lenders, or else wherever the bucket has room.
@@ -28,13 +30,17 @@ type Grant struct {
 	Tokens, Left, Share float64
 	// Failed says that no reply came. Whatever the lender gave is lost in transit.
 	Failed bool
+	// Late says that the bucket has refilled too long while the tokens travelled. They may only pay a debt.
+	Late bool
+	// Partial says that the lender cannot tell where the rest of the bucket's tokens are.
+	Partial bool
 	// Whole says that Left describes the whole bucket, so that earlier replies are out of date.
 	Whole bool
 	// FromMemory says that the nodes' local parts stood in for this region's store.
 	FromMemory bool
 	// Moving says that further tokens were out of reach for a moment, so that a second round may find them.
 	Moving bool
-	// Gained says that the reply has also added tokens to this region's copy.
+	// Gained says that the reply has made this region's copy the whole bucket.
 	Gained bool
 }
 
@@ -61,6 +67,15 @@ type Plan struct {
 	Tokens float64
 	// Final says that the round empties its lenders. Later waiters join it, since a round of their own would find nothing.
 	Final bool
+	// Exclusive holds later rounds back until this one ends, because it may gain the whole bucket.
+	Exclusive bool
+	// Partial says that tokens are out of every lender's reach, so that finding too little proves nothing.
+	Partial bool
+	// Repays says that this region's copy can be overdrawn, and that rounds pay for that. Debt is what it owes now.
+	Repays bool
+	Debt   float64
+	// Patient says that the requests may wait for others to share their message.
+	Patient bool
 	// Timeout ends the round. Later replies still serve the next checks.
 	Timeout time.Duration
 	// Decided, unless nil, is closed when it is known how much room this region's copy has. A surplus waits for that.
