@@ -13,6 +13,7 @@ import (
 	"github.com/stretchr/testify/assert"
 
 	"github.com/weirhq/weir/chaos"
+	"github.com/weirhq/weir/internal/model/source"
 	"github.com/weirhq/weir/quota"
 )
 
@@ -21,13 +22,14 @@ import (
 type promise struct {
 	mu      sync.Mutex
 	limit   chaos.Limit
-	spare   float64 // on top of the capacity, for tokens in transit and checks on credit
+	spare   float64 // on top of the capacity, for tokens in transit
 	left    float64
 	at      time.Time
 	allowed float64 // by events, and not used so far
 	events  bool
-	owing   map[int]bool // the regions that have admitted a check on credit during this debt
-	excess  float64
+	// overdrawn is the cost of all overdrafts, up to maxDebt. The bucket may owe that much.
+	overdrawn, maxDebt float64
+	excess             float64
 }
 
 func (p *promise) do(change func()) {
@@ -40,21 +42,16 @@ func (p *promise) do(change func()) {
 // settle counts a correction, which may leave a debt.
 func (p *promise) settle(tokens float64) { p.do(func() { p.left -= tokens }) }
 
-// admit counts an admission. onCredit says that it may be its region's one check on credit.
-func (p *promise) admit(a chaos.Answer, onCredit bool) {
+func (p *promise) admit(a chaos.Answer) {
 	p.do(func() {
-		if p.left >= 0 {
-			p.owing = map[int]bool{}
+		if a.Source == source.Overdraft {
+			p.overdrawn = min(p.maxDebt, p.overdrawn+a.Cost)
 		}
 		p.left -= a.Cost
-		if p.left < 0 && onCredit && !p.owing[a.Region] {
-			p.owing[a.Region] = true
-			return
-		}
-		used := min(p.allowed, max(0, -p.left))
+		used := min(p.allowed, max(0, -p.left-p.overdrawn))
 		p.allowed -= used
 		p.left += used
-		p.excess = max(p.excess, -p.left-1e-6)
+		p.excess = max(p.excess, -p.left-p.overdrawn-1e-6)
 	})
 }
 
@@ -106,18 +103,17 @@ func live(t *testing.T, seed uint64, test func(*life)) {
 		}
 		w.share(l.shares...)
 		w.change(func() { w.distances = distances })
-		l.promise = &promise{limit: limit, spare: l.spare(), left: limit.Capacity + l.spare(), at: time.Now(), owing: map[int]bool{}}
+		l.promise = &promise{limit: limit, spare: l.spare(), left: limit.Capacity + l.spare(), at: time.Now(), maxDebt: l.maxDebt()}
 		test(l)
 	})
 }
+
+func (l *life) maxDebt() float64 { return float64(len(l.names)-1) * l.limit.Capacity }
 
 func (l *life) spare() float64 {
 	spare := l.limit.Refill
 	if l.maxCost > 0.5 {
 		spare *= 10
-	}
-	if l.deadline > 0 {
-		spare += float64(len(l.names)-1) * max(1, min(l.maxCost, 0.1)*l.limit.Capacity)
 	}
 	return spare
 }
@@ -128,11 +124,10 @@ func (l *life) note(format string, args ...any) {
 
 func (l *life) send(region string) {
 	cost := 1 + l.r.Int64N(1+int64(l.maxCost*l.limit.Capacity))
-	small := l.deadline > 0 && float64(cost) <= max(1, l.limit.Capacity/10)
 	l.checks.Go(func() {
 		_, a := l.check(region, cost, l.deadline)
 		if a.Allowed {
-			l.promise.admit(a, small)
+			l.promise.admit(a)
 		}
 		l.promise.do(func() { l.answers = append(l.answers, a) })
 	})
@@ -193,18 +188,12 @@ func (l *life) disturb() {
 	case 1:
 		l.note("%s drains", region)
 		l.promise.allow(c.Capacity)
-		l.setStates(quota.RegionList{region: quota.RegionDraining})
-		rest := slices.Clone(l.shares)
-		for j := range rest {
-			rest[j] /= 1 - share
-		}
-		l.share(rest...)
+		l.drain(region)
 		l.spend()
 		l.rest()
 		l.note("%s resumes", region)
 		l.promise.allow(share * (c.Capacity + budget))
-		l.setStates(nil)
-		l.share(l.shares...)
+		l.resume()
 	case 2:
 		l.note("the links of %s flap", region)
 		for range 1 + l.r.IntN(3) {
@@ -220,7 +209,9 @@ func (l *life) disturb() {
 		l.limit = randomLimit(l.r)
 		l.note("the limit becomes %v", l.limit)
 		l.promise.allow(max(c.Capacity, l.limit.Capacity))
-		l.promise.do(func() { l.promise.limit, l.promise.spare = l.limit, max(l.promise.spare, l.spare()) })
+		l.promise.do(func() {
+			l.promise.limit, l.promise.spare, l.promise.maxDebt = l.limit, max(l.promise.spare, l.spare()), max(l.promise.maxDebt, l.maxDebt())
+		})
 		l.setPolicy(quota.Policy{OnStoreFailure: quota.Local, Numbers: numbersOf(l.limit)})
 	case 5:
 		l.note("an older node runs")
@@ -239,6 +230,20 @@ func (l *life) disturb() {
 		l.note("all is quiet")
 		time.Sleep(pick(l.r, 299*time.Second, 301*time.Second, 11*time.Minute))
 	}
+}
+
+func (l *life) drain(region string) {
+	l.setStates(quota.RegionList{region: quota.RegionDraining})
+	rest := slices.Clone(l.shares)
+	for j := range rest {
+		rest[j] /= 1 - l.shares[slices.Index(l.names, region)]
+	}
+	l.share(rest...)
+}
+
+func (l *life) resume() {
+	l.setStates(nil)
+	l.share(l.shares...)
 }
 
 func (l *life) settle(region string) {
@@ -292,10 +297,11 @@ func (l *life) recover() {
 func TestNoScheduleOfClaimsAdmitsMoreThanTheBounds(t *testing.T) {
 	t.Parallel()
 	roles := map[string]bool{}
-	for seed := range uint64(schedules(30)) {
+	for seed := range seeds(30) {
 		live(t, seed, func(l *life) {
 			// Half of the lives have no event with an allowance, which could hide a fault.
 			events := seed%2 == 1
+			l.noOverdrafts.Store(seed%6 >= 4)
 			l.change(func() { l.lose, l.repeat = pick(l.r, 0, 0.05, 0.15), pick(l.r, 0, 0.3) })
 			for range 8 {
 				l.spend()
@@ -310,7 +316,7 @@ func TestNoScheduleOfClaimsAdmitsMoreThanTheBounds(t *testing.T) {
 				l.rest()
 			}
 			l.checks.Wait()
-			assert.LessOrEqual(l.t, l.promise.excess, 0.0, "seed %d: %v, costs up to %g, deadline %s, loss %g\n%s",
+			assert.LessOrEqual(t, l.promise.excess, 0.0, "seed %d: %v, costs up to %g, deadline %s, loss %g\n%s",
 				seed, l.limit, l.maxCost, l.deadline, l.lose, strings.Join(l.log, "\n"))
 			l.note("seed %d", seed)
 			l.recover()

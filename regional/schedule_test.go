@@ -6,6 +6,7 @@ import (
 	"os"
 	"strconv"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -14,6 +15,7 @@ import (
 
 	"github.com/weirhq/weir/chaos"
 	"github.com/weirhq/weir/coordinator"
+	"github.com/weirhq/weir/internal/model/source"
 	"github.com/weirhq/weir/internal/test/testenv"
 	"github.com/weirhq/weir/internal/test/testenv/simtime"
 	"github.com/weirhq/weir/policystore"
@@ -32,26 +34,18 @@ func schedules(standard int) int {
 
 // fault is what a test breaks on purpose, to see that the oracle notices.
 type fault struct {
-	store func(regional.Store) regional.Store
+	store func(testing.TB) regional.Store
 	share func(region string, n int, share float64) float64
 }
 
 // schedule plays half a minute of random load on a few customers of one policy, while
 // shares move, calls between regions are late or lost, and the policy and its
 // overrides change. It returns the worst over-admission.
-func schedule(t *testing.T, seed uint64, newStore func(testing.TB) regional.Store, f fault) (excess float64) {
-	simtime.Test(t, func(t *testing.T) {
-		ctx, cancel := context.WithCancel(t.Context())
-		r := rand.New(rand.NewPCG(seed, 0))
-		w := newWorld(t, 2+r.IntN(3), seed, func(tb testing.TB) regional.Store {
-			tb.Helper()
-			if f.store != nil {
-				return f.store(newStore(tb))
-			}
-			return newStore(tb)
-		})
-		w.oneWay = time.Duration(r.IntN(100)) * time.Millisecond
-		w.lose = r.Float64() * r.Float64() / 2
+func schedule(t *testing.T, seed uint64, s setup, f fault) (excess float64) {
+	r, callers := rand.New(rand.NewPCG(seed, 0)), rand.New(rand.NewPCG(seed, 4))
+	followOn(t, 2+r.IntN(3), seed, s.store, func(w *following) {
+		ctx, cancel := context.WithCancel(w.t.Context())
+		w.change(func() { w.oneWay, w.lose = time.Duration(r.IntN(100))*time.Millisecond, r.Float64()*r.Float64()/2 })
 
 		policies := policystore.New(memory.New())
 		shares := coordinator.NewMemory()
@@ -60,6 +54,7 @@ func schedule(t *testing.T, seed uint64, newStore func(testing.TB) regional.Stor
 		keys := 1 + r.IntN(3)
 		now := numbers(r)
 		oracles := make([]*chaos.Oracle, keys)
+		overdrawn, largest := make([]float64, keys), chaos.Limit{}
 		for k := range oracles {
 			oracles[k] = chaos.NewOracle(limitOf(now))
 		}
@@ -70,9 +65,10 @@ func schedule(t *testing.T, seed uint64, newStore func(testing.TB) regional.Stor
 				do(o)
 			}
 		}
-		policy := quota.Policy{ID: "p", Key: []string{"k"}, Numbers: now, OnStoreFailure: quota.Closed}
+		policy := quota.Policy{ID: "p", Key: []string{"k"}, Numbers: now}
 		policy.Enforcement = []string{quota.Exact, quota.Exact, quota.Leased}[r.IntN(3)]
 		policy.SubBuckets = []int{0, 0, 4}[r.IntN(3)]
+		s.configure(w, &policy)
 		apply := func() {
 			_, err := policies.Apply(ctx, policystore.Change{Policies: []quota.Policy{policy}})
 			require.NoError(t, err)
@@ -137,12 +133,24 @@ func schedule(t *testing.T, seed uint64, newStore func(testing.TB) regional.Stor
 				}
 				region := w.names[(where+r.IntN(1+where))%len(w.names)]
 				k, cost := r.IntN(keys), 1+r.Int64N(1+*now.Capacity/8)
+				if s.largeCosts && callers.IntN(4) == 0 {
+					cost = 1 + callers.Int64N(*now.Capacity)
+				}
+				deadline := pick(callers, s.deadlines...)
 				all.Go(func() {
+					ctx, cancel := within(deadline)
+					defer cancel()
 					a, err := w.any(region).Check(ctx, regional.Request{Attributes: map[string]string{"k": strconv.Itoa(k)}, Cost: cost})
-					if err == nil && a.Allowed {
+					// The failure mode has bounds of its own. It decides when the fixed home of a tiny bucket does not answer.
+					if err == nil && a.Allowed && a.Verdicts[0].Source != regional.ByFailure {
 						mu.Lock()
 						defer mu.Unlock()
 						oracles[k].Admit(time.Now(), float64(cost))
+						v := a.Verdicts[0]
+						largest = chaos.Limit{Capacity: max(largest.Capacity, v.Capacity), Refill: max(largest.Refill, v.Refill)}
+						if v.Source == source.Overdraft && s.overdraws() {
+							overdrawn[k] += float64(cost)
+						}
 					}
 				})
 			}
@@ -167,12 +175,47 @@ func schedule(t *testing.T, seed uint64, newStore func(testing.TB) regional.Stor
 		}
 		cancel()
 		all.Wait()
-		w.close()
-		for _, o := range oracles {
-			excess = max(excess, o.Excess())
+		for k, o := range oracles {
+			allowed := min(overdrawn[k], float64(len(w.names)-1)*largest.Capacity)
+			if s.largeCosts {
+				allowed += 9 * largest.Refill
+			}
+			excess = max(excess, o.Excess()-allowed)
+		}
+		if s.store == nil {
+			copies, central := crowdOneKey(w, callers, policy, s)
+			assert.InDelta(t, central, copies, 0.01, "schedule %d lost or made tokens: %+v", seed, s)
 		}
 	})
 	return excess
+}
+
+// crowdOneKey sends overlapping checks for a new subject whose bucket hardly refills, and loses no message.
+// It returns the tokens in all copies at rest, and what the admissions have left.
+func crowdOneKey(w *following, r *rand.Rand, p quota.Policy, s setup) (copies, central float64) {
+	capacity := 5 + r.Int64N(200)
+	p.Numbers = numbersOf(chaos.Limit{Capacity: float64(capacity), Refill: float64(capacity) / 3e7})
+	w.change(func() { w.lose = 0 })
+	w.setPolicy(p)
+	w.each(func(l *regional.Limiter) { l.SetShares(nil) })
+	var admitted atomic.Int64
+	var all sync.WaitGroup
+	for range 6 {
+		region := pick(r, w.names...)
+		for range 1 + r.IntN(6) {
+			cost, deadline := 1+r.Int64N(pick(r, 1, capacity/5, capacity/5, capacity)), pick(r, s.deadlines...)
+			all.Go(func() {
+				if a, _ := w.check(region, cost, deadline); a.Allowed {
+					admitted.Add(cost)
+				}
+			})
+			time.Sleep(time.Duration(r.IntN(5000)) * time.Microsecond)
+		}
+		time.Sleep(time.Duration(r.IntN(400)) * time.Millisecond)
+	}
+	all.Wait()
+	time.Sleep(3 * time.Second)
+	return w.tokensOf(theKey), float64(capacity - admitted.Load())
 }
 
 func numbers(r *rand.Rand) quota.Numbers {
@@ -194,15 +237,11 @@ func onScripts(tb testing.TB) regional.Store {
 
 func TestNoScheduleAdmitsMoreThanTheLimit(t *testing.T) {
 	t.Parallel()
-	for seed := range uint64(schedules(200)) {
-		newStore := inMemory
-		if seed%10 == 0 {
-			newStore = onScripts
+	eachSetup(t, 200, func(t *testing.T, seed uint64, s setup) {
+		if excess := schedule(t, seed, s, fault{}); excess > 0 {
+			t.Errorf("schedule %d admitted %.2f more than the limit: %+v", seed, excess, s)
 		}
-		if excess := schedule(t, seed, newStore, fault{}); excess > 0 {
-			t.Errorf("schedule %d admitted %.2f more than the limit", seed, excess)
-		}
-	}
+	})
 }
 
 // full ignores the region's part of a bucket, so that each region has the whole limit.
@@ -219,8 +258,8 @@ func (f full) Take(ctx context.Context, groups ...[]quota.Entry) ([][]quota.Resu
 
 func TestTheOracleNoticesFaults(t *testing.T) {
 	for name, f := range map[string]fault{
-		"buckets are not clamped to their part": {store: func(s regional.Store) regional.Store { return full{s} }},
-		"shares jump by 30 points": {share: func(region string, n int, share float64) float64 {
+		"buckets are not clamped to their part": {store: func(testing.TB) regional.Store { return full{regional.NewMemory()} }},
+		"shares jump by 30 points": {store: inMemory, share: func(region string, n int, share float64) float64 {
 			if (region == "a") == (n%2 == 0) {
 				return share + 0.3
 			}
@@ -228,7 +267,7 @@ func TestTheOracleNoticesFaults(t *testing.T) {
 		}},
 	} {
 		seed := uint64(0)
-		for seed < 1000 && schedule(t, seed, inMemory, f) <= 0 {
+		for seed < 1000 && schedule(t, seed, divided(f.store), f) <= 0 {
 			seed++
 		}
 		t.Logf("%s: schedule %d notices it", name, seed)

@@ -3,7 +3,6 @@ package regional_test
 import (
 	"fmt"
 	"maps"
-	"math"
 	"math/rand/v2"
 	"testing"
 	"time"
@@ -12,7 +11,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/weirhq/weir/chaos"
-	"github.com/weirhq/weir/internal/test/testenv/simtime"
+	"github.com/weirhq/weir/internal/model/source"
 	"github.com/weirhq/weir/quota"
 	"github.com/weirhq/weir/regional"
 )
@@ -20,9 +19,13 @@ import (
 // truthRun plays one customer and compares every answer with a central bucket
 // that is told only what the customer did.
 type truthRun struct {
-	t       *testing.T
-	w       *world
-	random  *rand.Rand
+	t *testing.T
+	w *following
+	setup
+	random, callers *rand.Rand
+	conservation    conservation
+	// owed is at least what the copies owe for overdrafts.
+	owed    float64
 	limit   chaos.Limit
 	central *chaos.Central
 	// wrong holds the first wrong answer of each kind.
@@ -55,16 +58,57 @@ func (s *truthRun) slack() float64 { return min(s.tolerance(), 0.01+60*s.limit.R
 // timing is what refills while a call is in flight.
 func (s *truthRun) timing() float64 { return 0.01 + s.limit.Refill }
 
+// check sends a check that must pass if the limit has room.
 func (s *truthRun) check(node *regional.Limiter, cost int64) regional.Verdict {
-	a, err := node.Check(s.t.Context(), regional.Request{Attributes: customer, Cost: cost})
+	if s.overdraws() {
+		return s.checkWithin(node, cost, pick(s.callers, s.deadlines...))
+	}
+	return s.checkWithin(node, cost, 0)
+}
+
+func (s *truthRun) checkWithin(node *regional.Limiter, cost int64, deadline time.Duration) regional.Verdict {
+	ctx, cancel := within(deadline)
+	defer cancel()
+	away, before := s.homes && s.w.rolesOf(customer)[node.Region[0]-'a'] == 'a', s.truth()
+	a, err := node.Check(ctx, regional.Request{Attributes: customer, Cost: cost})
 	require.NoError(s.t, err)
 	v := a.Verdicts[0]
-	if a.Allowed {
-		s.expect(s.truth() >= float64(cost)-s.timing(), "admission", "cost %d passed with %.2f left", cost, s.truth())
-		s.central.Charge(time.Now(), float64(cost))
+	if v.Source == source.Overdraft && s.overdraws() {
+		s.owed = min(s.owed+float64(cost), float64(len(s.w.names)-1)*s.limit.Capacity)
 	}
-	s.expect(math.Abs(v.Remaining-max(0, s.truth())) <= s.tolerance(), "remaining", "%.2f instead of %.2f (%s)", v.Remaining, s.truth(), v.Source)
+	if a.Allowed {
+		s.expect(s.truth() >= float64(cost)-s.timing()-s.owed, "admission", "cost %d passed with %.2f left", cost, s.truth())
+		s.central.Charge(time.Now(), float64(cost))
+	} else if s.overdraws() {
+		s.expect(before < float64(cost)+s.tolerance(), "denial", "cost %d with %.2f left (%s)", cost, before, v.Source)
+	}
+	// A home sends no reports, so a check elsewhere that cannot ask it may be told too much.
+	excess, blind := v.Remaining-max(0, s.truth()), away && deadline > 0
+	s.expect(excess >= -s.tolerance() && (blind || excess <= s.tolerance()), "remaining", "%.2f instead of %.2f (%s)", v.Remaining, s.truth(), v.Source)
 	return v
+}
+
+// rest waits for tokens in transit, and counts them all.
+func (s *truthRun) rest() {
+	time.Sleep(time.Second)
+	if s.store != nil {
+		return
+	}
+	time.Sleep(time.Second)
+	sum, debt := 0.0, 0.0
+	for _, left := range s.w.copiesOf(customer) {
+		sum, debt = sum+left, debt+max(0, -left)
+	}
+	s.owed = min(s.owed, debt)
+	s.expect(s.conservation.holds(sum, s.truth()), "conservation", "the copies hold %.2f instead of %.2f", sum, s.truth())
+}
+
+func (s *truthRun) largeCheck() {
+	s.rest()
+	cost := 1 + s.callers.Int64N(int64(s.limit.Capacity))
+	s.last = fmt.Sprintf("a cost of %d with %.2f left", cost, s.truth())
+	s.checkWithin(s.anywhere(), cost, pick(s.callers, s.deadlines...))
+	s.rest()
 }
 
 // traffic sends up to 10 checks a second, to one region or to all.
@@ -75,13 +119,13 @@ func (s *truthRun) traffic() {
 		if everywhere {
 			node = s.anywhere()
 		}
-		s.check(s.w.any(node.Region), 1)
+		s.checkWithin(s.w.any(node.Region), 1, pick(s.callers, s.deadlines...))
 		time.Sleep(gap)
 	}
 }
 
 func (s *truthRun) look() {
-	time.Sleep(time.Second)
+	s.rest()
 	a, err := s.anywhere().Check(s.t.Context(), regional.Request{Attributes: customer, Cost: 1, Look: true})
 	require.NoError(s.t, err)
 	left, truth := a.Verdicts[0].Remaining, max(0, s.truth())
@@ -90,7 +134,7 @@ func (s *truthRun) look() {
 
 // retry asks for a little more than is left, and again at the advised time.
 func (s *truthRun) retry() {
-	time.Sleep(time.Second)
+	s.rest()
 	node, cost := s.anywhere(), int64(max(0, s.truth()))+2
 	if float64(cost) > s.limit.Capacity/2 {
 		return
@@ -107,15 +151,15 @@ func (s *truthRun) retry() {
 }
 
 func (s *truthRun) settle(extra int64) {
-	time.Sleep(time.Second)
+	s.rest()
 	s.last = fmt.Sprintf("settling %d with %.2f left", extra, s.truth())
 	s.central.Charge(time.Now(), float64(extra))
 	require.NoError(s.t, s.anywhere().Settle(s.t.Context(), customer, extra))
 }
 
 func (s *truthRun) reset() {
-	time.Sleep(time.Second)
-	s.check(s.anywhere(), int64(s.limit.Capacity)) // usually leaves a cached denial
+	s.rest()
+	s.checkWithin(s.anywhere(), int64(s.limit.Capacity), 0) // usually leaves a cached denial
 	time.Sleep(250 * time.Millisecond)
 	_, err := s.anywhere().Reset(s.t.Context(), customer)
 	require.NoError(s.t, err)
@@ -127,17 +171,19 @@ func (s *truthRun) reset() {
 }
 
 // truthSchedule returns the wrong answers of one random schedule.
-func truthSchedule(t *testing.T, seed uint64, store func(testing.TB) regional.Store) (wrong map[string]string) {
+func truthSchedule(t *testing.T, seed uint64, setup setup) (wrong map[string]string) {
 	wrong = map[string]string{}
-	simtime.Test(t, func(t *testing.T) {
-		r := rand.New(rand.NewPCG(seed, 2))
-		w := newWorld(t, 2+r.IntN(4), seed, store)
-		defer w.close()
-		w.oneWay = time.Duration(r.IntN(116)) * time.Millisecond
+	r := rand.New(rand.NewPCG(seed, 2))
+	followOn(t, 2+r.IntN(4), seed, setup.store, func(w *following) {
+		w.setRoundTrip(2 * time.Duration(r.IntN(116)) * time.Millisecond)
 		capacity := 3 + r.Int64N(1<<(3+r.IntN(7)))
-		p := quota.Policy{ID: "p", Key: []string{"k"}, OnStoreFailure: quota.Closed}
-		p.Numbers = quota.Numbers{Capacity: &capacity, RefillPerSecond: float64(capacity) / []float64{60, 600, 1e8}[r.IntN(3)]}
+		if capacity < int64(len(w.names)) { // a fixed home leaves a check that cannot wait to the failure mode
+			setup.deadlines = []time.Duration{0}
+		}
+		p := quota.Policy{ID: "p", Key: []string{"k"}}
+		p.Numbers = quota.Numbers{Capacity: &capacity, RefillPerSecond: float64(capacity) / []float64{60, 600, 3e7}[r.IntN(3)]}
 		p.Enforcement, p.SubBuckets = []string{"", "", "", quota.Leased}[r.IntN(4)], []int{0, 0, 0, 4}[r.IntN(4)]
+		setup.configure(w, &p)
 		w.apply(p)
 		skew := float64(r.IntN(2)) / 2
 		w.each(func(l *regional.Limiter) {
@@ -147,9 +193,13 @@ func truthSchedule(t *testing.T, seed uint64, store func(testing.TB) regional.St
 			}
 			l.SetShares(map[string]float64{"p": share})
 		})
-		s := &truthRun{t: t, w: w, random: r, limit: limitOf(p.Numbers), central: chaos.NewCentral(limitOf(p.Numbers)), wrong: wrong, last: "the start"}
+		s := &truthRun{t: w.t, w: w, setup: setup, random: r, limit: limitOf(p.Numbers), central: chaos.NewCentral(limitOf(p.Numbers)), wrong: wrong, last: "the start"}
+		s.callers, s.conservation = rand.New(rand.NewPCG(seed, 4)), conservation{refill: p.Refill(), since: time.Now()}
 		for range 12 {
 			s.traffic()
+			if s.largeCosts && s.callers.IntN(2) == 0 {
+				s.largeCheck()
+			}
 			switch r.IntN(6) {
 			case 0:
 				s.settle(1 + r.Int64N(capacity))
@@ -166,7 +216,7 @@ func truthSchedule(t *testing.T, seed uint64, store func(testing.TB) regional.St
 			}
 		}
 		for kind := range wrong {
-			wrong[kind] += fmt.Sprintf(" (%d regions, %s, skew %v, %d at %.2f/s, %q, %d sub-buckets)", len(w.names), 2*w.oneWay, skew, capacity, p.Refill(), p.Enforcement, p.SubBuckets)
+			wrong[kind] += fmt.Sprintf(" (%d regions, %s, skew %v, %d at %.2f/s, %q, %d sub-buckets, %+v)", len(w.names), 2*w.oneWay, skew, capacity, p.Refill(), p.Enforcement, p.SubBuckets, setup)
 		}
 	})
 	return wrong
@@ -174,21 +224,17 @@ func truthSchedule(t *testing.T, seed uint64, store func(testing.TB) regional.St
 
 func TestNoScheduleGivesAWrongAnswer(t *testing.T) {
 	t.Parallel()
-	for seed := range uint64(schedules(100)) {
-		store := inMemory
-		if seed%100 == 0 {
-			store = onScripts
-		}
-		for kind, wrong := range truthSchedule(t, seed, store) {
+	eachSetup(t, 100, func(t *testing.T, seed uint64, s setup) {
+		for kind, wrong := range truthSchedule(t, seed, s) {
 			t.Errorf("schedule %d: %s: %s", seed, kind, wrong)
 		}
-	}
+	})
 }
 
 // With five regions and traffic everywhere, four parts are low at once while the fifth is full.
 func TestManyLowPartsDoNotAddUpToAWrongAnswer(t *testing.T) {
 	for _, seed := range []uint64{1279, 1553, 2113, 3365} {
-		assert.Empty(t, truthSchedule(t, seed, inMemory), "schedule %d", seed)
+		assert.Empty(t, truthSchedule(t, seed, divided(inMemory)), "schedule %d", seed)
 	}
 }
 
@@ -196,7 +242,7 @@ func TestManyLowPartsDoNotAddUpToAWrongAnswer(t *testing.T) {
 func TestTheOracleNoticesWrongAnswers(t *testing.T) {
 	wrong := map[string]string{}
 	for seed := range uint64(10) {
-		maps.Copy(wrong, truthSchedule(t, seed, func(testing.TB) regional.Store { return struct{ regional.Store }{regional.NewMemory()} }))
+		maps.Copy(wrong, truthSchedule(t, seed, divided(func(testing.TB) regional.Store { return struct{ regional.Store }{regional.NewMemory()} })))
 	}
 	assert.Contains(t, wrong, "remaining")
 }
