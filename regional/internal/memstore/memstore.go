@@ -230,9 +230,14 @@ func (r *record) take(e quota.Entry, result *quota.Result, now time.Duration) {
 	r.expires = now + e.Window
 }
 
+// refilled is what a rate per second has added since the bucket was written.
+func (r *record) refilled(refill float64, now time.Duration) float64 {
+	return (now - r.at).Seconds() * refill
+}
+
 // level is what is in the bucket now.
 func (r *record) level(capacity, refill float64, now time.Duration) float64 {
-	return min(capacity, r.tokens+(now-r.at).Seconds()*refill)
+	return min(capacity, r.tokens+r.refilled(refill, now))
 }
 
 // fill sets the level, until the bucket is full whatever happens.
@@ -249,10 +254,10 @@ func (r *record) estimateAt(e quota.Entry, now time.Duration) quota.Estimate {
 	whole, deficit := e.Capacity/e.Tracking.Share, e.Capacity-r.level(e.Capacity, e.Refill, now)
 	total := whole - deficit
 	if r.estimate.Known {
-		total = min(whole, r.estimate.Total+(now-r.at).Seconds()*e.Refill/e.Tracking.Share)
+		total = min(whole, r.estimate.Total+r.refilled(e.Refill, now)/e.Tracking.Share)
 	}
 	unreported := min(r.estimate.Unreported, max(deficit, whole-total))
-	if (now-r.at).Seconds()*e.Refill+Epsilon >= e.Capacity {
+	if r.refilled(e.Refill, now)+Epsilon >= e.Capacity {
 		unreported = max(0, unreported)
 	}
 	return quota.Estimate{Known: true, Total: total, Unreported: unreported}

@@ -9,6 +9,7 @@ import (
 
 	"github.com/weirhq/weir/internal/base/hidden"
 	"github.com/weirhq/weir/internal/model/mark"
+	"github.com/weirhq/weir/internal/model/report"
 	"github.com/weirhq/weir/quota"
 )
 
@@ -68,7 +69,7 @@ func (m *Store) checkQuotaLocked(e quota.Entry) quota.Result {
 		(!receipt.Uncompared || own.Spent == 0 || (own.Spent+cost)*100 <= q.Account.Limit)
 	stale := u.isStale(q, cost)
 	receipt.Uncompared = receipt.Uncompared || stale
-	routine := u.isRoutine(q)
+	routine := report.IsRoutine(r, u.writer) && hasTerms(r, q.Terms)
 	marks := mark.Charge{Routine: routine, Queued: routine && max(u.synced, u.reported) < own.Spent+own.Returned, Outdated: stale}
 	if !r.Empty() {
 		marks.Writer = u.writer
@@ -86,13 +87,9 @@ func (u *usageRecord) isStale(q *quota.Charge, cost int64) bool {
 	return lowers && q.Cautious && !q.Force && r.Writers[u.writer].Spent == 0 && r.Total().Spent > 0 && cost <= r.Remaining(q.Account.Limit)
 }
 
-// isRoutine is mark.Charge.Routine.
-func (u *usageRecord) isRoutine(q *quota.Charge) bool {
-	r := &u.record
-	alone := r.Total().Spent == r.Writers[u.writer].Spent
-	allCounts := r.NetGranted() == r.Granted && r.NetWaived() == r.Waived && r.Voided == 0
-	return !r.Empty() && r.Compared && r.Agreed > 0 && alone && allCounts &&
-		q.Terms.Known() && samePlans(q.Terms, r.Terms) && r.Included != nil && !r.Included.Less(q.Terms.Included())
+// hasTerms reports whether a check would change neither the record's plans nor its included amount.
+func hasTerms(r *quota.Record, t quota.Terms) bool {
+	return t.Known() && samePlans(t, r.Terms) && r.Included != nil && !r.Included.Less(t.Included())
 }
 
 func samePlans(a, b quota.Terms) bool { return slices.Equal(a.Plans, b.Plans) && a.Zone == b.Zone }

@@ -54,11 +54,10 @@ func mayBeRoutine(r *quota.Record) bool {
 	return only && r.Total().Spent > r.Agreed
 }
 
-// isRoutine reports whether the other regions can do without this region's changes to a record.
-func (k *Keeper) isRoutine(c *quota.Copy) bool {
+// needsNoSync reports whether the other regions can do without this region's changes to a record.
+func (k *Keeper) needsNoSync(c *quota.Copy) bool {
 	r := &c.Record
-	spender, only := onlySpender(r)
-	if !only || spender != c.Version.Writer || !r.Compared || r.Agreed == 0 || r.Withdrawn > 0 || !k.peers.AllowRoutine() {
+	if !report.IsRoutine(r, c.Version.Writer) || !k.peers.AllowRoutine() {
 		return false
 	}
 	account := c.Account.Under(r.Terms)
@@ -72,7 +71,7 @@ func (k *Keeper) isBehind(c *quota.Copy) bool {
 	if !k.ledger.HasLedger() {
 		return c.Unsynced
 	}
-	return c.Unreported || c.Unsynced && !k.isRoutine(c)
+	return c.Unreported || c.Unsynced && !k.needsNoSync(c)
 }
 
 func (k *Keeper) read(ctx context.Context, jobs []job) []report.Result[quota.Copy] {
@@ -95,7 +94,7 @@ func (k *Keeper) reportRoutine(ctx context.Context, jobs []job) {
 				k.routine.dropped(&jobs[i])
 			}
 		case !k.isBehind(c):
-		case !k.isRoutine(c):
+		case !k.needsNoSync(c):
 			j.urgent = true
 			k.syncs.add(j)
 		default:

@@ -63,7 +63,7 @@ func (k *Keeper) scan() {
 // readAgainLater queues routine usage that is so recent that a node's job for it may not be due yet, and reports whether it did.
 // The scan would otherwise report it a second time.
 func (k *Keeper) readAgainLater(c *quota.Copy) bool {
-	return time.Since(c.Record.Terms.At) < syncDelay+reportEvery && k.isRoutine(c) && k.routine.add(jobFor(c.Account, false))
+	return time.Since(c.Record.Terms.At) < syncDelay+reportEvery && k.needsNoSync(c) && k.routine.add(jobFor(c.Account, false))
 }
 
 // requeue takes over the records that a scan found, and reports whether it had room for all. Routine usage
@@ -72,7 +72,7 @@ func (k *Keeper) requeue(ctx context.Context, copies []quota.Copy) (kept bool) {
 	var routine []job
 	kept = true
 	for i := range copies {
-		if c := &copies[i]; k.isRoutine(c) {
+		if c := &copies[i]; k.needsNoSync(c) {
 			routine = append(routine, routineJob(c, c.Record.Terms.At))
 		} else {
 			kept = k.syncs.retry(jobFor(c.Account, false)) && kept
