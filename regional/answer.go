@@ -80,10 +80,10 @@ func (l *Limiter) answer(k *check, result outcome) Answer {
 	if k.Look {
 		a.Parts = map[string][]Part{}
 	} else {
-		l.followLateCalls(k, result)
+		l.late.follow(k, result)
 	}
 	if a.Allowed && !k.Look {
-		l.addReceipt(k, result, &a)
+		l.receipts.addTo(k, result, &a)
 	}
 	for i := range k.charges {
 		c := &k.charges[i]
@@ -93,7 +93,7 @@ func (l *Limiter) answer(k *check, result outcome) Answer {
 		if c.coveredBy != nil {
 			followMeter(c)
 		} else if c.entry.Quota != nil && !k.Look {
-			l.concludeQuota(c, result)
+			l.quotas.conclude(c, result)
 		} else if final, ok := c.counter.(committer); ok && c.state == charged && !k.Look {
 			final.commit(l, c)
 		}

@@ -6,10 +6,10 @@ import (
 )
 
 // blockOf returns the longest block on an identified request or on any of its customers, or nil.
-func (l *Limiter) blockOf(k *check) *block.Block {
-	longest := l.Blocks.Match(k.Attributes, k.at)
+func (pl *planner) blockOf(k *check) *block.Block {
+	longest := pl.config.Blocks.Match(k.Attributes, k.at)
 	for i := range k.others {
-		longest = block.Longer(longest, l.Blocks.Match(k.others[i].attributes, k.at))
+		longest = block.Longer(longest, pl.config.Blocks.Match(k.others[i].attributes, k.at))
 	}
 	return longest
 }

@@ -12,6 +12,7 @@ import (
 	"github.com/weirhq/weir/internal/model/take"
 	"github.com/weirhq/weir/quota"
 	"github.com/weirhq/weir/regional/internal/cluster"
+	"github.com/weirhq/weir/regional/internal/memstore"
 	"github.com/weirhq/weir/regional/internal/tokens"
 )
 
@@ -72,16 +73,28 @@ func inState(charges []*charge, s state) []*charge {
 	return slices.DeleteFunc(slices.Clone(charges), func(c *charge) bool { return c.state != s })
 }
 
+// charger takes and returns charges on their routes, and applies onStoreFailure where a route fails.
+type charger struct {
+	self       *cluster.Self
+	algorithms algorithms
+	stores     *regionStores
+	lineMemory *lineMemory
+	local      *memstore.Store
+	tokens     *tokens.Bank
+	work       *background.Group
+	simulated  bool
+}
+
 // chargePending tries to take every pending charge.
-func (l *Limiter) chargePending(ctx context.Context, charges []*charge) {
+func (ch *charger) chargePending(ctx context.Context, charges []*charge) {
 	for _, c := range charges {
 		if c.state == pending && c.route == viaLease {
-			l.chargeLease(ctx, c)
+			ch.chargeLease(ctx, c)
 		}
 	}
-	l.chargeStore(ctx, appendGroups(nil, charges, viaStore))
+	ch.chargeStore(ctx, appendGroups(nil, charges, viaStore))
 	if groups := appendGroups(nil, charges, viaHome); len(groups) > 0 {
-		background.Parallel(groups, func(_ int, group []*charge) { l.chargeHome(ctx, group) })
+		background.Parallel(groups, func(_ int, group []*charge) { ch.chargeHome(ctx, group) })
 	}
 }
 
@@ -106,7 +119,7 @@ func appendGroups(groups [][]*charge, charges []*charge, r route) [][]*charge {
 }
 
 // chargeStore sends groups to this region's store in one call.
-func (l *Limiter) chargeStore(ctx context.Context, groups [][]*charge) {
+func (ch *charger) chargeStore(ctx context.Context, groups [][]*charge) {
 	if len(groups) == 0 {
 		return
 	}
@@ -119,23 +132,23 @@ func (l *Limiter) chargeStore(ctx context.Context, groups [][]*charge) {
 	if len(flat) > len(groups) {
 		ctx = take.Divisible(ctx)
 	}
-	results, err := l.takeFromStore(ctx, groups, entries)
+	results, err := ch.algorithms.takeFromStore(ctx, groups, entries)
 	for i, group := range groups {
 		if results[i] != nil {
-			l.recordResults(group, results[i], ByStore)
+			ch.recordResults(group, results[i], ByStore)
 		} else if each, ok := errors.AsType[quota.GroupErrors](err); ok && len(each) == len(groups) {
-			l.groupFailed(ctx, group, each[i])
+			ch.groupFailed(ctx, group, each[i])
 		} else {
-			l.groupFailed(ctx, group, err)
+			ch.groupFailed(ctx, group, err)
 		}
 	}
 }
 
 // groupFailed has the failure mode decide a group, unless its charges can be taken one by one.
-func (l *Limiter) groupFailed(ctx context.Context, group []*charge, err error) {
+func (ch *charger) groupFailed(ctx context.Context, group []*charge, err error) {
 	if len(group) == 1 || !errors.Is(err, take.ErrMigrating) {
 		noteLateCall(group, err)
-		l.fallBack(ctx, group, err)
+		ch.fallBack(ctx, group, err)
 		return
 	}
 	singles := make([][]*charge, len(group))
@@ -148,35 +161,35 @@ func (l *Limiter) groupFailed(ctx context.Context, group []*charge, err error) {
 		}
 	}
 	if group[0].route == viaHome {
-		background.Parallel(singles, func(_ int, single []*charge) { l.chargeHome(ctx, single) })
+		background.Parallel(singles, func(_ int, single []*charge) { ch.chargeHome(ctx, single) })
 	} else {
-		l.chargeStore(ctx, singles)
+		ch.chargeStore(ctx, singles)
 	}
 }
 
 // chargeLease decides a charge from the tokens that this node took ahead.
-func (l *Limiter) chargeLease(ctx context.Context, c *charge) {
-	result, err := l.tokens.TakeLeased(ctx, &c.Placed, c.entry.Cost)
+func (ch *charger) chargeLease(ctx context.Context, c *charge) {
+	result, err := ch.tokens.TakeLeased(ctx, &c.Placed, c.entry.Cost)
 	if err != nil {
-		l.fallBack(ctx, []*charge{c}, err)
+		ch.fallBack(ctx, []*charge{c}, err)
 		return
 	}
-	l.recordResults([]*charge{c}, []quota.Result{result}, ByLease)
+	ch.recordResults([]*charge{c}, []quota.Result{result}, ByLease)
 	if c.state == denied {
 		c.wait = max(c.wait, tokens.LeaseTime) // a dry lease does not see the refill earlier
 	}
 }
 
 // chargeHome sends a group to its home region.
-func (l *Limiter) chargeHome(ctx context.Context, group []*charge) {
+func (ch *charger) chargeHome(ctx context.Context, group []*charge) {
 	waiting, cancel := context.WithTimeout(ctx, cmp.Or(cluster.BorrowWait(group[0].Policy), quota.DefaultBorrowWait))
 	defer cancel()
-	results, err := l.takeIn(waiting, group[0].Region, appendEntries(nil, group)...)
+	results, err := ch.stores.takeIn(waiting, group[0].Region, appendEntries(nil, group)...)
 	if err != nil {
-		l.groupFailed(ctx, group, err)
+		ch.groupFailed(ctx, group, err)
 		return
 	}
-	l.recordResults(group, results, ByHome)
+	ch.recordResults(group, results, ByHome)
 }
 
 func appendEntries(entries []quota.Entry, group []*charge) []quota.Entry {
@@ -187,7 +200,7 @@ func appendEntries(entries []quota.Entry, group []*charge) []quota.Entry {
 }
 
 // recordResults moves the charges of a group to the states that their results imply.
-func (l *Limiter) recordResults(group []*charge, results []quota.Result, source string) {
+func (ch *charger) recordResults(group []*charge, results []quota.Result, source string) {
 	taken := !slices.ContainsFunc(results, func(r quota.Result) bool { return !r.OK })
 	for i, c := range group {
 		r := &results[i]
@@ -200,6 +213,6 @@ func (l *Limiter) recordResults(group []*charge, results []quota.Result, source 
 		default:
 			c.state = fits
 		}
-		c.counter.interpret(l, c, *r)
+		ch.algorithms.interpret(c, *r)
 	}
 }

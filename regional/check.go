@@ -89,7 +89,7 @@ func (l *Limiter) Check(ctx context.Context, r Request) (a Answer, err error) {
 // CheckAll decides each request by itself, but calls the store once for all of them.
 // Requests that need another region do not delay the others.
 func (l *Limiter) CheckAll(ctx context.Context, requests []Request, answer func(i int, a Answer)) error {
-	index, err := l.ready()
+	index, err := l.planner.ready()
 	if err != nil {
 		return err
 	}
@@ -101,12 +101,12 @@ func (l *Limiter) CheckAll(ctx context.Context, requests []Request, answer func(
 	for i, r := range requests {
 		k := &checks[i]
 		*k = check{Request: r, at: now, revision: index.Set().Revision, charges: k.charges, enforced: k.enforced, resolved: k.resolved}
-		l.identify(k)
+		l.planner.identify(k)
 		var limits []quota.Limit
-		if k.block = l.blockOf(k); k.block == nil || k.Look {
+		if k.block = l.planner.blockOf(k); k.block == nil || k.Look {
 			limits = k.match(index)
 		}
-		l.planCheck(k, limits)
+		l.planner.planCheck(k, limits)
 		if !k.Look {
 			k.addDemand(&l.demand)
 			groups = k.firstGroups(groups)
@@ -117,7 +117,7 @@ func (l *Limiter) CheckAll(ctx context.Context, requests []Request, answer func(
 		l.metrics.Refused.Inc()
 		return quota.ErrOverloaded
 	}
-	l.chargeStore(ctx, groups)
+	l.charger.chargeStore(ctx, groups)
 	l.storeCalls.Add(-1)
 
 	var open []int
@@ -158,17 +158,17 @@ func (l *Limiter) finish(ctx context.Context, k *check) outcome {
 	if k.Look {
 		return l.look(ctx, k)
 	}
-	if k.claim != nil && !l.awaitClaim(ctx, k) {
-		l.leaveToRetry(ctx, k)
+	if k.claim != nil && !l.claims.await(ctx, k) {
+		l.claims.leaveToRetry(ctx, k)
 		return rejected
 	}
 	result := l.decide(ctx, k, k.enforced, k.marker)
 	if len(k.line) > 0 {
-		result = l.joinLine(ctx, k, result)
+		result = l.lines.join(ctx, k, result)
 	}
-	l.endClaim(ctx, k, result)
+	l.claims.end(ctx, k, result)
 	if result == admitted {
-		l.noteOverflows(ctx, k.enforced)
+		l.quotas.noteOverflows(ctx, k.enforced)
 		background.Parallel(k.shadows, func(_ int, c *charge) {
 			ctx, cancel := context.WithTimeout(ctx, k.at.Add(cmp.Or(cluster.BorrowWait(c.Policy), quota.DefaultBorrowWait)).Sub(l.now()))
 			defer cancel()
@@ -182,16 +182,16 @@ func (l *Limiter) finish(ctx context.Context, k *check) outcome {
 func (l *Limiter) decide(ctx context.Context, k *check, charges []*charge, marker *charge) outcome {
 	for {
 		if marker != nil && marker.state == pending && marker.entry.Note != "" {
-			marker.entry.Note = l.receiptOf(k)
+			marker.entry.Note = l.receipts.of(k)
 		}
-		l.chargePending(ctx, charges)
+		l.charger.chargePending(ctx, charges)
 		moveToOverflows(charges)
 		switch {
-		case marker != nil && (marker.state == denied || anyIn(charges, denied) && l.passedMeanwhile(ctx, k)):
-			l.undo(ctx, charges, repeated)
+		case marker != nil && (marker.state == denied || anyIn(charges, denied) && l.claims.passedMeanwhile(ctx, k)):
+			l.charger.undo(ctx, charges, repeated)
 			return repeated
 		case anyIn(charges, denied):
-			l.undo(ctx, charges, rejected)
+			l.charger.undo(ctx, charges, rejected)
 			denyWithOverflows(charges)
 			return rejected
 		case anyIn(charges, short):

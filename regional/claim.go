@@ -54,8 +54,14 @@ func (k *check) firstGroups(groups [][]*charge) [][]*charge {
 	return appendGroups(groups, k.enforced, viaStore)
 }
 
-// awaitClaim waits until no other check with this request id is in flight. It reports false if the caller cannot wait so long.
-func (l *Limiter) awaitClaim(ctx context.Context, k *check) bool {
+// idClaims makes the checks with one request id take turns.
+type idClaims struct {
+	stores  *regionStores
+	charger *charger
+}
+
+// await waits until no other check with this request id is in flight. It reports false if the caller cannot wait so long.
+func (ic *idClaims) await(ctx context.Context, k *check) bool {
 	claim := k.claim
 	if claim.slot.state == pending {
 		if m := k.marker; m.state == denied || m.state == charged && !onlyRead(m) || m.source == ByFailure { // the first call has decided
@@ -64,13 +70,13 @@ func (l *Limiter) awaitClaim(ctx context.Context, k *check) bool {
 		if slices.ContainsFunc(k.enforced, func(c *charge) bool { return c.state == denied && !c.overflows() }) {
 			claim.slot.entry.Cost = 0 // it will charge nothing
 		}
-		l.chargeStore(ctx, [][]*charge{claim.request()})
+		ic.charger.chargeStore(ctx, [][]*charge{claim.request()})
 	}
 	for !k.adoptMarker() && claim.slot.state == denied {
 		if !background.Sleep(ctx, claimPause) {
 			return false
 		}
-		l.chargeStore(ctx, [][]*charge{claim.request()})
+		ic.charger.chargeStore(ctx, [][]*charge{claim.request()})
 	}
 	return true
 }
@@ -84,29 +90,29 @@ func (k *check) adoptMarker() (found bool) {
 }
 
 // passedMeanwhile reports whether one script has admitted a retry of a check that holds the claim.
-func (l *Limiter) passedMeanwhile(ctx context.Context, k *check) bool {
+func (ic *idClaims) passedMeanwhile(ctx context.Context, k *check) bool {
 	if !k.claim.held() {
 		return false
 	}
 	k.claim.read.state = pending
-	l.chargeStore(ctx, [][]*charge{{&k.claim.read}})
+	ic.charger.chargeStore(ctx, [][]*charge{{&k.claim.read}})
 	return k.adoptMarker()
 }
 
 func (c *idClaim) held() bool { return c != nil && c.slot.state == charged && c.slot.entry.Cost > 0 }
 
-// endClaim lets a retry of a denied check go on. After an admitted check, retries find its marker.
-func (l *Limiter) endClaim(ctx context.Context, k *check, result outcome) {
+// end lets a retry of a denied check go on. After an admitted check, retries find its marker.
+func (ic *idClaims) end(ctx context.Context, k *check, result outcome) {
 	if result == rejected && k.claim.held() {
 		ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), cluster.PeerTimeout(nil))
 		defer cancel()
-		_ = l.Store.Give(ctx, k.claim.slot.entry.Key, k.claim.slot.entry.Member) // it ends by itself
+		_ = ic.stores.removeHere(ctx, []quota.Entry{k.claim.slot.entry}) // it ends by itself
 	}
 }
 
 // leaveToRetry denies a check whose caller cannot wait for an earlier one with the same id.
-func (l *Limiter) leaveToRetry(ctx context.Context, k *check) {
-	l.undo(ctx, inState(k.enforced, charged), rejected) // a migrating slot takes them one by one
+func (ic *idClaims) leaveToRetry(ctx context.Context, k *check) {
+	ic.charger.undo(ctx, inState(k.enforced, charged), rejected) // a migrating slot takes them one by one
 	for _, c := range slices.Concat(k.enforced, k.line) {
 		switch {
 		case c.state == reserved:

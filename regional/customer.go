@@ -27,36 +27,36 @@ type otherCustomer struct {
 }
 
 // ready returns the policies in force, or why the node cannot decide yet.
-func (l *Limiter) ready() (*quota.Index, error) {
-	index := l.Index()
+func (pl *planner) ready() (*quota.Index, error) {
+	index := pl.index()
 	switch {
 	case index == nil:
 		return nil, errNoPolicies
-	case !l.Customers.Loaded():
+	case !pl.config.Customers.Loaded():
 		return nil, errNoCustomers
 	}
 	return index, nil
 }
 
 // identify is the step before matching. It replaces k.Attributes with those that policies see.
-func (l *Limiter) identify(k *check) {
-	if l.Customers != nil {
+func (pl *planner) identify(k *check) {
+	if pl.config.Customers != nil {
 		var few [1]lookup.Match
-		k.identifyAs(l.Customers.Identify(few[:0], k.Attributes, k.at))
+		k.identifyAs(pl.config.Customers.Identify(few[:0], k.Attributes, k.at))
 	}
 }
 
 // identifyAsChecked is identify for the correction of a check that was counted for a customer, or
 // for none if id is empty. The check's key may have been added, moved or removed since.
-func (l *Limiter) identifyAsChecked(k *check, id string) {
-	if l.Customers == nil {
+func (pl *planner) identifyAsChecked(k *check, id string) {
+	if pl.config.Customers == nil {
 		return
 	}
 	var found []lookup.Match
 	if id != "" {
-		found = l.Customers.Identify(nil, k.Attributes, k.at)
+		found = pl.config.Customers.Identify(nil, k.Attributes, k.at)
 		if len(found) == 0 || found[0].ID != id {
-			customer, _ := l.Customers.Customer(id)
+			customer, _ := pl.config.Customers.Customer(id)
 			customer.ID = id // also of a deleted one, whose usage is kept
 			// The first key that was known then cannot have counted for anybody else.
 			found = append([]lookup.Match{customer}, found[min(1, len(found)):]...)

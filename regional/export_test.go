@@ -14,9 +14,9 @@ func (l *Limiter) SpendLeased(b *testing.B) {
 	limit := quota.Limit{Policy: &quota.Policy{ID: "p"}, Key: "rl:{k}:p", Capacity: 1e12, Refill: 1e12}
 	b.RunParallel(func(pb *testing.PB) {
 		var c charge
-		l.planCharge(&c, &limit, &check{Request: Request{Cost: 1}})
+		l.planner.planCharge(&c, &limit, &check{Request: Request{Cost: 1}})
 		for pb.Next() {
-			l.chargeLease(b.Context(), &c)
+			l.charger.chargeLease(b.Context(), &c)
 		}
 	})
 }

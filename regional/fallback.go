@@ -10,7 +10,7 @@ import (
 )
 
 // fallBack decides a group whose store did not answer, as each policy's onStoreFailure says.
-func (l *Limiter) fallBack(ctx context.Context, group []*charge, failure error) {
+func (ch *charger) fallBack(ctx context.Context, group []*charge, failure error) {
 	results := make([]quota.Result, len(group))
 	var entries []quota.Entry
 	var local []int
@@ -21,33 +21,37 @@ func (l *Limiter) fallBack(ctx context.Context, group []*charge, failure error) 
 		case quota.Closed:
 			results[i], closed = quota.Result{Wait: cluster.FailureWait}, true
 		case quota.Local:
-			l.continueLine(ctx, c)
-			entries, local = append(entries, l.localEntry(c)), append(local, i)
+			ch.continueLine(ctx, c)
+			entries, local = append(entries, ch.localEntry(c)), append(local, i)
 		}
 	}
 	if !closed && len(entries) > 0 {
-		decided, _ := l.local.Take(ctx, entries) // memory does not fail
+		decided, _ := ch.local.Take(ctx, entries) // memory does not fail
 		for i, r := range decided[0] {
 			results[local[i]] = r
 		}
 	}
-	l.recordResults(group, results, ByFailure)
+	ch.recordResults(group, results, ByFailure)
 }
 
 // lookWithoutStore predicts what the failure mode would decide.
-func (l *Limiter) lookWithoutStore(ctx context.Context, c *charge, failure error) {
+func (ch *charger) lookWithoutStore(ctx context.Context, c *charge, failure error) {
 	free := *c
 	free.entry.Cost = 0
-	l.fallBack(ctx, []*charge{&free}, failure)
+	ch.fallBack(ctx, []*charge{&free}, failure)
 	c.state, c.source, c.remaining, c.wait = fits, ByFailure, min(c.Capacity, free.remaining), free.wait
 	if free.state != charged {
 		c.state = denied
 	}
 }
 
+func (l *Limiter) lookWithoutStore(ctx context.Context, c *charge, failure error) {
+	l.charger.lookWithoutStore(ctx, c, failure)
+}
+
 // localEntry scales a charge to this node's local part, which holds at least one token.
-func (l *Limiter) localEntry(c *charge) quota.Entry {
-	share := l.self.LocalShare(&c.Placement)
+func (ch *charger) localEntry(c *charge) quota.Entry {
+	share := ch.self.LocalShare(&c.Placement)
 	return quota.Entry{
 		Key: c.Key, Capacity: max(min(1, c.Capacity), share*c.Capacity), Refill: share * c.Refill,
 		Window: c.Window, Cost: c.entry.Cost, Member: c.entry.Member, MaxWait: c.entry.MaxWait,
@@ -55,23 +59,23 @@ func (l *Limiter) localEntry(c *charge) quota.Entry {
 }
 
 // continueLine has the node's local part of a bucket start behind the turns that the node has handed out.
-func (l *Limiter) continueLine(ctx context.Context, c *charge) {
+func (ch *charger) continueLine(ctx context.Context, c *charge) {
 	if c.Policy.MaxWait == 0 {
 		return
 	}
-	if debt := time.Until(l.lines.paidAt(c.Key)); debt > 0 {
-		e := l.localEntry(c)
-		_, _, _ = l.local.Lend(ctx, quota.Loan{Key: e.Key, Capacity: e.Capacity, Refill: e.Refill, Want: math.Inf(1), Keep: -debt.Seconds() * e.Refill})
+	if debt := time.Until(ch.lineMemory.paidAt(c.Key)); debt > 0 {
+		e := ch.localEntry(c)
+		_, _, _ = ch.local.Lend(ctx, quota.Loan{Key: e.Key, Capacity: e.Capacity, Refill: e.Refill, Want: math.Inf(1), Keep: -debt.Seconds() * e.Refill})
 	}
 }
 
-func (l *Limiter) undoLocal(ctx context.Context, c *charge) {
+func (ch *charger) undoLocal(ctx context.Context, c *charge) {
 	if c.onFailure != quota.Local {
 		return
 	}
-	if e := l.localEntry(c); e.Window > 0 {
-		_ = l.local.Give(ctx, e.Key, e.Member)
+	if e := ch.localEntry(c); e.Window > 0 {
+		_ = ch.local.Give(ctx, e.Key, e.Member)
 	} else {
-		_, _, _ = l.local.Lend(ctx, quota.Loan{Key: e.Key, Capacity: e.Capacity, Refill: e.Refill, Want: -e.Cost, NotIntoDebt: c.Policy.MaxWait > 0})
+		_, _, _ = ch.local.Lend(ctx, quota.Loan{Key: e.Key, Capacity: e.Capacity, Refill: e.Refill, Want: -e.Cost, NotIntoDebt: c.Policy.MaxWait > 0})
 	}
 }

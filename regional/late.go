@@ -5,8 +5,11 @@ import (
 	"errors"
 	"slices"
 
+	"github.com/weirhq/weir/internal/base/background"
 	"github.com/weirhq/weir/internal/model/take"
 	"github.com/weirhq/weir/quota"
+	"github.com/weirhq/weir/regional/internal/observe"
+	"github.com/weirhq/weir/regional/internal/records"
 )
 
 // A store that answers too late has usually taken the costs, while the failure mode decided the check.
@@ -31,20 +34,28 @@ func (c *charge) awaitsLateReply() bool {
 	return len(c.late) > 0 && errors.Is(c.failure, c.late[len(c.late)-1].timeout)
 }
 
-// followLateCalls waits in the background for the late calls of a check that has its answer.
+// lateCalls corrects the stores when their replies arrive.
+type lateCalls struct {
+	charger *charger
+	records *records.Keeper
+	work    *background.Group
+	metrics *observe.Metrics
+}
+
+// follow waits in the background for the late calls of a check that has its answer.
 // A repeat may have found the marker of its own late call, whose charges must then stay.
-func (l *Limiter) followLateCalls(k *check, result outcome) {
+func (lc *lateCalls) follow(k *check, result outcome) {
 	for _, charges := range [...][]*charge{k.enforced, k.shadows, k.line} {
 		for _, c := range charges {
 			if len(c.late) > 0 && result != repeated {
 				copied := *c
-				l.work.Go(func() { l.correctLateCalls(&copied, result) })
+				lc.work.Go(func() { lc.correct(&copied, result) })
 			}
 		}
 	}
 }
 
-func (l *Limiter) correctLateCalls(c *charge, result outcome) {
+func (lc *lateCalls) correct(c *charge, result outcome) {
 	reliedOnLast := result == admitted && c.state == charged && c.source == ByFailure && c.awaitsLateReply()
 	for i, call := range c.late {
 		results, err := call.timeout.Await()
@@ -55,14 +66,14 @@ func (l *Limiter) correctLateCalls(c *charge, result outcome) {
 		case call.cost == 0:
 		case q == nil && taken && result == rejected:
 			c.source, c.entry.Cost = ByStore, call.cost
-			l.undoCharge(context.Background(), *c)
+			lc.charger.undoCharge(context.Background(), *c)
 		case q == nil:
 		case !known:
-			l.metrics.UnknownOutcomes.Inc()
+			lc.metrics.UnknownOutcomes.Inc()
 		case taken && !relied:
-			l.records.Undo(context.Background(), q.Account, int64(call.cost))
+			lc.records.Undo(context.Background(), q.Account, int64(call.cost))
 		case relied && !taken:
-			l.records.Hold(q.Account, q.Terms, int64(call.cost))
+			lc.records.Hold(q.Account, q.Terms, int64(call.cost))
 		}
 	}
 }

@@ -55,9 +55,18 @@ type Limiter struct {
 	work       *background.Group
 	simulated  *SimulatedMemory // the store, if it is one
 
-	lines   lineMemory
 	tokens  *tokens.Bank
 	records *records.Keeper
+
+	stores      *regionStores
+	receipts    *receipts
+	planner     *planner
+	charger     *charger
+	claims      *idClaims
+	late        *lateCalls
+	quotas      *quotaStages
+	lines       *lines
+	corrections *corrections
 
 	metrics *observe.Metrics
 	denials *observe.Denials
@@ -97,10 +106,34 @@ func New(c Config) *Limiter {
 		ledger.TellBacklog(l.records.Backlog)
 	}
 	l.simulated, _ = c.Store.(*SimulatedMemory)
+	l.connectStages()
 	l.traffic = observe.NewTraffic(l.metrics)
 	l.denials = observe.NewDenials(l.work, c.Region)
 	l.metrics.Watch(observe.Node{Policy: l.policy, Skipped: l.skipped, Lag: l.records.Lag})
 	return l
+}
+
+// connectStages builds the stages of checks and corrections. Each uses only those above it.
+func (l *Limiter) connectStages() {
+	memory := &lineMemory{}
+	l.stores = &regionStores{self: &l.self, store: &l.store, peers: &l.peers, tokens: l.tokens, metrics: l.metrics}
+	l.receipts = &receipts{self: &l.self, peers: &l.peers}
+	l.planner = &planner{
+		self: &l.self, config: &l.Config, index: l.Index, algorithms: algorithms{l},
+		receipts: l.receipts, records: l.records, metrics: l.metrics,
+	}
+	l.charger = &charger{
+		self: &l.self, algorithms: algorithms{l}, stores: l.stores, lineMemory: memory,
+		local: l.local, tokens: l.tokens, work: l.work, simulated: l.simulated != nil,
+	}
+	l.claims = &idClaims{stores: l.stores, charger: l.charger}
+	l.late = &lateCalls{charger: l.charger, records: l.records, work: l.work, metrics: l.metrics}
+	l.quotas = &quotaStages{self: &l.self, now: l.now, charger: l.charger, records: l.records, metrics: l.metrics}
+	l.lines = &lines{planner: l.planner, charger: l.charger, lineMemory: memory, tokens: l.tokens, work: l.work, metrics: l.metrics}
+	l.corrections = &corrections{
+		self: &l.self, peers: &l.peers, remote: recordAdapter{l}, algorithms: algorithms{l},
+		stores: l.stores, planner: l.planner, tokens: l.tokens, records: l.records, work: l.work,
+	}
 }
 
 // Close returns leases, sends unsynced usage and waits for background work. No check may follow.

@@ -10,6 +10,8 @@ import (
 	"github.com/weirhq/weir/quota"
 	"github.com/weirhq/weir/regional/internal/cluster"
 	"github.com/weirhq/weir/regional/internal/memstore"
+	"github.com/weirhq/weir/regional/internal/observe"
+	"github.com/weirhq/weir/regional/internal/tokens"
 )
 
 // planLine lets a check wait for the buckets that have a maxWait. They move from k.enforced to
@@ -41,33 +43,43 @@ type lineGroup struct {
 	sent, turn time.Time
 }
 
-// joinLine completes the decision of a check whose other limits had the given result.
-func (l *Limiter) joinLine(ctx context.Context, k *check, result outcome) outcome {
+// lines gives checks their turns in buckets with a maxWait.
+type lines struct {
+	planner    *planner
+	charger    *charger
+	lineMemory *lineMemory
+	tokens     *tokens.Bank
+	work       *background.Group
+	metrics    *observe.Metrics
+}
+
+// join completes the decision of a check whose other limits had the given result.
+func (ls *lines) join(ctx context.Context, k *check, result outcome) outcome {
 	var groups []*lineGroup
 	for _, buckets := range appendGroups(appendGroups(nil, k.line, viaStore), k.line, viaHome) {
 		groups = append(groups, newLineGroup(k, buckets))
 	}
 	if result == rejected || len(groups) > 1 {
-		background.Parallel(groups, func(_ int, g *lineGroup) { l.chargeLine(ctx, g, g.blocker()) })
+		background.Parallel(groups, func(_ int, g *lineGroup) { ls.askTurn(ctx, g, g.blocker()) })
 	}
 	if result == rejected {
 		return rejected
 	}
 	if !anyIn(k.line, denied) {
-		background.Parallel(groups, func(_ int, g *lineGroup) { l.chargeLine(ctx, g) })
+		background.Parallel(groups, func(_ int, g *lineGroup) { ls.askTurn(ctx, g) })
 	}
 	if anyIn(k.line, denied) {
-		l.undo(ctx, k.enforced, rejected)
+		ls.charger.undo(ctx, k.enforced, rejected)
 		for _, g := range groups {
-			l.undo(ctx, g.charges(), rejected)
+			ls.charger.undo(ctx, g.charges(), rejected)
 		}
 		return rejected
 	}
 	for _, g := range groups {
-		l.rememberTurn(k, g)
+		ls.rememberTurn(k, g)
 	}
 	k.turn = slices.MaxFunc(groups, func(a, b *lineGroup) int { return a.turn.Compare(b.turn) }).turn
-	l.metrics.Waits.Observe(k.wait().Seconds())
+	ls.metrics.Waits.Observe(k.wait().Seconds())
 	return result
 }
 
@@ -99,19 +111,19 @@ func (g *lineGroup) charges() []*charge {
 	return append(slices.Clip(g.buckets), g.ticket)
 }
 
-// chargeLine asks for a group's turn. A repeated check gets the turn of the first.
-func (l *Limiter) chargeLine(ctx context.Context, g *lineGroup, extra ...*charge) {
+// askTurn asks for a group's turn. A repeated check gets the turn of the first.
+func (ls *lines) askTurn(ctx context.Context, g *lineGroup, extra ...*charge) {
 	charges, paidAt := slices.Concat(g.charges(), extra), make([]time.Time, len(g.buckets))
 	for _, c := range charges {
 		c.state = pending
 	}
 	for i, c := range g.buckets {
-		paidAt[i] = l.lines.paidAt(c.Key)
+		paidAt[i] = ls.lineMemory.paidAt(c.Key)
 	}
 	g.sent = time.Now()
-	l.chargePending(ctx, charges)
+	ls.charger.chargePending(ctx, charges)
 	for i, c := range g.buckets {
-		l.denyIfLost(c, paidAt[i])
+		ls.denyIfLost(c, paidAt[i])
 	}
 	wait := untilTurn(g.buckets)
 	if t := g.ticket; t != nil && t.state == denied {

@@ -69,25 +69,25 @@ func (m *lineMemory) update(key string, change func(*knownLine)) {
 }
 
 // untilPaid is the time from a charge until its bucket's level passes 0.
-func (l *Limiter) untilPaid(c *charge) time.Duration {
+func (ls *lines) untilPaid(c *charge) time.Duration {
 	refill := c.Refill
 	if c.source == ByFailure {
-		refill = l.localEntry(c).Refill
+		refill = ls.charger.localEntry(c).Refill
 	}
 	return time.Duration(max(-1e9, min(1e9, -c.remaining/refill)) * float64(time.Second))
 }
 
 // denyIfLost denies a charge whose bucket lacks a debt that was known before, since its turn is taken.
-func (l *Limiter) denyIfLost(c *charge, paidAt time.Time) {
-	if c.state == charged && c.source != ByFailure && max(0, l.untilPaid(c))+clockSlack < time.Until(paidAt) {
+func (ls *lines) denyIfLost(c *charge, paidAt time.Time) {
+	if c.state == charged && c.source != ByFailure && max(0, ls.untilPaid(c))+clockSlack < time.Until(paidAt) {
 		c.state, c.wait, c.remaining = denied, cluster.FailureWait, 0
-		l.lines.update(c.Key, func(line *knownLine) { line.stored = false })
+		ls.lineMemory.update(c.Key, func(line *knownLine) { line.stored = false })
 	}
 }
 
 // rememberTurn notes the buckets of an admitted check that has to wait.
-func (l *Limiter) rememberTurn(k *check, g *lineGroup) {
-	m := &l.lines
+func (ls *lines) rememberTurn(k *check, g *lineGroup) {
+	m := ls.lineMemory
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	for _, c := range g.buckets {
@@ -95,7 +95,7 @@ func (l *Limiter) rememberTurn(k *check, g *lineGroup) {
 		if c.state != charged || c.untilTurn == 0 || !known && len(m.lines) >= maxLines {
 			continue
 		}
-		if paidAt := g.sent.Add(l.untilPaid(c)); paidAt.After(line.paidAt) {
+		if paidAt := g.sent.Add(ls.untilPaid(c)); paidAt.After(line.paidAt) {
 			_, attributes := k.customerOf(&c.Limit)
 			line.policy, line.attributes = c.Policy.ID, maps.Clone(attributes)
 			line.paidAt, line.stored, line.place = paidAt, c.source != ByFailure, placeOfLine(c)
@@ -110,13 +110,13 @@ func (l *Limiter) rememberTurn(k *check, g *lineGroup) {
 	}
 	if len(m.lines) > 0 && !m.reviewing {
 		m.reviewing = true
-		l.work.After(reviewPause, l.reviewLines)
+		ls.work.After(reviewPause, ls.review)
 	}
 }
 
-// reviewLines restores the lines that their buckets lack, and runs again while any turn is to come.
-func (l *Limiter) reviewLines() {
-	m := &l.lines
+// review restores the lines that their buckets lack, and runs again while any turn is to come.
+func (ls *lines) review() {
+	m := ls.lineMemory
 	m.mu.Lock()
 	maps.DeleteFunc(m.lines, func(_ string, line knownLine) bool { return time.Now().After(line.turn) })
 	lines := maps.Clone(m.lines)
@@ -124,10 +124,10 @@ func (l *Limiter) reviewLines() {
 
 	var restores []func()
 	for key, line := range lines {
-		charges, _ := l.planMatching(line.attributes, "", time.Now()) // without policies there is no bucket
+		charges, _ := ls.planner.planMatching(line.attributes, "", time.Now()) // without policies there is no bucket
 		for _, c := range charges {
 			if c.Policy.ID == line.policy && c.OtherAPIKey == "" && isBucket(c.Policy) && (!line.stored || line.place != placeOfLine(c)) {
-				restores = append(restores, func() { l.restoreLine(key, line.paidAt, c) })
+				restores = append(restores, func() { ls.restore(key, line.paidAt, c) })
 			}
 		}
 	}
@@ -135,16 +135,16 @@ func (l *Limiter) reviewLines() {
 
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	if m.reviewing = len(m.lines) > 0 && l.work.Context().Err() == nil; m.reviewing {
-		l.work.After(reviewPause+time.Duration(len(m.lines))*pausePerLine, l.reviewLines)
+	if m.reviewing = len(m.lines) > 0 && ls.work.Context().Err() == nil; m.reviewing {
+		ls.work.After(reviewPause+time.Duration(len(m.lines))*pausePerLine, ls.review)
 	}
 }
 
-func (l *Limiter) restoreLine(key string, paidAt time.Time, c *charge) {
-	if l.tokens.Lower(context.Background(), &c.Placed, time.Since(paidAt).Seconds()*c.Refill) != nil {
+func (ls *lines) restore(key string, paidAt time.Time, c *charge) {
+	if ls.tokens.Lower(context.Background(), &c.Placed, time.Since(paidAt).Seconds()*c.Refill) != nil {
 		return // the next review tries again
 	}
-	l.lines.update(key, func(line *knownLine) {
+	ls.lineMemory.update(key, func(line *knownLine) {
 		if line.paidAt.Equal(paidAt) {
 			line.stored, line.place = true, placeOfLine(c)
 		}

@@ -14,13 +14,13 @@ type requestMarker struct{}
 // planMarker places the marker in the slot of the first charge. If one script decides all charges,
 // it also takes the marker. Otherwise the marker is only read at first and taken last, so that
 // no repeat passes on the marker of a check that is then denied.
-func (l *Limiter) planMarker(k *check) *charge {
-	note, charges := l.receiptOf(k), k.enforced
+func (pl *planner) planMarker(k *check) *charge {
+	note, charges := pl.receipts.of(k), k.enforced
 	if len(charges) == 0 {
 		charges = k.shadows
 	}
 	beside := charges[0]
-	if note != "" && beside.Region != l.Region { // only this region's store keeps a note
+	if note != "" && beside.Region != pl.self.Region { // only this region's store keeps a note
 		beside = &k.charges[slices.IndexFunc(k.charges, func(c charge) bool { return c.entry.Quota != nil })]
 	}
 	c := &charge{plan: plan{counter: requestMarker{}, entry: quota.RequestEntry(beside.Key, k.identity()), need: 1, onFailure: quota.Open}}
@@ -28,7 +28,7 @@ func (l *Limiter) planMarker(k *check) *charge {
 	if !k.oneScript(beside) {
 		c.entry.Cost = 0
 	}
-	if c.Region = beside.Region; c.Region != l.Region {
+	if c.Region = beside.Region; c.Region != pl.self.Region {
 		c.route = viaHome
 	}
 	return c
@@ -55,7 +55,7 @@ func (k *check) identity() string {
 func (requestMarker) interpret(_ *Limiter, c *charge, r quota.Result) { c.note = r.Note }
 
 func (requestMarker) undo(ctx context.Context, l *Limiter, c *charge) {
-	_ = l.removeIn(ctx, c.Region, c.entry) // at worst one repeat passes
+	_ = l.stores.removeIn(ctx, c.Region, c.entry) // at worst one repeat passes
 }
 
 // onlyRead reports whether there is a marker that has yet to be taken.

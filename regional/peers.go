@@ -1,16 +1,12 @@
 package regional
 
 import (
-	"cmp"
 	"context"
 	"time"
 
-	"github.com/weirhq/weir/internal/base/background"
 	"github.com/weirhq/weir/internal/base/hidden"
 	"github.com/weirhq/weir/internal/model/extra"
-	"github.com/weirhq/weir/internal/model/take"
 	"github.com/weirhq/weir/quota"
-	"github.com/weirhq/weir/regional/internal/tokens"
 )
 
 // Peers reaches the other nodes. Its lists hold live nodes and their regions, including this one.
@@ -52,34 +48,10 @@ type callsField = hidden.Field[extra.Calls[Transfer, Level]]
 
 // Take decides limits whose home is this region.
 func (l *Limiter) Take(ctx context.Context, entries []quota.Entry) ([]quota.Result, error) {
-	results, err := l.Store.Take(take.Divisible(ctx), entries)
-	return results[0], err
+	return l.stores.takeHere(ctx, entries)
 }
 
 // Give removes members from sets whose home is this region. An entry without a member resets its key.
 func (l *Limiter) Give(ctx context.Context, entries []quota.Entry) error {
-	errs := make([]error, len(entries))
-	background.Parallel(entries, func(i int, e quota.Entry) {
-		errs[i] = l.Store.Give(ctx, e.Key, e.Member)
-		if e.Member == "" && !quota.IsRequestKey(e.Key) {
-			l.tokens.NotifyRegion(ctx, tokens.Notice{Key: e.Key, Reset: true})
-		}
-	})
-	return cmp.Or(errs...)
-}
-
-func (l *Limiter) takeIn(ctx context.Context, region string, entries ...quota.Entry) ([]quota.Result, error) {
-	if region == l.Region {
-		return l.Take(ctx, entries)
-	}
-	results, err := l.Peers.Take(ctx, region, entries)
-	l.metrics.Asked(region, err)
-	return results, err
-}
-
-func (l *Limiter) removeIn(ctx context.Context, region string, entries ...quota.Entry) error {
-	if region == l.Region {
-		return l.Give(ctx, entries)
-	}
-	return l.Peers.Give(ctx, region, entries)
+	return l.stores.removeHere(ctx, entries)
 }

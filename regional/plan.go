@@ -7,6 +7,8 @@ import (
 
 	"github.com/weirhq/weir/quota"
 	"github.com/weirhq/weir/regional/internal/cluster"
+	"github.com/weirhq/weir/regional/internal/observe"
+	"github.com/weirhq/weir/regional/internal/records"
 )
 
 // plan says what a request takes from one limit, and where.
@@ -37,20 +39,31 @@ const (
 	viaHome
 )
 
+// planner turns a request into charges. It calls no store.
+type planner struct {
+	self       *cluster.Self
+	config     *Config
+	index      func() *quota.Index
+	algorithms algorithms
+	receipts   *receipts
+	records    *records.Keeper
+	metrics    *observe.Metrics
+}
+
 // planCheck plans the charges of a request.
-func (l *Limiter) planCheck(k *check, limits []quota.Limit) {
+func (pl *planner) planCheck(k *check, limits []quota.Limit) {
 	k.charges, k.enforced = slices.Grow(k.charges[:0], len(limits)), slices.Grow(k.enforced[:0], len(limits)+1)
 	for i := range limits {
 		limit := &limits[i]
 		if limit.MissingKey != "" && !k.Look {
-			l.metrics.MissingKey(limit.Policy)
+			pl.metrics.MissingKey(limit.Policy)
 		}
-		if l.skips(limit) {
+		if pl.skips(limit) {
 			continue
 		}
 		k.charges = append(k.charges, charge{})
 		c := &k.charges[len(k.charges)-1]
-		l.planCharge(c, limit, k)
+		pl.planCharge(c, limit, k)
 		if deniedByKey(limit) {
 			c.state, c.source, c.wait = denied, ByMissingKey, Never
 		}
@@ -77,7 +90,7 @@ func (l *Limiter) planCheck(k *check, limits []quota.Limit) {
 		}
 	}
 	if k.ID != "" && !k.Look && len(k.enforced)+len(k.shadows) > 0 && !anyIn(k.enforced, denied) {
-		k.marker = l.planMarker(k)
+		k.marker = pl.planMarker(k)
 		k.claim, k.enforced = planClaim(k), append(k.enforced, k.marker)
 	}
 }
@@ -90,53 +103,52 @@ func (k *check) oneScript(c *charge) bool {
 }
 
 // skips reports whether a matching limit does not apply after all.
-func (l *Limiter) skips(limit *quota.Limit) bool {
+func (pl *planner) skips(limit *quota.Limit) bool {
 	return limit.MissingKey != "" && limit.Policy.OnMissingKey == quota.MissingSkip ||
-		limit.Policy.Algorithm == quota.Quota && !l.records.Supported()
+		limit.Policy.Algorithm == quota.Quota && !pl.records.Supported()
 }
 
 func deniedByKey(limit *quota.Limit) bool {
 	return limit.MissingKey != "" && limit.Policy.OnMissingKey == quota.MissingDeny
 }
 
-func (l *Limiter) planCharge(c *charge, limit *quota.Limit, k *check) {
+func (pl *planner) planCharge(c *charge, limit *quota.Limit, k *check) {
 	p, cost := limit.Policy, k.Cost
 	if p.Unit != "" {
 		cost = k.Costs[p.Unit]
 	}
-	algorithm := algorithmOf(p)
-	c.Limit, c.counter, c.onFailure = *limit, algorithm, p.OnStoreFailure
+	c.Limit, c.counter, c.onFailure = *limit, algorithmOf(p), p.OnStoreFailure
 	c.entry = quota.Entry{Key: limit.Key, Capacity: limit.Capacity, Refill: limit.Refill, Window: limit.Window, Cost: float64(cost)}
 	if c.need = float64(cost); cost == 0 && (p.Unit != "" || k.RequireRemaining) {
 		c.need = 1
 	}
-	algorithm.plan(l, c, k)
-	l.dateCredits(c, k)
-	if c.Region != l.Region {
+	pl.algorithms.plan(c, k)
+	pl.dateCredits(c, k)
+	if c.Region != pl.self.Region {
 		c.route = viaHome
 	}
 }
 
 // dateCredits gives a quota without a calendar its customer's time zone, for usage by day.
-func (l *Limiter) dateCredits(c *charge, k *check) {
+func (pl *planner) dateCredits(c *charge, k *check) {
 	customer, _ := k.customerOf(&c.Limit)
 	if q := c.entry.Quota; q != nil && q.Account.End.IsZero() && customer.ID != "" && keyedByCustomer(c.Policy) {
-		if schedule := l.Customers.Calendar(customer.ID); schedule != nil {
+		if schedule := pl.config.Customers.Calendar(customer.ID); schedule != nil {
 			q.Terms.Zone = schedule.Wanted(k.at).TimeZone
 		}
 	}
 }
 
 // planMatching plans a charge of 1 for each limit that a check with these attributes is charged to.
-func (l *Limiter) planMatching(attributes map[string]string, holder string, at time.Time) ([]*charge, error) {
-	index, err := l.ready()
+func (pl *planner) planMatching(attributes map[string]string, holder string, at time.Time) ([]*charge, error) {
+	index, err := pl.ready()
 	if err != nil {
 		return nil, err
 	}
 	k := newLook(attributes, at)
 	k.Holder = holder
-	l.identify(k)
-	l.planCheck(k, k.match(index))
+	pl.identify(k)
+	pl.planCheck(k, k.match(index))
 	return k.applicable(), nil
 }
 

@@ -12,6 +12,7 @@ import (
 	"github.com/weirhq/weir/internal/model/mark"
 	"github.com/weirhq/weir/quota"
 	"github.com/weirhq/weir/regional/internal/cluster"
+	"github.com/weirhq/weir/regional/internal/observe"
 	"github.com/weirhq/weir/regional/internal/records"
 )
 
@@ -19,6 +20,19 @@ import (
 // fraction of what is left, and denies one that exceeds the known total. Checks in between are
 // uncertain; see quota_home.go.
 type calendarQuota struct{}
+
+func (calendarQuota) plan(l *Limiter, c *charge, k *check)               { l.quotas.plan(c, k) }
+func (calendarQuota) interpret(l *Limiter, c *charge, r quota.Result)    { l.quotas.interpret(c, r) }
+func (calendarQuota) resolve(ctx context.Context, l *Limiter, c *charge) { l.quotas.resolve(ctx, c) }
+
+// quotaStages takes the charge of a quota from its plan to its conclusion.
+type quotaStages struct {
+	self    *cluster.Self
+	now     func() time.Time
+	charger *charger
+	records *records.Keeper
+	metrics *observe.Metrics
+}
 
 // quotaProgress is the part of a charge that only quotas use.
 type quotaProgress struct {
@@ -43,8 +57,8 @@ type quotaProgress struct {
 	held *records.Held
 }
 
-func (calendarQuota) plan(l *Limiter, c *charge, k *check) {
-	regions, counts := len(l.records.Regions()), c.Policy.Soft || c.Numbers.Unlimited
+func (qs *quotaStages) plan(c *charge, k *check) {
+	regions, counts := len(qs.records.Regions()), c.Policy.Soft || c.Numbers.Unlimited
 	// A shadow counts every request that passes, since it denies none.
 	force := counts || c.Policy.Shadow && !k.Look
 	_, attributes := k.customerOf(&c.Limit)
@@ -52,14 +66,14 @@ func (calendarQuota) plan(l *Limiter, c *charge, k *check) {
 		quota.Charge
 		plans [1]quota.Plan
 	}{Charge: quota.Charge{
-		Account: c.Account(attributes, k.at), Region: l.Region, Regions: regions, Force: force,
-		Cautious: l.records.HasOtherCopies() && cluster.BorrowWait(c.Policy) > 0,
+		Account: c.Account(attributes, k.at), Region: qs.self.Region, Regions: regions, Force: force,
+		Cautious: qs.records.HasOtherCopies() && cluster.BorrowWait(c.Policy) > 0,
 	}}
 	q := &planned.Charge
 	hidden.Set(q, mark.Wanted(true))
 	planned.plans[0] = quota.Plan{Policy: c.Policy.ID, Amount: quota.Amount{Limit: q.Account.Limit, Unlimited: q.Account.Unlimited}}
 	q.Terms = quota.Terms{At: k.at, Plans: planned.plans[:], Zone: c.PeriodAt(k.at).Zone, Start: q.Account.Start, End: q.Account.End}
-	c.Placement = cluster.Placement{Region: l.Region, Share: 1 / float64(regions), SubBuckets: 1}
+	c.Placement = cluster.Placement{Region: qs.self.Region, Share: 1 / float64(regions), SubBuckets: 1}
 	c.Key, c.entry.Key, c.entry.Quota = q.Account.Key, q.Account.Key, q
 	if counts {
 		c.need = 0
@@ -114,9 +128,9 @@ func followMeter(c *charge) {
 	}
 }
 
-func (calendarQuota) interpret(l *Limiter, c *charge, r quota.Result) {
+func (qs *quotaStages) interpret(c *charge, r quota.Result) {
 	if c.source == ByFailure {
-		interpretFailure(l, c)
+		qs.interpretFailure(c)
 		return
 	}
 	c.quota.uncompared, c.quota.marks, c.quota.own = r.Receipt.Uncompared, hidden.Value[mark.Charge](r.Receipt), r.Receipt.Own
@@ -126,18 +140,18 @@ func (calendarQuota) interpret(l *Limiter, c *charge, r quota.Result) {
 	case c.state == denied && !c.entry.Quota.Force && (r.Left >= c.need || r.Receipt.Uncompared || c.quota.hurried):
 		c.state = uncertain
 	case c.state == denied, c.Policy.Shadow && c.need > 0 && r.Left < 0:
-		c.exhaust(l.now())
+		c.exhaust(qs.now())
 	}
 }
 
-func interpretFailure(l *Limiter, c *charge) {
+func (qs *quotaStages) interpretFailure(c *charge) {
 	certain := errors.Is(c.failure, quota.ErrNotApplied)
 	c.wait = cluster.FailureWait
 	if c.entry.Cost > 0 && !certain && !c.awaitsLateReply() {
-		l.metrics.UnknownOutcomes.Inc()
+		qs.metrics.UnknownOutcomes.Inc()
 	}
 	// The node's part of the limit knows nothing of grants, or of what the other parts have left.
-	if c.state == denied && certain && c.onFailure == quota.Local && cluster.BorrowWait(c.Policy) > 0 && l.records.HasOtherCopies() {
+	if c.state == denied && certain && c.onFailure == quota.Local && cluster.BorrowWait(c.Policy) > 0 && qs.records.HasOtherCopies() {
 		c.state = uncertain
 	}
 }
@@ -184,14 +198,14 @@ func (c *charge) missedStore() bool {
 	return c.state == charged && c.source == ByFailure && errors.Is(c.failure, quota.ErrNotApplied)
 }
 
-// concludeQuota tells the record how a check ended.
-func (l *Limiter) concludeQuota(c *charge, result outcome) {
+// conclude tells the record how a check ended.
+func (qs *quotaStages) conclude(c *charge, result outcome) {
 	q := c.entry.Quota
 	switch {
 	case result == admitted && c.missedStore():
-		l.records.Hold(q.Account, q.Terms, int64(c.entry.Cost))
+		qs.records.Hold(q.Account, q.Terms, int64(c.entry.Cost))
 	case result == admitted && c.quota.held != nil:
-		l.records.Hold(q.Account, q.Terms, 0)
+		qs.records.Hold(q.Account, q.Terms, 0)
 	case c.source != ByMissingKey:
 		check := records.Check{Account: q.Account, Terms: q.Terms, Admitted: result == admitted, Urgent: c.quota.urgent}
 		check.Created, check.NewTerms, check.Alone = c.quota.created, c.quota.newTerms, cluster.BorrowWait(c.Policy) == 0
@@ -202,45 +216,45 @@ func (l *Limiter) concludeQuota(c *charge, result outcome) {
 			check.Left, check.Charged = int64(c.remaining), result == admitted && c.entry.Cost > 0
 			check.Marks, check.Own = c.quota.marks, c.quota.own
 		}
-		l.records.Checked(&check)
+		qs.records.Checked(&check)
 	}
 }
 
 func (calendarQuota) look(ctx context.Context, l *Limiter, c *charge) {
-	l.lookAtQuota(ctx, c)
+	l.quotas.look(ctx, c)
 	if c.overflow != nil {
-		l.lookAtQuota(ctx, c.overflow)
+		l.quotas.look(ctx, c.overflow)
 		c.lookPastOverflow()
 	}
 }
 
-func (l *Limiter) lookAtQuota(ctx context.Context, c *charge) {
+func (qs *quotaStages) look(ctx context.Context, c *charge) {
 	account := c.entry.Quota.Account
-	record, missing, err := l.records.Read(ctx, account)
+	record, missing, err := qs.records.Read(ctx, account)
 	if err != nil {
-		c.parts = []Part{{Region: l.Region}}
-		if l.lookWithoutStore(ctx, c, err); c.onFailure == quota.Local && l.records.HasOtherCopies() {
-			if record, err = l.records.ReadHeld(ctx, account); err == nil && c.need <= float64(record.Remaining(account.Limit)) {
+		c.parts = []Part{{Region: qs.self.Region}}
+		if qs.charger.lookWithoutStore(ctx, c, err); c.onFailure == quota.Local && qs.records.HasOtherCopies() {
+			if record, err = qs.records.ReadHeld(ctx, account); err == nil && c.need <= float64(record.Remaining(account.Limit)) {
 				c.state, c.remaining = fits, float64(record.Remaining(account.Limit))
 			}
 		}
 		return
 	}
 	used := map[string]int64{}
-	for _, region := range l.records.Regions() {
+	for _, region := range qs.records.Regions() {
 		used[region] = 0
 	}
 	for writer, counts := range record.Writers {
 		used[quota.WriterRegion(writer)] += counts.Spent - counts.Returned
 	}
 	for _, region := range slices.Sorted(maps.Keys(used)) {
-		answered := slices.Contains(l.records.Regions(), region) && !slices.Contains(missing, region)
+		answered := slices.Contains(qs.records.Regions(), region) && !slices.Contains(missing, region)
 		c.parts = append(c.parts, Part{Region: region, Answered: answered, Used: used[region]})
 	}
 	c.state, c.source, c.remaining = fits, ByStore, float64(record.Remaining(account.Limit))
 	if c.need > max(0, c.remaining) {
-		c.exhaust(l.now())
-	} else if len(missing) > 0 && c.onFailure == quota.Closed && c.entry.Cost > 0 && !l.records.FitsAlone(&record, account.Limit, int64(c.entry.Cost)) {
+		c.exhaust(qs.now())
+	} else if len(missing) > 0 && c.onFailure == quota.Closed && c.entry.Cost > 0 && !qs.records.FitsAlone(&record, account.Limit, int64(c.entry.Cost)) {
 		c.state, c.source, c.wait = denied, ByFailure, cluster.FailureWait // as a check would be
 	}
 }

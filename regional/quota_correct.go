@@ -30,10 +30,10 @@ type quotaTarget struct {
 }
 
 // quotaSteps returns the corrections of the quotas in a receipt, or without one of those that match.
-func (l *Limiter) quotaSteps(k *check, a *Adjustment, r *receipt.Receipt) (steps []step, err error) {
+func (cs *corrections) quotaSteps(k *check, a *Adjustment, r *receipt.Receipt) (steps []step, err error) {
 	var targets []quotaTarget
 	for i := range r.Entries {
-		t, err := l.followReceipt(k, &r.Entries[i])
+		t, err := cs.planner.followReceipt(k, &r.Entries[i])
 		if err != nil {
 			return nil, err
 		}
@@ -56,7 +56,7 @@ func (l *Limiter) quotaSteps(k *check, a *Adjustment, r *receipt.Receipt) (steps
 			}
 		}
 		if a.extra(t.charge.Policy) != 0 {
-			steps = append(steps, step{t.charge.Policy, func(ctx context.Context) ([]Correction, error) { return l.correctQuota(ctx, &t, a) }})
+			steps = append(steps, step{t.charge.Policy, func(ctx context.Context) ([]Correction, error) { return cs.correctQuota(ctx, &t, a) }})
 		}
 	}
 	return steps, nil
@@ -77,8 +77,8 @@ func stillOpen(c *charge, a *Adjustment) error {
 }
 
 // correctQuota corrects a quota, and then its overflow quota by the units that the first passed on.
-func (l *Limiter) correctQuota(ctx context.Context, t *quotaTarget, a *Adjustment) ([]Correction, error) {
-	correction := l.newCorrection(t.charge, a, a.extra(t.charge.Policy))
+func (cs *corrections) correctQuota(ctx context.Context, t *quotaTarget, a *Adjustment) ([]Correction, error) {
+	correction := newCorrection(t.charge, a, a.extra(t.charge.Policy))
 	if correction.Origin = t.origin; t.overflow != nil && (correction.Units < 0 || !correction.Account.Unlimited) {
 		correction.Overflow = quota.OverflowAsNeeded
 	}
@@ -87,28 +87,28 @@ func (l *Limiter) correctQuota(ctx context.Context, t *quotaTarget, a *Adjustmen
 			correction.Overflow = quota.OverflowAll
 		}
 	}
-	region := l.correctingRegion(t, &correction)
-	first, err := l.correctIn(ctx, region, correction)
+	region := cs.correctingRegion(t, &correction)
+	first, err := cs.correctIn(ctx, region, correction)
 	if errors.Is(err, errors.ErrUnsupported) {
-		return l.correctHere(ctx, t, a)
+		return cs.correctHere(ctx, t, a)
 	}
 	results := []Correction{{Policy: t.charge.Policy, Extra: float64(first.Applied), Repeated: first.Repeated}}
 	if err != nil || first.Overflow == 0 || t.overflow == nil {
 		return results, err
 	}
-	correction = l.newCorrection(t.overflow, a, first.Overflow)
+	correction = newCorrection(t.overflow, a, first.Overflow)
 	correction.Origin = t.origin
 	if !t.overflowed && first.Overflow < 0 {
 		correction.Origin = quota.OriginUnknown
 	}
-	second, err := l.correctIn(ctx, region, correction)
+	second, err := cs.correctIn(ctx, region, correction)
 	if err != nil && a.ID == "" {
 		err = cluster.PartlyApplied(err)
 	}
 	return append(results, Correction{Policy: t.overflow.Policy, Extra: float64(second.Applied), Repeated: second.Repeated}), err
 }
 
-func (l *Limiter) newCorrection(c *charge, a *Adjustment, units int64) quota.Correction {
+func newCorrection(c *charge, a *Adjustment, units int64) quota.Correction {
 	q := c.entry.Quota
 	correction := quota.Correction{Account: q.Account, Terms: q.Terms, Units: units, CheckedAt: a.CheckedAt}
 	if a.ID == "" {
@@ -123,26 +123,26 @@ func (l *Limiter) newCorrection(c *charge, a *Adjustment, units int64) quota.Cor
 }
 
 // correctingRegion returns the same region for every repeat: that of the receipt, or the key's home.
-func (l *Limiter) correctingRegion(t *quotaTarget, c *quota.Correction) string {
+func (cs *corrections) correctingRegion(t *quotaTarget, c *quota.Correction) string {
 	switch {
 	case t.region != "":
 		return t.region
 	case c.Units > 0 && len(c.Markers) == 0 && c.Overflow == quota.OverflowNone: // needs no order
-		return l.Region
+		return cs.self.Region
 	}
-	return cluster.Pick(l.self.Active(), quota.Slot(c.Account.Key))
+	return cluster.Pick(cs.self.Active(), quota.Slot(c.Account.Key))
 }
 
 // correctIn applies a correction in one region, and copies its marker to the others, to outlast that region.
 // With a marker, any failure can be retried.
-func (l *Limiter) correctIn(ctx context.Context, region string, c quota.Correction) (result quota.Corrected, err error) {
-	timeout := cluster.PeerTimeout(l.policy(c.Account.Policy))
+func (cs *corrections) correctIn(ctx context.Context, region string, c quota.Correction) (result quota.Corrected, err error) {
+	timeout := cluster.PeerTimeout(cs.self.Policy(c.Account.Policy))
 	calling, cancel := context.WithTimeout(ctx, 5*timeout) // two syncs, a read of the ledger, and the way there
 	defer cancel()
-	if region == l.Region {
-		result, err = l.records.Correct(calling, c)
+	if region == cs.self.Region {
+		result, err = cs.records.Correct(calling, c)
 	} else {
-		result, err = recordAdapter{l}.CorrectQuota(calling, region, c)
+		result, err = cs.remote.CorrectQuota(calling, region, c)
 	}
 	if len(c.Markers) == 0 {
 		return result, err
@@ -154,11 +154,11 @@ func (l *Limiter) correctIn(ctx context.Context, region string, c quota.Correcti
 	copyMarker := func() {
 		ctx, cancel := context.WithTimeout(ctx, timeout)
 		defer cancel()
-		others := slices.DeleteFunc(slices.Clone(l.Peers.Regions()), func(r string) bool { return r == region })
-		background.Parallel(others, func(_ int, other string) { _, _ = l.takeIn(ctx, other, marker) })
+		others := slices.DeleteFunc(slices.Clone(cs.peers.get().Regions()), func(r string) bool { return r == region })
+		background.Parallel(others, func(_ int, other string) { _, _ = cs.stores.takeIn(ctx, other, marker) })
 	}
 	if c.Origin == quota.OriginHere {
-		l.work.TryGo(copyMarker)
+		cs.work.TryGo(copyMarker)
 	} else {
 		copyMarker() // an older node that receives the repeat looks for it in every region
 	}
@@ -166,13 +166,13 @@ func (l *Limiter) correctIn(ctx context.Context, region string, c quota.Correcti
 }
 
 // correctHere corrects this region's copy, for stores, peers and older nodes that lack CorrectQuota.
-func (l *Limiter) correctHere(ctx context.Context, t *quotaTarget, a *Adjustment) ([]Correction, error) {
+func (cs *corrections) correctHere(ctx context.Context, t *quotaTarget, a *Adjustment) ([]Correction, error) {
 	c := t.charge
 	if t.overflowed {
 		c = t.overflow
 	}
-	return l.correctOnce(ctx, c, a, "", func(ctx context.Context) (float64, error) {
-		result, err := l.records.CorrectWithoutMarker(ctx, quota.Correction{Account: c.entry.Quota.Account, Units: a.extra(c.Policy)})
+	return cs.correctOnce(ctx, c, a, "", func(ctx context.Context) (float64, error) {
+		result, err := cs.records.CorrectWithoutMarker(ctx, quota.Correction{Account: c.entry.Quota.Account, Units: a.extra(c.Policy)})
 		return float64(result.Applied), err
 	})
 }

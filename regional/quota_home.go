@@ -43,9 +43,9 @@ func (l *Limiter) SyncQuota(ctx context.Context, u quota.Usage) (quota.Record, e
 }
 
 // resolve asks the other copies of the record. It leaves the charge pending if the store can now decide.
-func (calendarQuota) resolve(ctx context.Context, l *Limiter, c *charge) {
+func (qs *quotaStages) resolve(ctx context.Context, c *charge) {
 	q := c.entry.Quota
-	canSync := l.records.CanSync(ctx)
+	canSync := qs.records.CanSync(ctx)
 	if c.Policy.BorrowWait != nil {
 		if c.quota.waitEnds.IsZero() {
 			c.quota.waitEnds = time.Now().Add(cluster.BorrowWait(c.Policy))
@@ -60,28 +60,28 @@ func (calendarQuota) resolve(ctx context.Context, l *Limiter, c *charge) {
 	r := records.Request{Account: q.Account, Cost: int64(c.entry.Cost), FailClosed: c.onFailure == quota.Closed, Terms: q.Terms}
 	switch {
 	case c.source == ByFailure:
-		l.decideHeld(ctx, c, r)
+		qs.decideHeld(ctx, c, r)
 	case c.quota.uncompared:
-		l.compare(ctx, c, canSync)
-	case c.quota.hurried, !canSync && !l.records.Partitioned():
-		l.leaveUndecided(c)
+		qs.compare(ctx, c, canSync)
+	case c.quota.hurried, !canSync && !qs.records.Partitioned():
+		c.leaveUndecided()
 	case !canSync || ctx.Err() != nil:
-		l.decideAlone(ctx, c)
+		qs.decideAlone(ctx, c)
 	default:
-		l.askHome(ctx, c, r)
+		qs.askHome(ctx, c, r)
 	}
 }
 
-func (l *Limiter) compare(ctx context.Context, c *charge, canWait bool) {
+func (qs *quotaStages) compare(ctx context.Context, c *charge, canWait bool) {
 	if !canWait { // the comparison runs on, for the retry
 		var cancel context.CancelFunc
 		ctx, cancel = context.WithCancel(ctx)
 		cancel()
 	}
-	if err := l.records.Compare(ctx, c.entry.Quota.Account); err != nil && ctx.Err() != nil && !errors.Is(context.Cause(ctx), records.ErrBorrowWait) {
+	if err := qs.records.Compare(ctx, c.entry.Quota.Account); err != nil && ctx.Err() != nil && !errors.Is(context.Cause(ctx), records.ErrBorrowWait) {
 		// Each region is safe within its fraction, unless it has lost the record or the limit has fallen.
 		if c.onFailure == quota.Closed || c.quota.marks.Outdated {
-			l.leaveUndecided(c)
+			c.leaveUndecided()
 			return
 		}
 		c.quota.hurried = true
@@ -91,7 +91,7 @@ func (l *Limiter) compare(ctx context.Context, c *charge, canWait bool) {
 
 // leaveUndecided denies a check whose caller cannot wait for the other regions. The sync that
 // follows renews this region's fraction, so a retry passes unless only the last few units are left.
-func (l *Limiter) leaveUndecided(c *charge) {
+func (c *charge) leaveUndecided() {
 	c.source, c.wait, c.quota.urgent = ByDeadline, quota.DefaultBorrowWait, true
 	q := c.entry.Quota
 	if unreachable := int64(c.need) * int64(q.Regions); !c.quota.uncompared && int64(c.remaining) < unreachable {
@@ -105,27 +105,27 @@ func (l *Limiter) leaveUndecided(c *charge) {
 	}
 }
 
-func (l *Limiter) askHome(ctx context.Context, c *charge, r records.Request) {
-	d, err := l.records.AskHome(ctx, r)
+func (qs *quotaStages) askHome(ctx context.Context, c *charge, r records.Request) {
+	d, err := qs.records.AskHome(ctx, r)
 	switch {
 	case errors.Is(err, records.ErrUndecided):
-		l.leaveUndecided(c)
+		c.leaveUndecided()
 	case err != nil:
-		l.fallBack(ctx, []*charge{c}, err)
+		qs.charger.fallBack(ctx, []*charge{c}, err)
 	default:
-		l.applyDecision(c, &d)
+		qs.applyDecision(c, &d)
 	}
 }
 
 // decideHeld has the other copies decide a check that the node's part of the limit denied while the store is down.
-func (l *Limiter) decideHeld(ctx context.Context, c *charge, r records.Request) {
-	d, held := l.records.DecideHeld(ctx, r, int64(c.need))
-	if l.applyDecision(c, &d); d.Admitted {
+func (qs *quotaStages) decideHeld(ctx context.Context, c *charge, r records.Request) {
+	d, held := qs.records.DecideHeld(ctx, r, int64(c.need))
+	if qs.applyDecision(c, &d); d.Admitted {
 		c.quota.held = &held
 	}
 }
 
-func (l *Limiter) applyDecision(c *charge, d *records.Decision) {
+func (qs *quotaStages) applyDecision(c *charge, d *records.Decision) {
 	c.source, c.quota.urgent = ByHome, true
 	if !d.Record.Empty() {
 		c.remaining = float64(d.Record.Remaining(c.entry.Quota.Account.Limit))
@@ -139,17 +139,17 @@ func (l *Limiter) applyDecision(c *charge, d *records.Decision) {
 		c.source, c.wait = ByFailure, cluster.FailureWait
 	default:
 		c.remaining = min(c.remaining, c.need-1)
-		c.exhaust(l.now())
+		c.exhaust(qs.now())
 	}
 	if d.Incomplete {
-		l.metrics.Unconfirmed.Inc()
+		qs.metrics.Unconfirmed.Inc()
 	}
 }
 
 // decideAlone decides an uncertain charge like one after an incomplete sync: its policy
 // does not wait for the other regions, or its caller cannot and one of them is silent.
-func (l *Limiter) decideAlone(ctx context.Context, c *charge) {
-	l.metrics.Unconfirmed.Inc()
+func (qs *quotaStages) decideAlone(ctx context.Context, c *charge) {
+	qs.metrics.Unconfirmed.Inc()
 	if c.onFailure == quota.Closed {
 		c.source, c.wait = ByFailure, cluster.FailureWait
 		return
@@ -157,5 +157,5 @@ func (l *Limiter) decideAlone(ctx context.Context, c *charge) {
 	alone := *c.entry.Quota
 	alone.Regions = 1
 	c.entry.Quota = &alone
-	l.chargeStore(ctx, [][]*charge{{c}})
+	qs.charger.chargeStore(ctx, [][]*charge{{c}})
 }

@@ -80,13 +80,13 @@ func (c *charge) unasked() bool {
 }
 
 // noteOverflows counts the costs of an admitted check in the quotas that they did not fit.
-func (l *Limiter) noteOverflows(ctx context.Context, charges []*charge) {
+func (qs *quotaStages) noteOverflows(ctx context.Context, charges []*charge) {
 	if !slices.ContainsFunc(charges, func(c *charge) bool { return c.state == overflowed }) {
 		return
 	}
 	for _, c := range inState(charges, overflowed) {
 		if q := c.entry.Quota; c.entry.Cost > 0 {
-			l.records.Overflowed(context.WithoutCancel(ctx), q.Account, q.Terms, int64(c.entry.Cost))
+			qs.records.Overflowed(context.WithoutCancel(ctx), q.Account, q.Terms, int64(c.entry.Cost))
 		}
 	}
 }

@@ -1,9 +1,7 @@
 package regional
 
 import (
-	"fmt"
 	"slices"
-	"time"
 
 	"github.com/weirhq/weir/internal/base/keyhash"
 	"github.com/weirhq/weir/internal/model/directory"
@@ -12,8 +10,14 @@ import (
 	"github.com/weirhq/weir/regional/internal/receipt"
 )
 
-// receiptOf returns the receipt of a check as it stands, or "" if a correction would not need one.
-func (l *Limiter) receiptOf(k *check) string {
+// receipts writes the receipts of checks. settle_receipt.go reads them.
+type receipts struct {
+	self  *cluster.Self
+	peers *peerCapabilities
+}
+
+// of returns the receipt of a check as it stands, or "" if a correction would not need one.
+func (rs *receipts) of(k *check) string {
 	var few [2]receipt.Entry
 	entries := few[:0]
 	for i := range k.charges {
@@ -21,7 +25,7 @@ func (l *Limiter) receiptOf(k *check) string {
 		if c.entry.Quota == nil || c.coveredBy != nil || c.isOverflow {
 			continue
 		}
-		e := receipt.Entry{Meter: c.entry.Quota.Account.Meter, Customer: receipt.Digest(meterKey(c)), Region: l.Region, Overflowed: c.state == overflowed}
+		e := receipt.Entry{Meter: c.entry.Quota.Account.Meter, Customer: receipt.Digest(meterKey(c)), Region: rs.self.Region, Overflowed: c.state == overflowed}
 		for _, p := range c.entry.Quota.Terms.Plans {
 			e.Policies = append(e.Policies, p.Policy)
 		}
@@ -33,15 +37,15 @@ func (l *Limiter) receiptOf(k *check) string {
 		}
 		// A timed-out charge is in this region's store, if anywhere. One that the node holds is on its way to the others.
 		e.Pending = paid.source == ByFailure || paid.quota.held != nil
-		if others := cluster.Without(l.self.Active(), l.Region); (paid.missedStore() || paid.quota.held != nil) && len(others) > 0 {
+		if others := cluster.Without(rs.self.Active(), rs.self.Region); (paid.missedStore() || paid.quota.held != nil) && len(others) > 0 {
 			e.Region = cluster.Pick(others, quota.Slot(c.Key))
 		}
 		entries = append(entries, e)
 	}
-	if len(entries) == 0 && !l.estimatesSharedCost(k) {
+	if len(entries) == 0 && !rs.estimatesSharedCost(k) {
 		return ""
 	}
-	r := receipt.Receipt{At: k.at, Customer: k.customer.ID, Region: l.Region, Entries: entries, Basic: !l.peers.get().ReadFullReceipts()}
+	r := receipt.Receipt{At: k.at, Customer: k.customer.ID, Region: rs.self.Region, Entries: entries, Basic: !rs.peers.get().ReadFullReceipts()}
 	if r.Customer != "" {
 		r.Key = keyDigest(k.Attributes)
 	}
@@ -57,44 +61,26 @@ func keyDigest(attributes map[string]string) uint32 {
 	return receipt.Digest(key)
 }
 
-// verifyCustomer refuses the receipt of a customer in the directory with the attributes of another.
-// The key of the check itself may belong to anybody by now.
-func (l *Limiter) verifyCustomer(r *receipt.Receipt, attributes map[string]string) error {
-	if r.Customer == "" || l.Customers == nil {
-		return nil
-	}
-	found := l.Customers.Identify(nil, attributes, time.Now())
-	named, keyed := attributes[directory.CustomerAttribute], attributes[directory.KeyAttribute]+attributes[quota.OtherAPIKeys] != ""
-	switch {
-	case len(found) > 0 && found[0].ID == r.Customer:
-	case keyed && (r.Basic || r.Key == keyDigest(attributes)):
-	case !keyed && (named == "" || named == r.Customer):
-	default:
-		return fmt.Errorf("%w: receipt: is for another customer; send the attributes of its check", quota.ErrInvalid)
-	}
-	return nil
-}
-
 // estimatesSharedCost reports whether a check is likely to be settled in a bucket that several regions share.
-func (l *Limiter) estimatesSharedCost(k *check) bool {
+func (rs *receipts) estimatesSharedCost(k *check) bool {
 	for i := range k.charges {
 		c := &k.charges[i]
 		if (c.Policy.Unit != "" || c.entry.Cost > 1) && isBucket(c.Policy) && c.Policy.Scope != quota.Regional {
-			return len(l.Peers.Regions()) > 1
+			return len(rs.peers.get().Regions()) > 1
 		}
 	}
 	return false
 }
 
-// addReceipt completes the answer to an admitted check. A repeat gets the receipt and time of the first check.
-func (l *Limiter) addReceipt(k *check, result outcome, a *Answer) {
+// addTo completes the answer to an admitted check. A repeat gets the receipt and time of the first check.
+func (rs *receipts) addTo(k *check, result outcome, a *Answer) {
 	if result == repeated {
 		if first, err := receipt.Parse(k.marker.note); err == nil {
 			a.Receipt, a.Time = k.marker.note, first.At
 			return
 		}
 	}
-	a.Receipt = l.receiptOf(k)
+	a.Receipt = rs.of(k)
 }
 
 // repeatOverflows has the verdicts of a repeat name the overflow quotas that the first check was charged to.
@@ -109,110 +95,4 @@ func repeatOverflows(k *check, a *Answer) {
 			a.Verdicts[at].Overflow = c.overflow.Policy.ID
 		}
 	}
-}
-
-// readReceipt returns the receipt of an adjustment, and sets CheckedAt from it.
-func (a *Adjustment) readReceipt() (receipt.Receipt, error) {
-	r, err := receipt.Parse(a.Receipt)
-	if err != nil {
-		return r, fmt.Errorf("%w: receipt: %w; send the value from the check's response unchanged", quota.ErrInvalid, err)
-	}
-	if !a.CheckedAt.IsZero() && a.CheckedAt.Sub(r.At).Abs() >= time.Millisecond {
-		return r, fmt.Errorf("%w: checked_at_ms: differs from the time in the receipt; send only the receipt", quota.ErrInvalid)
-	}
-	a.CheckedAt = r.At
-	return r, nil
-}
-
-// followReceipt returns the quota that an entry names. The policies may have changed since the check.
-func (l *Limiter) followReceipt(k *check, e *receipt.Entry) (quotaTarget, error) {
-	c, err := l.chargeOfEntry(k, e)
-	if err != nil {
-		return quotaTarget{}, err
-	}
-	t := quotaTarget{charge: c, overflowed: e.Overflowed}
-	if slices.Contains(l.self.Regions(), e.Region) {
-		t.region, t.origin = e.Region, quota.OriginHere
-	}
-	if e.Pending {
-		t.origin = quota.OriginPending
-	}
-	if e.OverflowMeter == "" {
-		return t, nil
-	}
-	t.overflow, err = l.chargeOnMeter(k, e.OverflowMeter, func(to *charge) bool { return to.OtherAPIKey == c.OtherAPIKey })
-	if err == nil {
-		t.overflow.takeZoneOf(c)
-	}
-	if !e.Overflowed { // the overflow quota may have been deleted
-		err = nil
-	}
-	return t, err
-}
-
-// chargeOfEntry returns the charge under the check's plan, or under the customer's current one if that allows no less.
-func (l *Limiter) chargeOfEntry(k *check, e *receipt.Entry) (*charge, error) {
-	ofCustomer := func(c *charge) bool { return receipt.Digest(meterKey(c)) == e.Customer }
-	current := decidingCharge(k.charges, e.Meter, ofCustomer)
-	if current != nil && slices.EqualFunc(current.entry.Quota.Terms.Plans, e.Policies, func(p quota.Plan, id string) bool { return p.Policy == id }) {
-		return current, nil
-	}
-	matched := l.planOnMeter(k, e.Meter, func(p *quota.Policy) bool { return slices.Contains(e.Policies, p.ID) })
-	coverSharedMeters(matched)
-	checked := decidingCharge(matched, e.Meter, ofCustomer)
-	if checked != nil && (current == nil || stricter(current.entry.Quota, checked.entry.Quota)) {
-		return checked, nil
-	}
-	if current == nil && e.OverflowMeter != "" { // the plan is not known, and the largest one takes no credits wrongly
-		plans := l.planOnMeter(k, e.Meter, func(p *quota.Policy) bool { return p.Overflow != "" })
-		for i := range plans {
-			if c := &plans[i]; ofCustomer(c) && (current == nil || stricter(current.entry.Quota, c.entry.Quota)) {
-				current = c
-			}
-		}
-	}
-	if current != nil {
-		return current, nil
-	}
-	return l.chargeOnMeter(k, e.Meter, ofCustomer)
-}
-
-// chargeOnMeter returns a charge of the planned check, or else plans one for any quota on the meter.
-func (l *Limiter) chargeOnMeter(k *check, meter string, ofCustomer func(*charge) bool) (*charge, error) {
-	if c := decidingCharge(k.charges, meter, ofCustomer); c != nil {
-		return c, nil
-	}
-	switch all := l.planOnMeter(k, meter, func(*quota.Policy) bool { return true }); {
-	case len(all) == 0:
-		return nil, fmt.Errorf("%w: receipt: names the meter %.100q, which no quota counts on any more; omit the receipt to correct the other limits", quota.ErrInvalid, meter)
-	case ofCustomer(&all[0]):
-		return &all[0], nil
-	}
-	return nil, fmt.Errorf("%w: receipt: is for another customer of meter %s; send the attributes of its check", quota.ErrInvalid, meter)
-}
-
-// planOnMeter plans a charge for each selected quota of a meter, whether or not it matches.
-func (l *Limiter) planOnMeter(k *check, meter string, selected func(*quota.Policy) bool) (charges []charge) {
-	index := l.Index()
-	policies := index.Set().Policies
-	for i := range policies {
-		if p := &policies[i]; p.Algorithm != quota.Quota || p.MeterName() != meter || !selected(p) {
-			continue
-		}
-		if limit, ok := index.Limit(policies[i].ID, k.Attributes); ok {
-			charges = append(charges, charge{})
-			l.planCharge(&charges[len(charges)-1], &limit, k)
-		}
-	}
-	return charges
-}
-
-// decidingCharge returns the charge that stands for a customer's quotas on a meter, or nil.
-func decidingCharge(charges []charge, meter string, ofCustomer func(*charge) bool) *charge {
-	for i := range charges {
-		if c := &charges[i]; c.entry.Quota != nil && c.coveredBy == nil && c.entry.Quota.Account.Meter == meter && ofCustomer(c) {
-			return c
-		}
-	}
-	return nil
 }

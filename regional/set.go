@@ -28,7 +28,7 @@ func (memberSet) interpret(_ *Limiter, c *charge, _ quota.Result) {
 }
 
 func (memberSet) undo(ctx context.Context, l *Limiter, c *charge) {
-	_ = l.removeIn(ctx, c.Region, c.entry) // the member ends with its window anyway
+	_ = l.stores.removeIn(ctx, c.Region, c.entry) // the member ends with its window anyway
 }
 
 // look sends the real entry together with one that never fits. The store then takes
@@ -38,14 +38,14 @@ func (memberSet) look(ctx context.Context, l *Limiter, c *charge) {
 	defer cancel()
 	entry := c.entry
 	entry.Cost = c.need
-	results, err := l.takeIn(ctx, c.Region, entry, quota.Entry{Key: c.Key + "#look", Cost: 1})
+	results, err := l.stores.takeIn(ctx, c.Region, entry, quota.Entry{Key: c.Key + "#look", Cost: 1})
 	if err != nil {
 		c.parts = []Part{{Region: c.Region}}
-		l.lookWithoutStore(ctx, c, err)
+		l.charger.lookWithoutStore(ctx, c, err)
 		return
 	}
 	c.parts = []Part{{Region: c.Region, Answered: true, Remaining: results[0].Left}}
-	l.recordResults([]*charge{c}, results, c.route.source())
+	l.charger.recordResults([]*charge{c}, results, c.route.source())
 }
 
 func (memberSet) reset(ctx context.Context, l *Limiter, c *charge) error {

@@ -10,7 +10,10 @@ import (
 
 	"github.com/weirhq/weir/internal/base/background"
 	"github.com/weirhq/weir/quota"
+	"github.com/weirhq/weir/regional/internal/cluster"
 	"github.com/weirhq/weir/regional/internal/receipt"
+	"github.com/weirhq/weir/regional/internal/records"
+	"github.com/weirhq/weir/regional/internal/tokens"
 )
 
 // Adjustment is a Settle or a Refund.
@@ -85,7 +88,7 @@ func (l *Limiter) Settle(ctx context.Context, attributes map[string]string, more
 // Adjust corrects what a check took, into debt if need be. Invalid input changes nothing. After
 // any other error some limits may be corrected; a repeat with the same ID corrects only the others.
 func (l *Limiter) Adjust(ctx context.Context, a Adjustment) ([]Correction, error) {
-	steps, err := l.planAdjustment(&a)
+	steps, err := l.corrections.plan(&a)
 	if err != nil {
 		return nil, err
 	}
@@ -103,8 +106,21 @@ func (l *Limiter) Adjust(ctx context.Context, a Adjustment) ([]Correction, error
 	return slices.Concat(results...), errors.Join(errs...)
 }
 
-// planAdjustment returns the steps by policy id.
-func (l *Limiter) planAdjustment(a *Adjustment) (steps []step, err error) {
+// corrections plans and applies the steps of Settle and Refund.
+type corrections struct {
+	self       *cluster.Self
+	peers      *peerCapabilities
+	remote     recordAdapter
+	algorithms algorithms
+	stores     *regionStores
+	planner    *planner
+	tokens     *tokens.Bank
+	records    *records.Keeper
+	work       *background.Group
+}
+
+// plan returns the steps by policy id.
+func (cs *corrections) plan(a *Adjustment) (steps []step, err error) {
 	var r receipt.Receipt
 	if a.Receipt != "" {
 		if r, err = a.readReceipt(); err != nil {
@@ -115,30 +131,26 @@ func (l *Limiter) planAdjustment(a *Adjustment) (steps []step, err error) {
 	if at.IsZero() {
 		at = time.Now()
 	}
-	index, err := l.ready()
+	index, err := cs.planner.ready()
 	if err != nil {
 		return nil, err
 	}
 	k := newLook(a.Attributes, at)
-	if err := l.verifyCustomer(&r, a.Attributes); err != nil {
+	if err := cs.planner.verifyCustomer(&r, a.Attributes); err != nil {
 		return nil, err
 	}
 	if a.Receipt != "" {
-		l.identifyAsChecked(k, r.Customer)
+		cs.planner.identifyAsChecked(k, r.Customer)
 	} else {
-		l.identify(k)
+		cs.planner.identify(k)
 	}
-	l.planCheck(k, k.match(index))
-	if steps, err = l.quotaSteps(k, a, &r); err != nil {
+	cs.planner.planCheck(k, k.match(index))
+	if steps, err = cs.quotaSteps(k, a, &r); err != nil {
 		return nil, err
 	}
 	for _, c := range k.applicable() {
-		algorithm, ok := algorithmOf(c.Policy).(corrector)
-		if !ok {
-			continue
-		}
-		if apply := algorithm.correction(l, c, a); apply != nil {
-			steps = append(steps, step{c.Policy, func(ctx context.Context) ([]Correction, error) { return l.correctOnce(ctx, c, a, r.Region, apply) }})
+		if apply := cs.algorithms.correction(c, a); apply != nil {
+			steps = append(steps, step{c.Policy, func(ctx context.Context) ([]Correction, error) { return cs.correctOnce(ctx, c, a, r.Region, apply) }})
 		}
 	}
 	slices.SortStableFunc(steps, func(x, y step) int { return cmp.Compare(x.policy.ID, y.policy.ID) })

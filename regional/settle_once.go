@@ -14,54 +14,54 @@ import (
 )
 
 // correctOnce applies a correction unless its id was seen before. checkedIn is the region in its receipt, or empty.
-func (l *Limiter) correctOnce(ctx context.Context, c *charge, a *Adjustment, checkedIn string, apply correction) (_ []Correction, err error) {
+func (cs *corrections) correctOnce(ctx context.Context, c *charge, a *Adjustment, checkedIn string, apply correction) (_ []Correction, err error) {
 	result := Correction{Policy: c.Policy}
 	if a.ID == "" {
 		result.Extra, err = apply(ctx)
 		return []Correction{result}, err
 	}
 	marker := quota.Entry{Key: a.markerKey(c.Key), Capacity: 1, Window: quota.CorrectionMemory, Cost: 1, Member: rand.Text()}
-	regions, later := l.markerRegions(c, checkedIn)
-	if result.Repeated, err = l.placeMarker(ctx, marker, regions, cluster.PeerTimeout(c.Policy)); err == nil && !result.Repeated {
+	regions, later := cs.markerRegions(c, checkedIn)
+	if result.Repeated, err = cs.placeMarker(ctx, marker, regions, cluster.PeerTimeout(c.Policy)); err == nil && !result.Repeated {
 		result.Extra, err = apply(ctx)
 	}
 	if errors.Is(err, quota.ErrNotApplied) {
-		background.Parallel(regions, func(_ int, region string) { l.removeMarker(ctx, region, marker) })
+		background.Parallel(regions, func(_ int, region string) { cs.removeMarker(ctx, region, marker) })
 	} else if len(later) > 0 && !result.Repeated {
 		placed, extra := c.Placed, result.Extra
-		l.work.Go(func() { l.copyMarker(ctx, marker, later, &placed, extra) })
+		cs.work.Go(func() { cs.copyMarker(ctx, marker, later, &placed, extra) })
 	}
 	return []Correction{result}, err
 }
 
 // markerRegions returns the regions that get a marker before its correction, and those that get it later.
 // The region of the check comes first, so that it decides between concurrent repeats.
-func (l *Limiter) markerRegions(c *charge, checkedIn string) (before, later []string) {
-	regions := l.Peers.Regions()
+func (cs *corrections) markerRegions(c *charge, checkedIn string) (before, later []string) {
+	regions := cs.peers.get().Regions()
 	switch {
 	case c.Policy.Scope == quota.Regional:
-		return []string{l.Region}, nil
+		return []string{cs.self.Region}, nil
 	case !slices.Contains(regions, checkedIn):
 		return regions, nil
-	case checkedIn == l.Region && c.Region == l.Region && isBucket(c.Policy):
-		return []string{l.Region}, cluster.Without(regions, l.Region)
+	case checkedIn == cs.self.Region && c.Region == cs.self.Region && isBucket(c.Policy):
+		return []string{cs.self.Region}, cluster.Without(regions, cs.self.Region)
 	}
 	return append([]string{checkedIn}, cluster.Without(regions, checkedIn)...), nil
 }
 
 // copyMarker stores the marker of an applied correction in the other regions. If one has had it for a while,
 // this region had lost it or was out of reach at the first call, and the repeat is taken back.
-func (l *Limiter) copyMarker(ctx context.Context, marker quota.Entry, regions []string, bucket *cluster.Placed, applied float64) {
+func (cs *corrections) copyMarker(ctx context.Context, marker quota.Entry, regions []string, bucket *cluster.Placed, applied float64) {
 	timeout := cluster.PeerTimeout(bucket.Policy)
 	placing, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
 	known := make([]bool, len(regions))
 	background.Parallel(regions, func(i int, region string) {
-		results, err := l.takeIn(placing, region, marker)
+		results, err := cs.stores.takeIn(placing, region, marker)
 		known[i] = err == nil && isOldMarker(&results[0], timeout)
 	})
 	if applied != 0 && slices.Contains(known, true) {
-		_, _ = l.tokens.Correct(ctx, bucket, -applied) // what a failure leaves wrong refills
+		_, _ = cs.tokens.Correct(ctx, bucket, -applied) // what a failure leaves wrong refills
 	}
 }
 
@@ -72,15 +72,15 @@ func isOldMarker(r *quota.Result, timeout time.Duration) bool {
 
 // removeMarker frees the id of an adjustment that was not applied. The store that failed the
 // adjustment may fail this too, so it is tried again for a while.
-func (l *Limiter) removeMarker(ctx context.Context, region string, marker quota.Entry) {
+func (cs *corrections) removeMarker(ctx context.Context, region string, marker quota.Entry) {
 	removed := func() bool {
 		ctx, cancel := context.WithTimeout(ctx, cluster.PeerTimeout(nil))
 		defer cancel()
-		return l.removeIn(ctx, region, marker) == nil
+		return cs.stores.removeIn(ctx, region, marker) == nil
 	}
 	if !removed() {
-		l.work.TryGo(func() {
-			for began := time.Now(); time.Since(began) < time.Minute && l.work.Sleep(cluster.FailureWait/2); {
+		cs.work.TryGo(func() {
+			for began := time.Now(); time.Since(began) < time.Minute && cs.work.Sleep(cluster.FailureWait/2); {
 				if removed() {
 					return
 				}
@@ -92,11 +92,11 @@ func (l *Limiter) removeMarker(ctx context.Context, region string, marker quota.
 // placeMarker stores the marker of an adjustment in every region, so that it outlasts the loss
 // of one, and reports whether it was there. Concurrent repeats may reach the regions in different
 // orders, so for a young marker only the first region that answers counts.
-func (l *Limiter) placeMarker(ctx context.Context, marker quota.Entry, regions []string, timeout time.Duration) (seen bool, err error) {
+func (cs *corrections) placeMarker(ctx context.Context, marker quota.Entry, regions []string, timeout time.Duration) (seen bool, err error) {
 	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
 	results, errs := make([][]quota.Result, len(regions)), make([]error, len(regions))
-	background.Parallel(regions, func(i int, region string) { results[i], errs[i] = l.takeIn(ctx, region, marker) })
+	background.Parallel(regions, func(i int, region string) { results[i], errs[i] = cs.stores.takeIn(ctx, region, marker) })
 	first := slices.Index(errs, nil)
 	if first < 0 {
 		return false, cluster.NotApplied(cmp.Or(errs...))

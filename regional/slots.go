@@ -25,8 +25,8 @@ func (s concurrency) plan(l *Limiter, c *charge, k *check) {
 	c.keptOnRepeat = true
 }
 
-func (l *Limiter) planSlots(attributes map[string]string, holder string) ([]*charge, error) {
-	charges, err := l.planMatching(attributes, holder, time.Now())
+func (pl *planner) planSlots(attributes map[string]string, holder string) ([]*charge, error) {
+	charges, err := pl.planMatching(attributes, holder, time.Now())
 	return slices.DeleteFunc(charges, func(c *charge) bool { return c.Policy.Algorithm != quota.Concurrency }), err
 }
 
@@ -36,21 +36,21 @@ func (l *Limiter) Renew(ctx context.Context, attributes map[string]string, holde
 	if holder == "" {
 		return false, fmt.Errorf("%w: holder: is missing; send the holder from the check's response", quota.ErrInvalid)
 	}
-	slots, err := l.planSlots(attributes, holder)
-	background.Parallel(slots, func(_ int, c *charge) { l.chargePending(ctx, []*charge{c}) })
+	slots, err := l.planner.planSlots(attributes, holder)
+	background.Parallel(slots, func(_ int, c *charge) { l.charger.chargePending(ctx, []*charge{c}) })
 	lost := func(c *charge) bool { return c.state == denied && c.source != ByFailure && !c.Policy.Shadow }
 	return !slices.ContainsFunc(slots, lost), err
 }
 
 // Release returns a holder's slots.
 func (l *Limiter) Release(ctx context.Context, attributes map[string]string, holder string) error {
-	slots, err := l.planSlots(attributes, holder)
+	slots, err := l.planner.planSlots(attributes, holder)
 	errs := make([]error, len(slots))
 	background.Parallel(slots, func(i int, c *charge) {
 		ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), 2*cluster.PeerTimeout(c.Policy))
 		defer cancel()
-		l.undoLocal(ctx, c) // the slot is there if the store did not answer the check
-		errs[i] = l.removeIn(ctx, c.Region, c.entry)
+		l.charger.undoLocal(ctx, c) // the slot is there if the store did not answer the check
+		errs[i] = l.stores.removeIn(ctx, c.Region, c.entry)
 	})
 	return cmp.Or(err, cmp.Or(errs...))
 }

@@ -8,10 +8,10 @@ import (
 
 // undo returns what a rejected or repeated request took, and leaves every charge as fits,
 // overflowed or denied. A cost that cannot be returned is lost until it refills, never granted twice.
-func (l *Limiter) undo(ctx context.Context, charges []*charge, why outcome) {
+func (ch *charger) undo(ctx context.Context, charges []*charge, why outcome) {
 	for _, c := range charges {
 		if c.state == charged && c.entry.Cost > 0 && (why == rejected || !c.keptOnRepeat) {
-			l.undoCharge(ctx, *c)
+			ch.undoCharge(ctx, *c)
 			if c.source != ByFailure {
 				c.remaining += c.entry.Cost
 			}
@@ -28,19 +28,19 @@ func (l *Limiter) undo(ctx context.Context, charges []*charge, why outcome) {
 }
 
 // undoCharge works on a copy, because the answer goes out meanwhile.
-func (l *Limiter) undoCharge(ctx context.Context, c charge) {
+func (ch *charger) undoCharge(ctx context.Context, c charge) {
 	if c.source == ByFailure {
-		l.undoLocal(ctx, &c)
+		ch.undoLocal(ctx, &c)
 		return
 	}
 	undo := func() {
 		ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), cluster.PeerTimeout(c.Policy))
 		defer cancel()
-		c.counter.undo(ctx, l, &c)
+		ch.algorithms.undo(ctx, &c)
 	}
-	if _, marker := c.counter.(requestMarker); marker || l.simulated != nil {
+	if _, marker := c.counter.(requestMarker); marker || ch.simulated {
 		undo() // before the answer, or a retry would find the marker and pass, and a simulation would depend on chance
 	} else {
-		l.work.Go(undo)
+		ch.work.Go(undo)
 	}
 }

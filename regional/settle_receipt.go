@@ -1,0 +1,135 @@
+package regional
+
+import (
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/weirhq/weir/internal/model/directory"
+	"github.com/weirhq/weir/quota"
+	"github.com/weirhq/weir/regional/internal/receipt"
+)
+
+// verifyCustomer refuses the receipt of a customer in the directory with the attributes of another.
+// The key of the check itself may belong to anybody by now.
+func (pl *planner) verifyCustomer(r *receipt.Receipt, attributes map[string]string) error {
+	if r.Customer == "" || pl.config.Customers == nil {
+		return nil
+	}
+	found := pl.config.Customers.Identify(nil, attributes, time.Now())
+	named, keyed := attributes[directory.CustomerAttribute], attributes[directory.KeyAttribute]+attributes[quota.OtherAPIKeys] != ""
+	switch {
+	case len(found) > 0 && found[0].ID == r.Customer:
+	case keyed && (r.Basic || r.Key == keyDigest(attributes)):
+	case !keyed && (named == "" || named == r.Customer):
+	default:
+		return fmt.Errorf("%w: receipt: is for another customer; send the attributes of its check", quota.ErrInvalid)
+	}
+	return nil
+}
+
+// readReceipt returns the receipt of an adjustment, and sets CheckedAt from it.
+func (a *Adjustment) readReceipt() (receipt.Receipt, error) {
+	r, err := receipt.Parse(a.Receipt)
+	if err != nil {
+		return r, fmt.Errorf("%w: receipt: %w; send the value from the check's response unchanged", quota.ErrInvalid, err)
+	}
+	if !a.CheckedAt.IsZero() && a.CheckedAt.Sub(r.At).Abs() >= time.Millisecond {
+		return r, fmt.Errorf("%w: checked_at_ms: differs from the time in the receipt; send only the receipt", quota.ErrInvalid)
+	}
+	a.CheckedAt = r.At
+	return r, nil
+}
+
+// followReceipt returns the quota that an entry names. The policies may have changed since the check.
+func (pl *planner) followReceipt(k *check, e *receipt.Entry) (quotaTarget, error) {
+	c, err := pl.chargeOfEntry(k, e)
+	if err != nil {
+		return quotaTarget{}, err
+	}
+	t := quotaTarget{charge: c, overflowed: e.Overflowed}
+	if slices.Contains(pl.self.Regions(), e.Region) {
+		t.region, t.origin = e.Region, quota.OriginHere
+	}
+	if e.Pending {
+		t.origin = quota.OriginPending
+	}
+	if e.OverflowMeter == "" {
+		return t, nil
+	}
+	t.overflow, err = pl.chargeOnMeter(k, e.OverflowMeter, func(to *charge) bool { return to.OtherAPIKey == c.OtherAPIKey })
+	if err == nil {
+		t.overflow.takeZoneOf(c)
+	}
+	if !e.Overflowed { // the overflow quota may have been deleted
+		err = nil
+	}
+	return t, err
+}
+
+// chargeOfEntry returns the charge under the check's plan, or under the customer's current one if that allows no less.
+func (pl *planner) chargeOfEntry(k *check, e *receipt.Entry) (*charge, error) {
+	ofCustomer := func(c *charge) bool { return receipt.Digest(meterKey(c)) == e.Customer }
+	current := decidingCharge(k.charges, e.Meter, ofCustomer)
+	if current != nil && slices.EqualFunc(current.entry.Quota.Terms.Plans, e.Policies, func(p quota.Plan, id string) bool { return p.Policy == id }) {
+		return current, nil
+	}
+	matched := pl.planOnMeter(k, e.Meter, func(p *quota.Policy) bool { return slices.Contains(e.Policies, p.ID) })
+	coverSharedMeters(matched)
+	checked := decidingCharge(matched, e.Meter, ofCustomer)
+	if checked != nil && (current == nil || stricter(current.entry.Quota, checked.entry.Quota)) {
+		return checked, nil
+	}
+	if current == nil && e.OverflowMeter != "" { // the plan is not known, and the largest one takes no credits wrongly
+		plans := pl.planOnMeter(k, e.Meter, func(p *quota.Policy) bool { return p.Overflow != "" })
+		for i := range plans {
+			if c := &plans[i]; ofCustomer(c) && (current == nil || stricter(current.entry.Quota, c.entry.Quota)) {
+				current = c
+			}
+		}
+	}
+	if current != nil {
+		return current, nil
+	}
+	return pl.chargeOnMeter(k, e.Meter, ofCustomer)
+}
+
+// chargeOnMeter returns a charge of the planned check, or else plans one for any quota on the meter.
+func (pl *planner) chargeOnMeter(k *check, meter string, ofCustomer func(*charge) bool) (*charge, error) {
+	if c := decidingCharge(k.charges, meter, ofCustomer); c != nil {
+		return c, nil
+	}
+	switch all := pl.planOnMeter(k, meter, func(*quota.Policy) bool { return true }); {
+	case len(all) == 0:
+		return nil, fmt.Errorf("%w: receipt: names the meter %.100q, which no quota counts on any more; omit the receipt to correct the other limits", quota.ErrInvalid, meter)
+	case ofCustomer(&all[0]):
+		return &all[0], nil
+	}
+	return nil, fmt.Errorf("%w: receipt: is for another customer of meter %s; send the attributes of its check", quota.ErrInvalid, meter)
+}
+
+// planOnMeter plans a charge for each selected quota of a meter, whether or not it matches.
+func (pl *planner) planOnMeter(k *check, meter string, selected func(*quota.Policy) bool) (charges []charge) {
+	index := pl.index()
+	policies := index.Set().Policies
+	for i := range policies {
+		if p := &policies[i]; p.Algorithm != quota.Quota || p.MeterName() != meter || !selected(p) {
+			continue
+		}
+		if limit, ok := index.Limit(policies[i].ID, k.Attributes); ok {
+			charges = append(charges, charge{})
+			pl.planCharge(&charges[len(charges)-1], &limit, k)
+		}
+	}
+	return charges
+}
+
+// decidingCharge returns the charge that stands for a customer's quotas on a meter, or nil.
+func decidingCharge(charges []charge, meter string, ofCustomer func(*charge) bool) *charge {
+	for i := range charges {
+		if c := &charges[i]; c.entry.Quota != nil && c.coveredBy == nil && c.entry.Quota.Account.Meter == meter && ofCustomer(c) {
+			return c
+		}
+	}
+	return nil
+}
