@@ -176,7 +176,7 @@ func (c *cli) listCustomers() *cobra.Command {
 		}
 		return c.printUsagePage(a, a.GetNextPageToken(), rows)
 	})
-	cmd.Flags().BoolVar(&r.NoLimit, "no-limit", false, "list only the customers to whom no policy applies")
+	cmd.Flags().BoolVar(&r.NoLimit, "no-limit", false, "list only the customers with the status no limit")
 	usagePageFlags(cmd, &r.PageSize, &r.PageToken)
 	return cmd
 }

@@ -53,6 +53,9 @@ func (c *cli) importCustomers() *cobra.Command {
 		if err != nil {
 			return err
 		}
+		if s.LacksPlan() {
+			c.printWarnings([]string{`policies use plan, but no column gives it, so new customers get none; name the column with --column "HEADING=plan"`})
+		}
 		for i := range s.Columns {
 			fmt.Fprintln(c.err, &s.Columns[i])
 		}
@@ -85,12 +88,13 @@ func (c *cli) importCustomers() *cobra.Command {
 
 The columns are ` + strings.Join(directory.Columns, ", ") + `. Only id is
 required. Headings such as Customer ID, Company and Key Expires are understood, and any
-other column is an attribute. Give each further key a row of its own.
+other column is an attribute. Give each further key a row, or a column such as API Key 2.
 A column such as Key, Token or Password is refused; API keys belong in apiKey.
 An empty cell clears its field. Customers, keys and fields that the file leaves out are kept.`
 	cmd.Example = `  weir customer import customers.xlsx --column Tier=plan --column Notes= --dry-run`
 	cmd.Flags().BoolVar(&first.DryRun, "dry-run", false, "check the file and list the changes, without making them")
 	cmd.Flags().BoolVar(&first.RestoreKeys, "restore-keys", false, "add keys again that were removed from their customer")
+	cmd.Flags().BoolVar(&options.KeysAsWritten, "keys-as-written", false, "also store keys that look like a remark, a mask or an error value")
 	cmd.Flags().StringArrayVar(&columns, "column", nil, "read a column as a field or attribute (HEADING=NAME), or skip it (HEADING=); @F names column F; repeat for each")
 	cmd.Flags().StringVar((*string)(&options.DateOrder), "date-order", "", "dmy or mdy, for dates such as 3/4/2027 that their column does not settle")
 	cmd.Flags().StringVar(&options.Worksheet, "worksheet", "", "worksheet to read (default: the first with a column of ids)")

@@ -17,6 +17,8 @@ type RecordReader interface {
 	Records(ctx context.Context, ids []string) (map[string]directory.Record, error)
 	// FormerKeys returns them by id, also for deleted customers.
 	FormerKeys(ctx context.Context, ids []string) (map[string]FormerKeys, error)
+	// Owners returns, for each of the keys that is held, the customer who was last given it. The key may have ended.
+	Owners(ctx context.Context, hashes []keyhash.Hash) (map[keyhash.Hash]string, error)
 }
 
 // Backend keeps the rows of a Store. Neither changes a customer or schedule after passing it to the other.
@@ -46,8 +48,6 @@ type Tx interface {
 	RecordReader
 	// Count returns the number of customers.
 	Count() int64
-	// Owners returns, for each of the keys that is held, the customer who was last given it. The key may have ended.
-	Owners(ctx context.Context, hashes []keyhash.Hash) (map[keyhash.Hash]string, error)
 	// Put stores distinct records at the next positions. The keys that they lose become former keys.
 	Put(ctx context.Context, writes []Write) error
 }

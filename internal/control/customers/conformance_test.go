@@ -27,7 +27,7 @@ func TestConformance(t *testing.T) {
 		for name, test := range map[string]func(*testing.T, *bundle){
 			"set": testSet, "keys": testKeys, "stream": testStream, "races": testRaces, "search": testSearch, "search by attribute and key": testSearchByAttributeAndKey,
 			"import": testImport, "first calendar": testFirstCalendar, "delete": testDelete,
-			"status": testStatus, "revoked keys": testRevokedKeys, "purge after delete": testPurgeAfterDelete,
+			"status": testStatus, "guessable keys": testGuessableKeys, "revoked keys": testRevokedKeys, "purge after delete": testPurgeAfterDelete,
 		} {
 			t.Run(backend+"/"+name, func(t *testing.T) {
 				t.Parallel()

@@ -29,6 +29,8 @@ type coverage struct {
 	index *quota.Index
 	// overflows has the ids of the quotas that apply only beside one that names them.
 	overflows map[string]bool
+	// incidental has the policies that are no substitute for a plan.
+	incidental map[*quota.Policy]bool
 	// names are the attributes that decide. The values of matched ones count, and the presence of the others.
 	names   []string
 	matched map[string]bool
@@ -44,6 +46,7 @@ func newCoverage(set quota.Set) *coverage {
 	v := &coverage{set: set, overflows: map[string]bool{}, matched: map[string]bool{}, known: map[string][]*quota.Policy{}}
 	names := map[string]bool{}
 	var probes []quota.Policy
+	var enforced []*quota.Policy
 	var idPatterns quota.Patterns
 	for i := range set.Policies {
 		p := &set.Policies[i]
@@ -65,14 +68,49 @@ func newCoverage(set quota.Set) *coverage {
 		for _, name := range p.Key {
 			names[name] = true
 		}
-		probes = append(probes, probe)
+		probes, enforced = append(probes, probe), append(enforced, p)
 	}
 	maps.DeleteFunc(names, func(name string, _ bool) bool {
 		return describesRequest(name) || name == directory.CustomerAttribute || name == lookup.Known
 	})
 	v.names, v.index = slices.Sorted(maps.Keys(names)), quota.NewIndex(quota.Set{Policies: probes}, nil)
-	v.ids = newIDClasses(idPatterns)
+	v.ids, v.incidental = newIDClasses(idPatterns), incidentalAmong(enforced)
 	return v
+}
+
+// incidentalAmong finds the policies for all customers alike that only meter, or that limit only a part of the API.
+func incidentalAmong(policies []*quota.Policy) map[*quota.Policy]bool {
+	// A pattern such as /v1/* is taken for the whole API, unless a plan goes beyond it.
+	plansCoverAll := slices.ContainsFunc(policies, func(p *quota.Policy) bool { return selectsCustomers(p) && coversAllRoutes(p) })
+	incidental := map[*quota.Policy]bool{}
+	for _, p := range policies {
+		hasPrefix := slices.ContainsFunc(p.Conditions()["route"], func(route string) bool { return strings.HasSuffix(route, "*") })
+		coversAPI := coversAllRoutes(p) || (hasPrefix && !plansCoverAll)
+		incidental[p] = !selectsCustomers(p) && (p.Unlimited || !coversAPI)
+	}
+	return incidental
+}
+
+// selectsCustomers reports whether a policy names the ids, plans or other attributes that it is for.
+func selectsCustomers(p *quota.Policy) bool {
+	for name, patterns := range p.Conditions() {
+		if !describesRequest(name) && name != lookup.Known && !slices.Contains(patterns, "*") {
+			return true
+		}
+	}
+	return false
+}
+
+func coversAllRoutes(p *quota.Policy) bool {
+	routes := p.Conditions()["route"]
+	return len(routes) == 0 || slices.ContainsFunc(routes, func(route string) bool {
+		return strings.HasSuffix(route, "*") && strings.Trim(route, "*/ ") == ""
+	})
+}
+
+// limits reports whether a customer with these policies has a limit, or is unlimited by a decision about them or their plan.
+func (v *coverage) limits(policies []*quota.Policy) bool {
+	return slices.ContainsFunc(policies, func(p *quota.Policy) bool { return !v.incidental[p] && !v.overflows[p.ID] })
 }
 
 // probeOf returns a policy whose only use is to be matched.

@@ -98,6 +98,7 @@ func (s *Store) Import(ctx context.Context, in Import) (Imported, error) {
 	if run.result.ProblemCount > 0 {
 		return Imported{Problems: run.result.Problems, ProblemCount: run.result.ProblemCount}, nil
 	}
+	run.result.Warnings = texts(run.guessable.concerns())
 	for _, warning := range slices.Sorted(maps.Keys(run.warned)) {
 		run.result.Warnings = append(run.result.Warnings, fmt.Sprintf("%s (customers: %d)", warning, run.warned[warning]))
 	}
@@ -130,9 +131,10 @@ type importer struct {
 	formerSchedules map[string]*quota.Schedule
 	calendars       map[string]quota.Calendar
 	// warned counts the customers of each warning, and unlisted those of the warnings that did not fit.
-	warned   map[string]int
-	unlisted int
-	findings *findings
+	warned    map[string]int
+	unlisted  int
+	findings  *findings
+	guessable guessableKeys
 	// withRevoked are the customers whose revoked keys were left out.
 	withRevoked some
 	// withKeptEnds are those with a key that will end, although their edit lists it without an end.
@@ -195,6 +197,7 @@ func (m *importer) batch(ctx context.Context, tx Tx, edits []directory.Edit) err
 		allowed, restored := m.admitKeys(*e, old.Customer, former[e.ID])
 		c := m.rules.apply(&allowed, old.Customer, at)
 		m.findings.addCustomer(c)
+		m.guessable.add(c)
 		if old.Customer != nil && keepsEnd(e, c) {
 			m.withKeptEnds.add(e.ID)
 		}

@@ -66,7 +66,7 @@ func (f *findings) addCustomer(c *directory.Customer) { f.add(c.ID, f.coverage.v
 func (f *findings) add(id string, values []string) {
 	f.customers++
 	policies := f.coverage.ofValues(id, values)
-	if len(policies) == 0 {
+	if !f.coverage.limits(policies) {
 		f.noLimit.add(id)
 	}
 	for _, p := range policies {
@@ -128,22 +128,27 @@ func (f *findings) concerns() (concerns []Concern) {
 	if f.noLimit.count > 0 {
 		concerns = append(concerns, Concern{
 			"these customers have no limit, since no policy applies to them: " + f.noLimit.String(),
-			"correct their plan or add a catch-all policy, and see weir customer list --no-limit",
+			"correct their plan or add a catch-all policy that limits all routes, and see weir customer list --no-limit",
 		})
 	}
 	return concerns
 }
 
-// Concerns returns how the policies in force do not fit the directory. It reads every customer.
+// Concerns returns the guessable keys, and how the policies in force do not fit the directory. It reads every customer.
 func (s *Store) Concerns(ctx context.Context) ([]Concern, error) {
 	set, err := s.policies.Newest(ctx)
 	if err != nil {
 		return nil, err
 	}
-	return s.concerns(ctx, set)
+	ofKeys, err := s.keyConcerns(ctx)
+	if err != nil {
+		return nil, err
+	}
+	ofPolicies, err := s.concerns(ctx, set)
+	return append(ofKeys, ofPolicies...), err
 }
 
-// Review is Concerns for any policies that are sorted by id, as warnings.
+// Review warns of how any policies, sorted by id, do not fit the directory.
 func (s *Store) Review(ctx context.Context, set quota.Set) ([]string, error) {
 	concerns, err := s.concerns(ctx, set)
 	return texts(concerns), err

@@ -213,12 +213,16 @@ func appendWarning(warnings []string, warning string) []string {
 	return append(warnings, warning)
 }
 
-// Warnings returns the settings of a stored customer that have no effect, or none yet. Attributes that only inform people are fine.
+// Warnings returns the settings of a stored customer that have no effect, or none yet, and keys that anybody can guess.
+// Attributes that only inform people are fine.
 func (s *Store) Warnings(ctx context.Context, c *directory.Customer) (warnings []string, err error) {
 	rules, err := s.rules(ctx)
 	if err != nil {
 		return nil, err
 	}
+	var keys guessableKeys
+	keys.add(c)
+	warnings = texts(keys.concerns())
 	for _, name := range slices.Sorted(maps.Keys(c.Attributes)) {
 		if spelled := rules.spelling(name); rules.secrets.credential(spelled) {
 			warnings = append(warnings, fmt.Sprintf("the attribute %q looks like a key or password, and is stored as it is; remove it with weir customer set ID %q", name, name+"="))

@@ -19,10 +19,12 @@ type Status struct {
 	Block *block.Block
 	// Spent has the meters of the hard quotas that are used up, as of the last report of usage.
 	Spent []string
+
+	limited bool
 }
 
-// NoLimit reports whether no policy applies. A policy with unlimited: true is a decision, and counts as one.
-func (s *Status) NoLimit() bool { return len(s.Policies) == 0 }
+// NoLimit reports whether no policy applies, or only ones that are no substitute for a plan.
+func (s *Status) NoLimit() bool { return !s.limited }
 
 // Statuses returns the status of each customer, in their order. It makes one query for each who has a hard quota.
 func (s *Store) Statuses(ctx context.Context, list []directory.Customer) ([]Status, error) {
@@ -42,6 +44,7 @@ func (s *Store) Statuses(ctx context.Context, list []directory.Customer) ([]Stat
 	for i := range list {
 		c, status := &list[i], &statuses[i]
 		status.Policies, status.Block = rules.coverage().of(c), blocks.of(c)
+		status.limited = rules.coverage().limits(status.Policies)
 		if status.Spent, err = s.spent(ctx, rules, c, status.Policies); err != nil {
 			return nil, err
 		}
@@ -144,7 +147,7 @@ func keyOf(p *quota.Policy, c *directory.Customer) (attributes map[string]string
 	return attributes, len(p.Key) > 0
 }
 
-// WithoutLimit lists, by id, one page of the customers to whom no policy applies, and counts all of them.
+// WithoutLimit lists, by id, one page of the customers whose status is NoLimit, and counts all of them.
 // after is the Next of the previous page. It reads every customer.
 func (s *Store) WithoutLimit(ctx context.Context, after string, limit int) (found directory.Found, count int64, err error) {
 	size, err := paging.Size("pageSize", limit)
@@ -163,7 +166,7 @@ func (s *Store) WithoutLimit(ctx context.Context, after string, limit int) (foun
 	v := newCoverage(set)
 	err = s.rows.Scan(ctx, v.names, func(id string, values []string) {
 		found.Total++
-		if len(v.ofValues(id, values)) > 0 {
+		if v.limits(v.ofValues(id, values)) {
 			return
 		}
 		count++

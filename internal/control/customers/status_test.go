@@ -175,3 +175,46 @@ func BenchmarkWithoutLimit(b *testing.B) {
 		require.NoError(b, err)
 	}
 }
+
+func TestASidePolicyIsNoSubstituteForAPlan(t *testing.T) {
+	const metering = "algorithm: quota, period: month, unlimited: true"
+	b, both := inMemory(t), []string{"blank", "typo"}
+	for _, c := range []struct {
+		plan, other string
+		want        []string
+	}{
+		{"", "match: { route: POST /exports }, limit: 1/s", both},
+		{"", "match: { route: /exports/*, weir.known: 'true' }, limit: 1/s", both},
+		{", route: /v1/*", "match: { route: POST /exports }, limit: 1/s", both},
+		{"", metering, both},
+		{"", "match: { plan: '*' }, " + metering, both},
+		{"", "match: { plan: por }, " + metering, []string{"blank"}},
+		{"", "match: { route: /* }, limit: 1/s", nil},
+		{", route: /v1/*", "match: { route: /v1/* }, limit: 1/s", nil},
+	} {
+		b.replace(t, fmt.Sprintf(`policies:
+  - { id: pro, match: { plan: pro%s }, key: customer, limit: 5/s, onStoreFailure: local }
+  - { id: other, %s, key: customer, onStoreFailure: local }`, c.plan, c.other))
+		warnings := b.load(t, false, onPlan("blank", ""), onPlan("typo", "por"), onPlan("paying", "pro")).Warnings
+		assert.Equal(t, c.want, b.withoutLimit(t), c)
+		assert.Equal(t, c.want != nil, strings.Contains(fmt.Sprint(warnings), "applies to them: "+strings.Join(c.want, ", ")), c)
+		statuses, err := b.Statuses(t.Context(), []directory.Customer{{ID: "blank"}})
+		require.NoError(t, err)
+		assert.Equal(t, c.want != nil, statuses[0].NoLimit(), c)
+	}
+}
+
+func testGuessableKeys(t *testing.T, b *bundle) {
+	b.replace(t, tiers)
+	ended := onPlan("ended", "pro", "pending")
+	ended.Keys[0].Ends = time.Now().Add(-time.Hour)
+	result := b.load(t, false, onPlan("a", "pro", "key-1", "Revoked"), onPlan("b", "pro", "#REF!"), onPlan("c", "pro", "key-2"), ended)
+	want := fmt.Sprintf(": a (%s), b (%s); remove", keyhash.Of("Revoked"), keyhash.Of("#REF!"))
+	assert.Contains(t, fmt.Sprint(result.Warnings), want)
+	concerns, err := b.Concerns(t.Context())
+	require.NoError(t, err)
+	assert.Contains(t, fmt.Sprint(concerns), want)
+	warnings, err := b.Warnings(t.Context(), &directory.Customer{ID: "d", Keys: keys("0")})
+	require.NoError(t, err)
+	assert.Contains(t, fmt.Sprint(warnings), "anybody can guess")
+}

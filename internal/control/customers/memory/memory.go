@@ -79,6 +79,19 @@ func (b *Backend) ForgetKeys(_ context.Context, id string) error {
 	return nil
 }
 
+// Owners implements customers.Backend.
+func (b *Backend) Owners(_ context.Context, hashes []keyhash.Hash) (map[keyhash.Hash]string, error) {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	found := map[keyhash.Hash]string{}
+	for _, h := range hashes {
+		if id, ok := b.owners[h]; ok {
+			found[h] = id
+		}
+	}
+	return found, nil
+}
+
 // Holders implements customers.Backend.
 func (b *Backend) Holders(_ context.Context, h keyhash.Hash) (ids []string, err error) {
 	b.mu.Lock()

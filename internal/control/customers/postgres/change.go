@@ -13,7 +13,6 @@ import (
 	"github.com/jackc/pgx/v5"
 	"github.com/jackc/pgx/v5/pgconn"
 
-	"github.com/weirhq/weir/internal/base/keyhash"
 	"github.com/weirhq/weir/internal/control/customers"
 	"github.com/weirhq/weir/internal/control/pgtx"
 	"github.com/weirhq/weir/internal/model/directory"
@@ -94,22 +93,6 @@ func (t *tx) Records(ctx context.Context, ids []string) (map[string]directory.Re
 	found := map[string]directory.Record{}
 	rows, _ := t.db.Query(ctx, selectRecords, ids)
 	return found, pgtx.Translate(scan(rows, collectRecords(found)))
-}
-
-func (t *tx) Owners(ctx context.Context, hashes []keyhash.Hash) (map[keyhash.Hash]string, error) {
-	wanted := make([]int64, len(hashes))
-	for i, h := range hashes {
-		wanted[i] = signed(h)
-	}
-	found := map[keyhash.Hash]string{}
-	var hash int64
-	var owner string
-	rows, _ := t.db.Query(ctx, `SELECT hash, customer FROM customer_keys WHERE hash = ANY($1)`, wanted)
-	_, err := pgx.ForEachRow(rows, []any{&hash, &owner}, func() error {
-		found[keyhash.Hash(hash)] = owner
-		return nil
-	})
-	return found, pgtx.Translate(err)
 }
 
 // Put deletes the rows that it replaces and copies the new ones, which is much faster than an upsert.

@@ -12,20 +12,15 @@ import (
 	"github.com/weirhq/weir/internal/model/directory"
 )
 
-// parse returns a row's customer, and the problems of the cells that are more than text.
+// parse returns a row's customer without keys, and the problems of the cells that are more than text.
 func (s *Sheet) parse(cells []cell) (c directory.Customer, problems []*directory.FieldError) {
-	var key, ends string
 	for _, cell := range cells {
 		switch name := cell.column.Name; {
-		case name == "":
+		case name == "", name == directory.FieldKey, name == directory.FieldKeyEnds:
 		case name == directory.FieldID:
 			if c.ID = cell.text; !s.isExport && roundedNumber.MatchString(c.ID) {
 				problems = append(problems, errRounded(name))
 			}
-		case name == directory.FieldKey:
-			key = cell.text
-		case name == directory.FieldKeyEnds:
-			ends = cell.text
 		case cell.column.field != nil:
 			if problem := parseField(cell.column.field, cell.text, &c.Details); problem != nil {
 				problems = append(problems, problem)
@@ -37,18 +32,75 @@ func (s *Sheet) parse(cells []cell) (c directory.Customer, problems []*directory
 			c.Attributes[name] = cell.text
 		}
 	}
-	if neverEnds(ends) {
-		ends = ""
-	}
-	if key == "" && ends == "" {
-		return c, problems
-	}
-	k, problem := s.parseKey(key, ends)
-	c.Keys = []directory.Key{k}
-	if problem != nil {
-		problems = append(problems, problem)
-	}
 	return c, problems
+}
+
+// rowKey is a key, and the column that gave it.
+type rowKey struct {
+	directory.Key
+	column *Column
+}
+
+// readKeys returns the keys of a row, which share its end. It refuses or skips the cells that hold none.
+func (s *Sheet) readKeys(t table, cells []cell) (keys []rowKey) {
+	var ends cell
+	if i := slices.IndexFunc(cells, func(c cell) bool { return c.column.Name == directory.FieldKeyEnds }); i >= 0 && !neverEnds(cells[i].text) {
+		ends = cells[i]
+	}
+	lacksKey := ends.text != "" && !t.value(ends.column.Number-1).isMerged
+	for _, c := range cells {
+		if !c.column.isKey() {
+			continue
+		}
+		lacksKey = false
+		if s.skipsKey(t.row(), c) {
+			continue
+		}
+		switch k, problem := s.parseKey(c.text, ends.text); {
+		case problem == nil:
+			keys = append(keys, rowKey{k, c.column})
+		case problem.Field == directory.FieldKeyEnds:
+			s.refuse(t.row(), ends.column, problem.Problem)
+			return nil
+		default:
+			s.refuse(t.row(), c.column, problem.Problem)
+		}
+	}
+	if lacksKey {
+		s.refuse(t.row(), s.column(directory.FieldKey), "the row has an end but no API key; give the key, or remove the end")
+	}
+	return keys
+}
+
+// skipsKey reports whether a cell holds something else than a key, and tells the user.
+func (s *Sheet) skipsKey(row int, c cell) bool {
+	if isPlaceholder(c.text) {
+		c.column.noteOnce(fmt.Sprintf("%q is no key", c.text))
+		return true
+	}
+	if s.options.KeysAsWritten || roundedNumber.MatchString(c.text) { // parseKey refuses the number
+		return false
+	}
+	objection := s.census.objection(c.text)
+	if objection != "" {
+		s.skip(row, c.column, objection+", and is not stored; if it is a key, give --keys-as-written")
+	}
+	return objection != ""
+}
+
+// fault says why a cell has lost its value, or is "".
+func (s *Sheet) fault(c *Column, v value, text string) string {
+	switch {
+	case v.kind == missingValue:
+		return "is a formula without a value; open the file in a spreadsheet, and save it again"
+	case c.isIdentifier() && v.isRounded():
+		return errRounded(c.Name).Problem
+	case !v.isError(text):
+		return ""
+	case c.isKey() && (s.options.KeysAsWritten || isPlaceholder(text)):
+		return ""
+	}
+	return fmt.Sprintf("has the error value %.32q; correct or clear the cell", text)
 }
 
 func neverEnds(text string) bool {
@@ -66,7 +118,7 @@ func parseField(f *directory.Field, cell string, into *directory.Details) *direc
 		return nil
 	}
 	// Programs write 15.0 in a column that has empty cells.
-	n, _ := strconv.ParseFloat(strings.Replace(cell, ",", ".", 1), 64)
+	n, _ := strconv.ParseFloat(strings.Replace(ordinal.ReplaceAllString(cell, "$1"), ",", ".", 1), 64)
 	if n < 1 || n > float64(f.Max) || n != math.Trunc(n) {
 		return &directory.FieldError{Field: f.Name, Problem: fmt.Sprintf("must be a whole number from 1 to %d, or empty", f.Max)}
 	}

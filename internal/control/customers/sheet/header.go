@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"errors"
 	"fmt"
+	"regexp"
 	"slices"
 	"strings"
 	"unicode"
@@ -46,6 +47,10 @@ func (c *Column) isAttribute() bool {
 	return c.Name != "" && !slices.Contains(directory.Columns, c.Name)
 }
 
+func (c *Column) isKey() bool { return c.Name == directory.FieldKey }
+
+func (c *Column) isIdentifier() bool { return c.Name == directory.FieldID || c.isKey() }
+
 // letters returns a column's name in a spreadsheet.
 func letters(number int) (name string) {
 	for ; number > 0; number = (number - 1) / 26 {
@@ -72,8 +77,17 @@ var aliases = []alias{
 	{fieldRegion, []string{"homeregion"}},
 }
 
+var planAlias = alias{planAttribute, strings.Fields(`subscriptionplan pricingplan priceplan billingplan currentplan serviceplan rateplan
+	customerplan accountplan apiplan planname plantype plantier`)}
+
+// keyRole tells a customer's keys apart. A column such as Old API Key or API Key Name needs --column.
+const keyRole = `(primary|secondary|first|second|1st|2nd|backup|live|production|prod|test|sandbox|#?\d+)`
+
+var keyHeading = regexp.MustCompile(`^` + keyRole + `?apikey(\(?` + keyRole + `\)?)?$`)
+
 const (
-	fieldRegion = "region"
+	planAttribute = "plan"
+	fieldRegion   = "region"
 	// salesRegion is the attribute for a column Region that names no region of Weir.
 	salesRegion = "salesRegion"
 )
@@ -201,6 +215,8 @@ func (s *Sheet) nameColumns(cells []string) error {
 		}
 		if field, isField := directory.FieldNamed(c.Name); isField {
 			c.Name = field
+		} else if !c.chosen && keyHeading.MatchString(plain(c.Heading)) {
+			c.Name = directory.FieldKey
 		}
 		s.Columns = append(s.Columns, c)
 	}
@@ -222,7 +238,17 @@ func (s *Sheet) applyAliases() {
 	for _, a := range aliases {
 		s.applyAlias(a, byHeading)
 	}
+	if !s.isExport && !s.hasPlan() {
+		s.applyAlias(planAlias, byHeading)
+	}
 }
+
+func (s *Sheet) hasPlan() bool {
+	return slices.ContainsFunc(s.Columns, func(c Column) bool { return strings.EqualFold(c.Name, planAttribute) })
+}
+
+// LacksPlan reports whether policies use the attribute plan, and no column gives it.
+func (s *Sheet) LacksPlan() bool { return s.options.uses(planAttribute) && !s.hasPlan() }
 
 // applyAlias gives a field without a column the likeliest one. An attribute that policies use stays one, unless the id needs it.
 func (s *Sheet) applyAlias(a alias, byHeading map[string][]*Column) {
@@ -254,7 +280,9 @@ func (s *Sheet) checkColumns() {
 		c := &s.Columns[i]
 		c.field = fieldOf(c.Name)
 		switch problem := directory.AttributeNameProblem(c.Name); {
-		case c.Name == "":
+		case c.Name == "", c.isKey():
+		case !c.chosen && errorText.MatchString(c.Heading):
+			s.refuse(s.headerRow, c, "is an error value; "+c.remedy())
 		case seen[c.Name]:
 			s.refuse(s.headerRow, c, "repeats an earlier column; give further keys in rows of their own, or "+c.remedy())
 		case !c.isAttribute():

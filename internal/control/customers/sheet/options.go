@@ -16,6 +16,8 @@ type Options struct {
 	DateOrder DateOrder
 	// Worksheet is the one to read of a workbook. When it is empty, that is the first visible one with a header.
 	Worksheet string
+	// KeysAsWritten also takes the cells for keys that look like remarks, masks or error values.
+	KeysAsWritten bool
 	// Used are the attributes that policies name.
 	Used []string
 	// IsRegion reports whether Weir has a region. When it is nil, a column Region is taken for the home region.

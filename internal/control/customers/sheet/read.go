@@ -31,6 +31,7 @@ type Sheet struct {
 	// isExport says that the header starts as Weir writes it, so the cells hold what Weir has stored.
 	isExport bool
 	dates    dates
+	census   *keyCensus
 	// credentials are the columns that may only remove an attribute.
 	credentials []*Column
 	customers   []entry
@@ -38,6 +39,8 @@ type Sheet struct {
 	keyRows     map[keyhash.Hash]keyRow
 	// ended counts the keys whose end has passed.
 	ended int
+	// skipped counts the cells and rows that were left out with a warning.
+	skipped int
 }
 
 // entry is one customer's rows, merged. It has no cells of keys.
@@ -53,7 +56,10 @@ type cell struct {
 	text   string
 }
 
-type keyRow struct{ row, customer int }
+type keyRow struct {
+	row, customer int
+	column        *Column
+}
 
 // Problem is a cell that cannot be imported.
 type Problem struct {
@@ -85,7 +91,7 @@ func Read(data []byte, o Options) (*Sheet, error) {
 }
 
 func read(h *header, o Options) (*Sheet, error) {
-	s := &Sheet{options: o, headerRow: h.row, byID: map[string]int{}, keyRows: map[keyhash.Hash]keyRow{}}
+	s := &Sheet{options: o, headerRow: h.row, census: newKeyCensus(), byID: map[string]int{}, keyRows: map[keyhash.Hash]keyRow{}}
 	s.isExport = len(h.cells) >= len(directory.Columns) && slices.Equal(h.cells[:len(directory.Columns)], directory.Columns)
 	if err := s.nameColumns(h.cells); err != nil {
 		return nil, err
@@ -97,9 +103,13 @@ func read(h *header, o Options) (*Sheet, error) {
 	if s.ProblemCount > 0 {
 		return s, nil
 	}
+	s.surveyKeys(h)
 	for t := h.body(); ; {
 		switch cells, err := t.next(); {
 		case errors.Is(err, io.EOF):
+			if s.skipped > MaxProblems {
+				s.Warnings = append(s.Warnings, fmt.Sprintf("%d more cells are not stored", s.skipped-MaxProblems))
+			}
 			if s.ended > 0 {
 				s.Warnings = append(s.Warnings, fmt.Sprintf("keys whose end has passed do not work (keys: %d)", s.ended))
 			}
@@ -110,11 +120,13 @@ func read(h *header, o Options) (*Sheet, error) {
 		case err != nil:
 			return nil, err
 		case len(cells) == 1 && cells[0] == "```": // the end of a Markdown block, whose start counts as a title
+		case !s.isExport && s.isTotals(t, cells):
+			s.skip(t.row(), s.column(directory.FieldID), "the row holds totals, and is skipped; if it is a customer, give it a name or a key")
 		case slices.ContainsFunc(s.credentials, func(c *Column) bool { return c.in(cells) != "" }):
 			s.refuseCredentials()
 			return s, nil
 		default:
-			s.readRow(t.row(), s.filled(t, cells))
+			s.readRow(t, cells)
 		}
 	}
 }
@@ -186,6 +198,29 @@ func (s *Sheet) survey(h *header) error {
 	return nil
 }
 
+// surveyKeys shows the census the cells of all columns of keys.
+func (s *Sheet) surveyKeys(h *header) {
+	columns := slices.DeleteFunc(slices.Clone(s.Columns), func(c Column) bool { return !c.isKey() })
+	if ends := s.find(directory.FieldKeyEnds); ends != nil && len(columns) > 1 {
+		s.Warnings = append(s.Warnings, fmt.Sprintf("column %s ends all keys of its row; give a key with another end a row of its own", letters(ends.Number)))
+	}
+	if len(columns) == 0 || s.options.KeysAsWritten {
+		return
+	}
+	for t := h.body(); ; {
+		cells, err := t.next()
+		if err != nil && !errors.Is(err, errQuote) {
+			return
+		}
+		if s.isTotals(t, cells) {
+			continue
+		}
+		for _, c := range columns {
+			s.census.add(t.value(c.Number - 1).identifier(c.in(cells)))
+		}
+	}
+}
+
 // doubtfulRegion returns the column Region if only its values can tell whether it holds home regions, or else nil.
 func (s *Sheet) doubtfulRegion() *Column {
 	i := slices.IndexFunc(s.Columns, func(c Column) bool { return c.Name == fieldRegion && !c.chosen && plain(c.Heading) == fieldRegion })
@@ -198,6 +233,14 @@ func (s *Sheet) doubtfulRegion() *Column {
 func (s *Sheet) refuse(row int, c *Column, problem string) {
 	if s.ProblemCount++; len(s.Problems) < MaxProblems {
 		s.Problems = append(s.Problems, Problem{Row: row, Column: c.Number, Name: c.Name, Problem: problem})
+	}
+}
+
+// skip warns of a cell that is left out.
+func (s *Sheet) skip(row int, c *Column, reason string) {
+	s.skipped++
+	if s.skipped <= MaxProblems {
+		s.Warnings = append(s.Warnings, Problem{Row: row, Column: c.Number, Name: c.Name, Problem: reason}.String())
 	}
 }
 
@@ -228,19 +271,25 @@ func (s *Sheet) column(name string) *Column {
 	return s.find(directory.FieldID)
 }
 
-// filled returns the cells of a row that have a value and are not skipped.
+// filled returns the cells of a row that have a value and are not skipped. It refuses those that have lost their value.
 func (s *Sheet) filled(t table, texts []string) (cells []cell) {
 	for i, text := range texts {
-		if text == "" {
+		v := t.value(i)
+		if text == "" && !v.isFaulty() {
 			continue
 		}
 		c := s.columnAt(i)
-		switch {
+		switch fault := s.fault(c, v, text); {
 		case c.Name == "" && c.chosen:
 			continue
-		case c.Name == directory.FieldKey && isPlaceholder(text):
-			c.noteOnce(fmt.Sprintf("%q is no key", text))
-			continue
+		case fault != "":
+			s.refuse(t.row(), c, fault)
+		case c.isIdentifier():
+			isVerbatim := s.isExport && v.kind == untypedValue
+			if stored := v.identifier(text); stored != text && !isVerbatim {
+				text = stored
+				c.noteOnce("numbers are read without their format")
+			}
 		case c.Name == directory.FieldKeyEnds:
 			if stored, ok := t.date(i); ok {
 				text = stored.Format(time.RFC3339)
@@ -256,13 +305,18 @@ func (s *Sheet) filled(t table, texts []string) (cells []cell) {
 	return cells
 }
 
-func (s *Sheet) readRow(row int, cells []cell) {
-	before := s.ProblemCount
+func (s *Sheet) readRow(t table, texts []string) {
+	row, before := t.row(), s.ProblemCount
+	cells := s.filled(t, texts)
+	if s.ProblemCount > before {
+		return
+	}
 	for _, c := range cells {
 		if c.column.Name == "" {
 			s.refuse(row, c.column, "has a value but no header; "+c.column.remedy())
 		}
 	}
+	keys := s.readKeys(t, cells)
 	c, problems := s.parse(cells)
 	for _, p := range append(problems, c.Problems()...) {
 		column := s.column(p.Field)
@@ -284,7 +338,7 @@ func (s *Sheet) readRow(row int, cells []cell) {
 		at = len(s.customers)
 		s.byID[c.ID], s.customers = at, append(s.customers, entry{row: row, cells: slices.Clone(cells)}) // without spare capacity
 	}
-	for _, k := range c.Keys {
+	for _, k := range keys {
 		s.addKey(row, at, k)
 	}
 }
@@ -300,19 +354,19 @@ func (s *Sheet) merge(row int, e *entry, cells []cell) {
 	}
 }
 
-func (s *Sheet) addKey(row, customer int, k directory.Key) {
+func (s *Sheet) addKey(row, customer int, k rowKey) {
 	e := &s.customers[customer]
 	switch first, seen := s.keyRows[k.Hash]; {
 	case !seen && len(e.keys) == directory.MaxKeys:
-		s.refuse(row, s.column(directory.FieldKey), fmt.Sprintf("a customer can have at most %d keys; remove some", directory.MaxKeys))
+		s.refuse(row, k.column, fmt.Sprintf("a customer can have at most %d keys; remove some", directory.MaxKeys))
 	case !seen:
-		s.keyRows[k.Hash], e.keys = keyRow{row, customer}, append(e.keys, k)
+		s.keyRows[k.Hash], e.keys = keyRow{row, customer, k.column}, append(e.keys, k.Key)
 		if !k.InForce(time.Now()) {
 			s.ended++
 		}
 	case first.customer != customer:
-		s.refuse(row, s.column(directory.FieldKey), fmt.Sprintf("row %d gives this key to another customer; keep one", first.row))
-	case !slices.Contains(e.keys, k):
+		s.refuse(row, k.column, fmt.Sprintf("row %d gives this key to another customer; keep one", first.row))
+	case !slices.Contains(e.keys, k.Key):
 		s.refuse(row, s.column(directory.FieldKeyEnds), fmt.Sprintf("row %d gives this key another end; keep one", first.row))
 	}
 }
@@ -338,8 +392,8 @@ func (s *Sheet) Edit(i int) directory.Edit {
 func (s *Sheet) Locate(id, field, digest, problem string) Problem {
 	c := s.column(field)
 	p := Problem{Column: c.Number, Name: c.Name, Problem: problem}
-	if h, isKey := keyhash.ParseDigest(digest); isKey {
-		p.Row = s.keyRows[h].row
+	if h, isKey := keyhash.ParseDigest(digest); isKey && s.keyRows[h].column != nil {
+		p.Row, p.Column = s.keyRows[h].row, s.keyRows[h].column.Number
 	} else if i, ok := s.byID[id]; ok {
 		p.Row = s.customers[i].row
 	}

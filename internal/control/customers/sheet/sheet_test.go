@@ -86,7 +86,7 @@ func TestProblemsNameRowAndColumn(t *testing.T) {
 			"row 9, column C (apiKey)", "row 10, column C (apiKey)", "row 10, column A (id)", "row 11, column B (name)", "row 12, column C (apiKey)",
 			"row 13, column F (apiKeyEnds)", "row 14, column F (apiKeyEnds)",
 		},
-		"id,apiKey,API key,weir.known" + strings.Repeat(",", 23) + "apiKey2": {"row 1, column C (apiKey)", "row 1, column D (weir.known)", "row 1, column AA (apiKey2)"},
+		"id,name,Name,weir.known" + strings.Repeat(",", 23) + "oldApiKey": {"row 1, column C (name)", "row 1, column D (weir.known)", "row 1, column AA (oldApiKey)"},
 	} {
 		s, err := sheet.Read([]byte(file), sheet.Options{})
 		require.NoError(t, err)

@@ -65,6 +65,8 @@ type table interface {
 	row() int
 	// date returns the value of a cell of the last row, if the file stores it as a date.
 	date(position int) (time.Time, bool)
+	// value describes a cell of the last row.
+	value(position int) value
 }
 
 // opener returns a table at its first row.
@@ -114,6 +116,8 @@ func (t *textTable) row() int { return t.number }
 
 func (*textTable) date(int) (time.Time, bool) { return time.Time{}, false }
 
+func (*textTable) value(int) value { return value{} }
+
 func (t *textTable) next() ([]string, error) {
 	for {
 		cells, err := t.csv.Read()
@@ -138,11 +142,16 @@ func (t *textTable) next() ([]string, error) {
 // tidy removes the space around cells and the apostrophes of an export, and reports whether any has a value.
 func tidy(cells []string) (filled bool) {
 	for i, cell := range cells {
-		cell = strings.TrimSpace(cell)
-		if strings.Contains(cell, "'") {
-			cell = spreadsheet.Unescape(cell)
-		}
+		cell = tidyCell(cell)
 		cells[i], filled = cell, filled || cell != ""
 	}
 	return filled
+}
+
+func tidyCell(cell string) string {
+	cell = strings.TrimSpace(cell)
+	if strings.Contains(cell, "'") {
+		return spreadsheet.Unescape(cell)
+	}
+	return cell
 }

@@ -1,127 +1,80 @@
 package sheet
 
 import (
-	"bytes"
 	"errors"
 	"fmt"
-	"io"
 	"slices"
-	"strconv"
 	"strings"
-	"time"
-
-	"github.com/xuri/excelize/v2"
 )
-
-// maxWorkbookBytes bounds a workbook after unpacking. All of it stays in memory, since a temporary file would hold raw keys.
-const maxWorkbookBytes = 1 << 30
 
 // readWorkbook reads one worksheet of an .xlsx file.
 func readWorkbook(data []byte, o Options) (*Sheet, error) {
-	book, err := excelize.OpenReader(bytes.NewReader(data), excelize.Options{
-		UnzipSizeLimit: maxWorkbookBytes, UnzipXMLSizeLimit: maxWorkbookBytes, ShortDatePattern: "yyyy-mm-dd",
-	})
-	if err == nil && book.SheetCount == 0 {
-		err = errors.New("it has no worksheet")
-	}
+	book, err := openArchive(data)
 	if err != nil {
-		return nil, fmt.Errorf("the file cannot be read as a workbook (%w); save it as .xlsx or CSV", err)
+		return nil, errUnreadable(err)
 	}
-	defer book.Close()
-	names := book.GetSheetList()
-	var found []*header
-	var withHeader []string
-	for _, name := range names {
-		visible, _ := book.GetSheetVisible(name) // fails only for an invalid name, which then has no rows either
-		if o.Worksheet == "" && !visible || o.Worksheet != "" && !strings.EqualFold(name, o.Worksheet) {
-			continue
-		}
-		if h, err := o.findHeader(func() table { return openWorksheet(book, name) }); err == nil {
-			found, withHeader = append(found, h), append(withHeader, name)
-		}
+	tabs, err := o.candidates(book.tabs)
+	if err != nil {
+		return nil, err
 	}
-	switch {
-	case o.Worksheet != "" && !slices.ContainsFunc(names, func(name string) bool { return strings.EqualFold(name, o.Worksheet) }):
-		return nil, fmt.Errorf("--worksheet: the workbook has none named %.64q; choose one of %q", o.Worksheet, names)
-	case len(found) == 0:
-		return nil, errNoHeader
-	}
-	s, err := read(found[0], o)
-	if err == nil && len(found) > 1 {
-		s.Warnings = append(s.Warnings, fmt.Sprintf("only the worksheet %q was read; for one of %q, give --worksheet", withHeader[0], withHeader[1:]))
-	}
-	return s, err
-}
-
-// worksheet is a table with the cells as a spreadsheet shows them.
-type worksheet struct {
-	// shown and stored move together. A stored date is a number, whatever its format leaves out or confuses.
-	shown, stored *excelize.Rows
-	from1904      bool
-	number        int
-	cells, raw    []string
-	err           error
-}
-
-func openWorksheet(book *excelize.File, name string) *worksheet {
-	w := &worksheet{}
-	properties, err := book.GetWorkbookProps()
-	w.from1904 = properties.Date1904 != nil && *properties.Date1904
-	var errShown, errStored error
-	w.shown, errShown = book.Rows(name)
-	w.stored, errStored = book.Rows(name)
-	w.err = errors.Join(err, errShown, errStored)
-	return w
-}
-
-func (w *worksheet) row() int { return w.number }
-
-func (w *worksheet) next() ([]string, error) {
-	for w.err == nil {
-		if !w.shown.Next() || !w.stored.Next() {
-			if w.err = errors.Join(w.shown.Error(), w.stored.Error()); w.err == nil {
-				return nil, io.EOF
+	for i, tab := range tabs {
+		h, err := o.headerOf(book, tab)
+		if errors.Is(err, errNoHeader) {
+			err = book.verify(tab.part) // damage to a header must not select the next worksheet
+			if err == nil {
+				continue
 			}
-			break
 		}
-		w.number++
-		var errShown, errStored error
-		w.cells, errShown = w.shown.Columns()
-		w.raw, errStored = w.stored.Columns(excelize.Options{RawCellValue: true})
-		if w.err = errors.Join(errShown, errStored); w.err == nil && tidy(w.cells) {
-			w.restoreDigits()
-			return w.cells, nil
+		if err != nil {
+			return nil, errUnreadable(err)
 		}
+		w, err := book.worksheet(tab)
+		if err != nil {
+			return nil, errUnreadable(err)
+		}
+		w.fillDown(h.row)
+		h.open = w.open
+		s, err := read(h, o)
+		if others := o.withHeader(book, tabs[i+1:]); err == nil && len(others) > 0 {
+			s.Warnings = append(s.Warnings, fmt.Sprintf("only the worksheet %q was read; for one of %q, give --worksheet", tab.name, others))
+		}
+		return s, err
 	}
-	return nil, fmt.Errorf("row %d of the worksheet cannot be read (%w); save the file again", w.number, w.err)
+	return nil, errNoHeader
 }
 
-// exactBelow bounds the whole numbers of which a workbook keeps every digit.
-const exactBelow = 1e15
-
-// restoreDigits writes out the numbers that a spreadsheet shows as 1.23457E+11, such as long ids.
-func (w *worksheet) restoreDigits() {
-	for i, stored := range w.raw[:min(len(w.raw), len(w.cells))] {
-		if stored == w.cells[i] || !roundedNumber.MatchString(w.cells[i]) {
-			continue
-		}
-		if n, err := strconv.ParseFloat(stored, 64); err == nil && n < exactBelow {
-			w.cells[i] = strconv.FormatFloat(n, 'f', -1, 64)
-		}
-	}
+func errUnreadable(cause error) error {
+	return fmt.Errorf("the file cannot be read as a workbook (%w); save it as .xlsx or CSV", cause)
 }
 
-// firstSerial is a day of the 1990s, as a workbook counts. A smaller number is no key's end, but a year or a duration.
-const firstSerial = 35_000
+// candidates returns the worksheet that the options name, or else the visible ones.
+func (o *Options) candidates(tabs []tab) ([]tab, error) {
+	if o.Worksheet == "" {
+		return slices.DeleteFunc(slices.Clone(tabs), func(t tab) bool { return t.hidden }), nil
+	}
+	var names []string
+	for _, t := range tabs {
+		if strings.EqualFold(t.name, o.Worksheet) {
+			return []tab{t}, nil
+		}
+		names = append(names, t.name)
+	}
+	return nil, fmt.Errorf("--worksheet: the workbook has none named %.64q; choose one of %q", o.Worksheet, names)
+}
 
-func (w *worksheet) date(i int) (time.Time, bool) {
-	if i >= len(w.raw) || w.raw[i] == w.cells[i] { // text, or a number without a format
-		return time.Time{}, false
+func (o *Options) headerOf(book *archive, t tab) (*header, error) {
+	w, err := book.top(t)
+	if err != nil {
+		return nil, err
 	}
-	serial, err := strconv.ParseFloat(w.raw[i], 64)
-	if err != nil || serial < firstSerial {
-		return time.Time{}, false
+	return o.findHeader(w.open)
+}
+
+func (o *Options) withHeader(book *archive, tabs []tab) (names []string) {
+	for _, t := range tabs {
+		if _, err := o.headerOf(book, t); err == nil {
+			names = append(names, t.name)
+		}
 	}
-	t, err := excelize.ExcelDateToTime(serial, w.from1904)
-	return t.Round(time.Second), err == nil
+	return names
 }
