@@ -35,6 +35,13 @@ var (
 	mask = regexp.MustCompile(`\*{3}|#{4}|\.{3}|[•●∙·…█]|^[<\[({][\pL _-]*[>\])}]$|(?i:x{8}|(^|[_-])(\*+|x{4,}|redacted)[[:alnum:]]{0,4}($|[_-]))`)
 )
 
+func isMasked(key string) bool {
+	lower := strings.ToLower(key)
+	hasSign := strings.ContainsFunc(key, func(r rune) bool { return r != '_' && r != '-' && isSeparator(r) })
+	mayBe := hasSign || strings.Contains(lower, "xxxx") || strings.Contains(lower, "redacted") // spares most keys the slow pattern
+	return mayBe && mask.MatchString(key)
+}
+
 func isSeparator(r rune) bool {
 	return !unicode.IsLetter(r) && !unicode.IsDigit(r) && !unicode.IsMark(r)
 }
@@ -99,7 +106,7 @@ func (c *keyCensus) add(key string) {
 		return
 	}
 	h := keyhash.Of(key)
-	if c.seen[h] || isFiller(key) || mask.MatchString(key) {
+	if c.seen[h] || isFiller(key) || isMasked(key) {
 		return
 	}
 	kind := kindOf(key)
@@ -125,7 +132,7 @@ func (c *keyCensus) objection(text string) string {
 		return ""
 	case isFiller(text):
 		return "is a placeholder"
-	case mask.MatchString(text):
+	case isMasked(text):
 		return "is masked"
 	case c.isOutlier(text):
 		return "is unlike the other keys"

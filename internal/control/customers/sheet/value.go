@@ -38,8 +38,8 @@ func (v value) digits() string { return strconv.FormatFloat(v.number, 'f', -1, 6
 var (
 	// errorText is an error value in any language, as CSV has it.
 	errorText = regexp.MustCompile(`^(#[¡¿]?\p{Lu}[\p{Lu}/0_ ]+[!?]|#\p{Lu}/\p{Lu}|#NV|#GETTING_DATA|Err:\d{3})$`)
-	// groupedNumber leaves out 10.042, which need not be a whole number.
-	groupedNumber = regexp.MustCompile(`^[1-9]\d{0,2}([,'’\x{A0}\x{202F}]\d{3})+$`)
+	// wholeNumber is one such as 10,042 or 10042.0, with a group for its whole part. It leaves out 10.042, which can be read in two ways.
+	wholeNumber = regexp.MustCompile(`^([1-9]\d*|[1-9]\d{0,2}(?:[,'’\x{A0}\x{202F}]\d{3})+)(?:\.00?)?$`)
 	// amountSign is in the format of a quantity, and not in that of a code.
 	amountSign = regexp.MustCompile(`\d[,.]\d|[%\p{Sc}]`)
 )
@@ -52,8 +52,8 @@ func (v value) isError(text string) bool {
 // identifier returns the id or key in a cell. A format that makes a code of a number, as in 00042 or C-42, is part of it.
 func (v value) identifier(shown string) string {
 	switch {
-	case v.kind == untypedValue && groupedNumber.MatchString(shown):
-		return digitsOf(shown)
+	case v.kind == untypedValue && wholeNumber.MatchString(shown):
+		return digitsOf(wholeNumber.FindStringSubmatch(shown)[1])
 	case v.kind != numberValue:
 		return shown
 	case amountSign.MatchString(shown), !strings.Contains(digitsOf(shown), v.digits()):

@@ -173,9 +173,10 @@ func TestASheetMeansThePlainTable(t *testing.T) {
 			same(c.plain, file)
 		}
 	}
-	same("id;plan\n10042;pro", []byte("id;plan\n10,042;pro"))
+	same("id;plan\n10042;pro\n7", []byte("id;plan\n10,042;pro\n7.0"))
 	same("id;plan;apiKey;apiKeyEnds\na;pro;k1;2099-01-01\nb;pro;k2;2099-01-01\nc;pro\nd;;k3",
 		workbook(t, "id;plan;apiKey;apiKeyEnds\n\na;pro;k1;"+number(72686, date)+"\nb;;k2\nc\nd;;k3", "A1:A2", "B3:B5", "D3:D5"))
+	assert.Equal(t, "10.000", accepted(t, []byte("id\n10.000"), sheet.Options{}).Edit(0).ID)
 	assert.Equal(t, 2, accepted(t, []byte("id;name;plan\nTotal;;pro\n17;Total"), sheet.Options{}).Len(), "customers of that name")
 	for header, want := range map[string]bool{"id;Tier": true, "id;Plan": false, "id;Plan Name": false} {
 		assert.Equal(t, want, accepted(t, []byte(header), sheet.Options{Used: []string{"plan"}}).LacksPlan(), header)
