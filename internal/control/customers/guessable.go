@@ -14,7 +14,6 @@ import (
 
 // guessable has the hashes of what sheets commonly hold in place of a key. Only a list can find those among stored keys.
 var guessable = sync.OnceValue(func() map[keyhash.Hash]bool {
-	//nolint:misspell // sheets have both spellings
 	texts := strings.Fields(`revoked pending expired disabled inactive active deactivated deleted removed cancelled canceled suspended
 		churned rotated requested missing unassigned unset redacted hidden masked [redacted] <redacted> [hidden] <hidden> (none) (blank)
 		unknown none null nil nan undefined empty blank n/a n.a. na tbd tba tbc todo yes no true false 0.0 0.00 -1 – —

@@ -167,7 +167,7 @@ func TestASheetMeansThePlainTable(t *testing.T) {
 		{"id;name;seats\na;A;2\nTotal;1 customer;$2.00\n;Grand total:;2", "id;name;seats\na;A;2"},
 		{"id;name;seats\na;A;2\n<c><f>COUNTA(A2)</f><v>1</v></c>;Total;<c><f>SUM(C2)</f></c>", "id;name;seats\na;A;2"},
 		{"ID;Subscription Plan;Billing Day\na;pro;1st\nb;free;22nd", "id;plan;billingDay\na;pro;1\nb;free;22"},
-		{"ID;API Key;API Key;API Key 2;Secondary API Key\na;k1;k2;;k3\nb;;;k4", "id;apiKey\na;k1\na;k2\na;k3\nb;k4"},
+		{"ID;API Key;api_key;API Key 2;Secondary API Key\na;k1;k2;;k3\nb;;;k4", "id;apiKey\na;k1\na;k2\na;k3\nb;k4"},
 	} {
 		for _, file := range filesOf(t, c.given) {
 			same(c.plain, file)
