@@ -57,7 +57,7 @@ func TestPolicyFill(t *testing.T) {
 	assert.Contains(t, weir("rollback 1 --dry-run"), slow)
 	assert.Equal(t, 2, strings.Count(weir("rollback 1 --fill"), "filled for all subjects"))
 	assert.Contains(t, weir("rollback 1 --fill"), "fills none; weir policy fill")
-	assert.Contains(t, weir("fill daily daily"), "revision 4 is in force")
+	assert.Contains(t, weir("fill daily fast daily"), "revision 4 is in force")
 
 	set, err := editor.Store.Newest(ctx)
 	require.NoError(t, err)
