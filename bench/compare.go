@@ -30,6 +30,8 @@ const (
 	calm = 20_000
 	// hasty customers come one after the other, and send each region twice their limit within a second.
 	hasty = 12
+	// hurried customers have Envoy's default deadline.
+	hurried = 6
 	// betweenBursts is the pause of a customer who has used half of the limit, and then sends such a burst.
 	betweenBursts = 500 * time.Millisecond
 )
@@ -76,9 +78,27 @@ func compare(ctx context.Context, out io.Writer, name, protocol string, servers,
 		inAll = append(inAll, play(c, fmt.Sprint("all", i))...)
 	}
 	one, all, again := chaos.Count(inOne), chaos.Count(inAll), chaos.Count(later)
-	fmt.Fprintf(out, "| %s | %.1f | %.1f | %.0f | %.0f | %.0f | %.0f | %.0f | %d |\n", name, float64(one.Allowed)/hasty, float64(all.Allowed)/hasty,
-		usual.Took(50), usual.Took(99), one.Took(50), one.Took(99), again.Took(99), (after-before).Microseconds()/calm)
+	fmt.Fprintf(out, "| %s | %.1f | %.1f | %.0f | %.0f | %.0f | %.0f | %.0f | %d | %s |\n", name, float64(one.Allowed)/hasty, float64(all.Allowed)/hasty,
+		usual.Took(50), usual.Took(99), one.Took(50), one.Took(99), again.Took(99), (after-before).Microseconds()/calm, compareHurried(ctx, nodes))
 	return cmp.Or(usual.Err, one.Err, all.Err, again.Err)
+}
+
+// compareHurried returns the cells for checks with a deadline. A check without an answer passes, as it does in Envoy.
+func compareHurried(ctx context.Context, nodes [][]chaos.Node) string {
+	play := func(c chaos.Customers, customer string) []chaos.Answer {
+		time.Sleep(betweenBursts) // until the checks that timed out are done
+		return c.Play(ctx, withDeadlines(nodes), map[string]string{"customer": customer})[0]
+	}
+	var atOnce, inAll []chaos.Answer
+	for i := range hurried {
+		c := chaos.Customers{Count: 1, Rounds: 1, Burst: dayLimit / 2, Regions: []int{i % 3}}
+		atOnce = append(atOnce, play(c, fmt.Sprint("at once", i))...)
+		c = chaos.Customers{Count: 1, Rounds: 6 * dayLimit, Every: time.Second / 6 / dayLimit, Burst: 1, Regions: thirds}
+		inAll = append(inAll, play(c, fmt.Sprint("hurried", i))...)
+	}
+	once, all := chaos.Count(atOnce), chaos.Count(inAll)
+	percent := func(n int) float64 { return 100 * float64(n) / float64(once.Checks) }
+	return fmt.Sprintf("%.1f | %.1f | %.1f", percent(once.Checks-once.Allowed-once.Failed), percent(once.Failed), float64(all.Allowed+all.Failed)/hurried)
 }
 
 // ask sends one request of a customer, and says whether it passes.

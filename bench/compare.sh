@@ -1,7 +1,9 @@
 #!/usr/bin/env bash
 # One customer with one limit in three regions, a 100 ms round trip apart: how much passes, how long an answer takes and what it
 # costs, with Weir, envoyproxy/ratelimit and gubernator, each in the ways that it can be deployed over regions.
-# Prints the table of docs/benchmarks.md; takes five minutes once all are built. Linux only.
+# Prints the table of docs/benchmarks.md; takes eight minutes once all are built. Linux only.
+# `bench/compare.sh alone` measures only Weir.
+[[ $* == '' || $* == alone ]] || { echo "compare.sh: unknown argument '$*'; use alone or none" >&2 && exit 2; }
 cd "$(dirname "$0")/.."
 . chaos/processes.sh
 
@@ -57,10 +59,21 @@ row() {
 }
 
 machine
-echo '| limit: 100 a day | admitted, one region | admitted, three regions | p50 (ms) | p99 (ms) | burst p50 (ms) | burst p99 (ms) | later burst p99 (ms) | CPU per check (µs) |'
-echo '|---|---|---|---|---|---|---|---|---|'
+cat <<'TEXT'
+| load | each customer sends |
+|---|---|
+| single | one request; 2,000 customers a second |
+| paced | 200 requests within a second, 5 ms apart on average, to one region or to each of three |
+| later | the same to one region, 0.5 s after 50 requests there |
+| at once | their first 50 requests at the same instant, to one region |
+| 20 ms | with Envoy's default deadline; a request that times out passes |
+
+| limit: 100 a day | paced: admitted, one region | paced: admitted, three regions | single: p50 (ms) | single: p99 (ms) | paced: p50 (ms) | paced: p99 (ms) | later: p99 (ms) | single: CPU per check (µs) | at once, 20 ms: denied (%) | at once, 20 ms: timed out (%) | paced, 20 ms: passed, three regions |
+|---|---|---|---|---|---|---|---|---|---|---|---|
+TEXT
 for r in 1 2 3; do weir $r; done
 row '**Weir**' envoy
+[ $# = 0 ] || exit 0
 for r in 1 2 3; do ratelimit $r "$(lab redis redis$r)"; done
 row 'ratelimit, a Redis in each region' envoy
 redis=$(lab redis redis1)

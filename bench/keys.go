@@ -111,8 +111,13 @@ func (b *keyBench) playLine(ctx context.Context, l line, policy string, uncounte
 		return "", "", err
 	}
 	var played, answers []chaos.Answer
+	var beyond float64
 	for _, c := range customers {
-		chaos.Judge(l.Limit, c.answers, moves...)
+		excess := chaos.Judge(l.Limit, c.answers, moves...).Excess
+		if c.calledSeveralRegions() && overdrafts(c.answers) > 0 {
+			excess -= overdraftBound(l.Limit, len(b.regions))
+		}
+		beyond = max(beyond, excess)
 		first := slices.MinFunc(c.answers, func(a, b chaos.Answer) int { return a.Sent.Compare(b.Sent) }).Sent
 		played = append(played, c.answers...)
 		answers = append(answers, slices.DeleteFunc(slices.Clone(c.answers), func(a chaos.Answer) bool { return a.Sent.Sub(first) < uncounted })...)
@@ -124,7 +129,7 @@ func (b *keyBench) playLine(ctx context.Context, l line, policy string, uncounte
 	waited := slices.DeleteFunc(answers, func(a chaos.Answer) bool { return a.Done.Sub(a.Sent) < slices.Min(b.roundTrips) })
 	percent := func(n int) float64 { return 100 * float64(n) / float64(v.Checks) }
 	row = fmt.Sprintf("%d | %.2f | %.1f | %.0f | %.2f | %.1f | %.1f | %.2f", v.Checks, percent(v.Wrong), percent(len(waited)), v.Took(99),
-		float64(calls)/float64(len(played)), 100*float64(v.Allowed)/float64(v.Central), chaos.Count(played).Excess, percent(v.FailureMode))
+		float64(calls)/float64(len(played)), 100*float64(v.Allowed)/float64(v.Central), beyond, percent(v.FailureMode))
 	return row, l.note(customers, &v), nil
 }
 

@@ -8,21 +8,28 @@
 #	ONLY     regular expression that selects lines by name
 #	RELEASE  a commit, such as 37c41b7, on which each line is played as well
 #
-# With none of them set, it plays the tables of that page, and four more on stderr, which takes 25 minutes.
+# With none of them set, it plays that page's tables of three regions, and four more on stderr, which takes 23 minutes.
+# `bench/keys.sh five-regions` plays its table of five regions, which takes 90 seconds.
+[[ $* == '' || $* == five-regions ]] || { echo "keys.sh: unknown argument '$*'; use five-regions or none" >&2 && exit 2; }
 cd "$(dirname "$0")/.."
 . chaos/processes.sh
 
+table() { # TITLE SETTING...
+	printf '### %s\n\n' "$1"
+	env "${@:2}" bench/keys.sh | sed "/^Suite /,+1d"
+	echo
+}
+if [ $# = 1 ]; then
+	[ -z "${RTT:-}${REGIONS:-}${SUITES:-}" ] || { echo "five-regions sets RTT, REGIONS and SUITES itself; unset them" >&2 && exit 2; }
+	table 'Five regions, 230 ms round trip' SUITES=distance RTT=230ms REGIONS=5
+	machine
+	exit
+fi
 if [ -z "${RTT:-}${REGIONS:-}${SUITES:-}" ]; then
 	machine
-	table() { # TITLE SETTING...
-		printf '### %s\n\n' "$1"
-		env "${@:2}" bench/keys.sh | sed "/^Suite /,+1d"
-		echo
-	}
 	table 'Three regions, 100 ms round trip' SUITES=usual
 	table 'Customers in one region, after their first burst' SUITES=later
 	table 'Customers who stray or move, after their first burst' SUITES=roaming
-	table 'Five regions, 230 ms round trip' SUITES=distance RTT=230ms REGIONS=5
 	{
 		table 'Customers in one of five regions, after their first burst' SUITES=later REGIONS=5
 		table 'The error of `remaining`' SUITES=remaining

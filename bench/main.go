@@ -28,6 +28,10 @@ func run(ctx context.Context, args []string) error {
 		return nil
 	case len(args) >= 5 && args[0] == "keys":
 		return keys(ctx, os.Stdout, args[1], args[2], args[3], args[4:])
+	case len(args) >= 2 && args[0] == "moments":
+		return momentDenials(ctx, os.Stdout, args[1], args[2:])
+	case len(args) == 3 && args[0] == "greedy":
+		return momentBounds(ctx, os.Stdout, args[1], args[2])
 	case len(args) == 9 && args[0] == "speed":
 		return speed(ctx, os.Stdout, speedSetup{
 			peer: args[1], peerPID: args[2], node: args[3], nodeGRPC: args[4], nodePID: args[5], redisPID: args[6], quotaGRPC: args[7], quotaPID: args[8],

@@ -23,6 +23,7 @@ const regionPolicies = `policies:
 - { id: rate, match: { load: plain }, key: customer, limit: 60/min, onStoreFailure: local }
 - { id: monthly, match: { load: plain }, key: customer, algorithm: quota, limit: 10000, period: month, onStoreFailure: open }
 - { id: alone, match: { load: rate }, key: customer, limit: 60/min, onStoreFailure: local }
+- { id: page, match: { load: page }, key: customer, limit: 60/min, burst: 20, onStoreFailure: local }
 `
 
 // layout is one way to run the regions. Joined regions share their limits.
@@ -41,7 +42,11 @@ type world struct {
 func regionName(i int) string { return fmt.Sprint("region", i+1) }
 
 func startWorld(ctx context.Context, group *harness.Group, weir string, l layout, regions int) (*world, error) {
-	w := &world{group: group, network: &harness.Network{RoundTrip: func(_, _ string) time.Duration { return 2 * chaos.OneWay }}}
+	return startWorldAt(ctx, group, weir, l, regions, usualRoundTrip)
+}
+
+func startWorldAt(ctx context.Context, group *harness.Group, weir string, l layout, regions int, roundTrip time.Duration) (*world, error) {
+	w := &world{group: group, network: &harness.Network{RoundTrip: func(_, _ string) time.Duration { return roundTrip }}}
 	newCluster := func() *harness.Cluster {
 		return &harness.Cluster{Group: group, Binary: weir, Env: []string{harness.SecretEnv, "WEIR_STORE_DEADLINE=250ms"}, Network: w.network}
 	}
@@ -80,6 +85,16 @@ func startWorld(ctx context.Context, group *harness.Group, weir string, l layout
 	}
 	time.Sleep(3 * time.Second) // until gossip has told every node of every other
 	return w, nil
+}
+
+func (w *world) nodes() [][]chaos.Node {
+	all := make([][]chaos.Node, len(w.regions))
+	for i, clients := range w.regions {
+		for _, c := range clients {
+			all[i] = append(all[i], c)
+		}
+	}
+	return all
 }
 
 // startControlPlane starts PostgreSQL and a coordinator in the first region.

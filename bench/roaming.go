@@ -2,6 +2,7 @@ package main
 
 import (
 	"context"
+	"maps"
 	"math/rand/v2"
 	"strconv"
 	"sync"
@@ -38,7 +39,11 @@ func (r roaming) play(ctx context.Context, regions [][]chaos.Node, line string) 
 		routes[strconv.Itoa(i)] = way
 	}
 	c := crowd{Count: count, Rounds: roamingRate * int(roamingTime.Seconds()), Every: time.Second / roamingRate, Burst: 1, Regions: one}
-	return c.play(ctx, [][]chaos.Node{{&router{regions: regions, routes: routes}}}, line)
+	customers := c.play(ctx, [][]chaos.Node{{&router{regions: regions, routes: maps.Clone(routes)}}}, line)
+	for i := range customers {
+		customers[i].rerouted = routes[strconv.Itoa(i)] != route{}
+	}
+	return customers
 }
 
 // route says when a customer calls the third region once, and when they move to the second. A zero time is never.

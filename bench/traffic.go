@@ -3,6 +3,7 @@ package main
 import (
 	"context"
 	"math"
+	"slices"
 	"strconv"
 	"sync"
 	"time"
@@ -21,6 +22,8 @@ type customer struct {
 	answers []chaos.Answer
 	// remaining has an element per answer, for sequential customers only.
 	remaining []int64
+	// rerouted says that some checks went to another region than their answers name.
+	rerouted bool
 }
 
 // crowd sends at random times, or in instant bursts.
@@ -37,13 +40,17 @@ func (c crowd) play(ctx context.Context, regions [][]chaos.Node, line string) (a
 type impatient struct{ traffic }
 
 func (c impatient) play(ctx context.Context, regions [][]chaos.Node, line string) []customer {
+	return c.traffic.play(ctx, withDeadlines(regions), line)
+}
+
+func withDeadlines(regions [][]chaos.Node) [][]chaos.Node {
 	hurried := make([][]chaos.Node, len(regions))
 	for i, nodes := range regions {
 		for _, node := range nodes {
 			hurried[i] = append(hurried[i], withDeadline{node})
 		}
 	}
-	return c.traffic.play(ctx, hurried, line)
+	return hurried
 }
 
 type withDeadline struct{ chaos.Node }
@@ -73,13 +80,7 @@ func (s sessions) play(ctx context.Context, regions [][]chaos.Node, line string)
 		c, request := &all[n], &weirv1.CheckRequest{Attributes: map[string]string{"line": line, "customer": strconv.Itoa(n)}}
 		c.answers = make([]chaos.Answer, s.checks)
 		check := func(i int) (remaining int64) {
-			a := &c.answers[i]
-			a.Region, a.Cost, a.Sent = (n+i/s.stay)%len(regions), 1, time.Now()
-			r, err := regions[a.Region][i%len(regions[a.Region])].Check(ctx, request)
-			a.Done, a.Allowed, a.Err = time.Now(), r.GetAllowed(), err
-			for _, d := range r.GetDecisions() {
-				a.Source, remaining = d.GetSource(), d.GetRemaining()
-			}
+			c.answers[i], remaining = checkIn(ctx, regions, (n+i/s.stay)%len(regions), i, request)
 			return remaining
 		}
 		wg.Go(func() {
@@ -96,6 +97,21 @@ func (s sessions) play(ctx context.Context, regions [][]chaos.Node, line string)
 	}
 	wg.Wait()
 	return all
+}
+
+// checkIn sends a check of cost 1 to the node of a region whose turn it is.
+func checkIn(ctx context.Context, regions [][]chaos.Node, region, turn int, request *weirv1.CheckRequest) (a chaos.Answer, remaining int64) {
+	a.Region, a.Cost, a.Sent = region, 1, time.Now()
+	r, err := regions[region][turn%len(regions[region])].Check(ctx, request)
+	a.Done, a.Allowed, a.Err = time.Now(), r.GetAllowed(), err
+	for _, d := range r.GetDecisions() {
+		a.Source, remaining = d.GetSource(), d.GetRemaining()
+	}
+	return a, remaining
+}
+
+func (c customer) calledSeveralRegions() bool {
+	return c.rerouted || slices.ContainsFunc(c.answers, func(a chaos.Answer) bool { return a.Region != c.answers[0].Region })
 }
 
 // remainingError is the largest difference between remaining and a central bucket with the same admissions.

@@ -1,0 +1,158 @@
+package main
+
+import (
+	"context"
+	"fmt"
+	"os"
+	"regexp"
+	"slices"
+	"sync"
+	"time"
+
+	"golang.org/x/sync/errgroup"
+
+	"github.com/weirhq/weir/chaos"
+	"github.com/weirhq/weir/internal/test/harness"
+)
+
+const (
+	// pageChecks is the size of a page, and pageGap the time between its checks.
+	pageChecks = 15
+	pageGap    = 2 * time.Millisecond
+	// calmGap makes 48 checks a minute.
+	calmGap = time.Minute / 48
+)
+
+// pageLimit is that of the policy "page" in regionPolicies.
+var pageLimit = chaos.Limit{Capacity: 20, Refill: 1}
+
+// moment is a situation in which a region cannot get hold of a customer's tokens in time.
+type moment struct {
+	name      string
+	regions   int
+	roundTrip time.Duration
+	// customers is how many arrive, evenly spaced, within the given time.
+	customers int
+	within    time.Duration
+	// hurried checks have Envoy's default deadline.
+	hurried bool
+	// moves says that the customers have their homes in the first region, and go to the others.
+	moves bool
+	// dark says that the first region stops answering.
+	dark bool
+	// slower is added to the round trip.
+	slower time.Duration
+	// crowded moments need all the cores.
+	crowded bool
+}
+
+const usualRoundTrip = 2 * chaos.OneWay
+
+var moments = []moment{
+	{name: "a new customer's page, 20 ms deadline", regions: 3, roundTrip: usualRoundTrip, customers: 60, within: 20 * time.Second, hurried: true},
+	{name: "their region goes dark, and they move", regions: 3, roundTrip: usualRoundTrip, customers: 20, within: time.Second, moves: true, dark: true},
+	{name: "a move between healthy regions, 20 ms deadline", regions: 3, roundTrip: usualRoundTrip, customers: 20, within: 4 * time.Second, moves: true, hurried: true},
+	{name: "pages as the round trip rises to 400 ms", regions: 3, roundTrip: usualRoundTrip, customers: 30, within: 5 * time.Second, slower: 300 * time.Millisecond},
+	{name: "300 pages within 2 s", regions: 3, roundTrip: usualRoundTrip, customers: 300, within: 2 * time.Second, crowded: true},
+	{name: "200 pages within 2 s, five regions 230 ms apart", regions: 5, roundTrip: 230 * time.Millisecond, customers: 200, within: 2 * time.Second, crowded: true},
+}
+
+// selectedMoments applies the setting ONLY.
+func selectedMoments() ([]moment, error) {
+	only, err := regexp.Compile(os.Getenv("ONLY"))
+	if err != nil {
+		return nil, fmt.Errorf("ONLY: %w", err)
+	}
+	selected := slices.DeleteFunc(slices.Clone(moments), func(m moment) bool { return !only.MatchString(m.name) })
+	if len(selected) == 0 {
+		return nil, fmt.Errorf("ONLY: %q matches no moment; write for example dark", only)
+	}
+	return selected, nil
+}
+
+// sideBySide gives each moment regions of its own, and plays all at once when the last has started.
+func sideBySide(ctx context.Context, weir string, how layout, some []moment, play func(ctx context.Context, i int, w *world) error) error {
+	all, ctx := errgroup.WithContext(ctx)
+	var starting sync.WaitGroup
+	starting.Add(len(some))
+	for i, m := range some {
+		all.Go(func() error {
+			started := sync.OnceFunc(starting.Done)
+			defer started()
+			return harness.WithGroup(ctx, func(group *harness.Group) error {
+				w, err := startWorldAt(ctx, group, weir, how, m.regions, m.roundTrip)
+				if err != nil {
+					return err
+				}
+				started()
+				starting.Wait()
+				return play(ctx, i, w)
+			})
+		})
+	}
+	return all.Wait()
+}
+
+// prepare opens connections and loads scripts. It returns what the named customers were answered before the moment.
+func (m moment) prepare(ctx context.Context, w *world, name string, customers int) [][]chaos.Answer {
+	playSchedules(ctx, w.nodes(), "warm-up", m.pages(2*m.regions, time.Second))
+	before := make([]schedule, customers)
+	if m.moves {
+		for i := range before {
+			// The burst exceeds the region's share, which makes it the home. 13 tokens are left at the end.
+			at := time.Second * time.Duration(i) / time.Duration(customers)
+			before[i] = slices.Concat(series(0, at, 8, pageGap), series(0, at+calmGap, 4, calmGap))
+		}
+	}
+	answers := playSchedules(ctx, w.nodes(), name, before)
+	pause(ctx, time.Second)
+	return answers
+}
+
+// begin causes the moment's fault, and returns the nodes as its customers call them.
+func (m moment) begin(ctx context.Context, w *world) [][]chaos.Node {
+	w.network.Stall(m.slower)
+	if m.dark {
+		w.network.Cut(regionName(0))
+		for _, s := range w.servers {
+			if s.Region == regionName(0) {
+				s.Pause()
+			}
+		}
+		pause(ctx, time.Second)
+	}
+	if m.hurried {
+		return withDeadlines(w.nodes())
+	}
+	return w.nodes()
+}
+
+// firstLive is the first of the regions that answer during the moment.
+func (m moment) firstLive() int {
+	if m.dark {
+		return 1
+	}
+	return 0
+}
+
+// pages are new customers who each load a page in one region.
+func (m moment) pages(customers int, within time.Duration) []schedule {
+	all := make([]schedule, customers)
+	for i := range all {
+		all[i] = series(i%m.regions, within*time.Duration(i)/time.Duration(customers), pageChecks, pageGap)
+	}
+	return all
+}
+
+// withinLimit returns the moment's customers, of whom a central bucket would deny none.
+func (m moment) withinLimit() []schedule {
+	if !m.moves {
+		return m.pages(m.customers, m.within)
+	}
+	all := make([]schedule, m.customers)
+	for i := range all {
+		region, at := 1+i%(m.regions-1), m.within*time.Duration(i)/time.Duration(m.customers)
+		all[i] = slices.Concat(series(region, at, 10, pageGap), series(region, at+calmGap, 16, calmGap))
+	}
+	return all
+}
