@@ -42,7 +42,7 @@ flapping)
 	begin "A link flaps"
 	phase 5 2 "before"
 	sleep 10
-	WRONG=3 phase 0 120 "eu-west is isolated for 4 s in every 8 s"
+	WRONG=1 phase 0 120 "eu-west is isolated for 4 s in every 8 s"
 	for _ in {1..10}; do
 		lab cut eu-west us-east ap-south weir
 		sleep 4

@@ -5,7 +5,7 @@
 regions_up
 await_shares
 
-begin "A region is lost"
+BUSY_BUCKETS=1 begin "A region is lost"
 phase 5 2 "before"
 began=$(work)
 sleep 15

@@ -7,9 +7,9 @@
 #
 #	regions_up                       makes sure that the regions run, and lets bin/weir talk to them
 #	await_shares                     waits for assigned shares; they are even until a coordinator has watched for a minute
-#	begin TITLE                      starts the traffic
+#	begin TITLE                      starts the traffic; BUSY_BUCKETS=1 before it adds a keyless and a leased bucket
 #	phase CALM BEYOND TEXT           starts a phase, with the seconds allowed for recovery (0: unbounded) and the
-#	                                 tokens that a customer may get beyond the limit; WRONG=2 before it bounds
+#	                                 tokens that a customer may get beyond the limit and overdrafts; WRONG=2 before it bounds
 #	                                 the wrong denials, in percent
 #	work                             prints the checks of us-east-a, and its Redis commands and calls to other regions
 #	end                              stops the traffic and prints the results as Markdown
