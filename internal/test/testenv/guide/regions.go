@@ -1,0 +1,58 @@
+package guide
+
+import (
+	"fmt"
+	"net/http"
+	"os"
+	"path/filepath"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/require"
+
+	weirv1 "github.com/weirhq/weir/gen/weir/v1"
+	"github.com/weirhq/weir/gen/weir/v1/weirv1connect"
+	"github.com/weirhq/weir/internal/test/harness"
+	"github.com/weirhq/weir/internal/test/testenv"
+)
+
+const probePolicy = `{ id: probe, match: { probe: homes }, key: customer, limit: 30/day, onStoreFailure: local }`
+
+// Region is the only node of a region, and a client of it.
+type Region struct {
+	*harness.Server
+	weirv1connect.LimiterServiceClient
+}
+
+// StartRegions runs weir in three regions a 100 ms round trip apart, each with a Redis, under one policy in YAML's flow style.
+// It returns when each has won a home, which a node tries only after all regions have answered its heartbeats.
+func StartRegions(tb testing.TB, policy string) (regions []Region) {
+	tb.Helper()
+	stores := []*testenv.RedisServer{testenv.Redis(tb), testenv.Redis(tb), testenv.Redis(tb)}
+	file := filepath.Join(tb.TempDir(), "policies.yaml")
+	require.NoError(tb, os.WriteFile(file, fmt.Appendf(nil, "policies: [%s, %s]", policy, probePolicy), 0o600))
+	cluster := harness.Cluster{
+		Binary: filepath.Join(Build(tb, "cmd/weir"), "weir"), Group: testenv.Group(tb), Env: []string{harness.SecretEnv},
+		Network: &harness.Network{RoundTrip: func(_, _ string) time.Duration { return 100 * time.Millisecond }},
+	}
+	for i, name := range []string{"us", "eu", "ap"} {
+		options := harness.ServerOptions{Name: name, Region: name, Flags: []string{"--policies", file, "--store-deadline", "5s"}}
+		node, err := cluster.StartNode(tb.Context(), options, stores[i].Addr)
+		require.NoError(tb, err)
+		regions = append(regions, Region{node, weirv1connect.NewLimiterServiceClient(http.DefaultClient, node.URL)})
+	}
+	probes := 0
+	for _, r := range regions {
+		require.NoError(tb, r.AwaitRegions(tb.Context(), len(regions)))
+		require.Eventually(tb, func() bool {
+			probes++
+			for range 15 {
+				// A failed probe wins no home, and the next one follows.
+				_, _ = r.Check(tb.Context(), &weirv1.CheckRequest{Attributes: map[string]string{"probe": "homes", "customer": fmt.Sprint("probe ", probes)}})
+			}
+			won, err := r.Metric(tb.Context(), "weir_homes_won_total")
+			return err == nil && won > 0
+		}, time.Minute, 100*time.Millisecond, "%s wins no home", r.Name)
+	}
+	return regions
+}
