@@ -83,7 +83,7 @@ func compare(ctx context.Context, out io.Writer, name, protocol string, servers,
 	return cmp.Or(usual.Err, one.Err, all.Err, again.Err)
 }
 
-// compareHurried returns the cells for checks with a deadline. A check without an answer passes, as it does in Envoy.
+// compareHurried returns the cells for checks with a deadline.
 func compareHurried(ctx context.Context, nodes [][]chaos.Node) string {
 	play := func(c chaos.Customers, customer string) []chaos.Answer {
 		time.Sleep(betweenBursts) // until the checks that timed out are done
@@ -98,7 +98,8 @@ func compareHurried(ctx context.Context, nodes [][]chaos.Node) string {
 	}
 	once, all := chaos.Count(atOnce), chaos.Count(inAll)
 	percent := func(n int) float64 { return 100 * float64(n) / float64(once.Checks) }
-	return fmt.Sprintf("%.1f | %.1f | %.1f", percent(once.Checks-once.Allowed-once.Failed), percent(once.Failed), float64(all.Allowed+all.Failed)/hurried)
+	return fmt.Sprintf("%.1f | %.1f | %.1f | %.1f", percent(once.Checks-once.Allowed-once.Failed), percent(once.Failed),
+		float64(all.Allowed)/hurried, 100*float64(all.Failed)/float64(all.Checks))
 }
 
 // ask sends one request of a customer, and says whether it passes.

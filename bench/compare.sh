@@ -66,10 +66,10 @@ cat <<'TEXT'
 | paced | 200 requests within a second, 5 ms apart on average, to one region or to each of three |
 | later | the same to one region, 0.5 s after 50 requests there |
 | at once | their first 50 requests at the same instant, to one region |
-| 20 ms | with Envoy's default deadline; a request that times out passes |
+| 20 ms | with Envoy's default deadline; Envoy would let a request pass that times out |
 
-| limit: 100 a day | paced: admitted, one region | paced: admitted, three regions | single: p50 (ms) | single: p99 (ms) | paced: p50 (ms) | paced: p99 (ms) | later: p99 (ms) | single: CPU per check (µs) | at once, 20 ms: denied (%) | at once, 20 ms: timed out (%) | paced, 20 ms: passed, three regions |
-|---|---|---|---|---|---|---|---|---|---|---|---|
+| limit: 100 a day | paced: admitted, one region | paced: admitted, three regions | single: p50 (ms) | single: p99 (ms) | paced: p50 (ms) | paced: p99 (ms) | later: p99 (ms) | single: CPU per check (µs) | at once, 20 ms: denied (%) | at once, 20 ms: timed out (%) | paced, 20 ms: admitted, three regions | paced, 20 ms: timed out (%) |
+|---|---|---|---|---|---|---|---|---|---|---|---|---|
 TEXT
 for r in 1 2 3; do weir $r; done
 row '**Weir**' envoy

@@ -70,8 +70,14 @@ func selectedMoments() ([]moment, error) {
 	return selected, nil
 }
 
+// momentWorld is the regions of one moment, with gRPC clients of their nodes.
+type momentWorld struct {
+	*world
+	nodes [][]chaos.Node
+}
+
 // sideBySide gives each moment regions of its own, and plays all at once when the last has started.
-func sideBySide(ctx context.Context, weir string, how layout, some []moment, play func(ctx context.Context, i int, w *world) error) error {
+func sideBySide(ctx context.Context, weir string, how layout, some []moment, play func(ctx context.Context, i int, w momentWorld) error) error {
 	all, ctx := errgroup.WithContext(ctx)
 	var starting sync.WaitGroup
 	starting.Add(len(some))
@@ -84,9 +90,13 @@ func sideBySide(ctx context.Context, weir string, how layout, some []moment, pla
 				if err != nil {
 					return err
 				}
+				nodes, err := w.dialGRPC(ctx)
+				if err != nil {
+					return err
+				}
 				started()
 				starting.Wait()
-				return play(ctx, i, w)
+				return play(ctx, i, momentWorld{w, nodes})
 			})
 		})
 	}
@@ -94,8 +104,8 @@ func sideBySide(ctx context.Context, weir string, how layout, some []moment, pla
 }
 
 // prepare opens connections and loads scripts. It returns what the named customers were answered before the moment.
-func (m moment) prepare(ctx context.Context, w *world, name string, customers int) [][]chaos.Answer {
-	playSchedules(ctx, w.nodes(), "warm-up", m.pages(2*m.regions, time.Second))
+func (m moment) prepare(ctx context.Context, w momentWorld, name string, customers int) [][]chaos.Answer {
+	playSchedules(ctx, w.nodes, "warm-up", m.pages(2*m.regions, time.Second))
 	before := make([]schedule, customers)
 	if m.moves {
 		for i := range before {
@@ -104,13 +114,13 @@ func (m moment) prepare(ctx context.Context, w *world, name string, customers in
 			before[i] = slices.Concat(series(0, at, 8, pageGap), series(0, at+calmGap, 4, calmGap))
 		}
 	}
-	answers := playSchedules(ctx, w.nodes(), name, before)
+	answers := playSchedules(ctx, w.nodes, name, before)
 	pause(ctx, time.Second)
 	return answers
 }
 
-// begin causes the moment's fault, and returns the nodes as its customers call them.
-func (m moment) begin(ctx context.Context, w *world) [][]chaos.Node {
+// begin causes the moment's fault.
+func (m moment) begin(ctx context.Context, w momentWorld) {
 	w.network.Stall(m.slower)
 	if m.dark {
 		w.network.Cut(regionName(0))
@@ -121,10 +131,6 @@ func (m moment) begin(ctx context.Context, w *world) [][]chaos.Node {
 		}
 		pause(ctx, time.Second)
 	}
-	if m.hurried {
-		return withDeadlines(w.nodes())
-	}
-	return w.nodes()
 }
 
 // firstLive is the first of the regions that answer during the moment.

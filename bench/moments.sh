@@ -3,7 +3,7 @@
 #
 #	bench/moments.sh          customers within their limit, beside regions that are not joined and release 0.4.0 (4 minutes)
 #	bench/moments.sh alone    the same on this build only (80 seconds)
-#	bench/moments.sh greedy   greedy customers; exits with 1 if one gets more than is guaranteed (FOR and 30 seconds)
+#	bench/moments.sh greedy   greedy customers; exits with 1 if one gets more than is guaranteed (twice FOR, and 40 seconds)
 #
 #	FOR=30s   how long greedy customers play
 #	ONLY=     regular expression that selects moments by name

@@ -39,7 +39,7 @@ func momentDenials(ctx context.Context, out io.Writer, weir string, baselines []
 	for _, batch := range batches(selected) {
 		rows := make([]string, len(batch))
 		for _, s := range setups {
-			err := sideBySide(ctx, s.weir, s.layout, batch, func(ctx context.Context, i int, w *world) error {
+			err := sideBySide(ctx, s.weir, s.layout, batch, func(ctx context.Context, i int, w momentWorld) error {
 				cells, err := batch[i].denials(ctx, w)
 				rows[i] += fmt.Sprintf("| %s | %s | %s |\n", batch[i].name, s.name, cells)
 				return err
@@ -67,14 +67,18 @@ func batches(some []moment) (all [][]moment) {
 }
 
 // denials plays the moment. Its scripts include the work that follows the answers, but not those that idle nodes run.
-func (m moment) denials(ctx context.Context, w *world) (cells string, err error) {
+func (m moment) denials(ctx context.Context, w momentWorld) (cells string, err error) {
 	w.stores = w.stores[m.firstLive():]
 	idle, err := w.idle(ctx, 4*time.Second)
 	if err != nil {
 		return "", err
 	}
 	m.prepare(ctx, w, "calm", m.customers)
-	nodes := m.begin(ctx, w)
+	nodes := w.nodes
+	if m.hurried {
+		nodes = withDeadlines(nodes)
+	}
+	m.begin(ctx, w)
 	before, first := w.consumed(ctx)
 	answers := slices.Concat(playSchedules(ctx, nodes, "calm", m.withinLimit())...)
 	pause(ctx, 2*time.Second)

@@ -18,8 +18,6 @@ const (
 	// greedyBurst and greedyGap are what a greedy customer sends to each of their regions: 1.5 capacities, or twice the refill.
 	greedyBurst = 30
 	greedyGap   = 500 * time.Millisecond
-	// stagger keeps the moments' first bursts and crowds apart.
-	stagger = 3 * time.Second
 )
 
 // greedyHabits are the ways to ask for too much. Customers who rest let a debt refill, partly or fully, and then try to overdraw again.
@@ -28,7 +26,8 @@ var greedyHabits = []struct {
 	rests      bool
 }{{time.Minute, false}, {11 * time.Second, true}, {65 * time.Second, true}}
 
-// momentBounds plays greedy customers in all moments at once, and fails if one is admitted beyond the guarantee.
+// momentBounds plays greedy customers and fails if one is admitted beyond the guarantee.
+// The crowded moments follow the others, since the nodes of all six would leave two cores no room for a crowd.
 func momentBounds(ctx context.Context, out io.Writer, weir, loadTime string) error {
 	duration, err := time.ParseDuration(loadTime)
 	if err != nil || duration < time.Second {
@@ -38,27 +37,44 @@ func momentBounds(ctx context.Context, out io.Writer, weir, loadTime string) err
 	if err != nil {
 		return err
 	}
-	rows, broken := make([]string, len(selected)), make([]error, len(selected))
-	err = sideBySide(ctx, weir, layout{joined: true}, selected, func(ctx context.Context, i int, w *world) error {
-		pause(ctx, time.Duration(i)*stagger)
-		rows[i], broken[i] = selected[i].judgeGreedy(selected[i].playGreedy(ctx, w, duration))
-		return ctx.Err()
-	})
-	if err != nil {
-		return err
-	}
 	fmt.Fprintf(out, "Each moment lasts %s.\n\n", duration)
 	fmt.Fprintln(out, "| moment | customers call | checks | no answer (%) | failure mode (%) | admitted (% of central) | tokens beyond the limit | bound |")
 	fmt.Fprintln(out, "|---|---|--:|--:|--:|--:|--:|--:|")
-	fmt.Fprint(out, strings.Join(rows, ""))
+	var broken []error
+	for _, crowded := range []bool{false, true} {
+		batch := slices.DeleteFunc(slices.Clone(selected), func(m moment) bool { return m.crowded != crowded })
+		rows, verdicts := make([]string, len(batch)), make([]error, len(batch))
+		err := sideBySide(ctx, weir, layout{joined: true}, batch, func(ctx context.Context, i int, w momentWorld) error {
+			pause(ctx, time.Duration(i)*batch[i].stagger())
+			rows[i], verdicts[i] = batch[i].judgeGreedy(batch[i].playGreedy(ctx, w, duration))
+			return ctx.Err()
+		})
+		if err != nil {
+			return err
+		}
+		fmt.Fprint(out, strings.Join(rows, ""))
+		broken = append(broken, verdicts...)
+	}
 	return errors.Join(broken...)
 }
 
+// stagger keeps apart the bursts of moments that are played side by side.
+func (m moment) stagger() time.Duration {
+	if m.crowded {
+		return 10 * time.Second
+	}
+	return 2 * time.Second
+}
+
 // playGreedy plays each habit in the last region, and in all that answer. A crowd returns every minute.
-func (m moment) playGreedy(ctx context.Context, w *world, duration time.Duration) (inOne, inAll [][]chaos.Answer) {
+func (m moment) playGreedy(ctx context.Context, w momentWorld, duration time.Duration) (inOne, inAll [][]chaos.Answer) {
 	customers := slices.Concat(m.greedy(m.regions-1, 0, duration), m.greedy(m.firstLive(), time.Second, duration))
 	answers := m.prepare(ctx, w, "greedy", len(customers))
-	nodes := m.begin(ctx, w)
+	nodes := w.nodes
+	if m.hurried {
+		nodes = w.announcingDeadlines()
+	}
+	m.begin(ctx, w)
 	var crowds sync.WaitGroup
 	for at := time.Duration(0); m.crowded && at < duration; at += time.Minute {
 		crowds.Go(func() {

@@ -14,7 +14,6 @@ import (
 	"strings"
 	"time"
 
-	"github.com/weirhq/weir/chaos"
 	"github.com/weirhq/weir/gen/weir/v1/weirv1connect"
 	"github.com/weirhq/weir/internal/test/harness"
 )
@@ -85,16 +84,6 @@ func startWorldAt(ctx context.Context, group *harness.Group, weir string, l layo
 	}
 	time.Sleep(3 * time.Second) // until gossip has told every node of every other
 	return w, nil
-}
-
-func (w *world) nodes() [][]chaos.Node {
-	all := make([][]chaos.Node, len(w.regions))
-	for i, clients := range w.regions {
-		for _, c := range clients {
-			all[i] = append(all[i], c)
-		}
-	}
-	return all
 }
 
 // startControlPlane starts PostgreSQL and a coordinator in the first region.

@@ -3,11 +3,16 @@ package main
 import (
 	"context"
 	"fmt"
+	"net/http"
 	"sync"
 	"time"
 
+	"google.golang.org/grpc"
+	"google.golang.org/grpc/credentials/insecure"
+
 	"github.com/weirhq/weir/chaos"
 	weirv1 "github.com/weirhq/weir/gen/weir/v1"
+	"github.com/weirhq/weir/gen/weir/v1/weirv1connect"
 )
 
 // schedule is the checks of one customer of the policy "page", in the order of time.
@@ -46,6 +51,49 @@ func playSchedules(ctx context.Context, regions [][]chaos.Node, name string, cus
 	}
 	calls.Wait()
 	return answers
+}
+
+// grpcNode is called as Envoy calls it, over one connection.
+// With a connection for each check in flight, a crowd would measure the caller's sockets.
+type grpcNode struct{ *grpc.ClientConn }
+
+func (n grpcNode) Check(ctx context.Context, r *weirv1.CheckRequest) (*weirv1.CheckResponse, error) {
+	var answer weirv1.CheckResponse
+	return &answer, n.Invoke(ctx, weirv1connect.LimiterServiceCheckProcedure, r, &answer)
+}
+
+// dialGRPC connects to the nodes of each region, until ctx ends.
+func (w *world) dialGRPC(ctx context.Context) ([][]chaos.Node, error) {
+	const config = `{"methodConfig": [{"name": [{}], "timeout": "5s"}]}`
+	regions := make([][]chaos.Node, len(w.regions))
+	for i, s := range w.servers {
+		c, err := grpc.NewClient(s.GRPC, grpc.WithTransportCredentials(insecure.NewCredentials()), grpc.WithDefaultServiceConfig(config))
+		if err != nil {
+			return nil, err
+		}
+		context.AfterFunc(ctx, func() { _ = c.Close() })
+		region := i / len(w.regions[0])
+		regions[region] = append(regions[region], grpcNode{c})
+	}
+	return regions, nil
+}
+
+// announcingDeadlines returns clients that announce a deadline of 20 ms but wait for late answers, so that no admission goes unseen.
+func (w *world) announcingDeadlines() [][]chaos.Node {
+	client := deadlineAnnouncer{&http.Client{Transport: &http.Transport{MaxIdleConnsPerHost: 100, IdleConnTimeout: 5 * time.Second}, Timeout: 5 * time.Second}}
+	regions := make([][]chaos.Node, len(w.regions))
+	for i, s := range w.servers {
+		region := i / len(w.regions[0])
+		regions[region] = append(regions[region], weirv1connect.NewLimiterServiceClient(client, s.URL))
+	}
+	return regions
+}
+
+type deadlineAnnouncer struct{ client *http.Client }
+
+func (a deadlineAnnouncer) Do(r *http.Request) (*http.Response, error) {
+	r.Header.Set("Connect-Timeout-Ms", "20")
+	return a.client.Do(r)
 }
 
 func pause(ctx context.Context, d time.Duration) {
