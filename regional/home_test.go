@@ -529,7 +529,7 @@ func TestAHomeIsChargedWithTheOtherLimitsOfACheck(t *testing.T) {
 func TestNoScheduleOfClaimsDeniesMoreThanDividedBuckets(t *testing.T) {
 	t.Parallel()
 	kinds := map[string]*[2][]chaos.Answer{"callers wait": {}, "callers cannot wait": {}}
-	for seed := range uint64(schedules(90)) { // with fewer, the order of simultaneous checks decides the comparison
+	for seed := range uint64(max(90, schedules(90))) { // with fewer, the order of simultaneous checks decides the comparison
 		for older := range 2 {
 			live(t, seed, func(l *life) {
 				all := kinds["callers wait"]

@@ -1,6 +1,7 @@
 package regional_test
 
 import (
+	"context"
 	"slices"
 	"strconv"
 	"sync"
@@ -367,5 +368,18 @@ func TestNothingOverdrawsWhileRedisIsDown(t *testing.T) {
 		w.dropAll()
 		w.redis["a"].SetError("LOADING Redis is loading the dataset in memory")
 		assert.Equal(t, 6, passed(w.page("a", hurried)))
+	})
+}
+
+func TestHangingUpEarnsNoOverdraft(t *testing.T) {
+	t.Parallel()
+	follow(t, 3, perDay, func(w *following) {
+		ctx, hangUp := context.WithCancel(w.t.Context())
+		time.AfterFunc(hurried, hangUp)
+		a, err := w.any("a").Check(ctx, regional.Request{Attributes: theKey, Cost: 50})
+		require.NoError(t, err)
+		assert.False(t, a.Allowed)
+		time.Sleep(time.Second)
+		assert.InDelta(t, 90, w.tokensOf(theKey), 0.01)
 	})
 }

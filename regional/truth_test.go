@@ -58,15 +58,15 @@ func (s *truthRun) slack() float64 { return min(s.tolerance(), 0.01+60*s.limit.R
 // timing is what refills while a call is in flight.
 func (s *truthRun) timing() float64 { return 0.01 + s.limit.Refill }
 
-// check sends a check that must pass if the limit has room.
-func (s *truthRun) check(node *regional.Limiter, cost int64) regional.Verdict {
+// fairDeadline is one with which a check must pass if the limit has room.
+func (s *truthRun) fairDeadline() time.Duration {
 	if s.overdraws() {
-		return s.checkWithin(node, cost, pick(s.callers, s.deadlines...))
+		return pick(s.callers, s.deadlines...)
 	}
-	return s.checkWithin(node, cost, 0)
+	return 0
 }
 
-func (s *truthRun) checkWithin(node *regional.Limiter, cost int64, deadline time.Duration) regional.Verdict {
+func (s *truthRun) check(node *regional.Limiter, cost int64, deadline time.Duration) regional.Verdict {
 	ctx, cancel := within(deadline)
 	defer cancel()
 	away, before := s.homes && s.w.rolesOf(customer)[node.Region[0]-'a'] == 'a', s.truth()
@@ -107,7 +107,7 @@ func (s *truthRun) largeCheck() {
 	s.rest()
 	cost := 1 + s.callers.Int64N(int64(s.limit.Capacity))
 	s.last = fmt.Sprintf("a cost of %d with %.2f left", cost, s.truth())
-	s.checkWithin(s.anywhere(), cost, pick(s.callers, s.deadlines...))
+	s.check(s.anywhere(), cost, pick(s.callers, s.deadlines...))
 	s.rest()
 }
 
@@ -119,7 +119,7 @@ func (s *truthRun) traffic() {
 		if everywhere {
 			node = s.anywhere()
 		}
-		s.checkWithin(s.w.any(node.Region), 1, pick(s.callers, s.deadlines...))
+		s.check(s.w.any(node.Region), 1, pick(s.callers, s.deadlines...))
 		time.Sleep(gap)
 	}
 }
@@ -139,12 +139,15 @@ func (s *truthRun) retry() {
 	if float64(cost) > s.limit.Capacity/2 {
 		return
 	}
-	v := s.check(node, cost)
+	deadline := s.fairDeadline()
+	// A check that cannot wait is also told to wait for its region's debt, which only that region's refill is sure to pay.
+	ownDebt := deadline > 0 && s.w.copiesOf(customer)[node.Region[0]-'a'] < 0
+	v := s.check(node, cost, deadline)
 	if !v.Allowed {
-		s.expect((v.Wait-time.Second).Seconds()*s.limit.Refill <= float64(cost)-s.truth()+s.slack(), "retry-after", "%s is too long for %d with %.2f left", v.Wait, cost, s.truth())
+		s.expect(ownDebt || (v.Wait-time.Second).Seconds()*s.limit.Refill <= float64(cost)-s.truth()+s.slack(), "retry-after", "%s is too long for %d with %.2f left", v.Wait, cost, s.truth())
 		if v.Wait < time.Minute {
 			time.Sleep(v.Wait + time.Millisecond)
-			s.expect(s.check(node, cost).Allowed, "retry-after", "%s is too short for %d", v.Wait, cost)
+			s.expect(s.check(node, cost, deadline).Allowed, "retry-after", "%s is too short for %d", v.Wait, cost)
 		}
 	}
 	time.Sleep(time.Second)
@@ -155,17 +158,20 @@ func (s *truthRun) settle(extra int64) {
 	s.last = fmt.Sprintf("settling %d with %.2f left", extra, s.truth())
 	s.central.Charge(time.Now(), float64(extra))
 	require.NoError(s.t, s.anywhere().Settle(s.t.Context(), customer, extra))
+	if s.overdraws() {
+		time.Sleep(s.w.oneWay + time.Millisecond) // a home tells of its debt in the background
+	}
 }
 
 func (s *truthRun) reset() {
 	s.rest()
-	s.checkWithin(s.anywhere(), int64(s.limit.Capacity), 0) // usually leaves a cached denial
+	s.check(s.anywhere(), int64(s.limit.Capacity), 0) // usually leaves a cached denial
 	time.Sleep(250 * time.Millisecond)
 	_, err := s.anywhere().Reset(s.t.Context(), customer)
 	require.NoError(s.t, err)
 	s.central, s.last = chaos.NewCentral(s.limit), "a reset"
 	if s.random.IntN(2) == 0 {
-		s.expect(s.check(s.anywhere(), int64(s.limit.Capacity)).Allowed, "reset", "the whole capacity did not pass")
+		s.expect(s.check(s.anywhere(), int64(s.limit.Capacity), s.fairDeadline()).Allowed, "reset", "the whole capacity did not pass")
 	}
 	time.Sleep(time.Second)
 }

@@ -2,6 +2,7 @@ package homes
 
 import (
 	"context"
+	"errors"
 	"time"
 
 	"github.com/weirhq/weir/internal/model/home"
@@ -108,8 +109,13 @@ func (k *Keeper) Borrow(ctx context.Context, c *cluster.Placed, a parts.Attempt,
 		if !stray {
 			k.parts.Estimates.Check(parts.BucketOf(c), &c.Placement, max(0, remaining-b.Others))
 		}
+	case errors.Is(ctx.Err(), context.Canceled): // an end user who hangs up must not earn an overdraft
 	case check.Overdraft != home.NoOverdraft:
 		v.Outcome, check.Overdraft = Again, home.OverdraftNow
+	case stray: // the home may have ended meanwhile, and told its level
+		if own := k.parts.TransferHere(ctx, parts.Transfer{Bucket: parts.BucketOf(c), Op: parts.Read}); own.Err == nil {
+			v.Remaining = own.Total
+		}
 	}
 	return v
 }
