@@ -9,6 +9,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/weirhq/weir/internal/model/home"
 	"github.com/weirhq/weir/quota"
 	"github.com/weirhq/weir/regional"
 )
@@ -45,6 +46,9 @@ func shortestBorrowWait(index *quota.Index) (wait time.Duration, setting string)
 		own := quota.DefaultBorrowWait
 		if p.BorrowWait != nil {
 			own = time.Duration(*p.BorrowWait)
+		}
+		if own < quota.DefaultBorrowWait && home.Overdraws(&p) { // it has chosen overdrafts over waiting
+			continue
 		}
 		if own > 0 && own < wait && !p.Unlimited && p.Scope != quota.Regional && p.Scope != quota.Replicated {
 			wait, setting = own, "borrowWait of policy "+p.ID

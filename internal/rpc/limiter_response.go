@@ -9,8 +9,6 @@ import (
 
 	weirv1 "github.com/weirhq/weir/gen/weir/v1"
 	"github.com/weirhq/weir/headers"
-	"github.com/weirhq/weir/internal/base/hidden"
-	"github.com/weirhq/weir/internal/model/mark"
 	"github.com/weirhq/weir/internal/rpc/wire"
 	"github.com/weirhq/weir/quota"
 	"github.com/weirhq/weir/regional"
@@ -110,22 +108,22 @@ func decision(v *regional.Verdict, p *headers.Policy) *weirv1.Decision {
 func (s Limiter) parts(v *regional.Verdict, all []regional.Part) []*weirv1.RegionPart {
 	out := make([]*weirv1.RegionPart, len(all))
 	for i, p := range all {
-		home, _ := hidden.Get[mark.Home](p)
-		out[i] = &weirv1.RegionPart{Region: p.Region, Answered: new(p.Answered), Home: bool(home)}
+		out[i] = &weirv1.RegionPart{Region: p.Region, Answered: new(p.Answered)}
 		if v.Account != nil {
 			out[i].Used = new(p.Used)
 		} else if p.Answered {
 			out[i].Remaining = new(math.Round(p.Remaining*1000) / 1000)
 		}
 	}
-	if len(all) == 1 && all[0].Answered {
+	besideOwnDebt := len(all) == 2 && v.Source == regional.ByHome
+	if (len(all) == 1 || besideOwnDebt) && all[0].Answered {
 		out[0].Home = s.hasHome(v)
 	}
 	slices.SortFunc(out, func(a, b *weirv1.RegionPart) int { return strings.Compare(a.GetRegion(), b.GetRegion()) })
 	return out
 }
 
-// hasHome reports whether the only part that a look found is a whole rate limit of several regions.
+// hasHome reports whether the first part that a look found is a whole rate limit of several regions.
 // With borrowWait: 0s, a look at a divided bucket finds one part too.
 func (s Limiter) hasHome(v *regional.Verdict) bool {
 	borrows := v.Policy.BorrowWait == nil || *v.Policy.BorrowWait > 0

@@ -19,6 +19,3 @@ type Wanted bool
 
 // Generations holds, by policy id, what an index adds to the keys of rate limits that were filled; see package fill.
 type Generations map[string]string
-
-// Home says that a part of a look is the bucket's learned home. Other regions' debts can stand beside it.
-type Home bool

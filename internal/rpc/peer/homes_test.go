@@ -1,6 +1,7 @@
 package peer_test
 
 import (
+	"context"
 	"sync/atomic"
 	"testing"
 	"time"
@@ -67,6 +68,17 @@ func TestABucketFindsItsHomeOnceAllNodesKnowHomes(t *testing.T) {
 			assert.InDelta(t, 15, part.GetRemaining(), 0.1)
 			assert.False(t, part.GetHome())
 		}
+
+		spendAndLook("hurried")
+		ctx, cancel := context.WithTimeout(t.Context(), 20*time.Millisecond)
+		defer cancel()
+		answer, err := n.nodes["b1"].Check(ctx, &weirv1.CheckRequest{Attributes: map[string]string{"k": "hurried"}, Cost: new(int64(80))})
+		require.NoError(t, err)
+		assert.Equal(t, "overdraft", answer.GetDecisions()[0].GetSource())
+		parts := check("b1", "hurried", 1, true).GetParts()
+		require.Len(t, parts, 2)
+		assert.Equal(t, []any{true, -80.0}, []any{parts[0].GetHome(), parts[1].GetRemaining()})
+		assert.Zero(t, check("a1", "hurried", 1, true).GetRemaining())
 	})
 }
 

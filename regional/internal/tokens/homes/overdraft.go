@@ -26,7 +26,7 @@ const (
 
 // overdraws reports whether a policy's buckets that follow their customers may be overdrawn.
 func (k *Keeper) overdraws(p *quota.Policy) bool {
-	return p != nil && (p.Overdraft == nil || *p.Overdraft) && k.peers.AllowOverdrafts()
+	return home.Overdraws(p) && k.peers.AllowOverdrafts()
 }
 
 // claimsByEstimate is home.Visit.ByEstimate.
