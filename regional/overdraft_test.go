@@ -282,14 +282,47 @@ func TestADebtSurvivesOutagesAndANewLimitButNotAReset(t *testing.T) {
 	})
 }
 
-func TestTheDebtOfAPartWithoutAShareOutlivesARefill(t *testing.T) {
+func TestADebtKeepsTheKeyOfACopyWithoutRefill(t *testing.T) {
 	t.Parallel()
-	follow(t, 3, burst20, func(w *following) {
-		w.share(0.5, 0, 0.5)
+	for name, prepare := range map[string]func(*following){
+		"no share": func(w *following) { w.share(0.5, 0, 0.5) },
+		"away, just before the stay ends": func(w *following) {
+			w.settleInA()
+			time.Sleep(w.redis["b"].TTL(w.key()) - 5*time.Second)
+		},
+	} {
+		follow(t, 3, burst20, func(w *following) {
+			prepare(w)
+			w.dropAll()
+			require.True(t, w.verdict("b", 20, hurried).Allowed)
+			time.Sleep(35 * time.Second)
+			assert.False(t, w.verdict("b", 20, hurried).Allowed, name)
+		})
+	}
+}
+
+func TestAPartInDebtRefusesAClaim(t *testing.T) {
+	t.Parallel()
+	follow(t, 3, perDay, func(w *following) {
 		w.dropAll()
-		assert.Equal(t, 20, passed(w.burst("b", 30, hurried)))
-		time.Sleep(35 * time.Second)
-		assert.Zero(t, passed(w.burst("b", 30, hurried)))
+		require.True(t, w.verdict("b", 35, hurried).Allowed)
+		time.Sleep(2 * time.Minute)
+		w.drop(nil)
+		w.admits("a", 20)
+		time.Sleep(time.Second)
+		assert.Equal(t, "ppp", w.roles())
+	})
+}
+
+func TestAStrandedCopyBecomesAPartAtTheLevelThatItKnows(t *testing.T) {
+	t.Parallel()
+	follow(t, 3, perDay, func(w *following) {
+		require.True(t, w.allows("a", 45))
+		time.Sleep(time.Second)
+		w.homeInA()
+		w.cutOff("a")
+		time.Sleep(63 * time.Second)
+		assert.InDeltaSlice(t, []float64{25, 15, 15}, w.copiesOf(theKey), 0.1)
 	})
 }
 

@@ -3,9 +3,16 @@ package parts
 import (
 	"context"
 	"slices"
+	"time"
 
 	"github.com/weirhq/weir/internal/base/background"
-	"github.com/weirhq/weir/quota"
+	"github.com/weirhq/weir/regional/internal/cluster"
+)
+
+// Tokens that were not spent look for room restorePasses times, restorePause apart.
+const (
+	restorePasses = 3
+	restorePause  = 300 * time.Millisecond
 )
 
 // deposit is tokens on their way into the parts of a bucket. Those of a call that fails are dropped, because they may have arrived.
@@ -15,13 +22,13 @@ type deposit struct {
 	rest   Transfer
 	placed float64
 	// full lists the regions that had no more room, or failed.
-	full Replies
+	full []string
 }
 
 // inTurn offers the rest to each region that may have room.
 func (d *deposit) inTurn(ctx context.Context, regions []string) error {
 	for _, region := range regions {
-		if d.rest.Amount < epsilon || slices.Contains(d.full.regions(), region) {
+		if d.rest.Amount < epsilon || slices.Contains(d.full, region) {
 			continue
 		}
 		r := d.parts.TransferIn(ctx, region, d.rest)
@@ -69,7 +76,7 @@ func (d *deposit) count(r Reply, offered float64) {
 		d.rest.Amount -= r.Moved
 	}
 	if r.Err != nil || r.Left >= r.Share*d.rest.Capacity-epsilon {
-		d.full = append(d.full, r)
+		d.full = append(d.full, r.Region)
 	}
 }
 
@@ -89,18 +96,19 @@ func (k *Keeper) depositEvenly(ctx context.Context, t Transfer, parts Replies) f
 
 // restore puts tokens that were not spent back into a divided bucket: into the given parts, and then wherever there is room.
 func (k *Keeper) restore(ctx context.Context, t Transfer, first Replies) {
-	d := deposit{parts: k, rest: t}
+	d, withdrawn := deposit{parts: k, rest: t}, time.Now().Add(-cluster.PeerTimeout(k.self.Policy(t.Policy)))
 	d.evenly(ctx, first)
-	regions := k.sharers(t.Bucket)
-	_ = d.inTurn(ctx, regions) // lost tokens refill
-	// While a home begins or ends, no region has the room of those that are frozen.
-	if d.rest.Amount > epsilon && !k.allParts(d.full) && d.full.sum().Share < 1-epsilon {
-		d.full = nil
-		k.work.After(quota.DefaultBorrowWait, func() { _ = d.inTurn(context.WithoutCancel(ctx), regions) })
-	}
+	d.anywhere(ctx, withdrawn, restorePasses)
 }
 
-// allParts reports whether no reply tells of a learned home.
-func (k *Keeper) allParts(all Replies) bool {
-	return k.homes == nil || !slices.ContainsFunc(all, func(r Reply) bool { return !k.homes.IsPart(r.Level) })
+// anywhere offers the rest to all regions. The refill since a time may have taken its place. Any more that finds no room
+// is offered again: rounds move the room between regions, and a region that is frozen for a claim has none.
+func (d *deposit) anywhere(ctx context.Context, since time.Time, passes int) {
+	_ = d.inTurn(ctx, d.parts.sharers(d.rest.Bucket)) // lost tokens refill
+	next := time.Now().Add(restorePause)
+	d.rest.Amount -= next.Sub(since).Seconds() * d.rest.Refill
+	if d.rest.Amount > epsilon && passes > 1 {
+		d.full = nil
+		d.parts.work.After(restorePause, func() { d.anywhere(context.WithoutCancel(ctx), next, passes-1) })
+	}
 }

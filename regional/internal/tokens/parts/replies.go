@@ -49,3 +49,8 @@ func (k *Keeper) survey(ctx context.Context, b Bucket, regions []string) Replies
 	others := k.TransferAll(ctx, regions[1:], read)
 	return append(Replies{k.TransferIn(ctx, regions[0], read)}, others...)
 }
+
+// allParts reports whether no reply tells of a learned home.
+func (k *Keeper) allParts(all Replies) bool {
+	return k.homes == nil || !slices.ContainsFunc(all, func(r Reply) bool { return !k.homes.IsPart(r.Level) })
+}
