@@ -72,14 +72,18 @@ func (s *shard) disconnect() {
 // ProcessPipelineHook records that a pipeline waits for this server, and whether its calls may have reached it.
 func (s *shard) ProcessPipelineHook(next redis.ProcessPipelineHook) redis.ProcessPipelineHook {
 	return func(ctx context.Context, cmds []redis.Cmder) error {
-		if c, ok := cmds[0].(*call); ok {
-			c.shard.waitFor(s)
-			defer c.shard.waitFor(nil)
-		}
 		// After a redirect or a failed dial, go-redis would keep that error in place
 		// of a later network error, and an applied call would look refused.
 		for _, cmd := range cmds {
 			cmd.SetErr(nil)
+		}
+		if i := slices.IndexFunc(cmds, isCall); i >= 0 { // ASKING precedes a redirected call
+			first, _ := cmds[i].(*call)
+			sender := first.shard
+			if sender != s && s.takeOver(cmds) {
+				return nil
+			}
+			defer sender.waitFor(s)()
 		}
 		err := next(ctx, cmds)
 		server := s
@@ -96,10 +100,37 @@ func (s *shard) ProcessPipelineHook(next redis.ProcessPipelineHook) redis.Proces
 	}
 }
 
-func (s *shard) waitFor(server *shard) {
+func isCall(cmd redis.Cmder) bool {
+	_, ok := cmd.(*call)
+	return ok
+}
+
+// takeOver has another shard's calls for this server move to this shard's queue, unsent, and reports whether they do.
+// If this server hangs, it then holds up no other shard's pipeline. A call moves only once.
+func (s *shard) takeOver(cmds []redis.Cmder) bool {
+	for _, cmd := range cmds {
+		if c, ok := cmd.(*call); ok && (c.movedTo != nil || c.shard.addr == "") {
+			return false
+		}
+	}
+	for _, cmd := range cmds {
+		if c, ok := cmd.(*call); ok {
+			c.movedTo, c.sentTo = s, nil
+		}
+	}
+	return true
+}
+
+// waitFor notes that the shard's pipeline waits for a server, until done is called.
+func (s *shard) waitFor(server *shard) (done func()) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.server, s.looks = server, 0
+	s.servers, s.discovering, s.looks = append(s.servers, server), false, 0
+	return func() {
+		s.mu.Lock()
+		defer s.mu.Unlock()
+		s.servers = slices.DeleteFunc(s.servers, func(other *shard) bool { return other == server })
+	}
 }
 
 // ProcessHook presents a standalone server as a cluster of one node. Servers and proxies

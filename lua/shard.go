@@ -43,6 +43,8 @@ type call struct {
 	shard *shard
 	// sentTo is the server that the last attempt may have reached; nil if it certainly reached none.
 	sentTo *shard
+	// movedTo is the shard that has taken the call over after a redirect, or nil.
+	movedTo *shard
 	// patient calls give something back, and outlast a silence.
 	patient bool
 	// divisible calls have several keys, for each of which the caller can make a call of its own.
@@ -62,6 +64,9 @@ func newCall(ctx context.Context, key string, args ...any) *call {
 // NoRetry keeps the client from sending a command again after a network error,
 // when it may have charged already. Redirections of a cluster are followed.
 func (*call) NoRetry() bool { return true }
+
+// leaves reports whether another shard has taken the call over.
+func (c *call) leaves(s *shard) bool { return c.movedTo != nil && c.movedTo != s }
 
 // end tells the caller that the call has its answer, or why it has none. Only the first time counts.
 func (c *call) end(err error) {
@@ -84,15 +89,16 @@ type shard struct {
 	store *Store
 	addr  string
 
-	mu        sync.Mutex
-	waiting   []*call
-	underWay  []*call       // the pipeline; nil when no goroutine sends what waits
-	server    *shard        // that was asked, another one when the key has moved; nil while nobody is
-	finished  chan struct{} // of the pipeline, once its calls have timed out
-	look      *time.Timer
-	looks     int       // in a row that found Redis asked, and nothing from it
-	openUntil time.Time // of the circuit breaker; zero while the shard is healthy
-	openSince time.Time // when the breaker opened, if no pipeline has succeeded since
+	mu          sync.Mutex
+	waiting     []*call
+	underWay    []*call       // the pipeline; nil when no goroutine sends what waits
+	servers     []*shard      // that the pipeline waits for; others when keys have moved
+	discovering bool          // the pipeline waits for the layout of the cluster
+	finished    chan struct{} // of the pipeline, once its calls have timed out
+	look        *time.Timer
+	looks       int       // in a row that found Redis asked, and nothing from it
+	openUntil   time.Time // of the circuit breaker; zero while the shard is healthy
+	openSince   time.Time // when the breaker opened, if no pipeline has succeeded since
 
 	failed bool // the last pipeline; only the goroutine in serve uses it
 	log    throttle.Log
@@ -176,7 +182,10 @@ func (s *shard) serve() {
 		}
 		s.mu.Unlock()
 		for _, c := range calls { // now, so that a caller with a reply finds the breaker closed
-			if !slices.Contains(again, c) {
+			if c.leaves(s) {
+				c.shard = c.movedTo
+				c.shard.add(c)
+			} else if !slices.Contains(again, c) {
 				c.end(c.outcome())
 			}
 		}
@@ -205,9 +214,7 @@ func (s *shard) next() []*call {
 		}
 		s.waiting = s.waiting[1:]
 	}
-	if s.underWay, s.looks = calls, 0; !s.store.known.Load() {
-		s.server = s // where Redis is has to be asked first
-	}
+	s.underWay, s.looks, s.discovering = calls, 0, !s.store.known.Load()
 	if s.look == nil {
 		s.look = time.AfterFunc(s.store.deadline/maxLooks, s.listen)
 	}
@@ -223,7 +230,8 @@ func (s *shard) listen() {
 	if s.underWay == nil {
 		return
 	}
-	if s.looks++; s.server == nil || s.server.unread() {
+	s.looks++
+	if !s.discovering && !slices.ContainsFunc(s.servers, func(server *shard) bool { return !server.unread() }) {
 		s.looks = 0
 	}
 	if s.looks < maxLooks+len(s.underWay)/eachLook {
@@ -279,6 +287,7 @@ func (s *shard) send(calls []*call) (again []*call, failure error) {
 	var served, demoted bool
 	for _, c := range calls {
 		switch err := c.Err(); {
+		case c.leaves(s):
 		case err == nil, errors.Is(err, redis.Nil):
 			served = true
 		case redis.HasErrorPrefix(err, "NOSCRIPT"):
