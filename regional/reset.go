@@ -14,7 +14,7 @@ import (
 
 // Reset fills all limits of a request in all regions, and returns the ids of their policies.
 func (l *Limiter) Reset(ctx context.Context, attributes map[string]string) (policies []string, err error) {
-	charges, err := l.planMatching(attributes, "", time.Now())
+	charges, err := l.planner.planMatching(attributes, "", time.Now())
 	if err != nil {
 		return nil, err
 	}
@@ -41,13 +41,13 @@ func (l *Limiter) LookPolicies(ctx context.Context, attributes map[string]string
 }
 
 func (l *Limiter) planPolicies(attributes map[string]string, ids []string) (*check, error) {
-	index, err := l.ready()
+	index, err := l.planner.ready()
 	if err != nil {
 		return nil, err
 	}
 	k := newLook(attributes, time.Now())
 	k.revision, k.byName = index.Set().Revision, true
-	l.identify(k)
+	l.planner.identify(k)
 	var limits []quota.Limit
 	for _, id := range slices.Compact(slices.Sorted(slices.Values(ids))) {
 		p := index.Set().Policy(id)
@@ -63,7 +63,7 @@ func (l *Limiter) planPolicies(attributes map[string]string, ids []string) (*che
 			limits = append(limits, limit)
 		}
 	}
-	l.planCheck(k, limits)
+	l.planner.planCheck(k, limits)
 	return k, nil
 }
 
@@ -88,7 +88,7 @@ func (l *Limiter) deleteEverywhere(ctx context.Context, keys []quota.Entry) erro
 	regions := l.Peers.Regions()
 	errs := make([]error, len(regions))
 	background.Parallel(regions, func(i int, region string) {
-		if err := l.removeIn(ctx, region, keys...); err != nil {
+		if err := l.stores.removeIn(ctx, region, keys...); err != nil {
 			errs[i] = fmt.Errorf("region %s: %w", region, err)
 		}
 	})
