@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"maps"
 	"slices"
+	"strconv"
 	"testing"
 	"time"
 
@@ -31,7 +32,7 @@ func BenchmarkShortcuts(b *testing.B) {
 	_, err = store.UpdateRecord(b.Context(), quota.Update{Account: routine.Quota.Account, Merge: quota.Record{Agreed: 1, Compared: true}})
 	require.NoError(b, err)
 	records, check := 0, &home.Check{Terms: terms}
-	newRecord := func() quota.Entry { records++; return quotaEntry(fmt.Sprint(records), 1e9, 1) }
+	newRecord := func() quota.Entry { records++; return quotaEntry(strconv.Itoa(records), 1e9, 1) }
 	cases := map[string]func() [2]lua.Command{
 		"one": func() [2]lua.Command {
 			return lua.TakeCommands([]quota.Entry{{Key: "one", Capacity: 1e5, Refill: 1e4, Cost: 1}})
@@ -70,7 +71,7 @@ func BenchmarkShortcuts(b *testing.B) {
 // pipelinedCPU is redisCPU for commands that are sent in pipelines of this depth.
 func pipelinedCPU(b *testing.B, client *redis.Client, depth int, next func() lua.Command) float64 {
 	b.Helper()
-	const commands = 200
+	const commands = 300
 	hash := client.ScriptLoad(b.Context(), next().Source).Val()
 	return redisCPU(b, client, commands, func() error {
 		for range commands / depth {

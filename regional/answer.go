@@ -1,6 +1,7 @@
 package regional
 
 import (
+	"slices"
 	"time"
 
 	"github.com/weirhq/weir/internal/model/block"
@@ -12,7 +13,7 @@ import (
 type Answer struct {
 	Allowed  bool
 	Revision int64
-	// Verdicts of the matching policies by id. Shadows are included unless the request was denied or repeated.
+	// Verdicts of the matching policies by id. Shadows are included.
 	Verdicts []Verdict
 	Holder   string
 	// Time of the check, which selected the periods of its quotas.
@@ -22,7 +23,8 @@ type Answer struct {
 	// Wait is the time until an allowed request may proceed. It is 0 without Request.MaxWait.
 	Wait time.Duration
 	// Receipt says where a check was admitted and which quotas it charged, for Adjustment.Receipt.
-	// It is empty if the check charged no quota, and no named cost or cost above 1 to a shared bucket.
+	// It is empty if the check charged no quota, and no named cost or cost above 1 to a shared bucket,
+	// and no shadow policy would have denied it.
 	Receipt string
 	// Customer is the id of the request's customer in the directory. It is empty for a stranger.
 	Customer string
@@ -87,7 +89,7 @@ func (l *Limiter) answer(k *check, result outcome) Answer {
 	}
 	for i := range k.charges {
 		c := &k.charges[i]
-		if c.Policy.Shadow && result != admitted && !k.Look || c.unasked() {
+		if (c.Policy.Shadow && c.state == pending) || c.unasked() {
 			continue
 		}
 		if c.coveredBy != nil {
@@ -129,7 +131,8 @@ func (l *Limiter) observe(k *check, a *Answer) {
 		verdicts = append(verdicts, observe.Verdict{Limit: &v.Limit, Allowed: v.Allowed, Source: v.Source, Attributes: attributes})
 	}
 	if !a.Allowed {
-		l.denials.Add(verdicts, a.Revision)
+		var enforced [len(few)]observe.Verdict
+		l.denials.Add(slices.DeleteFunc(append(enforced[:0], verdicts...), func(v observe.Verdict) bool { return v.Policy.Shadow }), a.Revision)
 	}
 	l.hotKeys.See(a.Allowed, verdicts)
 	l.metrics.Decided(a.Allowed, verdicts, time.Since(k.at))

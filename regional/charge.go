@@ -39,6 +39,8 @@ type charge struct {
 	home home.Check
 	// note is what the marker of a repeated request holds.
 	note string
+	// passedBy says that the request runs without this charge, because its shadow policy would have denied it.
+	passedBy bool
 }
 
 // state is how far a charge has come:
@@ -184,7 +186,7 @@ func (ch *charger) chargeLease(ctx context.Context, c *charge) {
 func (ch *charger) chargeHome(ctx context.Context, group []*charge) {
 	waiting, cancel := context.WithTimeout(ctx, cmp.Or(cluster.BorrowWait(group[0].Policy), quota.DefaultBorrowWait))
 	defer cancel()
-	results, err := ch.stores.takeIn(waiting, group[0].Region, appendEntries(nil, group)...)
+	results, err := ch.stores.takeAtHome(waiting, group[0].Region, appendEntries(nil, group), cluster.PeerTimeout(group[0].Policy))
 	if err != nil {
 		ch.groupFailed(ctx, group, err)
 		return
@@ -201,7 +203,7 @@ func appendEntries(entries []quota.Entry, group []*charge) []quota.Entry {
 
 // recordResults moves the charges of a group to the states that their results imply.
 func (ch *charger) recordResults(group []*charge, results []quota.Result, source string) {
-	taken := !slices.ContainsFunc(results, func(r quota.Result) bool { return !r.OK })
+	taken := allOK(results)
 	for i, c := range group {
 		r := &results[i]
 		c.source, c.remaining, c.wait, c.untilTurn = source, r.Left, r.Wait, r.Turn

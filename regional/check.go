@@ -1,7 +1,6 @@
 package regional
 
 import (
-	"cmp"
 	"context"
 	"fmt"
 	"runtime"
@@ -52,6 +51,8 @@ type check struct {
 	// line holds the buckets that the check may wait for, and turn is when they admit it.
 	line []*charge
 	turn time.Time
+	// tickets are the markers of the request id beside the buckets in line.
+	tickets []*charge
 	// marker recognises a repeat. It is among the enforced charges, or nil without a request id.
 	marker *charge
 	// claim makes checks with one request id take turns. It is nil without an id or a quota.
@@ -103,7 +104,8 @@ func (l *Limiter) CheckAll(ctx context.Context, requests []Request, answer func(
 		*k = check{Request: r, at: now, revision: index.Set().Revision, charges: k.charges, enforced: k.enforced, resolved: k.resolved}
 		l.planner.identify(k)
 		var limits []quota.Limit
-		if k.block = l.planner.blockOf(k); k.block == nil || k.Look {
+		k.block = l.planner.blockOf(k)
+		if k.block == nil || k.Look {
 			limits = k.match(index)
 		}
 		l.planner.planCheck(k, limits)
@@ -169,12 +171,8 @@ func (l *Limiter) finish(ctx context.Context, k *check) outcome {
 	l.claims.end(ctx, k, result)
 	if result == admitted {
 		l.quotas.noteOverflows(ctx, k.enforced)
-		background.Parallel(k.shadows, func(_ int, c *charge) {
-			ctx, cancel := context.WithTimeout(ctx, k.at.Add(cmp.Or(cluster.BorrowWait(c.Policy), quota.DefaultBorrowWait)).Sub(l.now()))
-			defer cancel()
-			l.decide(ctx, k, []*charge{c}, nil)
-		})
 	}
+	l.shadows.judge(ctx, k, result)
 	return result
 }
 
@@ -187,7 +185,7 @@ func (l *Limiter) decide(ctx context.Context, k *check, charges []*charge, marke
 		l.charger.chargePending(ctx, charges)
 		moveToOverflows(charges)
 		switch {
-		case marker != nil && (marker.state == denied || anyIn(charges, denied) && l.claims.passedMeanwhile(ctx, k)):
+		case marker != nil && (marker.state == denied || (anyIn(charges, denied) && l.claims.passedMeanwhile(ctx, k))):
 			l.charger.undo(ctx, charges, repeated)
 			return repeated
 		case anyIn(charges, denied):

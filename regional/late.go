@@ -15,18 +15,38 @@ import (
 // A store that answers too late has usually taken the costs, while the failure mode decided the check.
 // When the reply arrives, the node makes the store agree with the answer that the caller got.
 
-// lateCall is a call for a charge that timed out.
+// lateCall is a failed call for a charge, which the store may have run.
 type lateCall struct {
+	// timeout is nil if no reply will come.
 	timeout *take.LateError
 	cost    float64
+	// removable says that the entry can be taken back without a reply: it is a member of a set, or the marker
+	// that would let a retry pass without that member.
+	removable bool
 }
 
 func noteLateCall(group []*charge, failure error) {
-	if late, ok := errors.AsType[*take.LateError](failure); ok {
-		for _, c := range group {
-			c.late = append(c.late, lateCall{late, c.entry.Cost})
+	if errors.Is(failure, quota.ErrNotApplied) {
+		return
+	}
+	timeout, _ := errors.AsType[*take.LateError](failure)
+	hasSet := slices.ContainsFunc(group, func(c *charge) bool { return c.entry.Window > 0 })
+	for _, c := range group {
+		_, isMarker := c.counter.(requestMarker)
+		removable := c.entry.Window > 0 || (hasSet && isMarker && c.entry.Note == "") // a note keeps a quota from billing twice
+		if timeout != nil || removable {
+			c.late = append(c.late, lateCall{timeout, c.entry.Cost, removable})
 		}
 	}
+}
+
+// await reports whether the call's outcome becomes known, and whether it took the costs.
+func (call lateCall) await() (known, taken bool) {
+	if call.timeout == nil {
+		return false, false
+	}
+	results, err := call.timeout.Await()
+	return err == nil || errors.Is(err, quota.ErrNotApplied), err == nil && allOK(results)
 }
 
 // awaitsLateReply reports whether the charge's last failure is a late call.
@@ -36,6 +56,7 @@ func (c *charge) awaitsLateReply() bool {
 
 // lateCalls corrects the stores when their replies arrive.
 type lateCalls struct {
+	stores  *regionStores
 	charger *charger
 	records *records.Keeper
 	work    *background.Group
@@ -45,29 +66,45 @@ type lateCalls struct {
 // follow waits in the background for the late calls of a check that has its answer.
 // A repeat may have found the marker of its own late call, whose charges must then stay.
 func (lc *lateCalls) follow(k *check, result outcome) {
-	for _, charges := range [...][]*charge{k.enforced, k.shadows, k.line} {
+	for _, charges := range [...][]*charge{k.enforced, k.shadows, k.line, k.tickets} {
 		for _, c := range charges {
-			if len(c.late) > 0 && result != repeated {
+			switch {
+			case len(c.late) == 0:
+			case c.entry.Quota != nil && result != repeated:
 				copied := *c
-				lc.work.Go(func() { lc.correct(&copied, result) })
+				lc.work.Go(func() { lc.correctQuota(&copied, result) })
+			case result == rejected, c.passedBy:
+				copied := *c
+				lc.work.Go(func() { lc.undo(&copied) })
 			}
 		}
 	}
 }
 
-func (lc *lateCalls) correct(c *charge, result outcome) {
+// undo returns what the late calls of a denied check took from a rate limit.
+func (lc *lateCalls) undo(c *charge) {
+	for _, call := range c.late {
+		switch known, taken := call.await(); {
+		case call.cost == 0:
+		case taken:
+			c.source, c.entry.Cost = ByStore, call.cost
+			lc.charger.undoCharge(context.Background(), *c)
+		case !known && call.removable:
+			lc.stores.tryRemove(context.Background(), c.Region, c.entry)
+			if c.entry.Window > 0 && !c.namedMember { // later, any other entry could be that of a retry
+				lc.stores.removeLater(c.Region, c.entry)
+			}
+		}
+	}
+}
+
+func (lc *lateCalls) correctQuota(c *charge, result outcome) {
 	reliedOnLast := result == admitted && c.state == charged && c.source == ByFailure && c.awaitsLateReply()
 	for i, call := range c.late {
-		results, err := call.timeout.Await()
-		known := err == nil || errors.Is(err, quota.ErrNotApplied)
-		taken := err == nil && !slices.ContainsFunc(results, func(r quota.Result) bool { return !r.OK })
+		known, taken := call.await()
 		relied := reliedOnLast && i == len(c.late)-1
 		switch q := c.entry.Quota; {
 		case call.cost == 0:
-		case q == nil && taken && result == rejected:
-			c.source, c.entry.Cost = ByStore, call.cost
-			lc.charger.undoCharge(context.Background(), *c)
-		case q == nil:
 		case !known:
 			lc.metrics.UnknownOutcomes.Inc()
 		case taken && !relied:

@@ -63,6 +63,7 @@ type Limiter struct {
 	planner     *planner
 	charger     *charger
 	claims      *idClaims
+	shadows     *shadows
 	late        *lateCalls
 	quotas      *quotaStages
 	lines       *lines
@@ -113,10 +114,10 @@ func New(c Config) *Limiter {
 	return l
 }
 
-// connectStages builds the stages of checks and corrections. Each uses only those above it.
+// connectStages builds the stages of checks and corrections.
 func (l *Limiter) connectStages() {
 	memory := &lineMemory{}
-	l.stores = &regionStores{self: &l.self, store: &l.store, peers: &l.peers, tokens: l.tokens, metrics: l.metrics}
+	l.stores = &regionStores{self: &l.self, store: &l.store, peers: &l.peers, tokens: l.tokens, work: l.work, metrics: l.metrics}
 	l.receipts = &receipts{self: &l.self, peers: &l.peers}
 	l.planner = &planner{
 		self: &l.self, config: &l.Config, index: l.Index, algorithms: algorithms{l},
@@ -126,8 +127,9 @@ func (l *Limiter) connectStages() {
 		self: &l.self, algorithms: algorithms{l}, stores: l.stores, lineMemory: memory,
 		local: l.local, tokens: l.tokens, work: l.work, simulated: l.simulated != nil,
 	}
+	l.shadows = &shadows{charger: l.charger, decide: l.decide}
 	l.claims = &idClaims{stores: l.stores, charger: l.charger}
-	l.late = &lateCalls{charger: l.charger, records: l.records, work: l.work, metrics: l.metrics}
+	l.late = &lateCalls{stores: l.stores, charger: l.charger, records: l.records, work: l.work, metrics: l.metrics}
 	l.quotas = &quotaStages{self: &l.self, now: l.now, charger: l.charger, records: l.records, metrics: l.metrics}
 	l.lines = &lines{planner: l.planner, charger: l.charger, lineMemory: memory, tokens: l.tokens, work: l.work, metrics: l.metrics}
 	l.corrections = &corrections{

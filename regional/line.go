@@ -8,7 +8,6 @@ import (
 
 	"github.com/weirhq/weir/internal/base/background"
 	"github.com/weirhq/weir/quota"
-	"github.com/weirhq/weir/regional/internal/cluster"
 	"github.com/weirhq/weir/regional/internal/memstore"
 	"github.com/weirhq/weir/regional/internal/observe"
 	"github.com/weirhq/weir/regional/internal/tokens"
@@ -60,7 +59,7 @@ func (ls *lines) join(ctx context.Context, k *check, result outcome) outcome {
 		groups = append(groups, newLineGroup(k, buckets))
 	}
 	if result == rejected || len(groups) > 1 {
-		background.Parallel(groups, func(_ int, g *lineGroup) { ls.askTurn(ctx, g, g.blocker()) })
+		background.Parallel(groups, func(_ int, g *lineGroup) { ls.askTurn(ctx, g, g.buckets[0].blocker()) })
 	}
 	if result == rejected {
 		return rejected
@@ -87,21 +86,10 @@ func newLineGroup(k *check, buckets []*charge) *lineGroup {
 	g := &lineGroup{buckets: buckets}
 	if k.ID != "" {
 		id := fmt.Sprintf("turn %s %q %s", buckets[0].Key, k.Attributes, k.ID) // customers in one line can use the same ids
-		g.ticket = g.beside(quota.RequestEntry(buckets[0].Key, id), quota.Open)
+		g.ticket = buckets[0].beside(quota.RequestEntry(buckets[0].Key, id), quota.Open)
+		k.tickets = append(k.tickets, g.ticket)
 	}
 	return g
-}
-
-// blocker never fits. With it, the store only reports on the buckets and takes nothing.
-func (g *lineGroup) blocker() *charge {
-	return g.beside(quota.Entry{Key: g.buckets[0].Key + "#look", Cost: 1}, quota.Closed)
-}
-
-func (g *lineGroup) beside(e quota.Entry, onFailure string) *charge {
-	first := g.buckets[0]
-	return &charge{plan: plan{
-		Placed: cluster.Placed{Placement: first.Placement}, route: first.route, counter: requestMarker{}, entry: e, onFailure: onFailure,
-	}}
 }
 
 func (g *lineGroup) charges() []*charge {

@@ -135,7 +135,8 @@ func (ls *lines) review() {
 
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	if m.reviewing = len(m.lines) > 0 && ls.work.Context().Err() == nil; m.reviewing {
+	m.reviewing = len(m.lines) > 0 && ls.work.Context().Err() == nil
+	if m.reviewing {
 		ls.work.After(reviewPause+time.Duration(len(m.lines))*pausePerLine, ls.review)
 	}
 }

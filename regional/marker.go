@@ -6,6 +6,7 @@ import (
 	"strings"
 
 	"github.com/weirhq/weir/quota"
+	"github.com/weirhq/weir/regional/internal/cluster"
 )
 
 // requestMarker recognises a repeated check: it is a bucket per request id that admits once a minute.
@@ -21,14 +22,19 @@ func (pl *planner) planMarker(k *check) *charge {
 	}
 	beside := charges[0]
 	if note != "" && beside.Region != pl.self.Region { // only this region's store keeps a note
-		beside = &k.charges[slices.IndexFunc(k.charges, func(c charge) bool { return c.entry.Quota != nil })]
+		if i := slices.IndexFunc(k.charges, func(c charge) bool { return c.entry.Quota != nil }); i >= 0 {
+			beside = &k.charges[i]
+		} else {
+			note = "" // without a quota, a new receipt serves a repeat as well
+		}
 	}
 	c := &charge{plan: plan{counter: requestMarker{}, entry: quota.RequestEntry(beside.Key, k.identity()), need: 1, onFailure: quota.Open}}
 	c.entry.Note = note
 	if !k.oneScript(beside) {
 		c.entry.Cost = 0
 	}
-	if c.Region = beside.Region; c.Region != pl.self.Region {
+	c.Region = beside.Region
+	if c.Region != pl.self.Region {
 		c.route = viaHome
 	}
 	return c
@@ -60,3 +66,15 @@ func (requestMarker) undo(ctx context.Context, l *Limiter, c *charge) {
 
 // onlyRead reports whether there is a marker that has yet to be taken.
 func onlyRead(marker *charge) bool { return marker != nil && marker.entry.Cost == 0 }
+
+// blocker never fits. With it, the store only reports on the charges in its hash slot and takes nothing.
+func (c *charge) blocker() *charge {
+	return c.beside(quota.Entry{Key: c.entry.Key + "#look", Cost: 1}, quota.Closed)
+}
+
+// beside returns a marker that takes the same route as a charge.
+func (c *charge) beside(e quota.Entry, onFailure string) *charge {
+	return &charge{plan: plan{
+		Placed: cluster.Placed{Placement: cluster.Placement{Region: c.Region}}, route: c.route, counter: requestMarker{}, entry: e, onFailure: onFailure,
+	}}
+}

@@ -26,3 +26,13 @@ func TestAnIDRepeatsOnlyACheckOfTheSameLimits(t *testing.T) {
 		})
 	}
 }
+
+func TestACheckWithAReceiptIsRepeatedAtAnotherRegionsHome(t *testing.T) {
+	inWorld(t, policyWith("limit: 9/day, maxWait: 1m"), func(t *testing.T, w *world) {
+		_, other := w.homeOfLimit(customer, 0)
+		for range 2 {
+			assert.NotEmpty(t, w.ask(t, other, regional.Request{Cost: 2, ID: "x"}).Receipt)
+		}
+		assert.Equal(t, []int{7}, w.remaining(t, customer))
+	})
+}

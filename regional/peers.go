@@ -2,10 +2,12 @@ package regional
 
 import (
 	"context"
+	"errors"
 	"time"
 
 	"github.com/weirhq/weir/internal/base/hidden"
 	"github.com/weirhq/weir/internal/model/extra"
+	"github.com/weirhq/weir/internal/model/take"
 	"github.com/weirhq/weir/quota"
 )
 
@@ -48,7 +50,12 @@ type callsField = hidden.Field[extra.Calls[Transfer, Level]]
 
 // Take decides limits whose home is this region.
 func (l *Limiter) Take(ctx context.Context, entries []quota.Entry) ([]quota.Result, error) {
-	return l.stores.takeHere(ctx, entries)
+	results, err := l.stores.takeHere(ctx, entries)
+	if late, ok := errors.AsType[*take.LateError](err); ok {
+		l.work.Go(func() { l.stores.returnLate(late, entries) })
+		return nil, late.Err // a caller in this process must not return the tokens too
+	}
+	return results, err
 }
 
 // Give removes members from sets whose home is this region. An entry without a member resets its key.

@@ -23,6 +23,8 @@ type plan struct {
 	onFailure string
 	// keptOnRepeat says that a repeat shares the charge of the first check and must not undo it.
 	keptOnRepeat bool
+	// namedMember says that the caller chose the member of a set, so a retry can take the same one.
+	namedMember bool
 	// coveredBy is the charge of another policy on the same meter. A meter is charged once.
 	coveredBy *charge
 	// overflow is the charge that replaces this one if its quota is used up. isOverflow is set in that charge.
@@ -104,8 +106,8 @@ func (k *check) oneScript(c *charge) bool {
 
 // skips reports whether a matching limit does not apply after all.
 func (pl *planner) skips(limit *quota.Limit) bool {
-	return limit.MissingKey != "" && limit.Policy.OnMissingKey == quota.MissingSkip ||
-		limit.Policy.Algorithm == quota.Quota && !pl.records.Supported()
+	skippedByKey := limit.MissingKey != "" && limit.Policy.OnMissingKey == quota.MissingSkip
+	return skippedByKey || (limit.Policy.Algorithm == quota.Quota && !pl.records.Supported())
 }
 
 func deniedByKey(limit *quota.Limit) bool {

@@ -202,6 +202,7 @@ func (c *charge) missedStore() bool {
 func (qs *quotaStages) conclude(c *charge, result outcome) {
 	q := c.entry.Quota
 	switch {
+	case result != admitted && c.Policy.Shadow: // it was only read
 	case result == admitted && c.missedStore():
 		qs.records.Hold(q.Account, q.Terms, int64(c.entry.Cost))
 	case result == admitted && c.quota.held != nil:
@@ -233,8 +234,10 @@ func (qs *quotaStages) look(ctx context.Context, c *charge) {
 	record, missing, err := qs.records.Read(ctx, account)
 	if err != nil {
 		c.parts = []Part{{Region: qs.self.Region}}
-		if qs.charger.lookWithoutStore(ctx, c, err); c.onFailure == quota.Local && qs.records.HasOtherCopies() {
-			if record, err = qs.records.ReadHeld(ctx, account); err == nil && c.need <= float64(record.Remaining(account.Limit)) {
+		qs.charger.lookWithoutStore(ctx, c, err)
+		if c.onFailure == quota.Local && qs.records.HasOtherCopies() {
+			record, err = qs.records.ReadHeld(ctx, account)
+			if err == nil && c.need <= float64(record.Remaining(account.Limit)) {
 				c.state, c.remaining = fits, float64(record.Remaining(account.Limit))
 			}
 		}

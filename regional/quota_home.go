@@ -120,7 +120,8 @@ func (qs *quotaStages) askHome(ctx context.Context, c *charge, r records.Request
 // decideHeld has the other copies decide a check that the node's part of the limit denied while the store is down.
 func (qs *quotaStages) decideHeld(ctx context.Context, c *charge, r records.Request) {
 	d, held := qs.records.DecideHeld(ctx, r, int64(c.need))
-	if qs.applyDecision(c, &d); d.Admitted {
+	qs.applyDecision(c, &d)
+	if d.Admitted {
 		c.quota.held = &held
 	}
 }

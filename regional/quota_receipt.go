@@ -42,14 +42,25 @@ func (rs *receipts) of(k *check) string {
 		}
 		entries = append(entries, e)
 	}
-	if len(entries) == 0 && !rs.estimatesSharedCost(k) {
+	uncharged := k.uncharged()
+	if len(entries)+len(uncharged) == 0 && !rs.estimatesSharedCost(k) {
 		return ""
 	}
-	r := receipt.Receipt{At: k.at, Customer: k.customer.ID, Region: rs.self.Region, Entries: entries, Basic: !rs.peers.get().ReadFullReceipts()}
+	r := receipt.Receipt{At: k.at, Customer: k.customer.ID, Region: rs.self.Region, Entries: entries, Uncharged: uncharged, Basic: !rs.peers.get().ReadFullReceipts()}
 	if r.Customer != "" {
 		r.Key = keyDigest(k.Attributes)
 	}
 	return r.String()
+}
+
+// uncharged lists the shadow policies that Settle and Refund must leave alone.
+func (k *check) uncharged() (digests []uint32) {
+	for _, c := range k.shadows {
+		if _, corrected := c.counter.(corrector); corrected && c.passedBy {
+			digests = append(digests, shadowDigest(c))
+		}
+	}
+	return slices.Compact(digests)
 }
 
 // keyDigest is the same for a request's API key and for a gateway's hash of it.
@@ -76,7 +87,8 @@ func (rs *receipts) estimatesSharedCost(k *check) bool {
 func (rs *receipts) addTo(k *check, result outcome, a *Answer) {
 	if result == repeated {
 		if first, err := receipt.Parse(k.marker.note); err == nil {
-			a.Receipt, a.Time = k.marker.note, first.At
+			first.Uncharged = k.uncharged() // shadows decide after the note is stored
+			a.Receipt, a.Time = first.String(), first.At
 			return
 		}
 	}

@@ -3,6 +3,9 @@ package regional
 import (
 	"cmp"
 	"context"
+	"slices"
+	"sync/atomic"
+	"time"
 
 	"github.com/weirhq/weir/internal/base/background"
 	"github.com/weirhq/weir/internal/model/take"
@@ -12,6 +15,9 @@ import (
 	"github.com/weirhq/weir/regional/internal/tokens"
 )
 
+// maxRemovals bounds the members that a node keeps trying to remove. Further ones end with their windows.
+const maxRemovals = 1000
+
 // regionStores reaches the store of any region: its own directly, and the others through their nodes.
 type regionStores struct {
 	self    *cluster.Self
@@ -19,6 +25,9 @@ type regionStores struct {
 	peers   *peerCapabilities
 	tokens  *tokens.Bank
 	metrics *observe.Metrics
+	work    *background.Group
+	// removals counts the jobs of removeLater.
+	removals atomic.Int64
 }
 
 func (rs *regionStores) takeIn(ctx context.Context, region string, entries ...quota.Entry) ([]quota.Result, error) {
@@ -51,4 +60,71 @@ func (rs *regionStores) removeHere(ctx context.Context, entries []quota.Entry) e
 		}
 	})
 	return cmp.Or(errs...)
+}
+
+// takeAtHome is takeIn for a check. If ctx ends first, it returns a take.LateError, and the call goes on until the timeout.
+func (rs *regionStores) takeAtHome(ctx context.Context, region string, entries []quota.Entry, timeout time.Duration) ([]quota.Result, error) {
+	var results []quota.Result
+	done, err := make(chan struct{}), background.ErrPanic // unless the call returns
+	rs.work.Go(func() {
+		defer close(done)
+		calling, cancel := context.WithTimeout(context.WithoutCancel(ctx), timeout)
+		defer cancel()
+		results, err = rs.takeIn(calling, region, entries...)
+	})
+	select {
+	case <-done:
+		return results, err
+	case <-ctx.Done():
+		return nil, &take.LateError{Err: ctx.Err(), Await: func() ([]quota.Result, error) {
+			<-done
+			return results, err
+		}}
+	}
+}
+
+// returnLate returns the tokens and markers that this region's store took after another region was told that
+// its call had failed. That region cannot know whether they were taken. It removes members of sets itself.
+func (rs *regionStores) returnLate(late *take.LateError, entries []quota.Entry) {
+	if results, err := late.Await(); err != nil || !allOK(results) {
+		return
+	}
+	ctx, store := context.Background(), rs.store.get()
+	for i := range entries { // after another failure, they refill
+		switch e := &entries[i]; {
+		case e.Cost == 0, e.Window > 0, e.Quota != nil:
+		case quota.IsRequestKey(e.Key):
+			_ = store.Give(ctx, e.Key, "")
+		default:
+			_, _, _ = store.Lend(ctx, quota.Loan{Key: e.Key, Capacity: e.Capacity, Refill: e.Refill, Want: -e.Cost, NotIntoDebt: true})
+		}
+	}
+}
+
+// removeLater keeps trying for a minute to remove a member that no other request has. It must succeed twice,
+// because a Redis that resumes can run the first removal before a charge that waits in another connection.
+func (rs *regionStores) removeLater(region string, member quota.Entry) {
+	if rs.removals.Add(1) > maxRemovals {
+		rs.removals.Add(-1)
+		return
+	}
+	rs.work.Go(func() {
+		defer rs.removals.Add(-1)
+		for began, removed := time.Now(), 0; removed < 2 && time.Since(began) < time.Minute && rs.work.Sleep(cluster.FailureWait); {
+			if rs.tryRemove(context.Background(), region, member) {
+				removed++
+			}
+		}
+	})
+}
+
+// tryRemove is removeIn with a timeout, and reports whether it succeeded.
+func (rs *regionStores) tryRemove(ctx context.Context, region string, entry quota.Entry) bool {
+	ctx, cancel := context.WithTimeout(ctx, cluster.PeerTimeout(nil))
+	defer cancel()
+	return rs.removeIn(ctx, region, entry) == nil
+}
+
+func allOK(results []quota.Result) bool {
+	return !slices.ContainsFunc(results, func(r quota.Result) bool { return !r.OK })
 }

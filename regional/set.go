@@ -28,7 +28,9 @@ func (memberSet) interpret(_ *Limiter, c *charge, _ quota.Result) {
 }
 
 func (memberSet) undo(ctx context.Context, l *Limiter, c *charge) {
-	_ = l.stores.removeIn(ctx, c.Region, c.entry) // the member ends with its window anyway
+	if l.stores.removeIn(ctx, c.Region, c.entry) != nil && !c.namedMember {
+		l.stores.removeLater(c.Region, c.entry)
+	}
 }
 
 // look sends the real entry together with one that never fits. The store then takes

@@ -145,11 +145,12 @@ func (cs *corrections) plan(a *Adjustment) (steps []step, err error) {
 		cs.planner.identify(k)
 	}
 	cs.planner.planCheck(k, k.match(index))
-	if steps, err = cs.quotaSteps(k, a, &r); err != nil {
+	steps, err = cs.quotaSteps(k, a, &r)
+	if err != nil {
 		return nil, err
 	}
 	for _, c := range k.applicable() {
-		if apply := cs.algorithms.correction(c, a); apply != nil {
+		if apply := cs.algorithms.correction(c, a); apply != nil && !slices.Contains(r.Uncharged, shadowDigest(c)) {
 			steps = append(steps, step{c.Policy, func(ctx context.Context) ([]Correction, error) { return cs.correctOnce(ctx, c, a, r.Region, apply) }})
 		}
 	}

@@ -22,7 +22,8 @@ func (cs *corrections) correctOnce(ctx context.Context, c *charge, a *Adjustment
 	}
 	marker := quota.Entry{Key: a.markerKey(c.Key), Capacity: 1, Window: quota.CorrectionMemory, Cost: 1, Member: rand.Text()}
 	regions, later := cs.markerRegions(c, checkedIn)
-	if result.Repeated, err = cs.placeMarker(ctx, marker, regions, cluster.PeerTimeout(c.Policy)); err == nil && !result.Repeated {
+	result.Repeated, err = cs.placeMarker(ctx, marker, regions, cluster.PeerTimeout(c.Policy))
+	if err == nil && !result.Repeated {
 		result.Extra, err = apply(ctx)
 	}
 	if errors.Is(err, quota.ErrNotApplied) {
@@ -73,15 +74,10 @@ func isOldMarker(r *quota.Result, timeout time.Duration) bool {
 // removeMarker frees the id of an adjustment that was not applied. The store that failed the
 // adjustment may fail this too, so it is tried again for a while.
 func (cs *corrections) removeMarker(ctx context.Context, region string, marker quota.Entry) {
-	removed := func() bool {
-		ctx, cancel := context.WithTimeout(ctx, cluster.PeerTimeout(nil))
-		defer cancel()
-		return cs.stores.removeIn(ctx, region, marker) == nil
-	}
-	if !removed() {
+	if !cs.stores.tryRemove(ctx, region, marker) {
 		cs.work.TryGo(func() {
 			for began := time.Now(); time.Since(began) < time.Minute && cs.work.Sleep(cluster.FailureWait/2); {
-				if removed() {
+				if cs.stores.tryRemove(ctx, region, marker) {
 					return
 				}
 			}

@@ -22,7 +22,7 @@ func (s concurrency) plan(l *Limiter, c *charge, k *check) {
 		k.slotHolder = rand.Text()
 	}
 	s.planMember(l, c, k, k.slotHolder)
-	c.keptOnRepeat = true
+	c.keptOnRepeat, c.namedMember = true, k.Holder != "" || k.ID != ""
 }
 
 func (pl *planner) planSlots(attributes map[string]string, holder string) ([]*charge, error) {
@@ -37,7 +37,12 @@ func (l *Limiter) Renew(ctx context.Context, attributes map[string]string, holde
 		return false, fmt.Errorf("%w: holder: is missing; send the holder from the check's response", quota.ErrInvalid)
 	}
 	slots, err := l.planner.planSlots(attributes, holder)
-	background.Parallel(slots, func(_ int, c *charge) { l.charger.chargePending(ctx, []*charge{c}) })
+	background.Parallel(slots, func(_ int, c *charge) {
+		if c.Policy.Shadow { // the holders that it would have denied renew too, so it has no room for a new one
+			c.Capacity, c.entry.Capacity = 0, 0
+		}
+		l.charger.chargePending(ctx, []*charge{c})
+	})
 	lost := func(c *charge) bool { return c.state == denied && c.source != ByFailure && !c.Policy.Shadow }
 	return !slices.ContainsFunc(slots, lost), err
 }

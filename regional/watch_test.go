@@ -32,7 +32,7 @@ func TestDenialsAreLogged(t *testing.T) {
 	defer slog.SetLogLoggerLevel(slog.SetLogLoggerLevel(slog.LevelInfo))
 	inWorld(t, `policies:
   - { id: none, key: [k], capacity: 0, scope: regional, onStoreFailure: closed }
-  - { id: trial, key: [k], capacity: 0, onStoreFailure: closed, shadow: true }`, func(t *testing.T, w *world) {
+  - { id: trial, key: [k], capacity: 0, scope: regional, onStoreFailure: closed, shadow: true }`, func(t *testing.T, w *world) {
 		for i := range 1000 {
 			w.check(t, regional.Request{Attributes: attributes{"k": strconv.Itoa(i % 150)}})
 		}

@@ -23,6 +23,8 @@ type Receipt struct {
 	Entries []Entry
 	// Key is Digest of the API key that the request of a Customer carried.
 	Key uint32
+	// Uncharged holds Digest of the id of each shadow policy that would have denied the check, and took nothing.
+	Uncharged []uint32
 	// Basic is the form that 0.3.0 reads and writes. It lacks Key, and the Policies of its entries.
 	Basic bool
 }
@@ -58,7 +60,7 @@ const (
 func (r Receipt) String() string {
 	var space [128]byte
 	b := binary.AppendVarint(append(space[:0], version), r.At.UnixMicro())
-	b = appendText(appendText(b, r.Customer), r.Region)
+	b = appendText(appendText(b, r.Customer), joinRegion(r.Region, r.Uncharged))
 	if r.Basic {
 		b[0] = basicVersion
 	} else {
@@ -108,6 +110,10 @@ func Parse(text string) (r Receipt, err error) {
 			return Receipt{}, ErrMalformed
 		}
 	}
+	r.Region, r.Uncharged, ok = splitRegion(r.Region)
+	if !ok {
+		return Receipt{}, ErrMalformed
+	}
 	if !r.Basic {
 		if len(b) < 4 {
 			return Receipt{}, ErrMalformed
@@ -135,6 +141,27 @@ func Parse(text string) (r Receipt, err error) {
 		r.Entries = append(r.Entries, e)
 	}
 	return r, nil
+}
+
+// joinRegion writes Uncharged behind the region and a zero byte. Releases up to 0.4.0 refuse a receipt with a
+// further field, which would lose its correction, but accept one from a region that they do not know.
+func joinRegion(region string, uncharged []uint32) string {
+	if len(uncharged) == 0 {
+		return region
+	}
+	b := append([]byte(region), 0)
+	for _, digest := range uncharged {
+		b = binary.LittleEndian.AppendUint32(b, digest)
+	}
+	return string(b)
+}
+
+func splitRegion(text string) (region string, uncharged []uint32, ok bool) {
+	region, digests, _ := strings.Cut(text, "\x00")
+	for ; len(digests) >= 4; digests = digests[4:] {
+		uncharged = append(uncharged, binary.LittleEndian.Uint32([]byte(digests[:4])))
+	}
+	return region, uncharged, digests == ""
 }
 
 func appendText(b []byte, text string) []byte {

@@ -71,7 +71,7 @@ func (k *Keeper) isBehind(c *quota.Copy) bool {
 	if !k.ledger.HasLedger() {
 		return c.Unsynced
 	}
-	return c.Unreported || c.Unsynced && !k.needsNoSync(c)
+	return c.Unreported || (c.Unsynced && !k.needsNoSync(c))
 }
 
 func (k *Keeper) read(ctx context.Context, jobs []job) []report.Result[quota.Copy] {
