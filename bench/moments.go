@@ -49,7 +49,7 @@ type moment struct {
 const usualRoundTrip = 2 * chaos.OneWay
 
 var moments = []moment{
-	{name: "a new customer's page, 20 ms deadline", regions: 3, roundTrip: usualRoundTrip, customers: 60, within: 20 * time.Second, hurried: true},
+	{name: "a new customer's page, 20 ms deadline", regions: 3, roundTrip: usualRoundTrip, customers: 30, within: 5 * time.Second, hurried: true},
 	{name: "their region goes dark, and they move", regions: 3, roundTrip: usualRoundTrip, customers: 20, within: time.Second, moves: true, dark: true},
 	{name: "a move between healthy regions, 20 ms deadline", regions: 3, roundTrip: usualRoundTrip, customers: 20, within: 4 * time.Second, moves: true, hurried: true},
 	{name: "pages as the round trip rises to 400 ms", regions: 3, roundTrip: usualRoundTrip, customers: 30, within: 5 * time.Second, slower: 300 * time.Millisecond},

@@ -1,8 +1,8 @@
 #!/usr/bin/env bash
 # Plays six moments in which a region cannot get hold of a customer's tokens in time. Prints tables of docs/benchmarks.md.
 #
-#	bench/moments.sh          customers within their limit, beside regions that are not joined and release 0.4.0 (4 minutes)
-#	bench/moments.sh alone    the same on this build only (80 seconds)
+#	bench/moments.sh          customers within their limit, beside regions that are not joined and release 0.4.0 (6 minutes)
+#	bench/moments.sh alone    the same on this build only (2 minutes)
 #	bench/moments.sh greedy   greedy customers; exits with 1 if one gets more than is guaranteed (twice FOR, and 40 seconds)
 #
 #	FOR=30s   how long greedy customers play

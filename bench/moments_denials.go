@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"log/slog"
 	"path/filepath"
 	"slices"
 	"time"
@@ -55,10 +56,10 @@ func momentDenials(ctx context.Context, out io.Writer, weir string, baselines []
 	return nil
 }
 
-// batches groups the moments that can share the cores.
+// batches groups the moves, which are long and light. The other moments have the cores to themselves.
 func batches(some []moment) (all [][]moment) {
 	for i, m := range some {
-		if i == 0 || m.crowded || some[i-1].crowded {
+		if i == 0 || !m.moves || !some[i-1].moves {
 			all = append(all, nil)
 		}
 		all[len(all)-1] = append(all[len(all)-1], m)
@@ -90,9 +91,22 @@ func (m moment) denials(ctx context.Context, w momentWorld) (cells string, err e
 	if v.Failed == v.Checks {
 		return "", fmt.Errorf("%s: no check was answered: %w", m.name, v.Err)
 	}
+	logDenials(m.name, answers)
 	percent := func(n int) float64 { return 100 * float64(n) / float64(v.Checks) }
 	return fmt.Sprintf("%d | %.2f | %.2f | %.1f | %.1f | %.2f", v.Checks, percent(v.Checks-v.Allowed-v.Failed), percent(v.Failed),
 		percent(overdrafts(answers)), v.Took(99), used.scripts/float64(v.Checks)), errors.Join(first, second)
+}
+
+func logDenials(moment string, answers []chaos.Answer) {
+	bySource := map[string]int{}
+	for _, a := range answers {
+		if !a.Allowed && a.Err == nil {
+			bySource[a.Source]++
+		}
+	}
+	if len(bySource) > 0 {
+		slog.Info("checks were denied", "moment", moment, "sources", bySource)
+	}
 }
 
 func overdrafts(answers []chaos.Answer) (n int) {

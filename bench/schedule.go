@@ -93,7 +93,7 @@ type deadlineAnnouncer struct{ client *http.Client }
 
 func (a deadlineAnnouncer) Do(r *http.Request) (*http.Response, error) {
 	r.Header.Set("Connect-Timeout-Ms", "20")
-	return a.client.Do(r)
+	return a.client.Do(r) //nolint:gosec // it calls the nodes that this program started
 }
 
 func pause(ctx context.Context, d time.Duration) {
