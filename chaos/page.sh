@@ -5,7 +5,7 @@ set -euo pipefail
 page=$(dirname "$0")/../docs/chaos.md
 rows=$(awk -F '|' '
 	function row() {
-		if (phases) printf "| %s | %.2f | %.2f | %.1f | %.2f | %.1f | %.0f | %s |\n%s", name, answered, worst[6], affected, worst[7], worst[8], worst[11], machine, buckets
+		if (phases) printf "| %s | %.2f | %.2f | %s | %.2f | %.1f | %.0f | %s |\n%s", name, answered, worst[6], affected, worst[7], worst[8], worst[11], machine, buckets
 	}
 	/^## / { row(); name = substr($0, 4); phases = 0; answered = 100; buckets = ""; split("", worst) }
 	/^Worst 10 s / { affected = $0; sub(/.*: /, "", affected) }

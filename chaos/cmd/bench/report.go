@@ -77,8 +77,12 @@ func reportLines(out io.Writer, lines []line, timelines []timeline) {
 	fmt.Fprintln(out, "\n| customers | checks | past the deadline | answered (%) | wrong denials (%) | worst 10 s (%) | from (s) | failure mode (%) | tokens beyond a limit | p99 (ms) |")
 	fmt.Fprintln(out, "|---|---|---|---|---|---|---|---|---|---|")
 	var affected float64
+	var inTime, late int
 	for i, l := range lines {
 		v := timelines[i].count()
+		if l.hurried {
+			inTime, late = inTime+v.Checks, late+v.late
+		}
 		if v.Checks == 0 {
 			fmt.Fprintf(out, "| %s | %d | %[2]d |\n", l.name, v.late)
 			continue
@@ -90,5 +94,9 @@ func reportLines(out io.Writer, lines []line, timelines []timeline) {
 			affected = max(affected, worst)
 		}
 	}
-	fmt.Fprintf(out, "\nWorst 10 s of customers within a bucket of their own (%%): %.1f\n", affected)
+	fmt.Fprintf(out, "\nWorst 10 s of customers within a bucket of their own (%%): %.1f", affected)
+	if late > inTime {
+		fmt.Fprint(out, " (most bursts timed out)")
+	}
+	fmt.Fprintln(out)
 }
