@@ -264,6 +264,7 @@ func TestOneTimeoutOfASlowLedgerDoesNotBackUpTheQueue(t *testing.T) {
 		checkAll()
 		require.Equal(t, customers, l.billed())
 		w.regionCalls.Store(0)
+		time.Sleep(time.Second) // past the scan that is due now, or the report that fails could be the only one of its node
 		slow.slow.Store(true)
 		checkAll()
 		time.Sleep(time.Minute)
