@@ -243,6 +243,12 @@ func (s *Store) LendTracked(ctx context.Context, l quota.Loan, tracking quota.Tr
 	c := newCall(ctx, l.Key, "evalsha", lendSHA, 1, l.Key, l.Capacity, l.Refill/1e6, l.Want, l.Part, l.Keep,
 		tracking.Share, tracking.Regions, string(tally.Kind), tally.Amount, l.NotIntoDebt)
 	if err := s.do(ctx, c); err != nil {
+		if timeout, ok := errors.AsType[*timeoutError](err); ok {
+			err = &take.LateLoanError{Err: err, Await: func() float64 {
+				<-timeout.finished
+				return numbersOf(c.Val()).fraction()
+			}}
+		}
 		return quota.Balance{}, err
 	}
 	n := numbersOf(c.Val())

@@ -94,7 +94,8 @@ func TestALockedAddressCannotLockTheAccountWhileRedisPauses(t *testing.T) {
 func TestALateChargeOfADeniedCheckIsUndone(t *testing.T) {
 	const here, atHome, slowAnswer, lostAnswer = "its Redis pauses", "the home's Redis pauses", "the home answers late", "the answer is lost"
 	for fields, faults := range map[string][]string{
-		"limit: 9/day": {here},
+		"limit: 9/day, enforcement: leased":            {here},
+		"limit: 9/day":                                 {here},
 		"limit: 9/day, subBuckets: 2, scope: regional": {here},
 		"algorithm: quota, limit: 9, period: month":    {here},
 		"limit: 9/day, maxWait: 1m":                    {here, atHome, slowAnswer},

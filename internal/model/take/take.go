@@ -30,3 +30,13 @@ type LateError struct {
 
 func (e *LateError) Error() string { return e.Err.Error() }
 func (e *LateError) Unwrap() error { return e.Err }
+
+// LateLoanError is the timeout of a loan whose reply may still arrive.
+type LateLoanError struct {
+	Err error
+	// Await returns the tokens that the store is known to have moved.
+	Await func() float64
+}
+
+func (e *LateLoanError) Error() string { return e.Err.Error() }
+func (e *LateLoanError) Unwrap() error { return e.Err }

@@ -2,9 +2,11 @@ package tokens
 
 import (
 	"context"
+	"errors"
 	"sync"
 	"time"
 
+	"github.com/weirhq/weir/internal/model/take"
 	"github.com/weirhq/weir/quota"
 	"github.com/weirhq/weir/regional/internal/cluster"
 	"github.com/weirhq/weir/regional/internal/tokens/parts"
@@ -90,6 +92,13 @@ func (k *Bank) resizeLease(ctx context.Context, p *lease, want float64) {
 		return
 	}
 	level, err := k.Transfer(ctx, Transfer{Bucket: p.bucket, Op: parts.Withdraw, Amount: want - p.tokens})
+	if late, ok := errors.AsType[*take.LateLoanError](err); ok {
+		deposit := Transfer{Bucket: p.bucket, Op: parts.Deposit}
+		k.work.Go(func() {
+			deposit.Amount = late.Await()
+			_, _ = k.DepositInTurn(context.Background(), deposit, []string{k.self.Region}) // lost tokens refill
+		})
+	}
 	p.tokens += level.Moved
 	p.failure, p.dry, p.left = err, err != nil || p.tokens < want-epsilon, level.Left
 	if err == nil && p.tokens < p.cost-epsilon {
