@@ -45,22 +45,23 @@ func (w *following) dropAll() { w.drop(func(string, home.Message) bool { return 
 
 func TestANewCustomersPagePassesCheaply(t *testing.T) {
 	t.Parallel()
+	const ms = time.Millisecond
 	for name, c := range map[string]struct {
 		regions                         int
 		roundTrip, deadline, borrowWait time.Duration
 		waits                           bool
 	}{
-		"a short deadline":      {regions: 3, roundTrip: 100, deadline: hurried, borrowWait: 300},
-		"borrowWait 1ms":        {regions: 3, roundTrip: 100, borrowWait: 1},
-		"a slow link":           {regions: 3, roundTrip: 400, borrowWait: 300},
-		"five regions":          {regions: 5, roundTrip: 230, deadline: hurried, borrowWait: 300},
-		"a caller who can wait": {regions: 3, roundTrip: 100, borrowWait: 300, waits: true},
-		"the same in five":      {regions: 5, roundTrip: 230, borrowWait: 300, waits: true},
+		"a short deadline":      {regions: 3, roundTrip: 100 * ms, deadline: hurried, borrowWait: 300 * ms},
+		"borrowWait 1ms":        {regions: 3, roundTrip: 100 * ms, borrowWait: 1 * ms},
+		"a slow link":           {regions: 3, roundTrip: 400 * ms, borrowWait: 300 * ms},
+		"five regions":          {regions: 5, roundTrip: 230 * ms, deadline: hurried, borrowWait: 300 * ms},
+		"a caller who can wait": {regions: 3, roundTrip: 100 * ms, borrowWait: 300 * ms, waits: true},
+		"the same in five":      {regions: 5, roundTrip: 230 * ms, borrowWait: 300 * ms, waits: true},
 	} {
 		follow(t, c.regions, burst20, func(w *following) {
-			w.policy.BorrowWait = new(quota.Duration(c.borrowWait * time.Millisecond))
+			w.policy.BorrowWait = new(quota.Duration(c.borrowWait))
 			w.setPolicy(w.policy)
-			w.setRoundTrip(c.roundTrip * time.Millisecond)
+			w.setRoundTrip(c.roundTrip)
 			time.Sleep(2 * time.Second)
 			scripts := w.countScripts()
 			answers := w.page("a", c.deadline)
@@ -414,5 +415,43 @@ func TestHangingUpEarnsNoOverdraft(t *testing.T) {
 		assert.False(t, a.Allowed)
 		time.Sleep(time.Second)
 		assert.InDelta(t, 90, w.tokensOf(theKey), 0.01)
+	})
+}
+
+func TestALargeCostOverdrawsAfterAWaitInVain(t *testing.T) {
+	t.Parallel()
+	for _, deadline := range []time.Duration{0, 200 * time.Millisecond} {
+		follow(t, 3, perDay, func(w *following) {
+			w.cutOff("c")
+			assert.True(t, w.verdict("a", 90, deadline).Allowed, "the floor counts the tokens that the round held: %s", deadline)
+		})
+	}
+}
+
+func TestADebtIsPaidSoonAfterAnOutageWithoutAnotherCheck(t *testing.T) {
+	t.Parallel()
+	follow(t, 3, burst20, func(w *following) {
+		w.settleInA()
+		w.cutOff("a")
+		require.Equal(t, 15, passed(w.page("b", hurried)))
+		time.Sleep(5 * time.Second)
+		w.cut()
+		time.Sleep(30 * time.Second)
+		assert.Equal(t, 15, passed(w.page("b", hurried)))
+	})
+}
+
+func TestTokensLostOnTheWayDoNotDenyTheNextCheck(t *testing.T) {
+	t.Parallel()
+	follow(t, 3, perDay, func(w *following) {
+		_, err := w.any("a").Reset(w.t.Context(), theKey)
+		require.NoError(t, err)
+		w.setRoundTrip(time.Second)
+		require.True(t, w.allows("a", 50))
+		time.Sleep(time.Second)
+		w.setRoundTrip(100 * time.Millisecond)
+		time.Sleep(10 * time.Second)
+		require.Less(t, w.tokensOf(theKey), 30.0)
+		assert.Equal(t, 40, w.admits("a", 60))
 	})
 }

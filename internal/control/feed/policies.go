@@ -37,7 +37,8 @@ func (f *policyFeed) fill(ctx context.Context, m *weirv1.FollowResponse) error {
 	if m.Installation, err = f.installation.ID(ctx); err != nil {
 		return err
 	}
-	if m.Generations, err = hidden.Value[fill.Rows](f.store).At(ctx, set.Revision); err != nil {
+	m.Generations, err = hidden.Value[fill.Rows](f.store).At(ctx, set.Revision)
+	if err != nil {
 		return err
 	}
 	if ids := fleet.Unsupported(set.Policies, f.features); len(ids) > 0 {

@@ -106,6 +106,7 @@ func (b *Borrower) Serve(ctx context.Context, loan quota.Loan) Borrowed {
 	case answer := <-w.result:
 		return answer
 	case <-ctx.Done():
+		b.beforeOverdraft(context.WithoutCancel(ctx), q, loan)
 		q.abandon(w)
 		return <-w.result
 	}

@@ -61,6 +61,12 @@ func (q *queue) finish(r *round) (missed bool) {
 	return q.again
 }
 
+func (q *queue) isLatest(r *round) bool {
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	return q.latest == r
+}
+
 // depart closes a round to further waiters, unless it is final, and returns what it needs.
 func (q *queue) depart(r *round) Need {
 	if !r.final {

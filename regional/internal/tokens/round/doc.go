@@ -12,6 +12,7 @@
 //   - queue.grantLocked gives a waiter its whole cost. A waiter that is denied or gives up takes nothing.
 //   - round.placeSurplus takes all of them while nobody waits. It offers them to this region's copy, and
 //     passes the rest to [Source.Return], which drops only what a full bucket has no room for.
+//     Borrower.beforeOverdraft does the same for a waiter that has waited in vain.
 //   - A reset voids them, because it has filled the bucket.
 //
 // No token stays held: placeSurplus follows every grant and every round, and each waiter belongs to a round

@@ -24,6 +24,8 @@ type findings struct {
 	others   float64          // their tokens at the time heard
 	heard    time.Time
 	shortage shortage
+	// disturbed is when a round last missed a reply.
+	disturbed time.Time
 }
 
 // shortage is the finding that all regions together had too little.
@@ -123,6 +125,17 @@ func (q *queue) elsewhere(share float64) float64 {
 
 func (q *queue) elsewhereLocked(share float64) float64 {
 	return min((1-share)*q.bucket.Capacity, q.others+time.Since(q.heard).Seconds()*(1-share)*q.bucket.Refill)
+}
+
+// undisturbed notes whether a round has heard all regions, and reports whether all recent ones have. A failure loses
+// tokens and wastes refill, so a shortage proves nothing until the bucket has had time to refill, or for a minute.
+func (q *queue) undisturbed(heardAll bool) bool {
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	if !heardAll {
+		q.disturbed = time.Now()
+	}
+	return time.Since(q.disturbed) > min(time.Minute, memstore.RefillTime(q.bucket.Capacity/q.bucket.Refill))
 }
 
 func (q *queue) inDebt() bool {

@@ -13,6 +13,7 @@ import (
 type queue struct {
 	inBackground atomic.Bool // this node has a request without a check in flight
 	overdrawn    atomic.Bool // a check has left a debt since that request was sent
+	repays       atomic.Bool // Plan.Repays of the last round
 	ranShort     atomic.Bool // a check has lacked tokens; borrowing ahead also creates a queue
 
 	mu         sync.Mutex
@@ -139,6 +140,21 @@ func (q *queue) takeSurplus() (s Surplus, ok bool) {
 	if len(q.waiters) > 0 {
 		return Surplus{}, false
 	}
+	return q.takeHeldLocked()
+}
+
+// takeHeld removes the held tokens although a check waits for them, unless they are less than one.
+func (q *queue) takeHeld() (s Surplus, ok bool) {
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	if q.held < 1 {
+		return Surplus{}, false
+	}
+	q.deniedCost = 0
+	return q.takeHeldLocked()
+}
+
+func (q *queue) takeHeldLocked() (s Surplus, ok bool) {
 	s = Surplus{Tokens: q.held, DeniedCost: q.deniedCost, Own: q.own}
 	q.held, q.deniedCost = 0, 0
 	if s.Tokens < epsilon {

@@ -33,6 +33,8 @@ type round struct {
 	final bool
 	// repeat says that the round has taken over the waiters or the debt of another.
 	repeat atomic.Bool
+	// retries counts the rounds that have failed to pay a debt since its last check.
+	retries int
 	// whole says that this region's copy has turned out to be the whole bucket.
 	whole    atomic.Bool
 	departed time.Time
@@ -83,25 +85,6 @@ func (r *round) awaitExclusive() (needless bool) {
 	return r.missing() == 0
 }
 
-// followUp starts a round for a debt that this one came too early for. A round that found
-// too little is followed only after a pause, and only if a new check has asked for it.
-func (r *round) followUp(ctx context.Context, got replies) {
-	divided := r.plan.Repays && !r.whole.Load()
-	unpaid := divided && got.tokens < r.plan.Debt-epsilon
-	repeat := unpaid && (got.moving || r.plan.Exclusive) && !r.repeat.Load()
-	if unpaid && !repeat {
-		r.borrower.config.Work.Sleep(r.queue.pause())
-	}
-	if missed := r.queue.finish(r); repeat || (missed && divided) {
-		ahead := r.loan
-		ahead.Want = 0
-		r.queue.anyRound(func(next *round) {
-			next.repeat.Store(repeat)
-			r.borrower.starter(ctx, ahead)(next)
-		})
-	}
-}
-
 func (r *round) missing() float64 {
 	tokens, _ := r.queue.missing(r)
 	return tokens
@@ -130,6 +113,7 @@ func (r *round) open(ctx context.Context) {
 		need.Tokens, need.All = r.queue.missing(r)
 	}
 	r.plan = r.source.Plan(ctx, need)
+	r.queue.repays.Store(r.plan.Repays)
 	if r.plan.Exclusive {
 		r.queue.exclusive.Store(r)
 	}
@@ -155,7 +139,7 @@ func (r *round) ask(ctx context.Context) (got replies) {
 	for range r.plan.Lenders {
 		select {
 		case g := <-grants:
-			got.tokens, got.moving, got.partial = got.tokens+g.Tokens, got.moving || g.Moving, got.partial || g.Partial
+			got.tokens, got.moving, got.partial = got.tokens+g.Tokens, got.moving || g.Moving, got.partial || g.Partial || g.Late
 			if !g.Failed {
 				got.answered++
 				got.plenty = got.plenty || (!r.final && g.Tokens >= r.plan.Tokens-epsilon)
@@ -200,6 +184,10 @@ func (r *round) withdrawOwn(ctx context.Context) (own Grant) {
 
 // conclude answers the round's remaining waiters, or moves them to a new round.
 func (r *round) conclude(ctx context.Context, got replies) {
+	complete := r.heardAll(got)
+	if r.plan.Repays {
+		complete = r.queue.undisturbed(complete)
+	}
 	if r.missing() == 0 {
 		return
 	}
@@ -211,10 +199,17 @@ func (r *round) conclude(ctx context.Context, got replies) {
 	moreElsewhere := got.plenty || (got.moving && !r.repeat.Load())
 	if moreElsewhere && !own.Whole {
 		r.queue.retry(r, r.borrower.starter(ctx, r.loan))
-	} else {
-		complete := got.answered == len(r.plan.Lenders) && !got.partial && !r.plan.Partial
-		r.queue.deny(r, r.departed, complete || own.Whole)
+		return
 	}
+	if !complete && !own.Whole {
+		r.borrower.beforeOverdraft(ctx, r.queue, r.loan)
+	}
+	r.queue.deny(r, r.departed, complete || own.Whole)
+}
+
+// heardAll reports whether the replies speak for the whole bucket.
+func (r *round) heardAll(got replies) bool {
+	return got.answered == len(r.plan.Lenders) && !got.partial && !r.plan.Partial
 }
 
 // placeSurplus puts the tokens that no check waits for back into the bucket.

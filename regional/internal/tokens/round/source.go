@@ -5,7 +5,7 @@ import (
 	"time"
 )
 
-// Source moves the tokens of one round. Open and Plan are called once, in this order, and the others concurrently.
+// Source moves the tokens of one round. Ask and Pay follow one call each of Open and Plan. The rest may be called at any time.
 type Source interface {
 	// Open withdraws up to n.All from this region's copy. It reports false if it had no need to call the store.
 	Open(ctx context.Context, n Need) (Grant, bool)

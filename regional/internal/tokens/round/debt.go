@@ -1,0 +1,64 @@
+package round
+
+import (
+	"context"
+	"time"
+
+	"github.com/weirhq/weir/quota"
+)
+
+const (
+	// A debt that is unpaid for lack of replies gets maxRetries further rounds, after pauses that double from
+	// firstRetry. Otherwise its customer would pay it at their next visit, when the bucket should long be full.
+	maxRetries = 5
+	firstRetry = 2 * time.Second
+)
+
+// followUp starts a round for a debt that this one came too early for, or could not ask for. One that
+// found too little is followed only after a pause, and only if a new check has asked for it.
+func (r *round) followUp(ctx context.Context, got replies) {
+	work, divided := r.borrower.config.Work, r.plan.Repays && !r.whole.Load()
+	unpaid := divided && got.tokens < r.plan.Debt-epsilon
+	repeat := unpaid && (got.moving || r.plan.Exclusive) && !r.repeat.Load()
+	if unpaid && !repeat {
+		work.Sleep(r.queue.pause())
+	}
+	switch missed := r.queue.finish(r); {
+	case missed && divided:
+		r.startNext(ctx, repeat, 0)
+	case repeat:
+		r.startNext(ctx, true, r.retries)
+	case unpaid && !r.heardAll(got) && r.retries < maxRetries:
+		work.After(firstRetry<<r.retries, func() {
+			if work.Context().Err() == nil && r.queue.isLatest(r) {
+				r.startNext(ctx, false, r.retries+1)
+			}
+		})
+	}
+}
+
+func (r *round) startNext(ctx context.Context, repeat bool, retries int) {
+	ahead := r.loan
+	ahead.Want = 0
+	r.queue.anyRound(func(next *round) {
+		next.retries = retries
+		next.repeat.Store(repeat)
+		r.borrower.starter(ctx, ahead)(next)
+	})
+}
+
+// beforeOverdraft moves the tokens held for a waiter that has waited in vain into this region's copy, whose floor must count them.
+func (b *Borrower) beforeOverdraft(ctx context.Context, q *queue, loan quota.Loan) {
+	if !q.repays.Load() {
+		return
+	}
+	s, ok := q.takeHeld()
+	if !ok {
+		return
+	}
+	mover := b.config.NewSource(loan)
+	s.Tokens = mover.Deposit(ctx, s)
+	if s.Tokens >= epsilon {
+		b.config.Work.Go(func() { mover.Return(ctx, s) })
+	}
+}
