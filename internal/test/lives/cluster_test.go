@@ -29,6 +29,7 @@ type cluster struct {
 	usageRows *database
 	receiver  *receiver
 	metrics   *regional.Metrics
+	newStore  func() store
 
 	regions     atomic.Pointer[map[string]*region]
 	coordinator atomic.Pointer[coordinator] // nil while it is down
@@ -57,8 +58,8 @@ type coordinator struct {
 	stop func()
 }
 
-func startCluster() (*cluster, error) {
-	c := &cluster{rows: control.InMemory(), receiver: newReceiver(), metrics: regional.NewMetrics(nil)}
+func startCluster(newStore func() store) (*cluster, error) {
+	c := &cluster{newStore: newStore, rows: control.InMemory(), receiver: newReceiver(), metrics: regional.NewMetrics(nil)}
 	c.usageRows = &database{Memory: usage.NewMemory(), cluster: c}
 	c.regions.Store(&map[string]*region{})
 	return c, c.startCoordinator()
@@ -99,7 +100,7 @@ func (c *cluster) anyNode(name string) *node {
 
 func (c *cluster) addRegion(name string) {
 	r, all := &region{}, maps.Clone(*c.regions.Load())
-	r.redis.empty()
+	r.redis.replace(c.newStore())
 	for i := range r.nodes {
 		r.nodes[i].Store(c.newNode(name, i, &r.redis))
 	}
@@ -125,7 +126,7 @@ func (c *cluster) newNode(region string, i int, r *redis) *node {
 	n := &node{}
 	wires := link{c, region, n}
 	n.Limiter = regional.New(regional.Config{
-		Region: region, Node: nodeName(region, i), Store: connection{r, n}, Peers: wires, Ledger: wires, Metrics: c.metrics, Customers: lookup.New(),
+		Region: region, Node: nodeName(region, i), Store: connect(r, n), Peers: wires, Ledger: wires, Metrics: c.metrics, Customers: lookup.New(),
 	})
 	return n
 }

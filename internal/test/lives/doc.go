@@ -1,5 +1,6 @@
 // Package lives holds a model test of billing. It plays random customer lives on real nodes and a
 // coordinator in simulated time, and compares every answer, export field and event with an oracle.
+// Every fourth life runs the shipped Lua scripts; the others use the faster store in memory.
 //
 // The oracle (oracle_*_test.go) is a list of charges on one machine. It follows the documented
 // rules and imports nothing from Weir, so that the two cannot share a mistake. Each method of life

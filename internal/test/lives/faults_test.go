@@ -39,7 +39,7 @@ func (l *life) emptyRedis(regions ...string) {
 	l.rest()
 	l.tell("Redis restarts empty in %v", regions)
 	for _, region := range regions {
-		l.cluster.region(region).redis.empty()
+		l.cluster.region(region).redis.replace(l.cluster.newStore())
 		l.forget(region)
 	}
 }

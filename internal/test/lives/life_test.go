@@ -46,7 +46,7 @@ type regionCopy struct {
 }
 
 // live plays a life that starts at a given time. It returns the story if Weir and the oracle differ.
-func live(t *testing.T, born time.Time, c catalog, play func(*life)) (failure string) {
+func live(t *testing.T, newStore backend, born time.Time, c catalog, play func(*life)) (failure string) {
 	t.Helper()
 	simtime.Test(t, func(t *testing.T) {
 		time.Sleep(time.Until(born))
@@ -58,7 +58,8 @@ func live(t *testing.T, born time.Time, c catalog, play func(*life)) (failure st
 			},
 		}
 		var err error
-		if l.cluster, err = startCluster(); err != nil {
+		l.cluster, err = startCluster(func() store { return newStore(t) })
+		if err != nil {
 			t.Fatal(err)
 		}
 		defer l.cluster.close()

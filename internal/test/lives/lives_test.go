@@ -74,7 +74,11 @@ func play(t *testing.T, seed uint64, steps []uint64) (failure string) {
 	t.Helper()
 	random := rand.New(rand.NewPCG(seed, 0))
 	born := date(2027, time.January, 1).Add(time.Duration(random.IntN(2*365*24*3600)) * time.Second)
-	return live(t, born, randomCatalog(random), func(l *life) {
+	newStore := inMemory
+	if seed%4 == 0 {
+		newStore = onScripts
+	}
+	return live(t, newStore, born, randomCatalog(random), func(l *life) {
 		p := &player{life: l, plans: map[string]string{"acme": pick(random, plans...), "bolt": pick(random, plans...)}}
 		for _, step := range steps {
 			if p.Rand = rand.New(rand.NewPCG(seed, step)); l.difference == "" {

@@ -5,13 +5,16 @@ import (
 	"fmt"
 	"slices"
 	"sync/atomic"
+	"testing"
 	"time"
 
 	"github.com/weirhq/weir/internal/base/background"
 	"github.com/weirhq/weir/internal/base/hidden"
+	"github.com/weirhq/weir/internal/model/extra"
 	"github.com/weirhq/weir/internal/model/report"
 	"github.com/weirhq/weir/internal/rpc/peer"
 	"github.com/weirhq/weir/internal/rpc/wire"
+	"github.com/weirhq/weir/internal/test/testenv"
 	"github.com/weirhq/weir/quota"
 	"github.com/weirhq/weir/regional"
 )
@@ -170,19 +173,45 @@ func (link) FreeNewest(context.Context, string, string, time.Duration) (bool, er
 	return false, nil
 }
 
+// store is what the store in memory and the shipped scripts have in common.
+type store interface {
+	regional.Store
+	regional.RecordStore
+	regional.CorrectionStore
+}
+
+// backend returns an empty store.
+type backend func(*testing.T) store
+
+func inMemory(*testing.T) store    { return regional.NewMemory() }
+func onScripts(t *testing.T) store { return testenv.Scripts(t) }
+
 // redis is a region's store, which can stop and can lose its data.
 type redis struct {
-	data atomic.Pointer[regional.Memory]
+	data atomic.Pointer[store]
 	down atomic.Bool
 }
 
-func (r *redis) empty() { r.data.Store(regional.NewMemory()) }
+func (r *redis) replace(s store) { r.data.Store(&s) }
+func (r *redis) store() store    { return *r.data.Load() }
 
 // connection is one node's way to its store.
 type connection struct {
+	hidden.Field[extra.Store]
 	redis *redis
 	node  *node
 }
+
+func connect(r *redis, n *node) connection {
+	c := connection{redis: r, node: n}
+	if c.batches() != nil {
+		c.Field = hidden.Of(extra.Store{Reports: c})
+	}
+	return c
+}
+
+// batches is nil for the store in memory.
+func (c connection) batches() report.Store { return extra.Of(c.redis.store()).Reports }
 
 func (c connection) refused() bool { return c.redis.down.Load() || c.node.killed.Load() }
 
@@ -190,40 +219,65 @@ func (c connection) Take(ctx context.Context, groups ...[]quota.Entry) ([][]quot
 	if c.refused() {
 		return make([][]quota.Result, len(groups)), errRefused
 	}
-	return c.redis.data.Load().Take(ctx, groups...)
+	return c.redis.store().Take(ctx, groups...)
 }
 
 func (c connection) Lend(ctx context.Context, l quota.Loan) (moved, left float64, err error) {
 	if c.refused() {
 		return 0, 0, errRefused
 	}
-	return c.redis.data.Load().Lend(ctx, l)
+	return c.redis.store().Lend(ctx, l)
 }
 
 func (c connection) Give(ctx context.Context, key, member string) error {
 	if c.refused() {
 		return errRefused
 	}
-	return c.redis.data.Load().Give(ctx, key, member)
+	return c.redis.store().Give(ctx, key, member)
 }
 
 func (c connection) UpdateRecord(ctx context.Context, u quota.Update) (quota.Copy, error) {
 	if c.refused() {
 		return quota.Copy{}, errRefused
 	}
-	return c.redis.data.Load().UpdateRecord(ctx, u)
+	return c.redis.store().UpdateRecord(ctx, u)
 }
 
 func (c connection) CorrectRecord(ctx context.Context, correction quota.Correction) (quota.Corrected, error) {
 	if c.refused() {
 		return quota.Corrected{}, errRefused
 	}
-	return c.redis.data.Load().CorrectRecord(ctx, correction)
+	return c.redis.store().CorrectRecord(ctx, correction)
 }
 
 func (c connection) ScanRecords(ctx context.Context, visit func(quota.Copy)) error {
 	if c.refused() {
 		return errRefused
 	}
-	return c.redis.data.Load().ScanRecords(ctx, visit)
+	return c.redis.store().ScanRecords(ctx, visit)
+}
+
+func allRefused[T any](n int) []report.Result[T] {
+	return slices.Repeat([]report.Result[T]{{Err: errRefused}}, n)
+}
+
+func (c connection) Read(ctx context.Context, accounts []quota.Account) []report.Result[quota.Copy] {
+	if c.refused() {
+		return allRefused[quota.Copy](len(accounts))
+	}
+	return c.batches().Read(ctx, accounts)
+}
+
+func (c connection) Mark(ctx context.Context, by report.Receiver, sent []report.Sent) []report.Result[bool] {
+	if c.refused() {
+		return allRefused[bool](len(sent))
+	}
+	return c.batches().Mark(ctx, by, sent)
+}
+
+func (c connection) Update(ctx context.Context, updates []quota.Update) []report.Result[quota.Copy] {
+	if c.refused() {
+		return allRefused[quota.Copy](len(updates))
+	}
+	return c.batches().Update(ctx, updates)
 }

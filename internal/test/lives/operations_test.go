@@ -420,7 +420,7 @@ func (p *player) shutdown() {
 			p.cluster.restartNode(c.region, i, false)
 		}
 		p.oracle.forgetDenials()
-		redis.empty()
+		redis.replace(p.cluster.newStore())
 		redis.down.Store(false)
 		p.forget(c.region)
 	}

@@ -27,7 +27,7 @@ func TestSmallUsageReachesAnotherRegionOnlyWithoutTheLedger(t *testing.T) {
 	eachPair(t, func(t *testing.T, l *life, first, second string) {
 		known := func() (used []int64) {
 			for _, region := range []string{first, second} {
-				l.must(l.cluster.region(region).redis.data.Load().ScanRecords(t.Context(), func(c quota.Copy) { used = append(used, c.Record.Used()) }))
+				l.must(l.cluster.region(region).redis.store().ScanRecords(t.Context(), func(c quota.Copy) { used = append(used, c.Record.Used()) }))
 			}
 			return used
 		}

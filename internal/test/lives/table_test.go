@@ -10,7 +10,7 @@ import (
 	"github.com/stretchr/testify/assert"
 )
 
-// These lives are fixed, and state their figures. The oracle judges them as well.
+// These lives are fixed, run the shipped scripts, and state their figures. The oracle judges them as well.
 
 func example(t *testing.T, onStoreFailure string, play func(*testing.T, *life)) {
 	t.Helper()
@@ -20,7 +20,7 @@ func example(t *testing.T, onStoreFailure string, play func(*testing.T, *life)) 
 		},
 		calendar: calendar{period: "month"}, onStoreFailure: onStoreFailure,
 	}
-	if failure := live(t, date(2027, time.January, 25).Add(time.Hour), c, func(l *life) { play(l.t, l) }); failure != "" {
+	if failure := live(t, onScripts, date(2027, time.January, 25).Add(time.Hour), c, func(l *life) { play(l.t, l) }); failure != "" {
 		t.Error("\n" + failure)
 	}
 }
