@@ -1,6 +1,7 @@
-package regional_test
+package storetest
 
 import (
+	"context"
 	"strconv"
 	"strings"
 	"sync"
@@ -16,6 +17,35 @@ import (
 	"github.com/weirhq/weir/regional"
 )
 
+type alone struct{ regional.Peers }
+
+func (alone) Regions() []string { return []string{"a"} }
+func (alone) Nodes() []string   { return []string{"a1"} }
+
+type ledger struct {
+	mu      sync.Mutex
+	records map[string]quota.Record
+}
+
+func (l *ledger) ReportUsage(_ context.Context, usage []quota.Usage) (records []quota.Record, err error) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	for _, u := range usage {
+		l.records[u.Account.Key] = l.records[u.Account.Key].Merge(u.Record)
+		records = append(records, l.records[u.Account.Key])
+	}
+	return records, nil
+}
+
+func (l *ledger) used() (used int) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	for _, r := range l.records {
+		used += int(r.Used())
+	}
+	return used
+}
+
 func TestAMigratingSlotIsDecidedAndReported(t *testing.T) {
 	t.Parallel()
 	c := testenv.PrivateRedisCluster(t)
@@ -28,13 +58,15 @@ func TestAMigratingSlotIsDecidedAndReported(t *testing.T) {
 	defer store.Close()
 	node := regional.New(regional.Config{Region: "a", Node: "a1", Store: store, Peers: alone{}, Ledger: l})
 	defer node.Close()
-	node.SetPolicies(quota.NewIndex(quota.Set{Revision: 1, Policies: parsed(t, `
+	policies, err := quota.Parse([]byte(`
 - { id: rate, key: k, limit: 100/day, onStoreFailure: closed }
 - { id: old, key: k, match: { old: "yes" }, algorithm: quota, period: lifetime, limit: 1000, onStoreFailure: closed }
 - { id: new, key: k, match: { new: "yes" }, algorithm: quota, period: lifetime, limit: 3, onStoreFailure: closed }
-- { id: seen, key: k, match: { seen: "yes" }, algorithm: quota, period: lifetime, limit: 3, onStoreFailure: closed }`)}, nil))
+- { id: seen, key: k, match: { seen: "yes" }, algorithm: quota, period: lifetime, limit: 3, onStoreFailure: closed }`))
+	require.NoError(t, err)
+	node.SetPolicies(quota.NewIndex(quota.Set{Revision: 1, Policies: policies}, nil))
 	check := func(meter string, r regional.Request) regional.Answer {
-		r.Attributes, r.Cost = attributes{"k": "1", meter: "yes"}, 1
+		r.Attributes, r.Cost = map[string]string{"k": "1", meter: "yes"}, 1
 		a, err := node.Check(t.Context(), r)
 		require.NoError(t, err)
 		for _, v := range a.Verdicts {
@@ -69,7 +101,7 @@ func TestAMigratingSlotIsDecidedAndReported(t *testing.T) {
 	assert.Equal(t, 8, l.used(), "records on both servers of the open slot")
 
 	var once sync.Once
-	err := store.ScanRecords(t.Context(), func(quota.Copy) {
+	err = store.ScanRecords(t.Context(), func(quota.Copy) {
 		once.Do(func() {
 			for _, i := range []int{from, to} {
 				_, _ = c.Do(t.Context(), i, "CLUSTER", "SETSLOT", slot, "STABLE")

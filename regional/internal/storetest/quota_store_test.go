@@ -1,4 +1,4 @@
-package regional_test
+package storetest
 
 import (
 	"crypto/rand"
@@ -29,7 +29,7 @@ func anonymous(c quota.Copy) quota.Copy {
 }
 
 func TestStoresKeepTheSameRecords(t *testing.T) {
-	scripts, _ := onCluster(t).(recordStore)
+	scripts := onCluster(t)
 	began := time.Now().UTC().Truncate(time.Second)
 	rapid.Check(t, func(rt *rapid.T) {
 		ctx, memory, slot := t.Context(), regional.NewMemory(), "rl:{"+rand.Text()+"}:"

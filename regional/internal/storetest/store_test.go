@@ -1,4 +1,4 @@
-package regional_test
+package storetest
 
 import (
 	"crypto/rand"
@@ -21,7 +21,9 @@ import (
 	"github.com/weirhq/weir/regional"
 )
 
-func onCluster(tb testing.TB) regional.Store {
+func TestMain(m *testing.M) { testenv.Main(m) }
+
+func onCluster(tb testing.TB) *lua.Store {
 	tb.Helper()
 	s := lua.New(lua.Options{Addrs: testenv.RedisCluster(tb).Addrs, Deadline: time.Minute}, nil)
 	tb.Cleanup(func() { _ = s.Close() })
