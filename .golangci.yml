@@ -4,7 +4,7 @@ version: "2"
 
 run:
   timeout: 10m
-  build-tags: [compat, quotas, customers, interop]
+  build-tags: [compat, quotas, customers, homes, interop]
 
 linters:
   default: standard # errcheck, govet, ineffassign, staticcheck, unused

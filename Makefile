@@ -2,7 +2,7 @@
 
 GOLANGCI_LINT_VERSION := 2.15.0
 # The releases that make compat protects.
-RELEASED := 816d17712820a681a104352ca606bb69a1e9e31a 1ffa2f9522857e73f2baaf8cc17ba82b733bc57f 37c41b799dc90a7668509c4beee89e7fe89b594e
+RELEASED := 816d17712820a681a104352ca606bb69a1e9e31a 1ffa2f9522857e73f2baaf8cc17ba82b733bc57f 37c41b799dc90a7668509c4beee89e7fe89b594e 16746a9d39eadb5415d155889dc5c170033d18fe
 
 # make test starts these first, so that none of them runs alone at the end.
 SLOWEST := ./regional ./internal/app ./cmd/weir ./internal/test/lives
@@ -48,7 +48,7 @@ soak: ## test 10,000 random schedules and 20,000 customer lives against their or
 	WEIR_LIVES=20000 go test -timeout 0 -run TestLives ./internal/test/lives
 	WEIR_SCHEDULES=10000 go test -timeout 1h -run 'Schedule' -skip OfClaims ./regional
 	WEIR_SCHEDULES=1000 go test -timeout 1h -run 'OfClaims' ./regional
-	RAPID_CHECKS=2000 go test -timeout 1h -run 'TestStores' ./regional
+	RAPID_CHECKS=2000 go test -timeout 1h -run 'TestStores' ./regional/internal/storetest
 	WEIR_MEMBERS=100 go test -run 'ComeAndGo' ./internal/gossip
 
 bench: build ## measure the hot paths, and compare with envoyproxy/ratelimit, directly and through Envoy

@@ -51,6 +51,7 @@ binaries() {
 	local schema=${#migrations[@]}
 	[ "$schema" -lt 4 ] || tags+=,quotas
 	[ "$schema" -lt 10 ] || tags+=,customers
+	[ "$schema" -lt 16 ] || tags+=,homes
 	CI=true go test -tags $tags -vet=off -parallel 4 -count=1 ./internal/test/compat "$@" \
 		-args -released "$tmp/weir-released" -schema "$schema" -current "$PWD/bin/test/weir"
 }

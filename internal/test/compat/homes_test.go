@@ -3,6 +3,7 @@
 package compat
 
 import (
+	"crypto/rand"
 	"fmt"
 	"os"
 	"path/filepath"
@@ -18,8 +19,11 @@ import (
 // quotasSchema is that of the first release that accepts a borrowWait above 300ms.
 const quotasSchema = 4
 
+// homesSchema is that of release 0.4.0, the first with learned homes, manager tokens and bound receipts.
+const homesSchema = 16
+
 // homePolicies writes a policy file and returns its path. Nothing refills during a test, so all counts are exact.
-// The longest borrowWait keeps a check from passing on credit after a slow heartbeat.
+// The longest borrowWait keeps a check from passing without its tokens after a slow heartbeat.
 func homePolicies(t *testing.T) string {
 	t.Helper()
 	borrowWait := "2s"
@@ -44,6 +48,25 @@ func homeOf(t *testing.T, via *server, name string) string {
 	return ""
 }
 
+// awaitClaims waits until a node wins homes. It claims nothing until each region has answered its heartbeats.
+func awaitClaims(t *testing.T, home, witness *server) {
+	t.Helper()
+	probe := rand.Text()
+	require.Eventually(t, func() bool {
+		previous := probe
+		probe = rand.Text()
+		admitted(t, 10, customer("follows", probe), home)
+		return homeOf(t, witness, previous) == home.Region
+	}, time.Minute, 200*time.Millisecond)
+}
+
+// learnHome spends tokens of a new customer, and waits until another region knows the home.
+func learnHome(t *testing.T, checks int, name string, home, witness *server) {
+	t.Helper()
+	require.Equal(t, checks, admitted(t, checks, customer("follows", name), home), name)
+	require.Eventually(t, func() bool { return homeOf(t, witness, name) == home.Region }, time.Minute, 20*time.Millisecond, name)
+}
+
 // Buckets have learned homes when a released node joins, and when all nodes are rolled back.
 func TestHomesStayWithinTheLimitThroughARollback(t *testing.T) {
 	t.Parallel()
@@ -65,33 +88,41 @@ func TestHomesStayWithinTheLimitThroughARollback(t *testing.T) {
 		return admitted(t, checks, customer("follows", name), via...)
 	}
 	replace(current, 0, 1, 2)
-	// A node claims nothing until each region has answered its heartbeats.
-	probes := 0
-	require.Eventually(t, func() bool {
-		probes++
-		spend(10, fmt.Sprint("probe ", probes), nodes[0])
-		return homeOf(t, nodes[2], fmt.Sprint("probe ", max(1, probes-1))) == "us"
-	}, time.Minute, 200*time.Millisecond)
+	awaitClaims(t, nodes[0], nodes[2])
 	for name, checks := range map[string]int{"mixed": 20, "rolled back": 20, "spent": 90} {
-		require.Equal(t, checks, spend(checks, name, nodes[0]))
-		require.Eventually(t, func() bool { return homeOf(t, nodes[2], name) == "us" }, time.Minute, 20*time.Millisecond, name)
+		learnHome(t, checks, name, nodes[0], nodes[2])
 	}
 	won, err := nodes[0].Metric(t.Context(), "weir_homes_won_total")
 	require.NoError(t, err)
 	assert.GreaterOrEqual(t, won, 3.0)
 
 	replace(released, 1)
-	assert.Equal(t, 30, spend(100, "mixed", nodes...), "the home's share of the balance")
-	assert.Equal(t, 40, spend(40, "new", nodes[0]))
-	assert.Empty(t, homeOf(t, nodes[0], "new"))
+	balance := 70
+	if schema < homesSchema {
+		balance = 30 // the home's share of it
+		assert.Equal(t, 40, spend(40, "new", nodes[0]))
+		assert.Empty(t, homeOf(t, nodes[0], "new"))
+	} else {
+		awaitClaims(t, nodes[1], nodes[2])
+		awaitClaims(t, nodes[2], nodes[1])
+		awaitClaims(t, nodes[0], nodes[1])
+		learnHome(t, 40, "new", nodes[0], nodes[1])
+		learnHome(t, 20, "released home", nodes[1], nodes[2])
+		learnHome(t, 20, "upgraded", nodes[1], nodes[2])
+		assert.Equal(t, balance, spend(100, "released home", nodes...))
+	}
+	assert.Equal(t, balance, spend(100, "mixed", nodes...))
 	assert.Equal(t, 50, spend(60, "new", nodes...))
 
 	replace(released, 0, 2)
-	assert.Equal(t, 30, spend(100, "rolled back", nodes...))
+	assert.Equal(t, balance, spend(100, "rolled back", nodes...))
 	assert.Zero(t, spend(6, "spent", nodes...))
 
 	replace(current, 0, 1, 2)
 	for _, name := range []string{"mixed", "rolled back", "spent", "new"} {
 		assert.Zero(t, spend(6, name, nodes...), name)
+	}
+	if schema >= homesSchema {
+		assert.Equal(t, balance, spend(100, "upgraded", nodes...))
 	}
 }

@@ -19,9 +19,34 @@ import (
 	"github.com/weirhq/weir/middleware"
 )
 
-// A manager token waits for the last released process. After a rollback it grants nothing, and other tokens keep working.
-func TestAManagerTokenNeedsAnUpgradedCluster(t *testing.T) {
+func TestManagerTokensThroughARollback(t *testing.T) {
 	t.Parallel()
+	if schema < homesSchema {
+		managersNeedAnUpgradedCluster(t)
+	} else {
+		managersCrossVersions(t)
+	}
+}
+
+// Each version accepts the manager tokens of the other.
+func managersCrossVersions(t *testing.T) {
+	c := newCluster(t)
+	run(t, current, "migrate", "--postgres", c.Database)
+	coordinators := []*server{c.coordinator(t, released, "old"), c.coordinator(t, current, "new")}
+	for i, issuer := range coordinators {
+		token := c.admin(t, released, issuer, "token create "+issuer.Name+" --role manager")
+		manager, err := middleware.DialManager(middleware.DialConfig{URLs: []string{coordinators[1-i].URL}, Token: token})
+		require.NoError(t, err)
+		require.EventuallyWithT(t, func(collect *assert.CollectT) {
+			_, err := manager.CreateCustomer(t.Context(), &weirv1.CreateCustomerRequest{Customer: &weirv1.CustomerEdit{Id: issuer.Name}})
+			require.NoError(collect, err)
+		}, time.Minute, 50*time.Millisecond)
+		c.admin(t, released, issuer, "customer show "+issuer.Name)
+	}
+}
+
+// A manager token waits for the last released process. After a rollback it grants nothing, and other tokens keep working.
+func managersNeedAnUpgradedCluster(t *testing.T) {
 	c, ctx := newCluster(t), t.Context()
 	run(t, current, "migrate", "--postgres", c.Database)
 	control := c.coordinator(t, current, "coordinator")

@@ -3,6 +3,7 @@
 package compat
 
 import (
+	"encoding/base64"
 	"fmt"
 	"testing"
 	"time"
@@ -28,6 +29,10 @@ func TestReceiptsCrossVersions(t *testing.T) {
 	c.applyQuotas(t, oldCoordinator)
 	awaitRevision(t, 1, nodes...)
 
+	version := byte(4)
+	if schema < homesSchema {
+		version = 3
+	}
 	var accounts []*account
 	for i, issuer := range nodes {
 		policy, key := quotaPolicies[i%len(quotaPolicies)], map[string]string{"apiKey": "key-" + issuer.Name}
@@ -42,6 +47,9 @@ func TestReceiptsCrossVersions(t *testing.T) {
 			res, err := issuer.Check(t.Context(), &weirv1.CheckRequest{Attributes: key, Cost: new(int64(estimate))})
 			require.NoError(t, err)
 			require.NotEmpty(t, res.GetReceipt(), "%v", res)
+			receipt, err := base64.RawURLEncoding.DecodeString(res.GetReceipt())
+			require.NoError(t, err)
+			require.Equal(t, version, receipt[0], "the newest form that the release reads")
 			return res.GetReceipt()
 		}
 		var settled, refunded []string
