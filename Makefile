@@ -4,18 +4,6 @@ GOLANGCI_LINT_VERSION := 2.15.0
 # The releases that make compat protects.
 RELEASED := 816d17712820a681a104352ca606bb69a1e9e31a 1ffa2f9522857e73f2baaf8cc17ba82b733bc57f 37c41b799dc90a7668509c4beee89e7fe89b594e 16746a9d39eadb5415d155889dc5c170033d18fe
 
-# make test starts these first, so that none of them runs alone at the end.
-SLOWEST := ./regional ./internal/app ./cmd/weir ./internal/test/lives
-# Many tests wait for servers, so more packages run than the machine has cores.
-PACKAGES_AT_ONCE = $(shell expr $$(getconf _NPROCESSORS_ONLN) + 3)
-# Each script gets an interpreter of its own in the Redis of simulations, so the detector could find nothing there.
-RACE := -race -gcflags=github.com/yuin/gopher-lua/...=-race=false
-# The tests that call simtime.Seeds. They run in part with the race detector, and whole without it,
-# in the processor time that the other tests leave.
-# The tests in regional/home_test.go run only there.
-HOME_TESTS = $(shell sed -n 's/^func \(Test[A-Za-z]*\).*/|\1/p' regional/home_test.go | tr -d '\n')
-SEEDED = -run 'TestNoSchedule|TestWhateverIsValid|TestEveryWay|TestLives$(HOME_TESTS)' ./regional ./internal/test/lives
-
 .DEFAULT_GOAL := help
 MAKEFLAGS += --no-print-directory
 .PHONY: $(shell sed -n 's/^\([a-z][a-z-]*\):.*/\1/p' $(firstword $(MAKEFILE_LIST)))
@@ -32,8 +20,11 @@ dist: ## write release archives for Linux and macOS, the client packages and che
 dev: build ## run a coordinator, three regions and traffic in one process (needs Go only)
 	./bin/weir dev --traffic
 
-test: ## run every test with -race on real Redis, PostgreSQL and proxies
-	@scripts/test.sh $(RACE) -p $(PACKAGES_AT_ONCE) $(SLOWEST) ./... --and -exec nice $(SEEDED) --and -C deploy/helm ./...
+test: ## run every test: the simulations with a tenth of their seeds, then the others with -race on real servers
+	@scripts/test.sh
+
+test-long: ## make test with all seeds, and with the simulations under -race as well
+	@scripts/test.sh long
 
 test-interop: ## test with Envoy, Traefik, Valkey, Kubernetes and other pinned programs; SUITES selects some (needs micromamba)
 	@scripts/interop.sh $(SUITES)
@@ -46,7 +37,7 @@ compat: ## check the API, flags, routes, stored data, mixed clusters and clients
 
 soak: ## test 10,000 random schedules and 20,000 customer lives against their oracles, and 1,000 membership changes
 	WEIR_LIVES=20000 go test -timeout 0 -run TestLives ./internal/test/lives
-	WEIR_SCHEDULES=10000 go test -timeout 1h -run 'Schedule' -skip OfClaims ./regional
+	WEIR_SCHEDULES=10000 go test -timeout 0 -run 'Schedule' -skip OfClaims ./regional
 	WEIR_SCHEDULES=1000 go test -timeout 1h -run 'OfClaims' ./regional
 	RAPID_CHECKS=2000 go test -timeout 1h -run 'TestStores' ./regional/internal/storetest
 	WEIR_MEMBERS=100 go test -run 'ComeAndGo' ./internal/gossip

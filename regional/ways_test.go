@@ -73,7 +73,7 @@ func TestEveryWayToCountOnAHotKey(t *testing.T) {
 		{"subBuckets: 16, scope: regional", []string{"a"}, 0.97, 1.02, 0.1},
 		{"scope: replicated", []string{"a", "b", "c"}, 0.99, 1.3, 0.5},
 	}
-	for _, c := range ways[:simtime.Seeds(len(ways))] {
+	for _, c := range ways {
 		t.Run(c.options+fmt.Sprint(c.regions), func(t *testing.T) {
 			policies, err := quota.Parse(fmt.Appendf(nil, "policies: [{ id: p, key: [k], capacity: 1000, refillPerSecond: 1000, onStoreFailure: local, %s }]", c.options))
 			require.NoError(t, err)

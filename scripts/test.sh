@@ -1,9 +1,10 @@
 #!/usr/bin/env bash
-# Brings up what the tests need, then runs `go test` with the given arguments
+# test.sh [long] brings up what the tests need, then runs them in two phases
 # through testrun. What is missing is installed where this user may (root on
 # Debian); otherwise the message says what to install.
 set -euo pipefail
 cd "$(dirname "$0")/.."
+[[ $* =~ ^(long)?$ ]] || { echo "usage: scripts/test.sh [long]" >&2 && exit 2; }
 
 . scripts/need.sh
 
@@ -31,9 +32,26 @@ export RAPID_SEED=${RAPID_SEED:-1}
 # -count=1: a cached result says nothing about a server that was started a second ago.
 # -vet=off: make lint runs every analyser.
 flags=(-count=1 -timeout 20m -vet=off -toolexec "'$PWD/scripts/toolexec.sh'")
-args=()
-for arg; do
-	[ "$arg" != --and ] || args+=("${flags[@]}")
-	args+=("$arg")
-done
-bin/test/testrun "${args[@]}" "${flags[@]}"
+# A simulated Redis runs one script at a time, so the detector could find nothing in its interpreter.
+race=(-race -gcflags=github.com/yuin/gopher-lua/...=-race=false)
+
+# Simulations use every core and need no servers. Tests with real deadlines run after them.
+simulations=(./regional ./internal/test/lives)
+others=$(go list -e ./... | grep -vxF "$(go list -e "${simulations[@]}")")
+# The slowest packages start first, so that none runs alone at the end.
+real_time=(./internal/app ./cmd/weir $others)
+chart=(-C deploy/helm "${flags[@]}" ./...)
+# Many of them wait for servers, so more run at once than the machine has cores.
+at_once=$(($(getconf _NPROCESSORS_ONLN) + 3))
+
+first_phase=("${flags[@]}" "${simulations[@]}")
+if [ "${1:-}" = long ]; then
+	export WEIR_TEST_ALL_SEEDS=true
+	first_phase+=(--and "${flags[@]}" "${race[@]}" "${simulations[@]}")
+fi
+
+# The compiler must not compete with real deadlines either. The run itself reports what does not build.
+echo "building the tests"
+go test "${flags[@]}" "${race[@]}" -exec true "${real_time[@]}" &>/dev/null || true
+go test "${chart[@]}" -exec true &>/dev/null || true
+bin/test/testrun "${first_phase[@]}" --then "${flags[@]}" "${race[@]}" -p $at_once "${real_time[@]}" --and "${chart[@]}"

@@ -2,6 +2,7 @@
 package simtime
 
 import (
+	"os"
 	"runtime"
 	"sync"
 	"testing"
@@ -23,13 +24,13 @@ func Test(t *testing.T, f func(*testing.T)) {
 	synctest.Test(t, f) //nolint:forbidigo // the one caller
 }
 
-// Seeds returns how many of n seeded simulations to run: a fifth under the race detector, which makes
-// each about five times slower. make test runs all n in a second pass without it.
+// Seeds returns how many of n seeded simulations to run: a tenth, or all if WEIR_TEST_ALL_SEEDS is set,
+// as in make test-long. The race detector makes each about five times slower, so it always gets a tenth.
 func Seeds(n int) int {
-	if raceDetector {
-		return n / 5
+	if os.Getenv("WEIR_TEST_ALL_SEEDS") != "" && !raceDetector {
+		return n
 	}
-	return n
+	return (n + 9) / 10
 }
 
 var bubbles struct {

@@ -1,7 +1,8 @@
 // Command testrun runs `go test` with its arguments over one Redis Cluster and
 // one PostgreSQL that it starts, hands to all packages in the environment, and
 // removes at the end. The argument --and starts the arguments of a further run,
-// such as one in a nested module. All runs proceed at the same time.
+// such as one in a nested module, which proceeds at the same time. Runs after
+// --then start when all earlier ones have ended, also if they failed.
 //
 // It sets CI, so that a missing backend fails, and counts a skipped test as
 // failed. Its last line is "N passed, N failed".
@@ -41,14 +42,28 @@ func run(ctx context.Context, args []string) (err error) {
 		return fmt.Errorf("start Redis and PostgreSQL: %w", err)
 	}
 
-	runs := [][]string{nil}
-	for _, arg := range args {
-		if arg == "--and" {
-			runs = append(runs, nil)
-		} else {
-			runs[len(runs)-1] = append(runs[len(runs)-1], arg)
+	var total summary
+	for i, phase := range split(args, "--then") {
+		began := time.Now()
+		sum, err := runTogether(ctx, env, split(phase, "--and"))
+		if err != nil {
+			return err
 		}
+		fmt.Printf("phase %d took %.0fs\n", i+1, time.Since(began).Seconds())
+		total = total.plus(sum)
 	}
+	fmt.Println(total)
+	return total.err()
+}
+
+func split(args []string, separator string) [][]string {
+	if i := slices.Index(args, separator); i >= 0 {
+		return append([][]string{args[:i]}, split(args[i+1:], separator)...)
+	}
+	return [][]string{args}
+}
+
+func runTogether(ctx context.Context, env []string, runs [][]string) (total summary, err error) {
 	sums := make([]summary, len(runs))
 	var g errgroup.Group
 	for i, args := range runs {
@@ -57,15 +72,11 @@ func run(ctx context.Context, args []string) (err error) {
 			return err
 		})
 	}
-	if err := g.Wait(); err != nil {
-		return err
-	}
-	var total summary
+	err = g.Wait()
 	for _, sum := range sums {
 		total = total.plus(sum)
 	}
-	fmt.Println(total)
-	return total.err()
+	return total, err
 }
 
 func goTest(ctx context.Context, env, args []string) (summary, error) {
