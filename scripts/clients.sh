@@ -27,7 +27,9 @@ task_test() {
 
 task_compat() {
 	source=${1:?name the directory of a release}
-	prepare flit_core pytest griffelib==2.3.0
+	local frameworks=()
+	[ ! -e "$source/clients/python/tests/test_middleware.py" ] || frameworks=(fastapi uvicorn flask django gunicorn)
+	prepare flit_core pytest griffelib==2.3.0 "${frameworks[@]}"
 	local checks=internal/test/compat/testdata api=$typescript/api status=0
 	python "$checks/client_api.py" "$source/clients/python/src" clients/python/src || status=1
 	declarations "$source" "$api/released"

@@ -115,6 +115,10 @@ func secretFile(t *testing.T, first, next string) {
 		return s
 	}
 	machine := serve(first)
+	log, err := machine.Log()
+	require.NoError(t, err)
+	_, printed, _ := strings.Cut(log, "export WEIR_TOKEN=")
+	c.Token, _, _ = strings.Cut(printed, "\n")
 	c.applyQuotas(t, machine)
 	machine.Stop()
 	secret, err := os.ReadFile(c.snapshot("serve") + ".secret")
