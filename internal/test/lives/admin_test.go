@@ -55,7 +55,7 @@ func (l *life) apply(next catalog, change string) {
 func (l *life) rollBack(revision int) {
 	l.tell("policies: roll back to revision %d", revision)
 	l.revise(l.revisions[revision-1], func() (policystore.Applied, error) {
-		return l.cluster.coordinator.Load().Policies.Rollback(l.t.Context(), int64(revision), policystore.Change{})
+		return l.cluster.coordinator.Load().Policies.Rollback(l.t.Context(), int64(revision), policystore.Change{}, false)
 	})
 }
 
