@@ -15,13 +15,13 @@ import (
 	"github.com/stretchr/testify/require"
 
 	weirv1 "github.com/weirhq/weir/gen/weir/v1"
-	"github.com/weirhq/weir/internal/test/testenv/guide"
+	"github.com/weirhq/weir/internal/test/testenv/multiregion"
 )
 
 // A page of 15 exceeds a region's third of 20, and Envoy's default timeout of 20 ms is too short to borrow.
 func TestInteropEnvoyPassesANewCustomersPage(t *testing.T) {
 	// Nothing refills during the test, so the balance is exact.
-	regions := guide.StartRegions(t, `{ id: pages, match: { plan: free }, key: route, limit: 20/day, onStoreFailure: local }`)
+	regions := multiregion.Start(t, `{ id: pages, match: { plan: free }, key: route, limit: 20/day, onStoreFailure: local }`)
 	before, after, found := strings.Cut(shipped(t, "envoy.yaml"), "timeout: 0.4s")
 	require.True(t, found, "the filter's timeout")
 	envoy := startEnvoy(t, patient.Replace(before+after), regions[0].GRPC, newEchoApp(t))

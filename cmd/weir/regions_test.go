@@ -8,15 +8,15 @@ import (
 	"github.com/stretchr/testify/require"
 
 	weirv1 "github.com/weirhq/weir/gen/weir/v1"
-	"github.com/weirhq/weir/internal/test/testenv/guide"
+	"github.com/weirhq/weir/internal/test/testenv/multiregion"
 )
 
 func TestADenialInAnotherRegionCostsNothing(t *testing.T) {
 	t.Parallel()
 	// The longest borrowWait lets every check hear all regions on a busy machine.
-	regions := guide.StartRegions(t, `{ id: daily, match: { plan: free }, key: customer, limit: 100/day, borrowWait: 2s, onStoreFailure: local }`)
+	regions := multiregion.Start(t, `{ id: daily, match: { plan: free }, key: customer, limit: 100/day, borrowWait: 2s, onStoreFailure: local }`)
 	home, other, ada := regions[0], regions[1], map[string]string{"plan": "free", "customer": "ada"}
-	admitted := func(r guide.Region, checks int, cost int64) (n int) {
+	admitted := func(r multiregion.Region, checks int, cost int64) (n int) {
 		for range checks {
 			res, err := r.Check(t.Context(), &weirv1.CheckRequest{Attributes: ada, Cost: &cost})
 			require.NoError(t, err)

@@ -1,4 +1,5 @@
-package guide
+// Package multiregion runs three real regions for a test. It is apart from package guide, because the chart's module has no gRPC.
+package multiregion
 
 import (
 	"fmt"
@@ -14,6 +15,7 @@ import (
 	"github.com/weirhq/weir/gen/weir/v1/weirv1connect"
 	"github.com/weirhq/weir/internal/test/harness"
 	"github.com/weirhq/weir/internal/test/testenv"
+	"github.com/weirhq/weir/internal/test/testenv/guide"
 )
 
 const probePolicy = `{ id: probe, match: { probe: homes }, key: customer, limit: 30/day, onStoreFailure: local }`
@@ -24,15 +26,15 @@ type Region struct {
 	weirv1connect.LimiterServiceClient
 }
 
-// StartRegions runs weir in three regions a 100 ms round trip apart, each with a Redis, under one policy in YAML's flow style.
+// Start runs weir in three regions a 100 ms round trip apart, each with a Redis, under one policy in YAML's flow style.
 // It returns when each has won a home, which a node tries only after all regions have answered its heartbeats.
-func StartRegions(tb testing.TB, policy string) (regions []Region) {
+func Start(tb testing.TB, policy string) (regions []Region) {
 	tb.Helper()
 	stores := []*testenv.RedisServer{testenv.Redis(tb), testenv.Redis(tb), testenv.Redis(tb)}
 	file := filepath.Join(tb.TempDir(), "policies.yaml")
 	require.NoError(tb, os.WriteFile(file, fmt.Appendf(nil, "policies: [%s, %s]", policy, probePolicy), 0o600))
 	cluster := harness.Cluster{
-		Binary: filepath.Join(Build(tb, "cmd/weir"), "weir"), Group: testenv.Group(tb), Env: []string{harness.SecretEnv},
+		Binary: filepath.Join(guide.Build(tb, "cmd/weir"), "weir"), Group: testenv.Group(tb), Env: []string{harness.SecretEnv},
 		Network: &harness.Network{RoundTrip: func(_, _ string) time.Duration { return 100 * time.Millisecond }},
 	}
 	for i, name := range []string{"us", "eu", "ap"} {
