@@ -35,8 +35,9 @@ flags=(-count=1 -timeout 20m -vet=off -toolexec "'$PWD/scripts/toolexec.sh'")
 # A simulated Redis runs one script at a time, so the detector could find nothing in its interpreter.
 race=(-race -gcflags=github.com/yuin/gopher-lua/...=-race=false)
 
-# Simulations use every core and need no servers. Tests with real deadlines run after them.
-simulations=(./regional ./internal/test/lives)
+# Simulations and generated spreadsheets use every core and need no servers. Tests with real deadlines run after them.
+# Only these packages run without the detector, so only they may have tests with the build tag !race.
+simulations=(./regional ./internal/test/lives ./internal/control/customers/sheet)
 others=$(go list -e ./... | grep -vxF "$(go list -e "${simulations[@]}")")
 # The slowest packages start first, so that none runs alone at the end.
 real_time=(./internal/app ./cmd/weir $others)

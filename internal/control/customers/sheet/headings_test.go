@@ -2,7 +2,6 @@ package sheet_test
 
 import (
 	"fmt"
-	"runtime"
 	"strings"
 	"testing"
 	"time"
@@ -166,26 +165,4 @@ func TestLongNumbersKeepTheirDigits(t *testing.T) {
 		ID: "123456789012", Attributes: map[string]string{"phone": "4915112345678", "code": "1E+5"}, Keys: []directory.Key{{Hash: keyhash.Of("123456789012345")}},
 	}}, editsOf(s))
 	assert.Contains(t, reading(file.String(), sheet.Options{}), "row 3, column A (id): is a rounded number")
-}
-
-func TestEmptyColumnsCostNoMemory(t *testing.T) {
-	const rows, padding = 2000, 16_000
-	var generated strings.Builder
-	for i := range padding {
-		fmt.Fprint(&generated, ",Column", i)
-	}
-	for headings, mostBytes := range map[string]uint64{strings.Repeat(",", padding): 20 << 20, generated.String(): 50 << 20} {
-		file := []byte("id,plan,tier" + headings)
-		for i := range rows {
-			file = fmt.Appendf(file, "\nc%d,free", i)
-		}
-		var before, after runtime.MemStats
-		runtime.ReadMemStats(&before)
-		s, err := sheet.Read(file, sheet.Options{Used: []string{"tier"}})
-		runtime.ReadMemStats(&after)
-		require.NoError(t, err)
-		require.Equal(t, rows, s.Len())
-		assert.Less(t, after.TotalAlloc-before.TotalAlloc, mostBytes)
-		assert.Equal(t, map[string]string{"plan": "free", "tier": ""}, s.Edit(0).Attributes)
-	}
 }

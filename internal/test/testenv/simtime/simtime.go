@@ -26,11 +26,12 @@ func Test(t *testing.T, f func(*testing.T)) {
 
 // Seeds returns how many of n seeded simulations to run: a tenth, or all if WEIR_TEST_ALL_SEEDS is set,
 // as in make test-long. The race detector makes each about five times slower, so it always gets a tenth.
+// At least ten run, since tests derive their variants from the seed.
 func Seeds(n int) int {
 	if os.Getenv("WEIR_TEST_ALL_SEEDS") != "" && !raceDetector {
 		return n
 	}
-	return (n + 9) / 10
+	return max(n/10, min(n, 10))
 }
 
 var bubbles struct {
