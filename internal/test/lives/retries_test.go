@@ -77,7 +77,8 @@ func (l *life) settleAsStranger(bought *purchase, key string) {
 
 func (l *life) unmatchedCorrections() float64 {
 	var m dto.Metric
-	l.must(hidden.Value[extra.UnmatchedCorrections](l.cluster.metrics).(prometheus.Counter).Write(&m))
+	counter, _ := hidden.Value[extra.UnmatchedCorrections](l.cluster.metrics).(prometheus.Counter)
+	l.must(counter.Write(&m))
 	return m.GetCounter().GetValue()
 }
 
