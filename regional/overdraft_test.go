@@ -56,7 +56,8 @@ func TestANewCustomersPagePassesCheaply(t *testing.T) {
 		"a slow link":           {regions: 3, roundTrip: 400 * ms, borrowWait: 300 * ms},
 		"five regions":          {regions: 5, roundTrip: 230 * ms, deadline: hurried, borrowWait: 300 * ms},
 		"a caller who can wait": {regions: 3, roundTrip: 100 * ms, borrowWait: 300 * ms, waits: true},
-		"the same in five":      {regions: 5, roundTrip: 230 * ms, borrowWait: 300 * ms, waits: true},
+		"the same in five":      {regions: 5, roundTrip: 200 * ms, borrowWait: 300 * ms, waits: true},
+		"little time to spare":  {regions: 5, roundTrip: 230 * ms, borrowWait: 300 * ms},
 	} {
 		follow(t, c.regions, burst20, func(w *following) {
 			w.policy.BorrowWait = new(quota.Duration(c.borrowWait))
@@ -453,5 +454,14 @@ func TestTokensLostOnTheWayDoNotDenyTheNextCheck(t *testing.T) {
 		time.Sleep(10 * time.Second)
 		require.Less(t, w.tokensOf(theKey), 30.0)
 		assert.Equal(t, 40, w.admits("a", 60))
+	})
+}
+
+func TestAHomeThatBeginsLateKeepsItsTokensForTheWaitingChecks(t *testing.T) {
+	t.Parallel()
+	follow(t, 3, burst20, func(w *following) {
+		w.setRoundTrip(280 * time.Millisecond)
+		answers := w.page("a", 0)
+		assert.Equal(t, []any{15, regional.ByStore}, []any{passed(answers), answers[14].Source})
 	})
 }

@@ -125,7 +125,7 @@ func (k *Keeper) await(ctx context.Context, c *cluster.Placed, need float64, che
 	if check.Overdraft == home.NoOverdraft {
 		return k.parts.Await(ctx, c, need)
 	}
-	if check.State.Role == home.Away && k.timeToWait(ctx, c.Policy) < k.rounds.Pace.With(check.State.At) {
+	if check.State.Role == home.Away && k.longestRound(ctx, c.Policy) < k.rounds.Pace.With(check.State.At) {
 		return round.Borrowed{}
 	}
 	if deadline, ok := ctx.Deadline(); ok {

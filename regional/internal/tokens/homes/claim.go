@@ -3,9 +3,12 @@ package homes
 import (
 	"context"
 	"sync"
+	"time"
 
 	"github.com/weirhq/weir/internal/base/background"
 	"github.com/weirhq/weir/internal/model/home"
+	"github.com/weirhq/weir/quota"
+	"github.com/weirhq/weir/regional/internal/cluster"
 	"github.com/weirhq/weir/regional/internal/tokens/parts"
 )
 
@@ -23,6 +26,9 @@ type claim struct {
 	decided chan struct{}
 	end     *home.End
 }
+
+// claimTime is how long a claim stands.
+func claimTime(p *quota.Policy) time.Duration { return 2 * cluster.PeerTimeout(p) }
 
 // newClaim returns the claim that the store has just recorded. One without voters has won already.
 func (k *Keeper) newClaim(ctx context.Context, b parts.Bucket, stored home.Claim) *claim {

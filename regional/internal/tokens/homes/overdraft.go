@@ -39,18 +39,20 @@ func (k *Keeper) overdraftFor(ctx context.Context, p *quota.Policy) home.Overdra
 	switch {
 	case !k.overdraws(p):
 		return home.NoOverdraft
-	case k.rounds.Flooded() || k.timeToWait(ctx, p) < k.rounds.Pace.Fastest():
+	case k.rounds.Flooded() || k.longestRound(ctx, p) < k.rounds.Pace.Fastest():
 		return home.OverdraftNow
 	}
 	return home.OverdraftIfStranded
 }
 
-func (k *Keeper) timeToWait(ctx context.Context, p *quota.Policy) time.Duration {
+// longestRound is the longest that a round may take for a check to wait for it. With less than a quarter
+// to spare, any load makes waits end in vain, and their second scripts add to that load.
+func (k *Keeper) longestRound(ctx context.Context, p *quota.Policy) time.Duration {
 	wait := k.self.BorrowWait(p)
 	if deadline, ok := ctx.Deadline(); ok {
 		wait = min(wait, time.Until(deadline)-cluster.MaxAnswerMargin-secondScript)
 	}
-	return wait
+	return wait * 3 / 4
 }
 
 // headroom is the largest cost that a copy admits as an overdraft.
@@ -110,7 +112,10 @@ func (s *roundSource) planOverdraft() {
 	plan, self, role := &s.plan, s.keeper.self, s.Own.Role
 	plan.Repays, plan.Exclusive = true, s.claim != nil
 	plan.Partial = role == home.Stranded || (role == home.Part && len(self.Unreachable()) > 0)
-	if s.claim == nil { // a round that waited for a lost region would delay the next
+	if s.claim != nil { // until it is decided, other rounds would find frozen tokens
+		s.Request.MinTimeout = claimTime(s.Policy)
+		plan.Timeout = s.Request.MinTimeout + round.GatherTime
+	} else { // a round that waited for a lost region would delay the next
 		plan.Lenders = slices.DeleteFunc(plan.Lenders, func(region string) bool { return role != home.Away && slices.Contains(self.Unreachable(), region) })
 	}
 	for _, lender := range plan.Lenders { // the next round must not ask for the same debt

@@ -27,7 +27,7 @@ func (k *Keeper) newVisit(t parts.Transfer, place *cluster.Placement) *home.Visi
 	policy := k.self.Policy(t.Policy)
 	return &home.Visit{
 		Terms: k.self.Terms(t.Capacity, t.Refill), Message: t.Message, Loan: t.LoanFor(place.Share, place.RefillShare()),
-		Tracking: place.Tracking, ClaimFor: 2 * cluster.PeerTimeout(policy), ByEstimate: k.claimsByEstimate(policy),
+		Tracking: place.Tracking, ClaimFor: claimTime(policy), ByEstimate: k.claimsByEstimate(policy),
 	}
 }
 

@@ -101,7 +101,11 @@ func (b *Borrower) Serve(ctx context.Context, loan quota.Loan) Borrowed {
 		}
 		return Borrowed{Granted: true, Others: q.lastOthers()}
 	}
-	w := q.add(loan.Want, start)
+	wait := quota.DefaultBorrowWait
+	if deadline, ok := ctx.Deadline(); ok {
+		wait = time.Until(deadline)
+	}
+	w := q.add(loan.Want, wait, start)
 	select {
 	case answer := <-w.result:
 		return answer

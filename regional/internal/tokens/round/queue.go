@@ -31,13 +31,15 @@ type waiter struct {
 	cost   float64
 	round  *round
 	result chan Borrowed
+	// lateAt is when three quarters of its time are over.
+	lateAt time.Time
 }
 
 // add queues a waiter. start is called, with the queue locked, if it needs a new round.
-func (q *queue) add(cost float64, start func(*round)) *waiter {
+func (q *queue) add(cost float64, wait time.Duration, start func(*round)) *waiter {
 	q.mu.Lock()
 	defer q.mu.Unlock()
-	w := &waiter{cost: cost, result: make(chan Borrowed, 1)}
+	w := &waiter{cost: cost, lateAt: time.Now().Add(wait * 3 / 4), result: make(chan Borrowed, 1)}
 	q.waiters = append(q.waiters, w)
 	q.arrivals++
 	q.ranShort.Store(true)
@@ -60,6 +62,24 @@ func (q *queue) abandon(w *waiter) {
 		w.result <- Borrowed{Others: q.elsewhereLocked(q.own.Share)}
 		q.serveLocked()
 	}
+}
+
+// anyLate reports whether a waiter's time is nearly over. Tokens withdrawn for it could
+// arrive after it has left, and be missing just when it asks this region's copy again.
+func (q *queue) anyLate() bool {
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	return slices.ContainsFunc(q.waiters, func(w *waiter) bool { return time.Now().After(w.lateAt) })
+}
+
+// dismiss sends all waiters back to this region's copy.
+func (q *queue) dismiss() {
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	for _, w := range q.waiters {
+		w.result <- Borrowed{}
+	}
+	q.waiters = nil
 }
 
 // missing returns what the waiters of one round lack, and those of all rounds. Held tokens count for the earliest waiter.

@@ -168,6 +168,10 @@ func (r *round) fetch(ctx context.Context, lender string) Grant {
 	r.queue.receive(rest, false)
 	if g.Gained {
 		r.whole.Store(true)
+		if r.plan.Repays && r.queue.anyLate() {
+			r.borrower.beforeOverdraft(ctx, r.queue, r.loan)
+			r.queue.dismiss()
+		}
 		r.withdrawOwn(ctx) // also for the waiters of later rounds
 	}
 	return g
