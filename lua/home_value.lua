@@ -124,6 +124,7 @@ local function read_away(b)
   local began = math.max(now - outage, b.frozen_at)
   if b.spare_at < began then b.spare, b.spare_at = b.left, began end
   b.stranded, b.left = true, refilled(b.spare, b.spare_at, b.refill, b.capacity)
+  b.changed = b.spare < 0 -- the next read may find the outage over, and could not tell what it has paid
   if now - began >= MINUTE then
     -- The estimate stands in for the level that the home cannot tell.
     -- Other nodes noticed the outage a moment later, and would refuse a claim until their minute is over.

@@ -431,14 +431,48 @@ func TestALargeCostOverdrawsAfterAWaitInVain(t *testing.T) {
 
 func TestADebtIsPaidSoonAfterAnOutageWithoutAnotherCheck(t *testing.T) {
 	t.Parallel()
-	follow(t, 3, burst20, func(w *following) {
-		w.settleInA()
-		w.cutOff("a")
-		require.Equal(t, 15, passed(w.page("b", hurried)))
-		time.Sleep(5 * time.Second)
-		w.cut()
-		time.Sleep(30 * time.Second)
-		assert.Equal(t, 15, passed(w.page("b", hurried)))
+	for _, outage := range []time.Duration{5 * time.Second, 45 * time.Second} {
+		follow(t, 2, burst20, func(w *following) {
+			w.settleInA()
+			w.cutOff("a")
+			require.Equal(t, 15, passed(w.page("b", hurried)))
+			time.Sleep(outage)
+			w.cut()
+			time.Sleep(30 * time.Second)
+			assert.Equal(t, 15, passed(w.page("b", hurried)), outage)
+		})
+	}
+}
+
+func TestALargeRefundAtTheHomeReachesTheOtherEstimates(t *testing.T) {
+	t.Parallel()
+	follow(t, 3, perDay, func(w *following) {
+		require.True(t, w.allows("a", 60))
+		time.Sleep(time.Second)
+		w.homeInA()
+		require.NoError(t, w.any("a").Settle(w.t.Context(), theKey, -60))
+		time.Sleep(time.Second)
+		assert.True(t, w.verdict("b", 70, hurried).Allowed)
+	})
+}
+
+func TestASmallCostPassesBehindALargeOneThatOverdraftsHaveOvertaken(t *testing.T) {
+	t.Parallel()
+	follow(t, 3, perDay, func(w *following) {
+		require.True(t, w.allows("a", 10))
+		time.Sleep(time.Second)
+		w.homeInA()
+		var waiting sync.WaitGroup
+		for _, cost := range []int64{30, 1} {
+			waiting.Go(func() {
+				a, err := w.nodes["b"][0].Check(w.t.Context(), regional.Request{Attributes: theKey, Cost: cost})
+				assert.Equal(t, []any{cost == 1, nil}, []any{a.Allowed, err}, cost)
+			})
+			time.Sleep(time.Millisecond)
+		}
+		time.Sleep(50 * time.Millisecond)
+		assert.True(t, w.verdict("b", 55, hurried).Allowed)
+		waiting.Wait()
 	})
 }
 
@@ -463,5 +497,14 @@ func TestAHomeThatBeginsLateKeepsItsTokensForTheWaitingChecks(t *testing.T) {
 		w.setRoundTrip(280 * time.Millisecond)
 		answers := w.page("a", 0)
 		assert.Equal(t, []any{15, regional.ByStore}, []any{passed(answers), answers[14].Source})
+	})
+}
+
+func TestALargeDebtLeavesThePartsEven(t *testing.T) {
+	t.Parallel()
+	follow(t, 3, perDay, func(w *following) {
+		require.True(t, w.verdict("a", 60, hurried).Allowed)
+		time.Sleep(time.Second)
+		assert.InDeltaSlice(t, []float64{10, 10, 10}, w.copiesOf(theKey), 0.01)
 	})
 }

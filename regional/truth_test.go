@@ -83,7 +83,7 @@ func (s *truthRun) check(node *regional.Limiter, cost int64, deadline time.Durat
 		s.expect(before < float64(cost)+s.tolerance(), "denial", "cost %d with %.2f left (%s)", cost, before, v.Source)
 	}
 	// A home sends no reports, so a check elsewhere that cannot ask it may be told too much.
-	excess, blind := v.Remaining-max(0, s.truth()), away && deadline > 0
+	excess, blind := v.Remaining-max(0, s.truth()), away && (deadline > 0 || v.Source == source.Overdraft || v.Source == regional.ByStore)
 	s.expect(excess >= -s.tolerance() && (blind || excess <= s.tolerance()), "remaining", "%.2f instead of %.2f (%s)", v.Remaining, s.truth(), v.Source)
 	return v
 }

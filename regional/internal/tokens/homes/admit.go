@@ -59,6 +59,10 @@ func (k *Keeper) admit(c *cluster.Placed, cost float64, v *Verdict) {
 	}
 	<-a.done
 	own := &a.level
+	if a.err == nil && i > own.Admitted && cost <= own.Total { // a larger cost has stopped the batch
+		k.admit(c, cost, v)
+		return
+	}
 	if a.err == nil && i >= own.Admitted {
 		v.Remaining, v.Borrowed = own.Total, round.Borrowed{Exhausted: true}
 		k.giveBack(*c, cost)

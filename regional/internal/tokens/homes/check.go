@@ -21,8 +21,9 @@ const (
 	Stands Outcome = iota
 	// Short sends it to Borrow.
 	Short
-	// Admitted and Denied are final.
+	// Admitted lets it pass.
 	Admitted
+	// Denied refuses it.
 	Denied
 	// Again sends it to the store once more, where it may overdraw.
 	Again

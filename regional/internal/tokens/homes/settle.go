@@ -86,7 +86,7 @@ func (k *Keeper) correctAtHome(ctx context.Context, c *cluster.Placed, extra flo
 	return applied + rest, afterPart(applied, err)
 }
 
-// announce tells the away copies of a correction that has taken their home into debt or out of it.
+// announce tells the away copies of a correction that has taken their home into debt or out of it, and of a large refund.
 // A correction in the home's own region waits for no other.
 func (k *Keeper) announce(ctx context.Context, c *cluster.Placed, extra float64, atHome parts.Reply) {
 	news := indebt(c, -atHome.Left)
@@ -94,12 +94,12 @@ func (k *Keeper) announce(ctx context.Context, c *cluster.Placed, extra float64,
 		news = parts.Transfer{Bucket: news.Bucket, Op: parts.Report, Amount: extra}
 	}
 	away, here := cluster.Without(k.self.Regions(), atHome.Region), atHome.Region == k.self.Region
-	concernsAll := min(atHome.Left, atHome.Left+extra) < -epsilon && k.overdraws(c.Policy)
-	switch {
-	case concernsAll && here:
-		k.work.TryGo(func() { k.parts.TransferAll(context.WithoutCancel(ctx), away, news) })
-	case concernsAll:
+	debt, largeRefund := min(atHome.Left, atHome.Left+extra) < -epsilon, extra < -c.Capacity/10
+	switch overdraws := k.overdraws(c.Policy); {
+	case overdraws && debt && !here:
 		k.parts.TransferAll(ctx, away, news)
+	case overdraws && (debt || largeRefund):
+		k.work.TryGo(func() { k.parts.TransferAll(context.WithoutCancel(ctx), away, news) })
 	case !here:
 		k.parts.Estimates.CountSpent(news.Bucket, &c.Placement, extra)
 	}

@@ -20,12 +20,22 @@ func (b *Borrower) BorrowAhead(loan quota.Loan) {
 }
 
 // Repay has a round depart after this call, to pay the debt of this region's copy.
-func (b *Borrower) Repay(loan quota.Loan) {
+func (b *Borrower) Repay(loan quota.Loan) { b.repay(loan, 0) }
+
+func (b *Borrower) repay(loan quota.Loan, retries int) {
 	q := b.queues.get(BucketOf(loan))
 	q.ranShort.Store(true)
 	q.overdrawn.Store(true)
 	loan.Want = 0
-	b.inBackground(q, loan, func(Borrowed) {})
+	b.inBackground(q, loan, func(answer Borrowed) {
+		// The borrowing node had too many rounds, or did not answer.
+		if !answer.Granted && retries < maxRetries && q.retrying.CompareAndSwap(false, true) {
+			b.retryLater(retries, func() {
+				q.retrying.Store(false)
+				b.repay(loan, retries+1)
+			})
+		}
+	})
 }
 
 // Probe borrows for a check that was denied without waiting, unless the answer is cached or another request is in flight.

@@ -17,11 +17,11 @@ const (
 // followUp starts a round for a debt that this one came too early for, or could not ask for. One that
 // found too little is followed only after a pause, and only if a new check has asked for it.
 func (r *round) followUp(ctx context.Context, got replies) {
-	work, divided := r.borrower.config.Work, r.plan.Repays && !r.whole.Load()
+	divided := r.plan.Repays && !r.whole.Load()
 	unpaid := divided && got.tokens < r.plan.Debt-epsilon
 	repeat := unpaid && (got.moving || r.plan.Exclusive) && !r.repeat.Load()
 	if unpaid && !repeat {
-		work.Sleep(r.queue.pause())
+		r.borrower.config.Work.Sleep(r.queue.pause())
 	}
 	switch missed := r.queue.finish(r); {
 	case missed && divided:
@@ -29,12 +29,21 @@ func (r *round) followUp(ctx context.Context, got replies) {
 	case repeat:
 		r.startNext(ctx, true, r.retries)
 	case unpaid && !r.heardAll(got) && r.retries < maxRetries:
-		work.After(firstRetry<<r.retries, func() {
-			if work.Context().Err() == nil && r.queue.isLatest(r) {
+		r.borrower.retryLater(r.retries, func() {
+			if r.queue.isLatest(r) {
 				r.startNext(ctx, false, r.retries+1)
 			}
 		})
 	}
+}
+
+// retryLater runs a retry after the pause that follows so many earlier ones, unless the node stops.
+func (b *Borrower) retryLater(earlier int, retry func()) {
+	b.config.Work.After(firstRetry<<earlier, func() {
+		if b.config.Work.Context().Err() == nil {
+			retry()
+		}
+	})
 }
 
 func (r *round) startNext(ctx context.Context, repeat bool, retries int) {

@@ -17,6 +17,6 @@
 //
 // No token stays held: placeSurplus follows every grant and every round, and each waiter belongs to a round
 // that ends after the waiter has left. So fetched = granted + returned + lost in transit, where the last are
-// the tokens of a call that failed, and those of a late grant beyond the debt. A call that failed is never
-// repeated, since it may have been applied.
+// the tokens of a call that failed, also between two nodes of a region,
+// and those of a late grant beyond the debt. A call that failed is never repeated, since it may have been applied.
 package round

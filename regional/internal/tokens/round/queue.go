@@ -13,6 +13,7 @@ import (
 type queue struct {
 	inBackground atomic.Bool // this node has a request without a check in flight
 	overdrawn    atomic.Bool // a check has left a debt since that request was sent
+	retrying     atomic.Bool // such a request was refused, and will be repeated
 	repays       atomic.Bool // Plan.Repays of the last round
 	ranShort     atomic.Bool // a check has lacked tokens; borrowing ahead also creates a queue
 

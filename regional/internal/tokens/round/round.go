@@ -61,6 +61,7 @@ func (r *round) run(ctx context.Context) {
 		r.queue.close(r)
 		r.conclude(ctx, got)
 	})
+	r.queue.close(r)
 	r.queue.exclusive.CompareAndSwap(r, nil)
 	close(r.done)
 	if r.plan.Debt > 0 {

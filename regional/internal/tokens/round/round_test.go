@@ -103,3 +103,23 @@ func TestEveryFetchedTokenIsGrantedOrReturned(t *testing.T) {
 	}
 	assert.Positive(t, granted.Load())
 }
+
+func TestARepaymentThatFindsTooManyRoundsIsRepeated(t *testing.T) {
+	simtime.Test(t, func(t *testing.T) {
+		var rounds, refusals atomic.Int64
+		work := background.NewGroup()
+		defer work.Close()
+		b := NewBorrower(Config{
+			Self: &cluster.Self{Region: "a", Node: "a1", View: oneNode{}}, Work: work,
+			NewSource: func(quota.Loan) Source { rounds.Add(1); return &erratic{random: rand.New(rand.NewPCG(1, 0))} },
+			Refused:   func(context.Context, quota.Loan) { refusals.Add(1) },
+		})
+		for range maxRounds {
+			b.Go(func() { time.Sleep(10 * time.Second) })
+		}
+		b.Repay(quota.Loan{Key: "k", Capacity: 20, Refill: 1})
+		time.Sleep(time.Minute)
+		assert.EqualValues(t, 3, refusals.Load())
+		assert.Positive(t, rounds.Load())
+	})
+}
