@@ -500,11 +500,13 @@ func TestAHomeThatBeginsLateKeepsItsTokensForTheWaitingChecks(t *testing.T) {
 	})
 }
 
-func TestALargeDebtLeavesThePartsEven(t *testing.T) {
+func TestALargeCostLeavesThePartsEven(t *testing.T) {
 	t.Parallel()
-	follow(t, 3, perDay, func(w *following) {
-		require.True(t, w.verdict("a", 60, hurried).Allowed)
-		time.Sleep(time.Second)
-		assert.InDeltaSlice(t, []float64{10, 10, 10}, w.copiesOf(theKey), 0.01)
-	})
+	for _, deadline := range []time.Duration{0, hurried} {
+		follow(t, 3, perDay, func(w *following) {
+			require.True(t, w.verdict("a", 60, deadline).Allowed)
+			time.Sleep(time.Second)
+			assert.InDeltaSlice(t, []float64{10, 10, 10}, w.copiesOf(theKey), 0.01, deadline)
+		})
+	}
 }

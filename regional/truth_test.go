@@ -165,7 +165,10 @@ func (s *truthRun) settle(extra int64) {
 
 func (s *truthRun) reset() {
 	s.rest()
-	s.check(s.anywhere(), int64(s.limit.Capacity), 0) // usually leaves a cached denial
+	v := s.check(s.anywhere(), int64(s.limit.Capacity), 0) // usually leaves a cached denial
+	if s.overdraws() && v.Source != regional.ByBorrowed {
+		time.Sleep(time.Second) // its rounds run in the background, and tokens in transit come on top of a reset
+	}
 	time.Sleep(250 * time.Millisecond)
 	_, err := s.anywhere().Reset(s.t.Context(), customer)
 	require.NoError(s.t, err)

@@ -11,6 +11,9 @@ import (
 // storeDownFor is how long a region's word that its store is down counts.
 const storeDownFor = 2 * time.Second
 
+// longestClaimTrip is the round trip beyond which a claim would freeze the other regions, and then expire.
+const longestClaimTrip = time.Second
+
 // outages is what this node knows about the regions that cannot be used as a home. contacts.mu guards it.
 type outages struct {
 	// gone holds since when gossip has lacked a region that gets no heartbeats.
@@ -23,7 +26,7 @@ type storeOutage struct{ since, told time.Time }
 // homeView is the result of outages for checks. Each heartbeat renews it.
 type homeView struct {
 	outages home.Outages
-	// blocked says that a region has not answered this node, although it is not silent to all.
+	// blocked says that a region has not answered this node, or too slowly for a claim, although it is not silent to all.
 	blocked bool
 	// unreachable lists the active regions that fail their heartbeats.
 	unreachable []string
@@ -81,7 +84,7 @@ func (s *Self) viewOutagesLocked() {
 		if c.unusable() {
 			since[region], view.unreachable = c.since, append(view.unreachable, region)
 		}
-		if (c.unusable() || !c.met) && !slices.Contains(s.Silent(), region) {
+		if (c.unusable() || !c.met || c.roundTrip > longestClaimTrip) && !slices.Contains(s.Silent(), region) {
 			view.blocked = true
 		}
 	}

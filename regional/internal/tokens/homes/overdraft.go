@@ -108,7 +108,7 @@ func (k *Keeper) probe(c cluster.Placed, need, estimate float64) {
 }
 
 // planOverdraft adapts a round to a bucket whose checks can overdraw.
-func (s *roundSource) planOverdraft(waiting bool) {
+func (s *roundSource) planOverdraft(n round.Need) {
 	plan, self, role := &s.plan, s.keeper.self, s.Own.Role
 	plan.Repays, plan.Exclusive = true, s.claim != nil
 	plan.Partial = role == home.Stranded || (role == home.Part && len(self.Unreachable()) > 0)
@@ -123,8 +123,8 @@ func (s *roundSource) planOverdraft(waiting bool) {
 	}
 	if plan.Debt > 0 && s.claim == nil {
 		s.Request.MinTimeout = slowLink
-		if s.Own.Estimate.Known && !waiting && !plan.Partial { // more would fill this part, which then wastes its refill
-			s.Request.Keep = max(0, s.Own.Total)
+		if s.Own.Estimate.Known && s.Own.Total > 0 && !n.Waiting && !n.Repeat { // more would fill this part, which then wastes its refill
+			s.Request.Keep, plan.Modest = s.Own.Total, true
 		}
 		if role == home.Away {
 			s.Request.Step = home.Repay

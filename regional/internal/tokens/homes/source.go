@@ -58,7 +58,7 @@ func (s *roundSource) Plan(ctx context.Context, n round.Need) round.Plan {
 	s.plan.Debt = debt
 	s.planByRole(ctx, n)
 	if repays {
-		s.planOverdraft(n.Waiting)
+		s.planOverdraft(n)
 	}
 	return s.plan
 }

@@ -26,6 +26,8 @@ type Source struct {
 
 	parts *Keeper
 	loan  quota.Loan
+	// large says that the round is for a cost that this part of a slow bucket could not hold. Filling the part would only waste its refill.
+	large bool
 }
 
 // NewSource returns the source of a round that a loan starts.
@@ -80,7 +82,8 @@ func (s *Source) Plan(_ context.Context, n round.Need) round.Plan {
 	if needed {
 		plan.Lenders = s.parts.Lenders(s.Policy)
 	}
-	plan.Patient = s.Patient
+	s.large = n.Waiting && s.Place.Tracking.Enabled() && s.Place.Share > 0 && s.loan.Want > max(1, s.Place.Share*s.Request.Capacity)
+	plan.Patient, plan.Together = s.Patient, s.large
 	return plan
 }
 
@@ -118,9 +121,9 @@ func (s *Source) Withdraw(ctx context.Context, tokens float64) round.Grant {
 func (s *Source) Deposit(ctx context.Context, surplus round.Surplus) (rest float64) {
 	deposit := s.Transfer(Deposit, surplus.Tokens)
 	// The advice for a denied cost counts on the refill of all parts, so this one must not fill up first.
-	if capacity := s.Place.Share * deposit.Capacity; surplus.DeniedCost*float64(s.Place.SubBuckets) > capacity {
+	if capacity := s.Place.Share * deposit.Capacity; s.large || surplus.DeniedCost*float64(s.Place.SubBuckets) > capacity {
 		to := []round.Grant{surplus.Own}
-		if surplus.DeniedCost > capacity {
+		if s.large || surplus.DeniedCost > capacity {
 			to = append(to, surplus.Lenders...)
 		}
 		s.parts.restore(ctx, deposit, repliesOf(to))

@@ -19,7 +19,8 @@ const (
 func (r *round) followUp(ctx context.Context, got replies) {
 	divided := r.plan.Repays && !r.whole.Load()
 	unpaid := divided && got.tokens < r.plan.Debt-epsilon
-	repeat := unpaid && (got.moving || r.plan.Exclusive) && !r.repeat.Load()
+	withheld := got.moving || r.plan.Exclusive || (r.plan.Modest && got.answered > 0)
+	repeat := unpaid && withheld && !r.repeat.Load()
 	if unpaid && !repeat {
 		r.borrower.config.Work.Sleep(r.queue.pause())
 	}

@@ -72,7 +72,7 @@ func (q *queue) depart(r *round) Need {
 	if !r.final {
 		q.close(r)
 	}
-	n := Need{Ahead: r.loan.Want == 0, RanShort: q.ranShort.Load()}
+	n := Need{Ahead: r.loan.Want == 0, Repeat: r.repeat.Load(), RanShort: q.ranShort.Load()}
 	n.Tokens, n.All = q.missing(r)
 	q.mu.Lock()
 	defer q.mu.Unlock()

@@ -219,6 +219,9 @@ func (r *round) heardAll(got replies) bool {
 
 // placeSurplus puts the tokens that no check waits for back into the bucket.
 func (r *round) placeSurplus(ctx context.Context) {
+	if r.plan.Together {
+		<-r.done
+	}
 	if r.plan.Decided != nil {
 		<-r.plan.Decided
 	}

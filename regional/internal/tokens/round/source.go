@@ -52,6 +52,8 @@ type Need struct {
 	Waiting bool
 	// Ahead says that no check started the round.
 	Ahead bool
+	// Repeat says that the round continues the work of another.
+	Repeat bool
 	// Arrivals counts the waiters since the last round departed.
 	Arrivals int
 	// Everything says that the key is overloaded or drains fast, so that the round should empty its lenders.
@@ -74,10 +76,14 @@ type Plan struct {
 	// Repays says that this region's copy can be overdrawn, and that rounds pay for that. Debt is what it owes now.
 	Repays bool
 	Debt   float64
+	// Modest says that the lenders may keep tokens that the debt needs. The round is then repeated.
+	Modest bool
 	// Patient says that the requests may wait for others to share their message.
 	Patient bool
 	// Timeout ends the round. Later replies still serve the next checks.
 	Timeout time.Duration
+	// Together holds the surplus until the round ends, so that it is placed at once.
+	Together bool
 	// Decided, unless nil, is closed when it is known how much room this region's copy has. A surplus waits for that.
 	Decided <-chan struct{}
 }
