@@ -1,0 +1,109 @@
+package sheet
+
+import (
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/weirhq/weir/internal/model/directory"
+)
+
+// filled returns the cells of a row that have a value and are not skipped. It refuses those that have lost their value.
+func (s *Sheet) filled(t table, texts []string) (cells []cell) {
+	for i, text := range texts {
+		v := t.value(i)
+		if text == "" && !v.isFaulty() {
+			continue
+		}
+		c := s.columnAt(i)
+		switch fault := s.fault(c, v, text); {
+		case c.Name == "" && c.chosen:
+			continue
+		case fault != "":
+			s.refuse(t.row(), c, fault)
+		case c.isIdentifier():
+			isVerbatim := s.isExport && v.kind == untypedValue
+			if stored := v.identifier(text); stored != text && !isVerbatim {
+				text = stored
+				c.noteOnce("numbers are read without their format")
+			}
+		case c.Name == directory.FieldKeyEnds:
+			if stored, ok := t.date(i); ok {
+				text = stored.Format(time.RFC3339)
+			}
+		case c.Name == directory.FieldName, c.isAttribute() && !s.options.uses(c.Name):
+			if line := oneLine(text); line != text {
+				text = line
+				c.noteOnce("line breaks become spaces")
+			}
+		}
+		cells, c.hasValues = append(cells, cell{c, text}), true
+	}
+	return cells
+}
+
+func (s *Sheet) readRow(t table, texts []string) {
+	row, before := t.row(), s.ProblemCount
+	cells := s.filled(t, texts)
+	if s.ProblemCount > before {
+		return
+	}
+	for _, c := range cells {
+		if c.column.Name == "" {
+			s.refuse(row, c.column, "has a value but no header; "+c.column.remedy())
+		}
+	}
+	keys := s.readKeys(t, cells)
+	c, problems := s.parse(cells)
+	for _, p := range append(problems, c.Problems()...) {
+		column := s.column(p.Field)
+		if column.isAttribute() && !s.options.uses(column.Name) {
+			p.Problem += fmt.Sprintf(", or skip the column with --column @%s=", letters(column.Number))
+		}
+		s.refuse(row, column, p.Problem)
+	}
+	if s.ProblemCount > before {
+		return
+	}
+	cells = slices.DeleteFunc(cells, func(c cell) bool {
+		return c.column.Name == directory.FieldKey || c.column.Name == directory.FieldKeyEnds
+	})
+	at, seen := s.byID[c.ID]
+	if seen {
+		s.merge(row, &s.customers[at], cells)
+	} else {
+		at = len(s.customers)
+		s.byID[c.ID], s.customers = at, append(s.customers, entry{row: row, cells: slices.Clone(cells)}) // without spare capacity
+	}
+	for _, k := range keys {
+		s.addKey(row, at, k)
+	}
+}
+
+// merge adds a further row of a customer, which may repeat a value or leave it out.
+func (s *Sheet) merge(row int, e *entry, cells []cell) {
+	for _, c := range cells {
+		if i := slices.IndexFunc(e.cells, func(has cell) bool { return has.column == c.column }); i < 0 {
+			e.cells = append(e.cells, c)
+		} else if e.cells[i].text != c.text {
+			s.refuse(row, c.column, fmt.Sprintf("differs from an earlier row of this customer, who starts in row %d; make them equal, or leave this cell empty", e.row))
+		}
+	}
+}
+
+func (s *Sheet) addKey(row, customer int, k rowKey) {
+	e := &s.customers[customer]
+	switch first, seen := s.keyRows[k.Hash]; {
+	case !seen && len(e.keys) == directory.MaxKeys:
+		s.refuse(row, k.column, fmt.Sprintf("a customer can have at most %d keys; remove some", directory.MaxKeys))
+	case !seen:
+		s.keyRows[k.Hash], e.keys = keyRow{row, customer, k.column}, append(e.keys, k.Key)
+		if !k.InForce(time.Now()) {
+			s.ended++
+		}
+	case first.customer != customer:
+		s.refuse(row, k.column, fmt.Sprintf("row %d gives this key to another customer; keep one", first.row))
+	case !slices.Contains(e.keys, k.Key):
+		s.refuse(row, s.column(directory.FieldKeyEnds), fmt.Sprintf("row %d gives this key another end; keep one", first.row))
+	}
+}
