@@ -11,7 +11,7 @@
 //
 //   - queue.grantLocked gives a waiter its whole cost. A waiter that is denied or gives up takes nothing.
 //   - round.placeSurplus takes all of them while nobody waits. It offers them to this region's copy, and
-//     passes the rest to [Source.Return], which drops only what a full bucket has no room for.
+//     passes the rest to [Source.Return], which drops only what finds no room in any region.
 //     Borrower.beforeOverdraft does the same for a waiter that has waited in vain.
 //   - A reset voids them, because it has filled the bucket.
 //
