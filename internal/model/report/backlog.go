@@ -16,6 +16,9 @@ type Backlog struct {
 	Dropped Span
 	// Scanned is when the node began the last scan of the region whose findings it has all reported; zero if there is none.
 	Scanned time.Time
+	// Lives has a sorted, opaque name for each Redis primary, as of the last poll that all of them answered. A name
+	// changes whenever its primary may have lost data. Lives is empty before the first poll, and where Redis denies INFO.
+	Lives []string
 	// Stopped says that the node has ended, and has left nothing unreported.
 	Stopped bool
 }
