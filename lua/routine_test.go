@@ -24,7 +24,7 @@ func quotaEntry(key string, limit, cost int64) quota.Entry {
 	account := quota.Account{Key: key + "#quota:lifetime", Policy: "p", Limit: limit, Customer: []string{"acme"}}
 	terms := quota.Terms{At: time.Now(), Plans: []quota.Plan{{Policy: "p", Amount: quota.Amount{Limit: limit}}}}
 	charge := &quota.Charge{Account: account, Region: "a", Regions: 3, Terms: terms, Final: true, Cautious: true}
-	hidden.Set(charge, mark.Wanted(true))
+	hidden.Set(charge, mark.Wanted{Marks: true})
 	return quota.Entry{Key: account.Key, Cost: float64(cost), Quota: charge}
 }
 

@@ -1,11 +1,13 @@
 package quota
 
-// overdraftObstacle names the setting that keeps a token bucket from overdrawing, if there is one.
+// overdraftObstacle names the setting that keeps a token bucket or a quota from overdrawing, if there is one.
 func (p *Policy) overdraftObstacle() (setting string, found bool) {
 	switch {
-	case len(p.Key) == 0:
+	case len(p.Key) == 0 && p.Algorithm != Quota:
 		return "no key", true
-	case !p.Shared():
+	case p.Soft:
+		return "soft: true", true
+	case p.Algorithm != Quota && !p.Shared():
 		return "scope: " + clip(p.Scope), true
 	case p.OnStoreFailure == Closed:
 		return "onStoreFailure: closed", true

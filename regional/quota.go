@@ -70,7 +70,7 @@ func (qs *quotaStages) plan(c *charge, k *check) {
 		Cautious: qs.records.HasOtherCopies() && cluster.BorrowWait(c.Policy) > 0,
 	}}
 	q := &planned.Charge
-	hidden.Set(q, mark.Wanted(true))
+	hidden.Set(q, mark.Wanted{Marks: true})
 	planned.plans[0] = quota.Plan{Policy: c.Policy.ID, Amount: quota.Amount{Limit: q.Account.Limit, Unlimited: q.Account.Unlimited}}
 	q.Terms = quota.Terms{At: k.at, Plans: planned.plans[:], Zone: c.PeriodAt(k.at).Zone, Start: q.Account.Start, End: q.Account.End}
 	c.Placement = cluster.Placement{Region: qs.self.Region, Share: 1 / float64(regions), SubBuckets: 1}

@@ -10,12 +10,17 @@ type Charge struct {
 	// Queued says of a routine record that it had usage which neither the ledger nor another region knew.
 	// The node that charged that usage has queued the record.
 	Queued bool
-	// Outdated says that the charge lowers the limit of a record that only other regions have charged.
+	// Outdated says that the record awaits a comparison, because only other regions had charged it when its limit fell.
 	Outdated bool
 }
 
-// Wanted is part of a quota.Charge whose receipt should have marks. Other callers get none, so that their receipts stay comparable.
-type Wanted bool
+// Wanted is what Weir's own limiter asks for in a quota.Charge.
+type Wanted struct {
+	// Marks are added to the receipt. Other callers get none, so that their receipts stay comparable.
+	Marks bool
+	// Overdraft admits one cost beyond the region's allowance, unless the charge is Cautious. See docs/design/quota-records.md.
+	Overdraft bool
+}
 
 // Generations holds, by policy id, what an index adds to the keys of rate limits that were filled; see package fill.
 type Generations map[string]string

@@ -49,6 +49,9 @@ const FeatureOverdraft = "overdraft"
 // FeatureFills is the support for the generations of package fill.
 const FeatureFills = "fills"
 
+// FeatureLives is the care for a record that one region has charged under several writers, and for overdrafts of quotas.
+const FeatureLives = "lives"
+
 // namedFeatures are announced by name, because released processes look for these names. The list must not
 // grow: a member's announcement in gossip has 512 bytes.
 const namedFeatures = "cidr,description,except,ignoreRouteCase,innerWildcard,longBorrowWait,matchList,maxWait,onMissingKey,overflow,quota," +
@@ -56,7 +59,7 @@ const namedFeatures = "cidr,description,except,ignoreRouteCase,innerWildcard,lon
 
 // numberedFeatures are all later features, of policies too. A process announces how many of them it has,
 // so add a new one at the end, and never remove one.
-var numberedFeatures = []string{FeatureHomes, FeatureManagers, FeatureRoutine, FeatureReceipts, FeatureOverdraft, FeatureFills}
+var numberedFeatures = []string{FeatureHomes, FeatureManagers, FeatureRoutine, FeatureReceipts, FeatureOverdraft, FeatureFills, FeatureLives}
 
 // Features returns this build's features, as in regional.Member.Features: the named ones, and the count of the others.
 var Features = sync.OnceValue(func() string { return namedFeatures + "," + strconv.Itoa(len(numberedFeatures)) })

@@ -74,7 +74,7 @@ func (m *Store) checkQuotaLocked(e quota.Entry) quota.Result {
 	if !r.Empty() {
 		marks.Writer = u.writer
 	}
-	if hidden.Value[mark.Wanted](q) {
+	if hidden.Value[mark.Wanted](q).Marks {
 		hidden.Set(&receipt, marks)
 	}
 	return quota.Result{OK: (fits || cost == 0 || q.Force) && !stale, Left: float64(left), Receipt: receipt}
@@ -119,7 +119,7 @@ func (m *Store) chargeQuotaLocked(e quota.Entry, result *quota.Result) {
 	result.Left -= e.Cost
 	result.Receipt.Unagreed += cost
 	result.Receipt.Own.Spent += cost
-	if marks := hidden.Value[mark.Charge](result.Receipt); hidden.Value[mark.Wanted](e.Quota) {
+	if marks := hidden.Value[mark.Charge](result.Receipt); hidden.Value[mark.Wanted](e.Quota).Marks {
 		marks.Writer = u.writer
 		hidden.Set(&result.Receipt, marks)
 	}

@@ -117,7 +117,7 @@ func (k *Keeper) chargeRecord(ctx context.Context, c quota.Charge, cost int64) (
 		return quota.Result{}, cluster.NotApplied(errors.ErrUnsupported)
 	}
 	c.Region, c.Regions, c.Patient = k.self.Region, 1, true
-	hidden.Set(&c, mark.Wanted(true))
+	hidden.Set(&c, mark.Wanted{Marks: true})
 	results, err := k.store.Take(ctx, []quota.Entry{{Key: c.Account.Key, Cost: float64(cost), Quota: &c}})
 	if err != nil {
 		return quota.Result{}, err

@@ -66,7 +66,7 @@ func TestStoresKeepTheSameRecords(t *testing.T) {
 					Account: account, Region: "eu", Regions: 1 + int(small("regions")%3), Terms: terms(),
 					Force: small("force") == 12, Final: rapid.Bool().Draw(rt, "final"), Cautious: rapid.Bool().Draw(rt, "cautious"),
 				}
-				hidden.Set(charge, mark.Wanted(true))
+				hidden.Set(charge, mark.Wanted{Marks: true})
 				entries := []quota.Entry{{Key: account.Key, Cost: float64(small("cost")), Quota: charge}}
 				if rapid.Bool().Draw(rt, "with an id") {
 					marker := quota.RequestEntry(account.Key, fmt.Sprint("id ", small("id")))
