@@ -974,7 +974,17 @@ type UsageBacklog struct {
 	// Run is random for each process of the node.
 	Run string `protobuf:"bytes,6,opt,name=run,proto3" json:"run,omitempty"`
 	// Stopped says that the process has ended, and has left nothing unreported.
-	Stopped       bool `protobuf:"varint,7,opt,name=stopped,proto3" json:"stopped,omitempty"`
+	Stopped bool `protobuf:"varint,7,opt,name=stopped,proto3" json:"stopped,omitempty"`
+	// Sent is when the ages were taken, in Unix microseconds: the last now_us plus the time since it arrived.
+	SentUs *int64 `protobuf:"varint,8,opt,name=sent_us,json=sentUs,proto3,oneof" json:"sent_us,omitempty"`
+	// Age of the process.
+	StartedMs *int64 `protobuf:"varint,9,opt,name=started_ms,json=startedMs,proto3,oneof" json:"started_ms,omitempty"`
+	// Lives has a name for each Redis primary, which changes whenever that may have lost data.
+	Lives []string `protobuf:"bytes,10,rep,name=lives,proto3" json:"lives,omitempty"`
+	// Time since the process last saw a life end.
+	LifeEndedMs *int64 `protobuf:"varint,11,opt,name=life_ended_ms,json=lifeEndedMs,proto3,oneof" json:"life_ended_ms,omitempty"`
+	// Time since Redis last failed to answer the process.
+	RedisFailedMs *int64 `protobuf:"varint,12,opt,name=redis_failed_ms,json=redisFailedMs,proto3,oneof" json:"redis_failed_ms,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1058,6 +1068,41 @@ func (x *UsageBacklog) GetStopped() bool {
 	return false
 }
 
+func (x *UsageBacklog) GetSentUs() int64 {
+	if x != nil && x.SentUs != nil {
+		return *x.SentUs
+	}
+	return 0
+}
+
+func (x *UsageBacklog) GetStartedMs() int64 {
+	if x != nil && x.StartedMs != nil {
+		return *x.StartedMs
+	}
+	return 0
+}
+
+func (x *UsageBacklog) GetLives() []string {
+	if x != nil {
+		return x.Lives
+	}
+	return nil
+}
+
+func (x *UsageBacklog) GetLifeEndedMs() int64 {
+	if x != nil && x.LifeEndedMs != nil {
+		return *x.LifeEndedMs
+	}
+	return 0
+}
+
+func (x *UsageBacklog) GetRedisFailedMs() int64 {
+	if x != nil && x.RedisFailedMs != nil {
+		return *x.RedisFailedMs
+	}
+	return 0
+}
+
 // RecoveryClaim is a node's offer to report all records of its region again.
 type RecoveryClaim struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -1121,7 +1166,9 @@ type ReportUsageResponse struct {
 	// Checkpoint, in Unix microseconds, that replaces those of the request.
 	CheckpointUs *int64 `protobuf:"varint,2,opt,name=checkpoint_us,json=checkpointUs,proto3,oneof" json:"checkpoint_us,omitempty"`
 	// Recover accepts the claim. It is when the loss was found, in Unix microseconds.
-	RecoverUs     *int64 `protobuf:"varint,3,opt,name=recover_us,json=recoverUs,proto3,oneof" json:"recover_us,omitempty"`
+	RecoverUs *int64 `protobuf:"varint,3,opt,name=recover_us,json=recoverUs,proto3,oneof" json:"recover_us,omitempty"`
+	// Now is the coordinator's clock, in Unix microseconds.
+	NowUs         *int64 `protobuf:"varint,4,opt,name=now_us,json=nowUs,proto3,oneof" json:"now_us,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1175,6 +1222,279 @@ func (x *ReportUsageResponse) GetRecoverUs() int64 {
 		return *x.RecoverUs
 	}
 	return 0
+}
+
+func (x *ReportUsageResponse) GetNowUs() int64 {
+	if x != nil && x.NowUs != nil {
+		return *x.NowUs
+	}
+	return 0
+}
+
+// UsageGap is a span in which a region's usage may have been lost.
+type UsageGap struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// Id of the gap. It changes when the gap grows.
+	Id int64 `protobuf:"varint,1,opt,name=id,proto3" json:"id,omitempty"`
+	// Region that admitted the usage.
+	Region string `protobuf:"bytes,2,opt,name=region,proto3" json:"region,omitempty"`
+	// Start of the span; absent if it is not known.
+	Start *timestamppb.Timestamp `protobuf:"bytes,3,opt,name=start,proto3" json:"start,omitempty"`
+	// End of the span.
+	End *timestamppb.Timestamp `protobuf:"bytes,4,opt,name=end,proto3" json:"end,omitempty"`
+	// Causes: node-lost, queue-overflow, region-removed, database-restored or database-replaced.
+	Causes        []string `protobuf:"bytes,5,rep,name=causes,proto3" json:"causes,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *UsageGap) Reset() {
+	*x = UsageGap{}
+	mi := &file_weir_v1_usage_proto_msgTypes[14]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *UsageGap) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*UsageGap) ProtoMessage() {}
+
+func (x *UsageGap) ProtoReflect() protoreflect.Message {
+	mi := &file_weir_v1_usage_proto_msgTypes[14]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use UsageGap.ProtoReflect.Descriptor instead.
+func (*UsageGap) Descriptor() ([]byte, []int) {
+	return file_weir_v1_usage_proto_rawDescGZIP(), []int{14}
+}
+
+func (x *UsageGap) GetId() int64 {
+	if x != nil {
+		return x.Id
+	}
+	return 0
+}
+
+func (x *UsageGap) GetRegion() string {
+	if x != nil {
+		return x.Region
+	}
+	return ""
+}
+
+func (x *UsageGap) GetStart() *timestamppb.Timestamp {
+	if x != nil {
+		return x.Start
+	}
+	return nil
+}
+
+func (x *UsageGap) GetEnd() *timestamppb.Timestamp {
+	if x != nil {
+		return x.End
+	}
+	return nil
+}
+
+func (x *UsageGap) GetCauses() []string {
+	if x != nil {
+		return x.Causes
+	}
+	return nil
+}
+
+// ListGapsRequest has no fields.
+type ListGapsRequest struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ListGapsRequest) Reset() {
+	*x = ListGapsRequest{}
+	mi := &file_weir_v1_usage_proto_msgTypes[15]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ListGapsRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ListGapsRequest) ProtoMessage() {}
+
+func (x *ListGapsRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_weir_v1_usage_proto_msgTypes[15]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ListGapsRequest.ProtoReflect.Descriptor instead.
+func (*ListGapsRequest) Descriptor() ([]byte, []int) {
+	return file_weir_v1_usage_proto_rawDescGZIP(), []int{15}
+}
+
+// ListGapsResponse holds the gaps that nobody has acknowledged.
+type ListGapsResponse struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// Gaps by region, oldest first.
+	Gaps          []*UsageGap `protobuf:"bytes,1,rep,name=gaps,proto3" json:"gaps,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ListGapsResponse) Reset() {
+	*x = ListGapsResponse{}
+	mi := &file_weir_v1_usage_proto_msgTypes[16]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ListGapsResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ListGapsResponse) ProtoMessage() {}
+
+func (x *ListGapsResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_weir_v1_usage_proto_msgTypes[16]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ListGapsResponse.ProtoReflect.Descriptor instead.
+func (*ListGapsResponse) Descriptor() ([]byte, []int) {
+	return file_weir_v1_usage_proto_rawDescGZIP(), []int{16}
+}
+
+func (x *ListGapsResponse) GetGaps() []*UsageGap {
+	if x != nil {
+		return x.Gaps
+	}
+	return nil
+}
+
+// AcknowledgeGapRequest names a gap that was reviewed.
+type AcknowledgeGapRequest struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// Id of an open gap.
+	Id int64 `protobuf:"varint,1,opt,name=id,proto3" json:"id,omitempty"`
+	// Message for the audit log.
+	Message       string `protobuf:"bytes,2,opt,name=message,proto3" json:"message,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *AcknowledgeGapRequest) Reset() {
+	*x = AcknowledgeGapRequest{}
+	mi := &file_weir_v1_usage_proto_msgTypes[17]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *AcknowledgeGapRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*AcknowledgeGapRequest) ProtoMessage() {}
+
+func (x *AcknowledgeGapRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_weir_v1_usage_proto_msgTypes[17]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use AcknowledgeGapRequest.ProtoReflect.Descriptor instead.
+func (*AcknowledgeGapRequest) Descriptor() ([]byte, []int) {
+	return file_weir_v1_usage_proto_rawDescGZIP(), []int{17}
+}
+
+func (x *AcknowledgeGapRequest) GetId() int64 {
+	if x != nil {
+		return x.Id
+	}
+	return 0
+}
+
+func (x *AcknowledgeGapRequest) GetMessage() string {
+	if x != nil {
+		return x.Message
+	}
+	return ""
+}
+
+// AcknowledgeGapResponse confirms that exports no longer warn of the gap.
+type AcknowledgeGapResponse struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// Gap that was acknowledged.
+	Gap           *UsageGap `protobuf:"bytes,1,opt,name=gap,proto3" json:"gap,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *AcknowledgeGapResponse) Reset() {
+	*x = AcknowledgeGapResponse{}
+	mi := &file_weir_v1_usage_proto_msgTypes[18]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *AcknowledgeGapResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*AcknowledgeGapResponse) ProtoMessage() {}
+
+func (x *AcknowledgeGapResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_weir_v1_usage_proto_msgTypes[18]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use AcknowledgeGapResponse.ProtoReflect.Descriptor instead.
+func (*AcknowledgeGapResponse) Descriptor() ([]byte, []int) {
+	return file_weir_v1_usage_proto_rawDescGZIP(), []int{18}
+}
+
+func (x *AcknowledgeGapResponse) GetGap() *UsageGap {
+	if x != nil {
+		return x.Gap
+	}
+	return nil
 }
 
 var File_weir_v1_usage_proto protoreflect.FileDescriptor
@@ -1274,7 +1594,7 @@ const file_weir_v1_usage_proto_rawDesc = "" +
 	"\x0echeckpoints_us\x18\x03 \x03(\x03R\rcheckpointsUs\x12,\n" +
 	"\x05claim\x18\x04 \x01(\v2\x16.weir.v1.RecoveryClaimR\x05claim\x12\x1b\n" +
 	"\tonly_news\x18\x05 \x01(\bR\bonlyNews\x12/\n" +
-	"\abacklog\x18\x06 \x01(\v2\x15.weir.v1.UsageBacklogR\abacklog\"\xb6\x02\n" +
+	"\abacklog\x18\x06 \x01(\v2\x15.weir.v1.UsageBacklogR\abacklog\"\xa5\x04\n" +
 	"\fUsageBacklog\x12 \n" +
 	"\tqueued_ms\x18\x01 \x01(\x03H\x00R\bqueuedMs\x88\x01\x01\x12+\n" +
 	"\x0fdropped_from_ms\x18\x02 \x01(\x03H\x01R\rdroppedFromMs\x88\x01\x01\x12-\n" +
@@ -1283,22 +1603,50 @@ const file_weir_v1_usage_proto_rawDesc = "" +
 	"scanned_ms\x18\x04 \x01(\x03H\x03R\tscannedMs\x88\x01\x01\x12\x12\n" +
 	"\x04node\x18\x05 \x01(\tR\x04node\x12\x10\n" +
 	"\x03run\x18\x06 \x01(\tR\x03run\x12\x18\n" +
-	"\astopped\x18\a \x01(\bR\astoppedB\f\n" +
+	"\astopped\x18\a \x01(\bR\astopped\x12\x1c\n" +
+	"\asent_us\x18\b \x01(\x03H\x04R\x06sentUs\x88\x01\x01\x12\"\n" +
+	"\n" +
+	"started_ms\x18\t \x01(\x03H\x05R\tstartedMs\x88\x01\x01\x12\x14\n" +
+	"\x05lives\x18\n" +
+	" \x03(\tR\x05lives\x12'\n" +
+	"\rlife_ended_ms\x18\v \x01(\x03H\x06R\vlifeEndedMs\x88\x01\x01\x12+\n" +
+	"\x0fredis_failed_ms\x18\f \x01(\x03H\aR\rredisFailedMs\x88\x01\x01B\f\n" +
 	"\n" +
 	"_queued_msB\x12\n" +
 	"\x10_dropped_from_msB\x13\n" +
 	"\x11_dropped_until_msB\r\n" +
-	"\v_scanned_ms\"F\n" +
+	"\v_scanned_msB\n" +
+	"\n" +
+	"\b_sent_usB\r\n" +
+	"\v_started_msB\x10\n" +
+	"\x0e_life_ended_msB\x12\n" +
+	"\x10_redis_failed_ms\"F\n" +
 	"\rRecoveryClaim\x12\x12\n" +
 	"\x04node\x18\x01 \x01(\tR\x04node\x12!\n" +
-	"\frecovered_us\x18\x02 \x01(\x03R\vrecoveredUs\"\xb4\x01\n" +
+	"\frecovered_us\x18\x02 \x01(\x03R\vrecoveredUs\"\xdb\x01\n" +
 	"\x13ReportUsageResponse\x12.\n" +
 	"\arecords\x18\x01 \x03(\v2\x14.weir.v1.QuotaRecordR\arecords\x12(\n" +
 	"\rcheckpoint_us\x18\x02 \x01(\x03H\x00R\fcheckpointUs\x88\x01\x01\x12\"\n" +
 	"\n" +
-	"recover_us\x18\x03 \x01(\x03H\x01R\trecoverUs\x88\x01\x01B\x10\n" +
+	"recover_us\x18\x03 \x01(\x03H\x01R\trecoverUs\x88\x01\x01\x12\x1a\n" +
+	"\x06now_us\x18\x04 \x01(\x03H\x02R\x05nowUs\x88\x01\x01B\x10\n" +
 	"\x0e_checkpoint_usB\r\n" +
-	"\v_recover_us2\x97\x02\n" +
+	"\v_recover_usB\t\n" +
+	"\a_now_us\"\xaa\x01\n" +
+	"\bUsageGap\x12\x0e\n" +
+	"\x02id\x18\x01 \x01(\x03R\x02id\x12\x16\n" +
+	"\x06region\x18\x02 \x01(\tR\x06region\x120\n" +
+	"\x05start\x18\x03 \x01(\v2\x1a.google.protobuf.TimestampR\x05start\x12,\n" +
+	"\x03end\x18\x04 \x01(\v2\x1a.google.protobuf.TimestampR\x03end\x12\x16\n" +
+	"\x06causes\x18\x05 \x03(\tR\x06causes\"\x11\n" +
+	"\x0fListGapsRequest\"9\n" +
+	"\x10ListGapsResponse\x12%\n" +
+	"\x04gaps\x18\x01 \x03(\v2\x11.weir.v1.UsageGapR\x04gaps\"A\n" +
+	"\x15AcknowledgeGapRequest\x12\x0e\n" +
+	"\x02id\x18\x01 \x01(\x03R\x02id\x12\x18\n" +
+	"\amessage\x18\x02 \x01(\tR\amessage\"=\n" +
+	"\x16AcknowledgeGapResponse\x12#\n" +
+	"\x03gap\x18\x01 \x01(\v2\x11.weir.v1.UsageGapR\x03gap2\x97\x02\n" +
 	"\fUsageService\x12?\n" +
 	"\bGetUsage\x12\x18.weir.v1.GetUsageRequest\x1a\x19.weir.v1.GetUsageResponse\x12B\n" +
 	"\tListUsage\x12\x19.weir.v1.ListUsageRequest\x1a\x1a.weir.v1.ListUsageResponse\x12J\n" +
@@ -1319,61 +1667,70 @@ func file_weir_v1_usage_proto_rawDescGZIP() []byte {
 	return file_weir_v1_usage_proto_rawDescData
 }
 
-var file_weir_v1_usage_proto_msgTypes = make([]protoimpl.MessageInfo, 17)
+var file_weir_v1_usage_proto_msgTypes = make([]protoimpl.MessageInfo, 22)
 var file_weir_v1_usage_proto_goTypes = []any{
-	(*UsageEntry)(nil),            // 0: weir.v1.UsageEntry
-	(*DailyUsage)(nil),            // 1: weir.v1.DailyUsage
-	(*GetUsageRequest)(nil),       // 2: weir.v1.GetUsageRequest
-	(*GetUsageResponse)(nil),      // 3: weir.v1.GetUsageResponse
-	(*ListUsageRequest)(nil),      // 4: weir.v1.ListUsageRequest
-	(*ListUsageResponse)(nil),     // 5: weir.v1.ListUsageResponse
-	(*ExportUsageRequest)(nil),    // 6: weir.v1.ExportUsageRequest
-	(*ExportUsageResponse)(nil),   // 7: weir.v1.ExportUsageResponse
-	(*GrantRequest)(nil),          // 8: weir.v1.GrantRequest
-	(*GrantResponse)(nil),         // 9: weir.v1.GrantResponse
-	(*ReportUsageRequest)(nil),    // 10: weir.v1.ReportUsageRequest
-	(*UsageBacklog)(nil),          // 11: weir.v1.UsageBacklog
-	(*RecoveryClaim)(nil),         // 12: weir.v1.RecoveryClaim
-	(*ReportUsageResponse)(nil),   // 13: weir.v1.ReportUsageResponse
-	nil,                           // 14: weir.v1.UsageEntry.RegionsEntry
-	nil,                           // 15: weir.v1.GetUsageRequest.AttributesEntry
-	nil,                           // 16: weir.v1.GrantRequest.AttributesEntry
-	(*timestamppb.Timestamp)(nil), // 17: google.protobuf.Timestamp
-	(*QuotaUsage)(nil),            // 18: weir.v1.QuotaUsage
-	(*QuotaRecord)(nil),           // 19: weir.v1.QuotaRecord
+	(*UsageEntry)(nil),             // 0: weir.v1.UsageEntry
+	(*DailyUsage)(nil),             // 1: weir.v1.DailyUsage
+	(*GetUsageRequest)(nil),        // 2: weir.v1.GetUsageRequest
+	(*GetUsageResponse)(nil),       // 3: weir.v1.GetUsageResponse
+	(*ListUsageRequest)(nil),       // 4: weir.v1.ListUsageRequest
+	(*ListUsageResponse)(nil),      // 5: weir.v1.ListUsageResponse
+	(*ExportUsageRequest)(nil),     // 6: weir.v1.ExportUsageRequest
+	(*ExportUsageResponse)(nil),    // 7: weir.v1.ExportUsageResponse
+	(*GrantRequest)(nil),           // 8: weir.v1.GrantRequest
+	(*GrantResponse)(nil),          // 9: weir.v1.GrantResponse
+	(*ReportUsageRequest)(nil),     // 10: weir.v1.ReportUsageRequest
+	(*UsageBacklog)(nil),           // 11: weir.v1.UsageBacklog
+	(*RecoveryClaim)(nil),          // 12: weir.v1.RecoveryClaim
+	(*ReportUsageResponse)(nil),    // 13: weir.v1.ReportUsageResponse
+	(*UsageGap)(nil),               // 14: weir.v1.UsageGap
+	(*ListGapsRequest)(nil),        // 15: weir.v1.ListGapsRequest
+	(*ListGapsResponse)(nil),       // 16: weir.v1.ListGapsResponse
+	(*AcknowledgeGapRequest)(nil),  // 17: weir.v1.AcknowledgeGapRequest
+	(*AcknowledgeGapResponse)(nil), // 18: weir.v1.AcknowledgeGapResponse
+	nil,                            // 19: weir.v1.UsageEntry.RegionsEntry
+	nil,                            // 20: weir.v1.GetUsageRequest.AttributesEntry
+	nil,                            // 21: weir.v1.GrantRequest.AttributesEntry
+	(*timestamppb.Timestamp)(nil),  // 22: google.protobuf.Timestamp
+	(*QuotaUsage)(nil),             // 23: weir.v1.QuotaUsage
+	(*QuotaRecord)(nil),            // 24: weir.v1.QuotaRecord
 }
 var file_weir_v1_usage_proto_depIdxs = []int32{
-	17, // 0: weir.v1.UsageEntry.start:type_name -> google.protobuf.Timestamp
-	17, // 1: weir.v1.UsageEntry.end:type_name -> google.protobuf.Timestamp
-	14, // 2: weir.v1.UsageEntry.regions:type_name -> weir.v1.UsageEntry.RegionsEntry
+	22, // 0: weir.v1.UsageEntry.start:type_name -> google.protobuf.Timestamp
+	22, // 1: weir.v1.UsageEntry.end:type_name -> google.protobuf.Timestamp
+	19, // 2: weir.v1.UsageEntry.regions:type_name -> weir.v1.UsageEntry.RegionsEntry
 	1,  // 3: weir.v1.UsageEntry.days:type_name -> weir.v1.DailyUsage
-	15, // 4: weir.v1.GetUsageRequest.attributes:type_name -> weir.v1.GetUsageRequest.AttributesEntry
+	20, // 4: weir.v1.GetUsageRequest.attributes:type_name -> weir.v1.GetUsageRequest.AttributesEntry
 	0,  // 5: weir.v1.GetUsageResponse.entries:type_name -> weir.v1.UsageEntry
 	0,  // 6: weir.v1.ListUsageResponse.entries:type_name -> weir.v1.UsageEntry
-	17, // 7: weir.v1.ExportUsageRequest.ends_from:type_name -> google.protobuf.Timestamp
-	17, // 8: weir.v1.ExportUsageRequest.ends_before:type_name -> google.protobuf.Timestamp
-	17, // 9: weir.v1.ExportUsageResponse.complete_until:type_name -> google.protobuf.Timestamp
-	16, // 10: weir.v1.GrantRequest.attributes:type_name -> weir.v1.GrantRequest.AttributesEntry
+	22, // 7: weir.v1.ExportUsageRequest.ends_from:type_name -> google.protobuf.Timestamp
+	22, // 8: weir.v1.ExportUsageRequest.ends_before:type_name -> google.protobuf.Timestamp
+	22, // 9: weir.v1.ExportUsageResponse.complete_until:type_name -> google.protobuf.Timestamp
+	21, // 10: weir.v1.GrantRequest.attributes:type_name -> weir.v1.GrantRequest.AttributesEntry
 	0,  // 11: weir.v1.GrantResponse.entry:type_name -> weir.v1.UsageEntry
-	18, // 12: weir.v1.ReportUsageRequest.usages:type_name -> weir.v1.QuotaUsage
+	23, // 12: weir.v1.ReportUsageRequest.usages:type_name -> weir.v1.QuotaUsage
 	12, // 13: weir.v1.ReportUsageRequest.claim:type_name -> weir.v1.RecoveryClaim
 	11, // 14: weir.v1.ReportUsageRequest.backlog:type_name -> weir.v1.UsageBacklog
-	19, // 15: weir.v1.ReportUsageResponse.records:type_name -> weir.v1.QuotaRecord
-	2,  // 16: weir.v1.UsageService.GetUsage:input_type -> weir.v1.GetUsageRequest
-	4,  // 17: weir.v1.UsageService.ListUsage:input_type -> weir.v1.ListUsageRequest
-	6,  // 18: weir.v1.UsageService.ExportUsage:input_type -> weir.v1.ExportUsageRequest
-	8,  // 19: weir.v1.UsageService.Grant:input_type -> weir.v1.GrantRequest
-	10, // 20: weir.v1.LedgerService.ReportUsage:input_type -> weir.v1.ReportUsageRequest
-	3,  // 21: weir.v1.UsageService.GetUsage:output_type -> weir.v1.GetUsageResponse
-	5,  // 22: weir.v1.UsageService.ListUsage:output_type -> weir.v1.ListUsageResponse
-	7,  // 23: weir.v1.UsageService.ExportUsage:output_type -> weir.v1.ExportUsageResponse
-	9,  // 24: weir.v1.UsageService.Grant:output_type -> weir.v1.GrantResponse
-	13, // 25: weir.v1.LedgerService.ReportUsage:output_type -> weir.v1.ReportUsageResponse
-	21, // [21:26] is the sub-list for method output_type
-	16, // [16:21] is the sub-list for method input_type
-	16, // [16:16] is the sub-list for extension type_name
-	16, // [16:16] is the sub-list for extension extendee
-	0,  // [0:16] is the sub-list for field type_name
+	24, // 15: weir.v1.ReportUsageResponse.records:type_name -> weir.v1.QuotaRecord
+	22, // 16: weir.v1.UsageGap.start:type_name -> google.protobuf.Timestamp
+	22, // 17: weir.v1.UsageGap.end:type_name -> google.protobuf.Timestamp
+	14, // 18: weir.v1.ListGapsResponse.gaps:type_name -> weir.v1.UsageGap
+	14, // 19: weir.v1.AcknowledgeGapResponse.gap:type_name -> weir.v1.UsageGap
+	2,  // 20: weir.v1.UsageService.GetUsage:input_type -> weir.v1.GetUsageRequest
+	4,  // 21: weir.v1.UsageService.ListUsage:input_type -> weir.v1.ListUsageRequest
+	6,  // 22: weir.v1.UsageService.ExportUsage:input_type -> weir.v1.ExportUsageRequest
+	8,  // 23: weir.v1.UsageService.Grant:input_type -> weir.v1.GrantRequest
+	10, // 24: weir.v1.LedgerService.ReportUsage:input_type -> weir.v1.ReportUsageRequest
+	3,  // 25: weir.v1.UsageService.GetUsage:output_type -> weir.v1.GetUsageResponse
+	5,  // 26: weir.v1.UsageService.ListUsage:output_type -> weir.v1.ListUsageResponse
+	7,  // 27: weir.v1.UsageService.ExportUsage:output_type -> weir.v1.ExportUsageResponse
+	9,  // 28: weir.v1.UsageService.Grant:output_type -> weir.v1.GrantResponse
+	13, // 29: weir.v1.LedgerService.ReportUsage:output_type -> weir.v1.ReportUsageResponse
+	25, // [25:30] is the sub-list for method output_type
+	20, // [20:25] is the sub-list for method input_type
+	20, // [20:20] is the sub-list for extension type_name
+	20, // [20:20] is the sub-list for extension extendee
+	0,  // [0:20] is the sub-list for field type_name
 }
 
 func init() { file_weir_v1_usage_proto_init() }
@@ -1391,7 +1748,7 @@ func file_weir_v1_usage_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_weir_v1_usage_proto_rawDesc), len(file_weir_v1_usage_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   17,
+			NumMessages:   22,
 			NumExtensions: 0,
 			NumServices:   2,
 		},
