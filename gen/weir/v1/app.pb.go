@@ -281,7 +281,9 @@ type RotateCustomerKeyRequest struct {
 	// Api key is the new key, or its API key hash. Without it, Weir generates one.
 	ApiKey string `protobuf:"bytes,4,opt,name=api_key,json=apiKey,proto3" json:"api_key,omitempty"`
 	// Message gives the reason, for the audit log.
-	Message       string `protobuf:"bytes,5,opt,name=message,proto3" json:"message,omitempty"`
+	Message string `protobuf:"bytes,5,opt,name=message,proto3" json:"message,omitempty"`
+	// Keep end gives the new key the latest end of the old keys, if all of them have one. Otherwise the new key never ends.
+	KeepEnd       bool `protobuf:"varint,6,opt,name=keep_end,json=keepEnd,proto3" json:"keep_end,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -351,6 +353,13 @@ func (x *RotateCustomerKeyRequest) GetMessage() string {
 	return ""
 }
 
+func (x *RotateCustomerKeyRequest) GetKeepEnd() bool {
+	if x != nil {
+		return x.KeepEnd
+	}
+	return false
+}
+
 // RotateCustomerKeyResponse is the new key.
 type RotateCustomerKeyResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -358,7 +367,7 @@ type RotateCustomerKeyResponse struct {
 	Customer *Customer `protobuf:"bytes,1,opt,name=customer,proto3" json:"customer,omitempty"`
 	// Api key is the generated key. Weir keeps only its API key hash, and cannot show it again.
 	ApiKey string `protobuf:"bytes,2,opt,name=api_key,json=apiKey,proto3" json:"api_key,omitempty"`
-	// Warnings name the overrides that end with the old keys.
+	// Warnings name the overrides that end with the old keys, and an end that the new key lacks.
 	Warnings      []string `protobuf:"bytes,3,rep,name=warnings,proto3" json:"warnings,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -418,7 +427,7 @@ func (x *RotateCustomerKeyResponse) GetWarnings() []string {
 // GetBalanceRequest names a customer.
 type GetBalanceRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// Id of the customer. Without it, the attribute apiKey names the customer.
+	// Id of the customer. Without it, the attribute apiKey, which may be an API key hash, names the customer.
 	Id string `protobuf:"bytes,1,opt,name=id,proto3" json:"id,omitempty"`
 	// Attributes add the limits that depend on them, such as those of one apiKey or model. They cannot replace the customer's own.
 	Attributes map[string]string `protobuf:"bytes,2,rep,name=attributes,proto3" json:"attributes,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
@@ -591,7 +600,9 @@ type LimitBalance struct {
 	// Soft says that the quota admits requests beyond its limit.
 	Soft bool `protobuf:"varint,13,opt,name=soft,proto3" json:"soft,omitempty"`
 	// Incomplete says that a region did not answer, so used may be too low.
-	Incomplete    bool `protobuf:"varint,14,opt,name=incomplete,proto3" json:"incomplete,omitempty"`
+	Incomplete bool `protobuf:"varint,14,opt,name=incomplete,proto3" json:"incomplete,omitempty"`
+	// Meter of a quota. Unlike the policy, it stays the same when the plan changes.
+	Meter         string `protobuf:"bytes,20,opt,name=meter,proto3" json:"meter,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -724,6 +735,13 @@ func (x *LimitBalance) GetIncomplete() bool {
 	return false
 }
 
+func (x *LimitBalance) GetMeter() string {
+	if x != nil {
+		return x.Meter
+	}
+	return ""
+}
+
 var File_weir_v1_app_proto protoreflect.FileDescriptor
 
 const file_weir_v1_app_proto_rawDesc = "" +
@@ -743,13 +761,14 @@ const file_weir_v1_app_proto_rawDesc = "" +
 	"\amessage\x18\x02 \x01(\tR\amessage\"c\n" +
 	"\x16UpdateCustomerResponse\x12-\n" +
 	"\bcustomer\x18\x01 \x01(\v2\x11.weir.v1.CustomerR\bcustomer\x12\x1a\n" +
-	"\bwarnings\x18\x02 \x03(\tR\bwarnings\"\x91\x01\n" +
+	"\bwarnings\x18\x02 \x03(\tR\bwarnings\"\xac\x01\n" +
 	"\x18RotateCustomerKeyRequest\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x17\n" +
 	"\aold_key\x18\x02 \x01(\tR\x06oldKey\x12\x19\n" +
 	"\bafter_ms\x18\x03 \x01(\x03R\aafterMs\x12\x17\n" +
 	"\aapi_key\x18\x04 \x01(\tR\x06apiKey\x12\x18\n" +
-	"\amessage\x18\x05 \x01(\tR\amessage\"\x7f\n" +
+	"\amessage\x18\x05 \x01(\tR\amessage\x12\x19\n" +
+	"\bkeep_end\x18\x06 \x01(\bR\akeepEnd\"\x7f\n" +
 	"\x19RotateCustomerKeyResponse\x12-\n" +
 	"\bcustomer\x18\x01 \x01(\v2\x11.weir.v1.CustomerR\bcustomer\x12\x17\n" +
 	"\aapi_key\x18\x02 \x01(\tR\x06apiKey\x12\x1a\n" +
@@ -770,7 +789,7 @@ const file_weir_v1_app_proto_rawDesc = "" +
 	"\ablocked\x18\x04 \x01(\bH\x00R\ablocked\x88\x01\x01\x12?\n" +
 	"\rblocked_until\x18\x05 \x01(\v2\x1a.google.protobuf.TimestampR\fblockedUntilB\n" +
 	"\n" +
-	"\b_blocked\"\xc4\x03\n" +
+	"\b_blocked\"\xda\x03\n" +
 	"\fLimitBalance\x12\x16\n" +
 	"\x06policy\x18\x01 \x01(\tR\x06policy\x12\x1c\n" +
 	"\talgorithm\x18\x02 \x01(\tR\talgorithm\x12\x12\n" +
@@ -788,7 +807,8 @@ const file_weir_v1_app_proto_rawDesc = "" +
 	"\x04soft\x18\r \x01(\bR\x04soft\x12\x1e\n" +
 	"\n" +
 	"incomplete\x18\x0e \x01(\bR\n" +
-	"incompleteB\b\n" +
+	"incomplete\x12\x14\n" +
+	"\x05meter\x18\x14 \x01(\tR\x05meterB\b\n" +
 	"\x06_limitB\a\n" +
 	"\x05_usedB\n" +
 	"\n" +

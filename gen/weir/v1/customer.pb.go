@@ -466,7 +466,11 @@ type GetCustomerResponse struct {
 	// Warnings name attributes that no policy matches, and calendars that have not started yet.
 	Warnings []string `protobuf:"bytes,2,rep,name=warnings,proto3" json:"warnings,omitempty"`
 	// Status under the policies, blocks and usage of now.
-	Status        *CustomerStatus `protobuf:"bytes,3,opt,name=status,proto3" json:"status,omitempty"`
+	Status *CustomerStatus `protobuf:"bytes,3,opt,name=status,proto3" json:"status,omitempty"`
+	// Used meters have usage of the customer or their keys, also under an earlier plan.
+	UsedMeters []string `protobuf:"bytes,20,rep,name=used_meters,json=usedMeters,proto3" json:"used_meters,omitempty"`
+	// Usage keys maps the digests in usage rows to the customer's API key hashes, including recently revoked ones.
+	UsageKeys     map[string]string `protobuf:"bytes,21,rep,name=usage_keys,json=usageKeys,proto3" json:"usage_keys,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -518,6 +522,20 @@ func (x *GetCustomerResponse) GetWarnings() []string {
 func (x *GetCustomerResponse) GetStatus() *CustomerStatus {
 	if x != nil {
 		return x.Status
+	}
+	return nil
+}
+
+func (x *GetCustomerResponse) GetUsedMeters() []string {
+	if x != nil {
+		return x.UsedMeters
+	}
+	return nil
+}
+
+func (x *GetCustomerResponse) GetUsageKeys() map[string]string {
+	if x != nil {
+		return x.UsageKeys
 	}
 	return nil
 }
@@ -823,7 +841,9 @@ type AddCustomerKeyRequest struct {
 	// Api key is the raw key of at most 4,096 bytes, or its API key hash.
 	ApiKey string `protobuf:"bytes,2,opt,name=api_key,json=apiKey,proto3" json:"api_key,omitempty"`
 	// Message gives the reason, for the audit log.
-	Message       string `protobuf:"bytes,3,opt,name=message,proto3" json:"message,omitempty"`
+	Message string `protobuf:"bytes,3,opt,name=message,proto3" json:"message,omitempty"`
+	// Keep end gives the key the latest end of the customer's other keys, if all of them have one. Otherwise the key never ends.
+	KeepEnd       bool `protobuf:"varint,4,opt,name=keep_end,json=keepEnd,proto3" json:"keep_end,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -879,11 +899,20 @@ func (x *AddCustomerKeyRequest) GetMessage() string {
 	return ""
 }
 
+func (x *AddCustomerKeyRequest) GetKeepEnd() bool {
+	if x != nil {
+		return x.KeepEnd
+	}
+	return false
+}
+
 // AddCustomerKeyResponse is the key that was added.
 type AddCustomerKeyResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// Key as stored.
-	Key           *CustomerKey `protobuf:"bytes,1,opt,name=key,proto3" json:"key,omitempty"`
+	Key *CustomerKey `protobuf:"bytes,1,opt,name=key,proto3" json:"key,omitempty"`
+	// Warnings name an end that only this key lacks.
+	Warnings      []string `protobuf:"bytes,2,rep,name=warnings,proto3" json:"warnings,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -921,6 +950,13 @@ func (*AddCustomerKeyResponse) Descriptor() ([]byte, []int) {
 func (x *AddCustomerKeyResponse) GetKey() *CustomerKey {
 	if x != nil {
 		return x.Key
+	}
+	return nil
+}
+
+func (x *AddCustomerKeyResponse) GetWarnings() []string {
+	if x != nil {
+		return x.Warnings
 	}
 	return nil
 }
@@ -1587,11 +1623,18 @@ const file_weir_v1_customer_proto_rawDesc = "" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x14\n" +
 	"\x05meter\x18\x02 \x01(\tR\x05meter\"$\n" +
 	"\x12GetCustomerRequest\x12\x0e\n" +
-	"\x02id\x18\x01 \x01(\tR\x02id\"\x91\x01\n" +
+	"\x02id\x18\x01 \x01(\tR\x02id\"\xbc\x02\n" +
 	"\x13GetCustomerResponse\x12-\n" +
 	"\bcustomer\x18\x01 \x01(\v2\x11.weir.v1.CustomerR\bcustomer\x12\x1a\n" +
 	"\bwarnings\x18\x02 \x03(\tR\bwarnings\x12/\n" +
-	"\x06status\x18\x03 \x01(\v2\x17.weir.v1.CustomerStatusR\x06status\"\xa6\x01\n" +
+	"\x06status\x18\x03 \x01(\v2\x17.weir.v1.CustomerStatusR\x06status\x12\x1f\n" +
+	"\vused_meters\x18\x14 \x03(\tR\n" +
+	"usedMeters\x12J\n" +
+	"\n" +
+	"usage_keys\x18\x15 \x03(\v2+.weir.v1.GetCustomerResponse.UsageKeysEntryR\tusageKeys\x1a<\n" +
+	"\x0eUsageKeysEntry\x12\x10\n" +
+	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
+	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\xa6\x01\n" +
 	"\x14ListCustomersRequest\x12\x16\n" +
 	"\x06search\x18\x01 \x01(\tR\x06search\x12\x1b\n" +
 	"\tpage_size\x18\x02 \x01(\x05R\bpageSize\x12\x1d\n" +
@@ -1618,13 +1661,15 @@ const file_weir_v1_customer_proto_rawDesc = "" +
 	"\x13SetCustomerResponse\x12-\n" +
 	"\bcustomer\x18\x01 \x01(\v2\x11.weir.v1.CustomerR\bcustomer\x12\x18\n" +
 	"\acreated\x18\x02 \x01(\bR\acreated\x12\x1a\n" +
-	"\bwarnings\x18\x03 \x03(\tR\bwarnings\"Z\n" +
+	"\bwarnings\x18\x03 \x03(\tR\bwarnings\"u\n" +
 	"\x15AddCustomerKeyRequest\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x17\n" +
 	"\aapi_key\x18\x02 \x01(\tR\x06apiKey\x12\x18\n" +
-	"\amessage\x18\x03 \x01(\tR\amessage\"@\n" +
+	"\amessage\x18\x03 \x01(\tR\amessage\x12\x19\n" +
+	"\bkeep_end\x18\x04 \x01(\bR\akeepEnd\"\\\n" +
 	"\x16AddCustomerKeyResponse\x12&\n" +
-	"\x03key\x18\x01 \x01(\v2\x14.weir.v1.CustomerKeyR\x03key\"x\n" +
+	"\x03key\x18\x01 \x01(\v2\x14.weir.v1.CustomerKeyR\x03key\x12\x1a\n" +
+	"\bwarnings\x18\x02 \x03(\tR\bwarnings\"x\n" +
 	"\x18RemoveCustomerKeyRequest\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x17\n" +
 	"\aapi_key\x18\x02 \x01(\tR\x06apiKey\x12\x19\n" +
@@ -1691,7 +1736,7 @@ func file_weir_v1_customer_proto_rawDescGZIP() []byte {
 	return file_weir_v1_customer_proto_rawDescData
 }
 
-var file_weir_v1_customer_proto_msgTypes = make([]protoimpl.MessageInfo, 24)
+var file_weir_v1_customer_proto_msgTypes = make([]protoimpl.MessageInfo, 25)
 var file_weir_v1_customer_proto_goTypes = []any{
 	(*Customer)(nil),                  // 0: weir.v1.Customer
 	(*CustomerKey)(nil),               // 1: weir.v1.CustomerKey
@@ -1716,48 +1761,50 @@ var file_weir_v1_customer_proto_goTypes = []any{
 	(*CustomerProblem)(nil),           // 20: weir.v1.CustomerProblem
 	nil,                               // 21: weir.v1.Customer.AttributesEntry
 	nil,                               // 22: weir.v1.CustomerEdit.AttributesEntry
-	nil,                               // 23: weir.v1.ListCustomersResponse.StatusesEntry
-	(*timestamppb.Timestamp)(nil),     // 24: google.protobuf.Timestamp
+	nil,                               // 23: weir.v1.GetCustomerResponse.UsageKeysEntry
+	nil,                               // 24: weir.v1.ListCustomersResponse.StatusesEntry
+	(*timestamppb.Timestamp)(nil),     // 25: google.protobuf.Timestamp
 }
 var file_weir_v1_customer_proto_depIdxs = []int32{
 	21, // 0: weir.v1.Customer.attributes:type_name -> weir.v1.Customer.AttributesEntry
 	1,  // 1: weir.v1.Customer.keys:type_name -> weir.v1.CustomerKey
-	24, // 2: weir.v1.CustomerKey.ends:type_name -> google.protobuf.Timestamp
+	25, // 2: weir.v1.CustomerKey.ends:type_name -> google.protobuf.Timestamp
 	22, // 3: weir.v1.CustomerEdit.attributes:type_name -> weir.v1.CustomerEdit.AttributesEntry
 	1,  // 4: weir.v1.CustomerEdit.keys:type_name -> weir.v1.CustomerKey
-	24, // 5: weir.v1.CustomerStatus.blocked_until:type_name -> google.protobuf.Timestamp
+	25, // 5: weir.v1.CustomerStatus.blocked_until:type_name -> google.protobuf.Timestamp
 	4,  // 6: weir.v1.CustomerStatus.policies:type_name -> weir.v1.CustomerPolicy
 	0,  // 7: weir.v1.GetCustomerResponse.customer:type_name -> weir.v1.Customer
 	3,  // 8: weir.v1.GetCustomerResponse.status:type_name -> weir.v1.CustomerStatus
-	0,  // 9: weir.v1.ListCustomersResponse.customers:type_name -> weir.v1.Customer
-	23, // 10: weir.v1.ListCustomersResponse.statuses:type_name -> weir.v1.ListCustomersResponse.StatusesEntry
-	2,  // 11: weir.v1.SetCustomerRequest.customer:type_name -> weir.v1.CustomerEdit
-	0,  // 12: weir.v1.SetCustomerResponse.customer:type_name -> weir.v1.Customer
-	1,  // 13: weir.v1.AddCustomerKeyResponse.key:type_name -> weir.v1.CustomerKey
-	1,  // 14: weir.v1.RemoveCustomerKeyResponse.key:type_name -> weir.v1.CustomerKey
-	2,  // 15: weir.v1.ImportCustomersRequest.customers:type_name -> weir.v1.CustomerEdit
-	20, // 16: weir.v1.ImportCustomersResponse.problems:type_name -> weir.v1.CustomerProblem
-	19, // 17: weir.v1.ImportCustomersResponse.changes:type_name -> weir.v1.CustomerChange
-	3,  // 18: weir.v1.ListCustomersResponse.StatusesEntry.value:type_name -> weir.v1.CustomerStatus
-	5,  // 19: weir.v1.CustomerService.GetCustomer:input_type -> weir.v1.GetCustomerRequest
-	7,  // 20: weir.v1.CustomerService.ListCustomers:input_type -> weir.v1.ListCustomersRequest
-	9,  // 21: weir.v1.CustomerService.SetCustomer:input_type -> weir.v1.SetCustomerRequest
-	11, // 22: weir.v1.CustomerService.AddCustomerKey:input_type -> weir.v1.AddCustomerKeyRequest
-	13, // 23: weir.v1.CustomerService.RemoveCustomerKey:input_type -> weir.v1.RemoveCustomerKeyRequest
-	15, // 24: weir.v1.CustomerService.DeleteCustomer:input_type -> weir.v1.DeleteCustomerRequest
-	17, // 25: weir.v1.CustomerService.ImportCustomers:input_type -> weir.v1.ImportCustomersRequest
-	6,  // 26: weir.v1.CustomerService.GetCustomer:output_type -> weir.v1.GetCustomerResponse
-	8,  // 27: weir.v1.CustomerService.ListCustomers:output_type -> weir.v1.ListCustomersResponse
-	10, // 28: weir.v1.CustomerService.SetCustomer:output_type -> weir.v1.SetCustomerResponse
-	12, // 29: weir.v1.CustomerService.AddCustomerKey:output_type -> weir.v1.AddCustomerKeyResponse
-	14, // 30: weir.v1.CustomerService.RemoveCustomerKey:output_type -> weir.v1.RemoveCustomerKeyResponse
-	16, // 31: weir.v1.CustomerService.DeleteCustomer:output_type -> weir.v1.DeleteCustomerResponse
-	18, // 32: weir.v1.CustomerService.ImportCustomers:output_type -> weir.v1.ImportCustomersResponse
-	26, // [26:33] is the sub-list for method output_type
-	19, // [19:26] is the sub-list for method input_type
-	19, // [19:19] is the sub-list for extension type_name
-	19, // [19:19] is the sub-list for extension extendee
-	0,  // [0:19] is the sub-list for field type_name
+	23, // 9: weir.v1.GetCustomerResponse.usage_keys:type_name -> weir.v1.GetCustomerResponse.UsageKeysEntry
+	0,  // 10: weir.v1.ListCustomersResponse.customers:type_name -> weir.v1.Customer
+	24, // 11: weir.v1.ListCustomersResponse.statuses:type_name -> weir.v1.ListCustomersResponse.StatusesEntry
+	2,  // 12: weir.v1.SetCustomerRequest.customer:type_name -> weir.v1.CustomerEdit
+	0,  // 13: weir.v1.SetCustomerResponse.customer:type_name -> weir.v1.Customer
+	1,  // 14: weir.v1.AddCustomerKeyResponse.key:type_name -> weir.v1.CustomerKey
+	1,  // 15: weir.v1.RemoveCustomerKeyResponse.key:type_name -> weir.v1.CustomerKey
+	2,  // 16: weir.v1.ImportCustomersRequest.customers:type_name -> weir.v1.CustomerEdit
+	20, // 17: weir.v1.ImportCustomersResponse.problems:type_name -> weir.v1.CustomerProblem
+	19, // 18: weir.v1.ImportCustomersResponse.changes:type_name -> weir.v1.CustomerChange
+	3,  // 19: weir.v1.ListCustomersResponse.StatusesEntry.value:type_name -> weir.v1.CustomerStatus
+	5,  // 20: weir.v1.CustomerService.GetCustomer:input_type -> weir.v1.GetCustomerRequest
+	7,  // 21: weir.v1.CustomerService.ListCustomers:input_type -> weir.v1.ListCustomersRequest
+	9,  // 22: weir.v1.CustomerService.SetCustomer:input_type -> weir.v1.SetCustomerRequest
+	11, // 23: weir.v1.CustomerService.AddCustomerKey:input_type -> weir.v1.AddCustomerKeyRequest
+	13, // 24: weir.v1.CustomerService.RemoveCustomerKey:input_type -> weir.v1.RemoveCustomerKeyRequest
+	15, // 25: weir.v1.CustomerService.DeleteCustomer:input_type -> weir.v1.DeleteCustomerRequest
+	17, // 26: weir.v1.CustomerService.ImportCustomers:input_type -> weir.v1.ImportCustomersRequest
+	6,  // 27: weir.v1.CustomerService.GetCustomer:output_type -> weir.v1.GetCustomerResponse
+	8,  // 28: weir.v1.CustomerService.ListCustomers:output_type -> weir.v1.ListCustomersResponse
+	10, // 29: weir.v1.CustomerService.SetCustomer:output_type -> weir.v1.SetCustomerResponse
+	12, // 30: weir.v1.CustomerService.AddCustomerKey:output_type -> weir.v1.AddCustomerKeyResponse
+	14, // 31: weir.v1.CustomerService.RemoveCustomerKey:output_type -> weir.v1.RemoveCustomerKeyResponse
+	16, // 32: weir.v1.CustomerService.DeleteCustomer:output_type -> weir.v1.DeleteCustomerResponse
+	18, // 33: weir.v1.CustomerService.ImportCustomers:output_type -> weir.v1.ImportCustomersResponse
+	27, // [27:34] is the sub-list for method output_type
+	20, // [20:27] is the sub-list for method input_type
+	20, // [20:20] is the sub-list for extension type_name
+	20, // [20:20] is the sub-list for extension extendee
+	0,  // [0:20] is the sub-list for field type_name
 }
 
 func init() { file_weir_v1_customer_proto_init() }
@@ -1773,7 +1820,7 @@ func file_weir_v1_customer_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_weir_v1_customer_proto_rawDesc), len(file_weir_v1_customer_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   24,
+			NumMessages:   25,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

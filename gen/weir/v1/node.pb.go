@@ -95,7 +95,9 @@ type FollowRequest struct {
 	// Directory, when present, asks for the customer directory, and says how much of it the node has.
 	Directory *DirectoryPosition `protobuf:"bytes,3,opt,name=directory,proto3" json:"directory,omitempty"`
 	// Has copy says that the node keeps its customers and blocks from before a restore.
-	HasCopy       bool `protobuf:"varint,4,opt,name=has_copy,json=hasCopy,proto3" json:"has_copy,omitempty"`
+	HasCopy bool `protobuf:"varint,4,opt,name=has_copy,json=hasCopy,proto3" json:"has_copy,omitempty"`
+	// Trail after asks for the trail of a copy, from this time on. Older nodes keep none.
+	TrailAfter    *timestamppb.Timestamp `protobuf:"bytes,5,opt,name=trail_after,json=trailAfter,proto3" json:"trail_after,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -156,6 +158,13 @@ func (x *FollowRequest) GetHasCopy() bool {
 		return x.HasCopy
 	}
 	return false
+}
+
+func (x *FollowRequest) GetTrailAfter() *timestamppb.Timestamp {
+	if x != nil {
+		return x.TrailAfter
+	}
+	return nil
 }
 
 // HistoryPosition is policystore.Position.
@@ -241,7 +250,9 @@ type FollowResponse struct {
 	// Drop copy says that no restore awaits review any more.
 	DropCopy bool `protobuf:"varint,12,opt,name=drop_copy,json=dropCopy,proto3" json:"drop_copy,omitempty"`
 	// Generations, beside policies, go into the Redis keys of the rate limits that were ever filled, by policy id.
-	Generations   map[string]string `protobuf:"bytes,13,rep,name=generations,proto3" json:"generations,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
+	Generations map[string]string `protobuf:"bytes,13,rep,name=generations,proto3" json:"generations,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
+	// Trail has the next changes since the node's copy, oldest first. The node keeps them with the copy.
+	Trail         []*TrailStep `protobuf:"bytes,14,rep,name=trail,proto3" json:"trail,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -367,6 +378,68 @@ func (x *FollowResponse) GetGenerations() map[string]string {
 	return nil
 }
 
+func (x *FollowResponse) GetTrail() []*TrailStep {
+	if x != nil {
+		return x.Trail
+	}
+	return nil
+}
+
+// TrailStep is an audit entry that followed a restore, and that a further restore could lose.
+type TrailStep struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// Position of the entry.
+	Position *HistoryPosition `protobuf:"bytes,1,opt,name=position,proto3" json:"position,omitempty"`
+	// Change of a customer or block, as JSON that only coordinators read.
+	Change        []byte `protobuf:"bytes,2,opt,name=change,proto3" json:"change,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *TrailStep) Reset() {
+	*x = TrailStep{}
+	mi := &file_weir_v1_node_proto_msgTypes[3]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *TrailStep) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*TrailStep) ProtoMessage() {}
+
+func (x *TrailStep) ProtoReflect() protoreflect.Message {
+	mi := &file_weir_v1_node_proto_msgTypes[3]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use TrailStep.ProtoReflect.Descriptor instead.
+func (*TrailStep) Descriptor() ([]byte, []int) {
+	return file_weir_v1_node_proto_rawDescGZIP(), []int{3}
+}
+
+func (x *TrailStep) GetPosition() *HistoryPosition {
+	if x != nil {
+		return x.Position
+	}
+	return nil
+}
+
+func (x *TrailStep) GetChange() []byte {
+	if x != nil {
+		return x.Change
+	}
+	return nil
+}
+
 // DirectoryPosition is a place in the changes of the customer directory.
 type DirectoryPosition struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -380,7 +453,7 @@ type DirectoryPosition struct {
 
 func (x *DirectoryPosition) Reset() {
 	*x = DirectoryPosition{}
-	mi := &file_weir_v1_node_proto_msgTypes[3]
+	mi := &file_weir_v1_node_proto_msgTypes[4]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -392,7 +465,7 @@ func (x *DirectoryPosition) String() string {
 func (*DirectoryPosition) ProtoMessage() {}
 
 func (x *DirectoryPosition) ProtoReflect() protoreflect.Message {
-	mi := &file_weir_v1_node_proto_msgTypes[3]
+	mi := &file_weir_v1_node_proto_msgTypes[4]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -405,7 +478,7 @@ func (x *DirectoryPosition) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DirectoryPosition.ProtoReflect.Descriptor instead.
 func (*DirectoryPosition) Descriptor() ([]byte, []int) {
-	return file_weir_v1_node_proto_rawDescGZIP(), []int{3}
+	return file_weir_v1_node_proto_rawDescGZIP(), []int{4}
 }
 
 func (x *DirectoryPosition) GetChange() int64 {
@@ -439,7 +512,7 @@ type DirectoryUpdate struct {
 
 func (x *DirectoryUpdate) Reset() {
 	*x = DirectoryUpdate{}
-	mi := &file_weir_v1_node_proto_msgTypes[4]
+	mi := &file_weir_v1_node_proto_msgTypes[5]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -451,7 +524,7 @@ func (x *DirectoryUpdate) String() string {
 func (*DirectoryUpdate) ProtoMessage() {}
 
 func (x *DirectoryUpdate) ProtoReflect() protoreflect.Message {
-	mi := &file_weir_v1_node_proto_msgTypes[4]
+	mi := &file_weir_v1_node_proto_msgTypes[5]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -464,7 +537,7 @@ func (x *DirectoryUpdate) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DirectoryUpdate.ProtoReflect.Descriptor instead.
 func (*DirectoryUpdate) Descriptor() ([]byte, []int) {
-	return file_weir_v1_node_proto_rawDescGZIP(), []int{4}
+	return file_weir_v1_node_proto_rawDescGZIP(), []int{5}
 }
 
 func (x *DirectoryUpdate) GetWhole() bool {
@@ -509,14 +582,16 @@ type DirectoryRecord struct {
 	// Region that is the home of the customer's global rate limits.
 	Region string `protobuf:"bytes,5,opt,name=region,proto3" json:"region,omitempty"`
 	// Schedule of the customer's calendar, as JSON (quota.Schedule).
-	Schedule      []byte `protobuf:"bytes,6,opt,name=schedule,proto3" json:"schedule,omitempty"`
+	Schedule []byte `protobuf:"bytes,6,opt,name=schedule,proto3" json:"schedule,omitempty"`
+	// Revoked has the hashes of the newest revoked keys, so that a restore cannot revive them.
+	Revoked       []uint64 `protobuf:"fixed64,20,rep,packed,name=revoked,proto3" json:"revoked,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *DirectoryRecord) Reset() {
 	*x = DirectoryRecord{}
-	mi := &file_weir_v1_node_proto_msgTypes[5]
+	mi := &file_weir_v1_node_proto_msgTypes[6]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -528,7 +603,7 @@ func (x *DirectoryRecord) String() string {
 func (*DirectoryRecord) ProtoMessage() {}
 
 func (x *DirectoryRecord) ProtoReflect() protoreflect.Message {
-	mi := &file_weir_v1_node_proto_msgTypes[5]
+	mi := &file_weir_v1_node_proto_msgTypes[6]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -541,7 +616,7 @@ func (x *DirectoryRecord) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DirectoryRecord.ProtoReflect.Descriptor instead.
 func (*DirectoryRecord) Descriptor() ([]byte, []int) {
-	return file_weir_v1_node_proto_rawDescGZIP(), []int{5}
+	return file_weir_v1_node_proto_rawDescGZIP(), []int{6}
 }
 
 func (x *DirectoryRecord) GetId() string {
@@ -586,6 +661,13 @@ func (x *DirectoryRecord) GetSchedule() []byte {
 	return nil
 }
 
+func (x *DirectoryRecord) GetRevoked() []uint64 {
+	if x != nil {
+		return x.Revoked
+	}
+	return nil
+}
+
 // DirectoryKey is directory.Key.
 type DirectoryKey struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -599,7 +681,7 @@ type DirectoryKey struct {
 
 func (x *DirectoryKey) Reset() {
 	*x = DirectoryKey{}
-	mi := &file_weir_v1_node_proto_msgTypes[6]
+	mi := &file_weir_v1_node_proto_msgTypes[7]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -611,7 +693,7 @@ func (x *DirectoryKey) String() string {
 func (*DirectoryKey) ProtoMessage() {}
 
 func (x *DirectoryKey) ProtoReflect() protoreflect.Message {
-	mi := &file_weir_v1_node_proto_msgTypes[6]
+	mi := &file_weir_v1_node_proto_msgTypes[7]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -624,7 +706,7 @@ func (x *DirectoryKey) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DirectoryKey.ProtoReflect.Descriptor instead.
 func (*DirectoryKey) Descriptor() ([]byte, []int) {
-	return file_weir_v1_node_proto_rawDescGZIP(), []int{6}
+	return file_weir_v1_node_proto_rawDescGZIP(), []int{7}
 }
 
 func (x *DirectoryKey) GetHash() uint64 {
@@ -652,7 +734,7 @@ type RegionStates struct {
 
 func (x *RegionStates) Reset() {
 	*x = RegionStates{}
-	mi := &file_weir_v1_node_proto_msgTypes[7]
+	mi := &file_weir_v1_node_proto_msgTypes[8]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -664,7 +746,7 @@ func (x *RegionStates) String() string {
 func (*RegionStates) ProtoMessage() {}
 
 func (x *RegionStates) ProtoReflect() protoreflect.Message {
-	mi := &file_weir_v1_node_proto_msgTypes[7]
+	mi := &file_weir_v1_node_proto_msgTypes[8]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -677,7 +759,7 @@ func (x *RegionStates) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RegionStates.ProtoReflect.Descriptor instead.
 func (*RegionStates) Descriptor() ([]byte, []int) {
-	return file_weir_v1_node_proto_rawDescGZIP(), []int{7}
+	return file_weir_v1_node_proto_rawDescGZIP(), []int{8}
 }
 
 func (x *RegionStates) GetStates() map[string]string {
@@ -702,7 +784,7 @@ type ReportRequest struct {
 
 func (x *ReportRequest) Reset() {
 	*x = ReportRequest{}
-	mi := &file_weir_v1_node_proto_msgTypes[8]
+	mi := &file_weir_v1_node_proto_msgTypes[9]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -714,7 +796,7 @@ func (x *ReportRequest) String() string {
 func (*ReportRequest) ProtoMessage() {}
 
 func (x *ReportRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_weir_v1_node_proto_msgTypes[8]
+	mi := &file_weir_v1_node_proto_msgTypes[9]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -727,7 +809,7 @@ func (x *ReportRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReportRequest.ProtoReflect.Descriptor instead.
 func (*ReportRequest) Descriptor() ([]byte, []int) {
-	return file_weir_v1_node_proto_rawDescGZIP(), []int{8}
+	return file_weir_v1_node_proto_rawDescGZIP(), []int{9}
 }
 
 func (x *ReportRequest) GetNode() string {
@@ -760,7 +842,7 @@ type ReportResponse struct {
 
 func (x *ReportResponse) Reset() {
 	*x = ReportResponse{}
-	mi := &file_weir_v1_node_proto_msgTypes[9]
+	mi := &file_weir_v1_node_proto_msgTypes[10]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -772,7 +854,7 @@ func (x *ReportResponse) String() string {
 func (*ReportResponse) ProtoMessage() {}
 
 func (x *ReportResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_weir_v1_node_proto_msgTypes[9]
+	mi := &file_weir_v1_node_proto_msgTypes[10]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -785,7 +867,7 @@ func (x *ReportResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReportResponse.ProtoReflect.Descriptor instead.
 func (*ReportResponse) Descriptor() ([]byte, []int) {
-	return file_weir_v1_node_proto_rawDescGZIP(), []int{9}
+	return file_weir_v1_node_proto_rawDescGZIP(), []int{10}
 }
 
 // ProbeRequest is empty.
@@ -797,7 +879,7 @@ type ProbeRequest struct {
 
 func (x *ProbeRequest) Reset() {
 	*x = ProbeRequest{}
-	mi := &file_weir_v1_node_proto_msgTypes[10]
+	mi := &file_weir_v1_node_proto_msgTypes[11]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -809,7 +891,7 @@ func (x *ProbeRequest) String() string {
 func (*ProbeRequest) ProtoMessage() {}
 
 func (x *ProbeRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_weir_v1_node_proto_msgTypes[10]
+	mi := &file_weir_v1_node_proto_msgTypes[11]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -822,7 +904,7 @@ func (x *ProbeRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ProbeRequest.ProtoReflect.Descriptor instead.
 func (*ProbeRequest) Descriptor() ([]byte, []int) {
-	return file_weir_v1_node_proto_rawDescGZIP(), []int{10}
+	return file_weir_v1_node_proto_rawDescGZIP(), []int{11}
 }
 
 // ProbeResponse is empty.
@@ -834,7 +916,7 @@ type ProbeResponse struct {
 
 func (x *ProbeResponse) Reset() {
 	*x = ProbeResponse{}
-	mi := &file_weir_v1_node_proto_msgTypes[11]
+	mi := &file_weir_v1_node_proto_msgTypes[12]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -846,7 +928,7 @@ func (x *ProbeResponse) String() string {
 func (*ProbeResponse) ProtoMessage() {}
 
 func (x *ProbeResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_weir_v1_node_proto_msgTypes[11]
+	mi := &file_weir_v1_node_proto_msgTypes[12]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -859,7 +941,7 @@ func (x *ProbeResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ProbeResponse.ProtoReflect.Descriptor instead.
 func (*ProbeResponse) Descriptor() ([]byte, []int) {
-	return file_weir_v1_node_proto_rawDescGZIP(), []int{11}
+	return file_weir_v1_node_proto_rawDescGZIP(), []int{12}
 }
 
 // AwaitDrainingRequest names a region.
@@ -873,7 +955,7 @@ type AwaitDrainingRequest struct {
 
 func (x *AwaitDrainingRequest) Reset() {
 	*x = AwaitDrainingRequest{}
-	mi := &file_weir_v1_node_proto_msgTypes[12]
+	mi := &file_weir_v1_node_proto_msgTypes[13]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -885,7 +967,7 @@ func (x *AwaitDrainingRequest) String() string {
 func (*AwaitDrainingRequest) ProtoMessage() {}
 
 func (x *AwaitDrainingRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_weir_v1_node_proto_msgTypes[12]
+	mi := &file_weir_v1_node_proto_msgTypes[13]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -898,7 +980,7 @@ func (x *AwaitDrainingRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AwaitDrainingRequest.ProtoReflect.Descriptor instead.
 func (*AwaitDrainingRequest) Descriptor() ([]byte, []int) {
-	return file_weir_v1_node_proto_rawDescGZIP(), []int{12}
+	return file_weir_v1_node_proto_rawDescGZIP(), []int{13}
 }
 
 func (x *AwaitDrainingRequest) GetRegion() string {
@@ -917,7 +999,7 @@ type AwaitDrainingResponse struct {
 
 func (x *AwaitDrainingResponse) Reset() {
 	*x = AwaitDrainingResponse{}
-	mi := &file_weir_v1_node_proto_msgTypes[13]
+	mi := &file_weir_v1_node_proto_msgTypes[14]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -929,7 +1011,7 @@ func (x *AwaitDrainingResponse) String() string {
 func (*AwaitDrainingResponse) ProtoMessage() {}
 
 func (x *AwaitDrainingResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_weir_v1_node_proto_msgTypes[13]
+	mi := &file_weir_v1_node_proto_msgTypes[14]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -942,7 +1024,7 @@ func (x *AwaitDrainingResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AwaitDrainingResponse.ProtoReflect.Descriptor instead.
 func (*AwaitDrainingResponse) Descriptor() ([]byte, []int) {
-	return file_weir_v1_node_proto_rawDescGZIP(), []int{13}
+	return file_weir_v1_node_proto_rawDescGZIP(), []int{14}
 }
 
 // FlushUsageRequest identifies a flush.
@@ -956,7 +1038,7 @@ type FlushUsageRequest struct {
 
 func (x *FlushUsageRequest) Reset() {
 	*x = FlushUsageRequest{}
-	mi := &file_weir_v1_node_proto_msgTypes[14]
+	mi := &file_weir_v1_node_proto_msgTypes[15]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -968,7 +1050,7 @@ func (x *FlushUsageRequest) String() string {
 func (*FlushUsageRequest) ProtoMessage() {}
 
 func (x *FlushUsageRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_weir_v1_node_proto_msgTypes[14]
+	mi := &file_weir_v1_node_proto_msgTypes[15]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -981,7 +1063,7 @@ func (x *FlushUsageRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FlushUsageRequest.ProtoReflect.Descriptor instead.
 func (*FlushUsageRequest) Descriptor() ([]byte, []int) {
-	return file_weir_v1_node_proto_rawDescGZIP(), []int{14}
+	return file_weir_v1_node_proto_rawDescGZIP(), []int{15}
 }
 
 func (x *FlushUsageRequest) GetId() string {
@@ -1000,7 +1082,7 @@ type FlushUsageResponse struct {
 
 func (x *FlushUsageResponse) Reset() {
 	*x = FlushUsageResponse{}
-	mi := &file_weir_v1_node_proto_msgTypes[15]
+	mi := &file_weir_v1_node_proto_msgTypes[16]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1012,7 +1094,7 @@ func (x *FlushUsageResponse) String() string {
 func (*FlushUsageResponse) ProtoMessage() {}
 
 func (x *FlushUsageResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_weir_v1_node_proto_msgTypes[15]
+	mi := &file_weir_v1_node_proto_msgTypes[16]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1025,7 +1107,7 @@ func (x *FlushUsageResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FlushUsageResponse.ProtoReflect.Descriptor instead.
 func (*FlushUsageResponse) Descriptor() ([]byte, []int) {
-	return file_weir_v1_node_proto_rawDescGZIP(), []int{15}
+	return file_weir_v1_node_proto_rawDescGZIP(), []int{16}
 }
 
 // Loan is quota.Loan, with the numbers of the whole limit.
@@ -1051,7 +1133,7 @@ type Loan struct {
 
 func (x *Loan) Reset() {
 	*x = Loan{}
-	mi := &file_weir_v1_node_proto_msgTypes[16]
+	mi := &file_weir_v1_node_proto_msgTypes[17]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1063,7 +1145,7 @@ func (x *Loan) String() string {
 func (*Loan) ProtoMessage() {}
 
 func (x *Loan) ProtoReflect() protoreflect.Message {
-	mi := &file_weir_v1_node_proto_msgTypes[16]
+	mi := &file_weir_v1_node_proto_msgTypes[17]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1076,7 +1158,7 @@ func (x *Loan) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Loan.ProtoReflect.Descriptor instead.
 func (*Loan) Descriptor() ([]byte, []int) {
-	return file_weir_v1_node_proto_rawDescGZIP(), []int{16}
+	return file_weir_v1_node_proto_rawDescGZIP(), []int{17}
 }
 
 func (x *Loan) GetPolicy() string {
@@ -1145,7 +1227,7 @@ type BorrowResponse struct {
 
 func (x *BorrowResponse) Reset() {
 	*x = BorrowResponse{}
-	mi := &file_weir_v1_node_proto_msgTypes[17]
+	mi := &file_weir_v1_node_proto_msgTypes[18]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1157,7 +1239,7 @@ func (x *BorrowResponse) String() string {
 func (*BorrowResponse) ProtoMessage() {}
 
 func (x *BorrowResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_weir_v1_node_proto_msgTypes[17]
+	mi := &file_weir_v1_node_proto_msgTypes[18]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1170,7 +1252,7 @@ func (x *BorrowResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BorrowResponse.ProtoReflect.Descriptor instead.
 func (*BorrowResponse) Descriptor() ([]byte, []int) {
-	return file_weir_v1_node_proto_rawDescGZIP(), []int{17}
+	return file_weir_v1_node_proto_rawDescGZIP(), []int{18}
 }
 
 func (x *BorrowResponse) GetGranted() bool {
@@ -1214,7 +1296,7 @@ type LendResponse struct {
 
 func (x *LendResponse) Reset() {
 	*x = LendResponse{}
-	mi := &file_weir_v1_node_proto_msgTypes[18]
+	mi := &file_weir_v1_node_proto_msgTypes[19]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1226,7 +1308,7 @@ func (x *LendResponse) String() string {
 func (*LendResponse) ProtoMessage() {}
 
 func (x *LendResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_weir_v1_node_proto_msgTypes[18]
+	mi := &file_weir_v1_node_proto_msgTypes[19]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1239,7 +1321,7 @@ func (x *LendResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LendResponse.ProtoReflect.Descriptor instead.
 func (*LendResponse) Descriptor() ([]byte, []int) {
-	return file_weir_v1_node_proto_rawDescGZIP(), []int{18}
+	return file_weir_v1_node_proto_rawDescGZIP(), []int{19}
 }
 
 func (x *LendResponse) GetMoved() float64 {
@@ -1279,7 +1361,7 @@ type Entry struct {
 
 func (x *Entry) Reset() {
 	*x = Entry{}
-	mi := &file_weir_v1_node_proto_msgTypes[19]
+	mi := &file_weir_v1_node_proto_msgTypes[20]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1291,7 +1373,7 @@ func (x *Entry) String() string {
 func (*Entry) ProtoMessage() {}
 
 func (x *Entry) ProtoReflect() protoreflect.Message {
-	mi := &file_weir_v1_node_proto_msgTypes[19]
+	mi := &file_weir_v1_node_proto_msgTypes[20]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1304,7 +1386,7 @@ func (x *Entry) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Entry.ProtoReflect.Descriptor instead.
 func (*Entry) Descriptor() ([]byte, []int) {
-	return file_weir_v1_node_proto_rawDescGZIP(), []int{19}
+	return file_weir_v1_node_proto_rawDescGZIP(), []int{20}
 }
 
 func (x *Entry) GetKey() string {
@@ -1367,7 +1449,7 @@ type TakeRequest struct {
 
 func (x *TakeRequest) Reset() {
 	*x = TakeRequest{}
-	mi := &file_weir_v1_node_proto_msgTypes[20]
+	mi := &file_weir_v1_node_proto_msgTypes[21]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1379,7 +1461,7 @@ func (x *TakeRequest) String() string {
 func (*TakeRequest) ProtoMessage() {}
 
 func (x *TakeRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_weir_v1_node_proto_msgTypes[20]
+	mi := &file_weir_v1_node_proto_msgTypes[21]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1392,7 +1474,7 @@ func (x *TakeRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TakeRequest.ProtoReflect.Descriptor instead.
 func (*TakeRequest) Descriptor() ([]byte, []int) {
-	return file_weir_v1_node_proto_rawDescGZIP(), []int{20}
+	return file_weir_v1_node_proto_rawDescGZIP(), []int{21}
 }
 
 func (x *TakeRequest) GetEntries() []*Entry {
@@ -1413,7 +1495,7 @@ type TakeResponse struct {
 
 func (x *TakeResponse) Reset() {
 	*x = TakeResponse{}
-	mi := &file_weir_v1_node_proto_msgTypes[21]
+	mi := &file_weir_v1_node_proto_msgTypes[22]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1425,7 +1507,7 @@ func (x *TakeResponse) String() string {
 func (*TakeResponse) ProtoMessage() {}
 
 func (x *TakeResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_weir_v1_node_proto_msgTypes[21]
+	mi := &file_weir_v1_node_proto_msgTypes[22]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1438,7 +1520,7 @@ func (x *TakeResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TakeResponse.ProtoReflect.Descriptor instead.
 func (*TakeResponse) Descriptor() ([]byte, []int) {
-	return file_weir_v1_node_proto_rawDescGZIP(), []int{21}
+	return file_weir_v1_node_proto_rawDescGZIP(), []int{22}
 }
 
 func (x *TakeResponse) GetResults() []*TakeResult {
@@ -1465,7 +1547,7 @@ type TakeResult struct {
 
 func (x *TakeResult) Reset() {
 	*x = TakeResult{}
-	mi := &file_weir_v1_node_proto_msgTypes[22]
+	mi := &file_weir_v1_node_proto_msgTypes[23]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1477,7 +1559,7 @@ func (x *TakeResult) String() string {
 func (*TakeResult) ProtoMessage() {}
 
 func (x *TakeResult) ProtoReflect() protoreflect.Message {
-	mi := &file_weir_v1_node_proto_msgTypes[22]
+	mi := &file_weir_v1_node_proto_msgTypes[23]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1490,7 +1572,7 @@ func (x *TakeResult) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TakeResult.ProtoReflect.Descriptor instead.
 func (*TakeResult) Descriptor() ([]byte, []int) {
-	return file_weir_v1_node_proto_rawDescGZIP(), []int{22}
+	return file_weir_v1_node_proto_rawDescGZIP(), []int{23}
 }
 
 func (x *TakeResult) GetOk() bool {
@@ -1532,7 +1614,7 @@ type GiveRequest struct {
 
 func (x *GiveRequest) Reset() {
 	*x = GiveRequest{}
-	mi := &file_weir_v1_node_proto_msgTypes[23]
+	mi := &file_weir_v1_node_proto_msgTypes[24]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1544,7 +1626,7 @@ func (x *GiveRequest) String() string {
 func (*GiveRequest) ProtoMessage() {}
 
 func (x *GiveRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_weir_v1_node_proto_msgTypes[23]
+	mi := &file_weir_v1_node_proto_msgTypes[24]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1557,7 +1639,7 @@ func (x *GiveRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GiveRequest.ProtoReflect.Descriptor instead.
 func (*GiveRequest) Descriptor() ([]byte, []int) {
-	return file_weir_v1_node_proto_rawDescGZIP(), []int{23}
+	return file_weir_v1_node_proto_rawDescGZIP(), []int{24}
 }
 
 func (x *GiveRequest) GetEntries() []*Entry {
@@ -1576,7 +1658,7 @@ type GiveResponse struct {
 
 func (x *GiveResponse) Reset() {
 	*x = GiveResponse{}
-	mi := &file_weir_v1_node_proto_msgTypes[24]
+	mi := &file_weir_v1_node_proto_msgTypes[25]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1588,7 +1670,7 @@ func (x *GiveResponse) String() string {
 func (*GiveResponse) ProtoMessage() {}
 
 func (x *GiveResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_weir_v1_node_proto_msgTypes[24]
+	mi := &file_weir_v1_node_proto_msgTypes[25]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1601,7 +1683,7 @@ func (x *GiveResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GiveResponse.ProtoReflect.Descriptor instead.
 func (*GiveResponse) Descriptor() ([]byte, []int) {
-	return file_weir_v1_node_proto_rawDescGZIP(), []int{24}
+	return file_weir_v1_node_proto_rawDescGZIP(), []int{25}
 }
 
 // BatchRequest holds up to 1000 calls.
@@ -1615,7 +1697,7 @@ type BatchRequest struct {
 
 func (x *BatchRequest) Reset() {
 	*x = BatchRequest{}
-	mi := &file_weir_v1_node_proto_msgTypes[25]
+	mi := &file_weir_v1_node_proto_msgTypes[26]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1627,7 +1709,7 @@ func (x *BatchRequest) String() string {
 func (*BatchRequest) ProtoMessage() {}
 
 func (x *BatchRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_weir_v1_node_proto_msgTypes[25]
+	mi := &file_weir_v1_node_proto_msgTypes[26]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1640,7 +1722,7 @@ func (x *BatchRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BatchRequest.ProtoReflect.Descriptor instead.
 func (*BatchRequest) Descriptor() ([]byte, []int) {
-	return file_weir_v1_node_proto_rawDescGZIP(), []int{25}
+	return file_weir_v1_node_proto_rawDescGZIP(), []int{26}
 }
 
 func (x *BatchRequest) GetCalls() []*RegionCall {
@@ -1661,7 +1743,7 @@ type BatchResponse struct {
 
 func (x *BatchResponse) Reset() {
 	*x = BatchResponse{}
-	mi := &file_weir_v1_node_proto_msgTypes[26]
+	mi := &file_weir_v1_node_proto_msgTypes[27]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1673,7 +1755,7 @@ func (x *BatchResponse) String() string {
 func (*BatchResponse) ProtoMessage() {}
 
 func (x *BatchResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_weir_v1_node_proto_msgTypes[26]
+	mi := &file_weir_v1_node_proto_msgTypes[27]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1686,7 +1768,7 @@ func (x *BatchResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BatchResponse.ProtoReflect.Descriptor instead.
 func (*BatchResponse) Descriptor() ([]byte, []int) {
-	return file_weir_v1_node_proto_rawDescGZIP(), []int{26}
+	return file_weir_v1_node_proto_rawDescGZIP(), []int{27}
 }
 
 func (x *BatchResponse) GetResults() []*RegionResult {
@@ -1715,7 +1797,7 @@ type RegionCall struct {
 
 func (x *RegionCall) Reset() {
 	*x = RegionCall{}
-	mi := &file_weir_v1_node_proto_msgTypes[27]
+	mi := &file_weir_v1_node_proto_msgTypes[28]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1727,7 +1809,7 @@ func (x *RegionCall) String() string {
 func (*RegionCall) ProtoMessage() {}
 
 func (x *RegionCall) ProtoReflect() protoreflect.Message {
-	mi := &file_weir_v1_node_proto_msgTypes[27]
+	mi := &file_weir_v1_node_proto_msgTypes[28]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1740,7 +1822,7 @@ func (x *RegionCall) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RegionCall.ProtoReflect.Descriptor instead.
 func (*RegionCall) Descriptor() ([]byte, []int) {
-	return file_weir_v1_node_proto_rawDescGZIP(), []int{27}
+	return file_weir_v1_node_proto_rawDescGZIP(), []int{28}
 }
 
 func (x *RegionCall) GetCall() isRegionCall_Call {
@@ -1886,7 +1968,7 @@ type RegionResult struct {
 
 func (x *RegionResult) Reset() {
 	*x = RegionResult{}
-	mi := &file_weir_v1_node_proto_msgTypes[28]
+	mi := &file_weir_v1_node_proto_msgTypes[29]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1898,7 +1980,7 @@ func (x *RegionResult) String() string {
 func (*RegionResult) ProtoMessage() {}
 
 func (x *RegionResult) ProtoReflect() protoreflect.Message {
-	mi := &file_weir_v1_node_proto_msgTypes[28]
+	mi := &file_weir_v1_node_proto_msgTypes[29]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1911,7 +1993,7 @@ func (x *RegionResult) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RegionResult.ProtoReflect.Descriptor instead.
 func (*RegionResult) Descriptor() ([]byte, []int) {
-	return file_weir_v1_node_proto_rawDescGZIP(), []int{28}
+	return file_weir_v1_node_proto_rawDescGZIP(), []int{29}
 }
 
 func (x *RegionResult) GetResult() isRegionResult_Result {
@@ -2068,7 +2150,7 @@ type CallFailure struct {
 
 func (x *CallFailure) Reset() {
 	*x = CallFailure{}
-	mi := &file_weir_v1_node_proto_msgTypes[29]
+	mi := &file_weir_v1_node_proto_msgTypes[30]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2080,7 +2162,7 @@ func (x *CallFailure) String() string {
 func (*CallFailure) ProtoMessage() {}
 
 func (x *CallFailure) ProtoReflect() protoreflect.Message {
-	mi := &file_weir_v1_node_proto_msgTypes[29]
+	mi := &file_weir_v1_node_proto_msgTypes[30]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2093,7 +2175,7 @@ func (x *CallFailure) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CallFailure.ProtoReflect.Descriptor instead.
 func (*CallFailure) Descriptor() ([]byte, []int) {
-	return file_weir_v1_node_proto_rawDescGZIP(), []int{29}
+	return file_weir_v1_node_proto_rawDescGZIP(), []int{30}
 }
 
 func (x *CallFailure) GetMessage() string {
@@ -2144,7 +2226,7 @@ type Transfer struct {
 
 func (x *Transfer) Reset() {
 	*x = Transfer{}
-	mi := &file_weir_v1_node_proto_msgTypes[30]
+	mi := &file_weir_v1_node_proto_msgTypes[31]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2156,7 +2238,7 @@ func (x *Transfer) String() string {
 func (*Transfer) ProtoMessage() {}
 
 func (x *Transfer) ProtoReflect() protoreflect.Message {
-	mi := &file_weir_v1_node_proto_msgTypes[30]
+	mi := &file_weir_v1_node_proto_msgTypes[31]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2169,7 +2251,7 @@ func (x *Transfer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Transfer.ProtoReflect.Descriptor instead.
 func (*Transfer) Descriptor() ([]byte, []int) {
-	return file_weir_v1_node_proto_rawDescGZIP(), []int{30}
+	return file_weir_v1_node_proto_rawDescGZIP(), []int{31}
 }
 
 func (x *Transfer) GetPolicy() string {
@@ -2252,7 +2334,7 @@ type Level struct {
 
 func (x *Level) Reset() {
 	*x = Level{}
-	mi := &file_weir_v1_node_proto_msgTypes[31]
+	mi := &file_weir_v1_node_proto_msgTypes[32]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2264,7 +2346,7 @@ func (x *Level) String() string {
 func (*Level) ProtoMessage() {}
 
 func (x *Level) ProtoReflect() protoreflect.Message {
-	mi := &file_weir_v1_node_proto_msgTypes[31]
+	mi := &file_weir_v1_node_proto_msgTypes[32]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2277,7 +2359,7 @@ func (x *Level) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Level.ProtoReflect.Descriptor instead.
 func (*Level) Descriptor() ([]byte, []int) {
-	return file_weir_v1_node_proto_rawDescGZIP(), []int{31}
+	return file_weir_v1_node_proto_rawDescGZIP(), []int{32}
 }
 
 func (x *Level) GetMoved() float64 {
@@ -2323,7 +2405,7 @@ type QuotaRequest struct {
 
 func (x *QuotaRequest) Reset() {
 	*x = QuotaRequest{}
-	mi := &file_weir_v1_node_proto_msgTypes[32]
+	mi := &file_weir_v1_node_proto_msgTypes[33]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2335,7 +2417,7 @@ func (x *QuotaRequest) String() string {
 func (*QuotaRequest) ProtoMessage() {}
 
 func (x *QuotaRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_weir_v1_node_proto_msgTypes[32]
+	mi := &file_weir_v1_node_proto_msgTypes[33]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2348,7 +2430,7 @@ func (x *QuotaRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use QuotaRequest.ProtoReflect.Descriptor instead.
 func (*QuotaRequest) Descriptor() ([]byte, []int) {
-	return file_weir_v1_node_proto_rawDescGZIP(), []int{32}
+	return file_weir_v1_node_proto_rawDescGZIP(), []int{33}
 }
 
 func (x *QuotaRequest) GetAccount() *QuotaUsage {
@@ -2387,7 +2469,7 @@ type QuotaDecision struct {
 
 func (x *QuotaDecision) Reset() {
 	*x = QuotaDecision{}
-	mi := &file_weir_v1_node_proto_msgTypes[33]
+	mi := &file_weir_v1_node_proto_msgTypes[34]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2399,7 +2481,7 @@ func (x *QuotaDecision) String() string {
 func (*QuotaDecision) ProtoMessage() {}
 
 func (x *QuotaDecision) ProtoReflect() protoreflect.Message {
-	mi := &file_weir_v1_node_proto_msgTypes[33]
+	mi := &file_weir_v1_node_proto_msgTypes[34]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2412,7 +2494,7 @@ func (x *QuotaDecision) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use QuotaDecision.ProtoReflect.Descriptor instead.
 func (*QuotaDecision) Descriptor() ([]byte, []int) {
-	return file_weir_v1_node_proto_rawDescGZIP(), []int{33}
+	return file_weir_v1_node_proto_rawDescGZIP(), []int{34}
 }
 
 func (x *QuotaDecision) GetAdmitted() bool {
@@ -2449,7 +2531,7 @@ type ForgetRequest struct {
 
 func (x *ForgetRequest) Reset() {
 	*x = ForgetRequest{}
-	mi := &file_weir_v1_node_proto_msgTypes[34]
+	mi := &file_weir_v1_node_proto_msgTypes[35]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2461,7 +2543,7 @@ func (x *ForgetRequest) String() string {
 func (*ForgetRequest) ProtoMessage() {}
 
 func (x *ForgetRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_weir_v1_node_proto_msgTypes[34]
+	mi := &file_weir_v1_node_proto_msgTypes[35]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2474,7 +2556,7 @@ func (x *ForgetRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ForgetRequest.ProtoReflect.Descriptor instead.
 func (*ForgetRequest) Descriptor() ([]byte, []int) {
-	return file_weir_v1_node_proto_rawDescGZIP(), []int{34}
+	return file_weir_v1_node_proto_rawDescGZIP(), []int{35}
 }
 
 func (x *ForgetRequest) GetKey() string {
@@ -2500,7 +2582,7 @@ type ForgetResponse struct {
 
 func (x *ForgetResponse) Reset() {
 	*x = ForgetResponse{}
-	mi := &file_weir_v1_node_proto_msgTypes[35]
+	mi := &file_weir_v1_node_proto_msgTypes[36]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2512,7 +2594,7 @@ func (x *ForgetResponse) String() string {
 func (*ForgetResponse) ProtoMessage() {}
 
 func (x *ForgetResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_weir_v1_node_proto_msgTypes[35]
+	mi := &file_weir_v1_node_proto_msgTypes[36]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2525,22 +2607,24 @@ func (x *ForgetResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ForgetResponse.ProtoReflect.Descriptor instead.
 func (*ForgetResponse) Descriptor() ([]byte, []int) {
-	return file_weir_v1_node_proto_rawDescGZIP(), []int{35}
+	return file_weir_v1_node_proto_rawDescGZIP(), []int{36}
 }
 
 var File_weir_v1_node_proto protoreflect.FileDescriptor
 
 const file_weir_v1_node_proto_rawDesc = "" +
 	"\n" +
-	"\x12weir/v1/node.proto\x12\aweir.v1\x1a\x1fgoogle/protobuf/timestamp.proto\x1a\x14weir/v1/record.proto\"\xb2\x01\n" +
+	"\x12weir/v1/node.proto\x12\aweir.v1\x1a\x1fgoogle/protobuf/timestamp.proto\x1a\x14weir/v1/record.proto\"\xef\x01\n" +
 	"\rFollowRequest\x12\x16\n" +
 	"\x06region\x18\x01 \x01(\tR\x06region\x124\n" +
 	"\bposition\x18\x02 \x01(\v2\x18.weir.v1.HistoryPositionR\bposition\x128\n" +
 	"\tdirectory\x18\x03 \x01(\v2\x1a.weir.v1.DirectoryPositionR\tdirectory\x12\x19\n" +
-	"\bhas_copy\x18\x04 \x01(\bR\ahasCopy\"Q\n" +
+	"\bhas_copy\x18\x04 \x01(\bR\ahasCopy\x12;\n" +
+	"\vtrail_after\x18\x05 \x01(\v2\x1a.google.protobuf.TimestampR\n" +
+	"trailAfter\"Q\n" +
 	"\x0fHistoryPosition\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12.\n" +
-	"\x04time\x18\x02 \x01(\v2\x1a.google.protobuf.TimestampR\x04time\"\x9e\x05\n" +
+	"\x04time\x18\x02 \x01(\v2\x1a.google.protobuf.TimestampR\x04time\"\xc8\x05\n" +
 	"\x0eFollowResponse\x12\x1a\n" +
 	"\bpolicies\x18\x01 \x01(\fR\bpolicies\x12\x1c\n" +
 	"\toverrides\x18\x02 \x01(\fR\toverrides\x12;\n" +
@@ -2555,13 +2639,17 @@ const file_weir_v1_node_proto_rawDesc = "" +
 	" \x01(\tR\finstallation\x12\x1b\n" +
 	"\tkeep_copy\x18\v \x01(\bR\bkeepCopy\x12\x1b\n" +
 	"\tdrop_copy\x18\f \x01(\bR\bdropCopy\x12J\n" +
-	"\vgenerations\x18\r \x03(\v2(.weir.v1.FollowResponse.GenerationsEntryR\vgenerations\x1a9\n" +
+	"\vgenerations\x18\r \x03(\v2(.weir.v1.FollowResponse.GenerationsEntryR\vgenerations\x12(\n" +
+	"\x05trail\x18\x0e \x03(\v2\x12.weir.v1.TrailStepR\x05trail\x1a9\n" +
 	"\vSharesEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\x01R\x05value:\x028\x01\x1a>\n" +
 	"\x10GenerationsEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
-	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"_\n" +
+	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"Y\n" +
+	"\tTrailStep\x124\n" +
+	"\bposition\x18\x01 \x01(\v2\x18.weir.v1.HistoryPositionR\bposition\x12\x16\n" +
+	"\x06change\x18\x02 \x01(\fR\x06change\"_\n" +
 	"\x11DirectoryPosition\x12\x16\n" +
 	"\x06change\x18\x01 \x01(\x03R\x06change\x122\n" +
 	"\ahistory\x18\x02 \x01(\v2\x18.weir.v1.HistoryPositionR\ahistory\"\xa7\x01\n" +
@@ -2569,7 +2657,7 @@ const file_weir_v1_node_proto_rawDesc = "" +
 	"\x05whole\x18\x01 \x01(\bR\x05whole\x12\x12\n" +
 	"\x04more\x18\x02 \x01(\bR\x04more\x122\n" +
 	"\arecords\x18\x03 \x03(\v2\x18.weir.v1.DirectoryRecordR\arecords\x126\n" +
-	"\bposition\x18\x04 \x01(\v2\x1a.weir.v1.DirectoryPositionR\bposition\"\xa3\x02\n" +
+	"\bposition\x18\x04 \x01(\v2\x1a.weir.v1.DirectoryPositionR\bposition\"\xbd\x02\n" +
 	"\x0fDirectoryRecord\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x18\n" +
 	"\adeleted\x18\x02 \x01(\bR\adeleted\x12H\n" +
@@ -2578,7 +2666,8 @@ const file_weir_v1_node_proto_rawDesc = "" +
 	"attributes\x12)\n" +
 	"\x04keys\x18\x04 \x03(\v2\x15.weir.v1.DirectoryKeyR\x04keys\x12\x16\n" +
 	"\x06region\x18\x05 \x01(\tR\x06region\x12\x1a\n" +
-	"\bschedule\x18\x06 \x01(\fR\bschedule\x1a=\n" +
+	"\bschedule\x18\x06 \x01(\fR\bschedule\x12\x18\n" +
+	"\arevoked\x18\x14 \x03(\x06R\arevoked\x1a=\n" +
 	"\x0fAttributesEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"R\n" +
@@ -2750,124 +2839,128 @@ func file_weir_v1_node_proto_rawDescGZIP() []byte {
 }
 
 var file_weir_v1_node_proto_enumTypes = make([]protoimpl.EnumInfo, 1)
-var file_weir_v1_node_proto_msgTypes = make([]protoimpl.MessageInfo, 41)
+var file_weir_v1_node_proto_msgTypes = make([]protoimpl.MessageInfo, 42)
 var file_weir_v1_node_proto_goTypes = []any{
 	(TransferOp)(0),               // 0: weir.v1.TransferOp
 	(*FollowRequest)(nil),         // 1: weir.v1.FollowRequest
 	(*HistoryPosition)(nil),       // 2: weir.v1.HistoryPosition
 	(*FollowResponse)(nil),        // 3: weir.v1.FollowResponse
-	(*DirectoryPosition)(nil),     // 4: weir.v1.DirectoryPosition
-	(*DirectoryUpdate)(nil),       // 5: weir.v1.DirectoryUpdate
-	(*DirectoryRecord)(nil),       // 6: weir.v1.DirectoryRecord
-	(*DirectoryKey)(nil),          // 7: weir.v1.DirectoryKey
-	(*RegionStates)(nil),          // 8: weir.v1.RegionStates
-	(*ReportRequest)(nil),         // 9: weir.v1.ReportRequest
-	(*ReportResponse)(nil),        // 10: weir.v1.ReportResponse
-	(*ProbeRequest)(nil),          // 11: weir.v1.ProbeRequest
-	(*ProbeResponse)(nil),         // 12: weir.v1.ProbeResponse
-	(*AwaitDrainingRequest)(nil),  // 13: weir.v1.AwaitDrainingRequest
-	(*AwaitDrainingResponse)(nil), // 14: weir.v1.AwaitDrainingResponse
-	(*FlushUsageRequest)(nil),     // 15: weir.v1.FlushUsageRequest
-	(*FlushUsageResponse)(nil),    // 16: weir.v1.FlushUsageResponse
-	(*Loan)(nil),                  // 17: weir.v1.Loan
-	(*BorrowResponse)(nil),        // 18: weir.v1.BorrowResponse
-	(*LendResponse)(nil),          // 19: weir.v1.LendResponse
-	(*Entry)(nil),                 // 20: weir.v1.Entry
-	(*TakeRequest)(nil),           // 21: weir.v1.TakeRequest
-	(*TakeResponse)(nil),          // 22: weir.v1.TakeResponse
-	(*TakeResult)(nil),            // 23: weir.v1.TakeResult
-	(*GiveRequest)(nil),           // 24: weir.v1.GiveRequest
-	(*GiveResponse)(nil),          // 25: weir.v1.GiveResponse
-	(*BatchRequest)(nil),          // 26: weir.v1.BatchRequest
-	(*BatchResponse)(nil),         // 27: weir.v1.BatchResponse
-	(*RegionCall)(nil),            // 28: weir.v1.RegionCall
-	(*RegionResult)(nil),          // 29: weir.v1.RegionResult
-	(*CallFailure)(nil),           // 30: weir.v1.CallFailure
-	(*Transfer)(nil),              // 31: weir.v1.Transfer
-	(*Level)(nil),                 // 32: weir.v1.Level
-	(*QuotaRequest)(nil),          // 33: weir.v1.QuotaRequest
-	(*QuotaDecision)(nil),         // 34: weir.v1.QuotaDecision
-	(*ForgetRequest)(nil),         // 35: weir.v1.ForgetRequest
-	(*ForgetResponse)(nil),        // 36: weir.v1.ForgetResponse
-	nil,                           // 37: weir.v1.FollowResponse.SharesEntry
-	nil,                           // 38: weir.v1.FollowResponse.GenerationsEntry
-	nil,                           // 39: weir.v1.DirectoryRecord.AttributesEntry
-	nil,                           // 40: weir.v1.RegionStates.StatesEntry
-	nil,                           // 41: weir.v1.ReportRequest.DemandEntry
-	(*timestamppb.Timestamp)(nil), // 42: google.protobuf.Timestamp
-	(*QuotaUsage)(nil),            // 43: weir.v1.QuotaUsage
-	(*QuotaCorrection)(nil),       // 44: weir.v1.QuotaCorrection
-	(*QuotaRecord)(nil),           // 45: weir.v1.QuotaRecord
-	(*QuotaCorrected)(nil),        // 46: weir.v1.QuotaCorrected
+	(*TrailStep)(nil),             // 4: weir.v1.TrailStep
+	(*DirectoryPosition)(nil),     // 5: weir.v1.DirectoryPosition
+	(*DirectoryUpdate)(nil),       // 6: weir.v1.DirectoryUpdate
+	(*DirectoryRecord)(nil),       // 7: weir.v1.DirectoryRecord
+	(*DirectoryKey)(nil),          // 8: weir.v1.DirectoryKey
+	(*RegionStates)(nil),          // 9: weir.v1.RegionStates
+	(*ReportRequest)(nil),         // 10: weir.v1.ReportRequest
+	(*ReportResponse)(nil),        // 11: weir.v1.ReportResponse
+	(*ProbeRequest)(nil),          // 12: weir.v1.ProbeRequest
+	(*ProbeResponse)(nil),         // 13: weir.v1.ProbeResponse
+	(*AwaitDrainingRequest)(nil),  // 14: weir.v1.AwaitDrainingRequest
+	(*AwaitDrainingResponse)(nil), // 15: weir.v1.AwaitDrainingResponse
+	(*FlushUsageRequest)(nil),     // 16: weir.v1.FlushUsageRequest
+	(*FlushUsageResponse)(nil),    // 17: weir.v1.FlushUsageResponse
+	(*Loan)(nil),                  // 18: weir.v1.Loan
+	(*BorrowResponse)(nil),        // 19: weir.v1.BorrowResponse
+	(*LendResponse)(nil),          // 20: weir.v1.LendResponse
+	(*Entry)(nil),                 // 21: weir.v1.Entry
+	(*TakeRequest)(nil),           // 22: weir.v1.TakeRequest
+	(*TakeResponse)(nil),          // 23: weir.v1.TakeResponse
+	(*TakeResult)(nil),            // 24: weir.v1.TakeResult
+	(*GiveRequest)(nil),           // 25: weir.v1.GiveRequest
+	(*GiveResponse)(nil),          // 26: weir.v1.GiveResponse
+	(*BatchRequest)(nil),          // 27: weir.v1.BatchRequest
+	(*BatchResponse)(nil),         // 28: weir.v1.BatchResponse
+	(*RegionCall)(nil),            // 29: weir.v1.RegionCall
+	(*RegionResult)(nil),          // 30: weir.v1.RegionResult
+	(*CallFailure)(nil),           // 31: weir.v1.CallFailure
+	(*Transfer)(nil),              // 32: weir.v1.Transfer
+	(*Level)(nil),                 // 33: weir.v1.Level
+	(*QuotaRequest)(nil),          // 34: weir.v1.QuotaRequest
+	(*QuotaDecision)(nil),         // 35: weir.v1.QuotaDecision
+	(*ForgetRequest)(nil),         // 36: weir.v1.ForgetRequest
+	(*ForgetResponse)(nil),        // 37: weir.v1.ForgetResponse
+	nil,                           // 38: weir.v1.FollowResponse.SharesEntry
+	nil,                           // 39: weir.v1.FollowResponse.GenerationsEntry
+	nil,                           // 40: weir.v1.DirectoryRecord.AttributesEntry
+	nil,                           // 41: weir.v1.RegionStates.StatesEntry
+	nil,                           // 42: weir.v1.ReportRequest.DemandEntry
+	(*timestamppb.Timestamp)(nil), // 43: google.protobuf.Timestamp
+	(*QuotaUsage)(nil),            // 44: weir.v1.QuotaUsage
+	(*QuotaCorrection)(nil),       // 45: weir.v1.QuotaCorrection
+	(*QuotaRecord)(nil),           // 46: weir.v1.QuotaRecord
+	(*QuotaCorrected)(nil),        // 47: weir.v1.QuotaCorrected
 }
 var file_weir_v1_node_proto_depIdxs = []int32{
 	2,  // 0: weir.v1.FollowRequest.position:type_name -> weir.v1.HistoryPosition
-	4,  // 1: weir.v1.FollowRequest.directory:type_name -> weir.v1.DirectoryPosition
-	42, // 2: weir.v1.HistoryPosition.time:type_name -> google.protobuf.Timestamp
-	37, // 3: weir.v1.FollowResponse.shares:type_name -> weir.v1.FollowResponse.SharesEntry
-	8,  // 4: weir.v1.FollowResponse.regions:type_name -> weir.v1.RegionStates
-	2,  // 5: weir.v1.FollowResponse.position:type_name -> weir.v1.HistoryPosition
-	5,  // 6: weir.v1.FollowResponse.directory:type_name -> weir.v1.DirectoryUpdate
-	38, // 7: weir.v1.FollowResponse.generations:type_name -> weir.v1.FollowResponse.GenerationsEntry
-	2,  // 8: weir.v1.DirectoryPosition.history:type_name -> weir.v1.HistoryPosition
-	6,  // 9: weir.v1.DirectoryUpdate.records:type_name -> weir.v1.DirectoryRecord
-	4,  // 10: weir.v1.DirectoryUpdate.position:type_name -> weir.v1.DirectoryPosition
-	39, // 11: weir.v1.DirectoryRecord.attributes:type_name -> weir.v1.DirectoryRecord.AttributesEntry
-	7,  // 12: weir.v1.DirectoryRecord.keys:type_name -> weir.v1.DirectoryKey
-	42, // 13: weir.v1.DirectoryKey.ends:type_name -> google.protobuf.Timestamp
-	40, // 14: weir.v1.RegionStates.states:type_name -> weir.v1.RegionStates.StatesEntry
-	41, // 15: weir.v1.ReportRequest.demand:type_name -> weir.v1.ReportRequest.DemandEntry
-	20, // 16: weir.v1.TakeRequest.entries:type_name -> weir.v1.Entry
-	23, // 17: weir.v1.TakeResponse.results:type_name -> weir.v1.TakeResult
-	20, // 18: weir.v1.GiveRequest.entries:type_name -> weir.v1.Entry
-	28, // 19: weir.v1.BatchRequest.calls:type_name -> weir.v1.RegionCall
-	29, // 20: weir.v1.BatchResponse.results:type_name -> weir.v1.RegionResult
-	21, // 21: weir.v1.RegionCall.take:type_name -> weir.v1.TakeRequest
-	24, // 22: weir.v1.RegionCall.give:type_name -> weir.v1.GiveRequest
-	31, // 23: weir.v1.RegionCall.transfer:type_name -> weir.v1.Transfer
-	20, // 24: weir.v1.RegionCall.free_newest:type_name -> weir.v1.Entry
-	43, // 25: weir.v1.RegionCall.sync_quota:type_name -> weir.v1.QuotaUsage
-	33, // 26: weir.v1.RegionCall.decide_quota:type_name -> weir.v1.QuotaRequest
-	44, // 27: weir.v1.RegionCall.correct_quota:type_name -> weir.v1.QuotaCorrection
-	22, // 28: weir.v1.RegionResult.take:type_name -> weir.v1.TakeResponse
-	25, // 29: weir.v1.RegionResult.give:type_name -> weir.v1.GiveResponse
-	32, // 30: weir.v1.RegionResult.level:type_name -> weir.v1.Level
-	45, // 31: weir.v1.RegionResult.record:type_name -> weir.v1.QuotaRecord
-	34, // 32: weir.v1.RegionResult.decision:type_name -> weir.v1.QuotaDecision
-	30, // 33: weir.v1.RegionResult.failure:type_name -> weir.v1.CallFailure
-	46, // 34: weir.v1.RegionResult.corrected:type_name -> weir.v1.QuotaCorrected
-	0,  // 35: weir.v1.Transfer.op:type_name -> weir.v1.TransferOp
-	43, // 36: weir.v1.QuotaRequest.account:type_name -> weir.v1.QuotaUsage
-	45, // 37: weir.v1.QuotaDecision.record:type_name -> weir.v1.QuotaRecord
-	1,  // 38: weir.v1.CoordinatorService.Follow:input_type -> weir.v1.FollowRequest
-	9,  // 39: weir.v1.CoordinatorService.Report:input_type -> weir.v1.ReportRequest
-	11, // 40: weir.v1.DrainService.Probe:input_type -> weir.v1.ProbeRequest
-	13, // 41: weir.v1.DrainService.AwaitDraining:input_type -> weir.v1.AwaitDrainingRequest
-	15, // 42: weir.v1.DrainService.FlushUsage:input_type -> weir.v1.FlushUsageRequest
-	17, // 43: weir.v1.PeerService.Borrow:input_type -> weir.v1.Loan
-	17, // 44: weir.v1.PeerService.Lend:input_type -> weir.v1.Loan
-	21, // 45: weir.v1.PeerService.Take:input_type -> weir.v1.TakeRequest
-	24, // 46: weir.v1.PeerService.Give:input_type -> weir.v1.GiveRequest
-	26, // 47: weir.v1.RegionService.Batch:input_type -> weir.v1.BatchRequest
-	31, // 48: weir.v1.NeighbourService.TransferLocal:input_type -> weir.v1.Transfer
-	35, // 49: weir.v1.NeighbourService.Forget:input_type -> weir.v1.ForgetRequest
-	3,  // 50: weir.v1.CoordinatorService.Follow:output_type -> weir.v1.FollowResponse
-	10, // 51: weir.v1.CoordinatorService.Report:output_type -> weir.v1.ReportResponse
-	12, // 52: weir.v1.DrainService.Probe:output_type -> weir.v1.ProbeResponse
-	14, // 53: weir.v1.DrainService.AwaitDraining:output_type -> weir.v1.AwaitDrainingResponse
-	16, // 54: weir.v1.DrainService.FlushUsage:output_type -> weir.v1.FlushUsageResponse
-	18, // 55: weir.v1.PeerService.Borrow:output_type -> weir.v1.BorrowResponse
-	19, // 56: weir.v1.PeerService.Lend:output_type -> weir.v1.LendResponse
-	22, // 57: weir.v1.PeerService.Take:output_type -> weir.v1.TakeResponse
-	25, // 58: weir.v1.PeerService.Give:output_type -> weir.v1.GiveResponse
-	27, // 59: weir.v1.RegionService.Batch:output_type -> weir.v1.BatchResponse
-	32, // 60: weir.v1.NeighbourService.TransferLocal:output_type -> weir.v1.Level
-	36, // 61: weir.v1.NeighbourService.Forget:output_type -> weir.v1.ForgetResponse
-	50, // [50:62] is the sub-list for method output_type
-	38, // [38:50] is the sub-list for method input_type
-	38, // [38:38] is the sub-list for extension type_name
-	38, // [38:38] is the sub-list for extension extendee
-	0,  // [0:38] is the sub-list for field type_name
+	5,  // 1: weir.v1.FollowRequest.directory:type_name -> weir.v1.DirectoryPosition
+	43, // 2: weir.v1.FollowRequest.trail_after:type_name -> google.protobuf.Timestamp
+	43, // 3: weir.v1.HistoryPosition.time:type_name -> google.protobuf.Timestamp
+	38, // 4: weir.v1.FollowResponse.shares:type_name -> weir.v1.FollowResponse.SharesEntry
+	9,  // 5: weir.v1.FollowResponse.regions:type_name -> weir.v1.RegionStates
+	2,  // 6: weir.v1.FollowResponse.position:type_name -> weir.v1.HistoryPosition
+	6,  // 7: weir.v1.FollowResponse.directory:type_name -> weir.v1.DirectoryUpdate
+	39, // 8: weir.v1.FollowResponse.generations:type_name -> weir.v1.FollowResponse.GenerationsEntry
+	4,  // 9: weir.v1.FollowResponse.trail:type_name -> weir.v1.TrailStep
+	2,  // 10: weir.v1.TrailStep.position:type_name -> weir.v1.HistoryPosition
+	2,  // 11: weir.v1.DirectoryPosition.history:type_name -> weir.v1.HistoryPosition
+	7,  // 12: weir.v1.DirectoryUpdate.records:type_name -> weir.v1.DirectoryRecord
+	5,  // 13: weir.v1.DirectoryUpdate.position:type_name -> weir.v1.DirectoryPosition
+	40, // 14: weir.v1.DirectoryRecord.attributes:type_name -> weir.v1.DirectoryRecord.AttributesEntry
+	8,  // 15: weir.v1.DirectoryRecord.keys:type_name -> weir.v1.DirectoryKey
+	43, // 16: weir.v1.DirectoryKey.ends:type_name -> google.protobuf.Timestamp
+	41, // 17: weir.v1.RegionStates.states:type_name -> weir.v1.RegionStates.StatesEntry
+	42, // 18: weir.v1.ReportRequest.demand:type_name -> weir.v1.ReportRequest.DemandEntry
+	21, // 19: weir.v1.TakeRequest.entries:type_name -> weir.v1.Entry
+	24, // 20: weir.v1.TakeResponse.results:type_name -> weir.v1.TakeResult
+	21, // 21: weir.v1.GiveRequest.entries:type_name -> weir.v1.Entry
+	29, // 22: weir.v1.BatchRequest.calls:type_name -> weir.v1.RegionCall
+	30, // 23: weir.v1.BatchResponse.results:type_name -> weir.v1.RegionResult
+	22, // 24: weir.v1.RegionCall.take:type_name -> weir.v1.TakeRequest
+	25, // 25: weir.v1.RegionCall.give:type_name -> weir.v1.GiveRequest
+	32, // 26: weir.v1.RegionCall.transfer:type_name -> weir.v1.Transfer
+	21, // 27: weir.v1.RegionCall.free_newest:type_name -> weir.v1.Entry
+	44, // 28: weir.v1.RegionCall.sync_quota:type_name -> weir.v1.QuotaUsage
+	34, // 29: weir.v1.RegionCall.decide_quota:type_name -> weir.v1.QuotaRequest
+	45, // 30: weir.v1.RegionCall.correct_quota:type_name -> weir.v1.QuotaCorrection
+	23, // 31: weir.v1.RegionResult.take:type_name -> weir.v1.TakeResponse
+	26, // 32: weir.v1.RegionResult.give:type_name -> weir.v1.GiveResponse
+	33, // 33: weir.v1.RegionResult.level:type_name -> weir.v1.Level
+	46, // 34: weir.v1.RegionResult.record:type_name -> weir.v1.QuotaRecord
+	35, // 35: weir.v1.RegionResult.decision:type_name -> weir.v1.QuotaDecision
+	31, // 36: weir.v1.RegionResult.failure:type_name -> weir.v1.CallFailure
+	47, // 37: weir.v1.RegionResult.corrected:type_name -> weir.v1.QuotaCorrected
+	0,  // 38: weir.v1.Transfer.op:type_name -> weir.v1.TransferOp
+	44, // 39: weir.v1.QuotaRequest.account:type_name -> weir.v1.QuotaUsage
+	46, // 40: weir.v1.QuotaDecision.record:type_name -> weir.v1.QuotaRecord
+	1,  // 41: weir.v1.CoordinatorService.Follow:input_type -> weir.v1.FollowRequest
+	10, // 42: weir.v1.CoordinatorService.Report:input_type -> weir.v1.ReportRequest
+	12, // 43: weir.v1.DrainService.Probe:input_type -> weir.v1.ProbeRequest
+	14, // 44: weir.v1.DrainService.AwaitDraining:input_type -> weir.v1.AwaitDrainingRequest
+	16, // 45: weir.v1.DrainService.FlushUsage:input_type -> weir.v1.FlushUsageRequest
+	18, // 46: weir.v1.PeerService.Borrow:input_type -> weir.v1.Loan
+	18, // 47: weir.v1.PeerService.Lend:input_type -> weir.v1.Loan
+	22, // 48: weir.v1.PeerService.Take:input_type -> weir.v1.TakeRequest
+	25, // 49: weir.v1.PeerService.Give:input_type -> weir.v1.GiveRequest
+	27, // 50: weir.v1.RegionService.Batch:input_type -> weir.v1.BatchRequest
+	32, // 51: weir.v1.NeighbourService.TransferLocal:input_type -> weir.v1.Transfer
+	36, // 52: weir.v1.NeighbourService.Forget:input_type -> weir.v1.ForgetRequest
+	3,  // 53: weir.v1.CoordinatorService.Follow:output_type -> weir.v1.FollowResponse
+	11, // 54: weir.v1.CoordinatorService.Report:output_type -> weir.v1.ReportResponse
+	13, // 55: weir.v1.DrainService.Probe:output_type -> weir.v1.ProbeResponse
+	15, // 56: weir.v1.DrainService.AwaitDraining:output_type -> weir.v1.AwaitDrainingResponse
+	17, // 57: weir.v1.DrainService.FlushUsage:output_type -> weir.v1.FlushUsageResponse
+	19, // 58: weir.v1.PeerService.Borrow:output_type -> weir.v1.BorrowResponse
+	20, // 59: weir.v1.PeerService.Lend:output_type -> weir.v1.LendResponse
+	23, // 60: weir.v1.PeerService.Take:output_type -> weir.v1.TakeResponse
+	26, // 61: weir.v1.PeerService.Give:output_type -> weir.v1.GiveResponse
+	28, // 62: weir.v1.RegionService.Batch:output_type -> weir.v1.BatchResponse
+	33, // 63: weir.v1.NeighbourService.TransferLocal:output_type -> weir.v1.Level
+	37, // 64: weir.v1.NeighbourService.Forget:output_type -> weir.v1.ForgetResponse
+	53, // [53:65] is the sub-list for method output_type
+	41, // [41:53] is the sub-list for method input_type
+	41, // [41:41] is the sub-list for extension type_name
+	41, // [41:41] is the sub-list for extension extendee
+	0,  // [0:41] is the sub-list for field type_name
 }
 
 func init() { file_weir_v1_node_proto_init() }
@@ -2876,8 +2969,8 @@ func file_weir_v1_node_proto_init() {
 		return
 	}
 	file_weir_v1_record_proto_init()
-	file_weir_v1_node_proto_msgTypes[17].OneofWrappers = []any{}
-	file_weir_v1_node_proto_msgTypes[27].OneofWrappers = []any{
+	file_weir_v1_node_proto_msgTypes[18].OneofWrappers = []any{}
+	file_weir_v1_node_proto_msgTypes[28].OneofWrappers = []any{
 		(*RegionCall_Take)(nil),
 		(*RegionCall_Give)(nil),
 		(*RegionCall_Transfer)(nil),
@@ -2886,7 +2979,7 @@ func file_weir_v1_node_proto_init() {
 		(*RegionCall_DecideQuota)(nil),
 		(*RegionCall_CorrectQuota)(nil),
 	}
-	file_weir_v1_node_proto_msgTypes[28].OneofWrappers = []any{
+	file_weir_v1_node_proto_msgTypes[29].OneofWrappers = []any{
 		(*RegionResult_Take)(nil),
 		(*RegionResult_Give)(nil),
 		(*RegionResult_Level)(nil),
@@ -2902,7 +2995,7 @@ func file_weir_v1_node_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_weir_v1_node_proto_rawDesc), len(file_weir_v1_node_proto_rawDesc)),
 			NumEnums:      1,
-			NumMessages:   41,
+			NumMessages:   42,
 			NumExtensions: 0,
 			NumServices:   5,
 		},

@@ -202,7 +202,9 @@ type ApplyResponse struct {
 	// Changes, a line each: "api-free: capacity 20 -> 30".
 	Changes []string `protobuf:"bytes,2,rep,name=changes,proto3" json:"changes,omitempty"`
 	// Warnings about policies that are valid but probably unintended.
-	Warnings      []string `protobuf:"bytes,3,rep,name=warnings,proto3" json:"warnings,omitempty"`
+	Warnings []string `protobuf:"bytes,3,rep,name=warnings,proto3" json:"warnings,omitempty"`
+	// Refused says that nodes of another installation keep their own policies. A warning gives the remedy.
+	Refused       bool `protobuf:"varint,4,opt,name=refused,proto3" json:"refused,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -256,6 +258,13 @@ func (x *ApplyResponse) GetWarnings() []string {
 		return x.Warnings
 	}
 	return nil
+}
+
+func (x *ApplyResponse) GetRefused() bool {
+	if x != nil {
+		return x.Refused
+	}
+	return false
 }
 
 // RollbackRequest names the revision to return to.
@@ -1542,11 +1551,12 @@ const file_weir_v1_policy_proto_rawDesc = "" +
 	"\x11expected_revision\x18\x05 \x01(\x03H\x00R\x10expectedRevision\x88\x01\x01\x12\x17\n" +
 	"\adry_run\x18\x06 \x01(\bR\x06dryRun\x12\x12\n" +
 	"\x04fill\x18\a \x03(\tR\x04fillB\x14\n" +
-	"\x12_expected_revision\"t\n" +
+	"\x12_expected_revision\"\x8e\x01\n" +
 	"\rApplyResponse\x12-\n" +
 	"\brevision\x18\x01 \x01(\v2\x11.weir.v1.RevisionR\brevision\x12\x18\n" +
 	"\achanges\x18\x02 \x03(\tR\achanges\x12\x1a\n" +
-	"\bwarnings\x18\x03 \x03(\tR\bwarnings\"\xbc\x01\n" +
+	"\bwarnings\x18\x03 \x03(\tR\bwarnings\x12\x18\n" +
+	"\arefused\x18\x04 \x01(\bR\arefused\"\xbc\x01\n" +
 	"\x0fRollbackRequest\x12\x1a\n" +
 	"\brevision\x18\x01 \x01(\x03R\brevision\x12\x18\n" +
 	"\amessage\x18\x02 \x01(\tR\amessage\x12\x17\n" +

@@ -65,7 +65,11 @@ type DescribeCopyResponse struct {
 	// Change is the position of its last change of a customer.
 	Change int64 `protobuf:"varint,2,opt,name=change,proto3" json:"change,omitempty"`
 	// Blocks that were in force, as a JSON array.
-	Blocks        []byte `protobuf:"bytes,3,opt,name=blocks,proto3" json:"blocks,omitempty"`
+	Blocks []byte `protobuf:"bytes,3,opt,name=blocks,proto3" json:"blocks,omitempty"`
+	// Trail steps counts the changes that the node has kept since. It is not in the file.
+	TrailSteps int64 `protobuf:"varint,4,opt,name=trail_steps,json=trailSteps,proto3" json:"trail_steps,omitempty"`
+	// Trail full says that the node keeps no further ones. It is not in the file.
+	TrailFull     bool `protobuf:"varint,5,opt,name=trail_full,json=trailFull,proto3" json:"trail_full,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -119,6 +123,20 @@ func (x *DescribeCopyResponse) GetBlocks() []byte {
 		return x.Blocks
 	}
 	return nil
+}
+
+func (x *DescribeCopyResponse) GetTrailSteps() int64 {
+	if x != nil {
+		return x.TrailSteps
+	}
+	return 0
+}
+
+func (x *DescribeCopyResponse) GetTrailFull() bool {
+	if x != nil {
+		return x.TrailFull
+	}
+	return false
 }
 
 // ReadCopyRequest is empty.
@@ -204,22 +222,113 @@ func (x *ReadCopyResponse) GetRecords() []*v1.DirectoryRecord {
 	return nil
 }
 
+// ReadTrailRequest is empty.
+type ReadTrailRequest struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ReadTrailRequest) Reset() {
+	*x = ReadTrailRequest{}
+	mi := &file_weir_internal_v1_copy_proto_msgTypes[4]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ReadTrailRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ReadTrailRequest) ProtoMessage() {}
+
+func (x *ReadTrailRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_weir_internal_v1_copy_proto_msgTypes[4]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ReadTrailRequest.ProtoReflect.Descriptor instead.
+func (*ReadTrailRequest) Descriptor() ([]byte, []int) {
+	return file_weir_internal_v1_copy_proto_rawDescGZIP(), []int{4}
+}
+
+// ReadTrailResponse is the next step.
+type ReadTrailResponse struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// Step as the node received it.
+	Step          *v1.TrailStep `protobuf:"bytes,1,opt,name=step,proto3" json:"step,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ReadTrailResponse) Reset() {
+	*x = ReadTrailResponse{}
+	mi := &file_weir_internal_v1_copy_proto_msgTypes[5]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ReadTrailResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ReadTrailResponse) ProtoMessage() {}
+
+func (x *ReadTrailResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_weir_internal_v1_copy_proto_msgTypes[5]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ReadTrailResponse.ProtoReflect.Descriptor instead.
+func (*ReadTrailResponse) Descriptor() ([]byte, []int) {
+	return file_weir_internal_v1_copy_proto_rawDescGZIP(), []int{5}
+}
+
+func (x *ReadTrailResponse) GetStep() *v1.TrailStep {
+	if x != nil {
+		return x.Step
+	}
+	return nil
+}
+
 var File_weir_internal_v1_copy_proto protoreflect.FileDescriptor
 
 const file_weir_internal_v1_copy_proto_rawDesc = "" +
 	"\n" +
 	"\x1bweir/internal/v1/copy.proto\x12\x10weir.internal.v1\x1a\x12weir/v1/node.proto\"\x15\n" +
-	"\x13DescribeCopyRequest\"|\n" +
+	"\x13DescribeCopyRequest\"\xbc\x01\n" +
 	"\x14DescribeCopyResponse\x124\n" +
 	"\bposition\x18\x01 \x01(\v2\x18.weir.v1.HistoryPositionR\bposition\x12\x16\n" +
 	"\x06change\x18\x02 \x01(\x03R\x06change\x12\x16\n" +
-	"\x06blocks\x18\x03 \x01(\fR\x06blocks\"\x11\n" +
+	"\x06blocks\x18\x03 \x01(\fR\x06blocks\x12\x1f\n" +
+	"\vtrail_steps\x18\x04 \x01(\x03R\n" +
+	"trailSteps\x12\x1d\n" +
+	"\n" +
+	"trail_full\x18\x05 \x01(\bR\ttrailFull\"\x11\n" +
 	"\x0fReadCopyRequest\"F\n" +
 	"\x10ReadCopyResponse\x122\n" +
-	"\arecords\x18\x01 \x03(\v2\x18.weir.v1.DirectoryRecordR\arecords2\xc1\x01\n" +
+	"\arecords\x18\x01 \x03(\v2\x18.weir.v1.DirectoryRecordR\arecords\"\x12\n" +
+	"\x10ReadTrailRequest\";\n" +
+	"\x11ReadTrailResponse\x12&\n" +
+	"\x04step\x18\x01 \x01(\v2\x12.weir.v1.TrailStepR\x04step2\x99\x02\n" +
 	"\vCopyService\x12]\n" +
 	"\fDescribeCopy\x12%.weir.internal.v1.DescribeCopyRequest\x1a&.weir.internal.v1.DescribeCopyResponse\x12S\n" +
-	"\bReadCopy\x12!.weir.internal.v1.ReadCopyRequest\x1a\".weir.internal.v1.ReadCopyResponse0\x01B0Z.github.com/weirhq/weir/internal/gen/internalv1b\x06proto3"
+	"\bReadCopy\x12!.weir.internal.v1.ReadCopyRequest\x1a\".weir.internal.v1.ReadCopyResponse0\x01\x12V\n" +
+	"\tReadTrail\x12\".weir.internal.v1.ReadTrailRequest\x1a#.weir.internal.v1.ReadTrailResponse0\x01B0Z.github.com/weirhq/weir/internal/gen/internalv1b\x06proto3"
 
 var (
 	file_weir_internal_v1_copy_proto_rawDescOnce sync.Once
@@ -233,27 +342,33 @@ func file_weir_internal_v1_copy_proto_rawDescGZIP() []byte {
 	return file_weir_internal_v1_copy_proto_rawDescData
 }
 
-var file_weir_internal_v1_copy_proto_msgTypes = make([]protoimpl.MessageInfo, 4)
+var file_weir_internal_v1_copy_proto_msgTypes = make([]protoimpl.MessageInfo, 6)
 var file_weir_internal_v1_copy_proto_goTypes = []any{
 	(*DescribeCopyRequest)(nil),  // 0: weir.internal.v1.DescribeCopyRequest
 	(*DescribeCopyResponse)(nil), // 1: weir.internal.v1.DescribeCopyResponse
 	(*ReadCopyRequest)(nil),      // 2: weir.internal.v1.ReadCopyRequest
 	(*ReadCopyResponse)(nil),     // 3: weir.internal.v1.ReadCopyResponse
-	(*v1.HistoryPosition)(nil),   // 4: weir.v1.HistoryPosition
-	(*v1.DirectoryRecord)(nil),   // 5: weir.v1.DirectoryRecord
+	(*ReadTrailRequest)(nil),     // 4: weir.internal.v1.ReadTrailRequest
+	(*ReadTrailResponse)(nil),    // 5: weir.internal.v1.ReadTrailResponse
+	(*v1.HistoryPosition)(nil),   // 6: weir.v1.HistoryPosition
+	(*v1.DirectoryRecord)(nil),   // 7: weir.v1.DirectoryRecord
+	(*v1.TrailStep)(nil),         // 8: weir.v1.TrailStep
 }
 var file_weir_internal_v1_copy_proto_depIdxs = []int32{
-	4, // 0: weir.internal.v1.DescribeCopyResponse.position:type_name -> weir.v1.HistoryPosition
-	5, // 1: weir.internal.v1.ReadCopyResponse.records:type_name -> weir.v1.DirectoryRecord
-	0, // 2: weir.internal.v1.CopyService.DescribeCopy:input_type -> weir.internal.v1.DescribeCopyRequest
-	2, // 3: weir.internal.v1.CopyService.ReadCopy:input_type -> weir.internal.v1.ReadCopyRequest
-	1, // 4: weir.internal.v1.CopyService.DescribeCopy:output_type -> weir.internal.v1.DescribeCopyResponse
-	3, // 5: weir.internal.v1.CopyService.ReadCopy:output_type -> weir.internal.v1.ReadCopyResponse
-	4, // [4:6] is the sub-list for method output_type
-	2, // [2:4] is the sub-list for method input_type
-	2, // [2:2] is the sub-list for extension type_name
-	2, // [2:2] is the sub-list for extension extendee
-	0, // [0:2] is the sub-list for field type_name
+	6, // 0: weir.internal.v1.DescribeCopyResponse.position:type_name -> weir.v1.HistoryPosition
+	7, // 1: weir.internal.v1.ReadCopyResponse.records:type_name -> weir.v1.DirectoryRecord
+	8, // 2: weir.internal.v1.ReadTrailResponse.step:type_name -> weir.v1.TrailStep
+	0, // 3: weir.internal.v1.CopyService.DescribeCopy:input_type -> weir.internal.v1.DescribeCopyRequest
+	2, // 4: weir.internal.v1.CopyService.ReadCopy:input_type -> weir.internal.v1.ReadCopyRequest
+	4, // 5: weir.internal.v1.CopyService.ReadTrail:input_type -> weir.internal.v1.ReadTrailRequest
+	1, // 6: weir.internal.v1.CopyService.DescribeCopy:output_type -> weir.internal.v1.DescribeCopyResponse
+	3, // 7: weir.internal.v1.CopyService.ReadCopy:output_type -> weir.internal.v1.ReadCopyResponse
+	5, // 8: weir.internal.v1.CopyService.ReadTrail:output_type -> weir.internal.v1.ReadTrailResponse
+	6, // [6:9] is the sub-list for method output_type
+	3, // [3:6] is the sub-list for method input_type
+	3, // [3:3] is the sub-list for extension type_name
+	3, // [3:3] is the sub-list for extension extendee
+	0, // [0:3] is the sub-list for field type_name
 }
 
 func init() { file_weir_internal_v1_copy_proto_init() }
@@ -267,7 +382,7 @@ func file_weir_internal_v1_copy_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_weir_internal_v1_copy_proto_rawDesc), len(file_weir_internal_v1_copy_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   4,
+			NumMessages:   6,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

@@ -27,6 +27,7 @@ const keptSuffix = ".before-restore"
 type keptCopy struct {
 	journal atomic.Pointer[[]byte] // nil without a copy
 	unsaved atomic.Bool
+	trail   trail
 }
 
 var errNoCopy = fmt.Errorf("%w: the node keeps no copy from before a restore", quota.ErrNotFound)
@@ -53,8 +54,16 @@ func (f *Follower) takeCopyOrder(m *weirv1.FollowResponse) error {
 	default:
 		return nil
 	}
+	f.kept.trail.clear()
 	f.kept.unsaved.Store(true)
 	return nil
+}
+
+func (f *Follower) takeTrail(steps []*weirv1.TrailStep) {
+	if len(steps) > 0 && f.kept.bytes() != nil {
+		f.kept.trail.add(steps...)
+		f.changed.Store(true)
+	}
 }
 
 func (f *Follower) makeCopy() ([]byte, error) {
@@ -72,8 +81,12 @@ func (f *Follower) makeCopy() ([]byte, error) {
 	return journal.Bytes(), err
 }
 
-// saveCopy brings the copy's file up to date. Calls must not overlap.
-func (f *Follower) saveCopy() (err error) {
+// saveCopy brings the copy's files up to date. Calls must not overlap.
+func (f *Follower) saveCopy() error {
+	return errors.Join(f.saveKept(), f.kept.trail.save(f.Snapshot+trailSuffix))
+}
+
+func (f *Follower) saveKept() (err error) {
 	if !f.kept.unsaved.Swap(false) {
 		return nil
 	}
@@ -105,6 +118,12 @@ func (f *Follower) loadCopy() {
 	} else if !errors.Is(err, os.ErrNotExist) {
 		f.health.noteDamage(f.Snapshot+keptSuffix, err)
 	}
+	if err := f.kept.trail.load(f.Snapshot + trailSuffix); err != nil {
+		f.health.noteDamage(f.Snapshot+trailSuffix, err)
+	}
+	if f.kept.bytes() == nil { // an older release has dropped the copy
+		f.kept.trail.clear()
+	}
 }
 
 // readCopy passes on the pages of customers, and fails unless they are complete.
@@ -130,12 +149,19 @@ func readCopy(journal []byte, each func(*weirv1.DirectoryUpdate) error) error {
 
 // DescribeCopy returns all of the kept copy but its customers.
 func (f *Follower) DescribeCopy(context.Context, *internalv1.DescribeCopyRequest) (*internalv1.DescribeCopyResponse, error) {
-	journal := f.kept.bytes()
+	return f.kept.describe()
+}
+
+func (k *keptCopy) describe() (*internalv1.DescribeCopyResponse, error) {
+	journal := k.bytes()
 	if journal == nil {
 		return nil, errNoCopy
 	}
 	head := &internalv1.DescribeCopyResponse{}
-	return head, proto.Unmarshal(firstEntry(journal), head)
+	err := proto.Unmarshal(firstEntry(journal), head)
+	steps, full := k.trail.all()
+	head.TrailSteps, head.TrailFull = int64(len(steps)), full
+	return head, err
 }
 
 // ReadCopy sends the customers of the kept copy.

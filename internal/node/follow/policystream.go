@@ -15,7 +15,7 @@ func (f *Follower) readPolicyStream(ctx context.Context, url string, heard func(
 	defer cancel()
 	c := weirv1connect.NewCoordinatorServiceClient(f.Client, url)
 	stream, err := c.Follow(wire.AnnounceFeatures(ctx), &weirv1.FollowRequest{
-		Region: f.Region, Position: f.position.Load(), Directory: f.customers.resumeAt(), HasCopy: f.kept.bytes() != nil,
+		Region: f.Region, Position: f.position.Load(), Directory: f.customers.resumeAt(), HasCopy: f.kept.bytes() != nil, TrailAfter: f.trailAfter(),
 	})
 	if err != nil {
 		return err
@@ -56,6 +56,7 @@ func (f *Follower) take(m *weirv1.FollowResponse, first bool) error {
 	if err := f.takeCopyOrder(m); err != nil {
 		return err
 	}
+	f.takeTrail(m.GetTrail())
 	if m.GetPosition() != nil {
 		f.position.Store(m.GetPosition())
 		f.changed.Store(true)

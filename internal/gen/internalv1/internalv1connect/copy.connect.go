@@ -38,6 +38,8 @@ const (
 	CopyServiceDescribeCopyProcedure = "/weir.internal.v1.CopyService/DescribeCopy"
 	// CopyServiceReadCopyProcedure is the fully-qualified name of the CopyService's ReadCopy RPC.
 	CopyServiceReadCopyProcedure = "/weir.internal.v1.CopyService/ReadCopy"
+	// CopyServiceReadTrailProcedure is the fully-qualified name of the CopyService's ReadTrail RPC.
+	CopyServiceReadTrailProcedure = "/weir.internal.v1.CopyService/ReadTrail"
 )
 
 // CopyServiceClient is a client for the weir.internal.v1.CopyService service.
@@ -46,6 +48,8 @@ type CopyServiceClient interface {
 	DescribeCopy(context.Context, *internalv1.DescribeCopyRequest) (*internalv1.DescribeCopyResponse, error)
 	// ReadCopy streams the customers as a whole load.
 	ReadCopy(context.Context, *internalv1.ReadCopyRequest) (*connect.ServerStreamForClient[internalv1.ReadCopyResponse], error)
+	// ReadTrail streams the changes that the node has heard of since it made the copy.
+	ReadTrail(context.Context, *internalv1.ReadTrailRequest) (*connect.ServerStreamForClient[internalv1.ReadTrailResponse], error)
 }
 
 // NewCopyServiceClient constructs a client for the weir.internal.v1.CopyService service. By
@@ -71,6 +75,12 @@ func NewCopyServiceClient(httpClient connect.HTTPClient, baseURL string, opts ..
 			connect.WithSchema(copyServiceMethods.ByName("ReadCopy")),
 			connect.WithClientOptions(opts...),
 		),
+		readTrail: connect.NewClient[internalv1.ReadTrailRequest, internalv1.ReadTrailResponse](
+			httpClient,
+			baseURL+CopyServiceReadTrailProcedure,
+			connect.WithSchema(copyServiceMethods.ByName("ReadTrail")),
+			connect.WithClientOptions(opts...),
+		),
 	}
 }
 
@@ -78,6 +88,7 @@ func NewCopyServiceClient(httpClient connect.HTTPClient, baseURL string, opts ..
 type copyServiceClient struct {
 	describeCopy *connect.Client[internalv1.DescribeCopyRequest, internalv1.DescribeCopyResponse]
 	readCopy     *connect.Client[internalv1.ReadCopyRequest, internalv1.ReadCopyResponse]
+	readTrail    *connect.Client[internalv1.ReadTrailRequest, internalv1.ReadTrailResponse]
 }
 
 // DescribeCopy calls weir.internal.v1.CopyService.DescribeCopy.
@@ -94,12 +105,19 @@ func (c *copyServiceClient) ReadCopy(ctx context.Context, req *internalv1.ReadCo
 	return c.readCopy.CallServerStream(ctx, connect.NewRequest(req))
 }
 
+// ReadTrail calls weir.internal.v1.CopyService.ReadTrail.
+func (c *copyServiceClient) ReadTrail(ctx context.Context, req *internalv1.ReadTrailRequest) (*connect.ServerStreamForClient[internalv1.ReadTrailResponse], error) {
+	return c.readTrail.CallServerStream(ctx, connect.NewRequest(req))
+}
+
 // CopyServiceHandler is an implementation of the weir.internal.v1.CopyService service.
 type CopyServiceHandler interface {
 	// DescribeCopy returns all of the copy but its customers.
 	DescribeCopy(context.Context, *internalv1.DescribeCopyRequest) (*internalv1.DescribeCopyResponse, error)
 	// ReadCopy streams the customers as a whole load.
 	ReadCopy(context.Context, *internalv1.ReadCopyRequest, *connect.ServerStream[internalv1.ReadCopyResponse]) error
+	// ReadTrail streams the changes that the node has heard of since it made the copy.
+	ReadTrail(context.Context, *internalv1.ReadTrailRequest, *connect.ServerStream[internalv1.ReadTrailResponse]) error
 }
 
 // NewCopyServiceHandler builds an HTTP handler from the service implementation. It returns the path
@@ -121,12 +139,20 @@ func NewCopyServiceHandler(svc CopyServiceHandler, opts ...connect.HandlerOption
 		connect.WithSchema(copyServiceMethods.ByName("ReadCopy")),
 		connect.WithHandlerOptions(opts...),
 	)
+	copyServiceReadTrailHandler := connect.NewServerStreamHandlerSimple(
+		CopyServiceReadTrailProcedure,
+		svc.ReadTrail,
+		connect.WithSchema(copyServiceMethods.ByName("ReadTrail")),
+		connect.WithHandlerOptions(opts...),
+	)
 	return "/weir.internal.v1.CopyService/", http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		switch r.URL.Path {
 		case CopyServiceDescribeCopyProcedure:
 			copyServiceDescribeCopyHandler.ServeHTTP(w, r)
 		case CopyServiceReadCopyProcedure:
 			copyServiceReadCopyHandler.ServeHTTP(w, r)
+		case CopyServiceReadTrailProcedure:
+			copyServiceReadTrailHandler.ServeHTTP(w, r)
 		default:
 			http.NotFound(w, r)
 		}
@@ -142,4 +168,8 @@ func (UnimplementedCopyServiceHandler) DescribeCopy(context.Context, *internalv1
 
 func (UnimplementedCopyServiceHandler) ReadCopy(context.Context, *internalv1.ReadCopyRequest, *connect.ServerStream[internalv1.ReadCopyResponse]) error {
 	return connect.NewError(connect.CodeUnimplemented, errors.New("weir.internal.v1.CopyService.ReadCopy is not implemented"))
+}
+
+func (UnimplementedCopyServiceHandler) ReadTrail(context.Context, *internalv1.ReadTrailRequest, *connect.ServerStream[internalv1.ReadTrailResponse]) error {
+	return connect.NewError(connect.CodeUnimplemented, errors.New("weir.internal.v1.CopyService.ReadTrail is not implemented"))
 }
