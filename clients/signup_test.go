@@ -103,7 +103,7 @@ func TestInteropSignUp(t *testing.T) {
 	}
 }
 
-// testAccess shows that a block closes the API but not the account, and that a revoked key closes both.
+// testAccess shows that a block closes the API but not the account, and that a revoked or missing key closes both.
 func (s shop) testAccess(t *testing.T, address, customer string) {
 	t.Helper()
 	key := strings.Trim(run(t, exec.CommandContext(t.Context(), "curl", "-s", "-X", "POST", address+"/signup/"+customer)), `"`)
@@ -121,6 +121,9 @@ func (s shop) testAccess(t *testing.T, address, customer string) {
 	run(t, s.cluster.Command(t.Context(), "unblock", "customer="+customer))
 	awaitAPI("200")
 	assert.Equal(t, "204", status("DELETE", "/account/key"))
-	awaitAPI("429")
+	awaitAPI("401")
+	assert.Equal(t, "401", status("GET", "/account"))
+	key = "" // curl omits an empty header
+	assert.Equal(t, "401", status("GET", "/api/reports"))
 	assert.Equal(t, "401", status("GET", "/account"))
 }

@@ -93,3 +93,8 @@ func (m *Manager) Grant(ctx context.Context, r *weirv1.GrantRequest) (*weirv1.Gr
 func (m *Manager) GetBalance(ctx context.Context, r *weirv1.GetBalanceRequest) (*weirv1.GetBalanceResponse, error) {
 	return m.app.GetBalance(ctx, r)
 }
+
+// GetUsage returns a page of a customer's periods on a meter, newest first, as the nodes last reported them.
+func (m *Manager) GetUsage(ctx context.Context, r *weirv1.GetUsageRequest) (*weirv1.GetUsageResponse, error) {
+	return m.usage.GetUsage(ctx, r)
+}

@@ -110,17 +110,26 @@ func keyDigest(key string) (string, error) {
 
 func (c *cli) addCustomerKey() *cobra.Command {
 	var key, message string
+	var keepEnd bool
 	cmd := c.ask("add ID --api-key KEY", "Give a customer an API key, or cancel its removal", coordinatorURL, cobra.ExactArgs(1), func(ctx context.Context, c *call, args []string) error {
 		digest, err := keyDigest(key)
 		if err != nil {
 			return err
 		}
-		a, err := c.customers().AddCustomerKey(ctx, &weirv1.AddCustomerKeyRequest{Id: args[0], ApiKey: digest, Message: message})
+		a, err := c.customers().AddCustomerKey(ctx, &weirv1.AddCustomerKeyRequest{Id: args[0], ApiKey: digest, KeepEnd: keepEnd, Message: message})
 		if err != nil {
 			return err
 		}
-		return c.print(a, []string{"key " + a.GetKey().GetDigest() + " belongs to " + args[0]})
+		c.printWarnings(a.GetWarnings())
+		text := "key " + a.GetKey().GetDigest() + " belongs to " + args[0]
+		if ends := a.GetKey().GetEnds(); ends != nil {
+			text += " until " + when(ends)
+		} else if keepEnd {
+			text += ", and never ends"
+		}
+		return c.print(a, []string{text})
 	})
+	cmd.Flags().BoolVar(&keepEnd, "keep-end", false, "end the key with the last of the customer's other keys")
 	cmd.Flags().StringVar(&key, "api-key", "", customerKeyHelp)
 	cmd.Flags().StringVarP(&message, "message", "m", "", reasonHelp)
 	return cmd

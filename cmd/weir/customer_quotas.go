@@ -15,6 +15,8 @@ import (
 type customerQuotas struct {
 	id     string
 	quotas []*weirv1.CustomerPolicy
+	// used are the meters with usage, also of earlier plans.
+	used []string
 	// arguments name the customer to each of them.
 	arguments []string
 }
@@ -42,7 +44,7 @@ func (c *call) quotasOf(ctx context.Context, key *customerKey, args []string, pr
 	case err != nil:
 		return nil, err
 	}
-	q := &customerQuotas{id: a.GetCustomer().GetId(), arguments: args}
+	q := &customerQuotas{id: a.GetCustomer().GetId(), used: a.GetUsedMeters(), arguments: args}
 	if notQuota != nil && args[0] == q.id {
 		q.arguments = append([]string{directory.CustomerAttribute + "=" + q.id}, args[1:]...)
 	}
@@ -50,9 +52,6 @@ func (c *call) quotasOf(ctx context.Context, key *customerKey, args []string, pr
 		if p.GetMeter() != "" {
 			q.quotas = append(q.quotas, p)
 		}
-	}
-	if len(q.quotas) == 0 {
-		return nil, fmt.Errorf("no quota is known to apply to customer %q; see weir customer show, or put the policy or meter first", q.id)
 	}
 	return q, nil
 }
@@ -63,13 +62,17 @@ func (q *customerQuotas) only() (string, error) {
 	for _, p := range q.quotas {
 		ids = append(ids, p.GetId())
 	}
+	if len(ids) == 0 {
+		return "", fmt.Errorf("no quota is known to apply to customer %q; see weir customer show, or put the policy or meter first", q.id)
+	}
 	if len(ids) > 1 {
 		return "", exitError{misuse, fmt.Errorf("customer %q has the quotas %s; put one of them first", q.id, strings.Join(ids, ", "))}
 	}
 	return ids[0], nil
 }
 
-func (q *customerQuotas) meters() (meters []string) {
+func (q *customerQuotas) meters() []string {
+	meters := slices.Clone(q.used)
 	for _, p := range q.quotas {
 		meters = append(meters, p.GetMeter())
 	}

@@ -43,6 +43,10 @@ func (c *cli) usageShow() *cobra.Command {
 		if (len(args) > 1 || q != nil) && marked(cmd.Flag("customer"), setByEnvironment) {
 			r.Customer = nil
 		}
+		if q != nil && len(q.meters()) == 0 {
+			fmt.Fprintf(c.err, "note: no quota or usage of customer %q is known; put a meter first to ask for that one\n", q.id)
+			return c.print(&weirv1.GetUsageResponse{}, usageRows(r, nil)...)
+		}
 		if q != nil && len(q.meters()) > 1 {
 			return c.showMeters(ctx, key, r, q)
 		} else if q != nil {
@@ -57,7 +61,7 @@ func (c *cli) usageShow() *cobra.Command {
 	cmd.Long = `Show one customer's usage by period and region.
 
 CUSTOMER is an id, NAME=VALUE for each part of the meter's key, or --api-key.
-Without METER, it shows the meters of all quotas that apply to a customer of the directory.`
+Without METER, it shows all meters that apply to a customer of the directory, or that they have used.`
 	cmd.Example = "  weir usage show acme\n  weir usage show api-calls customer=acme"
 	key.register(cmd)
 	cmd.Flags().StringArrayVar(&r.Customer, "customer", nil, "key value as reports show it, in place of NAME=VALUE; repeat for each part of the key")

@@ -141,6 +141,7 @@ func (b *browser) tourTheDirectory() {
 	b.fill("[name=q]", key)
 	b.follow(".search button")
 	assert.Equal(b.t, "newcomer", b.text("h1"))
+	b.revokeKeys("sha256:" + headers.HashAPIKey(key))
 	b.open("customers")
 	b.follow("#customers a[href$=bakery]")
 	assert.Contains(b.t, b.text("#denials"), "400")
@@ -157,6 +158,27 @@ func (b *browser) tourTheDirectory() {
 	assert.Contains(b.t, b.text("#profile dl"), "growth")
 	b.open("usage-export")
 	b.inspect("usage-export")
+}
+
+// revokeKeys starts on the page of a customer with one key.
+func (b *browser) revokeKeys(first string) {
+	const form, keys = "[data-form=revoke-key] ", "[data-form=revoke-key] [name=key] option"
+	b.click(form + "summary")
+	b.fill(form+"[name=after]", "1d")
+	b.follow(form + "button")
+	b.click("[data-form=add-key] summary")
+	b.fill("[data-form=add-key] [name=apiKey]", "second-key")
+	b.click("[name=keepEnd]")
+	b.follow("[data-form=add-key] button")
+	assert.Equal(b.t, 1, b.count("[name=keepEnd]"), "all keys still end")
+
+	b.click(form + "summary")
+	b.click(form + "button")
+	assert.Equal(b.t, 1, b.count(form+"[name=key]:user-invalid"), "with several keys, the browser asks for one and sends nothing")
+	assert.Zero(b.t, b.count("[data-live] "+form), "no live update resets the choice")
+	b.fill(form+"[name=key]", first)
+	b.follow(form + "button")
+	assert.Equal(b.t, "sha256:"+headers.HashAPIKey("second-key"), b.text(keys))
 }
 
 // inspect checks that a page fits a phone and labels its fields, and saves pictures of it on request.

@@ -70,6 +70,8 @@ func TestAnAppManagesItsCustomers(t *testing.T) {
 	t.Run("a rotation ends old keys", s.rotates)
 	t.Run("the console offers what the role may do", s.limitsTheConsole)
 	t.Run("the balance follows usage, plan, top-ups and blocks", s.showsBalance)
+	t.Run("a new key can keep the end of the old one", s.keepsAnEnd)
+	t.Run("a deletion removes no override", s.keepsOverrides)
 }
 
 func onPlan(id, plan string) *weirv1.CustomerEdit {
@@ -155,6 +157,41 @@ func (s shop) rotates(t *testing.T) {
 	assert.Equal(t, map[string]time.Time{keyhash.Digest(last): {}}, ends)
 }
 
+func (s shop) keepsAnEnd(t *testing.T) {
+	ending, err := s.RemoveCustomerKey(t.Context(), &weirv1.RemoveCustomerKeyRequest{Id: "trial", ApiKey: s.signUp(t, "trial", "free"), AfterMs: time.Hour.Milliseconds()})
+	require.NoError(t, err)
+	end := ending.GetKey().GetEnds().AsTime()
+	for range 2 { // a retry changes nothing
+		kept, err := s.RotateCustomerKey(t.Context(), &weirv1.RotateCustomerKeyRequest{Id: "trial", ApiKey: "second", KeepEnd: true})
+		require.NoError(t, err)
+		assert.Equal(t, end, kept.GetCustomer().GetKeys()[0].GetEnds().AsTime())
+		assert.Empty(t, kept.GetWarnings())
+	}
+	endless, err := s.RotateCustomerKey(t.Context(), &weirv1.RotateCustomerKeyRequest{Id: "trial"})
+	require.NoError(t, err)
+	assert.Nil(t, endless.GetCustomer().GetKeys()[0].GetEnds())
+	assert.Contains(t, strings.Join(endless.GetWarnings(), ""), "was to end at "+end.Format(time.RFC3339))
+}
+
+func (s shop) keepsOverrides(t *testing.T) {
+	numbers, err := structpb.NewStruct(map[string]any{"capacity": 1, "refillPerDay": 1})
+	require.NoError(t, err)
+	for policy, key := range map[string]string{"per-key": "throttled", "burst": "decoy"} {
+		_, err := weirv1connect.NewPolicyServiceClient(s.as(t, "admin"), s.coordinator).
+			SetOverride(t.Context(), &weirv1.SetOverrideRequest{Override: &weirv1.Override{Policy: policy, Key: []string{key}, Numbers: numbers}})
+		require.NoError(t, err)
+	}
+	deleteAs := func(role string) *weirv1.DeleteCustomerResponse {
+		_, err := s.CreateCustomer(t.Context(), &weirv1.CreateCustomerRequest{Customer: onPlan("decoy", "pro"), ApiKey: "throttled"})
+		require.NoError(t, err)
+		deleted, err := weirv1connect.NewCustomerServiceClient(s.as(t, role), s.coordinator).DeleteCustomer(t.Context(), &weirv1.DeleteCustomerRequest{Id: "decoy"})
+		require.NoError(t, err)
+		return deleted
+	}
+	assert.Contains(t, strings.Join(deleteAs("manager").GetRemains(), ""), "overrides of policy per-key")
+	assert.EqualValues(t, 2, deleteAs("editor").GetOverrides(), "both were still there")
+}
+
 func (s shop) limitsTheConsole(t *testing.T) {
 	s.signUp(t, "helped", "free")
 	v := signedIn(t, s.client(t, ""), s.coordinator, s.tokens["manager"])
@@ -234,6 +271,7 @@ func (s shop) showsBalance(t *testing.T) {
 	ofKey := expect(own, append(topped, "per-key 2000+0-0=2000")...)
 	assert.True(t, ofKey.GetBlocked())
 	assert.Nil(t, ofKey.GetBlockedUntil())
+	assert.Equal(t, "calls", expect(map[string]string{"apiKey": keyhash.Digest(key)}, figures(ofKey)...).GetLimits()[0].GetMeter())
 	block(&weirv1.SetBlockRequest{Attribute: "customer", Value: "acme", Duration: durationpb.New(time.Hour), Message: "unpaid"})
 	blocked := expect(nil, topped...)
 	assert.True(t, blocked.GetBlocked())
@@ -259,6 +297,10 @@ func (s shop) showsBalance(t *testing.T) {
 		assert.Equal(c, "free", billed.GetEntries()[0].GetPolicy(), "only a check changes the plan on the bill")
 		assert.EqualValues(c, 30, billed.GetEntries()[0].GetUsed())
 	})
+
+	periods, err := s.GetUsage(ctx, &weirv1.GetUsageRequest{Meter: "calls", Customer: []string{"acme"}})
+	require.NoError(t, err)
+	assert.EqualValues(t, 30, periods.GetEntries()[0].GetUsed())
 
 	for want, r := range map[string]*weirv1.GetBalanceRequest{
 		`there is no customer "acmee"`: {Id: "acmee"},

@@ -31,13 +31,16 @@ func (c *Console) addKey(ctx context.Context, w http.ResponseWriter, r *request)
 	given := strings.TrimSpace(r.PostForm.Get("apiKey"))
 	key := cmp.Or(given, directory.NewKey())
 	customer, err := c.submittedCustomer(ctx, r)
+	var added *weirv1.AddCustomerKeyResponse
 	if err == nil {
-		_, err = c.Customers.AddCustomerKey(ctx, &weirv1.AddCustomerKeyRequest{Id: customer.ID, ApiKey: key, Message: r.PostForm.Get("message")})
+		added, err = c.Customers.AddCustomerKey(ctx, &weirv1.AddCustomerKeyRequest{
+			Id: customer.ID, ApiKey: key, KeepEnd: r.PostForm.Has("keepEnd"), Message: r.PostForm.Get("message"),
+		})
 	}
 	if err != nil || given != "" {
 		return c.concludeOnCustomer(ctx, w, r, "add-key", err)
 	}
-	c.renderNewKey(w, r, newKeyView{ID: customer.ID, Key: key})
+	c.renderNewKey(w, r, newKeyView{ID: customer.ID, Key: key, Warnings: added.GetWarnings()})
 	return nil
 }
 
@@ -75,4 +78,14 @@ func (c *Console) endKey(ctx context.Context, r *request) (*weirv1.RemoveCustome
 // KeyEnds lists the choices for the end of a key.
 func (*profile) KeyEnds() []choice {
 	return []choice{{"Now", "0s"}, {"In 1 hour", "1h"}, {"In 1 day", "1d"}, {"In 1 week", "1w"}, {"In 30 days", "30d"}}
+}
+
+// AllKeysEnd reports whether a new key would outlast the customer's access.
+func (p *profile) AllKeysEnd() bool {
+	for _, k := range p.Keys {
+		if k.Ends.IsZero() {
+			return false
+		}
+	}
+	return len(p.Keys) > 0
 }

@@ -103,7 +103,7 @@ func New(c Config) *Stores {
 		Ledger:       ledger,
 		Customers:    directory,
 		Blocks:       blockEditor,
-		Balances:     &balance.Reader{Customers: directory, Blocks: blockEditor, Fleet: members},
+		Balances:     &balance.Reader{Customers: directory, Blocks: blockEditor, Fleet: members, Names: names},
 		Denials:      denials.History{Store: rows.Denials, Customers: directory},
 		Names:        names,
 		Topology:     &regions.Topology{Store: store, Shares: rows.Shares, Fleet: members},

@@ -22,6 +22,8 @@ export interface Customer {
 /** The state of one limit. `limit` and `remaining` are undefined for an unlimited quota. */
 export interface LimitBalance {
   policy: string;
+  /** That of a quota. It stays the same when the plan changes. */
+  meter?: string;
   algorithm: string;
   unit?: string;
   limit?: number;
@@ -60,6 +62,33 @@ export interface Grant {
   pendingRegions: string[];
 }
 
+/** One period of a meter. `limit` and `included` are undefined if unlimited, and the times for lifetime credits. */
+export interface PeriodUsage {
+  period: string;
+  start?: Date;
+  end?: Date;
+  policy: string;
+  used: number;
+  limit?: number;
+  granted: number;
+  waived: number;
+  included?: number;
+  overage: number;
+  /** The period no longer accepts corrections. */
+  final: boolean;
+}
+
+/** A page of periods, as the nodes last reported them. */
+export interface Usage {
+  periods: PeriodUsage[];
+  nextPageToken?: string;
+}
+
+export interface UsageResponse {
+  entries?: ({ period: string; final?: boolean } & Partial<Record<Exclude<keyof PeriodUsage, "period" | "final">, string>>)[];
+  nextPageToken?: string;
+}
+
 export interface CustomerResponse {
   customer: Pick<Customer, "id" | "name" | "billingDay" | "timeZone" | "region"> & {
     attributes?: Record<string, string>;
@@ -69,7 +98,7 @@ export interface CustomerResponse {
   warnings?: string[];
 }
 
-type LimitMessage = Pick<LimitBalance, "policy" | "algorithm" | "unit" | "period"> &
+type LimitMessage = Pick<LimitBalance, "policy" | "meter" | "algorithm" | "unit" | "period"> &
   Partial<Record<"limit" | "used" | "granted" | "waived" | "remaining" | "renews" | "rate" | "windowMs", string>> &
   Partial<Record<"soft" | "incomplete", boolean>>;
 
@@ -91,9 +120,27 @@ export function readBalance({ id, plan, limits = [], blocked, blockedUntil }: Ba
   return { id, plan, limits: limits.map(readLimit), blocked, blockedUntil: date(blockedUntil) };
 }
 
+export function readUsage({ entries = [], nextPageToken }: UsageResponse): Usage {
+  const periods = entries.map((e) => ({
+    period: e.period,
+    start: date(e.start),
+    end: date(e.end),
+    policy: e.policy ?? "",
+    used: Number(e.used ?? 0),
+    limit: optionalNumber(e.limit),
+    granted: Number(e.granted ?? 0),
+    waived: Number(e.waived ?? 0),
+    included: optionalNumber(e.included),
+    overage: Number(e.overage ?? 0),
+    final: e.final ?? false,
+  }));
+  return { periods, nextPageToken };
+}
+
 function readLimit(l: LimitMessage): LimitBalance {
   return {
     policy: l.policy,
+    meter: l.meter,
     algorithm: l.algorithm,
     unit: l.unit,
     limit: optionalNumber(l.limit),

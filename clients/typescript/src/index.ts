@@ -2,7 +2,7 @@ export { resultOf, type MiddlewareOptions } from "./admission.js";
 export { hashApiKey } from "./attributes.js";
 export type { Attributes, Cost } from "./charge.js";
 export { Weir, type AcquireOptions, type CheckOptions, type Slot, type WeirOptions } from "./client.js";
-export type { Balance, Customer, Grant, LimitBalance } from "./customer.js";
+export type { Balance, Customer, Grant, LimitBalance, PeriodUsage, Usage } from "./customer.js";
 export { AlreadyExistsError, ConflictError, DeniedError, InvalidRequestError, NotFoundError, UnavailableError, WeirError } from "./errors.js";
 export { rateLimit, rateLimitUpgrade, type NodeRequest, type NodeResponse, type NodeSocket } from "./express.js";
 export { withRateLimit, type FetchOptions } from "./fetch.js";

@@ -1,7 +1,7 @@
 import { hashApiKey } from "./attributes.js";
 import { asText, validateInteger, type Attributes } from "./charge.js";
-import { readBalance, readCustomer } from "./customer.js";
-import type { Balance, BalanceResponse, Customer, CustomerResponse, Grant } from "./customer.js";
+import { readBalance, readCustomer, readUsage } from "./customer.js";
+import type { Balance, BalanceResponse, Customer, CustomerResponse, Grant, Usage, UsageResponse } from "./customer.js";
 import { AlreadyExistsError, ConflictError, InvalidRequestError, NotFoundError, UnavailableError, type WeirError } from "./errors.js";
 import { Nodes } from "./nodes.js";
 import { rejectUnknown } from "./options.js";
@@ -78,12 +78,12 @@ export class Manager {
     return readCustomer(await this.#call<CustomerResponse>("weir.v1.CustomerService/GetCustomer", { id }));
   }
 
-  /** Adds a generated key or your own, and ends `oldKey`, or else all other keys, after `afterMs`. */
-  async rotateKey(id: string, options: ChangeOptions & { oldKey?: string; afterMs?: number; apiKey?: string } = {}): Promise<Customer> {
-    rejectUnknown(options, ["oldKey", "afterMs", "apiKey", "message"]);
-    const { oldKey, afterMs = 0, apiKey, message } = options;
+  /** Adds a generated key or your own, and ends `oldKey`, or else all other keys, after `afterMs`. `keepEnd` passes their end on. */
+  async rotateKey(id: string, options: ChangeOptions & { oldKey?: string; afterMs?: number; apiKey?: string; keepEnd?: boolean } = {}): Promise<Customer> {
+    rejectUnknown(options, ["oldKey", "afterMs", "apiKey", "keepEnd", "message"]);
+    const { oldKey, afterMs = 0, apiKey, keepEnd, message } = options;
     validateInteger("afterMs", afterMs, Number.MAX_SAFE_INTEGER);
-    const request = { id, oldKey: key("oldKey", oldKey), afterMs, apiKey: key("apiKey", apiKey), message };
+    const request = { id, oldKey: key("oldKey", oldKey), afterMs, apiKey: key("apiKey", apiKey), keepEnd, message };
     return readCustomer(await this.#call<CustomerResponse>(`${APP}/RotateCustomerKey`, request));
   }
 
@@ -117,16 +117,30 @@ export class Manager {
     return { duplicate, withdrawn, pendingRegions };
   }
 
-  /** Returns the plan and limits of a customer, or of the owner of a raw key. It charges nothing. */
-  async balance(customer: string | { apiKey: string }, options: { attributes?: Attributes; region?: string } = {}): Promise<Balance> {
+  /**
+   * Returns the plan and limits of a customer, or of the owner of a raw key. It charges nothing.
+   * `keyHash` takes a key's `digest`. `apiKey` never does, because a hash is no secret and must not pass for the key.
+   */
+  async balance(customer: string | { apiKey: string } | { keyHash: string }, options: { attributes?: Attributes; region?: string } = {}): Promise<Balance> {
     rejectUnknown(options, ["attributes", "region"]);
     const attributes = asText(options.attributes ?? {});
-    if (typeof customer !== "string") {
+    if (typeof customer !== "string" && "keyHash" in customer) {
+      rejectUnknown(customer, ["keyHash"]);
+      if (!customer.keyHash.startsWith("sha256:")) throw new InvalidRequestError("keyHash must be a key's digest; give a raw key as apiKey");
+      attributes.apiKey = customer.keyHash;
+    } else if (typeof customer !== "string") {
       rejectUnknown(customer, ["apiKey"]);
       attributes.apiKey = await hashApiKey(customer.apiKey);
     }
     const request = { id: typeof customer === "string" ? customer : undefined, attributes, region: options.region };
     return readBalance(await this.#call<BalanceResponse>(`${APP}/GetBalance`, request));
+  }
+
+  /** Returns up to 100 periods of a meter that counts by `customer` and by any `attributes`, newest first. */
+  async usage(id: string, options: { meter: string; period?: string; attributes?: Attributes; pageToken?: string }): Promise<Usage> {
+    rejectUnknown(options, ["meter", "period", "attributes", "pageToken"]);
+    const request = { ...options, attributes: { ...asText(options.attributes ?? {}), customer: id } };
+    return readUsage(await this.#call<UsageResponse>("weir.v1.UsageService/GetUsage", request));
   }
 
   async #change(procedure: string, message: object): Promise<void> {

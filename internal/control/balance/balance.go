@@ -15,6 +15,7 @@ import (
 	"github.com/weirhq/weir/internal/control/blocklist"
 	"github.com/weirhq/weir/internal/control/customers"
 	"github.com/weirhq/weir/internal/control/fleet"
+	"github.com/weirhq/weir/internal/control/naming"
 	"github.com/weirhq/weir/internal/gen/internalv1"
 	"github.com/weirhq/weir/internal/gen/internalv1/internalv1connect"
 	"github.com/weirhq/weir/internal/model/directory"
@@ -32,6 +33,7 @@ type Reader struct {
 	Customers *customers.Store
 	Blocks    *blocklist.Editor
 	Fleet     fleet.Fleet
+	Names     *naming.Resolver
 }
 
 // Query names a customer.
@@ -63,6 +65,13 @@ func (r *Reader) Read(ctx context.Context, q Query) (Balance, error) {
 	if err := checkAttributes(&c, q.Attributes); err != nil {
 		return Balance{}, err
 	}
+	if digest := q.Attributes[directory.KeyAttribute]; quota.IsDigest(digest) { // limits count a key in the form that checks carry
+		q.Attributes = maps.Clone(q.Attributes)
+		q.Attributes[directory.KeyAttribute], err = r.Names.Value(ctx, digest)
+		if err != nil {
+			return Balance{}, err
+		}
+	}
 	attributes, b := lookup.With(q.Attributes, &c), Balance{ID: c.ID, Plan: c.Attributes["plan"]}
 	if b.Blocked, b.BlockedUntil, err = r.blocked(ctx, attributes); err != nil {
 		return Balance{}, err
@@ -73,7 +82,21 @@ func (r *Reader) Read(ctx context.Context, q Query) (Balance, error) {
 	}
 	own := append(slices.Collect(maps.Keys(q.Attributes)), directory.CustomerAttribute)
 	b.Limits, err = r.measure(ctx, nodes, &internalv1.ReadLimitsRequest{Attributes: attributes, Own: own})
-	return b, err
+	if err != nil {
+		return Balance{}, err
+	}
+	return b, r.nameMeters(ctx, b.Limits)
+}
+
+// nameMeters is not left to the node, which may be too old for it.
+func (r *Reader) nameMeters(ctx context.Context, limits []*weirv1.LimitBalance) error {
+	set, err := r.Names.Policies(ctx)
+	for _, l := range limits {
+		if p := set.Policy(l.GetPolicy()); p != nil && p.Algorithm == quota.Quota {
+			l.Meter = p.MeterName()
+		}
+	}
+	return err
 }
 
 // customer finds a customer by id or by key. If both are given, they must agree.
@@ -84,8 +107,6 @@ func (r *Reader) customer(ctx context.Context, q Query) (c directory.Customer, e
 		return c, fmt.Errorf("%w: id: is missing; give it, or the attribute apiKey", quota.ErrInvalid)
 	case !hasKey:
 		return r.Customers.Get(ctx, q.ID)
-	case quota.IsDigest(key):
-		return c, fmt.Errorf("%w: attributes: apiKey is an API key hash or a digest; give the key as the customer's checks carry it", quota.ErrInvalid)
 	}
 	hash, err := directory.ParseKey(key)
 	if err != nil {

@@ -2,6 +2,7 @@ package customers
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"maps"
 	"slices"
@@ -39,7 +40,7 @@ func (s *Store) set(ctx context.Context, e directory.Edit, by Author, expect fun
 	if err != nil {
 		return Result{}, err
 	}
-	w, err := s.update(ctx, rules, e.ID, by, func(old *directory.Customer) (*directory.Customer, error) {
+	w, err := s.update(ctx, rules, request{e.ID, by, rules.intentOf(&e)}, func(old *directory.Customer) (*directory.Customer, error) {
 		if err := expect(old); err != nil {
 			return nil, err
 		}
@@ -70,14 +71,27 @@ func (s *Store) set(ctx context.Context, e directory.Edit, by Author, expect fun
 
 // AddKey gives a customer a key, or cancels its end.
 func (s *Store) AddKey(ctx context.Context, id string, h keyhash.Hash, by Author) error {
-	return s.updateKeys(ctx, id, by, func(c *directory.Customer) error {
-		if i := slices.IndexFunc(c.Keys, func(k directory.Key) bool { return k.Hash == h }); i >= 0 {
-			c.Keys[i].Ends = time.Time{}
-		} else {
-			c.Keys = append(c.Keys, directory.Key{Hash: h})
-		}
+	_, err := s.GiveKey(ctx, id, h, false, by)
+	return err
+}
+
+// GiveKey is AddKey that can keep the end of the customer's other keys.
+func (s *Store) GiveKey(ctx context.Context, id string, h keyhash.Hash, keepEnd bool, by Author) (given Given, err error) {
+	err = s.updateKeys(ctx, request{id, by, intent{Given: []keyhash.Hash{h}}}, func(c *directory.Customer) error {
+		given = successor(c, h, c.Keys, keepEnd)
+		c.Keys = withKey(c.Keys, given.Key)
 		return c.Validate()
 	})
+	return given, err
+}
+
+// withKey replaces or appends a key.
+func withKey(keys []directory.Key, k directory.Key) []directory.Key {
+	if i := slices.IndexFunc(keys, func(has directory.Key) bool { return has.Hash == k.Hash }); i >= 0 {
+		keys[i] = k
+		return keys
+	}
+	return append(keys, k)
 }
 
 // RemoveKey ends a key after a delay, and returns it. text is the raw key, or any hash of it that Weir shows.
@@ -89,7 +103,7 @@ func (s *Store) RemoveKey(ctx context.Context, id, text string, after time.Durat
 	if err != nil {
 		return removed, err
 	}
-	err = s.updateKeys(ctx, id, by, func(c *directory.Customer) error {
+	err = s.updateKeys(ctx, request{id: id, by: by}, func(c *directory.Customer) error {
 		i := findKey(c.Keys, h) // also finds a gateway's hash, which was just hashed again
 		if i < 0 {
 			return errNoKey(id, h)
@@ -100,6 +114,9 @@ func (s *Store) RemoveKey(ctx context.Context, id, text string, after time.Durat
 		}
 		return nil
 	})
+	if errors.Is(err, quota.ErrNotFound) {
+		err = s.keepAway(ctx, id, intent{Revoked: []directory.Key{{Hash: h, Ends: now().Add(after)}}}, by, err)
+	}
 	return removed, err
 }
 
@@ -114,15 +131,22 @@ func errNoKey(id string, h keyhash.Hash) error {
 	return fmt.Errorf("%w: customer %q does not have the key %s; see weir customer show", quota.ErrNotFound, id, h)
 }
 
+// request is a call to change one customer.
+type request struct {
+	id     string
+	by     Author
+	intent intent
+}
+
 // updateKeys changes a copy of a customer who exists.
-func (s *Store) updateKeys(ctx context.Context, id string, by Author, change func(*directory.Customer) error) error {
+func (s *Store) updateKeys(ctx context.Context, r request, change func(*directory.Customer) error) error {
 	rules, err := s.rules(ctx)
 	if err != nil {
 		return err
 	}
-	_, err = s.update(ctx, rules, id, by, func(old *directory.Customer) (*directory.Customer, error) {
+	_, err = s.update(ctx, rules, r, func(old *directory.Customer) (*directory.Customer, error) {
 		if old == nil {
-			return nil, errNoCustomer(id)
+			return nil, errNoCustomer(r.id)
 		}
 		c := old.Clone()
 		c.Keys = c.KeysAt(now())
@@ -133,8 +157,8 @@ func (s *Store) updateKeys(ctx context.Context, id string, by Author, change fun
 
 // update replaces a customer with the result of edit, which it calls twice. The first call
 // shows whether the calendar changes, so that the regions are asked before the lock is taken.
-func (s *Store) update(ctx context.Context, rules *rules, id string, by Author, edit func(old *directory.Customer) (*directory.Customer, error)) (w Write, err error) {
-	planned, err := read(ctx, s.rows, id)
+func (s *Store) update(ctx context.Context, rules *rules, r request, edit func(old *directory.Customer) (*directory.Customer, error)) (w Write, err error) {
+	planned, err := read(ctx, s.rows, r.id)
 	if err != nil {
 		return w, err
 	}
@@ -146,13 +170,17 @@ func (s *Store) update(ctx context.Context, rules *rules, id string, by Author, 
 	if err != nil {
 		return w, err
 	}
-	err = s.change(ctx, by, func(tx Tx) ([]policystore.AuditEntry, error) {
-		old, err := read(ctx, tx, id)
+	intended, err := s.intentEntries(ctx, r.id, r.intent)
+	if err != nil {
+		return w, err
+	}
+	err = s.change(ctx, r.by, func(tx Tx) ([]policystore.AuditEntry, error) {
+		old, err := read(ctx, tx, r.id)
 		if err == nil {
 			c, err = edit(old.Customer)
 		}
 		if w = (Write{Record: old, Old: old.Customer}); err != nil || same(old.Customer, c) {
-			return nil, err
+			return intended, err
 		}
 		w.Customer, w.Schedule = c, reschedule(old.Schedule, calendarOf(c), unused, calendar.Earliest())
 		w.noteRevocations()
@@ -169,7 +197,7 @@ func (s *Store) update(ctx context.Context, rules *rules, id string, by Author, 
 		if err != nil {
 			return nil, err
 		}
-		return []policystore.AuditEntry{entry}, tx.Put(ctx, []Write{w})
+		return append([]policystore.AuditEntry{entry}, intended...), tx.Put(ctx, []Write{w})
 	})
 	return w, err
 }

@@ -28,7 +28,20 @@ type Deleted struct {
 
 // Delete removes a customer with their keys and overrides, and keeps their usage. With purge it also removes the
 // denials and the usage of final periods, even of a customer who is gone. The steps are separate, so repeat a call that fails.
-func (s *Store) Delete(ctx context.Context, id string, purge bool, by Author) (d Deleted, err error) {
+func (s *Store) Delete(ctx context.Context, id string, purge bool, by Author) (Deleted, error) {
+	return s.delete(ctx, id, deletion{purge: purge}, by)
+}
+
+// DeleteKeepingOverrides is Delete for an author who may not change overrides. Any id or key can be given
+// to a new customer, so a deletion that removed them would let that author remove anybody's.
+func (s *Store) DeleteKeepingOverrides(ctx context.Context, id string, by Author) (Deleted, error) {
+	return s.delete(ctx, id, deletion{keepOverrides: true}, by)
+}
+
+type deletion struct{ purge, keepOverrides bool }
+
+func (s *Store) delete(ctx context.Context, id string, how deletion, by Author) (d Deleted, err error) {
+	purge := how.purge
 	rules, err := s.rules(ctx)
 	if err != nil {
 		return d, err
@@ -43,10 +56,22 @@ func (s *Store) Delete(ctx context.Context, id string, purge bool, by Author) (d
 			return d, err
 		}
 	}
-	if r.Customer == nil && len(found.final) == 0 && len(found.remains) == 0 && !found.denied && !found.hadKeys {
-		return d, errNoCustomer(id)
+	if r.Customer == nil {
+		purgeable := len(found.final) > 0 || len(found.remains) > 0 || found.denied || found.hadKeys
+		if err := s.keepAway(ctx, id, intent{Deleted: true}, by, errNoCustomer(id)); !purgeable || !errors.Is(err, quota.ErrNotFound) {
+			return d, err
+		}
 	}
-	if d.Overrides, err = s.removeOverrides(ctx, rules, who, by); err != nil {
+	var overrides []string
+	if how.keepOverrides {
+		err = s.eachOverride(ctx, rules, who, func(o quota.Override) error {
+			overrides = append(overrides, "overrides of policy "+o.Policy+", which only an editor may remove; see weir override list")
+			return nil
+		})
+	} else {
+		d.Overrides, err = s.removeOverrides(ctx, rules, who, by)
+	}
+	if err != nil {
 		return d, err
 	}
 	unused, err := s.mayStartAtOnce(ctx, rules, r, quota.Calendar{})
@@ -59,6 +84,7 @@ func (s *Store) Delete(ctx context.Context, id string, purge bool, by Author) (d
 	if !purge || found.hadKeys && len(found.remains) > 0 {
 		d.Remains = append(d.Remains, "the customer's API key hashes, until a purge leaves no usage")
 	}
+	d.Remains = append(d.Remains, slices.Compact(overrides)...)
 	err = s.change(ctx, by, func(tx Tx) ([]policystore.AuditEntry, error) { return rules.delete(ctx, tx, id, unused, purge, &d) })
 	if err == nil && purge {
 		err = s.denials.Forget(ctx, id)

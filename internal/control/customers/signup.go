@@ -39,29 +39,65 @@ type Rotation struct {
 	Old string
 	// After is how long the old keys stay in force, unless they end sooner.
 	After time.Duration
+	// KeepEnd makes the new key end when the old ones would have.
+	KeepEnd bool
 }
 
-// Rotate applies a rotation in one transaction, and returns the customer.
-func (s *Store) Rotate(ctx context.Context, r Rotation, by Author) (rotated *directory.Customer, err error) {
-	if err := checkKeyDelay(r.After); err != nil {
-		return nil, err
+// Given is a key that a customer has gained.
+type Given struct {
+	Customer *directory.Customer
+	Key      directory.Key
+	Warnings []string
+}
+
+// successor returns a key that follows others. If all of those end, it keeps the latest end or warns.
+func successor(c *directory.Customer, h keyhash.Hash, others []directory.Key, keepEnd bool) Given {
+	given := Given{Customer: c, Key: directory.Key{Hash: h}}
+	var ends []time.Time
+	for _, k := range others {
+		if k.Hash != h {
+			ends = append(ends, k.Ends)
+		} else if keepEnd && !k.Ends.IsZero() { // the call is repeated
+			given.Key = k
+			return given
+		}
 	}
-	err = s.updateKeys(ctx, r.ID, by, func(c *directory.Customer) error {
+	if len(ends) == 0 || slices.ContainsFunc(ends, time.Time.IsZero) {
+		return given
+	}
+	if last := slices.MaxFunc(ends, time.Time.Compare); keepEnd {
+		given.Key.Ends = last
+	} else {
+		given.Warnings = []string{"the new key never ends, although the old one was to end at " + last.Format(time.RFC3339) +
+			"; to keep an end, use keepEnd (--keep-end), or remove the new key after a delay"}
+	}
+	return given
+}
+
+// Rotate applies a rotation in one transaction.
+func (s *Store) Rotate(ctx context.Context, r Rotation, by Author) (given Given, err error) {
+	if err := checkKeyDelay(r.After); err != nil {
+		return given, err
+	}
+	end, in := now().Add(r.After), intent{Given: []keyhash.Hash{r.New}}
+	if r.Old == "" {
+		in.OthersEnd = end
+	}
+	err = s.updateKeys(ctx, request{r.ID, by, in}, func(c *directory.Customer) error {
 		ending, err := r.ending(c)
 		if err != nil {
 			return err
 		}
-		end := now().Add(r.After)
+		given = successor(c, r.New, ending, r.KeepEnd)
 		for i := range ending {
 			if k := &ending[i]; k.Hash != r.New && k.InForce(end) {
 				k.Ends = end
 			}
 		}
-		c.Keys = append(slices.DeleteFunc(c.KeysAt(now()), func(k directory.Key) bool { return k.Hash == r.New }), directory.Key{Hash: r.New})
-		rotated = c
+		c.Keys = append(slices.DeleteFunc(c.KeysAt(now()), func(k directory.Key) bool { return k.Hash == r.New }), given.Key)
 		return c.Validate()
 	})
-	return rotated, err
+	return given, err
 }
 
 // ending returns the part of c.Keys that the rotation replaces.

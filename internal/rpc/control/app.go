@@ -3,6 +3,7 @@ package control
 import (
 	"context"
 	"fmt"
+	"slices"
 
 	weirv1 "github.com/weirhq/weir/gen/weir/v1"
 	"github.com/weirhq/weir/internal/control/balance"
@@ -88,11 +89,12 @@ func (s App) RotateCustomerKey(ctx context.Context, req *weirv1.RotateCustomerKe
 	if err != nil {
 		return nil, err
 	}
-	c, err := s.Store.Rotate(ctx, customers.Rotation{ID: req.GetId(), New: hash, Old: req.GetOldKey(), After: keyDelay(req.GetAfterMs())}, by)
+	given, err := s.Store.Rotate(ctx, customers.Rotation{ID: req.GetId(), New: hash, Old: req.GetOldKey(), After: keyDelay(req.GetAfterMs()), KeepEnd: req.GetKeepEnd()}, by)
 	if err != nil {
 		return nil, err
 	}
-	response.Customer, response.Warnings = wire.CustomerMessage(c), s.Store.RotationWarnings(ctx, c.ID, customers.Ending(&before, c)...)
+	overrides := s.Store.RotationWarnings(ctx, before.ID, customers.Ending(&before, given.Customer)...)
+	response.Customer, response.Warnings = wire.CustomerMessage(given.Customer), slices.Concat(given.Warnings, overrides)
 	return response, nil
 }
 

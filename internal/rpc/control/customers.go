@@ -34,8 +34,12 @@ func (s Customers) GetCustomer(ctx context.Context, req *weirv1.GetCustomerReque
 	if err != nil {
 		return nil, err
 	}
+	meters, err := s.Store.UsedMeters(ctx, &c)
+	if err != nil {
+		return nil, err
+	}
 	warnings, err := s.Store.Warnings(ctx, &c)
-	return &weirv1.GetCustomerResponse{Customer: shown[0], Warnings: warnings, Status: statuses[c.ID]}, err
+	return &weirv1.GetCustomerResponse{Customer: shown[0], Warnings: warnings, Status: statuses[c.ID], UsedMeters: meters, UsageKeys: customers.UsageKeys(&c)}, err
 }
 
 // ListCustomers returns one page of customers.
@@ -126,7 +130,8 @@ func (s Customers) AddCustomerKey(ctx context.Context, req *weirv1.AddCustomerKe
 	if err != nil {
 		return nil, err
 	}
-	return &weirv1.AddCustomerKeyResponse{Key: wire.KeyMessage(directory.Key{Hash: hash})}, s.Store.AddKey(ctx, req.GetId(), hash, by)
+	given, err := s.Store.GiveKey(ctx, req.GetId(), hash, req.GetKeepEnd(), by)
+	return &weirv1.AddCustomerKeyResponse{Key: wire.KeyMessage(given.Key), Warnings: given.Warnings}, err
 }
 
 // RemoveCustomerKey ends a key.
@@ -156,7 +161,12 @@ func (s Customers) DeleteCustomer(ctx context.Context, req *weirv1.DeleteCustome
 	if err != nil {
 		return nil, err
 	}
-	d, err := s.Store.Delete(ctx, req.GetId(), req.GetPurge(), by)
+	var d customers.Deleted
+	if auth.HasRole(ctx, policystore.Editor) {
+		d, err = s.Store.Delete(ctx, req.GetId(), req.GetPurge(), by)
+	} else {
+		d, err = s.Store.DeleteKeepingOverrides(ctx, req.GetId(), by)
+	}
 	return &weirv1.DeleteCustomerResponse{Keys: int32(d.Keys), Overrides: int32(d.Overrides), Purged: int32(d.Purged), Remains: d.Remains}, err
 }
 

@@ -4,7 +4,7 @@ from ._asgi import ASGIMiddleware
 from ._async_client import AsyncClient
 from ._attributes import hash_api_key
 from ._client import Client
-from ._customer import Balance, Customer, Grant, Key, LimitBalance
+from ._customer import Balance, Customer, Grant, Key, LimitBalance, PeriodUsage, Usage
 from ._errors import (
     AlreadyExistsError,
     ConflictError,
@@ -37,10 +37,12 @@ __all__ = [
     "LimitBalance",
     "Manager",
     "NotFoundError",
+    "PeriodUsage",
     "Reason",
     "Result",
     "Slot",
     "UnavailableError",
+    "Usage",
     "WSGIMiddleware",
     "WeirError",
     "hash_api_key",

@@ -55,6 +55,8 @@ class LimitBalance:
     soft: bool
     incomplete: bool
     """A region did not answer, so `used` may be too low."""
+    meter: str | None = None
+    """That of a quota. It stays the same when the plan changes."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -77,6 +79,32 @@ class Grant:
     withdrawn: bool
     """The grant with this id has been taken back since."""
     pending_regions: tuple[str, ...]
+
+
+@dataclass(frozen=True, slots=True)
+class PeriodUsage:
+    """One period of a meter. `limit` and `included` are None if unlimited, and the times for lifetime credits."""
+
+    period: str
+    start: datetime | None
+    end: datetime | None
+    policy: str
+    used: int
+    limit: int | None
+    granted: int
+    waived: int
+    included: int | None
+    overage: int
+    final: bool
+    """The period no longer accepts corrections."""
+
+
+@dataclass(frozen=True, slots=True)
+class Usage:
+    """A page of periods, as the nodes last reported them."""
+
+    periods: tuple[PeriodUsage, ...]
+    next_page_token: str | None
 
 
 class _Key(TypedDict, total=False):
@@ -109,6 +137,21 @@ class _Limit(TypedDict, total=False):
     windowMs: str
     soft: bool
     incomplete: bool
+    meter: str
+
+
+class _Period(TypedDict, total=False):
+    period: Required[str]
+    start: str
+    end: str
+    policy: str
+    used: str
+    limit: str
+    granted: str
+    waived: str
+    included: str
+    overage: str
+    final: bool
 
 
 class Response(TypedDict, total=False):
@@ -127,6 +170,9 @@ class Response(TypedDict, total=False):
     duplicate: bool
     withdrawn: bool
     pendingRegions: list[str]
+    # GetUsage
+    entries: list[_Period]
+    nextPageToken: str
     # Errors
     code: str
     message: str
@@ -160,6 +206,26 @@ def read_grant(response: Response) -> Grant:
     return Grant(response.get("duplicate", False), response.get("withdrawn", False), pending)
 
 
+def read_usage(response: Response) -> Usage:
+    return Usage(tuple(map(_read_period, response.get("entries", ()))), response.get("nextPageToken"))
+
+
+def _read_period(entry: _Period) -> PeriodUsage:
+    return PeriodUsage(
+        period=entry["period"],
+        start=_time(entry.get("start")),
+        end=_time(entry.get("end")),
+        policy=entry.get("policy", ""),
+        used=int(entry.get("used", 0)),
+        limit=_number(entry.get("limit")),
+        granted=int(entry.get("granted", 0)),
+        waived=int(entry.get("waived", 0)),
+        included=_number(entry.get("included")),
+        overage=int(entry.get("overage", 0)),
+        final=entry.get("final", False),
+    )
+
+
 def _read_limit(limit: _Limit) -> LimitBalance:
     return LimitBalance(
         policy=limit["policy"],
@@ -176,6 +242,7 @@ def _read_limit(limit: _Limit) -> LimitBalance:
         window=int(limit["windowMs"]) / 1000 if "windowMs" in limit else None,
         soft=limit.get("soft", False),
         incomplete=limit.get("incomplete", False),
+        meter=limit.get("meter"),
     )
 
 

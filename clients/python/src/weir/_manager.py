@@ -144,6 +144,7 @@ class Manager(_BaseManager):
     unblock = _blocking(_operations.unblock)
     grant = _blocking(_operations.grant)
     balance = _blocking(_operations.balance)
+    usage = _blocking(_operations.usage)
 
 
 class AsyncManager(_BaseManager):
@@ -158,3 +159,4 @@ class AsyncManager(_BaseManager):
     unblock = _awaitable(_operations.unblock)
     grant = _awaitable(_operations.grant)
     balance = _awaitable(_operations.balance)
+    usage = _awaitable(_operations.usage)

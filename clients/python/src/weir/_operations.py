@@ -9,7 +9,7 @@ from typing import Generic, TypeVar
 from . import _customer
 from ._attributes import hash_api_key
 from ._charge import Message
-from ._customer import Balance, Customer, Grant
+from ._customer import Balance, Customer, Grant, Usage
 from ._errors import InvalidRequestError
 from ._result import Attributes
 
@@ -74,11 +74,17 @@ def rotate_key(
     old_key: str | None = None,
     after: float = 0,
     api_key: str | None = None,
+    keep_end: bool = False,
     message: str | None = None,
 ) -> Operation[Customer]:
-    """Add a generated key or your own, and end `old_key`, or else all other keys, after some seconds."""
+    """Add a generated key or your own, and end `old_key`, or else all other keys, after some seconds.
+
+    With `keep_end`, the new key ends when the old ones would have.
+    """
     request: Message = {"id": customer, "afterMs": _milliseconds("after", after), "message": message}
     request |= {"oldKey": _key("old_key", old_key), "apiKey": _key("api_key", api_key)}
+    if keep_end:
+        request["keepEnd"] = True
     return Operation(f"{_APP}/RotateCustomerKey", request, _customer.read_customer)
 
 
@@ -117,15 +123,37 @@ def balance(
     customer: str | None = None,
     *,
     api_key: str | None = None,
+    key_hash: str | None = None,
     attributes: Attributes | None = None,
     region: str | None = None,
 ) -> Operation[Balance]:
-    """Return the plan and limits of a customer, or of the owner of a raw key. It charges nothing."""
+    """Return the plan and limits of a customer, or of the owner of a raw key. It charges nothing.
+
+    `key_hash` takes a key's `digest`. `api_key` never does, because a hash is no secret and must not pass for the key.
+    """
     given = {name: value for name, value in (attributes or {}).items() if value is not None}
     if api_key is not None:
         given["apiKey"] = hash_api_key(api_key)
+    if key_hash is not None:
+        if api_key is not None or not key_hash.startswith("sha256:"):
+            raise InvalidRequestError("key_hash must be a key's digest, and cannot be combined with api_key")
+        given["apiKey"] = key_hash
     request: Message = {"id": customer, "attributes": given, "region": region}
     return Operation(f"{_APP}/GetBalance", request, _customer.read_balance)
+
+
+def usage(
+    customer: str,
+    *,
+    meter: str,
+    period: str | None = None,
+    attributes: Mapping[str, str] | None = None,
+    page_token: str | None = None,
+) -> Operation[Usage]:
+    """Return up to 100 periods of a meter that counts by `customer` and by any `attributes`, newest first."""
+    request: Message = {"meter": meter, "period": period, "pageToken": page_token}
+    request["attributes"] = {**(attributes or {}), "customer": customer}
+    return Operation("weir.v1.UsageService/GetUsage", request, _customer.read_usage)
 
 
 def _edit(customer: str, plan: str | None, attributes: Mapping[str, str] | None) -> Message:

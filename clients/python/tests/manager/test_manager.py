@@ -79,6 +79,18 @@ def test_a_customers_life(manage: Manage, user: str) -> None:
     manager.unblock(user)
     assert not manager.balance(user).blocked
 
+    assert [b.meter for b in manager.balance(key_hash=rotated.keys[1].digest).limits] == ["calls"]
+    with pytest.raises(weir.InvalidRequestError, match="key_hash"):
+        manager.balance(key_hash=rotated.api_key)
+    (period,) = manager.usage(user, meter="calls").periods
+    assert (period.end, period.used, period.granted, period.final) == (balance.limits[0].renews, 0, 50, False)
+    assert manager.usage(user, meter="calls", period="month:2020-01") == weir.Usage((), None)
+
+    manager.revoke_key(user, rotated.api_key, after=3600)
+    (ending,) = manager.get_customer(user).keys
+    assert [key.ends for key in manager.rotate_key(user, keep_end=True).keys] == [ending.ends]
+    assert "never ends" in manager.rotate_key(user).warnings[0]
+
 
 def test_a_look_charges_nothing(connect: Connect, node: str, user: str) -> None:
     token = os.environ["WEIR_TOKEN"]

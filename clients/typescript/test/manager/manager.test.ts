@@ -40,6 +40,17 @@ await test("a customer's life", async () => {
   assert.deepEqual(balance.limits.map((l) => [l.policy, l.limit, l.used, l.granted, l.remaining]), [["business", 100_000, 0, 50, 100_050]]);
   await manager.unblock(id);
   assert.equal((await manager.balance(id)).blocked, false);
+
+  assert.deepEqual((await manager.balance({ keyHash: keys[1]?.digest ?? "" })).limits.map((l) => l.meter), ["calls"]);
+  await assert.rejects(manager.balance({ keyHash: second }), /keyHash/);
+  const { periods } = await manager.usage(id, { meter: "calls" });
+  assert.deepEqual(periods.map((p) => [p.end, p.used, p.granted, p.final]), [[balance.limits[0]?.renews, 0, 50, false]]);
+  assert.deepEqual((await manager.usage(id, { meter: "calls", period: "month:2020-01" })).periods, []);
+
+  await manager.revokeKey(id, second, { afterMs: 3_600_000 });
+  const [ending] = (await manager.getCustomer(id)).keys;
+  assert.deepEqual((await manager.rotateKey(id, { keepEnd: true })).keys.map((key) => key.ends), [ending?.ends]);
+  assert.match((await manager.rotateKey(id)).warnings.join(), /never ends/);
 });
 
 await test("a look charges nothing", { timeout: 60_000 }, async () => {

@@ -1,0 +1,85 @@
+package customers
+
+import (
+	"context"
+	"encoding/json"
+	"fmt"
+	"maps"
+	"slices"
+	"time"
+
+	"github.com/weirhq/weir/internal/base/keyhash"
+	"github.com/weirhq/weir/internal/model/directory"
+	"github.com/weirhq/weir/policystore"
+)
+
+// actionIntend is that of an audit entry whose After is an intent.
+const actionIntend = "intend"
+
+// intent is what a call asked for. It is logged while a restore awaits review, because a call can
+// change less in the restored database than it would have in the lost one, and must still win.
+type intent struct {
+	// Fields and Attributes were set, perhaps to the values that they had.
+	Fields     []string `json:"fields,omitempty"`
+	Attributes []string `json:"attributes,omitempty"`
+	// Given keys are wanted even if they were revoked.
+	Given []keyhash.Hash `json:"givenKeys,omitempty"`
+	// OthersEnd is when all keys but the given ones end.
+	OthersEnd time.Time       `json:"otherKeysEnd,omitzero"`
+	Revoked   []directory.Key `json:"revokedKeys,omitempty"`
+	Deleted   bool            `json:"deleted,omitempty"`
+}
+
+// intentOf leaves out the calendar: the restored one could overlap a period that has been used since.
+func (r *rules) intentOf(e *directory.Edit) (in intent) {
+	for _, f := range directory.Fields {
+		if f.OnNodes && e.Changes(f) {
+			in.Fields = append(in.Fields, f.Name)
+		}
+	}
+	for _, name := range slices.Sorted(maps.Keys(e.Attributes)) {
+		in.Attributes = append(in.Attributes, r.spelling(name))
+	}
+	for _, k := range e.Keys {
+		in.Given = append(in.Given, k.Hash)
+	}
+	return in
+}
+
+// intentEntries returns the audit entry of an intent, if one is needed.
+func (s *Store) intentEntries(ctx context.Context, id string, in intent) ([]policystore.AuditEntry, error) {
+	text, err := json.Marshal(in)
+	if err != nil || string(text) == "{}" {
+		return nil, err
+	}
+	if restore, err := s.policies.Restore(ctx); err != nil || restore == nil {
+		return nil, err
+	}
+	return []policystore.AuditEntry{{Subject: id, Action: actionIntend, After: text}}, nil
+}
+
+// keepAway logs the removal of a customer or key that a restore may have lost. It still
+// returns notFound, because the name may as well be mistyped.
+func (s *Store) keepAway(ctx context.Context, id string, in intent, by Author, notFound error) error {
+	entries, err := s.intentEntries(ctx, id, in)
+	if err != nil {
+		return err
+	}
+	if len(entries) == 0 || directory.ValidateID(id) != nil {
+		return notFound
+	}
+	if err := s.change(ctx, by, func(tx Tx) ([]policystore.AuditEntry, error) {
+		stored, err := read(ctx, tx, id)
+		if err != nil {
+			return nil, err
+		}
+		w := Write{Record: stored, Old: stored.Customer}
+		for _, k := range in.Revoked {
+			w.Revoked = append(w.Revoked, k.Hash)
+		}
+		return entries, tx.Put(ctx, []Write{w})
+	}); err != nil {
+		return err
+	}
+	return fmt.Errorf("%w; if the restore has lost it, weir restore apply will respect this removal", notFound)
+}
