@@ -1,10 +1,12 @@
 package lua
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/redis/go-redis/v9"
 
@@ -68,4 +70,22 @@ func (c *call) outcome() error {
 // with WRONGTYPE or a script error. Redis keeps a failed script's earlier writes.
 func (c *call) failedByKey() bool {
 	return c.sentTo != nil && isReply(c.Err()) && !isRefusal(c.Err())
+}
+
+// lateOutcome is outcome for a call that has timed out. Once ctx has ended, it waits for at most pipelineTimeout.
+func (c *call) lateOutcome(ctx context.Context, timeout *timeoutError) error {
+	select {
+	case <-timeout.finished:
+	case <-ctx.Done():
+		select {
+		case <-timeout.finished:
+		case <-time.After(pipelineTimeout):
+			return errTimeout
+		}
+	}
+	err := c.outcome()
+	if err == nil && c.Val() == nil { // Redis lacked the script, and the call was not repeated
+		return errQueuedTimeout
+	}
+	return err
 }

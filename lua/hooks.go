@@ -8,6 +8,7 @@ import (
 	"net"
 	"slices"
 	"syscall"
+	"time"
 
 	"github.com/redis/go-redis/v9"
 )
@@ -83,7 +84,7 @@ func (s *shard) ProcessPipelineHook(next redis.ProcessPipelineHook) redis.Proces
 			if sender != s && s.takeOver(cmds) {
 				return nil
 			}
-			defer sender.waitFor(s)()
+			defer sender.waitFor(first.pipeline, s)()
 		}
 		err := next(ctx, cmds)
 		server := s
@@ -121,24 +122,32 @@ func (s *shard) takeOver(cmds []redis.Cmder) bool {
 	return true
 }
 
-// waitFor notes that the shard's pipeline waits for a server, until done is called.
-func (s *shard) waitFor(server *shard) (done func()) {
+// waitFor notes that a pipeline of the shard waits for a server, until done is called.
+func (s *shard) waitFor(p *pipeline, server *shard) (done func()) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.servers, s.discovering, s.looks = append(s.servers, server), false, 0
+	p.servers, p.sentAt, p.discovering, p.looks = append(p.servers, server), time.Now(), false, 0
+	if s.underWay == p {
+		s.giveUp.Reset(pipelineTimeout)
+	}
 	return func() {
 		s.mu.Lock()
 		defer s.mu.Unlock()
-		s.servers = slices.DeleteFunc(s.servers, func(other *shard) bool { return other == server })
+		p.servers = slices.DeleteFunc(p.servers, func(other *shard) bool { return other == server })
 	}
 }
 
-// ProcessHook presents a standalone server as a cluster of one node. Servers and proxies
+// ProcessHook bounds single commands, and presents a standalone server as a cluster of one node. Servers and proxies
 // report a disabled, unknown or forbidden CLUSTER command in many wordings, so every
 // error reply counts except those that describe the server's state.
 func (s *shard) ProcessHook(next redis.ProcessHook) redis.ProcessHook {
 	return func(ctx context.Context, cmd redis.Cmder) error {
+		ctx, cancel := context.WithTimeout(ctx, pipelineTimeout) // only pipelines wait for lateReply
+		defer cancel()
 		err := next(ctx, cmd)
+		if err != nil && !isReply(err) && cmd.Name() == "hello" {
+			return fmt.Errorf("%w to %s: %w", errDial, s.addr, err)
+		}
 		slots, ok := cmd.(*redis.ClusterSlotsCmd)
 		if !ok || !isReply(err) || isRefusal(err) && !redis.IsPermissionError(err) {
 			return err

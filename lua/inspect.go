@@ -24,6 +24,7 @@ type Primary struct {
 	// ClockOffset is how far the server's clock is ahead of this process's.
 	ClockOffset time.Duration
 	// Settings holds the fields of INFO and the cluster-* parameters, as far as the server permits reading them.
+	// It lacks master_replid unless scripts can read that too.
 	Settings map[string]string
 }
 
@@ -62,6 +63,9 @@ func inspect(ctx context.Context, server *redis.Client, keys []string) Primary {
 	// Managed services often forbid CONFIG, and some forbid INFO.
 	for _, section := range server.InfoMap(ctx).Val() {
 		maps.Copy(p.Settings, section)
+	}
+	if life, _ := server.Eval(ctx, lifeLua+"return shard_life()", keys).Text(); life == "" {
+		delete(p.Settings, "master_replid")
 	}
 	maps.Copy(p.Settings, server.ConfigGet(ctx, "cluster-*").Val())
 	return p

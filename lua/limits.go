@@ -8,7 +8,9 @@ import (
 	"sync"
 	"time"
 
+	"github.com/weirhq/weir/internal/base/hidden"
 	"github.com/weirhq/weir/internal/model/home"
+	"github.com/weirhq/weir/internal/model/mark"
 	"github.com/weirhq/weir/internal/model/take"
 	"github.com/weirhq/weir/quota"
 )
@@ -95,21 +97,17 @@ func (s *Store) take(ctx context.Context, groups [][]quota.Entry, checks homeChe
 }
 
 // lateResults returns a function that waits for the reply to a call that has timed out.
-func (s *Store) lateResults(ctx context.Context, c *call, timeout *timeoutError, entries []quota.Entry, checks homeChecks) func() ([]quota.Result, error) {
+func (s *Store) lateResults(ctx context.Context, c *call, timeout *timeoutError, entries []quota.Entry, checks homeChecks) func(context.Context) ([]quota.Result, error) {
 	results := sync.OnceValues(func() ([]quota.Result, error) {
-		if err := c.outcome(); err != nil {
-			return nil, err
-		}
-		if c.Val() == nil { // Redis lacked the script, and the call was not repeated
-			return nil, errQueuedTimeout
-		}
 		if results, ok := appendResults(nil, c.Val(), entries, checks); ok {
 			return results, nil
 		}
 		return nil, s.malformed(ctx, c)
 	})
-	return func() ([]quota.Result, error) {
-		<-timeout.finished
+	return func(ctx context.Context) ([]quota.Result, error) {
+		if err := c.lateOutcome(ctx, timeout); err != nil {
+			return nil, err
+		}
 		return results()
 	}
 }
@@ -172,6 +170,8 @@ func quotaMode(c *quota.Charge) any {
 		return "force"
 	case c.Cautious:
 		return "cautious"
+	case hidden.Value[mark.Wanted](c).Overdraft:
+		return "overdraft"
 	}
 	return ""
 }
@@ -245,8 +245,12 @@ func (s *Store) LendTracked(ctx context.Context, l quota.Loan, tracking quota.Tr
 	if err := s.do(ctx, c); err != nil {
 		if timeout, ok := errors.AsType[*timeoutError](err); ok {
 			err = &take.LateLoanError{Err: err, Await: func() float64 {
-				<-timeout.finished
-				return numbersOf(c.Val()).fraction()
+				select {
+				case <-timeout.finished:
+					return numbersOf(c.Val()).fraction()
+				case <-time.After(pipelineTimeout):
+					return 0
+				}
 			}}
 		}
 		return quota.Balance{}, err

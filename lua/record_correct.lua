@@ -28,10 +28,7 @@ else
   raise('s', get('s') + units)
   applied = units
 end
-if applied == 0 and overflow ~= 0 then -- for a scan to find
-  set('y', '-1')
-  set('z', '-1')
-end
+if applied == 0 and overflow ~= 0 then unmark() end
 raise_three(own, unwaived, overflowed, recovered)
 save(false)
 

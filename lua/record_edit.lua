@@ -1,10 +1,13 @@
 -- Edits the usage record KEYS[1] in memory; save() writes it. Follows record.lua.
 -- ARGV starts with region, customer, terms and ttl in ms.
 local key = KEYS[1]
-local found, fields, changed = read_record(key), {}, {}
-if found.stored then
+local found, fields, changed = read_record(key, ARGV[1]), {}, {}
+local function load_fields()
   local stored = redis.call('HGETALL', key)
   for i = 1, #stored, 2 do fields[stored[i]] = stored[i + 1] end
+end
+if found.stored then
+  load_fields()
 else
   fields.w, fields.t = ARGV[1] .. '@' .. integer(now), ARGV[3]
 end
@@ -16,6 +19,15 @@ local function get(name) return finite(fields[name]) or 0 end
 local function raise(name, n)
   if n + 0 > get(name) then set(name, integer(n + 0)) end
 end
+
+-- Has a scan find a change that the writer's counts do not show.
+local function unmark()
+  set('y', '-1')
+  set('z', '-1')
+end
+
+-- Reports whether the field @NAME is that of a writer of this region.
+local function is_former(name) return name:match('^@(.*)@') == ARGV[1] end
 
 -- Returns the two or three numbers of a field.
 local function numbers(name)
@@ -40,12 +52,13 @@ end
 -- Sums the writers. Returns that overlapped in time can exceed the usage, or leave more waived than used.
 -- The excess is written off first, so that it cannot pay for later checks.
 local function totals()
-  local t = {others_spent = 0, others_returned = 0, unwaived = 0, overflowed = 0, grants = {}}
+  local t = {others_spent = 0, former = 0, others_returned = 0, unwaived = 0, overflowed = 0, grants = {}}
   for name in pairs(fields) do
     local kind = name:sub(1, 1)
     if kind == '@' then
       local spent, returned = numbers(name)
       t.others_spent, t.others_returned, t.active = t.others_spent + spent, t.others_returned + returned, true
+      if is_former(name) then t.former = t.former + spent end
     elseif kind == '~' then
       local unwaived, overflowed, recovered = numbers(name)
       t.unwaived, t.overflowed, t.active = t.unwaived + unwaived, t.overflowed + overflowed - recovered, true
@@ -78,10 +91,17 @@ end
 -- Writes the changes, and leaves in fields what Redis holds.
 local function save(compared)
   local t = totals()
-  compared = compared or found.compared
+  compared = compared and not found.ended -- the caller has compared what the server may since have lost
+  if changed.p and not compared and outdates(fields.p, found) then
+    set('n', 'lowered')
+    unmark()
+  else
+    compared = compared or found.compared
+  end
   if not t.active and get('s') + get('r') + get('g') == 0 then
     if found.stored or compared and not found.compared then -- older versions stored empty records
-      redis.call('HSET', key, 'f', '1')
+      redis.call('HSET', key, 'f', '1', 'h', found.life)
+      fields.h = nil
       for name in pairs(found.stored and fields or {}) do redis.call('HDEL', key, name) end
       redis.call('PEXPIRE', key, '600000') -- quota.EmptyRecordLifetime
     end
@@ -89,13 +109,14 @@ local function save(compared)
     return
   end
   if not found.stored then
-    create_record(key, compared, unpack(ARGV, 1, 4))
+    create_record(key, found, compared, unpack(ARGV, 1, 4))
   elseif compared and not found.compared then
     redis.call('HDEL', key, 'n')
   end
-  fields.n = not compared and '1' or nil
+  fields.n = not compared and (fields.n or '1') or nil
   trim_grants(t.grants)
   set('o', integer(t.others_spent))
+  raise('j', t.former)
   set('k', integer(get('g') + get('v') + t.others_returned))
   local void = get('g') - t.granted + get('v') - t.waived + get('u')
   if void ~= get('x') then set('x', integer(void)) end

@@ -108,7 +108,7 @@ func (w *twins) playRecord(r *rand.Rand, customer int) {
 	account, bucket := e.Quota.Account, strconv.Itoa(customer/12) // which some of the twelve find empty
 	charge := func() { w.check(bucket, e, float64(1+r.IntN(1+r.IntN(20))), r.IntN(2) == 0) }
 	foreign := quota.Record{
-		Writers: map[string]quota.Counts{"b@1": {Spent: 1 + r.Int64N(9)}}, Agreed: r.Int64N(2), Compared: r.IntN(2) == 0,
+		Writers: map[string]quota.Counts{[]string{"b@1", "b@1", "a@1"}[r.IntN(3)]: {Spent: 1 + r.Int64N(9)}}, Agreed: r.Int64N(2), Compared: r.IntN(2) == 0,
 		Terms: e.Quota.Terms, Included: new(e.Quota.Terms.Included()),
 	}
 	if r.IntN(3) == 0 {
@@ -131,6 +131,12 @@ func (w *twins) playRecord(r *rand.Rand, customer int) {
 			w.update(quota.Update{Account: account, Region: "a", Merge: quota.Record{ResetAt: time.Now()}})
 		case 5:
 			sent.Version.Writer = "a@1"
+		case 7:
+			for _, redis := range w.redis {
+				if redis.Exists(account.Key) {
+					redis.HSet(account.Key, "h", "another life")
+				}
+			}
 		case 6:
 			sent.Record.Terms.At = sent.Record.Terms.At.Add(time.Duration(r.IntN(3)-1) * time.Second)
 		}

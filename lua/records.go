@@ -2,8 +2,10 @@ package lua
 
 import (
 	"context"
+	"errors"
 	"strconv"
 
+	"github.com/weirhq/weir/internal/model/take"
 	"github.com/weirhq/weir/quota"
 )
 
@@ -12,6 +14,9 @@ func (s *Store) UpdateRecord(ctx context.Context, u quota.Update) (quota.Copy, e
 	c := newCall(ctx, u.Account.Key, updateCommand(&u)...)
 	c.patient = true
 	if err := s.do(ctx, c); err != nil {
+		if timeout, ok := errors.AsType[*timeoutError](err); ok {
+			err = &take.LateUpdateError{Err: err, Await: func(ctx context.Context) error { return c.lateOutcome(ctx, timeout) }}
+		}
 		return quota.Copy{}, err
 	}
 	return s.updatedCopy(ctx, c, &u)

@@ -78,6 +78,9 @@ func TestTheShortcutForABucketAndAQuotaAgreesWithTheRules(t *testing.T) {
 					if early {
 						record.Quota.Terms.At = time.Now().Add(-time.Minute)
 					}
+					if step == 20 {
+						redis.HSet(record.Key, "h", "another life")
+					}
 					group, checks := []quota.Entry{c.entry(tokens), record}, []*home.Check{check, nil}
 					if seed/2 == 1 {
 						slices.Reverse(group)

@@ -34,7 +34,7 @@ func (s *Store) ScanRecords(ctx context.Context, visit func(quota.Copy)) error {
 	}))
 	// A key that the scan of its source did not find has reached its target by now.
 	for addr, options := range before.targets {
-		options.Addr, options.PushNotificationProcessor = addr, nil
+		options.Addr, options.PushNotificationProcessor, options.ReadTimeout = addr, nil, pipelineTimeout
 		target := redis.NewClient(&options)
 		failures = errors.Join(failures, s.scanServer(ctx, target, visit), target.Close())
 	}
@@ -58,7 +58,7 @@ func (s *Store) scanServer(ctx context.Context, server *redis.Client, visit func
 		}
 		s.doInBackground(ctx, calls)
 		for _, c := range calls {
-			if c.err != nil && !redis.HasErrorPrefix(c.Err(), "WRONGTYPE") {
+			if c.err != nil && !redis.HasErrorPrefix(c.err, "WRONGTYPE") {
 				unread = c.err
 			} else if fields, ok := fieldsIn(c); ok {
 				if account, ok := decodeAccount(c.key, fields); ok {

@@ -23,6 +23,8 @@ var (
 	homeShortcutLua string
 	//go:embed set.lua
 	setLua string
+	//go:embed life.lua
+	lifeLua string
 	//go:embed routine.lua
 	routineLua string
 	//go:embed record.lua
@@ -64,19 +66,19 @@ var (
 
 	takeOneSHA      = register(takeOneLua)
 	takeTrackedSHA  = register(takeTrackedLua + commonLua + bucketLua + takeLua)
-	takeSHA         = register(routineLua + commonLua + bucketLua + setLua + recordLua + takeLua)
+	takeSHA         = register(lifeLua + routineLua + commonLua + bucketLua + setLua + recordLua + takeLua)
 	takeBucketsSHA  = register(commonLua + bucketLua + takeLua)
-	takeQuotasSHA   = register(routineLua + commonLua + recordLua + takeLua)
+	takeQuotasSHA   = register(lifeLua + routineLua + commonLua + recordLua + takeLua)
 	takeFollowSHA   = register(homeShortcutLua + takeFollowLua + commonLua + bucketLua + homeValueLua + homeLua + takeLua)
-	takeRoutineSHA  = register(routineLua + homeShortcutLua + takeRoutineLua + commonLua + bucketLua + homeValueLua + homeLua + recordLua + takeLua)
-	takeAnySHA      = register(routineLua + commonLua + bucketLua + homeValueLua + homeLua + setLua + recordLua + takeLua)
+	takeRoutineSHA  = register(lifeLua + routineLua + homeShortcutLua + takeRoutineLua + commonLua + bucketLua + homeValueLua + homeLua + recordLua + takeLua)
+	takeAnySHA      = register(lifeLua + routineLua + commonLua + bucketLua + homeValueLua + homeLua + setLua + recordLua + takeLua)
 	visitSHA        = register(commonLua + bucketLua + moveLua + homeValueLua + homeLua + visitLua)
 	turnSHA         = register(commonLua + bucketLua + turnLua)
 	lendSHA         = register(commonLua + bucketLua + moveLua + lendLua)
 	freeSHA         = register(commonLua + setLua + freeLua)
-	updateSHA       = register(commonLua + recordLua + recordEditLua + updateLua)
-	updateSimpleSHA = register(updateSimpleLua + commonLua + recordLua + recordEditLua + updateLua)
-	correctSHA      = register(commonLua + recordLua + recordEditLua + correctLua)
+	updateSHA       = register(lifeLua + commonLua + recordLua + recordEditLua + updateLua)
+	updateSimpleSHA = register(lifeLua + updateSimpleLua + commonLua + recordLua + recordEditLua + updateLua)
+	correctSHA      = register(lifeLua + commonLua + recordLua + recordEditLua + correctLua)
 	markSHA         = register(markLua)
 )
 

@@ -3,12 +3,10 @@ package lua
 import (
 	"context"
 	"errors"
-	"fmt"
 	"log/slog"
 	"runtime"
 	"slices"
 	"sync"
-	"sync/atomic"
 	"time"
 
 	"github.com/redis/go-redis/v9"
@@ -21,7 +19,10 @@ import (
 )
 
 const (
-	// pipelineTimeout ends a pipeline that gets no reply. Its callers have timed out by then.
+	// lateReply is how long a connection stays open for a reply. A Redis that stalls still runs what it has received,
+	// and only the reply tells what it has charged.
+	lateReply = 11 * time.Second
+	// pipelineTimeout is how long a shard, and a patient call, wait for a pipeline.
 	pipelineTimeout = time.Second
 	dialTimeout     = pipelineTimeout / 2
 	// probeEvery is how often a call may try a shard that failed.
@@ -36,47 +37,22 @@ const (
 	awaitMigration = 2 * time.Millisecond
 )
 
-// call is one command.
-type call struct {
-	*redis.Cmd
-	key   string
-	shard *shard
-	// sentTo is the server that the last attempt may have reached; nil if it certainly reached none.
-	sentTo *shard
-	// movedTo is the shard that has taken the call over after a redirect, or nil.
-	movedTo *shard
-	// patient calls give something back, and outlast a silence.
-	patient bool
-	// divisible calls have several keys, for each of which the caller can make a call of its own.
-	divisible bool
-	since     time.Time
-	missing   *sync.WaitGroup // of all calls of one caller
-	ended     atomic.Bool
-	// err is why the call has no reply. It wraps quota.ErrUnavailable, and also
-	// quota.ErrNotApplied if the call certainly changed nothing. A nil reply is no error.
-	err error
+// pipeline is the calls that a shard sends at once. The shard's mutex guards it.
+type pipeline struct {
+	calls       []*call
+	servers     []*shard      // that it waits for; others when keys have moved
+	sentAt      time.Time     // to the last of them
+	discovering bool          // it waits for the layout of the cluster
+	looks       int           // in a row that found Redis asked, and nothing from it
+	finished    chan struct{} // nil until a call has timed out
 }
 
-func newCall(ctx context.Context, key string, args ...any) *call {
-	return &call{Cmd: redis.NewCmd(ctx, args...), key: key}
-}
-
-// NoRetry keeps the client from sending a command again after a network error,
-// when it may have charged already. Redirections of a cluster are followed.
-func (*call) NoRetry() bool { return true }
-
-// leaves reports whether another shard has taken the call over.
-func (c *call) leaves(s *shard) bool { return c.movedTo != nil && c.movedTo != s }
-
-// end tells the caller that the call has its answer, or why it has none. Only the first time counts.
-func (c *call) end(err error) {
-	if c.ended.Swap(true) {
-		return
+// timeout returns the error for a call that no longer waits for the pipeline.
+func (p *pipeline) timeout() error {
+	if p.finished == nil {
+		p.finished = make(chan struct{})
 	}
-	if err != nil {
-		c.err = fmt.Errorf("redis: %w: %w", quota.ErrUnavailable, err)
-	}
-	c.missing.Done()
+	return &timeoutError{p.finished}
 }
 
 // shard sends the commands of one server, as one pipeline whatever came while
@@ -89,19 +65,15 @@ type shard struct {
 	store *Store
 	addr  string
 
-	mu          sync.Mutex
-	waiting     []*call
-	underWay    []*call       // the pipeline; nil when no goroutine sends what waits
-	servers     []*shard      // that the pipeline waits for; others when keys have moved
-	discovering bool          // the pipeline waits for the layout of the cluster
-	finished    chan struct{} // of the pipeline, once its calls have timed out
-	look        *time.Timer
-	looks       int       // in a row that found Redis asked, and nothing from it
-	openUntil   time.Time // of the circuit breaker; zero while the shard is healthy
-	openSince   time.Time // when the breaker opened, if no pipeline has succeeded since
+	mu           sync.Mutex
+	waiting      []*call
+	underWay     *pipeline // nil when no goroutine sends what waits
+	look, giveUp *time.Timer
+	failed       bool      // the last pipeline
+	openUntil    time.Time // of the circuit breaker; zero while the shard is healthy
+	openSince    time.Time // when the breaker opened, if no pipeline has succeeded since
 
-	failed bool // the last pipeline; only the goroutine in serve uses it
-	log    throttle.Log
+	log throttle.Log
 
 	socketsMu sync.Mutex
 	sockets   []socket
@@ -164,24 +136,19 @@ func (s *shard) add(c *call) {
 	}
 	s.waiting = append(s.waiting, c)
 	if s.underWay == nil {
-		s.underWay = []*call{}
+		s.underWay = &pipeline{}
 		s.store.work.Go(s.serve)
 	}
 }
 
-// serve sends what waits until nothing does.
+// serve sends what waits until nothing does, or another goroutine has taken over.
 func (s *shard) serve() {
-	for calls := s.next(); calls != nil; calls = s.next() {
-		again, err := s.send(calls)
-		s.mu.Lock()
-		s.waiting = append(s.waiting, again...)
-		if err != nil {
-			s.openBreakerLocked(probeEvery)
-		} else {
-			s.openUntil, s.openSince = time.Time{}, time.Time{}
+	for p := s.next(); p != nil; p = s.next() {
+		again, err := s.send(p.calls)
+		if !s.finish(p, again, err) {
+			return
 		}
-		s.mu.Unlock()
-		for _, c := range calls { // now, so that a caller with a reply finds the breaker closed
+		for _, c := range p.calls { // now, so that a caller with a reply finds the breaker closed
 			if c.leaves(s) {
 				c.shard = c.movedTo
 				c.shard.add(c)
@@ -189,37 +156,79 @@ func (s *shard) serve() {
 				c.end(c.outcome())
 			}
 		}
-		if failed := err != nil; failed && !s.failed {
-			slog.Warn("redis is unavailable", "shard", s.addr, "error", err)
-		} else if s.failed && !failed {
-			slog.Info("redis has recovered", "shard", s.addr)
-		}
-		s.failed = err != nil
 	}
 }
 
-// next takes the calls for one pipeline, without those whose callers are gone.
-func (s *shard) next() []*call {
+// finish takes note of the end of a pipeline. It reports false if the shard had abandoned it.
+func (s *shard) finish(p *pipeline, again []*call, failure error) bool {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if p.finished != nil {
+		close(p.finished)
+	}
+	if s.underWay != p {
+		return false
+	}
+	s.underWay, s.waiting = &pipeline{}, append(s.waiting, again...)
+	s.setHealthLocked(failure)
+	return true
+}
+
+func (s *shard) setHealthLocked(failure error) {
+	failed := failure != nil
+	if failed {
+		s.openBreakerLocked(probeEvery)
+	} else {
+		s.openUntil, s.openSince = time.Time{}, time.Time{}
+	}
+	if failed && !s.failed {
+		slog.Warn("redis is unavailable", "shard", s.addr, "error", failure)
+	} else if s.failed && !failed {
+		slog.Info("redis has recovered", "shard", s.addr)
+	}
+	s.failed = failed
+}
+
+// abandon goes on without a pipeline that has had no reply for pipelineTimeout. Its goroutine waits on.
+func (s *shard) abandon() {
+	defer background.Recover()
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	p := s.underWay
+	if p == nil || len(p.servers) == 0 || time.Since(p.sentAt) < pipelineTimeout {
+		return
+	}
+	for _, c := range p.calls {
+		c.end(p.timeout())
+	}
+	s.underWay = &pipeline{}
+	s.setHealthLocked(errTimeout)
+	s.store.client.ReloadState(context.Background()) // in the background: a replica may have taken over
+	s.store.work.Go(s.serve)
+}
+
+// next takes the calls for one pipeline, without those whose callers are gone. It returns nil if there are none.
+func (s *shard) next() *pipeline {
 	runtime.Gosched() // who is about to ask comes along
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if s.finished != nil {
-		close(s.finished)
-		s.finished = nil
-	}
-	var calls []*call
-	for len(calls) < maxPipeline && len(s.waiting) > 0 {
+	p := s.underWay
+	for len(p.calls) < maxPipeline && len(s.waiting) > 0 {
 		if c := s.waiting[0]; !c.ended.Load() {
-			calls = append(calls, c)
+			c.pipeline, p.calls = p, append(p.calls, c)
 		}
 		s.waiting = s.waiting[1:]
 	}
-	s.underWay, s.looks, s.discovering = calls, 0, !s.store.known.Load()
+	if len(p.calls) == 0 {
+		s.underWay = nil
+		return nil
+	}
+	p.discovering = !s.store.known.Load()
 	if s.look == nil {
-		s.look = time.AfterFunc(s.store.deadline/maxLooks, s.listen)
+		s.look, s.giveUp = time.AfterFunc(s.store.deadline/maxLooks, s.listen), time.AfterFunc(pipelineTimeout, s.abandon)
 	}
 	s.look.Reset(s.store.deadline / maxLooks)
-	return calls
+	return p
 }
 
 // listen looks whether Redis is what a pipeline waits for. A busy node may need longer by itself.
@@ -227,23 +236,21 @@ func (s *shard) listen() {
 	defer background.Recover()
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if s.underWay == nil {
+	p := s.underWay
+	if p == nil || len(p.calls) == 0 {
 		return
 	}
-	s.looks++
-	if !s.discovering && !slices.ContainsFunc(s.servers, func(server *shard) bool { return !server.unread() }) {
-		s.looks = 0
+	p.looks++
+	if !p.discovering && !slices.ContainsFunc(p.servers, func(server *shard) bool { return !server.unread() }) {
+		p.looks = 0
 	}
-	if s.looks < maxLooks+len(s.underWay)/eachLook {
+	if p.looks < maxLooks+len(p.calls)/eachLook {
 		s.look.Reset(s.store.deadline / maxLooks)
 		return
 	}
-	s.openBreakerLocked(time.Hour)       // until the pipeline ends: a new connection may hold it up for seconds
+	s.openBreakerLocked(time.Hour)       // until the pipeline ends or is abandoned
 	timeOut(s.waiting, errQueuedTimeout) // next drops them
-	if s.finished == nil {
-		s.finished = make(chan struct{})
-	}
-	timeOut(s.underWay, &timeoutError{s.finished})
+	timeOut(p.calls, p.timeout())
 }
 
 func (s *shard) openBreakerLocked(d time.Duration) {

@@ -10,6 +10,9 @@ import (
 
 func TestAPipelineIsBounded(t *testing.T) {
 	s := &shard{store: &Store{deadline: time.Hour}, waiting: slices.Repeat([]*call{{}}, 300)}
-	assert.Equal(t, []int{256, 44}, []int{len(s.next()), len(s.next())})
+	for _, want := range []int{256, 44} {
+		s.underWay = &pipeline{}
+		assert.Len(t, s.next().calls, want)
+	}
 	s.look.Stop()
 }

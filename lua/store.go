@@ -69,12 +69,12 @@ type extrasField = hidden.Field[extra.Store]
 func New(o Options, reg prometheus.Registerer) *Store {
 	logging.Disable() // all that go-redis has to say comes back as errors
 	s := &Store{deadline: cmp.Or(o.Deadline, 5*time.Millisecond), metrics: newMetrics(reg), shards: map[string]*shard{}}
-	s.extrasField = hidden.Of(extra.Store{Homes: homes{s}, Reports: reports{s}, Claim: s.claim})
+	s.extrasField = hidden.Of(extra.Store{Homes: homes{s}, Reports: reports{s}, Lives: s.lives, Claim: s.claim})
 	options := &redis.ClusterOptions{
 		// The client appends to Addrs. It must send nothing twice: see call.NoRetry.
 		Addrs: slices.Clone(o.Addrs), MaxRetries: -1, MinRetryBackoff: -1, DialerRetries: 1,
 		Username: o.Username, Password: o.Password, TLSConfig: o.TLS, Dialer: o.Dialer,
-		DialTimeout: dialTimeout, ReadTimeout: pipelineTimeout, Protocol: 2,
+		DialTimeout: dialTimeout, ReadTimeout: lateReply, ContextTimeoutEnabled: true, Protocol: 2,
 		MaintNotificationsConfig: &maintnotifications.Config{Mode: maintnotifications.ModeDisabled},
 		NewClient: func(server *redis.Options) *redis.Client {
 			server.DB = o.DB

@@ -4,6 +4,18 @@
 -- ARGV  region, customer, terms, ttl in ms, units to return, synced writer and changes, reported writer and changes,
 --       compared (0 or 1), plans, time of the check, included, and then pairs of a field and its value to merge
 -- Returns the fields and values of the record, and the pair "returned", units returned
+
+-- Another copy is ahead of this region's writer only if the server has gone back in time, in a life that scripts cannot read.
+for i = 14, #ARGV, 2 do
+  if found.stored and ARGV[i] == '@' .. fields.w then
+    local spent, returned = ARGV[i + 1]:match('^(%d+) (%d+)$')
+    if spent + 0 > found.spent or returned + 0 > found.returned then
+      end_writer(key, found, ARGV[1])
+      load_fields()
+    end
+  end
+end
+
 for i = 14, #ARGV, 2 do
   local name, value = ARGV[i], ARGV[i + 1]
   local a, b, c = value:match('^(%d+) (%d+) ?(%d*)$')
@@ -11,11 +23,16 @@ for i = 14, #ARGV, 2 do
     raise(name, value)
   elseif c ~= '' then
     raise_three(name, a + 0, b + 0, c + 0)
-  elseif name == '@' .. fields.w then -- ahead of this copy only after a stale replica was promoted
+  elseif name == '@' .. fields.w then
     raise('s', a)
     raise('r', b)
   else
     local spent, returned = numbers(name)
+    if not is_former(name) then
+      if a + 0 > spent then set('q', integer(now)) end
+    elseif a + 0 > spent or b + 0 > returned then
+      unmark()
+    end
     set(name, ('%d %d'):format(math.max(spent, a + 0), math.max(returned, b + 0)))
   end
 end

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 
+	"github.com/weirhq/weir/internal/base/background"
 	"github.com/weirhq/weir/internal/model/report"
 	"github.com/weirhq/weir/quota"
 	"github.com/weirhq/weir/regional/internal/records"
@@ -20,16 +21,14 @@ func (a viewAdapter) Regions() []string              { return a.l.Peers.Regions(
 func (a viewAdapter) Nodes() []string                { return a.l.Peers.Nodes() }
 func (a viewAdapter) Policy(id string) *quota.Policy { return a.l.policy(id) }
 
-func (a recordAdapter) SyncQuota(ctx context.Context, region string, u quota.Usage) (quota.Record, error) {
-	return a.l.peers.get().SyncQuota(ctx, region, u)
-}
-
-func (a recordAdapter) SyncsInBulk() bool {
-	return a.l.peers.get().bulk != nil
-}
-
 func (a recordAdapter) SyncQuotas(ctx context.Context, region string, usage []quota.Usage) []report.Result[quota.Record] {
-	return a.l.peers.get().bulk.SyncQuotas(ctx, region, usage)
+	peers := a.l.peers.get()
+	if peers.bulk != nil && len(usage) > 1 { // a single record shares a request with other calls
+		return peers.bulk.SyncQuotas(ctx, region, usage)
+	}
+	results := make([]report.Result[quota.Record], len(usage))
+	background.Parallel(usage, func(i int, u quota.Usage) { results[i].Value, results[i].Err = peers.SyncQuota(ctx, region, u) })
+	return results
 }
 
 func (a recordAdapter) DecideQuota(ctx context.Context, region string, r records.Request) (records.Decision, error) {

@@ -19,7 +19,9 @@ import (
 type lateCall struct {
 	// timeout is nil if no reply will come.
 	timeout *take.LateError
-	cost    float64
+	// position is that of the charge in the call.
+	position int
+	cost     float64
 	// removable says that the entry can be taken back without a reply: it is a member of a set, or the marker
 	// that would let a retry pass without that member.
 	removable bool
@@ -31,22 +33,26 @@ func noteLateCall(group []*charge, failure error) {
 	}
 	timeout, _ := errors.AsType[*take.LateError](failure)
 	hasSet := slices.ContainsFunc(group, func(c *charge) bool { return c.entry.Window > 0 })
-	for _, c := range group {
+	for i, c := range group {
 		_, isMarker := c.counter.(requestMarker)
 		removable := c.entry.Window > 0 || (hasSet && isMarker && c.entry.Note == "") // a note keeps a quota from billing twice
 		if timeout != nil || removable {
-			c.late = append(c.late, lateCall{timeout, c.entry.Cost, removable})
+			c.late = append(c.late, lateCall{timeout, i, c.entry.Cost, removable})
 		}
 	}
 }
 
 // await reports whether the call's outcome becomes known, and whether it took the costs.
-func (call lateCall) await() (known, taken bool) {
+func (lc *lateCalls) await(c *charge, call lateCall) (known, taken bool) {
 	if call.timeout == nil {
 		return false, false
 	}
-	results, err := call.timeout.Await()
-	return err == nil || errors.Is(err, quota.ErrNotApplied), err == nil && allOK(results)
+	results, err := call.timeout.Await(lc.work.Context())
+	taken = err == nil && allOK(results)
+	if taken && c.entry.Quota != nil && call.cost > 0 {
+		lc.records.Charged(c.entry.Quota, &results[call.position].Receipt)
+	}
+	return err == nil || errors.Is(err, quota.ErrNotApplied), taken
 }
 
 // awaitsLateReply reports whether the charge's last failure is a late call.
@@ -84,7 +90,7 @@ func (lc *lateCalls) follow(k *check, result outcome) {
 // undo returns what the late calls of a denied check took from a rate limit.
 func (lc *lateCalls) undo(c *charge) {
 	for _, call := range c.late {
-		switch known, taken := call.await(); {
+		switch known, taken := lc.await(c, call); {
 		case call.cost == 0:
 		case taken:
 			c.source, c.entry.Cost = ByStore, call.cost
@@ -101,16 +107,18 @@ func (lc *lateCalls) undo(c *charge) {
 func (lc *lateCalls) correctQuota(c *charge, result outcome) {
 	reliedOnLast := result == admitted && c.state == charged && c.source == ByFailure && c.awaitsLateReply()
 	for i, call := range c.late {
-		known, taken := call.await()
+		known, taken := lc.await(c, call)
 		relied := reliedOnLast && i == len(c.late)-1
 		switch q := c.entry.Quota; {
 		case call.cost == 0:
 		case !known:
 			lc.metrics.UnknownOutcomes.Inc()
 		case taken && !relied:
-			lc.records.Undo(context.Background(), q.Account, int64(call.cost))
+			lc.records.Holder.Undo(context.Background(), q.Account, int64(call.cost))
 		case relied && !taken:
-			lc.records.Hold(q.Account, q.Terms, int64(call.cost))
+			lc.records.Holder.Hold(q.Account, q.Terms, int64(call.cost))
+		case relied: // the sync that the check has queued may have overtaken its charge
+			lc.records.Checked(&records.Check{Account: q.Account, Terms: q.Terms, Admitted: true})
 		}
 	}
 }

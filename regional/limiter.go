@@ -100,9 +100,10 @@ func New(c Config) *Limiter {
 	})
 	store, _ := c.Store.(records.Store)
 	l.records = records.New(records.Config{
-		Self: &l.self, Store: store, Reports: extras.Reports, Peers: recordAdapter{l}, Ledger: recordAdapter{l}, Work: l.work, Metrics: l.metrics,
+		Self: &l.self, Store: store, Reports: extras.Reports, Lives: extras.Lives,
+		Peers: recordAdapter{l}, Ledger: recordAdapter{l}, Work: l.work, Metrics: l.metrics,
 	})
-	l.callsField = hidden.Of(extra.Calls[Transfer, Level]{Visit: l.visit, SyncQuotas: l.records.SyncQuotas})
+	l.callsField = hidden.Of(extra.Calls[Transfer, Level]{Visit: l.visit, SyncQuotas: l.records.Syncer.SyncQuotas})
 	if ledger, ok := c.Ledger.(backlogLedger); ok {
 		ledger.TellBacklog(l.records.Backlog)
 	}
@@ -151,7 +152,7 @@ func (l *Limiter) SetPolicies(x *quota.Index) {
 		for _, p := range x.Set().Policies {
 			next.units[p.Unit] = true
 			if p.Algorithm == quota.Quota {
-				l.records.StartScans()
+				l.records.Start()
 			}
 		}
 	}

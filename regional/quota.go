@@ -48,9 +48,10 @@ type quotaProgress struct {
 	uncompared bool
 	// hurried says that the store decided without that comparison, because the caller could not wait for it.
 	hurried bool
-	// marks and own are those of the store's last answer.
+	// overdraws says that the store was asked to go beyond the region's allowance.
+	overdraws bool
+	// marks are those of the store's last answer.
 	marks mark.Charge
-	own   quota.Counts
 	// waitEnds is when the policy's borrowWait ends; zero before the first wait.
 	waitEnds time.Time
 	// held is the charge in the node's memory, if other copies admitted it while the store was down.
@@ -58,7 +59,7 @@ type quotaProgress struct {
 }
 
 func (qs *quotaStages) plan(c *charge, k *check) {
-	regions, counts := len(qs.records.Regions()), c.Policy.Soft || c.Numbers.Unlimited
+	regions, counts := len(qs.records.Regions().All()), c.Policy.Soft || c.Numbers.Unlimited
 	// A shadow counts every request that passes, since it denies none.
 	force := counts || c.Policy.Shadow && !k.Look
 	_, attributes := k.customerOf(&c.Limit)
@@ -133,7 +134,13 @@ func (qs *quotaStages) interpret(c *charge, r quota.Result) {
 		qs.interpretFailure(c)
 		return
 	}
-	c.quota.uncompared, c.quota.marks, c.quota.own = r.Receipt.Uncompared, hidden.Value[mark.Charge](r.Receipt), r.Receipt.Own
+	c.quota.uncompared, c.quota.marks = r.Receipt.Uncompared, hidden.Value[mark.Charge](r.Receipt)
+	if c.state == charged && c.entry.Cost > 0 {
+		qs.records.Charged(c.entry.Quota, &r.Receipt)
+		if c.quota.overdraws {
+			qs.metrics.QuotaOverdrafts.Inc()
+		}
+	}
 	c.quota.created, c.quota.newTerms = c.quota.created || r.Receipt.Created, c.quota.newTerms || r.Receipt.NewTerms
 	c.quota.urgent = c.quota.urgent || c.comparesAtOnce(&r.Receipt) || r.Receipt.NewTerms || c.state == charged && c.entry.Cost > 0 && syncsAtOnce(&r, c.entry.Cost)
 	switch {
@@ -186,9 +193,9 @@ func (c *charge) periodWait(now time.Time) time.Duration {
 
 func (calendarQuota) undo(ctx context.Context, l *Limiter, c *charge) {
 	if c.quota.held != nil {
-		l.records.UndoHeld(ctx, c.entry.Quota.Account, *c.quota.held, int64(c.entry.Cost))
+		l.records.Holder.UndoHeld(ctx, c.entry.Quota.Account, *c.quota.held, int64(c.entry.Cost))
 	} else {
-		l.records.Undo(ctx, c.entry.Quota.Account, int64(c.entry.Cost))
+		l.records.Holder.Undo(ctx, c.entry.Quota.Account, int64(c.entry.Cost))
 	}
 }
 
@@ -204,9 +211,9 @@ func (qs *quotaStages) conclude(c *charge, result outcome) {
 	switch {
 	case result != admitted && c.Policy.Shadow: // it was only read
 	case result == admitted && c.missedStore():
-		qs.records.Hold(q.Account, q.Terms, int64(c.entry.Cost))
+		qs.records.Holder.Hold(q.Account, q.Terms, int64(c.entry.Cost))
 	case result == admitted && c.quota.held != nil:
-		qs.records.Hold(q.Account, q.Terms, 0)
+		qs.records.Holder.Hold(q.Account, q.Terms, 0)
 	case c.source != ByMissingKey:
 		check := records.Check{Account: q.Account, Terms: q.Terms, Admitted: result == admitted, Urgent: c.quota.urgent}
 		check.Created, check.NewTerms, check.Alone = c.quota.created, c.quota.newTerms, cluster.BorrowWait(c.Policy) == 0
@@ -215,7 +222,7 @@ func (qs *quotaStages) conclude(c *charge, result outcome) {
 		}
 		if c.source == ByStore {
 			check.Left, check.Charged = int64(c.remaining), result == admitted && c.entry.Cost > 0
-			check.Marks, check.Own = c.quota.marks, c.quota.own
+			check.Marks = c.quota.marks
 		}
 		qs.records.Checked(&check)
 	}
@@ -231,12 +238,12 @@ func (calendarQuota) look(ctx context.Context, l *Limiter, c *charge) {
 
 func (qs *quotaStages) look(ctx context.Context, c *charge) {
 	account := c.entry.Quota.Account
-	record, missing, err := qs.records.Read(ctx, account)
+	record, missing, err := qs.records.Syncer.Read(ctx, account)
 	if err != nil {
 		c.parts = []Part{{Region: qs.self.Region}}
 		qs.charger.lookWithoutStore(ctx, c, err)
 		if c.onFailure == quota.Local && qs.records.HasOtherCopies() {
-			record, err = qs.records.ReadHeld(ctx, account)
+			record, err = qs.records.Holder.ReadHeld(ctx, account)
 			if err == nil && c.need <= float64(record.Remaining(account.Limit)) {
 				c.state, c.remaining = fits, float64(record.Remaining(account.Limit))
 			}
@@ -244,32 +251,32 @@ func (qs *quotaStages) look(ctx context.Context, c *charge) {
 		return
 	}
 	used := map[string]int64{}
-	for _, region := range qs.records.Regions() {
+	for _, region := range qs.records.Regions().All() {
 		used[region] = 0
 	}
 	for writer, counts := range record.Writers {
 		used[quota.WriterRegion(writer)] += counts.Spent - counts.Returned
 	}
 	for _, region := range slices.Sorted(maps.Keys(used)) {
-		answered := slices.Contains(qs.records.Regions(), region) && !slices.Contains(missing, region)
+		answered := slices.Contains(qs.records.Regions().All(), region) && !slices.Contains(missing, region)
 		c.parts = append(c.parts, Part{Region: region, Answered: answered, Used: used[region]})
 	}
 	c.state, c.source, c.remaining = fits, ByStore, float64(record.Remaining(account.Limit))
 	if c.need > max(0, c.remaining) {
 		c.exhaust(qs.now())
-	} else if len(missing) > 0 && c.onFailure == quota.Closed && c.entry.Cost > 0 && !qs.records.FitsAlone(&record, account.Limit, int64(c.entry.Cost)) {
+	} else if len(missing) > 0 && c.onFailure == quota.Closed && c.entry.Cost > 0 && !qs.records.Regions().FitsAlone(&record, account.Limit, int64(c.entry.Cost)) {
 		c.state, c.source, c.wait = denied, ByFailure, cluster.FailureWait // as a check would be
 	}
 }
 
 func (calendarQuota) reset(ctx context.Context, l *Limiter, c *charge) error {
-	return l.records.Reset(ctx, c.entry.Quota.Account)
+	return l.records.Corrector.Reset(ctx, c.entry.Quota.Account)
 }
 
 // FlushUsage returns nil once the quota usage that this node and its region's store hold has reached
 // the live regions and the ledger. Checks that run meanwhile can add more.
-func (l *Limiter) FlushUsage(ctx context.Context) error { return l.records.Flush(ctx) }
+func (l *Limiter) FlushUsage(ctx context.Context) error { return l.records.Scanner.Flush(ctx) }
 
 // ReportAllUsage sends every usage record in the region's store to a ledger that may have lost some.
 // It reads the store at the bounded rate of a scan.
-func (l *Limiter) ReportAllUsage(ctx context.Context) error { return l.records.ReportAll(ctx) }
+func (l *Limiter) ReportAllUsage(ctx context.Context) error { return l.records.Scanner.ReportAll(ctx) }

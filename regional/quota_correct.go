@@ -15,7 +15,7 @@ import (
 
 // CorrectQuota applies a correction to this region's copy of a record, once per marker.
 func (l *Limiter) CorrectQuota(ctx context.Context, c quota.Correction) (quota.Corrected, error) {
-	return l.records.Correct(ctx, c)
+	return l.records.Corrector.Correct(ctx, c)
 }
 
 // quotaTarget is a meter that an adjustment corrects.
@@ -140,7 +140,7 @@ func (cs *corrections) correctIn(ctx context.Context, region string, c quota.Cor
 	calling, cancel := context.WithTimeout(ctx, 5*timeout) // two syncs, a read of the ledger, and the way there
 	defer cancel()
 	if region == cs.self.Region {
-		result, err = cs.records.Correct(calling, c)
+		result, err = cs.records.Corrector.Correct(calling, c)
 	} else {
 		result, err = cs.remote.CorrectQuota(calling, region, c)
 	}
@@ -172,7 +172,7 @@ func (cs *corrections) correctHere(ctx context.Context, t *quotaTarget, a *Adjus
 		c = t.overflow
 	}
 	return cs.correctOnce(ctx, c, a, "", func(ctx context.Context) (float64, error) {
-		result, err := cs.records.CorrectWithoutMarker(ctx, quota.Correction{Account: c.entry.Quota.Account, Units: a.extra(c.Policy)})
+		result, err := cs.records.Corrector.CorrectWithoutMarker(ctx, quota.Correction{Account: c.entry.Quota.Account, Units: a.extra(c.Policy)})
 		return float64(result.Applied), err
 	})
 }

@@ -5,6 +5,8 @@ import (
 	"errors"
 	"time"
 
+	"github.com/weirhq/weir/internal/base/hidden"
+	"github.com/weirhq/weir/internal/model/mark"
 	"github.com/weirhq/weir/quota"
 	"github.com/weirhq/weir/regional/internal/cluster"
 	"github.com/weirhq/weir/regional/internal/records"
@@ -33,26 +35,28 @@ type QuotaDecision struct {
 // DecideQuota charges a cost, syncs the record with all regions, and returns the cost unless the
 // total still fits. Several regions may do this at once; a home only keeps them from denying each other.
 func (l *Limiter) DecideQuota(ctx context.Context, r QuotaRequest) (QuotaDecision, error) {
-	d, err := l.records.DecideQuota(ctx, records.Request(r))
+	d, err := l.records.Decider.DecideQuota(ctx, records.Request(r))
 	return QuotaDecision(d), err
 }
 
 // SyncQuota merges a record into this region's copy and returns the result.
 func (l *Limiter) SyncQuota(ctx context.Context, u quota.Usage) (quota.Record, error) {
-	return l.records.SyncQuota(ctx, u)
+	return l.records.Syncer.SyncQuota(ctx, u)
 }
 
 // resolve asks the other copies of the record. It leaves the charge pending if the store can now decide.
 func (qs *quotaStages) resolve(ctx context.Context, c *charge) {
 	q := c.entry.Quota
-	canSync := qs.records.CanSync(ctx)
+	canSync, hurried := qs.records.Regions().CanSync(ctx), qs.records.Regions().IsHurried(ctx)
 	if c.Policy.BorrowWait != nil {
 		if c.quota.waitEnds.IsZero() {
 			c.quota.waitEnds = time.Now().Add(cluster.BorrowWait(c.Policy))
 		}
 		// A caller who waits as long as the policy does gets the policy's answer.
 		deadline, ok := ctx.Deadline()
-		canSync = canSync || !ok || !deadline.Before(c.quota.waitEnds) || cluster.BorrowWait(c.Policy) == 0
+		if !ok || !deadline.Before(c.quota.waitEnds) || cluster.BorrowWait(c.Policy) == 0 {
+			canSync, hurried = true, false
+		}
 		var cancel context.CancelFunc
 		ctx, cancel = context.WithDeadlineCause(ctx, c.quota.waitEnds, records.ErrBorrowWait)
 		defer cancel()
@@ -63,7 +67,10 @@ func (qs *quotaStages) resolve(ctx context.Context, c *charge) {
 		qs.decideHeld(ctx, c, r)
 	case c.quota.uncompared:
 		qs.compare(ctx, c, canSync)
-	case c.quota.hurried, !canSync && !qs.records.Partitioned():
+	case hurried && qs.mayOverdraw(c):
+		c.state, c.quota.overdraws, q.Cautious = pending, true, false
+		hidden.Set(q, mark.Wanted{Marks: true, Overdraft: true})
+	case c.quota.hurried, !canSync && !qs.records.Regions().Partitioned():
 		c.leaveUndecided()
 	case !canSync || ctx.Err() != nil:
 		qs.decideAlone(ctx, c)
@@ -72,13 +79,19 @@ func (qs *quotaStages) resolve(ctx context.Context, c *charge) {
 	}
 }
 
+// mayOverdraw reports whether the store has yet to be asked to admit a charge beyond the region's allowance.
+func (qs *quotaStages) mayOverdraw(c *charge) bool {
+	permitted := c.onFailure != quota.Closed && (c.Policy.Overdraft == nil || *c.Policy.Overdraft)
+	return permitted && !c.quota.overdraws && c.remaining >= c.need && qs.records.Regions().AllUpgraded()
+}
+
 func (qs *quotaStages) compare(ctx context.Context, c *charge, canWait bool) {
 	if !canWait { // the comparison runs on, for the retry
 		var cancel context.CancelFunc
 		ctx, cancel = context.WithCancel(ctx)
 		cancel()
 	}
-	if err := qs.records.Compare(ctx, c.entry.Quota.Account); err != nil && ctx.Err() != nil && !errors.Is(context.Cause(ctx), records.ErrBorrowWait) {
+	if err := qs.records.Syncer.Compare(ctx, c.entry.Quota.Account); err != nil && ctx.Err() != nil && !errors.Is(context.Cause(ctx), records.ErrBorrowWait) {
 		// Each region is safe within its fraction, unless it has lost the record or the limit has fallen.
 		if c.onFailure == quota.Closed || c.quota.marks.Outdated {
 			c.leaveUndecided()
@@ -90,13 +103,13 @@ func (qs *quotaStages) compare(ctx context.Context, c *charge, canWait bool) {
 }
 
 // leaveUndecided denies a check whose caller cannot wait for the other regions. The sync that
-// follows renews this region's fraction, so a retry passes unless only the last few units are left.
+// follows renews this region's fraction, so a retry passes unless it needs an overdraft and may have none.
 func (c *charge) leaveUndecided() {
 	c.source, c.wait, c.quota.urgent = ByDeadline, quota.DefaultBorrowWait, true
 	q := c.entry.Quota
 	if unreachable := int64(c.need) * int64(q.Regions); !c.quota.uncompared && int64(c.remaining) < unreachable {
-		c.quota.noRoom = true
-		if usedUp := max(int64(q.Regions), q.Account.Limit/100) + 1; int64(c.remaining) < usedUp {
+		c.quota.noRoom = c.remaining < c.need // a deadline alone must not cost the customer credits
+		if usedUp := max(int64(q.Regions), q.Account.Limit/100) + 1; int64(c.remaining) < usedUp && !c.quota.overdraws {
 			c.quota.deniedBelow = min(unreachable, usedUp)
 		}
 		if c.remaining < c.need { // the sync that follows drops this denial if it finds a top-up
@@ -106,7 +119,7 @@ func (c *charge) leaveUndecided() {
 }
 
 func (qs *quotaStages) askHome(ctx context.Context, c *charge, r records.Request) {
-	d, err := qs.records.AskHome(ctx, r)
+	d, err := qs.records.Decider.AskHome(ctx, r)
 	switch {
 	case errors.Is(err, records.ErrUndecided):
 		c.leaveUndecided()
@@ -119,7 +132,7 @@ func (qs *quotaStages) askHome(ctx context.Context, c *charge, r records.Request
 
 // decideHeld has the other copies decide a check that the node's part of the limit denied while the store is down.
 func (qs *quotaStages) decideHeld(ctx context.Context, c *charge, r records.Request) {
-	d, held := qs.records.DecideHeld(ctx, r, int64(c.need))
+	d, held := qs.records.Holder.DecideHeld(ctx, r, int64(c.need))
 	qs.applyDecision(c, &d)
 	if d.Admitted {
 		c.quota.held = &held
@@ -156,7 +169,7 @@ func (qs *quotaStages) decideAlone(ctx context.Context, c *charge) {
 		return
 	}
 	alone := *c.entry.Quota
-	alone.Regions = 1
+	alone.Regions, c.quota.overdraws = 1, false
 	c.entry.Quota = &alone
 	qs.charger.chargeStore(ctx, [][]*charge{{c}})
 }

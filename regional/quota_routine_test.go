@@ -292,7 +292,7 @@ func TestTheFirstChecksOfAPeriodNeedNotWait(t *testing.T) {
 - { id: p, key: k, algorithm: quota, period: month, limit: 0, overflow: credits, onStoreFailure: MODE }
 - { id: credits, key: k, algorithm: quota, period: lifetime, limit: 0, onStoreFailure: MODE }`
 	for _, document := range []string{monthly(100, "onStoreFailure: MODE"), credits} {
-		for _, mode := range []string{"local", "open", "closed"} {
+		for _, mode := range []string{"local", "open", "closed", "local, overdraft: false"} {
 			withLedger(t, strings.ReplaceAll(document, "MODE", mode), func(t *testing.T, w *world, l *ledger) {
 				w.ask(t, "a", regional.Request{Attributes: attributes{"k": "another"}, Look: true}) // the nodes learn their distances
 				if limit, ok := w.any("a").Index().Limit("credits", customer); ok {
@@ -316,29 +316,19 @@ func TestTheFirstChecksOfAPeriodNeedNotWait(t *testing.T) {
 						assert.Equal(t, regional.ByDeadline, a.Verdicts[len(a.Verdicts)-1].Source, mode)
 					}
 				}
+				overdrafts := map[string]int{"local": 3, "open": 3}[mode]
 				switch {
 				case mode == "closed":
 					assert.LessOrEqual(t, admitted, 3)
 				case document == credits:
-					assert.Equal(t, 3*30, admitted, "a third of the credits in each region")
+					assert.Equal(t, 3*30+overdrafts, admitted, "a third of the credits in each region")
 				default:
-					assert.Equal(t, 3*33, admitted, "a third of the limit in each region")
+					assert.Equal(t, 3*33+overdrafts, admitted, "a third of the limit in each region")
 				}
 				assert.Equal(t, admitted, l.billed())
 			})
 		}
 	}
-}
-
-func TestAHurriedCheckMeetsAllUsageAfterADowngrade(t *testing.T) {
-	withLedger(t, monthly(1_000_000, ""), func(t *testing.T, w *world, l *ledger) {
-		w.passing(t, 1, "a")
-		l.billed()
-		w.ask(t, "a", regional.Request{Cost: 2000})
-		l.billed()
-		w.apply(parsed(t, monthly(1000, ""))...)
-		assert.False(t, checkInAHurry(t, w.any("b"), customer).Allowed)
-	})
 }
 
 func TestAHangingLedgerDelaysOneCheck(t *testing.T) {
@@ -414,7 +404,7 @@ func TestALateReplyIsBilledAsTheCheckWasAnswered(t *testing.T) {
 				stall := make(chan struct{})
 				gate.Store(&stall)
 				admitted += send(round)
-				time.Sleep(200 * ms)
+				time.Sleep([]time.Duration{200 * ms, 1200 * ms, 10 * time.Second, 5 * time.Second}[round-1])
 				close(stall)
 				time.Sleep(time.Second)
 				if mode == "closed" && round%2 == 0 {

@@ -76,7 +76,7 @@ func (rs *regionStores) takeAtHome(ctx context.Context, region string, entries [
 	case <-done:
 		return results, err
 	case <-ctx.Done():
-		return nil, &take.LateError{Err: ctx.Err(), Await: func() ([]quota.Result, error) {
+		return nil, &take.LateError{Err: ctx.Err(), Await: func(context.Context) ([]quota.Result, error) {
 			<-done
 			return results, err
 		}}
@@ -86,7 +86,7 @@ func (rs *regionStores) takeAtHome(ctx context.Context, region string, entries [
 // returnLate returns the tokens and markers that this region's store took after another region was told that
 // its call had failed. That region cannot know whether they were taken. It removes members of sets itself.
 func (rs *regionStores) returnLate(late *take.LateError, entries []quota.Entry) {
-	if results, err := late.Await(); err != nil || !allOK(results) {
+	if results, err := late.Await(rs.work.Context()); err != nil || !allOK(results) {
 		return
 	}
 	ctx, store := context.Background(), rs.store.get()

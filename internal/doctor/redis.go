@@ -12,7 +12,7 @@ import (
 
 // Redis checks the settings, latency and clock of each primary. deadline is --store-deadline.
 func Redis(store *lua.Store, deadline time.Duration) Check {
-	return checkRedis(store, deadline, (*Findings).redisMemory, (*Findings).redisTopology)
+	return checkRedis(store, deadline, (*Findings).redisMemory, (*Findings).redisLife, (*Findings).redisTopology)
 }
 
 // InProcessRedis is Redis for weir dev, whose server has no memory settings and never evicts.
@@ -71,6 +71,15 @@ func (f *Findings) redisMemory(p lua.Primary) {
 	default:
 		f.pass("redis-memory", message)
 	}
+}
+
+func (f *Findings) redisLife(p lua.Primary) {
+	if p.Settings["master_replid"] != "" {
+		f.pass("redis-restarts", p.Addr+" lets scripts detect a restart or failover")
+		return
+	}
+	f.warn("redis-restarts", p.Addr+" does not let scripts read INFO, so quota usage in the seconds around a restart or failover can go unbilled",
+		"add +info to the ACL of Weir's Redis user")
 }
 
 func (f *Findings) redisTopology(p lua.Primary) {

@@ -14,6 +14,7 @@ import (
 type Store struct {
 	Homes   home.Store
 	Reports report.Store
+	Lives   func(context.Context) report.Lives
 	// Claim marks the store as used by an installation, unless another uses it, and returns the one that does.
 	// The mark lasts 15 s. An empty installation only reads it.
 	Claim func(ctx context.Context, installation string) (owner string, err error)

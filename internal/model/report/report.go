@@ -42,8 +42,7 @@ type Store interface {
 // Adds reports whether a merge of r would change known, apart from Agreed and Compared.
 func Adds(r, known *quota.Record) bool {
 	for name, c := range r.Writers {
-		k := known.Writers[name]
-		if c.Spent > k.Spent || c.Returned > k.Returned || c.Unwaived > k.Unwaived || c.Overflowed > k.Overflowed || c.Recovered > k.Recovered {
+		if IsAhead(c, known.Writers[name]) {
 			return true
 		}
 	}
@@ -55,4 +54,9 @@ func Adds(r, known *quota.Record) bool {
 	return r.Granted > known.Granted || r.Withdrawn > known.Withdrawn || r.Waived > known.Waived || r.Voided > known.Voided ||
 		r.Lapsed > known.Lapsed || r.ResetAt.After(known.ResetAt) || r.Terms.After(known.Terms) ||
 		r.Included != nil && (known.Included == nil || known.Included.Less(*r.Included))
+}
+
+// IsAhead is Adds for the counts of one writer.
+func IsAhead(c, known quota.Counts) bool {
+	return c.Spent > known.Spent || c.Returned > known.Returned || c.Unwaived > known.Unwaived || c.Overflowed > known.Overflowed || c.Recovered > known.Recovered
 }

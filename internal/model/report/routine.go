@@ -2,10 +2,20 @@ package report
 
 import "github.com/weirhq/weir/quota"
 
-// IsRoutine reports whether a record is routine for a writer: the other regions know the record, nobody else
+// IsRoutine reports whether a record is routine for a region: the other regions know the record, none of them
 // has charged it, and none of its credit was taken back. routine.lua in package lua is the same rule.
-func IsRoutine(r *quota.Record, writer string) bool {
-	alone := r.Total().Spent == r.Writers[writer].Spent
+func IsRoutine(r *quota.Record, region string) bool {
+	alone := r.Total().Spent == SpentIn(r, region)
 	allCreditCounts := r.NetGranted() == r.Granted && r.NetWaived() == r.Waived && r.Voided == 0
 	return !r.Empty() && r.Compared && r.Agreed > 0 && alone && allCreditCounts
+}
+
+// SpentIn sums what the writers of a region have spent.
+func SpentIn(r *quota.Record, region string) (spent int64) {
+	for writer, counts := range r.Writers {
+		if quota.WriterRegion(writer) == region {
+			spent += counts.Spent
+		}
+	}
+	return spent
 }

@@ -24,8 +24,8 @@ func IsDivisible(ctx context.Context) bool { return ctx.Value(divisibleKey{}) !=
 // LateError is the timeout of a group whose reply may still arrive.
 type LateError struct {
 	Err error
-	// Await returns the reply, or why there is none. It may be called more than once.
-	Await func() ([]quota.Result, error)
+	// Await returns the reply, or why there is none. It may be called more than once, and gives up soon after the context ends.
+	Await func(context.Context) ([]quota.Result, error)
 }
 
 func (e *LateError) Error() string { return e.Err.Error() }
@@ -40,3 +40,13 @@ type LateLoanError struct {
 
 func (e *LateLoanError) Error() string { return e.Err.Error() }
 func (e *LateLoanError) Unwrap() error { return e.Err }
+
+// LateUpdateError is the timeout of an update whose reply may still arrive.
+type LateUpdateError struct {
+	Err error
+	// Await returns nil if the store has applied the update. It gives up soon after the context ends.
+	Await func(context.Context) error
+}
+
+func (e *LateUpdateError) Error() string { return e.Err.Error() }
+func (e *LateUpdateError) Unwrap() error { return e.Err }

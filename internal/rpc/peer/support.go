@@ -24,7 +24,7 @@ func (p *Client) supported() *support {
 			homes:      everyNode(wire.FeatureHomes),
 			overdrafts: everyNode(wire.FeatureOverdraft),
 			receipts:   everyNode(wire.FeatureReceipts),
-			routine:    !slices.ContainsFunc(view.Members, func(m regional.Member) bool { return !wire.Supports(m.Features, wire.FeatureRoutine) }),
+			routine:    !slices.ContainsFunc(view.Members, func(m regional.Member) bool { return !wire.Supports(m.Features, wire.FeatureLives) }),
 		}
 		p.support.Store(known)
 	}
@@ -37,7 +37,7 @@ func (p *Client) KeepHomes() bool { return p.supported().homes }
 // AllowOverdrafts reports whether every node has wire.FeatureOverdraft.
 func (p *Client) AllowOverdrafts() bool { return p.supported().overdrafts }
 
-// AllowRoutine reports whether every node and coordinator has wire.FeatureRoutine.
+// AllowRoutine reports whether every node and coordinator has wire.FeatureLives.
 func (p *Client) AllowRoutine() bool { return p.supported().routine }
 
 // ReadFullReceipts reports whether every node has wire.FeatureReceipts.

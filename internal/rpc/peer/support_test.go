@@ -24,6 +24,7 @@ func TestAnOlderMemberSwitchesOffWhatItCannotFollow(t *testing.T) {
 		"all are current":      {current, current, true, true, true},
 		"an older node":        {released, current, false, false, false},
 		"a node of 0.1.0":      {"", current, false, false, false},
+		"a node of 0.4.0":      {released + ",4", current, true, true, false},
 		"an older coordinator": {current, released, true, true, false},
 	} {
 		view = &regional.View{Members: []regional.Member{

@@ -23,18 +23,22 @@ func Scripts(tb testing.TB) *lua.Store {
 // ScriptsOn is Scripts over a new Redis that the test can read, empty or break. It is closed when the test ends.
 func ScriptsOn(tb testing.TB, redis *miniredis.Miniredis) *lua.Store {
 	tb.Helper()
+	return scripts(tb, redis, alwaysOpen()).Store
+}
+
+func alwaysOpen() func() <-chan struct{} {
 	open := make(chan struct{})
 	close(open)
-	return scripts(tb, redis, func() <-chan struct{} { return open })
+	return func() <-chan struct{} { return open }
 }
 
 // ScriptsBehind is Scripts over a network where nothing passes before the channel is closed.
 func ScriptsBehind(tb testing.TB, open func() <-chan struct{}) *lua.Store {
 	tb.Helper()
-	return scripts(tb, miniredis.NewMiniRedis(), open)
+	return scripts(tb, miniredis.NewMiniRedis(), open).Store
 }
 
-func scripts(tb testing.TB, redis *miniredis.Miniredis, open func() <-chan struct{}) *lua.Store {
+func scripts(tb testing.TB, redis *miniredis.Miniredis, open func() <-chan struct{}) *SimulatedRedis {
 	tb.Helper()
 	redis.ClockTTL(true)
 	in, err := newInterpreter(redis)
@@ -60,7 +64,7 @@ func scripts(tb testing.TB, redis *miniredis.Miniredis, open func() <-chan struc
 		redis.Close()
 		time.Sleep(300 * time.Millisecond) // until go-redis has stopped looking at the cluster; no time at all in a bubble
 	})
-	return store
+	return &SimulatedRedis{Store: store, Data: redis, in: in}
 }
 
 // buffered is a net.Pipe that takes all it is given at once: the server answers

@@ -26,6 +26,10 @@ type interpreter struct {
 	state   *glua.LState
 	scripts map[string]*glua.FunctionProto
 
+	// life and flushes are what INFO tells, unless that is denied.
+	life, flushes int
+	deniesInfo    bool
+
 	// peer is the connection of scripts to back, and replies reads its answers.
 	peer    *server.Peer
 	replies *bufio.Reader
@@ -82,9 +86,20 @@ func (in *interpreter) serve(c *server.Peer, command string, args ...string) boo
 			in.run(c, args[0], args[1:])
 		}
 	default:
-		in.back.Dispatch(c, append([]string{command}, args...))
+		in.dispatch(c, append([]string{command}, args...))
 	}
 	return true
+}
+
+func (in *interpreter) dispatch(c *server.Peer, args []string) {
+	switch {
+	case len(args) != 2 || !strings.EqualFold(args[0], "INFO"):
+		in.back.Dispatch(c, args)
+	case in.deniesInfo:
+		c.WriteError("NOPERM this user has no permissions to run the 'info' command")
+	default:
+		c.WriteBulk(fmt.Sprintf("master_replid:%012d\r\ncmdstat_flushall:calls=%d,usec=0\r\n", in.life, in.flushes))
+	}
 }
 
 func (in *interpreter) load(source string) (hash string, err error) {
@@ -128,7 +143,7 @@ func (in *interpreter) setList(name string, items []string) {
 }
 
 func (in *interpreter) ask(args []string) (reply any, err error) {
-	in.back.Dispatch(in.peer, args)
+	in.dispatch(in.peer, args)
 	in.peer.Flush()
 	return server.ParseReply(in.replies)
 }

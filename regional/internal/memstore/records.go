@@ -19,6 +19,10 @@ type usageRecord struct {
 	record           quota.Record
 	writer           string
 	synced, reported int64
+	// outdated says that the record awaits a comparison under a lowered limit.
+	outdated bool
+	// roseAt is when the usage of other regions last rose.
+	roseAt time.Time
 	// forgetAt ends the life of a record that is still empty then.
 	forgetAt time.Time
 }
@@ -60,17 +64,17 @@ func (m *Store) checkQuotaLocked(e quota.Entry) quota.Result {
 	u := m.openLocked(q.Account, q.Region)
 	r, own := &u.record, u.record.Writers[u.writer]
 	left, unagreed := r.Remaining(q.Account.Limit), r.Total().Spent-r.Agreed
+	if q.Cautious && !q.Force && isLatest(q.Terms, r.Terms) && u.isOutdatedBy(q.Terms) {
+		u.outdate()
+	}
 	receipt := quota.Receipt{
 		Own: quota.Counts{Spent: own.Spent, Returned: own.Returned}, Unagreed: unagreed,
 		Created: r.Empty() && !r.Compared, Uncompared: q.Cautious && !q.Force && !r.Compared,
 		NewTerms: !r.Empty() && isLatest(q.Terms, r.Terms) && !samePlans(q.Terms, r.Terms),
 	}
-	fits := cost <= left && (unagreed+cost)*int64(q.Regions) <= left+unagreed &&
-		(!receipt.Uncompared || own.Spent == 0 || (own.Spent+cost)*100 <= q.Account.Limit)
-	stale := u.isStale(q, cost)
-	receipt.Uncompared = receipt.Uncompared || stale
-	routine := report.IsRoutine(r, u.writer) && hasTerms(r, q.Terms)
-	marks := mark.Charge{Routine: routine, Queued: routine && max(u.synced, u.reported) < own.Spent+own.Returned, Outdated: stale}
+	fits, stale := cost <= left && u.passesAlone(q, cost, m.nowLocked()), receipt.Uncompared && u.outdated
+	routine, marked := report.IsRoutine(r, u.region()) && hasTerms(r, q.Terms), max(u.synced, u.reported)
+	marks := mark.Charge{Routine: routine, Queued: routine && marked >= 0 && marked < own.Spent+own.Returned, Outdated: stale && cost <= left}
 	if !r.Empty() {
 		marks.Writer = u.writer
 	}
@@ -80,11 +84,28 @@ func (m *Store) checkQuotaLocked(e quota.Entry) quota.Result {
 	return quota.Result{OK: (fits || cost == 0 || q.Force) && !stale, Left: float64(left), Receipt: receipt}
 }
 
-// isStale reports whether a charge lowers the limit of a record that only other regions have charged, and seems to fit.
-func (u *usageRecord) isStale(q *quota.Charge, cost int64) bool {
+func (u *usageRecord) region() string { return quota.WriterRegion(u.writer) }
+
+// passesAlone reports whether a cost that fits the known total passes without the other regions.
+func (u *usageRecord) passesAlone(q *quota.Charge, cost int64, now time.Time) bool {
+	r, regions := &u.record, int64(q.Regions)
+	own, unagreed := r.Writers[u.writer].Spent, r.Total().Spent-r.Agreed
+	open := r.Remaining(q.Account.Limit) + unagreed
+	if (unagreed+cost)*regions <= open {
+		return !q.Cautious || r.Compared || own == 0 || (own+cost)*100 <= q.Account.Limit
+	}
+	wanted := hidden.Value[mark.Wanted](q).Overdraft && !q.Cautious
+	return wanted && !u.outdated && unagreed*regions <= open && now.Sub(u.roseAt) >= time.Minute
+}
+
+// isOutdatedBy reports whether known terms lower the limit of a record that only other regions have charged.
+func (u *usageRecord) isOutdatedBy(t quota.Terms) bool {
 	r := &u.record
-	lowers := r.Terms.Known() && (r.Terms.Plans[0].Unlimited || q.Account.Limit < r.Terms.Plans[0].Limit)
-	return lowers && q.Cautious && !q.Force && r.Writers[u.writer].Spent == 0 && r.Total().Spent > 0 && cost <= r.Remaining(q.Account.Limit)
+	return r.Terms.Known() && t.Plans[0].Less(r.Terms.Plans[0].Amount) && r.Total().Spent > 0 && report.SpentIn(r, u.region()) == 0
+}
+
+func (u *usageRecord) outdate() {
+	u.outdated, u.record.Compared, u.synced, u.reported = true, false, -1, -1
 }
 
 // hasTerms reports whether a check would change neither the record's plans nor its included amount.
@@ -106,7 +127,7 @@ func (u *usageRecord) setTerms(account quota.Account, t quota.Terms) {
 
 // refuseQuotaLocked keeps the new terms of a check that takes nothing, and has a scan find them.
 func (m *Store) refuseQuotaLocked(e quota.Entry, result *quota.Result) {
-	if u := m.usage[e.Key]; result.Receipt.NewTerms && !u.isStale(e.Quota, int64(e.Cost)) {
+	if u := m.usage[e.Key]; result.Receipt.NewTerms {
 		u.setTerms(e.Quota.Account, e.Quota.Terms)
 		u.synced, u.reported = -1, -1
 	}
@@ -147,19 +168,24 @@ func (m *Store) UpdateRecord(_ context.Context, update quota.Update) (quota.Copy
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	u := m.openLocked(update.Account, update.Region)
+	outdated := false
 	// As in update.lua, a tie changes nothing.
 	if t := update.Merge.Terms; t.Known() && t.At.UnixMicro() > u.record.Terms.At.UnixMicro() {
+		outdated = !update.Merge.Compared && u.isOutdatedBy(t)
 		u.setTerms(update.Account.Under(t), t)
 	} else if !u.record.Terms.Known() {
 		u.account = update.Account
 	}
 	update.Merge.Terms = u.record.Terms
-	u.record = u.record.Merge(update.Merge)
+	u.merge(&update.Merge, m.nowLocked())
 	if update.Synced.Writer == u.writer {
 		u.synced = max(u.synced, update.Synced.Changes)
 	}
 	if update.Reported.Writer == u.writer {
 		u.reported = max(u.reported, update.Reported.Changes)
+	}
+	if outdated {
+		u.outdate()
 	}
 	u.writeOff()
 	returned := max(0, min(update.Return, u.record.Used()))
@@ -168,6 +194,18 @@ func (m *Store) UpdateRecord(_ context.Context, update quota.Update) (quota.Copy
 	c := u.snapshot()
 	c.Returned = returned
 	return c, nil
+}
+
+func (u *usageRecord) merge(other *quota.Record, now time.Time) {
+	for writer, counts := range other.Writers {
+		known, elsewhere := u.record.Writers[writer], quota.WriterRegion(writer) != u.region()
+		if elsewhere && counts.Spent > known.Spent {
+			u.roseAt = now
+		} else if !elsewhere && (counts.Spent > known.Spent || counts.Returned > known.Returned) {
+			u.synced, u.reported = -1, -1 // for a scan to find
+		}
+	}
+	u.record, u.outdated = u.record.Merge(*other), u.outdated && !other.Compared
 }
 
 // CorrectRecord applies a correction to a usage record, unless it is a repeat.

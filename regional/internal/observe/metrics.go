@@ -28,6 +28,7 @@ type Metrics struct {
 	AwayOverdrafts               prometheus.Counter
 	Flooded, Refused             prometheus.Counter
 	UnknownOutcomes, Unconfirmed prometheus.Counter
+	QuotaOverdrafts, PutBack     prometheus.Counter
 	KnownChecks, Unmatched       prometheus.Counter
 	homeEvents                   map[home.Event]prometheus.Counter
 
@@ -83,6 +84,12 @@ func NewMetrics(reg prometheus.Registerer) *Metrics {
 		}),
 		UnknownOutcomes: with.NewCounter(prometheus.CounterOpts{
 			Name: "weir_quota_unknown_outcomes_total", Help: "Quota charges and returns that timed out and may or may not have been applied.",
+		}),
+		QuotaOverdrafts: with.NewCounter(prometheus.CounterOpts{
+			Name: "weir_quota_overdrafts_total", Help: "Quota charges beyond the region's allowance, for callers who could not wait for the other regions.",
+		}),
+		PutBack: with.NewCounter(prometheus.CounterOpts{
+			Name: "weir_quota_records_put_back_total", Help: "Usage records that Redis had lost or set back, and that the node restored from its memory.",
 		}),
 		Unconfirmed: with.NewCounter(prometheus.CounterOpts{
 			Name: "weir_quota_unconfirmed_total", Help: "Checks near the end of a quota that were decided without an answer from every region.",

@@ -14,25 +14,32 @@ type backlog struct {
 	// lastScan found records that may still be queued. reportedScan is the start of the last one whose records are not.
 	lastScan     report.Span
 	reportedScan time.Time
+	lives        []string
+	polledAt     time.Time
 }
 
 // dropsApart is the pause after which dropped jobs start a new span. A scan has long found the earlier ones.
 const dropsApart = 24 * time.Hour
 
-func (b *backlog) drop(j *job) {
-	if j.reported {
-		return
-	}
+// drop notes that usage since a time is known to the store alone.
+func (b *backlog) drop(since time.Time) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	now := time.Now()
 	if now.Sub(b.dropped.Until) > dropsApart {
 		b.dropped.From = now
 	}
-	if !j.created.IsZero() && j.created.Before(b.dropped.From) {
-		b.dropped.From = j.created
+	b.dropped = report.Span{From: earliest(b.dropped.From, since), Until: now}
+}
+
+// polled notes a poll that every shard has answered.
+func (b *backlog) polled(began time.Time, lives report.Lives) {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	b.polledAt, b.lives = began, nil
+	if lives.Unnamed == 0 {
+		b.lives = lives.Names
 	}
-	b.dropped.Until = now
 }
 
 func (b *backlog) scanEnded(began time.Time) {
@@ -41,26 +48,18 @@ func (b *backlog) scanEnded(began time.Time) {
 	b.lastScan = report.Span{From: began, Until: time.Now()}
 }
 
-// Backlog returns how far the node is behind with its reports.
-func (k *Keeper) Backlog() (b report.Backlog) {
-	unreported := func(j *job) bool { return !j.reported }
-	if lag := max(k.firsts.lag(), k.syncs.lagOf(unreported), k.reports.lag(), k.routine.lag(), k.heldLag()); lag > 0 {
-		b.Queued = time.Now().Add(-lag)
+// confirmScan takes the last scan for reported if the queues hold only later usage.
+func (b *backlog) confirmScan(queued time.Time) {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	// The ledger must hear of a new life no later than of a scan that found nothing because of it.
+	if end := b.lastScan.Until; (queued.IsZero() || queued.After(end)) && !b.polledAt.Before(end) {
+		b.reportedScan = b.lastScan.From
 	}
-	k.backlog.mu.Lock()
-	defer k.backlog.mu.Unlock()
-	if b.Queued.IsZero() || b.Queued.After(k.backlog.lastScan.Until) {
-		k.backlog.reportedScan = k.backlog.lastScan.From
-	}
-	b.Dropped, b.Scanned = k.backlog.dropped, k.backlog.reportedScan
-	return b
 }
 
-// heldLag is the age of the oldest usage that waits for the store, unless the ledger takes it meanwhile.
-func (k *Keeper) heldLag() time.Duration {
-	lag := k.replays.lag()
-	if lag > 2*replayDelay && k.ledgerAnswers() {
-		return 2 * replayDelay
-	}
-	return lag
+func (b *backlog) get() report.Backlog {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	return report.Backlog{Dropped: b.dropped, Scanned: b.reportedScan, Lives: b.lives}
 }

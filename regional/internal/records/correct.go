@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"strconv"
 	"strings"
 	"time"
 
@@ -18,27 +19,35 @@ type CorrectionStore interface {
 	CorrectRecord(ctx context.Context, c quota.Correction) (quota.Corrected, error)
 }
 
+// Corrector applies refunds, settlements and resets.
+type Corrector struct {
+	base
+
+	syncer *Syncer
+	holder *Holder
+}
+
 // Correct applies a correction in this region. A call that fails can be repeated with the same markers.
-func (k *Keeper) Correct(ctx context.Context, c quota.Correction) (quota.Corrected, error) {
-	if _, ok := k.store.(CorrectionStore); !ok {
+func (cr *Corrector) Correct(ctx context.Context, c quota.Correction) (quota.Corrected, error) {
+	if _, ok := cr.store.backend.(CorrectionStore); !ok {
 		return quota.Corrected{}, cluster.NotApplied(errors.ErrUnsupported)
 	}
 	if c.Units == 0 {
-		return k.correctRecord(ctx, c)
+		return cr.store.correct(ctx, c)
 	}
-	return k.correct(ctx, c, k.correctRecord)
+	return cr.correct(ctx, c, cr.store.correct)
 }
 
 // CorrectWithoutMarker is Correct for any Store. It knows neither repeats nor overflow.
-func (k *Keeper) CorrectWithoutMarker(ctx context.Context, c quota.Correction) (quota.Corrected, error) {
-	return k.correct(ctx, c, func(ctx context.Context, c quota.Correction) (result quota.Corrected, err error) {
-		result.Applied, err = k.addUnits(ctx, c.Account, c.Units)
+func (cr *Corrector) CorrectWithoutMarker(ctx context.Context, c quota.Correction) (quota.Corrected, error) {
+	return cr.correct(ctx, c, func(ctx context.Context, c quota.Correction) (result quota.Corrected, err error) {
+		result.Applied, err = cr.store.addUnits(ctx, c.Account, c.Units)
 		return result, err
 	})
 }
 
-func (k *Keeper) correct(ctx context.Context, c quota.Correction, apply func(context.Context, quota.Correction) (quota.Corrected, error)) (quota.Corrected, error) {
-	before, earlier, err := k.prepare(ctx, &c)
+func (cr *Corrector) correct(ctx context.Context, c quota.Correction, apply func(context.Context, quota.Correction) (quota.Corrected, error)) (quota.Corrected, error) {
+	before, earlier, err := cr.prepare(ctx, &c)
 	if err != nil {
 		return quota.Corrected{}, cluster.NotApplied(err)
 	}
@@ -58,37 +67,45 @@ func (k *Keeper) correct(ctx context.Context, c quota.Correction, apply func(con
 	}
 	result, err := apply(ctx, c)
 	// A correction of 1 % of what is left is known everywhere when the call returns.
-	left := before.Record.Remaining(c.Account.Limit)
-	urgent := !c.Account.Unlimited && left+max(0, -result.Applied) > 0 && 100*max(result.Applied, -result.Applied) >= left && result.Applied != 0
-	if urgent {
-		_, _ = k.syncRecord(ctx, c.Account) // the queue tries again
+	isLarge := func(under quota.Account) bool {
+		left := before.Record.Remaining(under.Limit)
+		return !under.Unlimited && left+max(0, -result.Applied) > 0 && 100*max(result.Applied, -result.Applied) >= left
 	}
-	k.syncs.add(jobFor(c.Account, urgent || before.Record.Empty()))
+	urgent := result.Applied != 0 && (isLarge(c.Account) || isLarge(c.Account.Under(before.Record.Terms)))
+	if urgent {
+		_, _ = cr.syncer.syncRecord(ctx, c.Account) // the queue tries again
+	}
+	cr.queues.syncs.add(jobFor(c.Account, urgent || before.Record.Empty()))
 	return result, err
 }
 
 // prepare returns this region's copy, synced unless it is enough to decide the correction.
 // If an earlier call may have left its marker only in other regions, it also returns what they know of it.
-func (k *Keeper) prepare(ctx context.Context, c *quota.Correction) (before syncResult, earlier quota.Corrected, err error) {
-	if before.Copy, err = k.updateRecord(ctx, quota.Update{Account: c.Account}); err != nil {
+func (cr *Corrector) prepare(ctx context.Context, c *quota.Correction) (before syncResult, earlier quota.Corrected, err error) {
+	before.Copy, err = cr.store.update(ctx, quota.Update{Account: c.Account, Merge: cr.recent.record(c.Account.Key)})
+	if err != nil {
 		return before, earlier, err
 	}
 	var asks []func()
-	if !k.decidesAlone(c, &before.Record) {
+	if !cr.decidesAlone(c, &before.Record) {
 		expected := returnsToRecord(c, &before.Record)
-		asks = append(asks, func() { before, err = k.syncAndRestore(ctx, c.Account, expected) })
+		asks = append(asks, func() { before, err = cr.syncer.syncAndRestore(ctx, c.Account, expected) })
 	}
-	if len(c.Markers) > 0 && (c.Origin != quota.OriginHere || k.mayHaveLostData(&before.Copy)) {
-		asks = append(asks, func() { earlier = k.findMarker(ctx, c) })
+	if len(c.Markers) > 0 && (c.Origin != quota.OriginHere || cr.mayHaveLostData(&before.Copy)) {
+		asks = append(asks, func() { earlier = cr.findMarker(ctx, c) })
 	}
 	background.Parallel(asks, func(_ int, ask func()) { ask() })
 	return before, earlier, err
 }
 
-// mayHaveLostData reports whether a copy is new, or follows another writer of this region.
-func (k *Keeper) mayHaveLostData(c *quota.Copy) bool {
+// mayHaveLostData reports whether a copy is new, or has lately followed another writer of this region.
+func (cr *Corrector) mayHaveLostData(c *quota.Copy) bool {
+	began, err := strconv.ParseInt(strings.TrimPrefix(c.Version.Writer, cr.self.Region+"@"), 10, 64)
+	if err == nil && time.Since(time.UnixMicro(began)) > 2*quota.CorrectionMemory { // lost markers would have expired, even by another clock
+		return false
+	}
 	for writer := range c.Record.Writers {
-		if writer != c.Version.Writer && quota.WriterRegion(writer) == k.self.Region {
+		if writer != c.Version.Writer && quota.WriterRegion(writer) == cr.self.Region {
 			return true
 		}
 	}
@@ -96,13 +113,13 @@ func (k *Keeper) mayHaveLostData(c *quota.Copy) bool {
 }
 
 // findMarker asks the other regions whether they know a correction.
-func (k *Keeper) findMarker(ctx context.Context, c *quota.Correction) quota.Corrected {
-	ctx, cancel := context.WithTimeout(ctx, cluster.PeerTimeout(k.self.Policy(c.Account.Policy)))
+func (cr *Corrector) findMarker(ctx context.Context, c *quota.Correction) quota.Corrected {
+	ctx, cancel := context.WithTimeout(ctx, cluster.PeerTimeout(cr.self.Policy(c.Account.Policy)))
 	defer cancel()
-	regions := slices.DeleteFunc(k.self.OtherRegions(), k.isSilent)
+	regions := slices.DeleteFunc(cr.self.OtherRegions(), cr.regions.isSilent)
 	results := make([]quota.Corrected, len(regions))
 	background.Parallel(regions, func(i int, region string) {
-		results[i], _ = k.peers.CorrectQuota(ctx, region, quota.Correction{Account: c.Account, Markers: c.Markers})
+		results[i], _ = cr.regions.peers.CorrectQuota(ctx, region, quota.Correction{Account: c.Account, Markers: c.Markers})
 	})
 	if i := slices.IndexFunc(results, func(r quota.Corrected) bool { return r.Repeated }); i >= 0 {
 		return results[i]
@@ -110,7 +127,7 @@ func (k *Keeper) findMarker(ctx context.Context, c *quota.Correction) quota.Corr
 	return quota.Corrected{}
 }
 
-func (k *Keeper) decidesAlone(c *quota.Correction, r *quota.Record) bool {
+func (cr *Corrector) decidesAlone(c *quota.Correction, r *quota.Record) bool {
 	if c.Units < 0 {
 		// A return must not be applied to a copy that lacks its charge: merged with other returns, it would be written off.
 		total := r.Total()
@@ -122,7 +139,7 @@ func (k *Keeper) decidesAlone(c *quota.Correction, r *quota.Record) bool {
 	if c.Overflow != quota.OverflowAsNeeded {
 		return true
 	}
-	return r.Compared && (c.Units > r.Remaining(c.Account.Limit) || k.FitsAlone(r, c.Account.Limit, c.Units))
+	return r.Compared && (c.Units > r.Remaining(c.Account.Limit) || cr.regions.FitsAlone(r, c.Account.Limit, c.Units))
 }
 
 // returnsToRecord is the part of a correction that comes out of the record's own usage.
@@ -151,34 +168,29 @@ func usageInDoubt(c *quota.Correction, synced *syncResult) string {
 }
 
 // Overflowed notes that a check was charged to the overflow quota, for returns without a receipt.
-func (k *Keeper) Overflowed(ctx context.Context, account quota.Account, terms quota.Terms, units int64) {
-	_, err := k.correctRecord(ctx, quota.Correction{Account: account, Terms: terms, Units: units, Overflow: quota.OverflowAll})
+func (cr *Corrector) Overflowed(ctx context.Context, account quota.Account, terms quota.Terms, units int64) {
+	_, err := cr.store.correct(ctx, quota.Correction{Account: account, Terms: terms, Units: units, Overflow: quota.OverflowAll})
 	if errors.Is(err, quota.ErrNotApplied) && !errors.Is(err, errors.ErrUnsupported) {
-		k.hold(account, quota.Record{Terms: terms}, quota.Counts{Overflowed: units})
+		cr.holder.hold(account, quota.Record{Terms: terms}, quota.Counts{Overflowed: units})
 	}
 }
 
 // Reset waives the current usage. Deleting the record would not work: other copies would restore it.
-func (k *Keeper) Reset(ctx context.Context, account quota.Account) error {
+func (cr *Corrector) Reset(ctx context.Context, account quota.Account) error {
 	began := time.Now()
-	synced, err := k.syncAndRestore(ctx, account, 1)
+	synced, err := cr.syncer.syncAndRestore(ctx, account, 1)
 	if err != nil || synced.Record.Empty() && len(synced.missing) == 0 {
 		return err
 	}
 	r := synced.Record
 	r.Waived, r.ResetAt = r.Used()+r.Total().Unwaived+r.Lapsed, began
-	if _, err := k.updateRecord(ctx, quota.Update{Account: account, Merge: r}); err != nil {
+	if _, err := cr.store.update(ctx, quota.Update{Account: account, Merge: r}); err != nil {
 		return err
 	}
-	k.syncs.add(jobFor(account, true))
-	if synced, err = k.syncRecord(ctx, account); err == nil && len(synced.missing) > 0 {
+	cr.queues.syncs.add(jobFor(account, true))
+	synced, err = cr.syncer.syncRecord(ctx, account)
+	if err == nil && len(synced.missing) > 0 {
 		return fmt.Errorf("no answer from region %s", strings.Join(synced.missing, ", "))
 	}
 	return err
-}
-
-// Read returns a record as all regions know it, and the regions that did not answer.
-func (k *Keeper) Read(ctx context.Context, account quota.Account) (record quota.Record, missing []string, err error) {
-	synced, err := k.syncAndRestore(ctx, account, 1)
-	return synced.Record, synced.missing, err
 }

@@ -27,8 +27,10 @@ type job struct {
 	version quota.Version
 	// backedUp says that another region has that version.
 	backedUp bool
-	// created is the time of the oldest change that the job covers.
+	// created is the time of the oldest change that the job has yet to report; zero if it is reported.
 	created, due time.Time
+	// missedSince is the time of the oldest change that the missing regions lack.
+	missedSince time.Time
 }
 
 func jobFor(account quota.Account, urgent bool) job {
@@ -41,6 +43,13 @@ func (j *job) readAt() time.Time {
 		return j.Readings[n-1].At
 	}
 	return time.Now()
+}
+
+// date takes a change whose time is not known for a new one.
+func (j *job) date() {
+	if j.created.IsZero() && !j.reported {
+		j.created = time.Now()
+	}
 }
 
 // absorb adds an earlier job for the same record.
@@ -62,9 +71,7 @@ func (j *job) absorb(earlier *job) {
 	if len(earlier.Readings) > 0 {
 		j.Readings = lastOfEachDay(slices.Concat(earlier.Readings, j.Readings), j.Record.Terms)
 	}
-	if j.created.IsZero() || !earlier.created.IsZero() && earlier.created.Before(j.created) {
-		j.created = earlier.created
-	}
+	j.created, j.missedSince = earliest(j.created, earlier.created), earliest(j.missedSince, earlier.missedSince)
 }
 
 // absorbDenial keeps the cheapest denial, unless the customer's allowance has changed since.

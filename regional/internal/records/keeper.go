@@ -8,11 +8,8 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/cespare/xxhash/v2"
-
 	"github.com/weirhq/weir/internal/base/background"
 	"github.com/weirhq/weir/internal/base/throttle"
-	"github.com/weirhq/weir/internal/model/mark"
 	"github.com/weirhq/weir/internal/model/report"
 	"github.com/weirhq/weir/quota"
 	"github.com/weirhq/weir/regional/internal/cluster"
@@ -28,10 +25,8 @@ type Store interface {
 
 // Peers reaches the keepers of other regions.
 type Peers interface {
-	SyncQuota(ctx context.Context, region string, u quota.Usage) (quota.Record, error)
-	// SyncQuotas is SyncQuota for many records in one message. It returns a result for each, and needs SyncsInBulk.
+	// SyncQuotas returns a result for each record.
 	SyncQuotas(ctx context.Context, region string, usage []quota.Usage) []report.Result[quota.Record]
-	SyncsInBulk() bool
 	DecideQuota(ctx context.Context, region string, r Request) (Decision, error)
 	CorrectQuota(ctx context.Context, region string, c quota.Correction) (quota.Corrected, error)
 	// AllowRoutine reports whether all nodes and coordinators follow the rules of routine.go.
@@ -54,144 +49,129 @@ type Config struct {
 	Store Store
 	// Reports is nil for a store that only has updates.
 	Reports report.Store
+	// Lives is nil for a store that tells none.
+	Lives   func(context.Context) report.Lives
 	Peers   Peers
 	Ledger  Ledger
 	Work    *background.Group
 	Metrics *observe.Metrics
 }
 
-// Keeper is one node's work on usage records. A change passes from replays to syncs to reports, or else takes
-// the short way of routine.go. firsts are the syncs of new records.
-type Keeper struct {
-	self    *cluster.Self
-	store   Store
-	marks   report.Store
-	peers   Peers
-	ledger  Ledger
-	work    *background.Group
-	metrics *observe.Metrics
+// node is what every part knows of the process.
+type node struct {
+	self     *cluster.Self
+	work     *background.Group
+	metrics  *observe.Metrics
+	warnings *throttle.Log
+}
 
-	updates, bulkUpdates              chan struct{}
-	ledgerReads                       chan struct{}
-	held                              heldRecords
-	replays, firsts, syncs, reports   *jobQueue
-	routine, unbounded                *jobQueue
-	pace                              pace
-	backlog                           backlog
-	recent                            recent
-	health                            sync.Map // *regionHealth by region
-	regions                           atomic.Pointer[regionList]
-	decisions, comparisons, handovers flights
-	scans                             sync.Once
-	// ledgerDown says that a report failed and none has succeeded since it began, and ledgerLate that the last read took too long for a check.
-	ledgerDown, ledgerLate atomic.Bool
-	ledgerReplies          atomic.Int64 // counts the reports that succeeded
-	warnings               throttle.Log
+// base is the places where a record can be, and the work that waits for them.
+type base struct {
+	node
+
+	store   *ownCopies
+	regions *Regions
+	ledger  *ledgerLink
+	recent  *recent
+	queues  *queues
+	backlog *backlog
+}
+
+// Supported reports whether the region's store keeps records.
+func (b *base) Supported() bool { return b.store.backend != nil }
+
+// HasOtherCopies reports whether a record that this region lacks can exist elsewhere.
+func (b *base) HasOtherCopies() bool { return len(b.regions.All()) > 1 || b.ledger.HasLedger() }
+
+// Keeper is one node's work on usage records. Each part calls only those above it, and reaches the others through the queues.
+type Keeper struct {
+	base
+
+	reporter  *reporter
+	Syncer    *Syncer
+	Holder    *Holder
+	Decider   *Decider
+	Corrector *Corrector
+	watcher   *watcher
+	Scanner   *Scanner
+
+	scans sync.Once
+	// closed says that the ledger's client has got all that was unreported.
+	closed atomic.Bool
+}
+
+func newBase(c *Config) base {
+	b := base{node: node{self: c.Self, work: c.Work, metrics: c.Metrics, warnings: &throttle.Log{}}, backlog: &backlog{}}
+	b.regions = &Regions{node: b.node, peers: c.Peers}
+	b.regions.list.Store(&regionList{})
+	b.ledger = &ledgerLink{node: b.node, Ledger: c.Ledger, reads: make(chan struct{}, maxLedgerReads)}
+	b.ledger.pace.size.Store(firstReportSize)
+	b.recent = &recent{region: c.Self.Region, backlog: b.backlog, wanted: c.Ledger.HasLedger, suspects: map[*seen]bool{}}
+	b.queues = newQueues(c, b.backlog, b.ledger.pace.batch)
+	b.store = &ownCopies{
+		node: b.node, backend: c.Store, marks: c.Reports, recent: b.recent, backlog: b.backlog,
+		updates: make(chan struct{}, maxRecordUpdates), bulkUpdates: make(chan struct{}, maxBulkUpdates),
+	}
+	if c.Reports == nil {
+		b.store.marks = byUpdates{b.store}
+	}
+	return b
 }
 
 // New returns an idle keeper.
 func New(c Config) *Keeper {
-	k := &Keeper{self: c.Self, store: c.Store, marks: c.Reports, peers: c.Peers, ledger: c.Ledger, work: c.Work, metrics: c.Metrics}
-	if k.marks == nil {
-		k.marks = byUpdates{k}
-	}
-	k.regions.Store(&regionList{})
-	k.updates, k.bulkUpdates = make(chan struct{}, maxRecordUpdates), make(chan struct{}, maxBulkUpdates)
-	k.ledgerReads = make(chan struct{}, maxLedgerReads)
-	k.held.byKey = map[string]*heldRecord{}
-	k.pace.size.Store(firstReportSize)
-	dropped := func(queue string) func(*job) {
-		counter := c.Metrics.Dropped.WithLabelValues(queue)
-		return func(j *job) {
-			counter.Inc()
-			k.backlog.drop(j)
-		}
-	}
-	k.replays = &jobQueue{
-		work: c.Work, dropped: dropped("replay"), run: k.replay,
-		delay: replayDelay, early: replayDelay / 4, batch: fixed(256), workers: 2, maxJobs: maxJobs, maxRetries: 2 * maxJobs,
-	}
-	k.syncs = &jobQueue{
-		work: c.Work, dropped: dropped("sync"), run: k.sync,
-		delay: syncDelay, early: reportEvery / 4, batch: fixed(syncBatch), workers: 4, maxJobs: maxJobs, maxRetries: maxJobs / 2,
-	}
-	k.firsts = &jobQueue{
-		work: c.Work, dropped: dropped("sync"), run: k.syncFirsts,
-		delay: firstDelay, early: firstDelay, batch: fixed(firstBatch), workers: 4, maxJobs: maxJobs,
-	}
-	k.reports = &jobQueue{
-		work: c.Work, dropped: dropped("report"), run: k.reportUsage,
-		delay: reportDelay, early: reportEvery, batch: k.pace.batch, workers: 2, maxJobs: maxJobs, maxRetries: maxJobs / 2,
-	}
-	k.routine = &jobQueue{
-		work: c.Work, dropped: dropped("routine"), run: k.reportRoutine,
-		delay: syncDelay, early: reportEvery, batch: k.pace.batch, workers: 2, maxJobs: report.MaxQueued,
-	}
-	k.unbounded = &jobQueue{
-		work: c.Work, dropped: func(*job) {}, run: k.backUpOverdue, // the ledger still gets them
-		delay: maxUnboundedWait, early: reportEvery, batch: fixed(syncBatch), workers: 1, maxJobs: maxJobs,
-	}
-	for _, q := range []*jobQueue{k.syncs, k.firsts, k.reports, k.routine} {
-		q.phase = time.Duration(xxhash.Sum64String(c.Self.Node) % uint64(reportEvery))
-	}
+	b := newBase(&c)
+	k := &Keeper{base: b, reporter: &reporter{b}}
+	k.Syncer = &Syncer{base: b, reporter: k.reporter}
+	k.Holder = &Holder{base: b, syncer: k.Syncer, held: heldRecords{byKey: map[string]*heldRecord{}}}
+	k.Decider = &Decider{base: b, syncer: k.Syncer, holder: k.Holder}
+	k.Corrector = &Corrector{base: b, syncer: k.Syncer, holder: k.Holder}
+	k.watcher = &watcher{base: b, holder: k.Holder, lives: c.Lives, nudges: make(chan struct{}, 1)}
+	k.Scanner = &Scanner{base: b, syncer: k.Syncer, reporter: k.reporter, holder: k.Holder, watcher: k.watcher}
+	b.recent.watch = k.watcher.start
+	b.queues.replays.run = k.Holder.replay
+	b.queues.firsts.run, b.queues.syncs.run = k.Syncer.syncFirsts, k.Syncer.sync
+	b.queues.reports.run, b.queues.routine.run, b.queues.unbounded.run = k.reporter.reportUsage, k.reporter.reportRoutine, k.reporter.backUpOverdue
 	return k
 }
 
-// Supported reports whether the region's store keeps records.
-func (k *Keeper) Supported() bool { return k.store != nil }
+// Regions returns what the node knows of the regions.
+func (k *Keeper) Regions() *Regions { return k.regions }
+
+// Start has the store scanned and watched until the node's work ends.
+//
+//nolint:contextcheck,nolintlint // the finding would be at the callers
+func (k *Keeper) Start() {
+	if k.Supported() {
+		k.scans.Do(func() {
+			k.work.Go(func() { background.Every(k.work.Context(), scanPause, k.Scanner.scan) })
+			k.watcher.start()
+		})
+	}
+}
 
 // Lag returns the age of the oldest change that has not reached the regions that need it, and the ledger.
 func (k *Keeper) Lag() (regions, ledger time.Duration) {
-	regions = max(k.firsts.lag(), k.syncs.lag(), k.replays.lag())
+	q := k.queues
+	unsynced := earliest(q.replays.oldest(), q.firsts.oldest(), q.syncs.oldest())
+	q.syncs.each(func(j *job) { unsynced = earliest(unsynced, j.missedSince) })
 	if !k.ledger.HasLedger() {
-		return max(regions, k.routine.lag()), 0
+		return ageOf(earliest(unsynced, q.routine.oldest())), 0
 	}
-	return regions, max(k.reports.lag(), k.routine.lag())
+	return ageOf(unsynced), ageOf(earliest(q.routine.oldest(), q.reports.oldest()))
 }
 
-// Check is what a record has to learn of a check, beside its charge.
-type Check struct {
-	Account quota.Account
-	Terms   quota.Terms
-	// Admitted is about the whole check. Charged says that it also had a cost.
-	Admitted, Charged bool
-	// DeniedCost is the cost that did not fit, or 0. It will not fit while less than DeniedBelow is left.
-	DeniedCost, DeniedBelow int64
-	// Left is the balance in the store; 0 if another copy decided.
-	Left int64
-	// Urgent has the record synced with the next batch.
-	Urgent bool
-	// Created says that the region had no record, and NewTerms that it had other plans before.
-	Created, NewTerms bool
-	// Marks and Own are those of the store's answer, if that decided.
-	Marks mark.Charge
-	Own   quota.Counts
-	// Alone says that the policy decides without waiting for other regions, which must therefore know all usage.
-	Alone bool
-}
-
-// Checked queues the sync and the report of a record.
-func (k *Keeper) Checked(c *Check) {
-	if !k.HasOtherCopies() { // if that changes, a scan finds the record
-		return
+// Backlog returns how far the node is behind with its reports. It looks in the order in which usage moves.
+func (k *Keeper) Backlog() report.Backlog {
+	inMemory := earliest(k.recent.unconfirmedSince(), k.Holder.held.oldestUnreported())
+	queued := k.queues.oldest()
+	if k.work.Context().Err() == nil { // queues that close give up jobs
+		k.backlog.confirmScan(queued)
 	}
-	k.sawCheck(c)
-	if c.Marks.Routine && !c.Urgent && !c.Alone && c.DeniedCost == 0 && k.peers.AllowRoutine() {
-		// A sync that waits for a silent region leaves the marks behind, and is not repeated.
-		if c.Charged && (!c.Marks.Queued || k.Partitioned()) {
-			k.queueRoutine(c.Account, c.Left, time.Now())
-		}
-		return
+	b := k.backlog.get()
+	if !k.closed.Load() {
+		b.Queued = earliest(inMemory, queued)
 	}
-	j := jobFor(c.Account, c.Urgent)
-	j.Denied, j.DeniedCost, j.deniedBelow, j.deniedLeft = c.DeniedCost > 0, c.DeniedCost, c.DeniedBelow, c.Left
-	j.newTerms = c.NewTerms
-	if j.Record.Terms = c.Terms; c.Admitted {
-		j.Record.Included = new(c.Terms.Included())
-	}
-	if c.Created && !c.Urgent {
-		k.firsts.add(j)
-	} else {
-		k.syncs.add(j)
-	}
+	k.watcher.nudge()
+	return b
 }

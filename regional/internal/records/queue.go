@@ -41,6 +41,7 @@ type jobQueue struct {
 	byKey           map[string]*list.Element // nil while no goroutine runs
 	urgent, delayed list.List                // of *job, oldest first
 	running         list.List                // of []job
+	created         ages                     // of the jobs in these lists
 	abandoned       []job                    // failed while the limiter was closing
 	wake            chan struct{}            // tells the goroutine of an urgent job or a finished batch
 }
@@ -54,6 +55,7 @@ func jobOf(e *list.Element) *job {
 
 // add queues a job, or updates the one that waits for the same record. It reports false if the job was dropped.
 func (q *jobQueue) add(j job) bool {
+	j.date()
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	e := q.byKey[j.Account.Key]
@@ -67,12 +69,15 @@ func (q *jobQueue) add(j job) bool {
 	}
 	j.absorb(waiting)
 	j.urgent, j.due = j.urgent || waiting.urgent, waiting.due
+	q.created.add(j.created)
+	q.created.remove(waiting.created)
 	*waiting = j
 	return true
 }
 
 // retry queues an old job for after the delay, unless the limiter is closing. It reports false if the job was dropped.
 func (q *jobQueue) retry(j job) bool {
+	j.date()
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	if q.work.Context().Err() != nil {
@@ -80,7 +85,9 @@ func (q *jobQueue) retry(j job) bool {
 		return false
 	}
 	if e := q.byKey[j.Account.Key]; e != nil {
+		q.created.remove(jobOf(e).created)
 		jobOf(e).absorb(&j)
+		q.created.add(jobOf(e).created)
 		return true
 	}
 	j.urgent = false
@@ -96,9 +103,8 @@ func (q *jobQueue) pushLocked(j job, limit int) bool {
 		q.byKey, q.wake = map[string]*list.Element{}, make(chan struct{}, 1)
 		q.work.Go(q.serve)
 	}
-	if j.due = time.Now().Add(q.delay); j.created.IsZero() {
-		j.created = time.Now()
-	}
+	j.due = time.Now().Add(q.delay)
+	q.created.add(j.created)
 	lane := &q.delayed
 	if j.urgent {
 		lane = &q.urgent
@@ -202,6 +208,9 @@ func (q *jobQueue) take(dueBy time.Time, batch int) (jobs []job, finished func()
 		q.mu.Lock()
 		defer q.mu.Unlock()
 		q.running.Remove(e)
+		for i := range jobs {
+			q.created.remove(jobs[i].created)
+		}
 		q.wakeLocked()
 	}
 }
@@ -222,10 +231,6 @@ func (q *jobQueue) each(visit func(*job)) {
 	for _, e := range q.byKey {
 		visit(jobOf(e))
 	}
-	q.eachRunningLocked(visit)
-}
-
-func (q *jobQueue) eachRunningLocked(visit func(*job)) {
 	for e := q.running.Front(); e != nil; e = e.Next() {
 		jobs, _ := e.Value.([]job)
 		for i := range jobs {
@@ -245,26 +250,9 @@ func (q *jobQueue) abandonedJobs() []job {
 	return q.abandoned
 }
 
-// lag returns the age of the oldest change that is waiting or in flight.
-func (q *jobQueue) lag() time.Duration { return q.lagOf(func(*job) bool { return true }) }
-
-// lagOf is lag for some of the jobs. A queue without retries is in order, and its length costs no time.
-func (q *jobQueue) lagOf(counts func(*job) bool) (oldest time.Duration) {
-	now := time.Now()
-	see := func(j *job) {
-		if counts(j) {
-			oldest = max(oldest, now.Sub(j.created))
-		}
-	}
-	if q.maxRetries > 0 {
-		q.each(see)
-		return oldest
-	}
+// oldest returns the time of the oldest unreported change that is waiting or in flight; zero if there is none.
+func (q *jobQueue) oldest() time.Time {
 	q.mu.Lock()
 	defer q.mu.Unlock()
-	if first := q.delayed.Front(); first != nil {
-		see(jobOf(first))
-	}
-	q.eachRunningLocked(see)
-	return oldest
+	return q.created.oldest()
 }

@@ -22,20 +22,20 @@ import (
 
 func TestAFullQueueDropsRetriesFirst(t *testing.T) {
 	simtime.Test(t, func(t *testing.T) {
-		k := New(Config{Self: &cluster.Self{}, Work: background.NewGroup(), Metrics: observe.NewMetrics(nil)})
+		k := idleKeeper()
 		dropped := func() float64 {
 			var m dto.Metric
 			assert.NoError(t, k.metrics.Dropped.WithLabelValues("sync").Write(&m))
 			return m.GetCounter().GetValue()
 		}
 		var ran atomic.Int64
-		k.syncs.run = func(_ context.Context, jobs []job) { ran.Add(int64(len(jobs))) }
+		k.queues.syncs.run = func(_ context.Context, jobs []job) { ran.Add(int64(len(jobs))) }
 		for i := range 25_010 {
-			k.syncs.retry(job{Usage: quota.Usage{Account: quota.Account{Key: "old" + strconv.Itoa(i)}}})
+			k.queues.syncs.retry(job{Usage: quota.Usage{Account: quota.Account{Key: "old" + strconv.Itoa(i)}}})
 		}
 		assert.InDelta(t, 10, dropped(), 0)
 		for i := range 25_100 {
-			k.syncs.add(job{Usage: quota.Usage{Account: quota.Account{Key: strconv.Itoa(i)}}})
+			k.queues.syncs.add(job{Usage: quota.Usage{Account: quota.Account{Key: strconv.Itoa(i)}}})
 		}
 		k.work.Close()
 		assert.EqualValues(t, 50_000, ran.Load())
@@ -45,17 +45,17 @@ func TestAFullQueueDropsRetriesFirst(t *testing.T) {
 
 func TestTheBacklogIsBoundedAndKnowsWhatItDropped(t *testing.T) {
 	simtime.Test(t, func(t *testing.T) {
-		k := New(Config{Self: &cluster.Self{}, Work: background.NewGroup(), Metrics: observe.NewMetrics(nil)})
+		k := idleKeeper()
 		defer k.work.Close()
-		k.routine.run = func(context.Context, []job) {}
+		k.queues.routine.run = func(context.Context, []job) {}
 		began := time.Now()
 		for i := range report.MaxQueued + 10 {
 			if i == report.MaxQueued {
 				time.Sleep(time.Second)
 			}
-			k.queueRoutine(quota.Account{Key: strconv.Itoa(i)}, 1, time.Now())
+			k.reporter.queueRoutine(quota.Account{Key: strconv.Itoa(i)}, 1, time.Now())
 		}
-		assert.Len(t, k.routine.byKey, report.MaxQueued)
+		assert.Len(t, k.queues.routine.byKey, report.MaxQueued)
 		assert.Equal(t, report.Backlog{Queued: began, Dropped: report.Span{From: time.Now(), Until: time.Now()}}, k.Backlog())
 	})
 }
@@ -70,13 +70,13 @@ func TestBackgroundWorkKeepsTheDenialOfALaterCheck(t *testing.T) {
 
 func TestHeldRecordsAreBounded(t *testing.T) {
 	simtime.Test(t, func(t *testing.T) {
-		k := New(Config{Self: &cluster.Self{}, Work: background.NewGroup(), Metrics: observe.NewMetrics(nil)})
+		k := idleKeeper()
 		defer k.work.Close()
-		k.replays.run = func(context.Context, []job) {}
+		k.queues.replays.run = func(context.Context, []job) {}
 		for i := range 50_010 {
-			k.hold(quota.Account{Key: strconv.Itoa(i)}, quota.Record{}, quota.Counts{Spent: 1})
+			k.Holder.hold(quota.Account{Key: strconv.Itoa(i)}, quota.Record{}, quota.Counts{Spent: 1})
 		}
-		assert.Equal(t, 50_000, k.held.count())
+		assert.Equal(t, 50_000, k.Holder.held.count())
 	})
 }
 
@@ -89,8 +89,8 @@ func BenchmarkFullQueues(b *testing.B) {
 		return float64(m.HeapAlloc) / 1e6
 	}
 	for b.Loop() {
-		k := New(Config{Self: &cluster.Self{}, Work: background.NewGroup(), Metrics: observe.NewMetrics(nil)})
-		queues := []*jobQueue{k.routine, k.unbounded, k.firsts, k.syncs, k.reports}
+		k := idleKeeper()
+		queues := []*jobQueue{k.queues.routine, k.queues.unbounded, k.queues.firsts, k.queues.syncs, k.queues.reports}
 		for _, q := range queues {
 			q.delay, q.run = time.Hour, func(context.Context, []job) {}
 		}
@@ -100,7 +100,7 @@ func BenchmarkFullQueues(b *testing.B) {
 			account := quota.Account{Key: fmt.Sprintf("rl:{%016x}:calls#quota:month:2027-01", i), Customer: []string{customer}}
 			record := quota.Record{Writers: map[string]quota.Counts{"us-east@0123456789": {Spent: 1}}, Terms: quota.Terms{Plans: make([]quota.Plan, 1)}}
 			k.recent.note(&account, func(s *seen) { s.terms = record.Terms })
-			k.routine.add(jobFor(account, false))
+			k.queues.routine.add(jobFor(account, false))
 			for _, q := range queues[1:] {
 				q.add(job{Usage: quota.Usage{Account: account, Record: record.Merge(record)}})
 			}
@@ -112,4 +112,43 @@ func BenchmarkFullQueues(b *testing.B) {
 		b.ReportMetric(sizes[1]/sizes[0], "twice/full")
 		k.work.Close()
 	}
+}
+
+type unusedLedger struct{ Ledger }
+
+func (unusedLedger) HasLedger() bool { return true }
+
+func idleKeeper() *Keeper {
+	k := New(Config{Self: &cluster.Self{}, Ledger: unusedLedger{}, Work: background.NewGroup(), Metrics: observe.NewMetrics(nil)})
+	k.recent.watch = func() {}
+	return k
+}
+
+func TestTheBacklogSeesOldUsageBehindNew(t *testing.T) {
+	simtime.Test(t, func(t *testing.T) {
+		k, old := idleKeeper(), time.Now().Add(-20*time.Second)
+		defer k.work.Close()
+		k.queues.routine.run = func(context.Context, []job) {}
+		k.reporter.queueRoutine(quota.Account{Key: "new"}, 1, time.Now())
+		k.reporter.queueRoutine(quota.Account{Key: "changed during a slow report"}, 1, old)
+		assert.Equal(t, old, k.Backlog().Queued)
+		time.Sleep(5 * time.Second)
+		assert.Zero(t, k.Backlog().Queued)
+	})
+}
+
+func TestUnconfirmedUsageIsForgottenOnlyAsADrop(t *testing.T) {
+	simtime.Test(t, func(t *testing.T) {
+		k, began := idleKeeper(), time.Now()
+		for i := range report.MaxQueued {
+			k.recent.note(&quota.Account{Key: strconv.Itoa(i)}, func(*seen) {})
+		}
+		time.Sleep(time.Hour)
+		k.recent.forgetOld()
+		assert.Len(t, k.recent.all(), report.MaxQueued)
+		assert.Zero(t, k.Backlog().Dropped)
+		k.recent.note(&quota.Account{Key: "one more"}, func(*seen) {})
+		assert.Less(t, len(k.recent.all()), report.MaxQueued)
+		assert.Equal(t, report.Span{From: began, Until: time.Now()}, k.Backlog().Dropped)
+	})
 }

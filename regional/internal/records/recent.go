@@ -1,195 +1,248 @@
 package records
 
 import (
-	"context"
-	"log/slog"
+	"cmp"
 	"maps"
 	"slices"
 	"sync"
 	"time"
 
+	"github.com/weirhq/weir/internal/base/hidden"
+	"github.com/weirhq/weir/internal/model/mark"
+	"github.com/weirhq/weir/internal/model/report"
 	"github.com/weirhq/weir/quota"
-	"github.com/weirhq/weir/regional/internal/cluster"
 )
 
-// Usage waits in Redis for a few seconds before it is reported. When a machine shuts down, Redis or PostgreSQL can
-// stop before the node does. The node therefore remembers the counts that it has lately seen, and leaves them to
-// the ledger when it stops. Copies merge by maximum, so counts that were reported anyway do no harm.
+// Usage waits in Redis for a few seconds before it is reported, and Redis can stop or lose it meanwhile. The node therefore
+// remembers the counts that it has lately seen. Copies merge by maximum, so giving them back once too often does no harm.
 
-// probeTimeout bounds the read that tells whether the store still answers.
-const probeTimeout = time.Second
-
-// seen is a record as a change left it.
+// seen is a record as the node's changes have left it.
 type seen struct {
 	account quota.Account
-	// terms are those of the last admitted check, and included is the highest amount of any.
+	at      time.Time // of the last change
+	// terms are those of the last check, and included is the highest amount of any that was admitted.
 	terms    quota.Terms
-	included quota.Amount
-	// own are the counts of the region's writer, if a check was charged here.
+	included *quota.Amount
+	// own are the counts of the writer that the last check here was charged to.
 	writer string
 	own    quota.Counts
-	// whole is what the last correction saw, or nil.
-	whole *quota.Record
+	// rest holds earlier writers, and what other changes saw. It is usually nil.
+	rest *quota.Record
 }
 
-// recent holds two generations of at most maxJobs records. A generation lasts for scanPause, or until it is full.
+func (s *seen) record() quota.Record {
+	record := quota.Record{Terms: s.terms, Included: s.included}
+	if s.writer != "" {
+		record.Writers = map[string]quota.Counts{s.writer: s.own}
+	}
+	if s.rest != nil {
+		record = record.Merge(*s.rest)
+	}
+	record.Compared = false // the node cannot vouch for a copy that has lost data
+	return record
+}
+
+// isAheadOf reports whether a copy lacks counts of a region's writers.
+func (s *seen) isAheadOf(stored *quota.Record, region string) bool {
+	if s.rest != nil {
+		for writer, counts := range s.rest.Writers {
+			if quota.WriterRegion(writer) == region && report.IsAhead(counts, stored.Writers[writer]) {
+				return true
+			}
+		}
+	}
+	return report.IsAhead(s.own, stored.Writers[s.writer])
+}
+
+// recent holds two generations of records, at most report.MaxQueued in all. A generation lasts
+// for scanPause or maxJobs records, and longer while the one before it is unconfirmed.
 type recent struct {
+	region  string
+	backlog *backlog
+	// wanted reports whether there is a bill to protect, and watch asks for calls of confirm.
+	wanted func() bool
+	watch  func()
+
 	mu           sync.Mutex
 	young, older map[string]*seen
+	youngSince   time.Time
+	latest       *seen
+	// unconfirmed is the time since which usage may have been lost before its report; zero if none may.
+	unconfirmed time.Time
+	// suspects seemed lower in the store, which replies that overtake each other also cause.
+	suspects map[*seen]bool
 }
 
 func (r *recent) note(account *quota.Account, edit func(*seen)) {
+	if !r.wanted() {
+		return
+	}
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	s := r.young[account.Key]
 	if s == nil {
-		if r.young == nil || len(r.young) >= maxJobs {
+		s = r.older[account.Key]
+		if s == nil {
+			s = &seen{}
+		}
+		delete(r.older, account.Key)
+		full := len(r.young)+len(r.older) >= report.MaxQueued
+		if r.young == nil || full || (len(r.young) >= maxJobs && r.olderIsConfirmedLocked()) {
 			r.ageLocked()
 		}
-		s = &seen{}
 		r.young[account.Key] = s
 	}
-	s.account = *account
+	s.account, s.at, r.latest = *account, time.Now(), s
 	edit(s)
-}
-
-func (r *recent) ageLocked() { r.young, r.older = map[string]*seen{}, r.young }
-
-func (r *recent) age() {
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	r.ageLocked()
-}
-
-// anyAccount returns none while nothing is remembered.
-func (r *recent) anyAccount() []quota.Account {
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	for _, generation := range []map[string]*seen{r.young, r.older} {
-		for _, s := range generation {
-			return []quota.Account{s.account}
-		}
-	}
-	return nil
-}
-
-func (r *recent) usage() (all []quota.Usage) {
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	for _, s := range slices.AppendSeq(slices.Collect(maps.Values(r.older)), maps.Values(r.young)) {
-		all = append(all, usageOf(s.account, s.record()))
-	}
-	return all
-}
-
-// record returns what is remembered of a key, which can be nothing.
-func (r *recent) record(key string) (record quota.Record) {
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	for _, s := range []*seen{r.older[key], r.young[key]} {
-		if s != nil {
-			record = record.Merge(s.record())
-		}
-	}
-	return record
-}
-
-func (s *seen) record() (record quota.Record) {
-	if s.terms.Known() {
-		record.Terms, record.Included = s.terms, new(s.included)
-	}
-	if s.writer != "" {
-		record.Writers = map[string]quota.Counts{s.writer: s.own}
-	}
-	if s.whole != nil {
-		record = record.Merge(*s.whole)
-	}
-	return record
-}
-
-// handOverRecent stands in for the last sync of a node whose store does not answer.
-// Without it, the other regions might never learn that this region has charged the record.
-func (k *Keeper) handOverRecent(ctx context.Context, account quota.Account) {
-	if record := k.recent.record(account.Key); record.Terms.Known() {
-		k.exchange(ctx, quota.Usage{Account: account, Record: record, Handover: true}, cluster.PeerTimeout(nil))
+	if r.unconfirmed.IsZero() {
+		r.unconfirmed = s.at
+		r.watch()
 	}
 }
 
-// sawCheck remembers the terms of an admitted check, and the counts that it has left in the store.
-func (k *Keeper) sawCheck(c *Check) {
-	if !c.Admitted || !c.Terms.Known() || !k.ledger.HasLedger() {
+// sawCharge remembers the counts that a charge has left in the store.
+func (r *recent) sawCharge(c *quota.Charge, receipt *quota.Receipt) {
+	writer := hidden.Value[mark.Charge](*receipt).Writer
+	if writer == "" {
 		return
 	}
-	k.recent.note(&c.Account, func(s *seen) {
-		if included := c.Terms.Included(); !s.terms.Known() || s.included.Less(included) {
-			s.included = included
+	r.note(&c.Account, func(s *seen) {
+		if s.writer != "" && s.writer != writer {
+			s.rest, s.own, r.suspects[s] = new(s.record()), quota.Counts{}, true
 		}
-		if s.terms = c.Terms; c.Charged && (s.writer != c.Marks.Writer || c.Own.Spent > s.own.Spent) {
-			s.writer, s.own = c.Marks.Writer, c.Own
+		if receipt.Own.Spent > s.own.Spent {
+			s.writer, s.own = writer, receipt.Own
+		} else {
+			r.suspects[s] = true
+		}
+		if c.Terms.After(s.terms) {
+			s.terms = c.Terms
+		}
+	})
+}
+
+// sawAdmission remembers the terms of an admitted check.
+func (r *recent) sawAdmission(account *quota.Account, terms *quota.Terms) {
+	r.note(account, func(s *seen) {
+		if included := terms.Included(); s.included == nil || s.included.Less(included) {
+			s.included = new(included)
+		}
+		if terms.After(s.terms) {
+			s.terms = *terms
 		}
 	})
 }
 
 // sawRecord remembers a record after any other change of its usage.
-func (k *Keeper) sawRecord(account quota.Account, record quota.Record) {
-	if !record.Empty() && k.ledger.HasLedger() {
-		k.recent.note(&account, func(s *seen) {
-			if s.whole != nil {
-				record = record.Merge(*s.whole)
-			}
-			s.whole = &record
-		})
+func (r *recent) sawRecord(account quota.Account, record quota.Record) {
+	if !record.Empty() {
+		r.note(&account, func(s *seen) { s.rest = new(record.Merge(s.record())) })
 	}
 }
 
-// readChanged is sawRecord for a change whose reply has no counts.
-func (k *Keeper) readChanged(ctx context.Context, account quota.Account) {
-	if k.ledger.HasLedger() {
-		k.work.Go(func() {
-			if read := k.marks.Read(context.WithoutCancel(ctx), []quota.Account{account})[0]; read.Err == nil {
-				k.sawRecord(account, read.Value.Record)
-			}
-		})
-	}
-}
-
-// storeHasRecent reports false if recent usage may be lost with a store that does not answer.
-func (k *Keeper) storeHasRecent(ctx context.Context) bool {
-	accounts := k.recent.anyAccount()
-	ctx, cancel := context.WithTimeout(ctx, probeTimeout)
-	defer cancel()
-	return len(accounts) == 0 || k.marks.Read(ctx, accounts)[0].Err == nil
-}
-
-// Closed leaves the usage that may be unreported to the ledger's client. Call it when the node's work has ended.
-//
-//nolint:contextcheck,nolintlint // Close has no context; the finding would be at its callers
-func (k *Keeper) Closed() {
-	ctx := context.Background()
-	var usage []quota.Usage
-	for _, j := range slices.Concat(k.reports.pending(), k.reports.abandonedJobs()) {
-		usage = append(usage, j.Usage)
-	}
-	if len(usage) > 0 || k.ledgerDown.Load() || !k.Backlog().Queued.IsZero() || !k.storeHasRecent(ctx) {
-		usage = append(usage, k.recent.usage()...)
-	}
-	k.held.mu.Lock()
-	held := k.held.byKey
-	k.held.byKey = map[string]*heldRecord{}
-	k.held.mu.Unlock()
-	maps.DeleteFunc(held, func(_ string, h *heldRecord) bool { return h.own() == (quota.Counts{}) })
-	for _, h := range held {
-		usage = append(usage, usageOf(h.account, h.record))
-	}
-	if k.ledger.Leave(ctx, usage) {
-		return
-	}
-	for _, h := range held {
-		if own := h.own(); own != h.handed {
-			k.replays.dropped(&job{})
-			slog.Error("quota usage is lost: Redis, the other regions and the coordinators did not answer before this node stopped",
-				"region", k.self.Region, "meter", h.account.Meter, "customer", h.account.Customer, "period", h.account.Period,
-				"units", own.Spent-own.Returned-h.handed.Spent+h.handed.Returned)
+// compare notes the copies that seem to lack what the node remembers.
+func (r *recent) compare(copies []report.Result[quota.Copy]) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	for i := range copies {
+		c := &copies[i].Value
+		if s := r.findLocked(c.Account.Key); s != nil && s.isAheadOf(&c.Record, r.region) {
+			r.suspects[s] = true
 		}
 	}
+}
+
+func (r *recent) findLocked(key string) *seen { return cmp.Or(r.young[key], r.older[key]) }
+
+// record returns what is remembered of a key, which can be nothing.
+func (r *recent) record(key string) (record quota.Record) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if s := r.findLocked(key); s != nil {
+		return s.record()
+	}
+	return record
+}
+
+// all returns the unconfirmed records first. Like the results of takeSuspects and last, they are read through snapshots.
+func (r *recent) all() []*seen {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	var first, rest []*seen
+	for _, generation := range []map[string]*seen{r.young, r.older} {
+		for _, s := range generation {
+			if s.at.Before(r.unconfirmed) {
+				rest = append(rest, s)
+			} else {
+				first = append(first, s)
+			}
+		}
+	}
+	return append(first, rest...)
+}
+
+func (r *recent) takeSuspects() []*seen {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	defer clear(r.suspects)
+	return slices.Collect(maps.Keys(r.suspects))
+}
+
+// last returns the record that has changed last, if any is remembered.
+func (r *recent) last() []*seen {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if len(r.young)+len(r.older) == 0 {
+		return nil
+	}
+	return []*seen{r.latest}
+}
+
+func (r *recent) snapshots(of []*seen) []seen {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	snapshots := make([]seen, len(of))
+	for i, s := range of {
+		snapshots[i] = *s
+	}
+	return snapshots
+}
+
+func (r *recent) unconfirmedSince() time.Time {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	return r.unconfirmed
+}
+
+// confirm notes that the usage before a time no longer depends on the store.
+func (r *recent) confirm(until time.Time) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	switch {
+	case r.unconfirmed.IsZero():
+	case r.latest.at.Before(until):
+		r.unconfirmed = time.Time{}
+	case r.unconfirmed.Before(until):
+		r.unconfirmed = until
+	}
+}
+
+func (r *recent) olderIsConfirmedLocked() bool {
+	return len(r.older) == 0 || r.unconfirmed.IsZero() || r.unconfirmed.After(r.youngSince)
+}
+
+// forgetOld starts a new generation if that is due.
+func (r *recent) forgetOld() {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if time.Since(r.youngSince) >= scanPause && r.olderIsConfirmedLocked() {
+		r.ageLocked()
+	}
+}
+
+func (r *recent) ageLocked() {
+	if !r.olderIsConfirmedLocked() {
+		r.backlog.drop(r.unconfirmed)
+	}
+	r.young, r.older, r.youngSince = map[string]*seen{}, r.young, time.Now()
 }

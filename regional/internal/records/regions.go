@@ -5,6 +5,7 @@ import (
 	"context"
 	"maps"
 	"slices"
+	"sync"
 	"sync/atomic"
 	"time"
 
@@ -14,6 +15,15 @@ import (
 // rememberRegion is how long quotas count a region after gossip has lost it. It may only be
 // cut off, and still spend its fraction.
 const rememberRegion = time.Hour
+
+// Regions knows which regions hold copies and which of them answer, and calls them.
+type Regions struct {
+	node
+
+	peers  Peers
+	list   atomic.Pointer[regionList]
+	health sync.Map // *regionHealth by region
+}
 
 // regionList is the regions that hold copies of usage records.
 type regionList struct {
@@ -25,10 +35,10 @@ type regionList struct {
 	made time.Time
 }
 
-// Regions returns the regions that count for quotas: the live ones, and for an hour
+// All returns the regions that count for quotas: the live ones, and for an hour
 // those that are missing although they were live or are listed, unless they are retired.
-func (k *Keeper) Regions() []string {
-	live, listed, last := k.self.Regions(), k.self.List(), k.regions.Load()
+func (rs *Regions) All() []string {
+	live, listed, last := rs.self.Regions(), rs.self.List(), rs.list.Load()
 	if slices.Equal(live, last.live) && maps.Equal(listed, last.listed) && (len(last.lost) == 0 || time.Since(last.made) < time.Minute) {
 		return last.all
 	}
@@ -42,7 +52,7 @@ func (k *Keeper) Regions() []string {
 		}
 	}
 	slices.Sort(next.all)
-	k.regions.CompareAndSwap(last, next)
+	rs.list.CompareAndSwap(last, next)
 	return next.all
 }
 
@@ -54,26 +64,26 @@ type regionHealth struct {
 	roundTrip atomic.Int64
 }
 
-func (k *Keeper) regionHealth(region string) *regionHealth {
-	stored, _ := k.health.LoadOrStore(region, &regionHealth{})
+func (rs *Regions) healthOf(region string) *regionHealth {
+	stored, _ := rs.health.LoadOrStore(region, &regionHealth{})
 	health, _ := stored.(*regionHealth)
 	return health
 }
 
-func (k *Keeper) isSilent(region string) bool { return k.regionHealth(region).silent.Load() }
+func (rs *Regions) isSilent(region string) bool { return rs.healthOf(region).silent.Load() }
 
 // isAwaited reports whether a region is silent and still counts.
-func (k *Keeper) isAwaited(region string) bool {
-	return k.isSilent(region) && !k.self.Retired(region) && slices.Contains(k.Regions(), region)
+func (rs *Regions) isAwaited(region string) bool {
+	return rs.isSilent(region) && !rs.self.Retired(region) && slices.Contains(rs.All(), region)
 }
 
 // Partitioned reports whether a region that counts is known not to answer.
-func (k *Keeper) Partitioned() bool { return slices.ContainsFunc(k.Regions(), k.isAwaited) }
+func (rs *Regions) Partitioned() bool { return slices.ContainsFunc(rs.All(), rs.isAwaited) }
 
 // syncTime estimates how long a decision waits for its sync.
-func (k *Keeper) syncTime() (slowest time.Duration) {
-	for _, region := range k.Regions() {
-		if health := k.regionHealth(region); !health.silent.Load() {
+func (rs *Regions) syncTime() (slowest time.Duration) {
+	for _, region := range rs.All() {
+		if health := rs.healthOf(region); !health.silent.Load() {
 			slowest = max(slowest, time.Duration(health.roundTrip.Load()))
 		}
 	}
@@ -81,7 +91,31 @@ func (k *Keeper) syncTime() (slowest time.Duration) {
 }
 
 // CanSync reports whether a sync is likely to end before the deadline of ctx.
-func (k *Keeper) CanSync(ctx context.Context) bool {
+func (rs *Regions) CanSync(ctx context.Context) bool {
 	deadline, ok := ctx.Deadline()
-	return ctx.Err() == nil && (!ok || time.Until(deadline) > k.syncTime())
+	return ctx.Err() == nil && (!ok || time.Until(deadline) > rs.syncTime())
 }
+
+// withoutDrained excuses drained regions. One may be switched off at any moment, and gossip needs seconds to notice.
+func (rs *Regions) withoutDrained(missing []string) []string {
+	return slices.DeleteFunc(missing, func(region string) bool { return rs.self.Retired(region) && rs.isSilent(region) })
+}
+
+// FitsAlone reports whether a cost fits this region's fraction of a record.
+func (rs *Regions) FitsAlone(record *quota.Record, limit, cost int64) bool {
+	unagreed := record.Total().Spent - record.Agreed
+	return (unagreed+cost)*int64(len(rs.All())) <= record.Remaining(limit)+unagreed
+}
+
+// IsHurried reports whether a sync may well outlast the deadline of ctx.
+func (rs *Regions) IsHurried(ctx context.Context) bool {
+	needed := 2 * rs.syncTime()
+	if unmeasured := needed == 2*gatherTime; unmeasured {
+		needed = quota.DefaultBorrowWait
+	}
+	deadline, ok := ctx.Deadline()
+	return ctx.Err() != nil || (ok && time.Until(deadline) < needed)
+}
+
+// AllUpgraded reports whether all nodes and coordinators know routine usage by region, and overdrafts of quotas.
+func (rs *Regions) AllUpgraded() bool { return rs.peers.AllowRoutine() }

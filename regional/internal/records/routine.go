@@ -22,30 +22,29 @@ import (
 const maxUnboundedWait = 30 * time.Second
 
 // queueRoutine queues a record of which so much is left, and whose unreported usage began at a time.
-func (k *Keeper) queueRoutine(account quota.Account, left int64, since time.Time) {
-	k.routine.add(job{Usage: quota.Usage{Account: account}, created: since})
-	if left < 0 && k.ledger.HasLedger() {
-		k.unbounded.add(jobFor(account, false))
+func (rp *reporter) queueRoutine(account quota.Account, left int64, since time.Time) {
+	rp.queues.routine.add(job{Usage: quota.Usage{Account: account}, created: since})
+	if left < 0 && rp.ledger.HasLedger() {
+		rp.queues.unbounded.add(jobFor(account, false))
 	}
 }
 
 // changedSince queues a record that has changed after a version was read, if checks may have relied on that.
-func (k *Keeper) changedSince(account quota.Account, sent *quota.Record, version quota.Version, readAt time.Time) {
-	if spender, only := onlySpender(sent); only && spender == version.Writer && k.peers.AllowRoutine() {
-		k.queueRoutine(account, sent.Remaining(account.Under(sent.Terms).Limit), readAt)
+func (rp *reporter) changedSince(account quota.Account, sent *quota.Record, readAt time.Time) {
+	if spender, only := onlySpender(sent); only && spender == rp.self.Region { // nodes of 0.4.0 rely on it during an upgrade too
+		rp.queueRoutine(account, sent.Remaining(account.Under(sent.Terms).Limit), readAt)
 	}
 }
 
-// onlySpender returns the writer that has charged a record, if there is exactly one.
-func onlySpender(r *quota.Record) (writer string, only bool) {
-	for name, counts := range r.Writers {
-		if counts.Spent > 0 && only {
-			return "", false
-		} else if counts.Spent > 0 {
-			writer, only = name, true
+// onlySpender returns the region that has charged a record, if there is exactly one.
+func onlySpender(r *quota.Record) (region string, only bool) {
+	for writer, counts := range r.Writers {
+		if counts.Spent > 0 {
+			region = quota.WriterRegion(writer)
+			return region, report.SpentIn(r, region) == r.Total().Spent
 		}
 	}
-	return writer, only
+	return "", false
 }
 
 // mayBeRoutine reports whether some regions may lack usage of a record that its only spender has.
@@ -55,53 +54,46 @@ func mayBeRoutine(r *quota.Record) bool {
 }
 
 // needsNoSync reports whether the other regions can do without this region's changes to a record.
-func (k *Keeper) needsNoSync(c *quota.Copy) bool {
+func (rp *reporter) needsNoSync(c *quota.Copy) bool {
 	r := &c.Record
-	if !report.IsRoutine(r, c.Version.Writer) || !k.peers.AllowRoutine() {
+	if !report.IsRoutine(r, rp.self.Region) || !rp.regions.AllUpgraded() {
 		return false
 	}
 	account := c.Account.Under(r.Terms)
 	left, unagreed := r.Remaining(account.Limit), r.Total().Spent-r.Agreed
 	knownToBeUsedUp := left+unagreed <= 0
-	return (knownToBeUsedUp || 100*unagreed < left) && cluster.BorrowWait(k.self.Policy(account.Policy)) > 0
+	return (knownToBeUsedUp || 100*unagreed < left) && cluster.BorrowWait(rp.self.Policy(account.Policy)) > 0
 }
 
 // isBehind reports whether a copy has changes that another copy needs.
-func (k *Keeper) isBehind(c *quota.Copy) bool {
-	if !k.ledger.HasLedger() {
+func (rp *reporter) isBehind(c *quota.Copy) bool {
+	if !rp.ledger.HasLedger() {
 		return c.Unsynced
 	}
-	return c.Unreported || (c.Unsynced && !k.needsNoSync(c))
-}
-
-func (k *Keeper) read(ctx context.Context, jobs []job) []report.Result[quota.Copy] {
-	accounts := make([]quota.Account, len(jobs))
-	for i := range jobs {
-		accounts[i] = jobs[i].Account
-	}
-	return k.marks.Read(ctx, accounts)
+	return c.Unreported || (c.Unsynced && !rp.needsNoSync(c))
 }
 
 // reportRoutine reads the records of routine jobs and delivers them.
-func (k *Keeper) reportRoutine(ctx context.Context, jobs []job) {
-	due := make([]job, 0, len(jobs))
-	for i, read := range k.read(ctx, jobs) {
+func (rp *reporter) reportRoutine(ctx context.Context, jobs []job) {
+	due, copies := make([]job, 0, len(jobs)), rp.store.read(ctx, jobs)
+	rp.recent.compare(copies)
+	for i, read := range copies {
 		switch j, c := jobs[i], &read.Value; {
 		case read.Err != nil:
-			k.syncs.retry(j)
+			rp.queues.syncs.retry(j)
 		case c.Record.Empty():
 			if at, expires := j.Account.Expires(); expires && time.Now().After(at) {
-				k.routine.dropped(&jobs[i])
+				rp.queues.routine.dropped(&jobs[i])
 			}
-		case !k.isBehind(c):
-		case !k.needsNoSync(c):
+		case !rp.isBehind(c):
+		case !rp.needsNoSync(c):
 			j.urgent = true
-			k.syncs.add(j)
+			rp.queues.syncs.add(j)
 		default:
 			due = append(due, routineJob(c, j.created))
 		}
 	}
-	k.deliver(ctx, due)
+	rp.deliver(ctx, due)
 }
 
 func routineJob(c *quota.Copy, created time.Time) job {
@@ -110,47 +102,48 @@ func routineJob(c *quota.Copy, created time.Time) job {
 
 // deliver gives routine usage to the ledger. If that fails, the usage is backed up and waits with the other reports.
 // It reports whether all of it has arrived or waits.
-func (k *Keeper) deliver(ctx context.Context, jobs []job) (kept bool) {
-	if len(jobs) > 0 && k.ledgerAnswers() {
-		jobs, _ = k.sendReports(ctx, jobs)
+func (rp *reporter) deliver(ctx context.Context, jobs []job) (kept bool) {
+	if len(jobs) > 0 && rp.ledger.answers() {
+		jobs, _ = rp.sendReports(ctx, jobs)
 	}
-	k.backUp(ctx, jobs)
+	rp.backUp(ctx, jobs)
 	kept = true
-	if k.ledger.HasLedger() {
+	if rp.ledger.HasLedger() {
 		for _, j := range jobs {
-			kept = k.reports.add(j) && kept
+			kept = rp.queues.reports.add(j) && kept
 		}
 	}
 	return kept
 }
 
 // backUpOverdue backs up the records without a bound that the ledger has not taken in time.
-func (k *Keeper) backUpOverdue(ctx context.Context, jobs []job) {
-	if k.routine.lag() < maxUnboundedWait-reportEvery {
+func (rp *reporter) backUpOverdue(ctx context.Context, jobs []job) {
+	if ageOf(rp.queues.routine.oldest()) < maxUnboundedWait-reportEvery {
 		return
 	}
 	var due []job
-	for i, read := range k.read(ctx, jobs) {
+	for i, read := range rp.store.read(ctx, jobs) {
 		if read.Err == nil && read.Value.Unreported {
 			due = append(due, routineJob(&read.Value, jobs[i].created))
 		}
 	}
-	k.backUp(ctx, due)
+	rp.backUp(ctx, due)
 }
 
 // backUp sends records to this region's backup, which is the same for all, so that they share a request. It leaves Agreed as it is.
-func (k *Keeper) backUp(ctx context.Context, jobs []job) {
+func (rp *reporter) backUp(ctx context.Context, jobs []job) {
 	jobs = slices.DeleteFunc(slices.Clone(jobs), func(j job) bool { return j.backedUp })
 	if len(jobs) == 0 {
 		return
 	}
 	replies, errs := make([]quota.Record, len(jobs)), make([]error, len(jobs))
-	if others := slices.DeleteFunc(cluster.Without(k.self.Active(), k.self.Region), k.isSilent); len(others) > 0 {
-		region, ctx := cluster.Pick(others, k.self.Region), batch.WithPatience(ctx, jobTick)
+	if others := slices.DeleteFunc(cluster.Without(rp.self.Active(), rp.self.Region), rp.regions.isSilent); len(others) > 0 {
+		region, ctx := cluster.Pick(others, rp.self.Region), batch.WithPatience(ctx, jobTick)
 		background.Parallel(jobs, func(i int, j job) {
-			replies[i], errs[i] = k.syncWith(ctx, region, quota.Usage{Account: j.Account, Record: j.Record}, syncTimeout)
+			reply := rp.regions.syncWith(ctx, region, []quota.Usage{{Account: j.Account, Record: j.Record}}, syncTimeout)[0]
+			replies[i], errs[i] = reply.Value, reply.Err
 		})
-	} else if len(k.Regions()) > 1 {
+	} else if len(rp.regions.All()) > 1 {
 		for i := range errs {
 			errs[i] = quota.ErrUnavailable
 		}
@@ -161,12 +154,12 @@ func (k *Keeper) backUp(ctx context.Context, jobs []job) {
 		if errs[i] == nil {
 			sent, answers = append(sent, j), append(answers, replies[i])
 		} else {
-			k.syncs.retry(job{Usage: quota.Usage{Account: j.Account}, created: j.created})
+			rp.queues.syncs.retry(job{Usage: quota.Usage{Account: j.Account}, created: j.created})
 		}
 	}
-	for i, err := range k.acknowledge(ctx, report.Regions, sent, answers) {
+	for i, err := range rp.acknowledge(ctx, report.Regions, sent, answers) {
 		if err != nil {
-			k.syncs.retry(job{Usage: quota.Usage{Account: sent[i].Account}, created: sent[i].created})
+			rp.queues.syncs.retry(job{Usage: quota.Usage{Account: sent[i].Account}, created: sent[i].created})
 		}
 	}
 }

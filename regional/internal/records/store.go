@@ -24,37 +24,48 @@ const (
 	bulkWait = 100 * time.Millisecond
 )
 
-// updateRecords applies many updates that return no units.
-func (k *Keeper) updateRecords(ctx context.Context, updates []quota.Update) []report.Result[quota.Copy] {
-	if len(updates) == 0 {
-		return nil
-	}
-	select {
-	case k.bulkUpdates <- struct{}{}:
-	case <-time.After(bulkWait):
-		return byUpdates{k}.Update(ctx, updates)
-	}
-	defer func() { <-k.bulkUpdates }()
-	for i := range updates {
-		updates[i].Region = k.self.Region
-	}
-	return k.marks.Update(ctx, updates)
+// ownCopies reads and changes the records in this region's store, and has the node remember each change of usage.
+type ownCopies struct {
+	node
+
+	backend              Store
+	marks                report.Store
+	recent               *recent
+	backlog              *backlog
+	updates, bulkUpdates chan struct{}
 }
 
-func (k *Keeper) updateRecord(ctx context.Context, u quota.Update) (quota.Copy, error) {
-	if k.store == nil {
+// updateAll applies many updates that return no units.
+func (o *ownCopies) updateAll(ctx context.Context, updates []quota.Update) []report.Result[quota.Copy] {
+	if len(updates) <= 1 {
+		return byUpdates{o}.Update(ctx, updates)
+	}
+	select {
+	case o.bulkUpdates <- struct{}{}:
+	case <-time.After(bulkWait):
+		return byUpdates{o}.Update(ctx, updates)
+	}
+	defer func() { <-o.bulkUpdates }()
+	for i := range updates {
+		updates[i].Region = o.self.Region
+	}
+	return o.marks.Update(ctx, updates)
+}
+
+func (o *ownCopies) update(ctx context.Context, u quota.Update) (quota.Copy, error) {
+	if o.backend == nil {
 		return quota.Copy{}, cluster.NotApplied(errors.ErrUnsupported)
 	}
 	select {
-	case k.updates <- struct{}{}:
+	case o.updates <- struct{}{}:
 	case <-ctx.Done():
 		return quota.Copy{}, cluster.NotApplied(ctx.Err())
 	}
-	defer func() { <-k.updates }()
-	u.Region = k.self.Region
-	c, err := k.store.UpdateRecord(ctx, u)
+	defer func() { <-o.updates }()
+	u.Region = o.self.Region
+	c, err := o.backend.UpdateRecord(ctx, u)
 	if err == nil && u.Return > 0 {
-		k.sawRecord(u.Account, c.Record)
+		o.recent.sawRecord(u.Account, c.Record)
 	}
 	return c, err
 }
@@ -76,12 +87,12 @@ func changedAfter(by report.Receiver, stored report.Result[quota.Copy]) report.R
 }
 
 // byUpdates is the report.Store of a store that has none.
-type byUpdates struct{ keeper *Keeper }
+type byUpdates struct{ store *ownCopies }
 
 func (s byUpdates) Read(ctx context.Context, accounts []quota.Account) []report.Result[quota.Copy] {
 	results := make([]report.Result[quota.Copy], len(accounts))
 	background.Parallel(accounts, func(i int, a quota.Account) {
-		results[i].Value, results[i].Err = s.keeper.updateRecord(ctx, quota.Update{Account: a})
+		results[i].Value, results[i].Err = s.store.update(ctx, quota.Update{Account: a})
 	})
 	return results
 }
@@ -89,7 +100,7 @@ func (s byUpdates) Read(ctx context.Context, accounts []quota.Account) []report.
 func (s byUpdates) Mark(ctx context.Context, by report.Receiver, sent []report.Sent) []report.Result[bool] {
 	results := make([]report.Result[bool], len(sent))
 	background.Parallel(sent, func(i int, one report.Sent) {
-		c, err := s.keeper.updateRecord(ctx, acknowledgement(by, one, quota.Record{}))
+		c, err := s.store.update(ctx, acknowledgement(by, one, quota.Record{}))
 		results[i] = changedAfter(by, report.Result[quota.Copy]{Value: c, Err: err})
 	})
 	return results
@@ -97,67 +108,76 @@ func (s byUpdates) Mark(ctx context.Context, by report.Receiver, sent []report.S
 
 func (s byUpdates) Update(ctx context.Context, updates []quota.Update) []report.Result[quota.Copy] {
 	results := make([]report.Result[quota.Copy], len(updates))
-	background.Parallel(updates, func(i int, u quota.Update) { results[i].Value, results[i].Err = s.keeper.updateRecord(ctx, u) })
+	background.Parallel(updates, func(i int, u quota.Update) { results[i].Value, results[i].Err = s.store.update(ctx, u) })
 	return results
 }
 
-func (k *Keeper) correctRecord(ctx context.Context, c quota.Correction) (quota.Corrected, error) {
-	store, ok := k.store.(CorrectionStore)
+func (o *ownCopies) correct(ctx context.Context, c quota.Correction) (quota.Corrected, error) {
+	store, ok := o.backend.(CorrectionStore)
 	if !ok {
 		return quota.Corrected{}, cluster.NotApplied(errors.ErrUnsupported)
 	}
-	c.Region = k.self.Region
-	defer k.readChanged(ctx, c.Account)
-	return store.CorrectRecord(ctx, c)
+	c.Region = o.self.Region
+	result, err := store.CorrectRecord(ctx, c)
+	if c.Units != 0 && !errors.Is(err, quota.ErrNotApplied) && o.recent.wanted() {
+		o.work.Go(func() { o.rememberCorrected(context.WithoutCancel(ctx), c.Account) })
+	}
+	return result, err
 }
 
-// chargeRecord charges a cost that only has to fit the known total.
-func (k *Keeper) chargeRecord(ctx context.Context, c quota.Charge, cost int64) (quota.Result, error) {
-	if k.store == nil {
+// rememberCorrected reads the counts, which the reply to a correction lacks.
+func (o *ownCopies) rememberCorrected(ctx context.Context, account quota.Account) {
+	began := time.Now()
+	if read := o.marks.Read(ctx, []quota.Account{account})[0]; read.Err == nil {
+		o.recent.sawRecord(account, read.Value.Record)
+	} else {
+		o.backlog.drop(began)
+	}
+}
+
+// giveBack returns units. It first merges what the node remembers, since the store may have lost their charge.
+func (o *ownCopies) giveBack(ctx context.Context, account quota.Account, units int64) (quota.Copy, error) {
+	return o.update(ctx, quota.Update{Account: account, Merge: o.recent.record(account.Key), Return: units})
+}
+
+// charge charges a cost that only has to fit the known total.
+func (o *ownCopies) charge(ctx context.Context, c quota.Charge, cost int64) (quota.Result, error) {
+	if o.backend == nil {
 		return quota.Result{}, cluster.NotApplied(errors.ErrUnsupported)
 	}
-	c.Region, c.Regions, c.Patient = k.self.Region, 1, true
+	c.Region, c.Regions, c.Patient = o.self.Region, 1, true
 	hidden.Set(&c, mark.Wanted{Marks: true})
-	results, err := k.store.Take(ctx, []quota.Entry{{Key: c.Account.Key, Cost: float64(cost), Quota: &c}})
+	results, err := o.backend.Take(ctx, []quota.Entry{{Key: c.Account.Key, Cost: float64(cost), Quota: &c}})
 	if err != nil {
 		return quota.Result{}, err
 	}
 	result := results[0][0]
-	if writer := hidden.Value[mark.Charge](result.Receipt).Writer; result.OK && writer != "" {
-		k.sawRecord(c.Account, quota.Record{Writers: map[string]quota.Counts{writer: result.Receipt.Own}, Terms: c.Terms})
+	if result.OK {
+		o.recent.sawCharge(&c, &result.Receipt)
 	}
 	return result, nil
 }
 
 // addUnits charges units beyond any limit, or returns negative ones. It reports how many it applied.
-func (k *Keeper) addUnits(ctx context.Context, account quota.Account, units int64) (applied int64, err error) {
+func (o *ownCopies) addUnits(ctx context.Context, account quota.Account, units int64) (applied int64, err error) {
 	if units > 0 {
 		applied = units
-		_, err = k.chargeRecord(ctx, quota.Charge{Account: account, Force: true}, units)
+		_, err = o.charge(ctx, quota.Charge{Account: account, Force: true}, units)
 	} else {
 		var after quota.Copy
-		after, err = k.updateRecord(ctx, quota.Update{Account: account, Return: -units})
+		after, err = o.giveBack(ctx, account, -units)
 		applied = -after.Returned
 	}
 	if err != nil && !errors.Is(err, quota.ErrNotApplied) {
-		k.metrics.UnknownOutcomes.Inc()
+		o.metrics.UnknownOutcomes.Inc()
 	}
 	return applied, err
 }
 
-// Undo gives back the charge of a request that did not pass, now or when the store is back.
-func (k *Keeper) Undo(ctx context.Context, account quota.Account, units int64) quota.Record {
-	after, err := k.updateRecord(ctx, quota.Update{Account: account, Return: units})
-	if errors.Is(err, quota.ErrNotApplied) {
-		k.replays.add(job{Usage: quota.Usage{Account: account}, returns: units})
-	} else if err != nil {
-		k.metrics.UnknownOutcomes.Inc()
+func (o *ownCopies) read(ctx context.Context, jobs []job) []report.Result[quota.Copy] {
+	accounts := make([]quota.Account, len(jobs))
+	for i := range jobs {
+		accounts[i] = jobs[i].Account
 	}
-	// A charge that was large enough to be synced at once must be withdrawn at once.
-	unagreed := after.Record.Total().Spent - after.Record.Agreed
-	urgent := !account.Unlimited && 100*max(units, unagreed) >= after.Record.Remaining(account.Limit)-units
-	// So must one that waited for another region: a sync from elsewhere may have read and reported it meanwhile.
-	urgent = urgent || !account.At.IsZero() && time.Since(account.At) >= jobTick
-	k.syncs.add(jobFor(account, urgent))
-	return after.Record
+	return o.marks.Read(ctx, accounts)
 }

@@ -2,12 +2,9 @@ package records
 
 import (
 	"context"
-	"errors"
-	"slices"
 	"time"
 
 	"github.com/weirhq/weir/internal/base/background"
-	"github.com/weirhq/weir/internal/base/batch"
 	"github.com/weirhq/weir/internal/model/report"
 	"github.com/weirhq/weir/quota"
 	"github.com/weirhq/weir/regional/internal/cluster"
@@ -21,10 +18,15 @@ import (
 //  2. Agreed rises to the total that was sent, not to the merged total;
 //  3. a reply counts only for its own sync;
 //  4. Agreed travels only with the whole record;
-//  5. DecideQuota counts its own writer as it stood at the charge.
+//  5. DecideQuota counts the writer that it charged as it stood at the charge.
 
-// syncRetryPause separates attempts to merge a record, which are safe to repeat.
-const syncRetryPause = 50 * time.Millisecond
+// Syncer merges this region's copies with those of the other regions.
+type Syncer struct {
+	base
+
+	reporter               *reporter
+	decisions, comparisons flights
+}
 
 // gatherTime is how long decisions on one record are collected for a sync.
 const gatherTime = 10 * time.Millisecond
@@ -37,95 +39,123 @@ type syncResult struct {
 }
 
 // SyncQuota merges a record into this region's copy and returns the result.
-func (k *Keeper) SyncQuota(ctx context.Context, u quota.Usage) (quota.Record, error) {
-	merged, err := k.updateRecord(ctx, k.updateFrom(&u))
-	if err == nil && k.lacksOwnUsage(&merged) {
-		merged, err = k.restore(ctx, &merged, k.askLedger(ctx, u.Account))
-	}
-	k.followSync(&u, &merged, err)
-	return merged.Record, err
+func (s *Syncer) SyncQuota(ctx context.Context, u quota.Usage) (quota.Record, error) {
+	merged := s.SyncQuotas(ctx, []quota.Usage{u})[0]
+	return merged.Value, merged.Err
 }
 
 // SyncQuotas is SyncQuota for many records.
-func (k *Keeper) SyncQuotas(ctx context.Context, usage []quota.Usage) []report.Result[quota.Record] {
+func (s *Syncer) SyncQuotas(ctx context.Context, usage []quota.Usage) []report.Result[quota.Record] {
 	updates := make([]quota.Update, len(usage))
 	for i := range usage {
-		updates[i] = k.updateFrom(&usage[i])
+		updates[i] = s.updateFrom(&usage[i])
 	}
-	stored := k.updateRecords(ctx, updates)
+	stored := s.store.updateAll(ctx, updates)
 	var lost []*report.Result[quota.Copy]
 	for i := range stored {
-		if stored[i].Err == nil && k.lacksOwnUsage(&stored[i].Value) {
+		if stored[i].Err == nil && s.lacksOwnUsage(&stored[i].Value) {
 			lost = append(lost, &stored[i])
 		}
 	}
 	background.Parallel(lost, func(_ int, r *report.Result[quota.Copy]) {
-		r.Value, r.Err = k.restore(ctx, &r.Value, k.askLedger(ctx, r.Value.Account))
+		r.Value, r.Err = s.restore(ctx, &r.Value, s.ledger.ask(ctx, r.Value.Account))
 	})
 	results := make([]report.Result[quota.Record], len(usage))
 	for i := range stored {
-		k.followSync(&usage[i], &stored[i].Value, stored[i].Err)
+		s.followSync(&usage[i], &stored[i].Value, stored[i].Err)
 		results[i] = report.Result[quota.Record]{Value: stored[i].Value.Record, Err: stored[i].Err}
 	}
 	return results
 }
 
 // updateFrom returns the update that merges another region's record.
-func (k *Keeper) updateFrom(u *quota.Usage) quota.Update {
+func (s *Syncer) updateFrom(u *quota.Usage) quota.Update {
 	update := quota.Update{Account: u.Account, Merge: u.Record}
-	update.Merge.Compared = u.Record.Compared && !k.lostWriter(&u.Record, "")
+	update.Merge.Compared = u.Record.Compared && !s.lostWriter(&u.Record, "")
 	return update
 }
 
 // followSync queues the work that another region's sync leaves to this one.
-func (k *Keeper) followSync(u *quota.Usage, merged *quota.Copy, err error) {
+func (s *Syncer) followSync(u *quota.Usage, merged *quota.Copy, err error) {
 	if err == nil && u.Handover {
-		k.syncs.add(jobFor(u.Account, false))
+		s.queues.syncs.add(jobFor(u.Account, false))
 	}
 	// After a withdrawal, usage that was small beside the grant may no longer be.
-	if _, wrote := merged.Record.Writers[merged.Version.Writer]; wrote && merged.Record.Withdrawn > 0 && mayBeRoutine(&merged.Record) {
-		k.syncs.add(jobFor(u.Account, true))
+	if r := &merged.Record; r.Withdrawn > 0 && report.SpentIn(r, s.self.Region) > 0 && mayBeRoutine(r) {
+		s.queues.syncs.add(jobFor(u.Account, true))
 	}
 }
 
 // syncRecord exchanges a record with all other regions. It fails only when this region's store does.
-func (k *Keeper) syncRecord(ctx context.Context, account quota.Account) (syncResult, error) {
-	return k.syncWithin(ctx, quota.Usage{Account: account}, cluster.PeerTimeout(k.self.Policy(account.Policy)))
+func (s *Syncer) syncRecord(ctx context.Context, account quota.Account) (syncResult, error) {
+	jobs, timeout := []job{jobFor(account, true)}, cluster.PeerTimeout(s.self.Policy(account.Policy))
+	sent, err := retry(ctx, timeout, func(ctx context.Context) ([]report.Result[quota.Copy], error) {
+		sent := s.copiesToSend(ctx, jobs)
+		return sent, sent[0].Err
+	})
+	if err != nil {
+		return syncResult{}, err
+	}
+	return s.syncCopies(ctx, jobs, sent, timeout)[0].Value, nil
+}
+
+// copiesToSend merges what jobs hold into the region's copies, and returns those.
+func (s *Syncer) copiesToSend(ctx context.Context, jobs []job) []report.Result[quota.Copy] {
+	copies := make([]report.Result[quota.Copy], len(jobs))
+	if _, readsByScript := s.store.marks.(byUpdates); !readsByScript {
+		copies = s.store.read(ctx, jobs)
+	}
+	var merged []int
+	var updates []quota.Update
+	for i := range jobs {
+		if c := &copies[i]; c.Err != nil || !covers(&c.Value, &jobs[i].Record) {
+			merged, updates = append(merged, i), append(updates, quota.Update{Account: jobs[i].Account, Merge: jobs[i].Record})
+		}
+	}
+	for n, stored := range s.store.updateAll(ctx, updates) {
+		copies[merged[n]] = stored
+	}
+	s.recent.compare(copies)
+	return copies
+}
+
+// syncCopies exchanges the results of copiesToSend with all other regions, in one call to each.
+func (s *Syncer) syncCopies(ctx context.Context, jobs []job, sent []report.Result[quota.Copy], timeout time.Duration) []report.Result[syncResult] {
+	results, readAt := make([]report.Result[syncResult], len(jobs)), time.Now()
+	var read []int
+	var usage []quota.Usage
+	for i := range jobs {
+		results[i].Err = sent[i].Err
+		if record := &sent[i].Value.Record; sent[i].Err == nil {
+			if record.Empty() { // the store has dropped the terms, but another region may have usage
+				*record = record.Merge(jobs[i].Record)
+			}
+			read, usage = append(read, i), append(usage, quota.Usage{Account: jobs[i].Account, Record: *record})
+		}
+	}
+	updates := make([]quota.Update, len(read))
+	for n, replies := range s.regions.exchange(ctx, timeout, usage...) {
+		i := read[n]
+		results[i].Value.missing = s.regions.withoutDrained(replies.missing)
+		updates[n] = s.updateAfterSync(jobs[i].Account, &sent[i].Value, replies.merged, results[i].Value.missing)
+	}
+	for n, stored := range s.store.updateAll(ctx, updates) {
+		results[read[n]].Value.Copy = s.copyAfterSync(&updates[n], &sent[read[n]].Value, stored, readAt)
+	}
+	return results
 }
 
 // joinSync is syncRecord for all decisions on a record that were charged within gatherTime.
 // A sync stops accepting them before it reads the record, so it carries the charge of each.
-func (k *Keeper) joinSync(ctx context.Context, account quota.Account) (syncResult, error) {
-	return k.decisions.join(ctx, k.work, account.Key, func(ctx context.Context, depart func()) (syncResult, error) {
+func (s *Syncer) joinSync(ctx context.Context, account quota.Account) (syncResult, error) {
+	return s.decisions.join(ctx, s.work, account.Key, func(ctx context.Context, depart func()) (syncResult, error) {
 		time.Sleep(gatherTime)
 		depart()
-		synced, err := k.syncRecord(ctx, account)
-		if err == nil && (k.lacksOwnUsage(&synced.Copy) || k.missedSpender(&synced)) {
-			synced.Copy, _ = k.restore(ctx, &synced.Copy, k.askLedger(ctx, account)) // the copy decides in any case
+		synced, err := s.syncRecord(ctx, account)
+		if err == nil && (s.lacksOwnUsage(&synced.Copy) || s.missedSpender(&synced)) {
+			synced.Copy, _ = s.restore(ctx, &synced.Copy, s.ledger.ask(ctx, account)) // the copy decides in any case
 		}
 		return synced, err
-	})
-}
-
-// syncWithin is syncRecord with a timeout, which first merges u.Record into the region's copy.
-func (k *Keeper) syncWithin(ctx context.Context, u quota.Usage, timeout time.Duration) (syncResult, error) {
-	sent, err := k.copyToSend(ctx, u, timeout)
-	if err != nil {
-		return syncResult{}, err
-	}
-	return k.syncWithAll(ctx, u, sent, timeout), nil
-}
-
-// copyToSend merges u.Record into the region's copy, and returns that.
-func (k *Keeper) copyToSend(ctx context.Context, u quota.Usage, timeout time.Duration) (quota.Copy, error) {
-	if _, same := k.marks.(byUpdates); !same && u.Record.Empty() {
-		read := k.marks.Read(ctx, []quota.Account{u.Account})[0]
-		if read.Err == nil && covers(&read.Value, &u.Record) {
-			return read.Value, nil
-		}
-	}
-	return retry(ctx, timeout, func(ctx context.Context) (quota.Copy, error) {
-		return k.updateRecord(ctx, quota.Update{Account: u.Account, Merge: u.Record})
 	})
 }
 
@@ -134,35 +164,18 @@ func covers(c *quota.Copy, held *quota.Record) bool {
 	return c.Record.Terms.Known() && !c.Record.Empty() && !report.Adds(held, &c.Record)
 }
 
-func (k *Keeper) syncWithAll(ctx context.Context, u quota.Usage, sent quota.Copy, timeout time.Duration) syncResult {
-	if sent.Record.Empty() { // the store has dropped the terms, but another region may have usage
-		sent.Record = sent.Record.Merge(u.Record)
-	}
-	readAt := time.Now()
-	merged, missing := k.exchange(ctx, quota.Usage{Account: u.Account, Record: sent.Record}, timeout)
-	missing = k.withoutDrained(missing)
-	update := k.updateAfterSync(u.Account, &sent, merged, missing)
-	stored, err := k.updateRecord(ctx, update)
-	return syncResult{Copy: k.copyAfterSync(&update, &sent, report.Result[quota.Copy]{Value: stored, Err: err}, readAt), missing: missing}
-}
-
-// withoutDrained excuses drained regions. One may be switched off at any moment, and gossip needs seconds to notice.
-func (k *Keeper) withoutDrained(missing []string) []string {
-	return slices.DeleteFunc(missing, func(region string) bool { return k.self.Retired(region) && k.isSilent(region) })
-}
-
 // updateAfterSync returns what the store has to learn from a sync, given the sent record merged with all replies.
-func (k *Keeper) updateAfterSync(account quota.Account, sent *quota.Copy, merged quota.Record, missing []string) quota.Update {
+func (s *Syncer) updateAfterSync(account quota.Account, sent *quota.Copy, merged quota.Record, missing []string) quota.Update {
 	update := quota.Update{Account: account, Merge: merged}
 	if len(missing) == 0 {
 		update.Merge.Agreed, update.Synced = max(merged.Agreed, sent.Record.Total().Spent), sent.Version
 	}
-	update.Merge.Compared = merged.Compared && !k.lostWriter(&merged, sent.Version.Writer) || !k.ledgerAnswers()
+	update.Merge.Compared = (merged.Compared && !s.lostWriter(&merged, sent.Version.Writer)) || !s.ledger.answers()
 	return update
 }
 
 // copyAfterSync returns the copy that the store's answer to that update stands for. It queues a record that has changed since it was read.
-func (k *Keeper) copyAfterSync(update *quota.Update, sent *quota.Copy, stored report.Result[quota.Copy], readAt time.Time) quota.Copy {
+func (s *Syncer) copyAfterSync(update *quota.Update, sent *quota.Copy, stored report.Result[quota.Copy], readAt time.Time) quota.Copy {
 	merged := stored.Value
 	if stored.Err != nil { // the replies still decide this sync
 		merged = *sent
@@ -171,87 +184,7 @@ func (k *Keeper) copyAfterSync(update *quota.Update, sent *quota.Copy, stored re
 		merged.Record = update.Merge
 	}
 	if merged.Version != sent.Version {
-		k.changedSince(update.Account, &sent.Record, sent.Version, readAt)
+		s.reporter.changedSince(update.Account, &sent.Record, readAt)
 	}
 	return merged
-}
-
-// FitsAlone reports whether a cost fits this region's fraction of a record.
-func (k *Keeper) FitsAlone(r *quota.Record, limit, cost int64) bool {
-	unagreed := r.Total().Spent - r.Agreed
-	return (unagreed+cost)*int64(len(k.Regions())) <= r.Remaining(limit)+unagreed
-}
-
-// exchange sends a record to all other regions and merges their replies into it. It does not wait
-// for regions that failed their last sync, but still calls them, to learn when they are back.
-func (k *Keeper) exchange(ctx context.Context, u quota.Usage, timeout time.Duration) (merged quota.Record, missing []string) {
-	type reply struct {
-		region string
-		record quota.Record
-		err    error
-	}
-	merged, missing = u.Record, cluster.Without(k.Regions(), k.self.Region)
-	awaited := slices.DeleteFunc(slices.Clone(missing), k.isSilent)
-	replies := make(chan reply, len(missing))
-	for _, region := range missing {
-		k.work.Go(func() {
-			record, err := k.syncWith(context.WithoutCancel(ctx), region, u, timeout)
-			replies <- reply{region, record, err}
-		})
-	}
-	for len(awaited) > 0 {
-		select {
-		case <-ctx.Done():
-			return merged, missing
-		case r := <-replies:
-			if awaited = cluster.Without(awaited, r.region); r.err == nil {
-				merged, missing = merged.Merge(r.record), cluster.Without(missing, r.region)
-			}
-		}
-	}
-	return merged, missing
-}
-
-func (k *Keeper) syncWith(ctx context.Context, region string, u quota.Usage, timeout time.Duration) (quota.Record, error) {
-	return askRegion(ctx, k, region, timeout, func(ctx context.Context) (quota.Record, error) { return k.peers.SyncQuota(ctx, region, u) })
-}
-
-// askRegion repeats a call until the timeout, and notes what that shows about the region. A silent region gets one call at a time.
-func askRegion[T any](ctx context.Context, k *Keeper, region string, timeout time.Duration, call func(context.Context) (T, error)) (reply T, err error) {
-	began, health := time.Now(), k.regionHealth(region)
-	if health.silent.Load() {
-		if !health.probing.CompareAndSwap(false, true) {
-			return reply, quota.ErrUnavailable
-		}
-		defer health.probing.Store(false)
-	}
-	reply, err = retry(ctx, timeout, call)
-	k.metrics.Asked(region, err)
-	if err == nil {
-		health.answered.Store(new(time.Now()))
-		if batch.Patience(ctx) == 0 || health.roundTrip.Load() == 0 {
-			health.roundTrip.Store(int64(time.Since(began)))
-		}
-	}
-	// One lost message is no outage: the region must have answered nothing since.
-	last := health.answered.Load()
-	health.silent.Store(err != nil && (last == nil || last.Before(began)))
-	return reply, err
-}
-
-// retry repeats an idempotent call until it succeeds or the timeout has passed.
-func retry[T any](ctx context.Context, timeout time.Duration, call func(context.Context) (T, error)) (T, error) {
-	ctx, cancel := context.WithTimeout(ctx, timeout)
-	defer cancel()
-	for {
-		result, err := call(ctx)
-		if err == nil || errors.Is(err, errors.ErrUnsupported) {
-			return result, err
-		}
-		select {
-		case <-ctx.Done():
-			return result, err
-		case <-time.After(syncRetryPause):
-		}
-	}
 }

@@ -66,7 +66,7 @@ func TestStoresKeepTheSameRecords(t *testing.T) {
 					Account: account, Region: "eu", Regions: 1 + int(small("regions")%3), Terms: terms(),
 					Force: small("force") == 12, Final: rapid.Bool().Draw(rt, "final"), Cautious: rapid.Bool().Draw(rt, "cautious"),
 				}
-				hidden.Set(charge, mark.Wanted{Marks: true})
+				hidden.Set(charge, mark.Wanted{Marks: true, Overdraft: rapid.Bool().Draw(rt, "overdraft")})
 				entries := []quota.Entry{{Key: account.Key, Cost: float64(small("cost")), Quota: charge}}
 				if rapid.Bool().Draw(rt, "with an id") {
 					marker := quota.RequestEntry(account.Key, fmt.Sprint("id ", small("id")))
@@ -93,7 +93,7 @@ func TestStoresKeepTheSameRecords(t *testing.T) {
 					Writers: map[string]quota.Counts{}, Grants: map[string]quota.Grant{},
 				}
 				if small("with a writer") > 3 {
-					r.Writers[fmt.Sprint("us@", small("writer")%2)] = quota.Counts{
+					r.Writers[rapid.SampledFrom([]string{"us@0", "us@1", "eu@0"}).Draw(rt, "writer")] = quota.Counts{
 						Spent: small("spent"), Returned: sometimes("returned"), Unwaived: sometimes("unwaived"), Overflowed: sometimes("overflowed"), Recovered: sometimes("recovered"),
 					}
 				}

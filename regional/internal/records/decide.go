@@ -1,14 +1,26 @@
 package records
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"slices"
 	"time"
 
+	"github.com/weirhq/weir/internal/base/hidden"
+	"github.com/weirhq/weir/internal/model/mark"
+	"github.com/weirhq/weir/internal/model/take"
 	"github.com/weirhq/weir/quota"
 	"github.com/weirhq/weir/regional/internal/cluster"
 )
+
+// Decider decides the checks that exceed a region's allowance.
+type Decider struct {
+	base
+
+	syncer *Syncer
+	holder *Holder
+}
 
 // Request is regional.QuotaRequest.
 type Request struct {
@@ -25,23 +37,27 @@ type Decision struct {
 }
 
 // DecideQuota decides the check of another region.
-func (k *Keeper) DecideQuota(ctx context.Context, r Request) (Decision, error) {
-	d, err := k.decideHere(ctx, r)
+func (dc *Decider) DecideQuota(ctx context.Context, r Request) (Decision, error) {
+	d, err := dc.decideHere(ctx, r)
 	if d.Admitted && ctx.Err() != nil { // the asking region will not receive the answer
-		k.Undo(context.WithoutCancel(ctx), r.Account, r.Cost)
+		dc.holder.Undo(context.WithoutCancel(ctx), r.Account, r.Cost)
 		d.Admitted = false
 	}
 	return d, err
 }
 
 // decideHere is DecideQuota for a check of this node. The end of ctx leaves the sync incomplete.
-func (k *Keeper) decideHere(ctx context.Context, r Request) (Decision, error) {
+func (dc *Decider) decideHere(ctx context.Context, r Request) (Decision, error) {
 	charge := quota.Charge{Account: r.Account, Terms: r.Terms, Cautious: true}
-	result, err := k.chargeRecord(ctx, charge, r.Cost)
+	result, err := dc.store.charge(ctx, charge, r.Cost)
 	if err == nil && !result.OK && result.Receipt.Uncompared {
-		_ = k.Compare(ctx, r.Account) // the sync below decides in any case
+		_ = dc.syncer.Compare(ctx, r.Account) // the sync below decides in any case
 		charge.Cautious = false
-		result, err = k.chargeRecord(context.WithoutCancel(ctx), charge, r.Cost)
+		result, err = dc.store.charge(context.WithoutCancel(ctx), charge, r.Cost)
+	}
+	if late, ok := errors.AsType[*take.LateError](err); ok {
+		dc.work.Go(func() { dc.undoLate(context.WithoutCancel(ctx), late, &charge, r.Cost) })
+		return Decision{}, cluster.NotApplied(late.Err)
 	}
 	if err != nil {
 		return Decision{}, err
@@ -49,24 +65,36 @@ func (k *Keeper) decideHere(ctx context.Context, r Request) (Decision, error) {
 	if !result.OK {
 		return Decision{}, nil
 	}
-	synced, err := k.joinSync(ctx, r.Account)
+	synced, err := dc.syncer.joinSync(ctx, r.Account)
 	// Later charges of this writer decide after this one, so neither they nor their returns count here.
 	atCharge := quota.Record{}.Merge(synced.Record)
-	own := atCharge.Writers[synced.Version.Writer]
+	writer := cmp.Or(hidden.Value[mark.Charge](result.Receipt).Writer, synced.Version.Writer) // a failover changes the latter
+	own := atCharge.Writers[writer]
 	own.Spent, own.Returned = result.Receipt.Own.Spent, result.Receipt.Own.Returned
-	atCharge.Writers[synced.Version.Writer] = own
+	atCharge.Writers[writer] = own
 	fits := err != nil || atCharge.Remaining(r.Account.Limit) >= 0
 	d := Decision{Incomplete: fits && (err != nil || len(synced.missing) > 0), Record: synced.Record}
 	d.Admitted = fits && (!d.Incomplete || !r.FailClosed)
-	if err != nil && k.CallerLeft(ctx) {
-		k.work.Go(func() { k.Undo(context.WithoutCancel(ctx), r.Account, r.Cost) }) // the answer is due now
+	if err != nil && dc.callerLeft(ctx) {
+		dc.work.Go(func() { dc.holder.Undo(context.WithoutCancel(ctx), r.Account, r.Cost) }) // the answer is due now
 		return Decision{}, ErrUndecided
 	}
 	if !d.Admitted {
-		d.Record = d.Record.Merge(k.Undo(context.WithoutCancel(ctx), r.Account, r.Cost))
+		d.Record = d.Record.Merge(dc.holder.Undo(context.WithoutCancel(ctx), r.Account, r.Cost))
 	}
-	k.syncs.add(jobFor(r.Account, true))
+	dc.queues.syncs.add(jobFor(r.Account, true))
 	return d, nil
+}
+
+// undoLate returns the charge of a decision that timed out, if a stalled store makes it after all.
+func (dc *Decider) undoLate(ctx context.Context, late *take.LateError, charge *quota.Charge, cost int64) {
+	switch results, err := late.Await(dc.work.Context()); {
+	case err == nil && results[0].OK:
+		dc.recent.sawCharge(charge, &results[0].Receipt)
+		dc.holder.Undo(ctx, charge.Account, cost)
+	case err != nil && !errors.Is(err, quota.ErrNotApplied):
+		dc.metrics.UnknownOutcomes.Inc()
+	}
 }
 
 var (
@@ -76,10 +104,10 @@ var (
 	ErrBorrowWait = errors.New("borrowWait has passed")
 )
 
-// CallerLeft reports whether the caller's own deadline has ended a wait that the other regions would
+// callerLeft reports whether the caller's own deadline has ended a wait that the other regions would
 // have answered. That is no partition, so onStoreFailure must not admit the check.
-func (k *Keeper) CallerLeft(ctx context.Context) bool {
-	return ctx.Err() != nil && !errors.Is(context.Cause(ctx), ErrBorrowWait) && !k.Partitioned()
+func (dc *Decider) callerLeft(ctx context.Context) bool {
+	return ctx.Err() != nil && !errors.Is(context.Cause(ctx), ErrBorrowWait) && !dc.regions.Partitioned()
 }
 
 const (
@@ -94,8 +122,8 @@ var errStoppedWaiting = errors.New("stopped waiting for the decision")
 // homePatience returns a function that says how much longer a check waits for its home. The timeout starts again with
 // each call that the home answers, because deciding here as well would charge the check twice for a while. Those charges
 // deny other checks, and double the work of a cluster that is already slow.
-func (k *Keeper) homePatience(ctx context.Context, home string, timeout time.Duration) func() time.Duration {
-	began, health, extension := time.Now(), k.regionHealth(home), slowDecision
+func (dc *Decider) homePatience(ctx context.Context, home string, timeout time.Duration) func() time.Duration {
+	began, health, extension := time.Now(), dc.regions.healthOf(home), slowDecision
 	if deadline, ok := ctx.Deadline(); ok { // half a timeout is kept for deciding here
 		extension = max(0, min(extension, deadline.Sub(began)-timeout*3/2))
 	}
@@ -110,20 +138,21 @@ func (k *Keeper) homePatience(ctx context.Context, home string, timeout time.Dur
 
 // awaitDecision waits for a decision until ctx or the patience ends. The decision runs on, and if it
 // admits too late, its charge is returned so that the check is not billed twice.
-func (k *Keeper) awaitDecision(ctx context.Context, r Request, patience func() time.Duration, decide func(context.Context, Request) (Decision, error)) (Decision, error) {
+func (dc *Decider) awaitDecision(ctx context.Context, r Request, patience func() time.Duration, decide func(context.Context, Request) (Decision, error)) (Decision, error) {
 	type reply struct {
 		decision Decision
 		err      error
 	}
 	replies, left := make(chan reply), make(chan struct{})
-	k.work.Go(func() {
+	dc.work.Go(func() {
 		ctx := context.WithoutCancel(ctx)
 		d, err := decide(ctx, r)
 		select {
 		case replies <- reply{d, err}:
 		case <-left:
 			if d.Admitted {
-				k.Undo(ctx, r.Account, r.Cost)
+				dc.recent.sawRecord(r.Account, d.Record)
+				dc.holder.Undo(ctx, r.Account, r.Cost)
 			}
 		}
 	})
@@ -140,46 +169,47 @@ func (k *Keeper) awaitDecision(ctx context.Context, r Request, patience func() t
 }
 
 // AskHome asks the key's home among the regions that answer, and decides here if it cannot be reached.
-func (k *Keeper) AskHome(ctx context.Context, r Request) (Decision, error) {
-	home := k.self.Region
-	if answering := slices.DeleteFunc(slices.Clone(k.self.Active()), k.isSilent); len(answering) > 0 {
+func (dc *Decider) AskHome(ctx context.Context, r Request) (Decision, error) {
+	home := dc.self.Region
+	if answering := slices.DeleteFunc(slices.Clone(dc.self.Active()), dc.regions.isSilent); len(answering) > 0 {
 		home = cluster.Pick(answering, quota.Slot(r.Account.Key))
 	}
 	// A caller with little time saves the round trip to the home.
-	if deadline, ok := ctx.Deadline(); home == k.self.Region || ok && time.Until(deadline) < max(quota.DefaultBorrowWait, 5*k.syncTime()/2) {
-		return k.decideHere(ctx, r)
+	if deadline, ok := ctx.Deadline(); home == dc.self.Region || (ok && time.Until(deadline) < max(quota.DefaultBorrowWait, 5*dc.regions.syncTime()/2)) {
+		return dc.decideHere(ctx, r)
 	}
-	timeout := 2 * cluster.PeerTimeout(k.self.Policy(r.Account.Policy))
-	d, err := k.awaitDecision(ctx, r, k.homePatience(ctx, home, timeout), func(ctx context.Context, r Request) (Decision, error) {
+	timeout := 2 * cluster.PeerTimeout(dc.self.Policy(r.Account.Policy))
+	d, err := dc.awaitDecision(ctx, r, dc.homePatience(ctx, home, timeout), func(ctx context.Context, r Request) (Decision, error) {
 		calling, cancel := context.WithTimeout(ctx, timeout+lateDecision)
 		defer cancel()
-		d, err := k.peers.DecideQuota(calling, home, r)
+		d, err := dc.regions.peers.DecideQuota(calling, home, r)
 		if err == nil {
-			k.regionHealth(home).answered.Store(new(time.Now()))
+			dc.regions.healthOf(home).answered.Store(new(time.Now()))
 		}
-		if k.metrics.Asked(home, err); !d.Record.Empty() && (!d.Admitted || d.Incomplete) {
+		dc.metrics.Asked(home, err)
+		if !d.Record.Empty() && (!d.Admitted || d.Incomplete) {
 			// The home's sync brought its charge here, but not the return.
-			_, _ = k.updateRecord(ctx, quota.Update{Account: r.Account, Merge: d.Record})
+			_, _ = dc.store.update(ctx, quota.Update{Account: r.Account, Merge: d.Record})
 		} else if err != nil && !errors.Is(err, quota.ErrNotApplied) && !storeTimedOut(err) { // the failure mode counts the latter
-			k.metrics.UnknownOutcomes.Inc()
+			dc.metrics.UnknownOutcomes.Inc()
 		}
 		return d, err
 	})
 	switch {
 	case err == nil:
 		if d.Admitted {
-			k.sawRecord(r.Account, d.Record)
+			dc.recent.sawRecord(r.Account, d.Record)
 		}
 		return d, nil
 	case storeTimedOut(err): // the charge usually lands after all, so it is not made again
-		k.syncs.add(jobFor(r.Account, true)) // finds out whether the home is silent
+		dc.queues.syncs.add(jobFor(r.Account, true)) // finds out whether the home is silent
 		return d, err
 	}
-	if k.CallerLeft(ctx) {
+	if dc.callerLeft(ctx) {
 		return Decision{}, ErrUndecided
 	}
 	homeMayHaveCharged := errors.Is(err, errStoppedWaiting)
-	d, err = k.decideHere(ctx, r)
+	d, err = dc.decideHere(ctx, r)
 	d.Incomplete = d.Incomplete || homeMayHaveCharged && !d.Admitted // the check may have been denied by its own charge
 	return d, err
 }

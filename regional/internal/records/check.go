@@ -1,0 +1,60 @@
+package records
+
+import (
+	"time"
+
+	"github.com/weirhq/weir/internal/model/mark"
+	"github.com/weirhq/weir/quota"
+)
+
+// Check is what a record has to learn of a check, beside its charge.
+type Check struct {
+	Account quota.Account
+	Terms   quota.Terms
+	// Admitted is about the whole check. Charged says that it also had a cost.
+	Admitted, Charged bool
+	// DeniedCost is the cost that did not fit, or 0. It will not fit while less than DeniedBelow is left.
+	DeniedCost, DeniedBelow int64
+	// Left is the balance in the store; 0 if another copy decided.
+	Left int64
+	// Urgent has the record synced with the next batch.
+	Urgent bool
+	// Created says that the region had no record, and NewTerms that it had other plans before.
+	Created, NewTerms bool
+	// Marks are those of the store's answer, if that decided.
+	Marks mark.Charge
+	// Alone says that the policy decides without waiting for other regions, which must therefore know all usage.
+	Alone bool
+}
+
+// Charged has the node remember a charge that the store has made, whether or not its check is admitted.
+func (k *Keeper) Charged(c *quota.Charge, receipt *quota.Receipt) { k.recent.sawCharge(c, receipt) }
+
+// Checked queues the sync and the report of a record.
+func (k *Keeper) Checked(c *Check) {
+	if !k.HasOtherCopies() { // if that changes, a scan finds the record
+		return
+	}
+	if c.Admitted && c.Terms.Known() {
+		k.recent.sawAdmission(&c.Account, &c.Terms)
+	}
+	if c.Marks.Routine && !c.Urgent && !c.Alone && c.DeniedCost == 0 && k.regions.AllUpgraded() {
+		// A sync that waits for a silent region leaves the marks behind, and is not repeated.
+		if c.Charged && (!c.Marks.Queued || k.regions.Partitioned()) {
+			k.reporter.queueRoutine(c.Account, c.Left, time.Now())
+		}
+		return
+	}
+	j := jobFor(c.Account, c.Urgent)
+	j.Denied, j.DeniedCost, j.deniedBelow, j.deniedLeft = c.DeniedCost > 0, c.DeniedCost, c.DeniedBelow, c.Left
+	j.newTerms = c.NewTerms
+	j.Record.Terms = c.Terms
+	if c.Admitted {
+		j.Record.Included = new(c.Terms.Included())
+	}
+	if c.Created && !c.Urgent {
+		k.queues.firsts.add(j)
+	} else {
+		k.queues.syncs.add(j)
+	}
+}

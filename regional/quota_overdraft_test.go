@@ -1,0 +1,104 @@
+package regional_test
+
+import (
+	"fmt"
+	"math/rand/v2"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
+	"github.com/weirhq/weir/internal/test/testenv"
+	"github.com/weirhq/weir/regional"
+)
+
+func TestACallerWhoCannotWaitUsesThePlanBeforeCredits(t *testing.T) {
+	const document = `
+- { id: a, key: k, algorithm: quota, period: month, limit: %d, overflow: credits, onStoreFailure: %s }
+- { id: credits, key: k, algorithm: quota, period: lifetime, limit: 9000, onStoreFailure: local }`
+	for mode, overdraws := range map[string]bool{"local": true, "open": true, "closed": false, "local, overdraft: false": false} {
+		for limit, costs := range map[int][]int64{1000: {400, 400, 200}, 2: {1, 1}} {
+			withRedis(t, fmt.Sprintf(document, limit, mode), func(t *testing.T, w *world, _ *ledger, _ *testenv.SimulatedRedis) {
+				if !overdraws {
+					for range 2 {
+						assert.Equal(t, regional.ByDeadline, w.hurry(t, "a", costs[0]).Verdicts[0].Source, mode)
+						time.Sleep(time.Second)
+					}
+					assert.Equal(t, []int{limit, 9000}, w.remaining(t, customer), mode)
+					return
+				}
+				for _, cost := range append(costs, 1) {
+					require.True(t, w.hurry(t, "a", cost).Allowed, "%s, %d of %d", mode, cost, limit)
+					time.Sleep(300 * ms)
+				}
+				assert.Equal(t, []int{0, 8999}, w.remaining(t, customer), mode)
+			})
+		}
+	}
+}
+
+func TestAQuotaDoesNotOverdrawInDoubt(t *testing.T) {
+	for name, doubt := range map[string]func(*testing.T, *world, *testenv.SimulatedRedis){
+		"beyond the allowance": func(t *testing.T, w *world, _ *testenv.SimulatedRedis) { require.True(t, w.hurry(t, "a", 400).Allowed) },
+		"used elsewhere": func(t *testing.T, w *world, _ *testenv.SimulatedRedis) {
+			w.spend(t, "b", 20)
+			time.Sleep(50 * time.Second)
+		},
+		"a new life":    func(_ *testing.T, _ *world, r *testenv.SimulatedRedis) { r.Save(); r.Restart() },
+		"an older node": func(_ *testing.T, w *world, _ *testenv.SimulatedRedis) { w.noRoutine.Store(true) },
+	} {
+		withRedis(t, monthly(1000, ""), func(t *testing.T, w *world, l *ledger, redis *testenv.SimulatedRedis) {
+			w.spend(t, "a", 1)
+			l.billed()
+			doubt(t, w, redis)
+			assert.False(t, w.hurry(t, "a", 400).Allowed, name)
+			w.noRoutine.Store(false)
+			time.Sleep(15 * time.Second)
+			assert.True(t, w.hurry(t, "a", 400).Allowed, name)
+		})
+	}
+}
+
+func TestOverdraftsExceedAQuotaByOneCheckPerRegionAtMost(t *testing.T) {
+	t.Parallel()
+	overspent := 0
+	for seed := range uint64(schedules(40)) {
+		r := rand.New(rand.NewPCG(seed, 6))
+		limit := 1 + r.IntN(200)
+		withRedis(t, monthly(limit, "onStoreFailure: local"), func(t *testing.T, w *world, l *ledger, _ *testenv.SimulatedRedis) {
+			admitted, largest, most := 0, map[string]int{}, 1+r.IntN(limit)
+			for range 40 {
+				if region, cost := w.names[r.IntN(3)], 1+r.IntN(most); w.hurry(t, region, int64(cost)).Allowed {
+					admitted, largest[region] = admitted+cost, max(largest[region], cost)
+				}
+				time.Sleep(pick(r, 0, 0, 0, 0, 40*ms, 300*ms, 70*time.Second))
+			}
+			assert.LessOrEqual(t, admitted, limit+largest["a"]+largest["b"]+largest["c"], "schedule %d", seed)
+			assert.Equal(t, admitted, l.billed(), "schedule %d", seed)
+			overspent += max(0, admitted-limit)
+		})
+	}
+	assert.Positive(t, overspent, "no schedule came near the bound")
+}
+
+func TestHurriedChecksMeetAllUsageAfterADowngrade(t *testing.T) {
+	for limit, fits := range map[int]bool{1000: false, 90_000: true} {
+		withRedis(t, monthly(1_000_000, ""), func(t *testing.T, w *world, l *ledger, _ *testenv.SimulatedRedis) {
+			for _, cost := range []int64{10, 5000} {
+				w.spend(t, "a", cost)
+				l.billed()
+			}
+			w.distances = map[string]time.Duration{"bc": 5 * ms}
+			w.apply(parsed(t, monthly(limit, ""))...)
+			w.hurry(t, "b", 1)
+			if fits {
+				time.Sleep(time.Second)
+			}
+			for i := range 200 {
+				require.Equal(t, fits, w.hurry(t, w.names[1+i/20%2], 1).Allowed, "check %d of limit %d", i, limit)
+				time.Sleep(2 * ms)
+			}
+		})
+	}
+}

@@ -1,0 +1,173 @@
+package regional_test
+
+import (
+	"context"
+	"strconv"
+	"strings"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"github.com/alicebob/miniredis/v2/server"
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
+	"github.com/weirhq/weir/internal/test/testenv"
+	"github.com/weirhq/weir/internal/test/testenv/simtime"
+	"github.com/weirhq/weir/quota"
+	"github.com/weirhq/weir/regional"
+)
+
+// withRedis is withLedger on the shipped scripts. redis is that of region a.
+func withRedis(t *testing.T, document string, test func(t *testing.T, w *world, l *ledger, redis *testenv.SimulatedRedis)) {
+	t.Helper()
+	simtime.Test(t, func(t *testing.T) {
+		var servers []*testenv.SimulatedRedis
+		w, l := newWorld(t, 3, 1, func(tb testing.TB) regional.Store {
+			tb.Helper()
+			servers = append(servers, testenv.NewSimulatedRedis(tb))
+			return servers[len(servers)-1].Store
+		}), &ledger{records: map[string]quota.Record{}}
+		defer w.close()
+		w.each(func(node *regional.Limiter) { node.Ledger = l })
+		w.apply(parsed(t, document)...)
+		test(t, w, l, servers[0])
+	})
+}
+
+func (w *world) spend(t *testing.T, region string, cost int64) {
+	t.Helper()
+	require.True(t, w.ask(t, region, regional.Request{Cost: cost}).Allowed)
+}
+
+func (w *world) hurry(t *testing.T, region string, cost int64) regional.Answer {
+	t.Helper()
+	ctx, cancel := context.WithTimeout(t.Context(), hurried)
+	defer cancel()
+	a, err := w.any(region).Check(ctx, regional.Request{Attributes: customer, Cost: cost})
+	require.NoError(t, err)
+	return a
+}
+
+func TestUsageAfterALoadedDumpIsBilled(t *testing.T) {
+	for _, pause := range []time.Duration{0, 10 * time.Second, 5 * time.Minute} { // unreported, remembered, forgotten
+		withRedis(t, monthly(1_000_000, ""), func(t *testing.T, w *world, l *ledger, redis *testenv.SimulatedRedis) {
+			w.spend(t, "a", 100)
+			require.Equal(t, 100, l.billed())
+			redis.Save()
+			for round := 1; round <= 2; round++ {
+				w.spend(t, "a", 500)
+				time.Sleep(pause)
+				redis.Restart()
+				w.spend(t, "a", 300)
+				assert.Equal(t, 100+800*round, l.billed(), "after %s", pause)
+			}
+			assert.Equal(t, []int{1_000_000 - 1700}, w.remaining(t, customer))
+		})
+	}
+}
+
+func TestASpentClosedQuotaStaysSpentAfterALoadedDump(t *testing.T) {
+	for _, saved := range []int64{0, 100} {
+		withRedis(t, monthly(600, "onStoreFailure: closed"), func(t *testing.T, w *world, l *ledger, redis *testenv.SimulatedRedis) {
+			w.ask(t, "a", regional.Request{Cost: max(1, saved), Look: saved == 0})
+			l.billed()
+			redis.Save()
+			w.spend(t, "a", 600-saved)
+			time.Sleep(3 * time.Minute)
+			redis.Restart()
+			if saved == 0 { // the dump says that there was no usage; only a new record's 1 % may pass
+				assert.Equal(t, 6, w.passing(t, 20, "a"))
+				return
+			}
+			assert.False(t, w.hurry(t, "a", 1).Allowed)
+			assert.Zero(t, w.passing(t, 20, "a"))
+			assert.Equal(t, 600, l.billed())
+		})
+	}
+}
+
+func TestNodesPutBackWhatRedisLost(t *testing.T) {
+	const customers = 30
+	for name, lose := range map[string]func(*testenv.SimulatedRedis){
+		"restart": (*testenv.SimulatedRedis).Restart, "flush": (*testenv.SimulatedRedis).Flush,
+		"gone for good": func(r *testenv.SimulatedRedis) {
+			r.Data.SetError("LOADING Redis is loading the dataset in memory")
+			r.Restart()
+		},
+	} {
+		for _, info := range []bool{true, false} {
+			withRedis(t, monthly(1_000_000, ""), func(t *testing.T, w *world, l *ledger, redis *testenv.SimulatedRedis) {
+				if !info {
+					redis.DenyInfo()
+				}
+				checkAll := func() {
+					for i := range 2 * customers { // the second node leaves each record to the first
+						a, err := w.nodes["a"][i%2].Check(t.Context(), regional.Request{Attributes: attributes{"k": strconv.Itoa(i / 2)}, Cost: 1})
+						require.NoError(t, err)
+						require.True(t, a.Allowed)
+					}
+				}
+				checkAll()
+				require.Equal(t, 2*customers, l.billed())
+				redis.Save()
+				checkAll()
+				time.Sleep(2 * time.Second)
+				lose(redis)
+				time.Sleep(2 * time.Second)
+				checkAll()
+				assert.Equal(t, 6*customers, l.billed(), "%s, INFO %t", name, info)
+			})
+		}
+	}
+}
+
+func TestAQuietCustomerIsCheapAgainAfterAFailover(t *testing.T) {
+	withRedis(t, monthly(1_000_000, ""), func(t *testing.T, w *world, l *ledger, redis *testenv.SimulatedRedis) {
+		var scripts atomic.Int64
+		redis.Data.Server().SetPreHook(func(_ *server.Peer, command string, _ ...string) bool {
+			if strings.EqualFold(command, "evalsha") {
+				scripts.Add(1)
+			}
+			return false
+		})
+		costOf := func(do func()) [2]int64 {
+			scripts.Store(0)
+			w.regionCalls.Store(0)
+			do()
+			time.Sleep(time.Minute)
+			return [2]int64{scripts.Load(), w.regionCalls.Load()}
+		}
+		check := func() { w.spend(t, "a", 1) }
+		costOf(check)
+		redis.Save()
+		assert.Zero(t, costOf(redis.Restart), "a new life starts no work")
+		costOf(check)
+		for range 3 {
+			assert.Equal(t, [2]int64{2, 0}, costOf(check))
+		}
+		assert.Equal(t, 5, l.used())
+	})
+}
+
+func TestAFailoverDuringADecisionTakesNoCredits(t *testing.T) {
+	for _, lags := range []bool{false, true} {
+		withRedis(t, monthly(1000, "onStoreFailure: closed"), func(t *testing.T, w *world, l *ledger, redis *testenv.SimulatedRedis) {
+			w.spend(t, "a", 300)
+			l.billed()
+			redis.Save()
+			time.AfterFunc(30*ms, func() {
+				if !lags {
+					redis.Save()
+				}
+				redis.Restart()
+			})
+			ctx, cancel := context.WithTimeout(t.Context(), 250*ms) // decides without the home
+			defer cancel()
+			a, err := w.any("a").Check(ctx, regional.Request{Attributes: customer, Cost: 700})
+			require.NoError(t, err)
+			assert.True(t, a.Allowed)
+			assert.Equal(t, 1000, l.billed())
+		})
+	}
+}
