@@ -26,7 +26,9 @@ func (c *cli) servers() (commands []*cobra.Command) {
 		{"coordinator", "Run a coordinator", &app.CoordinatorConfig{}},
 		{"dev", "Run a coordinator and three regions in this process, to try Weir", &dev.Config{Out: c.out}},
 	} {
-		cmd := c.local(s.use, s.short, s.server.Run)
+		var profiles profiler
+		cmd := c.local(s.use, s.short, func(ctx context.Context) error { return profiles.during(ctx, s.server.Run) })
+		profiles.register(cmd.Flags())
 		s.server.Register(cmd.Flags())
 		commands = append(commands, cmd)
 	}
