@@ -26,6 +26,8 @@ type Problem struct {
 	Period string `json:"period,omitempty"`
 	// Attribute that the policy requires and the request lacks.
 	Attribute string `json:"attribute,omitempty"`
+	// Capped says that the limit is the customer's own cap, and not that of their plan.
+	Capped bool `json:"capped,omitempty"`
 }
 
 // Limited is the problem of a request that was denied. Its status is 429, and its code
@@ -62,12 +64,16 @@ func Limited(res *weirv1.CheckResponse) Problem {
 		p.Detail = "The request has no " + p.Attribute + ", which the rate limit requires."
 	case denial.GetPeriod() != "" && denial.GetSource() != "failure-mode" && denial.GetSource() != "deadline": // an outage or a timeout says nothing about usage
 		p.Type, p.Title, p.Code = "/errors/quota-exceeded", "Quota exceeded", "QUOTA_EXCEEDED"
-		p.Period = denial.GetPeriod()
-		p.Detail = "The remaining quota does not cover this request, and waiting will not help."
+		p.Period, p.Capped = denial.GetPeriod(), denial.GetCapped()
+		shortfall := "The remaining quota does not cover this request"
+		if p.Capped {
+			shortfall = "This request would exceed the cap that is set for your account"
+		}
+		p.Detail = shortfall + ", and waiting will not help."
 		if p.RetryAfterSeconds > longestWaitSeconds {
-			p.Detail = "The remaining quota does not cover this request. It resets on " + dateAfter(time.Now(), p.RetryAfterSeconds) + "."
+			p.Detail = shortfall + ". It resets on " + dateAfter(time.Now(), p.RetryAfterSeconds) + "."
 		} else if p.RetryAfterSeconds > 0 {
-			p.Detail = "The remaining quota does not cover this request. It resets in " + strconv.FormatInt(p.RetryAfterSeconds, 10) + " s."
+			p.Detail = shortfall + ". It resets in " + strconv.FormatInt(p.RetryAfterSeconds, 10) + " s."
 		}
 	case denial.GetSource() == source.Unconfirmed && p.RetryAfterSeconds > 0:
 		p.Detail = "The remaining limit could not be confirmed. " + p.Detail

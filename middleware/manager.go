@@ -7,6 +7,8 @@ import (
 	"net/http"
 	"time"
 
+	"connectrpc.com/connect"
+
 	weirv1 "github.com/weirhq/weir/gen/weir/v1"
 	"github.com/weirhq/weir/gen/weir/v1/weirv1connect"
 	"github.com/weirhq/weir/internal/gen/appv1/appv1connect"
@@ -44,7 +46,8 @@ func DialManager(c DialConfig) (*Manager, error) {
 	}
 	p.checks, p.others = c.clients()
 	return &Manager{
-		app: appv1connect.NewAppServiceClient(p, placeholderURL), customers: weirv1connect.NewCustomerServiceClient(p, placeholderURL),
+		// In JSON, an older coordinator refuses a field that it does not know, such as a cap, instead of dropping it.
+		app: appv1connect.NewAppServiceClient(p, placeholderURL, connect.WithProtoJSON()), customers: weirv1connect.NewCustomerServiceClient(p, placeholderURL),
 		blocks: weirv1connect.NewBlockServiceClient(p, placeholderURL), usage: weirv1connect.NewUsageServiceClient(p, placeholderURL),
 	}, nil
 }
@@ -54,7 +57,7 @@ func (m *Manager) CreateCustomer(ctx context.Context, r *weirv1.CreateCustomerRe
 	return m.app.CreateCustomer(ctx, r)
 }
 
-// UpdateCustomer changes the given fields. It fails with connect.CodeNotFound for an unknown id.
+// UpdateCustomer changes the given fields, now or at a time, and the customer's caps. It fails with connect.CodeNotFound for an unknown id.
 func (m *Manager) UpdateCustomer(ctx context.Context, r *weirv1.UpdateCustomerRequest) (*weirv1.UpdateCustomerResponse, error) {
 	return m.app.UpdateCustomer(ctx, r)
 }

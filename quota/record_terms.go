@@ -5,6 +5,8 @@ import (
 	"slices"
 	"strings"
 	"time"
+
+	"github.com/weirhq/weir/internal/model/mark"
 )
 
 // Amount is what a quota allows in a period, without top-ups.
@@ -27,7 +29,7 @@ type Plan struct {
 type Terms struct {
 	// At is the time of the check. Stores keep microseconds.
 	At time.Time `json:"at"`
-	// Plans that matched. The first one decided the check.
+	// Plans that matched. The first one decided the check. It can be a customer's cap, whose Policy is "~cap".
 	Plans []Plan `json:"plans"`
 	// Zone is the time zone of the period; empty for UTC.
 	Zone string `json:"zone,omitempty"`
@@ -43,7 +45,7 @@ func (a *Account) Under(t Terms) Account {
 	if !t.Known() {
 		return seen
 	}
-	seen.At, seen.Policy, seen.Limit, seen.Unlimited = t.At, t.Plans[0].Policy, t.Plans[0].Limit, t.Plans[0].Unlimited
+	seen.At, seen.Policy, seen.Limit, seen.Unlimited = t.At, t.quotas()[0].Policy, t.Plans[0].Limit, t.Plans[0].Unlimited
 	if !t.End.IsZero() {
 		seen.Start, seen.End = t.Start, t.End
 	}
@@ -59,15 +61,23 @@ func (t Terms) Location() *time.Location {
 	return zone
 }
 
-// Included returns the lowest amount among the plans. The terms must be known.
+// Included returns the lowest amount among the plans, apart from a customer's cap. The terms must be known.
 func (t Terms) Included() Amount {
-	lowest := t.Plans[0].Amount
-	for _, p := range t.Plans[1:] {
+	plans := t.quotas()
+	lowest := plans[0].Amount
+	for _, p := range plans[1:] {
 		if p.Less(lowest) {
 			lowest = p.Amount
 		}
 	}
 	return lowest
+}
+
+func (t Terms) quotas() []Plan {
+	if len(t.Plans) > 1 && t.Plans[0].Policy == mark.CapPlan {
+		return t.Plans[1:]
+	}
+	return t.Plans
 }
 
 // After reports whether t replaces other in a record. Plans break a tie, so that copies agree.

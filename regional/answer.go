@@ -4,7 +4,9 @@ import (
 	"slices"
 	"time"
 
+	"github.com/weirhq/weir/internal/base/hidden"
 	"github.com/weirhq/weir/internal/model/block"
+	"github.com/weirhq/weir/internal/model/mark"
 	"github.com/weirhq/weir/quota"
 	"github.com/weirhq/weir/regional/internal/observe"
 )
@@ -59,7 +61,12 @@ type Verdict struct {
 	Account *quota.Account
 	// Overflow is the id of the quota that took the cost, because it did not fit this one.
 	Overflow string
+
+	cappedField
 }
+
+// cappedField is read by Weir's own API.
+type cappedField = hidden.Field[mark.Capped]
 
 // Part is the state of a limit in one region.
 type Part struct {
@@ -148,7 +155,7 @@ func (c *charge) verdict() Verdict {
 		v.Wait = c.wait
 	}
 	if c.entry.Quota != nil {
-		v.Account = &c.entry.Quota.Account
+		v.Account, v.cappedField = &c.entry.Quota.Account, hidden.Of(mark.Capped(c.capped))
 	}
 	if c.state == overflowed && c.overflow.state != denied && (c.overflow.state == charged || c.parts != nil) { // or a look
 		v.Overflow = c.overflow.Policy.ID

@@ -61,6 +61,8 @@ type check struct {
 	slotHolder string
 	// byName says that the policies were listed and not matched, so an overflow quota stands for itself.
 	byName bool
+	// uncapped leaves out the customer's caps, which only decide admission. Corrections and resets go by the plan.
+	uncapped bool
 }
 
 // checkPool reuses checks and their charges, which are most of what a check would allocate.

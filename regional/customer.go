@@ -56,7 +56,7 @@ func (pl *planner) identifyAsChecked(k *check, id string) {
 	if id != "" {
 		found = pl.config.Customers.Identify(nil, k.Attributes, k.at)
 		if len(found) == 0 || found[0].ID != id {
-			customer, _ := pl.config.Customers.Customer(id)
+			customer, _ := pl.config.Customers.Customer(id, k.at)
 			customer.ID = id // also of a deleted one, whose usage is kept
 			// The first key that was known then cannot have counted for anybody else.
 			found = append([]lookup.Match{customer}, found[min(1, len(found)):]...)

@@ -30,6 +30,8 @@ type plan struct {
 	// overflow is the charge that replaces this one if its quota is used up. isOverflow is set in that charge.
 	overflow   *charge
 	isOverflow bool
+	// capped says that the limit is the customer's cap, and not that of the policy.
+	capped bool
 }
 
 // route is the way to a limit's state.
@@ -71,6 +73,9 @@ func (pl *planner) planCheck(k *check, limits []quota.Limit) {
 		}
 	}
 	coverSharedMeters(k.charges)
+	if !k.uncapped {
+		k.applyCaps()
+	}
 	if !k.byName {
 		reserveOverflows(k.charges)
 	}
@@ -121,14 +126,20 @@ func (pl *planner) planCharge(c *charge, limit *quota.Limit, k *check) {
 	}
 	c.Limit, c.counter, c.onFailure = *limit, algorithmOf(p), p.OnStoreFailure
 	c.entry = quota.Entry{Key: limit.Key, Capacity: limit.Capacity, Refill: limit.Refill, Window: limit.Window, Cost: float64(cost)}
-	if c.need = float64(cost); cost == 0 && (p.Unit != "" || k.RequireRemaining) {
-		c.need = 1
-	}
+	c.need = k.need(p, c.entry.Cost)
 	pl.algorithms.plan(c, k)
 	pl.dateCredits(c, k)
 	if c.Region != pl.self.Region {
 		c.route = viaHome
 	}
+}
+
+// need returns what must be left of a hard limit for a cost.
+func (k *check) need(p *quota.Policy, cost float64) float64 {
+	if cost == 0 && (p.Unit != "" || k.RequireRemaining) {
+		return 1
+	}
+	return cost
 }
 
 // dateCredits gives a quota without a calendar its customer's time zone, for usage by day.
@@ -155,7 +166,7 @@ func (pl *planner) planMatching(attributes map[string]string, holder string, at 
 }
 
 func newLook(attributes map[string]string, at time.Time) *check {
-	return &check{Request: Request{Attributes: attributes, Cost: 1, Look: true}, at: at}
+	return &check{Request: Request{Attributes: attributes, Cost: 1, Look: true}, at: at, uncapped: true}
 }
 
 // applicable returns the charges of a planned check that have state to act on, by policy id.

@@ -37,7 +37,7 @@ func (c *charge) takeZoneOf(allowance *charge) {
 
 // overflows reports whether a charge was denied because its quota is used up, and has another to go to.
 func (c *charge) overflows() bool {
-	return c.state == denied && c.overflow != nil && c.quota.noRoom
+	return c.state == denied && c.overflow != nil && c.quota.noRoom && !c.capped
 }
 
 // moveToOverflows replaces such charges. Their overflow quotas are taken with the other charges that fit.

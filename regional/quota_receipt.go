@@ -26,7 +26,7 @@ func (rs *receipts) of(k *check) string {
 			continue
 		}
 		e := receipt.Entry{Meter: c.entry.Quota.Account.Meter, Customer: receipt.Digest(meterKey(c)), Region: rs.self.Region, Overflowed: c.state == overflowed}
-		for _, p := range c.entry.Quota.Terms.Plans {
+		for _, p := range c.quotas() {
 			e.Policies = append(e.Policies, p.Policy)
 		}
 		paid := c

@@ -37,6 +37,7 @@ func (l *Limiter) LookPolicies(ctx context.Context, attributes map[string]string
 	if err != nil {
 		return Answer{}, err
 	}
+	k.applyCaps()
 	return l.answer(k, l.look(ctx, k)), nil
 }
 

@@ -31,7 +31,7 @@ type Entry struct {
 // merge returns the entry with a report added. Reports may repeat and arrive in any order.
 func (e Entry) merge(u quota.Usage) Entry {
 	before := termsOf(e.Account, e.Record)
-	e = e.completed()
+	e, u = e.completed(), withoutCap(u)
 	e.Record = e.Record.Merge(u.Record).Merge(impliedTerms(u, e.Record))
 	e.Record.Agreed, e.Record.Compared = 0, false
 	if e.Account.Key != "" && e.Record.Granted > 0 && len(e.Record.Writers) == 0 && e.Record.Terms.Known() {

@@ -163,6 +163,9 @@ func (c *cli) printWarnings(warnings []string) {
 
 func decisionRows(d *weirv1.Decision) [][]string {
 	rows := [][]string{{d.GetPolicy(), verdict(d.GetAllowed(), d.GetRetryAfterMs()), balance(d), "source: " + d.GetSource()}}
+	if d.GetCapped() {
+		rows = append(rows, []string{"  the limit is the customer's own cap"})
+	}
 	if d.GetOverflow() != "" {
 		rows = append(rows, []string{"  the cost did not fit, and went to " + d.GetOverflow()})
 	}

@@ -35,6 +35,7 @@ func (c *call) customers() weirv1connect.CustomerServiceClient {
 
 func (c *cli) setCustomer() *cobra.Command {
 	var message string
+	var terms termFlags
 	var cmd *cobra.Command
 	cmd = c.ask("set ID [NAME=VALUE...]", "Create a customer, or change the given fields", coordinatorURL, cobra.MinimumNArgs(1), func(ctx context.Context, c *call, args []string) (err error) {
 		edit := directory.Edit{ID: args[0]}
@@ -44,20 +45,30 @@ func (c *cli) setCustomer() *cobra.Command {
 		if err := readFieldFlags(cmd.Flags(), &edit); err != nil {
 			return err
 		}
-		a, err := c.customers().SetCustomer(ctx, &weirv1.SetCustomerRequest{Message: message, Customer: wire.EditMessage(&edit)})
+		if err := terms.addTo(&edit, cmd.Flags()); err != nil {
+			return exitError{misuse, err}
+		}
+		client := weirv1connect.NewCustomerServiceClient(c.http, c.server, wire.EditCodec(slices.ContainsFunc(termFlagNames, cmd.Flags().Changed)))
+		a, err := client.SetCustomer(ctx, &weirv1.SetCustomerRequest{Message: message, Customer: wire.EditMessage(&edit)})
 		if err != nil {
 			return err
 		}
 		c.printWarnings(a.GetWarnings())
+		verb := "updated"
 		if a.GetCreated() {
-			return c.print(a, []string{"created customer " + args[0]})
+			verb = "created"
 		}
-		return c.print(a, []string{"updated customer " + args[0]})
+		return c.print(a, append([][]string{{verb + " customer " + args[0]}}, termRows(a.GetCustomer())...)...)
 	})
 	cmd.Long = `Create a customer, or change the given fields and attributes. An empty value clears one.
+Setting an attribute now cancels its pending change.
 
 The fields are never read from the environment, where WEIR_NAME and WEIR_REGION describe a node.`
-	cmd.Example = `  weir customer set acme plan=pro --name "Acme Ltd" --billing-day 15`
+	cmd.Example = `  weir customer set acme plan=pro --name "Acme Ltd" --billing-day 15
+  weir customer set acme plan=free --at period-end
+  weir customer set acme plan=trial --then plan=free --at 14d
+  weir customer set acme --cap calls=500`
+	terms.register(cmd.Flags())
 	addFieldFlags(cmd.Flags())
 	cmd.Flags().StringVarP(&message, "message", "m", "", reasonHelp)
 	return cmd
@@ -204,6 +215,9 @@ func statusCell(s *weirv1.CustomerStatus) string {
 	for _, meter := range s.GetSpent() {
 		cells = append(cells, "spent "+meter)
 	}
+	for _, meter := range s.GetAtCap() {
+		cells = append(cells, "at cap "+meter)
+	}
 	if s.GetNoLimit() {
 		cells = append(cells, "no limit")
 	}
@@ -305,6 +319,7 @@ func customerRows(m *weirv1.Customer) ([][]string, error) {
 			rows = append(rows, []string{"attributes", attributesCell(m)})
 		}
 	}
+	rows = append(rows, termRows(m)...)
 	for _, k := range m.GetKeys() {
 		text := k.GetDigest()
 		if k.GetEnds() != nil {

@@ -178,7 +178,7 @@ func (c *call) sendSheet(ctx context.Context, s *sheet.Sheet, first *weirv1.Impo
 		client = &http.Client{Transport: credentials.NewStreamTransport(c.certificates, func() string { return c.token })}
 		defer client.CloseIdleConnections()
 	}
-	stream, err := weirv1connect.NewCustomerServiceClient(client, c.server).ImportCustomers(ctx)
+	stream, err := weirv1connect.NewCustomerServiceClient(client, c.server, wire.EditCodec(s.HasTerms())).ImportCustomers(ctx)
 	if err != nil {
 		return nil, err
 	}
@@ -201,9 +201,14 @@ func (c *call) sendSheet(ctx context.Context, s *sheet.Sheet, first *weirv1.Impo
 func nextBatch(s *sheet.Sheet, from int) (batch []*weirv1.CustomerEdit) {
 	for size, elements := 0, 0; from < s.Len() && len(batch) < customers.MaxBatch && size < importBytes && elements < importElements; from++ {
 		e := wire.EditMessage(new(s.Edit(from)))
-		batch, size, elements = append(batch, e), size+proto.Size(e), elements+1+len(e.GetAttributes())+len(e.GetKeys())
+		batch, size, elements = append(batch, e), size+proto.Size(e), elements+elementsOf(e)
 	}
 	return batch
+}
+
+// elementsOf weighs the parts that are objects in JSON more.
+func elementsOf(e *weirv1.CustomerEdit) int {
+	return 1 + len(e.GetAttributes()) + len(e.GetCancel()) + len(e.GetCaps()) + len(e.GetRemoveCaps()) + 2*(len(e.GetKeys())+len(e.GetSchedule()))
 }
 
 // exportCustomers does not use ask, whose timeout would cut off a large export.

@@ -69,6 +69,8 @@ func TestAnAppManagesItsCustomers(t *testing.T) {
 	t.Run("an id is created once", s.createsOnce)
 	t.Run("a rotation ends old keys", s.rotates)
 	t.Run("the console offers what the role may do", s.limitsTheConsole)
+	t.Run("a trial, an upgrade, a cap and a downgrade", s.runsASubscription)
+	t.Run("the same in the console", s.runsASubscriptionInTheConsole)
 	t.Run("the balance follows usage, plan, top-ups and blocks", s.showsBalance)
 	t.Run("a new key can keep the end of the old one", s.keepsAnEnd)
 	t.Run("a deletion removes no override", s.keepsOverrides)

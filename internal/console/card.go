@@ -101,6 +101,8 @@ func (k *card) Remedy() string {
 		return "The other regions did not answer in time. Look again."
 	case k.Decision.GetSource() == source.Unconfirmed:
 		return "The limit may not be used up: other regions did not answer in time. Requests can pass when they do."
+	case k.Decision.GetCapped():
+		return "The customer's own cap is reached. Raise or remove it to let requests through."
 	case k.IsQuota() && wait > 0:
 		return "The quota renews on " + when(time.Now().Add(wait).Round(time.Minute)) + ". A top-up or a higher limit lets requests through now."
 	case k.IsQuota():

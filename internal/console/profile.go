@@ -29,6 +29,7 @@ type profile struct {
 	// Plans are those that policies name.
 	Plans   []string
 	Denials denialsView
+	Terms   terms
 	// Inputs are the values of the forms, and Open names the one that was refused.
 	Inputs url.Values
 	Open   string
@@ -50,6 +51,7 @@ func (c *Console) readProfile(ctx context.Context, policies *catalogue, s *subje
 	}
 	p := &profile{Customer: stored.GetCustomer(), Warnings: stored.GetWarnings(), Plans: policies.suggestions[planAttribute]}
 	p.Attributes = policies.secrets.Hide(s.customer.Attributes) // also from editors
+	p.Terms = termsOf(policies, s.customer, stored.GetStatus())
 	for _, f := range directory.Fields {
 		if f.IsSet(&s.customer.Details) && f.Name != directory.FieldName {
 			p.Facts = append(p.Facts, fact{f.Label, f.Text(&s.customer.Details)})

@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"maps"
 	"net/http"
-	"strings"
 
 	"google.golang.org/protobuf/types/known/durationpb"
 
@@ -37,21 +36,6 @@ func (c *Console) submittedCustomer(ctx context.Context, r *request) (directory.
 		return directory.Customer{}, err
 	}
 	return c.Customers.Store.Get(ctx, r.PostForm.Get("id"))
-}
-
-func (c *Console) changePlan(ctx context.Context, r *request) error {
-	customer, err := c.submittedCustomer(ctx, r)
-	if err != nil {
-		return err
-	}
-	plan := strings.TrimSpace(r.PostForm.Get("plan"))
-	if plan == "" {
-		return invalid("plan: enter the name of a plan")
-	}
-	_, err = c.Customers.SetCustomer(ctx, &weirv1.SetCustomerRequest{
-		Customer: &weirv1.CustomerEdit{Id: customer.ID, Attributes: map[string]string{planAttribute: plan}}, Message: r.PostForm.Get("message"),
-	})
-	return err
 }
 
 func (c *Console) block(ctx context.Context, r *request) error {

@@ -97,6 +97,11 @@ var notices = map[string]string{
 	"fill":     "The limit is filled for everyone.",
 	"rollback": "The policies are rolled back.",
 
+	"plan-later":    "The change of plan is scheduled, in place of any other.",
+	"plan-instead":  "The plan is set, and its pending change is cancelled.",
+	"cancel-change": "The pending change is cancelled.",
+	"cap":           "The cap is saved.",
+
 	"sign-up":    "The customer is added.",
 	"add-key":    "The key is added.",
 	"revoke-key": "The key is revoked, or has its end.",

@@ -7,6 +7,8 @@ import (
 	"strings"
 
 	weirv1 "github.com/weirhq/weir/gen/weir/v1"
+	"github.com/weirhq/weir/internal/model/directory"
+	"github.com/weirhq/weir/internal/rpc/wire"
 )
 
 type signUpView struct {
@@ -56,8 +58,16 @@ func (c *Console) createCustomer(ctx context.Context, form url.Values) (*weirv1.
 	if err != nil {
 		return nil, err
 	}
+	e := directory.Edit{ID: field("id"), Details: directory.Details{Name: field("name")}, Attributes: attributes}
+	if field("next") != "" {
+		if e.Schedule, err = scheduledPlan(field("next"), form); err != nil {
+			return nil, err
+		}
+	} else if field("at") != "" {
+		return nil, invalid("next plan: enter the plan that follows, or no time")
+	}
 	req := &weirv1.CreateCustomerRequest{
-		Customer:    &weirv1.CustomerEdit{Id: field("id"), Name: new(field("name")), Attributes: attributes},
+		Customer:    wire.EditMessage(&e),
 		GenerateKey: field("keys") == "generate", ApiKey: field("key"), Message: form.Get("message"),
 	}
 	if given := field("keys") == "given"; given != (req.GetApiKey() != "") {

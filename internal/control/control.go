@@ -86,7 +86,7 @@ func New(c Config) *Stores {
 	blocks := blocklist.New(rows.Blocks, store.Wake)
 	directory := customers.New(customers.Config{
 		Backend: rows.Customers, Policies: store, Ledger: ledger, Usage: rows.Usage, Regions: c.Regions, Denials: rows.Denials, Blocks: blocks,
-		Upgraded: supported(wire.FeatureCustomers),
+		Upgraded: supported(wire.FeatureCustomers), KnowSubscriptions: supported(wire.FeatureSubscriptions),
 	})
 	store.ProtectUsage(protectedUsage{ledger, directory}, supported(wire.FeatureSchedules))
 	store.UseCalendars(directory.Schedule)

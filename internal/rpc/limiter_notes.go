@@ -16,13 +16,16 @@ import (
 // notes explain a look in words: what the limit allows, and what would let the request through.
 func notes(v *regional.Verdict, customer string, parts []*weirv1.RegionPart) []string {
 	notes := []string{allows(&v.Limit)}
+	if isCapped(v) {
+		notes[0] = fmt.Sprintf("the customer's own cap on %s allows %d, in all regions together", v.Account.Meter, v.Account.Limit)
+	}
 	if customer != "" && v.OtherAPIKey == "" {
 		notes = append(notes, fmt.Sprintf("the request belongs to customer %q of the directory", customer))
 	}
 	if v.Source == regional.ByMissingKey {
 		return append(notes, fmt.Sprintf("the request has no %s, and the policy says onMissingKey: deny", v.MissingKey))
 	}
-	if v.Numbers != &v.Policy.Numbers {
+	if v.Numbers != &v.Policy.Numbers && !isCapped(v) {
 		notes = append(notes, "an override sets these numbers for this key")
 	}
 	if v.MissingKey != "" {
@@ -66,6 +69,8 @@ func remedy(v *regional.Verdict) string {
 		return "may pass when Redis and the other regions answer again"
 	case v.Source == source.Unconfirmed:
 		return "may pass when the other regions answer in time"
+	case isCapped(v):
+		return "the customer's cap has too little left; change it with weir customer set ID --cap " + v.Account.Meter + "=N"
 	case v.Account != nil && v.Wait == regional.Never:
 		return "the quota has too little left; add a top-up with weir grant, or raise the limit"
 	case v.Account != nil:

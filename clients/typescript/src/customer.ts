@@ -2,6 +2,12 @@
 
 import { optionalNumber } from "./result.js";
 
+/** The value that an attribute takes at a time. It is undefined for one that is removed. */
+export interface PendingChange {
+  value?: string;
+  at: Date;
+}
+
 /** An entry of the directory. */
 export interface Customer {
   id: string;
@@ -17,6 +23,10 @@ export interface Customer {
   apiKey?: string;
   /** Settings that have no effect, such as a plan that no policy matches. */
   warnings: string[];
+  /** By attribute; undefined without any. */
+  pending?: Record<string, PendingChange>;
+  /** By meter; undefined without any. */
+  caps?: Record<string, number>;
 }
 
 /** The state of one limit. `limit` and `remaining` are undefined for an unlimited quota. */
@@ -42,6 +52,10 @@ export interface LimitBalance {
   soft: boolean;
   /** A region did not answer, so `used` may be too low. */
   incomplete: boolean;
+  /** The customer's own on this meter. `limit` stays that of the plan. */
+  cap?: number;
+  /** The cap decides, so `remaining` is what is left of it. */
+  capped?: boolean;
 }
 
 /** What a customer may see of their own limits. */
@@ -51,6 +65,7 @@ export interface Balance {
   limits: LimitBalance[];
   blocked: boolean;
   blockedUntil?: Date;
+  nextPlan?: PendingChange;
 }
 
 /** A stored top-up. */
@@ -89,18 +104,25 @@ export interface UsageResponse {
   nextPageToken?: string;
 }
 
+interface PendingMessage {
+  value?: string;
+  at: string;
+}
+
 export interface CustomerResponse {
   customer: Pick<Customer, "id" | "name" | "billingDay" | "timeZone" | "region"> & {
     attributes?: Record<string, string>;
     keys?: { digest: string; ends?: string }[];
+    pending?: Record<string, PendingMessage>;
+    caps?: Record<string, string>;
   };
   apiKey?: string;
   warnings?: string[];
 }
 
 type LimitMessage = Pick<LimitBalance, "policy" | "meter" | "algorithm" | "unit" | "period"> &
-  Partial<Record<"limit" | "used" | "granted" | "waived" | "remaining" | "renews" | "rate" | "windowMs", string>> &
-  Partial<Record<"soft" | "incomplete", boolean>>;
+  Partial<Record<"limit" | "used" | "granted" | "waived" | "remaining" | "renews" | "rate" | "windowMs" | "cap", string>> &
+  Partial<Record<"soft" | "incomplete" | "capped", boolean>>;
 
 export interface BalanceResponse {
   id: string;
@@ -108,16 +130,18 @@ export interface BalanceResponse {
   limits?: LimitMessage[];
   blocked: boolean;
   blockedUntil?: string;
+  nextPlan?: PendingMessage;
 }
 
 export function readCustomer({ customer, apiKey, warnings = [] }: CustomerResponse): Customer {
   const { id, name, billingDay, timeZone, region, attributes = {} } = customer;
   const keys = (customer.keys ?? []).map(({ digest, ends }) => ({ digest, ends: date(ends) }));
-  return { id, name, plan: attributes.plan, attributes, billingDay, timeZone, region, keys, apiKey, warnings };
+  const [pending, caps] = [mapValues(customer.pending, readPending), mapValues(customer.caps, Number)];
+  return { id, name, plan: attributes.plan, attributes, billingDay, timeZone, region, keys, apiKey, warnings, pending, caps };
 }
 
-export function readBalance({ id, plan, limits = [], blocked, blockedUntil }: BalanceResponse): Balance {
-  return { id, plan, limits: limits.map(readLimit), blocked, blockedUntil: date(blockedUntil) };
+export function readBalance({ id, plan, limits = [], blocked, blockedUntil, nextPlan }: BalanceResponse): Balance {
+  return { id, plan, limits: limits.map(readLimit), blocked, blockedUntil: date(blockedUntil), nextPlan: nextPlan && readPending(nextPlan) };
 }
 
 export function readUsage({ entries = [], nextPageToken }: UsageResponse): Usage {
@@ -154,7 +178,17 @@ function readLimit(l: LimitMessage): LimitBalance {
     windowMs: optionalNumber(l.windowMs),
     soft: l.soft ?? false,
     incomplete: l.incomplete ?? false,
+    cap: optionalNumber(l.cap),
+    capped: l.capped,
   };
+}
+
+function readPending({ value, at }: PendingMessage): PendingChange {
+  return { value, at: new Date(at) };
+}
+
+export function mapValues<From, To>(record: Record<string, From> | undefined, convert: (value: From) => To): Record<string, To> | undefined {
+  return record && Object.fromEntries(Object.entries(record).map(([name, value]) => [name, convert(value)]));
 }
 
 function date(text: string | undefined): Date | undefined {

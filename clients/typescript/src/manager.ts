@@ -1,6 +1,6 @@
 import { hashApiKey } from "./attributes.js";
 import { asText, validateInteger, type Attributes } from "./charge.js";
-import { readBalance, readCustomer, readUsage } from "./customer.js";
+import { mapValues, readBalance, readCustomer, readUsage } from "./customer.js";
 import type { Balance, BalanceResponse, Customer, CustomerResponse, Grant, Usage, UsageResponse } from "./customer.js";
 import { AlreadyExistsError, ConflictError, InvalidRequestError, NotFoundError, UnavailableError, type WeirError } from "./errors.js";
 import { Nodes } from "./nodes.js";
@@ -29,10 +29,23 @@ export interface CustomerFields extends ChangeOptions {
   billingDay?: number;
   timeZone?: string;
   region?: string;
+  schedule?: Change;
+  /** The customer's own caps by meter. Null removes one. */
+  caps?: Record<string, number | null>;
+}
+
+/** The plan or attributes that a customer gets later. Give either `at` or `afterMs`. */
+export interface Change {
+  plan?: string;
+  attributes?: Attributes;
+  at?: Date | "period-end";
+  afterMs?: number;
+  /** Selects the billing period, if the customer's periods end at different times. */
+  meter?: string;
 }
 
 const APP = "weir.app.v1.AppService";
-const FIELDS = ["plan", "name", "attributes", "billingDay", "timeZone", "region", "message"] as const;
+const FIELDS = ["plan", "name", "attributes", "billingDay", "timeZone", "region", "schedule", "caps", "message"] as const;
 const ERRORS: Partial<Record<string, typeof WeirError>> = {
   not_found: NotFoundError,
   already_exists: AlreadyExistsError,
@@ -66,10 +79,10 @@ export class Manager {
     return readCustomer(await this.#call<CustomerResponse>(`${APP}/CreateCustomer`, request));
   }
 
-  /** Changes the given fields of a customer. */
-  async updateCustomer(id: string, options: CustomerFields): Promise<Customer> {
-    rejectUnknown(options, FIELDS);
-    const request = { customer: edit(id, options), message: options.message };
+  /** Changes the given fields of a customer. Setting an attribute, or naming it in `cancel`, ends its pending change. */
+  async updateCustomer(id: string, options: CustomerFields & { cancel?: readonly string[] }): Promise<Customer> {
+    rejectUnknown(options, [...FIELDS, "cancel"]);
+    const request = { customer: { ...edit(id, options), cancel: options.cancel }, message: options.message };
     return readCustomer(await this.#call<CustomerResponse>(`${APP}/UpdateCustomer`, request));
   }
 
@@ -173,13 +186,39 @@ export class Manager {
   }
 }
 
-function edit(id: string, { plan, name, billingDay, timeZone, region, attributes: given = {} }: CustomerFields): object {
+function edit(id: string, { plan, name, billingDay, timeZone, region, attributes, schedule, caps }: CustomerFields): object {
+  const terms = { schedule: schedule && scheduleOf(schedule), ...(caps && capsOf(caps)) };
+  return { id, name, attributes: withPlan(plan, attributes), billingDay, timeZone, region, ...terms };
+}
+
+function withPlan(plan: string | undefined, given: Attributes = {}): Record<string, string> {
   const attributes = asText(given);
   if (plan !== undefined) {
     if ("plan" in attributes && attributes.plan !== plan) throw new InvalidRequestError("plan differs from attributes.plan; give one of them");
     attributes.plan = plan;
   }
-  return { id, name, attributes, billingDay, timeZone, region };
+  return attributes;
+}
+
+function scheduleOf(change: Change): object | undefined {
+  rejectUnknown(change, ["plan", "attributes", "at", "afterMs", "meter"]);
+  const { at, afterMs, meter } = change;
+  const values = withPlan(change.plan, change.attributes);
+  if (Object.keys(values).length === 0 || (at === undefined) === (afterMs === undefined)) {
+    throw new InvalidRequestError("schedule needs a plan or attributes, and either at or afterMs");
+  }
+  validateInteger("afterMs", afterMs ?? 0, Number.MAX_SAFE_INTEGER);
+  const when = at === "period-end" ? { periodEnd: true } : { at, afterMs };
+  const isDate = when.at instanceof Date && !Number.isNaN(when.at.getTime());
+  if (when.at !== undefined && !isDate) throw new InvalidRequestError(`at is ${String(at)}; use a valid Date, or "period-end"`);
+  return mapValues(values, (value) => ({ value, meter, ...when }));
+}
+
+function capsOf(given: Record<string, number | null>): object {
+  const entries = Object.entries(given);
+  for (const [meter, cap] of entries) if (cap !== null) validateInteger(`caps.${meter}`, cap, Number.MAX_SAFE_INTEGER);
+  const removeCaps = entries.filter(([, cap]) => cap === null).map(([meter]) => meter);
+  return { caps: Object.fromEntries(entries.filter(([, cap]) => cap !== null)), removeCaps };
 }
 
 /** Refuses an empty key, which the API would read as absent, and so end every key or add none. */

@@ -37,6 +37,7 @@ export function refusalOf(result: Result): Refusal | undefined {
     policy: denial?.policy,
     retryAfterSeconds: seconds,
     period: reason === "quota_exceeded" ? denial?.period : undefined,
+    capped: reason === "quota_exceeded" ? denial?.capped : undefined,
     attribute: denial?.missingKey,
   });
 }
@@ -50,10 +51,9 @@ function detailOf({ reason, denial }: Result, seconds: number | undefined): stri
   }
   if (denial?.missingKey) return `The request has no ${denial.missingKey}, which the rate limit requires.`;
   if (reason === "quota_exceeded") {
-    if (date) return `The remaining quota does not cover this request. It resets on ${date}.`;
-    return seconds
-      ? `The remaining quota does not cover this request. It resets in ${seconds} s.`
-      : "The remaining quota does not cover this request, and waiting will not help.";
+    const shortfall = denial?.capped ? "This request would exceed the cap that is set for your account" : "The remaining quota does not cover this request";
+    if (date) return `${shortfall}. It resets on ${date}.`;
+    return seconds ? `${shortfall}. It resets in ${seconds} s.` : `${shortfall}, and waiting will not help.`;
   }
   if (seconds && denial?.source === "unconfirmed") {
     return `The remaining limit could not be confirmed. Try again in ${seconds} s.`;

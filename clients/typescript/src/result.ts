@@ -20,6 +20,8 @@ export interface Decision {
   missingKey?: string;
   /** The quota that took the cost because it did not fit this one. */
   overflow?: string;
+  /** `limit` is the customer's own cap, and not that of their plan. */
+  capped?: boolean;
 }
 
 /** The answer to a check. It can pass through JSON, to be settled by another process. */
@@ -111,6 +113,7 @@ function readDecision(d: wire.Decision): Decision {
     period: d.period,
     missingKey: d.missingKey,
     overflow: d.overflow,
+    capped: d.capped,
   };
 }
 

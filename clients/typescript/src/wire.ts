@@ -14,6 +14,7 @@ export interface Decision {
   period?: string;
   missingKey?: string;
   overflow?: string;
+  capped?: boolean;
 }
 
 export interface CheckResponse {

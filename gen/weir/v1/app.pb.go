@@ -500,7 +500,9 @@ type GetBalanceResponse struct {
 	// Blocked says that a block denies the customer's checks, whatever remains. Always present.
 	Blocked *bool `protobuf:"varint,4,opt,name=blocked,proto3,oneof" json:"blocked,omitempty"`
 	// Blocked until is the end of the block; absent if it lasts until it is removed.
-	BlockedUntil  *timestamppb.Timestamp `protobuf:"bytes,5,opt,name=blocked_until,json=blockedUntil,proto3" json:"blocked_until,omitempty"`
+	BlockedUntil *timestamppb.Timestamp `protobuf:"bytes,5,opt,name=blocked_until,json=blockedUntil,proto3" json:"blocked_until,omitempty"`
+	// Next plan is the pending change of the plan, if there is one.
+	NextPlan      *PendingChange `protobuf:"bytes,6,opt,name=next_plan,json=nextPlan,proto3" json:"next_plan,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -570,6 +572,13 @@ func (x *GetBalanceResponse) GetBlockedUntil() *timestamppb.Timestamp {
 	return nil
 }
 
+func (x *GetBalanceResponse) GetNextPlan() *PendingChange {
+	if x != nil {
+		return x.NextPlan
+	}
+	return nil
+}
+
 // LimitBalance is the state of one limit.
 type LimitBalance struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -587,7 +596,7 @@ type LimitBalance struct {
 	Granted *int64 `protobuf:"varint,6,opt,name=granted,proto3,oneof" json:"granted,omitempty"`
 	// Waived is the part of used that a reset stopped counting against the limit.
 	Waived int64 `protobuf:"varint,7,opt,name=waived,proto3" json:"waived,omitempty"`
-	// Remaining is never negative; absent for an unlimited quota.
+	// Remaining is never negative; absent for an unlimited quota without a cap.
 	Remaining *int64 `protobuf:"varint,8,opt,name=remaining,proto3,oneof" json:"remaining,omitempty"`
 	// Period of a quota, for example month:2026-12.
 	Period string `protobuf:"bytes,9,opt,name=period,proto3" json:"period,omitempty"`
@@ -601,6 +610,10 @@ type LimitBalance struct {
 	Soft bool `protobuf:"varint,13,opt,name=soft,proto3" json:"soft,omitempty"`
 	// Incomplete says that a region did not answer, so used may be too low.
 	Incomplete bool `protobuf:"varint,14,opt,name=incomplete,proto3" json:"incomplete,omitempty"`
+	// Cap is the customer's own on the quota's meter, if they have one. Limit stays that of the plan.
+	Cap *int64 `protobuf:"varint,15,opt,name=cap,proto3,oneof" json:"cap,omitempty"`
+	// Capped says that the cap decides, so remaining is what is left of it, also on a soft or unlimited quota.
+	Capped bool `protobuf:"varint,16,opt,name=capped,proto3" json:"capped,omitempty"`
 	// Meter of a quota. Unlike the policy, it stays the same when the plan changes.
 	Meter         string `protobuf:"bytes,20,opt,name=meter,proto3" json:"meter,omitempty"`
 	unknownFields protoimpl.UnknownFields
@@ -735,6 +748,20 @@ func (x *LimitBalance) GetIncomplete() bool {
 	return false
 }
 
+func (x *LimitBalance) GetCap() int64 {
+	if x != nil && x.Cap != nil {
+		return *x.Cap
+	}
+	return 0
+}
+
+func (x *LimitBalance) GetCapped() bool {
+	if x != nil {
+		return x.Capped
+	}
+	return false
+}
+
 func (x *LimitBalance) GetMeter() string {
 	if x != nil {
 		return x.Meter
@@ -781,15 +808,16 @@ const file_weir_v1_app_proto_rawDesc = "" +
 	"\x06region\x18\x03 \x01(\tR\x06region\x1a=\n" +
 	"\x0fAttributesEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
-	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\xd3\x01\n" +
+	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\x88\x02\n" +
 	"\x12GetBalanceResponse\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x12\n" +
 	"\x04plan\x18\x02 \x01(\tR\x04plan\x12-\n" +
 	"\x06limits\x18\x03 \x03(\v2\x15.weir.v1.LimitBalanceR\x06limits\x12\x1d\n" +
 	"\ablocked\x18\x04 \x01(\bH\x00R\ablocked\x88\x01\x01\x12?\n" +
-	"\rblocked_until\x18\x05 \x01(\v2\x1a.google.protobuf.TimestampR\fblockedUntilB\n" +
+	"\rblocked_until\x18\x05 \x01(\v2\x1a.google.protobuf.TimestampR\fblockedUntil\x123\n" +
+	"\tnext_plan\x18\x06 \x01(\v2\x16.weir.v1.PendingChangeR\bnextPlanB\n" +
 	"\n" +
-	"\b_blocked\"\xda\x03\n" +
+	"\b_blocked\"\x91\x04\n" +
 	"\fLimitBalance\x12\x16\n" +
 	"\x06policy\x18\x01 \x01(\tR\x06policy\x12\x1c\n" +
 	"\talgorithm\x18\x02 \x01(\tR\talgorithm\x12\x12\n" +
@@ -807,14 +835,17 @@ const file_weir_v1_app_proto_rawDesc = "" +
 	"\x04soft\x18\r \x01(\bR\x04soft\x12\x1e\n" +
 	"\n" +
 	"incomplete\x18\x0e \x01(\bR\n" +
-	"incomplete\x12\x14\n" +
+	"incomplete\x12\x15\n" +
+	"\x03cap\x18\x0f \x01(\x03H\x04R\x03cap\x88\x01\x01\x12\x16\n" +
+	"\x06capped\x18\x10 \x01(\bR\x06capped\x12\x14\n" +
 	"\x05meter\x18\x14 \x01(\tR\x05meterB\b\n" +
 	"\x06_limitB\a\n" +
 	"\x05_usedB\n" +
 	"\n" +
 	"\b_grantedB\f\n" +
 	"\n" +
-	"_remainingB+Z)github.com/weirhq/weir/gen/weir/v1;weirv1b\x06proto3"
+	"_remainingB\x06\n" +
+	"\x04_capB+Z)github.com/weirhq/weir/gen/weir/v1;weirv1b\x06proto3"
 
 var (
 	file_weir_v1_app_proto_rawDescOnce sync.Once
@@ -843,6 +874,7 @@ var file_weir_v1_app_proto_goTypes = []any{
 	(*CustomerEdit)(nil),              // 10: weir.v1.CustomerEdit
 	(*Customer)(nil),                  // 11: weir.v1.Customer
 	(*timestamppb.Timestamp)(nil),     // 12: google.protobuf.Timestamp
+	(*PendingChange)(nil),             // 13: weir.v1.PendingChange
 }
 var file_weir_v1_app_proto_depIdxs = []int32{
 	10, // 0: weir.v1.CreateCustomerRequest.customer:type_name -> weir.v1.CustomerEdit
@@ -853,12 +885,13 @@ var file_weir_v1_app_proto_depIdxs = []int32{
 	9,  // 5: weir.v1.GetBalanceRequest.attributes:type_name -> weir.v1.GetBalanceRequest.AttributesEntry
 	8,  // 6: weir.v1.GetBalanceResponse.limits:type_name -> weir.v1.LimitBalance
 	12, // 7: weir.v1.GetBalanceResponse.blocked_until:type_name -> google.protobuf.Timestamp
-	12, // 8: weir.v1.LimitBalance.renews:type_name -> google.protobuf.Timestamp
-	9,  // [9:9] is the sub-list for method output_type
-	9,  // [9:9] is the sub-list for method input_type
-	9,  // [9:9] is the sub-list for extension type_name
-	9,  // [9:9] is the sub-list for extension extendee
-	0,  // [0:9] is the sub-list for field type_name
+	13, // 8: weir.v1.GetBalanceResponse.next_plan:type_name -> weir.v1.PendingChange
+	12, // 9: weir.v1.LimitBalance.renews:type_name -> google.protobuf.Timestamp
+	10, // [10:10] is the sub-list for method output_type
+	10, // [10:10] is the sub-list for method input_type
+	10, // [10:10] is the sub-list for extension type_name
+	10, // [10:10] is the sub-list for extension extendee
+	0,  // [0:10] is the sub-list for field type_name
 }
 
 func init() { file_weir_v1_app_proto_init() }

@@ -36,7 +36,11 @@ type Customer struct {
 	// Time zone of those quotas, as an IANA name; empty leaves it to each quota.
 	TimeZone string `protobuf:"bytes,6,opt,name=time_zone,json=timeZone,proto3" json:"time_zone,omitempty"`
 	// Region is the home of the customer's global rate limits.
-	Region        string `protobuf:"bytes,7,opt,name=region,proto3" json:"region,omitempty"`
+	Region string `protobuf:"bytes,7,opt,name=region,proto3" json:"region,omitempty"`
+	// Pending has the changes that wait for their time, by attribute.
+	Pending map[string]*PendingChange `protobuf:"bytes,8,rep,name=pending,proto3" json:"pending,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
+	// Caps are the customer's own limits per period, by meter.
+	Caps          map[string]int64 `protobuf:"bytes,9,rep,name=caps,proto3" json:"caps,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"varint,2,opt,name=value"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -120,6 +124,157 @@ func (x *Customer) GetRegion() string {
 	return ""
 }
 
+func (x *Customer) GetPending() map[string]*PendingChange {
+	if x != nil {
+		return x.Pending
+	}
+	return nil
+}
+
+func (x *Customer) GetCaps() map[string]int64 {
+	if x != nil {
+		return x.Caps
+	}
+	return nil
+}
+
+// PendingChange is the value that an attribute takes at a time. Nodes apply it by their clock.
+type PendingChange struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// Value is empty for an attribute that is removed.
+	Value string `protobuf:"bytes,1,opt,name=value,proto3" json:"value,omitempty"`
+	// At is the time from which checks have the value.
+	At            *timestamppb.Timestamp `protobuf:"bytes,2,opt,name=at,proto3" json:"at,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *PendingChange) Reset() {
+	*x = PendingChange{}
+	mi := &file_weir_v1_customer_proto_msgTypes[1]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *PendingChange) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*PendingChange) ProtoMessage() {}
+
+func (x *PendingChange) ProtoReflect() protoreflect.Message {
+	mi := &file_weir_v1_customer_proto_msgTypes[1]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use PendingChange.ProtoReflect.Descriptor instead.
+func (*PendingChange) Descriptor() ([]byte, []int) {
+	return file_weir_v1_customer_proto_rawDescGZIP(), []int{1}
+}
+
+func (x *PendingChange) GetValue() string {
+	if x != nil {
+		return x.Value
+	}
+	return ""
+}
+
+func (x *PendingChange) GetAt() *timestamppb.Timestamp {
+	if x != nil {
+		return x.At
+	}
+	return nil
+}
+
+// ScheduledChange asks for a PendingChange. It has one of at, after_ms and period_end.
+type ScheduledChange struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// Value to set; an empty one removes the attribute.
+	Value string `protobuf:"bytes,1,opt,name=value,proto3" json:"value,omitempty"`
+	// At is a time in the future. An import applies a change at once if its time has passed.
+	At *timestamppb.Timestamp `protobuf:"bytes,2,opt,name=at,proto3" json:"at,omitempty"`
+	// After this many milliseconds the value applies.
+	AfterMs int64 `protobuf:"varint,3,opt,name=after_ms,json=afterMs,proto3" json:"after_ms,omitempty"`
+	// Period end is the end of the customer's current billing period. An import cannot use it.
+	PeriodEnd bool `protobuf:"varint,4,opt,name=period_end,json=periodEnd,proto3" json:"period_end,omitempty"`
+	// Meter selects that period. It is required if the customer's periods end at different times.
+	Meter         string `protobuf:"bytes,5,opt,name=meter,proto3" json:"meter,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ScheduledChange) Reset() {
+	*x = ScheduledChange{}
+	mi := &file_weir_v1_customer_proto_msgTypes[2]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ScheduledChange) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ScheduledChange) ProtoMessage() {}
+
+func (x *ScheduledChange) ProtoReflect() protoreflect.Message {
+	mi := &file_weir_v1_customer_proto_msgTypes[2]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ScheduledChange.ProtoReflect.Descriptor instead.
+func (*ScheduledChange) Descriptor() ([]byte, []int) {
+	return file_weir_v1_customer_proto_rawDescGZIP(), []int{2}
+}
+
+func (x *ScheduledChange) GetValue() string {
+	if x != nil {
+		return x.Value
+	}
+	return ""
+}
+
+func (x *ScheduledChange) GetAt() *timestamppb.Timestamp {
+	if x != nil {
+		return x.At
+	}
+	return nil
+}
+
+func (x *ScheduledChange) GetAfterMs() int64 {
+	if x != nil {
+		return x.AfterMs
+	}
+	return 0
+}
+
+func (x *ScheduledChange) GetPeriodEnd() bool {
+	if x != nil {
+		return x.PeriodEnd
+	}
+	return false
+}
+
+func (x *ScheduledChange) GetMeter() string {
+	if x != nil {
+		return x.Meter
+	}
+	return ""
+}
+
 // CustomerKey is an API key. Weir keeps only its API key hash.
 type CustomerKey struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -133,7 +288,7 @@ type CustomerKey struct {
 
 func (x *CustomerKey) Reset() {
 	*x = CustomerKey{}
-	mi := &file_weir_v1_customer_proto_msgTypes[1]
+	mi := &file_weir_v1_customer_proto_msgTypes[3]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -145,7 +300,7 @@ func (x *CustomerKey) String() string {
 func (*CustomerKey) ProtoMessage() {}
 
 func (x *CustomerKey) ProtoReflect() protoreflect.Message {
-	mi := &file_weir_v1_customer_proto_msgTypes[1]
+	mi := &file_weir_v1_customer_proto_msgTypes[3]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -158,7 +313,7 @@ func (x *CustomerKey) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CustomerKey.ProtoReflect.Descriptor instead.
 func (*CustomerKey) Descriptor() ([]byte, []int) {
-	return file_weir_v1_customer_proto_rawDescGZIP(), []int{1}
+	return file_weir_v1_customer_proto_rawDescGZIP(), []int{3}
 }
 
 func (x *CustomerKey) GetDigest() string {
@@ -191,14 +346,24 @@ type CustomerEdit struct {
 	// Time zone, as an IANA name.
 	TimeZone *string `protobuf:"bytes,6,opt,name=time_zone,json=timeZone,proto3,oneof" json:"time_zone,omitempty"`
 	// Region, as in the nodes' --region.
-	Region        *string `protobuf:"bytes,7,opt,name=region,proto3,oneof" json:"region,omitempty"`
+	Region *string `protobuf:"bytes,7,opt,name=region,proto3,oneof" json:"region,omitempty"`
+	// Schedule replaces the pending changes of these attributes. Setting an attribute now cancels
+	// its earlier pending change; in an import, only if the value differs.
+	Schedule map[string]*ScheduledChange `protobuf:"bytes,8,rep,name=schedule,proto3" json:"schedule,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
+	// Cancel names attributes whose pending change ends.
+	Cancel []string `protobuf:"bytes,9,rep,name=cancel,proto3" json:"cancel,omitempty"`
+	// Caps to set, by meter. A cap lowers what the meter's quotas admit per period, and never the included amount.
+	// Top-ups add to it. The meter must count by "customer" alone.
+	Caps map[string]int64 `protobuf:"bytes,10,rep,name=caps,proto3" json:"caps,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"varint,2,opt,name=value"`
+	// Remove caps names meters whose cap ends.
+	RemoveCaps    []string `protobuf:"bytes,11,rep,name=remove_caps,json=removeCaps,proto3" json:"remove_caps,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *CustomerEdit) Reset() {
 	*x = CustomerEdit{}
-	mi := &file_weir_v1_customer_proto_msgTypes[2]
+	mi := &file_weir_v1_customer_proto_msgTypes[4]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -210,7 +375,7 @@ func (x *CustomerEdit) String() string {
 func (*CustomerEdit) ProtoMessage() {}
 
 func (x *CustomerEdit) ProtoReflect() protoreflect.Message {
-	mi := &file_weir_v1_customer_proto_msgTypes[2]
+	mi := &file_weir_v1_customer_proto_msgTypes[4]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -223,7 +388,7 @@ func (x *CustomerEdit) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CustomerEdit.ProtoReflect.Descriptor instead.
 func (*CustomerEdit) Descriptor() ([]byte, []int) {
-	return file_weir_v1_customer_proto_rawDescGZIP(), []int{2}
+	return file_weir_v1_customer_proto_rawDescGZIP(), []int{4}
 }
 
 func (x *CustomerEdit) GetId() string {
@@ -275,6 +440,34 @@ func (x *CustomerEdit) GetRegion() string {
 	return ""
 }
 
+func (x *CustomerEdit) GetSchedule() map[string]*ScheduledChange {
+	if x != nil {
+		return x.Schedule
+	}
+	return nil
+}
+
+func (x *CustomerEdit) GetCancel() []string {
+	if x != nil {
+		return x.Cancel
+	}
+	return nil
+}
+
+func (x *CustomerEdit) GetCaps() map[string]int64 {
+	if x != nil {
+		return x.Caps
+	}
+	return nil
+}
+
+func (x *CustomerEdit) GetRemoveCaps() []string {
+	if x != nil {
+		return x.RemoveCaps
+	}
+	return nil
+}
+
 // CustomerStatus says how a customer's checks fare.
 type CustomerStatus struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -287,14 +480,16 @@ type CustomerStatus struct {
 	// Spent has the meters of the hard quotas that are used up, as of the last report of usage.
 	Spent []string `protobuf:"bytes,4,rep,name=spent,proto3" json:"spent,omitempty"`
 	// Policies are the enforced ones that apply to the customer.
-	Policies      []*CustomerPolicy `protobuf:"bytes,5,rep,name=policies,proto3" json:"policies,omitempty"`
+	Policies []*CustomerPolicy `protobuf:"bytes,5,rep,name=policies,proto3" json:"policies,omitempty"`
+	// At cap has the meters on which the customer has reached their own cap, as of the last report of usage.
+	AtCap         []string `protobuf:"bytes,6,rep,name=at_cap,json=atCap,proto3" json:"at_cap,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *CustomerStatus) Reset() {
 	*x = CustomerStatus{}
-	mi := &file_weir_v1_customer_proto_msgTypes[3]
+	mi := &file_weir_v1_customer_proto_msgTypes[5]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -306,7 +501,7 @@ func (x *CustomerStatus) String() string {
 func (*CustomerStatus) ProtoMessage() {}
 
 func (x *CustomerStatus) ProtoReflect() protoreflect.Message {
-	mi := &file_weir_v1_customer_proto_msgTypes[3]
+	mi := &file_weir_v1_customer_proto_msgTypes[5]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -319,7 +514,7 @@ func (x *CustomerStatus) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CustomerStatus.ProtoReflect.Descriptor instead.
 func (*CustomerStatus) Descriptor() ([]byte, []int) {
-	return file_weir_v1_customer_proto_rawDescGZIP(), []int{3}
+	return file_weir_v1_customer_proto_rawDescGZIP(), []int{5}
 }
 
 func (x *CustomerStatus) GetNoLimit() bool {
@@ -357,6 +552,13 @@ func (x *CustomerStatus) GetPolicies() []*CustomerPolicy {
 	return nil
 }
 
+func (x *CustomerStatus) GetAtCap() []string {
+	if x != nil {
+		return x.AtCap
+	}
+	return nil
+}
+
 // CustomerPolicy is a policy that applies to a customer.
 type CustomerPolicy struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -370,7 +572,7 @@ type CustomerPolicy struct {
 
 func (x *CustomerPolicy) Reset() {
 	*x = CustomerPolicy{}
-	mi := &file_weir_v1_customer_proto_msgTypes[4]
+	mi := &file_weir_v1_customer_proto_msgTypes[6]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -382,7 +584,7 @@ func (x *CustomerPolicy) String() string {
 func (*CustomerPolicy) ProtoMessage() {}
 
 func (x *CustomerPolicy) ProtoReflect() protoreflect.Message {
-	mi := &file_weir_v1_customer_proto_msgTypes[4]
+	mi := &file_weir_v1_customer_proto_msgTypes[6]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -395,7 +597,7 @@ func (x *CustomerPolicy) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CustomerPolicy.ProtoReflect.Descriptor instead.
 func (*CustomerPolicy) Descriptor() ([]byte, []int) {
-	return file_weir_v1_customer_proto_rawDescGZIP(), []int{4}
+	return file_weir_v1_customer_proto_rawDescGZIP(), []int{6}
 }
 
 func (x *CustomerPolicy) GetId() string {
@@ -423,7 +625,7 @@ type GetCustomerRequest struct {
 
 func (x *GetCustomerRequest) Reset() {
 	*x = GetCustomerRequest{}
-	mi := &file_weir_v1_customer_proto_msgTypes[5]
+	mi := &file_weir_v1_customer_proto_msgTypes[7]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -435,7 +637,7 @@ func (x *GetCustomerRequest) String() string {
 func (*GetCustomerRequest) ProtoMessage() {}
 
 func (x *GetCustomerRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_weir_v1_customer_proto_msgTypes[5]
+	mi := &file_weir_v1_customer_proto_msgTypes[7]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -448,7 +650,7 @@ func (x *GetCustomerRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetCustomerRequest.ProtoReflect.Descriptor instead.
 func (*GetCustomerRequest) Descriptor() ([]byte, []int) {
-	return file_weir_v1_customer_proto_rawDescGZIP(), []int{5}
+	return file_weir_v1_customer_proto_rawDescGZIP(), []int{7}
 }
 
 func (x *GetCustomerRequest) GetId() string {
@@ -477,7 +679,7 @@ type GetCustomerResponse struct {
 
 func (x *GetCustomerResponse) Reset() {
 	*x = GetCustomerResponse{}
-	mi := &file_weir_v1_customer_proto_msgTypes[6]
+	mi := &file_weir_v1_customer_proto_msgTypes[8]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -489,7 +691,7 @@ func (x *GetCustomerResponse) String() string {
 func (*GetCustomerResponse) ProtoMessage() {}
 
 func (x *GetCustomerResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_weir_v1_customer_proto_msgTypes[6]
+	mi := &file_weir_v1_customer_proto_msgTypes[8]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -502,7 +704,7 @@ func (x *GetCustomerResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetCustomerResponse.ProtoReflect.Descriptor instead.
 func (*GetCustomerResponse) Descriptor() ([]byte, []int) {
-	return file_weir_v1_customer_proto_rawDescGZIP(), []int{6}
+	return file_weir_v1_customer_proto_rawDescGZIP(), []int{8}
 }
 
 func (x *GetCustomerResponse) GetCustomer() *Customer {
@@ -560,7 +762,7 @@ type ListCustomersRequest struct {
 
 func (x *ListCustomersRequest) Reset() {
 	*x = ListCustomersRequest{}
-	mi := &file_weir_v1_customer_proto_msgTypes[7]
+	mi := &file_weir_v1_customer_proto_msgTypes[9]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -572,7 +774,7 @@ func (x *ListCustomersRequest) String() string {
 func (*ListCustomersRequest) ProtoMessage() {}
 
 func (x *ListCustomersRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_weir_v1_customer_proto_msgTypes[7]
+	mi := &file_weir_v1_customer_proto_msgTypes[9]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -585,7 +787,7 @@ func (x *ListCustomersRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListCustomersRequest.ProtoReflect.Descriptor instead.
 func (*ListCustomersRequest) Descriptor() ([]byte, []int) {
-	return file_weir_v1_customer_proto_rawDescGZIP(), []int{7}
+	return file_weir_v1_customer_proto_rawDescGZIP(), []int{9}
 }
 
 func (x *ListCustomersRequest) GetSearch() string {
@@ -644,7 +846,7 @@ type ListCustomersResponse struct {
 
 func (x *ListCustomersResponse) Reset() {
 	*x = ListCustomersResponse{}
-	mi := &file_weir_v1_customer_proto_msgTypes[8]
+	mi := &file_weir_v1_customer_proto_msgTypes[10]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -656,7 +858,7 @@ func (x *ListCustomersResponse) String() string {
 func (*ListCustomersResponse) ProtoMessage() {}
 
 func (x *ListCustomersResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_weir_v1_customer_proto_msgTypes[8]
+	mi := &file_weir_v1_customer_proto_msgTypes[10]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -669,7 +871,7 @@ func (x *ListCustomersResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListCustomersResponse.ProtoReflect.Descriptor instead.
 func (*ListCustomersResponse) Descriptor() ([]byte, []int) {
-	return file_weir_v1_customer_proto_rawDescGZIP(), []int{8}
+	return file_weir_v1_customer_proto_rawDescGZIP(), []int{10}
 }
 
 func (x *ListCustomersResponse) GetCustomers() []*Customer {
@@ -727,7 +929,7 @@ type SetCustomerRequest struct {
 
 func (x *SetCustomerRequest) Reset() {
 	*x = SetCustomerRequest{}
-	mi := &file_weir_v1_customer_proto_msgTypes[9]
+	mi := &file_weir_v1_customer_proto_msgTypes[11]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -739,7 +941,7 @@ func (x *SetCustomerRequest) String() string {
 func (*SetCustomerRequest) ProtoMessage() {}
 
 func (x *SetCustomerRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_weir_v1_customer_proto_msgTypes[9]
+	mi := &file_weir_v1_customer_proto_msgTypes[11]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -752,7 +954,7 @@ func (x *SetCustomerRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetCustomerRequest.ProtoReflect.Descriptor instead.
 func (*SetCustomerRequest) Descriptor() ([]byte, []int) {
-	return file_weir_v1_customer_proto_rawDescGZIP(), []int{9}
+	return file_weir_v1_customer_proto_rawDescGZIP(), []int{11}
 }
 
 func (x *SetCustomerRequest) GetCustomer() *CustomerEdit {
@@ -784,7 +986,7 @@ type SetCustomerResponse struct {
 
 func (x *SetCustomerResponse) Reset() {
 	*x = SetCustomerResponse{}
-	mi := &file_weir_v1_customer_proto_msgTypes[10]
+	mi := &file_weir_v1_customer_proto_msgTypes[12]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -796,7 +998,7 @@ func (x *SetCustomerResponse) String() string {
 func (*SetCustomerResponse) ProtoMessage() {}
 
 func (x *SetCustomerResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_weir_v1_customer_proto_msgTypes[10]
+	mi := &file_weir_v1_customer_proto_msgTypes[12]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -809,7 +1011,7 @@ func (x *SetCustomerResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetCustomerResponse.ProtoReflect.Descriptor instead.
 func (*SetCustomerResponse) Descriptor() ([]byte, []int) {
-	return file_weir_v1_customer_proto_rawDescGZIP(), []int{10}
+	return file_weir_v1_customer_proto_rawDescGZIP(), []int{12}
 }
 
 func (x *SetCustomerResponse) GetCustomer() *Customer {
@@ -850,7 +1052,7 @@ type AddCustomerKeyRequest struct {
 
 func (x *AddCustomerKeyRequest) Reset() {
 	*x = AddCustomerKeyRequest{}
-	mi := &file_weir_v1_customer_proto_msgTypes[11]
+	mi := &file_weir_v1_customer_proto_msgTypes[13]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -862,7 +1064,7 @@ func (x *AddCustomerKeyRequest) String() string {
 func (*AddCustomerKeyRequest) ProtoMessage() {}
 
 func (x *AddCustomerKeyRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_weir_v1_customer_proto_msgTypes[11]
+	mi := &file_weir_v1_customer_proto_msgTypes[13]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -875,7 +1077,7 @@ func (x *AddCustomerKeyRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AddCustomerKeyRequest.ProtoReflect.Descriptor instead.
 func (*AddCustomerKeyRequest) Descriptor() ([]byte, []int) {
-	return file_weir_v1_customer_proto_rawDescGZIP(), []int{11}
+	return file_weir_v1_customer_proto_rawDescGZIP(), []int{13}
 }
 
 func (x *AddCustomerKeyRequest) GetId() string {
@@ -919,7 +1121,7 @@ type AddCustomerKeyResponse struct {
 
 func (x *AddCustomerKeyResponse) Reset() {
 	*x = AddCustomerKeyResponse{}
-	mi := &file_weir_v1_customer_proto_msgTypes[12]
+	mi := &file_weir_v1_customer_proto_msgTypes[14]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -931,7 +1133,7 @@ func (x *AddCustomerKeyResponse) String() string {
 func (*AddCustomerKeyResponse) ProtoMessage() {}
 
 func (x *AddCustomerKeyResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_weir_v1_customer_proto_msgTypes[12]
+	mi := &file_weir_v1_customer_proto_msgTypes[14]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -944,7 +1146,7 @@ func (x *AddCustomerKeyResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AddCustomerKeyResponse.ProtoReflect.Descriptor instead.
 func (*AddCustomerKeyResponse) Descriptor() ([]byte, []int) {
-	return file_weir_v1_customer_proto_rawDescGZIP(), []int{12}
+	return file_weir_v1_customer_proto_rawDescGZIP(), []int{14}
 }
 
 func (x *AddCustomerKeyResponse) GetKey() *CustomerKey {
@@ -978,7 +1180,7 @@ type RemoveCustomerKeyRequest struct {
 
 func (x *RemoveCustomerKeyRequest) Reset() {
 	*x = RemoveCustomerKeyRequest{}
-	mi := &file_weir_v1_customer_proto_msgTypes[13]
+	mi := &file_weir_v1_customer_proto_msgTypes[15]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -990,7 +1192,7 @@ func (x *RemoveCustomerKeyRequest) String() string {
 func (*RemoveCustomerKeyRequest) ProtoMessage() {}
 
 func (x *RemoveCustomerKeyRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_weir_v1_customer_proto_msgTypes[13]
+	mi := &file_weir_v1_customer_proto_msgTypes[15]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1003,7 +1205,7 @@ func (x *RemoveCustomerKeyRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemoveCustomerKeyRequest.ProtoReflect.Descriptor instead.
 func (*RemoveCustomerKeyRequest) Descriptor() ([]byte, []int) {
-	return file_weir_v1_customer_proto_rawDescGZIP(), []int{13}
+	return file_weir_v1_customer_proto_rawDescGZIP(), []int{15}
 }
 
 func (x *RemoveCustomerKeyRequest) GetId() string {
@@ -1047,7 +1249,7 @@ type RemoveCustomerKeyResponse struct {
 
 func (x *RemoveCustomerKeyResponse) Reset() {
 	*x = RemoveCustomerKeyResponse{}
-	mi := &file_weir_v1_customer_proto_msgTypes[14]
+	mi := &file_weir_v1_customer_proto_msgTypes[16]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1059,7 +1261,7 @@ func (x *RemoveCustomerKeyResponse) String() string {
 func (*RemoveCustomerKeyResponse) ProtoMessage() {}
 
 func (x *RemoveCustomerKeyResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_weir_v1_customer_proto_msgTypes[14]
+	mi := &file_weir_v1_customer_proto_msgTypes[16]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1072,7 +1274,7 @@ func (x *RemoveCustomerKeyResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemoveCustomerKeyResponse.ProtoReflect.Descriptor instead.
 func (*RemoveCustomerKeyResponse) Descriptor() ([]byte, []int) {
-	return file_weir_v1_customer_proto_rawDescGZIP(), []int{14}
+	return file_weir_v1_customer_proto_rawDescGZIP(), []int{16}
 }
 
 func (x *RemoveCustomerKeyResponse) GetKey() *CustomerKey {
@@ -1104,7 +1306,7 @@ type DeleteCustomerRequest struct {
 
 func (x *DeleteCustomerRequest) Reset() {
 	*x = DeleteCustomerRequest{}
-	mi := &file_weir_v1_customer_proto_msgTypes[15]
+	mi := &file_weir_v1_customer_proto_msgTypes[17]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1116,7 +1318,7 @@ func (x *DeleteCustomerRequest) String() string {
 func (*DeleteCustomerRequest) ProtoMessage() {}
 
 func (x *DeleteCustomerRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_weir_v1_customer_proto_msgTypes[15]
+	mi := &file_weir_v1_customer_proto_msgTypes[17]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1129,7 +1331,7 @@ func (x *DeleteCustomerRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeleteCustomerRequest.ProtoReflect.Descriptor instead.
 func (*DeleteCustomerRequest) Descriptor() ([]byte, []int) {
-	return file_weir_v1_customer_proto_rawDescGZIP(), []int{15}
+	return file_weir_v1_customer_proto_rawDescGZIP(), []int{17}
 }
 
 func (x *DeleteCustomerRequest) GetId() string {
@@ -1170,7 +1372,7 @@ type DeleteCustomerResponse struct {
 
 func (x *DeleteCustomerResponse) Reset() {
 	*x = DeleteCustomerResponse{}
-	mi := &file_weir_v1_customer_proto_msgTypes[16]
+	mi := &file_weir_v1_customer_proto_msgTypes[18]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1182,7 +1384,7 @@ func (x *DeleteCustomerResponse) String() string {
 func (*DeleteCustomerResponse) ProtoMessage() {}
 
 func (x *DeleteCustomerResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_weir_v1_customer_proto_msgTypes[16]
+	mi := &file_weir_v1_customer_proto_msgTypes[18]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1195,7 +1397,7 @@ func (x *DeleteCustomerResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeleteCustomerResponse.ProtoReflect.Descriptor instead.
 func (*DeleteCustomerResponse) Descriptor() ([]byte, []int) {
-	return file_weir_v1_customer_proto_rawDescGZIP(), []int{16}
+	return file_weir_v1_customer_proto_rawDescGZIP(), []int{18}
 }
 
 func (x *DeleteCustomerResponse) GetKeys() int32 {
@@ -1245,7 +1447,7 @@ type ImportCustomersRequest struct {
 
 func (x *ImportCustomersRequest) Reset() {
 	*x = ImportCustomersRequest{}
-	mi := &file_weir_v1_customer_proto_msgTypes[17]
+	mi := &file_weir_v1_customer_proto_msgTypes[19]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1257,7 +1459,7 @@ func (x *ImportCustomersRequest) String() string {
 func (*ImportCustomersRequest) ProtoMessage() {}
 
 func (x *ImportCustomersRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_weir_v1_customer_proto_msgTypes[17]
+	mi := &file_weir_v1_customer_proto_msgTypes[19]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1270,7 +1472,7 @@ func (x *ImportCustomersRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ImportCustomersRequest.ProtoReflect.Descriptor instead.
 func (*ImportCustomersRequest) Descriptor() ([]byte, []int) {
-	return file_weir_v1_customer_proto_rawDescGZIP(), []int{17}
+	return file_weir_v1_customer_proto_rawDescGZIP(), []int{19}
 }
 
 func (x *ImportCustomersRequest) GetCustomers() []*CustomerEdit {
@@ -1335,7 +1537,7 @@ type ImportCustomersResponse struct {
 
 func (x *ImportCustomersResponse) Reset() {
 	*x = ImportCustomersResponse{}
-	mi := &file_weir_v1_customer_proto_msgTypes[18]
+	mi := &file_weir_v1_customer_proto_msgTypes[20]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1347,7 +1549,7 @@ func (x *ImportCustomersResponse) String() string {
 func (*ImportCustomersResponse) ProtoMessage() {}
 
 func (x *ImportCustomersResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_weir_v1_customer_proto_msgTypes[18]
+	mi := &file_weir_v1_customer_proto_msgTypes[20]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1360,7 +1562,7 @@ func (x *ImportCustomersResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ImportCustomersResponse.ProtoReflect.Descriptor instead.
 func (*ImportCustomersResponse) Descriptor() ([]byte, []int) {
-	return file_weir_v1_customer_proto_rawDescGZIP(), []int{18}
+	return file_weir_v1_customer_proto_rawDescGZIP(), []int{20}
 }
 
 func (x *ImportCustomersResponse) GetCreated() int64 {
@@ -1443,7 +1645,7 @@ type CustomerChange struct {
 
 func (x *CustomerChange) Reset() {
 	*x = CustomerChange{}
-	mi := &file_weir_v1_customer_proto_msgTypes[19]
+	mi := &file_weir_v1_customer_proto_msgTypes[21]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1455,7 +1657,7 @@ func (x *CustomerChange) String() string {
 func (*CustomerChange) ProtoMessage() {}
 
 func (x *CustomerChange) ProtoReflect() protoreflect.Message {
-	mi := &file_weir_v1_customer_proto_msgTypes[19]
+	mi := &file_weir_v1_customer_proto_msgTypes[21]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1468,7 +1670,7 @@ func (x *CustomerChange) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CustomerChange.ProtoReflect.Descriptor instead.
 func (*CustomerChange) Descriptor() ([]byte, []int) {
-	return file_weir_v1_customer_proto_rawDescGZIP(), []int{19}
+	return file_weir_v1_customer_proto_rawDescGZIP(), []int{21}
 }
 
 func (x *CustomerChange) GetId() string {
@@ -1516,7 +1718,7 @@ type CustomerProblem struct {
 
 func (x *CustomerProblem) Reset() {
 	*x = CustomerProblem{}
-	mi := &file_weir_v1_customer_proto_msgTypes[20]
+	mi := &file_weir_v1_customer_proto_msgTypes[22]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1528,7 +1730,7 @@ func (x *CustomerProblem) String() string {
 func (*CustomerProblem) ProtoMessage() {}
 
 func (x *CustomerProblem) ProtoReflect() protoreflect.Message {
-	mi := &file_weir_v1_customer_proto_msgTypes[20]
+	mi := &file_weir_v1_customer_proto_msgTypes[22]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1541,7 +1743,7 @@ func (x *CustomerProblem) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CustomerProblem.ProtoReflect.Descriptor instead.
 func (*CustomerProblem) Descriptor() ([]byte, []int) {
-	return file_weir_v1_customer_proto_rawDescGZIP(), []int{20}
+	return file_weir_v1_customer_proto_rawDescGZIP(), []int{22}
 }
 
 func (x *CustomerProblem) GetId() string {
@@ -1576,7 +1778,7 @@ var File_weir_v1_customer_proto protoreflect.FileDescriptor
 
 const file_weir_v1_customer_proto_rawDesc = "" +
 	"\n" +
-	"\x16weir/v1/customer.proto\x12\aweir.v1\x1a\x1fgoogle/protobuf/timestamp.proto\"\xb0\x02\n" +
+	"\x16weir/v1/customer.proto\x12\aweir.v1\x1a\x1fgoogle/protobuf/timestamp.proto\"\xa8\x04\n" +
 	"\bCustomer\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x12\n" +
 	"\x04name\x18\x02 \x01(\tR\x04name\x12A\n" +
@@ -1587,13 +1789,31 @@ const file_weir_v1_customer_proto_rawDesc = "" +
 	"\vbilling_day\x18\x05 \x01(\x05R\n" +
 	"billingDay\x12\x1b\n" +
 	"\ttime_zone\x18\x06 \x01(\tR\btimeZone\x12\x16\n" +
-	"\x06region\x18\a \x01(\tR\x06region\x1a=\n" +
+	"\x06region\x18\a \x01(\tR\x06region\x128\n" +
+	"\apending\x18\b \x03(\v2\x1e.weir.v1.Customer.PendingEntryR\apending\x12/\n" +
+	"\x04caps\x18\t \x03(\v2\x1b.weir.v1.Customer.CapsEntryR\x04caps\x1a=\n" +
 	"\x0fAttributesEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
-	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"U\n" +
+	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\x1aR\n" +
+	"\fPendingEntry\x12\x10\n" +
+	"\x03key\x18\x01 \x01(\tR\x03key\x12,\n" +
+	"\x05value\x18\x02 \x01(\v2\x16.weir.v1.PendingChangeR\x05value:\x028\x01\x1a7\n" +
+	"\tCapsEntry\x12\x10\n" +
+	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
+	"\x05value\x18\x02 \x01(\x03R\x05value:\x028\x01\"Q\n" +
+	"\rPendingChange\x12\x14\n" +
+	"\x05value\x18\x01 \x01(\tR\x05value\x12*\n" +
+	"\x02at\x18\x02 \x01(\v2\x1a.google.protobuf.TimestampR\x02at\"\xa3\x01\n" +
+	"\x0fScheduledChange\x12\x14\n" +
+	"\x05value\x18\x01 \x01(\tR\x05value\x12*\n" +
+	"\x02at\x18\x02 \x01(\v2\x1a.google.protobuf.TimestampR\x02at\x12\x19\n" +
+	"\bafter_ms\x18\x03 \x01(\x03R\aafterMs\x12\x1d\n" +
+	"\n" +
+	"period_end\x18\x04 \x01(\bR\tperiodEnd\x12\x14\n" +
+	"\x05meter\x18\x05 \x01(\tR\x05meter\"U\n" +
 	"\vCustomerKey\x12\x16\n" +
 	"\x06digest\x18\x01 \x01(\tR\x06digest\x12.\n" +
-	"\x04ends\x18\x02 \x01(\v2\x1a.google.protobuf.TimestampR\x04ends\"\xfe\x02\n" +
+	"\x04ends\x18\x02 \x01(\v2\x1a.google.protobuf.TimestampR\x04ends\"\xbd\x05\n" +
 	"\fCustomerEdit\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x17\n" +
 	"\x04name\x18\x02 \x01(\tH\x00R\x04name\x88\x01\x01\x12E\n" +
@@ -1604,21 +1824,34 @@ const file_weir_v1_customer_proto_rawDesc = "" +
 	"\vbilling_day\x18\x05 \x01(\x05H\x01R\n" +
 	"billingDay\x88\x01\x01\x12 \n" +
 	"\ttime_zone\x18\x06 \x01(\tH\x02R\btimeZone\x88\x01\x01\x12\x1b\n" +
-	"\x06region\x18\a \x01(\tH\x03R\x06region\x88\x01\x01\x1a=\n" +
+	"\x06region\x18\a \x01(\tH\x03R\x06region\x88\x01\x01\x12?\n" +
+	"\bschedule\x18\b \x03(\v2#.weir.v1.CustomerEdit.ScheduleEntryR\bschedule\x12\x16\n" +
+	"\x06cancel\x18\t \x03(\tR\x06cancel\x123\n" +
+	"\x04caps\x18\n" +
+	" \x03(\v2\x1f.weir.v1.CustomerEdit.CapsEntryR\x04caps\x12\x1f\n" +
+	"\vremove_caps\x18\v \x03(\tR\n" +
+	"removeCaps\x1a=\n" +
 	"\x0fAttributesEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
-	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01B\a\n" +
+	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\x1aU\n" +
+	"\rScheduleEntry\x12\x10\n" +
+	"\x03key\x18\x01 \x01(\tR\x03key\x12.\n" +
+	"\x05value\x18\x02 \x01(\v2\x18.weir.v1.ScheduledChangeR\x05value:\x028\x01\x1a7\n" +
+	"\tCapsEntry\x12\x10\n" +
+	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
+	"\x05value\x18\x02 \x01(\x03R\x05value:\x028\x01B\a\n" +
 	"\x05_nameB\x0e\n" +
 	"\f_billing_dayB\f\n" +
 	"\n" +
 	"_time_zoneB\t\n" +
-	"\a_region\"\xd1\x01\n" +
+	"\a_region\"\xe8\x01\n" +
 	"\x0eCustomerStatus\x12\x19\n" +
 	"\bno_limit\x18\x01 \x01(\bR\anoLimit\x12\x18\n" +
 	"\ablocked\x18\x02 \x01(\bR\ablocked\x12?\n" +
 	"\rblocked_until\x18\x03 \x01(\v2\x1a.google.protobuf.TimestampR\fblockedUntil\x12\x14\n" +
 	"\x05spent\x18\x04 \x03(\tR\x05spent\x123\n" +
-	"\bpolicies\x18\x05 \x03(\v2\x17.weir.v1.CustomerPolicyR\bpolicies\"6\n" +
+	"\bpolicies\x18\x05 \x03(\v2\x17.weir.v1.CustomerPolicyR\bpolicies\x12\x15\n" +
+	"\x06at_cap\x18\x06 \x03(\tR\x05atCap\"6\n" +
 	"\x0eCustomerPolicy\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x14\n" +
 	"\x05meter\x18\x02 \x01(\tR\x05meter\"$\n" +
@@ -1736,75 +1969,89 @@ func file_weir_v1_customer_proto_rawDescGZIP() []byte {
 	return file_weir_v1_customer_proto_rawDescData
 }
 
-var file_weir_v1_customer_proto_msgTypes = make([]protoimpl.MessageInfo, 25)
+var file_weir_v1_customer_proto_msgTypes = make([]protoimpl.MessageInfo, 31)
 var file_weir_v1_customer_proto_goTypes = []any{
 	(*Customer)(nil),                  // 0: weir.v1.Customer
-	(*CustomerKey)(nil),               // 1: weir.v1.CustomerKey
-	(*CustomerEdit)(nil),              // 2: weir.v1.CustomerEdit
-	(*CustomerStatus)(nil),            // 3: weir.v1.CustomerStatus
-	(*CustomerPolicy)(nil),            // 4: weir.v1.CustomerPolicy
-	(*GetCustomerRequest)(nil),        // 5: weir.v1.GetCustomerRequest
-	(*GetCustomerResponse)(nil),       // 6: weir.v1.GetCustomerResponse
-	(*ListCustomersRequest)(nil),      // 7: weir.v1.ListCustomersRequest
-	(*ListCustomersResponse)(nil),     // 8: weir.v1.ListCustomersResponse
-	(*SetCustomerRequest)(nil),        // 9: weir.v1.SetCustomerRequest
-	(*SetCustomerResponse)(nil),       // 10: weir.v1.SetCustomerResponse
-	(*AddCustomerKeyRequest)(nil),     // 11: weir.v1.AddCustomerKeyRequest
-	(*AddCustomerKeyResponse)(nil),    // 12: weir.v1.AddCustomerKeyResponse
-	(*RemoveCustomerKeyRequest)(nil),  // 13: weir.v1.RemoveCustomerKeyRequest
-	(*RemoveCustomerKeyResponse)(nil), // 14: weir.v1.RemoveCustomerKeyResponse
-	(*DeleteCustomerRequest)(nil),     // 15: weir.v1.DeleteCustomerRequest
-	(*DeleteCustomerResponse)(nil),    // 16: weir.v1.DeleteCustomerResponse
-	(*ImportCustomersRequest)(nil),    // 17: weir.v1.ImportCustomersRequest
-	(*ImportCustomersResponse)(nil),   // 18: weir.v1.ImportCustomersResponse
-	(*CustomerChange)(nil),            // 19: weir.v1.CustomerChange
-	(*CustomerProblem)(nil),           // 20: weir.v1.CustomerProblem
-	nil,                               // 21: weir.v1.Customer.AttributesEntry
-	nil,                               // 22: weir.v1.CustomerEdit.AttributesEntry
-	nil,                               // 23: weir.v1.GetCustomerResponse.UsageKeysEntry
-	nil,                               // 24: weir.v1.ListCustomersResponse.StatusesEntry
-	(*timestamppb.Timestamp)(nil),     // 25: google.protobuf.Timestamp
+	(*PendingChange)(nil),             // 1: weir.v1.PendingChange
+	(*ScheduledChange)(nil),           // 2: weir.v1.ScheduledChange
+	(*CustomerKey)(nil),               // 3: weir.v1.CustomerKey
+	(*CustomerEdit)(nil),              // 4: weir.v1.CustomerEdit
+	(*CustomerStatus)(nil),            // 5: weir.v1.CustomerStatus
+	(*CustomerPolicy)(nil),            // 6: weir.v1.CustomerPolicy
+	(*GetCustomerRequest)(nil),        // 7: weir.v1.GetCustomerRequest
+	(*GetCustomerResponse)(nil),       // 8: weir.v1.GetCustomerResponse
+	(*ListCustomersRequest)(nil),      // 9: weir.v1.ListCustomersRequest
+	(*ListCustomersResponse)(nil),     // 10: weir.v1.ListCustomersResponse
+	(*SetCustomerRequest)(nil),        // 11: weir.v1.SetCustomerRequest
+	(*SetCustomerResponse)(nil),       // 12: weir.v1.SetCustomerResponse
+	(*AddCustomerKeyRequest)(nil),     // 13: weir.v1.AddCustomerKeyRequest
+	(*AddCustomerKeyResponse)(nil),    // 14: weir.v1.AddCustomerKeyResponse
+	(*RemoveCustomerKeyRequest)(nil),  // 15: weir.v1.RemoveCustomerKeyRequest
+	(*RemoveCustomerKeyResponse)(nil), // 16: weir.v1.RemoveCustomerKeyResponse
+	(*DeleteCustomerRequest)(nil),     // 17: weir.v1.DeleteCustomerRequest
+	(*DeleteCustomerResponse)(nil),    // 18: weir.v1.DeleteCustomerResponse
+	(*ImportCustomersRequest)(nil),    // 19: weir.v1.ImportCustomersRequest
+	(*ImportCustomersResponse)(nil),   // 20: weir.v1.ImportCustomersResponse
+	(*CustomerChange)(nil),            // 21: weir.v1.CustomerChange
+	(*CustomerProblem)(nil),           // 22: weir.v1.CustomerProblem
+	nil,                               // 23: weir.v1.Customer.AttributesEntry
+	nil,                               // 24: weir.v1.Customer.PendingEntry
+	nil,                               // 25: weir.v1.Customer.CapsEntry
+	nil,                               // 26: weir.v1.CustomerEdit.AttributesEntry
+	nil,                               // 27: weir.v1.CustomerEdit.ScheduleEntry
+	nil,                               // 28: weir.v1.CustomerEdit.CapsEntry
+	nil,                               // 29: weir.v1.GetCustomerResponse.UsageKeysEntry
+	nil,                               // 30: weir.v1.ListCustomersResponse.StatusesEntry
+	(*timestamppb.Timestamp)(nil),     // 31: google.protobuf.Timestamp
 }
 var file_weir_v1_customer_proto_depIdxs = []int32{
-	21, // 0: weir.v1.Customer.attributes:type_name -> weir.v1.Customer.AttributesEntry
-	1,  // 1: weir.v1.Customer.keys:type_name -> weir.v1.CustomerKey
-	25, // 2: weir.v1.CustomerKey.ends:type_name -> google.protobuf.Timestamp
-	22, // 3: weir.v1.CustomerEdit.attributes:type_name -> weir.v1.CustomerEdit.AttributesEntry
-	1,  // 4: weir.v1.CustomerEdit.keys:type_name -> weir.v1.CustomerKey
-	25, // 5: weir.v1.CustomerStatus.blocked_until:type_name -> google.protobuf.Timestamp
-	4,  // 6: weir.v1.CustomerStatus.policies:type_name -> weir.v1.CustomerPolicy
-	0,  // 7: weir.v1.GetCustomerResponse.customer:type_name -> weir.v1.Customer
-	3,  // 8: weir.v1.GetCustomerResponse.status:type_name -> weir.v1.CustomerStatus
-	23, // 9: weir.v1.GetCustomerResponse.usage_keys:type_name -> weir.v1.GetCustomerResponse.UsageKeysEntry
-	0,  // 10: weir.v1.ListCustomersResponse.customers:type_name -> weir.v1.Customer
-	24, // 11: weir.v1.ListCustomersResponse.statuses:type_name -> weir.v1.ListCustomersResponse.StatusesEntry
-	2,  // 12: weir.v1.SetCustomerRequest.customer:type_name -> weir.v1.CustomerEdit
-	0,  // 13: weir.v1.SetCustomerResponse.customer:type_name -> weir.v1.Customer
-	1,  // 14: weir.v1.AddCustomerKeyResponse.key:type_name -> weir.v1.CustomerKey
-	1,  // 15: weir.v1.RemoveCustomerKeyResponse.key:type_name -> weir.v1.CustomerKey
-	2,  // 16: weir.v1.ImportCustomersRequest.customers:type_name -> weir.v1.CustomerEdit
-	20, // 17: weir.v1.ImportCustomersResponse.problems:type_name -> weir.v1.CustomerProblem
-	19, // 18: weir.v1.ImportCustomersResponse.changes:type_name -> weir.v1.CustomerChange
-	3,  // 19: weir.v1.ListCustomersResponse.StatusesEntry.value:type_name -> weir.v1.CustomerStatus
-	5,  // 20: weir.v1.CustomerService.GetCustomer:input_type -> weir.v1.GetCustomerRequest
-	7,  // 21: weir.v1.CustomerService.ListCustomers:input_type -> weir.v1.ListCustomersRequest
-	9,  // 22: weir.v1.CustomerService.SetCustomer:input_type -> weir.v1.SetCustomerRequest
-	11, // 23: weir.v1.CustomerService.AddCustomerKey:input_type -> weir.v1.AddCustomerKeyRequest
-	13, // 24: weir.v1.CustomerService.RemoveCustomerKey:input_type -> weir.v1.RemoveCustomerKeyRequest
-	15, // 25: weir.v1.CustomerService.DeleteCustomer:input_type -> weir.v1.DeleteCustomerRequest
-	17, // 26: weir.v1.CustomerService.ImportCustomers:input_type -> weir.v1.ImportCustomersRequest
-	6,  // 27: weir.v1.CustomerService.GetCustomer:output_type -> weir.v1.GetCustomerResponse
-	8,  // 28: weir.v1.CustomerService.ListCustomers:output_type -> weir.v1.ListCustomersResponse
-	10, // 29: weir.v1.CustomerService.SetCustomer:output_type -> weir.v1.SetCustomerResponse
-	12, // 30: weir.v1.CustomerService.AddCustomerKey:output_type -> weir.v1.AddCustomerKeyResponse
-	14, // 31: weir.v1.CustomerService.RemoveCustomerKey:output_type -> weir.v1.RemoveCustomerKeyResponse
-	16, // 32: weir.v1.CustomerService.DeleteCustomer:output_type -> weir.v1.DeleteCustomerResponse
-	18, // 33: weir.v1.CustomerService.ImportCustomers:output_type -> weir.v1.ImportCustomersResponse
-	27, // [27:34] is the sub-list for method output_type
-	20, // [20:27] is the sub-list for method input_type
-	20, // [20:20] is the sub-list for extension type_name
-	20, // [20:20] is the sub-list for extension extendee
-	0,  // [0:20] is the sub-list for field type_name
+	23, // 0: weir.v1.Customer.attributes:type_name -> weir.v1.Customer.AttributesEntry
+	3,  // 1: weir.v1.Customer.keys:type_name -> weir.v1.CustomerKey
+	24, // 2: weir.v1.Customer.pending:type_name -> weir.v1.Customer.PendingEntry
+	25, // 3: weir.v1.Customer.caps:type_name -> weir.v1.Customer.CapsEntry
+	31, // 4: weir.v1.PendingChange.at:type_name -> google.protobuf.Timestamp
+	31, // 5: weir.v1.ScheduledChange.at:type_name -> google.protobuf.Timestamp
+	31, // 6: weir.v1.CustomerKey.ends:type_name -> google.protobuf.Timestamp
+	26, // 7: weir.v1.CustomerEdit.attributes:type_name -> weir.v1.CustomerEdit.AttributesEntry
+	3,  // 8: weir.v1.CustomerEdit.keys:type_name -> weir.v1.CustomerKey
+	27, // 9: weir.v1.CustomerEdit.schedule:type_name -> weir.v1.CustomerEdit.ScheduleEntry
+	28, // 10: weir.v1.CustomerEdit.caps:type_name -> weir.v1.CustomerEdit.CapsEntry
+	31, // 11: weir.v1.CustomerStatus.blocked_until:type_name -> google.protobuf.Timestamp
+	6,  // 12: weir.v1.CustomerStatus.policies:type_name -> weir.v1.CustomerPolicy
+	0,  // 13: weir.v1.GetCustomerResponse.customer:type_name -> weir.v1.Customer
+	5,  // 14: weir.v1.GetCustomerResponse.status:type_name -> weir.v1.CustomerStatus
+	29, // 15: weir.v1.GetCustomerResponse.usage_keys:type_name -> weir.v1.GetCustomerResponse.UsageKeysEntry
+	0,  // 16: weir.v1.ListCustomersResponse.customers:type_name -> weir.v1.Customer
+	30, // 17: weir.v1.ListCustomersResponse.statuses:type_name -> weir.v1.ListCustomersResponse.StatusesEntry
+	4,  // 18: weir.v1.SetCustomerRequest.customer:type_name -> weir.v1.CustomerEdit
+	0,  // 19: weir.v1.SetCustomerResponse.customer:type_name -> weir.v1.Customer
+	3,  // 20: weir.v1.AddCustomerKeyResponse.key:type_name -> weir.v1.CustomerKey
+	3,  // 21: weir.v1.RemoveCustomerKeyResponse.key:type_name -> weir.v1.CustomerKey
+	4,  // 22: weir.v1.ImportCustomersRequest.customers:type_name -> weir.v1.CustomerEdit
+	22, // 23: weir.v1.ImportCustomersResponse.problems:type_name -> weir.v1.CustomerProblem
+	21, // 24: weir.v1.ImportCustomersResponse.changes:type_name -> weir.v1.CustomerChange
+	1,  // 25: weir.v1.Customer.PendingEntry.value:type_name -> weir.v1.PendingChange
+	2,  // 26: weir.v1.CustomerEdit.ScheduleEntry.value:type_name -> weir.v1.ScheduledChange
+	5,  // 27: weir.v1.ListCustomersResponse.StatusesEntry.value:type_name -> weir.v1.CustomerStatus
+	7,  // 28: weir.v1.CustomerService.GetCustomer:input_type -> weir.v1.GetCustomerRequest
+	9,  // 29: weir.v1.CustomerService.ListCustomers:input_type -> weir.v1.ListCustomersRequest
+	11, // 30: weir.v1.CustomerService.SetCustomer:input_type -> weir.v1.SetCustomerRequest
+	13, // 31: weir.v1.CustomerService.AddCustomerKey:input_type -> weir.v1.AddCustomerKeyRequest
+	15, // 32: weir.v1.CustomerService.RemoveCustomerKey:input_type -> weir.v1.RemoveCustomerKeyRequest
+	17, // 33: weir.v1.CustomerService.DeleteCustomer:input_type -> weir.v1.DeleteCustomerRequest
+	19, // 34: weir.v1.CustomerService.ImportCustomers:input_type -> weir.v1.ImportCustomersRequest
+	8,  // 35: weir.v1.CustomerService.GetCustomer:output_type -> weir.v1.GetCustomerResponse
+	10, // 36: weir.v1.CustomerService.ListCustomers:output_type -> weir.v1.ListCustomersResponse
+	12, // 37: weir.v1.CustomerService.SetCustomer:output_type -> weir.v1.SetCustomerResponse
+	14, // 38: weir.v1.CustomerService.AddCustomerKey:output_type -> weir.v1.AddCustomerKeyResponse
+	16, // 39: weir.v1.CustomerService.RemoveCustomerKey:output_type -> weir.v1.RemoveCustomerKeyResponse
+	18, // 40: weir.v1.CustomerService.DeleteCustomer:output_type -> weir.v1.DeleteCustomerResponse
+	20, // 41: weir.v1.CustomerService.ImportCustomers:output_type -> weir.v1.ImportCustomersResponse
+	35, // [35:42] is the sub-list for method output_type
+	28, // [28:35] is the sub-list for method input_type
+	28, // [28:28] is the sub-list for extension type_name
+	28, // [28:28] is the sub-list for extension extendee
+	0,  // [0:28] is the sub-list for field type_name
 }
 
 func init() { file_weir_v1_customer_proto_init() }
@@ -1812,15 +2059,15 @@ func file_weir_v1_customer_proto_init() {
 	if File_weir_v1_customer_proto != nil {
 		return
 	}
-	file_weir_v1_customer_proto_msgTypes[2].OneofWrappers = []any{}
-	file_weir_v1_customer_proto_msgTypes[8].OneofWrappers = []any{}
+	file_weir_v1_customer_proto_msgTypes[4].OneofWrappers = []any{}
+	file_weir_v1_customer_proto_msgTypes[10].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_weir_v1_customer_proto_rawDesc), len(file_weir_v1_customer_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   25,
+			NumMessages:   31,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

@@ -583,6 +583,10 @@ type DirectoryRecord struct {
 	Region string `protobuf:"bytes,5,opt,name=region,proto3" json:"region,omitempty"`
 	// Schedule of the customer's calendar, as JSON (quota.Schedule).
 	Schedule []byte `protobuf:"bytes,6,opt,name=schedule,proto3" json:"schedule,omitempty"`
+	// Pending changes by attribute. Some may be due.
+	Pending map[string]*PendingChange `protobuf:"bytes,7,rep,name=pending,proto3" json:"pending,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
+	// Caps by meter.
+	Caps map[string]int64 `protobuf:"bytes,8,rep,name=caps,proto3" json:"caps,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"varint,2,opt,name=value"`
 	// Revoked has the hashes of the newest revoked keys, so that a restore cannot revive them.
 	Revoked       []uint64 `protobuf:"fixed64,20,rep,packed,name=revoked,proto3" json:"revoked,omitempty"`
 	unknownFields protoimpl.UnknownFields
@@ -657,6 +661,20 @@ func (x *DirectoryRecord) GetRegion() string {
 func (x *DirectoryRecord) GetSchedule() []byte {
 	if x != nil {
 		return x.Schedule
+	}
+	return nil
+}
+
+func (x *DirectoryRecord) GetPending() map[string]*PendingChange {
+	if x != nil {
+		return x.Pending
+	}
+	return nil
+}
+
+func (x *DirectoryRecord) GetCaps() map[string]int64 {
+	if x != nil {
+		return x.Caps
 	}
 	return nil
 }
@@ -2614,7 +2632,7 @@ var File_weir_v1_node_proto protoreflect.FileDescriptor
 
 const file_weir_v1_node_proto_rawDesc = "" +
 	"\n" +
-	"\x12weir/v1/node.proto\x12\aweir.v1\x1a\x1fgoogle/protobuf/timestamp.proto\x1a\x14weir/v1/record.proto\"\xef\x01\n" +
+	"\x12weir/v1/node.proto\x12\aweir.v1\x1a\x1fgoogle/protobuf/timestamp.proto\x1a\x16weir/v1/customer.proto\x1a\x14weir/v1/record.proto\"\xef\x01\n" +
 	"\rFollowRequest\x12\x16\n" +
 	"\x06region\x18\x01 \x01(\tR\x06region\x124\n" +
 	"\bposition\x18\x02 \x01(\v2\x18.weir.v1.HistoryPositionR\bposition\x128\n" +
@@ -2657,7 +2675,7 @@ const file_weir_v1_node_proto_rawDesc = "" +
 	"\x05whole\x18\x01 \x01(\bR\x05whole\x12\x12\n" +
 	"\x04more\x18\x02 \x01(\bR\x04more\x122\n" +
 	"\arecords\x18\x03 \x03(\v2\x18.weir.v1.DirectoryRecordR\arecords\x126\n" +
-	"\bposition\x18\x04 \x01(\v2\x1a.weir.v1.DirectoryPositionR\bposition\"\xbd\x02\n" +
+	"\bposition\x18\x04 \x01(\v2\x1a.weir.v1.DirectoryPositionR\bposition\"\xc3\x04\n" +
 	"\x0fDirectoryRecord\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x18\n" +
 	"\adeleted\x18\x02 \x01(\bR\adeleted\x12H\n" +
@@ -2666,11 +2684,19 @@ const file_weir_v1_node_proto_rawDesc = "" +
 	"attributes\x12)\n" +
 	"\x04keys\x18\x04 \x03(\v2\x15.weir.v1.DirectoryKeyR\x04keys\x12\x16\n" +
 	"\x06region\x18\x05 \x01(\tR\x06region\x12\x1a\n" +
-	"\bschedule\x18\x06 \x01(\fR\bschedule\x12\x18\n" +
+	"\bschedule\x18\x06 \x01(\fR\bschedule\x12?\n" +
+	"\apending\x18\a \x03(\v2%.weir.v1.DirectoryRecord.PendingEntryR\apending\x126\n" +
+	"\x04caps\x18\b \x03(\v2\".weir.v1.DirectoryRecord.CapsEntryR\x04caps\x12\x18\n" +
 	"\arevoked\x18\x14 \x03(\x06R\arevoked\x1a=\n" +
 	"\x0fAttributesEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
-	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"R\n" +
+	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\x1aR\n" +
+	"\fPendingEntry\x12\x10\n" +
+	"\x03key\x18\x01 \x01(\tR\x03key\x12,\n" +
+	"\x05value\x18\x02 \x01(\v2\x16.weir.v1.PendingChangeR\x05value:\x028\x01\x1a7\n" +
+	"\tCapsEntry\x12\x10\n" +
+	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
+	"\x05value\x18\x02 \x01(\x03R\x05value:\x028\x01\"R\n" +
 	"\fDirectoryKey\x12\x12\n" +
 	"\x04hash\x18\x01 \x01(\x06R\x04hash\x12.\n" +
 	"\x04ends\x18\x02 \x01(\v2\x1a.google.protobuf.TimestampR\x04ends\"\x84\x01\n" +
@@ -2839,7 +2865,7 @@ func file_weir_v1_node_proto_rawDescGZIP() []byte {
 }
 
 var file_weir_v1_node_proto_enumTypes = make([]protoimpl.EnumInfo, 1)
-var file_weir_v1_node_proto_msgTypes = make([]protoimpl.MessageInfo, 42)
+var file_weir_v1_node_proto_msgTypes = make([]protoimpl.MessageInfo, 44)
 var file_weir_v1_node_proto_goTypes = []any{
 	(TransferOp)(0),               // 0: weir.v1.TransferOp
 	(*FollowRequest)(nil),         // 1: weir.v1.FollowRequest
@@ -2882,19 +2908,22 @@ var file_weir_v1_node_proto_goTypes = []any{
 	nil,                           // 38: weir.v1.FollowResponse.SharesEntry
 	nil,                           // 39: weir.v1.FollowResponse.GenerationsEntry
 	nil,                           // 40: weir.v1.DirectoryRecord.AttributesEntry
-	nil,                           // 41: weir.v1.RegionStates.StatesEntry
-	nil,                           // 42: weir.v1.ReportRequest.DemandEntry
-	(*timestamppb.Timestamp)(nil), // 43: google.protobuf.Timestamp
-	(*QuotaUsage)(nil),            // 44: weir.v1.QuotaUsage
-	(*QuotaCorrection)(nil),       // 45: weir.v1.QuotaCorrection
-	(*QuotaRecord)(nil),           // 46: weir.v1.QuotaRecord
-	(*QuotaCorrected)(nil),        // 47: weir.v1.QuotaCorrected
+	nil,                           // 41: weir.v1.DirectoryRecord.PendingEntry
+	nil,                           // 42: weir.v1.DirectoryRecord.CapsEntry
+	nil,                           // 43: weir.v1.RegionStates.StatesEntry
+	nil,                           // 44: weir.v1.ReportRequest.DemandEntry
+	(*timestamppb.Timestamp)(nil), // 45: google.protobuf.Timestamp
+	(*QuotaUsage)(nil),            // 46: weir.v1.QuotaUsage
+	(*QuotaCorrection)(nil),       // 47: weir.v1.QuotaCorrection
+	(*QuotaRecord)(nil),           // 48: weir.v1.QuotaRecord
+	(*QuotaCorrected)(nil),        // 49: weir.v1.QuotaCorrected
+	(*PendingChange)(nil),         // 50: weir.v1.PendingChange
 }
 var file_weir_v1_node_proto_depIdxs = []int32{
 	2,  // 0: weir.v1.FollowRequest.position:type_name -> weir.v1.HistoryPosition
 	5,  // 1: weir.v1.FollowRequest.directory:type_name -> weir.v1.DirectoryPosition
-	43, // 2: weir.v1.FollowRequest.trail_after:type_name -> google.protobuf.Timestamp
-	43, // 3: weir.v1.HistoryPosition.time:type_name -> google.protobuf.Timestamp
+	45, // 2: weir.v1.FollowRequest.trail_after:type_name -> google.protobuf.Timestamp
+	45, // 3: weir.v1.HistoryPosition.time:type_name -> google.protobuf.Timestamp
 	38, // 4: weir.v1.FollowResponse.shares:type_name -> weir.v1.FollowResponse.SharesEntry
 	9,  // 5: weir.v1.FollowResponse.regions:type_name -> weir.v1.RegionStates
 	2,  // 6: weir.v1.FollowResponse.position:type_name -> weir.v1.HistoryPosition
@@ -2907,60 +2936,63 @@ var file_weir_v1_node_proto_depIdxs = []int32{
 	5,  // 13: weir.v1.DirectoryUpdate.position:type_name -> weir.v1.DirectoryPosition
 	40, // 14: weir.v1.DirectoryRecord.attributes:type_name -> weir.v1.DirectoryRecord.AttributesEntry
 	8,  // 15: weir.v1.DirectoryRecord.keys:type_name -> weir.v1.DirectoryKey
-	43, // 16: weir.v1.DirectoryKey.ends:type_name -> google.protobuf.Timestamp
-	41, // 17: weir.v1.RegionStates.states:type_name -> weir.v1.RegionStates.StatesEntry
-	42, // 18: weir.v1.ReportRequest.demand:type_name -> weir.v1.ReportRequest.DemandEntry
-	21, // 19: weir.v1.TakeRequest.entries:type_name -> weir.v1.Entry
-	24, // 20: weir.v1.TakeResponse.results:type_name -> weir.v1.TakeResult
-	21, // 21: weir.v1.GiveRequest.entries:type_name -> weir.v1.Entry
-	29, // 22: weir.v1.BatchRequest.calls:type_name -> weir.v1.RegionCall
-	30, // 23: weir.v1.BatchResponse.results:type_name -> weir.v1.RegionResult
-	22, // 24: weir.v1.RegionCall.take:type_name -> weir.v1.TakeRequest
-	25, // 25: weir.v1.RegionCall.give:type_name -> weir.v1.GiveRequest
-	32, // 26: weir.v1.RegionCall.transfer:type_name -> weir.v1.Transfer
-	21, // 27: weir.v1.RegionCall.free_newest:type_name -> weir.v1.Entry
-	44, // 28: weir.v1.RegionCall.sync_quota:type_name -> weir.v1.QuotaUsage
-	34, // 29: weir.v1.RegionCall.decide_quota:type_name -> weir.v1.QuotaRequest
-	45, // 30: weir.v1.RegionCall.correct_quota:type_name -> weir.v1.QuotaCorrection
-	23, // 31: weir.v1.RegionResult.take:type_name -> weir.v1.TakeResponse
-	26, // 32: weir.v1.RegionResult.give:type_name -> weir.v1.GiveResponse
-	33, // 33: weir.v1.RegionResult.level:type_name -> weir.v1.Level
-	46, // 34: weir.v1.RegionResult.record:type_name -> weir.v1.QuotaRecord
-	35, // 35: weir.v1.RegionResult.decision:type_name -> weir.v1.QuotaDecision
-	31, // 36: weir.v1.RegionResult.failure:type_name -> weir.v1.CallFailure
-	47, // 37: weir.v1.RegionResult.corrected:type_name -> weir.v1.QuotaCorrected
-	0,  // 38: weir.v1.Transfer.op:type_name -> weir.v1.TransferOp
-	44, // 39: weir.v1.QuotaRequest.account:type_name -> weir.v1.QuotaUsage
-	46, // 40: weir.v1.QuotaDecision.record:type_name -> weir.v1.QuotaRecord
-	1,  // 41: weir.v1.CoordinatorService.Follow:input_type -> weir.v1.FollowRequest
-	10, // 42: weir.v1.CoordinatorService.Report:input_type -> weir.v1.ReportRequest
-	12, // 43: weir.v1.DrainService.Probe:input_type -> weir.v1.ProbeRequest
-	14, // 44: weir.v1.DrainService.AwaitDraining:input_type -> weir.v1.AwaitDrainingRequest
-	16, // 45: weir.v1.DrainService.FlushUsage:input_type -> weir.v1.FlushUsageRequest
-	18, // 46: weir.v1.PeerService.Borrow:input_type -> weir.v1.Loan
-	18, // 47: weir.v1.PeerService.Lend:input_type -> weir.v1.Loan
-	22, // 48: weir.v1.PeerService.Take:input_type -> weir.v1.TakeRequest
-	25, // 49: weir.v1.PeerService.Give:input_type -> weir.v1.GiveRequest
-	27, // 50: weir.v1.RegionService.Batch:input_type -> weir.v1.BatchRequest
-	32, // 51: weir.v1.NeighbourService.TransferLocal:input_type -> weir.v1.Transfer
-	36, // 52: weir.v1.NeighbourService.Forget:input_type -> weir.v1.ForgetRequest
-	3,  // 53: weir.v1.CoordinatorService.Follow:output_type -> weir.v1.FollowResponse
-	11, // 54: weir.v1.CoordinatorService.Report:output_type -> weir.v1.ReportResponse
-	13, // 55: weir.v1.DrainService.Probe:output_type -> weir.v1.ProbeResponse
-	15, // 56: weir.v1.DrainService.AwaitDraining:output_type -> weir.v1.AwaitDrainingResponse
-	17, // 57: weir.v1.DrainService.FlushUsage:output_type -> weir.v1.FlushUsageResponse
-	19, // 58: weir.v1.PeerService.Borrow:output_type -> weir.v1.BorrowResponse
-	20, // 59: weir.v1.PeerService.Lend:output_type -> weir.v1.LendResponse
-	23, // 60: weir.v1.PeerService.Take:output_type -> weir.v1.TakeResponse
-	26, // 61: weir.v1.PeerService.Give:output_type -> weir.v1.GiveResponse
-	28, // 62: weir.v1.RegionService.Batch:output_type -> weir.v1.BatchResponse
-	33, // 63: weir.v1.NeighbourService.TransferLocal:output_type -> weir.v1.Level
-	37, // 64: weir.v1.NeighbourService.Forget:output_type -> weir.v1.ForgetResponse
-	53, // [53:65] is the sub-list for method output_type
-	41, // [41:53] is the sub-list for method input_type
-	41, // [41:41] is the sub-list for extension type_name
-	41, // [41:41] is the sub-list for extension extendee
-	0,  // [0:41] is the sub-list for field type_name
+	41, // 16: weir.v1.DirectoryRecord.pending:type_name -> weir.v1.DirectoryRecord.PendingEntry
+	42, // 17: weir.v1.DirectoryRecord.caps:type_name -> weir.v1.DirectoryRecord.CapsEntry
+	45, // 18: weir.v1.DirectoryKey.ends:type_name -> google.protobuf.Timestamp
+	43, // 19: weir.v1.RegionStates.states:type_name -> weir.v1.RegionStates.StatesEntry
+	44, // 20: weir.v1.ReportRequest.demand:type_name -> weir.v1.ReportRequest.DemandEntry
+	21, // 21: weir.v1.TakeRequest.entries:type_name -> weir.v1.Entry
+	24, // 22: weir.v1.TakeResponse.results:type_name -> weir.v1.TakeResult
+	21, // 23: weir.v1.GiveRequest.entries:type_name -> weir.v1.Entry
+	29, // 24: weir.v1.BatchRequest.calls:type_name -> weir.v1.RegionCall
+	30, // 25: weir.v1.BatchResponse.results:type_name -> weir.v1.RegionResult
+	22, // 26: weir.v1.RegionCall.take:type_name -> weir.v1.TakeRequest
+	25, // 27: weir.v1.RegionCall.give:type_name -> weir.v1.GiveRequest
+	32, // 28: weir.v1.RegionCall.transfer:type_name -> weir.v1.Transfer
+	21, // 29: weir.v1.RegionCall.free_newest:type_name -> weir.v1.Entry
+	46, // 30: weir.v1.RegionCall.sync_quota:type_name -> weir.v1.QuotaUsage
+	34, // 31: weir.v1.RegionCall.decide_quota:type_name -> weir.v1.QuotaRequest
+	47, // 32: weir.v1.RegionCall.correct_quota:type_name -> weir.v1.QuotaCorrection
+	23, // 33: weir.v1.RegionResult.take:type_name -> weir.v1.TakeResponse
+	26, // 34: weir.v1.RegionResult.give:type_name -> weir.v1.GiveResponse
+	33, // 35: weir.v1.RegionResult.level:type_name -> weir.v1.Level
+	48, // 36: weir.v1.RegionResult.record:type_name -> weir.v1.QuotaRecord
+	35, // 37: weir.v1.RegionResult.decision:type_name -> weir.v1.QuotaDecision
+	31, // 38: weir.v1.RegionResult.failure:type_name -> weir.v1.CallFailure
+	49, // 39: weir.v1.RegionResult.corrected:type_name -> weir.v1.QuotaCorrected
+	0,  // 40: weir.v1.Transfer.op:type_name -> weir.v1.TransferOp
+	46, // 41: weir.v1.QuotaRequest.account:type_name -> weir.v1.QuotaUsage
+	48, // 42: weir.v1.QuotaDecision.record:type_name -> weir.v1.QuotaRecord
+	50, // 43: weir.v1.DirectoryRecord.PendingEntry.value:type_name -> weir.v1.PendingChange
+	1,  // 44: weir.v1.CoordinatorService.Follow:input_type -> weir.v1.FollowRequest
+	10, // 45: weir.v1.CoordinatorService.Report:input_type -> weir.v1.ReportRequest
+	12, // 46: weir.v1.DrainService.Probe:input_type -> weir.v1.ProbeRequest
+	14, // 47: weir.v1.DrainService.AwaitDraining:input_type -> weir.v1.AwaitDrainingRequest
+	16, // 48: weir.v1.DrainService.FlushUsage:input_type -> weir.v1.FlushUsageRequest
+	18, // 49: weir.v1.PeerService.Borrow:input_type -> weir.v1.Loan
+	18, // 50: weir.v1.PeerService.Lend:input_type -> weir.v1.Loan
+	22, // 51: weir.v1.PeerService.Take:input_type -> weir.v1.TakeRequest
+	25, // 52: weir.v1.PeerService.Give:input_type -> weir.v1.GiveRequest
+	27, // 53: weir.v1.RegionService.Batch:input_type -> weir.v1.BatchRequest
+	32, // 54: weir.v1.NeighbourService.TransferLocal:input_type -> weir.v1.Transfer
+	36, // 55: weir.v1.NeighbourService.Forget:input_type -> weir.v1.ForgetRequest
+	3,  // 56: weir.v1.CoordinatorService.Follow:output_type -> weir.v1.FollowResponse
+	11, // 57: weir.v1.CoordinatorService.Report:output_type -> weir.v1.ReportResponse
+	13, // 58: weir.v1.DrainService.Probe:output_type -> weir.v1.ProbeResponse
+	15, // 59: weir.v1.DrainService.AwaitDraining:output_type -> weir.v1.AwaitDrainingResponse
+	17, // 60: weir.v1.DrainService.FlushUsage:output_type -> weir.v1.FlushUsageResponse
+	19, // 61: weir.v1.PeerService.Borrow:output_type -> weir.v1.BorrowResponse
+	20, // 62: weir.v1.PeerService.Lend:output_type -> weir.v1.LendResponse
+	23, // 63: weir.v1.PeerService.Take:output_type -> weir.v1.TakeResponse
+	26, // 64: weir.v1.PeerService.Give:output_type -> weir.v1.GiveResponse
+	28, // 65: weir.v1.RegionService.Batch:output_type -> weir.v1.BatchResponse
+	33, // 66: weir.v1.NeighbourService.TransferLocal:output_type -> weir.v1.Level
+	37, // 67: weir.v1.NeighbourService.Forget:output_type -> weir.v1.ForgetResponse
+	56, // [56:68] is the sub-list for method output_type
+	44, // [44:56] is the sub-list for method input_type
+	44, // [44:44] is the sub-list for extension type_name
+	44, // [44:44] is the sub-list for extension extendee
+	0,  // [0:44] is the sub-list for field type_name
 }
 
 func init() { file_weir_v1_node_proto_init() }
@@ -2968,6 +3000,7 @@ func file_weir_v1_node_proto_init() {
 	if File_weir_v1_node_proto != nil {
 		return
 	}
+	file_weir_v1_customer_proto_init()
 	file_weir_v1_record_proto_init()
 	file_weir_v1_node_proto_msgTypes[18].OneofWrappers = []any{}
 	file_weir_v1_node_proto_msgTypes[28].OneofWrappers = []any{
@@ -2995,7 +3028,7 @@ func file_weir_v1_node_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_weir_v1_node_proto_rawDesc), len(file_weir_v1_node_proto_rawDesc)),
 			NumEnums:      1,
-			NumMessages:   42,
+			NumMessages:   44,
 			NumExtensions: 0,
 			NumServices:   5,
 		},

@@ -54,6 +54,8 @@ type Balance struct {
 	Blocked bool
 	// BlockedUntil is zero for a block without an end.
 	BlockedUntil time.Time
+	// NextPlan is nil unless a change of the plan is pending.
+	NextPlan *weirv1.PendingChange
 }
 
 // Read returns a customer's balance. It charges nothing.
@@ -72,7 +74,7 @@ func (r *Reader) Read(ctx context.Context, q Query) (Balance, error) {
 			return Balance{}, err
 		}
 	}
-	attributes, b := lookup.With(q.Attributes, &c), Balance{ID: c.ID, Plan: c.Attributes["plan"]}
+	attributes, b := lookup.With(q.Attributes, &c), Balance{ID: c.ID, Plan: c.Attributes["plan"], NextPlan: wire.PendingMessages(c.Pending)["plan"]}
 	if b.Blocked, b.BlockedUntil, err = r.blocked(ctx, attributes); err != nil {
 		return Balance{}, err
 	}
@@ -81,7 +83,7 @@ func (r *Reader) Read(ctx context.Context, q Query) (Balance, error) {
 		return Balance{}, err
 	}
 	own := append(slices.Collect(maps.Keys(q.Attributes)), directory.CustomerAttribute)
-	b.Limits, err = r.measure(ctx, nodes, &internalv1.ReadLimitsRequest{Attributes: attributes, Own: own})
+	b.Limits, err = r.measure(ctx, nodes, &internalv1.ReadLimitsRequest{Attributes: attributes, Own: own, Caps: c.Caps})
 	if err != nil {
 		return Balance{}, err
 	}

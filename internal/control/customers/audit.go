@@ -17,7 +17,9 @@ type auditState struct {
 	directory.Details
 	Attributes map[string]string `json:"attributes,omitempty"`
 	// Keys has the state of the keys that the change concerns.
-	Keys map[keyhash.Hash]string `json:"keys,omitempty"`
+	Keys    map[keyhash.Hash]string      `json:"keys,omitempty"`
+	Pending map[string]directory.Pending `json:"pending,omitempty"`
+	Caps    map[string]int64             `json:"caps,omitempty"`
 }
 
 func (r *rules) auditEntry(w *Write) (e policystore.AuditEntry, err error) {
@@ -38,6 +40,7 @@ func (r *rules) auditEntry(w *Write) (e policystore.AuditEntry, err error) {
 // auditState describes c, on one side of a change that has other on the other side.
 func (r *rules) auditState(c, other *directory.Customer) (json.RawMessage, error) {
 	state := auditState{Details: c.Details, Attributes: r.secrets.Hide(c.Attributes), Keys: map[keyhash.Hash]string{}}
+	state.Pending, state.Caps = r.secrets.HidePending(c.Pending), c.Caps
 	others := keyEnds(other)
 	for _, k := range c.Keys {
 		switch ends, shared := others[k.Hash]; {

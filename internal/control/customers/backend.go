@@ -15,6 +15,8 @@ import (
 type RecordReader interface {
 	// Records returns those that are stored, by id, deleted customers included.
 	Records(ctx context.Context, ids []string) (map[string]directory.Record, error)
+	// Due returns some of the records that have a change which is due at a time.
+	Due(ctx context.Context, at time.Time, limit int) ([]directory.Record, error)
 	// FormerKeys returns them by id, also for deleted customers.
 	FormerKeys(ctx context.Context, ids []string) (map[string]FormerKeys, error)
 	// Owners returns, for each of the keys that is held, the customer who was last given it. The key may have ended.
@@ -22,6 +24,7 @@ type RecordReader interface {
 }
 
 // Backend keeps the rows of a Store. Neither changes a customer or schedule after passing it to the other.
+// Changes and Due return customers as they are stored. All other reads apply the pending changes that are due.
 type Backend interface {
 	RecordReader
 	directory.Feed
@@ -117,7 +120,7 @@ const (
 	IDPrefix Match = iota
 	// NamePrefix selects, of the other customers, the search terms that start with the folded text, by term.
 	NamePrefix
-	// Anywhere selects, by id, the customers whom Finds accepts without secrets.
+	// Anywhere selects, by id, the customers whom Finds accepts without secrets. It may add some with a due change.
 	Anywhere
 )
 

@@ -1,6 +1,7 @@
 package customers
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -40,6 +41,10 @@ func (s *Store) set(ctx context.Context, e directory.Edit, by Author, expect fun
 	if err != nil {
 		return Result{}, err
 	}
+	e.Schedule, err = s.dated(ctx, rules, e, expect)
+	if err != nil {
+		return Result{}, err
+	}
 	w, err := s.update(ctx, rules, request{e.ID, by, rules.intentOf(&e)}, func(old *directory.Customer) (*directory.Customer, error) {
 		if err := expect(old); err != nil {
 			return nil, err
@@ -63,6 +68,7 @@ func (s *Store) set(ctx context.Context, e directory.Edit, by Author, expect fun
 	if e.ChangesCalendar() {
 		result.Warnings = append(result.Warnings, s.calendarWarnings(ctx, rules, w.Customer)...)
 	}
+	result.Warnings = slices.Concat(result.Warnings, rules.scheduleWarnings(&e, w.Old, w.Customer), rules.capWarnings(w.Customer))
 	f := newFindings(rules.coverage())
 	f.addCustomer(w.Customer)
 	result.Warnings = append(result.Warnings, texts(f.concerns())...)
@@ -184,7 +190,7 @@ func (s *Store) update(ctx context.Context, rules *rules, r request, edit func(o
 		}
 		w.Customer, w.Schedule = c, reschedule(old.Schedule, calendarOf(c), unused, calendar.Earliest())
 		w.noteRevocations()
-		if err := s.admit(tx); err != nil {
+		if err := cmp.Or(s.admit(tx), s.admitTerms(&w)); err != nil {
 			return nil, err
 		}
 		switch taken, err := takenKeys(ctx, tx, []Write{w}); {

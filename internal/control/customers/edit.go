@@ -42,7 +42,14 @@ func (r *rules) apply(e *directory.Edit, old *directory.Customer, at time.Time) 
 		}
 	}
 	c.Keys = c.KeysAt(at)
-	return c
+	for meter, limit := range e.Caps {
+		c.SetCap(meter, limit)
+	}
+	for _, meter := range e.RemoveCaps {
+		delete(c.Caps, meter)
+	}
+	r.applyPending(e, c, at)
+	return c.At(at)
 }
 
 // same reports whether two customers are equal but for keys that have ended. Either may be nil.
@@ -52,5 +59,6 @@ func same(a, b *directory.Customer) bool {
 	}
 	at := now()
 	return a.Details == b.Details && maps.Equal(a.Attributes, b.Attributes) &&
+		maps.EqualFunc(a.Pending, b.Pending, directory.Pending.Equal) && maps.Equal(a.Caps, b.Caps) &&
 		slices.EqualFunc(a.KeysAt(at), b.KeysAt(at), func(x, y directory.Key) bool { return x.Hash == y.Hash && x.Ends.Equal(y.Ends) })
 }

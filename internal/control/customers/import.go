@@ -109,6 +109,9 @@ func (s *Store) Import(ctx context.Context, in Import) (Imported, error) {
 		run.result.Warnings = append(run.result.Warnings,
 			fmt.Sprintf("revoked keys of these customers stay revoked: %s; to bring them back, use --restore-keys or weir customer key add", &run.withRevoked))
 	}
+	if run.withDropped.count > 0 {
+		run.result.Warnings = append(run.result.Warnings, fmt.Sprintf("new values cancel pending changes of these customers: %s", &run.withDropped))
+	}
 	if run.withKeptEnds.count > 0 {
 		run.result.Warnings = append(run.result.Warnings,
 			fmt.Sprintf("keys of these customers keep their end, since the import gives them no other: %s; to cancel an end, use weir customer key add", &run.withKeptEnds))
@@ -139,8 +142,10 @@ type importer struct {
 	withRevoked some
 	// withKeptEnds are those with a key that will end, although their edit lists it without an end.
 	withKeptEnds some
-	entries      []policystore.AuditEntry
-	result       Imported
+	// withDropped are those who lose a pending change to a new value.
+	withDropped some
+	entries     []policystore.AuditEntry
+	result      Imported
 }
 
 func (m *importer) all(ctx context.Context, tx Tx) ([]policystore.AuditEntry, error) {
@@ -194,7 +199,7 @@ func (m *importer) batch(ctx context.Context, tx Tx, edits []directory.Edit) err
 	for i := range edits {
 		e := &edits[i]
 		old := records[e.ID]
-		allowed, restored := m.admitKeys(*e, old.Customer, former[e.ID])
+		allowed, restored := m.admitKeys(m.rules.withoutRestated(*e, old.Customer), old.Customer, former[e.ID])
 		c := m.rules.apply(&allowed, old.Customer, at)
 		m.findings.addCustomer(c)
 		m.guessable.add(c)
@@ -262,7 +267,26 @@ func (m *importer) check(e *directory.Edit, old, c *directory.Customer) bool {
 		}
 	}
 	m.warn(m.rules.regionWarning(e.Details.Region))
+	m.checkTerms(e, old, c)
 	return true
+}
+
+// checkTerms notes the warnings about pending changes and caps.
+func (m *importer) checkTerms(e *directory.Edit, old, c *directory.Customer) {
+	if len(dropped(e, old, c)) > 0 {
+		m.withDropped.add(e.ID)
+	}
+	for name, s := range e.Schedule {
+		if s.Value != "" {
+			m.warn(m.rules.editWarning(name, s.Value))
+		}
+		if _, pending := keyFold(c.Pending, name); !pending {
+			m.warn(fmt.Sprintf("the next value of %s holds at once, since its time has passed or it is the present one", name))
+		}
+	}
+	for _, warning := range append(m.rules.capWarnings(c), m.rules.lostLimitWarning(c)) {
+		m.warn(warning)
+	}
 }
 
 func (m *importer) refuse(p Problem) {
@@ -292,6 +316,9 @@ func (m *importer) write(ctx context.Context, tx Tx, writes []Write) error {
 	}
 	for i := range writes {
 		w := &writes[i]
+		if err := m.store.admitTerms(w); err != nil {
+			return err
+		}
 		gained, _ := w.Keys()
 		m.result.KeysAdded += int64(len(gained))
 		if w.Old == nil {

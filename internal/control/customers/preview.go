@@ -3,6 +3,7 @@ package customers
 import (
 	"maps"
 	"slices"
+	"strconv"
 	"time"
 
 	"github.com/weirhq/weir/internal/model/directory"
@@ -29,7 +30,7 @@ func (r *rules) differences(w *Write) (list []Difference) {
 	for _, f := range directory.Fields {
 		add(f.Name, f.Text(&old.Details), f.Text(&c.Details))
 	}
-	before, after := r.secrets.Hide(old.Attributes), r.secrets.Hide(c.Attributes)
+	before, after := r.namedValues(old), r.namedValues(c)
 	for _, name := range slices.Compact(slices.Sorted(slices.Values(slices.AppendSeq(slices.Collect(maps.Keys(before)), maps.Keys(after))))) {
 		add(name, before[name], after[name])
 	}
@@ -45,6 +46,19 @@ func (r *rules) differences(w *Write) (list []Difference) {
 		add(directory.FieldKey, had[digest], "")
 	}
 	return list
+}
+
+// namedValues returns a customer's attributes, pending changes and caps by the names of their columns.
+func (r *rules) namedValues(c *directory.Customer) map[string]string {
+	values := map[string]string{}
+	maps.Copy(values, r.secrets.Hide(c.Attributes))
+	for name, p := range r.secrets.HidePending(c.Pending) {
+		values[directory.NextPrefix+name] = p.String()
+	}
+	for meter, limit := range c.Caps {
+		values[directory.CapPrefix+meter] = strconv.FormatInt(limit, 10)
+	}
+	return values
 }
 
 func describeKey(k directory.Key) string {

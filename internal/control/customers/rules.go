@@ -138,24 +138,32 @@ func (r *rules) editWarning(name, value string) string {
 
 // problems returns what is wrong with an edit and with the customer that it makes of old, which may be nil.
 func (r *rules) problems(e *directory.Edit, old, c *directory.Customer) []*directory.FieldError {
-	problems := c.Problems()
+	problems := slices.Concat(c.Problems(), r.scheduleProblems(e), r.capProblems(e, old))
 	for name, value := range e.Attributes {
-		spelled := r.spelling(name)
-		switch problem := directory.AttributeNameProblem(name); {
-		case problem != nil && value == "":
+		storesNothingNew := value != "" && old != nil && old.Attributes[r.spelling(name)] == value
+		if problem := r.valueProblem(name, value); problem != nil && !storesNothingNew {
 			problems = append(problems, problem)
-		case problem != nil, value == "": // c.Problems has the first
-		case old != nil && old.Attributes[spelled] == value: // stores nothing new
-		case r.secrets.credential(spelled):
-			problems = append(problems, directory.SecrecyOf(spelled).Problem(name))
-		case quota.IsDigest(value) && r.secrets.Has(spelled):
-			problems = append(problems, &directory.FieldError{Field: name, Problem: "is the digest of a secret value; give the value, which a manager's export has"})
 		}
 	}
 	if slices.ContainsFunc(e.Keys, func(k directory.Key) bool { return k.Ends.Year() > lastYear }) {
 		problems = append(problems, &directory.FieldError{Field: directory.FieldKeyEnds, Problem: "is too far in the future; omit it for a key that never ends"})
 	}
 	return problems
+}
+
+// valueProblem returns what is wrong with setting or removing an attribute, beyond the Problems of the resulting customer.
+func (r *rules) valueProblem(name, value string) *directory.FieldError {
+	spelled := r.spelling(name)
+	switch problem := directory.AttributeNameProblem(name); {
+	case value == "":
+		return problem
+	case problem != nil:
+	case r.secrets.credential(spelled):
+		return directory.SecrecyOf(spelled).Problem(name)
+	case quota.IsDigest(value) && r.secrets.Has(spelled):
+		return &directory.FieldError{Field: name, Problem: "is the digest of a secret value; give the value, which a manager's export has"}
+	}
+	return nil
 }
 
 // attributeWarning returns "" unless an attribute looks like a mistake.
@@ -234,5 +242,6 @@ func (s *Store) Warnings(ctx context.Context, c *directory.Customer) (warnings [
 			warnings = appendWarning(warnings, rules.attributeWarning(name, c.Attributes[name]))
 		}
 	}
+	warnings = append(appendWarning(warnings, rules.lostLimitWarning(c)), rules.capWarnings(c)...)
 	return append(appendWarning(warnings, rules.regionWarning(c.Region)), s.calendarWarnings(ctx, rules, c)...), nil
 }

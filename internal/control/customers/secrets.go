@@ -60,3 +60,14 @@ func (s *Secrets) Hide(attributes map[string]string) map[string]string {
 	}
 	return hidden
 }
+
+// HidePending is Hide for pending changes.
+func (s *Secrets) HidePending(pending map[string]directory.Pending) map[string]directory.Pending {
+	hidden := maps.Clone(pending)
+	for name, p := range pending {
+		if s != nil && s.Has(name) && p.Value != "" {
+			hidden[name] = directory.Pending{Value: keyhash.Digest(p.Value), At: p.At}
+		}
+	}
+	return hidden
+}

@@ -19,6 +19,8 @@ type Status struct {
 	Block *block.Block
 	// Spent has the meters of the hard quotas that are used up, as of the last report of usage.
 	Spent []string
+	// AtCap is the same for the customer's own caps.
+	AtCap []string
 
 	limited bool
 }
@@ -45,6 +47,9 @@ func (s *Store) Statuses(ctx context.Context, list []directory.Customer) ([]Stat
 		c, status := &list[i], &statuses[i]
 		status.Policies, status.Block = rules.coverage().of(c), blocks.of(c)
 		status.limited = rules.coverage().limits(status.Policies)
+		if status.AtCap, err = s.atCap(ctx, c, status.Policies); err != nil {
+			return nil, err
+		}
 		if status.Spent, err = s.spent(ctx, rules, c, status.Policies); err != nil {
 			return nil, err
 		}
@@ -130,21 +135,30 @@ func (s *Store) currentUsage(ctx context.Context, p *quota.Policy, c *directory.
 }
 
 // keyOf returns the attributes of a customer's key of a policy, and whether the directory determines them.
-// It gives the API key of a customer who has just one, as gateways send it.
 func keyOf(p *quota.Policy, c *directory.Customer) (attributes map[string]string, ok bool) {
 	attributes = make(map[string]string, len(p.Key))
-	for _, name := range p.Key {
-		value := c.Attributes[name]
-		if keys := c.KeysAt(now()); name == directory.KeyAttribute && len(keys) == 1 {
-			value = keys[0].Hash.Hex()
-		} else if name == directory.CustomerAttribute {
-			value = c.ID
-		}
-		if attributes[name] = value; value == "" {
+	for i, value := range knownKey(p, c) {
+		if value == "" {
 			return nil, false
 		}
+		attributes[p.Key[i]] = value
 	}
 	return attributes, len(p.Key) > 0
+}
+
+// knownKey returns the values of that key, which are empty where only a request has them.
+// It gives the API key of a customer who has just one, as gateways send it.
+func knownKey(p *quota.Policy, c *directory.Customer) []string {
+	values := make([]string, len(p.Key))
+	for i, name := range p.Key {
+		values[i] = c.Attributes[name]
+		if keys := c.KeysAt(now()); name == directory.KeyAttribute && len(keys) == 1 {
+			values[i] = keys[0].Hash.Hex()
+		} else if name == directory.CustomerAttribute {
+			values[i] = c.ID
+		}
+	}
+	return values
 }
 
 // WithoutLimit lists, by id, one page of the customers whose status is NoLimit, and counts all of them.

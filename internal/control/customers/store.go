@@ -38,6 +38,8 @@ type Config struct {
 	Blocks *blocklist.Store
 	// Upgraded returns an error while a process runs that would ignore the directory.
 	Upgraded func() error
+	// KnowSubscriptions is the same for pending changes and caps.
+	KnowSubscriptions func() error
 }
 
 // Store is the directory. Its methods may run concurrently, in many processes over one backend.
@@ -49,7 +51,8 @@ type Store struct {
 	regions  usage.Regions
 	denials  denials.Store
 	blocks   *blocklist.Store
-	upgraded func() error
+
+	upgraded, knowSubscriptions func() error
 	// scanLimit is the size up to which a search reads every customer.
 	scanLimit int64
 }
@@ -63,18 +66,28 @@ var (
 func New(c Config) *Store {
 	return &Store{
 		rows: c.Backend, policies: c.Policies, ledger: c.Ledger, usage: c.Usage, regions: c.Regions, denials: c.Denials, blocks: c.Blocks,
-		upgraded: c.Upgraded, scanLimit: 100_000,
+		upgraded: c.Upgraded, knowSubscriptions: c.KnowSubscriptions, scanLimit: 100_000,
 	}
 }
 
 // Schedule returns a customer's calendars, or nil.
 func (s *Store) Schedule(ctx context.Context, id string) (*quota.Schedule, error) {
+	if r, ok := ctx.Value(plannedRecord{}).(directory.Record); ok && r.ID == id {
+		return r.Schedule, nil
+	}
 	r, err := read(ctx, s.rows, id)
 	return r.Schedule, err
 }
 
-// Run forgets old deletions until ctx ends.
+// Run stores due changes and forgets old deletions until ctx ends.
 func (s *Store) Run(ctx context.Context) {
+	jobs := background.NewGroup()
+	defer jobs.Close()
+	jobs.Go(func() {
+		if background.Sleep(ctx, time.Minute) {
+			background.Repeat(ctx, "store due changes of customers", time.Minute, s.StoreDue)
+		}
+	})
 	if background.Sleep(ctx, time.Hour) {
 		background.Repeat(ctx, "forget deleted customers", time.Hour, func(ctx context.Context) error {
 			return s.rows.ForgetDeleted(ctx, now().Add(-deletionLife))
@@ -179,6 +192,25 @@ func (s *Store) admit(tx Tx) error {
 	}
 	if err := s.upgraded(); err != nil {
 		return fmt.Errorf("the first customer %w", err)
+	}
+	return nil
+}
+
+// admitTerms refuses a new pending change or cap while an older process runs. Removing one is always possible.
+func (s *Store) admitTerms(w *Write) error {
+	old, isNew := cmp.Or(w.Old, &directory.Customer{}), false
+	for name, p := range w.Customer.Pending {
+		isNew = isNew || !p.Equal(old.Pending[name])
+	}
+	for meter, limit := range w.Customer.Caps {
+		before, had := old.Caps[meter]
+		isNew = isNew || !had || limit != before
+	}
+	if !isNew {
+		return nil
+	}
+	if err := s.knowSubscriptions(); err != nil {
+		return fmt.Errorf("a pending change or a cap %w", err)
 	}
 	return nil
 }

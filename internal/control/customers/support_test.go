@@ -83,7 +83,10 @@ func setup(tb testing.TB, backend customers.Backend, policies *policystore.Store
 	b.ledger = usage.New(usage.Config{Store: entries, Policies: policies, Regions: b.region})
 	policies.ProtectUsage(b.ledger, func() error { return nil })
 	b.blocks = blocklist.New(blocklist.NewMemory(policies), func() {})
-	b.Store = customers.New(customers.Config{Backend: backend, Policies: policies, Ledger: b.ledger, Usage: entries, Blocks: b.blocks, Denials: denials.NewMemory(), Upgraded: func() error { return b.outdated }})
+	b.Store = customers.New(customers.Config{
+		Backend: backend, Policies: policies, Ledger: b.ledger, Usage: entries, Blocks: b.blocks, Denials: denials.NewMemory(),
+		Upgraded: func() error { return b.outdated }, KnowSubscriptions: func() error { return b.outdated },
+	})
 	policies.UseCalendars(b.Schedule)
 	b.apply(tb, plans)
 	return b

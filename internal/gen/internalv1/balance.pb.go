@@ -26,7 +26,9 @@ type ReadLimitsRequest struct {
 	// Attributes as policies see them.
 	Attributes map[string]string `protobuf:"bytes,1,rep,name=attributes,proto3" json:"attributes,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
 	// Own names the attributes that are the customer's alone. A limit that counts by none of them is left out.
-	Own           []string `protobuf:"bytes,2,rep,name=own,proto3" json:"own,omitempty"`
+	Own []string `protobuf:"bytes,2,rep,name=own,proto3" json:"own,omitempty"`
+	// Caps of the customer by meter.
+	Caps          map[string]int64 `protobuf:"bytes,3,rep,name=caps,proto3" json:"caps,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"varint,2,opt,name=value"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -71,6 +73,13 @@ func (x *ReadLimitsRequest) GetAttributes() map[string]string {
 func (x *ReadLimitsRequest) GetOwn() []string {
 	if x != nil {
 		return x.Own
+	}
+	return nil
+}
+
+func (x *ReadLimitsRequest) GetCaps() map[string]int64 {
+	if x != nil {
+		return x.Caps
 	}
 	return nil
 }
@@ -125,15 +134,19 @@ var File_weir_internal_v1_balance_proto protoreflect.FileDescriptor
 
 const file_weir_internal_v1_balance_proto_rawDesc = "" +
 	"\n" +
-	"\x1eweir/internal/v1/balance.proto\x12\x10weir.internal.v1\x1a\x11weir/v1/app.proto\"\xb9\x01\n" +
+	"\x1eweir/internal/v1/balance.proto\x12\x10weir.internal.v1\x1a\x11weir/v1/app.proto\"\xb5\x02\n" +
 	"\x11ReadLimitsRequest\x12S\n" +
 	"\n" +
 	"attributes\x18\x01 \x03(\v23.weir.internal.v1.ReadLimitsRequest.AttributesEntryR\n" +
 	"attributes\x12\x10\n" +
-	"\x03own\x18\x02 \x03(\tR\x03own\x1a=\n" +
+	"\x03own\x18\x02 \x03(\tR\x03own\x12A\n" +
+	"\x04caps\x18\x03 \x03(\v2-.weir.internal.v1.ReadLimitsRequest.CapsEntryR\x04caps\x1a=\n" +
 	"\x0fAttributesEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
-	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"C\n" +
+	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\x1a7\n" +
+	"\tCapsEntry\x12\x10\n" +
+	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
+	"\x05value\x18\x02 \x01(\x03R\x05value:\x028\x01\"C\n" +
 	"\x12ReadLimitsResponse\x12-\n" +
 	"\x06limits\x18\x01 \x03(\v2\x15.weir.v1.LimitBalanceR\x06limits2i\n" +
 	"\x0eBalanceService\x12W\n" +
@@ -152,23 +165,25 @@ func file_weir_internal_v1_balance_proto_rawDescGZIP() []byte {
 	return file_weir_internal_v1_balance_proto_rawDescData
 }
 
-var file_weir_internal_v1_balance_proto_msgTypes = make([]protoimpl.MessageInfo, 3)
+var file_weir_internal_v1_balance_proto_msgTypes = make([]protoimpl.MessageInfo, 4)
 var file_weir_internal_v1_balance_proto_goTypes = []any{
 	(*ReadLimitsRequest)(nil),  // 0: weir.internal.v1.ReadLimitsRequest
 	(*ReadLimitsResponse)(nil), // 1: weir.internal.v1.ReadLimitsResponse
 	nil,                        // 2: weir.internal.v1.ReadLimitsRequest.AttributesEntry
-	(*v1.LimitBalance)(nil),    // 3: weir.v1.LimitBalance
+	nil,                        // 3: weir.internal.v1.ReadLimitsRequest.CapsEntry
+	(*v1.LimitBalance)(nil),    // 4: weir.v1.LimitBalance
 }
 var file_weir_internal_v1_balance_proto_depIdxs = []int32{
 	2, // 0: weir.internal.v1.ReadLimitsRequest.attributes:type_name -> weir.internal.v1.ReadLimitsRequest.AttributesEntry
-	3, // 1: weir.internal.v1.ReadLimitsResponse.limits:type_name -> weir.v1.LimitBalance
-	0, // 2: weir.internal.v1.BalanceService.ReadLimits:input_type -> weir.internal.v1.ReadLimitsRequest
-	1, // 3: weir.internal.v1.BalanceService.ReadLimits:output_type -> weir.internal.v1.ReadLimitsResponse
-	3, // [3:4] is the sub-list for method output_type
-	2, // [2:3] is the sub-list for method input_type
-	2, // [2:2] is the sub-list for extension type_name
-	2, // [2:2] is the sub-list for extension extendee
-	0, // [0:2] is the sub-list for field type_name
+	3, // 1: weir.internal.v1.ReadLimitsRequest.caps:type_name -> weir.internal.v1.ReadLimitsRequest.CapsEntry
+	4, // 2: weir.internal.v1.ReadLimitsResponse.limits:type_name -> weir.v1.LimitBalance
+	0, // 3: weir.internal.v1.BalanceService.ReadLimits:input_type -> weir.internal.v1.ReadLimitsRequest
+	1, // 4: weir.internal.v1.BalanceService.ReadLimits:output_type -> weir.internal.v1.ReadLimitsResponse
+	4, // [4:5] is the sub-list for method output_type
+	3, // [3:4] is the sub-list for method input_type
+	3, // [3:3] is the sub-list for extension type_name
+	3, // [3:3] is the sub-list for extension extendee
+	0, // [0:3] is the sub-list for field type_name
 }
 
 func init() { file_weir_internal_v1_balance_proto_init() }
@@ -182,7 +197,7 @@ func file_weir_internal_v1_balance_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_weir_internal_v1_balance_proto_rawDesc), len(file_weir_internal_v1_balance_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   3,
+			NumMessages:   4,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

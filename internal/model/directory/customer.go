@@ -7,6 +7,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/weirhq/weir/internal/base/keyhash"
 	"github.com/weirhq/weir/quota"
 )
 
@@ -31,6 +32,12 @@ type Customer struct {
 	Attributes map[string]string `json:"attributes,omitempty"`
 	// Keys may include some that have ended.
 	Keys []Key `json:"keys,omitempty"`
+	// Revoked are the newest keys that were revoked. Nodes hold them only so that a restore cannot revive them.
+	Revoked []keyhash.Hash `json:"revoked,omitempty"`
+	// Pending has the changes of attributes that wait for their time, by attribute. At applies them.
+	Pending map[string]Pending `json:"pending,omitempty"`
+	// Caps has the most that the customer wants to use in a period, by meter.
+	Caps map[string]int64 `json:"caps,omitempty"`
 }
 
 // Calendar returns the customer's billing day and time zone.
@@ -42,6 +49,7 @@ func (c *Customer) Calendar() quota.Calendar {
 func (c *Customer) Clone() *Customer {
 	clone := *c
 	clone.Attributes, clone.Keys = maps.Clone(c.Attributes), slices.Clone(c.Keys)
+	clone.Revoked, clone.Pending, clone.Caps = slices.Clone(c.Revoked), maps.Clone(c.Pending), maps.Clone(c.Caps)
 	return &clone
 }
 
@@ -56,10 +64,16 @@ type Edit struct {
 	// Details has the fields to set. An unset one keeps its value, unless Clear has its name.
 	Details Details
 	Clear   []string
-	// Attributes to set. An empty value removes one.
+	// Attributes to set. An empty value removes one. Either cancels its pending change.
 	Attributes map[string]string
 	// Keys to add. One that the customer has keeps its end, unless it is given another.
 	Keys []Key
+	// Schedule replaces the pending changes of these attributes, and Cancel ends those of others.
+	Schedule map[string]Scheduled
+	Cancel   []string
+	// Caps to set and to remove, by meter.
+	Caps       map[string]int64
+	RemoveCaps []string
 }
 
 // Include makes the edit change a field to its value in Details, also if that is unset.

@@ -1,6 +1,7 @@
 package directory
 
 import (
+	"cmp"
 	"fmt"
 	"maps"
 	"regexp"
@@ -71,6 +72,10 @@ func (c *Customer) Problems() []*FieldError {
 		problems = append(problems, &FieldError{FieldKey, fmt.Sprintf("a customer can have at most %d keys; remove some", MaxKeys)})
 	}
 	problems = append(problems, checkAttributes(c.Attributes)...)
+	problems = append(problems, checkCaps(c.Caps)...)
+	if cmp.Or(problems...) == nil { // else it would repeat those of the attributes
+		problems = c.checkPending()
+	}
 	return slices.DeleteFunc(problems, func(e *FieldError) bool { return e == nil })
 }
 

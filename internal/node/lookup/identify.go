@@ -21,16 +21,29 @@ type Match struct {
 	// Key is the request's API key that names the customer, as it was sent. It is empty for a match by id.
 	Key string
 
-	attributes string
+	attributes, changing, caps string
+	// atMicro is the time of the request, which decides its pending changes.
+	atMicro int64
 }
 
-func (r record) match(key string) Match {
-	return Match{ID: r.id, Region: r.region, Key: key, attributes: r.attributes}
+func (r record) match(key string, at time.Time) Match {
+	return Match{ID: r.id, Region: r.region, Key: key, attributes: r.attributes, changing: r.changing, caps: r.caps, atMicro: at.UnixMicro()}
+}
+
+// Cap returns the customer's cap on a meter, if they have one.
+func (m *Match) Cap(meter string) (limit int64, ok bool) {
+	for capped, limit := range allCaps(m.caps) {
+		if capped == meter {
+			return limit, true
+		}
+	}
+	return 0, false
 }
 
 // AddTo sets the customer's attributes, customer and Known, in place of what the caller sent.
 func (m *Match) AddTo(attributes map[string]string) {
 	addAttributes(attributes, m.attributes)
+	addChanging(attributes, m.changing, m.atMicro)
 	attributes[directory.CustomerAttribute], attributes[Known] = m.ID, "true"
 }
 
@@ -47,7 +60,7 @@ func (t *Table) Identify(found []Match, attributes map[string]string, at time.Ti
 	}
 	key, others := attributes[directory.KeyAttribute], attributes[quota.OtherAPIKeys]
 	if key == "" && others == "" {
-		if m, ok := t.customer(attributes[directory.CustomerAttribute]); ok {
+		if m, ok := t.customer(attributes[directory.CustomerAttribute], at); ok {
 			return append(found, m)
 		}
 		return found
@@ -55,7 +68,7 @@ func (t *Table) Identify(found []Match, attributes map[string]string, at time.Ti
 	for range quota.MaxAPIKeys {
 		if e, ok := t.key(key); ok && e.ends.inForce(at) {
 			r := decode(t.records.get(e.owner))
-			found = append(found, r.match(key))
+			found = append(found, r.match(key, at))
 		}
 		if others == "" {
 			break
@@ -76,17 +89,17 @@ func (c *content) key(value string) (e keyEntry, ok bool) {
 	return e, ok
 }
 
-// Customer returns the match for an id.
-func (t *Table) Customer(id string) (Match, bool) {
+// Customer returns the match for an id at a time.
+func (t *Table) Customer(id string, at time.Time) (Match, bool) {
 	t.mu.RLock()
 	defer t.mu.RUnlock()
-	return t.customer(id)
+	return t.customer(id, at)
 }
 
-func (c *content) customer(id string) (Match, bool) {
-	if at, ok := c.byID[hashID(id)]; ok {
-		if r := decode(c.records.get(at)); r.exists {
-			return r.match(""), true
+func (c *content) customer(id string, at time.Time) (Match, bool) {
+	if place, ok := c.byID[hashID(id)]; ok {
+		if r := decode(c.records.get(place)); r.exists {
+			return r.match("", at), true
 		}
 	}
 	return Match{}, false

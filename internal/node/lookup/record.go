@@ -19,6 +19,10 @@ type record struct {
 	region   string
 	// attributes holds names and values in turn, and keys holds hashes and ends.
 	attributes, keys string
+	// changing holds the attributes with a pending change, which attributes lacks.
+	changing string
+	// caps holds meters and limits in turn, and revoked holds hashes.
+	caps, revoked string
 }
 
 // keyEnd is directory.Key.Ends in Unix microseconds. The zero time has its own, negative value.
@@ -33,14 +37,26 @@ func newRecord(from directory.Record, calendar calendarNumber) record {
 	if c == nil {
 		return r
 	}
-	var attributes, keys []byte
+	var attributes, keys, changing, caps, revoked []byte
 	for name, value := range c.Attributes {
-		attributes = appendText(appendText(attributes, name), value)
+		if _, pending := c.Pending[name]; !pending {
+			attributes = appendText(appendText(attributes, name), value)
+		}
+	}
+	for name, p := range c.Pending {
+		changing = change{name: name, before: c.Attributes[name], after: p.Value, atMicro: p.At.UnixMicro()}.appendTo(changing)
+	}
+	for meter, limit := range c.Caps {
+		caps = appendNumber(appendText(caps, meter), uint64(limit))
+	}
+	for _, hash := range c.Revoked {
+		revoked = appendNumber(revoked, uint64(hash))
 	}
 	for _, k := range c.Keys {
 		keys = appendKey(keys, k.Hash, keyEnd(k.Ends.UnixMicro()))
 	}
 	r.exists, r.region, r.attributes, r.keys = true, c.Region, string(attributes), string(keys)
+	r.changing, r.caps, r.revoked = string(changing), string(caps), string(revoked)
 	return r
 }
 
@@ -50,9 +66,18 @@ func (r record) export(schedule *quota.Schedule) directory.Record {
 		return out
 	}
 	out.Customer = &directory.Customer{ID: r.id, Details: directory.Details{Region: r.region}}
-	if r.attributes != "" {
+	if r.attributes != "" || r.changing != "" {
 		out.Customer.Attributes = map[string]string{}
 		addAttributes(out.Customer.Attributes, r.attributes)
+		exportChanging(out.Customer, r.changing)
+	}
+	for meter, limit := range allCaps(r.caps) {
+		out.Customer.SetCap(meter, limit)
+	}
+	for rest := r.revoked; rest != ""; {
+		var hash uint64
+		hash, rest = cutNumber(rest)
+		out.Customer.Revoked = append(out.Customer.Revoked, keyhash.Hash(hash))
 	}
 	for hash, ends := range r.allKeys() {
 		out.Customer.Keys = append(out.Customer.Keys, directory.Key{Hash: hash, Ends: time.UnixMicro(int64(ends)).UTC()})
@@ -61,13 +86,16 @@ func (r record) export(schedule *quota.Schedule) directory.Record {
 }
 
 func (r record) encode() []byte {
-	b := make([]byte, 0, len(r.id)+len(r.region)+len(r.attributes)+len(r.keys)+16)
+	b := make([]byte, 0, len(r.id)+len(r.region)+len(r.attributes)+len(r.keys)+len(r.changing)+len(r.caps)+len(r.revoked)+16)
 	b = append(appendText(b, r.id), 0)
 	if r.exists {
 		b[len(b)-1] = 1
 	}
 	b = appendNumber(b, uint64(r.calendar))
-	return append(appendText(appendText(b, r.region), r.attributes), r.keys...)
+	for _, text := range [...]string{r.region, r.changing, r.caps, r.revoked, r.attributes} {
+		b = appendText(b, text)
+	}
+	return append(b, r.keys...)
 }
 
 func decode(text string) (r record) {
@@ -76,6 +104,9 @@ func decode(text string) (r record) {
 	calendar, text := cutNumber(text[1:])
 	r.calendar = calendarNumber(calendar)
 	r.region, text = cutText(text)
+	r.changing, text = cutText(text)
+	r.caps, text = cutText(text)
+	r.revoked, text = cutText(text)
 	r.attributes, r.keys = cutText(text)
 	return r
 }
@@ -84,6 +115,20 @@ func addAttributes(to map[string]string, encoded string) {
 	for encoded != "" {
 		name, rest := cutText(encoded)
 		to[name], encoded = cutText(rest)
+	}
+}
+
+func allCaps(encoded string) iter.Seq2[string, int64] {
+	return func(yield func(string, int64) bool) {
+		for rest := encoded; rest != ""; {
+			var meter string
+			var limit uint64
+			meter, rest = cutText(rest)
+			limit, rest = cutNumber(rest)
+			if !yield(meter, int64(limit)) {
+				return
+			}
+		}
 	}
 }
 

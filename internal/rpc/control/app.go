@@ -107,5 +107,5 @@ func (s App) GetBalance(ctx context.Context, req *weirv1.GetBalanceRequest) (*we
 	if err != nil {
 		return nil, err
 	}
-	return &weirv1.GetBalanceResponse{Id: b.ID, Plan: b.Plan, Limits: b.Limits, Blocked: &b.Blocked, BlockedUntil: timestamp(b.BlockedUntil)}, nil
+	return &weirv1.GetBalanceResponse{Id: b.ID, Plan: b.Plan, NextPlan: b.NextPlan, Limits: b.Limits, Blocked: &b.Blocked, BlockedUntil: timestamp(b.BlockedUntil)}, nil
 }

@@ -72,7 +72,7 @@ func (s Customers) statuses(ctx context.Context, list ...directory.Customer) (ma
 	statuses, err := s.Store.Statuses(ctx, list)
 	byID := make(map[string]*weirv1.CustomerStatus, len(list))
 	for i, status := range statuses {
-		m := &weirv1.CustomerStatus{NoLimit: status.NoLimit(), Spent: status.Spent}
+		m := &weirv1.CustomerStatus{NoLimit: status.NoLimit(), Spent: status.Spent, AtCap: status.AtCap}
 		if status.Block != nil {
 			m.Blocked, m.BlockedUntil = true, timestamp(status.Block.Expires)
 		}
@@ -97,7 +97,7 @@ func (s Customers) show(ctx context.Context, list ...directory.Customer) (shown 
 		}
 	}
 	for _, c := range list {
-		c.Attributes, c.Keys = secrets.Hide(c.Attributes), c.KeysAt(time.Now())
+		c.Attributes, c.Pending, c.Keys = secrets.Hide(c.Attributes), secrets.HidePending(c.Pending), c.KeysAt(time.Now())
 		shown = append(shown, wire.CustomerMessage(&c))
 	}
 	return shown, nil

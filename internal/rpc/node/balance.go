@@ -12,6 +12,7 @@ import (
 	weirv1 "github.com/weirhq/weir/gen/weir/v1"
 	"github.com/weirhq/weir/internal/base/background"
 	"github.com/weirhq/weir/internal/gen/internalv1"
+	"github.com/weirhq/weir/internal/model/directory"
 	"github.com/weirhq/weir/internal/rpc"
 	"github.com/weirhq/weir/quota"
 	"github.com/weirhq/weir/regional"
@@ -34,7 +35,7 @@ func (b Balances) ReadLimits(ctx context.Context, r *internalv1.ReadLimitsReques
 		return nil, fmt.Errorf("%w: attributes: %d limits apply, and a balance has at most %d; add a route to select fewer", quota.ErrInvalid, len(policies), maxBalanceLimits)
 	}
 	limits, errs := make([]*weirv1.LimitBalance, len(policies)), make([]error, len(policies))
-	background.Parallel(policies, func(i int, p *quota.Policy) { limits[i], errs[i] = b.read(ctx, r.GetAttributes(), p) })
+	background.Parallel(policies, func(i int, p *quota.Policy) { limits[i], errs[i] = b.read(ctx, index, r, p) })
 	return &internalv1.ReadLimitsResponse{Limits: slices.DeleteFunc(limits, func(l *weirv1.LimitBalance) bool { return l == nil })}, cmp.Or(errs...)
 }
 
@@ -67,8 +68,8 @@ func ownPolicies(index *quota.Index, attributes map[string]string, own []string)
 }
 
 // read looks at one policy by itself, so that no other one decides for it. It returns nil if an override lifts a rate limit.
-func (b Balances) read(ctx context.Context, attributes map[string]string, p *quota.Policy) (*weirv1.LimitBalance, error) {
-	look, err := b.Limiter.Limiter.LookPolicies(ctx, attributes, []string{p.ID})
+func (b Balances) read(ctx context.Context, index *quota.Index, r *internalv1.ReadLimitsRequest, p *quota.Policy) (*weirv1.LimitBalance, error) {
+	look, err := b.Limiter.Limiter.LookPolicies(ctx, r.GetAttributes(), []string{p.ID})
 	if err != nil || len(look.Verdicts) == 0 {
 		return nil, err
 	}
@@ -77,8 +78,12 @@ func (b Balances) read(ctx context.Context, attributes map[string]string, p *quo
 		Policy: p.ID, Algorithm: cmp.Or(p.Algorithm, quota.TokenBucket), Unit: p.Unit, Soft: p.Soft,
 		Incomplete: v.Source == regional.ByFailure || slices.ContainsFunc(look.Parts[v.Key], func(part regional.Part) bool { return !part.Answered }),
 	}
-	if v.Account != nil {
-		return out, b.addUsage(ctx, out, *v.Account)
+	if plan, ok := index.Limit(p.ID, r.GetAttributes()); ok && v.Account != nil {
+		account := plan.Account(r.GetAttributes(), look.Time) // the verdict's may have a cap as its limit
+		if limit, has := r.GetCaps()[account.Meter]; has && directory.TakesCap(p) {
+			out.Cap, out.Capped = &limit, directory.CapBinds(limit, p, quota.Amount{Limit: account.Limit, Unlimited: account.Unlimited})
+		}
+		return out, b.addUsage(ctx, out, account)
 	}
 	d := rpc.Response(b.Limiter, &weirv1.CheckRequest{}, look).GetDecisions()[0]
 	remaining := min(max(0, d.GetRemaining()), d.GetLimit())
@@ -97,6 +102,9 @@ func (b Balances) addUsage(ctx context.Context, out *weirv1.LimitBalance, accoun
 	out.Period, out.Used, out.Granted, out.Waived = account.Period, new(record.Used()), new(record.NetGranted()), record.NetWaived()
 	if !account.Unlimited {
 		out.Limit, out.Remaining = &account.Limit, new(max(0, record.Remaining(account.Limit)))
+	}
+	if out.GetCapped() {
+		out.Remaining = new(max(0, record.Remaining(out.GetCap())))
 	}
 	if !account.End.IsZero() {
 		out.Renews = timestamppb.New(account.End)

@@ -16,7 +16,7 @@ import (
 
 // CustomerMessage returns a customer as the API shows them.
 func CustomerMessage(c *directory.Customer) *weirv1.Customer {
-	m := &weirv1.Customer{Id: c.ID, Attributes: maps.Clone(c.Attributes), Keys: keyMessages(c.Keys)}
+	m := &weirv1.Customer{Id: c.ID, Attributes: maps.Clone(c.Attributes), Keys: keyMessages(c.Keys), Pending: PendingMessages(c.Pending), Caps: maps.Clone(c.Caps)}
 	for _, f := range directory.Fields {
 		writeField(m.ProtoReflect(), f, &c.Details)
 	}
@@ -26,7 +26,7 @@ func CustomerMessage(c *directory.Customer) *weirv1.Customer {
 // Customer is the inverse of CustomerMessage.
 func Customer(m *weirv1.Customer) (directory.Customer, error) {
 	keys, err := keysOf(m.GetKeys())
-	c := directory.Customer{ID: m.GetId(), Attributes: m.GetAttributes(), Keys: keys}
+	c := directory.Customer{ID: m.GetId(), Attributes: m.GetAttributes(), Keys: keys, Pending: pendingOf(m.GetPending()), Caps: m.GetCaps()}
 	for _, f := range directory.Fields {
 		readField(m.ProtoReflect(), f, &c.Details)
 	}
@@ -67,7 +67,10 @@ func CustomerPage(m *weirv1.ListCustomersResponse) (found directory.Found, err e
 
 // EditMessage returns an edit as the API takes it.
 func EditMessage(e *directory.Edit) *weirv1.CustomerEdit {
-	m := &weirv1.CustomerEdit{Id: e.ID, Attributes: e.Attributes, Keys: keyMessages(e.Keys)}
+	m := &weirv1.CustomerEdit{
+		Id: e.ID, Attributes: e.Attributes, Keys: keyMessages(e.Keys),
+		Schedule: mapValues(e.Schedule, scheduledMessage), Cancel: e.Cancel, Caps: e.Caps, RemoveCaps: e.RemoveCaps,
+	}
 	for _, f := range directory.Fields {
 		if e.Changes(f) {
 			writeField(m.ProtoReflect(), f, &e.Details)
@@ -81,7 +84,13 @@ func CustomerEdit(m *weirv1.CustomerEdit) (e directory.Edit, err error) {
 	if m == nil {
 		return e, fmt.Errorf("%w: customer: is missing; give at least its id", quota.ErrInvalid)
 	}
-	e = directory.Edit{ID: m.GetId(), Attributes: m.GetAttributes()}
+	if err := checkScheduleAndCaps(m); err != nil {
+		return e, err
+	}
+	e = directory.Edit{
+		ID: m.GetId(), Attributes: m.GetAttributes(),
+		Schedule: mapValues(m.GetSchedule(), scheduledOf), Cancel: m.GetCancel(), Caps: m.GetCaps(), RemoveCaps: m.GetRemoveCaps(),
+	}
 	for _, f := range directory.Fields {
 		if readField(m.ProtoReflect(), f, &e.Details) {
 			e.Include(f)

@@ -18,7 +18,7 @@ import (
 )
 
 func TestEachCustomerFieldIsDeclaredWhole(t *testing.T) {
-	require.Equal(t, 4, reflect.TypeFor[directory.Customer]().NumField(), "declare a customer's field in directory.Details")
+	require.Equal(t, 7, reflect.TypeFor[directory.Customer]().NumField(), "declare a customer's field in directory.Details")
 	kinds := map[reflect.Type]protoreflect.Kind{reflect.TypeFor[string](): protoreflect.StringKind, reflect.TypeFor[int](): protoreflect.Int32Kind}
 	for i, f := range directory.Fields {
 		declared := reflect.TypeFor[directory.Details]().Field(i)
@@ -34,8 +34,11 @@ func TestEachCustomerFieldIsDeclaredWhole(t *testing.T) {
 			assert.Equal(t, kinds[reflect.TypeFor[directory.Details]().Field(i).Type], field.Kind(), field.FullName())
 			assert.Equal(t, optional, field.HasOptionalKeyword(), "is %s optional?", field.FullName())
 		}
-		const idAttributesAndKeys = 3
-		assert.Equal(t, len(directory.Fields)+idAttributesAndKeys, descriptor.Fields().Len(), "%s has a field that directory.Details lacks", descriptor.Name())
+		others := []string{"id", "attributes", "keys", "caps", "pending"}
+		if optional {
+			others = []string{"id", "attributes", "keys", "caps", "removeCaps", "schedule", "cancel"}
+		}
+		assert.Equal(t, len(directory.Fields)+len(others), descriptor.Fields().Len(), "%s has a field that directory.Details lacks", descriptor.Name())
 	}
 }
 

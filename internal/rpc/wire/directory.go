@@ -15,7 +15,10 @@ import (
 func DirectoryRecord(r directory.Record) (m *weirv1.DirectoryRecord, err error) {
 	m = &weirv1.DirectoryRecord{Id: r.ID, Deleted: r.Customer == nil}
 	if c := r.Customer; c != nil {
-		m.Attributes, m.Region = c.Attributes, c.Region
+		m.Attributes, m.Region, m.Pending, m.Caps = c.Attributes, c.Region, PendingMessages(c.Pending), c.Caps
+		for _, h := range c.Revoked {
+			m.Revoked = append(m.Revoked, uint64(h))
+		}
 		for _, k := range c.Keys {
 			key := &weirv1.DirectoryKey{Hash: uint64(k.Hash)}
 			if !k.Ends.IsZero() {
@@ -35,6 +38,10 @@ func ReadDirectoryRecord(m *weirv1.DirectoryRecord) (directory.Record, error) {
 	r := directory.Record{ID: m.GetId()}
 	if !m.GetDeleted() {
 		r.Customer = &directory.Customer{ID: r.ID, Details: directory.Details{Region: m.GetRegion()}, Attributes: m.GetAttributes()}
+		r.Customer.Pending, r.Customer.Caps = pendingOf(m.GetPending()), m.GetCaps()
+		for _, h := range m.GetRevoked() {
+			r.Customer.Revoked = append(r.Customer.Revoked, keyhash.Hash(h))
+		}
 		for _, k := range m.GetKeys() {
 			key := directory.Key{Hash: keyhash.Hash(k.GetHash())}
 			if k.GetEnds() != nil {

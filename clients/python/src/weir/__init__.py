@@ -3,8 +3,9 @@
 from ._asgi import ASGIMiddleware
 from ._async_client import AsyncClient
 from ._attributes import hash_api_key
+from ._change import Change
 from ._client import Client
-from ._customer import Balance, Customer, Grant, Key, LimitBalance, PeriodUsage, Usage
+from ._customer import Balance, Customer, Grant, Key, LimitBalance, PendingChange, PeriodUsage, Usage
 from ._errors import (
     AlreadyExistsError,
     ConflictError,
@@ -25,6 +26,7 @@ __all__ = [
     "AsyncManager",
     "Attributes",
     "Balance",
+    "Change",
     "Client",
     "ConflictError",
     "Correction",
@@ -37,6 +39,7 @@ __all__ = [
     "LimitBalance",
     "Manager",
     "NotFoundError",
+    "PendingChange",
     "PeriodUsage",
     "Reason",
     "Result",

@@ -15,6 +15,14 @@ class Key:
 
 
 @dataclass(frozen=True, slots=True)
+class PendingChange:
+    """The value that an attribute takes at a time. It is None for one that is removed."""
+
+    value: str | None
+    at: datetime
+
+
+@dataclass(frozen=True, slots=True)
 class Customer:
     """An entry of the directory."""
 
@@ -30,6 +38,10 @@ class Customer:
     """The key that this call generated. It cannot be shown again."""
     warnings: tuple[str, ...]
     """Settings that have no effect, such as a plan that no policy matches."""
+    pending: Mapping[str, PendingChange] = field(default_factory=dict)
+    """By attribute."""
+    caps: Mapping[str, int] = field(default_factory=dict)
+    """By meter."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -57,6 +69,10 @@ class LimitBalance:
     """A region did not answer, so `used` may be too low."""
     meter: str | None = None
     """That of a quota. It stays the same when the plan changes."""
+    cap: int | None = None
+    """The customer's own on this meter. `limit` stays that of the plan."""
+    capped: bool = False
+    """The cap decides, so `remaining` is what is left of it."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -68,6 +84,7 @@ class Balance:
     limits: tuple[LimitBalance, ...]
     blocked: bool
     blocked_until: datetime | None
+    next_plan: PendingChange | None = None
 
 
 @dataclass(frozen=True, slots=True)
@@ -112,6 +129,11 @@ class _Key(TypedDict, total=False):
     ends: str
 
 
+class _Pending(TypedDict, total=False):
+    value: str
+    at: Required[str]
+
+
 class _Customer(TypedDict, total=False):
     id: Required[str]
     name: str
@@ -120,6 +142,8 @@ class _Customer(TypedDict, total=False):
     billingDay: int
     timeZone: str
     region: str
+    pending: dict[str, _Pending]
+    caps: dict[str, str]
 
 
 class _Limit(TypedDict, total=False):
@@ -138,6 +162,8 @@ class _Limit(TypedDict, total=False):
     soft: bool
     incomplete: bool
     meter: str
+    cap: str
+    capped: bool
 
 
 class _Period(TypedDict, total=False):
@@ -166,6 +192,7 @@ class Response(TypedDict, total=False):
     limits: list[_Limit]
     blocked: bool
     blockedUntil: str
+    nextPlan: _Pending
     # Grant
     duplicate: bool
     withdrawn: bool
@@ -192,13 +219,16 @@ def read_customer(response: Response) -> Customer:
         keys=tuple(Key(k["digest"], _time(k.get("ends"))) for k in c.get("keys", ())),
         api_key=response.get("apiKey"),
         warnings=tuple(response.get("warnings", ())),
+        pending={name: _read_pending(change) for name, change in c.get("pending", {}).items()},
+        caps={meter: int(cap) for meter, cap in c.get("caps", {}).items()},
     )
 
 
 def read_balance(response: Response) -> Balance:
     limits = tuple(map(_read_limit, response.get("limits", ())))
     until = _time(response.get("blockedUntil"))
-    return Balance(response["id"], response.get("plan"), limits, response["blocked"], until)
+    next_plan = _read_pending(response["nextPlan"]) if "nextPlan" in response else None
+    return Balance(response["id"], response.get("plan"), limits, response["blocked"], until, next_plan)
 
 
 def read_grant(response: Response) -> Grant:
@@ -208,6 +238,10 @@ def read_grant(response: Response) -> Grant:
 
 def read_usage(response: Response) -> Usage:
     return Usage(tuple(map(_read_period, response.get("entries", ()))), response.get("nextPageToken"))
+
+
+def _read_pending(change: _Pending) -> PendingChange:
+    return PendingChange(change.get("value"), datetime.fromisoformat(change["at"]))
 
 
 def _read_period(entry: _Period) -> PeriodUsage:
@@ -243,6 +277,8 @@ def _read_limit(limit: _Limit) -> LimitBalance:
         soft=limit.get("soft", False),
         incomplete=limit.get("incomplete", False),
         meter=limit.get("meter"),
+        cap=_number(limit.get("cap")),
+        capped=limit.get("capped", False),
     )
 
 

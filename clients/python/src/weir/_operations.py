@@ -2,12 +2,14 @@
 
 import logging
 import math
-from collections.abc import Callable, Mapping
+from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass
+from datetime import UTC, datetime
 from typing import Generic, TypeVar
 
 from . import _customer
 from ._attributes import hash_api_key
+from ._change import Change
 from ._charge import Message
 from ._customer import Balance, Customer, Grant, Usage
 from ._errors import InvalidRequestError
@@ -35,6 +37,8 @@ def create_customer(
     billing_day: int | None = None,
     time_zone: str | None = None,
     region: str | None = None,
+    schedule: Change | None = None,
+    caps: Mapping[str, int | None] | None = None,
     generate_key: bool = False,
     api_key: str | None = None,
     message: str | None = None,
@@ -42,7 +46,7 @@ def create_customer(
     """Add a customer, with a generated key or your own if asked. Raise AlreadyExistsError if the id is taken."""
     details: Message = {"name": name, "billingDay": billing_day, "timeZone": time_zone, "region": region}
     request: Message = {"generateKey": generate_key, "apiKey": _key("api_key", api_key), "message": message}
-    request["customer"] = _edit(customer, plan, attributes) | details
+    request["customer"] = _edit(customer, plan, attributes) | details | _terms(schedule, (), caps)
     return Operation(f"{_APP}/CreateCustomer", request, _customer.read_customer)
 
 
@@ -55,10 +59,17 @@ def update_customer(
     billing_day: int | None = None,
     time_zone: str | None = None,
     region: str | None = None,
+    schedule: Change | None = None,
+    cancel: Sequence[str] = (),
+    caps: Mapping[str, int | None] | None = None,
     message: str | None = None,
 ) -> Operation[Customer]:
-    """Change the given fields of a customer. An empty value clears one."""
+    """Change the given fields of a customer. An empty value clears one.
+
+    Setting an attribute, or naming it in `cancel`, ends its pending change. A cap of None is removed.
+    """
     details: Message = {"name": name, "billingDay": billing_day, "timeZone": time_zone, "region": region}
+    details |= _terms(schedule, cancel, caps)
     request: Message = {"customer": _edit(customer, plan, attributes) | details, "message": message}
     return Operation(f"{_APP}/UpdateCustomer", request, _customer.read_customer)
 
@@ -157,10 +168,41 @@ def usage(
 
 
 def _edit(customer: str, plan: str | None, attributes: Mapping[str, str] | None) -> Message:
+    return {"id": customer, "attributes": _with_plan(plan, attributes)}
+
+
+def _with_plan(plan: str | None, attributes: Mapping[str, str] | None) -> dict[str, str]:
     merged = dict(attributes or {})
     if plan is not None and merged.setdefault("plan", plan) != plan:
         raise InvalidRequestError("plan differs from attributes['plan']; give one of them")
-    return {"id": customer, "attributes": merged}
+    return merged
+
+
+def _terms(schedule: Change | None, cancel: Sequence[str], caps: Mapping[str, int | None] | None) -> Message:
+    """Leave out what is empty, which an older coordinator would refuse."""
+    terms: Message = {
+        "schedule": None if schedule is None else _schedule(schedule),
+        "cancel": [cancel] if isinstance(cancel, str) else list(cancel),
+        "caps": {meter: cap for meter, cap in (caps or {}).items() if cap is not None},
+        "removeCaps": [meter for meter, cap in (caps or {}).items() if cap is None],
+    }
+    return {name: value for name, value in terms.items() if value}
+
+
+def _schedule(change: Change) -> Message:
+    values = _with_plan(change.plan, change.attributes)
+    if not values or (change.at is None) == (change.after is None):
+        raise InvalidRequestError("schedule needs a plan or attributes, and either at or after")
+    when: Message = {"meter": change.meter}
+    if change.after is not None:
+        when["afterMs"] = _milliseconds("after", change.after)
+    elif change.at == "period-end":
+        when["periodEnd"] = True
+    elif isinstance(change.at, datetime) and change.at.tzinfo:
+        when["at"] = change.at.astimezone(UTC).isoformat()
+    else:
+        raise InvalidRequestError(f"at is {change.at!r}; use a datetime with a time zone, or 'period-end'")
+    return {name: {"value": value, **when} for name, value in values.items()}
 
 
 def _key(name: str, key: str | None) -> str | None:

@@ -48,11 +48,15 @@ def denied(result: Result) -> Refusal:
         policy=denial and denial.policy,
         retryAfterSeconds=seconds,
         period=denial.period if denial and result.reason == "quota_exceeded" else None,
+        capped=denial and denial.capped and result.reason == "quota_exceeded",
         attribute=denial and denial.missing_key,
     )
 
 
 def _detail(result: Result, seconds: int) -> str:
+    shortfall = "The remaining quota does not cover this request"
+    if result.denial and result.denial.capped:
+        shortfall = "This request would exceed the cap that is set for your account"
     match result.reason:
         case "unavailable":
             return "The rate limiter cannot decide now."
@@ -65,11 +69,11 @@ def _detail(result: Result, seconds: int) -> str:
         case "missing_key" if result.denial:
             return f"The request has no {result.denial.missing_key}, which the rate limit requires."
         case "quota_exceeded" if seconds > _LONGEST_WAIT_SECONDS:
-            return f"The remaining quota does not cover this request. It resets on {_date_after(seconds)}."
+            return f"{shortfall}. It resets on {_date_after(seconds)}."
         case "quota_exceeded" if seconds:
-            return f"The remaining quota does not cover this request. It resets in {seconds} s."
+            return f"{shortfall}. It resets in {seconds} s."
         case "quota_exceeded":
-            return "The remaining quota does not cover this request, and waiting will not help."
+            return f"{shortfall}, and waiting will not help."
         case _ if seconds and result.denial and result.denial.source == "unconfirmed":
             return f"The remaining limit could not be confirmed. Try again in {seconds} s."
         case _ if seconds:

@@ -32,6 +32,8 @@ class Decision:
     missing_key: str | None
     overflow: str | None
     """The quota that took the cost because it did not fit this one."""
+    capped: bool = False
+    """`limit` is the customer's own cap, and not that of their plan."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -134,6 +136,7 @@ def _read_decision(d: _wire.Decision) -> Decision:
         period=d.get("period"),
         missing_key=d.get("missingKey"),
         overflow=d.get("overflow"),
+        capped=d.get("capped", False),
     )
 
 

@@ -22,6 +22,7 @@ class Decision(TypedDict, total=False):
     period: str
     missingKey: str
     overflow: str
+    capped: bool
 
 
 class Blocked(TypedDict):

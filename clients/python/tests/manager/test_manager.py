@@ -151,3 +151,19 @@ def test_every_operation_of_the_openapi_document_matches_a_coordinator(user: str
             assert response.status_code == status, response.text
             validate(request, operation["requestBody"])
             validate(response.json(), operation["responses"]["200" if status == 200 else "default"])
+
+
+def test_pending_changes_and_caps(manage: Manage, user: str) -> None:
+    manager, at = manage(), datetime.fromisoformat("2100-03-04T12:00:00+05:30")
+    change = weir.Change(plan="starter", attributes={"tier": ""}, at=at)
+    now = {"plan": "business", "tier": "gold"}
+    created = manager.create_customer(user, attributes=now, schedule=change, caps={"calls": 0})
+    assert created.pending == {"plan": weir.PendingChange("starter", at), "tier": weir.PendingChange(None, at)}
+    assert created.caps == {"calls": 0}
+    (calls,) = manager.balance(user).limits
+    assert (calls.limit, calls.cap, calls.capped, calls.remaining) == (100_000, 0, True, 0)
+    for when in {}, {"at": at, "after": 1}, {"at": at.replace(tzinfo=None)}, {"after": 1, "meter": "calls"}:
+        with pytest.raises(weir.InvalidRequestError):
+            manager.update_customer(user, schedule=weir.Change(plan="starter", **when))
+    cleared = manager.update_customer(user, cancel=["plan", "tier"], caps={"calls": None})
+    assert (cleared.plan, cleared.pending, cleared.caps) == ("business", {}, {})

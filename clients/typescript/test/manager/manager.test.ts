@@ -53,6 +53,20 @@ await test("a customer's life", async () => {
   assert.match((await manager.rotateKey(id)).warnings.join(), /never ends/);
 });
 
+await test("pending changes and caps", async () => {
+  const [id, at] = [crypto.randomUUID(), new Date("2100-03-04T12:00:00Z")];
+  const schedule = { plan: "starter", attributes: { tier: "" }, at };
+  const created = await manager.createCustomer(id, { plan: "business", attributes: { tier: "gold" }, schedule, caps: { calls: 0 } });
+  assert.deepEqual([created.pending, created.caps], [{ plan: { value: "starter", at }, tier: { value: undefined, at } }, { calls: 0 }]);
+  assert.deepEqual((await manager.balance(id)).limits.map((l) => [l.limit, l.cap, l.capped, l.remaining]), [[100_000, 0, true, 0]]);
+  for (const invalid of [{ at }, { plan: "a" }, { plan: "a", at, afterMs: 1 }, { plan: "a", at: new Date(NaN) }]) {
+    await assert.rejects(manager.updateCustomer(id, { schedule: invalid }), /schedule needs|valid Date/);
+  }
+  await assert.rejects(manager.updateCustomer(id, { caps: { calls: NaN } }), /caps.calls/);
+  const cleared = await manager.updateCustomer(id, { cancel: ["plan", "tier"], caps: { calls: null } });
+  assert.deepEqual([cleared.plan, cleared.pending, cleared.caps], ["business", undefined, undefined]);
+});
+
 await test("a look charges nothing", { timeout: 60_000 }, async () => {
   const customer = { customer: (await manager.createCustomer(crypto.randomUUID())).id };
   const weir = new Weir(node, patient);

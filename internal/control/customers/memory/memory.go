@@ -52,10 +52,23 @@ func (b *Backend) Records(_ context.Context, ids []string) (map[string]directory
 	found := map[string]directory.Record{}
 	for _, id := range ids {
 		if r, ok := b.rows[id]; ok {
+			r.Customer = r.Customer.At(time.Now())
 			found[id] = r.Record
 		}
 	}
 	return found, nil
+}
+
+// Due implements customers.Backend.
+func (b *Backend) Due(_ context.Context, at time.Time, limit int) (due []directory.Record, _ error) {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	for _, r := range b.rows {
+		if next, ok := r.Customer.NextChange(); ok && !next.After(at) && len(due) < limit {
+			due = append(due, r.Record)
+		}
+	}
+	return due, nil
 }
 
 // FormerKeys implements customers.Backend.
@@ -132,7 +145,7 @@ func (b *Backend) Select(_ context.Context, s customers.Selection) ([]directory.
 	defer b.mu.Unlock()
 	var list []directory.Customer
 	for _, r := range b.rows {
-		if c := r.Customer; c != nil && matches(c) && order(c) > s.After {
+		if c := r.Customer.At(time.Now()); c != nil && matches(c) && order(c) > s.After {
 			list = append(list, *c)
 		}
 	}
@@ -146,7 +159,7 @@ func (b *Backend) Scan(_ context.Context, attributes []string, each func(id stri
 	all := make([]*directory.Customer, 0, b.count)
 	for _, r := range b.rows {
 		if r.Customer != nil {
-			all = append(all, r.Customer)
+			all = append(all, r.Customer.At(time.Now()))
 		}
 	}
 	b.mu.Unlock()

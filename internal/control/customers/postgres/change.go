@@ -123,7 +123,7 @@ func (t *tx) Put(ctx context.Context, writes []customers.Write) error {
 	queueFormerKeys(&batch, writes, lost)
 	err := t.db.SendBatch(ctx, &batch).Close()
 	if err == nil {
-		_, err = t.db.CopyFrom(ctx, pgx.Identifier{"customers"}, []string{"id", "position", "customer", "term", "schedule", "deleted"}, pgx.CopyFromRows(records))
+		_, err = t.db.CopyFrom(ctx, pgx.Identifier{"customers"}, []string{"id", "position", "customer", "term", "schedule", "deleted", "due"}, pgx.CopyFromRows(records))
 	}
 	if err == nil && len(keys) > 0 {
 		_, err = t.db.CopyFrom(ctx, pgx.Identifier{"customer_keys"}, []string{"hash", "rehashed", "customer"}, pgx.CopyFromRows(keys))
@@ -134,7 +134,7 @@ func (t *tx) Put(ctx context.Context, writes []customers.Write) error {
 // rowOf returns the values of a row of customers.
 func rowOf(r *directory.Record, position int64) (_ []any, err error) {
 	var customer, term, schedule []byte // nil is NULL
-	var deleted *time.Time
+	var deleted, due *time.Time
 	if r.Customer != nil {
 		term = []byte(customers.SearchTerm(r.Customer))
 		customer, err = json.Marshal(r.Customer)
@@ -145,5 +145,8 @@ func rowOf(r *directory.Record, position int64) (_ []any, err error) {
 	if r.Customer == nil && r.Schedule == nil {
 		deleted = new(time.Now())
 	}
-	return []any{r.ID, position, customer, term, schedule, deleted}, err
+	if next, ok := r.Customer.NextChange(); ok {
+		due = &next
+	}
+	return []any{r.ID, position, customer, term, schedule, deleted, due}, err
 }

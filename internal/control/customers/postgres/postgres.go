@@ -77,6 +77,13 @@ func (b *Backend) Records(ctx context.Context, ids []string) (map[string]directo
 }
 
 func collectRecords(into map[string]directory.Record) func(pgx.Rows) error {
+	return eachRecord(func(r directory.Record) {
+		r.Customer = r.Customer.At(time.Now())
+		into[r.ID] = r
+	})
+}
+
+func eachRecord(take func(directory.Record)) func(pgx.Rows) error {
 	return func(rows pgx.Rows) error {
 		var r directory.Record
 		var customer, schedule []byte
@@ -84,7 +91,7 @@ func collectRecords(into map[string]directory.Record) func(pgx.Rows) error {
 			return err
 		}
 		err := errors.Join(decode(customer, &r.Customer), decode(schedule, &r.Schedule))
-		into[r.ID] = r
+		take(r)
 		return err
 	}
 }
@@ -121,22 +128,24 @@ const lastRune = "\U0010FFFF"
 // Select implements customers.Backend.
 func (b *Backend) Select(ctx context.Context, s customers.Selection) (list []directory.Customer, err error) {
 	var where string
-	args := pgx.NamedArgs{"text": s.Text, "folded": customers.Fold(s.Text), "last": lastRune, "after": s.After, "limit": s.Limit}
+	args := pgx.NamedArgs{"text": s.Text, "folded": customers.Fold(s.Text), "last": lastRune, "after": s.After, "limit": s.Limit, "now": time.Now()}
 	switch s.Match {
 	case customers.IDPrefix:
 		where = `id >= @text AND id < @text || @last AND id > @after ORDER BY id`
 	case customers.NamePrefix:
 		where = `term >= @folded AND term < @folded || @last AND term > @after AND NOT starts_with(id, @text) ORDER BY term`
 	case customers.Anywhere:
-		where = `(strpos(term, @folded) > 0 OR ` + matchAttributes(s.Text, args) + `) AND id > @after ORDER BY id`
+		where = `(strpos(term, @folded) > 0 OR due <= @now OR ` + matchAttributes(s.Text, args) + `) AND id > @after ORDER BY id`
 	}
 	err = b.read(ctx, func(rows pgx.Rows) error {
 		var text []byte
 		if err := rows.Scan(&text); err != nil {
 			return err
 		}
-		list = append(list, directory.Customer{})
-		return decode(text, &list[len(list)-1])
+		var c directory.Customer
+		err := decode(text, &c)
+		list = append(list, *c.At(time.Now()))
+		return err
 	}, `SELECT customer FROM customers WHERE customer IS NOT NULL AND `+where+` LIMIT @limit`, args)
 	return list, err
 }
@@ -144,16 +153,17 @@ func (b *Backend) Select(ctx context.Context, s customers.Selection) (list []dir
 // Scan implements customers.Backend.
 func (b *Backend) Scan(ctx context.Context, attributes []string, each func(id string, values []string)) error {
 	// One text for each row is the cheapest to send and to read. No id or value has a line break.
-	line, args := []string{"id"}, make([]any, len(attributes))
+	line, args := []string{"id"}, pgx.NamedArgs{"now": time.Now()}
 	for i, name := range attributes {
-		line, args[i] = append(line, fmt.Sprintf(`coalesce(attributes ->> $%d::text, '')`, i+1)), name
+		arg := fmt.Sprint("name", i)
+		line, args[arg] = append(line, `coalesce(`+attributeAt("@"+arg+"::text")+`, '')`), name
 	}
 	var cells []string
 	return b.read(ctx, func(rows pgx.Rows) error {
 		cells = slices.AppendSeq(cells[:0], strings.SplitSeq(string(rows.RawValues()[0]), "\n"))
 		each(cells[0], cells[1:])
 		return nil
-	}, `SELECT `+strings.Join(line, ` || E'\n' || `)+` FROM customers WHERE customer IS NOT NULL`, args...)
+	}, `SELECT `+strings.Join(line, ` || E'\n' || `)+` FROM customers WHERE customer IS NOT NULL`, args)
 }
 
 // Changes implements directory.Feed.

@@ -16,7 +16,7 @@ import (
 func (s *Sheet) parse(cells []cell) (c directory.Customer, problems []*directory.FieldError) {
 	for _, cell := range cells {
 		switch name := cell.column.Name; {
-		case name == "", name == directory.FieldKey, name == directory.FieldKeyEnds:
+		case name == "", name == directory.FieldKey, name == directory.FieldKeyEnds, cell.column.isTerm():
 		case name == directory.FieldID:
 			if c.ID = cell.text; !s.isExport && roundedNumber.MatchString(c.ID) {
 				problems = append(problems, errRounded(name))

@@ -44,7 +44,7 @@ func (c *Column) String() string {
 }
 
 func (c *Column) isAttribute() bool {
-	return c.Name != "" && !slices.Contains(directory.Columns, c.Name)
+	return c.Name != "" && !slices.Contains(directory.Columns, c.Name) && !c.isTerm()
 }
 
 func (c *Column) isKey() bool { return c.Name == directory.FieldKey }

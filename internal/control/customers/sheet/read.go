@@ -166,6 +166,9 @@ func (c *Column) in(cells []string) string {
 // survey settles what only a whole column can: the order of its dates, and whether its regions are Weir's.
 func (s *Sheet) survey(h *header) error {
 	ends, region := s.find(directory.FieldKeyEnds), s.doubtfulRegion()
+	if i := slices.IndexFunc(s.Columns, func(c Column) bool { return c.isChangeTime() }); ends == nil && i >= 0 {
+		ends = &s.Columns[i] // its dates settle the order instead
+	}
 	if ends == nil && s.options.DateOrder != "" {
 		return fmt.Errorf("--date-order: no column holds the ends of keys; name it with --column \"HEADING=%s\"", directory.FieldKeyEnds)
 	}
@@ -276,7 +279,8 @@ func (s *Sheet) Len() int { return len(s.customers) }
 // Edit returns the edit for a customer's position. It sets each field that has a column, so an empty cell clears one.
 func (s *Sheet) Edit(i int) directory.Edit {
 	c, _ := s.parse(s.customers[i].cells)
-	e := directory.Edit{ID: c.ID, Details: c.Details, Attributes: map[string]string{}, Keys: s.customers[i].keys}
+	e, _ := s.parseTerms(s.customers[i].cells)
+	e.ID, e.Details, e.Attributes, e.Keys = c.ID, c.Details, map[string]string{}, s.customers[i].keys
 	for _, column := range s.Columns {
 		if column.field != nil {
 			e.Include(column.field)

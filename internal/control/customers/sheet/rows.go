@@ -3,6 +3,7 @@ package sheet
 import (
 	"fmt"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/weirhq/weir/internal/model/directory"
@@ -27,7 +28,9 @@ func (s *Sheet) filled(t table, texts []string) (cells []cell) {
 				text = stored
 				c.noteOnce("numbers are read without their format")
 			}
-		case c.Name == directory.FieldKeyEnds:
+		case strings.HasPrefix(c.Name, directory.CapPrefix):
+			text = v.identifier(text) // the number without its format
+		case c.Name == directory.FieldKeyEnds, c.isChangeTime():
 			if stored, ok := t.date(i); ok {
 				text = stored.Format(time.RFC3339)
 			}
@@ -55,7 +58,8 @@ func (s *Sheet) readRow(t table, texts []string) {
 	}
 	keys := s.readKeys(t, cells)
 	c, problems := s.parse(cells)
-	for _, p := range append(problems, c.Problems()...) {
+	_, ofTerms := s.parseTerms(cells)
+	for _, p := range slices.Concat(problems, ofTerms, c.Problems()) {
 		column := s.column(p.Field)
 		if column.isAttribute() && !s.options.uses(column.Name) {
 			p.Problem += fmt.Sprintf(", or skip the column with --column @%s=", letters(column.Number))

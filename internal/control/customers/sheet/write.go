@@ -27,7 +27,10 @@ func Export(w io.Writer, page func(after string) (directory.Found, error)) error
 		if err != nil {
 			return err
 		}
-		for name := range c.Attributes {
+		for name := range namedCells(c) {
+			used[name] = true
+		}
+		for name := range c.Pending { // it may be due by the second pass
 			used[name] = true
 		}
 	}
@@ -39,9 +42,9 @@ func Export(w io.Writer, page func(after string) (directory.Found, error)) error
 		if err != nil {
 			return err
 		}
-		for name := range c.Attributes {
+		for name := range namedCells(c) {
 			if !used[name] {
-				return errors.New("a customer gained a new attribute during the export; repeat it")
+				return errors.New("a customer gained an attribute, pending change or cap without a column during the export; repeat it")
 			}
 		}
 		if err := writeCustomer(out, c, attributes); err != nil {
@@ -77,8 +80,9 @@ func writeCustomer(out *csv.Writer, c *directory.Customer, attributes []string) 
 	for _, f := range directory.Fields {
 		row[slices.Index(directory.Columns, f.Name)] = f.Text(&c.Details)
 	}
+	cells := namedCells(c)
 	for _, name := range attributes {
-		row = append(row, c.Attributes[name])
+		row = append(row, cells[name])
 	}
 	row = escape(row)
 	keys := c.KeysAt(time.Now())

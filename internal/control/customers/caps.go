@@ -1,0 +1,90 @@
+package customers
+
+import (
+	"context"
+	"fmt"
+	"maps"
+	"slices"
+
+	"github.com/weirhq/weir/internal/model/directory"
+	"github.com/weirhq/weir/quota"
+	"github.com/weirhq/weir/usage"
+)
+
+func capsOf(c *directory.Customer) map[string]int64 {
+	if c == nil {
+		return nil
+	}
+	return c.Caps
+}
+
+// capProblems refuses the meters that no cap could apply to. A cap that old has may outlive its meter.
+func (r *rules) capProblems(e *directory.Edit, old *directory.Customer) (problems []*directory.FieldError) {
+	for _, meter := range slices.Concat(slices.Sorted(maps.Keys(e.Caps)), e.RemoveCaps) {
+		_, had := capsOf(old)[meter]
+		_, sets := e.Caps[meter]
+		var problem string
+		switch p := r.meters[meter]; {
+		case sets && slices.Contains(e.RemoveCaps, meter):
+			problem = "is both set and removed; give one of the two"
+		case had:
+			continue
+		case p == nil:
+			problem = fmt.Sprintf("no quota counts on this meter; the meters are %q", slices.Sorted(maps.Keys(r.meters)))
+		case sets && !directory.TakesCap(p):
+			problem = "needs an enforced quota with key: customer; add one, which may be unlimited, and cap its meter"
+		default:
+			continue
+		}
+		problems = append(problems, &directory.FieldError{Field: fmt.Sprintf("%s%.64s", directory.CapPrefix, meter), Problem: problem})
+	}
+	return problems
+}
+
+// cappedQuotas returns those of a customer's policies that a cap on a meter applies to.
+func cappedQuotas(policies []*quota.Policy, meter string) []*quota.Policy {
+	return slices.DeleteFunc(slices.Clone(policies), func(p *quota.Policy) bool { return !directory.TakesCap(p) || p.MeterName() != meter })
+}
+
+// capWarnings names the caps that do not bound a customer's usage under their present plan.
+func (r *rules) capWarnings(c *directory.Customer) (warnings []string) {
+	for _, meter := range slices.Sorted(maps.Keys(c.Caps)) {
+		quotas := cappedQuotas(r.coverage().of(c), meter)
+		if len(quotas) == 0 {
+			warnings = append(warnings, fmt.Sprintf("the cap on %s has no effect now, since no quota with key: customer counts the customer on that meter", meter))
+		}
+		for _, p := range quotas {
+			if p.Limit == nil || directory.CapBinds(c.Caps[meter], p, quota.Amount{Limit: *p.Limit}) {
+				continue
+			}
+			warning := fmt.Sprintf("the cap on %s has no effect while %s has a limit of %d", meter, p.ID, *p.Limit)
+			if p.Overflow != "" {
+				warning += "; only a cap within that limit stops the overflow to " + p.Overflow
+			}
+			warnings = append(warnings, warning)
+		}
+	}
+	return warnings
+}
+
+// atCap returns the meters on which a customer has reached their cap.
+func (s *Store) atCap(ctx context.Context, c *directory.Customer, policies []*quota.Policy) (meters []string, err error) {
+	for _, meter := range slices.Sorted(maps.Keys(c.Caps)) {
+		quotas := cappedQuotas(policies, meter)
+		if len(quotas) == 0 {
+			continue
+		}
+		entries, err := s.currentUsage(ctx, quotas[0], c)
+		if err != nil {
+			return nil, err
+		}
+		var record quota.Record
+		if i := slices.IndexFunc(entries, func(e usage.Entry) bool { return e.Account.Meter == meter }); i >= 0 {
+			record = entries[i].Record
+		}
+		if record.Remaining(c.Caps[meter]) <= 0 {
+			meters = append(meters, meter)
+		}
+	}
+	return meters, nil
+}

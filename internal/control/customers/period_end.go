@@ -1,0 +1,100 @@
+package customers
+
+import (
+	"context"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/weirhq/weir/internal/control/calendar"
+	"github.com/weirhq/weir/internal/model/directory"
+	"github.com/weirhq/weir/quota"
+)
+
+// dated returns the changes that an edit schedules, with times for the ends of periods.
+func (s *Store) dated(ctx context.Context, rules *rules, e directory.Edit, expect func(old *directory.Customer) error) (map[string]directory.Scheduled, error) {
+	var ends periodEnds
+	schedule := maps.Clone(e.Schedule)
+	for name, change := range e.Schedule {
+		if !change.At.IsZero() && !change.At.After(now()) {
+			return nil, &directory.FieldError{Field: "at", Problem: fmt.Sprintf("%s has passed; give a later time, or set %.64s without one", change.At.UTC().Format(time.RFC3339), name)}
+		}
+		if !change.PeriodEnd {
+			continue
+		}
+		var err error
+		if ends == nil {
+			if ends, err = s.periodEnds(ctx, rules, e, expect); err != nil {
+				return nil, err
+			}
+		}
+		at, err := ends.of(change.Meter)
+		if err != nil {
+			return nil, err
+		}
+		schedule[name] = directory.Scheduled{Value: change.Value, When: directory.When{At: at}}
+	}
+	return schedule, nil
+}
+
+// periodEnds has the ends of a customer's current periods by meter.
+type periodEnds map[string]time.Time
+
+// plannedRecord is the context key of a record that Store.Schedule returns in place of the stored one.
+type plannedRecord struct{}
+
+// periodEnds follows the plan and the calendar that a customer has after an edit.
+func (s *Store) periodEnds(ctx context.Context, rules *rules, e directory.Edit, expect func(old *directory.Customer) error) (periodEnds, error) {
+	r, err := read(ctx, s.rows, e.ID)
+	if err != nil {
+		return nil, err
+	}
+	if err := expect(r.Customer); err != nil {
+		return nil, err
+	}
+	e.Schedule = nil
+	c := rules.apply(&e, r.Customer, now())
+	if err := c.Validate(); err != nil {
+		return nil, err
+	}
+	unused, err := s.mayStartAtOnce(ctx, rules, r, c.Calendar())
+	if err != nil {
+		return nil, err
+	}
+	r.Schedule = reschedule(r.Schedule, c.Calendar(), unused, calendar.Earliest())
+	ctx, ends := context.WithValue(ctx, plannedRecord{}, r), periodEnds{}
+	for _, p := range rules.coverage().of(c) {
+		if p.Algorithm != quota.Quota {
+			continue
+		}
+		accounts, err := s.policies.RecentAccounts(ctx, p, knownKey(p, c))
+		if err != nil {
+			return nil, err
+		}
+		for _, a := range accounts {
+			if a.End.After(ends[a.Meter]) {
+				ends[a.Meter] = a.End
+			}
+		}
+	}
+	return ends, nil
+}
+
+// of returns the end for a meter, or without one the end that all share.
+func (ends periodEnds) of(meter string) (time.Time, error) {
+	distinct := slices.CompactFunc(slices.SortedFunc(maps.Values(ends), time.Time.Compare), time.Time.Equal)
+	choices := strings.Join(slices.Sorted(maps.Keys(ends)), ", ")
+	switch end, known := ends[meter]; {
+	case known:
+		return end, nil
+	case len(ends) == 0:
+		return end, &directory.FieldError{Field: "at", Problem: "no quota with periods applies to the customer, so no period ends; give a time or a duration"}
+	case meter != "":
+		return end, &directory.FieldError{Field: "meter", Problem: fmt.Sprintf("the customer has no period on %.64q; name one of %s", meter, choices)}
+	case len(distinct) > 1:
+		return end, &directory.FieldError{Field: "meter", Problem: "the customer's periods end at different times; name one of " + choices}
+	}
+	return distinct[0], nil
+}
