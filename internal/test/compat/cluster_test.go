@@ -155,3 +155,14 @@ func admitted(t *testing.T, checks int, attributes map[string]string, nodes ...*
 	}
 	return passed
 }
+
+// requireBalance spends all of a rate limit through the nodes, and requires that exactly this many checks pass.
+// Tokens in transit are unavailable for a moment, and a node caches that denial, so the last ones are waited for.
+func requireBalance(t *testing.T, balance int, attributes map[string]string, nodes ...*server) {
+	t.Helper()
+	passed := admitted(t, balance, attributes, nodes...)
+	for end := time.Now().Add(10 * time.Second); passed < balance && time.Now().Before(end); time.Sleep(20 * time.Millisecond) {
+		passed += admitted(t, len(nodes), attributes, nodes...)
+	}
+	require.Equal(t, balance, passed+admitted(t, 2*len(nodes), attributes, nodes...), "%v", attributes)
+}

@@ -109,20 +109,23 @@ func TestHomesStayWithinTheLimitThroughARollback(t *testing.T) {
 		learnHome(t, 40, "new", nodes[0], nodes[1])
 		learnHome(t, 20, "released home", nodes[1], nodes[2])
 		learnHome(t, 20, "upgraded", nodes[1], nodes[2])
-		assert.Equal(t, balance, spend(100, "released home", nodes...))
+		requireBalance(t, balance, customer("follows", "released home"), nodes...)
 	}
-	assert.Equal(t, balance, spend(100, "mixed", nodes...))
-	assert.Equal(t, 50, spend(60, "new", nodes...))
+	requireBalance(t, balance, customer("follows", "mixed"), nodes...)
+	requireBalance(t, 50, customer("follows", "new"), nodes...)
 
 	replace(released, 0, 2)
-	assert.Equal(t, balance, spend(100, "rolled back", nodes...))
+	requireBalance(t, balance, customer("follows", "rolled back"), nodes...)
 	assert.Zero(t, spend(6, "spent", nodes...))
 
 	replace(current, 0, 1, 2)
+	for i, n := range nodes { // a node that still misses a restarted region would overdraw
+		awaitClaims(t, n, nodes[(i+1)%len(nodes)])
+	}
 	for _, name := range []string{"mixed", "rolled back", "spent", "new"} {
 		assert.Zero(t, spend(6, name, nodes...), name)
 	}
 	if schema >= homesSchema {
-		assert.Equal(t, balance, spend(100, "upgraded", nodes...))
+		requireBalance(t, balance, customer("follows", "upgraded"), nodes...)
 	}
 }

@@ -61,9 +61,9 @@ func TestOverdraftsWaitForTheUpgradeAndSurviveARollback(t *testing.T) {
 	us, eu, ap = c.node(t, released, "us-1", control), c.node(t, released, "eu-1", control), c.node(t, released, "ap-1", control)
 	awaitCluster()
 	assert.Equal(t, "us", homeOf(t, eu, "away"))
-	assert.Equal(t, 90-50, admitted(t, 100, customer("follows", "divided"), eu), "a part pays its debt")
+	requireBalance(t, 90-50, customer("follows", "divided"), eu) // a part pays its debt
 	assert.Zero(t, admitted(t, 6, customer("follows", "divided"), eu, us, ap))
-	assert.Equal(t, 90-20, admitted(t, 100, customer("follows", "away"), eu, us, ap), "the debt of an away copy is forgiven")
+	requireBalance(t, 90-20, customer("follows", "away"), eu, us, ap) // the debt of an away copy is forgiven
 	for region, redis := range c.redis {
 		log, err := redis.Log()
 		require.NoError(t, err)

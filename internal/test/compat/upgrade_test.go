@@ -45,7 +45,7 @@ func TestStoredDataSurvivesUpgradeAndRollback(t *testing.T) {
 	}
 	spendRest := func(name string) {
 		for policy, limit := range limits {
-			assert.Equal(t, limit-1, admitted(t, limit+4, customer(policy, name), nodes...), "%s, %s", policy, name)
+			requireBalance(t, limit-1, customer(policy, name), nodes...)
 		}
 	}
 	spendOne("before the upgrade")
@@ -58,7 +58,7 @@ func TestStoredDataSurvivesUpgradeAndRollback(t *testing.T) {
 	awaitRevision(t, 2, nodes...)
 	spendRest("before the upgrade")
 	assert.Zero(t, admitted(t, 4, debtor, nodes...), "debt")
-	assert.Equal(t, 40, admitted(t, 44, customer("bucket", "vip"), nodes...), "override")
+	requireBalance(t, 40, customer("bucket", "vip"), nodes...)
 
 	run(t, current, "migrate", "--postgres", c.Database)
 	for name, binary := range map[string]string{"upgraded": current, "rolled-back": released} {
@@ -105,7 +105,7 @@ func TestMixedVersionsEnforceOneLimit(t *testing.T) {
 		}
 	}
 	each("borrow", func(t *testing.T, via *server, name string) {
-		require.Equal(t, 30, admitted(t, 32, customer("bucket", name), via))
+		requireBalance(t, 30, customer("bucket", name), via)
 		require.Zero(t, admitted(t, 4, customer("bucket", name), nodes...))
 	})
 	each("home", func(t *testing.T, via *server, name string) {
@@ -131,10 +131,16 @@ func TestMixedVersionsEnforceOneLimit(t *testing.T) {
 	each("settle", func(t *testing.T, via *server, name string) {
 		for cost, left := range map[int64]int{2: 28, 9: 21, 100: 0} {
 			attributes := customer("bucket", fmt.Sprint(name, "/", cost))
-			require.Equal(t, 6, admitted(t, 6, attributes, via))
+			// Six checks in one region make it borrow ahead. If those tokens fill its part
+			// during a refund, releases up to 0.4.0 drop the rest of the refund.
+			spenders := []*server{via}
+			if cost < 6 && (via == usOld || via == eu) {
+				spenders = []*server{usOld, eu, ap}
+			}
+			require.Equal(t, 6, admitted(t, 6, attributes, spenders...))
 			_, err := via.Settle(t.Context(), &weirv1.SettleRequest{Attributes: attributes, Estimate: 6, Cost: cost, RequestId: fmt.Sprint(name, "/", cost)})
 			require.NoError(t, err)
-			require.Equal(t, left, admitted(t, left+4, attributes, nodes...), "true cost %d", cost)
+			requireBalance(t, left, attributes, nodes...)
 		}
 	})
 	each("reset", func(t *testing.T, via *server, name string) {
@@ -142,7 +148,7 @@ func TestMixedVersionsEnforceOneLimit(t *testing.T) {
 			require.Equal(t, 4, admitted(t, 4, customer(policy, name), nodes...))
 			_, err := via.Reset(t.Context(), &weirv1.ResetRequest{Attributes: customer(policy, name)})
 			require.NoError(t, err)
-			require.Equal(t, limit, admitted(t, limit+4, customer(policy, name), nodes...), policy)
+			requireBalance(t, limit, customer(policy, name), nodes...)
 		}
 	})
 	each("look", func(t *testing.T, via *server, name string) {
@@ -154,7 +160,7 @@ func TestMixedVersionsEnforceOneLimit(t *testing.T) {
 			if via == usNew || via == ap { // the release only estimates other regions
 				require.EqualValues(t, limit-4, res.GetDecisions()[0].GetRemaining(), "%v", res)
 			}
-			require.Equal(t, limit-4, admitted(t, limit, customer(policy, name), nodes...), "a look charges nothing")
+			requireBalance(t, limit-4, customer(policy, name), nodes...)
 		}
 	})
 }
