@@ -15,6 +15,7 @@ func (k *Bank) Forget(ctx context.Context, n Notice) {
 		p.forget(n)
 	}
 	if n.Reset {
+		k.NoteReset(n.Key)
 		_ = k.local.Give(ctx, n.Key, "") // memory does not fail
 	}
 }

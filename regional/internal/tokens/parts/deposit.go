@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/weirhq/weir/internal/base/background"
+	"github.com/weirhq/weir/quota"
 	"github.com/weirhq/weir/regional/internal/cluster"
 )
 
@@ -15,6 +16,9 @@ const (
 	restorePause  = 300 * time.Millisecond
 )
 
+// resetMemory outlasts the longest call between regions, after which a deposit looks for a reset.
+const resetMemory = 3 * quota.MaxBorrowWait
+
 // deposit is tokens on their way into the parts of a bucket. Those of a call that fails are dropped, because they may have arrived.
 type deposit struct {
 	parts *Keeper
@@ -22,12 +26,33 @@ type deposit struct {
 	rest   Transfer
 	placed float64
 	// full lists the regions that had no more room, or failed.
-	full []string
+	full  []string
+	began time.Time
+}
+
+func (k *Keeper) newDeposit(t Transfer) *deposit {
+	return &deposit{parts: k, rest: t, began: time.Now()}
+}
+
+// NoteReset voids the tokens of a bucket that are looking for room. They would come on top of its capacity.
+func (k *Keeper) NoteReset(key string) {
+	now := time.Now()
+	k.resets.Store(key, now)
+	k.work.After(resetMemory, func() { k.resets.CompareAndDelete(key, now) })
+}
+
+func (d *deposit) void() bool {
+	stored, _ := d.parts.resets.Load(d.rest.Key)
+	reset, found := stored.(time.Time)
+	return found && reset.After(d.began)
 }
 
 // inTurn offers the rest to each region that may have room.
 func (d *deposit) inTurn(ctx context.Context, regions []string) error {
 	for _, region := range regions {
+		if d.void() {
+			d.rest.Amount = 0
+		}
 		if d.rest.Amount < epsilon || slices.Contains(d.full, region) {
 			continue
 		}
@@ -82,21 +107,21 @@ func (d *deposit) count(r Reply, offered float64) {
 
 // DepositInTurn offers a deposit to each region until it is placed, and returns what was placed.
 func (k *Keeper) DepositInTurn(ctx context.Context, t Transfer, regions []string) (placed float64, err error) {
-	d := deposit{parts: k, rest: t}
+	d := k.newDeposit(t)
 	err = d.inTurn(ctx, regions)
 	return d.placed, err
 }
 
 // depositEvenly divides a deposit among parts, and returns what was placed.
 func (k *Keeper) depositEvenly(ctx context.Context, t Transfer, parts Replies) float64 {
-	d := deposit{parts: k, rest: t}
+	d := k.newDeposit(t)
 	d.evenly(ctx, parts)
 	return d.placed
 }
 
 // restore puts tokens that were not spent back into a divided bucket: into the given parts, and then wherever there is room.
 func (k *Keeper) restore(ctx context.Context, t Transfer, first Replies) {
-	d, withdrawn := deposit{parts: k, rest: t}, time.Now().Add(-cluster.PeerTimeout(k.self.Policy(t.Policy)))
+	d, withdrawn := k.newDeposit(t), time.Now().Add(-cluster.PeerTimeout(k.self.Policy(t.Policy)))
 	d.evenly(ctx, first)
 	d.anywhere(ctx, withdrawn, restorePasses)
 }

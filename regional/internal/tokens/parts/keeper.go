@@ -4,6 +4,7 @@ package parts
 
 import (
 	"context"
+	"sync"
 	"sync/atomic"
 
 	"github.com/weirhq/weir/internal/base/background"
@@ -76,6 +77,7 @@ type Keeper struct {
 
 	shares atomic.Pointer[map[string]float64]
 	turns  [256]atomic.Uint32 // for nextSubBucket, by the hash of a key
+	resets sync.Map           // the time of a recent reset, by store key
 	draws  atomic.Uint64
 }
 
