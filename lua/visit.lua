@@ -157,8 +157,9 @@ function steps.lose(id)
   if reports(b) then report, b.changed = count(b, 0), true end
 end
 
+-- The transfer applies only if the claim wins. A deposit then counts as frozen tokens do.
 function steps.win(id, life, all_frozen, by_estimate)
-  local left = b.left + all_frozen
+  local left = b.left + all_frozen + math.max(0, -want)
   if by_estimate == 1 then left = math.max(left, b.total) end
   -- A home in debt would let every other region overdraw anew. Frozen tokens have missed some refill.
   local in_debt = b.role == 'p' and refilled(left, id, b.rate, b.whole) < -1e-6
@@ -170,6 +171,7 @@ function steps.win(id, life, all_frozen, by_estimate)
   end
   -- The life counts from before the claim was sent, so every stay ends later.
   b.won, b.claim_until, b.spent, b.voters, b.life, b.ends, b.changed = id, 0, 0, b.voters_now, life, math.min(id, now) + life, true
+  if want > 0 then lend() else out = want end
 end
 
 -- Counts checks that hold borrowed tokens. If the copy has run into debt while they waited, the tokens

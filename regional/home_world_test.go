@@ -17,10 +17,12 @@ import (
 
 	"github.com/weirhq/weir/chaos"
 	"github.com/weirhq/weir/internal/base/hidden"
+	"github.com/weirhq/weir/internal/model/extra"
 	"github.com/weirhq/weir/internal/model/home"
 	"github.com/weirhq/weir/internal/rpc/peer"
 	"github.com/weirhq/weir/internal/test/testenv"
 	"github.com/weirhq/weir/internal/test/testenv/simtime"
+	"github.com/weirhq/weir/lua"
 	"github.com/weirhq/weir/quota"
 	"github.com/weirhq/weir/regional"
 )
@@ -39,6 +41,7 @@ type following struct {
 	// These are guarded by world.mu.
 	repeat float64                              // the part of the messages that arrive once more, up to 5 s late
 	drops  func(to string, m home.Message) bool // messages that are lost
+	lag    time.Duration                        // the most that a message within a region takes
 	copies sync.WaitGroup
 }
 
@@ -84,7 +87,7 @@ func followOn(t *testing.T, regions int, seed uint64, store func(testing.TB) reg
 			}
 			redis := miniredis.NewMiniRedis()
 			w.redis[string(rune('a'+len(w.redis)))] = redis
-			return testenv.ScriptsOn(tb, redis)
+			return w.busy(testenv.ScriptsOn(tb, redis))
 		})}
 		defer w.close()
 		if store != nil {
@@ -163,6 +166,48 @@ func (w *following) countScripts() *atomic.Int64 {
 		})
 	}
 	return &scripts
+}
+
+// overload delays each message between neighbours by up to lag, and each transfer by up to half of that on either way.
+func (w *following) overload(lag time.Duration) { w.change(func() { w.lag = lag }) }
+
+// busyStore is a store as an overloaded node sees it. The node's own delays do not count for the store's deadline.
+type busyStore struct {
+	*lua.Store
+	hidden.Field[extra.Store]
+	w *following
+}
+
+type busyHomes struct {
+	home.Store
+	w *following
+}
+
+func (w *following) busy(s *lua.Store) *busyStore {
+	extras := extra.Of(s)
+	extras.Homes = busyHomes{extras.Homes, w}
+	return &busyStore{s, hidden.Of(extras), w}
+}
+
+func (s *busyStore) LendTracked(ctx context.Context, l quota.Loan, tracking quota.Tracking, tally quota.Tally) (quota.Balance, error) {
+	time.Sleep(s.w.drawLag() / 2)
+	defer time.Sleep(s.w.drawLag() / 2)
+	return s.Store.LendTracked(ctx, l, tracking, tally)
+}
+
+func (h busyHomes) Visit(ctx context.Context, v *home.Visit) (home.Outcome, error) {
+	time.Sleep(h.w.drawLag() / 2)
+	defer time.Sleep(h.w.drawLag() / 2)
+	return h.Store.Visit(ctx, v)
+}
+
+func (w *following) drawLag() (d time.Duration) {
+	w.change(func() {
+		if w.lag > 0 {
+			d = time.Duration(w.random.Int64N(int64(w.lag)))
+		}
+	})
+	return d
 }
 
 func (w *following) scripts() (n int) {
@@ -271,6 +316,30 @@ type followingPeers struct {
 func (p followingPeers) KeepHomes() bool { return !p.world.olderNode.Load() }
 
 func (p followingPeers) AllowOverdrafts() bool { return !p.world.noOverdrafts.Load() }
+
+// Borrow tells the neighbour how much time is left, as an RPC does, so a slow request moves its deadline.
+func (p followingPeers) Borrow(ctx context.Context, node string, l quota.Loan) (regional.Borrowed, error) {
+	there, back := p.world.drawLag(), p.world.drawLag()
+	if there+back == 0 {
+		return p.watchedPeers.Borrow(ctx, node, l)
+	}
+	deadline, _ := ctx.Deadline()
+	answer := make(chan regional.Borrowed, 1)
+	go func() {
+		ctx, cancel := context.WithDeadline(context.Background(), deadline.Add(there))
+		defer cancel()
+		time.Sleep(there)
+		b := p.neighbour(node).Borrow(ctx, l)
+		time.Sleep(back)
+		answer <- b
+	}()
+	select {
+	case b := <-answer:
+		return b, nil
+	case <-ctx.Done():
+		return regional.Borrowed{}, ctx.Err()
+	}
+}
 
 // Heartbeat fails only over a link that is cut, so that a test decides when an outage begins.
 func (p followingPeers) Heartbeat(ctx context.Context, region string, withShares bool) (regional.Heartbeat, error) {

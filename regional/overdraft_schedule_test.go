@@ -54,21 +54,34 @@ func (l *life) hit() (heal func()) {
 	return func() { l.cut() }
 }
 
+// meetOutage plays a customer within their limit before, during and after an event.
+func (l *life) meetOutage() {
+	own := chaos.NewCentral(chaos.Limit{Capacity: 0.75 * l.limit.Capacity, Refill: 0.75 * l.limit.Refill})
+	l.wellBehaved(own, pick(l.r, 0, 10*time.Second))
+	heal := l.hit()
+	l.note("checks in %s", l.region)
+	l.wellBehaved(own, pick(l.r, 5*time.Second, 20*time.Second, 80*time.Second))
+	heal()
+	l.note("healed")
+	l.wellBehaved(own, 10*time.Second)
+	l.checks.Wait()
+}
+
+func TestADebtIsNotFetchedAgainWhileALinkTurnsSlow(t *testing.T) {
+	t.Parallel()
+	live(t, 235, func(l *life) {
+		l.meetOutage()
+		assert.Equal(t, len(l.answers), passed(l.answers))
+	})
+}
+
 // A message that is lost with a large cost can still take a bucket's last tokens along, so one check in 10,000 may be denied.
 func TestNoScheduleOfOutagesDeniesACustomerWithinTheLimit(t *testing.T) {
 	t.Parallel()
 	var checks, denied int
 	for seed := range seeds(100) {
 		live(t, seed, func(l *life) {
-			own := chaos.NewCentral(chaos.Limit{Capacity: 0.75 * l.limit.Capacity, Refill: 0.75 * l.limit.Refill})
-			l.wellBehaved(own, pick(l.r, 0, 10*time.Second))
-			heal := l.hit()
-			l.note("checks in %s", l.region)
-			l.wellBehaved(own, pick(l.r, 5*time.Second, 20*time.Second, 80*time.Second))
-			heal()
-			l.note("healed")
-			l.wellBehaved(own, 10*time.Second)
-			l.checks.Wait()
+			l.meetOutage()
 			checks, denied = checks+len(l.answers), denied+len(l.answers)-passed(l.answers)
 			if i := slices.IndexFunc(l.answers, func(a chaos.Answer) bool { return !a.Allowed }); i >= 0 {
 				a := l.answers[i]

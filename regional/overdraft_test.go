@@ -491,13 +491,32 @@ func TestTokensLostOnTheWayDoNotDenyTheNextCheck(t *testing.T) {
 	})
 }
 
-func TestAHomeThatBeginsLateKeepsItsTokensForTheWaitingChecks(t *testing.T) {
+// The claim wins just as the waits end. A home never overdraws, so no token may then be on its way to a check that has left.
+func TestABurstPassesWhenItsHomeBeginsLateOnBusyNodes(t *testing.T) {
 	t.Parallel()
-	follow(t, 3, burst20, func(w *following) {
-		w.setRoundTrip(280 * time.Millisecond)
-		answers := w.page("a", 0)
-		assert.Equal(t, []any{15, regional.ByStore}, []any{passed(answers), answers[14].Source})
-	})
+	for seed := range seeds(400) {
+		followSeed(t, 3, seed, chaos.Limit{Capacity: 20, Refill: 1e-4}, func(w *following) {
+			w.overload(30 * time.Millisecond)
+			w.setRoundTrip(time.Duration(200+seed%40*3) * time.Millisecond)
+			assert.Equal(t, 18, passed(w.series("a", 18, 2*time.Millisecond, 0)), "seed %d", seed)
+			time.Sleep(3 * time.Second)
+			assert.InDelta(t, 2, w.tokensOf(theKey), 0.01, "seed %d", seed)
+		})
+	}
+}
+
+func TestAGrantThatMissesItsCheckGoesBack(t *testing.T) {
+	t.Parallel()
+	for seed := range seeds(100) {
+		followSeed(t, 3, seed, perDay, func(w *following) {
+			w.policy.OnStoreFailure = []string{quota.Local, quota.Closed}[seed%2]
+			w.setPolicy(w.policy)
+			w.overload(140 * time.Millisecond)
+			admitted := passed(w.burst("a", 50, 200*time.Millisecond))
+			time.Sleep(3 * time.Second)
+			assert.InDelta(t, 90-admitted, w.tokensOf(theKey), 0.01, "seed %d", seed)
+		})
+	}
 }
 
 func TestALargeCostLeavesThePartsEven(t *testing.T) {

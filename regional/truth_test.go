@@ -255,3 +255,30 @@ func TestTheOracleNoticesWrongAnswers(t *testing.T) {
 	}
 	assert.Contains(t, wrong, "remaining")
 }
+
+func TestSchedulesWithHomesThatOnceGaveAWrongAnswer(t *testing.T) {
+	t.Parallel()
+	for seed, fault := range map[uint64]string{
+		1086: "unspent tokens kept looking for room after a reset",
+		1608: "a round whose requests waited to share a message counted as failed",
+	} {
+		assert.Empty(t, truthSchedule(t, seed, drawSetup(seed, true)), fault)
+	}
+}
+
+func TestARefundIsWholeWhileItsRegionBorrowsAhead(t *testing.T) {
+	t.Parallel()
+	for seed := range seeds(400) {
+		followSeed(t, 3, seed, chaos.Limit{Capacity: 30, Refill: 1e-4}, func(w *following) {
+			w.policy.OnStoreFailure = quota.Closed
+			w.setPolicy(w.policy)
+			w.setRoundTrip(2 * time.Millisecond)
+			w.overload(20 * time.Millisecond)
+			require.Equal(t, 6, w.admits("a", 6))
+			refund := 3 + int64(seed%4)
+			require.NoError(t, w.any("a").Settle(w.t.Context(), theKey, -refund))
+			time.Sleep(3 * time.Second)
+			assert.InDelta(t, 24+refund, w.tokensOf(theKey), 0.01, "seed %d", seed)
+		})
+	}
+}

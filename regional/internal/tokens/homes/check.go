@@ -134,7 +134,9 @@ func (k *Keeper) await(ctx context.Context, c *cluster.Placed, need float64, che
 		ctx, cancel = context.WithDeadline(ctx, deadline.Add(-secondScript))
 		defer cancel()
 	}
-	return k.parts.Await(ctx, c, need)
+	// A check that overtook its grant would be charged twice for a moment, and a new home would deny others.
+	wait := k.self.BorrowWait(c.Policy)
+	return k.rounds.Borrow(ctx, parts.LoanOf(c, need), round.Wait{Regions: wait, Handover: wait / 4})
 }
 
 func (k *Keeper) giveBack(c cluster.Placed, tokens float64) {

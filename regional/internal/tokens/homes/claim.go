@@ -10,6 +10,7 @@ import (
 	"github.com/weirhq/weir/quota"
 	"github.com/weirhq/weir/regional/internal/cluster"
 	"github.com/weirhq/weir/regional/internal/tokens/parts"
+	"github.com/weirhq/weir/regional/internal/tokens/round"
 )
 
 // claim collects the answers of the other regions to a claim that this region's store holds.
@@ -40,37 +41,48 @@ func (k *Keeper) newClaim(ctx context.Context, b parts.Bucket, stored home.Claim
 	}
 	c.waiting = len(c.voters)
 	if c.waiting == 0 {
-		c.decide(ctx, home.Win)
+		c.win(ctx, 0, 0)
 	}
 	return c
 }
 
-// count takes one region's answer, and reports whether it has won the claim. The last agreement or the first refusal decides the claim.
-func (c *claim) count(ctx context.Context, r parts.Reply) (won bool) {
+// count takes one region's answer, and reports whether all have now agreed. The caller must then call win. The first refusal loses the claim.
+func (c *claim) count(ctx context.Context, r parts.Reply) (unanimous bool) {
 	c.mu.Lock()
-	defer c.mu.Unlock()
-	switch {
-	case c.waiting == 0:
-	case !r.Agreed:
+	open := c.waiting > 0
+	if open && r.Agreed {
+		c.waiting, c.frozen = c.waiting-1, c.frozen+r.Frozen
+		unanimous = c.waiting == 0
+	} else {
 		c.waiting = 0
-		c.decide(ctx, home.Lose)
-	default:
-		c.waiting--
-		c.frozen += r.Frozen
-		if c.waiting == 0 {
-			return c.decide(ctx, home.Win) == home.Home
-		}
 	}
-	return false
+	c.mu.Unlock()
+	if open && !r.Agreed {
+		c.decide(ctx, home.Lose, 0)
+	}
+	return unanimous
 }
 
-func (c *claim) decide(ctx context.Context, step home.Step) home.Role {
+// win implements round.Plan.Gain.
+func (c *claim) win(ctx context.Context, surplus, lacking float64) round.Grant {
+	own := c.decide(ctx, home.Win, lacking-surplus)
+	g := grantOf(own)
+	if surplus > lacking {
+		g.Tokens = lacking + own.RestOf(surplus-lacking)
+	} else {
+		g.Tokens += surplus
+	}
+	return g
+}
+
+// decide stores the result. A new home gives the wanted tokens, or takes negative ones. After an error the claim expires.
+func (c *claim) decide(ctx context.Context, step home.Step, want float64) parts.Reply {
 	defer close(c.decided)
-	own, _ := c.keeper.step(ctx, c.bucket, func(v *home.Visit) { // after an error the claim expires
-		v.Step, v.Claim, v.Frozen, v.Voters = step, c.Claim, c.frozen, len(c.voters)
+	own, err := c.keeper.step(ctx, c.bucket, func(v *home.Visit) {
+		v.Step, v.Claim, v.Frozen, v.Voters, v.Loan.Want = step, c.Claim, c.frozen, len(c.voters), want
 	})
 	c.end = own.End
-	return own.Role
+	return parts.Reply{Level: own, Region: c.keeper.self.Region, Err: err}
 }
 
 // release waits for the decision. If the claim has lost, it thaws a region that agreed, or may have.
@@ -86,7 +98,11 @@ func (k *Keeper) renew(ctx context.Context, b parts.Bucket, stored home.Claim) {
 	k.rounds.Go(func() {
 		c := k.newClaim(ctx, b, stored)
 		request := parts.Transfer{Bucket: b, Op: parts.Read, Message: home.Message{Step: home.Propose, Claim: stored}}
-		background.Parallel(c.voters, func(_ int, region string) { c.count(ctx, k.parts.TransferIn(ctx, region, request)) })
+		background.Parallel(c.voters, func(_ int, region string) {
+			if c.count(ctx, k.parts.TransferIn(ctx, region, request)) {
+				c.win(ctx, 0, 0)
+			}
+		})
 	})
 }
 

@@ -81,7 +81,7 @@ func (s *roundSource) planByRole(ctx context.Context, n round.Need) {
 	case s.Own.Event == home.Claimed:
 		s.claim = s.keeper.newClaim(ctx, s.Request.Bucket, s.Own.Claim)
 		s.Request.Step, s.Request.Claim, s.Patient = home.Propose, s.Own.Claim, false
-		plan.Lenders, plan.Decided, plan.Patient = s.claim.voters, s.claim.decided, false
+		plan.Lenders, plan.Gain, plan.Decided, plan.Patient = s.claim.voters, s.claim.win, s.claim.decided, false
 		if !n.RanShort && !s.Place.Tracking.Enabled() { // a region that refuses keeps its tokens
 			s.Request.Fraction = 0
 		}
@@ -106,7 +106,8 @@ func (s *roundSource) Ask(ctx context.Context, lender string) round.Grant {
 		}
 	}
 	if s.claim != nil {
-		g.Gained = s.claim.count(ctx, r)
+		s.claim.count(ctx, r)
+		g.Agreed = r.Agreed
 		s.keeper.work.Go(func() { s.claim.release(ctx, r) })
 	}
 	return g

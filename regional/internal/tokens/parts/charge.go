@@ -46,9 +46,7 @@ type Attempt struct {
 
 // Await waits for borrowed tokens, for at most the policy's borrowWait.
 func (k *Keeper) Await(ctx context.Context, c *cluster.Placed, tokens float64) round.Borrowed {
-	ctx, cancel := context.WithTimeout(ctx, k.self.BorrowWait(c.Policy))
-	defer cancel()
-	return k.rounds.Borrow(ctx, LoanOf(c, tokens))
+	return k.rounds.Borrow(ctx, LoanOf(c, tokens), round.Wait{Regions: k.self.BorrowWait(c.Policy)})
 }
 
 // Borrow fetches what a short check lacks. It returns the estimate of the whole bucket, updated.

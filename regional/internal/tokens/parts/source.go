@@ -132,7 +132,7 @@ func (s *Source) Deposit(ctx context.Context, surplus round.Surplus) (rest float
 	if surplus.Own.FromMemory {
 		return surplus.Tokens - s.parts.transferWithoutStore(ctx, deposit).Moved
 	}
-	return s.parts.TransferHere(ctx, deposit).restOf(deposit)
+	return s.parts.TransferHere(ctx, deposit).RestOf(deposit.Amount)
 }
 
 // Pay implements round.Source. A store without homes takes all that fits.
@@ -140,16 +140,16 @@ func (s *Source) Pay(ctx context.Context, tokens float64) round.Grant {
 	deposit := Transfer{Bucket: s.Request.Bucket, Op: Deposit, Amount: tokens, Message: home.Message{Step: home.Pay}}
 	own := s.parts.TransferHere(ctx, deposit)
 	g := own.Grant()
-	g.Tokens = own.restOf(deposit)
+	g.Tokens = own.RestOf(deposit.Amount)
 	return g
 }
 
-// restOf returns the tokens of a deposit that have certainly not arrived.
-func (r Reply) restOf(deposit Transfer) float64 {
+// RestOf returns the tokens of a deposit that have certainly not arrived.
+func (r Reply) RestOf(deposit float64) float64 {
 	if r.Err != nil && !errors.Is(r.Err, quota.ErrNotApplied) {
 		return 0
 	}
-	return deposit.Amount - r.Moved
+	return deposit - r.Moved
 }
 
 // Return implements round.Source.

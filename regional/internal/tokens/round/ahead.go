@@ -53,12 +53,10 @@ func (b *Borrower) inBackground(q *queue, loan quota.Loan, then func(Borrowed)) 
 	}
 	b.config.Work.Go(func() {
 		background.Run(func() {
-			ctx, cancel := context.WithTimeout(context.Background(), cluster.PeerTimeout(b.config.Self.Policy(loan.Policy))/2)
-			defer cancel()
 			if loan.Want == 0 {
 				q.overdrawn.Store(false)
 			}
-			then(b.Borrow(ctx, loan))
+			then(b.Borrow(context.Background(), loan, Wait{Regions: cluster.PeerTimeout(b.config.Self.Policy(loan.Policy)) / 2}))
 		})
 		q.inBackground.Store(false)
 		if q.overdrawn.Load() {

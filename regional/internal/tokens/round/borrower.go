@@ -36,6 +36,12 @@ type Borrowed struct {
 	Exhausted bool
 }
 
+// Wait is how long a loan may take.
+type Wait struct {
+	// Regions is the time for the lenders. The answer of a neighbour that borrows may take Handover longer.
+	Regions, Handover time.Duration
+}
+
 // Config holds the dependencies of a Borrower.
 type Config struct {
 	Self *cluster.Self
@@ -62,25 +68,30 @@ func NewBorrower(c Config) *Borrower {
 	return &Borrower{config: c, Pace: Pace{self: c.Self, recent: map[string]measurement{}}}
 }
 
-// Borrow obtains tokens through the node that borrows for the key, until ctx ends. A loan that wants nothing borrows ahead.
-func (b *Borrower) Borrow(ctx context.Context, loan quota.Loan) Borrowed {
+// Borrow obtains tokens through the node that borrows for the key, until the wait or ctx ends. A loan that wants nothing borrows ahead.
+func (b *Borrower) Borrow(ctx context.Context, loan quota.Loan, wait Wait) Borrowed {
 	q := b.queues.get(BucketOf(loan))
 	if loan.Want > 0 {
 		q.ranShort.Store(true)
 	}
+	forRegions, cancel := context.WithTimeout(ctx, wait.Regions)
+	defer cancel()
 	if node := cluster.Pick(b.config.Self.Nodes(), loan.Key); node != b.config.Self.Node {
 		if denial, ok := q.cachedDenial(loan.Want); ok {
 			return denial
 		}
-		answer, err := b.config.Neighbour(ctx, node, loan)
+		deadline, _ := forRegions.Deadline()
+		forAnswer, cancel := context.WithDeadline(ctx, deadline.Add(wait.Handover))
+		defer cancel()
+		answer, err := b.askNeighbour(forAnswer, node, loan, deadline)
 		if err == nil {
 			q.learn(loan.Want, answer)
 		}
-		if err == nil || ctx.Err() != nil {
+		if err == nil || !time.Now().Before(deadline) || ctx.Err() != nil {
 			return answer
 		}
 	}
-	return b.Serve(ctx, loan) // also when that node is down and gossip does not know yet
+	return b.Serve(forRegions, loan) // also when that node is down and gossip does not know yet
 }
 
 // Serve answers a loan on the node that borrows for its key.
@@ -101,11 +112,7 @@ func (b *Borrower) Serve(ctx context.Context, loan quota.Loan) Borrowed {
 		}
 		return Borrowed{Granted: true, Others: q.lastOthers()}
 	}
-	wait := quota.DefaultBorrowWait
-	if deadline, ok := ctx.Deadline(); ok {
-		wait = time.Until(deadline)
-	}
-	w := q.add(loan.Want, wait, start)
+	w := q.add(loan.Want, start)
 	select {
 	case answer := <-w.result:
 		return answer

@@ -23,6 +23,9 @@ func (r *round) followUp(ctx context.Context, got replies) {
 	repeat := unpaid && withheld && !r.repeat.Load()
 	if unpaid && !repeat {
 		r.borrower.config.Work.Sleep(r.queue.pause())
+		if r.queue.lateSince(r.departed) { // the link is slow, not broken, and the next round would fetch the same debt again
+			r.fetching.Wait()
+		}
 	}
 	switch missed := r.queue.finish(r); {
 	case missed && divided:
@@ -62,6 +65,7 @@ func (b *Borrower) beforeOverdraft(ctx context.Context, q *queue, loan quota.Loa
 	if !q.repays.Load() {
 		return
 	}
+	q.awaitMoves() // their tokens may serve the waiter, and a new home would deny it without them
 	s, ok := q.takeHeld()
 	if !ok {
 		return

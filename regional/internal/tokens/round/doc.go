@@ -10,9 +10,11 @@
 // copy. The rest is added to queue.held, and leaves it in three ways:
 //
 //   - queue.grantLocked gives a waiter its whole cost. A waiter that is denied or gives up takes nothing.
+//     If the check is on another node and has left, Borrower.askNeighbour returns its tokens there.
 //   - round.placeSurplus takes all of them while nobody waits. It offers them to this region's copy, and
 //     passes the rest to [Source.Return], which drops only what finds no room in any region.
-//     Borrower.beforeOverdraft does the same for a waiter that has waited in vain.
+//     Borrower.beforeOverdraft does the same for a waiter that has waited in vain, and round.gain
+//     offers them to a copy that becomes the whole bucket.
 //   - A reset voids them, because it has filled the bucket.
 //
 // No token stays held: placeSurplus follows every grant and every round, and each waiter belongs to a round

@@ -24,8 +24,8 @@ type findings struct {
 	others   float64          // their tokens at the time heard
 	heard    time.Time
 	shortage shortage
-	// disturbed is when a round last missed a reply.
-	disturbed time.Time
+	// disturbed is when a round last missed a reply, and late when the last late grant came.
+	disturbed, late time.Time
 }
 
 // shortage is the finding that all regions together had too little.
@@ -51,6 +51,9 @@ func (f *findings) note(g Grant, own bool) {
 	maps.DeleteFunc(f.lenders, func(lender string, earlier Grant) bool { return earlier.Whole || lender == g.Lender })
 	if !g.Failed {
 		f.lenders[g.Lender] = g
+	}
+	if g.Late && !g.Failed {
+		f.late = time.Now()
 	}
 	f.others, f.heard = 0, time.Now()
 	for _, lender := range f.lenders {
@@ -127,15 +130,25 @@ func (q *queue) elsewhereLocked(share float64) float64 {
 	return min((1-share)*q.bucket.Capacity, q.others+time.Since(q.heard).Seconds()*(1-share)*q.bucket.Refill)
 }
 
-// undisturbed notes whether a round has heard all regions, and reports whether all recent ones have. A failure loses
-// tokens and wastes refill, so a shortage proves nothing until the bucket has had time to refill, or for a minute.
-func (q *queue) undisturbed(heardAll bool) bool {
+// disturb notes that a round has not heard all regions.
+func (q *queue) disturb() {
 	q.mu.Lock()
 	defer q.mu.Unlock()
-	if !heardAll {
-		q.disturbed = time.Now()
-	}
-	return time.Since(q.disturbed) > min(time.Minute, memstore.RefillTime(q.bucket.Capacity/q.bucket.Refill))
+	q.disturbed = time.Now()
+}
+
+// disturbedLately reports whether a shortage proves nothing. A failure loses tokens and
+// wastes refill, so that lasts until the bucket has had time to refill, or for a minute.
+func (q *queue) disturbedLately() bool {
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	return time.Since(q.disturbed) <= min(time.Minute, memstore.RefillTime(q.bucket.Capacity/q.bucket.Refill))
+}
+
+func (q *queue) lateSince(t time.Time) bool {
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	return q.late.After(t)
 }
 
 func (q *queue) inDebt() bool {

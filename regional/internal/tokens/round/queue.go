@@ -23,6 +23,8 @@ type queue struct {
 	held       float64   // fetched tokens that no waiter has received
 	deniedCost float64   // largest cost denied since the surplus was last taken
 	granted    bool      // a waiter was granted since the last denial
+	// moves holds a channel for each call that has tokens on their way between held and this region's copy.
+	moves []chan struct{}
 	departures
 	findings
 }
@@ -32,15 +34,13 @@ type waiter struct {
 	cost   float64
 	round  *round
 	result chan Borrowed
-	// lateAt is when three quarters of its time are over.
-	lateAt time.Time
 }
 
 // add queues a waiter. start is called, with the queue locked, if it needs a new round.
-func (q *queue) add(cost float64, wait time.Duration, start func(*round)) *waiter {
+func (q *queue) add(cost float64, start func(*round)) *waiter {
 	q.mu.Lock()
 	defer q.mu.Unlock()
-	w := &waiter{cost: cost, lateAt: time.Now().Add(wait * 3 / 4), result: make(chan Borrowed, 1)}
+	w := &waiter{cost: cost, result: make(chan Borrowed, 1)}
 	q.waiters = append(q.waiters, w)
 	q.arrivals++
 	q.ranShort.Store(true)
@@ -65,22 +65,28 @@ func (q *queue) abandon(w *waiter) {
 	}
 }
 
-// anyLate reports whether a waiter's time is nearly over. Tokens withdrawn for it could
-// arrive after it has left, and be missing just when it asks this region's copy again.
-func (q *queue) anyLate() bool {
+// beginMove notes a call to this region's copy until end is called.
+func (q *queue) beginMove() (end func()) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
-	return slices.ContainsFunc(q.waiters, func(w *waiter) bool { return time.Now().After(w.lateAt) })
+	done := make(chan struct{})
+	q.moves = append(q.moves, done)
+	return func() {
+		q.mu.Lock()
+		defer q.mu.Unlock()
+		q.moves = slices.DeleteFunc(q.moves, func(move chan struct{}) bool { return move == done })
+		close(done)
+	}
 }
 
-// dismiss sends all waiters back to this region's copy.
-func (q *queue) dismiss() {
+// awaitMoves waits for the calls that have begun. The store's deadline bounds them.
+func (q *queue) awaitMoves() {
 	q.mu.Lock()
-	defer q.mu.Unlock()
-	for _, w := range q.waiters {
-		w.result <- Borrowed{}
+	moves := slices.Clone(q.moves)
+	q.mu.Unlock()
+	for _, done := range moves {
+		<-done
 	}
-	q.waiters = nil
 }
 
 // missing returns what the waiters of one round lack, and those of all rounds. Held tokens count for the earliest waiter.

@@ -2,6 +2,7 @@ package round
 
 import (
 	"context"
+	"sync"
 	"sync/atomic"
 	"time"
 
@@ -36,8 +37,12 @@ type round struct {
 	// retries counts the rounds that have failed to pay a debt since its last check.
 	retries int
 	// whole says that this region's copy has turned out to be the whole bucket.
-	whole    atomic.Bool
+	whole atomic.Bool
+	// agreed counts the grants with Agreed whose tokens the queue has received.
+	agreed   atomic.Int64
 	departed time.Time
+	// fetching counts the requests in flight, which can outlast the round.
+	fetching sync.WaitGroup
 }
 
 // replies sums up the grants that reached a round in time.
@@ -105,11 +110,7 @@ func (r *round) gather() {
 // open takes what this region's copy has, and plans the rest.
 func (r *round) open(ctx context.Context) {
 	r.departed = time.Now()
-	need := r.queue.depart(r)
-	if own, called := r.source.Open(ctx, need); called {
-		r.whole.Store(own.Whole)
-		r.queue.receive(own, true)
-	}
+	need := r.depart(ctx)
 	if need.Waiting {
 		need.Tokens, need.All = r.queue.missing(r)
 	}
@@ -123,12 +124,23 @@ func (r *round) open(ctx context.Context) {
 	}
 }
 
+func (r *round) depart(ctx context.Context) Need {
+	defer r.queue.beginMove()()
+	need := r.queue.depart(r)
+	if own, called := r.source.Open(ctx, need); called {
+		r.whole.Store(own.Whole)
+		r.queue.receive(own, true)
+	}
+	return need
+}
+
 // ask fetches from all lenders at once.
 func (r *round) ask(ctx context.Context) (got replies) {
 	if len(r.plan.Lenders) == 0 {
 		return replies{plenty: r.plan.Tokens <= 0}
 	}
 	grants := make(chan Grant, len(r.plan.Lenders))
+	r.fetching.Add(len(r.plan.Lenders))
 	for _, lender := range r.plan.Lenders {
 		r.borrower.config.Work.Go(func() {
 			grants <- r.fetch(ctx, lender)
@@ -153,6 +165,7 @@ func (r *round) ask(ctx context.Context) (got replies) {
 }
 
 func (r *round) fetch(ctx context.Context, lender string) Grant {
+	defer r.fetching.Done()
 	g := r.source.Ask(ctx, lender)
 	if !r.plan.Patient {
 		r.borrower.Pace.measure(lender, time.Since(r.departed))
@@ -167,19 +180,29 @@ func (r *round) fetch(ctx context.Context, lender string) Grant {
 		rest.Tokens = 0
 	}
 	r.queue.receive(rest, false)
-	if g.Gained {
-		r.whole.Store(true)
-		if r.plan.Repays && r.queue.anyLate() {
-			r.borrower.beforeOverdraft(ctx, r.queue, r.loan)
-			r.queue.dismiss()
-		}
-		r.withdrawOwn(ctx) // also for the waiters of later rounds
+	if r.plan.Patient && g.Failed {
+		r.queue.disturb()
+	}
+	if g.Agreed && r.agreed.Add(1) == int64(len(r.plan.Lenders)) {
+		r.gain(ctx)
 	}
 	return g
 }
 
+// gain makes this region's copy the whole bucket. That denies what it lacks, so the same step
+// takes the surplus in, or gives what the waiters lack, also those of later rounds.
+func (r *round) gain(ctx context.Context) {
+	defer r.queue.beginMove()()
+	surplus, _ := r.queue.takeSurplus()
+	_, lacking := r.queue.missing(r)
+	own := r.plan.Gain(ctx, surplus.Tokens, lacking)
+	r.whole.Store(own.Whole)
+	r.queue.receive(own, true)
+}
+
 // withdrawOwn takes what the waiters lack from this region's copy.
 func (r *round) withdrawOwn(ctx context.Context) (own Grant) {
+	defer r.queue.beginMove()()
 	if _, all := r.queue.missing(r); all > 0 {
 		own = r.source.Withdraw(ctx, all)
 		r.queue.receive(own, true)
@@ -190,8 +213,11 @@ func (r *round) withdrawOwn(ctx context.Context) (own Grant) {
 // conclude answers the round's remaining waiters, or moves them to a new round.
 func (r *round) conclude(ctx context.Context, got replies) {
 	complete := r.heardAll(got)
-	if r.plan.Repays {
-		complete = r.queue.undisturbed(complete)
+	if !complete && !r.plan.Patient { // the replies to a patient round may come after its end
+		r.queue.disturb()
+	}
+	if r.plan.Repays && r.queue.disturbedLately() {
+		complete = false
 	}
 	if r.missing() == 0 {
 		return

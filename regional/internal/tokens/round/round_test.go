@@ -54,18 +54,24 @@ func (e *erratic) Open(ctx context.Context, n Need) (Grant, bool) {
 
 func (e *erratic) Plan(_ context.Context, n Need) Plan {
 	return Plan{Lenders: []string{"b", "c"}[:int(3*e.draw(0))], Tokens: n.Tokens, Final: e.sometimes(),
-		Exclusive: e.sometimes(), Repays: true, Debt: e.draw(0), Timeout: 270 * time.Millisecond}
+		Exclusive: e.sometimes(), Repays: true, Gain: e.gain, Debt: e.draw(0), Timeout: 270 * time.Millisecond}
 }
 
 func (e *erratic) Ask(_ context.Context, lender string) Grant {
 	if e.draw(time.Second/2) < 0.2 {
 		return Grant{Lender: lender, Failed: true}
 	}
-	return Grant{Lender: lender, Tokens: e.count(10 * e.draw(0)), Whole: e.sometimes(), Moving: e.sometimes(), Gained: e.sometimes()}
+	return Grant{Lender: lender, Tokens: e.count(10 * e.draw(0)), Whole: e.sometimes(), Moving: e.sometimes(), Agreed: !e.sometimes()}
 }
 
 func (e *erratic) Withdraw(_ context.Context, tokens float64) Grant {
 	return Grant{Lender: "a", Left: e.draw(0) - 0.5, Tokens: e.count(min(tokens, e.draw(time.Millisecond))), Whole: e.sometimes()}
+}
+
+func (e *erratic) gain(ctx context.Context, surplus, lacking float64) Grant {
+	own := e.Withdraw(ctx, lacking)
+	own.Tokens += e.Deposit(ctx, Surplus{Tokens: surplus})
+	return own
 }
 
 func (e *erratic) Pay(ctx context.Context, tokens float64) Grant {
@@ -90,7 +96,7 @@ func TestEveryFetchedTokenIsGrantedOrReturned(t *testing.T) {
 				work.Go(func() {
 					ctx, cancel := context.WithTimeout(t.Context(), time.Duration(e.draw(0)*float64(time.Second/2)))
 					defer cancel()
-					if b.Borrow(ctx, loan).Granted {
+					if b.Borrow(ctx, loan, Wait{Regions: time.Second}).Granted {
 						granted.Add(int64(-e.count(-loan.Want)))
 					}
 				})

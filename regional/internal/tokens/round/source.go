@@ -40,8 +40,8 @@ type Grant struct {
 	FromMemory bool
 	// Moving says that further tokens were out of reach for a moment, so that a second round may find them.
 	Moving bool
-	// Gained says that the reply has made this region's copy the whole bucket.
-	Gained bool
+	// Agreed says that the lender leaves the whole bucket to this region. It needs Plan.Gain.
+	Agreed bool
 }
 
 // Need describes the waiters of a round that departs.
@@ -84,6 +84,9 @@ type Plan struct {
 	Timeout time.Duration
 	// Together holds the surplus until the round ends, so that it is placed at once.
 	Together bool
+	// Gain is called once all lenders have agreed, and tries to make this region's copy the whole bucket. It returns
+	// the copy's reply, whose Tokens are what it did not take of the surplus, and what it gave of the lacking ones.
+	Gain func(ctx context.Context, surplus, lacking float64) Grant
 	// Decided, unless nil, is closed when it is known how much room this region's copy has. A surplus waits for that.
 	Decided <-chan struct{}
 }
