@@ -11,6 +11,7 @@ import (
 	"github.com/weirhq/weir/internal/base/background"
 	"github.com/weirhq/weir/internal/base/hidden"
 	"github.com/weirhq/weir/internal/model/extra"
+	"github.com/weirhq/weir/internal/model/home"
 	"github.com/weirhq/weir/internal/model/report"
 	"github.com/weirhq/weir/internal/rpc/peer"
 	"github.com/weirhq/weir/internal/rpc/wire"
@@ -155,18 +156,33 @@ func (l link) Give(ctx context.Context, region string, entries []quota.Entry) er
 	return err
 }
 
-// The rate limits of a life admit nothing, so there are no tokens to move.
-
-func (link) Borrow(context.Context, string, quota.Loan) (regional.Borrowed, error) {
-	return regional.Borrowed{}, nil
+func (l link) Borrow(ctx context.Context, name string, loan quota.Loan) (regional.Borrowed, error) {
+	for _, n := range l.cluster.nodes() {
+		if n != nil && n.Node == name {
+			return n.Borrow(ctx, loan), nil
+		}
+	}
+	return regional.Borrowed{}, errRefused
 }
 
 func (link) Lend(context.Context, string, quota.Loan) (moved, left float64, err error) {
-	return 0, 0, nil
+	return 0, 0, errRefused // only nodes without Transfer need it
 }
 
-func (link) Transfer(context.Context, string, regional.Transfer) (regional.Level, error) {
-	return regional.Level{}, nil
+func (l link) Transfer(ctx context.Context, region string, t regional.Transfer) (regional.Level, error) {
+	return callRegion(ctx, l, region, func(n *regional.Limiter) (regional.Level, error) { return n.Transfer(ctx, t) })
+}
+
+func (link) KeepHomes() bool { return true }
+
+func (link) AllowOverdrafts() bool { return true }
+
+func (l link) Visit(ctx context.Context, region string, t regional.Transfer, m home.Message) (level regional.Level, reply home.Reply, err error) {
+	reply, err = callRegion(ctx, l, region, func(n *regional.Limiter) (reply home.Reply, err error) {
+		level, reply, err = hidden.Value[peer.Calls](n).Visit(ctx, t, m)
+		return reply, err
+	})
+	return level, reply, err
 }
 
 func (link) FreeNewest(context.Context, string, string, time.Duration) (bool, error) {
@@ -205,7 +221,7 @@ type connection struct {
 func connect(r *redis, n *node) connection {
 	c := connection{redis: r, node: n}
 	if c.batches() != nil {
-		c.Field = hidden.Of(extra.Store{Reports: c})
+		c.Field = hidden.Of(extra.Store{Homes: homes{c}, Reports: c})
 	}
 	return c
 }
@@ -281,3 +297,22 @@ func (c connection) Update(ctx context.Context, updates []quota.Update) []report
 	}
 	return c.batches().Update(ctx, updates)
 }
+
+// homes is a connection for the buckets that can overdraw.
+type homes struct{ c connection }
+
+func (h homes) Take(ctx context.Context, groups [][]quota.Entry, checks []*home.Check) ([][]quota.Result, error) {
+	if h.c.refused() {
+		return make([][]quota.Result, len(groups)), errRefused
+	}
+	return extra.Of(h.c.redis.store()).Homes.Take(ctx, groups, checks)
+}
+
+func (h homes) Visit(ctx context.Context, v *home.Visit) (home.Outcome, error) {
+	if h.c.refused() {
+		return home.Outcome{}, errRefused
+	}
+	return extra.Of(h.c.redis.store()).Homes.Visit(ctx, v)
+}
+
+func (homes) Down(context.Context, string) time.Duration { return 0 }

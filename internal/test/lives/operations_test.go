@@ -50,6 +50,7 @@ var operations = []struct {
 	{3, (*player).someBillingCalendar},
 	{2, (*player).customerDeletion},
 	{3, (*player).someBlock},
+	{3, (*player).fillAndOverdraw},
 	{2, (*player).newCustomer},
 }
 
