@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/weirhq/weir/internal/model/directory"
+	"github.com/weirhq/weir/internal/model/home"
 	"github.com/weirhq/weir/policystore"
 	"github.com/weirhq/weir/quota"
 )
@@ -17,8 +18,9 @@ const reviewTime = 5 * time.Second
 
 // review returns what a change means for the customers of the directory. It follows a change that has succeeded, so it never fails.
 func (e *Editor) review(ctx context.Context, c policystore.Change) []string {
+	idle := e.idleOverdrafts(c.Policies)
 	if e.Review == nil {
-		return nil
+		return idle
 	}
 	ctx, cancel := context.WithTimeout(ctx, reviewTime)
 	defer cancel()
@@ -28,7 +30,16 @@ func (e *Editor) review(ctx context.Context, c policystore.Change) []string {
 		warnings, err = e.Review(ctx, after(set, c))
 	}
 	if err != nil {
-		return []string{fmt.Sprintf("cannot tell whether every customer has a limit: %v; see weir customer list --no-limit", err)}
+		return append(idle, fmt.Sprintf("cannot tell whether every customer has a limit: %v; see weir customer list --no-limit", err))
+	}
+	return append(idle, warnings...)
+}
+
+func (e *Editor) idleOverdrafts(policies []quota.Policy) (warnings []string) {
+	for i := range policies {
+		if problem, remedy, found := home.IdleOverdraft(&policies[i], len(e.Fleet.View().Regions)); found {
+			warnings = append(warnings, problem+"; "+remedy)
+		}
 	}
 	return warnings
 }

@@ -2,6 +2,7 @@ package home
 
 import (
 	"cmp"
+	"fmt"
 
 	"github.com/weirhq/weir/quota"
 )
@@ -15,4 +16,16 @@ func Learned(p *quota.Policy) bool {
 // Overdraws reports whether the buckets of a policy may be overdrawn, where they follow their customers.
 func Overdraws(p *quota.Policy) bool {
 	return Learned(p) && cmp.Or(p.Algorithm, quota.TokenBucket) == quota.TokenBucket && p.MaxWait == 0 && (p.Overdraft == nil || *p.Overdraft)
+}
+
+// IdleOverdraft describes a policy that asks for overdrafts although its buckets are too small to be divided among so many regions.
+// Validation cannot refuse it, because regions come and go.
+func IdleOverdraft(p *quota.Policy, regions int) (problem, remedy string, found bool) {
+	asks := p.Overdraft != nil && Overdraws(p)
+	if !asks || p.Capacity == nil || *p.Capacity >= int64(regions) {
+		return "", "", false
+	}
+	problem = fmt.Sprintf("%s: overdraft has no effect on a capacity of %d in %d regions: one region keeps each bucket, and onStoreFailure decides when it answers too late",
+		p.ID, *p.Capacity, regions)
+	return problem, fmt.Sprintf("remove overdraft, or raise the capacity to %d", regions), true
 }
