@@ -505,6 +505,16 @@ func TestABurstPassesWhenItsHomeBeginsLateOnBusyNodes(t *testing.T) {
 	}
 }
 
+func TestAHomeKeepsTheLateTokensOfItsClaim(t *testing.T) {
+	t.Parallel()
+	follow(t, 3, perDay, func(w *following) {
+		w.setRoundTrip(800 * time.Millisecond)
+		require.Equal(t, 40, w.admits("a", 40))
+		time.Sleep(3 * time.Second)
+		assert.InDeltaSlice(t, []float64{50, 0, 0}, w.copiesOf(theKey), 0.01)
+	})
+}
+
 func TestAGrantThatMissesItsCheckGoesBack(t *testing.T) {
 	t.Parallel()
 	for seed := range seeds(100) {

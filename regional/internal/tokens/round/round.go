@@ -37,10 +37,9 @@ type round struct {
 	// retries counts the rounds that have failed to pay a debt since its last check.
 	retries int
 	// whole says that this region's copy has turned out to be the whole bucket.
-	whole atomic.Bool
-	// agreed counts the grants with Agreed whose tokens the queue has received.
-	agreed   atomic.Int64
-	departed time.Time
+	whole      atomic.Bool
+	agreements agreements
+	departed   time.Time
 	// fetching counts the requests in flight, which can outlast the round.
 	fetching sync.WaitGroup
 }
@@ -176,28 +175,18 @@ func (r *round) fetch(ctx context.Context, lender string) Grant {
 		rest.Tokens, own.Tokens = own.Tokens, 0
 		r.queue.receive(own, true)
 	}
+	late := 0.0
 	if g.Late {
-		rest.Tokens = 0
+		late, rest.Tokens = rest.Tokens, 0
 	}
 	r.queue.receive(rest, false)
 	if r.plan.Patient && g.Failed {
 		r.queue.disturb()
 	}
-	if g.Agreed && r.agreed.Add(1) == int64(len(r.plan.Lenders)) {
+	if g.Agreed && r.agreements.add(late) == len(r.plan.Lenders) {
 		r.gain(ctx)
 	}
 	return g
-}
-
-// gain makes this region's copy the whole bucket. That denies what it lacks, so the same step
-// takes the surplus in, or gives what the waiters lack, also those of later rounds.
-func (r *round) gain(ctx context.Context) {
-	defer r.queue.beginMove()()
-	surplus, _ := r.queue.takeSurplus()
-	_, lacking := r.queue.missing(r)
-	own := r.plan.Gain(ctx, surplus.Tokens, lacking)
-	r.whole.Store(own.Whole)
-	r.queue.receive(own, true)
 }
 
 // withdrawOwn takes what the waiters lack from this region's copy.

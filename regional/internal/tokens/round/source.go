@@ -30,7 +30,7 @@ type Grant struct {
 	Tokens, Left, Share float64
 	// Failed says that no reply came. Whatever the lender gave is lost in transit.
 	Failed bool
-	// Late says that the bucket has refilled too long while the tokens travelled. They may only pay a debt.
+	// Late says that the bucket has refilled too long while the tokens travelled. They may only pay a debt, or go into Plan.Gain.
 	Late bool
 	// Partial says that the lender cannot tell where the rest of the bucket's tokens are.
 	Partial bool
