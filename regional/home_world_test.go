@@ -168,14 +168,13 @@ func (w *following) countScripts() *atomic.Int64 {
 	return &scripts
 }
 
-// overload delays each message between neighbours by up to lag, and each transfer by up to half of that on either way.
+// overload delays each message between neighbours by up to lag, and each visit to a store by up to half of that on either way.
 func (w *following) overload(lag time.Duration) { w.change(func() { w.lag = lag }) }
 
 // busyStore is a store as an overloaded node sees it. The node's own delays do not count for the store's deadline.
 type busyStore struct {
 	*lua.Store
 	hidden.Field[extra.Store]
-	w *following
 }
 
 type busyHomes struct {
@@ -186,13 +185,7 @@ type busyHomes struct {
 func (w *following) busy(s *lua.Store) *busyStore {
 	extras := extra.Of(s)
 	extras.Homes = busyHomes{extras.Homes, w}
-	return &busyStore{s, hidden.Of(extras), w}
-}
-
-func (s *busyStore) LendTracked(ctx context.Context, l quota.Loan, tracking quota.Tracking, tally quota.Tally) (quota.Balance, error) {
-	time.Sleep(s.w.drawLag() / 2)
-	defer time.Sleep(s.w.drawLag() / 2)
-	return s.Store.LendTracked(ctx, l, tracking, tally)
+	return &busyStore{s, hidden.Of(extras)}
 }
 
 func (h busyHomes) Visit(ctx context.Context, v *home.Visit) (home.Outcome, error) {

@@ -1,6 +1,7 @@
 package regional_test
 
 import (
+	"context"
 	"fmt"
 	"maps"
 	"math/rand/v2"
@@ -266,19 +267,41 @@ func TestSchedulesWithHomesThatOnceGaveAWrongAnswer(t *testing.T) {
 	}
 }
 
-func TestARefundIsWholeWhileItsRegionBorrowsAhead(t *testing.T) {
-	t.Parallel()
-	for seed := range seeds(400) {
-		followSeed(t, 3, seed, chaos.Limit{Capacity: 30, Refill: 1e-4}, func(w *following) {
-			w.policy.OnStoreFailure = quota.Closed
-			w.setPolicy(w.policy)
-			w.setRoundTrip(2 * time.Millisecond)
-			w.overload(20 * time.Millisecond)
-			require.Equal(t, 6, w.admits("a", 6))
-			refund := 3 + int64(seed%4)
-			require.NoError(t, w.any("a").Settle(w.t.Context(), theKey, -refund))
-			time.Sleep(3 * time.Second)
-			assert.InDelta(t, 24+refund, w.tokensOf(theKey), 0.01, "seed %d", seed)
+// interrupted is a store that runs a function before each deposit.
+type interrupted struct {
+	*regional.Memory
+	beforeDeposit func()
+}
+
+func (s interrupted) LendTracked(ctx context.Context, l quota.Loan, tracking quota.Tracking, tally quota.Tally) (quota.Balance, error) {
+	if l.Want < 0 {
+		s.beforeDeposit()
+	}
+	return s.Memory.LendTracked(ctx, l, tracking, tally)
+}
+
+// The refund finds parts of 4, 10 and 10. Before it arrives, a round has made them 8 each.
+func TestARefundIsWholeWhenBorrowedTokensOvertakeIt(t *testing.T) {
+	overtake := func() {}
+	store := func(testing.TB) regional.Store { return interrupted{regional.NewMemory(), func() { overtake() }} }
+	for _, estimate := range []float64{24, 18} { // the refund goes to this region first, or is divided
+		followOn(t, 3, 1, store, func(w *following) {
+			w.setPolicy(quota.Policy{OnStoreFailure: quota.Closed, Numbers: numbersOf(chaos.Limit{Capacity: 30, Refill: 1e-4})})
+			move := func(region string, op regional.Op, tokens float64) {
+				_, err := w.any(region).Transfer(w.t.Context(), regional.Transfer{Bucket: regional.Bucket{Policy: "p", Key: w.key(), Capacity: 30, Refill: 1e-4}, Op: op, Amount: tokens})
+				assert.NoError(t, err)
+			}
+			move("a", regional.Withdraw, 6)
+			move("a", regional.Report, 30-estimate)
+			overtake = func() {
+				overtake = func() {}
+				move("b", regional.Withdraw, 2)
+				move("c", regional.Withdraw, 2)
+				move("a", regional.Deposit, 4)
+			}
+			require.NoError(t, w.any("a").Settle(w.t.Context(), theKey, -5))
+			time.Sleep(time.Second)
+			assert.InDelta(t, 29, w.tokensOf(theKey), 0.01, estimate)
 		})
 	}
 }

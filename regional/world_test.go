@@ -33,6 +33,8 @@ type world struct {
 	basicReceipts bool
 	// noRoutine says that a node or a coordinator of 0.3.0 runs.
 	noRoutine atomic.Bool
+	// registries holds the metrics by node.
+	registries map[string]*prometheus.Registry
 	// Calls between regions, and between the nodes of one.
 	regionCalls, neighbourCalls atomic.Int64
 }
@@ -42,18 +44,34 @@ const nodesPerRegion = 2
 func newWorld(t *testing.T, regions int, seed uint64, store func(testing.TB) regional.Store) *world {
 	t.Helper()
 	w := &world{nodes: map[string][]*regional.Limiter{}, oneWay: 50 * time.Millisecond, random: rand.New(rand.NewPCG(seed, 1))}
+	w.registries = map[string]*prometheus.Registry{}
 	for r := range regions {
 		region := string(rune('a' + r))
 		w.names = append(w.names, region)
 		s := store(t)
 		for n := range nodesPerRegion {
+			name := region + string(rune('1'+n))
+			w.registries[name] = prometheus.NewRegistry()
 			w.nodes[region] = append(w.nodes[region], regional.New(regional.Config{
-				Region: region, Node: region + string(rune('1'+n)), Store: s, Peers: peers{w, region},
-				Metrics: regional.NewMetrics(prometheus.NewRegistry()),
+				Region: region, Node: name, Store: s, Peers: peers{w, region},
+				Metrics: regional.NewMetrics(w.registries[name]),
 			}))
 		}
 	}
 	return w
+}
+
+// counter reads a node's counter that has no labels.
+func (w *world) counter(t *testing.T, node, name string) float64 {
+	t.Helper()
+	families, err := w.registries[node].Gather()
+	for _, f := range families {
+		if f.GetName() == name {
+			return f.GetMetric()[0].GetCounter().GetValue()
+		}
+	}
+	t.Fatalf("%s has no metric %s: %v", node, name, err)
+	return 0
 }
 
 func (w *world) each(do func(*regional.Limiter)) {
