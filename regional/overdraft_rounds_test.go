@@ -99,3 +99,14 @@ func TestTheRoundsOfADebtRunOneAtATimeAndPause(t *testing.T) {
 		assert.EqualValues(t, 4, w.calls.Load(), "two rounds with two lenders")
 	})
 }
+
+// Rounds ask a slow lender only for the debt, so its reply does not show that the limit is used up.
+func TestALinkThatHasJustRecoveredDeniesNobody(t *testing.T) {
+	t.Parallel()
+	follow(t, 3, perDay, func(w *following) {
+		w.change(func() { w.distances = map[string]time.Duration{"ac": 750 * time.Millisecond} })
+		time.Sleep(5 * time.Second)
+		w.setRoundTrip(100 * time.Millisecond)
+		assert.True(t, w.allows("a", 80))
+	})
+}

@@ -90,12 +90,14 @@ func (s *roundSource) planByRole(ctx context.Context, n round.Need) {
 
 func (s *roundSource) Ask(ctx context.Context, lender string) round.Grant {
 	sent := time.Now()
-	r := s.Send(ctx, lender, s.requestTo(lender))
+	request := s.requestTo(lender)
+	r := s.Send(ctx, lender, request)
 	g := grantOf(r)
 	g.Late = s.Request.MinTimeout > 0 && time.Since(sent) > cluster.PeerTimeout(s.Policy)
 	g.Moving = r.Role == home.Away
 	storeFailed := r.Role == home.Part && r.End == nil // the request has ended any claim
-	g.Partial = s.plan.Repays && (r.Role == home.Stranded || storeFailed)
+	askedLess := request.Amount < s.Request.Amount
+	g.Partial = s.plan.Repays && (r.Role == home.Stranded || storeFailed || askedLess)
 	if r.Ended || lender == s.Own.At {
 		s.keeper.hearEnd(ctx, s.Request, r)
 	}
