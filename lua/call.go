@@ -25,6 +25,8 @@ type call struct {
 	movedTo *shard
 	// patient calls give something back, and outlast a silence.
 	patient bool
+	// rides says that the call waits for a pipeline of other calls.
+	rides bool
 	// divisible calls have several keys, for each of which the caller can make a call of its own.
 	divisible bool
 	since     time.Time

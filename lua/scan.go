@@ -1,6 +1,7 @@
 package lua
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -52,27 +53,39 @@ func (s *Store) scanServer(ctx context.Context, server *redis.Client, visit func
 		if err != nil {
 			return err
 		}
-		calls := make([]*call, len(keys))
-		for i, key := range keys {
-			calls[i] = newCall(ctx, key, "hgetall", key)
-		}
-		s.doInBackground(ctx, calls)
-		for _, c := range calls {
-			if c.err != nil && !redis.HasErrorPrefix(c.err, "WRONGTYPE") {
-				unread = c.err
-			} else if fields, ok := fieldsIn(c); ok {
-				if account, ok := decodeAccount(c.key, fields); ok {
-					visit(decodeCopy(account, fields))
-				}
+		began, copies, errs := time.Now(), make([]*quota.Copy, len(keys)), make([]error, len(keys))
+		s.doInBackground(ctx, job{
+			size:    len(keys),
+			key:     func(i int) string { return keys[i] },
+			command: func(i int) []any { return []any{"hgetall", keys[i]} },
+			done:    func(i int, c *call) { copies[i], errs[i] = scannedCopy(c) },
+		})
+		pause := scanPause - time.Since(began)
+		for i, c := range copies {
+			unread = cmp.Or(errs[i], unread)
+			if c != nil {
+				visit(*c)
 			}
 		}
 		if cursor = next; cursor == 0 {
 			return unread
 		}
-		if !background.Sleep(ctx, scanPause) {
+		if !background.Sleep(ctx, pause) {
 			return ctx.Err()
 		}
 	}
+}
+
+// scannedCopy returns nil for a key that holds no record.
+func scannedCopy(c *call) (record *quota.Copy, err error) {
+	if c.err != nil && !redis.HasErrorPrefix(c.err, "WRONGTYPE") {
+		return nil, c.err
+	}
+	fields, _ := fieldsIn(c)
+	if account, ok := decodeAccount(c.key, fields); ok {
+		record = new(decodeCopy(account, fields))
+	}
+	return record, nil
 }
 
 // layout is how the servers divide the slots.

@@ -57,7 +57,7 @@ func (p *pipeline) timeout() error {
 
 // shard sends the commands of one server, as one pipeline whatever came while
 // the last one was under way: pipelines grow with the load, and no timer holds a
-// command back.
+// check back.
 //
 // When Redis has a pipeline for longer than the store's deadline, or refuses it, the
 // circuit breaker opens: calls fail at once until a probe succeeds.
@@ -65,13 +65,14 @@ type shard struct {
 	store *Store
 	addr  string
 
-	mu           sync.Mutex
-	waiting      []*call
-	underWay     *pipeline // nil when no goroutine sends what waits
-	look, giveUp *time.Timer
-	failed       bool      // the last pipeline
-	openUntil    time.Time // of the circuit breaker; zero while the shard is healthy
-	openSince    time.Time // when the breaker opened, if no pipeline has succeeded since
+	mu                 sync.Mutex
+	waiting            []*call
+	underWay           *pipeline // nil when no goroutine sends what waits
+	riders             []*call
+	look, giveUp, ride *time.Timer
+	failed             bool      // the last pipeline
+	openUntil          time.Time // of the circuit breaker; zero while the shard is healthy
+	openSince          time.Time // when the breaker opened, if no pipeline has succeeded since
 
 	log throttle.Log
 
@@ -134,7 +135,15 @@ func (s *shard) add(c *call) {
 		}
 		s.openUntil = c.since.Add(probeEvery)
 	}
+	if c.rides && s.openUntil.IsZero() {
+		s.addRiderLocked(c)
+		return
+	}
 	s.waiting = append(s.waiting, c)
+	s.startLocked()
+}
+
+func (s *shard) startLocked() {
 	if s.underWay == nil {
 		s.underWay = &pipeline{}
 		s.store.work.Go(s.serve)
@@ -213,6 +222,9 @@ func (s *shard) next() *pipeline {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	p := s.underWay
+	if len(s.waiting) > 0 && len(s.riders) > 0 {
+		s.boardRidersLocked()
+	}
 	for len(p.calls) < maxPipeline && len(s.waiting) > 0 {
 		if c := s.waiting[0]; !c.ended.Load() {
 			c.pipeline, p.calls = p, append(p.calls, c)

@@ -60,6 +60,14 @@ func (a recordAdapter) Leave(ctx context.Context, usage []quota.Usage) bool {
 	return ok && ledger.Leave(ctx, usage)
 }
 
+// scanAdviser is a Ledger that hears from the coordinators whether the region needs a scan.
+type scanAdviser interface{ ScanCanWait() bool }
+
+func (a recordAdapter) ScanCanWait() bool {
+	ledger, ok := a.l.Ledger.(scanAdviser)
+	return ok && ledger.ScanCanWait()
+}
+
 func (a recordAdapter) HasLedger() bool { return a.l.Ledger != nil }
 
 func (a recordAdapter) ReportUsage(ctx context.Context, usage []quota.Usage) ([]quota.Record, error) {

@@ -3,12 +3,10 @@ package regional_test
 import (
 	"context"
 	"strconv"
-	"strings"
 	"sync/atomic"
 	"testing"
 	"time"
 
-	"github.com/alicebob/miniredis/v2/server"
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
@@ -125,12 +123,7 @@ func TestNodesPutBackWhatRedisLost(t *testing.T) {
 func TestAQuietCustomerIsCheapAgainAfterAFailover(t *testing.T) {
 	withRedis(t, monthly(1_000_000, ""), func(t *testing.T, w *world, l *ledger, redis *testenv.SimulatedRedis) {
 		var scripts atomic.Int64
-		redis.Data.Server().SetPreHook(func(_ *server.Peer, command string, _ ...string) bool {
-			if strings.EqualFold(command, "evalsha") {
-				scripts.Add(1)
-			}
-			return false
-		})
+		onCommand(redis, func() { scripts.Add(1) }, "evalsha")
 		costOf := func(do func()) [2]int64 {
 			scripts.Store(0)
 			w.regionCalls.Store(0)

@@ -4,6 +4,8 @@ import (
 	"context"
 	"slices"
 
+	"connectrpc.com/connect"
+
 	weirv1 "github.com/weirhq/weir/gen/weir/v1"
 	"github.com/weirhq/weir/internal/base/hidden"
 	"github.com/weirhq/weir/internal/model/report"
@@ -14,11 +16,19 @@ import (
 // minBulk is the number of syncs from which a goroutine for each costs more than it saves in waiting.
 const minBulk = 16
 
+// spreadHeader carries report.WithSpread to the other region.
+const spreadHeader = "Weir-Spread"
+
 // SyncQuotas is SyncQuota for up to wire.MaxBatch records, in a request of their own.
 func (p *Client) SyncQuotas(ctx context.Context, region string, usage []quota.Usage) []report.Result[quota.Record] {
 	calls := make([]*weirv1.RegionCall, len(usage))
 	for i := range usage {
 		calls[i] = &weirv1.RegionCall{Call: &weirv1.RegionCall_SyncQuota{SyncQuota: wire.ToUsage(usage[i])}}
+	}
+	if report.Spreads(ctx) {
+		var call connect.CallInfo
+		ctx, call = connect.NewClientContext(ctx)
+		call.RequestHeader().Set(spreadHeader, "1")
 	}
 	replies, err := p.sendBatch(ctx, region, calls)
 	if err == nil && len(replies) != len(calls) {
@@ -47,6 +57,9 @@ func manySyncs(calls []*weirv1.RegionCall) (usage []quota.Usage, ok bool) {
 }
 
 func (p Server) syncAll(ctx context.Context, usage []quota.Usage) []*weirv1.RegionResult {
+	if call, ok := connect.CallInfoForHandlerContext(ctx); ok {
+		ctx = report.WithSpread(ctx, call.RequestHeader().Get(spreadHeader) != "")
+	}
 	results := make([]*weirv1.RegionResult, len(usage))
 	for i, r := range hidden.Value[Calls](p.Limiter).SyncQuotas(ctx, usage) {
 		if r.Err == nil {

@@ -38,6 +38,8 @@ type Ledger interface {
 	// HasLedger reports whether ReportUsage may be called.
 	HasLedger() bool
 	ReportUsage(ctx context.Context, usage []quota.Usage) ([]quota.Record, error)
+	// ScanCanWait reports whether the ledger knows that no node of the region has left usage to a scan.
+	ScanCanWait() bool
 	// Leave takes what a node that stops may not have reported, and reports whether that is now safe.
 	Leave(ctx context.Context, usage []quota.Usage) bool
 }
@@ -111,6 +113,7 @@ func newBase(c *Config) base {
 	b.store = &ownCopies{
 		node: b.node, backend: c.Store, marks: c.Reports, recent: b.recent, backlog: b.backlog,
 		updates: make(chan struct{}, maxRecordUpdates), bulkUpdates: make(chan struct{}, maxBulkUpdates),
+		spreadUpdates: make(chan struct{}, maxSpreadUpdates),
 	}
 	if c.Reports == nil {
 		b.store.marks = byUpdates{b.store}

@@ -3,12 +3,14 @@ package records
 import (
 	"container/list"
 	"context"
+	"slices"
 	"sync"
 	"time"
 
 	"golang.org/x/sync/errgroup"
 
 	"github.com/weirhq/weir/internal/base/background"
+	"github.com/weirhq/weir/internal/model/report"
 )
 
 const (
@@ -16,6 +18,8 @@ const (
 	maxJobs = 50_000
 	// jobTick is how long urgent jobs are collected into a batch.
 	jobTick = 20 * time.Millisecond
+	// maxLateness is the delay from which a queue works at full speed.
+	maxLateness = 250 * time.Millisecond
 	// drainTime is how long a queue keeps working after Close.
 	drainTime = 3 * time.Second
 )
@@ -31,6 +35,8 @@ type jobQueue struct {
 	early time.Duration
 	// phase shifts this node's batches against those of other nodes, whose load began at the same moment.
 	phase time.Duration
+	// spreadsUrgent says that urgent jobs use the store only after their urgent part.
+	spreadsUrgent bool
 	// batch returns the size of the next batch.
 	batch   func() int
 	workers int
@@ -133,7 +139,7 @@ func (q *jobQueue) serve() {
 				workers.Go(func() error {
 					defer background.Recover()
 					defer finished()
-					q.run(context.Background(), jobs)
+					q.run(report.WithSpread(context.Background(), !closing && q.hasTime(jobs)), jobs)
 					return nil
 				})
 			}
@@ -144,6 +150,16 @@ func (q *jobQueue) serve() {
 			}
 		}
 	}
+}
+
+// hasTime reports whether a batch may spread its work: nothing waits for it, and the queue keeps up.
+func (q *jobQueue) hasTime(jobs []job) bool {
+	return !slices.ContainsFunc(jobs, func(j job) bool {
+		if j.urgent {
+			return !q.spreadsUrgent || time.Since(j.due.Add(-q.delay)) > maxLateness
+		}
+		return time.Since(j.due) > maxLateness
+	})
 }
 
 // dueBy returns the time up to which delayed jobs run now. Once the first is due, those that are nearly due join it.

@@ -56,7 +56,7 @@ func newQueues(c *Config, backlog *backlog, reportSize func() int) *queues {
 		delay: firstDelay, early: firstDelay, batch: fixed(firstBatch), workers: 4, maxJobs: maxJobs,
 	}
 	q.reports = &jobQueue{
-		work: c.Work, dropped: dropped("report"),
+		work: c.Work, dropped: dropped("report"), spreadsUrgent: true,
 		delay: reportDelay, early: reportEvery, batch: reportSize, workers: 2, maxJobs: maxJobs, maxRetries: maxJobs / 2,
 	}
 	q.routine = &jobQueue{

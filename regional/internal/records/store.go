@@ -20,6 +20,8 @@ const maxRecordUpdates = 16
 const (
 	// maxBulkUpdates does the same for batches, each of which gives a shard a few updates at a time.
 	maxBulkUpdates = 2
+	// maxSpreadUpdates is for batches that spread their work, and so take longer.
+	maxSpreadUpdates = 8
 	// bulkWait is how long a batch waits for its turn. Those before it may wait for a shard that hangs, and a check for this one.
 	bulkWait = 100 * time.Millisecond
 )
@@ -28,11 +30,11 @@ const (
 type ownCopies struct {
 	node
 
-	backend              Store
-	marks                report.Store
-	recent               *recent
-	backlog              *backlog
-	updates, bulkUpdates chan struct{}
+	backend                             Store
+	marks                               report.Store
+	recent                              *recent
+	backlog                             *backlog
+	updates, bulkUpdates, spreadUpdates chan struct{}
 }
 
 // updateAll applies many updates that return no units.
@@ -40,12 +42,16 @@ func (o *ownCopies) updateAll(ctx context.Context, updates []quota.Update) []rep
 	if len(updates) <= 1 {
 		return byUpdates{o}.Update(ctx, updates)
 	}
+	turns := o.spreadUpdates
+	if !report.Spreads(ctx) || len(turns) == cap(turns) {
+		ctx, turns = report.WithSpread(ctx, false), o.bulkUpdates
+	}
 	select {
-	case o.bulkUpdates <- struct{}{}:
+	case turns <- struct{}{}:
 	case <-time.After(bulkWait):
 		return byUpdates{o}.Update(ctx, updates)
 	}
-	defer func() { <-o.bulkUpdates }()
+	defer func() { <-turns }()
 	for i := range updates {
 		updates[i].Region = o.self.Region
 	}

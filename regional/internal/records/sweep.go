@@ -8,12 +8,16 @@ import (
 	"sync"
 	"time"
 
+	"github.com/weirhq/weir/internal/model/report"
 	"github.com/weirhq/weir/quota"
 	"github.com/weirhq/weir/regional/internal/cluster"
 )
 
 // scanPause separates scans for records that a crashed node left behind.
 const scanPause = 30 * time.Second
+
+// scanRest is the pause between scans that are only a precaution, as a multiple of their duration.
+const scanRest = 50
 
 // Scanner works through all records in the region's store.
 type Scanner struct {
@@ -23,6 +27,8 @@ type Scanner struct {
 	reporter *reporter
 	holder   *Holder
 	watcher  *watcher
+	// restsUntil is when a scan is due although nothing is known to wait for one.
+	restsUntil time.Time
 }
 
 // scan has one node of the region look for records whose jobs were lost in a crash or dropped.
@@ -30,7 +36,11 @@ func (sc *Scanner) scan() {
 	if !sc.HasOtherCopies() || cluster.Pick(append(sc.self.Neighbours(), sc.self.Node), "scan") != sc.self.Node {
 		return
 	}
-	ctx, began, kept := sc.work.Context(), time.Now(), true
+	precaution := sc.ledger.ScanCanWait()
+	if precaution && time.Now().Before(sc.restsUntil) {
+		return
+	}
+	ctx, began, kept := report.WithSpread(sc.work.Context(), precaution), time.Now(), true
 	wanted := func(c *quota.Copy) bool {
 		if sc.reporter.isBehind(c) {
 			return !sc.readAgainLater(c)
@@ -47,6 +57,7 @@ func (sc *Scanner) scan() {
 		sc.backlog.confirmScan(sc.queues.oldest()) // the one before this
 		sc.backlog.scanEnded(began)
 		sc.watcher.nudge()
+		sc.restsUntil = time.Now().Add(scanRest * time.Since(began))
 	}
 }
 

@@ -77,7 +77,8 @@ func (s *Syncer) updateFrom(u *quota.Usage) quota.Update {
 
 // followSync queues the work that another region's sync leaves to this one.
 func (s *Syncer) followSync(u *quota.Usage, merged *quota.Copy, err error) {
-	if err == nil && u.Handover {
+	// A new life or a lowered limit leaves a copy unsynced that no check has changed.
+	if inDoubt := merged.Unsynced && merged.Version.Changes == 0; err == nil && (u.Handover || inDoubt) {
 		s.queues.syncs.add(jobFor(u.Account, false))
 	}
 	// After a withdrawal, usage that was small beside the grant may no longer be.

@@ -1,0 +1,96 @@
+package regional_test
+
+import (
+	"context"
+	"maps"
+	"slices"
+	"strconv"
+	"strings"
+	"sync"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"github.com/alicebob/miniredis/v2/server"
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
+	"github.com/weirhq/weir/internal/base/background"
+	"github.com/weirhq/weir/internal/test/testenv"
+	"github.com/weirhq/weir/internal/test/testenv/simtime"
+	"github.com/weirhq/weir/quota"
+	"github.com/weirhq/weir/regional"
+)
+
+// onCommand calls count for each command with one of these names.
+func onCommand(redis *testenv.SimulatedRedis, count func(), names ...string) {
+	redis.Data.Server().SetPreHook(func(_ *server.Peer, command string, _ ...string) bool {
+		if slices.Contains(names, strings.ToLower(command)) {
+			count()
+		}
+		return false
+	})
+}
+
+func checkInTurn(t *testing.T, node *regional.Limiter, customers int, gap time.Duration) {
+	t.Helper()
+	for i := range customers {
+		_, err := node.Check(t.Context(), regional.Request{Attributes: attributes{"k": strconv.Itoa(i)}, Cost: 1})
+		require.NoError(t, err)
+		time.Sleep(gap)
+	}
+}
+
+func TestBookkeepingReachesRedisAFewCommandsAtATime(t *testing.T) {
+	const customers = 300
+	withRedis(t, monthly(10_000, ""), func(t *testing.T, w *world, l *ledger, redis *testenv.SimulatedRedis) {
+		var mu sync.Mutex
+		atOnce := map[time.Time]int{}
+		onCommand(redis, func() {
+			mu.Lock()
+			defer mu.Unlock()
+			atOnce[time.Now()]++
+		}, "evalsha", "hgetall")
+		for pass := 1; pass <= 2; pass++ {
+			checkInTurn(t, w.nodes["a"][0], customers, 3*ms)
+			time.Sleep(5 * time.Second)
+			assert.Equal(t, pass*customers, l.used(), "within 5 s")
+		}
+		mu.Lock()
+		defer mu.Unlock()
+		assert.LessOrEqual(t, slices.Max(slices.Collect(maps.Values(atOnce))), 20, "of batches of over 100")
+	})
+}
+
+type advisingLedger struct {
+	*ledger
+	crashed atomic.Bool
+}
+
+func (l *advisingLedger) ScanCanWait() bool { return !l.crashed.Load() }
+
+// slowScans is a store with so many records that a scan takes a minute.
+type slowScans struct {
+	*regional.Memory
+	scans atomic.Int64
+}
+
+func (s *slowScans) ScanRecords(ctx context.Context, _ func(quota.Copy)) error {
+	s.scans.Add(1)
+	background.Sleep(ctx, time.Minute)
+	return nil
+}
+
+func TestALargeStoreIsRarelyScannedUnlessANodeHasCrashed(t *testing.T) {
+	simtime.Test(t, func(t *testing.T) {
+		l, store := &advisingLedger{}, &slowScans{Memory: regional.NewMemory()}
+		node := regional.New(regional.Config{Region: "a", Node: "a1", Store: store, Peers: alone{}, Ledger: l})
+		defer node.Close()
+		node.SetPolicies(quota.NewIndex(quota.Set{Revision: 1, Policies: parsed(t, monthly(10, ""))}, nil))
+		time.Sleep(time.Hour)
+		assert.EqualValues(t, 2, store.scans.Load())
+		l.crashed.Store(true)
+		time.Sleep(31 * time.Second)
+		assert.EqualValues(t, 3, store.scans.Load())
+	})
+}
