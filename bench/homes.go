@@ -19,13 +19,17 @@ const (
 )
 
 // homeCosts compares joined regions with the same processes apart, after a first pass of other checks.
-func homeCosts(ctx context.Context, out io.Writer, weir, counts, rate, loadTime string) error {
+func homeCosts(ctx context.Context, out io.Writer, weir, counts, rate, loadTime, runCount string) error {
 	l, err := parseLoad(rate, loadTime)
 	if err != nil {
 		return err
 	}
+	runs, err := parseRuns(runCount)
+	if err != nil {
+		return err
+	}
 	l.kind = "rate"
-	fmt.Fprintf(out, "Each pass lasts %s, at %d checks a second.\n\n", l.duration, l.perSecond)
+	fmt.Fprintf(out, "Each pass lasts %s, at %d checks a second. Medians of %d alternating runs.\n\n", l.duration, l.perSecond, runs)
 	fmt.Fprintln(out, "| regions | joined | waited (%) | p99 (ms) | scripts per check | CPU per check (µs) | CPU (not joined = 1) | bytes between regions per check |")
 	fmt.Fprintln(out, "|--:|---|--:|--:|--:|--:|--:|--:|")
 	for text := range strings.SplitSeq(counts, ",") {
@@ -33,15 +37,15 @@ func homeCosts(ctx context.Context, out io.Writer, weir, counts, rate, loadTime 
 		if err != nil || n < 1 {
 			return fmt.Errorf("REGIONS: %q is no number of regions; write for example 3,6", text)
 		}
-		var apart checkCost
-		for _, joined := range []string{"no", "yes"} {
-			c, err := measureRate(ctx, weir, layout{joined: joined == "yes"}, n, l)
-			if err != nil {
-				return fmt.Errorf("%d regions: %w", n, err)
-			}
-			if joined == "no" {
-				apart = c
-			}
+		costs, err := alternate(runs,
+			func() (checkCost, error) { return measureRate(ctx, weir, layout{}, n, l) },
+			func() (checkCost, error) { return measureRate(ctx, weir, layout{joined: true}, n, l) },
+		)
+		if err != nil {
+			return fmt.Errorf("%d regions: %w", n, err)
+		}
+		for i, joined := range []string{"no", "yes"} {
+			c, apart := medianCost(costs[i]), medianCost(costs[0])
 			fmt.Fprintf(out, "| %d | %s | %.2f | %.1f | %.2f | %.0f | %.2f | %.0f |\n", n, joined, c.waited, c.p99, c.scripts, c.micros, c.micros/apart.micros, c.bytes)
 		}
 	}

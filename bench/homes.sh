@@ -1,10 +1,11 @@
 #!/usr/bin/env bash
 # What joining regions adds to the cost of a rate limit whose customers each call one region.
-# Prints a table of docs/benchmarks.md; takes five minutes.
+# Prints a table of docs/benchmarks.md; takes 13 minutes.
 #
 #	REGIONS=3,6   the numbers of regions
 #	RATE=400      checks a second, in all regions together
 #	FOR=30s       the duration of each pass
+#	RUNS=3        how often each set-up is measured
 #	RELEASE=      a commit, such as 37c41b7, to measure instead of the working tree
 cd "$(dirname "$0")/.."
 . chaos/processes.sh
@@ -12,4 +13,4 @@ cd "$(dirname "$0")/.."
 go build -o bin/measure ./bench
 if [ -n "${RELEASE:-}" ]; then build_release "$RELEASE" "$logs/weir"; else cp bin/weir "$logs"; fi
 machine
-bin/measure homes "$logs/weir" "${REGIONS:-3,6}" "${RATE:-400}" "${FOR:-30s}"
+bin/measure homes "$logs/weir" "${REGIONS:-3,6}" "${RATE:-400}" "${FOR:-30s}" "${RUNS:-3}"

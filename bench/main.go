@@ -42,10 +42,12 @@ func run(ctx context.Context, args []string) error {
 		return throughEnvoy(ctx, os.Stdout, args[1], args[2])
 	case len(args) == 2 && args[0] == "workers":
 		return workers(ctx, os.Stdout, args[1])
-	case len(args) == 6 && args[0] == "usage":
-		return usageCosts(ctx, os.Stdout, args[1], args[2], args[3], args[4], args[5])
-	case len(args) == 5 && args[0] == "homes":
-		return homeCosts(ctx, os.Stdout, args[1], args[2], args[3], args[4])
+	case len(args) == 7 && args[0] == "usage":
+		return usageCosts(ctx, os.Stdout, args[1], args[2], args[3], args[4], args[5], args[6])
+	case len(args) == 6 && args[0] == "homes":
+		return homeCosts(ctx, os.Stdout, args[1], args[2], args[3], args[4], args[5])
+	case len(args) == 3 && args[0] == "bare":
+		return serveBare(ctx, args[1], args[2])
 	case len(args) == 3 && args[0] == "delay":
 		return delay(ctx, args[1], args[2])
 	}

@@ -1,12 +1,14 @@
 package main
 
 import (
+	"bytes"
 	"context"
 	"errors"
 	"fmt"
 	"io"
 	"net/http"
 	"os"
+	"os/exec"
 	"path/filepath"
 	"regexp"
 	"slices"
@@ -60,8 +62,7 @@ func startWorldAt(ctx context.Context, group *harness.Group, weir string, l layo
 		}
 		flags = nil
 	}
-	// A node closes a connection that was never used after 10 s, which would race with a request.
-	client := &http.Client{Transport: &http.Transport{MaxIdleConnsPerHost: 1000, IdleConnTimeout: 5 * time.Second}, Timeout: 5 * time.Second}
+	client := loadClient()
 	w.regions = make([][]weirv1connect.LimiterServiceClient, regions)
 	seen := regions
 	for i := range w.regions {
@@ -84,6 +85,11 @@ func startWorldAt(ctx context.Context, group *harness.Group, weir string, l layo
 	}
 	time.Sleep(3 * time.Second) // until gossip has told every node of every other
 	return w, nil
+}
+
+func loadClient() *http.Client {
+	// A node closes a connection that was never used after 10 s, which would race with a request.
+	return &http.Client{Transport: &http.Transport{MaxIdleConnsPerHost: 1000, IdleConnTimeout: 5 * time.Second}, Timeout: 5 * time.Second}
 }
 
 // startControlPlane starts PostgreSQL and a coordinator in the first region.
@@ -122,7 +128,16 @@ func (w *world) consumed(ctx context.Context) (c consumption, err error) {
 			c.scripts += calls
 		}
 	}
-	var regions, ledger []string
+	regions, ledger := w.pids()
+	ofRegions, first := cpu(regions...)
+	ofLedger, second := cpu(ledger...)
+	c.micros, c.ledgerMicros = float64((ofRegions + ofLedger).Microseconds()), float64(ofLedger.Microseconds())
+	c.bytes, c.reportBytes = float64(w.network.Bytes.Load()), float64(w.network.CoordinatorBytes.Load())
+	c.seconds = float64(time.Now().UnixMilli()) / 1e3
+	return c, errors.Join(first, second)
+}
+
+func (w *world) pids() (regions, ledger []string) {
 	for _, p := range w.group.Processes() {
 		if pid := strconv.Itoa(p.PID()); p.Name == "coordinator" || p.Name == "postgres" {
 			ledger = append(ledger, pid)
@@ -130,12 +145,25 @@ func (w *world) consumed(ctx context.Context) (c consumption, err error) {
 			regions = append(regions, pid)
 		}
 	}
-	ofRegions, first := cpu(regions...)
-	ofLedger, second := cpu(append(ledger, childrenOf(ledger)...)...)
-	c.micros, c.ledgerMicros = float64((ofRegions + ofLedger).Microseconds()), float64(ofLedger.Microseconds())
-	c.bytes, c.reportBytes = float64(w.network.Bytes.Load()), float64(w.network.CoordinatorBytes.Load())
-	c.seconds = float64(time.Now().UnixMilli()) / 1e3
-	return c, errors.Join(first, second)
+	return regions, append(ledger, childrenOf(ledger)...)
+}
+
+// deprioritiseLedger gives the ledger only idle time, as if it ran on other machines.
+func (w *world) deprioritiseLedger(ctx context.Context) error {
+	own, _ := os.ReadFile("/proc/self/autogroup") // missing where Linux does not schedule by session
+	_, ledger := w.pids()
+	for _, pid := range ledger {
+		err := harness.Run(exec.CommandContext(ctx, "chrt", "--idle", "--all-tasks", "--pid", "0", pid), io.Discard) //nolint:gosec // a process of the group
+		if _, ended := os.Stat("/proc/" + pid); err != nil && ended == nil {
+			return err
+		}
+		// Each backend of PostgreSQL is a session, in which that policy alone has no effect.
+		file := "/proc/" + pid + "/autogroup"
+		if session, _ := os.ReadFile(file); !bytes.Equal(session, own) { //nolint:gosec // as above
+			_ = os.WriteFile(file, []byte("19"), 0o600) // a failure only makes the figures worse
+		}
+	}
+	return nil
 }
 
 // childrenOf finds the backends of PostgreSQL.

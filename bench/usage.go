@@ -2,6 +2,7 @@ package main
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"io"
 	"regexp"
@@ -19,10 +20,23 @@ type usageRow struct {
 	layout
 }
 
+// load has each customer check once.
+func (r usageRow) load(kind string) evenLoad {
+	return evenLoad{kind: kind, perSecond: r.perSecond, duration: time.Duration(r.customers) * time.Second / time.Duration(r.perSecond)}
+}
+
+func inTurn() func() int {
+	next := -1
+	return func() int { next++; return next }
+}
+
 func usageRows(customers, perSecond int) []usageRow {
 	managed := layout{joined: true, coordinator: true}
 	return []usageRow{
+		{"one region", 1, customers, perSecond, managed},
 		{"three regions", 3, customers, perSecond, managed},
+		{"one region, three times the rate", 1, 3 * customers, 3 * perSecond, managed},
+		{"three regions, three times the rate", 3, 3 * customers, 3 * perSecond, managed},
 		{"six regions, half the rate", 6, (customers + 1) / 2, (perSecond + 1) / 2, managed}, // twice the servers share the cores
 		{"three regions, ten times the customers", 3, 10 * customers, perSecond, managed},
 		{"one region, from a file", 1, customers, perSecond, layout{joined: true}},
@@ -30,7 +44,7 @@ func usageRows(customers, perSecond int) []usageRow {
 }
 
 // usageCosts compares the cost of a check with a floor: the rate limit alone, in regions that are not joined.
-func usageCosts(ctx context.Context, out io.Writer, weir, released, only, rate, loadTime string) error {
+func usageCosts(ctx context.Context, out io.Writer, weir, released, only, rate, loadTime, runCount string) error {
 	l, err := parseLoad(rate, loadTime)
 	if err != nil {
 		return err
@@ -39,28 +53,20 @@ func usageCosts(ctx context.Context, out io.Writer, weir, released, only, rate, 
 	if err != nil {
 		return fmt.Errorf("ONLY: %w", err)
 	}
-	customers, floors := l.checks(), map[int]passCosts{}
-	fmt.Fprintf(out, "%d customers, %d checks a second.\n\n", customers, l.perSecond)
-	fmt.Fprintln(out, "| set-up | record | scripts per check | CPU (floor = 1) | of that, coordinator and PostgreSQL | p99 (ms) | p99 of the floor (ms) | bytes per check between nodes | bytes per check in reports |")
-	fmt.Fprintln(out, "|---|---|--:|--:|--:|--:|--:|--:|--:|")
+	runs, err := parseRuns(runCount)
+	if err != nil {
+		return err
+	}
+	customers := l.checks()
+	fmt.Fprintf(out, "%d customers, %d checks a second. Medians of %d alternating runs.\n\n", customers, l.perSecond, runs)
+	fmt.Fprintln(out, "| set-up | record | scripts per check | CPU (floor = 1) | of that, coordinator and PostgreSQL | p99 (ms) | p99 of the floor (ms) | p99 of a bare handler (ms) | bytes per check between nodes | bytes per check in reports |")
+	fmt.Fprintln(out, "|---|---|--:|--:|--:|--:|--:|--:|--:|--:|")
 	for _, row := range usageRows(customers, l.perSecond) {
 		if !selected.MatchString(row.name) {
 			continue
 		}
-		if _, known := floors[row.regions]; !known {
-			floor := usageRow{"floor", row.regions, min(customers, row.customers), row.perSecond, layout{}}
-			if floors[row.regions], err = measurePasses(ctx, weir, floor, "rate"); err != nil {
-				return err
-			}
-		}
-		costs, err := measurePasses(ctx, weir, row, "plain")
-		if err != nil {
+		if err := printUsageRow(ctx, out, weir, row, l.duration, runs); err != nil {
 			return err
-		}
-		for i, record := range []string{"new", "exists"} {
-			c, floor := costs[i], floors[row.regions][i]
-			fmt.Fprintf(out, "| %s | %s | %.2f | %.2f | %.2f | %.1f | %.1f | %.0f | %.0f |\n", row.name, record,
-				c.scripts, c.micros/floor.micros, c.ledgerMicros/floor.micros, c.p99, floor.p99, c.bytes-c.reportBytes, c.reportBytes)
 		}
 	}
 	if selected.MatchString("period start") {
@@ -70,6 +76,35 @@ func usageCosts(ctx context.Context, out io.Writer, weir, released, only, rate, 
 	}
 	if selected.MatchString("idle") {
 		return idleRegion(ctx, out, weir)
+	}
+	return nil
+}
+
+// printUsageRow measures a row, and beside it the floor and bare handlers for a duration.
+func printUsageRow(ctx context.Context, out io.Writer, weir string, row usageRow, duration time.Duration, runs int) error {
+	apart := usageRow{"floor", row.regions, int(duration.Seconds() * float64(row.perSecond)), row.perSecond, layout{}}
+	costs, err := alternate(runs,
+		func() (passCosts, error) { return measurePasses(ctx, weir, row, "plain") },
+		func() (passCosts, error) { return measurePasses(ctx, weir, apart, "rate") },
+		func() (passCosts, error) { return measureBare(ctx, apart) },
+	)
+	if errors.Is(err, errNotSustained) {
+		fmt.Fprintf(out, "| %s | %s | | | | | | | | |\n", row.name, errNotSustained)
+		return nil
+	} else if err != nil {
+		return err
+	}
+	for pass, record := range []string{"new", "exists"} {
+		median := func(runs []passCosts) checkCost {
+			var ofPass []checkCost
+			for _, run := range runs {
+				ofPass = append(ofPass, run[pass])
+			}
+			return medianCost(ofPass)
+		}
+		c, floor, bare := median(costs[0]), median(costs[1]), median(costs[2])
+		fmt.Fprintf(out, "| %s | %s | %.2f | %.2f | %.2f | %.1f | %.1f | %.1f | %.0f | %.0f |\n", row.name, record,
+			c.scripts, c.micros/floor.micros, c.ledgerMicros/floor.micros, c.p99, floor.p99, bare.p99, c.bytes-c.reportBytes, c.reportBytes)
 	}
 	return nil
 }
@@ -84,9 +119,11 @@ func measurePasses(ctx context.Context, weir string, row usageRow, kind string) 
 			return err
 		}
 		for pass := range costs {
-			next := -1
-			l := evenLoad{kind: kind, perSecond: row.perSecond, duration: time.Duration(row.customers) * time.Second / time.Duration(row.perSecond)}
-			if costs[pass], err = w.costOf(ctx, l, func() int { next++; return next }); err != nil {
+			if err := w.deprioritiseLedger(ctx); err != nil {
+				return err
+			}
+			costs[pass], err = w.costOf(ctx, row.load(kind), inTurn())
+			if err != nil {
 				return fmt.Errorf("%s: %w", row.name, err)
 			}
 		}
@@ -106,7 +143,7 @@ func (w *world) costOf(ctx context.Context, l evenLoad, customer func() int) (ch
 	}
 	v := chaos.Count(w.send(ctx, l, customer))
 	if v.Err != nil {
-		return checkCost{}, fmt.Errorf("the machine does not sustain the load; lower RATE: %d checks failed: %w", v.Failed, v.Err)
+		return checkCost{}, fmt.Errorf("%w; lower RATE: %d checks failed: %w", errNotSustained, v.Failed, v.Err)
 	}
 	if err := w.awaitQuiet(ctx); err != nil {
 		return checkCost{}, err

@@ -1,9 +1,10 @@
 #!/usr/bin/env bash
-# What a monthly quota and its usage reports add to the cost of a check. Prints tables of docs/benchmarks.md; takes 15 minutes.
+# What a monthly quota and its usage reports add to the cost of a check. Prints tables of docs/benchmarks.md; takes 75 minutes.
 #
 #	ONLY=REGEXP   only the set-ups whose names match, for example "^three regions$", "period start" or idle
 #	RATE=1000     checks a second, in all regions together
 #	FOR=15s       the duration of a pass, in which each customer checks once
+#	RUNS=3        how often each set-up is measured
 #	RELEASE=      the commit that the start of a period is compared with; the last release by default
 cd "$(dirname "$0")/.."
 . chaos/processes.sh
@@ -13,4 +14,4 @@ go build -o bin/measure ./bench
 cp bin/weir "$logs" # a build during the run must not change it
 if [[ "period start" =~ ${ONLY:-.} ]]; then build_release "${RELEASE:-37c41b7}" "$logs/released"; fi
 machine
-bin/measure usage "$logs/weir" "$logs/released" "${ONLY:-.}" "${RATE:-1000}" "${FOR:-15s}"
+bin/measure usage "$logs/weir" "$logs/released" "${ONLY:-.}" "${RATE:-1000}" "${FOR:-15s}" "${RUNS:-3}"

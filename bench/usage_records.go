@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"io"
 	"os"
+	"regexp"
 	"strconv"
 	"time"
 
@@ -121,8 +122,27 @@ func idleRegion(ctx context.Context, out io.Writer, weir string) error {
 		if err != nil {
 			return err
 		}
-		fmt.Fprintf(out, "\nAn idle region and its coordinator use %.1f %% of a core when they are empty, and %.1f %% with a million quota records.\n",
-			empty.micros/empty.seconds/1e4, full.micros/full.seconds/1e4)
+		if err := awaitScanEnd(ctx, w.stores[0]); err != nil {
+			return err
+		}
+		resting, err := w.idle(ctx, 2*time.Minute)
+		if err != nil {
+			return err
+		}
+		fmt.Fprintf(out, "\nAn idle region and its coordinator use %.1f %% of a core when they are empty. With a million quota records, they use %.1f %% during a scan, and %.1f %% in the two minutes after it.\n",
+			empty.micros/empty.seconds/1e4, full.micros/full.seconds/1e4, resting.micros/resting.seconds/1e4)
 		return nil
 	})
+}
+
+var scanCalls = regexp.MustCompile(`cmdstat_scan:calls=\d+`)
+
+func awaitScanEnd(ctx context.Context, redis *harness.Redis) error {
+	for last := ""; ; time.Sleep(5 * time.Second) {
+		info, err := redis.Do(ctx, "INFO", "commandstats")
+		if err != nil || scanCalls.FindString(info) == last {
+			return err
+		}
+		last = scanCalls.FindString(info)
+	}
 }
