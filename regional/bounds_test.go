@@ -128,6 +128,7 @@ func TestANodeForgetsOldUsageDuringALongScan(t *testing.T) {
 			_, err := l.Check(t.Context(), regional.Request{Attributes: attributes{"k": name}, Cost: 1})
 			assert.NoError(t, err)
 		}
+		h.down.Store(true) // so that the node leaves all that it remembers
 		time.Sleep(10 * time.Second)
 		store.away.Store(true)
 		l.Close()

@@ -217,6 +217,7 @@ func (qs *quotaStages) conclude(c *charge, result outcome) {
 	case c.source != ByMissingKey:
 		check := records.Check{Account: q.Account, Terms: q.Terms, Admitted: result == admitted, Urgent: c.quota.urgent}
 		check.Created, check.NewTerms, check.Alone = c.quota.created, c.quota.newTerms, cluster.BorrowWait(c.Policy) == 0
+		check.Unused = c.entry.Cost == 0 && c.quota.marks.Writer == ""
 		if c.quota.deniedBelow > 0 && result != repeated && !c.capped {
 			check.DeniedCost, check.DeniedBelow = int64(c.need), c.quota.deniedBelow
 		}

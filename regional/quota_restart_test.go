@@ -164,3 +164,17 @@ func TestAFailoverDuringADecisionTakesNoCredits(t *testing.T) {
 		})
 	}
 }
+
+func TestARefundOfUsageElsewhereSurvivesAPutBack(t *testing.T) {
+	withRedis(t, monthly(100_000, ""), func(t *testing.T, w *world, l *ledger, redis *testenv.SimulatedRedis) {
+		w.spend(t, "b", 1666)
+		l.billed()
+		account := w.any("a").Index().Resolve(customer)[0].Account(customer, time.Now())
+		_, err := w.any("a").CorrectQuota(t.Context(), quota.Correction{Account: account, Units: -1666})
+		require.NoError(t, err)
+		time.Sleep(3 * time.Minute)
+		w.spend(t, "a", 50)
+		redis.Restart()
+		assert.Equal(t, 50, l.billed())
+	})
+}

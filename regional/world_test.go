@@ -86,6 +86,7 @@ func (w *world) each(do func(*regional.Limiter)) {
 func (w *world) close() {
 	time.Sleep(10 * time.Second)
 	w.each((*regional.Limiter).Close)
+	time.Sleep(10 * time.Second) // here, the last nodes can hand usage over to closed ones
 }
 
 // apply puts policies into force everywhere.

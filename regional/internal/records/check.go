@@ -21,6 +21,8 @@ type Check struct {
 	Urgent bool
 	// Created says that the region had no record, and NewTerms that it had other plans before.
 	Created, NewTerms bool
+	// Unused says that the check had no cost and met no record, so that its terms do not count.
+	Unused bool
 	// Marks are those of the store's answer, if that decided.
 	Marks mark.Charge
 	// Alone says that the policy decides without waiting for other regions, which must therefore know all usage.
@@ -35,7 +37,7 @@ func (k *Keeper) Checked(c *Check) {
 	if !k.HasOtherCopies() { // if that changes, a scan finds the record
 		return
 	}
-	if c.Admitted && c.Terms.Known() {
+	if c.Admitted && c.Terms.Known() && !c.Unused {
 		k.recent.sawAdmission(&c.Account, &c.Terms)
 	}
 	if c.Marks.Routine && !c.Urgent && !c.Alone && c.DeniedCost == 0 && k.regions.AllUpgraded() {

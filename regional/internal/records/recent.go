@@ -23,9 +23,10 @@ type seen struct {
 	// terms are those of the last check, and included is the highest amount of any that was admitted.
 	terms    quota.Terms
 	included *quota.Amount
-	// own are the counts of the writer that the last check here was charged to.
+	// spent is the count of the writer that the last check here was charged to. Returns are kept only with
+	// their whole record: a copy that got them without the other writers' charges would write them off.
 	writer string
-	own    quota.Counts
+	spent  int64
 	// rest holds earlier writers, and what other changes saw. It is usually nil.
 	rest *quota.Record
 }
@@ -33,7 +34,7 @@ type seen struct {
 func (s *seen) record() quota.Record {
 	record := quota.Record{Terms: s.terms, Included: s.included}
 	if s.writer != "" {
-		record.Writers = map[string]quota.Counts{s.writer: s.own}
+		record.Writers = map[string]quota.Counts{s.writer: {Spent: s.spent}}
 	}
 	if s.rest != nil {
 		record = record.Merge(*s.rest)
@@ -51,7 +52,7 @@ func (s *seen) isAheadOf(stored *quota.Record, region string) bool {
 			}
 		}
 	}
-	return report.IsAhead(s.own, stored.Writers[s.writer])
+	return s.spent > stored.Writers[s.writer].Spent
 }
 
 // recent holds two generations of records, at most report.MaxQueued in all. A generation lasts
@@ -108,10 +109,10 @@ func (r *recent) sawCharge(c *quota.Charge, receipt *quota.Receipt) {
 	}
 	r.note(&c.Account, func(s *seen) {
 		if s.writer != "" && s.writer != writer {
-			s.rest, s.own, r.suspects[s] = new(s.record()), quota.Counts{}, true
+			s.rest, s.spent, r.suspects[s] = new(s.record()), 0, true
 		}
-		if receipt.Own.Spent > s.own.Spent {
-			s.writer, s.own = writer, receipt.Own
+		if receipt.Own.Spent > s.spent {
+			s.writer, s.spent = writer, receipt.Own.Spent
 		} else {
 			r.suspects[s] = true
 		}
