@@ -62,6 +62,8 @@ func (c *call) printApplied(a *weirv1.ApplyResponse, dryRun bool, err error) err
 	switch {
 	case len(a.GetChanges()) == 0:
 		fmt.Fprintln(c.err, "nothing changes")
+	case !dryRun && a.GetRefused():
+		fmt.Fprintf(c.err, "revision %d is stored, but those nodes do not apply it\n", a.GetRevision().GetNumber())
 	case !dryRun:
 		fmt.Fprintf(c.err, "revision %d is in force\n", a.GetRevision().GetNumber())
 	}

@@ -40,6 +40,8 @@ type CoordinatorConfig struct {
 
 	// besideNode says that the process also runs a node, which paces its garbage collector.
 	besideNode bool
+	// nodeInstallation is that of this node, if it has one. It is known before the node first calls.
+	nodeInstallation string
 }
 
 // Register adds the flags.
@@ -119,6 +121,9 @@ func (c *CoordinatorConfig) run(ctx context.Context, r coordinatorResources) err
 		config.Rows = control.InPostgres(pools.work)
 		stores = control.New(config)
 		database = followDatabase(ctx, group, pools, &guard, stores)
+	}
+	if c.nodeInstallation != "" {
+		stores.Installation.NoteNode(c.nodeInstallation)
 	}
 	mux, watch := http.NewServeMux(), c.newWatch(g, stores, database, r.ledger.Webhook, reg)
 	services.Route(mux, stores)

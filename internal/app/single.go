@@ -108,8 +108,9 @@ func (c *SingleConfig) Run(ctx context.Context) error {
 		return fmt.Errorf("%w: %w", quota.ErrInvalid, err)
 	}
 	// With a snapshot the node can enforce limits, so a database that is down must not keep it from starting.
-	unprepared := c.prepare(ctx)
-	if unprepared != nil && follow.ReadSnapshot(c.node.Snapshot).Set.Revision == 0 {
+	unprepared, before := c.prepare(ctx), follow.ReadSnapshot(c.node.Snapshot)
+	c.coordinator.nodeInstallation = before.Installation
+	if unprepared != nil && before.Set.Revision == 0 {
 		return unprepared
 	}
 	if err := c.keepSecret(secret); err != nil {

@@ -96,10 +96,11 @@ func New(c Config) *Stores {
 	// The nodes precede the directory, because they know in which form callers send a key.
 	sources := []naming.Source{naming.OverriddenValues(store), naming.Nodes(members.View, members.Client, ""), listed.Recall}
 	names := &naming.Resolver{Policies: store.Newest, Customers: listed, Sources: sources}
-	blockEditor := &blocklist.Editor{Store: blocks, Names: names, Customers: directory, Fleet: members}
-	identity := installation.Store{Rows: rows.Installation}
+	blockEditor := &blocklist.Editor{Store: blocks, Names: names, Customers: directory, Fleet: members, Log: store}
+	identity := installation.New(rows.Installation)
+	review := &recovery.Review{Policies: store, Customers: directory, Blocks: blockEditor, Newest: recovery.Nodes{Fleet: members}.Newest}
 	return &Stores{
-		Policies:     &policies.Editor{Store: store, Fleet: members, Names: names, Review: directory.Review},
+		Policies:     &policies.Editor{Store: store, Fleet: members, Names: names, Review: directory.Review, Installation: identity},
 		Ledger:       ledger,
 		Customers:    directory,
 		Blocks:       blockEditor,
@@ -107,9 +108,9 @@ func New(c Config) *Stores {
 		Denials:      denials.History{Store: rows.Denials, Customers: directory},
 		Names:        names,
 		Topology:     &regions.Topology{Store: store, Shares: rows.Shares, Fleet: members},
-		Feed:         &feed.Feed{Policies: store, Shares: rows.Shares, Customers: directory, Blocks: blocks, Installation: identity},
+		Feed:         &feed.Feed{Policies: store, Shares: rows.Shares, Customers: directory, Blocks: blocks, Installation: identity, Recovery: review},
 		Installation: identity,
-		Recovery:     &recovery.Review{Policies: store, Customers: directory, Blocks: blockEditor, Newest: recovery.Nodes{Fleet: members}.Newest},
+		Recovery:     review,
 		roster:       rows.Roster,
 	}
 }

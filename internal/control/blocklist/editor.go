@@ -15,6 +15,7 @@ import (
 	"github.com/weirhq/weir/internal/model/block"
 	"github.com/weirhq/weir/internal/model/directory"
 	"github.com/weirhq/weir/internal/rpc/wire"
+	"github.com/weirhq/weir/policystore"
 	"github.com/weirhq/weir/quota"
 )
 
@@ -26,6 +27,8 @@ type Editor struct {
 	Names     *naming.Resolver
 	Customers directory.Reader
 	Fleet     fleet.Fleet
+	// Log has the audit log.
+	Log *policystore.Store
 }
 
 // Change names what to block or unblock. Value may be any identifier that Weir prints.
@@ -102,7 +105,7 @@ func (e *Editor) Unblock(ctx context.Context, c Change) (removed []Entry, warnin
 	}
 	if len(removed) == 0 {
 		remedy := strings.Join(append(warnings, "weir block list shows all blocks"), "; ")
-		return nil, nil, cmp.Or(err, fmt.Errorf("%w: there is no block on this %.100s; %s", quota.ErrNotFound, c.Attribute, remedy))
+		return nil, nil, cmp.Or(err, e.keepAway(ctx, vocabulary, c, fmt.Errorf("%w: there is no block on this %.100s; %s", quota.ErrNotFound, c.Attribute, remedy)))
 	}
 	return removed, warnings, nil
 }

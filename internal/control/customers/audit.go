@@ -48,7 +48,7 @@ func (r *rules) auditState(c, other *directory.Customer) (json.RawMessage, error
 		case k.Ends.IsZero():
 			state.Keys[k.Hash] = "active"
 		default:
-			state.Keys[k.Hash] = "until " + k.Ends.Format(time.RFC3339)
+			state.Keys[k.Hash] = "until " + k.Ends.Format(time.RFC3339Nano) // exact, since it is replayed after a restore
 		}
 	}
 	return json.Marshal(state)

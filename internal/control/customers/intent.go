@@ -1,6 +1,7 @@
 package customers
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"fmt"
@@ -19,9 +20,13 @@ const actionIntend = "intend"
 // intent is what a call asked for. It is logged while a restore awaits review, because a call can
 // change less in the restored database than it would have in the lost one, and must still win.
 type intent struct {
-	// Fields and Attributes were set, perhaps to the values that they had.
+	// Fields, Attributes and Caps were set, perhaps to the values that they had.
 	Fields     []string `json:"fields,omitempty"`
 	Attributes []string `json:"attributes,omitempty"`
+	Caps       []string `json:"caps,omitempty"`
+	// Scheduled and Cancelled are pending changes, by attribute. The audit log has digests for secret values.
+	Scheduled map[string]directory.Pending `json:"scheduled,omitempty"`
+	Cancelled []string                     `json:"cancelled,omitempty"`
 	// Given keys are wanted even if they were revoked.
 	Given []keyhash.Hash `json:"givenKeys,omitempty"`
 	// OthersEnd is when all keys but the given ones end.
@@ -40,6 +45,16 @@ func (r *rules) intentOf(e *directory.Edit) (in intent) {
 	for _, name := range slices.Sorted(maps.Keys(e.Attributes)) {
 		in.Attributes = append(in.Attributes, r.spelling(name))
 	}
+	scheduled := map[string]directory.Pending{}
+	for name, s := range e.Schedule {
+		name = r.spelling(name)
+		scheduled[name] = directory.Pending{Value: r.valueSpelling(name, s.Value), At: cmp.Or(s.At, now().Add(s.After)).UTC().Truncate(time.Microsecond)}
+	}
+	in.Scheduled = r.secrets.HidePending(scheduled)
+	for _, name := range e.Cancel {
+		in.Cancelled = append(in.Cancelled, r.spelling(name))
+	}
+	in.Caps = append(slices.Sorted(maps.Keys(e.Caps)), e.RemoveCaps...)
 	for _, k := range e.Keys {
 		in.Given = append(in.Given, k.Hash)
 	}
@@ -74,9 +89,15 @@ func (s *Store) keepAway(ctx context.Context, id string, in intent, by Author, n
 			return nil, err
 		}
 		w := Write{Record: stored, Old: stored.Customer}
-		for _, k := range in.Revoked {
-			w.Revoked = append(w.Revoked, k.Hash)
+		if c := stored.Customer; c != nil {
+			w.Customer = c.Clone()
+			w.Customer.Keys = c.KeysAt(now()) // one that has ended may be another's by now
 		}
+		var revoked []keyhash.Hash
+		for _, k := range in.Revoked {
+			revoked = append(revoked, k.Hash)
+		}
+		w.noteRevocations(revoked...)
 		return entries, tx.Put(ctx, []Write{w})
 	}); err != nil {
 		return err

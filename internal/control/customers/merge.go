@@ -2,122 +2,183 @@ package customers
 
 import (
 	"cmp"
-	"encoding/json"
 	"maps"
 	"slices"
+	"strings"
+	"time"
 
 	"github.com/weirhq/weir/internal/base/keyhash"
 	"github.com/weirhq/weir/internal/control/calendar"
 	"github.com/weirhq/weir/internal/model/directory"
-	"github.com/weirhq/weir/policystore"
 )
 
-// laterChanges is what has changed in the directory since a restore, according to the audit log.
+// laterChanges is what has changed in the directory since a node made its copy.
 type laterChanges struct {
-	byID map[string]touched
-	// given has the keys that some customer has gained, or that have got another end.
-	given map[keyhash.Hash]bool
-	// untraced says that an import has changed more customers than it has logged.
+	// byID has the traces in their order.
+	byID map[string][]*Trace
+	// owners has the customer who has last gained a key.
+	owners   map[keyhash.Hash]string
 	untraced bool
 }
 
-// touched is what has changed of one customer.
-type touched struct {
-	created, deleted   bool
-	fields, attributes map[string]bool
-	keys               map[keyhash.Hash]bool
-}
-
-func readLaterChanges(entries []policystore.AuditEntry) (laterChanges, error) {
-	later := laterChanges{byID: map[string]touched{}, given: map[keyhash.Hash]bool{}}
-	for _, e := range entries {
-		var err error
-		switch e.Action {
-		case "import":
-			var counts Counts
-			err = json.Unmarshal(e.After, &counts)
-			later.untraced = later.untraced || counts.Created+counts.Updated > auditedEdits
-		case "create", "update", "delete":
-			err = later.add(e)
-		}
-		if err != nil {
-			return later, err
+func newLaterChanges(traces []*Trace) laterChanges {
+	later := laterChanges{byID: map[string][]*Trace{}, owners: map[keyhash.Hash]string{}}
+	for _, t := range traces {
+		id := t.Values.ID
+		later.byID[id], later.untraced = append(later.byID[id], t), later.untraced || t.Untraced
+		for _, h := range slices.Concat(t.Given, t.Added) {
+			later.owners[h] = id
 		}
 	}
-	return later, nil
+	return later
 }
 
-func (l laterChanges) add(e policystore.AuditEntry) error {
-	var before, after auditState
-	for state, text := range map[*auditState]json.RawMessage{&before: e.Before, &after: e.After} {
-		if len(text) > 0 {
-			if err := json.Unmarshal(text, state); err != nil {
-				return err
+// merge returns the record that a node has kept, with the later changes and the stored fields that nodes lack, and the keys that are revoked.
+func (l laterChanges) merge(stored, kept directory.Record) (_ directory.Record, revoked []keyhash.Hash) {
+	r := replay{Record: kept}
+	if c := kept.Customer; c != nil {
+		r.Customer = c.Clone()
+		// An import can have restored a key without taking it off the list.
+		r.revoked = slices.DeleteFunc(slices.Clone(c.Revoked), func(h keyhash.Hash) bool {
+			return slices.ContainsFunc(c.Keys, func(k directory.Key) bool { return k.Hash == h && k.Ends.IsZero() })
+		})
+	}
+	for _, t := range l.byID[kept.ID] {
+		r.apply(t)
+	}
+	if r.Customer == nil {
+		return r.Record, r.revoked
+	}
+	c, old := r.Customer.At(now()), cmp.Or(stored.Customer, &directory.Customer{})
+	for _, f := range directory.Fields {
+		if !f.OnNodes {
+			f.Copy(&c.Details, &old.Details)
+		}
+	}
+	last := calendar.Last(r.Schedule)
+	c.BillingDay, c.TimeZone, c.Revoked = last.ResetDay, last.TimeZone, old.Revoked
+	own := slices.DeleteFunc(c.KeysAt(now()), func(k directory.Key) bool { return cmp.Or(l.owners[k.Hash], kept.ID) != kept.ID })
+	c.Keys, r.Customer = inOrderOf(old.Keys, own), c
+	return r.Record, r.revoked
+}
+
+// inOrderOf puts the keys that are stored first, so that their order makes no difference.
+func inOrderOf(stored, keys []directory.Key) []directory.Key {
+	rank := map[keyhash.Hash]int{}
+	for i, k := range stored {
+		rank[k.Hash] = i - len(stored)
+	}
+	slices.SortStableFunc(keys, func(a, b directory.Key) int { return cmp.Compare(rank[a.Hash], rank[b.Hash]) })
+	return keys
+}
+
+// replay is a kept record on which the later changes are made again.
+type replay struct {
+	directory.Record
+	revoked []keyhash.Hash
+}
+
+func (r *replay) apply(t *Trace) {
+	from := t.Values.Customer
+	if t.Deleted {
+		r.Customer, r.Schedule = nil, t.Values.Schedule
+	} else if from != nil { // else a deletion follows
+		if r.Customer == nil && t.wantsCustomer() {
+			// The change outranks a lost deletion, but does not bring back the keys that it removed.
+			r.Customer, r.Schedule = from.Clone(), t.Values.Schedule
+			r.Customer.Keys = nil
+		}
+		if r.Customer != nil {
+			r.Customer = r.Customer.At(t.Time)
+			r.setValues(t, from)
+			r.setKeys(t, from)
+		}
+	}
+	for _, k := range t.Revoked {
+		r.revoke(k, t.Time)
+	}
+	for _, k := range keysOf(r.Customer) {
+		if !t.OthersEnd.IsZero() && !slices.Contains(t.Given, k.Hash) && k.InForce(t.OthersEnd) {
+			r.revoke(directory.Key{Hash: k.Hash, Ends: t.OthersEnd}, t.Time)
+		}
+	}
+}
+
+// wantsCustomer reports whether a change does more than end keys.
+func (t *Trace) wantsCustomer() bool {
+	return t.Created || len(slices.Concat(t.Fields, t.Attributes, t.Caps, t.Cancelled))+len(t.Scheduled)+len(t.Given)+len(t.Added) > 0
+}
+
+func (r *replay) setValues(t *Trace, from *directory.Customer) {
+	c := r.Customer
+	for _, f := range directory.Fields {
+		if slices.Contains(t.Fields, f.Name) {
+			f.Copy(&c.Details, &from.Details)
+		}
+	}
+	setsCalendar := slices.Contains(t.Fields, directory.FieldBillingDay) || slices.Contains(t.Fields, directory.FieldTimeZone)
+	if setsCalendar && calendar.Last(r.Schedule) != from.Calendar() {
+		r.Schedule = t.Values.Schedule
+	}
+	for _, name := range t.Attributes { // a new spelling replaces the old one
+		maps.DeleteFunc(c.Attributes, func(has, _ string) bool { return strings.EqualFold(has, name) })
+	}
+	for _, name := range slices.Concat(t.Attributes, t.Cancelled) {
+		maps.DeleteFunc(c.Pending, func(has string, _ directory.Pending) bool { return strings.EqualFold(has, name) })
+	}
+	for _, meter := range t.Caps {
+		delete(c.Caps, meter)
+	}
+	c.Attributes = copyNamed(c.Attributes, from.Attributes, t.Attributes)
+	c.Caps = copyNamed(c.Caps, from.Caps, t.Caps)
+	for name, p := range t.Scheduled {
+		delete(c.Pending, name)
+		if p.Value != c.Attributes[name] {
+			c.Schedule(name, p)
+		}
+	}
+}
+
+// copyNamed adds some entries of a map to another, which may be nil.
+func copyNamed[V comparable](to, from map[string]V, names []string) map[string]V {
+	for _, name := range names {
+		if value, has := from[name]; has {
+			if to == nil {
+				to = map[string]V{}
 			}
+			to[name] = value
 		}
 	}
-	t, known := l.byID[e.Subject]
-	if !known {
-		t = touched{fields: map[string]bool{}, attributes: map[string]bool{}, keys: map[keyhash.Hash]bool{}}
-	}
-	t.created, t.deleted = t.created || e.Action == "create", t.deleted || e.Action == "delete"
-	for _, f := range directory.Fields {
-		t.fields[f.Name] = t.fields[f.Name] || f.Text(&before.Details) != f.Text(&after.Details)
-	}
-	for _, side := range []auditState{before, after} {
-		for name := range side.Attributes {
-			t.attributes[name] = t.attributes[name] || before.Attributes[name] != after.Attributes[name]
-		}
-		for h := range side.Keys {
-			t.keys[h] = true
-		}
-	}
-	for h := range after.Keys {
-		l.given[h] = true
-	}
-	l.byID[e.Subject] = t
-	return nil
+	return to
 }
 
-// merge returns the record that a node has kept, with the later changes of the stored one and the fields that nodes lack.
-func (l laterChanges) merge(stored, kept directory.Record) directory.Record {
-	t := l.byID[kept.ID]
-	switch stored.ID = kept.ID; {
-	case t.deleted, t.created && kept.Customer == nil:
-		return stored
-	case kept.Customer == nil:
-		return kept
-	}
-	old := cmp.Or(stored.Customer, &directory.Customer{})
-	c := &directory.Customer{ID: kept.ID, Details: old.Details, Attributes: map[string]string{}, Keys: l.mergeKeys(t, old, kept.Customer)}
-	merged := directory.Record{ID: kept.ID, Customer: c, Schedule: stored.Schedule}
-	if last := calendar.Last(kept.Schedule); last == old.Calendar() || !t.fields[directory.FieldBillingDay] && !t.fields[directory.FieldTimeZone] {
-		merged.Schedule, c.BillingDay, c.TimeZone = kept.Schedule, last.ResetDay, last.TimeZone
-	}
-	for _, f := range directory.Fields {
-		if f.OnNodes && !t.fields[f.Name] {
-			f.Copy(&c.Details, &kept.Customer.Details)
+func (r *replay) setKeys(t *Trace, from *directory.Customer) {
+	c := r.Customer
+	r.revoked = slices.DeleteFunc(r.revoked, func(h keyhash.Hash) bool { return slices.Contains(t.Given, h) })
+	held, ends := keyEnds(c), keyEnds(from)
+	for _, h := range slices.Concat(t.Given, t.Added, t.Redated) {
+		_, isHeld := held[h]
+		end, isStored := ends[h]
+		switch {
+		case slices.Contains(r.revoked, h), !isHeld && slices.Contains(t.Redated, h):
+		case isStored:
+			c.Keys = withKey(c.Keys, directory.Key{Hash: h, Ends: end})
+		default: // it has ended since
+			c.Keys = slices.DeleteFunc(c.Keys, func(k directory.Key) bool { return k.Hash == h })
 		}
 	}
-	maps.Copy(c.Attributes, kept.Customer.Attributes)
-	for name, changed := range t.attributes {
-		if changed {
-			c.Attributes[name] = old.Attributes[name]
-		}
-	}
-	maps.DeleteFunc(c.Attributes, func(_, value string) bool { return value == "" })
-	return merged
 }
 
-// mergeKeys keeps the order of the stored keys.
-func (l laterChanges) mergeKeys(t touched, stored, kept *directory.Customer) (keys []directory.Key) {
-	wanted := slices.DeleteFunc(kept.KeysAt(now()), func(k directory.Key) bool { return t.keys[k.Hash] || l.given[k.Hash] })
-	for _, k := range stored.KeysAt(now()) {
-		if i := slices.IndexFunc(wanted, func(w directory.Key) bool { return w.Hash == k.Hash }); i >= 0 {
-			keys, wanted = append(keys, wanted[i]), slices.Delete(slices.Clone(wanted), i, i+1)
-		} else if t.keys[k.Hash] {
-			keys = append(keys, k)
+// revoke gives a key its end, unless it had ended by then. Its hash may be in any form that RemoveKey takes.
+func (r *replay) revoke(k directory.Key, at time.Time) {
+	keys := keysOf(r.Customer)
+	if i := findKey(keys, k.Hash); i >= 0 {
+		k.Hash = keys[i].Hash
+		if keys[i].InForce(at) {
+			keys[i] = k
 		}
 	}
-	return append(keys, wanted...)
+	if !slices.Contains(r.revoked, k.Hash) {
+		r.revoked = append(r.revoked, k.Hash)
+	}
 }

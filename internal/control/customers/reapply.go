@@ -25,8 +25,8 @@ const scheduleField = "calendar history"
 type Earlier struct {
 	// Pages lack the fields that nodes do not need. They end with an error unless they are complete.
 	Pages iter.Seq2[[]directory.Record, error]
-	// Later returns the audit entries of customers that are newer than this copy. Their changes win.
-	Later func(context.Context) ([]policystore.AuditEntry, error)
+	// Later returns the changes that followed this copy, oldest first. They win.
+	Later func(context.Context) ([]*Trace, error)
 }
 
 // Lost is how an Earlier directory differs from the stored one. Before is stored, and After is from the copy.
@@ -69,11 +69,13 @@ func (s *Store) Reapply(ctx context.Context, earlier Earlier, by Author) (Lost, 
 			for i := range writes {
 				w := &writes[i]
 				if w.Customer != nil {
-					w.noteRevocations()
+					if err := s.admitTerms(w); err != nil {
+						return err
+					}
 				} else if w.Old != nil {
 					deleted = append(deleted, identity{id: w.ID, keys: w.Old.Keys})
 				}
-				if len(entries) < auditedEdits && (w.Customer != nil || w.Old != nil) {
+				if len(entries) < auditedEdits && !same(w.Old, w.Customer) {
 					entry, err := r.rules.auditEntry(w)
 					if err != nil {
 						return err
@@ -114,10 +116,8 @@ func (s *Store) newReapplier(ctx context.Context, earlier Earlier) (r *reapplier
 	if r.rules, err = s.rules(ctx); err != nil {
 		return nil, err
 	}
-	entries, err := earlier.Later(ctx)
-	if err == nil {
-		r.later, err = readLaterChanges(entries)
-	}
+	traces, err := earlier.Later(ctx)
+	r.later = newLaterChanges(traces)
 	return r, err
 }
 
@@ -136,12 +136,16 @@ func (r *reapplier) each(ctx context.Context, stored RecordReader, write func([]
 		}
 	}
 	var absent []directory.Record
-	if err := r.store.rows.Scan(ctx, nil, func(id string, _ []string) {
-		if !seen[keyhash.Of(id)] {
-			absent = append(absent, directory.Record{ID: id})
+	note := func(id string, _ []string) {
+		if h := keyhash.Of(id); !seen[h] {
+			absent, seen[h] = append(absent, directory.Record{ID: id}), true
 		}
-	}); err != nil {
+	}
+	if err := r.store.rows.Scan(ctx, nil, note); err != nil {
 		return err
+	}
+	for id := range r.later.byID { // a second restore may have lost them
+		note(id, nil)
 	}
 	slices.SortFunc(absent, func(a, b directory.Record) int { return strings.Compare(a.ID, b.ID) })
 	for page := range slices.Chunk(absent, MaxBatch) {
@@ -162,15 +166,24 @@ func (r *reapplier) batch(ctx context.Context, stored RecordReader, page []direc
 	if err != nil {
 		return err
 	}
+	former, err := stored.FormerKeys(ctx, ids)
+	if err != nil {
+		return err
+	}
 	var writes []Write
 	for _, kept := range page {
 		old := records[kept.ID]
-		w := Write{Record: r.later.merge(old, kept), Old: old.Customer}
+		merged, revoked := r.later.merge(old, kept)
+		w := Write{Record: merged, Old: old.Customer, Revoked: revoked}
 		differences, err := r.differences(&w, old.Schedule)
 		if err != nil {
 			return err
 		}
+		differences = append(differences, lostRevocations(&w, former[kept.ID])...)
 		if len(differences) > 0 {
+			if w.Customer != nil {
+				w.noteRevocations(revoked...)
+			}
 			writes, r.lost.Untraced = append(writes, w), r.later.untraced
 			r.lost.DifferenceCount += int64(len(differences))
 			r.lost.Differences = append(r.lost.Differences, differences[:min(len(differences), MaxLostChanges-len(r.lost.Differences))]...)
@@ -180,6 +193,16 @@ func (r *reapplier) batch(ctx context.Context, stored RecordReader, page []direc
 		return nil
 	}
 	return write(writes)
+}
+
+// lostRevocations lists the revoked keys of which the database knows nothing, so that an import would bring them back.
+func lostRevocations(w *Write, stored FormerKeys) (list []Difference) {
+	for _, h := range w.Revoked {
+		if !stored[h] && findKey(slices.Concat(keysOf(w.Old), keysOf(w.Customer)), h) < 0 {
+			list = append(list, Difference{ID: w.ID, Field: directory.FieldKey, After: h.String() + " revoked"})
+		}
+	}
+	return list
 }
 
 func (r *reapplier) differences(w *Write, stored *quota.Schedule) ([]Difference, error) {

@@ -2,6 +2,8 @@ package customers_test
 
 import (
 	"context"
+	"maps"
+	"slices"
 	"strconv"
 	"testing"
 	"time"
@@ -66,10 +68,11 @@ func TestALargeImportAfterARestoreIsNotUndone(t *testing.T) {
 	}
 	_, err := b.Import(t.Context(), importOf(false, customers.MaxBatch, edits))
 	require.NoError(t, err)
-	later := b.audit(t)
+	later, err := b.Traces(t.Context(), b.audit(t))
+	require.NoError(t, err)
 	empty := customers.Earlier{
 		Pages: func(func([]directory.Record, error) bool) {},
-		Later: func(context.Context) ([]policystore.AuditEntry, error) { return later, nil },
+		Later: func(context.Context) ([]*customers.Trace, error) { return slices.Collect(maps.Values(later)), nil },
 	}
 	_, err = b.Reapply(t.Context(), empty, ops)
 	require.ErrorIs(t, err, customers.ErrUntraced)

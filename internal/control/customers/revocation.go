@@ -26,14 +26,33 @@ func Ending(old, c *directory.Customer) (hashes []keyhash.Hash) {
 }
 
 // noteRevocations sets Revoked and Restored for a change that a person or an application asked for by itself.
-func (w *Write) noteRevocations() {
-	w.Revoked = Ending(w.Old, w.Customer)
+// known are further revoked keys. It also updates the list in Customer, which must be the write's own.
+func (w *Write) noteRevocations(known ...keyhash.Hash) {
+	ending := Ending(w.Old, w.Customer)
+	w.Revoked = append(without(known, ending), ending...)
 	before := keyEnds(w.Old)
 	for _, k := range keysOf(w.Customer) {
 		if ends, had := before[k.Hash]; !had || k.Ends.IsZero() && !ends.IsZero() {
 			w.Restored = append(w.Restored, k.Hash)
 		}
 	}
+	w.Restored = without(w.Restored, known)
+	if c := w.Customer; c != nil {
+		all := append(without(c.Revoked, slices.Concat(w.Revoked, w.Restored)), w.Revoked...)
+		c.Revoked = all[max(0, len(all)-revokedOnNodes):]
+	}
+}
+
+// revokedOnNodes bounds directory.Customer.Revoked.
+const revokedOnNodes = 100
+
+func without(hashes, others []keyhash.Hash) (rest []keyhash.Hash) {
+	for _, h := range hashes {
+		if !slices.Contains(others, h) {
+			rest = append(rest, h)
+		}
+	}
+	return rest
 }
 
 // revived returns the revoked keys that an edit would bring back, or keep for longer. old may be nil.

@@ -11,7 +11,7 @@ import (
 
 // UsageKeys maps the digests under which usage can show a customer's keys to their API key hashes.
 func UsageKeys(c *directory.Customer) map[string]string {
-	var hashes []keyhash.Hash
+	hashes := slices.Clone(c.Revoked)
 	for _, k := range c.Keys {
 		hashes = append(hashes, k.Hash)
 	}

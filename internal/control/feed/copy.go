@@ -4,6 +4,7 @@ import (
 	"context"
 
 	weirv1 "github.com/weirhq/weir/gen/weir/v1"
+	"github.com/weirhq/weir/internal/control/recovery"
 	"github.com/weirhq/weir/policystore"
 )
 
@@ -13,9 +14,21 @@ type copyFeed struct {
 	// unverified is the position with which the node connected, until the first message.
 	unverified *weirv1.HistoryPosition
 	keeps      bool
+	// trail is nil unless the node has asked for it.
+	trail *recovery.Trail
 }
 
-// fill adds an order to keep or drop the copy to a message.
+func (f *Feed) newCopyFeed(r *weirv1.FollowRequest) *copyFeed {
+	copies := &copyFeed{store: f.Policies, unverified: r.GetPosition(), keeps: r.GetHasCopy()}
+	if r.GetTrailAfter() != nil {
+		copies.trail = f.Recovery.Trail(r.GetTrailAfter().AsTime())
+	}
+	return copies
+}
+
+func (f *copyFeed) more() bool { return f.keeps && f.trail != nil && f.trail.More() }
+
+// fill adds an order to keep or drop the copy to a message, and the next steps of its trail.
 func (f *copyFeed) fill(ctx context.Context, m *weirv1.FollowResponse) error {
 	lost := false
 	if f.unverified.GetId() != "" {
@@ -31,6 +44,9 @@ func (f *copyFeed) fill(ctx context.Context, m *weirv1.FollowResponse) error {
 	restore, err := f.store.Restore(ctx)
 	m.KeepCopy, m.DropCopy = restore != nil && !f.keeps, restore == nil && f.keeps
 	f.keeps = restore != nil
+	if err == nil && f.keeps && f.trail != nil {
+		m.Trail, err = f.trail.Next(ctx)
+	}
 	return err
 }
 

@@ -14,6 +14,7 @@ import (
 	weirv1 "github.com/weirhq/weir/gen/weir/v1"
 	"github.com/weirhq/weir/internal/control/blocklist"
 	"github.com/weirhq/weir/internal/control/installation"
+	"github.com/weirhq/weir/internal/control/recovery"
 	"github.com/weirhq/weir/internal/model/directory"
 	"github.com/weirhq/weir/internal/rpc/wire"
 	"github.com/weirhq/weir/policystore"
@@ -27,6 +28,7 @@ type Feed struct {
 	Customers    directory.Feed
 	Blocks       *blocklist.Store
 	Installation installation.Store
+	Recovery     *recovery.Review
 
 	open sync.Map // *context.CancelCauseFunc of each stream
 }
@@ -57,10 +59,10 @@ func (f *Feed) Follow(ctx context.Context, node Follower, send func(*weirv1.Foll
 		shares    = shareFeed{store: f.Shares, region: region}
 		customers = customerFeed{changes: f.Customers, store: f.Policies, asked: node.Request.GetDirectory()}
 		blocks    = blockFeed{store: f.Blocks}
-		copies    = copyFeed{store: f.Policies, unverified: node.Request.GetPosition(), keeps: node.Request.GetHasCopy()}
+		copies    = f.newCopyFeed(node.Request)
 		message   *weirv1.FollowResponse
 	)
-	s.more = func() bool { return message.GetDirectory().GetMore() }
+	s.more = func() bool { return message.GetDirectory().GetMore() || copies.more() }
 	return s.run(ctx, func(ctx context.Context) error {
 		message = &weirv1.FollowResponse{}
 		for _, fill := range []func(context.Context, *weirv1.FollowResponse) error{

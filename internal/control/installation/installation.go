@@ -7,8 +7,10 @@ import (
 	"encoding/json"
 	"fmt"
 	"regexp"
+	"sync/atomic"
 	"time"
 
+	"github.com/weirhq/weir/internal/base/keyhash"
 	"github.com/weirhq/weir/policystore"
 	"github.com/weirhq/weir/quota"
 )
@@ -27,7 +29,41 @@ type Backend interface {
 }
 
 // Store is a database's identity.
-type Store struct{ Rows Backend }
+type Store struct {
+	Rows Backend
+	// foreign is the last node that may belong to another installation. Only New sets it.
+	foreign *atomic.Pointer[sighting]
+}
+
+type sighting struct {
+	installation string
+	at           time.Time
+}
+
+// sightingLife lets a node, which retries each second, try its other coordinators in between.
+const sightingLife = 15 * time.Second
+
+// New returns a store that can note the nodes of other installations.
+func New(rows Backend) Store { return Store{Rows: rows, foreign: &atomic.Pointer[sighting]{}} }
+
+// NoteNode records that a node of an installation wants to follow this coordinator.
+func (s Store) NoteNode(installation string) { s.foreign.Store(&sighting{installation, time.Now()}) }
+
+// Foreign returns the installation of nodes that have lately asked in vain to follow this database, if there are any.
+func (s Store) Foreign(ctx context.Context) (installation string, found bool) {
+	if s.foreign == nil {
+		return "", false
+	}
+	last := s.foreign.Load()
+	if last == nil || time.Since(last.at) > sightingLife {
+		return "", false
+	}
+	own, err := s.ID(ctx)
+	return last.installation, err == nil && own != last.installation
+}
+
+// NewID returns an id that no installation has.
+func NewID() string { return keyhash.Of(rand.Text()).Hex() }
 
 // ID returns the installation's id, or "" for rows in memory.
 func (s Store) ID(ctx context.Context) (string, error) { return s.Rows.ID(ctx) }

@@ -5,10 +5,12 @@ package policies
 import (
 	"context"
 	"fmt"
+	"slices"
 	"strings"
 
 	"github.com/weirhq/weir/internal/base/hidden"
 	"github.com/weirhq/weir/internal/control/fleet"
+	"github.com/weirhq/weir/internal/control/installation"
 	"github.com/weirhq/weir/internal/control/naming"
 	"github.com/weirhq/weir/internal/model/fill"
 	"github.com/weirhq/weir/policystore"
@@ -26,6 +28,8 @@ type Editor struct {
 	Names *naming.Resolver
 	// Review returns warnings about what a set of policies means for the customers. It may be nil.
 	Review func(context.Context, quota.Set) ([]string, error)
+	// Installation knows of the nodes that refuse this database.
+	Installation installation.Store
 }
 
 // CheckCount refuses more policies than Apply takes, so that a caller need not decode them first.
@@ -48,7 +52,7 @@ func (e *Editor) Apply(ctx context.Context, c policystore.Change, toFill ...stri
 	hidden.Set(&c, e.fillNamed(toFill))
 	done, err := e.Store.Apply(ctx, c)
 	if err == nil {
-		done.Warnings = append(done.Warnings, e.review(ctx, c)...)
+		done.Warnings = slices.Concat(e.refusal(ctx), done.Warnings, e.review(ctx, c))
 	}
 	return done, err
 }
@@ -69,7 +73,18 @@ func (e *Editor) Rollback(ctx context.Context, revision int64, c policystore.Cha
 	if _, restored, err := e.Store.Get(ctx, revision); err == nil {
 		done.Warnings = append(done.Warnings, e.review(ctx, policystore.Change{Policies: restored, Replace: true})...)
 	}
+	done.Warnings = append(e.refusal(ctx), done.Warnings...)
 	return done, nil
+}
+
+// refusal warns of nodes that no change reaches.
+func (e *Editor) refusal(ctx context.Context) []string {
+	other, found := e.Installation.Foreign(ctx)
+	if !found {
+		return nil
+	}
+	return []string{fmt.Sprintf("nodes of installation %s do not follow this database, and keep their earlier policies; "+
+		"if it replaces their former one, run weir restore adopt %[1]s, and otherwise see weir doctor", other)}
 }
 
 // admit refuses a policy that a live member does not support. Coordinators count

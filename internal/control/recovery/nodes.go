@@ -9,7 +9,9 @@ import (
 	"maps"
 	"slices"
 	"sync"
+	"time"
 
+	weirv1 "github.com/weirhq/weir/gen/weir/v1"
 	"github.com/weirhq/weir/internal/control/fleet"
 	"github.com/weirhq/weir/internal/gen/internalv1"
 	"github.com/weirhq/weir/internal/gen/internalv1/internalv1connect"
@@ -34,10 +36,10 @@ func (n Nodes) Newest(ctx context.Context) (_ *Copy, warnings []string, err erro
 		heads[url] = head
 		return err
 	})
-	var keepers []string
+	var keepers []keeper
 	for _, name := range slices.Sorted(maps.Keys(urls)) {
 		if err := failed[name]; err == nil {
-			keepers = append(keepers, name)
+			keepers = append(keepers, keeper{name: name, url: urls[name], head: heads[urls[name]]})
 		} else if !wire.IsNotFound(err) && !wire.IsUnimplemented(err) {
 			warnings = append(warnings, fmt.Sprintf("node %s may have a newer copy, but does not answer: %s", name, wire.Message(err)))
 		}
@@ -45,13 +47,64 @@ func (n Nodes) Newest(ctx context.Context) (_ *Copy, warnings []string, err erro
 	if len(keepers) == 0 {
 		return nil, warnings, nil
 	}
-	name := slices.MaxFunc(keepers, func(a, b string) int {
-		x, y := heads[urls[a]], heads[urls[b]]
-		return cmp.Or(x.GetPosition().GetTime().AsTime().Compare(y.GetPosition().GetTime().AsTime()), cmp.Compare(x.GetChange(), y.GetChange()))
+	best, err := n.choose(ctx, keepers)
+	if err != nil {
+		return nil, warnings, err
+	}
+	if best.head.GetTrailFull() {
+		warnings = append(warnings, fmt.Sprintf("node %s has no room for more changes, so those that a further restore loses are not listed; apply and acknowledge this one", best.name))
+	}
+	c := &Copy{Node: best.name, Time: best.time(), Customers: n.customers(ctx, best.name, best.url), Trail: best.trail}
+	return c, warnings, json.Unmarshal(best.head.GetBlocks(), &c.Blocks)
+}
+
+// keeper is a node with a copy.
+type keeper struct {
+	name, url string
+	head      *internalv1.DescribeCopyResponse
+	trail     []*weirv1.TrailStep
+}
+
+func (k keeper) time() time.Time { return k.head.GetPosition().GetTime().AsTime() }
+
+// choose returns the keeper of the newest copy, unless an older copy's trail leads to that one.
+// Its node has then started between two restores, and lacks what the first has lost.
+func (n Nodes) choose(ctx context.Context, keepers []keeper) (best keeper, err error) {
+	slices.SortStableFunc(keepers, func(a, b keeper) int {
+		return cmp.Or(b.time().Compare(a.time()), cmp.Compare(b.head.GetChange(), a.head.GetChange()), cmp.Compare(b.head.GetTrailSteps(), a.head.GetTrailSteps()))
 	})
-	head := heads[urls[name]]
-	c := &Copy{Node: name, Time: head.GetPosition().GetTime().AsTime(), Customers: n.customers(ctx, name, urls[name])}
-	return c, warnings, json.Unmarshal(head.GetBlocks(), &c.Blocks)
+	for i, k := range slices.CompactFunc(keepers, func(a, b keeper) bool { return a.time().Equal(b.time()) }) {
+		k.trail, err = n.trail(ctx, k)
+		if err != nil {
+			return best, errUnreadable(k.name, err)
+		}
+		leadsToBest := slices.ContainsFunc(k.trail, func(step *weirv1.TrailStep) bool {
+			return step.GetPosition().GetId() == best.head.GetPosition().GetId()
+		})
+		if i == 0 || leadsToBest {
+			best = k
+		}
+	}
+	return best, nil
+}
+
+func (n Nodes) trail(ctx context.Context, k keeper) (steps []*weirv1.TrailStep, err error) {
+	if k.head.GetTrailSteps() == 0 { // as on an older node
+		return nil, nil
+	}
+	stream, err := n.client(k.url).ReadTrail(ctx, &internalv1.ReadTrailRequest{})
+	if err != nil {
+		return nil, err
+	}
+	defer func() { _ = stream.Close() }()
+	for stream.Receive() {
+		steps = append(steps, stream.Msg().GetStep())
+	}
+	return steps, stream.Err()
+}
+
+func errUnreadable(node string, cause error) error {
+	return fmt.Errorf("%w: cannot read the copy of node %s; try again: %s", quota.ErrUnavailable, node, wire.Message(cause))
 }
 
 func (n Nodes) client(url string) internalv1connect.CopyServiceClient {
@@ -61,7 +114,7 @@ func (n Nodes) client(url string) internalv1connect.CopyServiceClient {
 func (n Nodes) customers(ctx context.Context, name, url string) iter.Seq2[[]directory.Record, error] {
 	return func(yield func([]directory.Record, error) bool) {
 		if err := n.read(ctx, url, func(page []directory.Record) bool { return yield(page, nil) }); err != nil {
-			yield(nil, fmt.Errorf("%w: cannot read the copy of node %s; try again: %s", quota.ErrUnavailable, name, wire.Message(err)))
+			yield(nil, errUnreadable(name, err))
 		}
 	}
 }

@@ -1,19 +1,18 @@
 // Package recovery finds the changes of customers and blocks that a restore has lost, and makes them again.
 //
-// Nodes set their copy aside when the database goes back. The newest copy is compared with the database.
-// Whatever the audit log shows as changed since then stays as it is.
+// Nodes set their copy aside when the database goes back. The changes since then are made again
+// on the newest copy, and the result is compared with the database.
 package recovery
 
 import (
 	"context"
 	"fmt"
 	"iter"
-	"slices"
 	"time"
 
+	weirv1 "github.com/weirhq/weir/gen/weir/v1"
 	"github.com/weirhq/weir/internal/control/blocklist"
 	"github.com/weirhq/weir/internal/control/customers"
-	"github.com/weirhq/weir/internal/control/paging"
 	"github.com/weirhq/weir/internal/model/block"
 	"github.com/weirhq/weir/internal/model/directory"
 	"github.com/weirhq/weir/policystore"
@@ -27,6 +26,8 @@ type Copy struct {
 	Time      time.Time
 	Blocks    []block.Block
 	Customers iter.Seq2[[]directory.Record, error]
+	// Trail has the changes that the node has heard of since, including those that a further restore has lost.
+	Trail []*weirv1.TrailStep
 }
 
 // Lost is how a copy differs from the database.
@@ -55,11 +56,13 @@ func (r *Review) Compare(ctx context.Context) (lost Lost, err error) {
 		lost.Warnings = append(lost.Warnings, noCopy)
 		return lost, err
 	}
-	later, err := r.later(ctx, policystore.AuditBlock, lost.Copy)
+	later, err := r.later(ctx, lost.Copy)
 	if err != nil {
 		return lost, err
 	}
-	if lost.Blocks, err = r.Blocks.Compare(ctx, lost.Copy.Blocks, later); err != nil {
+	lost.Warnings = append(lost.Warnings, later.warnings...)
+	lost.Blocks, err = r.Blocks.Compare(ctx, lost.Copy.Blocks, later.blocks)
+	if err != nil {
 		return lost, err
 	}
 	if lost.Customers, err = r.Customers.Compare(ctx, r.directory(lost.Copy)); lost.Customers.Untraced {
@@ -89,12 +92,14 @@ func (r *Review) ApplyCopy(ctx context.Context, c *Copy, by customers.Author) (L
 }
 
 func (r *Review) apply(ctx context.Context, lost Lost, by customers.Author) (Lost, error) {
-	later, err := r.later(ctx, policystore.AuditBlock, lost.Copy)
+	later, err := r.later(ctx, lost.Copy)
 	if err != nil {
 		return lost, err
 	}
+	lost.Warnings = append(lost.Warnings, later.warnings...)
 	// Blocks come first, so that no blocked customer's key works for a moment.
-	if lost.Blocks, err = r.Blocks.Reapply(ctx, lost.Copy.Blocks, later, by.Name, by.Message); err != nil {
+	lost.Blocks, err = r.Blocks.Reapply(ctx, lost.Copy.Blocks, later.blocks, by.Name, by.Message)
+	if err != nil {
 		return lost, err
 	}
 	lost.Customers, err = r.Customers.Reapply(ctx, r.directory(lost.Copy), by)
@@ -102,17 +107,8 @@ func (r *Review) apply(ctx context.Context, lost Lost, by customers.Author) (Los
 }
 
 func (r *Review) directory(c *Copy) customers.Earlier {
-	return customers.Earlier{Pages: c.Customers, Later: func(ctx context.Context) ([]policystore.AuditEntry, error) {
-		return r.later(ctx, policystore.AuditCustomer, c)
+	return customers.Earlier{Pages: c.Customers, Later: func(ctx context.Context) ([]*customers.Trace, error) {
+		later, err := r.later(ctx, c)
+		return later.customers, err
 	}}
-}
-
-// later returns the audit entries of a kind that are newer than a copy.
-func (r *Review) later(ctx context.Context, kind string, c *Copy) (all []policystore.AuditEntry, err error) {
-	for q := (policystore.AuditQuery{Kinds: []string{kind}, Since: c.Time, Limit: paging.Max}); ; q.Before = all[len(all)-1].Number {
-		entries, more, err := r.Policies.Audit(ctx, q)
-		if all = append(all, entries...); !more {
-			return slices.DeleteFunc(all, func(e policystore.AuditEntry) bool { return !e.Time.After(c.Time) }), err
-		}
-	}
 }

@@ -23,6 +23,7 @@ func ownNodes(store installation.Store) func(path string, service http.Handler) 
 			return err
 		}
 		if answer.Set(wire.InstallationHeader, id); id != node {
+			store.NoteNode(node)
 			return wire.FailedPrecondition("%w", wire.InstallationError{Node: node, Database: id})
 		}
 		return nil

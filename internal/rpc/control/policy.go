@@ -33,10 +33,11 @@ func (p Policies) Apply(ctx context.Context, req *weirv1.ApplyRequest) (*weirv1.
 	if err != nil {
 		return nil, err
 	}
-	return applied(p.Editor.Apply(ctx, policystore.Change{
+	done, err := p.Editor.Apply(ctx, policystore.Change{
 		Policies: decoded, Replace: req.GetReplace(), Delete: req.GetDelete(), Expected: req.ExpectedRevision,
 		DryRun: req.GetDryRun(), Author: auth.Author(ctx), Message: req.GetMessage(),
-	}, req.GetFill()...))
+	}, req.GetFill()...)
+	return p.applied(ctx, done), err
 }
 
 // Rollback makes a new revision equal to an earlier one.
@@ -44,13 +45,15 @@ func (p Policies) Rollback(ctx context.Context, req *weirv1.RollbackRequest) (*w
 	if err := wire.ValidMessage(req.GetMessage()); err != nil {
 		return nil, err
 	}
-	return applied(p.Editor.Rollback(ctx, req.GetRevision(), policystore.Change{
+	done, err := p.Editor.Rollback(ctx, req.GetRevision(), policystore.Change{
 		Expected: req.ExpectedRevision, DryRun: req.GetDryRun(), Author: auth.Author(ctx), Message: req.GetMessage(),
-	}, req.GetFill()))
+	}, req.GetFill())
+	return p.applied(ctx, done), err
 }
 
-func applied(done policystore.Applied, err error) (*weirv1.ApplyResponse, error) {
-	return &weirv1.ApplyResponse{Revision: revision(done.Revision), Changes: done.Changes, Warnings: done.Warnings}, err
+func (p Policies) applied(ctx context.Context, done policystore.Applied) *weirv1.ApplyResponse {
+	_, refused := p.Installation.Foreign(ctx)
+	return &weirv1.ApplyResponse{Revision: revision(done.Revision), Changes: done.Changes, Warnings: done.Warnings, Refused: refused}
 }
 
 func revision(r policystore.Revision) *weirv1.Revision {

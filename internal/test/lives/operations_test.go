@@ -45,6 +45,7 @@ var operations = []struct {
 	{2, (*player).databaseLoss},
 	{2, (*player).directoryLoss},
 	{1, (*player).signUpLoss},
+	{2, (*player).restoresAmongChanges},
 	{4, (*player).listCustomer},
 	{3, (*player).rotateKey},
 	{3, (*player).someBillingCalendar},

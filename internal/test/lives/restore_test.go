@@ -23,6 +23,7 @@ import (
 // dump is a backup of the directory and the usage, taken while nobody is blocked.
 type dump struct {
 	customers []directory.Change
+	former    map[string]customers.FormerKeys
 	usage     int
 }
 
@@ -31,21 +32,22 @@ func (l *life) dump() dump {
 	l.tell("the database is dumped")
 	page, err := l.directory().Changes(l.t.Context(), 0)
 	l.must(err)
-	return dump{page.Changes, l.cluster.usageRows.position()}
+	var ids []string
+	for _, c := range page.Changes {
+		ids = append(ids, c.ID)
+	}
+	former, err := l.cluster.rows.Customers.FormerKeys(l.t.Context(), ids)
+	l.must(err)
+	return dump{page.Changes, former, l.cluster.usageRows.position()}
 }
 
 // restoreDump goes back to a dump, and repairs it before the usage has returned or afterwards. repair gets the copy that a node has kept.
 func (l *life) restoreDump(d dump, beforeUsage bool, repair func(*recovery.Copy)) {
 	l.rest()
-	n := l.cluster.anyNode(l.cluster.regionNames()[0])
-	records := slices.Collect(n.Customers.All())
-	kept := &recovery.Copy{Time: time.Now(), Customers: func(yield func([]directory.Record, error) bool) { yield(records, nil) }}
-	for _, change := range n.Blocks.All(time.Now()) {
-		kept.Blocks = append(kept.Blocks, change.Block)
-	}
+	kept := l.keepCopy()
 	log := l.policies()
 	l.cluster.rows.Customers, l.cluster.rows.Blocks = customersmem.New(log), blocklist.NewMemory(log)
-	l.must(load(l.t.Context(), l.cluster.rows.Customers, d.customers))
+	l.must(load(l.t.Context(), l.cluster.rows.Customers, d))
 	repairAndPublish := func() {
 		time.Sleep(time.Second)
 		repair(kept)
@@ -66,11 +68,27 @@ func (l *life) restoreDump(d dump, beforeUsage bool, repair func(*recovery.Copy)
 	}
 }
 
-func load(ctx context.Context, into customers.Backend, changes []directory.Change) error {
+func (l *life) keepCopy() *recovery.Copy {
+	n := l.cluster.anyNode(l.cluster.regionNames()[0])
+	records := slices.Collect(n.Customers.All())
+	kept := &recovery.Copy{Time: time.Now(), Customers: func(yield func([]directory.Record, error) bool) { yield(records, nil) }}
+	for _, change := range n.Blocks.All(time.Now()) {
+		kept.Blocks = append(kept.Blocks, change.Block)
+	}
+	return kept
+}
+
+func load(ctx context.Context, into customers.Backend, d dump) error {
 	return into.Change(ctx, func(tx customers.Tx) ([]policystore.AuditEntry, error) {
 		var writes []customers.Write
-		for _, c := range changes {
-			writes = append(writes, customers.Write{Record: c.Record})
+		for _, c := range d.customers {
+			w := customers.Write{Record: c.Record}
+			for h, revoked := range d.former[c.ID] {
+				if revoked {
+					w.Revoked = append(w.Revoked, h)
+				}
+			}
+			writes = append(writes, w)
 		}
 		return []policystore.AuditEntry{{Kind: policystore.AuditDatabase, Action: "load"}}, tx.Put(ctx, writes)
 	})

@@ -48,6 +48,7 @@ func (l *life) restore(position int, meanwhile func()) {
 	l.cluster.stopCoordinator()
 	l.cluster.usageRows = l.cluster.usageRows.upTo(position)
 	l.oracle.events.possible = slices.Concat(l.oracle.events.passed, l.oracle.events.possible)
+	l.oracle.events.passed = nil // the next comparison adds them again, so each restore would double them
 	for _, a := range l.oracle.accounts {
 		a.restored, a.denials = true, nil // only the database knew of denials
 	}
