@@ -85,6 +85,23 @@ func TestGuideSellAPIPlans(t *testing.T) {
 	awaitPlan("prepaid", "")
 	more.Section(t, "Commands").Run(t, env...)
 	more.Section(t, "Changes").Run(t, env...)
+	splitUsageByKey(t, "http://"+address(1), env)
+}
+
+// splitUsageByKey follows the recipe with a key that a gateway has hashed, and that is revoked by then.
+func splitUsageByKey(t *testing.T, node string, env []string) {
+	t.Helper()
+	recipe, file := guide.Read(t, "../../docs/guides/invoice-usage.md").Section(t, "Split usage by API key"), filepath.Join(t.TempDir(), "by-key.yaml")
+	require.NoError(t, os.WriteFile(file, []byte(recipe.Blocks(t, "yaml")[0]), 0o600))
+	await := func(command, want string) {
+		require.EventuallyWithT(t, func(c *assert.CollectT) { assert.Contains(c, inCheckout(t, command+" || true", env...), want) }, 2*time.Minute, 200*time.Millisecond)
+	}
+	request := " apiKey=" + headers.HashAPIKey("key-1") + " --server " + node
+	inCheckout(t, "weir policy apply --replace -f "+file+" && weir customer set acme plan= && weir customer key add acme --api-key key-1", env...)
+	await("weir explain"+request+" 2>/dev/null | grep ^by-key", "by-key")
+	inCheckout(t, "weir check --cost 7"+request+" && weir customer key remove acme --api-key key-1", env...)
+	await("weir usage export by-key", ",7,")
+	recipe.Run(t, env...)
 }
 
 // followInvoiceGuide continues on the installation of TestGuideSellAPIPlans.
