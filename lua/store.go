@@ -69,7 +69,7 @@ type extrasField = hidden.Field[extra.Store]
 func New(o Options, reg prometheus.Registerer) *Store {
 	logging.Disable() // all that go-redis has to say comes back as errors
 	s := &Store{deadline: cmp.Or(o.Deadline, 5*time.Millisecond), metrics: newMetrics(reg), shards: map[string]*shard{}}
-	s.extrasField = hidden.Of(extra.Store{Homes: homes{s}, Reports: reports{s}, Lives: s.lives, Claim: s.claim})
+	s.extrasField = hidden.Of(extra.Store{Homes: homes{s}, Reports: reports{s}, Lives: s.lives, Claim: s.claim, Clusters: s.clusters})
 	options := &redis.ClusterOptions{
 		// The client appends to Addrs. It must send nothing twice: see call.NoRetry.
 		Addrs: slices.Clone(o.Addrs), MaxRetries: -1, MinRetryBackoff: -1, DialerRetries: 1,

@@ -6,8 +6,10 @@ import (
 	"net/http"
 	"os"
 	"path/filepath"
+	"regexp"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
@@ -172,4 +174,48 @@ func (c *installation) runRestoreGuide(t *testing.T) {
 	c.awaitOutput(t, "restore status", "-> blocked")
 	page.Section(t, "Review the lost changes").Run(t, c.shell...)
 	c.refuses(t, "restore acknowledge", "no restore to acknowledge")
+	page.Section(t, "Make a staging copy").Run(t, c.shell...)
+	c.awaitOutput(t, "policy rollback 1 --dry-run -o json", "do not follow this database")
+}
+
+func TestServeOnARecreatedDatabaseSaysThatOldPoliciesDecide(t *testing.T) {
+	t.Parallel()
+	if testing.Short() {
+		t.Skip("needs PostgreSQL and Redis")
+	}
+	bin, group, redis, node := guide.Build(t, "cmd/weir"), testenv.Group(t), testenv.Redis(t), testenv.Address(t)
+	var env []string
+	serveOnNewDatabase := func(name string) *harness.Process {
+		coordinator := testenv.Address(t)
+		p, err := group.Start(harness.Program{Name: name, Args: []string{
+			filepath.Join(bin, "weir"), "serve", "--postgres", testenv.Postgres(t), "--redis", redis.Addr, "--snapshot", filepath.Join(group.Dir, "snapshot"),
+			"--listen", node, "--grpc", testenv.Address(t), "--gossip", testenv.Address(t), "--coordinator-listen", coordinator, "--coordinator-gossip", testenv.Address(t),
+		}})
+		require.NoError(t, err)
+		require.NoError(t, p.AwaitURL(t.Context(), "http://"+coordinator+"/readyz"))
+		log, err := p.Log()
+		require.NoError(t, err)
+		env = []string{"PATH=" + bin + ":" + os.Getenv("PATH"), "WEIR_SERVER=http://" + coordinator, regexp.MustCompile(`WEIR_TOKEN=weir_\w+`).FindString(log)}
+		return p
+	}
+	apply := func(id string) string {
+		return inCheckout(t, "echo 'policies: [{id: "+id+", key: ip, limit: 5/s, onStoreFailure: open}]' | weir policy apply -f - 2>&1", env...)
+	}
+	awaitPolicy := func(id string) {
+		require.EventuallyWithT(t, func(c *assert.CollectT) {
+			assert.Contains(c, inCheckout(t, "weir explain ip=192.0.2.1 --server http://"+node+" || true", env...), id)
+		}, time.Minute, 100*time.Millisecond)
+	}
+	first := serveOnNewDatabase("first")
+	assert.Contains(t, apply("old-plan"), "revision 1 is in force")
+	awaitPolicy("old-plan")
+	first.Stop()
+
+	serveOnNewDatabase("second")
+	said := apply("new-plan")
+	assert.Contains(t, said, "revision 1 is stored, but those nodes do not apply it")
+	awaitPolicy("old-plan")
+	inCheckout(t, regexp.MustCompile(`weir restore adopt \w+`).FindString(said), env...)
+	awaitPolicy("new-plan")
+	assert.Contains(t, apply("third-plan"), "revision 2 is in force")
 }

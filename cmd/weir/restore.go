@@ -9,6 +9,7 @@ import (
 	weirv1 "github.com/weirhq/weir/gen/weir/v1"
 	"github.com/weirhq/weir/gen/weir/v1/weirv1connect"
 	"github.com/weirhq/weir/internal/control/customers"
+	identity "github.com/weirhq/weir/internal/control/installation"
 	"github.com/weirhq/weir/internal/gen/appv1/appv1connect"
 )
 
@@ -47,7 +48,7 @@ func (c *cli) restore() *cobra.Command {
 		return c.print(a, []string{"the restore is acknowledged"})
 	})
 	acknowledge.Flags().StringVarP(&request.Message, "message", "m", "", "note for the audit log")
-	return group("restore", "Review a restore or failover of PostgreSQL", status, c.restoreApply(), acknowledge, c.restoreAdopt())
+	return group("restore", "Review a restore or failover of PostgreSQL", status, c.restoreApply(), acknowledge, c.restoreAdopt(), c.restoreFork())
 }
 
 func (c *cli) restoreApply() (cmd *cobra.Command) {
@@ -77,6 +78,23 @@ func (c *cli) restoreAdopt() *cobra.Command {
 				return err
 			}
 			return c.print(a, []string{"the database now belongs to installation " + args[0] + "; its id was " + a.GetFormer()})
+		})
+	cmd.Flags().StringVarP(&request.Message, "message", "m", "", "note for the audit log")
+	return cmd
+}
+
+func (c *cli) restoreFork() *cobra.Command {
+	request := &weirv1.AdoptInstallationRequest{}
+	cmd := c.ask("fork", "Give a copy of a database its own installation id, so that it cannot mix with the original", coordinatorURL, cobra.NoArgs,
+		func(ctx context.Context, c *call, _ []string) error {
+			request.Installation = identity.NewID()
+			a, err := appv1connect.NewRecoveryServiceClient(c.http, c.server).AdoptInstallation(ctx, request)
+			if err != nil {
+				return err
+			}
+			return c.print(a, []string{"the database is now installation " + request.GetInstallation()},
+				[]string{"Restart its nodes without their snapshots, on a Redis of their own."},
+				[]string{"To undo this, run weir restore adopt " + a.GetFormer()})
 		})
 	cmd.Flags().StringVarP(&request.Message, "message", "m", "", "note for the audit log")
 	return cmd

@@ -169,6 +169,21 @@ func TestNodesRefuseTheRedisOfAnotherInstallation(t *testing.T) {
 	assert.ErrorContains(t, node.Run(t.Context()), "--redis: installation "+first.id+" uses this Redis")
 }
 
+func TestACopyOnTheSameRedisIsAFindingInBoth(t *testing.T) {
+	t.Parallel()
+	original, copied, redis := newDatabase(t), newDatabase(t), testenv.Redis(t)
+	_, err := copied.Installation.Adopt(t.Context(), original.id, "", "") // as a dump does
+	require.NoError(t, err)
+	production, staging := installationOn(t, original, "--secret=production"), installationOn(t, copied, "--secret=staging")
+	owner := production.startNode("us", "n1", redis.Addr, production.join(), "--secret=production")
+	intruder := staging.startNode("us", "n2", redis.Addr, staging.join(), "--secret=staging")
+	for i, node := range map[*installation]process{production: owner, staging: intruder} {
+		i.awaitFinding(node, "redis-clusters", "error", "another cluster secret", "weir restore fork", i.coordinator)
+	}
+	intruder.stop()
+	production.awaitText(owner.url+"/metrics", `weir_findings{check="redis-clusters",region="us",severity="error"} 0`)
+}
+
 func TestARestoreKeepsTheNodesCustomersAndBlocks(t *testing.T) {
 	t.Parallel()
 	r, dump := startRestorable(t), filepath.Join(t.TempDir(), "dump")

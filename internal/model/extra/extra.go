@@ -18,6 +18,8 @@ type Store struct {
 	// Claim marks the store as used by an installation, unless another uses it, and returns the one that does.
 	// The mark lasts 15 s. An empty installation only reads it.
 	Claim func(ctx context.Context, installation string) (owner string, err error)
+	// Clusters notes for 15 s that the cluster with a mark uses the store, and returns the marks of all that do.
+	Clusters func(ctx context.Context, own string) ([]string, error)
 }
 
 // Of returns those of a store. They are nil for other stores.
