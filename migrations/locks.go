@@ -2,6 +2,7 @@ package migrations
 
 import (
 	"context"
+	"database/sql"
 	"database/sql/driver"
 	"errors"
 	"fmt"
@@ -19,24 +20,26 @@ const (
 )
 
 // retryWhileLocked repeats an attempt that has met the lock timeout, for at most limit.
-func retryWhileLocked(ctx context.Context, limit time.Duration, attempt func() error) error {
+func retryWhileLocked(ctx context.Context, db *sql.DB, limit time.Duration, attempt func() error) error {
 	deadline := time.Now().Add(limit)
 	for attempts := 0; ; attempts++ {
 		err := attempt()
 		if sqlState(err) != "55P03" { // lock_not_available
 			return err
 		}
+		holders := findHolders(ctx, db, err)
 		if time.Now().After(deadline) {
-			return fmt.Errorf("another session, such as pg_dump, has used a table for %s; run weir migrate again when it has ended (see pg_stat_activity): %w", limit, err)
+			return fmt.Errorf("waited %s for %s; run weir migrate again when it has ended (see pg_stat_activity): %w", limit, holders, err)
 		}
 		if attempts%60 == 0 {
-			slog.InfoContext(ctx, "the migration waits for a table that another session, such as pg_dump, is using")
+			slog.InfoContext(ctx, "the migration waits for a table", "used_by", holders.String())
 		}
 		select {
 		case <-ctx.Done():
 			return ctx.Err()
 		case <-time.After(retryPause):
 		}
+		holders.interruptAutovacuum(ctx, db)
 	}
 }
 

@@ -1,7 +1,9 @@
 package migrations
 
 import (
+	"bytes"
 	"context"
+	"database/sql"
 	"io"
 	"io/fs"
 	"regexp"
@@ -43,13 +45,68 @@ func ownServer(t *testing.T) string {
 	return server.URL
 }
 
+func migrateTo(t *testing.T, url string, version int64) {
+	t.Helper()
+	require.NoError(t, run(t.Context(), url, func(p *goose.Provider, _ *sql.DB) error {
+		_, err := p.UpTo(t.Context(), version)
+		return err
+	}))
+}
+
+// tryOnce is Up without time for a retry.
+func tryOnce(t *testing.T, url string) error {
+	t.Helper()
+	return run(t.Context(), url, func(p *goose.Provider, db *sql.DB) error {
+		return retryWhileLocked(t.Context(), db, 0, func() error {
+			_, err := p.Up(t.Context())
+			return err
+		})
+	})
+}
+
+func TestAMigrationGetsPastAutovacuum(t *testing.T) {
+	t.Parallel()
+	url := ownServer(t)
+	admin := connect(t, url, `CREATE ROLE weir LOGIN`, `GRANT CREATE ON SCHEMA public TO weir`, `ALTER SYSTEM SET autovacuum_naptime = 1`, `SELECT pg_reload_conf()`)
+	url += "&user=weir"
+	migrateTo(t, url, 12)
+	// The next migration changes this table. With a pause after each of its 4,000 pages, the vacuum takes over 6 minutes.
+	connect(t, url, `ALTER TABLE override_position ADD padding char(1000) DEFAULT '', SET (fillfactor = 10, autovacuum_vacuum_cost_delay = 100, autovacuum_vacuum_cost_limit = 1)`,
+		`INSERT INTO override_position SELECT p.* FROM override_position p, generate_series(1, 4000)`)
+	require.Eventually(t, func() bool {
+		return admin.QueryRow(t.Context(), `SELECT FROM pg_stat_progress_vacuum WHERE relid = 'override_position'::regclass`).Scan() == nil
+	}, 2*time.Minute, 50*time.Millisecond, "autovacuum starts")
+
+	assert.Regexp(t, `for autovacuum \(pid \d+\) on table override_position;`, tryOnce(t, url))
+	require.NoError(t, Up(t.Context(), url))
+	var finished int
+	require.NoError(t, admin.QueryRow(t.Context(), `SELECT pg_stat_get_autovacuum_count('override_position'::regclass)`).Scan(&finished))
+	assert.Zero(t, finished, "the migration waited for the vacuum to end")
+}
+
+func TestAnOlderDumpOverANewerSchemaNamesTheRemedy(t *testing.T) {
+	t.Parallel()
+	url := ownServer(t)
+	migrateTo(t, url, lastReleased)
+	dump, err := harness.PostgresCommand(t.Context(), "pg_dump", "--format=custom", url).Output()
+	require.NoError(t, err)
+	restoreAndMigrate := func(url string) error {
+		restore := harness.PostgresCommand(t.Context(), "pg_restore", "--clean", "--if-exists", "--exit-on-error", "--dbname", url)
+		restore.Stdin = bytes.NewReader(dump)
+		out, err := restore.CombinedOutput()
+		require.NoError(t, err, "%s", out)
+		return Up(t.Context(), url)
+	}
+	require.NoError(t, Up(t.Context(), url))
+	require.ErrorContains(t, restoreAndMigrate(url), "restore that dump into an empty database")
+	connect(t, url, `CREATE DATABASE empty`)
+	assert.NoError(t, restoreAndMigrate(url+"&dbname=empty"))
+}
+
 func TestQueriesRunWhileAMigrationWaitsForADump(t *testing.T) {
 	t.Parallel()
 	url := ownServer(t)
-	require.NoError(t, run(t.Context(), url, func(p *goose.Provider) error {
-		_, err := p.UpTo(t.Context(), lastReleased)
-		return err
-	}))
+	migrateTo(t, url, lastReleased)
 	conn := connect(t, url, `INSERT INTO revisions VALUES (1, '', repeat('x', 4000000), now(), '[]')`, `SET statement_timeout = '30s'`)
 	// The dump locks all tables before its first output, and keeps them until all output is read.
 	dump := harness.PostgresCommand(t.Context(), "pg_dump", url)
@@ -58,6 +115,8 @@ func TestQueriesRunWhileAMigrationWaitsForADump(t *testing.T) {
 	require.NoError(t, dump.Start())
 	_, err = output.Read(make([]byte, 1))
 	require.NoError(t, err)
+
+	assert.Regexp(t, `for pg_dump \(pid \d+\) on table customers; run weir migrate again when it has ended`, tryOnce(t, url))
 
 	pooled := testenv.PgBouncer(t, url+"&search_path=public")
 	migrated := make(chan error, 1)
@@ -69,12 +128,6 @@ func TestQueriesRunWhileAMigrationWaitsForADump(t *testing.T) {
 	_, err = conn.Exec(t.Context(), `SELECT FROM `+table)
 	require.NoError(t, err)
 	require.Empty(t, migrated)
-
-	err = retryWhileLocked(t.Context(), 0, func() error {
-		_, err := conn.Exec(t.Context(), `DO 'BEGIN LOCK override_position NOWAIT; END'`)
-		return err
-	})
-	require.ErrorContains(t, err, "run weir migrate again when it has ended")
 
 	_, err = io.Copy(io.Discard, output)
 	require.NoError(t, err)

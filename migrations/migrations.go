@@ -25,16 +25,17 @@ var files embed.FS
 // Up brings the schema up to date: the first one of the URL's search_path, which
 // must exist. Several processes may call it at once, also through a transaction pooler.
 // While another session, such as pg_dump, uses a table that must change, Up retries for 30 minutes.
+// It interrupts an autovacuum of that table.
 func Up(ctx context.Context, url string) error {
-	return run(ctx, url, func(p *goose.Provider) error {
-		return retryWhileLocked(ctx, retryLimit, func() error {
+	return run(ctx, url, func(p *goose.Provider, db *sql.DB) error {
+		return retryWhileLocked(ctx, db, retryLimit, func() error {
 			_, err := p.Up(ctx)
 			return err
 		})
 	})
 }
 
-func run(ctx context.Context, url string, do func(*goose.Provider) error) error {
+func run(ctx context.Context, url string, do func(*goose.Provider, *sql.DB) error) error {
 	config, err := pgx.ParseConfig(url)
 	if err != nil {
 		return fmt.Errorf("migrate: %w", err)
@@ -51,7 +52,7 @@ func run(ctx context.Context, url string, do func(*goose.Provider) error) error 
 	if err != nil {
 		return fmt.Errorf("migrate: %w", err)
 	}
-	if err := do(provider); err != nil {
+	if err := do(provider, db); err != nil {
 		return fmt.Errorf("migrate: %w", withRemedy(ctx, db, err))
 	}
 	return nil

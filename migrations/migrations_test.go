@@ -1,6 +1,7 @@
 package migrations
 
 import (
+	"database/sql"
 	"sync"
 	"testing"
 
@@ -26,7 +27,7 @@ func TestUpDownUp(t *testing.T) {
 		})
 	}
 	both.Wait()
-	if err := run(t.Context(), url, func(p *goose.Provider) error {
+	if err := run(t.Context(), url, func(p *goose.Provider, _ *sql.DB) error {
 		_, err := p.DownTo(t.Context(), 0)
 		return err
 	}); err != nil {
@@ -50,7 +51,7 @@ func TestADumpFromBeforeTheInstallationIDGetsTheSameID(t *testing.T) {
 	url := testenv.Postgres(t)
 	id := idAfterUp(url)
 	for _, release := range []int64{2, 4, 10} {
-		require.NoError(t, run(t.Context(), url, func(p *goose.Provider) error {
+		require.NoError(t, run(t.Context(), url, func(p *goose.Provider, _ *sql.DB) error {
 			_, err := p.DownTo(t.Context(), release)
 			return err
 		}))

@@ -17,10 +17,16 @@ func sqlState(err error) string {
 	return ""
 }
 
-// withRemedy says what an administrator must do about an error that is due to the role's privileges.
+// withRemedy says what an administrator must do about an error that is due to a restore or to the role's privileges.
 func withRemedy(ctx context.Context, db *sql.DB, err error) error {
 	const insufficientPrivilege, invalidSchemaName, undefinedTable = "42501", "3F000", "42P01"
+	const duplicateTable, duplicateColumn, duplicateObject, duplicateFunction = "42P07", "42701", "42710", "42723"
 	state := sqlState(err)
+	switch state {
+	case duplicateTable, duplicateColumn, duplicateObject, duplicateFunction:
+		return fmt.Errorf("the schema has more than its recorded version; if an older dump was restored over it, restore that dump into an empty database "+
+			"and run weir migrate there; if another program uses the schema, give Weir its own in search_path: %w", err)
+	}
 	if state != insufficientPrivilege && state != invalidSchemaName && state != undefinedTable {
 		return err
 	}
