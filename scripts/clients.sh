@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
 # clients.sh lint|test|bench works on the Python and TypeScript clients. Further arguments go to `go test`.
-# clients.sh dist PYTHON_VERSION NPM_VERSION writes their packages to dist/.
+# clients.sh dist [PYTHON_VERSION NPM_VERSION] writes their packages to dist/, by default with the versions in their sources.
 # clients.sh compat DIR checks them, and the server, against the clients of the release whose source is in DIR.
 # It needs Python 3.11 and Node.js 20 or later, and installs pinned tools into a temporary copy of clients/.
 set -euo pipefail
@@ -59,8 +59,10 @@ task_bench() {
 
 task_dist() {
 	prepare flit_core
-	sed "s/^version = .*/version = \"${1:?name the version of the wheel}\"/" clients/python/pyproject.toml >"$python/pyproject.toml"
-	(cd "$typescript" && npm pkg set version="${2:?name the version of the npm package}")
+	if [ $# -gt 0 ]; then
+		sed "s/^version = .*/version = \"${1:?name the version of the wheel}\"/" clients/python/pyproject.toml >"$python/pyproject.toml"
+		(cd "$typescript" && npm pkg set version="${2:?name the version of the npm package}")
+	fi
 	pack "$PWD/dist"
 }
 
@@ -108,5 +110,5 @@ install_packages() {
 	export WEIR_TEST_CLIENTS=$work/clients CI=true
 }
 
-declare -F "task_${1:-}" >/dev/null || { echo "usage: scripts/clients.sh lint|test|bench|dist PYTHON_VERSION NPM_VERSION|compat DIR" >&2 && exit 2; }
+declare -F "task_${1:-}" >/dev/null || { echo "usage: scripts/clients.sh lint|test|bench|dist [PYTHON_VERSION NPM_VERSION]|compat DIR" >&2 && exit 2; }
 "task_$1" "${@:2}"
