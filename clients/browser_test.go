@@ -10,9 +10,12 @@ import (
 	"io"
 	"net/http"
 	"net/http/httptest"
+	"net/http/httputil"
+	"net/url"
 	"os"
 	"path/filepath"
 	"regexp"
+	"slices"
 	"strings"
 	"syscall"
 	"testing"
@@ -119,33 +122,59 @@ func (n patientNode) Check(ctx context.Context, m *weirv1.CheckRequest) (*weirv1
 
 func TestInteropSinglePageApp(t *testing.T) {
 	names := []string{"nginx", "go", "fastapi", "flask", "django", "express", "hono"}
-	node, apis := oneMachine(t, names...), map[string]string{}
+	var withOwnCORS []string
+	for _, name := range []string{"nginx", "go", "fastapi", "flask", "express", "hono"} {
+		withOwnCORS = append(withOwnCORS, name+"-same", name+"-other")
+	}
+	node, apis := oneMachine(t, slices.Concat(names, withOwnCORS)...), map[string]string{}
 	unlisted := servePage(t, apis, "/apis")
 	listed := servePage(t, apis, unlisted.URL+"/page.html")
 	origin := listed.URL
 
-	reports := http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) { _, _ = io.WriteString(w, "[]") })
-	app := httptest.NewServer(reports)
-	t.Cleanup(app.Close)
 	config := guide.Read(t, "../docs/guides/reverse-proxies.md").Section(t, "Browsers").Patch(t, "nginx.conf", string(shippedNginx(t)))
-	apis["nginx"] = "http://" + startNginx(t, guide.Page(config).Replace("https://app.example", origin), node, app.Listener.Addr().String())
-
 	client := patientNode{weirv1connect.NewLimiterServiceClient(http.DefaultClient, "http://"+node)}
-	handler, err := middleware.AllowOrigins(middleware.New(middleware.Config{Node: client}).HTTP(reports), origin)
-	require.NoError(t, err)
-	service := httptest.NewServer(handler)
-	t.Cleanup(service.Close)
-	apis["go"] = service.URL
+	serveProxies := func(suffix string, own map[string]string) {
+		app := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
+			for name, value := range own {
+				w.Header().Set(name, value)
+			}
+			_, _ = io.WriteString(w, "[]")
+		}))
+		t.Cleanup(app.Close)
+		address := app.Listener.Addr().String()
+		apis["nginx"+suffix] = "http://" + startNginx(t, guide.Page(config).Replace("https://app.example", origin), node, address)
+
+		proxy := httputil.NewSingleHostReverseProxy(&url.URL{Scheme: "http", Host: address})
+		handler, err := middleware.AllowOrigins(middleware.New(middleware.Config{Node: client}).HTTP(proxy), origin)
+		require.NoError(t, err)
+		service := httptest.NewServer(handler)
+		t.Cleanup(service.Close)
+		apis["go"+suffix] = service.URL
+	}
+	serveProxies("", nil)
 
 	inPython, inJS := `, allowed_origins=["`+origin+`"])`, `allowedOrigins: ["`+origin+`"]`
-	for framework, edit := range map[string][]string{
+	allowing := map[string][]string{
 		"FastAPI": {"client=client)", "client=client" + inPython},
 		"Flask":   {"wsgi_app, client)", "wsgi_app, client" + inPython},
 		"Django":  {"(), client)", "(), client" + inPython, `"localhost"]`, `"127.0.0.1"]`},
 		"Express": {"rateLimit(weir)", "rateLimit(weir, { " + inJS + " })"},
 		"Hono":    {"{ peer:", "{ " + inJS + ", peer:"},
-	} {
+	}
+	for framework, edit := range allowing {
 		apis[strings.ToLower(framework)] = "http://" + serveFramework(t, framework, node, edit...)
+	}
+
+	// These apps have CORS of their own, with cookies, for the page's origin or for another.
+	for suffix, theirs := range map[string]string{"-same": origin, "-other": "https://other.example"} {
+		own := map[string]string{"Access-Control-Allow-Credentials": "true", "Access-Control-Expose-Headers": "X-Total", "X-Total": "7"}
+		if theirs == origin {
+			own["Access-Control-Allow-Origin"] = origin
+		}
+		serveProxies(suffix, own)
+		for framework, edit := range ownCORS(t, theirs, own) {
+			apis[strings.ToLower(framework)+suffix] = "http://" + serveFramework(t, framework, node, append(edit, allowing[framework]...)...)
+		}
 	}
 
 	flags := []string{
@@ -156,7 +185,7 @@ func TestInteropSinglePageApp(t *testing.T) {
 		flags = append(flags, "--no-sandbox")
 	}
 	group := testenv.Group(t)
-	_, err = group.Start(harness.Program{
+	_, err := group.Start(harness.Program{
 		Name: "chromium", KillSignal: syscall.SIGTERM, Args: append(flags, "--user-data-dir="+filepath.Join(group.Dir, "profile"), origin+"/page.html"),
 	})
 	require.NoError(t, err)
@@ -164,6 +193,30 @@ func TestInteropSinglePageApp(t *testing.T) {
 	allowed, refused := listed.report(t), unlisted.report(t)
 	for _, name := range names {
 		assert.Regexp(t, `^200 "free";r=1;t=\d+  \|200 "free";r=0;t=\d+  \|429 "free";r=0;t=\d+ \d+ RATE_LIMITED$`, strings.Join(allowed[name], "|"), name)
+	}
+	for _, name := range withOwnCORS {
+		assert.Regexp(t, `^200 "free";r=1;t=\d+  7\|200 "free";r=0;t=\d+  7\|429 "free";r=0;t=\d+ \d+ RATE_LIMITED$`, strings.Join(allowed[name], "|"), name)
+	}
+	for name := range apis {
 		assert.Equal(t, []string{"TypeError", "TypeError", "TypeError"}, refused[name], "%s, from an origin that is not listed", name)
+	}
+}
+
+// ownCORS returns edits of the guides' apps. They add a framework's CORS middleware for an origin, or else these headers.
+func ownCORS(t *testing.T, origin string, own map[string]string) map[string][]string {
+	t.Helper()
+	literal, err := json.Marshal(own)
+	require.NoError(t, err)
+	return map[string][]string{
+		"FastAPI": {"app = FastAPI()", `from fastapi.middleware.cors import CORSMiddleware
+from fastapi.responses import JSONResponse
+app = FastAPI()
+app.add_middleware(CORSMiddleware, allow_origins=["` + origin + `"], allow_credentials=True, expose_headers=["X-Total"])`,
+			"return []", `return JSONResponse([], headers={"X-Total": "7"})`},
+		"Flask":   {"return []", "return [], " + string(literal)},
+		"Express": {"response.json", "response.set(" + string(literal) + ").json"},
+		"Hono": {"const app = new Hono()", `import { cors } from "hono/cors";
+const app = new Hono().use(cors({ origin: ["` + origin + `"], credentials: true, exposeHeaders: ["X-Total"] }))`,
+			"c.json([])", `c.json([], 200, { "X-Total": "7" })`},
 	}
 }

@@ -81,7 +81,11 @@ func (s *site) servesPages(t *testing.T) {
 	assert.EqualValues(t, 2, s.app.calls.Load())
 
 	s.enforce(t, hourly)
-	assertReadable(t, s.post(t, "/?cors=own", "Origin: "+pageOrigin), http.StatusOK)
+	for _, cors := range []string{"own", "unlisted"} {
+		r := s.post(t, "/?cors="+cors, "Origin: "+pageOrigin, "X-Api-Key: "+cors)
+		assertReadable(t, r, http.StatusOK)
+		assert.Contains(t, r.list("Access-Control-Expose-Headers"), "x-total", cors)
+	}
 	assert.Contains(t, s.post(t, "/").list("Vary"), "origin", "a cache must not give this answer to the page")
 	s.answer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) { headers.Unavailable("").Write(w) }))
 	assertPermitted(t, s.post(t, "/", "Origin: "+pageOrigin))

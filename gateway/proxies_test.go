@@ -359,8 +359,11 @@ func (a *echoApp) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	w.Header()["X-Used-Tokens"] = r.URL.Query()["tokens"]
 	w.Header().Set("Saw-Keys", strings.Join(r.Header.Values("X-Api-Key"), ","))
 	w.Header().Set("Saw-Weir-Headers", r.Header.Get("Weir-User")+r.Header.Get("Weir-Token"))
-	if r.URL.Query().Has("cors") {
+	if r.URL.Query().Get("cors") == "own" {
 		w.Header().Set("Access-Control-Allow-Origin", r.Header.Get("Origin"))
+	}
+	if r.URL.Query().Has("cors") { // Starlette and Hono send these even to an origin that they do not list
+		w.Header().Set("Access-Control-Expose-Headers", "X-Total")
 		w.Header().Set("Access-Control-Allow-Credentials", "true")
 	}
 	switch {

@@ -2,13 +2,20 @@ package middleware
 
 import (
 	"fmt"
+	"io"
 	"net/http"
 	"regexp"
+	"slices"
 	"strings"
+	"sync"
+
+	"github.com/felixge/httpsnoop"
 )
 
 // anyOrigin is the wildcard of the Fetch standard, which browsers do not accept for a request with cookies.
 const anyOrigin = "*"
+
+const exposedHeaders = "Retry-After, RateLimit, RateLimit-Policy, RateLimit-Limit, RateLimit-Remaining, RateLimit-Reset"
 
 // originAsSent is an origin as browsers write it. They leave out a default port.
 var (
@@ -20,6 +27,7 @@ var (
 // read its denials and rate limit headers. "*" allows all other origins, without cookies.
 //
 // It answers their CORS preflights itself. These carry no API key, so put it before authentication and Limiter.HTTP.
+// If next sends Access-Control-Allow-Origin or Access-Control-Allow-Credentials too, only its value is sent.
 func AllowOrigins(next http.Handler, origins ...string) (http.Handler, error) {
 	if len(origins) == 0 {
 		return next, nil
@@ -55,8 +63,10 @@ func (a *allowedOrigins) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	}
 	method := r.Header.Get("Access-Control-Request-Method")
 	if r.Method != http.MethodOptions || method == "" {
-		h.Add("Access-Control-Expose-Headers", "Retry-After, RateLimit, RateLimit-Policy, RateLimit-Limit, RateLimit-Remaining, RateLimit-Reset")
-		a.next.ServeHTTP(w, r)
+		h.Add("Access-Control-Expose-Headers", exposedHeaders)
+		merge := sync.OnceFunc(func() { mergeCORS(h) })
+		a.next.ServeHTTP(beforeResponse(w, merge), r)
+		merge() // if next wrote nothing
 		return
 	}
 	h.Set("Access-Control-Allow-Methods", method)
@@ -65,4 +75,41 @@ func (a *allowedOrigins) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	}
 	h.Set("Access-Control-Max-Age", "600")
 	w.WriteHeader(http.StatusNoContent)
+}
+
+// mergeCORS repairs the headers after the application has added its own, as a ReverseProxy does, or has set them.
+func mergeCORS(h http.Header) {
+	for _, name := range []string{"Access-Control-Allow-Origin", "Access-Control-Allow-Credentials"} {
+		if values := h[name]; len(values) > 1 { // browsers refuse a repeated permission
+			h[name] = values[len(values)-1:]
+		}
+	}
+	for name, ours := range map[string]string{"Access-Control-Expose-Headers": exposedHeaders, "Vary": "Origin"} {
+		if !slices.Contains(h[name], ours) {
+			h.Add(name, ours)
+		}
+	}
+}
+
+// beforeResponse calls do before each call that can send the final headers. The result has the optional interfaces of w.
+func beforeResponse(w http.ResponseWriter, do func()) http.ResponseWriter {
+	return httpsnoop.Wrap(w, httpsnoop.Hooks{
+		WriteHeader: func(next httpsnoop.WriteHeaderFunc) httpsnoop.WriteHeaderFunc {
+			return func(status int) {
+				if status >= http.StatusOK {
+					do()
+				}
+				next(status)
+			}
+		},
+		Write: func(next httpsnoop.WriteFunc) httpsnoop.WriteFunc {
+			return func(p []byte) (int, error) { do(); return next(p) }
+		},
+		ReadFrom: func(next httpsnoop.ReadFromFunc) httpsnoop.ReadFromFunc {
+			return func(r io.Reader) (int64, error) { do(); return next(r) }
+		},
+		Flush: func(next httpsnoop.FlushFunc) httpsnoop.FlushFunc {
+			return func() { do(); next() }
+		},
+	})
 }

@@ -73,9 +73,11 @@ static_resources:
                   allow_credentials: true
                   allow_methods: "*"
                   allow_headers: "*"
-                  expose_headers: Retry-After, RateLimit, RateLimit-Policy
                   max_age: "600"
-              response_headers_to_add: [{ header: { key: vary, value: Origin } }]
+              response_headers_to_add:
+              - header: { key: vary, value: Origin }
+              # This adds to the app's own list, which the policy's expose_headers would replace.
+              - header: { key: access-control-expose-headers, value: "Retry-After, RateLimit, RateLimit-Policy" }
               routes:
               - match: { prefix: / }
                 route:

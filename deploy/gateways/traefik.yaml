@@ -16,6 +16,7 @@ http:
         accessControlAllowCredentials: true
         accessControlAllowMethods: [GET, HEAD, POST, PUT, PATCH, DELETE]
         accessControlAllowHeaders: [X-Api-Key, Authorization, Content-Type]
+        # This list replaces the app's own, so add the headers that the app exposes, such as X-Total.
         accessControlExposeHeaders: [Retry-After, RateLimit, RateLimit-Policy]
         accessControlMaxAge: 600
         addVaryHeader: true

@@ -46,6 +46,19 @@ function read(request: NodeRequest): HttpRequest {
   };
 }
 
+/** Makes later handlers add to the CORS lists. CORS middleware and proxies set them, which would hide `RateLimit` from the page. */
+function keepLists(response: NodeResponse, headers: Record<string, string>): void {
+  const lists = new Map(LISTS.filter((name) => name in headers).map((name) => [name.toLowerCase(), headers[name]]));
+  if (lists.size === 0) return;
+  const setHeader = response.setHeader.bind(response);
+  response.setHeader = (name, value) => {
+    const ours = lists.get(name.toLowerCase());
+    if (!ours) return setHeader(name, value);
+    const items = [value, ours].join().split(",").map((item) => item.trim());
+    return setHeader(name, [...new Set(items)].join(", "));
+  };
+}
+
 /** Returns Express middleware that checks each request by `route`, `ip` and `apiKey`. */
 export function rateLimit<R extends NodeRequest = NodeRequest>(weir: Weir, options: MiddlewareOptions<R> = {}) {
   const admit = admitter(weir, options);
@@ -69,7 +82,10 @@ export function rateLimit<R extends NodeRequest = NodeRequest>(weir: Weir, optio
       if (response.appendHeader && LISTS.includes(name)) response.appendHeader(name, value);
       else response.setHeader(name, value);
     }
-    if ("release" in outcome) return true;
+    if ("release" in outcome) {
+      keepLists(response, outcome.headers);
+      return true;
+    }
     response.statusCode = outcome.status;
     response.end(outcome.body);
     return false;

@@ -54,9 +54,10 @@ function isWorkerContext(argument: unknown): argument is { waitUntil(work: Promi
 function withHeaders(response: Response, headers: Record<string, string>): Response {
   if (response.status < 200) return response; // an upgrade cannot be copied
   const copy = new Response(response.body, response); // the headers of a redirect or a fetched response are immutable
-  const permitted = PERMISSIONS.some((name) => copy.headers.has(name));
+  // An application that allows the origin has also decided on its cookies.
+  const own = PERMISSIONS.filter((name) => copy.headers.has(name) || copy.headers.has("Access-Control-Allow-Origin"));
   for (const [name, value] of Object.entries(headers)) {
-    if (!permitted || !PERMISSIONS.includes(name)) copy.headers.append(name, value);
+    if (!own.includes(name)) copy.headers.append(name, value);
   }
   return copy;
 }

@@ -9,7 +9,8 @@ from ._attributes import Request
 _ANY = "*"
 _AS_SENT = re.compile(r"(?!http:.*:80$|https:.*:443$)[a-z][a-z0-9+.-]*://([a-z0-9._-]+|\[[0-9a-f:]+\])(:[0-9]+)?")
 _EXPOSED = "Retry-After, RateLimit, RateLimit-Policy, RateLimit-Limit, RateLimit-Remaining, RateLimit-Reset"
-_PERMISSIONS = ("access-control-allow-origin", "access-control-allow-credentials")
+_ORIGIN = "access-control-allow-origin"
+_CREDENTIALS = "access-control-allow-credentials"
 
 
 @dataclass(frozen=True, slots=True)
@@ -22,9 +23,12 @@ class Access:
 
     def added_to(self, names: Iterable[str]) -> Mapping[str, str]:
         """Return the headers for a response that has these already. Browsers refuse a repeated permission."""
-        if self.headers and any(name.lower() in _PERMISSIONS for name in names):
-            return {name: value for name, value in self.headers.items() if name.lower() not in _PERMISSIONS}
-        return self.headers
+        if not self.headers:
+            return self.headers
+        own = {name.lower() for name in names} & {_ORIGIN, _CREDENTIALS}
+        if _ORIGIN in own:  # the application has decided on this origin, and so on its cookies
+            own.add(_CREDENTIALS)
+        return {name: value for name, value in self.headers.items() if name.lower() not in own}
 
 
 class Origins:
