@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"math"
 	"slices"
-	"strconv"
 	"strings"
 
 	commonv3 "github.com/envoyproxy/go-control-plane/envoy/extensions/common/ratelimit/v3"
@@ -13,6 +12,7 @@ import (
 
 	weirv1 "github.com/weirhq/weir/gen/weir/v1"
 	"github.com/weirhq/weir/headers"
+	"github.com/weirhq/weir/internal/model/envoyrules"
 	"github.com/weirhq/weir/quota"
 )
 
@@ -55,13 +55,13 @@ func readDescriptor(req *rlsv3.RateLimitRequest, message *commonv3.RateLimitDesc
 			keys, values = append(keys, key), append(values, value)
 		}
 	}
-	for i, name := range attributeNames(keys) {
+	for i, name := range envoyrules.AttributeNames(keys) {
 		if err := checkEntryName(name); err != nil {
 			return d, fmt.Errorf("%w: %w", quota.ErrInvalid, err)
 		}
 		d.attributes[name] = values[i]
 	}
-	d.attributes["domain"], d.attributes["descriptor"] = req.GetDomain(), descriptorName(keys)
+	d.attributes["domain"], d.attributes["descriptor"] = req.GetDomain(), envoyrules.DescriptorName(keys)
 	err := request.addTo(d.attributes)
 	headers.Fit(d.attributes)
 	return d, err
@@ -119,27 +119,4 @@ func (d requestDescriptor) correction(negative bool) *weirv1.SettleRequest {
 		return &weirv1.SettleRequest{Attributes: d.attributes, Estimate: estimate, Cost: cost}
 	}
 	return &weirv1.SettleRequest{Attributes: d.attributes, Estimates: map[string]int64{d.unit: estimate}, Costs: map[string]int64{d.unit: cost}}
-}
-
-// descriptorName returns the descriptor attribute: the entry keys, separated by commas.
-func descriptorName(keys []string) string { return strings.Join(numbered(keys), ",") }
-
-// attributeNames returns the attribute that holds each entry. An entry named domain or
-// descriptor becomes domain2 or descriptor2, since those attributes are taken.
-func attributeNames(keys []string) []string { return numbered(keys, "domain", "descriptor") }
-
-// numbered tells equal keys apart: generic_key, generic_key2. It returns keys itself if none changes.
-func numbered(keys []string, taken ...string) []string {
-	names := keys
-	for i, key := range keys {
-		name := key
-		for n := 2; slices.Contains(names[:i], name) || slices.Contains(taken, name); n++ {
-			name = key + strconv.Itoa(n)
-		}
-		if name != key {
-			names = slices.Clone(names)
-			names[i] = name
-		}
-	}
-	return names
 }

@@ -72,6 +72,7 @@ func TestImportRefuses(t *testing.T) {
 		{rules("k"), "must be a mapping"},
 		{rules("{ key: k }, { key: k }"), "same key and value"},
 		{rules("{ key: k, value: v, share_threshold: true }"), "needs a value with a *"},
+		{rules("{ key: k* }"), "has a star but no value"},
 		{rules("{ key: settle }"), "reserved"},
 		{rules("&a { key: k, descriptors: [*a] }"), "itself"},
 	} {

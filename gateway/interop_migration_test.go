@@ -12,7 +12,7 @@ import (
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
-	"github.com/weirhq/weir/gateway"
+	"github.com/weirhq/weir/internal/model/envoyrules"
 	"github.com/weirhq/weir/internal/test/testenv/guide"
 	"github.com/weirhq/weir/quota"
 )
@@ -24,7 +24,7 @@ func (g envoyGuide) migration(t *testing.T) {
 	// With windows of a year, nothing refills during the test.
 	rules := []quota.File{{Name: "web", Text: strings.ReplaceAll(configMap.Data["config.yaml"], "minute", "year") +
 		"  - { key: budget, rate_limit: { unit: year, requests_per_unit: 1000 } }\n"}}
-	policies, _, err := gateway.ImportFiles(rules)
+	policies, _, err := envoyrules.Import(rules, envoyrules.Quotas)
 	require.NoError(t, err)
 	document, err := quota.Marshal(policies)
 	require.NoError(t, err)

@@ -16,7 +16,7 @@ import (
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/credentials/insecure"
 
-	"github.com/weirhq/weir/gateway"
+	"github.com/weirhq/weir/internal/model/envoyrules"
 	"github.com/weirhq/weir/internal/test/testenv"
 	"github.com/weirhq/weir/internal/test/testenv/guide"
 	"github.com/weirhq/weir/quota"
@@ -63,13 +63,19 @@ func askOne(t *testing.T, c rlsv3.RateLimitServiceClient, domain string, pairs .
 
 // TestReferenceService sends the same requests to envoyproxy/ratelimit, and to Weir with the imported rules.
 func TestReferenceService(t *testing.T) {
+	for _, long := range []envoyrules.LongWindows{envoyrules.Quotas, envoyrules.Buckets} {
+		t.Run(string(long), func(t *testing.T) { compareRandomRules(t, long) })
+	}
+}
+
+func compareRandomRules(t *testing.T, long envoyrules.LongWindows) {
 	random := rand.New(rand.NewPCG(1, 2))
 	configs := make([]quota.File, 40)
 	for i := range configs {
 		domain := fmt.Sprint("d", i)
 		configs[i] = quota.File{Name: domain, Text: "domain: " + domain + "\ndescriptors: " + randomRules(random, 3)}
 	}
-	policies, _, err := gateway.ImportFiles(configs)
+	policies, _, err := envoyrules.Import(configs, long)
 	require.NoError(t, err)
 	require.Empty(t, quota.Lint(policies))
 	document, err := quota.Marshal(policies)
@@ -97,6 +103,46 @@ func TestReferenceService(t *testing.T) {
 	}
 	t.Logf("%d policies; %d requests denied, %d admitted under a limit", len(policies), denied, counted)
 	assert.Greater(t, min(denied, counted), 300)
+}
+
+// Envoy Gateway names a route after its host, which is a star if the route has none.
+func TestImportOfEnvoyGatewaysKeys(t *testing.T) {
+	const route = "httproute/ns/app/rule/0/match/0/"
+	hosts, config := []string{"*", "*_example_com", "www_example_com"}, "domain: ns/eg/http\ndescriptors:"
+	for n, host := range hosts {
+		config += fmt.Sprintf(`
+- key: %[1]s
+  value: %[1]s
+  rate_limit: null
+  detailed_metric: false
+  descriptors:
+  - { key: remote_address, value: "", rate_limit: { unit: YEAR, requests_per_unit: %d } }
+  - key: rule-1-match-0
+    descriptors: [{ key: remote_address, rate_limit: { unit: YEAR, requests_per_unit: %d } }]`, route+host, 1+n, 4+n)
+	}
+	configs := []quota.File{{Name: "gateway", Text: config}}
+	policies, notes, err := envoyrules.Import(configs, envoyrules.Quotas)
+	require.NoError(t, err)
+	assert.Empty(t, quota.Lint(policies))
+	assert.NotContains(t, strings.Join(notes, "\n"), "detailed_metric")
+	document, err := quota.Marshal(policies)
+	require.NoError(t, err)
+	ours, theirs := envoy(t, string(document)), dialService(t, referenceService(t, configs))
+
+	var denied int
+	for _, host := range append(hosts, "unknown") {
+		for _, rest := range [][]string{{}, {"remote_address", "192.0.2.1"}, {"rule-1-match-0", "anna", "remote_address", "192.0.2.1"}} {
+			pairs := append([]string{route + host, route + host}, rest...)
+			for range 7 {
+				code := askOne(t, ours, "ns/eg/http", pairs...).GetCode()
+				require.Equal(t, askOne(t, theirs, "ns/eg/http", pairs...).GetCode(), code, pairs)
+				if code == rlsv3.RateLimitResponse_OVER_LIMIT {
+					denied++
+				}
+			}
+		}
+	}
+	assert.Equal(t, 6+5+4+3+2+1, denied)
 }
 
 // referenceService starts envoyproxy/ratelimit and returns its gRPC address.

@@ -131,13 +131,13 @@ func TestIgnoreRouteCaseCountsSpellingsTogether(t *testing.T) {
 
 func TestLintFindsAttributesInTheWrongCase(t *testing.T) {
 	for fields, want := range map[string]string{
-		"key: [apikey], match: {apikey: [a, b]}": "apiKey, not apikey",
-		"key: [IP]":                              "ip, not IP",
-		"except: [{Route: /health}]":             "route, not Route",
+		"key: [apikey], secret: apikey, match: {apikey: [a, b]}": "apiKey, not apikey",
+		"key: [IP]":                  "ip, not IP",
+		"except: [{Route: /health}]": "route, not Route",
 	} {
 		assert.Equal(t, []string{"p: gateways send " + want + "; attribute names are case-sensitive"}, quota.Lint(single(t, fields).Set().Policies))
 	}
-	assert.Empty(t, quota.Lint(single(t, "key: [apikey], match: {descriptor: apikey}").Set().Policies))
+	assert.Empty(t, quota.Lint(single(t, "key: [apikey], secret: apikey, match: {descriptor: apikey}").Set().Policies))
 }
 
 func TestLintKnowsWhatNodesSet(t *testing.T) {

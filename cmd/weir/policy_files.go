@@ -7,7 +7,7 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/weirhq/weir/gateway"
+	"github.com/weirhq/weir/internal/model/envoyrules"
 	"github.com/weirhq/weir/internal/tools/policytest"
 	"github.com/weirhq/weir/quota"
 )
@@ -82,12 +82,17 @@ The exit code is 1 if a test fails, and 2 if a file is invalid.`
 
 func (c *cli) policyImport() *cobra.Command {
 	var paths []string
+	var algorithm string
 	cmd := c.local("import-envoy", "Convert envoyproxy/ratelimit configurations to policies; needs no server", func(context.Context) error {
+		long := envoyrules.LongWindows(algorithm)
+		if long != envoyrules.Quotas && long != envoyrules.Buckets {
+			return exitError{misuse, fmt.Errorf("--long-windows: cannot be %q; use quota or token-bucket", algorithm)}
+		}
 		files, err := c.readFiles(paths)
 		if err != nil {
 			return err
 		}
-		policies, notes, err := gateway.ImportFiles(files)
+		policies, notes, err := envoyrules.Import(files, long)
 		if err != nil {
 			return err
 		}
@@ -97,6 +102,7 @@ func (c *cli) policyImport() *cobra.Command {
 		return c.printDocument(policies)
 	})
 	fileFlag(cmd, &paths, "configuration or ConfigMap")
+	cmd.Flags().StringVar(&algorithm, "long-windows", quota.Quota, "algorithm for limits per day or longer: quota, or token-bucket, which can admit twice the limit in one window")
 	return cmd
 }
 

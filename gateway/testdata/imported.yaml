@@ -1,5 +1,7 @@
 notes:
 - 'web/path:/login/user: detailed_metric has no counterpart and was left out'
+- 'web/path:/login/user: is a token bucket, which refills steadily and can admit up
+  to 1400 in one week; for at most 700, use algorithm: quota'
 - 'web/tenant:trial: replaces is not supported: the limit named all applies as well'
 - 'web/peer:10.0.0.0/8: Weir also matches the addresses inside 10.0.0.0/8'
 - 'web/peer:10.0.0.0/8: shadow_mode is at the wrong level, where the service ignores
