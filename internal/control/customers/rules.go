@@ -8,6 +8,7 @@ import (
 	"strings"
 	"sync"
 
+	"github.com/weirhq/weir/internal/base/secrecy"
 	"github.com/weirhq/weir/internal/model/directory"
 	"github.com/weirhq/weir/policystore"
 	"github.com/weirhq/weir/quota"
@@ -159,7 +160,7 @@ func (r *rules) valueProblem(name, value string) *directory.FieldError {
 		return problem
 	case problem != nil:
 	case r.secrets.credential(spelled):
-		return directory.SecrecyOf(spelled).Problem(name)
+		return directory.CredentialProblem(name, secrecy.Of(spelled))
 	case quota.IsDigest(value) && r.secrets.Has(spelled):
 		return &directory.FieldError{Field: name, Problem: "is the digest of a secret value; give the value, which a manager's export has"}
 	}

@@ -5,6 +5,7 @@ import (
 	"maps"
 
 	"github.com/weirhq/weir/internal/base/keyhash"
+	"github.com/weirhq/weir/internal/base/secrecy"
 	"github.com/weirhq/weir/internal/model/directory"
 	"github.com/weirhq/weir/quota"
 )
@@ -46,8 +47,8 @@ func (s *Secrets) Has(name string) bool { return s.listed[name] || s.credential(
 
 // credential reports whether a name is one of a key or password. A policy that uses a doubtful name vouches for it.
 func (s *Secrets) credential(name string) bool {
-	secrecy := directory.SecrecyOf(name)
-	return secrecy == directory.Credential || secrecy == directory.Doubtful && !s.named[name]
+	level := secrecy.Of(name)
+	return level == secrecy.Credential || (level == secrecy.Doubtful && !s.named[name])
 }
 
 // Hide returns a copy of the attributes with digests for the secret values. Nil hides nothing.

@@ -10,6 +10,7 @@ import (
 	"unicode"
 	"unicode/utf8"
 
+	"github.com/weirhq/weir/internal/base/secrecy"
 	"github.com/weirhq/weir/internal/model/directory"
 )
 
@@ -288,7 +289,7 @@ func (s *Sheet) checkColumns() {
 		case !c.isAttribute():
 		case problem != nil:
 			s.refuse(s.headerRow, c, problem.Problem+"; or "+c.remedy())
-		case directory.SecrecyOf(c.Name) == directory.Credential: // the coordinator judges doubtful names
+		case secrecy.Of(c.Name) == secrecy.Credential: // the coordinator judges doubtful names
 			s.credentials = append(s.credentials, c)
 		}
 		seen[c.Name] = true

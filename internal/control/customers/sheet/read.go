@@ -10,6 +10,7 @@ import (
 	"strings"
 
 	"github.com/weirhq/weir/internal/base/keyhash"
+	"github.com/weirhq/weir/internal/base/secrecy"
 	"github.com/weirhq/weir/internal/model/directory"
 )
 
@@ -250,7 +251,7 @@ func (s *Sheet) skip(row int, c *Column, reason string) {
 func (s *Sheet) refuseCredentials() {
 	s.Problems, s.ProblemCount = nil, 0
 	for _, c := range s.credentials {
-		s.refuse(s.headerRow, c, directory.Credential.Problem(c.Name).Problem+"; "+c.remedy())
+		s.refuse(s.headerRow, c, directory.CredentialProblem(c.Name, secrecy.Credential).Problem+"; "+c.remedy())
 	}
 }
 
