@@ -29,7 +29,7 @@ func Lint(policies []Policy) []string {
 			warn(float64(*p.Capacity) < least, fmt.Sprintf("refills faster than regions can borrow, so some checks may be denied wrongly; a capacity of %.0f or more, or scope: regional, avoids it", least))
 		}
 		warn(p.Algorithm == SlidingLog && !p.Unlimited && *p.Limit > 10_000, "keeps an entry of about 100 bytes per request in the window; a token bucket needs one entry per key")
-		warn(p.OnStoreFailure == Closed && p.Soft, "onStoreFailure: closed has no effect in a soft quota, which denies nothing; write open, and cap the meter with a hard quota")
+		warn(p.OnStoreFailure == Closed && p.Soft, "onStoreFailure: closed has no effect in a soft quota, which denies nothing unless a customer has a cap; write open, and cap the meter with a hard quota")
 		warn(p.OnStoreFailure == Closed && p.Unlimited && p.OnMissingKey != MissingDeny, "onStoreFailure: closed has no effect without a limit, except on keys with an override; write open")
 		warn(p.BorrowWait != nil && !p.Shared() && p.SubBuckets <= 1, "borrowWait has no effect with scope: "+p.Scope+", which never waits for another region; remove it")
 		for _, attribute := range []string{"apiKey", ipAttribute} {
