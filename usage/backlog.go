@@ -3,6 +3,7 @@ package usage
 import (
 	"context"
 	"fmt"
+	"slices"
 	"sync"
 	"time"
 
@@ -30,6 +31,9 @@ type backlogs struct {
 	live func() []report.LiveNode
 	// issued holds the last checkpoint that this process gave to each region.
 	issued sync.Map
+	// reviewing admits one review at a time, and guards untold.
+	reviewing chan struct{}
+	untold    untold
 }
 
 // UseNodes implements report.BacklogLedger.
@@ -40,29 +44,44 @@ func (b *backlogs) NoteBacklog(ctx context.Context, node report.NodeBacklog) err
 	if node.Region == "" || node.Node == "" || !plainText(node.Region) || !plainText(node.Node) || !plainText(node.Run) {
 		return fmt.Errorf("%w: backlog: needs a region and a node, each one line of 1 to %d bytes", quota.ErrInvalid, maxText)
 	}
-	if err := b.store.SaveBacklog(ctx, node); err != nil || node.Dropped.From.IsZero() || node.Heard.Sub(node.Dropped.From) < shortestGrace {
+	if slices.ContainsFunc(node.Lives, func(life string) bool { return !plainText(life) }) {
+		return fmt.Errorf("%w: backlog: each life must be one line of at most %d bytes", quota.ErrInvalid, maxText)
+	}
+	if err := b.saveNext(ctx, &node); err != nil || node.Dropped.From.IsZero() || node.Heard.Sub(node.Dropped.From) < shortestGrace {
 		return err
 	}
 	all, err := b.store.Backlogs(ctx)
 	if err != nil {
 		return err
 	}
-	if from, waits := awaitsScan(&node, all); waits && node.Heard.Sub(from) >= shortestGrace {
+	if from, waits := runsByRegion(all)[node.Region].awaitsScan(&node); waits && node.Heard.Sub(from) >= shortestGrace {
 		// Every report of the same delay then has the same start.
 		return b.store.SaveDelay(ctx, report.Delay{Region: node.Region, Span: report.Span{From: from.Truncate(time.Minute), Until: node.Heard}})
 	}
 	return nil
 }
 
-// awaitsScan returns the time from which the usage that a node has dropped may still be unreported.
-func awaitsScan(node *report.NodeBacklog, all []report.NodeBacklog) (from time.Time, waits bool) {
-	from = node.Dropped.From
-	for i := range all {
-		if other := &all[i]; other.Region == node.Region && other.Scanned.After(from) {
-			from = other.Scanned
-		}
+// saveNext stores a run's next backlog. Usage that the run has vouched for stays reported, even if it queues the record again.
+func (b *backlogs) saveNext(ctx context.Context, next *report.NodeBacklog) error {
+	if !next.WatchesRedis() {
+		return b.store.SaveBacklog(ctx, *next)
 	}
-	return from, !node.Dropped.Until.IsZero() && !node.Dropped.Until.Before(from)
+	last, err := b.store.Backlog(ctx, next.Region, next.Node, next.Run)
+	if err != nil {
+		return err
+	}
+	if next.Stopped { // nothing follows it, so it must not pass for a late one
+		next.Heard = later(next.Heard, last.Heard)
+	}
+	if !next.Queued.IsZero() {
+		next.Queued = later(next.Queued, last.Vouched())
+	}
+	next.DropsSettled = later(last.DropsSettled, runs{}.reportedUntil(&last))
+	returned := last.Settled && !next.Heard.Before(last.Heard)
+	if err := b.store.SaveBacklog(ctx, *next); err != nil || !returned {
+		return err
+	}
+	return b.retractLosses(ctx, next)
 }
 
 func (l *Ledger) pruneBacklogs(ctx context.Context, now time.Time) error {

@@ -57,7 +57,7 @@ func (l *Ledger) ExportFile(ctx context.Context, w io.Writer, r ExportRequest) (
 	if r.Format != CSV && r.Format != JSON {
 		return nil, fmt.Errorf("%w: format: must be csv or json, not %q", quota.ErrInvalid, r.Format)
 	}
-	gaps, err := l.findGaps(ctx, r.Filter)
+	doubts, err := l.findDoubts(ctx, r.Filter)
 	if err != nil {
 		return nil, err
 	}
@@ -72,7 +72,7 @@ func (l *Ledger) ExportFile(ctx context.Context, w io.Writer, r ExportRequest) (
 			return nil, err
 		}
 		for _, e := range entries {
-			gaps.check(e.Account)
+			doubts.check(e.Account)
 			rows, err := e.rows(r.Daily, now, sources)
 			if err != nil {
 				return nil, err
@@ -84,7 +84,7 @@ func (l *Ledger) ExportFile(ctx context.Context, w io.Writer, r ExportRequest) (
 			}
 		}
 		if len(entries) < q.Limit {
-			return gaps.warnings(), file.close()
+			return doubts.warnings(), file.close()
 		}
 		q.After = cursorOf(entries[len(entries)-1])
 	}

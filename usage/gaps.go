@@ -3,141 +3,133 @@ package usage
 import (
 	"cmp"
 	"context"
+	"encoding/json"
 	"fmt"
+	"log/slog"
 	"maps"
 	"slices"
 	"strings"
 	"time"
 
 	"github.com/weirhq/weir/internal/model/report"
+	"github.com/weirhq/weir/policystore"
 	"github.com/weirhq/weir/quota"
 )
 
-const (
-	// maxNamedPeriods bounds a warning.
-	maxNamedPeriods = 24
-	// longestGrace is the most time for which a period accepts corrections after its end.
-	longestGrace = 24 * time.Hour
-)
+// A gap is a span whose usage no surviving copy may know. Its losses are stored apart and merged on reading,
+// so that coordinators need no lock to add one, and one can be taken back. review.go finds them.
 
-// gaps collects why an export may lack usage.
-type gaps struct {
-	filter Filter
-	now    time.Time
-	// latestEnd is the latest end among the exported periods.
-	latestEnd  time.Time
-	recoveries []Recovery
-	// losses are the spans in which usage was in Redis only.
-	losses  []loss
-	regions []string                        // warnings
-	periods map[lostPeriods]map[string]bool // sets of labels
-}
-
-// loss is a span in which usage was in Redis only. A period that left Redis in it may lack usage.
-type loss struct {
-	report.Span
-	// before names the end that the usage waited for.
-	before string
-}
-
-// lostPeriods are those of a meter that left Redis in losses of one kind.
-type lostPeriods struct{ meter, before string }
-
-func (l *Ledger) findGaps(ctx context.Context, f Filter) (*gaps, error) {
-	g := &gaps{filter: f, now: time.Now(), periods: map[lostPeriods]map[string]bool{}}
-	// In this order, a recovery that starts in between shows in one of the two.
-	regions, err := l.backlogs.progress(ctx, g.now)
+// Gaps implements report.BacklogLedger.
+func (b *backlogs) Gaps(ctx context.Context) ([]report.Gap, error) {
+	losses, err := b.store.Losses(ctx)
 	if err != nil {
 		return nil, err
 	}
-	if g.recoveries, err = l.Recoveries(ctx); err != nil {
-		return nil, err
-	}
-	needed := g.now
-	if !f.EndsBefore.IsZero() {
-		needed = earlier(needed, f.EndsBefore.Add(longestGrace))
-	}
-	for i := range regions {
-		if warning := regions[i].warning(needed, g.now); warning != "" {
-			g.regions = append(g.regions, warning)
-		}
-	}
-	for _, r := range g.recoveries {
-		if r.Open(g.now) {
-			g.regions = append(g.regions, fmt.Sprintf("the database has lost usage, and region %s is still reporting it again; export again when it has finished", r.Region))
-		}
-		g.losses = append(g.losses, loss{report.Span{From: r.LostAfter, Until: r.end(g.now)}, "a restored database had caught up"})
-	}
-	delays, err := l.store.backlogs.Delays(ctx)
-	for _, d := range delays {
-		g.losses = append(g.losses, loss{d.Span, "region " + d.Region + " had reported them"})
-	}
-	if err != nil || len(g.losses) == 0 {
-		return g, err
-	}
-	set, err := l.policies.Newest(ctx)
-	for _, p := range meters(set) {
-		g.checkCalendar(p)
-	}
-	return g, err
+	gaps := mergeLosses(losses)
+	b.ledger.metrics.gaps.Set(float64(len(gaps)))
+	return gaps, nil
 }
 
-// checkCalendar checks a meter's periods around each loss, since a period that was lost whole has no entry.
-func (g *gaps) checkCalendar(p *quota.Policy) {
-	limit := quota.Limit{Policy: p, Numbers: &p.Numbers}
-	for _, lost := range g.losses {
-		if lost.From.IsZero() || p.Period == quota.PeriodLifetime {
+func mergeLosses(losses []report.Loss) (gaps []report.Gap) {
+	inOrder := func(a, b report.Loss) int { return cmp.Or(cmp.Compare(a.Region, b.Region), a.From.Compare(b.From)) }
+	for _, l := range slices.SortedFunc(slices.Values(losses), inOrder) {
+		if l.Closed {
 			continue
 		}
-		for period := limit.PeriodAt(lost.From); period.End.Before(lost.Until); period = limit.PeriodAt(period.End) {
-			a := quota.Account{Meter: p.MeterName(), Customer: g.filter.Customer, Period: period.Label, Start: period.Start, End: period.End}
-			if g.filter.matches(a) {
-				g.check(a)
-			}
+		if last := len(gaps) - 1; last < 0 || gaps[last].Region != l.Region || gaps[last].Until.Before(l.From) {
+			gaps = append(gaps, report.Gap{Region: l.Region, Span: l.Span})
+		}
+		g := &gaps[len(gaps)-1]
+		g.ID, g.Until, g.Losses = max(g.ID, l.ID), later(g.Until, l.Until), append(g.Losses, l.ID)
+		if !slices.Contains(g.Causes, string(l.Cause)) {
+			g.Causes = append(g.Causes, string(l.Cause))
 		}
 	}
+	return gaps
 }
 
-// check notes an account's period if it was in Redis when a loss began, and gone before it ended.
-func (g *gaps) check(a quota.Account) {
-	if a.End.After(g.latestEnd) {
-		g.latestEnd = a.End
+// onlyFinalPeriods reports whether a gap spares the periods that were still in Redis at its end.
+func onlyFinalPeriods(g *report.Gap) bool {
+	return slices.Equal(g.Causes, []string{string(report.DatabaseReplaced)})
+}
+
+func gapWarning(g *report.Gap) string {
+	remedy := fmt.Sprintf("review it, and run weir usage acknowledge %d", g.ID)
+	if onlyFinalPeriods(g) {
+		return fmt.Sprintf("the database was replaced by an empty or much older one, so periods that were final by %s may be missing for region %s; %s", utc(g.Until), g.Region, remedy)
 	}
-	at, expires := a.Expires()
-	for _, lost := range g.losses {
-		if key := (lostPeriods{a.Meter, lost.before}); expires && at.After(lost.From) && at.Before(lost.Until) {
-			if g.periods[key] == nil {
-				g.periods[key] = map[string]bool{}
-			}
-			g.periods[key][a.Period] = true
+	span := "before " + utc(g.Until)
+	if !g.From.IsZero() {
+		span = "between " + utc(g.From) + " and " + utc(g.Until)
+	}
+	return fmt.Sprintf("region %s has a gap: usage %s may be lost (%s); %s", g.Region, span, strings.Join(g.Causes, ", "), remedy)
+}
+
+// AcknowledgeGap implements report.BacklogLedger. The audit entry comes first, and a retry does not repeat it.
+func (b *backlogs) AcknowledgeGap(ctx context.Context, id int64, author, message string) (report.Gap, error) {
+	gaps, err := b.Gaps(ctx)
+	if err != nil {
+		return report.Gap{}, err
+	}
+	i := slices.IndexFunc(gaps, func(g report.Gap) bool { return g.ID == id })
+	if i < 0 {
+		return report.Gap{}, fmt.Errorf("%w: id: no open gap has the id %d; a gap gets a new id when it grows, and weir usage gaps lists them", quota.ErrNotFound, id)
+	}
+	g := gaps[i]
+	described, err := json.Marshal(struct {
+		Gap    int64     `json:"gap"`
+		From   time.Time `json:"from,omitzero"`
+		Until  time.Time `json:"until"`
+		Causes []string  `json:"causes"`
+	}{g.ID, g.From.UTC(), g.Until.UTC(), g.Causes})
+	if err != nil {
+		return g, err
+	}
+	entry := policystore.AuditEntry{
+		ID: fmt.Sprint("gap ", g.ID, g.Until.UnixMicro()), Actor: author, Kind: policystore.AuditRegion, Action: "acknowledge-gap",
+		Subject: g.Region, After: described, Message: message,
+	}
+	if err := b.ledger.policies.Record(ctx, []policystore.AuditEntry{entry}); err != nil {
+		return g, err
+	}
+	return g, b.store.CloseLosses(ctx, g.Losses)
+}
+
+// openGap stores a loss, and has every region report its records again, since one may hold a backup copy.
+func (b *backlogs) openGap(ctx context.Context, lost report.Loss) error {
+	set, err := b.ledger.policies.Newest(ctx)
+	if err != nil || len(meters(set)) == 0 { // rate limits have no usage to lose
+		return err
+	}
+	states, err := b.ledger.awaitedRegions(ctx)
+	if err != nil {
+		return err
+	}
+	live := b.ledger.regions.Regions()
+	maps.DeleteFunc(states, func(region string, s quota.RegionState) bool { return s.Retired() && !slices.Contains(live, region) })
+	if err := b.store.AddLoss(ctx, lost, slices.Sorted(maps.Keys(states))); err != nil {
+		return err
+	}
+	slog.Warn("quota usage may be lost; see weir usage gaps", "region", lost.Region, "node", lost.Node, "cause", lost.Cause, "from", lost.From, "until", lost.Until)
+	return nil
+}
+
+// retractLosses closes the losses of a run that was only cut off, or had saved its usage.
+func (b *backlogs) retractLosses(ctx context.Context, run *report.NodeBacklog) error {
+	losses, err := b.store.Losses(ctx)
+	if err != nil {
+		return err
+	}
+	var ids []int64
+	for _, l := range losses {
+		if l.Region == run.Region && l.Node == run.Node && l.Run == run.Run {
+			ids = append(ids, l.ID)
 		}
 	}
+	return b.store.CloseLosses(ctx, ids)
 }
 
-func (g *gaps) warnings() []string {
-	slices.Sort(g.regions)
-	warnings := slices.Compact(g.regions)
-	byMeter := func(a, b lostPeriods) int {
-		return cmp.Or(cmp.Compare(a.meter, b.meter), cmp.Compare(a.before, b.before))
-	}
-	for _, lost := range slices.SortedFunc(maps.Keys(g.periods), byMeter) {
-		labels := slices.Sorted(maps.Keys(g.periods[lost]))
-		if len(labels) > maxNamedPeriods {
-			labels = append(labels[:maxNamedPeriods-1], fmt.Sprintf("and %d more up to %s", len(labels)-maxNamedPeriods+1, labels[len(labels)-1]))
-		}
-		warnings = append(warnings, fmt.Sprintf("meter %s may lack usage in periods that left Redis before %s: %s; compare them with an earlier export",
-			lost.meter, lost.before, strings.Join(labels, ", ")))
-	}
-	if i := slices.IndexFunc(g.recoveries, func(r Recovery) bool { return r.LostAfter.IsZero() && g.reachesBefore(r.Detected) }); i >= 0 {
-		warnings = append(warnings, fmt.Sprintf("the database was replaced by an empty or much older one, so periods that were final by %s may be missing", utc(g.recoveries[i].Detected)))
-	}
-	return warnings
+// startedByGap tells such a recovery from one that follows a restore.
+func (r Recovery) startedByGap(losses []report.Loss) bool {
+	return slices.ContainsFunc(losses, func(l report.Loss) bool { return l.Opened.Equal(r.Detected) })
 }
-
-// reachesBefore reports whether the filter can select a period that ended before a time.
-func (g *gaps) reachesBefore(t time.Time) bool {
-	f := g.filter
-	return f.EndsFrom.Before(t) && f.Period != quota.PeriodLifetime && (f.Period == "" || g.latestEnd.Before(t))
-}
-
-func utc(t time.Time) string { return t.UTC().Format(time.RFC3339) }

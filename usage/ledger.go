@@ -75,12 +75,12 @@ func New(c Config) *Ledger {
 		store: complete(c.Store), policies: c.Policies, regions: c.Regions,
 		webhook: c.Webhook, retention: c.Retention, metrics: newMetrics(c.Registerer),
 	}
-	l.backlogs = &backlogs{ledger: l, store: l.store.backlogs}
+	l.backlogs = &backlogs{ledger: l, store: l.store.backlogs, reviewing: make(chan struct{}, 1)}
 	l.backlogField = hidden.Of[report.BacklogLedger](l.backlogs)
 	return l
 }
 
-// Run delivers events and deletes old entries until ctx ends.
+// Run delivers events, looks for gaps and deletes old entries until ctx ends.
 func (l *Ledger) Run(ctx context.Context) {
 	var jobs sync.WaitGroup
 	if l.webhook != nil {
@@ -92,6 +92,7 @@ func (l *Ledger) Run(ctx context.Context) {
 	jobs.Go(func() { repeat(ctx, "delete unused entries", 24*time.Hour, l.sweep) })
 	jobs.Go(func() { background.Repeat(ctx, "delete old checkpoints", time.Minute, l.store.PruneCheckpoints) })
 	jobs.Go(func() { repeat(ctx, "delete old backlogs", 24*time.Hour, l.pruneBacklogs) })
+	jobs.Go(func() { background.Repeat(ctx, "look for gaps in usage", reviewEvery, l.backlogs.watch) })
 	jobs.Wait()
 }
 

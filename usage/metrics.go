@@ -8,7 +8,7 @@ import (
 type metrics struct {
 	merged, rejected, recoveries prometheus.Counter
 	delivered, failed, abandoned prometheus.Counter
-	disabled                     prometheus.Gauge
+	disabled, gaps               prometheus.Gauge
 }
 
 func newMetrics(reg prometheus.Registerer) metrics {
@@ -23,6 +23,9 @@ func newMetrics(reg prometheus.Registerer) metrics {
 		delivered: attempts.WithLabelValues("delivered"), failed: attempts.WithLabelValues("failed"), abandoned: attempts.WithLabelValues("abandoned"),
 		recoveries: promauto.With(reg).NewCounter(prometheus.CounterOpts{
 			Name: "weir_usage_recoveries_total", Help: "Times that a region found reports missing from the database, and began to report all records again.",
+		}),
+		gaps: promauto.With(reg).NewGauge(prometheus.GaugeOpts{
+			Name: "weir_usage_gaps", Help: "Spans in which quota usage may have been lost, and that nobody has acknowledged.",
 		}),
 		disabled: promauto.With(reg).NewGauge(prometheus.GaugeOpts{
 			Name: "weir_webhook_disabled", Help: "1 after the receiver answered 410 Gone, until this coordinator restarts.",

@@ -13,7 +13,7 @@ import (
 )
 
 // The ledger has a region's usage up to the earliest time that one of its nodes vouches for. A node that has
-// crashed vouches for nothing after its last word, until another node's scan of Redis has found what it left.
+// crashed vouches for nothing after its last word, until a review has settled what it left.
 
 const (
 	// maxLag is the age of unreported usage beyond which an export warns.
@@ -29,6 +29,8 @@ type progress struct {
 	until time.Time
 	// down says that the region has no live node, silent that a node has stopped calling, and older that a node tells no backlog.
 	down, silent, older bool
+	// untold names a node that only gossip knows, if there is one.
+	untold string
 }
 
 // warning returns why an export may lack the region's usage of checks before a time, or "".
@@ -40,6 +42,8 @@ func (p *progress) warning(needed, now time.Time) string {
 		return fmt.Sprintf("region %s has no running node and has never reported; start a node there, or run weir region remove %[1]s", p.region)
 	case p.down:
 		return fmt.Sprintf("region %s has no running node, so usage after %s may be missing; start a node there, or run weir region remove %[1]s", p.region, utc(p.until))
+	case p.untold != "":
+		return fmt.Sprintf("node %s of region %s has not reached a coordinator since it started, so usage after %s may be missing; check its --coordinator and its Redis", p.untold, p.region, utc(p.until))
 	case now.Sub(p.until) <= maxLag, !p.silent && now.Sub(p.until) <= maxLag+lastWords: // what a node has said is a few seconds old
 		return ""
 	case p.until.IsZero():
@@ -63,6 +67,15 @@ func (b *backlogs) CompleteUntil(ctx context.Context) (time.Time, error) {
 		}
 		until = earlier(until, p.until)
 	}
+	gaps, err := b.Gaps(ctx)
+	if err != nil {
+		return time.Time{}, err
+	}
+	for i := range gaps {
+		if !onlyFinalPeriods(&gaps[i]) {
+			until = earlier(until, gaps[i].From)
+		}
+	}
 	recoveries, err := b.ledger.openRecoveries(ctx)
 	for _, r := range recoveries {
 		until = earlier(until, r.LostAfter)
@@ -80,10 +93,6 @@ func (b *backlogs) progress(ctx context.Context, now time.Time) (all []progress,
 	if err != nil {
 		return nil, err
 	}
-	told, err := b.store.Backlogs(ctx)
-	if err != nil {
-		return nil, err
-	}
 	states, err := l.awaitedRegions(ctx)
 	if err != nil {
 		return nil, err
@@ -92,13 +101,16 @@ func (b *backlogs) progress(ctx context.Context, now time.Time) (all []progress,
 	if b.live != nil {
 		live = b.live()
 	}
+	told, err := b.review(ctx, live)
+	if err != nil {
+		return nil, err
+	}
 	for _, region := range slices.Sorted(maps.Keys(states)) {
 		nodes := slices.DeleteFunc(slices.Clone(live), func(n report.LiveNode) bool { return n.Region != region })
-		runs := slices.DeleteFunc(slices.Clone(told), func(n report.NodeBacklog) bool { return n.Region != region })
 		tells := slices.ContainsFunc(nodes, func(n report.LiveNode) bool { return n.TellsBacklog })
 		p, waits := progress{region: region, until: checkpoints[region], silent: true, older: !tells}, false
-		if len(runs) > 0 && (tells || len(nodes) == 0) {
-			p, waits = progressOf(runs, nodes)
+		if rs := told[region]; !rs.heard().IsZero() && (tells || len(nodes) == 0) {
+			p, waits = progressOf(rs, nodes)
 		} else if p.until.IsZero() && !tells && (len(nodes) > 0 || b.live == nil) { // versions before 0.3.0 add no checkpoints
 			p.until = now
 		}
@@ -111,31 +123,30 @@ func (b *backlogs) progress(ctx context.Context, now time.Time) (all []progress,
 }
 
 // progressOf combines the runs of one region's nodes. waits is false if none of them can have unreported usage.
-func progressOf(runs []report.NodeBacklog, live []report.LiveNode) (p progress, waits bool) {
-	var scanned, heard time.Time
-	for i := range runs {
-		scanned, heard = later(scanned, runs[i].Scanned), later(heard, runs[i].Heard)
-	}
-	p = progress{region: runs[0].Region, until: heard, older: slices.ContainsFunc(live, func(n report.LiveNode) bool { return !n.TellsBacklog })}
-	for i := range runs {
-		run := &runs[i]
-		replaced := slices.ContainsFunc(runs, func(other report.NodeBacklog) bool { return other.Node == run.Node && other.Heard.After(run.Heard) })
-		runsOn := !replaced && slices.ContainsFunc(live, func(n report.LiveNode) bool { return n.Name == run.Node && n.TellsBacklog })
-		if run.Stopped || !runsOn && scanned.Sub(run.Heard) > lastWords {
+func progressOf(rs runs, live []report.LiveNode) (p progress, waits bool) {
+	p = progress{region: rs[0].Region, until: rs.heard(), older: slices.ContainsFunc(live, func(n report.LiveNode) bool { return !n.TellsBacklog })}
+	scanned := rs.scanned()
+	for i := range rs {
+		run := &rs[i]
+		if run.Ended() {
 			continue
 		}
-		until := run.Heard
-		if !run.Queued.IsZero() {
-			until = earlier(until, run.Queued)
+		until := rs.reportedUntil(run)
+		silent := until.Equal(run.Heard)
+		if !run.WatchesRedis() {
+			if !rs.running(run, live) && scanned.Sub(run.Heard) > lastWords {
+				continue
+			}
+			until = later(until, scanned)
 		}
-		if from, awaits := awaitsScan(run, runs); awaits {
-			until = earlier(until, from)
+		waits = true
+		if !until.After(p.until) {
+			p.until, p.silent = until, silent
 		}
-		if waits = true; !until.After(p.until) {
-			p.until, p.silent = until, until.Equal(run.Heard)
+		if run.Run == untoldRun && time.Since(run.Started) > lastWords {
+			p.untold = run.Node
 		}
 	}
-	p.until = later(p.until, scanned)
 	return p, waits
 }
 

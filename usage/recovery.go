@@ -102,6 +102,9 @@ func (l *Ledger) verify(ctx context.Context, region string, held []time.Time) er
 // ClaimRecovery finishes the recoveries that a node has completed. If others are left and no other node works
 // on them, it returns when the latest was detected, and the node must report all records. It repeats the call meanwhile.
 func (l *Ledger) ClaimRecovery(ctx context.Context, c Claim) (time.Time, error) {
+	if err := l.backlogs.reviewRestores(ctx, c); err != nil {
+		return time.Time{}, err
+	}
 	return l.store.ClaimRecovery(ctx, c, recoveryLease)
 }
 

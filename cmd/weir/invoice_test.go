@@ -130,5 +130,10 @@ func TestTheInvoiceIsCompleteOrHeldBack(t *testing.T) {
 	require.NoError(t, err)
 	require.WithinRange(t, until, killed.Add(-3*time.Minute), killed)
 	require.NoError(t, harness.Run(c.Command(ctx, "region", "remove", "us"), io.Discard))
+	require.ErrorContains(t, invoice(), "region us has a gap")
+	gaps, err := harness.Output(c.Command(ctx, "usage", "gaps"))
+	require.NoError(t, err)
+	_, gap, _ := strings.Cut(gaps, "\n")
+	require.NoError(t, harness.Run(c.Command(ctx, "usage", "acknowledge", strings.Fields(gap)[0]), io.Discard))
 	awaitInvoice(123)
 }

@@ -22,7 +22,7 @@ import (
 )
 
 func (c *cli) usage() *cobra.Command {
-	return group("usage", "Show and export the usage of calendar quotas, and withdraw grants", c.usageShow(), c.usageTop(), c.usageExport(), c.usageWithdraw())
+	return group("usage", "Show and export the usage of calendar quotas, and withdraw grants", c.usageShow(), c.usageTop(), c.usageExport(), c.usageGaps(), c.usageAcknowledge(), c.usageWithdraw())
 }
 
 func (c *call) usageClient() weirv1connect.UsageServiceClient {

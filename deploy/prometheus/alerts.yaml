@@ -34,7 +34,7 @@ groups:
         annotations:
           summary: "The check {{ $labels.check }} fails; weir doctor gives the cause and the remedy"
       - alert: WeirInstallationWarning
-        expr: max by (check) (weir_findings{severity="warning"}) > 0
+        expr: max by (check) (weir_findings{severity="warning", check!="usage-gap"}) > 0
         labels: { severity: warning }
         annotations:
           summary: "The check {{ $labels.check }} warns; weir doctor gives the cause and the remedy"
@@ -127,6 +127,11 @@ groups:
         labels: { severity: warning }
         annotations:
           summary: "Some admitted usage will be missing from exports"
+      - alert: WeirUsageGap
+        expr: max(weir_usage_gaps) > 0
+        labels: { severity: warning }
+        annotations:
+          summary: "Quota usage may be lost; weir usage gaps lists the spans"
       - alert: WeirWebhooksFailing
         expr: |
           sum(increase(weir_webhook_attempts_total{result="failed"}[2h])) > 5

@@ -192,6 +192,7 @@ tests:
       - { series: 'weir_quota_dropped_total{region="us", queue="replay"}', values: 0x20 1+1x30 }
       - { series: 'weir_webhook_attempts_total{result="delivered"}', values: 0+1x20 20x30 }
       - { series: 'weir_webhook_attempts_total{result="failed"}', values: 0x20 10+10x30 }
+      - { series: weir_usage_gaps, values: 0x40 1x10 }
       - { series: weir_webhook_disabled, values: 0x40 1x10 }
     alert_rule_test:
       - { eval_time: 20m, alertname: WeirQuotaSyncLag }
@@ -212,6 +213,12 @@ tests:
         exp_alerts:
           - exp_labels: { severity: warning }
             exp_annotations: { summary: "Some admitted usage will be missing from exports" }
+      - { eval_time: 20m, alertname: WeirUsageGap }
+      - eval_time: 45m
+        alertname: WeirUsageGap
+        exp_alerts:
+          - exp_labels: { severity: warning }
+            exp_annotations: { summary: "Quota usage may be lost; weir usage gaps lists the spans" }
       - { eval_time: 20m, alertname: WeirWebhooksFailing }
       - eval_time: 45m
         alertname: WeirWebhooksFailing

@@ -14,6 +14,7 @@ import (
 	"github.com/weirhq/weir/internal/doctor"
 	"github.com/weirhq/weir/internal/gossip"
 	"github.com/weirhq/weir/internal/model/extra"
+	"github.com/weirhq/weir/internal/model/report"
 	"github.com/weirhq/weir/internal/node/follow"
 	"github.com/weirhq/weir/lua"
 	"github.com/weirhq/weir/policystore"
@@ -79,6 +80,7 @@ func (c *CoordinatorConfig) newWatch(g *gossip.Gossip, stores *control.Stores, d
 	w := doctor.NewWatch(c.Name, c.grace(), reg)
 	w.AtOnce(doctor.Restore(regions.Store.Restore), doctor.UsageRecovery(stores.Ledger.Recoveries))
 	w.AfterGrace(doctor.Gossip(g.View, c.Join, regions.Fleet.Client, nil), topology.Check, doctor.Database(outage), doctor.OtherCoordinators(status, g))
+	w.AtOnce(doctor.UsageGaps(hidden.Value[report.BacklogLedger](stores.Ledger).Gaps))
 	if webhook != nil {
 		w.AtOnce(doctor.Webhook(hidden.Value[extra.WebhookDisabled](webhook)))
 	}

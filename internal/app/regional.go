@@ -52,6 +52,7 @@ type RegionalConfig struct {
 	GRPCMaxAge              time.Duration
 	Coordinators            []string
 	Policies, Snapshot      string
+	SnapshotTemporary       bool
 	Gateways                GatewayConfig
 	StaticTokens            string
 	ReportInterval          time.Duration
@@ -70,6 +71,7 @@ func (c *RegionalConfig) Register(f *pflag.FlagSet) {
 	f.StringSliceVar(&c.Coordinators, "coordinator", nil, "URLs of the coordinators; the node fails over between them")
 	f.StringVar(&c.Policies, "policies", "", "read policies from this file or directory instead of from a coordinator")
 	f.StringVar(&c.Snapshot, "snapshot", "", "keep the last policies, overrides, customers, shares and token hashes in this file and beside it, to start without a coordinator; a node that stops also leaves unreported usage there")
+	f.BoolVar(&c.SnapshotTemporary, "snapshot-temporary", false, "the snapshot's volume is deleted with the node, like an emptyDir; usage that is left there is logged as lost")
 	f.StringVar(&c.StaticTokens, "static-tokens", "", "file of further API tokens, one NAME ROLE SECRET per line; reloaded when it changes")
 	f.Var(quota.DurationFlag(&c.ReportInterval, time.Minute), "report-interval", "interval between demand reports; use the same value on the coordinators")
 }
@@ -83,6 +85,8 @@ func (c *RegionalConfig) validate() error {
 		return errReportInterval
 	case c.GRPCMaxAge < 0:
 		return errors.New("--grpc-max-connection-age must be positive, or 0 for no limit")
+	case c.SnapshotTemporary && c.Snapshot == "":
+		return errors.New("--snapshot-temporary needs --snapshot")
 	case c.StaticTokens != "" && !c.authRequired():
 		return errors.New("--static-tokens needs --auth required")
 	case c.authRequired() && c.Policies != "" && c.StaticTokens == "" && clientAuthModes[c.ClientAuth] == tls.NoClientCert:

@@ -90,6 +90,9 @@ var admitted = map[string]string{
 	"UsageService.Grant":        allowManagers,
 	"LedgerService.ReportUsage": allowMembers,
 
+	"GapService.ListGaps":       allowViewers,
+	"GapService.AcknowledgeGap": allowAdmins,
+
 	"GrantService.WithdrawGrant": allowManagers,
 
 	"BlockService.ListBlocks":  allowViewers,

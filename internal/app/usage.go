@@ -52,7 +52,7 @@ func (c *RegionalConfig) ledger(transport http.RoundTripper) regional.Ledger {
 		return nil
 	}
 	client := follow.NewLedgerClient(&http.Client{Transport: transport}, c.Coordinators)
-	client.KeepUsageBeside(c.Snapshot)
+	client.KeepUsageBeside(c.Snapshot, c.SnapshotTemporary)
 	return client
 }
 

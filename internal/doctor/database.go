@@ -44,7 +44,7 @@ func Restore(latest func(context.Context) (*policystore.Restore, error)) Check {
 	})
 }
 
-// UsageRecovery warns while regions report their usage again because the database has lost it.
+// UsageRecovery warns while regions report their usage again after a restore or a gap.
 func UsageRecovery(recoveries func(context.Context) ([]usage.Recovery, error)) Check {
 	return keptOnError(func(ctx context.Context) (f Findings, err error) {
 		all, err := recoveries(ctx)
@@ -55,7 +55,7 @@ func UsageRecovery(recoveries func(context.Context) ([]usage.Recovery, error)) C
 			}
 		}
 		if len(regions) > 0 {
-			f.warn("usage-recovery", "the database has lost usage, and exports are incomplete until these regions have reported it again: "+some(regions),
+			f.warn("usage-recovery", "the database may lack usage, and exports are incomplete until these regions have reported it again: "+some(regions),
 				"do not invoice until this ends; if it lasts, check that those nodes reach their Redis and a coordinator")
 		}
 		return f, err

@@ -2,6 +2,7 @@ package postgres
 
 import (
 	"context"
+	"errors"
 	"time"
 
 	"github.com/jackc/pgx/v5"
@@ -19,22 +20,48 @@ type backlogField = hidden.Field[report.BacklogStore]
 // backlogs is a report.BacklogStore.
 type backlogs struct{ pool *pgxpool.Pool }
 
+// backlogColumns are those besides the key.
+const backlogColumns = `heard_at, queued_at, dropped_from, dropped_until, scanned_at, stopped,
+	started_at, lives, life_ended_at, redis_failed_at, drops_settled_at, gone_at, settled`
+
+// backlogFields points to the key and to backlogColumns, for reading and writing.
+func backlogFields(b *report.NodeBacklog) []any {
+	nullable := func(t *time.Time) *zeronull.Timestamptz { return (*zeronull.Timestamptz)(t) }
+	return []any{
+		&b.Region, &b.Node, &b.Run, &b.Heard, nullable(&b.Queued), nullable(&b.Dropped.From), nullable(&b.Dropped.Until), nullable(&b.Scanned), &b.Stopped,
+		nullable(&b.Started), &b.Lives, nullable(&b.LifeEnded), nullable(&b.RedisFailed), nullable(&b.DropsSettled), nullable(&b.Gone), &b.Settled,
+	}
+}
+
+func scanBacklog(row pgx.CollectableRow) (b report.NodeBacklog, err error) {
+	err = row.Scan(backlogFields(&b)...)
+	if b.Heard.After(b.Gone) { // an older coordinator has heard the run since, and has left these columns alone
+		b.Gone, b.Settled = time.Time{}, false
+	}
+	return b, err
+}
+
+// SaveBacklog also replaces a backlog that a wrong clock has dated in the future.
 func (s backlogs) SaveBacklog(ctx context.Context, b report.NodeBacklog) error {
-	_, err := s.pool.Exec(ctx, `INSERT INTO usage_backlogs AS b VALUES ($1, $2, $3, $4, $5, $6, $7, $8, $9)
-		ON CONFLICT (region, node, run) DO UPDATE SET (heard_at, queued_at, dropped_from, dropped_until, scanned_at, stopped) = ($4, $5, $6, $7, $8, $9)
-		WHERE NOT b.stopped`,
-		b.Region, b.Node, b.Run, b.Heard, zeronull.Timestamptz(b.Queued), zeronull.Timestamptz(b.Dropped.From), zeronull.Timestamptz(b.Dropped.Until),
-		zeronull.Timestamptz(b.Scanned), b.Stopped)
+	const values = `$4, $5, $6, $7, $8, $9, $10, $11, $12, $13, $14, $15, $16`
+	_, err := s.pool.Exec(ctx, `INSERT INTO usage_backlogs AS b (region, node, run, `+backlogColumns+`) VALUES ($1, $2, $3, `+values+`)
+		ON CONFLICT (region, node, run) DO UPDATE SET (`+backlogColumns+`) = (`+values+`)
+		WHERE NOT b.stopped AND (b.heard_at <= $4 OR b.heard_at > clock_timestamp() + interval '1 minute')`, backlogFields(&b)...)
 	return postgres.Translate(err)
 }
 
+func (s backlogs) Backlog(ctx context.Context, region, node, run string) (report.NodeBacklog, error) {
+	rows, _ := s.pool.Query(ctx, `SELECT region, node, run, `+backlogColumns+` FROM usage_backlogs WHERE (region, node, run) = ($1, $2, $3)`, region, node, run)
+	b, err := pgx.CollectOneRow(rows, scanBacklog)
+	if errors.Is(err, pgx.ErrNoRows) {
+		return b, nil
+	}
+	return b, postgres.Translate(err)
+}
+
 func (s backlogs) Backlogs(ctx context.Context) ([]report.NodeBacklog, error) {
-	rows, _ := s.pool.Query(ctx, `SELECT region, node, run, heard_at, queued_at, dropped_from, dropped_until, scanned_at, stopped FROM usage_backlogs`)
-	all, err := pgx.CollectRows(rows, func(row pgx.CollectableRow) (b report.NodeBacklog, err error) {
-		err = row.Scan(&b.Region, &b.Node, &b.Run, &b.Heard, (*zeronull.Timestamptz)(&b.Queued),
-			(*zeronull.Timestamptz)(&b.Dropped.From), (*zeronull.Timestamptz)(&b.Dropped.Until), (*zeronull.Timestamptz)(&b.Scanned), &b.Stopped)
-		return b, err
-	})
+	rows, _ := s.pool.Query(ctx, `SELECT region, node, run, `+backlogColumns+` FROM usage_backlogs`)
+	all, err := pgx.CollectRows(rows, scanBacklog)
 	return all, postgres.Translate(err)
 }
 
@@ -53,6 +80,6 @@ func (s backlogs) Delays(ctx context.Context) ([]report.Delay, error) {
 }
 
 func (s backlogs) PruneBacklogs(ctx context.Context, heardBefore time.Time) error {
-	_, err := s.pool.Exec(ctx, `DELETE FROM usage_backlogs WHERE heard_at < $1`, heardBefore)
+	_, err := s.pool.Exec(ctx, `DELETE FROM usage_backlogs WHERE heard_at < $1 AND (stopped OR settled OR started_at IS NULL)`, heardBefore)
 	return postgres.Translate(err)
 }

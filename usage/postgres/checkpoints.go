@@ -23,14 +23,18 @@ func (s *Store) AddCheckpoint(ctx context.Context, region string) (at time.Time,
 }
 
 // VerifyCheckpoints implements usage.CheckpointStore. A checkpoint was pruned, not lost,
-// if the region's oldest one is later and beyond the horizon.
+// if the region's oldest one is later and beyond the horizon. The loss begins at the last checkpoint that
+// is left, or with the usage that the region's running nodes had yet to report by then.
 func (s *Store) VerifyCheckpoints(ctx context.Context, region string, held []time.Time) (started bool, err error) {
 	tag, err := s.pool.Exec(ctx, `INSERT INTO usage_recoveries (region, detected_at, lost_after)
-		SELECT $1, clock_timestamp(), (SELECT max(at) FROM usage_checkpoints WHERE at < held)
+		SELECT $1, clock_timestamp(), (
+			SELECT least(at, (SELECT min(least(heard_at, queued_at)) FROM usage_backlogs WHERE region = $1 AND started_at IS NOT NULL AND NOT stopped AND NOT settled))
+			FROM usage_checkpoints WHERE at < held ORDER BY at DESC LIMIT 1)
 		FROM unnest($2::timestamptz[]) AS held, (SELECT min(at) AS oldest FROM usage_checkpoints WHERE region = $1) AS kept
 		WHERE NOT EXISTS (SELECT FROM usage_checkpoints WHERE region = $1 AND at = held)
 			AND (held < oldest AND oldest < `+horizon+`) IS NOT TRUE
-			AND NOT EXISTS (SELECT FROM usage_recoveries WHERE region = $1 AND detected_at > held AND (lost_after >= held) IS NOT TRUE)
+			AND NOT EXISTS (SELECT FROM usage_recoveries WHERE region = $1 AND detected_at > held AND (lost_after >= held) IS NOT TRUE
+				AND detected_at NOT IN (SELECT opened_at FROM usage_gaps))
 		ORDER BY held LIMIT 1
 		ON CONFLICT (region, detected_at) DO NOTHING`, region, held)
 	return tag.RowsAffected() > 0, postgres.Translate(err)

@@ -2,6 +2,7 @@ package report
 
 import (
 	"context"
+	"slices"
 	"time"
 )
 
@@ -31,8 +32,40 @@ type NodeBacklog struct {
 	Backlog
 	Region, Node string
 	// Run tells the processes of one node apart, so that a restart does not hide what a crash has left.
-	Run   string
+	Run string
+	// Heard is when the node read the backlog, by the ledger's clock.
 	Heard time.Time
+	// Started is zero for a version before 0.5.0.
+	Started time.Time
+	// LifeEnded and RedisFailed are when the run last saw that happen; zero if it never has.
+	LifeEnded, RedisFailed time.Time
+
+	// The ledger sets the rest. Usage is settled once a scan has found it or a gap covers it.
+
+	// DropsSettled is the time up to which dropped usage is settled.
+	DropsSettled time.Time
+	// Gone is when the run was found to have crashed, and Settled says that all it left is settled.
+	Gone    time.Time
+	Settled bool
+}
+
+// WatchesRedis is false for an older version, whose usage a scan is trusted to find.
+func (b *NodeBacklog) WatchesRedis() bool { return !b.Started.IsZero() }
+
+// Ended reports whether nothing more is expected of the run.
+func (b *NodeBacklog) Ended() bool { return b.Stopped || b.Settled }
+
+// Vouched returns the time up to which the run has reported all usage that it has not dropped.
+func (b *NodeBacklog) Vouched() time.Time {
+	if !b.Queued.IsZero() && b.Queued.Before(b.Heard) {
+		return b.Queued
+	}
+	return b.Heard
+}
+
+// LifeEnded reports whether one of the earlier lives is not among the later ones. A new shard ends none.
+func LifeEnded(earlier, later []string) bool {
+	return slices.ContainsFunc(earlier, func(life string) bool { return !slices.Contains(later, life) })
 }
 
 // LiveNode is a node that gossip lists.
@@ -50,13 +83,16 @@ type Delay struct {
 
 // BacklogStore keeps the backlogs of all nodes.
 type BacklogStore interface {
-	// SaveBacklog replaces the backlog of the node's run.
+	LossStore
+	// SaveBacklog replaces the backlog of the node's run, unless that has stopped or was heard later.
 	SaveBacklog(ctx context.Context, b NodeBacklog) error
+	// Backlog returns that of one run, or the zero value.
+	Backlog(ctx context.Context, region, node, run string) (NodeBacklog, error)
 	Backlogs(ctx context.Context) ([]NodeBacklog, error)
 	// SaveDelay adds a delay, or replaces the region's delay with the same start.
 	SaveDelay(ctx context.Context, d Delay) error
 	Delays(ctx context.Context) ([]Delay, error)
-	// PruneBacklogs deletes the backlogs that were last heard before a time.
+	// PruneBacklogs deletes the backlogs that were last heard before a time, except those that can still become a gap.
 	PruneBacklogs(ctx context.Context, heardBefore time.Time) error
 }
 
@@ -67,4 +103,8 @@ type BacklogLedger interface {
 	UseNodes(live func() []LiveNode)
 	// CompleteUntil returns the time up to which the ledger has the usage of all regions; zero if none is known.
 	CompleteUntil(ctx context.Context) (time.Time, error)
+	// Gaps returns those that nobody has acknowledged, by region and start.
+	Gaps(ctx context.Context) ([]Gap, error)
+	// AcknowledgeGap closes a gap and records that in the audit log, or returns quota.ErrNotFound.
+	AcknowledgeGap(ctx context.Context, id int64, author, message string) (Gap, error)
 }

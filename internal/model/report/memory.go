@@ -12,14 +12,33 @@ type MemoryBacklogs struct {
 	mu       sync.Mutex
 	backlogs []NodeBacklog
 	delays   []Delay
+	losses   []Loss
 }
 
 // SaveBacklog implements BacklogStore.
 func (m *MemoryBacklogs) SaveBacklog(_ context.Context, b NodeBacklog) error {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	m.backlogs = append(slices.DeleteFunc(m.backlogs, func(old NodeBacklog) bool { return old.Region == b.Region && old.Node == b.Node && old.Run == b.Run }), b)
+	if i := m.indexLocked(b.Region, b.Node, b.Run); i < 0 {
+		m.backlogs = append(m.backlogs, b)
+	} else if old := &m.backlogs[i]; !old.Stopped && !old.Heard.After(b.Heard) {
+		*old = b
+	}
 	return nil
+}
+
+func (m *MemoryBacklogs) indexLocked(region, node, run string) int {
+	return slices.IndexFunc(m.backlogs, func(b NodeBacklog) bool { return b.Region == region && b.Node == node && b.Run == run })
+}
+
+// Backlog implements BacklogStore.
+func (m *MemoryBacklogs) Backlog(_ context.Context, region, node, run string) (b NodeBacklog, _ error) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	if i := m.indexLocked(region, node, run); i >= 0 {
+		b = m.backlogs[i]
+	}
+	return b, nil
 }
 
 // Backlogs implements BacklogStore.
@@ -48,6 +67,34 @@ func (m *MemoryBacklogs) Delays(context.Context) ([]Delay, error) {
 func (m *MemoryBacklogs) PruneBacklogs(_ context.Context, heardBefore time.Time) error {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	m.backlogs = slices.DeleteFunc(m.backlogs, func(b NodeBacklog) bool { return b.Heard.Before(heardBefore) })
+	m.backlogs = slices.DeleteFunc(m.backlogs, func(b NodeBacklog) bool { return b.Heard.Before(heardBefore) && (b.Ended() || !b.WatchesRedis()) })
+	return nil
+}
+
+// AddLoss implements LossStore.
+func (m *MemoryBacklogs) AddLoss(_ context.Context, l Loss, _ []string) error {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	l.ID, l.Opened = int64(len(m.losses)+1), time.Now()
+	m.losses = append(m.losses, l)
+	return nil
+}
+
+// Losses implements LossStore.
+func (m *MemoryBacklogs) Losses(context.Context) ([]Loss, error) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	return slices.Clone(m.losses), nil
+}
+
+// CloseLosses implements LossStore.
+func (m *MemoryBacklogs) CloseLosses(_ context.Context, ids []int64) error {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	for i := range m.losses {
+		if slices.Contains(ids, m.losses[i].ID) {
+			m.losses[i].Closed = true
+		}
+	}
 	return nil
 }

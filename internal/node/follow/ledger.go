@@ -27,23 +27,20 @@ type LedgerClient struct {
 	coordinators failover
 	checkpoints  atomic.Pointer[checkpoints] // nil until Recover runs
 	backlog      func() report.Backlog       // nil until TellBacklog
-	backlogHeard atomic.Pointer[time.Time]
-	run          string
+	teller       teller
 	left         leftUsage
 }
 
 // NewLedgerClient returns a client for at least one coordinator. The HTTP client must send the cluster's secret.
 func NewLedgerClient(client *http.Client, coordinators []string) *LedgerClient {
-	c := &LedgerClient{clients: map[string]weirv1connect.LedgerServiceClient{}, coordinators: failover{urls: coordinators}, run: rand.Text()}
+	c := &LedgerClient{clients: map[string]weirv1connect.LedgerServiceClient{}, coordinators: failover{urls: coordinators}}
 	for _, url := range coordinators {
 		c.clients[url] = weirv1connect.NewLedgerServiceClient(client, url, wire.CompressBatches())
 	}
-	c.backlogHeard.Store(&time.Time{})
+	now := time.Now()
+	c.teller = teller{run: report.NodeBacklog{Run: rand.Text(), Started: now}, ledgerTime: now, repliedAt: now}
 	return c
 }
-
-// TellBacklog has Recover send the node's backlog with its checkpoints. The limiter calls it when it is built.
-func (c *LedgerClient) TellBacklog(backlog func() report.Backlog) { c.backlog = backlog }
 
 // ReportUsage implements regional.Ledger. Reports are idempotent, so any failure moves on to the next coordinator.
 func (c *LedgerClient) ReportUsage(ctx context.Context, batch []quota.Usage) ([]quota.Record, error) {
@@ -95,19 +92,8 @@ func (c *LedgerClient) send(ctx context.Context, request *weirv1.ReportUsageRequ
 	if err == nil && checkpoint && response.CheckpointUs != nil {
 		held.replace(ctx, request.GetCheckpointsUs(), response.GetCheckpointUs())
 	}
-	if err == nil && request.GetBacklog() != nil {
-		c.backlogHeard.Store(new(time.Now()))
+	if err == nil {
+		c.teller.replied(request.GetBacklog(), response)
 	}
 	return response, err
-}
-
-// addBacklog adds the backlog to a claim, and to a report while claims wait too long for a slow ledger.
-func (c *LedgerClient) addBacklog(request *weirv1.ReportUsageRequest, node string) {
-	if c.backlog != nil && request.GetBacklog() == nil && (request.GetClaim() != nil || time.Since(*c.backlogHeard.Load()) > 2*checkpointEvery) {
-		backlog := c.backlog()
-		if since := c.left.since(); !since.IsZero() {
-			backlog.Queued = since // before this process started
-		}
-		request.Backlog = wire.ToBacklog(node, c.run, &backlog, time.Now())
-	}
 }

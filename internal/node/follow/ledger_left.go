@@ -14,47 +14,49 @@ import (
 
 	weirv1 "github.com/weirhq/weir/gen/weir/v1"
 	"github.com/weirhq/weir/internal/model/report"
-	"github.com/weirhq/weir/internal/rpc/wire"
 	"github.com/weirhq/weir/quota"
 )
 
 const (
 	// leftBatch is the number of records in a report, and in an entry of the file.
 	leftBatch = 500
-	// leaveTimeout bounds each of the last calls of a node that stops.
-	leaveTimeout = 2 * time.Second
-	// leftAge is how long before a stop the usage in its file is taken to have begun, unless a reading is older.
-	leftAge = time.Minute
+	// leaveTimeout bounds the last calls of a node that stops.
+	leaveTimeout = 3 * time.Second
 )
 
 // leftUsage is what a node could not report before it stopped. Its file is a journal of ReportUsageRequest messages.
 type leftUsage struct {
 	// file is empty without a snapshot.
 	file string
+	// temporary says that the file may not outlast the process.
+	temporary bool
 
 	mu     sync.Mutex
 	usages []*weirv1.QuotaUsage
-	from   time.Time
+	// backlogs are those that no coordinator took, with their checkpoints. They are true once the usage is reported.
+	backlogs []*weirv1.ReportUsageRequest
 }
 
 // KeepUsageBeside has unreported usage kept beside a snapshot, and loads what an earlier process left there.
-func (c *LedgerClient) KeepUsageBeside(snapshot string) {
+func (c *LedgerClient) KeepUsageBeside(snapshot string, temporary bool) {
 	if snapshot == "" {
 		return
 	}
 	l := &c.left
-	l.file = snapshot + ".usage"
+	l.file, l.temporary = snapshot+".usage", temporary
 	info, err := os.Stat(l.file)
 	if errors.Is(err, os.ErrNotExist) {
 		return
 	}
 	var read int64
 	if err == nil {
-		l.from = info.ModTime().Add(-leftAge)
 		err = readJournal(l.file, func(entry []byte, end int64) error {
 			var batch weirv1.ReportUsageRequest
 			err := proto.Unmarshal(entry, &batch)
 			l.usages, read = append(l.usages, batch.GetUsages()...), end
+			if batch.GetBacklog() != nil {
+				l.backlogs = append(l.backlogs, &batch)
+			}
 			return err
 		})
 	}
@@ -64,34 +66,31 @@ func (c *LedgerClient) KeepUsageBeside(snapshot string) {
 	if err != nil {
 		slog.Error("cannot read all of the usage that this node left when it stopped; bills may lack it", "file", l.file, "error", err)
 	}
-	for _, u := range l.usages {
-		if readings := u.GetReadings(); len(readings) > 0 && time.UnixMicro(readings[0].GetAtUs()).Before(l.from) {
-			l.from = time.UnixMicro(readings[0].GetAtUs())
-		}
+}
+
+// next returns the next request to send, or nil.
+func (l *leftUsage) next() *weirv1.ReportUsageRequest {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	switch {
+	case len(l.usages) > 0:
+		return &weirv1.ReportUsageRequest{OnlyNews: true, Usages: l.usages[:min(leftBatch, len(l.usages))]}
+	case len(l.backlogs) > 0:
+		return proto.CloneOf(l.backlogs[0])
 	}
+	return nil
 }
 
-// since returns when the usage that is still left began, or zero.
-func (l *leftUsage) since() time.Time {
+// sent forgets the result of next, and deletes the file after the last.
+func (l *leftUsage) sent(request *weirv1.ReportUsageRequest) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if len(l.usages) == 0 {
-		return time.Time{}
+	if n := len(request.GetUsages()); n > 0 {
+		l.usages = l.usages[n:]
+	} else {
+		l.backlogs = l.backlogs[1:]
 	}
-	return l.from
-}
-
-func (l *leftUsage) nextBatch() []*weirv1.QuotaUsage {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	return l.usages[:min(leftBatch, len(l.usages))]
-}
-
-// sent forgets a batch, and deletes the file after the last.
-func (l *leftUsage) sent(batch []*weirv1.QuotaUsage) {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	if l.usages = l.usages[len(batch):]; len(l.usages) == 0 && l.file != "" {
+	if len(l.usages) == 0 && len(l.backlogs) == 0 && l.file != "" {
 		if err := removeFile(l.file); err != nil {
 			slog.Warn("cannot delete usage that has been reported; it is reported again at the next start", "file", l.file, "error", err)
 		}
@@ -104,9 +103,13 @@ func (l *leftUsage) save() error {
 	if l.file == "" {
 		return errors.New("the node has no --snapshot")
 	}
+	var requests []*weirv1.ReportUsageRequest
+	for batch := range slices.Chunk(l.usages, leftBatch) {
+		requests = append(requests, &weirv1.ReportUsageRequest{Usages: batch})
+	}
 	return replaceFile(l.file, (*os.File).Sync, func(w io.Writer) error {
-		for batch := range slices.Chunk(l.usages, leftBatch) {
-			entry, err := proto.Marshal(&weirv1.ReportUsageRequest{Usages: batch})
+		for _, request := range slices.Concat(requests, l.backlogs) { // in this order, a damaged file claims no clean stop
+			entry, err := proto.Marshal(request)
 			if err != nil {
 				return err
 			}
@@ -120,11 +123,11 @@ func (l *leftUsage) save() error {
 
 // sendLeft reports whether nothing is left afterwards. Calls must not overlap.
 func (c *LedgerClient) sendLeft(ctx context.Context) bool {
-	for batch := c.left.nextBatch(); len(batch) > 0; batch = c.left.nextBatch() {
-		if _, err := c.send(ctx, &weirv1.ReportUsageRequest{OnlyNews: true, Usages: batch}, true); err != nil {
+	for request := c.left.next(); request != nil; request = c.left.next() {
+		if _, err := c.send(ctx, request, true); err != nil {
 			return false
 		}
-		c.left.sent(batch)
+		c.left.sent(request)
 	}
 	return true
 }
@@ -133,35 +136,55 @@ func (c *LedgerClient) sendLeft(ctx context.Context) bool {
 // Call it after Recover has returned.
 func (c *LedgerClient) Leave(ctx context.Context, usage []quota.Usage) bool {
 	c.left.mu.Lock()
-	if len(c.left.usages) == 0 {
-		c.left.from = time.Now().Add(-leftAge)
-	}
 	c.left.usages = append(c.left.usages, toUsages(usage)...)
 	c.left.mu.Unlock()
+	c.leaveBacklog(func() report.Backlog {
+		backlog := c.backlog()
+		backlog.Stopped = backlog.Queued.IsZero() && backlog.Dropped == report.Span{} // otherwise it leaves records to a scan
+		return backlog
+	})
 	sending, cancel := context.WithTimeout(ctx, leaveTimeout)
 	defer cancel()
 	if c.sendLeft(sending) {
-		c.sayStopped(ctx)
 		return true
 	}
-	err := c.left.save()
-	if err != nil {
+	switch err := c.left.save(); {
+	case len(c.left.next().GetUsages()) == 0: // only a backlog is left, without which the stop counts as a crash
+	case err != nil:
 		slog.Error("cannot report or save recent quota usage; it is lost if Redis loses it", "error", err)
-	} else {
+		return false
+	case c.left.temporary:
+		slog.Error("cannot report recent quota usage, and the snapshot is on a temporary volume; it is lost if Redis loses it", "file", c.left.file)
+		return false
+	default:
 		slog.Warn("cannot report recent quota usage; it is saved, and reported at the next start", "file", c.left.file)
 	}
-	return err == nil
+	return true
 }
 
-// sayStopped spares exports the wait for a scan, unless the node leaves records to one.
-func (c *LedgerClient) sayStopped(ctx context.Context) {
+// leaveBacklog queues a backlog behind the usage that is left.
+func (c *LedgerClient) leaveBacklog(backlog func() report.Backlog) {
 	held := c.checkpoints.Load()
 	if held == nil || c.backlog == nil {
 		return
 	}
-	backlog := c.backlog()
-	backlog.Stopped = backlog.Queued.IsZero() && backlog.Dropped == report.Span{}
-	ctx, cancel := context.WithTimeout(ctx, leaveTimeout)
-	defer cancel()
-	_, _ = c.send(ctx, &weirv1.ReportUsageRequest{Backlog: wire.ToBacklog(held.Node, c.run, &backlog, time.Now())}, true) // else a scan follows
+	request := &weirv1.ReportUsageRequest{Backlog: c.teller.look(held.Node, backlog)}
+	held.addTo(request)
+	c.left.mu.Lock()
+	defer c.left.mu.Unlock()
+	outdated := func(r *weirv1.ReportUsageRequest) bool {
+		return r.GetBacklog().GetRun() == request.GetBacklog().GetRun()
+	}
+	c.left.backlogs = append(slices.DeleteFunc(c.left.backlogs, outdated), request)
+}
+
+// saveIfUnheard lets the next process tell the ledger of this one, should it crash before it reaches a coordinator.
+func (c *LedgerClient) saveIfUnheard() {
+	if heard, _ := c.teller.lastHeard(); !heard.IsZero() || c.left.file == "" {
+		return
+	}
+	c.leaveBacklog(c.backlog)
+	if err := c.left.save(); err != nil {
+		slog.Warn("cannot note that this node runs without a coordinator; if it crashes, exports may not warn", "file", c.left.file, "error", err)
+	}
 }

@@ -63,6 +63,7 @@ func (c *LedgerClient) Recover(ctx context.Context, r Recovery) {
 	c.checkpoints.Store(&checkpoints{Recovery: r})
 	var pass sync.WaitGroup
 	defer pass.Wait()
+	var introduce sync.Once
 	var running atomic.Bool
 	var recovered atomic.Int64
 	for more := true; more; more = background.Sleep(ctx, checkpointEvery) {
@@ -70,6 +71,7 @@ func (c *LedgerClient) Recover(ctx context.Context, r Recovery) {
 		idle := !running.Load() // read first: a pass sets recovered before it ends
 		var wanted *int64
 		background.Run(func() { wanted = c.claimRecovery(ctx, r, recovered.Load()) })
+		introduce.Do(func() { background.Run(c.saveIfUnheard) })
 		if wanted == nil || !idle {
 			continue
 		}
@@ -77,7 +79,7 @@ func (c *LedgerClient) Recover(ctx context.Context, r Recovery) {
 		pass.Go(func() {
 			defer running.Store(false)
 			defer background.Recover()
-			slog.Warn("the database has lost usage reports; reporting all records again", "region", r.Region)
+			slog.Warn("the database may lack usage; reporting all records again", "region", r.Region)
 			if err := r.ReportAll(ctx); err != nil {
 				slog.Warn("cannot report all records; this is tried again", "region", r.Region, "error", err)
 				return
@@ -94,6 +96,9 @@ func (c *LedgerClient) claimRecovery(ctx context.Context, r Recovery, recovered 
 	defer cancel()
 	stored, err := r.Store.Checkpoints(reading)
 	if err != nil { // a node that cannot read Redis cannot vouch for its region
+		if ctx.Err() == nil {
+			c.teller.redisFailed()
+		}
 		return nil
 	}
 	request := &weirv1.ReportUsageRequest{CheckpointsUs: stored, Claim: &weirv1.RecoveryClaim{Node: r.Node, RecoveredUs: recovered}}

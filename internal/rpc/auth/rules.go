@@ -97,6 +97,9 @@ var rules = withClusterServices(map[string]rule{
 	weirv1connect.UsageServiceGrantProcedure:        managers,
 	weirv1connect.LedgerServiceReportUsageProcedure: {members: true},
 
+	appv1connect.GapServiceListGapsProcedure:       viewers,
+	appv1connect.GapServiceAcknowledgeGapProcedure: admins,
+
 	weirv1connect.GrantServiceWithdrawGrantProcedure: managers,
 
 	weirv1connect.BlockServiceListBlocksProcedure:  viewers,

@@ -32,6 +32,7 @@ func Route(mux *http.ServeMux, s *control.Stores) {
 	mux.Handle(forNodes(weirv1connect.NewDenialServiceHandler(Denials{s.Denials}, options)))
 	mux.Handle(weirv1connect.NewNameServiceHandler(names.Service{Resolver: s.Names}, options))
 	mux.Handle(weirv1connect.NewUsageServiceHandler(usage, options))
+	mux.Handle(appv1connect.NewGapServiceHandler(usage, options))
 	mux.Handle(weirv1connect.NewGrantServiceHandler(usage, options))
 	mux.Handle(forNodes(weirv1connect.NewLedgerServiceHandler(Ledger{s.Ledger}, options, wire.CompressBatchReplies())))
 	mux.Handle(weirv1connect.NewHotSpotServiceHandler(HotSpots{s.Topology.Fleet}, serve.Options()))

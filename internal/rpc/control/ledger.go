@@ -22,6 +22,7 @@ func (l Ledger) ReportUsage(ctx context.Context, r *weirv1.ReportUsageRequest) (
 		batch[i] = wire.FromUsage(m)
 	}
 	response := &weirv1.ReportUsageResponse{}
+	defer func() { response.NowUs = new(time.Now().UnixMicro()) }()
 	merge := func() error {
 		records, err := l.Ledger.ReportUsage(ctx, batch)
 		for i, record := range records {
@@ -34,10 +35,7 @@ func (l Ledger) ReportUsage(ctx context.Context, r *weirv1.ReportUsageRequest) (
 		if err != nil || r.GetBacklog() == nil {
 			return err
 		}
-		return hidden.Value[report.BacklogLedger](l.Ledger).NoteBacklog(ctx, report.NodeBacklog{
-			Backlog: wire.FromBacklog(r.GetBacklog(), received), Heard: received,
-			Region: r.GetRegion(), Node: r.GetBacklog().GetNode(), Run: r.GetBacklog().GetRun(),
-		})
+		return hidden.Value[report.BacklogLedger](l.Ledger).NoteBacklog(ctx, wire.FromBacklog(r.GetBacklog(), r.GetRegion(), received))
 	}
 	if r.GetRegion() == "" {
 		return response, merge()

@@ -23,7 +23,7 @@ import (
 // exportChunk is the size of an export's messages, in bytes.
 const exportChunk = 32 << 10
 
-// Usage implements UsageService and GrantService.
+// Usage implements UsageService, GrantService and GapService.
 type Usage struct {
 	Ledger    *usage.Ledger
 	Names     *naming.Resolver

@@ -8,28 +8,38 @@ import (
 )
 
 // ToBacklog converts a backlog to its message.
-func ToBacklog(node, run string, b *report.Backlog, now time.Time) *weirv1.UsageBacklog {
+func ToBacklog(b *report.NodeBacklog, now time.Time) *weirv1.UsageBacklog {
 	age := func(t time.Time) *int64 {
 		if t.IsZero() {
 			return nil
 		}
-		return new(now.Sub(t).Milliseconds())
+		return new((now.Sub(t) + time.Millisecond - 1).Milliseconds()) // rounded up, so that it vouches for no more
 	}
 	return &weirv1.UsageBacklog{
-		Node: node, Run: run, Stopped: b.Stopped,
+		Node: b.Node, Run: b.Run, Stopped: b.Stopped,
+		StartedMs: age(b.Started), Lives: b.Lives, LifeEndedMs: age(b.LifeEnded), RedisFailedMs: age(b.RedisFailed),
 		QueuedMs: age(b.Queued), DroppedFromMs: age(b.Dropped.From), DroppedUntilMs: age(b.Dropped.Until), ScannedMs: age(b.Scanned),
 	}
 }
 
 // FromBacklog is the inverse of ToBacklog. The message must not be nil.
-func FromBacklog(m *weirv1.UsageBacklog, now time.Time) report.Backlog {
+func FromBacklog(m *weirv1.UsageBacklog, region string, received time.Time) report.NodeBacklog {
+	now := received
+	if sent := time.UnixMicro(m.GetSentUs()); m.SentUs != nil && sent.Before(received) {
+		now = sent
+	}
 	at := func(age *int64) (t time.Time) {
 		if age != nil {
 			t = now.Add(-time.Duration(*age) * time.Millisecond)
 		}
 		return t
 	}
-	return report.Backlog{
-		Queued: at(m.QueuedMs), Dropped: report.Span{From: at(m.DroppedFromMs), Until: at(m.DroppedUntilMs)}, Scanned: at(m.ScannedMs), Stopped: m.GetStopped(),
+	return report.NodeBacklog{
+		Region: region, Node: m.GetNode(), Run: m.GetRun(), Heard: now,
+		Started: at(m.StartedMs), LifeEnded: at(m.LifeEndedMs), RedisFailed: at(m.RedisFailedMs),
+		Backlog: report.Backlog{
+			Queued: at(m.QueuedMs), Dropped: report.Span{From: at(m.DroppedFromMs), Until: at(m.DroppedUntilMs)}, Scanned: at(m.ScannedMs),
+			Lives: m.GetLives(), Stopped: m.GetStopped(),
+		},
 	}
 }

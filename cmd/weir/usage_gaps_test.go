@@ -1,0 +1,221 @@
+package main
+
+import (
+	"encoding/json"
+	"fmt"
+	"io"
+	"net/http"
+	"os"
+	"path/filepath"
+	"regexp"
+	"strings"
+	"sync"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
+	weirv1 "github.com/weirhq/weir/gen/weir/v1"
+	"github.com/weirhq/weir/gen/weir/v1/weirv1connect"
+	"github.com/weirhq/weir/internal/test/harness"
+	"github.com/weirhq/weir/internal/test/testenv"
+	"github.com/weirhq/weir/internal/test/testenv/guide"
+	"github.com/weirhq/weir/lua"
+	"github.com/weirhq/weir/quota"
+)
+
+// billedCluster is real processes with one customer of a large quota.
+type billedCluster struct {
+	harness.Cluster
+	t           *testing.T
+	coordinator *harness.Server
+}
+
+func startBilledCluster(t *testing.T, onStoreFailure string) *billedCluster {
+	t.Helper()
+	t.Parallel()
+	if testing.Short() {
+		t.Skip("needs PostgreSQL and Redis")
+	}
+	c := &billedCluster{t: t, Cluster: harness.Cluster{
+		Group: testenv.Group(t), Binary: filepath.Join(guide.Build(t, "cmd/weir"), "weir"), Env: []string{harness.SecretEnv, "WEIR_STORE_DEADLINE=5s"},
+	}}
+	var err error
+	c.coordinator, err = c.StartControlPlane(t.Context(), "")
+	require.NoError(t, err)
+	apply := c.Command(t.Context(), "policy", "apply", "-f", "-")
+	apply.Stdin = strings.NewReader(`policies: [{ id: calls, key: customer, algorithm: quota, limit: 100000000, period: lifetime, onStoreFailure: ` + onStoreFailure + ` }]`)
+	require.NoError(t, harness.Run(apply, io.Discard))
+	return c
+}
+
+func (c *billedCluster) region(name string, flags ...string) (*harness.Server, *harness.Redis) {
+	r, err := c.StartRegion(c.t.Context(), name, 1, flags...)
+	require.NoError(c.t, err)
+	require.NoError(c.t, r.Nodes[0].AwaitReady(c.t.Context()))
+	return r.Nodes[0], r.Redis
+}
+
+func (c *billedCluster) restart(redis *harness.Redis, servers ...*harness.Server) {
+	require.NoError(c.t, redis.Start())
+	require.NoError(c.t, redis.AwaitReply(c.t.Context(), "PONG", "PING"))
+	for _, s := range servers {
+		require.NoError(c.t, s.Start())
+		require.NoError(c.t, s.AwaitReady(c.t.Context()))
+	}
+}
+
+func (c *billedCluster) admits(node *harness.Server, cost int64) bool {
+	r, err := weirv1connect.NewLimiterServiceClient(http.DefaultClient, node.URL).
+		Check(c.t.Context(), &weirv1.CheckRequest{Attributes: map[string]string{"customer": "acme"}, Cost: &cost})
+	return assert.NoError(c.t, err) && r.GetAllowed()
+}
+
+// use repeats a check that a closed quota denies while the node reconnects.
+func (c *billedCluster) use(node *harness.Server, cost int64) {
+	c.await(func(t *assert.CollectT) { require.True(t, c.admits(node, cost)) })
+}
+
+func (c *billedCluster) await(check func(*assert.CollectT)) {
+	c.t.Helper()
+	require.EventuallyWithT(c.t, check, 3*time.Minute, 500*time.Millisecond)
+}
+
+// awaitOutput repeats a command until its output matches, whatever its exit code, and returns the submatches.
+func (c *billedCluster) awaitOutput(command, pattern string) (match []string) {
+	c.t.Helper()
+	c.await(func(t *assert.CollectT) {
+		out, _ := c.Command(c.t.Context(), strings.Fields(command)...).CombinedOutput()
+		require.Regexp(t, pattern, string(out))
+		match = regexp.MustCompile(pattern).FindStringSubmatch(string(out))
+	})
+	return match
+}
+
+func (c *billedCluster) awaitExport(used int64, warnings string) {
+	c.t.Helper()
+	c.await(func(t *assert.CollectT) {
+		var stderr strings.Builder
+		export := c.Command(c.t.Context(), "usage", "export", "--format", "json")
+		export.Stderr = &stderr
+		out, err := export.Output()
+		require.NoError(t, err, stderr.String())
+		var rows []struct{ Used int64 }
+		require.NoError(t, json.Unmarshal(out, &rows))
+		require.Equal(t, []struct{ Used int64 }{{used}}, rows, stderr.String())
+		require.Regexp(t, warnings, stderr.String())
+	})
+}
+
+// acknowledge expects one gap in us, and a clean export afterwards.
+func (c *billedCluster) acknowledge(cause string, used int64) {
+	c.t.Helper()
+	c.awaitExport(used, fmt.Sprintf(`^warning: region us has a gap: usage between \S+Z and \S+Z may be lost \(%s\).*\n$`, cause))
+	c.awaitOutput("usage acknowledge -m reviewed "+c.awaitOutput("usage gaps", `\n(\d+) +us .* `+cause)[1], "of region us is acknowledged")
+	c.awaitExport(used, "^$")
+}
+
+func TestTheBackupOfALostRegionIsBilled(t *testing.T) {
+	c := startBilledCluster(t, "open")
+	node, redis := c.region("us")
+	_, backupRedis := c.region("eu")
+	require.NoError(t, node.AwaitRegions(t.Context(), 2))
+	c.use(node, 2000)
+	c.awaitExport(2000, "^$")
+	c.coordinator.Stop()
+	c.use(node, 40_000)
+	backup := lua.New(lua.Options{Addrs: []string{backupRedis.Addr}, Deadline: time.Minute}, nil)
+	defer backup.Close()
+	c.await(func(t *assert.CollectT) {
+		var used int64
+		require.NoError(t, backup.ScanRecords(c.t.Context(), func(kept quota.Copy) { used = kept.Record.Used() }))
+		require.EqualValues(t, 42_000, used)
+	})
+	node.Kill()
+	redis.Kill()
+	c.restart(redis, c.coordinator, node)
+
+	c.awaitOutput("doctor", "usage-gap.*: us")
+	gaps, err := c.coordinator.Metric(t.Context(), "weir_usage_gaps")
+	require.NoError(t, err)
+	require.EqualValues(t, 1, gaps)
+	c.awaitOutput("usage acknowledge all", "ID: must be a number")
+	c.awaitOutput("usage acknowledge 99", "no open gap has the id 99")
+	c.acknowledge("node-lost", 42_000)
+	c.awaitOutput("audit", "acknowledge-gap.*us.*reviewed")
+}
+
+func TestARestoreAfterARestartOfRedisIsAGap(t *testing.T) {
+	c := startBilledCluster(t, "open")
+	node, redis := c.region("us")
+	dump := filepath.Join(t.TempDir(), "dump")
+	postgres := func(program string, args ...string) {
+		require.NoError(t, harness.Run(harness.PostgresCommand(t.Context(), program, append(args, "--dbname", c.Database)...), io.Discard))
+	}
+	c.use(node, 100)
+	c.awaitExport(100, "^$")
+	postgres("pg_dump", "--format=custom", "--file", dump)
+	c.use(node, 50)
+	node.Stop()
+	redis.Kill()
+	c.restart(redis, node)
+	c.awaitExport(150, "^$")
+	c.awaitOutput("usage gaps", "no gap")
+	postgres("pg_restore", "--clean", "--exit-on-error", dump)
+	c.acknowledge(".*database-restored.*", 100)
+}
+
+func TestAPodWithoutAVolumeLogsItsLossAndLeavesAGap(t *testing.T) {
+	c := startBilledCluster(t, "open")
+	emptyDir := t.TempDir()
+	node, redis := c.region("us", "--snapshot", filepath.Join(emptyDir, "snapshot.json"), "--snapshot-temporary")
+	c.use(node, 100)
+	c.awaitExport(100, "^$")
+	c.coordinator.Stop()
+	redis.Kill()
+	c.use(node, 50)
+	node.Stop()
+	log, err := node.Log()
+	require.NoError(t, err)
+	require.Regexp(t, `quota usage is lost.*acme.*units\W+50`, log)
+	require.NotContains(t, log, "it is saved")
+	require.NoError(t, os.RemoveAll(emptyDir))
+	c.restart(redis, c.coordinator, node)
+	c.acknowledge("node-lost", 100)
+}
+
+func TestBillsAreExactWhenRedisFailsUnderALiveNode(t *testing.T) {
+	c := startBilledCluster(t, "closed")
+	node, redis := c.region("us", "--store-deadline", "300ms")
+
+	t.Log("Redis restarts empty")
+	c.use(node, 70)
+	c.awaitExport(70, "^$")
+	c.use(node, 30)
+	redis.Stop()
+	c.restart(redis)
+	c.awaitExport(100, "^$")
+
+	t.Log("it crashes, and loads a dump")
+	c.use(node, 100)
+	require.NoError(t, redis.AwaitReply(t.Context(), "OK", "SAVE"))
+	c.use(node, 500)
+	c.awaitExport(700, "^$")
+	redis.Kill()
+	c.restart(redis)
+	c.use(node, 300)
+	c.awaitExport(1000, "^$")
+
+	t.Log("it stalls, and then charges the checks that were denied meanwhile")
+	redis.Pause()
+	var checks sync.WaitGroup
+	for range 60 {
+		checks.Go(func() { assert.False(t, c.admits(node, 10)) })
+	}
+	time.Sleep(1200 * time.Millisecond)
+	checks.Wait()
+	redis.Resume()
+	c.use(node, 1)
+	c.awaitExport(1001, "^$")
+}

@@ -1,0 +1,24 @@
+package doctor
+
+import (
+	"context"
+	"slices"
+
+	"github.com/weirhq/weir/internal/model/report"
+)
+
+// UsageGaps warns that usage may be lost, until an operator acknowledges it.
+func UsageGaps(open func(context.Context) ([]report.Gap, error)) Check {
+	return keptOnError(func(ctx context.Context) (f Findings, err error) {
+		gaps, err := open(ctx)
+		var regions []string
+		for _, g := range gaps {
+			regions = append(regions, g.Region)
+		}
+		if len(regions) > 0 {
+			f.warn("usage-gap", "exports may lack quota usage of these regions: "+some(slices.Compact(regions)),
+				"weir usage gaps lists the spans; review each, and run weir usage acknowledge ID; see docs/billing.md")
+		}
+		return f, err
+	})
+}
