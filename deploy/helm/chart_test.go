@@ -152,6 +152,23 @@ func TestGatewayExamplesPassTheNetworkPolicy(t *testing.T) {
 	}
 }
 
+func TestANodeKeepsItsSnapshotOrKnowsThatItDoesNot(t *testing.T) {
+	temporary := corev1.EnvVar{Name: "WEIR_SNAPSHOT_TEMPORARY", Value: "true"}
+	pod := render(t, "weir", example(t, "one-region")).deployments[1].Spec.Template
+	require.Contains(t, pod.Spec.Containers[0].Env, temporary)
+
+	r := render(t, "weir", example(t, "one-region"), "node: {persistence: {enabled: true, size: 2Gi, storageClassName: fast}}")
+	require.Len(t, r.deployments, 1)
+	set := r.statefulSets[0].Spec
+	claim := set.VolumeClaimTemplates[0]
+	require.Equal(t, "2Gi", claim.Spec.Resources.Requests.Storage().String())
+	require.Equal(t, "fast", *claim.Spec.StorageClassName)
+	require.True(t, slices.ContainsFunc(r.services, func(s corev1.Service) bool { return s.Name == set.ServiceName }))
+	pod.Spec.Volumes = slices.DeleteFunc(pod.Spec.Volumes, func(v corev1.Volume) bool { return v.Name == claim.Name })
+	pod.Spec.Containers[0].Env = slices.DeleteFunc(pod.Spec.Containers[0].Env, func(v corev1.EnvVar) bool { return v == temporary })
+	require.Equal(t, pod, set.Template, "the claim replaces the emptyDir")
+}
+
 func TestMigrationJob(t *testing.T) {
 	const policies = `policies:
   - { id: sold, match: { plan: "010", note: "{{ a }} <ü> \" $(B)" }, algorithm: quota, limit: 1000000000000, period: month, onStoreFailure: open }`

@@ -30,14 +30,15 @@ func TestMain(m *testing.M) { testenv.Main(m) }
 
 // release holds the rendered objects. Coordinators come before nodes.
 type release struct {
-	deployments []appsv1.Deployment
-	jobs        []batchv1.Job
-	configMaps  []corev1.ConfigMap
-	services    []corev1.Service
-	budgets     []policyv1.PodDisruptionBudget
-	policies    []networkingv1.NetworkPolicy
-	monitors    []monitoringv1.ServiceMonitor
-	rules       []monitoringv1.PrometheusRule
+	deployments  []appsv1.Deployment
+	statefulSets []appsv1.StatefulSet
+	jobs         []batchv1.Job
+	configMaps   []corev1.ConfigMap
+	services     []corev1.Service
+	budgets      []policyv1.PodDisruptionBudget
+	policies     []networkingv1.NetworkPolicy
+	monitors     []monitoringv1.ServiceMonitor
+	rules        []monitoringv1.PrometheusRule
 }
 
 func example(t *testing.T, name string) string {
@@ -76,6 +77,8 @@ func render(t *testing.T, name string, documents ...string) (r release) {
 			switch meta.APIVersion + " " + meta.Kind {
 			case "apps/v1 Deployment":
 				decode(t, document, &r.deployments)
+			case "apps/v1 StatefulSet":
+				decode(t, document, &r.statefulSets)
 			case "batch/v1 Job":
 				decode(t, document, &r.jobs)
 			case "v1 ConfigMap":

@@ -70,6 +70,12 @@ node:
   service: { type: ClusterIP, annotations: {} }
   # Gateways use HTTP/2 only for grpc. Set https if callers start TLS themselves behind a mesh sidecar.
   grpcAppProtocol: grpc
+  # Gives each node a volume for its snapshot, and for quota usage that it cannot report when it stops.
+  # The nodes then run as a StatefulSet. Changing `enabled` replaces all of them at once, so drain the region first.
+  persistence:
+    enabled: false
+    size: 1Gi
+    storageClassName: "" # defaults to the cluster's
   # Set no CPU limit: throttling pauses a node for longer than the Redis deadline.
   # With many quotas, request 1Gi: usage waits in memory while PostgreSQL falls behind.
   resources:

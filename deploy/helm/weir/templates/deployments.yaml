@@ -2,9 +2,11 @@
 {{- $selector := set (include "weir.selectorLabels" $ | fromYaml) "app.kubernetes.io/component" $name | toJson }}
 {{- $secrets := merge (include "weir.cluster.secrets" $ | fromYaml) (include (print "weir." $name ".secrets") $ | fromYaml) }}
 {{- $scheme := include "weir.scheme" $ | upper }}
+{{- $persistent := dig "persistence" "enabled" false $component }}
+{{- $temporary := and (eq $name "node") (not $persistent) }}
 ---
 apiVersion: apps/v1
-kind: Deployment
+kind: {{ ternary "StatefulSet" "Deployment" $persistent }}
 metadata:
   name: {{ include "weir.fullname" $ }}-{{ $name }}
   namespace: {{ quote $.Release.Namespace }}
@@ -13,6 +15,18 @@ spec:
   replicas: {{ $component.replicas }}
   selector:
     matchLabels: {{ $selector }}
+  {{- if $persistent }}
+  serviceName: {{ include "weir.fullname" $ }}-{{ $name }}-gossip
+  podManagementPolicy: Parallel
+  volumeClaimTemplates:
+    - metadata: { name: snapshot }
+      spec:
+        accessModes: [ReadWriteOnce]
+        resources: { requests: { storage: {{ dig "persistence" "size" "1Gi" $component | quote }} } }
+        {{- with dig "persistence" "storageClassName" "" $component }}
+        storageClassName: {{ quote . }}
+        {{- end }}
+  {{- else }}
   strategy:
     {{- if $.Values.hostNetwork }}
     # A new pod may need the host ports of the pod that it replaces.
@@ -20,6 +34,7 @@ spec:
     {{- else }}
     rollingUpdate: { maxSurge: 1, maxUnavailable: 0 }
     {{- end }}
+  {{- end }}
   template:
     metadata:
       labels: {{ $selector }}
@@ -53,6 +68,10 @@ spec:
           env:
             - { name: POD_NAME, valueFrom: { fieldRef: { fieldPath: metadata.name } } }
             - { name: POD_IP, valueFrom: { fieldRef: { fieldPath: status.podIP } } }
+            {{- if $temporary }}
+            # An older image would refuse this as a flag.
+            - { name: WEIR_SNAPSHOT_TEMPORARY, value: "true" }
+            {{- end }}
             {{- range $component.extraEnv }}
             - {{ toJson . }}
             {{- end }}
@@ -78,7 +97,7 @@ spec:
             {{- end }}
       volumes:
         {{- include "weir.secretVolumes" $secrets | trim | nindent 8 }}
-        {{- if eq $name "node" }}
+        {{- if $temporary }}
         - { name: snapshot, emptyDir: {} }
         {{- end }}
 ---
