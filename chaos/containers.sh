@@ -25,6 +25,7 @@ lab() {
 		silence "$@"
 		;;
 	cut-inbound) deafen "$@" ;;
+	redis-cli) docker exec "$1" redis-cli "${@:2}" ;;
 	restore-redis) REGION=$1 deploy/compose/cluster.sh ;;
 	upgrade) MODE=$2 deploy/compose/compose.sh upgrade "$1" >&2 ;;
 	*) echo "lab: containers have no verb $verb; chaos/scenario.sh lists the verbs" >&2 && return 1 ;;

@@ -17,6 +17,7 @@
 #	lab of REGION [ZONE]             lists servers
 #	lab kill|stop|start NAME...
 #	lab pause|resume NAME...
+#	lab redis-cli NAME COMMAND...    sends a command to a Redis server
 #	lab restore-redis REGION         undoes failovers, once the lost Redis servers have started
 #	lab cut REGION OTHER...          drops all packets between a region and others; set needs_cuts=1 before sourcing
 #	lab cut-inbound REGION OTHER...  drops only those that the region would receive

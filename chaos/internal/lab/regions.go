@@ -210,3 +210,16 @@ func (r *regions) restoreRedis(ctx context.Context, args []string) (string, erro
 	}
 	return "", fmt.Errorf("%q has no Redis; chaos/scenario.sh lists the regions", args[0])
 }
+
+func (r *regions) redisCommand(ctx context.Context, args []string) (string, error) {
+	for _, cluster := range r.redis {
+		for _, shard := range cluster {
+			for _, member := range append([]*harness.Redis{shard.Primary}, shard.Replicas...) {
+				if member.Name == args[0] {
+					return member.Do(ctx, args[1:]...)
+				}
+			}
+		}
+	}
+	return "", fmt.Errorf("no Redis is named %q; `lab of REGION` lists the names", args[0])
+}

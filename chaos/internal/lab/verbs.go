@@ -48,6 +48,7 @@ func allVerbs(group *harness.Group, weir string) verbs {
 		"of":            {"REGION [ZONE]", r.list},
 		"address":       {"NAME...", r.address},
 		"restore-redis": {"REGION", r.restoreRedis},
+		"redis-cli":     {"NAME COMMAND...", r.redisCommand},
 		"cut":           {"REGION OTHER...", r.cut(harness.Host.DropFrom, harness.Host.DropTo)},
 		"cut-inbound":   {"REGION OTHER...", r.cut(harness.Host.DropFrom)},
 		"heal":          {"REGION", r.heal},
