@@ -1,0 +1,257 @@
+package lives
+
+import (
+	"bytes"
+	"encoding/json"
+	"fmt"
+	"math/rand/v2"
+	"slices"
+	"strconv"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/weirhq/weir/internal/model/report"
+	"github.com/weirhq/weir/internal/test/testenv/simtime"
+	"github.com/weirhq/weir/regional"
+	"github.com/weirhq/weir/usage"
+)
+
+// Here Redis forgets usage that is not yet reported, so no oracle can name the bill. At every moment, the export has
+// all that was admitted before its "complete until", and no more than was admitted. In the end it lacks only what a gap covers.
+
+// forgetfulLife is a cluster with the checks that it has admitted.
+type forgetfulLife struct {
+	*forgetfulCluster
+	*rand.Rand
+	admitted []admission
+	until    time.Time
+}
+
+type admission struct {
+	at               time.Time
+	region, customer string
+	cost             int64
+}
+
+func liveForgetfully(t *testing.T, seed uint64, play func(*forgetfulLife)) {
+	t.Helper()
+	simtime.Test(t, func(t *testing.T) {
+		time.Sleep(time.Until(date(2027, time.January, 10)))
+		l := &forgetfulLife{forgetfulCluster: startForgetfulCluster(t), Rand: rand.New(rand.NewPCG(seed, 0))}
+		l.work(6 * time.Second)
+		play(l)
+	})
+}
+
+func (l *forgetfulLife) tell(format string, args ...any) {
+	l.t.Log(time.Now().UTC().Format("15:04:05.000 ") + fmt.Sprintf(format, args...))
+}
+
+func (l *forgetfulLife) use(h *host, customer string, cost int64) {
+	if n := l.slot(h).Load(); n != nil {
+		l.tell("%s admits %d for %s", n.Node, cost, customer)
+		a, err := n.Check(l.t.Context(), regional.Request{Attributes: map[string]string{"k": customer}, Cost: cost})
+		require.NoError(l.t, err)
+		require.True(l.t, a.Allowed)
+		l.admitted = append(l.admitted, admission{time.Now(), h.region, customer, cost})
+	}
+}
+
+// work sends checks for a while. One customer calls all regions.
+func (l *forgetfulLife) work(d time.Duration) {
+	for end := time.Now().Add(d); time.Now().Before(end); {
+		time.Sleep(l.upTo(time.Second))
+		region := pick(l.Rand, forgetfulRegions...)
+		l.use(pick(l.Rand, l.hosts[region]...), pick(l.Rand, "roaming", region+"-busy", region+"-busy", fmt.Sprint(region, "-rare", l.IntN(8))), 1+l.Int64N(999))
+		l.requireComplete()
+	}
+}
+
+func (l *forgetfulLife) idle(d time.Duration) {
+	for range d / time.Second {
+		time.Sleep(time.Second)
+		l.requireComplete()
+	}
+}
+
+func (l *forgetfulLife) upTo(d time.Duration) time.Duration { return time.Duration(l.Int64N(int64(d))) }
+
+// requireBilled returns the warnings of an export that has at least the checks that are due.
+func (l *forgetfulLife) requireBilled(due func(admission) bool) (warnings []string) {
+	var file bytes.Buffer
+	warnings, err := l.ledger.ExportFile(l.t.Context(), &file, usage.ExportRequest{Format: usage.JSON})
+	require.NoError(l.t, err)
+	var rows []struct {
+		Customer []string
+		Used     int64
+	}
+	require.NoError(l.t, json.Unmarshal(file.Bytes(), &rows))
+	billed, least, most := map[string]int64{}, map[string]int64{}, map[string]int64{}
+	for _, row := range rows {
+		billed[row.Customer[0]] = row.Used
+	}
+	for _, a := range l.admitted {
+		most[a.customer] += a.cost
+		if due(a) {
+			least[a.customer] += a.cost
+		}
+	}
+	for customer := range most {
+		if got := billed[customer]; got < least[customer] || got > most[customer] {
+			l.t.Fatalf("at %v, %s is billed %d, not %d to %d; complete until %v; warnings: %q", time.Now(), customer, got, least[customer], most[customer], l.until, warnings)
+		}
+	}
+	return warnings
+}
+
+func (l *forgetfulLife) gaps() []report.Gap {
+	gaps, err := l.backlogs().Gaps(l.t.Context())
+	require.NoError(l.t, err)
+	return gaps
+}
+
+func (l *forgetfulLife) requireComplete() (warnings []string) {
+	until, err := l.backlogs().CompleteUntil(l.t.Context())
+	require.NoError(l.t, err)
+	if until.Before(l.until) && len(l.gaps()) == 0 {
+		l.t.Fatalf("at %v, complete until goes back from %v to %v", time.Now(), l.until, until)
+	}
+	l.until = until
+	return l.requireBilled(func(a admission) bool { return a.at.Before(until) })
+}
+
+// finish lets all usage arrive, and returns the gaps.
+func (l *forgetfulLife) finish() []report.Gap {
+	l.idle(2 * scanTime)
+	gaps := l.gaps()
+	warnings := l.requireBilled(func(a admission) bool {
+		return !slices.ContainsFunc(gaps, func(g report.Gap) bool { return g.Region == a.region && !a.at.Before(g.From) && !a.at.After(g.Until) })
+	})
+	require.Len(l.t, warnings, len(gaps))
+	return gaps
+}
+
+// forget ends a life of a region's Redis.
+func (l *forgetfulLife) forget(region string) {
+	switch server := l.servers[region]; l.IntN(4) {
+	case 0:
+		l.tell("Redis in %s is emptied", region)
+		server.Flush()
+	case 1:
+		l.tell("Redis in %s fails over without a loss", region)
+		server.Save()
+		server.Restart()
+	default:
+		l.tell("Redis in %s goes back", region)
+		server.Restart()
+	}
+}
+
+// during sets a fault, in one of three cases, while something else happens.
+func (l *forgetfulLife) during(fault string, set func(bool), act func()) {
+	if l.IntN(3) == 0 {
+		l.tell("%s", fault)
+		set(true)
+		defer set(false)
+		defer l.tell("no longer: %s", fault)
+		l.work(l.upTo(12 * time.Second))
+	}
+	act()
+}
+
+// step has a Redis forget, while none, one or all of its nodes restart.
+func (l *forgetfulLife) step(crashes bool) {
+	region := pick(l.Rand, forgetfulRegions...)
+	all := l.hosts[region]
+	hosts, crash := pick(l.Rand, nil, nil, all[:1], all[1:], all), crashes && l.IntN(2) == 0
+	if l.IntN(3) > 0 {
+		l.tell("Redis in %s saves", region)
+		l.servers[region].Save()
+	}
+	l.work(l.upTo(10 * time.Second))
+	l.during("the coordinator is down", l.ledgerDown.Store, func() {
+		l.during("Redis in "+region+" is down", l.region(region).redis.down.Store, func() {
+			events := []func(){func() { l.forget(region) }, func() {
+				for _, h := range hosts {
+					l.tell("%s ends; crashed: %t", nodeName(region, h.index), crash)
+				}
+				if crash {
+					l.crash(hosts...)
+				} else {
+					l.stop(hosts...)
+				}
+			}}
+			for _, i := range l.Perm(len(events)) {
+				events[i]()
+				l.work(pick(l.Rand, 0, time.Second, 6*time.Second))
+			}
+			l.tell("%d nodes start", len(hosts))
+			l.start(hosts...)
+		})
+		l.work(l.upTo(5 * time.Second))
+	})
+	l.idle(pick(l.Rand, 0, 3*time.Second, scanTime))
+}
+
+func TestForgetfulLives(t *testing.T) {
+	first := setting(t, "WEIR_LIVES_SEED", 1)
+	for n := range setting(t, "WEIR_LIVES", uint64(simtime.Seeds(100))) {
+		seed := first + n
+		t.Run(strconv.FormatUint(seed, 10), func(t *testing.T) {
+			liveForgetfully(t, seed, func(l *forgetfulLife) {
+				crashes := seed%2 == 0
+				for range 1 + seed%3 {
+					l.step(crashes)
+				}
+				if gaps := l.finish(); !crashes {
+					require.Empty(l.t, gaps)
+				}
+			})
+		})
+	}
+}
+
+func TestACrashIsAGapOnlyIfRedisForgetsBeforeAScan(t *testing.T) {
+	for pause, want := range map[time.Duration]int{0: 1, 2 * scanTime: 0} {
+		liveForgetfully(t, 1, func(l *forgetfulLife) {
+			h := l.hosts["us"][0]
+			l.use(h, "acme", 50)
+			l.crash(h)
+			l.start(h)
+			l.idle(pause)
+			l.servers["us"].Restart()
+			require.Len(l.t, l.finish(), want)
+		})
+	}
+}
+
+func TestANodeThatCannotReachTheCoordinatorHoldsTheExportBack(t *testing.T) {
+	for i := range nodesPerRegion { // one of them scans
+		liveForgetfully(t, 1, func(l *forgetfulLife) {
+			h := l.hosts["us"][i]
+			l.stop(h)
+			l.work(10 * time.Second)
+			h.cut.Store(true)
+			l.start(h)
+			l.use(h, "acme", 50)
+			for _, pause := range []time.Duration{15 * time.Second, 2 * scanTime} {
+				l.idle(pause)
+				require.Contains(l.t, fmt.Sprint(l.requireComplete()), "node "+nodeName("us", i)+" of region us has not reached a coordinator")
+			}
+			h.cut.Store(false)
+			require.Empty(l.t, l.finish())
+		})
+	}
+}
+
+func TestCompleteUntilIsNeverAheadOfADatabaseThatHangs(t *testing.T) {
+	for seed := range uint64(3) {
+		liveForgetfully(t, seed, func(l *forgetfulLife) {
+			l.hangsUntil.Store(time.Now().Add(20 * time.Second).UnixMicro())
+			l.work(30 * time.Second)
+			require.Empty(l.t, l.finish())
+		})
+	}
+}
