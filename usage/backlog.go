@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/weirhq/weir/internal/base/hidden"
@@ -31,6 +32,7 @@ type backlogs struct {
 	live func() []report.LiveNode
 	// issued holds the last checkpoint that this process gave to each region.
 	issued sync.Map
+	advice atomic.Pointer[scanAdvice]
 	// reviewing admits one review at a time, and guards untold.
 	reviewing chan struct{}
 	untold    untold

@@ -157,3 +157,20 @@ func TestTheWarningOfARecreatedDatabaseCanBeAcknowledged(t *testing.T) {
 	require.NoError(t, err)
 	require.Empty(t, r.warnings(usage.Filter{}))
 }
+
+func TestDropsAndOlderNodesNeedScans(t *testing.T) {
+	r := newTeller(t, "1")
+	canWait := func(run report.NodeBacklog) bool {
+		r.hear(run)
+		return r.backlogs.ScanCanWait("us")
+	}
+	node := r.run("1", time.Hour, -time.Hour, "a") // never silent, however slow the test is
+	node.Dropped = report.Span{From: r.ago(time.Minute), Until: r.ago(time.Minute)}
+	require.False(t, canWait(node))
+	node.Scanned = r.now
+	require.Eventually(t, func() bool { return canWait(node) }, time.Minute, time.Millisecond)
+	r.live = append(r.live, report.LiveNode{Region: "us", Name: "2"})
+	require.False(t, canWait(node))
+	r.live[1].TellsBacklog = true
+	require.False(t, canWait(report.NodeBacklog{Region: "us", Node: "2", Heard: node.Heard}))
+}

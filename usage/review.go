@@ -68,6 +68,7 @@ func (b *backlogs) review(ctx context.Context, live []report.LiveNode) (map[stri
 	if err := b.addUntold(ctx, regions, live); err != nil {
 		return nil, err
 	}
+	b.advice.Store(adviseScans(regions, live))
 	return regions, b.reviewReplacements(ctx)
 }
 

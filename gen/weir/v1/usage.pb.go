@@ -1168,7 +1168,9 @@ type ReportUsageResponse struct {
 	// Recover accepts the claim. It is when the loss was found, in Unix microseconds.
 	RecoverUs *int64 `protobuf:"varint,3,opt,name=recover_us,json=recoverUs,proto3,oneof" json:"recover_us,omitempty"`
 	// Now is the coordinator's clock, in Unix microseconds.
-	NowUs         *int64 `protobuf:"varint,4,opt,name=now_us,json=nowUs,proto3,oneof" json:"now_us,omitempty"`
+	NowUs *int64 `protobuf:"varint,4,opt,name=now_us,json=nowUs,proto3,oneof" json:"now_us,omitempty"`
+	// Scan can wait answers a backlog: no node of the region has left usage to a scan of Redis.
+	ScanCanWait   bool `protobuf:"varint,5,opt,name=scan_can_wait,json=scanCanWait,proto3" json:"scan_can_wait,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1229,6 +1231,13 @@ func (x *ReportUsageResponse) GetNowUs() int64 {
 		return *x.NowUs
 	}
 	return 0
+}
+
+func (x *ReportUsageResponse) GetScanCanWait() bool {
+	if x != nil {
+		return x.ScanCanWait
+	}
+	return false
 }
 
 // UsageGap is a span in which a region's usage may have been lost.
@@ -1623,13 +1632,14 @@ const file_weir_v1_usage_proto_rawDesc = "" +
 	"\x10_redis_failed_ms\"F\n" +
 	"\rRecoveryClaim\x12\x12\n" +
 	"\x04node\x18\x01 \x01(\tR\x04node\x12!\n" +
-	"\frecovered_us\x18\x02 \x01(\x03R\vrecoveredUs\"\xdb\x01\n" +
+	"\frecovered_us\x18\x02 \x01(\x03R\vrecoveredUs\"\xff\x01\n" +
 	"\x13ReportUsageResponse\x12.\n" +
 	"\arecords\x18\x01 \x03(\v2\x14.weir.v1.QuotaRecordR\arecords\x12(\n" +
 	"\rcheckpoint_us\x18\x02 \x01(\x03H\x00R\fcheckpointUs\x88\x01\x01\x12\"\n" +
 	"\n" +
 	"recover_us\x18\x03 \x01(\x03H\x01R\trecoverUs\x88\x01\x01\x12\x1a\n" +
-	"\x06now_us\x18\x04 \x01(\x03H\x02R\x05nowUs\x88\x01\x01B\x10\n" +
+	"\x06now_us\x18\x04 \x01(\x03H\x02R\x05nowUs\x88\x01\x01\x12\"\n" +
+	"\rscan_can_wait\x18\x05 \x01(\bR\vscanCanWaitB\x10\n" +
 	"\x0e_checkpoint_usB\r\n" +
 	"\v_recover_usB\t\n" +
 	"\a_now_us\"\xaa\x01\n" +

@@ -103,6 +103,8 @@ type BacklogLedger interface {
 	UseNodes(live func() []LiveNode)
 	// CompleteUntil returns the time up to which the ledger has the usage of all regions; zero if none is known.
 	CompleteUntil(ctx context.Context) (time.Time, error)
+	// ScanCanWait reports whether, a few seconds ago, no node of the region had left usage to a scan.
+	ScanCanWait(region string) bool
 	// Gaps returns those that nobody has acknowledged, by region and start.
 	Gaps(ctx context.Context) ([]Gap, error)
 	// AcknowledgeGap closes a gap and records that in the audit log, or returns quota.ErrNotFound.

@@ -9,6 +9,9 @@ import (
 	"github.com/weirhq/weir/internal/rpc/wire"
 )
 
+// adviceLife is how long a node relies on a coordinator's word that scans can wait.
+const adviceLife = 30 * time.Second
+
 // teller adds to a node's backlog what the ledger needs to judge it after a crash or a restore.
 type teller struct {
 	mu sync.Mutex
@@ -17,6 +20,8 @@ type teller struct {
 	// heard is when a coordinator last took a backlog of this run, and livesHeard says that it named lives.
 	heard      time.Time
 	livesHeard bool
+	// scanCanWait was the reply.
+	scanCanWait bool
 	// ledgerTime is a coordinator's clock in the reply that arrived at repliedAt. At first, both are the node's clock.
 	ledgerTime, repliedAt time.Time
 }
@@ -48,7 +53,7 @@ func (t *teller) replied(told *weirv1.UsageBacklog, response *weirv1.ReportUsage
 		t.ledgerTime, t.repliedAt = time.UnixMicro(response.GetNowUs()), time.Now()
 	}
 	if told.GetRun() == t.run.Run {
-		t.heard, t.livesHeard = time.Now(), len(told.GetLives()) > 0
+		t.heard, t.livesHeard, t.scanCanWait = time.Now(), len(told.GetLives()) > 0, response.GetScanCanWait()
 	}
 }
 
@@ -60,6 +65,13 @@ func (t *teller) lastHeard() (at time.Time, withLives bool) {
 
 // TellBacklog has Recover send the node's backlog with its checkpoints. The limiter calls it when it is built.
 func (c *LedgerClient) TellBacklog(backlog func() report.Backlog) { c.backlog = backlog }
+
+// ScanCanWait reports whether a coordinator has lately said that no node of the region has left usage to a scan.
+func (c *LedgerClient) ScanCanWait() bool {
+	c.teller.mu.Lock()
+	defer c.teller.mu.Unlock()
+	return c.teller.scanCanWait && time.Since(c.teller.heard) <= adviceLife
+}
 
 // addBacklog adds the backlog to a claim. It adds it to a report while claims wait too long for a slow ledger, or to name the first lives.
 // A process tells none before it has sent what earlier ones have left, or the ledger would take those for crashed.

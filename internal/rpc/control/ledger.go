@@ -35,7 +35,9 @@ func (l Ledger) ReportUsage(ctx context.Context, r *weirv1.ReportUsageRequest) (
 		if err != nil || r.GetBacklog() == nil {
 			return err
 		}
-		return hidden.Value[report.BacklogLedger](l.Ledger).NoteBacklog(ctx, wire.FromBacklog(r.GetBacklog(), r.GetRegion(), received))
+		backlogs := hidden.Value[report.BacklogLedger](l.Ledger)
+		response.ScanCanWait = backlogs.ScanCanWait(r.GetRegion())
+		return backlogs.NoteBacklog(ctx, wire.FromBacklog(r.GetBacklog(), r.GetRegion(), received))
 	}
 	if r.GetRegion() == "" {
 		return response, merge()

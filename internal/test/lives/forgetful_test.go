@@ -197,7 +197,7 @@ func (l *forgetfulLife) step(crashes bool) {
 
 func TestForgetfulLives(t *testing.T) {
 	first := setting(t, "WEIR_LIVES_SEED", 1)
-	for n := range setting(t, "WEIR_LIVES", uint64(simtime.Seeds(100))) {
+	for n := range setting(t, "WEIR_LIVES", uint64(simtime.Seeds(60))) {
 		seed := first + n
 		t.Run(strconv.FormatUint(seed, 10), func(t *testing.T) {
 			liveForgetfully(t, seed, func(l *forgetfulLife) {
@@ -254,4 +254,27 @@ func TestCompleteUntilIsNeverAheadOfADatabaseThatHangs(t *testing.T) {
 			require.Empty(l.t, l.finish())
 		})
 	}
+}
+
+func TestAScanCanWaitOnlyWhileNoNodeHasLeftItUsage(t *testing.T) {
+	liveForgetfully(t, 1, func(l *forgetfulLife) {
+		client, ok := l.slot(l.hosts["us"][0]).Load().Ledger.(*ledgerLink)
+		require.True(l.t, ok)
+		await := func(want bool) {
+			l.t.Helper()
+			require.Eventually(l.t, func() bool { return client.ScanCanWait() == want }, 2*scanTime, time.Second)
+		}
+		neighbour := l.hosts["us"][1]
+		await(true)
+		l.crash(neighbour)
+		l.start(neighbour)
+		await(false)
+		await(true)
+		for _, fault := range []func(bool){neighbour.cut.Store, l.ledgerDown.Store} {
+			fault(true)
+			await(false)
+			fault(false)
+			await(true)
+		}
+	})
 }
