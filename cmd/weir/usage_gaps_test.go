@@ -148,13 +148,14 @@ func TestTheBackupOfALostRegionIsBilled(t *testing.T) {
 
 func TestARestoreAfterARestartOfRedisIsAGap(t *testing.T) {
 	c := startBilledCluster(t, "open")
-	node, redis := c.region("us")
+	node, redis := c.region("us", "--snapshot", filepath.Join(t.TempDir(), "snapshot.json"))
 	dump := filepath.Join(t.TempDir(), "dump")
 	postgres := func(program string, args ...string) {
 		require.NoError(t, harness.Run(harness.PostgresCommand(t.Context(), program, append(args, "--dbname", c.Database)...), io.Discard))
 	}
 	c.use(node, 100)
 	c.awaitExport(100, "^$")
+	testenv.AwaitLives(t, c.Database)
 	postgres("pg_dump", "--format=custom", "--file", dump)
 	c.use(node, 50)
 	node.Stop()

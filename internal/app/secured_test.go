@@ -102,11 +102,16 @@ func (s *secured) apply(t *testing.T, fields string) error {
 
 func (s *secured) startNode(t *testing.T, region string, flags ...string) *securedNode {
 	t.Helper()
+	return s.startNodeOn(t, miniredis.RunT(t).Addr(), region, flags...)
+}
+
+func (s *secured) startNodeOn(t *testing.T, redis, region string, flags ...string) *securedNode {
+	t.Helper()
 	listen := testenv.Address(t)
 	n := &securedNode{url: "https://" + listen, grpc: testenv.Address(t), snapshot: filepath.Join(t.TempDir(), "snapshot")}
 	n.flags = slices.Concat(s.flags(), []string{
 		"--name=n", "--region=" + region, "--listen=" + listen, "--grpc=" + n.grpc, "--gossip=" + testenv.Address(t), "--join=" + s.seed,
-		"--coordinator=" + s.coordinator, "--redis=" + miniredis.RunT(t).Addr(), "--store-deadline=5s", "--snapshot=" + n.snapshot,
+		"--coordinator=" + s.coordinator, "--redis=" + redis, "--store-deadline=5s", "--snapshot=" + n.snapshot,
 	})
 	n.flags = append(n.flags, flags...)
 	n.stop = start(t, &app.RegionalConfig{}, n.flags...)

@@ -40,7 +40,7 @@ func TestUsageReturnsAfterARestore(t *testing.T) {
 	require.NoError(t, err)
 	_, err = weirv1connect.NewPolicyServiceClient(s.as(t, "editor"), s.coordinator).Apply(t.Context(), &weirv1.ApplyRequest{Policies: objects, Replace: true})
 	require.NoError(t, err)
-	node := s.startNode(t, "a")
+	node := s.startNodeOn(t, testenv.Redis(t).Addr, "a")
 	ledger := weirv1connect.NewUsageServiceClient(s.as(t, "editor"), s.coordinator)
 
 	use := func(tenant string, cost int64) {
@@ -82,6 +82,7 @@ func TestUsageReturnsAfterARestore(t *testing.T) {
 
 	use("acme", 100)
 	awaitExport(map[string]row{"acme": {100, 0}})
+	testenv.AwaitLives(t, database.URL)
 	run("pg_dump", "--format=custom", "--file", dump)
 	use("acme", 300)
 	use("newer", 50)

@@ -8,6 +8,7 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/jackc/pgx/v5"
 	"github.com/stretchr/testify/require"
@@ -80,4 +81,13 @@ server_round_robin = 1
 	require.NoError(tb, os.WriteFile(file, []byte(text), 0o600))
 	StartProcess(tb, exec.CommandContext(tb.Context(), "pgbouncer", file), loopback(port)) //nolint:gosec // the test's own file
 	return "postgres://weir@" + loopback(port) + "/weir?sslmode=disable"
+}
+
+// AwaitLives waits until a node has told the ledger the lives of its Redis. Restoring an earlier dump can open a gap.
+func AwaitLives(tb testing.TB, database string) {
+	tb.Helper()
+	require.Eventually(tb, func() bool {
+		out, _ := harness.Output(harness.PostgresCommand(tb.Context(), "psql", "-XAtc", "SELECT count(lives) > 0 FROM usage_backlogs", "--dbname", database))
+		return out == "t"
+	}, time.Minute, 200*time.Millisecond)
 }
