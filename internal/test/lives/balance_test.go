@@ -13,8 +13,12 @@ import (
 func (l *life) balance(c call) {
 	l.tell("%s on %s reads the balance in %s", c.tenant, c.plan, c.region)
 	now, balances := time.Now(), nodes.Balances{Limiter: l.cluster.anyNode(c.region).service()}
+	caps := map[string]int64{}
+	if limit, has := l.oracle.caps[c.tenant]; has {
+		caps[callsMeter] = limit
+	}
 	response, err := balances.ReadLimits(l.t.Context(), &internalv1.ReadLimitsRequest{
-		Attributes: map[string]string{"customer": c.tenant, "plan": c.plan}, Own: []string{"customer"},
+		Attributes: map[string]string{"customer": c.tenant, "plan": c.plan}, Own: []string{"customer"}, Caps: caps,
 	})
 	l.must(err)
 	account := l.oracle.account(callsMeter, c.tenant, now)
@@ -28,6 +32,9 @@ func (l *life) balance(c call) {
 		got := []int64{b.GetUsed(), b.GetWaived(), b.GetGranted(), b.GetLimit(), b.GetRemaining()}
 		if b != nil && b.Limit == nil {
 			got[3], want[4] = unlimited, 0
+		}
+		if own, capped := l.oracle.admitting(c.tenant, t); capped {
+			want[4] = max(0, account.left(own.limit))
 		}
 		if label := l.oracle.period(t.meter, c.tenant, now).label; !slices.Equal(want, got) || b.GetPeriod() != label {
 			l.differs("%s should show %v used, waived, granted, as the limit and left in %s, but the balance is {%v}", t.id, want, label, b)

@@ -75,7 +75,7 @@ func (l *life) judge(p *purchase) {
 	if want := l.oracle.decide(p.request, p.at); !l.excused(p) && p.result != want && !l.overflowedInAHurry(p) {
 		l.differs("%v: %s, but should be %s: %v", p.call, p.result, want, p.response.GetDecisions())
 	}
-	for _, t := range l.oracle.planTerms(p.tenant, p.plan, p.at) {
+	for _, t := range l.oracle.shownTerms(p.tenant, p.plan, p.at) {
 		l.judgeDecision(p.response, p.tenant, t, p.at)
 	}
 	l.oracle.book(p.request, p.result, p.at)
@@ -214,7 +214,7 @@ func (l *life) look(c call) {
 	now := time.Now()
 	response, err := l.cluster.anyNode(c.region).service().Check(l.t.Context(), &weirv1.CheckRequest{Attributes: l.attributes(c.request), Look: true})
 	l.must(err)
-	for _, t := range l.oracle.planTerms(c.tenant, c.plan, now) {
+	for _, t := range l.oracle.shownTerms(c.tenant, c.plan, now) {
 		d, left := l.judgeDecision(response, c.tenant, t, now), max(0, l.oracle.account(callsMeter, c.tenant, now).left(t.limit))
 		if t.limit != unlimited && d.GetRemaining() != left {
 			l.differs("%s has %d left, but the look says %d", t.id, left, d.GetRemaining())

@@ -151,6 +151,7 @@ func (l *life) deleteCustomer(tenant string) {
 		l.expectStranger(key)
 	}
 	delete(l.listed, tenant)
+	delete(l.oracle.caps, tenant)
 	time.Sleep(time.Second)
 }
 

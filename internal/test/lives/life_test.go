@@ -53,6 +53,7 @@ func live(t *testing.T, newStore backend, born time.Time, c catalog, play func(*
 		l := &life{
 			t: t, listed: map[string]*listing{}, everyRegion: map[string]bool{}, forgotten: map[regionCopy]bool{}, invoiced: map[accountID]row{},
 			oracle: &oracle{
+				caps:      map[string]int64{},
 				contracts: contracts{born: born, ownWishes: map[string]wishes{}, listedWishes: map[string]wishes{}},
 				events:    expectedEvents{unit: c.unit, fired: map[crossing]bool{}, usedStates: map[accountID][]int64{}},
 			},

@@ -53,6 +53,8 @@ var operations = []struct {
 	{3, (*player).someBlock},
 	{3, (*player).fillAndOverdraw},
 	{2, (*player).newCustomer},
+	{4, (*player).datedChange},
+	{4, (*player).someCap},
 }
 
 var (
@@ -114,7 +116,7 @@ func (p *player) call() call { return p.callOf(pick(p.Rand, tenants...)) }
 // callOf favours costs at the edge of what is left.
 func (p *player) callOf(tenant string) call {
 	r := request{tenant: tenant, plan: p.plans[tenant], route: pick(p.Rand, plainRoute, plainRoute, shadowRoute)}
-	limit := p.oracle.planTerms(tenant, r.plan, time.Now())[0].limit
+	limit := p.oracle.shownTerms(tenant, r.plan, time.Now())[0].limit
 	if limit == unlimited {
 		limit = 100 * p.amount()
 	}

@@ -154,6 +154,8 @@ type oracle struct {
 	accounts []*account
 	grants   []*grant
 	events   expectedEvents
+	// caps are those on the meter calls, by customer.
+	caps map[string]int64
 }
 
 func (o *oracle) account(meter, tenant string, at time.Time) *account {
@@ -223,7 +225,7 @@ func (o *oracle) fits(a *account, t term, cost int64) bool {
 }
 
 func (o *oracle) decide(r request, now time.Time) outcome {
-	t := o.planTerms(r.tenant, r.plan, now)[0]
+	t := o.shownTerms(r.tenant, r.plan, now)[0]
 	switch {
 	case r.rateLimited():
 		return denied
@@ -239,7 +241,8 @@ func (o *oracle) decide(r request, now time.Time) outcome {
 func (o *oracle) book(r request, result outcome, now time.Time) {
 	enter := func(t terms, charged bool) (full bool) {
 		a := o.account(t[0].meter, r.tenant, now)
-		full = !o.fits(a, t[0], r.cost)
+		_, capped := o.admitting(r.tenant, t[0])
+		full = !capped && !o.fits(a, t[0], r.cost) // a cap's denial says nothing of the plan
 		if charged {
 			a.hasDenied = a.hasDenied || full && t[0].shadow // it would have
 			a.charge(r.cost, now)
@@ -289,7 +292,7 @@ func (o *oracle) hurry(r request, regions int64, now time.Time) {
 
 // mayOverflow reports whether the cost of a hurried check may go to the credits: no retry could get it from the allowance.
 func (o *oracle) mayOverflow(r request, regions int64, now time.Time) bool {
-	t := o.planTerms(r.tenant, r.plan, now)[0]
+	t := o.shownTerms(r.tenant, r.plan, now)[0]
 	return t.overflows && o.account(callsMeter, r.tenant, now).left(t.limit) < r.cost*regions
 }
 
