@@ -57,10 +57,11 @@ func (c *Console) changePlan(ctx context.Context, w http.ResponseWriter, r *requ
 }
 
 func submittedPlan(form url.Values) (e directory.Edit, err error) {
+	now := slices.Contains([]string{"", "now"}, strings.ToLower(strings.TrimSpace(form.Get("at"))))
 	switch plan := strings.TrimSpace(form.Get("plan")); {
 	case plan == "":
 		return e, invalid("plan: enter the name of a plan")
-	case strings.TrimSpace(form.Get("at")+form.Get("periodOf")) == "":
+	case now && form.Get("periodOf") == "":
 		e.Attributes = map[string]string{planAttribute: plan}
 	default:
 		e.Schedule, err = scheduledPlan(plan, form)

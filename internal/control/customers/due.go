@@ -32,7 +32,7 @@ func (s *Store) StoreDue(ctx context.Context) error {
 			if first {
 				return rules.dueEntries(writes)
 			}
-			counts, err := json.Marshal(Counts{Updated: int64(len(writes))})
+			counts, err := json.Marshal(map[string]int{"customers": len(writes)})
 			return []policystore.AuditEntry{{Action: ActionDue, After: counts}}, err
 		})
 		if err != nil {
