@@ -446,7 +446,9 @@ type DirectoryPosition struct {
 	// Change is the position of the last change; 0 precedes all.
 	Change int64 `protobuf:"varint,1,opt,name=change,proto3" json:"change,omitempty"`
 	// History of the database when that change was read. A database that lacks it may have reused the position.
-	History       *HistoryPosition `protobuf:"bytes,2,opt,name=history,proto3" json:"history,omitempty"`
+	History *HistoryPosition `protobuf:"bytes,2,opt,name=history,proto3" json:"history,omitempty"`
+	// Abridged says that the node's copy has records from an update that was not unabridged, so it needs a whole load.
+	Abridged      bool `protobuf:"varint,3,opt,name=abridged,proto3" json:"abridged,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -495,6 +497,13 @@ func (x *DirectoryPosition) GetHistory() *HistoryPosition {
 	return nil
 }
 
+func (x *DirectoryPosition) GetAbridged() bool {
+	if x != nil {
+		return x.Abridged
+	}
+	return false
+}
+
 // DirectoryUpdate is a page of changes of the customer directory. A node's snapshot stores these messages too.
 type DirectoryUpdate struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -505,7 +514,9 @@ type DirectoryUpdate struct {
 	// Records in the order of their changes.
 	Records []*DirectoryRecord `protobuf:"bytes,3,rep,name=records,proto3" json:"records,omitempty"`
 	// Position after these records.
-	Position      *DirectoryPosition `protobuf:"bytes,4,opt,name=position,proto3" json:"position,omitempty"`
+	Position *DirectoryPosition `protobuf:"bytes,4,opt,name=position,proto3" json:"position,omitempty"`
+	// Unabridged says that the records have their pending changes and caps, which older coordinators and nodes drop.
+	Unabridged    bool `protobuf:"varint,5,opt,name=unabridged,proto3" json:"unabridged,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -566,6 +577,13 @@ func (x *DirectoryUpdate) GetPosition() *DirectoryPosition {
 		return x.Position
 	}
 	return nil
+}
+
+func (x *DirectoryUpdate) GetUnabridged() bool {
+	if x != nil {
+		return x.Unabridged
+	}
+	return false
 }
 
 // DirectoryRecord is what a node needs of a directory.Record. It replaces all under its id.
@@ -2667,15 +2685,19 @@ const file_weir_v1_node_proto_rawDesc = "" +
 	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"Y\n" +
 	"\tTrailStep\x124\n" +
 	"\bposition\x18\x01 \x01(\v2\x18.weir.v1.HistoryPositionR\bposition\x12\x16\n" +
-	"\x06change\x18\x02 \x01(\fR\x06change\"_\n" +
+	"\x06change\x18\x02 \x01(\fR\x06change\"{\n" +
 	"\x11DirectoryPosition\x12\x16\n" +
 	"\x06change\x18\x01 \x01(\x03R\x06change\x122\n" +
-	"\ahistory\x18\x02 \x01(\v2\x18.weir.v1.HistoryPositionR\ahistory\"\xa7\x01\n" +
+	"\ahistory\x18\x02 \x01(\v2\x18.weir.v1.HistoryPositionR\ahistory\x12\x1a\n" +
+	"\babridged\x18\x03 \x01(\bR\babridged\"\xc7\x01\n" +
 	"\x0fDirectoryUpdate\x12\x14\n" +
 	"\x05whole\x18\x01 \x01(\bR\x05whole\x12\x12\n" +
 	"\x04more\x18\x02 \x01(\bR\x04more\x122\n" +
 	"\arecords\x18\x03 \x03(\v2\x18.weir.v1.DirectoryRecordR\arecords\x126\n" +
-	"\bposition\x18\x04 \x01(\v2\x1a.weir.v1.DirectoryPositionR\bposition\"\xc3\x04\n" +
+	"\bposition\x18\x04 \x01(\v2\x1a.weir.v1.DirectoryPositionR\bposition\x12\x1e\n" +
+	"\n" +
+	"unabridged\x18\x05 \x01(\bR\n" +
+	"unabridged\"\xc3\x04\n" +
 	"\x0fDirectoryRecord\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x18\n" +
 	"\adeleted\x18\x02 \x01(\bR\adeleted\x12H\n" +

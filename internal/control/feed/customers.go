@@ -47,7 +47,7 @@ func (f *customerFeed) fill(ctx context.Context, m *weirv1.FollowResponse) (err 
 	if whole {
 		f.loadHead = page.Head
 	}
-	m.Directory = &weirv1.DirectoryUpdate{Whole: whole, More: page.Position < page.Head, Position: &weirv1.DirectoryPosition{Change: page.Position}}
+	m.Directory = &weirv1.DirectoryUpdate{Whole: whole, Unabridged: true, More: page.Position < page.Head, Position: &weirv1.DirectoryPosition{Change: page.Position}}
 	for _, c := range page.Changes {
 		record, err := wire.DirectoryRecord(c.Record)
 		if err != nil {
@@ -58,10 +58,10 @@ func (f *customerFeed) fill(ctx context.Context, m *weirv1.FollowResponse) (err 
 	return nil
 }
 
-// resumeAt returns the node's position if the database still has the history that led to it, and otherwise 0.
+// resumeAt returns the node's position if its copy is complete and the database still has the history that led to it, and otherwise 0.
 func (f *customerFeed) resumeAt(ctx context.Context) (int64, error) {
 	history := f.asked.GetHistory()
-	if f.asked.GetChange() <= 0 || history.GetId() == "" {
+	if f.asked.GetChange() <= 0 || history.GetId() == "" || f.asked.GetAbridged() {
 		return 0, nil
 	}
 	if held, err := holds(ctx, f.store, history); !held {

@@ -58,6 +58,7 @@ func TestANodeGetsTheWholeDirectoryOnlyWhenItMust(t *testing.T) {
 		"a restore":                  {at(4, "lost"), everything},
 		"a position beyond the head": {at(6, "earlier"), everything},
 		"a forgotten deletion":       {at(2, "earlier"), everything},
+		"an abridged copy":           {&weirv1.DirectoryPosition{Change: 5, History: &weirv1.HistoryPosition{Id: "newest"}, Abridged: true}, everything},
 	} {
 		t.Run(name, func(t *testing.T) {
 			changes := &pagedChanges{head: 5, horizon: 3}
@@ -81,6 +82,7 @@ func readPages(t *testing.T, feed *customerFeed) string {
 		if u == nil {
 			return "nothing"
 		}
+		require.True(t, u.GetUnabridged())
 		if u.GetWhole() {
 			words = append(words, "whole")
 		}

@@ -36,7 +36,7 @@ func (f *Follower) loadCustomers(ctx context.Context, required bool) {
 		f.customers.mu.Lock()
 		defer f.customers.mu.Unlock()
 		f.customers.table.Replace(read.table)
-		f.customers.position, f.customerFile = read.position, size
+		f.customers.position, f.customers.abridged, f.customerFile = read.position, read.abridged, size
 	case missing && !required:
 		if f.Limiter.Index() != nil {
 			f.customers.table.Replace(lookup.New())
@@ -68,7 +68,7 @@ func readCustomers(ctx context.Context, file string) (c *customerCopy, size jour
 func (f *Follower) saveCustomers() (err error) {
 	c, file := &f.customers, f.Snapshot+customerSuffix
 	c.mu.Lock()
-	updates, position, empty := c.unsaved, c.position, c.table.Size().Records == 0
+	updates, position, empty := c.unsaved, c.positionLocked(), c.table.Size().Records == 0
 	var all iter.Seq[directory.Record]
 	if c.replaced || len(updates) > 0 && (empty || f.customerFile.dueForRewrite()) {
 		all = c.table.All()
@@ -116,6 +116,7 @@ func (f *Follower) appendCustomers(file string, updates []*weirv1.DirectoryUpdat
 func writeCustomers(w io.Writer, all iter.Seq[directory.Record], position *weirv1.DirectoryPosition) (size int64, err error) {
 	page := &weirv1.DirectoryUpdate{Whole: true, More: true}
 	flush := func() error {
+		page.Unabridged = !position.GetAbridged()
 		entry, err := proto.Marshal(page)
 		if err != nil {
 			return err

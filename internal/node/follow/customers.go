@@ -25,16 +25,20 @@ type customerCopy struct {
 	// unsaved holds the updates that the file lacks, unless replaced says that it lacks more.
 	unsaved  []*weirv1.DirectoryUpdate
 	replaced bool
+	// abridged and loadAbridged say that records of the table, or of the load, have passed through an older process.
+	abridged, loadAbridged bool
 }
 
 // resumeAt ends an incomplete load, and returns the position from which a new stream continues.
 func (c *customerCopy) resumeAt() *weirv1.DirectoryPosition {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if c.loading.Store(nil); c.position == nil {
-		return &weirv1.DirectoryPosition{}
-	}
-	return c.position
+	c.loading.Store(nil)
+	return c.positionLocked()
+}
+
+func (c *customerCopy) positionLocked() *weirv1.DirectoryPosition {
+	return &weirv1.DirectoryPosition{Change: c.position.GetChange(), History: c.position.GetHistory(), Abridged: c.abridged}
 }
 
 // take applies the next update of a stream.
@@ -43,10 +47,14 @@ func (c *customerCopy) take(u *weirv1.DirectoryUpdate) error {
 	defer c.mu.Unlock()
 	if u.GetWhole() {
 		c.loading.Store(lookup.New())
+		c.loadAbridged = false
 	}
-	loading, into := c.loading.Load(), c.table
+	loading, into, abridged := c.loading.Load(), c.table, &c.abridged
 	if loading != nil {
-		into = loading
+		into, abridged = loading, &c.loadAbridged
+	}
+	if len(u.GetRecords()) > 0 && !u.GetUnabridged() {
+		*abridged = true
 	}
 	for _, m := range u.GetRecords() {
 		r, err := wire.ReadDirectoryRecord(m)
@@ -64,7 +72,7 @@ func (c *customerCopy) take(u *weirv1.DirectoryUpdate) error {
 		c.table.Replace(loading)
 		c.loading.Store(nil)
 		c.loads.Add(1)
-		c.position, c.unsaved, c.replaced = u.GetPosition(), nil, true
+		c.position, c.abridged, c.unsaved, c.replaced = u.GetPosition(), c.loadAbridged, nil, true
 	}
 	return nil
 }

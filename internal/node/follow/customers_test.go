@@ -82,6 +82,21 @@ func TestAWholeLoadCountsOnlyWhenItIsComplete(t *testing.T) {
 	assert.NoFileExists(t, file+customerSuffix)
 }
 
+func TestRecordsFromAnOlderProcessCallForAWholeLoad(t *testing.T) {
+	file := filepath.Join(t.TempDir(), "snapshot")
+	f := startFrom(t, file)
+	for i, step := range []struct{ whole, older, want bool }{
+		{whole: true, older: true, want: true}, {want: true}, {whole: true}, {}, {older: true, want: true},
+	} {
+		u := customers(1, 1, "free", int64(i+1))
+		u.Unabridged = !step.older
+		f.mustTake(t, u, step.whole, false)
+		f.save(t.Context())
+		assert.Equal(t, step.want, f.customers.resumeAt().GetAbridged(), i)
+		assert.Equal(t, step.want, startFrom(t, file).customers.resumeAt().GetAbridged(), "after a restart: %d", i)
+	}
+}
+
 func TestACustomersChangeIsAppended(t *testing.T) {
 	const n = directory.PageChanges + 1
 	file := filepath.Join(t.TempDir(), "snapshot")
