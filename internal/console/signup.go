@@ -60,7 +60,8 @@ func (c *Console) createCustomer(ctx context.Context, form url.Values) (*weirv1.
 	}
 	e := directory.Edit{ID: field("id"), Details: directory.Details{Name: field("name")}, Attributes: attributes}
 	if field("next") != "" {
-		if e.Schedule, err = scheduledPlan(field("next"), form); err != nil {
+		e.Schedule, err = scheduledPlan(field("next"), form)
+		if err != nil {
 			return nil, err
 		}
 	} else if field("at") != "" {

@@ -26,7 +26,8 @@ func (s *Store) dated(ctx context.Context, rules *rules, e directory.Edit, expec
 		}
 		var err error
 		if ends == nil {
-			if ends, err = s.periodEnds(ctx, rules, e, expect); err != nil {
+			ends, err = s.periodEnds(ctx, rules, e, expect)
+			if err != nil {
 				return nil, err
 			}
 		}

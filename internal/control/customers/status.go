@@ -47,7 +47,8 @@ func (s *Store) Statuses(ctx context.Context, list []directory.Customer) ([]Stat
 		c, status := &list[i], &statuses[i]
 		status.Policies, status.Block = rules.coverage().of(c), blocks.of(c)
 		status.limited = rules.coverage().limits(status.Policies)
-		if status.AtCap, err = s.atCap(ctx, c, status.Policies); err != nil {
+		status.AtCap, err = s.atCap(ctx, c, status.Policies)
+		if err != nil {
 			return nil, err
 		}
 		if status.Spent, err = s.spent(ctx, rules, c, status.Policies); err != nil {
