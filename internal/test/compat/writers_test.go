@@ -20,7 +20,7 @@ func TestRoutineUsageIsExactThroughAnUpgradeAndARollback(t *testing.T) {
 	c := newCluster(t)
 	control := c.coordinator(t, released, "coordinator")
 	file := filepath.Join(t.TempDir(), "large.yaml")
-	policy := `policies: [{ id: large, key: [customer], algorithm: quota, limit: 1000000, period: lifetime, onStoreFailure: closed }]`
+	policy := `policies: [{ id: large, match: { policy: large }, key: [customer], algorithm: quota, limit: 1000000, period: lifetime, onStoreFailure: closed }]`
 	require.NoError(t, os.WriteFile(file, []byte(policy), 0o600))
 	c.admin(t, released, control, "policy apply -f "+file)
 	nodes := []*server{c.node(t, released, "us-1", control), c.node(t, released, "us-2", control), c.node(t, released, "eu-1", control)}
