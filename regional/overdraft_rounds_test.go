@@ -110,3 +110,15 @@ func TestALinkThatHasJustRecoveredDeniesNobody(t *testing.T) {
 		assert.True(t, w.allows("a", 80))
 	})
 }
+
+// A busy node hears late that its first round has claimed. The tokens of a second would be in transit when the home begins.
+func TestNoRoundLeavesBesideAClaimOnBusyNodes(t *testing.T) {
+	t.Parallel()
+	for seed := range seeds(200) {
+		followSeed(t, 3, seed, burst20, func(w *following) {
+			w.overload(50 * time.Millisecond)
+			assert.Equal(t, 15, passed(w.page("a", 0)), "seed %d", seed)
+			assert.EqualValues(t, 2, w.calls.Load(), "seed %d", seed)
+		})
+	}
+}

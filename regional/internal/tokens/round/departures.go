@@ -29,9 +29,9 @@ const (
 func (q *queue) gatherLocked(start func(*round)) *round {
 	if q.gathering == nil {
 		overloaded := len(q.waiters) > 0 && time.Since(q.shortage.pausedUntil) < q.pauseLocked()
-		q.gathering = &round{queue: q, done: make(chan struct{}), final: overloaded}
+		q.gathering = &round{queue: q, done: make(chan struct{}), planned: make(chan struct{}), final: overloaded}
 		if q.latest != nil {
-			q.gathering.previous = q.latest.done
+			q.gathering.previous, q.gathering.previousPlan = q.latest.done, q.latest.planned
 		}
 		q.latest, q.latestStage, q.again = q.gathering, started, false
 		start(q.gathering)

@@ -30,6 +30,9 @@ type round struct {
 	// previous is closed when the round before has ended; nil for the first.
 	previous <-chan struct{}
 	done     chan struct{}
+	// planned is closed when it is known whether the round is exclusive. previousPlan is that of the round before.
+	planned      chan struct{}
+	previousPlan <-chan struct{}
 	// final marks the round of an overloaded key or of a long burst, see Plan.Final.
 	final bool
 	// repeat says that the round has taken over the waiters or the debt of another.
@@ -56,11 +59,9 @@ func (r *round) run(ctx context.Context) {
 	var got replies
 	r.source = r.borrower.config.NewSource(r.loan)
 	background.Run(func() { // the next round waits for this one, even after a panic
-		r.gather()
-		if r.awaitExclusive() {
+		if !r.prepare(ctx) {
 			return
 		}
-		r.open(ctx)
 		got = r.ask(ctx)
 		r.queue.close(r)
 		r.conclude(ctx, got)
@@ -76,8 +77,22 @@ func (r *round) run(ctx context.Context) {
 	r.placeSurplus(ctx)
 }
 
+// prepare gathers waiters and plans the round, unless it has become needless.
+func (r *round) prepare(ctx context.Context) (needed bool) {
+	defer close(r.planned)
+	r.gather()
+	if r.awaitExclusive() {
+		return false
+	}
+	r.open(ctx)
+	return true
+}
+
 // awaitExclusive gathers until an exclusive round has ended, and reports whether that has made this one needless.
 func (r *round) awaitExclusive() (needless bool) {
+	if r.previousPlan != nil { // tokens fetched beside an exclusive round would be missing from the whole bucket
+		<-r.previousPlan
+	}
 	exclusive := r.queue.exclusive.Load()
 	if exclusive == nil {
 		return false
