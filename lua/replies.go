@@ -48,7 +48,8 @@ func appendResults(results []quota.Result, reply any, entries []quota.Entry, che
 	for i := range entries {
 		if receipt := &results[len(results)-len(entries)+i].Receipt; entries[i].Quota != nil {
 			marks := hidden.Value[mark.Charge](*receipt)
-			if marks.Writer = n.text(); !hidden.Value[mark.Wanted](entries[i].Quota).Marks {
+			marks.Writer = n.text()
+			if !hidden.Value[mark.Wanted](entries[i].Quota).Marks {
 				marks = mark.Charge{}
 			}
 			hidden.Set(receipt, marks)

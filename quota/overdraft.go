@@ -5,8 +5,6 @@ func (p *Policy) overdraftObstacle() (setting string, found bool) {
 	switch {
 	case len(p.Key) == 0 && p.Algorithm != Quota:
 		return "no key", true
-	case p.Soft:
-		return "soft: true", true
 	case p.Algorithm != Quota && !p.Shared():
 		return "scope: " + clip(p.Scope), true
 	case p.OnStoreFailure == Closed:

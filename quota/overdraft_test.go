@@ -43,7 +43,7 @@ func TestOverdraftIsAcceptedOnlyWhereItHasAnEffect(t *testing.T) {
 }
 
 func TestOverdraftOnAQuota(t *testing.T) {
-	for fields, problems := range map[string]int{"local": 0, "open, key: k": 0, "closed": 1, "open, soft: true": 1, "local, borrowWait: 0s": 1} {
+	for fields, problems := range map[string]int{"local": 0, "open, key: k": 0, "closed": 1, "open, soft: true": 0, "local, borrowWait: 0s": 1} {
 		p := parse(t, "- { id: p, algorithm: quota, period: month, limit: 9, onStoreFailure: "+fields+" }")[0]
 		p.Overdraft = new(false)
 		require.Len(t, p.Validate(), problems, fields)

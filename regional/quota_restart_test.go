@@ -10,6 +10,7 @@ import (
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
+	"github.com/weirhq/weir/internal/model/report"
 	"github.com/weirhq/weir/internal/test/testenv"
 	"github.com/weirhq/weir/internal/test/testenv/simtime"
 	"github.com/weirhq/weir/quota"
@@ -177,4 +178,38 @@ func TestARefundOfUsageElsewhereSurvivesAPutBack(t *testing.T) {
 		redis.Restart()
 		assert.Equal(t, 50, l.billed())
 	})
+}
+
+// backlogLedger lets a test read a node's backlog.
+type backlogLedger struct {
+	*ledger
+	backlog func() report.Backlog
+}
+
+func (l *backlogLedger) TellBacklog(backlog func() report.Backlog) { l.backlog = backlog }
+func (*backlogLedger) Leave(context.Context, []quota.Usage) bool   { return true }
+
+func TestWithoutInfoVanishedUsageCountsAsDropped(t *testing.T) {
+	for _, info := range []bool{true, false} {
+		for _, pause := range []time.Duration{10 * time.Second, 5 * time.Minute} { // remembered, forgotten
+			simtime.Test(t, func(t *testing.T) {
+				l, redis := &backlogLedger{ledger: &ledger{records: map[string]quota.Record{}}}, testenv.NewSimulatedRedis(t)
+				if !info {
+					redis.DenyInfo()
+				}
+				node := regional.New(regional.Config{Region: "a", Node: "a1", Store: redis.Store, Peers: alone{}, Ledger: l})
+				defer node.Close()
+				node.SetPolicies(quota.NewIndex(quota.Set{Revision: 1, Policies: parsed(t, monthly(100_000, ""))}, nil))
+				admitted := admits(t, node, 1)
+				l.billed()
+				redis.Save()
+				admitted += admits(t, node, 5)
+				time.Sleep(pause)
+				redis.Restart()
+				admitted += admits(t, node, 3)
+				assert.Equal(t, info, l.billed() == admitted)
+				assert.Equal(t, info, l.backlog().Dropped.Until.IsZero())
+			})
+		}
+	}
 }

@@ -32,6 +32,14 @@ func (b *backlog) drop(since time.Time) {
 	b.dropped = report.Span{From: earliest(b.dropped.From, since), Until: now}
 }
 
+// wentBack notes that a writer's counts have gone back in the store. Where lives have no names, that writer
+// has gone on, and new usage may have vanished below its old counts. The ledger takes such a drop for a gap.
+func (b *backlog) wentBack(since time.Time) {
+	if len(b.get().Lives) == 0 {
+		b.drop(since)
+	}
+}
+
 // polled notes a poll that every shard has answered.
 func (b *backlog) polled(began time.Time, lives report.Lives) {
 	b.mu.Lock()

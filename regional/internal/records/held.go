@@ -150,7 +150,8 @@ func (hd *Holder) DecideHeld(ctx context.Context, r Request, need int64) (Decisi
 	known, _ := hd.held.get(r.Account.Key)
 	if known.askedAt.IsZero() || known.record.Remaining(limit) < need && time.Since(known.askedAt) > replayDelay {
 		var err error
-		if known.record, err = hd.ReadHeld(ctx, r.Account); err != nil {
+		known.record, err = hd.ReadHeld(ctx, r.Account)
+		if err != nil {
 			return Decision{Incomplete: true}, Held{}
 		}
 	}

@@ -60,7 +60,12 @@ func (rp *reporter) acknowledge(ctx context.Context, by report.Receiver, jobs []
 		results[marks[n]] = result
 	}
 	for n, stored := range rp.store.updateAll(ctx, updates) {
+		j, reply := &jobs[merges[n]], &replies[merges[n]]
 		results[merges[n]] = changedAfter(by, stored)
+		ended := stored.Err == nil && stored.Value.Version.Writer != j.version.Writer
+		if ended && report.IsAhead(reply.Writers[j.version.Writer], j.Record.Writers[j.version.Writer]) {
+			rp.backlog.wentBack(j.created)
+		}
 	}
 	errs := make([]error, len(jobs))
 	for i, changed := range results {

@@ -135,6 +135,9 @@ func (w *watcher) verify(ctx context.Context, records []*seen) (lost, failed boo
 			}
 		case s.isAheadOf(&stored.Value.Record, w.self.Region) && w.holder.putBack(&quota.Usage{Account: s.account, Record: s.record()}, since):
 			lost = true
+			if s.writer != "" && s.writer == stored.Value.Version.Writer {
+				w.backlog.wentBack(since)
+			}
 			w.metrics.PutBack.Inc()
 			w.warnings.Warn(ctx, "Redis has lost quota usage; this node puts back what it remembers", "region", w.self.Region)
 		}
