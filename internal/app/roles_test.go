@@ -115,6 +115,7 @@ var admitted = map[string]string{
 	"BalanceService.ReadLimits": allowMembers,
 	"CopyService.DescribeCopy":  allowMembers,
 	"CopyService.ReadCopy":      allowMembers,
+	"CopyService.ReadTrail":     allowMembers,
 }
 
 func allowedFor(m protoreflect.MethodDescriptor) string {

@@ -45,7 +45,7 @@ func TestRedisSettings(t *testing.T) {
 		"maxmemory 0":                           "WARNING redis-memory .* has no maxmemory",
 		"maxmemory 100kb":                       "ERROR redis-memory .*% of maxmemory",
 		"requirepass secret":                    "ERROR redis .*NOAUTH.*",
-		"user default on nopass ~* +@all -info": "WARNING redis-eviction .* does not report its memory settings",
+		"user default on nopass ~* +@all -info": "WARNING redis-eviction .* does not report its memory settings\\W+WARNING redis-restarts .* can go unbilled",
 		"user default on nopass ~* +@all -eval": "ERROR redis .* does not run scripts: NOPERM.*",
 		fmt.Sprint("replicaof 127.0.0.1 ", testenv.Port(t)):                                              "ERROR redis .* is a replica",
 		fmt.Sprint("cluster-enabled yes\ncluster-announce-ip 127.0.0.1\ncluster-port ", testenv.Port(t)): "WARNING redis .* cluster-require-full-coverage yes",
