@@ -67,6 +67,8 @@ func (s *Syncer) concludeSync(j *job, sent *quota.Record, synced *syncResult) {
 	if j.newTerms && revealed {
 		s.queues.syncs.add(jobFor(j.Account, true))
 	}
+	// A region that has taken other records may only have met a short failure of one shard.
+	refused := len(j.missing) == 0 && slices.ContainsFunc(synced.missing, func(region string) bool { return !s.regions.isSilent(region) })
 	j.missing, j.missedSince = synced.missing, earliest(j.missedSince, j.created)
 	if s.ledger.HasLedger() && (!j.reported || synced.Unreported) {
 		if report := reportOf(j, &synced.Copy); !synced.Record.Empty() || report.Denied || !synced.Record.Compared {
@@ -75,7 +77,10 @@ func (s *Syncer) concludeSync(j *job, sent *quota.Record, synced *syncResult) {
 		}
 		j.reported, j.created, j.Denied = true, time.Time{}, false
 	}
-	if len(j.missing) > 0 {
+	if refused {
+		j.urgent = true
+		s.queues.syncs.add(*j)
+	} else if len(j.missing) > 0 {
 		s.queues.syncs.retry(*j)
 	}
 }
