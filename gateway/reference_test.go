@@ -108,9 +108,9 @@ func compareRandomRules(t *testing.T, long envoyrules.LongWindows) {
 // Envoy Gateway names a route after its host, which is a star if the route has none.
 func TestImportOfEnvoyGatewaysKeys(t *testing.T) {
 	const route = "httproute/ns/app/rule/0/match/0/"
-	hosts, config := []string{"*", "*_example_com", "www_example_com"}, "domain: ns/eg/http\ndescriptors:"
+	hosts, config := []string{"*", "*_example_com", "www_example_com"}, []byte("domain: ns/eg/http\ndescriptors:")
 	for n, host := range hosts {
-		config += fmt.Sprintf(`
+		config = fmt.Appendf(config, `
 - key: %[1]s
   value: %[1]s
   rate_limit: null
@@ -120,7 +120,7 @@ func TestImportOfEnvoyGatewaysKeys(t *testing.T) {
   - key: rule-1-match-0
     descriptors: [{ key: remote_address, rate_limit: { unit: YEAR, requests_per_unit: %d } }]`, route+host, 1+n, 4+n)
 	}
-	configs := []quota.File{{Name: "gateway", Text: config}}
+	configs := []quota.File{{Name: "gateway", Text: string(config)}}
 	policies, notes, err := envoyrules.Import(configs, envoyrules.Quotas)
 	require.NoError(t, err)
 	assert.Empty(t, quota.Lint(policies))
