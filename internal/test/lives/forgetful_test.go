@@ -247,10 +247,14 @@ func TestANodeThatCannotReachTheCoordinatorHoldsTheExportBack(t *testing.T) {
 }
 
 func TestCompleteUntilIsNeverAheadOfADatabaseThatHangs(t *testing.T) {
-	for seed := range uint64(3) {
+	for seed := range uint64(5) {
 		liveForgetfully(t, seed, func(l *forgetfulLife) {
+			l.use(l.hosts["us"][0], "acme", 1)
+			l.idle(time.Duration(15+seed) * time.Second) // each phase of the nodes' calls
 			l.hangsUntil.Store(time.Now().Add(20 * time.Second).UnixMicro())
-			l.work(30 * time.Second)
+			l.idle(19 * time.Second)
+			l.use(l.hosts["us"][0], "acme", 50) // later than the empty backlogs that hang
+			l.work(10 * time.Second)
 			require.Empty(l.t, l.finish())
 		})
 	}
