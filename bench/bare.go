@@ -8,21 +8,21 @@ import (
 	"os"
 	"time"
 
-	"github.com/redis/go-redis/v9"
-
 	"github.com/weirhq/weir/chaos"
 	"github.com/weirhq/weir/gen/weir/v1/weirv1connect"
 	"github.com/weirhq/weir/internal/test/harness"
+	"github.com/weirhq/weir/lua"
+	"github.com/weirhq/weir/quota"
 )
 
-// serveBare answers every check after one small script, with the least that a limiter on Redis has to do.
+// serveBare answers every check after the script of one plain bucket, with the least that a limiter on Redis has to do.
 func serveBare(ctx context.Context, listen, redisAddr string) error {
-	client, script := redis.NewClient(&redis.Options{Addr: redisAddr}), redis.NewScript(`return redis.call('INCR', KEYS[1])`)
-	defer client.Close()
+	store := lua.New(lua.Options{Addrs: []string{redisAddr}, Deadline: time.Second}, nil)
+	defer store.Close()
 	server := &http.Server{Addr: listen, ReadHeaderTimeout: time.Minute, Handler: http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		key, err := io.ReadAll(r.Body)
 		if err == nil {
-			err = script.Run(r.Context(), client, []string{string(key)}).Err()
+			_, err = store.Take(r.Context(), []quota.Entry{{Key: string(key), Capacity: 60, Refill: 1, Cost: 1}})
 		}
 		w.Header().Set("Content-Type", "application/proto")
 		if err != nil {
