@@ -39,10 +39,11 @@ type following struct {
 	// calls counts the transfers between regions.
 	calls atomic.Int64
 	// These are guarded by world.mu.
-	repeat float64                              // the part of the messages that arrive once more, up to 5 s late
-	drops  func(to string, m home.Message) bool // messages that are lost
-	lag    time.Duration                        // the most that a message within a region takes
-	copies sync.WaitGroup
+	repeat    float64                              // the part of the messages that arrive once more, up to 5 s late
+	drops     func(to string, m home.Message) bool // messages that are lost
+	lag       time.Duration                        // the most that a message within a region takes
+	answerLag time.Duration                        // added to each answer of a neighbour
+	copies    sync.WaitGroup
 }
 
 // hurried is the default deadline of Envoy.
@@ -313,6 +314,7 @@ func (p followingPeers) AllowOverdrafts() bool { return !p.world.noOverdrafts.Lo
 // Borrow tells the neighbour how much time is left, as an RPC does, so a slow request moves its deadline.
 func (p followingPeers) Borrow(ctx context.Context, node string, l quota.Loan) (regional.Borrowed, error) {
 	there, back := p.world.drawLag(), p.world.drawLag()
+	p.world.change(func() { back += p.world.answerLag })
 	if there+back == 0 {
 		return p.watchedPeers.Borrow(ctx, node, l)
 	}

@@ -122,3 +122,11 @@ func TestNoRoundLeavesBesideAClaimOnBusyNodes(t *testing.T) {
 		})
 	}
 }
+
+func TestChecksDoNotOvertakeTheGrantsOfAnOverloadedNeighbour(t *testing.T) {
+	t.Parallel()
+	follow(t, 3, burst20, func(w *following) {
+		w.change(func() { w.answerLag = 400 * time.Millisecond })
+		assert.Equal(t, 20, w.admits("a", 20))
+	})
+}

@@ -136,7 +136,7 @@ func (k *Keeper) await(ctx context.Context, c *cluster.Placed, need float64, che
 	}
 	// A check that overtook its grant would be charged twice for a moment, and a new home would deny others.
 	wait := k.self.BorrowWait(c.Policy)
-	return k.rounds.Borrow(ctx, parts.LoanOf(c, need), round.Wait{Regions: wait, Handover: wait / 4})
+	return k.rounds.Borrow(ctx, parts.LoanOf(c, need), round.Wait{Regions: wait, Handover: wait})
 }
 
 func (k *Keeper) giveBack(c cluster.Placed, tokens float64) {
