@@ -149,17 +149,19 @@ func (w *world) pids() (regions, ledger []string) {
 }
 
 // deprioritiseLedger gives the ledger only idle time, as if it ran on other machines.
+//
+//nolint:gosec // the ids are those of the group's processes
 func (w *world) deprioritiseLedger(ctx context.Context) error {
 	own, _ := os.ReadFile("/proc/self/autogroup") // missing where Linux does not schedule by session
 	_, ledger := w.pids()
 	for _, pid := range ledger {
-		err := harness.Run(exec.CommandContext(ctx, "chrt", "--idle", "--all-tasks", "--pid", "0", pid), io.Discard) //nolint:gosec // a process of the group
+		err := harness.Run(exec.CommandContext(ctx, "chrt", "--idle", "--all-tasks", "--pid", "0", pid), io.Discard)
 		if _, ended := os.Stat("/proc/" + pid); err != nil && ended == nil {
 			return err
 		}
 		// Each backend of PostgreSQL is a session, in which that policy alone has no effect.
 		file := "/proc/" + pid + "/autogroup"
-		if session, _ := os.ReadFile(file); !bytes.Equal(session, own) { //nolint:gosec // as above
+		if session, _ := os.ReadFile(file); !bytes.Equal(session, own) {
 			_ = os.WriteFile(file, []byte("19"), 0o600) // a failure only makes the figures worse
 		}
 	}

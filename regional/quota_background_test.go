@@ -58,7 +58,7 @@ func TestBookkeepingReachesRedisAFewCommandsAtATime(t *testing.T) {
 		}
 		mu.Lock()
 		defer mu.Unlock()
-		assert.LessOrEqual(t, slices.Max(slices.Collect(maps.Values(atOnce))), 20, "of batches of over 100")
+		assert.LessOrEqual(t, slices.Max(slices.Collect(maps.Values(atOnce))), (4+2)*4*2, "four commands for each worker, before and after a check; a batch has 125")
 	})
 }
 

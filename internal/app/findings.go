@@ -25,11 +25,12 @@ import (
 func (c *cluster) grace() time.Duration { return cmp.Or(c.FindingsGrace, doctor.DefaultGrace) }
 
 // newWatch returns the checks that a node repeats in the background.
-func (c *RegionalConfig) newWatch(g *gossip.Gossip, store *lua.Store, f *follow.Follower, client *http.Client, reg prometheus.Registerer) *doctor.Watch {
+func (c *RegionalConfig) newWatch(g *gossip.Gossip, store *lua.Store, f *follow.Follower, client *http.Client, p protection, reg prometheus.Registerer) *doctor.Watch {
 	w := doctor.NewWatch(c.Name, c.grace(), reg)
 	w.AtOnce(doctor.IgnoredFlags(c.ignoredFlags()), doctor.Scripts(store), doctor.Overdrafts(g.View, f.Limiter.Index))
 	w.AfterGrace(doctor.Gossip(g.View, c.Join, client, c.followed()), doctor.Marker(store.Mark, c.Region, g), doctor.Advertise(client, c.Name, c.Advertise, g.View))
 	w.AfterGrace(doctor.MissingKeys(f.Limiter))
+	c.watchClusters(w, store, p.secrets)
 	if c.Policies == "" {
 		w.AtOnce(doctor.Installation(f.Installation.Refusals, f.Installation.ClaimRedis))
 	}

@@ -167,8 +167,7 @@ func (c *RegionalConfig) run(ctx context.Context, r nodeResources) error {
 
 	guard, names := c.newGuard(&r, reg), nodeNames(limiter, g.View, client)
 	service := node.Service{Limiter: rpc.Limiter{Limiter: limiter, Denials: f.Denials}, Name: c.Name, Record: f.Record, Envoy: c.Gateways.Envoy, Names: names.Resolver}
-	watch := c.newWatch(g, store, f, client, reg)
-	c.watchClusters(watch, store, p.secrets)
+	watch := c.newWatch(g, store, f, client, p, reg)
 	mux := c.serve(service, names)
 	serveCluster(mux, service, f)
 	mux.Handle(weirv1connect.NewMonitorServiceHandler(&node.Monitor{

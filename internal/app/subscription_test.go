@@ -18,12 +18,14 @@ func nextPlan(change *weirv1.ScheduledChange) map[string]*weirv1.ScheduledChange
 	return map[string]*weirv1.ScheduledChange{"plan": change}
 }
 
+const subscriber = "subscriber"
+
 // awaitLook returns the first look at a cost of 50 in which a quota has a limit.
-func (s shop) awaitLook(t *testing.T, id, policy string, limit int64) (look *weirv1.CheckResponse) {
+func (s shop) awaitLook(t *testing.T, policy string, limit int64) (look *weirv1.CheckResponse) {
 	t.Helper()
 	await(t, func(c *assert.CollectT) {
 		var err error
-		look, err = s.a.Check(t.Context(), &weirv1.CheckRequest{Attributes: map[string]string{"customer": id}, Cost: new(int64(50)), Look: true})
+		look, err = s.a.Check(t.Context(), &weirv1.CheckRequest{Attributes: map[string]string{"customer": subscriber}, Cost: new(int64(50)), Look: true})
 		require.NoError(c, err)
 		require.True(c, slices.ContainsFunc(look.GetDecisions(), func(d *weirv1.Decision) bool {
 			return d.GetPolicy() == policy && d.GetLimit() == limit && d.GetSource() == "store"
@@ -33,7 +35,7 @@ func (s shop) awaitLook(t *testing.T, id, policy string, limit int64) (look *wei
 }
 
 func (s shop) runsASubscription(t *testing.T) {
-	const id = "subscriber"
+	const id = subscriber
 	ctx, trial := t.Context(), onPlan(id, "pro")
 	update := func(e *weirv1.CustomerEdit) (b *weirv1.GetBalanceResponse) {
 		e.Id = id
@@ -48,19 +50,19 @@ func (s shop) runsASubscription(t *testing.T) {
 	trial.Schedule = nextPlan(&weirv1.ScheduledChange{Value: "free", AfterMs: 3_600_000})
 	_, err := s.CreateCustomer(ctx, &weirv1.CreateCustomerRequest{Customer: trial})
 	require.NoError(t, err)
-	s.awaitLook(t, id, "pro", 1000)
+	s.awaitLook(t, "pro", 1000)
 	assert.Nil(t, update(onPlan(id, "flat")).GetNextPlan(), "the upgrade ends the trial")
 
 	calls := update(&weirv1.CustomerEdit{Caps: map[string]int64{"calls": 40}}).GetLimits()[0]
 	assert.True(t, calls.GetCapped() && calls.Limit == nil && calls.GetCap() == 40 && calls.GetRemaining() == 40, calls)
-	assert.True(t, headers.Limited(s.awaitLook(t, id, "flat", 40)).Capped)
+	assert.True(t, headers.Limited(s.awaitLook(t, "flat", 40)).Capped)
 
 	b := update(&weirv1.CustomerEdit{Schedule: nextPlan(&weirv1.ScheduledChange{Value: "free", PeriodEnd: true})})
 	assert.Equal(t, calls.GetRenews().AsTime(), b.GetNextPlan().GetAt().AsTime())
 	update(&weirv1.CustomerEdit{Schedule: nextPlan(&weirv1.ScheduledChange{Value: "free", AfterMs: 300})})
-	s.awaitLook(t, id, "free", 40)
+	s.awaitLook(t, "free", 40)
 	assert.Equal(t, "free", update(&weirv1.CustomerEdit{RemoveCaps: []string{"calls"}}).GetPlan())
-	s.awaitLook(t, id, "free", 100)
+	s.awaitLook(t, "free", 100)
 
 	for _, change := range []*weirv1.ScheduledChange{{}, {AfterMs: -1}, {AfterMs: 1 << 62}, {AfterMs: 1, PeriodEnd: true}} {
 		_, err := s.UpdateCustomer(ctx, &weirv1.UpdateCustomerRequest{Customer: &weirv1.CustomerEdit{Id: id, Schedule: nextPlan(change)}})

@@ -11,7 +11,7 @@ import (
 
 func TestARotationOfTheSecretIsNoOtherCluster(t *testing.T) {
 	var marks []string
-	redis := func(_ context.Context, own string) ([]string, error) {
+	redis := func(_ context.Context, own string) ([]string, error) { //nolint:unparam // stands in for a store
 		marks = append(marks, own)
 		return marks, nil
 	}

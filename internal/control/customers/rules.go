@@ -155,10 +155,10 @@ func (r *rules) problems(e *directory.Edit, old, c *directory.Customer) []*direc
 // valueProblem returns what is wrong with setting or removing an attribute, beyond the Problems of the resulting customer.
 func (r *rules) valueProblem(name, value string) *directory.FieldError {
 	spelled := r.spelling(name)
-	switch problem := directory.AttributeNameProblem(name); {
+	switch validName := directory.AttributeNameProblem(name) == nil; {
 	case value == "":
-		return problem
-	case problem != nil:
+		return directory.AttributeNameProblem(name)
+	case !validName:
 	case r.secrets.credential(spelled):
 		return directory.CredentialProblem(name, secrecy.Of(spelled))
 	case quota.IsDigest(value) && r.secrets.Has(spelled):

@@ -9,9 +9,10 @@ import (
 )
 
 const (
-	// MaxCaps bounds the caps of a customer, and MaxCap each of them, as it does a policy's limit.
+	// MaxCaps bounds the caps of a customer.
 	MaxCaps = 32
-	MaxCap  = 1 << 40
+	// MaxCap bounds each of them, as it does a policy's limit.
+	MaxCap = 1 << 40
 	// CapPrefix precedes a meter in a spreadsheet's header, and in errors about its cap.
 	CapPrefix = ReservedPrefix + "cap."
 )

@@ -61,7 +61,7 @@ func (s *Syncer) SyncQuotas(ctx context.Context, usage []quota.Usage) []report.R
 		r.Value, r.Err = s.restore(ctx, &r.Value, s.ledger.ask(ctx, r.Value.Account))
 	})
 	results := make([]report.Result[quota.Record], len(usage))
-	for i := range stored {
+	for i := range usage {
 		s.followSync(&usage[i], &stored[i].Value, stored[i].Err)
 		results[i] = report.Result[quota.Record]{Value: stored[i].Value.Record, Err: stored[i].Err}
 	}
