@@ -262,6 +262,8 @@ func TestSchedulesWithHomesThatOnceGaveAWrongAnswer(t *testing.T) {
 	for seed, fault := range map[uint64]string{
 		1086: "unspent tokens kept looking for room after a reset",
 		1608: "a round whose requests waited to share a message counted as failed",
+		4369: "a lost claim took a second round, although its lenders had frozen nothing",
+		4579: "without overdrafts, away copies did not hear of a large refund",
 	} {
 		assert.Empty(t, truthSchedule(t, seed, drawSetup(seed, true)), fault)
 	}

@@ -98,7 +98,7 @@ func (k *Keeper) announce(ctx context.Context, c *cluster.Placed, extra float64,
 	switch overdraws := k.overdraws(c.Policy); {
 	case overdraws && debt && !here:
 		k.parts.TransferAll(ctx, away, news)
-	case overdraws && (debt || largeRefund):
+	case (overdraws && debt) || largeRefund:
 		k.work.TryGo(func() { k.parts.TransferAll(context.WithoutCancel(ctx), away, news) })
 	case !here:
 		k.parts.Estimates.CountSpent(news.Bucket, &c.Placement, extra)

@@ -94,7 +94,8 @@ func (s *roundSource) Ask(ctx context.Context, lender string) round.Grant {
 	r := s.Send(ctx, lender, request)
 	g := grantOf(r)
 	g.Late = s.Request.MinTimeout > 0 && time.Since(sent) > cluster.PeerTimeout(s.Policy)
-	g.Moving = r.Role == home.Away
+	gaveAll := r.Agreed && r.Moved > 0 && r.Frozen < epsilon
+	g.Moving = r.Role == home.Away && !gaveAll
 	storeFailed := r.Role == home.Part && r.End == nil // the request has ended any claim
 	askedLess := request.Amount < s.Request.Amount
 	g.Partial = s.plan.Repays && (r.Role == home.Stranded || storeFailed || askedLess)
