@@ -332,7 +332,7 @@ func customerRows(m *weirv1.Customer) ([][]string, error) {
 
 func (c *cli) deleteCustomer() *cobra.Command {
 	r := &weirv1.DeleteCustomerRequest{}
-	cmd := c.ask("delete ID", "Remove a customer with their keys and overrides", coordinatorURL, cobra.ExactArgs(1), func(ctx context.Context, c *call, args []string) error {
+	cmd := c.ask("delete ID", "Remove a customer with their keys and, as an editor, their overrides", coordinatorURL, cobra.ExactArgs(1), func(ctx context.Context, c *call, args []string) error {
 		r.Id = args[0]
 		a, err := c.customers().DeleteCustomer(ctx, r)
 		if err != nil {

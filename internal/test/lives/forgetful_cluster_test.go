@@ -78,7 +78,7 @@ func startForgetfulCluster(t *testing.T) *forgetfulCluster {
 	_, c.handler = weirv1connect.NewLedgerServiceHandler(services.Ledger{Ledger: c.ledger})
 	policies, err := quota.Parse([]byte("- { id: calls, key: k, algorithm: quota, period: month, limit: 10000000, onStoreFailure: open }"))
 	require.NoError(t, err)
-	_, err = stores.Policies.Store.Apply(t.Context(), policystore.Change{Policies: policies})
+	_, err = stores.Policies.Apply(t.Context(), policystore.Change{Policies: policies})
 	require.NoError(t, err)
 	c.policies = quota.NewIndex(quota.Set{Revision: 1, Policies: policies}, nil)
 	for _, name := range forgetfulRegions {

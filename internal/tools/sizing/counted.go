@@ -51,7 +51,7 @@ type countedStore struct {
 
 func newCountedStore(store *lua.Store, c *counters) countedStore {
 	extras := extra.Of(store)
-	return countedStore{store, hidden.Of(extra.Store{Homes: countedHomes{extras.Homes, c}, Reports: countedReports{extras.Reports, c}}), c}
+	return countedStore{store, hidden.Of(extra.Store{Homes: countedHomes{extras.Homes, c}, Reports: countedReports{extras.Reports, c}, Lives: extras.Lives}), c}
 }
 
 // taken counts the script of each group. checks is nil, or has an element for each entry.
