@@ -93,6 +93,16 @@ func (c *claim) release(ctx context.Context, r parts.Reply) {
 	}
 }
 
+// thaw tells all voters that the claim has lost, and returns the parts that answered.
+func (c *claim) thaw(ctx context.Context) (voters []round.Grant) {
+	for _, r := range c.keeper.parts.TransferAll(ctx, c.voters, parts.Transfer{Bucket: c.bucket, Op: parts.Read, Message: home.Message{End: c.end}}) {
+		if r.Err == nil {
+			voters = append(voters, r.Grant())
+		}
+	}
+	return voters
+}
+
 // renew sends the claim of a home in the background. If it loses, the home ends, which tells all regions.
 func (k *Keeper) renew(ctx context.Context, b parts.Bucket, stored home.Claim) {
 	k.rounds.Go(func() {

@@ -120,5 +120,8 @@ func (s *roundSource) Deposit(ctx context.Context, surplus round.Surplus) (rest 
 	if s.Own.Role == home.Away { // if the home has ended since it lent these tokens, the estimates lack them
 		s.keeper.parts.Estimates.Check(s.Request.Bucket, &s.Place, -surplus.Tokens)
 	}
+	if s.claim != nil && s.claim.end != nil && surplus.DeniedCost > s.Place.Share*s.Request.Capacity {
+		surplus.Lenders = s.claim.thaw(ctx) // the tokens go back by shares, and a frozen region has told none
+	}
 	return s.Source.Deposit(ctx, surplus)
 }
