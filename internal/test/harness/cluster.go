@@ -132,7 +132,10 @@ func (c *Cluster) place(o ServerOptions) (s *Server, err error) {
 	s = &Server{Region: cmp.Or(o.Region, "local")}
 	if before, found := c.Server(o.Name); found {
 		s.port = before.port
-	} else if s.port, err = Port(); err != nil {
+	} else {
+		s.port, err = c.Port()
+	}
+	if err != nil {
 		return nil, err
 	}
 	scheme, host := "http://", c.Hosts[s.Region]

@@ -20,7 +20,7 @@ type Envoy struct {
 // its clusters have had their first health check. The listener 0.0.0.0:80 moves to a free port on
 // loopback. upstreams maps each other host:port of the configuration to its replacement.
 func (g *Group) Envoy(ctx context.Context, name, config string, upstreams map[string]string) (*Envoy, error) {
-	port, err := Port()
+	port, err := g.Port()
 	if err != nil {
 		return nil, err
 	}

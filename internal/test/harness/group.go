@@ -39,6 +39,7 @@ func WithGroup(ctx context.Context, experiment func(*Group) error) error {
 	}
 	if err = experiment(g); err != nil && ctx.Err() == nil {
 		g.Kill()
+		g.releasePorts()
 		return fmt.Errorf("%w (logs in %s)", err, g.Dir)
 	}
 	return errors.Join(err, g.Close())
@@ -90,6 +91,7 @@ func (g *Group) Kill() {
 // Close ends all processes and removes the directory.
 func (g *Group) Close() error {
 	g.Kill()
+	g.releasePorts()
 	err := os.RemoveAll(g.Dir)
 	// The children of a browser write for a moment after it has ended.
 	for began := time.Now(); errors.Is(err, syscall.ENOTEMPTY) && time.Since(began) < 10*time.Second; err = os.RemoveAll(g.Dir) {

@@ -24,6 +24,8 @@ var (
 		return nil, err
 	})
 	handedOut atomic.Int64
+	// owners holds the *Group of each port that one has reserved.
+	owners sync.Map
 )
 
 const portTimeout = 5 * time.Minute
@@ -37,11 +39,29 @@ func Port() (int, error) {
 	held := int(netip.MustParseAddrPort(first.Addr().String()).Port())
 	for start := time.Now(); time.Since(start) < portTimeout; time.Sleep(time.Millisecond) {
 		port := held + 10*int(1+handedOut.Add(1)%99)
+		if _, reserved := owners.Load(port); reserved {
+			continue
+		}
 		if l, err := listen(port); err == nil && l.Close() == nil && !answers(port) {
 			return port, nil
 		}
 	}
 	return 0, errors.New("all 99 ports of this process are in use")
+}
+
+// Port returns a port that nobody else gets until Close, so that its server can stop and start again.
+func (g *Group) Port() (int, error) {
+	port, err := Port()
+	if err == nil {
+		owners.Store(port, g)
+	}
+	return port, err
+}
+
+func (g *Group) releasePorts() {
+	for port := range owners.Range {
+		owners.CompareAndDelete(port, g)
+	}
 }
 
 // answers reports whether a port accepts connections. A child that was forked while it was tried keeps it open until its exec.

@@ -66,7 +66,7 @@ func (g *Group) startPostgres(ctx context.Context, dir string, host Host, settin
 	if err != nil {
 		return nil, err
 	}
-	port, err := Port()
+	port, err := g.Port()
 	if err != nil {
 		return nil, err
 	}

@@ -41,7 +41,7 @@ const (
 
 // Redis starts a server and waits until it listens.
 func (g *Group) Redis(ctx context.Context, o RedisOptions) (*Redis, error) {
-	port, err := Port()
+	port, err := g.Port()
 	if err != nil {
 		return nil, err
 	}

@@ -4,9 +4,7 @@ import type * as Was from "./released/dist/index.js";
 
 // Private members let only the constructor make a Weir, so the one that a program passes to the middleware has the later methods too.
 declare module "./released/dist/client.js" {
-  interface Weir {
-    look: Is.Weir["look"];
-  }
+  interface Weir extends Pick<Is.Weir, "look"> {}
 }
 
 type Fits<_From extends To, To> = true;
