@@ -68,7 +68,8 @@ end
 local function tally(b, amount, regions, at_once)
   b.total = math.min(b.whole, b.total - amount)
   local unreported = b.unreported + amount
-  local due = at_once or math.abs(unreported) + 1e-6 >= math.max(b.total / 10, b.whole / 100) / regions
+  -- Estimates stop at the capacity, so a return of reported tokens cannot wait for later spending to offset it.
+  local due = at_once or unreported - 1e-6 <= -1 or math.abs(unreported) + 1e-6 >= math.max(b.total / 10, b.whole / 100) / regions
   b.unreported = due and 0 or unreported
   return due and unreported or 0
 end

@@ -22,6 +22,7 @@ type Estimate struct {
 	Unreported float64
 	// Report is spending that the caller must now report to the other regions, negative for
 	// refunds. It is due at a tenth of Total, and at least 1 % of the capacity, per region.
+	// A refund is due once it exceeds the unreported spending by a token.
 	Report float64
 }
 

@@ -264,6 +264,8 @@ func TestSchedulesWithHomesThatOnceGaveAWrongAnswer(t *testing.T) {
 		1608: "a round whose requests waited to share a message counted as failed",
 		4369: "a lost claim took a second round, although its lenders had frozen nothing",
 		4579: "without overdrafts, away copies did not hear of a large refund",
+		5341: "a refund filled the estimate, and the spending that it had covered was reported afterwards",
+		6229: "a refund that had refilled in the other regions' estimates hid later spending from them",
 		8106: "after a lost claim, the tokens of a denied cost filled the parts that had refused",
 	} {
 		assert.Empty(t, truthSchedule(t, seed, drawSetup(seed, true)), fault)

@@ -277,7 +277,8 @@ func applyTally(estimate quota.Estimate, e quota.Entry, tally quota.Tally) quota
 		estimate.Total = min(whole, estimate.Total-tally.Amount)
 		estimate.Unreported += tally.Amount
 		step := max(estimate.Total/10, whole/100) / float64(e.Tracking.Regions)
-		if tally.Kind == quota.CorrectedHere || math.Abs(estimate.Unreported)+Epsilon >= step {
+		returnsReported := estimate.Unreported-Epsilon <= -1
+		if tally.Kind == quota.CorrectedHere || returnsReported || math.Abs(estimate.Unreported)+Epsilon >= step {
 			estimate.Report, estimate.Unreported = estimate.Unreported, 0
 		}
 	}
