@@ -13,10 +13,10 @@ import (
 const (
 	// maxBackground is the most commands of one background job that a check finds ahead of it.
 	maxBackground = 16
-	// A job that may spread its work adds maxRiders commands to a pipeline that a check sends anyway, or sends
-	// them after rideWait. It stops doing so after maxSpread.
+	// Jobs that may spread their work add maxRiders commands to each pipeline that a check sends anyway. A pipeline costs more
+	// than several commands, so those that still wait after rideWait share one. A job stops spreading after maxSpread.
 	maxRiders = 4
-	rideWait  = 4 * time.Millisecond
+	rideWait  = 16 * time.Millisecond
 	maxSpread = 300 * time.Millisecond
 )
 
@@ -43,11 +43,8 @@ func (s *Store) doInBackground(ctx context.Context, j job) {
 func (s *Store) doInTurn(ctx context.Context, j job, positions []int) {
 	var outage error
 	for began := time.Now(); len(positions) > 0; {
-		rides, size := report.Spreads(ctx) && time.Since(began) < maxSpread, maxBackground
-		if rides {
-			size = maxRiders
-		}
-		few := make([]*call, min(size, len(positions)))
+		rides := report.Spreads(ctx) && time.Since(began) < maxSpread
+		few := make([]*call, min(maxBackground, len(positions)))
 		for n := range few {
 			few[n] = newCall(ctx, j.key(positions[n]), j.command(positions[n])...)
 			few[n].patient, few[n].rides, few[n].err = true, rides, outage
@@ -62,7 +59,7 @@ func (s *Store) doInTurn(ctx context.Context, j job, positions []int) {
 	}
 }
 
-// addRiderLocked has a call wait for the next pipeline.
+// addRiderLocked has a call wait for a pipeline of other calls.
 func (s *shard) addRiderLocked(c *call) {
 	s.riders = append(s.riders, c)
 	if s.ride == nil {
@@ -77,12 +74,15 @@ func (s *shard) sendRiders() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if len(s.riders) > 0 {
-		s.boardRidersLocked()
+		s.boardRidersLocked(len(s.riders))
 		s.startLocked()
 	}
 }
 
-func (s *shard) boardRidersLocked() {
-	s.waiting, s.riders = append(s.waiting, s.riders...), nil
-	s.ride.Stop()
+func (s *shard) boardRidersLocked(n int) {
+	s.waiting = append(s.waiting, s.riders[:n]...)
+	s.riders = slices.Delete(s.riders, 0, n)
+	if len(s.riders) == 0 {
+		s.ride.Stop()
+	}
 }
