@@ -32,10 +32,10 @@ func run(ctx context.Context, args []string) error {
 		return momentDenials(ctx, os.Stdout, args[1], args[2:])
 	case len(args) == 3 && args[0] == "greedy":
 		return momentBounds(ctx, os.Stdout, args[1], args[2])
-	case len(args) == 9 && args[0] == "speed":
+	case len(args) >= 9 && len(args)%3 == 0 && args[0] == "speed":
 		return speed(ctx, os.Stdout, speedSetup{
 			peer: args[1], peerPID: args[2], node: args[3], nodeGRPC: args[4], nodePID: args[5], redisPID: args[6], quotaGRPC: args[7], quotaPID: args[8],
-		})
+		}, args[9:])
 	case len(args) > 6 && args[0] == "compare":
 		return compare(ctx, os.Stdout, args[1], args[2], args[3:6], args[6:])
 	case len(args) == 3 && args[0] == "envoy":

@@ -11,6 +11,7 @@ import (
 	"net"
 	"net/http"
 	"os"
+	"slices"
 	"strconv"
 	"strings"
 	"sync/atomic"
@@ -49,10 +50,18 @@ type server struct {
 type speedSetup struct{ peer, peerPID, node, nodeGRPC, nodePID, redisPID, quotaGRPC, quotaPID string }
 
 // speed compares the CPU time that servers need for a check, and their latency at equal load.
-func speed(ctx context.Context, out io.Writer, setup speedSetup) error {
+// releases has the name, gRPC address and process id of each further node.
+func speed(ctx context.Context, out io.Writer, setup speedSetup, releases []string) error {
 	servers, err := setup.connect(ctx)
 	if err != nil {
 		return err
+	}
+	for release := range slices.Chunk(releases, 3) {
+		s, err := envoyServer("Weir "+release[0]+", Envoy's protocol", release[1], release[2])
+		if err != nil {
+			return err
+		}
+		servers = append(servers, s)
 	}
 	for range rounds {
 		for _, s := range servers {
@@ -75,21 +84,37 @@ func (s *server) perCheck() (own, redis float64) {
 	return float64(s.cpu.Microseconds()) / float64(s.done), float64(s.redisCPU.Microseconds()) / float64(s.done)
 }
 
-// connect returns the servers, with the two that speak Envoy's protocol first. The connections end with the process.
-func (setup speedSetup) connect(ctx context.Context) ([]*server, error) {
-	var peers, envoys [connections]ask
-	var nodes, quotas [connections]weirv1.LimiterServiceClient
-	var streams [connections]*middleware.Stream
-	for i := range peers {
-		c, err := grpc.NewClient(setup.peer, grpc.WithTransportCredentials(insecure.NewCredentials()))
+// envoyServer connects to a rate limit service of Envoy's.
+func envoyServer(name, address, pid string) (*server, error) {
+	var asks [connections]ask
+	for i := range asks {
+		c, err := grpc.NewClient(address, grpc.WithTransportCredentials(insecure.NewCredentials()))
 		if err != nil {
 			return nil, err
 		}
-		peers[i] = envoy(c)
-		if c, err = grpc.NewClient(setup.nodeGRPC, grpc.WithTransportCredentials(insecure.NewCredentials())); err != nil {
+		asks[i] = envoy(c)
+	}
+	return &server{name: name, pid: pid, checks: 1, call: func(ctx context.Context, caller int) error {
+		_, err := asks[caller%connections](ctx, key())
+		return err
+	}}, nil
+}
+
+// connect returns the servers, with the two that speak Envoy's protocol first. The connections end with the process.
+func (setup speedSetup) connect(ctx context.Context) ([]*server, error) {
+	peer, peerErr := envoyServer("envoyproxy/ratelimit", setup.peer, setup.peerPID)
+	node, nodeErr := envoyServer("Weir, Envoy's protocol", setup.nodeGRPC, setup.nodePID)
+	if err := errors.Join(peerErr, nodeErr); err != nil {
+		return nil, err
+	}
+	var nodes, quotas [connections]weirv1.LimiterServiceClient
+	var streams [connections]*middleware.Stream
+	for i := range nodes {
+		c, err := grpc.NewClient(setup.nodeGRPC, grpc.WithTransportCredentials(insecure.NewCredentials()))
+		if err != nil {
 			return nil, err
 		}
-		nodes[i], envoys[i] = weirv1.NewLimiterServiceClient(c), envoy(c)
+		nodes[i] = weirv1.NewLimiterServiceClient(c)
 		if c, err = grpc.NewClient(setup.quotaGRPC, grpc.WithTransportCredentials(insecure.NewCredentials())); err != nil {
 			return nil, err
 		}
@@ -107,14 +132,7 @@ func (setup speedSetup) connect(ctx context.Context) ([]*server, error) {
 		wires[i] = wire{c, bufio.NewReader(c)}
 	}
 	return []*server{
-		{name: "envoyproxy/ratelimit", pid: setup.peerPID, checks: 1, call: func(ctx context.Context, caller int) error {
-			_, err := peers[caller%connections](ctx, key())
-			return err
-		}},
-		{name: "Weir, Envoy's protocol", pid: setup.nodePID, checks: 1, call: func(ctx context.Context, caller int) error {
-			_, err := envoys[caller%connections](ctx, key())
-			return err
-		}},
+		peer, node,
 		{name: "Weir, Connect over HTTP/1.1", pid: setup.nodePID, checks: 1, call: func(_ context.Context, caller int) error {
 			r := &weirv1.CheckResponse{}
 			err := wires[caller].call("Check", check(), r)

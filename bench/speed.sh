@@ -2,7 +2,8 @@
 # The processor time that a check costs, beside envoyproxy/ratelimit on the same
 # Redis. Prints the table of docs/benchmarks.md; takes two minutes once both are built.
 # "speed.sh envoy" measures both through a real Envoy instead, in little over a minute.
-[[ $# = 0 || $* = envoy ]] || { echo "usage: $0 [envoy]" >&2; exit 2; }
+# RELEASE=37c41b7 adds a row for that commit.
+[[ $# = 0 || ($* = envoy && -z ${RELEASE:-}) ]] || { echo "usage: [RELEASE=COMMIT] $0, or $0 envoy" >&2; exit 2; }
 cd "$(dirname "$0")/.."
 . chaos/processes.sh
 
@@ -38,4 +39,14 @@ if [ "${1:-}" = envoy ]; then
 	bin/measure envoy 127.0.0.1:$((port + 1)) "${grpc[weir]}"
 	exit
 fi
-bin/measure speed 127.0.0.1:$((port + 1)) "$(lab pid ratelimit)" "${http[weir]}" "${grpc[weir]}" "$(lab pid weir)" "$(lab pid redis)" "${grpc[quota]}" "$(lab pid quota)"
+release=()
+if [ -n "${RELEASE:-}" ]; then
+	build_release "$RELEASE" "$logs/released"
+	at=$(lab port)
+	sed 's/id: bench/id: released/' "$logs/weir.yaml" >"$logs/released.yaml"
+	lab run release "$logs/released" regional --redis "$redis" --policies "$logs/released.yaml" --store-deadline 10s \
+		--listen "127.0.0.1:$at" --gossip 127.0.0.1:$((at + 1)) --grpc 127.0.0.1:$((at + 2))
+	lab ready release "http://127.0.0.1:$at/readyz"
+	release=("$RELEASE" "127.0.0.1:$((at + 2))" "$(lab pid release)")
+fi
+bin/measure speed 127.0.0.1:$((port + 1)) "$(lab pid ratelimit)" "${http[weir]}" "${grpc[weir]}" "$(lab pid weir)" "$(lab pid redis)" "${grpc[quota]}" "$(lab pid quota)" "${release[@]}"
