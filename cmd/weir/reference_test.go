@@ -63,6 +63,9 @@ func leafCommands(cmd *cobra.Command) (leaves []*cobra.Command) {
 	if !cmd.HasSubCommands() {
 		return []*cobra.Command{cmd}
 	}
+	if cmd.HasParent() && cmd.Use != cmd.Name() { // it has arguments of its own
+		leaves = append(leaves, cmd)
+	}
 	for _, child := range cmd.Commands() {
 		leaves = append(leaves, leafCommands(child)...)
 	}
