@@ -7,13 +7,13 @@ const (
 	// dividedBucket cannot have a home, partBucket has none, and homeBucket is at its home.
 	dividedBucket = 1.15
 	partBucket    = 1.33
-	homeBucket    = 1.22
+	homeBucket    = 1.45
 	// quotaBesideHome is what a quota adds to the script of one bucket that can have a home.
-	quotaBesideHome = 1.3
-	quotaCharge     = 2.75
+	quotaBesideHome = 1.75
+	quotaCharge     = 2.9
 	// transfer moves tokens between regions, or a bucket's home.
 	transfer     = 4.2
-	recordUpdate = 3.9
-	recordRead   = 0.45
-	recordMark   = 1
+	recordUpdate = 4.15
+	recordRead   = 0.6
+	recordMark   = 1.1
 )
