@@ -18,6 +18,8 @@ const (
 	maxRiders = 4
 	rideWait  = 16 * time.Millisecond
 	maxSpread = 300 * time.Millisecond
+	// rideGap separates those pipelines when several jobs wait.
+	rideGap = 4 * time.Millisecond
 )
 
 // job is one patient command for each of many keys. Commands are built and read a few at a time, which spreads the node's work too.
@@ -74,12 +76,14 @@ func (s *shard) sendRiders() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if len(s.riders) > 0 {
-		s.boardRidersLocked(len(s.riders))
+		s.ride.Reset(rideGap)
+		s.boardRidersLocked(maxBackground)
 		s.startLocked()
 	}
 }
 
-func (s *shard) boardRidersLocked(n int) {
+func (s *shard) boardRidersLocked(most int) {
+	n := min(most, len(s.riders))
 	s.waiting = append(s.waiting, s.riders[:n]...)
 	s.riders = slices.Delete(s.riders, 0, n)
 	if len(s.riders) == 0 {

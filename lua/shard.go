@@ -223,7 +223,7 @@ func (s *shard) next() *pipeline {
 	defer s.mu.Unlock()
 	p := s.underWay
 	if len(s.waiting) > 0 && len(s.riders) > 0 {
-		s.boardRidersLocked(min(maxRiders, len(s.riders)))
+		s.boardRidersLocked(maxRiders)
 	}
 	for len(p.calls) < maxPipeline && len(s.waiting) > 0 {
 		if c := s.waiting[0]; !c.ended.Load() {
