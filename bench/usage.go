@@ -30,9 +30,6 @@ func inTurn() func() int {
 	return func() int { next++; return next }
 }
 
-// manyCustomers has more checks in one run than the other rows have in three.
-const manyCustomers = "three regions, ten times the customers, one run"
-
 func usageRows(customers, perSecond int) []usageRow {
 	managed := layout{joined: true, coordinator: true}
 	return []usageRow{
@@ -41,7 +38,7 @@ func usageRows(customers, perSecond int) []usageRow {
 		{"one region, three times the rate", 1, 3 * customers, 3 * perSecond, managed},
 		{"three regions, three times the rate", 3, 3 * customers, 3 * perSecond, managed},
 		{"six regions, half the rate", 6, (customers + 1) / 2, (perSecond + 1) / 2, managed}, // twice the servers share the cores
-		{manyCustomers, 3, 10 * customers, perSecond, managed},
+		{"three regions, ten times the customers", 3, 10 * customers, perSecond, managed},
 		{"one region, from a file", 1, customers, perSecond, layout{joined: true}},
 	}
 }
@@ -68,11 +65,7 @@ func usageCosts(ctx context.Context, out io.Writer, weir, released, only, rate, 
 		if !selected.MatchString(row.name) {
 			continue
 		}
-		rowRuns := runs
-		if row.name == manyCustomers {
-			rowRuns = 1
-		}
-		if err := printUsageRow(ctx, out, weir, row, l.duration, rowRuns); err != nil {
+		if err := printUsageRow(ctx, out, weir, row, l.duration, runs); err != nil {
 			return err
 		}
 	}

@@ -39,7 +39,7 @@ func TestReferenceOfCommands(t *testing.T) {
 	common := flagRows(clientFlags)
 
 	var index, sections strings.Builder
-	for _, cmd := range leafCommands(c.root) {
+	for _, cmd := range runnableCommands(c.root) {
 		name := cmd.CommandPath()
 		fmt.Fprintf(&index, "| [`%s`](#%s) | %s |\n", name, strings.ReplaceAll(name, " ", "-"), escapeMarkdown(cmd.Short))
 		help := cmd.UseLine() + "\n\n" + cmp.Or(cmd.Long, cmd.Short)
@@ -59,17 +59,17 @@ func TestReferenceOfCommands(t *testing.T) {
 		"\n| Command | Purpose |\n|---|---|\n"+index.String()+"\n## Client flags\n"+flagTable(common)+sections.String())
 }
 
-func leafCommands(cmd *cobra.Command) (leaves []*cobra.Command) {
+func runnableCommands(cmd *cobra.Command) (all []*cobra.Command) {
 	if !cmd.HasSubCommands() {
 		return []*cobra.Command{cmd}
 	}
 	if cmd.HasParent() && cmd.Use != cmd.Name() { // it has arguments of its own
-		leaves = append(leaves, cmd)
+		all = append(all, cmd)
 	}
 	for _, child := range cmd.Commands() {
-		leaves = append(leaves, leafCommands(child)...)
+		all = append(all, runnableCommands(child)...)
 	}
-	return leaves
+	return all
 }
 
 func flagTable(rows []string) string {
