@@ -3,14 +3,15 @@ package lua
 import (
 	"slices"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"github.com/stretchr/testify/assert"
+
+	"github.com/weirhq/weir/internal/test/testenv/simtime"
 )
 
 func TestBackgroundCommandsRideBehindChecksAFewAtATime(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	simtime.Test(t, func(t *testing.T) {
 		s := &shard{store: &Store{deadline: time.Hour}, underWay: &pipeline{}}
 		send := func() (calls []*call) { // in place of the shard's goroutine
 			p := s.next()
