@@ -137,12 +137,16 @@ func idleRegion(ctx context.Context, out io.Writer, weir string) error {
 
 var scanCalls = regexp.MustCompile(`cmdstat_scan:calls=\d+`)
 
+// awaitScanEnd allows twice the 20 minutes that a precautionary scan needs for a million records.
 func awaitScanEnd(ctx context.Context, redis *harness.Redis) error {
-	for last := ""; ; time.Sleep(5 * time.Second) {
+	const patience = 40 * time.Minute
+	last := ""
+	for began := time.Now(); time.Since(began) < patience; time.Sleep(5 * time.Second) {
 		info, err := redis.Do(ctx, "INFO", "commandstats")
 		if err != nil || scanCalls.FindString(info) == last {
 			return err
 		}
 		last = scanCalls.FindString(info)
 	}
+	return fmt.Errorf("an idle region has not stopped scanning after %v (%s)", patience, last)
 }
