@@ -20,7 +20,7 @@ const (
 	cores = 4      // of the nodes to recommend
 	// bytesPerBucket is what TestKeysLeaveNoTraceInANode finds with a million keys, and bytesPerRecord what
 	// `chaos/quota.sh scale` finds with a million records in three regions.
-	bytesPerBucket, bytesPerRecord = 201, 355
+	bytesPerBucket, bytesPerRecord = 201, 376
 	// bytesPerHomeCopy is a bucket that is away from its learned home, which BenchmarkHomeMemory measures. The home is smaller.
 	bytesPerHomeCopy = 310
 	// defaultLedgerRows keeps four cores of PostgreSQL half busy, at the 80 µs that a row costs them in bench/usage.sh.

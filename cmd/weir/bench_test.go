@@ -107,7 +107,7 @@ func TestSizingCountsTheWorkBehindACheck(t *testing.T) {
 		customers, ledgerRows float64
 		rows                  []string
 	}{
-		{6e6, 1e6, []string{"cores | 20 |", "replica | 20 |", "shard | 127 MB |", "home | 200 MB |", "regions | 384 Mbit/s |", "regions | 600000 rows/s |", "lag | 5 s |"}},
+		{6e6, 1e6, []string{"cores | 20 |", "replica | 20 |", "shard | 133 MB |", "home | 206 MB |", "regions | 384 Mbit/s |", "regions | 600000 rows/s |", "lag | 5 s |"}},
 		{6e6, 60_000, []string{"cores | 16 |", "replica | 16 |", "regions | 96 Mbit/s |", "regions | 60000 rows/s |", "lag | 105 s |"}},
 		{60e6, 60_000, []string{"cores | 80 |", "lag | 1005 s |"}},
 	} {
