@@ -55,7 +55,7 @@ bench: build ## measure the hot paths, and compare with envoyproxy/ratelimit, di
 
 bench-keys: build ## compare each customer's decisions with those of an ideal central limiter
 	bench/page.sh bench/moments.sh alone
-	bench/page.sh bench/moments.sh greedy
+	bench/moments.sh greedy
 	bench/page.sh bench/keys.sh five-regions
 	bench/page.sh bench/keys.sh
 

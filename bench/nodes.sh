@@ -15,7 +15,14 @@ size() { # PLAN FLAG...
 	bin/weir bench --server "http://${http[node1]},http://${http[node2]}" --regions 3 --shard-scripts-per-second 50000 \
 		--sizing-policies "$logs/plans.yaml" --request "plan=$1" "${@:2}"
 }
+sizing() { # TITLE: prints a report's sizing, and its other tables on stderr
+	awk -v title="$1" '
+		/^Sizing/ { print title; inside = 1; next }
+		/^After `/ { inside = 0 }
+		inside { print; next }
+		{ print | "cat >&2" }'
+}
 machine
-size rate | sed '/^```/,/^```/d; s/^Sizing/Rate limit only. &/'
+size rate | sizing 'Rate limit only.'
 echo
-size monthly --stop "kill -9 $(lab pid redis-2)" | sed -n '/^Sizing/,$p' | sed 's/^Sizing/With the monthly quota. &/; s/^After `kill.*/After one shard is killed:/'
+size monthly --stop "kill -9 $(lab pid redis-2)" | sizing 'With the monthly quota.'
