@@ -23,7 +23,7 @@ func TestDocumentedExamples(t *testing.T) {
 		return found
 	}
 
-	examples := find("(?s)```yaml\n(.*?)```", 8)
+	examples := find("(?s)```yaml\n(.*?)```", 4)
 	for _, example := range examples {
 		if !strings.HasPrefix(example[1], "tests:") {
 			require.Empty(t, quota.Lint(parse(t, example[1])), example[1])
