@@ -5,8 +5,8 @@ import (
 	"fmt"
 	"io"
 	"os"
-	"regexp"
 	"strconv"
+	"strings"
 	"time"
 
 	"golang.org/x/sync/errgroup"
@@ -135,18 +135,34 @@ func idleRegion(ctx context.Context, out io.Writer, weir string) error {
 	})
 }
 
-var scanCalls = regexp.MustCompile(`cmdstat_scan:calls=\d+`)
-
 // awaitScanEnd allows twice the 20 minutes that a precautionary scan needs for a million records.
 func awaitScanEnd(ctx context.Context, redis *harness.Redis) error {
-	const patience = 40 * time.Minute
-	last := ""
-	for began := time.Now(); time.Since(began) < patience; time.Sleep(5 * time.Second) {
-		info, err := redis.Do(ctx, "INFO", "commandstats")
-		if err != nil || scanCalls.FindString(info) == last {
+	const (
+		patience, interval = 40 * time.Minute, 5 * time.Second
+		// In each interval a scan reads about 40 pages, and every node calls SCAN once to probe its permissions.
+		fewestPages = 10
+	)
+	before, err := scanCalls(ctx, redis)
+	if err != nil {
+		return err
+	}
+	for range patience / interval {
+		time.Sleep(interval)
+		calls, err := scanCalls(ctx, redis)
+		if err != nil || calls-before < fewestPages {
 			return err
 		}
-		last = scanCalls.FindString(info)
+		before = calls
 	}
-	return fmt.Errorf("an idle region has not stopped scanning after %v (%s)", patience, last)
+	return fmt.Errorf("an idle region has not stopped scanning after %v", patience)
+}
+
+func scanCalls(ctx context.Context, redis *harness.Redis) (int, error) {
+	info, err := redis.Do(ctx, "INFO", "commandstats")
+	if err != nil {
+		return 0, err
+	}
+	_, stats, _ := strings.Cut(info, "cmdstat_scan:calls=")
+	calls, _, _ := strings.Cut(stats, ",")
+	return strconv.Atoi(calls)
 }
