@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# Runs every failure scenario, prints their output, and writes the table of docs/chaos.md. Takes about 40 minutes.
+# Runs every failure scenario, prints their output, and writes the table of docs/chaos.md. Takes about 35 minutes.
 # On containers (see scenario.sh), it builds their images first, and removes the containers at the end.
 set -euo pipefail
 cd "$(dirname "$0")/.."
