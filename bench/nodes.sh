@@ -15,11 +15,11 @@ size() { # PLAN FLAG...
 	bin/weir bench --server "http://${http[node1]},http://${http[node2]}" --regions 3 --shard-scripts-per-second 50000 \
 		--sizing-policies "$logs/plans.yaml" --request "plan=$1" "${@:2}"
 }
-sizing() { # TITLE: prints a report's sizing, and its other tables on stderr
+sizing() { # TITLE: prints a report's accuracy and sizing, and the rest on stderr
 	awk -v title="$1" '
-		/^Sizing/ { print title; inside = 1; next }
-		/^After `/ { inside = 0 }
-		inside { print; next }
+		/^Sizing/ { print "\n" title; inside = 1; next }
+		/^After `/ { print "After one shard is killed:"; inside = 0 }
+		inside || /share one bucket|^The failure mode/ { print; next }
 		{ print | "cat >&2" }'
 }
 machine

@@ -214,6 +214,9 @@ func (b *bench) table(ctx context.Context, peak int) error {
 	v := chaos.Judge(benchLimit, l.answers)
 	fmt.Fprintf(b.out, "\n%d clients who share one bucket sent %d checks. Its limit is %d, and %d were admitted: %.1f %%.\n",
 		sharing, v.Checks, v.Central, v.Allowed, 100*float64(v.Allowed)/float64(v.Central))
+	if v.FailureMode > 0 {
+		fmt.Fprintf(b.out, "The failure mode decided %d of those checks, because Redis did not answer within --store-deadline.\n", v.FailureMode)
+	}
 	return err
 }
 

@@ -82,6 +82,26 @@ func (admitAll) Check(context.Context, *weirv1.CheckRequest) (*weirv1.CheckRespo
 	return &weirv1.CheckResponse{Allowed: new(true)}, nil
 }
 
+// withoutRedis is a node whose failure mode admits every check.
+type withoutRedis struct{}
+
+func (withoutRedis) Check(context.Context, *weirv1.CheckRequest) (*weirv1.CheckResponse, error) {
+	return &weirv1.CheckResponse{Allowed: new(true), Decisions: []*weirv1.Decision{{Source: "failure-mode"}}}, nil
+}
+
+func TestBenchNamesTheFailureModeBesideAnExceededLimit(t *testing.T) {
+	simtime.Test(t, func(t *testing.T) {
+		report := func(node chaos.Node) string {
+			var out bytes.Buffer
+			b := bench{cli: newCLI(nil, &out, io.Discard), nodes: []chaos.Node{node}}
+			require.NoError(t, b.table(t.Context(), 1200))
+			return out.String()
+		}
+		assert.Regexp(t, `sent 1200 checks.*\nThe failure mode decided 1200 of those checks`, report(withoutRedis{}))
+		assert.NotContains(t, report(admitAll{}), "The failure mode")
+	})
+}
+
 func TestBenchDrawsProgressOnlyOnATerminal(t *testing.T) {
 	erased := func(line string) string { return line + "\r" + strings.Repeat(" ", len(line)) + "\r" }
 	for terminal, want := range map[bool]string{
