@@ -137,6 +137,10 @@ func (d *supportDesk) findCustomers(t *testing.T) {
 func (d *supportDesk) explainDenials(t *testing.T) {
 	acme := map[string]string{"apiKey": headers.HashAPIKey(rawKey)}
 	require.True(t, d.admits(t, 0, acme, 5))
+	await(t, func(c *assert.CollectT) { // a node samples checks only after it has learned that a console is open
+		d.admits(t, 0, map[string]string{"customer": "sampled", "plan": "free"}, 1)
+		assert.Contains(c, d.viewer.get("hot-spots"), "a.customer=sampled")
+	})
 	for range 3 {
 		require.False(t, d.admits(t, 0, acme, 1))
 	}
@@ -155,7 +159,7 @@ func (d *supportDesk) explainDenials(t *testing.T) {
 	d.act(http.StatusOK, "block", "for", "ever", "key", "sha256:"+acme["apiKey"])
 	value := regexp.MustCompile(`Block on apiKey <bdi>(.*?)</bdi>`).FindStringSubmatch(d.awaitText(t, acmePage, `This apiKey is blocked.*Block on apiKey`))[1]
 	d.act(http.StatusOK, "unblock", "attribute", "apiKey", "value", value)
-	d.awaitText(t, acmePage, `alert good"><h2>Not limited`)
+	d.awaitText(t, acmePage, `Passing now, but denied in the last minute`)
 
 	await(t, func(c *assert.CollectT) {
 		d.admits(t, 0, acme, 100)
