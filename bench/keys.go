@@ -80,20 +80,20 @@ type keyBench struct {
 }
 
 func playSuite(ctx context.Context, out io.Writer, clusters []*keyBench, name string, only *regexp.Regexp) error {
-	fmt.Fprintln(out, "| customer | checks | wrong denials (%) | waited (%) | p99 (ms) | calls per check | admitted (% of central) | beyond the bound | failure mode (%) |")
-	fmt.Fprintln(out, "|---|---|---|---|---|---|---|---|---|")
+	fmt.Fprintln(out, "| customer | checks | wrong denials (%) | waited (%) | p99 (ms) | calls per check | admitted (% of central) |")
+	fmt.Fprintln(out, "|---|---|---|---|---|---|---|")
 	notes := []string{""}
 	for i, l := range suites[name].lines {
 		if !only.MatchString(l.name) {
 			continue
 		}
 		for _, b := range clusters {
-			row, note, err := b.playLine(ctx, l, policyID(name, i), suites[name].uncounted)
+			row, lineNotes, err := b.playLine(ctx, l, policyID(name, i), suites[name].uncounted)
 			if err != nil {
 				return fmt.Errorf("%s%s: %w", l.name, b.label, err)
 			}
 			fmt.Fprintf(out, "| %s%s | %s |\n", l.name, b.label, row)
-			if note != "" {
+			for _, note := range lineNotes {
 				notes = append(notes, fmt.Sprintf("- %s%s: %s.", l.name, b.label, note))
 			}
 		}
@@ -102,13 +102,13 @@ func playSuite(ctx context.Context, out io.Writer, clusters []*keyBench, name st
 	return nil
 }
 
-func (b *keyBench) playLine(ctx context.Context, l line, policy string, uncounted time.Duration) (row, note string, err error) {
+func (b *keyBench) playLine(ctx context.Context, l line, policy string, uncounted time.Duration) (row string, notes []string, err error) {
 	b.calls.Store(0)
 	customers := l.play(ctx, b.regions, policy)
 	calls := b.calls.Load()
 	moves, err := b.moves(ctx, policy)
 	if err != nil {
-		return "", "", err
+		return "", nil, err
 	}
 	var played, answers []chaos.Answer
 	var beyond float64
@@ -124,13 +124,31 @@ func (b *keyBench) playLine(ctx context.Context, l line, policy string, uncounte
 	}
 	v := chaos.Count(answers)
 	if _, mayTimeOut := l.traffic.(impatient); v.Err != nil && !mayTimeOut {
-		return "", "", v.Err
+		return "", nil, v.Err
 	}
 	waited := slices.DeleteFunc(answers, func(a chaos.Answer) bool { return a.Done.Sub(a.Sent) < slices.Min(b.roundTrips) })
 	percent := func(n int) float64 { return 100 * float64(n) / float64(v.Checks) }
-	row = fmt.Sprintf("%d | %.2f | %.1f | %.0f | %.2f | %.1f | %.1f | %.2f", v.Checks, percent(v.Wrong), percent(len(waited)), v.Took(99),
-		float64(calls)/float64(len(played)), 100*float64(v.Allowed)/float64(v.Central), beyond, percent(v.FailureMode))
-	return row, l.note(customers, &v), nil
+	row = fmt.Sprintf("%d | %.2f | %.1f | %.0f | %.2f | %.1f", v.Checks, percent(v.Wrong), percent(len(waited)), v.Took(99),
+		float64(calls)/float64(len(played)), 100*float64(v.Allowed)/float64(v.Central))
+	notes = exceptions(&v, beyond)
+	if note := l.note(customers); note != "" {
+		notes = append(notes, note)
+	}
+	return row, notes, nil
+}
+
+// exceptions lists those figures of a line that should be zero and are not.
+func exceptions(v *chaos.Verdict, beyondBound float64) (notes []string) {
+	if v.Failed > 0 {
+		notes = append(notes, fmt.Sprintf("%d timed out", v.Failed))
+	}
+	if v.FailureMode > 0 {
+		notes = append(notes, fmt.Sprintf("the failure mode decided %d", v.FailureMode))
+	}
+	if beyondBound > 0 {
+		notes = append(notes, fmt.Sprintf("**%.3g tokens were admitted beyond the bound**", beyondBound))
+	}
+	return notes
 }
 
 // moves returns when the shares of a policy last moved.
@@ -145,10 +163,7 @@ func (b *keyBench) moves(ctx context.Context, policy string) (times []time.Time,
 }
 
 // note returns the figure that only this kind of line has.
-func (l line) note(customers []customer, v *chaos.Verdict) string {
-	if _, ok := l.traffic.(impatient); ok {
-		return fmt.Sprintf("%d checks ran into the deadline", v.Failed)
-	}
+func (l line) note(customers []customer) string {
 	if l.keyless() {
 		others := chaos.Count(slices.DeleteFunc(customers[0].answers, func(a chaos.Answer) bool { return a.Region == 0 }))
 		return fmt.Sprintf("%.1f %% of the other regions' requests were admitted", 100*float64(others.Allowed)/float64(others.Checks))

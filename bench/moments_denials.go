@@ -27,7 +27,7 @@ func momentDenials(ctx context.Context, out io.Writer, weir string, baselines []
 	if err != nil {
 		return err
 	}
-	setups := []setup{{"**this version**", weir, layout{joined: true}}}
+	setups := []setup{{"this version", weir, layout{joined: true}}}
 	for _, b := range baselines {
 		if b == "apart" {
 			setups = append(setups, setup{"not joined", weir, layout{}})
@@ -35,14 +35,18 @@ func momentDenials(ctx context.Context, out io.Writer, weir string, baselines []
 			setups = append(setups, setup{filepath.Base(b), b, layout{joined: true}})
 		}
 	}
-	fmt.Fprintln(out, "| moment | set-up | checks | denied (%) | no answer (%) | overdrafts (%) | p99 (ms) | scripts per check |")
-	fmt.Fprintln(out, "|---|---|--:|--:|--:|--:|--:|--:|")
+	fmt.Fprintln(out, "| moment | checks | denied (%) | no answer (%) | overdrafts (%) | p99 (ms) | scripts per check |")
+	fmt.Fprintln(out, "|---|--:|--:|--:|--:|--:|--:|")
 	for _, batch := range batches(selected) {
 		rows := make([]string, len(batch))
 		for _, s := range setups {
+			var label string
+			if len(setups) > 1 {
+				label = " (" + s.name + ")"
+			}
 			err := sideBySide(ctx, s.weir, s.layout, batch, func(ctx context.Context, i int, w momentWorld) error {
 				cells, err := batch[i].denials(ctx, w)
-				rows[i] += fmt.Sprintf("| %s | %s | %s |\n", batch[i].name, s.name, cells)
+				rows[i] += fmt.Sprintf("| %s%s | %s |\n", batch[i].name, label, cells)
 				return err
 			})
 			if err != nil {

@@ -8,7 +8,9 @@ grep -qxF "$marker" $page || { echo "$page has no line $marker; add it, followed
 output=$(mktemp)
 trap 'rm -f "$output"' EXIT
 "$@" | tee "$output"
-text=$(RESULT=$(cat -s "$output") awk -v marker="$marker" '
+# The page's introduction names the machine, so a table keeps that line only if it differs.
+result=$(grep -vxFf <(sed '/^## /,$d' $page | grep ' for everything, ') "$output" | cat -s | sed '/./,$!d')
+text=$(RESULT=$result awk -v marker="$marker" '
 	$0 == "<!-- end -->" { replacing = 0 }
 	!replacing { print }
 	$0 == marker { print ENVIRON["RESULT"]; replacing = 1 }' $page)
