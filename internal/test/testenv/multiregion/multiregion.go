@@ -27,7 +27,7 @@ type Region struct {
 }
 
 // Start runs weir in three regions a 100 ms round trip apart, each with a Redis, under one policy in YAML's flow style.
-// It returns when each has won a home, which a node tries only after all regions have answered its heartbeats.
+// It returns when each has won a home, which shows that all regions have answered its heartbeats.
 func Start(tb testing.TB, policy string) (regions []Region) {
 	tb.Helper()
 	stores := []*testenv.RedisServer{testenv.Redis(tb), testenv.Redis(tb), testenv.Redis(tb)}
@@ -43,9 +43,13 @@ func Start(tb testing.TB, policy string) (regions []Region) {
 		require.NoError(tb, err)
 		regions = append(regions, Region{node, weirv1connect.NewLimiterServiceClient(http.DefaultClient, node.URL)})
 	}
-	probes := 0
 	for _, r := range regions {
 		require.NoError(tb, r.AwaitRegions(tb.Context(), len(regions)))
+	}
+	// A node also claims before its first heartbeat to a region, which leaves within 0.5 s. A home won that early proves nothing.
+	time.Sleep(time.Second)
+	probes := 0
+	for _, r := range regions {
 		require.Eventually(tb, func() bool {
 			probes++
 			for range 15 {
