@@ -3,7 +3,8 @@ package middleware_test
 import (
 	"context"
 	"errors"
-	"log/slog"
+	"io"
+	"log"
 	"math/rand/v2"
 	"strings"
 	"sync"
@@ -125,9 +126,9 @@ func TestASlowCheckCostsOneTimeoutAndNothingLater(t *testing.T) {
 }
 
 func TestSheddingIsReportedAndEndsWithTheOverload(t *testing.T) {
-	var log strings.Builder
-	defer slog.SetDefault(slog.Default())
-	slog.SetDefault(slog.New(slog.NewTextHandler(&log, nil)))
+	var logged strings.Builder
+	defer log.SetOutput(log.Writer())
+	log.SetOutput(&logged)
 	simtime.Test(t, func(t *testing.T) {
 		n := &troubledNode{fault: func(context.Context) error { return connect.NewError(connect.CodeResourceExhausted, nil) }}
 		l := middleware.New(middleware.Config{Node: n})
@@ -140,6 +141,7 @@ func TestSheddingIsReportedAndEndsWithTheOverload(t *testing.T) {
 		time.Sleep(2 * time.Second)
 		assert.Equal(t, 300-256, burst(l, 300))
 	})
-	assert.Equal(t, 1, strings.Count(log.String(), "too many are in flight"))
-	assert.Equal(t, 1, strings.Count(log.String(), "is overloaded"))
+	log.SetOutput(io.Discard) // waits for any write in progress
+	assert.Equal(t, 1, strings.Count(logged.String(), "too many are in flight"))
+	assert.Equal(t, 1, strings.Count(logged.String(), "is overloaded"))
 }

@@ -39,6 +39,7 @@ func TestDenialsAreLogged(t *testing.T) {
 		w.check(t, regional.Request{Attributes: attributes{"k": "1"}, Look: true})
 		time.Sleep(time.Minute)
 	})
+	log.SetOutput(os.Stderr) // waits for any write in progress
 	total := 0
 	for _, times := range regexp.MustCompile(`times=(\d+)`).FindAllStringSubmatch(lines.String(), -1) {
 		n, err := strconv.Atoi(times[1])
