@@ -6,6 +6,7 @@ import (
 	"os"
 	"path/filepath"
 	"strconv"
+	"sync"
 	"testing"
 	"time"
 
@@ -190,4 +191,16 @@ func TestANodePrefersACoordinatorThatKnowsCustomers(t *testing.T) {
 	f.mustTake(t, customers(1, 1, "free", 1), true, false)
 	require.ErrorIs(t, f.stayWithOlder("a", time.Now().Add(-time.Hour)), errOlderCoordinator)
 	assert.Equal(t, "free", f.planOf("1"))
+}
+
+func TestALoadIsMeasuredWhileItTakesTheTablesPlace(t *testing.T) {
+	f := startFrom(t, filepath.Join(t.TempDir(), "snapshot"))
+	f.mustTake(t, customers(1, 1, "free", 1), true, true)
+	load := f.customers.loading.Load() // DataBytes has got this far when the load ends
+	var measuring sync.WaitGroup
+	f.mustTake(t, customers(2, 2, "free", 2), false, false)
+	measuring.Go(func() { assert.Zero(t, load.Size(), "the table alone holds the customers") })
+	f.mustTake(t, customers(3, 3, "pro", 3), false, false)
+	measuring.Wait()
+	assert.Equal(t, []string{"free", "free", "pro"}, []string{f.planOf("1"), f.planOf("2"), f.planOf("3")})
 }

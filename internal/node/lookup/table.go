@@ -59,11 +59,19 @@ func New() *Table {
 // Loaded reports whether the table holds a whole directory. A nil table is an empty directory.
 func (t *Table) Loaded() bool { return t == nil || t.loaded.Load() }
 
-// Replace takes over the content of a table, which must not be changed afterwards.
+// Replace takes over the content of a table and leaves that table empty, because its locks no longer guard the content.
 func (t *Table) Replace(whole *Table) {
+	moved := whole.removeAll()
 	defer t.lock()()
-	t.content = whole.content
+	t.content = moved
 	t.loaded.Store(true)
+}
+
+func (t *Table) removeAll() content {
+	defer t.lock()()
+	all := t.content
+	t.content = content{}
+	return all
 }
 
 func (t *Table) lock() (unlock func()) {

@@ -138,7 +138,9 @@ func (c *cluster) restartNode(name string, i int, kill bool) {
 	old.killed.Store(kill)
 	old.Close()
 	next := c.newNode(name, i, &r.redis)
-	next.Customers.Replace(old.Customers)
+	for record := range old.Customers.All() {
+		next.Customers.Put(record)
+	}
 	next.position, next.blocks = old.position, old.blocks
 	next.Blocks.Replace(old.blocks)
 	next.SetPolicies(old.Index())
