@@ -10,8 +10,11 @@ import (
 	"strings"
 )
 
+// Secret is the cluster secret that SecretEnv sets.
+const Secret = "harness-secret-0123456789abcdefghij"
+
 // SecretEnv gives a Cluster a secret, as part of its Env.
-const SecretEnv = "WEIR_SECRET=harness-secret-0123456789abcdefghij"
+const SecretEnv = "WEIR_SECRET=" + Secret
 
 // Cluster is an installation of Weir. Changes to its fields apply to servers that start afterwards.
 // Servers must be started one at a time.

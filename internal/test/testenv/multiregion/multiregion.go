@@ -2,6 +2,7 @@
 package multiregion
 
 import (
+	"context"
 	"fmt"
 	"net/http"
 	"os"
@@ -9,6 +10,7 @@ import (
 	"testing"
 	"time"
 
+	"connectrpc.com/connect"
 	"github.com/stretchr/testify/require"
 
 	weirv1 "github.com/weirhq/weir/gen/weir/v1"
@@ -27,7 +29,7 @@ type Region struct {
 }
 
 // Start runs weir in three regions a 100 ms round trip apart, each with a Redis, under one policy in YAML's flow style.
-// It returns when each has won a home, which shows that all regions have answered its heartbeats.
+// It returns when each hears the others and has then won a home.
 func Start(tb testing.TB, policy string) (regions []Region) {
 	tb.Helper()
 	stores := []*testenv.RedisServer{testenv.Redis(tb), testenv.Redis(tb), testenv.Redis(tb)}
@@ -45,9 +47,8 @@ func Start(tb testing.TB, policy string) (regions []Region) {
 	}
 	for _, r := range regions {
 		require.NoError(tb, r.AwaitRegions(tb.Context(), len(regions)))
+		require.NoError(tb, r.awaitHeartbeats(tb.Context(), len(regions)-1))
 	}
-	// A node also claims before its first heartbeat to a region, which leaves within 0.5 s. A home won that early proves nothing.
-	time.Sleep(time.Second)
 	probes := 0
 	for _, r := range regions {
 		require.Eventually(tb, func() bool {
@@ -61,4 +62,18 @@ func Start(tb testing.TB, policy string) (regions []Region) {
 		}, time.Minute, 100*time.Millisecond, "%s wins no home", r.Name)
 	}
 	return regions
+}
+
+// awaitHeartbeats waits until other regions answer the node's heartbeats. Until then it may pause its claims, even after winning a home.
+func (r Region) awaitHeartbeats(ctx context.Context, others int) error {
+	client := weirv1connect.NewHeartbeatServiceClient(http.DefaultClient, r.URL)
+	return r.Await(ctx, func(ctx context.Context) error {
+		ctx, call := connect.NewClientContext(ctx)
+		call.RequestHeader().Set("Authorization", "Bearer "+harness.Secret)
+		answer, err := client.Heartbeat(ctx, &weirv1.HeartbeatRequest{})
+		if err == nil && len(answer.GetHears()) != others {
+			err = fmt.Errorf("it hears %v, not %d regions", answer.GetHears(), others)
+		}
+		return err
+	})
 }
