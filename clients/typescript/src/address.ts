@@ -3,6 +3,8 @@
 const MAX_HOPS = 16;
 const MAPPED = 0xffffn << 32n;
 const IPV4_BITS = 0xffffffffn;
+const OCTET = /(25[0-5]|2[0-4]\d|1\d\d|[1-9]?\d)/.source;
+const DOTTED = new RegExp(`^(?:::ffff:)?${OCTET}\\.${OCTET}\\.${OCTET}\\.${OCTET}$`);
 const WITH_PORT = /^(\[.*:.*\]|[^:[\]]*):(\d{1,5})$/;
 
 /** The proxies whose X-Forwarded-For is trusted. "unix" names a peer on a Unix socket. */
@@ -18,6 +20,8 @@ export class Proxies {
 
   /** Returns the right-most address that is not a trusted proxy. An IPv6 address stands for the IPv4 client in it, or else for its /64. */
   client(peer: string, forwarded: readonly string[]): string {
+    const isDirect = this.#networks.length === 0 || forwarded.length === 0;
+    if (isDirect && DOTTED.test(peer) && !peer.endsWith("0.0.0.0")) return peer.slice(peer.lastIndexOf(":") + 1);
     const hops = forwarded.join(",").split(",");
     let client = parseAddress(peer);
     if (client === undefined && this.#unix) client = parseAddress(hops.pop()?.trim() ?? "");
@@ -81,6 +85,8 @@ function parseAddress(text: string): bigint | undefined {
 }
 
 function parseIp(text: string): bigint | undefined {
+  const octets = DOTTED.exec(text)?.slice(1);
+  if (octets) return MAPPED | BigInt(octets.reduce((sum, octet) => sum * 256 + Number(octet), 0));
   const v6 = text.includes(":") ? text.replace(/%.+/, "") : text.includes(".") ? `::ffff:${text}` : "";
   const url = `http://[${v6}]`;
   if (!/^[\da-f:.]+$/i.test(v6) || !URL.canParse(url)) return undefined;

@@ -2,12 +2,13 @@
 
 import { Proxies } from "./address.js";
 import { describe, type HttpRequest } from "./attributes.js";
+import { CrowdedOutError } from "./backlog.js";
 import { asText, type Attributes } from "./charge.js";
-import type { Weir } from "./client.js";
+import { IN_TURN, type Weir } from "./client.js";
 import { InvalidRequestError } from "./errors.js";
 import { rejectUnknown } from "./options.js";
 import { Origins } from "./origins.js";
-import { invalid, refusalOf, type Refusal } from "./refusal.js";
+import { crowdedOut, invalid, refusalOf, type Refusal } from "./refusal.js";
 import type { Result } from "./result.js";
 
 export interface MiddlewareOptions<R> {
@@ -29,28 +30,54 @@ interface Admission {
   release: (() => Promise<void>) | undefined;
 }
 
-const results = new WeakMap<object, Result>();
+/** One middleware's check of a request. */
+interface Visit {
+  middleware: object;
+  weir: Weir;
+  attributes: Record<string, string>;
+  result: Result;
+}
+
+const visits = new WeakMap<object, Visit[]>();
 
 /** Returns the result of the middleware's check of a request, for `settle` and `refund`. */
 export function resultOf(request: object): Result {
-  const result = results.get(request);
+  const result = visits.get(request)?.at(-1)?.result;
   if (!result) throw new TypeError("the request was not checked; pass the object that rateLimit or withRateLimit received");
   return result;
+}
+
+/** Mounts with different attributes are intended: one may count by address before a login, and another by user after it. */
+function repeats(a: Visit, b: Visit): boolean {
+  const names = Object.keys({ ...a.attributes, ...b.attributes });
+  return a.middleware === b.middleware || (a.weir === b.weir && names.every((name) => a.attributes[name] === b.attributes[name]));
 }
 
 export function admitter<R extends object>(weir: Weir, options: MiddlewareOptions<R>) {
   rejectUnknown(options, ["trustedProxies", "allowedOrigins", "keyHeader", "attributes", "cost", "costs"]);
   const proxies = new Proxies(options.trustedProxies ?? []);
   const origins = new Origins(options.allowedOrigins ?? []);
+  let warned = false;
+
+  function record(request: R, visit: Visit): void {
+    const earlier = visits.get(request) ?? [];
+    visits.set(request, [...earlier, visit]);
+    if (warned || !earlier.some((other) => repeats(visit, other))) return;
+    warned = true;
+    console.warn("weir: the rate limit middleware is mounted twice on one request, which is charged twice; mount it once");
+  }
 
   async function check(request: R, http: HttpRequest): Promise<Admission | Refusal> {
     try {
-      const known = asText((await options.attributes?.(request)) ?? {});
+      const known = asText((options.attributes && (await options.attributes(request))) ?? {});
       const attributes = await describe(http, known, proxies, options.keyHeader);
-      const result = await weir.check(attributes, { cost: await options.cost?.(request), costs: await options.costs?.(request) });
-      results.set(request, result);
+      const cost = options.cost ? await options.cost(request) : undefined;
+      const costs = options.costs ? await options.costs(request) : undefined;
+      const result = await weir.check(attributes, { cost, costs, [IN_TURN]: true });
+      record(request, { middleware: check, weir, attributes, result });
       return refusalOf(result) ?? { headers: result.headers, release: weir.keep(result) };
     } catch (error) {
+      if (error instanceof CrowdedOutError) return crowdedOut();
       if (!(error instanceof InvalidRequestError)) throw error;
       weir.report("refusing an invalid request", error);
       return invalid(error);

@@ -3,6 +3,7 @@
 import type { Proxies } from "./address.js";
 import { InvalidRequestError } from "./errors.js";
 import { routes, type Bytes } from "./route.js";
+import { builtin } from "./runtime.js";
 
 export interface HttpRequest {
   method: string;
@@ -22,6 +23,10 @@ const MAX_SEGMENT = 64;
 /** Unicode white space in UTF-8. */
 const SPACE = /[\t-\r ]|\xc2[\x85\xa0]|\xe1\x9a\x80|\xe2\x80[\x80-\x8a\xa8\xa9\xaf]|\xe2\x81\x9f|\xe3\x80\x80/;
 const ASCII = /^[ -~]*$/;
+
+const nodeCrypto = builtin?.("node:crypto");
+/** The same as `hash`, without the trip to another thread that Web Crypto makes. */
+const hashAtOnce = nodeCrypto && ((key: Bytes) => nodeCrypto.hash("sha256", ASCII.test(key) ? key : toArray(key)).slice(0, 16));
 
 const encoder = new TextEncoder();
 const decoder = new TextDecoder("utf-8", { ignoreBOM: true });
@@ -45,24 +50,32 @@ export async function describe(
   if (known.apiKey === undefined) {
     const distinct = [...new Set(keys(request, keyHeader?.toLowerCase()))].filter(Boolean);
     if (distinct.length > MAX_KEYS) throw new TooManyKeysError(`the request carries more than ${MAX_KEYS} different API keys; send one`);
-    const [first, ...others] = await Promise.all(distinct.map(hash));
+    const [first, ...others] = hashAtOnce ? distinct.map(hashAtOnce) : await Promise.all(distinct.map(hash));
     if (first) derived.apiKey = first;
     if (others.length > 0) derived["weir.otherApiKeys"] = others.join(",");
   }
-  return Object.fromEntries(Object.entries({ ...derived, ...known }).map(([name, value]) => [name, fit(value)]));
+  const attributes = Object.assign(derived, known);
+  for (const [name, value] of Object.entries(attributes)) attributes[name] = fit(value);
+  return attributes;
 }
 
 /** Returns everything that the application might read as the request's key. */
 function keys(request: HttpRequest, keyHeader: string | undefined): Bytes[] {
-  if (keyHeader && keyHeader !== "authorization") return request.header(keyHeader).flatMap(withJoinedLines);
-  // Other schemes have commas of their own.
-  const authorizations = request.header("authorization").flatMap((value) => (/^bearer /i.test(value) ? withJoinedLines(value) : value));
-  return [...(keyHeader ? [] : request.header("x-api-key").flatMap(withJoinedLines)), ...authorizations.flatMap(credentials)];
+  const found: Bytes[] = [];
+  if (keyHeader !== "authorization") {
+    for (const value of request.header(keyHeader || "x-api-key")) found.push(...withJoinedLines(value));
+    if (keyHeader) return found;
+  }
+  for (const value of request.header("authorization")) {
+    // Other schemes have commas of their own.
+    for (const line of /^bearer /i.test(value) ? withJoinedLines(value) : [value]) found.push(...credentials(line));
+  }
+  return found;
 }
 
 /** Follows a value with the lines that Node.js, Fetch or a proxy may have joined into it. */
 function withJoinedLines(value: Bytes): Bytes[] {
-  return [value, ...value.split(", ")];
+  return value.includes(", ") ? [value, ...value.split(", ")] : [value];
 }
 
 function credentials(authorization: Bytes): Bytes[] {
@@ -85,6 +98,7 @@ function fitRoute(route: Bytes): string {
 }
 
 function fit(value: string): string {
+  if (value.length <= MAX_VALUE && ASCII.test(value)) return value;
   return decode(encode(value.slice(0, MAX_VALUE + 1)).slice(0, MAX_VALUE), "?");
 }
 

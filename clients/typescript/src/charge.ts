@@ -50,9 +50,14 @@ export function asText(attributes: Attributes): Record<string, string> {
 }
 
 /** Returns undefined if the check holds no slots. */
-export function renewalIntervalMs({ response, look }: Charge): number | undefined {
+export function renewalIntervalMs(charge: Charge): number | undefined {
+  const { response, look } = charge;
   if (look || !response?.allowed || !response.holder) return undefined;
-  return Number(response.leaseMs ?? DEFAULT_LEASE_MS) / RENEWALS_PER_LEASE;
+  return leaseMs(charge) / RENEWALS_PER_LEASE;
+}
+
+export function leaseMs({ response }: Charge): number {
+  return Number(response?.leaseMs ?? DEFAULT_LEASE_MS);
 }
 
 export function slotsMessage({ attributes, id }: Charge): object {

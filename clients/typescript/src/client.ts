@@ -1,10 +1,11 @@
+import type { Fetch } from "./channel-fetch.js";
 import { newCharge, refundMessage, renewalIntervalMs, settleMessage, slotsMessage, validateInteger } from "./charge.js";
 import type { Attributes, Cost } from "./charge.js";
 import { DeniedError, InvalidRequestError, UnavailableError, WeirError } from "./errors.js";
 import { Nodes } from "./nodes.js";
 import { rejectUnknown } from "./options.js";
 import { answered, readCorrections, unanswered, type Correction, type Result } from "./result.js";
-import { Transport, type Fetch } from "./transport.js";
+import { Transport } from "./transport.js";
 
 export interface WeirOptions {
   /** A bearer token with the role `caller`. */
@@ -17,15 +18,20 @@ export interface WeirOptions {
   onError?: (error: WeirError) => void;
   /** Add RateLimit-Limit, -Remaining and -Reset to the headers. */
   legacyHeaders?: boolean;
-  /** Replaces the global fetch, for example to present a client certificate. */
+  /** Sends every call, for example to present a client certificate. On Node.js, the default is faster. */
   fetch?: Fetch;
 }
+
+/** @internal Marks the checks of the middleware, which still pass through `check` for programs that wrap it. */
+export const IN_TURN = Symbol("in turn");
 
 export interface CheckOptions extends Cost {
   /** Makes your own retry of the check free. Never take it from an end client. */
   requestId?: string;
   /** Deny a check of cost 0 when nothing is left. */
   requireRemaining?: boolean;
+  /** @internal */
+  [IN_TURN]?: true;
 }
 
 export interface AcquireOptions extends Cost {
@@ -62,7 +68,7 @@ export class Weir {
     if (!Number.isInteger(this.#timeoutMs) || this.#timeoutMs < 1 || this.#timeoutMs > MAX_WAIT_MS) {
       throw new TypeError(`timeoutMs is ${this.#timeoutMs}; use a positive whole number, for example 800`);
     }
-    this.#transport = new Transport(new Nodes(urls), options.token, options.fetch);
+    this.#transport = new Transport(new Nodes(urls, options.token, options.fetch), this.#timeoutMs);
   }
 
   /**
@@ -79,7 +85,7 @@ export class Weir {
     rejectUnknown(options, ["cost", "costs"]);
     const charge = { ...newCharge(attributes, options), look: true };
     const message = { attributes: charge.attributes, ...options, legacyHeaders: this.#options.legacyHeaders, look: true };
-    return answered(charge, await this.#transport.call("Check", message, this.#timeoutMs));
+    return answered(charge, await this.#transport.call("Check", message));
   }
 
   /** Waits until the request may proceed. Throws DeniedError if that would take more than `maxWaitMs`. */
@@ -134,7 +140,7 @@ export class Weir {
   async release({ charge }: Result): Promise<void> {
     if (renewalIntervalMs(charge) === undefined) return;
     await this.#transport
-      .call("Release", slotsMessage(charge), this.#timeoutMs)
+      .call("Release", slotsMessage(charge))
       .catch((error: unknown) => this.report("slot stays taken until its lease ends", error));
   }
 
@@ -167,7 +173,7 @@ export class Weir {
       maxWaitMs,
     };
     try {
-      const response = await this.#transport.call("Check", message, this.#timeoutMs);
+      const response = await (options[IN_TURN] ? this.#transport.checkInTurn(charge.attributes, message) : this.#transport.call("Check", message));
       this.#logWarnings(response.warnings);
       return answered(charge, response);
     } catch (error) {
@@ -209,7 +215,7 @@ export class Weir {
     const intervalMs = renewalIntervalMs(charge);
     if (intervalMs === undefined) return undefined;
     const renewOnce = async () => {
-      const { held } = await this.#transport.call("Renew", slotsMessage(charge), this.#timeoutMs);
+      const { held } = await this.#transport.call("Renew", slotsMessage(charge));
       if (held) return;
       const error = new WeirError("a concurrency slot expired and another caller took it");
       lost?.abort(error);

@@ -1,5 +1,6 @@
-import { admitter, type MiddlewareOptions } from "./admission.js";
+import { admitter, resultOf, type MiddlewareOptions } from "./admission.js";
 import type { HttpRequest } from "./attributes.js";
+import { leaseMs } from "./charge.js";
 import type { Weir } from "./client.js";
 import { LISTS } from "./origins.js";
 
@@ -21,6 +22,7 @@ export interface NodeRequest {
 export interface NodeResponse {
   statusCode: number;
   headersSent: boolean;
+  writableEnded?: boolean;
   setHeader(name: string, value: string): unknown;
   appendHeader?(name: string, value: string): unknown;
   end(body: string): unknown;
@@ -35,14 +37,20 @@ export interface NodeSocket {
   destroy(): unknown;
 }
 
+/** A longer timer would fire at once. */
+const MAX_TIMER_MS = 2 ** 31 - 1;
 const REASONS: Record<number, string> = { 400: "Bad Request", 429: "Too Many Requests", 503: "Service Unavailable" };
 
 function read(request: NodeRequest): HttpRequest {
+  const { headers } = request;
   return {
     method: request.method ?? "GET",
     uri: request.originalUrl ?? request.url ?? "/",
     peer: request.socket.remoteAddress ?? "",
-    header: (name) => [request.headers[name] ?? []].flat(),
+    header(name) {
+      const lines = headers[name] ?? [];
+      return Array.isArray(lines) ? lines : [lines];
+    },
   };
 }
 
@@ -59,24 +67,54 @@ function keepLists(response: NodeResponse, headers: Record<string, string>): voi
   };
 }
 
+/**
+ * Calls `done` when the response has ended. A handler runs on if its client hangs up before the response, and Express does
+ * not tell when it returns. It then counts as running until it tries to respond, but for `patienceMs` at most.
+ */
+function whenHandled({ socket }: NodeRequest, response: NodeResponse, patienceMs: number, done: () => void): void {
+  let closed = false;
+  const onClose = () => {
+    if (closed) return;
+    closed = true;
+    socket.off("close", onClose);
+    if (response.headersSent || response.writableEnded) {
+      done();
+      return;
+    }
+    const timer = setTimeout(done, Math.min(patienceMs, MAX_TIMER_MS));
+    onWrite(response, () => {
+      clearTimeout(timer);
+      done();
+    });
+  };
+  response.once("close", onClose);
+  socket.once("close", onClose); // a pipelined response that has not started gets no event of its own
+}
+
+/** A closed response emits no event when it is written to. */
+function onWrite(response: Partial<Record<"write" | "end", (...args: never[]) => unknown>>, listener: () => void): void {
+  for (const name of ["write", "end"] as const) {
+    const original = response[name];
+    response[name] = (...args) => {
+      listener();
+      return original?.apply(response, args);
+    };
+  }
+}
+
 /** Returns Express middleware that checks each request by `route`, `ip` and `apiKey`. */
 export function rateLimit<R extends NodeRequest = NodeRequest>(weir: Weir, options: MiddlewareOptions<R> = {}) {
   const admit = admitter(weir, options);
 
   async function passes(request: R, response: NodeResponse): Promise<boolean> {
-    const { socket } = request;
     const outcome = await admit(request, read(request));
     if ("release" in outcome && outcome.release) {
-      const end = () => {
-        socket.off("close", end);
-        void outcome.release?.();
-      };
-      if (socket.destroyed || response.headersSent) {
-        end(); // the request ended during the check, and must not run without a slot
+      const release = () => void outcome.release?.();
+      if (request.socket.destroyed || response.headersSent) {
+        release(); // the request ended during the check, and must not run without a slot
         return false;
       }
-      response.once("close", end);
-      socket.once("close", end); // a pipelined response that has not started gets no event of its own
+      whenHandled(request, response, leaseMs(resultOf(request).charge), release);
     }
     for (const [name, value] of Object.entries(outcome.headers)) {
       if (response.appendHeader && LISTS.includes(name)) response.appendHeader(name, value);

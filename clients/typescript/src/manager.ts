@@ -1,11 +1,14 @@
 import { hashApiKey } from "./attributes.js";
+import type { Fetch } from "./channel-fetch.js";
+import { RefusedError } from "./channel.js";
+import { wallClock } from "./clock.js";
 import { asText, validateInteger, type Attributes } from "./charge.js";
 import { mapValues, readBalance, readCustomer, readUsage } from "./customer.js";
 import type { Balance, BalanceResponse, Customer, CustomerResponse, Grant, Usage, UsageResponse } from "./customer.js";
 import { AlreadyExistsError, ConflictError, InvalidRequestError, NotFoundError, UnavailableError, type WeirError } from "./errors.js";
 import { Nodes } from "./nodes.js";
 import { rejectUnknown } from "./options.js";
-import { RefusedError, rootCause, Transport, type Fetch } from "./transport.js";
+import { rootCause } from "./transport.js";
 
 export interface ManagerOptions {
   /** A bearer token with the role `manager`. */
@@ -59,7 +62,7 @@ const MAX_TIMEOUT_MS = 86_400_000;
 /** Manages customers and reads their balances. Create one and share it. */
 export class Manager {
   readonly #timeoutMs: number;
-  readonly #transport: Transport;
+  readonly #nodes: Nodes;
 
   /** @param urls The coordinators, as a list or separated by commas. */
   constructor(urls: string | readonly string[], options: ManagerOptions = {}) {
@@ -68,7 +71,7 @@ export class Manager {
     if (!Number.isInteger(this.#timeoutMs) || this.#timeoutMs < 1 || this.#timeoutMs > MAX_TIMEOUT_MS) {
       throw new TypeError(`timeoutMs is ${this.#timeoutMs}; use a positive whole number, for example 20000`);
     }
-    this.#transport = new Transport(new Nodes(urls), options.token, options.fetch);
+    this.#nodes = new Nodes(urls, options.token, options.fetch);
   }
 
   /** Adds a customer, with a generated key or your own if asked. Throws AlreadyExistsError if the id is taken. */
@@ -165,9 +168,9 @@ export class Manager {
   async #call<T>(procedure: string, message: object): Promise<T> {
     const body = JSON.stringify(message);
     const failures: string[] = [];
-    for (const node of this.#transport.nodes.order()) {
+    for (const node of this.#nodes.order()) {
       try {
-        const response = await this.#transport.post(`${node.url}/${procedure}`, body, this.#timeoutMs);
+        const response = await node.link.post({ procedure, body, timeoutMs: this.#timeoutMs }, wallClock);
         node.failures = 0;
         return response as T;
       } catch (error) {

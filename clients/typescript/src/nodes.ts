@@ -1,5 +1,9 @@
 // Which node to call next: round robin, failover and a circuit breaker.
 
+import type { Fetch } from "./channel-fetch.js";
+import type { Headers } from "./channel.js";
+import { Link } from "./link.js";
+
 /** The time between calls to a failed node while others are healthy. */
 const TRIAL_INTERVAL_MS = 5000;
 const BREAKER_FAILURES = 5;
@@ -10,9 +14,13 @@ export class Node {
   failures = 0;
   triedAt = 0;
 
-  constructor(readonly url: string) {}
+  constructor(
+    readonly url: string,
+    readonly link: Link,
+  ) {}
 
   failed(): void {
+    this.link.reset();
     this.failures++;
     this.triedAt = performance.now();
   }
@@ -29,9 +37,15 @@ export class Nodes {
   readonly all: Node[];
   #turn = 0;
 
-  constructor(urls: string | readonly string[] | undefined) {
+  constructor(urls: string | readonly string[] | undefined, token: string | undefined, fetch: Fetch | undefined) {
     if (!urls?.length) throw new TypeError("urls is empty; list at least one node, for example http://weir:8081");
-    this.all = (typeof urls === "string" ? urls.split(",") : urls).map((url, i) => new Node(parseUrl(url.trim(), i + 1)));
+    const parsed = (typeof urls === "string" ? urls.split(",") : urls).map((url, i) => parseUrl(url.trim(), i + 1));
+    const credentials = credentialsOf(token);
+    this.all = parsed.map((url) => new Node(url, new Link(url, credentials, fetch)));
+  }
+
+  get breakerIsOpen(): boolean {
+    return this.all.every((n) => n.failures >= BREAKER_FAILURES);
   }
 
   /** Returns the nodes for one call to try. There are none while the circuit breaker is open. */
@@ -43,6 +57,12 @@ export class Nodes {
     const first = this.#turn++ % healthy.length;
     return [...trial, ...healthy.slice(first), ...healthy.slice(0, first), ...failed];
   }
+}
+
+function credentialsOf(token: string | undefined): Headers {
+  if (!token) return {};
+  if (!/^[ -~]+$/.test(token.trim())) throw new TypeError("token must be one line of ASCII text");
+  return { authorization: `Bearer ${token.trim()}` };
 }
 
 // The errors omit the URL, which may hold a password.

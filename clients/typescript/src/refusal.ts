@@ -27,6 +27,10 @@ export function invalid(error: InvalidRequestError): Refusal {
   return refusal("invalid_request", {}, { detail: error instanceof TooManyKeysError ? error.message : detail });
 }
 
+export function crowdedOut(): Refusal {
+  return refusal("unavailable", { "Retry-After": "1" }, { detail: "Too many requests from this client are waiting.", retryAfterSeconds: 1 });
+}
+
 /** Returns undefined for a request that may proceed. */
 export function refusalOf(result: Result): Refusal | undefined {
   const { allowed, reason, denial, headers, retryAfterMs } = result;

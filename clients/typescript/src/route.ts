@@ -3,11 +3,15 @@
 /** A string with one character for each byte, as Node.js and Fetch present headers. */
 export type Bytes = string;
 
+/** A path that every framework reads as it is written. */
+const PLAIN = /^(?:(?:\/[\w~-][\w.~-]*)+|\/)(?=$|\?[^#]*$)/;
 const AMBIGUOUS = /[\\#;%@[]|\/\./;
 const AUTHORITY = /([/\\]{2}|\\)([^/\\@]+@[^/\\@][^/\\]*|\[[^/\\]*$)/;
 
 /** Returns the `route` attribute, and then the other readings, which may repeat. */
 export function routes(method: string, uri: Bytes): Bytes[] {
+  const plain = PLAIN.exec(uri);
+  if (plain) return [`${method.toUpperCase()} ${plain[0]}`];
   const whole = pathOf(uri.replace(/\?.*/s, "")); // net/http and uvicorn know no fragment
   const path = pathOf(uri.replace(/[?#].*/s, ""));
   const slashed = path.replaceAll("\\", "/");

@@ -1,94 +1,94 @@
 // One call and its attempts.
 
+import { Backlog, type Caller, type Outcome } from "./backlog.js";
+import { ConnectionLostError, LIMITER, RefusedError } from "./channel.js";
+import { LoopClock, wallClock, type Clock } from "./clock.js";
 import { InvalidRequestError, UnavailableError } from "./errors.js";
 import type { Nodes } from "./nodes.js";
-import type { Responses } from "./wire.js";
-
-export type Fetch = (url: string, init: RequestInit) => Promise<Pick<Response, "status" | "text">>;
+import { sharesIo } from "./runtime.js";
+import type { CheckResponse, Responses } from "./wire.js";
 
 /** A node answers an oversized message as it answers overload, which would fail open. */
 const MAX_MESSAGE_LENGTH = 2 ** 18;
+const BREAKER_OPEN = "all nodes keep failing, so the circuit breaker is open";
 
-export class RefusedError extends Error {
-  constructor(
-    readonly status: number,
-    readonly code: string,
-    readonly detail: string,
-  ) {
-    super(`HTTP ${status} ${code}: ${detail}`);
-  }
-}
+/** A node did answer, but with an error. */
+class DeclinedError extends UnavailableError {}
 
 export class Transport {
-  readonly #headers: Record<string, string> = { "content-type": "application/json" };
-  readonly #fetch: Fetch | undefined;
+  readonly #timeoutMs: number;
+  readonly #loopClock: Clock;
+  readonly #backlog: Backlog | undefined;
 
   constructor(
     readonly nodes: Nodes,
-    token: string | undefined,
-    fetch: Fetch | undefined,
+    timeoutMs: number,
   ) {
-    this.#fetch = fetch;
-    if (token) {
-      if (!/^[ -~]+$/.test(token.trim())) throw new TypeError("token must be one line of ASCII text");
-      this.#headers.authorization = `Bearer ${token.trim()}`;
+    this.#timeoutMs = timeoutMs;
+    this.#loopClock = sharesIo ? new LoopClock(timeoutMs) : wallClock;
+    this.#backlog = sharesIo ? new Backlog(this.#loopClock, timeoutMs) : undefined;
+  }
+
+  async call<M extends keyof Responses>(method: M, message: object, timeoutMs = this.#timeoutMs): Promise<Responses[M]> {
+    // The middleware makes these calls too. If a stalled event loop timed them out, the circuit breaker would open.
+    const clock = method === "Renew" || method === "Release" ? this.#loopClock : wallClock;
+    return this.#tryNodes(method, encode(message), timeoutMs, clock);
+  }
+
+  /** Sends a check of the middleware when it is its caller's turn. */
+  async checkInTurn(caller: Caller, message: object): Promise<CheckResponse> {
+    const body = encode(message);
+    await this.#backlog?.enter(caller);
+    let outcome: Outcome = "unanswered";
+    try {
+      const response = await this.#tryNodes("Check", body, this.#timeoutMs, this.#loopClock);
+      outcome = response.allowed ? "allowed" : "denied";
+      return response;
+    } catch (error) {
+      if (error instanceof InvalidRequestError || error instanceof DeclinedError) outcome = "undecided";
+      if (this.nodes.breakerIsOpen) this.#backlog?.failAll(`Check failed: ${BREAKER_OPEN}`);
+      throw error;
+    } finally {
+      this.#backlog?.leave(caller, outcome);
     }
   }
 
   /** Tries each node while there is time. A node that hangs leaves half of it to the others. */
-  async call<M extends keyof Responses>(method: M, message: object, timeoutMs: number): Promise<Responses[M]> {
-    const body = JSON.stringify(message);
-    if (body.length > MAX_MESSAGE_LENGTH) {
-      throw new InvalidRequestError(`the attributes exceed ${MAX_MESSAGE_LENGTH} characters; send a hash of long values`);
-    }
-    const deadline = performance.now() + timeoutMs;
+  async #tryNodes<M extends keyof Responses>(method: M, body: string, timeoutMs: number, clock: Clock): Promise<Responses[M]> {
+    const deadline = clock.now() + timeoutMs;
     const nodes = this.nodes.order();
     if (nodes.length === 1 && method !== "Check") nodes.push(...nodes);
     const failures: string[] = [];
+    let declined = false;
     for (const node of nodes) {
-      const ms = Math.min(deadline - performance.now(), node === nodes.at(-1) ? timeoutMs : timeoutMs / 2);
+      const ms = Math.min(deadline - clock.now(), node === nodes.at(-1) ? timeoutMs : timeoutMs / 2);
       if (ms < timeoutMs / 20) break; // too short to blame a node for
       try {
-        const response = await this.post(`${node.url}/weir.v1.LimiterService/${method}`, body, Math.ceil(ms));
+        const response = await node.link.post({ procedure: `${LIMITER}/${method}`, body, timeoutMs: Math.ceil(ms) }, clock);
         if (method === "Check" && typeof response.allowed !== "boolean") {
           throw new Error("the answer holds no decision; check that the URL is that of a node");
         }
         node.failures = 0;
+        node.link.answered();
         return response as Responses[M];
       } catch (error) {
         if (error instanceof InvalidRequestError) throw error;
         // Overload and a correction that another region failed must not open the circuit breaker for checks.
-        const alive = error instanceof RefusedError && (method !== "Check" || error.status === 429);
-        if (!alive) node.failed();
+        if (error instanceof RefusedError && (method !== "Check" || error.status === 429)) declined = true;
+        else if (node.failures === 0 || !(error instanceof ConnectionLostError)) node.failed();
         failures.push(`${node.url}: ${rootCause(error)}`);
       }
     }
-    throw new UnavailableError(`${method} failed: ${failures.join("; ") || "all nodes keep failing, so the circuit breaker is open"}`);
-  }
-
-  /** Makes one attempt. */
-  async post(url: string, body: string, timeoutMs: number): Promise<Record<string, unknown>> {
-    const abort = new AbortController();
-    const timer = setTimeout(() => abort.abort(new Error(`no answer in ${timeoutMs} ms`)), timeoutMs);
-    try {
-      const headers = { ...this.#headers, "connect-timeout-ms": String(timeoutMs) };
-      // With the redirect mode "error", Node.js can garbage-collect the request, and then ignores the signal while it reads the body.
-      const init = { method: "POST", headers, body, signal: abort.signal, redirect: "manual" } as const;
-      const response = await (this.#fetch ?? fetch)(url, init);
-      return decode(response.status, await response.text());
-    } finally {
-      clearTimeout(timer);
-    }
+    const message = `${method} failed: ${failures.join("; ") || BREAKER_OPEN}`;
+    throw declined ? new DeclinedError(message) : new UnavailableError(message);
   }
 }
 
-function decode(status: number, text: string): Record<string, unknown> {
-  if (!text.startsWith("{")) {
-    throw new Error(`HTTP ${status} is not from Weir's API; check the scheme and port: ${JSON.stringify(text.slice(0, 100))}`);
+function encode(message: object): string {
+  const body = JSON.stringify(message);
+  if (body.length > MAX_MESSAGE_LENGTH) {
+    throw new InvalidRequestError(`the attributes exceed ${MAX_MESSAGE_LENGTH} characters; send a hash of long values`);
   }
-  const body = JSON.parse(text) as Record<string, unknown>;
-  if (body.code === "invalid_argument") throw new InvalidRequestError(String(body.message));
-  if (status !== 200) throw new RefusedError(status, String(body.code), String(body.message));
   return body;
 }
 

@@ -10,7 +10,7 @@ import express from "express";
 import { Hono } from "hono";
 import { cors } from "hono/cors";
 import { WebSocket, WebSocketServer } from "ws";
-import { FakeNodes, until, type Reply } from "./support.js";
+import { FakeNodes, listen, until, type Reply } from "./support.js";
 
 interface RequestVector {
   method: string;
@@ -163,6 +163,39 @@ test("Express holds a slot until the response ends or the client hangs up", asyn
   await until(() => fake.calls.length === 2);
   assert.equal(await (await get("reason?cost=1")).text(), "allowed");
   await until(() => fake.methods.join() === "Check,Release,Check,Release");
+});
+
+test("after a hang-up, Express holds a slot until the handler responds, or for one lease", async (t) => {
+  for (const ending of ["json", "write", "never"] as const) {
+    const fake = new FakeNodes({ Check: { body: { ...SLOT.Check.body, leaseMs: ending === "never" ? "60" : "600000" } } });
+    const hangUp = new AbortController();
+    let abandoned: express.Response | undefined;
+    const app = express().use(rateLimit(fake.connect()));
+    app.get("/", (_, response) => {
+      response.on("close", () => (abandoned = response));
+      hangUp.abort();
+    });
+    await assert.rejects(fetch(await listen(t, createServer(app)), { signal: hangUp.signal }));
+    await until(() => abandoned !== undefined);
+    if (ending !== "never") {
+      assert.deepEqual(fake.methods, ["Check"]);
+      abandoned?.[ending]("late");
+    }
+    await until(() => fake.methods.includes("Release"));
+  }
+});
+
+test("a second mount is warned of once, unless it counts by other attributes", async (t) => {
+  const warn = t.mock.method(console, "warn", () => undefined);
+  const weir = new FakeNodes().connect();
+  const limit = rateLimit(weir);
+  for (const [second, warnings] of [[rateLimit(weir, { attributes: () => ({ user: "anna" }) }), 0], [limit, 1], [rateLimit(weir), 1]] as const) {
+    warn.mock.resetCalls();
+    const url = await listen(t, createServer(express().use(limit, second)));
+    for (let i = 0; i < 2; i++) await (await fetch(url)).text();
+    assert.equal(warn.mock.callCount(), warnings);
+  }
+  assert.match(String(warn.mock.calls[0]?.arguments), /mounted twice/);
 });
 
 test("a Fetch handler holds a slot until its body is read or cancelled, or it throws", async () => {

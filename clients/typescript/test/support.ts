@@ -1,9 +1,12 @@
 import assert from "node:assert/strict";
+import { once } from "node:events";
+import type { AddressInfo, Server, Socket } from "node:net";
+import type { TestContext } from "node:test";
 import { setTimeout } from "node:timers/promises";
 import { Weir, type WeirError, type WeirOptions } from "@weirhq/client";
 
 /** A timeout that only a broken test reaches. */
-const PATIENT_MS = 30_000;
+export const PATIENT_MS = 30_000;
 
 /** A real node with the policies in testdata. `scripts/clients.sh test` starts it. */
 export const nodeUrl = process.env.WEIR_TEST_NODE ?? assert.fail("WEIR_TEST_NODE is not set");
@@ -39,9 +42,25 @@ export class FakeNodes {
   }
 }
 
-export async function until(condition: () => boolean): Promise<void> {
+/** Serves on loopback until the test ends, and returns the URL. */
+export async function listen(t: TestContext, server: Server): Promise<string> {
+  const sockets: Socket[] = [];
+  server.on("connection", (socket) => sockets.push(socket));
+  t.after(() => {
+    server.close();
+    for (const socket of sockets) socket.destroy();
+  });
+  await once(server.listen(0, "127.0.0.1"), "listening");
+  return `http://127.0.0.1:${(server.address() as AddressInfo).port}`;
+}
+
+export function times<T>(count: number, call: (i: number) => Promise<T>): Promise<T[]> {
+  return Promise.all(Array.from({ length: count }, (_, i) => call(i)));
+}
+
+export async function until(condition: () => boolean | Promise<boolean>): Promise<void> {
   const deadline = Date.now() + PATIENT_MS;
-  while (!condition()) {
+  while (!(await condition())) {
     assert.ok(Date.now() < deadline);
     await setTimeout(5);
   }

@@ -1,0 +1,93 @@
+// Which channel carries the calls to one server.
+//
+// A link starts with fetch, which follows whatever proxy, certificates or mocks the application has installed for it.
+// It moves to a faster channel only after a probe, which charges nothing, has passed through that one.
+
+import { fetchChannel, type Fetch } from "./channel-fetch.js";
+import { http1Channel } from "./channel-http1.js";
+import { Http2Channel } from "./channel-http2.js";
+import { LIMITER, type Answer, type Attempt, type Call, type Channel, type Headers } from "./channel.js";
+import { LoopClock, type Clock } from "./clock.js";
+import { builtin, type Builtin } from "./runtime.js";
+
+/** Spares a short script the probe. */
+const ANSWERS_BEFORE_PROBE = 20;
+const PROBE_INTERVAL_MS = 60_000;
+const PROBE: Call = { procedure: `${LIMITER}/CheckBatch`, body: "{}", timeoutMs: 2000 };
+
+export class Link {
+  readonly #url: string;
+  readonly #credentials: Headers;
+  readonly #fetch: Channel;
+  readonly #builtin: Builtin | undefined;
+  #channel: Channel;
+  #answers = 0;
+  #nextProbeAt = 0;
+
+  constructor(url: string, credentials: Headers, ownFetch: Fetch | undefined) {
+    this.#url = url;
+    this.#credentials = credentials;
+    this.#fetch = fetchChannel(url, credentials, ownFetch);
+    this.#builtin = ownFetch ? undefined : builtin;
+    this.#channel = this.#fetch;
+  }
+
+  /** Makes one attempt. */
+  post(call: Call, clock: Clock): Promise<Answer> {
+    return post(this.#channel, call, clock);
+  }
+
+  /** Notes a node's answer, and looks for a faster channel if that is due. */
+  answered(): void {
+    if (!this.#builtin || this.#channel instanceof Http2Channel) return;
+    if (++this.#answers < ANSWERS_BEFORE_PROBE || performance.now() < this.#nextProbeAt) return;
+    this.#nextProbeAt = performance.now() + PROBE_INTERVAL_MS;
+    void this.#upgrade(this.#builtin);
+  }
+
+  /** Starts over after a failure: the connection may be dead, or another server may be behind the URL now. */
+  reset(): void {
+    this.#use(this.#fetch);
+    this.#answers = 0;
+    this.#nextProbeAt = 0;
+  }
+
+  async #upgrade(builtin: Builtin): Promise<void> {
+    const http1 = http1Channel(builtin, this.#url, this.#credentials);
+    const http2 = new Http2Channel(builtin, this.#url, this.#credentials, this.#fetch);
+    if (await works({ send: (attempt) => http2.probe(attempt) })) {
+      this.#use(http2);
+      return;
+    }
+    http2.close();
+    if (this.#channel === this.#fetch && (await works(http1))) this.#use(http1);
+  }
+
+  #use(channel: Channel): void {
+    this.#channel.close?.();
+    this.#channel = channel;
+  }
+}
+
+function works(channel: Channel): Promise<boolean> {
+  return post(channel, PROBE, new LoopClock(PROBE.timeoutMs)).then(
+    () => true,
+    () => false,
+  );
+}
+
+async function post(channel: Channel, { procedure, body, timeoutMs }: Call, clock: Clock): Promise<Answer> {
+  let cancelTimeout: (() => void) | undefined;
+  try {
+    return await new Promise((resolve, reject) => {
+      const attempt: Attempt = { procedure, body, timeoutMs, resolve, reject };
+      cancelTimeout = clock.after(timeoutMs, () => {
+        reject(new Error(`no answer in ${timeoutMs} ms`));
+        attempt.cancel?.();
+      });
+      channel.send(attempt);
+    });
+  } finally {
+    cancelTimeout?.();
+  }
+}

@@ -1,0 +1,16 @@
+// What the JavaScript runtime offers beyond the web's standards. Nothing is imported, so that bundlers have nothing to resolve.
+
+const { process, navigator } = globalThis as { process?: Partial<NodeJS.Process>; navigator?: { userAgent?: string } };
+
+/**
+ * Whether requests may share timers, queues and connections. Edge runtimes end those with the request that made them.
+ * Workers can pose as Node.js, and can hide their navigator.
+ */
+export const sharesIo = Boolean(process?.versions?.node) && navigator?.userAgent !== "Cloudflare-Workers" && !("WebSocketPair" in globalThis);
+
+const imitatesNode = "Bun" in globalThis || "Deno" in globalThis;
+
+/** Loads a module of Node.js 20.16 or later. It is undefined elsewhere. */
+export const builtin: Builtin | undefined = sharesIo && !imitatesNode ? process?.getBuiltinModule : undefined;
+
+export type Builtin = NodeJS.Process["getBuiltinModule"];
