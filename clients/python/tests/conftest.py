@@ -2,6 +2,7 @@ import asyncio
 import json
 import os
 import threading
+import time
 import uuid
 from collections.abc import Awaitable, Callable, Iterator
 from contextlib import AbstractAsyncContextManager, AbstractContextManager, suppress
@@ -15,6 +16,13 @@ import weir
 T = TypeVar("T")
 PATIENT = 30
 """A timeout that only a broken test reaches."""
+
+
+def until(condition: Callable[[], object]) -> None:
+    deadline = time.monotonic() + PATIENT
+    while not condition():
+        assert time.monotonic() < deadline
+        time.sleep(0.005)
 
 
 class FakeNode(ThreadingHTTPServer):
@@ -48,11 +56,12 @@ class _Handler(BaseHTTPRequestHandler):
 
     def do_POST(self) -> None:
         method = self.path.rpartition("/")[2]
+        answering = self.server.answering  # a test may replace it for later calls
         status, reply = self.server.replies.get(method, (200, {}))
         self.server.calls.append((method, json.loads(self.rfile.read(int(self.headers["Content-Length"])))))
         self.server.timeouts_ms.append(int(self.headers["Connect-Timeout-Ms"]))
         self.server.connections.add(self.client_address)
-        self.server.answering.wait()
+        answering.wait()
         body = json.dumps(reply).encode()
         with suppress(ConnectionError):
             self.send_response_only(status)

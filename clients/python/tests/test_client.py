@@ -4,23 +4,15 @@ import signal
 import ssl
 import threading
 import time
-from collections.abc import Callable
 from concurrent.futures import ThreadPoolExecutor
 
 import pytest
-from conftest import PATIENT, Connect, FakeNode
+from conftest import PATIENT, Connect, FakeNode, until
 
 import weir
 
 DOWN = (503, {"code": "unavailable", "message": "no policies yet"})
 SLOT = {"allowed": True, "holder": "h", "leaseMs": "30"}
-
-
-def until(condition: Callable[[], object]) -> None:
-    deadline = time.monotonic() + PATIENT
-    while not condition():
-        assert time.monotonic() < deadline
-        time.sleep(0.005)
 
 
 def test_check_settle_and_refund(connect: Connect, node: str, user: str) -> None:

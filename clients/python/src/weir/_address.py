@@ -7,6 +7,8 @@ from ipaddress import IPv4Address, IPv4Network, IPv6Address, IPv6Network, ip_add
 _MAX_HOPS = 16
 _ENDING_IN_IPV4 = (IPv6Network("64:ff9b::/96"), IPv6Network("::ffff:0:0:0/96"), IPv6Network("::/96"))
 _LOCAL_NAT64 = IPv6Network("64:ff9b:1::/48")
+_OCTET = "(?:25[0-5]|2[0-4][0-9]|1[0-9][0-9]|[1-9]?[0-9])"
+_CANONICAL_IPV4 = re.compile(rf"(?!0){_OCTET}(?:\.{_OCTET}){{3}}")
 _WITH_PORT = re.compile(r"(\[.*:.*\]|[^:\[\]]*):([0-9]{1,5})")
 
 
@@ -20,6 +22,8 @@ class Proxies:
 
     def client(self, peer: str, forwarded: Sequence[str]) -> str:
         """Return the right-most address that is not a trusted proxy."""
+        if not self._networks and _CANONICAL_IPV4.fullmatch(peer):
+            return peer
         client, hops = _parse_address(peer), ",".join(forwarded).split(",")
         if client is None and self._unix:
             client = _parse_address(hops.pop().strip(" \t"))

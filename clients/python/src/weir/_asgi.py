@@ -9,7 +9,9 @@ from . import _refusal
 from ._address import Proxies
 from ._async_client import AsyncClient
 from ._attributes import Request, describe
+from ._backlog import BacklogFullError
 from ._errors import InvalidRequestError
+from ._mount import Mount
 from ._origins import Access, Origins
 from ._result import Attributes, Result
 
@@ -47,6 +49,7 @@ class ASGIMiddleware:
             raise TypeError("client must be a weir.AsyncClient; a weir.Client would block the event loop")
         self._proxies = Proxies(self.trusted_proxies)
         self._origins = Origins(self.allowed_origins)
+        self._mount = Mount()
 
     async def __call__(self, scope: Scope, receive: Receive, send: Send) -> None:
         if scope["type"] not in ("http", "websocket"):
@@ -60,6 +63,8 @@ class ASGIMiddleware:
         except InvalidRequestError as error:
             self.client._report("refusing an invalid request", error)
             return await _refuse(_refusal.invalid(error), access, scope, send)
+        except BacklogFullError:
+            return await _refuse(_refusal.backlog_full(), access, scope, send)
         if not result:
             return await _refuse(_refusal.denied(result), access, scope, send)
 
@@ -70,6 +75,8 @@ class ASGIMiddleware:
                 event = {**event, "headers": own + _encode(added)}
             await send(event)
 
+        if result._charge.renewal_interval is None:
+            return await self.app(scope, receive, send_with_headers)
         async with self.client._holding(result):
             return await self.app(scope, receive, send_with_headers)
 
@@ -77,19 +84,24 @@ class ASGIMiddleware:
         # FastAPI puts its own root_path into the scope only once it is called. A Starlette Mount extends
         # root_path with a prefix that is not optional, and keeps the application's in app_root_path.
         root_path = getattr(self.app, "root_path", "") or scope.get("app_root_path", scope.get("root_path"))
+        headers: dict[bytes, list[bytes]] = {}
+        for name, value in scope["headers"]:
+            headers.setdefault(name.lower(), []).append(value)
         return Request(
             method=scope.get("method", "GET"),
             uri=scope.get("raw_path") or quote(scope["path"]).encode(),
             peer=scope["client"][0] if scope.get("client") else "",
-            header=lambda wanted: [value for name, value in scope["headers"] if name.lower() == wanted.encode()],
+            header=lambda wanted: headers.get(wanted.encode(), []),
             root_path=quote(root_path) if isinstance(root_path, str) else "",
             separator=b", ",
         )
 
     async def _check(self, scope: Scope, request: Request) -> Result:
         known = await _resolve(self.attributes(scope)) if self.attributes else {}
-        return await self.client.check(
-            describe(request, known, self._proxies, self.key_header),
+        attributes = describe(request, known, self._proxies, self.key_header)
+        self._mount.mark(scope, self.client, attributes)
+        return await self.client._check_in_turn(
+            attributes,
             cost=await _resolve(self.cost(scope)) if self.cost else 1,
             costs=await _resolve(self.costs(scope)) if self.costs else None,
         )

@@ -2,26 +2,36 @@
 
 import asyncio
 from collections.abc import AsyncIterator, Awaitable, Callable, Mapping
-from contextlib import AsyncExitStack, aclosing, asynccontextmanager, suppress
-from functools import cached_property
+from contextlib import AsyncExitStack, asynccontextmanager, suppress
+from dataclasses import dataclass, field
 from typing import Self
 
-import httpx
-
 from . import _wire
-from ._base import BaseClient, Patience
-from ._call import ATTEMPT_ERRORS, Method
+from ._async_call import AsyncCall
+from ._async_transport import AsyncTransport
+from ._backlog import Caller
+from ._base import BaseClient, Patience, in_middleware
+from ._call import Method
 from ._charge import Charge, Message
+from ._clock import WALL_CLOCK, LoopClock
 from ._errors import InvalidRequestError, UnavailableError
+from ._gate import AsyncGate
+from ._nodes import Node
 from ._result import Attributes, Correction, Result, Slot, read_result
 
 
-class AsyncClient(BaseClient[httpx.AsyncHTTPTransport]):
-    """Client for asyncio. Share one between the tasks of an event loop."""
+@dataclass(frozen=True, slots=True)
+class _LoopState:
+    """The part of a client that belongs to one event loop."""
 
-    @cached_property
-    def _undoing(self) -> set[asyncio.Task[None]]:
-        return set()
+    transports: dict[Node, AsyncTransport]
+    clock: LoopClock
+    gate: AsyncGate
+    undoing: set[asyncio.Task[None]] = field(default_factory=set)
+
+
+class AsyncClient(BaseClient[asyncio.AbstractEventLoop, _LoopState]):
+    """Client for asyncio. Share one between the tasks of an event loop."""
 
     async def check(
         self,
@@ -40,7 +50,7 @@ class AsyncClient(BaseClient[httpx.AsyncHTTPTransport]):
         if require_remaining:
             message["requireRemaining"] = True
         if request_id:  # a retry with this id would share the slots
-            return await self._check(charge, message)
+            return await self._result(charge, self._call("Check", message))
         return await self._check_or_undo(charge, message, self.release)
 
     async def look(self, attributes: Attributes, *, cost: int = 1, costs: Mapping[str, int] | None = None) -> Result:
@@ -92,9 +102,9 @@ class AsyncClient(BaseClient[httpx.AsyncHTTPTransport]):
 
     async def aclose(self) -> None:
         """Wait until cancelled checks are undone, and close the idle connections."""
-        loop = asyncio.get_running_loop()
-        await asyncio.gather(*(task for task in self._undoing if task.get_loop() is loop), return_exceptions=True)
-        for transport in self._drain(loop):
+        state = self._state()
+        await asyncio.gather(*state.undoing, return_exceptions=True)
+        for transport in state.transports.values():
             await transport.aclose()
 
     async def __aenter__(self) -> Self:
@@ -103,9 +113,26 @@ class AsyncClient(BaseClient[httpx.AsyncHTTPTransport]):
     async def __aexit__(self, *_: object) -> None:
         await self.aclose()
 
-    async def _check(self, charge: Charge, message: Message) -> Result:
+    async def _check_in_turn(self, attributes: Attributes, cost: int, costs: Mapping[str, int] | None) -> Result:
+        """Check for the middleware, after a wait in the backlog. It may raise BacklogFullError."""
+        gate = self._state().gate
+        caller = Caller.of(attributes)
         try:
-            return self._answered(charge, await self._call("Check", message))
+            await gate.enter(caller)
+        except UnavailableError as error:
+            return self._unsent(attributes, cost, costs, error)
+        result = None
+        in_middleware.set(True)
+        try:
+            result = await self.check(attributes, cost=cost, costs=costs)
+            return result
+        finally:
+            in_middleware.set(False)
+            gate.leave(caller, result)
+
+    async def _result(self, charge: Charge, response: Awaitable[_wire.Response]) -> Result:
+        try:
+            return self._answered(charge, await response)
         except UnavailableError as error:
             return self._unanswered(charge, error)
 
@@ -113,20 +140,19 @@ class AsyncClient(BaseClient[httpx.AsyncHTTPTransport]):
         self, charge: Charge, message: Message, undo: Callable[[Result], Awaitable[None]]
     ) -> Result:
         """Let the check of a cancelled caller finish in the background, since only its answer says what to undo."""
-        check = asyncio.create_task(self._check(charge, message))
-
-        async def undo_later() -> None:
-            with suppress(InvalidRequestError):
-                if result := await check:
-                    await undo(result)
-
+        call = self._start("Check", message)
         try:
-            return await asyncio.shield(check)
+            return await self._result(charge, call.response())
         except asyncio.CancelledError:
-            task = asyncio.create_task(undo_later())
-            self._undoing.add(task)
-            task.add_done_callback(self._undoing.discard)
+            task = asyncio.create_task(self._undo(charge, call, undo))
+            self._state().undoing.add(task)
+            task.add_done_callback(self._state().undoing.discard)
             raise
+
+    async def _undo(self, charge: Charge, call: AsyncCall, undo: Callable[[Result], Awaitable[None]]) -> None:
+        with suppress(InvalidRequestError):
+            if result := await self._result(charge, call.response()):
+                await undo(result)
 
     async def _abandon(self, result: Result) -> None:
         await self.release(result)
@@ -174,19 +200,27 @@ class AsyncClient(BaseClient[httpx.AsyncHTTPTransport]):
                 renewer.cancel()
 
     async def _call(self, method: Method, message: Message) -> _wire.Response:
-        call, loop = self._new_call(method, message), asyncio.get_running_loop()
-        for node, request, deadline in call.attempts(self._nodes.order()):
-            transport = self._take_connection(node, loop)
-            try:
-                async with asyncio.timeout(deadline.left()):
-                    async with aclosing(await transport.handle_async_request(request)) as r:
-                        return call.read(node, r.status_code, await r.aread())
-            except ATTEMPT_ERRORS as error:
-                call.failed(node, error)
-            finally:
-                if not self._keep_connection(node, loop, transport):
-                    await transport.aclose()
-        raise call.error()
+        call = self._start(method, message)
+        try:
+            return await call.response()
+        finally:
+            call.abort()
 
-    def _new_transport(self) -> httpx.AsyncHTTPTransport:
-        return httpx.AsyncHTTPTransport(verify=self._tls)
+    def _start(self, method: Method, message: Message) -> AsyncCall:
+        call = self._new_call(method, message)
+        state = self._state()
+        # Renewals and releases run beside slow handlers too, and their timeouts would open the circuit breaker.
+        clock = state.clock if in_middleware.get() or method in ("Renew", "Release") else WALL_CLOCK
+        return AsyncCall(call, call.attempts(self._nodes.order(), clock), state.transports)
+
+    def _state(self) -> _LoopState:
+        loop = asyncio.get_running_loop()
+        if state := self._states.get(loop):
+            return state
+        for other in list(self._states):  # test clients start a loop for each request
+            if other.is_closed():
+                self._states.pop(other, None)
+        transports = {node: AsyncTransport(endpoint) for node, endpoint in self._endpoints.items()}
+        clock = LoopClock(self._timeout)
+        state = self._states[loop] = _LoopState(transports, clock, AsyncGate(self._nodes, self._timeout, clock))
+        return state

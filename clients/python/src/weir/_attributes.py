@@ -19,7 +19,7 @@ class TooManyKeysError(InvalidRequestError):
     """A request cannot be counted under all its API keys."""
 
 
-@dataclass(frozen=True, slots=True)
+@dataclass(slots=True)
 class Request:
     method: str
     uri: bytes
@@ -47,7 +47,7 @@ def describe(request: Request, known: Attributes, proxies: Proxies, key_header: 
         if request.root_path:
             attributes["weir.rootPath"] = request.root_path
     if known.get("apiKey") is None:
-        hashes = list(dict.fromkeys(hash_api_key(key) for key in _keys(request, key_header) if key))
+        hashes = [hash_api_key(key) for key in dict.fromkeys(_keys(request, key_header)) if key]
         if len(hashes) > _MAX_KEYS:
             raise TooManyKeysError(f"the request carries more than {_MAX_KEYS} different API keys; send one")
         if hashes:
@@ -91,9 +91,13 @@ def _fit_route(route: bytes) -> str:
 
 
 def _fit(value: str) -> str:
+    if value.isascii():
+        return value[:_MAX_VALUE]
     return _decode(value.encode(errors="surrogatepass")[:_MAX_VALUE], "?")
 
 
 def _decode(text: bytes, replacement: str) -> str:
     """Decode UTF-8, replacing each run of invalid bytes."""
+    if text.isascii():
+        return text.decode()
     return re.sub("[\udc80-\udcff]+", replacement, text.decode(errors="surrogateescape"))

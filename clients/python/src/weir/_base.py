@@ -6,33 +6,36 @@ import random
 import re
 import secrets
 import ssl
-import threading
 import time
-from abc import ABC, abstractmethod
-from collections import deque
 from collections.abc import Callable, Iterator, Mapping, Sequence
-from contextlib import contextmanager, suppress
+from contextlib import contextmanager
+from contextvars import ContextVar
 from typing import Generic, TypeVar
 
 from . import _wire
-from ._call import Call, Deadline, Method
+from ._call import Call, Method
 from ._charge import Charge, Message
+from ._clock import Deadline
 from ._errors import DeniedError, InvalidRequestError, UnavailableError, WeirError
-from ._nodes import Node, Nodes
+from ._http import Endpoint
+from ._nodes import Nodes
 from ._result import Attributes, Correction, Result, Slot, read_correction, read_result
 
-Transport = TypeVar("Transport")
+Owner = TypeVar("Owner")
+"""A process id or an event loop. Each has its own connections and backlog."""
+State = TypeVar("State")
 
-_logger = logging.getLogger("weir")
+in_middleware = ContextVar("weir.in_middleware", default=False)
+"""Whether timeouts leave out the application's own delays. It is no argument, because applications override `check`."""
+
+logger = logging.getLogger("weir")
 _LOG_INTERVAL = 10.0
 _CORRECTION_TIMEOUT = 6.0
 """Two attempts, each with several round trips between regions."""
 _MAX_WAIT = 86_400
-_MAX_IDLE = 32
-"""The connections to each node that stay open between calls."""
 
 
-class BaseClient(ABC, Generic[Transport]):
+class BaseClient(Generic[Owner, State]):
     def __init__(
         self,
         urls: str | Sequence[str],
@@ -57,54 +60,23 @@ class BaseClient(ABC, Generic[Transport]):
         """
         if not 0 < timeout <= _MAX_WAIT:
             raise ValueError(f"timeout is {timeout!r}; use a positive number of seconds, for example 0.8")
-        self._headers = {"Content-Type": "application/json"}
+        headers = {"Content-Type": "application/json"}
         if token:
             if not re.fullmatch(r"[ -~]+", token.strip()):
                 raise ValueError("token must be one line of ASCII text")
-            self._headers["Authorization"] = f"Bearer {token.strip()}"
+            headers["Authorization"] = f"Bearer {token.strip()}"
         self._nodes = Nodes(urls, tls=tls is not None)
         https = any(node.url.startswith("https:") for node in self._nodes.all)  # loading the system's CAs is slow
-        self._tls = tls or (ssl.create_default_context() if https else ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT))
+        tls = tls or (ssl.create_default_context() if https else ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT))
+        self._endpoints = {node: Endpoint(node.url, headers, tls) for node in self._nodes.all}
         self._timeout, self._fail_closed, self._on_error = timeout, fail_closed, on_error
         self._legacy_headers = legacy_headers
         self._logged_at: dict[str, float] = {}
-        self._idle: dict[Node, deque[tuple[object, Transport]]] = {node: deque() for node in self._nodes.all}
-        self._idle_lock = threading.Lock()
-        self._new_transport()  # httpx imports its backend now, and not during the first check
-
-    @abstractmethod
-    def _new_transport(self) -> Transport: ...
-
-    def _take_connection(self, node: Node, owner: object) -> Transport:
-        """Return a transport that holds one connection of `owner`, a process or an event loop.
-
-        httpx's own pool takes quadratic time in the number of calls in flight, so a burst would time out and fail open.
-        """
-        with suppress(IndexError):
-            opened_by, transport = self._idle[node].pop()
-            if opened_by == owner:
-                return transport
-        return self._new_transport()
-
-    def _keep_connection(self, node: Node, owner: object, transport: Transport) -> bool:
-        """Keep a transport for later calls if there is room. Otherwise the caller must close it."""
-        with self._idle_lock:
-            room = len(self._idle[node]) < _MAX_IDLE
-            if room:
-                self._idle[node].append((owner, transport))
-            return room
-
-    def _drain(self, owner: object) -> Iterator[Transport]:
-        for idle in self._idle.values():
-            with suppress(IndexError):
-                while True:
-                    opened_by, transport = idle.pop()
-                    if opened_by == owner:
-                        yield transport
+        self._states: dict[Owner, State] = {}
 
     def _new_call(self, method: Method, message: Message) -> Call:
         timeout = max(self._timeout, _CORRECTION_TIMEOUT) if method in ("Settle", "Refund") else self._timeout
-        return Call(method, message, self._headers, timeout)
+        return Call(method, message, timeout)
 
     def _new_check(
         self, attributes: Attributes, cost: int, costs: Mapping[str, int] | None, request_id: str | None = None
@@ -133,6 +105,13 @@ class BaseClient(ABC, Generic[Transport]):
         closed = self._fail_closed(charge.attributes) if callable(self._fail_closed) else self._fail_closed
         self._report("failing closed" if closed else "failing open", error)
         return Result(not closed, charge, retry_after=1 if closed else None, error=error)
+
+    def _unsent(
+        self, attributes: Attributes, cost: int, costs: Mapping[str, int] | None, error: UnavailableError
+    ) -> Result:
+        charge, message = self._new_check(attributes, cost, costs)
+        self._new_call("Check", message)  # raises for an invalid check, which must not fail open
+        return self._unanswered(charge, error)
 
     def _corrected(self, response: _wire.Response) -> list[Correction]:
         self._log_warnings(response)
@@ -163,7 +142,7 @@ class BaseClient(ABC, Generic[Transport]):
     def _log(self, topic: str, detail: str) -> None:
         if time.monotonic() - self._logged_at.get(topic, -math.inf) >= _LOG_INTERVAL:
             self._logged_at[topic] = time.monotonic()
-            _logger.warning("weir: %s: %s", topic, detail)
+            logger.warning("weir: %s: %s", topic, detail)
 
 
 class Patience:

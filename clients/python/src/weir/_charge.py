@@ -77,6 +77,11 @@ class Charge:
 
 
 def _validate_costs(cost: int, costs: Mapping[str, int]) -> None:
-    for name, value in [("cost", cost), *((f"costs[{unit!r}]", value) for unit, value in costs.items())]:
-        if not isinstance(value, int) or not 0 <= value <= _MAX_COST:
-            raise InvalidRequestError(f"{name} is {value!r}; use a whole number from 0 to {_MAX_COST}")
+    _validate_cost("cost", cost)
+    for unit, value in costs.items():
+        _validate_cost(f"costs[{unit!r}]", value)
+
+
+def _validate_cost(name: str, value: int) -> None:
+    if not isinstance(value, int) or not 0 <= value <= _MAX_COST:
+        raise InvalidRequestError(f"{name} is {value!r}; use a whole number from 0 to {_MAX_COST}")

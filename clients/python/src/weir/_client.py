@@ -4,20 +4,32 @@ import os
 import threading
 import time
 from collections.abc import Iterator, Mapping
-from contextlib import closing, contextmanager
+from contextlib import contextmanager
+from dataclasses import dataclass
 from typing import Self
 
-import httpx
-
 from . import _wire
-from ._base import BaseClient, Patience
-from ._call import ATTEMPT_ERRORS, Deadline, Method
+from ._backlog import Caller
+from ._base import BaseClient, Patience, in_middleware
+from ._call import ATTEMPT_ERRORS, Method
 from ._charge import Charge, Message
+from ._clock import WALL_CLOCK
 from ._errors import InvalidRequestError, UnavailableError
+from ._gate import Gate
+from ._nodes import Node
 from ._result import Attributes, Correction, Result, Slot, read_result
+from ._transport import Transport
 
 
-class Client(BaseClient[httpx.HTTPTransport]):
+@dataclass(frozen=True, slots=True)
+class _ProcessState:
+    """The part of a client that a forked process must not share with its parent."""
+
+    transports: dict[Node, Transport]
+    gate: Gate
+
+
+class Client(BaseClient[int, _ProcessState]):
     """Calls the nodes of one region. Share one client between threads; in a coroutine, use AsyncClient."""
 
     def check(
@@ -93,7 +105,7 @@ class Client(BaseClient[httpx.HTTPTransport]):
 
     def close(self) -> None:
         """Close the idle connections."""
-        for transport in self._drain(os.getpid()):
+        for transport in self._state().transports.values():
             transport.close()
 
     def __enter__(self) -> Self:
@@ -101,6 +113,23 @@ class Client(BaseClient[httpx.HTTPTransport]):
 
     def __exit__(self, *_: object) -> None:
         self.close()
+
+    def _check_in_turn(self, attributes: Attributes, cost: int, costs: Mapping[str, int] | None) -> Result:
+        """Check for the middleware, after a wait in the backlog. It may raise BacklogFullError."""
+        gate = self._state().gate
+        caller = Caller.of(attributes)
+        try:
+            gate.enter(caller)
+        except UnavailableError as error:
+            return self._unsent(attributes, cost, costs, error)
+        result = None
+        in_middleware.set(True)
+        try:
+            result = self.check(attributes, cost=cost, costs=costs)
+            return result
+        finally:
+            in_middleware.set(False)
+            gate.leave(caller, result)
 
     def _check(self, charge: Charge, message: Message) -> Result:
         try:
@@ -153,27 +182,17 @@ class Client(BaseClient[httpx.HTTPTransport]):
 
     def _call(self, method: Method, message: Message) -> _wire.Response:
         call = self._new_call(method, message)
-        for node, request, deadline in call.attempts(self._nodes.order()):
-            request.extensions = {"timeout": deadline}
-            transport = self._take_connection(node, os.getpid())
+        transports = self._state().transports
+        for node, deadline in call.attempts(self._nodes.order(), WALL_CLOCK):
             try:
-                with closing(transport.handle_request(request)) as r:
-                    return call.read(node, r.status_code, _read_body(r, deadline))
+                response = transports[node].post(method, call.body, deadline, per_step=in_middleware.get())
+                return call.read(node, *response)
             except ATTEMPT_ERRORS as error:
                 call.failed(node, error)
-            finally:
-                if not self._keep_connection(node, os.getpid(), transport):
-                    transport.close()
         raise call.error()
 
-    def _new_transport(self) -> httpx.HTTPTransport:
-        return httpx.HTTPTransport(verify=self._tls)
-
-
-def _read_body(response: httpx.Response, deadline: Deadline) -> bytes:
-    body = b""
-    for chunk in response.iter_raw():
-        if body and deadline.left() < 0:
-            raise TimeoutError
-        body += chunk
-    return body
+    def _state(self) -> _ProcessState:
+        if state := self._states.get(os.getpid()):
+            return state
+        transports = {node: Transport(endpoint) for node, endpoint in self._endpoints.items()}
+        return self._states.setdefault(os.getpid(), _ProcessState(transports, Gate(self._nodes, self._timeout)))

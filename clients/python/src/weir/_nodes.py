@@ -8,6 +8,8 @@ from dataclasses import dataclass
 
 import httpx
 
+BREAKER_OPEN = "all nodes keep failing, so the circuit breaker is open"
+
 _TRIAL_INTERVAL = 5.0
 """Seconds between calls to a failed node while others are healthy."""
 _BREAKER_FAILURES = 5
@@ -42,16 +44,27 @@ class Nodes:
         self._turns = itertools.count()
         self._lock = threading.Lock()
 
+    def any_healthy(self) -> bool:
+        return any(not n.failures for n in self.all)
+
+    def breaker_open(self) -> bool:
+        return all(n.failures >= _BREAKER_FAILURES for n in self.all)
+
     def order(self) -> list[Node]:
         """Return the nodes for one call to try. There are none while the circuit breaker is open."""
+        healthy = [n for n in self.all if not n.failures]
+        if len(healthy) == len(self.all):
+            return self._rotated(healthy)
         with self._lock:
-            healthy = [n for n in self.all if not n.failures]
             failed = sorted((n for n in self.all if n not in healthy), key=lambda n: n.tried_at)
             if not healthy:
                 return [n for n in failed if n.failures < _BREAKER_FAILURES or n.claim_trial(_BREAKER_INTERVAL)]
             trial = [failed.pop(0)] if failed and failed[0].claim_trial(_TRIAL_INTERVAL) else []
-            first = next(self._turns) % len(healthy)
-            return trial + healthy[first:] + healthy[:first] + failed
+            return trial + self._rotated(healthy) + failed
+
+    def _rotated(self, nodes: list[Node]) -> list[Node]:
+        first = next(self._turns) % len(nodes)
+        return nodes[first:] + nodes[:first]
 
 
 def _parse_url(text: str, number: int, tls: bool) -> str:

@@ -31,16 +31,20 @@ class Access:
         return {name: value for name, value in self.headers.items() if name.lower() not in own}
 
 
+_NO_CORS = Access({})
+
+
 class Origins:
     def __init__(self, origins: Sequence[str]) -> None:
         self._listed = {_parse(o) for o in (origins.split(",") if isinstance(origins, str) else origins)}
 
     def access(self, request: Request) -> Access:
+        if not self._listed:
+            return _NO_CORS
+
         def header(name: str) -> str:
             return b",".join(request.header(name)).decode("latin-1")
 
-        if not self._listed:
-            return Access({})
         origin, headers = header("origin"), {"Vary": "Origin"}
         if origin != _ANY and origin in self._listed:
             headers |= {"Access-Control-Allow-Origin": origin, "Access-Control-Allow-Credentials": "true"}

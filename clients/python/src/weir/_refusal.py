@@ -39,6 +39,11 @@ def invalid(error: InvalidRequestError) -> Refusal:
     return _refusal("invalid_request", {}, detail=str(error) if isinstance(error, TooManyKeysError) else detail)
 
 
+def backlog_full() -> Refusal:
+    detail = "Too many requests from this client are waiting."
+    return _refusal("unavailable", {"Retry-After": "1"}, detail=detail, retryAfterSeconds=1)
+
+
 def denied(result: Result) -> Refusal:
     denial, seconds = result.denial, math.ceil(result.retry_after or 0)
     return _refusal(

@@ -4,12 +4,15 @@ import posixpath
 import re
 from urllib.parse import unquote_to_bytes
 
+_CANONICAL = re.compile(rb"((?:/[\w-][\w.-]*+)++|/)(?:\?|\Z)")
 _AMBIGUOUS = re.compile(rb"[\\#;%@\[]|/\.")
 _AUTHORITY = re.compile(rb"([/\\]{2}|\\)([^/\\@]+@[^/\\@][^/\\]*|\[[^/\\]*\Z)")
 
 
 def routes(method: str, uri: bytes) -> list[bytes]:
     """Return the `route` attribute, and then the other readings, which may repeat."""
+    if plain := _CANONICAL.match(uri):
+        return [method.upper().encode() + b" " + plain[1]]
     whole = _path(uri.partition(b"?")[0])  # net/http and uvicorn know no fragment
     path = _path(re.split(rb"[?#]", uri, maxsplit=1)[0])
     slashed = path.replace(b"\\", b"/")

@@ -10,13 +10,18 @@ from wsgiref.types import StartResponse, WSGIApplication, WSGIEnvironment
 from . import _refusal
 from ._address import Proxies
 from ._attributes import Request, describe
+from ._backlog import BacklogFullError
 from ._client import Client
 from ._errors import InvalidRequestError
+from ._mount import Mount
 from ._origins import Access, Origins
 from ._result import Attributes, Result
 
 if TYPE_CHECKING:
     from _typeshed import OptExcInfo
+
+_Headers = list[tuple[str, str]]
+_Write = Callable[[bytes], object]
 
 
 @dataclass(eq=False)
@@ -42,6 +47,7 @@ class WSGIMiddleware:
             raise TypeError("client must be a weir.Client")
         self._proxies = Proxies(self.trusted_proxies)
         self._origins = Origins(self.allowed_origins)
+        self._mount = Mount()
 
     def __call__(self, environ: WSGIEnvironment, start_response: StartResponse) -> Iterable[bytes]:
         request = _read(environ)
@@ -53,12 +59,12 @@ class WSGIMiddleware:
         except InvalidRequestError as error:
             self.client._report("refusing an invalid request", error)
             return _refuse(_refusal.invalid(error), access, start_response)
+        except BacklogFullError:
+            return _refuse(_refusal.backlog_full(), access, start_response)
         if not result:
             return _refuse(_refusal.denied(result), access, start_response)
 
-        def start(
-            status: str, headers: list[tuple[str, str]], exc_info: "OptExcInfo | None" = None
-        ) -> Callable[[bytes], object]:
+        def start(status: str, headers: _Headers, exc_info: "OptExcInfo | None" = None) -> _Write:
             added = {**result.headers, **access.added_to(name for name, _ in headers)}
             return start_response(status, [*headers, *added.items()], exc_info)
 
@@ -72,8 +78,11 @@ class WSGIMiddleware:
             return _Body(body, cleanup.pop_all().close)
 
     def _check(self, environ: WSGIEnvironment, request: Request) -> Result:
-        return self.client.check(
-            describe(request, self.attributes(environ) if self.attributes else {}, self._proxies, self.key_header),
+        known = self.attributes(environ) if self.attributes else {}
+        attributes = describe(request, known, self._proxies, self.key_header)
+        self._mount.mark(environ, self.client, attributes)
+        return self.client._check_in_turn(
+            attributes,
             cost=self.cost(environ) if self.cost else 1,
             costs=self.costs(environ) if self.costs else None,
         )

@@ -1,0 +1,143 @@
+"""HTTP/1.1 for both transports, without I/O. A general HTTP client would cost several times the rest of a check."""
+
+import select
+import ssl
+import threading
+import time
+from collections import deque
+from collections.abc import Mapping
+from typing import Generic, NamedTuple, Protocol, TypeVar
+
+import httptools
+import httpx
+
+READ_SIZE = 1 << 13
+MAX_IDLE = 32
+"""The connections to each node that stay open after a burst."""
+SURPLUS_IDLE = 1.0
+"""Seconds that further ones may stay open. Under load, many are idle for a moment."""
+_KEEP_ALIVE = 5.0
+"""Seconds after which an idle connection is not used again, since a proxy may have dropped it."""
+_MAX_RESPONSE = 16 << 20
+
+
+class Endpoint:
+    """Where a node listens, and the part of a request that never changes."""
+
+    def __init__(self, node_url: str, headers: Mapping[str, str], tls: ssl.SSLContext) -> None:
+        url = httpx.URL(f"{node_url}/weir.v1.LimiterService/")
+        self.tls = tls if url.scheme == "https" else None
+        self.host = url.raw_host.decode()
+        self.port = (443 if self.tls else 80) if url.port is None else url.port
+        self._path = url.raw_path.decode()
+        self._headers = "".join(f"{n}: {v}\r\n" for n, v in {"Host": url.netloc.decode(), **headers}.items())
+
+    def request(self, method: str, body: bytes, timeout_ms: int) -> bytes:
+        return (
+            f"POST {self._path}{method} HTTP/1.1\r\n{self._headers}"
+            f"Connect-Timeout-Ms: {timeout_ms}\r\nContent-Length: {len(body)}\r\n\r\n"
+        ).encode() + body
+
+
+class Response(NamedTuple):
+    status: int
+    body: bytes
+
+
+class Reader:
+    """Collects the responses of one connection. httptools calls the `on_` methods."""
+
+    def __init__(self) -> None:
+        self._parser = httptools.HttpResponseParser(self)
+        self.reset()
+
+    def reset(self) -> None:
+        self.response: Response | None = None
+        self.reusable = False
+        self._chunks: list[bytes] = []
+        self._size = 0
+
+    def feed(self, data: bytes | memoryview) -> None:
+        self._size += len(data)
+        if self._size > _MAX_RESPONSE:
+            raise ConnectionError(f"the answer exceeds {_MAX_RESPONSE} bytes; check that the URL is that of a node")
+        try:
+            self._parser.feed_data(data)
+        except (httptools.HttpParserError, httptools.HttpParserUpgrade) as error:
+            self.reusable = False
+            raise ConnectionError(f"the answer is not HTTP/1.1; check the scheme and port: {error}") from None
+
+    def feed_eof(self) -> None:
+        """End a body that has no stated length. One that was cut short will fail as JSON."""
+        if not self._chunks:
+            raise ConnectionError("the connection closed without an answer")
+        self.on_message_complete()
+        self.reusable = False
+
+    def on_message_begin(self) -> None:
+        self.reusable = False  # a second response must not answer the next request
+
+    def on_body(self, chunk: bytes) -> None:
+        self._chunks.append(chunk)
+
+    def on_message_complete(self) -> None:
+        status = self._parser.get_status_code()
+        if status >= 200 and not self.response:
+            self.response = Response(status, b"".join(self._chunks))
+            self.reusable = self._parser.should_keep_alive()
+
+
+class Connection(Protocol):
+    reader: Reader
+
+    def fileno(self) -> int: ...
+    def close(self) -> None: ...
+
+
+C = TypeVar("C", bound=Connection)
+
+
+class Pool(Generic[C]):
+    """The idle connections to one node, the longest idle first."""
+
+    def __init__(self) -> None:
+        self._idle: deque[tuple[float, C]] = deque()
+        self._lock = threading.Lock()
+
+    def size(self) -> int:
+        return len(self._idle)
+
+    def take(self) -> C | None:
+        while True:
+            with self._lock:
+                if not self._idle:
+                    return None
+                since, connection = self._idle.pop()
+            if connection.reader.reusable and time.monotonic() - since < _KEEP_ALIVE and not _hung_up(connection):
+                connection.reader.reset()
+                return connection
+            connection.close()
+
+    def put(self, connection: C) -> None:
+        if connection.reader.reusable:
+            self._idle.append((time.monotonic(), connection))
+        else:
+            connection.close()
+
+    def trim(self, size: int, idle_for: float = 0) -> None:
+        """Close the connections beyond `size` that have been idle for so many seconds."""
+        surplus = []
+        with self._lock:
+            while len(self._idle) > size and (not idle_for or time.monotonic() - self._idle[0][0] >= idle_for):
+                surplus.append(self._idle.popleft())
+        for _, connection in surplus:  # closing yields the interpreter, so other threads would pile up on the lock
+            connection.close()
+
+
+def _hung_up(connection: Connection) -> bool:
+    """Ask the kernel whether an idle connection is readable. A busy event loop would notice too late."""
+    if not hasattr(select, "poll"):  # Windows and Eventlet
+        return bool(select.select([connection], [], [], 0)[0])
+    poll = select.poll()
+    poll.register(connection.fileno(), select.POLLIN)
+    return bool(poll.poll(0))

@@ -1,0 +1,78 @@
+"""The blocking client's connections to a node."""
+
+import socket
+from collections.abc import Callable
+
+from ._clock import Deadline
+from ._http import MAX_IDLE, READ_SIZE, SURPLUS_IDLE, Endpoint, Pool, Reader, Response
+
+
+class Transport:
+    def __init__(self, endpoint: Endpoint) -> None:
+        self._endpoint = endpoint
+        self._pool: Pool[_Connection] = Pool()
+        self._in_use: set[_Connection] = set()
+
+    def post(self, method: str, body: bytes, deadline: Deadline, *, per_step: bool) -> Response:
+        """Send a request and wait for the answer.
+
+        With `per_step`, the deadline restarts for the TLS handshake, the request and the answer. Between those steps,
+        a thread may wait long for the interpreter, which says nothing about the node.
+        """
+        next_step = deadline.restarted if per_step else lambda: deadline
+        connection = self._pool.take() or self._connect(next_step)
+        self._in_use.add(connection)
+        try:
+            deadline = next_step()
+            connection.send(self._endpoint.request(method, body, deadline.milliseconds()), deadline)
+            return connection.receive(next_step())
+        finally:
+            self._in_use.discard(connection)
+            self._pool.put(connection)
+            self._pool.trim(MAX_IDLE, SURPLUS_IDLE if self._in_use else 0)
+
+    def close(self) -> None:
+        self._pool.trim(0)
+
+    def _connect(self, next_step: Callable[[], Deadline]) -> "_Connection":
+        sock = socket.create_connection((self._endpoint.host, self._endpoint.port), _socket_timeout(next_step()))
+        try:
+            sock.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
+            if tls := self._endpoint.tls:
+                tls.set_alpn_protocols(["http/1.1"])  # the context may be shared with an HTTP/2 client
+                sock.settimeout(_socket_timeout(next_step()))
+                sock = tls.wrap_socket(sock, server_hostname=self._endpoint.host)
+        except BaseException:
+            sock.close()
+            raise
+        return _Connection(sock)
+
+
+class _Connection:
+    def __init__(self, sock: socket.socket) -> None:
+        self.reader = Reader()
+        self._socket = sock
+
+    def send(self, request: bytes, deadline: Deadline) -> None:
+        self._socket.settimeout(_socket_timeout(deadline))
+        self._socket.sendall(request)
+
+    def receive(self, deadline: Deadline) -> Response:
+        while not self.reader.response:
+            self._socket.settimeout(_socket_timeout(deadline))
+            if data := self._socket.recv(READ_SIZE):
+                self.reader.feed(data)
+            else:
+                self.reader.feed_eof()
+        return self.reader.response
+
+    def fileno(self) -> int:
+        return self._socket.fileno()
+
+    def close(self) -> None:
+        self._socket.close()
+
+
+def _socket_timeout(deadline: Deadline) -> float:
+    """Never 0, so that a thread that ran late still reads an answer that came in time."""
+    return deadline.milliseconds() / 1000
