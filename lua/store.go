@@ -31,7 +31,7 @@ type Options struct {
 	Username, Password string
 	// TLS is nil for plain connections.
 	TLS *tls.Config
-	// Deadline is how long calls wait for a reply from a shard; 0 is 5 ms.
+	// Deadline is how long calls wait for a reply from a shard; 0 is 50 ms.
 	Deadline time.Duration
 	// Dialer opens connections in place of TCP and the TLS option; it may be nil.
 	Dialer func(ctx context.Context, network, addr string) (net.Conn, error)
@@ -77,7 +77,7 @@ func (o Options) forClient() redisclient.Options {
 	current := hidden.Value[extra.Passwords](o.passwordsField)
 	client := redisclient.Options{
 		Addrs: o.Addrs, Dial: o.Dialer, Login: login(o.Username, o.Password, current.Redis), DB: o.DB,
-		Deadline: cmp.Or(o.Deadline, 5*time.Millisecond), Scripts: sources,
+		Deadline: cmp.Or(o.Deadline, redisclient.DefaultDeadline), Scripts: sources,
 	}
 	switch {
 	case o.Dialer != nil:

@@ -56,7 +56,7 @@ func TestARedisThatHangsHoldsNobodyUp(t *testing.T) {
 		// mostGoroutines plays for some seconds. The calls that were sent when the hang began await their replies for 11 s.
 		mostGoroutines := func(seconds int) (most int) {
 			for range seconds {
-				assert.LessOrEqual(t, play(time.Second), 5*time.Millisecond)
+				assert.LessOrEqual(t, play(time.Second), 50*time.Millisecond)
 				synctest.Wait() // for those that are about to end
 				most = max(most, runtime.NumGoroutine())
 			}

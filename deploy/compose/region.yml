@@ -15,7 +15,7 @@ x-node: &node
   environment: &environment
     WEIR_REGION: ${REGION}
     WEIR_REDIS: ${REGION}-redis-1:6379,${REGION}-redis-3:6379,${REGION}-redis-5:6379
-    WEIR_STORE_DEADLINE: ${DEADLINE:-5ms}
+    WEIR_STORE_DEADLINE: ${DEADLINE:-50ms}
     GOMAXPROCS: 1 # idle threads of seven nodes would spin on the same cores
     HTTP_PROXY: http://${REGION}-wire:3128 # to other regions
     HTTPS_PROXY: http://${REGION}-wire:3128

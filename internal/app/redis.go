@@ -19,12 +19,13 @@ import (
 	"github.com/weirhq/weir/internal/base/hidden"
 	"github.com/weirhq/weir/internal/credentials"
 	"github.com/weirhq/weir/internal/model/extra"
+	"github.com/weirhq/weir/internal/redisclient"
 	"github.com/weirhq/weir/lua"
 	"github.com/weirhq/weir/quota"
 )
 
 const (
-	defaultStoreDeadline = 5 * time.Millisecond
+	defaultStoreDeadline = redisclient.DefaultDeadline
 	// handshakeTimeout does not include the name lookup, which may take much longer.
 	handshakeTimeout = 500 * time.Millisecond
 )
@@ -57,13 +58,13 @@ func (c *redisConfig) register(f *pflag.FlagSet) {
 	f.StringVar(&c.Sentinel.Username, "redis-sentinel-username", "", "ACL user for the Sentinels")
 	f.StringVar(&c.Sentinel.Password, "redis-sentinel-password", "", "password for the Sentinels; prefer the environment or --redis-sentinel-password-file")
 	f.StringVar(&c.SentinelPasswordFile, "redis-sentinel-password-file", "", "file with the password for the Sentinels; it is reread when it changes")
-	f.Var(quota.DurationFlag(&c.StoreDeadline, defaultStoreDeadline), "store-deadline", "how long a check waits for Redis before its policy's onStoreFailure decides")
+	f.Var(quota.DurationFlag(&c.StoreDeadline, defaultStoreDeadline), "store-deadline", "how long a check waits for a silent Redis before its policy's onStoreFailure decides")
 }
 
 // storeOptions turns the flags into options for the store. Its errors contain no secret.
 func (c *redisConfig) storeOptions() (lua.Options, error) {
 	if c.StoreDeadline < 0 {
-		return lua.Options{}, errors.New("--store-deadline is negative; give a duration such as 5ms")
+		return lua.Options{}, errors.New("--store-deadline is negative; give a duration such as 50ms")
 	}
 	sentinel, err := c.sentinel()
 	if err != nil {

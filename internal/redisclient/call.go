@@ -31,6 +31,10 @@ type Call struct {
 	missing   *sync.WaitGroup // of all calls of one caller
 	ended     atomic.Bool
 	err       error
+
+	// mu orders abandon with the call's moves into and out of a pipeline.
+	mu     sync.Mutex
+	sentIn *pipeline // nil while the call waits
 }
 
 // NewCall returns a command for the shard of a key.
@@ -77,6 +81,41 @@ func (c *Call) outcome() error {
 		return fmt.Errorf("%w: %w", take.ErrRejected, err)
 	}
 	return err
+}
+
+// board reports false if the call has ended, and must not be sent.
+func (c *Call) board(p *pipeline) bool {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.sentIn = p
+	return !c.ended.Load()
+}
+
+// renew prepares a call that Redis did not run for another attempt. One that has ended keeps its reply, for AwaitLate.
+func (c *Call) renew(cmd *redis.Cmd) bool {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if c.ended.Load() {
+		return false
+	}
+	c.cmd = cmd
+	c.sentIn = nil
+	c.rides = false
+	return true
+}
+
+// abandon ends a call whose caller cannot wait any longer: as not applied, or as late.
+func (c *Call) abandon() {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	switch {
+	case c.ended.Load():
+	case c.sentIn == nil:
+		c.end(notApplied(take.ErrDeadline))
+	default:
+		c.sentIn.abandoned.Store(true)
+		c.end(&timeoutError{take.ErrDeadline, c.sentIn.finished})
+	}
 }
 
 // end tells the caller that the call has its answer, or why it has none. Only the first time counts.

@@ -17,8 +17,12 @@ import (
 	"github.com/weirhq/weir/internal/base/background"
 	"github.com/weirhq/weir/internal/base/throttle"
 	"github.com/weirhq/weir/internal/base/trace"
+	"github.com/weirhq/weir/internal/model/take"
 	"github.com/weirhq/weir/quota"
 )
+
+// DefaultDeadline outlasts the pauses of 10 to 40 ms that a fork or a virtual machine's scheduler gives a healthy Redis.
+const DefaultDeadline = 50 * time.Millisecond
 
 // Options say where Redis is.
 type Options struct {
@@ -85,16 +89,30 @@ func (c *Client) Close() error {
 
 // Do runs each call on the shard of its key. Each failed call has an error. One of them
 // is returned, which wraps quota.ErrNotApplied only if all of them do.
+// It returns by take.Deadline, if the context has one.
 func (c *Client) Do(ctx context.Context, calls ...*Call) (err error) {
 	span := trace.Start(ctx, "redis")
 	defer span.End()
 	var missing sync.WaitGroup
 	missing.Add(len(calls))
 	now := time.Now()
+	deadline, hasDeadline := take.Deadline(ctx)
 	for _, call := range calls {
 		call.missing = &missing
 		call.since = now
-		c.shardOf(ctx, call.Key).add(call)
+		if hasDeadline && !now.Before(deadline) {
+			call.abandon()
+		} else {
+			c.shardOf(ctx, call.Key).add(call)
+		}
+	}
+	if hasDeadline {
+		timer := time.AfterFunc(time.Until(deadline), func() {
+			for _, call := range calls {
+				call.abandon()
+			}
+		})
+		defer timer.Stop()
 	}
 	missing.Wait()
 	for _, call := range calls {

@@ -17,6 +17,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/weirhq/weir/internal/model/report"
+	"github.com/weirhq/weir/internal/model/take"
 	"github.com/weirhq/weir/internal/test/testenv/simtime"
 	"github.com/weirhq/weir/quota"
 )
@@ -171,6 +172,32 @@ func TestNothingOvertakesACallThatTimedOut(t *testing.T) {
 		assert.Equal(t, "late", late.Reply())
 		assert.Equal(t, [][]string{{"undo"}}, s.next(0))
 		assert.Zero(t, c.DownFor(t.Context(), "late"))
+	})
+}
+
+func TestACallersDeadlineOpensNoCircuitBreaker(t *testing.T) {
+	simtime.Test(t, func(t *testing.T) {
+		s := &server{}
+		c := s.connect(t)
+		hurried := func(key string) *Call {
+			call := NewCall(t.Context(), key, "get", key)
+			require.ErrorIs(t, c.Do(take.WithDeadline(t.Context(), time.Now().Add(time.Millisecond)), call), take.ErrDeadline)
+			return call
+		}
+		s.next(4 * time.Millisecond)
+		began := time.Now()
+		late := hurried("late")
+		require.True(t, late.Late())
+		s.next(0)
+		require.ErrorIs(t, hurried("queued").Err(), quota.ErrNotApplied)
+		assert.Equal(t, 2*time.Millisecond, time.Since(began))
+		assert.Zero(t, c.DownFor(t.Context(), "late"))
+
+		require.NoError(t, get(t, c, "next").Err())
+		assert.Equal(t, 4*time.Millisecond, time.Since(began), "it must not overtake the late call")
+		assert.Equal(t, [][]string{{"next"}}, s.next(0))
+		require.NoError(t, late.AwaitLate(t.Context()))
+		assert.Equal(t, "late", late.Reply())
 	})
 }
 

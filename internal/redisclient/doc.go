@@ -7,6 +7,7 @@
 // A call is sent again only after Redis has answered that it did not run it. A call that misses its deadline fails,
 // but its reply is still read, since only that tells what Redis has charged. Until that reply arrives, or for a
 // second, the shard sends nothing else. So a call never overtakes one that had failed before it was made.
+// The same holds when a caller gives up at its own deadline, except that later calls wait, and no circuit breaker opens.
 //
 // Three rules deal with a server that is slow, replaced or half-working:
 //

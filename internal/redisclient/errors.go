@@ -18,10 +18,12 @@ var (
 )
 
 // timeoutError ends a call that Redis may still run. finished is closed when its pipeline has ended.
-type timeoutError struct{ finished <-chan struct{} }
+type timeoutError struct {
+	error
+	finished <-chan struct{}
+}
 
-func (*timeoutError) Error() string { return errTimeout.Error() }
-func (*timeoutError) Unwrap() error { return errTimeout }
+func (e *timeoutError) Unwrap() error { return e.error }
 
 func notApplied(err error) error { return fmt.Errorf("%w: %w", quota.ErrNotApplied, err) }
 

@@ -38,9 +38,7 @@ func (s *shard) send(p *pipeline) (usable bool) {
 // finish judges the shard by a pipeline's replies, then gives each call its own, and returns the next pipeline.
 func (s *shard) finish(p *pipeline) *pipeline {
 	s.mu.Lock()
-	if p.late != nil {
-		close(p.late)
-	}
+	close(p.finished)
 	current := s.removeLocked(p)
 	s.busy = len(p.calls) >= fewCalls
 	// The failure of a pipeline that the shard has given up is old news, but its replies show that the server is back.
@@ -127,8 +125,9 @@ func (s *shard) repeat(c *Call) bool {
 	default:
 		return false
 	}
-	c.cmd = redis.NewCmd(ctx, args...)
-	c.rides = false
+	if !c.renew(redis.NewCmd(ctx, args...)) {
+		return false
+	}
 	next.add(c)
 	return true
 }

@@ -7,6 +7,7 @@ import (
 	"runtime"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/weirhq/weir/internal/base/background"
@@ -33,11 +34,18 @@ type pipeline struct {
 	calls []*Call
 	began time.Time
 	timer *time.Timer
-	looks int           // in a row that found nothing from Redis
-	late  chan struct{} // nil until the pipeline has missed the deadline; closed when it ends
+	looks int  // in a row that found nothing from Redis
+	late  bool // it has missed the store deadline
+	// finished is closed when its calls have their replies.
+	finished chan struct{}
+	// abandoned says that a caller has given up on one of its calls.
+	abandoned atomic.Bool
 	// afterFailure says that the shard's last pipeline had failed when this one began.
 	afterFailure bool
 }
+
+// holdsBack reports whether later calls must wait for the pipeline, since they may correct one of its failed calls.
+func (p *pipeline) holdsBack() bool { return p.late || p.abandoned.Load() }
 
 // shard queues the calls for one server, and is its circuit breaker. The breaker is open while a pipeline
 // is late, and after a failure. Calls then fail at once, except for one every probeEvery.
@@ -81,7 +89,7 @@ func (s *shard) add(c *Call) {
 }
 
 func (s *shard) isLateLocked() bool {
-	return slices.ContainsFunc(s.pipelines, func(p *pipeline) bool { return p.late != nil })
+	return slices.ContainsFunc(s.pipelines, func(p *pipeline) bool { return p.late })
 }
 
 func (s *shard) startLocked() {
@@ -98,7 +106,7 @@ func (s *shard) startLocked() {
 func (s *shard) newPipelineLocked() *pipeline {
 	inFlight := 0
 	for _, p := range s.pipelines {
-		if p.conn == nil || !s.openSince.IsZero() {
+		if p.conn == nil || p.holdsBack() || !s.openSince.IsZero() {
 			return nil
 		}
 		inFlight += len(p.calls)
@@ -106,7 +114,7 @@ func (s *shard) newPipelineLocked() *pipeline {
 	if len(s.waiting) == 0 || inFlight >= fewCalls || (inFlight > 0 && s.busy) {
 		return nil
 	}
-	p := &pipeline{afterFailure: s.failure != nil}
+	p := &pipeline{afterFailure: s.failure != nil, finished: make(chan struct{})}
 	s.pipelines = append(s.pipelines, p)
 	return p
 }
@@ -191,15 +199,15 @@ func (s *shard) board(p *pipeline, conn *conn) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	p.conn = conn
-	p.late = nil
-	if s.isLateLocked() {
+	p.late = false
+	if slices.ContainsFunc(s.pipelines, (*pipeline).holdsBack) {
 		return false
 	}
 	if len(s.riders) > 0 {
 		s.boardRidersLocked(maxRiders)
 	}
 	n := min(len(s.waiting), maxCalls)
-	p.calls = slices.DeleteFunc(s.waiting[:n:n], func(c *Call) bool { return c.ended.Load() })
+	p.calls = slices.DeleteFunc(s.waiting[:n:n], func(c *Call) bool { return !c.board(p) })
 	s.waiting = s.waiting[n:]
 	s.watchLocked(p)
 	return len(p.calls) > 0
@@ -218,7 +226,7 @@ func (s *shard) look(p *pipeline) {
 		p.looks = 0
 	}
 	switch left := pipelineTimeout - time.Since(p.began); {
-	case p.late == nil && p.looks < maxLooks+len(p.calls)/eachLook:
+	case !p.late && p.looks < maxLooks+len(p.calls)/eachLook:
 		p.timer.Reset(s.lookEvery())
 	case left > 0 || p.conn == nil: // the wait for a connection ends by itself
 		s.timeOutLocked(p)
@@ -228,7 +236,7 @@ func (s *shard) look(p *pipeline) {
 	default: // the shard goes on without it, and its goroutine waits for the reply
 		s.timeOutLocked(p)
 		for _, c := range p.calls {
-			c.end(&timeoutError{p.late})
+			c.end(&timeoutError{errTimeout, p.finished})
 		}
 		s.removeLocked(p)
 		s.recordLocked(errTimeout)
@@ -238,9 +246,7 @@ func (s *shard) look(p *pipeline) {
 
 // timeOutLocked opens the breaker, and fails the calls that are not patient.
 func (s *shard) timeOutLocked(p *pipeline) {
-	if p.late == nil {
-		p.late = make(chan struct{})
-	}
+	p.late = true
 	s.openLocked()
 	for _, c := range s.waiting {
 		if !c.Patient {
@@ -249,7 +255,7 @@ func (s *shard) timeOutLocked(p *pipeline) {
 	}
 	for _, c := range p.calls {
 		if !c.Patient {
-			c.end(&timeoutError{p.late})
+			c.end(&timeoutError{errTimeout, p.finished})
 		}
 	}
 }

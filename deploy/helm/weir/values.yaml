@@ -44,7 +44,7 @@ redis:
   username: ""
   passwordSecretName: "" # Secret with the key `password`
   # How long a check waits for Redis before its policy's onStoreFailure decides.
-  deadline: 5ms
+  deadline: 50ms
   sentinel:
     master: ""
     username: ""

@@ -1,10 +1,11 @@
-// Package take holds the failures of a store's Take that a limiter can still make good.
+// Package take holds the failures of a store's Take that a limiter can still make good, and what a caller can tolerate.
 package take
 
 import (
 	"context"
 	"errors"
 	"fmt"
+	"time"
 
 	"github.com/weirhq/weir/internal/model/home"
 	"github.com/weirhq/weir/quota"
@@ -26,6 +27,33 @@ func Divisible(ctx context.Context) context.Context {
 
 // IsDivisible reports whether Divisible has marked a context.
 func IsDivisible(ctx context.Context) bool { return ctx.Value(divisibleKey{}) != nil }
+
+// ErrDeadline says that the caller could not wait for the store any longer. The store may be healthy.
+var ErrDeadline = errors.New("no reply within the caller's deadline")
+
+type deadlineKey struct{}
+
+// WithDeadline tells a store when its caller gives up. A store ignores the context's own deadline, which may be that
+// of a wait for another region, and after which a check still has to charge or return its costs.
+func WithDeadline(ctx context.Context, at time.Time) context.Context {
+	return context.WithValue(ctx, deadlineKey{}, at)
+}
+
+// Deadline returns the time that WithDeadline has set.
+func Deadline(ctx context.Context) (at time.Time, ok bool) {
+	at, ok = ctx.Value(deadlineKey{}).(time.Time)
+	return at, ok
+}
+
+type noRefusalKey struct{}
+
+// NoRefusal marks the context of a gateway, which would let a refused check pass. An overloaded node applies onStoreFailure instead.
+func NoRefusal(ctx context.Context) context.Context {
+	return context.WithValue(ctx, noRefusalKey{}, true)
+}
+
+// MayRefuse reports whether NoRefusal has left a context unmarked.
+func MayRefuse(ctx context.Context) bool { return ctx.Value(noRefusalKey{}) == nil }
 
 // LateError is the timeout of a group whose reply may still arrive.
 type LateError struct {
