@@ -2,6 +2,7 @@ package regional
 
 import (
 	"cmp"
+	"context"
 	"time"
 
 	"github.com/weirhq/weir/internal/base/hidden"
@@ -15,7 +16,7 @@ import (
 type Answer struct {
 	Allowed  bool
 	Revision int64
-	// Verdicts of the matching policies by id. Shadows are included.
+	// Verdicts of the matching policies by id. Shadows are included. A denial by a limit that keeps denying may list only that limit.
 	Verdicts []Verdict
 	Holder   string
 	// Time of the check, which selected the periods of its quotas.
@@ -83,7 +84,7 @@ type Part struct {
 const Never = time.Duration(1<<63 - 1)
 
 // answer makes the charges of a check final and reports them.
-func (l *Limiter) answer(k *check, result outcome) Answer {
+func (l *Limiter) answer(ctx context.Context, k *check, result outcome) Answer {
 	a := Answer{Allowed: result != rejected && k.block == nil, Revision: k.revision, Holder: k.slotHolder, Time: k.at, Verdicts: make([]Verdict, 0, len(k.charges))}
 	a.Customer, a.Block = k.customer.ID, k.block
 	if k.Look {
@@ -123,6 +124,9 @@ func (l *Limiter) answer(k *check, result outcome) Answer {
 	l.remember(k, a.Verdicts)
 	if !k.Look && l.simulated == nil {
 		l.observe(k, &a)
+		if ctx.Err() != nil {
+			l.metrics.Late.Inc()
+		}
 	}
 	return a
 }

@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"log"
 	"os"
-	"runtime"
 	"strings"
 	"sync/atomic"
 	"testing"
@@ -67,8 +66,9 @@ func onSluggishStore(t *testing.T, document string, test func(*testing.T, *regio
 }
 
 func TestCallsToASlowStoreAreBounded(t *testing.T) {
-	bound := 256 * runtime.GOMAXPROCS(0) // simulated time may run on fewer processors
+	const bound = 500
 	onSluggishStore(t, daily, func(t *testing.T, l *regional.Limiter) {
+		l.LetWait(bound)
 		background.Parallel(make([]int, bound+7), func(int, int) {
 			_, _ = l.Check(t.Context(), regional.Request{Attributes: customer, Cost: 1})
 		})

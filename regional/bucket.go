@@ -8,6 +8,7 @@ import (
 
 	"github.com/weirhq/weir/internal/model/source"
 	"github.com/weirhq/weir/quota"
+	"github.com/weirhq/weir/regional/internal/cluster"
 	"github.com/weirhq/weir/regional/internal/memstore"
 	"github.com/weirhq/weir/regional/internal/tokens"
 	"github.com/weirhq/weir/regional/internal/tokens/homes"
@@ -51,19 +52,24 @@ func (tokenBucket) interpret(l *Limiter, c *charge, r quota.Result) {
 		return
 	}
 	if borrows || c.wait == 0 {
-		c.wait = c.refillWait(l)
+		c.wait = c.refillWait(&l.self)
 	}
 	if borrows && c.wait != Never {
 		c.state = short
 	}
 }
 
-// refillWait is the time until the bucket holds what the charge needs.
-func (c *charge) refillWait(l *Limiter) time.Duration {
-	capacity, refill := c.Capacity, c.Refill
-	if l.self.BorrowWait(c.Policy) == 0 && !c.decidedWhole() {
-		capacity, refill = c.entry.Capacity, c.entry.Refill
+// reach returns the numbers of what a check can draw on: the whole bucket, or without borrowing its own part.
+func (c *charge) reach(self *cluster.Self) (capacity, refill float64) {
+	if self.BorrowWait(c.Policy) == 0 && !c.decidedWhole() {
+		return c.entry.Capacity, c.entry.Refill
 	}
+	return c.Capacity, c.Refill
+}
+
+// refillWait is the time until the bucket holds what the charge needs.
+func (c *charge) refillWait(self *cluster.Self) time.Duration {
+	capacity, refill := c.reach(self)
 	if c.need > capacity+epsilon {
 		return Never
 	}
@@ -103,7 +109,7 @@ func (tokenBucket) resolve(ctx context.Context, l *Limiter, c *charge) {
 	if c.state != denied {
 		return
 	}
-	c.wait = max(b.Wait, c.refillWait(l))
+	c.wait = max(b.Wait, c.refillWait(&l.self))
 	if !b.Exhausted { // the estimate may still count tokens that could not be reached in time
 		c.wait = max(c.wait, l.self.BorrowWait(c.Policy))
 	}
@@ -154,9 +160,10 @@ func (tokenBucket) look(ctx context.Context, l *Limiter, c *charge) {
 		left, available = overdraft, overdraft
 	}
 	c.state, c.remaining = fits, left
-	if c.need > 0 && available < c.need-epsilon || c.refillWait(l) == Never {
+	if (c.need > 0 && available < c.need-epsilon) || c.refillWait(&l.self) == Never {
 		c.state, c.remaining = denied, available
-		if c.wait = c.refillWait(l); c.wait <= c.entry.MaxWait {
+		c.wait = c.refillWait(&l.self)
+		if c.wait <= c.entry.MaxWait {
 			c.state, c.untilTurn = fits, c.wait
 		}
 	}

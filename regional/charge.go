@@ -53,6 +53,7 @@ type charge struct {
 //	pending ─┬─► charged
 //	         ├─► denied ─────► overflowed          a quota passes its cost to its overflow quota
 //	         ├─► fits ───────► pending             another limit in its script did not fit
+//	         ├─► deferred ───► pending             a flooded limit is decided first
 //	         ├─► delayed ────► any state           a closed policy waits for a slow store
 //	         ├─► short ──────► charged or denied   a bucket borrows
 //	         │         └─────► pending             once, to overdraw if the tokens come too late
@@ -66,6 +67,7 @@ const (
 	short                  // this part is too small, and others may have the rest
 	uncertain              // only all regions together can tell; decided after all other charges
 	delayed                // the store has not answered, and the check will wait for it
+	deferred               // not asked until a flooded limit has passed
 	denied
 	reserved   // an overflow quota that is not needed so far
 	overflowed // the cost did not fit, and goes to the overflow quota
@@ -83,12 +85,24 @@ func inState(charges []*charge, s state) []*charge {
 	return slices.DeleteFunc(slices.Clone(charges), func(c *charge) bool { return c.state != s })
 }
 
+func moveAll(charges []*charge, from, to state) {
+	for _, c := range inState(charges, from) {
+		c.state = to
+	}
+}
+
+// sharesScript reports whether two charges go to the same hash slot of the same store.
+func (c *charge) sharesScript(other *charge) bool {
+	return c.route == other.route && c.Region == other.Region && quota.Slot(c.entry.Key) == quota.Slot(other.entry.Key)
+}
+
 // charger takes and returns charges on their routes, and applies onStoreFailure where a route fails.
 type charger struct {
 	self         *cluster.Self
 	config       *Config
 	algorithms   algorithms
 	stores       *regionStores
+	floods       *floods
 	lineMemory   *lineMemory
 	local        *memstore.Store
 	whole        *fallback.Limits
@@ -120,9 +134,7 @@ func appendGroups(groups [][]*charge, charges []*charge, r route) [][]*charge {
 		if c.state != pending || c.route != r {
 			continue
 		}
-		i := slices.IndexFunc(groups[first:], func(group []*charge) bool {
-			return group[0].Region == c.Region && quota.Slot(group[0].entry.Key) == quota.Slot(c.entry.Key)
-		})
+		i := slices.IndexFunc(groups[first:], func(group []*charge) bool { return c.sharesScript(group[0]) })
 		if i < 0 {
 			groups = append(groups, charges[n:n+1:n+1])
 		} else {
@@ -146,7 +158,7 @@ func (ch *charger) chargeStore(ctx context.Context, groups [][]*charge) {
 	if len(flat) > len(groups) {
 		ctx = take.Divisible(ctx)
 	}
-	results, err := ch.takeFromStore(ctx, groups, entries)
+	results, err := ch.takeFromStore(groups[0][0].deadline.forStore(ctx), groups, entries)
 	for i, group := range groups {
 		if results[i] != nil {
 			ch.recordResults(group, results[i], ByStore)
@@ -207,15 +219,17 @@ func (ch *charger) groupFailed(ctx context.Context, group []*charge, err error) 
 	}
 }
 
-// giveUp leaves a group to the failure mode. Its store may still answer.
+// giveUp leaves a group to a remembered balance or the failure mode. Its store may still answer.
 func (ch *charger) giveUp(ctx context.Context, group []*charge, err error) {
 	noteLateCall(group, err)
-	ch.fallBack(ctx, group, err)
+	if !ch.floods.denyWithoutStore(group) {
+		ch.fallBack(ctx, group, err)
+	}
 }
 
 // chargeLease decides a charge from the tokens that this node took ahead.
 func (ch *charger) chargeLease(ctx context.Context, c *charge) {
-	result, err := ch.tokens.TakeLeased(ctx, &c.Placed, c.entry.Cost)
+	result, err := ch.tokens.TakeLeased(c.deadline.forStore(ctx), &c.Placed, c.entry.Cost)
 	if err != nil {
 		if _, waits := ch.waitEnds(ctx, []*charge{c}); waits {
 			c.route = viaStore // the lease would not ask again in this interval

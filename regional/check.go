@@ -3,13 +3,14 @@ package regional
 import (
 	"context"
 	"fmt"
-	"runtime"
 	"slices"
 	"sync"
 	"time"
 
 	"github.com/weirhq/weir/internal/base/background"
+	"github.com/weirhq/weir/internal/base/memory"
 	"github.com/weirhq/weir/internal/model/block"
+	"github.com/weirhq/weir/internal/model/take"
 	"github.com/weirhq/weir/quota"
 	"github.com/weirhq/weir/regional/internal/cluster"
 	"github.com/weirhq/weir/regional/internal/observe"
@@ -41,6 +42,7 @@ type check struct {
 	// resolved is memory for the attributes, which must not change in the caller's map.
 	resolved map[string]string
 	at       time.Time
+	deadline deadline
 	revision int64
 	// block denies the check, which then has charges only if it is a look.
 	block *block.Block
@@ -48,6 +50,8 @@ type check struct {
 	charges []charge
 	// Enforced charges are decided together, and each shadow by itself.
 	enforced, shadows []*charge
+	// flooded is the enforced charge that is decided first because it keeps denying, or nil.
+	flooded *charge
 	// line holds the buckets that the check may wait for, and turn is when they admit it.
 	line []*charge
 	turn time.Time
@@ -78,8 +82,13 @@ const (
 	repeated // the request id was admitted before
 )
 
-// maxStoreCalls bounds the checks and batches that wait for the store. More would be answered too late.
-var maxStoreCalls = int64(256 * runtime.GOMAXPROCS(0))
+// maxWaitingBytes bounds the memory of the checks that wait for the store, on a node with ample memory.
+// A call takes a goroutine and buffers, and each of its checks a request and charges.
+const (
+	maxWaitingBytes = memory.Ample / 4
+	callBytes       = 28 << 10
+	checkBytes      = 4 << 10
+)
 
 var errNoPolicies = fmt.Errorf("this node has no policies yet: %w", quota.ErrUnavailable)
 
@@ -97,13 +106,14 @@ func (l *Limiter) CheckAll(ctx context.Context, requests []Request, answer func(
 		return err
 	}
 	now := l.now()
+	deadline := deadlineOf(ctx)
 	pooled, _ := checkPool.Get().(*[]check)
 	defer checkPool.Put(pooled)
 	*pooled = slices.Grow((*pooled)[:0], len(requests))
 	checks, groups := (*pooled)[:len(requests)], make([][]*charge, 0, len(requests))
 	for i, r := range requests {
 		k := &checks[i]
-		*k = check{Request: r, at: now, revision: index.Set().Revision, charges: k.charges, enforced: k.enforced, resolved: k.resolved}
+		*k = check{Request: r, at: now, deadline: deadline, revision: index.Set().Revision, charges: k.charges, enforced: k.enforced, resolved: k.resolved}
 		l.planner.identify(k)
 		var limits []quota.Limit
 		k.block = l.planner.blockOf(k)
@@ -111,31 +121,50 @@ func (l *Limiter) CheckAll(ctx context.Context, requests []Request, answer func(
 			limits = k.match(index)
 		}
 		l.planner.planCheck(k, limits)
-		if !k.Look {
-			k.addDemand(&l.demand)
+		if k.Look {
+			continue
+		}
+		k.addDemand(&l.demand)
+		k.flooded, _ = l.floods.find(k)
+		if k.flooded == nil {
 			groups = k.firstGroups(groups)
 		}
 	}
-	if l.storeCalls.Add(1) > maxStoreCalls && len(groups) > 0 {
-		l.storeCalls.Add(-1)
-		l.metrics.Refused.Inc()
-		return quota.ErrOverloaded
+	if err := l.chargeFirst(ctx, groups, len(checks)); err != nil {
+		return err
 	}
-	l.charger.chargeStore(ctx, groups)
-	l.storeCalls.Add(-1)
 
 	var open []int
 	for i := range checks {
 		if k := &checks[i]; k.admittedAtOnce() {
-			answer(i, l.answer(k, admitted))
+			answer(i, l.answer(ctx, k, admitted))
 		} else {
 			open = append(open, i)
 		}
 	}
 	if len(open) > 0 {
-		ctx, cancel := beforeDeadline(ctx)
-		defer cancel()
-		background.Parallel(open, func(_, i int) { answer(i, l.answer(&checks[i], l.finish(ctx, &checks[i]))) })
+		background.Parallel(open, func(_, i int) { answer(i, l.answer(ctx, &checks[i], l.finish(ctx, &checks[i]))) })
+	}
+	return nil
+}
+
+// chargeFirst makes the first call to the store for some checks, unless those that wait for it have used up their memory.
+func (l *Limiter) chargeFirst(ctx context.Context, groups [][]*charge, checks int) error {
+	if len(groups) == 0 {
+		return nil
+	}
+	size := int64(callBytes + checks*checkBytes)
+	defer l.roomToWait.Add(size)
+	if before := l.roomToWait.Add(-size) + size; before > 0 {
+		l.charger.chargeStore(ctx, groups)
+		return nil
+	}
+	l.metrics.Refused.Inc()
+	if take.MayRefuse(ctx) {
+		return quota.ErrOverloaded
+	}
+	for _, group := range groups {
+		l.charger.giveUp(ctx, group, cluster.NotApplied(quota.ErrOverloaded))
 	}
 	return nil
 }
@@ -152,18 +181,17 @@ func (k *check) addDemand(d *observe.Demand) {
 	}
 }
 
-// beforeDeadline ends waits early enough for the caller to receive an answer. A caller
-// that runs into its deadline usually fails open, and the request would pass uncounted.
-func beforeDeadline(ctx context.Context) (context.Context, context.CancelFunc) {
-	deadline, ok := ctx.Deadline()
-	if !ok {
-		return ctx, func() {}
-	}
-	return context.WithDeadline(ctx, deadline.Add(-min(cluster.MaxAnswerMargin, time.Until(deadline)/3)))
-}
-
 // finish decides what the first call to the store left open.
 func (l *Limiter) finish(ctx context.Context, k *check) outcome {
+	if k.flooded != nil {
+		return l.floods.finish(ctx, k)
+	}
+	return l.decideCheck(ctx, k)
+}
+
+func (l *Limiter) decideCheck(ctx context.Context, k *check) outcome {
+	ctx, cancel := k.deadline.forWaits(ctx)
+	defer cancel()
 	if k.Look {
 		return l.look(ctx, k)
 	}
@@ -179,6 +207,7 @@ func (l *Limiter) finish(ctx context.Context, k *check) outcome {
 	if len(k.line) > 0 {
 		result = l.lines.join(ctx, k, result)
 	}
+	l.floods.countDenials(k)
 	l.claims.end(ctx, k, result)
 	if result == admitted {
 		l.quotas.noteOverflows(ctx, k.enforced)
@@ -196,6 +225,8 @@ func (l *Limiter) decide(ctx context.Context, k *check, charges []*charge, marke
 		l.charger.chargePending(ctx, charges)
 		moveToOverflows(charges)
 		switch {
+		case marker != nil && marker.state == denied && anyIn(charges, deferred): // a repeat reports on every limit
+			moveAll(charges, deferred, pending)
 		case marker != nil && l.isRepeat(ctx, k, charges, marker):
 			l.charger.undo(ctx, charges, repeated)
 			return repeated
@@ -207,6 +238,8 @@ func (l *Limiter) decide(ctx context.Context, k *check, charges []*charge, marke
 			l.resolve(ctx, inState(charges, short))
 		case anyIn(charges, fits):
 			requeueFitting(charges, marker)
+		case anyIn(charges, deferred):
+			moveAll(charges, deferred, fits)
 		case anyIn(charges, uncertain):
 			l.resolve(ctx, inState(charges, uncertain))
 		case onlyRead(marker):

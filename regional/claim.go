@@ -104,9 +104,12 @@ func (c *idClaim) held() bool { return c != nil && c.slot.state == charged && c.
 // end lets a retry of a denied check go on. After an admitted check, retries find its marker.
 func (ic *idClaims) end(ctx context.Context, k *check, result outcome) {
 	if result == rejected && k.claim.held() {
-		ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), cluster.PeerTimeout(nil))
-		defer cancel()
-		_ = ic.stores.removeHere(ctx, []quota.Entry{k.claim.slot.entry}) // it ends by itself
+		slot := k.claim.slot.entry
+		ic.charger.work.Await(ctx, func() {
+			ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), cluster.PeerTimeout(nil))
+			defer cancel()
+			_ = ic.stores.removeHere(ctx, []quota.Entry{slot}) // it ends by itself
+		})
 	}
 }
 

@@ -4,6 +4,7 @@
 //
 //	identify  customer.go, block.go  add the customer's attributes, and end a blocked request
 //	plan      plan.go                find the limits of the request, and what each is charged where
+//	flood     flood.go               decide a limit that keeps denying first, and from memory
 //	charge    charge.go              take the costs from the region's store, a lease or a key's home region
 //	borrow    bucket.go              fetch what a bucket lacks from the other regions
 //	line      line.go                charge the buckets that the check may wait for, and find its turn

@@ -23,3 +23,6 @@ func (l *Limiter) SpendLeased(b *testing.B) {
 
 // Pick is what chooses a key's home, and who asks for it.
 var Pick = cluster.Pick
+
+// LetWait gives the node the memory for so many single checks to wait for the store.
+func (l *Limiter) LetWait(checks int64) { l.roomToWait.Store(checks * (callBytes + checkBytes)) }

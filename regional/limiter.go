@@ -10,8 +10,10 @@ import (
 
 	"github.com/weirhq/weir/internal/base/background"
 	"github.com/weirhq/weir/internal/base/hidden"
+	"github.com/weirhq/weir/internal/base/memory"
 	"github.com/weirhq/weir/internal/model/block"
 	"github.com/weirhq/weir/internal/model/extra"
+	"github.com/weirhq/weir/internal/model/flood"
 	"github.com/weirhq/weir/internal/model/home"
 	"github.com/weirhq/weir/internal/model/subject"
 	"github.com/weirhq/weir/internal/node/lookup"
@@ -53,7 +55,7 @@ type Limiter struct {
 	learnedHomes home.Store // Store, if it can keep learned homes
 	self         cluster.Self
 	policies     atomic.Pointer[policies]
-	storeCalls   atomic.Int64     // checks and batches that wait for the store
+	roomToWait   atomic.Int64     // bytes left for checks that wait for the store
 	local        *memstore.Store  // decides while the store does not answer
 	whole        *fallback.Limits // in local
 	work         *background.Group
@@ -66,6 +68,7 @@ type Limiter struct {
 	receipts    *receipts
 	planner     *planner
 	charger     *charger
+	floods      *floods
 	claims      *idClaims
 	shadows     *shadows
 	late        *lateCalls
@@ -115,15 +118,16 @@ func New(c Config) *Limiter {
 		Peers: recordAdapter{l}, Ledger: recordAdapter{l}, Work: l.work, Metrics: l.metrics,
 	})
 	l.denials = observe.NewDenials(l.work, c.Region)
+	l.roomToWait.Store(int64(memory.Fit(maxWaitingBytes, memory.Ample)))
+	l.simulated, _ = c.Store.(*SimulatedMemory)
+	l.connectStages()
 	l.callsField = hidden.Of(extra.Calls[Transfer, Level]{
-		Visit: l.visit, SyncQuotas: l.records.Syncer.SyncQuotas, Charge: l.whole.Charge,
+		Visit: l.visit, SyncQuotas: l.records.Syncer.SyncQuotas, Charge: l.whole.Charge, Flooded: l.floods.rank,
 		KeepDenials: l.denials.KeepHistory, SampleSubjects: l.hotKeys.SampleSubjects, UnmatchedCorrections: l.metrics.Unmatched,
 	})
 	if ledger, ok := c.Ledger.(backlogLedger); ok {
 		ledger.TellBacklog(l.records.Backlog)
 	}
-	l.simulated, _ = c.Store.(*SimulatedMemory)
-	l.connectStages()
 	l.traffic = observe.NewTraffic(l.metrics)
 	l.metrics.Watch(observe.Node{Policy: l.policy, Skipped: l.skipped, Lag: l.records.Lag, Memory: l.local.Size})
 	return l
@@ -131,7 +135,7 @@ func New(c Config) *Limiter {
 
 // connectStages builds the stages of checks and corrections.
 func (l *Limiter) connectStages() {
-	memory := &lineMemory{}
+	turns := &lineMemory{}
 	l.stores = &regionStores{self: &l.self, store: &l.store, peers: &l.peers, tokens: l.tokens, work: l.work, metrics: l.metrics}
 	l.receipts = &receipts{self: &l.self, peers: &l.peers}
 	l.planner = &planner{
@@ -139,14 +143,19 @@ func (l *Limiter) connectStages() {
 		receipts: l.receipts, records: l.records, metrics: l.metrics,
 	}
 	l.charger = &charger{
-		self: &l.self, config: &l.Config, algorithms: algorithms{l}, stores: l.stores, lineMemory: memory,
+		self: &l.self, config: &l.Config, algorithms: algorithms{l}, stores: l.stores, lineMemory: turns,
 		local: l.local, whole: l.whole, learnedHomes: l.learnedHomes, tokens: l.tokens, work: l.work, simulated: l.simulated != nil,
 	}
+	l.floods = &floods{
+		Table: flood.NewTable(memory.Fit(maxFlooded, memory.Ample)), self: &l.self, planner: l.planner, charger: l.charger,
+		decide: l.decideCheck, simulated: l.simulated != nil,
+	}
+	l.charger.floods = l.floods
 	l.shadows = &shadows{charger: l.charger, decide: l.decide}
 	l.claims = &idClaims{stores: l.stores, charger: l.charger}
 	l.late = &lateCalls{stores: l.stores, charger: l.charger, records: l.records, work: l.work, metrics: l.metrics}
 	l.quotas = &quotaStages{self: &l.self, now: l.now, charger: l.charger, records: l.records, metrics: l.metrics}
-	l.lines = &lines{planner: l.planner, charger: l.charger, lineMemory: memory, tokens: l.tokens, work: l.work, metrics: l.metrics}
+	l.lines = &lines{planner: l.planner, charger: l.charger, lineMemory: turns, tokens: l.tokens, work: l.work, metrics: l.metrics}
 	l.corrections = &corrections{
 		self: &l.self, peers: &l.peers, remote: recordAdapter{l}, algorithms: algorithms{l},
 		stores: l.stores, planner: l.planner, tokens: l.tokens, records: l.records, work: l.work,

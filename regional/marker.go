@@ -31,6 +31,7 @@ func (pl *planner) planMarker(k *check) *charge {
 	c := &charge{plan: plan{counter: requestMarker{}, entry: quota.RequestEntry(beside.Key, k.identity()), need: 1, onFailure: quota.Open}}
 	c.entry.Note = note
 	c.checkedAt = k.at
+	c.deadline = k.deadline
 	if !k.oneScript(beside) {
 		c.entry.Cost = 0
 	}
@@ -79,6 +80,6 @@ func (c *charge) blocker() *charge {
 func (c *charge) beside(e quota.Entry, onFailure string) *charge {
 	return &charge{plan: plan{
 		Placed: cluster.Placed{Placement: cluster.Placement{Region: c.Region}}, route: c.route, counter: requestMarker{}, entry: e, onFailure: onFailure,
-		checkedAt: c.checkedAt,
+		checkedAt: c.checkedAt, deadline: c.deadline,
 	}}
 }

@@ -36,13 +36,15 @@ func withOutages(t *testing.T, regions, nodes int, policies string, test func(*t
 	parsed, err := quota.Parse([]byte(policies))
 	require.NoError(t, err)
 	simtime.Test(t, func(t *testing.T) {
-		w := &outages{following: &following{t: t}, servers: map[string]*failingRedis{}}
+		w := &outages{following: &following{t: t, redis: map[string]*testenv.SimulatedRedis{}}, servers: map[string]*failingRedis{}}
 		w.watched = &watched{world: newWorldOf(t, regions, nodes, 1, func(tb testing.TB) regional.Store {
 			tb.Helper()
 			r := &failingRedis{}
 			r.hang()()
 			r.SimulatedRedis = testenv.RedisBehind(tb, func() <-chan struct{} { return *r.open.Load() })
-			w.servers[string(rune('a'+len(w.servers)))] = r
+			region := string(rune('a' + len(w.servers)))
+			w.servers[region] = r
+			w.redis[region] = r.SimulatedRedis
 			return r.Store
 		})}
 		defer w.close()

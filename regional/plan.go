@@ -21,6 +21,7 @@ type plan struct {
 	need float64
 	// checkedAt is when the check began.
 	checkedAt time.Time
+	deadline  deadline
 	// onFailure is the policy's onStoreFailure.
 	onFailure string
 	// keptOnRepeat says that a repeat shares the charge of the first check and must not undo it.
@@ -129,6 +130,7 @@ func (pl *planner) planCharge(c *charge, limit *quota.Limit, k *check) {
 	c.Limit, c.counter, c.onFailure = *limit, algorithmOf(p), p.OnStoreFailure
 	c.entry = quota.Entry{Key: limit.Key, Capacity: limit.Capacity, Refill: limit.Refill, Window: limit.Window, Cost: float64(cost)}
 	c.checkedAt = k.at
+	c.deadline = k.deadline
 	c.need = k.need(p, c.entry.Cost)
 	pl.algorithms.plan(c, k)
 	pl.dateCredits(c, k)

@@ -10,6 +10,7 @@ import (
 
 	"github.com/weirhq/weir/internal/base/hidden"
 	"github.com/weirhq/weir/internal/model/mark"
+	"github.com/weirhq/weir/internal/model/source"
 	"github.com/weirhq/weir/quota"
 	"github.com/weirhq/weir/regional/internal/cluster"
 	"github.com/weirhq/weir/regional/internal/observe"
@@ -232,7 +233,7 @@ func (qs *quotaStages) conclude(c *charge, result outcome) {
 		qs.records.Holder.Hold(q.Account, q.Terms, int64(c.entry.Cost))
 	case result == admitted && c.quota.held != nil:
 		qs.records.Holder.Hold(q.Account, q.Terms, 0)
-	case c.source != ByMissingKey:
+	case c.source != ByMissingKey && c.source != source.Remembered:
 		check := records.Check{Account: q.Account, Terms: q.Terms, Admitted: result == admitted, Urgent: c.quota.urgent}
 		check.Created, check.NewTerms, check.Alone = c.quota.created, c.quota.newTerms, cluster.BorrowWait(c.Policy) == 0
 		check.Unused = c.entry.Cost == 0 && c.quota.marks.Writer == ""

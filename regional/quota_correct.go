@@ -15,6 +15,7 @@ import (
 
 // CorrectQuota applies a correction to this region's copy of a record, once per marker.
 func (l *Limiter) CorrectQuota(ctx context.Context, c quota.Correction) (quota.Corrected, error) {
+	defer l.floods.Forget(c.Account.Key)
 	return l.records.Corrector.Correct(ctx, c)
 }
 
@@ -56,7 +57,7 @@ func (cs *corrections) quotaSteps(k *check, a *Adjustment, r *receipt.Receipt) (
 			}
 		}
 		if a.extra(t.charge.Policy) != 0 {
-			steps = append(steps, step{t.charge.Policy, func(ctx context.Context) ([]Correction, error) { return cs.correctQuota(ctx, &t, a) }})
+			steps = append(steps, step{t.charge, func(ctx context.Context) ([]Correction, error) { return cs.correctQuota(ctx, &t, a) }})
 		}
 	}
 	return steps, nil

@@ -41,6 +41,9 @@ func (l *Limiter) DecideQuota(ctx context.Context, r QuotaRequest) (QuotaDecisio
 
 // SyncQuota merges a record into this region's copy and returns the result.
 func (l *Limiter) SyncQuota(ctx context.Context, u quota.Usage) (quota.Record, error) {
+	if u.Record.Granted > 0 {
+		defer l.floods.Forget(u.Account.Key)
+	}
 	return l.records.Syncer.SyncQuota(ctx, u)
 }
 

@@ -37,7 +37,15 @@ func (c *charge) takeZoneOf(allowance *charge) {
 
 // overflows reports whether a charge was denied because its quota is used up, and has another to go to.
 func (c *charge) overflows() bool {
-	return c.state == denied && c.overflow != nil && c.quota.noRoom && !c.capped
+	return c.state == denied && c.quota.noRoom && c.usableOverflow() != nil
+}
+
+// usableOverflow returns the charge that takes what this one cannot, or nil. Nothing overflows from a customer's cap.
+func (c *charge) usableOverflow() *charge {
+	if c.capped {
+		return nil
+	}
+	return c.overflow
 }
 
 // moveToOverflows replaces such charges. Their overflow quotas are taken with the other charges that fit.
@@ -71,12 +79,13 @@ func (c *charge) lookPastOverflow() {
 	denyWithOverflows([]*charge{c})
 }
 
-// unasked reports whether a charge, or the one that covers it, is an overflow quota that the check did not need.
+// unasked reports whether a charge, or the one that covers it, was not read: an overflow quota that the
+// check did not need, or a limit behind a flooded one.
 func (c *charge) unasked() bool {
 	if c.coveredBy != nil {
 		c = c.coveredBy
 	}
-	return c.entry.Quota != nil && c.source == ""
+	return c.source == ""
 }
 
 // noteOverflows counts the costs of an admitted check in the quotas that they did not fit.

@@ -8,11 +8,13 @@ import (
 	"time"
 
 	"github.com/weirhq/weir/internal/base/background"
+	"github.com/weirhq/weir/internal/model/flood"
 	"github.com/weirhq/weir/quota"
 	"github.com/weirhq/weir/regional/internal/cluster"
 )
 
 // Reset fills all limits of a request in all regions, and returns the ids of their policies.
+// It waits 100 ms within the caller's deadline, after which no node denies from its memory.
 func (l *Limiter) Reset(ctx context.Context, attributes map[string]string) (policies []string, err error) {
 	charges, err := l.planner.planMatching(attributes, "", time.Now())
 	if err != nil {
@@ -38,7 +40,7 @@ func (l *Limiter) LookPolicies(ctx context.Context, attributes map[string]string
 		return Answer{}, err
 	}
 	k.applyCaps()
-	return l.answer(k, l.look(ctx, k)), nil
+	return l.answer(ctx, k, l.look(ctx, k)), nil
 }
 
 func (l *Limiter) planPolicies(attributes map[string]string, ids []string) (*check, error) {
@@ -74,7 +76,11 @@ func (l *Limiter) reset(ctx context.Context, charges []*charge) (policies []stri
 		ctx, cancel := context.WithTimeout(ctx, 3*cluster.PeerTimeout(c.Policy))
 		defer cancel()
 		errs[i] = algorithmOf(c.Policy).reset(ctx, l, c)
+		l.floods.Forget(c.Key)
 	})
+	if len(charges) > 0 && l.simulated == nil {
+		flood.Outwait(ctx)
+	}
 	for i, c := range charges {
 		if errs[i] == nil {
 			policies = append(policies, c.Policy.ID)

@@ -49,7 +49,7 @@ type correction func(ctx context.Context) (extra float64, err error)
 
 // step corrects one limit, or a quota and its overflow quota.
 type step struct {
-	policy *quota.Policy
+	charge *charge
 	apply  func(ctx context.Context) ([]Correction, error)
 }
 
@@ -100,7 +100,9 @@ func (l *Limiter) Adjust(ctx context.Context, a Adjustment) ([]Correction, error
 			if _, retriable := errors.AsType[retriableError](errs[i]); retriable || errors.Is(errs[i], quota.ErrNotApplied) {
 				advice = "retry with the same request_id"
 			}
-			errs[i] = fmt.Errorf("%w: policy %s: %s; %s", quota.ErrUnavailable, s.policy.ID, errs[i].Error(), advice)
+			errs[i] = fmt.Errorf("%w: policy %s: %s; %s", quota.ErrUnavailable, s.charge.Policy.ID, errs[i].Error(), advice)
+		} else {
+			l.floods.Forget(s.charge.Key)
 		}
 	})
 	return slices.Concat(results...), errors.Join(errs...)
@@ -151,9 +153,9 @@ func (cs *corrections) plan(a *Adjustment) (steps []step, err error) {
 	}
 	for _, c := range k.applicable() {
 		if apply := cs.algorithms.correction(c, a); apply != nil && !slices.Contains(r.Uncharged, shadowDigest(c)) {
-			steps = append(steps, step{c.Policy, func(ctx context.Context) ([]Correction, error) { return cs.correctOnce(ctx, c, a, r.Region, apply) }})
+			steps = append(steps, step{c, func(ctx context.Context) ([]Correction, error) { return cs.correctOnce(ctx, c, a, r.Region, apply) }})
 		}
 	}
-	slices.SortStableFunc(steps, func(x, y step) int { return cmp.Compare(x.policy.ID, y.policy.ID) })
+	slices.SortStableFunc(steps, func(x, y step) int { return cmp.Compare(x.charge.Policy.ID, y.charge.Policy.ID) })
 	return steps, nil
 }

@@ -123,17 +123,8 @@ func (ch *charger) resume(ctx context.Context, d *delay) {
 
 // awaitReply is late.Await that returns as soon as ctx ends.
 func (ch *charger) awaitReply(ctx context.Context, late *take.LateError) ([]quota.Result, error) {
-	arrived := make(chan struct{})
-	ch.work.Go(func() {
-		defer close(arrived)
-		_, _ = late.Await(ctx)
-	})
-	select {
-	case <-arrived:
-		if ctx.Err() == nil {
-			return late.Await(ctx)
-		}
-	case <-ctx.Done():
+	if ch.work.Await(ctx, func() { _, _ = late.Await(ctx) }) && ctx.Err() == nil {
+		return late.Await(ctx)
 	}
 	return nil, ctx.Err()
 }

@@ -1,7 +1,6 @@
 package regional_test
 
 import (
-	"runtime"
 	"strconv"
 	"sync"
 	"testing"
@@ -18,19 +17,19 @@ func closedPolicy(fields string) string {
 	return "- { id: p, key: k, onStoreFailure: closed, " + fields + " }\n"
 }
 
-// stutter pauses or refuses for 30 ms twice a second, until the returned function is called.
+// stutter pauses or refuses for 75 ms, which is beyond the store deadline, twice a second, until the returned function is called.
 func stutter(fail func() (heal func())) (stop func()) {
 	stopping, stopped := make(chan struct{}), make(chan struct{})
 	go func() {
 		defer close(stopped)
 		for {
 			heal := fail()
-			time.Sleep(30 * time.Millisecond)
+			time.Sleep(75 * time.Millisecond)
 			heal()
 			select {
 			case <-stopping:
 				return
-			case <-time.After(470 * time.Millisecond):
+			case <-time.After(425 * time.Millisecond):
 			}
 		}
 	}()
@@ -97,10 +96,10 @@ func TestHowLongAClosedPolicyWaitsForRedis(t *testing.T) {
 		deadline, want time.Duration
 	}{
 		{"", 0, quota.DefaultBorrowWait},
-		{", borrowWait: 50ms", 0, 50 * time.Millisecond},
+		{", borrowWait: 80ms", 0, 80 * time.Millisecond},
 		{"", 100 * time.Millisecond, 90 * time.Millisecond},
-		{", borrowWait: 0s", 0, 5 * time.Millisecond},
-		{", shadow: true", 0, 5 * time.Millisecond},
+		{", borrowWait: 0s", 0, 50 * time.Millisecond},
+		{", shadow: true", 0, 50 * time.Millisecond},
 	} {
 		withOutages(t, 1, 2, closedPolicy(slowBucket+c.fields), func(t *testing.T, w *outages) {
 			timed := func() time.Duration {
@@ -133,11 +132,12 @@ func TestChecksThatWaitForRedisHoldUpNoOthers(t *testing.T) {
 		defer all.Wait()
 		all.Go(func() {
 			assert.NoError(t, w.node("a1").CheckAll(t.Context(), []regional.Request{login, api}, func(i int, _ regional.Answer) {
-				assert.Equal(t, []time.Duration{quota.DefaultBorrowWait, 5 * time.Millisecond}[i], time.Since(began))
+				assert.Equal(t, []time.Duration{quota.DefaultBorrowWait, 50 * time.Millisecond}[i], time.Since(began))
 			}))
 		})
-		time.Sleep(10 * time.Millisecond)
-		for range 300 * runtime.GOMAXPROCS(0) { // more than may wait for the store
+		time.Sleep(60 * time.Millisecond)
+		w.node("a1").LetWait(100)
+		for range 600 { // more than may wait for the store
 			all.Go(func() { w.at("a1", login, 0) })
 			time.Sleep(time.Microsecond)
 		}

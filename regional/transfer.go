@@ -98,10 +98,13 @@ func (l *Limiter) TransferLocal(ctx context.Context, t Transfer) Level {
 // Borrow serves a short check of another node in this region from the other regions' parts.
 // A loan that wants nothing borrows ahead.
 func (l *Limiter) Borrow(ctx context.Context, loan quota.Loan) Borrowed {
-	ctx, cancel := beforeDeadline(ctx) // tokens granted after the neighbour has left would be lost
+	ctx, cancel := deadlineOf(ctx).forWaits(ctx) // tokens granted after the neighbour has left would be lost
 	defer cancel()
 	return Borrowed(l.tokens.Rounds.Serve(ctx, loan))
 }
 
 // Forget drops this node's cached denial of a key.
-func (l *Limiter) Forget(ctx context.Context, n Notice) { l.tokens.Forget(ctx, tokens.Notice(n)) }
+func (l *Limiter) Forget(ctx context.Context, n Notice) {
+	l.floods.Forget(n.Key)
+	l.tokens.Forget(ctx, tokens.Notice(n))
+}

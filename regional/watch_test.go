@@ -19,6 +19,7 @@ import (
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
+	"github.com/weirhq/weir/internal/model/take"
 	"github.com/weirhq/weir/internal/test/testenv/simtime"
 	"github.com/weirhq/weir/quota"
 	"github.com/weirhq/weir/regional"
@@ -82,14 +83,15 @@ func TestNoKeyIsALabel(t *testing.T) {
 	assert.Equal(t, series(1), series(50_000)) // 5 million take half a minute and change nothing
 }
 
-// A node that is asked more than it can answer says so at once, and answers the others.
+// A node without the memory for more checks says so at once, and answers the others.
 func TestTooManyChecksAreRefused(t *testing.T) {
 	simtime.Test(t, func(t *testing.T) {
 		answers := make(chan struct{})
 		l := regional.New(regional.Config{Region: "a", Node: "a1", Store: slow{answers: answers}, Peers: alone{}, Metrics: regional.NewMetrics(prometheus.NewRegistry())})
 		defer l.Close()
 		l.SetPolicies(quota.NewIndex(quota.Set{Revision: 1, Policies: []quota.Policy{{ID: "p", OnStoreFailure: quota.Closed, Numbers: quota.Numbers{Capacity: new(int64(10))}}}}, nil))
-		const most = 10_000
+		const most = 2000
+		l.LetWait(most / 2)
 		var refused, passed atomic.Int64
 		var wg sync.WaitGroup
 		for range most {
@@ -104,7 +106,11 @@ func TestTooManyChecksAreRefused(t *testing.T) {
 			})
 		}
 		synctest.Wait()
-		assert.NotZero(t, refused.Load())
+		assert.EqualValues(t, most/2, refused.Load())
+		a, err := l.Check(take.NoRefusal(t.Context()), regional.Request{Cost: 1})
+		require.NoError(t, err, "a gateway would fail open")
+		assert.False(t, a.Allowed)
+		assert.Equal(t, regional.ByFailure, a.Verdicts[0].Source)
 		close(answers)
 		wg.Wait()
 		assert.Equal(t, int64(most), refused.Load()+passed.Load())

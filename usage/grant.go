@@ -9,6 +9,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/weirhq/weir/internal/model/flood"
 	"github.com/weirhq/weir/policystore"
 	"github.com/weirhq/weir/quota"
 )
@@ -90,6 +91,7 @@ func (l *Ledger) Grant(ctx context.Context, r GrantRequest) (GrantResult, error)
 		return GrantResult{}, fmt.Errorf("the grant is stored but not yet in force; repeat it with the same id: %w", err)
 	}
 	result.Entry, result.PendingRegions = l.push(ctx, e)
+	flood.Outwait(ctx)
 	return result, nil
 }
 

@@ -35,6 +35,21 @@ func (g *Group) Go(job func()) {
 	})
 }
 
+// Await is Go that waits for the job until ctx ends, and reports whether the job has ended.
+func (g *Group) Await(ctx context.Context, job func()) bool {
+	done := make(chan struct{})
+	g.Go(func() {
+		defer close(done)
+		job()
+	})
+	select {
+	case <-done:
+		return true
+	case <-ctx.Done():
+		return false
+	}
+}
+
 // After is Go after a delay, or as soon as the group closes. No goroutine waits meanwhile,
 // so a user's test passes synctest and leak checks without closing its limiter.
 func (g *Group) After(d time.Duration, job func()) {

@@ -7,6 +7,7 @@ import (
 
 	"github.com/weirhq/weir/internal/base/hidden"
 	"github.com/weirhq/weir/internal/model/denial"
+	"github.com/weirhq/weir/internal/model/flood"
 	"github.com/weirhq/weir/internal/model/home"
 	"github.com/weirhq/weir/internal/model/outage"
 	"github.com/weirhq/weir/internal/model/report"
@@ -63,6 +64,8 @@ type Calls[Transfer, Level any] struct {
 	Visit      func(context.Context, Transfer, home.Message) (Level, home.Reply, error)
 	SyncQuotas func(context.Context, []quota.Usage) []report.Result[quota.Record]
 	Charge     func([]outage.Charge)
+	// Flooded reports whether a check with these attributes would meet a limit that keeps denying.
+	Flooded func(attributes map[string]string) (flood.Rank, bool)
 	// KeepDenials passes each denial to add, which must not block. Call it before the first check.
 	KeepDenials func(add func(denial.Event))
 	// SampleSubjects is SampleKeys by subject, with blocks and unlimited policies.

@@ -6,4 +6,6 @@ const (
 	Overdraft = "overdraft"
 	// Unconfirmed denies a check although the bucket may have tokens in a region that did not answer in time.
 	Unconfirmed = "unconfirmed"
+	// Remembered denies a check from a balance in the node's memory; see package flood.
+	Remembered = "remembered"
 )

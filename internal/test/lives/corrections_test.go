@@ -126,6 +126,11 @@ func (l *life) repeatCorrection(c correction) {
 
 // reset waives a customer's usage of the quotas that a request matches, or of the named ones.
 func (l *life) reset(c call, policies ...string) {
+	l.resetNow(c, policies...)
+	time.Sleep(syncTime)
+}
+
+func (l *life) resetNow(c call, policies ...string) {
 	l.tell("%s on %s is reset in %s for %s %v", c.tenant, c.plan, c.region, c.route, policies)
 	now := time.Now()
 	_, err := l.cluster.anyNode(c.region).service().Reset(l.t.Context(), &weirv1.ResetRequest{Attributes: l.attributes(c.request), Policies: policies})
@@ -138,5 +143,4 @@ func (l *life) reset(c call, policies ...string) {
 	for _, id := range policies {
 		l.oracle.reset(c.tenant, id, now)
 	}
-	time.Sleep(syncTime)
 }

@@ -56,6 +56,7 @@ var operations = []struct {
 	{2, (*player).newCustomer},
 	{4, (*player).datedChange},
 	{4, (*player).someCap},
+	{4, (*player).flood},
 }
 
 var (

@@ -26,7 +26,7 @@ type Metrics struct {
 	checks                       [len(sources)]prometheus.Observer
 	questions, Dropped           *prometheus.CounterVec
 	AwayOverdrafts               prometheus.Counter
-	Flooded, Refused             prometheus.Counter
+	Flooded, Refused, Late       prometheus.Counter
 	UnknownOutcomes, Unconfirmed prometheus.Counter
 	QuotaOverdrafts, PutBack     prometheus.Counter
 	KnownChecks, Unmatched       prometheus.Counter
@@ -38,7 +38,7 @@ type Metrics struct {
 
 // The values of labels. Sources go from the fastest to the slowest.
 var (
-	sources        = [...]string{ByMissingKey, ByLease, ByStore, source.Overdraft, ByDeadline, ByFailure, ByHome, ByBorrowed, source.Unconfirmed}
+	sources        = [...]string{ByMissingKey, source.Remembered, ByLease, ByStore, source.Overdraft, ByDeadline, ByFailure, ByHome, ByBorrowed, source.Unconfirmed}
 	decisions      = [...]string{decisionAllowed: "allowed", decisionDenied: "denied", decisionShadowDenied: "shadow-denied"}
 	missingActions = [...]string{quota.MissingShare, quota.MissingSkip, quota.MissingDeny}
 )
@@ -81,7 +81,10 @@ func NewMetrics(reg prometheus.Registerer) *Metrics {
 			Name: "weir_questions_refused_total", Help: "Checks that could not borrow because too many borrow requests were in flight.",
 		}),
 		Refused: with.NewCounter(prometheus.CounterOpts{
-			Name: "weir_checks_refused_total", Help: "Checks or batches refused because the node was overloaded.",
+			Name: "weir_checks_refused_total", Help: "Checks or batches for which the node had no memory to wait for Redis. RPC callers are refused; for gateways, onStoreFailure decides.",
+		}),
+		Late: with.NewCounter(prometheus.CounterOpts{
+			Name: "weir_checks_late_total", Help: "Checks that were decided after their caller's deadline, or after it had hung up. A caller that fails open has let their requests pass.",
 		}),
 		UnknownOutcomes: with.NewCounter(prometheus.CounterOpts{
 			Name: "weir_quota_unknown_outcomes_total", Help: "Quota charges and returns that timed out or got an unknown error, and may or may not have been applied.",

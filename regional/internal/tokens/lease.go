@@ -6,6 +6,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/weirhq/weir/internal/base/background"
 	"github.com/weirhq/weir/internal/model/take"
 	"github.com/weirhq/weir/quota"
 	"github.com/weirhq/weir/regional/internal/cluster"
@@ -47,14 +48,45 @@ func (k *Bank) lockLease(key string) *lease {
 	}
 }
 
-// TakeLeased decides a charge in memory, and calls the store when the lease is too small.
+// TakeLeased decides a charge in memory, and calls the store when the lease is too small. It returns by take.Deadline.
 func (k *Bank) TakeLeased(ctx context.Context, c *cluster.Placed, cost float64) (quota.Result, error) {
-	p := k.lockLease(c.Key)
+	bucket := parts.BucketOf(c)
+	deadline, hasDeadline := take.Deadline(ctx)
+	if !hasDeadline || k.leaseIsReady(c.Key, cost) {
+		return k.spendLease(ctx, bucket, cost)
+	}
+	waiting, cancel := context.WithDeadline(context.WithoutCancel(ctx), deadline)
+	defer cancel()
+	var result quota.Result
+	err := background.ErrPanic // unless the call returns
+	if !k.work.Await(waiting, func() { result, err = k.spendLease(ctx, bucket, cost) }) {
+		return quota.Result{}, take.ErrDeadline
+	}
+	return result, err
+}
+
+// leaseIsReady reports whether a lease can decide a cost without waiting for the store.
+func (k *Bank) leaseIsReady(key string, cost float64) bool {
+	held, _ := k.leases.Load(key)
+	p, ok := held.(*lease)
+	if !ok || !p.mu.TryLock() {
+		return false
+	}
 	defer p.mu.Unlock()
-	p.bucket, p.cost = parts.BucketOf(c), cost
+	return p.dry || p.tokens >= cost-epsilon
+}
+
+func (k *Bank) spendLease(ctx context.Context, bucket Bucket, cost float64) (quota.Result, error) {
+	p := k.lockLease(bucket.Key)
+	defer p.mu.Unlock()
+	p.bucket = bucket
+	p.cost = cost
 	p.demand += cost
 	if p.tokens < cost-epsilon && !p.dry {
-		k.resizeLease(ctx, p, p.demand)
+		k.resizeLease(context.Background(), p, p.demand) // for the next checks too, so this one's deadline does not apply
+	}
+	if deadline, ok := take.Deadline(ctx); ok && time.Now().After(deadline) {
+		return quota.Result{}, take.ErrDeadline
 	}
 	ok := p.tokens >= cost-epsilon
 	if ok {

@@ -1,0 +1,75 @@
+package flood
+
+import (
+	"context"
+	"math"
+	"time"
+
+	"github.com/weirhq/weir/internal/base/background"
+)
+
+// MaxAge is how long a balance denies while the store answers.
+const MaxAge = 100 * time.Millisecond
+
+// Outwait returns when no node denies by a balance from before the call. It takes at most half of the caller's remaining time.
+func Outwait(ctx context.Context) {
+	wait := MaxAge
+	if deadline, ok := ctx.Deadline(); ok {
+		wait = min(wait, time.Until(deadline)/2)
+	}
+	background.Sleep(ctx, wait)
+}
+
+// epsilon absorbs the rounding of fractional tokens.
+const epsilon = 1e-6
+
+// Limit is a key and its numbers. A balance holds only for the numbers that it was read with.
+type Limit struct {
+	Key, Policy string
+	// Refill is in tokens per second, and 0 for all but buckets.
+	Capacity, Refill float64
+	Window           time.Duration
+	// OverflowKey and OverflowCapacity belong to the quota that takes what this one cannot.
+	OverflowKey      string
+	OverflowCapacity float64
+	// OutlastsFailure says that a balance denies until its wait ends while the store fails.
+	OutlastsFailure bool
+}
+
+// Balance is what a limit has left.
+type Balance struct {
+	Left, OverflowLeft float64
+	// Wait is the time until the check fits, or 0 if it does. It is math.MaxInt64 if waiting does not help.
+	Wait time.Duration
+}
+
+// reading is a balance that a limit had at some moment between two times.
+type reading struct {
+	Balance
+	limit           Limit
+	asked, answered time.Time
+}
+
+// lacks reports whether a need certainly does not fit once the promised tokens are taken, and returns the balance.
+// The refill counts from the question, so that no check is denied wrongly. The wait counts from the answer, so that no retry is early.
+func (r *reading) lacks(need, promised float64, now time.Time) (Balance, bool) {
+	b := r.Balance
+	if r.limit.Refill == 0 {
+		b.Wait -= now.Sub(r.answered)
+		return b, need > max(b.Left, b.OverflowLeft)+epsilon && now.Sub(r.asked) < r.Wait
+	}
+	leftSince := func(t time.Time) float64 {
+		return min(r.limit.Capacity, r.Left-promised+now.Sub(t).Seconds()*r.limit.Refill)
+	}
+	b.Left = leftSince(r.answered)
+	b.Wait = time.Duration(min(math.MaxInt64/2, (need-b.Left)/r.limit.Refill*float64(time.Second)))
+	return b, need > leftSince(r.asked)+epsilon
+}
+
+// holdsUntil returns how long the reading keeps its limit flooded.
+func (r *reading) holdsUntil() time.Time {
+	if r.limit.OutlastsFailure && r.Wait < math.MaxInt64 {
+		return r.answered.Add(max(window, r.Wait))
+	}
+	return r.answered.Add(window)
+}

@@ -1,0 +1,45 @@
+package regional
+
+import (
+	"context"
+	"time"
+
+	"github.com/weirhq/weir/internal/model/take"
+	"github.com/weirhq/weir/regional/internal/cluster"
+)
+
+// deadline ends the waits of a check early enough for its caller to receive an answer. A caller that runs into
+// its own deadline usually fails open, and the request would pass uncounted. The zero value ends nothing.
+type deadline struct {
+	waitsEnd time.Time
+	// margin is the time that the caller has left after waitsEnd.
+	margin time.Duration
+}
+
+func deadlineOf(ctx context.Context) deadline {
+	at, ok := ctx.Deadline()
+	if !ok {
+		return deadline{}
+	}
+	margin := min(cluster.MaxAnswerMargin, time.Until(at)/3)
+	return deadline{at.Add(-margin), margin}
+}
+
+// forWaits returns the context in which to wait for other regions and other checks.
+func (d deadline) forWaits(ctx context.Context) (context.Context, context.CancelFunc) {
+	if d.waitsEnd.IsZero() {
+		return ctx, func() {}
+	}
+	return context.WithDeadline(ctx, d.waitsEnd)
+}
+
+// forStore returns the context for one call to the store. A call that follows a long wait gets half of the margin.
+func (d deadline) forStore(ctx context.Context) context.Context {
+	switch {
+	case d.waitsEnd.IsZero():
+		return ctx
+	case time.Until(d.waitsEnd) > d.margin:
+		return take.WithDeadline(ctx, d.waitsEnd)
+	}
+	return take.WithDeadline(ctx, d.waitsEnd.Add(d.margin/2))
+}
