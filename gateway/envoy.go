@@ -7,13 +7,14 @@ import (
 	"slices"
 	"time"
 
-	commonv3 "github.com/envoyproxy/go-control-plane/envoy/extensions/common/ratelimit/v3"
 	rlsv3 "github.com/envoyproxy/go-control-plane/envoy/service/ratelimit/v3"
 	"google.golang.org/grpc"
 
 	weirv1 "github.com/weirhq/weir/gen/weir/v1"
 	"github.com/weirhq/weir/internal/base/background"
 	"github.com/weirhq/weir/internal/base/throttle"
+	"github.com/weirhq/weir/internal/model/flood"
+	"github.com/weirhq/weir/internal/model/take"
 	"github.com/weirhq/weir/quota"
 )
 
@@ -38,7 +39,7 @@ type envoy struct {
 	log     throttle.Log
 }
 
-// answer is the outcome of one descriptor. res is nil for a correction.
+// answer is the outcome of one descriptor. res is nil for a correction, and for a check that was not needed.
 type answer struct {
 	descriptor requestDescriptor
 	res        *weirv1.CheckResponse
@@ -53,7 +54,7 @@ func (e *envoy) ShouldRateLimit(ctx context.Context, req *rlsv3.RateLimitRequest
 	if req.GetDomain() == "" || len(req.GetDescriptors()) == 0 {
 		return nil, fmt.Errorf("%w: the request needs a domain and at least one descriptor", quota.ErrInvalid)
 	}
-	answers := e.askAll(ctx, req)
+	answers := e.askAll(take.NoRefusal(ctx), req)
 	denied := slices.ContainsFunc(answers, answer.denied)
 	for _, a := range answers {
 		if errors.Is(a.err, quota.ErrInvalid) {
@@ -74,31 +75,65 @@ func (e *envoy) ShouldRateLimit(ctx context.Context, req *rlsv3.RateLimitRequest
 }
 
 func (e *envoy) askAll(ctx context.Context, req *rlsv3.RateLimitRequest) []answer {
-	descriptors := req.GetDescriptors()
-	if len(descriptors) == 1 { // the common case needs no goroutine
-		return []answer{e.ask(ctx, req, descriptors[0])}
+	answers := make([]answer, len(req.GetDescriptors()))
+	for i, message := range req.GetDescriptors() {
+		a := &answers[i]
+		a.descriptor, a.err = readDescriptor(req, message, e.renames)
+		if a.err == nil && message.GetLimit() != nil {
+			e.log.Warn(ctx, "the limit in an Envoy descriptor is not applied; use a policy or weir override", "descriptor", a.descriptor.attributes["descriptor"])
+		}
 	}
-	answers := make([]answer, len(descriptors))
-	background.Parallel(descriptors, func(i int, d *commonv3.RateLimitDescriptor) { answers[i] = e.ask(ctx, req, d) })
+	if len(answers) == 1 { // the common case needs no goroutine
+		e.ask(ctx, &answers[0])
+		return answers
+	}
+	first := e.flooded(answers)
+	if first != nil {
+		e.ask(ctx, first)
+	}
+	denied := first != nil && first.denied()
+	var rest []*answer
+	for i := range answers {
+		if a := &answers[i]; a != first && (!denied || a.descriptor.corrects()) {
+			rest = append(rest, a)
+		}
+	}
+	background.Parallel(rest, func(_ int, a *answer) { e.ask(ctx, a) })
 	return answers
 }
 
-func (e *envoy) ask(ctx context.Context, req *rlsv3.RateLimitRequest, message *commonv3.RateLimitDescriptor) answer {
-	d, err := readDescriptor(req, message, e.renames)
-	if err != nil {
-		return answer{err: err}
+// flooded returns the descriptor that keeps being denied, or nil. If it is denied again, no other needs to be charged.
+func (e *envoy) flooded(answers []answer) (first *answer) {
+	node, ok := e.limiter.(floodWatcher)
+	if !ok {
+		return nil
 	}
-	if message.GetLimit() != nil {
-		e.log.Warn(ctx, "the limit in an Envoy descriptor is not applied; use a policy or weir override", "descriptor", d.attributes["descriptor"])
+	var highest flood.Rank
+	for i := range answers {
+		a := &answers[i]
+		if a.err != nil || a.descriptor.corrects() {
+			continue
+		}
+		if e.reports.mayBeReport(a.descriptor) { // usage counts in every descriptor, whichever is denied
+			return nil
+		}
+		if rank, flooded := node.Flooded(a.descriptor.attributes); flooded && (first == nil || rank.Above(highest)) {
+			first = a
+			highest = rank
+		}
 	}
-	if message.GetIsNegativeHits() || d.settle {
-		_, err := e.limiter.Settle(ctx, d.correction(message.GetIsNegativeHits()))
-		return answer{err: err}
+	return first
+}
+
+func (e *envoy) ask(ctx context.Context, a *answer) {
+	switch {
+	case a.err != nil:
+	case a.descriptor.corrects():
+		_, a.err = e.limiter.Settle(ctx, a.descriptor.correction())
+	default:
+		a.res, a.err = e.limiter.Check(ctx, a.descriptor.check())
+		e.reports.observe(*a)
 	}
-	a := answer{descriptor: d}
-	a.res, a.err = e.limiter.Check(ctx, d.check())
-	e.reports.observe(a)
-	return a
 }
 
 // correctionWait bounds how long a denial waits for its corrections. They may cross regions, and
@@ -143,7 +178,7 @@ func (e *envoy) correctDenial(ctx context.Context, answers []answer) {
 }
 
 func (e *envoy) chargeIntoDebt(ctx context.Context, a answer) error {
-	_, err := e.limiter.Settle(ctx, a.descriptor.correction(false))
+	_, err := e.limiter.Settle(ctx, a.descriptor.correction())
 	return err
 }
 

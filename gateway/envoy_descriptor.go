@@ -23,12 +23,15 @@ type requestDescriptor struct {
 	// ownHits is false when the hits are those of the whole request.
 	ownHits bool
 	// unit of the hits; empty when they are the plain cost.
-	unit   string
-	settle bool
+	unit             string
+	settle, negative bool
 }
 
+// corrects reports whether the hits are applied without a check.
+func (d requestDescriptor) corrects() bool { return d.settle || d.negative }
+
 func readDescriptor(req *rlsv3.RateLimitRequest, message *commonv3.RateLimitDescriptor, renames map[string]string) (requestDescriptor, error) {
-	d := requestDescriptor{attributes: map[string]string{}, hits: int64(max(req.GetHitsAddend(), 1))}
+	d := requestDescriptor{attributes: map[string]string{}, hits: int64(max(req.GetHitsAddend(), 1)), negative: message.GetIsNegativeHits()}
 	if hits := message.GetHitsAddend(); hits != nil {
 		d.hits, d.ownHits = int64(min(hits.GetValue(), math.MaxInt64)), true
 	}
@@ -110,9 +113,9 @@ func (d requestDescriptor) check() *weirv1.CheckRequest {
 }
 
 // correction charges the hits, or returns them if they are negative.
-func (d requestDescriptor) correction(negative bool) *weirv1.SettleRequest {
+func (d requestDescriptor) correction() *weirv1.SettleRequest {
 	estimate, cost := int64(0), d.hits
-	if negative {
+	if d.negative {
 		estimate, cost = cost, estimate
 	}
 	if d.unit == "" {

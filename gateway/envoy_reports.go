@@ -4,6 +4,7 @@ import (
 	"context"
 	"log/slog"
 	"sync"
+	"sync/atomic"
 )
 
 // reportDetector tells usage that Envoy reports after a response from the cost of a request
@@ -15,8 +16,9 @@ import (
 type reportDetector struct {
 	mode DeniedHits
 	// budgets has the ids of the policies that were checked with hits of 0.
-	budgets sync.Map
-	advise  sync.Once
+	budgets    sync.Map
+	hasBudgets atomic.Bool
+	advise     sync.Once
 }
 
 // observe learns from a checked descriptor.
@@ -24,8 +26,17 @@ func (r *reportDetector) observe(a answer) {
 	if a.descriptor.hits == 0 {
 		for _, d := range a.res.GetDecisions() {
 			r.budgets.LoadOrStore(d.GetPolicy(), struct{}{})
+			r.hasBudgets.Store(true)
 		}
 	}
+}
+
+// mayBeReport reports whether deniedReport can be true of a descriptor.
+func (r *reportDetector) mayBeReport(d requestDescriptor) bool {
+	if d.hits <= 1 || r.mode == DeniedHitsFree {
+		return false
+	}
+	return r.mode == DeniedHitsCharge || (d.ownHits && r.hasBudgets.Load())
 }
 
 // deniedReport reports whether a descriptor was denied although its hits are already used.

@@ -10,6 +10,7 @@ import (
 
 	"github.com/weirhq/weir/headers"
 	"github.com/weirhq/weir/internal/base/throttle"
+	"github.com/weirhq/weir/internal/model/take"
 	"github.com/weirhq/weir/quota"
 )
 
@@ -39,17 +40,18 @@ type forwardAuth struct {
 	limiter Limiter
 	// listed is trusted if the operator chose it, and empty if it is the default.
 	trusted, listed headers.Proxies
+	options         optionsCache
 	log             throttle.Log
 }
 
 func (f *forwardAuth) ServeHTTP(w http.ResponseWriter, r *http.Request) {
-	ctx := r.Context()
+	ctx := take.NoRefusal(r.Context())
 	if peer, err := netip.ParseAddrPort(r.RemoteAddr); err != nil || !f.trusted.Trust(peer.Addr().Unmap().WithZone("")) {
 		f.log.Warn(ctx, "refused forward auth from an address outside --trusted-proxies", "peer", r.RemoteAddr)
 		http.Error(w, r.RemoteAddr+" is not a trusted proxy; add its network to --trusted-proxies", http.StatusUnauthorized)
 		return
 	}
-	o, err := parseForwardOptions(strings.Trim(strings.TrimPrefix(r.URL.EscapedPath(), ForwardAuthPath), "/"))
+	o, err := f.options.of(r.URL)
 	if err != nil {
 		f.log.Warn(ctx, "a gateway's forward-auth path is invalid", "error", err)
 		http.Error(w, "forward-auth path: "+err.Error(), http.StatusBadRequest)

@@ -7,6 +7,8 @@ import (
 	"net/url"
 	"strconv"
 	"strings"
+	"sync"
+	"sync/atomic"
 	"time"
 
 	"golang.org/x/net/http/httpguts"
@@ -32,6 +34,35 @@ type forwardOptions struct {
 	timeout time.Duration
 	// ineffective is an option with an unknown value. It is still a valid attribute, so it is only logged.
 	ineffective string
+}
+
+// A gateway has a few paths, unless it fills in attributes for each request.
+const (
+	maxCachedPaths     = 1024
+	maxCachedPathBytes = 1024
+)
+
+// optionsCache keeps the options of the paths in use. It starts afresh when it is full.
+type optionsCache struct {
+	byPath sync.Map
+	added  atomic.Int64
+}
+
+func (c *optionsCache) of(u *url.URL) (*forwardOptions, error) {
+	path := u.EscapedPath()
+	cached, _ := c.byPath.Load(path)
+	if o, ok := cached.(*forwardOptions); ok {
+		return o, nil
+	}
+	path = strings.Clone(path) // without the request's query
+	o, err := parseForwardOptions(strings.Trim(strings.TrimPrefix(path, ForwardAuthPath), "/"))
+	if err == nil && len(path) <= maxCachedPathBytes {
+		if c.added.Add(1)%maxCachedPaths == 0 {
+			c.byPath.Clear()
+		}
+		c.byPath.Store(path, o)
+	}
+	return o, err
 }
 
 func parseForwardOptions(text string) (*forwardOptions, error) {
@@ -93,7 +124,10 @@ func (o *forwardOptions) switched(name, on, off string) bool {
 
 // check builds the check for the request that a gateway describes in h.
 func (o *forwardOptions) check(h http.Header, client string) (*weirv1.CheckRequest, error) {
-	known := maps.Clone(o.attributes)
+	known := o.attributes
+	if len(o.attributeHeaders) > 0 {
+		known = maps.Clone(known)
+	}
 	for attribute, name := range o.attributeHeaders {
 		value, err := trustedHeader(h, name)
 		if err != nil {

@@ -11,6 +11,7 @@ import (
 
 	weirv1 "github.com/weirhq/weir/gen/weir/v1"
 	"github.com/weirhq/weir/internal/base/throttle"
+	"github.com/weirhq/weir/internal/model/flood"
 )
 
 // Limiter is the part of a node that decides.
@@ -23,6 +24,11 @@ type Limiter interface {
 type reverser interface {
 	Refund(context.Context, *weirv1.RefundRequest) (*weirv1.RefundResponse, error)
 	Release(context.Context, *weirv1.ReleaseRequest) (*weirv1.ReleaseResponse, error)
+}
+
+// floodWatcher is a Limiter that knows which limits keep denying, as nodes do.
+type floodWatcher interface {
+	Flooded(attributes map[string]string) (flood.Rank, bool)
 }
 
 // warnSlots reports concurrency slots that an admitted request took and no gateway will release.
