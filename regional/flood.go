@@ -1,7 +1,6 @@
 package regional
 
 import (
-	"cmp"
 	"context"
 	"slices"
 	"time"
@@ -64,7 +63,7 @@ func (f *floods) finish(ctx context.Context, k *check) (result outcome) {
 	c := k.flooded
 	advice := f.Consult(f.limitOf(c), c.need, k.at, true)
 	if advice.Await != nil {
-		awaitAnswer(ctx, advice.Await, c)
+		awaitAnswer(ctx, advice.Await)
 		advice = f.Consult(f.limitOf(c), c.need, k.at, false)
 	}
 	if advice.Ask != nil {
@@ -79,14 +78,14 @@ func (f *floods) finish(ctx context.Context, k *check) (result outcome) {
 }
 
 // awaitAnswer keeps half of the caller's time, since the check may still have to ask for itself.
-func awaitAnswer(ctx context.Context, answered <-chan struct{}, c *charge) {
-	wait := cmp.Or(cluster.BorrowWait(c.Policy), quota.DefaultBorrowWait)
+func awaitAnswer(ctx context.Context, answered <-chan struct{}) {
+	var halfTime <-chan time.Time
 	if deadline, ok := ctx.Deadline(); ok {
-		wait = min(wait, time.Until(deadline)/2)
+		halfTime = time.After(time.Until(deadline) / 2)
 	}
 	select {
 	case <-answered:
-	case <-time.After(wait):
+	case <-halfTime:
 	}
 }
 

@@ -48,5 +48,5 @@ func (ch *charger) undoNow(ctx context.Context, c *charge) {
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), cluster.PeerTimeout(c.Policy))
 	defer cancel()
 	ch.algorithms.undo(ctx, c)
-	ch.floods.Forget(c.Key)
+	ch.floods.Return(c.Key, c.entry.Cost)
 }

@@ -172,12 +172,24 @@ func (t *Table) Learn(q *Question, a Answer) {
 	}
 }
 
-// Forget drops the balance of a key that has changed on this node. The key then ranks below the others.
+// Forget drops the balance of a key that has changed on this node.
 func (t *Table) Forget(key string) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	if e := t.entries[key]; e != nil {
 		e.reading = nil
+		e.knownSince = time.Now()
+	}
+}
+
+// Return adds a cost that a limit has got back because another denied the check. The limit then ranks below that one.
+func (t *Table) Return(key string, cost float64) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	if e := t.entries[key]; e != nil {
+		if e.reading != nil {
+			e.reading.Left += cost
+		}
 		e.knownSince = time.Now()
 		e.denials = 0
 	}
@@ -212,12 +224,12 @@ func (t *Table) evictLocked(now time.Time) {
 	delete(t.entries, quietest)
 }
 
-// record keeps a balance from a denial on. A check that passes although the balance lacked its cost proves that balance wrong.
+// record keeps a balance from a denial on.
 func (e *entry) record(q *Question, a Answer, now time.Time) {
-	predicted := e.knows(q.Limit) && q.answered == nil
+	known := e.knows(q.Limit)
 	e.knownSince = q.Asked
 	e.reading = nil
-	if a.Balance != nil && (a.Denied || predicted) {
+	if a.Balance != nil && (a.Denied || known) {
 		e.reading = &reading{Balance: *a.Balance, limit: q.Limit, asked: q.Asked, answered: now}
 	}
 }
