@@ -48,6 +48,8 @@ bench: build ## measure the hot paths, and compare with envoyproxy/ratelimit, di
 	go test -run '^$$' -bench . -timeout 30m ./cmd/weir
 	go test -p 1 -run '^$$' -bench 'Search|WithoutLimit|UnknownDigests' -benchtime 10x ./internal/control/customers ./internal/rpc/names
 	go test -run '^$$' -bench Console -benchtime 20x -timeout 30m ./internal/app
+	bash -c '. scripts/need.sh && need wrk wrk'
+	go test -run '^$$' -bench RememberedDenial -benchtime 10x ./internal/app
 	bench/page.sh bench/round-trip.sh
 	RELEASE=c78dc77 bench/page.sh bench/speed.sh
 	bench/page.sh bench/speed.sh envoy

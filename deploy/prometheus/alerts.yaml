@@ -12,7 +12,7 @@ groups:
       - alert: WeirDegraded
         expr: |
           sum by (region, policy) (rate(weir_decisions_total{source="failure-mode"}[1m]))
-            / sum by (region, policy) (rate(weir_decisions_total[1m])) > 0.01
+            / sum by (region, policy) (rate(weir_decisions_total{source!="remembered"}[1m])) > 0.01
         for: 1m
         labels: { severity: critical }
         annotations:
@@ -20,11 +20,19 @@ groups:
       - alert: WeirUnconfirmedDenials
         expr: |
           sum by (region, policy) (rate(weir_decisions_total{decision="denied", source="unconfirmed"}[1m]))
-            / sum by (region, policy) (rate(weir_decisions_total[1m])) > 0.001
+            / sum by (region, policy) (rate(weir_decisions_total{source!="remembered"}[1m])) > 0.001
         for: 2m
         labels: { severity: critical }
         annotations:
           summary: "{{ $labels.region }}: {{ $labels.policy }} denies {{ $value | humanizePercentage }} of its checks without knowing that the limit is used up"
+      - alert: WeirLateAnswers
+        expr: |
+          sum by (region) (rate(weir_checks_late_total[1m])) > 1
+            and sum by (region) (rate(weir_checks_late_total[1m])) > 0.01 * sum by (region) (rate(weir_check_seconds_count[1m]))
+        for: 1m
+        labels: { severity: critical }
+        annotations:
+          summary: "{{ $labels.region }}: {{ $value | humanize }} checks a second are answered too late for their callers, who may let the requests pass"
       - alert: WeirRegionMissing
         expr: |
           min by (region) (weir_regions) < scalar(max(max_over_time(weir_regions[1h])))
@@ -67,7 +75,7 @@ groups:
         for: 10m
         labels: { severity: warning }
         annotations:
-          summary: "{{ $labels.region }}: checks take {{ $value | humanizeDuration }} at p99; at 5 ms onStoreFailure decides"
+          summary: "{{ $labels.region }}: checks take {{ $value | humanizeDuration }} at p99"
       - alert: WeirNoCoordinator
         expr: time() - weir_coordinator_heard_timestamp_seconds > 60
         for: 5m

@@ -67,6 +67,22 @@ tests:
           - exp_labels: { severity: critical, region: us, policy: api }
             exp_annotations: { summary: "us: api denies 1% of its checks without knowing that the limit is used up" }
 
+  - name: late answers alert, and a few callers who hang up do not
+    interval: 30s
+    input_series:
+      - { series: 'weir_check_seconds_count{region="us", source="remembered"}', values: 0+30000x20 }
+      - { series: 'weir_checks_late_total{region="us"}', values: 0+600x20 }
+      - { series: 'weir_check_seconds_count{region="eu", source="store"}', values: 0+30000x20 }
+      - { series: 'weir_checks_late_total{region="eu"}', values: 0+60x20 }
+      - { series: 'weir_check_seconds_count{region="ap", source="store"}', values: 0+30x20 }
+      - { series: 'weir_checks_late_total{region="ap"}', values: 0+3x20 }
+    alert_rule_test:
+      - eval_time: 5m
+        alertname: WeirLateAnswers
+        exp_alerts:
+          - exp_labels: { severity: critical, region: us }
+            exp_annotations: { summary: "us: 20 checks a second are answered too late for their callers, who may let the requests pass" }
+
   - name: a deploy drops a key attribute
     interval: 30s
     input_series:
@@ -133,7 +149,7 @@ tests:
         alertname: WeirSlow
         exp_alerts:
           - exp_labels: { severity: warning, region: us }
-            exp_annotations: { summary: "us: checks take 4.725ms at p99; at 5 ms onStoreFailure decides" }
+            exp_annotations: { summary: "us: checks take 4.725ms at p99" }
       - { eval_time: 5m, alertname: WeirNoCoordinator }
       - eval_time: 20m
         alertname: WeirNoCoordinator

@@ -43,7 +43,7 @@ redis:
   addresses: []
   username: ""
   passwordSecretName: "" # Secret with the key `password`
-  # How long a check waits for Redis before its policy's onStoreFailure decides.
+  # How long a check waits for a silent Redis before its policy's onStoreFailure decides.
   deadline: 50ms
   sentinel:
     master: ""
@@ -120,8 +120,8 @@ node:
   # Each field of these replaces the default field of its name, and null removes it.
   podSecurityContext: {} # runAsNonRoot, user, group and fsGroup 65532, the runtime's seccomp profile
   securityContext: {} # a read-only root, no privilege escalation, no capabilities
-  readinessProbe: {} # /readyz every 2 s
-  livenessProbe: {} # /livez, six failures
+  readinessProbe: {} # /readyz every 2 s, with a timeout of 2 s
+  livenessProbe: {} # /livez, six failures, with a timeout of 5 s
   startupProbe: {} # /livez, only if you set a field
   # How long a new pod must be ready before the next old one stops. Cover the time for which callers cache DNS.
   minReadySeconds: 0

@@ -150,6 +150,7 @@ type CheckResponse struct {
 	// Allowed is true when every enforced policy admits the request. Always present.
 	Allowed *bool `protobuf:"varint,1,opt,name=allowed,proto3,oneof" json:"allowed,omitempty"`
 	// Decisions has one element per matching policy, the tightest first.
+	// A denial by a limit that keeps denying leaves out the policies that were not read.
 	Decisions []*Decision `protobuf:"bytes,2,rep,name=decisions,proto3" json:"decisions,omitempty"`
 	// Headers belong on the response of the request that was checked.
 	Headers []*Header `protobuf:"bytes,3,rep,name=headers,proto3" json:"headers,omitempty"`
@@ -424,6 +425,7 @@ type Decision struct {
 	RetryAfterMs int64 `protobuf:"varint,5,opt,name=retry_after_ms,json=retryAfterMs,proto3" json:"retry_after_ms,omitempty"`
 	// Source of the decision: "store", "borrowed", "home", "lease", "failure-mode", "missing-key",
 	// "overdraft" for a bucket that admitted before the tokens were at hand and pays afterwards,
+	// "remembered" for a limit that keeps denying, and denied from the node's memory,
 	// "unconfirmed" for a bucket that denied without knowing that its limit is used up, or
 	// "deadline" for a quota that needed other regions, for which the caller's deadline left no time.
 	// Later versions may add sources.

@@ -106,8 +106,8 @@ spec:
             - { name: {{ $port }}, containerPort: {{ $number }}, protocol: TCP }
             {{- end }}
             - { name: gossip-udp, containerPort: {{ $component.ports.gossip }}, protocol: UDP }
-          readinessProbe: {{ include "weir.probe" (list $ "/readyz" (dict "periodSeconds" 2) (get $component "readinessProbe")) }}
-          livenessProbe: {{ include "weir.probe" (list $ "/livez" (dict "failureThreshold" 6) (get $component "livenessProbe")) }}
+          readinessProbe: {{ include "weir.probe" (list $ "/readyz" (dict "periodSeconds" 2 "timeoutSeconds" 2) (get $component "readinessProbe")) }}
+          livenessProbe: {{ include "weir.probe" (list $ "/livez" (dict "failureThreshold" 6 "timeoutSeconds" 5) (get $component "livenessProbe")) }}
           {{- with get $component "startupProbe" }}
           startupProbe: {{ include "weir.probe" (list $ "/livez" dict .) }}
           {{- end }}
