@@ -2,6 +2,7 @@ package regional_test
 
 import (
 	"log/slog"
+	"runtime/debug"
 	"testing"
 
 	"github.com/weirhq/weir/internal/test/testenv"
@@ -9,5 +10,6 @@ import (
 
 func TestMain(m *testing.M) {
 	slog.SetLogLoggerLevel(slog.LevelWarn) // customers are denied all the time here
+	debug.SetGCPercent(400)                // simulations make much garbage on a small heap
 	testenv.Main(m)
 }

@@ -9,6 +9,8 @@ import (
 
 	"github.com/weirhq/weir/gateway"
 	"github.com/weirhq/weir/headers"
+	"github.com/weirhq/weir/internal/base/memory"
+	"github.com/weirhq/weir/internal/rpc/serve"
 )
 
 // GatewayConfig is what a node knows about the gateways that call it.
@@ -38,11 +40,15 @@ func (c *GatewayConfig) validate() error {
 	return nil
 }
 
+// maxForwardAuth is how many forward-auth requests a node with ample memory decides at once.
+const maxForwardAuth = 8192
+
 func (c *GatewayConfig) forwardAuth(l gateway.Limiter) http.Handler {
-	if len(c.TrustedProxies) == 0 {
-		return gateway.PrivateForwardAuth(l)
+	handler := gateway.PrivateForwardAuth(l)
+	if len(c.TrustedProxies) > 0 {
+		handler = gateway.ForwardAuth(l, c.TrustedProxies)
 	}
-	return gateway.ForwardAuth(l, c.TrustedProxies)
+	return serve.Queue(memory.Fit(maxForwardAuth, memory.Ample), handler)
 }
 
 // proxiesFlag is a repeatable, comma-separated list of networks.
