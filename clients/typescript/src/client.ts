@@ -137,7 +137,8 @@ export class Weir {
   }
 
   /** Frees the concurrency slots that `check` or `acquire` took, if any. */
-  async release({ charge }: Result): Promise<void> {
+  async release(result: Result): Promise<void> {
+    const { charge } = result;
     if (renewalIntervalMs(charge) === undefined) return;
     await this.#transport
       .call("Release", slotsMessage(charge))
