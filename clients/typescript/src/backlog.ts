@@ -134,10 +134,18 @@ export class Backlog {
   }
 
   #shed(newcomer: KeyQueue): void {
-    const now = this.#clock.now();
-    const denied = this.#deniedKey.get(now) ?? first(this.#deniedAddress.get(now)?.keys);
+    const denied = this.#longestDenied();
     if (denied) this.#remove(denied, "newest")?.reject(new CrowdedOutError());
     else this.#remove(newcomer, "newest")?.reject(new UnavailableError(TOO_MANY));
+  }
+
+  #longestDenied(): KeyQueue | undefined {
+    const now = this.#clock.now();
+    const key = this.#deniedKey.get(now);
+    const address = this.#deniedAddress.get(now);
+    if (!address) return key;
+    // Invented API keys have short queues, which must not shift the refusals to a caller elsewhere.
+    return key && (key.address === address || key.waiters.length >= address.length) ? key : first(address.keys);
   }
 
   #record({ ip = "", apiKey = "" }: Caller, outcome: Outcome): void {

@@ -90,6 +90,18 @@ for (const [name, flooder, other] of [
   });
 }
 
+test("a denied caller is not refused for the longer queue of another address", async (t) => {
+  const app = simulate(t);
+  const flooder = () => ({ ip: "b", key: crypto.randomUUID() });
+  await app.send(1000, "/", flooder);
+  const counts = await app.send(200, "/", oneCaller);
+  await app.round();
+  await app.round();
+  await app.send(WAITING, "/", flooder);
+  await app.drain();
+  assert.deepEqual(counts, { 429: 200 });
+});
+
 test("an honest burst is checked whole", async (t) => {
   const app = simulate(t);
   const counts = await app.send(2000, "/big", oneCaller);
