@@ -12,7 +12,9 @@ import { builtin, type Builtin } from "./runtime.js";
 
 /** Spares a short script the probe. */
 const ANSWERS_BEFORE_PROBE = 20;
-const PROBE_INTERVAL_MS = 60_000;
+/** The interval doubles, so that a node that was only slow is soon probed again. */
+const MIN_PROBE_INTERVAL_MS = 5000;
+const MAX_PROBE_INTERVAL_MS = 60_000;
 const PROBE: Call = { procedure: `${LIMITER}/CheckBatch`, body: "{}", timeoutMs: 2000 };
 
 export class Link {
@@ -22,6 +24,7 @@ export class Link {
   readonly #builtin: Builtin | undefined;
   #channel: Channel;
   #answers = 0;
+  #probes = 0;
   #nextProbeAt = 0;
 
   constructor(url: string, credentials: Headers, ownFetch: Fetch | undefined) {
@@ -41,7 +44,8 @@ export class Link {
   answered(): void {
     if (!this.#builtin || this.#channel instanceof Http2Channel) return;
     if (++this.#answers < ANSWERS_BEFORE_PROBE || performance.now() < this.#nextProbeAt) return;
-    this.#nextProbeAt = performance.now() + PROBE_INTERVAL_MS;
+    this.#nextProbeAt = performance.now() + Math.min(MIN_PROBE_INTERVAL_MS * 2 ** this.#probes, MAX_PROBE_INTERVAL_MS);
+    this.#probes++;
     void this.#upgrade(this.#builtin);
   }
 
@@ -49,6 +53,7 @@ export class Link {
   reset(): void {
     this.#use(this.#fetch);
     this.#answers = 0;
+    this.#probes = 0;
     this.#nextProbeAt = 0;
   }
 
