@@ -21,8 +21,9 @@ func (c *cli) top() *cobra.Command {
 	var all bool
 	var cmd *cobra.Command
 	cmd = c.ask("top", "List the busiest and the most denied subjects right now, of one node or of all", nodeURL, cobra.NoArgs, func(ctx context.Context, c *call, _ []string) error {
-		if seconds < 1 || seconds > 10 {
-			return exitError{misuse, fmt.Errorf("--seconds: cannot be %d; use 1 to 10, or weir denials --since 1m for longer times", seconds)}
+		if nearest := min(max(1, seconds), 10); nearest != seconds {
+			fmt.Fprintf(c.err, "warning: --seconds: counting for %d s instead of %d; use 1 to 10, or weir denials --since 1m for longer times\n", nearest, seconds)
+			seconds = nearest
 		}
 		if !all {
 			if err := c.topOfNode(ctx, seconds); !wire.IsUnimplemented(err) {

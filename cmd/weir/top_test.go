@@ -1,8 +1,11 @@
 package main
 
 import (
+	"context"
 	"fmt"
 	"io"
+	"net/http/httptest"
+	"strings"
 	"sync"
 	"testing"
 	"time"
@@ -10,6 +13,8 @@ import (
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
+	weirv1 "github.com/weirhq/weir/gen/weir/v1"
+	"github.com/weirhq/weir/gen/weir/v1/weirv1connect"
 	"github.com/weirhq/weir/internal/app/dev"
 	"github.com/weirhq/weir/internal/test/testenv"
 )
@@ -41,8 +46,25 @@ func TestTopSumsAllNodes(t *testing.T) {
 
 	_, rest := on(1, "top", "--all")
 	assert.Contains(t, rest, "is not a coordinator")
-	_, rest = on(0, "top", "--all", "--seconds=11")
-	assert.Contains(t, rest, "seconds: cannot be 11")
-	_, rest = on(1, "top", "--seconds=60")
-	assert.Contains(t, rest, "seconds: cannot be 60")
+}
+
+// instantTop answers at once, with one check for each second that it was to count.
+type instantTop struct {
+	weirv1connect.UnimplementedLimiterServiceHandler
+}
+
+func (instantTop) Top(_ context.Context, r *weirv1.TopRequest) (*weirv1.TopResponse, error) {
+	return &weirv1.TopResponse{Requests: []*weirv1.HotKey{{Key: "seconds", Count: int64(r.GetSeconds())}}}, nil
+}
+
+func TestTopCountsForTheNearestTimeThatItCan(t *testing.T) {
+	_, handler := weirv1connect.NewLimiterServiceHandler(instantTop{})
+	node := httptest.NewServer(handler)
+	defer node.Close()
+	for asked, counted := range map[string]string{"60": "10", "0": "1"} {
+		var out, warnings strings.Builder
+		require.Zero(t, newCLI(nil, &out, &warnings).run(t.Context(), []string{"top", "--seconds", asked, "--server", node.URL}), warnings.String())
+		assert.Regexp(t, `\n`+counted+` +seconds\n`, out.String())
+		assert.Contains(t, warnings.String(), "counting for "+counted+" s instead of "+asked)
+	}
 }
