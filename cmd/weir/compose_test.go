@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"net"
 	"net/url"
 	"os"
 	"os/exec"
@@ -97,7 +98,13 @@ func TestOneMachineGuideWithCompose(t *testing.T) {
 
 	start := m.page.Section(t, "Start Weir")
 	function, login, _ := strings.Cut(start.Blocks(t, "sh")[1], "\n")
-	const docker = `docker() { [ "${*:1:6}" = "compose exec -T -e WEIR_TOKEN weir" ] && (cd / && command "${@:7}"); }`
+	host, port, err := net.SplitHostPort(database)
+	require.NoError(t, err)
+	docker := fmt.Sprintf(`docker() (cd / && case "$*" in
+		"compose exec -T -e WEIR_TOKEN weir "*) command "${@:7}" ;;
+		"compose exec -T postgres "*) PGHOST=%s PGPORT=%s %q/"$5" "${@:6}" ;;
+		*) false ;;
+	esac)`, host, port, filepath.Dir(harness.PostgresCommand(t.Context(), "psql").Path))
 	profile := filepath.Join(m.Dir, "profile")
 	require.NoError(t, os.WriteFile(profile, []byte(docker+"\n"+function+"\n"), 0o600))
 	m.shell = append(m.shell, "BASH_ENV="+profile)
@@ -119,6 +126,9 @@ func TestOneMachineGuideWithCompose(t *testing.T) {
 	awaitHealth(weir)
 	require.NoError(t, weir.AwaitURL(t.Context(), "http://"+m.coordinator+"/readyz"))
 	m.page.Section(t, "Read the usage").Run(t, m.shell...)
+
+	project := &composeProject{machine: m, t: t, serve: serve, weir: weir, redis: redis}
+	project.runRestoreGuide()
 }
 
 // initializeAsTheImage creates the user and database that the official image would, and stops
@@ -130,7 +140,7 @@ func initializeAsTheImage(t *testing.T, postgres *harness.Postgres, env map[stri
 		"-c", "CREATE DATABASE "+env["POSTGRES_DB"]))
 	require.NoError(t, err)
 	postgres.Kill()
-	clients := fmt.Appendf(nil, "host %s all samehost scram-sha-256\n", env["POSTGRES_DB"])
+	clients := fmt.Appendf(nil, "host %s,postgres all samehost scram-sha-256\n", env["POSTGRES_DB"])
 	require.NoError(t, os.WriteFile(filepath.Join(postgres.Dir, "pg_hba.conf"), clients, 0o600))
 	address, err := url.Parse(postgres.URL)
 	require.NoError(t, err)

@@ -139,6 +139,11 @@ func TestAMoveToANewDatabase(t *testing.T) {
 	assert.Equal(t, next.id, adopted.GetFormer())
 	i.awaitBlocked(node, false)
 	i.awaitText(node.url+"/metrics", `weir_findings{check="installation",region="us",severity="error"} 0`)
+	await(t, func(c *assert.CollectT) {
+		_, err := recovery.ApplyLostChanges(t.Context(), &weirv1.ApplyLostChangesRequest{})
+		assert.NoError(c, err)
+	})
+	i.awaitBlocked(node, true)
 }
 
 func TestNodesRefuseTheRedisOfAnotherInstallation(t *testing.T) {

@@ -100,7 +100,7 @@ func New(c Config) *Stores {
 	names := &naming.Resolver{Policies: store.Newest, Customers: listed, Sources: sources}
 	blockEditor := &blocklist.Editor{Store: blocks, Names: names, Customers: directory, Fleet: members, Log: store}
 	identity := installation.New(rows.Installation)
-	review := &recovery.Review{Policies: store, Customers: directory, Blocks: blockEditor, Newest: recovery.Nodes{Fleet: members}.Newest}
+	review := &recovery.Review{Policies: store, Customers: directory, Blocks: blockEditor, Newest: recovery.Nodes{Fleet: members, Installation: identity}.Newest}
 	history := denials.History{
 		Store: rows.Denials, Customers: directory, Policies: store.Newest, Upgraded: supported(wire.FeatureDenialHistory), Retention: c.DenialRetention,
 	}

@@ -26,6 +26,16 @@ type Backend interface {
 	ID(ctx context.Context) (string, error)
 	// Replace stores an id together with an audit entry.
 	Replace(ctx context.Context, id string, entry policystore.AuditEntry) error
+	// At reads the database's past from its audit log.
+	At(ctx context.Context, t time.Time) (Past, error)
+}
+
+// Past is what a database was at some time.
+type Past struct {
+	// ID differs from today's if the database has been adopted or forked since.
+	ID string
+	// Populated says that it had held customers or blocks by then, or may have.
+	Populated bool
 }
 
 // Store is a database's identity.
@@ -68,6 +78,9 @@ func NewID() string { return keyhash.Of(rand.Text()).Hex() }
 // ID returns the installation's id, or "" for rows in memory.
 func (s Store) ID(ctx context.Context) (string, error) { return s.Rows.ID(ctx) }
 
+// At returns what the database was at a time.
+func (s Store) At(ctx context.Context, t time.Time) (Past, error) { return s.Rows.At(ctx, t) }
+
 // Adopt gives the database the id of an existing installation, whose nodes then follow it. It returns the former id.
 func (s Store) Adopt(ctx context.Context, id, author, message string) (former string, err error) {
 	if !validID.MatchString(id) {
@@ -91,6 +104,9 @@ type None struct{}
 
 // ID implements Backend.
 func (None) ID(context.Context) (string, error) { return "", nil }
+
+// At implements Backend.
+func (None) At(context.Context, time.Time) (Past, error) { return Past{}, nil }
 
 // Replace implements Backend.
 func (None) Replace(context.Context, string, policystore.AuditEntry) error {

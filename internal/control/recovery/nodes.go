@@ -13,15 +13,20 @@ import (
 
 	weirv1 "github.com/weirhq/weir/gen/weir/v1"
 	"github.com/weirhq/weir/internal/control/fleet"
+	"github.com/weirhq/weir/internal/control/installation"
 	"github.com/weirhq/weir/internal/gen/internalv1"
 	"github.com/weirhq/weir/internal/gen/internalv1/internalv1connect"
+	"github.com/weirhq/weir/internal/model/block"
 	"github.com/weirhq/weir/internal/model/directory"
 	"github.com/weirhq/weir/internal/rpc/wire"
 	"github.com/weirhq/weir/quota"
 )
 
 // Nodes reads copies from the live nodes.
-type Nodes struct{ fleet.Fleet }
+type Nodes struct {
+	fleet.Fleet
+	Installation installation.Store
+}
 
 // Newest is Review.Newest.
 func (n Nodes) Newest(ctx context.Context) (_ *Copy, warnings []string, err error) {
@@ -39,13 +44,19 @@ func (n Nodes) Newest(ctx context.Context) (_ *Copy, warnings []string, err erro
 	var keepers []keeper
 	for _, name := range slices.Sorted(maps.Keys(urls)) {
 		if err := failed[name]; err == nil {
-			keepers = append(keepers, keeper{name: name, url: urls[name], head: heads[urls[name]]})
+			k := keeper{name: name, url: urls[name], head: heads[urls[name]]}
+			if err := json.Unmarshal(k.head.GetBlocks(), &k.blocks); err != nil {
+				return nil, warnings, errUnreadable(name, err)
+			}
+			keepers = append(keepers, k)
 		} else if !wire.IsNotFound(err) && !wire.IsUnimplemented(err) {
 			warnings = append(warnings, fmt.Sprintf("node %s may have a newer copy, but does not answer: %s", name, wire.Message(err)))
 		}
 	}
-	if len(keepers) == 0 {
-		return nil, warnings, nil
+	keepers, ignored, err := n.related(ctx, keepers)
+	warnings = append(warnings, ignored...)
+	if err != nil || len(keepers) == 0 {
+		return nil, warnings, err
 	}
 	best, err := n.choose(ctx, keepers)
 	if err != nil {
@@ -54,14 +65,14 @@ func (n Nodes) Newest(ctx context.Context) (_ *Copy, warnings []string, err erro
 	if best.head.GetTrailFull() {
 		warnings = append(warnings, fmt.Sprintf("node %s has no room for more changes, so those that a further restore loses are not listed; apply and acknowledge this one", best.name))
 	}
-	c := &Copy{Node: best.name, Time: best.time(), Customers: n.customers(ctx, best.name, best.url), Trail: best.trail}
-	return c, warnings, json.Unmarshal(best.head.GetBlocks(), &c.Blocks)
+	return &Copy{Node: best.name, Time: best.time(), Blocks: best.blocks, Customers: n.customers(ctx, best.name, best.url), Trail: best.trail}, warnings, nil
 }
 
 // keeper is a node with a copy.
 type keeper struct {
 	name, url string
 	head      *internalv1.DescribeCopyResponse
+	blocks    []block.Block
 	trail     []*weirv1.TrailStep
 }
 

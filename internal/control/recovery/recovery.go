@@ -8,6 +8,7 @@ import (
 	"context"
 	"fmt"
 	"iter"
+	"strings"
 	"time"
 
 	weirv1 "github.com/weirhq/weir/gen/weir/v1"
@@ -44,11 +45,13 @@ type Review struct {
 	Policies  *policystore.Store
 	Customers *customers.Store
 	Blocks    *blocklist.Editor
-	// Newest returns the newest copy or nil, and a warning for each node that may have a newer one. The copy lasts as long as ctx.
+	// Newest returns the newest copy of this database or nil, and a warning for each node that may have a newer one or whose copy is ignored.
+	// The copy lasts as long as ctx.
 	Newest func(ctx context.Context) (*Copy, []string, error)
 }
 
-const noCopy = "no live node has kept the customers and blocks from before the restore; if nodes are stopped or have not reconnected yet, try again when they have"
+const noCopy = "no live node has kept the customers and blocks from before the restore; if nodes are stopped or have not reconnected yet, try again when they have; " +
+	"otherwise, as on a new machine, there is nothing to apply: run weir restore acknowledge"
 
 // Compare lists the lost changes.
 func (r *Review) Compare(ctx context.Context) (lost Lost, err error) {
@@ -81,7 +84,7 @@ func (r *Review) Apply(ctx context.Context, by customers.Author) (lost Lost, err
 	if lost.Copy, lost.Warnings, err = r.Newest(ctx); err != nil {
 		return lost, err
 	} else if lost.Copy == nil {
-		return lost, fmt.Errorf("%w: %s", quota.ErrNotFound, noCopy)
+		return lost, fmt.Errorf("%w: %s", quota.ErrNotFound, strings.Join(append(lost.Warnings, noCopy), "; "))
 	}
 	return r.apply(ctx, lost, by)
 }

@@ -69,7 +69,9 @@ type DescribeCopyResponse struct {
 	// Trail steps counts the changes that the node has kept since. It is not in the file.
 	TrailSteps int64 `protobuf:"varint,4,opt,name=trail_steps,json=trailSteps,proto3" json:"trail_steps,omitempty"`
 	// Trail full says that the node keeps no further ones. It is not in the file.
-	TrailFull     bool `protobuf:"varint,5,opt,name=trail_full,json=trailFull,proto3" json:"trail_full,omitempty"`
+	TrailFull bool `protobuf:"varint,5,opt,name=trail_full,json=trailFull,proto3" json:"trail_full,omitempty"`
+	// Installation to which the node belonged. It is empty if an older release made the copy or the node's snapshot.
+	Installation  string `protobuf:"bytes,6,opt,name=installation,proto3" json:"installation,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -137,6 +139,13 @@ func (x *DescribeCopyResponse) GetTrailFull() bool {
 		return x.TrailFull
 	}
 	return false
+}
+
+func (x *DescribeCopyResponse) GetInstallation() string {
+	if x != nil {
+		return x.Installation
+	}
+	return ""
 }
 
 // ReadCopyRequest is empty.
@@ -310,7 +319,7 @@ var File_weir_internal_v1_copy_proto protoreflect.FileDescriptor
 const file_weir_internal_v1_copy_proto_rawDesc = "" +
 	"\n" +
 	"\x1bweir/internal/v1/copy.proto\x12\x10weir.internal.v1\x1a\x12weir/v1/node.proto\"\x15\n" +
-	"\x13DescribeCopyRequest\"\xbc\x01\n" +
+	"\x13DescribeCopyRequest\"\xe0\x01\n" +
 	"\x14DescribeCopyResponse\x124\n" +
 	"\bposition\x18\x01 \x01(\v2\x18.weir.v1.HistoryPositionR\bposition\x12\x16\n" +
 	"\x06change\x18\x02 \x01(\x03R\x06change\x12\x16\n" +
@@ -318,7 +327,8 @@ const file_weir_internal_v1_copy_proto_rawDesc = "" +
 	"\vtrail_steps\x18\x04 \x01(\x03R\n" +
 	"trailSteps\x12\x1d\n" +
 	"\n" +
-	"trail_full\x18\x05 \x01(\bR\ttrailFull\"\x11\n" +
+	"trail_full\x18\x05 \x01(\bR\ttrailFull\x12\"\n" +
+	"\finstallation\x18\x06 \x01(\tR\finstallation\"\x11\n" +
 	"\x0fReadCopyRequest\"F\n" +
 	"\x10ReadCopyResponse\x122\n" +
 	"\arecords\x18\x01 \x03(\v2\x18.weir.v1.DirectoryRecordR\arecords\"\x12\n" +

@@ -41,10 +41,12 @@ func (k *keptCopy) bytes() []byte {
 
 // takeCopyOrder keeps or drops the copy. It precedes all else in a message.
 func (f *Follower) takeCopyOrder(m *weirv1.FollowResponse) error {
+	// A node that never had policies belongs to no installation. It may have followed a new database, which a dump has now replaced.
+	hasEvidence := f.Limiter.Index() != nil && f.customers.table.Loaded()
 	switch {
 	case m.GetDropCopy():
 		f.kept.journal.Store(nil)
-	case m.GetKeepCopy() && f.kept.bytes() == nil && f.customers.table.Loaded():
+	case m.GetKeepCopy() && f.kept.bytes() == nil && hasEvidence:
 		journal, err := f.makeCopy()
 		if err != nil {
 			return err
@@ -72,7 +74,9 @@ func (f *Follower) makeCopy() ([]byte, error) {
 		return nil, err
 	}
 	position := f.customers.resumeAt()
-	head, err := proto.Marshal(&internalv1.DescribeCopyResponse{Position: f.position.Load(), Change: position.GetChange(), Blocks: blocks})
+	head, err := proto.Marshal(&internalv1.DescribeCopyResponse{
+		Position: f.position.Load(), Change: position.GetChange(), Blocks: blocks, Installation: f.Installation.own(),
+	})
 	if err != nil {
 		return nil, err
 	}

@@ -4,10 +4,12 @@ package postgres
 import (
 	"context"
 	"errors"
+	"time"
 
 	"github.com/jackc/pgx/v5"
 	"github.com/jackc/pgx/v5/pgxpool"
 
+	"github.com/weirhq/weir/internal/control/installation"
 	"github.com/weirhq/weir/internal/control/pgtx"
 	"github.com/weirhq/weir/policystore"
 )
@@ -25,6 +27,19 @@ func (b Backend) ID(ctx context.Context) (id string, err error) {
 		return "", pgtx.ErrIncomplete
 	}
 	return id, pgtx.Translate(err)
+}
+
+// At implements installation.Backend. Once the log's first entry is pruned, any customer or block may be older than t.
+func (b Backend) At(ctx context.Context, t time.Time) (past installation.Past, err error) {
+	err = b.pool.QueryRow(ctx, `SELECT
+		coalesce((SELECT before ->> 'id' FROM audit WHERE kind = 'installation' AND time > $1 ORDER BY number LIMIT 1), id),
+		EXISTS (SELECT FROM audit WHERE kind IN ('customer', 'block') AND time <= $1)
+			OR (NOT EXISTS (SELECT FROM audit WHERE number = 1) AND EXISTS (SELECT FROM customers UNION ALL SELECT FROM blocks))
+		FROM installation`, t).Scan(&past.ID, &past.Populated)
+	if errors.Is(err, pgx.ErrNoRows) {
+		return past, pgtx.ErrIncomplete
+	}
+	return past, pgtx.Translate(err)
 }
 
 // Replace implements installation.Backend.
