@@ -4,7 +4,7 @@ version: "2"
 
 run:
   timeout: 10m
-  build-tags: [compat, quotas, customers, homes, interop]
+  build-tags: [compat, quotas, customers, homes, networks, interop]
 
 linters:
   default: standard # errcheck, govet, ineffassign, staticcheck, unused

@@ -15,19 +15,20 @@ need protoc protobuf-compiler libprotobuf-dev
 need_backends
 
 tmp=$(mktemp -d)
-trap 'rm -rf "$tmp"' EXIT
+trap 'wait; rm -rf "$tmp"' EXIT
 
-# The tools run for seconds, so optimising them would cost more than it saves.
-# protoc-gen-buf-breaking is `buf breaking` without the rest of buf.
-for tool in golang.org/x/exp/cmd/apidiff@v0.0.0-20261121134650-e1094eeca1b5 github.com/bufbuild/buf/cmd/protoc-gen-buf-breaking@v1.75.0; do
-	GOGC=400 GOBIN=$PWD/bin go install -gcflags={github.com,cel.dev,buf.build,google.golang.org}'/...=-N -l -dwarf=false' -ldflags='-s -w' "$tool"
-done
 PATH=$PWD/bin:$PATH
-
-# What all releases are compared with is made once.
 module=$(go list -m)
-apidiff -m -w "$tmp/current.api" "$module"
-go build -buildvcs=false -ldflags=-s -o bin/test/ ./cmd/weir
+
+# prepare_apis makes what the APIs of all releases are compared with.
+prepare_apis() {
+	# The tools run for seconds, so optimising them would cost more than it saves.
+	# protoc-gen-buf-breaking is `buf breaking` without the rest of buf.
+	for tool in golang.org/x/exp/cmd/apidiff@v0.0.0-20261121134650-e1094eeca1b5 github.com/bufbuild/buf/cmd/protoc-gen-buf-breaking@v1.75.0; do
+		GOGC=400 GOBIN=$PWD/bin go install -gcflags={github.com,cel.dev,buf.build,google.golang.org}'/...=-N -l -dwarf=false' -ldflags='-s -w' "$tool"
+	done
+	apidiff -m -w "$tmp/current.api" "$module"
+}
 
 go_api() {
 	local changes
@@ -46,30 +47,62 @@ protos() {
 }
 
 binaries() {
-	build_release "$release" "$tmp/weir-released" || return
+	[ -e "$tmp/weir-$release" ] || build_release "$release" "$tmp/weir-$release" || return
 	local tags=compat migrations=("$source"/migrations/*.sql)
 	local schema=${#migrations[@]}
 	[ "$schema" -lt 4 ] || tags+=,quotas
 	[ "$schema" -lt 10 ] || tags+=,customers
 	[ "$schema" -lt 16 ] || tags+=,homes
+	[ "$schema" -lt 22 ] || tags+=,networks
 	CI=true go test -tags $tags -vet=off -parallel 4 -count=1 ./internal/test/compat "$@" \
-		-args -released "$tmp/weir-released" -schema "$schema" -current "$PWD/bin/test/weir"
+		-args -released "$tmp/weir-$release" -schema "$schema" -current "$PWD/bin/test/weir"
 }
 
 clients() { scripts/clients.sh compat "$source"; }
 
 status=0
-for release in "${releases[@]}"; do
-	source=$(release_source "$release")
-	checks=(go_api protos binaries)
-	[ ! -d "$source/clients" ] || checks+=(clients)
-	for check in "${checks[@]}"; do
-		if "$check" "$@"; then
-			echo "compat: $check: compatible with ${release:0:7}"
-		else
-			echo "compat: $check: FAILED against ${release:0:7}" >&2
-			status=1
-		fi
+
+# check NAME [ARGUMENT...] runs one check against $release.
+check() {
+	if "$@"; then
+		echo "compat: $1: compatible with ${release:0:7}"
+	else
+		echo "compat: $1: FAILED against ${release:0:7}" >&2
+		status=1
+	fi
+}
+
+check_apis() {
+	prepare_apis
+	for release in "${releases[@]}"; do
+		source=$(release_source "$release")
+		check go_api
+		check protos
 	done
+	return $status
+}
+
+# in_idle_time COMMAND... starts a background job at the lowest priority. The tests mostly wait for servers, and it must not slow those.
+in_idle_time() {
+	(
+		renice -n 19 -p "$BASHPID" >/dev/null || true
+		"$@"
+	) &
+}
+
+go build -buildvcs=false -ldflags=-s -o bin/test/ ./cmd/weir
+in_idle_time check_apis >"$tmp/apis.log" 2>&1
+apis=$!
+for i in "${!releases[@]}"; do
+	release=${releases[i]}
+	next=${releases[i + 1]:-}
+	source=$(release_source "$release")
+	[ -z "$next" ] || in_idle_time build_release "$next" "$tmp/weir-$next"
+	build=$!
+	check binaries "$@"
+	[ ! -d "$source/clients" ] || check clients
+	[ -z "$next" ] || wait "$build" || status=1
 done
+wait "$apis" || status=1
+cat "$tmp/apis.log"
 exit $status

@@ -29,7 +29,7 @@ func releasedChart(t *testing.T, commit string) string {
 func TestValuesOfEarlierReleasesRenderAsBefore(t *testing.T) {
 	const tuned = `{hostNetwork: true, node: {replicas: 5, persistence: {enabled: true}, resources: {limits: {memory: 2Gi}}, extraEnv: [{name: A, value: b}]}}`
 	latest := releasedChart(t, "c78dc77")
-	for _, commit := range []string{"1ffa2f9", "37c41b7", "16746a9", "c78dc77"} {
+	for _, commit := range []string{"1ffa2f9", "37c41b7", "16746a9", "c78dc77", "055e062"} {
 		released := releasedChart(t, commit)
 		read := func(file string) string { return string(guide.Read(t, filepath.Join(released, file))) }
 		one, common := read("examples/one-region.yaml"), read("examples/three-regions/common.yaml")

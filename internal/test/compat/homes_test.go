@@ -25,6 +25,9 @@ const homesSchema = 16
 // overdraftsSchema is that of release 0.5.0, the first with overdrafts, pending changes and the file since-restore.
 const overdraftsSchema = 20
 
+// wholeLimitsSchema is that of release 0.6.0, the first whose nodes each offer the whole limit without Redis.
+const wholeLimitsSchema = 22
+
 // homePolicies writes a policy file and returns its path. Nothing refills during a test, so all counts are exact.
 // The longest borrowWait keeps a check from passing without its tokens after a slow heartbeat.
 func homePolicies(t *testing.T) string {

@@ -62,8 +62,13 @@ func TestTheWholeLimitWithoutRedisWaitsForTheUpgradeAndEndsWithARollback(t *test
 		}
 	}
 
+	besideRelease := outageLimit
+	if schema < wholeLimitsSchema {
+		besideRelease /= 2
+	}
+
 	c.redis["us"].Kill()
-	expect(outageLimit / 2)
+	expect(besideRelease)
 
 	second.Stop()
 	second = c.node(t, current, "us-2", control)
@@ -71,13 +76,13 @@ func TestTheWholeLimitWithoutRedisWaitsForTheUpgradeAndEndsWithARollback(t *test
 
 	second.Stop()
 	second = c.node(t, released, "us-2", control)
-	expect(outageLimit / 2)
+	expect(besideRelease)
 
 	require.NoError(t, c.redis["us"].Start())
 	expect(outageLimit)
 }
 
-// A release cannot read the field overdraft on a sliding log, so a coordinator refuses it while such a node runs.
+// A release before 0.6.0 cannot read the field overdraft on a sliding log, so a coordinator refuses it while such a node runs.
 func TestALogWithoutOverdraftWaitsForTheUpgradeAndSurvivesAnOlderCoordinator(t *testing.T) {
 	t.Parallel()
 	c := newCluster(t)
@@ -93,12 +98,14 @@ func TestALogWithoutOverdraftWaitsForTheUpgradeAndSurvivesAnOlderCoordinator(t *
 		_, err := harness.Output(c.Command(t.Context(), append([]string{"policy", "apply", "-f", strict}, flags...)...))
 		return err
 	}
-	require.Eventually(t, func() bool { return apply("--dry-run") != nil }, time.Minute, 50*time.Millisecond, "the coordinator hears of the node")
-	require.ErrorContains(t, apply(), "node us/us-2")
-	awaitPortion(t, outageLimit, "log", first, second)
+	if schema < wholeLimitsSchema {
+		require.Eventually(t, func() bool { return apply("--dry-run") != nil }, time.Minute, 50*time.Millisecond, "the coordinator hears of the node")
+		require.ErrorContains(t, apply(), "node us/us-2")
+		awaitPortion(t, outageLimit, "log", first, second)
 
-	second.Stop()
-	second = c.node(t, current, "us-2", control)
+		second.Stop()
+		second = c.node(t, current, "us-2", control)
+	}
 	require.Eventually(t, func() bool { return apply() == nil }, time.Minute, 100*time.Millisecond)
 	awaitRevision(t, 2, first, second)
 	c.redis["us"].Kill()

@@ -51,6 +51,9 @@ func TestReleasedFlagsRemain(t *testing.T) {
 			if want.kind == "string" && (got.kind == "stringArray" || got.kind == "path") {
 				got.kind = want.kind // these accept every string too
 			}
+			if name == "store-deadline" && want.standard == "5ms" && got.standard == "50ms" {
+				got.standard = want.standard // the one exception in docs/upgrades.md
+			}
 			if assert.True(t, ok, "weir%s --%s was removed", command, name) {
 				assert.Equal(t, want, got, "weir%s --%s changed its shorthand, type or default", command, name)
 			}
