@@ -6,7 +6,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"net"
 	"net/http"
 	"net/http/httptest"
 	"os"
@@ -159,8 +158,7 @@ func throughProgram(dir, urls string, command ...string) caller {
 // patientGateway reads a shipped file, with timeouts that keep a busy machine from looking like an outage.
 func patientGateway(t *testing.T, file string) guide.Page {
 	t.Helper()
-	return guide.Read(t, "../deploy/gateways/"+file).Replace(
-		" 100ms", " 10s", " 300ms", " 15s", " 400ms", " 20s", " 0.4s", " 20s", "timeout: 1s", "timeout: 20s", "timeoutMs=350", "timeoutMs=19000")
+	return guide.Page(guide.Patient.Replace(string(guide.Read(t, "../deploy/gateways/"+file))))
 }
 
 func startEnvoy(t *testing.T, nodes []*harness.Server, app string) (address string) {
@@ -176,22 +174,9 @@ func startEnvoy(t *testing.T, nodes []*harness.Server, app string) (address stri
 // startProxy runs a shipped file with the guide's edit for several nodes.
 func startProxy(t *testing.T, file string, nodes []*harness.Server, app string) (address string) {
 	t.Helper()
-	address, dir := testenv.Address(t), t.TempDir()
-	_, port, _ := net.SplitHostPort(address)
-	edits := strings.NewReplacer(
-		"weir:8081", nodes[0].Addr, "weir-2:8081", nodes[1].Addr, "app:3000", app, "abns@weir", "abns@"+address,
-		"listen 80;", "listen "+address+"; access_log off;", "bind :80", "bind "+address, ":80 {", ":"+port+" {\nbind 127.0.0.1", "servers {", "admin off\nservers {",
-	)
+	addresses := strings.NewReplacer("weir:8081", nodes[0].Addr, "weir-2:8081", nodes[1].Addr, "app:3000", app)
 	config := guide.Read(t, "../docs/guides/reverse-proxies.md").Section(t, "Several nodes").Patch(t, file, string(patientGateway(t, file)))
-	for name, text := range map[string]string{file: config, "ratelimit.lua": string(patientGateway(t, "ratelimit.lua"))} {
-		require.NoError(t, os.WriteFile(filepath.Join(dir, name), []byte(edits.Replace(text)), 0o600))
-	}
-	guide.Serve(t, shell(t, dir, map[string]string{
-		"nginx.conf":  "nginx -e stderr -g 'daemon off; pid nginx.pid;' -p . -c nginx.conf",
-		"haproxy.cfg": "haproxy -db -f haproxy.cfg",
-		"Caddyfile":   "caddy run --adapter caddyfile --config Caddyfile",
-	}[file], "HOME="+dir), address)
-	return address
+	return guide.Proxy(t, "../deploy/gateways/"+file, addresses.Replace(config))
 }
 
 // startBalancer acts as a Kubernetes Service: it passes each new connection to a ready node, and leaves open connections alone.

@@ -7,16 +7,12 @@ import (
 	"fmt"
 	"net"
 	"net/http"
-	"os"
-	"os/exec"
-	"path/filepath"
 	"testing"
 
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
 	"github.com/weirhq/weir/internal/test/harness"
-	"github.com/weirhq/weir/internal/test/testenv"
 	"github.com/weirhq/weir/internal/test/testenv/guide"
 )
 
@@ -76,15 +72,7 @@ func shippedNginx(t *testing.T) guide.Page {
 
 func startNginx(t *testing.T, config guide.Page, node, app string) (address string) {
 	t.Helper()
-	address = testenv.Address(t)
-	config = config.Replace(
-		"weir:8081", node, "app:3000", app, "listen 80;", "listen "+address+";", " 100ms", " 20s", " 400ms", " 20s", "timeoutMs=350", "timeoutMs=19000",
-		"http {", "http { access_log off;")
-	nginx := exec.CommandContext(t.Context(), "nginx", "-e", "stderr", "-g", "daemon off; pid nginx.pid;", "-p", ".", "-c", "nginx.conf")
-	nginx.Dir = t.TempDir()
-	require.NoError(t, os.WriteFile(filepath.Join(nginx.Dir, "nginx.conf"), []byte(config), 0o600))
-	guide.Serve(t, nginx, address)
-	return address
+	return guide.Proxy(t, "../deploy/gateways/nginx.conf", guide.Patient.Replace(string(config.Replace("weir:8081", node, "app:3000", app))))
 }
 
 // Whichever spelling reaches a handler of a real framework is counted, by the middleware and by nginx.

@@ -95,6 +95,18 @@ func TestInteropEnvoyKeepsItsOwnDeadline(t *testing.T) {
 	assert.Equal(t, []int{200}, s.statuses(t, 1, "/", hurry...))
 }
 
+func TestInteropEnvoyFailsClosedOnOneRoute(t *testing.T) {
+	t.Parallel()
+	blocks := guide.Read(t, "../docs/guides/envoy-and-istio.md").Section(t, "Fail closed on one route").Blocks(t, "yaml")
+	config := shipped(t, "envoy.yaml")
+	for i, next := range []string{"          - name: envoy.filters.http.router", "              - match: { prefix: / }"} {
+		require.Contains(t, config, next)
+		indent, _, _ := strings.Cut(next, "-")
+		config = strings.Replace(config, next, indent+strings.ReplaceAll(blocks[i], "\n", "\n"+indent)+"\n"+next, 1)
+	}
+	envoySite(t, patient.Replace(config)).onlyLoginFailsClosed(t)
+}
+
 // envoyGuide has what tests with a real node share.
 type envoyGuide struct {
 	bin string

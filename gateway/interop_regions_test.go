@@ -22,9 +22,9 @@ import (
 func TestInteropEnvoyPassesANewCustomersPage(t *testing.T) {
 	// Nothing refills during the test, so the balance is exact.
 	regions := multiregion.Start(t, `{ id: pages, match: { plan: free }, key: route, limit: 20/day, onStoreFailure: local }`)
-	before, after, found := strings.Cut(shipped(t, "envoy.yaml"), "timeout: 0.4s")
+	before, after, found := strings.Cut(shipped(t, "envoy.yaml"), "timeout: 2s\n")
 	require.True(t, found, "the filter's timeout")
-	envoy := startEnvoy(t, patient.Replace(before+after), regions[0].GRPC, newEchoApp(t))
+	envoy := startEnvoy(t, patient.Replace(before+"\n"+after), regions[0].GRPC, newEchoApp(t))
 	decidedBy := func(source string) float64 {
 		n, err := regions[0].Metric(t.Context(), fmt.Sprintf("weir_check_seconds_count{region=%q,source=%q}", regions[0].Region, source))
 		require.NoError(t, err)

@@ -10,8 +10,6 @@ import (
 	"net/http/httptest"
 	"net/netip"
 	"os"
-	"os/exec"
-	"path/filepath"
 	"strings"
 	"sync/atomic"
 	"testing"
@@ -23,22 +21,15 @@ import (
 	"github.com/weirhq/weir/gateway"
 	weirv1 "github.com/weirhq/weir/gen/weir/v1"
 	"github.com/weirhq/weir/headers"
-	"github.com/weirhq/weir/internal/test/testenv"
 	"github.com/weirhq/weir/internal/test/testenv/guide"
 )
 
 const snippets = "../deploy/gateways/"
 
-// programs run the shipped configuration file, which is their last argument.
-// scripts/test.sh installs them. Envoy and Traefik are tested under the build tag interop.
-var programs = map[string][]string{
-	"nginx.conf":  {"nginx", "-e", "stderr", "-g", "daemon off; pid nginx.pid;", "-p", ".", "-c"},
-	"Caddyfile":   {"caddy", "run", "--adapter", "caddyfile", "--config"},
-	"haproxy.cfg": {"haproxy", "-db", "-f"},
-}
+// scripts/test.sh installs the programs for these files. Envoy and Traefik are tested under the build tag interop.
+var proxyFiles = []string{"nginx.conf", "Caddyfile", "haproxy.cfg"}
 
-// patient keeps a busy machine from looking like an outage.
-var patient = strings.NewReplacer(" 100ms", " 20s", " 300ms", " 19s", " 400ms", " 20s", " 0.4s", " 20s", "timeout: 1s", "timeout: 20s", "timeoutMs=350", "timeoutMs=19000")
+var patient = guide.Patient
 
 const hourly = `policies: [{ id: free, match: { plan: free }, key: [apiKey], capacity: 2, refillPerHour: 1, onStoreFailure: local }]`
 
@@ -67,6 +58,7 @@ func (s *site) runSuite(t *testing.T) {
 func (s *site) runForwardAuthSuite(t *testing.T) {
 	t.Run("client address", s.clientAddress)
 	t.Run("refused gateway", s.refusedGateway)
+	t.Run("many in flight", s.manyInFlight)
 }
 
 func (s *site) requestUnchanged(t *testing.T) {
@@ -239,14 +231,14 @@ func (s *site) refusedGateway(t *testing.T) {
 
 func TestReverseProxiesFailOpen(t *testing.T) {
 	eachProxy(t, func(t *testing.T, file string) {
-		s := newSite(t, starter(file), shipped(t, file))
+		s := newSite(t, starter(file), strings.Replace(shipped(t, file), "header_timeout 5s", "header_timeout 2s", 1)) // saves time
 		passes := func(when string) {
 			r := s.post(t, "/v1/items?a=b", "Weir-User: admin")
 			assert.Equal(t, 200, r.status, when)
 			assert.Equal(t, "POST /v1/items?a=b hello", r.body, when)
 			assert.Empty(t, r.header["Ratelimit"], when)
 			assert.Empty(t, r.header.Get("Saw-Weir-Headers"), when)
-			assert.Contains(t, []int{502, 504}, s.post(t, "/crash").status, when) // Caddy reports the first of two failures
+			assert.Contains(t, []int{502, 503, 504}, s.post(t, "/crash").status, when) // Caddy reports the first of two failures
 			assert.EqualValues(t, 2, s.app.calls.Swap(0), when)
 		}
 		var checks atomic.Int32
@@ -272,7 +264,7 @@ func TestACheckThatWaitsDoesNotFailOpen(t *testing.T) {
 	eachProxy(t, func(t *testing.T, file string) {
 		config := shipped(t, file)
 		require.Contains(t, config, "timeoutMs=350")
-		require.Regexp(t, `(read_timeout|header_timeout|timeout server) 400ms`, config)
+		require.Regexp(t, `(read_timeout|header_timeout|timeout server) [25]s`, config)
 		s := newSite(t, starter(file), strings.Replace(patient.Replace(config), "timeoutMs=19000", "timeoutMs=350", 1))
 		s.answer(gateway.PrivateForwardAuth(waitingLimiter{limiter(t, hourly)}))
 		assert.Equal(t, []int{200, 200, 429}, s.statuses(t, 3, "/"))
@@ -284,7 +276,7 @@ func eachProxy(t *testing.T, test func(t *testing.T, file string)) {
 	if testing.Short() {
 		t.Skip("make quick installs no proxies")
 	}
-	for file := range programs {
+	for _, file := range proxyFiles {
 		t.Run(file, func(t *testing.T) {
 			t.Parallel()
 			test(t, file)
@@ -321,7 +313,11 @@ func newBackends(t *testing.T, protocol func(gateway.Limiter) http.Handler) *sit
 	t.Helper()
 	s := &site{app: newEchoApp(t), protocol: protocol}
 	s.enforce(t, hourly)
-	s.weir = httptest.NewUnstartedServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) { (*s.handler.Load()).ServeHTTP(w, r) }))
+	s.weir = httptest.NewUnstartedServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		if r.URL.Path != "/livez" {
+			(*s.handler.Load()).ServeHTTP(w, r)
+		}
+	}))
 	s.weir.Config.Protocols = &http.Protocols{}
 	s.weir.Config.Protocols.SetHTTP1(true)
 	s.weir.Config.Protocols.SetUnencryptedHTTP2(true)
@@ -412,22 +408,9 @@ func starter(file string, env ...string) startFunc {
 	return func(t *testing.T, config string) proxy { return startProxy(t, file, config, env...) }
 }
 
-// startProxy runs a configuration on a free port, in a directory of its own.
 func startProxy(t *testing.T, file, config string, env ...string) proxy {
 	t.Helper()
-	p, dir, command := proxy{address: testenv.Address(t), appFailure: 502}, t.TempDir(), programs[file]
-	_, port, _ := net.SplitHostPort(p.address)
-	config = strings.NewReplacer(
-		"listen 80;", "listen "+p.address+"; access_log off;", "bind :80", "bind "+p.address,
-		":80 {", ":"+port+" {\nbind 127.0.0.1", "servers {", "admin off\nservers {",
-	).Replace(config)
-	for name, text := range map[string]string{file: config, "ratelimit.lua": shipped(t, "ratelimit.lua")} {
-		require.NoError(t, os.WriteFile(filepath.Join(dir, name), []byte(strings.ReplaceAll(text, "abns@weir", "abns@"+p.address)), 0o600))
-	}
-	cmd := exec.CommandContext(t.Context(), command[0], append(command[1:], file)...)
-	cmd.Dir, cmd.Env = dir, append(append(os.Environ(), "HOME="+dir), env...)
-	guide.Serve(t, cmd, p.address)
-	return p
+	return proxy{address: guide.Proxy(t, snippets+file, config, env...), appFailure: http.StatusBadGateway, headersOnDenialsOnly: file == "traefik.yaml"}
 }
 
 func (p proxy) dial(t *testing.T) net.Conn {

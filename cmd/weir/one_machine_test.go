@@ -129,12 +129,11 @@ func (m *machine) runTrial(t *testing.T, weir *harness.Process) {
 	app := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) { _, _ = io.WriteString(w, "items") }))
 	t.Cleanup(app.Close)
 	config := guide.Read(t, "../../deploy/gateways/nginx.conf").Replace(
-		"weir:8081", m.node, "app:3000", app.Listener.Addr().String(), "listen 80;", "listen "+m.frontend+";", " 100ms", " 20s", " 400ms", " 20s", "timeoutMs=350", "timeoutMs=19000",
-		"http {", "http { access_log off;")
+		"weir:8081", m.node, "app:3000", app.Listener.Addr().String(), "listen 80;", "listen "+m.frontend+";", "http {", "http { access_log off;")
 	startNginx := func(address, edit string) {
 		nginx := exec.CommandContext(t.Context(), "bash", "-ec", edit+"\nexec nginx -e stderr -g 'daemon off; pid nginx.pid;' -p . -c nginx.conf")
 		nginx.Dir = t.TempDir()
-		require.NoError(t, os.WriteFile(filepath.Join(nginx.Dir, "nginx.conf"), []byte(strings.ReplaceAll(string(config), m.frontend, address)), 0o600))
+		require.NoError(t, os.WriteFile(filepath.Join(nginx.Dir, "nginx.conf"), []byte(strings.ReplaceAll(guide.Patient.Replace(string(config)), m.frontend, address)), 0o600))
 		guide.Serve(t, nginx, address)
 	}
 	startNginx(m.frontend, "")

@@ -36,7 +36,8 @@ spec:
         typed_config:
           "@type": type.googleapis.com/envoy.extensions.filters.http.ratelimit.v3.RateLimit
           domain: web
-          timeout: 0.4s
+          # A request that times out passes uncounted, so this covers the queue of a flood.
+          timeout: 2s
           rate_limited_as_resource_exhausted: true
           rate_limit_service:
             transport_api_version: V3
@@ -70,7 +71,7 @@ spec:
             explicit_http_config: { http2_protocol_options: {} }
         ignore_health_on_host_removal: true
         health_checks:
-        - { grpc_health_check: {}, timeout: 1s, interval: 2s, no_traffic_interval: 2s, healthy_threshold: 1, unhealthy_threshold: 2 }
+        - { grpc_health_check: {}, timeout: 2s, interval: 1s, no_traffic_interval: 1s, healthy_threshold: 1, unhealthy_threshold: 2 }
         load_assignment:
           cluster_name: weir
           endpoints:

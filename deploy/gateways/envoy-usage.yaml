@@ -47,9 +47,9 @@ static_resources:
             typed_config:
               "@type": type.googleapis.com/envoy.extensions.filters.http.ratelimit.v3.RateLimit
               domain: web
-              # A check may borrow from another region, which takes up to 300 ms. With
-              # a shorter timeout, such checks overdraw or are denied: Weir answers before the deadline.
-              timeout: 0.4s
+              # A request that times out passes uncounted, so this covers the queue of a flood.
+              # It also leaves time to borrow from another region. Health checks find a node that hangs.
+              timeout: 2s
               # Fail open when Weir is down.
               failure_mode_deny: false
               # Deny gRPC calls with RESOURCE_EXHAUSTED. The default, UNAVAILABLE, looks like an outage.
@@ -134,7 +134,7 @@ static_resources:
     ignore_health_on_host_removal: true
     # A node that stops fails this check and serves for --shutdown-delay more. Keep the interval below that.
     health_checks:
-    - { grpc_health_check: {}, timeout: 1s, interval: 2s, no_traffic_interval: 2s, healthy_threshold: 1, unhealthy_threshold: 2 }
+    - { grpc_health_check: {}, timeout: 2s, interval: 1s, no_traffic_interval: 1s, healthy_threshold: 1, unhealthy_threshold: 2 }
     typed_extension_protocol_options:
       envoy.extensions.upstreams.http.v3.HttpProtocolOptions:
         "@type": type.googleapis.com/envoy.extensions.upstreams.http.v3.HttpProtocolOptions

@@ -40,7 +40,9 @@ spec:
         typed_config:
           "@type": type.googleapis.com/envoy.extensions.filters.http.ratelimit.v3.RateLimit
           domain: web
-          timeout: 0.4s
+          # A request that times out passes uncounted, so this covers the queue of a flood.
+          # The chart's readiness probe removes a node that hangs.
+          timeout: 2s
           rate_limited_as_resource_exhausted: true
           rate_limit_service:
             transport_api_version: V3

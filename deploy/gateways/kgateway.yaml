@@ -25,7 +25,9 @@ spec:
     grpcService:
       backendRef: { name: weir-node, namespace: weir, port: 9081 }
     domain: web
-    timeout: 400ms
+    # A request that times out passes uncounted, so this covers the queue of a flood.
+    # The chart's readiness probe removes a node that hangs.
+    timeout: 2s
     failOpen: true
 ---
 apiVersion: gateway.networking.k8s.io/v1beta1

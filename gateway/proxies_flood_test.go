@@ -1,0 +1,88 @@
+package gateway_test
+
+import (
+	"bufio"
+	"fmt"
+	"net"
+	"net/http"
+	"strings"
+	"sync/atomic"
+	"testing"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
+	"github.com/weirhq/weir/headers"
+	"github.com/weirhq/weir/internal/test/testenv/guide"
+)
+
+// The node answers nothing until every check has arrived. They need more than nginx's default of 512 connections.
+func (s *site) manyInFlight(t *testing.T) {
+	const requests = 300
+	node := s.protocol(limiter(t, hourly))
+	var arrived atomic.Int32
+	complete := make(chan struct{})
+	s.answer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		if arrived.Add(1) == requests {
+			close(complete)
+		}
+		select {
+		case <-complete:
+			node.ServeHTTP(w, r)
+		case <-r.Context().Done():
+		}
+	}))
+	s.app.calls.Store(0)
+	conns := make([]net.Conn, requests)
+	for i := range conns {
+		conns[i] = s.dial(t)
+		fmt.Fprint(conns[i], "GET / HTTP/1.1\r\nHost: example\r\n\r\n")
+	}
+	statuses := map[int]int{}
+	for _, c := range conns {
+		statuses[readReply(bufio.NewReader(c)).status]++
+	}
+	assert.Equal(t, map[int]int{200: 2, 429: requests - 2}, statuses)
+	assert.EqualValues(t, 2, s.app.calls.Load())
+}
+
+func TestOnlyTheLoginFailsClosed(t *testing.T) {
+	section := guide.Read(t, "../docs/guides/reverse-proxies.md").Section(t, "Fail closed on one route")
+	eachProxy(t, func(t *testing.T, file string) {
+		newSite(t, starter(file), patient.Replace(section.Patch(t, file, shipped(t, file)))).onlyLoginFailsClosed(t)
+	})
+}
+
+func (s *site) onlyLoginFailsClosed(t *testing.T) {
+	assert.Equal(t, []int{200, 200, 429}, s.statuses(t, 3, "/login"), "each login is charged once")
+	expect := func(when string) {
+		s.app.calls.Store(0)
+		for _, path := range []string{"/login", "/Login/", "//login?a=b", "/%6Cogin", "/a/../login", "/login;a"} {
+			assert.GreaterOrEqual(t, s.post(t, path).status, 500, "%s: %s", when, path)
+		}
+		assert.GreaterOrEqual(t, s.post(t, "/%6cogin;%zz").status, 400, when)
+		assert.Equal(t, "POST /items?from=login hello", s.post(t, "/items?from=login").body, when)
+		assert.EqualValues(t, 1, s.app.calls.Load(), when)
+	}
+	s.answer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) { headers.Unavailable("").Write(w) }))
+	expect("Weir cannot decide")
+	require.NoError(t, s.weir.Config.Close())
+	expect("Weir is gone")
+}
+
+func TestTheCapOnConnectionsComesBeforeTheCheck(t *testing.T) {
+	if testing.Short() {
+		t.Skip("make quick installs no proxies")
+	}
+	section := guide.Read(t, "../docs/guides/reverse-proxies.md").Section(t, "Floods").Replace(" 100", " 3")
+	for _, file := range []string{"nginx.conf", "haproxy.cfg"} {
+		s := newSite(t, starter(file), patient.Replace(section.Patch(t, file, shipped(t, file))))
+		s.enforce(t, strings.Replace(hourly, "capacity: 2", "capacity: 9", 1))
+		for range 3 {
+			s.streamedAnswer(t)
+		}
+		r := s.post(t, "/")
+		assert.Equal(t, 429, r.status, file)
+		assert.NotContains(t, r.header, "Ratelimit", file)
+	}
+}

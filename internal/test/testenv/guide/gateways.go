@@ -1,0 +1,25 @@
+package guide
+
+import (
+	"strings"
+	"testing"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/weirhq/weir/internal/test/harness"
+	"github.com/weirhq/weir/internal/test/testenv"
+)
+
+// Patient lengthens the timeouts of a file in deploy/gateways, so that a busy machine does not look like an outage.
+var Patient = strings.NewReplacer(
+	" 2s", " 20s", " 5s", " 20s", "timeoutMs=350", "timeoutMs=19000",
+	"connect_timeout 1s", "connect_timeout 10s", "upstream_timeout 1500ms", "upstream_timeout 15s",
+)
+
+// Proxy runs an edited copy of a file in deploy/gateways until the test ends, and returns the proxy's address.
+func Proxy(tb testing.TB, file, config string, env ...string) string {
+	tb.Helper()
+	address, err := testenv.Group(tb).Proxy(tb.Context(), harness.ProxyOptions{File: file, Config: config, Env: env})
+	require.NoError(tb, err)
+	return address
+}
