@@ -76,6 +76,7 @@ bench-clients: ## compare the Python and TypeScript clients with a bare POST
 compare: build ## compare Weir with envoyproxy/ratelimit and gubernator in three regions
 	bench/page.sh bench/compare.sh
 	bench/page.sh bench/compare.sh redis-down
+	bench/page.sh bench/compare.sh flood
 
 up: image images ## start three regions in containers, with TLS and tokens
 	@deploy/compose/compose.sh up
@@ -83,7 +84,7 @@ up: image images ## start three regions in containers, with TLS and tokens
 down: ## stop the containers of make up
 	@deploy/compose/compose.sh down
 
-chaos: ## run the failure scenarios on processes (after make up, on its containers), and write docs/chaos.md (about 50 minutes)
+chaos: ## run the failure scenarios on processes (after make up, on its containers), and write docs/chaos.md (about an hour)
 	chaos/all.sh
 
 fuzz: ## run every fuzz target for FUZZTIME (default 1m)

@@ -4,13 +4,12 @@
 # Prints the table of docs/benchmarks.md; takes eight minutes once all are built. Linux only.
 # `bench/compare.sh alone` measures only Weir.
 # `bench/compare.sh redis-down` prints the table of those that use Redis, in one region of four nodes whose Redis is killed; takes a minute.
-[[ $* == '' || $* == alone || $* == redis-down ]] || { echo "compare.sh: unknown argument '$*'; use alone, redis-down or none" >&2 && exit 2; }
+# `bench/compare.sh flood` prints the table of one caller who floods Weir and ratelimit through the shipped envoy.yaml; takes 80 seconds.
+[[ $* =~ ^(alone|redis-down|flood)?$ ]] || { echo "compare.sh: unknown argument '$*'; use alone, redis-down, flood or none" >&2 && exit 2; }
 cd "$(dirname "$0")/.."
 . chaos/processes.sh
 
 GOBIN="$PWD/bin" go install github.com/envoyproxy/ratelimit/src/service_cmd@v1.4.1-0.20260122083618-3fb702589d36
-# The newest that this version of Go builds. Later ones count alike: see "Planned" in gubernator's README.
-GOBIN="$PWD/bin" go install github.com/gubernator-io/gubernator/v2/cmd/gubernator@v2.13.0
 go build -o bin/measure ./bench
 
 # Servers of region N that need a fixed address listen on 127.0.0.N. The other regions reach a region at 127.0.1.N.
@@ -28,10 +27,10 @@ weir() { # REGION
 echo 'policies: [{id: bench, key: [customer], capacity: 100, refillPerDay: 100, onStoreFailure: local}]' >"$logs/policies.yaml"
 
 tuning=(REDIS_PIPELINE_WINDOW=150us REDIS_POOL_SIZE=100)
-ratelimit() { # NUMBER, ADDRESS OF ITS REDIS
+ratelimit() { # NUMBER, ADDRESS OF ITS REDIS, FURTHER SETTINGS...
 	grpc[server$1]=127.0.0.$1:$grpc_port
 	lab run "server$1" env HOST="127.0.0.$1" PORT=$port GRPC_HOST="127.0.0.$1" GRPC_PORT=$grpc_port DEBUG_HOST="127.0.0.$1" DEBUG_PORT=$((port + 2)) \
-		BACKEND_TYPE=redis REDIS_SOCKET_TYPE=tcp REDIS_URL="$2" "${tuning[@]}" \
+		BACKEND_TYPE=redis REDIS_SOCKET_TYPE=tcp REDIS_URL="$2" "${tuning[@]}" "${@:3}" \
 		RUNTIME_ROOT="$logs/runtime" RUNTIME_SUBDIRECTORY=ratelimit RUNTIME_WATCH_ROOT=false \
 		USE_STATSD=false USE_PROMETHEUS=true PROMETHEUS_ADDR="127.0.0.$1:$((port + 3))" LOG_LEVEL=warn bin/service_cmd
 	lab ready "server$1" "http://127.0.0.$1:$port/healthcheck"
@@ -67,7 +66,30 @@ outage_row() {
 	lab kill $(lab running)
 }
 
+# flood_row NAME CONNECTIONS: as row, for one server behind Envoy.
+flood_row() {
+	bin/measure compare-flood -name "$1" -connections "$2" -grpc "${grpc[server1]}" $(lab pid server1 redis)
+	lab kill $(lab running)
+}
+
 machine
+if [ "$*" = flood ]; then
+	. scripts/interop/programs.sh
+	use envoy
+	ulimit -Sn "$(ulimit -Hn)"
+	cp bench/flood-ratelimit.yaml "$logs/runtime/ratelimit/config"
+	echo '| limiter | connections | flood: sent | flood: reached the app, of 30 | guesses, of 5 | honest: refused | honest: p99 (ms) | CPU per check (µs) |'
+	echo '|---|--:|--:|--:|--:|--:|--:|--:|'
+	for connections in 1000 4000; do
+		start_node server1 "$(lab redis redis)" --policies "$PWD/bench/flood-weir.yaml"
+		flood_row '**Weir**' $connections
+		ratelimit 1 "$(lab redis redis)"
+		flood_row ratelimit $connections
+		ratelimit 1 "$(lab redis redis)" LOCAL_CACHE_SIZE_IN_BYTES=10000000
+		flood_row 'ratelimit with its local cache' $connections
+	done
+	exit
+fi
 if [ "$*" = redis-down ]; then
 	echo '| Redis is down | wrong denials (%) | excess | errors and timeouts (%) |'
 	echo '|---|--:|--:|--:|'
@@ -95,6 +117,8 @@ TEXT
 for r in 1 2 3; do weir $r; done
 row '**Weir**' envoy
 [ $# = 0 ] || exit 0
+# The newest that this version of Go builds. Later ones count alike: see "Planned" in gubernator's README.
+GOBIN="$PWD/bin" go install github.com/gubernator-io/gubernator/v2/cmd/gubernator@v2.13.0
 for r in 1 2 3; do ratelimit $r "$(lab redis redis$r)"; done
 row 'ratelimit, a Redis in each region' envoy
 redis=$(lab redis redis1)

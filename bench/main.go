@@ -34,6 +34,14 @@ func run(ctx context.Context, args []string) error {
 		return momentBounds(ctx, os.Stdout, args[1], args[2])
 	case len(args) >= 2 && args[0] == "outages":
 		return playOutages(ctx, os.Stdout, args[1:])
+	case len(args) >= 1 && args[0] == "flood":
+		return playFloods(ctx, os.Stdout, args[1:])
+	case len(args) == 2 && args[0] == "node-loss":
+		return playNodeLosses(ctx, os.Stdout, args[1])
+	case len(args) == 2 && args[0] == "redis-deadline":
+		return playRedisDeadline(ctx, os.Stdout, args[1])
+	case len(args) >= 1 && args[0] == "compare-flood":
+		return compareFlood(ctx, os.Stdout, args[1:])
 	case len(args) == 4 && args[0] == "outage-cpu":
 		return outageCosts(ctx, os.Stdout, args[1], args[2], args[3])
 	case len(args) >= 4 && args[0] == "compare-outage":

@@ -2,7 +2,6 @@ package main
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"io"
 	"os"
@@ -31,7 +30,7 @@ func playOutages(ctx context.Context, out io.Writer, builds []string) error {
 	fmt.Fprintln(out, "| outage | policy | build | pages denied (%) | steady denied (%) | denied in other regions (%) | no answer (%) |"+
 		" persistent: tokens beyond the limit | bound | bursting: admitted | bound |")
 	fmt.Fprintln(out, "|---|---|---|--:|--:|--:|--:|--:|--:|--:|--:|")
-	var broken []string
+	var broken brokenBounds
 	for _, o := range selected {
 		rows := make([]string, len(o.policies))
 		for _, weir := range builds {
@@ -58,14 +57,7 @@ func playOutages(ctx context.Context, out io.Writer, builds []string) error {
 			fmt.Fprint(out, row)
 		}
 	}
-	if len(broken) == 0 {
-		return nil
-	}
-	fmt.Fprintln(out)
-	for _, problem := range broken {
-		fmt.Fprintf(out, "- Broken: %s.\n", problem)
-	}
-	return errors.New("a bound was broken")
+	return broken.report(out)
 }
 
 // judge returns the cells of a row, and what they break.

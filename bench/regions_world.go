@@ -2,6 +2,7 @@ package main
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -45,7 +46,11 @@ var (
 )
 
 // layout is one way to run the regions. Joined regions share their limits.
-type layout struct{ joined, coordinator bool }
+type layout struct {
+	joined, coordinator bool
+	// policies are regionPolicies unless set.
+	policies string
+}
 
 // topology is the size of a world. Nodes and shards are those of each region.
 type topology struct {
@@ -56,12 +61,13 @@ type topology struct {
 
 // world is running regions. Customer i calls region i modulo their number.
 type world struct {
-	database string
-	group    *harness.Group
-	network  *harness.Network
-	servers  []*harness.Server
-	stores   []*harness.Redis
-	regions  [][]weirv1connect.LimiterServiceClient
+	// control is nil without a coordinator.
+	control *harness.Cluster
+	group   *harness.Group
+	network *harness.Network
+	servers []*harness.Server
+	stores  []*harness.Redis
+	regions [][]weirv1connect.LimiterServiceClient
 }
 
 func regionName(i int) string { return fmt.Sprint("region", i+1) }
@@ -80,7 +86,7 @@ func startWorldAt(ctx context.Context, group *harness.Group, weir string, l layo
 		return c
 	}
 	c, file := newCluster(), filepath.Join(group.Dir, "policies.yaml")
-	if err := os.WriteFile(file, []byte(regionPolicies), 0o600); err != nil {
+	if err := os.WriteFile(file, []byte(cmp.Or(l.policies, regionPolicies)), 0o600); err != nil {
 		return nil, err
 	}
 	flags := []string{"--policies", file}
@@ -110,7 +116,9 @@ func startWorldAt(ctx context.Context, group *harness.Group, weir string, l layo
 			return nil, err
 		}
 	}
-	time.Sleep(3 * time.Second) // until gossip has told every node of every other
+	if len(w.servers) > 1 {
+		time.Sleep(3 * time.Second) // until gossip has told every node of every other
+	}
 	return w, nil
 }
 
@@ -148,7 +156,7 @@ func (w *world) startControlPlane(ctx context.Context, c *harness.Cluster, polic
 	if _, err := c.StartControlPlane(ctx, regionName(0), "fsync=on"); err != nil {
 		return err
 	}
-	w.database = c.Database
+	w.control = c
 	return harness.Run(c.Command(ctx, "policy", "apply", "-f", policies), io.Discard)
 }
 
@@ -168,16 +176,27 @@ func (c consumption) times(f float64) consumption {
 
 var scriptCalls = regexp.MustCompile(`cmdstat_eval(?:sha)?:calls=(\d+)`)
 
-func (w *world) consumed(ctx context.Context) (c consumption, err error) {
+// scripts counts the scripts that the running stores have executed.
+func (w *world) scripts(ctx context.Context) (sum float64, err error) {
 	for _, redis := range w.stores {
+		if !redis.Running() {
+			continue
+		}
 		info, err := redis.Do(ctx, "INFO", "commandstats")
 		if err != nil {
-			return c, err
+			return 0, err
 		}
 		for _, m := range scriptCalls.FindAllStringSubmatch(info, -1) {
 			calls, _ := strconv.ParseFloat(m[1], 64) // only digits match
-			c.scripts += calls
+			sum += calls
 		}
+	}
+	return sum, nil
+}
+
+func (w *world) consumed(ctx context.Context) (c consumption, err error) {
+	if c.scripts, err = w.scripts(ctx); err != nil {
+		return c, err
 	}
 	regions, ledger := w.pids()
 	ofRegions, first := cpu(regions...)

@@ -78,7 +78,7 @@ func (w *world) awaitRows(ctx context.Context, want int) error {
 	defer cancel()
 	for {
 		time.Sleep(time.Second)
-		rows, err := harness.Output(harness.PostgresCommand(ctx, "psql", "-XAtc", `SELECT count(*) FROM usage_entries`, w.database))
+		rows, err := harness.Output(harness.PostgresCommand(ctx, "psql", "-XAtc", `SELECT count(*) FROM usage_entries`, w.control.Database))
 		if err != nil || rows == strconv.Itoa(want) {
 			return err
 		}

@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# Runs every failure scenario, prints their output, and writes the tables of docs/chaos.md. Takes about 50 minutes.
+# Runs every failure scenario, prints their output, and writes the tables of docs/chaos.md. Takes about an hour.
 # On containers (see scenario.sh), it builds their images first, and removes the containers at the end.
 set -euo pipefail
 cd "$(dirname "$0")/.."
@@ -26,5 +26,7 @@ trap - EXIT
 run rotation # on regions of its own
 chaos/page.sh "$results"
 rm "$results" "$results.last"
-bench/page.sh chaos/redis-outage.sh || broken=1 # always on processes
+for script in redis-outage redis-deadline flood node-loss; do # always on processes
+	bench/page.sh chaos/$script.sh || broken=1
+done
 exit $broken
