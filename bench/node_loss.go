@@ -103,6 +103,7 @@ func (l nodeLoss) play(ctx context.Context, out io.Writer, group *harness.Group,
 // requestSteadily sends requests before and during the loss, whether or not earlier ones were answered.
 func requestSteadily(ctx context.Context, url string, perSecond int) []chaos.Answer {
 	client := loadClient()
+	client.Timeout = 10 * time.Second // outlasts the timeout of each gateway that fails open
 	defer client.CloseIdleConnections()
 	get := ask(func(ctx context.Context, customer string) (bool, error) {
 		request, err := http.NewRequestWithContext(ctx, http.MethodGet, url, nil)
