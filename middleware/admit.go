@@ -44,7 +44,7 @@ func (l *Limiter) admit(ctx context.Context, r *http.Request) *admission {
 	// Nor may its deadline apply, since a short one earns overdrafts.
 	ctx = context.WithoutCancel(ctx)
 	began := time.Now()
-	a.res, err = l.Check(ctx, a.check)
+	a.res, err = l.checkInTurn(ctx, a.check)
 	if !a.res.GetAllowed() || time.Since(began) > slow {
 		unmeasured(ctx)
 	}
@@ -52,6 +52,8 @@ func (l *Limiter) admit(ctx context.Context, r *http.Request) *admission {
 	case invalid(err):
 		l.log.Warn(ctx, "the rate limiter refused a check as invalid", "error", err)
 		a.refusal = new(headers.Invalid("The request's cost or attributes are outside the rate limiter's bounds."))
+	case errors.Is(err, errRefused):
+		a.refusal = new(headers.Unavailable("Too many requests from this client are waiting."))
 	case err != nil:
 		if !errors.Is(err, ErrOverloaded) && !errors.Is(err, circuitbreaker.ErrOpen) {
 			// The check may have taken a slot. The response must not wait for a hung node a second time.

@@ -30,6 +30,9 @@ type DialConfig struct {
 // connectTimeout leaves time to try another node within one check.
 const connectTimeout = 100 * time.Millisecond
 
+// maxIdleConnections per node covers the checks in flight, and the releases and corrections beside them.
+const maxIdleConnections = 1000
+
 // Dial is DialNodes for one URL, or several separated by commas.
 // If a URL is invalid, Dial logs the cause and every call returns it.
 func Dial(url string) weirv1connect.LimiterServiceClient {
@@ -104,7 +107,7 @@ func (c DialConfig) clients() (checks, others *http.Client) {
 		own.Transport = trace.Transport(own.Transport)
 		return &own, &own
 	}
-	transport := &http.Transport{MaxIdleConnsPerHost: mostWindow, IdleConnTimeout: time.Minute, TLSClientConfig: c.TLS}
+	transport := &http.Transport{MaxIdleConnsPerHost: maxIdleConnections, IdleConnTimeout: time.Minute, TLSClientConfig: c.TLS}
 	if len(c.URLs) > 1 {
 		transport.DialContext = (&net.Dialer{Timeout: connectTimeout}).DialContext
 	}

@@ -21,10 +21,7 @@ func (l *Limiter) Unary(ctx context.Context, req any, info *grpc.UnaryServerInfo
 	if err := a.answerGRPC(ctx); err != nil {
 		return nil, err
 	}
-	if l.config.Corrections {
-		ctx = a.attach(ctx)
-	}
-	return next(ctx, req)
+	return next(l.callContext(ctx, a), req)
 }
 
 // Stream is a grpc.StreamServerInterceptor that checks each stream when it opens.
@@ -34,20 +31,24 @@ func (l *Limiter) Stream(server any, s grpc.ServerStream, info *grpc.StreamServe
 	if err := a.answerGRPC(s.Context()); err != nil {
 		return err
 	}
+	return next(server, admittedStream{s, l.callContext(s.Context(), a)})
+}
+
+// callContext returns the context for the handler of an admitted call.
+func (l *Limiter) callContext(ctx context.Context, a *admission) context.Context {
+	ctx = l.watchGRPC(ctx, a)
 	if l.config.Corrections {
-		s = admittedStream{s, a}
+		return a.attach(ctx)
 	}
-	return next(server, s)
+	return ctx
 }
 
 type admittedStream struct {
 	grpc.ServerStream
-	admission *admission
+	ctx context.Context //nolint:containedctx // grpc-go passes a stream's context this way
 }
 
-func (s admittedStream) Context() context.Context {
-	return s.admission.attach(s.ServerStream.Context())
-}
+func (s admittedStream) Context() context.Context { return s.ctx }
 
 // asRequest presents a gRPC call as the HTTP request that carried it.
 func asRequest(ctx context.Context, method string) *http.Request {

@@ -18,6 +18,7 @@ func (l *Limiter) HTTP(next http.Handler) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		a := l.admit(r.Context(), r)
 		defer a.release()
+		l.watchHTTP(r.Context(), w.Header(), a)
 		for _, h := range a.res.GetHeaders() {
 			w.Header().Set(h.GetName(), h.GetValue())
 		}

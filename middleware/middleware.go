@@ -8,6 +8,7 @@ import (
 	"context"
 	"errors"
 	"net/http"
+	"sync"
 	"sync/atomic"
 	"time"
 
@@ -24,6 +25,9 @@ import (
 // 300 ms. With a shorter one, the node would overdraw or deny before the deadline. A stream
 // sends no deadline, so there they would time out and pass uncounted.
 const timeout = 400 * time.Millisecond
+
+// directWait is the part of its timeout that a call of Check may spend in the backlog. The rest covers a borrow.
+const directWait = timeout / 4
 
 // Node decides checks. Dial, DialNodes, DialStream and embedded.New return one.
 // Theirs also have the methods Renew, Settle and Refund, which the Limiter uses where they exist.
@@ -74,72 +78,127 @@ type Cost struct {
 type Limiter struct {
 	config  Config
 	breaker circuitbreaker.CircuitBreaker[any]
-	window  window
+	backlog backlog
 	log     throttle.Log
 
-	shed, failed atomic.Int64
+	shed, failed, refused atomic.Int64
+	mountedTwice          sync.Once
 }
 
 // New returns a limiter.
 func New(c Config) *Limiter {
 	return &Limiter{
-		config: c, window: window{size: firstWindow},
+		config: c, backlog: backlog{waiting: newTurns()},
 		breaker: circuitbreaker.NewBuilder[any]().WithFailureThreshold(5).WithSuccessThreshold(1).WithDelay(200 * time.Millisecond).Build(),
 	}
 }
 
-// Stats counts the checks that got no decision. Their requests passed uncounted, unless Config.Closed selected them.
+// Stats counts the checks that got no decision.
+// The requests of shed and failed checks passed uncounted, unless Config.Closed selected them.
 type Stats struct {
-	// Shed checks were not sent because too many were in flight, or were refused by an overloaded node.
+	// Shed checks were not sent because too many were waiting, or were refused by an overloaded node.
 	Shed int64
 	// Failed checks ended in a timeout or another error, or met the open circuit breaker.
 	Failed int64
+	// Refused requests got 503, because the backlog was full and their caller had just been denied.
+	Refused int64
 }
 
 // Stats returns the counts since New, for the service's own metrics.
-func (l *Limiter) Stats() Stats { return Stats{Shed: l.shed.Load(), Failed: l.failed.Load()} }
+func (l *Limiter) Stats() Stats {
+	return Stats{Shed: l.shed.Load(), Failed: l.failed.Load(), Refused: l.refused.Load()}
+}
 
 // ErrOverloaded says that a node is asked more than it answers.
 var ErrOverloaded = errors.New("the rate limiter is overloaded")
 
-// Check asks the node. It fails at once when more checks are under way than the node
-// answers, and for a moment after five in a row had no answer.
+// Check asks the node, and takes at most 400 ms. It fails with ErrOverloaded after 100 ms of waiting
+// behind other checks, and at once for a moment after five in a row had no answer.
 //
 // The deadline of ctx applies, and a short one lets a bucket overdraw. If a client can set it,
 // as with grpc-timeout, pass context.WithoutCancel(ctx). The handlers and interceptors do so.
 func (l *Limiter) Check(ctx context.Context, req *weirv1.CheckRequest) (*weirv1.CheckResponse, error) {
-	if !l.window.enter() {
-		l.shed.Add(1)
-		l.log.Warn(ctx, "shedding rate limit checks because too many are in flight", "shed", l.shed.Load())
-		return nil, ErrOverloaded
+	deadline := time.Now().Add(timeout)
+	waiting, cancel := context.WithTimeoutCause(ctx, directWait, ErrOverloaded)
+	err := l.backlog.enter(waiting, callerOf(req))
+	cancel()
+	if errors.Is(err, errRefused) {
+		err = ErrOverloaded
 	}
-	sent, result := time.Now(), answered
-	defer func() { l.window.leave(sent, result) }()
+	if err != nil {
+		l.countUnsent(ctx, err)
+		return nil, err
+	}
+	return l.send(ctx, req, deadline)
+}
+
+// checkInTurn is Check for an incoming request. The wait behind its caller's own checks
+// has no timeout, or a caller could pass unchecked by sending enough.
+func (l *Limiter) checkInTurn(ctx context.Context, req *weirv1.CheckRequest) (*weirv1.CheckResponse, error) {
+	if err := l.backlog.enter(ctx, callerOf(req)); err != nil {
+		l.countUnsent(ctx, err)
+		return nil, err
+	}
+	return l.send(ctx, req, time.Now().Add(timeout))
+}
+
+func callerOf(req *weirv1.CheckRequest) caller {
+	return caller{address: req.GetAttributes()["ip"], key: req.GetAttributes()["apiKey"]}
+}
+
+func (l *Limiter) countUnsent(ctx context.Context, cause error) {
+	switch {
+	case errors.Is(cause, errRefused):
+		l.refused.Add(1)
+	case errors.Is(cause, ErrOverloaded):
+		l.log.Warn(ctx, "too many checks are waiting for the rate limiter; add nodes", "shed", l.shed.Add(1))
+	case errors.Is(cause, circuitbreaker.ErrOpen):
+		l.failed.Add(1)
+	}
+}
+
+// send makes a check that has a place in flight, and frees the place.
+func (l *Limiter) send(ctx context.Context, req *weirv1.CheckRequest, deadline time.Time) (*weirv1.CheckResponse, error) {
+	result := answered
+	defer func() { l.backlog.leave(callerOf(req), result) }()
 	if !l.breaker.TryAcquirePermit() {
+		result = breakerOpen
 		l.failed.Add(1)
 		return nil, circuitbreaker.ErrOpen
 	}
-	limited, cancel := context.WithTimeout(ctx, timeout)
+	limited, cancel := context.WithDeadline(ctx, deadline)
 	defer cancel()
 	res, err := l.config.Node.Check(limited, req)
 	switch {
-	case connect.CodeOf(err) == connect.CodeResourceExhausted, errors.Is(err, ErrOverloaded):
-		l.shed.Add(1)
-		l.log.Warn(ctx, "the rate limiter is overloaded and sheds checks", "shed", l.shed.Load(), "error", err)
+	case err == nil:
 		l.breaker.RecordSuccess()
-		if result = overloaded; !errors.Is(err, ErrOverloaded) {
+		if !res.GetAllowed() {
+			result = denied
+		}
+	case connect.CodeOf(err) == connect.CodeResourceExhausted, errors.Is(err, ErrOverloaded):
+		l.log.Warn(ctx, "the rate limiter is overloaded and sheds checks", "shed", l.shed.Add(1), "error", err)
+		l.breaker.RecordSuccess()
+		if !errors.Is(err, ErrOverloaded) {
 			err = ErrOverloaded
 		}
-	case err == nil, ctx.Err() != nil, invalid(err): // a client that hung up, or sent nonsense, says nothing about the node
+	case ctx.Err() != nil, invalid(err): // a client that hung up, or sent nonsense, says nothing about the node
 		l.breaker.RecordSuccess()
 	default:
 		l.failed.Add(1)
 		l.log.Warn(ctx, "rate limit check failed", "error", err)
-		if result = unanswered; !l.breaker.IsOpen() {
-			l.breaker.RecordFailure()
-		}
+		result = l.recordFailure()
 	}
 	return res, err
+}
+
+func (l *Limiter) recordFailure() outcome {
+	if !l.breaker.IsOpen() {
+		l.breaker.RecordFailure()
+	}
+	if l.breaker.IsOpen() {
+		return breakerOpen
+	}
+	return unanswered
 }
 
 // invalid reports that the node refused the check itself, over the network or in process.
