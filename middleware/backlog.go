@@ -48,13 +48,19 @@ type longestDenied struct {
 	until time.Time
 }
 
-func (d *longestDenied) offer(c caller, length func(caller) int) {
-	if !d.fresh() || length(c) >= length(d.caller) {
+func (d *longestDenied) offer(c caller, count func(caller) int) {
+	if count(c) >= d.length(count) {
 		*d = longestDenied{c, time.Now().Add(deniedFor)}
 	}
 }
 
-func (d *longestDenied) fresh() bool { return time.Now().Before(d.until) }
+// length counts the queue's checks, as long as the denial is recent.
+func (d *longestDenied) length(count func(caller) int) int {
+	if time.Now().After(d.until) {
+		return 0
+	}
+	return count(d.caller)
+}
 
 // enter waits for a place in flight, which the check must then leave.
 // It fails with ErrOverloaded, errRefused, circuitbreaker.ErrOpen or the cause of ctx.
@@ -90,12 +96,15 @@ func (b *backlog) enter(ctx context.Context, c caller) error {
 
 // excess chooses the check that a full backlog drops, and its error.
 func (b *backlog) excess(newcomer *waiter) (*waiter, error) {
-	if checks := b.waiting.checks[b.deniedKey.caller]; len(checks) > 0 && b.deniedKey.fresh() {
-		return last(checks), errRefused
-	}
+	ofKey := b.deniedKey.length(b.waiting.ofKey)
+	ofAddress := b.deniedAddress.length(b.waiting.ofAddress)
 	address := b.deniedAddress.address
-	if a := b.waiting.addresses[address]; a != nil && b.deniedAddress.fresh() {
-		return last(b.waiting.checks[caller{address, last(a.order)}]), errRefused
+	switch {
+	case ofKey > 0 && (ofKey >= ofAddress || b.deniedKey.address == address):
+		return last(b.waiting.checks[b.deniedKey.caller]), errRefused
+	case ofAddress > 0:
+		key := last(b.waiting.addresses[address].order)
+		return last(b.waiting.checks[caller{address, key}]), errRefused
 	}
 	return newcomer, ErrOverloaded
 }

@@ -2,6 +2,7 @@ package middleware
 
 import (
 	"slices"
+	"strconv"
 	"strings"
 	"testing"
 	"time"
@@ -9,17 +10,37 @@ import (
 	"github.com/stretchr/testify/assert"
 
 	weirv1 "github.com/weirhq/weir/gen/weir/v1"
+	"github.com/weirhq/weir/internal/test/testenv/simtime"
 )
 
-func TestTheWindowStopsGrowing(t *testing.T) {
-	w, admitted := window{size: 990}, 0
-	for range 20_000 {
-		for w.enter() {
-			admitted++
+func TestAFullBacklogRefusesTheLongestQueueThatWasJustDenied(t *testing.T) {
+	simtime.Test(t, func(t *testing.T) {
+		b := &backlog{waiting: newTurns()}
+		customer := caller{"home", "anna"}
+		b.waiting.add(&waiter{caller: customer})
+		for i := range denialsInARow {
+			b.waiting.add(&waiter{caller: caller{"flood", strconv.Itoa(i)}})
 		}
-		w.leave(time.Time{}, answered)
-	}
-	assert.Equal(t, 999, admitted-20_000)
+		dropped := func() string {
+			w, _ := b.excess(&waiter{caller: caller{address: "newcomer"}})
+			return w.address
+		}
+		assert.Equal(t, "newcomer", dropped())
+		b.recordAnswer(customer, denied)
+		for range denialsInARow {
+			assert.Equal(t, "home", dropped())
+			b.recordAnswer(caller{"flood", "invented"}, denied)
+		}
+		assert.Equal(t, "flood", dropped())
+		time.Sleep(deniedFor + 1)
+		assert.Equal(t, "newcomer", dropped())
+
+		for b.waiting.size > 0 {
+			b.waiting.next()
+		}
+		assert.Empty(t, b.waiting.addresses)
+		assert.Empty(t, b.waiting.checks)
+	})
 }
 
 // sizeRecorder keeps the number of checks in each message.

@@ -23,7 +23,7 @@ type DialConfig struct {
 	Token string
 	// TLS holds a private CA or a client certificate for https URLs.
 	TLS *tls.Config
-	// HTTPClient replaces the built-in client and its timeouts. It cannot be combined with TLS.
+	// HTTPClient replaces the built-in client with its timeouts and batches. It cannot be combined with TLS.
 	HTTPClient *http.Client
 }
 
@@ -51,6 +51,7 @@ func (u unreachable) Do(*http.Request) (*http.Response, error) { return nil, u.c
 // DialNodes returns a client that spreads calls over the nodes and skips a failed node
 // until it is ready again. A call moves to the next node only if it cannot have been charged.
 // The client connects on first use, and continues the request's OpenTelemetry trace.
+// As a Limiter's Node, it batches the checks of requests that arrive together.
 func DialNodes(c DialConfig) (weirv1connect.LimiterServiceClient, error) {
 	if len(c.URLs) == 0 {
 		return nil, errors.New("DialConfig.URLs is empty; list at least one node, for example http://weir:8081")
@@ -60,7 +61,11 @@ func DialNodes(c DialConfig) (weirv1connect.LimiterServiceClient, error) {
 		return nil, err
 	}
 	p.checks, p.others = c.clients()
-	return weirv1connect.NewLimiterServiceClient(p, placeholderURL), nil
+	client := weirv1connect.NewLimiterServiceClient(p, placeholderURL)
+	if c.HTTPClient != nil {
+		return client, nil
+	}
+	return &batchingClient{LimiterServiceClient: client, streams: newShortStreams(p, c.transport())}, nil
 }
 
 // newPool returns a pool without HTTP clients.
@@ -107,10 +112,14 @@ func (c DialConfig) clients() (checks, others *http.Client) {
 		own.Transport = trace.Transport(own.Transport)
 		return &own, &own
 	}
-	transport := &http.Transport{MaxIdleConnsPerHost: maxIdleConnections, IdleConnTimeout: time.Minute, TLSClientConfig: c.TLS}
+	traced := trace.Transport(c.transport())
+	return &http.Client{Transport: traced, Timeout: timeout}, &http.Client{Transport: traced, Timeout: correctionTimeout}
+}
+
+func (c DialConfig) transport() *http.Transport {
+	transport := &http.Transport{MaxIdleConnsPerHost: maxIdleConnections, IdleConnTimeout: time.Minute, TLSClientConfig: c.TLS.Clone()}
 	if len(c.URLs) > 1 {
 		transport.DialContext = (&net.Dialer{Timeout: connectTimeout}).DialContext
 	}
-	traced := trace.Transport(transport)
-	return &http.Client{Transport: traced, Timeout: timeout}, &http.Client{Transport: traced, Timeout: correctionTimeout}
+	return transport
 }

@@ -129,7 +129,7 @@ func (l *Limiter) Check(ctx context.Context, req *weirv1.CheckRequest) (*weirv1.
 		l.countUnsent(ctx, err)
 		return nil, err
 	}
-	return l.send(ctx, req, deadline)
+	return l.send(ctx, l.config.Node.Check, req, deadline)
 }
 
 // checkInTurn is Check for an incoming request. The wait behind its caller's own checks
@@ -139,7 +139,11 @@ func (l *Limiter) checkInTurn(ctx context.Context, req *weirv1.CheckRequest) (*w
 		l.countUnsent(ctx, err)
 		return nil, err
 	}
-	return l.send(ctx, req, time.Now().Add(timeout))
+	check := l.config.Node.Check
+	if client, ok := l.config.Node.(*batchingClient); ok {
+		check = client.checkTogether
+	}
+	return l.send(ctx, check, req, time.Now().Add(timeout))
 }
 
 func callerOf(req *weirv1.CheckRequest) caller {
@@ -157,8 +161,10 @@ func (l *Limiter) countUnsent(ctx context.Context, cause error) {
 	}
 }
 
+type checkFunc func(context.Context, *weirv1.CheckRequest) (*weirv1.CheckResponse, error)
+
 // send makes a check that has a place in flight, and frees the place.
-func (l *Limiter) send(ctx context.Context, req *weirv1.CheckRequest, deadline time.Time) (*weirv1.CheckResponse, error) {
+func (l *Limiter) send(ctx context.Context, check checkFunc, req *weirv1.CheckRequest, deadline time.Time) (*weirv1.CheckResponse, error) {
 	result := answered
 	defer func() { l.backlog.leave(callerOf(req), result) }()
 	if !l.breaker.TryAcquirePermit() {
@@ -168,7 +174,7 @@ func (l *Limiter) send(ctx context.Context, req *weirv1.CheckRequest, deadline t
 	}
 	limited, cancel := context.WithDeadline(ctx, deadline)
 	defer cancel()
-	res, err := l.config.Node.Check(limited, req)
+	res, err := check(limited, req)
 	switch {
 	case err == nil:
 		l.breaker.RecordSuccess()

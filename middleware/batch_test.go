@@ -1,0 +1,148 @@
+package middleware
+
+import (
+	"context"
+	"crypto/tls"
+	"errors"
+	"net/http"
+	"net/http/httptest"
+	"strings"
+	"testing"
+	"time"
+
+	"connectrpc.com/connect"
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+	"go.opentelemetry.io/otel/trace"
+
+	weirv1 "github.com/weirhq/weir/gen/weir/v1"
+	"github.com/weirhq/weir/gen/weir/v1/weirv1connect"
+)
+
+type bidiStream = connect.BidiStream[weirv1.CheckBatchRequest, weirv1.CheckBatchResponse]
+
+// scriptedNode answers single checks with the holder "alone", and batches as its script says.
+type scriptedNode struct {
+	weirv1connect.UnimplementedLimiterServiceHandler
+	script func(*bidiStream) error
+}
+
+func (scriptedNode) Check(context.Context, *weirv1.CheckRequest) (*weirv1.CheckResponse, error) {
+	return &weirv1.CheckResponse{Holder: "alone"}, nil
+}
+
+func (n scriptedNode) CheckStream(ctx context.Context, s *bidiStream) error {
+	if _, ok := ctx.Deadline(); !ok || s.RequestHeader().Get("Authorization") != "Bearer secret" {
+		return errors.New("the stream lacks its deadline or token")
+	}
+	if m, err := s.Receive(); len(m.GetChecks()) == 0 {
+		return err
+	}
+	return n.script(s)
+}
+
+func dialScripted(t *testing.T, protocol string, script func(*bidiStream) error) (context.Context, *batchingClient) {
+	t.Helper()
+	_, service := weirv1connect.NewLimiterServiceHandler(scriptedNode{script: script})
+	s := httptest.NewUnstartedServer(service)
+	t.Cleanup(s.Close)
+	s.Config.Protocols = &http.Protocols{}
+	s.Config.Protocols.SetHTTP1(true)
+	s.Config.Protocols.SetHTTP2(true)
+	s.Config.Protocols.SetUnencryptedHTTP2(protocol == "h2c")
+	config := DialConfig{URLs: []string{s.Listener.Addr().String()}, Token: "secret"}
+	if protocol == "h2" {
+		s.TLS = &tls.Config{NextProtos: []string{"h2", "http/1.1"}}
+		s.StartTLS()
+		config.TLS = s.Client().Transport.(*http.Transport).TLSClientConfig
+	} else {
+		s.Start()
+	}
+	p, err := config.newPool()
+	require.NoError(t, err)
+	p.checks = s.Client() // without a timeout, for busy machines
+	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
+	t.Cleanup(cancel)
+	return ctx, &batchingClient{
+		LimiterServiceClient: weirv1connect.NewLimiterServiceClient(p, placeholderURL), streams: newShortStreams(p, config.transport()),
+	}
+}
+
+// together makes n checks as one batch. It returns their holders or error codes, in the order of the answers.
+func together(ctx context.Context, t *testing.T, b *batchingClient, n int) <-chan string {
+	t.Helper()
+	b.pending = []*batchedCheck{{}} // so that no check is the first, which would flush
+	answers := make(chan string, n)
+	for range n {
+		go func() {
+			res, err := b.checkTogether(ctx, &weirv1.CheckRequest{})
+			if err != nil {
+				answers <- connect.CodeOf(err).String()
+				return
+			}
+			answers <- res.GetHolder()
+		}()
+	}
+	require.Eventually(t, func() bool {
+		b.mu.Lock()
+		defer b.mu.Unlock()
+		return len(b.pending) > n
+	}, time.Minute, time.Millisecond)
+	b.pending = b.pending[1:]
+	b.flush(ctx)
+	return answers
+}
+
+func awaitStreams(ctx context.Context, t *testing.T, b *batchingClient) {
+	t.Helper()
+	require.Eventually(t, func() bool { return b.streams.usable(ctx) }, time.Minute, time.Millisecond)
+}
+
+func TestTheChecksOfABatchAreIndependent(t *testing.T) {
+	for _, protocol := range []string{"h2c", "h2"} {
+		borrowed := make(chan struct{})
+		ctx, b := dialScripted(t, protocol, func(s *bidiStream) error {
+			assert.NoError(t, s.Send(&weirv1.CheckBatchResponse{Results: []*weirv1.CheckResult{
+				{Check: 1, Response: &weirv1.CheckResponse{Holder: "fast"}},
+				{Check: 2, Error: "no policies yet", Code: uint32(connect.CodeUnavailable)},
+				{Check: 3, Error: "a panic", Code: uint32(connect.CodeInternal)},
+			}}))
+			<-borrowed
+			return s.Send(&weirv1.CheckBatchResponse{Results: []*weirv1.CheckResult{{Response: &weirv1.CheckResponse{Holder: "slow"}}}})
+		})
+		awaitStreams(ctx, t, b)
+		answers := together(ctx, t, b, 4)
+		assert.ElementsMatch(t, []string{"fast", "alone", "internal"}, []string{<-answers, <-answers, <-answers}, protocol)
+		close(borrowed)
+		assert.Equal(t, "slow", <-answers, protocol)
+	}
+}
+
+func TestAFailedBatchIsRepeatedOnlyIfUncharged(t *testing.T) {
+	for want, ending := range map[string]error{
+		"alone":    connect.NewError(connect.CodeResourceExhausted, nil),
+		"internal": connect.NewError(connect.CodeInternal, nil),
+		"unknown":  nil,
+	} {
+		ctx, b := dialScripted(t, "h2c", func(*bidiStream) error { return ending })
+		awaitStreams(ctx, t, b)
+		answers := together(ctx, t, b, 2)
+		assert.Equal(t, []string{want, want}, []string{<-answers, <-answers})
+		assert.False(t, b.streams.working.Load())
+	}
+}
+
+func TestChecksGoAloneWithoutHTTP2(t *testing.T) {
+	ctx, b := dialScripted(t, "http/1.1", nil)
+	assert.False(t, b.streams.probe(ctx))
+	assert.False(t, b.streams.pool.nodes[0].failed.Load())
+	answers := together(ctx, t, b, 2)
+	assert.Equal(t, []string{"alone", "alone"}, []string{<-answers, <-answers})
+}
+
+func TestChecksThatCannotShareAMessage(t *testing.T) {
+	sampled := trace.ContextWithSpanContext(t.Context(), trace.SpanContext{}.WithTraceFlags(trace.FlagsSampled))
+	assert.False(t, batchable(sampled, &weirv1.CheckRequest{}))
+	assert.False(t, batchable(t.Context(), &weirv1.CheckRequest{Holder: "\xff"}))
+	assert.False(t, batchable(t.Context(), &weirv1.CheckRequest{Holder: strings.Repeat("x", 3000)}))
+}
