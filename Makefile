@@ -70,8 +70,8 @@ bench-regions: build ## measure what more regions add to the cost of a check
 bench-workers: build ## let 20 workers in three regions wait in line for one bucket
 	bench/page.sh bench/workers.sh
 
-bench-clients: ## compare the Python and TypeScript clients with a bare POST
-	@scripts/clients.sh bench
+bench-clients: ## compare the middleware with Redis libraries, also under floods; ROWS=flood/Go prints a part
+	$(if $(ROWS),,bench/page.sh) scripts/clients.sh bench
 
 compare: build ## compare Weir with envoyproxy/ratelimit and gubernator in three regions
 	bench/page.sh bench/compare.sh

@@ -75,13 +75,3 @@ func TestInteropClientSuites(t *testing.T) {
 		})
 	}
 }
-
-// BenchmarkClients prints a Markdown table.
-func BenchmarkClients(b *testing.B) {
-	node := testNode(b)
-	for b.Loop() {
-		fmt.Print("\n| Client | Bare POST (µs) | `check` (µs) | Ratio |\n|---|---:|---:|---:|\n",
-			run(b, shell(b, workspace(b, "python"), "python bench.py", node)),
-			run(b, shell(b, workspace(b, "typescript"), "node build/bench.js", node)), "\n")
-	}
-}

@@ -1,5 +1,6 @@
 #!/usr/bin/env bash
 # clients.sh lint|test|bench works on the Python and TypeScript clients. Further arguments go to `go test`.
+# For bench, ROWS=TABLE/APP selects rows by regular expressions, as in ROWS=flood/Go, ROWS=speed or ROWS=/Flask.
 # clients.sh dist [PYTHON_VERSION NPM_VERSION] writes their packages to dist/, by default with the versions in their sources.
 # clients.sh compat DIR checks them, and the server, against the clients of the release whose source is in DIR.
 # It needs Python 3.11 and Node.js 20 or later, and installs pinned tools into a temporary copy of clients/.
@@ -9,8 +10,8 @@ cd "$(dirname "$0")/.."
 . scripts/interop/programs.sh
 
 task_lint() {
-	prepare ruff mypy httpx
-	(cd "$python" && ruff check && ruff format --diff && mypy)
+	prepare_bench ruff mypy httpx httptools aiohappyeyeballs
+	(cd "$python" && ruff check . ../bench && ruff format --diff . ../bench && mypy src ../bench)
 	(cd "$typescript" && npm run --silent lint)
 }
 
@@ -55,9 +56,13 @@ declarations() {
 }
 
 task_bench() {
-	prepare flit_core
-	install_packages
-	go test -tags interop -run '^$' -bench Clients -benchtime 1x ./clients "$@"
+	need_postgres
+	{
+		prepare_bench flit_core uvicorn gunicorn
+		install_packages
+		go test -tags interop -vet=off -run '^$' -bench "Clients/${ROWS:-}" -benchtime 1x ./clients "$@"
+	} >&2
+	cat "$work/clients/tables.md"
 }
 
 task_dist() {
@@ -88,6 +93,12 @@ prepare() {
 	export PATH=$work/venv/bin:$PATH
 	pip_install "$@"
 	wait "$npm"
+}
+
+# prepare_bench PACKAGE... is prepare with the apps of clients/bench. The Express app is built and linted with the tests.
+prepare_bench() {
+	prepare --requirement clients/bench/requirements.txt fastapi flask "$@"
+	cp clients/bench/express_app.ts "$typescript/test"
 }
 
 npm_flags=(--prefer-offline --ignore-scripts --no-audit --no-fund --loglevel=error)

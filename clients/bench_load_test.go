@@ -1,0 +1,137 @@
+//go:build interop
+
+package clients_test
+
+import (
+	"bufio"
+	"crypto/rand"
+	"io"
+	"net"
+	"net/http"
+	"slices"
+	"sync"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/require"
+	"golang.org/x/sync/errgroup"
+)
+
+// connection is a caller's keep-alive connection. An http.Client would take more CPU from the app.
+type connection struct {
+	net.Conn
+	reader *bufio.Reader
+}
+
+// openConnections returns connections from a number of loopback addresses in turn.
+// Each has had a response, because a busy server accepts slowly, which would soften a flood.
+func openConnections(b *testing.B, app string, count, addresses int) []connection {
+	b.Helper()
+	connections := make([]connection, count)
+	var opening errgroup.Group
+	opening.SetLimit(32)
+	for i := range connections {
+		opening.Go(func() error {
+			n := i % addresses
+			dialer := net.Dialer{LocalAddr: &net.TCPAddr{IP: net.IPv4(127, 1, byte(n/250), byte(1+n%250))}}
+			conn, err := dialer.DialContext(b.Context(), "tcp", app)
+			if err != nil {
+				return err
+			}
+			b.Cleanup(func() { _ = conn.Close() })
+			connections[i] = connection{conn, bufio.NewReader(conn)}
+			return connections[i].get("/wide", rand.Text()).err
+		})
+	}
+	require.NoError(b, opening.Wait())
+	return connections
+}
+
+type reply struct {
+	// served says that the request reached the handler, and decided that a node answered its check.
+	served, decided bool
+	took            time.Duration
+	err             error
+}
+
+func (c connection) get(path, key string) reply {
+	began := time.Now()
+	_ = c.SetDeadline(began.Add(time.Minute))
+	if _, err := io.WriteString(c, "GET "+path+" HTTP/1.1\r\nHost: app\r\nX-Api-Key: "+key+"\r\n\r\n"); err != nil {
+		return reply{err: err}
+	}
+	res, err := http.ReadResponse(c.reader, nil)
+	if err != nil {
+		return reply{err: err}
+	}
+	err = res.Body.Close() // reads the body
+	return reply{served: res.StatusCode == http.StatusOK, decided: res.Header.Get("RateLimit") != "", took: time.Since(began), err: err}
+}
+
+// load is what each connection sends: one request, and further ones until its duration is over.
+type load struct {
+	path string
+	// key is the API key. Without it, each connection has its own.
+	key      string
+	duration time.Duration
+	// interval is the least time between the starts of a connection's requests.
+	interval time.Duration
+}
+
+// play waits for every response, so that all requests that reach the handler are counted.
+func (l load) play(b *testing.B, connections []connection) tally {
+	b.Helper()
+	replies := make([][]reply, len(connections))
+	began := time.Now()
+	var all sync.WaitGroup
+	for i, c := range connections {
+		all.Go(func() {
+			key := l.key
+			if key == "" {
+				key = rand.Text()
+			}
+			for due := l.interval * time.Duration(i) / time.Duration(len(connections)); due <= l.duration; due = max(due+l.interval, time.Since(began)) {
+				time.Sleep(due - time.Since(began))
+				r := c.get(l.path, key)
+				if r.err != nil {
+					b.Error(r.err)
+					return
+				}
+				replies[i] = append(replies[i], r)
+			}
+		})
+	}
+	all.Wait()
+	return tallyOf(slices.Concat(replies...), time.Since(began))
+}
+
+type tally struct {
+	served, refused, decided int
+	latencies                []time.Duration // sorted
+	elapsed                  time.Duration
+}
+
+func tallyOf(replies []reply, elapsed time.Duration) tally {
+	t := tally{elapsed: elapsed}
+	for _, r := range replies {
+		if r.served {
+			t.served++
+		}
+		if r.decided {
+			t.decided++
+		}
+		t.latencies = append(t.latencies, r.took)
+	}
+	t.refused = len(replies) - t.served
+	slices.Sort(t.latencies)
+	return t
+}
+
+func (t tally) perSecond(count int) int { return int(float64(count) / t.elapsed.Seconds()) }
+
+func (t tally) percentile(p int) time.Duration {
+	if len(t.latencies) == 0 {
+		return 0
+	}
+	return t.latencies[(len(t.latencies)-1)*p/100]
+}

@@ -1,0 +1,107 @@
+//go:build interop
+
+package clients_test
+
+import (
+	"fmt"
+	"net"
+	"strings"
+	"syscall"
+	"testing"
+
+	"github.com/stretchr/testify/require"
+
+	weirv1 "github.com/weirhq/weir/gen/weir/v1"
+	"github.com/weirhq/weir/headers"
+	"github.com/weirhq/weir/internal/test/harness"
+	"github.com/weirhq/weir/internal/test/testenv"
+	"github.com/weirhq/weir/internal/test/testenv/guide"
+	"github.com/weirhq/weir/middleware"
+)
+
+// benchApp is an app in bench/, with the Redis library that Weir is compared with there.
+type benchApp struct{ name, library, command string }
+
+// benchLimiter is a way to limit an app. The variable in env selects it.
+type benchLimiter struct {
+	name, env string
+	weir      bool
+}
+
+// stage is a new installation with default settings and two nodes, for one app.
+type stage struct {
+	harness.Region
+	cluster     *harness.Cluster
+	coordinator *harness.Server
+	app         benchApp
+
+	library, oneURL, twoURLs benchLimiter
+}
+
+func newStage(b *testing.B, binary string, app benchApp) *stage {
+	b.Helper()
+	cluster := &harness.Cluster{Group: testenv.Group(b), Binary: binary, Env: []string{harness.SecretEnv, "WEIR_SHUTDOWN_GRACE=20s"}}
+	coordinator, err := cluster.StartControlPlane(b.Context(), "local")
+	require.NoError(b, err)
+	run(b, cluster.Command(b.Context(), "policy", "apply", "-f", workspace(b, "bench/policies.yaml")))
+	region, err := cluster.StartRegion(b.Context(), "local", 2)
+	require.NoError(b, err)
+	s := &stage{
+		Region: region, cluster: cluster, coordinator: coordinator, app: app,
+		library: benchLimiter{name: app.library, env: "BENCH_REDIS=" + region.Redis.Addr},
+		oneURL:  benchLimiter{name: "Weir, one URL", env: "BENCH_NODES=" + region.Nodes[0].URL, weir: true},
+		twoURLs: benchLimiter{name: "Weir, two URLs", env: "BENCH_NODES=" + region.Nodes[0].URL + "," + region.Nodes[1].URL, weir: true},
+	}
+	for _, node := range s.Nodes {
+		require.NoError(b, node.AwaitReady(b.Context()))
+	}
+	return s
+}
+
+// serve starts the app.
+func (s *stage) serve(b *testing.B, limiter benchLimiter) (app *harness.Process, address string) {
+	b.Helper()
+	address = testenv.Address(b)
+	_, port, err := net.SplitHostPort(address)
+	require.NoError(b, err)
+	cmd := shell(b, workspace(b, "bench"), s.app.command, limiter.env, "PORT="+port)
+	app, err = s.cluster.Start(harness.Program{Name: "app-" + port, Args: cmd.Args, Env: cmd.Env, Dir: cmd.Dir, KillSignal: syscall.SIGINT})
+	require.NoError(b, err)
+	require.NoError(b, app.AwaitListener(b.Context(), address))
+	return app, address
+}
+
+// reportUsage restarts the nodes, which brings the ledger up to date.
+func (s *stage) reportUsage(b *testing.B) {
+	b.Helper()
+	for _, node := range s.Nodes {
+		node.Stop()
+		require.NoError(b, node.Start())
+		require.NoError(b, node.AwaitReady(b.Context()))
+	}
+}
+
+// billed returns the ledger's usage of an API key.
+func (s *stage) billed(b *testing.B, key string) int64 {
+	b.Helper()
+	manager, err := middleware.DialManager(middleware.DialConfig{URLs: []string{s.coordinator.URL}, Token: s.cluster.Token})
+	require.NoError(b, err)
+	usage, err := manager.GetUsage(b.Context(), &weirv1.GetUsageRequest{Meter: "bill", Attributes: map[string]string{"apiKey": headers.HashAPIKey(key)}})
+	require.NoError(b, err)
+	require.Len(b, usage.GetEntries(), 1)
+	return usage.GetEntries()[0].GetUsed()
+}
+
+// peakMegabytes returns the highest resident memory of an app, with that of its worker process.
+func peakMegabytes(b *testing.B, app *harness.Process) int {
+	b.Helper()
+	total := 0
+	for pid := range strings.FieldsSeq(run(b, shell(b, "", fmt.Sprintf("ps -o pid= -p %d --ppid %[1]d", app.PID())))) {
+		_, peak, _ := strings.Cut(string(guide.Read(b, "/proc/"+pid+"/status")), "VmHWM:")
+		var kilobytes int
+		_, err := fmt.Sscan(peak, &kilobytes)
+		require.NoError(b, err)
+		total += kilobytes
+	}
+	return total / 1024
+}
