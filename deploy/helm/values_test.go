@@ -25,16 +25,20 @@ func releasedChart(t *testing.T, commit string) string {
 	return filepath.Join(dir, "helm/weir")
 }
 
-// Each release's examples give the objects that they gave with the chart of 0.5.0, apart from the test pod and the node's default memory request.
+// Each release's examples give the objects that they gave with the chart of 0.5.0, apart from the test pod and
+// three defaults: the node's memory request, the store deadline and the probes' timeouts.
 func TestValuesOfEarlierReleasesRenderAsBefore(t *testing.T) {
 	const tuned = `{hostNetwork: true, node: {replicas: 5, persistence: {enabled: true}, resources: {limits: {memory: 2Gi}}, extraEnv: [{name: A, value: b}]}}`
+	const probes = `{readinessProbe: {timeoutSeconds: 0}, livenessProbe: {timeoutSeconds: 0}}`
+	const formerDefaults = `{redis: {deadline: 5ms}, node: ` + probes + `, coordinator: ` + probes + `}`
 	latest := releasedChart(t, "c78dc77")
 	for _, commit := range []string{"1ffa2f9", "37c41b7", "16746a9", "c78dc77", "055e062"} {
 		released := releasedChart(t, commit)
 		read := func(file string) string { return string(guide.Read(t, filepath.Join(released, file))) }
 		one, common := read("examples/one-region.yaml"), read("examples/three-regions/common.yaml")
 		for _, values := range [][]string{{one}, {one, tuned}, {common, read("examples/three-regions/eu-west.yaml")}, {common, read("examples/three-regions/ap-south.yaml")}} {
-			before, now := renderChart(t, latest, "weir", values...), render(t, "weir", values...)
+			before := renderChart(t, latest, "weir", values...)
+			now := render(t, "weir", append([]string{formerDefaults}, values...)...)
 			now.pods = nil
 			now.rules = before.rules // the alerts do not depend on values
 			if len(before.statefulSets) == 0 {
