@@ -158,7 +158,8 @@ func (ch *charger) chargeStore(ctx context.Context, groups [][]*charge) {
 	if len(flat) > len(groups) {
 		ctx = take.Divisible(ctx)
 	}
-	results, err := ch.takeFromStore(groups[0][0].deadline.forStore(ctx), groups, entries)
+	first := groups[0][0] // all checks of a call have one deadline
+	results, err := ch.takeFromStore(first.deadline.forStore(ctx, first.confirmed()), groups, entries)
 	for i, group := range groups {
 		if results[i] != nil {
 			ch.recordResults(group, results[i], ByStore)
@@ -229,7 +230,7 @@ func (ch *charger) giveUp(ctx context.Context, group []*charge, err error) {
 
 // chargeLease decides a charge from the tokens that this node took ahead.
 func (ch *charger) chargeLease(ctx context.Context, c *charge) {
-	result, err := ch.tokens.TakeLeased(c.deadline.forStore(ctx), &c.Placed, c.entry.Cost)
+	result, err := ch.tokens.TakeLeased(c.deadline.forStore(ctx, false), &c.Placed, c.entry.Cost)
 	if err != nil {
 		if _, waits := ch.waitEnds(ctx, []*charge{c}); waits {
 			c.route = viaStore // the lease would not ask again in this interval

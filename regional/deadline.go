@@ -34,12 +34,15 @@ func (d deadline) forWaits(ctx context.Context) (context.Context, context.Cancel
 }
 
 // forStore returns the context for one call to the store. A call that follows a long wait gets half of the margin.
-func (d deadline) forStore(ctx context.Context) context.Context {
+// If the store has answered this check before, that call is awaited: a busy node would miss so short a time, and admit what the store has just refused.
+func (d deadline) forStore(ctx context.Context, hasAnswered bool) context.Context {
 	switch {
 	case d.waitsEnd.IsZero():
 		return ctx
 	case time.Until(d.waitsEnd) > d.margin:
 		return take.WithDeadline(ctx, d.waitsEnd)
+	case hasAnswered:
+		return ctx
 	}
 	return take.WithDeadline(ctx, d.waitsEnd.Add(d.margin/2))
 }

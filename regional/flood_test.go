@@ -311,3 +311,15 @@ func TestChecksThatGiveUpOnRedisAreBilledOnce(t *testing.T) {
 		})
 	}
 }
+
+func TestAPauseBeforeTheOverdraftOfACheckGivesNoFreshBurst(t *testing.T) {
+	t.Parallel()
+	withOutages(t, 3, 2, localPolicy(slowBucket), func(t *testing.T, w *outages) {
+		time.Sleep(time.Second)
+		w.cutOff("a")
+		time.AfterFunc(200*time.Millisecond, func() { time.AfterFunc(70*time.Millisecond, w.servers["a"].hang()) })
+		a := w.at("a1", regional.Request{Attributes: theKey, Cost: 15}, 250*time.Millisecond)
+		assert.Equal(t, source.Overdraft, a.Verdicts[0].Source)
+		assert.Greater(t, time.Since(a.Time), 250*time.Millisecond)
+	})
+}
