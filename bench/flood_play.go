@@ -45,7 +45,8 @@ func (f flood) play(ctx context.Context, group *harness.Group, o *floodOptions) 
 	if f.smallNode {
 		limit := newMemoryLimit(w.servers[0])
 		defer limit.remove()
-		if r.memoryLimitedBy, err = limit.restartNode(ctx); err != nil {
+		r.memoryLimitedBy, err = limit.restartNode(ctx)
+		if err != nil {
 			return r, err
 		}
 	}
@@ -60,7 +61,8 @@ func (f flood) play(ctx context.Context, group *harness.Group, o *floodOptions) 
 	if f.allRegions {
 		called = w.servers
 	}
-	if r.floodTraffic, err = f.send(ctx, group, called, o.duration); err != nil {
+	r.floodTraffic, err = f.send(ctx, group, called, o.duration)
+	if err != nil {
 		return r, err
 	}
 	after, err := w.scripts(ctx)
@@ -68,7 +70,8 @@ func (f flood) play(ctx context.Context, group *harness.Group, o *floodOptions) 
 		return r, err
 	}
 	r.scripts = after - before
-	if r.peakMiB, err = peakMiB(w.servers); err != nil {
+	r.peakMiB, err = peakMiB(w.servers)
+	if err != nil {
 		return r, err
 	}
 	if f.redisDead {

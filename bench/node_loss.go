@@ -63,7 +63,8 @@ func (l nodeLoss) play(ctx context.Context, out io.Writer, group *harness.Group,
 	tested := slices.DeleteFunc(slices.Clone(gateways), func(g gateway) bool { return g == traefikGateway && l.nodes > 1 })
 	addrs := make([]string, len(tested))
 	for i, g := range tested {
-		if addrs[i], err = g.start(ctx, group, w.servers, app); err != nil {
+		addrs[i], err = g.start(ctx, group, w.servers, app)
+		if err != nil {
 			return err
 		}
 	}

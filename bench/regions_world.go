@@ -195,7 +195,8 @@ func (w *world) scripts(ctx context.Context) (sum float64, err error) {
 }
 
 func (w *world) consumed(ctx context.Context) (c consumption, err error) {
-	if c.scripts, err = w.scripts(ctx); err != nil {
+	c.scripts, err = w.scripts(ctx)
+	if err != nil {
 		return c, err
 	}
 	regions, ledger := w.pids()
