@@ -14,8 +14,13 @@ import (
 	"github.com/weirhq/weir/usage"
 )
 
-// billTime is how long usage may take to reach the export.
-const billTime = 10 * time.Second
+// billTime is how long usage may take to reach the export. Only a bill that must be exact is awaited for long.
+func (f flood) billTime() time.Duration {
+	if f.connections > exactConnections {
+		return 10 * time.Second
+	}
+	return time.Minute
+}
 
 // floodTraffic is what the callers and the app saw.
 type floodTraffic struct {
@@ -79,7 +84,7 @@ func (f flood) play(ctx context.Context, group *harness.Group, o *floodOptions) 
 			return r, err
 		}
 	}
-	billed, err := w.awaitBill(ctx, r.billable)
+	billed, err := w.awaitBill(ctx, r.billable, f.billTime())
 	r.unbilled = r.billable - billed
 	return r, err
 }
@@ -125,7 +130,7 @@ func (f flood) send(ctx context.Context, group *harness.Group, nodes []*harness.
 }
 
 // awaitBill returns the exported usage of all customers, once it is as expected or billTime has passed.
-func (w *world) awaitBill(ctx context.Context, expected int) (int, error) {
+func (w *world) awaitBill(ctx context.Context, expected int, billTime time.Duration) (int, error) {
 	for began := time.Now(); ; pause(ctx, 500*time.Millisecond) {
 		text, err := harness.Output(w.control.Command(ctx, "usage", "export", "bill", "--format", "json"))
 		if err != nil {
