@@ -85,6 +85,9 @@ func MarshalJSON(m proto.Message) ([]byte, error) {
 	if r, ok := m.(*weirv1.CheckResponse); ok && isOrdinary(r) {
 		return checkJSON(r), nil
 	}
+	if b, ok := m.(*weirv1.CheckBatchResponse); ok && isOrdinaryBatch(b) {
+		return batchJSON(b), nil
+	}
 	switch m.(type) {
 	case *weirv1.CheckResponse, *weirv1.CheckBatchResponse, *weirv1.SettleResponse, *weirv1.RefundResponse:
 		m = withZeros{m.ProtoReflect()}

@@ -19,9 +19,34 @@ func isOrdinary(r *weirv1.CheckResponse) bool {
 func checkJSON(r *weirv1.CheckResponse) []byte {
 	w := jsonWriter{make([]byte, 0, 512)}
 	w.open('{')
+	w.check(r)
+	return append(w.out, '}')
+}
+
+func isOrdinaryBatch(b *weirv1.CheckBatchResponse) bool {
+	return !slices.ContainsFunc(b.GetResults(), func(r *weirv1.CheckResult) bool { return r.GetResponse() == nil || !isOrdinary(r.GetResponse()) })
+}
+
+// batchJSON is checkJSON for a batch without errors.
+func batchJSON(b *weirv1.CheckBatchResponse) []byte {
+	w := jsonWriter{make([]byte, 0, 512*len(b.GetResults()))}
+	w.open('{')
+	writeList(&w, "results", b.GetResults(), (*jsonWriter).result)
+	return append(w.out, '}')
+}
+
+func (w *jsonWriter) result(r *weirv1.CheckResult) {
+	w.name("response")
+	w.out = append(w.out, '{')
+	w.check(r.GetResponse())
+	w.out = append(w.out, '}')
+	w.nonZero("check", int64(r.GetCheck()))
+}
+
+func (w *jsonWriter) check(r *weirv1.CheckResponse) {
 	w.optional("allowed", r.Allowed)
-	writeList(&w, "decisions", r.GetDecisions(), (*jsonWriter).decision)
-	writeList(&w, "headers", r.GetHeaders(), (*jsonWriter).header)
+	writeList(w, "decisions", r.GetDecisions(), (*jsonWriter).decision)
+	writeList(w, "headers", r.GetHeaders(), (*jsonWriter).header)
 	w.nonZero("retryAfterMs", r.GetRetryAfterMs())
 	w.nonZero("revision", r.GetRevision())
 	w.text("holder", r.GetHolder())
@@ -29,7 +54,6 @@ func checkJSON(r *weirv1.CheckResponse) []byte {
 	w.nonZero("leaseMs", r.GetLeaseMs())
 	w.text("receipt", r.GetReceipt())
 	w.nonZero("waitMs", r.GetWaitMs())
-	return append(w.out, '}')
 }
 
 func (w *jsonWriter) decision(d *weirv1.Decision) {

@@ -34,11 +34,14 @@ func TestACheckIsWrittenAsProtobufWritesIt(t *testing.T) {
 	for range 5000 {
 		r := &weirv1.CheckResponse{}
 		fillSome(t, random, r.ProtoReflect())
-		want, err := protojson.Marshal(withZeros{r.ProtoReflect()})
-		require.NoError(t, err)
-		got, err := MarshalJSON(r)
-		require.NoError(t, err)
-		require.JSONEq(t, string(want), string(got))
+		results := []*weirv1.CheckResult{{Response: r}, {Response: r, Check: 7}, {Error: "invalid", Code: 3}}
+		for _, m := range []protoreflect.ProtoMessage{r, &weirv1.CheckBatchResponse{Results: results[:random.IntN(4)]}} {
+			want, err := protojson.Marshal(withZeros{m.ProtoReflect()})
+			require.NoError(t, err)
+			got, err := MarshalJSON(m)
+			require.NoError(t, err)
+			require.JSONEq(t, string(want), string(got))
+		}
 		if isOrdinary(r) {
 			ordinary++
 		}
