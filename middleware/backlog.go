@@ -11,7 +11,10 @@ import (
 
 const (
 	maxInFlight = 256
+	minInFlight = 8
 	maxWaiting  = 5000
+	// restoreAfter this long without a failure, an idle backlog has all its places again.
+	restoreAfter = time.Second
 	// deniedFor is how long after a denial a full backlog may refuse a caller's requests.
 	deniedFor = time.Second
 	// denialsInARow make a whole address count as denied, whatever API keys it sends.
@@ -27,6 +30,7 @@ type outcome int
 const (
 	answered outcome = iota // with anything but a denial
 	denied
+	overloaded // the node said so
 	unanswered
 	breakerOpen
 )
@@ -36,6 +40,9 @@ type backlog struct {
 	mu       sync.Mutex
 	inFlight int
 	waiting  turns
+	// withheld places are not handed out, because checks failed at withheldAt.
+	withheld   float64
+	withheldAt time.Time
 	// expiry is nil unless a call of expire is pending.
 	expiry *time.Timer
 
@@ -66,7 +73,10 @@ func (d *longestDenied) length(count func(caller) int) int {
 // It fails with ErrOverloaded, errRefused, circuitbreaker.ErrOpen or the cause of ctx.
 func (b *backlog) enter(ctx context.Context, c caller) error {
 	b.mu.Lock()
-	if b.waiting.size == 0 && b.inFlight < maxInFlight {
+	if b.inFlight == 0 && time.Since(b.withheldAt) >= restoreAfter {
+		b.withheld = 0
+	}
+	if b.waiting.size == 0 && b.inFlight < b.places() {
 		b.inFlight++
 		b.mu.Unlock()
 		return nil
@@ -133,8 +143,9 @@ func (b *backlog) leave(c caller, o outcome) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	b.inFlight--
+	b.adapt(o)
 	switch o {
-	case answered, denied:
+	case answered, denied, overloaded:
 		b.recordAnswer(c, o)
 	case unanswered:
 		if b.inFlight > 0 { // a check that has waited must not start a second timeout on a hung node
@@ -145,9 +156,23 @@ func (b *backlog) leave(c caller, o outcome) {
 			b.waiting.next().done <- circuitbreaker.ErrOpen
 		}
 	}
-	for b.waiting.size > 0 && b.inFlight < maxInFlight {
+	for b.waiting.size > 0 && b.inFlight < b.places() {
 		b.inFlight++
 		b.waiting.next().done <- nil
+	}
+}
+
+func (b *backlog) places() int { return maxInFlight - int(b.withheld) }
+
+// adapt halves the places over a round of failed checks, and adds one for a round of answers.
+// Otherwise many processes together could send a node so much that it answers nothing in time.
+func (b *backlog) adapt(o outcome) {
+	switch {
+	case o == answered || o == denied:
+		b.withheld = max(0, b.withheld-1/float64(b.places()))
+	case b.inFlight >= minInFlight: // a failure among a few checks says nothing about the load
+		b.withheld = min(maxInFlight-minInFlight, b.withheld+0.5)
+		b.withheldAt = time.Now()
 	}
 }
 

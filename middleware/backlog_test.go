@@ -2,6 +2,7 @@ package middleware_test
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"io"
 	"log"
@@ -130,6 +131,44 @@ func TestThreeTimesTheCapacity(t *testing.T) {
 		assert.Equal(t, 3000-errs[nil], errs[middleware.ErrOverloaded])
 		assert.Less(t, slowest, 400*time.Millisecond, "direct calls have a total timeout")
 		assert.Zero(t, l.Stats().Failed)
+	})
+}
+
+// slowNode answers 1,000 checks a second. When many wait it refuses, which takes half as long.
+type slowNode struct {
+	middleware.Node
+	waiting atomic.Int64
+	turn    chan struct{}
+}
+
+func (n *slowNode) Check(ctx context.Context, _ *weirv1.CheckRequest) (*weirv1.CheckResponse, error) {
+	tooMany := n.waiting.Add(1) > 100
+	n.turn <- struct{}{}
+	defer func() { <-n.turn }()
+	time.Sleep(time.Millisecond / 2)
+	if tooMany {
+		n.waiting.Add(-1)
+		return nil, connect.NewError(connect.CodeResourceExhausted, errors.New("overloaded"))
+	}
+	time.Sleep(time.Millisecond / 2)
+	n.waiting.Add(-1)
+	return &weirv1.CheckResponse{}, ctx.Err()
+}
+
+// Services that ask a node for three times what it can do get what it can do.
+func TestANodeIsNotAskedTooMuch(t *testing.T) {
+	simtime.Test(t, func(t *testing.T) {
+		node := &slowNode{turn: make(chan struct{}, 1)}
+		var services [4]*middleware.Limiter
+		for i := range services {
+			services[i] = middleware.New(middleware.Config{Node: node})
+		}
+		errs, _ := offer(60_000, time.Second/3000, func(i int) error {
+			_, err := services[i%len(services)].Check(t.Context(), &weirv1.CheckRequest{})
+			return err
+		})
+		assert.Greater(t, errs[nil], 18_000)
+		assert.Greater(t, errs[middleware.ErrOverloaded], 36_000)
 	})
 }
 

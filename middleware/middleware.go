@@ -184,6 +184,7 @@ func (l *Limiter) send(ctx context.Context, check checkFunc, req *weirv1.CheckRe
 	case connect.CodeOf(err) == connect.CodeResourceExhausted, errors.Is(err, ErrOverloaded):
 		l.log.Warn(ctx, "the rate limiter is overloaded and sheds checks", "shed", l.shed.Add(1), "error", err)
 		l.breaker.RecordSuccess()
+		result = overloaded
 		if !errors.Is(err, ErrOverloaded) {
 			err = ErrOverloaded
 		}
