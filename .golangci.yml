@@ -3,7 +3,7 @@
 version: "2"
 
 run:
-  timeout: 10m
+  timeout: 60m # CI runs it at the lowest priority
   build-tags: [compat, quotas, customers, homes, networks, interop]
 
 linters:
