@@ -25,6 +25,8 @@ import (
 // server is a standalone Redis in simulated time that knows only GET. It answers each pipeline after a delay.
 type server struct {
 	lookup time.Duration
+	// perReply is the time that each GET takes. Its reply is sent at once.
+	perReply time.Duration
 
 	mu        sync.Mutex
 	delay     time.Duration
@@ -51,6 +53,11 @@ func (s *server) dial(ctx context.Context, _, _ string) (net.Conn, error) {
 				replies += proto.String(args[1])
 			} else {
 				replies += proto.Error("ERR unknown command")
+			}
+			if s.perReply > 0 && from.Buffered() > 0 {
+				time.Sleep(s.perReply)
+				_, _ = served.Write([]byte(replies))
+				replies = ""
 			}
 			if from.Buffered() == 0 {
 				time.Sleep(s.received(keys))
@@ -172,6 +179,19 @@ func TestNothingOvertakesACallThatTimedOut(t *testing.T) {
 		assert.Equal(t, "late", late.Reply())
 		assert.Equal(t, [][]string{{"undo"}}, s.next(0))
 		assert.Zero(t, c.DownFor(t.Context(), "late"))
+	})
+}
+
+func TestAServerThatKeepsAnsweringIsNotDown(t *testing.T) {
+	simtime.Test(t, func(t *testing.T) {
+		c := (&server{perReply: 2 * time.Millisecond}).connect(t)
+		calls := make([]*Call, 100)
+		for i := range calls {
+			calls[i] = NewCall(t.Context(), "key", "get", "key")
+		}
+		began := time.Now()
+		require.NoError(t, c.Do(t.Context(), calls...))
+		assert.Greater(t, time.Since(began), c.options.Deadline)
 	})
 }
 

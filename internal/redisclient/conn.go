@@ -30,10 +30,11 @@ type Login struct {
 
 // conn is a connection that has logged in. It carries one pipeline at a time.
 type conn struct {
-	addr  string
-	redis *redis.Conn
-	raw   syscall.RawConn // below TLS; nil if the dialer returned no socket
-	close func()
+	addr   string
+	redis  *redis.Conn
+	socket *watchedSocket
+	raw    syscall.RawConn // below TLS; nil if the dialer returned no socket
+	close  func()
 
 	login    Login
 	password string    // that the server has accepted
@@ -49,10 +50,10 @@ func (p *pool) connect() (*conn, error) {
 	if err != nil {
 		return nil, err
 	}
-	c := &conn{addr: p.addr, raw: rawConn(socket), login: p.login, password: p.login.Password()}
+	c := &conn{addr: p.addr, socket: &watchedSocket{Conn: socket}, raw: rawConn(socket), login: p.login, password: p.login.Password()}
 	loggedIn := false
 	client := redis.NewClient(&redis.Options{
-		Addr: p.addr, Dialer: func(context.Context, string, string) (net.Conn, error) { return socket, nil },
+		Addr: p.addr, Dialer: func(context.Context, string, string) (net.Conn, error) { return c.socket, nil },
 		Username: p.login.Username, Password: c.password, DB: p.db, Protocol: 2, DisableIdentity: true,
 		OnConnect:  func(context.Context, *redis.Conn) error { loggedIn = true; return nil },
 		MaxRetries: -1, PoolSize: 1, ReadTimeout: lateReply, ContextTimeoutEnabled: true,

@@ -222,10 +222,12 @@ func (s *shard) look(p *pipeline) {
 		return
 	}
 	p.looks++
-	if slices.ContainsFunc(s.pipelines, func(other *pipeline) bool { return other.conn != nil && other.conn.readable() }) {
+	left := pipelineTimeout - time.Since(p.began)
+	advancing := left > 0 && p.conn != nil && !p.conn.socket.silent()
+	if advancing || slices.ContainsFunc(s.pipelines, func(other *pipeline) bool { return other.conn != nil && other.conn.readable() }) {
 		p.looks = 0
 	}
-	switch left := pipelineTimeout - time.Since(p.began); {
+	switch {
 	case !p.late && p.looks < maxLooks+len(p.calls)/eachLook:
 		p.timer.Reset(s.lookEvery())
 	case left > 0 || p.conn == nil: // the wait for a connection ends by itself
