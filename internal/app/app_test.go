@@ -3,6 +3,7 @@ package app_test
 import (
 	"bytes"
 	"context"
+	"encoding/json"
 	"fmt"
 	"io"
 	"net/http"
@@ -137,7 +138,8 @@ func TestANodeNeedsNobodyToStart(t *testing.T) {
 	eventually(t, node, free, source("store"))
 	require.Eventually(t, func() bool {
 		text, err := os.ReadFile(snapshot)
-		return err == nil && strings.Contains(string(text), "ap-south")
+		var saved struct{ Regions []string } // those that gossip has reached, which the coordinators' list can precede
+		return err == nil && json.Unmarshal(text, &saved) == nil && len(saved.Regions) == 4
 	}, 10*time.Second, 50*time.Millisecond)
 	stopNode()
 	stopDev()
