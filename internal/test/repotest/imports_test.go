@@ -60,7 +60,7 @@ var layers = [][]string{
 
 // owners says where a dependency may be imported: elsewhere its types must not show.
 var owners = map[string]*regexp.Regexp{
-	"github.com/redis/go-redis/":       regexp.MustCompile(`^(lua|internal/redisclient)$`),
+	"github.com/redis/go-redis/":       regexp.MustCompile(`^(lua|internal/redisclient|clients/bench/goapp)$`),
 	"github.com/hashicorp/memberlist":  regexp.MustCompile(`^internal/gossip$`),
 	"github.com/jackc/pgx/":            regexp.MustCompile(`postgres$|^migrations$|^internal/(app|base/pgconfig|control|control/pgtx|test/harness)$`),
 	"connectrpc.com/connect":           regexp.MustCompile(`^(internal/(rpc|console|doctor|gen)|middleware|gen)`),
