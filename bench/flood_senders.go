@@ -114,7 +114,7 @@ func (c *senderConn) roundTrip(ctx context.Context, request string) (status int,
 	return status, err
 }
 
-func (w wire) exchange(request string) (status int, closing bool, err error) {
+func (w *wire) exchange(request string) (status int, closing bool, err error) {
 	if err := w.SetDeadline(time.Now().Add(senderPatience)); err != nil {
 		return 0, false, err
 	}

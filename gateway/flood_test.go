@@ -31,9 +31,11 @@ func (n *countingNode) Check(ctx context.Context, m *weirv1.CheckRequest) (*weir
 }
 
 func TestAFloodedDescriptorSparesTheOthersButNoUsage(t *testing.T) {
-	n := &countingNode{Service: node.Service{Limiter: limiter(t, `
+	l, ok := limiter(t, `
 - { id: ip, match: { descriptor: ip }, key: ip, algorithm: sliding-log, limit: 1/day, onStoreFailure: closed }
-- { id: user, match: { descriptor: user }, key: user, limit: 100/day, onStoreFailure: closed }`).(embedded.Limiter).Limiter}}
+- { id: user, match: { descriptor: user }, key: user, limit: 100/day, onStoreFailure: closed }`).(embedded.Limiter)
+	require.True(t, ok)
+	n := &countingNode{Service: node.Service{Limiter: l.Limiter}}
 	client := rlsv3.NewRateLimitServiceClient(serveEnvoy(t, n))
 	ask := func(ds ...*commonv3.RateLimitDescriptor) *rlsv3.RateLimitResponse {
 		res, err := client.ShouldRateLimit(t.Context(), &rlsv3.RateLimitRequest{Domain: "web", Descriptors: ds})

@@ -54,7 +54,8 @@ func dialScripted(t *testing.T, protocol string, script func(*bidiStream) error)
 	if protocol == "h2" {
 		s.TLS = &tls.Config{NextProtos: []string{"h2", "http/1.1"}}
 		s.StartTLS()
-		config.TLS = s.Client().Transport.(*http.Transport).TLSClientConfig
+		transport, _ := s.Client().Transport.(*http.Transport)
+		config.TLS = transport.TLSClientConfig
 	} else {
 		s.Start()
 	}

@@ -31,7 +31,7 @@ func (s streamIn) Context() context.Context { return s.context() }
 
 func streaming(ctx context.Context, l *middleware.Limiter, next func(context.Context) error) error {
 	stream := streamIn{context: func() context.Context { return ctx }}
-	return l.Stream(nil, stream, &grpc.StreamServerInfo{FullMethod: "/limited"}, func(_ any, s grpc.ServerStream) error { return next(s.Context()) })
+	return l.Stream(nil, stream, &grpc.StreamServerInfo{FullMethod: "/limited"}, func(_ any, s grpc.ServerStream) error { return next(s.Context()) }) //nolint:contextcheck // the stream carries the context
 }
 
 func TestASecondMountIsWarnedOfOnce(t *testing.T) {

@@ -47,10 +47,10 @@ func remembered(a regional.Answer) bool {
 	return !a.Allowed && a.Verdicts[0].Source == source.Remembered
 }
 
-// exhaust repeats a request until a node denies it from memory, and returns how many passed.
-func (w *outages) exhaust(node string, r regional.Request) (passed int) {
+// exhaust repeats a request until node a1 denies it from memory, and returns how many passed.
+func (w *outages) exhaust(r regional.Request) (passed int) {
 	for range 100 {
-		a := w.at(node, r, 0)
+		a := w.at("a1", r, 0)
 		if remembered(a) {
 			return passed
 		}
@@ -105,19 +105,19 @@ func TestAnOrdinaryCustomerIsNeverRemembered(t *testing.T) {
 func TestARememberedBalanceAdmitsSmallerCostsAndOtherNumbers(t *testing.T) {
 	t.Parallel()
 	eachRemembered(t, 1, "", func(t *testing.T, w *outages) {
-		w.exhaust("a1", regional.Request{Attributes: theKey, Cost: 7})
+		w.exhaust(regional.Request{Attributes: theKey, Cost: 7})
 		want := 6
 		if strings.Contains(t.Name(), "log") { // it counts requests, whatever they cost
 			want = 0
 		}
-		assert.Equal(t, want, w.exhaust("a1", oneOfTheKey))
+		assert.Equal(t, want, w.exhaust(oneOfTheKey))
 	})
 	for name, raised := range map[string]string{
 		"bucket": localPolicy("capacity: 20, refillPerSecond: 1000"), "log": localPolicy("algorithm: sliding-log, limit: 21/day"),
 		"quota": localPolicy(monthlyQuota + ", soft: true"), "overflow": strings.Replace(overflowing, "limit: 5", "limit: 6", 1),
 	} {
 		withOutages(t, 1, 2, rememberedLimits[name], func(t *testing.T, w *outages) {
-			w.exhaust("a1", oneOfTheKey)
+			w.exhaust(oneOfTheKey)
 			policies, err := quota.Parse([]byte(raised))
 			require.NoError(t, err)
 			w.apply(policies...)
@@ -130,12 +130,12 @@ func TestARememberedBalanceAdmitsSmallerCostsAndOtherNumbers(t *testing.T) {
 func TestRefundsAndResetsEndARememberedDenial(t *testing.T) {
 	t.Parallel()
 	eachRemembered(t, 1, "", func(t *testing.T, w *outages) {
-		w.exhaust("a1", oneOfTheKey)
+		w.exhaust(oneOfTheKey)
 		for node, within := range map[string]time.Duration{"a1": 0, "a2": 100 * time.Millisecond} {
 			_, err := w.node(node).Adjust(t.Context(), regional.Adjustment{Attributes: theKey, Extra: -1, Refund: true})
 			require.NoError(t, err)
 			time.Sleep(within)
-			assert.Equal(t, 1, w.exhaust("a1", oneOfTheKey), "a refund through %s", node)
+			assert.Equal(t, 1, w.exhaust(oneOfTheKey), "a refund through %s", node)
 		}
 		_, err := w.node("a2").Reset(t.Context(), theKey)
 		require.NoError(t, err)
@@ -150,7 +150,7 @@ func TestARepeatPassesARememberedDenial(t *testing.T) {
 		first := r
 		first.ID = "first"
 		admitted := w.at("a2", first, 0)
-		w.exhaust("a1", r)
+		w.exhaust(r)
 		time.Sleep(time.Millisecond)
 		scripts := w.countScripts()
 		r.ID = "new"
@@ -223,7 +223,7 @@ func TestWhatIsNeverRemembered(t *testing.T) {
 		never(t, w, oneOfTheKey)
 		heal()
 		time.Sleep(time.Second)
-		assert.Equal(t, 20, w.exhaust("a1", oneOfTheKey))
+		assert.Equal(t, 20, w.exhaust(oneOfTheKey))
 		never(t, w, regional.Request{Attributes: theKey, Cost: 1, Look: true})
 	})
 }
@@ -237,7 +237,7 @@ func TestHowLongADenialIsRememberedWithoutRedis(t *testing.T) {
 		"- { id: p, key: k, onStoreFailure: open, " + slowBucket + "}": time.Second,
 	} {
 		withOutages(t, 1, 2, policy, func(t *testing.T, w *outages) {
-			w.exhaust("a1", oneOfTheKey)
+			w.exhaust(oneOfTheKey)
 			defer w.servers["a"].hang()()
 			began := time.Now()
 			for remembered(w.at("a1", oneOfTheKey, hurried)) && time.Since(began) < time.Minute {

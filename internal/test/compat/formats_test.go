@@ -88,6 +88,7 @@ func askedUsage(t *testing.T, first, next string) {
 	a := &account{policy: "credits", name: "acme"}
 	a.exhaust(t, h.nodes...) // near the limit, one region asks the other
 	h.grant(t, h.control, a, "first")
+	//nolint:dupword // Lua closes each block with end
 	const findField = `for _, key in ipairs(redis.call('KEYS', '*')) do
 		if redis.pcall('HEXISTS', key, 'b') == 1 then return 'found' end
 	end
