@@ -7,9 +7,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/weirhq/weir/internal/base/hidden"
 	"github.com/weirhq/weir/internal/model/home"
-	"github.com/weirhq/weir/internal/model/mark"
 	"github.com/weirhq/weir/internal/model/take"
 	"github.com/weirhq/weir/internal/redisclient"
 	"github.com/weirhq/weir/quota"
@@ -179,7 +177,7 @@ func quotaMode(c *quota.Charge) any {
 		return "force"
 	case c.Cautious:
 		return "cautious"
-	case hidden.Value[mark.Wanted](c).Overdraft:
+	case c.Wanted.Overdraft:
 		return "overdraft"
 	}
 	return ""

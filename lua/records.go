@@ -4,8 +4,6 @@ import (
 	"context"
 	"strconv"
 
-	"github.com/weirhq/weir/internal/base/hidden"
-	"github.com/weirhq/weir/internal/model/mark"
 	"github.com/weirhq/weir/internal/model/take"
 	"github.com/weirhq/weir/internal/redisclient"
 	"github.com/weirhq/weir/quota"
@@ -74,7 +72,7 @@ func updateCommand(u *quota.Update) []any {
 	args := appendAccount(append(make([]any, 0, 24), "evalsha", script, 1, account.Key), u.Region, &account)
 	args = append(args, u.Return, u.Synced.Writer, u.Synced.Changes, u.Reported.Writer, u.Reported.Changes, u.Merge.Compared)
 	args = append(appendTerms(args, &u.Merge.Terms), includedArgument(u.Merge.Included))
-	marks := hidden.Value[mark.Update](u)
+	marks := u.Marks
 	if marks.Asked > 0 {
 		args = append(args, "asked", marks.Asked)
 	}
@@ -100,8 +98,8 @@ func (s *Store) CorrectRecord(ctx context.Context, correction quota.Correction) 
 	if !n.complete() {
 		return quota.Corrected{}, s.malformed(ctx, c)
 	}
-	if hidden.Value[mark.Wanted](correction).Marks {
-		hidden.Set(&result, new(decodeCopy(correction.Account, fields).Record))
+	if correction.Wanted.Marks {
+		result.After = new(decodeCopy(correction.Account, fields).Record)
 	}
 	return result, nil
 }

@@ -7,7 +7,6 @@ import (
 	"strings"
 	"time"
 
-	"github.com/weirhq/weir/internal/base/hidden"
 	"github.com/weirhq/weir/internal/model/home"
 	"github.com/weirhq/weir/internal/model/mark"
 	"github.com/weirhq/weir/internal/redisclient"
@@ -47,12 +46,10 @@ func appendResults(results []quota.Result, reply any, entries []quota.Entry, che
 	}
 	for i := range entries {
 		if receipt := &results[len(results)-len(entries)+i].Receipt; entries[i].Quota != nil {
-			marks := hidden.Value[mark.Charge](*receipt)
-			marks.Writer = n.text()
-			if !hidden.Value[mark.Wanted](entries[i].Quota).Marks {
-				marks = mark.Charge{}
+			receipt.Marks.Writer = n.text()
+			if !entries[i].Quota.Wanted.Marks {
+				receipt.Marks = mark.Charge{}
 			}
-			hidden.Set(receipt, marks)
 		}
 	}
 	return results, n.complete()
@@ -89,7 +86,7 @@ func (n *numbers) result(r *quota.Result, e *quota.Entry, c *home.Check) {
 		r.Receipt = quota.Receipt{Own: quota.Counts{Spent: n.integer(), Returned: n.integer()}, Unagreed: n.integer()}
 		flags := n.integer()
 		r.Receipt.Created, r.Receipt.Uncompared, r.Receipt.NewTerms = flags&flagCreated != 0, flags&flagUncompared != 0, flags&flagNewTerms != 0
-		hidden.Set(&r.Receipt, mark.Charge{Routine: flags&flagRoutine != 0, Queued: flags&flagQueued != 0, Outdated: flags&flagOutdated != 0})
+		r.Receipt.Marks = mark.Charge{Routine: flags&flagRoutine != 0, Queued: flags&flagQueued != 0, Outdated: flags&flagOutdated != 0}
 	case e.Note != "":
 		r.Note, _, _, _ = n.text(), n.integer(), n.integer(), n.integer()
 	default:

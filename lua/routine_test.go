@@ -10,7 +10,6 @@ import (
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
-	"github.com/weirhq/weir/internal/base/hidden"
 	"github.com/weirhq/weir/internal/model/extra"
 	"github.com/weirhq/weir/internal/model/home"
 	"github.com/weirhq/weir/internal/model/mark"
@@ -24,7 +23,7 @@ func quotaEntry(key string, limit, cost int64) quota.Entry {
 	account := quota.Account{Key: key + "#quota:lifetime", Policy: "p", Limit: limit, Customer: []string{"acme"}}
 	terms := quota.Terms{At: time.Now(), Plans: []quota.Plan{{Policy: "p", Amount: quota.Amount{Limit: limit}}}}
 	charge := &quota.Charge{Account: account, Region: "a", Regions: 3, Terms: terms, Final: true, Cautious: true}
-	hidden.Set(charge, mark.Wanted{Marks: true})
+	charge.Wanted = mark.Wanted{Marks: true}
 	return quota.Entry{Key: account.Key, Cost: float64(cost), Quota: charge}
 }
 
@@ -113,7 +112,7 @@ func TestTheShortcutForABucketAndAQuotaAgreesWithTheRules(t *testing.T) {
 					got := answers[0][n]
 					require.Equal(t, []any{want.OK, want.Receipt}, []any{got.OK, got.Receipt}, "step %d", step)
 					require.InDeltaSlice(t, []float64{want.Left, want.Wait.Seconds()}, []float64{got.Left, got.Wait.Seconds()}, 0.003)
-					if hidden.Value[mark.Charge](got.Receipt).Routine {
+					if got.Receipt.Marks.Routine {
 						routine++
 					}
 				}

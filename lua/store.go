@@ -17,14 +17,14 @@ import (
 
 	"github.com/prometheus/client_golang/prometheus"
 
-	"github.com/weirhq/weir/internal/base/hidden"
 	"github.com/weirhq/weir/internal/model/extra"
 	"github.com/weirhq/weir/internal/redisclient"
 )
 
 // Options say where Redis is.
 type Options struct {
-	passwordsField
+	// Passwords replaces the fixed passwords. It is for Weir's own use.
+	Passwords extra.Passwords `json:"-"`
 
 	// Addrs are host:port of a standalone server, of some nodes of a cluster, or of the Sentinels.
 	Addrs              []string
@@ -52,21 +52,18 @@ type Sentinel struct {
 // Store is a Redis server or cluster. It needs none to start, and fails with
 // quota.ErrUnavailable until there is one. Safe for concurrent use.
 type Store struct {
-	extrasField
-
+	extras extra.Store
 	client *redisclient.Client
 }
 
-type (
-	extrasField    = hidden.Field[extra.Store]
-	passwordsField = hidden.Field[extra.Passwords]
-)
+// Extras returns the further interfaces of the store. It is for Weir's own use.
+func (s *Store) Extras() extra.Store { return s.extras }
 
 // New returns a store that connects when it is first called.
 func New(o Options, reg prometheus.Registerer) *Store {
 	s := &Store{client: redisclient.New(o.forClient(), reg)}
 	shards := &health{store: s, seeds: slices.Clone(o.Addrs)}
-	s.extrasField = hidden.Of(extra.Store{Homes: learnedHomes{s}, Reports: reports{s}, Lives: s.lives, Claim: s.claim, Clusters: s.clusters, Health: shards})
+	s.extras = extra.Store{Homes: learnedHomes{s}, Reports: reports{s}, Lives: s.lives, Claim: s.claim, Clusters: s.clusters, Health: shards}
 	if reg != nil {
 		reg.MustRegister(serverStats{s.client.Direct}, shards)
 	}
@@ -74,7 +71,7 @@ func New(o Options, reg prometheus.Registerer) *Store {
 }
 
 func (o Options) forClient() redisclient.Options {
-	current := hidden.Value[extra.Passwords](o.passwordsField)
+	current := o.Passwords
 	client := redisclient.Options{
 		Addrs: o.Addrs, Dial: o.Dialer, Login: login(o.Username, o.Password, current.Redis), DB: o.DB,
 		Deadline: cmp.Or(o.Deadline, redisclient.DefaultDeadline), Scripts: sources,

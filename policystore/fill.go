@@ -6,7 +6,6 @@ import (
 	"errors"
 	"fmt"
 
-	"github.com/weirhq/weir/internal/base/hidden"
 	"github.com/weirhq/weir/internal/model/fill"
 	"github.com/weirhq/weir/internal/model/mark"
 	"github.com/weirhq/weir/quota"
@@ -15,14 +14,12 @@ import (
 // generationLength gives 30 bits. They are random, because a restored database repeats its revision numbers.
 const generationLength = 6
 
-type (
-	plannerField = hidden.Field[fill.Planner]
-	fillsField   = hidden.Field[fill.Rows]
-)
+// Fills returns the generations of filled rate limits. It is for Weir's own use.
+func (s *Store) Fills() fill.Rows { return s.fills }
 
 func (c Change) planFills(before, after []quota.Policy) (fill.Plan, error) {
-	if planner := hidden.Value[fill.Planner](c.plannerField); planner != nil {
-		return planner(quota.Set{Policies: before}, quota.Set{Policies: after})
+	if c.FillPlanner != nil {
+		return c.FillPlanner(quota.Set{Policies: before}, quota.Set{Policies: after})
 	}
 	return fill.Plan{}, nil
 }
@@ -39,8 +36,8 @@ func addFills(ctx context.Context, rows Backend, r Revision, ids []string) (entr
 }
 
 func fillsOf(b Backend) fill.Rows {
-	if rows, ok := hidden.Get[fill.Rows](b); ok {
-		return rows
+	if own, ok := b.(interface{ Fills() fill.Rows }); ok {
+		return own.Fills()
 	}
 	return noFills{}
 }

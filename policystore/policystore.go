@@ -24,8 +24,8 @@ import (
 	"sync"
 	"time"
 
-	"github.com/weirhq/weir/internal/base/hidden"
 	"github.com/weirhq/weir/internal/control/paging"
+	"github.com/weirhq/weir/internal/model/fill"
 	"github.com/weirhq/weir/quota"
 )
 
@@ -69,8 +69,8 @@ type Revision struct {
 
 // Store keeps policies. All its methods may run concurrently, in many processes over one backend.
 type Store struct {
-	fillsField
-	rows *completeBackend
+	fills fill.Rows
+	rows  *completeBackend
 
 	// usage and upgraded are nil without ProtectUsage.
 	usage    Usage
@@ -87,7 +87,7 @@ type Store struct {
 
 // New returns a store over a backend.
 func New(rows Backend) *Store {
-	return &Store{fillsField: hidden.Of(fillsOf(rows)), rows: complete(rows), changed: make(chan struct{}), revisions: newRevisionCache()}
+	return &Store{fills: fillsOf(rows), rows: complete(rows), changed: make(chan struct{}), revisions: newRevisionCache()}
 }
 
 // Change is what Apply does to the newest set.
@@ -107,7 +107,8 @@ type Change struct {
 	// Admit, when set, is called for each policy that is new or changed. An error refuses the whole change.
 	Admit func(*quota.Policy) error
 
-	plannerField
+	// FillPlanner selects the rate limits that the change fills. It is for Weir's own use.
+	FillPlanner fill.Planner `json:"-"`
 }
 
 // Applied says what a change did, or would do.

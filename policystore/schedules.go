@@ -6,8 +6,6 @@ import (
 	"fmt"
 	"time"
 
-	"github.com/weirhq/weir/internal/base/hidden"
-	"github.com/weirhq/weir/internal/model/fill"
 	"github.com/weirhq/weir/quota"
 )
 
@@ -67,12 +65,12 @@ func (s *Store) Index(ctx context.Context) (*quota.Index, error) {
 	if err != nil {
 		return nil, err
 	}
-	generations, err := hidden.Value[fill.Rows](s).At(ctx, set.Revision)
+	generations, err := s.Fills().At(ctx, set.Revision)
 	if err != nil {
 		return nil, err
 	}
 	index := quota.NewIndex(set, overrides)
-	hidden.Set(index, generations)
+	index.Generations = generations
 	index.Reschedule(schedules)
 	return index, nil
 }

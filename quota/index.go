@@ -7,7 +7,6 @@ import (
 	"sync"
 	"time"
 
-	"github.com/weirhq/weir/internal/base/hidden"
 	"github.com/weirhq/weir/internal/model/mark"
 )
 
@@ -16,7 +15,8 @@ const DefaultLease = 30 * time.Second
 
 // Index finds the limits that a request meets. Overrides and schedules may change while it is in use.
 type Index struct {
-	generationsField // set before the index is in use
+	// Generations is set before the index is in use. It is for Weir's own use.
+	Generations mark.Generations `json:"-"`
 
 	set     Set
 	lookup  *lookup
@@ -32,8 +32,6 @@ type Index struct {
 	overrides map[string]*indexedOverride // by the store key of the policy and the override's values
 	schedules map[scheduleID]*indexedSchedule
 }
-
-type generationsField = hidden.Field[mark.Generations]
 
 // NewIndex returns the index of a set of policies and the overrides in force.
 // It leaves out those that this version cannot apply; Skipped lists them.
@@ -194,7 +192,7 @@ func (x *Index) limit(p *Policy, attributes map[string]string) (l Limit, counted
 }
 
 func (x *Index) withGeneration(p *Policy, key string) string {
-	if generation, filled := hidden.Value[mark.Generations](x.generationsField)[p.ID]; filled {
+	if generation, filled := x.Generations[p.ID]; filled {
 		return key + "#g" + generation
 	}
 	return key

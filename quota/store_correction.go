@@ -5,7 +5,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/weirhq/weir/internal/base/hidden"
+	"github.com/weirhq/weir/internal/model/mark"
 )
 
 // CorrectionMemory is how long the id of a Settle or Refund is recognised.
@@ -31,7 +31,8 @@ type Correction struct {
 	// Origin tells the region whether to sync first. Stores ignore it.
 	Origin Origin
 
-	wantedField //nolint:unused // read through package hidden
+	// Wanted asks the store for more. It is for Weir's own use.
+	Wanted mark.Wanted `json:"-"`
 }
 
 // Overflow says how a Correction is divided between a quota and its overflow quota.
@@ -68,11 +69,9 @@ type Corrected struct {
 	Overflow int64
 	Repeated bool
 
-	recordField //nolint:unused // read through package hidden
+	// After is the record after the correction, if marks are wanted. It is for Weir's own use.
+	After *Record `json:"-"`
 }
-
-// recordField has the record after a correction. Weir's own stores fill it if marks are wanted.
-type recordField = hidden.Field[*Record] //nolint:unused // as above
 
 const overflowMember = "overflow "
 

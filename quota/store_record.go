@@ -3,7 +3,6 @@ package quota
 import (
 	"time"
 
-	"github.com/weirhq/weir/internal/base/hidden"
 	"github.com/weirhq/weir/internal/model/mark"
 )
 
@@ -26,11 +25,9 @@ type Charge struct {
 	// Final says that the check is admitted if this group is taken. The charge then raises Record.Included.
 	Final bool
 
-	wantedField //nolint:unused // read through package hidden
+	// Wanted asks the store for more. It is for Weir's own use.
+	Wanted mark.Wanted `json:"-"`
 }
-
-// wantedField is set by Weir's own limiter.
-type wantedField = hidden.Field[mark.Wanted] //nolint:unused // as above
 
 // Receipt is the part of a Result that is specific to quotas.
 type Receipt struct {
@@ -46,11 +43,9 @@ type Receipt struct {
 	// NewTerms reports that the record had other plans before.
 	NewTerms bool
 
-	markField //nolint:unused // read through package hidden
+	// Marks describes the record, if that is wanted. It is for Weir's own use.
+	Marks mark.Charge `json:"-"`
 }
-
-// markField is filled by Weir's own stores.
-type markField = hidden.Field[mark.Charge] //nolint:unused // as above
 
 // Update changes a region's copy of a record atomically. With only an Account, it reads.
 // Of an Empty record, a store keeps only whether it is Compared, for EmptyRecordLifetime.
@@ -65,11 +60,9 @@ type Update struct {
 	// Synced and Reported note what all regions, and a coordinator, have received.
 	Synced, Reported Version
 
-	updateField //nolint:unused // read through package hidden
+	// Marks tells whose usage a decider's charge is. It is for Weir's own use.
+	Marks mark.Update `json:"-"`
 }
-
-// updateField is set by Weir's own limiter.
-type updateField = hidden.Field[mark.Update] //nolint:unused // as above
 
 // Version identifies a state of one writer's counts.
 type Version struct {

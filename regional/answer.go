@@ -5,7 +5,6 @@ import (
 	"context"
 	"time"
 
-	"github.com/weirhq/weir/internal/base/hidden"
 	"github.com/weirhq/weir/internal/model/block"
 	"github.com/weirhq/weir/internal/model/mark"
 	"github.com/weirhq/weir/quota"
@@ -63,11 +62,9 @@ type Verdict struct {
 	// Overflow is the id of the quota that took the cost, because it did not fit this one.
 	Overflow string
 
-	marksField
+	// Marks says more about how the limit decided. It is for Weir's own use.
+	Marks mark.Verdict `json:"-"`
 }
-
-// marksField is read by Weir's own API.
-type marksField = hidden.Field[mark.Verdict]
 
 // Part is the state of a limit in one region.
 type Part struct {
@@ -164,7 +161,7 @@ func (c *charge) verdict() Verdict {
 		v.Account = &c.entry.Quota.Account
 	}
 	unchecked := !v.Allowed && c.source == ByFailure && cmp.Or(c.coveredBy, c).onFailure == quota.Closed
-	v.marksField = hidden.Of(mark.Verdict{Capped: c.capped, Unchecked: unchecked, Whole: c.decidedWhole()})
+	v.Marks = mark.Verdict{Capped: c.capped, Unchecked: unchecked, Whole: c.decidedWhole()}
 	if c.state == overflowed && c.overflow.state != denied && (c.overflow.state == charged || c.parts != nil) { // or a look
 		v.Overflow = c.overflow.Policy.ID
 	}

@@ -4,9 +4,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/weirhq/weir/internal/base/hidden"
 	"github.com/weirhq/weir/internal/model/denial"
-	"github.com/weirhq/weir/internal/model/mark"
 	"github.com/weirhq/weir/internal/model/source"
 	"github.com/weirhq/weir/regional/internal/observe"
 )
@@ -68,7 +66,7 @@ func reasonOf(v *Verdict) denial.Reason {
 	case ByMissingKey:
 		return denial.MissingKey
 	case ByFailure, ByDeadline, source.Unconfirmed:
-		if !hidden.Value[mark.Verdict](v).Whole {
+		if !v.Marks.Whole {
 			return denial.Outage
 		}
 	}

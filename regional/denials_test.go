@@ -9,11 +9,9 @@ import (
 	"github.com/stretchr/testify/require"
 
 	weirv1 "github.com/weirhq/weir/gen/weir/v1"
-	"github.com/weirhq/weir/internal/base/hidden"
 	"github.com/weirhq/weir/internal/base/keyhash"
 	"github.com/weirhq/weir/internal/model/block"
 	"github.com/weirhq/weir/internal/model/denial"
-	"github.com/weirhq/weir/internal/model/extra"
 	"github.com/weirhq/weir/internal/rpc"
 	"github.com/weirhq/weir/quota"
 	"github.com/weirhq/weir/regional"
@@ -22,7 +20,7 @@ import (
 // watchDenials returns a function that takes the denials since its last call.
 func watchDenials(l *regional.Limiter) func() []string {
 	var seen []string
-	hidden.Value[extra.Calls[regional.Transfer, regional.Level]](l).KeepDenials(func(e denial.Event) {
+	l.Calls.KeepDenials(func(e denial.Event) {
 		seen = append(seen, fmt.Sprint(e.Reason, " ", e.Policy, " ", e.Shadow, " ", e.Subject.Pairs()))
 	})
 	return func() []string {

@@ -15,10 +15,8 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/weirhq/weir/chaos"
-	"github.com/weirhq/weir/internal/base/hidden"
 	"github.com/weirhq/weir/internal/model/extra"
 	"github.com/weirhq/weir/internal/model/home"
-	"github.com/weirhq/weir/internal/rpc/peer"
 	"github.com/weirhq/weir/internal/test/testenv"
 	"github.com/weirhq/weir/internal/test/testenv/simtime"
 	"github.com/weirhq/weir/lua"
@@ -179,8 +177,10 @@ func (w *following) overload(lag time.Duration) { w.change(func() { w.lag = lag 
 // busyStore is a store as an overloaded node sees it. The node's own delays do not count for the store's deadline.
 type busyStore struct {
 	*lua.Store
-	hidden.Field[extra.Store]
+	extras extra.Store
 }
+
+func (s *busyStore) Extras() extra.Store { return s.extras }
 
 type busyHomes struct {
 	home.Store
@@ -190,7 +190,7 @@ type busyHomes struct {
 func (w *following) busy(s *lua.Store) *busyStore {
 	extras := extra.Of(s)
 	extras.Homes = busyHomes{extras.Homes, w}
-	return &busyStore{s, hidden.Of(extras)}
+	return &busyStore{s, extras}
 }
 
 func (h busyHomes) Visit(ctx context.Context, v *home.Visit) (home.Outcome, error) {
@@ -373,7 +373,7 @@ func (p followingPeers) Visit(ctx context.Context, region string, t regional.Tra
 		reply home.Reply
 	}
 	visit := func(l *regional.Limiter) (r result, err error) {
-		r.level, r.reply, err = hidden.Value[peer.Calls](l).Visit(context.WithoutCancel(ctx), t, m)
+		r.level, r.reply, err = l.Calls.Visit(context.WithoutCancel(ctx), t, m)
 		return r, err
 	}
 	var lost, repeated bool

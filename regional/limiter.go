@@ -9,7 +9,6 @@ import (
 	"time"
 
 	"github.com/weirhq/weir/internal/base/background"
-	"github.com/weirhq/weir/internal/base/hidden"
 	"github.com/weirhq/weir/internal/base/memory"
 	"github.com/weirhq/weir/internal/model/block"
 	"github.com/weirhq/weir/internal/model/extra"
@@ -48,7 +47,8 @@ const epsilon = memstore.Epsilon
 // Limiter decides the checks of one node.
 type Limiter struct {
 	Config
-	callsField
+	// Calls serves the node and its peers. It is for Weir's own use.
+	Calls extra.Calls[Transfer, Level]
 
 	store        storeCapabilities
 	peers        peerCapabilities
@@ -121,10 +121,10 @@ func New(c Config) *Limiter {
 	l.roomToWait.Store(int64(memory.Fit(maxWaitingBytes, memory.Ample)))
 	l.simulated, _ = c.Store.(*SimulatedMemory)
 	l.connectStages()
-	l.callsField = hidden.Of(extra.Calls[Transfer, Level]{
+	l.Calls = extra.Calls[Transfer, Level]{
 		Visit: l.visit, SyncQuotas: l.records.Syncer.SyncQuotas, Charge: l.whole.Charge, Flooded: l.floods.rank,
 		KeepDenials: l.denials.KeepHistory, SampleSubjects: l.hotKeys.SampleSubjects, UnmatchedCorrections: l.metrics.Unmatched,
-	})
+	}
 	if ledger, ok := c.Ledger.(backlogLedger); ok {
 		ledger.TellBacklog(l.records.Backlog)
 	}

@@ -8,10 +8,8 @@ import (
 	"time"
 
 	"github.com/weirhq/weir/internal/base/batch"
-	"github.com/weirhq/weir/internal/base/hidden"
 	"github.com/weirhq/weir/internal/model/outage"
 	"github.com/weirhq/weir/internal/model/report"
-	"github.com/weirhq/weir/internal/rpc/peer"
 	"github.com/weirhq/weir/quota"
 	"github.com/weirhq/weir/regional"
 )
@@ -112,7 +110,7 @@ func (p peers) SyncQuota(ctx context.Context, region string, u quota.Usage) (quo
 
 func (p peers) SyncQuotas(ctx context.Context, region string, usage []quota.Usage) []report.Result[quota.Record] {
 	results, err := remote(ctx, p, region, func(l *regional.Limiter) ([]report.Result[quota.Record], error) {
-		return hidden.Value[peer.Calls](l).SyncQuotas(ctx, usage), nil
+		return l.Calls.SyncQuotas(ctx, usage), nil
 	})
 	if err != nil {
 		return slices.Repeat([]report.Result[quota.Record]{{Err: err}}, len(usage))
@@ -149,6 +147,6 @@ func (p peers) Charge(_ context.Context, node string, charges []outage.Charge) e
 	if len(charges) > outage.MaxCharges {
 		return quota.ErrInvalid
 	}
-	hidden.Value[peer.Calls](p.neighbour(node)).Charge(charges)
+	p.neighbour(node).Calls.Charge(charges)
 	return nil
 }

@@ -5,8 +5,6 @@ import (
 	"errors"
 	"time"
 
-	"github.com/weirhq/weir/internal/base/hidden"
-	"github.com/weirhq/weir/internal/model/extra"
 	"github.com/weirhq/weir/internal/model/take"
 	"github.com/weirhq/weir/quota"
 )
@@ -44,9 +42,6 @@ type NeighbourPeers interface {
 	TransferLocal(ctx context.Context, node string, t Transfer) (Level, error)
 	Forget(ctx context.Context, node string, n Notice) error
 }
-
-// callsField offers the calls that are no part of this package's API to the server of calls between nodes.
-type callsField = hidden.Field[extra.Calls[Transfer, Level]]
 
 // Take decides limits whose home is this region.
 func (l *Limiter) Take(ctx context.Context, entries []quota.Entry) ([]quota.Result, error) {

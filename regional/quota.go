@@ -8,7 +8,6 @@ import (
 	"strings"
 	"time"
 
-	"github.com/weirhq/weir/internal/base/hidden"
 	"github.com/weirhq/weir/internal/model/mark"
 	"github.com/weirhq/weir/internal/model/source"
 	"github.com/weirhq/weir/quota"
@@ -73,7 +72,7 @@ func (qs *quotaStages) plan(c *charge, k *check) {
 		Cautious: qs.mayAskOtherCopies(c),
 	}}
 	q := &planned.Charge
-	hidden.Set(q, mark.Wanted{Marks: true})
+	q.Wanted = mark.Wanted{Marks: true}
 	planned.plans[0] = quota.Plan{Policy: c.Policy.ID, Amount: quota.Amount{Limit: q.Account.Limit, Unlimited: q.Account.Unlimited}}
 	q.Terms = quota.Terms{At: k.at, Plans: planned.plans[:], Zone: c.PeriodAt(k.at).Zone, Start: q.Account.Start, End: q.Account.End}
 	c.Placement = cluster.Placement{Region: qs.self.Region, Share: 1 / float64(regions), SubBuckets: 1}
@@ -144,7 +143,7 @@ func (qs *quotaStages) interpret(c *charge, r quota.Result) {
 		return
 	}
 	progress := &c.quota
-	progress.marks = hidden.Value[mark.Charge](r.Receipt)
+	progress.marks = r.Receipt.Marks
 	progress.uncompared = r.Receipt.Uncompared
 	progress.created = progress.created || r.Receipt.Created
 	progress.newTerms = progress.newTerms || r.Receipt.NewTerms

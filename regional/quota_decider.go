@@ -5,7 +5,6 @@ import (
 	"errors"
 	"time"
 
-	"github.com/weirhq/weir/internal/base/hidden"
 	"github.com/weirhq/weir/internal/model/mark"
 	"github.com/weirhq/weir/quota"
 	"github.com/weirhq/weir/regional/internal/cluster"
@@ -72,7 +71,7 @@ func (qs *quotaStages) resolve(ctx context.Context, c *charge) {
 		qs.compare(ctx, c, canSync)
 	case hurried && qs.mayOverdraw(c):
 		c.state, c.quota.overdraws, q.Cautious = pending, true, false
-		hidden.Set(q, mark.Wanted{Marks: true, Overdraft: true})
+		q.Wanted = mark.Wanted{Marks: true, Overdraft: true}
 	case c.quota.hurried, !canSync && !qs.records.Regions().Partitioned():
 		c.leaveUndecided()
 	case !canSync || ctx.Err() != nil:

@@ -7,7 +7,6 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/weirhq/weir/internal/base/hidden"
 	"github.com/weirhq/weir/internal/model/report"
 	"github.com/weirhq/weir/policystore"
 	"github.com/weirhq/weir/quota"
@@ -25,7 +24,7 @@ type teller struct {
 func newTeller(t *testing.T, live ...string) *teller {
 	t.Helper()
 	r := &teller{database: setupDatabase(t), now: time.Now().Truncate(time.Second)}
-	r.backlogs = hidden.Value[report.BacklogLedger](r.Ledger)
+	r.backlogs = r.Ledger.Backlogs()
 	eu := report.LiveNode{Region: "eu", Name: "1", TellsBacklog: true}
 	require.NoError(t, r.backlogs.NoteBacklog(t.Context(), report.NodeBacklog{Region: eu.Region, Node: eu.Name, Heard: r.now.Add(time.Hour)}))
 	r.backlogs.UseNodes(func() []report.LiveNode { return append(slices.Clone(r.live), eu) })
@@ -111,7 +110,7 @@ func TestAnExportWarnsRightAfterARestore(t *testing.T) {
 	require.Empty(t, d.warnings(usage.Filter{}))
 	d.exec(`DELETE FROM usage_checkpoints WHERE at > $1`, dumped)
 	require.Contains(t, d.warnings(usage.Filter{}), "the database has lost usage", "before any node has called")
-	until, err := hidden.Value[report.BacklogLedger](d.Ledger).CompleteUntil(t.Context())
+	until, err := d.Ledger.Backlogs().CompleteUntil(t.Context())
 	require.NoError(t, err)
 	require.False(t, until.After(dumped))
 }

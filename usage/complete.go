@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"time"
 
-	"github.com/weirhq/weir/internal/base/hidden"
 	"github.com/weirhq/weir/internal/model/report"
 	"github.com/weirhq/weir/quota"
 )
@@ -34,8 +33,8 @@ func complete(s Store) completeStore {
 		c.Sweeper = sweeper
 	}
 	c.backlogs = &report.MemoryBacklogs{} // enough for a store that one process uses
-	if backlogs, ok := hidden.Get[report.BacklogStore](s); ok {
-		c.backlogs = backlogs
+	if own, ok := s.(interface{ Backlogs() report.BacklogStore }); ok {
+		c.backlogs = own.Backlogs()
 	}
 	return c
 }

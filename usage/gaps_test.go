@@ -6,7 +6,6 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/weirhq/weir/internal/base/hidden"
 	"github.com/weirhq/weir/internal/model/report"
 	"github.com/weirhq/weir/policystore"
 	"github.com/weirhq/weir/quota"
@@ -164,7 +163,7 @@ func TestRemovingALostRegionIsAGapEvenDaysLater(t *testing.T) {
 	r := newTeller(t)
 	require.NoError(t, r.policies.RegisterRegion(t.Context(), "us", "1"))
 	require.Empty(t, r.hear(r.run("1", 100*time.Hour, 99*time.Hour, "a")))
-	require.NoError(t, hidden.Value[report.BacklogStore](postgres.New(r.pool)).PruneBacklogs(t.Context(), r.now))
+	require.NoError(t, postgres.New(r.pool).Backlogs().PruneBacklogs(t.Context(), r.now))
 	require.NoError(t, r.policies.ChangeRegion(t.Context(), policystore.RegionChange{Name: "us", State: quota.RegionRemoved}))
 	require.Contains(t, r.warnings(usage.Filter{}), "(region-removed)")
 }

@@ -17,8 +17,6 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 
 	"github.com/weirhq/weir/internal/base/background"
-	"github.com/weirhq/weir/internal/base/hidden"
-	"github.com/weirhq/weir/internal/model/report"
 	"github.com/weirhq/weir/policystore"
 	"github.com/weirhq/weir/quota"
 	"github.com/weirhq/weir/usage/internal/gaps"
@@ -53,8 +51,6 @@ type Config struct {
 
 // Ledger keeps usage. Its methods may run concurrently.
 type Ledger struct {
-	backlogField
-
 	store     completeStore
 	policies  *policystore.Store
 	index     indexCache
@@ -79,7 +75,6 @@ func New(c Config) *Ledger {
 		webhook: c.Webhook, retention: c.Retention, metrics: newMetrics(c.Registerer), issued: &sync.Map{},
 	}
 	l.gaps = l.newTracker()
-	l.backlogField = hidden.Of[report.BacklogLedger](l.gaps)
 	return l
 }
 

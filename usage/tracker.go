@@ -4,7 +4,6 @@ import (
 	"context"
 	"time"
 
-	"github.com/weirhq/weir/internal/base/hidden"
 	"github.com/weirhq/weir/internal/model/report"
 	"github.com/weirhq/weir/quota"
 	"github.com/weirhq/weir/usage/internal/gaps"
@@ -13,8 +12,8 @@ import (
 // backlogLife is how long the backlog of a node that has stopped is kept.
 const backlogLife = 48 * time.Hour
 
-// backlogField offers a Ledger's tracker to the coordinator's service.
-type backlogField = hidden.Field[report.BacklogLedger]
+// Backlogs returns the tracker of unreported usage and gaps. It is for Weir's own use.
+func (l *Ledger) Backlogs() report.BacklogLedger { return l.gaps }
 
 func (l *Ledger) newTracker() *gaps.Tracker {
 	return gaps.New(gaps.Config{

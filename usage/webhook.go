@@ -16,8 +16,6 @@ import (
 
 	standardwebhooks "github.com/standard-webhooks/standard-webhooks/libraries/go"
 
-	"github.com/weirhq/weir/internal/base/hidden"
-	"github.com/weirhq/weir/internal/model/extra"
 	"github.com/weirhq/weir/quota"
 )
 
@@ -29,16 +27,14 @@ const (
 
 // Webhook posts events to one URL, signed according to Standard Webhooks.
 type Webhook struct {
-	disabledField
-
 	url      string
 	signers  []*standardwebhooks.Webhook
 	client   *http.Client
 	receiver receiver
 }
 
-// disabledField reports whether the receiver has ended all deliveries.
-type disabledField = hidden.Field[extra.WebhookDisabled]
+// Disabled reports whether the receiver has ended all deliveries. It is for Weir's own use.
+func (w *Webhook) Disabled() bool { return w.receiver.isGone() }
 
 // NewWebhook returns a webhook that signs with each secret, so that a receiver can rotate its own.
 func NewWebhook(target string, secrets []string) (*Webhook, error) {
@@ -53,7 +49,6 @@ func NewWebhook(target string, secrets []string) (*Webhook, error) {
 		// Following a redirect would turn the POST into a GET, or send customer data elsewhere.
 		CheckRedirect: func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse },
 	}}
-	w.disabledField = hidden.Of[extra.WebhookDisabled](w.receiver.isGone)
 	for _, secret := range secrets {
 		key, err := base64.StdEncoding.DecodeString(strings.TrimPrefix(secret, "whsec_"))
 		if err != nil || len(key) < minSecretBytes {

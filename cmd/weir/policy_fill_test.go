@@ -11,11 +11,9 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/weirhq/weir/gen/weir/v1/weirv1connect"
-	"github.com/weirhq/weir/internal/base/hidden"
 	"github.com/weirhq/weir/internal/control"
 	"github.com/weirhq/weir/internal/control/fleet"
 	"github.com/weirhq/weir/internal/control/naming"
-	"github.com/weirhq/weir/internal/model/fill"
 	services "github.com/weirhq/weir/internal/rpc/control"
 	"github.com/weirhq/weir/internal/rpc/serve"
 	"github.com/weirhq/weir/internal/rpc/wire"
@@ -64,9 +62,9 @@ func TestPolicyFill(t *testing.T) {
 	index := quota.NewIndex(set, []quota.Override{{Policy: "daily", Key: []string{"x"}, Numbers: &quota.Numbers{Capacity: new(int64(7)), RefillPerDay: 7}}})
 	keys := map[string]bool{}
 	for revision := range set.Revision {
-		generations, err := hidden.Value[fill.Rows](editor.Store).At(ctx, revision+1)
+		generations, err := editor.Store.Fills().At(ctx, revision+1)
 		require.NoError(t, err)
-		hidden.Set(index, generations)
+		index.Generations = generations
 		limit, _ := index.Limit("daily", map[string]string{"k": "x"})
 		assert.InDelta(t, 7, limit.Capacity, 0, "the override stays")
 		assert.True(t, naming.IsIdentifier(limit.Key), limit.Key)

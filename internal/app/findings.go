@@ -11,12 +11,10 @@ import (
 
 	"github.com/weirhq/weir/coordinator"
 	weirv1 "github.com/weirhq/weir/gen/weir/v1"
-	"github.com/weirhq/weir/internal/base/hidden"
 	"github.com/weirhq/weir/internal/control"
 	"github.com/weirhq/weir/internal/doctor"
 	"github.com/weirhq/weir/internal/gossip"
 	"github.com/weirhq/weir/internal/model/extra"
-	"github.com/weirhq/weir/internal/model/report"
 	"github.com/weirhq/weir/internal/node/follow"
 	"github.com/weirhq/weir/lua"
 	"github.com/weirhq/weir/policystore"
@@ -97,9 +95,9 @@ func (c *CoordinatorConfig) newWatch(g *gossip.Gossip, stores *control.Stores, d
 	w := doctor.NewWatch(c.Name, c.grace(), reg)
 	w.AtOnce(doctor.Restore(regions.Store.Restore), doctor.UsageRecovery(stores.Ledger.Recoveries))
 	w.AfterGrace(doctor.Gossip(g.View, c.Join, regions.Fleet.Client, nil), topology.Check, doctor.Database(outage), doctor.OtherCoordinators(status, g))
-	w.AtOnce(doctor.UsageGaps(hidden.Value[report.BacklogLedger](stores.Ledger).Gaps))
+	w.AtOnce(doctor.UsageGaps(stores.Ledger.Backlogs().Gaps))
 	if webhook != nil {
-		w.AtOnce(doctor.Webhook(hidden.Value[extra.WebhookDisabled](webhook)))
+		w.AtOnce(doctor.Webhook(webhook.Disabled))
 	}
 	return w
 }

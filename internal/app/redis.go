@@ -16,7 +16,6 @@ import (
 
 	"github.com/spf13/pflag"
 
-	"github.com/weirhq/weir/internal/base/hidden"
 	"github.com/weirhq/weir/internal/credentials"
 	"github.com/weirhq/weir/internal/model/extra"
 	"github.com/weirhq/weir/internal/redisclient"
@@ -92,7 +91,7 @@ func (c *redisConfig) storeOptions() (lua.Options, error) {
 		Addrs: addrs, DB: url.db, Sentinel: sentinel, Deadline: c.StoreDeadline,
 		Username: cmp.Or(url.username, c.RedisUsername), Password: cmp.Or(url.password, password),
 	}
-	hidden.Set(&options, c.passwordFiles(password, sentinel))
+	options.Passwords = c.passwordFiles(password, sentinel)
 	if url.tls || c.RedisTLS || c.RedisTLSFiles != (credentials.TLSFiles{}) {
 		files, err := credentials.LoadTLS(c.RedisTLSFiles)
 		if err != nil {

@@ -9,8 +9,6 @@ import (
 	"strings"
 	"time"
 
-	"github.com/weirhq/weir/internal/base/hidden"
-	"github.com/weirhq/weir/internal/model/report"
 	"github.com/weirhq/weir/quota"
 	"github.com/weirhq/weir/usage"
 )
@@ -48,7 +46,7 @@ func (pg *usageExportPage) newForm(ctx context.Context, r *request) usageForm {
 		meters[f.Meter] = true
 	}
 	f.Meters = slices.Sorted(maps.Keys(meters))
-	if until, err := hidden.Value[report.BacklogLedger](pg.ledger).CompleteUntil(ctx); err == nil && !until.IsZero() { // the download shows an error
+	if until, err := pg.ledger.Backlogs().CompleteUntil(ctx); err == nil && !until.IsZero() { // the download shows an error
 		f.CompleteUntil = until.UTC().Format(time.DateTime)
 	}
 	return f

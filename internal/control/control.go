@@ -11,7 +11,6 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 
 	"github.com/weirhq/weir/internal/base/background"
-	"github.com/weirhq/weir/internal/base/hidden"
 	"github.com/weirhq/weir/internal/control/balance"
 	"github.com/weirhq/weir/internal/control/blocklist"
 	"github.com/weirhq/weir/internal/control/calendar"
@@ -24,7 +23,6 @@ import (
 	"github.com/weirhq/weir/internal/control/policies"
 	"github.com/weirhq/weir/internal/control/recovery"
 	"github.com/weirhq/weir/internal/control/regions"
-	"github.com/weirhq/weir/internal/model/report"
 	"github.com/weirhq/weir/internal/rpc/wire"
 	"github.com/weirhq/weir/policystore"
 	"github.com/weirhq/weir/regional"
@@ -83,7 +81,7 @@ func New(c Config) *Stores {
 		Store: rows.Usage, Policies: store, Regions: c.Regions, Webhook: c.Webhook, Retention: c.Retention, Registerer: c.Registerer,
 	})
 	if c.Fleet.View != nil {
-		hidden.Value[report.BacklogLedger](ledger).UseNodes(members.LiveNodes)
+		ledger.Backlogs().UseNodes(members.LiveNodes)
 	}
 	blocks := blocklist.New(rows.Blocks, store.Wake)
 	directory := customers.New(customers.Config{

@@ -13,8 +13,6 @@ import (
 
 	weirv1 "github.com/weirhq/weir/gen/weir/v1"
 	"github.com/weirhq/weir/internal/base/background"
-	"github.com/weirhq/weir/internal/base/hidden"
-	"github.com/weirhq/weir/internal/model/extra"
 	"github.com/weirhq/weir/internal/model/subject"
 	"github.com/weirhq/weir/internal/node/denials"
 	"github.com/weirhq/weir/internal/rpc/wire"
@@ -121,7 +119,7 @@ func (s Limiter) Top(ctx context.Context, m *weirv1.TopRequest) (*weirv1.TopResp
 // SampleSubjects returns the n busiest subjects of the next span, and the n most denied of the others. It runs another count meanwhile.
 func SampleSubjects(ctx context.Context, s Limiter, span time.Duration, n int, meanwhile func()) (subjects []*subject.Traffic) {
 	sample := func() {
-		subjects = hidden.Value[extra.Calls[regional.Transfer, regional.Level]](s.Limiter).SampleSubjects(ctx, span)
+		subjects = s.Limiter.Calls.SampleSubjects(ctx, span)
 	}
 	background.Parallel([]func(){sample, meanwhile}, func(_ int, count func()) { count() })
 	return wire.Hottest(subjects, n, func(t *subject.Traffic) int64 { return t.Checks }, func(t *subject.Traffic) int64 { return t.Denied + t.ShadowDenied })

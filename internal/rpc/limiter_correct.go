@@ -11,8 +11,6 @@ import (
 	"time"
 
 	weirv1 "github.com/weirhq/weir/gen/weir/v1"
-	"github.com/weirhq/weir/internal/base/hidden"
-	"github.com/weirhq/weir/internal/model/extra"
 	"github.com/weirhq/weir/quota"
 	"github.com/weirhq/weir/regional"
 )
@@ -87,7 +85,7 @@ func (s Limiter) uncounted(a *regional.Adjustment, corrections []*weirv1.Correct
 	}
 	warnings := s.unknownUnits(a.Extras)
 	if len(fields) > 0 {
-		hidden.Value[extra.Calls[regional.Transfer, regional.Level]](s.Limiter).UnmatchedCorrections.Inc()
+		s.Limiter.Calls.UnmatchedCorrections.Inc()
 		warnings = append(warnings, strings.Join(fields, ", ")+": no policy counts this for these attributes, so it was not applied; "+
 			"send the check's attributes and its receipt, which outlasts the removal of a key")
 	}

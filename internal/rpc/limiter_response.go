@@ -9,8 +9,6 @@ import (
 
 	weirv1 "github.com/weirhq/weir/gen/weir/v1"
 	"github.com/weirhq/weir/headers"
-	"github.com/weirhq/weir/internal/base/hidden"
-	"github.com/weirhq/weir/internal/model/mark"
 	"github.com/weirhq/weir/internal/rpc/wire"
 	"github.com/weirhq/weir/quota"
 	"github.com/weirhq/weir/regional"
@@ -96,7 +94,7 @@ func decision(v *regional.Verdict, p *headers.Policy) *weirv1.Decision {
 		Policy: v.Policy.ID, Allowed: &v.Allowed, Limit: int64(v.Capacity), Remaining: p.Remaining, Unit: v.Policy.Unit,
 		RetryAfterMs: wire.CeilMillis(advice(v.Wait)), Source: v.Source, Shadow: v.Policy.Shadow,
 		Rate: p.Quota, WindowMs: wire.CeilMillis(p.Window), ResetMs: wire.CeilMillis(p.Reset), Overflow: v.Overflow, Capped: isCapped(v),
-		Unchecked: hidden.Value[mark.Verdict](v).Unchecked,
+		Unchecked: v.Marks.Unchecked,
 	}
 	if v.Source == regional.ByMissingKey {
 		d.MissingKey = v.MissingKey
@@ -108,9 +106,9 @@ func decision(v *regional.Verdict, p *headers.Policy) *weirv1.Decision {
 	return d
 }
 
-func isCapped(v *regional.Verdict) bool { return hidden.Value[mark.Verdict](v).Capped }
+func isCapped(v *regional.Verdict) bool { return v.Marks.Capped }
 
-func isWhole(v *regional.Verdict) bool { return hidden.Value[mark.Verdict](v).Whole }
+func isWhole(v *regional.Verdict) bool { return v.Marks.Whole }
 
 func (s Limiter) parts(v *regional.Verdict, all []regional.Part) []*weirv1.RegionPart {
 	out := make([]*weirv1.RegionPart, len(all))

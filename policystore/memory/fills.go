@@ -3,13 +3,13 @@ package memory
 import (
 	"context"
 
-	"github.com/weirhq/weir/internal/base/hidden"
 	"github.com/weirhq/weir/internal/model/fill"
 	"github.com/weirhq/weir/internal/model/mark"
 	"github.com/weirhq/weir/quota"
 )
 
-type fillsField = hidden.Field[fill.Rows]
+// Fills returns the generations of filled rate limits. It is for Weir's own use.
+func (b *Backend) Fills() fill.Rows { return fills{b} }
 
 type fillRow struct {
 	revision           int64

@@ -13,15 +13,12 @@ import (
 	"sync"
 	"time"
 
-	"github.com/weirhq/weir/internal/base/hidden"
-	"github.com/weirhq/weir/internal/model/fill"
 	"github.com/weirhq/weir/policystore"
 	"github.com/weirhq/weir/quota"
 )
 
 // Backend is a policystore.Backend.
 type Backend struct {
-	fillsField
 	mu        sync.Mutex
 	revisions []policystore.Revision
 	policies  [][]byte
@@ -43,12 +40,10 @@ var _ policystore.Backend = (*Backend)(nil)
 
 // New returns an empty backend.
 func New() *Backend {
-	b := &Backend{
+	return &Backend{
 		overrides: map[string]override{}, schedules: map[scheduleID]schedule{}, regions: map[string]policystore.Region{},
 		tokens: map[string]policystore.Token{}, audit: auditLog{ids: map[string]bool{}},
 	}
-	b.fillsField = hidden.Of[fill.Rows](fills{b})
-	return b
 }
 
 // AddRevision adds the next revision.

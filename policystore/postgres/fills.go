@@ -3,12 +3,12 @@ package postgres
 import (
 	"context"
 
-	"github.com/weirhq/weir/internal/base/hidden"
 	"github.com/weirhq/weir/internal/model/fill"
 	"github.com/weirhq/weir/internal/model/mark"
 )
 
-type fillsField = hidden.Field[fill.Rows]
+// Fills returns the generations of filled rate limits. It is for Weir's own use.
+func (b *Backend) Fills() fill.Rows { return fills{b.db} }
 
 type fills struct{ db statements }
 

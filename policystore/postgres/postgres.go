@@ -18,10 +18,8 @@ import (
 	"github.com/jackc/pgx/v5/pgtype/zeronull"
 	"github.com/jackc/pgx/v5/pgxpool"
 
-	"github.com/weirhq/weir/internal/base/hidden"
 	"github.com/weirhq/weir/internal/base/pgconfig"
 	"github.com/weirhq/weir/internal/control/pgtx"
-	"github.com/weirhq/weir/internal/model/fill"
 	"github.com/weirhq/weir/policystore"
 	"github.com/weirhq/weir/quota"
 )
@@ -48,7 +46,6 @@ func Translate(err error) error { return pgtx.Translate(err) }
 
 // Backend is a policystore.Backend.
 type Backend struct {
-	fillsField
 	pool *pgxpool.Pool
 	db   statements // the pool, or the transaction of an audited change
 }
@@ -65,7 +62,7 @@ var _ policystore.Backend = (*Backend)(nil)
 func New(pool *pgxpool.Pool) *Backend { return newBackend(pool, pool) }
 
 func newBackend(pool *pgxpool.Pool, db statements) *Backend {
-	return &Backend{fillsField: hidden.Of[fill.Rows](fills{db}), pool: pool, db: db}
+	return &Backend{pool: pool, db: db}
 }
 
 // AddRevision adds the next revision.

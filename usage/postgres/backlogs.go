@@ -9,13 +9,12 @@ import (
 	"github.com/jackc/pgx/v5/pgtype/zeronull"
 	"github.com/jackc/pgx/v5/pgxpool"
 
-	"github.com/weirhq/weir/internal/base/hidden"
 	"github.com/weirhq/weir/internal/model/report"
 	"github.com/weirhq/weir/policystore/postgres"
 )
 
-// backlogField offers a Store's backlogs to the ledger.
-type backlogField = hidden.Field[report.BacklogStore]
+// Backlogs returns the store of the nodes' backlogs. It is for Weir's own use.
+func (s *Store) Backlogs() report.BacklogStore { return backlogs{s.pool} }
 
 // backlogs is a report.BacklogStore.
 type backlogs struct{ pool *pgxpool.Pool }

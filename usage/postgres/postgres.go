@@ -15,8 +15,6 @@ import (
 	"github.com/jackc/pgx/v5"
 	"github.com/jackc/pgx/v5/pgxpool"
 
-	"github.com/weirhq/weir/internal/base/hidden"
-	"github.com/weirhq/weir/internal/model/report"
 	"github.com/weirhq/weir/policystore/postgres"
 	"github.com/weirhq/weir/quota"
 	"github.com/weirhq/weir/usage"
@@ -24,8 +22,6 @@ import (
 
 // Store is a usage.Store on the tables of package migrations.
 type Store struct {
-	backlogField
-
 	pool *pgxpool.Pool
 }
 
@@ -37,7 +33,7 @@ var (
 
 // New returns a store over a pool from policystore/postgres.Open, which the caller closes.
 func New(pool *pgxpool.Pool) *Store {
-	return &Store{backlogField: hidden.Of[report.BacklogStore](backlogs{pool}), pool: pool}
+	return &Store{pool: pool}
 }
 
 // requireRestored fails a batch while a restore is in progress, so that an empty table is not taken for

@@ -10,10 +10,8 @@ import (
 
 	"github.com/weirhq/weir/coordinator"
 	weirv1 "github.com/weirhq/weir/gen/weir/v1"
-	"github.com/weirhq/weir/internal/base/hidden"
 	"github.com/weirhq/weir/internal/control/fleet"
 	"github.com/weirhq/weir/internal/control/installation"
-	"github.com/weirhq/weir/internal/model/fill"
 	"github.com/weirhq/weir/internal/rpc/wire"
 	"github.com/weirhq/weir/policystore"
 	"github.com/weirhq/weir/quota"
@@ -37,7 +35,7 @@ func (f *policyFeed) fill(ctx context.Context, m *weirv1.FollowResponse) error {
 	if m.Installation, err = f.installation.ID(ctx); err != nil {
 		return err
 	}
-	m.Generations, err = hidden.Value[fill.Rows](f.store).At(ctx, set.Revision)
+	m.Generations, err = f.store.Fills().At(ctx, set.Revision)
 	if err != nil {
 		return err
 	}

@@ -8,11 +8,9 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/weirhq/weir/internal/base/hidden"
 	"github.com/weirhq/weir/internal/control/fleet"
 	"github.com/weirhq/weir/internal/control/installation"
 	"github.com/weirhq/weir/internal/control/naming"
-	"github.com/weirhq/weir/internal/model/fill"
 	"github.com/weirhq/weir/policystore"
 	"github.com/weirhq/weir/quota"
 )
@@ -49,7 +47,7 @@ func (e *Editor) Apply(ctx context.Context, c policystore.Change, toFill ...stri
 	if len(toFill) > 0 && c.Message == "" {
 		c.Message = fmt.Sprintf("fill %.200s", strings.Join(toFill, ", "))
 	}
-	hidden.Set(&c, e.fillNamed(toFill))
+	c.FillPlanner = e.fillNamed(toFill)
 	done, err := e.Store.Apply(ctx, c)
 	if err == nil {
 		done.Warnings = slices.Concat(e.refusal(ctx), done.Warnings, e.review(ctx, c))
@@ -65,7 +63,7 @@ func (e *Editor) Rollback(ctx context.Context, revision int64, c policystore.Cha
 	if filling {
 		planner = e.fillRaised
 	}
-	hidden.Set[fill.Planner](&c, planner)
+	c.FillPlanner = planner
 	done, err := e.Store.Rollback(ctx, revision, c)
 	if err != nil {
 		return done, err

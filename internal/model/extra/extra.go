@@ -1,11 +1,14 @@
-// Package extra lists what the store of package lua, the limiter and the webhook offer to Weir's own nodes, beyond the released interfaces.
+// Package extra lists what the store of package lua and the limiter offer to Weir's own nodes, beyond the released interfaces.
+//
+// A new method on an exported interface such as regional.Store would break every program that implements it. New
+// capabilities are therefore further interfaces, which the caller detects. A wrapper around a store must forward them,
+// or the limiter skips quota policies and reports that in weir_policies_skipped.
 package extra
 
 import (
 	"context"
 	"time"
 
-	"github.com/weirhq/weir/internal/base/hidden"
 	"github.com/weirhq/weir/internal/model/denial"
 	"github.com/weirhq/weir/internal/model/flood"
 	"github.com/weirhq/weir/internal/model/home"
@@ -55,8 +58,10 @@ type Outage struct {
 
 // Of returns those of a store. They are nil for other stores.
 func Of(store any) Store {
-	s, _ := hidden.Get[Store](store)
-	return s
+	if s, ok := store.(interface{ Extras() Store }); ok {
+		return s.Extras()
+	}
+	return Store{}
 }
 
 // Calls are what a limiter further offers to its own node and to others. Transfer and Level are the types of package regional, which imports this one.
@@ -73,6 +78,3 @@ type Calls[Transfer, Level any] struct {
 	// UnmatchedCorrections counts the calls of Settle and Refund that no policy counted.
 	UnmatchedCorrections interface{ Inc() }
 }
-
-// WebhookDisabled reports whether the receiver has ended all deliveries. usage.Webhook holds it.
-type WebhookDisabled func() bool

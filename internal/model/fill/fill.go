@@ -13,7 +13,7 @@ import (
 	"github.com/weirhq/weir/quota"
 )
 
-// Rows keeps generations. Weir's own backends of package policystore have it as a hidden field, and so has their Store.
+// Rows keeps generations. Weir's own backends of package policystore return it from Fills, as does their Store.
 type Rows interface {
 	// Add gives policies a generation from a revision on. The same audited change must then add that revision.
 	Add(ctx context.Context, revision int64, generation string, policies []string) error
@@ -24,7 +24,7 @@ type Rows interface {
 // Plan is what a change of the policies fills.
 type Plan struct{ Policies, Warnings []string }
 
-// Planner plans the fills of a change, or refuses the change. A policystore.Change carries it as a hidden field.
+// Planner plans the fills of a change, or refuses the change.
 type Planner func(before, after quota.Set) (Plan, error)
 
 // Possible reports whether a policy can be filled. Quotas and concurrency limits count what must

@@ -1,4 +1,4 @@
-// Package mark holds the hidden fields of released types.
+// Package mark holds the fields of released types that are for Weir's own use.
 package mark
 
 // Charge describes the record that a charge met. The zero value, which other stores give, has every check synced.

@@ -15,9 +15,7 @@ import (
 
 	weirv1 "github.com/weirhq/weir/gen/weir/v1"
 	"github.com/weirhq/weir/internal/base/background"
-	"github.com/weirhq/weir/internal/base/hidden"
 	"github.com/weirhq/weir/internal/base/throttle"
-	"github.com/weirhq/weir/internal/model/extra"
 	"github.com/weirhq/weir/internal/node/denials"
 	"github.com/weirhq/weir/internal/node/lookup"
 	"github.com/weirhq/weir/internal/rpc/auth"
@@ -101,7 +99,7 @@ func (f *Follower) Start(ctx context.Context, group *errgroup.Group, reg prometh
 		return
 	}
 	if f.Denials != nil {
-		hidden.Value[extra.Calls[regional.Transfer, regional.Level]](f.Limiter).KeepDenials(f.Denials.Add)
+		f.Limiter.Calls.KeepDenials(f.Denials.Add)
 	}
 	f.register(reg)
 	f.restore(before)

@@ -5,7 +5,6 @@ import (
 	"fmt"
 
 	weirv1 "github.com/weirhq/weir/gen/weir/v1"
-	"github.com/weirhq/weir/internal/base/hidden"
 	"github.com/weirhq/weir/internal/model/mark"
 	"github.com/weirhq/weir/quota"
 )
@@ -57,7 +56,7 @@ func (f *Follower) takeIndex(m *weirv1.FollowResponse, first bool) error {
 
 func (f *Follower) setIndex(set quota.Set, generations mark.Generations, overrides []quota.Override, schedules []quota.Schedule) {
 	index := quota.NewIndex(set, overrides)
-	hidden.Set(index, generations)
+	index.Generations = generations
 	index.Reschedule(schedules)
 	index.UseCalendars(f.customers.table.Calendar)
 	f.Limiter.SetPolicies(index)

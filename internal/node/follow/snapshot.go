@@ -15,7 +15,6 @@ import (
 	"google.golang.org/protobuf/types/known/timestamppb"
 
 	weirv1 "github.com/weirhq/weir/gen/weir/v1"
-	"github.com/weirhq/weir/internal/base/hidden"
 	"github.com/weirhq/weir/internal/model/block"
 	"github.com/weirhq/weir/internal/model/mark"
 	"github.com/weirhq/weir/internal/rpc/wire"
@@ -166,7 +165,7 @@ func (f *Follower) saveSnapshot() (err error) {
 func (f *Follower) saveWhole(s *Snapshot) error {
 	index := f.Limiter.Index()
 	s.Set, s.Overrides, s.Schedules, s.Journal = quota.Set{Revision: index.Set().Revision}, index.Overrides(), index.Schedules(), rand.Text()
-	s.Generations = hidden.Value[mark.Generations](index)
+	s.Generations = index.Generations
 	s.Blocks = f.Limiter.Blocks.All(time.Now())
 	for i, o := range s.Overrides {
 		if o.Standing != nil {

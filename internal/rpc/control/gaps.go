@@ -4,7 +4,6 @@ import (
 	"context"
 
 	weirv1 "github.com/weirhq/weir/gen/weir/v1"
-	"github.com/weirhq/weir/internal/base/hidden"
 	"github.com/weirhq/weir/internal/model/report"
 	"github.com/weirhq/weir/internal/rpc/auth"
 	"github.com/weirhq/weir/internal/rpc/wire"
@@ -12,7 +11,7 @@ import (
 
 // ListGaps returns the gaps that nobody has acknowledged.
 func (u Usage) ListGaps(ctx context.Context, _ *weirv1.ListGapsRequest) (*weirv1.ListGapsResponse, error) {
-	gaps, err := hidden.Value[report.BacklogLedger](u.Ledger).Gaps(ctx)
+	gaps, err := u.Ledger.Backlogs().Gaps(ctx)
 	response := &weirv1.ListGapsResponse{}
 	for i := range gaps {
 		response.Gaps = append(response.Gaps, toGap(&gaps[i]))
@@ -25,7 +24,7 @@ func (u Usage) AcknowledgeGap(ctx context.Context, r *weirv1.AcknowledgeGapReque
 	if err := wire.ValidMessage(r.GetMessage()); err != nil {
 		return nil, err
 	}
-	gap, err := hidden.Value[report.BacklogLedger](u.Ledger).AcknowledgeGap(ctx, r.GetId(), auth.Author(ctx), r.GetMessage())
+	gap, err := u.Ledger.Backlogs().AcknowledgeGap(ctx, r.GetId(), auth.Author(ctx), r.GetMessage())
 	return &weirv1.AcknowledgeGapResponse{Gap: toGap(&gap)}, err
 }
 

@@ -5,7 +5,6 @@ import (
 	"time"
 
 	weirv1 "github.com/weirhq/weir/gen/weir/v1"
-	"github.com/weirhq/weir/internal/base/hidden"
 	"github.com/weirhq/weir/internal/model/report"
 	"github.com/weirhq/weir/internal/rpc/wire"
 	"github.com/weirhq/weir/quota"
@@ -35,7 +34,7 @@ func (l Ledger) ReportUsage(ctx context.Context, r *weirv1.ReportUsageRequest) (
 		if err != nil || r.GetBacklog() == nil {
 			return err
 		}
-		backlogs := hidden.Value[report.BacklogLedger](l.Ledger)
+		backlogs := l.Ledger.Backlogs()
 		response.TakesLosses = true
 		response.ScanCanWait = backlogs.ScanCanWait(r.GetRegion())
 		return backlogs.NoteBacklog(ctx, wire.FromBacklog(r.GetBacklog(), r.GetRegion(), received))

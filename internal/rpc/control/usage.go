@@ -11,10 +11,8 @@ import (
 	"google.golang.org/protobuf/types/known/timestamppb"
 
 	weirv1 "github.com/weirhq/weir/gen/weir/v1"
-	"github.com/weirhq/weir/internal/base/hidden"
 	"github.com/weirhq/weir/internal/control/customers"
 	"github.com/weirhq/weir/internal/control/naming"
-	"github.com/weirhq/weir/internal/model/report"
 	"github.com/weirhq/weir/internal/rpc/auth"
 	"github.com/weirhq/weir/quota"
 	"github.com/weirhq/weir/usage"
@@ -78,7 +76,7 @@ func (u Usage) ExportUsage(ctx context.Context, r *weirv1.ExportUsageRequest, st
 	if r.GetEndsBefore() != nil {
 		f.EndsBefore = r.GetEndsBefore().AsTime()
 	}
-	until, err := hidden.Value[report.BacklogLedger](u.Ledger).CompleteUntil(ctx) // before the rows are read
+	until, err := u.Ledger.Backlogs().CompleteUntil(ctx) // before the rows are read
 	if err != nil {
 		return err
 	}

@@ -6,11 +6,8 @@ import (
 	"google.golang.org/grpc"
 
 	weirv1 "github.com/weirhq/weir/gen/weir/v1"
-	"github.com/weirhq/weir/internal/base/hidden"
-	"github.com/weirhq/weir/internal/model/extra"
 	"github.com/weirhq/weir/internal/model/flood"
 	"github.com/weirhq/weir/internal/rpc"
-	"github.com/weirhq/weir/regional"
 )
 
 // RegisterGRPC adds LimiterService and Envoy's rate limit service. It is a serve.GRPC.Register.
@@ -21,7 +18,7 @@ func (n Service) RegisterGRPC(s grpc.ServiceRegistrar, lifetime func() (context.
 
 // Flooded lets Envoy's service ask first for the descriptor that keeps being denied.
 func (n Service) Flooded(attributes map[string]string) (flood.Rank, bool) {
-	return hidden.Value[extra.Calls[regional.Transfer, regional.Level]](n.Limiter.Limiter).Flooded(attributes)
+	return n.Limiter.Limiter.Calls.Flooded(attributes)
 }
 
 // native is LimiterService for grpc-go.

@@ -7,7 +7,6 @@ import (
 	"time"
 
 	"github.com/weirhq/weir/internal/base/background"
-	"github.com/weirhq/weir/internal/base/hidden"
 	"github.com/weirhq/weir/internal/gen/internalv1"
 	"github.com/weirhq/weir/internal/model/home"
 	"github.com/weirhq/weir/internal/rpc/wire"
@@ -72,7 +71,7 @@ func (p Server) visit(ctx context.Context, from string, v *internalv1.Visit, res
 	if err := validVisit(v); err != nil {
 		return err
 	}
-	level, reply, err := hidden.Value[Calls](p.Limiter).Visit(ctx, fromTransfer(v.GetTransfer()), home.Message{
+	level, reply, err := p.Limiter.Calls.Visit(ctx, fromTransfer(v.GetTransfer()), home.Message{
 		From: from, Step: home.Step(v.GetStep()), End: fromEnd(v.GetEnd()), Claim: home.Claim{ID: v.GetClaimId(), Life: millis(v.GetLifeMs())},
 		Strays: int(v.GetStrays()), StoreDown: millis(v.GetStoreDownMs()),
 	})

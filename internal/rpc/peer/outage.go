@@ -5,7 +5,6 @@ import (
 	"context"
 	"fmt"
 
-	"github.com/weirhq/weir/internal/base/hidden"
 	"github.com/weirhq/weir/internal/gen/internalv1"
 	"github.com/weirhq/weir/internal/model/outage"
 	"github.com/weirhq/weir/internal/rpc/wire"
@@ -40,7 +39,7 @@ func (p Server) Charge(_ context.Context, m *internalv1.ChargeRequest) (*interna
 			Key: c.GetKey(), Capacity: c.GetCapacity(), Refill: c.GetRefill(), Window: millis(c.GetWindowMs()), Cost: c.GetCost(), Age: millis(c.GetAgeMs()),
 		}
 	}
-	hidden.Value[Calls](p.Limiter).Charge(charges)
+	p.Limiter.Calls.Charge(charges)
 	return &internalv1.ChargeResponse{}, nil
 }
 

@@ -7,7 +7,6 @@ import (
 	"connectrpc.com/connect"
 
 	weirv1 "github.com/weirhq/weir/gen/weir/v1"
-	"github.com/weirhq/weir/internal/base/hidden"
 	"github.com/weirhq/weir/internal/model/report"
 	"github.com/weirhq/weir/internal/rpc/wire"
 	"github.com/weirhq/weir/quota"
@@ -61,7 +60,7 @@ func (p Server) syncAll(ctx context.Context, usage []quota.Usage) []*weirv1.Regi
 		ctx = report.WithSpread(ctx, call.RequestHeader().Get(spreadHeader) != "")
 	}
 	results := make([]*weirv1.RegionResult, len(usage))
-	for i, r := range hidden.Value[Calls](p.Limiter).SyncQuotas(ctx, usage) {
+	for i, r := range p.Limiter.Calls.SyncQuotas(ctx, usage) {
 		if r.Err == nil {
 			results[i] = &weirv1.RegionResult{Result: &weirv1.RegionResult_Record{Record: wire.ToRecord(r.Value, &usage[i].Account)}}
 		} else {

@@ -9,7 +9,6 @@ import (
 
 	weirv1 "github.com/weirhq/weir/gen/weir/v1"
 	"github.com/weirhq/weir/internal/base/background"
-	"github.com/weirhq/weir/internal/model/extra"
 	"github.com/weirhq/weir/internal/rpc/wire"
 	"github.com/weirhq/weir/quota"
 	"github.com/weirhq/weir/regional"
@@ -17,9 +16,6 @@ import (
 
 // Server serves the calls of other nodes: PeerService, RegionService, NeighbourService, HeartbeatService, HomeService and OutageService.
 type Server struct{ Limiter *regional.Limiter }
-
-// Calls are a Limiter's answers to the methods of Client with these names. hidden.Value finds them.
-type Calls = extra.Calls[regional.Transfer, regional.Level]
 
 // Borrow answers a neighbour's short check.
 func (p Server) Borrow(ctx context.Context, m *weirv1.Loan) (*weirv1.BorrowResponse, error) {

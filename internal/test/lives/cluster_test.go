@@ -9,10 +9,8 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/weirhq/weir/internal/base/hidden"
 	"github.com/weirhq/weir/internal/control"
 	"github.com/weirhq/weir/internal/model/block"
-	"github.com/weirhq/weir/internal/model/extra"
 	"github.com/weirhq/weir/internal/node/lookup"
 	"github.com/weirhq/weir/internal/rpc"
 	"github.com/weirhq/weir/policystore"
@@ -133,7 +131,7 @@ func (c *cluster) newNode(region string, i int, r *redis) *node {
 	n.Limiter = regional.New(regional.Config{
 		Region: region, Node: nodeName(region, i), Store: connect(r, n), Peers: wires, Ledger: wires, Metrics: c.metrics, Customers: lookup.New(),
 	})
-	calls := hidden.Value[extra.Calls[regional.Transfer, regional.Level]](n.Limiter)
+	calls := n.Limiter.Calls
 	calls.KeepDenials(c.denied.add)
 	if c.unmatched == nil { // all nodes share it
 		c.unmatched = calls.UnmatchedCorrections

@@ -16,7 +16,6 @@ import (
 	weirv1 "github.com/weirhq/weir/gen/weir/v1"
 	"github.com/weirhq/weir/gen/weir/v1/weirv1connect"
 	"github.com/weirhq/weir/internal/base/background"
-	"github.com/weirhq/weir/internal/base/hidden"
 	"github.com/weirhq/weir/internal/control"
 	"github.com/weirhq/weir/internal/model/extra"
 	"github.com/weirhq/weir/internal/model/report"
@@ -147,7 +146,7 @@ func (s ledgerService) ReportUsage(ctx context.Context, r *weirv1.ReportUsageReq
 }
 
 func (c *forgetfulCluster) backlogs() report.BacklogLedger {
-	return hidden.Value[report.BacklogLedger](c.ledger)
+	return c.ledger.Backlogs()
 }
 
 // slot holds a host's node while that runs.
@@ -171,7 +170,7 @@ func (c *forgetfulCluster) start(hosts ...*host) {
 		n := &node{}
 		h.started = time.Now()
 		way := &ledgerLink{cluster: c, host: h, redis: connect(&c.region(h.region).redis, n)}
-		way.redis.Field = hidden.Of(extra.Store{Reports: way.redis, Lives: way.lives})
+		way.redis.extras = extra.Store{Reports: way.redis, Lives: way.lives}
 		way.LedgerClient = follow.NewLedgerClient(&http.Client{Transport: way}, []string{"http://coordinator"})
 		way.KeepUsageBeside(h.snapshot, false)
 		n.Limiter = regional.New(regional.Config{Region: h.region, Node: nodeName(h.region, h.index), Store: scripts{way.redis, way}, Peers: link{&c.cluster, h.region, n}, Ledger: way})

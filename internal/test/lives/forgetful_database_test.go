@@ -6,7 +6,6 @@ import (
 	"sync"
 	"time"
 
-	"github.com/weirhq/weir/internal/base/hidden"
 	"github.com/weirhq/weir/internal/model/report"
 	"github.com/weirhq/weir/usage"
 )
@@ -14,7 +13,6 @@ import (
 // restorable is a database with checkpoints and recoveries, as in PostgreSQL. It prunes none.
 type restorable struct {
 	*database
-	hidden.Field[report.BacklogStore]
 	backlogs *report.MemoryBacklogs
 
 	mu          sync.Mutex
@@ -26,7 +24,6 @@ var _ usage.CheckpointStore = (*restorable)(nil)
 
 func newRestorable(entries *database) *restorable {
 	d := &restorable{database: entries, backlogs: &report.MemoryBacklogs{}}
-	d.Field = hidden.Of[report.BacklogStore](recoveringBacklogs{d.backlogs, d})
 	return d
 }
 
@@ -127,3 +124,5 @@ func (b recoveringBacklogs) Losses(ctx context.Context) ([]report.Loss, error) {
 	}
 	return losses, err
 }
+
+func (d *restorable) Backlogs() report.BacklogStore { return recoveringBacklogs{d.backlogs, d} }

@@ -10,13 +10,11 @@ import (
 	"time"
 
 	"github.com/weirhq/weir/internal/base/background"
-	"github.com/weirhq/weir/internal/base/hidden"
 	"github.com/weirhq/weir/internal/model/extra"
 	"github.com/weirhq/weir/internal/model/home"
 	"github.com/weirhq/weir/internal/model/outage"
 	"github.com/weirhq/weir/internal/model/report"
 	"github.com/weirhq/weir/internal/model/take"
-	"github.com/weirhq/weir/internal/rpc/peer"
 	"github.com/weirhq/weir/internal/rpc/wire"
 	"github.com/weirhq/weir/internal/test/testenv"
 	"github.com/weirhq/weir/quota"
@@ -131,7 +129,7 @@ func (l link) SyncQuotas(ctx context.Context, region string, usage []quota.Usage
 		for i, u := range usage {
 			sent[i] = sentUsage(u)
 		}
-		return hidden.Value[peer.Calls](n).SyncQuotas(ctx, sent), nil
+		return n.Calls.SyncQuotas(ctx, sent), nil
 	})
 	if err != nil {
 		return slices.Repeat([]report.Result[quota.Record]{{Err: err}}, len(usage))
@@ -187,7 +185,7 @@ func (link) KeepWholeLimits() bool { return true }
 func (l link) Charge(_ context.Context, name string, charges []outage.Charge) error {
 	for _, n := range l.cluster.nodes() {
 		if n != nil && n.Node == name {
-			hidden.Value[peer.Calls](n.Limiter).Charge(charges)
+			n.Limiter.Calls.Charge(charges)
 			return nil
 		}
 	}
@@ -200,7 +198,7 @@ func (link) AllowOverdrafts() bool { return true }
 
 func (l link) Visit(ctx context.Context, region string, t regional.Transfer, m home.Message) (level regional.Level, reply home.Reply, err error) {
 	reply, err = callRegion(ctx, l, region, func(n *regional.Limiter) (reply home.Reply, err error) {
-		level, reply, err = hidden.Value[peer.Calls](n).Visit(ctx, t, m)
+		level, reply, err = n.Calls.Visit(ctx, t, m)
 		return reply, err
 	})
 	return level, reply, err
@@ -234,15 +232,17 @@ func (r *redis) store() store    { return *r.data.Load() }
 
 // connection is one node's way to its store.
 type connection struct {
-	hidden.Field[extra.Store]
-	redis *redis
-	node  *node
+	extras extra.Store
+	redis  *redis
+	node   *node
 }
+
+func (c *connection) Extras() extra.Store { return c.extras }
 
 func connect(r *redis, n *node) connection {
 	c := connection{redis: r, node: n}
 	if c.batches() != nil {
-		c.Field = hidden.Of(extra.Store{Homes: homes{c}, Reports: c})
+		c.extras = extra.Store{Homes: homes{c}, Reports: c}
 	}
 	return c
 }

@@ -17,9 +17,7 @@ import (
 
 	"github.com/weirhq/weir/gen/weir/v1/weirv1connect"
 	"github.com/weirhq/weir/internal/base/background"
-	"github.com/weirhq/weir/internal/base/hidden"
 	"github.com/weirhq/weir/internal/control"
-	"github.com/weirhq/weir/internal/model/report"
 	"github.com/weirhq/weir/internal/node/follow"
 	services "github.com/weirhq/weir/internal/rpc/control"
 	"github.com/weirhq/weir/internal/test/testenv/simtime"
@@ -126,7 +124,7 @@ func TestASlowLedgerSetsThePace(t *testing.T) {
 		var checkedAt []time.Time
 		// requireComplete fails if the ledger lacks a check from before the time that it vouches for.
 		requireComplete := func() {
-			until, err := hidden.Value[report.BacklogLedger](ledger).CompleteUntil(ctx)
+			until, err := ledger.Backlogs().CompleteUntil(ctx)
 			require.NoError(t, err)
 			entries, err := slow.Find(ctx, usage.Query{Limit: 2 * customers})
 			require.NoError(t, err)

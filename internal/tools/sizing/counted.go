@@ -4,7 +4,6 @@ import (
 	"context"
 	"sync"
 
-	"github.com/weirhq/weir/internal/base/hidden"
 	"github.com/weirhq/weir/internal/model/extra"
 	"github.com/weirhq/weir/internal/model/home"
 	"github.com/weirhq/weir/internal/model/report"
@@ -45,13 +44,15 @@ func (c *counters) per(checks int) Work {
 // countedStore runs the shipped scripts, and counts their time.
 type countedStore struct {
 	*lua.Store
-	hidden.Field[extra.Store]
+	extras  extra.Store
 	counted *counters
 }
 
+func (s countedStore) Extras() extra.Store { return s.extras }
+
 func newCountedStore(store *lua.Store, c *counters) countedStore {
 	extras := extra.Of(store)
-	return countedStore{store, hidden.Of(extra.Store{Homes: countedHomes{extras.Homes, c}, Reports: countedReports{extras.Reports, c}, Lives: extras.Lives}), c}
+	return countedStore{store, extra.Store{Homes: countedHomes{extras.Homes, c}, Reports: countedReports{extras.Reports, c}, Lives: extras.Lives}, c}
 }
 
 // taken counts the script of each group. checks is nil, or has an element for each entry.

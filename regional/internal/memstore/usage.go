@@ -7,7 +7,6 @@ import (
 	"slices"
 	"time"
 
-	"github.com/weirhq/weir/internal/base/hidden"
 	"github.com/weirhq/weir/internal/model/mark"
 	"github.com/weirhq/weir/internal/model/report"
 	"github.com/weirhq/weir/quota"
@@ -83,8 +82,8 @@ func (m *Store) checkQuotaLocked(e quota.Entry) quota.Result {
 	if !r.Empty() {
 		marks.Writer = u.writer
 	}
-	if hidden.Value[mark.Wanted](q).Marks {
-		hidden.Set(&receipt, marks)
+	if q.Wanted.Marks {
+		receipt.Marks = marks
 	}
 	return quota.Result{OK: (fits || cost == 0 || q.Force) && !stale, Left: float64(left), Receipt: receipt}
 }
@@ -99,7 +98,7 @@ func (u *usageRecord) passesAlone(q *quota.Charge, cost int64, now time.Time) bo
 	if (unagreed+cost)*regions <= open {
 		return !q.Cautious || r.Compared || own == 0 || (own+cost)*100 <= q.Account.Limit
 	}
-	wanted := hidden.Value[mark.Wanted](q).Overdraft && !q.Cautious
+	wanted := q.Wanted.Overdraft && !q.Cautious
 	return wanted && !u.outdated && unagreed*regions <= open && now.Sub(u.roseAt) >= overdraftPause
 }
 
@@ -153,9 +152,8 @@ func (m *Store) chargeQuotaLocked(e quota.Entry, result *quota.Result) {
 	result.Left -= e.Cost
 	result.Receipt.Unagreed += cost
 	result.Receipt.Own.Spent += cost
-	if marks := hidden.Value[mark.Charge](result.Receipt); hidden.Value[mark.Wanted](e.Quota).Marks {
-		marks.Writer = u.writer
-		hidden.Set(&result.Receipt, marks)
+	if e.Quota.Wanted.Marks {
+		result.Receipt.Marks.Writer = u.writer
 	}
 	u.add(quota.Counts{Spent: cost})
 	if isLatest(e.Quota.Terms, u.record.Terms) {
@@ -192,7 +190,7 @@ func (m *Store) UpdateRecord(_ context.Context, update quota.Update) (quota.Copy
 	update.Merge.Terms = u.record.Terms
 	known := u.spentElsewhere()
 	u.merge(&update.Merge)
-	u.hear(known, hidden.Value[mark.Update](update), m.nowLocked())
+	u.hear(known, update.Marks, m.nowLocked())
 	if update.Synced.Writer == u.writer {
 		u.synced = max(u.synced, update.Synced.Changes)
 	}
@@ -251,8 +249,8 @@ func (m *Store) CorrectRecord(_ context.Context, c quota.Correction) (quota.Corr
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	result := m.correctLocked(&c)
-	if hidden.Value[mark.Wanted](c).Marks {
-		hidden.Set(&result, new(m.openLocked(c.Account, c.Region).snapshot().Record))
+	if c.Wanted.Marks {
+		result.After = new(m.openLocked(c.Account, c.Region).snapshot().Record)
 	}
 	return result, nil
 }

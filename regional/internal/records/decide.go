@@ -7,7 +7,6 @@ import (
 	"slices"
 	"time"
 
-	"github.com/weirhq/weir/internal/base/hidden"
 	"github.com/weirhq/weir/internal/model/mark"
 	"github.com/weirhq/weir/internal/model/take"
 	"github.com/weirhq/weir/quota"
@@ -58,8 +57,7 @@ func (dc *Decider) Asked(ctx context.Context, account quota.Account, units int64
 
 // attribute tells the store whose usage a decider's charge is. No answer waits for that, and a failure affects only the next minute's overdraft.
 func (dc *Decider) attribute(ctx context.Context, account quota.Account, marks mark.Update) {
-	update := quota.Update{Account: account}
-	hidden.Set(&update, marks)
+	update := quota.Update{Account: account, Marks: marks}
 	dc.work.Go(func() { _, _ = dc.store.update(context.WithoutCancel(ctx), update) })
 }
 
@@ -85,7 +83,7 @@ func (dc *Decider) decideHere(ctx context.Context, r Request) (Decision, error) 
 	synced, err := dc.syncer.joinSync(ctx, r.Account)
 	// Later charges of this writer decide after this one, so neither they nor their returns count here.
 	atCharge := quota.Record{}.Merge(synced.Record)
-	writer := cmp.Or(hidden.Value[mark.Charge](result.Receipt).Writer, synced.Version.Writer) // a failover changes the latter
+	writer := cmp.Or(result.Receipt.Marks.Writer, synced.Version.Writer) // a failover changes the latter
 	own := atCharge.Writers[writer]
 	own.Spent, own.Returned = result.Receipt.Own.Spent, result.Receipt.Own.Returned
 	atCharge.Writers[writer] = own

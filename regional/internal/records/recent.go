@@ -7,8 +7,6 @@ import (
 	"sync"
 	"time"
 
-	"github.com/weirhq/weir/internal/base/hidden"
-	"github.com/weirhq/weir/internal/model/mark"
 	"github.com/weirhq/weir/internal/model/report"
 	"github.com/weirhq/weir/quota"
 )
@@ -104,7 +102,7 @@ func (r *recent) note(account *quota.Account, edit func(*seen)) {
 
 // sawCharge remembers the counts that a charge has left in the store.
 func (r *recent) sawCharge(c *quota.Charge, receipt *quota.Receipt) {
-	writer := hidden.Value[mark.Charge](*receipt).Writer
+	writer := receipt.Marks.Writer
 	if writer == "" {
 		return
 	}

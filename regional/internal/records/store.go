@@ -6,7 +6,6 @@ import (
 	"time"
 
 	"github.com/weirhq/weir/internal/base/background"
-	"github.com/weirhq/weir/internal/base/hidden"
 	"github.com/weirhq/weir/internal/model/mark"
 	"github.com/weirhq/weir/internal/model/report"
 	"github.com/weirhq/weir/internal/model/take"
@@ -147,16 +146,16 @@ func (o *ownCopies) correct(ctx context.Context, c quota.Correction) (quota.Corr
 		return quota.Corrected{}, cluster.NotApplied(errors.ErrUnsupported)
 	}
 	c.Region = o.self.Region
-	hidden.Set(&c, mark.Wanted{Marks: true})
+	c.Wanted = mark.Wanted{Marks: true}
 	result, err := store.CorrectRecord(ctx, c)
-	switch after := hidden.Value[*quota.Record](result); {
+	switch after := result.After; {
 	case c.Units == 0:
 	case err != nil:
 		o.followFailure(c.Account, err)
 	case after != nil:
 		o.recent.sawRecord(c.Account, *after)
 	}
-	hidden.Set[*quota.Record](&result, nil)
+	result.After = nil
 	return result, err
 }
 
@@ -171,7 +170,7 @@ func (o *ownCopies) charge(ctx context.Context, c quota.Charge, cost int64) (quo
 		return quota.Result{}, cluster.NotApplied(errors.ErrUnsupported)
 	}
 	c.Region, c.Regions, c.Patient = o.self.Region, 1, true
-	hidden.Set(&c, mark.Wanted{Marks: true})
+	c.Wanted = mark.Wanted{Marks: true}
 	results, err := o.backend.Take(ctx, []quota.Entry{{Key: c.Account.Key, Cost: float64(cost), Quota: &c}})
 	if err != nil {
 		o.noteFailure(c.Account, err)

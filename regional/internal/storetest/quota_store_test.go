@@ -9,7 +9,6 @@ import (
 	"github.com/stretchr/testify/require"
 	"pgregory.net/rapid"
 
-	"github.com/weirhq/weir/internal/base/hidden"
 	"github.com/weirhq/weir/internal/model/mark"
 	"github.com/weirhq/weir/quota"
 	"github.com/weirhq/weir/regional"
@@ -66,7 +65,7 @@ func TestStoresKeepTheSameRecords(t *testing.T) {
 					Account: account, Region: "eu", Regions: 1 + int(small("regions")%3), Terms: terms(),
 					Force: small("force") == 12, Final: rapid.Bool().Draw(rt, "final"), Cautious: rapid.Bool().Draw(rt, "cautious"),
 				}
-				hidden.Set(charge, mark.Wanted{Marks: true, Overdraft: rapid.Bool().Draw(rt, "overdraft")})
+				charge.Wanted = mark.Wanted{Marks: true, Overdraft: rapid.Bool().Draw(rt, "overdraft")}
 				entries := []quota.Entry{{Key: account.Key, Cost: float64(small("cost")), Quota: charge}}
 				if rapid.Bool().Draw(rt, "with an id") {
 					marker := quota.RequestEntry(account.Key, fmt.Sprint("id ", small("id")))
@@ -77,9 +76,9 @@ func TestStoresKeepTheSameRecords(t *testing.T) {
 				require.NoError(rt, err)
 				want, _ := memory.Take(ctx, entries)
 				for _, receipt := range []*quota.Receipt{&want[0][0].Receipt, &got[0][0].Receipt} { // each store names its own writer
-					marks := hidden.Value[mark.Charge](*receipt)
+					marks := receipt.Marks
 					marks.Writer = quota.WriterRegion(marks.Writer)
-					hidden.Set(receipt, marks)
+					receipt.Marks = marks
 				}
 				require.Equal(rt, want[0][0], got[0][0])
 				for i := range entries {
@@ -106,7 +105,7 @@ func TestStoresKeepTheSameRecords(t *testing.T) {
 					r.Included = new(r.Terms.Included())
 				}
 				u := quota.Update{Merge: r, Return: sometimes("return")}
-				hidden.Set(&u, mark.Update{Asked: sometimes("asked"), Served: small("served") == 12})
+				u.Marks = mark.Update{Asked: sometimes("asked"), Served: small("served") == 12}
 				update(u)
 			},
 			"correct": func(*rapid.T) {
