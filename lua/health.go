@@ -21,10 +21,8 @@ const (
 	downAfter = 1500 * time.Millisecond
 )
 
-var errNoSlots = errors.New("the Redis Cluster has no slots assigned")
-
 // health is extra.Health. It has probes of its own, because a circuit breaker opens at every short
-// pause, changes only when calls arrive, and stays open for a server that a replica has replaced.
+// pause, opens only when calls arrive, and stays open for a server that a replica has replaced.
 type health struct {
 	store *Store
 	// seeds stand for the primaries until those are known.
@@ -67,9 +65,6 @@ func (h *health) probeAll(ctx context.Context) map[string]error {
 	if len(results) > 0 {
 		return results
 	}
-	if err == nil {
-		err = errNoSlots
-	}
 	for _, addr := range h.seeds {
 		results[addr] = err
 	}
@@ -79,18 +74,21 @@ func (h *health) probeAll(ctx context.Context) map[string]error {
 // idleWrite needs what a check needs, and changes nothing. A full or read-only server answers PING, and refuses this.
 const idleWrite = `redis.call('TIME') return redis.call('SET', KEYS[1], '', 'XX')`
 
-// probe bypasses the circuit breaker.
+// probe bypasses the circuit breaker, and closes it on success.
 func (h *health) probe(ctx context.Context, server *redis.Client) error {
 	key, ok := h.store.prefixOn(ctx, server)
 	if !ok { // it has just lost its slots
 		return nil
 	}
-	err := server.Eval(ctx, idleWrite, []string{key}).Err()
-	if errors.Is(err, redis.Nil) || isElsewhere(err, server) {
-		return nil
+	sent := time.Now()
+	switch err := server.Eval(ctx, idleWrite, []string{key}).Err(); {
+	case err == nil, errors.Is(err, redis.Nil):
+		h.store.client.ProbePassed(server.Options().Addr, sent)
+	case !isElsewhere(err, server):
+		h.store.client.ProbeFailed(server.Options().Addr, err)
+		return err
 	}
-	h.store.client.Redial(server.Options().Addr)
-	return err
+	return nil
 }
 
 // record replaces the state with that of a round of probes, so a former primary is forgotten.

@@ -2,6 +2,7 @@ package lua
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"maps"
 	"slices"
@@ -42,7 +43,7 @@ func (s *Store) Inspect(ctx context.Context) ([]Primary, error) {
 		primaries = append(primaries, p)
 		return nil
 	})
-	if err != nil {
+	if err != nil && !errors.Is(err, redisclient.ErrNoSlots) {
 		return nil, fmt.Errorf("redis: %w: %w", quota.ErrUnavailable, err)
 	}
 	slices.SortFunc(primaries, func(a, b Primary) int { return strings.Compare(a.Addr, b.Addr) })

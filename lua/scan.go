@@ -141,7 +141,7 @@ func ownSlots(nodes string) (slots string, targets []string) {
 		}
 	}
 	for _, open := range migrating.FindAllStringSubmatch(slots, -1) {
-		targets = append(targets, addresses[open[1]])
+		targets = append(targets, redisclient.DialAddress(addresses[open[1]]))
 	}
 	return slots, targets
 }

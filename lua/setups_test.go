@@ -79,7 +79,7 @@ func TestRefusedCallsAreNotApplied(t *testing.T) {
 		"connection refused":       {Addrs: []string{testenv.Address(t)}},
 		"WRONGPASS":                {Addrs: standalone, Username: "nobody", Password: "wrong"},
 		"DB index is out of range": {Addrs: standalone, DB: 99},
-		"CLUSTERDOWN":              {Addrs: []string{testenv.Redis(t, "cluster-enabled yes", fmt.Sprint("cluster-port ", testenv.Port(t))).Addr}},
+		"no slots assigned":        {Addrs: []string{testenv.Redis(t, "cluster-enabled yes", fmt.Sprint("cluster-port ", testenv.Port(t))).Addr}},
 	} {
 		err := takeError(t, open(t, options))
 		require.ErrorContains(t, err, message)

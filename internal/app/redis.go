@@ -12,6 +12,7 @@ import (
 	"log/slog"
 	"net"
 	"strings"
+	"sync/atomic"
 	"time"
 
 	"github.com/spf13/pflag"
@@ -25,8 +26,10 @@ import (
 
 const (
 	defaultStoreDeadline = redisclient.DefaultDeadline
-	// handshakeTimeout does not include the name lookup, which may take much longer.
-	handshakeTimeout = 500 * time.Millisecond
+	// handshakeTimeout does not include the name lookup, which may take much longer. It is short so that the first
+	// failed call can name the cause, such as a port without TLS. Once it has been missed, slowHandshakeTimeout applies.
+	handshakeTimeout     = 500 * time.Millisecond
+	slowHandshakeTimeout = 5 * time.Second
 )
 
 // redisConfig is a node's connection to the Redis of its region.
@@ -97,7 +100,7 @@ func (c *redisConfig) storeOptions() (lua.Options, error) {
 		if err != nil {
 			return lua.Options{}, withRedisFlags(err)
 		}
-		options.Dialer = redisTLSDialer{files}.dial
+		options.Dialer = (&redisTLSDialer{files: files}).dial
 	}
 	return options, nil
 }
@@ -141,9 +144,12 @@ func withRedisFlags(err error) error {
 }
 
 // redisTLSDialer reads its files for each connection, so they can be replaced without a restart.
-type redisTLSDialer struct{ files *credentials.TLS }
+type redisTLSDialer struct {
+	files    *credentials.TLS
+	timedOut atomic.Bool
+}
 
-func (d redisTLSDialer) dial(ctx context.Context, network, addr string) (net.Conn, error) {
+func (d *redisTLSDialer) dial(ctx context.Context, network, addr string) (net.Conn, error) {
 	if err := d.files.Reload(); err != nil {
 		slog.Warn("cannot reload the Redis TLS files; using the previous ones", "error", withRedisFlags(err))
 	}
@@ -155,10 +161,28 @@ func (d redisTLSDialer) dial(ctx context.Context, network, addr string) (net.Con
 	if config.ServerName == "" {
 		config.ServerName, _, _ = net.SplitHostPort(addr) // the dial has checked it
 	}
-	ctx, cancel := context.WithTimeout(ctx, handshakeTimeout)
+	timeout := handshakeTimeout
+	if d.timedOut.Load() {
+		timeout = slowHandshakeTimeout
+	}
+	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
 	conn := tls.Client(socket, config)
-	err = conn.HandshakeContext(ctx)
+	err = handshake(ctx, conn)
+	if errors.Is(ctx.Err(), context.DeadlineExceeded) {
+		d.timedOut.Store(true)
+		err = fmt.Errorf("the TLS handshake took over %v; check that this port uses TLS, and the server's CPU load and network latency", timeout)
+	}
+	if err != nil {
+		_ = socket.Close()
+		return nil, err
+	}
+	return conn, nil
+}
+
+// handshake adds the remedy to its errors.
+func handshake(ctx context.Context, conn *tls.Conn) error {
+	err := conn.HandshakeContext(ctx)
 	plain, isPlain := errors.AsType[tls.RecordHeaderError](err)
 	switch {
 	case isPlain && plain.RecordHeader[0] == '-':
@@ -167,18 +191,16 @@ func (d redisTLSDialer) dial(ctx context.Context, network, addr string) (net.Con
 		err = fmt.Errorf("%w; set --redis-tls-ca to the CA that signed the server's certificate", err)
 	case errors.As(err, new(x509.HostnameError)):
 		err = fmt.Errorf("%w; set --redis-tls-server-name to a name in the server's certificate", err)
-	case errors.Is(err, context.DeadlineExceeded), isPlain:
+	case isPlain:
 		err = fmt.Errorf("%w; check that this port uses TLS", err)
 	}
 	if err != nil {
-		_ = socket.Close()
-		return nil, err
+		return err
 	}
 	if err := confirmHandshake(ctx, conn); err != nil {
-		_ = conn.Close()
-		return nil, fmt.Errorf("%w; if Redis requires a client certificate, check --redis-tls-cert and --redis-tls-key", err)
+		return fmt.Errorf("%w; if Redis requires a client certificate, check --redis-tls-cert and --redis-tls-key", err)
 	}
-	return conn, nil
+	return nil
 }
 
 // confirmHandshake waits for any reply from Redis. In TLS 1.3 a server rejects a client

@@ -1,6 +1,7 @@
 package app
 
 import (
+	"crypto/tls"
 	"crypto/x509"
 	"fmt"
 	"net"
@@ -11,6 +12,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/alicebob/miniredis/v2"
 	"github.com/spf13/pflag"
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
@@ -90,6 +92,28 @@ func TestRedisTLSAndSentinel(t *testing.T) {
 	require.Error(t, charge())
 	require.NoError(t, os.Rename(ca.File, replaced))
 	assert.Eventually(t, func() bool { return charge() == nil }, time.Minute, 20*time.Millisecond, "a replaced CA file needs no restart")
+}
+
+func TestASlowTLSHandshakeIsNamedAndThenAwaited(t *testing.T) {
+	t.Parallel()
+	ca := testenv.NewCA(t)
+	pair, err := tls.LoadX509KeyPair(ca.Issue(t, time.Now().Add(time.Hour)))
+	require.NoError(t, err)
+	redis := miniredis.NewMiniRedis()
+	// In TLS 1.3, the client's side of the handshake has ended when the server verifies the connection.
+	require.NoError(t, redis.StartTLS(&tls.Config{Certificates: []tls.Certificate{pair}, VerifyConnection: func(tls.ConnectionState) error {
+		time.Sleep(3 * handshakeTimeout)
+		return nil
+	}}))
+	defer redis.Close()
+	options, err := redisOptions(t, "--redis="+redis.Addr()+" --redis-tls-ca="+ca.File)
+	require.NoError(t, err)
+	_, err = options.Dialer(t.Context(), "tcp", redis.Addr())
+	require.ErrorContains(t, err, "the TLS handshake took over 500ms")
+	assert.NotContains(t, err.Error(), "certificate")
+	conn, err := options.Dialer(t.Context(), "tcp", redis.Addr())
+	require.NoError(t, err)
+	assert.NoError(t, conn.Close())
 }
 
 func TestRedisFlags(t *testing.T) {

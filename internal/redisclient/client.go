@@ -131,8 +131,15 @@ func (c *Client) DownFor(ctx context.Context, key string) time.Duration {
 	return c.shardOf(ctx, key).downFor()
 }
 
-// Redial replaces the connections to a server that has failed a direct command.
-func (c *Client) Redial(addr string) { c.shard(addr).pool.redial() }
+// ProbeFailed replaces the connections to a primary that has failed a direct write.
+func (c *Client) ProbeFailed(addr string, err error) { c.shard(addr).probeFailed(err) }
+
+// ProbePassed closes the circuit breaker of a primary in Direct's slot map that has accepted a direct write.
+func (c *Client) ProbePassed(addr string, sent time.Time) {
+	c.known.Store(true)
+	c.unrouted.probePassed(sent)
+	c.shard(addr).probePassed(sent)
+}
 
 // ReportKeyError counts and logs a failure that concerns one key.
 func (c *Client) ReportKeyError(ctx context.Context, key string, err error) {

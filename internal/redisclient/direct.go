@@ -50,9 +50,12 @@ func (d direct) ProcessHook(redis.ProcessHook) redis.ProcessHook {
 		err := d.pool.exec(ctx, cmd)
 		slots, asksForSlots := cmd.(*redis.ClusterSlotsCmd)
 		switch {
+		case asksForSlots && err == nil && len(slots.Val()) == 0:
+			d.pool.redial(ErrNoSlots)
+			return ErrNoSlots // go-redis then asks another server
 		case !asksForSlots || !IsReply(err):
 		case IsRefusal(err) && !redis.IsPermissionError(err):
-			d.pool.redial() // no shard may be known yet that could fail
+			d.pool.redial(err) // no shard may be known yet that could fail
 		default:
 			slots.SetVal(allSlotsOn(d.pool.addr))
 			return nil

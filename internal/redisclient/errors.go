@@ -10,6 +10,9 @@ import (
 	"github.com/weirhq/weir/quota"
 )
 
+// ErrNoSlots says that a server knows no slot's owner: its cluster is not yet created, or it has been removed from it.
+var ErrNoSlots = errors.New("the Redis Cluster has no slots assigned")
+
 var (
 	errNoConnection  = errors.New("cannot connect")
 	errTimeout       = errors.New("no reply within the store deadline")
@@ -31,6 +34,9 @@ func notApplied(err error) error { return fmt.Errorf("%w: %w", quota.ErrNotAppli
 // a generic error. Any other error may come from a script that has written, or from a proxy that has lost the reply.
 var refusal = regexp.MustCompile(`(^|^ERR | -)(ASK|BUSY|CLUSTERDOWN|DENIED|LOADING|MASTERDOWN|MISCONF|MOVED|` +
 	`NOAUTH|NOPERM|NOREPLICAS|NOSCRIPT|OOM|READONLY|TRYAGAIN|WRONGPASS|max number of clients) `)
+
+// full matches the refusals of a primary that is out of memory, or cannot write to its disk.
+var full = regexp.MustCompile(`(^|^ERR | -)(MISCONF|OOM) `)
 
 // IsReply reports whether err is an error reply from Redis, as opposed to a network error.
 func IsReply(err error) bool {

@@ -21,7 +21,9 @@ const (
 	minPause, maxPause = 50 * time.Millisecond, time.Second
 	// redialEvery bounds how often a failing server's connections are replaced.
 	redialEvery = 500 * time.Millisecond
-	maxUnused   = 10 * time.Minute
+	// redialFullEvery applies to a server that is full. It is still the primary, so its name rarely moves.
+	redialFullEvery = 10 * time.Second
+	maxUnused       = 10 * time.Minute
 )
 
 // pool holds the connections to one server. It connects in the background and keeps one to spare, because logging in
@@ -166,10 +168,14 @@ func (p *pool) wakeLocked() {
 }
 
 // redial gives up all connections, and opens a new one. Those in use still read their replies.
-func (p *pool) redial() {
+func (p *pool) redial(cause error) {
+	every := redialEvery
+	if full.MatchString(cause.Error()) {
+		every = redialFullEvery
+	}
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	if len(p.conns) > 0 && time.Since(p.redialledAt) >= redialEvery && p.work.Context().Err() == nil {
+	if len(p.conns) > 0 && time.Since(p.redialledAt) >= every && p.work.Context().Err() == nil {
 		p.redialledAt = time.Now()
 		p.redials++
 		p.dropLocked()

@@ -4,7 +4,9 @@ import (
 	"context"
 	"errors"
 	"maps"
+	"net"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/redis/go-redis/v9"
@@ -90,9 +92,19 @@ func (s *shard) failureLocked(p *pipeline) (failure error) {
 // Redirect returns the address in a MOVED or ASK reply, and otherwise none.
 func Redirect(err error) (addr string, isAsk bool) {
 	if addr, moved := redis.IsMovedError(err); moved {
-		return addr, false
+		return DialAddress(addr), false
 	}
-	return redis.IsAskError(err)
+	addr, isAsk = redis.IsAskError(err)
+	return DialAddress(addr), isAsk
+}
+
+// DialAddress adds the brackets that Redis omits around an IPv6 host in redirects and in CLUSTER NODES.
+func DialAddress(addr string) string {
+	colon := strings.LastIndexByte(addr, ':')
+	if colon < 0 || addr[0] == '[' {
+		return addr
+	}
+	return net.JoinHostPort(addr[:colon], addr[colon+1:])
 }
 
 // repeat queues a call again if its reply asks for that, and reports whether it did.

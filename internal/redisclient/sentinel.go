@@ -59,7 +59,7 @@ func (s *sentinels) slots(ctx context.Context) ([]redis.ClusterSlot, error) {
 			err = fmt.Errorf("no master is named %q; SENTINEL MASTERS lists the names", s.master)
 		}
 		failure = fmt.Errorf("%w; %s: %w", failure, s.pools[s.current].addr, err)
-		s.pools[s.current].redial()
+		s.pools[s.current].redial(err)
 		s.current = (s.current + 1) % len(s.pools)
 	}
 	if s.last == nil {

@@ -3,7 +3,6 @@ package redisclient
 import (
 	"context"
 	"errors"
-	"log/slog"
 	"runtime"
 	"slices"
 	"sync"
@@ -62,6 +61,7 @@ type shard struct {
 	// busy says that the last pipeline to finish had many calls. More will follow, so a small one is no sign of a lull.
 	busy bool
 
+	outage    outageLog
 	failure   error     // of the last pipeline
 	nextProbe time.Time // after a failure
 	openSince time.Time // of the circuit breaker; zero while it is closed
@@ -276,11 +276,8 @@ func (s *shard) removeLocked(p *pipeline) bool {
 
 // recordLocked notes how the shard has served: failure is nil if it did.
 func (s *shard) recordLocked(failure error) {
-	switch {
-	case failure != nil && s.failure == nil:
-		slog.Warn("redis is unavailable", "shard", s.addr, "error", failure)
-	case failure == nil && s.failure != nil:
-		slog.Info("redis has recovered", "shard", s.addr)
+	s.outage.record(s.addr, failure)
+	if failure == nil && s.failure != nil {
 		clear(s.failedKeys)
 	}
 	s.failure = failure
@@ -290,8 +287,26 @@ func (s *shard) recordLocked(failure error) {
 	s.openLocked()
 	s.nextProbe = time.Now().Add(probeEvery)
 	if s != s.client.unrouted {
-		s.pool.redial()
+		s.outage.extend(failure)
+		s.pool.redial(failure)
 		s.client.Direct.ReloadState(context.Background()) // in the background: a replica may have taken over
+	}
+}
+
+func (s *shard) probeFailed(err error) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.outage.extend(err)
+	s.pool.redial(err)
+}
+
+// probePassed counts a probe only in place of a call that could have tried the shard: calls that keep failing know better.
+func (s *shard) probePassed(sent time.Time) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if sent.After(s.nextProbe) && len(s.pipelines) == 0 {
+		s.recordLocked(nil)
+		s.closeIfWellLocked()
 	}
 }
 
