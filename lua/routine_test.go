@@ -31,7 +31,7 @@ func TestOnlyTheCheckAfterAMarkQueuesARecord(t *testing.T) {
 	store, _ := standalone(t)
 	reports, account := extra.Of(store).Reports, quotaEntry("rl:{k}:m", 1000, 1).Quota.Account
 	check := func() mark.Charge {
-		marks := hidden.Value[mark.Charge](take(t, store, quotaEntry("rl:{k}:m", 1000, 1)).Receipt)
+		marks := take(t, store, quotaEntry("rl:{k}:m", 1000, 1)).Receipt.Marks
 		require.Regexp(t, `^a@\d+$`, marks.Writer)
 		marks.Writer = ""
 		return marks
