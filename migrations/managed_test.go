@@ -230,3 +230,23 @@ func TestAMigrationNamesTheQueryThatHoldsUpItsIndex(t *testing.T) {
 	require.NoError(t, report.Close(t.Context()))
 	require.NoError(t, <-migrated)
 }
+
+func TestReportsGoOnWhileUsageIsIndexed(t *testing.T) {
+	t.Parallel()
+	url := ownServer(t)
+	migrateTo(t, url, 22)
+	const report = `INSERT INTO usage_entries VALUES (gen_random_uuid(), 1, 'calls', '["a","\u0000"]', 'lifetime', NULL, NULL, now(), '', '', 0, false, false, 0, 0, '{}', 0)`
+	slow := connect(t, url, `BEGIN`, report) // keeps the build from ending
+	migrated := make(chan error, 1)
+	go func() { migrated <- Up(t.Context(), url) }()
+	conn := connect(t, url, `SET lock_timeout = '100ms'`)
+	require.Eventually(t, func() bool {
+		return conn.QueryRow(t.Context(), `SELECT FROM pg_stat_progress_create_index WHERE relid = 'usage_entries'::regclass AND lockers_total > 0`).Scan() == nil
+	}, time.Minute, 10*time.Millisecond, "the build starts")
+	_, err := conn.Exec(t.Context(), report)
+	require.NoError(t, err)
+	require.Empty(t, migrated)
+	_, err = slow.Exec(t.Context(), `COMMIT`)
+	require.NoError(t, err)
+	require.NoError(t, <-migrated)
+}

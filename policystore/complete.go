@@ -19,6 +19,7 @@ type completeBackend struct {
 	OverrideFinder
 	scheduleRows
 	history
+	quotaHistory
 	// keepsSchedules and keepsRegions are false for a stand-in. Some rules differ then.
 	keepsSchedules, keepsRegions bool
 }
@@ -26,7 +27,7 @@ type completeBackend struct {
 func complete(b Backend) *completeBackend {
 	c := &completeBackend{
 		Backend: b, AuditBackend: noAuditLog{b}, RegionBackend: noRegions{}, OverrideFinder: overrideScanner{b},
-		scheduleRows: noSchedules{}, history: unbrokenHistory{},
+		scheduleRows: noSchedules{}, history: unbrokenHistory{}, quotaHistory: revisionScanner{b},
 	}
 	if log, ok := b.(AuditBackend); ok {
 		c.AuditBackend = log
@@ -42,6 +43,9 @@ func complete(b Backend) *completeBackend {
 	}
 	if restorable, ok := b.(HistoryBackend); ok {
 		c.history = restorableHistory{restorable}
+	}
+	if quotas, ok := b.(quotaHistory); ok {
+		c.quotaHistory = quotas
 	}
 	return c
 }

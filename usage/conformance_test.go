@@ -37,6 +37,7 @@ func TestConformance(t *testing.T) {
 			"lists are paged":                 testLists,
 			"exports hold each entry once":    testExport,
 			"retention spares credits":        testRetention,
+			"short periods can go sooner":     testShortRetention,
 			"grants are idempotent":           testGrants,
 			"grants follow the billing day":   testGrantPeriod,
 			"bad input changes nothing":       testBadInput,

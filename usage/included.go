@@ -81,26 +81,18 @@ func amountOf(n *quota.Numbers) (quota.Amount, bool) {
 	return quota.Amount{Limit: *n.Limit}, true
 }
 
-// pastPolicies reads the quotas of the latest revisions, newest first.
+// pastPolicies reads the quotas of all revisions, newest first.
 func pastPolicies(ctx context.Context, store *policystore.Store) (map[string][]pastLimit, error) {
-	revisions, err := store.History(ctx, 0, paging.Max)
-	if err != nil {
-		return nil, err
-	}
 	byMeter := map[string][]pastLimit{}
 	var until time.Time
-	for i, r := range revisions {
-		_, policies, err := store.Get(ctx, r.Number)
-		if err != nil {
-			return nil, err
-		}
+	err := store.PastQuotas(ctx, func(r policystore.Revision, policies []quota.Policy) {
 		from := r.Time
-		if i == len(revisions)-1 { // it stands for all before it, and for a policy file
+		if r.Number == 1 { // it stands for a policy file before it
 			from = time.Time{}
 		}
 		for _, p := range policies {
 			amount, named := amountOf(&p.Numbers)
-			if p.Algorithm != quota.Quota || !named {
+			if !named {
 				continue
 			}
 			plan, limits := quota.Plan{Policy: p.ID, Amount: amount}, byMeter[p.MeterName()]
@@ -111,8 +103,8 @@ func pastPolicies(ctx context.Context, store *policystore.Store) (map[string][]p
 			}
 		}
 		until = r.Time
-	}
-	return byMeter, nil
+	})
+	return byMeter, err
 }
 
 // pastOverrides reads the overrides with an amount from the audit log, newest first.

@@ -45,6 +45,9 @@ type Config struct {
 	Webhook *Webhook
 	// Retention is how long an entry is kept after its period ends. Without one, nothing is deleted.
 	Retention time.Duration
+	// HourlyRetention and DailyRetention, if set, delete the entries of hours and of days sooner.
+	// They need a Store with the Delete method of Memory.
+	HourlyRetention, DailyRetention time.Duration
 	// Registerer receives the metrics. It may be nil.
 	Registerer prometheus.Registerer
 }
@@ -56,7 +59,7 @@ type Ledger struct {
 	index     indexCache
 	regions   Regions
 	webhook   *Webhook
-	retention time.Duration
+	retention retention
 	metrics   metrics
 	gaps      *gaps.Tracker
 	// issued holds the last checkpoint that this process gave to each region.
@@ -72,7 +75,8 @@ func New(c Config) *Ledger {
 	}
 	l := &Ledger{
 		store: complete(c.Store), policies: c.Policies, regions: c.Regions,
-		webhook: c.Webhook, retention: c.Retention, metrics: newMetrics(c.Registerer), issued: &sync.Map{},
+		webhook: c.Webhook, metrics: newMetrics(c.Registerer), issued: &sync.Map{},
+		retention: retention{all: c.Retention, hourly: c.HourlyRetention, daily: c.DailyRetention},
 	}
 	l.gaps = l.newTracker()
 	return l
@@ -84,7 +88,7 @@ func (l *Ledger) Run(ctx context.Context) {
 	if l.webhook != nil {
 		jobs.Go(func() { repeat(ctx, "deliver events", time.Second, l.deliverDue) })
 	}
-	if l.retention > 0 {
+	if l.retention != (retention{}) {
 		jobs.Go(func() { repeat(ctx, "delete old usage", time.Hour, l.prune) })
 	}
 	jobs.Go(func() { repeat(ctx, "delete unused entries", 24*time.Hour, l.sweep) })
@@ -93,10 +97,6 @@ func (l *Ledger) Run(ctx context.Context) {
 	jobs.Go(func() { background.Repeat(ctx, "look for gaps in usage", gaps.ReviewEvery, l.gaps.Review) })
 	jobs.Go(func() { l.gaps.Witness(ctx) })
 	jobs.Wait()
-}
-
-func (l *Ledger) prune(ctx context.Context, now time.Time) error {
-	return l.store.Prune(ctx, now.Add(-l.retention))
 }
 
 func (l *Ledger) sweep(ctx context.Context, now time.Time) error {

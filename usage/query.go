@@ -103,7 +103,7 @@ func (l *Ledger) checkFilter(ctx context.Context, f Filter) error {
 		return err
 	}
 	if plainText(f.Meter) { // usage outlives its policies
-		if found, err := l.store.Find(ctx, Query{Filter: Filter{Meter: f.Meter}, Order: FullestFirst, Limit: 1}); err != nil || len(found) > 0 {
+		if found, err := l.store.Find(ctx, Query{Filter: Filter{Meter: f.Meter}, Order: NewestFirst, Limit: 1}); err != nil || len(found) > 0 {
 			return err
 		}
 	}

@@ -112,7 +112,8 @@ func (c *CoordinatorConfig) run(signal context.Context, r coordinatorResources) 
 	defer transport.CloseIdleConnections()
 	config := control.Config{
 		Fleet: fleet.Fleet{View: g.View, Holding: g.Holding, Client: &http.Client{Transport: transport}}, Regions: peer.NewClient("", g.View, transport),
-		Webhook: r.ledger.Webhook, Retention: r.ledger.Retention, Registerer: reg, DenialRetention: c.DenialRetention,
+		Webhook: r.ledger.Webhook, Registerer: reg, DenialRetention: c.DenialRetention,
+		Retention: r.ledger.Retention, HourlyRetention: r.ledger.HourlyRetention, DailyRetention: r.ledger.DailyRetention,
 	}
 	guard := auth.Guard{Secrets: p.secrets, AnonymousBootstrap: !c.authRequired(), Refused: auth.NewRefusedCounter(reg)}
 	var stores *control.Stores

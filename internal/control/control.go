@@ -35,10 +35,10 @@ type Config struct {
 	// Fleet is the live members, and Regions reaches their copies of usage. Without them, nothing else runs.
 	Fleet   fleet.Fleet
 	Regions usage.Regions
-	// Webhook, Retention and Registerer are as in usage.Config.
-	Webhook    *usage.Webhook
-	Retention  time.Duration
-	Registerer prometheus.Registerer
+	// Webhook, the retentions and Registerer are as in usage.Config.
+	Webhook                                    *usage.Webhook
+	Retention, HourlyRetention, DailyRetention time.Duration
+	Registerer                                 prometheus.Registerer
 	// DenialRetention is how long denials are kept by minute. 0 keeps none.
 	DenialRetention time.Duration
 }
@@ -78,7 +78,8 @@ func New(c Config) *Stores {
 	}
 	store := policystore.New(rows.Policies)
 	ledger := usage.New(usage.Config{
-		Store: rows.Usage, Policies: store, Regions: c.Regions, Webhook: c.Webhook, Retention: c.Retention, Registerer: c.Registerer,
+		Store: rows.Usage, Policies: store, Regions: c.Regions, Webhook: c.Webhook, Registerer: c.Registerer,
+		Retention: c.Retention, HourlyRetention: c.HourlyRetention, DailyRetention: c.DailyRetention,
 	})
 	if c.Fleet.View != nil {
 		ledger.Backlogs().UseNodes(members.LiveNodes)

@@ -82,6 +82,24 @@ func (b *Backend) Policies(ctx context.Context, revision int64) (policies []byte
 	return policies, Translate(err)
 }
 
+// PastQuotas visits every revision with the JSON of its calendar quotas, newest first. It is for Weir's own use.
+func (b *Backend) PastQuotas(ctx context.Context, visit func(policystore.Revision, []byte) error) error {
+	rows, _ := b.db.Query(ctx, `SELECT number, author, message, time, jsonb_path_query_array(policies, '$[*] ? (@.algorithm == "quota")')
+		FROM revisions ORDER BY number DESC`)
+	defer rows.Close()
+	for rows.Next() {
+		var r policystore.Revision
+		var quotas []byte
+		if err := rows.Scan(&r.Number, &r.Author, &r.Message, &r.Time, &quotas); err != nil {
+			return Translate(err)
+		}
+		if err := visit(r, quotas); err != nil {
+			return err
+		}
+	}
+	return Translate(rows.Err())
+}
+
 // PutOverride stores an override at the next position.
 func (b *Backend) PutOverride(ctx context.Context, o quota.Override) error {
 	var standing zeronull.Text

@@ -161,17 +161,6 @@ func (s *Store) Prune(ctx context.Context, endedBefore time.Time) error {
 		SELECT FROM old`, endedBefore)
 }
 
-// Sweep implements usage.Sweeper.
-func (s *Store) Sweep(ctx context.Context, dueBefore time.Time) error {
-	err := s.repeat(ctx, `DELETE FROM usage_entries WHERE key = ANY(ARRAY(
-		SELECT key FROM usage_entries WHERE granted = 0 AND details IS NULL AND writers::text !~ '": ?[1-9]' LIMIT 10000 FOR UPDATE SKIP LOCKED))`)
-	if err != nil {
-		return err
-	}
-	return s.repeat(ctx, `DELETE FROM usage_events WHERE id = ANY(ARRAY(
-		SELECT id FROM usage_events v WHERE due_at < $1 AND NOT EXISTS (SELECT FROM usage_entries WHERE key = v.key) LIMIT 10000))`, dueBefore)
-}
-
 // repeat runs a statement until it affects no row.
 func (s *Store) repeat(ctx context.Context, statement string, args ...any) error {
 	for {

@@ -14,6 +14,12 @@ import (
 // firstValue is the indexed start of the column customer: its JSON up to the end of the first value.
 const firstValue = `split_part(customer, '","', 1)`
 
+// useIndexes holds for a batch. The planner's averages do not fit a table where some customers have a row an hour and others one a month.
+const useIndexes = `SELECT set_config(name, 'off', true) FROM unnest('{enable_seqscan, enable_sort, enable_incremental_sort, jit}'::text[]) name`
+
+// allValues is the column customer as it is indexed for keys of several values: without the \u escapes, some of which jsonb rejects.
+const allValues = `replace(customer, E'\\u', E'\\n')::jsonb`
+
 // MetersByFirstValue returns, for each of the values that starts the key of some entries, their meters.
 func (s *Store) MetersByFirstValue(ctx context.Context, values []string) (map[string][]string, error) {
 	var starts, owners []string
@@ -26,14 +32,22 @@ func (s *Store) MetersByFirstValue(ctx context.Context, values []string) (map[st
 	meters := map[string][]string{}
 	var batch pgx.Batch
 	requireRestored(&batch)
-	// An import asks hundreds of times, so no call may read the whole table.
-	batch.Queue(`SELECT set_config('enable_hashjoin', 'off', true), set_config('enable_mergejoin', 'off', true), set_config('enable_seqscan', 'off', true), set_config('jit', 'off', true)`)
-	batch.Queue(`SELECT DISTINCT wanted.value, meter FROM unnest($1::text[], $2::text[]) wanted (start, value)
-		JOIN usage_entries ON hashtextextended(`+firstValue+`, 0) = hashtextextended(start, 0) AND `+firstValue+` = start`, starts, owners,
+	batch.Queue(useIndexes)
+	// It steps from meter to meter, and so reads one entry of each.
+	batch.Queue(`WITH RECURSIVE used (start, number, meter) AS (
+			SELECT *, '' COLLATE "C" FROM unnest($1::text[]) WITH ORDINALITY
+			UNION ALL
+			SELECT start, number, next.meter FROM used, LATERAL (SELECT meter FROM usage_entries
+				WHERE hashtextextended(`+firstValue+`, 0) = ANY(ARRAY[hashtextextended(start, 0)]) AND `+firstValue+` = start AND meter > used.meter
+				ORDER BY hashtextextended(`+firstValue+`, 0), meter LIMIT 1) next)
+		SELECT number - 1, meter FROM used WHERE meter <> ''`, starts,
 	).Query(func(rows pgx.Rows) error {
-		var value, meter string
-		_, err := pgx.ForEachRow(rows, []any{&value, &meter}, func() error {
-			meters[value] = append(meters[value], meter)
+		var i int
+		var meter string
+		_, err := pgx.ForEachRow(rows, []any{&i, &meter}, func() error {
+			if value := owners[i]; !slices.Contains(meters[value], meter) {
+				meters[value] = append(meters[value], meter)
+			}
 			return nil
 		})
 		return err
@@ -41,16 +55,18 @@ func (s *Store) MetersByFirstValue(ctx context.Context, values []string) (map[st
 	return meters, postgres.Translate(s.pool.SendBatch(ctx, &batch).Close())
 }
 
-// FindByValue returns the entries that have one of the values anywhere in their key. It reads the whole table.
+// FindByValue returns the entries that have one of the values anywhere in their key.
 func (s *Store) FindByValue(ctx context.Context, values []string) (entries []usage.Entry, err error) {
-	quoted := make([]string, len(values))
+	alone := make([]string, len(values))
 	for i, value := range values {
-		array := encodeCustomer([]string{value})
-		quoted[i] = array[1 : len(array)-1]
+		alone[i] = encodeCustomer([]string{value})
 	}
 	var batch pgx.Batch
 	requireRestored(&batch)
-	batch.Queue(`SELECT `+columns+` FROM usage_entries WHERE EXISTS (SELECT FROM unnest($1::text[]) value WHERE strpos(customer, value) > 0)`, quoted).
+	batch.Queue(useIndexes)
+	batch.Queue(`WITH wanted AS (SELECT unnest($1::text[]) AS customer) SELECT `+columns+` FROM usage_entries
+		WHERE hashtextextended(customer, 0) = ANY(ARRAY(SELECT hashtextextended(customer, 0) FROM wanted))
+			OR (strpos(customer, '","') > 0 AND `+allValues+` @> ANY(ARRAY(SELECT `+allValues+` FROM wanted)))`, alone).
 		Query(func(rows pgx.Rows) (err error) {
 			entries, err = pgx.CollectRows(rows, scanEntry)
 			return err
