@@ -151,7 +151,7 @@ func (c *CoordinatorConfig) run(signal context.Context, r coordinatorResources) 
 	group.Go(func() error { watch.Run(ctx); return nil })
 	group.Go(func() error { pages.Run(ctx); return nil })
 	group.Go(func() error {
-		return serve.HTTP(ctx, p.listener(l), serve.Turnover{Draining: signal.Done()}.Handler(serve.CoordinatorBounds.Handler(guard.Handler(mux))))
+		return serve.HTTPWithDrain(ctx, p.listener(l), serve.Turnover{}.Handler(serve.CoordinatorBounds.Handler(guard.Handler(mux))), signal.Done())
 	})
 	group.Go(func() error { return p.reload(ctx, g, reg) })
 	group.Go(func() error { return g.Run(ctx) })

@@ -183,7 +183,7 @@ func (c *RegionalConfig) run(ctx, signal context.Context, r nodeResources, befor
 	guard, names := c.newGuard(&r, reg), nodeNames(limiter, g.View, client)
 	service := node.Service{Limiter: rpc.Limiter{Limiter: limiter, Denials: f.Denials}, Name: c.Name, Record: f.Record, Envoy: c.Gateways.Envoy, Names: names.Resolver}
 	watch := c.newWatch(g, store, f, client, p, reg)
-	mux := c.serve(service, names, signal.Done())
+	mux := c.serve(service, names)
 	serveCluster(mux, service, f)
 	mux.Handle(weirv1connect.NewMonitorServiceHandler(&node.Monitor{
 		Node: service, Started: time.Now(), Secrets: p.secrets, PingRedis: store.Ping, View: g.View, Client: client, Findings: watch.Findings,
@@ -208,7 +208,9 @@ func (c *RegionalConfig) run(ctx, signal context.Context, r nodeResources, befor
 	f.Start(ctx, group, reg, before)
 	recoverUsage(ctx, group, limiter, store, g)
 	serving, stop := context.WithCancel(context.WithoutCancel(ctx))
-	group.Go(func() error { return serve.HTTP(serving, p.listener(l), serve.NodeBounds.Handler(handler)) })
+	group.Go(func() error {
+		return serve.HTTPWithDrain(serving, p.listener(l), serve.NodeBounds.Handler(handler), signal.Done())
+	})
 	group.Go(func() error { return grpcServer.Serve(serving, native) })
 	group.Go(func() error { return p.reload(ctx, g, reg, r.tokens.ReloadStatic) })
 	group.Go(func() error { peers.KeepConnected(ctx, c.Name); return nil })
@@ -283,9 +285,9 @@ func (c *RegionalConfig) warnIfUnverifiable(p protection) {
 }
 
 // serve answers clients and gateways. Only their connections turn over: those between regions are slow to open.
-func (c *RegionalConfig) serve(service node.Service, names weirv1connect.NameServiceHandler, draining <-chan struct{}) *http.ServeMux {
+func (c *RegionalConfig) serve(service node.Service, names weirv1connect.NameServiceHandler) *http.ServeMux {
 	mux := http.NewServeMux()
-	turnover := serve.Turnover{MaxAge: c.HTTPMaxAge, Draining: draining}
+	turnover := serve.Turnover{MaxAge: c.HTTPMaxAge}
 	path, calls := weirv1connect.NewLimiterServiceHandler(service, serve.Options())
 	mux.Handle(path, turnover.Handler(calls))
 	mux.Handle(weirv1connect.LimiterServiceCheckProcedure, turnover.Handler(serve.Unary(service.Check, calls)))

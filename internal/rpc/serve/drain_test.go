@@ -4,6 +4,7 @@ import (
 	"context"
 	"net"
 	"net/http"
+	"sync"
 	"testing"
 	"time"
 
@@ -13,6 +14,7 @@ import (
 	healthv1 "google.golang.org/grpc/health/grpc_health_v1"
 
 	weirv1 "github.com/weirhq/weir/gen/weir/v1"
+	"github.com/weirhq/weir/gen/weir/v1/weirv1connect"
 	"github.com/weirhq/weir/internal/model/drain"
 	"github.com/weirhq/weir/internal/rpc/node"
 	"github.com/weirhq/weir/internal/rpc/serve"
@@ -47,8 +49,8 @@ func TestHTTPConnectionsTurnOverByAgeAndWhileDraining(t *testing.T) {
 	for _, h2 := range []bool{false, true} {
 		simtime.Test(t, func(t *testing.T) {
 			draining := make(chan struct{})
-			handler := serve.Turnover{MaxAge: 5 * time.Minute, Draining: draining}.Handler(http.NotFoundHandler())
-			l := inMemory(t, func(ctx context.Context, l net.Listener) error { return serve.HTTP(ctx, l, handler) })
+			handler := serve.Turnover{MaxAge: 5 * time.Minute}.Handler(http.NotFoundHandler())
+			l := inMemory(t, func(ctx context.Context, l net.Listener) error { return serve.HTTPWithDrain(ctx, l, handler, draining) })
 			dials := 0
 			transport := &http.Transport{Protocols: &http.Protocols{}, DialContext: func(ctx context.Context, _, _ string) (net.Conn, error) {
 				dials++
@@ -71,13 +73,39 @@ func TestHTTPConnectionsTurnOverByAgeAndWhileDraining(t *testing.T) {
 			}
 			assert.InDelta(t, 12, dials, 2)
 
+			for before := dials; dials == before; { // until the connection is new
+				call()
+			}
 			close(draining)
 			call()
 			before := dials
 			for range 3 {
 				assert.Equal(t, "true", call())
 			}
-			assert.Equal(t, before+3, dials)
+			assert.Equal(t, before+1, dials, "a connection opened during the drain stays")
 		})
 	}
+}
+
+func TestGRPCCallsOnTheHTTPPortOfTheOnlyNodePassWhileItDrains(t *testing.T) {
+	simtime.Test(t, func(t *testing.T) {
+		limiter := emptyLimiter()
+		defer limiter.Limiter.Close()
+		draining := make(chan struct{})
+		close(draining)
+		_, handler := weirv1connect.NewLimiterServiceHandler(node.Service{Limiter: limiter}, serve.Options())
+		client := weirv1.NewLimiterServiceClient(dialInMemory(t, inMemory(t, func(ctx context.Context, l net.Listener) error {
+			return serve.HTTPWithDrain(ctx, l, serve.Turnover{}.Handler(handler), draining)
+		})))
+		var callers sync.WaitGroup
+		for range 20 {
+			callers.Go(func() {
+				for range 30 {
+					_, err := client.Check(t.Context(), &weirv1.CheckRequest{})
+					assert.NoError(t, err)
+				}
+			})
+		}
+		callers.Wait()
+	})
 }

@@ -23,6 +23,11 @@ const finishTimeout = 2 * time.Second
 // HTTP answers HTTP/1.1 and HTTP/2 on a listener until ctx ends, and then finishes the requests in flight.
 // The listener may be one of crypto/tls. A handler with streams needs Bounds.Handler.
 func HTTP(ctx context.Context, l net.Listener, h http.Handler) error {
+	return HTTPWithDrain(ctx, l, h, nil)
+}
+
+// HTTPWithDrain is HTTP with a channel that is closed when the server is about to stop. Turnover's handlers then move their callers.
+func HTTPWithDrain(ctx context.Context, l net.Listener, h http.Handler, draining <-chan struct{}) error {
 	var protocols http.Protocols
 	protocols.SetHTTP1(true)
 	protocols.SetHTTP2(true)
@@ -33,7 +38,7 @@ func HTTP(ctx context.Context, l net.Listener, h http.Handler) error {
 		Handler: recovering(h), Protocols: &protocols,
 		ReadHeaderTimeout: headerTimeout, ReadTimeout: requestTimeout, WriteTimeout: responseTimeout, IdleTimeout: idleTimeout,
 		HTTP2:       &http.HTTP2Config{MaxConcurrentStreams: 1000, SendPingTimeout: pingAfter, WriteByteTimeout: responseTimeout},
-		BaseContext: func(net.Listener) context.Context { return base }, ConnContext: noteConnection,
+		BaseContext: func(net.Listener) context.Context { return base }, ConnContext: noteConnections(draining),
 	}
 	stopped := make(chan struct{})
 	stop := context.AfterFunc(ctx, func() {

@@ -15,29 +15,23 @@ import (
 type Turnover struct {
 	// MaxAge is how long callers may use one connection, give or take a tenth; 0 is no limit.
 	MaxAge time.Duration
-	// Draining is closed when the server is about to stop.
-	Draining <-chan struct{}
 }
 
 // Handler answers with Connection: close when a connection is due, which net/http turns into GOAWAY for HTTP/2.
+// A drain makes the connections due that were open before it. A caller that connects later has nowhere else to go yet.
 func (t Turnover) Handler(next http.Handler) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		select {
-		case <-t.Draining:
-			w.Header().Set("Connection", "close")
+		c, known := r.Context().Value(connectionKey{}).(connection)
+		due := known && t.MaxAge > 0 && time.Since(c.opened).Seconds() > c.jitter*t.MaxAge.Seconds()
+		if isClosed(c.draining) {
 			w.Header().Set(drain.Header, "true")
-		default:
-			if t.aged(r.Context()) {
-				w.Header().Set("Connection", "close")
-			}
+			due = c.beforeDrain
+		}
+		if due {
+			w.Header().Set("Connection", "close")
 		}
 		next.ServeHTTP(w, r)
 	})
-}
-
-func (t Turnover) aged(ctx context.Context) bool {
-	c, known := ctx.Value(connectionKey{}).(connection)
-	return known && t.MaxAge > 0 && time.Since(c.opened).Seconds() > c.jitter*t.MaxAge.Seconds()
 }
 
 type connectionKey struct{}
@@ -45,10 +39,24 @@ type connectionKey struct{}
 type connection struct {
 	opened time.Time
 	// jitter scales MaxAge, so that connections that opened together do not end together.
-	jitter float64
+	jitter      float64
+	draining    <-chan struct{}
+	beforeDrain bool
 }
 
-// noteConnection is an http.Server's ConnContext.
-func noteConnection(ctx context.Context, _ net.Conn) context.Context {
-	return context.WithValue(ctx, connectionKey{}, connection{opened: time.Now(), jitter: 0.9 + 0.2*rand.Float64()})
+// noteConnections returns an http.Server's ConnContext.
+func noteConnections(draining <-chan struct{}) func(context.Context, net.Conn) context.Context {
+	return func(ctx context.Context, _ net.Conn) context.Context {
+		c := connection{opened: time.Now(), jitter: 0.9 + 0.2*rand.Float64(), draining: draining, beforeDrain: !isClosed(draining)}
+		return context.WithValue(ctx, connectionKey{}, c)
+	}
+}
+
+func isClosed(c <-chan struct{}) bool {
+	select {
+	case <-c:
+		return true
+	default:
+		return false
+	}
 }
