@@ -44,6 +44,15 @@ func TestOnlyAnAuthorisedUserSendsALargeForm(t *testing.T) {
 	assert.Contains(t, w.Body.String(), "my draft")
 }
 
+func TestALongTimeIsRefusedUnread(t *testing.T) {
+	c := newConsole(t, &steadyNode{})
+	for _, field := range []string{"since", "until"} {
+		w := get(t, c, "denials?"+field+"="+strings.Repeat("1d", 450_000))
+		assert.Equal(t, http.StatusBadRequest, w.Code)
+		assert.True(t, strings.Contains(w.Body.String(), "is longer than 200 bytes"), field)
+	}
+}
+
 func TestPagesStayShortWithManyPolicies(t *testing.T) {
 	c, document := newConsole(t, &steadyNode{status: http.StatusNotFound}), []byte("policies:\n")
 	for i := range 101 {

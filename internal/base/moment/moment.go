@@ -15,6 +15,9 @@ import (
 // Layout writes a minute with its zone. Range reads the result in that zone.
 const Layout = "2006-01-02 15:04 MST"
 
+// maxBytes is above any time with its zone.
+const maxBytes = 200
+
 var (
 	zoneSuffix  = regexp.MustCompile(`(?:\d(Z)|:\d\d(?:\.\d+)?([+-]\d\d(?::?\d\d)?)| ((?:UTC|GMT)?[+-]\d\d?(?::?\d\d)?|[A-Z]{3,5}|utc|gmt|[A-Z]\w+/[\w/+-]+))$`)
 	unitWord    = regexp.MustCompile(`(?:(m)in(?:ute)?|(h)our|(d)ay|(w)eek)s?\b`)
@@ -59,6 +62,9 @@ type span struct {
 
 // parse reads one text. day is the date for a time of day that has none.
 func parse(text string, now, day time.Time) (span, error) {
+	if len(text) > maxBytes {
+		return span{}, fmt.Errorf(`is longer than %d bytes; write a time such as 2h or "yesterday 14:05"`, maxBytes)
+	}
 	rest := strings.Join(strings.Fields(strings.ReplaceAll(text, ",", " ")), " ")
 	if ago, ok := parseAgo(rest); ok {
 		start := now.Add(-ago).Truncate(time.Minute)

@@ -24,6 +24,8 @@ const (
 	defaultLimit = 100
 	// MaxLimit bounds the sums of one search.
 	MaxLimit = 10_000
+	// maxPolicyBytes is the length of the longest policy id.
+	maxPolicyBytes = 64
 )
 
 // ErrOff is the answer to a search while the history by minute is turned off.
@@ -143,6 +145,8 @@ func (q Query) validate() error {
 		return errors.New("since: is in the future; give a past time, and check its time zone")
 	case !q.Until.IsZero() && !q.Since.Before(q.Until):
 		return errors.New("until: must be after since")
+	case len(q.Policy) > maxPolicyBytes:
+		return fmt.Errorf("policy: is longer than %d bytes; give a policy's id", maxPolicyBytes)
 	case strings.ContainsRune(q.Policy, 0):
 		return errors.New("policy: has a zero byte; give a policy's id")
 	}

@@ -3,6 +3,7 @@ package control_test
 import (
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/stretchr/testify/assert"
 	"google.golang.org/protobuf/types/known/structpb"
@@ -20,4 +21,14 @@ func TestBoundsOfChanges(t *testing.T) {
 		_, err = services.Access{Store: stores.Policies.Store}.RecordAudit(t.Context(), &weirv1.RecordAuditRequest{Entries: []byte(entries)})
 		assert.ErrorContains(t, err, "at most 100 ")
 	}
+}
+
+func TestASearchOfDenialsRefusesALongPolicy(t *testing.T) {
+	stores := control.New(control.Config{Rows: control.InMemory(), DenialRetention: time.Hour})
+	search := func(bytes int) error {
+		_, err := services.Denials{History: stores.Denials}.SearchDenials(t.Context(), &weirv1.SearchDenialsRequest{Policy: strings.Repeat("p", bytes)})
+		return err
+	}
+	assert.NoError(t, search(64))
+	assert.EqualError(t, search(8<<20), "invalid: policy: is longer than 64 bytes; give a policy's id")
 }

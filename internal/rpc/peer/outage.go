@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"fmt"
+	"math"
 
 	"github.com/weirhq/weir/internal/gen/internalv1"
 	"github.com/weirhq/weir/internal/model/outage"
@@ -31,6 +32,7 @@ func (p Server) Charge(_ context.Context, m *internalv1.ChargeRequest) (*interna
 		return nil, invalid("charges: %d are too many for one call; send at most %d", n, outage.MaxCharges)
 	}
 	charges := make([]outage.Charge, len(m.GetCharges()))
+	var logEntries float64
 	for i, c := range m.GetCharges() {
 		if err := validCharge(c); err != nil {
 			return nil, fmt.Errorf("charges[%d]: %w", i, err)
@@ -38,6 +40,13 @@ func (p Server) Charge(_ context.Context, m *internalv1.ChargeRequest) (*interna
 		charges[i] = outage.Charge{
 			Key: c.GetKey(), Capacity: c.GetCapacity(), Refill: c.GetRefill(), Window: millis(c.GetWindowMs()), Cost: c.GetCost(), Age: millis(c.GetAgeMs()),
 		}
+		if c.GetWindowMs() > 0 { // entries that end together fill a log no longer for exceeding it
+			charges[i].Cost = min(c.GetCost(), math.Ceil(c.GetCapacity()))
+			logEntries += charges[i].Cost
+		}
+	}
+	if logEntries > maxLogEntries {
+		return nil, invalid("charges: add %.0f entries to sliding logs; send at most %.0f in one call", logEntries, maxLogEntries)
 	}
 	p.Limiter.Calls.Charge(charges)
 	return &internalv1.ChargeResponse{}, nil

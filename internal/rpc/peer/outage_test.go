@@ -3,6 +3,7 @@ package peer_test
 import (
 	"context"
 	"math"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -78,14 +79,27 @@ func TestOnlyAnOlderNodeOfTheSameRegionKeepsEqualParts(t *testing.T) {
 func TestInvalidChargesAreRefusedByField(t *testing.T) {
 	const key = "rl:{a}:p"
 	for want, charges := range map[string][]*internalv1.Charge{
-		"charges[1]: ": {{Key: key}, {Key: "session"}},
-		"refill:":      {{Key: key, Refill: math.NaN()}},
-		"cost:":        {{Key: key, WindowMs: 1, Cost: 1e9}},
-		"age_ms:":      {{Key: key, AgeMs: -1}},
-		"at most 1000": make([]*internalv1.Charge, outage.MaxCharges+1),
+		"charges[1]: ":    {{Key: key}, {Key: "session"}},
+		"refill:":         {{Key: key, Refill: math.NaN()}},
+		"cost:":           {{Key: key, WindowMs: 1, Cost: 1e9}},
+		"2000000 entries": slices.Repeat([]*internalv1.Charge{{Key: key, WindowMs: 1, Capacity: 1e6, Cost: 1e6}}, 2),
+		"age_ms:":         {{Key: key, AgeMs: -1}},
+		"at most 1000":    make([]*internalv1.Charge, outage.MaxCharges+1),
 	} {
 		_, err := peer.Server{}.Charge(t.Context(), &internalv1.ChargeRequest{Charges: charges})
 		require.ErrorIs(t, err, quota.ErrInvalid)
 		assert.ErrorContains(t, err, want)
 	}
+}
+
+func TestAChargeAddsNoMoreEntriesThanALogHolds(t *testing.T) {
+	var charged []outage.Charge
+	limiter := &regional.Limiter{}
+	limiter.Calls.Charge = func(charges []outage.Charge) { charged = charges }
+	_, err := peer.Server{Limiter: limiter}.Charge(t.Context(), &internalv1.ChargeRequest{Charges: []*internalv1.Charge{
+		{Key: "rl:{a}:log", Capacity: 10, WindowMs: 1000, Cost: 1e6}, {Key: "rl:{a}:bucket", Capacity: 10, Cost: 30},
+	}})
+	require.NoError(t, err)
+	assert.EqualValues(t, 10, charged[0].Cost)
+	assert.EqualValues(t, 30, charged[1].Cost, "a bucket keeps its debt")
 }
