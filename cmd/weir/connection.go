@@ -22,7 +22,7 @@ type connection struct {
 
 func (c *connection) register(f *pflag.FlagSet) {
 	f.StringVar(&c.token, "token", "", "API token; prefer WEIR_TOKEN or --token-file")
-	f.StringVar(&c.tokenFile, "token-file", "", "file that holds the API token")
+	f.StringVar(&c.tokenFile, "token-file", "", "file that holds the API token, or cluster secrets; the first line is sent")
 	c.tls.Register(f)
 }
 
@@ -30,6 +30,10 @@ func (c *connection) register(f *pflag.FlagSet) {
 func (c *connection) open() (err error) {
 	if c.token, err = credentials.Value("token", c.token, c.tokenFile); err != nil {
 		return err
+	}
+	if c.tokenFile != "" { // a file of cluster secrets has two lines during a rotation
+		first, _, _ := strings.Cut(c.token, "\n")
+		c.token = strings.TrimSpace(first)
 	}
 	if c.certificates, err = credentials.LoadTLS(c.tls); err != nil {
 		return err

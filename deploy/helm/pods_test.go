@@ -198,6 +198,8 @@ func TestExamplesRunTheRealBinary(t *testing.T) {
 	t.Run("trial", func(t *testing.T) {
 		h := newHost(t, bin, "trial")
 		h.addresses = append(h.addresses, "trial-redis:6379", testenv.Redis(t, "maxmemory 100mb").Addr)
+		rotating := h.secrets["weir-cluster"]["secret"] // helm test must pass while it has two lines
+		require.NoError(t, os.WriteFile(rotating, []byte(strings.Repeat("old", 16)+"\r\n"+strings.Repeat("new", 16)+"\n"), 0o600))
 		h.install(t, "trial", example(t, "trial"))
 		doctor := h.command(t, h.tests[0].Name, h.tests[0].Spec)
 		require.EventuallyWithT(t, func(c *assert.CollectT) {

@@ -53,6 +53,7 @@ func TestCommonValuesReachThePods(t *testing.T) {
 	const component = `
   podLabels: {team: edge}
   priorityClassName: high
+  extraContainers: [{name: proxy, image: proxy}]
   extraVolumes: [{name: extra, emptyDir: {}}]
   extraVolumeMounts: [{name: extra, mountPath: /extra}]
   podSecurityContext: {runAsUser: 1000, fsGroup: null}
@@ -93,6 +94,7 @@ func TestCommonValuesReachThePods(t *testing.T) {
 		accounts[account.Name] = account
 	}
 	for name, pod := range pods {
+		assert.Equal(t, []corev1.Container{{Name: "proxy", Image: "proxy", RestartPolicy: new(corev1.ContainerRestartPolicyAlways)}}, pod.Spec.InitContainers, name)
 		assert.Equal(t, "edge", pod.Labels["team"], name)
 		assert.Equal(t, "high", pod.Spec.PriorityClassName, name)
 		assert.Equal(t, "extra", pod.Spec.Volumes[len(pod.Spec.Volumes)-1].Name, name)
@@ -105,6 +107,10 @@ func TestCommonValuesReachThePods(t *testing.T) {
 		assert.Equal(t, "a", annotations["role"], name)
 		assert.Equal(t, name == "weir-migrate", annotations["helm.sh/hook"] != "", "the account of a hook must be a hook")
 	}
+
+	assert.Empty(t, r.pods[0].Spec.InitContainers)
+	_, err := template(t, "weir", minimal, "node: {extraContainers: [{name: weir, image: proxy}]}")
+	require.ErrorContains(t, err, "use another name")
 
 	r = render(t, "weir", minimal, "serviceAccount: {name: ours}")
 	assert.Empty(t, r.accounts)

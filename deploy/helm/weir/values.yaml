@@ -111,6 +111,8 @@ node:
   affinity: {}
   podLabels: {}
   priorityClassName: ""
+  # Sidecars, such as one that renews a token. They start before Weir and stop after it.
+  extraContainers: []
   extraVolumes: []
   extraVolumeMounts: []
   # These replace the defaults.
@@ -147,6 +149,8 @@ coordinator:
   affinity: {}
   podLabels: {}
   priorityClassName: ""
+  # The migration job runs these too.
+  extraContainers: []
   extraVolumes: []
   extraVolumeMounts: []
   topologySpreadConstraints: []

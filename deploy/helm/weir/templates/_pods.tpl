@@ -41,6 +41,16 @@ imagePullPolicy: {{ .Values.image.pullPolicy }}
 securityContext: {{ include "weir.overlay" (list $security (get (last .) "securityContext")) }}
 {{- end }}
 
+{{/* Takes a component's values. Native sidecars start before Weir, stop after it, and let a Job end. */}}
+{{- define "weir.sidecars" -}}
+{{- with get . "extraContainers" -}}
+initContainers:
+  {{- range . }}
+  - {{ include "weir.overlay" (list (dict "restartPolicy" "Always") .) }}
+  {{- end }}
+{{- end }}
+{{- end }}
+
 {{/* Empty for the namespace's default account. */}}
 {{- define "weir.serviceAccountName" -}}
 {{- $account := dig "serviceAccount" dict .Values.AsMap }}

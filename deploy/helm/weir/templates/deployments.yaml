@@ -74,6 +74,7 @@ spec:
             matchLabels: {{ $selector }}
         {{- end }}
         {{- end }}
+      {{- include "weir.sidecars" $component | nindent 6 }}
       containers:
         - name: weir
           {{- include "weir.container" (list $ $component) | nindent 10 }}

@@ -37,6 +37,7 @@ spec:
       {{- with include "weir.serviceAccountName" . }}
       serviceAccountName: {{ print . (dig "serviceAccount" "create" false $.Values.AsMap | ternary "-migrate" "") | quote }}
       {{- end }}
+      {{- include "weir.sidecars" .Values.coordinator | nindent 6 }}
       containers:
         - name: weir
           {{- include "weir.container" (list . .Values.coordinator) | nindent 10 }}

@@ -39,6 +39,11 @@
 {{- range $label, $_ := pick (dig "podLabels" dict $values) "app.kubernetes.io/name" "app.kubernetes.io/instance" "app.kubernetes.io/component" }}
 {{- fail (printf "%s.podLabels: the chart selects its pods by %s; use another label" $name $label) }}
 {{- end }}
+{{- range get $values "extraContainers" | default list }}
+{{- if eq .name "weir" }}
+{{- fail (printf "%s.extraContainers: the chart's own container is named weir; use another name" $name) }}
+{{- end }}
+{{- end }}
 {{- $stop := include "weir.stop" $values | fromYaml }}
 {{- if lt (int $stop.retries) (int $stop.delay) }}
 {{- fail (printf "%s.terminationGracePeriodSeconds: must be at least preStopSleepSeconds + shutdownDelaySeconds + 5, or the pod is killed before it has stopped" $name) }}
