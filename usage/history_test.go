@@ -254,3 +254,21 @@ func TestAnExportReadsAllRevisionsInAFewQueries(t *testing.T) {
 		assert.Less(t, queries.Load(), int64(10))
 	}
 }
+
+func TestASweepContinuesWhereTheLastOneEnded(t *testing.T) {
+	d := setupDatabase(t)
+	sweep := func(dueBefore time.Time) (left int) {
+		require.NoError(t, postgres.New(d.pool).Sweep(t.Context(), dueBefore))
+		require.NoError(t, d.pool.QueryRow(t.Context(), `SELECT (SELECT count(*) FROM usage_entries) + count(*) FROM usage_events`).Scan(&left))
+		return left
+	}
+	addUnused := func(kind string, at time.Time) {
+		require.NoError(t, d.store.Save(t.Context(), []usage.Entry{entryOf(periodOf(kind, quota.Numbers{}, at), "acme")}))
+	}
+	addUnused("month", month(1))
+	d.exec(`INSERT INTO usage_events VALUES ('loose', 'no entry', '{}', 1, $1, true)`, month(2))
+	assert.Equal(t, 1, sweep(month(2)), "the event is not old enough")
+	addUnused("day", d.now.AddDate(0, 0, -2))
+	addUnused("lifetime", d.now)
+	assert.Zero(t, sweep(month(3)))
+}
