@@ -59,8 +59,9 @@ func TestHTTPConnectionsTurnOverByAgeAndWhileDraining(t *testing.T) {
 			transport.Protocols.SetHTTP1(!h2)
 			transport.Protocols.SetUnencryptedHTTP2(h2)
 			defer transport.CloseIdleConnections()
+			pause := 7 * time.Second
 			call := func() (marked string) {
-				time.Sleep(7 * time.Second)
+				time.Sleep(pause)
 				request, err := http.NewRequestWithContext(t.Context(), http.MethodHead, "http://weir/", http.NoBody)
 				require.NoError(t, err)
 				response, err := transport.RoundTrip(request)
@@ -77,12 +78,17 @@ func TestHTTPConnectionsTurnOverByAgeAndWhileDraining(t *testing.T) {
 				call()
 			}
 			close(draining)
+			pause = 300 * time.Millisecond
 			call()
 			before := dials
 			for range 3 {
 				assert.Equal(t, "true", call())
 			}
 			assert.Equal(t, before+1, dials, "a connection opened during the drain stays")
+			for range 3 {
+				call()
+			}
+			assert.Equal(t, h2, dials == before+1, "HTTP/1.1 asks the load balancer again after a second")
 		})
 	}
 }

@@ -17,15 +17,19 @@ type Turnover struct {
 	MaxAge time.Duration
 }
 
+// drainAge is how long an HTTP/1.1 connection stays that opened during a drain. It may have come through a load balancer that
+// had not noticed the drain yet, and without GOAWAY, closing it when the server stops would race with its next request.
+const drainAge = time.Second
+
 // Handler answers with Connection: close when a connection is due, which net/http turns into GOAWAY for HTTP/2.
-// A drain makes the connections due that were open before it. A caller that connects later has nowhere else to go yet.
+// A drain makes the connections due that were open before it. A caller that connects later may have nowhere else to go yet.
 func (t Turnover) Handler(next http.Handler) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		c, known := r.Context().Value(connectionKey{}).(connection)
 		due := known && t.MaxAge > 0 && time.Since(c.opened).Seconds() > c.jitter*t.MaxAge.Seconds()
 		if isClosed(c.draining) {
 			w.Header().Set(drain.Header, "true")
-			due = c.beforeDrain
+			due = c.beforeDrain || (r.ProtoMajor == 1 && time.Since(c.opened) >= drainAge)
 		}
 		if due {
 			w.Header().Set("Connection", "close")
