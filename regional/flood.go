@@ -178,7 +178,8 @@ func (c *charge) canFlood() bool {
 
 func (f *floods) limitOf(c *charge) flood.Limit {
 	l := flood.Limit{Key: c.Key, Policy: c.Policy.ID, Window: c.Window, Capacity: c.Capacity}
-	l.OutlastsFailure = c.entry.Quota == nil && c.onFailure != quota.Open
+	l.Volatile = c.Policy.Algorithm == quota.Concurrency
+	l.OutlastsFailure = c.entry.Quota == nil && !l.Volatile && c.onFailure != quota.Open
 	if isBucket(c.Policy) {
 		l.Capacity, l.Refill = c.reach(f.self)
 	}
@@ -201,9 +202,9 @@ func answerOf(c *charge, result outcome) flood.Answer {
 		a.Denied = a.Confirmed || c.source == ByMissingKey || c.source == ByLease || c.decidedWhole()
 		b.Wait = c.wait
 	}
-	// A slot can be released at any moment, a lease is in memory already, and a sub-bucket that cannot borrow knows only itself.
+	// A lease is in memory already, and a sub-bucket that cannot borrow knows only itself.
 	alone := c.SubBuckets > 1 && cluster.BorrowWait(c.Policy) == 0
-	if c.Policy.Algorithm != quota.Concurrency && c.route != viaLease && c.Policy.MaxWait == 0 && !alone {
+	if c.route != viaLease && c.Policy.MaxWait == 0 && !alone {
 		a.Balance = &b
 	}
 	return a

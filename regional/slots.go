@@ -67,6 +67,7 @@ func (l *Limiter) Release(ctx context.Context, attributes map[string]string, hol
 	background.Parallel(slots, func(i int, c *charge) {
 		ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), 2*cluster.PeerTimeout(c.Policy))
 		defer cancel()
+		l.floods.Forget(c.Key)
 		l.charger.undoLocal(ctx, c) // the slot is there if the store did not answer the check
 		errs[i] = l.stores.removeIn(ctx, c.Region, c.entry)
 		if errs[i] != nil {

@@ -3,6 +3,7 @@ package app
 import (
 	"fmt"
 	"net/http"
+	"runtime"
 	"strings"
 
 	"github.com/spf13/pflag"
@@ -40,15 +41,19 @@ func (c *GatewayConfig) validate() error {
 	return nil
 }
 
-// maxForwardAuth is how many forward-auth requests a node with ample memory decides at once.
-const maxForwardAuth = 8192
+// A node decides so many forward-auth requests at once: for each core, and at most with ample memory.
+// More would use up their timeoutMs waiting for the CPU, and pass by onStoreFailure.
+const (
+	forwardAuthPerCore = 128
+	maxForwardAuth     = 8192
+)
 
 func (c *GatewayConfig) forwardAuth(l gateway.Limiter) http.Handler {
 	handler := gateway.PrivateForwardAuth(l)
 	if len(c.TrustedProxies) > 0 {
 		handler = gateway.ForwardAuth(l, c.TrustedProxies)
 	}
-	return serve.Queue(memory.Fit(maxForwardAuth, memory.Ample), handler)
+	return serve.Queue(min(forwardAuthPerCore*runtime.GOMAXPROCS(0), memory.Fit(maxForwardAuth, memory.Ample)), handler)
 }
 
 // proxiesFlag is a repeatable, comma-separated list of networks.

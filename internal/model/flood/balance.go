@@ -34,6 +34,8 @@ type Limit struct {
 	OverflowCapacity float64
 	// OutlastsFailure says that a balance denies until its wait ends while the store fails.
 	OutlastsFailure bool
+	// Volatile says that the balance can rise at any moment, and so denies only a check whose store has failed.
+	Volatile bool
 }
 
 // Balance is what a limit has left.

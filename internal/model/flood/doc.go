@@ -8,8 +8,8 @@
 //  4. A balance denies only the checks that arrive within MaxAge after it was asked for. The next check asks again, and
 //     those behind it wait for its answer. A change made through another node thus applies within MaxAge, without a message.
 //  5. While the store fails, a balance denies until its wait ends, and a bucket that stays flooded gets only its refill.
-//     The balance of a quota or an open policy denies for one second, since a top-up must work during an outage.
+//     The balance of a quota, a concurrency limit or an open policy denies for one second, since a top-up must work during an outage.
 //  6. The table is bounded, and keeps the busiest limits.
 //
-// A limit without a balance, such as a concurrency limit, follows only rules 1, 2 and 6.
+// A concurrency limit always asks the store first. A limit without a balance, such as a lease, follows only rules 1, 2 and 6.
 package flood

@@ -237,7 +237,7 @@ func (e *entry) record(q *Question, a Answer, now time.Time) {
 func (e *entry) knows(l Limit) bool { return e.reading != nil && e.reading.limit == l }
 
 func (e *entry) lacks(l Limit, need float64, now time.Time) (Balance, bool) {
-	if !e.knows(l) {
+	if !e.knows(l) || l.Volatile {
 		return Balance{}, false
 	}
 	return e.reading.lacks(need, e.sent-e.counted, now)

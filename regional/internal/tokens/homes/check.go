@@ -44,7 +44,7 @@ type Verdict struct {
 
 // Prepare sets the terms on which the store decides a check. One that has waited in vain does not wait again.
 func (k *Keeper) Prepare(ctx context.Context, c *cluster.Placed, check *home.Check) {
-	overdraft := max(check.Overdraft, k.overdraftFor(ctx, c.Policy))
+	overdraft := max(check.Overdraft, k.overdraftFor(ctx, c))
 	*check = home.Check{Terms: k.self.Terms(c.Capacity, c.Refill)}
 	check.Overdraft = overdraft
 }
@@ -111,6 +111,7 @@ func (k *Keeper) Borrow(ctx context.Context, c *cluster.Placed, a parts.Attempt,
 			k.parts.Estimates.Check(parts.BucketOf(c), &c.Placement, max(0, remaining-b.Others))
 		}
 	case errors.Is(ctx.Err(), context.Canceled): // an end user who hangs up must not earn an overdraft
+	case k.rounds.Swamped(c.Key): // nor one whose own flood delays the tokens
 	case check.Overdraft != home.NoOverdraft:
 		v.Outcome, check.Overdraft = Again, home.OverdraftNow
 	case stray: // the home may have ended meanwhile, and told its level

@@ -35,11 +35,11 @@ func (k *Keeper) claimsByEstimate(p *quota.Policy) bool {
 }
 
 // overdraftFor returns when a new check may overdraw.
-func (k *Keeper) overdraftFor(ctx context.Context, p *quota.Policy) home.Overdraft {
+func (k *Keeper) overdraftFor(ctx context.Context, c *cluster.Placed) home.Overdraft {
 	switch {
-	case !k.overdraws(p):
+	case !k.overdraws(c.Policy):
 		return home.NoOverdraft
-	case k.rounds.Flooded() || k.longestRound(ctx, p) < k.rounds.Pace.Fastest():
+	case (k.rounds.Flooded() || k.longestRound(ctx, c.Policy) < k.rounds.Pace.Fastest()) && !k.rounds.Swamped(c.Key):
 		return home.OverdraftNow
 	}
 	return home.OverdraftIfStranded

@@ -73,6 +73,7 @@ func (b *Borrower) Borrow(ctx context.Context, loan quota.Loan, wait Wait) Borro
 	q := b.queues.get(BucketOf(loan))
 	if loan.Want > 0 {
 		q.ranShort.Store(true)
+		q.addDemand(loan)
 	}
 	forRegions, cancel := context.WithTimeout(ctx, wait.Regions)
 	defer cancel()

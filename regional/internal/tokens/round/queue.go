@@ -24,7 +24,8 @@ type queue struct {
 	deniedCost float64   // largest cost denied since the surplus was last taken
 	granted    bool      // a waiter was granted since the last denial
 	// moves holds a channel for each call that has tokens on their way between held and this region's copy.
-	moves []chan struct{}
+	moves  []chan struct{}
+	demand demand
 	departures
 	findings
 }
