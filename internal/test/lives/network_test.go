@@ -237,7 +237,7 @@ type connection struct {
 	node   *node
 }
 
-func (c *connection) Extras() extra.Store { return c.extras }
+func (c connection) Extras() extra.Store { return c.extras }
 
 func connect(r *redis, n *node) connection {
 	c := connection{redis: r, node: n}
