@@ -127,5 +127,7 @@ local function save(compared)
     changes[#changes + 1] = name
     changes[#changes + 1] = fields[name]
   end
-  if #changes > 0 then redis.call('HSET', key, unpack(changes)) end
+  for i = 1, #changes, 2000 do -- unpack fails at 8,000 values
+    redis.call('HSET', key, unpack(changes, i, math.min(i + 1999, #changes)))
+  end
 end

@@ -3,6 +3,7 @@ package lua_test
 import (
 	"math/rand/v2"
 	"slices"
+	"strconv"
 	"testing"
 	"time"
 
@@ -121,4 +122,19 @@ func TestTheShortcutForABucketAndAQuotaAgreesWithTheRules(t *testing.T) {
 			assert.Greater(t, routine, 30)
 		})
 	}
+}
+
+func TestARecordWithThousandsOfWritersIsRestored(t *testing.T) {
+	store, _ := standalone(t)
+	entry := quotaEntry("rl:{k}:m", 5000, 1)
+	record := quota.Record{Writers: map[string]quota.Counts{}, Compared: true}
+	for i := range 5000 {
+		record.Writers["a@"+strconv.Itoa(i)] = quota.Counts{Spent: 1}
+	}
+	_, err := store.UpdateRecord(t.Context(), quota.Update{Account: entry.Quota.Account, Region: "a", Merge: record})
+	require.NoError(t, err)
+	assert.False(t, take(t, store, entry).OK)
+	stored, err := store.UpdateRecord(t.Context(), quota.Update{Account: entry.Quota.Account, Region: "a"})
+	require.NoError(t, err)
+	assert.EqualValues(t, 5000, stored.Record.Used())
 }
