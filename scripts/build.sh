@@ -3,8 +3,6 @@
 set -euo pipefail
 cd "$(dirname "$0")/.."
 
-# GOGC and gcflags only shorten a cold build: less garbage collection, no debug data,
-# and one compiler thread per package, except for the largest one.
-CGO_ENABLED=0 GOGC=400 exec go build -trimpath \
-	-gcflags='all=-dwarf=false -c=1' -gcflags=github.com/redis/go-redis/v9=-dwarf=false \
-	-ldflags="-s -w -X github.com/weirhq/weir/internal/base/version.release=${VERSION:-}" -o "$1" ./cmd/weir
+. scripts/goflags.sh
+# GOGC only shortens a cold build.
+GOGC=400 exec go build -ldflags="-s -w -X github.com/weirhq/weir/internal/base/version.release=${VERSION:-}" -o "$1" ./cmd/weir

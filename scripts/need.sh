@@ -3,6 +3,20 @@
 # Debian installs servers in sbin, which is not in the PATH of ordinary users.
 PATH=$PATH:/usr/sbin
 
+# boot_links lists what systemd or SysV init starts at boot.
+boot_links() { find /etc -maxdepth 4 \( -path '*/systemd/system/*.wants/*' -o -path '*/rc[2-5].d/S*' \) | sort; }
+
+# disable_since LINKS disables the services that an earlier result of boot_links lacks.
+disable_since() {
+	local link
+	for link in $(comm -13 <(echo "$1") <(boot_links)); do
+		case $link in
+		*.wants/*) rm -f "$link" ;;
+		*) [ ! -L "$link" ] || update-rc.d "${link##*/S??}" disable >&2 ;;
+		esac
+	done
+}
+
 # need COMMAND PACKAGE... makes sure that a command is there.
 need() {
 	local command=$1
@@ -12,10 +26,12 @@ need() {
 		echo "installing $*" >&2
 		apt-get update -qq >&2
 		# Servers are for scripts to start, not for the system.
-		local policy=/usr/sbin/policy-rc.d mine=
+		local policy=/usr/sbin/policy-rc.d mine= enabled
+		enabled=$(boot_links)
 		[ -e $policy ] || { mine=$policy && printf '#!/bin/sh\nexit 101\n' >$policy && chmod +x $policy; }
 		DEBIAN_FRONTEND=noninteractive apt-get -o DPkg::Lock::Timeout=300 install -y -qq --no-install-recommends "$@" >&2
 		[ -z "$mine" ] || rm -f "$mine"
+		disable_since "$enabled"
 	else
 		echo "$command is missing; install it (Debian: apt-get install $*) and run this again" >&2
 		exit 1

@@ -9,8 +9,15 @@ cd "$(dirname "$0")/.."
 . scripts/need.sh
 
 command -v go >/dev/null || { echo "test: Go is missing; install the version that go.mod names (https://go.dev/dl) and run this again" >&2; exit 1; }
-# The race detector links against libc.
-need gcc gcc libc6-dev
+race=()
+if [ "${1:-}" = long ]; then
+	# The race detector links against libc.
+	need gcc gcc libc6-dev
+	# A simulated Redis runs one script at a time, so the detector could find nothing in its interpreter.
+	race=(-race -gcflags=github.com/yuin/gopher-lua/...=-race=false)
+else
+	. scripts/goflags.sh
+fi
 need nginx nginx-light
 need haproxy haproxy
 need caddy caddy
@@ -32,11 +39,8 @@ export RAPID_SEED=${RAPID_SEED:-1}
 # -count=1: a cached result says nothing about a server that was started a second ago.
 # -vet=off: make lint runs every analyser.
 flags=(-count=1 -timeout 40m -vet=off -toolexec "'$PWD/scripts/toolexec.sh'")
-# A simulated Redis runs one script at a time, so the detector could find nothing in its interpreter.
-race=(-race -gcflags=github.com/yuin/gopher-lua/...=-race=false)
 
 # Simulations and generated spreadsheets use every core and need no servers. Tests with real deadlines run after them.
-# Only these packages run without the detector, so only they may have tests with the build tag !race.
 simulations=(./regional ./internal/test/lives ./internal/control/customers/sheet)
 others=$(go list -e ./... | grep -vxF "$(go list -e "${simulations[@]}")")
 # The slowest packages start first, so that none runs alone at the end.
@@ -46,6 +50,7 @@ chart=(-C deploy/helm "${flags[@]}" ./...)
 at_once=$(($(getconf _NPROCESSORS_ONLN) + 3))
 
 first_phase=("${flags[@]}" "${simulations[@]}")
+second_phase=("${flags[@]}" ${race[@]+"${race[@]}"})
 if [ "${1:-}" = long ]; then
 	export WEIR_TEST_ALL_SEEDS=true
 	first_phase+=(--and "${flags[@]}" "${race[@]}" "${simulations[@]}")
@@ -53,6 +58,6 @@ fi
 
 # The compiler must not compete with real deadlines either. The run itself reports what does not build.
 echo "building the tests"
-go test "${flags[@]}" "${race[@]}" -exec true "${real_time[@]}" &>/dev/null || true
+go test "${second_phase[@]}" -exec true "${real_time[@]}" &>/dev/null || true
 go test "${chart[@]}" -exec true &>/dev/null || true
-bin/test/testrun "${first_phase[@]}" --then "${flags[@]}" "${race[@]}" -p $at_once "${real_time[@]}" --and "${chart[@]}"
+bin/test/testrun "${first_phase[@]}" --then "${second_phase[@]}" -p $at_once "${real_time[@]}" --and "${chart[@]}"
