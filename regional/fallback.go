@@ -28,6 +28,7 @@ func (ch *charger) fallBack(ctx context.Context, group []*charge, failure error)
 		case quota.Local:
 			c.whole = ch.whole.Keeps(c.Policy) && ch.storeIsDown(c, failure)
 			ch.continueLine(ctx, c)
+			ch.withholdBurst(ctx, c)
 			entries, local = append(entries, ch.localEntry(c)), append(local, i)
 		}
 	}
@@ -88,6 +89,14 @@ func (ch *charger) continueLine(ctx context.Context, c *charge) {
 	if debt := time.Until(ch.lineMemory.paidAt(c.Key)); debt > 0 {
 		e := ch.localEntry(c)
 		_, _, _ = ch.local.Lend(ctx, quota.Loan{Key: e.Key, Capacity: e.Capacity, Refill: e.Refill, Want: math.Inf(1), Keep: -debt.Seconds() * e.Refill})
+	}
+}
+
+// withholdBurst leaves a second's refill in the whole limit of a caller who has just swamped the bucket in the store.
+func (ch *charger) withholdBurst(ctx context.Context, c *charge) {
+	if c.whole && ch.tokens.Rounds.Swamped(c.Key) {
+		e := ch.localEntry(c)
+		_, _, _ = ch.local.Lend(ctx, quota.Loan{Key: e.Key, Capacity: e.Capacity, Refill: e.Refill, Want: math.Inf(1), Keep: max(c.need, e.Refill)})
 	}
 }
 

@@ -2,6 +2,7 @@ package regional_test
 
 import (
 	"fmt"
+	"math/rand/v2"
 	"strconv"
 	"strings"
 	"sync/atomic"
@@ -14,6 +15,7 @@ import (
 
 	"github.com/weirhq/weir/internal/base/background"
 	"github.com/weirhq/weir/internal/model/source"
+	"github.com/weirhq/weir/internal/test/testenv/simtime"
 	"github.com/weirhq/weir/quota"
 	"github.com/weirhq/weir/regional"
 )
@@ -322,4 +324,70 @@ func TestAPauseBeforeTheOverdraftOfACheckGivesNoFreshBurst(t *testing.T) {
 		assert.Equal(t, source.Overdraft, a.Verdicts[0].Source)
 		assert.Greater(t, time.Since(a.Time), 250*time.Millisecond)
 	})
+}
+
+func TestAFullConcurrencyLimitGetsNoFreshSlotsFromAPause(t *testing.T) {
+	t.Parallel()
+	withOutages(t, 1, 2, localPolicy("algorithm: concurrency, limit: 20"), func(t *testing.T, w *outages) {
+		require.Equal(t, 20, w.passAt("a1", theKey, 50, 0))
+		defer w.servers["a"].hang()()
+		assert.Zero(t, w.passAt("a1", theKey, 20, hurried))
+		time.Sleep(time.Second)
+		assert.Equal(t, 1, w.passAt("a1", theKey, 1, hurried), "onStoreFailure decides an outage")
+	})
+}
+
+func TestAFloodInAllRegionsGainsNothingFromLateTokensOrAPause(t *testing.T) {
+	t.Parallel()
+	withOutages(t, 3, 1, localPolicy(slowBucket), func(t *testing.T, w *outages) {
+		time.Sleep(time.Second)
+		var passed atomic.Int64
+		wave := func() {
+			background.Parallel(make([]int, 300), func(i, _ int) { passed.Add(int64(w.passAt(w.names[i%3]+"1", theKey, 1, 350*time.Millisecond))) })
+		}
+		w.cutOff("a")
+		wave()
+		assert.InDelta(t, 19, passed.Load(), 1)
+		defer w.servers["a"].hang()()
+		defer w.servers["b"].hang()()
+		wave()
+		assert.LessOrEqual(t, passed.Load(), int64(22))
+	})
+}
+
+// The oracle is a count, since nothing refills in this time.
+func TestFloodsWithResetsRefundsAndRepeatsAgreeWithACount(t *testing.T) {
+	t.Parallel()
+	for seed := range uint64(simtime.Seeds(2)) {
+		eachRemembered(t, 1, "", func(t *testing.T, w *outages) {
+			random := rand.New(rand.NewPCG(seed, 1))
+			var admitted []regional.Request
+			left := 20
+			// A reset leaves credits alone.
+			refills := !strings.Contains(t.Name(), "overflow")
+			for i := range 600 {
+				node := "a" + strconv.Itoa(1+random.IntN(2))
+				switch step := random.IntN(150); {
+				case step == 0 && refills:
+					_, err := w.node(node).Reset(t.Context(), theKey)
+					require.NoError(t, err)
+					left = 20
+				case step == 1 && left < 20:
+					_, err := w.node(node).Adjust(t.Context(), regional.Adjustment{Attributes: theKey, Extra: -1, Refund: true})
+					require.NoError(t, err)
+					left++
+					time.Sleep(100 * time.Millisecond)
+				case step < 8 && len(admitted) > 0:
+					require.True(t, w.at(node, admitted[random.IntN(len(admitted))], 0).Allowed, "seed %d, repeat at step %d", seed, i)
+				default:
+					r := regional.Request{Attributes: theKey, Cost: 1, ID: strconv.Itoa(i)}
+					require.Equal(t, left > 0, w.at(node, r, 0).Allowed, "seed %d, step %d", seed, i)
+					if left > 0 {
+						admitted = append(admitted, r)
+						left--
+					}
+				}
+			}
+		})
+	}
 }

@@ -2,8 +2,10 @@ package parts
 
 import (
 	"context"
+	"errors"
 	"time"
 
+	"github.com/weirhq/weir/internal/model/outage"
 	"github.com/weirhq/weir/quota"
 )
 
@@ -21,6 +23,16 @@ func (k *Keeper) TransferLocal(ctx context.Context, t Transfer) Level {
 		level.Moved, level.Left, _ = k.local.Lend(ctx, t.LoanFor(level.Share, level.Share))
 	}
 	return level
+}
+
+// memoryStandsIn reports whether the local parts take a transfer that the store has failed.
+// They lend nothing to a caller who has just swamped the bucket in that store, since they know nothing of that and are full.
+func (k *Keeper) memoryStandsIn(t Transfer, failure error) bool {
+	if t.Op.adds() {
+		return errors.Is(failure, quota.ErrNotApplied)
+	}
+	p := k.self.Policy(t.Policy)
+	return p == nil || !outage.KeptWhole(p) || !k.rounds.Swamped(t.Key)
 }
 
 // transferWithoutStore applies a transfer to the local parts of this region's nodes, in turn.

@@ -2,7 +2,6 @@ package parts
 
 import (
 	"context"
-	"errors"
 	"time"
 
 	"github.com/weirhq/weir/internal/base/background"
@@ -107,7 +106,7 @@ func (k *Keeper) Transfer(ctx context.Context, t Transfer) (Level, error) {
 	}
 	level, err := k.transferInStore(ctx, t, &place, tally)
 	// A deposit that may have reached the store must not be made again.
-	if err != nil && t.UseLocal && (!t.Op.adds() || errors.Is(err, quota.ErrNotApplied)) {
+	if err != nil && t.UseLocal && k.memoryStandsIn(t, err) {
 		return Level{Balance: k.transferWithoutStore(ctx, t), Reply: level.Reply, Share: place.Share, local: true}, nil
 	}
 	if t.Op == Report && t.Amount < 0 {
