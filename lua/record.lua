@@ -124,7 +124,12 @@ function check.quota(key, limit, cost, at)
       redis.call('HSET', key, 'p', plans, 'm', checked, 'y', '-1', 'z', '-1')
     end
     local created = not r.stored and (take and cost > 0 or not r.compared)
-    return room - spent, r.spent, r.returned, spent - r.agreed, flags + (created and 1 or 0), r.writer or ''
+    local given
+    if not fits then
+      local f = redis.pcall('HMGET', key, 'g', 'v')
+      given = (finite(f[1]) or 0) + (finite(f[2]) or 0)
+    end
+    return room - spent, r.spent, r.returned, spent - r.agreed, flags + (created and 1 or 0), r.writer or '', given
   end
 end
 

@@ -45,10 +45,13 @@ func appendResults(results []quota.Result, reply any, entries []quota.Entry, che
 		n.result(&results[len(results)-1], &entries[i], checks.of(i))
 	}
 	for i := range entries {
-		if receipt := &results[len(results)-len(entries)+i].Receipt; entries[i].Quota != nil {
-			receipt.Marks.Writer = n.text()
+		if r := &results[len(results)-len(entries)+i]; entries[i].Quota != nil {
+			r.Receipt.Marks.Writer = n.text()
+			if !r.OK {
+				r.Receipt.Marks.Given = new(n.integer())
+			}
 			if !entries[i].Quota.Wanted.Marks {
-				receipt.Marks = mark.Charge{}
+				r.Receipt.Marks = mark.Charge{}
 			}
 		}
 	}

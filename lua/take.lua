@@ -15,7 +15,7 @@
 --         set     0, 0, 0, 0
 --         quota   own spent, own returned, unagreed, flags (1 created, 2 uncompared, 4 new terms, and mark.Charge: 8 routine, 16 queued, 32 outdated)
 --         note    the text that was there, 0, 0, 0
--- The writer of each quota's record follows these, or an empty text.
+-- The writer of each quota's record follows these, or an empty text, and then granted + waived if its cost did not fit.
 -- Numbers of tokens and members of buckets and sets are encoded by fraction().
 local waits, finish, fits, at = {}, {}, true, 1
 for i = 1, #KEYS do
@@ -25,7 +25,7 @@ for i = 1, #KEYS do
 end
 local result, last = {0, 0, 0, 0, 0, 0}, 6 * #KEYS
 for i = 1, #KEYS do
-  local n, left, a, b, c, d, writer = 6 * i, finish[i](fits)
+  local n, left, a, b, c, d, writer, given = 6 * i, finish[i](fits)
   result[n - 5] = left
   result[n - 4] = waits[i]
   result[n - 3] = a
@@ -33,5 +33,6 @@ for i = 1, #KEYS do
   result[n - 1] = c
   result[n] = d
   if writer then last, result[last + 1] = last + 1, writer end
+  if given then last, result[last + 1] = last + 1, given end
 end
 return result

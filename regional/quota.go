@@ -238,6 +238,7 @@ func (qs *quotaStages) conclude(c *charge, result outcome) {
 		check.Unused = c.entry.Cost == 0 && c.quota.marks.Writer == ""
 		if c.quota.deniedBelow > 0 && result != repeated && !c.capped {
 			check.DeniedCost, check.DeniedBelow = int64(c.need), c.quota.deniedBelow
+			check.DeniedGiven = c.quota.marks.Given
 		}
 		if c.source == ByStore {
 			check.Left, check.Charged = int64(c.remaining), result == admitted && c.entry.Cost > 0

@@ -108,6 +108,7 @@ func (qs *quotaStages) compare(ctx context.Context, c *charge, canWait bool) {
 // follows renews this region's fraction, so a retry passes unless it needs an overdraft and may have none.
 func (c *charge) leaveUndecided() {
 	c.source, c.wait, c.quota.urgent = ByDeadline, quota.DefaultBorrowWait, true
+	c.quota.marks.Given = nil // this copy may lack earlier grants
 	q := c.entry.Quota
 	if unreachable := int64(c.need) * int64(q.Regions); !c.quota.uncompared && int64(c.remaining) < unreachable {
 		c.quota.noRoom = c.remaining < c.need // a deadline alone must not cost the customer credits
@@ -144,6 +145,7 @@ func (qs *quotaStages) decideHeld(ctx context.Context, c *charge, r records.Requ
 func (qs *quotaStages) applyDecision(c *charge, d *records.Decision) {
 	c.source, c.quota.urgent = ByHome, true
 	if !d.Record.Empty() {
+		c.quota.marks.Given = new(d.Record.Granted + d.Record.Waived)
 		c.remaining = float64(d.Record.Remaining(c.entry.Quota.Account.Limit))
 	} else if d.Admitted { // the sync was cut short
 		c.remaining -= c.entry.Cost

@@ -12,6 +12,8 @@ type Charge struct {
 	Queued bool
 	// Outdated says that the record awaits a comparison, because only other regions had charged it when its limit fell.
 	Outdated bool
+	// Given is Record.Granted plus Record.Waived, which only grows. It is nil unless the store has refused the charge.
+	Given *int64
 }
 
 // Wanted is what Weir's own limiter asks for in a quota.Charge.

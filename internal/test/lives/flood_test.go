@@ -2,7 +2,11 @@ package lives
 
 import (
 	"slices"
+	"testing"
 	"time"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 )
 
 // flood has a customer call far beyond their limit, so that the nodes of a region deny from memory.
@@ -34,4 +38,17 @@ func (p *player) flood() {
 		}
 	}
 	p.check(c)
+}
+
+func TestADenialBeforeAGrantIsNotReportedAsOneAfterIt(t *testing.T) {
+	t.Parallel()
+	example(t, "open", func(t *testing.T, l *life) {
+		c := acme("starter", 600, "us")
+		l.check(c)
+		require.Equal(t, denied, l.checkNow(c).result)
+		l.grant("acme", "starter", 600)
+		l.check(c)
+		assert.EqualValues(t, 1200, l.bill(callsMeter, "acme").used)
+		assert.NotContains(t, l.events, "starter 100% at 1200")
+	})
 }

@@ -82,10 +82,14 @@ func (m *Store) checkQuotaLocked(e quota.Entry) quota.Result {
 	if !r.Empty() {
 		marks.Writer = u.writer
 	}
+	ok := (fits || cost == 0 || q.Force) && !stale
+	if !ok {
+		marks.Given = new(r.Granted + r.Waived)
+	}
 	if q.Wanted.Marks {
 		receipt.Marks = marks
 	}
-	return quota.Result{OK: (fits || cost == 0 || q.Force) && !stale, Left: float64(left), Receipt: receipt}
+	return quota.Result{OK: ok, Left: float64(left), Receipt: receipt}
 }
 
 func (u *usageRecord) region() string { return quota.WriterRegion(u.writer) }

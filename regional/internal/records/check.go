@@ -15,6 +15,8 @@ type Check struct {
 	Admitted, Charged bool
 	// DeniedCost is the cost that did not fit, or 0. It will not fit while less than DeniedBelow is left.
 	DeniedCost, DeniedBelow int64
+	// DeniedGiven is the mark.Charge.Given that the denial met, or nil.
+	DeniedGiven *int64
 	// Left is the balance in the store; 0 if another copy decided.
 	Left int64
 	// Urgent has the record synced with the next batch.
@@ -52,6 +54,7 @@ func (k *Keeper) Checked(c *Check) {
 	}
 	j := jobFor(c.Account, c.Urgent)
 	j.Denied, j.DeniedCost, j.deniedBelow, j.deniedLeft = c.DeniedCost > 0, c.DeniedCost, c.DeniedBelow, c.Left
+	j.deniedGiven = c.DeniedGiven
 	j.newTerms = c.NewTerms
 	j.Record.Terms = c.Terms
 	if c.Admitted {

@@ -17,6 +17,8 @@ type job struct {
 	deniedBelow int64
 	// deniedLeft is the balance that it met.
 	deniedLeft int64
+	// deniedGiven is the sum of grants and resets that it met; nil if that is not known.
+	deniedGiven *int64
 	// returns are the units that a replay gives back.
 	returns int64
 	// missing lists the regions that a retried sync has yet to reach.
@@ -77,10 +79,15 @@ func (j *job) absorb(earlier *job) {
 // absorbDenial keeps the cheapest denial, unless the customer's allowance has changed since.
 func (j *job) absorbDenial(earlier *job) {
 	sameAllowance := earlier.Account.Limit == j.Account.Limit && earlier.Record.NetGranted() == j.Record.NetGranted()
-	if earlier.Denied && sameAllowance && (!j.Denied || earlier.DeniedCost < j.DeniedCost) {
+	outdated := j.deniedGiven != nil && earlier.deniedBefore(*j.deniedGiven)
+	if earlier.Denied && sameAllowance && !outdated && (!j.Denied || earlier.DeniedCost < j.DeniedCost) {
 		j.Denied, j.DeniedCost, j.deniedBelow, j.deniedLeft = true, earlier.DeniedCost, earlier.deniedBelow, earlier.deniedLeft
+		j.deniedGiven = earlier.deniedGiven
 	}
 }
+
+// deniedBefore reports whether the denial preceded a grant or reset that is part of this sum.
+func (j *job) deniedBefore(given int64) bool { return j.deniedGiven != nil && *j.deniedGiven < given }
 
 func (j *job) absorbTerms(earlier *quota.Record) {
 	if earlier.Terms.After(j.Record.Terms) {

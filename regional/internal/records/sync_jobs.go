@@ -91,7 +91,8 @@ func reportOf(j *job, synced *quota.Copy) job {
 	report.Readings = append(slices.Clone(j.Readings), report.Readings...)
 	// A grant, a refund or another plan that arrived since the denial makes it obsolete.
 	samePlan := report.Account.Limit == j.Account.Limit && !report.Account.Unlimited
-	if j.Denied && samePlan && synced.Record.Remaining(j.Account.Limit) < j.deniedBelow {
+	outdated := j.deniedBefore(synced.Record.Granted + synced.Record.Waived)
+	if j.Denied && samePlan && !outdated && synced.Record.Remaining(j.Account.Limit) < j.deniedBelow {
 		report.Denied, report.DeniedCost, report.deniedBelow, report.deniedLeft = true, j.DeniedCost, j.deniedBelow, j.deniedLeft
 		// A record beyond its limit can hold a tentative charge. A cost that exceeded all usage must not look small beside it.
 		if r := &synced.Record; r.Remaining(j.Account.Limit) < 0 && j.DeniedCost > j.Account.Limit+r.NetGranted()-j.deniedLeft {
