@@ -63,6 +63,9 @@ func Of(l *quota.Limit, remaining int64, denied bool, wait time.Duration) Policy
 		units = p.Quota
 	}
 	p.Reset = duration(float64(units) * float64(p.Window) / float64(max(p.Quota, 1)))
+	if p.Remaining == 0 {
+		p.Reset = max(p.Reset, l.LockFor)
+	}
 	return p
 }
 

@@ -1,6 +1,7 @@
 package headers
 
 import (
+	"cmp"
 	"encoding/json"
 	"net/http"
 	"strconv"
@@ -30,10 +31,12 @@ type Problem struct {
 	Capped bool `json:"capped,omitempty"`
 	// Unchecked says that the limit could not be checked, and that its policy denies requests then. It may not be used up.
 	Unchecked bool `json:"unchecked,omitempty"`
+	// URL of the policy's denial.
+	URL string `json:"url,omitempty"`
 }
 
-// Limited is the problem of a request that was denied. Its status is 429, and its code
-// is RATE_LIMITED, QUOTA_EXCEEDED, MISSING_KEY or BLOCKED.
+// Limited is the problem of a request that was denied. Its code is RATE_LIMITED, QUOTA_EXCEEDED,
+// MISSING_KEY or BLOCKED. Its status is 429, unless the policy's denial sets another.
 func Limited(res *weirv1.CheckResponse) Problem {
 	var denial *weirv1.Decision
 	for _, d := range res.GetDecisions() {
@@ -49,7 +52,7 @@ func Limited(res *weirv1.CheckResponse) Problem {
 	}
 	if ms := res.GetRetryAfterMs(); ms > 0 {
 		p.RetryAfterSeconds = seconds(time.Duration(ms) * time.Millisecond)
-		p.Detail = "Try again in " + strconv.FormatInt(p.RetryAfterSeconds, 10) + " s."
+		p.Detail = "Try again in " + waitText(p.RetryAfterSeconds) + "."
 	}
 	switch {
 	case res.GetBlocked() != nil:
@@ -58,7 +61,7 @@ func Limited(res *weirv1.CheckResponse) Problem {
 		if p.RetryAfterSeconds > longestWaitSeconds {
 			p.Detail = "This client is blocked until " + dateAfter(time.Now(), p.RetryAfterSeconds) + "."
 		} else if p.RetryAfterSeconds > 0 {
-			p.Detail = "This client is blocked for another " + strconv.FormatInt(p.RetryAfterSeconds, 10) + " s."
+			p.Detail = "This client is blocked for another " + waitText(p.RetryAfterSeconds) + "."
 		}
 	case denial.GetMissingKey() != "":
 		p.Type, p.Title, p.Code = "/errors/missing-key", "Missing rate limit key", "MISSING_KEY"
@@ -66,7 +69,7 @@ func Limited(res *weirv1.CheckResponse) Problem {
 		p.Detail = "The request has no " + p.Attribute + ", which the rate limit requires."
 	case denial.GetUnchecked():
 		p.Unchecked = true
-		p.Detail = "The limit could not be checked. Try again in " + strconv.FormatInt(max(1, p.RetryAfterSeconds), 10) + " s."
+		p.Detail = "The limit could not be checked. Try again in " + waitText(max(1, p.RetryAfterSeconds)) + "."
 	case denial.GetPeriod() != "" && denial.GetSource() != "failure-mode" && denial.GetSource() != "deadline": // an outage or a timeout says nothing about usage
 		p.Type, p.Title, p.Code = "/errors/quota-exceeded", "Quota exceeded", "QUOTA_EXCEEDED"
 		p.Period, p.Capped = denial.GetPeriod(), denial.GetCapped()
@@ -78,17 +81,33 @@ func Limited(res *weirv1.CheckResponse) Problem {
 		if p.RetryAfterSeconds > longestWaitSeconds {
 			p.Detail = shortfall + ". It resets on " + dateAfter(time.Now(), p.RetryAfterSeconds) + "."
 		} else if p.RetryAfterSeconds > 0 {
-			p.Detail = shortfall + ". It resets in " + strconv.FormatInt(p.RetryAfterSeconds, 10) + " s."
+			p.Detail = shortfall + ". It resets in " + waitText(p.RetryAfterSeconds) + "."
 		}
 	case denial.GetSource() == source.Unconfirmed && p.RetryAfterSeconds > 0:
 		p.Detail = "The remaining limit could not be confirmed. " + p.Detail
 	case p.RetryAfterSeconds == 0 && denial.GetLimit() == 0:
 		p.Detail = "The limit for this client is 0, so no request can pass."
 	}
+	p.Detail = cmp.Or(denial.GetMessage(), p.Detail)
+	p.Status = cmp.Or(int(denial.GetStatus()), p.Status)
+	p.URL = denial.GetUrl()
 	return p
 }
 
-// longestWaitSeconds is the longest wait for a quota or a block that is told in seconds, and not as a date.
+// waitText writes a wait for people, in the largest unit that it has two of. It rounds up, so that no retry is early.
+func waitText(seconds int64) string {
+	for _, unit := range []struct {
+		name    string
+		seconds int64
+	}{{"days", 86400}, {"hours", 3600}, {"minutes", 60}} {
+		if seconds >= 2*unit.seconds {
+			return strconv.FormatInt((seconds+unit.seconds-1)/unit.seconds, 10) + " " + unit.name
+		}
+	}
+	return strconv.FormatInt(seconds, 10) + " s"
+}
+
+// longestWaitSeconds is the longest wait for a quota or a block that is told as a duration, and not as a date.
 const longestWaitSeconds = 3600
 
 // dateAfter returns the first whole minute after a wait. It overlooks 10 s, so that latency does not move a period's end to 00:01.

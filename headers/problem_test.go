@@ -15,7 +15,9 @@ func TestALongWaitIsADate(t *testing.T) {
 	simtime.Test(t, func(t *testing.T) { // starts on 2000-01-01 at 00:00 UTC
 		const month = 31 * 24 * time.Hour
 		for wait, want := range map[time.Duration]string{
-			time.Hour:              "It resets in 3600 s.",
+			time.Hour:              "It resets in 60 minutes.",
+			119 * time.Second:      "It resets in 119 s.",
+			807 * time.Second:      "It resets in 14 minutes.",
 			month - 49*time.Second: "It resets on 2000-02-01 at 00:00 UTC.",
 			month + 10*time.Second: "It resets on 2000-02-01 at 00:00 UTC.",
 			month + 11*time.Second: "It resets on 2000-02-01 at 00:01 UTC.",

@@ -147,7 +147,7 @@ func appendTake(args []any, entries []quota.Entry, checks homeChecks) []any {
 		case e.Note != "":
 			args = append(args, "note", e.Capacity, e.Cost, refillMillis(e), e.Note)
 		case e.Window > 0:
-			args = append(args, "set", e.Capacity, e.Cost, e.Window.Microseconds(), e.Member)
+			args = append(args, "set", e.Capacity, e.Cost, e.Window.Microseconds(), e.Member, e.LockFor.Microseconds())
 		default:
 			args = appendBucket(args, e)
 		}
@@ -280,7 +280,7 @@ func (s *Store) Give(ctx context.Context, key, member string) error {
 	return s.client.Do(ctx, c)
 }
 
-// FreeNewest removes the newest entry of a sliding log and reports whether there was one.
+// FreeNewest removes the newest entry of a sliding log and reports whether it was within the window.
 func (s *Store) FreeNewest(ctx context.Context, key string, window time.Duration) (bool, error) {
 	c := redisclient.NewCall(ctx, key, "evalsha", freeSHA, 1, key, window.Microseconds())
 	c.Patient = true

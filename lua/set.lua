@@ -3,7 +3,19 @@
 -- that, the set's clock moves forward instead; the member SHIFT holds minus that offset.
 -- The member WINDOW holds minus the window that the scores assume. Under a longer window, the
 -- set's clock runs behind by the difference, so that every member counts that much longer.
+-- A lock is derived from the scores, so members are kept for lock_for after they end.
 local MAX_MEMBERS, SHIFT, WINDOW = 256, '\0', '\255'
+
+-- Returns the score of the nth newest member, or nil. It is negative for SHIFT and WINDOW.
+local function newest(key, n)
+  return tonumber(redis.call('ZRANGE', key, integer(-n), integer(-n), 'WITHSCORES')[2] or '')
+end
+
+-- Makes a key live for at least so many us.
+local function keep(key, us)
+  local ttl = math.floor(us / 1e3)
+  if redis.call('PTTL', key) < ttl then redis.call('PEXPIRE', key, integer(ttl + 2)) end
+end
 
 -- Returns the time on the set's clock, the number of members that have not ended, and WINDOW if it is there.
 local function read_set(key, window)
@@ -30,34 +42,45 @@ local function read_set(key, window)
   else
     for _, member in ipairs(too_late) do redis.call('ZADD', key, latest, member) end
   end
-  local ended = redis.call('ZRANGEBYSCORE', key, 0, integer(time), 'LIMIT', 0, MAX_MEMBERS)
-  if #ended > 0 then redis.call('ZREM', key, unpack(ended)) end
   local members = redis.call('ZCOUNT', key, '(' .. integer(time), '+inf')
-  if lag > 0 and members > 0 then
-    local ttl = math.floor((redis.call('ZRANGE', key, -1, -1, 'WITHSCORES')[2] - time) / 1e3)
-    if redis.call('PTTL', key) < ttl then redis.call('PEXPIRE', key, integer(ttl + 2)) end
-  end
+  if lag > 0 and members > 0 then keep(key, newest(key, 1) - time) end
   return time, members, scored_for
 end
 
+-- Returns how much longer a log is locked: its newest `limit` members lie within one window, and the newest is younger than lock_for.
+local function lock_left(key, limit, window, lock_for, time)
+  local first = lock_for > 0 and limit > 0 and newest(key, limit)
+  if not first or first < 0 then return 0 end
+  local last = newest(key, 1)
+  if last - first >= window then return 0 end
+  return math.max(0, last - window + lock_for - time)
+end
+
 function check.set(key, capacity, cost, at)
-  local window, member = ARGV[at] + 0, ARGV[at + 1]
+  local window, member, lock_for = ARGV[at] + 0, ARGV[at + 1], ARGV[at + 2] + 0
   local time, members, scored_for = read_set(key, window)
+  local ended = redis.call('ZRANGEBYSCORE', key, 0, integer(time - lock_for), 'LIMIT', 0, MAX_MEMBERS)
+  if #ended > 0 then redis.call('ZREM', key, unpack(ended)) end
   local left, need, wait = capacity - members, cost, 0
   if (finite(redis.call('ZSCORE', key, member)) or 0) > time then need = 0 end -- a renewal is free
   if need > 0 and need > left + 1e-6 then
     wait = -1
     if cost <= capacity + 1e-6 then
-      local rank = integer(math.ceil(need - left - 1e-6) - 1 - members) -- of the last member that must end, from the end
-      wait = redis.call('ZRANGE', key, rank, rank, 'WITHSCORES')[2] - time
+      wait = newest(key, members + 1 - math.ceil(need - left - 1e-6)) - time -- the last member that must end
     end
   end
-  return 2, wait, function(take)
+  local locked = lock_left(key, math.floor(capacity + 1e-6), window, lock_for, time)
+  if locked > 0 then
+    keep(key, locked) -- lock_for may have grown since the last charge
+    left = math.min(left, 0)
+    if need > 0 and wait >= 0 then wait = math.max(wait, locked) end
+  end
+  return 3, wait, function(take)
     if take and cost > 0 then
       left = left - need
       redis.call('ZADD', key, integer(time + window), member)
       if not scored_for then redis.call('ZADD', key, integer(-window), WINDOW) end
-      redis.call('PEXPIRE', key, integer(math.floor(window / 1e3) + 1))
+      redis.call('PEXPIRE', key, integer(math.floor((window + lock_for) / 1e3) + 1))
     end
     return fraction(left), 0, 0, 0, 0
   end

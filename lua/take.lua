@@ -5,7 +5,7 @@
 -- ARGV  for each key its kind, capacity and cost, and then by kind:
 --         bucket  refill per us, share (0: not tracked), regions
 --         follow  a bucket that can have a home: the arguments of read_follow in home_value.lua
---         set     window in us, member
+--         set     window in us, member, lockFor in us
 --         quota   regions, mode (force, cautious, overdraft or empty), region, customer, terms, ttl in ms, plans, time of the check,
 --                 included, final (0 or 1)
 --         note    ttl in ms, text

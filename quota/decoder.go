@@ -189,6 +189,7 @@ func (d *decoder) fillField(e entry, out reflect.Value, known []reflect.StructFi
 		e.value = withoutPercentSigns(e.value)
 	}
 	d.fill(e.path, e.value, field)
+	var c checks // of values that Validate cannot tell from absent ones
 	switch {
 	case choices[e.name] != nil:
 		field.SetString(strings.ToLower(strings.TrimSpace(field.String())))
@@ -199,11 +200,19 @@ func (d *decoder) fillField(e entry, out reflect.Value, known []reflect.StructFi
 		if strings.ContainsAny(strings.TrimSpace(e.value.Value), ", +") {
 			d.add(e.path, "looks like several attributes", "write a list such as [ip, username]")
 		}
-	case e.name == "resetDay": // Validate cannot tell 0 from absent
-		var c checks
+	case e.path == "denial.message" || e.path == "denial.url":
+		field.SetString(strings.TrimSpace(field.String()))
+		c.want(field.String() != "", e.path, "is empty", "give it a value, or remove it")
+	case e.path == "denial":
+		c.want(len(e.value.Content) > 0, e.path, "is empty", "give it a message, url or status, or remove it")
+	case e.path == "denial.status":
+		c.denialStatus(int(field.Int()))
+	case e.name == "lockFor":
+		c.lockFor(Duration(field.Int()))
+	case e.name == "resetDay":
 		c.resetDay(int(field.Int()))
-		d.addAll(c)
 	}
+	d.addAll(c)
 }
 
 // rateFragment is what YAML leaves as a field name when it splits { limit: 1,000/min, burst 20 } at the commas.
@@ -213,7 +222,8 @@ func (d *decoder) unknownField(e entry, known []reflect.StructField) {
 	if d.reader.full() {
 		return
 	}
-	if rateFragment.MatchString(e.name) {
+	sentenceFragment := strings.HasPrefix(e.path, "denial.") && e.value.ShortTag() == "!!null"
+	if sentenceFragment || rateFragment.MatchString(e.name) {
 		d.add(e.path, "unknown field", "inside { }, quote a value that contains a comma")
 		return
 	}
@@ -284,6 +294,7 @@ var kinds = map[reflect.Type]struct{ what, example, schema string }{
 	reflect.TypeFor[Conditions]():        {"a mapping of attributes to patterns", "{ plan: free }", "object"},
 	reflect.TypeFor[map[string]string](): {"a mapping of attributes to values", "{ plan: free }", "object"},
 	reflect.TypeFor[Policy]():            {"a policy", "{ id: api-free, key: apiKey, limit: 100 per minute, onStoreFailure: local }", "object"},
+	reflect.TypeFor[Denial]():            {"a mapping of message, url and status", `{ message: "No credits are left.", status: 402 }`, "object"},
 	reflect.TypeFor[TestStep]():          {"a step", "{ after: 1s, checks: 5, allowed: 1 }", "object"},
 	reflect.TypeFor[map[string]int64]():  {"a mapping of units to costs", "{ tokens: 500 }", "object"},
 	reflect.TypeFor[TestCase]():          {"a test", "{ request: { plan: free }, expect: [api-free] }", "object"},

@@ -12,11 +12,13 @@ var features = []struct {
 		_, ok := parseNetwork(attribute, pattern)
 		return ok
 	})},
+	{"denial", func(p *Policy) bool { return p.Denial != Denial{} }},
 	{"description", func(p *Policy) bool { return p.Description != "" }},
 	{"except", func(p *Policy) bool { return len(p.Except) > 0 }},
 	{"ignoreRouteCase", func(p *Policy) bool { return p.IgnoreRouteCase }},
 	{"innerWildcard", anyPattern(func(_, pattern string) bool { return strings.Contains(strings.TrimSuffix(pattern, "*"), "*") })},
 	{"ipPrefix", func(p *Policy) bool { return p.IPv4Prefix != 0 || p.IPv6Prefix != 0 }},
+	{"lockFor", func(p *Policy) bool { return p.LockFor != 0 }},
 	{"longBorrowWait", func(p *Policy) bool { return p.BorrowWait != nil && *p.BorrowWait > Duration(DefaultBorrowWait) }},
 	{"matchList", func(p *Policy) bool { return len(p.MatchAny) > 0 }},
 	{"maxWait", func(p *Policy) bool { return p.MaxWait != 0 }},

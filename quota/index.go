@@ -172,6 +172,7 @@ func (x *Index) limit(p *Policy, attributes map[string]string) (l Limit, counted
 	case SlidingLog:
 		l.Key = x.withGeneration(p, l.Key) + "#log"
 		l.Capacity, l.Window = float64(*l.Numbers.Limit), time.Duration(l.Numbers.Window)
+		l.LockFor = time.Duration(p.LockFor)
 	case Concurrency:
 		l.Key += "#slots"
 		l.Capacity, l.Window = float64(*l.Numbers.Limit), cmp.Or(time.Duration(l.Numbers.Lease), DefaultLease)

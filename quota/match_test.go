@@ -172,6 +172,7 @@ func TestFeatures(t *testing.T) {
 		`match: {plan: [a, "*b"]}`:           "innerWildcard matchList",
 		`except: {ip: 10.0.0.0/8}`:           "cidr except",
 		`key: route, ignoreRouteCase: true`:  "ignoreRouteCase",
+		`denial: { status: 402 }`:            "denial",
 		`key: ip, ipv6Prefix: 48`:            "ipPrefix",
 		`description: Free plan`:             "description",
 		`secret: [k]`:                        "secret",
@@ -185,7 +186,7 @@ func TestFeatures(t *testing.T) {
 		seen = append(seen, got...)
 	}
 	seen = append(seen, (&quota.Policy{Overflow: "credits"}).Features()...)
-	seen = append(seen, (&quota.Policy{Algorithm: quota.SlidingLog, Overdraft: new(false)}).Features()...)
+	seen = append(seen, (&quota.Policy{Algorithm: quota.SlidingLog, Overdraft: new(false), LockFor: 1}).Features()...)
 	assert.Equal(t, quota.SupportedFeatures(), slices.Compact(slices.Sorted(slices.Values(seen))))
 }
 

@@ -66,6 +66,9 @@ type Policy struct { //nolint:recvcheck // marshalling must work on values
 
 	Numbers `yaml:",inline"`
 
+	// LockFor makes a sliding log deny for this long after the request that fills it. Overrides keep it.
+	LockFor Duration `yaml:"lockFor,omitempty" json:"lockFor,omitempty"`
+
 	// Period is the span of the calendar over which a quota counts, such as PeriodMonth.
 	Period string `yaml:"period,omitempty" json:"period,omitempty"`
 	// Meter lets quotas share their usage; see MeterName.
@@ -98,6 +101,8 @@ type Policy struct { //nolint:recvcheck // marshalling must work on values
 	MaxWait Duration `yaml:"maxWait,omitempty" json:"maxWait,omitempty"`
 	// Shadow policies are decided and reported, not enforced.
 	Shadow bool `yaml:"shadow,omitempty" json:"shadow,omitempty"`
+	// Denial is what a client is told when the limit is used up.
+	Denial Denial `yaml:"denial,omitempty" json:"denial,omitzero"`
 
 	// Unreadable is set, beside ID alone, when the policy's JSON was written by a newer version.
 	Unreadable *Unreadable `yaml:"-" json:"-"`
@@ -227,6 +232,8 @@ type Limit struct {
 	Refill float64
 	// Window is how long a member of a set counts: a log's window, or a slot's lease. 0 for a bucket.
 	Window time.Duration
+	// LockFor is that of a sliding log's policy.
+	LockFor time.Duration
 	// MissingKey names the first key attribute that is absent or empty in the request, if any.
 	// The caller applies Policy.OnMissingKey.
 	MissingKey string

@@ -37,6 +37,8 @@ func schema(t reflect.Type) map[string]any {
 			case "limit", "capacity": // or a rate, or 10k
 				property["type"] = []string{"integer", "string"}
 				properties["burst"] = property
+			case "status":
+				property["enum"] = denialStatuses
 			case "notifyAt": // or 80%
 				percent := map[string]any{"type": []string{"integer", "string"}}
 				property = map[string]any{"anyOf": []map[string]any{{"type": "array", "items": percent}, percent}}

@@ -25,6 +25,9 @@ type Entry struct {
 	MaxWait time.Duration
 	// Note is kept with the marker of a request (see RequestEntry), for its repeats. Stores may ignore it.
 	Note string
+	// LockFor leaves no room in a set while its newest Capacity members lie within one Window, and
+	// the newest is younger than this. The store keeps members for that much longer than they count.
+	LockFor time.Duration
 }
 
 // Result is a store's answer to one entry.

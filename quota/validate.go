@@ -54,6 +54,7 @@ var (
 		"subBuckets": {TokenBucket},
 		"maxWait":    {TokenBucket},
 		"overdraft":  {TokenBucket, SlidingLog, Quota},
+		"lockFor":    {SlidingLog},
 		"period":     {Quota},
 		"timeZone":   {Quota},
 		"resetDay":   {Quota},
@@ -102,6 +103,12 @@ func (p *Policy) Validate() []Problem {
 	c.want(p.SubBuckets >= 0 && p.SubBuckets <= 64, "subBuckets", "must be between 0 and 64", "write for example 8 for a key that is too hot for one shard")
 	if p.MaxWait != 0 {
 		c.maxWait(p)
+	}
+	if p.LockFor != 0 {
+		c.lockFor(p.LockFor)
+	}
+	if p.Denial != (Denial{}) {
+		c.denial(p)
 	}
 
 	algorithm := p.algorithm()
@@ -209,6 +216,10 @@ func (c *checks) maxWait(p *Policy) {
 	c.want(p.Scope != Replicated, "scope", "replicated "+divided, remedy)
 	c.want(p.Enforcement != Leased, "enforcement", "leased "+divided, remedy)
 	c.want(p.SubBuckets <= 1, "subBuckets", divided, remedy)
+}
+
+func (c *checks) lockFor(d Duration) {
+	c.want(d >= Duration(time.Millisecond) && d <= Duration(tenYears), "lockFor", "must be between 1ms and ten years", "write for example 15m, or remove it for no lockout")
 }
 
 func (c *checks) resetDay(day int) {

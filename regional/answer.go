@@ -150,6 +150,7 @@ func (l *Limiter) observe(k *check, a *Answer) {
 		l.metrics.KnownChecks.Inc()
 	}
 	l.traffic.See(k.at, len(k.charges) > 0, k.Attributes)
+	l.seeUnits(k.at, k.Costs)
 }
 
 func (c *charge) verdict() Verdict {

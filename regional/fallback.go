@@ -77,7 +77,7 @@ func (ch *charger) localEntry(c *charge) quota.Entry {
 	share := ch.self.LocalShare(&c.Placement)
 	return quota.Entry{
 		Key: c.Key, Capacity: max(min(1, c.Capacity), share*c.Capacity), Refill: share * c.Refill,
-		Window: c.Window, Cost: c.entry.Cost, Member: c.entry.Member, MaxWait: c.entry.MaxWait,
+		Window: c.Window, LockFor: c.LockFor, Cost: c.entry.Cost, Member: c.entry.Member, MaxWait: c.entry.MaxWait,
 	}
 }
 

@@ -177,7 +177,7 @@ func (c *charge) canFlood() bool {
 }
 
 func (f *floods) limitOf(c *charge) flood.Limit {
-	l := flood.Limit{Key: c.Key, Policy: c.Policy.ID, Window: c.Window, Capacity: c.Capacity}
+	l := flood.Limit{Key: c.Key, Policy: c.Policy.ID, Window: c.Window, LockFor: c.LockFor, Capacity: c.Capacity}
 	l.Volatile = c.Policy.Algorithm == quota.Concurrency
 	l.OutlastsFailure = c.entry.Quota == nil && !l.Volatile && c.onFailure != quota.Open
 	if isBucket(c.Policy) {

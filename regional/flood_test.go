@@ -34,6 +34,7 @@ var (
 	// Each of these admits 20 checks of a subject.
 	rememberedLimits = map[string]string{
 		"bucket": localPolicy(slowBucket), "log": localPolicy(dailyLog), "quota": localPolicy(monthlyQuota), "overflow": overflowing,
+		"locking log": localPolicy(dailyLog + ", lockFor: 2d"),
 	}
 )
 

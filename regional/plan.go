@@ -128,7 +128,7 @@ func (pl *planner) planCharge(c *charge, limit *quota.Limit, k *check) {
 		cost = k.Costs[p.Unit]
 	}
 	c.Limit, c.counter, c.onFailure = *limit, algorithmOf(p), p.OnStoreFailure
-	c.entry = quota.Entry{Key: limit.Key, Capacity: limit.Capacity, Refill: limit.Refill, Window: limit.Window, Cost: float64(cost)}
+	c.entry = quota.Entry{Key: limit.Key, Capacity: limit.Capacity, Refill: limit.Refill, Window: limit.Window, LockFor: limit.LockFor, Cost: float64(cost)}
 	c.checkedAt = k.at
 	c.deadline = k.deadline
 	c.need = k.need(p, c.entry.Cost)

@@ -21,7 +21,8 @@ func (memberSet) planMember(l *Limiter, c *charge, k *check, member string) {
 
 func (memberSet) interpret(_ *Limiter, c *charge, _ quota.Result) {
 	if c.state == denied && c.wait == 0 {
-		if c.wait = c.Window; c.need > c.Capacity {
+		c.wait = max(c.Window, c.LockFor)
+		if c.need > c.Capacity {
 			c.wait = Never
 		}
 	}

@@ -92,6 +92,7 @@ func (l *Limiter) Adjust(ctx context.Context, a Adjustment) ([]Correction, error
 	if err != nil {
 		return nil, err
 	}
+	l.seeUnits(time.Now(), a.Extras)
 	ctx = context.WithoutCancel(ctx) // stopping halfway would lose tokens; every call has its own timeout
 	results, errs := make([][]Correction, len(steps)), make([]error, len(steps))
 	background.Parallel(steps, func(i int, s step) {

@@ -12,10 +12,24 @@ type Traffic struct {
 	Matched, MissingKey map[string]int64
 	// Attributes are the sorted names that a sample of the checks had, at most 200.
 	Attributes []string
+	// Units tells of each unit of the policies whether a check or a correction had a cost in it.
+	Units map[string]bool
 }
 
 // Traffic tells which policies recent checks matched.
 func (l *Limiter) Traffic() Traffic {
 	c, names := l.traffic.Report(time.Now())
-	return Traffic{Since: c.Since, Checks: c.Checks, Unmatched: c.Unmatched, Matched: c.Matched, MissingKey: c.MissingKey, Attributes: names}
+	units := map[string]bool{}
+	for unit := range l.policies.Load().units {
+		units[unit] = l.traffic.UnitSeenSince(unit, c.Since)
+	}
+	return Traffic{Since: c.Since, Checks: c.Checks, Unmatched: c.Unmatched, Matched: c.Matched, MissingKey: c.MissingKey, Attributes: names, Units: units}
+}
+
+func (l *Limiter) seeUnits(at time.Time, costs map[string]int64) {
+	for unit, cost := range costs {
+		if cost != 0 && l.CountsUnit(unit) {
+			l.traffic.SeeUnit(at, unit)
+		}
+	}
 }

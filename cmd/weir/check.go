@@ -62,7 +62,7 @@ func (c *cli) check() *cobra.Command {
 }
 
 func (c *cli) explain() *cobra.Command {
-	r := &weirv1.CheckRequest{Look: true}
+	r := &weirv1.CheckRequest{Look: true, UseStoredKey: true}
 	key := &customerKey{}
 	cmd := c.ask("explain NAME=VALUE...", "Show why a request would pass or not, from all regions, without charging it", nodeURL, cobra.ArbitraryArgs, func(ctx context.Context, c *call, args []string) error {
 		name, err := c.readRequest(ctx, key, "", args)
@@ -188,6 +188,12 @@ func decisionRows(d *weirv1.Decision) [][]string {
 		rows = append(rows, []string{"  the limit could not be checked, and may not be used up: Redis or another region did not answer"})
 	case d.GetSource() == source.Unconfirmed:
 		rows = append(rows, []string{"  the limit may not be used up: other regions did not answer in time"})
+	}
+	if wording := strings.TrimSpace(d.GetMessage() + " " + d.GetUrl()); wording != "" {
+		rows = append(rows, []string{"  the client is told: " + wording})
+	}
+	if d.GetStatus() != 0 {
+		rows = append(rows, []string{fmt.Sprintf("  the client gets status %d", d.GetStatus())})
 	}
 	for _, p := range d.GetParts() {
 		rows = append(rows, []string{"  " + p.GetRegion() + ": " + partState(p)})

@@ -19,6 +19,9 @@ func TestHintsNameUnusedPolicies(t *testing.T) {
 - {id: p, match: {tier: free}, limit: 9/s, onStoreFailure: open}
 - {id: keyless, match: {plan: free}, key: [api_key], onMissingKey: skip, limit: 9/s, onStoreFailure: open}
 - {id: one-region, match: {site: eu}, limit: 9/s, scope: regional, onStoreFailure: open}
+- {id: money, match: {site: eu}, unit: cents, limit: 900/s, scope: regional, onStoreFailure: open}
+- {id: reserved, match: {site: eu}, unit: tokens, limit: 900/s, scope: regional, onStoreFailure: open}
+- {id: settled, match: {site: eu}, unit: rows, limit: 900/s, scope: regional, onStoreFailure: open}
 - {id: exempt, match: {plan: staff}, unlimited: true, onStoreFailure: open}`)
 	diagnose := func(c require.TestingT, at process) (hints []string) {
 		res, err := weirv1connect.NewDoctorServiceClient(i.client, at.url).Diagnose(t.Context(), &weirv1.DiagnoseRequest{})
@@ -35,18 +38,21 @@ func TestHintsNameUnusedPolicies(t *testing.T) {
 		i.awaitText(node.url+"/readyz", "")
 		for range 60 {
 			_, err := weirv1connect.NewLimiterServiceClient(i.client, node.url).Check(t.Context(), &weirv1.CheckRequest{
-				Attributes: map[string]string{"site": site, "plan": "free", "apiKey": "hidden", markup: "1"},
+				Attributes: map[string]string{"site": site, "plan": "free", "apiKey": "hidden", markup: "1"}, Costs: map[string]int64{"tokens": 1},
 			})
 			require.NoError(t, err)
 		}
 	}
+	_, err := weirv1connect.NewLimiterServiceClient(i.client, node.url).Settle(t.Context(), &weirv1.SettleRequest{Costs: map[string]int64{"rows": 1}})
+	require.NoError(t, err)
 	for _, at := range []process{i.coordinator, node} {
 		await(t, func(c *assert.CollectT) {
 			hints := diagnose(c, at)
-			require.Len(c, hints, 3)
-			assert.Regexp(c, `^60 of 120 checks \(50%\) since .* matched no policy; callers sent the attributes .*"apiKey" "plan" "site"]$`, hints[0])
-			assert.Regexp(c, `^policy keyless matched 120 checks .* no sampled check had "api_key", but some had "apiKey"$`, hints[1])
-			assert.Regexp(c, `^policy p matched none of the 120 checks .* no sampled check had "tier"$`, hints[2])
+			require.Len(c, hints, 4)
+			assert.Regexp(c, `^policy money matched 60 checks .* no caller sent its unit "cents"`, hints[0])
+			assert.Regexp(c, `^60 of 120 checks \(50%\) since .* matched no policy; callers sent the attributes .*"apiKey" "plan" "site"]$`, hints[1])
+			assert.Regexp(c, `^policy keyless matched 120 checks .* no sampled check had "api_key", but some had "apiKey"$`, hints[2])
+			assert.Regexp(c, `^policy p matched none of the 120 checks .* no sampled check had "tier"$`, hints[3])
 		})
 	}
 	i.awaitText(i.coordinator.url+"/console/policies", "Policy p matched none of the 120 checks")

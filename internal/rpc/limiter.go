@@ -36,7 +36,7 @@ type Limiter struct {
 
 // Check decides one request.
 func (s Limiter) Check(ctx context.Context, m *weirv1.CheckRequest) (*weirv1.CheckResponse, error) {
-	r, err := request(m)
+	r, err := s.request(m)
 	if err != nil {
 		return nil, err
 	}
@@ -47,9 +47,12 @@ func (s Limiter) Check(ctx context.Context, m *weirv1.CheckRequest) (*weirv1.Che
 	return s.respond(m, a), nil
 }
 
-func request(m *weirv1.CheckRequest) (regional.Request, error) {
+func (s Limiter) request(m *weirv1.CheckRequest) (regional.Request, error) {
+	if m.GetUseStoredKey() && !m.GetLook() {
+		return regional.Request{}, fmt.Errorf("%w: use_stored_key: is only for looks; set look, or send the apiKey", quota.ErrInvalid)
+	}
 	r := regional.Request{
-		Attributes: m.GetAttributes(), Cost: costOrOne(m.Cost), Costs: m.GetCosts(), RequireRemaining: m.GetRequireRemaining(),
+		Attributes: s.attributesOf(m), Cost: costOrOne(m.Cost), Costs: m.GetCosts(), RequireRemaining: m.GetRequireRemaining(),
 		ID: m.GetRequestId(), Holder: m.GetHolder(), Look: m.GetLook(),
 		MaxWait: time.Duration(min(m.GetMaxWaitMs(), regional.Never.Milliseconds())) * time.Millisecond,
 	}
@@ -78,7 +81,7 @@ func (s Limiter) CheckBatch(ctx context.Context, m *weirv1.CheckBatchRequest) (*
 func (s Limiter) checkAll(ctx context.Context, checks []*weirv1.CheckRequest, answer func(i int, r *weirv1.CheckResult)) {
 	requests, at := make([]regional.Request, 0, len(checks)), make([]int, 0, len(checks))
 	for i, check := range checks {
-		if r, err := request(check); err != nil {
+		if r, err := s.request(check); err != nil {
 			answer(i, failed(err))
 		} else {
 			requests, at = append(requests, r), append(at, i)

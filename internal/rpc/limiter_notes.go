@@ -34,6 +34,10 @@ func notes(v *regional.Verdict, customer string, parts []*weirv1.RegionPart) []s
 	if v.Policy.MaxWait > 0 {
 		notes = append(notes, fmt.Sprintf("checks may wait in line for up to %s; any debt is what those in line have taken", time.Duration(v.Policy.MaxWait)))
 	}
+	if v.LockFor > 0 {
+		lock, _ := v.Policy.LockFor.MarshalText() // does not fail
+		notes = append(notes, fmt.Sprintf("the request that reaches the limit locks it for %s", lock))
+	}
 	if v.Policy.Shadow {
 		notes = append(notes, "this is a shadow policy: it is reported and not enforced")
 	}
@@ -84,6 +88,8 @@ func remedy(v *regional.Verdict) string {
 		return "no request can pass a limit of 0; raise the limit, or delete the override that sets it"
 	case v.Wait == regional.Never:
 		return fmt.Sprintf("cost %.0f can never pass a limit of %.0f; lower the cost or raise the limit", v.Cost, v.Capacity)
+	case v.LockFor > 0:
+		return fmt.Sprintf("locked for another %s, which denied requests do not extend; weir reset unlocks it", v.Wait.Round(time.Millisecond))
 	case v.Window > 0:
 		return fmt.Sprintf("passes when an earlier request no longer counts, in %s", v.Wait.Round(time.Millisecond))
 	}

@@ -21,7 +21,7 @@ func Response(s Limiter, m *weirv1.CheckRequest, a regional.Answer) *weirv1.Chec
 		Decisions: make([]*weirv1.Decision, len(a.Verdicts)), Warnings: s.unknownUnits(m.GetCosts()),
 	}
 	if m.GetLook() {
-		out.Warnings = slices.Concat(out.Warnings, s.unlistedCustomer(m.GetAttributes()), s.uncheckedPolicies(m.GetAttributes()))
+		out.Warnings = slices.Concat(out.Warnings, s.unlistedCustomer(m.GetAttributes()), s.otherStoredKeys(m), s.uncheckedPolicies(s.attributesOf(m)))
 	}
 	if m.GetMaxWaitMs() > 0 {
 		out.WaitMs, out.Warnings = wire.CeilMillis(a.Wait), append(out.Warnings, bucketsWithoutLine(a.Verdicts)...)
@@ -33,6 +33,7 @@ func Response(s Limiter, m *weirv1.CheckRequest, a regional.Answer) *weirv1.Chec
 		v := &a.Verdicts[i]
 		p := headerPolicy(v, a.Time)
 		d := decision(v, &p)
+		addWording(d, v, &a)
 		out.Decisions[i] = d
 		if m.GetLook() {
 			d.Parts = s.parts(v, a.Parts[v.Key])

@@ -74,7 +74,7 @@ func (x Finding_Severity) Number() protoreflect.EnumNumber {
 
 // Deprecated: Use Finding_Severity.Descriptor instead.
 func (Finding_Severity) EnumDescriptor() ([]byte, []int) {
-	return file_weir_v1_doctor_proto_rawDescGZIP(), []int{5, 0}
+	return file_weir_v1_doctor_proto_rawDescGZIP(), []int{6, 0}
 }
 
 // DiagnoseRequest has no options.
@@ -236,7 +236,9 @@ type Traffic struct {
 	// Attributes are the names that a sample of the checks had.
 	Attributes []string `protobuf:"bytes,4,rep,name=attributes,proto3" json:"attributes,omitempty"`
 	// Unused are the policies that no check with all key attributes has matched.
-	Unused        []*UnusedPolicy `protobuf:"bytes,5,rep,name=unused,proto3" json:"unused,omitempty"`
+	Unused []*UnusedPolicy `protobuf:"bytes,5,rep,name=unused,proto3" json:"unused,omitempty"`
+	// Unsent are the policies whose unit no check or settlement has named.
+	Unsent        []*UnsentUnit `protobuf:"bytes,6,rep,name=unsent,proto3" json:"unsent,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -306,6 +308,77 @@ func (x *Traffic) GetUnused() []*UnusedPolicy {
 	return nil
 }
 
+func (x *Traffic) GetUnsent() []*UnsentUnit {
+	if x != nil {
+		return x.Unsent
+	}
+	return nil
+}
+
+// UnsentUnit is a policy that has been charged nothing.
+type UnsentUnit struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// Policy id.
+	Policy string `protobuf:"bytes,1,opt,name=policy,proto3" json:"policy,omitempty"`
+	// Unit that the policy counts.
+	Unit string `protobuf:"bytes,2,opt,name=unit,proto3" json:"unit,omitempty"`
+	// Matched checks.
+	Matched       int64 `protobuf:"varint,3,opt,name=matched,proto3" json:"matched,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *UnsentUnit) Reset() {
+	*x = UnsentUnit{}
+	mi := &file_weir_v1_doctor_proto_msgTypes[4]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *UnsentUnit) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*UnsentUnit) ProtoMessage() {}
+
+func (x *UnsentUnit) ProtoReflect() protoreflect.Message {
+	mi := &file_weir_v1_doctor_proto_msgTypes[4]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use UnsentUnit.ProtoReflect.Descriptor instead.
+func (*UnsentUnit) Descriptor() ([]byte, []int) {
+	return file_weir_v1_doctor_proto_rawDescGZIP(), []int{4}
+}
+
+func (x *UnsentUnit) GetPolicy() string {
+	if x != nil {
+		return x.Policy
+	}
+	return ""
+}
+
+func (x *UnsentUnit) GetUnit() string {
+	if x != nil {
+		return x.Unit
+	}
+	return ""
+}
+
+func (x *UnsentUnit) GetMatched() int64 {
+	if x != nil {
+		return x.Matched
+	}
+	return 0
+}
+
 // UnusedPolicy is a policy and the attributes that it needs.
 type UnusedPolicy struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -323,7 +396,7 @@ type UnusedPolicy struct {
 
 func (x *UnusedPolicy) Reset() {
 	*x = UnusedPolicy{}
-	mi := &file_weir_v1_doctor_proto_msgTypes[4]
+	mi := &file_weir_v1_doctor_proto_msgTypes[5]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -335,7 +408,7 @@ func (x *UnusedPolicy) String() string {
 func (*UnusedPolicy) ProtoMessage() {}
 
 func (x *UnusedPolicy) ProtoReflect() protoreflect.Message {
-	mi := &file_weir_v1_doctor_proto_msgTypes[4]
+	mi := &file_weir_v1_doctor_proto_msgTypes[5]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -348,7 +421,7 @@ func (x *UnusedPolicy) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UnusedPolicy.ProtoReflect.Descriptor instead.
 func (*UnusedPolicy) Descriptor() ([]byte, []int) {
-	return file_weir_v1_doctor_proto_rawDescGZIP(), []int{4}
+	return file_weir_v1_doctor_proto_rawDescGZIP(), []int{5}
 }
 
 func (x *UnusedPolicy) GetId() string {
@@ -400,7 +473,7 @@ type Finding struct {
 
 func (x *Finding) Reset() {
 	*x = Finding{}
-	mi := &file_weir_v1_doctor_proto_msgTypes[5]
+	mi := &file_weir_v1_doctor_proto_msgTypes[6]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -412,7 +485,7 @@ func (x *Finding) String() string {
 func (*Finding) ProtoMessage() {}
 
 func (x *Finding) ProtoReflect() protoreflect.Message {
-	mi := &file_weir_v1_doctor_proto_msgTypes[5]
+	mi := &file_weir_v1_doctor_proto_msgTypes[6]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -425,7 +498,7 @@ func (x *Finding) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Finding.ProtoReflect.Descriptor instead.
 func (*Finding) Descriptor() ([]byte, []int) {
-	return file_weir_v1_doctor_proto_rawDescGZIP(), []int{5}
+	return file_weir_v1_doctor_proto_rawDescGZIP(), []int{6}
 }
 
 func (x *Finding) GetSeverity() Finding_Severity {
@@ -479,7 +552,7 @@ type InspectRequest struct {
 
 func (x *InspectRequest) Reset() {
 	*x = InspectRequest{}
-	mi := &file_weir_v1_doctor_proto_msgTypes[6]
+	mi := &file_weir_v1_doctor_proto_msgTypes[7]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -491,7 +564,7 @@ func (x *InspectRequest) String() string {
 func (*InspectRequest) ProtoMessage() {}
 
 func (x *InspectRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_weir_v1_doctor_proto_msgTypes[6]
+	mi := &file_weir_v1_doctor_proto_msgTypes[7]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -504,7 +577,7 @@ func (x *InspectRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use InspectRequest.ProtoReflect.Descriptor instead.
 func (*InspectRequest) Descriptor() ([]byte, []int) {
-	return file_weir_v1_doctor_proto_rawDescGZIP(), []int{6}
+	return file_weir_v1_doctor_proto_rawDescGZIP(), []int{7}
 }
 
 // InspectResponse is the state of one process.
@@ -528,7 +601,7 @@ type InspectResponse struct {
 
 func (x *InspectResponse) Reset() {
 	*x = InspectResponse{}
-	mi := &file_weir_v1_doctor_proto_msgTypes[7]
+	mi := &file_weir_v1_doctor_proto_msgTypes[8]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -540,7 +613,7 @@ func (x *InspectResponse) String() string {
 func (*InspectResponse) ProtoMessage() {}
 
 func (x *InspectResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_weir_v1_doctor_proto_msgTypes[7]
+	mi := &file_weir_v1_doctor_proto_msgTypes[8]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -553,7 +626,7 @@ func (x *InspectResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use InspectResponse.ProtoReflect.Descriptor instead.
 func (*InspectResponse) Descriptor() ([]byte, []int) {
-	return file_weir_v1_doctor_proto_rawDescGZIP(), []int{7}
+	return file_weir_v1_doctor_proto_rawDescGZIP(), []int{8}
 }
 
 func (x *InspectResponse) GetName() string {
@@ -609,7 +682,7 @@ const file_weir_v1_doctor_proto_rawDesc = "" +
 	"\x05hints\x18\x02 \x03(\v2\r.weir.v1.HintR\x05hints\"8\n" +
 	"\x04Hint\x12\x16\n" +
 	"\x06policy\x18\x01 \x01(\tR\x06policy\x12\x18\n" +
-	"\amessage\x18\x02 \x01(\tR\amessage\"\xc0\x01\n" +
+	"\amessage\x18\x02 \x01(\tR\amessage\"\xed\x01\n" +
 	"\aTraffic\x120\n" +
 	"\x05since\x18\x01 \x01(\v2\x1a.google.protobuf.TimestampR\x05since\x12\x16\n" +
 	"\x06checks\x18\x02 \x01(\x03R\x06checks\x12\x1c\n" +
@@ -617,7 +690,13 @@ const file_weir_v1_doctor_proto_rawDesc = "" +
 	"\n" +
 	"attributes\x18\x04 \x03(\tR\n" +
 	"attributes\x12-\n" +
-	"\x06unused\x18\x05 \x03(\v2\x15.weir.v1.UnusedPolicyR\x06unused\"j\n" +
+	"\x06unused\x18\x05 \x03(\v2\x15.weir.v1.UnusedPolicyR\x06unused\x12+\n" +
+	"\x06unsent\x18\x06 \x03(\v2\x13.weir.v1.UnsentUnitR\x06unsent\"R\n" +
+	"\n" +
+	"UnsentUnit\x12\x16\n" +
+	"\x06policy\x18\x01 \x01(\tR\x06policy\x12\x12\n" +
+	"\x04unit\x18\x02 \x01(\tR\x04unit\x12\x18\n" +
+	"\amatched\x18\x03 \x01(\x03R\amatched\"j\n" +
 	"\fUnusedPolicy\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x18\n" +
 	"\amatched\x18\x02 \x01(\x03R\amatched\x12\x1e\n" +
@@ -662,38 +741,40 @@ func file_weir_v1_doctor_proto_rawDescGZIP() []byte {
 }
 
 var file_weir_v1_doctor_proto_enumTypes = make([]protoimpl.EnumInfo, 1)
-var file_weir_v1_doctor_proto_msgTypes = make([]protoimpl.MessageInfo, 8)
+var file_weir_v1_doctor_proto_msgTypes = make([]protoimpl.MessageInfo, 9)
 var file_weir_v1_doctor_proto_goTypes = []any{
 	(Finding_Severity)(0),         // 0: weir.v1.Finding.Severity
 	(*DiagnoseRequest)(nil),       // 1: weir.v1.DiagnoseRequest
 	(*DiagnoseResponse)(nil),      // 2: weir.v1.DiagnoseResponse
 	(*Hint)(nil),                  // 3: weir.v1.Hint
 	(*Traffic)(nil),               // 4: weir.v1.Traffic
-	(*UnusedPolicy)(nil),          // 5: weir.v1.UnusedPolicy
-	(*Finding)(nil),               // 6: weir.v1.Finding
-	(*InspectRequest)(nil),        // 7: weir.v1.InspectRequest
-	(*InspectResponse)(nil),       // 8: weir.v1.InspectResponse
-	(*timestamppb.Timestamp)(nil), // 9: google.protobuf.Timestamp
+	(*UnsentUnit)(nil),            // 5: weir.v1.UnsentUnit
+	(*UnusedPolicy)(nil),          // 6: weir.v1.UnusedPolicy
+	(*Finding)(nil),               // 7: weir.v1.Finding
+	(*InspectRequest)(nil),        // 8: weir.v1.InspectRequest
+	(*InspectResponse)(nil),       // 9: weir.v1.InspectResponse
+	(*timestamppb.Timestamp)(nil), // 10: google.protobuf.Timestamp
 }
 var file_weir_v1_doctor_proto_depIdxs = []int32{
-	6,  // 0: weir.v1.DiagnoseResponse.findings:type_name -> weir.v1.Finding
+	7,  // 0: weir.v1.DiagnoseResponse.findings:type_name -> weir.v1.Finding
 	3,  // 1: weir.v1.DiagnoseResponse.hints:type_name -> weir.v1.Hint
-	9,  // 2: weir.v1.Traffic.since:type_name -> google.protobuf.Timestamp
-	5,  // 3: weir.v1.Traffic.unused:type_name -> weir.v1.UnusedPolicy
-	0,  // 4: weir.v1.Finding.severity:type_name -> weir.v1.Finding.Severity
-	9,  // 5: weir.v1.InspectResponse.started:type_name -> google.protobuf.Timestamp
-	9,  // 6: weir.v1.InspectResponse.finished:type_name -> google.protobuf.Timestamp
-	6,  // 7: weir.v1.InspectResponse.findings:type_name -> weir.v1.Finding
-	4,  // 8: weir.v1.InspectResponse.traffic:type_name -> weir.v1.Traffic
-	1,  // 9: weir.v1.DoctorService.Diagnose:input_type -> weir.v1.DiagnoseRequest
-	7,  // 10: weir.v1.DoctorService.Inspect:input_type -> weir.v1.InspectRequest
-	2,  // 11: weir.v1.DoctorService.Diagnose:output_type -> weir.v1.DiagnoseResponse
-	8,  // 12: weir.v1.DoctorService.Inspect:output_type -> weir.v1.InspectResponse
-	11, // [11:13] is the sub-list for method output_type
-	9,  // [9:11] is the sub-list for method input_type
-	9,  // [9:9] is the sub-list for extension type_name
-	9,  // [9:9] is the sub-list for extension extendee
-	0,  // [0:9] is the sub-list for field type_name
+	10, // 2: weir.v1.Traffic.since:type_name -> google.protobuf.Timestamp
+	6,  // 3: weir.v1.Traffic.unused:type_name -> weir.v1.UnusedPolicy
+	5,  // 4: weir.v1.Traffic.unsent:type_name -> weir.v1.UnsentUnit
+	0,  // 5: weir.v1.Finding.severity:type_name -> weir.v1.Finding.Severity
+	10, // 6: weir.v1.InspectResponse.started:type_name -> google.protobuf.Timestamp
+	10, // 7: weir.v1.InspectResponse.finished:type_name -> google.protobuf.Timestamp
+	7,  // 8: weir.v1.InspectResponse.findings:type_name -> weir.v1.Finding
+	4,  // 9: weir.v1.InspectResponse.traffic:type_name -> weir.v1.Traffic
+	1,  // 10: weir.v1.DoctorService.Diagnose:input_type -> weir.v1.DiagnoseRequest
+	8,  // 11: weir.v1.DoctorService.Inspect:input_type -> weir.v1.InspectRequest
+	2,  // 12: weir.v1.DoctorService.Diagnose:output_type -> weir.v1.DiagnoseResponse
+	9,  // 13: weir.v1.DoctorService.Inspect:output_type -> weir.v1.InspectResponse
+	12, // [12:14] is the sub-list for method output_type
+	10, // [10:12] is the sub-list for method input_type
+	10, // [10:10] is the sub-list for extension type_name
+	10, // [10:10] is the sub-list for extension extendee
+	0,  // [0:10] is the sub-list for field type_name
 }
 
 func init() { file_weir_v1_doctor_proto_init() }
@@ -707,7 +788,7 @@ func file_weir_v1_doctor_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_weir_v1_doctor_proto_rawDesc), len(file_weir_v1_doctor_proto_rawDesc)),
 			NumEnums:      1,
-			NumMessages:   8,
+			NumMessages:   9,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

@@ -44,6 +44,8 @@ type CheckRequest struct {
 	// Require remaining denies a check of cost 0 when nothing is left. Unlike a look,
 	// it asks other regions only when this region's part is empty.
 	RequireRemaining bool `protobuf:"varint,8,opt,name=require_remaining,json=requireRemaining,proto3" json:"require_remaining,omitempty"`
+	// Use stored key gives a look that has a customer, and no apiKey, the newest of that customer's keys in the directory.
+	UseStoredKey bool `protobuf:"varint,9,opt,name=use_stored_key,json=useStoredKey,proto3" json:"use_stored_key,omitempty"`
 	// Max wait is how long the caller will wait in line for token buckets that have a maxWait.
 	// A caller that sets it must obey wait_ms.
 	MaxWaitMs     int64 `protobuf:"varint,30,opt,name=max_wait_ms,json=maxWaitMs,proto3" json:"max_wait_ms,omitempty"`
@@ -133,6 +135,13 @@ func (x *CheckRequest) GetCosts() map[string]int64 {
 func (x *CheckRequest) GetRequireRemaining() bool {
 	if x != nil {
 		return x.RequireRemaining
+	}
+	return false
+}
+
+func (x *CheckRequest) GetUseStoredKey() bool {
+	if x != nil {
+		return x.UseStoredKey
 	}
 	return false
 }
@@ -456,7 +465,14 @@ type Decision struct {
 	Capped bool `protobuf:"varint,18,opt,name=capped,proto3" json:"capped,omitempty"`
 	// Unchecked says that onStoreFailure: closed denied the request, because Redis or another region did not answer.
 	// The limit may not be used up, and remaining says nothing about it.
-	Unchecked     bool `protobuf:"varint,19,opt,name=unchecked,proto3" json:"unchecked,omitempty"`
+	Unchecked bool `protobuf:"varint,19,opt,name=unchecked,proto3" json:"unchecked,omitempty"`
+	// Message of the policy's denial, as plain text. It, url and status are present only if the policy sets them and
+	// its limit is used up: never for an outage, a block, a missing key, a customer's own cap or a shadow policy.
+	Message string `protobuf:"bytes,20,opt,name=message,proto3" json:"message,omitempty"`
+	// URL of the policy's denial.
+	Url string `protobuf:"bytes,21,opt,name=url,proto3" json:"url,omitempty"`
+	// Status of the policy's denial, for an HTTP response: 402, 403 or 429.
+	Status        int32 `protobuf:"varint,22,opt,name=status,proto3" json:"status,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -622,6 +638,27 @@ func (x *Decision) GetUnchecked() bool {
 		return x.Unchecked
 	}
 	return false
+}
+
+func (x *Decision) GetMessage() string {
+	if x != nil {
+		return x.Message
+	}
+	return ""
+}
+
+func (x *Decision) GetUrl() string {
+	if x != nil {
+		return x.Url
+	}
+	return ""
+}
+
+func (x *Decision) GetStatus() int32 {
+	if x != nil {
+		return x.Status
+	}
+	return 0
 }
 
 // RegionPart is the state of one limit in one region.
@@ -1803,7 +1840,7 @@ var File_weir_v1_limiter_proto protoreflect.FileDescriptor
 
 const file_weir_v1_limiter_proto_rawDesc = "" +
 	"\n" +
-	"\x15weir/v1/limiter.proto\x12\aweir.v1\x1a\x15weir/v1/hotspot.proto\"\xe7\x03\n" +
+	"\x15weir/v1/limiter.proto\x12\aweir.v1\x1a\x15weir/v1/hotspot.proto\"\x8d\x04\n" +
 	"\fCheckRequest\x12E\n" +
 	"\n" +
 	"attributes\x18\x01 \x03(\v2%.weir.v1.CheckRequest.AttributesEntryR\n" +
@@ -1815,7 +1852,8 @@ const file_weir_v1_limiter_proto_rawDesc = "" +
 	"\x06holder\x18\x05 \x01(\tR\x06holder\x12%\n" +
 	"\x0elegacy_headers\x18\x06 \x01(\bR\rlegacyHeaders\x126\n" +
 	"\x05costs\x18\a \x03(\v2 .weir.v1.CheckRequest.CostsEntryR\x05costs\x12+\n" +
-	"\x11require_remaining\x18\b \x01(\bR\x10requireRemaining\x12\x1e\n" +
+	"\x11require_remaining\x18\b \x01(\bR\x10requireRemaining\x12$\n" +
+	"\x0euse_stored_key\x18\t \x01(\bR\fuseStoredKey\x12\x1e\n" +
 	"\vmax_wait_ms\x18\x1e \x01(\x03R\tmaxWaitMs\x1a=\n" +
 	"\x0fAttributesEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
@@ -1847,7 +1885,7 @@ const file_weir_v1_limiter_proto_rawDesc = "" +
 	"\rexpires_at_ms\x18\x03 \x01(\x03R\vexpiresAtMs\"2\n" +
 	"\x06Header\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x14\n" +
-	"\x05value\x18\x02 \x01(\tR\x05value\"\xa1\x04\n" +
+	"\x05value\x18\x02 \x01(\tR\x05value\"\xe5\x04\n" +
 	"\bDecision\x12\x16\n" +
 	"\x06policy\x18\x01 \x01(\tR\x06policy\x12\x1d\n" +
 	"\aallowed\x18\x02 \x01(\bH\x00R\aallowed\x88\x01\x01\x12\x14\n" +
@@ -1869,7 +1907,10 @@ const file_weir_v1_limiter_proto_rawDesc = "" +
 	"\tunlimited\x18\x10 \x01(\bR\tunlimited\x12\x1a\n" +
 	"\boverflow\x18\x11 \x01(\tR\boverflow\x12\x16\n" +
 	"\x06capped\x18\x12 \x01(\bR\x06capped\x12\x1c\n" +
-	"\tunchecked\x18\x13 \x01(\bR\tuncheckedB\n" +
+	"\tunchecked\x18\x13 \x01(\bR\tunchecked\x12\x18\n" +
+	"\amessage\x18\x14 \x01(\tR\amessage\x12\x10\n" +
+	"\x03url\x18\x15 \x01(\tR\x03url\x12\x16\n" +
+	"\x06status\x18\x16 \x01(\x05R\x06statusB\n" +
 	"\n" +
 	"\b_allowed\"\xb9\x01\n" +
 	"\n" +

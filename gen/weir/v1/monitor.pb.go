@@ -535,9 +535,11 @@ type LookUpRequest struct {
 	// Attributes of a check.
 	Attributes map[string]string `protobuf:"bytes,1,rep,name=attributes,proto3" json:"attributes,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
 	// Policy to include whether or not it matches. The attributes must hold its key.
-	Policy        string `protobuf:"bytes,2,opt,name=policy,proto3" json:"policy,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	Policy string `protobuf:"bytes,2,opt,name=policy,proto3" json:"policy,omitempty"`
+	// Further policies to include in the same way, at most 50. Unknown ones are left out.
+	FurtherPolicies []string `protobuf:"bytes,3,rep,name=further_policies,json=furtherPolicies,proto3" json:"further_policies,omitempty"`
+	unknownFields   protoimpl.UnknownFields
+	sizeCache       protoimpl.SizeCache
 }
 
 func (x *LookUpRequest) Reset() {
@@ -582,6 +584,13 @@ func (x *LookUpRequest) GetPolicy() string {
 		return x.Policy
 	}
 	return ""
+}
+
+func (x *LookUpRequest) GetFurtherPolicies() []string {
+	if x != nil {
+		return x.FurtherPolicies
+	}
+	return nil
 }
 
 // AwaitNumbersRequest names a key and the numbers to wait for.
@@ -787,12 +796,13 @@ const file_weir_v1_monitor_proto_rawDesc = "" +
 	"\aseconds\x18\x01 \x01(\x05R\aseconds\"k\n" +
 	"\x12SampleKeysResponse\x12$\n" +
 	"\x04keys\x18\x01 \x03(\v2\x10.weir.v1.HotSpotR\x04keys\x12/\n" +
-	"\bsubjects\x18\x02 \x03(\v2\x13.weir.v1.HotSubjectR\bsubjects\"\xae\x01\n" +
+	"\bsubjects\x18\x02 \x03(\v2\x13.weir.v1.HotSubjectR\bsubjects\"\xd9\x01\n" +
 	"\rLookUpRequest\x12F\n" +
 	"\n" +
 	"attributes\x18\x01 \x03(\v2&.weir.v1.LookUpRequest.AttributesEntryR\n" +
 	"attributes\x12\x16\n" +
-	"\x06policy\x18\x02 \x01(\tR\x06policy\x1a=\n" +
+	"\x06policy\x18\x02 \x01(\tR\x06policy\x12)\n" +
+	"\x10further_policies\x18\x03 \x03(\tR\x0ffurtherPolicies\x1a=\n" +
 	"\x0fAttributesEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\xd4\x01\n" +

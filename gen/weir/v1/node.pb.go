@@ -1389,6 +1389,8 @@ type Entry struct {
 	Cost float64 `protobuf:"fixed64,5,opt,name=cost,proto3" json:"cost,omitempty"`
 	// Member to add to a set.
 	Member string `protobuf:"bytes,6,opt,name=member,proto3" json:"member,omitempty"`
+	// Lock for is how long a sliding log denies after the member that fills it.
+	LockForMs int64 `protobuf:"varint,7,opt,name=lock_for_ms,json=lockForMs,proto3" json:"lock_for_ms,omitempty"`
 	// Max wait lets a cost fit that refills within this time.
 	MaxWaitMs     int64 `protobuf:"varint,30,opt,name=max_wait_ms,json=maxWaitMs,proto3" json:"max_wait_ms,omitempty"`
 	unknownFields protoimpl.UnknownFields
@@ -1465,6 +1467,13 @@ func (x *Entry) GetMember() string {
 		return x.Member
 	}
 	return ""
+}
+
+func (x *Entry) GetLockForMs() int64 {
+	if x != nil {
+		return x.LockForMs
+	}
+	return 0
 }
 
 func (x *Entry) GetMaxWaitMs() int64 {
@@ -2760,7 +2769,7 @@ const file_weir_v1_node_proto_rawDesc = "" +
 	"_exhausted\"8\n" +
 	"\fLendResponse\x12\x14\n" +
 	"\x05moved\x18\x01 \x01(\x01R\x05moved\x12\x12\n" +
-	"\x04left\x18\x02 \x01(\x01R\x04left\"\xb6\x01\n" +
+	"\x04left\x18\x02 \x01(\x01R\x04left\"\xd6\x01\n" +
 	"\x05Entry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x1a\n" +
 	"\bcapacity\x18\x02 \x01(\x01R\bcapacity\x12\x16\n" +
@@ -2768,6 +2777,7 @@ const file_weir_v1_node_proto_rawDesc = "" +
 	"\twindow_ms\x18\x04 \x01(\x03R\bwindowMs\x12\x12\n" +
 	"\x04cost\x18\x05 \x01(\x01R\x04cost\x12\x16\n" +
 	"\x06member\x18\x06 \x01(\tR\x06member\x12\x1e\n" +
+	"\vlock_for_ms\x18\a \x01(\x03R\tlockForMs\x12\x1e\n" +
 	"\vmax_wait_ms\x18\x1e \x01(\x03R\tmaxWaitMs\"7\n" +
 	"\vTakeRequest\x12(\n" +
 	"\aentries\x18\x01 \x03(\v2\x0e.weir.v1.EntryR\aentries\"=\n" +

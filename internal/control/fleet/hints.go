@@ -14,6 +14,9 @@ import (
 // minChecks is the least traffic from which a hint is drawn.
 const minChecks = 100
 
+// minChecksWithoutUnit is lower, because every check of a policy is expected to have a cost in its unit.
+const minChecksWithoutUnit = 10
+
 // Hints compares the policies with the traffic of all nodes. There are none if a node's
 // report is nil, since that node may have seen the very checks that the others lack.
 func Hints(nodes []*weirv1.Traffic) (hints []*weirv1.Hint) {
@@ -33,12 +36,13 @@ func Hints(nodes []*weirv1.Traffic) (hints []*weirv1.Hint) {
 			matched[p.GetId()] += p.GetMatched()
 		}
 	}
+	window := "since " + since.Format("2006-01-02 15:04 UTC")
+	hints = unsentUnits(nodes, window)
 	if checks < minChecks {
-		return nil
+		return hints
 	}
 	slices.Sort(sent)
 	sent = slices.Compact(sent)
-	window := "since " + since.Format("2006-01-02 15:04 UTC")
 	if unmatched > 0 {
 		hints = append(hints, &weirv1.Hint{Message: fmt.Sprintf("%d of %d checks (%.3g%%) %s matched no policy; callers sent %s",
 			unmatched, checks, 100*float64(unmatched)/float64(checks), window, attributeList(sent))})
@@ -54,6 +58,26 @@ func Hints(nodes []*weirv1.Traffic) (hints []*weirv1.Hint) {
 			message = fmt.Sprintf("matched %d checks %s, and each lacked an attribute of its key %q%s", n, window, p.GetKey(), notSent(p.GetKey(), sent))
 		}
 		hints = append(hints, &weirv1.Hint{Policy: p.GetId(), Message: "policy " + p.GetId() + " " + message})
+	}
+	return hints
+}
+
+// unsentUnits names the policies that match checks, and whose unit has reached no node.
+func unsentUnits(nodes []*weirv1.Traffic, window string) (hints []*weirv1.Hint) {
+	unsentOn := map[string]int{}
+	matched := map[string]int64{}
+	for _, n := range nodes {
+		for _, u := range n.GetUnsent() {
+			unsentOn[u.GetPolicy()]++
+			matched[u.GetPolicy()] += u.GetMatched()
+		}
+	}
+	for _, u := range nodes[0].GetUnsent() {
+		if id := u.GetPolicy(); unsentOn[id] == len(nodes) && matched[id] >= minChecksWithoutUnit {
+			hints = append(hints, &weirv1.Hint{Policy: id, Message: fmt.Sprintf(
+				"policy %s matched %d checks %s, and counted nothing: no caller sent its unit %q; send it in the costs of Check or Settle, or correct the policy's unit",
+				id, matched[id], window, u.GetUnit())})
+		}
 	}
 	return hints
 }

@@ -116,7 +116,9 @@ type Charge struct {
 	// Cost in tokens or entries.
 	Cost float64 `protobuf:"fixed64,5,opt,name=cost,proto3" json:"cost,omitempty"`
 	// Age is the time since the first of them was admitted.
-	AgeMs         int64 `protobuf:"varint,6,opt,name=age_ms,json=ageMs,proto3" json:"age_ms,omitempty"`
+	AgeMs int64 `protobuf:"varint,6,opt,name=age_ms,json=ageMs,proto3" json:"age_ms,omitempty"`
+	// Lock for of a sliding log.
+	LockForMs     int64 `protobuf:"varint,7,opt,name=lock_for_ms,json=lockForMs,proto3" json:"lock_for_ms,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -193,6 +195,13 @@ func (x *Charge) GetAgeMs() int64 {
 	return 0
 }
 
+func (x *Charge) GetLockForMs() int64 {
+	if x != nil {
+		return x.LockForMs
+	}
+	return 0
+}
+
 var File_weir_internal_v1_outage_proto protoreflect.FileDescriptor
 
 const file_weir_internal_v1_outage_proto_rawDesc = "" +
@@ -200,14 +209,15 @@ const file_weir_internal_v1_outage_proto_rawDesc = "" +
 	"\x1dweir/internal/v1/outage.proto\x12\x10weir.internal.v1\"C\n" +
 	"\rChargeRequest\x122\n" +
 	"\acharges\x18\x01 \x03(\v2\x18.weir.internal.v1.ChargeR\acharges\"\x10\n" +
-	"\x0eChargeResponse\"\x96\x01\n" +
+	"\x0eChargeResponse\"\xb6\x01\n" +
 	"\x06Charge\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x1a\n" +
 	"\bcapacity\x18\x02 \x01(\x01R\bcapacity\x12\x16\n" +
 	"\x06refill\x18\x03 \x01(\x01R\x06refill\x12\x1b\n" +
 	"\twindow_ms\x18\x04 \x01(\x03R\bwindowMs\x12\x12\n" +
 	"\x04cost\x18\x05 \x01(\x01R\x04cost\x12\x15\n" +
-	"\x06age_ms\x18\x06 \x01(\x03R\x05ageMs2\\\n" +
+	"\x06age_ms\x18\x06 \x01(\x03R\x05ageMs\x12\x1e\n" +
+	"\vlock_for_ms\x18\a \x01(\x03R\tlockForMs2\\\n" +
 	"\rOutageService\x12K\n" +
 	"\x06Charge\x12\x1f.weir.internal.v1.ChargeRequest\x1a .weir.internal.v1.ChargeResponseB0Z.github.com/weirhq/weir/internal/gen/internalv1b\x06proto3"
 

@@ -28,7 +28,7 @@ type Limit struct {
 	Key, Policy string
 	// Refill is in tokens per second, and 0 for all but buckets.
 	Capacity, Refill float64
-	Window           time.Duration
+	Window, LockFor  time.Duration
 	// OverflowKey and OverflowCapacity belong to the quota that takes what this one cannot.
 	OverflowKey      string
 	OverflowCapacity float64

@@ -13,9 +13,9 @@ const MaxCharges = 1000
 // Charge is what a node has admitted of one limit from its memory.
 type Charge struct {
 	Key string
-	// Capacity, Refill and Window are those of the whole limit, since the receiver may not know the subject's override yet.
+	// Capacity, Refill, Window and LockFor are those of the whole limit, since the receiver may not know the subject's override yet.
 	Capacity, Refill float64
-	Window           time.Duration
+	Window, LockFor  time.Duration
 	// Cost is in tokens, or in entries of a sliding log.
 	Cost float64
 	// Age is the time since the first of them was admitted.

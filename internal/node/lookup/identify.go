@@ -96,6 +96,23 @@ func (t *Table) Customer(id string, at time.Time) (Match, bool) {
 	return t.customer(id, at)
 }
 
+// Keys returns the keys of a customer that are in force at a time, oldest first. t may be nil.
+func (t *Table) Keys(id string, at time.Time) (keys []keyhash.Hash) {
+	if t == nil {
+		return nil
+	}
+	t.mu.RLock()
+	defer t.mu.RUnlock()
+	if place, ok := t.byID[hashID(id)]; ok {
+		for hash, ends := range decode(t.records.get(place)).allKeys() {
+			if ends.inForce(at) {
+				keys = append(keys, hash)
+			}
+		}
+	}
+	return keys
+}
+
 func (c *content) customer(id string, at time.Time) (Match, bool) {
 	if place, ok := c.byID[hashID(id)]; ok {
 		if r := decode(c.records.get(place)); r.exists {

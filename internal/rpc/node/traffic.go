@@ -12,7 +12,7 @@ import (
 	"github.com/weirhq/weir/regional"
 )
 
-// Traffic returns a node's recent checks, and the policies that counted none of them under a full key.
+// Traffic returns a node's recent checks, and the policies that counted none of them under a full key or in their unit.
 // It is nil for a node without policies.
 func Traffic(l *regional.Limiter) *weirv1.Traffic {
 	index := l.Index()
@@ -33,6 +33,9 @@ func Traffic(l *regional.Limiter) *weirv1.Traffic {
 	for i := range policies {
 		p := &policies[i]
 		counted := p.Unreadable == nil && !overflows[p.ID] && (!p.Unlimited || p.Algorithm == quota.Quota)
+		if counted && p.Unit != "" && !t.Units[p.Unit] {
+			out.Unsent = append(out.Unsent, &weirv1.UnsentUnit{Policy: p.ID, Unit: p.Unit, Matched: t.Matched[p.ID]})
+		}
 		if counted && t.MissingKey[p.ID] >= t.Matched[p.ID] {
 			out.Unused = append(out.Unused, &weirv1.UnusedPolicy{
 				Id: p.ID, Matched: t.Matched[p.ID], Conditions: slices.Sorted(maps.Keys(p.Conditions())), Key: p.Key,

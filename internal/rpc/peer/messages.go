@@ -22,7 +22,10 @@ func fromLoan(m *weirv1.Loan) quota.Loan {
 func toEntries(entries []quota.Entry) []*weirv1.Entry {
 	out := make([]*weirv1.Entry, len(entries))
 	for i, e := range entries {
-		out[i] = &weirv1.Entry{Key: e.Key, Capacity: e.Capacity, Refill: e.Refill, WindowMs: e.Window.Milliseconds(), Cost: e.Cost, Member: e.Member, MaxWaitMs: e.MaxWait.Milliseconds()}
+		out[i] = &weirv1.Entry{
+			Key: e.Key, Capacity: e.Capacity, Refill: e.Refill, WindowMs: e.Window.Milliseconds(), Cost: e.Cost, Member: e.Member,
+			MaxWaitMs: e.MaxWait.Milliseconds(), LockForMs: e.LockFor.Milliseconds(),
+		}
 	}
 	return out
 }
@@ -30,7 +33,10 @@ func toEntries(entries []quota.Entry) []*weirv1.Entry {
 func fromEntries(entries []*weirv1.Entry) []quota.Entry {
 	out := make([]quota.Entry, len(entries))
 	for i, m := range entries {
-		out[i] = quota.Entry{Key: m.GetKey(), Capacity: m.GetCapacity(), Refill: m.GetRefill(), Window: millis(m.GetWindowMs()), Cost: m.GetCost(), Member: m.GetMember(), MaxWait: millis(m.GetMaxWaitMs())}
+		out[i] = quota.Entry{
+			Key: m.GetKey(), Capacity: m.GetCapacity(), Refill: m.GetRefill(), Window: millis(m.GetWindowMs()), Cost: m.GetCost(), Member: m.GetMember(),
+			MaxWait: millis(m.GetMaxWaitMs()), LockFor: millis(m.GetLockForMs()),
+		}
 	}
 	return out
 }

@@ -20,6 +20,7 @@ func (p *Client) Charge(ctx context.Context, node string, charges []outage.Charg
 	for i, c := range charges {
 		request.Charges[i] = &internalv1.Charge{
 			Key: c.Key, Capacity: c.Capacity, Refill: c.Refill, WindowMs: wire.CeilMillis(c.Window), Cost: c.Cost, AgeMs: c.Age.Milliseconds(),
+			LockForMs: c.LockFor.Milliseconds(),
 		}
 	}
 	_, err := p.node(node).outage.Charge(ctx, request)
@@ -39,6 +40,7 @@ func (p Server) Charge(_ context.Context, m *internalv1.ChargeRequest) (*interna
 		}
 		charges[i] = outage.Charge{
 			Key: c.GetKey(), Capacity: c.GetCapacity(), Refill: c.GetRefill(), Window: millis(c.GetWindowMs()), Cost: c.GetCost(), Age: millis(c.GetAgeMs()),
+			LockFor: millis(c.GetLockForMs()),
 		}
 		if c.GetWindowMs() > 0 { // entries that end together fill a log no longer for exceeding it
 			charges[i].Cost = min(c.GetCost(), math.Ceil(c.GetCapacity()))
@@ -58,5 +60,5 @@ func validCharge(m *internalv1.Charge) error {
 		maxCost = maxLogEntries
 	}
 	return cmp.Or(validLimit(m.GetKey(), m.GetCapacity(), m.GetRefill()), between("cost", m.GetCost(), 0, maxCost),
-		between("window_ms", m.GetWindowMs(), 0, maxHomeMs), between("age_ms", m.GetAgeMs(), 0, maxHomeMs))
+		between("window_ms", m.GetWindowMs(), 0, maxHomeMs), between("age_ms", m.GetAgeMs(), 0, maxHomeMs), between("lock_for_ms", m.GetLockForMs(), 0, maxHomeMs))
 }

@@ -61,7 +61,7 @@ func validTransfer(m *weirv1.Transfer) error {
 func validEntry(m *weirv1.Entry) error {
 	return cmp.Or(validLimit(m.GetKey(), m.GetCapacity(), m.GetRefill()),
 		between("cost", m.GetCost(), 0, maxAmount), between("window_ms", m.GetWindowMs(), 0, maxWindowMs),
-		between("max_wait_ms", m.GetMaxWaitMs(), 0, maxWindowMs))
+		between("max_wait_ms", m.GetMaxWaitMs(), 0, maxWindowMs), between("lock_for_ms", m.GetLockForMs(), 0, maxHomeMs))
 }
 
 func validEntries(entries []*weirv1.Entry) error {

@@ -64,6 +64,12 @@ const FeatureDenialHistory = "denialHistory"
 // featureIPPrefix is the support for policies that count by a network.
 const featureIPPrefix = "ipPrefix"
 
+// featureDenial is the support for policies that word their own denials.
+const featureDenial = "denial"
+
+// featureLockFor is the support for sliding logs with a lockout.
+const featureLockFor = "lockFor"
+
 // namedFeatures are announced by name, because released processes look for these names. The list must not
 // grow: a member's announcement in gossip has 512 bytes.
 const namedFeatures = "cidr,description,except,ignoreRouteCase,innerWildcard,longBorrowWait,matchList,maxWait,onMissingKey,overflow,quota," +
@@ -73,7 +79,7 @@ const namedFeatures = "cidr,description,except,ignoreRouteCase,innerWildcard,lon
 // so add a new one at the end, and never remove one.
 var numberedFeatures = []string{
 	FeatureHomes, FeatureManagers, FeatureRoutine, FeatureReceipts, FeatureOverdraft, FeatureFills, FeatureLives, FeatureSubscriptions, FeatureWholeLimits,
-	FeatureDenialHistory, featureIPPrefix,
+	FeatureDenialHistory, featureIPPrefix, featureDenial, featureLockFor,
 }
 
 // Features returns this build's features, as in regional.Member.Features: the named ones, and the count of the others.

@@ -74,6 +74,12 @@ func (w *jsonWriter) decision(d *weirv1.Decision) {
 	w.text("overflow", d.GetOverflow())
 	w.flag("capped", d.GetCapped())
 	w.flag("unchecked", d.GetUnchecked())
+	w.text("message", d.GetMessage())
+	w.text("url", d.GetUrl())
+	if status := d.GetStatus(); status != 0 {
+		w.name("status")
+		w.out = strconv.AppendInt(w.out, int64(status), 10)
+	}
 }
 
 func (w *jsonWriter) header(h *weirv1.Header) {

@@ -56,6 +56,7 @@ func fillSome(t *testing.T, random *rand.Rand, m protoreflect.Message) {
 		samples := map[protoreflect.Kind][]any{
 			protoreflect.BoolKind:   {false, true},
 			protoreflect.Int64Kind:  {int64(0), int64(-1), int64(1 << 62)},
+			protoreflect.Int32Kind:  {int32(0), int32(402)},
 			protoreflect.DoubleKind: {0.5},
 			protoreflect.StringKind: {"", `"a";r=1`, `\{[<`, "ü\x00\x7f\n\u2028😀"},
 		}[field.Kind()]

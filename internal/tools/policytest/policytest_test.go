@@ -14,6 +14,7 @@ const policies = `
 - { id: rate, match: { api: rate }, key: k, limit: 1/s, burst: 20, enforcement: leased, onStoreFailure: local }
 - { id: shared, match: { api: rate }, limit: 30/day, onStoreFailure: local }
 - { id: login, match: { api: login }, key: k, algorithm: sliding-log, limit: 5 per 15 minutes, onStoreFailure: closed }
+- { id: lock, match: { api: lock }, key: k, algorithm: sliding-log, limit: 5/15min, lockFor: 30m, onStoreFailure: closed }
 - { id: month, match: { api: chat }, key: k, unit: tokens, algorithm: quota, limit: 1k/month, timeZone: Asia/Tokyo, onStoreFailure: open }`
 
 func play(t *testing.T, test string) []string {
@@ -36,6 +37,13 @@ func TestStepsRunInSimulatedTime(t *testing.T) {
     - { request: { k: b }, checks: 20, allowed: 9, deniedBy: shared }`))
 	assert.Empty(t, play(t, `- request: { api: login, k: a }
   steps: [{ checks: 6, allowed: 5 }, { after: 14m59s, allowed: 0 }, { after: 1s, checks: 6, allowed: 5 }]`))
+	assert.Empty(t, play(t, `- request: { api: lock, k: a }
+  steps:
+    - { checks: 4, allowed: 4 }
+    - { after: 15m, checks: 4, allowed: 4 }
+    - { after: 14m, checks: 2, allowed: 1 }
+    - { after: 29m59s, checks: 50, allowed: 0 }
+    - { after: 1s, checks: 6, allowed: 5 }`))
 	assert.Empty(t, play(t, `- request: { api: chat, k: a }
   start: 2031-01-31T14:59:00Z
   steps: [{ checks: 3, costs: { tokens: 400 }, allowed: 2 }, { after: 1m, checks: 3, costs: { tokens: 500 }, allowed: 2 }]`))

@@ -75,7 +75,7 @@ func (l *Limits) Keeps(p *quota.Policy) bool {
 
 // Entry returns what a request takes from the whole limit in the store.
 func Entry(limit *quota.Limit, cost float64, member string) quota.Entry {
-	return quota.Entry{Key: limit.Key + wholeSuffix, Capacity: limit.Capacity, Refill: limit.Refill, Window: limit.Window, Cost: cost, Member: member}
+	return quota.Entry{Key: limit.Key + wholeSuffix, Capacity: limit.Capacity, Refill: limit.Refill, Window: limit.Window, LockFor: limit.LockFor, Cost: cost, Member: member}
 }
 
 // Admitted has the other nodes charge a cost that is final.
@@ -83,7 +83,7 @@ func (l *Limits) Admitted(limit *quota.Limit, cost float64) {
 	if cost == 0 || len(l.config.Self.Nodes()) < 2 {
 		return
 	}
-	charge := outage.Charge{Key: limit.Key, Capacity: limit.Capacity, Refill: limit.Refill, Window: limit.Window, Cost: cost}
+	charge := outage.Charge{Key: limit.Key, Capacity: limit.Capacity, Refill: limit.Refill, Window: limit.Window, LockFor: limit.LockFor, Cost: cost}
 	l.untold.Update(func(open map[string]untold) { add(open, untold{charge, time.Now()}) })
 }
 
@@ -139,7 +139,7 @@ func (l *Limits) keepWaiting(rest []untold) {
 // Charge takes what another node has admitted.
 func (l *Limits) Charge(charges []outage.Charge) {
 	for _, c := range charges {
-		l.config.Store.Charge(Entry(&quota.Limit{Key: c.Key, Capacity: c.Capacity, Refill: c.Refill, Window: c.Window}, c.Cost, ""), c.Age)
+		l.config.Store.Charge(Entry(&quota.Limit{Key: c.Key, Capacity: c.Capacity, Refill: c.Refill, Window: c.Window, LockFor: c.LockFor}, c.Cost, ""), c.Age)
 	}
 }
 

@@ -105,14 +105,14 @@ func (m *Store) LendTracked(_ context.Context, l quota.Loan, tracking quota.Trac
 	return b, nil
 }
 
-// FreeNewest removes the newest entry of a sliding log and reports whether there was one.
+// FreeNewest removes the newest entry of a sliding log and reports whether it was within the window.
 func (m *Store) FreeNewest(_ context.Context, key string, window time.Duration) (freed bool, _ error) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	now := m.elapsedLocked()
 	m.limits.edit(key, now, func(r *record) {
 		freed = len(r.liveMembers(window, now)) > 0
-		if freed {
+		if r.set != nil && len(r.set.members) > 0 { // an older one may still hold a lock
 			r.set.removeAt(len(r.set.members) - 1)
 		}
 	})

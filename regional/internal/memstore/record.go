@@ -29,6 +29,7 @@ func (r *record) look(e quota.Entry, now time.Duration) (result quota.Result, ne
 	result.Estimate = r.estimateAt(e, now)
 	var live []member
 	if e.Window > 0 {
+		r.set.dropEnded(e.Window, now-e.LockFor)
 		live = r.liveMembers(e.Window, now)
 		if len(live) > 0 && r.set.ends[e.Member] >= live[0].ends {
 			need = 0
@@ -46,6 +47,14 @@ func (r *record) look(e quota.Entry, now time.Duration) (result quota.Result, ne
 		result.Wait = live[int(math.Ceil(short-Epsilon))-1].ends + e.Window - r.set.window - now
 	default:
 		result.Wait = RefillTime(short/e.Refill) % forever
+	}
+	if locked := r.set.lockLeft(e, now); locked > 0 {
+		r.expires = max(r.expires, now+locked) // LockFor may have grown since the last charge
+		result.Left = min(result.Left, 0)
+		if need > 0 && e.Cost <= e.Capacity+Epsilon {
+			result.OK = false
+			result.Wait = max(result.Wait, locked)
+		}
 	}
 	return result, need
 }
@@ -84,6 +93,7 @@ func (r *record) lend(l quota.Loan, tracking quota.Tracking, tally quota.Tally, 
 // chargeLate takes a cost that was admitted up to some time ago.
 func (r *record) chargeLate(e quota.Entry, ago, now time.Duration) {
 	if e.Window > 0 {
+		r.set.dropEnded(e.Window, now-e.LockFor)
 		live := len(r.liveMembers(e.Window, now))
 		r.addMembers(e, int(e.Cost), now-ago)
 		r.used = (float64(live) + e.Cost) / e.Capacity
@@ -122,7 +132,7 @@ func (r *record) addMembers(e quota.Entry, count int, at time.Duration) {
 		r.set = &set{window: e.Window}
 	}
 	r.set.add(member{name: e.Member, ends: at + r.set.window}, count)
-	r.expires = max(r.expires, at+e.Window)
+	r.expires = max(r.expires, at+e.Window+e.LockFor)
 }
 
 // refilled is what a rate per second has added since the bucket was written.

@@ -4,6 +4,8 @@ import (
 	"slices"
 	"sort"
 	"time"
+
+	"github.com/weirhq/weir/quota"
 )
 
 // maxDropped bounds the ended members that one call removes, as in set.lua.
@@ -45,12 +47,33 @@ func (s *set) live(window, now time.Duration) []member {
 			s.ends[m.name] = m.ends
 		}
 	}
-	ended := s.upTo(now - (window - s.window))
-	dropped := min(ended, maxDropped)
-	for range dropped {
+	return s.members[s.endedBy(window, now):]
+}
+
+// endedBy counts the members that no longer count at a time.
+func (s *set) endedBy(window, t time.Duration) int { return s.upTo(t - max(0, window-s.window)) }
+
+// dropEnded removes members that had ended by a time. s may be nil.
+func (s *set) dropEnded(window, t time.Duration) {
+	if s == nil {
+		return
+	}
+	for range min(s.endedBy(window, t), maxDropped) {
 		s.removeAt(0)
 	}
-	return s.members[ended-dropped:]
+}
+
+// lockLeft returns how much longer a log is locked; see quota.Entry.LockFor. s may be nil.
+func (s *set) lockLeft(e quota.Entry, now time.Duration) time.Duration {
+	limit := int(e.Capacity + Epsilon)
+	if s == nil || e.LockFor == 0 || limit == 0 || len(s.members) < limit {
+		return 0
+	}
+	last := s.members[len(s.members)-1].ends
+	if last-s.members[len(s.members)-limit].ends >= e.Window {
+		return 0
+	}
+	return max(0, last-s.window+e.LockFor-now)
 }
 
 // upTo counts the members that end no later than a time.

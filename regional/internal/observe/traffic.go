@@ -25,6 +25,8 @@ type Traffic struct {
 	metrics           *Metrics
 	checks, unmatched atomic.Int64
 	nextSample        atomic.Int64 // Unix nanoseconds
+	// units holds the time.Time at which each unit was last charged, to within sampleEvery.
+	units sync.Map
 
 	mu    sync.Mutex
 	marks []TrafficCounts // running totals at earlier times, oldest first
@@ -57,6 +59,20 @@ func (t *Traffic) See(now time.Time, matched bool, attributes map[string]string)
 	if due := t.nextSample.Load(); now.UnixNano() >= due && t.nextSample.CompareAndSwap(due, now.Add(sampleEvery).UnixNano()) {
 		t.sample(now, attributes)
 	}
+}
+
+// SeeUnit notes a cost in a unit. The caller bounds their number.
+func (t *Traffic) SeeUnit(now time.Time, unit string) {
+	if !t.UnitSeenSince(unit, now) {
+		t.units.Store(unit, now)
+	}
+}
+
+// UnitSeenSince reports whether a unit has had a cost since about a time.
+func (t *Traffic) UnitSeenSince(unit string, since time.Time) bool {
+	stored, _ := t.units.Load(unit)
+	last, seen := stored.(time.Time)
+	return seen && since.Sub(last) < sampleEvery
 }
 
 func (t *Traffic) sample(now time.Time, attributes map[string]string) {

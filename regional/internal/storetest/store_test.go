@@ -136,6 +136,10 @@ func sameAnswers(t *testing.T, s regional.Store, timePasses bool) {
 			if i >= 3 {
 				e.Capacity, e.Window = math.Ceil(e.Capacity), time.Duration(rapid.IntRange(1, 3).Draw(t, "minutes"))*time.Minute
 			}
+			if i == 4 { // small enough to be filled
+				e.Capacity = math.Ceil(e.Capacity / 4)
+				e.LockFor = time.Duration(rapid.IntRange(0, 5).Draw(t, "lock")) * time.Minute
+			}
 			return e
 		}
 		var limits [5]quota.Entry

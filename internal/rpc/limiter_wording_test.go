@@ -1,0 +1,100 @@
+package rpc_test
+
+import (
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
+	weirv1 "github.com/weirhq/weir/gen/weir/v1"
+	"github.com/weirhq/weir/headers"
+	"github.com/weirhq/weir/internal/base/keyhash"
+	"github.com/weirhq/weir/internal/model/block"
+	"github.com/weirhq/weir/internal/model/directory"
+	"github.com/weirhq/weir/internal/model/source"
+	"github.com/weirhq/weir/internal/node/lookup"
+	"github.com/weirhq/weir/internal/rpc"
+	"github.com/weirhq/weir/internal/rpc/peer"
+	"github.com/weirhq/weir/internal/test/testenv/simtime"
+	"github.com/weirhq/weir/quota"
+	"github.com/weirhq/weir/regional"
+)
+
+func nodeWith(t *testing.T, document string, customers ...*directory.Customer) rpc.Limiter {
+	t.Helper()
+	policies, err := quota.Parse([]byte(document))
+	require.NoError(t, err)
+	table := lookup.New()
+	for _, c := range customers {
+		table.Put(directory.Record{ID: c.ID, Customer: c})
+	}
+	l := regional.New(regional.Config{Region: "a", Node: "a", Store: regional.NewMemory(), Peers: peer.Alone("a", "a"), Customers: table})
+	t.Cleanup(l.Close)
+	l.SetPolicies(quota.NewIndex(quota.Set{Policies: policies}, nil))
+	return rpc.Limiter{Limiter: l}
+}
+
+func TestAPolicyWordsOnlyItsOwnDenials(t *testing.T) {
+	simtime.Test(t, func(t *testing.T) {
+		capped := &directory.Customer{ID: "capped"}
+		capped.SetCap("calls", 0)
+		s := nodeWith(t, `
+x-plan: &plan { key: customer, onMissingKey: deny, algorithm: quota, limit: 1/month, meter: calls, overflow: credits, onStoreFailure: closed }
+policies:
+  - { <<: *plan, id: basic, match: { plan: basic } }
+  - { <<: *plan, id: trial, match: { plan: trial }, denial: { message: Upgrade., status: 403 } }
+  - { id: credits, key: customer, algorithm: quota, limit: 0, period: lifetime, onStoreFailure: closed, denial: { status: 402 } }`, capped)
+		for _, c := range []struct {
+			customer, plan string
+			status         int
+		}{{"kim", "basic", 402}, {"lee", "trial", 403}, {"capped", "trial", 429}, {"", "trial", 429}} {
+			var last string
+			for i := range 30 {
+				res, err := s.Check(t.Context(), &weirv1.CheckRequest{Attributes: map[string]string{"customer": c.customer, "plan": c.plan}})
+				require.NoError(t, err)
+				if p := headers.Limited(res); i > 0 {
+					require.Equal(t, c.status, p.Status, c)
+					require.Equal(t, c.status == 403, p.Detail == "Upgrade.", c)
+				}
+				last = res.GetDecisions()[0].GetSource()
+			}
+			assert.Equal(t, c.customer != "", last == source.Remembered, c)
+		}
+
+		a, err := s.Limiter.Check(t.Context(), regional.Request{Attributes: map[string]string{"customer": "lee", "plan": "trial"}, Cost: 1})
+		require.NoError(t, err)
+		blocked := a
+		blocked.Block = &block.Block{}
+		assert.Equal(t, 429, headers.Limited(rpc.Response(s, nil, blocked)).Status)
+		for _, outage := range []string{regional.ByFailure, regional.ByDeadline, source.Unconfirmed} {
+			a.Verdicts[0].Source = outage // of the credits
+			for _, d := range rpc.Response(s, nil, a).GetDecisions() {
+				assert.Zero(t, d.GetStatus(), outage)
+			}
+		}
+	})
+}
+
+func TestALookCanUseTheStoredKey(t *testing.T) {
+	kim := &directory.Customer{ID: "kim"}
+	kim.Keys = []directory.Key{{Hash: keyhash.Of("old")}, {Hash: keyhash.Of("new")}, {Hash: keyhash.Of("ended"), Ends: time.Unix(1, 0)}}
+	s := nodeWith(t, `[{ id: p, key: apiKey, onMissingKey: deny, limit: 5/day, onStoreFailure: closed }]`, kim)
+	_, err := s.Check(t.Context(), &weirv1.CheckRequest{Attributes: map[string]string{"apiKey": headers.HashAPIKey("new")}})
+	require.NoError(t, err)
+
+	look := &weirv1.CheckRequest{Attributes: map[string]string{"customer": "kim"}, UseStoredKey: true}
+	_, err = s.Check(t.Context(), look)
+	require.ErrorContains(t, err, "use_stored_key")
+	look.Look = true
+	res, err := s.Check(t.Context(), look)
+	require.NoError(t, err)
+	assert.True(t, res.GetAllowed())
+	assert.EqualValues(t, 4, res.GetDecisions()[0].GetRemaining())
+	assert.Contains(t, res.GetWarnings()[0], "newest of the customer's 2 API keys")
+
+	look.Attributes["apiKey"] = ""
+	res, err = s.Check(t.Context(), look)
+	require.NoError(t, err)
+	assert.Equal(t, "apiKey", res.GetDecisions()[0].GetMissingKey())
+}
