@@ -36,6 +36,7 @@ var features = []struct {
 		_, refusedBefore := p.regionalOverdraftObstacle()
 		return p.Overdraft != nil && refusedBefore
 	}},
+	{"wholeSlots", func(p *Policy) bool { return p.Overdraft != nil && p.Algorithm == Concurrency }},
 }
 
 func anyPattern(is func(attribute, pattern string) bool) func(*Policy) bool {

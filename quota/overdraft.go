@@ -24,8 +24,8 @@ func (p *Policy) overdraftObstacle() (setting string, found bool) {
 // regionalOverdraftObstacle names the setting that keeps a policy from overdrawing against other regions, if there is one.
 func (p *Policy) regionalOverdraftObstacle() (setting string, found bool) {
 	switch {
-	case p.Algorithm == SlidingLog:
-		return "algorithm: sliding-log and onStoreFailure: " + clip(p.OnStoreFailure), true
+	case p.Algorithm == SlidingLog, p.Algorithm == Concurrency:
+		return "algorithm: " + clip(p.Algorithm) + " and onStoreFailure: " + clip(p.OnStoreFailure), true
 	case p.Algorithm != Quota && !p.Shared():
 		return "scope: " + clip(p.Scope), true
 	case p.BorrowWait != nil && *p.BorrowWait == 0:

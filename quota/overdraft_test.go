@@ -56,3 +56,12 @@ func TestOverdraftOnAQuota(t *testing.T) {
 		require.Len(t, p.Validate(), problems, fields)
 	}
 }
+
+func TestOverdraftOnAConcurrencyLimit(t *testing.T) {
+	for fields, problems := range map[string]int{"local, key: k": 0, "local": 1, "open, key: k": 1, "closed, key: k": 1} {
+		p := parse(t, "- { id: p, algorithm: concurrency, limit: 9, onStoreFailure: "+fields+" }")[0]
+		p.Overdraft = new(false)
+		require.Len(t, p.Validate(), problems, fields)
+		require.Contains(t, p.Features(), "wholeSlots")
+	}
+}

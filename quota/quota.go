@@ -90,7 +90,7 @@ type Policy struct { //nolint:recvcheck // marshalling must work on values
 	BorrowWait *Duration `yaml:"borrowWait,omitempty" json:"borrowWait,omitempty"`
 	// Overdraft lets a token bucket admit a check whose tokens cannot be fetched from other regions in time, and pay
 	// for it afterwards. A quota admits one such check beyond the region's allowance. While Redis is down, it
-	// lets each node decide a local bucket or sliding log from the whole limit.
+	// lets each node decide a local bucket, sliding log or concurrency limit from the whole limit.
 	// When absent, it is true for the policies that can overdraw; see docs/policies.md.
 	Overdraft *bool `yaml:"overdraft,omitempty" json:"overdraft,omitempty"`
 	// Enforcement is Exact when absent. Leased lets nodes decide from tokens they took ahead.

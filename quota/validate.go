@@ -53,7 +53,6 @@ var (
 		"unit":       {TokenBucket, Quota},
 		"subBuckets": {TokenBucket},
 		"maxWait":    {TokenBucket},
-		"overdraft":  {TokenBucket, SlidingLog, Quota},
 		"lockFor":    {SlidingLog},
 		"period":     {Quota},
 		"timeZone":   {Quota},
@@ -121,7 +120,7 @@ func (p *Policy) Validate() []Problem {
 		c.want(algorithm == TokenBucket || p.Scope != Replicated, "scope", "replicated is for token buckets", "write global or regional")
 	}
 	c.want(algorithm == TokenBucket || p.Enforcement != Leased, "enforcement", "leased is for token buckets", "remove it")
-	if algorithm != Concurrency && p.Overdraft != nil {
+	if p.Overdraft != nil {
 		c.overdraft(p)
 	}
 	if !c.misplaced(p) && !p.Unlimited {

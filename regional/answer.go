@@ -108,7 +108,7 @@ func (l *Limiter) answer(ctx context.Context, k *check, result outcome) Answer {
 		if k.Look {
 			a.Parts[c.Key] = c.parts
 		} else if c.state == charged && c.decidedWhole() {
-			l.whole.Admitted(&c.Limit, c.entry.Cost)
+			l.tellNeighbours(c)
 		}
 		a.Verdicts = append(a.Verdicts, c.verdict())
 	}
@@ -126,6 +126,15 @@ func (l *Limiter) answer(ctx context.Context, k *check, result outcome) Answer {
 		}
 	}
 	return a
+}
+
+// tellNeighbours has the region's other nodes count a final charge of a whole limit.
+func (l *Limiter) tellNeighbours(c *charge) {
+	if c.Policy.Algorithm != quota.Concurrency {
+		l.whole.Admitted(&c.Limit, c.entry.Cost)
+	} else if c.entry.Cost > 0 {
+		l.whole.Hold(&c.Limit, c.entry.Member)
+	}
 }
 
 // observe passes an answer to the metrics, the collector of denials and the counts of hot keys.

@@ -109,6 +109,7 @@ type unsupported struct{}
 func (unsupported) AllSupportLives() bool                        { return false }
 func (unsupported) ReadFullReceipts() bool                       { return false }
 func (unsupported) KeepWholeLimits() bool                        { return false }
+func (unsupported) KeepWholeSlots() bool                         { return false }
 func (unsupported) Forget(context.Context, string, Notice) error { return nil }
 
 func (unsupported) Charge(context.Context, string, []outage.Charge) error {

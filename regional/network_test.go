@@ -143,6 +143,8 @@ func (p peers) Forget(ctx context.Context, node string, n regional.Notice) error
 
 func (p peers) KeepWholeLimits() bool { return !p.w.olderNeighbour.Load() }
 
+func (p peers) KeepWholeSlots() bool { return p.KeepWholeLimits() }
+
 func (p peers) Charge(_ context.Context, node string, charges []outage.Charge) error {
 	if len(charges) > outage.MaxCharges {
 		return quota.ErrInvalid

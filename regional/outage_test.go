@@ -63,7 +63,7 @@ func TestLimitsThatKeepEqualPartsWithoutRedis(t *testing.T) {
 	for _, fields := range []string{
 		"key: k, overdraft: false, " + slowBucket, "key: k, overdraft: false, " + dailyLog, slowBucket, dailyLog,
 		"key: k, enforcement: leased, " + slowBucket, "key: k, subBuckets: 2, " + slowBucket, "key: k, maxWait: 1s, " + slowBucket,
-		"key: k, algorithm: concurrency, limit: 20", "key: k, algorithm: quota, limit: 20/month", olderNode,
+		"key: k, overdraft: false, algorithm: concurrency, limit: 20", "key: k, algorithm: quota, limit: 20/month", olderNode,
 	} {
 		policy := "- { id: p, onStoreFailure: local, " + fields + " }"
 		if fields == olderNode {

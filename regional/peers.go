@@ -55,5 +55,6 @@ func (l *Limiter) Take(ctx context.Context, entries []quota.Entry) ([]quota.Resu
 
 // Give removes members from sets whose home is this region. An entry without a member resets its key.
 func (l *Limiter) Give(ctx context.Context, entries []quota.Entry) error {
+	l.releaseFromMemory(ctx, entries)
 	return l.stores.removeHere(ctx, entries)
 }

@@ -15,13 +15,13 @@ const maxRemovals = 1000
 // removeLater keeps trying for a minute to remove a member that no other request has. It must succeed twice,
 // because a Redis that resumes can run the first removal before a charge that waits in another connection.
 func (rs *regionStores) removeLater(region string, member quota.Entry) {
-	rs.retryRemoval(region, member, 2, cluster.FailureWait)
+	rs.retryRemoval(region, member, retries{successes: 2, pause: cluster.FailureWait, length: time.Minute})
 }
 
-// releaseLater is removeLater for a slot. The holder's name may be used again,
+// releaseLater is removeLater for a slot, and lasts for its lease. The holder's name may be used again,
 // so it stops at the first success, or at keepSlot.
 func (rs *regionStores) releaseLater(region string, slot quota.Entry) {
-	rs.retryRemoval(region, slot, 1, cluster.FailureWait/4)
+	rs.retryRemoval(region, slot, retries{successes: 1, pause: cluster.FailureWait / 4, length: max(time.Minute, slot.Window)})
 }
 
 // keepSlot ends the retries of an earlier release, because the same holder has taken the slot again.
@@ -29,19 +29,25 @@ func (rs *regionStores) keepSlot(region string, slot quota.Entry) {
 	rs.removals.cancel(setMember{region, slot.Key, slot.Member})
 }
 
-func (rs *regionStores) retryRemoval(region string, entry quota.Entry, successes int, pause time.Duration) {
+// retries end after so many successes, or after their length.
+type retries struct {
+	successes     int
+	pause, length time.Duration
+}
+
+func (rs *regionStores) retryRemoval(region string, entry quota.Entry, r retries) {
 	wanted, done, ok := rs.removals.begin(setMember{region, entry.Key, entry.Member})
 	if !ok {
 		return
 	}
 	rs.work.Go(func() {
 		defer done()
-		for began := time.Now(); successes > 0 && time.Since(began) < time.Minute; {
-			if !rs.work.Sleep(pause) || wanted.Err() != nil {
+		for began := time.Now(); r.successes > 0 && time.Since(began) < r.length; {
+			if !rs.work.Sleep(r.pause) || wanted.Err() != nil {
 				return
 			}
 			if rs.tryRemove(wanted, region, entry) {
-				successes--
+				r.successes--
 			}
 		}
 	})

@@ -55,24 +55,65 @@ func (l *Limiter) Renew(ctx context.Context, attributes map[string]string, holde
 		}
 		l.stores.keepSlot(c.Region, c.entry)
 		l.charger.chargePending(ctx, []*charge{c})
+		if c.decidedWhole() && (c.state == charged || !c.Policy.Shadow) { // the holder keeps its slot even if memory had no room
+			l.whole.Hold(&c.Limit, holder)
+		}
 	})
 	lost := func(c *charge) bool { return c.state == denied && c.source != ByFailure && !c.Policy.Shadow }
 	return !slices.ContainsFunc(slots, lost), err
 }
 
-// Release returns a holder's slots. After a failure of the store, the node keeps trying for up to a minute.
+// Release returns a holder's slots. After a failure of the store, the node keeps trying for a minute, or for the lease if that is longer.
+// The failure is no error for a limit that the nodes keep whole in memory meanwhile.
 func (l *Limiter) Release(ctx context.Context, attributes map[string]string, holder string) error {
 	slots, err := l.planner.planSlots(attributes, holder)
 	errs := make([]error, len(slots))
-	background.Parallel(slots, func(i int, c *charge) {
-		ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), 2*cluster.PeerTimeout(c.Policy))
-		defer cancel()
-		l.floods.Forget(c.Key)
-		l.charger.undoLocal(ctx, c) // the slot is there if the store did not answer the check
-		errs[i] = l.stores.removeIn(ctx, c.Region, c.entry)
-		if errs[i] != nil {
-			l.stores.releaseLater(c.Region, c.entry)
-		}
-	})
+	background.Parallel(slots, func(i int, c *charge) { errs[i] = l.releaseSlot(context.WithoutCancel(ctx), c) })
 	return cmp.Or(err, cmp.Or(errs...))
+}
+
+func (l *Limiter) releaseSlot(ctx context.Context, c *charge) error {
+	l.floods.Forget(c.Key)
+	inMemory, heldHere := l.whole.Knows(c.Key, c.entry.Member)
+	if inMemory { // even if the store is back, or its next failure would find the slot taken
+		l.whole.Release(ctx, c.Key, c.entry.Member)
+	}
+	removing, cancel := context.WithTimeout(ctx, 2*cluster.PeerTimeout(c.Policy))
+	defer cancel()
+	err := l.stores.removeIn(removing, c.Region, c.entry)
+	if err == nil {
+		return nil
+	}
+	l.stores.releaseLater(c.Region, c.entry)
+	if c.onFailure != quota.Local {
+		return err
+	}
+	if !inMemory { // a neighbour's take may be on its way
+		l.whole.Release(ctx, c.Key, c.entry.Member)
+	}
+	if !heldHere && c.HasFixedHome {
+		l.releaseInOtherRegions(ctx, c.Region, c.entry)
+	}
+	if l.whole.Keeps(c.Policy) {
+		return nil
+	}
+	return err
+}
+
+// releaseInOtherRegions frees, in the background, a slot that a third region may have admitted from memory while its home failed.
+func (l *Limiter) releaseInOtherRegions(ctx context.Context, home string, slot quota.Entry) {
+	for _, region := range l.self.Regions() {
+		if region != home && region != l.Region {
+			l.work.Go(func() { l.stores.tryRemove(ctx, region, slot) })
+		}
+	}
+}
+
+// releaseFromMemory frees the slots that this region has admitted from memory and another has released.
+func (l *Limiter) releaseFromMemory(ctx context.Context, entries []quota.Entry) {
+	for _, e := range entries {
+		if _, held := l.whole.Knows(e.Key, e.Member); held {
+			l.whole.Release(ctx, e.Key, e.Member)
+		}
+	}
 }

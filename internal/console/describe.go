@@ -135,7 +135,8 @@ func behaviour(p *quota.Policy, manyRegions bool) (notes []string) {
 	note(manyRegions && p.Shared() && p.Unreadable == nil, "All regions share one limit.")
 	note(manyRegions && p.Scope == quota.Replicated, "Each region decides alone and charges the others afterwards.")
 	noOverdraft := p.Overdraft != nil && !*p.Overdraft
-	note(manyRegions && noOverdraft && p.Shared() && p.Algorithm != quota.SlidingLog, "Denies when other regions cannot lend in time, instead of overdrawing.")
+	divided := p.Shared() && p.Algorithm != quota.SlidingLog && p.Algorithm != quota.Concurrency
+	note(manyRegions && noOverdraft && divided, "Denies when other regions cannot lend in time, instead of overdrawing.")
 	note(noOverdraft && p.OnStoreFailure == quota.Local, "While Redis is down, each node admits only its equal part of the limit.")
 	note(p.Meter != "", "Shares its usage with the other quotas on meter "+p.Meter+".")
 	note(p.ResetDay > 1, fmt.Sprintf("A period starts on day %d of the month.", p.ResetDay))

@@ -22,7 +22,7 @@ const (
 // ChargeRequest holds up to 1000 charges.
 type ChargeRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// Charges of different limits.
+	// Charges, which are applied in order.
 	Charges       []*Charge `protobuf:"bytes,1,rep,name=charges,proto3" json:"charges,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -111,14 +111,16 @@ type Charge struct {
 	Capacity float64 `protobuf:"fixed64,2,opt,name=capacity,proto3" json:"capacity,omitempty"`
 	// Refill of a bucket, per second.
 	Refill float64 `protobuf:"fixed64,3,opt,name=refill,proto3" json:"refill,omitempty"`
-	// Window of a sliding log.
+	// Window of a sliding log, or the lease of a slot.
 	WindowMs int64 `protobuf:"varint,4,opt,name=window_ms,json=windowMs,proto3" json:"window_ms,omitempty"`
 	// Cost in tokens or entries.
 	Cost float64 `protobuf:"fixed64,5,opt,name=cost,proto3" json:"cost,omitempty"`
 	// Age is the time since the first of them was admitted.
 	AgeMs int64 `protobuf:"varint,6,opt,name=age_ms,json=ageMs,proto3" json:"age_ms,omitempty"`
 	// Lock for of a sliding log.
-	LockForMs     int64 `protobuf:"varint,7,opt,name=lock_for_ms,json=lockForMs,proto3" json:"lock_for_ms,omitempty"`
+	LockForMs int64 `protobuf:"varint,7,opt,name=lock_for_ms,json=lockForMs,proto3" json:"lock_for_ms,omitempty"`
+	// Slot is set for a concurrency limit, in place of the cost.
+	Slot          *Slot `protobuf:"bytes,8,opt,name=slot,proto3" json:"slot,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -202,6 +204,77 @@ func (x *Charge) GetLockForMs() int64 {
 	return 0
 }
 
+func (x *Charge) GetSlot() *Slot {
+	if x != nil {
+		return x.Slot
+	}
+	return nil
+}
+
+// Slot is outage.Slot.
+type Slot struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// Holder of the slot.
+	Holder string `protobuf:"bytes,1,opt,name=holder,proto3" json:"holder,omitempty"`
+	// Released is false for a take or a renewal.
+	Released bool `protobuf:"varint,2,opt,name=released,proto3" json:"released,omitempty"`
+	// Last release is the id of the holder's latest release that the sender knows, including this one.
+	LastRelease   string `protobuf:"bytes,3,opt,name=last_release,json=lastRelease,proto3" json:"last_release,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Slot) Reset() {
+	*x = Slot{}
+	mi := &file_weir_internal_v1_outage_proto_msgTypes[3]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Slot) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Slot) ProtoMessage() {}
+
+func (x *Slot) ProtoReflect() protoreflect.Message {
+	mi := &file_weir_internal_v1_outage_proto_msgTypes[3]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Slot.ProtoReflect.Descriptor instead.
+func (*Slot) Descriptor() ([]byte, []int) {
+	return file_weir_internal_v1_outage_proto_rawDescGZIP(), []int{3}
+}
+
+func (x *Slot) GetHolder() string {
+	if x != nil {
+		return x.Holder
+	}
+	return ""
+}
+
+func (x *Slot) GetReleased() bool {
+	if x != nil {
+		return x.Released
+	}
+	return false
+}
+
+func (x *Slot) GetLastRelease() string {
+	if x != nil {
+		return x.LastRelease
+	}
+	return ""
+}
+
 var File_weir_internal_v1_outage_proto protoreflect.FileDescriptor
 
 const file_weir_internal_v1_outage_proto_rawDesc = "" +
@@ -209,7 +282,7 @@ const file_weir_internal_v1_outage_proto_rawDesc = "" +
 	"\x1dweir/internal/v1/outage.proto\x12\x10weir.internal.v1\"C\n" +
 	"\rChargeRequest\x122\n" +
 	"\acharges\x18\x01 \x03(\v2\x18.weir.internal.v1.ChargeR\acharges\"\x10\n" +
-	"\x0eChargeResponse\"\xb6\x01\n" +
+	"\x0eChargeResponse\"\xe2\x01\n" +
 	"\x06Charge\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x1a\n" +
 	"\bcapacity\x18\x02 \x01(\x01R\bcapacity\x12\x16\n" +
@@ -217,7 +290,12 @@ const file_weir_internal_v1_outage_proto_rawDesc = "" +
 	"\twindow_ms\x18\x04 \x01(\x03R\bwindowMs\x12\x12\n" +
 	"\x04cost\x18\x05 \x01(\x01R\x04cost\x12\x15\n" +
 	"\x06age_ms\x18\x06 \x01(\x03R\x05ageMs\x12\x1e\n" +
-	"\vlock_for_ms\x18\a \x01(\x03R\tlockForMs2\\\n" +
+	"\vlock_for_ms\x18\a \x01(\x03R\tlockForMs\x12*\n" +
+	"\x04slot\x18\b \x01(\v2\x16.weir.internal.v1.SlotR\x04slot\"]\n" +
+	"\x04Slot\x12\x16\n" +
+	"\x06holder\x18\x01 \x01(\tR\x06holder\x12\x1a\n" +
+	"\breleased\x18\x02 \x01(\bR\breleased\x12!\n" +
+	"\flast_release\x18\x03 \x01(\tR\vlastRelease2\\\n" +
 	"\rOutageService\x12K\n" +
 	"\x06Charge\x12\x1f.weir.internal.v1.ChargeRequest\x1a .weir.internal.v1.ChargeResponseB0Z.github.com/weirhq/weir/internal/gen/internalv1b\x06proto3"
 
@@ -233,21 +311,23 @@ func file_weir_internal_v1_outage_proto_rawDescGZIP() []byte {
 	return file_weir_internal_v1_outage_proto_rawDescData
 }
 
-var file_weir_internal_v1_outage_proto_msgTypes = make([]protoimpl.MessageInfo, 3)
+var file_weir_internal_v1_outage_proto_msgTypes = make([]protoimpl.MessageInfo, 4)
 var file_weir_internal_v1_outage_proto_goTypes = []any{
 	(*ChargeRequest)(nil),  // 0: weir.internal.v1.ChargeRequest
 	(*ChargeResponse)(nil), // 1: weir.internal.v1.ChargeResponse
 	(*Charge)(nil),         // 2: weir.internal.v1.Charge
+	(*Slot)(nil),           // 3: weir.internal.v1.Slot
 }
 var file_weir_internal_v1_outage_proto_depIdxs = []int32{
 	2, // 0: weir.internal.v1.ChargeRequest.charges:type_name -> weir.internal.v1.Charge
-	0, // 1: weir.internal.v1.OutageService.Charge:input_type -> weir.internal.v1.ChargeRequest
-	1, // 2: weir.internal.v1.OutageService.Charge:output_type -> weir.internal.v1.ChargeResponse
-	2, // [2:3] is the sub-list for method output_type
-	1, // [1:2] is the sub-list for method input_type
-	1, // [1:1] is the sub-list for extension type_name
-	1, // [1:1] is the sub-list for extension extendee
-	0, // [0:1] is the sub-list for field type_name
+	3, // 1: weir.internal.v1.Charge.slot:type_name -> weir.internal.v1.Slot
+	0, // 2: weir.internal.v1.OutageService.Charge:input_type -> weir.internal.v1.ChargeRequest
+	1, // 3: weir.internal.v1.OutageService.Charge:output_type -> weir.internal.v1.ChargeResponse
+	3, // [3:4] is the sub-list for method output_type
+	2, // [2:3] is the sub-list for method input_type
+	2, // [2:2] is the sub-list for extension type_name
+	2, // [2:2] is the sub-list for extension extendee
+	0, // [0:2] is the sub-list for field type_name
 }
 
 func init() { file_weir_internal_v1_outage_proto_init() }
@@ -261,7 +341,7 @@ func file_weir_internal_v1_outage_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_weir_internal_v1_outage_proto_rawDesc), len(file_weir_internal_v1_outage_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   3,
+			NumMessages:   4,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

@@ -20,11 +20,20 @@ type Charge struct {
 	Cost float64
 	// Age is the time since the first of them was admitted.
 	Age time.Duration
+	// Slot is set for a concurrency limit, in place of Cost.
+	Slot *Slot
+}
+
+// Slot says that a holder has taken, renewed or released its slot.
+type Slot struct {
+	Holder   string
+	Released bool
+	// LastRelease is the id of the holder's latest release that the sender knows, including this one. It is empty if there is none.
+	LastRelease string
 }
 
 // KeptWhole reports whether each node decides from a policy's whole limits while Redis is down, and not from an equal part.
 func KeptWhole(p *quota.Policy) bool {
-	rateLimit := p.Algorithm != quota.Quota && p.Algorithm != quota.Concurrency
 	plain := p.Enforcement != quota.Leased && p.SubBuckets <= 1 && p.MaxWait == 0
-	return rateLimit && plain && p.OnStoreFailure == quota.Local && len(p.Key) > 0 && (p.Overdraft == nil || *p.Overdraft)
+	return p.Algorithm != quota.Quota && plain && p.OnStoreFailure == quota.Local && len(p.Key) > 0 && (p.Overdraft == nil || *p.Overdraft)
 }

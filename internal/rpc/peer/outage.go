@@ -8,6 +8,7 @@ import (
 
 	"github.com/weirhq/weir/internal/gen/internalv1"
 	"github.com/weirhq/weir/internal/model/outage"
+	"github.com/weirhq/weir/internal/rpc"
 	"github.com/weirhq/weir/internal/rpc/wire"
 )
 
@@ -21,6 +22,9 @@ func (p *Client) Charge(ctx context.Context, node string, charges []outage.Charg
 		request.Charges[i] = &internalv1.Charge{
 			Key: c.Key, Capacity: c.Capacity, Refill: c.Refill, WindowMs: wire.CeilMillis(c.Window), Cost: c.Cost, AgeMs: c.Age.Milliseconds(),
 			LockForMs: c.LockFor.Milliseconds(),
+		}
+		if s := c.Slot; s != nil {
+			request.Charges[i].Slot = &internalv1.Slot{Holder: s.Holder, Released: s.Released, LastRelease: s.LastRelease}
 		}
 	}
 	_, err := p.node(node).outage.Charge(ctx, request)
@@ -42,6 +46,9 @@ func (p Server) Charge(_ context.Context, m *internalv1.ChargeRequest) (*interna
 			Key: c.GetKey(), Capacity: c.GetCapacity(), Refill: c.GetRefill(), Window: millis(c.GetWindowMs()), Cost: c.GetCost(), Age: millis(c.GetAgeMs()),
 			LockFor: millis(c.GetLockForMs()),
 		}
+		if s := c.GetSlot(); s != nil {
+			charges[i].Slot = &outage.Slot{Holder: s.GetHolder(), Released: s.GetReleased(), LastRelease: s.GetLastRelease()}
+		}
 		if c.GetWindowMs() > 0 { // entries that end together fill a log no longer for exceeding it
 			charges[i].Cost = min(c.GetCost(), math.Ceil(c.GetCapacity()))
 			logEntries += charges[i].Cost
@@ -59,6 +66,21 @@ func validCharge(m *internalv1.Charge) error {
 	if m.GetWindowMs() > 0 {
 		maxCost = maxLogEntries
 	}
-	return cmp.Or(validLimit(m.GetKey(), m.GetCapacity(), m.GetRefill()), between("cost", m.GetCost(), 0, maxCost),
+	return cmp.Or(validSlot(m), validLimit(m.GetKey(), m.GetCapacity(), m.GetRefill()), between("cost", m.GetCost(), 0, maxCost),
 		between("window_ms", m.GetWindowMs(), 0, maxHomeMs), between("age_ms", m.GetAgeMs(), 0, maxHomeMs), between("lock_for_ms", m.GetLockForMs(), 0, maxHomeMs))
+}
+
+func validSlot(m *internalv1.Charge) error {
+	s := m.GetSlot()
+	switch {
+	case s == nil:
+		return nil
+	case s.GetHolder() == "":
+		return invalid("slot.holder: is missing; name the holder of the slot")
+	case m.GetCost() != 0:
+		return invalid("cost: does not apply to a slot; leave it out")
+	case !s.GetReleased() && m.GetWindowMs() == 0:
+		return invalid("window_ms: is missing; send the lease of the slot")
+	}
+	return cmp.Or(rpc.ValidText("slot.holder", s.GetHolder()), rpc.ValidText("slot.last_release", s.GetLastRelease()))
 }

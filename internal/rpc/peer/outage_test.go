@@ -4,6 +4,7 @@ import (
 	"context"
 	"math"
 	"slices"
+	"strconv"
 	"strings"
 	"testing"
 	"time"
@@ -31,16 +32,18 @@ func (deadStore) Lend(context.Context, quota.Loan) (moved, left float64, err err
 }
 
 func TestChargesWithoutRedisReachTheNeighbour(t *testing.T) {
-	for _, numbers := range []string{`limit: "1/min, burst 10"`, "algorithm: sliding-log, limit: 10/min"} {
+	for _, numbers := range []string{`limit: "1/min, burst 10"`, "algorithm: sliding-log, limit: 10/min", "algorithm: concurrency, limit: 10, lease: 1m"} {
 		policies, err := quota.Parse([]byte("- { id: p, key: k, onStoreFailure: local, " + numbers + " }"))
 		require.NoError(t, err)
 		inNetworkOf(t, func(string) regional.Store { return deadStore{} }, "", numbers, func(t *testing.T, n *network) {
 			view := regional.NewView([]regional.Member{
 				{Name: "a1", Region: "a", URL: "http://a1", Features: wire.Features()}, {Name: "a2", Region: "a", URL: "http://a2", Features: wire.Features()},
 			})
+			checks := 0
 			check := func(node string) regional.Verdict {
+				checks++
 				l := n.nodes[node].Limiter
-				a, err := l.Check(t.Context(), regional.Request{Attributes: map[string]string{"k": "1"}, Cost: 1})
+				a, err := l.Check(t.Context(), regional.Request{Attributes: map[string]string{"k": "1"}, Cost: 1, Holder: strconv.Itoa(checks)})
 				require.NoError(t, err)
 				return a.Verdicts[0]
 			}
@@ -61,6 +64,9 @@ func TestChargesWithoutRedisReachTheNeighbour(t *testing.T) {
 			notes := strings.Join(look.GetDecisions()[0].GetNotes(), "\n")
 			assert.Contains(t, notes, "from this node's memory")
 			assert.Contains(t, notes, " in "+wait.Round(time.Millisecond).String())
+
+			require.NoError(t, n.nodes["a2"].Limiter.Release(t.Context(), map[string]string{"k": "1"}, "1"))
+			assert.Equal(t, policies[0].Algorithm == quota.Concurrency, check("a1").Allowed)
 		})
 	}
 }
@@ -73,6 +79,7 @@ func TestOnlyAnOlderNodeOfTheSameRegionKeepsEqualParts(t *testing.T) {
 	})
 	for region, want := range map[string]bool{"a": true, "b": false} {
 		assert.Equal(t, want, peer.NewClient(region, func() *regional.View { return view }, nil).KeepWholeLimits(), region)
+		assert.Equal(t, want, peer.NewClient(region, func() *regional.View { return view }, nil).KeepWholeSlots(), region)
 	}
 }
 
@@ -83,6 +90,8 @@ func TestInvalidChargesAreRefusedByField(t *testing.T) {
 		"refill:":         {{Key: key, Refill: math.NaN()}},
 		"cost:":           {{Key: key, WindowMs: 1, Cost: 1e9}},
 		"2000000 entries": slices.Repeat([]*internalv1.Charge{{Key: key, WindowMs: 1, Capacity: 1e6, Cost: 1e6}}, 2),
+		"slot.holder:":    {{Key: key, Slot: &internalv1.Slot{Released: true}}},
+		"window_ms:":      {{Key: key, Slot: &internalv1.Slot{Holder: "h"}}},
 		"age_ms:":         {{Key: key, AgeMs: -1}},
 		"at most 1000":    make([]*internalv1.Charge, outage.MaxCharges+1),
 	} {

@@ -11,7 +11,7 @@ import (
 type support struct {
 	view                               *regional.View
 	homes, overdrafts, lives, receipts bool
-	wholeLimits                        bool
+	wholeLimits, wholeSlots            bool
 }
 
 func (p *Client) supported() *support {
@@ -20,15 +20,17 @@ func (p *Client) supported() *support {
 		everyNode := func(feature string) bool {
 			return !slices.ContainsFunc(view.Members, func(m regional.Member) bool { return m.Region != "" && !wire.Supports(m.Features, feature) })
 		}
+		everyNeighbour := func(feature string) bool {
+			return !slices.ContainsFunc(view.Members, func(m regional.Member) bool { return m.Region == p.region && !wire.Supports(m.Features, feature) })
+		}
 		known = &support{
-			view:       view,
-			homes:      everyNode(wire.FeatureHomes),
-			overdrafts: everyNode(wire.FeatureOverdraft),
-			receipts:   everyNode(wire.FeatureReceipts),
-			lives:      !slices.ContainsFunc(view.Members, func(m regional.Member) bool { return !wire.Supports(m.Features, wire.FeatureLives) }),
-			wholeLimits: !slices.ContainsFunc(view.Members, func(m regional.Member) bool {
-				return m.Region == p.region && !wire.Supports(m.Features, wire.FeatureWholeLimits)
-			}),
+			view:        view,
+			homes:       everyNode(wire.FeatureHomes),
+			overdrafts:  everyNode(wire.FeatureOverdraft),
+			receipts:    everyNode(wire.FeatureReceipts),
+			lives:       !slices.ContainsFunc(view.Members, func(m regional.Member) bool { return !wire.Supports(m.Features, wire.FeatureLives) }),
+			wholeLimits: everyNeighbour(wire.FeatureWholeLimits),
+			wholeSlots:  everyNeighbour(wire.FeatureWholeSlots),
 		}
 		p.support.Store(known)
 	}
@@ -49,3 +51,6 @@ func (p *Client) ReadFullReceipts() bool { return p.supported().receipts }
 
 // KeepWholeLimits reports whether every node of this region has wire.FeatureWholeLimits.
 func (p *Client) KeepWholeLimits() bool { return p.supported().wholeLimits }
+
+// KeepWholeSlots reports whether every node of this region has wire.FeatureWholeSlots.
+func (p *Client) KeepWholeSlots() bool { return p.supported().wholeSlots }

@@ -58,6 +58,9 @@ const FeatureSubscriptions = "subscriptions"
 // FeatureWholeLimits is the support for whole limits in memory while Redis is down, and for the policy field that turns them off.
 const FeatureWholeLimits = "wholeLimits"
 
+// FeatureWholeSlots is FeatureWholeLimits for concurrency limits.
+const FeatureWholeSlots = "wholeSlots"
+
 // FeatureDenialHistory is the reporting and storing of denials by minute.
 const FeatureDenialHistory = "denialHistory"
 
@@ -79,7 +82,7 @@ const namedFeatures = "cidr,description,except,ignoreRouteCase,innerWildcard,lon
 // so add a new one at the end, and never remove one.
 var numberedFeatures = []string{
 	FeatureHomes, FeatureManagers, FeatureRoutine, FeatureReceipts, FeatureOverdraft, FeatureFills, FeatureLives, FeatureSubscriptions, FeatureWholeLimits,
-	FeatureDenialHistory, featureIPPrefix, featureDenial, featureLockFor,
+	FeatureDenialHistory, featureIPPrefix, featureDenial, featureLockFor, FeatureWholeSlots,
 }
 
 // Features returns this build's features, as in regional.Member.Features: the named ones, and the count of the others.

@@ -40,7 +40,7 @@ func (c catalog) document() string {
 	}
 	fmt.Fprintf(&text, "- {id: blocked, match: {route: %s}, key: customer, capacity: 0, onStoreFailure: closed}\n", blockedRoute)
 	fmt.Fprintf(&text, "- {id: banned, match: {route: %s}, key: ip, capacity: 0, onStoreFailure: closed}\n", bannedRoute)
-	text.WriteString(pagePolicies)
+	text.WriteString(pagePolicies + slotPolicy)
 	return text.String()
 }
 

@@ -182,6 +182,8 @@ func (l link) Transfer(ctx context.Context, region string, t regional.Transfer) 
 
 func (link) KeepWholeLimits() bool { return true }
 
+func (link) KeepWholeSlots() bool { return true }
+
 func (l link) Charge(_ context.Context, name string, charges []outage.Charge) error {
 	for _, n := range l.cluster.nodes() {
 		if n != nil && n.Node == name {

@@ -41,6 +41,7 @@ var operations = []struct {
 	{2, (*player).shutdown},
 	{3, (*player).redisOutage},
 	{1, (*player).pagesWithoutRedis},
+	{1, (*player).jobsAcrossOutages},
 	{1, (*player).newRegion},
 	{1, (*player).regionRetirement},
 	{2, (*player).databaseLoss},

@@ -12,6 +12,9 @@
 //     so that a customer of a healthy region is not denied.
 //  4. Nothing is written back. When Redis answers again, it decides.
 //
+// Concurrency limits follow the same rules, but tell each take, renewal and release by its holder's name, within 5 ms.
+// A Release waits until the other nodes have heard of it, and also frees a slot in an equal part.
+//
 // Memory ignores learned homes. A limit with a fixed home in another region is kept here only if that home has failed; see FixedHomes.
 // All other local limits keep the equal parts, as does a region in which an older node runs.
 //

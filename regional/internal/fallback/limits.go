@@ -6,6 +6,7 @@ import (
 	"maps"
 	"runtime/debug"
 	"slices"
+	"sync"
 	"time"
 
 	"github.com/weirhq/weir/internal/base/background"
@@ -36,6 +37,8 @@ func NewStore() *memstore.Store {
 type Peers interface {
 	// KeepWholeLimits reports whether all of them can answer Charge.
 	KeepWholeLimits() bool
+	// KeepWholeSlots reports whether all of them read outage.Charge.Slot.
+	KeepWholeSlots() bool
 	// Charge calls Limits.Charge on one of them.
 	Charge(ctx context.Context, node string, charges []outage.Charge) error
 }
@@ -53,6 +56,11 @@ type Config struct {
 type Limits struct {
 	config Config
 	untold *batch.Collector[string, untold] // by the limit's key
+
+	// slotsMu orders the takes and releases of slots.
+	slotsMu     sync.Mutex
+	releases    releases
+	untoldSlots *batch.Collector[string, []slotChange] // by the limit's key
 }
 
 // untold is what the node has admitted of a limit since a time.
@@ -65,11 +73,15 @@ type untold struct {
 func New(c Config) *Limits {
 	l := &Limits{config: c}
 	l.untold = batch.New(c.Work, tellAfter, l.tell)
+	l.untoldSlots = batch.New(c.Work, tellSlotsAfter, l.tellSlots)
 	return l
 }
 
 // Keeps reports whether a policy is decided from whole limits.
 func (l *Limits) Keeps(p *quota.Policy) bool {
+	if p.Algorithm == quota.Concurrency {
+		return outage.KeptWhole(p) && l.config.Peers().KeepWholeSlots()
+	}
 	return outage.KeptWhole(p) && l.config.Peers().KeepWholeLimits()
 }
 
@@ -108,9 +120,13 @@ func (l *Limits) tell(collected map[string]untold) {
 		l.keepWaiting(all[outage.MaxCharges:])
 		all = all[:outage.MaxCharges]
 	}
-	if len(all) == 0 {
-		return
+	if len(all) > 0 {
+		l.send(all)
 	}
+}
+
+// send gives one message to every neighbour.
+func (l *Limits) send(all []untold) {
 	charges := make([]outage.Charge, len(all))
 	for i, u := range all {
 		charges[i] = u.Charge
@@ -139,12 +155,21 @@ func (l *Limits) keepWaiting(rest []untold) {
 // Charge takes what another node has admitted.
 func (l *Limits) Charge(charges []outage.Charge) {
 	for _, c := range charges {
-		l.config.Store.Charge(Entry(&quota.Limit{Key: c.Key, Capacity: c.Capacity, Refill: c.Refill, Window: c.Window, LockFor: c.LockFor}, c.Cost, ""), c.Age)
+		if c.Slot != nil {
+			l.applySlot(c)
+		} else {
+			l.config.Store.Charge(Entry(limitOf(c), c.Cost, ""), c.Age)
+		}
 	}
+}
+
+func limitOf(c outage.Charge) *quota.Limit {
+	return &quota.Limit{Key: c.Key, Capacity: c.Capacity, Refill: c.Refill, Window: c.Window, LockFor: c.LockFor}
 }
 
 // Reset fills a whole limit on this node, and drops what it has yet to tell.
 func (l *Limits) Reset(ctx context.Context, key string) {
 	l.untold.Remove(key)
+	l.untoldSlots.Remove(key)
 	_ = l.config.Store.Give(ctx, key+wholeSuffix, "") // memory does not fail
 }

@@ -119,6 +119,16 @@ func (m *Store) FreeNewest(_ context.Context, key string, window time.Duration) 
 	return freed, nil
 }
 
+// HasMember reports whether a set exists, and whether it has a member that has not ended.
+func (m *Store) HasMember(key, member string) (exists, has bool) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	now := m.elapsedLocked()
+	r := m.limits.records[key]
+	exists = r != nil && r.set != nil && r.expires > now
+	return exists, exists && r.set.ends[member] > now
+}
+
 // Give takes a member out of a set, or deletes the key.
 func (m *Store) Give(_ context.Context, key, member string) error {
 	m.mu.Lock()
