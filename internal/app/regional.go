@@ -29,6 +29,7 @@ import (
 	"github.com/weirhq/weir/internal/model/extra"
 	"github.com/weirhq/weir/internal/node/denials"
 	"github.com/weirhq/weir/internal/node/follow"
+	"github.com/weirhq/weir/internal/node/ledger"
 	"github.com/weirhq/weir/internal/node/lookup"
 	"github.com/weirhq/weir/internal/node/recent"
 	"github.com/weirhq/weir/internal/rpc"
@@ -244,9 +245,9 @@ func serveCluster(mux *http.ServeMux, service node.Service, f *follow.Follower) 
 
 // finish hands over what the node still holds, after its listeners have closed.
 func (c *RegionalConfig) finish(signal context.Context, limiter *regional.Limiter, f *follow.Follower) {
-	ledger, reports := limiter.Ledger.(*follow.LedgerClient)
+	client, reports := limiter.Ledger.(*ledger.Client)
 	if terminated, ok := errors.AsType[TerminatedError](context.Cause(signal)); ok && reports {
-		ledger.RetryLeaveUntil(terminated.At.Add(c.ShutdownGrace))
+		client.RetryLeaveUntil(terminated.At.Add(c.ShutdownGrace))
 	}
 	limiter.Close()
 	f.Finish(signal)

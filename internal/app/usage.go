@@ -14,7 +14,7 @@ import (
 
 	"github.com/weirhq/weir/internal/credentials"
 	"github.com/weirhq/weir/internal/gossip"
-	"github.com/weirhq/weir/internal/node/follow"
+	"github.com/weirhq/weir/internal/node/ledger"
 	"github.com/weirhq/weir/quota"
 	"github.com/weirhq/weir/regional"
 	"github.com/weirhq/weir/usage"
@@ -68,16 +68,16 @@ func (c *RegionalConfig) ledger(transport http.RoundTripper) regional.Ledger {
 	if c.Policies != "" {
 		return nil
 	}
-	client := follow.NewLedgerClient(&http.Client{Transport: transport}, c.Coordinators)
+	client := ledger.NewClient(&http.Client{Transport: transport}, c.Coordinators)
 	client.KeepUsageBeside(c.Snapshot, c.SnapshotTemporary)
 	return client
 }
 
 // recoverUsage lets a node that reports to coordinators replace the usage that a restore of their database loses.
-func recoverUsage(ctx context.Context, group *errgroup.Group, limiter *regional.Limiter, store follow.CheckpointStore, g *gossip.Gossip) {
-	if ledger, ok := limiter.Ledger.(*follow.LedgerClient); ok {
+func recoverUsage(ctx context.Context, group *errgroup.Group, limiter *regional.Limiter, store ledger.CheckpointStore, g *gossip.Gossip) {
+	if client, ok := limiter.Ledger.(*ledger.Client); ok {
 		group.Go(func() error {
-			ledger.Recover(ctx, follow.Recovery{Region: limiter.Region, Node: limiter.Node, Store: store, ReportAll: limiter.ReportAllUsage, Announce: g.SetHolding})
+			client.Recover(ctx, ledger.Recovery{Region: limiter.Region, Node: limiter.Node, Store: store, ReportAll: limiter.ReportAllUsage, Announce: g.SetHolding})
 			return nil
 		})
 	}

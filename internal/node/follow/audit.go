@@ -74,7 +74,7 @@ func (f *Follower) sendAudit(ctx context.Context, batch []policystore.AuditEntry
 	if err != nil {
 		return err
 	}
-	return f.auditors.call(ctx, func(ctx context.Context, url string) error {
+	return f.auditors.Call(ctx, func(ctx context.Context, url string) error {
 		_, err := weirv1connect.NewAccessServiceClient(f.Client, url).RecordAudit(ctx, &weirv1.RecordAuditRequest{Entries: text})
 		if !wire.IsInvalid(err) {
 			return err

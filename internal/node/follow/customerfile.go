@@ -10,6 +10,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	weirv1 "github.com/weirhq/weir/gen/weir/v1"
+	"github.com/weirhq/weir/internal/base/journal"
 	"github.com/weirhq/weir/internal/model/directory"
 	"github.com/weirhq/weir/internal/node/lookup"
 	"github.com/weirhq/weir/internal/rpc/wire"
@@ -32,7 +33,7 @@ func (f *Follower) loadCustomers(ctx context.Context, required bool) {
 		f.health.noteDamage(file, err)
 	}
 	switch {
-	case err == nil, errors.Is(err, errDamaged) && read.table.Loaded(): // a coordinator sends the rest
+	case err == nil, errors.Is(err, journal.ErrDamaged) && read.table.Loaded(): // a coordinator sends the rest
 		f.customers.mu.Lock()
 		defer f.customers.mu.Unlock()
 		f.customers.table.Replace(read.table)
@@ -46,7 +47,7 @@ func (f *Follower) loadCustomers(ctx context.Context, required bool) {
 
 func readCustomers(ctx context.Context, file string) (c *customerCopy, size journalSize, err error) {
 	c = &customerCopy{table: &lookup.Table{}}
-	err = readJournal(file, func(entry []byte, end int64) error {
+	err = journal.Read(file, func(entry []byte, end int64) error {
 		u := &weirv1.DirectoryUpdate{}
 		if err := proto.Unmarshal(entry, u); err != nil {
 			return err
@@ -59,7 +60,7 @@ func readCustomers(ctx context.Context, file string) (c *customerCopy, size jour
 		return errors.Join(c.take(u), ctx.Err())
 	})
 	if err == nil && !c.table.Loaded() {
-		err = errDamaged
+		err = journal.ErrDamaged
 	}
 	return c, size, err
 }
@@ -78,10 +79,10 @@ func (f *Follower) saveCustomers() (err error) {
 
 	switch {
 	case all != nil && empty:
-		f.customerFile, err = journalSize{}, removeFile(file)
+		f.customerFile, err = journalSize{}, journal.Remove(file)
 	case all != nil:
 		f.customerFile = journalSize{}
-		err = replaceFile(file, (*os.File).Sync, func(w io.Writer) (err error) {
+		err = journal.Replace(file, (*os.File).Sync, func(w io.Writer) (err error) {
 			f.customerFile.whole, err = writeCustomers(w, all, position)
 			return err
 		})
@@ -104,9 +105,9 @@ func (f *Follower) appendCustomers(file string, updates []*weirv1.DirectoryUpdat
 		if err != nil {
 			return err
 		}
-		entries = appendEntry(entries, entry)
+		entries = journal.AppendEntry(entries, entry)
 	}
-	err := extendJournal(file, f.customerFile.whole+f.customerFile.changes, entries)
+	err := journal.Extend(file, f.customerFile.whole+f.customerFile.changes, entries)
 	f.customerFile.changes += int64(len(entries))
 	f.written.Add(int64(len(entries)))
 	return err
@@ -121,7 +122,7 @@ func writeCustomers(w io.Writer, all iter.Seq[directory.Record], position *weirv
 		if err != nil {
 			return err
 		}
-		n, err := w.Write(appendEntry(nil, entry))
+		n, err := w.Write(journal.AppendEntry(nil, entry))
 		size, page = size+int64(n), &weirv1.DirectoryUpdate{More: true}
 		return err
 	}

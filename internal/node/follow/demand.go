@@ -7,6 +7,7 @@ import (
 	weirv1 "github.com/weirhq/weir/gen/weir/v1"
 	"github.com/weirhq/weir/gen/weir/v1/weirv1connect"
 	"github.com/weirhq/weir/internal/base/background"
+	"github.com/weirhq/weir/internal/base/failover"
 )
 
 // keepReporting reports now, at each interval and at each roll call.
@@ -34,7 +35,7 @@ func (f *Follower) report(ctx context.Context, c weirv1connect.CoordinatorServic
 		demand[policy] /= time.Since(f.reported).Seconds()
 	}
 	f.reported = time.Now()
-	call, cancel := context.WithTimeout(ctx, callTimeout)
+	call, cancel := context.WithTimeout(ctx, failover.Timeout)
 	defer cancel()
 	if _, err := c.Report(call, &weirv1.ReportRequest{Node: f.Name, Region: f.Region, Demand: demand}); err != nil && ctx.Err() == nil {
 		f.log.Warn(ctx, "cannot report demand; shares are not rebalanced", "error", err)

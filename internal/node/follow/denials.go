@@ -9,6 +9,7 @@ import (
 	weirv1 "github.com/weirhq/weir/gen/weir/v1"
 	"github.com/weirhq/weir/gen/weir/v1/weirv1connect"
 	"github.com/weirhq/weir/internal/base/background"
+	"github.com/weirhq/weir/internal/base/failover"
 	"github.com/weirhq/weir/internal/base/throttle"
 	"github.com/weirhq/weir/internal/model/denial"
 	"github.com/weirhq/weir/internal/node/denials"
@@ -20,7 +21,7 @@ import (
 type denialReporter struct {
 	tally        *denials.Tally
 	client       *http.Client
-	coordinators failover
+	coordinators failover.List
 	log          throttle.Log
 }
 
@@ -38,7 +39,7 @@ func (d *denialReporter) run(ctx context.Context, interval time.Duration) {
 
 // finish reports what is left after run has ended, whether or not ctx has.
 func (d *denialReporter) finish(ctx context.Context) {
-	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), callTimeout)
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), failover.Timeout)
 	defer cancel()
 	d.flush(ctx, time.Now().Add(time.Minute))
 }
@@ -59,7 +60,7 @@ func (d *denialReporter) report(ctx context.Context, r denial.Report) error {
 	for _, row := range r.Rows {
 		request.Rows = append(request.Rows, row.Message())
 	}
-	err := d.coordinators.call(ctx, func(ctx context.Context, url string) error {
+	err := d.coordinators.Call(ctx, func(ctx context.Context, url string) error {
 		_, err := weirv1connect.NewDenialServiceClient(d.client, url).ReportDenials(ctx, request)
 		return err
 	})

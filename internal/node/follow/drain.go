@@ -10,6 +10,7 @@ import (
 	weirv1 "github.com/weirhq/weir/gen/weir/v1"
 	"github.com/weirhq/weir/gen/weir/v1/weirv1connect"
 	"github.com/weirhq/weir/internal/base/background"
+	"github.com/weirhq/weir/internal/base/failover"
 	"github.com/weirhq/weir/internal/rpc/serve"
 	"github.com/weirhq/weir/quota"
 )
@@ -42,7 +43,7 @@ func (*drainService) Probe(context.Context, *weirv1.ProbeRequest) (*weirv1.Probe
 }
 
 func (d *drainService) AwaitDraining(ctx context.Context, req *weirv1.AwaitDrainingRequest) (*weirv1.AwaitDrainingResponse, error) {
-	ctx, cancel := context.WithTimeout(ctx, callTimeout)
+	ctx, cancel := context.WithTimeout(ctx, failover.Timeout)
 	defer cancel()
 	for !d.regions()[req.GetRegion()].Retired() {
 		if !background.Sleep(ctx, 20*time.Millisecond) {

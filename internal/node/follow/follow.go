@@ -15,6 +15,7 @@ import (
 
 	weirv1 "github.com/weirhq/weir/gen/weir/v1"
 	"github.com/weirhq/weir/internal/base/background"
+	"github.com/weirhq/weir/internal/base/failover"
 	"github.com/weirhq/weir/internal/base/throttle"
 	"github.com/weirhq/weir/internal/node/denials"
 	"github.com/weirhq/weir/internal/node/lookup"
@@ -49,10 +50,10 @@ type Config struct {
 
 // New returns a Follower that does nothing until Start.
 func New(c Config) *Follower {
-	f := &Follower{Config: c, auditors: failover{urls: c.Coordinators}, reported: time.Now(), older: map[string]bool{}}
+	f := &Follower{Config: c, auditors: failover.List{URLs: c.Coordinators}, reported: time.Now(), older: map[string]bool{}}
 	f.Installation = cmp.Or(c.Installation, &Installation{})
 	f.customers.table, f.customers.saved = c.Limiter.Customers, c.Snapshot != ""
-	f.denials = &denialReporter{tally: c.Denials, client: c.Client, coordinators: failover{urls: c.Coordinators}}
+	f.denials = &denialReporter{tally: c.Denials, client: c.Client, coordinators: failover.List{URLs: c.Coordinators}}
 	f.drain = &drainService{regions: f.Regions, flush: c.Limiter.FlushUsage, work: background.NewGroup()}
 	return f
 }
@@ -61,7 +62,7 @@ func New(c Config) *Follower {
 type Follower struct {
 	Config
 	audit    auditQueue
-	auditors failover
+	auditors failover.List
 	denials  *denialReporter
 	drain    *drainService
 	log      throttle.Log

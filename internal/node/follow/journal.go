@@ -7,6 +7,7 @@ import (
 	"os"
 	"sync"
 
+	"github.com/weirhq/weir/internal/base/journal"
 	"github.com/weirhq/weir/internal/model/block"
 	"github.com/weirhq/weir/quota"
 )
@@ -24,7 +25,7 @@ type journalEntry struct {
 
 // replayJournal brings a snapshot up to date.
 func (s *Snapshot) replayJournal(file string) error {
-	err := readJournal(file+journalSuffix, func(text []byte, _ int64) error {
+	err := journal.Read(file+journalSuffix, func(text []byte, _ int64) error {
 		var e journalEntry
 		if err := json.Unmarshal(text, &e); err != nil || e.Journal != s.Journal {
 			return err
@@ -40,7 +41,7 @@ func (s *Snapshot) replayJournal(file string) error {
 	switch {
 	case errors.Is(err, os.ErrNotExist):
 		return nil
-	case errors.Is(err, errDamaged): // the entries before it hold
+	case errors.Is(err, journal.ErrDamaged): // the entries before it hold
 		s.damage = fmt.Errorf("its journal: %w", err)
 		return nil
 	}
@@ -88,9 +89,23 @@ func (f *Follower) appendToJournal(s *Snapshot, c indexChanges) error {
 	if err != nil {
 		return err
 	}
-	entry := appendEntry(nil, text)
-	err = extendJournal(f.Snapshot+journalSuffix, f.snapshotFile.changes, entry)
+	entry := journal.AppendEntry(nil, text)
+	err = journal.Extend(f.Snapshot+journalSuffix, f.snapshotFile.changes, entry)
 	f.snapshotFile.changes += int64(len(entry))
 	f.written.Add(int64(len(entry)))
 	return err
 }
+
+// journalSize tells when a file is written anew. Waiting until the changes are as large as the
+// whole keeps the bytes written below a fixed multiple of the changes, at any size.
+type journalSize struct {
+	// whole is what the last complete write took, and 0 when the next must be complete.
+	whole int64
+	// changes were appended since.
+	changes int64
+}
+
+// smallFile is the size up to which a file is always written whole.
+const smallFile = 64 << 10
+
+func (s journalSize) dueForRewrite() bool { return s.whole <= smallFile || s.changes > s.whole }

@@ -15,6 +15,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	weirv1 "github.com/weirhq/weir/gen/weir/v1"
+	"github.com/weirhq/weir/internal/base/journal"
 	"github.com/weirhq/weir/internal/gen/internalv1"
 	"github.com/weirhq/weir/quota"
 )
@@ -33,8 +34,8 @@ type keptCopy struct {
 var errNoCopy = fmt.Errorf("%w: the node keeps no copy from before a restore", quota.ErrNotFound)
 
 func (k *keptCopy) bytes() []byte {
-	if journal := k.journal.Load(); journal != nil {
-		return *journal
+	if copied := k.journal.Load(); copied != nil {
+		return *copied
 	}
 	return nil
 }
@@ -47,11 +48,11 @@ func (f *Follower) takeCopyOrder(m *weirv1.FollowResponse) error {
 	case m.GetDropCopy():
 		f.kept.journal.Store(nil)
 	case m.GetKeepCopy() && f.kept.bytes() == nil && hasEvidence:
-		journal, err := f.makeCopy()
+		copied, err := f.makeCopy()
 		if err != nil {
 			return err
 		}
-		f.kept.journal.Store(&journal)
+		f.kept.journal.Store(&copied)
 		slog.Warn("the database has lost changes; keeping the earlier customers and blocks for weir restore apply")
 	default:
 		return nil
@@ -80,9 +81,9 @@ func (f *Follower) makeCopy() ([]byte, error) {
 	if err != nil {
 		return nil, err
 	}
-	journal := bytes.NewBuffer(appendEntry(nil, head))
-	_, err = writeCustomers(journal, f.customers.table.All(), position)
-	return journal.Bytes(), err
+	copied := bytes.NewBuffer(journal.AppendEntry(nil, head))
+	_, err = writeCustomers(copied, f.customers.table.All(), position)
+	return copied.Bytes(), err
 }
 
 // saveCopy brings the copy's files up to date. Calls must not overlap.
@@ -94,11 +95,11 @@ func (f *Follower) saveKept() (err error) {
 	if !f.kept.unsaved.Swap(false) {
 		return nil
 	}
-	if journal := f.kept.bytes(); journal == nil {
-		err = removeFile(f.Snapshot + keptSuffix)
+	if copied := f.kept.bytes(); copied == nil {
+		err = journal.Remove(f.Snapshot + keptSuffix)
 	} else {
-		err = replaceFile(f.Snapshot+keptSuffix, (*os.File).Sync, func(w io.Writer) error {
-			_, err := w.Write(journal)
+		err = journal.Replace(f.Snapshot+keptSuffix, (*os.File).Sync, func(w io.Writer) error {
+			_, err := w.Write(copied)
 			return err
 		})
 	}
@@ -113,12 +114,12 @@ func (f *Follower) loadCopy() {
 	if f.Snapshot == "" {
 		return
 	}
-	journal, err := os.ReadFile(f.Snapshot + keptSuffix)
+	copied, err := os.ReadFile(f.Snapshot + keptSuffix)
 	if err == nil {
-		err = readCopy(journal, func(*weirv1.DirectoryUpdate) error { return nil })
+		err = readCopy(copied, func(*weirv1.DirectoryUpdate) error { return nil })
 	}
 	if err == nil {
-		f.kept.journal.Store(&journal)
+		f.kept.journal.Store(&copied)
 	} else if !errors.Is(err, os.ErrNotExist) {
 		f.health.noteDamage(f.Snapshot+keptSuffix, err)
 	}
@@ -131,9 +132,9 @@ func (f *Follower) loadCopy() {
 }
 
 // readCopy passes on the pages of customers, and fails unless they are complete.
-func readCopy(journal []byte, each func(*weirv1.DirectoryUpdate) error) error {
+func readCopy(copied []byte, each func(*weirv1.DirectoryUpdate) error) error {
 	head, complete := true, false
-	err := readEntries(bytes.NewReader(journal), int64(len(journal)), func(entry []byte, _ int64) error {
+	err := journal.ReadEntries(bytes.NewReader(copied), int64(len(copied)), func(entry []byte, _ int64) error {
 		if head {
 			head = false
 			return nil
@@ -146,7 +147,7 @@ func readCopy(journal []byte, each func(*weirv1.DirectoryUpdate) error) error {
 		return each(page)
 	})
 	if err == nil && !complete {
-		return errDamaged
+		return journal.ErrDamaged
 	}
 	return err
 }
@@ -157,12 +158,12 @@ func (f *Follower) DescribeCopy(context.Context, *internalv1.DescribeCopyRequest
 }
 
 func (k *keptCopy) describe() (*internalv1.DescribeCopyResponse, error) {
-	journal := k.bytes()
-	if journal == nil {
+	copied := k.bytes()
+	if copied == nil {
 		return nil, errNoCopy
 	}
 	head := &internalv1.DescribeCopyResponse{}
-	err := proto.Unmarshal(firstEntry(journal), head)
+	err := proto.Unmarshal(journal.FirstEntry(copied), head)
 	steps, full := k.trail.all()
 	head.TrailSteps, head.TrailFull = int64(len(steps)), full
 	return head, err
@@ -170,11 +171,11 @@ func (k *keptCopy) describe() (*internalv1.DescribeCopyResponse, error) {
 
 // ReadCopy sends the customers of the kept copy.
 func (f *Follower) ReadCopy(send func(*internalv1.ReadCopyResponse) error) error {
-	journal := f.kept.bytes()
-	if journal == nil {
+	copied := f.kept.bytes()
+	if copied == nil {
 		return errNoCopy
 	}
-	return readCopy(journal, func(page *weirv1.DirectoryUpdate) error {
+	return readCopy(copied, func(page *weirv1.DirectoryUpdate) error {
 		return send(&internalv1.ReadCopyResponse{Records: page.GetRecords()})
 	})
 }

@@ -15,6 +15,7 @@ import (
 	"google.golang.org/protobuf/types/known/timestamppb"
 
 	weirv1 "github.com/weirhq/weir/gen/weir/v1"
+	"github.com/weirhq/weir/internal/base/journal"
 	"github.com/weirhq/weir/internal/model/block"
 	"github.com/weirhq/weir/internal/model/mark"
 	"github.com/weirhq/weir/internal/rpc/wire"
@@ -83,7 +84,7 @@ func (s *Snapshot) write(file string, flush func(*os.File) error) (size int64, e
 	if err != nil {
 		return 0, err
 	}
-	return int64(len(text)), replaceFile(file, flush, func(w io.Writer) error {
+	return int64(len(text)), journal.Replace(file, flush, func(w io.Writer) error {
 		_, err := w.Write(text)
 		return err
 	})
@@ -179,5 +180,5 @@ func (f *Follower) saveWhole(s *Snapshot) error {
 	}
 	f.journalID, f.snapshotFile = s.Journal, journalSize{whole: size}
 	f.written.Add(size)
-	return removeFile(f.Snapshot + journalSuffix)
+	return journal.Remove(f.Snapshot + journalSuffix)
 }

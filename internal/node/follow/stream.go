@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/weirhq/weir/internal/base/background"
+	"github.com/weirhq/weir/internal/base/failover"
 	"github.com/weirhq/weir/internal/rpc/wire"
 )
 
@@ -15,9 +16,9 @@ import (
 // silent. read calls heard for each message.
 func (f *Follower) follow(ctx context.Context, warning string, read func(ctx context.Context, url string, heard func()) error) error {
 	const maxSilence = 3 * wire.Heartbeat
-	coordinators := failover{urls: f.Coordinators}
+	coordinators := failover.List{URLs: f.Coordinators}
 	background.NowAndEvery(ctx, time.Second, func() {
-		_ = coordinators.try(func(url string) error { // logs its own error
+		_ = coordinators.Try(func(url string) error { // logs its own error
 			call, cancel := context.WithCancelCause(ctx)
 			defer cancel(nil)
 			silence := time.AfterFunc(maxSilence, func() { cancel(errors.New("the coordinator sent no heartbeat")) })

@@ -10,6 +10,7 @@ import (
 	"google.golang.org/protobuf/types/known/timestamppb"
 
 	weirv1 "github.com/weirhq/weir/gen/weir/v1"
+	"github.com/weirhq/weir/internal/base/journal"
 	"github.com/weirhq/weir/internal/gen/internalv1"
 )
 
@@ -56,7 +57,7 @@ func (t *trail) all() (steps []*weirv1.TrailStep, full bool) {
 func (t *trail) save(file string) error {
 	steps, _ := t.all()
 	if cleared := len(t.saved) > 0 && (len(steps) == 0 || steps[0] != t.saved[0]); cleared {
-		if err := removeFile(file); err != nil {
+		if err := journal.Remove(file); err != nil {
 			return err
 		}
 		t.saved, t.fileSize = nil, 0
@@ -67,12 +68,12 @@ func (t *trail) save(file string) error {
 		if err != nil {
 			return err
 		}
-		entries = appendEntry(entries, entry)
+		entries = journal.AppendEntry(entries, entry)
 	}
 	if len(entries) == 0 {
 		return nil
 	}
-	if err := extendJournal(file, t.fileSize, entries); err != nil {
+	if err := journal.Extend(file, t.fileSize, entries); err != nil {
 		t.saved, t.fileSize = nil, 0 // the next call writes all of it
 		return err
 	}
@@ -82,7 +83,7 @@ func (t *trail) save(file string) error {
 
 // load reads the file up to any damage. A coordinator sends the rest again, unless its database has lost that too.
 func (t *trail) load(file string) error {
-	err := readJournal(file, func(entry []byte, end int64) error {
+	err := journal.Read(file, func(entry []byte, end int64) error {
 		step := &weirv1.TrailStep{}
 		if err := proto.Unmarshal(entry, step); err != nil {
 			return err

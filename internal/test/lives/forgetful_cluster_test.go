@@ -19,7 +19,7 @@ import (
 	"github.com/weirhq/weir/internal/control"
 	"github.com/weirhq/weir/internal/model/extra"
 	"github.com/weirhq/weir/internal/model/report"
-	"github.com/weirhq/weir/internal/node/follow"
+	"github.com/weirhq/weir/internal/node/ledger"
 	services "github.com/weirhq/weir/internal/rpc/control"
 	"github.com/weirhq/weir/internal/test/testenv"
 	"github.com/weirhq/weir/policystore"
@@ -171,12 +171,12 @@ func (c *forgetfulCluster) start(hosts ...*host) {
 		h.started = time.Now()
 		way := &ledgerLink{cluster: c, host: h, redis: connect(&c.region(h.region).redis, n)}
 		way.redis.extras = extra.Store{Reports: way.redis, Lives: way.lives}
-		way.LedgerClient = follow.NewLedgerClient(&http.Client{Transport: way}, []string{"http://coordinator"})
+		way.Client = ledger.NewClient(&http.Client{Transport: way}, []string{"http://coordinator"})
 		way.KeepUsageBeside(h.snapshot, false)
 		n.Limiter = regional.New(regional.Config{Region: h.region, Node: nodeName(h.region, h.index), Store: scripts{way.redis, way}, Peers: link{&c.cluster, h.region, n}, Ledger: way})
 		n.SetPolicies(c.policies)
 		h.stopClaims = inBackground(func(ctx context.Context) {
-			way.Recover(ctx, follow.Recovery{Region: n.Region, Node: n.Node, Store: way, ReportAll: n.ReportAllUsage, Announce: h.holding.Store})
+			way.Recover(ctx, ledger.Recovery{Region: n.Region, Node: n.Node, Store: way, ReportAll: n.ReportAllUsage, Announce: h.holding.Store})
 		})
 		c.slot(h).Store(n)
 	}
@@ -248,14 +248,14 @@ func (s scripts) CorrectRecord(ctx context.Context, c quota.Correction) (quota.C
 
 // ledgerLink is a node's client of the ledger, with the network and the Redis that it uses.
 type ledgerLink struct {
-	*follow.LedgerClient
+	*ledger.Client
 	cluster *forgetfulCluster
 	host    *host
 	redis   connection
 }
 
 func (l *ledgerLink) Leave(ctx context.Context, usage []quota.Usage) bool {
-	return l.redis.node.killed.Load() || l.LedgerClient.Leave(ctx, usage)
+	return l.redis.node.killed.Load() || l.Client.Leave(ctx, usage)
 }
 
 func (l *ledgerLink) redisIsSilent() bool {

@@ -18,7 +18,7 @@ import (
 	"github.com/weirhq/weir/gen/weir/v1/weirv1connect"
 	"github.com/weirhq/weir/internal/base/background"
 	"github.com/weirhq/weir/internal/control"
-	"github.com/weirhq/weir/internal/node/follow"
+	"github.com/weirhq/weir/internal/node/ledger"
 	services "github.com/weirhq/weir/internal/rpc/control"
 	"github.com/weirhq/weir/internal/test/testenv/simtime"
 	"github.com/weirhq/weir/quota"
@@ -99,18 +99,18 @@ func TestASlowLedgerSetsThePace(t *testing.T) {
 		c, rows, scripts := &cluster{}, control.InMemory(), &atomic.Int64{}
 		slow := &slowRows{Memory: usage.NewMemory(), writing: make(chan struct{}, 1)}
 		rows.Usage = slow
-		ledger := control.New(control.Config{Rows: rows, Regions: link{cluster: c}}).Ledger
-		_, handler := weirv1connect.NewLedgerServiceHandler(services.Ledger{Ledger: ledger})
+		books := control.New(control.Config{Rows: rows, Regions: link{cluster: c}}).Ledger
+		_, handler := weirv1connect.NewLedgerServiceHandler(services.Ledger{Ledger: books})
 		regions := map[string]*region{"ap": {}, "eu": {}, "us": {}}
 		c.regions.Store(&regions)
 		var nodes []*node
 		for name, r := range regions {
 			store := countingStore{regional.NewMemory(), scripts}
 			for i := range r.nodes {
-				n, client := &node{}, follow.NewLedgerClient(&http.Client{Transport: handlerTransport{handler}}, []string{"http://coordinator"})
+				n, client := &node{}, ledger.NewClient(&http.Client{Transport: handlerTransport{handler}}, []string{"http://coordinator"})
 				n.Limiter = regional.New(regional.Config{Region: name, Node: nodeName(name, i), Store: store, Peers: link{c, name, n}, Ledger: client})
 				n.SetPolicies(quota.NewIndex(quota.Set{Revision: 1, Policies: policies}, nil))
-				running.Go(func() { client.Recover(ctx, follow.Recovery{Region: name, Node: n.Node, Store: noCheckpoints{}}) })
+				running.Go(func() { client.Recover(ctx, ledger.Recovery{Region: name, Node: n.Node, Store: noCheckpoints{}}) })
 				r.nodes[i].Store(n)
 				nodes = append(nodes, n)
 			}
@@ -124,7 +124,7 @@ func TestASlowLedgerSetsThePace(t *testing.T) {
 		var checkedAt []time.Time
 		// requireComplete fails if the ledger lacks a check from before the time that it vouches for.
 		requireComplete := func() {
-			until, err := ledger.Backlogs().CompleteUntil(ctx)
+			until, err := books.Backlogs().CompleteUntil(ctx)
 			require.NoError(t, err)
 			entries, err := slow.Find(ctx, usage.Query{Limit: 2 * customers})
 			require.NoError(t, err)
@@ -154,7 +154,7 @@ func TestASlowLedgerSetsThePace(t *testing.T) {
 			}
 		}
 		warnings := func() []string {
-			all, err := ledger.ExportFile(ctx, io.Discard, usage.ExportRequest{Format: usage.CSV})
+			all, err := books.ExportFile(ctx, io.Discard, usage.ExportRequest{Format: usage.CSV})
 			require.NoError(t, err)
 			return all
 		}

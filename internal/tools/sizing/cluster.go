@@ -12,7 +12,7 @@ import (
 	"github.com/weirhq/weir/internal/base/background"
 	"github.com/weirhq/weir/internal/control"
 	"github.com/weirhq/weir/internal/gen/internalv1/internalv1connect"
-	"github.com/weirhq/weir/internal/node/follow"
+	"github.com/weirhq/weir/internal/node/ledger"
 	services "github.com/weirhq/weir/internal/rpc/control"
 	"github.com/weirhq/weir/internal/rpc/peer"
 	"github.com/weirhq/weir/internal/rpc/wire"
@@ -55,15 +55,15 @@ func newCluster(index *quota.Index, stores []*lua.Store) *cluster {
 	}
 	rows := control.InMemory()
 	rows.Usage = countedRows{usage.NewMemory(), &c.counted}
-	ledger := control.New(control.Config{Rows: rows}).Ledger
-	c.hosts[coordinator].handler.Handle(weirv1connect.NewLedgerServiceHandler(services.Ledger{Ledger: ledger}, wire.CompressBatchReplies()))
+	books := control.New(control.Config{Rows: rows}).Ledger
+	c.hosts[coordinator].handler.Handle(weirv1connect.NewLedgerServiceHandler(services.Ledger{Ledger: books}, wire.CompressBatchReplies()))
 	view := regional.NewView(members)
 	for i, h := range c.nodes {
 		network := link{c, h.Region}
 		h.limiter = regional.New(regional.Config{
 			Region: h.Region, Node: h.Name, Store: newCountedStore(stores[i/nodesPerRegion], &c.counted),
 			Peers:  peer.NewClient(h.Region, func() *regional.View { return view }, network),
-			Ledger: follow.NewLedgerClient(&http.Client{Transport: network}, []string{"http://" + coordinator}),
+			Ledger: ledger.NewClient(&http.Client{Transport: network}, []string{"http://" + coordinator}),
 		})
 		h.limiter.SetPolicies(index)
 		server := peer.Server{Limiter: h.limiter}

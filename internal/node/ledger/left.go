@@ -1,4 +1,4 @@
-package follow
+package ledger
 
 import (
 	"context"
@@ -15,6 +15,7 @@ import (
 
 	weirv1 "github.com/weirhq/weir/gen/weir/v1"
 	"github.com/weirhq/weir/internal/base/background"
+	"github.com/weirhq/weir/internal/base/journal"
 	"github.com/weirhq/weir/quota"
 )
 
@@ -46,7 +47,7 @@ type leftUsage struct {
 }
 
 // KeepUsageBeside has unreported usage kept beside a snapshot, and loads what an earlier process left there.
-func (c *LedgerClient) KeepUsageBeside(snapshot string, temporary bool) {
+func (c *Client) KeepUsageBeside(snapshot string, temporary bool) {
 	if snapshot == "" {
 		return
 	}
@@ -58,7 +59,7 @@ func (c *LedgerClient) KeepUsageBeside(snapshot string, temporary bool) {
 	}
 	var read int64
 	if err == nil {
-		err = readJournal(l.file, func(entry []byte, end int64) error {
+		err = journal.Read(l.file, func(entry []byte, end int64) error {
 			var batch weirv1.ReportUsageRequest
 			err := proto.Unmarshal(entry, &batch)
 			l.usages, read = append(l.usages, batch.GetUsages()...), end
@@ -134,17 +135,17 @@ func (l *leftUsage) save() error {
 	own := l.own
 	l.mu.Unlock()
 	if own == nil && len(requests) == 0 {
-		return removeFile(l.file)
+		return journal.Remove(l.file)
 	}
 	var size, beforeOwn int64
-	err := replaceFile(l.file, (*os.File).Sync, func(w io.Writer) (err error) {
+	err := journal.Replace(l.file, (*os.File).Sync, func(w io.Writer) (err error) {
 		write := func(request *weirv1.ReportUsageRequest) bool {
 			var entry []byte
 			entry, err = proto.Marshal(request)
 			if err == nil {
-				_, err = w.Write(appendEntry(nil, entry))
+				_, err = w.Write(journal.AppendEntry(nil, entry))
 			}
-			beforeOwn, size = size, size+entryHeader+int64(len(entry))
+			beforeOwn, size = size, size+journal.EntryHeader+int64(len(entry))
 			return err == nil
 		}
 		slices.Values(requests)(write)
@@ -163,7 +164,7 @@ func (l *leftUsage) save() error {
 }
 
 // sendLeft sends until nothing is left. Calls must not overlap.
-func (c *LedgerClient) sendLeft(ctx context.Context) error {
+func (c *Client) sendLeft(ctx context.Context) error {
 	for request := c.left.next(); request != nil; request = c.left.next() {
 		if _, err := c.send(ctx, request, true); err != nil {
 			return err
@@ -175,7 +176,7 @@ func (c *LedgerClient) sendLeft(ctx context.Context) error {
 
 // Leave reports the last usage of a node, or else saves it for the next start. It returns false if neither worked.
 // Call it after Recover has returned.
-func (c *LedgerClient) Leave(ctx context.Context, usage []quota.Usage) bool {
+func (c *Client) Leave(ctx context.Context, usage []quota.Usage) bool {
 	c.left.mu.Lock()
 	c.left.usages = append(c.left.usages, toUsages(usage)...)
 	c.left.mu.Unlock()
@@ -214,19 +215,19 @@ func (c *LedgerClient) Leave(ctx context.Context, usage []quota.Usage) bool {
 }
 
 // RetryLeaveUntil lets Leave retry until a deadline. Otherwise it makes one attempt. Call it before Leave.
-func (c *LedgerClient) RetryLeaveUntil(deadline time.Time) { c.leaveBy = deadline }
+func (c *Client) RetryLeaveUntil(deadline time.Time) { c.leaveBy = deadline }
 
-func (c *LedgerClient) mayRetryLeave() bool { return time.Until(c.leaveBy) > 2*leavePause }
+func (c *Client) mayRetryLeave() bool { return time.Until(c.leaveBy) > 2*leavePause }
 
 // sendLeftWithin is sendLeft with a timeout, after which the next call goes to another coordinator.
-func (c *LedgerClient) sendLeftWithin(ctx context.Context, timeout time.Duration) error {
+func (c *Client) sendLeftWithin(ctx context.Context, timeout time.Duration) error {
 	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
 	return c.sendLeft(ctx)
 }
 
 // leaveBacklog queues the last word behind the usage that is left.
-func (c *LedgerClient) leaveBacklog() {
+func (c *Client) leaveBacklog() {
 	held := c.checkpoints.Load()
 	if held == nil || c.backlog == nil {
 		return

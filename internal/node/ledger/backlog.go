@@ -1,4 +1,4 @@
-package follow
+package ledger
 
 import (
 	"slices"
@@ -98,10 +98,10 @@ func (t *teller) lastHeard() (at time.Time, withLives bool) {
 }
 
 // TellBacklog has Recover send the node's backlog with its checkpoints. The limiter calls it when it is built.
-func (c *LedgerClient) TellBacklog(backlog func() report.Backlog) { c.backlog = backlog }
+func (c *Client) TellBacklog(backlog func() report.Backlog) { c.backlog = backlog }
 
 // ScanCanWait reports whether a coordinator has lately said that no node of the region has left usage to a scan.
-func (c *LedgerClient) ScanCanWait() bool {
+func (c *Client) ScanCanWait() bool {
 	c.teller.mu.Lock()
 	defer c.teller.mu.Unlock()
 	return c.teller.scanCanWait && time.Since(c.teller.heard) <= adviceLife
@@ -109,7 +109,7 @@ func (c *LedgerClient) ScanCanWait() bool {
 
 // addBacklog adds the backlog to a claim. It adds it to a report while claims wait too long for a slow ledger, or to name the first lives.
 // A process tells none before it has sent what earlier ones have left, or the ledger would take those for crashed.
-func (c *LedgerClient) addBacklog(request *weirv1.ReportUsageRequest, node string) {
+func (c *Client) addBacklog(request *weirv1.ReportUsageRequest, node string) {
 	if c.backlog == nil || request.GetBacklog() != nil || c.left.next() != nil {
 		return
 	}

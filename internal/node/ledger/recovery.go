@@ -1,4 +1,4 @@
-package follow
+package ledger
 
 import (
 	"context"
@@ -10,6 +10,7 @@ import (
 
 	weirv1 "github.com/weirhq/weir/gen/weir/v1"
 	"github.com/weirhq/weir/internal/base/background"
+	"github.com/weirhq/weir/internal/base/failover"
 )
 
 const (
@@ -67,7 +68,7 @@ func (p *checkpoints) replace(ctx context.Context, verified []int64, next int64)
 
 // Recover has a coordinator verify the region's checkpoints until ctx ends, and
 // reports all records again whenever a coordinator gives that work to this node.
-func (c *LedgerClient) Recover(ctx context.Context, r Recovery) {
+func (c *Client) Recover(ctx context.Context, r Recovery) {
 	c.left.keepRegion(r.Region)
 	c.checkpoints.Store(&checkpoints{Recovery: r})
 	c.held.nudge()
@@ -99,8 +100,8 @@ func (c *LedgerClient) Recover(ctx context.Context, r Recovery) {
 }
 
 // claimRecovery returns the recovery that this node should work on, or nil. Reports and the policy stream log the outages that fail it.
-func (c *LedgerClient) claimRecovery(ctx context.Context, r Recovery, recovered int64) *int64 {
-	reading, cancel := context.WithTimeout(ctx, callTimeout)
+func (c *Client) claimRecovery(ctx context.Context, r Recovery, recovered int64) *int64 {
+	reading, cancel := context.WithTimeout(ctx, failover.Timeout)
 	defer cancel()
 	stored, err := r.Store.Checkpoints(reading)
 	if err != nil { // a node that cannot read Redis cannot vouch for its region

@@ -1,4 +1,4 @@
-package follow_test
+package ledger_test
 
 import (
 	"context"
@@ -12,7 +12,7 @@ import (
 	"github.com/stretchr/testify/assert"
 
 	"github.com/weirhq/weir/gen/weir/v1/weirv1connect"
-	"github.com/weirhq/weir/internal/node/follow"
+	"github.com/weirhq/weir/internal/node/ledger"
 	"github.com/weirhq/weir/internal/rpc/control"
 	"github.com/weirhq/weir/internal/rpc/serve"
 	"github.com/weirhq/weir/internal/test/testenv/simtime"
@@ -53,10 +53,10 @@ func TestLeaveUsesItsGracePeriodAndEveryCoordinator(t *testing.T) {
 		"none returns":          {[]string{"http://hangs", "http://restarts"}, time.Hour, grace, false},
 	} {
 		simtime.Test(t, func(t *testing.T) {
-			ledger := usage.New(usage.Config{Store: usage.NewMemory(), Policies: policystore.New(memory.New())})
-			_, handler := weirv1connect.NewLedgerServiceHandler(control.Ledger{Ledger: ledger}, serve.Options())
+			books := usage.New(usage.Config{Store: usage.NewMemory(), Policies: policystore.New(memory.New())})
+			_, handler := weirv1connect.NewLedgerServiceHandler(control.Ledger{Ledger: books}, serve.Options())
 			began, snapshot := time.Now(), filepath.Join(t.TempDir(), "snapshot")
-			client := follow.NewLedgerClient(&http.Client{Transport: restartingCoordinators{handler, began.Add(c.down)}}, c.urls)
+			client := ledger.NewClient(&http.Client{Transport: restartingCoordinators{handler, began.Add(c.down)}}, c.urls)
 			client.KeepUsageBeside(snapshot, true)
 			client.RetryLeaveUntil(began.Add(grace))
 			reported := client.Leave(context.Background(), []quota.Usage{{

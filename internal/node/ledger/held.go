@@ -1,4 +1,4 @@
-package follow
+package ledger
 
 import (
 	"context"
@@ -17,6 +17,7 @@ import (
 // memory, that word names the time after the save as lost. usage/internal/gaps says what the ledger makes of it.
 
 const (
+	saveEvery = 2 * time.Second
 	// unsavedFor bounds the time from one save to the next, on a slow disk too.
 	unsavedFor = 5 * saveEvery
 	// announcedFor is long enough for gossip to reach the coordinators.
@@ -39,20 +40,20 @@ func (h *heldUsage) nudge() {
 }
 
 // NoteHeld is called when usage has changed that only the node's memory has. It does not block.
-func (c *LedgerClient) NoteHeld() {
+func (c *Client) NoteHeld() {
 	if !c.held.changed.Swap(true) {
 		c.held.nudge()
 	}
 }
 
 // NoteLoss has the ledger open a gap for usage since a time.
-func (c *LedgerClient) NoteLoss(cause report.Cause, since time.Time) {
+func (c *Client) NoteLoss(cause report.Cause, since time.Time) {
 	c.teller.lose(cause, since)
 	c.NoteHeld()
 }
 
 // KeepHeld saves the usage that the node holds and the ledger lacks, until ctx ends. It must return before Leave is called.
-func (c *LedgerClient) KeepHeld(ctx context.Context, held iter.Seq[[]quota.Usage]) {
+func (c *Client) KeepHeld(ctx context.Context, held iter.Seq[[]quota.Usage]) {
 	var changedAt time.Time
 	outdated := true
 	for last := false; !last; {
@@ -99,7 +100,7 @@ func hasAny(held iter.Seq[[]quota.Usage]) bool {
 	return false
 }
 
-func (c *LedgerClient) saveHeld(ctx context.Context, own iter.Seq[*weirv1.ReportUsageRequest]) (saved bool) {
+func (c *Client) saveHeld(ctx context.Context, own iter.Seq[*weirv1.ReportUsageRequest]) (saved bool) {
 	if c.left.file == "" {
 		return true
 	}
@@ -112,7 +113,7 @@ func (c *LedgerClient) saveHeld(ctx context.Context, own iter.Seq[*weirv1.Report
 }
 
 // lastWords returns what the next process has to send if this one is killed: the held usage, and then a backlog.
-func (c *LedgerClient) lastWords(p *checkpoints, held iter.Seq[[]quota.Usage], moreMayFollow bool) iter.Seq[*weirv1.ReportUsageRequest] {
+func (c *Client) lastWords(p *checkpoints, held iter.Seq[[]quota.Usage], moreMayFollow bool) iter.Seq[*weirv1.ReportUsageRequest] {
 	return func(yield func(*weirv1.ReportUsageRequest) bool) {
 		word := &weirv1.ReportUsageRequest{Backlog: c.teller.look(p.Node, c.backlog)}
 		p.addTo(word)

@@ -1,4 +1,6 @@
-package follow
+// Package journal writes files that survive a crash. A journal is a file of entries, each behind its length and
+// checksum. A crash can leave a part of the last entry, which readers report and the next write replaces.
+package journal
 
 import (
 	"bufio"
@@ -11,8 +13,8 @@ import (
 	"runtime"
 )
 
-// replaceFile writes a file atomically and durably, and creates its directory if needed. flush is File.Sync.
-func replaceFile(file string, flush func(*os.File) error, write func(io.Writer) error) error {
+// Replace writes a file atomically and durably, and creates its directory if needed. flush is File.Sync.
+func Replace(file string, flush func(*os.File) error, write func(io.Writer) error) error {
 	if err := os.MkdirAll(filepath.Dir(file), 0o700); err != nil {
 		return err
 	}
@@ -41,31 +43,33 @@ func flushDirectory(file string, flush func(*os.File) error) error {
 	return errors.Join(flush(directory), directory.Close())
 }
 
-func removeFile(file string) error {
+// Remove deletes a file, if it exists.
+func Remove(file string) error {
 	if err := os.Remove(file); !errors.Is(err, os.ErrNotExist) {
 		return err
 	}
 	return nil
 }
 
-// A journal is a file of entries, each behind its length and checksum. A crash can leave a
-// part of the last entry, which readers report and the next write replaces.
-const entryHeader = 8
+// EntryHeader is the size of what precedes an entry.
+const EntryHeader = 8
 
-func appendEntry(journal, entry []byte) []byte {
+// AppendEntry adds an entry to a journal in memory.
+func AppendEntry(journal, entry []byte) []byte {
 	journal = binary.LittleEndian.AppendUint32(journal, uint32(len(entry)))
 	return append(binary.LittleEndian.AppendUint32(journal, crc32.ChecksumIEEE(entry)), entry...)
 }
 
-var errDamaged = errors.New("an entry is incomplete or damaged")
+// ErrDamaged ends the reading of a journal.
+var ErrDamaged = errors.New("an entry is incomplete or damaged")
 
-// firstEntry needs a journal that has been read without an error.
-func firstEntry(journal []byte) []byte {
-	return journal[entryHeader:][:binary.LittleEndian.Uint32(journal)]
+// FirstEntry needs a journal that has been read without an error.
+func FirstEntry(journal []byte) []byte {
+	return journal[EntryHeader:][:binary.LittleEndian.Uint32(journal)]
 }
 
-// readJournal passes each entry to read, with the offset of its end. It stops at a damaged one, and returns errDamaged.
-func readJournal(file string, read func(entry []byte, end int64) error) error {
+// Read passes each entry to read, with the offset of its end. It stops at a damaged one, and returns ErrDamaged.
+func Read(file string, read func(entry []byte, end int64) error) error {
 	f, err := os.Open(file) //nolint:gosec // the operator names it
 	if err != nil {
 		return err
@@ -75,28 +79,29 @@ func readJournal(file string, read func(entry []byte, end int64) error) error {
 	if err != nil {
 		return err
 	}
-	return readEntries(bufio.NewReader(f), info.Size(), read)
+	return ReadEntries(bufio.NewReader(f), info.Size(), read)
 }
 
-func readEntries(in io.Reader, size int64, read func(entry []byte, end int64) error) error {
+// ReadEntries is Read for a journal of a known size.
+func ReadEntries(in io.Reader, size int64, read func(entry []byte, end int64) error) error {
 	for end := int64(0); end < size; {
-		if end+entryHeader > size {
-			return errDamaged
+		if end+EntryHeader > size {
+			return ErrDamaged
 		}
-		var header [entryHeader]byte
+		var header [EntryHeader]byte
 		if _, err := io.ReadFull(in, header[:]); err != nil {
 			return err
 		}
 		length := int64(binary.LittleEndian.Uint32(header[:]))
-		if end += entryHeader + length; length == 0 || end > size { // a crash can also leave zeros
-			return errDamaged
+		if end += EntryHeader + length; length == 0 || end > size { // a crash can also leave zeros
+			return ErrDamaged
 		}
 		entry := make([]byte, length)
 		if _, err := io.ReadFull(in, entry); err != nil {
 			return err
 		}
 		if crc32.ChecksumIEEE(entry) != binary.LittleEndian.Uint32(header[4:]) {
-			return errDamaged
+			return ErrDamaged
 		}
 		if err := read(entry, end); err != nil {
 			return err
@@ -105,8 +110,8 @@ func readEntries(in io.Reader, size int64, read func(entry []byte, end int64) er
 	return nil
 }
 
-// extendJournal durably writes entries behind the first size bytes of a journal. Size 0 creates it.
-func extendJournal(file string, size int64, entries []byte) error {
+// Extend durably writes entries behind the first size bytes of a journal. Size 0 creates it.
+func Extend(file string, size int64, entries []byte) error {
 	mode := os.O_WRONLY
 	if size == 0 {
 		mode |= os.O_CREATE
@@ -123,17 +128,3 @@ func extendJournal(file string, size int64, entries []byte) error {
 	}
 	return flushDirectory(file, (*os.File).Sync)
 }
-
-// journalSize tells when a file is written anew. Waiting until the changes are as large as the
-// whole keeps the bytes written below a fixed multiple of the changes, at any size.
-type journalSize struct {
-	// whole is what the last complete write took, and 0 when the next must be complete.
-	whole int64
-	// changes were appended since.
-	changes int64
-}
-
-// smallFile is the size up to which a file is always written whole.
-const smallFile = 64 << 10
-
-func (s journalSize) dueForRewrite() bool { return s.whole <= smallFile || s.changes > s.whole }

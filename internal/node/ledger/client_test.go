@@ -1,4 +1,4 @@
-package follow_test
+package ledger_test
 
 import (
 	"context"
@@ -12,7 +12,7 @@ import (
 
 	weirv1 "github.com/weirhq/weir/gen/weir/v1"
 	"github.com/weirhq/weir/gen/weir/v1/weirv1connect"
-	"github.com/weirhq/weir/internal/node/follow"
+	"github.com/weirhq/weir/internal/node/ledger"
 	"github.com/weirhq/weir/internal/rpc/control"
 	"github.com/weirhq/weir/internal/rpc/serve"
 	"github.com/weirhq/weir/internal/test/testenv/simtime"
@@ -31,9 +31,9 @@ func TestUsageReportsFailOverBetweenCoordinators(t *testing.T) {
 		t.Cleanup(server.Close)
 		return server.URL
 	}
-	ledger := usage.New(usage.Config{Store: usage.NewMemory(), Policies: policystore.New(memory.New())})
-	_, healthy := weirv1connect.NewLedgerServiceHandler(control.Ledger{Ledger: ledger}, serve.Options())
-	client := follow.NewLedgerClient(http.DefaultClient, []string{
+	books := usage.New(usage.Config{Store: usage.NewMemory(), Policies: policystore.New(memory.New())})
+	_, healthy := weirv1connect.NewLedgerServiceHandler(control.Ledger{Ledger: books}, serve.Options())
+	client := ledger.NewClient(http.DefaultClient, []string{
 		start(func(http.ResponseWriter, *http.Request) { failures.Add(1); expire(); <-t.Context().Done() }),
 		start(func(w http.ResponseWriter, _ *http.Request) {
 			failures.Add(1)
@@ -59,7 +59,7 @@ func TestUsageReportsFailOverBetweenCoordinators(t *testing.T) {
 }
 
 type faultyCheckpoints struct {
-	follow.CheckpointStore
+	ledger.CheckpointStore
 	reads atomic.Int64
 }
 
@@ -71,13 +71,13 @@ func (f *faultyCheckpoints) Checkpoints(context.Context) ([]int64, error) {
 func TestRecoveryGoesOnAfterAPanic(t *testing.T) {
 	simtime.Test(t, func(t *testing.T) {
 		store := &faultyCheckpoints{}
-		go follow.NewLedgerClient(nil, nil).Recover(t.Context(), follow.Recovery{Store: store})
+		go ledger.NewClient(nil, nil).Recover(t.Context(), ledger.Recovery{Store: store})
 		time.Sleep(time.Minute)
 		require.Greater(t, store.reads.Load(), int64(1))
 	})
 }
 
-type noCheckpoints struct{ follow.CheckpointStore }
+type noCheckpoints struct{ ledger.CheckpointStore }
 
 func (noCheckpoints) Checkpoints(context.Context) ([]int64, error) { return nil, nil }
 
@@ -106,8 +106,8 @@ func TestARecoveryIsDoneOnlyAfterAPassWithoutAnError(t *testing.T) {
 		coordinator := &openRecovery{}
 		_, coordinator.Handler = weirv1connect.NewLedgerServiceHandler(coordinator, serve.Options())
 		var passes atomic.Int64
-		client := follow.NewLedgerClient(&http.Client{Transport: coordinator}, []string{"http://coordinator"})
-		go client.Recover(t.Context(), follow.Recovery{Region: "us", Node: "us-1", Store: noCheckpoints{}, ReportAll: func(context.Context) error {
+		client := ledger.NewClient(&http.Client{Transport: coordinator}, []string{"http://coordinator"})
+		go client.Recover(t.Context(), ledger.Recovery{Region: "us", Node: "us-1", Store: noCheckpoints{}, ReportAll: func(context.Context) error {
 			time.Sleep(12 * time.Second)
 			if passes.Add(1) <= 2 {
 				return quota.ErrUnavailable

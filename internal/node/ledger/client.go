@@ -1,4 +1,5 @@
-package follow
+// Package ledger is a node's link to the coordinators' ledger. It reports usage, and saves what it cannot report yet.
+package ledger
 
 import (
 	"context"
@@ -12,6 +13,7 @@ import (
 
 	weirv1 "github.com/weirhq/weir/gen/weir/v1"
 	"github.com/weirhq/weir/gen/weir/v1/weirv1connect"
+	"github.com/weirhq/weir/internal/base/failover"
 	"github.com/weirhq/weir/internal/model/report"
 	"github.com/weirhq/weir/internal/rpc/wire"
 	"github.com/weirhq/weir/quota"
@@ -23,11 +25,11 @@ const reportTimeout = 25 * time.Second
 // encodeAtOnce is how many records are converted before checks get a turn. That takes about 0.2 ms.
 const encodeAtOnce = 100
 
-// LedgerClient reports a node's usage. It stays with one coordinator until a call fails.
-type LedgerClient struct {
+// Client reports a node's usage. It stays with one coordinator until a call fails.
+type Client struct {
 	// clients are kept by URL, because each pools its compressors, which take a megabyte apiece.
 	clients      map[string]weirv1connect.LedgerServiceClient
-	coordinators failover
+	coordinators failover.List
 	checkpoints  atomic.Pointer[checkpoints] // nil until Recover runs
 	backlog      func() report.Backlog       // nil until TellBacklog
 	teller       teller
@@ -37,9 +39,9 @@ type LedgerClient struct {
 	leaveBy time.Time
 }
 
-// NewLedgerClient returns a client for at least one coordinator. The HTTP client must send the cluster's secret.
-func NewLedgerClient(client *http.Client, coordinators []string) *LedgerClient {
-	c := &LedgerClient{clients: map[string]weirv1connect.LedgerServiceClient{}, coordinators: failover{urls: coordinators}}
+// NewClient returns a client for at least one coordinator. The HTTP client must send the cluster's secret.
+func NewClient(client *http.Client, coordinators []string) *Client {
+	c := &Client{clients: map[string]weirv1connect.LedgerServiceClient{}, coordinators: failover.List{URLs: coordinators}}
 	for _, url := range coordinators {
 		c.clients[url] = weirv1connect.NewLedgerServiceClient(client, url, wire.CompressBatches())
 	}
@@ -50,7 +52,7 @@ func NewLedgerClient(client *http.Client, coordinators []string) *LedgerClient {
 }
 
 // ReportUsage implements regional.Ledger. Reports are idempotent, so any failure moves on to the next coordinator.
-func (c *LedgerClient) ReportUsage(ctx context.Context, batch []quota.Usage) ([]quota.Record, error) {
+func (c *Client) ReportUsage(ctx context.Context, batch []quota.Usage) ([]quota.Record, error) {
 	request := &weirv1.ReportUsageRequest{OnlyNews: true}
 	for some := range slices.Chunk(batch, encodeAtOnce) {
 		request.Usages = append(request.Usages, toUsages(some)...)
@@ -85,17 +87,17 @@ func toUsages(batch []quota.Usage) (messages []*weirv1.QuotaUsage) {
 	return messages
 }
 
-func (c *LedgerClient) send(ctx context.Context, request *weirv1.ReportUsageRequest, checkpoint bool) (response *weirv1.ReportUsageResponse, err error) {
+func (c *Client) send(ctx context.Context, request *weirv1.ReportUsageRequest, checkpoint bool) (response *weirv1.ReportUsageResponse, err error) {
 	held := c.checkpoints.Load()
 	if checkpoint = checkpoint && held != nil; checkpoint {
 		held.addTo(request)
 		c.addBacklog(request, held.Node)
 	}
-	timeout := callTimeout
+	timeout := failover.Timeout
 	if len(request.GetUsages()) > 0 {
 		timeout = reportTimeout
 	}
-	err = c.coordinators.callWithin(ctx, timeout, func(ctx context.Context, url string) (err error) {
+	err = c.coordinators.CallWithin(ctx, timeout, func(ctx context.Context, url string) (err error) {
 		response, err = c.clients[url].ReportUsage(ctx, request)
 		if got, want := len(response.GetRecords()), len(request.GetUsages()); err == nil && got != want {
 			return fmt.Errorf("received %d records, expected %d", got, want)
