@@ -80,6 +80,11 @@ func (a recordAdapter) NoteLoss(cause report.Cause, since time.Time) {
 	}
 }
 
+// correctionLedger is a Ledger that saves the corrections which the node holds.
+type correctionLedger interface {
+	KeepCorrections(held func() []*report.Correction) (saved []*report.Correction)
+}
+
 // scanAdviser is a Ledger that hears from the coordinators whether the region needs a scan.
 type scanAdviser interface{ ScanCanWait() bool }
 

@@ -22,10 +22,10 @@ func (ch *charger) fallBack(ctx context.Context, group []*charge, failure error)
 	closed := false
 	for i, c := range group {
 		c.failure, results[i] = failure, quota.Result{OK: true, Left: max(c.Capacity, c.need-c.entry.Cost)}
-		switch c.onFailure {
-		case quota.Closed:
+		switch {
+		case c.onFailure == quota.Closed:
 			results[i], closed = quota.Result{Wait: cluster.FailureWait}, true
-		case quota.Local:
+		case c.onFailure == quota.Local && c.entry.Quota == nil: // a quota is decided last, by decideHeld
 			c.whole = ch.whole.Keeps(c.Policy) && ch.storeIsDown(c, failure)
 			ch.continueLine(ctx, c)
 			ch.withholdBurst(ctx, c)

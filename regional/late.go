@@ -21,7 +21,9 @@ type lateCall struct {
 	timeout *take.LateError
 	// position is that of the charge in the call.
 	position int
-	cost     float64
+	// markers are the positions of the request id in it.
+	markers []int
+	cost    float64
 	// removable says that the entry can be taken back without a reply: it is a member of a set, or the marker
 	// that would let a retry pass without that member.
 	removable bool
@@ -33,21 +35,28 @@ func noteLateCall(group []*charge, failure error) {
 	}
 	timeout, _ := errors.AsType[*take.LateError](failure)
 	hasSet := slices.ContainsFunc(group, func(c *charge) bool { return c.entry.Window > 0 })
+	var markers []int
+	for i, c := range group {
+		if c.isMarker() && c.entry.Note != "" {
+			markers = append(markers, i)
+		}
+	}
 	for i, c := range group {
 		removable := c.entry.Window > 0 || (hasSet && c.isMarker() && c.entry.Note == "") // a note keeps a quota from billing twice
 		if timeout != nil || removable {
-			c.late = append(c.late, lateCall{timeout, i, c.entry.Cost, removable})
+			c.late = append(c.late, lateCall{timeout, i, markers, c.entry.Cost, removable})
 		}
 	}
 }
 
-// await reports whether the call's outcome becomes known, and whether it took the costs.
-func (lc *lateCalls) await(c *charge, call lateCall) (known, taken bool) {
+// await reports whether the call's outcome becomes known, whether it took the costs, and whether an earlier check had the same request id.
+func (lc *lateCalls) await(c *charge, call lateCall) (known, taken, repeat bool) {
 	if call.timeout == nil {
-		return false, false
+		return false, false, false
 	}
 	results, err := call.timeout.Await(lc.work.Context())
 	taken = err == nil && allOK(results)
+	repeat = err == nil && slices.ContainsFunc(call.markers, func(i int) bool { return !results[i].OK })
 	switch {
 	case c.entry.Quota == nil || call.cost == 0:
 	case taken:
@@ -55,7 +64,7 @@ func (lc *lateCalls) await(c *charge, call lateCall) (known, taken bool) {
 	default:
 		lc.records.ChargeFailed(c.entry.Quota, err)
 	}
-	return err == nil || errors.Is(err, quota.ErrNotApplied), taken
+	return err == nil || errors.Is(err, quota.ErrNotApplied), taken, repeat
 }
 
 // awaitsLateReply reports whether the charge's last failure is a late call.
@@ -93,7 +102,7 @@ func (lc *lateCalls) follow(k *check, result outcome) {
 // undo returns what the late calls of a denied check took from a rate limit.
 func (lc *lateCalls) undo(c *charge) {
 	for _, call := range c.late {
-		switch known, taken := lc.await(c, call); {
+		switch known, taken, _ := lc.await(c, call); {
 		case call.cost == 0:
 		case taken:
 			c.source, c.entry.Cost = ByStore, call.cost
@@ -110,7 +119,7 @@ func (lc *lateCalls) undo(c *charge) {
 func (lc *lateCalls) correctQuota(c *charge, result outcome) {
 	reliedOnLast := result == admitted && c.state == charged && c.source == ByFailure && c.awaitsLateReply()
 	for i, call := range c.late {
-		known, taken := lc.await(c, call)
+		known, taken, repeat := lc.await(c, call)
 		relied := reliedOnLast && i == len(c.late)-1
 		switch q := c.entry.Quota; {
 		case call.cost == 0:
@@ -119,7 +128,12 @@ func (lc *lateCalls) correctQuota(c *charge, result outcome) {
 		case taken && !relied:
 			lc.records.Holder.Undo(context.Background(), q.Account, int64(call.cost))
 		case relied && !taken:
-			lc.records.Holder.Hold(q.Account, q.Terms, int64(call.cost))
+			if !repeat {
+				lc.records.Holder.Hold(q.Account, q.Terms, int64(call.cost))
+			}
+			if c.quota.held != nil {
+				lc.records.Holder.UndoHeld(context.Background(), q.Account, *c.quota.held, int64(call.cost))
+			}
 		case relied: // the sync that the check has queued may have overtaken its charge
 			lc.records.Checked(&records.Check{Account: q.Account, Terms: q.Terms, Admitted: true})
 		}

@@ -107,6 +107,7 @@ func New(c Config) *Limiter {
 	l.learnedHomes = extras.Homes
 	l.whole = fallback.New(fallback.Config{
 		Self: &l.self, Peers: func() fallback.Peers { return l.peers.get().neighbours }, Store: l.local, Work: l.work, Metrics: l.metrics,
+		Heard: l.hear,
 	})
 	l.tokens = tokens.New(tokens.Config{
 		Self: &l.self, Store: tokenAdapter{l}, LearnedHomes: l.learnedHomes, Peers: tokenAdapter{l}, Local: l.local, Whole: l.whole,
@@ -114,7 +115,7 @@ func New(c Config) *Limiter {
 	})
 	store, _ := c.Store.(records.Store)
 	l.records = records.New(records.Config{
-		Self: &l.self, Store: store, Reports: extras.Reports, Lives: extras.Lives,
+		Self: &l.self, Store: store, Reports: extras.Reports, Lives: extras.Lives, Correct: l.applyHeld, Tell: l.whole.TellUnapplied,
 		Peers: recordAdapter{l}, Ledger: recordAdapter{l}, Work: l.work, Metrics: l.metrics,
 	})
 	l.denials = observe.NewDenials(l.work, c.Region)
@@ -124,12 +125,16 @@ func New(c Config) *Limiter {
 	l.Calls = extra.Calls[Transfer, Level]{
 		Visit: l.visit, SyncQuotas: l.records.Syncer.SyncQuotas, Charge: l.whole.Charge, Flooded: l.floods.rank,
 		KeepDenials: l.denials.KeepHistory, SampleSubjects: l.hotKeys.SampleSubjects, UnmatchedCorrections: l.metrics.Unmatched,
+		LargeRecords: l.records.Scanner.LargeRecords,
 	}
 	if ledger, ok := c.Ledger.(backlogLedger); ok {
 		ledger.TellBacklog(l.records.Backlog)
 	}
+	if ledger, ok := c.Ledger.(correctionLedger); ok {
+		l.records.Postponed.Resume(ledger.KeepCorrections)
+	}
 	l.traffic = observe.NewTraffic(l.metrics)
-	l.metrics.Watch(observe.Node{Policy: l.policy, Skipped: l.skipped, Lag: l.records.Lag, Memory: l.local.Size})
+	l.metrics.Watch(observe.Node{Policy: l.policy, Skipped: l.skipped, Lag: l.records.Lag, Memory: l.local.Size, Corrections: l.records.Postponed.Count})
 	return l
 }
 
@@ -158,7 +163,7 @@ func (l *Limiter) connectStages() {
 	l.lines = &lines{planner: l.planner, charger: l.charger, lineMemory: turns, tokens: l.tokens, work: l.work, metrics: l.metrics}
 	l.corrections = &corrections{
 		self: &l.self, peers: &l.peers, remote: recordAdapter{l}, algorithms: algorithms{l},
-		stores: l.stores, planner: l.planner, tokens: l.tokens, records: l.records, work: l.work,
+		stores: l.stores, planner: l.planner, charger: l.charger, tokens: l.tokens, records: l.records, work: l.work,
 	}
 }
 

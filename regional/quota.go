@@ -50,11 +50,13 @@ type quotaProgress struct {
 	hurried bool
 	// overdraws says that the store was asked to go beyond the region's allowance.
 	overdraws bool
+	// awaitsReturns says that the cost fits once the store has the corrections that nodes still hold.
+	awaitsReturns bool
 	// marks are those of the store's last answer.
 	marks mark.Charge
 	// waitEnds is when the policy's borrowWait ends; zero before the first wait.
 	waitEnds time.Time
-	// held is the charge in the node's memory, if other copies admitted it while the store was down.
+	// held is the charge in the node's memory, if a local quota admitted it while the store was down.
 	held *records.Held
 }
 
@@ -157,13 +159,25 @@ func (qs *quotaStages) interpret(c *charge, r quota.Result) {
 	if r.Receipt.NewTerms || c.comparesAtOnce(&r.Receipt) || (spent && syncsAtOnce(&r, c.entry.Cost)) {
 		progress.urgent = true
 	}
-	mayFitTotal := r.Left >= c.need || progress.uncompared || progress.hurried
+	qs.sawBalance(c)
+	if unapplied := qs.records.Postponed.Units(c.Key); unapplied < 0 && c.onFailure != quota.Closed {
+		c.remaining -= float64(unapplied)
+		progress.awaitsReturns = r.Left < c.need && c.remaining >= c.need
+	}
+	mayFitTotal := c.remaining >= c.need || progress.uncompared || progress.hurried
 	shadowOverLimit := c.Policy.Shadow && c.need > 0 && r.Left < 0
 	switch {
 	case c.state == denied && mayFitTotal && !c.entry.Quota.Force:
 		c.state = uncertain
 	case c.state == denied, shadowOverLimit:
 		c.exhaust(qs.now())
+	}
+}
+
+// sawBalance keeps what is left of a local quota for the next outage.
+func (qs *quotaStages) sawBalance(c *charge) {
+	if c.Policy.OnStoreFailure == quota.Local {
+		qs.records.Holder.Saw(&c.entry.Quota.Account, int64(c.remaining))
 	}
 }
 
@@ -174,10 +188,11 @@ func (qs *quotaStages) interpretFailure(c *charge) {
 		qs.metrics.UnknownOutcomes.Inc()
 		qs.records.ChargeFailed(c.entry.Quota, c.failure)
 	}
-	// The node's part of the limit knows nothing of grants, or of what the other parts have left.
-	deniedByNodesPart := c.state == denied && c.onFailure == quota.Local
-	if deniedByNodesPart && notApplied && qs.mayAskOtherCopies(c) {
-		c.state = uncertain
+	if c.onFailure == quota.Local {
+		c.remaining = float64(qs.records.Holder.Left(&c.entry.Quota.Account))
+		if c.state == charged && c.need > 0 {
+			c.state = uncertain
+		}
 	}
 }
 
@@ -228,10 +243,10 @@ func (qs *quotaStages) conclude(c *charge, result outcome) {
 	q := c.entry.Quota
 	switch {
 	case result != admitted && c.Policy.Shadow: // it was only read
+	case result == admitted && c.missedStore() && c.quota.held != nil:
+		qs.records.Holder.Hold(q.Account, q.Terms, 0)
 	case result == admitted && c.missedStore():
 		qs.records.Holder.Hold(q.Account, q.Terms, int64(c.entry.Cost))
-	case result == admitted && c.quota.held != nil:
-		qs.records.Holder.Hold(q.Account, q.Terms, 0)
 	case c.source != ByMissingKey && c.source != source.Remembered:
 		check := records.Check{Account: q.Account, Terms: q.Terms, Admitted: result == admitted, Urgent: c.quota.urgent}
 		check.Created, check.NewTerms, check.Alone = c.quota.created, c.quota.newTerms, cluster.BorrowWait(c.Policy) == 0
@@ -261,12 +276,10 @@ func (qs *quotaStages) look(ctx context.Context, c *charge) {
 	record, missing, err := qs.records.Syncer.Read(ctx, account)
 	if err != nil {
 		c.parts = []Part{{Region: qs.self.Region}}
-		qs.charger.lookWithoutStore(ctx, c, err)
-		if c.onFailure == quota.Local && qs.records.HasOtherCopies() {
-			record, err = qs.records.Holder.ReadHeld(ctx, account)
-			if err == nil && c.need <= float64(record.Remaining(account.Limit)) {
-				c.state, c.remaining = fits, float64(record.Remaining(account.Limit))
-			}
+		if c.onFailure == quota.Local {
+			qs.decideHeld(ctx, c, true)
+		} else {
+			qs.charger.lookWithoutStore(ctx, c, err)
 		}
 		return
 	}

@@ -8,9 +8,11 @@ import (
 	"time"
 
 	"github.com/weirhq/weir/internal/base/background"
+	"github.com/weirhq/weir/internal/model/report"
 	"github.com/weirhq/weir/quota"
 	"github.com/weirhq/weir/regional/internal/cluster"
 	"github.com/weirhq/weir/regional/internal/receipt"
+	"github.com/weirhq/weir/regional/internal/records"
 )
 
 // CorrectQuota applies a correction to this region's copy of a record, once per marker.
@@ -77,36 +79,76 @@ func stillOpen(c *charge, a *Adjustment) error {
 		quota.ErrInvalid, field, account.Period, c.Policy.ID, at.UTC().Format(time.RFC3339))
 }
 
-// correctQuota corrects a quota, and then its overflow quota by the units that the first passed on.
+// correctQuota corrects a quota, and then its overflow quota by the units that the first passed on. The node holds what fails.
 func (cs *corrections) correctQuota(ctx context.Context, t *quotaTarget, a *Adjustment) ([]Correction, error) {
-	correction := newCorrection(t.charge, a, a.extra(t.charge.Policy))
-	if correction.Origin = t.origin; t.overflow != nil && (correction.Units < 0 || !correction.Account.Unlimited) {
-		correction.Overflow = quota.OverflowAsNeeded
-	}
-	if correction.Units < 0 && a.Receipt != "" {
-		if correction.Overflow = quota.OverflowNone; t.overflowed {
-			correction.Overflow = quota.OverflowAll
-		}
-	}
-	region := cs.correctingRegion(t, &correction)
-	first, err := cs.correctIn(ctx, region, correction)
+	planned := cs.planQuota(t, a)
+	first, next, err := cs.applyOrHold(ctx, t.charge.Policy, planned)
 	if errors.Is(err, errors.ErrUnsupported) {
 		return cs.correctHere(ctx, t, a)
 	}
-	results := []Correction{{Policy: t.charge.Policy, Extra: float64(first.Applied), Repeated: first.Repeated}}
-	if err != nil || first.Overflow == 0 || t.overflow == nil {
-		return results, err
+	if planned.Overflows {
+		first.Policy = t.overflow.Policy
 	}
-	correction = newCorrection(t.overflow, a, first.Overflow)
-	correction.Origin = t.origin
-	if !t.overflowed && first.Overflow < 0 {
-		correction.Origin = quota.OriginUnknown
+	if next == nil {
+		return []Correction{first}, err
 	}
-	second, err := cs.correctIn(ctx, region, correction)
+	second, _, err := cs.applyOrHold(ctx, t.overflow.Policy, next)
 	if err != nil && a.ID == "" {
 		err = cluster.PartlyApplied(err)
 	}
-	return append(results, Correction{Policy: t.overflow.Policy, Extra: float64(second.Applied), Repeated: second.Repeated}), err
+	return []Correction{first, second}, err
+}
+
+func (cs *corrections) planQuota(t *quotaTarget, a *Adjustment) *report.Correction {
+	c := &report.Correction{Correction: newCorrection(t.charge, a, a.extra(t.charge.Policy))}
+	c.Origin = t.origin
+	switch returnsByReceipt := c.Units < 0 && a.Receipt != ""; {
+	case returnsByReceipt && t.overflowed:
+		c.Overflow = quota.OverflowAll
+	case !returnsByReceipt && t.overflow != nil && (c.Units < 0 || !c.Account.Unlimited):
+		c.Overflow = quota.OverflowAsNeeded
+	}
+	if t.overflow != nil {
+		c.Rest = new(newCorrection(t.overflow, a, 0))
+		if t.overflowed || c.Units > 0 {
+			c.Rest.Origin = t.origin
+		}
+	}
+	c.AppliedIn = cs.correctingRegion(t, &c.Correction)
+	return c
+}
+
+// applyOrHold also returns the correction of the overflow quota, if one is due now.
+func (cs *corrections) applyOrHold(ctx context.Context, p *quota.Policy, c *report.Correction) (Correction, *report.Correction, error) {
+	c.Wanted.Uncut = cs.records.Postponed.Units(c.Account.Key) > 0 // it may return what a held one has yet to charge
+	result, err := cs.correctIn(ctx, c.AppliedIn, c.Correction)
+	if err == nil {
+		return Correction{Policy: p, Extra: float64(result.Applied), Repeated: result.Repeated}, c.Next(result), nil
+	}
+	if errors.Is(err, errors.ErrUnsupported) || !records.CanWait(c, err) {
+		return Correction{Policy: p}, nil, err
+	}
+	switch repeated, held := cs.records.Postponed.Hold(ctx, c, err); {
+	case !held:
+		return Correction{Policy: p}, nil, err
+	case repeated:
+		return Correction{Policy: p, Repeated: true, Held: true}, nil, nil
+	}
+	return Correction{Policy: p, Extra: float64(c.Units), Held: true}, nil, nil
+}
+
+// applyHeld applies a held correction in its region, or in the one that a retry would now reach.
+func (l *Limiter) applyHeld(ctx context.Context, region string, c quota.Correction) (quota.Corrected, error) {
+	if l.Index() == nil { // the node is still starting
+		return quota.Corrected{}, cluster.NotApplied(errNoPolicies)
+	}
+	if !slices.Contains(l.self.Regions(), region) {
+		region = cluster.Pick(l.self.Active(), quota.Slot(c.Account.Key))
+		if c.Origin == quota.OriginHere {
+			c.Origin = quota.OriginUnknown
+		}
+	}
+	return l.corrections.correctIn(ctx, region, c)
 }
 
 func newCorrection(c *charge, a *Adjustment, units int64) quota.Correction {
@@ -148,7 +190,7 @@ func (cs *corrections) correctIn(ctx context.Context, region string, c quota.Cor
 			cs.records.Decider.Asked(ctx, c.Account, result.Applied)
 		}
 	}
-	if len(c.Markers) == 0 {
+	if len(c.Markers) == 0 || c.Units == 0 {
 		return result, err
 	}
 	if err != nil {

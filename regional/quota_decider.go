@@ -66,7 +66,12 @@ func (qs *quotaStages) resolve(ctx context.Context, c *charge) {
 	r := records.Request{Account: q.Account, Cost: int64(c.entry.Cost), FailClosed: c.onFailure == quota.Closed, Terms: q.Terms}
 	switch {
 	case c.source == ByFailure:
-		qs.decideHeld(ctx, c, r)
+		qs.decideHeld(ctx, c, false)
+	case c.quota.awaitsReturns && r.Cost == 0:
+		c.state = charged
+	case c.quota.awaitsReturns:
+		c.state = pending
+		q.Force = true
 	case c.quota.uncompared:
 		qs.compare(ctx, c, canSync)
 	case hurried && qs.mayOverdraw(c):
@@ -133,15 +138,6 @@ func (qs *quotaStages) askDecider(ctx context.Context, c *charge, r records.Requ
 	}
 }
 
-// decideHeld has the other copies decide a check that the node's part of the limit denied while the store is down.
-func (qs *quotaStages) decideHeld(ctx context.Context, c *charge, r records.Request) {
-	d, held := qs.records.Holder.DecideHeld(ctx, r, int64(c.need))
-	qs.applyDecision(c, &d)
-	if d.Admitted {
-		c.quota.held = &held
-	}
-}
-
 func (qs *quotaStages) applyDecision(c *charge, d *records.Decision) {
 	c.source, c.quota.urgent = ByHome, true
 	if !d.Record.Empty() {
@@ -150,6 +146,7 @@ func (qs *quotaStages) applyDecision(c *charge, d *records.Decision) {
 	} else if d.Admitted { // the sync was cut short
 		c.remaining -= c.entry.Cost
 	}
+	qs.sawBalance(c)
 	switch {
 	case d.Admitted:
 		c.state = charged

@@ -36,8 +36,8 @@ func (rs *receipts) of(k *check) string {
 			}
 		}
 		// A timed-out charge is in this region's store, if anywhere. One that the node holds is on its way to the others.
-		e.Pending = paid.source == ByFailure || paid.quota.held != nil
-		if others := cluster.Without(rs.self.Active(), rs.self.Region); (paid.missedStore() || paid.quota.held != nil) && len(others) > 0 {
+		e.Pending = paid.source == ByFailure
+		if others := cluster.Without(rs.self.Active(), rs.self.Region); paid.missedStore() && len(others) > 0 {
 			e.Region = cluster.Pick(others, quota.Slot(c.Key))
 		}
 		entries = append(entries, e)

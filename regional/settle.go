@@ -41,6 +41,8 @@ type Correction struct {
 	Extra float64
 	// Repeated says that the id was seen before, and nothing changed.
 	Repeated bool
+	// Held says that the store did not answer, so the node counts the correction in its memory. It needs no retry.
+	Held bool
 }
 
 // correction changes one limit and returns the extra units charged. Its error
@@ -117,6 +119,7 @@ type corrections struct {
 	algorithms algorithms
 	stores     *regionStores
 	planner    *planner
+	charger    *charger
 	tokens     *tokens.Bank
 	records    *records.Keeper
 	work       *background.Group
@@ -154,7 +157,9 @@ func (cs *corrections) plan(a *Adjustment) (steps []step, err error) {
 	}
 	for _, c := range k.applicable() {
 		if apply := cs.algorithms.correction(c, a); apply != nil && !slices.Contains(r.Uncharged, shadowDigest(c)) {
-			steps = append(steps, step{c, func(ctx context.Context) ([]Correction, error) { return cs.correctOnce(ctx, c, a, r.Region, apply) }})
+			steps = append(steps, step{c, func(ctx context.Context) ([]Correction, error) {
+				return cs.correctRateLimit(ctx, c, a, r.Region, apply)
+			}})
 		}
 	}
 	slices.SortStableFunc(steps, func(x, y step) int { return cmp.Compare(x.charge.Policy.ID, y.charge.Policy.ID) })

@@ -20,7 +20,7 @@ func (cs *corrections) correctOnce(ctx context.Context, c *charge, a *Adjustment
 		result.Extra, err = apply(ctx)
 		return []Correction{result}, err
 	}
-	marker := quota.Entry{Key: a.markerKey(c.Key), Capacity: 1, Window: quota.CorrectionMemory, Cost: 1, Member: rand.Text()}
+	marker := a.marker(c)
 	regions, later := cs.markerRegions(c, checkedIn)
 	result.Repeated, err = cs.placeMarker(ctx, marker, regions, cluster.PeerTimeout(c.Policy))
 	if err == nil && !result.Repeated {
@@ -75,14 +75,23 @@ func isOldMarker(r *quota.Result, timeout time.Duration) bool {
 // adjustment may fail this too, so it is tried again for a while.
 func (cs *corrections) removeMarker(ctx context.Context, region string, marker quota.Entry) {
 	if !cs.stores.tryRemove(ctx, region, marker) {
-		cs.work.TryGo(func() {
-			for began := time.Now(); time.Since(began) < time.Minute && cs.work.Sleep(cluster.FailureWait/2); {
-				if cs.stores.tryRemove(ctx, region, marker) {
-					return
-				}
-			}
-		})
+		cs.retryFor(time.Minute, func() bool { return cs.stores.tryRemove(ctx, region, marker) })
 	}
+}
+
+// retryFor repeats a call in the background until it is done, unless the node has too much of such work.
+func (cs *corrections) retryFor(d time.Duration, call func() (done bool)) {
+	cs.work.TryGo(func() {
+		for began := time.Now(); cs.work.Sleep(cluster.FailureWait/2) && time.Since(began) < d; {
+			if call() {
+				return
+			}
+		}
+	})
+}
+
+func (a *Adjustment) marker(c *charge) quota.Entry {
+	return quota.Entry{Key: a.markerKey(c.Key), Capacity: 1, Window: quota.CorrectionMemory, Cost: 1, Member: rand.Text()}
 }
 
 // placeMarker stores the marker of an adjustment in every region, so that it outlasts the loss

@@ -16,7 +16,7 @@ func (ch *charger) undo(ctx context.Context, charges []*charge, why outcome) {
 			} else {
 				ch.undoCharge(ctx, *c)
 			}
-			if c.source != ByFailure || c.whole {
+			if c.source != ByFailure || c.whole || c.quota.held != nil {
 				c.remaining += c.entry.Cost
 			}
 		}
@@ -33,11 +33,11 @@ func (ch *charger) undo(ctx context.Context, charges []*charge, why outcome) {
 
 // undoCharge works on a copy, because the answer goes out meanwhile.
 func (ch *charger) undoCharge(ctx context.Context, c charge) {
-	if c.source == ByFailure {
+	if c.source == ByFailure && c.quota.held == nil {
 		ch.undoLocal(ctx, &c)
 		return
 	}
-	if c.isMarker() || ch.simulated {
+	if c.isMarker() || c.quota.held != nil || ch.simulated {
 		ch.undoNow(ctx, &c) // or a retry would find the marker and pass, and a simulation would depend on chance
 	} else {
 		ch.work.Go(func() { ch.undoNow(ctx, &c) })

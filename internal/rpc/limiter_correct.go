@@ -67,7 +67,7 @@ func (s Limiter) adjust(ctx context.Context, a regional.Adjustment, checkedAtMs 
 	out := make([]*weirv1.Correction, len(corrections))
 	for i, c := range corrections {
 		extra := int64(math.Round(c.Extra))
-		out[i] = &weirv1.Correction{Policy: c.Policy.ID, Unit: c.Policy.Unit, Charged: max(0, extra), Refunded: max(0, -extra), Repeated: c.Repeated}
+		out[i] = &weirv1.Correction{Policy: c.Policy.ID, Unit: c.Policy.Unit, Charged: max(0, extra), Refunded: max(0, -extra), Repeated: c.Repeated, Held: c.Held}
 	}
 	return out, err
 }

@@ -238,7 +238,9 @@ type Traffic struct {
 	// Unused are the policies that no check with all key attributes has matched.
 	Unused []*UnusedPolicy `protobuf:"bytes,5,rep,name=unused,proto3" json:"unused,omitempty"`
 	// Unsent are the policies whose unit no check or settlement has named.
-	Unsent        []*UnsentUnit `protobuf:"bytes,6,rep,name=unsent,proto3" json:"unsent,omitempty"`
+	Unsent []*UnsentUnit `protobuf:"bytes,6,rep,name=unsent,proto3" json:"unsent,omitempty"`
+	// Hints that hold whatever the other nodes have seen.
+	Hints         []*Hint `protobuf:"bytes,7,rep,name=hints,proto3" json:"hints,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -311,6 +313,13 @@ func (x *Traffic) GetUnused() []*UnusedPolicy {
 func (x *Traffic) GetUnsent() []*UnsentUnit {
 	if x != nil {
 		return x.Unsent
+	}
+	return nil
+}
+
+func (x *Traffic) GetHints() []*Hint {
+	if x != nil {
+		return x.Hints
 	}
 	return nil
 }
@@ -682,7 +691,7 @@ const file_weir_v1_doctor_proto_rawDesc = "" +
 	"\x05hints\x18\x02 \x03(\v2\r.weir.v1.HintR\x05hints\"8\n" +
 	"\x04Hint\x12\x16\n" +
 	"\x06policy\x18\x01 \x01(\tR\x06policy\x12\x18\n" +
-	"\amessage\x18\x02 \x01(\tR\amessage\"\xed\x01\n" +
+	"\amessage\x18\x02 \x01(\tR\amessage\"\x92\x02\n" +
 	"\aTraffic\x120\n" +
 	"\x05since\x18\x01 \x01(\v2\x1a.google.protobuf.TimestampR\x05since\x12\x16\n" +
 	"\x06checks\x18\x02 \x01(\x03R\x06checks\x12\x1c\n" +
@@ -691,7 +700,8 @@ const file_weir_v1_doctor_proto_rawDesc = "" +
 	"attributes\x18\x04 \x03(\tR\n" +
 	"attributes\x12-\n" +
 	"\x06unused\x18\x05 \x03(\v2\x15.weir.v1.UnusedPolicyR\x06unused\x12+\n" +
-	"\x06unsent\x18\x06 \x03(\v2\x13.weir.v1.UnsentUnitR\x06unsent\"R\n" +
+	"\x06unsent\x18\x06 \x03(\v2\x13.weir.v1.UnsentUnitR\x06unsent\x12#\n" +
+	"\x05hints\x18\a \x03(\v2\r.weir.v1.HintR\x05hints\"R\n" +
 	"\n" +
 	"UnsentUnit\x12\x16\n" +
 	"\x06policy\x18\x01 \x01(\tR\x06policy\x12\x12\n" +
@@ -761,20 +771,21 @@ var file_weir_v1_doctor_proto_depIdxs = []int32{
 	10, // 2: weir.v1.Traffic.since:type_name -> google.protobuf.Timestamp
 	6,  // 3: weir.v1.Traffic.unused:type_name -> weir.v1.UnusedPolicy
 	5,  // 4: weir.v1.Traffic.unsent:type_name -> weir.v1.UnsentUnit
-	0,  // 5: weir.v1.Finding.severity:type_name -> weir.v1.Finding.Severity
-	10, // 6: weir.v1.InspectResponse.started:type_name -> google.protobuf.Timestamp
-	10, // 7: weir.v1.InspectResponse.finished:type_name -> google.protobuf.Timestamp
-	7,  // 8: weir.v1.InspectResponse.findings:type_name -> weir.v1.Finding
-	4,  // 9: weir.v1.InspectResponse.traffic:type_name -> weir.v1.Traffic
-	1,  // 10: weir.v1.DoctorService.Diagnose:input_type -> weir.v1.DiagnoseRequest
-	8,  // 11: weir.v1.DoctorService.Inspect:input_type -> weir.v1.InspectRequest
-	2,  // 12: weir.v1.DoctorService.Diagnose:output_type -> weir.v1.DiagnoseResponse
-	9,  // 13: weir.v1.DoctorService.Inspect:output_type -> weir.v1.InspectResponse
-	12, // [12:14] is the sub-list for method output_type
-	10, // [10:12] is the sub-list for method input_type
-	10, // [10:10] is the sub-list for extension type_name
-	10, // [10:10] is the sub-list for extension extendee
-	0,  // [0:10] is the sub-list for field type_name
+	3,  // 5: weir.v1.Traffic.hints:type_name -> weir.v1.Hint
+	0,  // 6: weir.v1.Finding.severity:type_name -> weir.v1.Finding.Severity
+	10, // 7: weir.v1.InspectResponse.started:type_name -> google.protobuf.Timestamp
+	10, // 8: weir.v1.InspectResponse.finished:type_name -> google.protobuf.Timestamp
+	7,  // 9: weir.v1.InspectResponse.findings:type_name -> weir.v1.Finding
+	4,  // 10: weir.v1.InspectResponse.traffic:type_name -> weir.v1.Traffic
+	1,  // 11: weir.v1.DoctorService.Diagnose:input_type -> weir.v1.DiagnoseRequest
+	8,  // 12: weir.v1.DoctorService.Inspect:input_type -> weir.v1.InspectRequest
+	2,  // 13: weir.v1.DoctorService.Diagnose:output_type -> weir.v1.DiagnoseResponse
+	9,  // 14: weir.v1.DoctorService.Inspect:output_type -> weir.v1.InspectResponse
+	13, // [13:15] is the sub-list for method output_type
+	11, // [11:13] is the sub-list for method input_type
+	11, // [11:11] is the sub-list for extension type_name
+	11, // [11:11] is the sub-list for extension extendee
+	0,  // [0:11] is the sub-list for field type_name
 }
 
 func init() { file_weir_v1_doctor_proto_init() }

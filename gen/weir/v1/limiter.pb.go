@@ -1085,7 +1085,10 @@ type Correction struct {
 	// Charged units beyond the estimate.
 	Charged int64 `protobuf:"varint,4,opt,name=charged,proto3" json:"charged,omitempty"`
 	// Repeated is true when an earlier call had the same request id; nothing changed.
-	Repeated      bool `protobuf:"varint,5,opt,name=repeated,proto3" json:"repeated,omitempty"`
+	Repeated bool `protobuf:"varint,5,opt,name=repeated,proto3" json:"repeated,omitempty"`
+	// Held is true when Redis did not answer. The node counts the correction in its memory, and bills
+	// that of a quota when Redis is back. The call needs no retry.
+	Held          bool `protobuf:"varint,6,opt,name=held,proto3" json:"held,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1151,6 +1154,13 @@ func (x *Correction) GetCharged() int64 {
 func (x *Correction) GetRepeated() bool {
 	if x != nil {
 		return x.Repeated
+	}
+	return false
+}
+
+func (x *Correction) GetHeld() bool {
+	if x != nil {
+		return x.Held
 	}
 	return false
 }
@@ -1957,14 +1967,15 @@ const file_weir_v1_limiter_proto_rawDesc = "" +
 	"\x05value\x18\x02 \x01(\x03R\x05value:\x028\x01\"c\n" +
 	"\x0eSettleResponse\x125\n" +
 	"\vcorrections\x18\x01 \x03(\v2\x13.weir.v1.CorrectionR\vcorrections\x12\x1a\n" +
-	"\bwarnings\x18\x02 \x03(\tR\bwarnings\"\x8a\x01\n" +
+	"\bwarnings\x18\x02 \x03(\tR\bwarnings\"\x9e\x01\n" +
 	"\n" +
 	"Correction\x12\x16\n" +
 	"\x06policy\x18\x01 \x01(\tR\x06policy\x12\x12\n" +
 	"\x04unit\x18\x02 \x01(\tR\x04unit\x12\x1a\n" +
 	"\brefunded\x18\x03 \x01(\x03R\brefunded\x12\x18\n" +
 	"\acharged\x18\x04 \x01(\x03R\acharged\x12\x1a\n" +
-	"\brepeated\x18\x05 \x01(\bR\brepeated\"\x88\x03\n" +
+	"\brepeated\x18\x05 \x01(\bR\brepeated\x12\x12\n" +
+	"\x04held\x18\x06 \x01(\bR\x04held\"\x88\x03\n" +
 	"\rRefundRequest\x12F\n" +
 	"\n" +
 	"attributes\x18\x01 \x03(\v2&.weir.v1.RefundRequest.AttributesEntryR\n" +

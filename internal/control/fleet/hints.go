@@ -17,11 +17,14 @@ const minChecks = 100
 // minChecksWithoutUnit is lower, because every check of a policy is expected to have a cost in its unit.
 const minChecksWithoutUnit = 10
 
-// Hints compares the policies with the traffic of all nodes. There are none if a node's
+// Hints compares the policies with the traffic of all nodes. It compares nothing if a node's
 // report is nil, since that node may have seen the very checks that the others lack.
 func Hints(nodes []*weirv1.Traffic) (hints []*weirv1.Hint) {
+	for _, n := range nodes {
+		hints = append(hints, n.GetHints()...)
+	}
 	if len(nodes) == 0 || slices.Contains(nodes, nil) {
-		return nil
+		return hints
 	}
 	var checks, unmatched int64
 	var sent []string
@@ -37,7 +40,7 @@ func Hints(nodes []*weirv1.Traffic) (hints []*weirv1.Hint) {
 		}
 	}
 	window := "since " + since.Format("2006-01-02 15:04 UTC")
-	hints = unsentUnits(nodes, window)
+	hints = append(hints, unsentUnits(nodes, window)...)
 	if checks < minChecks {
 		return hints
 	}

@@ -113,14 +113,16 @@ type Charge struct {
 	Refill float64 `protobuf:"fixed64,3,opt,name=refill,proto3" json:"refill,omitempty"`
 	// Window of a sliding log, or the lease of a slot.
 	WindowMs int64 `protobuf:"varint,4,opt,name=window_ms,json=windowMs,proto3" json:"window_ms,omitempty"`
-	// Cost in tokens or entries.
+	// Cost in tokens or entries; negative if they are given back.
 	Cost float64 `protobuf:"fixed64,5,opt,name=cost,proto3" json:"cost,omitempty"`
 	// Age is the time since the first of them was admitted.
 	AgeMs int64 `protobuf:"varint,6,opt,name=age_ms,json=ageMs,proto3" json:"age_ms,omitempty"`
 	// Lock for of a sliding log.
 	LockForMs int64 `protobuf:"varint,7,opt,name=lock_for_ms,json=lockForMs,proto3" json:"lock_for_ms,omitempty"`
 	// Slot is set for a concurrency limit, in place of the cost.
-	Slot          *Slot `protobuf:"bytes,8,opt,name=slot,proto3" json:"slot,omitempty"`
+	Slot *Slot `protobuf:"bytes,8,opt,name=slot,proto3" json:"slot,omitempty"`
+	// Unapplied is set for a quota, in place of the cost.
+	Unapplied     *Unapplied `protobuf:"bytes,9,opt,name=unapplied,proto3" json:"unapplied,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -211,6 +213,68 @@ func (x *Charge) GetSlot() *Slot {
 	return nil
 }
 
+func (x *Charge) GetUnapplied() *Unapplied {
+	if x != nil {
+		return x.Unapplied
+	}
+	return nil
+}
+
+// Unapplied is outage.Unapplied.
+type Unapplied struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// Node that holds the corrections.
+	Node string `protobuf:"bytes,1,opt,name=node,proto3" json:"node,omitempty"`
+	// Units are their sum.
+	Units         int64 `protobuf:"varint,2,opt,name=units,proto3" json:"units,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Unapplied) Reset() {
+	*x = Unapplied{}
+	mi := &file_weir_internal_v1_outage_proto_msgTypes[3]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Unapplied) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Unapplied) ProtoMessage() {}
+
+func (x *Unapplied) ProtoReflect() protoreflect.Message {
+	mi := &file_weir_internal_v1_outage_proto_msgTypes[3]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Unapplied.ProtoReflect.Descriptor instead.
+func (*Unapplied) Descriptor() ([]byte, []int) {
+	return file_weir_internal_v1_outage_proto_rawDescGZIP(), []int{3}
+}
+
+func (x *Unapplied) GetNode() string {
+	if x != nil {
+		return x.Node
+	}
+	return ""
+}
+
+func (x *Unapplied) GetUnits() int64 {
+	if x != nil {
+		return x.Units
+	}
+	return 0
+}
+
 // Slot is outage.Slot.
 type Slot struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -226,7 +290,7 @@ type Slot struct {
 
 func (x *Slot) Reset() {
 	*x = Slot{}
-	mi := &file_weir_internal_v1_outage_proto_msgTypes[3]
+	mi := &file_weir_internal_v1_outage_proto_msgTypes[4]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -238,7 +302,7 @@ func (x *Slot) String() string {
 func (*Slot) ProtoMessage() {}
 
 func (x *Slot) ProtoReflect() protoreflect.Message {
-	mi := &file_weir_internal_v1_outage_proto_msgTypes[3]
+	mi := &file_weir_internal_v1_outage_proto_msgTypes[4]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -251,7 +315,7 @@ func (x *Slot) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Slot.ProtoReflect.Descriptor instead.
 func (*Slot) Descriptor() ([]byte, []int) {
-	return file_weir_internal_v1_outage_proto_rawDescGZIP(), []int{3}
+	return file_weir_internal_v1_outage_proto_rawDescGZIP(), []int{4}
 }
 
 func (x *Slot) GetHolder() string {
@@ -282,7 +346,7 @@ const file_weir_internal_v1_outage_proto_rawDesc = "" +
 	"\x1dweir/internal/v1/outage.proto\x12\x10weir.internal.v1\"C\n" +
 	"\rChargeRequest\x122\n" +
 	"\acharges\x18\x01 \x03(\v2\x18.weir.internal.v1.ChargeR\acharges\"\x10\n" +
-	"\x0eChargeResponse\"\xe2\x01\n" +
+	"\x0eChargeResponse\"\x9d\x02\n" +
 	"\x06Charge\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x1a\n" +
 	"\bcapacity\x18\x02 \x01(\x01R\bcapacity\x12\x16\n" +
@@ -291,7 +355,11 @@ const file_weir_internal_v1_outage_proto_rawDesc = "" +
 	"\x04cost\x18\x05 \x01(\x01R\x04cost\x12\x15\n" +
 	"\x06age_ms\x18\x06 \x01(\x03R\x05ageMs\x12\x1e\n" +
 	"\vlock_for_ms\x18\a \x01(\x03R\tlockForMs\x12*\n" +
-	"\x04slot\x18\b \x01(\v2\x16.weir.internal.v1.SlotR\x04slot\"]\n" +
+	"\x04slot\x18\b \x01(\v2\x16.weir.internal.v1.SlotR\x04slot\x129\n" +
+	"\tunapplied\x18\t \x01(\v2\x1b.weir.internal.v1.UnappliedR\tunapplied\"5\n" +
+	"\tUnapplied\x12\x12\n" +
+	"\x04node\x18\x01 \x01(\tR\x04node\x12\x14\n" +
+	"\x05units\x18\x02 \x01(\x03R\x05units\"]\n" +
 	"\x04Slot\x12\x16\n" +
 	"\x06holder\x18\x01 \x01(\tR\x06holder\x12\x1a\n" +
 	"\breleased\x18\x02 \x01(\bR\breleased\x12!\n" +
@@ -311,23 +379,25 @@ func file_weir_internal_v1_outage_proto_rawDescGZIP() []byte {
 	return file_weir_internal_v1_outage_proto_rawDescData
 }
 
-var file_weir_internal_v1_outage_proto_msgTypes = make([]protoimpl.MessageInfo, 4)
+var file_weir_internal_v1_outage_proto_msgTypes = make([]protoimpl.MessageInfo, 5)
 var file_weir_internal_v1_outage_proto_goTypes = []any{
 	(*ChargeRequest)(nil),  // 0: weir.internal.v1.ChargeRequest
 	(*ChargeResponse)(nil), // 1: weir.internal.v1.ChargeResponse
 	(*Charge)(nil),         // 2: weir.internal.v1.Charge
-	(*Slot)(nil),           // 3: weir.internal.v1.Slot
+	(*Unapplied)(nil),      // 3: weir.internal.v1.Unapplied
+	(*Slot)(nil),           // 4: weir.internal.v1.Slot
 }
 var file_weir_internal_v1_outage_proto_depIdxs = []int32{
 	2, // 0: weir.internal.v1.ChargeRequest.charges:type_name -> weir.internal.v1.Charge
-	3, // 1: weir.internal.v1.Charge.slot:type_name -> weir.internal.v1.Slot
-	0, // 2: weir.internal.v1.OutageService.Charge:input_type -> weir.internal.v1.ChargeRequest
-	1, // 3: weir.internal.v1.OutageService.Charge:output_type -> weir.internal.v1.ChargeResponse
-	3, // [3:4] is the sub-list for method output_type
-	2, // [2:3] is the sub-list for method input_type
-	2, // [2:2] is the sub-list for extension type_name
-	2, // [2:2] is the sub-list for extension extendee
-	0, // [0:2] is the sub-list for field type_name
+	4, // 1: weir.internal.v1.Charge.slot:type_name -> weir.internal.v1.Slot
+	3, // 2: weir.internal.v1.Charge.unapplied:type_name -> weir.internal.v1.Unapplied
+	0, // 3: weir.internal.v1.OutageService.Charge:input_type -> weir.internal.v1.ChargeRequest
+	1, // 4: weir.internal.v1.OutageService.Charge:output_type -> weir.internal.v1.ChargeResponse
+	4, // [4:5] is the sub-list for method output_type
+	3, // [3:4] is the sub-list for method input_type
+	3, // [3:3] is the sub-list for extension type_name
+	3, // [3:3] is the sub-list for extension extendee
+	0, // [0:3] is the sub-list for field type_name
 }
 
 func init() { file_weir_internal_v1_outage_proto_init() }
@@ -341,7 +411,7 @@ func file_weir_internal_v1_outage_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_weir_internal_v1_outage_proto_rawDesc), len(file_weir_internal_v1_outage_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   4,
+			NumMessages:   5,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

@@ -75,6 +75,8 @@ type Calls[Transfer, Level any] struct {
 	KeepDenials func(add func(denial.Event))
 	// SampleSubjects is SampleKeys by subject, with blocks and unlimited policies.
 	SampleSubjects func(context.Context, time.Duration) []*subject.Traffic
+	// LargeRecords lists usage records with very many writers.
+	LargeRecords func() []report.LargeRecord
 	// UnmatchedCorrections counts the calls of Settle and Refund that no policy counted.
 	UnmatchedCorrections interface{ Inc() }
 }

@@ -16,12 +16,14 @@ type Charge struct {
 	Given *int64
 }
 
-// Wanted is what Weir's own limiter asks for in a quota.Charge.
+// Wanted is what Weir's own limiter asks for in a quota.Charge or a quota.Correction.
 type Wanted struct {
 	// Marks are added to the receipt. Other callers get none, so that their receipts stay comparable.
 	Marks bool
 	// Overdraft admits one cost beyond the region's allowance, unless the charge is Cautious. See docs/design/quota-records.md.
 	Overdraft bool
+	// Uncut has a correction fail if it returns more than the known usage.
+	Uncut bool
 }
 
 // Update is what Weir's own limiter adds to a quota.Update. It tells whose usage a decider's charge is, which decides overdrafts.

@@ -16,12 +16,20 @@ type Charge struct {
 	// Capacity, Refill, Window and LockFor are those of the whole limit, since the receiver may not know the subject's override yet.
 	Capacity, Refill float64
 	Window, LockFor  time.Duration
-	// Cost is in tokens, or in entries of a sliding log.
+	// Cost is in tokens, or in entries of a sliding log. A correction can give some back.
 	Cost float64
 	// Age is the time since the first of them was admitted.
 	Age time.Duration
 	// Slot is set for a concurrency limit, in place of Cost.
 	Slot *Slot
+	// Unapplied is set for a quota, in place of Cost.
+	Unapplied *Unapplied
+}
+
+// Unapplied is the sum of a record's corrections that a node holds. It replaces the node's earlier sums.
+type Unapplied struct {
+	Node  string
+	Units int64
 }
 
 // Slot says that a holder has taken, renewed or released its slot.

@@ -60,3 +60,9 @@ func Adds(r, known *quota.Record) bool {
 func IsAhead(c, known quota.Counts) bool {
 	return c.Spent > known.Spent || c.Returned > known.Returned || c.Unwaived > known.Unwaived || c.Overflowed > known.Overflowed || c.Recovered > known.Recovered
 }
+
+// LargeRecord is a usage record with so many writers that its scripts are slow.
+type LargeRecord struct {
+	Account quota.Account
+	Writers int
+}

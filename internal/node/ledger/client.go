@@ -35,6 +35,9 @@ type Client struct {
 	teller       teller
 	left         leftUsage
 	held         heldUsage
+	corrections  savedCorrections
+	// wordsWait reports whether saved corrections keep the last words from being sent.
+	wordsWait func() bool
 	// leaveBy is when Leave stops retrying.
 	leaveBy time.Time
 }
@@ -46,7 +49,9 @@ func NewClient(client *http.Client, coordinators []string) *Client {
 		c.clients[url] = weirv1connect.NewLedgerServiceClient(client, url, wire.CompressBatches())
 	}
 	c.held.wake = make(chan struct{}, 1)
+	c.corrections.held = func() []*report.Correction { return nil }
 	now := time.Now()
+	c.wordsWait = func() bool { return false }
 	c.teller = teller{run: report.NodeBacklog{Run: rand.Text(), Started: now}, ledgerTime: now, repliedAt: now}
 	return c
 }
@@ -77,14 +82,18 @@ func (c *Client) ReportUsage(ctx context.Context, batch []quota.Usage) ([]quota.
 
 func toUsages(batch []quota.Usage) (messages []*weirv1.QuotaUsage) {
 	for _, u := range batch {
-		m := wire.ToUsage(u)
-		m.Customer = nil
-		for _, value := range u.Account.Customer { // protobuf would reject the whole batch
-			m.Customer = append(m.Customer, strings.ToValidUTF8(value, "\uFFFD"))
-		}
-		messages = append(messages, m)
+		u.Account.Customer = validText(u.Account.Customer)
+		messages = append(messages, wire.ToUsage(u))
 	}
 	return messages
+}
+
+// validText replaces the bytes for which protobuf would reject a whole message.
+func validText(values []string) (valid []string) {
+	for _, value := range values {
+		valid = append(valid, strings.ToValidUTF8(value, "\uFFFD"))
+	}
+	return valid
 }
 
 func (c *Client) send(ctx context.Context, request *weirv1.ReportUsageRequest, checkpoint bool) (response *weirv1.ReportUsageResponse, err error) {

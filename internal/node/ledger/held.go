@@ -74,7 +74,7 @@ func (c *Client) KeepHeld(ctx context.Context, held iter.Seq[[]quota.Usage]) {
 			heard, _ := c.teller.lastHeard()
 			changing := changed || hasAny(held) || time.Since(heard) > checkpointEvery+saveEvery
 			if changing || outdated {
-				outdated = !c.saveHeld(ctx, c.lastWords(p, held, changed)) || changing
+				outdated = !c.saveHeld(ctx, c.lastWords(ctx, p, held, changed)) || changing
 			}
 		})
 		select {
@@ -113,7 +113,7 @@ func (c *Client) saveHeld(ctx context.Context, own iter.Seq[*weirv1.ReportUsageR
 }
 
 // lastWords returns what the next process has to send if this one is killed: the held usage, and then a backlog.
-func (c *Client) lastWords(p *checkpoints, held iter.Seq[[]quota.Usage], moreMayFollow bool) iter.Seq[*weirv1.ReportUsageRequest] {
+func (c *Client) lastWords(ctx context.Context, p *checkpoints, held iter.Seq[[]quota.Usage], moreMayFollow bool) iter.Seq[*weirv1.ReportUsageRequest] {
 	return func(yield func(*weirv1.ReportUsageRequest) bool) {
 		word := &weirv1.ReportUsageRequest{Backlog: c.teller.look(p.Node, c.backlog)}
 		p.addTo(word)
@@ -122,6 +122,10 @@ func (c *Client) lastWords(p *checkpoints, held iter.Seq[[]quota.Usage], moreMay
 		b.QueuedMs = new(b.GetQueuedMs()) // later usage waits in Redis
 		if moreMayFollow {
 			b.Losses = append(b.Losses, &weirv1.UsageLoss{Cause: string(report.NodeLost), FromUs: b.GetSentUs(), UntilUs: b.GetSentUs() + unsavedFor.Microseconds()})
+		}
+		if err := c.corrections.save(); err != nil {
+			c.held.log.Warn(ctx, "cannot save the corrections that this node holds in memory; a crash may lose them", "file", c.corrections.file, "error", err)
+			b.Saved = false
 		}
 		for batch := range held {
 			if !yield(&weirv1.ReportUsageRequest{Usages: toUsages(batch)}) {

@@ -27,6 +27,8 @@ const (
 	leavePause   = 250 * time.Millisecond
 )
 
+var errNoSnapshot = errors.New("the node has no --snapshot")
+
 // leftUsage is what a node could not report before it stopped. Its file is a journal of ReportUsageRequest messages.
 type leftUsage struct {
 	// file is empty without a snapshot.
@@ -53,6 +55,7 @@ func (c *Client) KeepUsageBeside(snapshot string, temporary bool) {
 	}
 	l := &c.left
 	l.file, l.temporary = snapshot+".usage", temporary
+	c.corrections.file = snapshot + ".corrections"
 	info, err := os.Stat(l.file)
 	if errors.Is(err, os.ErrNotExist) {
 		return
@@ -122,7 +125,7 @@ func (l *leftUsage) sent(request *weirv1.ReportUsageRequest) {
 // save replaces the file. Usage precedes backlogs, so that a damaged file claims no clean stop.
 func (l *leftUsage) save() error {
 	if l.file == "" {
-		return errors.New("the node has no --snapshot")
+		return errNoSnapshot
 	}
 	l.writing.Lock()
 	defer l.writing.Unlock()
@@ -163,9 +166,12 @@ func (l *leftUsage) save() error {
 	return err
 }
 
-// sendLeft sends until nothing is left. Calls must not overlap.
+// sendLeft sends until nothing is left, or only last words that await corrections. Calls must not overlap.
 func (c *Client) sendLeft(ctx context.Context) error {
 	for request := c.left.next(); request != nil; request = c.left.next() {
+		if request.GetBacklog() != nil && c.wordsWait() {
+			return c.left.save()
+		}
 		if _, err := c.send(ctx, request, true); err != nil {
 			return err
 		}
@@ -180,6 +186,8 @@ func (c *Client) Leave(ctx context.Context, usage []quota.Usage) bool {
 	c.left.mu.Lock()
 	c.left.usages = append(c.left.usages, toUsages(usage)...)
 	c.left.mu.Unlock()
+	handedOn := c.leaveCorrections()
+	c.wordsWait = func() bool { return handedOn }
 	c.leaveBacklog()
 	unsent := c.sendLeftWithin(ctx, leaveTimeout)
 	if unsent == nil {

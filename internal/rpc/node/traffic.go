@@ -1,6 +1,7 @@
 package node
 
 import (
+	"fmt"
 	"maps"
 	"slices"
 	"unicode/utf8"
@@ -25,6 +26,11 @@ func Traffic(l *regional.Limiter) *weirv1.Traffic {
 		if utf8.ValidString(name) { // one invalid string would fail the whole response
 			out.Attributes = append(out.Attributes, name)
 		}
+	}
+	for _, r := range l.Calls.LargeRecords() {
+		out.Hints = append(out.Hints, &weirv1.Hint{Policy: r.Account.Policy, Message: fmt.Sprintf(
+			"the usage record of %q on meter %s (%s) has %d writers in region %s, which slows its corrections and syncs; it stays exact, and a new period or meter starts a new record",
+			r.Account.Customer, r.Account.Meter, r.Account.Period, r.Writers, l.Region)})
 	}
 	policies, overflows := index.Set().Policies, map[string]bool{}
 	for i := range policies {

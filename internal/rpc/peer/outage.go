@@ -23,6 +23,9 @@ func (p *Client) Charge(ctx context.Context, node string, charges []outage.Charg
 			Key: c.Key, Capacity: c.Capacity, Refill: c.Refill, WindowMs: wire.CeilMillis(c.Window), Cost: c.Cost, AgeMs: c.Age.Milliseconds(),
 			LockForMs: c.LockFor.Milliseconds(),
 		}
+		if u := c.Unapplied; u != nil {
+			request.Charges[i].Unapplied = &internalv1.Unapplied{Node: u.Node, Units: u.Units}
+		}
 		if s := c.Slot; s != nil {
 			request.Charges[i].Slot = &internalv1.Slot{Holder: s.Holder, Released: s.Released, LastRelease: s.LastRelease}
 		}
@@ -46,12 +49,15 @@ func (p Server) Charge(_ context.Context, m *internalv1.ChargeRequest) (*interna
 			Key: c.GetKey(), Capacity: c.GetCapacity(), Refill: c.GetRefill(), Window: millis(c.GetWindowMs()), Cost: c.GetCost(), Age: millis(c.GetAgeMs()),
 			LockFor: millis(c.GetLockForMs()),
 		}
+		if u := c.GetUnapplied(); u != nil {
+			charges[i].Unapplied = &outage.Unapplied{Node: u.GetNode(), Units: u.GetUnits()}
+		}
 		if s := c.GetSlot(); s != nil {
 			charges[i].Slot = &outage.Slot{Holder: s.GetHolder(), Released: s.GetReleased(), LastRelease: s.GetLastRelease()}
 		}
 		if c.GetWindowMs() > 0 { // entries that end together fill a log no longer for exceeding it
 			charges[i].Cost = min(c.GetCost(), math.Ceil(c.GetCapacity()))
-			logEntries += charges[i].Cost
+			logEntries += max(0, charges[i].Cost)
 		}
 	}
 	if logEntries > maxLogEntries {
@@ -66,7 +72,8 @@ func validCharge(m *internalv1.Charge) error {
 	if m.GetWindowMs() > 0 {
 		maxCost = maxLogEntries
 	}
-	return cmp.Or(validSlot(m), validLimit(m.GetKey(), m.GetCapacity(), m.GetRefill()), between("cost", m.GetCost(), 0, maxCost),
+	return cmp.Or(validSlot(m), validLimit(m.GetKey(), m.GetCapacity(), m.GetRefill()), between("cost", m.GetCost(), -maxCost, maxCost),
+		rpc.ValidText("unapplied.node", m.GetUnapplied().GetNode()),
 		between("window_ms", m.GetWindowMs(), 0, maxHomeMs), between("age_ms", m.GetAgeMs(), 0, maxHomeMs), between("lock_for_ms", m.GetLockForMs(), 0, maxHomeMs))
 }
 

@@ -58,7 +58,7 @@ const FeatureSubscriptions = "subscriptions"
 // FeatureWholeLimits is the support for whole limits in memory while Redis is down, and for the policy field that turns them off.
 const FeatureWholeLimits = "wholeLimits"
 
-// FeatureWholeSlots is FeatureWholeLimits for concurrency limits.
+// FeatureWholeSlots is FeatureWholeLimits for concurrency limits and corrections.
 const FeatureWholeSlots = "wholeSlots"
 
 // FeatureDenialHistory is the reporting and storing of denials by minute.

@@ -1,11 +1,6 @@
 package lives
 
-import (
-	"errors"
-	"time"
-
-	"github.com/weirhq/weir/quota"
-)
+import "time"
 
 // scanTime is the time in which a region finds what a killed node left unreported.
 const scanTime = 40 * time.Second
@@ -60,18 +55,16 @@ func (l *life) setRedisDown(region string, down bool) {
 	}
 }
 
-// correctAcrossOutage sends a correction while a Redis is down. It may fail until that is back.
-func (l *life) correctAcrossOutage(c correction, down string) {
+// correctAcrossOutage sends a correction while a Redis is down, and never retries. The later checks still fall in the outage.
+func (l *life) correctAcrossOutage(c correction, down string, later ...call) {
 	l.tell("%v", c)
 	now := time.Now()
 	_, err := l.sendCorrection(c)
-	l.setRedisDown(down, false)
-	if errors.Is(err, quota.ErrUnavailable) {
-		l.tell("%v again, after: %v", c, err)
-		now = time.Now()
-		_, err = l.sendCorrection(c)
-		time.Sleep(syncTime)
-	}
 	l.must(err)
 	l.oracle.correct(c.sale, l.planOf(c), c.by, c.trueCost-c.cost, now)
+	for _, check := range later {
+		time.Sleep(syncTime)
+		l.checkNow(check)
+	}
+	l.setRedisDown(down, false)
 }

@@ -71,6 +71,13 @@ type host struct {
 	stopClaims   func()
 }
 
+func (h *host) files() []string { return []string{h.snapshot + ".usage", h.snapshot + ".corrections"} }
+
+func (h *host) leftCorrections() bool {
+	saved, _ := os.ReadFile(h.snapshot + ".corrections")
+	return len(saved) > 0
+}
+
 // inBackground returns a function that ends a job and waits for it.
 func inBackground(job func(context.Context)) (stop func()) {
 	ctx, cancel := context.WithCancel(context.Background())
@@ -197,8 +204,10 @@ func (c *forgetfulCluster) crash(hosts ...*host) {
 	for _, h := range hosts {
 		if n := c.slot(h).Load(); n != nil {
 			n.killed.Store(true)
-			saved, _ := os.ReadFile(h.snapshot + ".usage")
-			defer func() { require.NoError(c.t, os.WriteFile(h.snapshot+".usage", saved, 0o600)) }()
+			for _, file := range h.files() {
+				saved, _ := os.ReadFile(file)
+				defer func() { require.NoError(c.t, os.WriteFile(file, saved, 0o600)) }()
+			}
 		}
 	}
 	time.Sleep(time.Second)

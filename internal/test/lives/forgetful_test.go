@@ -80,6 +80,7 @@ func (l *forgetfulLife) correct(h *host, check *admission, extra int64) bool {
 	l.tell("%s corrects %s by %d: %v", n.Node, check.customer, extra, err)
 	if err != nil {
 		require.ErrorIs(l.t, err, quota.ErrUnavailable)
+		require.NotNil(l.t, l.rejected.Load(), "only a script that Redis rejects may fail a correction")
 		return false
 	}
 	check.receipt = ""
@@ -190,16 +191,23 @@ func (l *forgetfulLife) forget(region string) {
 // end stops or kills nodes. Without their files, they are pods without a volume.
 func (l *forgetfulLife) end(crash, keepFiles bool, hosts ...*host) {
 	for _, h := range hosts {
-		l.tell("%s ends; crashed: %t; its files stay: %t", nodeName(h.region, h.index), crash, keepFiles)
+		l.tell("%s ends; crashed: %t", nodeName(h.region, h.index), crash)
 	}
 	if crash {
 		l.crash(hosts...)
 	} else {
 		l.stop(hosts...)
 	}
+	if !keepFiles {
+		l.loseFiles(hosts)
+	}
+}
+
+func (l *forgetfulLife) loseFiles(hosts []*host) {
 	for _, h := range hosts {
-		if !keepFiles {
-			require.NoError(l.t, os.RemoveAll(h.snapshot+".usage"))
+		l.tell("%s loses its files", nodeName(h.region, h.index))
+		for _, file := range h.files() {
+			require.NoError(l.t, os.RemoveAll(file))
 		}
 	}
 }
@@ -253,10 +261,13 @@ func (l *forgetfulLife) step(crashes, losesFiles bool) {
 	l.during(fault, set, func() {
 		l.during("Redis in "+region+" is down", l.region(region).redis.down.Store, func() {
 			events := []func(){func() { l.forget(region) }, func() {
-				// A clean stop that a coordinator confirms needs no file.
+				// A clean stop that a coordinator confirms needs no file, unless it leaves corrections.
 				confirmed := !crash && l.handler.Load() != nil && !l.ledgerDown.Load()
 				keepFiles := l.IntN(2) == 0 || (!losesFiles && !confirmed) || !l.areKnown(hosts)
-				l.end(crash, keepFiles, hosts...)
+				l.end(crash, true, hosts...)
+				if !keepFiles && (losesFiles || !slices.ContainsFunc(hosts, (*host).leftCorrections)) {
+					l.loseFiles(hosts)
+				}
 			}}
 			for _, i := range l.Perm(len(events)) {
 				events[i]()

@@ -39,7 +39,7 @@ var operations = []struct {
 	{2, (*player).coordinatorOutage},
 	{2, (*player).redisLoss},
 	{2, (*player).shutdown},
-	{3, (*player).redisOutage},
+	{6, (*player).redisOutage},
 	{1, (*player).pagesWithoutRedis},
 	{1, (*player).jobsAcrossOutages},
 	{1, (*player).newRegion},
@@ -439,21 +439,28 @@ func (p *player) shutdown() {
 	p.rest()
 }
 
-// redisOutage makes a check that fits while a Redis is down. No failure mode but closed may deny it.
+// redisOutage makes checks while a Redis is down. A local quota decides as ever, and an open one must admit what fits.
 func (p *player) redisOutage() {
 	c := p.call()
-	if p.oracle.onStoreFailure == "closed" || p.oracle.decide(c.request, time.Now()) != admitted || p.lacksCopy(c.tenant) {
+	local := p.oracle.onStoreFailure == "local"
+	if p.oracle.onStoreFailure == "closed" || (!local && p.oracle.decide(c.request, time.Now()) != admitted) || p.lacksCopy(c.tenant) {
 		return
 	}
+	earlier := len(p.purchases)
+	// For ten minutes, Weir refuses to cut a return for such a check down to the known usage.
+	defer func() { p.purchases = p.purchases[:earlier] }()
 	p.setRedisDown(c.region, true)
 	bought := p.checkNow(c)
-	// For ten minutes, Weir refuses to cut a return for such a check down to the known usage.
-	p.purchases = slices.DeleteFunc(p.purchases, func(other *purchase) bool { return other == bought })
-	switch p.IntN(3) {
-	case 0:
-		p.correctAcrossOutage(p.correctionOf(bought), c.region)
+	switch n := p.IntN(3); {
+	case n != 1 && bought.result != denied:
+		fix := p.correctionOf(bought)
+		var later []call
+		if local && fix.by == byReceipt {
+			later = []call{{request: c.request, region: c.region}}
+		}
+		p.correctAcrossOutage(fix, c.region, later...)
 		return
-	case 1:
+	case n == 1:
 		p.restartNodes(c.region, false)
 	}
 	p.setRedisDown(c.region, false)

@@ -37,7 +37,7 @@ func NewStore() *memstore.Store {
 type Peers interface {
 	// KeepWholeLimits reports whether all of them can answer Charge.
 	KeepWholeLimits() bool
-	// KeepWholeSlots reports whether all of them read outage.Charge.Slot.
+	// KeepWholeSlots reports whether all of them read the slots and corrections in an outage.Charge.
 	KeepWholeSlots() bool
 	// Charge calls Limits.Charge on one of them.
 	Charge(ctx context.Context, node string, charges []outage.Charge) error
@@ -50,17 +50,19 @@ type Config struct {
 	Store   *memstore.Store
 	Work    *background.Group
 	Metrics *observe.Metrics
+	// Heard is called for the corrections of other nodes.
+	Heard func(outage.Charge)
 }
 
 // Limits are the whole limits in one node's memory.
 type Limits struct {
 	config Config
 	untold *batch.Collector[string, untold] // by the limit's key
+	urgent *batch.Collector[string, []urgentChange]
 
 	// slotsMu orders the takes and releases of slots.
-	slotsMu     sync.Mutex
-	releases    releases
-	untoldSlots *batch.Collector[string, []slotChange] // by the limit's key
+	slotsMu  sync.Mutex
+	releases releases
 }
 
 // untold is what the node has admitted of a limit since a time.
@@ -73,7 +75,7 @@ type untold struct {
 func New(c Config) *Limits {
 	l := &Limits{config: c}
 	l.untold = batch.New(c.Work, tellAfter, l.tell)
-	l.untoldSlots = batch.New(c.Work, tellSlotsAfter, l.tellSlots)
+	l.urgent = batch.New(c.Work, tellSoonAfter, l.tellUrgent)
 	return l
 }
 
@@ -95,7 +97,7 @@ func (l *Limits) Admitted(limit *quota.Limit, cost float64) {
 	if cost == 0 || len(l.config.Self.Nodes()) < 2 {
 		return
 	}
-	charge := outage.Charge{Key: limit.Key, Capacity: limit.Capacity, Refill: limit.Refill, Window: limit.Window, LockFor: limit.LockFor, Cost: cost}
+	charge := chargeOf(limit, cost)
 	l.untold.Update(func(open map[string]untold) { add(open, untold{charge, time.Now()}) })
 }
 
@@ -155,12 +157,22 @@ func (l *Limits) keepWaiting(rest []untold) {
 // Charge takes what another node has admitted.
 func (l *Limits) Charge(charges []outage.Charge) {
 	for _, c := range charges {
-		if c.Slot != nil {
+		switch {
+		case c.Slot != nil:
 			l.applySlot(c)
-		} else {
+		case c.Unapplied != nil:
+			l.config.Heard(c)
+		case c.Cost < 0:
+			l.config.Store.Correct(Entry(limitOf(c), 0, ""), c.Cost)
+			l.config.Heard(c)
+		default:
 			l.config.Store.Charge(Entry(limitOf(c), c.Cost, ""), c.Age)
 		}
 	}
+}
+
+func chargeOf(limit *quota.Limit, cost float64) outage.Charge {
+	return outage.Charge{Key: limit.Key, Capacity: limit.Capacity, Refill: limit.Refill, Window: limit.Window, LockFor: limit.LockFor, Cost: cost}
 }
 
 func limitOf(c outage.Charge) *quota.Limit {
@@ -170,6 +182,6 @@ func limitOf(c outage.Charge) *quota.Limit {
 // Reset fills a whole limit on this node, and drops what it has yet to tell.
 func (l *Limits) Reset(ctx context.Context, key string) {
 	l.untold.Remove(key)
-	l.untoldSlots.Remove(key)
+	l.urgent.Remove(key)
 	_ = l.config.Store.Give(ctx, key+wholeSuffix, "") // memory does not fail
 }

@@ -89,6 +89,19 @@ func (m *Store) Charge(e quota.Entry, ago time.Duration) {
 	m.limits.edit(e.Key, now, func(r *record) { r.chargeLate(e, ago, now) })
 }
 
+// Correct takes more from a bucket, into debt if need be, or gives back as much as fits. A log frees its newest entry. It returns the change.
+func (m *Store) Correct(e quota.Entry, extra float64) float64 {
+	if e.Window > 0 {
+		if freed, _ := m.FreeNewest(context.Background(), e.Key, e.Window); freed {
+			return -1
+		}
+		return 0
+	}
+	loan := quota.Loan{Key: e.Key, Capacity: e.Capacity, Refill: e.Refill, Want: extra, Keep: math.Inf(-1)}
+	moved, _, _ := m.Lend(context.Background(), loan)
+	return math.Copysign(moved, extra)
+}
+
 // Lend moves tokens out of a bucket, or in when Want is negative. It says how
 // many, never less than 0, and what is left.
 func (m *Store) Lend(ctx context.Context, l quota.Loan) (moved, left float64, err error) {

@@ -126,10 +126,11 @@ func NewMetrics(reg prometheus.Registerer) *Metrics {
 
 // Node reads the state of a limiter when metrics are collected.
 type Node struct {
-	Policy  func(id string) *quota.Policy
-	Skipped func() []quota.Skipped
-	Lag     func() (regions, ledger time.Duration)
-	Memory  func() (bytes int, evicted int64)
+	Policy      func(id string) *quota.Policy
+	Skipped     func() []quota.Skipped
+	Lag         func() (regions, ledger time.Duration)
+	Memory      func() (bytes int, evicted int64)
+	Corrections func() int
 }
 
 // Watch sets the limiter whose state is exported.
@@ -194,6 +195,8 @@ var (
 		"Age of the oldest quota usage on this node that has not reached all regions.", nil, nil)
 	reportLagDesc = prometheus.NewDesc("weir_quota_report_lag_seconds",
 		"Age of the oldest quota usage on this node that waits to be reported to a coordinator.", nil, nil)
+	correctionsDesc = prometheus.NewDesc("weir_quota_held_corrections",
+		"Settle and Refund calls that this node holds until Redis or another region answers.", nil, nil)
 	memoryDesc = prometheus.NewDesc("weir_fallback_memory_bytes",
 		"Memory taken by the limits that this node keeps while Redis does not answer.", nil, nil)
 	evictedDesc = prometheus.NewDesc("weir_fallback_evictions_total",
@@ -204,7 +207,7 @@ var (
 type limiterCollector struct{ *Metrics }
 
 func (limiterCollector) Describe(out chan<- *prometheus.Desc) {
-	for _, desc := range []*prometheus.Desc{decisionsDesc, missingKeyDesc, skippedDesc, syncLagDesc, reportLagDesc, memoryDesc, evictedDesc} {
+	for _, desc := range []*prometheus.Desc{decisionsDesc, missingKeyDesc, skippedDesc, syncLagDesc, reportLagDesc, correctionsDesc, memoryDesc, evictedDesc} {
 		out <- desc
 	}
 }
@@ -218,6 +221,7 @@ func (m limiterCollector) Collect(out chan<- prometheus.Metric) {
 	out <- prometheus.MustNewConstMetric(skippedDesc, prometheus.GaugeValue, float64(len(node.Skipped())))
 	out <- prometheus.MustNewConstMetric(syncLagDesc, prometheus.GaugeValue, syncLag.Seconds())
 	out <- prometheus.MustNewConstMetric(reportLagDesc, prometheus.GaugeValue, reportLag.Seconds())
+	out <- prometheus.MustNewConstMetric(correctionsDesc, prometheus.GaugeValue, float64(node.Corrections()))
 	bytes, evicted := node.Memory()
 	out <- prometheus.MustNewConstMetric(memoryDesc, prometheus.GaugeValue, float64(bytes))
 	out <- prometheus.MustNewConstMetric(evictedDesc, prometheus.CounterValue, float64(evicted))

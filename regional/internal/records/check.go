@@ -60,6 +60,9 @@ func (k *Keeper) Checked(c *Check) {
 	if c.Admitted {
 		j.Record.Included = new(c.Terms.Included())
 	}
+	if j.Denied {
+		k.Holder.reportDenial(j)
+	}
 	if c.Created && !c.Urgent {
 		k.queues.firsts.add(j)
 	} else {

@@ -31,6 +31,7 @@ func (k *Keeper) Closed() {
 		}
 	}
 	k.closed.Store(true)
+	k.Postponed.closed()
 	held := slices.DeleteFunc(k.Holder.held.takeAll(), func(h *heldRecord) bool { return h.changes == 0 || h.record.Empty() })
 	for _, h := range held {
 		usage = append(usage, usageOf(h.account, h.record))
@@ -39,7 +40,7 @@ func (k *Keeper) Closed() {
 		return
 	}
 	for _, h := range held {
-		if own := h.own(); own != h.handed {
+		if own := h.own; own != h.handed {
 			k.queues.replays.dropped(&job{})
 			slog.Error("quota usage is lost: Redis, the other regions and the coordinators did not answer before this node stopped",
 				"region", k.self.Region, "meter", h.account.Meter, "customer", h.account.Customer, "period", h.account.Period,

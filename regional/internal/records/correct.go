@@ -161,7 +161,7 @@ func usageInDoubt(c *quota.Correction, synced *syncResult) string {
 		return ""
 	case len(synced.missing) > 0:
 		return "region " + strings.Join(synced.missing, ", ") + " did not answer"
-	case c.Origin == quota.OriginPending && time.Since(c.CheckedAt) < quota.CorrectionMemory:
+	case c.Wanted.Uncut, c.Origin == quota.OriginPending && time.Since(c.CheckedAt) < quota.CorrectionMemory:
 		return "its check was admitted while Redis did not answer"
 	}
 	return ""

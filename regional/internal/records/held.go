@@ -1,18 +1,16 @@
 package records
 
 import (
-	"context"
 	"crypto/rand"
-	"errors"
 	"log/slog"
 	"maps"
 	"slices"
 	"sync"
 	"time"
 
+	"github.com/weirhq/weir/internal/base/batch"
 	"github.com/weirhq/weir/internal/model/report"
 	"github.com/weirhq/weir/quota"
-	"github.com/weirhq/weir/regional/internal/cluster"
 )
 
 // While the store is down, the node itself is a writer. It holds what the failure mode admits, and hands it
@@ -22,15 +20,29 @@ import (
 type Holder struct {
 	base
 
-	syncer    *Syncer
-	held      heldRecords
-	handovers flights
+	held heldRecords
+	// unapplied has the corrections that count for admission, and for nothing else.
+	unapplied *unapplied
+	// lastUsed is the usage beyond grants and resets that the store last showed.
+	lastUsed *latest[int64]
+	// writers are those of earlier pauses. A record would otherwise gain one with each.
+	writers   *latest[writer]
+	questions *batch.Collector[string, *question]
+}
+
+// writer is the node's name in a record, with its counts. Copies merge by maximum, so it can only go on from those.
+type writer struct {
+	name string
+	own  quota.Counts
 }
 
 // heldRecord is a record in the node's memory.
 type heldRecord struct {
 	account quota.Account
-	writer  string
+	writer
+	balance
+	// pause tells this entry from earlier and later ones of the same record.
+	pause int64
 	// record has the writer's counts, and what other copies have replied.
 	record quota.Record
 	// handed is the writer's counts as another copy last received them.
@@ -41,44 +53,57 @@ type heldRecord struct {
 	unreported time.Time
 	// copiedAt is when a snapshot was taken.
 	copiedAt time.Time
-	// askedAt is when the other copies last answered a check; zero if they never did.
-	askedAt time.Time
 }
 
 // heldRecords holds at most bounds.held records.
 type heldRecords struct {
-	mu    sync.Mutex
-	byKey map[string]*heldRecord
+	mu     sync.Mutex
+	byKey  map[string]*heldRecord
+	pauses int64
 }
-
-// Held identifies a charge in the node's memory.
-type Held struct{ writer string }
 
 const heldFull = "the memory for quota usage is full, so further customers' usage is not recorded until Redis is back"
 
 // hold adds counts to a held record and returns a snapshot. It reports false if there is no room.
 func (hd *Holder) hold(account quota.Account, facts quota.Record, more quota.Counts) (heldRecord, bool) {
+	h, ok := hd.open(account, func(h *heldRecord) { h.add(facts, more) })
+	if !ok {
+		hd.metrics.Dropped.WithLabelValues("replay").Inc()
+		if hd.warnings.Due(heldFull) {
+			slog.Warn(heldFull, "region", hd.self.Region, "records", hd.bounds.held)
+		}
+		return h, false
+	}
+	if more != (quota.Counts{}) {
+		hd.ledger.NoteHeld()
+	}
+	if more.Spent > h.handed.Spent || (more.Spent > 0 && h.handedChanges == 0) {
+		hd.queues.replays.add(jobFor(account, true)) // other regions soon know enough usage to settle any one check
+	}
+	return h, true
+}
+
+// open is change for a record that may not be held yet. It reports false if there is no room.
+func (hd *Holder) open(account quota.Account, edit func(*heldRecord)) (heldRecord, bool) {
 	hd.held.mu.Lock()
 	defer hd.held.mu.Unlock()
 	h := hd.held.byKey[account.Key]
 	if h == nil {
 		if len(hd.held.byKey) >= hd.bounds.held {
-			hd.metrics.Dropped.WithLabelValues("replay").Inc()
-			if hd.warnings.Due(heldFull) {
-				slog.Warn(heldFull, "region", hd.self.Region, "records", hd.bounds.held)
-			}
 			return heldRecord{}, false
 		}
-		h = &heldRecord{writer: hd.self.Region + "@" + rand.Text()[:12]}
+		w, reused := hd.writers.get(account.Key)
+		if !reused {
+			w.name = hd.self.Region + "@" + rand.Text()[:12]
+		}
+		used, _ := hd.lastUsed.get(account.Key)
+		hd.held.pauses++
+		h = &heldRecord{writer: w, handed: w.own, pause: hd.held.pauses, balance: balance{others: used - net(w.own), shared: net(w.own)}}
 		hd.held.byKey[account.Key] = h
 	}
 	h.account = account
-	h.add(facts, more)
-	if more != (quota.Counts{}) {
-		hd.ledger.NoteHeld()
-	}
-	// Other regions soon know enough usage to settle any one check.
-	hd.queues.replays.add(jobFor(account, more.Spent > h.handed.Spent))
+	edit(h)
+	hd.queues.replays.add(jobFor(account, false))
 	return *h, true
 }
 
@@ -89,13 +114,13 @@ func (h *heldRecord) add(facts quota.Record, more quota.Counts) {
 		h.changes, h.unreported = h.changes+1, earliest(h.unreported, time.Now())
 	}
 	h.record = h.record.Merge(facts)
-	if own := h.record.Writers[h.writer]; more != (quota.Counts{}) {
-		own.Spent, own.Returned, own.Overflowed = own.Spent+more.Spent, own.Returned+more.Returned, own.Overflowed+more.Overflowed
-		h.record.Writers[h.writer] = own
+	if more != (quota.Counts{}) {
+		h.own.Spent += more.Spent
+		h.own.Returned += more.Returned
+		h.own.Overflowed += more.Overflowed
+		h.record.Writers[h.name] = h.own
 	}
 }
-
-func (h *heldRecord) own() quota.Counts { return h.record.Writers[h.writer] }
 
 // change calls edit if the record is held, and returns a snapshot from afterwards.
 func (r *heldRecords) change(key string, edit func(*heldRecord)) (heldRecord, bool) {
@@ -187,73 +212,4 @@ func (hd *Holder) holdAdmitted(account quota.Account, facts quota.Record, more q
 	if _, ok := hd.hold(account, facts, more); !ok && more != (quota.Counts{}) {
 		hd.ledger.NoteLoss(report.MemoryFull, earliest(account.At, time.Now()))
 	}
-}
-
-// DecideHeld decides a check without the store, like a decider: it holds the cost, asks the other
-// copies, and returns the cost unless the total fits. The decision is Incomplete if none answered.
-func (hd *Holder) DecideHeld(ctx context.Context, r Request, need int64) (Decision, Held) {
-	limit := r.Account.Limit
-	known, _ := hd.held.get(r.Account.Key)
-	if known.askedAt.IsZero() || known.record.Remaining(limit) < need && time.Since(known.askedAt) > replayDelay {
-		var err error
-		known.record, err = hd.ReadHeld(ctx, r.Account)
-		if err != nil {
-			return Decision{Incomplete: true}, Held{}
-		}
-	}
-	if known.record.Remaining(limit) < need {
-		return Decision{Record: known.record}, Held{}
-	}
-	h, ok := hd.hold(r.Account, known.record.Merge(quota.Record{Terms: r.Terms}), quota.Counts{Spent: r.Cost})
-	if !ok {
-		return Decision{Incomplete: true}, Held{}
-	}
-	d := Decision{Record: h.record}
-	if hd.regions.CanSync(ctx) {
-		asked, err := hd.joinHandover(ctx, r.Account)
-		d.Record, d.Incomplete = h.record.Merge(asked), err != nil
-		atCharge := d.Record.Merge(quota.Record{})
-		atCharge.Writers[h.writer] = h.own()
-		d.Admitted = err == nil && atCharge.Remaining(limit) >= need-r.Cost
-	} else { // the node's part of what was left at the last answer
-		unsent := h.own().Spent - h.handed.Spent
-		d.Incomplete, d.Admitted = true, unsent*int64(len(hd.regions.All())*len(hd.self.Nodes())) <= h.record.Remaining(limit)+unsent
-	}
-	if !d.Admitted {
-		d.Record = d.Record.Merge(hd.UndoHeld(context.WithoutCancel(ctx), r.Account, Held{h.writer}, r.Cost))
-	}
-	return d, Held{h.writer}
-}
-
-// ReadHeld returns a record as the other copies know it, while the store is down.
-func (hd *Holder) ReadHeld(ctx context.Context, account quota.Account) (quota.Record, error) {
-	if _, ok := hd.hold(account, quota.Record{}, quota.Counts{}); !ok {
-		return quota.Record{}, quota.ErrOverloaded
-	}
-	return hd.joinHandover(ctx, account)
-}
-
-var errNoOtherCopy = errors.New("no other copy answered")
-
-// joinHandover is joinSync for a held record.
-func (hd *Holder) joinHandover(ctx context.Context, account quota.Account) (quota.Record, error) {
-	asked, err := hd.handovers.join(ctx, hd.work, account.Key, func(ctx context.Context, depart func()) (result syncResult, err error) {
-		time.Sleep(gatherTime)
-		depart()
-		h, ok := hd.held.get(account.Key)
-		if !ok { // the store is back, and has the charge
-			return hd.syncer.syncRecord(ctx, account)
-		}
-		answered := hd.handToRegions(ctx, &h)
-		if !answered || (!h.record.Compared && hd.ledger.answers()) {
-			answered = hd.handToLedger(ctx, []*heldRecord{&h}, cluster.PeerTimeout(nil)) || answered
-		}
-		if !answered {
-			return result, errNoOtherCopy
-		}
-		hd.held.change(account.Key, func(h *heldRecord) { h.askedAt = time.Now() })
-		result.Record = h.record
-		return result, nil
-	})
-	return asked.Record, err
 }

@@ -3,6 +3,7 @@
 package records
 
 import (
+	"container/list"
 	"context"
 	"iter"
 	"sync"
@@ -10,6 +11,7 @@ import (
 	"time"
 
 	"github.com/weirhq/weir/internal/base/background"
+	"github.com/weirhq/weir/internal/base/batch"
 	"github.com/weirhq/weir/internal/base/throttle"
 	"github.com/weirhq/weir/internal/model/report"
 	"github.com/weirhq/weir/quota"
@@ -63,7 +65,11 @@ type Config struct {
 	// Reports is nil for a store that only has updates.
 	Reports report.Store
 	// Lives is nil for a store that tells none.
-	Lives   func(context.Context) report.Lives
+	Lives func(context.Context) report.Lives
+	// Correct applies a held correction in a region.
+	Correct func(ctx context.Context, region string, c quota.Correction) (quota.Corrected, error)
+	// Tell has the region's other nodes call Postponed.Hear. Its result waits briefly for them.
+	Tell    func(key string, units int64) (await func(context.Context))
 	Peers   Peers
 	Ledger  Ledger
 	Work    *background.Group
@@ -106,6 +112,7 @@ type Keeper struct {
 	Holder    *Holder
 	Decider   *Decider
 	Corrector *Corrector
+	Postponed *Postponed
 	watcher   *watcher
 	Scanner   *Scanner
 
@@ -138,11 +145,16 @@ func New(c Config) *Keeper {
 	b := newBase(&c)
 	k := &Keeper{base: b, reporter: &reporter{b}}
 	k.Syncer = &Syncer{base: b, reporter: k.reporter}
-	k.Holder = &Holder{base: b, syncer: k.Syncer, held: heldRecords{byKey: map[string]*heldRecord{}}}
+	k.Holder = &Holder{
+		base: b, held: heldRecords{byKey: map[string]*heldRecord{}}, lastUsed: newLatest[int64](2 * b.bounds.held), writers: newLatest[writer](b.bounds.held),
+		unapplied: &unapplied{size: b.bounds.held, here: map[string]int64{}, elsewhere: map[string]map[string]toldUnits{}},
+	}
+	k.Holder.questions = batch.New(c.Work, jobTick, k.Holder.askAll)
+	k.Postponed = &Postponed{base: b, holder: k.Holder, apply: c.Correct, tell: c.Tell, byMarker: map[string]*list.Element{}}
 	k.Decider = &Decider{base: b, syncer: k.Syncer, holder: k.Holder}
 	k.Corrector = &Corrector{base: b, syncer: k.Syncer, holder: k.Holder}
 	k.watcher = &watcher{base: b, holder: k.Holder, lives: c.Lives, nudges: make(chan struct{}, 1)}
-	k.Scanner = &Scanner{base: b, syncer: k.Syncer, reporter: k.reporter, holder: k.Holder, watcher: k.watcher}
+	k.Scanner = &Scanner{base: b, syncer: k.Syncer, reporter: k.reporter, holder: k.Holder, postponed: k.Postponed, watcher: k.watcher}
 	b.recent.watch = k.watcher.start
 	b.queues.replays.run = k.Holder.replay
 	b.queues.firsts.run, b.queues.syncs.run = k.Syncer.syncFirsts, k.Syncer.sync
@@ -181,6 +193,7 @@ func (k *Keeper) Lag() (regions, ledger time.Duration) {
 
 // Backlog returns how far the node is behind with its reports. It looks in the order in which usage moves.
 func (k *Keeper) Backlog() report.Backlog {
+	corrections := k.Postponed.oldest()
 	inMemory := earliest(k.recent.unconfirmedSince(), k.Holder.held.oldestUnreported())
 	queued := k.queues.oldest()
 	if k.work.Context().Err() == nil { // queues that close give up jobs
@@ -188,7 +201,7 @@ func (k *Keeper) Backlog() report.Backlog {
 	}
 	b := k.backlog.get()
 	if !k.closed.Load() {
-		b.Queued = earliest(inMemory, queued)
+		b.Queued = earliest(corrections, inMemory, queued)
 	}
 	k.watcher.nudge()
 	return b

@@ -246,3 +246,12 @@ func (r *recent) ageLocked() {
 	}
 	r.young, r.older, r.youngSince = map[string]*seen{}, r.young, time.Now()
 }
+
+// backdate says that the unconfirmed usage includes a change which the node had accepted at an earlier time.
+func (r *recent) backdate(accepted time.Time) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if !r.unconfirmed.IsZero() {
+		r.unconfirmed = earliest(r.unconfirmed, accepted)
+	}
+}

@@ -47,65 +47,79 @@ func (hd *Holder) replayReturns(ctx context.Context, j job) {
 func (hd *Holder) release(ctx context.Context, h *heldRecord) bool {
 	update := quota.Update{Account: h.account, Merge: h.record}
 	update.Merge.Compared = false // the store may have lost usage that only the ledger has
-	if _, err := hd.store.update(ctx, update); err != nil {
+	stored, err := hd.store.update(ctx, update)
+	if err != nil {
 		return false
 	}
+	hd.Saw(&h.account, stored.Record.Remaining(h.account.Limit))
 	hd.recent.sawRecord(h.account, h.record)
 	hd.queues.syncs.add(job{Usage: quota.Usage{Account: h.account}, urgent: true, created: h.unreported})
 	hd.held.mu.Lock()
 	defer hd.held.mu.Unlock()
-	if now := hd.held.byKey[h.account.Key]; now != nil && now.writer == h.writer && now.changes == h.changes && !now.record.Terms.After(h.record.Terms) {
+	if now := hd.held.byKey[h.account.Key]; now != nil && now.pause == h.pause && now.changes == h.changes && !now.record.Terms.After(h.record.Terms) {
 		delete(hd.held.byKey, h.account.Key)
+		hd.writers.set(h.account.Key, h.writer)
 	}
 	return true
 }
 
-// handToRegions reports whether any region has received a snapshot. It adds their replies to it.
-func (hd *Holder) handToRegions(ctx context.Context, h *heldRecord) bool {
+// handToRegions sends snapshots to the other regions, and adds their replies to them.
+func (hd *Holder) handToRegions(ctx context.Context, snapshots ...*heldRecord) {
 	others := len(hd.regions.All()) - 1
-	replies := hd.regions.exchange(ctx, cluster.PeerTimeout(nil), quota.Usage{Account: h.account, Record: h.record, Handover: true})[0]
-	if len(replies.missing) >= others {
-		return false
+	usage := make([]quota.Usage, len(snapshots))
+	for i, h := range snapshots {
+		usage[i] = quota.Usage{Account: h.account, Record: h.record, Handover: true}
 	}
-	hd.handedOver(h, replies.merged, report.Regions)
-	return true
+	for i, replies := range hd.regions.exchange(ctx, cluster.PeerTimeout(nil), usage...) {
+		if len(replies.missing) < others {
+			hd.handedOver(snapshots[i], replies.merged, report.Regions)
+		}
+	}
 }
 
 // handToLedger is handToRegions for the ledger.
-func (hd *Holder) handToLedger(ctx context.Context, snapshots []*heldRecord, timeout time.Duration) bool {
+func (hd *Holder) handToLedger(ctx context.Context, snapshots []*heldRecord, timeout time.Duration) {
 	if len(snapshots) == 0 || !hd.ledger.HasLedger() {
-		return false
+		return
 	}
 	usage := make([]quota.Usage, len(snapshots))
 	for i, h := range snapshots {
 		usage[i] = usageOf(h.account, h.record)
 	}
-	records, err := hd.ledger.report(ctx, usage, timeout)
-	if err != nil {
-		return false
-	}
-	for i, h := range snapshots {
+	records, _ := hd.ledger.report(ctx, usage, timeout) // the next replay tries again
+	for i := range records {
 		records[i].Compared = true
-		hd.handedOver(h, records[i], report.Ledger)
+		hd.handedOver(snapshots[i], records[i], report.Ledger)
 	}
-	return true
 }
 
 func (hd *Holder) handedOver(snapshot *heldRecord, reply quota.Record, to report.Receiver) {
-	sent := snapshot.own()
-	snapshot.record = snapshot.record.Merge(reply)
+	hd.learn(snapshot, to, reply, snapshot.own)
 	hd.held.change(snapshot.account.Key, func(h *heldRecord) {
-		h.record = h.record.Merge(reply)
-		if h.writer != snapshot.writer {
+		if h.pause != snapshot.pause {
 			return
 		}
 		if snapshot.changes >= h.handedChanges {
-			h.handed, h.handedChanges = sent, snapshot.changes
+			h.handed = snapshot.own
+			h.handedChanges = snapshot.changes
 		}
+		hd.learn(h, to, reply, h.handed)
 		if to == report.Ledger && h.changes == snapshot.changes {
 			h.unreported = time.Time{}
 		} else if to == report.Ledger && h.unreported.Equal(snapshot.unreported) {
 			h.unreported = snapshot.copiedAt
 		}
 	})
+}
+
+// learn merges the reply of a copy that has received the given counts, and renews the balance.
+// The first balance awaits the ledger, because other regions can lack routine usage and grants.
+func (hd *Holder) learn(h *heldRecord, from report.Receiver, reply quota.Record, sent quota.Counts) {
+	h.record = h.record.Merge(reply)
+	if from == report.Ledger || !h.answeredAt.IsZero() || !hd.ledger.answers() {
+		here, elsewhere := hd.unapplied.units(h.account.Key)
+		h.others = elsewhere - h.record.Remaining(0) - net(h.record.Writers[h.name])
+		h.shared = here + net(sent)
+		h.answeredAt = time.Now()
+	}
 }

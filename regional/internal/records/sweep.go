@@ -7,6 +7,7 @@ import (
 	"slices"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/weirhq/weir/internal/model/report"
@@ -24,17 +25,34 @@ const scanRest = 50
 type Scanner struct {
 	base
 
-	syncer   *Syncer
-	reporter *reporter
-	holder   *Holder
-	watcher  *watcher
+	syncer    *Syncer
+	reporter  *reporter
+	holder    *Holder
+	postponed *Postponed
+	watcher   *watcher
 	// restsUntil is when a scan is due although nothing is known to wait for one.
 	restsUntil time.Time
+	large      atomic.Pointer[[]report.LargeRecord]
+}
+
+const (
+	// largeFrom is the number of writers at which a record's scripts hold Redis up for milliseconds.
+	largeFrom = 500
+	maxLarge  = 5
+)
+
+// LargeRecords returns some of those that this node's last scan has met.
+func (sc *Scanner) LargeRecords() []report.LargeRecord {
+	if large := sc.large.Load(); large != nil {
+		return *large
+	}
+	return nil
 }
 
 // scan has one node of the region look for records whose jobs were lost in a crash or dropped.
 func (sc *Scanner) scan() {
 	if !sc.HasOtherCopies() || cluster.Pick(append(sc.self.Neighbours(), sc.self.Node), "scan") != sc.self.Node {
+		sc.large.Store(nil)
 		return
 	}
 	precaution := sc.ledger.ScanCanWait()
@@ -42,7 +60,12 @@ func (sc *Scanner) scan() {
 		return
 	}
 	ctx, began, kept := report.WithSpread(sc.work.Context(), precaution), time.Now(), true
+	var large []report.LargeRecord
+	defer sc.large.Store(&large)
 	wanted := func(c *quota.Copy) bool {
+		if n := len(c.Record.Writers); n >= largeFrom && len(large) < maxLarge {
+			large = append(large, report.LargeRecord{Account: c.Account, Writers: n})
+		}
 		if sc.reporter.isBehind(c) {
 			return !sc.readAgainLater(c)
 		}
@@ -94,6 +117,9 @@ func (sc *Scanner) Flush(ctx context.Context) error {
 	}
 	if n := sc.holder.held.count(); n > 0 {
 		return fmt.Errorf("%d usage records wait in memory for Redis to answer", n)
+	}
+	if n := sc.postponed.Count(); n > 0 {
+		return fmt.Errorf("%d corrections wait in memory for Redis or another region to answer", n)
 	}
 	// Queued jobs hold terms and denials that the store lacks. They stay queued, which does no harm.
 	for batch := range slices.Chunk(slices.Concat(sc.queues.firsts.pending(), sc.queues.syncs.pending(), sc.queues.reports.pending()), syncBatch) {

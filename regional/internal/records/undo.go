@@ -43,19 +43,25 @@ func (hd *Holder) tryUndo(ctx context.Context, j job) (quota.Copy, error) {
 }
 
 // UndoHeld is Undo for a charge of DecideHeld.
-func (hd *Holder) UndoHeld(ctx context.Context, account quota.Account, charge Held, units int64) quota.Record {
+func (hd *Holder) UndoHeld(ctx context.Context, account quota.Account, charge Held, units int64) {
 	if units == 0 {
-		return quota.Record{}
+		return
 	}
 	h, _ := hd.held.change(account.Key, func(h *heldRecord) {
-		if h.writer == charge.writer {
+		switch {
+		case h.pause != charge.pause:
+		case charge.timedOut:
+			h.timedOut -= units
+		default:
 			h.add(quota.Record{}, quota.Counts{Returned: units})
 		}
 	})
-	if h.writer != charge.writer { // the store has the charge by now
-		return hd.Undo(ctx, account, units)
+	switch {
+	case charge.timedOut: // the late reply decides what the store gets back
+	case h.pause != charge.pause: // the store has the charge by now
+		hd.Undo(ctx, account, units)
+	default:
+		hd.ledger.NoteHeld()
+		hd.queues.replays.add(jobFor(account, true))
 	}
-	hd.ledger.NoteHeld()
-	hd.queues.replays.add(jobFor(account, true))
-	return h.record
 }

@@ -56,6 +56,7 @@ func (w *watcher) run() {
 			return
 		case <-w.nudges:
 		case <-ticks:
+			w.holder.unapplied.forgetOld()
 			w.regions.All() // an idle node must also know the regions before it loses one
 			if len(w.recent.last()) == 0 {
 				continue

@@ -1,0 +1,39 @@
+package fallback
+
+import (
+	"context"
+	"time"
+
+	"github.com/weirhq/weir/internal/base/background"
+	"github.com/weirhq/weir/internal/model/outage"
+	"github.com/weirhq/weir/quota"
+	"github.com/weirhq/weir/regional/internal/memstore"
+)
+
+// Correct takes more from a whole limit on all nodes, or gives back if extra is negative. It returns how much it applied.
+func (l *Limits) Correct(ctx context.Context, limit *quota.Limit, extra float64) float64 {
+	e := Entry(limit, 0, "")
+	applied := l.config.Store.Correct(e, extra)
+	// A return that finds no room may have overtaken the message about its check.
+	if applied > extra+memstore.Epsilon && len(l.config.Self.Nodes()) > 1 && background.Sleep(ctx, tellAfter*3/2) {
+		applied += l.config.Store.Correct(e, extra-applied)
+	}
+	if applied >= 0 {
+		l.Admitted(limit, applied)
+	} else if l.config.Peers().KeepWholeSlots() {
+		l.untold.Update(func(open map[string]untold) { // nor may it overtake this node's own message
+			if u, found := open[limit.Key]; found {
+				delete(open, limit.Key)
+				u.Age = time.Since(u.since)
+				l.tellSoon(u.Charge)
+			}
+		})
+		l.tellSoon(chargeOf(limit, applied))(ctx)
+	}
+	return applied
+}
+
+// TellUnapplied tells the other nodes the sum of the corrections of a quota that this node holds. Its result waits for them.
+func (l *Limits) TellUnapplied(key string, units int64) (await func(context.Context)) {
+	return l.tellSoon(outage.Charge{Key: key, Unapplied: &outage.Unapplied{Node: l.config.Self.Node, Units: units}})
+}

@@ -1,0 +1,53 @@
+package fallback
+
+import (
+	"context"
+	"slices"
+	"time"
+
+	"github.com/weirhq/weir/internal/model/outage"
+)
+
+const (
+	// tellSoonAfter is short because callers wait for it, and no debt makes up for a slot too many.
+	tellSoonAfter = 5 * time.Millisecond
+	// toldWait bounds the time that a silent neighbour adds to a Release, Settle or Refund.
+	toldWait = 100 * time.Millisecond
+)
+
+// urgentChange is a change of a slot, or a correction, that the other nodes have yet to hear of.
+type urgentChange struct {
+	untold
+	// told is closed once they have answered or failed.
+	told chan struct{}
+}
+
+// tellSoon queues a change. Its result waits for the other nodes.
+func (l *Limits) tellSoon(c outage.Charge) (await func(context.Context)) {
+	change := urgentChange{untold{c, time.Now().Add(-c.Age)}, make(chan struct{})}
+	if len(l.config.Self.Nodes()) < 2 || !l.config.Peers().KeepWholeSlots() {
+		return func(context.Context) {}
+	}
+	l.urgent.Update(func(open map[string][]urgentChange) { open[c.Key] = append(open[c.Key], change) })
+	return func(ctx context.Context) {
+		select {
+		case <-change.told:
+		case <-ctx.Done():
+		case <-time.After(toldWait):
+		}
+	}
+}
+
+// tellUrgent keeps the changes of a limit in order, and drops none: a lost release would deny an honest caller.
+func (l *Limits) tellUrgent(collected map[string][]urgentChange) {
+	var all []untold
+	for _, changes := range collected {
+		for _, c := range changes {
+			all = append(all, c.untold)
+			defer close(c.told)
+		}
+	}
+	for message := range slices.Chunk(all, outage.MaxCharges) {
+		l.send(message)
+	}
+}
