@@ -64,7 +64,11 @@ func correctionRows(corrections []*weirv1.Correction) (rows [][]string) {
 		} else if c.GetCharged() > 0 {
 			effect = fmt.Sprintf("charged %d %s", c.GetCharged(), c.GetUnit())
 		}
-		rows = append(rows, []string{c.GetPolicy(), strings.TrimSpace(effect)})
+		effect = strings.TrimSpace(effect)
+		if c.GetHeld() {
+			effect += " (in the node's memory, because Redis did not answer)"
+		}
+		rows = append(rows, []string{c.GetPolicy(), effect})
 	}
 	if len(rows) == 0 {
 		return [][]string{{"nothing changed: no matching policy counts these costs"}}

@@ -1,0 +1,58 @@
+package main
+
+import (
+	"net/http"
+	"path/filepath"
+	"strconv"
+	"testing"
+
+	"connectrpc.com/connect"
+	ratelimitv3 "github.com/envoyproxy/go-control-plane/envoy/extensions/common/ratelimit/v3"
+	rlsv3 "github.com/envoyproxy/go-control-plane/envoy/service/ratelimit/v3"
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
+	weirv1 "github.com/weirhq/weir/gen/weir/v1"
+	"github.com/weirhq/weir/gen/weir/v1/weirv1connect"
+	"github.com/weirhq/weir/internal/test/harness"
+)
+
+func TestCorrectionsWithoutRedisCountOnEveryNodeAndOutlastADeploy(t *testing.T) {
+	c := startBilledCluster(t, "local")
+	checks, redis := c.region("us")
+	flags := []string{"--snapshot", filepath.Join(t.TempDir(), "snapshot.json")}
+	settles, err := c.StartNode(t.Context(), harness.ServerOptions{Name: "us-2", Region: "us", Flags: flags}, redis.Addr, c.coordinator)
+	require.NoError(t, err)
+	require.NoError(t, settles.AwaitReady(t.Context()))
+	c.use(checks, 10_000)
+	c.awaitExport(10_000, "^$")
+	redis.Stop()
+	c.awaitOutput("status", `us-1 .* down\n.*us-2 .* down\n`)
+
+	acme := map[string]string{"customer": "acme"}
+	for i := range 40 {
+		require.True(t, c.admits(checks, 4000))
+		settled, err := weirv1connect.NewLimiterServiceClient(http.DefaultClient, settles.URL).
+			Settle(t.Context(), &weirv1.SettleRequest{Attributes: acme, Estimate: 4000, Cost: 350, RequestId: strconv.Itoa(i)})
+		require.NoError(t, err)
+		require.True(t, settled.GetCorrections()[0].GetHeld())
+	}
+	envoy := connect.NewClient[rlsv3.RateLimitRequest, rlsv3.RateLimitResponse](http.DefaultClient, settles.URL+"/envoy.service.ratelimit.v3.RateLimitService/ShouldRateLimit")
+	for range 20 {
+		entries := []*ratelimitv3.RateLimitDescriptor_Entry{{Key: "customer", Value: "acme"}, {Key: "settle", Value: "true"}}
+		_, err := envoy.CallUnary(t.Context(), connect.NewRequest(&rlsv3.RateLimitRequest{
+			Domain: "api", HitsAddend: 1000, Descriptors: []*ratelimitv3.RateLimitDescriptor{{Entries: entries}},
+		}))
+		require.NoError(t, err)
+	}
+	const used = 10_000 + 14_000 + 20_000
+	c.await(func(collect *assert.CollectT) {
+		look, err := weirv1connect.NewLimiterServiceClient(http.DefaultClient, checks.URL).Check(t.Context(), &weirv1.CheckRequest{Attributes: acme, Look: true})
+		require.NoError(collect, err)
+		require.EqualValues(collect, 100_000_000-used, look.GetDecisions()[0].GetRemaining())
+	})
+
+	settles.Stop()
+	c.restart(redis, settles)
+	c.awaitExport(used, "^$")
+}
