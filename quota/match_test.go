@@ -187,6 +187,7 @@ func TestFeatures(t *testing.T) {
 	}
 	seen = append(seen, (&quota.Policy{Overflow: "credits"}).Features()...)
 	seen = append(seen, (&quota.Policy{Algorithm: quota.SlidingLog, Overdraft: new(false), LockFor: 1}).Features()...)
+	seen = append(seen, (&quota.Policy{Algorithm: quota.Concurrency, Overdraft: new(false)}).Features()...)
 	assert.Equal(t, quota.SupportedFeatures(), slices.Compact(slices.Sorted(slices.Values(seen))))
 }
 

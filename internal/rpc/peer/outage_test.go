@@ -27,6 +27,8 @@ func (deadStore) Take(_ context.Context, groups ...[]quota.Entry) ([][]quota.Res
 	return make([][]quota.Result, len(groups)), quota.ErrNotApplied
 }
 
+func (deadStore) Give(context.Context, string, string) error { return quota.ErrNotApplied }
+
 func (deadStore) Lend(context.Context, quota.Loan) (moved, left float64, err error) {
 	return 0, 0, quota.ErrNotApplied
 }
