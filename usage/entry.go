@@ -3,9 +3,11 @@ package usage
 import (
 	"cmp"
 	"maps"
+	"reflect"
 	"slices"
 	"time"
 
+	"github.com/weirhq/weir/internal/model/report"
 	"github.com/weirhq/weir/quota"
 )
 
@@ -20,12 +22,14 @@ type Entry struct {
 	Record quota.Record
 	Unit   string
 	// Denied reports that a check was denied since the limit, the grants or the waived usage last changed.
-	// An oversized check does not count.
+	// An oversized check does not count, nor one for which corrections have made room.
 	Denied bool
 	// Version counts the writes of the entry.
 	Version int64
 	// Days date the usage, oldest first; see Daily.
 	Days []Day
+	// Events is for Weir's own use. With a store that does not keep it, no event fires again after a correction.
+	Events report.EventState
 }
 
 // merge returns the entry with a report added. Reports may repeat and arrive in any order.
@@ -45,7 +49,11 @@ func (e Entry) merge(u quota.Usage) Entry {
 		e.Account = e.Account.Under(t)
 		e.Account.At = t.At.Truncate(time.Microsecond) // as PostgreSQL stores it
 	}
-	e.Denied = e.Denied && before == termsOf(e.Account, e.Record) || e.sharesDenial(u) && !oversized(u)
+	e.Denied = e.Denied && before == termsOf(e.Account, e.Record)
+	e = e.withoutEndedDenial()
+	if e.sharesDenial(u) && !oversized(u) {
+		e = e.withDenial(u)
+	}
 	return e
 }
 
@@ -89,7 +97,7 @@ func (e Entry) differs(stored Entry) bool {
 		(r.Included == nil) != (s.Included == nil) || e.included() != stored.included() ||
 		r.Voided != s.Voided || r.Lapsed != s.Lapsed || !r.ResetAt.Equal(s.ResetAt) ||
 		e.Account.Policy != stored.Account.Policy || e.Denied != stored.Denied || e.Unit != stored.Unit ||
-		!slices.Equal(e.Days, stored.Days)
+		!slices.Equal(e.Days, stored.Days) || !reflect.DeepEqual(e.Events, stored.Events)
 }
 
 // Percent returns how much of the limit and the grants is used. It is 0 for an

@@ -3,19 +3,16 @@ package usage
 import (
 	"context"
 	"crypto/sha256"
+	"errors"
 	"fmt"
 	"time"
 
 	"github.com/weirhq/weir/quota"
 )
 
-// holdBack delays an event's first delivery. A report can contain a tentative charge,
-// which the node returns and reports again within about 2 s.
-const holdBack = 5 * time.Second
-
 // Event is a threshold event in the outbox.
 type Event struct {
-	// ID is derived from the entry, the threshold and the terms, so each combination fires once.
+	// ID is derived from the entry, the threshold and the terms, so each combination fires once until a correction ends it.
 	ID string
 	// Key of the entry.
 	Key     string
@@ -84,8 +81,9 @@ func (e Entry) events(set quota.Set, deniedOversized bool) (events []Event) {
 				c.Denied, c.Oversized = true, true
 			}
 			if c.reached() {
+				fired := e.fired(eventID(e, plan, c))
 				events = append(events, Event{
-					ID: eventID(e, plan, c), Key: e.Account.Key, Due: now.Add(holdBack),
+					ID: fired.ID, Key: e.Account.Key, Due: now.Add(holdBack(fired)),
 					Payload: Payload{Type: "quota.threshold_reached", Timestamp: now, Data: c},
 				})
 			}
@@ -125,7 +123,7 @@ func (l *Ledger) announce(ctx context.Context, e Entry) error {
 	return l.addEvents(ctx, set, map[string]Entry{e.Account.Key: e.completed()}, nil)
 }
 
-// eventID must not change for an event that an older version could send, or that event fires again.
+// eventID is the id of the first firing. It must not change for an event that an older version could send, or that event fires again.
 func eventID(e Entry, plan quota.Plan, c Crossing) string {
 	text := fmt.Appendln(nil, e.Account.Key, c.Threshold, plan.Limit+e.Record.Granted, e.Record.Waived)
 	if e.Record.Withdrawn > 0 || c.Oversized {
@@ -135,16 +133,35 @@ func eventID(e Entry, plan quota.Plan, c Crossing) string {
 	return fmt.Sprintf("evt_%x", sum[:16])
 }
 
-// confirm updates an event with the stored usage, and reports whether it still holds.
+// confirm reports whether an event still holds. If so, it updates the event with the stored usage, and counts it as fired.
 func (l *Ledger) confirm(ctx context.Context, event *Event) (bool, error) {
-	c := &event.Payload.Data
-	entries, err := l.store.Load(ctx, []string{event.Key})
-	if err != nil {
-		return false, err
+	for {
+		entries, err := l.store.Load(ctx, []string{event.Key})
+		if err != nil {
+			return false, err
+		}
+		stored, exists := entries[event.Key]
+		c := event.Payload.Data
+		if !stored.completed().confirms(event.ID, &c) {
+			return false, nil
+		}
+		if exists && !c.Oversized {
+			err = l.countFiring(ctx, stored, event.ID)
+		}
+		if !errors.Is(err, quota.ErrConflict) {
+			event.Payload.Data = c
+			return true, err
+		}
 	}
-	e := entries[event.Key].completed()
+}
+
+// confirms updates the crossing of an event, and reports whether it still holds.
+func (e Entry) confirms(id string, c *Crossing) bool {
+	if e.fired(id).ID != id { // a correction has ended it meanwhile
+		return false
+	}
 	for _, plan := range e.plans() {
-		if plan.Policy == c.Policy && !plan.Unlimited && eventID(e, plan, *c) == event.ID {
+		if plan.Policy == c.Policy && !plan.Unlimited && sameEvent(eventID(e, plan, *c), id) {
 			first := *c
 			*c = e.crossing(plan, c.Threshold, time.Now())
 			c.Shadow, c.Oversized, c.Denied = first.Shadow, first.Oversized, c.Denied || first.Oversized
@@ -153,13 +170,13 @@ func (l *Ledger) confirm(ctx context.Context, event *Event) (bool, error) {
 			if c.Denied && c.Threshold == 100 && first.Used < c.Used {
 				c.Summary = first.Summary
 			}
-			return holds, nil
+			return holds
 		}
 	}
 	// A later grant or upgrade does not undo a crossing under the earlier terms.
 	earlier := *c
 	earlier.Used = e.Record.Used()
-	return c.Oversized || earlier.reached(), nil
+	return c.Oversized || earlier.reached()
 }
 
 // retract deletes an event that no longer holds. It then reads the entry again,

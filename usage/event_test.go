@@ -95,6 +95,46 @@ func testTentativeCharge(t *testing.T, f *fixture) {
 	require.Equal(t, []int{80}, f.thresholds(), "a withdrawn event can fire later")
 }
 
+func testRepeats(t *testing.T, f *fixture) {
+	var counts quota.Counts
+	report := func(spent, returned, deniedCost int64) quota.Usage {
+		counts.Spent += spent
+		counts.Returned += returned
+		u := f.spent("free", "acme", 0)
+		u.Record.Writers["us@1"] = counts
+		u.Denied = deniedCost > 0
+		u.DeniedCost = deniedCost
+		f.report(u)
+		return u
+	}
+	for _, wait := range []time.Duration{5 * time.Second, 5 * time.Second, time.Minute, 10 * time.Minute, time.Hour, time.Hour} {
+		report(70, 0, 40)
+		report(0, 70, 0) // settled before its event is due
+		require.Empty(t, f.thresholds())
+
+		began := time.Now()
+		denial := report(70, 0, 40)
+		require.Empty(t, f.deliver(began.Add(wait/2), http.StatusOK))
+		require.Len(t, f.deliver(time.Now().Add(wait), http.StatusOK), 1, wait)
+		report(0, 9, 0)
+		report(0, 0, 40)
+		require.Empty(t, f.thresholds(), "the correction has left too little room")
+		report(0, 61, 0)
+		f.report(denial)
+		require.Empty(t, f.thresholds(), "the correction has overtaken this denial")
+	}
+	report(100, 0, 90)
+	require.Equal(t, []int{80, 100}, f.thresholds())
+	report(0, 80, 0) // 90 still do not fit, but are now oversized
+	report(80, 0, 0)
+	require.Equal(t, []int{80, 100}, f.thresholds())
+	for range 5 {
+		report(0, 10, 0)
+		report(10, 0, 0)
+	}
+	require.Equal(t, []int{100}, f.thresholds(), "only the last crossing has lasted, and 80 % never ended")
+}
+
 func testRetries(t *testing.T, f *fixture) {
 	f.report(f.spent("free", "acme", 80))
 	now := time.Now().Add(time.Minute)

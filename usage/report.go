@@ -79,7 +79,7 @@ func (l *Ledger) mergeBatch(ctx context.Context, set quota.Set, batch []quota.Us
 			stored[key] = e
 		}
 		if !u.Record.Empty() || u.Denied { // else only a read
-			e = e.report(u, set, recovering)
+			e = e.report(u, set, recovering).rearmed(e, set)
 		}
 		merged[key], returned[key] = e, append(returned[key], unlisted(u, stored[key].Record)...)
 	}

@@ -10,6 +10,7 @@ import (
 	"github.com/jackc/pgx/v5"
 	"github.com/jackc/pgx/v5/pgtype/zeronull"
 
+	"github.com/weirhq/weir/internal/model/report"
 	"github.com/weirhq/weir/quota"
 	"github.com/weirhq/weir/usage"
 )
@@ -18,7 +19,7 @@ const (
 	columns         = `key, ` + columnsAfterKey
 	columnsAfterKey = `version, meter, customer, period, period_start, period_end, checked_at,
 		policy, unit, plan_limit, unlimited, denied, granted, waived, writers, percent,
-		withdrawn, voided, lapsed, reset_at, terms, included, grants, details, days`
+		withdrawn, voided, lapsed, reset_at, terms, included, grants, details, days, event_state`
 )
 
 // row is an entry as json_populate_recordset reads it.
@@ -50,6 +51,7 @@ type row struct {
 	Grants    map[string]quota.Grant  `json:"grants,omitempty"`
 	Details   map[string]quota.Counts `json:"details,omitempty"`
 	Days      string                  `json:"days,omitempty"`
+	Events    report.EventState       `json:"event_state,omitzero"`
 }
 
 func rowOf(e usage.Entry) row {
@@ -64,7 +66,7 @@ func rowOf(e usage.Entry) row {
 		Start: a.Start, End: a.End, CheckedAt: a.At, Policy: a.Policy, Unit: e.Unit, Limit: a.Limit, Unlimited: a.Unlimited,
 		Denied: e.Denied, Granted: r.Granted, Waived: r.Waived, Writers: r.Writers, Percent: e.Percent(),
 		Withdrawn: r.Withdrawn, Voided: r.Voided, Lapsed: r.Lapsed, ResetAt: r.ResetAt, Terms: r.Terms, Included: r.Included,
-		Grants: r.Grants, Details: details, Days: fmt.Sprintf(`\x%x`, encodeDays(e.Days)),
+		Grants: r.Grants, Details: details, Days: fmt.Sprintf(`\x%x`, encodeDays(e.Days)), Events: e.Events,
 	}
 }
 
@@ -77,16 +79,20 @@ func scanEntry(from pgx.CollectableRow) (usage.Entry, error) {
 	var e usage.Entry
 	var customer, days []byte
 	var terms *quota.Terms
+	var events *report.EventState
 	var details map[string]quota.Counts
 	a, r := &e.Account, &e.Record
 	err := from.Scan(&a.Key, &e.Version, &a.Meter, &customer, &a.Period, (*zeronull.Timestamptz)(&a.Start), (*zeronull.Timestamptz)(&a.End), &a.At,
 		&a.Policy, &e.Unit, &a.Limit, &a.Unlimited, &e.Denied, &r.Granted, &r.Waived, &r.Writers, nil,
-		&r.Withdrawn, &r.Voided, &r.Lapsed, (*zeronull.Timestamptz)(&r.ResetAt), &terms, &r.Included, &r.Grants, &details, &days)
+		&r.Withdrawn, &r.Voided, &r.Lapsed, (*zeronull.Timestamptz)(&r.ResetAt), &terms, &r.Included, &r.Grants, &details, &days, &events)
 	if err != nil {
 		return e, err
 	}
 	if terms != nil {
 		r.Terms = *terms
+	}
+	if events != nil {
+		e.Events = *events
 	}
 	if details != nil {
 		*r = r.Merge(quota.Record{Writers: details})

@@ -216,7 +216,9 @@ func (l *life) compareEvents() {
 		got := alert{crossing: crossing{accountID: r.accountID, threshold: d.Threshold, limit: r.limit, oversized: d.Oversized}, row: r, shadow: d.Shadow, denied: d.Denied}
 		l.events = append(l.events, fmt.Sprintf("%s %d%% at %d", r.policy, d.Threshold, r.used))
 		if want, ok := expected.explain(got); ok && event.Type == "quota.threshold_reached" {
-			expected.fired[want], expected.firedFor = true, append(expected.firedFor, got)
+			expected.fired[want]++
+			expected.firedFor = append(expected.firedFor, got)
+			delete(expected.owed, want)
 		} else {
 			similar := slices.DeleteFunc(slices.Clone(expected.possible), func(a alert) bool { return a.accountID != got.accountID || a.threshold != got.threshold })
 			l.differs("an event is false or repeated:\n\t%v; possible were\n\t%v", got, similar[max(0, len(similar)-3):])
@@ -226,6 +228,7 @@ func (l *life) compareEvents() {
 		if missing := expected.missing(a); len(missing) > 0 {
 			l.differs("an event is missing: %v", missing[0])
 		}
+		expected.noteRest(a)
 		a.recentDenials = nil
 	}
 	expected.passed = append(expected.passed, expected.possible...)
@@ -245,10 +248,10 @@ func (e *expectedEvents) explain(got alert) (crossing, bool) {
 				r.used, r.waived, r.included, r.remaining, r.overage = got.row.used, got.row.waived, got.row.included, got.row.remaining, got.row.overage
 				want.denied = got.denied
 			}
-			if got == want && !e.fired[want.crossing] {
+			if got == want && e.mayFire(want.crossing) {
 				return want.crossing, true
 			}
 		}
 	}
-	return crossing{}, false
+	return e.explainLate(got)
 }

@@ -55,7 +55,7 @@ func live(t *testing.T, newStore backend, born time.Time, c catalog, play func(*
 			oracle: &oracle{
 				caps:      map[string]int64{},
 				contracts: contracts{born: born, ownWishes: map[string]wishes{}, listedWishes: map[string]wishes{}},
-				events:    expectedEvents{unit: c.unit, fired: map[crossing]bool{}, usedStates: map[accountID][]int64{}},
+				events:    expectedEvents{unit: c.unit, fired: map[crossing]int{}, repeats: newRepeats(), usedStates: map[accountID][]int64{}},
 			},
 		}
 		var err error

@@ -25,6 +25,7 @@ var operations = []struct {
 	{2, (*player).lookOrBalance},
 	{12, (*player).lateCorrection},
 	{4, (*player).concurrentCorrections},
+	{2, (*player).reservation},
 	{4, (*player).someReset},
 	{7, (*player).someGrant},
 	{3, (*player).grantAgainOrWithdraw},

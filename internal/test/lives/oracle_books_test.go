@@ -35,6 +35,8 @@ type account struct {
 	// recentDenials may reach the ledger together with later usage, and then count as if they had followed it.
 	recentDenials []denial
 	hasDenied     bool
+	// roomForDenied is a balance that ends every denial so far.
+	roomForDenied int64
 }
 
 // line is a charge, a return (negative), or a reset, which moves units from counted to waived.
@@ -145,6 +147,7 @@ func (a *account) deny(t term, cost int64) {
 }
 
 func (a *account) mayDeny(t term, cost int64) {
+	a.roomForDenied = max(a.roomForDenied, cost, a.left(t.limit)+1)
 	a.recentDenials, a.hasDenied = append(a.recentDenials, denial{limit: t.limit, cost: cost}), true
 }
 
@@ -244,7 +247,10 @@ func (o *oracle) book(r request, result outcome, now time.Time) {
 		_, capped := o.admitting(r.tenant, t[0])
 		full = !capped && !o.fits(a, t[0], r.cost) // a cap's denial says nothing of the plan
 		if charged {
-			a.hasDenied = a.hasDenied || full && t[0].shadow // it would have
+			if full && t[0].shadow { // it would have denied
+				a.hasDenied = true
+				a.roomForDenied = max(a.roomForDenied, r.cost)
+			}
 			a.charge(r.cost, now)
 		} else if full {
 			a.deny(t[0], r.cost)
@@ -327,6 +333,7 @@ func (o *oracle) correct(s sale, plan string, by proof, extra int64, now time.Ti
 	change := func(a *account, t terms, units int64) {
 		if units < 0 {
 			units = -a.giveBack(-units, checkedAt, now)
+			o.events.noteReturn(a)
 		}
 		if units != 0 {
 			a.charge(units, now)

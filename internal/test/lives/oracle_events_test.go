@@ -5,7 +5,7 @@ import (
 	"slices"
 )
 
-// crossing identifies an event. It fires once, and again after a grant, withdrawal, reset or new limit.
+// crossing identifies an event. It fires once, and again after a grant, withdrawal, reset or new limit; see also repeats.
 type crossing struct {
 	accountID
 	threshold, limit int64
@@ -26,8 +26,10 @@ type alert struct {
 // expectedEvents follows the events between two comparisons. Reports take time, so a state that
 // has passed may have fired its events, and the last state must have.
 type expectedEvents struct {
+	repeats
+
 	unit  string
-	fired map[crossing]bool
+	fired map[crossing]int
 	// firedFor lists the events so far. A new limit and new grants that add up to an earlier allowance repeat none.
 	firedFor []alert
 	possible []alert
@@ -38,6 +40,7 @@ type expectedEvents struct {
 }
 
 func (e *expectedEvents) note(a *account) {
+	e.noteTerms(a)
 	counted, waived := a.sums()
 	e.usedStates[a.accountID] = append(e.usedStates[a.accountID], counted+waived)
 	recent := slices.Clone(a.recentDenials)
@@ -90,9 +93,12 @@ func (e *expectedEvents) missing(a *account) []alert {
 		return nil
 	}
 	return slices.DeleteFunc(e.alerts(a, a.terms[0], a.denials), func(due alert) bool {
+		if e.mustRepeat(a, due.crossing) {
+			return false
+		}
 		exhausted := due.crossing
 		exhausted.oversized = false
-		return e.fired[due.crossing] || e.fired[exhausted] || slices.ContainsFunc(e.firedFor, func(earlier alert) bool {
+		return e.fired[due.crossing] > 0 || e.fired[exhausted] > 0 || slices.ContainsFunc(e.firedFor, func(earlier alert) bool {
 			return earlier.accountID == due.accountID && earlier.threshold == due.threshold && earlier.oversized == due.oversized &&
 				earlier.limit != due.limit && earlier.limit+earlier.row.granted == due.limit+due.row.granted
 		})

@@ -23,6 +23,9 @@ func (rp *reporter) sendReports(ctx context.Context, jobs []job) (failed []job, 
 	usage := make([]quota.Usage, len(jobs))
 	for i := range jobs {
 		usage[i] = jobs[i].Usage
+		if u := &usage[i]; u.Denied { // a correction may have made room while the report waited
+			u.Denied = u.Record.Remaining(u.Account.Limit) < jobs[i].deniedBelow
+		}
 	}
 	records, err := rp.ledger.report(ctx, usage, reportTimeout)
 	if err != nil {

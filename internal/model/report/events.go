@@ -1,0 +1,16 @@
+package report
+
+// EventState is what the ledger keeps of a record so that its threshold events can fire again after a correction.
+type EventState struct {
+	// DeniedBelow is the balance that ends the record's denial. It is nil without a denial, or if an older version reported or stored it.
+	DeniedBelow *int64 `json:"deniedBelow,omitempty"`
+	// Fired lists the events that were sent, the latest last.
+	Fired []FiredEvent `json:"fired,omitempty"`
+}
+
+// FiredEvent is one threshold under one allowance.
+type FiredEvent struct {
+	// ID is the one that was sent last, or that of the next repeat if a correction has ended the condition since.
+	ID    string `json:"id"`
+	Times int    `json:"times"`
+}
