@@ -18,6 +18,10 @@ const (
 	jobTick = 20 * time.Millisecond
 	// maxLateness is the delay from which a queue works at full speed.
 	maxLateness = 250 * time.Millisecond
+	// A batch is encoded in one go, which delays checks. A busy queue therefore runs smallBatch jobs
+	// at a time, but at most once in minBatchGap, since each batch has a fixed cost at its receiver.
+	smallBatch  = 100
+	minBatchGap = 100 * time.Millisecond
 	// drainTime is how long a queue keeps working after Close.
 	drainTime = 3 * time.Second
 )
@@ -160,16 +164,25 @@ func (q *jobQueue) hasTime(jobs []job) bool {
 	})
 }
 
-// dueBy returns the time up to which delayed jobs run now. Once the first is due, those that are nearly due join it.
+// dueBy returns the time up to which delayed jobs run now. Once the first is due, those that are nearly due fill a small batch.
 func (q *jobQueue) dueBy() time.Time {
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	now := time.Now()
-	if first := q.delayed.Front(); first != nil && !jobOf(first).due.After(now) {
-		end := now.Add(-q.phase).Truncate(q.early).Add(q.phase + q.early)
-		return now.Add(end.Sub(now)) // keeps the monotonic reading, which Truncate drops
+	e := q.delayed.Front()
+	if e == nil || jobOf(e).due.After(now) {
+		return now
 	}
-	return now
+	ahead := now.Add(-q.phase).Truncate(q.early).Add(q.phase + q.early).Sub(now)
+	if q.delayed.Len() > smallBatch {
+		for range smallBatch - 1 {
+			e = e.Next()
+		}
+		if filled := jobOf(e).due.Sub(now); filled < q.early {
+			ahead = max(filled, minBatchGap)
+		}
+	}
+	return now.Add(ahead) // keeps the monotonic reading, which Truncate drops
 }
 
 func (q *jobQueue) wakeLocked() {
@@ -204,9 +217,10 @@ func (q *jobQueue) awaitWork() {
 func (q *jobQueue) take(dueBy time.Time, batch int) (jobs []job, finished func()) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
+	var taken []*job // a job is large, so it is copied only once
 	fill := func(lane *list.List, size int) {
-		for e := lane.Front(); e != nil && len(jobs) < size && (jobOf(e).urgent || !jobOf(e).due.After(dueBy)); e = lane.Front() {
-			jobs = append(jobs, *jobOf(e))
+		for e := lane.Front(); e != nil && len(taken) < size && (jobOf(e).urgent || !jobOf(e).due.After(dueBy)); e = lane.Front() {
+			taken = append(taken, jobOf(e))
 			delete(q.byKey, jobOf(e).Account.Key)
 			lane.Remove(e)
 		}
@@ -214,8 +228,12 @@ func (q *jobQueue) take(dueBy time.Time, batch int) (jobs []job, finished func()
 	fill(&q.delayed, batch/4)
 	fill(&q.urgent, batch)
 	fill(&q.delayed, batch)
-	if len(jobs) == 0 {
+	if len(taken) == 0 {
 		return nil, nil
+	}
+	jobs = make([]job, len(taken))
+	for i, j := range taken {
+		jobs[i] = *j
 	}
 	e := q.running.PushBack(jobs)
 	return jobs, func() {

@@ -61,6 +61,29 @@ func TestTheBacklogIsBoundedAndKnowsWhatItDropped(t *testing.T) {
 	})
 }
 
+func TestABusyQueueSpreadsItsBatches(t *testing.T) {
+	for _, c := range []struct{ perSecond, largest, batches int }{{20, 21, 6}, {500, 100, 26}, {2000, 210, 51}} {
+		simtime.Test(t, func(t *testing.T) {
+			k := idleKeeper()
+			defer k.work.Close()
+			var ran, batches atomic.Int64
+			k.queues.routine.batch = fixed(maxReportSize)
+			k.queues.routine.run = func(_ context.Context, jobs []job) {
+				assert.LessOrEqual(t, len(jobs), c.largest)
+				ran.Add(int64(len(jobs)))
+				batches.Add(1)
+			}
+			for i := range 5 * c.perSecond {
+				k.reporter.queueRoutine(quota.Account{Key: strconv.Itoa(i)}, 1, time.Now())
+				time.Sleep(time.Second / time.Duration(c.perSecond))
+			}
+			time.Sleep(syncDelay + jobTick)
+			assert.EqualValues(t, 5*c.perSecond, ran.Load())
+			assert.LessOrEqual(t, int(batches.Load()), c.batches)
+		})
+	}
+}
+
 func TestBackgroundWorkKeepsTheDenialOfALaterCheck(t *testing.T) {
 	now := time.Now()
 	denied := job{Usage: quota.Usage{Account: quota.Account{Limit: 938, At: now}, Denied: true, DeniedCost: 823}}

@@ -14,7 +14,7 @@ const (
 	reportDelay = 20 * time.Second
 	// firstDelay is that of a new record. Coordinators take a meter for unused after 2 s without a report.
 	firstDelay = 500 * time.Millisecond
-	// reportEvery separates the batches of a busy node. Each costs the ledger as much as 50 records do.
+	// reportEvery separates the batches of a node, unless they would exceed smallBatch. Each costs the ledger as much as 50 records do.
 	reportEvery = time.Second
 	// replayDelay separates attempts to give the store what it missed.
 	replayDelay = time.Second

@@ -48,7 +48,7 @@ func (rp *reporter) sendReports(ctx context.Context, jobs []job) (failed []job, 
 // acknowledge notes in the store that a receiver has the jobs' versions, and merges those of its replies that hold news.
 func (rp *reporter) acknowledge(ctx context.Context, by report.Receiver, jobs []job, replies []quota.Record) []error {
 	var merges, marks []int
-	var sent []report.Sent
+	sent := make([]report.Sent, 0, len(jobs))
 	var updates []quota.Update
 	for i := range jobs {
 		j := &jobs[i]
