@@ -23,6 +23,9 @@ func (rp *reporter) sendReports(ctx context.Context, jobs []job) (failed []job, 
 	usage := make([]quota.Usage, len(jobs))
 	for i := range jobs {
 		usage[i] = jobs[i].Usage
+		if u := &usage[i]; u.Denied { // a correction may have made room while the report waited
+			u.Denied = u.Record.Remaining(u.Account.Limit) < jobs[i].deniedBelow
+		}
 	}
 	records, err := rp.ledger.report(ctx, usage, reportTimeout)
 	if err != nil {
@@ -45,7 +48,7 @@ func (rp *reporter) sendReports(ctx context.Context, jobs []job) (failed []job, 
 // acknowledge notes in the store that a receiver has the jobs' versions, and merges those of its replies that hold news.
 func (rp *reporter) acknowledge(ctx context.Context, by report.Receiver, jobs []job, replies []quota.Record) []error {
 	var merges, marks []int
-	var sent []report.Sent
+	sent := make([]report.Sent, 0, len(jobs))
 	var updates []quota.Update
 	for i := range jobs {
 		j := &jobs[i]
