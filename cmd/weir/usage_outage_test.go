@@ -6,11 +6,12 @@ import (
 	"strconv"
 	"testing"
 
-	"connectrpc.com/connect"
 	ratelimitv3 "github.com/envoyproxy/go-control-plane/envoy/extensions/common/ratelimit/v3"
 	rlsv3 "github.com/envoyproxy/go-control-plane/envoy/service/ratelimit/v3"
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
+	"google.golang.org/grpc"
+	"google.golang.org/grpc/credentials/insecure"
 
 	weirv1 "github.com/weirhq/weir/gen/weir/v1"
 	"github.com/weirhq/weir/gen/weir/v1/weirv1connect"
@@ -37,14 +38,16 @@ func TestCorrectionsWithoutRedisCountOnEveryNodeAndOutlastADeploy(t *testing.T) 
 		require.NoError(t, err)
 		require.True(t, settled.GetCorrections()[0].GetHeld())
 	}
-	envoy := connect.NewClient[rlsv3.RateLimitRequest, rlsv3.RateLimitResponse](http.DefaultClient, settles.URL+"/envoy.service.ratelimit.v3.RateLimitService/ShouldRateLimit")
+	connection, err := grpc.NewClient(settles.GRPC, grpc.WithTransportCredentials(insecure.NewCredentials()))
+	require.NoError(t, err)
 	for range 20 {
 		entries := []*ratelimitv3.RateLimitDescriptor_Entry{{Key: "customer", Value: "acme"}, {Key: "settle", Value: "true"}}
-		_, err := envoy.CallUnary(t.Context(), connect.NewRequest(&rlsv3.RateLimitRequest{
+		_, err := rlsv3.NewRateLimitServiceClient(connection).ShouldRateLimit(t.Context(), &rlsv3.RateLimitRequest{
 			Domain: "api", HitsAddend: 1000, Descriptors: []*ratelimitv3.RateLimitDescriptor{{Entries: entries}},
-		}))
+		})
 		require.NoError(t, err)
 	}
+	require.NoError(t, connection.Close())
 	const used = 10_000 + 14_000 + 20_000
 	c.await(func(collect *assert.CollectT) {
 		look, err := weirv1connect.NewLimiterServiceClient(http.DefaultClient, checks.URL).Check(t.Context(), &weirv1.CheckRequest{Attributes: acme, Look: true})

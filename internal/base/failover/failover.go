@@ -43,7 +43,8 @@ func (f *List) CallWithin(ctx context.Context, timeout time.Duration, call func(
 		if cancel(); err == nil {
 			return nil
 		}
-		if failures = errors.Join(failures, err); ctx.Err() != nil {
+		failures = errors.Join(failures, err)
+		if ctx.Err() != nil {
 			break
 		}
 	}

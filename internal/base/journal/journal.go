@@ -93,7 +93,8 @@ func ReadEntries(in io.Reader, size int64, read func(entry []byte, end int64) er
 			return err
 		}
 		length := int64(binary.LittleEndian.Uint32(header[:]))
-		if end += EntryHeader + length; length == 0 || end > size { // a crash can also leave zeros
+		end += EntryHeader + length
+		if length == 0 || end > size { // a crash can also leave zeros
 			return ErrDamaged
 		}
 		entry := make([]byte, length)

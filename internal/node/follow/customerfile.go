@@ -79,7 +79,8 @@ func (f *Follower) saveCustomers() (err error) {
 
 	switch {
 	case all != nil && empty:
-		f.customerFile, err = journalSize{}, journal.Remove(file)
+		f.customerFile = journalSize{}
+		err = journal.Remove(file)
 	case all != nil:
 		f.customerFile = journalSize{}
 		err = journal.Replace(file, (*os.File).Sync, func(w io.Writer) (err error) {

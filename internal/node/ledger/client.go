@@ -98,7 +98,8 @@ func validText(values []string) (valid []string) {
 
 func (c *Client) send(ctx context.Context, request *weirv1.ReportUsageRequest, checkpoint bool) (response *weirv1.ReportUsageResponse, err error) {
 	held := c.checkpoints.Load()
-	if checkpoint = checkpoint && held != nil; checkpoint {
+	checkpoint = checkpoint && held != nil
+	if checkpoint {
 		held.addTo(request)
 		c.addBacklog(request, held.Node)
 	}

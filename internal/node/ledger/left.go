@@ -148,7 +148,8 @@ func (l *leftUsage) save() error {
 			if err == nil {
 				_, err = w.Write(journal.AppendEntry(nil, entry))
 			}
-			beforeOwn, size = size, size+journal.EntryHeader+int64(len(entry))
+			beforeOwn = size
+			size += journal.EntryHeader + int64(len(entry))
 			return err == nil
 		}
 		slices.Values(requests)(write)

@@ -230,6 +230,7 @@ func (hd *Holder) askAll(open map[string]*question) {
 				h.copiedAt = h.askedAt
 			})
 			if held {
+				q.answer.record = q.answer.record.Merge(hd.recent.record(q.account.Key)) // which may be unreported
 				snapshots = append(snapshots, &q.answer)
 			}
 		}
