@@ -2,6 +2,8 @@ package gateway
 
 import (
 	"math"
+	"net/http"
+	"strconv"
 	"strings"
 
 	corev3 "github.com/envoyproxy/go-control-plane/envoy/config/core/v3"
@@ -31,7 +33,11 @@ func envoyResponse(answers []answer) *rlsv3.RateLimitResponse {
 		add = append(add, &corev3.HeaderValue{Key: h.GetName(), Value: h.GetValue()})
 	}
 	if res.GetOverallCode() == rlsv3.RateLimitResponse_OVER_LIMIT {
-		res.RawBody = headers.Limited(tightest.res).JSON()
+		p := headers.Limited(tightest.res)
+		res.RawBody = p.JSON()
+		if p.Status != http.StatusTooManyRequests { // the protocol has no status, so a filter applies it
+			add = append(add, &corev3.HeaderValue{Key: "Weir-Status", Value: strconv.Itoa(p.Status)})
+		}
 		add = append(add, &corev3.HeaderValue{Key: "Content-Type", Value: "application/problem+json"})
 	}
 	res.ResponseHeadersToAdd = add

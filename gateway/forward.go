@@ -17,9 +17,10 @@ import (
 // ForwardAuthPath is where to serve ForwardAuth, with and without a trailing slash.
 const ForwardAuthPath = "/v1/forward-auth"
 
-// ForwardAuth tells a reverse proxy whether a request may pass: 200, or 429 with the body
-// for the client. Both carry the RateLimit fields. A request that cannot be counted as it
-// was sent gets 400. Only 503 means that the node cannot decide, and may fail open.
+// ForwardAuth tells a reverse proxy whether a request may pass: 200, or 429 (or the status of the
+// policy's denial) with the body for the client. Both carry the RateLimit fields.
+// A request that cannot be counted as it was sent gets 400. Only 503 means that the node
+// cannot decide, and may fail open.
 //
 // trusted holds the gateways that may ask and the load balancers in front of them.
 //
@@ -58,7 +59,7 @@ func (f *forwardAuth) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		return
 	}
 	if o.ineffective != "" {
-		f.log.Warn(ctx, "a forward-auth option has no effect; use legacy=true, undecided=200, deny=403, trust=listed, or whole milliseconds as in timeoutMs=350", "option", o.ineffective)
+		f.log.Warn(ctx, "a forward-auth option has no effect; use legacy=true, undecided=200, deny=403, trust=listed, detailHeader=html or json, or whole milliseconds as in timeoutMs=350", "option", o.ineffective)
 	}
 	if r.Header.Get("X-Forwarded-Method") == "" || r.Header.Get("X-Forwarded-Uri") == "" {
 		f.log.Warn(ctx, "a gateway does not send X-Forwarded-Method and X-Forwarded-Uri, which policies on route need", "peer", r.RemoteAddr)
@@ -103,6 +104,9 @@ func (f *forwardAuth) client(r *http.Request, listedOnly bool) string {
 
 // refuse writes a problem in the form that the gateway can pass on.
 func (o *forwardOptions) refuse(w http.ResponseWriter, p headers.Problem) {
+	if o.detail != nil {
+		w.Header().Set("Weir-Detail", o.detail(p))
+	}
 	if !o.denyWith403 {
 		p.Write(w)
 		return

@@ -30,6 +30,8 @@ type forwardOptions struct {
 	failOpen    bool
 	denyWith403 bool // for nginx, which accepts no 429 and drops the body
 	listedOnly  bool
+	// detail writes the header Weir-Detail of a refusal. It is nil if the gateway wants none.
+	detail func(headers.Problem) string
 	// timeout is the deadline of a check, or 0 for none. Proxies do not send theirs.
 	timeout time.Duration
 	// ineffective is an option with an unknown value. It is still a valid attribute, so it is only logged.
@@ -95,7 +97,20 @@ func parseForwardOptions(text string) (*forwardOptions, error) {
 	o.denyWith403 = o.switched("deny", "403", "429")
 	o.listedOnly = o.switched("trust", "listed", "private")
 	o.timeout = o.milliseconds("timeoutMs")
+	o.detail = o.detailFormat("detailHeader")
 	return o, nil
+}
+
+// detailFormat takes one of detailFormats out of the attributes, and returns nil without one.
+func (o *forwardOptions) detailFormat(name string) func(headers.Problem) string {
+	value, given := o.attributes[name]
+	format, known := detailFormats[value]
+	if known {
+		delete(o.attributes, name)
+	} else if given {
+		o.ineffective = name + "=" + value
+	}
+	return format
 }
 
 // milliseconds takes a positive duration out of the attributes, and returns 0 without one.

@@ -130,10 +130,18 @@ func envoyBlock(t *testing.T, heading string) string {
 	return guide.Read(t, "../docs/guides/envoy-and-istio.md").Section(t, heading).Blocks(t, "yaml")[0]
 }
 
-// node enforces the guide's first policies.
+// node enforces the guide's first policies, and one with a denial of its own.
 func (g envoyGuide) node(t *testing.T, flags ...string) *harness.Server {
 	t.Helper()
-	return guide.StartNode(t, g.bin, envoyBlock(t, "Set up Envoy"), flags...)
+	const paid = "  - { id: paid, match: { route: /paid/* }, capacity: 0, onStoreFailure: local, denial: { message: Pay., status: 402 } }"
+	return guide.StartNode(t, g.bin, envoyBlock(t, "Set up Envoy")+paid, flags...)
+}
+
+func expectOwnDenial(t *testing.T, p proxy, status int) {
+	t.Helper()
+	r := p.post(t, "/paid/items", "X-Api-Key: k")
+	assert.Equal(t, status, r.status)
+	assert.Contains(t, r.body, `"status":402,"detail":"Pay."`)
 }
 
 // expectLimits checks the guide's first policies.

@@ -45,6 +45,8 @@ func (g envoyGuide) istio(t *testing.T) {
 	p := startEnvoy(t, config, g.node(t, flags...).GRPC, g.app)
 	expectLimits(t, p, "X-Api-Key:", "X-Api-Key: secret")
 	expectGRPCDenial(t, p, "/v1/items", "secret")
+	expectGRPCDenial(t, p, "/paid/items", "secret")
+	expectOwnDenial(t, p, 402)
 	p.expectPageLimit(t)
 }
 
@@ -67,6 +69,8 @@ func (g envoyGuide) envoyGateway(t *testing.T) {
 	p := startEnvoy(t, config, g.node(t, flags...).GRPC, g.app)
 	expectLimits(t, p, "X-Api-Key:", "X-Api-Key: secret")
 	expectGRPCDenial(t, p, "/v1/items", "secret")
+	expectGRPCDenial(t, p, "/paid/items", "secret")
+	expectOwnDenial(t, p, 402)
 	p.expectPageLimit(t)
 }
 
@@ -99,6 +103,7 @@ func (g envoyGuide) kgateway(t *testing.T) {
 	tls := upstreamTLS(ca.File, "weir.internal", fmt.Sprintf("{ certificate_chain: { filename: %q }, private_key: { filename: %q } }", cert, key))
 	p := startEnvoy(t, bareEnvoy(t, rateLimitFilter, perRoute("{ actions: ["+strings.Join(actions, ",")+"] }"), grpcCluster("weir", tls)), node.GRPC, g.app)
 	expectLimits(t, p, "X-Api-Key: secret")
+	expectOwnDenial(t, p, 429)
 	assert.NotContains(t, p.post(t, "/v1/items").header, "Ratelimit", "the guide warns that a request without a key is not checked")
 }
 

@@ -10,6 +10,7 @@ import (
 	"net/http/httptest"
 	"net/netip"
 	"os"
+	"strconv"
 	"strings"
 	"sync/atomic"
 	"testing"
@@ -47,7 +48,7 @@ func (s *site) runSuite(t *testing.T) {
 	for name, test := range map[string]func(*testing.T){
 		"admits and denies": s.admitsAndDenies, "no header escapes": s.noHeaderEscapes, "missing key": s.missingKey, "quota": s.spentQuota,
 		"app fails": s.appFails, "websocket": s.webSocket, "request unchanged": s.requestUnchanged, "streamed answer": s.streamedAnswer,
-		"blocked": s.blocked, "no spelling escapes": s.noSpellingEscapes, "no origin is allowed": s.noOriginAllowed,
+		"blocked": s.blocked, "no spelling escapes": s.noSpellingEscapes, "no origin is allowed": s.noOriginAllowed, "own denial": s.ownDenial,
 	} {
 		s.enforce(t, hourly)
 		s.app.calls.Store(0)
@@ -106,7 +107,9 @@ func (s *site) admitsAndDenies(t *testing.T) {
 	assert.Equal(t, []string{`"free";r=0;t=` + wait}, r.header["Ratelimit"])
 	assert.Equal(t, []string{`"free";q=1;w=3600`}, r.header["Ratelimit-Policy"])
 	assert.Equal(t, []string{"application/problem+json"}, r.header["Content-Type"])
-	assert.JSONEq(t, `{"type":"/errors/rate-limited","title":"Too many requests","status":429,"detail":"Try again in `+wait+` s.",
+	seconds, err := strconv.Atoi(wait)
+	require.NoError(t, err)
+	assert.JSONEq(t, `{"type":"/errors/rate-limited","title":"Too many requests","status":429,"detail":"Try again in `+strconv.Itoa((seconds+59)/60)+` minutes.",
 		"code":"RATE_LIMITED","policy":"free","retryAfterSeconds":`+wait+`}`, r.body)
 
 	s.enforce(t, strings.Replace(hourly, "plan: free", "plan: pro", 1))

@@ -26,6 +26,14 @@ spec:
                   if key ~= "" then return headers:replace("x-api-key", key) end
                 end
               end
+              -- Envoy denies with 429. A policy's denial may have a status of its own.
+              function envoy_on_response(handle)
+                local headers = handle:headers()
+                local status = headers:get("weir-status")
+                if not status then return end
+                headers:remove("weir-status")
+                if headers:get(":status") == "429" then headers:replace(":status", status) end
+              end
   - type: type.googleapis.com/envoy.config.listener.v3.Listener
     name: default/eg/http
     operation:

@@ -1,5 +1,5 @@
 # envoy.yaml, extended to charge usage after the response. See docs/guides/envoy-and-istio.md.
-# The app reports what a request used in the response header x-used-tokens.
+# The app reports what a request used in the response header x-used-tokens, or as total_tokens in an event stream.
 static_resources:
   listeners:
   - address: { socket_address: { address: 0.0.0.0, port_value: 80 } }
@@ -13,6 +13,17 @@ static_resources:
           # The number of load balancers in front of Envoy.
           xff_num_trusted_hops: 0
           upgrade_configs: [{ upgrade_type: websocket }]
+          access_log:
+          - name: weir.estimated
+            filter:
+              metadata_filter:
+                matcher: { filter: weir, path: [{ key: estimated }], value: { bool_match: true } }
+                match_if_key_not_found: false
+            typed_config:
+              "@type": type.googleapis.com/envoy.extensions.access_loggers.stream.v3.StderrAccessLog
+              log_format:
+                text_format_source:
+                  inline_string: "[%START_TIME%] warning: request %REQ(x-request-id)% ended without usage; charging an estimate of %DYNAMIC_METADATA(weir:tokens)% tokens\n"
           http_filters:
           # This comes first, because a preflight carries no API key and must not use up a limit.
           - name: envoy.filters.http.cors
@@ -42,6 +53,14 @@ static_resources:
                       if key ~= "" then return headers:replace("x-api-key", key) end
                     end
                   end
+                  -- Envoy denies with 429. A policy's denial may have a status of its own.
+                  function envoy_on_response(handle)
+                    local headers = handle:headers()
+                    local status = headers:get("weir-status")
+                    if not status then return end
+                    headers:remove("weir-status")
+                    if headers:get(":status") == "429" then headers:replace(":status", status) end
+                  end
           # Authentication that sets weir-plan, weir-tenant or weir-user goes here.
           - name: envoy.filters.http.ratelimit
             typed_config:
@@ -60,17 +79,49 @@ static_resources:
                   envoy_grpc: { cluster_name: weir }
                   # For --auth required:
                   # initial_metadata: [{ key: authorization, value: Bearer CALLER_TOKEN }]
-          # hits_addend cannot read response headers, so the number goes through dynamic metadata.
+          # hits_addend cannot read responses, so the number goes through dynamic metadata.
           - name: envoy.filters.http.lua
             typed_config:
               "@type": type.googleapis.com/envoy.extensions.filters.http.lua.v3.Lua
               default_source_code:
                 inline_string: |
-                  function envoy_on_response(handle)
-                    local used = handle:headers():get("x-used-tokens")
-                    if used then
-                      handle:streamInfo():dynamicMetadata():set("weir", "tokens", used)
+                  local bytes_per_token, max_input_estimate = 4, 4000
+
+                  -- The last call counts. No code runs when a client hangs up, so an estimate is always in place.
+                  local function charge(handle, tokens, estimated)
+                    local metadata = handle:streamInfo():dynamicMetadata()
+                    metadata:set("weir", "tokens", tostring(tokens))
+                    metadata:set("weir", "estimated", estimated)
+                  end
+
+                  function envoy_on_request(handle)
+                    local bytes = tonumber(handle:headers():get("content-length") or "") or 0
+                    charge(handle, math.min(math.ceil(bytes / bytes_per_token), max_input_estimate), true)
+                  end
+
+                  -- Each event counts as one token, until one reports the total. A stream may echo its request, so the largest total counts.
+                  local function read_events(handle, input)
+                    local events, reported, tail = 0, nil, "\n"
+                    for chunk in handle:bodyChunks() do
+                      local text = chunk:length() > 0 and chunk:getBytes(0, chunk:length()) or ""
+                      events = events + select(2, (tail:sub(-5) .. text):gsub("\ndata:", ""))
+                      text = tail .. text
+                      for total in text:gmatch('"total_tokens":%s*(%d+)%D') do
+                        reported = math.max(reported or 0, math.min(tonumber(total), 1e9))
+                      end
+                      tail = text:sub(-64)
+                      charge(handle, reported or input + events, not reported)
                     end
+                  end
+
+                  function envoy_on_response(handle)
+                    local admitted = handle:streamInfo():dynamicMetadata():get("weir")
+                    if not admitted then return end
+                    local used = handle:headers():get("x-used-tokens")
+                    if used or not (handle:headers():get("content-type") or ""):find("^text/event%-stream") then
+                      return charge(handle, used or 0, false)
+                    end
+                    read_events(handle, tonumber(admitted.tokens))
                   end
           - name: envoy.filters.http.router
             typed_config:

@@ -1,5 +1,6 @@
 # kgateway checks the requests of the route "app" with Weir. See docs/guides/deploy-on-kubernetes.md.
 # It expects the chart's release "weir" in the namespace "weir", with the values in examples/kgateway.yaml.
+# It denies with 429, whatever status a policy's denial has.
 apiVersion: gateway.kgateway.dev/v1alpha1
 kind: TrafficPolicy
 metadata: { name: weir, namespace: default }

@@ -5,6 +5,7 @@ local variables = {
   ["ratelimit-policy"] = "txn.weir_policy",
   ["ratelimit"] = "txn.weir_state",
   ["retry-after"] = "txn.weir_retry",
+  ["weir-detail"] = "txn.weir_detail",
 }
 
 -- The call must stay well within tune.bufsize and tune.http.maxhdr: an overflow looks like an outage.
