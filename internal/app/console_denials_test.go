@@ -30,7 +30,10 @@ policies:
   - { <<: *common, id: tighter, match: { plan: free }, key: [customer], capacity: 13, shadow: true }
   - { <<: *common, id: free, match: { plan: free }, key: [customer], capacity: 60 }
   - { <<: *common, id: login, match: { action: login }, key: [ip, username], ipv6Prefix: 48, capacity: 2 }
-  - { <<: *common, id: trial, match: { action: try }, key: [apiKey], capacity: 2 }`))
+  - { <<: *common, id: trial, match: { action: try }, key: [apiKey], capacity: 2 }
+  - { id: search, match: { route: /search }, key: customer, algorithm: sliding-log, limit: 1/15min, lockFor: 1h, denial: { status: 403 }, onStoreFailure: local }
+  - { id: exports, match: { route: /export }, key: customer, algorithm: quota, limit: 0/month, overflow: credits, onStoreFailure: local }
+  - { id: credits, key: customer, algorithm: quota, limit: 9, period: lifetime, onStoreFailure: local }`))
 	require.NoError(t, err)
 	objects, err := wire.JSON[[]*structpb.Struct](policies)
 	require.NoError(t, err)
@@ -82,6 +85,7 @@ func TestConsoleShowsWhoWasDeniedAfterARestart(t *testing.T) {
 	// Whom would this shadow hit?
 	b.await("#history tbody", acmeName)
 	assert.Contains(t, b.text("#history td.number"), "47")
+	assert.Regexp(t, `(?is)Denied by\s+Denials.*47\s+Plan and limits\s*$`, b.text("#history table"))
 	b.inspect("policy-shadow")
 	b.follow("#enforce")
 	assert.Contains(t, b.text("del"), "shadow: true")
@@ -93,6 +97,20 @@ func TestConsoleShowsWhoWasDeniedAfterARestart(t *testing.T) {
 	assert.Regexp(t, `(?s)14:05\s+free limit reached\s+321.*Unlisted subjects.*7`, b.text("#minutes tbody"))
 	assert.Contains(t, b.text("#minutes svg title"), "14:00 UTC: 321 denied")
 	b.inspect("customer-minutes")
+
+	// Only one route is used up.
+	b.await("#verdict", "Not limited right now")
+	assert.Contains(t, b.text("[data-policy=exports]"), "charged to credits")
+	await(t, func(collect *assert.CollectT) {
+		assert.False(collect, c.admits(t, 0, map[string]string{"customer": "acme", "route": "GET /search"}, 1))
+	})
+	b.open(acmePage)
+	assert.Contains(t, b.text("#verdict"), "Limited by search for some requests")
+	assert.Regexp(t, `(?s)^search.*then locks for 1h.*Denies`, b.text("[data-policy]"))
+	b.inspect("customer-route")
+	b.open("policy?id=search")
+	assert.Contains(t, b.text("main"), "enforce the whole limit together")
+	b.inspect("policy-lock")
 
 	// A blocked address keeps sending.
 	b.open("")

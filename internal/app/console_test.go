@@ -147,7 +147,7 @@ func (c *consoleCluster) topUpByAPIKey(t *testing.T, b *browser) {
 	b.open("customer")
 	b.fill("[name=key]", rawKey)
 	b.follow("#lookup button")
-	assert.Contains(t, b.text("#verdict"), "Enter plan to see whether this customer is limited")
+	assert.Contains(t, b.text("#verdict"), "Limited by monthly for some requests")
 	b.fill("[name='a.plan']", "free") // the key is kept
 	b.follow("#lookup button")
 	assert.Contains(t, b.text("#verdict"), "Limited by monthly")

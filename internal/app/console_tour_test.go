@@ -64,7 +64,6 @@ func TestConsoleTour(t *testing.T) {
 	b.inspect("customer-empty")
 	b.fill("[name='a.customer']", "stark")
 	b.follow("#lookup button")
-	b.follow("#related a[href*=api-pro]")
 	b.await("[data-policy=api-pro] dl", "ap-south")
 	b.click("[data-form=override] summary")
 	b.inspect("customer")

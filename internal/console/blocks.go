@@ -14,7 +14,6 @@ import (
 	weirv1 "github.com/weirhq/weir/gen/weir/v1"
 	"github.com/weirhq/weir/internal/control/denials"
 	"github.com/weirhq/weir/internal/model/denial"
-	"github.com/weirhq/weir/internal/model/directory"
 	services "github.com/weirhq/weir/internal/rpc/control"
 	"github.com/weirhq/weir/quota"
 )
@@ -42,12 +41,9 @@ func blockTimes() []choice {
 	return []choice{{"1 hour", "1h"}, {"1 day", "1d"}, {"1 week", "1w"}, {"30 days", "30d"}, {"Until unblocked", "ever"}}
 }
 
-// blockLink opens the form for a subject, whose customer may be empty. It is empty if no attribute names the subject.
-func blockLink(customer string, pairs []string) string {
+// blockLink opens the form for a subject. It is empty if no attribute names the subject.
+func blockLink(pairs []string) string {
 	var targets []string
-	if customer != "" {
-		targets = append(targets, directory.CustomerAttribute+"="+customer)
-	}
 	for _, pair := range pairs {
 		if len(attributesIn([]string{pair})) > 0 && !slices.Contains(targets, pair) {
 			targets = append(targets, pair)

@@ -20,6 +20,8 @@ type card struct {
 	Policy   *quota.Policy
 	Customer []string
 	Matches  bool
+	// Conditional says that the policy matches only with further attributes, such as a route.
+	Conditional bool
 	// Excluded says that the policy's conditions rule out this customer of the directory.
 	Excluded bool
 	// Lacks names a key attribute that was not given.

@@ -13,13 +13,11 @@ import (
 	"github.com/weirhq/weir/internal/model/directory"
 	subjects "github.com/weirhq/weir/internal/model/subject"
 	services "github.com/weirhq/weir/internal/rpc/control"
+	"github.com/weirhq/weir/internal/rpc/wire"
 	"github.com/weirhq/weir/quota"
 )
 
-const (
-	maxCards   = 50
-	maxRelated = 10
-)
+const maxCards = wire.MaxFurtherPolicies
 
 type customerView struct {
 	Form     lookupForm
@@ -27,12 +25,11 @@ type customerView struct {
 	Searched bool
 	Problem  string
 	outlook
-	DeniedBy []string
-	Cards    []*card
-	Omitted  int
-	// Related policies count by the given attributes, and have conditions on others.
-	Related []*quota.Policy
-	// Needed names the attributes without which a related policy may deny unseen.
+	// DeniedBy names the policies that deny the request, and SomeDeniedBy those that deny it with further attributes.
+	DeniedBy, SomeDeniedBy []string
+	Cards                  []*card
+	Omitted                int
+	// Needed names the attributes without which a policy may deny unseen.
 	Needed []string
 	// Profile is nil unless the directory knows the customer. Stranger says that it has others.
 	Profile  *profile
@@ -51,9 +48,9 @@ func (v customerView) RecentlyDenied() bool {
 	return slices.ContainsFunc(v.Cards, func(k *card) bool { return k.Recent != nil && !k.Recent.GetShadow() && !k.Excluded })
 }
 
-// Enforced reports whether any policy matches that is not a shadow.
+// Enforced reports whether any policy can match that is not a shadow.
 func (v customerView) Enforced() bool {
-	return slices.ContainsFunc(v.Cards, func(k *card) bool { return k.Matches && !k.Policy.Shadow })
+	return slices.ContainsFunc(v.Cards, func(k *card) bool { return (k.Matches || k.Conditional) && !k.Policy.Shadow })
 }
 
 // Metered reports whether the page has a quota, and so usage by day.
@@ -103,25 +100,38 @@ func (pg *customerPage) view(ctx context.Context, ref reference) (customerView, 
 	}
 	v.Searched = true
 	cards := pg.matchingCards(ctx, &v, policies, s)
-	addRelated(&v, policies, s.matched, cards)
-	for i := range policies.Policies {
-		p := &policies.Policies[i]
-		if k := cards[p.ID]; k != nil && k.Denies() {
-			v.Cards, v.DeniedBy = slices.Insert(v.Cards, len(v.DeniedBy), k), append(v.DeniedBy, p.ID)
-		} else if k != nil {
-			v.Cards = append(v.Cards, k)
-		}
-	}
-	v.Cards, v.Omitted = v.Cards[:min(maxCards, len(v.Cards))], max(0, len(v.Cards)-maxCards)
+	v.arrange(cards)
 	pg.completeCards(ctx, v.Cards, policies, s.matched)
-	v.BlockLink = blockLink("", countedPairs(v.Cards))
+	v.Needed = neededAttributes(policies, s.matched, cards)
+	v.BlockLink = blockLink(countedPairs(v.Cards))
 	if missing := pg.database.try(ctx, func(ctx context.Context) error { return pg.readDirectory(ctx, &v, policies, s) }); s.namesCustomer() {
 		v.MissingDirectory = cmp.Or(v.MissingDirectory, missing)
 	}
 	return v, nil
 }
 
-// matchingCards asks the regions, and returns by policy id the cards that match and the one that the reference adds.
+// arrange lists the cards that deny first, and those that only may apply last.
+func (v *customerView) arrange(cards map[string]*card) {
+	var denying, denyingSome, others, conditional []*card
+	for _, id := range slices.Sorted(maps.Keys(cards)) {
+		switch k := cards[id]; {
+		case k.Denies() && k.Conditional:
+			denyingSome = append(denyingSome, k)
+			v.SomeDeniedBy = append(v.SomeDeniedBy, id)
+		case k.Denies():
+			denying = append(denying, k)
+			v.DeniedBy = append(v.DeniedBy, id)
+		case k.Conditional:
+			conditional = append(conditional, k)
+		default:
+			others = append(others, k)
+		}
+	}
+	v.Cards = slices.Concat(denying, denyingSome, others, conditional)[:min(maxCards, len(cards))]
+	v.Omitted = len(cards) - len(v.Cards)
+}
+
+// matchingCards asks the regions, and returns by policy id the cards that match or may match, and the one that the reference adds.
 func (pg *customerPage) matchingCards(ctx context.Context, v *customerView, policies *catalogue, s *subject) map[string]*card {
 	look, cards := &weirv1.LookUpRequest{Attributes: s.sent}, map[string]*card{}
 	for _, limit := range policies.index.Resolve(s.matched) {
@@ -132,6 +142,7 @@ func (pg *customerPage) matchingCards(ctx context.Context, v *customerView, poli
 	if p := policies.Policy(s.ref.Policy); p != nil && cards[p.ID] == nil && lacks(p, s.matched) == "" {
 		cards[p.ID], look.Policy = &card{Policy: p, Excluded: s.customer != nil && len(p.Key) > 0}, p.ID
 	}
+	look.FurtherPolicies = addConditional(cards, policies, s.matched)
 	v.outlook = pg.cluster.look(ctx, look)
 	for id, d := range v.decisions {
 		// Nodes know the directory during an outage, but may be a moment behind a change of plan.
@@ -142,6 +153,7 @@ func (pg *customerPage) matchingCards(ctx context.Context, v *customerView, poli
 			cards[id].Decision = d
 		}
 	}
+	joinOverflows(cards)
 	return cards
 }
 
@@ -210,24 +222,6 @@ func keyValues(p *quota.Policy, attributes map[string]string) []string {
 		values[i] = attributes[name]
 	}
 	return values
-}
-
-// addRelated lists the policies without a card that could match with further attributes.
-func addRelated(v *customerView, policies *catalogue, attributes map[string]string, cards map[string]*card) {
-	for p, missing := range policies.index.Unchecked(attributes) {
-		if k := cards[p.ID]; k != nil {
-			k.Excluded = false
-			continue
-		}
-		if len(v.Related) < maxRelated {
-			v.Related = append(v.Related, policies.Policy(p.ID))
-		}
-		for _, name := range missing {
-			if !p.Shadow && len(v.Needed) < maxRelated && !slices.Contains(v.Needed, name) {
-				v.Needed = append(v.Needed, name)
-			}
-		}
-	}
 }
 
 // readStored adds the override and the usage to a card.

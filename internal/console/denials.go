@@ -36,7 +36,7 @@ type denialTable struct {
 type historyRow struct {
 	denials.Sum
 	Who *customerLink
-	// BlockLink is empty if the user may not block, or there is nothing to block.
+	// BlockLink is empty if the user may not block, or there is nothing to block. A customer's row leads to their page instead.
 	BlockLink string
 }
 
@@ -83,8 +83,8 @@ func (d *denialReader) read(ctx context.Context, r *request, q denials.Query) (t
 		if sum.Customer != "" && row.Who.Link != "" {
 			row.Who.Link += "&day=" + sum.Last.Format(time.DateOnly)
 		}
-		if r.canManage(d.database) && sum.Reason != denial.Block {
-			row.BlockLink = blockLink(sum.Customer, sum.Subject.Pairs())
+		if r.canManage(d.database) && sum.Reason != denial.Block && sum.Customer == "" {
+			row.BlockLink = blockLink(sum.Subject.Pairs())
 		}
 		t.Rows, links = append(t.Rows, row), append(links, row.Who)
 	}

@@ -8,6 +8,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/weirhq/weir/internal/model/outage"
 	"github.com/weirhq/weir/internal/node/lookup"
 	"github.com/weirhq/weir/quota"
 )
@@ -69,6 +70,9 @@ func allowance(p *quota.Policy) string {
 	}
 	if p.Scope == quota.Regional {
 		whom += ", in each region"
+	}
+	if p.LockFor > 0 {
+		whom += ", then locks for " + duration(time.Duration(p.LockFor))
 	}
 	return fmt.Sprintf("Allows %s %s.", units, whom)
 }
@@ -136,7 +140,7 @@ func behaviour(p *quota.Policy, manyRegions bool) (notes []string) {
 	note(manyRegions && p.Scope == quota.Replicated, "Each region decides alone and charges the others afterwards.")
 	noOverdraft := p.Overdraft != nil && !*p.Overdraft
 	note(manyRegions && noOverdraft && p.Shared() && p.Algorithm != quota.SlidingLog, "Denies when other regions cannot lend in time, instead of overdrawing.")
-	note(noOverdraft && p.OnStoreFailure == quota.Local, "While Redis is down, each node admits only its equal part of the limit.")
+	note(p.Denial.Status != 0, fmt.Sprintf("Answers with status %d when the limit is used up.", p.Denial.Status))
 	note(p.Meter != "", "Shares its usage with the other quotas on meter "+p.Meter+".")
 	note(p.ResetDay > 1, fmt.Sprintf("A period starts on day %d of the month.", p.ResetDay))
 	note(p.TimeZone != "", "Periods follow the time zone "+p.TimeZone+".")
@@ -144,8 +148,18 @@ func behaviour(p *quota.Policy, manyRegions bool) (notes []string) {
 	note(p.MaxWait > 0, "Callers may wait in line for up to "+duration(time.Duration(p.MaxWait))+".")
 	note(p.OnMissingKey == quota.MissingSkip, "Skips requests that lack a key attribute.")
 	note(p.OnMissingKey == quota.MissingDeny, "Denies requests that lack a key attribute.")
-	note(p.OnStoreFailure == quota.Local, "If Redis fails, each node enforces its part from memory.")
+	note(p.OnStoreFailure == quota.Local, "If Redis fails, "+localBehaviour(p)+".")
 	note(p.OnStoreFailure == quota.Open, "If Redis fails, requests are admitted.")
 	note(p.OnStoreFailure == quota.Closed, "If Redis fails, requests are denied.")
 	return notes
+}
+
+func localBehaviour(p *quota.Policy) string {
+	switch {
+	case p.Algorithm == quota.Quota:
+		return "nodes go on from the known usage, and admit what is left of the quota"
+	case outage.KeptWhole(p):
+		return "nodes go on from what they know, and enforce the whole limit together"
+	}
+	return "each node admits an equal part of the limit"
 }

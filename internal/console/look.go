@@ -45,13 +45,16 @@ func (c *cluster) look(ctx context.Context, r *weirv1.LookUpRequest) outlook {
 	if len(nodes) == 0 {
 		o.miss(errNoNodes)
 	}
+	deniesRequest := func(d *weirv1.Decision) bool {
+		return denies(d) && !slices.Contains(r.GetFurtherPolicies(), d.GetPolicy())
+	}
 	for i, n := range nodes {
 		switch {
 		case errs[i] != nil:
 			o.miss(nodeError(n.Name, errs[i]))
 		case answers[i].GetBlocked() != nil:
 			o.Blocked, o.Denying = answers[i].GetBlocked(), append(o.Denying, n.Region)
-		case slices.ContainsFunc(answers[i].GetDecisions(), denies):
+		case slices.ContainsFunc(answers[i].GetDecisions(), deniesRequest):
 			o.Denying = append(o.Denying, n.Region)
 		default:
 			o.Admitting = append(o.Admitting, n.Region)

@@ -55,12 +55,6 @@ func (r reference) Link(page string, parameters ...string) string {
 	return link(page, append(parameters, "sealed", r.Sealed, "policy", r.Policy)...)
 }
 
-// With returns the URL of the customer's page with one more policy.
-func (r reference) With(policy string) string {
-	r.Policy = policy
-	return r.Link("customer")
-}
-
 type lookupForm struct {
 	Fields []lookupField
 	// Hidden describes the sealed attributes, which a new look-up can keep.

@@ -40,5 +40,6 @@ func usedUp(v *regional.Verdict, all []regional.Verdict) bool {
 	}
 	otherCauses := []string{regional.ByFailure, regional.ByDeadline, regional.ByMissingKey, source.Unconfirmed}
 	capsMeter := func(other regional.Verdict) bool { return other.Key == v.Key && other.Marks.Capped }
-	return !slices.Contains(otherCauses, v.Source) && !slices.ContainsFunc(all, capsMeter)
+	counted := isWhole(v) || !slices.Contains(otherCauses, v.Source)
+	return counted && !slices.ContainsFunc(all, capsMeter)
 }

@@ -1,6 +1,7 @@
 package rpc_test
 
 import (
+	"context"
 	"testing"
 	"time"
 
@@ -16,12 +17,13 @@ import (
 	"github.com/weirhq/weir/internal/node/lookup"
 	"github.com/weirhq/weir/internal/rpc"
 	"github.com/weirhq/weir/internal/rpc/peer"
+	"github.com/weirhq/weir/internal/test/testenv/guide"
 	"github.com/weirhq/weir/internal/test/testenv/simtime"
 	"github.com/weirhq/weir/quota"
 	"github.com/weirhq/weir/regional"
 )
 
-func nodeWith(t *testing.T, document string, customers ...*directory.Customer) rpc.Limiter {
+func nodeWith(t *testing.T, store regional.Store, document string, customers ...*directory.Customer) rpc.Limiter {
 	t.Helper()
 	policies, err := quota.Parse([]byte(document))
 	require.NoError(t, err)
@@ -29,7 +31,7 @@ func nodeWith(t *testing.T, document string, customers ...*directory.Customer) r
 	for _, c := range customers {
 		table.Put(directory.Record{ID: c.ID, Customer: c})
 	}
-	l := regional.New(regional.Config{Region: "a", Node: "a", Store: regional.NewMemory(), Peers: peer.Alone("a", "a"), Customers: table})
+	l := regional.New(regional.Config{Region: "a", Node: "a", Store: store, Peers: peer.Alone("a", "a"), Customers: table})
 	t.Cleanup(l.Close)
 	l.SetPolicies(quota.NewIndex(quota.Set{Policies: policies}, nil))
 	return rpc.Limiter{Limiter: l}
@@ -39,7 +41,7 @@ func TestAPolicyWordsOnlyItsOwnDenials(t *testing.T) {
 	simtime.Test(t, func(t *testing.T) {
 		capped := &directory.Customer{ID: "capped"}
 		capped.SetCap("calls", 0)
-		s := nodeWith(t, `
+		s := nodeWith(t, regional.NewMemory(), `
 x-plan: &plan { key: customer, onMissingKey: deny, algorithm: quota, limit: 1/month, meter: calls, overflow: credits, onStoreFailure: closed }
 policies:
   - { <<: *plan, id: basic, match: { plan: basic } }
@@ -76,10 +78,49 @@ policies:
 	})
 }
 
+type downStore struct{ regional.Store }
+
+func (downStore) Take(_ context.Context, groups ...[]quota.Entry) ([][]quota.Result, error) {
+	return make([][]quota.Result, len(groups)), quota.ErrUnavailable
+}
+
+func TestWithoutRedisOnlyAWholeLimitWordsItsDenial(t *testing.T) {
+	for mode, status := range map[string]int{"local": 403, "local, overdraft: false": 429, "closed": 429} {
+		simtime.Test(t, func(t *testing.T) {
+			s := nodeWith(t, downStore{regional.NewMemory()},
+				`[{ id: p, key: k, algorithm: sliding-log, limit: 1/min, lockFor: 1h, denial: { status: 403 }, onStoreFailure: `+mode+` }]`)
+			for i := range 30 {
+				res, err := s.Check(t.Context(), &weirv1.CheckRequest{Attributes: map[string]string{"k": "kim"}})
+				require.NoError(t, err)
+				if i > 0 {
+					require.False(t, res.GetAllowed(), mode)
+					require.Equal(t, status, headers.Limited(res).Status, mode)
+				}
+			}
+		})
+	}
+}
+
+func TestTheGuideKeepsASuppliersLimitInTheFirstMinute(t *testing.T) {
+	policies := guide.Read(t, "../../docs/guides/share-an-outside-limit.md").Blocks(t, "yaml")[0]
+	simtime.Test(t, func(t *testing.T) {
+		s := nodeWith(t, regional.NewMemory(), policies)
+		sent := 0
+		for began := time.Now(); time.Since(began) < time.Minute; time.Sleep(50 * time.Millisecond) {
+			res, err := s.Check(t.Context(), &weirv1.CheckRequest{Attributes: map[string]string{"host": "api.example.com"}, Costs: map[string]int64{"tokens": 500}})
+			require.NoError(t, err)
+			if res.GetAllowed() {
+				sent += 500
+			}
+		}
+		assert.Equal(t, 59_500, sent)
+	})
+}
+
 func TestALookCanUseTheStoredKey(t *testing.T) {
 	kim := &directory.Customer{ID: "kim"}
 	kim.Keys = []directory.Key{{Hash: keyhash.Of("old")}, {Hash: keyhash.Of("new")}, {Hash: keyhash.Of("ended"), Ends: time.Unix(1, 0)}}
-	s := nodeWith(t, `[{ id: p, key: apiKey, onMissingKey: deny, limit: 5/day, onStoreFailure: closed }]`, kim)
+	s := nodeWith(t, regional.NewMemory(), `[{ id: p, key: apiKey, onMissingKey: deny, limit: 5/day, onStoreFailure: closed }]`, kim)
 	_, err := s.Check(t.Context(), &weirv1.CheckRequest{Attributes: map[string]string{"apiKey": headers.HashAPIKey("new")}})
 	require.NoError(t, err)
 

@@ -1,8 +1,10 @@
 package node
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"maps"
 	"math/rand/v2"
@@ -226,17 +228,31 @@ func keepUsed(attributes map[string]string, vocabulary wire.Vocabulary) {
 
 // LookUp looks at a customer's limits without charging them.
 func (m *Monitor) LookUp(ctx context.Context, r *weirv1.LookUpRequest) (*weirv1.CheckResponse, error) {
+	if len(r.GetFurtherPolicies()) > wire.MaxFurtherPolicies {
+		return nil, fmt.Errorf("%w: further_policies: name at most %d", quota.ErrInvalid, wire.MaxFurtherPolicies)
+	}
 	look := &weirv1.CheckRequest{Attributes: r.GetAttributes(), Look: true}
 	out, err := m.Node.Check(ctx, look)
-	matched := slices.ContainsFunc(out.GetDecisions(), func(d *weirv1.Decision) bool { return d.GetPolicy() == r.GetPolicy() })
-	if err != nil || matched || r.GetPolicy() == "" {
-		return out, err
-	}
-	further, err := m.limiter().LookPolicies(ctx, r.GetAttributes(), []string{r.GetPolicy()})
 	if err != nil {
 		return nil, err
 	}
-	out.Decisions = append(out.Decisions, rpc.Response(m.Node.Limiter, look, further).GetDecisions()...)
+	ids := slices.DeleteFunc(append([]string{r.GetPolicy()}, r.GetFurtherPolicies()...), func(id string) bool {
+		return id == "" || slices.ContainsFunc(out.GetDecisions(), func(d *weirv1.Decision) bool { return d.GetPolicy() == id })
+	})
+	further := make([][]*weirv1.Decision, len(ids))
+	errs := make([]error, len(ids))
+	background.Parallel(ids, func(i int, id string) { // one look would decide the quotas of a meter together
+		a, err := m.limiter().LookPolicies(ctx, r.GetAttributes(), []string{id})
+		if err == nil {
+			further[i] = rpc.Response(m.Node.Limiter, look, a).GetDecisions()
+		} else if id == r.GetPolicy() || !errors.Is(err, quota.ErrNotFound) {
+			errs[i] = err
+		}
+	})
+	if err := cmp.Or(errs...); err != nil {
+		return nil, err
+	}
+	out.Decisions = append(out.Decisions, slices.Concat(further...)...)
 	return out, nil
 }
 

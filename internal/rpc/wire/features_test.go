@@ -10,6 +10,11 @@ import (
 	"github.com/weirhq/weir/quota"
 )
 
+func TestOlderNodesLackDenialsAndLocks(t *testing.T) {
+	p := &quota.Policy{LockFor: 1, Denial: quota.Denial{Status: 402}}
+	assert.Equal(t, []string{"denial", "lockFor"}, MissingFeatures(p, namedFeatures+",11"), "as 0.6.0 announces them")
+}
+
 func TestNewFeaturesAreAnnouncedAsOneNumber(t *testing.T) {
 	assert.Len(t, namedFeatures, 187, "add a new feature to numberedFeatures")
 	own := []string{FeatureSchedules, FeatureRegions, FeatureWithdrawals, FeatureBackups, FeatureCustomers}

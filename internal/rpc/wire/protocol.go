@@ -17,6 +17,9 @@ const Heartbeat = 10 * time.Second
 // NodeWait is how long a coordinator waits for a node.
 const NodeWait = 5 * time.Second
 
+// MaxFurtherPolicies bounds the further policies of one LookUp.
+const MaxFurtherPolicies = 50
+
 // MaxBatch is the most checks, or calls between regions, in one message.
 const MaxBatch = 1000
 
