@@ -39,7 +39,7 @@ func (s *site) blocked(t *testing.T) {
 	wait := r.header.Get("Retry-After")
 	assert.Equal(t, 429, r.status)
 	assert.Regexp(t, `^(3600|35\d\d)$`, wait)
-	assert.JSONEq(t, `{"type":"/errors/blocked","title":"Blocked","status":429,"detail":"This client is blocked for another `+wait+` s.",
+	assert.JSONEq(t, `{"type":"/errors/blocked","title":"Blocked","status":429,"detail":"This client is blocked for another `+inMinutes(t, wait)+`.",
 		"code":"BLOCKED","retryAfterSeconds":`+wait+`}`, r.body)
 
 	r = s.post(t, "/", "X-Api-Key: endless")

@@ -86,6 +86,13 @@ func (s *site) streamedAnswer(t *testing.T) {
 	assert.Equal(t, "data: first\n", event)
 }
 
+func inMinutes(t *testing.T, retryAfter string) string {
+	t.Helper()
+	seconds, err := strconv.Atoi(retryAfter)
+	require.NoError(t, err)
+	return fmt.Sprint((seconds+59)/60, " minutes")
+}
+
 func (s *site) admitsAndDenies(t *testing.T) {
 	r := s.post(t, "/v1/items?plan=gold", "X-Api-Key: k", "Weir-User: admin", "Weir-Token: mine")
 	assert.Equal(t, 200, r.status)
@@ -107,9 +114,7 @@ func (s *site) admitsAndDenies(t *testing.T) {
 	assert.Equal(t, []string{`"free";r=0;t=` + wait}, r.header["Ratelimit"])
 	assert.Equal(t, []string{`"free";q=1;w=3600`}, r.header["Ratelimit-Policy"])
 	assert.Equal(t, []string{"application/problem+json"}, r.header["Content-Type"])
-	seconds, err := strconv.Atoi(wait)
-	require.NoError(t, err)
-	assert.JSONEq(t, `{"type":"/errors/rate-limited","title":"Too many requests","status":429,"detail":"Try again in `+strconv.Itoa((seconds+59)/60)+` minutes.",
+	assert.JSONEq(t, `{"type":"/errors/rate-limited","title":"Too many requests","status":429,"detail":"Try again in `+inMinutes(t, wait)+`.",
 		"code":"RATE_LIMITED","policy":"free","retryAfterSeconds":`+wait+`}`, r.body)
 
 	s.enforce(t, strings.Replace(hourly, "plan: free", "plan: pro", 1))

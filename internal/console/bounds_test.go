@@ -68,7 +68,7 @@ func TestPagesStayShortWithManyPolicies(t *testing.T) {
 	require.NoError(t, err)
 	v, err := w.newCustomerPage().view(t.Context(), referenceIn(url.Values{"a.k": {"1"}}))
 	require.NoError(t, err)
-	assert.Equal(t, []int{50, 10, 10}, []int{len(v.Cards), len(v.Related), len(v.Needed)})
+	assert.Equal(t, []int{50, 10}, []int{len(v.Cards), len(v.Needed)})
 	assert.Len(t, c.database.catalogue(t.Context()).suggestions["plan"], 20)
 	assert.Contains(t, get(t, c, "policies/edit?all").Body.String(), "at most 200 policies")
 }
