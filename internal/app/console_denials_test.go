@@ -101,13 +101,16 @@ func TestConsoleShowsWhoWasDeniedAfterARestart(t *testing.T) {
 	// Only one route is used up.
 	b.await("#verdict", "Not limited right now")
 	assert.Contains(t, b.text("[data-policy=exports]"), "charged to credits")
-	await(t, func(collect *assert.CollectT) {
-		assert.False(collect, c.admits(t, 0, map[string]string{"customer": "acme", "route": "GET /search"}, 1))
-	})
+	search := map[string]string{"customer": "acme", "route": "GET /search"}
+	require.True(t, c.admits(t, 0, search, 1))
+	require.False(t, c.admits(t, 0, search, 1))
 	b.open(acmePage)
 	assert.Contains(t, b.text("#verdict"), "Limited by search for some requests")
 	assert.Regexp(t, `(?s)^search.*then locks for 1h.*Denies`, b.text("[data-policy]"))
 	b.inspect("customer-route")
+	b.click("[data-form=reset] summary")
+	b.follow("[data-form=reset] button")
+	assert.True(t, c.admits(t, 0, search, 1), "a reset unlocks")
 	b.open("policy?id=search")
 	assert.Contains(t, b.text("main"), "enforce the whole limit together")
 	b.inspect("policy-lock")
