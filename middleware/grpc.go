@@ -11,27 +11,35 @@ import (
 	"google.golang.org/grpc/metadata"
 	"google.golang.org/grpc/peer"
 	"google.golang.org/grpc/status"
+	"google.golang.org/protobuf/protoadapt"
 )
 
 // Unary is a grpc.UnaryServerInterceptor that checks each call. A denied call gets
 // RESOURCE_EXHAUSTED, with a google.rpc.RetryInfo and retry pushback.
 func (l *Limiter) Unary(ctx context.Context, req any, info *grpc.UnaryServerInfo, next grpc.UnaryHandler) (any, error) {
-	a := l.admit(ctx, asRequest(ctx, info.FullMethod))
+	r := asRequest(ctx, info.FullMethod)
+	a := l.admit(ctx, r)
 	defer a.release()
 	if err := a.answerGRPC(ctx); err != nil {
 		return nil, err
 	}
-	return next(l.callContext(ctx, a), req)
+	var res any
+	err := l.callAndRefund(r, a, func() (err error) {
+		res, err = next(l.callContext(ctx, a), req)
+		return err
+	})
+	return res, err
 }
 
 // Stream is a grpc.StreamServerInterceptor that checks each stream when it opens.
 func (l *Limiter) Stream(server any, s grpc.ServerStream, info *grpc.StreamServerInfo, next grpc.StreamHandler) error {
-	a := l.admit(s.Context(), asRequest(s.Context(), info.FullMethod))
+	r := asRequest(s.Context(), info.FullMethod)
+	a := l.admit(s.Context(), r)
 	defer a.release()
 	if err := a.answerGRPC(s.Context()); err != nil {
 		return err
 	}
-	return next(server, admittedStream{s, l.callContext(s.Context(), a)})
+	return l.callAndRefund(r, a, func() error { return next(server, admittedStream{s, l.callContext(s.Context(), a)}) })
 }
 
 // callContext returns the context for the handler of an admitted call.
@@ -77,11 +85,12 @@ func (a *admission) answerGRPC(ctx context.Context) error {
 		return s.Err()
 	}
 	pushback := "-1" // do not retry
-	if p.RetryAfterSeconds > 0 {
-		if a.res.GetBlocked() == nil { // a client's retry policy would sleep until the block ends
-			pushback = strconv.FormatInt(a.res.GetRetryAfterMs(), 10)
-		}
-		if detailed, err := s.WithDetails(retryInfo(p)); err == nil {
+	// A client's retry policy would sleep until a block ends, or until a plan renews.
+	if p.RetryAfterSeconds > 0 && a.res.GetBlocked() == nil && p.Status == http.StatusTooManyRequests {
+		pushback = strconv.FormatInt(a.res.GetRetryAfterMs(), 10)
+	}
+	for _, detail := range errorDetails(p) {
+		if detailed, err := s.WithDetails(protoadapt.MessageV1Of(detail)); err == nil {
 			s = detailed
 		}
 	}

@@ -3,16 +3,18 @@ package middleware
 import (
 	"errors"
 	"net/http"
+	"strconv"
 
 	"connectrpc.com/connect"
 	"google.golang.org/genproto/googleapis/rpc/errdetails"
+	"google.golang.org/protobuf/proto"
 	"google.golang.org/protobuf/types/known/durationpb"
 
 	"github.com/weirhq/weir/headers"
 )
 
 // HTTP checks each request, and adds the RateLimit fields to each response. A denied
-// request gets 429 with Retry-After; callers of Connect and gRPC get
+// request gets 429, or its policy's status, with Retry-After; callers of Connect and gRPC get
 // resource_exhausted with a google.rpc.RetryInfo.
 func (l *Limiter) HTTP(next http.Handler) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
@@ -23,11 +25,15 @@ func (l *Limiter) HTTP(next http.Handler) http.Handler {
 			w.Header().Set(h.GetName(), h.GetValue())
 		}
 		if a.refusal != nil {
-			refuse(w, r, *a.refusal)
+			l.render(w, r, *a.refusal)
 			return
 		}
 		if l.config.Corrections {
 			r = r.WithContext(a.attach(r.Context()))
+		}
+		if l.config.Refund != nil {
+			l.serveAndRefund(next, w, r, a)
+			return
 		}
 		next.ServeHTTP(w, r)
 	})
@@ -36,22 +42,42 @@ func (l *Limiter) HTTP(next http.Handler) http.Handler {
 // Without the header, a POST of JSON may be anybody's.
 var callers = connect.NewErrorWriter(connect.WithRequireConnectProtocolHeader())
 
+// render refuses a request through Config.Render, where that applies.
+func (l *Limiter) render(w http.ResponseWriter, r *http.Request, p headers.Problem) {
+	if l.config.Render == nil || callers.IsSupported(r) {
+		refuse(w, r, p)
+		return
+	}
+	w.Header().Set("Cache-Control", "no-store")
+	if p.RetryAfterSeconds > 0 {
+		w.Header().Set("Retry-After", strconv.FormatInt(p.RetryAfterSeconds, 10))
+	}
+	l.config.Render(w, r, p)
+}
+
 func refuse(w http.ResponseWriter, r *http.Request, p headers.Problem) {
 	if !callers.IsSupported(r) {
 		p.Write(w)
 		return
 	}
 	e := connect.NewError(codeOf(p), errors.New(p.Detail))
-	if p.RetryAfterSeconds > 0 {
-		if d, err := connect.NewErrorDetail(retryInfo(p)); err == nil {
+	for _, detail := range errorDetails(p) {
+		if d, err := connect.NewErrorDetail(detail); err == nil {
 			e.AddDetail(d)
 		}
 	}
 	_ = callers.Write(w, r, e)
 }
 
-func retryInfo(p headers.Problem) *errdetails.RetryInfo {
-	return &errdetails.RetryInfo{RetryDelay: &durationpb.Duration{Seconds: p.RetryAfterSeconds}}
+// errorDetails returns a problem's wait and link for Connect and gRPC.
+func errorDetails(p headers.Problem) (details []proto.Message) {
+	if p.RetryAfterSeconds > 0 {
+		details = append(details, &errdetails.RetryInfo{RetryDelay: &durationpb.Duration{Seconds: p.RetryAfterSeconds}})
+	}
+	if p.URL != "" {
+		details = append(details, &errdetails.Help{Links: []*errdetails.Help_Link{{Url: p.URL}}})
+	}
+	return details
 }
 
 // codeOf returns a problem's code, which Connect and gRPC number alike.

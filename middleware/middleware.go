@@ -64,6 +64,14 @@ type Config struct {
 	Corrections bool
 	// TrustUnixSocket trusts the X-Forwarded-For of a peer on a Unix socket, which has no address to list in Proxies.
 	TrustUnixSocket bool
+
+	// Render writes the status and body of a refused HTTP request, in place of Problem.Write. The headers
+	// RateLimit, Retry-After and Cache-Control are already set. Callers of gRPC and Connect get their protocol's error instead.
+	Render func(http.ResponseWriter, *http.Request, headers.Problem)
+	// Refund says what to give back when the handler of an incoming request has returned, unless that called Settle or Refund.
+	// A panic before the response counts as 500, and Unary and Stream pass the HTTP equivalent of the gRPC code.
+	// HTTP does not call it for WebSockets, gRPC and Connect streams, whose HTTP status hides their outcome.
+	Refund func(r *http.Request, status int) Portion
 }
 
 // Cost is what a request is charged.

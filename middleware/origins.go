@@ -1,8 +1,10 @@
 package middleware
 
 import (
+	"bufio"
 	"fmt"
 	"io"
+	"net"
 	"net/http"
 	"regexp"
 	"slices"
@@ -65,7 +67,7 @@ func (a *allowedOrigins) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	if r.Method != http.MethodOptions || method == "" {
 		h.Add("Access-Control-Expose-Headers", exposedHeaders)
 		merge := sync.OnceFunc(func() { mergeCORS(h) })
-		a.next.ServeHTTP(beforeResponse(w, merge), r)
+		a.next.ServeHTTP(beforeResponse(w, func(int) { merge() }), r)
 		merge() // if next wrote nothing
 		return
 	}
@@ -91,25 +93,28 @@ func mergeCORS(h http.Header) {
 	}
 }
 
-// beforeResponse calls do before each call that can send the final headers. The result has the optional interfaces of w.
-func beforeResponse(w http.ResponseWriter, do func()) http.ResponseWriter {
+// beforeResponse calls do before each call that can send the final headers, with their status. The result has the optional interfaces of w.
+func beforeResponse(w http.ResponseWriter, do func(status int)) http.ResponseWriter {
 	return httpsnoop.Wrap(w, httpsnoop.Hooks{
 		WriteHeader: func(next httpsnoop.WriteHeaderFunc) httpsnoop.WriteHeaderFunc {
 			return func(status int) {
-				if status >= http.StatusOK {
-					do()
+				if status >= http.StatusOK || status == http.StatusSwitchingProtocols {
+					do(status)
 				}
 				next(status)
 			}
 		},
 		Write: func(next httpsnoop.WriteFunc) httpsnoop.WriteFunc {
-			return func(p []byte) (int, error) { do(); return next(p) }
+			return func(p []byte) (int, error) { do(http.StatusOK); return next(p) }
 		},
 		ReadFrom: func(next httpsnoop.ReadFromFunc) httpsnoop.ReadFromFunc {
-			return func(r io.Reader) (int64, error) { do(); return next(r) }
+			return func(r io.Reader) (int64, error) { do(http.StatusOK); return next(r) }
 		},
 		Flush: func(next httpsnoop.FlushFunc) httpsnoop.FlushFunc {
-			return func() { do(); next() }
+			return func() { do(http.StatusOK); next() }
+		},
+		Hijack: func(next httpsnoop.HijackFunc) httpsnoop.HijackFunc {
+			return func() (net.Conn, *bufio.ReadWriter, error) { do(http.StatusSwitchingProtocols); return next() }
 		},
 	})
 }

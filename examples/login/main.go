@@ -10,6 +10,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/weirhq/weir/headers"
 	"github.com/weirhq/weir/middleware"
 )
 
@@ -36,8 +37,14 @@ func service(node middleware.Node) http.Handler {
 		Attributes: func(r *http.Request) map[string]string {
 			return map[string]string{"action": "login", "username": username(r)}
 		},
-		Closed:      func(map[string]string) bool { return true },
-		Corrections: true,
+		Closed: func(map[string]string) bool { return true },
+		Refund: func(_ *http.Request, status int) middleware.Portion {
+			if status == http.StatusOK {
+				return middleware.RefundAll
+			}
+			return middleware.RefundNothing
+		},
+		Render: func(w http.ResponseWriter, _ *http.Request, p headers.Problem) { http.Error(w, p.Detail, p.Status) },
 	})
 	mux := http.NewServeMux()
 	mux.Handle("POST /login", http.MaxBytesHandler(limiter.HTTP(http.HandlerFunc(login)), 4<<10))
@@ -53,9 +60,6 @@ func login(w http.ResponseWriter, r *http.Request) {
 	if !verify(username(r), r.PostFormValue("password")) {
 		http.Error(w, "wrong username or password", http.StatusUnauthorized)
 		return
-	}
-	if err := middleware.Refund(r.Context()); err != nil {
-		slog.Warn("a successful login stays counted", "error", err)
 	}
 	fmt.Fprintln(w, "welcome")
 }

@@ -5,11 +5,14 @@ import { describe, type HttpRequest } from "./attributes.js";
 import { CrowdedOutError } from "./backlog.js";
 import { asText, type Attributes } from "./charge.js";
 import { IN_TURN, type Weir } from "./client.js";
-import { InvalidRequestError } from "./errors.js";
+import { InvalidRequestError, WeirError } from "./errors.js";
 import { rejectUnknown } from "./options.js";
 import { Origins } from "./origins.js";
-import { crowdedOut, invalid, refusalOf, type Refusal } from "./refusal.js";
+import { crowdedOut, invalid, refusalOf, rendered, type Problem, type Refusal, type Rendering } from "./refusal.js";
 import type { Result } from "./result.js";
+
+/** With "units", each of the request's `costs` is settled to 0, and policies without a unit stay charged. */
+export type Portion = "all" | "units";
 
 export interface MiddlewareOptions<R> {
   /** The addresses and networks whose X-Forwarded-For is trusted. "unix" names a peer on a Unix socket. */
@@ -22,12 +25,18 @@ export interface MiddlewareOptions<R> {
   attributes?: (request: R) => Attributes | Promise<Attributes>;
   cost?: (request: R) => number | Promise<number>;
   costs?: (request: R) => Record<string, number> | Promise<Record<string, number>>;
+  /** Returns the response to a refused request, or undefined for the default. */
+  render?: (request: R, problem: Problem) => Rendering | undefined | Promise<Rendering | undefined>;
+  /** Returns what to give back for a response's status. An exception before the response counts as 500. */
+  refund?: (request: R, status: number) => Portion | undefined | Promise<Portion | undefined>;
 }
 
 interface Admission {
   headers: Record<string, string>;
   /** Present if the request holds concurrency slots. Call it when the response ends. */
   release: (() => Promise<void>) | undefined;
+  /** Present with the option `refund`. Call it once, with the response's status. It reports its errors. */
+  refund: ((status: number) => Promise<void>) | undefined;
 }
 
 /** One middleware's check of a request. */
@@ -54,7 +63,7 @@ function repeats(a: Visit, b: Visit): boolean {
 }
 
 export function admitter<R extends object>(weir: Weir, options: MiddlewareOptions<R>) {
-  rejectUnknown(options, ["trustedProxies", "allowedOrigins", "keyHeader", "attributes", "cost", "costs"]);
+  rejectUnknown(options, ["trustedProxies", "allowedOrigins", "keyHeader", "attributes", "cost", "costs", "render", "refund"]);
   const proxies = new Proxies(options.trustedProxies ?? []);
   const origins = new Origins(options.allowedOrigins ?? []);
   let warned = false;
@@ -67,6 +76,24 @@ export function admitter<R extends object>(weir: Weir, options: MiddlewareOption
     console.warn("weir: the rate limit middleware is mounted twice on one request, which is charged twice; mount it once");
   }
 
+  async function refund(request: R, result: Result, status: number): Promise<void> {
+    if (result.error || result.charge.corrected) return;
+    try {
+      const portion: unknown = await options.refund?.(request, status);
+      if (portion === "all") {
+        await weir.refund(result);
+      } else if (portion === "units") {
+        if (!options.costs) throw new InvalidRequestError('refund returned "units"; set the option costs too');
+        const units = Object.keys(result.charge.costs ?? {});
+        if (units.length > 0) await weir.settle(result, { costs: Object.fromEntries(units.map((unit) => [unit, 0])) });
+      } else if (portion) {
+        throw new InvalidRequestError(`refund returned ${JSON.stringify(portion)}; return "all", "units" or undefined`);
+      }
+    } catch (error) {
+      weir.report("request stays charged", error instanceof WeirError ? error : new WeirError(`refund threw ${String(error)}`, { cause: error }));
+    }
+  }
+
   async function check(request: R, http: HttpRequest): Promise<Admission | Refusal> {
     try {
       const known = asText((options.attributes && (await options.attributes(request))) ?? {});
@@ -75,7 +102,7 @@ export function admitter<R extends object>(weir: Weir, options: MiddlewareOption
       const costs = options.costs ? await options.costs(request) : undefined;
       const result = await weir.check(attributes, { cost, costs, [IN_TURN]: true });
       record(request, { middleware: check, weir, attributes, result });
-      return refusalOf(result) ?? { headers: result.headers, release: weir.keep(result) };
+      return refusalOf(result) ?? { headers: result.headers, release: weir.keep(result), refund: options.refund && ((status) => refund(request, result, status)) };
     } catch (error) {
       if (error instanceof CrowdedOutError) return crowdedOut();
       if (!(error instanceof InvalidRequestError)) throw error;
@@ -87,7 +114,11 @@ export function admitter<R extends object>(weir: Weir, options: MiddlewareOption
   return async (request: R, http: HttpRequest): Promise<Admission | Refusal> => {
     const { headers, preflight } = origins.access(http);
     if (preflight) return { status: 204, headers, body: "" };
-    const outcome = await check(request, http);
+    let outcome = await check(request, http);
+    if (options.render && "status" in outcome) {
+      const rendering = await options.render(request, JSON.parse(outcome.body) as Problem);
+      if (rendering) outcome = rendered(outcome, rendering);
+    }
     return { ...outcome, headers: { ...outcome.headers, ...headers } };
   };
 }

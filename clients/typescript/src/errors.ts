@@ -23,7 +23,7 @@ export class DeniedError extends WeirError {
     const denier = result.blocked ? `attribute ${result.blocked}` : `policy ${result.denial?.policy ?? "unknown"}`;
     const cause = result.error?.message ?? (result.denial?.unchecked ? `${denier}, whose limit could not be checked` : denier);
     const advice = result.retryAfterMs === undefined ? "waiting will not help" : `retry in ${result.retryAfterMs} ms`;
-    super(`${result.reason} (${cause}); ${advice}`);
+    super(`${result.reason} (${cause}); ${result.denial?.message ?? advice}`);
   }
 }
 

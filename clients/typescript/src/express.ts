@@ -39,7 +39,7 @@ export interface NodeSocket {
 
 /** A longer timer would fire at once. */
 const MAX_TIMER_MS = 2 ** 31 - 1;
-const REASONS: Record<number, string> = { 400: "Bad Request", 429: "Too Many Requests", 503: "Service Unavailable" };
+const REASONS: Record<number, string> = { 400: "Bad Request", 402: "Payment Required", 403: "Forbidden", 429: "Too Many Requests", 503: "Service Unavailable" };
 
 function read(request: NodeRequest): HttpRequest {
   const { headers } = request;
@@ -82,7 +82,7 @@ function whenHandled({ socket }: NodeRequest, response: NodeResponse, patienceMs
       return;
     }
     const timer = setTimeout(done, Math.min(patienceMs, MAX_TIMER_MS));
-    onWrite(response, () => {
+    onFirstWrite(response, () => {
       clearTimeout(timer);
       done();
     });
@@ -92,11 +92,13 @@ function whenHandled({ socket }: NodeRequest, response: NodeResponse, patienceMs
 }
 
 /** A closed response emits no event when it is written to. */
-function onWrite(response: Partial<Record<"write" | "end", (...args: never[]) => unknown>>, listener: () => void): void {
+function onFirstWrite(response: Partial<Record<"write" | "end", (...args: never[]) => unknown>>, listener: () => void): void {
+  let written = false;
   for (const name of ["write", "end"] as const) {
     const original = response[name];
     response[name] = (...args) => {
-      listener();
+      if (!written) listener();
+      written = true;
       return original?.apply(response, args);
     };
   }
@@ -122,6 +124,8 @@ export function rateLimit<R extends NodeRequest = NodeRequest>(weir: Weir, optio
     }
     if ("release" in outcome) {
       keepLists(response, outcome.headers);
+      // At the close event of a client that hung up, the status would still be the default of 200.
+      if (outcome.refund) onFirstWrite(response, () => void outcome.refund?.(response.statusCode));
       return true;
     }
     response.statusCode = outcome.status;
@@ -141,6 +145,7 @@ export function rateLimit<R extends NodeRequest = NodeRequest>(weir: Weir, optio
  * If it resolves to false, the request has been answered. Otherwise its slots are held until the socket closes.
  */
 export function rateLimitUpgrade<R extends NodeRequest = NodeRequest>(weir: Weir, options: MiddlewareOptions<R> = {}) {
+  if (options.refund) throw new TypeError("rateLimitUpgrade sees no response; remove the option refund");
   const admit = admitter(weir, options);
 
   return async (request: R, socket: NodeSocket): Promise<boolean> => {

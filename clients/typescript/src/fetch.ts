@@ -25,9 +25,10 @@ export function withRateLimit<Rest extends unknown[]>(
       header: (name) => [request.headers.get(name) ?? ""],
     });
     if ("status" in outcome) return new Response(outcome.body || null, outcome);
-    const { headers, release } = outcome;
+    const { headers, release, refund } = outcome;
     try {
       const response = await handler(request, ...rest);
+      if (refund && response.status >= 200) await refund(response.status);
       if (!release || request.method === "HEAD" || !response.body) {
         await release?.();
         return withHeaders(response, headers);
@@ -41,6 +42,7 @@ export function withRateLimit<Rest extends unknown[]>(
       return withHeaders(new Response(readable, response), headers);
     } catch (error) {
       await release?.();
+      await refund?.(500);
       throw error;
     }
   };

@@ -1,4 +1,4 @@
-export { resultOf, type MiddlewareOptions } from "./admission.js";
+export { resultOf, type MiddlewareOptions, type Portion } from "./admission.js";
 export { hashApiKey } from "./attributes.js";
 export type { Attributes, Cost } from "./charge.js";
 export { Weir, type AcquireOptions, type CheckOptions, type Slot, type WeirOptions } from "./client.js";
@@ -7,4 +7,5 @@ export { AlreadyExistsError, ConflictError, DeniedError, InvalidRequestError, No
 export { rateLimit, rateLimitUpgrade, type NodeRequest, type NodeResponse, type NodeSocket } from "./express.js";
 export { withRateLimit, type FetchOptions } from "./fetch.js";
 export { Manager, type Change, type ChangeOptions, type CustomerFields, type ManagerOptions } from "./manager.js";
+export type { Problem, Rendering } from "./refusal.js";
 export type { Correction, Decision, Reason, Result } from "./result.js";

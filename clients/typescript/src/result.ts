@@ -24,6 +24,10 @@ export interface Decision {
   capped?: boolean;
   /** The limit could not be checked, so `onStoreFailure: closed` denied. It may not be used up. */
   unchecked?: boolean;
+  /** It, `url` and `status` are those of the policy's `denial`, if its limit is used up. */
+  message?: string;
+  url?: string;
+  status?: number;
 }
 
 /** The answer to a check. It can pass through JSON, to be settled by another process. */
@@ -117,6 +121,9 @@ function readDecision(d: wire.Decision): Decision {
     overflow: d.overflow,
     capped: d.capped,
     unchecked: d.unchecked,
+    message: d.message,
+    url: d.url,
+    status: d.status,
   };
 }
 

@@ -16,6 +16,9 @@ export interface Decision {
   overflow?: string;
   capped?: boolean;
   unchecked?: boolean;
+  message?: string;
+  url?: string;
+  status?: number;
 }
 
 export interface CheckResponse {

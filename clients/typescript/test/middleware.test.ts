@@ -5,12 +5,12 @@ import { createServer } from "node:http";
 import { Socket, type AddressInfo } from "node:net";
 import { test } from "node:test";
 import type { HttpBindings } from "@hono/node-server";
-import { hashApiKey, rateLimit, rateLimitUpgrade, resultOf, withRateLimit, type NodeResponse } from "@weirhq/client";
+import { hashApiKey, rateLimit, rateLimitUpgrade, resultOf, withRateLimit, type NodeResponse, type Problem } from "@weirhq/client";
 import express from "express";
 import { Hono } from "hono";
 import { cors } from "hono/cors";
 import { WebSocket, WebSocketServer } from "ws";
-import { FakeNodes, listen, until, type Reply } from "./support.js";
+import { FakeNodes, listen, real, until, type Reply } from "./support.js";
 
 interface RequestVector {
   method: string;
@@ -259,4 +259,49 @@ test("a socket that fails during the check of its upgrade frees the slot", async
   const passed = rateLimitUpgrade(fake.connect())({ headers: {}, socket }, socket);
   socket.destroy(new Error("reset"));
   assert.deepEqual([await passed, fake.methods], [false, ["Check", "Release"]]);
+});
+
+const refund = (_: unknown, status: number) => (({ 200: "all", 500: "units" }) as const)[status];
+
+test("refund gives back by the status", async (t) => {
+  for (const [status, want] of [[200, "2,1000"], [401, "1,900"], [500, "1,1000"], [-1, "1,1000"]] as const) { // an invalid status throws
+    const chat = { api: "chat", user: crypto.randomUUID() };
+    const options = { attributes: () => chat, costs: () => ({ tokens: 100 }), refund };
+    const left = async () => (await real.look(chat)).decisions.map((d) => d.remaining).sort((a, b) => a - b).join();
+    await withRateLimit(real, () => new Response(null, { status }), { ...options, peer: () => "" })(new Request("http://app.invalid")).catch(String);
+    assert.equal(await left(), want);
+
+    chat.user = crypto.randomUUID();
+    const app = express().set("env", "test").use(rateLimit(real, options));
+    app.get("/", (_, response) => response.sendStatus(status));
+    await fetch(await listen(t, createServer(app)));
+    await until(async () => (await left()) === want);
+  }
+});
+
+test("a client that hangs up is counted by the handler's status", async (t) => {
+  const statuses: number[] = [];
+  const hangUp = new AbortController();
+  const app = express().use(rateLimit(new FakeNodes().connect(), { refund: (_, status) => void statuses.push(status) }));
+  app.get("/", async (_, response) => {
+    hangUp.abort();
+    await once(response, "close");
+    response.sendStatus(401);
+  });
+  await assert.rejects(fetch(await listen(t, createServer(app)), { signal: hangUp.signal }));
+  await until(() => statuses.length > 0);
+  assert.deepEqual(statuses, [401]);
+});
+
+test("render keeps the status and headers", async (t) => {
+  const decisions = [{ policy: "api", allowed: false, message: "Pay 5 €.", status: 402 }];
+  const weir = new FakeNodes({ Check: { body: { allowed: false, retryAfterMs: "5000", decisions } } }).connect();
+  const render = (_: unknown, problem: Problem) => ({ headers: { "content-type": "text/html" }, body: problem.detail });
+  for (const response of [
+    await fetch(await listen(t, createServer(express().use(rateLimit(weir, { render }))))),
+    await withRateLimit(weir, () => new Response(), { render, peer: () => "" })(new Request("http://app.invalid")),
+  ]) {
+    const { status, headers } = response;
+    assert.deepEqual([status, headers.get("retry-after"), headers.get("content-type"), await response.text()], [402, "5", "text/html", "Pay 5 €."]);
+  }
 });

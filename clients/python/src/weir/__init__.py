@@ -16,6 +16,8 @@ from ._errors import (
     WeirError,
 )
 from ._manager import AsyncManager, Manager
+from ._portion import Portion
+from ._refusal import Problem
 from ._result import Attributes, Correction, Decision, Reason, Result, Slot
 from ._wsgi import WSGIMiddleware
 
@@ -41,6 +43,8 @@ __all__ = [
     "NotFoundError",
     "PendingChange",
     "PeriodUsage",
+    "Portion",
+    "Problem",
     "Reason",
     "Result",
     "Slot",

@@ -2,6 +2,7 @@
 
 from collections.abc import Awaitable, Callable, Mapping, MutableMapping, Sequence
 from dataclasses import KW_ONLY, dataclass
+from functools import partial
 from typing import Any, TypeVar
 from urllib.parse import quote
 
@@ -13,6 +14,7 @@ from ._backlog import BacklogFullError
 from ._errors import InvalidRequestError
 from ._mount import Mount
 from ._origins import Access, Origins
+from ._portion import Portion, free_units, refundable
 from ._result import Attributes, Result
 
 # These are the types that frameworks declare, so narrower ones would not fit them.
@@ -22,7 +24,8 @@ Receive = Callable[[], Awaitable[Event]]
 Send = Callable[[Event], Awaitable[None]]
 
 T = TypeVar("T")
-FromScope = Callable[[Scope], T | Awaitable[T]]
+MaybeAwaitable = T | Awaitable[T]
+FromScope = Callable[[Scope], MaybeAwaitable[T]]
 
 _RESPONSE_STARTS = ("http.response.start", "websocket.accept", "websocket.http.response.start")
 
@@ -43,6 +46,8 @@ class ASGIMiddleware:
     attributes: FromScope[Attributes] | None = None
     cost: FromScope[int] | None = None
     costs: FromScope[Mapping[str, int]] | None = None
+    render: Callable[[Scope, _refusal.Problem], MaybeAwaitable[_refusal.Rendering | None]] | None = None
+    refund: Callable[[Scope, int], MaybeAwaitable[Portion | None]] | None = None
 
     def __post_init__(self) -> None:
         if not isinstance(self.client, AsyncClient):
@@ -57,16 +62,16 @@ class ASGIMiddleware:
         request = self._read(scope)
         access = self._origins.access(request)
         if access.preflight:
-            return await _refuse(_refusal.PREFLIGHT, access, scope, send)
+            return await _respond(_refusal.PREFLIGHT, access, scope, send)
         try:
             result = scope["weir.result"] = await self._check(scope, request)
         except InvalidRequestError as error:
             self.client._report("refusing an invalid request", error)
-            return await _refuse(_refusal.invalid(error), access, scope, send)
+            return await self._refuse(_refusal.invalid(error), access, scope, send)
         except BacklogFullError:
-            return await _refuse(_refusal.backlog_full(), access, scope, send)
+            return await self._refuse(_refusal.backlog_full(), access, scope, send)
         if not result:
-            return await _refuse(_refusal.denied(result), access, scope, send)
+            return await self._refuse(_refusal.denied(result), access, scope, send)
 
         async def send_with_headers(event: Event) -> None:
             if event["type"] in _RESPONSE_STARTS:
@@ -75,10 +80,42 @@ class ASGIMiddleware:
                 event = {**event, "headers": own + _encode(added)}
             await send(event)
 
+        app = partial(self._serve_and_refund, result) if self.refund and scope["type"] == "http" else self.app
         if result._charge.renewal_interval is None:
-            return await self.app(scope, receive, send_with_headers)
+            return await app(scope, receive, send_with_headers)
         async with self.client._holding(result):
-            return await self.app(scope, receive, send_with_headers)
+            return await app(scope, receive, send_with_headers)
+
+    async def _serve_and_refund(self, result: Result, scope: Scope, receive: Receive, send: Send) -> None:
+        status: int | None = None
+
+        async def watch(event: Event) -> None:
+            nonlocal status
+            if event["type"] == "http.response.start":
+                status = event["status"]
+            await send(event)
+
+        try:
+            await self.app(scope, receive, watch)
+        except Exception:
+            status = status or 500
+            raise
+        finally:
+            if status:
+                await self._refund(scope, result, status)
+
+    async def _refund(self, scope: Scope, result: Result, status: int) -> None:
+        portion = await _resolve(self.refund(scope, status)) if self.refund and refundable(result) else None
+        with self.client._reporting("request stays charged"):
+            if portion == "all":
+                await self.client.refund(result)
+            elif portion and (costs := free_units(result, portion, has_costs=bool(self.costs))):
+                await self.client.settle(result, costs=costs)
+
+    async def _refuse(self, refusal: _refusal.Refusal, access: Access, scope: Scope, send: Send) -> None:
+        if self.render and (rendering := await _resolve(self.render(scope, refusal.problem()))):
+            refusal = refusal.rendered(rendering)
+        await _respond(refusal, access, scope, send)
 
     def _read(self, scope: Scope) -> Request:
         # FastAPI puts its own root_path into the scope only once it is called. A Starlette Mount extends
@@ -115,7 +152,7 @@ def _encode(headers: Mapping[str, str]) -> list[tuple[bytes, bytes]]:
     return [(name.lower().encode(), value.encode("latin-1")) for name, value in headers.items()]
 
 
-async def _refuse(refusal: _refusal.Refusal, access: Access, scope: Scope, send: Send) -> None:
+async def _respond(refusal: _refusal.Refusal, access: Access, scope: Scope, send: Send) -> None:
     kind = "http.response" if scope["type"] == "http" else "websocket.http.response"
     if scope["type"] == "websocket" and kind not in (scope.get("extensions") or ()):
         await send({"type": "websocket.close"})  # the server answers 403

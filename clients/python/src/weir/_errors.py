@@ -33,6 +33,8 @@ class DeniedError(WeirError):
         if self.result.blocked:
             cause = f"attribute {self.result.blocked}"
         advice = "waiting will not help" if wait is None else f"retry in {wait:g} s"
+        if denial and denial.message:
+            advice = denial.message
         return f"{self.result.reason} ({cause}); {advice}"
 
 

@@ -6,13 +6,14 @@ import time
 from collections.abc import Mapping
 from dataclasses import dataclass
 from http import HTTPStatus
+from typing import Required, TypedDict, cast
 
 from ._attributes import TooManyKeysError
 from ._errors import InvalidRequestError
 from ._result import Result
 
 _LONGEST_WAIT_SECONDS = 3600
-"""The longest wait for a quota or a block that is told in seconds, and not as a date."""
+"""The longest wait for a quota or a block that is told as a duration, and not as a date."""
 
 _KINDS = {
     "rate_limited": (HTTPStatus.TOO_MANY_REQUESTS, "Too many requests"),
@@ -24,11 +25,42 @@ _KINDS = {
 }
 
 
+class Problem(TypedDict, total=False):
+    """The default body of a refusal. Its strings are plain text."""
+
+    type: Required[str]
+    title: Required[str]
+    status: Required[int]
+    code: Required[str]
+    detail: Required[str]
+    url: str
+    policy: str
+    retryAfterSeconds: int
+    period: str
+    capped: bool
+    unchecked: bool
+    attribute: str
+
+
+Rendering = tuple[int, Mapping[str, str], str | bytes]
+"""A status, further headers and a body."""
+
+
 @dataclass(frozen=True, slots=True)
 class Refusal:
     status: HTTPStatus
     headers: Mapping[str, str]
     body: bytes
+
+    def problem(self) -> Problem:
+        return cast(Problem, json.loads(self.body))
+
+    def rendered(self, rendering: Rendering) -> "Refusal":
+        status, own, content = rendering
+        body = content.encode() if isinstance(content, str) else content
+        ours = {**self.headers, "Content-Type": "text/plain; charset=utf-8", "Content-Length": str(len(body))}
+        headers = {name.lower(): value for name, value in (*ours.items(), *own.items())}
+        return Refusal(HTTPStatus(status), headers, body)
 
 
 PREFLIGHT = Refusal(HTTPStatus.NO_CONTENT, {}, b"")
@@ -49,7 +81,9 @@ def denied(result: Result) -> Refusal:
     return _refusal(
         result.reason,
         {**result.headers, "Retry-After": str(seconds)} if seconds else result.headers,
-        detail=_detail(result, seconds),
+        status=denial.status if denial else None,
+        detail=(denial and denial.message) or _detail(result, seconds),
+        url=denial and denial.url,
         policy=denial and denial.policy,
         retryAfterSeconds=seconds,
         period=denial.period if denial and result.reason == "quota_exceeded" else None,
@@ -69,7 +103,7 @@ def _detail(result: Result, seconds: int) -> str:
         case "blocked" if seconds > _LONGEST_WAIT_SECONDS:
             return f"This client is blocked until {_date_after(seconds)}."
         case "blocked" if seconds:
-            return f"This client is blocked for another {seconds} s."
+            return f"This client is blocked for another {_wait_text(seconds)}."
         case "blocked":
             return "This client is blocked until further notice."
         case "missing_key" if result.denial:
@@ -77,19 +111,27 @@ def _detail(result: Result, seconds: int) -> str:
         case "quota_exceeded" if seconds > _LONGEST_WAIT_SECONDS:
             return f"{shortfall}. It resets on {_date_after(seconds)}."
         case "quota_exceeded" if seconds:
-            return f"{shortfall}. It resets in {seconds} s."
+            return f"{shortfall}. It resets in {_wait_text(seconds)}."
         case "quota_exceeded":
             return f"{shortfall}, and waiting will not help."
         case _ if result.denial and result.denial.unchecked:
-            return f"The limit could not be checked. Try again in {max(1, seconds)} s."
+            return f"The limit could not be checked. Try again in {_wait_text(max(1, seconds))}."
         case _ if seconds and result.denial and result.denial.source == "unconfirmed":
-            return f"The remaining limit could not be confirmed. Try again in {seconds} s."
+            return f"The remaining limit could not be confirmed. Try again in {_wait_text(seconds)}."
         case _ if seconds:
-            return f"Try again in {seconds} s."
+            return f"Try again in {_wait_text(seconds)}."
         case _ if not result.denial or not result.denial.limit:
             return "The limit for this client is 0, so no request can pass."
         case _:
             return "This request asks for more than the limit ever allows; make it smaller."
+
+
+def _wait_text(seconds: int) -> str:
+    """A wait in the largest unit that it has two of. It rounds up, so that no retry is early."""
+    for name, unit in (("days", 86_400), ("hours", 3600), ("minutes", 60)):
+        if seconds >= 2 * unit:
+            return f"{math.ceil(seconds / unit)} {name}"
+    return f"{seconds} s"
 
 
 def _date_after(seconds: int) -> str:
@@ -97,8 +139,9 @@ def _date_after(seconds: int) -> str:
     return time.strftime("%Y-%m-%d at %H:%M UTC", time.gmtime(time.time() + seconds - 10 + 59))
 
 
-def _refusal(kind: str, headers: Mapping[str, str], **fields: object) -> Refusal:
-    status, title = _KINDS[kind]
+def _refusal(kind: str, headers: Mapping[str, str], status: int | None = None, **fields: object) -> Refusal:
+    default, title = _KINDS[kind]
+    status = HTTPStatus(status) if status else default
     problem = {"type": f"/errors/{kind.replace('_', '-')}", "title": title, "status": status, "code": kind.upper()}
     body = json.dumps(problem | {name: value for name, value in fields.items() if value}).encode()
     own = {"Content-Type": "application/problem+json", "Content-Length": str(len(body)), "Cache-Control": "no-store"}

@@ -36,6 +36,10 @@ class Decision:
     """`limit` is the customer's own cap, and not that of their plan."""
     unchecked: bool = False
     """The limit could not be checked, so `onStoreFailure: closed` denied. It may not be used up."""
+    message: str | None = None
+    """It, `url` and `status` are those of the policy's `denial`, if its limit is used up."""
+    url: str | None = None
+    status: int | None = None
 
 
 @dataclass(frozen=True, slots=True)
@@ -140,6 +144,9 @@ def _read_decision(d: _wire.Decision) -> Decision:
         overflow=d.get("overflow"),
         capped=d.get("capped", False),
         unchecked=d.get("unchecked", False),
+        message=d.get("message"),
+        url=d.get("url"),
+        status=d.get("status"),
     )
 
 

@@ -24,6 +24,9 @@ class Decision(TypedDict, total=False):
     overflow: str
     capped: bool
     unchecked: bool
+    message: str
+    url: str
+    status: int
 
 
 class Blocked(TypedDict):

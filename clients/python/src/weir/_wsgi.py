@@ -15,6 +15,7 @@ from ._client import Client
 from ._errors import InvalidRequestError
 from ._mount import Mount
 from ._origins import Access, Origins
+from ._portion import Portion, free_units, refundable
 from ._result import Attributes, Result
 
 if TYPE_CHECKING:
@@ -41,6 +42,10 @@ class WSGIMiddleware:
     """Returns further attributes, which replace the derived ones."""
     cost: Callable[[WSGIEnvironment], int] | None = None
     costs: Callable[[WSGIEnvironment], Mapping[str, int]] | None = None
+    render: Callable[[WSGIEnvironment, _refusal.Problem], _refusal.Rendering | None] | None = None
+    """Returns the status, further headers and body of a refusal, or None for the default."""
+    refund: Callable[[WSGIEnvironment, int], Portion | None] | None = None
+    """Returns what to give back for a response's status. An exception before the response counts as 500."""
 
     def __post_init__(self) -> None:
         if not isinstance(self.client, Client):
@@ -53,29 +58,50 @@ class WSGIMiddleware:
         request = _read(environ)
         access = self._origins.access(request)
         if access.preflight:
-            return _refuse(_refusal.PREFLIGHT, access, start_response)
+            return _respond(_refusal.PREFLIGHT, access, start_response)
         try:
             result = environ["weir.result"] = self._check(environ, request)
         except InvalidRequestError as error:
             self.client._report("refusing an invalid request", error)
-            return _refuse(_refusal.invalid(error), access, start_response)
+            return self._refuse(environ, _refusal.invalid(error), access, start_response)
         except BacklogFullError:
-            return _refuse(_refusal.backlog_full(), access, start_response)
+            return self._refuse(environ, _refusal.backlog_full(), access, start_response)
         if not result:
-            return _refuse(_refusal.denied(result), access, start_response)
+            return self._refuse(environ, _refusal.denied(result), access, start_response)
+
+        sent = "500"  # the server's answer if the application starts no response
 
         def start(status: str, headers: _Headers, exc_info: "OptExcInfo | None" = None) -> _Write:
+            nonlocal sent
             added = {**result.headers, **access.added_to(name for name, _ in headers)}
-            return start_response(status, [*headers, *added.items()], exc_info)
+            write = start_response(status, [*headers, *added.items()], exc_info)
+            sent = status
+            return write
 
-        if result._charge.renewal_interval is None:
+        if result._charge.renewal_interval is None and not self.refund:
             return self.app(environ, start)  # unwrapped, so that the server can still use sendfile
         with ExitStack() as cleanup:
+            cleanup.callback(lambda: self._refund(environ, result, int(sent[:3])))
             cleanup.enter_context(self.client._holding(result))
             body = self.app(environ, start)
             if hasattr(body, "close"):
                 cleanup.callback(body.close)
             return _Body(body, cleanup.pop_all().close)
+
+    def _refund(self, environ: WSGIEnvironment, result: Result, status: int) -> None:
+        portion = self.refund(environ, status) if self.refund and refundable(result) else None
+        with self.client._reporting("request stays charged"):
+            if portion == "all":
+                self.client.refund(result)
+            elif portion and (costs := free_units(result, portion, has_costs=bool(self.costs))):
+                self.client.settle(result, costs=costs)
+
+    def _refuse(
+        self, environ: WSGIEnvironment, refusal: _refusal.Refusal, access: Access, start_response: StartResponse
+    ) -> list[bytes]:
+        if self.render and (rendering := self.render(environ, refusal.problem())):
+            refusal = refusal.rendered(rendering)
+        return _respond(refusal, access, start_response)
 
     def _check(self, environ: WSGIEnvironment, request: Request) -> Result:
         known = self.attributes(environ) if self.attributes else {}
@@ -116,7 +142,7 @@ class _Body:
         return iter(self.chunks)
 
 
-def _refuse(refusal: _refusal.Refusal, access: Access, start_response: StartResponse) -> list[bytes]:
+def _respond(refusal: _refusal.Refusal, access: Access, start_response: StartResponse) -> list[bytes]:
     start_response(
         f"{refusal.status.value} {refusal.status.phrase}", [*refusal.headers.items(), *access.headers.items()]
     )

@@ -1,0 +1,90 @@
+package middleware
+
+import (
+	"cmp"
+	"context"
+	"net/http"
+	"strings"
+
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/status"
+)
+
+// Portion is the part of a request's charge that Config.Refund gives back.
+type Portion int
+
+const (
+	// RefundNothing leaves the request charged.
+	RefundNothing Portion = iota
+	// RefundUnits settles each of Cost.Units to 0. Policies without a unit stay charged.
+	RefundUnits
+	// RefundAll returns the charge to every policy, as Refund does.
+	RefundAll
+)
+
+// serveAndRefund runs an HTTP handler, and applies Config.Refund to the status that it sent.
+func (l *Limiter) serveAndRefund(next http.Handler, w http.ResponseWriter, r *http.Request, a *admission) {
+	ctx := r.Context()
+	var sent int
+	implied := http.StatusInternalServerError // until next returns without a panic
+	defer func() {
+		abandoned := sent == 0 && ctx.Err() != nil
+		if !abandoned && sent != http.StatusSwitchingProtocols && !hidesErrors(w.Header().Get("Content-Type")) {
+			l.refundByStatus(ctx, r, a, cmp.Or(sent, implied))
+		}
+	}()
+	next.ServeHTTP(beforeResponse(w, func(status int) { sent = cmp.Or(sent, status) }), r)
+	implied = http.StatusOK
+}
+
+// hidesErrors reports whether a protocol sends its errors with status 200, so that a failed login would look like a success.
+func hidesErrors(contentType string) bool {
+	return strings.HasPrefix(contentType, "application/grpc") || strings.HasPrefix(contentType, "application/connect+")
+}
+
+// callAndRefund runs a gRPC handler, and applies any Config.Refund to its error.
+func (l *Limiter) callAndRefund(r *http.Request, a *admission, next func() error) error {
+	if l.config.Refund == nil {
+		return next()
+	}
+	ctx := r.Context()
+	code := codes.Internal // until next returns without a panic
+	defer func() {
+		if code != codes.OK && ctx.Err() != nil {
+			code = codes.Canceled // or a client could get a stream for free by ending it
+		}
+		l.refundByStatus(ctx, r, a, cmp.Or(httpStatuses[code], http.StatusInternalServerError))
+	}()
+	err := next()
+	code = status.Code(err)
+	return err
+}
+
+// httpStatuses is the mapping of google.rpc.Code, without the codes that mean 500.
+var httpStatuses = map[codes.Code]int{
+	codes.OK: 200, codes.InvalidArgument: 400, codes.FailedPrecondition: 400, codes.OutOfRange: 400, codes.Unauthenticated: 401,
+	codes.PermissionDenied: 403, codes.NotFound: 404, codes.AlreadyExists: 409, codes.Aborted: 409, codes.ResourceExhausted: 429,
+	codes.Canceled: 499, codes.Unimplemented: 501, codes.Unavailable: 503, codes.DeadlineExceeded: 504,
+}
+
+func (l *Limiter) refundByStatus(ctx context.Context, r *http.Request, a *admission, status int) {
+	if a.res == nil || a.corrected.Load() {
+		return
+	}
+	var err error
+	switch portion := l.config.Refund(r, status); {
+	case portion == RefundAll:
+		err = Refund(a.attach(ctx))
+	case portion == RefundUnits && l.config.Cost == nil:
+		l.log.Warn(ctx, "RefundUnits has no effect without Config.Cost")
+	case portion == RefundUnits && len(a.check.GetCosts()) > 0:
+		free := Cost{Units: map[string]int64{}}
+		for unit := range a.check.GetCosts() {
+			free.Units[unit] = 0
+		}
+		err = Settle(a.attach(ctx), free)
+	}
+	if err != nil {
+		l.log.Warn(ctx, "a refund failed, and the request stays charged", "status", status, "error", err)
+	}
+}
