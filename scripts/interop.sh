@@ -22,7 +22,7 @@ suite_kubernetes() {
 }
 
 suite_openai() {
-	use openai
+	use openai openai-node
 	go_test -tags interop -run '^TestInterop' ./examples/openai
 }
 

@@ -36,13 +36,20 @@ var endpoints = map[string]endpoint{
 	"/v1/embeddings":       {},
 }
 
-// call is the body to send upstream, and the tokens that it may use.
-type call struct {
-	body          []byte
-	input, output int64
-}
+// usage is a number of tokens.
+type usage struct{ input, output int64 }
 
-func (c call) reserved() int64 { return c.input + c.output }
+func (u usage) total() int64 { return u.input + u.output }
+
+// call is a request to send upstream.
+type call struct {
+	body     []byte
+	model    string
+	reserved usage
+	stream   bool
+	// hideUsage says that only the proxy asked for the stream's usage.
+	hideUsage bool
+}
 
 // object is decoded as a map, since a struct would also accept MAX_TOKENS, which the upstream ignores.
 type object map[string]json.RawMessage
@@ -53,15 +60,21 @@ func (e endpoint) read(body []byte) (c call, err error) {
 	if json.Unmarshal(body, &request) != nil || json.Unmarshal(body, &tree) != nil || request == nil {
 		return c, errors.New("the body must be a JSON object")
 	}
-	var stream, background bool
+	var background bool
 	var options object
-	if err := errors.Join(request.get("stream", &stream), request.get("background", &background), request.get("stream_options", &options)); err != nil {
+	err = errors.Join(request.get("model", &c.model), request.get("stream", &c.stream), request.get("background", &background), request.get("stream_options", &options))
+	if err != nil {
 		return c, err
 	}
 	if background {
 		return c, errors.New("background is not supported, because the answer would report no usage")
 	}
-	if stream && e.optInUsage {
+	if c.stream && e.optInUsage {
+		var asked bool
+		if err := options.get("include_usage", &asked); err != nil {
+			return c, err
+		}
+		c.hideUsage = !asked
 		withUsage := object{}
 		maps.Copy(withUsage, options)
 		withUsage["include_usage"] = json.RawMessage("true")
@@ -69,8 +82,8 @@ func (e endpoint) read(body []byte) (c call, err error) {
 			return c, err
 		}
 	}
-	c.input = inputTokens(tree)
-	if c.output, err = e.outputTokens(request); err != nil {
+	c.reserved.input = inputTokens(tree)
+	if c.reserved.output, err = e.outputTokens(request); err != nil {
 		return c, err
 	}
 	c.body, err = json.Marshal(request)

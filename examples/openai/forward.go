@@ -3,6 +3,7 @@ package main
 import (
 	"bytes"
 	"context"
+	"errors"
 	"io"
 	"log/slog"
 	"maps"
@@ -12,8 +13,10 @@ import (
 	"net/url"
 	"slices"
 	"strings"
+	"sync"
 	"sync/atomic"
 
+	"github.com/weirhq/weir/headers"
 	"github.com/weirhq/weir/middleware"
 )
 
@@ -21,23 +24,26 @@ import (
 type forwarder struct {
 	upstream *url.URL
 	key      string
+	prices   prices
+	// running counts the open connections and the settlements.
+	running sync.WaitGroup
 }
 
-func (f forwarder) ServeHTTP(w http.ResponseWriter, r *http.Request) {
+func (f *forwarder) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	ctx, c := r.Context(), callOf(r)
 	var (
 		connected atomic.Bool
 		rejected  bool
-		m         meter
+		m         = meter{call: c}
 	)
 	defer func() { // ReverseProxy panics when the client hangs up mid-answer
 		switch {
 		case m.reported != nil:
-			go settle(ctx, *m.reported)
+			f.settle(ctx, c.model, *m.reported)
 		case rejected || !connected.Load():
-			go settle(ctx, 0)
-		case m.events > c.output: // an interrupted stream has about one token per event
-			go settle(ctx, c.input+m.events)
+			f.settle(ctx, c.model, usage{})
+		case c.stream || errors.Is(context.Cause(ctx), errStopped):
+			f.settle(ctx, c.model, usage{c.reserved.input, m.streamed})
 		}
 		// In every other case the model may have done the work, and the reservation stays.
 	}()
@@ -50,9 +56,12 @@ func (f forwarder) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		ModifyResponse: func(res *http.Response) error {
 			rejected = res.StatusCode >= http.StatusBadRequest
 			hideOperator(ctx, res)
-			m.ReadCloser, m.stream = res.Body, strings.HasPrefix(res.Header.Get("Content-Type"), "text/event-stream")
-			res.Body = &m
+			m.watch(res)
 			return nil
+		},
+		ErrorHandler: func(w http.ResponseWriter, r *http.Request, err error) {
+			slog.WarnContext(ctx, "the upstream did not answer", "error", err)
+			refuse(w, r, headers.Problem{Status: http.StatusBadGateway, Code: "UNAVAILABLE", Detail: "The model provider did not answer."})
 		},
 	}
 	out := r.WithContext(httptrace.WithClientTrace(ctx, &httptrace.ClientTrace{GotConn: func(httptrace.GotConnInfo) { connected.Store(true) }}))
@@ -80,8 +89,10 @@ func hideOperator(ctx context.Context, res *http.Response) {
 }
 
 // settle may wait for other regions, so it runs after the response.
-func settle(ctx context.Context, used int64) {
-	if err := middleware.Settle(ctx, tokens(used)); err != nil {
-		slog.WarnContext(ctx, "the reservation stays charged", "used", used, "error", err)
-	}
+func (f *forwarder) settle(ctx context.Context, model string, used usage) {
+	f.running.Go(func() {
+		if err := middleware.Settle(ctx, f.prices.cost(model, used)); err != nil {
+			slog.WarnContext(ctx, "the reservation stays charged", "used", used.total(), "error", err)
+		}
+	})
 }

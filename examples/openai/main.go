@@ -1,5 +1,5 @@
 // Openai is a reverse proxy for an OpenAI-compatible API that gives each customer a budget
-// in the unit "tokens". It reserves what a request may use, and settles with the usage that
+// in tokens or money. It reserves what a request may use, and settles with the usage that
 // the answer reports. See docs/guides/language-model-budgets.md.
 //
 // It does not verify API keys. Run it behind something that does, or anyone can spend yours.
@@ -12,10 +12,13 @@ import (
 	"fmt"
 	"io"
 	"log/slog"
+	"net"
 	"net/http"
 	"net/url"
 	"os"
+	"os/signal"
 	"strings"
+	"syscall"
 	"time"
 
 	"github.com/weirhq/weir/headers"
@@ -23,8 +26,10 @@ import (
 )
 
 func main() {
-	slog.Error("stopped", "error", run())
-	os.Exit(1) //nolint:forbidigo // main ends its process
+	if err := run(); err != nil {
+		slog.Error("stopped", "error", err)
+		os.Exit(1) //nolint:forbidigo // main ends its process
+	}
 }
 
 func run() error {
@@ -39,9 +44,54 @@ func run() error {
 	if err != nil || upstream.Host == "" {
 		return errors.New("UPSTREAM must be a URL, for example https://api.openai.com")
 	}
-	handler := budget(node, upstream, os.Getenv("UPSTREAM_KEY"))
-	server := http.Server{Addr: cmp.Or(os.Getenv("LISTEN"), ":8000"), Handler: handler, ReadHeaderTimeout: 10 * time.Second}
-	return server.ListenAndServe()
+	f := &forwarder{upstream: upstream, key: os.Getenv("UPSTREAM_KEY")}
+	if file := os.Getenv("PRICES"); file != "" {
+		if f.prices, err = readPrices(file); err != nil {
+			return fmt.Errorf("PRICES: %w", err)
+		}
+	}
+	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
+	defer stop()
+	listener, err := new(net.ListenConfig).Listen(ctx, "tcp", cmp.Or(os.Getenv("LISTEN"), ":8000"))
+	if err != nil {
+		return fmt.Errorf("LISTEN: %w", err)
+	}
+	return serve(ctx, listener, node, f)
+}
+
+// grace leaves time to settle within the 10 s after which Docker kills a container.
+const grace = 3 * time.Second
+
+var errStopped = errors.New("the proxy was stopped")
+
+// serve runs until ctx ends. It then interrupts the answers that outlast the grace period, and settles them.
+func serve(ctx context.Context, listener net.Listener, node middleware.Node, f *forwarder) error {
+	requests, interrupt := context.WithCancelCause(context.WithoutCancel(ctx))
+	defer interrupt(nil)
+	server := http.Server{
+		Handler: budget(node, f), ReadHeaderTimeout: 10 * time.Second,
+		BaseContext: func(net.Listener) context.Context { return requests },
+		ConnState: func(_ net.Conn, state http.ConnState) {
+			if state == http.StateNew {
+				f.running.Add(1)
+			}
+			if state == http.StateClosed {
+				f.running.Done()
+			}
+		},
+	}
+	context.AfterFunc(ctx, func() {
+		draining, cancel := context.WithTimeout(requests, grace)
+		defer cancel()
+		_ = server.Shutdown(draining)
+		interrupt(errStopped)
+		_ = server.Close()
+	})
+	if err := server.Serve(listener); !errors.Is(err, http.ErrServerClosed) {
+		return err
+	}
+	f.running.Wait()
+	return nil
 }
 
 const maxBody = 20 << 20
@@ -53,17 +103,17 @@ func callOf(r *http.Request) call {
 	return c
 }
 
-func tokens(n int64) middleware.Cost { return middleware.Cost{Units: map[string]int64{"tokens": n}} }
-
 // budget serves the routes whose usage it can measure. All others get 404.
-func budget(node middleware.Node, upstream *url.URL, key string) http.Handler {
+func budget(node middleware.Node, f *forwarder) http.Handler {
 	limited := middleware.New(middleware.Config{
 		Node:        node,
 		KeyHeader:   "Authorization",
-		Cost:        func(r *http.Request) middleware.Cost { return tokens(callOf(r).reserved()) },
+		Cost:        func(r *http.Request) middleware.Cost { return f.prices.cost(callOf(r).model, callOf(r).reserved) },
+		Attributes:  func(r *http.Request) map[string]string { return map[string]string{"model": callOf(r).model} },
+		Render:      refuse,
 		Closed:      func(map[string]string) bool { return true },
 		Corrections: true,
-	}).HTTP(forwarder{upstream, key})
+	}).HTTP(f)
 
 	mux := http.NewServeMux()
 	mux.Handle("GET /v1/models", limited)
@@ -71,12 +121,12 @@ func budget(node middleware.Node, upstream *url.URL, key string) http.Handler {
 		mux.HandleFunc("POST "+path, func(w http.ResponseWriter, r *http.Request) {
 			body, err := io.ReadAll(http.MaxBytesReader(w, r.Body, maxBody))
 			if err != nil {
-				http.Error(w, err.Error(), http.StatusRequestEntityTooLarge)
+				refuse(w, r, headers.Problem{Status: http.StatusRequestEntityTooLarge, Code: "INVALID_REQUEST", Detail: err.Error()})
 				return
 			}
 			c, err := e.read(body)
-			if err != nil {
-				headers.Invalid(err.Error()).Write(w)
+			if err := cmp.Or(err, f.prices.check(c.model)); err != nil {
+				refuse(w, r, headers.Invalid(err.Error()))
 				return
 			}
 			limited.ServeHTTP(w, r.WithContext(context.WithValue(r.Context(), callKey{}, c)))

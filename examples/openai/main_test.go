@@ -1,6 +1,7 @@
 package main
 
 import (
+	"bufio"
 	"context"
 	"encoding/json"
 	"errors"
@@ -9,9 +10,10 @@ import (
 	"net/http"
 	"net/http/httptest"
 	"net/url"
+	"os"
+	"path/filepath"
 	"strings"
 	"testing"
-	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
 	"github.com/stretchr/testify/assert"
@@ -20,6 +22,7 @@ import (
 	"github.com/weirhq/weir/embedded"
 	weirv1 "github.com/weirhq/weir/gen/weir/v1"
 	"github.com/weirhq/weir/headers"
+	"github.com/weirhq/weir/internal/test/testenv/guide"
 	"github.com/weirhq/weir/quota"
 	"github.com/weirhq/weir/regional"
 )
@@ -32,21 +35,51 @@ const (
 
 type fixture struct {
 	node       embedded.Limiter
+	forwarder  *forwarder
 	proxy, api *httptest.Server
 }
 
 func setup(t *testing.T, api http.HandlerFunc) fixture {
 	t.Helper()
-	policies, err := quota.Parse(fmt.Appendf(nil,
+	inMoney := guide.Read(t, "../../docs/guides/language-model-budgets.md").Section(t, "A budget in money").Blocks(t, "yaml")[1]
+	policies, err := quota.Parse(fmt.Appendf([]byte(inMoney+"---\n"),
 		`policies: [{id: tokens, key: [apiKey], unit: tokens, capacity: %d, refillPerDay: 30, onStoreFailure: local}]`, capacity))
 	require.NoError(t, err)
 	f := fixture{node: embedded.New(regional.NewMemory(), policies, prometheus.NewRegistry()), api: httptest.NewServer(api)}
 	t.Cleanup(f.api.Close)
 	upstream, err := url.Parse(f.api.URL)
 	require.NoError(t, err)
-	f.proxy = httptest.NewServer(budget(f.node, upstream, "ours"))
+	f.forwarder = &forwarder{upstream: upstream, key: "ours"}
+	f.proxy = httptest.NewServer(budget(f.node, f.forwarder))
 	t.Cleanup(f.proxy.Close)
 	return f
+}
+
+func priceFile(t *testing.T, text string) string {
+	t.Helper()
+	file := filepath.Join(t.TempDir(), "prices.yaml")
+	require.NoError(t, os.WriteFile(file, []byte(text), 0o600))
+	return file
+}
+
+func setupWithPrices(t *testing.T, text string, api http.HandlerFunc) fixture {
+	t.Helper()
+	f := setup(t, api)
+	p, err := readPrices(priceFile(t, text))
+	require.NoError(t, err)
+	f.forwarder.prices = p
+	return f
+}
+
+// remaining returns what is left of each policy.
+func (f fixture) remaining() map[string]int64 {
+	attributes := map[string]string{"apiKey": headers.HashAPIKey("customer"), "model": "gpt-4o"}
+	res, _ := f.node.Check(context.Background(), &weirv1.CheckRequest{Attributes: attributes, Look: true})
+	left := map[string]int64{}
+	for _, d := range res.GetDecisions() {
+		left[d.GetPolicy()] = d.GetRemaining()
+	}
+	return left
 }
 
 func (f fixture) post(ctx context.Context, path, body string) (*http.Response, error) {
@@ -58,16 +91,12 @@ func (f fixture) post(ctx context.Context, path, body string) (*http.Response, e
 	return http.DefaultClient.Do(r)
 }
 
-// expectCharged waits for the settlement, and then for a wrong one that must not come.
+// expectCharged waits for the requests and their settlements.
 func (f fixture) expectCharged(t *testing.T, want int64) {
 	t.Helper()
 	f.proxy.Close()
-	charged := func() int64 {
-		res, _ := f.node.Check(context.Background(), &weirv1.CheckRequest{Attributes: map[string]string{"apiKey": headers.HashAPIKey("customer")}, Look: true})
-		return capacity - res.GetDecisions()[0].GetRemaining()
-	}
-	require.EventuallyWithT(t, func(t *assert.CollectT) { assert.Equal(t, want, charged()) }, 5*time.Second, time.Millisecond)
-	assert.Never(t, func() bool { return charged() != want }, 30*time.Millisecond, 5*time.Millisecond)
+	f.forwarder.running.Wait()
+	assert.Equal(t, want, capacity-f.remaining()["tokens"])
 }
 
 func TestBudget(t *testing.T) {
@@ -77,7 +106,7 @@ func TestBudget(t *testing.T) {
 		charged                     int64
 	}{
 		{"plain", chat, `{"max_tokens":900}`, "{\n\"usage\":{\"total_tokens\": 100}}", 200, 100},
-		{"streamed", chat, `{"stream":true}`, "data: {\"usage\":null}\n\n|data: {\"usage\":{\"total_tok|ens\":20|0}}\n\ndata: [DONE]\n\n", 200, 200},
+		{"streamed", chat, `{"stream":true,"stream_options":{"include_usage":true}}`, "data: {\"usage\":null}\n\n|data: {\"usage\":{\"total_tok|ens\":20|0}}\n\ndata: [DONE]\n\n", 200, 200},
 		{"streamed response", responses, `{"stream":true}`, "event: response.completed\r\ndata: {\"response\":{\"usage\":{\"total_tokens\":70}}}\r\n\r\n", 200, 70},
 		{"echoed field", responses, `{}`, `{"usage":{"total_tokens":70},"tools":[{"total_tokens":1}]}`, 200, 70},
 		{"more than reserved", chat, `{"max_tokens":1}`, `{"usage":{"total_tokens":9999}}`, 200, 9999},
@@ -111,6 +140,35 @@ func TestBudget(t *testing.T) {
 			assert.Contains(t, string(body), strings.ReplaceAll(c.answer, "|", ""))
 			f.expectCharged(t, c.charged)
 		})
+	}
+}
+
+func TestABudgetInMoney(t *testing.T) {
+	f := setupWithPrices(t, "gpt-4o: { input: 2.50, output: 10 }", llama)
+	for request, want := range map[string]string{
+		`{"model":"gpt-4o","stream":true}`: `(?s)^200 .*"delta":{}}]}\n\ndata: \[DONE]\n\n$`,
+		`{"model":"GPT-4o"}`:               `^400 false .*GPT-4o.* is not offered`,
+	} {
+		res, err := f.post(t.Context(), chat, request)
+		require.NoError(t, err)
+		body, err := io.ReadAll(res.Body)
+		require.NoError(t, errors.Join(err, res.Body.Close()))
+		assert.Regexp(t, want, fmt.Sprintf("%d %s %s", res.StatusCode, res.Header.Get("X-Should-Retry"), body))
+	}
+	f.expectCharged(t, 40)
+	assert.Equal(t, map[string]int64{"tokens": capacity - 40, "spend": 5_000_000 - 38*2.50 - 2*10, "large-model": 99}, f.remaining())
+
+	for text, cause := range map[string]string{"{}": "no model", "m: { input: 1 }": "m needs", "m: { input: .nan, output: 1 }": "m needs", "m: { cached: 1 }": "cached"} {
+		_, err := readPrices(priceFile(t, text))
+		assert.ErrorContains(t, err, cause)
+	}
+}
+
+func TestOnlyAShortWaitIsRetried(t *testing.T) {
+	for wait, want := range map[int64]string{0: "false", 60: "", 61: "false"} {
+		w := httptest.NewRecorder()
+		refuse(w, nil, headers.Problem{Status: http.StatusTooManyRequests, RetryAfterSeconds: wait})
+		assert.Equal(t, want, w.Header().Get("X-Should-Retry"), wait)
 	}
 }
 
@@ -151,7 +209,7 @@ func TestInterruptedRequests(t *testing.T) {
 		f.expectCharged(t, 900)
 	})
 	t.Run("the client hangs up before the usage", func(t *testing.T) {
-		events := strings.Repeat("data: {}\n\n", 3000)
+		events := strings.Repeat(`data: {"choices":[{"delta":{"content":"Five tokens at once."}}]}`+"\n\n", 600)
 		f := setup(t, func(w http.ResponseWriter, r *http.Request) {
 			_, _ = io.Copy(io.Discard, r.Body)
 			w.Header().Set("Content-Type", "text/event-stream")
@@ -164,6 +222,25 @@ func TestInterruptedRequests(t *testing.T) {
 		_, err = io.CopyN(io.Discard, res.Body, int64(len(events)))
 		require.NoError(t, errors.Join(err, res.Body.Close()))
 		f.expectCharged(t, 3000)
+	})
+	t.Run("the proxy is stopped", func(t *testing.T) {
+		f := setup(t, llama)
+		listener := httptest.NewUnstartedServer(nil).Listener
+		f.proxy.URL = "http://" + listener.Addr().String()
+		ctx, stop := context.WithCancel(t.Context())
+		defer stop()
+		stopped := make(chan error, 1)
+		go func() { stopped <- serve(ctx, listener, f.node, f.forwarder) }()
+		res, err := f.post(t.Context(), chat, `{"stream":true,"max_tokens":4096,"messages":["12345678"]}`)
+		require.NoError(t, err)
+		defer res.Body.Close()
+		lines := bufio.NewScanner(res.Body)
+		for range 2 * (1 + streamedBeforeStall) {
+			require.True(t, lines.Scan())
+		}
+		stop()
+		require.NoError(t, <-stopped)
+		assert.EqualValues(t, capacity-2-streamedBeforeStall, f.remaining()["tokens"])
 	})
 	t.Run("the upstream is unreachable", func(t *testing.T) {
 		f := setup(t, http.NotFound)
@@ -196,7 +273,7 @@ func TestReservation(t *testing.T) {
 	} {
 		got, err := endpoints[c.path].read([]byte(c.body))
 		require.NoError(t, err)
-		assert.Equal(t, c.want, got.reserved(), "%.80s", c.body)
+		assert.Equal(t, c.want, got.reserved.total(), "%.80s", c.body)
 	}
 	for body, cause := range map[string]string{
 		`null`: "JSON object", `{"max_tokens":9e18}`: "max_tokens", `{"n":"8"}`: "n must", `{"stream":1}`: "stream", `{"background":true}`: "background",
@@ -211,7 +288,7 @@ func FuzzReservation(f *testing.F) {
 	f.Add(`{"max_tokens":1e7,"n":1e4,"prompt":["a",[1]],"stream":true,"stream_options":null,"type":[]}`)
 	f.Fuzz(func(t *testing.T, body string) {
 		if c, err := endpoints[chat].read([]byte(body)); err == nil {
-			assert.True(t, c.reserved() > 0 && c.reserved() < 1<<40, "a node would refuse %d", c.reserved())
+			assert.True(t, c.reserved.total() > 0 && c.reserved.total() < 1<<40, "a node would refuse %d", c.reserved.total())
 			assert.True(t, json.Valid(c.body))
 		}
 	})

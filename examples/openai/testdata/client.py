@@ -7,7 +7,7 @@ from openai.types.chat import ChatCompletionMessageParam
 
 
 def main(url: str) -> None:
-    client = openai.OpenAI(base_url=url + "/v1", api_key="customer", organization="theirs", max_retries=0)
+    client = openai.OpenAI(base_url=url + "/v1", api_key="customer", organization="theirs")
     messages: list[ChatCompletionMessageParam] = [{"role": "user", "content": "Hi"}]
 
     raw = client.chat.completions.with_raw_response.create(model="m", messages=messages)
@@ -15,7 +15,10 @@ def main(url: str) -> None:
     print("headers:", *sorted(raw.headers))
 
     chunks = client.chat.completions.create(model="m", messages=messages, stream=True)
-    print("stream:", "".join(choice.delta.content or "" for chunk in chunks for choice in chunk.choices))
+    print("stream:", "".join(chunk.choices[0].delta.content or "" for chunk in chunks))
+    *_, last = client.chat.completions.create(model="m", messages=messages, stream=True, stream_options={"include_usage": True})
+    print("usage:", last.usage and last.usage.total_tokens)
+    print("completion:", *(chunk.choices[0].finish_reason for chunk in client.completions.create(model="m", prompt="Hi", stream=True)))
 
     image = "data:image/png;base64," + "A" * 2_000_000
     events = client.responses.create(
@@ -32,9 +35,13 @@ def main(url: str) -> None:
     except openai.BadRequestError as error:
         print("invalid:", error.code)
     try:
-        client.chat.completions.create(model="m", messages=messages, max_tokens=99_000)
+        client.chat.completions.create(model="m", messages=messages, max_tokens=99_990)
     except openai.RateLimitError as error:
         print("over budget:", error.code, "retry-after" in error.response.headers)
+    try:
+        client.chat.completions.create(model="large", messages=messages)
+    except openai.APIStatusError as error:
+        print(error)
 
 
 if __name__ == "__main__":
