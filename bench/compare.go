@@ -2,25 +2,16 @@ package main
 
 import (
 	"cmp"
-	"context"
-	"errors"
 	"fmt"
-	"io"
-	"net"
-	"slices"
 	"strconv"
+	"syscall"
 	"time"
 
-	entry "github.com/envoyproxy/go-control-plane/envoy/extensions/common/ratelimit/v3"
-	ratelimit "github.com/envoyproxy/go-control-plane/envoy/service/ratelimit/v3"
 	"google.golang.org/grpc"
-	"google.golang.org/grpc/credentials/insecure"
-	"google.golang.org/protobuf/encoding/protowire"
-	"google.golang.org/protobuf/types/known/emptypb"
 
+	"github.com/weirhq/weir/bench/internal/lab"
 	"github.com/weirhq/weir/chaos"
-	weirv1 "github.com/weirhq/weir/gen/weir/v1"
-	"github.com/weirhq/weir/internal/test/harness/wan"
+	"github.com/weirhq/weir/internal/test/harness"
 )
 
 const (
@@ -36,118 +27,106 @@ const (
 	betweenBursts = 500 * time.Millisecond
 )
 
-// compare prints what one system does for its customers. It has a server in each of
-// three regions, which speaks Envoy's protocol, or gubernator's with a behaviour (a number).
-func compare(ctx context.Context, out io.Writer, name, protocol string, servers, pids []string) error {
+// rival is the system of one row, which a script has started.
+type rival struct {
+	name    string
+	servers *[]string
+	pids    *[]int
+}
+
+func parseRival(t *lab.Trial, f *lab.Flags, pids string) (r rival) {
+	f.StringVar(&r.name, "name", "", "first column of the row")
+	f.BoolVar(&t.Continued, "continued", false, "leave out the heading")
+	r.servers = f.Strings("grpc", "addresses of the servers")
+	r.pids = lab.List(f, "pids", pids, strconv.Atoi)
+	f.Parse("name", "grpc", "pids")
+	return r
+}
+
+// compare prints what one system does for its customers. It has a server in each of three regions.
+func compare(t *lab.Trial, f *lab.Flags) {
+	protocol := envoy
+	f.Func("gubernator", "use gubernator's protocol with this behaviour (a number), instead of Envoy's", func(text string) error {
+		behaviour, err := strconv.ParseUint(text, 10, 8)
+		protocol = func(c *grpc.ClientConn) ask { return gubernator(c, behaviour) }
+		return err
+	})
+	r := parseRival(t, f, "processes whose CPU time counts")
+	t.Expect(len(*r.servers) == len(thirds), "-grpc needs three addresses")
 	var nodes [][]chaos.Node
-	for _, server := range servers {
-		c, err := grpc.NewClient(server, grpc.WithTransportCredentials(insecure.NewCredentials()))
-		if err != nil {
-			return err
-		}
-		node := envoy(c)
-		if behaviour, err := strconv.ParseUint(protocol, 10, 8); err == nil {
-			node = gubernator(c, behaviour)
-		}
-		nodes = append(nodes, []chaos.Node{node})
+	for _, server := range *r.servers {
+		nodes = append(nodes, []chaos.Node{protocol(dial(t, server))})
 	}
-	play := func(c chaos.Customers, customer string) []chaos.Answer {
-		return slices.Concat(c.Play(ctx, nodes, map[string]string{"customer": customer})...)
+	play := func(c crowd, customer ...any) []chaos.Answer {
+		return c.send(t, nodes, "customer", fmt.Sprint(customer...))
 	}
-	c := chaos.Customers{Count: calm, Rounds: 1, Every: 10 * time.Second, Burst: 1, Regions: thirds}
-	play(c, "first") // all open their connections
-	before, err := cpu(pids...)
-	if err != nil {
-		return err
+	paced := func(requests int, within time.Duration, regions ...int) crowd {
+		return crowd{Count: 1, Rounds: requests, Every: within / time.Duration(requests), Burst: 1, Regions: regions}
 	}
-	usual := chaos.Count(play(c, "calm"))
-	after, err := cpu(pids...)
-	if err != nil {
-		return err
-	}
-	var inOne, inAll, later []chaos.Answer
+	single := crowd{Count: calm, Rounds: 1, Every: 10 * time.Second, Burst: 1, Regions: thirds}
+	play(single, "first") // all open their connections
+	before := cpuMicros(t, *r.pids...)
+	usual := chaos.Count(play(single, "calm"))
+	used := cpuMicros(t, *r.pids...) - before
+	var inOne, inAll, later, atOnce, inHurry []chaos.Answer
 	for i := range hasty {
-		c = chaos.Customers{Count: 1, Rounds: 2 * dayLimit, Every: time.Second / 2 / dayLimit, Burst: 1, Regions: []int{i % 3}}
-		inOne = append(inOne, play(c, fmt.Sprint("one", i))...)
-		first := c
-		first.Rounds = dayLimit / 2
-		play(first, fmt.Sprint("again", i))
-		time.Sleep(betweenBursts)
-		later = append(later, play(c, fmt.Sprint("again", i))...)
-		c.Rounds, c.Every, c.Regions = 3*c.Rounds, c.Every/3, thirds
-		inAll = append(inAll, play(c, fmt.Sprint("all", i))...)
+		inOne = append(inOne, play(paced(2*dayLimit, time.Second, i%3), "one", i)...)
+		play(paced(dayLimit/2, time.Second/4, i%3), "again", i)
+		t.Sleep(betweenBursts)
+		later = append(later, play(paced(2*dayLimit, time.Second, i%3), "again", i)...)
+		inAll = append(inAll, play(paced(6*dayLimit, time.Second, thirds...), "all", i)...)
 	}
-	one, all, again := chaos.Count(inOne), chaos.Count(inAll), chaos.Count(later)
-	fmt.Fprintf(out, "| %s | %.1f | %.1f | %.0f | %.0f | %.0f | %.0f | %.0f | %d | %s |\n", name, float64(one.Allowed)/hasty, float64(all.Allowed)/hasty,
-		usual.Took(50), usual.Took(99), one.Took(50), one.Took(99), again.Took(99), (after-before).Microseconds()/calm, compareHurried(ctx, nodes))
-	return cmp.Or(usual.Err, one.Err, all.Err, again.Err)
-}
-
-// compareHurried returns the cells for checks with a deadline.
-func compareHurried(ctx context.Context, nodes [][]chaos.Node) string {
-	play := func(c chaos.Customers, customer string) []chaos.Answer {
-		time.Sleep(betweenBursts) // until the checks that timed out are done
-		return c.Play(ctx, withDeadlines(nodes), map[string]string{"customer": customer})[0]
-	}
-	var atOnce, inAll []chaos.Answer
+	nodes = withDeadlines(nodes)
 	for i := range hurried {
-		c := chaos.Customers{Count: 1, Rounds: 1, Burst: dayLimit / 2, Regions: []int{i % 3}}
-		atOnce = append(atOnce, play(c, fmt.Sprint("at once", i))...)
-		c = chaos.Customers{Count: 1, Rounds: 6 * dayLimit, Every: time.Second / 6 / dayLimit, Burst: 1, Regions: thirds}
-		inAll = append(inAll, play(c, fmt.Sprint("hurried", i))...)
+		t.Sleep(betweenBursts) // until the checks that timed out are done
+		atOnce = append(atOnce, play(crowd{Count: 1, Rounds: 1, Burst: dayLimit / 2, Regions: []int{i % 3}}, "at once", i)...)
+		t.Sleep(betweenBursts)
+		inHurry = append(inHurry, play(paced(6*dayLimit, time.Second, thirds...), "hurried", i)...)
 	}
-	once, all := chaos.Count(atOnce), chaos.Count(inAll)
-	percent := func(n int) float64 { return 100 * float64(n) / float64(once.Checks) }
-	return fmt.Sprintf("%.1f | %.1f | %.1f | %.1f", percent(once.Checks-once.Allowed-once.Failed), percent(once.Failed),
-		float64(all.Allowed)/hurried, 100*float64(all.Failed)/float64(all.Checks))
+	admitted := func(answers []chaos.Answer) float64 { return float64(count(answers).Allowed) }
+	row := t.Table("limit: 100 a day", "paced: admitted, one region|%.1f", "paced: admitted, three regions|%.1f", "single: p50 (ms)|%.0f", "single: p99 (ms)|%.0f",
+		"paced: p50 (ms)|%.0f", "paced: p99 (ms)|%.0f", "later: p99 (ms)|%.0f", "single: CPU per check (µs)|%.0f", "at once, 20 ms: denied (%)|%.1f",
+		"at once, 20 ms: timed out (%)|%.1f", "paced, 20 ms: admitted, three regions|%.1f", "paced, 20 ms: timed out (%)|%.1f")
+	row(r.name, admitted(inOne)/hasty, admitted(inAll)/hasty, usual.Took(50), usual.Took(99), count(inOne).Took(50), count(inOne).Took(99), count(later).Took(99),
+		used/calm, count(atOnce).deniedPercent(), count(atOnce).failedPercent(), admitted(inHurry)/hurried, count(inHurry).failedPercent())
+	t.Must(cmp.Or(usual.Err, count(inOne, inAll, later).Err))
 }
 
-// ask sends one request of a customer, and says whether it passes.
-type ask func(ctx context.Context, customer string) (bool, error)
-
-// Check makes it a chaos.Node.
-func (a ask) Check(ctx context.Context, r *weirv1.CheckRequest) (*weirv1.CheckResponse, error) {
-	ok, err := a(ctx, r.GetAttributes()["customer"])
-	return &weirv1.CheckResponse{Allowed: &ok}, err
+// compareOutage kills the Redis of servers that speak Envoy's protocol, and prints what a gateway with Envoy's defaults
+// then does: it waits for 20 ms, and lets a request pass after an error or a timeout.
+func compareOutage(t *lab.Trial, f *lab.Flags) {
+	r := parseRival(t, f, "processes of Redis, which are killed")
+	var nodes []chaos.Node
+	for _, server := range *r.servers {
+		node := envoy(dial(t, server))
+		_, err := node(t.Ctx, "first")
+		t.Must(err)
+		nodes = append(nodes, withDeadline{node})
+	}
+	for _, pid := range *r.pids {
+		t.Must(syscall.Kill(pid, syscall.SIGKILL))
+	}
+	paced := func(customer string, requests int, nodes ...chaos.Node) []chaos.Answer {
+		return crowd{Count: 1, Rounds: requests, Every: 5 * time.Millisecond, Burst: 1, Regions: one}.send(t, [][]chaos.Node{nodes}, "customer", customer)
+	}
+	var within, beyond []chaos.Answer
+	for i := range hurried {
+		within = append(within, paced(fmt.Sprint("within", i), dayLimit, nodes[i%len(nodes)])...)
+		beyond = append(beyond, paced(fmt.Sprint("beyond", i), 6*dayLimit, nodes...)...)
+	}
+	greedy := count(beyond)
+	row := t.Table("Redis is down", "wrong denials (%)|%.1f", "excess|%.1f", "errors and timeouts (%)|%.1f")
+	row(r.name, count(within).deniedPercent(), max(0, float64(greedy.Allowed+greedy.Failed)/hurried-dayLimit), count(within, beyond).failedPercent())
 }
 
-func envoy(c *grpc.ClientConn) ask {
-	return func(ctx context.Context, customer string) (bool, error) {
-		r, err := ratelimit.NewRateLimitServiceClient(c).ShouldRateLimit(ctx, &ratelimit.RateLimitRequest{
-			Domain: "bench", Descriptors: []*entry.RateLimitDescriptor{{Entries: []*entry.RateLimitDescriptor_Entry{{Key: "customer", Value: customer}}}},
-		})
-		return r.GetOverallCode() == ratelimit.RateLimitResponse_OK, err
-	}
-}
-
-// gubernator writes and reads its messages by hand: its module would bring a hundred others.
-func gubernator(c *grpc.ClientConn, behaviour uint64) ask {
-	return func(ctx context.Context, customer string) (bool, error) {
-		limit := protowire.AppendString(protowire.AppendTag(nil, 1, protowire.BytesType), "bench")
-		limit = protowire.AppendString(protowire.AppendTag(limit, 2, protowire.BytesType), customer)
-		// hits, limit, duration in ms, algorithm (token bucket), behaviour
-		for i, v := range []uint64{1, dayLimit, 86_400_000, 0, behaviour} {
-			limit = protowire.AppendVarint(protowire.AppendTag(limit, protowire.Number(3+i), protowire.VarintType), v)
-		}
-		var request, reply emptypb.Empty // what they do not know, they carry along
-		request.ProtoReflect().SetUnknown(protowire.AppendBytes(protowire.AppendTag(nil, 1, protowire.BytesType), limit))
-		if err := c.Invoke(ctx, "/pb.gubernator.V1/GetRateLimits", &request, &reply); err != nil {
-			return false, err
-		}
-		answer, _ := protowire.ConsumeBytes(reply.ProtoReflect().GetUnknown()[1:])
-		field, _, _ := protowire.ConsumeTag(answer)
-		if field > 2 { // 1 is the status, if it is over the limit, and 2 the limit
-			return false, errors.New(string(answer))
-		}
-		return field == 2, nil
-	}
-}
-
-// delay joins two addresses: what goes in on one side comes out on the other chaos.OneWay later.
-func delay(ctx context.Context, near, far string) error {
-	l, err := (&net.ListenConfig{}).Listen(ctx, "tcp", near)
-	if err != nil {
-		return err
-	}
-	return wan.Forward(ctx, l, far, chaos.OneWay)
+// compareFlood floods a running limiter through the shipped envoy.yaml.
+func compareFlood(t *lab.Trial, f *lab.Flags) {
+	connections := f.Int("connections", exactConnections, "connections of the flooder")
+	r := parseRival(t, f, "processes whose CPU time counts")
+	t.Expect(len(*r.servers) == 1, "-grpc needs one address")
+	limiter := &harness.Server{GRPC: (*r.servers)[0], Process: &harness.Process{Program: harness.Program{Name: "limiter"}}}
+	before := cpuMicros(t, *r.pids...)
+	seen := plainFlood(envoyGateway, *connections).send(t, []lab.Node{{Server: limiter}}, floodTime)
+	row := t.Table("limiter", "connections|%d", "flood: sent|%d", "flood: reached the app, of 30|%d", "guesses, of 5|%d", "honest: refused|%d", "honest: p99 (ms)|%.0f", "CPU per check (µs)|%.0f")
+	row(r.name, *connections, seen.sent, seen.passed, seen.guesses, seen.refused(), seen.honest.Took(99), (cpuMicros(t, *r.pids...)-before)/float64(seen.checks))
 }

@@ -8,15 +8,14 @@
 [[ $* =~ ^(alone|redis-down|flood)?$ ]] || { echo "compare.sh: unknown argument '$*'; use alone, redis-down, flood or none" >&2 && exit 2; }
 cd "$(dirname "$0")/.."
 . chaos/processes.sh
-
-GOBIN="$PWD/bin" go install github.com/envoyproxy/ratelimit/src/service_cmd@v1.4.1-0.20260122083618-3fb702589d36
-go build -o bin/measure ./bench
+. bench/ratelimit.sh
+limit 100 Day
 
 # Servers of region N that need a fixed address listen on 127.0.0.N. The other regions reach a region at 127.0.1.N.
 port=$(lab port)
 grpc_port=$((port + 1)) gossip_port=$((port + 4))
 delay() { # REGION ADDRESS
-	lab run "delay$1" bin/measure delay "127.0.1.$1:$port" "$2"
+	lab run "delay$1" bin/lab delay -listen "127.0.1.$1:$port" -to "$2"
 }
 
 weir() { # REGION
@@ -24,22 +23,10 @@ weir() { # REGION
 		${gossip[server1]:+--join "${gossip[server1]}"} --policies "$logs/policies.yaml"
 	delay "$1" "${http[server$1]}"
 }
-echo 'policies: [{id: bench, key: [customer], capacity: 100, refillPerDay: 100, onStoreFailure: local}]' >"$logs/policies.yaml"
 
-tuning=(REDIS_PIPELINE_WINDOW=150us REDIS_POOL_SIZE=100)
-ratelimit() { # NUMBER, ADDRESS OF ITS REDIS, FURTHER SETTINGS...
-	grpc[server$1]=127.0.0.$1:$grpc_port
-	lab run "server$1" env HOST="127.0.0.$1" PORT=$port GRPC_HOST="127.0.0.$1" GRPC_PORT=$grpc_port DEBUG_HOST="127.0.0.$1" DEBUG_PORT=$((port + 2)) \
-		BACKEND_TYPE=redis REDIS_SOCKET_TYPE=tcp REDIS_URL="$2" "${tuning[@]}" "${@:3}" \
-		RUNTIME_ROOT="$logs/runtime" RUNTIME_SUBDIRECTORY=ratelimit RUNTIME_WATCH_ROOT=false \
-		USE_STATSD=false USE_PROMETHEUS=true PROMETHEUS_ADDR="127.0.0.$1:$((port + 3))" LOG_LEVEL=warn bin/service_cmd
-	lab ready "server$1" "http://127.0.0.$1:$port/healthcheck"
+ratelimit() { # NUMBER REDIS SETTING...
+	start_ratelimit "server$1" "${@:2}" REDIS_PIPELINE_WINDOW=150us REDIS_POOL_SIZE=100
 }
-mkdir -p "$logs/runtime/ratelimit/config"
-cat >"$logs/runtime/ratelimit/config/bench.yaml" <<-YAML
-	domain: bench
-	descriptors: [{key: customer, rate_limit: {unit: day, requests_per_unit: 100}}]
-YAML
 
 gubernator() { # REGION DATA_CENTER
 	delay "$1" "127.0.0.$1:$grpc_port"
@@ -52,25 +39,16 @@ gubernator() { # REGION DATA_CENTER
 	lab ready "server$1" "http://127.0.0.$1:$port/v1/HealthCheck"
 }
 
-# row NAME PROTOCOL: measures what runs, and ends it.
-row() {
+# measure COMMAND NAME FLAG...: prints the row of what runs, and ends it.
+measure() {
 	sleep 3 # until all know each other
-	bin/measure compare "$1" "$2" "${grpc[server1]}" "${grpc[server2]}" "${grpc[server3]}" $(lab pid $(lab running | grep -v ^delay))
+	bin/lab "$1" ${continued:-} -name "${@:2}" -grpc "${grpc[server1]} ${grpc[server2]:-} ${grpc[server3]:-} ${grpc[server4]:-}"
+	continued=-continued
 	lab kill $(lab running)
 }
-
-# outage_row NAME: as row, for four servers on one Redis.
-outage_row() {
-	sleep 3
-	bin/measure compare-outage "$1" "$(lab pid redis)" "${grpc[server1]}" "${grpc[server2]}" "${grpc[server3]}" "${grpc[server4]}"
-	lab kill $(lab running)
-}
-
-# flood_row NAME CONNECTIONS: as row, for one server behind Envoy.
-flood_row() {
-	bin/measure compare-flood -name "$1" -connections "$2" -grpc "${grpc[server1]}" $(lab pid server1 redis)
-	lab kill $(lab running)
-}
+row() { measure compare "$@" -pids "$(lab pid $(lab running | grep -v ^delay))"; }
+outage_row() { measure compare-outage "$1" -pids "$(lab pid redis)"; }
+flood_row() { measure compare-flood "$1" -connections "$2" -pids "$(lab pid server1 redis)"; }
 
 machine
 if [ "$*" = flood ]; then
@@ -78,8 +56,6 @@ if [ "$*" = flood ]; then
 	use envoy
 	ulimit -Sn "$(ulimit -Hn)"
 	cp bench/flood-ratelimit.yaml "$logs/runtime/ratelimit/config"
-	echo '| limiter | connections | flood: sent | flood: reached the app, of 30 | guesses, of 5 | honest: refused | honest: p99 (ms) | CPU per check (µs) |'
-	echo '|---|--:|--:|--:|--:|--:|--:|--:|'
 	for connections in 1000 4000; do
 		start_node server1 "$(lab redis redis)" --policies "$PWD/bench/flood-weir.yaml"
 		flood_row '**Weir**' $connections
@@ -91,14 +67,11 @@ if [ "$*" = flood ]; then
 	exit
 fi
 if [ "$*" = redis-down ]; then
-	echo '| Redis is down | wrong denials (%) | excess | errors and timeouts (%) |'
-	echo '|---|--:|--:|--:|'
 	redis=$(lab redis redis)
 	for n in 1 2 3 4; do start_node "server$n" "$redis" ${gossip[server1]:+--join "${gossip[server1]}"} --policies "$logs/policies.yaml"; done
 	outage_row '**Weir**'
-	tuning=()
 	redis=$(lab redis redis)
-	for n in 1 2 3 4; do ratelimit $n "$redis"; done
+	for n in 1 2 3 4; do start_ratelimit server$n "$redis"; done
 	outage_row ratelimit
 	exit
 fi
@@ -110,25 +83,22 @@ cat <<'TEXT'
 | later | the same to one region, 0.5 s after 50 requests there |
 | at once | their first 50 requests at the same instant, to one region |
 | 20 ms | with Envoy's default deadline; Envoy would let a request pass that times out |
-
-| limit: 100 a day | paced: admitted, one region | paced: admitted, three regions | single: p50 (ms) | single: p99 (ms) | paced: p50 (ms) | paced: p99 (ms) | later: p99 (ms) | single: CPU per check (µs) | at once, 20 ms: denied (%) | at once, 20 ms: timed out (%) | paced, 20 ms: admitted, three regions | paced, 20 ms: timed out (%) |
-|---|---|---|---|---|---|---|---|---|---|---|---|---|
 TEXT
 for r in 1 2 3; do weir $r; done
-row '**Weir**' envoy
+row '**Weir**'
 [ $# = 0 ] || exit 0
 # The newest that this version of Go builds. Later ones count alike: see "Planned" in gubernator's README.
 GOBIN="$PWD/bin" go install github.com/gubernator-io/gubernator/v2/cmd/gubernator@v2.13.0
 for r in 1 2 3; do ratelimit $r "$(lab redis redis$r)"; done
-row 'ratelimit, a Redis in each region' envoy
+row 'ratelimit, a Redis in each region'
 redis=$(lab redis redis1)
 delay 1 "$redis"
 ratelimit 1 "$redis"
 for r in 2 3; do ratelimit $r "127.0.1.1:$port"; done
-row 'ratelimit, one Redis in the first region' envoy
+row 'ratelimit, one Redis in the first region'
 for r in 1 2 3; do gubernator $r region$r; done
-row 'gubernator, a data center in each region (`MULTI_REGION`)' 16
+row 'gubernator, a data center in each region (`MULTI_REGION`)' -gubernator 16
 for r in 1 2 3; do gubernator $r ''; done
-row 'gubernator, one cluster over all regions' 0
+row 'gubernator, one cluster over all regions' -gubernator 0
 for r in 1 2 3; do gubernator $r ''; done
-row 'gubernator, one cluster over all regions (`GLOBAL`)' 2
+row 'gubernator, one cluster over all regions (`GLOBAL`)' -gubernator 2

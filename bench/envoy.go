@@ -1,20 +1,15 @@
 package main
 
 import (
-	"bufio"
-	"context"
 	_ "embed"
-	"errors"
 	"fmt"
 	"io"
-	"net"
 	"net/http"
+	"slices"
 	"time"
 
-	"golang.org/x/sync/errgroup"
-
+	"github.com/weirhq/weir/bench/internal/lab"
 	"github.com/weirhq/weir/chaos"
-	"github.com/weirhq/weir/internal/test/harness"
 )
 
 //go:embed envoy.yaml
@@ -33,109 +28,46 @@ type envoyRoute struct {
 	busy      time.Duration
 }
 
-// throughEnvoy compares Envoy's throughput and latency without a limiter, and with those at two gRPC addresses.
-func throughEnvoy(ctx context.Context, out io.Writer, ratelimit, weir string) (err error) {
-	group, err := harness.NewGroup()
-	if err != nil {
-		return err
+// throughEnvoy compares Envoy's throughput and latency without a limiter, and with each of two.
+func throughEnvoy(t *lab.Trial, f *lab.Flags) {
+	ratelimit := f.String("ratelimit", "", "gRPC address of envoyproxy/ratelimit")
+	weir := f.String("node", "", "gRPC address of a node")
+	f.Parse("ratelimit", "node")
+	e, err := t.Group().Envoy(t.Ctx, "envoy", envoyConfig, map[string]string{"ratelimit:8081": *ratelimit, "weir:9081": *weir})
+	t.Must(err)
+	idle := make(chan *wire, callers)
+	for _, w := range openWires(t.Ctx, t, e.Addr, callers, oneAddress(1)) {
+		idle <- w
 	}
-	defer func() { err = errors.Join(err, group.Close()) }()
-	e, err := group.Envoy(ctx, "envoy", envoyConfig, map[string]string{"ratelimit:8081": ratelimit, "weir:9081": weir})
-	if err != nil {
-		return err
-	}
-	idle := make(chan wire, callers)
-	for range callers {
-		c, err := (&net.Dialer{}).DialContext(ctx, "tcp", e.Addr)
-		if err != nil {
-			return err
-		}
-		idle <- wire{c, bufio.NewReader(c)}
-	}
-	routes := []envoyRoute{
-		{name: "none", path: "/none"}, {name: "envoyproxy/ratelimit", path: "/ratelimit", limited: true}, {name: "Weir", path: "/weir", limited: true},
-	}
-	for _, warmUp := range routes { // a copy, whose measurements are dropped
-		if err := warmUp.saturate(idle); err != nil {
-			return err
-		}
-	}
-	for range rounds {
-		for i := range routes {
-			if err := errors.Join(routes[i].offer(ctx, idle), routes[i].saturate(idle), ctx.Err()); err != nil {
-				return err
+	// get fails if the limiter did not count a request, since failing open is cheap.
+	get := func(r *envoyRoute) func(int) error {
+		return func(int) error {
+			w := <-idle
+			status, header, err := w.exchange(t.Ctx, "GET "+r.path+" HTTP/1.1\r\nHost: app\r\nCustomer: "+key()+"\r\n\r\n", io.Discard)
+			idle <- w
+			if counted := header.Get("X-Ratelimit-Remaining") != ""; err == nil && (status != http.StatusOK || counted != r.limited) {
+				return fmt.Errorf("%s: status %d with the headers %v", r.path, status, header)
 			}
+			return err
 		}
 	}
-	printEnvoy(out, routes)
-	return nil
-}
-
-func printEnvoy(out io.Writer, routes []envoyRoute) {
-	added := func(with, without []chaos.Answer) float64 {
-		a, b := chaos.Count(with), chaos.Count(without)
-		return a.Took(99) - b.Took(99)
-	}
-	fmt.Fprintf(out, "| limiter | requests per second | added p99 at that rate (ms) | added p99 at %d a second (ms) | added p99 at %d a second (ms) |\n|---|---|---|---|---|\n",
-		envoyRates[0], envoyRates[1])
-	none := routes[0]
+	none := &envoyRoute{name: "none", path: "/none"}
+	routes := []*envoyRoute{none, {name: "envoyproxy/ratelimit", path: "/ratelimit", limited: true}, {name: "Weir", path: "/weir", limited: true}}
 	for _, r := range routes {
-		fmt.Fprintf(out, "| %s | %.0f | %.2f | %.2f | %.2f |\n", r.name, float64(len(r.saturated))/r.busy.Seconds(),
-			added(r.saturated, none.saturated), added(r.offered[0], none.offered[0]), added(r.offered[1], none.offered[1]))
+		keepBusy(t, get(r)) // warms up
 	}
-}
-
-// offer sends each of the loads for a second.
-func (r *envoyRoute) offer(ctx context.Context, idle chan wire) error {
-	s := server{call: func(context.Context, int) error { return r.get(idle) }}
-	for i, rate := range envoyRates {
-		answers := s.offer(ctx, rate)
-		if err := chaos.Count(answers).Err; err != nil {
-			return err
+	for _, r := range slices.Repeat(routes, rounds) {
+		for i, rate := range envoyRates {
+			r.offered[i] = append(r.offered[i], offer(t, rate, get(r))...)
 		}
-		r.offered[i] = append(r.offered[i], answers...)
+		began := time.Now()
+		r.saturated = append(r.saturated, keepBusy(t, get(r))...)
+		r.busy += time.Since(began)
 	}
-	return nil
-}
-
-// saturate keeps every connection busy for a round.
-func (r *envoyRoute) saturate(idle chan wire) error {
-	var group errgroup.Group
-	var answers [callers][]chaos.Answer
-	began := time.Now()
-	for i := range answers {
-		group.Go(func() error {
-			for sent := time.Now(); sent.Sub(began) < roundTime; sent = time.Now() {
-				if err := r.get(idle); err != nil {
-					return err
-				}
-				answers[i] = append(answers[i], chaos.Answer{Sent: sent, Done: time.Now()})
-			}
-			return nil
-		})
+	added := func(with, without []chaos.Answer) float64 { return count(with).Took(99) - count(without).Took(99) }
+	at := func(rate int) string { return fmt.Sprintf("added p99 at %d a second (ms)|%%.2f", rate) }
+	row := t.Table("limiter", "requests per second|%.0f", "added p99 at that rate (ms)|%.2f", at(envoyRates[0]), at(envoyRates[1]))
+	for _, r := range routes {
+		row(r.name, float64(len(r.saturated))/r.busy.Seconds(), added(r.saturated, none.saturated), added(r.offered[0], none.offered[0]), added(r.offered[1], none.offered[1]))
 	}
-	err := group.Wait()
-	r.busy += time.Since(began)
-	for _, some := range answers {
-		r.saturated = append(r.saturated, some...)
-	}
-	return err
-}
-
-// get sends one request. It fails if the limiter did not count it, since failing open is cheap.
-func (r *envoyRoute) get(idle chan wire) error {
-	w := <-idle
-	defer func() { idle <- w }()
-	if _, err := fmt.Fprintf(w, "GET %s HTTP/1.1\r\nHost: app\r\nCustomer: %s\r\n\r\n", r.path, key()); err != nil {
-		return err
-	}
-	res, err := http.ReadResponse(w.answers, nil)
-	if err != nil {
-		return err
-	}
-	defer res.Body.Close()
-	if counted := res.Header.Get("X-Ratelimit-Remaining") != ""; res.StatusCode != http.StatusOK || counted != r.limited {
-		return fmt.Errorf("%s: %s with the headers %v", r.path, res.Status, res.Header)
-	}
-	return nil
 }

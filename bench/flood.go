@@ -1,16 +1,10 @@
 package main
 
 import (
-	"context"
-	"errors"
-	"flag"
 	"fmt"
-	"io"
-	"regexp"
-	"slices"
 	"time"
 
-	"github.com/weirhq/weir/internal/test/harness"
+	"github.com/weirhq/weir/bench/internal/lab"
 )
 
 const (
@@ -50,18 +44,19 @@ type flood struct {
 	connections  int
 	inventedKeys bool
 	limit        floodLimit
-	topology     topology
+	layout       lab.Layout
 	allRegions   bool // otherwise the gateway calls the first region only
 	redisDead    bool
 	smallNode    bool
 }
 
 func plainFlood(g gateway, connections int) flood {
-	return flood{name: fmt.Sprint(g.name, ", ", connections), gateway: g, connections: connections, limit: floodBucket, topology: oneRegion(1)}
+	return flood{name: fmt.Sprint(g.name, ", ", connections), gateway: g, connections: connections, limit: floodBucket, layout: oneRegion(1)}
 }
 
 func floods() (all []flood) {
-	threeRegions := topology{regions: 3, nodes: 1, shards: 1, roundTrip: usualRoundTrip}
+	threeRegions := inRegions(3)
+	threeRegions.Nodes = 1
 	for _, connections := range []int{exactConnections, manyConnections} {
 		for _, g := range gateways {
 			all = append(all, plainFlood(g, connections))
@@ -79,10 +74,10 @@ func floods() (all []flood) {
 			f.inventedKeys = true
 			f.limit = floodAddress
 		})
-		vary("four nodes", func(f *flood) { f.topology.nodes = 4 })
-		vary("one of three regions", func(f *flood) { f.topology = threeRegions })
+		vary("four nodes", func(f *flood) { f.layout.Nodes = 4 })
+		vary("one of three regions", func(f *flood) { f.layout = threeRegions })
 		vary("all of three regions", func(f *flood) {
-			f.topology = threeRegions
+			f.layout = threeRegions
 			f.allRegions = true
 		})
 		vary("Redis dead", func(f *flood) { f.redisDead = true })
@@ -91,89 +86,70 @@ func floods() (all []flood) {
 	return all
 }
 
-type floodOptions struct {
-	weir, loginApp string
-	only           regexp.Regexp
-	duration       time.Duration
-}
-
-func parseFloodOptions(args []string) (*floodOptions, error) {
-	var o floodOptions
-	flags := flag.NewFlagSet("flood.sh", flag.ContinueOnError)
-	flags.StringVar(&o.weir, "weir", "bin/weir", "binary under test")
-	flags.StringVar(&o.loginApp, "login-app", "bin/login", "binary of examples/login")
-	flags.TextVar(&o.only, "only", regexp.MustCompile(""), "regular `expression` that selects rows by their first column")
-	flags.DurationVar(&o.duration, "duration", floodTime, "length of each flood")
-	if err := flags.Parse(args); err != nil {
-		return nil, err
-	}
-	if flags.NArg() > 0 {
-		return nil, fmt.Errorf("unexpected argument %q; select rows with -only", flags.Arg(0))
-	}
-	if o.duration < time.Second || o.duration > 30*time.Second {
-		return nil, fmt.Errorf("-duration is %s; use 1s to 30s, in which the other customers stay within their limits", o.duration)
-	}
-	return &o, nil
-}
-
 // playFloods prints the tables of docs/chaos.md#floods. Each row has servers of its own.
-func playFloods(ctx context.Context, out io.Writer, args []string) error {
-	o, err := parseFloodOptions(args)
-	if errors.Is(err, flag.ErrHelp) {
-		return nil
-	} else if err != nil {
-		return err
-	}
-	selected := slices.DeleteFunc(floods(), func(f flood) bool { return !o.only.MatchString(f.name) })
-	withLogin := o.only.MatchString(loginFloodName)
-	if len(selected) == 0 && !withLogin {
-		return fmt.Errorf("-only %q matches no row; docs/chaos.md#floods lists them", &o.only)
-	}
-	if len(selected) > 0 {
-		fmt.Fprintln(out, "| gateway, connections | flood: sent | flood: reached the app | limit | guesses | honest: refused | honest: p99 (ms) | unbilled | scripts per check | node: peak RSS (MiB) |")
-		fmt.Fprintln(out, "|---|--:|--:|--:|--:|--:|--:|--:|--:|--:|")
-	}
-	var broken brokenBounds
-	for _, f := range selected {
-		if err := harness.WithGroup(ctx, func(group *harness.Group) error {
-			r, err := f.play(ctx, group, o)
-			if err == nil {
-				f.report(out, r, &broken)
-			}
-			return err
-		}); err != nil {
-			return fmt.Errorf("%s: %w", f.name, err)
+func playFloods(t *lab.Trial, flags *lab.Flags) {
+	weir := flags.Weir()
+	selects := flags.Only()
+	loginApp := flags.String("login-app", "bin/login", "binary of examples/login")
+	duration := flags.Duration("duration", floodTime, "length of each flood")
+	flags.Parse()
+	t.Expect(*duration >= time.Second && *duration <= 30*time.Second, "-duration is %s; use 1s to 30s, in which the other customers stay within their limits", duration)
+	row := t.Table("gateway, connections", "flood: sent|%d", "flood: reached the app|%d", "limit|%d", "guesses|%d", "honest: refused|%d", "honest: p99 (ms)|%.0f",
+		"unbilled|%d", "scripts per check|%.3f", "node: peak RSS (MiB)|%d")
+	for _, f := range floods() {
+		if selects(f.name) {
+			f.layout.Policies = f.limit.policies()
+			t.Run(f.name, func(t *lab.Trial) { f.play(lab.Start(t, *weir, managed(f.layout)), *duration, row) })
 		}
 	}
-	if withLogin {
-		if err := harness.WithGroup(ctx, func(group *harness.Group) error { return playLoginFlood(ctx, out, group, o, &broken) }); err != nil {
-			return fmt.Errorf("%s: %w", loginFloodName, err)
-		}
+	if selects(loginFloodName) {
+		t.Run(loginFloodName, func(t *lab.Trial) { playLoginFlood(t, *weir, *loginApp, *duration) })
 	}
-	return broken.report(out)
 }
 
-func (f flood) report(out io.Writer, r floodResult, broken *brokenBounds) {
+func (f flood) play(c *lab.Cluster, duration time.Duration, row lab.Table) {
 	name := f.name
 	if f.smallNode {
-		name += " by " + r.memoryLimitedBy
-		broken.unless(r.peakMiB <= smallNodeMiB, name, "the node grew to %d MiB", r.peakMiB)
+		means, remove := limitMemory(c.Nodes[0])
+		defer remove()
+		name += " by " + means
+		c.Must(c.Nodes[0].Start())
+		c.AwaitReady()
 	}
+	if f.redisDead {
+		c.Stores[0].Kill()
+	}
+	called := c.In(lab.RegionName(0))
+	if f.allRegions {
+		called = c.Nodes
+	}
+	before := scripts(c)
+	r := f.send(c.Trial, called, duration)
+	executed := scripts(c) - before
+	peak := peakMiB(c)
+	if f.redisDead {
+		c.Must(c.Stores[0].Start())
+	}
+	var unbilled int
+	c.Poll(f.billTime(), func() bool {
+		unbilled = r.billable - int(c.Exported("bill"))
+		return unbilled == 0
+	})
 	limit := f.limit.burst + f.limit.perSecond*int(r.took.Seconds())
-	fmt.Fprintf(out, "| %s | %d | %d | %d | %d | %d | %.0f | %d | %.3f | %d |\n",
-		name, r.sent, r.passed, limit, r.guesses, r.refused(), r.honest.Took(99), r.unbilled, r.scripts/float64(r.checks), r.peakMiB)
+	row(name, r.sent, r.passed, limit, r.guesses, r.refused(), r.honest.Took(99), unbilled, executed/float64(r.checks), peak)
 
-	broken.unless(r.passed >= f.limit.burst, name, "only %d requests passed, of a burst of %d", r.passed, f.limit.burst)
+	c.Bound(!f.smallNode || peak <= smallNodeMiB, name, "the node grew to %d MiB", peak)
+	c.Bound(r.passed >= f.limit.burst, name, "only %d requests passed, of a burst of %d", r.passed, f.limit.burst)
 	if f.connections > exactConnections {
-		broken.unless(100*r.passed < r.sent, name, "%d of %d requests passed, which is 1 %% or more", r.passed, r.sent)
+		c.Bound(100*r.passed < r.sent, name, "%d of %d requests passed, which is 1 %% or more", r.passed, r.sent)
 		return
 	}
 	guesses := allowedGuesses
 	if f.redisDead {
 		guesses = 0 // the policy is closed
 	}
-	broken.unless(10*r.passed <= 11*limit, name, "%d requests passed, over 10 %% beyond the limit of %d", r.passed, limit)
-	broken.unless(r.guesses == guesses, name, "%d guesses passed instead of %d", r.guesses, guesses)
-	broken.unless(r.refused() == 0, name, "%d honest requests were refused", r.refused())
-	broken.unless(r.unbilled == 0, name, "the bill is off by %d", -r.unbilled)
+	c.Bound(10*r.passed <= 11*limit, name, "%d requests passed, over 10 %% beyond the limit of %d", r.passed, limit)
+	c.Bound(r.guesses == guesses, name, "%d guesses passed instead of %d", r.guesses, guesses)
+	c.Bound(r.refused() == 0, name, "%d honest requests were refused", r.refused())
+	c.Bound(unbilled == 0, name, "the bill is off by %d", -unbilled)
 }

@@ -1,15 +1,14 @@
 package main
 
 import (
-	"context"
 	"fmt"
 	"net/http"
 	"net/http/httptest"
-	"os"
 	"regexp"
 	"strings"
 	"sync"
 
+	"github.com/weirhq/weir/bench/internal/lab"
 	"github.com/weirhq/weir/internal/test/harness"
 )
 
@@ -30,12 +29,8 @@ var (
 var nodeLine = regexp.MustCompile(`(?m)^ *(server weir|- endpoint: .*address: weir,).*\n`)
 
 // start runs the shipped file with nothing changed but its addresses, and returns the gateway's. Traefik takes one node only.
-func (g gateway) start(ctx context.Context, group *harness.Group, nodes []*harness.Server, app *countingApp) (string, error) {
-	shipped, err := os.ReadFile(g.file)
-	if err != nil {
-		return "", err
-	}
-	config := nodeLine.ReplaceAllStringFunc(string(shipped), func(line string) string {
+func (g gateway) start(t *lab.Trial, nodes []lab.Node, app *countingApp) string {
+	config := nodeLine.ReplaceAllStringFunc(t.Read(g.file), func(line string) string {
 		var lines strings.Builder
 		for _, n := range nodes {
 			lines.WriteString(strings.NewReplacer("weir:8081", n.Addr, "weir", n.Name).Replace(line))
@@ -48,11 +43,9 @@ func (g gateway) start(ctx context.Context, group *harness.Group, nodes []*harne
 		for _, n := range nodes {
 			upstreams[n.Name+":9081"] = n.GRPC
 		}
-		e, err := group.Envoy(ctx, "envoy", config, upstreams)
-		if err != nil {
-			return "", err
-		}
-		return e.Addr, nil
+		e, err := t.Group().Envoy(t.Ctx, "envoy", config, upstreams)
+		t.Must(err)
+		return e.Addr
 	}
 	if g == traefikGateway {
 		config += harness.TraefikRoutes
@@ -62,7 +55,9 @@ func (g gateway) start(ctx context.Context, group *harness.Group, nodes []*harne
 		addrs = append(addrs, n.Addr)
 	}
 	config = strings.NewReplacer("weir:8081", strings.Join(addrs, " "), "app:3000", appAddr).Replace(config)
-	return group.Proxy(ctx, harness.ProxyOptions{File: g.file, Config: config})
+	addr, err := t.Group().Proxy(t.Ctx, harness.ProxyOptions{File: g.file, Config: config})
+	t.Must(err)
+	return addr
 }
 
 // countingApp is the app behind a gateway. It counts requests by their User-Agent.

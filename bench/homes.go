@@ -1,14 +1,12 @@
 package main
 
 import (
-	"context"
 	"fmt"
-	"io"
 	"math/rand/v2"
 	"strconv"
-	"strings"
+	"time"
 
-	"github.com/weirhq/weir/internal/test/harness"
+	"github.com/weirhq/weir/bench/internal/lab"
 )
 
 const (
@@ -19,50 +17,29 @@ const (
 )
 
 // homeCosts compares joined regions with the same processes apart, after a first pass of other checks.
-func homeCosts(ctx context.Context, out io.Writer, weir, counts, rate, loadTime, runCount string) error {
-	l, err := parseLoad(rate, loadTime)
-	if err != nil {
-		return err
-	}
-	runs, err := parseRuns(runCount)
-	if err != nil {
-		return err
-	}
-	l.kind = "rate"
-	fmt.Fprintf(out, "Each pass lasts %s, at %d checks a second. Medians of %d alternating runs.\n\n", l.duration, l.perSecond, runs)
-	fmt.Fprintln(out, "| regions | joined | waited (%) | p99 (ms) | scripts per check | CPU per check (µs) | CPU (not joined = 1) | bytes between regions per check |")
-	fmt.Fprintln(out, "|--:|---|--:|--:|--:|--:|--:|--:|")
-	for text := range strings.SplitSeq(counts, ",") {
-		n, err := strconv.Atoi(text)
-		if err != nil || n < 1 {
-			return fmt.Errorf("REGIONS: %q is no number of regions; write for example 3,6", text)
-		}
-		costs, err := alternate(runs,
-			func() (checkCost, error) { return measureRate(ctx, weir, layout{}, n, l) },
-			func() (checkCost, error) { return measureRate(ctx, weir, layout{joined: true}, n, l) },
-		)
-		if err != nil {
-			return fmt.Errorf("%d regions: %w", n, err)
-		}
+func homeCosts(t *lab.Trial, f *lab.Flags) {
+	weir := f.Weir()
+	counts := lab.List(f, "regions", "numbers of regions, such as 3,6", strconv.Atoi)
+	l, runs := evenLoad{"rate", 400, 30 * time.Second}.parse(t, f, "regions")
+	t.Printf("Each pass lasts %s, at %d checks a second. Medians of %d alternating runs.\n", l.duration, l.perSecond, runs)
+	row := t.Table("regions|%d", "joined", "waited (%)|%.2f", "p99 (ms)|%.1f", "scripts per check|%.2f", "CPU per check (µs)|%.0f", "CPU (not joined = 1)|%.2f",
+		"bytes between regions per check|%.0f")
+	for _, n := range *counts {
+		t.Expect(n > 0, "-regions has %d; use positive numbers", n)
+		layouts := []lab.Layout{apart(inRegions(n)), inRegions(n)}
+		costs := alternate(runs, len(layouts), func(i, _ int) (cost checkCost) {
+			t.Run(fmt.Sprint(n, " regions"), func(t *lab.Trial) {
+				c := lab.Start(t, *weir, layouts[i])
+				zipf := rand.NewZipf(rand.New(rand.NewPCG(1, 2)), zipfExponent, 1, homeCustomers-1)
+				customer := func(int) int { return int(zipf.Uint64()) }
+				l.send(t, c.Clients(), customer)
+				cost = l.cost(c, customer)
+			})
+			return cost
+		})
 		for i, joined := range []string{"no", "yes"} {
-			c, apart := medianCost(costs[i]), medianCost(costs[0])
-			fmt.Fprintf(out, "| %d | %s | %.2f | %.1f | %.2f | %.0f | %.2f | %.0f |\n", n, joined, c.waited, c.p99, c.scripts, c.micros, c.micros/apart.micros, c.bytes)
+			c := medianCost(costs[i])
+			row(n, joined, c.waited, c.p99, c.scripts, c.micros, c.micros/medianCost(costs[0]).micros, c.bytes)
 		}
 	}
-	return nil
-}
-
-func measureRate(ctx context.Context, weir string, how layout, regions int, l evenLoad) (cost checkCost, err error) {
-	err = harness.WithGroup(ctx, func(group *harness.Group) error {
-		w, err := startWorld(ctx, group, weir, how, regions)
-		if err != nil {
-			return err
-		}
-		zipf := rand.NewZipf(rand.New(rand.NewPCG(1, 2)), zipfExponent, 1, homeCustomers-1)
-		customer := func() int { return int(zipf.Uint64()) }
-		w.send(ctx, l, customer)
-		cost, err = w.costOf(ctx, l, customer)
-		return err
-	})
-	return cost, err
 }

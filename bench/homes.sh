@@ -11,7 +11,6 @@ cd "$(dirname "$0")/.."
 export DEADLINE=${DEADLINE:-250ms}
 . chaos/processes.sh
 
-go build -o bin/measure ./bench
-if [ -n "${RELEASE:-}" ]; then build_release "$RELEASE" "$logs/weir"; else cp bin/weir "$logs"; fi
+[ -z "${RELEASE:-}" ] || build_release "$RELEASE" "$logs/released"
 machine
-bin/measure homes "$logs/weir" "${REGIONS:-3,6}" "${RATE:-400}" "${FOR:-30s}" "${RUNS:-3}"
+experiment homes -regions "${REGIONS:-3,6}" ${RELEASE:+-weir "$logs/released"}

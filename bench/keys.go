@@ -2,120 +2,98 @@ package main
 
 import (
 	"bytes"
-	"context"
+	"compress/gzip"
 	"fmt"
 	"io"
-	"os"
+	"maps"
+	"net/http"
 	"path/filepath"
-	"regexp"
 	"slices"
-	"strconv"
 	"strings"
 	"sync/atomic"
 	"time"
 
+	"google.golang.org/protobuf/proto"
+
+	"github.com/weirhq/weir/bench/internal/lab"
 	"github.com/weirhq/weir/chaos"
 	weirv1 "github.com/weirhq/weir/gen/weir/v1"
 	"github.com/weirhq/weir/gen/weir/v1/weirv1connect"
+	"github.com/weirhq/weir/internal/gen/internalv1"
+	"github.com/weirhq/weir/internal/gen/internalv1/internalv1connect"
+	rpcwire "github.com/weirhq/weir/internal/rpc/wire"
 	"github.com/weirhq/weir/internal/test/harness"
 )
 
-// keys plays the lines of the named suites and prints a table for each. With a second binary, each line is played on both.
-func keys(ctx context.Context, out io.Writer, regionCount, roundTrips, names string, binaries []string) error {
-	count, err := strconv.Atoi(regionCount)
-	if err != nil {
-		return fmt.Errorf("REGIONS: %w", err)
+// keys plays the lines of some suites and prints a table for each.
+func keys(t *lab.Trial, f *lab.Flags) {
+	weir := f.Weir()
+	selects := f.Only()
+	release := f.String("release", "", "another binary, on which each line is played as well")
+	regions := f.Int("regions", 3, "number of regions")
+	roundTrips := lab.List(f, "rtt", "round trips for the pairs of regions, such as 70ms,150ms,230ms", time.ParseDuration)
+	names := f.Strings("suites", "suites to play")
+	f.Parse("rtt", "suites")
+	t.Expect(*regions >= 3 && *regions <= 9, "-regions is %d; use 3 to 9", *regions)
+	for _, name := range *names {
+		t.Expect(suites[name].lines != nil, "there is no suite %q; use any of %v", name, slices.Sorted(maps.Keys(suites)))
 	}
-	trips, err := parseRoundTrips(roundTrips)
-	if err != nil {
-		return err
+	start := func(t *lab.Trial, weir, label string) *keyBench {
+		b := &keyBench{label: label, roundTrips: *roundTrips}
+		b.Cluster = lab.Start(t, weir, lab.Layout{Regions: *regions, Nodes: 2, RoundTrips: *roundTrips, ControlPlane: lab.Control, Policies: linePolicies(),
+			Observe: func(call harness.Call) { b.calls.Add(int64(callsIn(call))) }})
+		return b
 	}
-	only, err := regexp.Compile(os.Getenv("ONLY"))
-	if err != nil {
-		return fmt.Errorf("ONLY: %w", err)
-	}
-	for name := range strings.SplitSeq(names, ",") {
-		if _, known := suites[name]; !known {
-			return fmt.Errorf("SUITES: there is no suite %q; write usual, later, roaming, remaining or distance", name)
+	clusters := []*keyBench{start(t, *weir, "")}
+	t.Run("suites", func(t *lab.Trial) { // a second cluster needs a trial of its own
+		if *release != "" {
+			clusters = append(clusters, start(t, *release, " ("+filepath.Base(*release)+")"))
 		}
-	}
-	return withClusters(ctx, count, trips, binaries, nil, func(clusters []*keyBench) error {
-		for name := range strings.SplitSeq(names, ",") {
-			fmt.Fprintf(out, "\nSuite %s, %d regions, round trip %s:\n\n", name, count, roundTrips)
-			if err := playSuite(ctx, out, clusters, name, only); err != nil {
-				return err
+		for _, name := range *names {
+			if len(*names) > 1 {
+				t.Printf("\nSuite %s:\n", name)
 			}
+			playSuite(t, clusters, name, selects)
 		}
-		return nil
-	})
-}
-
-// withClusters starts a cluster for each binary, and calls run while all of them are up.
-func withClusters(ctx context.Context, regions int, roundTrips []time.Duration, binaries []string, up []*keyBench, run func([]*keyBench) error) error {
-	if len(binaries) == 0 {
-		return run(up)
-	}
-	return harness.WithGroup(ctx, func(group *harness.Group) error {
-		var file bytes.Buffer
-		policies(&file)
-		b := &keyBench{roundTrips: roundTrips}
-		if len(up) > 0 {
-			b.label = " (" + filepath.Base(binaries[0]) + ")"
-		}
-		if err := b.startCluster(ctx, group, binaries[0], regions, &file); err != nil {
-			return err
-		}
-		return withClusters(ctx, regions, roundTrips, binaries[1:], append(up, b), run)
 	})
 }
 
 // keyBench is a cluster on which lines are played.
 type keyBench struct {
+	*lab.Cluster
 	// label follows the name of each line.
 	label      string
-	status     weirv1connect.StatusServiceClient
 	roundTrips []time.Duration
 	calls      atomic.Int64 // between regions
-	regions    [][]chaos.Node
 }
 
-func playSuite(ctx context.Context, out io.Writer, clusters []*keyBench, name string, only *regexp.Regexp) error {
-	fmt.Fprintln(out, "| customer | checks | wrong denials (%) | waited (%) | p99 (ms) | calls per check | admitted (% of central) |")
-	fmt.Fprintln(out, "|---|---|---|---|---|---|---|")
-	notes := []string{""}
+func playSuite(t *lab.Trial, clusters []*keyBench, name string, selects func(string) bool) {
+	row := t.Table("customer", "checks|%d", "wrong denials (%)|%.2f", "waited (%)|%.1f", "p99 (ms)|%.0f", "calls per check|%.2f", "admitted (% of central)|%.1f")
+	var notes strings.Builder
 	for i, l := range suites[name].lines {
-		if !only.MatchString(l.name) {
+		if !selects(l.name) {
 			continue
 		}
 		for _, b := range clusters {
-			row, lineNotes, err := b.playLine(ctx, l, policyID(name, i), suites[name].uncounted)
-			if err != nil {
-				return fmt.Errorf("%s%s: %w", l.name, b.label, err)
-			}
-			fmt.Fprintf(out, "| %s%s | %s |\n", l.name, b.label, row)
-			for _, note := range lineNotes {
-				notes = append(notes, fmt.Sprintf("- %s%s: %s.", l.name, b.label, note))
+			for _, note := range b.playLine(row, l, policyID(name, i), suites[name].uncounted) {
+				fmt.Fprintf(&notes, "- %s%s: %s.\n", l.name, b.label, note)
 			}
 		}
 	}
-	fmt.Fprintln(out, strings.Join(notes, "\n"))
-	return nil
+	t.Printf("\n%s", &notes)
 }
 
-func (b *keyBench) playLine(ctx context.Context, l line, policy string, uncounted time.Duration) (row string, notes []string, err error) {
+func (b *keyBench) playLine(row lab.Table, l line, policy string, uncounted time.Duration) (notes []string) {
 	b.calls.Store(0)
-	customers := l.play(ctx, b.regions, policy)
+	customers := l.play(b.Trial, b.Clients(), policy)
 	calls := b.calls.Load()
-	moves, err := b.moves(ctx, policy)
-	if err != nil {
-		return "", nil, err
-	}
+	moves := b.moves(policy)
 	var played, answers []chaos.Answer
 	var beyond float64
 	for _, c := range customers {
 		excess := chaos.Judge(l.Limit, c.answers, moves...).Excess
 		if c.calledSeveralRegions() && overdrafts(c.answers) > 0 {
-			excess -= overdraftBound(l.Limit, len(b.regions))
+			excess -= overdraftBound(l.Limit, len(b.Clients()))
 		}
 		beyond = max(beyond, excess)
 		first := slices.MinFunc(c.answers, func(a, b chaos.Answer) int { return a.Sent.Compare(b.Sent) }).Sent
@@ -123,18 +101,16 @@ func (b *keyBench) playLine(ctx context.Context, l line, policy string, uncounte
 		answers = append(answers, slices.DeleteFunc(slices.Clone(c.answers), func(a chaos.Answer) bool { return a.Sent.Sub(first) < uncounted })...)
 	}
 	v := chaos.Count(answers)
-	if _, mayTimeOut := l.traffic.(impatient); v.Err != nil && !mayTimeOut {
-		return "", nil, v.Err
-	}
+	_, mayTimeOut := l.traffic.(impatient)
+	b.Expect(v.Err == nil || mayTimeOut, "%s%s: %w", l.name, b.label, v.Err)
 	waited := slices.DeleteFunc(answers, func(a chaos.Answer) bool { return a.Done.Sub(a.Sent) < slices.Min(b.roundTrips) })
-	percent := func(n int) float64 { return 100 * float64(n) / float64(v.Checks) }
-	row = fmt.Sprintf("%d | %.2f | %.1f | %.0f | %.2f | %.1f", v.Checks, percent(v.Wrong), percent(len(waited)), v.Took(99),
+	row(l.name+b.label, v.Checks, lab.Percent(v.Wrong, v.Checks), lab.Percent(len(waited), v.Checks), v.Took(99),
 		float64(calls)/float64(len(played)), 100*float64(v.Allowed)/float64(v.Central))
 	notes = exceptions(&v, beyond)
 	if note := l.note(customers); note != "" {
 		notes = append(notes, note)
 	}
-	return row, notes, nil
+	return notes
 }
 
 // exceptions lists those figures of a line that should be zero and are not.
@@ -152,14 +128,15 @@ func exceptions(v *chaos.Verdict, beyondBound float64) (notes []string) {
 }
 
 // moves returns when the shares of a policy last moved.
-func (b *keyBench) moves(ctx context.Context, policy string) (times []time.Time, err error) {
-	s, err := b.status.Status(ctx, &weirv1.StatusRequest{})
+func (b *keyBench) moves(policy string) (times []time.Time) {
+	s, err := weirv1connect.NewStatusServiceClient(http.DefaultClient, b.Coordinators[0].URL, rpcwire.WithToken(b.Token)).Status(b.Ctx, &weirv1.StatusRequest{})
+	b.Must(err)
 	for _, p := range s.GetPolicies() {
 		if p.GetPolicy() == policy && p.GetMoved() != nil {
 			times = append(times, p.GetMoved().AsTime())
 		}
 	}
-	return times, err
+	return times
 }
 
 // note returns the figure that only this kind of line has.
@@ -181,4 +158,24 @@ func (l line) note(customers []customer) string {
 		return fmt.Sprintf("the series took %d ms at p50 and %d ms at most", times[len(times)/2].Milliseconds(), slices.Max(times).Milliseconds())
 	}
 	return fmt.Sprintf("the largest error of `remaining` was %.1f", slices.Max(errs))
+}
+
+// callsIn counts the calls between regions that one request carries.
+func callsIn(request harness.Call) int {
+	if request.From == lab.Control || request.To == lab.Control {
+		return 0
+	}
+	body := request.Body
+	if unzipped, err := gzip.NewReader(bytes.NewReader(body)); err == nil {
+		body, _ = io.ReadAll(unzipped) // a damaged batch counts as one call
+	}
+	var batch weirv1.BatchRequest
+	var visits internalv1.VisitRequest
+	switch {
+	case request.Path == weirv1connect.RegionServiceBatchProcedure && proto.Unmarshal(body, &batch) == nil:
+		return len(batch.GetCalls())
+	case request.Path == internalv1connect.HomeServiceVisitProcedure && proto.Unmarshal(body, &visits) == nil:
+		return len(visits.GetVisits())
+	}
+	return 1
 }

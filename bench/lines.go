@@ -1,8 +1,8 @@
 package main
 
 import (
+	"bytes"
 	"fmt"
-	"io"
 	"slices"
 	"strconv"
 	"time"
@@ -134,9 +134,9 @@ func five(regions []int) crowd {
 	return crowd{Count: 2000, Rounds: 5, Every: 5 * time.Second, Burst: 1, Regions: regions}
 }
 
-// policies prints the document that the lines need.
-func policies(out io.Writer) {
-	fmt.Fprintln(out, "policies:")
+// linePolicies returns the document that the lines need.
+func linePolicies() string {
+	out := bytes.NewBufferString("policies:\n")
 	for name, s := range suites {
 		for i, l := range s.lines {
 			numbers := fmt.Sprintf("capacity: %g, refillPerSecond: %g", l.Capacity, l.Refill)
@@ -149,4 +149,5 @@ func policies(out io.Writer) {
 			fmt.Fprintf(out, "  - {id: %s, match: {line: %[1]s}, onStoreFailure: local, %s}\n", policyID(name, i), numbers)
 		}
 	}
+	return out.String()
 }

@@ -1,18 +1,12 @@
 package main
 
 import (
-	"context"
-	"fmt"
-	"os"
-	"regexp"
 	"slices"
 	"sync"
 	"time"
 
-	"golang.org/x/sync/errgroup"
-
+	"github.com/weirhq/weir/bench/internal/lab"
 	"github.com/weirhq/weir/chaos"
-	"github.com/weirhq/weir/internal/test/harness"
 )
 
 const (
@@ -57,55 +51,35 @@ var moments = []moment{
 	{name: "200 pages within 2 s, five regions 230 ms apart", regions: 5, roundTrip: 230 * time.Millisecond, customers: 200, within: 2 * time.Second, crowded: true},
 }
 
-// selectedMoments applies the setting ONLY.
-func selectedMoments() ([]moment, error) {
-	only, err := regexp.Compile(os.Getenv("ONLY"))
-	if err != nil {
-		return nil, fmt.Errorf("ONLY: %w", err)
-	}
-	selected := slices.DeleteFunc(slices.Clone(moments), func(m moment) bool { return !only.MatchString(m.name) })
-	if len(selected) == 0 {
-		return nil, fmt.Errorf("ONLY: %q matches no moment; write for example dark", only)
-	}
-	return selected, nil
+func selectedMoments(selects func(string) bool) []moment {
+	return slices.DeleteFunc(slices.Clone(moments), func(m moment) bool { return !selects(m.name) })
 }
 
-// momentWorld is the regions of one moment, with gRPC clients of their nodes.
-type momentWorld struct {
-	*world
-	nodes [][]chaos.Node
+// setup is one of the installations that play each moment.
+type setup struct {
+	label, weir string
+	apart       bool
 }
 
 // sideBySide gives each moment regions of its own, and plays all at once when the last has started.
-func sideBySide(ctx context.Context, weir string, how layout, some []moment, play func(ctx context.Context, i int, w momentWorld) error) error {
-	all, ctx := errgroup.WithContext(ctx)
+func (s setup) sideBySide(t *lab.Trial, some []moment, play func(i int, c *lab.Cluster)) {
 	var starting sync.WaitGroup
 	starting.Add(len(some))
-	for i, m := range some {
-		all.Go(func() error {
+	t.Each(len(some), func(i int) {
+		t.Run(some[i].name, func(t *lab.Trial) {
 			started := sync.OnceFunc(starting.Done)
 			defer started()
-			return harness.WithGroup(ctx, func(group *harness.Group) error {
-				w, err := startWorldAt(ctx, group, weir, how, topology{regions: m.regions, nodes: 2, shards: 1, roundTrip: m.roundTrip})
-				if err != nil {
-					return err
-				}
-				nodes, err := w.dialGRPC(ctx)
-				if err != nil {
-					return err
-				}
-				started()
-				starting.Wait()
-				return play(ctx, i, momentWorld{w, nodes})
-			})
+			c := lab.Start(t, s.weir, lab.Layout{Regions: some[i].regions, Nodes: 2, RoundTrips: []time.Duration{some[i].roundTrip}, Apart: s.apart, Policies: regionPolicies})
+			started()
+			starting.Wait()
+			play(i, c)
 		})
-	}
-	return all.Wait()
+	})
 }
 
 // prepare opens connections and loads scripts. It returns what the named customers were answered before the moment.
-func (m moment) prepare(ctx context.Context, w momentWorld, name string, customers int) [][]chaos.Answer {
-	playSchedules(ctx, w.nodes, "warm-up", m.pages(2*m.regions, time.Second))
+func (m moment) prepare(t *lab.Trial, nodes [][]chaos.Node, name string, customers int) [][]chaos.Answer {
+	pagePolicy.play(t, nodes, "warm-up", m.pages(2*m.regions, time.Second))
 	before := make([]schedule, customers)
 	if m.moves {
 		for i := range before {
@@ -114,22 +88,20 @@ func (m moment) prepare(ctx context.Context, w momentWorld, name string, custome
 			before[i] = slices.Concat(series(0, at, 8, pageGap), series(0, at+calmGap, 4, calmGap))
 		}
 	}
-	answers := playSchedules(ctx, w.nodes, name, before)
-	pause(ctx, time.Second)
+	answers := pagePolicy.play(t, nodes, name, before)
+	t.Sleep(time.Second)
 	return answers
 }
 
 // begin causes the moment's fault.
-func (m moment) begin(ctx context.Context, w momentWorld) {
-	w.network.Stall(m.slower)
+func (m moment) begin(c *lab.Cluster) {
+	c.Network.Stall(m.slower)
 	if m.dark {
-		w.network.Cut(regionName(0))
-		for _, s := range w.servers {
-			if s.Region == regionName(0) {
-				s.Pause()
-			}
+		c.Network.Cut(lab.RegionName(0))
+		for _, n := range c.In(lab.RegionName(0)) {
+			n.Pause()
 		}
-		pause(ctx, time.Second)
+		c.Sleep(time.Second)
 	}
 }
 

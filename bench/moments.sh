@@ -7,23 +7,17 @@
 #
 #	FOR=30s   how long greedy customers play
 #	ONLY=     regular expression that selects moments by name
-case $* in
-'' | alone) [ -z "${FOR:-}" ] || echo "moments.sh: FOR applies only to greedy" >&2 ;;
-greedy) ;;
-*) echo "moments.sh: unknown argument '$*'; use alone, greedy or none" >&2 && exit 2 ;;
-esac
+[[ $* =~ ^(alone|greedy)?$ ]] || { echo "moments.sh: unknown argument '$*'; use alone, greedy or none" >&2 && exit 2; }
 cd "$(dirname "$0")/.."
 export DEADLINE=${DEADLINE:-250ms}
 . chaos/processes.sh
 
-go build -o bin/measure ./bench
-cp bin/weir "$logs" # a build during the run must not change it
 machine
 case $* in
-alone) bin/measure moments "$logs/weir" ;;
-greedy) bin/measure greedy "$logs/weir" "${FOR:-30s}" ;;
+alone) experiment moments ;;
+greedy) experiment greedy ;;
 *)
 	build_release 16746a9 "$logs/0.4.0"
-	bin/measure moments "$logs/weir" apart "$logs/0.4.0"
+	experiment moments -release "$logs/0.4.0"
 	;;
 esac

@@ -2,15 +2,12 @@ package main
 
 import (
 	"cmp"
-	"context"
-	"errors"
 	"fmt"
-	"io"
 	"slices"
-	"strings"
 	"sync"
 	"time"
 
+	"github.com/weirhq/weir/bench/internal/lab"
 	"github.com/weirhq/weir/chaos"
 )
 
@@ -28,34 +25,24 @@ var greedyHabits = []struct {
 
 // momentBounds plays greedy customers and fails if one is admitted beyond the guarantee.
 // The crowded moments follow the others, since the nodes of all six would leave two cores no room for a crowd.
-func momentBounds(ctx context.Context, out io.Writer, weir, loadTime string) error {
-	duration, err := time.ParseDuration(loadTime)
-	if err != nil || duration < time.Second {
-		return fmt.Errorf("FOR: %q is no duration of a second or more; write for example 10m", loadTime)
-	}
-	selected, err := selectedMoments()
-	if err != nil {
-		return err
-	}
-	fmt.Fprintf(out, "Each moment lasts %s.\n\n", duration)
-	fmt.Fprintln(out, "| moment | customers call | checks | no answer (%) | failure mode (%) | admitted (% of central) | tokens beyond the limit | bound |")
-	fmt.Fprintln(out, "|---|---|--:|--:|--:|--:|--:|--:|")
-	var broken []error
+func momentBounds(t *lab.Trial, f *lab.Flags) {
+	weir := f.Weir()
+	selects := f.Only()
+	duration := f.Duration("duration", 30*time.Second, "how long the customers play")
+	f.Parse()
+	t.Expect(*duration >= time.Second, "-duration is %s; use a second or more", duration)
+	t.Printf("Each moment lasts %s.\n", duration)
+	table := t.Table("moment", "customers call", "checks|%d", "no answer (%)|%.1f", "failure mode (%)|%.1f", "admitted (% of central)|%.1f", "tokens beyond the limit|%.1f", "bound|%g")
 	for _, crowded := range []bool{false, true} {
-		batch := slices.DeleteFunc(slices.Clone(selected), func(m moment) bool { return m.crowded != crowded })
-		rows, verdicts := make([]string, len(batch)), make([]error, len(batch))
-		err := sideBySide(ctx, weir, layout{joined: true}, batch, func(ctx context.Context, i int, w momentWorld) error {
-			pause(ctx, time.Duration(i)*batch[i].stagger())
-			rows[i], verdicts[i] = batch[i].judgeGreedy(batch[i].playGreedy(ctx, w, duration))
-			return ctx.Err()
+		batch := slices.DeleteFunc(selectedMoments(selects), func(m moment) bool { return m.crowded != crowded })
+		rows := make([][][]any, len(batch))
+		setup{weir: *weir}.sideBySide(t, batch, func(i int, c *lab.Cluster) {
+			c.Sleep(time.Duration(i) * batch[i].stagger())
+			inOne, inAll := batch[i].playGreedy(c, *duration)
+			rows[i] = batch[i].judgeGreedy(t.Report, inOne, inAll)
 		})
-		if err != nil {
-			return err
-		}
-		fmt.Fprint(out, strings.Join(rows, ""))
-		broken = append(broken, verdicts...)
+		table.Rows(rows...)
 	}
-	return errors.Join(broken...)
 }
 
 // stagger keeps apart the bursts of moments that are played side by side.
@@ -67,22 +54,22 @@ func (m moment) stagger() time.Duration {
 }
 
 // playGreedy plays each habit in the last region, and in all that answer. A crowd returns every minute.
-func (m moment) playGreedy(ctx context.Context, w momentWorld, duration time.Duration) (inOne, inAll [][]chaos.Answer) {
+func (m moment) playGreedy(c *lab.Cluster, duration time.Duration) (inOne, inAll [][]chaos.Answer) {
 	customers := slices.Concat(m.greedy(m.regions-1, 0, duration), m.greedy(m.firstLive(), time.Second, duration))
-	answers := m.prepare(ctx, w, "greedy", len(customers))
-	nodes := w.nodes
+	nodes := dialGRPC(c)
+	answers := m.prepare(c.Trial, nodes, "greedy", len(customers))
 	if m.hurried {
-		nodes = w.announcingDeadlines()
+		nodes = announcingDeadlines(c)
 	}
-	m.begin(ctx, w)
+	m.begin(c)
 	var crowds sync.WaitGroup
 	for at := time.Duration(0); m.crowded && at < duration; at += time.Minute {
 		crowds.Go(func() {
-			pause(ctx, at)
-			playSchedules(ctx, nodes, fmt.Sprint("crowd-", at), m.withinLimit())
+			c.Sleep(at)
+			pagePolicy.play(c.Trial, nodes, fmt.Sprint("crowd-", at), m.withinLimit())
 		})
 	}
-	for i, during := range playSchedules(ctx, nodes, "greedy", customers) {
+	for i, during := range pagePolicy.play(c.Trial, nodes, "greedy", customers) {
 		answers[i] = append(answers[i], during...)
 	}
 	crowds.Wait()
@@ -107,23 +94,17 @@ func (m moment) greedy(firstRegion int, from, duration time.Duration) []schedule
 	return all
 }
 
-func (m moment) judgeGreedy(inOne, inAll [][]chaos.Answer) (rows string, broken error) {
+func (m moment) judgeGreedy(r *lab.Report, inOne, inAll [][]chaos.Answer) (rows [][]any) {
 	judge := func(calls string, customers [][]chaos.Answer, bound float64) {
 		var worst float64
 		for _, answers := range customers {
 			chaos.Judge(pageLimit, answers)
 			worst = max(worst, certainExcess(pageLimit, answers))
 		}
-		v := chaos.Count(slices.Concat(customers...))
-		percent := func(n, of int) float64 { return 100 * float64(n) / float64(of) }
-		rows += fmt.Sprintf("| %s | %s | %d | %.1f | %.1f | %.1f | %.1f | %g |\n", m.name, calls, v.Checks,
-			percent(v.Failed, v.Checks), percent(v.FailureMode, v.Checks), percent(v.Allowed, v.Central), worst, bound)
-		if worst > bound {
-			broken = errors.Join(broken, fmt.Errorf("%s, %s: %.1f tokens beyond the limit, and the bound is %g", m.name, calls, worst, bound))
-		}
-		if 2*(v.Failed+v.FailureMode) > v.Checks {
-			broken = errors.Join(broken, fmt.Errorf("%s, %s: most checks were not decided in time; use an idle machine, or select fewer moments with ONLY", m.name, calls))
-		}
+		v := count(customers...)
+		rows = append(rows, []any{m.name, calls, v.Checks, v.failedPercent(), v.percent(v.FailureMode), lab.Percent(v.Allowed, v.Central), worst, bound})
+		r.Bound(worst <= bound, m.name+", "+calls, "%.1f tokens beyond the limit, and the bound is %g", worst, bound)
+		r.Bound(2*(v.Failed+v.FailureMode) <= v.Checks, m.name+", "+calls, "most checks were not decided in time; use an idle machine, or select fewer moments")
 	}
 	if m.moves {
 		judge("one other region", inOne, overdraftBound(pageLimit, m.regions))
@@ -131,7 +112,7 @@ func (m moment) judgeGreedy(inOne, inAll [][]chaos.Answer) (rows string, broken 
 		judge("one region", inOne, 0)
 	}
 	judge("all regions", inAll, overdraftBound(pageLimit, m.regions))
-	return rows, broken
+	return rows
 }
 
 // overdraftBound is what overdrafts may add for a customer who calls several regions.

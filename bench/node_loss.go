@@ -2,14 +2,12 @@ package main
 
 import (
 	"context"
-	"errors"
 	"fmt"
-	"io"
 	"net/http"
 	"slices"
-	"sync"
 	"time"
 
+	"github.com/weirhq/weir/bench/internal/lab"
 	"github.com/weirhq/weir/chaos"
 	"github.com/weirhq/weir/internal/test/harness"
 )
@@ -36,53 +34,40 @@ type nodeLoss struct {
 }
 
 // playNodeLosses prints what a dead and a hung node cost behind each gateway.
-func playNodeLosses(ctx context.Context, out io.Writer, weir string) error {
-	fmt.Fprintln(out, "| fault | gateway | failed (%) | unchecked (%) | p50 (ms) | p99 (ms) | fast again after (s) |\n|---|---|--:|--:|--:|--:|--:|")
-	var broken brokenBounds
+func playNodeLosses(t *lab.Trial, f *lab.Flags) {
+	weir := f.Weir()
+	selects := f.Only()
+	f.Parse()
+	row := t.Table("fault", "gateway", "failed (%)|%.1f", "unchecked (%)|%.1f", "p50 (ms)|%.0f", "p99 (ms)|%.0f", "fast again after (s)|%s")
 	for _, l := range []nodeLoss{
 		{"the only node is dead", 1, (*harness.Process).Kill},
 		{"the only node hangs", 1, (*harness.Process).Pause},
 		{"one of two is dead", 2, (*harness.Process).Kill},
 		{"one of two hangs", 2, (*harness.Process).Pause},
 	} {
-		if err := harness.WithGroup(ctx, func(group *harness.Group) error { return l.play(ctx, out, group, weir, &broken) }); err != nil {
-			return fmt.Errorf("%s: %w", l.name, err)
+		if selects(l.name) {
+			t.Run(l.name, func(t *lab.Trial) { l.play(t, *weir, row) })
 		}
 	}
-	return broken.report(out)
 }
 
 // play loads all gateways at the same time.
-func (l nodeLoss) play(ctx context.Context, out io.Writer, group *harness.Group, weir string, broken *brokenBounds) error {
-	w, err := startWorldAt(ctx, group, weir, layout{policies: lossPolicies}, oneRegion(l.nodes))
-	if err != nil {
-		return err
-	}
+func (l nodeLoss) play(t *lab.Trial, weir string, row lab.Table) {
+	c := lab.Start(t, weir, lab.Layout{Regions: 1, Nodes: l.nodes, Policies: lossPolicies})
 	app := startCountingApp()
 	defer app.Close()
 	tested := slices.DeleteFunc(slices.Clone(gateways), func(g gateway) bool { return g == traefikGateway && l.nodes > 1 })
 	addrs := make([]string, len(tested))
 	for i, g := range tested {
-		addrs[i], err = g.start(ctx, group, w.servers, app)
-		if err != nil {
-			return err
-		}
+		addrs[i] = g.start(t, c.Nodes, app)
 	}
 	within := make([][]chaos.Answer, len(tested))
 	beyond := make([][]chaos.Answer, len(tested))
-	var load sync.WaitGroup
-	for i, addr := range addrs {
-		load.Go(func() { within[i] = requestSteadily(ctx, "http://"+addr+"/items", 200) })
-		load.Go(func() { beyond[i] = requestSteadily(ctx, "http://"+addr+"/spent", 20) })
-	}
-	pause(ctx, beforeLoss)
-	lost := time.Now()
-	l.fault(w.servers[0].Process)
-	load.Wait()
-	if err := ctx.Err(); err != nil {
-		return err
-	}
-
+	lost := duringLoad(t, func() { l.fault(c.Nodes[0].Process) }, len(tested), func(i int) {
+		t.Together(
+			func() { within[i] = requestSteadily(t, "http://"+addrs[i]+"/items", 200) },
+			func() { beyond[i] = requestSteadily(t, "http://"+addrs[i]+"/spent", 20) })
+	})
 	for i, g := range tested {
 		honest := chaos.Count(sentWithin(within[i], lost, lossTime))
 		spent := chaos.Count(sentWithin(beyond[i], lost, lossTime))
@@ -92,35 +77,36 @@ func (l nodeLoss) play(ctx context.Context, out io.Writer, group *harness.Group,
 		if slow < lossTime {
 			recovery = fmt.Sprintf("%.0f", slow.Seconds())
 		}
-		fmt.Fprintf(out, "| %s | %s | %.1f | %.1f | %.0f | %.0f | %s |\n", l.name, g.name,
-			100*float64(failed)/float64(honest.Checks), 100*float64(spent.Allowed)/float64(spent.Checks), honest.Took(50), honest.Took(99), recovery)
-		row := g.name + ", " + l.name
-		broken.unless(failed == 0 || g == traefikGateway, row, "%d requests failed", failed)
-		broken.unless(l.nodes == 1 || slow.Seconds() <= recoverySeconds, row, "requests were slow for %s", slow)
+		row(l.name, g.name, lab.Percent(failed, honest.Checks), lab.Percent(spent.Allowed, spent.Checks), honest.Took(50), honest.Took(99), recovery)
+		name := g.name + ", " + l.name
+		t.Bound(failed == 0 || g == traefikGateway, name, "%d requests failed", failed)
+		t.Bound(l.nodes == 1 || slow.Seconds() <= recoverySeconds, name, "requests were slow for %s", slow)
 	}
-	return nil
+}
+
+// duringLoad starts some loads, and causes a fault beforeLoss later. It returns the time of the fault when they have ended.
+func duringLoad(t *lab.Trial, fault func(), loads int, load func(i int)) (began time.Time) {
+	t.Together(func() { t.Each(loads, load) }, func() {
+		t.Sleep(beforeLoss)
+		began = time.Now()
+		fault()
+	})
+	return began
 }
 
 // requestSteadily sends requests before and during the loss, whether or not earlier ones were answered.
-func requestSteadily(ctx context.Context, url string, perSecond int) []chaos.Answer {
-	client := loadClient()
+func requestSteadily(t *lab.Trial, url string, perSecond int) []chaos.Answer {
+	client := lab.NewClient()
 	client.Timeout = 10 * time.Second // outlasts the timeout of each gateway that fails open
 	defer client.CloseIdleConnections()
 	get := ask(func(ctx context.Context, customer string) (bool, error) {
 		request, err := http.NewRequestWithContext(ctx, http.MethodGet, url, nil)
-		if err != nil {
-			return false, err
-		}
-		request.Header.Set("X-Api-Key", customer)
-		res, err := client.Do(request)
-		if err != nil {
-			return false, err
-		}
-		_, err = io.Copy(io.Discard, res.Body)
-		return res.StatusCode == http.StatusOK, errors.Join(err, res.Body.Close())
+		t.Must(err)
+		status, _, err := fetch(client, request, "X-Api-Key", customer)
+		return status == http.StatusOK, err
 	})
-	c := chaos.Customers{Count: perSecond, Rounds: int((beforeLoss + lossTime).Seconds()), Every: time.Second, Burst: 1, Regions: []int{0}}
-	return slices.Concat(c.Play(ctx, [][]chaos.Node{{get}}, map[string]string{"customer": "key-"})...)
+	c := crowd{Count: perSecond, Rounds: int((beforeLoss + lossTime).Seconds()), Every: time.Second, Burst: 1, Regions: []int{0}}
+	return c.send(t, [][]chaos.Node{{get}}, "customer", "key-")
 }
 
 func sentWithin(answers []chaos.Answer, from time.Time, length time.Duration) []chaos.Answer {

@@ -7,7 +7,5 @@
 cd "$(dirname "$0")/.."
 . chaos/processes.sh
 
-go build -o bin/measure ./bench
-cp bin/weir "$logs" # a build during the run must not change it
 machine
-bin/measure outage-cpu "$logs/weir" "${RATE:-2000}" "${FOR:-5s}"
+experiment outage-cpu

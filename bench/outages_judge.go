@@ -1,73 +1,53 @@
 package main
 
 import (
-	"context"
 	"fmt"
-	"io"
-	"os"
 	"path/filepath"
-	"regexp"
 	"slices"
+	"strings"
 	"time"
 
+	"github.com/weirhq/weir/bench/internal/lab"
 	"github.com/weirhq/weir/chaos"
-	"github.com/weirhq/weir/internal/test/harness"
 )
 
 // currentBuild is the file name of the build that must keep the bounds. Others are only shown beside it.
 const currentBuild = "current"
 
-// playOutages prints a row for each outage that ONLY selects, each build and each policy.
-func playOutages(ctx context.Context, out io.Writer, builds []string) error {
-	only, err := regexp.Compile(os.Getenv("ONLY"))
-	if err != nil {
-		return fmt.Errorf("ONLY: %w", err)
-	}
-	selected := slices.DeleteFunc(slices.Clone(outages), func(o outage) bool { return !only.MatchString(o.name) })
-	if len(selected) == 0 {
-		return fmt.Errorf("ONLY: %q matches no outage; write for example hangs", only)
-	}
-	fmt.Fprintln(out, "| outage | policy | build | pages denied (%) | steady denied (%) | denied in other regions (%) | no answer (%) |"+
-		" persistent: tokens beyond the limit | bound | bursting: admitted | bound |")
-	fmt.Fprintln(out, "|---|---|---|--:|--:|--:|--:|--:|--:|--:|--:|")
-	var broken brokenBounds
-	for _, o := range selected {
-		rows := make([]string, len(o.policies))
-		for _, weir := range builds {
+// playOutages prints a row for each outage, build and policy.
+func playOutages(t *lab.Trial, f *lab.Flags) {
+	selects := f.Only()
+	builds := f.Strings("builds", "binaries; the one named "+currentBuild+" must keep the bounds")
+	f.Parse("builds")
+	table := t.Table("outage", "policy", "build", "pages denied (%)|%.1f", "steady denied (%)|%.1f", "denied in other regions (%)|%.1f", "no answer (%)|%.1f",
+		"persistent: tokens beyond the limit|%.0f", "bound|%.0f", "bursting: admitted|%.0f", "bound|%.0f")
+	for _, o := range slices.DeleteFunc(slices.Clone(outages), func(o outage) bool { return !selects(o.name) }) {
+		rows := make([][][]any, len(o.policies))
+		for _, weir := range *builds {
 			var answers []outageAnswers
-			if err := harness.WithGroup(ctx, func(group *harness.Group) (err error) {
-				answers, err = o.play(ctx, group, weir)
-				return err
-			}); err != nil {
-				return fmt.Errorf("%s: %w", o.name, err)
-			}
+			t.Run(o.name, func(t *lab.Trial) { answers = o.play(t, weir) })
 			for i, p := range o.policies {
 				build := filepath.Base(weir)
 				cells, problems := o.judge(p, answers[i])
 				if build == currentBuild && len(problems) > 0 {
 					build += " (**broke its bound**)"
-					for _, problem := range problems {
-						broken = append(broken, fmt.Sprintf("%s, %s: %s", o.name, p.name, problem))
-					}
+					t.Bound(false, o.name+", "+p.name, "%s", strings.Join(problems, "; "))
 				}
-				rows[i] += fmt.Sprintf("| %s | %s | %s | %s |\n", o.name, p.name, build, cells)
+				rows[i] = append(rows[i], append([]any{o.name, p.name, build}, cells...))
 			}
 		}
-		for _, row := range rows {
-			fmt.Fprint(out, row)
-		}
+		table.Rows(rows...)
 	}
-	return broken.report(out)
 }
 
 // judge returns the cells of a row, and what they break.
-func (o outage) judge(p regionPolicy, a outageAnswers) (cells string, problems []string) {
+func (o outage) judge(p regionPolicy, a outageAnswers) (cells []any, problems []string) {
 	expect := func(holds bool, format string, args ...any) {
 		if !holds {
 			problems = append(problems, fmt.Sprintf(format, args...))
 		}
 	}
-	denied := func(kind string, customers [][]chaos.Answer) string {
+	denied := func(kind string, customers [][]chaos.Answer) any {
 		if len(customers) == 0 {
 			return "-"
 		}
@@ -79,17 +59,15 @@ func (o outage) judge(p regionPolicy, a outageAnswers) (cells string, problems [
 			expect(false, "%d of %d checks of %s were denied; the first came %.1f s into the fault, took %d ms and has the source %s",
 				len(denials), checks, kind, first.Sent.Sub(a.began).Seconds(), first.Done.Sub(first.Sent).Milliseconds(), first.Source)
 		}
-		return fmt.Sprintf("%.1f", 100*float64(len(denials))/float64(checks))
+		return lab.Percent(len(denials), checks)
 	}
-	cells = denied("pages", a.pages) + " | " + denied("steady customers", a.steady) + " | " + denied("other regions", a.elsewhere)
-
 	honest := chaos.Count(slices.Concat(slices.Concat(a.pages, a.steady, a.elsewhere)...))
 	mayTimeOut := 0
 	if o.hurried {
 		mayTimeOut = honest.Checks / 20
 	}
 	expect(honest.Failed <= mayTimeOut, "%d of %d checks got no answer: %v", honest.Failed, honest.Checks, honest.Err)
-	cells += fmt.Sprintf(" | %.1f", 100*float64(honest.Failed)/float64(honest.Checks))
+	cells = []any{denied("pages", a.pages), denied("steady customers", a.steady), denied("other regions", a.elsewhere), lab.Percent(honest.Failed, honest.Checks)}
 
 	// worst adds the figure and the bound of the customer who comes nearest to theirs.
 	worst := func(kind string, customers [][]chaos.Answer, measure func([]chaos.Answer) (got, bound float64)) {
@@ -100,7 +78,7 @@ func (o outage) judge(p regionPolicy, a outageAnswers) (cells string, problems [
 			}
 		}
 		expect(got <= bound, "a %s customer got %.1f tokens, and the bound is %.1f", kind, got, bound)
-		cells += fmt.Sprintf(" | %.0f | %.0f", got, bound)
+		cells = append(cells, got, bound)
 		reached := chaos.Count(slices.Concat(customers...)).FailureMode > 0
 		expect(reached || o.stutters, "the failure mode decided no check of a %s customer, so the fault missed them", kind)
 	}
@@ -131,15 +109,15 @@ func (o outage) excessBound(p regionPolicy, otherStutters float64) float64 {
 	if p == closedPolicy {
 		return 0
 	}
-	overdrafts := overdraftBound(p.Limit, o.regions)
+	overdrafts := overdraftBound(p.Limit, o.Regions)
 	bound := 2 * p.Capacity // when the outage begins, and when it ends
-	if o.stutters || o.regions > 1 {
+	if o.stutters || o.Regions > 1 {
 		bound = limitWithin(p.Limit, outageTime) + overdrafts
 	}
-	if o.regions > 1 { // the region's share starts full in its nodes' memory, and again in its Redis
-		bound += 2 * p.Capacity / float64(o.regions)
+	if o.Regions > 1 { // the region's share starts full in its nodes' memory, and again in its Redis
+		bound += 2 * p.Capacity / float64(o.Regions)
 	}
-	ceiling := float64(o.regions)*limitWithin(p.Limit, outageTime+2*outageMargin) + overdrafts
+	ceiling := float64(o.Regions)*limitWithin(p.Limit, outageTime+2*outageMargin) + overdrafts
 	return max(bound, min(bound+otherStutters, ceiling))
 }
 
@@ -148,7 +126,7 @@ func (o outage) excessBound(p regionPolicy, otherStutters float64) float64 {
 func (o outage) otherStutters(a outageAnswers, answers []chaos.Answer) (admitted float64) {
 	for _, c := range answers {
 		node := c.Region // see eachNode
-		outside := node >= o.nodes || c.Done.Before(a.began) || c.Sent.After(a.ended.Add(time.Second))
+		outside := node >= o.Nodes || c.Done.Before(a.began) || c.Sent.After(a.ended.Add(time.Second))
 		if outside && c.Allowed && c.Source == "failure-mode" {
 			admitted += c.Cost
 		}
@@ -160,7 +138,7 @@ func (o outage) otherStutters(a outageAnswers, answers []chaos.Answer) (admitted
 // Redis stutters for a customer whose checks it shares with the failure mode, as a healthy shard can under a burst.
 func (o outage) burstBound(p regionPolicy, answers []chaos.Answer) float64 {
 	limit := limitWithin(p.Limit, answers[len(answers)-1].Done.Sub(answers[0].Sent)+time.Second)
-	burst := float64(o.nodes) * p.Capacity
+	burst := float64(o.Nodes) * p.Capacity
 	admittedBy := func(source string) bool {
 		return slices.ContainsFunc(answers, func(c chaos.Answer) bool { return c.Allowed && c.Source == source })
 	}

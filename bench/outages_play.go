@@ -2,13 +2,12 @@ package main
 
 import (
 	"cmp"
-	"context"
 	"slices"
 	"sync"
 	"time"
 
+	"github.com/weirhq/weir/bench/internal/lab"
 	"github.com/weirhq/weir/chaos"
-	"github.com/weirhq/weir/internal/test/harness"
 )
 
 const (
@@ -33,29 +32,19 @@ type outageAnswers struct {
 }
 
 // play starts the regions, and returns the answers under each policy.
-func (o outage) play(ctx context.Context, group *harness.Group, weir string) ([]outageAnswers, error) {
-	w, err := startWorldAt(ctx, group, weir, layout{joined: true}, o.topology)
-	if err != nil {
-		return nil, err
-	}
-	ctx, hangUp := context.WithCancel(ctx)
-	defer hangUp()
-	connections, err := w.dialGRPC(ctx)
-	if err != nil {
-		return nil, err
-	}
+func (o outage) play(t *lab.Trial, weir string) []outageAnswers {
+	c := lab.Start(t, weir, o.Layout)
+	connections := dialGRPC(c)
 	honest, greedy := eachNode(connections), eachNode(connections)
 	if o.hurried {
 		honest = withDeadlines(honest)
-		greedy = eachNode(w.announcingDeadlines())
+		greedy = eachNode(announcingDeadlines(c))
 	}
 	for _, p := range o.policies { // opens the connections and loads the scripts
-		p.play(ctx, eachNode(connections), "warm-up", []schedule{roundRobin(len(honest), 0, len(honest), 10*time.Millisecond)})
+		p.play(t, eachNode(connections), "warm-up", []schedule{roundRobin(len(honest), 0, len(honest), 10*time.Millisecond)})
 	}
 	if o.saturated {
-		if err := saturate(group); err != nil {
-			return nil, err
-		}
+		saturate(t)
 	}
 
 	answers := make([]outageAnswers, len(o.policies))
@@ -63,24 +52,24 @@ func (o outage) play(ctx context.Context, group *harness.Group, weir string) ([]
 	defer customers.Wait()
 	for i, p := range o.policies {
 		a := &answers[i]
-		customers.Go(func() { a.pages = p.play(ctx, honest[:o.nodes], "pages", twoPages(o.nodes)) })
-		customers.Go(func() { a.steady = p.play(ctx, honest[:o.nodes], "steady", steadyChecks(o.nodes)) })
-		if others := honest[o.nodes:]; len(others) > 0 {
+		customers.Go(func() { a.pages = p.play(t, honest[:o.Nodes], "pages", twoPages(o.Nodes)) })
+		customers.Go(func() { a.steady = p.play(t, honest[:o.Nodes], "steady", steadyChecks(o.Nodes)) })
+		if others := honest[o.Nodes:]; len(others) > 0 {
 			customers.Go(func() {
-				a.elsewhere = p.play(ctx, others, "elsewhere", slices.Concat(twoPages(len(others)), steadyChecks(len(others))))
+				a.elsewhere = p.play(t, others, "elsewhere", slices.Concat(twoPages(len(others)), steadyChecks(len(others))))
 			})
 		}
-		customers.Go(func() { a.persistent = p.play(ctx, greedy, "persistent", o.persistent(p.Limit)) })
-		customers.Go(func() { a.bursting = p.play(ctx, greedy, "bursting", o.bursting(p.Limit)) })
+		customers.Go(func() { a.persistent = p.play(t, greedy, "persistent", o.persistent(p.Limit)) })
+		customers.Go(func() { a.bursting = p.play(t, greedy, "bursting", o.bursting(p.Limit)) })
 	}
-	pause(ctx, outageMargin+o.spared)
+	t.Sleep(outageMargin + o.spared)
 	began := time.Now()
-	err = o.fault(ctx, w.stores[0], outageTime-2*o.spared)
+	o.fault(t, c.Stores[0], outageTime-2*o.spared)
 	for i := range answers {
 		answers[i].began = began
 		answers[i].ended = time.Now()
 	}
-	return answers, err
+	return answers
 }
 
 // eachNode makes every node a region of its own, so that a schedule chooses the node.
@@ -122,9 +111,9 @@ func (o outage) persistent(l chaos.Limit) []schedule {
 	all := make([]schedule, greedyCustomers)
 	for i := range all {
 		at := time.Second * time.Duration(i) / greedyCustomers
-		all[i] = roundRobin(o.regions*o.nodes, at, int(duration/persistentGap), persistentGap)
+		all[i] = roundRobin(o.Regions*o.Nodes, at, int(duration/persistentGap), persistentGap)
 		for _, burstAt := range []time.Duration{at, at + duration} {
-			all[i] = append(all[i], series(i%o.nodes, burstAt, int(l.Capacity), pageGap)...)
+			all[i] = append(all[i], series(i%o.Nodes, burstAt, int(l.Capacity), pageGap)...)
 		}
 		slices.SortFunc(all[i], func(a, b plannedCheck) int { return cmp.Compare(a.at, b.at) })
 	}
@@ -138,7 +127,7 @@ func (o outage) bursting(l chaos.Limit) []schedule {
 	for i := range all {
 		at := outageMargin + o.spared + time.Duration(i+1)*1100*time.Millisecond
 		after := at + time.Second
-		all[i] = slices.Concat(roundRobin(o.nodes, at, o.nodes*int(l.Capacity), 0), roundRobin(o.nodes, after, int((end-after)/greedyGap), greedyGap))
+		all[i] = slices.Concat(roundRobin(o.Nodes, at, o.Nodes*int(l.Capacity), 0), roundRobin(o.Nodes, after, int((end-after)/greedyGap), greedyGap))
 	}
 	return all
 }

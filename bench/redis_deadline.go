@@ -1,53 +1,28 @@
 package main
 
 import (
-	"context"
-	"fmt"
-	"io"
-	"slices"
-	"sync"
 	"time"
 
+	"github.com/weirhq/weir/bench/internal/lab"
 	"github.com/weirhq/weir/chaos"
-	"github.com/weirhq/weir/internal/test/harness"
 )
 
 // playRedisDeadline prints how many checks miss a deadline of 20 ms, which is shorter than the store deadline, when Redis hangs.
-func playRedisDeadline(ctx context.Context, out io.Writer, weir string) error {
+func playRedisDeadline(t *lab.Trial, f *lab.Flags) {
 	const hangTime = 8 * time.Second
+	weir := f.Weir()
+	f.Parse()
+	c := lab.Start(t, *weir, oneRegion(1))
+	nodes := withDeadlines(dialGRPC(c))
 	tested := []regionPolicy{pagePolicy, logPolicy, closedPolicy, {name: "`local` bucket and `open` quota", load: "plain"}}
+	customers := crowd{Count: 100, Rounds: int((beforeLoss + hangTime).Seconds()), Every: time.Second, Burst: 1, Regions: one}
 	answers := make([][]chaos.Answer, len(tested))
-	var hung time.Time
-	if err := harness.WithGroup(ctx, func(group *harness.Group) error {
-		w, err := startWorldAt(ctx, group, weir, layout{}, oneRegion(1))
-		if err != nil {
-			return err
-		}
-		nodes, err := w.dialGRPC(ctx)
-		if err != nil {
-			return err
-		}
-		nodes = withDeadlines(nodes)
-		c := chaos.Customers{Count: 100, Rounds: int((beforeLoss + hangTime).Seconds()), Every: time.Second, Burst: 1, Regions: []int{0}}
-		var load sync.WaitGroup
-		for i, p := range tested {
-			load.Go(func() { answers[i] = slices.Concat(c.Play(ctx, nodes, map[string]string{"load": p.load})...) })
-		}
-		pause(ctx, beforeLoss)
-		hung = time.Now()
-		w.stores[0].Pause()
-		load.Wait()
-		return ctx.Err()
-	}); err != nil {
-		return err
-	}
+	hung := duringLoad(t, c.Stores[0].Pause, len(tested), func(i int) { answers[i] = customers.send(t, nodes, "load", tested[i].load) })
 
-	fmt.Fprintln(out, "| policy | checks | admitted | missed the deadline | p99 (ms) | slowest (ms) |\n|---|--:|--:|--:|--:|--:|")
-	var broken brokenBounds
+	row := t.Table("policy", "checks|%d", "admitted|%d", "missed the deadline|%d", "p99 (ms)|%.1f", "slowest (ms)|%.1f")
 	for i, p := range tested {
-		v := chaos.Count(sentWithin(answers[i], hung, hangTime))
-		fmt.Fprintf(out, "| %s | %d | %d | %d | %.1f | %.1f |\n", p.name, v.Checks, v.Allowed, v.Failed, v.Took(99), v.Took(100))
-		broken.unless(v.Failed == 0, p.name, "%d checks missed the deadline", v.Failed)
+		v := count(sentWithin(answers[i], hung, hangTime))
+		row(p.name, v.Checks, v.Allowed, v.Failed, v.Took(99), v.Took(100))
+		t.Bound(v.Failed == 0, p.name, "%d checks missed the deadline", v.Failed)
 	}
-	return broken.report(out)
 }

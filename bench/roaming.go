@@ -8,6 +8,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/weirhq/weir/bench/internal/lab"
 	"github.com/weirhq/weir/chaos"
 	weirv1 "github.com/weirhq/weir/gen/weir/v1"
 )
@@ -24,7 +25,7 @@ const (
 // roaming is steady customers in the first region, who sometimes call another.
 type roaming struct{ strays, moves bool }
 
-func (r roaming) play(ctx context.Context, regions [][]chaos.Node, line string) []customer {
+func (r roaming) play(t *lab.Trial, regions [][]chaos.Node, line string) []customer {
 	random, began := rand.New(rand.NewPCG(1, 2)), time.Now()
 	routes := make(map[string]route)
 	count := load / roamingRate / movers * movers
@@ -39,7 +40,7 @@ func (r roaming) play(ctx context.Context, regions [][]chaos.Node, line string) 
 		routes[strconv.Itoa(i)] = way
 	}
 	c := crowd{Count: count, Rounds: roamingRate * int(roamingTime.Seconds()), Every: time.Second / roamingRate, Burst: 1, Regions: one}
-	customers := c.play(ctx, [][]chaos.Node{{&router{regions: regions, routes: maps.Clone(routes)}}}, line)
+	customers := c.play(t, [][]chaos.Node{{&router{regions: regions, routes: maps.Clone(routes)}}}, line)
 	for i := range customers {
 		customers[i].rerouted = routes[strconv.Itoa(i)] != route{}
 	}

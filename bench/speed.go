@@ -1,27 +1,20 @@
 package main
 
 import (
-	"bufio"
+	"bytes"
 	"cmp"
-	"context"
-	"errors"
 	"fmt"
-	"io"
 	"math/rand/v2"
-	"net"
 	"net/http"
-	"os"
 	"slices"
 	"strconv"
 	"strings"
-	"sync/atomic"
 	"time"
 
-	"golang.org/x/sync/errgroup"
-	"google.golang.org/grpc"
-	"google.golang.org/grpc/credentials/insecure"
 	"google.golang.org/protobuf/proto"
 
+	"github.com/weirhq/weir/bench/internal/lab"
+	"github.com/weirhq/weir/chaos"
 	weirv1 "github.com/weirhq/weir/gen/weir/v1"
 	"github.com/weirhq/weir/middleware"
 )
@@ -37,164 +30,150 @@ const (
 // server is one way to ask.
 type server struct {
 	name string
-	pid  string
-	call func(ctx context.Context, caller int) error
+	pid  int
 	// checks in one call
 	checks int
-	// used so far
-	cpu, redisCPU time.Duration
-	done          int64
+	call   func(caller int) error
 }
 
-// speedSetup holds the addresses and process ids of ratelimit, a node with a bucket, their Redis, and a node with a quota.
-type speedSetup struct{ peer, peerPID, node, nodeGRPC, nodePID, redisPID, quotaGRPC, quotaPID string }
+// process is a running server.
+type process struct {
+	grpc string
+	pid  int
+}
+
+func processFlags(f *lab.Flags, name, what string) *process {
+	var p process
+	f.StringVar(&p.grpc, name, "", "gRPC address of "+what)
+	f.IntVar(&p.pid, name+"-pid", 0, "process of "+what)
+	return &p
+}
 
 // speed compares the CPU time that servers need for a check, and their latency at equal load.
-// releases has the name, gRPC address and process id of each further node.
-func speed(ctx context.Context, out io.Writer, setup speedSetup, releases []string) error {
-	servers, err := setup.connect(ctx)
-	if err != nil {
-		return err
+func speed(t *lab.Trial, f *lab.Flags) {
+	peer := processFlags(f, "ratelimit", "envoyproxy/ratelimit")
+	node := processFlags(f, "node", "a node with a bucket")
+	quota := processFlags(f, "quota", "a node with a quota")
+	release := processFlags(f, "release", "a node of another version")
+	releaseName := f.String("release-name", "", "that version")
+	nodeHTTP := f.String("node-http", "", "HTTP address of the node with a bucket")
+	redisPID := f.Int("redis-pid", 0, "process of their Redis")
+	f.Parse("ratelimit", "ratelimit-pid", "node", "node-pid", "node-http", "quota", "quota-pid", "redis-pid")
+	compared := []server{peer.asEnvoy(t, "envoyproxy/ratelimit"), node.asEnvoy(t, "Weir, Envoy's protocol")}
+	servers := slices.Concat(compared, ownProtocols(t, node, quota, *nodeHTTP))
+	if release.grpc != "" {
+		servers = append(servers, release.asEnvoy(t, "Weir "+*releaseName+", Envoy's protocol"))
 	}
-	for release := range slices.Chunk(releases, 3) {
-		s, err := envoyServer("Weir "+release[0]+", Envoy's protocol", release[1], release[2])
-		if err != nil {
-			return err
-		}
-		servers = append(servers, s)
-	}
+	used := make([]struct{ own, redis, checks float64 }, len(servers))
 	for range rounds {
-		for _, s := range servers {
-			if err := s.round(ctx, setup.redisPID); err != nil {
-				return fmt.Errorf("%s: %w", s.name, err)
-			}
+		for i, s := range servers {
+			own := cpuMicros(t, s.pid)
+			redis := cpuMicros(t, *redisPID)
+			t.Run(s.name, func(t *lab.Trial) { used[i].checks += float64(s.checks * len(keepBusy(t, s.call))) })
+			used[i].own += cpuMicros(t, s.pid) - own
+			used[i].redis += cpuMicros(t, *redisPID) - redis
 		}
 	}
-	fmt.Fprintln(out, "| server | server CPU (µs) | Redis CPU (µs) | checks per server CPU second (ratelimit = 1) | the same, Redis included |\n|---|---|---|---|---|")
-	baseOwn, baseRedis := servers[0].perCheck()
-	for _, s := range servers {
-		own, redis := s.perCheck()
-		fmt.Fprintf(out, "| %s | %.1f | %.1f | %.1f | %.1f |\n", s.name, own, redis, baseOwn/own, (baseOwn+baseRedis)/(own+redis))
+	row := t.Table("server", "server CPU (µs)|%.1f", "Redis CPU (µs)|%.1f", "checks per server CPU second (ratelimit = 1)|%.1f", "the same, Redis included|%.1f")
+	base := used[0]
+	for i, u := range used {
+		more := u.checks / base.checks
+		row(servers[i].name, u.own/u.checks, u.redis/u.checks, more*base.own/u.own, more*(base.own+base.redis)/(u.own+u.redis))
 	}
-	return latencies(ctx, out, servers[:2])
+	latencies(t, compared)
 }
 
-// perCheck returns the microseconds of CPU in the server and in Redis.
-func (s *server) perCheck() (own, redis float64) {
-	return float64(s.cpu.Microseconds()) / float64(s.done), float64(s.redisCPU.Microseconds()) / float64(s.done)
+// latencies offers the same loads to each server, in alternating rounds of a second.
+func latencies(t *lab.Trial, servers []server) {
+	row := t.Table("server", "offered checks per second|%d", "p50 (ms)|%.2f", "p99 (ms)|%.2f", "p99 of each round (ms)")
+	for _, rate := range []int{1000, 5000} {
+		for i, rounds := range alternate(5, len(servers), func(i, _ int) []chaos.Answer { return offer(t, rate, servers[i].call) }) {
+			var each []string
+			for _, round := range rounds {
+				each = append(each, fmt.Sprintf("%.0f", count(round).Took(99)))
+			}
+			row(servers[i].name, rate, count(rounds...).Took(50), count(rounds...).Took(99), strings.Join(each, ", "))
+		}
+	}
 }
 
-// envoyServer connects to a rate limit service of Envoy's.
-func envoyServer(name, address, pid string) (*server, error) {
+// offer sends a second of evenly spaced calls, which must succeed.
+func offer(t *lab.Trial, rate int, call func(caller int) error) []chaos.Answer {
+	answers := t.Time(lab.Even(rate, time.Second), func(i int) error { return call(i % callers) })
+	t.Must(count(answers).Err)
+	return answers
+}
+
+// keepBusy lets all callers call for a round, as fast as they are answered.
+func keepBusy(t *lab.Trial, call func(caller int) error) []chaos.Answer {
+	return t.Repeat(callers, 0, roundTime, func(caller, _ int) (bool, error) {
+		t.Must(call(caller))
+		return true, nil
+	})
+}
+
+func (p *process) asEnvoy(t *lab.Trial, name string) server {
 	var asks [connections]ask
 	for i := range asks {
-		c, err := grpc.NewClient(address, grpc.WithTransportCredentials(insecure.NewCredentials()))
-		if err != nil {
-			return nil, err
-		}
-		asks[i] = envoy(c)
+		asks[i] = envoy(dial(t, p.grpc))
 	}
-	return &server{name: name, pid: pid, checks: 1, call: func(ctx context.Context, caller int) error {
-		_, err := asks[caller%connections](ctx, key())
+	return server{name, p.pid, 1, func(caller int) error {
+		_, err := asks[caller%connections](t.Ctx, key())
 		return err
-	}}, nil
+	}}
 }
 
-// connect returns the servers, with the two that speak Envoy's protocol first. The connections end with the process.
-func (setup speedSetup) connect(ctx context.Context) ([]*server, error) {
-	peer, peerErr := envoyServer("envoyproxy/ratelimit", setup.peer, setup.peerPID)
-	node, nodeErr := envoyServer("Weir, Envoy's protocol", setup.nodeGRPC, setup.nodePID)
-	if err := errors.Join(peerErr, nodeErr); err != nil {
-		return nil, err
+func ownProtocols(t *lab.Trial, node, quota *process, nodeHTTP string) []server {
+	var nodes, quotas, streams [connections]chaos.Node
+	for i := range connections {
+		stream, err := middleware.DialStream(node.grpc)
+		t.Must(err)
+		streams[i] = stream
+		nodes[i] = grpcNode{dial(t, node.grpc)}
+		quotas[i] = grpcNode{dial(t, quota.grpc)}
 	}
-	var nodes, quotas [connections]weirv1.LimiterServiceClient
-	var streams [connections]*middleware.Stream
-	for i := range nodes {
-		c, err := grpc.NewClient(setup.nodeGRPC, grpc.WithTransportCredentials(insecure.NewCredentials()))
-		if err != nil {
-			return nil, err
-		}
-		nodes[i] = weirv1.NewLimiterServiceClient(c)
-		if c, err = grpc.NewClient(setup.quotaGRPC, grpc.WithTransportCredentials(insecure.NewCredentials())); err != nil {
-			return nil, err
-		}
-		quotas[i] = weirv1.NewLimiterServiceClient(c)
-		if streams[i], err = middleware.DialStream(setup.nodeGRPC); err != nil {
-			return nil, err
+	over := func(clients []chaos.Node, request func() *weirv1.CheckRequest) func(int) error {
+		return func(caller int) error {
+			r, err := clients[caller%len(clients)].Check(t.Ctx, request())
+			return cmp.Or(err, byStore(r))
 		}
 	}
-	var wires [callers]wire
-	for i := range wires {
-		c, err := (&net.Dialer{}).DialContext(ctx, "tcp", setup.node)
-		if err != nil {
-			return nil, err
-		}
-		wires[i] = wire{c, bufio.NewReader(c)}
+	wires := openWires(t.Ctx, t, nodeHTTP, callers, oneAddress(1))
+	connect := func(caller int, method string, in, out proto.Message) {
+		body, err := proto.Marshal(in)
+		t.Must(err)
+		var answer bytes.Buffer
+		status, _, err := wires[caller].exchange(t.Ctx, fmt.Sprintf("POST /weir.v1.LimiterService/%s HTTP/1.1\r\nHost: weir\r\nContent-Type: application/proto\r\n"+
+			"Connect-Protocol-Version: 1\r\nContent-Length: %d\r\n\r\n%s", method, len(body), body), &answer)
+		t.Must(err)
+		t.Expect(status == http.StatusOK, "%s: status %d: %s", method, status, &answer)
+		t.Must(proto.Unmarshal(answer.Bytes(), out))
 	}
-	return []*server{
-		peer, node,
-		{name: "Weir, Connect over HTTP/1.1", pid: setup.nodePID, checks: 1, call: func(_ context.Context, caller int) error {
+	return []server{
+		{"Weir, Connect over HTTP/1.1", node.pid, 1, func(caller int) error {
 			r := &weirv1.CheckResponse{}
-			err := wires[caller].call("Check", check(), r)
-			return cmp.Or(err, byStore(r))
+			connect(caller, "Check", check(), r)
+			return byStore(r)
 		}},
-		{name: "Weir, gRPC", pid: setup.nodePID, checks: 1, call: func(ctx context.Context, caller int) error {
-			r, err := nodes[caller%connections].Check(ctx, check())
-			return cmp.Or(err, byStore(r))
-		}},
-		{name: "Weir, gRPC, quotas of 100 busy customers", pid: setup.quotaPID, checks: 1, call: func(ctx context.Context, caller int) error {
-			r, err := quotas[caller%connections].Check(ctx, &weirv1.CheckRequest{Attributes: map[string]string{"tenant": strconv.Itoa(rand.IntN(100))}})
-			return cmp.Or(err, byStore(r))
-		}},
-		{name: "Weir, streams", pid: setup.nodePID, checks: 1, call: func(ctx context.Context, caller int) error {
-			r, err := streams[caller%connections].Check(ctx, check())
-			return cmp.Or(err, byStore(r))
-		}},
-		{name: "Weir, one stream", pid: setup.nodePID, checks: 1, call: func(ctx context.Context, _ int) error {
-			r, err := streams[0].Check(ctx, check())
-			return cmp.Or(err, byStore(r))
-		}},
-		{name: "Weir, batches of 100", pid: setup.nodePID, checks: 100, call: func(_ context.Context, caller int) error {
+		{"Weir, gRPC", node.pid, 1, over(nodes[:], check)},
+		{"Weir, gRPC, quotas of 100 busy customers", quota.pid, 1, over(quotas[:], func() *weirv1.CheckRequest {
+			return &weirv1.CheckRequest{Attributes: map[string]string{"tenant": strconv.Itoa(rand.IntN(100))}}
+		})},
+		{"Weir, streams", node.pid, 1, over(streams[:], check)},
+		{"Weir, one stream", node.pid, 1, over(streams[:1], check)},
+		{"Weir, batches of 100", node.pid, 100, func(caller int) (err error) {
 			batch := &weirv1.CheckBatchRequest{Checks: make([]*weirv1.CheckRequest, 100)}
 			for i := range batch.Checks {
 				batch.Checks[i] = check()
 			}
 			r := &weirv1.CheckBatchResponse{}
-			err := wires[caller].call("CheckBatch", batch, r)
+			connect(caller, "CheckBatch", batch, r)
 			for _, result := range r.GetResults() {
 				err = cmp.Or(err, byStore(result.GetResponse()))
 			}
 			return err
 		}},
-	}, nil
-}
-
-// wire is a connection over HTTP/1.1 that takes less of the processor than net/http's client,
-// so that the server is what is busy.
-type wire struct {
-	net.Conn
-	answers *bufio.Reader
-}
-
-func (w *wire) call(method string, in, out proto.Message) error {
-	body, err := proto.Marshal(in)
-	if err != nil {
-		return err
 	}
-	_, err = fmt.Fprintf(w, "POST /weir.v1.LimiterService/%s HTTP/1.1\r\nHost: weir\r\nContent-Type: application/proto\r\n"+
-		"Connect-Protocol-Version: 1\r\nContent-Length: %d\r\n\r\n%s", method, len(body), body)
-	if err != nil {
-		return err
-	}
-	r, err := http.ReadResponse(w.answers, nil)
-	if err != nil {
-		return err
-	}
-	defer r.Body.Close()
-	if body, err = io.ReadAll(r.Body); err != nil || r.StatusCode != http.StatusOK {
-		return fmt.Errorf("%s: %s: %w", r.Status, body, err)
-	}
-	return proto.Unmarshal(body, out)
 }
 
 // byStore fails when something cheaper decided.
@@ -210,49 +189,3 @@ func check() *weirv1.CheckRequest {
 }
 
 func key() string { return "key-" + strconv.Itoa(rand.IntN(manyKeys)) }
-
-// round lets all callers ask for a while.
-func (s *server) round(ctx context.Context, redisPID string) error {
-	before, err := cpu(s.pid)
-	redisBefore, redisErr := cpu(redisPID)
-	if err := errors.Join(err, redisErr); err != nil {
-		return err
-	}
-	var group errgroup.Group
-	var done atomic.Int64
-	end := time.Now().Add(roundTime)
-	for i := range callers {
-		group.Go(func() error {
-			for time.Now().Before(end) {
-				if err := s.call(ctx, i); err != nil {
-					return err
-				}
-				done.Add(int64(s.checks))
-			}
-			return nil
-		})
-	}
-	err = group.Wait()
-	after, err2 := cpu(s.pid)
-	redisAfter, redisErr := cpu(redisPID)
-	s.cpu, s.redisCPU = s.cpu+after-before, s.redisCPU+redisAfter-redisBefore
-	s.done += done.Load()
-	return errors.Join(err, err2, redisErr)
-}
-
-// cpu is the processor time that processes have used together. Linux only.
-func cpu(pids ...string) (sum time.Duration, err error) {
-	for _, pid := range pids {
-		text, err := os.ReadFile("/proc/" + pid + "/stat") //nolint:gosec // the script names the process
-		if err != nil {
-			return 0, err
-		}
-		// Behind the name in brackets, fields 12 to 15 are user and system time in hundredths of a second: its own, and that of children that have ended.
-		_, rest, _ := strings.Cut(string(text), ") ")
-		for _, field := range strings.Fields(rest)[11:15] {
-			hundredths, _ := strconv.Atoi(field) // the kernel writes numbers
-			sum += time.Duration(hundredths) * 10 * time.Millisecond
-		}
-	}
-	return sum, nil
-}

@@ -9,29 +9,20 @@ export DEADLINE=${DEADLINE:-10s}
 . chaos/processes.sh
 . bench/ratelimit.sh
 
-go build -o bin/measure ./bench
 redis=$(lab redis redis)
-port=$(start_ratelimit "$redis")
-
-node() { # NAME POLICY
-	echo "policies: [$2]" >"$logs/$1.yaml"
-	start_node "$1" "$redis" --policies "$logs/$1.yaml"
-}
-node weir '{id: bench, key: [customer], capacity: 100000, refillPerMinute: 100000, onStoreFailure: local}'
-node quota '{id: monthly, key: [tenant], algorithm: quota, limit: 1000000000, period: month, onStoreFailure: open}'
+limit 100000 Minute
+echo 'policies: [{id: monthly, key: [tenant], algorithm: quota, limit: 1000000000, period: month, onStoreFailure: open}]' >"$logs/quota.yaml"
+start_ratelimit ratelimit "$redis"
+start_node node "$redis" --policies "$logs/policies.yaml"
+start_node quota "$redis" --policies "$logs/quota.yaml"
+start_release "$redis"
 
 machine
 if [ "${1:-}" = envoy ]; then
 	. scripts/interop/programs.sh
 	use envoy
-	bin/measure envoy 127.0.0.1:$((port + 1)) "${grpc[weir]}"
+	bin/lab envoy -ratelimit "${grpc[ratelimit]}" -node "${grpc[node]}"
 	exit
 fi
-release=()
-if [ -n "${RELEASE:-}" ]; then
-	build_release "$RELEASE" "$logs/released"
-	sed 's/id: bench/id: released/' "$logs/weir.yaml" >"$logs/released.yaml"
-	at=$(start_release "$redis")
-	release=("$RELEASE" "127.0.0.1:$((at + 1))" "$(lab pid release)")
-fi
-bin/measure speed 127.0.0.1:$((port + 1)) "$(lab pid ratelimit)" "${http[weir]}" "${grpc[weir]}" "$(lab pid weir)" "$(lab pid redis)" "${grpc[quota]}" "$(lab pid quota)" "${release[@]}"
+for name in "${!grpc[@]}"; do servers+=("-$name" "${grpc[$name]}" "-$name-pid" "$(lab pid "$name")"); done
+bin/lab speed "${servers[@]}" -node-http "${http[node]}" -redis-pid "$(lab pid redis)" ${RELEASE:+-release-name "$RELEASE"}

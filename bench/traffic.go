@@ -5,16 +5,16 @@ import (
 	"math"
 	"slices"
 	"strconv"
-	"sync"
 	"time"
 
+	"github.com/weirhq/weir/bench/internal/lab"
 	"github.com/weirhq/weir/chaos"
 	weirv1 "github.com/weirhq/weir/gen/weir/v1"
 )
 
 // traffic is the way in which the customers of a line send their requests.
 type traffic interface {
-	play(ctx context.Context, regions [][]chaos.Node, line string) []customer
+	play(t *lab.Trial, regions [][]chaos.Node, line string) []customer
 }
 
 // customer is what one key was answered.
@@ -29,36 +29,34 @@ type customer struct {
 // crowd sends at random times, or in instant bursts.
 type crowd chaos.Customers
 
-func (c crowd) play(ctx context.Context, regions [][]chaos.Node, line string) (all []customer) {
-	for _, answers := range chaos.Customers(c).Play(ctx, regions, map[string]string{"line": line}) {
+func (c crowd) play(t *lab.Trial, regions [][]chaos.Node, line string) (all []customer) {
+	for _, answers := range chaos.Customers(c).Play(t.Ctx, regions, map[string]string{"line": line}) {
 		all = append(all, customer{answers: answers})
 	}
 	return all
 }
 
+// send returns the answers of all customers, whose checks have one attribute beside their number.
+func (c crowd) send(t *lab.Trial, regions [][]chaos.Node, attribute, value string) []chaos.Answer {
+	answers := chaos.Customers(c).Play(t.Ctx, regions, map[string]string{attribute: value})
+	t.Must(t.Ctx.Err())
+	return slices.Concat(answers...)
+}
+
+// tally is a verdict with its shares.
+type tally struct{ chaos.Verdict }
+
+func count(answers ...[]chaos.Answer) *tally { return &tally{chaos.Count(slices.Concat(answers...))} }
+
+func (v *tally) percent(checks int) float64 { return lab.Percent(checks, v.Checks) }
+func (v *tally) deniedPercent() float64     { return v.percent(v.Checks - v.Allowed - v.Failed) }
+func (v *tally) failedPercent() float64     { return v.percent(v.Failed) }
+
 // impatient is traffic behind a gateway with Envoy's default timeout.
 type impatient struct{ traffic }
 
-func (c impatient) play(ctx context.Context, regions [][]chaos.Node, line string) []customer {
-	return c.traffic.play(ctx, withDeadlines(regions), line)
-}
-
-func withDeadlines(regions [][]chaos.Node) [][]chaos.Node {
-	hurried := make([][]chaos.Node, len(regions))
-	for i, nodes := range regions {
-		for _, node := range nodes {
-			hurried[i] = append(hurried[i], withDeadline{node})
-		}
-	}
-	return hurried
-}
-
-type withDeadline struct{ chaos.Node }
-
-func (n withDeadline) Check(ctx context.Context, r *weirv1.CheckRequest) (*weirv1.CheckResponse, error) {
-	ctx, cancel := context.WithTimeout(ctx, 20*time.Millisecond)
-	defer cancel()
-	return n.Node.Check(ctx, r)
+func (c impatient) play(t *lab.Trial, regions [][]chaos.Node, line string) []customer {
+	return c.traffic.play(t, withDeadlines(regions), line)
 }
 
 // sessions are customers who each send one series of checks.
@@ -73,29 +71,24 @@ type sessions struct {
 	stay int
 }
 
-func (s sessions) play(ctx context.Context, regions [][]chaos.Node, line string) []customer {
+func (s sessions) play(t *lab.Trial, regions [][]chaos.Node, line string) []customer {
 	all := make([]customer, s.count)
-	var wg sync.WaitGroup
-	for n := range all {
+	t.Send(lab.Even(s.count, s.within), func(n int) {
 		c, request := &all[n], &weirv1.CheckRequest{Attributes: map[string]string{"line": line, "customer": strconv.Itoa(n)}}
 		c.answers = make([]chaos.Answer, s.checks)
 		check := func(i int) (remaining int64) {
-			c.answers[i], remaining = checkIn(ctx, regions, (n+i/s.stay)%len(regions), i, request)
+			c.answers[i], remaining = checkIn(t.Ctx, regions, (n+i/s.stay)%len(regions), i, request)
 			return remaining
 		}
-		wg.Go(func() {
-			for i := range s.checks {
-				if s.sequential {
-					c.remaining = append(c.remaining, check(i))
-				} else {
-					wg.Go(func() { check(i) })
-				}
-				time.Sleep(s.gap)
-			}
-		})
-		time.Sleep(s.within / time.Duration(s.count))
-	}
-	wg.Wait()
+		if !s.sequential {
+			t.Send(lab.Even(s.checks, time.Duration(s.checks)*s.gap), func(i int) { check(i) })
+			return
+		}
+		for i := range s.checks {
+			c.remaining = append(c.remaining, check(i))
+			t.Sleep(s.gap)
+		}
+	})
 	return all
 }
 

@@ -1,168 +1,112 @@
 package main
 
 import (
-	"context"
 	"errors"
 	"fmt"
-	"io"
-	"regexp"
+	"os"
 	"time"
 
+	"github.com/weirhq/weir/bench/internal/lab"
 	"github.com/weirhq/weir/chaos"
+	"github.com/weirhq/weir/gen/weir/v1/weirv1connect"
 	"github.com/weirhq/weir/internal/test/harness"
 )
 
 // usageRow is one way to run customers who have a rate limit and a quota.
 type usageRow struct {
-	name               string
-	regions, customers int
-	perSecond          int
-	layout
+	name                 string
+	layout               lab.Layout
+	customers, perSecond int
 }
 
-// load has each customer check once.
-func (r usageRow) load(kind string) evenLoad {
-	return evenLoad{kind: kind, perSecond: r.perSecond, duration: time.Duration(r.customers) * time.Second / time.Duration(r.perSecond)}
-}
-
-func inTurn() func() int {
-	next := -1
-	return func() int { next++; return next }
-}
+func inTurn(check int) (customer int) { return check }
 
 func usageRows(customers, perSecond int) []usageRow {
-	managed := layout{joined: true, coordinator: true}
 	return []usageRow{
-		{"one region", 1, customers, perSecond, managed},
-		{"three regions", 3, customers, perSecond, managed},
-		{"one region, three times the rate", 1, 3 * customers, 3 * perSecond, managed},
-		{"three regions, three times the rate", 3, 3 * customers, 3 * perSecond, managed},
-		{"six regions, half the rate", 6, (customers + 1) / 2, (perSecond + 1) / 2, managed}, // twice the servers share the cores
-		{"three regions, ten times the customers", 3, 10 * customers, perSecond, managed},
-		{"one region, from a file", 1, customers, perSecond, layout{joined: true}},
+		{"one region", managed(inRegions(1)), customers, perSecond},
+		{"three regions", managed(inRegions(3)), customers, perSecond},
+		{"one region, three times the rate", managed(inRegions(1)), 3 * customers, 3 * perSecond},
+		{"three regions, three times the rate", managed(inRegions(3)), 3 * customers, 3 * perSecond},
+		{"six regions, half the rate", managed(inRegions(6)), (customers + 1) / 2, (perSecond + 1) / 2}, // twice the servers share the cores
+		{"three regions, ten times the customers", managed(inRegions(3)), 10 * customers, perSecond},
+		{"one region, from a file", inRegions(1), customers, perSecond},
 	}
 }
 
 // usageCosts compares the cost of a check with a floor: the rate limit alone, in regions that are not joined.
-func usageCosts(ctx context.Context, out io.Writer, weir, released, only, rate, loadTime, runCount string) error {
-	l, err := parseLoad(rate, loadTime)
-	if err != nil {
-		return err
-	}
-	selected, err := regexp.Compile(only)
-	if err != nil {
-		return fmt.Errorf("ONLY: %w", err)
-	}
-	runs, err := parseRuns(runCount)
-	if err != nil {
-		return err
-	}
-	customers := l.checks()
-	fmt.Fprintf(out, "%d customers, %d checks a second. Medians of %d alternating runs.\n\n", customers, l.perSecond, runs)
-	fmt.Fprintln(out, "| set-up | record | scripts per check | CPU (floor = 1) | of that, coordinator and PostgreSQL | p99 (ms) | p99 of the floor (ms) | p99 of a bare handler (ms) | bytes per check between nodes | bytes per check in reports |")
-	fmt.Fprintln(out, "|---|---|--:|--:|--:|--:|--:|--:|--:|--:|")
-	for _, row := range usageRows(customers, l.perSecond) {
-		if !selected.MatchString(row.name) {
+func usageCosts(t *lab.Trial, f *lab.Flags) {
+	weir := f.Weir()
+	selects := f.Only()
+	released := f.String("released", "", "binary that the start of a period is compared with")
+	l, runs := evenLoad{perSecond: 1000, duration: 15 * time.Second}.parse(t, f)
+	t.Printf("%d customers, %d checks a second. Medians of %d alternating runs.\n", l.checks(), l.perSecond, runs)
+	row := t.Table("set-up", "record", "scripts per check|%.2f", "CPU (floor = 1)|%.2f", "of that, coordinator and PostgreSQL|%.2f", "p99 (ms)|%.1f",
+		"p99 of the floor (ms)|%.1f", "p99 of a bare handler (ms)|%.1f", "bytes per check between nodes|%.0f", "bytes per check in reports|%.0f")
+	for _, r := range usageRows(l.checks(), l.perSecond) {
+		if !selects(r.name) {
 			continue
 		}
-		if err := printUsageRow(ctx, out, weir, row, l.duration, runs); err != nil {
-			return err
+		if err := lab.Try(t.Ctx, t.Report, func(t *lab.Trial) { row.Rows(r.measure(t, *weir, l.duration, runs)) }); errors.Is(err, errNotSustained) {
+			row(r.name, errNotSustained)
+		} else {
+			t.Must(err)
 		}
 	}
-	if selected.MatchString("period start") {
-		if err := periodStarts(ctx, out, weir, released); err != nil {
-			return err
+	if selects("period start") {
+		periodStart(t, t.Report, "this version", *weir)
+		if *released != "" { // the manual describes only this version
+			periodStart(t, &lab.Report{Out: os.Stderr}, "the last release", *released)
 		}
 	}
-	if selected.MatchString("idle") {
-		return idleRegion(ctx, out, weir)
+	if selects("idle") {
+		idleRegion(lab.Start(t, *weir, managed(inRegions(1))))
 	}
-	return nil
 }
 
-// printUsageRow measures a row, and beside it the floor and bare handlers for a duration.
-func printUsageRow(ctx context.Context, out io.Writer, weir string, row usageRow, duration time.Duration, runs int) error {
-	apart := usageRow{"floor", row.regions, int(duration.Seconds() * float64(row.perSecond)), row.perSecond, layout{}}
-	costs, err := alternate(runs,
-		func() (passCosts, error) { return measurePasses(ctx, weir, row, "plain") },
-		func() (passCosts, error) { return measurePasses(ctx, weir, apart, "rate") },
-		func() (passCosts, error) { return measureBare(ctx, apart) },
-	)
-	if errors.Is(err, errNotSustained) {
-		fmt.Fprintf(out, "| %s | %s | | | | | | | | |\n", row.name, errNotSustained)
-		return nil
-	} else if err != nil {
-		return err
+// measure returns rows for each customer's first check and their second. The floor and bare handlers are loaded for a duration.
+func (r usageRow) measure(t *lab.Trial, weir string, duration time.Duration, runs int) (rows [][]any) {
+	var own, floors [2][]checkCost // by pass
+	var bare []checkCost
+	passes := func(costs *[2][]checkCost, layout lab.Layout, l evenLoad) {
+		t.Run(r.name, func(t *lab.Trial) {
+			c := lab.Start(t, weir, layout)
+			for pass := range costs {
+				deprioritiseLedger(c)
+				costs[pass] = append(costs[pass], l.cost(c, inTurn))
+			}
+		})
+	}
+	rateOnly := evenLoad{"rate", r.perSecond, duration}
+	for range runs {
+		passes(&own, r.layout, evenLoad{"plain", r.perSecond, time.Duration(r.customers) * time.Second / time.Duration(r.perSecond)})
+		passes(&floors, apart(inRegions(r.layout.Regions)), rateOnly)
+		t.Run("bare handlers", func(t *lab.Trial) {
+			v := rateOnly.send(t, startBare(t, r.layout), inTurn)
+			t.Must(v.Err)
+			bare = append(bare, checkCost{p99: v.Took(99)})
+		})
 	}
 	for pass, record := range []string{"new", "exists"} {
-		median := func(runs []passCosts) checkCost {
-			var ofPass []checkCost
-			for _, run := range runs {
-				ofPass = append(ofPass, run[pass])
-			}
-			return medianCost(ofPass)
-		}
-		c, floor, bare := median(costs[0]), median(costs[1]), median(costs[2])
-		fmt.Fprintf(out, "| %s | %s | %.2f | %.2f | %.2f | %.1f | %.1f | %.1f | %.0f | %.0f |\n", row.name, record,
-			c.scripts, c.micros/floor.micros, c.ledgerMicros/floor.micros, c.p99, floor.p99, bare.p99, c.bytes-c.reportBytes, c.reportBytes)
+		c := medianCost(own[pass])
+		floor := medianCost(floors[pass])
+		rows = append(rows, []any{r.name, record, c.scripts, c.micros / floor.micros, c.ledgerMicros / floor.micros,
+			c.p99, floor.p99, medianCost(bare).p99, c.bytes - c.reportBytes, c.reportBytes})
 	}
-	return nil
+	return rows
 }
 
-// passCosts are the costs of each customer's first check, and of their second.
-type passCosts [2]checkCost
-
-func measurePasses(ctx context.Context, weir string, row usageRow, kind string) (costs passCosts, err error) {
-	err = harness.WithGroup(ctx, func(group *harness.Group) error {
-		w, err := startWorld(ctx, group, weir, row.layout, row.regions)
-		if err != nil {
-			return err
+// startBare starts a bare handler in place of each node.
+func startBare(t *lab.Trial, l lab.Layout) [][]chaos.Node {
+	regions := make([][]chaos.Node, l.Regions)
+	client := lab.NewClient()
+	for i := range regions {
+		store, err := t.Group().Redis(t.Ctx, harness.RedisOptions{Name: lab.RegionName(i) + "-redis"})
+		t.Must(err)
+		for n := range l.Nodes {
+			command := func(addr string) []string { return []string{os.Args[0], "bare", "-listen", addr, "-redis", store.Addr} }
+			addr := startServer(t, fmt.Sprint(lab.RegionName(i), "-", n), command)
+			regions[i] = append(regions[i], weirv1connect.NewLimiterServiceClient(client, "http://"+addr))
 		}
-		for pass := range costs {
-			if err := w.deprioritiseLedger(ctx); err != nil {
-				return err
-			}
-			costs[pass], err = w.costOf(ctx, row.load(kind), inTurn())
-			if err != nil {
-				return fmt.Errorf("%s: %w", row.name, err)
-			}
-		}
-		return nil
-	})
-	return costs, err
-}
-
-// checkCost is what all servers use per check, including what they would use meanwhile without any.
-type checkCost struct{ waited, p99, scripts, micros, ledgerMicros, bytes, reportBytes float64 }
-
-// costOf sends a load, and includes the work that follows it.
-func (w *world) costOf(ctx context.Context, l evenLoad, customer func() int) (checkCost, error) {
-	before, err := w.consumed(ctx)
-	if err != nil {
-		return checkCost{}, err
 	}
-	v := chaos.Count(w.send(ctx, l, customer))
-	if v.Err != nil {
-		return checkCost{}, fmt.Errorf("%w; lower RATE: %d checks failed: %w", errNotSustained, v.Failed, v.Err)
-	}
-	if err := w.awaitQuiet(ctx); err != nil {
-		return checkCost{}, err
-	}
-	after, err := w.consumed(ctx)
-	if err != nil {
-		return checkCost{}, err
-	}
-	used := after.since(before)
-	if tail := used.seconds - l.duration.Seconds(); tail > 1 {
-		idle, err := w.idle(ctx, 3*time.Second)
-		if err != nil {
-			return checkCost{}, err
-		}
-		used = used.since(idle.times(tail / idle.seconds))
-	}
-	each := used.times(1 / float64(v.Checks))
-	return checkCost{
-		waited: 100 * float64(v.Waited) / float64(v.Checks), p99: v.Took(99), scripts: each.scripts,
-		micros: each.micros, ledgerMicros: each.ledgerMicros, bytes: each.bytes, reportBytes: each.reportBytes,
-	}, nil
+	return regions
 }

@@ -11,8 +11,6 @@ export DEADLINE=${DEADLINE:-250ms}
 . chaos/processes.sh
 
 need_postgres
-go build -o bin/measure ./bench
-cp bin/weir "$logs" # a build during the run must not change it
 if [[ "period start" =~ ${ONLY:-.} ]]; then build_release "${RELEASE:-c78dc77}" "$logs/released"; fi
 machine
-bin/measure usage "$logs/weir" "$logs/released" "${ONLY:-.}" "${RATE:-1000}" "${FOR:-15s}" "${RUNS:-3}"
+experiment usage -released "$logs/released"

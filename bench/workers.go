@@ -2,20 +2,16 @@ package main
 
 import (
 	"bytes"
-	"context"
 	"fmt"
-	"io"
 	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
 
-	"golang.org/x/sync/errgroup"
-
+	"github.com/weirhq/weir/bench/internal/lab"
 	"github.com/weirhq/weir/chaos"
 	weirv1 "github.com/weirhq/weir/gen/weir/v1"
 	"github.com/weirhq/weir/internal/base/acquire"
-	"github.com/weirhq/weir/internal/test/harness"
 )
 
 const (
@@ -44,71 +40,57 @@ type turn struct {
 }
 
 // workers lets two teams wait in line at once, and prints a row for each.
-func workers(ctx context.Context, out io.Writer, weir string) error {
+func workers(t *lab.Trial, f *lab.Flags) {
+	weir := f.Weir()
+	f.Parse()
 	teams := []*team{{name: "even", burst: 1, lastCost: 1}, {name: "mixed", burst: 10, lastCost: 5}}
 	file := bytes.NewBufferString("policies:\n")
-	for _, t := range teams {
+	for _, team := range teams {
 		fmt.Fprintf(file, "- { id: %[1]s, match: { team: %[1]s }, limit: \"%d/s, burst %d\", maxWait: %s, onStoreFailure: closed }\n",
-			t.name, workerRate, t.burst, workerWait)
+			team.name, workerRate, team.burst, workerWait)
 	}
-	b := keyBench{roundTrips: []time.Duration{100 * time.Millisecond}}
-	return harness.WithGroup(ctx, func(group *harness.Group) error {
-		if err := b.startCluster(ctx, group, weir, 3, file); err != nil {
-			return err
-		}
-		all, ctx := errgroup.WithContext(ctx)
-		end := time.Now().Add(workTime)
-		for _, t := range teams {
-			for worker := range workerCount {
-				nodes := b.regions[worker%len(b.regions)]
-				all.Go(func() error { return t.work(ctx, nodes[worker%len(nodes)], worker, end) })
-			}
-		}
-		if err := all.Wait(); err != nil {
-			return err
-		}
-		fmt.Fprintln(out, "| bucket | last worker's cost | checks per admission | rate used (%) | fewest turns | most turns | last worker's turns | earliest call (ms) | failure mode (checks) |")
-		fmt.Fprintln(out, "|---|---|---|---|---|---|---|---|---|")
-		for _, t := range teams {
-			t.print(out, end)
-		}
-		return nil
+	l := lab.Regions(3)
+	l.ControlPlane = lab.Control
+	l.Policies = file.String()
+	regions := lab.Start(t, *weir, l).Clients()
+	end := time.Now().Add(workTime)
+	t.Each(len(teams)*workerCount, func(i int) {
+		worker := i % workerCount
+		teams[i/workerCount].work(t, regions[worker%l.Regions][worker%l.Nodes], worker, end)
 	})
+	row := t.Table("bucket", "last worker's cost|%d", "checks per admission|%.2f", "rate used (%)|%.1f", "fewest turns|%d", "most turns|%d", "last worker's turns|%d",
+		"earliest call (ms)|%d", "failure mode (checks)|%d")
+	for _, team := range teams {
+		team.print(row, end)
+	}
 }
 
 // work takes one turn after another, as the clients' acquire does, until a turn comes after the end.
-func (t *team) work(ctx context.Context, node chaos.Node, worker int, end time.Time) error {
+func (t *team) work(trial *lab.Trial, node chaos.Node, worker int, end time.Time) {
 	cost := int64(1)
 	if worker == workerCount-1 {
 		cost = t.lastCost
 	}
 	for time.Now().Before(end) {
-		res, err := acquire.Retry(ctx, workerWait, func(maxWaitMs int64) (*weirv1.CheckResponse, error) {
-			res, err := node.Check(ctx, &weirv1.CheckRequest{Attributes: map[string]string{"team": t.name}, Cost: &cost, MaxWaitMs: maxWaitMs})
+		res, err := acquire.Retry(trial.Ctx, workerWait, func(maxWaitMs int64) (*weirv1.CheckResponse, error) {
+			res, err := node.Check(trial.Ctx, &weirv1.CheckRequest{Attributes: map[string]string{"team": t.name}, Cost: &cost, MaxWaitMs: maxWaitMs})
 			t.checks.Add(1)
 			if d := res.GetDecisions(); len(d) > 0 && d[0].GetSource() == "failure-mode" {
 				t.undecided.Add(1)
 			}
 			return res, err
 		})
-		if err != nil {
-			return err
-		}
-		if !res.GetAllowed() {
-			return fmt.Errorf("worker %d got no turn within %s: %v", worker, workerWait, res)
-		}
-		if err := acquire.AwaitTurn(ctx, res); err != nil {
-			return err
-		}
+		trial.Must(err)
+		trial.Expect(res.GetAllowed(), "worker %d got no turn within %s: %v", worker, workerWait, res)
+		trial.Must(acquire.AwaitTurn(trial.Ctx, res))
 		t.mu.Lock()
 		t.turns = append(t.turns, turn{worker, cost, time.Now()})
 		t.mu.Unlock()
 	}
-	return nil
 }
 
 // print judges fairness and the rate after the burst, which goes to the workers that are nearest to the bucket's home.
-func (t *team) print(out io.Writer, end time.Time) {
+func (t *team) print(row lab.Table, end time.Time) {
 	counts, spent := make([]int, workerCount), int64(0)
 	for _, turn := range t.turns {
 		if turn.at.Before(end) {
@@ -117,7 +99,7 @@ func (t *team) print(out io.Writer, end time.Time) {
 			}
 		}
 	}
-	fmt.Fprintf(out, "| 5/s, burst %d | %d | %.2f | %.1f | %d | %d | %d | %d | %d |\n", t.burst, t.lastCost, float64(t.checks.Load())/float64(len(t.turns)),
+	row(fmt.Sprint("5/s, burst ", t.burst), t.lastCost, float64(t.checks.Load())/float64(len(t.turns)),
 		100*float64(spent-t.burst)/(workerRate*workTime.Seconds()), slices.Min(counts), slices.Max(counts), counts[workerCount-1],
 		t.earliest().Milliseconds(), t.undecided.Load())
 }

@@ -5,6 +5,5 @@ export DEADLINE=${DEADLINE:-100ms}
 . chaos/processes.sh
 
 need_postgres
-go build -o bin/measure ./bench
 machine
-bin/measure workers bin/weir
+experiment workers

@@ -52,9 +52,9 @@ declare -A published_ports=([coordinator-1]=9080 [us-east-a]=9081)
 published() { echo "127.0.0.1:${published_ports[$1]}"; }
 weir_on() { weir_inside "${@:2}" --server "https://$1:8081"; }
 run_driver() {
-	docker run -i "${as_client[@]}" -e SCHEMES -e ANSWER_ALL -e BUSY_BUCKETS -e WORST -e GOMAXPROCS=1 -v "$PWD/bin/bench:/bench:ro" --entrypoint /bench weir/test-redis:7 "$@"
+	docker run -i "${as_client[@]}" -e GOMAXPROCS=1 -v "$PWD/bin/bench:/bench:ro" --entrypoint /bench weir/test-redis:7 "$@"
 }
-play() { run_driver play us-east-a,us-east-b,us-east-c eu-west-a,eu-west-b ap-south-a,ap-south-b; }
+play() { run_driver play "$@" -us-east us-east-a:8081,us-east-b:8081,us-east-c:8081 -eu-west eu-west-a:8081,eu-west-b:8081 -ap-south ap-south-a:8081,ap-south-b:8081; }
 node_address() { echo "$1:8081"; }
 charge() { run_driver charge; }
 

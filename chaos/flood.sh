@@ -11,7 +11,6 @@ cd "$(dirname "$0")/.."
 . chaos/gateways.sh
 need_postgres
 
-go build -o "$logs" ./bench ./examples/login
-cp bin/weir "$logs" # a build during the run must not change it
+go build -o "$logs" ./examples/login
 machine
-"$logs/bench" flood -weir "$logs/weir" -login-app "$logs/login" "$@"
+experiment flood -login-app "$logs/login" "$@"

@@ -5,11 +5,12 @@
 #	lab port                       prints a free port; the nine after it are free too
 #	lab redis NAME                 starts a Redis and prints its address
 #	lab redis-cluster NAME         starts the shards NAME-1 to NAME-3 and prints their addresses
-#	start_node NAME REDIS FLAG...  starts bin/weir regional, and sets http[NAME], grpc[NAME] and gossip[NAME]
+#	start_node NAME REDIS FLAG...  starts a node of bin/weir or $binary, and sets http[NAME], grpc[NAME] and gossip[NAME]
 #	lab kill|stop|start|pause|resume|pid NAME...
 #	lab running                    lists the names of the live servers
 #	lab limit-cpu NAME CORES       throttles a server, as a container's CPU limit does
 #	machine                        says on what a table was measured
+#	experiment COMMAND FLAG...     runs a command of bench/main.go on bin/weir, with ONLY, RATE, FOR and RUNS as its flags
 #
 # Nodes have the default store deadline, unless DEADLINE is exported before this file is sourced. machine then says so.
 # $logs is a temporary directory. When the script ends, so do its servers; when it fails, the ends of their logs are printed.
@@ -17,7 +18,7 @@ set -euo pipefail
 . scripts/need.sh
 need redis-server redis-server
 scripts/build.sh bin/weir
-go build -o bin/lab ./chaos/internal/lab
+(. scripts/goflags.sh && go build -o bin/lab ./bench)
 
 # A script that cuts networks starts again in a network namespace of its own, after everything is downloaded.
 if [[ ${needs_cuts:-} && ${LAB_UNSHARED:-} != "$$" ]]; then
@@ -31,18 +32,23 @@ if [[ ${needs_cuts:-} && ${LAB_UNSHARED:-} != "$$" ]]; then
 fi
 
 logs=$(mktemp -d)
-lab() { bin/lab "$logs/lab.sock" "$@"; }
+lab() { bin/lab do -socket "$logs/lab.sock" "$@"; }
 
 declare -A http grpc gossip
 start_node() {
 	local addresses
-	addresses=$(lab node "$@")
+	addresses=$(lab node "${binary:-$PWD/bin/weir}" "$@")
 	read -r "http[$1]" "grpc[$1]" "gossip[$1]" <<<"$addresses"
 }
 
 machine() {
 	printf '%s cores (%s) for everything, %s.\n\n' "$(nproc)" "$(sed -n 's/^model name.*: //p' /proc/cpuinfo | head -n 1)" "$(go env GOVERSION)"
 	[ -z "${DEADLINE:-}" ] || printf 'Nodes run with `--store-deadline %s`.\n\n' "$DEADLINE"
+}
+
+experiment() {
+	cp bin/weir "$logs" # a build during the run must not change it
+	bin/lab "$1" -weir "$logs/weir" ${ONLY:+-only "$ONLY"} ${RATE:+-rate "$RATE"} ${FOR:+-duration "$FOR"} ${RUNS:+-runs "$RUNS"} "${@:2}"
 }
 
 finish() {
@@ -55,7 +61,7 @@ finish() {
 	rm -rf "$logs"
 }
 
-bin/lab "$logs/lab.sock" serve "$PWD/bin/weir" &
+bin/lab serve -socket "$logs/lab.sock" &
 lab_pid=$!
 trap finish EXIT
 until lab running 2>/dev/null; do

@@ -4,19 +4,17 @@
 #
 #	chaos/quota.sh                every scenario, with and without faults
 #	chaos/quota.sh SCENARIO...    some of them, for example exact or partition
-#	chaos/quota.sh steady         a quota of 10,000 at 10 checks a second
-#	chaos/quota.sh scale          100,000 to 1,000,000 customers
+#	chaos/quota.sh steady         a quota of 10,000 at 10 checks a second; -quota sets another
+#	chaos/quota.sh scale          100,000 to 1,000,000 customers; -waves 1 stops at the first
 #
 # FLOOD_RATE (default 3000) sets the checks a second of the scenario flood, for a machine that sustains fewer.
 cd "$(dirname "$0")/.."
 . chaos/processes.sh
 need_postgres
 
-go build -o "$logs" ./chaos/cmd/quota
-cp bin/weir "$logs" # a build during the run must not change it
-if [[ $# = 0 || $* = *older-node* ]]; then
-	# The last release without quotas.
-	build_release 816d177 "$logs/released"
-fi
+if [[ $# = 0 || $* = *older-node* ]]; then build_release 816d177 "$logs/released"; fi # the last release without quotas
 machine
-"$logs/quota" -weir "$logs/weir" -released "$logs/released" "$@"
+case ${1:-} in
+steady | scale) experiment "quota-$1" "${@:2}" ;;
+*) experiment quota -released "$logs/released" ${FLOOD_RATE:+-flood-rate "$FLOOD_RATE"} -scenarios "$*" ;;
+esac

@@ -4,6 +4,5 @@
 cd "$(dirname "$0")/.."
 . chaos/processes.sh
 
-go build -o "$logs" ./bench
 machine
-"$logs/bench" redis-deadline bin/weir
+experiment redis-deadline

@@ -8,7 +8,6 @@
 cd "$(dirname "$0")/.."
 . chaos/processes.sh
 
-go build -o "$logs/measure" ./bench
 builds=()
 for build in ${BUILDS:-current 0.5.0}; do
 	case $build in
@@ -19,4 +18,4 @@ for build in ${BUILDS:-current 0.5.0}; do
 	builds+=("$logs/$build")
 done
 machine
-"$logs/measure" outages "${builds[@]}"
+bin/lab outages -only "${ONLY:-}" -builds "${builds[*]}"

@@ -2,7 +2,6 @@
 need_postgres
 need openssl openssl
 need curl curl
-go build -o bin/play ./chaos/cmd/bench
 . chaos/processes.sh
 
 # Neither the credentials nor the CLI's settings are those of `make up`.
@@ -34,7 +33,7 @@ released_build() { build_release "$1" "$logs/weir-$1" && echo "$logs/weir-$1"; }
 published() { lab address "$1"; }
 weir_on() { bin/weir "${@:2}" --server "https://$(lab address "$1")"; }
 play() {
-	GOMAXPROCS=1 exec bin/play play "$(lab address us-east-{a,b,c})" "$(lab address eu-west-{a,b})" "$(lab address ap-south-{a,b})"
+	GOMAXPROCS=1 exec bin/lab play "$@" -us-east "$(lab address us-east-{a,b,c})" -eu-west "$(lab address eu-west-{a,b})" -ap-south "$(lab address ap-south-{a,b})"
 }
 node_address() { lab address "$1"; }
-charge() { bin/play charge; }
+charge() { bin/lab charge; }

@@ -9,7 +9,7 @@
 #	regions_up                       makes sure that the regions run, and lets bin/weir talk to them
 #	await_shares                     waits for assigned shares; they are even until a coordinator has watched for a minute
 #	begin TITLE                      starts the traffic; BUSY_BUCKETS=1 before it adds a keyless and a leased bucket, and
-#	                                 WORST=1 bounds the wrong denials of local buckets in any 10 s, in percent
+#	                                 WORST=1 bounds the wrong denials of local buckets in any 10 s, in percent; ANSWER_ALL=1 lets no check fail
 #	phase CALM BEYOND TEXT           starts a phase, with the seconds allowed for recovery (0: unbounded) and the
 #	                                 tokens that a customer may get beyond the limit and overdrafts; WRONG=2 before it bounds
 #	                                 the wrong denials, in percent. NO_REDIS=1 says that a Redis is out of reach: what a region's
@@ -34,7 +34,7 @@
 #	current_build, next_build, released_build COMMIT   print a BUILD
 #	own_regions BUILD MODE           starts new regions, which are removed when the script ends
 #	published NAME                   prints the address of coordinator-1 or us-east-a
-#	play                             becomes the traffic driver
+#	play FLAG...                     becomes the traffic driver
 #	node_address NODE                prints the address at which the driver reaches a node
 #	charge                           lets the driver send a check for each input line: ADDRESS CUSTOMER COST
 set -euo pipefail
@@ -44,13 +44,13 @@ cd "$(dirname "${BASH_SOURCE[0]}")/.."
 if [ "$CHAOS_ON" = containers ]; then . chaos/containers.sh; else . chaos/regions.sh; fi
 
 heading() {
-	printf '\n## %s\n\nMeasured with %s on %s cores (%s)%s.\n\n' "$1" "$CHAOS_ON" "$(nproc)" "$(sed -n 's/^model name.*: //p' /proc/cpuinfo | head -n 1)" \
-		"${DEADLINE:+, with a store deadline of $DEADLINE}"
+	title=$1
+	printf '\n## %s\n\n%s\n\n' "$1" "$(measured_with)"
 }
 
 begin() {
 	heading "$1"
-	exec {phases}> >(play)
+	exec {phases}> >(play -title "$1" ${SCHEMES:+-schemes "$SCHEMES"} ${WORST:+-worst "$WORST"} ${ANSWER_ALL:+-answer-all} ${BUSY_BUCKETS:+-busy-buckets} 2>&1 >>"$RESULTS")
 	driver=$!
 }
 phase() { echo "$1 $2 ${WRONG:-100} ${NO_REDIS:-0} ${*:3}" >&"$phases"; }
@@ -71,9 +71,3 @@ work() {
 
 has_share() { { bin/weir status || true; } | grep "^api .*$1" >&2; }
 await_shares() { until has_share eu-west; do sleep 1; done; }
-
-broken=0 # how the script ends
-broke() {
-	echo "- Broken: $*."
-	broken=1
-}

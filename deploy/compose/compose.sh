@@ -47,7 +47,7 @@ await() {
 }
 
 up() {
-	CGO_ENABLED=0 go build -o bin/bench ./chaos/cmd/bench # delays the traffic between regions
+	CGO_ENABLED=0 go build -o bin/bench ./bench # delays the traffic between regions
 	[ "$size" != full ] || { scripts/images.sh prometheus && export COMPOSE_PROFILES=zones; }
 	shared up -d
 	regions region up -d

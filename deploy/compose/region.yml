@@ -50,7 +50,7 @@ services:
   wire:
     image: weir/test-redis:7
     container_name: ${REGION}-wire
-    entrypoint: /bench wire :3128
+    entrypoint: /bench wire -listen :3128
     environment: {GOMAXPROCS: 1}
     volumes: ["../../bin/bench:/bench:ro"]
 

@@ -3,7 +3,6 @@ package app_test
 import (
 	"context"
 	"fmt"
-	"io"
 	"net"
 	"net/url"
 	"path/filepath"
@@ -23,6 +22,7 @@ import (
 	"github.com/weirhq/weir/gen/weir/v1/weirv1connect"
 	"github.com/weirhq/weir/internal/app"
 	"github.com/weirhq/weir/internal/test/harness/redisproxy"
+	"github.com/weirhq/weir/internal/test/harness/wan"
 	"github.com/weirhq/weir/internal/test/testenv"
 	"github.com/weirhq/weir/policystore"
 	"github.com/weirhq/weir/quota"
@@ -179,29 +179,6 @@ func relay(ctx context.Context, t *testing.T, target string) (addr string, forge
 	t.Helper()
 	l, err := new(net.ListenConfig).Listen(ctx, "tcp", testenv.Address(t))
 	require.NoError(t, err)
-	context.AfterFunc(ctx, func() { _ = l.Close() })
-	var era atomic.Int64
-	pump := func(to, from net.Conn, born int64) {
-		context.AfterFunc(ctx, func() { _ = to.Close() })
-		buffer := make([]byte, 32<<10)
-		for n, err := from.Read(buffer); err == nil && era.Load() == born; n, err = from.Read(buffer) {
-			_, _ = to.Write(buffer[:n])
-		}
-		if era.Load() == born {
-			_ = to.Close()
-		}
-		_, _ = io.Copy(io.Discard, from)
-	}
-	go func() {
-		for in, err := l.Accept(); err == nil; in, err = l.Accept() {
-			out, err := new(net.Dialer).DialContext(ctx, "tcp", target)
-			if err != nil {
-				_ = in.Close()
-				continue
-			}
-			go pump(in, out, era.Load())
-			go pump(out, in, era.Load())
-		}
-	}()
-	return l.Addr().String(), func() { era.Add(1) }
+	proxy := wan.Forward(ctx, l, target, wan.Delay(0))
+	return proxy.Addr, proxy.Silence
 }

@@ -9,7 +9,6 @@ import (
 	"path/filepath"
 	"strings"
 	"sync"
-	"sync/atomic"
 	"testing"
 	"time"
 
@@ -23,6 +22,7 @@ import (
 	"github.com/weirhq/weir/internal/app"
 	"github.com/weirhq/weir/internal/node/follow"
 	"github.com/weirhq/weir/internal/test/harness"
+	"github.com/weirhq/weir/internal/test/harness/wan"
 	"github.com/weirhq/weir/internal/test/testenv"
 	"github.com/weirhq/weir/migrations"
 )
@@ -257,46 +257,24 @@ func TestOnlyALossIsReportedAsARestore(t *testing.T) {
 // floatingAddress is a database address that moves to another server. Connections
 // to the former server then hang, as they do when its host has died.
 type floatingAddress struct {
-	url    string
-	target atomic.Pointer[url.URL]
+	url   string
+	proxy *wan.Forwarder
 }
 
 func newFloatingAddress(t *testing.T, server *harness.Postgres) *floatingAddress {
 	t.Helper()
 	l, err := (&net.ListenConfig{}).Listen(t.Context(), "tcp", testenv.Address(t))
 	require.NoError(t, err)
-	t.Cleanup(func() { _ = l.Close() })
-	a := &floatingAddress{}
-	a.moveTo(t, server)
-	a.url = strings.Replace(server.URL, a.target.Load().Host, l.Addr().String(), 1)
-	pump := func(to, from net.Conn, target *url.URL) {
-		defer func() { _ = to.Close() }()
-		buffer := make([]byte, 32<<10)
-		for n, err := from.Read(buffer); err == nil; n, err = from.Read(buffer) {
-			if a.target.Load() == target {
-				_, _ = to.Write(buffer[:n])
-			}
-		}
-	}
-	go func() {
-		for in, err := l.Accept(); err == nil; in, err = l.Accept() {
-			target := a.target.Load()
-			out, err := (&net.Dialer{}).DialContext(t.Context(), "tcp", target.Host)
-			if err != nil {
-				_ = in.Close()
-				continue
-			}
-			context.AfterFunc(t.Context(), func() { _ = out.Close() })
-			go pump(in, out, target)
-			go pump(out, in, target)
-		}
-	}()
-	return a
+	target, err := url.Parse(server.URL)
+	require.NoError(t, err)
+	proxy := wan.Forward(t.Context(), l, target.Host, wan.Delay(0))
+	return &floatingAddress{strings.Replace(server.URL, target.Host, proxy.Addr, 1), proxy}
 }
 
 func (a *floatingAddress) moveTo(t *testing.T, server *harness.Postgres) {
 	t.Helper()
 	target, err := url.Parse(server.URL)
 	require.NoError(t, err)
-	a.target.Store(target)
+	a.proxy.PointAt(target.Host)
+	a.proxy.Silence()
 }

@@ -11,6 +11,8 @@ import (
 	"time"
 
 	"github.com/alicebob/miniredis/v2/proto"
+
+	"github.com/weirhq/weir/internal/test/harness/wan"
 )
 
 // Command is what a client has sent.
@@ -38,41 +40,20 @@ type Action struct {
 
 // Proxy is safe for concurrent use.
 type Proxy struct {
-	// Addr is where it listens.
-	Addr string
-
-	server   atomic.Pointer[string]
-	rule     atomic.Pointer[func(Command) Action]
-	accepted atomic.Int64
-	running  sync.WaitGroup
+	*wan.Forwarder
+	rule atomic.Pointer[func(Command) Action]
 }
 
 // Start serves l until ctx ends.
 func Start(ctx context.Context, l net.Listener, server string) *Proxy {
-	p := &Proxy{Addr: l.Addr().String()}
-	p.PointAt(server)
+	p := &Proxy{}
 	p.SetRule(func(Command) Action { return Action{} })
-	context.AfterFunc(ctx, func() { _ = l.Close() })
-	p.running.Go(func() {
-		for client, err := l.Accept(); err == nil; client, err = l.Accept() {
-			p.accepted.Add(1)
-			p.running.Go(func() { p.serve(ctx, client) })
-		}
-	})
+	p.Forwarder = wan.Forward(ctx, l, server, p.carry)
 	return p
 }
 
-// Wait returns when all connections have ended.
-func (p *Proxy) Wait() { p.running.Wait() }
-
-// PointAt leads new connections to a server, as a changed DNS name does.
-func (p *Proxy) PointAt(server string) { p.server.Store(&server) }
-
 // SetRule decides all further commands. The rule is called concurrently.
 func (p *Proxy) SetRule(rule func(Command) Action) { p.rule.Store(&rule) }
-
-// Accepted returns how many connections there have been.
-func (p *Proxy) Accepted() int { return int(p.accepted.Load()) }
 
 // pending is a command whose reply is due.
 type pending struct {
@@ -83,18 +64,14 @@ type pending struct {
 	last bool
 }
 
-func (p *Proxy) serve(ctx context.Context, client net.Conn) {
-	defer client.Close()
-	addr := *p.server.Load()
-	server, err := new(net.Dialer).DialContext(ctx, "tcp", addr)
-	if err != nil {
-		return
-	}
+func (p *Proxy) carry(ctx context.Context, client, server net.Conn, addr string) {
+	var answering sync.WaitGroup
+	defer answering.Wait()
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	context.AfterFunc(ctx, func() { _, _ = client.Close(), server.Close() })
 	due := make(chan pending, 1024)
-	p.running.Go(func() {
+	answering.Go(func() {
 		defer cancel()
 		answer(ctx, due, bufio.NewReader(server), bufio.NewWriter(client))
 	})

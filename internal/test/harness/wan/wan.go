@@ -40,22 +40,6 @@ func connect(ctx context.Context, near, far net.Conn, link Link) {
 	back.Wait()
 }
 
-// Forward connects each client of l to an address, with a delay in each direction, until ctx ends.
-func Forward(ctx context.Context, l net.Listener, to string, oneWay time.Duration) error {
-	defer context.AfterFunc(ctx, func() { _ = l.Close() })()
-	for {
-		near, err := l.Accept()
-		if err != nil {
-			return unlessDone(ctx, err)
-		}
-		if far, err := new(net.Dialer).DialContext(ctx, "tcp", to); err == nil {
-			go connect(ctx, near, far, Link{Out: oneWay, Back: oneWay})
-		} else {
-			_ = near.Close()
-		}
-	}
-}
-
 func unlessDone(ctx context.Context, err error) error {
 	select {
 	case <-ctx.Done():

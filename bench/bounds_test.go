@@ -1,0 +1,67 @@
+package main
+
+import (
+	"io"
+	"slices"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/assert"
+
+	"github.com/weirhq/weir/bench/internal/lab"
+	"github.com/weirhq/weir/chaos"
+)
+
+// admitting returns a customer all of whose checks a source has admitted.
+func admitting(source string) func(...schedule) [][]chaos.Answer {
+	return func(s ...schedule) [][]chaos.Answer {
+		var answers []chaos.Answer
+		for _, c := range slices.Concat(s...) {
+			at := time.Unix(0, 0).Add(c.at)
+			answers = append(answers, chaos.Answer{Sent: at, Done: at, Cost: 1, Allowed: true, Source: source})
+		}
+		return [][]chaos.Answer{answers}
+	}
+}
+
+func TestGreedyCustomersAreHeldToTheBound(t *testing.T) {
+	admit := admitting("store")
+	burst := func(at time.Duration, checks int) schedule { return series(0, at, checks, 0) }
+	for name, c := range map[string]struct {
+		inOne, inAll [][]chaos.Answer
+		broken       bool
+	}{
+		"at the bounds":               {admit(burst(0, 21)), admit(burst(0, 61), burst(time.Minute, 60)), false},
+		"one more in one region":      {admit(burst(0, 22)), admit(burst(0, 1)), true},
+		"one more in all regions":     {admit(burst(0, 1)), admit(burst(0, 62)), true},
+		"a debt recurs while unpaid":  {admit(burst(0, 1)), admit(burst(0, 60), burst(30*time.Second, 60)), true},
+		"the rate exceeds the refill": {admit(burst(0, 1)), admit(series(0, 0, 700, 900*time.Millisecond)), true},
+	} {
+		judge := lab.Command(func(t *lab.Trial, _ *lab.Flags) { moment{regions: 3}.judgeGreedy(t.Report, c.inOne, c.inAll) })
+		err := judge.Execute(t.Context(), io.Discard, name, nil)
+		assert.Equal(t, c.broken, err != nil, "%s: %v", name, err)
+	}
+}
+
+func TestAnOutageIsHeldToItsBounds(t *testing.T) {
+	admit := admitting("failure-mode")
+	burst := func(checks int) schedule { return series(0, 0, checks, 0) }
+	for name, c := range map[string]struct {
+		change func(*outageAnswers)
+		broken bool
+	}{
+		"at the bounds":               {func(*outageAnswers) {}, false},
+		"one denial":                  {func(a *outageAnswers) { a.pages[0][0].Allowed = false }, true},
+		"one check without an answer": {func(a *outageAnswers) { a.steady[0][0] = chaos.Answer{Err: assert.AnError} }, true},
+		"over two more capacities":    {func(a *outageAnswers) { a.persistent = admit(burst(62)) }, true},
+		"a burst that is not repaid":  {func(a *outageAnswers) { a.bursting = admit(burst(80), series(0, 10*time.Second, 1, 0)) }, true},
+		"a fault that has no effect":  {func(a *outageAnswers) { a.bursting = [][]chaos.Answer{{{Allowed: true, Source: "store"}}} }, true},
+	} {
+		a := outageAnswers{pages: admit(burst(15)), steady: admit(burst(1)), persistent: admit(burst(61)), bursting: admit(burst(80))}
+		a.began = time.Unix(0, 0)
+		a.ended = a.began.Add(outageTime)
+		c.change(&a)
+		_, problems := outage{Layout: oneRegion(4)}.judge(pagePolicy, a)
+		assert.Equal(t, c.broken, len(problems) > 0, "%s: %v", name, problems)
+	}
+}

@@ -1,0 +1,118 @@
+package main
+
+import (
+	"bytes"
+	"fmt"
+	"io"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"regexp"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/weirhq/weir/bench/internal/lab"
+	"github.com/weirhq/weir/internal/test/harness"
+)
+
+// consumption is what all servers have used in some seconds. The coordinator and PostgreSQL are the ledger,
+// whose figures are also part of the totals.
+type consumption struct{ seconds, scripts, micros, ledgerMicros, bytes, reportBytes float64 }
+
+func (c consumption) since(o consumption) consumption {
+	return consumption{
+		c.seconds - o.seconds, c.scripts - o.scripts, c.micros - o.micros, c.ledgerMicros - o.ledgerMicros, c.bytes - o.bytes, c.reportBytes - o.reportBytes,
+	}
+}
+
+func (c consumption) times(f float64) consumption {
+	return consumption{f * c.seconds, f * c.scripts, f * c.micros, f * c.ledgerMicros, f * c.bytes, f * c.reportBytes}
+}
+
+var scriptCalls = regexp.MustCompile(`cmdstat_eval(?:sha)?:calls=\d+`)
+
+// scripts counts the scripts that the running stores have executed.
+func scripts(c *lab.Cluster) (sum float64) {
+	for _, redis := range c.Stores {
+		if redis.Running() {
+			for _, calls := range scriptCalls.FindAllString(c.Do(redis, "INFO", "commandstats"), -1) {
+				sum += float64(c.NumberAfter("=", calls))
+			}
+		}
+	}
+	return sum
+}
+
+// consumedBy measures the servers during some work.
+func consumedBy(c *lab.Cluster, work func()) consumption {
+	total := func() consumption {
+		regions, ledger := pids(c)
+		ofLedger := cpuMicros(c.Trial, ledger...)
+		return consumption{
+			micros: cpuMicros(c.Trial, regions...) + ofLedger, ledgerMicros: ofLedger, scripts: scripts(c), seconds: float64(time.Now().UnixMilli()) / 1e3,
+			bytes: float64(c.Network.Bytes.Load()), reportBytes: float64(c.Network.CoordinatorBytes.Load()),
+		}
+	}
+	before := total()
+	work()
+	return total().since(before)
+}
+
+// idleSecond is what the servers use per second without load.
+func idleSecond(c *lab.Cluster, measuredFor time.Duration) consumption {
+	used := consumedBy(c, func() { c.Sleep(measuredFor) })
+	return used.times(1 / used.seconds)
+}
+
+// cpuMicros is the processor time that processes have used together. Linux only.
+func cpuMicros(t *lab.Trial, pids ...int) (sum float64) {
+	for _, pid := range pids {
+		// Behind the name in brackets, fields 12 to 15 are user and system time in hundredths of a second: its own, and that of children that have ended.
+		_, rest, _ := strings.Cut(t.Read(fmt.Sprintf("/proc/%d/stat", pid)), ") ")
+		for _, field := range strings.Fields(rest)[11:15] {
+			sum += 1e4 * float64(t.NumberAfter("", field))
+		}
+	}
+	return sum
+}
+
+func pids(c *lab.Cluster) (regions, ledger []int) {
+	for _, p := range c.Processes() {
+		if p.Name == "coordinator" || p.Name == "postgres" {
+			ledger = append(ledger, p.PID())
+		} else {
+			regions = append(regions, p.PID())
+		}
+	}
+	files, _ := filepath.Glob("/proc/[0-9]*/stat")
+	for _, file := range files { // finds the backends of PostgreSQL
+		text, _ := os.ReadFile(file) //nolint:gosec // empty if the process has ended
+		var pid, parent int
+		var name, state string
+		if _, err := fmt.Sscan(string(text), &pid, &name, &state, &parent); err == nil && slices.Contains(ledger, parent) {
+			ledger = append(ledger, pid)
+		}
+	}
+	return regions, ledger
+}
+
+// deprioritiseLedger gives the ledger only idle time, as if it ran on other machines.
+//
+//nolint:gosec // the ids are those of the group's processes
+func deprioritiseLedger(c *lab.Cluster) {
+	own, _ := os.ReadFile("/proc/self/autogroup") // missing where Linux does not schedule by session
+	_, ledger := pids(c)
+	for _, id := range ledger {
+		pid := strconv.Itoa(id)
+		err := harness.Run(exec.CommandContext(c.Ctx, "chrt", "--idle", "--all-tasks", "--pid", "0", pid), io.Discard)
+		_, ended := os.Stat("/proc/" + pid)
+		c.Expect(err == nil || ended != nil, "%w", err)
+		// Each backend of PostgreSQL is a session, in which that policy alone has no effect.
+		file := "/proc/" + pid + "/autogroup"
+		if session, _ := os.ReadFile(file); !bytes.Equal(session, own) {
+			_ = os.WriteFile(file, []byte("19"), 0o600) // a failure only makes the figures worse
+		}
+	}
+}
