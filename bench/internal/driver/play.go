@@ -52,7 +52,8 @@ func (h *host) Check(ctx context.Context, r *weirv1.CheckRequest) (a *weirv1.Che
 	first := int(h.working.Load())
 	for n := range h.schemes {
 		i := (first + n) % len(h.schemes)
-		if a, err = h.schemes[i].Check(ctx, r); err == nil {
+		a, err = h.schemes[i].Check(ctx, r)
+		if err == nil {
 			h.working.Store(int64(i))
 			break
 		}

@@ -84,7 +84,8 @@ func (u *customer) exhaust(nodes []lab.Node) {
 				retries = 3
 				continue
 			}
-			if retries--; retries < 0 || !worthARetry(response) {
+			retries--
+			if retries < 0 || !worthARetry(response) {
 				return
 			}
 			u.Sleep(time.Second)

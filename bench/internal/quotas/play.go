@@ -67,7 +67,8 @@ func (c *cluster) judge(row lab.Table) {
 	var err error
 	c.Sleep(reportTime)
 	for _, u := range c.customers {
-		admitted, exported := u.admitted.Load(), int64(0)
+		admitted := u.admitted.Load()
+		exported := int64(0)
 		billed := c.Poll(sweepTime, func() bool {
 			exported = u.exported()
 			return exported >= admitted-u.maxUnbilled

@@ -56,7 +56,8 @@ func lateReplies(c *cluster) {
 	u := c.newCustomer("Replies between regions 2 s late", limit, quota.Open)
 	u.send(limit-2, c.Nodes)
 	c.Sleep(syncTime)
-	u.maxOverspend, u.maxUnbilled = 2*2, 2 // two other regions, with two units left
+	u.maxOverspend = 2 * 2
+	u.maxUnbilled = 2 // two other regions, with two units left
 	c.Network.Stall(2 * time.Second)
 	c.Send(lab.AtRate(2, 100), func(i int) { u.check(c.Nodes[2*i]) })
 	c.Network.Heal()
@@ -80,7 +81,8 @@ func missedGrant(c *cluster) {
 func regionLost(c *cluster) {
 	const unsynced = 5
 	u := c.newCustomer("Region lost for good", limit, quota.Open)
-	u.maxOverspend, u.maxUnbilled = unsynced, unsynced
+	u.maxOverspend = unsynced
+	u.maxUnbilled = unsynced
 	u.send(300, c.In("ap"))
 	c.Sleep(syncTime)
 	u.send(unsynced, c.In("ap"))

@@ -52,7 +52,8 @@ func Scale(t *lab.Trial, f *lab.Flags) {
 		row(total, checked.Seconds(), stored.Seconds(), failureMode.Load(), memory/(1<<20),
 			redisBytes, c.SQL(`SELECT pg_total_relation_size('usage_entries')`)/total, export.Seconds(), top.Seconds())
 		if total == wave {
-			firstMemory, firstExport = memory, export
+			firstMemory = memory
+			firstExport = export
 		}
 	}
 	c.Expect(failureMode.Load() == 0, "%d failure-mode decisions", failureMode.Load())

@@ -79,7 +79,8 @@ func limitLowered(c *cluster) {
 		u := c.newCustomer(fmt.Sprintf("Limit halved with %d used", used), 2*limit, quota.Open)
 		u.send(int(used), c.Nodes)
 		c.Sleep(syncTime)
-		u.limit, u.maxOverspend = limit, max(0, used-limit)
+		u.limit = limit
+		u.maxOverspend = max(0, used-limit)
 		c.Must(c.apply(u.plan, limit, quota.Open))
 		u.exhaust(c.Nodes)
 	}

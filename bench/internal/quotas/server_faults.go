@@ -30,7 +30,8 @@ func redisEmptied(c *cluster, title string, regions ...string) {
 func staleReplica(c *cluster) {
 	const lost = 100
 	u := c.newCustomer("Redis loses its last 100 writes", limit, quota.Closed)
-	u.maxOverspend, u.maxUnbilled = lost, lost
+	u.maxOverspend = lost
+	u.maxUnbilled = lost
 	u.send(300, c.Nodes)
 	c.redis("eu", "SAVE")
 	u.send(lost, c.In("eu"))
@@ -80,7 +81,8 @@ func creditsWithoutRedis(c *cluster) {
 		u.limit = credits
 		return u
 	}
-	emptied, down := buy("Only credits, Redis emptied"), buy("Only credits, Redis down, `local`")
+	emptied := buy("Only credits, Redis emptied")
+	down := buy("Only credits, Redis down, `local`")
 	c.redis("eu", "FLUSHALL")
 	c.Expect(emptied.check(c.In("eu")[0]).GetAllowed(), "the first check after the loss was denied")
 	emptied.exhaust(c.In("eu"))
