@@ -143,8 +143,8 @@ func (r reporter) lines(lines []line, timelines []timeline) (worstCell string, l
 	for i, l := range lines {
 		v := timelines[i].count()
 		if l.hurried {
-			inTime = inTime + v.Checks
-			late = late + v.late
+			inTime += v.Checks
+			late += v.late
 		}
 		if v.Checks == 0 {
 			row(l.name, v.late, v.late)

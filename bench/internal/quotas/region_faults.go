@@ -56,8 +56,8 @@ func lateReplies(c *cluster) {
 	u := c.newCustomer("Replies between regions 2 s late", limit, quota.Open)
 	u.send(limit-2, c.Nodes)
 	c.Sleep(syncTime)
-	u.maxOverspend = 2 * 2
-	u.maxUnbilled = 2 // two other regions, with two units left
+	u.maxOverspend = 2 * 2 // two other regions, with two units left
+	u.maxUnbilled = 2
 	c.Network.Stall(2 * time.Second)
 	c.Send(lab.AtRate(2, 100), func(i int) { u.check(c.Nodes[2*i]) })
 	c.Network.Heal()

@@ -40,8 +40,8 @@ func Steady(t *lab.Trial, f *lab.Flags) {
 				}
 			})
 			row(title, u.admitted.Load(), remote, slow, worst)
-			c.Expect(max(remote, slow) <= size/200, "%s: more than 0.5 %% of the checks waited", title)
-			c.Expect(worst <= size*3/100, "%s: remaining was off by more than 3 %% of the limit", title)
+			c.Bound(max(remote, slow) <= size/200, title, "more than 0.5 %% of the checks waited")
+			c.Bound(worst <= size*3/100, title, "remaining was off by more than 3 %% of the limit")
 		})
 	}
 	customers.Wait()
