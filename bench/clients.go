@@ -120,7 +120,7 @@ func announcingDeadlines(c *lab.Cluster) [][]chaos.Node {
 // fetch sends a request with one header, and returns the status and the body of the answer.
 func fetch(client *http.Client, request *http.Request, header, value string) (status int, body []byte, err error) {
 	request.Header.Set(header, value)
-	res, err := client.Do(request) //nolint:gosec // it calls the servers under test
+	res, err := client.Do(request)
 	if err != nil {
 		return 0, nil, err
 	}

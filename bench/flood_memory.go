@@ -34,7 +34,7 @@ func limitMemory(node lab.Node) (means string, remove func()) {
 			node.Args = append([]string{"sh", "-c", enter, dir}, node.Args...)
 			return "cgroup", func() {
 				node.Kill()        // only an empty cgroup can be removed
-				_ = os.Remove(dir) // if it stays, it does no harm
+				_ = os.Remove(dir) //nolint:gosec // made above, and harmless if it stays
 			}
 		}
 	}

@@ -33,7 +33,7 @@ func Try(ctx context.Context, report *Report, experiment func(*Trial)) error {
 	var running sync.WaitGroup
 	running.Go(func() { experiment(t) })
 	running.Wait()
-	err := context.Cause(t.Ctx)
+	err := context.Cause(t.Ctx) //nolint:contextcheck // it is derived from ctx
 	if t.group == nil {
 		return err
 	}
