@@ -8,12 +8,14 @@ import (
 
 	"github.com/weirhq/weir/internal/gen/internalv1"
 	"github.com/weirhq/weir/internal/model/outage"
-	"github.com/weirhq/weir/internal/rpc"
 	"github.com/weirhq/weir/internal/rpc/wire"
 )
 
 // maxLogEntries is more than a node admits between two messages. The receiver allocates memory for each.
 const maxLogEntries = 1e6
+
+// maxSlotBytes leaves room for any holder that a check accepts.
+const maxSlotBytes = 8 << 10
 
 // Charge tells a neighbour what this node has admitted from its memory.
 func (p *Client) Charge(ctx context.Context, node string, charges []outage.Charge) error {
@@ -81,6 +83,8 @@ func validSlot(m *internalv1.Charge) error {
 		return invalid("cost: does not apply to a slot; leave it out")
 	case !s.GetReleased() && m.GetWindowMs() == 0:
 		return invalid("window_ms: is missing; send the lease of the slot")
+	case len(s.GetHolder())+len(s.GetLastRelease()) > maxSlotBytes:
+		return invalid("slot: holder and last_release are too long; send at most %d bytes", maxSlotBytes)
 	}
-	return cmp.Or(rpc.ValidText("slot.holder", s.GetHolder()), rpc.ValidText("slot.last_release", s.GetLastRelease()))
+	return nil
 }
