@@ -10,6 +10,8 @@ const MAX_WAITING = 5000;
 const DENIED_FOR_MS = 1000;
 /** After so many, the whole address counts as denied, whatever API keys it sends. */
 const DENIALS_IN_A_ROW = 10;
+/** Serving a failed backlog in one turn of the event loop would stall the clock, and so delay the older checks in flight. */
+const RELEASE_TURNS = 16;
 const TOO_MANY = "too many checks are waiting for the rate limiter; add nodes";
 
 /** The backlog is full, and this check's caller was just denied. Its request must not pass. */
@@ -85,7 +87,13 @@ export class Backlog {
   }
 
   failAll(reason: string): void {
-    while (this.#waiting > 0) this.#takeTurn()?.reject(new UnavailableError(reason));
+    const waiters = Array.from({ length: this.#waiting }, () => this.#takeTurn());
+    const perTurn = Math.ceil(waiters.length / RELEASE_TURNS);
+    const release = () => {
+      for (const waiter of waiters.splice(0, perTurn)) waiter?.reject(new UnavailableError(reason));
+      if (waiters.length > 0) setTimeout(release);
+    };
+    release();
   }
 
   #append({ ip = "", apiKey = "" }: Caller, waiter: Waiter): KeyQueue {
