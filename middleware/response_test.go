@@ -66,7 +66,11 @@ func TestRefundByStatus(t *testing.T) {
 			_, _ = l.Unary(t.Context(), nil, &grpc.UnaryServerInfo{}, func(context.Context, any) (any, error) { return nil, status.Error(code, "") })
 		}
 	}
-	const refunded, unbilled, charged = `"calls";r=9;.*"bill";r=99;`, `"calls";r=8;.*"bill";r=99;`, `"calls";r=8;.*"bill";r=98;`
+	const (
+		refunded = `"calls";r=9;.*"bill";r=99;`
+		unbilled = `"calls";r=8;.*"bill";r=99;`
+		charged  = `"calls";r=8;.*"bill";r=98;`
+	)
 	for name, c := range map[string]struct {
 		request func(*middleware.Limiter)
 		want    string // after one more request

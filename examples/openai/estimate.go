@@ -83,7 +83,8 @@ func (e endpoint) read(body []byte) (c call, err error) {
 		}
 	}
 	c.reserved.input = inputTokens(tree)
-	if c.reserved.output, err = e.outputTokens(request); err != nil {
+	c.reserved.output, err = e.outputTokens(request)
+	if err != nil {
 		return c, err
 	}
 	c.body, err = json.Marshal(request)

@@ -46,7 +46,8 @@ func run() error {
 	}
 	f := &forwarder{upstream: upstream, key: os.Getenv("UPSTREAM_KEY")}
 	if file := os.Getenv("PRICES"); file != "" {
-		if f.prices, err = readPrices(file); err != nil {
+		f.prices, err = readPrices(file)
+		if err != nil {
 			return fmt.Errorf("PRICES: %w", err)
 		}
 	}

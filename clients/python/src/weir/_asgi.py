@@ -24,7 +24,7 @@ Receive = Callable[[], Awaitable[Event]]
 Send = Callable[[Event], Awaitable[None]]
 
 T = TypeVar("T")
-MaybeAwaitable = T | Awaitable[T]
+MaybeAwaitable = Awaitable[T] | T
 FromScope = Callable[[Scope], MaybeAwaitable[T]]
 
 _RESPONSE_STARTS = ("http.response.start", "websocket.accept", "websocket.http.response.start")
