@@ -91,7 +91,7 @@ export class Backlog {
     const perTurn = Math.ceil(waiters.length / RELEASE_TURNS);
     const release = () => {
       for (const waiter of waiters.splice(0, perTurn)) waiter?.reject(new UnavailableError(reason));
-      if (waiters.length > 0) setTimeout(release);
+      if (waiters.length > 0) setImmediate(release);
     };
     release();
   }

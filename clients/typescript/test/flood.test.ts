@@ -123,6 +123,7 @@ test("a hung node holds the whole backlog for one timeout, and takes no place fo
   await app.wait(TIMEOUT_MS - TICK_MS);
   assert.deepEqual(counts, {});
   await app.wait(TICK_MS);
+  for (let turn = 0; turn < 16; turn++) await setImmediate(); // no time passes
   assert.deepEqual(counts, { unavailable: 1000 });
 
   await app.wait(1000);
