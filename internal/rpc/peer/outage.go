@@ -17,6 +17,9 @@ const maxLogEntries = 1e6
 // maxSlotBytes leaves room for any holder that a check accepts.
 const maxSlotBytes = 8 << 10
 
+// maxNodeBytes exceeds the name of any member.
+const maxNodeBytes = 1 << 10
+
 // Charge tells a neighbour what this node has admitted from its memory.
 func (p *Client) Charge(ctx context.Context, node string, charges []outage.Charge) error {
 	request := &internalv1.ChargeRequest{Charges: make([]*internalv1.Charge, len(charges))}
@@ -75,7 +78,7 @@ func validCharge(m *internalv1.Charge) error {
 		maxCost = maxLogEntries
 	}
 	return cmp.Or(validSlot(m), validLimit(m.GetKey(), m.GetCapacity(), m.GetRefill()), between("cost", m.GetCost(), -maxCost, maxCost),
-		rpc.ValidText("unapplied.node", m.GetUnapplied().GetNode()),
+		between("length of unapplied.node", int64(len(m.GetUnapplied().GetNode())), 0, maxNodeBytes),
 		between("window_ms", m.GetWindowMs(), 0, maxHomeMs), between("age_ms", m.GetAgeMs(), 0, maxHomeMs), between("lock_for_ms", m.GetLockForMs(), 0, maxHomeMs))
 }
 
