@@ -17,7 +17,7 @@ type prices map[string]struct{ Input, Output *float64 }
 const maxPrice = 1_000_000
 
 func readPrices(file string) (p prices, err error) {
-	text, err := os.ReadFile(file)
+	text, err := os.ReadFile(file) //nolint:gosec // the operator names the file
 	if err != nil {
 		return nil, err
 	}

@@ -32,5 +32,5 @@ func refuse(w http.ResponseWriter, _ *http.Request, p headers.Problem) {
 		Policy  string  `json:"policy,omitempty"`
 	}
 	e := apiError{Message: strings.TrimSpace(p.Detail + " " + p.URL), Type: errorTypes[p.Code], Code: p.Code, Policy: p.Policy}
-	_ = json.NewEncoder(w).Encode(map[string]apiError{"error": e})
+	_ = json.NewEncoder(w).Encode(map[string]apiError{"error": e}) //nolint:errchkjson // fails only if the client has gone
 }
