@@ -1,7 +1,7 @@
 package regional_test
 
 import (
-	"fmt"
+	"strconv"
 	"testing"
 	"time"
 
@@ -17,7 +17,7 @@ const lockingLog = "algorithm: sliding-log, limit: 5/15s, lockFor: "
 func TestALockLastsFromTheRequestThatFillsTheLog(t *testing.T) {
 	t.Parallel()
 	for _, regions := range []int{1, 3} {
-		t.Run(fmt.Sprint(regions), func(t *testing.T) {
+		t.Run(strconv.Itoa(regions), func(t *testing.T) {
 			withOutages(t, regions, 2, localPolicy(lockingLog+"1m"), func(t *testing.T, w *outages) {
 				r := regional.Request{Attributes: w.homedIn(w.names[regions-1], 0), Cost: 1}
 				require.Equal(t, 4, w.passAt("a1", r.Attributes, 4, 0))

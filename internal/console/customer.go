@@ -100,7 +100,7 @@ func (pg *customerPage) view(ctx context.Context, ref reference) (customerView, 
 	}
 	v.Searched = true
 	cards := pg.matchingCards(ctx, &v, policies, s)
-	v.arrange(cards)
+	arrangeCards(&v, cards)
 	pg.completeCards(ctx, v.Cards, policies, s.matched)
 	v.Needed = neededAttributes(policies, s.matched, cards)
 	v.BlockLink = blockLink(countedPairs(v.Cards))
@@ -110,8 +110,8 @@ func (pg *customerPage) view(ctx context.Context, ref reference) (customerView, 
 	return v, nil
 }
 
-// arrange lists the cards that deny first, and those that only may apply last.
-func (v *customerView) arrange(cards map[string]*card) {
+// arrangeCards lists the cards that deny first, and those that only may apply last.
+func arrangeCards(v *customerView, cards map[string]*card) {
 	var denying, denyingSome, others, conditional []*card
 	for _, id := range slices.Sorted(maps.Keys(cards)) {
 		switch k := cards[id]; {
