@@ -256,11 +256,30 @@ func TestSchema(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	for _, want := range []string{`"required":["id","onStoreFailure"]`, `"enum":["local","open","closed"]`, `"capacity":{"type":["integer","string"]}`} {
+	for _, want := range []string{`"required":["id","onStoreFailure"]`, `"enum":["local","open","closed"]`, `"capacity":{"description":"Token buckets: the burst size. 0 admits nothing.","type":["integer","string"]}`} {
 		if !strings.Contains(string(text), want) {
 			t.Errorf("%s is not in %s", want, text)
 		}
 	}
+}
+
+func TestSchemaDescribesEveryField(t *testing.T) {
+	var seen []string
+	var visit func(path string, schema map[string]any)
+	visit = func(path string, schema map[string]any) {
+		if items, ok := schema["items"].(map[string]any); ok {
+			visit(path, items)
+		}
+		properties, _ := schema["properties"].(map[string]any)
+		for name, value := range properties {
+			property, _ := value.(map[string]any)
+			require.NotEmpty(t, property["description"], "add %q to fieldHelp in schema_help.go", name)
+			seen = append(seen, path+name)
+			visit(path+name+".", property)
+		}
+	}
+	visit("", quota.Schema())
+	require.Subset(t, seen, []string{"policies.burst", "policies.lockFor", "policies.denial.status"})
 }
 
 func TestAnEmptyDescriptionIsNone(t *testing.T) {

@@ -5,7 +5,7 @@ import (
 	"strings"
 )
 
-// Schema returns the JSON Schema of a document, which editors use to complete it.
+// Schema returns the JSON Schema of a document, which editors use to complete it and to describe its fields.
 func Schema() map[string]any {
 	s := schema(reflect.TypeFor[document]())
 	s["$schema"] = "https://json-schema.org/draft/2020-12/schema"
@@ -36,7 +36,7 @@ func schema(t reflect.Type) map[string]any {
 				property = schema(reflect.TypeFor[Conditions]())
 			case "limit", "capacity": // or a rate, or 10k
 				property["type"] = []string{"integer", "string"}
-				properties["burst"] = property
+				properties["burst"] = map[string]any{"type": property["type"], "description": fieldHelp["burst"]}
 			case "status":
 				property["enum"] = denialStatuses
 			case "notifyAt": // or 80%
@@ -46,6 +46,7 @@ func schema(t reflect.Type) map[string]any {
 			if known := choices[f.Name]; known != nil {
 				property["enum"] = known
 			}
+			property["description"] = fieldHelp[f.Name]
 			properties[f.Name] = property
 			if !strings.Contains(f.Tag.Get("yaml"), "omitempty") {
 				required = append(required, f.Name)
