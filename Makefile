@@ -51,7 +51,7 @@ bench: build ## measure the hot paths, and compare with envoyproxy/ratelimit, di
 	bash -c '. scripts/need.sh && need wrk wrk'
 	go test -run '^$$' -bench RememberedDenial -benchtime 10x ./internal/app
 	bench/page.sh bench/round-trip.sh
-	RELEASE=c78dc77 bench/page.sh bench/speed.sh
+	bench/page.sh bench/speed.sh
 	bench/page.sh bench/speed.sh envoy
 	bench/page.sh bench/nodes.sh
 	bench/page.sh bench/overload.sh

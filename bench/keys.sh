@@ -12,7 +12,6 @@
 # `bench/keys.sh five-regions` plays its table of five regions, which takes 90 seconds.
 [[ $* == '' || $* == five-regions ]] || { echo "keys.sh: unknown argument '$*'; use five-regions or none" >&2 && exit 2; }
 cd "$(dirname "$0")/.."
-export DEADLINE=${DEADLINE:-100ms}
 . chaos/processes.sh
 need_postgres
 [ -z "${RELEASE:-}" ] || build_release "$RELEASE" "$logs/$RELEASE"

@@ -19,7 +19,7 @@ func playOutages(t *lab.Trial, f *lab.Flags) {
 	selects := f.Only()
 	builds := f.Strings("builds", "binaries; the one named "+currentBuild+" must keep the bounds")
 	f.Parse("builds")
-	table := t.Table("outage", "policy", "build", "pages denied (%)|%.1f", "steady denied (%)|%.1f", "denied in other regions (%)|%.1f", "no answer (%)|%.1f",
+	table := t.Table("outage", "policy", "pages denied (%)|%.1f", "steady denied (%)|%.1f", "denied in other regions (%)|%.1f", "no answer (%)|%.1f",
 		"persistent: tokens beyond the limit|%.0f", "bound|%.0f", "bursting: admitted|%.0f", "bound|%.0f")
 	for _, o := range slices.DeleteFunc(slices.Clone(outages), func(o outage) bool { return !selects(o.name) }) {
 		rows := make([][][]any, len(o.policies))
@@ -27,13 +27,15 @@ func playOutages(t *lab.Trial, f *lab.Flags) {
 			var answers []outageAnswers
 			t.Run(o.name, func(t *lab.Trial) { answers = o.play(t, weir) })
 			for i, p := range o.policies {
-				build := filepath.Base(weir)
+				name := o.name
 				cells, problems := o.judge(p, answers[i])
-				if build == currentBuild && len(problems) > 0 {
-					build += " (**broke its bound**)"
+				if build := filepath.Base(weir); build != currentBuild {
+					name += " (" + build + ")"
+				} else if len(problems) > 0 {
+					name += " (**broke its bound**)"
 					t.Bound(false, o.name+", "+p.name, "%s", strings.Join(problems, "; "))
 				}
-				rows[i] = append(rows[i], append([]any{o.name, p.name, build}, cells...))
+				rows[i] = append(rows[i], append([]any{name, p.name}, cells...))
 			}
 		}
 		table.Rows(rows...)

@@ -1,13 +1,12 @@
 #!/usr/bin/env bash
-# The latency of a check with Redis 0, 1 and 2 ms away, beside envoyproxy/ratelimit and a release. Prints a table of docs/benchmarks.md;
+# The latency of a check with Redis 0, 1 and 2 ms away, beside envoyproxy/ratelimit. Prints a table of docs/benchmarks.md;
 # takes two minutes once all are built. Linux only.
 #
-#	RELEASE=   the commit to compare with; 0.5.0 if unset, and none if empty
+#	RELEASE=   a commit, such as 055e062, to measure as well
 cd "$(dirname "$0")/.."
 . chaos/processes.sh
 . bench/ratelimit.sh
 
-version=${RELEASE:-0.5.0} RELEASE=${RELEASE-c78dc77}
 limit 100000 Minute
 machine
 for delay in 0ms 1ms 2ms; do
@@ -20,7 +19,7 @@ for delay in 0ms 1ms 2ms; do
 	start_node weir "$redis" --policies "$logs/policies.yaml"
 	start_release "$redis"
 	start_ratelimit ratelimit "$redis"
-	bin/lab round-trip ${continued:-} -redis "$redis" -ratelimit "${http[ratelimit]}" -node "${http[weir]}" ${RELEASE:+-release "${http[release]}" -release-name "$version"}
+	bin/lab round-trip ${continued:-} -redis "$redis" -ratelimit "${http[ratelimit]}" -node "${http[weir]}" ${RELEASE:+-release "${http[release]}" -release-name "$RELEASE"}
 	continued=-continued
 	lab kill $(lab running)
 done

@@ -55,7 +55,7 @@ func usageCosts(t *lab.Trial, f *lab.Flags) {
 	if selects("period start") {
 		periodStart(t, t.Report, "this version", *weir)
 		if *released != "" { // the manual describes only this version
-			periodStart(t, &lab.Report{Out: os.Stderr}, "the last release", *released)
+			periodStart(t, &lab.Report{Out: os.Stderr}, "the release", *released)
 		}
 	}
 	if selects("idle") {

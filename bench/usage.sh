@@ -5,12 +5,12 @@
 #	RATE=1000     checks a second, in all regions together
 #	FOR=15s       the duration of a pass, in which each customer checks once
 #	RUNS=3        how often each set-up is measured
-#	RELEASE=      the commit that the start of a period is compared with; the last release by default
+#	RELEASE=      a commit, such as 055e062, on which the start of a period is measured as well
 cd "$(dirname "$0")/.."
 export DEADLINE=${DEADLINE:-250ms}
 . chaos/processes.sh
 
 need_postgres
-if [[ "period start" =~ ${ONLY:-.} ]]; then build_release "${RELEASE:-c78dc77}" "$logs/released"; fi
+[ -z "${RELEASE:-}" ] || build_release "$RELEASE" "$logs/released"
 machine
-experiment usage -released "$logs/released"
+experiment usage ${RELEASE:+-released "$logs/released"}
