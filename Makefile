@@ -23,8 +23,8 @@ dev: build ## run a coordinator, three regions and traffic in one process (needs
 test: ## run every test: the simulations with a tenth of their seeds, then the others on real servers
 	@scripts/test.sh
 
-test-long: ## make test with all seeds, and with the race detector
-	@scripts/test.sh long
+test-long: ## make test with all seeds, and with the race detector; PHASE=simulations or servers runs one half
+	@scripts/test.sh long $(PHASE)
 
 test-interop: ## test with Envoy, Traefik, Valkey, Kubernetes and other pinned programs; SUITES selects some (needs micromamba)
 	@scripts/interop.sh $(SUITES)

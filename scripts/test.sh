@@ -1,23 +1,47 @@
 #!/usr/bin/env bash
-# test.sh [long] brings up what the tests need, then runs them in two phases
-# through testrun. What is missing is installed where this user may (root on
+# test.sh [long [simulations|servers]] brings up what the tests need, then runs them in two phases
+# through testrun, or one of those. What is missing is installed where this user may (root on
 # Debian); otherwise the message says what to install.
 set -euo pipefail
 cd "$(dirname "$0")/.."
-[[ $* =~ ^(long)?$ ]] || { echo "usage: scripts/test.sh [long]" >&2 && exit 2; }
+[[ $* =~ ^(long( simulations| servers)?)?$ ]] || { echo "usage: scripts/test.sh [long [simulations|servers]]" >&2 && exit 2; }
 
 . scripts/need.sh
 
 command -v go >/dev/null || { echo "test: Go is missing; install the version that go.mod names (https://go.dev/dl) and run this again" >&2; exit 1; }
-race=()
+. scripts/goflags.sh
+# The race detector would wait a second at the end of each package.
+export GORACE="atexit_sleep_ms=0 ${GORACE:-}"
+# The same commit draws the same cases. A plain go test, and make soak, draw new ones.
+export RAPID_SEED=${RAPID_SEED:-1}
+# -count=1: a cached result says nothing about a server that was started a second ago.
+# -vet=off: make lint runs every analyser.
+flags=(-count=1 -timeout 80m -vet=off)
+# CI runs the simulations beside make test, which would replace their kept binaries.
+[ "${2:-}" = simulations ] || flags+=(-toolexec "'$PWD/scripts/toolexec.sh'")
+
+# Simulations and generated spreadsheets use every core and need no servers. Tests with real deadlines run after them.
+simulations=(./regional ./internal/test/lives ./internal/control/customers/sheet)
+first_phase=("${flags[@]}" "${simulations[@]}")
+# Many of the others wait for servers, so more run at once than the machine has cores.
+at_once=$(($(getconf _NPROCESSORS_ONLN) + 3))
+second_phase=("${flags[@]}" -parallel $at_once)
 if [ "${1:-}" = long ]; then
 	# The race detector links against libc.
 	need gcc gcc libc6-dev
+	export WEIR_TEST_ALL_SEEDS=true CGO_ENABLED=1
 	# A simulated Redis runs one script at a time, so the detector could find nothing in its interpreter.
 	race=(-race -gcflags=github.com/yuin/gopher-lua/...=-race=false)
-else
-	. scripts/goflags.sh
+	first_phase+=(--and "${flags[@]}" "${race[@]}" "${simulations[@]}")
+	second_phase=("${flags[@]}" "${race[@]}")
 fi
+need_backends
+case ${2:-} in
+simulations) exec go run ./internal/test/testenv/cmd/testrun "${first_phase[@]}" ;;
+servers) phases=("${second_phase[@]}") ;;
+*) phases=("${first_phase[@]}" --then "${second_phase[@]}") ;;
+esac
+
 need nginx nginx-light
 need haproxy haproxy
 need caddy caddy
@@ -28,36 +52,16 @@ need openssl openssl
 need curl curl
 need jq jq
 need python3 python3
-need_backends
-
 # The tests find this build of weir up to date; see guide.Install.
 GOGC=400 GOBIN=$PWD/bin/test go install -buildvcs=false -ldflags=-s ./cmd/weir ./internal/test/testenv/cmd/testrun
-# The race detector would wait a second at the end of each package.
-export GORACE="atexit_sleep_ms=0 ${GORACE:-}"
-# The same commit draws the same cases. A plain go test, and make soak, draw new ones.
-export RAPID_SEED=${RAPID_SEED:-1}
-# -count=1: a cached result says nothing about a server that was started a second ago.
-# -vet=off: make lint runs every analyser.
-flags=(-count=1 -timeout 40m -vet=off -toolexec "'$PWD/scripts/toolexec.sh'")
 
-# Simulations and generated spreadsheets use every core and need no servers. Tests with real deadlines run after them.
-simulations=(./regional ./internal/test/lives ./internal/control/customers/sheet)
 others=$(go list -e ./... | grep -vxF "$(go list -e "${simulations[@]}")")
 # The slowest packages start first, so that none runs alone at the end.
 real_time=(./internal/app ./cmd/weir $others)
 chart=(-C deploy/helm "${flags[@]}" ./...)
-# Many of them wait for servers, so more run at once than the machine has cores.
-at_once=$(($(getconf _NPROCESSORS_ONLN) + 3))
-
-first_phase=("${flags[@]}" "${simulations[@]}")
-second_phase=("${flags[@]}" ${race[@]+"${race[@]}"})
-if [ "${1:-}" = long ]; then
-	export WEIR_TEST_ALL_SEEDS=true
-	first_phase+=(--and "${flags[@]}" "${race[@]}" "${simulations[@]}")
-fi
 
 # The compiler must not compete with real deadlines either. The run itself reports what does not build.
 echo "building the tests"
 go test "${second_phase[@]}" -exec true "${real_time[@]}" &>/dev/null || true
 go test "${chart[@]}" -exec true &>/dev/null || true
-bin/test/testrun "${first_phase[@]}" --then "${second_phase[@]}" -p $at_once "${real_time[@]}" --and "${chart[@]}"
+bin/test/testrun "${phases[@]}" -p $at_once "${real_time[@]}" --and "${chart[@]}"
