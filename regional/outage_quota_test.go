@@ -274,3 +274,15 @@ func TestTenThousandCustomersWithoutRedis(t *testing.T) {
 		assert.Less(t, calls.Load(), int64(checks/4))
 	})
 }
+
+func TestInventedKeysWithoutRedisDoNotRefillAQuota(t *testing.T) {
+	lone(t, monthly(100, "onStoreFailure: local"), nil, func(t *testing.T, node *regional.Limiter, store *faulty) {
+		require.Equal(t, 90, admits(t, node, 90))
+		store.away.Store(true)
+		for i := range 50_000 { // fills the memory for records
+			_, err := node.Check(t.Context(), regional.Request{Attributes: attributes{"k": "invented" + strconv.Itoa(i)}, Cost: 101})
+			require.NoError(t, err)
+		}
+		assert.Equal(t, 10, admits(t, node, 100))
+	})
+}

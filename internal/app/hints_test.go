@@ -18,7 +18,7 @@ func TestHintsNameUnusedPolicies(t *testing.T) {
 	replaceFile(t, file, `policies:
 - {id: p, match: {tier: free}, limit: 9/s, onStoreFailure: open}
 - {id: keyless, match: {plan: free}, key: [api_key], onMissingKey: skip, limit: 9/s, onStoreFailure: open}
-- {id: one-region, match: {site: eu}, limit: 9/s, scope: regional, onStoreFailure: open}
+- {id: one-region, match: {site: eu}, limit: 900/s, scope: regional, onStoreFailure: open}
 - {id: money, match: {site: eu}, unit: cents, limit: 900/s, scope: regional, onStoreFailure: open}
 - {id: reserved, match: {site: eu}, unit: tokens, limit: 900/s, scope: regional, onStoreFailure: open}
 - {id: settled, match: {site: eu}, unit: rows, limit: 900/s, scope: regional, onStoreFailure: open}

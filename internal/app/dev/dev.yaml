@@ -26,7 +26,7 @@ policies:
     limit: 500
     period: month
     notifyAt: [80, 100]
-    onStoreFailure: open
+    onStoreFailure: local
   - id: login
     match: { route: "POST /auth/login" }
     key: [ip, username]
@@ -61,7 +61,7 @@ policies:
     meter: api-calls
     limit: 1000
     period: month
-    onStoreFailure: open
+    onStoreFailure: local
   - id: growth-monthly
     match: { plan: growth }
     key: [customer]
@@ -69,4 +69,4 @@ policies:
     meter: api-calls
     limit: 100000
     period: month
-    onStoreFailure: open
+    onStoreFailure: local

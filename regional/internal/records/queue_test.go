@@ -198,8 +198,8 @@ func TestAdmittedUsageWithoutRoomIsALoss(t *testing.T) {
 		for i := range maxHeld {
 			k.Holder.Hold(quota.Account{Key: strconv.Itoa(i)}, terms, 1)
 		}
-		_, err := k.Holder.ReadHeld(t.Context(), quota.Account{Key: "only read"})
-		assert.ErrorIs(t, err, quota.ErrOverloaded)
+		_, hasRoom := k.Holder.DecideHeld(t.Context(), HeldRequest{Request: Request{Account: quota.Account{Key: "only read"}}, Look: true})
+		assert.False(t, hasRoom)
 		assert.Empty(t, ledger.causes)
 		k.Holder.Hold(quota.Account{Key: "one more"}, terms, 1)
 		assert.Equal(t, []report.Cause{report.MemoryFull}, ledger.causes)
