@@ -97,9 +97,11 @@ linters:
       locale: UK
       ignore-rules:
         # Words of APIs that we only call.
+        - analyze
         - color
         - initialize
         - initialized
+        - materialized
         - serialize
     nolintlint:
       require-explanation: true

@@ -83,7 +83,7 @@ func (h *health) probe(ctx context.Context, server *redis.Client) error {
 	sent := time.Now()
 	switch err := server.Eval(ctx, idleWrite, []string{key}).Err(); {
 	case err == nil, errors.Is(err, redis.Nil):
-		h.store.client.ProbePassed(server.Options().Addr, sent)
+		h.store.client.ProbePassed(server.Options().Addr, sent) //nolint:contextcheck // work that it starts outlives the probe
 	case !isElsewhere(err, server):
 		h.store.client.ProbeFailed(server.Options().Addr, err)
 		return err

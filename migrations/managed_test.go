@@ -235,6 +235,7 @@ func TestReportsGoOnWhileUsageIsIndexed(t *testing.T) {
 	t.Parallel()
 	url := ownServer(t)
 	migrateTo(t, url, 22)
+	//nolint:dupword // SQL
 	const report = `INSERT INTO usage_entries VALUES (gen_random_uuid(), 1, 'calls', '["a","\u0000"]', 'lifetime', NULL, NULL, now(), '', '', 0, false, false, 0, 0, '{}', 0)`
 	slow := connect(t, url, `BEGIN`, report) // keeps the build from ending
 	migrated := make(chan error, 1)

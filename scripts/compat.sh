@@ -82,10 +82,10 @@ check_apis() {
 	return $status
 }
 
-# in_idle_time COMMAND... starts a background job at the lowest priority. The tests mostly wait for servers, and it must not slow those.
+# in_idle_time COMMAND... starts a background job at a low priority. The tests mostly wait for servers, and it must not slow those.
 in_idle_time() {
 	(
-		renice -n 19 -p "$BASHPID" >/dev/null || true
+		renice -n 10 -p "$BASHPID" >/dev/null || true
 		"$@"
 	) &
 }

@@ -36,7 +36,7 @@ func (d database) addHistory(fromDays, toDays int) {
 				('hour', '1 hour', 'YYYY-MM-DD"T"HH24:MI"Z"', 1, '["h%s"]')) kinds (kind, step, layout, customers, customer),
 			generate_series(date_trunc(kind, $1::timestamptz), $2, step) start, concat(kind, ':', to_char(start, layout)) label, generate_series(1, customers) n
 		ORDER BY start ON CONFLICT DO NOTHING RETURNING *)
-		INSERT INTO usage_events SELECT key, key, '{}', 1, period_start, true FROM added WHERE meter = 'month'`,
+		INSERT INTO usage_events SELECT key AS id, key, '{}', 1, period_start, true FROM added WHERE meter = 'month'`,
 		d.now.AddDate(0, 0, -fromDays), d.now.AddDate(0, 0, -toDays))
 	d.exec(`ANALYZE usage_entries, usage_events`)
 }

@@ -70,9 +70,10 @@ func (hd *Holder) handToRegions(ctx context.Context, snapshots ...*heldRecord) {
 	for i, h := range snapshots {
 		usage[i] = quota.Usage{Account: h.account, Record: h.record, Handover: true}
 	}
-	for i, replies := range hd.regions.exchange(ctx, cluster.PeerTimeout(nil), usage...) {
-		if len(replies.missing) < others {
-			hd.handedOver(snapshots[i], replies.merged, report.Regions)
+	replies := hd.regions.exchange(ctx, cluster.PeerTimeout(nil), usage...)
+	for i, h := range snapshots {
+		if len(replies[i].missing) < others {
+			hd.handedOver(h, replies[i].merged, report.Regions)
 		}
 	}
 }
