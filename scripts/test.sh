@@ -26,12 +26,15 @@ first_phase=("${flags[@]}" "${simulations[@]}")
 # Many of the others wait for servers, so more run at once than the machine has cores.
 at_once=$(($(getconf _NPROCESSORS_ONLN) + 3))
 second_phase=("${flags[@]}" -parallel $at_once)
+cgo=0
 if [ "${1:-}" = long ]; then
 	# The race detector links against libc.
 	need gcc gcc libc6-dev
-	export WEIR_TEST_ALL_SEEDS=true CGO_ENABLED=1
+	export WEIR_TEST_ALL_SEEDS=true
+	cgo=1
 	# A simulated Redis runs one script at a time, so the detector could find nothing in its interpreter.
-	race=(-race -gcflags=github.com/yuin/gopher-lua/...=-race=false)
+	# Only the detector needs cgo, so the programs that tests build share their packages with make build.
+	race=(-race -gcflags=github.com/yuin/gopher-lua/...=-race=false -exec 'env CGO_ENABLED=0')
 	first_phase+=(--and "${flags[@]}" "${race[@]}" "${simulations[@]}")
 	second_phase=("${flags[@]}" "${race[@]}")
 fi
@@ -62,6 +65,6 @@ chart=(-C deploy/helm "${flags[@]}" ./...)
 
 # The compiler must not compete with real deadlines either. The run itself reports what does not build.
 echo "building the tests"
-go test "${second_phase[@]}" -exec true "${real_time[@]}" &>/dev/null || true
+CGO_ENABLED=$cgo go test "${second_phase[@]}" -exec true "${real_time[@]}" &>/dev/null || true
 go test "${chart[@]}" -exec true &>/dev/null || true
 bin/test/testrun "${phases[@]}" -p $at_once "${real_time[@]}" --and "${chart[@]}"

@@ -82,6 +82,9 @@ func runTogether(ctx context.Context, env []string, runs [][]string) (total summ
 func goTest(ctx context.Context, env, args []string) (summary, error) {
 	cmd := exec.CommandContext(ctx, "go", slices.Concat([]string{"test"}, args, []string{"-json"})...) //nolint:gosec // the arguments are the caller's own
 	cmd.Env = append(os.Environ(), env...)
+	if slices.Contains(args, "-race") {
+		cmd.Env = append(cmd.Env, "CGO_ENABLED=1")
+	}
 	cmd.Stderr = os.Stderr
 	// go test passes an interrupt on to the test binaries and waits for them.
 	cmd.Cancel = func() error { return cmd.Process.Signal(os.Interrupt) }
