@@ -192,7 +192,7 @@ func TestPoliciesKeepTheirSpelling(t *testing.T) {
 		`key: [n], description: "{{ a }} \\ü"`: "policies[0].key[0]: Helm has read this value as false",
 	} {
 		file := "policies:\n  - " + fmt.Sprintf(policy, fields) + "\n"
-		_, err := template(t, "weir", minimal, file)
+		_, err := template(t, minimal, file)
 		require.ErrorContains(t, err, path)
 
 		r := render(t, "weir", minimal, "policies: "+strconv.Quote(file))
@@ -227,7 +227,7 @@ func TestBadValuesNameTheField(t *testing.T) {
 		"coordinator: {terminationGracePeriodSeconds: 10}":                 "coordinator.terminationGracePeriodSeconds:",
 		"node: {autoscaling: {enabled: true, maxReplicas: 2}}":             "node.autoscaling.maxReplicas:",
 	} {
-		_, err := template(t, "weir", minimal, values)
+		_, err := template(t, minimal, values)
 		assert.ErrorContains(t, err, field, values)
 	}
 }

@@ -52,10 +52,10 @@ func example(t *testing.T, name string) string {
 	return string(text)
 }
 
-// template does what `helm template NAME -n weir` does with the given values documents.
-func template(t *testing.T, name string, documents ...string) (map[string]string, error) {
+// template does what `helm template weir -n weir` does with the given values documents.
+func template(t *testing.T, documents ...string) (map[string]string, error) {
 	t.Helper()
-	return templateChart(t, "weir", name, documents...)
+	return templateChart(t, "weir", "weir", documents...)
 }
 
 func templateChart(t *testing.T, dir, name string, documents ...string) (map[string]string, error) {

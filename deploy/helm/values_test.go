@@ -109,7 +109,7 @@ func TestCommonValuesReachThePods(t *testing.T) {
 	}
 
 	assert.Empty(t, r.pods[0].Spec.InitContainers)
-	_, err := template(t, "weir", minimal, "node: {extraContainers: [{name: weir, image: proxy}]}")
+	_, err := template(t, minimal, "node: {extraContainers: [{name: weir, image: proxy}]}")
 	require.ErrorContains(t, err, "use another name")
 
 	r = render(t, "weir", minimal, "serviceAccount: {name: ours}")
@@ -132,7 +132,7 @@ func TestTheAutoscalerOwnsTheCountOfNodes(t *testing.T) {
 
 func TestTheNotesWarnOfKeptVolumes(t *testing.T) {
 	for values, warns := range map[string]bool{"{}": false, "node: {persistence: {enabled: true}}": true} {
-		files, err := template(t, "weir", minimal, values)
+		files, err := template(t, minimal, values)
 		require.NoError(t, err)
 		assert.Equal(t, warns, strings.Contains(files["weir/templates/NOTES.txt"], "delete pvc"), values)
 	}
