@@ -27,6 +27,7 @@ var (
 	floodLog     = floodLimit{`key: apiKey, algorithm: sliding-log, limit: 30/5min, onStoreFailure: local`, 30, 0}
 	floodSlots   = floodLimit{`key: apiKey, algorithm: concurrency, limit: 30, lease: 5m, onStoreFailure: local`, 30, 0}
 	floodQuota   = floodLimit{`key: apiKey, algorithm: quota, limit: 30, period: month, onStoreFailure: open`, 30, 0}
+	floodPlan    = floodLimit{`key: apiKey, algorithm: quota, limit: 30, period: month, onStoreFailure: local`, 30, 0}
 )
 
 func (l floodLimit) policies() string {
@@ -70,6 +71,12 @@ func floods() (all []flood) {
 		vary("sliding log", func(f *flood) { f.limit = floodLog })
 		vary("concurrency", func(f *flood) { f.limit = floodSlots })
 		vary("open quota", func(f *flood) { f.limit = floodQuota })
+		vary("local quota", func(f *flood) { f.limit = floodPlan })
+		vary("local quota, four nodes, Redis dead", func(f *flood) {
+			f.limit = floodPlan
+			f.layout.Nodes = 4
+			f.redisDead = true
+		})
 		vary("invented API keys", func(f *flood) {
 			f.inventedKeys = true
 			f.limit = floodAddress

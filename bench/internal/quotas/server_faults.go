@@ -56,7 +56,7 @@ func redisOutage(c *cluster, title string, modes []string, begin, end func()) {
 	for _, mode := range modes {
 		u := c.newCustomer(fmt.Sprintf("%s, `%s`", title, mode), limit, mode)
 		u.send(limit-50, c.Nodes)
-		if mode != quota.Closed {
+		if mode == quota.Open {
 			u.maxOverspend = 50
 		}
 	}
