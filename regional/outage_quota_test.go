@@ -244,6 +244,7 @@ func TestAFailoverWhileRedisIsSlowIsBilledOnce(t *testing.T) {
 			time.Sleep(time.Second)
 			once := regional.Request{Attributes: customer, Cost: 1, ID: "once"}
 			require.True(t, w.at("a1", once, 0).Allowed)
+			time.Sleep(1337 * ms) // between two polls: behind one that hangs, the repeat would never be sent
 			heal := w.servers["a"].hang()
 			require.True(t, w.at("a2", once, 0).Allowed)
 			heal()
