@@ -116,6 +116,12 @@ func (t *Tracker) addLoss(ctx context.Context, lost report.Loss, recoverIn []str
 
 // noteLoss stores what is new in a loss that a node repeats with every backlog. A lasting fault extends one loss.
 func (t *Tracker) noteLoss(ctx context.Context, lost report.Loss) error {
+	select {
+	case t.noting <- struct{}{}:
+		defer func() { <-t.noting }()
+	case <-ctx.Done():
+		return ctx.Err()
+	}
 	losses, err := t.Store.Losses(ctx)
 	if err != nil {
 		return err

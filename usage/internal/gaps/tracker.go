@@ -55,10 +55,14 @@ type Tracker struct {
 	// reviewing admits one review at a time, and guards untold.
 	reviewing chan struct{}
 	untold    untold
+	// noting admits one noteLoss at a time, since the nodes of a region tell of the same fault together.
+	noting chan struct{}
 }
 
 // New returns a tracker. Call Review every ReviewEvery, and Witness once.
-func New(c Config) *Tracker { return &Tracker{Config: c, reviewing: make(chan struct{}, 1)} }
+func New(c Config) *Tracker {
+	return &Tracker{Config: c, reviewing: make(chan struct{}, 1), noting: make(chan struct{}, 1)}
+}
 
 // NoteBacklog stores a node's losses and backlog, and a delay that is long enough for a period to leave Redis.
 func (t *Tracker) NoteBacklog(ctx context.Context, run report.NodeBacklog) error {
