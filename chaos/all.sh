@@ -1,7 +1,7 @@
 #!/usr/bin/env bash
-# Runs every failure scenario, prints their output, and writes the tables of docs/chaos.md. Takes about an hour.
+# Runs every failure scenario, prints their output, and writes the tables of docs/chaos.md. Takes about 75 minutes.
 cd "$(dirname "$0")/.." || exit
-for script in scenarios redis-outage redis-deadline flood node-loss; do
+for script in scenarios redis-outage redis-deadline flood node-loss quota; do
 	bench/page.sh chaos/$script.sh || broken=1
 done
 exit "${broken:-0}"
