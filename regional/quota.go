@@ -85,6 +85,7 @@ func (qs *quotaStages) plan(c *charge, k *check) {
 	if force {
 		c.onFailure = quota.Open
 	}
+	q.Patient = c.mayOutwaitStore() && qs.records.Decider.JustWaited(c.Key)
 }
 
 // mayAskOtherCopies reports whether the record has other copies, and the policy waits for them.

@@ -187,7 +187,7 @@ func (cs *corrections) correctIn(ctx context.Context, region string, c quota.Cor
 	} else {
 		result, err = cs.remote.CorrectQuota(calling, region, c)
 		if err == nil && !result.Repeated && c.Origin == quota.OriginUnknown { // a receipt would name the region of the check
-			cs.records.Decider.Asked(ctx, c.Account, result.Applied)
+			cs.records.Decider.Asked(c.Account, result.Applied)
 		}
 	}
 	if len(c.Markers) == 0 || c.Units == 0 {

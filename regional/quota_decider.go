@@ -63,6 +63,10 @@ func (qs *quotaStages) resolve(ctx context.Context, c *charge) {
 		ctx, cancel = context.WithDeadlineCause(ctx, c.quota.waitEnds, records.ErrBorrowWait)
 		defer cancel()
 	}
+	if c.mayOutwaitStore() {
+		q.Patient = true
+		qs.records.Decider.NoteWaiting(c.Key)
+	}
 	r := records.Request{Account: q.Account, Cost: int64(c.entry.Cost), FailClosed: c.onFailure == quota.Closed, Terms: q.Terms}
 	switch {
 	case c.source == ByFailure:
@@ -84,6 +88,12 @@ func (qs *quotaStages) resolve(ctx context.Context, c *charge) {
 	default:
 		qs.askDecider(ctx, c, r)
 	}
+}
+
+// mayOutwaitStore reports whether a charge waits for a slow store while checks of its record wait for other regions.
+// A flood at the end of an open quota is expensive enough to slow the store down, and must not pass for that reason.
+func (c *charge) mayOutwaitStore() bool {
+	return c.Policy.OnStoreFailure == quota.Open && c.Policy.BorrowWait == nil
 }
 
 // mayOverdraw reports whether the store has yet to be asked to admit a charge beyond the region's allowance.

@@ -3,6 +3,7 @@ package regional_test
 import (
 	"strconv"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -142,5 +143,30 @@ func TestChecksThatWaitForRedisHoldUpNoOthers(t *testing.T) {
 			time.Sleep(time.Microsecond)
 		}
 		require.True(t, w.at("a1", api, 0).Allowed)
+	})
+}
+
+func TestAnOpenQuotaNearItsEndWaitsForASlowRedis(t *testing.T) {
+	t.Parallel()
+	const policies = "- { id: a, key: k, limit: 9000/s, scope: regional, onStoreFailure: open }\n" +
+		"- { id: p, key: k, algorithm: quota, limit: 30/month, onStoreFailure: open }"
+	withOutages(t, 3, 2, policies, func(t *testing.T, w *outages) {
+		var passed atomic.Int64
+		var all sync.WaitGroup
+		for i := range 300 {
+			if i == 20 {
+				time.AfterFunc(200*time.Millisecond, w.servers["a"].hang())
+			}
+			all.Go(func() { passed.Add(int64(w.passAt("a1", theKey, 1, 0))) })
+			time.Sleep(time.Millisecond)
+		}
+		all.Wait()
+		assert.EqualValues(t, 30, passed.Load())
+
+		time.Sleep(2 * time.Second)
+		defer w.servers["a"].hang()()
+		began := time.Now()
+		assert.True(t, w.at("a1", oneOfTheKey, 0).Allowed)
+		assert.LessOrEqual(t, time.Since(began), 50*time.Millisecond, "a later outage gets only the store deadline")
 	})
 }

@@ -7,6 +7,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/weirhq/weir/internal/base/batch"
 	"github.com/weirhq/weir/internal/model/mark"
 	"github.com/weirhq/weir/internal/model/take"
 	"github.com/weirhq/weir/quota"
@@ -17,8 +18,19 @@ import (
 type Decider struct {
 	base
 
-	syncer *Syncer
-	holder *Holder
+	syncer       *Syncer
+	holder       *Holder
+	attributions *batch.Collector[string, quota.Update]
+	waited       *latest[time.Time]
+}
+
+// maxWaited is how many records JustWaited knows at least.
+const maxWaited = 4096
+
+func newDecider(b base, syncer *Syncer, holder *Holder) *Decider {
+	dc := &Decider{base: b, syncer: syncer, holder: holder, waited: newLatest[time.Time](maxWaited)}
+	dc.attributions = batch.New(b.work, gatherTime, dc.storeAttributions)
+	return dc
 }
 
 // Request is regional.QuotaRequest.
@@ -43,22 +55,18 @@ func (dc *Decider) DecideQuota(ctx context.Context, r Request) (Decision, error)
 		d.Admitted = false
 	}
 	if d.Admitted && r.Cost > 0 {
-		dc.attribute(ctx, r.Account, mark.Update{Served: true})
+		dc.attribute(r.Account, mark.Update{Served: true})
 	}
 	return d, err
 }
 
-// Asked notes that a decider has charged units for this region.
-func (dc *Decider) Asked(ctx context.Context, account quota.Account, units int64) {
-	if units > 0 {
-		dc.attribute(ctx, account, mark.Update{Asked: units})
-	}
-}
+// NoteWaiting says that a check of a record waits for other copies, as checks do near the end of a quota.
+func (dc *Decider) NoteWaiting(key string) { dc.waited.set(key, time.Now()) }
 
-// attribute tells the store whose usage a decider's charge is. No answer waits for that, and a failure affects only the next minute's overdraft.
-func (dc *Decider) attribute(ctx context.Context, account quota.Account, marks mark.Update) {
-	update := quota.Update{Account: account, Marks: marks}
-	dc.work.Go(func() { _, _ = dc.store.update(context.WithoutCancel(ctx), update) })
+// JustWaited reports whether NoteWaiting was called for a record within the last second.
+func (dc *Decider) JustWaited(key string) bool {
+	at, found := dc.waited.get(key)
+	return found && time.Since(at) < time.Second
 }
 
 // decideHere is DecideQuota for a check of this node. The end of ctx leaves the sync incomplete.
@@ -219,7 +227,7 @@ func (dc *Decider) Ask(ctx context.Context, r Request) (Decision, error) {
 	case err == nil:
 		if d.Admitted {
 			dc.recent.sawRecord(r.Account, d.Record)
-			dc.Asked(ctx, r.Account, r.Cost)
+			dc.Asked(r.Account, r.Cost)
 		}
 		return d, nil
 	case storeTimedOut(err): // the charge usually lands after all, so it is not made again

@@ -151,7 +151,7 @@ func New(c Config) *Keeper {
 	}
 	k.Holder.questions = batch.New(c.Work, jobTick, k.Holder.askAll)
 	k.Postponed = &Postponed{base: b, holder: k.Holder, apply: c.Correct, tell: c.Tell, byMarker: map[string]*list.Element{}}
-	k.Decider = &Decider{base: b, syncer: k.Syncer, holder: k.Holder}
+	k.Decider = newDecider(b, k.Syncer, k.Holder)
 	k.Corrector = &Corrector{base: b, syncer: k.Syncer, holder: k.Holder}
 	k.watcher = &watcher{base: b, holder: k.Holder, lives: c.Lives, nudges: make(chan struct{}, 1)}
 	k.Scanner = &Scanner{base: b, syncer: k.Syncer, reporter: k.reporter, holder: k.Holder, postponed: k.Postponed, watcher: k.watcher}
