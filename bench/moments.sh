@@ -9,7 +9,6 @@
 #	ONLY=     regular expression that selects moments by name
 [[ $* =~ ^(alone|greedy)?$ ]] || { echo "moments.sh: unknown argument '$*'; use alone, greedy or none" >&2 && exit 2; }
 cd "$(dirname "$0")/.."
-export DEADLINE=${DEADLINE:-250ms}
 . chaos/processes.sh
 
 machine

@@ -2,8 +2,6 @@
 # `weir bench` on a node that has half a core: the 300 % row shows the node at
 # three times its capacity. Takes a minute. Linux only.
 cd "$(dirname "$0")/.."
-# Clients and Redis share the other cores, so that Redis itself waits for one at times.
-export DEADLINE=${DEADLINE:-20ms}
 GOMAXPROCS=2 . chaos/processes.sh # for the node, as Go would choose under a container's limit
 
 redis=$(lab redis redis)

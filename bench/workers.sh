@@ -1,7 +1,6 @@
 #!/usr/bin/env bash
 # Twenty workers in three regions wait in line for one limit. Prints the table of docs/benchmarks.md; takes 80 seconds.
 cd "$(dirname "$0")/.."
-export DEADLINE=${DEADLINE:-100ms}
 . chaos/processes.sh
 
 need_postgres
