@@ -4,7 +4,7 @@
 # containers take it from `make up`.
 #
 # The regions are us-east (zones a, b, c), eu-west and ap-south (a, b), and "weir": the coordinators and PostgreSQL.
-# Source this file, then:
+# Servers have names like eu-west-a and eu-west-redis-1. Source this file, then:
 #
 #	regions_up                       makes sure that the regions run, and lets bin/weir talk to them
 #	await_shares                     waits for assigned shares; they are even until a coordinator has watched for a minute

@@ -19,7 +19,7 @@ func TestDocumentedExamples(t *testing.T) {
 	require.NoError(t, err)
 	find := func(pattern string, least int) [][]string {
 		found := regexp.MustCompile(pattern).FindAllStringSubmatch(string(page), -1)
-		require.GreaterOrEqual(t, len(found), least, pattern)
+		require.GreaterOrEqual(t, len(found), least, "docs/policies.md lacks %s", pattern)
 		return found
 	}
 

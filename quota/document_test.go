@@ -37,7 +37,7 @@ func TestParseNamesEveryProblem(t *testing.T) {
 		}
 		got := strings.ReplaceAll(err.Error(), "\n", "\n# ") + "\n"
 		if got != want && !*update {
-			t.Errorf("%s:\n%s\nwant\n%s", c.Name, got, want)
+			t.Errorf("%s:\n%s\nwant (-update rewrites it)\n%s", c.Name, got, want)
 		}
 		cases.Files[i].Data = []byte(document + "# " + got)
 	}

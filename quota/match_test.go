@@ -2,6 +2,7 @@ package quota_test
 
 import (
 	"fmt"
+	"reflect"
 	"regexp"
 	"slices"
 	"strings"
@@ -159,6 +160,22 @@ func TestLintFindsPatternsThatNeverMatch(t *testing.T) {
 		assert.Len(t, quota.Lint(single(t, "match: {"+condition+"}").Set().Policies), 1, condition)
 	}
 	assert.Empty(t, quota.Lint(single(t, "match: {descriptor: route, route: api/users}").Set().Policies))
+}
+
+// A node skips a policy with a field that it does not know, so the coordinator must refuse one until all nodes do.
+func TestEveryLaterFieldIsAFeature(t *testing.T) {
+	known := slices.Concat(
+		quota.SupportedFeatures(),
+		strings.Fields("id match key algorithm scope onStoreFailure borrowWait enforcement subBuckets shadow"), // the first release
+		strings.Fields("capacity refillPerSecond refillPerMinute refillPerHour refillPerDay limit window lease unlimited"),
+		strings.Fields("period meter notifyAt soft resetDay timeZone"), // the feature quota
+		strings.Fields("ipv4Prefix ipv6Prefix"),                        // the feature ipPrefix
+	)
+	for _, f := range reflect.VisibleFields(reflect.TypeFor[quota.Policy]()) {
+		if name, _, _ := strings.Cut(f.Tag.Get("json"), ","); len(name) > 1 {
+			assert.True(t, slices.Contains(known, name), "add %q to features in features.go", name)
+		}
+	}
 }
 
 func TestFeatures(t *testing.T) {
