@@ -6,6 +6,8 @@ import (
 	"fmt"
 	"math"
 	"net"
+	"regexp"
+	"slices"
 	"strconv"
 	"strings"
 	"time"
@@ -94,7 +96,7 @@ func (s Shard) attachReplicas(ctx context.Context) error {
 }
 
 // failBack returns when Primary is the primary again, and its replicas are in sync.
-func (s Shard) failBack(ctx context.Context) error {
+func (s Shard) failBack(ctx context.Context, members []*Redis) error {
 	var asked time.Time
 	return s.Primary.Await(ctx, func(ctx context.Context) error {
 		info, err := s.Primary.Do(ctx, "INFO", "replication")
@@ -103,7 +105,7 @@ func (s Shard) failBack(ctx context.Context) error {
 			return err
 		case strings.Contains(info, "role:master") && strings.Count(info, "state=online") == len(s.Replicas):
 			return nil
-		case strings.Contains(info, "master_link_status:up") && time.Since(asked) > 2*time.Second:
+		case strings.Contains(info, "master_link_status:up") && time.Since(asked) > 2*time.Second && s.Primary.knownAsReplica(ctx, members):
 			asked = time.Now()
 			_, err = s.Primary.Do(ctx, "CLUSTER", "FAILOVER")
 		}
@@ -111,10 +113,19 @@ func (s Shard) failBack(ctx context.Context) error {
 	})
 }
 
+// knownAsReplica reports whether all members would vote for r. An election that fails blocks the shard's writes for seconds.
+func (r *Redis) knownAsReplica(ctx context.Context, members []*Redis) bool {
+	listed := regexp.MustCompile(regexp.QuoteMeta(r.Addr) + `@\S+ (myself,)?slave `)
+	return !slices.ContainsFunc(members, func(member *Redis) bool {
+		nodes, err := member.Do(ctx, "CLUSTER", "NODES")
+		return err != nil || !listed.MatchString(nodes)
+	})
+}
+
 // Restore undoes failovers once all servers run again, and waits until the cluster is whole.
 func (c RedisCluster) Restore(ctx context.Context) error {
 	for _, s := range c {
-		if err := s.failBack(ctx); err != nil {
+		if err := s.failBack(ctx, c.members()); err != nil {
 			return err
 		}
 	}
