@@ -43,7 +43,7 @@ var outages = []outage{
 	{name: "eight nodes; Redis is dead", Layout: oneRegion(8), fault: kill, policies: bucketOnly},
 	{name: "four nodes; Redis is away for 10 s", Layout: oneRegion(4), fault: kill, spared: 10 * time.Second, policies: bucketOnly},
 	{name: "three regions of two nodes, 20 ms deadline", Layout: inRegions(3), fault: hang, policies: bucketOnly, hurried: true},
-	{name: "Redis pauses for 30 ms, twice a second", Layout: oneRegion(4), fault: stutter, stutters: true, policies: []regionPolicy{closedPolicy, pagePolicy}},
+	{name: "Redis pauses for 75 ms, twice a second", Layout: oneRegion(4), fault: stutter, stutters: true, policies: []regionPolicy{closedPolicy, pagePolicy}},
 	{name: "four nodes on saturated cores", Layout: oneRegion(4), fault: hang, policies: bucketOnly, saturated: true},
 	{name: "one shard of three is dead", Layout: lab.Layout{Regions: 1, Nodes: 4, Shards: 3, Policies: regionPolicies}, fault: kill, policies: bucketOnly},
 	{name: "16 nodes; Redis is dead", Layout: oneRegion(16), fault: kill, policies: bucketOnly},
@@ -63,7 +63,8 @@ func kill(t *lab.Trial, redis *harness.Redis, duration time.Duration) {
 }
 
 func stutter(t *lab.Trial, redis *harness.Redis, duration time.Duration) {
-	const every, length = 500 * time.Millisecond, 30 * time.Millisecond
+	const every = 500 * time.Millisecond
+	const length = 75 * time.Millisecond // beyond the default store deadline
 	began := time.Now()
 	for at := time.Duration(0); at < duration; at += every {
 		t.Sleep(at - time.Since(began))
