@@ -9,6 +9,8 @@
 #	ONLY=     regular expression that selects moments by name
 [[ $* =~ ^(alone|greedy)?$ ]] || { echo "moments.sh: unknown argument '$*'; use alone, greedy or none" >&2 && exit 2; }
 cd "$(dirname "$0")/.."
+# Greedy customers play all moments at once, which saturates two cores. Their bound holds only while Redis answers in time.
+[ "$*" != greedy ] || export DEADLINE=${DEADLINE:-250ms}
 . chaos/processes.sh
 
 machine
