@@ -111,6 +111,21 @@ func get(t *testing.T, c *Client, key string) *Call {
 	return call
 }
 
+func TestACallFailsWithItsSlowAttemptToConnect(t *testing.T) {
+	simtime.Test(t, func(t *testing.T) {
+		const attempt = 600 * time.Millisecond
+		dial := func(context.Context, string, string) (net.Conn, error) {
+			time.Sleep(attempt)
+			return nil, assert.AnError
+		}
+		c := New(Options{Addrs: []string{"redis:6379"}, Dial: dial, Deadline: time.Minute}, nil)
+		began := time.Now()
+		assert.ErrorIs(t, get(t, c, "k").Err(), assert.AnError)
+		assert.Equal(t, attempt, time.Since(began))
+		assert.NoError(t, c.Close())
+	})
+}
+
 func TestACallTakesOneRoundTrip(t *testing.T) {
 	simtime.Test(t, func(t *testing.T) {
 		const roundTrip = 2 * time.Millisecond

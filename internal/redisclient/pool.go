@@ -71,6 +71,9 @@ func (p *pool) get(ctx context.Context, waits func()) (*conn, error) {
 		}
 		select {
 		case <-changed:
+			if err := p.unreachable(); err != nil {
+				return nil, err // during another attempt the call would time out, which hides the cause
+			}
 		case <-timeout:
 			return nil, err
 		case <-ctx.Done():
@@ -95,7 +98,7 @@ func (p *pool) tryGet() (c *conn, changed <-chan struct{}, err error) {
 		p.idle = slices.Delete(p.idle, 0, 1)
 		return c, nil, nil
 	}
-	err = fmt.Errorf("%w to %s: %w", errNoConnection, p.addr, cmp.Or(p.failure, context.DeadlineExceeded))
+	err = p.noConnectionLocked()
 	if p.dialling+len(p.conns) == 0 {
 		return nil, nil, err
 	}
@@ -103,6 +106,20 @@ func (p *pool) tryGet() (c *conn, changed <-chan struct{}, err error) {
 		p.changed = make(chan struct{})
 	}
 	return nil, p.changed, err
+}
+
+// unreachable returns an error if the last attempt to connect has failed, and there is nothing left to wait for.
+func (p *pool) unreachable() error {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if p.failure == nil || p.dialling+len(p.conns) > 0 {
+		return nil
+	}
+	return p.noConnectionLocked()
+}
+
+func (p *pool) noConnectionLocked() error {
+	return fmt.Errorf("%w to %s: %w", errNoConnection, p.addr, cmp.Or(p.failure, context.DeadlineExceeded))
 }
 
 // growLocked opens a connection, unless the last attempt is under way or has failed, and began less than a pause ago.
