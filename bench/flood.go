@@ -138,7 +138,7 @@ func (f flood) play(c *lab.Cluster, duration time.Duration, row lab.Table) {
 		c.Must(c.Stores[0].Start())
 	}
 	var unbilled int
-	c.Poll(f.billTime(), func() bool {
+	c.Poll(time.Minute, func() bool {
 		unbilled = r.billable - int(c.Exported("bill"))
 		return unbilled == 0
 	})

@@ -11,14 +11,6 @@ import (
 	"github.com/weirhq/weir/chaos"
 )
 
-// billTime is how long usage may take to reach the export. Only a bill that must be exact is awaited for long.
-func (f flood) billTime() time.Duration {
-	if f.connections > exactConnections {
-		return 10 * time.Second
-	}
-	return time.Minute
-}
-
 // floodTraffic is what the callers and the app saw.
 type floodTraffic struct {
 	// sent counts the flooder's answered requests, and checks those of all callers.
