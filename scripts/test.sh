@@ -25,7 +25,8 @@ simulations=(./regional ./internal/test/lives ./internal/control/customers/sheet
 first_phase=("${flags[@]}" "${simulations[@]}")
 # Many of the others wait for servers, so more run at once than the machine has cores.
 at_once=$(($(getconf _NPROCESSORS_ONLN) + 3))
-second_phase=("${flags[@]}" -parallel $at_once)
+# The tests of a package share 99 ports.
+second_phase=("${flags[@]}" -parallel $((at_once < 8 ? at_once : 8)))
 cgo=0
 if [ "${1:-}" = long ]; then
 	# The race detector links against libc.

@@ -26,9 +26,19 @@ func TestEveryPortSuitsFetchAndIsNotEphemeral(t *testing.T) {
 	const highestBlocked = 10080
 	const firstEphemeral = 32768
 	for range 100 { // more than a process has
-		port := testenv.Port(t)
+		port, err := harness.Port()
+		require.NoError(t, err)
 		require.Greater(t, port, highestBlocked)
 		require.Less(t, port+1009, firstEphemeral)
+	}
+}
+
+func TestATestKeepsThePortOfAStoppedServer(t *testing.T) {
+	kept := testenv.Port(t)
+	for range 100 {
+		port, err := harness.Port()
+		require.NoError(t, err)
+		require.NotEqual(t, kept, port)
 	}
 }
 

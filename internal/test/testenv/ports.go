@@ -8,10 +8,10 @@ import (
 	"github.com/weirhq/weir/internal/test/harness"
 )
 
-// Port returns a port on loopback that stays free until the test uses it, as do the nine after it.
+// Port returns a port on loopback that no other test gets until this one ends, nor the nine after it.
 func Port(tb testing.TB) int {
 	tb.Helper()
-	port, err := harness.Port()
+	port, err := Group(tb).Port()
 	require.NoError(tb, err)
 	return port
 }
