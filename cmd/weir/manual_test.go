@@ -27,7 +27,7 @@ func TestManual(t *testing.T) {
 	bin := t.TempDir()
 	commands := strings.Split(guide.Read(t, "../../README.md").Blocks(t, "sh")[0], "\n")
 	install, makeDev, makeTest := commands[0], commands[1], commands[2]
-	inCheckout(t, install, "GOBIN="+bin, "GOFLAGS=-buildvcs=false -ldflags=-s")
+	inCheckout(t, install, "GOBIN="+bin, "GOFLAGS="+os.Getenv("GOFLAGS")+" -buildvcs=false -ldflags=-s") // other flags would compile everything again
 
 	t.Run("README", func(t *testing.T) {
 		t.Parallel()
