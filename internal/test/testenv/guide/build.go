@@ -6,6 +6,7 @@ import (
 	"path"
 	"path/filepath"
 	"strings"
+	"sync"
 	"syscall"
 	"testing"
 
@@ -26,30 +27,48 @@ func Build(tb testing.TB, packages ...string) string {
 	return Install(tb, paths...)
 }
 
+// installed has the directory of each package that this process has installed.
+// Even finding a program up to date takes go half a second.
+var installed = struct {
+	sync.Mutex
+	dirs map[string]string
+}{dirs: map[string]string{}}
+
 // Install is Build for whole import paths. That of another module ends in @VERSION.
-//
-// All test processes install into bin/test, where go links a program only if it is out of date.
-// They take turns, so that it is linked once and never read while it is being written.
 func Install(tb testing.TB, packages ...string) string {
+	tb.Helper()
+	installed.Lock()
+	defer installed.Unlock()
+	own := tb.TempDir()
+	for _, p := range packages {
+		if _, ok := installed.dirs[p]; !ok {
+			installed.dirs[p] = installShared(tb, p)
+		}
+		importPath, _, _ := strings.Cut(p, "@")
+		name := path.Base(importPath)
+		require.NoError(tb, os.Symlink(filepath.Join(installed.dirs[p], name), filepath.Join(own, name)))
+	}
+	return own
+}
+
+// installShared installs into bin/test, where go links a program only if it is out of date, and returns that directory.
+// Test processes take turns, so that a program is linked once and never read while it is being written.
+func installShared(tb testing.TB, pkg string) string {
 	tb.Helper()
 	// The chart's module has other versions of the dependencies, so go runs in the main one.
 	root, err := harness.Output(exec.CommandContext(tb.Context(), "go", "list", "-m", "-f", "{{.Dir}}", module))
 	require.NoError(tb, err)
-	shared, own := filepath.Join(root, "bin", "test"), tb.TempDir()
+	shared := filepath.Join(root, "bin", "test")
 	require.NoError(tb, os.MkdirAll(shared, 0o750))
 	lock, err := os.Open(shared) //nolint:gosec // a directory of the checkout
 	require.NoError(tb, err)
 	defer func() { _ = lock.Close() }()
 	require.NoError(tb, syscall.Flock(int(lock.Fd()), syscall.LOCK_EX))
 
-	install := exec.CommandContext(tb.Context(), "go", append([]string{"install", "-buildvcs=false", "-ldflags=-s"}, packages...)...) //nolint:gosec // a test names them
-	install.Dir, install.Env = root, append(os.Environ(), "GOBIN="+shared)
+	install := exec.CommandContext(tb.Context(), "go", "install", "-buildvcs=false", "-ldflags=-s", pkg) //nolint:gosec // a test names it
+	install.Dir = root
+	install.Env = append(os.Environ(), "GOBIN="+shared, "GOGC=400")
 	_, err = harness.Output(install)
 	require.NoError(tb, err)
-	for _, p := range packages {
-		importPath, _, _ := strings.Cut(p, "@")
-		name := path.Base(importPath)
-		require.NoError(tb, os.Symlink(filepath.Join(shared, name), filepath.Join(own, name)))
-	}
-	return own
+	return shared
 }
