@@ -21,9 +21,13 @@ fi
 
 dir=$(dirname "$0")/../bin/test/linked/$mode/${TOOLEXEC_IMPORTPATH//\//_}
 kept=$dir/id-${id//\//.}
-[ ! -e "$kept" ] || exec cp "$kept" "$output"
+link_or_copy() { ln "$1" "$2" 2>/dev/null || cp "$1" "$2"; }
+if [ -e "$kept" ]; then
+	link_or_copy "$kept" "$output"
+	exit
+fi
 "$@"
 rm -rf "$dir"
 mkdir -p "$dir"
-cp "$output" "$dir/partial.$$"
+link_or_copy "$output" "$dir/partial.$$"
 mv "$dir/partial.$$" "$kept"
