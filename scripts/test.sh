@@ -51,7 +51,7 @@ need haproxy haproxy
 need caddy caddy
 need promtool prometheus
 need pgbouncer pgbouncer
-need chromium chromium
+command -v chromium >/dev/null || need chromium-headless-shell chromium-headless-shell
 need openssl openssl
 need curl curl
 need jq jq
@@ -61,7 +61,7 @@ GOGC=400 GOBIN=$PWD/bin/test go install -buildvcs=false -ldflags=-s ./cmd/weir .
 
 others=$(go list -e ./... | grep -vxF "$(go list -e "${simulations[@]}")")
 # The slowest packages start first, so that none runs alone at the end.
-real_time=(./internal/app ./cmd/weir $others)
+real_time=(./internal/app ./cmd/weir ./gateway ./usage ./lua ./migrations ./regional/internal/storetest $others)
 chart=(-C deploy/helm "${flags[@]}" ./...)
 
 # The compiler must not compete with real deadlines either. The run itself reports what does not build.

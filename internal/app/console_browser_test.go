@@ -38,7 +38,10 @@ type browser struct {
 
 func openBrowser(t *testing.T, server string, transport http.RoundTripper) *browser {
 	t.Helper()
-	program, err := exec.LookPath("chromium")
+	program, err := exec.LookPath("chromium-headless-shell") // the same engine, for half the CPU time
+	if err != nil {
+		program, err = exec.LookPath("chromium")
+	}
 	if testing.Short() || err != nil && os.Getenv("CI") == "" {
 		t.Skip("needs Chromium; make test installs it")
 	}
