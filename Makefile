@@ -20,7 +20,7 @@ dist: ## write release archives for Linux and macOS, the client packages and che
 dev: build ## run a coordinator, three regions and traffic in one process (needs Go only)
 	./bin/weir dev --traffic
 
-test: ## run every test: the simulations with a tenth of their seeds, then the others on real servers
+test: ## run every test: the simulations with a tenth of their seeds, and the others on real servers
 	@scripts/test.sh
 
 test-long: ## make test with all seeds, and with the race detector; PHASE=simulations or servers runs one half

@@ -1,7 +1,7 @@
 #!/usr/bin/env bash
-# test.sh [long [simulations|servers]] brings up what the tests need, then runs them in two phases
-# through testrun, or one of those. What is missing is installed where this user may (root on
-# Debian); otherwise the message says what to install.
+# test.sh [long [simulations|servers]] brings up what the tests need, then runs them through
+# testrun: the simulations, the tests on servers, or both. What is missing is installed where this
+# user may (root on Debian); otherwise the message says what to install.
 set -euo pipefail
 cd "$(dirname "$0")/.."
 [[ $* =~ ^(long( simulations| servers)?)?$ ]] || { echo "usage: scripts/test.sh [long [simulations|servers]]" >&2 && exit 2; }
@@ -20,13 +20,14 @@ flags=(-count=1 -timeout 80m -vet=off)
 # CI runs the simulations beside make test, which would replace their kept binaries.
 [ "${2:-}" = simulations ] || flags+=(-toolexec "'$PWD/scripts/toolexec.sh'")
 
-# Simulations and generated spreadsheets use every core and need no servers. Tests with real deadlines run after them.
+# Simulations and generated spreadsheets need no servers and have no real deadlines.
+# They run at a low priority, in the time that the other tests spend waiting.
 simulations=(./regional ./internal/test/lives ./internal/control/customers/sheet)
-first_phase=("${flags[@]}" "${simulations[@]}")
+simulation_runs=("${flags[@]}" -exec nice "${simulations[@]}")
 # Many of the others wait for servers, so more run at once than the machine has cores.
 at_once=$(($(getconf _NPROCESSORS_ONLN) + 3))
 # The tests of a package share 99 ports.
-second_phase=("${flags[@]}" -parallel $((at_once < 8 ? at_once : 8)))
+server_flags=("${flags[@]}" -parallel $((at_once < 8 ? at_once : 8)))
 cgo=0
 if [ "${1:-}" = long ]; then
 	# The race detector links against libc.
@@ -34,17 +35,13 @@ if [ "${1:-}" = long ]; then
 	export WEIR_TEST_ALL_SEEDS=true
 	cgo=1
 	# A simulated Redis runs one script at a time, so the detector could find nothing in its interpreter.
+	race=(-race -gcflags=github.com/yuin/gopher-lua/...=-race=false)
+	simulation_runs+=(--and "${race[@]}" "${simulation_runs[@]}")
 	# Only the detector needs cgo, so the programs that tests build share their packages with make build.
-	race=(-race -gcflags=github.com/yuin/gopher-lua/...=-race=false -exec 'env CGO_ENABLED=0')
-	first_phase+=(--and "${flags[@]}" "${race[@]}" "${simulations[@]}")
-	second_phase=("${flags[@]}" "${race[@]}")
+	server_flags=("${flags[@]}" "${race[@]}" -exec 'env CGO_ENABLED=0')
 fi
 need_backends
-case ${2:-} in
-simulations) exec go run ./internal/test/testenv/cmd/testrun "${first_phase[@]}" ;;
-servers) phases=("${second_phase[@]}") ;;
-*) phases=("${first_phase[@]}" --then "${second_phase[@]}") ;;
-esac
+[ "${2:-}" != simulations ] || exec go run ./internal/test/testenv/cmd/testrun "${simulation_runs[@]}"
 
 need nginx nginx-light
 need haproxy haproxy
@@ -63,9 +60,15 @@ others=$(go list -e ./... | grep -vxF "$(go list -e "${simulations[@]}")")
 # The slowest packages start first, so that none runs alone at the end.
 real_time=(./internal/app ./cmd/weir ./gateway ./usage ./lua ./migrations ./regional/internal/storetest $others)
 chart=(-C deploy/helm "${flags[@]}" ./...)
+runs=("${server_flags[@]}" -p $at_once "${real_time[@]}" --and "${chart[@]}")
 
-# The compiler must not compete with real deadlines either. The run itself reports what does not build.
+# The compiler must not compete with real deadlines. The run itself reports what does not build.
+build() { go test "$@" -exec true &>/dev/null || true; }
 echo "building the tests"
-CGO_ENABLED=$cgo go test "${second_phase[@]}" -exec true "${real_time[@]}" &>/dev/null || true
-go test "${chart[@]}" -exec true &>/dev/null || true
-bin/test/testrun "${phases[@]}" -p $at_once "${real_time[@]}" --and "${chart[@]}"
+build "${chart[@]}"
+CGO_ENABLED=$cgo build "${server_flags[@]}" ./...
+if [ "${2:-}" != servers ]; then
+	build "${flags[@]}" "${simulations[@]}"
+	runs+=(--and "${simulation_runs[@]}")
+fi
+bin/test/testrun "${runs[@]}"

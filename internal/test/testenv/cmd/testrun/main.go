@@ -1,8 +1,7 @@
 // Command testrun runs `go test` with its arguments over one Redis Cluster and
 // one PostgreSQL that it starts, hands to all packages in the environment, and
 // removes at the end. The argument --and starts the arguments of a further run,
-// such as one in a nested module, which proceeds at the same time. Runs after
-// --then start when all earlier ones have ended, also if they failed.
+// such as one in a nested module, which proceeds at the same time.
 //
 // It sets CI, so that a missing backend fails, and counts a skipped test as
 // failed. Its last line is "N passed, N failed".
@@ -42,15 +41,9 @@ func run(ctx context.Context, args []string) (err error) {
 		return fmt.Errorf("start Redis and PostgreSQL: %w", err)
 	}
 
-	var total summary
-	for i, phase := range split(args, "--then") {
-		began := time.Now()
-		sum, err := runTogether(ctx, env, split(phase, "--and"))
-		if err != nil {
-			return err
-		}
-		fmt.Printf("phase %d took %.0fs\n", i+1, time.Since(began).Seconds())
-		total = total.plus(sum)
+	total, err := runTogether(ctx, env, split(args, "--and"))
+	if err != nil {
+		return err
 	}
 	fmt.Println(total)
 	return total.err()
