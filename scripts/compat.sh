@@ -54,6 +54,7 @@ binaries() {
 	[ "$schema" -lt 10 ] || tags+=,customers
 	[ "$schema" -lt 16 ] || tags+=,homes
 	[ "$schema" -lt 22 ] || tags+=,networks
+	[ "$schema" -lt 29 ] || tags+=,lockouts
 	CI=true go test -tags $tags -vet=off -parallel 4 -count=1 ./internal/test/compat "$@" \
 		-args -released "$tmp/weir-$release" -schema "$schema" -current "$PWD/bin/test/weir"
 }

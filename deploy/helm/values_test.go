@@ -3,6 +3,7 @@ package helm
 import (
 	"os/exec"
 	"path/filepath"
+	"regexp"
 	"strings"
 	"testing"
 
@@ -32,7 +33,8 @@ func TestValuesOfEarlierReleasesRenderAsBefore(t *testing.T) {
 	const probes = `{readinessProbe: {timeoutSeconds: 0}, livenessProbe: {timeoutSeconds: 0}}`
 	const formerDefaults = `{redis: {deadline: 5ms}, node: ` + probes + `, coordinator: ` + probes + `}`
 	latest := releasedChart(t, "c78dc77")
-	for _, commit := range []string{"1ffa2f9", "37c41b7", "16746a9", "c78dc77", "055e062"} {
+	releases := regexp.MustCompile(`\b[0-9a-f]{40}\b`).FindAllString(string(guide.Read(t, "../../Makefile")), -1)
+	for _, commit := range releases[1:] { // 0.1.0 had no chart
 		released := releasedChart(t, commit)
 		read := func(file string) string { return string(guide.Read(t, filepath.Join(released, file))) }
 		one, common := read("examples/one-region.yaml"), read("examples/three-regions/common.yaml")

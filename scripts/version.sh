@@ -1,0 +1,35 @@
+#!/usr/bin/env bash
+# version.sh VERSION sets a release's version in the changelog, the clients, the chart and the manual.
+# version.sh VERSION COMMIT also records the released commit, which make compat protects from then on.
+set -euo pipefail
+cd "$(dirname "$0")/.."
+
+refuse() { echo "version: $1" >&2 && exit 2; }
+
+# edit FILE EXPRESSION works with the sed of Linux and of macOS.
+edit() { sed -E -i.bak "$2" "$1" && rm "$1.bak"; }
+
+number='(0|[1-9][0-9]*)'
+[[ $# -le 2 && ${1:-} =~ ^$number\.$number\.$number$ ]] || refuse "usage: scripts/version.sh VERSION [COMMIT], with a VERSION such as 1.2.3"
+version=$1
+
+read -r _ latest recorded < <(grep -m 1 '^## [0-9]' CHANGELOG.md)
+printf '%s\n' "$latest" "$version" | sort -C -V || refuse "VERSION $version is older than $latest; choose a later one"
+[[ $version != "$latest" || -z $recorded ]] || refuse "VERSION $version is already released $recorded; choose a later one"
+[[ $version == "$latest" || -n $recorded ]] || refuse "$latest has no commit yet; first run scripts/version.sh $latest COMMIT"
+if [ $# = 2 ]; then
+	commit=$(git rev-parse --quiet --verify "$2^{commit}") || refuse "COMMIT $2 is not in this checkout; name a hash or a tag"
+fi
+
+[ "$version" = "$latest" ] || edit CHANGELOG.md "s/^## Unreleased$/&\\"$'\n\\\n'"## $version/"
+edit clients/python/pyproject.toml "s/^version = .*/version = \"$version\"/"
+for file in clients/typescript/package{,-lock}.json; do
+	edit "$file" "1,/\"node_modules\//s/(\"version\": )\".*\"/\1\"$version\"/"
+done
+edit deploy/helm/weir/Chart.yaml "s/^version: .*/version: $version/"
+edit docs/upgrades.md "s/(data from 0\.1\.0 to )[0-9.]+/\1$version/"
+
+if [ $# = 2 ]; then
+	edit CHANGELOG.md "s/^## $version$/& (commit ${commit:0:7})/"
+	edit Makefile "s/^RELEASED := .*/& $commit/"
+fi
