@@ -6,6 +6,7 @@ from dataclasses import dataclass
 
 from . import _wire
 from ._errors import InvalidRequestError
+from ._pickling import loads_older_pickles
 
 Message = dict[str, object]
 
@@ -14,6 +15,7 @@ _DEFAULT_LEASE_MS = 30_000  # older nodes do not report the lease
 _RENEWALS_PER_LEASE = 3  # so that one may fail
 
 
+@loads_older_pickles
 @dataclass(slots=True)
 class Charge:
     attributes: dict[str, str | int]

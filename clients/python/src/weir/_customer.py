@@ -5,6 +5,8 @@ from dataclasses import dataclass, field
 from datetime import datetime
 from typing import Required, TypedDict
 
+from ._pickling import loads_older_pickles
+
 
 @dataclass(frozen=True, slots=True)
 class Key:
@@ -22,6 +24,7 @@ class PendingChange:
     at: datetime
 
 
+@loads_older_pickles
 @dataclass(frozen=True, slots=True)
 class Customer:
     """An entry of the directory."""
@@ -44,6 +47,7 @@ class Customer:
     """By meter."""
 
 
+@loads_older_pickles
 @dataclass(frozen=True, slots=True)
 class LimitBalance:
     """The state of one limit. `limit` and `remaining` are None for an unlimited quota."""
@@ -75,6 +79,7 @@ class LimitBalance:
     """The cap decides, so `remaining` is what is left of it."""
 
 
+@loads_older_pickles
 @dataclass(frozen=True, slots=True)
 class Balance:
     """What a customer may see of their own limits."""

@@ -7,6 +7,7 @@ from typing import Literal
 from . import _wire
 from ._charge import Charge
 from ._errors import UnavailableError
+from ._pickling import loads_older_pickles
 
 Attributes = Mapping[str, str | int | None]
 """What policies match and count by. An attribute that is None is left out."""
@@ -14,6 +15,7 @@ Attributes = Mapping[str, str | int | None]
 Reason = Literal["allowed", "rate_limited", "quota_exceeded", "missing_key", "blocked", "unavailable"]
 
 
+@loads_older_pickles
 @dataclass(frozen=True, slots=True)
 class Decision:
     """The result for one policy."""
@@ -42,12 +44,13 @@ class Decision:
     status: int | None = None
 
 
+@loads_older_pickles
 @dataclass(frozen=True, slots=True)
 class Result:
     """The answer to a check. It is true if the request may proceed."""
 
     allowed: bool
-    _charge: Charge = field(repr=False)
+    _charge: Charge = field(repr=False, default_factory=lambda: Charge({}, cost=0, costs={}, id=""))
     decisions: tuple[Decision, ...] = ()
     """One for each matching policy, the most restrictive first."""
     headers: Mapping[str, str] = field(default_factory=dict)
@@ -64,6 +67,10 @@ class Result:
 
     def __bool__(self) -> bool:
         return self.allowed
+
+    @property
+    def _holds_slots(self) -> bool:
+        return bool(self._charge and self._charge.renewal_interval)  # applications' tests pass None as the charge
 
     @property
     def denial(self) -> Decision | None:
