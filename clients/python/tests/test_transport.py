@@ -11,10 +11,16 @@ import pytest
 from conftest import PATIENT, Connect, FakeNode
 
 import weir
+from weir import _reader
 
 OK = b"HTTP/1.1 200 OK\r\n"
 DENIAL = b'{"allowed":false}'
 DENIED = OK + b"Content-Length: 17\r\n\r\n" + DENIAL
+
+
+@pytest.fixture(autouse=True, params=["httptools", "h11"])
+def parser(request: pytest.FixtureRequest, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(_reader, "_HAS_HTTPTOOLS", request.param == "httptools")
 
 
 @pytest.fixture
@@ -74,6 +80,12 @@ def test_a_spent_connection_is_not_reused(connect: Connect, proxy: socket.socket
             connection.sendall(answer)
             connection.settimeout(PATIENT)
             assert (check.result().reason, connection.recv(1)) == ("rate_limited", b"")
+
+
+def test_a_connection_is_reused(connect: Connect, fake: FakeNode) -> None:
+    client = connect(fake.url)
+    assert [client.check({}).reason for _ in range(3)] == ["allowed"] * 3
+    assert len(fake.connections) == 1
 
 
 def test_a_slow_check_holds_up_no_other(connect: Connect, proxy: socket.socket) -> None:

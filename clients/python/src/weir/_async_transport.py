@@ -8,7 +8,8 @@ from typing import cast
 import aiohappyeyeballs
 
 from ._clock import Deadline
-from ._http import MAX_IDLE, READ_SIZE, SURPLUS_IDLE, Endpoint, Pool, Reader, Response
+from ._http import MAX_IDLE, READ_SIZE, SURPLUS_IDLE, Endpoint, Pool
+from ._reader import Response, new_reader
 
 _NEXT_ADDRESS_DELAY = 0.25
 
@@ -122,7 +123,7 @@ class AsyncTransport:
 
 class _Connection(asyncio.BufferedProtocol):
     def __init__(self, endpoint: Endpoint, on_idle: Callable[["_Connection"], None]) -> None:
-        self.reader = Reader()
+        self.reader = new_reader()
         self._endpoint = endpoint
         self._on_idle = on_idle
         self._buffer = memoryview(bytearray(READ_SIZE))  # a plain Protocol allocates 256 KiB for each read

@@ -6,10 +6,11 @@ import threading
 import time
 from collections import deque
 from collections.abc import Mapping
-from typing import Generic, NamedTuple, Protocol, TypeVar
+from typing import Generic, Protocol, TypeVar
 
-import httptools
 import httpx
+
+from ._reader import Reader
 
 READ_SIZE = 1 << 13
 MAX_IDLE = 32
@@ -18,7 +19,6 @@ SURPLUS_IDLE = 1.0
 """Seconds that further ones may stay open. Under load, many are idle for a moment."""
 _KEEP_ALIVE = 5.0
 """Seconds after which an idle connection is not used again, since a proxy may have dropped it."""
-_MAX_RESPONSE = 16 << 20
 
 
 class Endpoint:
@@ -37,54 +37,6 @@ class Endpoint:
             f"POST {self._path}{method} HTTP/1.1\r\n{self._headers}"
             f"Connect-Timeout-Ms: {timeout_ms}\r\nContent-Length: {len(body)}\r\n\r\n"
         ).encode() + body
-
-
-class Response(NamedTuple):
-    status: int
-    body: bytes
-
-
-class Reader:
-    """Collects the responses of one connection. httptools calls the `on_` methods."""
-
-    def __init__(self) -> None:
-        self._parser = httptools.HttpResponseParser(self)
-        self.reset()
-
-    def reset(self) -> None:
-        self.response: Response | None = None
-        self.reusable = False
-        self._chunks: list[bytes] = []
-        self._size = 0
-
-    def feed(self, data: bytes | memoryview) -> None:
-        self._size += len(data)
-        if self._size > _MAX_RESPONSE:
-            raise ConnectionError(f"the answer exceeds {_MAX_RESPONSE} bytes; check that the URL is that of a node")
-        try:
-            self._parser.feed_data(data)
-        except (httptools.HttpParserError, httptools.HttpParserUpgrade) as error:
-            self.reusable = False
-            raise ConnectionError(f"the answer is not HTTP/1.1; check the scheme and port: {error}") from None
-
-    def feed_eof(self) -> None:
-        """End a body that has no stated length. One that was cut short will fail as JSON."""
-        if not self._chunks:
-            raise ConnectionError("the connection closed without an answer")
-        self.on_message_complete()
-        self.reusable = False
-
-    def on_message_begin(self) -> None:
-        self.reusable = False  # a second response must not answer the next request
-
-    def on_body(self, chunk: bytes) -> None:
-        self._chunks.append(chunk)
-
-    def on_message_complete(self) -> None:
-        status = self._parser.get_status_code()
-        if status >= 200 and not self.response:
-            self.response = Response(status, b"".join(self._chunks))
-            self.reusable = self._parser.should_keep_alive()
 
 
 class Connection(Protocol):

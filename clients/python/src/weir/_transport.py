@@ -4,7 +4,8 @@ import socket
 from collections.abc import Callable
 
 from ._clock import Deadline
-from ._http import MAX_IDLE, READ_SIZE, SURPLUS_IDLE, Endpoint, Pool, Reader, Response
+from ._http import MAX_IDLE, READ_SIZE, SURPLUS_IDLE, Endpoint, Pool
+from ._reader import Response, new_reader
 
 
 class Transport:
@@ -50,7 +51,7 @@ class Transport:
 
 class _Connection:
     def __init__(self, sock: socket.socket) -> None:
-        self.reader = Reader()
+        self.reader = new_reader()
         self._socket = sock
 
     def send(self, request: bytes, deadline: Deadline) -> None:
