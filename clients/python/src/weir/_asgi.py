@@ -10,7 +10,7 @@ from . import _refusal
 from ._address import Proxies
 from ._async_client import AsyncClient
 from ._attributes import Request, describe
-from ._backlog import BacklogFullError
+from ._base import InTurn
 from ._errors import InvalidRequestError
 from ._mount import Mount
 from ._origins import Access, Origins
@@ -68,8 +68,6 @@ class ASGIMiddleware:
         except InvalidRequestError as error:
             self.client._report("refusing an invalid request", error)
             return await self._refuse(_refusal.invalid(error), access, scope, send)
-        except BacklogFullError:
-            return await self._refuse(_refusal.backlog_full(), access, scope, send)
         if not result:
             return await self._refuse(_refusal.denied(result), access, scope, send)
 
@@ -81,7 +79,7 @@ class ASGIMiddleware:
             await send(event)
 
         app = partial(self._serve_and_refund, result) if self.refund and scope["type"] == "http" else self.app
-        if result._charge.renewal_interval is None:
+        if not result._holds_slots:
             return await app(scope, receive, send_with_headers)
         async with self.client._holding(result):
             return await app(scope, receive, send_with_headers)
@@ -137,11 +135,10 @@ class ASGIMiddleware:
         known = await _resolve(self.attributes(scope)) if self.attributes else {}
         attributes = describe(request, known, self._proxies, self.key_header)
         self._mount.mark(scope, self.client, attributes)
-        return await self.client._check_in_turn(
-            attributes,
-            cost=await _resolve(self.cost(scope)) if self.cost else 1,
-            costs=await _resolve(self.costs(scope)) if self.costs else None,
-        )
+        cost = await _resolve(self.cost(scope)) if self.cost else 1
+        costs = await _resolve(self.costs(scope)) if self.costs else None
+        with InTurn():
+            return await self.client.check(attributes, cost=cost, costs=costs)
 
 
 async def _resolve(value: T | Awaitable[T]) -> T:

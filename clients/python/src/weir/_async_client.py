@@ -10,7 +10,7 @@ from . import _wire
 from ._async_call import AsyncCall
 from ._async_transport import AsyncTransport
 from ._backlog import Caller
-from ._base import BaseClient, Patience, in_middleware
+from ._base import BaseClient, InTurn, Patience, queued
 from ._call import Method
 from ._charge import Charge, Message
 from ._clock import WALL_CLOCK, LoopClock
@@ -49,9 +49,31 @@ class AsyncClient(BaseClient[asyncio.AbstractEventLoop, _LoopState]):
         charge, message = self._new_check(attributes, cost, costs, request_id)
         if require_remaining:
             message["requireRemaining"] = True
-        if request_id:  # a retry with this id would share the slots
-            return await self._result(charge, self._call("Check", message))
-        return await self._check_or_undo(charge, message, self.release)
+        if not queued.get():
+            return await self._check(charge, message, request_id)
+
+        gate = self._state().gate
+        caller = Caller.of(charge.attributes)
+        try:
+            await gate.enter(caller)
+        except UnavailableError as error:
+            return self._unsent(charge, message, error)
+        result = None
+        try:
+            result = await self._check(charge, message, request_id)
+            return result
+        finally:
+            gate.leave(caller, result)
+
+    async def check_in_turn(
+        self, attributes: Attributes, *, cost: int = 1, costs: Mapping[str, int] | None = None
+    ) -> Result:
+        """Check as the middleware does, so that a flood cannot time the limits out. Use it while serving a request.
+
+        Callers take turns by `ip`, and then by `apiKey` or `user`. The wait behind their own checks has no timeout.
+        """
+        with InTurn():
+            return await self.check(attributes, cost=cost, costs=costs)
 
     async def look(self, attributes: Attributes, *, cost: int = 1, costs: Mapping[str, int] | None = None) -> Result:
         """Return what a check would decide, measured in all regions. It charges nothing, and never fails open."""
@@ -113,22 +135,10 @@ class AsyncClient(BaseClient[asyncio.AbstractEventLoop, _LoopState]):
     async def __aexit__(self, *_: object) -> None:
         await self.aclose()
 
-    async def _check_in_turn(self, attributes: Attributes, cost: int, costs: Mapping[str, int] | None) -> Result:
-        """Check for the middleware, after a wait in the backlog. It may raise BacklogFullError."""
-        gate = self._state().gate
-        caller = Caller.of(attributes)
-        try:
-            await gate.enter(caller)
-        except UnavailableError as error:
-            return self._unsent(attributes, cost, costs, error)
-        result = None
-        in_middleware.set(True)
-        try:
-            result = await self.check(attributes, cost=cost, costs=costs)
-            return result
-        finally:
-            in_middleware.set(False)
-            gate.leave(caller, result)
+    def _check(self, charge: Charge, message: Message, request_id: str | None) -> Awaitable[Result]:
+        if request_id:  # a retry with this id would share the slots
+            return self._result(charge, self._call("Check", message))
+        return self._check_or_undo(charge, message, self.release)
 
     async def _result(self, charge: Charge, response: Awaitable[_wire.Response]) -> Result:
         try:
@@ -210,7 +220,7 @@ class AsyncClient(BaseClient[asyncio.AbstractEventLoop, _LoopState]):
         call = self._new_call(method, message)
         state = self._state()
         # Renewals and releases run beside slow handlers too, and their timeouts would open the circuit breaker.
-        clock = state.clock if in_middleware.get() or method in ("Renew", "Release") else WALL_CLOCK
+        clock = state.clock if queued.get() or method in ("Renew", "Release") else WALL_CLOCK
         return AsyncCall(call, call.attempts(self._nodes.order(), clock), state.transports)
 
     def _state(self) -> _LoopState:

@@ -1,7 +1,7 @@
-"""The order in which the middleware's checks get a place in flight. It neither blocks nor locks; see _gate.
+"""The order in which queued checks get a place in flight. It neither blocks nor locks; see _gate.
 
-Callers take turns by address, since API keys can be invented, and within an address by API key, since a proxy may
-hide the addresses. Only an address's wait for its next turn times out. So one caller's backlog never passes
+Callers take turns by address, since API keys can be invented, and within an address by API key or user, since a proxy
+may hide the addresses. Only an address's wait for its next turn times out. So one caller's backlog never passes
 unchecked, while nodes that are too few for many callers still fail open.
 """
 
@@ -24,7 +24,7 @@ _DENIALS_IN_A_ROW = 10
 _TOO_MANY = "too many checks are waiting for the rate limiter; add nodes"
 
 
-class BacklogFullError(Exception):
+class BacklogFullError(UnavailableError):
     """The backlog is full and this caller was just denied, so the request must not fail open."""
 
 
@@ -34,7 +34,7 @@ class Caller(NamedTuple):
 
     @classmethod
     def of(cls, attributes: Attributes) -> Self:
-        return cls(str(attributes.get("ip", "")), str(attributes.get("apiKey", "")))
+        return cls(str(attributes.get("ip", "")), str(attributes.get("apiKey") or attributes.get("user", "")))
 
 
 @dataclass(eq=False, slots=True)
@@ -42,7 +42,7 @@ class Waiter:
     caller: Caller
     wake: Callable[[], None]
     waiting: bool = True
-    error: UnavailableError | BacklogFullError | None = None
+    error: UnavailableError | None = None
     """Why the wait ended without a place."""
 
 
@@ -107,7 +107,7 @@ class Backlog:
         if self._waiting <= MAX_WAITING:
             return
         if queue := self._denied_queue():
-            self._end_wait(next(reversed(queue)), BacklogFullError())
+            self._end_wait(next(reversed(queue)), BacklogFullError("too many checks of this caller are waiting"))
         else:
             self._end_wait(waiter, UnavailableError(_TOO_MANY))
 
@@ -174,7 +174,7 @@ class Backlog:
         address.due = self._clock.now() + self._timeout
         return next(iter(queue))
 
-    def _end_wait(self, waiter: Waiter, error: UnavailableError | BacklogFullError | None = None) -> None:
+    def _end_wait(self, waiter: Waiter, error: UnavailableError | None = None) -> None:
         name, key = waiter.caller
         address = self._addresses[name]
         del address.keys[key][waiter]

@@ -13,6 +13,7 @@ from contextvars import ContextVar
 from typing import Generic, TypeVar
 
 from . import _wire
+from ._backlog import BacklogFullError
 from ._call import Call, Method
 from ._charge import Charge, Message
 from ._clock import Deadline
@@ -25,8 +26,8 @@ Owner = TypeVar("Owner")
 """A process id or an event loop. Each has its own connections and backlog."""
 State = TypeVar("State")
 
-in_middleware = ContextVar("weir.in_middleware", default=False)
-"""Whether timeouts leave out the application's own delays. It is no argument, because applications override `check`."""
+queued = ContextVar("weir.queued", default=False)
+"""Whether `check` waits in the backlog, and its timeout leaves out the application's own delays."""
 
 logger = logging.getLogger("weir")
 _LOG_INTERVAL = 10.0
@@ -106,11 +107,10 @@ class BaseClient(Generic[Owner, State]):
         self._report("failing closed" if closed else "failing open", error)
         return Result(not closed, charge, retry_after=1 if closed else None, error=error)
 
-    def _unsent(
-        self, attributes: Attributes, cost: int, costs: Mapping[str, int] | None, error: UnavailableError
-    ) -> Result:
-        charge, message = self._new_check(attributes, cost, costs)
+    def _unsent(self, charge: Charge, message: Message, error: UnavailableError) -> Result:
         self._new_call("Check", message)  # raises for an invalid check, which must not fail open
+        if isinstance(error, BacklogFullError):
+            return Result(False, charge, headers={"Retry-After": "1"}, retry_after=1, error=error)
         return self._unanswered(charge, error)
 
     def _corrected(self, response: _wire.Response) -> list[Correction]:
@@ -143,6 +143,17 @@ class BaseClient(Generic[Owner, State]):
         if time.monotonic() - self._logged_at.get(topic, -math.inf) >= _LOG_INTERVAL:
             self._logged_at[topic] = time.monotonic()
             logger.warning("weir: %s: %s", topic, detail)
+
+
+class InTurn:
+    """Makes `check` a queued check within a block. It is no argument, because applications override or mock `check`."""
+
+    def __enter__(self) -> None:
+        self._outer = queued.get()
+        queued.set(True)
+
+    def __exit__(self, *_: object) -> None:
+        queued.set(self._outer)
 
 
 class Patience:

@@ -10,7 +10,7 @@ from typing import Self
 
 from . import _wire
 from ._backlog import Caller
-from ._base import BaseClient, Patience, in_middleware
+from ._base import BaseClient, InTurn, Patience, queued
 from ._call import ATTEMPT_ERRORS, Method
 from ._charge import Charge, Message
 from ._clock import WALL_CLOCK
@@ -48,7 +48,29 @@ class Client(BaseClient[int, _ProcessState]):
         charge, message = self._new_check(attributes, cost, costs, request_id)
         if require_remaining:
             message["requireRemaining"] = True
-        return self._check(charge, message)
+        if not queued.get():
+            return self._check(charge, message)
+
+        gate = self._state().gate
+        caller = Caller.of(charge.attributes)
+        try:
+            gate.enter(caller)
+        except UnavailableError as error:
+            return self._unsent(charge, message, error)
+        result = None
+        try:
+            result = self._check(charge, message)
+            return result
+        finally:
+            gate.leave(caller, result)
+
+    def check_in_turn(self, attributes: Attributes, *, cost: int = 1, costs: Mapping[str, int] | None = None) -> Result:
+        """Check as the middleware does, so that a flood cannot time the limits out. Use it while serving a request.
+
+        Callers take turns by `ip`, and then by `apiKey` or `user`. The wait behind their own checks has no timeout.
+        """
+        with InTurn():
+            return self.check(attributes, cost=cost, costs=costs)
 
     def look(self, attributes: Attributes, *, cost: int = 1, costs: Mapping[str, int] | None = None) -> Result:
         """Return what a check would decide, measured in all regions. It charges nothing, and never fails open."""
@@ -114,23 +136,6 @@ class Client(BaseClient[int, _ProcessState]):
     def __exit__(self, *_: object) -> None:
         self.close()
 
-    def _check_in_turn(self, attributes: Attributes, cost: int, costs: Mapping[str, int] | None) -> Result:
-        """Check for the middleware, after a wait in the backlog. It may raise BacklogFullError."""
-        gate = self._state().gate
-        caller = Caller.of(attributes)
-        try:
-            gate.enter(caller)
-        except UnavailableError as error:
-            return self._unsent(attributes, cost, costs, error)
-        result = None
-        in_middleware.set(True)
-        try:
-            result = self.check(attributes, cost=cost, costs=costs)
-            return result
-        finally:
-            in_middleware.set(False)
-            gate.leave(caller, result)
-
     def _check(self, charge: Charge, message: Message) -> Result:
         try:
             return self._answered(charge, self._call("Check", message))
@@ -185,7 +190,7 @@ class Client(BaseClient[int, _ProcessState]):
         transports = self._state().transports
         for node, deadline in call.attempts(self._nodes.order(), WALL_CLOCK):
             try:
-                response = transports[node].post(method, call.body, deadline, per_step=in_middleware.get())
+                response = transports[node].post(method, call.body, deadline, per_step=queued.get())
                 return call.read(node, *response)
             except ATTEMPT_ERRORS as error:
                 call.failed(node, error)

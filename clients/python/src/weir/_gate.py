@@ -1,6 +1,6 @@
 """Waiting in a backlog, for threads and for tasks.
 
-`enter` returns with a place, which `leave` frees, or raises UnavailableError or BacklogFullError.
+`enter` returns with a place, which `leave` frees, or raises UnavailableError.
 """
 
 import asyncio

@@ -9,6 +9,7 @@ from http import HTTPStatus
 from typing import Required, TypedDict, cast
 
 from ._attributes import TooManyKeysError
+from ._backlog import BacklogFullError
 from ._errors import InvalidRequestError
 from ._result import Result
 
@@ -71,11 +72,6 @@ def invalid(error: InvalidRequestError) -> Refusal:
     return _refusal("invalid_request", {}, detail=str(error) if isinstance(error, TooManyKeysError) else detail)
 
 
-def backlog_full() -> Refusal:
-    detail = "Too many requests from this client are waiting."
-    return _refusal("unavailable", {"Retry-After": "1"}, detail=detail, retryAfterSeconds=1)
-
-
 def denied(result: Result) -> Refusal:
     denial, seconds = result.denial, math.ceil(result.retry_after or 0)
     return _refusal(
@@ -98,6 +94,8 @@ def _detail(result: Result, seconds: int) -> str:
     if result.denial and result.denial.capped:
         shortfall = "This request would exceed the cap that is set for your account"
     match result.reason:
+        case "unavailable" if isinstance(result.error, BacklogFullError):
+            return "Too many requests from this client are waiting."
         case "unavailable":
             return "The rate limiter cannot decide now."
         case "blocked" if seconds > _LONGEST_WAIT_SECONDS:

@@ -10,7 +10,7 @@ from wsgiref.types import StartResponse, WSGIApplication, WSGIEnvironment
 from . import _refusal
 from ._address import Proxies
 from ._attributes import Request, describe
-from ._backlog import BacklogFullError
+from ._base import InTurn
 from ._client import Client
 from ._errors import InvalidRequestError
 from ._mount import Mount
@@ -64,8 +64,6 @@ class WSGIMiddleware:
         except InvalidRequestError as error:
             self.client._report("refusing an invalid request", error)
             return self._refuse(environ, _refusal.invalid(error), access, start_response)
-        except BacklogFullError:
-            return self._refuse(environ, _refusal.backlog_full(), access, start_response)
         if not result:
             return self._refuse(environ, _refusal.denied(result), access, start_response)
 
@@ -78,7 +76,7 @@ class WSGIMiddleware:
             sent = status
             return write
 
-        if result._charge.renewal_interval is None and not self.refund:
+        if not result._holds_slots and not self.refund:
             return self.app(environ, start)  # unwrapped, so that the server can still use sendfile
         with ExitStack() as cleanup:
             cleanup.callback(lambda: self._refund(environ, result, int(sent[:3])))
@@ -107,11 +105,10 @@ class WSGIMiddleware:
         known = self.attributes(environ) if self.attributes else {}
         attributes = describe(request, known, self._proxies, self.key_header)
         self._mount.mark(environ, self.client, attributes)
-        return self.client._check_in_turn(
-            attributes,
-            cost=self.cost(environ) if self.cost else 1,
-            costs=self.costs(environ) if self.costs else None,
-        )
+        cost = self.cost(environ) if self.cost else 1
+        costs = self.costs(environ) if self.costs else None
+        with InTurn():
+            return self.client.check(attributes, cost=cost, costs=costs)
 
 
 def _read(environ: WSGIEnvironment) -> Request:
