@@ -23,7 +23,7 @@ task_test() {
 	need chromium chromium
 	need_postgres
 	use envoy workerd
-	prepare flit_core pytest openapi-spec-validator fastapi uvicorn flask django gunicorn
+	prepare flit_core pytest openapi-spec-validator httptools fastapi uvicorn flask django gunicorn
 	install_packages
 	go test -tags interop -count=1 -timeout 20m -run TestInterop ./clients "$@"
 }
@@ -44,7 +44,17 @@ task_compat() {
 	install_packages
 	NODE_OPTIONS=--import=$PWD/$checks/keep_requests.mjs PYTEST_ADDOPTS=--ignore=tests/test_openapi.py \
 		go test -tags interop -vet=off -count=1 -run TestInteropClientSuites ./clients || status=1
+	upgrade_python_app || status=1
 	return $status
+}
+
+# upgrade_python_app installs the current client beside plain Uvicorn, and gives it what the released one has pickled.
+upgrade_python_app() {
+	local app=$work/app/bin/python script=clients/python/tests/upgraded_app.py
+	python3 -m venv --without-pip "$work/app" &&
+		pip wheel --quiet --no-deps --no-build-isolation --wheel-dir "$work/app" clients/python &&
+		pip --python "$app" install --quiet --no-compile --constraint clients/python/constraints.txt uvicorn "$work"/app/*.whl &&
+		python "$script" before | "$app" "$script" after
 }
 
 # declarations SOURCE DIR writes the types of a TypeScript client. Private members are removed, since they make two classes differ.
@@ -58,7 +68,7 @@ declarations() {
 task_bench() {
 	need_postgres
 	{
-		prepare_bench flit_core uvicorn gunicorn
+		prepare_bench flit_core httptools uvicorn gunicorn
 		install_packages
 		go test -tags interop -vet=off -run '^$' -bench "Clients/${ROWS:-}" -benchtime 1x ./clients "$@"
 	} >&2
