@@ -36,3 +36,15 @@ func TestInteropReadmesInstallTheClients(t *testing.T) {
 		})
 	}
 }
+
+func TestInteropTheGoGuideInstallsTheMiddleware(t *testing.T) {
+	t.Parallel()
+	root, err := filepath.Abs("..")
+	require.NoError(t, err)
+	dir := t.TempDir()
+	require.NoError(t, os.Symlink(root, filepath.Join(dir, "weir")))
+
+	install := guide.Read(t, "../docs/guides/go-services.md").Section(t, "Install").Blocks(t, "sh")[0]
+	script := "mkdir app; cd app; go mod init app\n" + install + "\ncp ../weir/examples/service/main.go .; go build"
+	run(t, shell(t, dir, `bash -ec "$SCRIPT"`, "SCRIPT="+script))
+}
