@@ -71,7 +71,12 @@ bench-workers: build ## let 20 workers in three regions wait in line for one buc
 	bench/page.sh bench/workers.sh
 
 bench-clients: ## compare the middleware with Redis libraries, also under floods; ROWS=flood/Go prints a part
-	$(if $(ROWS),,bench/page.sh) scripts/clients.sh bench
+ifdef ROWS
+	scripts/clients.sh bench
+else
+	bench/page.sh scripts/clients.sh bench -bench Clients/speed
+	bench/page.sh scripts/clients.sh bench -skip Clients/speed
+endif
 
 compare: build ## compare Weir with envoyproxy/ratelimit and gubernator in three regions
 	bench/page.sh bench/compare.sh

@@ -3,11 +3,17 @@
 package clients_test
 
 import (
+	"context"
 	"fmt"
+	"math/big"
 	"net"
+	"os"
+	"os/exec"
+	"strconv"
 	"strings"
 	"syscall"
 	"testing"
+	"time"
 
 	"github.com/stretchr/testify/require"
 
@@ -20,7 +26,12 @@ import (
 )
 
 // benchApp is an app in bench/, with the Redis library that Weir is compared with there.
-type benchApp struct{ name, library, command string }
+type benchApp struct {
+	name, library string
+	// warmAfter this many requests, the app runs at its full speed. Node.js compiles until then.
+	warmAfter int
+	command   string
+}
 
 // benchLimiter is a way to limit an app. The variable in env selects it.
 type benchLimiter struct {
@@ -58,6 +69,30 @@ func newStage(b *testing.B, binary string, app benchApp) *stage {
 	return s
 }
 
+// reserveCore gives the app a core of its own. The servers and the load share the others.
+func (s *stage) reserveCore(b *testing.B) {
+	b.Helper()
+	_, mask, _ := strings.Cut(run(b, shell(b, "", fmt.Sprint("taskset -p ", os.Getpid()))), ": ")
+	all, ok := new(big.Int).SetString(strings.TrimSpace(mask), 16)
+	require.True(b, ok, mask)
+	core := all.BitLen() - 1
+	others := new(big.Int).SetBit(all, core, 0)
+	require.Positive(b, others.Sign(), "the table needs two cores")
+
+	pin := func(pid int, cores *big.Int) {
+		// The context of b has ended when its cleanup runs.
+		run(b, exec.CommandContext(context.WithoutCancel(b.Context()), "taskset", "-a", "-p", cores.Text(16), strconv.Itoa(pid)))
+	}
+	for _, server := range s.cluster.Processes() {
+		if server.Running() {
+			pin(server.PID(), others)
+		}
+	}
+	pin(os.Getpid(), others)
+	b.Cleanup(func() { pin(os.Getpid(), all) })
+	s.app.command = fmt.Sprintf("taskset -c %d %s", core, s.app.command)
+}
+
 // serve starts the app.
 func (s *stage) serve(b *testing.B, limiter benchLimiter) (app *harness.Process, address string) {
 	b.Helper()
@@ -92,12 +127,36 @@ func (s *stage) billed(b *testing.B, key string) int64 {
 	return usage.GetEntries()[0].GetUsed()
 }
 
-// peakMegabytes returns the highest resident memory of an app, with that of its worker process.
+// procFiles returns a file of /proc for an app, and for its worker process.
+func procFiles(b *testing.B, app *harness.Process, name string) (texts []string) {
+	b.Helper()
+	for pid := range strings.FieldsSeq(run(b, shell(b, "", fmt.Sprintf("ps -o pid= -p %d --ppid %[1]d", app.PID())))) {
+		texts = append(texts, string(guide.Read(b, "/proc/"+pid+"/"+name)))
+	}
+	return texts
+}
+
+// cpuTime returns the user and system time of all threads of an app.
+func cpuTime(b *testing.B, app *harness.Process) (total time.Duration) {
+	b.Helper()
+	const tick = 10 * time.Millisecond
+	for _, stat := range procFiles(b, app, "stat") {
+		_, afterName, _ := strings.Cut(stat, ") ")
+		for _, field := range strings.Fields(afterName)[11:13] { // utime and stime
+			ticks, err := strconv.Atoi(field)
+			require.NoError(b, err)
+			total += time.Duration(ticks) * tick
+		}
+	}
+	return total
+}
+
+// peakMegabytes returns the highest resident memory of an app.
 func peakMegabytes(b *testing.B, app *harness.Process) int {
 	b.Helper()
 	total := 0
-	for pid := range strings.FieldsSeq(run(b, shell(b, "", fmt.Sprintf("ps -o pid= -p %d --ppid %[1]d", app.PID())))) {
-		_, peak, _ := strings.Cut(string(guide.Read(b, "/proc/"+pid+"/status")), "VmHWM:")
+	for _, status := range procFiles(b, app, "status") {
+		_, peak, _ := strings.Cut(status, "VmHWM:")
 		var kilobytes int
 		_, err := fmt.Sscan(peak, &kilobytes)
 		require.NoError(b, err)

@@ -3,19 +3,16 @@
 package clients_test
 
 import (
-	"cmp"
 	"crypto/rand"
 	"flag"
 	"fmt"
 	"os"
 	"path/filepath"
-	"slices"
 	"strings"
 	"sync"
 	"testing"
 	"time"
 
-	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
 	"github.com/weirhq/weir/internal/test/testenv/guide"
@@ -36,10 +33,10 @@ func BenchmarkClients(b *testing.B) {
 		weir = buildWeir(b)
 	}
 	apps := []benchApp{
-		{"Express", "rate-limiter-flexible", "node ../typescript/build/express_app.js"},
-		{"FastAPI", "limits", "uvicorn fastapi_app:app --port $PORT --no-access-log --timeout-keep-alive 600"},
-		{"Flask", "limits", "gunicorn flask_app:app --bind 127.0.0.1:$PORT --threads 32 --worker-connections 5000 --keep-alive 600 --graceful-timeout 1"},
-		{"Go", "redis_rate", filepath.Join(guide.Build(b, "clients/bench/goapp"), "goapp")},
+		{"Express", "rate-limiter-flexible", 20_000, "node ../typescript/build/express_app.js"},
+		{"FastAPI", "limits", 1000, "uvicorn fastapi_app:app --port $PORT --no-access-log --timeout-keep-alive 600"},
+		{"Flask", "limits", 1000, "gunicorn flask_app:app --bind 127.0.0.1:$PORT --threads 32 --worker-connections 5000 --keep-alive 600 --graceful-timeout 1"},
+		{"Go", "redis_rate", 1000, filepath.Join(guide.Build(b, "clients/bench/goapp"), "goapp")},
 	}
 	page, err := os.Create(workspace(b, "tables.md"))
 	require.NoError(b, err)
@@ -49,7 +46,7 @@ func BenchmarkClients(b *testing.B) {
 		measure func(*testing.B, *stage) []row
 		columns string
 	}{
-		{"speed", measureSpeed, "limiter | requests/s | ratio to the library | added p50 (µs)"},
+		{"speed", measureSpeed, "limiter | requests/s | ratio to the library | app's CPU per request (µs) | CPU ratio to the library | added p50 (µs)"},
 		{"flood", measureFloods, "limiter | connections | passed, of 30 | billed | guesses, of 5 | others refused | others' p50 (ms) | others' p99 (ms)"},
 		{"burst", measureBurst, "served, of 2,000 | billed | slowest (ms)"},
 		{"outage", measureOutages, "node | refused | p50 (ms) | slowest (ms)"},
@@ -67,43 +64,6 @@ func BenchmarkClients(b *testing.B) {
 		})
 	}
 }
-
-// measureSpeed lets the limiters take turns, so that a change in the machine's speed affects all.
-func measureSpeed(b *testing.B, s *stage) (rows []row) {
-	b.Helper()
-	type contestant struct {
-		benchLimiter
-		connections []connection
-		rates       []int
-		latencies   []time.Duration
-	}
-	unlimited := &contestant{benchLimiter: benchLimiter{name: "none"}}
-	library := &contestant{benchLimiter: s.library}
-	all := []*contestant{unlimited, library, {benchLimiter: s.oneURL}, {benchLimiter: s.twoURLs}}
-	for _, c := range all {
-		_, address := s.serve(b, c.benchLimiter)
-		c.connections = openConnections(b, address, 32, 1)
-		load{path: "/wide", duration: *floodTime / 3}.play(b, c.connections) // warms up
-	}
-	for range 5 {
-		for _, c := range all {
-			t := load{path: "/wide", duration: *floodTime / 10}.play(b, c.connections)
-			assert.Zero(b, t.refused)
-			if c.weir {
-				assert.Equal(b, t.served, t.decided, "requests passed unchecked")
-			}
-			c.rates = append(c.rates, t.perSecond(t.served))
-			c.latencies = append(c.latencies, load{path: "/wide", duration: *floodTime / 50}.play(b, c.connections[:1]).percentile(50))
-		}
-	}
-	for _, c := range all {
-		ratio := float64(median(c.rates)) / float64(median(library.rates))
-		rows = append(rows, row{c.name, median(c.rates), fmt.Sprintf("%.2f", ratio), (median(c.latencies) - median(unlimited.latencies)).Microseconds()})
-	}
-	return rows
-}
-
-func median[T cmp.Ordered](values []T) T { return slices.Sorted(slices.Values(values))[len(values)/2] }
 
 func measureFloods(b *testing.B, s *stage) (rows []row) {
 	b.Helper()
