@@ -45,6 +45,6 @@ func TestInteropTheGoGuideInstallsTheMiddleware(t *testing.T) {
 	require.NoError(t, os.Symlink(root, filepath.Join(dir, "weir")))
 
 	install := guide.Read(t, "../docs/guides/go-services.md").Section(t, "Install").Blocks(t, "sh")[0]
-	script := "mkdir app; cd app; go mod init app\n" + install + "\ncp ../weir/examples/service/main.go .; go build"
+	script := "mkdir app; cd app; go mod init app; cp ../weir/examples/service/main.go .\n" + install + "\ngo build"
 	run(t, shell(t, dir, `bash -ec "$SCRIPT"`, "SCRIPT="+script))
 }
