@@ -31,7 +31,7 @@ class Access:
         return {name: value for name, value in self.headers.items() if name.lower() not in own}
 
 
-_NO_CORS = Access({})
+NO_CORS = Access({})
 
 
 class Origins:
@@ -40,7 +40,7 @@ class Origins:
 
     def access(self, request: Request) -> Access:
         if not self._listed:
-            return _NO_CORS
+            return NO_CORS
 
         def header(name: str) -> str:
             return b",".join(request.header(name)).decode("latin-1")

@@ -3,19 +3,21 @@
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from contextlib import ExitStack
 from dataclasses import KW_ONLY, dataclass
+from functools import partial
 from typing import TYPE_CHECKING
 from urllib.parse import quote
 from wsgiref.types import StartResponse, WSGIApplication, WSGIEnvironment
 
 from . import _refusal
 from ._address import Proxies
+from ._admission import Admission
 from ._attributes import Request, describe
 from ._base import InTurn
 from ._client import Client
 from ._errors import InvalidRequestError
 from ._mount import Mount
 from ._origins import Access, Origins
-from ._portion import Portion, free_units, refundable
+from ._portion import Portion
 from ._result import Attributes, Result
 
 if TYPE_CHECKING:
@@ -45,7 +47,7 @@ class WSGIMiddleware:
     render: Callable[[WSGIEnvironment, _refusal.Problem], _refusal.Rendering | None] | None = None
     """Returns the status, further headers and body of a refusal, or None for the default."""
     refund: Callable[[WSGIEnvironment, int], Portion | None] | None = None
-    """Returns what to give back for a response's status. An exception before the response counts as 500."""
+    """Returns what to give back for a response's status. An exception before its first byte counts as 500."""
 
     def __post_init__(self) -> None:
         if not isinstance(self.client, Client):
@@ -55,7 +57,7 @@ class WSGIMiddleware:
         self._mount = Mount()
 
     def __call__(self, environ: WSGIEnvironment, start_response: StartResponse) -> Iterable[bytes]:
-        request = _read(environ)
+        request = read_request(environ)
         access = self._origins.access(request)
         if access.preflight:
             return _respond(_refusal.PREFLIGHT, access, start_response)
@@ -67,32 +69,34 @@ class WSGIMiddleware:
         if not result:
             return self._refuse(environ, _refusal.denied(result), access, start_response)
 
-        sent = "500"  # the server's answer if the application starts no response
-
         def start(status: str, headers: _Headers, exc_info: "OptExcInfo | None" = None) -> _Write:
-            nonlocal sent
             added = {**result.headers, **access.added_to(name for name, _ in headers)}
-            write = start_response(status, [*headers, *added.items()], exc_info)
-            sent = status
-            return write
+            return start_response(status, [*headers, *added.items()], exc_info)
 
         if not result._holds_slots and not self.refund:
             return self.app(environ, start)  # unwrapped, so that the server can still use sendfile
+        refund = partial(self.refund, environ) if self.refund else None
+        admission = Admission(self.client, result, request.method, refund, has_costs=bool(self.costs))
+        return self._serve(admission, environ, start)
+
+    def _serve(self, admission: Admission, environ: WSGIEnvironment, start_response: StartResponse) -> Iterable[bytes]:
+        def start(status: str, headers: _Headers, exc_info: "OptExcInfo | None" = None) -> _Write:
+            write = start_response(status, headers, exc_info)
+            length = next((value for name, value in headers if name.lower() == "content-length"), None)
+            admission.progress.start(int(status[:3]), length)
+            return partial(_write_pieces, admission, write)
+
+        admission.progress.status = 500  # the server's answer if the application starts no response
         with ExitStack() as cleanup:
-            cleanup.callback(lambda: self._refund(environ, result, int(sent[:3])))
-            cleanup.enter_context(self.client._holding(result))
-            body = self.app(environ, start)
+            cleanup.callback(admission.close)
+            try:
+                body = self.app(environ, start)
+            except Exception:
+                admission.progress.fail()
+                raise
             if hasattr(body, "close"):
                 cleanup.callback(body.close)
-            return _Body(body, cleanup.pop_all().close)
-
-    def _refund(self, environ: WSGIEnvironment, result: Result, status: int) -> None:
-        portion = self.refund(environ, status) if self.refund and refundable(result) else None
-        with self.client._reporting("request stays charged"):
-            if portion == "all":
-                self.client.refund(result)
-            elif portion and (costs := free_units(result, portion, has_costs=bool(self.costs))):
-                self.client.settle(result, costs=costs)
+            return _Body(admission.stream(body), cleanup.pop_all().close)
 
     def _refuse(
         self, environ: WSGIEnvironment, refusal: _refusal.Refusal, access: Access, start_response: StartResponse
@@ -111,9 +115,9 @@ class WSGIMiddleware:
             return self.client.check(attributes, cost=cost, costs=costs)
 
 
-def _read(environ: WSGIEnvironment) -> Request:
+def read_request(environ: WSGIEnvironment, path_encoding: str = "latin-1") -> Request:
     def escaped(name: str) -> str:
-        return quote(environ.get(name) or "", safe="/\\:*", encoding="latin-1")
+        return quote(environ.get(name) or "", safe="/\\:*", encoding=path_encoding)
 
     root, path = escaped("SCRIPT_NAME"), escaped("PATH_INFO")
     if root and not path.startswith("/"):
@@ -126,6 +130,11 @@ def _read(environ: WSGIEnvironment) -> Request:
         root_path=root,
         separator=b",",
     )
+
+
+def _write_pieces(admission: Admission, write: _Write, chunk: bytes) -> None:
+    for piece in admission.pieces(chunk):
+        write(piece)
 
 
 @dataclass

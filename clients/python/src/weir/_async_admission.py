@@ -1,0 +1,134 @@
+"""What ASGI middleware owes an admitted request: headers, freeing the slots as the response ends, and the refund."""
+
+import asyncio
+from collections.abc import Awaitable, Callable, Mapping, MutableMapping
+from contextlib import AsyncExitStack
+from functools import partial
+from typing import Any, TypeAlias, TypeVar
+
+from . import _progress
+from ._async_client import AsyncClient
+from ._origins import NO_CORS, Access
+from ._portion import Portion, free_units, refundable
+from ._result import Result
+
+# These are the types that frameworks declare, so narrower ones would not fit them.
+Scope = MutableMapping[str, Any]
+Event = MutableMapping[str, Any]
+Receive = Callable[[], Awaitable[Event]]
+Send = Callable[[Event], Awaitable[None]]
+App = Callable[[Scope, Receive, Send], Awaitable[None]]
+
+T = TypeVar("T")
+MaybeAwaitable: TypeAlias = T | Awaitable[T]
+_Refund = Callable[[int], MaybeAwaitable[Portion | None]]
+
+_RESPONSE_STARTS = ("http.response.start", "websocket.accept", "websocket.http.response.start")
+
+
+class AsyncAdmission:
+    """One request. With FastAPI's dependencies, its checks are added while the application runs."""
+
+    def __init__(self, scope: Scope, send: Send, access: Access = NO_CORS) -> None:
+        self._scope = scope
+        self._send = send
+        self._access = access
+        self._progress = _progress.Progress(scope.get("method", "GET"))
+        self._headers: list[tuple[bytes, bytes]] = []
+        self._refunds: list[Callable[[int], Awaitable[None]]] = []
+        self._slots: AsyncExitStack | None = None
+        self._freeing: asyncio.Task[None] | None = None
+
+    async def add(self, client: AsyncClient, result: Result, refund: _Refund | None, *, has_costs: bool) -> None:
+        self._headers += encode(result.headers)
+        if refund and self._scope["type"] == "http":
+            self._refunds.append(partial(_give_back, client, result, refund, has_costs=has_costs))
+        if result._holds_slots:
+            self._slots = self._slots or AsyncExitStack()
+            await self._slots.enter_async_context(client._holding(result))
+
+    async def serve(self, app: App, receive: Receive) -> None:
+        try:
+            await app(self._scope, receive, self._forward)
+        except Exception:
+            self._progress.fail()
+            raise
+        finally:
+            if self._slots:
+                self._freeing = self._freeing or asyncio.create_task(self._slots.aclose())
+                await asyncio.shield(self._freeing)
+            if status := self._progress.status:
+                for refund in self._refunds:
+                    await refund(status)
+
+    async def _forward(self, event: Event) -> None:
+        if event["type"] in _RESPONSE_STARTS:
+            event = self._with_headers(event)
+        if not self._slots and not self._refunds:
+            return await self._send(event)
+
+        try:
+            return await self._follow(event)
+        except OSError:  # the caller has left, which earns no refund
+            self._progress.keep_status()
+            raise
+
+    def _with_headers(self, start: Event) -> Event:
+        headers = [*start.get("headers", ()), *self._headers]
+        if self._access.headers:
+            headers += encode(self._access.added_to(name.decode("latin-1") for name, _ in headers))
+        return {**start, "headers": headers}
+
+    async def _follow(self, event: Event) -> None:
+        match event["type"]:
+            case "http.response.start":
+                length = next((value for name, value in event["headers"] if name.lower() == b"content-length"), None)
+                self._progress.start(event["status"], length)
+                if self._progress.left == 0:  # the head is the whole response
+                    await self._free_slots()
+                await self._send(event)
+            case "http.response.body":
+                await self._send_body(event)
+            case "http.response.pathsend":  # the server sends the file, so nothing can be held back
+                self._progress.keep_status()
+                await self._send(event)
+                await self._free_slots()
+            case _:
+                await self._send(event)
+
+    async def _send_body(self, event: Event) -> None:
+        body = event.get("body", b"")
+        held_from = self._progress.advance(body)
+        if not event.get("more_body"):
+            self._progress.keep_status()
+            held_from = len(body) if held_from is None else held_from
+
+        if self._slots and held_from is not None:
+            if held_from:
+                await self._send({**event, "body": body[:held_from], "more_body": True})
+            await self._free_slots()
+            event = {**event, "body": body[held_from:]}
+        await self._send(event)
+
+    async def _free_slots(self) -> None:
+        """Begin the release, and wait briefly for it."""
+        if self._slots and not self._freeing:
+            self._freeing = asyncio.create_task(self._slots.aclose())
+            await asyncio.wait([self._freeing], timeout=_progress.HOLD_BACK)
+
+
+async def _give_back(client: AsyncClient, result: Result, refund: _Refund, status: int, *, has_costs: bool) -> None:
+    portion = await resolve(refund(status)) if refundable(result) else None
+    with client._reporting("request stays charged"):
+        if portion == "all":
+            await client.refund(result)
+        elif portion and (costs := free_units(result, portion, has_costs=has_costs)):
+            await client.settle(result, costs=costs)
+
+
+async def resolve(value: T | Awaitable[T]) -> T:
+    return await value if isinstance(value, Awaitable) else value
+
+
+def encode(headers: Mapping[str, str]) -> list[tuple[bytes, bytes]]:
+    return [(name.lower().encode(), value.encode("latin-1")) for name, value in headers.items()]
