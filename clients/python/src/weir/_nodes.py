@@ -22,6 +22,7 @@ class Node:
     url: str
     failures: int = 0
     tried_at: float = 0
+    skipped_at: float = 0
 
     def failed(self) -> None:
         self.failures += 1
@@ -33,6 +34,16 @@ class Node:
         if due:
             self.tried_at = time.monotonic()
         return due
+
+    def passes_breaker(self) -> bool:
+        now = time.monotonic()
+        if now - max(self.tried_at, self.skipped_at) >= _BREAKER_INTERVAL:
+            # The failures are stale. A single trial would let the rest of a burst pass a node that has recovered.
+            self.failures = min(self.failures, _BREAKER_FAILURES - 1)
+        if self.failures < _BREAKER_FAILURES or self.claim_trial(_BREAKER_INTERVAL):
+            return True
+        self.skipped_at = now
+        return False
 
 
 class Nodes:
@@ -58,7 +69,7 @@ class Nodes:
         with self._lock:
             failed = sorted((n for n in self.all if n not in healthy), key=lambda n: n.tried_at)
             if not healthy:
-                return [n for n in failed if n.failures < _BREAKER_FAILURES or n.claim_trial(_BREAKER_INTERVAL)]
+                return [n for n in failed if n.passes_breaker()]
             trial = [failed.pop(0)] if failed and failed[0].claim_trial(_TRIAL_INTERVAL) else []
             return trial + self._rotated(healthy) + failed
 
