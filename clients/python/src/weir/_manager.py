@@ -12,6 +12,7 @@ import httpx
 
 from . import _customer, _operations
 from ._errors import AlreadyExistsError, ConflictError, InvalidRequestError, NotFoundError, UnavailableError, WeirError
+from ._gevent import fit_for_gevent
 from ._nodes import Node, Nodes
 from ._operations import Operation
 
@@ -107,7 +108,7 @@ def _blocking(describe: Callable[P, Operation[T]]) -> Callable[Concatenate[_Base
         attempts = self._attempts(operation, failures)
         while True:
             node, request = next(attempts)
-            with _attempt(node, failures), httpx.HTTPTransport(verify=self._tls) as transport:
+            with _attempt(node, failures), httpx.HTTPTransport(verify=fit_for_gevent(self._tls)) as transport:
                 response = transport.handle_request(request)
                 return operation.read(_decode(node, response.status_code, response.read()))
 

@@ -4,6 +4,7 @@ import socket
 from collections.abc import Callable
 
 from ._clock import Deadline
+from ._gevent import fit_for_gevent
 from ._http import MAX_IDLE, READ_SIZE, SURPLUS_IDLE, Endpoint, Pool
 from ._reader import Response, new_reader
 
@@ -42,7 +43,7 @@ class Transport:
             if tls := self._endpoint.tls:
                 tls.set_alpn_protocols(["http/1.1"])  # the context may be shared with an HTTP/2 client
                 sock.settimeout(_socket_timeout(next_step()))
-                sock = tls.wrap_socket(sock, server_hostname=self._endpoint.host)
+                sock = fit_for_gevent(tls).wrap_socket(sock, server_hostname=self._endpoint.host)
         except BaseException:
             sock.close()
             raise
