@@ -56,6 +56,10 @@ class Refusal:
     def problem(self) -> Problem:
         return cast(Problem, json.loads(self.body))
 
+    def limit_headers(self) -> dict[str, str]:
+        """The headers that also fit another body."""
+        return {name: value for name, value in self.headers.items() if not name.startswith("Content-")}
+
     def rendered(self, rendering: Rendering) -> "Refusal":
         status, own, content = rendering
         body = content.encode() if isinstance(content, str) else content
