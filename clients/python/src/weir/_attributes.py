@@ -55,6 +55,11 @@ def describe(request: Request, known: Attributes, proxies: Proxies, key_header: 
         if hashes[1:]:
             attributes["weir.otherApiKeys"] = ",".join(hashes[1:])
     attributes.update((name, value) for name, value in known.items() if value is not None)
+    return fitted(attributes)
+
+
+def fitted(attributes: Attributes) -> Attributes:
+    """Shorten and mend the values that a node would refuse."""
     return {name: _fit(value) if isinstance(value, str) else value for name, value in attributes.items()}
 
 
