@@ -293,6 +293,7 @@ func (c *RegionalConfig) serve(service node.Service, names weirv1connect.NameSer
 	mux.Handle(path, turnover.Handler(calls))
 	mux.Handle(weirv1connect.LimiterServiceCheckProcedure, turnover.Handler(serve.Unary(service.Check, calls)))
 	mux.Handle(weirv1connect.LimiterServiceCheckBatchProcedure, turnover.Handler(serve.Unary(service.CheckBatch, calls)))
+	mux.Handle(weirv1connect.LimiterServiceCheckStreamProcedure, turnover.Handler(service.ShortStreams(calls, serve.Options())))
 	mux.Handle(weirv1connect.NewNameServiceHandler(names, serve.Options()))
 	forward := turnover.Handler(c.Gateways.forwardAuth(service))
 	mux.Handle(gateway.ForwardAuthPath, forward)
