@@ -221,7 +221,8 @@ class AsyncClient(BaseClient[asyncio.AbstractEventLoop, _LoopState]):
         state = self._state()
         # Renewals and releases run beside slow handlers too, and their timeouts would open the circuit breaker.
         clock = state.clock if queued.get() or method in ("Renew", "Release") else WALL_CLOCK
-        return AsyncCall(call, call.attempts(self._nodes.order(), clock), state.transports)
+        batch = queued.get() and method == "Check"
+        return AsyncCall(call, call.attempts(self._nodes.order(), clock), state.transports, batch=batch)
 
     def _state(self) -> _LoopState:
         loop = asyncio.get_running_loop()

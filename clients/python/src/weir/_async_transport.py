@@ -2,52 +2,22 @@
 
 import asyncio
 import socket
-from collections.abc import Callable
+from collections.abc import Callable, Sequence
+from concurrent.futures import ThreadPoolExecutor
+from functools import partial
 from typing import cast
 
 import aiohappyeyeballs
 
+from ._batch import Batcher
 from ._clock import Deadline
+from ._exchange import Exchange
 from ._http import MAX_IDLE, READ_SIZE, SURPLUS_IDLE, Endpoint, Pool
-from ._reader import Response, new_reader
+from ._reader import new_reader
 
 _NEXT_ADDRESS_DELAY = 0.25
 
-
-class Exchange:
-    """One request and its outcome. Unlike a future, it goes on when the task that awaits it is cancelled."""
-
-    def __init__(self, loop: asyncio.AbstractEventLoop, method: str, body: bytes, deadline: Deadline) -> None:
-        self.method = method
-        self.body = body
-        self.deadline = deadline
-        self.on_end: Callable[[], object] | None = None
-        """Frees the connection, or stops the attempt to open one."""
-        self._loop = loop
-        self.outcome: Response | Exception | None = None
-        self._ended: asyncio.Future[None] | None = None
-        self._alarm = deadline.call_at_end(self._time_out)
-
-    async def response(self) -> Response:
-        while self.outcome is None:
-            self._ended = self._loop.create_future()
-            await self._ended
-        if isinstance(self.outcome, Exception):
-            raise self.outcome
-        return self.outcome
-
-    def end(self, outcome: Response | Exception) -> None:
-        if self.outcome is not None:
-            return
-        self.outcome = outcome
-        self._alarm.cancel()
-        if self.on_end:
-            self.on_end()
-        if self._ended and not self._ended.cancelled():
-            self._ended.set_result(None)
-
-    def _time_out(self) -> None:
-        self.end(TimeoutError())
+_Addresses = Sequence[aiohappyeyeballs.AddrInfoType]
 
 
 class AsyncTransport:
@@ -55,29 +25,32 @@ class AsyncTransport:
         self._endpoint = endpoint
         self._loop = asyncio.get_running_loop()
         self._pool: Pool[_Connection] = Pool()
-        self._unsent: list[Exchange] = []
+        self._batcher = Batcher(self._loop, self._send)
+        self._getaddrinfo = partial(socket.getaddrinfo, endpoint.host, endpoint.port, type=socket.SOCK_STREAM)
+        self._lookup: asyncio.Future[_Addresses] | None = None
         self._trim_scheduled = False
 
-    def post(self, method: str, body: bytes, deadline: Deadline) -> Exchange:
+    def post(self, method: str, body: bytes, deadline: Deadline, *, batch: bool) -> Exchange:
         """Send in the loop's next turn. Requests that arrive together wake the node only once."""
         exchange = Exchange(self._loop, method, body, deadline)
-        if not self._unsent:
-            self._loop.call_soon(self._flush)
-        self._unsent.append(exchange)
+        if batch:
+            self._batcher.add(exchange)
+        else:
+            self._loop.call_soon(self._send, exchange)
         return exchange
 
     async def aclose(self) -> None:
+        self._batcher.close()
         self._pool.trim(0)
         await asyncio.sleep(0)  # the loop closes the sockets in its next turn
 
-    def _flush(self) -> None:
-        exchanges = [e for e in self._unsent if e.outcome is None]
-        self._unsent.clear()
-        for exchange in exchanges:
-            if connection := self._pool.take():
-                connection.send(exchange)
-            else:
-                exchange.on_end = self._loop.create_task(self._connect_and_send(exchange)).cancel
+    def _send(self, exchange: Exchange) -> None:
+        if exchange.outcome is not None:
+            return
+        if connection := self._pool.take():
+            connection.send(exchange)
+        else:
+            exchange.on_end = self._loop.create_task(self._connect_and_send(exchange)).cancel
 
     def _keep(self, connection: "_Connection") -> None:
         self._pool.put(connection)
@@ -112,13 +85,22 @@ class AsyncTransport:
             exchange.end(error)
 
     async def _open_socket(self) -> socket.socket:
-        address = (self._endpoint.host, self._endpoint.port)
+        found: _Addresses
         try:  # an IP address needs no thread
-            found = socket.getaddrinfo(*address, type=socket.SOCK_STREAM, flags=socket.AI_NUMERICHOST)
+            found = self._getaddrinfo(flags=socket.AI_NUMERICHOST)
         except socket.gaierror:
-            found = await self._loop.getaddrinfo(*address, type=socket.SOCK_STREAM)
+            found = await asyncio.shield(self._look_up())
         # uvloop cannot move on from a silent address by itself.
         return await aiohappyeyeballs.start_connection(found, happy_eyeballs_delay=_NEXT_ADDRESS_DELAY)
+
+    def _look_up(self) -> asyncio.Future[_Addresses]:
+        """Share one DNS look-up, on a thread of its own. The application's handlers may fill the loop's executor."""
+        if not self._lookup or self._lookup.done():
+            executor = ThreadPoolExecutor(1, "weir-dns")
+            self._lookup = self._loop.run_in_executor(executor, self._getaddrinfo)
+            self._lookup.add_done_callback(asyncio.Future.exception)  # its callers may have timed out
+            executor.shutdown(wait=False)
+        return self._lookup
 
 
 class _Connection(asyncio.BufferedProtocol):
@@ -170,8 +152,8 @@ class _Connection(asyncio.BufferedProtocol):
     def _deliver(self) -> None:
         if not self._exchange:  # nobody asked
             self.close()
-        elif self.reader.response:
-            self._exchange.end(self.reader.response)
+        else:
+            self._exchange.receive(self.reader)
 
     def _fail(self, error: OSError) -> None:
         if self._exchange:

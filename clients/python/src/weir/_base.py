@@ -61,7 +61,7 @@ class BaseClient(Generic[Owner, State]):
         """
         if not 0 < timeout <= _MAX_WAIT:
             raise ValueError(f"timeout is {timeout!r}; use a positive number of seconds, for example 0.8")
-        headers = {"Content-Type": "application/json"}
+        headers = {}
         if token:
             if not re.fullmatch(r"[ -~]+", token.strip()):
                 raise ValueError("token must be one line of ASCII text")

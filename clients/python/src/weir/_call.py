@@ -43,14 +43,8 @@ class Call:
                 return
             yield node, Deadline(seconds, clock)
 
-    def read(self, node: Node, status: int, body: bytes) -> _wire.Response:
-        try:
-            decoded = json.loads(body.decode())
-        except ValueError:
-            decoded = None
-        if not isinstance(decoded, dict):
-            raise UnavailableError(f"HTTP {status} is not from Weir's API; check the scheme and port: {body[:100]!r}")
-        response = cast(_wire.Response, decoded)
+    def read(self, node: Node, status: int, body: bytes | _wire.Response) -> _wire.Response:
+        response = _decode(status, body) if isinstance(body, bytes) else body
         if response.get("code") == "invalid_argument":
             raise InvalidRequestError(response.get("message"))
         if status != HTTPStatus.OK:
@@ -65,13 +59,27 @@ class Call:
         alive = isinstance(error, _RefusedError) and (
             self.method != "Check" or error.status == HTTPStatus.TOO_MANY_REQUESTS
         )
-        if not alive:
+        if not alive and not isinstance(error, SharedError):
             node.failed()
         self._failures.append(f"{node.url}: {str(error) or type(error).__name__}")
 
     def error(self) -> UnavailableError:
         causes = "; ".join(self._failures) or BREAKER_OPEN
         return UnavailableError(f"{self.method} failed: {causes}")
+
+
+def _decode(status: int, body: bytes) -> _wire.Response:
+    try:
+        decoded = json.loads(body.decode())
+    except ValueError:
+        decoded = None
+    if not isinstance(decoded, dict):
+        raise UnavailableError(f"HTTP {status} is not from Weir's API; check the scheme and port: {body[:100]!r}")
+    return cast(_wire.Response, decoded)
+
+
+class SharedError(UnavailableError):
+    """A failure that another check of the batch counts against the node. One lost connection is one failure."""
 
 
 class _RefusedError(UnavailableError):

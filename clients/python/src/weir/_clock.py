@@ -83,11 +83,11 @@ Clock = WallClock | LoopClock
 class Deadline:
     def __init__(self, seconds: float, clock: Clock = WALL_CLOCK) -> None:
         self._clock = clock
-        self._seconds = seconds
+        self.seconds = seconds
         self._end = clock.now() + seconds
 
     def restarted(self) -> "Deadline":
-        return Deadline(self._seconds, self._clock)
+        return Deadline(self.seconds, self._clock)
 
     def left(self) -> float:
         return self._end - self._clock.now()

@@ -33,8 +33,9 @@ class Endpoint:
         self._headers = "".join(f"{n}: {v}\r\n" for n, v in {"Host": url.netloc.decode(), **headers}.items())
 
     def request(self, method: str, body: bytes, timeout_ms: int) -> bytes:
+        kind = "connect+json" if method == "CheckStream" else "json"
         return (
-            f"POST {self._path}{method} HTTP/1.1\r\n{self._headers}"
+            f"POST {self._path}{method} HTTP/1.1\r\n{self._headers}Content-Type: application/{kind}\r\n"
             f"Connect-Timeout-Ms: {timeout_ms}\r\nContent-Length: {len(body)}\r\n\r\n"
         ).encode() + body
 

@@ -8,6 +8,8 @@ from typing import NamedTuple
 
 import h11
 
+from . import _wire
+
 try:
     import httptools
 
@@ -21,7 +23,8 @@ _NOT_HTTP = "the answer is not HTTP/1.1; check the scheme and port"
 
 class Response(NamedTuple):
     status: int
-    body: bytes
+    body: bytes | _wire.Response
+    """A batch has decoded it already."""
 
 
 class Reader(ABC):

@@ -63,3 +63,16 @@ class Response(TypedDict, total=False):
     # Errors
     code: str
     message: str
+
+
+class CheckResult(TypedDict, total=False):
+    check: str
+    response: Response
+    error: str
+    code: int
+
+
+class StreamMessage(TypedDict, total=False):
+    results: list[CheckResult]
+    error: Response
+    """Only in the last message."""
