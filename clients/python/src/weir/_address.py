@@ -17,6 +17,7 @@ class Proxies:
 
     def __init__(self, networks: Sequence[str]) -> None:
         names = [n.strip() for n in (networks.split(",") if isinstance(networks, str) else networks)]
+        self.listed = bool(names)
         self._unix = "unix" in names
         self._networks = [_parse_network(n) for n in names if n != "unix"]
 

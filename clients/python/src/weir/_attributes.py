@@ -39,13 +39,15 @@ def hash_api_key(key: str | bytes) -> str:
 
 
 def describe(request: Request, known: Attributes, proxies: Proxies, key_header: str | None) -> Attributes:
-    forwarded = [line.decode("latin-1") for line in request.header("x-forwarded-for")]
+    forwarded = [line.decode("latin-1") for line in request.header("x-forwarded-for")] if proxies.listed else []
     attributes: dict[str, str | int] = {"ip": proxies.client(request.peer, forwarded)}
+
     if known.get("route") is None:
         for n, route in enumerate(dict.fromkeys(map(_fit_route, routes(request.method, request.uri)))):
-            attributes[f"weir.route{n}" if n else "route"] = route
+            attributes[f"weir.route{n}" if n else "route"] = _fit(route)
         if request.root_path:
-            attributes["weir.rootPath"] = request.root_path
+            attributes["weir.rootPath"] = _fit(request.root_path)
+
     if known.get("apiKey") is None:
         hashes = [hash_api_key(key) for key in dict.fromkeys(_keys(request, key_header)) if key]
         if len(hashes) > _MAX_KEYS:
@@ -54,29 +56,28 @@ def describe(request: Request, known: Attributes, proxies: Proxies, key_header: 
             attributes["apiKey"] = hashes[0]
         if hashes[1:]:
             attributes["weir.otherApiKeys"] = ",".join(hashes[1:])
-    attributes.update((name, value) for name, value in known.items() if value is not None)
-    return fitted(attributes)
+    return attributes | fitted(known) if known else attributes
 
 
-def fitted(attributes: Attributes) -> Attributes:
+def fitted(attributes: Attributes) -> dict[str, str | int]:
     """Shorten and mend the values that a node would refuse."""
-    return {name: _fit(value) if isinstance(value, str) else value for name, value in attributes.items()}
+    return {name: _fit(v) if isinstance(v, str) else v for name, v in attributes.items() if v is not None}
 
 
 def _keys(request: Request, key_header: str | None) -> list[bytes]:
     """Return everything that the application might read as the request's key."""
-
-    def with_joined_lines(*values: bytes) -> list[bytes]:
-        return [line for value in values for line in (value, *map(bytes.strip, value.split(request.separator)))]
-
     if key_header and key_header.lower() != "authorization":
-        return with_joined_lines(*request.header(key_header.lower()))
-    keys = [] if key_header else with_joined_lines(*request.header("x-api-key"))
+        return _with_joined_lines(request.header(key_header.lower()), request.separator)
+    keys = [] if key_header else _with_joined_lines(request.header("x-api-key"), request.separator)
     for value in request.header("authorization"):
         # Other schemes have commas of their own.
-        for line in with_joined_lines(value) if value.lower().startswith(b"bearer ") else [value]:
+        for line in _with_joined_lines([value], request.separator) if value.lower().startswith(b"bearer ") else [value]:
             keys += _credentials(line)
     return keys
+
+
+def _with_joined_lines(values: list[bytes], separator: bytes) -> list[bytes]:
+    return [line for value in values for line in (value, *map(bytes.strip, value.split(separator)))]
 
 
 def _credentials(authorization: bytes) -> list[bytes]:

@@ -63,6 +63,8 @@ class Nodes:
 
     def order(self) -> list[Node]:
         """Return the nodes for one call to try. There are none while the circuit breaker is open."""
+        if len(self.all) == 1 and not self.all[0].failures:
+            return self.all
         healthy = [n for n in self.all if not n.failures]
         if len(healthy) == len(self.all):
             return self._rotated(healthy)

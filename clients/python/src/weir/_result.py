@@ -2,7 +2,7 @@
 
 from collections.abc import Mapping
 from dataclasses import dataclass, field
-from typing import Literal
+from typing import TYPE_CHECKING, Literal
 
 from . import _wire
 from ._charge import Charge
@@ -68,6 +68,14 @@ class Result:
     def __bool__(self) -> bool:
         return self.allowed
 
+    if not TYPE_CHECKING:  # a type checker would accept every attribute
+
+        def __getattr__(self, name: str) -> object:
+            """Read `decisions` on first use. They are costly, and middleware needs none for an admitted request."""
+            if name == "decisions":
+                object.__setattr__(self, name, tuple(map(_read_decision, self._charge.response.get(name, ()))))
+            return object.__getattribute__(self, name)
+
     @property
     def _holds_slots(self) -> bool:
         return bool(self._charge and self._charge.renewal_interval)  # applications' tests pass None as the charge
@@ -122,16 +130,17 @@ class Correction:
 
 def read_result(charge: Charge, response: _wire.Response) -> Result:
     charge.response = response
-    return Result(
+    result = Result(
         response["allowed"],
         charge,
-        decisions=tuple(map(_read_decision, response.get("decisions", ()))),
         headers={h["name"]: h["value"] for h in response.get("headers", ())},
         retry_after=_seconds(response.get("retryAfterMs")),
         wait=_seconds(response.get("waitMs")) or 0,
         warnings=tuple(response.get("warnings", ())),
         blocked=response["blocked"]["attribute"] if "blocked" in response else None,
     )
+    object.__delattr__(result, "decisions")  # see Result.__getattr__
+    return result
 
 
 def _read_decision(d: _wire.Decision) -> Decision:

@@ -56,12 +56,12 @@ class _Connection:
         self._socket = sock
 
     def send(self, request: bytes, deadline: Deadline) -> None:
-        self._socket.settimeout(_socket_timeout(deadline))
+        self._limit_wait(deadline)
         self._socket.sendall(request)
 
     def receive(self, deadline: Deadline) -> Response:
         while not self.reader.response:
-            self._socket.settimeout(_socket_timeout(deadline))
+            self._limit_wait(deadline)
             if data := self._socket.recv(READ_SIZE):
                 self.reader.feed(data)
             else:
@@ -73,6 +73,11 @@ class _Connection:
 
     def close(self) -> None:
         self._socket.close()
+
+    def _limit_wait(self, deadline: Deadline) -> None:
+        timeout = _socket_timeout(deadline)
+        if timeout != self._socket.gettimeout():  # setting it is a system call, and gives up the interpreter
+            self._socket.settimeout(timeout)
 
 
 def _socket_timeout(deadline: Deadline) -> float:

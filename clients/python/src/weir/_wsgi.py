@@ -1,5 +1,6 @@
 """Middleware for Flask, Django and other WSGI applications."""
 
+import re
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from contextlib import ExitStack
 from dataclasses import KW_ONLY, dataclass
@@ -22,6 +23,8 @@ from ._result import Attributes, Result
 
 if TYPE_CHECKING:
     from _typeshed import OptExcInfo
+
+_PLAIN_PATH = re.compile(r"[/\w.-]*", re.ASCII)
 
 _Headers = list[tuple[str, str]]
 _Write = Callable[[bytes], object]
@@ -116,20 +119,27 @@ class WSGIMiddleware:
 
 
 def read_request(environ: WSGIEnvironment, path_encoding: str = "latin-1") -> Request:
-    def escaped(name: str) -> str:
-        return quote(environ.get(name) or "", safe="/\\:*", encoding=path_encoding)
-
-    root, path = escaped("SCRIPT_NAME"), escaped("PATH_INFO")
+    root = _escape(environ.get("SCRIPT_NAME") or "", path_encoding)
+    path = _escape(environ.get("PATH_INFO") or "", path_encoding)
     if root and not path.startswith("/"):
         path = "/" + path  # gunicorn splits /apireports into /api and reports, which Flask serves as /reports
     return Request(
         method=environ["REQUEST_METHOD"],
         uri=(root + path).encode() or b"/",
         peer=environ.get("REMOTE_ADDR", ""),
-        header=lambda name: [environ.get("HTTP_" + name.upper().replace("-", "_"), "").encode("latin-1")],
+        header=partial(_header, environ),
         root_path=root,
         separator=b",",
     )
+
+
+def _escape(path: str, encoding: str) -> str:
+    return path if _PLAIN_PATH.fullmatch(path) else quote(path, safe="/\\:*", encoding=encoding)
+
+
+def _header(environ: WSGIEnvironment, name: str) -> list[bytes]:
+    value = environ.get("HTTP_" + name.upper().replace("-", "_"))
+    return [value.encode("latin-1")] if value else []
 
 
 def _write_pieces(admission: Admission, write: _Write, chunk: bytes) -> None:

@@ -92,7 +92,7 @@ def _charge(request: HttpRequest | None, credentials: Mapping[str, object]) -> R
         meta["weir.lockout"] = _refusal.denied(result)
         raise PermissionDenied
 
-    if attributes["action"] == "login" and not result.decisions and not result.error:
+    if attributes.get("action") == "login" and not result.decisions and not result.error:
         options.client._log("logins are not limited", "add a policy with match: { action: login }")
     return result
 
