@@ -6,3 +6,5 @@ policies:
   - { <<: *common, id: exports, match: { api: export }, algorithm: concurrency, limit: 1 }
   - { <<: *common, id: line, match: { api: line }, limit: 1/hour, maxWait: 1h }
   - { <<: *common, id: bench, match: { api: bench }, limit: 1000000/s }
+  - { <<: *common, id: search, match: { api: search }, limit: 30/day }
+  - { <<: *common, id: login, match: { action: login }, key: [ip, username], algorithm: sliding-log, limit: 5/15min, lockFor: 30m }

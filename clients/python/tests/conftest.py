@@ -12,6 +12,7 @@ from typing import TypeVar
 import pytest
 
 import weir
+from weir import _reader
 
 T = TypeVar("T")
 PATIENT = 30
@@ -56,6 +57,9 @@ class _Handler(BaseHTTPRequestHandler):
 
     def do_POST(self) -> None:
         method = self.path.rpartition("/")[2]
+        if method == "CheckStream":  # as an older node does
+            self.send_error(505)
+            return
         answering = self.server.answering  # a test may replace it for later calls
         status, reply = self.server.replies.get(method, (200, {}))
         self.server.calls.append((method, json.loads(self.rfile.read(int(self.headers["Content-Length"])))))
@@ -91,6 +95,16 @@ def node() -> str:
 @pytest.fixture
 def user() -> str:
     return str(uuid.uuid4())
+
+
+@pytest.fixture
+def anyio_backend() -> str:
+    return "asyncio"
+
+
+@pytest.fixture(params=["httptools", "h11"])
+def parser(request: pytest.FixtureRequest, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(_reader, "_HAS_HTTPTOOLS", request.param == "httptools")
 
 
 class Blocking(AbstractContextManager):

@@ -91,3 +91,20 @@ def test_an_abandoned_wait_leaks_no_place() -> None:
     busy.backlog.abandon(waiting)
     busy.backlog.abandon(placed)
     assert [busy.backlog.try_enter() for _ in range(2)] == [True, False]
+
+
+def test_steady_traffic_sends_a_failed_node_one_call_a_second(monkeypatch: pytest.MonkeyPatch) -> None:
+    busy = Busy()
+    monkeypatch.setattr("time.monotonic", busy.now)
+    for _ in range(5):
+        busy.nodes.all[0].failed()
+    sent = 0
+    for _ in range(80):
+        busy.time += 1 / 8
+        sent += len(busy.nodes.order())
+    assert sent == 10
+
+
+def test_users_take_turns_like_keys() -> None:
+    assert Caller.of({"ip": "a", "user": 7}) == Caller("a", "7")
+    assert Caller.of({"ip": "a", "user": 7, "apiKey": "k"}) == Caller("a", "k")

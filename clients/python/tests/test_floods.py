@@ -10,16 +10,13 @@ from concurrent.futures import ThreadPoolExecutor
 
 import pytest
 from conftest import PATIENT, FakeNode, until
+from fastapi import Depends, FastAPI
 
 import weir
 from weir import _backlog
+from weir.fastapi import install, rate_limit
 
 pytestmark = pytest.mark.anyio
-
-
-@pytest.fixture
-def anyio_backend() -> str:
-    return "asyncio"
 
 
 class ASGI:
@@ -35,11 +32,27 @@ class ASGI:
 
     async def get(self) -> int:
         events = asyncio.Queue()
-        await self.app({"type": "http", "path": "/", "headers": []}, None, events.put)
+        scope = {"type": "http", "method": "GET", "path": "/", "query_string": b"", "headers": []}
+        await self.app(scope, None, events.put)
         return events.get_nowait()["status"]
 
     async def close(self) -> None:
         await self.client.aclose()
+
+
+class Dependency(ASGI):
+    def __init__(self, url: str, **options: object) -> None:
+        super().__init__(url, **options)
+        self._limits = []
+
+    def mount(self, **attributes: str) -> None:
+        async def known() -> dict[str, str]:
+            return attributes
+
+        self._limits.append(Depends(rate_limit(known)))
+        self.app = FastAPI()
+        self.app.get("/", dependencies=self._limits)(known)
+        install(self.app, self.client)
 
 
 class WSGI:
@@ -64,10 +77,10 @@ class WSGI:
 
 
 Start = Callable[..., ASGI | WSGI]
-only_asgi = pytest.mark.parametrize("start", [ASGI], indirect=True)
+only_asgi = pytest.mark.parametrize("start", [ASGI, Dependency], indirect=True)
 
 
-@pytest.fixture(params=[ASGI, WSGI])
+@pytest.fixture(params=[ASGI, Dependency, WSGI])
 async def start(request: pytest.FixtureRequest) -> AsyncIterator[Start]:
     servers = []
 
@@ -192,3 +205,28 @@ async def test_a_second_mount_is_warned_of_once(start: Start, fake: FakeNode, ca
     server.mount(user="anna")
     assert [await server.get() for _ in range(2)] == [200, 200]
     assert (caplog.text.count("mounted twice"), len(fake.calls)) == (1, 8)
+
+
+async def test_busy_handlers_hold_up_no_dns_look_up(node: str, user: str) -> None:
+    loop = asyncio.get_running_loop()
+    loop.set_default_executor(ThreadPoolExecutor(6))
+    done = threading.Event()
+    handlers = [loop.run_in_executor(None, done.wait) for _ in range(6)]
+    server = ASGI(node.replace("127.0.0.1", "localhost"), timeout=PATIENT)
+    server.mount(api="search", user=user)
+    try:
+        assert await statuses(flood(server.get, 100)) == {200: 30, 429: 70}
+    finally:
+        done.set()
+        await asyncio.gather(*handlers, server.close())
+
+
+async def test_a_burst_after_an_idle_spell_is_checked_whole(
+    start: Start, fake: FakeNode, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    fake.replies["Check"] = (503, {})
+    server = start(fake.url)
+    assert [await server.get() for _ in range(10)] == [200] * 10
+    fake.replies["Check"] = (200, {"allowed": False})
+    skip_past_timeout(monkeypatch)
+    assert await statuses(flood(server.get, 100)) == {429: 100}

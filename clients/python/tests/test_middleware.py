@@ -249,3 +249,37 @@ def test_render_keeps_the_headers(fake: FakeNode, via: Callable) -> None:
     assert (response.status_code, response.text) == (402, "Pay 5 €.")
     assert [response.headers[n] for n in ("retry-after", "content-type", "content-length")] == ["5", "text/html", "10"]
     assert via(fake.url, 200, render=lambda *_: None).json()["detail"] == "Pay 5 €."
+
+
+@pytest.mark.parametrize("interface", ["wsgi", "asgi"])
+def test_only_the_last_byte_waits_for_a_release_that_hangs(fake: FakeNode, interface: str) -> None:
+    fake.replies["Check"] = (200, {"allowed": True, "holder": "h", "leaseMs": "600000"})
+    pieces = []
+    errors = []
+
+    def deliver(piece: bytes) -> None:
+        pieces.append(piece)
+        if len(pieces) == 1:
+            assert fake.methods() == ["Check"]
+            fake.answering.clear()
+        else:
+            fake.answering.set()
+
+    async def send(event: dict) -> None:
+        if "body" in event:
+            deliver(event["body"])
+
+    async def serve() -> None:
+        async with weir.AsyncClient(fake.url, timeout=PATIENT, on_error=errors.append) as client:
+            scope = {"type": "http", "path": "/", "headers": []}
+            await weir.ASGIMiddleware(JSONResponse(None), client)(scope, None, send)
+
+    if interface == "asgi":
+        asyncio.run(serve())
+    else:
+        with weir.Client(fake.url, timeout=PATIENT, on_error=errors.append) as client:
+            body = weir.WSGIMiddleware(Flask.response_class("null"), client)({"REQUEST_METHOD": "GET"}, lambda *_: None)
+            for piece in body:
+                deliver(piece)
+            body.close()
+    assert (pieces, fake.methods(), errors) == ([b"nul", b"l"], ["Check", "Release"], [])

@@ -11,16 +11,12 @@ import pytest
 from conftest import PATIENT, Connect, FakeNode
 
 import weir
-from weir import _reader
+
+pytestmark = pytest.mark.usefixtures("parser")
 
 OK = b"HTTP/1.1 200 OK\r\n"
 DENIAL = b'{"allowed":false}'
 DENIED = OK + b"Content-Length: 17\r\n\r\n" + DENIAL
-
-
-@pytest.fixture(autouse=True, params=["httptools", "h11"])
-def parser(request: pytest.FixtureRequest, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(_reader, "_HAS_HTTPTOOLS", request.param == "httptools")
 
 
 @pytest.fixture

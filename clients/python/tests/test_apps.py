@@ -1,0 +1,125 @@
+"""One small app of each framework, on real servers and a real node."""
+
+import os
+import resource
+import signal
+import socket
+import subprocess
+from collections import Counter
+from collections.abc import Iterator
+from contextlib import ExitStack, closing, suppress
+from dataclasses import dataclass
+from http.client import HTTPConnection, IncompleteRead
+from pathlib import Path
+
+import pytest
+from conftest import PATIENT, until
+
+import weir
+
+FLOOD = 2000
+UVICORN = "uvicorn --fd {fd} --log-level warning "
+GUNICORN = "gunicorn --bind fd://{fd} --threads 8 --worker-connections 4000 "
+SERVERS = {
+    "fastapi": UVICORN + "fastapi_app:app",
+    "flask": GUNICORN + "flask_app:app",
+    "django-wsgi": GUNICORN + "django_app:wsgi",
+    "django-asgi": UVICORN + "django_app:asgi",
+}
+
+
+@dataclass
+class Process:
+    port: int
+
+    def send(self, path: str, user: str, method: str = "GET") -> closing[HTTPConnection]:
+        connection = HTTPConnection("127.0.0.1", self.port, timeout=4 * PATIENT)
+        connection.request(method, path, headers={"X-User": user, "Connection": "close"})
+        return closing(connection)
+
+    def flood(self, path: str, user: str, count: int) -> Counter:
+        with ExitStack() as stack:
+            connections = [stack.enter_context(self.send(path, user)) for _ in range(count)]
+            return Counter(connection.getresponse().status for connection in connections)
+
+
+Apps = dict[str, list[Process]]
+every_app = pytest.mark.parametrize("app", SERVERS)
+
+
+@pytest.fixture(scope="module")
+def apps(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Apps]:
+    """Two processes of each app."""
+    soft, hard = resource.getrlimit(resource.RLIMIT_NOFILE)
+    resource.setrlimit(resource.RLIMIT_NOFILE, (max(soft, 2 * FLOOD), hard))
+
+    def start(command: str) -> Process:
+        with socket.create_server(("127.0.0.1", 0), backlog=FLOOD) as listener:
+            server = subprocess.Popen(
+                command.format(fd=listener.fileno()).split(),
+                cwd=Path(__file__).parent / "apps",
+                env=os.environ | {"HOME": str(tmp_path_factory.mktemp("home"))},  # Gunicorn keeps a socket there
+                pass_fds=[listener.fileno()],
+                process_group=0,
+            )
+            stack.enter_context(server)
+            stack.callback(os.killpg, server.pid, signal.SIGKILL)
+            return Process(listener.getsockname()[1])
+
+    with ExitStack() as stack:
+        yield {name: [start(command), start(command)] for name, command in SERVERS.items()}
+
+
+@pytest.fixture
+def client(node: str) -> Iterator[weir.Client]:
+    with weir.Client(node, timeout=PATIENT) as client:
+        yield client
+
+
+@every_app
+def test_a_flood_is_held_to_the_users_limit(apps: Apps, app: str, user: str) -> None:
+    assert apps[app][0].flood("/search/plain", user, FLOOD) == {200: 30, 429: FLOOD - 30}
+    assert apps[app][0].flood("/search/plain", "not " + user, 1) == {200: 1}
+
+
+@every_app
+@pytest.mark.parametrize("request_line", ["GET plain", "GET stream", "GET sized-stream", "GET empty", "HEAD plain"])
+def test_one_slot_serves_a_sequential_caller(apps: Apps, app: str, user: str, request_line: str) -> None:
+    method, kind = request_line.split()
+    want = {"GET empty": (204, b""), "HEAD plain": (200, b"")}.get(request_line, (200, b"done"))
+    for process in apps[app] * 50:
+        with process.send(f"/export/{kind}", user, method) as connection:
+            response = connection.getresponse()
+            assert (response.status, response.read()) == want
+            assert response.headers["RateLimit"].startswith('"exports";r=0')
+
+
+@every_app
+def test_a_stream_is_billed_from_its_first_byte(apps: Apps, app: str, user: str, client: weir.Client) -> None:
+    def remaining() -> dict[str, int]:
+        return {d.policy: d.remaining for d in client.look({"api": "chat", "user": user}).decisions}
+
+    for kind, requests in ("fails-later", 1), ("fails-at-once", 0):
+        with apps[app][0].send(f"/chat/{kind}", user) as connection, suppress(IncompleteRead):
+            connection.getresponse().read()
+        assert remaining() == {"requests": requests, "tokens": 900}
+
+
+@pytest.mark.parametrize("kind", ["hang", "endless"])
+def test_django_frees_the_slot_of_a_caller_who_left(apps: Apps, kind: str, user: str, client: weir.Client) -> None:
+    export = {"api": "export", "user": user}
+    with apps["django-asgi"][0].send(f"/export/{kind}", user):
+        until(lambda: not client.look(export))
+    until(lambda: client.look(export))
+
+
+@pytest.mark.parametrize("app", ["django-wsgi", "django-asgi"])
+@pytest.mark.parametrize("view", ["login", "alogin"])
+def test_django_counts_only_failed_logins(apps: Apps, app: str, view: str, user: str, client: weir.Client) -> None:
+    def log_in(username: str, password: str, times: int = 1) -> Counter:
+        return apps[app][0].flood(f"/{view}?username={username}&password={password}", user, times)
+
+    assert [log_in(user, "demo") for _ in range(8)] == [{200: 1}] * 8
+    assert log_in(user, "guess", 60) == {401: 5, 429: 55}
+    assert log_in("+" + user.upper(), "demo") == {429: 1}
+    assert not client.look({"action": "login", "ip": "127.0.0.1", "username": user})

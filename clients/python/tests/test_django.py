@@ -1,0 +1,131 @@
+"""weir.django as a project's own tests see it: with Django's test client and the fake."""
+
+from collections.abc import Iterator
+
+import django
+import pytest
+from conftest import PATIENT, FakeNode
+from django.conf import settings
+from django.contrib import auth
+from django.core import checks, management
+from django.http import HttpRequest, HttpResponse
+from django.test import Client, override_settings
+from django.urls import path
+
+import weir
+from weir._base import queued
+from weir.testing import FakeClient, Recorded
+
+OWN = [
+    "django.contrib.sessions.middleware.SessionMiddleware",
+    "django.contrib.auth.middleware.AuthenticationMiddleware",
+]
+RATE_LIMIT = "weir.django.RateLimitMiddleware"
+LOCKOUT = "weir.django.LockoutMiddleware"
+BACKENDS = ["weir.django.LockoutBackend", "django.contrib.auth.backends.ModelBackend"]
+ANNA = {"username": "anna", "password": "demo"}
+
+
+def log_in(request: HttpRequest) -> HttpResponse:
+    if user := auth.authenticate(request, **request.POST.dict()):
+        auth.login(request, user)
+    return HttpResponse(status=200 if user else 401)
+
+
+urlpatterns = [path("login", log_in)]
+
+
+@pytest.fixture(scope="module", autouse=True)
+def project() -> None:
+    settings.configure(
+        ROOT_URLCONF=__name__,
+        SECRET_KEY="test",
+        DATABASES={"default": {"ENGINE": "django.db.backends.sqlite3", "NAME": ":memory:"}},
+        PASSWORD_HASHERS=["django.contrib.auth.hashers.MD5PasswordHasher"],
+        INSTALLED_APPS=["django.contrib.auth", "django.contrib.contenttypes", "django.contrib.sessions", "weir.django"],
+        MIDDLEWARE=[*OWN, RATE_LIMIT, LOCKOUT],
+        AUTHENTICATION_BACKENDS=BACKENDS,
+        WEIR={"CLIENT": FakeClient()},
+    )
+    django.setup()
+    management.call_command("migrate")
+    auth.get_user_model().objects.create_user(**ANNA)
+
+
+class OnlyQueued(FakeClient):
+    def check(self, attributes: weir.Attributes, **options: object) -> weir.Result:
+        assert queued.get()
+        return super().check(attributes, **options)
+
+
+@pytest.fixture
+def limiter() -> Iterator[FakeClient]:
+    with override_settings(WEIR={"CLIENT": OnlyQueued(), "TRUSTED_PROXIES": ["127.0.0.1"]}):
+        yield settings.WEIR["CLIENT"]
+
+
+def test_a_login_is_refunded_and_names_the_user(limiter: FakeClient) -> None:
+    browser = Client(headers={"X-Forwarded-For": "198.51.100.7"})
+    assert browser.post("/login", ANNA).status_code == 200
+    assert limiter.refunds == [Recorded({"action": "login", "ip": "198.51.100.7", "username": "anna"})]
+    assert browser.session[auth.BACKEND_SESSION_KEY] == BACKENDS[1]
+
+    browser.get("/€")
+    assert limiter.checks[-1] == Recorded({"ip": "198.51.100.7", "route": "GET /€", "user": "1"})
+
+
+def test_force_login_still_works(limiter: FakeClient) -> None:
+    browser = Client()
+    browser.force_login(auth.get_user_model().objects.get())
+    limiter.deny({"user": 1})
+    assert browser.get("/").json()["code"] == "RATE_LIMITED"
+
+
+@pytest.mark.parametrize(("reason", "status"), [("rate_limited", 429), ("unavailable", 503)])
+def test_a_refused_login_starts_no_session(limiter: FakeClient, reason: str, status: int) -> None:
+    limiter.deny({"action": "login"}, reason=reason)
+    browser = Client()
+    assert browser.post("/login", ANNA).status_code == status
+    assert auth.SESSION_KEY not in browser.session
+    assert auth.authenticate(**ANNA) is None
+
+
+def test_render_keeps_the_headers(limiter: FakeClient) -> None:
+    limiter.deny(retry_after=7)
+    with override_settings(WEIR={"CLIENT": limiter, "RENDER": lambda _, p: HttpResponse(p["detail"], status=403)}):
+        response = Client().get("/")
+    assert (response.status_code, response["Retry-After"], response.text) == (403, "7", "Try again in 7 s.")
+
+
+def test_a_lockout_without_a_policy_is_logged(fake: FakeNode, caplog: pytest.LogCaptureFixture) -> None:
+    with weir.Client(fake.url, timeout=PATIENT) as client, override_settings(WEIR={"CLIENT": client}):
+        assert auth.authenticate(**ANNA)
+    assert "logins are not limited" in caplog.text
+
+
+@pytest.mark.parametrize(
+    ("changed", "found"),
+    [
+        ({}, None),
+        ({"MIDDLEWARE": [*OWN, LOCKOUT]}, None),
+        ({"MIDDLEWARE": [*OWN, RATE_LIMIT], "AUTHENTICATION_BACKENDS": BACKENDS[1:]}, None),
+        ({"WEIR": None}, "has no CLIENT"),
+        ({"WEIR": {"CLIENT": weir.AsyncClient("weir.invalid")}}, "must be a weir.Client"),
+        ({"WEIR": {"CLIENT": FakeClient(), "PROXIES": []}}, "WEIR['PROXIES'] is unknown"),
+        ({"WEIR": {"CLIENT": FakeClient(), "TRUSTED_PROXIES": ["nginx"]}}, "must be an IP address"),
+        ({"WEIR": {"CLIENT": FakeClient(), "COST": "shop.cost"}}, "WEIR['COST']: No module"),
+        ({"WEIR": {"CLIENT": FakeClient(), "COST": 2}}, "must be a function"),
+        ({"WEIR": {"CLIENT": weir.Client("weir.invalid")}}, "weir.W003"),
+        ({"MIDDLEWARE": [RATE_LIMIT, *OWN, LOCKOUT]}, "weir.E002"),
+        ({"MIDDLEWARE": [*OWN, RATE_LIMIT]}, "weir.W002"),
+        ({"MIDDLEWARE": OWN, "AUTHENTICATION_BACKENDS": BACKENDS[1:]}, "weir.W001"),
+        ({"AUTHENTICATION_BACKENDS": BACKENDS[::-1]}, "weir.E003"),
+        ({"AUTHENTICATION_BACKENDS": BACKENDS[1:]}, "weir.E003"),
+        ({"AUTHENTICATION_BACKENDS": BACKENDS[:1]}, "weir.E004"),
+    ],
+)
+def test_check_names_a_wrong_setup(changed: dict, found: str | None) -> None:
+    with override_settings(**changed):
+        messages = [str(message) for message in checks.run_checks()]
+    assert len(messages) == (1 if found else 0), messages
+    assert all(found in message for message in messages)
