@@ -87,16 +87,20 @@ async def test_a_lost_stream_is_not_repeated_and_leaves_the_breaker_closed(batch
     assert (await client.check({})).reason == "rate_limited"
 
 
-@pytest.mark.parametrize(("invalid", "repeated"), [("x" * 1500, 0), ("\ud800", 40)], ids=["too long", "not JSON"])
+@pytest.mark.parametrize(
+    ("invalid", "repeated"),
+    [({f"a{n}": "x" for n in range(100)}, 0), ({"user": "\ud800"}, 40)],
+    ids=["too many", "not JSON"],
+)
 async def test_an_invalid_check_fails_alone(
-    node: str, user: str, monkeypatch: pytest.MonkeyPatch, invalid: str, repeated: int
+    node: str, user: str, monkeypatch: pytest.MonkeyPatch, invalid: dict, repeated: int
 ) -> None:
     calls = []
     request = Endpoint.request
     async with weir.AsyncClient(node, timeout=PATIENT) as client:
         await await_streams(client)
         monkeypatch.setattr(Endpoint, "request", lambda *args: calls.append(args[1]) or request(*args))
-        checks = [client.check_in_turn({"api": "search", "user": name}) for name in [user] * 39 + [invalid]]
+        checks = map(client.check_in_turn, [{"api": "search", "user": user}] * 39 + [invalid])
         *results, error = await asyncio.gather(*checks, return_exceptions=True)
     assert isinstance(error, weir.InvalidRequestError)
     assert sorted(result.reason for result in results) == ["allowed"] * 30 + ["rate_limited"] * 9
