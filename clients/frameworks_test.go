@@ -3,6 +3,7 @@
 package clients_test
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"net"
@@ -24,6 +25,9 @@ import (
 	"github.com/weirhq/weir/internal/test/testenv/guide"
 )
 
+// middlewareSections names the section that wraps a framework in the general middleware, if its own shows another way.
+var middlewareSections = map[string]string{"FastAPI": "ASGI middleware", "Django": "WSGI middleware"}
+
 // frameworkSection returns a framework's section of its guide, for this node and with pairs of strings replaced.
 func frameworkSection(t *testing.T, framework, node string, edits ...string) (language, guide.Page) {
 	t.Helper()
@@ -31,7 +35,7 @@ func frameworkSection(t *testing.T, framework, node string, edits ...string) (la
 	if slices.Contains(typescript.frameworks, framework) {
 		l = typescript
 	}
-	section := l.guide(t).Section(t, framework).Replace(`"localhost:8081"`, strconv.Quote(node)+", "+l.patient)
+	section := l.guide(t).Section(t, cmp.Or(middlewareSections[framework], framework)).Replace(`"localhost:8081"`, strconv.Quote(node)+", "+l.patient)
 	for edit := range slices.Chunk(edits, 2) {
 		require.Contains(t, string(section), edit[0])
 		section = section.Replace(edit[0], edit[1])
@@ -54,6 +58,25 @@ func curl(t *testing.T, args ...string) string {
 }
 
 const flaskRun = "flask run --port 8000"
+
+func TestInteropFastAPIDependency(t *testing.T) {
+	t.Parallel()
+	page := python.onPlainNode(t, buildWeir(t), python.guide(t))
+	app := page.Section(t, "FastAPI")
+	_, address := python.serve(t, app)
+	page.Section(t, "Try it").Replace("localhost:8000", address).Run(t)
+
+	run(t, python.program(t, page.Section(t, "Test your app"), "PYTHONPATH="+python.program(t, app).Dir))
+}
+
+// Gunicorn loads the app, and with it the client's TLS context, before gevent patches the ssl module.
+func TestInteropGeventPreload(t *testing.T) {
+	t.Parallel()
+	s := python.onSecuredNodes(t, buildWeir(t))
+	app := s.withClient(t, "Flask", "In production").Replace(flaskRun, "gunicorn app:app --preload -k gevent --bind 127.0.0.1:8000")
+	_, address := s.serve(t, app, s.env...)
+	s.page.Section(t, "Try it").Replace("localhost:8000", address).Run(t)
+}
 
 func TestInteropRootPaths(t *testing.T) {
 	node := startNodes(t, &harness.Cluster{Binary: buildWeir(t)}, 1, `policies:

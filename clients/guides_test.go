@@ -30,7 +30,7 @@ type language struct {
 }
 
 var (
-	python     = language{"python", "Python", "python", "timeout=30", []string{"FastAPI", "Flask", "Django"}}
+	python     = language{"python", "Python", "python", "timeout=30", []string{"ASGI middleware", "Flask", "WSGI middleware"}}
 	typescript = language{"typescript", "TypeScript", "js", "{ timeoutMs: 30000 }", []string{"Express", "Hono"}}
 
 	instructions = regexp.MustCompile("Save this as `(.+)`, and run `(.+)`")

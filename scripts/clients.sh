@@ -10,7 +10,7 @@ cd "$(dirname "$0")/.."
 . scripts/interop/programs.sh
 
 task_lint() {
-	prepare_bench ruff mypy httpx httptools aiohappyeyeballs
+	prepare_bench ruff mypy django-stubs httpx httptools aiohappyeyeballs
 	(cd "$python" && ruff check . ../bench && ruff format --diff . ../bench && mypy src ../bench)
 	(cd "$typescript" && npm run --silent lint)
 }
@@ -23,7 +23,7 @@ task_test() {
 	need chromium chromium
 	need_postgres
 	use envoy workerd
-	prepare flit_core pytest openapi-spec-validator httptools fastapi uvicorn flask django gunicorn
+	prepare flit_core pytest openapi-spec-validator httptools fastapi uvicorn flask django gunicorn gevent
 	install_packages
 	go test -tags interop -count=1 -timeout 20m -run TestInterop ./clients "$@"
 }
@@ -32,6 +32,7 @@ task_compat() {
 	source=${1:?name the directory of a release}
 	local frameworks=()
 	[ ! -e "$source/clients/python/tests/test_middleware.py" ] || frameworks=(fastapi uvicorn flask django gunicorn)
+	[ ! -e "$source/clients/python/src/weir/_reader.py" ] || frameworks+=(httptools)
 	prepare flit_core pytest griffelib==2.3.0 "${frameworks[@]}"
 	local checks=internal/test/compat/testdata api=$typescript/api status=0
 	python "$checks/client_api.py" "$source/clients/python/src" clients/python/src || status=1
