@@ -189,6 +189,24 @@ func TestAHungNodeCostsABacklogOneTimeout(t *testing.T) {
 	})
 }
 
+func TestNoBurstPassesBesideATrialCheck(t *testing.T) {
+	simtime.Test(t, func(t *testing.T) {
+		n := &troubledNode{fault: hang}
+		l := middleware.New(middleware.Config{Node: n})
+		assert.Equal(t, 10, burst(l, 10))
+
+		waited, _ := offer(300, 10*time.Millisecond, func(int) bool {
+			_, err := l.Check(t.Context(), &weirv1.CheckRequest{})
+			return errors.Is(err, context.DeadlineExceeded)
+		})
+		assert.Equal(t, 5, waited[true], "under steady traffic, only trial checks wait for a hung node")
+
+		n.fault = nil
+		time.Sleep(10 * time.Second)
+		assert.Zero(t, burst(l, 100))
+	})
+}
+
 // troubledNode denies each check after 1 ms, unless it has a fault.
 type troubledNode struct {
 	fault    func(context.Context) error

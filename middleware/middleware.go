@@ -85,7 +85,7 @@ type Cost struct {
 // Limiter asks a node about requests. Safe for concurrent use.
 type Limiter struct {
 	config  Config
-	breaker circuitbreaker.CircuitBreaker[any]
+	breaker breaker
 	backlog backlog
 	log     throttle.Log
 
@@ -95,10 +95,7 @@ type Limiter struct {
 
 // New returns a limiter.
 func New(c Config) *Limiter {
-	return &Limiter{
-		config: c, backlog: backlog{waiting: newTurns()},
-		breaker: circuitbreaker.NewBuilder[any]().WithFailureThreshold(5).WithSuccessThreshold(1).WithDelay(200 * time.Millisecond).Build(),
-	}
+	return &Limiter{config: c, backlog: backlog{waiting: newTurns()}}
 }
 
 // Stats counts the checks that got no decision.
@@ -175,7 +172,7 @@ type checkFunc func(context.Context, *weirv1.CheckRequest) (*weirv1.CheckRespons
 func (l *Limiter) send(ctx context.Context, check checkFunc, req *weirv1.CheckRequest, deadline time.Time) (*weirv1.CheckResponse, error) {
 	result := answered
 	defer func() { l.backlog.leave(callerOf(req), result) }()
-	if !l.breaker.TryAcquirePermit() {
+	if !l.breaker.allow() {
 		result = breakerOpen
 		l.failed.Add(1)
 		return nil, circuitbreaker.ErrOpen
@@ -185,35 +182,25 @@ func (l *Limiter) send(ctx context.Context, check checkFunc, req *weirv1.CheckRe
 	res, err := check(limited, req)
 	switch {
 	case err == nil:
-		l.breaker.RecordSuccess()
+		l.breaker.succeeded()
 		if !res.GetAllowed() {
 			result = denied
 		}
 	case connect.CodeOf(err) == connect.CodeResourceExhausted, errors.Is(err, ErrOverloaded):
 		l.log.Warn(ctx, "the rate limiter is overloaded and sheds checks", "shed", l.shed.Add(1), "error", err)
-		l.breaker.RecordSuccess()
+		l.breaker.succeeded()
 		result = overloaded
 		if !errors.Is(err, ErrOverloaded) {
 			err = ErrOverloaded
 		}
 	case ctx.Err() != nil, invalid(err): // a client that hung up, or sent nonsense, says nothing about the node
-		l.breaker.RecordSuccess()
+		l.breaker.succeeded()
 	default:
 		l.failed.Add(1)
 		l.log.Warn(ctx, "rate limit check failed", "error", err)
-		result = l.recordFailure()
+		result = l.breaker.failed()
 	}
 	return res, err
-}
-
-func (l *Limiter) recordFailure() outcome {
-	if !l.breaker.IsOpen() {
-		l.breaker.RecordFailure()
-	}
-	if l.breaker.IsOpen() {
-		return breakerOpen
-	}
-	return unanswered
 }
 
 // invalid reports that the node refused the check itself, over the network or in process.
