@@ -65,7 +65,7 @@ func (l *Limiter) admit(ctx context.Context, r *http.Request) *admission {
 	case a.res != nil && !a.res.GetAllowed():
 		a.refusal = new(headers.Limited(a.res))
 	case a.res.GetHolder() != "":
-		a.release = l.hold(ctx, a.check, time.Duration(a.res.GetLeaseMs())*time.Millisecond)
+		a.release = waitBriefly(l.hold(ctx, a.check, time.Duration(a.res.GetLeaseMs())*time.Millisecond))
 	}
 	return a
 }

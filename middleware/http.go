@@ -28,6 +28,9 @@ func (l *Limiter) HTTP(next http.Handler) http.Handler {
 			l.render(w, r, *a.refusal)
 			return
 		}
+		if a.res.GetHolder() != "" {
+			w = beforeLastByte(w, a.release) // so that the caller's next request finds the slots free
+		}
 		if l.config.Corrections {
 			r = r.WithContext(a.attach(r.Context()))
 		}

@@ -105,7 +105,9 @@ func TestWhoSleepsRetryAfterIsAdmitted(t *testing.T) {
 }
 
 // A request has its slot of a concurrency limit until it ends.
-func TestRequestsInFlight(t *testing.T) {
+func TestRequestsInFlight(t *testing.T) { simtime.Test(t, testRequestsInFlight) }
+
+func testRequestsInFlight(t *testing.T) {
 	n := &thrifty{LimiterServiceHandler: node(t)}
 	limiter := middleware.New(middleware.Config{Node: n})
 	inside := 0

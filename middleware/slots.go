@@ -42,6 +42,25 @@ func (l *Limiter) hold(ctx context.Context, check *weirv1.CheckRequest, lease ti
 	}
 }
 
+// releaseWait is how long the end of a response waits for the release of its slots.
+const releaseWait = 50 * time.Millisecond
+
+// waitBriefly returns a function that starts a release once, and waits for it for releaseWait at most.
+func waitBriefly(release func()) func() {
+	return sync.OnceFunc(func() {
+		done := make(chan struct{})
+		go background.Run(func() {
+			defer close(done)
+			release()
+		})
+
+		select {
+		case <-done:
+		case <-time.After(releaseWait):
+		}
+	})
+}
+
 func (l *Limiter) renew(ctx context.Context, node renewer, check *weirv1.CheckRequest) {
 	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
