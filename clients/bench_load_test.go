@@ -23,27 +23,36 @@ type connection struct {
 	reader *bufio.Reader
 }
 
+func dialApp(tb testing.TB, app string, from net.IP) (connection, error) {
+	tb.Helper()
+	dialer := net.Dialer{LocalAddr: &net.TCPAddr{IP: from}}
+	conn, err := dialer.DialContext(tb.Context(), "tcp", app)
+	if err != nil {
+		return connection{}, err
+	}
+	tb.Cleanup(func() { _ = conn.Close() })
+	return connection{conn, bufio.NewReader(conn)}, nil
+}
+
 // openConnections returns connections from a number of loopback addresses in turn.
 // Each has had a response, because a busy server accepts slowly, which would soften a flood.
-func openConnections(b *testing.B, app string, count, addresses int) []connection {
-	b.Helper()
+func openConnections(tb testing.TB, app string, count, addresses int) []connection {
+	tb.Helper()
 	connections := make([]connection, count)
 	var opening errgroup.Group
 	opening.SetLimit(32)
 	for i := range connections {
 		opening.Go(func() error {
 			n := i % addresses
-			dialer := net.Dialer{LocalAddr: &net.TCPAddr{IP: net.IPv4(127, 1, byte(n/250), byte(1+n%250))}}
-			conn, err := dialer.DialContext(b.Context(), "tcp", app)
+			c, err := dialApp(tb, app, net.IPv4(127, 1, byte(n/250), byte(1+n%250)))
 			if err != nil {
 				return err
 			}
-			b.Cleanup(func() { _ = conn.Close() })
-			connections[i] = connection{conn, bufio.NewReader(conn)}
+			connections[i] = c
 			return connections[i].get("/wide", rand.Text()).err
 		})
 	}
-	require.NoError(b, opening.Wait())
+	require.NoError(tb, opening.Wait())
 	return connections
 }
 
@@ -79,8 +88,8 @@ type load struct {
 }
 
 // play waits for every response, so that all requests that reach the handler are counted.
-func (l load) play(b *testing.B, connections []connection) tally {
-	b.Helper()
+func (l load) play(tb testing.TB, connections []connection) tally {
+	tb.Helper()
 	replies := make([][]reply, len(connections))
 	began := time.Now()
 	var all sync.WaitGroup
@@ -94,7 +103,7 @@ func (l load) play(b *testing.B, connections []connection) tally {
 				time.Sleep(due - time.Since(began))
 				r := c.get(l.path, key)
 				if r.err != nil {
-					b.Error(r.err)
+					tb.Error(r.err)
 					return
 				}
 				replies[i] = append(replies[i], r)

@@ -31,7 +31,10 @@ export interface MiddlewareOptions<R> {
   refund?: (request: R, status: number) => Portion | undefined | Promise<Portion | undefined>;
 }
 
-interface Admission {
+/** How long the end of a response waits for the release of its slots. */
+export const RELEASE_WAIT_MS = 50;
+
+export interface Admission {
   headers: Record<string, string>;
   /** Present if the request holds concurrency slots. Call it when the response ends. */
   release: (() => Promise<void>) | undefined;

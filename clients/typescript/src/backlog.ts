@@ -20,6 +20,8 @@ export class CrowdedOutError extends Error {}
 export interface Caller {
   ip?: string;
   apiKey?: string;
+  /** Takes the place of a missing API key. */
+  user?: string;
 }
 
 /** How a check ended. It is undecided if a node answered with an error. */
@@ -96,7 +98,7 @@ export class Backlog {
     release();
   }
 
-  #append({ ip = "", apiKey = "" }: Caller, waiter: Waiter): KeyQueue {
+  #append({ ip = "", user = "", apiKey = user }: Caller, waiter: Waiter): KeyQueue {
     const address: AddressQueue = this.#addresses.get(ip) ?? { ip, keys: new Map(), length: 0, since: this.#clock.now(), denialsInARow: 0 };
     const key = address.keys.get(apiKey) ?? { address, apiKey, waiters: [] };
     this.#addresses.set(ip, address);
@@ -156,7 +158,7 @@ export class Backlog {
     return key && (key.address === address || key.waiters.length >= address.length) ? key : first(address.keys);
   }
 
-  #record({ ip = "", apiKey = "" }: Caller, outcome: Outcome): void {
+  #record({ ip = "", user = "", apiKey = user }: Caller, outcome: Outcome): void {
     const address = this.#addresses.get(ip);
     if (!address) return;
     if (outcome === "allowed") address.denialsInARow = 0;

@@ -1,4 +1,5 @@
 import type * as http2 from "node:http2";
+import type { LookupFunction } from "node:net";
 import { Batch, divide } from "./batch.js";
 import { CHECK, ConnectionLostError, deliver, headersOf, IDLE_MS, LIMITER, type Attempt, type Channel, type Headers } from "./channel.js";
 import type { Builtin } from "./runtime.js";
@@ -17,17 +18,19 @@ export class Http2Channel implements Channel {
   readonly #origin: string;
   readonly #prefix: string;
   readonly #credentials: Headers;
+  readonly #lookup: LookupFunction | undefined;
   readonly #fallback: Channel;
   readonly #unsent = new Set<Attempt>();
   #session: http2.ClientHttp2Session | undefined;
   #abortSession: AbortController | undefined;
 
   /** @param fallback Takes the attempts that a closing connection has refused unread. */
-  constructor(builtin: Builtin, url: string, credentials: Headers, fallback: Channel) {
+  constructor(builtin: Builtin, url: string, credentials: Headers, lookup: LookupFunction | undefined, fallback: Channel) {
     this.#http2 = builtin("node:http2");
     this.#origin = new URL(url).origin;
     this.#prefix = url.slice(this.#origin.length);
     this.#credentials = credentials;
+    this.#lookup = lookup;
     this.#fallback = fallback;
   }
 
@@ -120,7 +123,7 @@ export class Http2Channel implements Channel {
 
   #connect(): http2.ClientHttp2Session {
     this.#abortSession = new AbortController();
-    const options = { signal: this.#abortSession.signal, settings: { enablePush: false, initialWindowSize: WINDOW_BYTES } };
+    const options = { signal: this.#abortSession.signal, lookup: this.#lookup, settings: { enablePush: false, initialWindowSize: WINDOW_BYTES } };
     const session = this.#http2.connect(this.#origin, options);
     session.on("error", handledOnClose);
     session.on("connect", () => {

@@ -1,3 +1,4 @@
+import { CrowdedOutError } from "./backlog.js";
 import type { Fetch } from "./channel-fetch.js";
 import { newCharge, refundMessage, renewalIntervalMs, settleMessage, slotsMessage, validateInteger } from "./charge.js";
 import type { Attributes, Cost } from "./charge.js";
@@ -5,6 +6,7 @@ import { DeniedError, InvalidRequestError, UnavailableError, WeirError } from ".
 import { Nodes } from "./nodes.js";
 import { rejectUnknown } from "./options.js";
 import { answered, readCorrections, unanswered, type Correction, type Result } from "./result.js";
+import { isNextEdge } from "./runtime.js";
 import { Transport } from "./transport.js";
 
 export interface WeirOptions {
@@ -50,8 +52,12 @@ export interface Slot {
 
 /** Two attempts, each with several round trips between regions. */
 const CORRECTION_TIMEOUT_MS = 6000;
+const CHECK_OPTIONS = ["cost", "costs", "requestId", "requireRemaining"] as const;
 const LOG_INTERVAL_MS = 10_000;
 const MAX_WAIT_MS = 86_400_000;
+const EDGE_WARNING =
+  "weir: the edge runtime cannot queue checks, so a flood passes unchecked; choose the Node.js runtime: " +
+  'rename middleware.js to proxy.js (Next.js 16), or set runtime: "nodejs" in its config';
 
 /** Calls the nodes of one region. Create one client and share it. */
 export class Weir {
@@ -69,6 +75,7 @@ export class Weir {
       throw new TypeError(`timeoutMs is ${this.#timeoutMs}; use a positive whole number, for example 800`);
     }
     this.#transport = new Transport(new Nodes(urls, options.token, options.fetch), this.#timeoutMs);
+    if (isNextEdge) console.warn(EDGE_WARNING);
   }
 
   /**
@@ -76,8 +83,22 @@ export class Weir {
    * A denial and an outage are results. An invalid check throws InvalidRequestError.
    */
   async check(attributes: Attributes, options: CheckOptions = {}): Promise<Result> {
-    rejectUnknown(options, ["cost", "costs", "requestId", "requireRemaining"]);
+    rejectUnknown(options, CHECK_OPTIONS);
     return this.#check(attributes, options);
+  }
+
+  /**
+   * Is `check` for an incoming request, as in a guard or resolver. It queues like the middleware's checks, so that a flood
+   * cannot time it out. Callers take turns by `ip`, and then by `apiKey` or else `user`.
+   */
+  async checkInTurn(attributes: Attributes, options: CheckOptions = {}): Promise<Result> {
+    rejectUnknown(options, CHECK_OPTIONS);
+    try {
+      return await this.check(attributes, { ...options, [IN_TURN]: true });
+    } catch (error) {
+      if (!(error instanceof CrowdedOutError)) throw error;
+      return unanswered(newCharge(attributes, options), new UnavailableError("too many checks of this caller are waiting"), false);
+    }
   }
 
   /** Returns what a check would decide, measured in all regions. It charges nothing, and never fails open. */

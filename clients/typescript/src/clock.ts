@@ -14,6 +14,14 @@ export const wallClock: Clock = {
   },
 };
 
+/** Waits for work, but resolves to undefined after a time. The work goes on. */
+export function atMost<T>(ms: number, work: Promise<T>): Promise<T | undefined> {
+  return new Promise((resolve, reject) => {
+    const cancel = wallClock.after(ms, () => resolve(undefined));
+    work.finally(cancel).then(resolve, reject);
+  });
+}
+
 const MAX_TICK_MS = 25;
 /** A call takes several turns of the event loop, and each may stall. */
 const MIN_TICKS_PER_TIMEOUT = 32;

@@ -1,7 +1,9 @@
-import { admitter, resultOf, type MiddlewareOptions } from "./admission.js";
+import { admitter, RELEASE_WAIT_MS, resultOf, type MiddlewareOptions } from "./admission.js";
 import type { HttpRequest } from "./attributes.js";
 import { leaseMs } from "./charge.js";
 import type { Weir } from "./client.js";
+import { atMost } from "./clock.js";
+import { beforeLastByte } from "./last-byte.js";
 import { LISTS } from "./origins.js";
 
 /** The parts of an Express or node:http request that the middleware uses. */
@@ -104,6 +106,15 @@ function onFirstWrite(response: Partial<Record<"write" | "end", (...args: never[
   }
 }
 
+/** The status is final at the first write. At the close event of a client that hung up, it would still be the default of 200. */
+function refundByStatus(response: NodeResponse, refund: (status: number) => Promise<void>): void {
+  let refunded: Promise<void> | undefined;
+  onFirstWrite(response, () => void (refunded ??= refund(response.statusCode)));
+  response.once("close", () => {
+    if ("errored" in response && response.errored) refunded ??= refund(500); // as when a piped stream fails
+  });
+}
+
 /** Returns Express middleware that checks each request by `route`, `ip` and `apiKey`. */
 export function rateLimit<R extends NodeRequest = NodeRequest>(weir: Weir, options: MiddlewareOptions<R> = {}) {
   const admit = admitter(weir, options);
@@ -111,12 +122,13 @@ export function rateLimit<R extends NodeRequest = NodeRequest>(weir: Weir, optio
   async function passes(request: R, response: NodeResponse): Promise<boolean> {
     const outcome = await admit(request, read(request));
     if ("release" in outcome && outcome.release) {
-      const release = () => void outcome.release?.();
+      const { release } = outcome;
       if (request.socket.destroyed || response.headersSent) {
-        release(); // the request ended during the check, and must not run without a slot
+        void release(); // the request ended during the check, and must not run without a slot
         return false;
       }
-      whenHandled(request, response, leaseMs(resultOf(request).charge), release);
+      whenHandled(request, response, leaseMs(resultOf(request).charge), () => void release());
+      beforeLastByte(response, () => atMost(RELEASE_WAIT_MS, release()));
     }
     for (const [name, value] of Object.entries(outcome.headers)) {
       if (response.appendHeader && LISTS.includes(name)) response.appendHeader(name, value);
@@ -124,8 +136,7 @@ export function rateLimit<R extends NodeRequest = NodeRequest>(weir: Weir, optio
     }
     if ("release" in outcome) {
       keepLists(response, outcome.headers);
-      // At the close event of a client that hung up, the status would still be the default of 200.
-      if (outcome.refund) onFirstWrite(response, () => void outcome.refund?.(response.statusCode));
+      if (outcome.refund) refundByStatus(response, outcome.refund);
       return true;
     }
     response.statusCode = outcome.status;

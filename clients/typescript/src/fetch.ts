@@ -1,5 +1,7 @@
-import { admitter, type MiddlewareOptions } from "./admission.js";
+import { admitter, RELEASE_WAIT_MS, type MiddlewareOptions } from "./admission.js";
 import type { Weir } from "./client.js";
+import { atMost } from "./clock.js";
+import { followBody } from "./fetch-body.js";
 import { PERMISSIONS } from "./origins.js";
 
 export interface FetchOptions<Rest extends unknown[]> extends MiddlewareOptions<Request> {
@@ -26,22 +28,20 @@ export function withRateLimit<Rest extends unknown[]>(
     });
     if ("status" in outcome) return new Response(outcome.body || null, outcome);
     const { headers, release, refund } = outcome;
+    const context = rest.find(isWorkerContext);
     try {
       const response = await handler(request, ...rest);
-      if (refund && response.status >= 200) await refund(response.status);
-      if (!release || request.method === "HEAD" || !response.body) {
-        await release?.();
-        return withHeaders(response, headers);
+      if (response.body && request.method !== "HEAD" && (release ?? refund)) {
+        const { body, finished } = await followBody(request, response, response.body, outcome);
+        context?.waitUntil(finished);
+        return withHeaders(new Response(body, response), headers);
       }
-      // The slots are held until the body has been read or the client has gone.
-      const { readable, writable } = new TransformStream<Uint8Array, Uint8Array>();
-      request.signal.addEventListener("abort", () => void release());
-      if (request.signal.aborted) await release();
-      const released = response.body.pipeTo(writable).then(release, release);
-      rest.find(isWorkerContext)?.waitUntil(released);
-      return withHeaders(new Response(readable, response), headers);
+
+      if (refund && response.status >= 200) await refund(response.status);
+      if (release) await waitBriefly(release(), context);
+      return withHeaders(response, headers);
     } catch (error) {
-      await release?.();
+      if (release) await waitBriefly(release(), context);
       await refund?.(500);
       throw error;
     }
@@ -49,7 +49,16 @@ export function withRateLimit<Rest extends unknown[]>(
 }
 
 /** Cloudflare Workers drop the work that outlasts a response, unless their context is told of it. */
-function isWorkerContext(argument: unknown): argument is { waitUntil(work: Promise<void>): void } {
+interface WorkerContext {
+  waitUntil(work: Promise<unknown>): void;
+}
+
+function waitBriefly(released: Promise<void>, context: WorkerContext | undefined): Promise<void> {
+  context?.waitUntil(released);
+  return atMost(RELEASE_WAIT_MS, released);
+}
+
+function isWorkerContext(argument: unknown): argument is WorkerContext {
   return typeof argument === "object" && argument !== null && "waitUntil" in argument && typeof argument.waitUntil === "function";
 }
 

@@ -5,6 +5,7 @@ export { Weir, type AcquireOptions, type CheckOptions, type Slot, type WeirOptio
 export type { Balance, Customer, Grant, LimitBalance, PendingChange, PeriodUsage, Usage } from "./customer.js";
 export { AlreadyExistsError, ConflictError, DeniedError, InvalidRequestError, NotFoundError, UnavailableError, WeirError } from "./errors.js";
 export { rateLimit, rateLimitUpgrade, type NodeRequest, type NodeResponse, type NodeSocket } from "./express.js";
+export { FakeWeir, type DenyOptions, type Recorded } from "./fake.js";
 export { withRateLimit, type FetchOptions } from "./fetch.js";
 export { Manager, type Change, type ChangeOptions, type CustomerFields, type ManagerOptions } from "./manager.js";
 export type { Problem, Rendering } from "./refusal.js";

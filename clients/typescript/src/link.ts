@@ -3,11 +3,13 @@
 // A link starts with fetch, which follows whatever proxy, certificates or mocks the application has installed for it.
 // It moves to a faster channel only after a probe, which charges nothing, has passed through that one.
 
+import type { LookupFunction } from "node:net";
 import { fetchChannel, type Fetch } from "./channel-fetch.js";
 import { http1Channel } from "./channel-http1.js";
 import { Http2Channel } from "./channel-http2.js";
 import { LIMITER, type Answer, type Attempt, type Call, type Channel, type Headers } from "./channel.js";
 import { LoopClock, type Clock } from "./clock.js";
+import { fetchWith, rememberingLookup } from "./resolver.js";
 import { builtin, type Builtin } from "./runtime.js";
 
 /** Spares a short script the probe. */
@@ -22,6 +24,7 @@ export class Link {
   readonly #credentials: Headers;
   readonly #fetch: Channel;
   readonly #builtin: Builtin | undefined;
+  readonly #lookup: LookupFunction | undefined;
   #channel: Channel;
   #answers = 0;
   #probes = 0;
@@ -30,8 +33,9 @@ export class Link {
   constructor(url: string, credentials: Headers, ownFetch: Fetch | undefined) {
     this.#url = url;
     this.#credentials = credentials;
-    this.#fetch = fetchChannel(url, credentials, ownFetch);
     this.#builtin = ownFetch ? undefined : builtin;
+    this.#lookup = this.#builtin && rememberingLookup(this.#builtin, new URL(url).hostname);
+    this.#fetch = fetchChannel(url, credentials, ownFetch ?? fetchWith(this.#lookup));
     this.#channel = this.#fetch;
   }
 
@@ -58,8 +62,8 @@ export class Link {
   }
 
   async #upgrade(builtin: Builtin): Promise<void> {
-    const http1 = http1Channel(builtin, this.#url, this.#credentials);
-    const http2 = new Http2Channel(builtin, this.#url, this.#credentials, this.#fetch);
+    const http1 = http1Channel(builtin, this.#url, this.#credentials, this.#lookup);
+    const http2 = new Http2Channel(builtin, this.#url, this.#credentials, this.#lookup, this.#fetch);
     if (await works({ send: (attempt) => http2.probe(attempt) })) {
       this.#use(http2);
       return;

@@ -36,6 +36,8 @@ export class Node {
 export class Nodes {
   readonly all: Node[];
   #turn = 0;
+  /** When a call last found no healthy node. */
+  #missedAt = 0;
 
   constructor(urls: string | readonly string[] | undefined, token: string | undefined, fetch: Fetch | undefined) {
     if (!urls?.length) throw new TypeError("urls is empty; list at least one node, for example http://weir:8081");
@@ -52,10 +54,21 @@ export class Nodes {
   order(): Node[] {
     const healthy = this.all.filter((n) => n.failures === 0);
     const failed = this.all.filter((n) => n.failures > 0).sort((a, b) => a.triedAt - b.triedAt);
-    if (healthy.length === 0) return failed.filter((n) => n.failures < BREAKER_FAILURES || n.claimTrial(BREAKER_INTERVAL_MS));
+    if (healthy.length === 0) return this.#pastBreaker(failed);
     const trial = failed[0]?.claimTrial(TRIAL_INTERVAL_MS) ? failed.splice(0, 1) : [];
     const first = this.#turn++ % healthy.length;
     return [...trial, ...healthy.slice(first), ...healthy.slice(0, first), ...failed];
+  }
+
+  #pastBreaker(failed: Node[]): Node[] {
+    const now = performance.now();
+    for (const node of failed) {
+      // After an idle period, a burst would pass unchecked beside the one trial call. So all calls go until one fails.
+      const isStale = now - Math.max(this.#missedAt, node.triedAt) >= BREAKER_INTERVAL_MS;
+      if (isStale) node.failures = Math.min(node.failures, BREAKER_FAILURES - 1);
+    }
+    this.#missedAt = now;
+    return failed.filter((n) => n.failures < BREAKER_FAILURES || n.claimTrial(BREAKER_INTERVAL_MS));
   }
 }
 

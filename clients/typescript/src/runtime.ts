@@ -8,6 +8,9 @@ const { process, navigator } = globalThis as { process?: Partial<NodeJS.Process>
  */
 export const sharesIo = Boolean(process?.versions?.node) && navigator?.userAgent !== "Cloudflare-Workers" && !("WebSocketPair" in globalThis);
 
+/** The default runtime of middleware.js in Next.js. */
+export const isNextEdge = "EdgeRuntime" in globalThis;
+
 const imitatesNode = "Bun" in globalThis || "Deno" in globalThis;
 
 /** Loads a module of Node.js 20.16 or later. It is undefined elsewhere. */

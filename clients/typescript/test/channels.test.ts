@@ -6,6 +6,7 @@ import * as http2 from "node:http2";
 import { buffer } from "node:stream/consumers";
 import { test, type TestContext } from "node:test";
 import { InvalidRequestError, Weir } from "@weirhq/client";
+import { Agent, getGlobalDispatcher, MockAgent, setGlobalDispatcher } from "undici";
 import { listen, nodeUrl, PATIENT_MS, times, until } from "./support.js";
 
 /** Returns a client that has stopped using the global fetch. */
@@ -72,6 +73,20 @@ for (const route of ["directly", "through an HTTP/1 proxy"]) {
     for (let i = 0; i < 2; i++) assert.equal(await weir.hold(job, ({ result }) => result.reason), "allowed");
   });
 }
+
+test("the application's own dispatcher carries the first calls to a host name", async (t) => {
+  const original = getGlobalDispatcher();
+  t.after(() => setGlobalDispatcher(original));
+  const weir = new Weir(nodeUrl.replace("127.0.0.1", "localhost"), { timeoutMs: PATIENT_MS, onError: () => undefined });
+  const mocks = new MockAgent();
+  mocks.disableNetConnect();
+  for (const refusing of [mocks, new Agent({ connect: (_, done) => done(new Error("refused"), null) })]) {
+    setGlobalDispatcher(original);
+    assert.equal((await weir.check({})).reason, "allowed");
+    setGlobalDispatcher(refusing);
+    assert.equal((await weir.check({})).reason, "unavailable");
+  }
+});
 
 test("a slow check does not hold up those sent with it", async (t) => {
   const { weir, nextBatch } = await withFakeNode(t);

@@ -6,7 +6,7 @@ import { test } from "node:test";
 import { setFlagsFromString } from "node:v8";
 import { runInNewContext } from "node:vm";
 import { DeniedError, InvalidRequestError, UnavailableError, Weir, type Result } from "@weirhq/client";
-import { FakeNodes, real, until } from "./support.js";
+import { FakeNodes, real, times, until } from "./support.js";
 
 const DOWN = { status: 503, body: { code: "unavailable", message: "no policies yet" } };
 const SLOT = { allowed: true, holder: "h", leaseMs: "30" };
@@ -126,6 +126,19 @@ test("the circuit breaker opens and closes", async (t) => {
     now += 1000;
     assert.equal((await weir.check({})).reason, "allowed");
   }
+});
+
+test("steady traffic gets one trial call a second, but no burst passes beside one after an idle period", async (t) => {
+  let now = 0;
+  t.mock.method(performance, "now", () => now);
+  const fake = new FakeNodes({ Check: DOWN });
+  const weir = fake.connect();
+  for (; now <= 3000; now += 100) await times(5, () => weir.checkInTurn({}));
+  assert.equal(fake.calls.length, 5 + 3);
+
+  fake.replies = { Check: { body: { allowed: false } } };
+  now += 10_000;
+  for (const { reason } of await times(300, () => weir.checkInTurn({}))) assert.equal(reason, "rate_limited");
 });
 
 test("acquire retries a denial and sleeps until its turn", async () => {

@@ -4,6 +4,7 @@ import assert from "node:assert/strict";
 import { test, type TestContext } from "node:test";
 import { setImmediate } from "node:timers/promises";
 import { rateLimit, resultOf, Weir } from "@weirhq/client";
+import { times } from "./support.js";
 
 const IN_FLIGHT = 128;
 const WAITING = 5000;
@@ -26,11 +27,13 @@ function simulate(t: TestContext) {
     const allowed = used[route] <= (route === "GET /big" ? 2000 : 30);
     return { status: 200, text: () => Promise.resolve(JSON.stringify({ allowed })) };
   };
-  const limit = rateLimit(new Weir("a.invalid", { fetch, timeoutMs: TIMEOUT_MS, onError: () => undefined }), {
+  const weir = new Weir("a.invalid", { fetch, timeoutMs: TIMEOUT_MS, onError: () => undefined });
+  const limit = rateLimit(weir, {
     attributes: ({ headers }) => ({ ip: String(headers.ip), apiKey: String(headers.key) }),
   });
 
   const app = {
+    weir,
     inFlight,
     /** Returns running counts, by the status of a refusal or the reason of a request that reached the handler. */
     async send(count: number, url: string, caller: (i: number) => { ip: string; key: string }) {
@@ -100,6 +103,23 @@ test("a denied caller is not refused for the longer queue of another address", a
   await app.send(WAITING, "/", flooder);
   await app.drain();
   assert.deepEqual(counts, { 429: 200 });
+});
+
+test("checkInTurn lets users take turns, and denies what a full backlog refuses", async (t) => {
+  const app = simulate(t);
+  const flood = (count: number) => times(count, () => app.weir.checkInTurn({ user: "anna" }));
+  const first = flood(IN_FLIGHT + WAITING);
+  await app.round();
+  const second = flood(IN_FLIGHT + 9);
+  const other = app.weir.checkInTurn({ user: "ben", route: "other" });
+  await app.round();
+  await app.round();
+  assert.equal((await other).reason, "allowed");
+
+  await app.drain();
+  const results = [...(await first), ...(await second)];
+  assert.equal(results.filter((r) => r.allowed).length, 30);
+  assert.equal(results.filter((r) => r.reason === "unavailable" && r.retryAfterMs === 1000).length, 10);
 });
 
 test("an honest burst is checked whole", async (t) => {

@@ -279,6 +279,22 @@ test("refund gives back by the status", async (t) => {
   }
 });
 
+test("a Fetch stream counts as 500 only if it fails by itself before its first byte", async () => {
+  for (const [text, hangsUp, want] of [["", false, 500], ["a", false, 200], ["", true, 200]] as const) {
+    const statuses: number[] = [];
+    const { readable, writable } = new TransformStream<Uint8Array, Uint8Array>();
+    const options = { peer: () => "", refund: (_: Request, status: number) => void statuses.push(status) };
+    const request = new Request("http://app.invalid", { signal: hangsUp ? AbortSignal.abort() : null });
+    const response = await withRateLimit(new FakeNodes().connect(), () => new Response(readable), options)(request);
+
+    const writer = writable.getWriter();
+    await writer.write(Buffer.from(text));
+    await writer.abort(new RangeError());
+    await assert.rejects(response.text(), RangeError);
+    assert.deepEqual(statuses, [want]);
+  }
+});
+
 test("a client that hangs up is counted by the handler's status", async (t) => {
   const statuses: number[] = [];
   const hangUp = new AbortController();

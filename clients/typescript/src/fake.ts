@@ -1,0 +1,88 @@
+// A client for an application's own tests. Only the node is fake, so input is validated and results are built as usual.
+
+import { asText, type Attributes } from "./charge.js";
+import { Weir, type WeirOptions } from "./client.js";
+import { rejectUnknown } from "./options.js";
+import type { Reason } from "./result.js";
+import type { CheckResponse } from "./wire.js";
+
+/** A check, settlement or refund. */
+export interface Recorded {
+  attributes: Record<string, string>;
+  cost: number;
+  costs: Record<string, number>;
+}
+
+export interface DenyOptions {
+  /** The default is "rate_limited". "unavailable" simulates an outage. */
+  reason?: Exclude<Reason, "allowed">;
+  /** The default is 60,000. With null, waiting cannot help. */
+  retryAfterMs?: number | null;
+  /** The default is "fake". */
+  policy?: string;
+}
+
+interface Rule extends Required<DenyOptions> {
+  match: Record<string, string>;
+}
+
+const REASONS = ["rate_limited", "quota_exceeded", "missing_key", "blocked", "unavailable"];
+const ADMITTED: CheckResponse = { allowed: true, decisions: [{ policy: "fake", allowed: true, unlimited: true }] };
+
+/** Admits every check until `deny` is called, and records the calls. It needs no server, and fits wherever a Weir does. */
+export class FakeWeir extends Weir {
+  readonly checks: Recorded[] = [];
+  readonly settlements: Recorded[] = [];
+  readonly refunds: Recorded[] = [];
+  #rules: Rule[] = [];
+
+  /** @param options `failClosed` decides the checks of a simulated outage. Here its default is true. */
+  constructor(options: Pick<WeirOptions, "failClosed" | "onError"> = {}) {
+    rejectUnknown(options, ["failClosed", "onError"]);
+    super("weir.invalid", { failClosed: true, ...options, fetch: (url, init) => Promise.resolve(this.#answer(url, init.body as string)) });
+  }
+
+  /** Denies the checks that have all attributes of `match`, or else every check. The latest denial that matches applies. */
+  deny(match: Attributes = {}, options: DenyOptions = {}): void {
+    rejectUnknown(options, ["reason", "retryAfterMs", "policy"]);
+    const { reason = "rate_limited", retryAfterMs = 60_000, policy = "fake" } = options;
+    if (!REASONS.includes(reason)) throw new TypeError(`reason is ${reason}; use one of ${REASONS.join(", ")}`);
+    if (retryAfterMs !== null && !(Number.isInteger(retryAfterMs) && retryAfterMs > 0)) {
+      throw new TypeError(`retryAfterMs is ${retryAfterMs}; use a positive whole number, or null`);
+    }
+    this.#rules.unshift({ match: asText(match), reason, retryAfterMs, policy });
+  }
+
+  /** Ends all denials. */
+  admit(): void {
+    this.#rules = [];
+  }
+
+  #answer(url: string, body: string) {
+    const method = url.slice(url.lastIndexOf("/") + 1);
+    const { attributes = {}, cost = 1, costs = {}, look } = JSON.parse(body) as Partial<Recorded> & { look?: true };
+    const records = { Check: this.checks, Settle: this.settlements, Refund: this.refunds }[method];
+    if (!look) records?.push({ attributes, cost, costs });
+    if (method !== "Check") return reply(200, {});
+
+    const rule = this.#rules.find(({ match }) => Object.entries(match).every(([name, value]) => attributes[name] === value));
+    // Unlike other failures, overload opens no circuit breaker, which would outlast `admit`.
+    if (rule?.reason === "unavailable") return reply(429, { code: "resource_exhausted", message: "the fake client simulates an outage" });
+    return reply(200, rule ? denialBy(rule) : ADMITTED);
+  }
+}
+
+function reply(status: number, body: object): Pick<Response, "status" | "text"> {
+  return { status, text: () => Promise.resolve(JSON.stringify(body)) };
+}
+
+function denialBy({ match, reason, retryAfterMs, policy }: Rule): CheckResponse {
+  const [attribute = "apiKey"] = Object.keys(match);
+  const denied = { allowed: false, retryAfterMs: retryAfterMs?.toString() };
+  const headers = retryAfterMs === null ? [] : [{ name: "Retry-After", value: String(Math.ceil(retryAfterMs / 1000)) }];
+  if (reason === "blocked") return { ...denied, headers, blocked: { attribute } };
+
+  const period = reason === "quota_exceeded" ? "lifetime" : undefined;
+  const missingKey = reason === "missing_key" ? attribute : undefined;
+  return { ...denied, headers, decisions: [{ ...denied, policy, limit: "1", period, missingKey }] };
+}

@@ -1,0 +1,76 @@
+// Follows the body of a Fetch response: its first byte decides the refund, and its last waits for the slots' release.
+
+import { RELEASE_WAIT_MS, type Admission } from "./admission.js";
+import { atMost } from "./clock.js";
+
+type Body = ReadableStream<Uint8Array>;
+type Reader = ReadableStreamDefaultReader<Uint8Array>;
+type Read = ReadableStreamReadResult<Uint8Array>;
+
+/** Returns the body to send in place of `source`, and a promise for the end of the refund and the release. */
+export async function followBody(request: Request, response: Response, source: Body, { release, refund }: Admission) {
+  const reader = source.getReader();
+  const first = readBytes(reader);
+  const refunded = first.then(
+    () => refund?.(response.status),
+    () => refund?.(request.signal.aborted ? response.status : 500), // a client must not earn a refund by hanging up
+  );
+  // The headers of a stream do not wait for its first byte.
+  if (refund && (await atMost(0, Promise.allSettled([first])))) await refunded;
+
+  let end: () => void;
+  const released = new Promise<void>((resolve) => {
+    end = resolve;
+    reader.closed.catch(() => resolve());
+    request.signal.addEventListener("abort", () => resolve());
+    if (request.signal.aborted) resolve();
+  }).then(release);
+
+  let waited: Promise<unknown> | undefined;
+  const beforeEnd = () => {
+    end();
+    return (waited ??= atMost(RELEASE_WAIT_MS, released));
+  };
+
+  async function* chunks(): AsyncGenerator<Uint8Array, void> {
+    let left = Number(response.headers.get("content-length") ?? Infinity);
+    try {
+      for (let read = await first; !read.done; read = await readBytes(reader)) {
+        left -= read.value.byteLength;
+        if (left !== 0) {
+          yield read.value;
+          continue;
+        }
+        yield read.value.subarray(0, -1);
+        await Promise.all([refunded, beforeEnd()]);
+        yield read.value.subarray(-1);
+      }
+    } finally {
+      await Promise.all([refunded, beforeEnd()]);
+    }
+  }
+
+  const body = streamOf(chunks(), (reason) => {
+    end();
+    return reader.cancel(reason);
+  });
+  return { body, finished: Promise.all([refunded, released]) };
+}
+
+/** Skips empty chunks. */
+async function readBytes(reader: Reader): Promise<Read> {
+  for (;;) {
+    const read = await reader.read();
+    if (read.done || read.value.byteLength !== 0) return read;
+  }
+}
+
+/** The stream reads nothing ahead, so that a slow client holds its slots. */
+function streamOf(chunks: AsyncIterator<Uint8Array, void>, cancel: (reason: unknown) => Promise<void>): Body {
+  const pull = async (controller: ReadableStreamDefaultController<Uint8Array>) => {
+    const next = await chunks.next();
+    if (next.done) controller.close();
+    else controller.enqueue(next.value);
+  };
+  return new ReadableStream({ pull, cancel }, { highWaterMark: 0 });
+}
