@@ -67,6 +67,10 @@ export interface Correction {
 export function answered(charge: Charge, response: wire.CheckResponse): Result {
   const decisions = (response.decisions ?? []).map(readDecision);
   const denial = decisions.find((d) => !d.allowed && !d.shadow);
+  const headers: Record<string, string> = {};
+  for (const { name, value } of response.headers ?? []) headers[name] = value;
+  charge.response = response;
+
   return {
     allowed: response.allowed,
     reason: response.allowed ? "allowed" : reasonOf(response, denial),
@@ -76,9 +80,9 @@ export function answered(charge: Charge, response: wire.CheckResponse): Result {
     decisions,
     denial,
     blocked: response.blocked?.attribute,
-    headers: Object.fromEntries((response.headers ?? []).map((h) => [h.name, h.value])),
+    headers,
     warnings: response.warnings ?? [],
-    charge: { ...charge, response },
+    charge,
   };
 }
 
