@@ -6,10 +6,11 @@ import (
 	"runtime"
 	"slices"
 	"sync"
+	"sync/atomic"
+	"time"
 
 	"connectrpc.com/connect"
 	"go.opentelemetry.io/otel/trace"
-	"google.golang.org/protobuf/proto"
 
 	weirv1 "github.com/weirhq/weir/gen/weir/v1"
 	"github.com/weirhq/weir/gen/weir/v1/weirv1connect"
@@ -22,6 +23,12 @@ const (
 	maxBatchedCheckBytes = maxMessageBytes / maxBatchChecks
 )
 
+// With busyChecks waiting for an answer, a batch gathers checks for up to maxGathering.
+const (
+	busyChecks   = 8
+	maxGathering = time.Millisecond
+)
+
 // errSendAlone says that a check was not charged in a batch, and needs a call of its own.
 var errSendAlone = errors.New("the check needs a call of its own")
 
@@ -31,50 +38,82 @@ type batchingClient struct {
 	weirv1connect.LimiterServiceClient
 	streams *shortStreams
 
+	// waiting counts the checks that are pending or in flight.
+	waiting atomic.Int64
+
 	mu      sync.Mutex
 	pending []*batchedCheck
+	// answered is closed when the first check of the latest batch has its answer.
+	answered chan struct{}
 }
 
 type batchedCheck struct {
-	request *weirv1.CheckRequest
-	// done is closed once response or err is set.
-	done     chan struct{}
+	encoded []byte
+	// done is released once response or err is set.
+	done     sync.WaitGroup
 	response *weirv1.CheckResponse
 	err      error
 }
 
 // checkTogether is Check for callers that all have the same timeout, and do not cancel.
-func (b *batchingClient) checkTogether(ctx context.Context, r *weirv1.CheckRequest) (*weirv1.CheckResponse, error) {
-	if !batchable(ctx, r) {
-		return b.Check(ctx, r)
+func (b *batchingClient) checkTogether(ctx context.Context, r *weirv1.CheckRequest, deadline time.Time) (*weirv1.CheckResponse, error) {
+	c := forBatch(ctx, r)
+	if c == nil {
+		return checkAlone(ctx, b, r, deadline)
 	}
-	c := &batchedCheck{request: r, done: make(chan struct{})}
+	b.waiting.Add(1)
+	defer b.waiting.Add(-1)
+
 	b.mu.Lock()
 	b.pending = append(b.pending, c)
 	first := len(b.pending) == 1
+	previous := b.answered
+	if first {
+		b.answered = make(chan struct{})
+		defer close(b.answered)
+	}
 	b.mu.Unlock()
 	if first {
-		runtime.Gosched() // lets the requests that are ready to run join
-		b.flush(ctx)
+		b.gather(previous)
+		b.flush(ctx, deadline)
 	}
-	<-c.done
+
+	c.done.Wait()
 	if errors.Is(c.err, errSendAlone) {
-		return b.Check(ctx, r)
+		return checkAlone(ctx, b, r, deadline)
 	}
 	return c.response, c.err
 }
 
-// batchable is false for a check that needs its own trace headers, or could fail a whole message.
-func batchable(ctx context.Context, r *weirv1.CheckRequest) bool {
+// forBatch returns nil for a check that needs its own trace headers, or could fail a whole message.
+func forBatch(ctx context.Context, r *weirv1.CheckRequest) *batchedCheck {
 	if trace.SpanContextFromContext(ctx).IsSampled() {
-		return false
+		return nil
 	}
-	encoded, err := proto.Marshal(r)
-	return err == nil && len(encoded) <= maxBatchedCheckBytes
+	encoded, ok := encodeCheck(r)
+	if !ok || len(encoded) > maxBatchedCheckBytes {
+		return nil
+	}
+
+	c := &batchedCheck{encoded: encoded}
+	c.done.Add(1)
+	return c
 }
 
-// flush sends the pending checks, with the deadline of ctx.
-func (b *batchingClient) flush(ctx context.Context) {
+// gather lets further checks join a batch. A stream costs both sides far more CPU than a check in it,
+// so a busy client waits for the previous batch.
+func (b *batchingClient) gather(previous <-chan struct{}) {
+	if b.waiting.Load() >= busyChecks && b.streams.working.Load() {
+		select {
+		case <-previous:
+		case <-time.After(maxGathering):
+		}
+	}
+	runtime.Gosched() // lets the requests that are ready to run join
+}
+
+// flush sends the pending checks.
+func (b *batchingClient) flush(ctx context.Context, deadline time.Time) {
 	b.mu.Lock()
 	pending := b.pending
 	b.pending = nil
@@ -86,22 +125,20 @@ func (b *batchingClient) flush(ctx context.Context) {
 		return
 	}
 	for checks := range slices.Chunk(pending, maxBatchChecks) {
-		go b.send(ctx, checks)
+		go b.send(ctx, checks, deadline)
 	}
 }
 
-func (b *batchingClient) send(ctx context.Context, checks []*batchedCheck) {
-	deadline, _ := ctx.Deadline()
-	ctx, cancel := context.WithDeadline(context.WithoutCancel(ctx), deadline) // outlives the first check
+func (b *batchingClient) send(ctx context.Context, checks []*batchedCheck, deadline time.Time) {
+	ctx, cancel := context.WithDeadline(ctx, deadline)
 	defer cancel()
-	message := &weirv1.CheckBatchRequest{}
 	open := make(map[uint64]*batchedCheck, len(checks))
 	for i, c := range checks {
-		message.Checks = append(message.Checks, c.request)
 		open[uint64(i)] = c
 	}
+
 	err := background.Try(func() error {
-		return b.streams.client.call(ctx, message, func(r *weirv1.CheckResult) {
+		return b.streams.client.call(ctx, batchOf(checks), func(r *weirv1.CheckResult) {
 			if c := open[r.GetCheck()]; c != nil {
 				delete(open, r.GetCheck())
 				c.finish(r.GetResponse(), errorOf(r))
@@ -141,5 +178,5 @@ func refusesUncharged(code connect.Code) bool {
 func (c *batchedCheck) finish(response *weirv1.CheckResponse, err error) {
 	c.response = response
 	c.err = err
-	close(c.done)
+	c.done.Done()
 }

@@ -14,9 +14,11 @@ import (
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 	"go.opentelemetry.io/otel/trace"
+	"google.golang.org/protobuf/proto"
 
 	weirv1 "github.com/weirhq/weir/gen/weir/v1"
 	"github.com/weirhq/weir/gen/weir/v1/weirv1connect"
+	"github.com/weirhq/weir/internal/test/testenv/simtime"
 )
 
 type bidiStream = connect.BidiStream[weirv1.CheckBatchRequest, weirv1.CheckBatchResponse]
@@ -73,10 +75,11 @@ func dialScripted(t *testing.T, protocol string, script func(*bidiStream) error)
 func together(ctx context.Context, t *testing.T, b *batchingClient, n int) <-chan string {
 	t.Helper()
 	b.pending = []*batchedCheck{{}} // so that no check is the first, which would flush
+	deadline, _ := ctx.Deadline()
 	answers := make(chan string, n)
 	for range n {
 		go func() {
-			res, err := b.checkTogether(ctx, &weirv1.CheckRequest{})
+			res, err := b.checkTogether(ctx, &weirv1.CheckRequest{}, deadline)
 			if err != nil {
 				answers <- connect.CodeOf(err).String()
 				return
@@ -90,7 +93,7 @@ func together(ctx context.Context, t *testing.T, b *batchingClient, n int) <-cha
 		return len(b.pending) > n
 	}, time.Minute, time.Millisecond)
 	b.pending = b.pending[1:]
-	b.flush(ctx)
+	b.flush(ctx, deadline)
 	return answers
 }
 
@@ -143,7 +146,35 @@ func TestChecksGoAloneWithoutHTTP2(t *testing.T) {
 
 func TestChecksThatCannotShareAMessage(t *testing.T) {
 	sampled := trace.ContextWithSpanContext(t.Context(), trace.SpanContext{}.WithTraceFlags(trace.FlagsSampled))
-	assert.False(t, batchable(sampled, &weirv1.CheckRequest{}))
-	assert.False(t, batchable(t.Context(), &weirv1.CheckRequest{Holder: "\xff"}))
-	assert.False(t, batchable(t.Context(), &weirv1.CheckRequest{Holder: strings.Repeat("x", 3000)}))
+	assert.Nil(t, forBatch(sampled, &weirv1.CheckRequest{}))
+	assert.Nil(t, forBatch(t.Context(), &weirv1.CheckRequest{Holder: "\xff"}))
+	assert.Nil(t, forBatch(t.Context(), &weirv1.CheckRequest{Holder: strings.Repeat("x", 3000)}))
+	assert.Nil(t, forBatch(t.Context(), &weirv1.CheckRequest{Attributes: map[string]string{"\xff": ""}}))
+}
+
+func TestABatchDecodesToItsChecks(t *testing.T) {
+	want := &weirv1.CheckBatchRequest{Checks: []*weirv1.CheckRequest{
+		{},
+		{Attributes: map[string]string{"ip": "", "user": strings.Repeat("é", 300)}, Cost: new(int64(0)), Costs: map[string]int64{"rows": 7}, Holder: "h"},
+	}}
+	encoded, err := proto.Marshal(batchOf([]*batchedCheck{forBatch(t.Context(), want.GetChecks()[0]), forBatch(t.Context(), want.GetChecks()[1])}))
+	require.NoError(t, err)
+
+	got := &weirv1.CheckBatchRequest{}
+	require.NoError(t, proto.Unmarshal(encoded, got))
+	assert.True(t, proto.Equal(want, got), got.String())
+	assert.Len(t, got.GetChecks()[1].GetAttributes(), 2)
+}
+
+func TestOnlyABusyClientGathersChecks(t *testing.T) {
+	simtime.Test(t, func(t *testing.T) {
+		b := &batchingClient{streams: &shortStreams{}}
+		b.streams.working.Store(true)
+		for waiting, want := range map[int64]time.Duration{7: 0, 8: time.Millisecond} {
+			b.waiting.Store(waiting)
+			began := time.Now()
+			b.gather(make(chan struct{})) // the previous batch hangs
+			assert.Equal(t, want, time.Since(began))
+		}
+	})
 }

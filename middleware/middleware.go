@@ -134,7 +134,7 @@ func (l *Limiter) Check(ctx context.Context, req *weirv1.CheckRequest) (*weirv1.
 		l.countUnsent(ctx, err)
 		return nil, err
 	}
-	return l.send(ctx, l.config.Node.Check, req, deadline)
+	return l.send(ctx, req, func() (*weirv1.CheckResponse, error) { return checkAlone(ctx, l.config.Node, req, deadline) })
 }
 
 // checkInTurn is Check for an incoming request. The wait behind its caller's own checks
@@ -144,11 +144,14 @@ func (l *Limiter) checkInTurn(ctx context.Context, req *weirv1.CheckRequest) (*w
 		l.countUnsent(ctx, err)
 		return nil, err
 	}
-	check := l.config.Node.Check
-	if client, ok := l.config.Node.(*batchingClient); ok {
-		check = client.checkTogether
-	}
-	return l.send(ctx, check, req, time.Now().Add(timeout))
+
+	deadline := time.Now().Add(timeout)
+	return l.send(ctx, req, func() (*weirv1.CheckResponse, error) {
+		if client, ok := l.config.Node.(*batchingClient); ok {
+			return client.checkTogether(ctx, req, deadline)
+		}
+		return checkAlone(ctx, l.config.Node, req, deadline)
+	})
 }
 
 func callerOf(req *weirv1.CheckRequest) caller {
@@ -166,10 +169,14 @@ func (l *Limiter) countUnsent(ctx context.Context, cause error) {
 	}
 }
 
-type checkFunc func(context.Context, *weirv1.CheckRequest) (*weirv1.CheckResponse, error)
+func checkAlone(ctx context.Context, node Node, req *weirv1.CheckRequest, deadline time.Time) (*weirv1.CheckResponse, error) {
+	ctx, cancel := context.WithDeadline(ctx, deadline)
+	defer cancel()
+	return node.Check(ctx, req)
+}
 
 // send makes a check that has a place in flight, and frees the place.
-func (l *Limiter) send(ctx context.Context, check checkFunc, req *weirv1.CheckRequest, deadline time.Time) (*weirv1.CheckResponse, error) {
+func (l *Limiter) send(ctx context.Context, req *weirv1.CheckRequest, check func() (*weirv1.CheckResponse, error)) (*weirv1.CheckResponse, error) {
 	result := answered
 	defer func() { l.backlog.leave(callerOf(req), result) }()
 	if !l.breaker.allow() {
@@ -177,9 +184,8 @@ func (l *Limiter) send(ctx context.Context, check checkFunc, req *weirv1.CheckRe
 		l.failed.Add(1)
 		return nil, circuitbreaker.ErrOpen
 	}
-	limited, cancel := context.WithDeadline(ctx, deadline)
-	defer cancel()
-	res, err := check(limited, req)
+
+	res, err := check()
 	switch {
 	case err == nil:
 		l.breaker.succeeded()

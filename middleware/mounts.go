@@ -9,10 +9,13 @@ import (
 // policyField lists the policies that a check was charged to. Two mounts that get the same list charge a request twice.
 const policyField = "RateLimit-Policy"
 
+// policyKey spares each request the conversion.
+var policyKey = http.CanonicalHeaderKey(policyField)
+
 // watchHTTP finds an earlier mount by the response's headers. A mark in the context
 // would need a copy of the request, which hides its Pattern from outer handlers.
 func (l *Limiter) watchHTTP(ctx context.Context, response http.Header, a *admission) {
-	l.warnIfChargedTwice(ctx, response.Get(policyField), a)
+	l.warnIfChargedTwice(ctx, response.Get(policyKey), a)
 }
 
 type policiesKey struct{}
