@@ -33,5 +33,5 @@ test("the fake denies matching checks for each reason, until it admits again", a
 
 test("require shares the classes of import wherever Node.js can", () => {
   const required = createRequire(import.meta.url)("@weirhq/client") as { FakeWeir: unknown };
-  assert.equal(required.FakeWeir === FakeWeir, Reflect.get(process.features, "require_module") === true);
+  assert.equal(required.FakeWeir === FakeWeir, "require_module" in process.features && process.features.require_module);
 });
