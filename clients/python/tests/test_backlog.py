@@ -55,6 +55,13 @@ def test_only_the_wait_for_a_turn_times_out() -> None:
     assert failures([(f"address {n}", 0) for n in range(100)]) == 90
 
 
+def test_starved_threads_let_no_check_of_a_lone_address_pass() -> None:
+    busy = Busy()
+    busy.wait("flood")
+    busy.time += 2 * TIMEOUT
+    assert (busy.backlog.expire(), busy.woken) == (busy.time + TIMEOUT, [])
+
+
 @pytest.mark.parametrize("invents_keys", [False, True])
 def test_a_full_backlog_refuses_only_a_caller_who_was_just_denied(invents_keys: bool) -> None:
     busy = Busy()

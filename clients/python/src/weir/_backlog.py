@@ -136,9 +136,14 @@ class Backlog:
     def expire(self) -> float | None:
         """Fail one check of each address whose turn is overdue. Return when the next is due, if any waits."""
         now = self._clock.now()
+        alone = len(self._addresses) == 1
         while self._waiting:
-            if (due := next(iter(self._addresses.values())).due) > now:
-                return due
+            address = next(iter(self._addresses.values()))
+            if alone and address.due <= now:
+                # No other address takes its turns, so the process stalls. A hung node opens the circuit breaker.
+                address.due = now + self._timeout
+            if address.due > now:
+                return address.due
             self._end_wait(self._next_turn(), UnavailableError(_TOO_MANY))
         return None
 
