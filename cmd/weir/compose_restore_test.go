@@ -35,7 +35,9 @@ func (p *composeProject) do(lines string) string {
 		case "docker compose up --wait postgres": // it keeps running
 		case "docker compose stop weir":
 			p.weir.Stop()
-		case "docker compose up --build --wait":
+		case "docker compose build weir":
+			require.True(p.t, p.weir.Running(), "a build takes minutes, so Weir must still serve")
+		case "docker compose up --wait":
 			p.runs++
 			p.weir = p.run(p.t, fmt.Sprint("weir-", p.runs), p.serve)
 			p.await("weir health", "ready")
@@ -104,9 +106,9 @@ func (p *composeProject) runRestoreGuide() {
 	}
 
 	t.Log("a move to a new machine")
-	p.do(move[0])
+	p.do(move[0] + move[1])
 	p.deleteVolumes()
-	p.do(move[1])
+	p.do(move[2])
 	expectEverything()
 
 	t.Log("a restore into an emptied database")
@@ -116,7 +118,7 @@ func (p *composeProject) runRestoreGuide() {
 	for _, tried := range []bool{false, true} {
 		t.Log("Weir runs on the new machine before the restore; with policies and customers:", tried)
 		p.deleteVolumes()
-		p.do("docker compose up --build --wait")
+		p.do("docker compose up --wait")
 		asFirstAdmin := regexp.MustCompile(`WEIR_TOKEN=weir_\w+`).FindString(logOf(t, p.weir)) + " weir "
 		p.do(asFirstAdmin + "block ip=192.0.2.1")
 		refusal := "no live node has kept"

@@ -36,23 +36,6 @@ func TestPostgresIsRequiredWithAndWithoutDocker(t *testing.T) {
 	}
 }
 
-// The production image is built without what .dockerignore names.
-func TestTheBinaryNeedsNothingThatDockerIgnores(t *testing.T) {
-	t.Parallel()
-	text, err := os.ReadFile(filepath.Join(root, ".dockerignore"))
-	require.NoError(t, err)
-	ignored := strings.Fields(string(text))
-	require.NotRegexp(t, `[!#*?\[]`, string(text), "this test understands only plain paths")
-	const format = `{{if and .Module .Module.Main}}{{.ImportPath}}{{range .EmbedFiles}} {{$.ImportPath}}/{{.}}{{end}}{{end}}`
-	inputs := strings.Fields(strings.Join(goList(t, "-deps", "-f", format, module+"cmd/weir"), " "))
-	require.Contains(t, inputs, module+"lua/take.lua")
-	for _, input := range inputs {
-		for _, path := range ignored {
-			assert.False(t, strings.HasPrefix(input+"/", module+strings.Trim(path, "/")+"/"), "the binary needs %s, but .dockerignore leaves out %s", input, path)
-		}
-	}
-}
-
 func TestCompatOverlooksOnlyMovesWithinInternal(t *testing.T) {
 	t.Parallel()
 	for change, reported := range map[string]bool{
