@@ -39,21 +39,23 @@ func startEnvoy(t *testing.T, config, limiter string, app *echoApp) proxy {
 	return proxy{address: e.Addr, appFailure: http.StatusServiceUnavailable}
 }
 
+func envoyProtocol(l gateway.Limiter) http.Handler {
+	server := grpc.NewServer()
+	gateway.RegisterEnvoy(server, l)
+	healthv1.RegisterHealthServer(server, health.NewServer())
+	return server
+}
+
 func envoySite(t *testing.T, config string) *site {
 	t.Helper()
-	s := newBackends(t, func(l gateway.Limiter) http.Handler {
-		server := grpc.NewServer()
-		gateway.RegisterEnvoy(server, l)
-		healthv1.RegisterHealthServer(server, health.NewServer())
-		return server
-	})
+	s := newBackends(t, envoyProtocol)
 	s.proxy = startEnvoy(t, config, s.weir.Listener.Addr().String(), s.app)
 	return s
 }
 
 func TestInteropEnvoyFiles(t *testing.T) {
 	t.Parallel()
-	for _, file := range []string{"envoy.yaml", "envoy-usage.yaml"} {
+	for _, file := range envoyFiles {
 		t.Run(file, func(t *testing.T) {
 			t.Parallel()
 			config := patient.Replace(shipped(t, file))
@@ -105,6 +107,16 @@ func TestInteropEnvoyFailsClosedOnOneRoute(t *testing.T) {
 		config = strings.Replace(config, next, indent+strings.ReplaceAll(blocks[i], "\n", "\n"+indent)+"\n"+next, 1)
 	}
 	envoySite(t, patient.Replace(config)).onlyLoginFailsClosed(t)
+}
+
+func TestInteropEnvoyCountsByHost(t *testing.T) {
+	t.Parallel()
+	const start = "local headers = handle:headers()"
+	line := guide.Read(t, "../docs/guides/envoy-and-istio.md").Section(t, "Descriptors").Blocks(t, "lua")[0]
+	for _, file := range envoyFiles {
+		config := strings.Replace(shipped(t, file), start, start+" "+line, 1)
+		t.Run(file, envoySite(t, patient.Replace(config)).countsByHost)
+	}
 }
 
 // envoyGuide has what tests with a real node share.

@@ -42,3 +42,13 @@ func TestInteropTraefik(t *testing.T) {
 	newSite(t, startTraefik, balanced).runForwardAuthSuite(t)
 	runCommonSections(t, guide.Build(t, "cmd/weir"), file, config, startTraefik)
 }
+
+func TestInteropTraefikCountsByHost(t *testing.T) {
+	t.Parallel()
+	const file = "traefik.yaml"
+	recipe := guide.Read(t, "../docs/guides/reverse-proxies.md").Section(t, "Users, tenants and costs").Blocks(t, "yaml")[1]
+	middleware, router, _ := strings.Cut(strings.TrimPrefix(recipe, "http:\n  middlewares:\n"), "  routers:\n")
+	forBoth := func(text string) string { return text + strings.ReplaceAll(text, "shop", "blog") }
+	routes := strings.Replace(harness.TraefikRoutes, "routers:\n", "routers:\n"+forBoth(router), 1)
+	newSite(t, starter(file), shipped(t, file)+forBoth(middleware)+routes).countsByHost(t)
+}

@@ -57,7 +57,7 @@ func (s *site) onlyLoginFailsClosed(t *testing.T) {
 	assert.Equal(t, []int{200, 200, 429}, s.statuses(t, 3, "/login"), "each login is charged once")
 	expect := func(when string) {
 		s.app.calls.Store(0)
-		for _, path := range []string{"/login", "/Login/", "//login?a=b", "/%6Cogin", "/a/../login", "/login;a"} {
+		for _, path := range []string{"/login", "/Login/", "//login?a=b", "/%6Cogin", "/a/../login", "/login;a", "/login.json"} {
 			assert.GreaterOrEqual(t, s.post(t, path).status, 500, "%s: %s", when, path)
 		}
 		assert.GreaterOrEqual(t, s.post(t, "/%6cogin;%zz").status, 400, when)

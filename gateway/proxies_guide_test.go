@@ -1,6 +1,7 @@
 package gateway_test
 
 import (
+	"bufio"
 	"fmt"
 	"net/http"
 	"os"
@@ -43,6 +44,28 @@ func TestReverseProxyGuide(t *testing.T) {
 	})
 }
 
+func TestEverySpellingOfAHostSharesItsLimit(t *testing.T) {
+	section := guide.Read(t, "../docs/guides/reverse-proxies.md").Section(t, "Users, tenants and costs").Replace("Weir-Cost 2", "Weir-Cost 1")
+	eachProxy(t, func(t *testing.T, file string) {
+		newSite(t, starter(file), patient.Replace(section.Patch(t, file, shipped(t, file)))).countsByHost(t)
+	})
+}
+
+func (s *site) countsByHost(t *testing.T) {
+	s.enforce(t, `policies: [{ id: tenant, key: tenant, onMissingKey: deny, limit: 3/day, onStoreFailure: local }]`)
+	for _, host := range []string{"shop.example", "blog.example"} {
+		capitals := strings.ToUpper(host)
+		for _, spelling := range []string{host, capitals, host + ":80", host + ":", host + ".", capitals + ".:8443"} {
+			for range 3 {
+				c := s.dial(t)
+				fmt.Fprintf(c, "GET / HTTP/1.1\r\nHost: %s\r\nWeir-Tenant: %[1]s\r\n\r\n", spelling)
+				assert.Contains(t, []int{200, 429}, readReply(bufio.NewReader(c)).status, spelling)
+			}
+		}
+		assert.EqualValues(t, 3, s.app.calls.Swap(0), host)
+	}
+}
+
 const token = "0123456789abcdef"
 
 // secured returns the flags of a node that is called weir.internal and accepts token.
@@ -63,7 +86,9 @@ func runCommonSections(t *testing.T, bin, file, config string, start startFunc) 
 		addresses := strings.NewReplacer("weir:8081", guide.Node(t, bin, section.Blocks(t, "yaml")[0]), "app:3000", app.address)
 		p := start(t, addresses.Replace(patient.Replace(config)))
 		section.Replace("localhost", p.address).Run(t)
-		assert.Equal(t, 200, p.post(t, "/items").status, "other routes stay open")
+		for _, path := range []string{"/items", "/login-help"} {
+			assert.Equal(t, 200, p.post(t, path).status, "other routes stay open")
+		}
 	})
 	t.Run("TLS and tokens behind a load balancer", func(t *testing.T) {
 		ca, flags := secured(t)

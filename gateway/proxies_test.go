@@ -221,15 +221,26 @@ func (s *site) appFails(t *testing.T) {
 }
 
 func (s *site) webSocket(t *testing.T) {
+	c, in := s.openWebSocket(t)
+	expectEcho(t, c, in)
+	assert.Equal(t, []int{200, 429}, s.statuses(t, 2, "/"), "the handshake was counted")
+}
+
+func (s *site) openWebSocket(t *testing.T) (net.Conn, *bufio.Reader) {
+	t.Helper()
 	c := s.dial(t)
 	fmt.Fprint(c, "GET /socket HTTP/1.1\r\nHost: "+s.address+"\r\nConnection: Upgrade\r\nUpgrade: websocket\r\nSec-WebSocket-Key: AAAAAAAAAAAAAAAAAAAAAA==\r\n\r\n")
 	in := bufio.NewReader(c)
 	require.Equal(t, 101, readReply(in).status)
+	return c, in
+}
+
+func expectEcho(t *testing.T, c net.Conn, in *bufio.Reader) {
+	t.Helper()
 	fmt.Fprintln(c, "ping")
 	echo, err := in.ReadString('\n')
 	require.NoError(t, err)
 	assert.Equal(t, "ping\n", echo)
-	assert.Equal(t, []int{200, 429}, s.statuses(t, 2, "/"), "the handshake was counted")
 }
 
 func (s *site) refusedGateway(t *testing.T) {
@@ -329,6 +340,7 @@ func newBackends(t *testing.T, protocol func(gateway.Limiter) http.Handler) *sit
 	s.weir.Config.Protocols = &http.Protocols{}
 	s.weir.Config.Protocols.SetHTTP1(true)
 	s.weir.Config.Protocols.SetUnencryptedHTTP2(true)
+	s.weir.Config.HTTP2 = &http.HTTP2Config{MaxConcurrentStreams: crowdSize}
 	s.weir.Start()
 	t.Cleanup(s.weir.Close)
 	return s

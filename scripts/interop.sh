@@ -11,7 +11,9 @@ suite_clients() { scripts/clients.sh test; }
 
 suite_gateways() {
 	need curl curl
-	use envoy traefik
+	need caddy caddy
+	need haproxy haproxy
+	use envoy traefik nginx
 	go_test -tags interop -run '^TestInterop' ./gateway
 }
 

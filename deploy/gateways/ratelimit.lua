@@ -11,6 +11,10 @@ local variables = {
 -- The call must stay well within tune.bufsize and tune.http.maxhdr: an overflow looks like an outage.
 local max_bytes, max_lines = 12000, 40
 
+-- This ends a call that "listen weir" never accepts. It must exceed that section's timeouts with their retries,
+-- because the HTTP client repeats a call that times out.
+local timeout_ms = 10000
+
 -- named_headers returns the request headers that the URL's options name.
 local function named_headers(url)
   local names, key_headers = {}, { "x-api-key", "authorization" }
@@ -65,7 +69,7 @@ end
 local function ask(url, headers)
   local detail = fault(headers)
   if not detail then
-    return core.httpclient():get({ url = url, dst = "abns@weir", headers = headers })
+    return core.httpclient():get({ url = url, dst = "abns@weir", headers = headers, timeout = timeout_ms })
   end
   return {
     status = 400,
@@ -82,3 +86,15 @@ core.register_action("ratelimit", { "http-req" }, function(txn, url)
     if answer.headers and answer.headers[name] then txn:set_var(variable, answer.headers[name][0]) end
   end
 end, 1)
+
+local max_clients
+
+-- "lua.crowded" is true when the clients of all frontends leave less than a tenth of maxconn for checks.
+core.register_fetches("crowded", function(txn)
+  max_clients = max_clients or 0.9 * core.get_info().Maxconn
+  local clients = 0
+  for name in pairs(core.frontends) do
+    if name ~= "weir" then clients = clients + (txn.f:fe_conn(name) or 0) end
+  end
+  return clients > max_clients
+end)

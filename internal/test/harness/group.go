@@ -17,6 +17,8 @@ import (
 type Group struct {
 	// Dir holds the data of the servers, and a file NAME.log for each.
 	Dir string
+	// OpenFiles, if set, is the ulimit -n of each server.
+	OpenFiles int
 
 	mu        sync.Mutex
 	processes []*Process
@@ -52,6 +54,9 @@ func (g *Group) Start(program Program) (*Process, error) {
 	sameName := func(p *Process) bool { return p.Name == program.Name }
 	if i := slices.IndexFunc(g.processes, sameName); i >= 0 && g.processes[i].Running() {
 		return nil, fmt.Errorf("%s is running already", program.Name)
+	}
+	if g.OpenFiles > 0 {
+		program.Args = append([]string{"sh", "-c", fmt.Sprintf(`ulimit -n %d && exec "$0" "$@"`, g.OpenFiles)}, program.Args...)
 	}
 	program.KillSignal = cmp.Or(program.KillSignal, syscall.SIGKILL)
 	p := &Process{Program: program, log: filepath.Join(g.Dir, program.Name+".log")}

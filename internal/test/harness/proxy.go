@@ -52,9 +52,12 @@ func (g *Group) Proxy(ctx context.Context, o ProxyOptions) (addr string, err err
 	var edits []string
 	switch name {
 	case "nginx.conf":
-		program.Args = []string{"nginx", "-e", "stderr", "-g", "daemon off; pid nginx.pid;", "-p", ".", "-c", name}
+		program.Args = []string{"nginx", "-e", "stderr", "-g", "daemon off; pid nginx.pid; user nobody nogroup;", "-p", ".", "-c", name}
 		program.KillSignal = syscall.SIGINT
 		edits = []string{"listen 80;", "listen " + addr + ";", "http {", "http { access_log off;"}
+		if err := os.MkdirAll(filepath.Join(dir, "var/tmp/nginx"), 0o700); err != nil { // for conda-forge's build
+			return "", err
+		}
 	case "Caddyfile":
 		program.Args = []string{"caddy", "run", "--adapter", "caddyfile", "--config", name}
 		edits = []string{":80 {", fmt.Sprintf(":%d {\nbind 127.0.0.1", port), "servers {", "admin off\nservers {"}

@@ -1,0 +1,110 @@
+package gateway_test
+
+import (
+	"bufio"
+	"fmt"
+	"net"
+	"net/http"
+	"strings"
+	"sync"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
+	"github.com/weirhq/weir/internal/test/harness"
+	"github.com/weirhq/weir/internal/test/testenv"
+	"github.com/weirhq/weir/internal/test/testenv/guide"
+)
+
+// A gateway with openFiles cannot hold both a connection and a check for each of crowdSize clients.
+const (
+	openFiles = 4096
+	crowdSize = 2300
+)
+
+func startWithFewFiles(file string) startFunc {
+	return func(t *testing.T, config string) proxy {
+		group := testenv.Group(t)
+		group.OpenFiles = openFiles
+		// nginx sets its own limit.
+		config = strings.NewReplacer("nofile 18000", fmt.Sprint("nofile ", openFiles), "connections 16384", "connections 3700").Replace(config)
+		address, err := group.Proxy(t.Context(), harness.ProxyOptions{File: snippets + file, Config: config})
+		require.NoError(t, err)
+		return proxy{address: address}
+	}
+}
+
+func TestALimitHoldsWhenTheProxyRunsOutOfConnections(t *testing.T) {
+	t.Parallel()
+	edits := strings.NewReplacer(
+		// A kept connection lets nginx reach the app when it can open no other.
+		"server app:3000;", "server app:3000; keepalive 8;", `"" close;`, `"" "";`,
+		// Caddy cannot tell why a probe has failed. The guide states that limit.
+		"health_interval 1s", "health_interval 1h",
+	)
+	eachProxy(t, func(t *testing.T, file string) {
+		s := newSite(t, startWithFewFiles(file), edits.Replace(patient.Replace(shipped(t, file))))
+		assert.NotContains(t, s.outlastsCrowd(t), 0, "every client gets an answer")
+	})
+}
+
+func TestTheGuideQueuesClientsBeyondTheBound(t *testing.T) {
+	if testing.Short() {
+		t.Skip("make quick installs no proxies")
+	}
+	t.Parallel()
+	section := guide.Read(t, "../docs/guides/reverse-proxies.md").Section(t, "Too many connections")
+	for _, file := range []string{"Caddyfile", "haproxy.cfg"} {
+		t.Run(file, func(t *testing.T) {
+			s := newSite(t, startWithFewFiles(file), patient.Replace(section.Patch(t, file, shipped(t, file))))
+			assert.Equal(t, map[int]int{429: crowdSize}, s.outlastsCrowd(t))
+		})
+	}
+}
+
+var oneCrowd sync.Mutex
+
+// outlastsCrowd has many clients call at once with a limit that is used up. It counts their statuses, with 0 for a closed connection.
+func (s *site) outlastsCrowd(t *testing.T) map[int]int {
+	// Three crowds at once could exceed the test's own limit of open files.
+	oneCrowd.Lock()
+	defer oneCrowd.Unlock()
+
+	require.Equal(t, []int{200, 200, 429}, s.statuses(t, 3, "/"))
+	node := *s.handler.Load()
+	s.answer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		time.Sleep(time.Second) // so that the checks overlap
+		node.ServeHTTP(w, r)
+	}))
+
+	conns := make([]net.Conn, crowdSize)
+	for i := range conns {
+		conns[i] = s.dial(t)
+		fmt.Fprint(conns[i], "GET / HTTP/1.1\r\n")
+	}
+	time.Sleep(time.Second) // the gateway accepts as many as it can
+
+	replies := make([]reply, crowdSize)
+	var calls sync.WaitGroup
+	for i, c := range conns {
+		calls.Go(func() {
+			defer c.Close()
+			fmt.Fprint(c, "Host: example\r\n\r\n")
+			replies[i] = readReply(bufio.NewReader(c))
+		})
+	}
+	calls.Wait()
+
+	statuses := map[int]int{}
+	for _, r := range replies {
+		statuses[r.status]++
+	}
+	t.Log("statuses:", statuses)
+	assert.EqualValues(t, 2, s.app.calls.Load(), "the limit holds")
+
+	s.answer(node)
+	assert.Equal(t, []int{200, 200, 429}, s.statuses(t, 3, "/", "X-Api-Key: later"), "the gateway recovers")
+	return statuses
+}
