@@ -3,14 +3,21 @@
 . "$(dirname "$0")/scenario.sh"
 regions_up
 
+lost=(postgres coordinator-1 coordinator-2)
+if [ "$CHAOS_ON" = containers ]; then
+	# Their start would take the cores from the nodes, which in production have other machines.
+	trap 'docker update --cpu-shares 1024 "${lost[@]}" >/dev/null' EXIT
+	docker update --cpu-shares 2 "${lost[@]}" >/dev/null
+fi
+
 begin "PostgreSQL and the coordinators are lost"
 phase 5 2 "before"
 sleep 15
 phase 5 2 "all three are killed"
-lab kill postgres coordinator-1 coordinator-2
+lab kill "${lost[@]}"
 sleep "${1:-60}"
 phase 5 2 "restored"
-lab start postgres coordinator-1 coordinator-2
+lab start "${lost[@]}"
 sleep 15
 end
 exit $broken
