@@ -1,6 +1,7 @@
 # Everything a developer runs. `make` alone lists the targets.
 
 GOLANGCI_LINT_VERSION := 2.15.0
+GOVULNCHECK_VERSION := 1.11.0
 # The releases that make compat protects.
 RELEASED := 816d17712820a681a104352ca606bb69a1e9e31a 1ffa2f9522857e73f2baaf8cc17ba82b733bc57f 37c41b799dc90a7668509c4beee89e7fe89b594e 16746a9d39eadb5415d155889dc5c170033d18fe c78dc77f5471eb64728a4b6b5f45b9290398c1f4 055e062d9084c6655edd83ff4e051906e0337c2c 2b9aba9d8d0cbb5b33ccf5ce746b8279ce2a89f9
 
@@ -79,6 +80,7 @@ else
 endif
 
 compare: build ## compare Weir with envoyproxy/ratelimit and gubernator in three regions
+	bench/page.sh bench/compare.sh spread
 	bench/page.sh bench/compare.sh
 	bench/page.sh bench/compare.sh redis-down
 	bench/page.sh bench/compare.sh flood
@@ -100,6 +102,9 @@ lint: ## run go vet, gofmt, scripts/conditions.sh and golangci-lint
 
 lint-clients: ## run ruff, mypy, ESLint and tsc (needs Python and Node.js)
 	@scripts/clients.sh lint
+
+vulncheck: ## list known vulnerabilities that the Go code can reach (needs the Go vulnerability database, or VULNDB=URL)
+	go run golang.org/x/vuln/cmd/govulncheck@v$(GOVULNCHECK_VERSION) $(if $(VULNDB),-db $(VULNDB)) ./...
 
 tidy: ## run go mod tidy in both modules
 	go mod tidy

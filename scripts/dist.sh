@@ -36,7 +36,7 @@ for platform in "${platforms[@]}"; do
 	name=weir_${VERSION}_$platform
 	echo "dist: building $name" >&2
 	GOOS=${platform%_*} GOARCH=${platform#*_} scripts/build.sh "$tmp/$name/weir"
-	tar -c LICENSE README.md CHANGELOG.md docs deploy/{systemd,gateways,prometheus,helm/weir} gen/openapi*.json | tar -x -C "$tmp/$name"
+	tar -c LICENSE README.md CHANGELOG.md SECURITY.md docs deploy/{systemd,gateways,prometheus,helm/weir} gen/openapi*.json | tar -x -C "$tmp/$name"
 	tar -C "$tmp" --owner=0 --group=0 -czf "dist/$name.tar.gz" "$name"
 done
 scripts/clients.sh dist "$python_version" "$npm_version"

@@ -25,7 +25,7 @@ func TestDistTakesAVersionAndPlatforms(t *testing.T) {
 		out, err := cmd.CombinedOutput()
 		return string(out), err
 	}
-	out, err := shell(`cp -R "$SOURCE"/{LICENSE,README.md,CHANGELOG.md,docs,deploy,gen,scripts} .
+	out, err := shell(`cp -R "$SOURCE"/{LICENSE,README.md,CHANGELOG.md,SECURITY.md,docs,deploy,gen,scripts} .
 		echo 'mkdir -p "$(dirname "$1")"; echo $GOOS $GOARCH $VERSION >"$1"' >scripts/build.sh
 		echo 'touch "dist/$2.whl" "dist/$3.tgz"' >scripts/clients.sh`)
 	require.NoError(t, err, out)
