@@ -3,6 +3,7 @@ package main
 import (
 	"cmp"
 	"fmt"
+	"slices"
 	"strconv"
 	"syscall"
 	"time"
@@ -31,71 +32,99 @@ const (
 type rival struct {
 	name    string
 	servers *[]string
-	pids    *[]int
 }
 
-func parseRival(t *lab.Trial, f *lab.Flags, pids string) (r rival) {
+func parseRival(t *lab.Trial, f *lab.Flags, required ...string) (r rival) {
 	f.StringVar(&r.name, "name", "", "first column of the row")
 	f.BoolVar(&t.Continued, "continued", false, "leave out the heading")
 	r.servers = f.Strings("grpc", "addresses of the servers")
-	r.pids = lab.List(f, "pids", pids, strconv.Atoi)
-	f.Parse("name", "grpc", "pids")
+	f.Parse(append(required, "name", "grpc")...)
 	return r
 }
 
-// compare prints what one system does for its customers. It has a server in each of three regions.
-func compare(t *lab.Trial, f *lab.Flags) {
+// dialRegions connects to a rival that has a server in each of three regions.
+func dialRegions(t *lab.Trial, f *lab.Flags, required ...string) (r rival, nodes [][]chaos.Node) {
 	protocol := envoy
 	f.Func("gubernator", "use gubernator's protocol with this behaviour (a number), instead of Envoy's", func(text string) error {
 		behaviour, err := strconv.ParseUint(text, 10, 8)
 		protocol = func(c *grpc.ClientConn) ask { return gubernator(c, behaviour) }
 		return err
 	})
-	r := parseRival(t, f, "processes whose CPU time counts")
+	r = parseRival(t, f, required...)
 	t.Expect(len(*r.servers) == len(thirds), "-grpc needs three addresses")
-	var nodes [][]chaos.Node
+
 	for _, server := range *r.servers {
 		nodes = append(nodes, []chaos.Node{protocol(dial(t, server))})
 	}
+	return r, nodes
+}
+
+// oneCustomer sends at random times.
+func oneCustomer(requests int, within time.Duration, regions ...int) crowd {
+	return crowd{Count: 1, Rounds: requests, Every: within / time.Duration(requests), Burst: 1, Regions: regions}
+}
+
+// compareSpread prints a row of the README. All of its columns describe the same checks.
+func compareSpread(t *lab.Trial, f *lab.Flags) {
+	r, nodes := dialRegions(t, f)
+	load := oneCustomer(6*dayLimit, time.Second, thirds...)
+	for i := range 3 { // all open their connections
+		load.send(t, nodes, "customer", fmt.Sprint("first", i))
+	}
+
+	var answers []chaos.Answer
+	for i := range hasty {
+		answers = append(answers, load.send(t, nodes, "customer", fmt.Sprint("all", i))...)
+	}
+	all := count(answers)
+	t.Must(all.Err)
+	admitted := count(slices.DeleteFunc(answers, func(a chaos.Answer) bool { return !a.Allowed }))
+
+	row := t.Table("Limiter", "Admitted, on average|%.1f", "p50 (ms)|%.0f", "p99 (ms)|%.0f", "Checks that waited (%)|%.1f", "Admitted checks that waited (%)|%.1f")
+	row(r.name, float64(all.Allowed)/hasty, all.Took(50), all.Took(99), all.percent(all.Waited), admitted.percent(admitted.Waited))
+}
+
+// compare prints what one system does under the other loads. Each column names its own.
+func compare(t *lab.Trial, f *lab.Flags) {
+	pids := lab.List(f, "pids", "processes whose CPU time counts", strconv.Atoi)
+	r, nodes := dialRegions(t, f, "pids")
 	play := func(c crowd, customer ...any) []chaos.Answer {
 		return c.send(t, nodes, "customer", fmt.Sprint(customer...))
 	}
-	paced := func(requests int, within time.Duration, regions ...int) crowd {
-		return crowd{Count: 1, Rounds: requests, Every: within / time.Duration(requests), Burst: 1, Regions: regions}
-	}
+
 	single := crowd{Count: calm, Rounds: 1, Every: 10 * time.Second, Burst: 1, Regions: thirds}
 	play(single, "first") // all open their connections
-	before := cpuMicros(t, *r.pids...)
+	before := cpuMicros(t, *pids...)
 	usual := chaos.Count(play(single, "calm"))
-	used := cpuMicros(t, *r.pids...) - before
-	var inOne, inAll, later, atOnce, inHurry []chaos.Answer
+	used := cpuMicros(t, *pids...) - before
+	var inOne, later, atOnce, inHurry []chaos.Answer
 	for i := range hasty {
-		inOne = append(inOne, play(paced(2*dayLimit, time.Second, i%3), "one", i)...)
-		play(paced(dayLimit/2, time.Second/4, i%3), "again", i)
+		inOne = append(inOne, play(oneCustomer(2*dayLimit, time.Second, i%3), "one", i)...)
+		play(oneCustomer(dayLimit/2, time.Second/4, i%3), "again", i)
 		t.Sleep(betweenBursts)
-		later = append(later, play(paced(2*dayLimit, time.Second, i%3), "again", i)...)
-		inAll = append(inAll, play(paced(6*dayLimit, time.Second, thirds...), "all", i)...)
+		later = append(later, play(oneCustomer(2*dayLimit, time.Second, i%3), "again", i)...)
 	}
 	nodes = withDeadlines(nodes)
 	for i := range hurried {
 		t.Sleep(betweenBursts) // until the checks that timed out are done
 		atOnce = append(atOnce, play(crowd{Count: 1, Rounds: 1, Burst: dayLimit / 2, Regions: []int{i % 3}}, "at once", i)...)
 		t.Sleep(betweenBursts)
-		inHurry = append(inHurry, play(paced(6*dayLimit, time.Second, thirds...), "hurried", i)...)
+		inHurry = append(inHurry, play(oneCustomer(6*dayLimit, time.Second, thirds...), "hurried", i)...)
 	}
 	admitted := func(answers []chaos.Answer) float64 { return float64(count(answers).Allowed) }
-	row := t.Table("limit: 100 a day", "paced: admitted, one region|%.1f", "paced: admitted, three regions|%.1f", "single: p50 (ms)|%.0f", "single: p99 (ms)|%.0f",
+	row := t.Table("limit: 100 a day", "paced: admitted|%.1f", "single: p50 (ms)|%.0f", "single: p99 (ms)|%.0f",
 		"paced: p50 (ms)|%.0f", "paced: p99 (ms)|%.0f", "later: p99 (ms)|%.0f", "single: CPU per check (µs)|%.0f", "at once, 20 ms: denied (%)|%.1f",
-		"at once, 20 ms: timed out (%)|%.1f", "paced, 20 ms: admitted, three regions|%.1f", "paced, 20 ms: timed out (%)|%.1f")
-	row(r.name, admitted(inOne)/hasty, admitted(inAll)/hasty, usual.Took(50), usual.Took(99), count(inOne).Took(50), count(inOne).Took(99), count(later).Took(99),
+		"at once, 20 ms: timed out (%)|%.1f", "spread, 20 ms: admitted|%.1f", "spread, 20 ms: timed out (%)|%.1f")
+	row(r.name, admitted(inOne)/hasty, usual.Took(50), usual.Took(99), count(inOne).Took(50), count(inOne).Took(99), count(later).Took(99),
 		used/calm, count(atOnce).deniedPercent(), count(atOnce).failedPercent(), admitted(inHurry)/hurried, count(inHurry).failedPercent())
-	t.Must(cmp.Or(usual.Err, count(inOne, inAll, later).Err))
+	t.Must(cmp.Or(usual.Err, count(inOne, later).Err))
 }
 
 // compareOutage kills the Redis of servers that speak Envoy's protocol, and prints what a gateway with Envoy's defaults
 // then does: it waits for 20 ms, and lets a request pass after an error or a timeout.
 func compareOutage(t *lab.Trial, f *lab.Flags) {
-	r := parseRival(t, f, "processes of Redis, which are killed")
+	pids := lab.List(f, "pids", "processes of Redis, which are killed", strconv.Atoi)
+	r := parseRival(t, f, "pids")
 	var nodes []chaos.Node
 	for _, server := range *r.servers {
 		node := envoy(dial(t, server))
@@ -103,16 +132,16 @@ func compareOutage(t *lab.Trial, f *lab.Flags) {
 		t.Must(err)
 		nodes = append(nodes, withDeadline{node})
 	}
-	for _, pid := range *r.pids {
+	for _, pid := range *pids {
 		t.Must(syscall.Kill(pid, syscall.SIGKILL))
 	}
-	paced := func(customer string, requests int, nodes ...chaos.Node) []chaos.Answer {
+	play := func(customer string, requests int, nodes ...chaos.Node) []chaos.Answer {
 		return crowd{Count: 1, Rounds: requests, Every: 5 * time.Millisecond, Burst: 1, Regions: one}.send(t, [][]chaos.Node{nodes}, "customer", customer)
 	}
 	var within, beyond []chaos.Answer
 	for i := range hurried {
-		within = append(within, paced(fmt.Sprint("within", i), dayLimit, nodes[i%len(nodes)])...)
-		beyond = append(beyond, paced(fmt.Sprint("beyond", i), 6*dayLimit, nodes...)...)
+		within = append(within, play(fmt.Sprint("within", i), dayLimit, nodes[i%len(nodes)])...)
+		beyond = append(beyond, play(fmt.Sprint("beyond", i), 6*dayLimit, nodes...)...)
 	}
 	greedy := count(beyond)
 	row := t.Table("Redis is down", "wrong denials (%)|%.1f", "excess|%.1f", "errors and timeouts (%)|%.1f")
@@ -122,11 +151,12 @@ func compareOutage(t *lab.Trial, f *lab.Flags) {
 // compareFlood floods a running limiter through the shipped envoy.yaml.
 func compareFlood(t *lab.Trial, f *lab.Flags) {
 	connections := f.Int("connections", exactConnections, "connections of the flooder")
-	r := parseRival(t, f, "processes whose CPU time counts")
+	pids := lab.List(f, "pids", "processes whose CPU time counts", strconv.Atoi)
+	r := parseRival(t, f, "pids")
 	t.Expect(len(*r.servers) == 1, "-grpc needs one address")
 	limiter := &harness.Server{GRPC: (*r.servers)[0], Process: &harness.Process{Program: harness.Program{Name: "limiter"}}}
-	before := cpuMicros(t, *r.pids...)
+	before := cpuMicros(t, *pids...)
 	seen := plainFlood(envoyGateway, *connections).send(t, []lab.Node{{Server: limiter}}, floodTime)
 	row := t.Table("limiter", "connections|%d", "flood: sent|%d", "flood: reached the app, of 30|%d", "guesses, of 5|%d", "honest: refused|%d", "honest: p99 (ms)|%.0f", "CPU per check (µs)|%.0f")
-	row(r.name, *connections, seen.sent, seen.passed, seen.guesses, seen.refused(), seen.honest.Took(99), (cpuMicros(t, *r.pids...)-before)/float64(seen.checks))
+	row(r.name, *connections, seen.sent, seen.passed, seen.guesses, seen.refused(), seen.honest.Took(99), (cpuMicros(t, *pids...)-before)/float64(seen.checks))
 }

@@ -1,11 +1,13 @@
 #!/usr/bin/env bash
 # One customer with one limit in three regions, a 100 ms round trip apart: how much passes, how long an answer takes and what it
 # costs, with Weir, envoyproxy/ratelimit and gubernator, each in the ways that it can be deployed over regions.
-# Prints the table of docs/benchmarks.md; takes eight minutes once all are built. Linux only.
+# Prints the table of docs/benchmarks.md; takes seven minutes once all are built. Linux only.
+# `bench/compare.sh spread` prints the table of the README; takes two minutes.
 # `bench/compare.sh alone` measures only Weir.
 # `bench/compare.sh redis-down` prints the table of those that use Redis, in one region of four nodes whose Redis is killed; takes a minute.
 # `bench/compare.sh flood` prints the table of one caller who floods Weir and ratelimit through the shipped envoy.yaml; takes 80 seconds.
-[[ $* =~ ^(alone|redis-down|flood)?$ ]] || { echo "compare.sh: unknown argument '$*'; use alone, redis-down, flood or none" >&2 && exit 2; }
+[[ $* =~ ^(spread|alone|redis-down|flood)?$ ]] || { echo "compare.sh: unknown argument '$*'; use spread, alone, redis-down, flood or none" >&2 && exit 2; }
+table=$*
 cd "$(dirname "$0")/.."
 . chaos/processes.sh
 . bench/ratelimit.sh
@@ -46,12 +48,18 @@ measure() {
 	continued=-continued
 	lab kill $(lab running)
 }
-row() { measure compare "$@" -pids "$(lab pid $(lab running | grep -v ^delay))"; }
+row() {
+	if [ "$table" = spread ]; then
+		measure compare-spread "$@"
+	else
+		measure compare "$@" -pids "$(lab pid $(lab running | grep -v ^delay))"
+	fi
+}
 outage_row() { measure compare-outage "$1" -pids "$(lab pid redis)"; }
 flood_row() { measure compare-flood "$1" -connections "$2" -pids "$(lab pid server1 redis)"; }
 
 machine
-if [ "$*" = flood ]; then
+if [ "$table" = flood ]; then
 	. scripts/interop/programs.sh
 	use envoy
 	ulimit -Sn "$(ulimit -Hn)"
@@ -66,7 +74,7 @@ if [ "$*" = flood ]; then
 	done
 	exit
 fi
-if [ "$*" = redis-down ]; then
+if [ "$table" = redis-down ]; then
 	redis=$(lab redis redis)
 	for n in 1 2 3 4; do start_node "server$n" "$redis" ${gossip[server1]:+--join "${gossip[server1]}"} --policies "$logs/policies.yaml"; done
 	outage_row '**Weir**'
@@ -75,18 +83,19 @@ if [ "$*" = redis-down ]; then
 	outage_row ratelimit
 	exit
 fi
-cat <<'TEXT'
+[ "$table" = spread ] || cat <<'TEXT'
 | load | each customer sends |
 |---|---|
 | single | one request; 2,000 customers a second |
-| paced | 200 requests within a second, 5 ms apart on average, to one region or to each of three |
-| later | the same to one region, 0.5 s after 50 requests there |
+| paced | 200 requests within a second, 5 ms apart on average, to one region |
+| later | the same, 0.5 s after 50 requests there |
+| spread | the paced load to each of three regions |
 | at once | their first 50 requests at the same instant, to one region |
 | 20 ms | with Envoy's default deadline; Envoy would let a request pass that times out |
 TEXT
 for r in 1 2 3; do weir $r; done
 row '**Weir**'
-[ $# = 0 ] || exit 0
+[ "$table" != alone ] || exit 0
 # The newest that this version of Go builds. Later ones count alike: see "Planned" in gubernator's README.
 GOBIN="$PWD/bin" go install github.com/gubernator-io/gubernator/v2/cmd/gubernator@v2.13.0
 for r in 1 2 3; do ratelimit $r "$(lab redis redis$r)"; done

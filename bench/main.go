@@ -27,7 +27,7 @@ var commands = map[string]lab.Command{
 	"quota": quotas.Scenarios, "quota-steady": quotas.Steady, "quota-scale": quotas.Scale,
 	// Comparisons of servers that a script has started.
 	"speed": speed, "envoy": throughEnvoy, "round-trip": roundTrips,
-	"compare": compare, "compare-outage": compareOutage, "compare-flood": compareFlood,
+	"compare": compare, "compare-spread": compareSpread, "compare-outage": compareOutage, "compare-flood": compareFlood,
 	// Tools for scripts.
 	"serve": shell.Serve, "do": shell.Do, "play": driver.Play, "charge": driver.Charge, "summary": driver.Summary,
 	"delay": delay, "delay-redis": delayRedis, "wire": delayRegions, "bare": serveBare,

@@ -1,11 +1,10 @@
 #!/usr/bin/env bash
-# page.sh COMMAND...: runs a benchmark, and writes its output into docs/benchmarks.md, or docs/chaos.md for a script in chaos/,
+# page.sh COMMAND...: runs a benchmark, and writes its output into README.md, docs/benchmarks.md or docs/chaos.md,
 # between the lines "<!-- COMMAND -->" and "<!-- end -->". A run that fails changes nothing, unless it has printed the bounds that it broke.
 set -euo pipefail
 cd "$(dirname "$0")/.."
-page=docs/benchmarks.md marker="<!-- $* -->"
-[[ $1 != chaos/* ]] || page=docs/chaos.md
-grep -qxF "$marker" $page || { echo "$page has no line $marker; add it, followed by <!-- end -->" >&2; exit 2; }
+marker="<!-- $* -->"
+page=$(grep -lxF "$marker" README.md docs/{benchmarks,chaos}.md) || { echo "no page has the line $marker; add it, followed by <!-- end -->" >&2; exit 2; }
 output=$(mktemp)
 trap 'rm -f "$output"' EXIT
 status=0
