@@ -1,8 +1,8 @@
 -- A sliding log or concurrency limit is a sorted set, scored by the time at which each member ends.
--- No call changes more than MAX_MEMBERS members. When a shorter window affects more than
--- that, the set's clock moves forward instead; the member SHIFT holds minus that offset.
--- The member WINDOW holds minus the window that the scores assume. Under a longer window, the
--- set's clock runs behind by the difference, so that every member counts that much longer.
+-- The member WINDOW holds minus the window that the scores assume. A changed window moves the
+-- set's clock, so every member keeps its age. Under a longer one, the clock runs behind by the
+-- difference. A shorter one moves it forward for good; the member SHIFT holds minus that offset.
+-- No call changes more than MAX_MEMBERS members.
 -- A lock is derived from the scores, so members are kept for lock_for after they end.
 local MAX_MEMBERS, SHIFT, WINDOW = 256, '\0', '\255'
 
@@ -27,8 +27,14 @@ local function read_set(key, window)
   for i = 1, #settings, 2 do settings[settings[i]] = finite(-settings[i + 1]) end
   local scored_for = settings[WINDOW]
   local lag = math.max(0, window - (scored_for or window))
-  if scored_for and window < scored_for then redis.call('ZADD', key, integer(-window), WINDOW) end
-  local time = now - lag + (settings[SHIFT] or 0)
+  local shift = settings[SHIFT] or 0
+  if scored_for and window < scored_for then
+    shift = shift + scored_for - window
+    redis.call('ZADD', key, integer(-window), WINDOW, integer(-shift), SHIFT)
+  end
+  local time = now - lag + shift
+
+  -- Members can still end too late if their writer kept no WINDOW, or the clock of Redis went back.
   local latest = integer(time + window)
   local too_late = redis.call('ZRANGEBYSCORE', key, '(' .. latest, '+inf', 'LIMIT', 0, MAX_MEMBERS + 1)
   if #too_late > MAX_MEMBERS then

@@ -77,3 +77,23 @@ func TestALogInUseCountsForTheLongerWindow(t *testing.T) {
 		assert.Equal(t, 4*time.Second, at(66).Wait, "the change is rolled back")
 	})
 }
+
+func TestAShorterWindowLocksOnlyCallersWhoFillIt(t *testing.T) {
+	logOf := func(limit string) string {
+		return policyWith("algorithm: sliding-log, scope: regional, lockFor: 30m, limit: " + limit)
+	}
+	onBothStores(t, logOf("30/12s"), func(t *testing.T, w *world) {
+		for _, limit := range []string{"30/12s", "5/2s", "30/12s", "5/2s"} {
+			w.applyDocument(t, logOf(limit))
+			for range 20 {
+				time.Sleep(800 * time.Millisecond)
+				require.True(t, w.ask(t, "a", regional.Request{}).Allowed, "at half of %s", limit)
+			}
+		}
+
+		for range 2 {
+			require.True(t, w.ask(t, "a", regional.Request{}).Allowed)
+		}
+		assert.Equal(t, 30*time.Minute, w.ask(t, "a", regional.Request{}).Verdicts[0].Wait)
+	})
+}

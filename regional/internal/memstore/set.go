@@ -39,19 +39,26 @@ func (m member) size() int {
 
 // live returns the members that have not ended. A changed window holds for old members too.
 func (s *set) live(window, now time.Duration) []member {
-	s.window = min(s.window, window)
-	for i := len(s.members) - 1; i >= 0 && s.members[i].ends > now+s.window; i-- { // once, after the window has shrunk
-		m := &s.members[i]
-		m.ends = now + s.window
-		if m.name != "" {
-			s.ends[m.name] = m.ends
-		}
+	if window < s.window {
+		s.shorten(window)
 	}
 	return s.members[s.endedBy(window, now):]
 }
 
+// shorten moves all ends alike, since a lock depends on the time between members.
+func (s *set) shorten(window time.Duration) {
+	for i := range s.members {
+		m := &s.members[i]
+		m.ends -= s.window - window
+		if m.name != "" {
+			s.ends[m.name] = m.ends
+		}
+	}
+	s.window = window
+}
+
 // endedBy counts the members that no longer count at a time.
-func (s *set) endedBy(window, t time.Duration) int { return s.upTo(t - max(0, window-s.window)) }
+func (s *set) endedBy(window, t time.Duration) int { return s.upTo(t + s.window - window) }
 
 // dropEnded removes members that had ended by a time. s may be nil.
 func (s *set) dropEnded(window, t time.Duration) {

@@ -250,3 +250,35 @@ func sameAnswers(t *testing.T, s regional.Store, timePasses bool) {
 		}
 	})
 }
+
+func TestAShorterWindowKeepsTheAgeOfEachEntry(t *testing.T) {
+	const window = 20 * time.Millisecond
+	for name, s := range map[string]regional.Store{"memory": regional.NewMemory(), "cluster": onCluster(t)} {
+		t.Run(name, func(t *testing.T) {
+			log := quota.Entry{Key: rand.Text(), Capacity: 30, Window: time.Hour, LockFor: 30 * time.Minute, Cost: 1}
+			take := func() quota.Result {
+				log.Member = rand.Text()
+				results, err := s.Take(t.Context(), []quota.Entry{log})
+				if err != nil {
+					t.Fatal(err)
+				}
+				return results[0][0]
+			}
+			for range 6 {
+				take()
+				time.Sleep(window)
+			}
+
+			log.Capacity = 5
+			log.Window = window
+			if r := take(); !r.OK || r.Left != 4 {
+				t.Errorf("a caller with one request per window got %+v", r)
+			}
+
+			log.Window = time.Minute
+			if r := take(); r.Wait < 29*time.Minute {
+				t.Errorf("seven requests within a minute did not lock: %+v", r)
+			}
+		})
+	}
+}
