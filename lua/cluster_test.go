@@ -1,9 +1,11 @@
 package lua_test
 
 import (
+	"context"
 	"fmt"
 	"net"
 	"runtime"
+	"strings"
 	"sync"
 	"sync/atomic"
 	"testing"
@@ -60,9 +62,35 @@ func load(t *testing.T, s *lua.Store, entries ...quota.Entry) (stop func() (take
 
 func TestCluster(t *testing.T) {
 	c := testenv.PrivateRedisCluster(t)
-	t.Run("changes under load", func(t *testing.T) { changes(t, c) })
+	t.Run("changes under load", func(t *testing.T) { changes(t, c, open(t, lua.Options{Addrs: c.Addrs[:1]})) })
 	t.Run("loses a shard", func(t *testing.T) { losesShard(t, c) })
 	t.Run("a batch waits once for a hanging shard", func(t *testing.T) { batchMeetsHangingShard(t, c) })
+}
+
+func TestAClusterThatAnnouncesNoHosts(t *testing.T) {
+	t.Parallel()
+	c := testenv.PrivateRedisCluster(t)
+	for i := range c.Addrs {
+		_, err := c.Do(t.Context(), i, "CONFIG", "SET", "cluster-preferred-endpoint-type", "unknown-endpoint")
+		require.NoError(t, err)
+	}
+	host, port, err := net.SplitHostPort(c.Addrs[0])
+	require.NoError(t, err)
+	viaBalancer := func(ctx context.Context, network, addr string) (net.Conn, error) {
+		port, found := strings.CutPrefix(addr, "balancer:")
+		if !assert.True(t, found, "dialled %s", addr) {
+			return nil, net.ErrClosed
+		}
+		return new(net.Dialer).DialContext(ctx, network, net.JoinHostPort(host, port))
+	}
+	s := open(t, lua.Options{Addrs: []string{"balancer:" + port}, Dialer: viaBalancer})
+
+	for key := range 20 {
+		for i := range 5 {
+			require.Equal(t, i < 2, take(t, s, quota.Entry{Key: fmt.Sprint("limit", key), Capacity: 2, Cost: 1}).OK)
+		}
+	}
+	changes(t, c, s)
 }
 
 func batchMeetsHangingShard(t *testing.T, c *testenv.Cluster) {
@@ -88,8 +116,7 @@ func batchMeetsHangingShard(t *testing.T, c *testenv.Cluster) {
 	assert.Len(t, failures, 16)
 }
 
-func changes(t *testing.T, c *testenv.Cluster) {
-	s := open(t, lua.Options{Addrs: c.Addrs[:1]})
+func changes(t *testing.T, c *testenv.Cluster, s *lua.Store) {
 	tag := keyOn(t, c, 0)
 	a := quota.Entry{Key: tag + "a", Capacity: plenty, Cost: 1}
 	b := quota.Entry{Key: tag + "b", Capacity: plenty, Cost: 1}

@@ -7,6 +7,7 @@ import (
 	"errors"
 	"io"
 	"net"
+	"slices"
 	"strings"
 	"syscall"
 	"time"
@@ -110,9 +111,22 @@ func (c *conn) exec(ctx context.Context, cmds []redis.Cmder) (usable bool) {
 	}
 	_ = pipe.BatchProcess(ctx, cmds...) // cannot fail: it only queues
 	_, err := pipe.Exec(ctx)
-	to, _ := Redirect(err)
+	for _, cmd := range cmds {
+		completeRedirect(cmd, c.addr)
+	}
+
 	// go-redis gives up a connection that leads to a replica, or to a server that redirects to itself.
-	return err == nil || (IsReply(err) && !redis.IsReadOnlyError(err) && to != c.addr)
+	if to, _ := Redirect(err); err != nil && (!IsReply(err) || redis.IsReadOnlyError(err) || to == c.addr) {
+		return false
+	}
+	return !slices.ContainsFunc(cmds, mayBeHalfRead) || c.redis.Ping(ctx).Val() == "PONG"
+}
+
+// mayBeHalfRead reports whether a part of a command's reply may be left for the next command.
+// The typed parsers of go-redis stop at a nil or an error within an array, and take it for the reply.
+func mayBeHalfRead(cmd redis.Cmder) bool {
+	_, untyped := cmd.(*redis.Cmd)
+	return !untyped && cmd.Err() != nil
 }
 
 // readable reports whether the server has sent something that this node has not read, or has hung up.

@@ -43,25 +43,38 @@ func (d direct) ProcessPipelineHook(redis.ProcessPipelineHook) redis.ProcessPipe
 	return func(ctx context.Context, cmds []redis.Cmder) error { return d.pool.exec(ctx, cmds...) }
 }
 
-// ProcessHook also presents a standalone server as a cluster of one node. Servers and proxies report a disabled,
-// unknown or forbidden CLUSTER command in many wordings, so every error reply counts except a refusal.
 func (d direct) ProcessHook(redis.ProcessHook) redis.ProcessHook {
 	return func(ctx context.Context, cmd redis.Cmder) error {
-		err := d.pool.exec(ctx, cmd)
-		slots, asksForSlots := cmd.(*redis.ClusterSlotsCmd)
-		switch {
-		case asksForSlots && err == nil && len(slots.Val()) == 0:
-			d.pool.redial(ErrNoSlots)
-			return ErrNoSlots // go-redis then asks another server
-		case !asksForSlots || !IsReply(err):
-		case IsRefusal(err) && !redis.IsPermissionError(err):
-			d.pool.redial(err) // no shard may be known yet that could fail
-		default:
-			slots.SetVal(allSlotsOn(d.pool.addr))
-			return nil
+		question, asksForSlots := cmd.(*redis.ClusterSlotsCmd)
+		if !asksForSlots {
+			return d.pool.exec(ctx, cmd)
 		}
+		slots, err := d.slots(ctx)
+		question.SetVal(slots)
 		return err
 	}
+}
+
+// slots presents a standalone server as a cluster of one node. Servers and proxies report a disabled,
+// unknown or forbidden CLUSTER command in many wordings, so every error reply counts except a refusal.
+func (d direct) slots(ctx context.Context) ([]redis.ClusterSlot, error) {
+	cmd := redis.NewCmd(ctx, "cluster", "slots")
+	switch err := d.pool.exec(ctx, cmd); {
+	case IsRefusal(err) && !redis.IsPermissionError(err):
+		d.pool.redial(err) // no shard may be known yet that could fail
+		return nil, err
+	case IsReply(err):
+		return allSlotsOn(d.pool.addr), nil
+	case err != nil:
+		return nil, err
+	}
+
+	slots, err := parseSlots(cmd.Val(), d.pool.addr)
+	if err == nil && len(slots) == 0 {
+		d.pool.redial(ErrNoSlots)
+		return nil, ErrNoSlots // go-redis then asks another server
+	}
+	return slots, err
 }
 
 func allSlotsOn(addr string) []redis.ClusterSlot {
