@@ -8,6 +8,7 @@ import (
 	"log/slog"
 	"net"
 	"net/http"
+	"sync/atomic"
 	"time"
 
 	"github.com/spf13/pflag"
@@ -43,6 +44,8 @@ type CoordinatorConfig struct {
 	besideNode bool
 	// nodeInstallation is that of this node, if it has one. It is known before the node first calls.
 	nodeInstallation string
+	// migrating says that the process is still preparing the database.
+	migrating atomic.Bool
 }
 
 // Register adds the flags.
@@ -136,7 +139,7 @@ func (c *CoordinatorConfig) run(signal context.Context, r coordinatorResources) 
 	}
 	mux, watch := http.NewServeMux(), c.newWatch(g, stores, database, r.ledger.Webhook, reg)
 	services.Route(mux, stores)
-	handleOps(mux, reg, untilStopping(signal, database.ready))
+	handleOps(mux, reg, untilStopping(signal, c.readiness(database)))
 	mux.Handle(c.doctorRoute(c.newDoctor(p, g, l.Addr()), watch, database, stores))
 	pages, err := console.New(console.Config{Guard: &guard, Findings: watch.Findings, Playground: c.Playground}.With(stores))
 	if err != nil {

@@ -59,6 +59,20 @@ func (d *Database) open(ctx context.Context) (*pgxpool.Pool, error) {
 	return pgxpool.NewWithConfig(ctx, config)
 }
 
+// hasPolicies reports whether a revision can be read, which needs only the first release's schema.
+func (d *Database) hasPolicies(ctx context.Context) bool {
+	ctx, cancel := context.WithTimeout(ctx, connectWait)
+	defer cancel()
+	pool, err := d.open(ctx)
+	if err != nil {
+		return false
+	}
+	defer pool.Close()
+
+	revisions, err := control.New(control.Config{Rows: control.InPostgres(pool)}).Policies.Store.History(ctx, 0, 1)
+	return err == nil && len(revisions) > 0
+}
+
 // directAuthor is the author of changes that bypass the coordinators.
 const directAuthor = "(database access)"
 

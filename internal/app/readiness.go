@@ -28,6 +28,18 @@ func (c *RegionalConfig) readiness(f *follow.Follower, g *gossip.Gossip, gate *r
 	}
 }
 
+var errMigrating = errors.New("the migration of the database has not finished; the log has the cause")
+
+// readiness waits for the migration of weir serve, since commands need the new schema and the first token.
+func (c *CoordinatorConfig) readiness(database *databaseWatch) func() error {
+	return func() error {
+		if err := database.ready(); err != nil || !c.migrating.Load() {
+			return err
+		}
+		return errMigrating
+	}
+}
+
 // announceWait bounds how long a node without policies stays hidden. Status and doctor see it only afterwards.
 const announceWait = 5 * time.Second
 

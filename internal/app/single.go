@@ -121,35 +121,62 @@ func (c *SingleConfig) Run(ctx context.Context) error {
 	if err != nil {
 		return fmt.Errorf("%w: %w", quota.ErrInvalid, err)
 	}
-	// With a snapshot the node can enforce limits, so a database that is down must not keep it from starting.
 	before := follow.ReadSnapshot(c.node.Snapshot)
 	c.coordinator.nodeInstallation = before.Installation
-	needsDatabase := before.Set.Revision == 0
-	if needsDatabase {
+
+	// A node that has policies can enforce them, so it waits neither for the database nor for a migration.
+	hasPolicies := before.Set.Revision > 0
+	if !hasPolicies {
 		if err := c.coordinator.Database.Await(ctx); err != nil {
 			return err
 		}
+		hasPolicies = c.coordinator.Database.hasPolicies(ctx)
 	}
-	unprepared := c.prepare(ctx)
-	if unprepared != nil && needsDatabase {
-		return unprepared
+	if !hasPolicies {
+		if err := c.prepare(ctx); err != nil {
+			return err
+		}
 	}
 	if err := c.keepSecret(secret); err != nil {
 		return err
 	}
+
 	group, ctx := errgroup.WithContext(ctx)
+	if hasPolicies {
+		c.prepareInBackground(ctx, group)
+	}
 	coordinating, stop := context.WithCancel(context.WithoutCancel(ctx))
 	group.Go(func() error { return c.coordinator.Run(coordinating) })
 	group.Go(func() error { defer stop(); return c.node.Run(ctx) })
+	slog.Info("starting a node and a coordinator", "console", coordinatorURL+"/console/")
+	return group.Wait()
+}
+
+// migrationHeadStart lets a migration that nothing holds up finish before the coordinator needs its tables.
+const migrationHeadStart = time.Second
+
+// prepareInBackground repeats prepare until it succeeds. It returns after the first attempt, or after the head start.
+func (c *SingleConfig) prepareInBackground(ctx context.Context, group *errgroup.Group) {
+	tried := make(chan struct{})
+	c.coordinator.migrating.Store(true)
 	group.Go(func() error {
+		defer c.coordinator.migrating.Store(false)
+		err := c.prepare(ctx)
+		close(tried)
+
 		var log throttle.Log
-		for err := unprepared; err != nil && background.Sleep(ctx, time.Second); err = c.prepare(ctx) {
-			log.Warn(ctx, "cannot migrate the database; serving from the snapshot and retrying", "error", err)
+		for err != nil && background.Sleep(ctx, time.Second) {
+			log.Warn(ctx, "cannot migrate the database; retrying while the node runs", "error", err)
+			err = c.prepare(ctx)
 		}
 		return nil
 	})
-	slog.Info("starting a node and a coordinator", "console", coordinatorURL+"/console/")
-	return group.Wait()
+
+	select {
+	case <-tried:
+	case <-time.After(migrationHeadStart):
+		slog.InfoContext(ctx, "the migration continues in the background; usage is stored when it has finished")
+	}
 }
 
 // prepare migrates the database, and prints an admin token if there is no token yet.

@@ -65,7 +65,7 @@ func Translate(err error) error {
 		return errPrivileges
 	case pg.Code == "23505": // unique_violation
 		return quota.ErrConflict
-	case pg.Code == "42P01", pg.Code == "42P10": // undefined_table; ON CONFLICT without its index
+	case pg.Code == "42P01", pg.Code == "42703", pg.Code == "42P10": // undefined_table; undefined_column; ON CONFLICT without its index
 		return ErrIncomplete
 	case pg.Code == "40P01": // deadlock_detected, as with a restore in one transaction
 		return fmt.Errorf("%w: the database is busy; try again", quota.ErrUnavailable)
