@@ -90,6 +90,8 @@ func remedy(v *regional.Verdict) string {
 		return fmt.Sprintf("cost %.0f can never pass a limit of %.0f; lower the cost or raise the limit", v.Cost, v.Capacity)
 	case v.LockFor > 0:
 		return fmt.Sprintf("locked for another %s, which denied requests do not extend; weir reset unlocks it", v.Wait.Round(time.Millisecond))
+	case v.Policy.Algorithm == quota.Concurrency:
+		return fmt.Sprintf("passes when a slot is released, or when a lease ends in %s", v.Wait.Round(time.Millisecond))
 	case v.Window > 0:
 		return fmt.Sprintf("passes when an earlier request no longer counts, in %s", v.Wait.Round(time.Millisecond))
 	}

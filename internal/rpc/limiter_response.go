@@ -46,7 +46,8 @@ func Response(s Limiter, m *weirv1.CheckRequest, a regional.Answer) *weirv1.Chec
 			out.CheckedAtMs = a.Time.UnixMilli()
 		}
 		if !v.Policy.Shadow && !d.GetUnlimited() && v.Overflow == "" { // a used-up allowance would make clients pause
-			wait, policies = max(wait, v.Wait), append(policies, p)
+			wait = max(wait, retryAfter(v))
+			policies = append(policies, p)
 		}
 	}
 	slices.SortStableFunc(out.Decisions, tightestFirst)
@@ -68,6 +69,18 @@ func tightestFirst(a, b *weirv1.Decision) int {
 	return -1
 }
 
+// slotRetry is the longest wait that a concurrency limit advises.
+const slotRetry = time.Second
+
+// retryAfter is when a denied caller should try again. The wait for a slot runs
+// to the end of a lease, but most slots are released long before that.
+func retryAfter(v *regional.Verdict) time.Duration {
+	if v.Policy.Algorithm == quota.Concurrency && v.Wait != regional.Never {
+		return min(v.Wait, slotRetry)
+	}
+	return v.Wait
+}
+
 // advice converts a wait for the API and the headers, which omit it when waiting does not help.
 func advice(wait time.Duration) time.Duration {
 	if wait == regional.Never {
@@ -79,7 +92,7 @@ func advice(wait time.Duration) time.Duration {
 func headerPolicy(v *regional.Verdict, now time.Time) headers.Policy {
 	remaining := int64(v.Remaining + 1e-6)
 	if v.Account == nil {
-		return headers.Of(&v.Limit, remaining, !v.Allowed, advice(v.Wait))
+		return headers.Of(&v.Limit, remaining, !v.Allowed, advice(retryAfter(v)))
 	}
 	reset := advice(v.Wait)
 	if v.Allowed && !v.Account.End.IsZero() {
@@ -93,7 +106,7 @@ func headerPolicy(v *regional.Verdict, now time.Time) headers.Policy {
 func decision(v *regional.Verdict, p *headers.Policy) *weirv1.Decision {
 	d := &weirv1.Decision{
 		Policy: v.Policy.ID, Allowed: &v.Allowed, Limit: int64(v.Capacity), Remaining: p.Remaining, Unit: v.Policy.Unit,
-		RetryAfterMs: wire.CeilMillis(advice(v.Wait)), Source: v.Source, Shadow: v.Policy.Shadow,
+		RetryAfterMs: wire.CeilMillis(advice(retryAfter(v))), Source: v.Source, Shadow: v.Policy.Shadow,
 		Rate: p.Quota, WindowMs: wire.CeilMillis(p.Window), ResetMs: wire.CeilMillis(p.Reset), Overflow: v.Overflow, Capped: isCapped(v),
 		Unchecked: v.Marks.Unchecked,
 	}

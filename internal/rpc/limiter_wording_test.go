@@ -2,6 +2,7 @@ package rpc_test
 
 import (
 	"context"
+	"strings"
 	"testing"
 	"time"
 
@@ -141,4 +142,36 @@ func TestALookCanUseTheStoredKey(t *testing.T) {
 	res, err = s.Check(t.Context(), look)
 	require.NoError(t, err)
 	assert.Equal(t, "apiKey", res.GetDecisions()[0].GetMissingKey())
+}
+
+func TestFullSlotsAskForARetryInASecond(t *testing.T) {
+	const slot = "{ id: slots, algorithm: concurrency, limit: 1, onStoreFailure: local }"
+	for name, c := range map[string]struct {
+		down     bool
+		policies string
+		want     int64
+	}{
+		"alone":                {false, slot, 1},
+		"without Redis":        {true, slot, 1},
+		"beside a longer wait": {false, slot + ", { id: rate, limit: 1/10s, onStoreFailure: local }", 10},
+		"no slots at all":      {false, strings.Replace(slot, "1", "0", 1), 0},
+	} {
+		simtime.Test(t, func(t *testing.T) {
+			var store regional.Store = regional.NewMemory()
+			if c.down {
+				store = downStore{store}
+			}
+			s := nodeWith(t, store, "["+c.policies+"]")
+			_, err := s.Check(t.Context(), &weirv1.CheckRequest{})
+			require.NoError(t, err)
+
+			for range 30 { // into a flood
+				res, err := s.Check(t.Context(), &weirv1.CheckRequest{})
+				require.NoError(t, err)
+				require.False(t, res.GetAllowed(), name)
+				require.Equal(t, c.want*1000, res.GetRetryAfterMs(), name)
+				require.Equal(t, c.want*1000, res.GetDecisions()[0].GetRetryAfterMs(), name)
+			}
+		})
+	}
 }
