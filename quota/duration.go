@@ -11,25 +11,34 @@ import (
 // Duration is a time.Duration that documents and flags write as text: 60s, 15m, 24h, 7d, 1w.
 type Duration time.Duration
 
-var daysOrWeeks = regexp.MustCompile(`[0-9.]+[dw]`)
+// durationPart is a number and its unit.
+var durationPart = regexp.MustCompile(`([0-9.]+)\pZ*([A-Za-z]+)\pZ*`)
 
-// ParseDuration is time.ParseDuration with two more units: d (24 hours) and w (7 days).
+// ParseDuration is time.ParseDuration with two more units, d (24 hours) and w (7 days).
+// It also reads units as a rate has them: 30min, 2 hours.
 func ParseDuration(text string) (time.Duration, error) {
-	inHours := daysOrWeeks.ReplaceAllStringFunc(strings.TrimSpace(text), func(part string) string {
-		days, err := strconv.ParseFloat(part[:len(part)-1], 64)
-		if err != nil {
-			return part // time.ParseDuration refuses it
-		}
-		if strings.HasSuffix(part, "w") {
-			days *= 7
-		}
-		return strconv.FormatFloat(days*24, 'f', -1, 64) + "h"
-	})
-	d, err := time.ParseDuration(inHours)
+	d, err := time.ParseDuration(durationPart.ReplaceAllStringFunc(strings.TrimSpace(text), standardPart))
 	if err != nil {
 		return 0, fmt.Errorf("%w duration %q: write a number and a unit, such as 500ms, 60s, 15m, 24h, 7d or 1w", ErrInvalid, text)
 	}
 	return d, nil
+}
+
+// standardPart rewrites a durationPart for time.ParseDuration, which refuses what remains unknown.
+func standardPart(part string) string {
+	match := durationPart.FindStringSubmatch(part)
+	number := match[1]
+	name := match[2]
+	count, err := strconv.ParseFloat(number, 64)
+	unit, _ := findRateUnit(name)
+
+	switch {
+	case err != nil, unit.length == 0, name == "M": // which may mean months
+		return number + name
+	case unit.length > time.Hour:
+		return strconv.FormatFloat(count*unit.length.Hours(), 'f', -1, 64) + "h"
+	}
+	return number + strings.Fields(unit.names)[0]
 }
 
 // MarshalText omits empty parts: 1m, not 1m0s. It writes no days or weeks, which older nodes cannot read.

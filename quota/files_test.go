@@ -2,6 +2,7 @@ package quota_test
 
 import (
 	"encoding/binary"
+	"encoding/json"
 	"fmt"
 	"os"
 	"path/filepath"
@@ -126,12 +127,29 @@ func TestDurationFlag(t *testing.T) {
 	flags := pflag.NewFlagSet("", pflag.ContinueOnError)
 	flags.Var(quota.DurationFlag(&d, time.Minute), "keep", "")
 	require.Equal(t, time.Minute, d)
-	for text, hours := range map[string]float64{"1d": 24, "1w": 168, "1.5d": 36, "-1d12h": -36, "90m": 1.5, "0": 0} {
+	for text, hours := range map[string]float64{
+		"1d": 24, "1w": 168, "1.5d": 36, "-1d12h": -36, "90m": 1.5, "0": 0,
+		"30min": 0.5, "2 Hours": 2, "1 hr 30 mins": 1.5, "3600sec": 1, "2\u00a0days": 48, "1 week": 168, "900000 ms": 0.25,
+	} {
 		require.NoError(t, flags.Set("keep", text))
 		require.Equal(t, hours, d.Hours(), text)
 	}
-	for _, text := range []string{"", "7", "d", "1y", "1.2.3d", "99999w"} {
+	for _, text := range []string{"", "7", "d", "1y", "1.2.3d", "99999w", "1M", "1 month", "1h 30", "1 5min", "1,5h"} {
 		require.ErrorContains(t, flags.Set("keep", text), "7d or 1w", text)
+	}
+}
+
+func TestDurationsInWordsAreStoredForOlderNodes(t *testing.T) {
+	policies, err := quota.Parse([]byte(`policies:
+  - { id: a, algorithm: sliding-log, limit: 5, window: 1 day, lockFor: 30min, onStoreFailure: open }
+  - { id: b, algorithm: concurrency, limit: 5, lease: 2 minutes, onStoreFailure: open }
+  - { id: c, limit: 5/s, maxWait: 10sec, borrowWait: 300 ms, onStoreFailure: open }`))
+	require.NoError(t, err)
+
+	stored, err := json.Marshal(policies)
+	require.NoError(t, err)
+	for _, field := range []string{`"window":"24h"`, `"lockFor":"30m"`, `"lease":"2m"`, `"maxWait":"10s"`, `"borrowWait":"300ms"`} {
+		require.Contains(t, string(stored), field)
 	}
 }
 

@@ -58,12 +58,17 @@ func parseRate(text string) (rate, bool) {
 		}
 		r.burst = new(roundedUp(burst))
 	}
-	for _, r.unit = range rateUnits {
-		if strings.Contains(" "+r.unit.names+" ", " "+strings.ToLower(m[3]+m[4])+" ") {
-			return r, true
+	r.unit, ok = findRateUnit(m[3] + m[4])
+	return r, ok
+}
+
+func findRateUnit(name string) (rateUnit, bool) {
+	for _, unit := range rateUnits {
+		if strings.Contains(" "+unit.names+" ", " "+strings.ToLower(name)+" ") {
+			return unit, true
 		}
 	}
-	return rate{}, false
+	return rateUnit{}, false
 }
 
 // roundedUp returns the maximum for a number that is too large, which Validate refuses.

@@ -15,6 +15,7 @@ import (
 	weirv1 "github.com/weirhq/weir/gen/weir/v1"
 	"github.com/weirhq/weir/internal/base/acquire"
 	"github.com/weirhq/weir/internal/model/source"
+	"github.com/weirhq/weir/quota"
 )
 
 // customerCommands are the commands that act on one customer's limits.
@@ -57,7 +58,7 @@ func (c *cli) check() *cobra.Command {
 		return exitError{code: denied}
 	})
 	costFlags(cmd, r)
-	cmd.Flags().DurationVar(&wait, "wait", 0, "sleep until the request may proceed, at most this long, for example 30s")
+	cmd.Flags().Var(quota.DurationFlag(&wait, 0), "wait", "sleep until the request may proceed, at most this long, for example 30s")
 	return cmd
 }
 

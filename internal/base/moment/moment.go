@@ -20,7 +20,6 @@ const maxBytes = 200
 
 var (
 	zoneSuffix  = regexp.MustCompile(`(?:\d(Z)|:\d\d(?:\.\d+)?([+-]\d\d(?::?\d\d)?)| ((?:UTC|GMT)?[+-]\d\d?(?::?\d\d)?|[A-Z]{3,5}|utc|gmt|[A-Z]\w+/[\w/+-]+))$`)
-	unitWord    = regexp.MustCompile(`(?:(m)in(?:ute)?|(h)our|(d)ay|(w)eek)s?\b`)
 	offset      = regexp.MustCompile(`([+-])(\d\d?):?(\d\d)?$`)
 	clockSuffix = regexp.MustCompile(`(?i)(?:^|[ T])(?:at )?(\d\d?(?::\d\d){1,2}(?:\.\d+)?(?: ?[ap]m)?|\d\d? ?[ap]m)$`)
 
@@ -102,8 +101,7 @@ func parseAgo(text string) (time.Duration, bool) {
 	if strings.EqualFold(text, "now") {
 		return 0, true
 	}
-	text = unitWord.ReplaceAllString(strings.TrimSuffix(text, " ago"), "$1$2$3$4")
-	ago, err := quota.ParseDuration(strings.ReplaceAll(text, " ", ""))
+	ago, err := quota.ParseDuration(strings.TrimSuffix(text, " ago"))
 	return ago, err == nil && ago >= 0
 }
 
