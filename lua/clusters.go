@@ -5,20 +5,26 @@ import (
 	_ "embed" // for the script
 	"fmt"
 
+	"github.com/weirhq/weir/internal/model/extra"
 	"github.com/weirhq/weir/quota"
 )
 
-// clustersKey is placed like markerKey, and lasts as long.
-const clustersKey = "rl:{weir.clusters}"
+// These keys are placed like markerKey, and last as long.
+const (
+	clustersKey = "rl:{weir.clusters}"
+	sourcesKey  = "rl:{weir.sources}"
+)
 
 //go:embed clusters.lua
 var clustersLua string
 
-// clusters is extra.Store.Clusters. It bypasses the circuit breaker.
-func (s *Store) clusters(ctx context.Context, own string) ([]string, error) {
-	marks, err := s.client.Direct.Eval(ctx, clustersLua, []string{clustersKey}, own, markerTTL.Milliseconds()).StringSlice()
-	if err != nil {
-		return nil, fmt.Errorf("redis: %w: %w", quota.ErrUnavailable, err)
+// marksIn returns the marks under a key. They bypass the circuit breaker.
+func (s *Store) marksIn(key string) extra.Marks {
+	return func(ctx context.Context, own string) ([]string, error) {
+		marks, err := s.client.Direct.Eval(ctx, clustersLua, []string{key}, own, markerTTL.Milliseconds()).StringSlice()
+		if err != nil {
+			return nil, fmt.Errorf("redis: %w: %w", quota.ErrUnavailable, err)
+		}
+		return marks, nil
 	}
-	return marks, nil
 }

@@ -63,7 +63,10 @@ func (s *Store) Extras() extra.Store { return s.extras }
 func New(o Options, reg prometheus.Registerer) *Store {
 	s := &Store{client: redisclient.New(o.forClient(), reg)}
 	shards := &health{store: s, seeds: slices.Clone(o.Addrs)}
-	s.extras = extra.Store{Homes: learnedHomes{s}, Reports: reports{s}, Lives: s.lives, Claim: s.claim, Clusters: s.clusters, Health: shards}
+	s.extras = extra.Store{
+		Homes: learnedHomes{s}, Reports: reports{s}, Lives: s.lives, Claim: s.claim, Health: shards,
+		Clusters: s.marksIn(clustersKey), Sources: s.marksIn(sourcesKey),
+	}
 	if reg != nil {
 		reg.MustRegister(serverStats{s.client.Direct}, shards)
 	}

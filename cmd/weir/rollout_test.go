@@ -29,7 +29,7 @@ func TestANodeWithAWrongRedisAddressIsHeldBack(t *testing.T) {
 		require.NoError(t, err)
 		return response.Status + " " + string(body)
 	}
-	c.awaitOutput("doctor --all", "region us has one Redis of its own")
+	c.awaitOutput("doctor --all", "region us has one Redis")
 
 	typo := testenv.Address(t)
 	bad := start("bad", typo)

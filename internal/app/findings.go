@@ -31,7 +31,7 @@ func (c *RegionalConfig) newWatch(g *gossip.Gossip, store *lua.Store, f *follow.
 	w.AfterGrace(doctor.Gossip(g.View, c.Join, client, c.followed()), doctor.Marker(store.Mark, c.Region, g), doctor.Advertise(client, c.Name, c.Advertise, g.View))
 	w.AfterGrace(doctor.MissingKeys(f.Limiter))
 	w.AtOnce(doctor.ChangingLives(extra.Of(store).Lives))
-	c.watchClusters(w, store, p.secrets)
+	c.watchSharers(w, store, f, p.secrets)
 	if c.Policies == "" {
 		w.AtOnce(doctor.Installation(f.Installation.Refusals, f.Installation.ClaimRedis))
 	}

@@ -203,6 +203,39 @@ func TestFindingTwoRegionsOnOneRedis(t *testing.T) {
 	i.awaitFinding(i.startNode("ap", "n1", redis), "redis-shared", "error", "regions ap and ", "its own Redis") // without gossip
 }
 
+func TestFindingStagingOnTheRedisOfProduction(t *testing.T) {
+	t.Parallel()
+	i := newInstallation(t)
+	file := func(text string) string {
+		path := filepath.Join(t.TempDir(), "policies.yaml")
+		require.NoError(t, os.WriteFile(path, []byte(text), 0o600))
+		return "--policies=" + path
+	}
+
+	for name, flags := range map[string][]string{
+		"limit":       {file(strings.ReplaceAll(testPolicies, "30", "10"))},
+		"secret":      {file(testPolicies), "--secret=the-secret-of-the-staging-cluster"},
+		"coordinator": {i.join()},
+	} {
+		redis := testenv.Redis(t).Addr
+		production := i.startNode("us", "production-"+name, redis, file(testPolicies))
+		replica := i.startNode("us", "replica-"+name, redis, file("# the same policies\n"+testPolicies))
+		for _, node := range []process{production, replica, production} {
+			await(t, func(c *assert.CollectT) {
+				res, err := weirv1connect.NewDoctorServiceClient(i.client, node.url).Diagnose(t.Context(), &weirv1.DiagnoseRequest{})
+				require.NoError(c, err)
+				assert.Contains(c, res.String(), "no node with other policy files")
+			})
+		}
+
+		staging := i.startNode("us", "staging-"+name, redis, flags...)
+		for _, node := range []process{production, replica, staging} {
+			i.awaitFinding(node, "redis-policies", "warning", "share their counts", "its own Redis")
+			node.stop()
+		}
+	}
+}
+
 func TestFindingOneRegionOnTwoRedis(t *testing.T) {
 	t.Parallel()
 	i := newInstallation(t)

@@ -18,9 +18,12 @@ func (c *RegionalConfig) installation(ctx context.Context, before *follow.Snapsh
 	return follow.JoinInstallation(ctx, before.Installation, extra.Of(store).Claim)
 }
 
-// watchClusters looks for a copy of the installation on the node's Redis. The grace outlasts the mark of a secret that was rotated out.
-func (c *RegionalConfig) watchClusters(w *doctor.Watch, store *lua.Store, secrets *credentials.Secrets) {
-	if c.Policies == "" {
-		w.AfterGrace(doctor.OtherClusters(extra.Of(store).Clusters, secrets.All))
+// watchSharers looks for another environment on the node's Redis. The grace outlasts the mark of a secret or a file that was replaced.
+func (c *RegionalConfig) watchSharers(w *doctor.Watch, store *lua.Store, f *follow.Follower, secrets *credentials.Secrets) {
+	marks := extra.Of(store)
+	if c.Policies != "" {
+		w.AfterGrace(doctor.OtherSources(marks.Sources, doctor.FromFiles(f.Limiter.Index, secrets.All)))
+		return
 	}
+	w.AfterGrace(doctor.OtherSources(marks.Sources, doctor.FromCoordinator), doctor.OtherClusters(marks.Clusters, secrets.All))
 }

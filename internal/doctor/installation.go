@@ -5,10 +5,8 @@ import (
 	"fmt"
 	"net/http"
 	"net/url"
-	"slices"
 	"strings"
 
-	"github.com/weirhq/weir/internal/base/keyhash"
 	"github.com/weirhq/weir/internal/rpc/wire"
 	"github.com/weirhq/weir/regional"
 )
@@ -32,32 +30,6 @@ func Installation(refusals func() map[string]wire.InstallationError, claimRedis 
 		return all
 	}
 }
-
-// OtherClusters reports nodes with another cluster secret on the same Redis. If their database is a copy of
-// this one, the installation's id cannot tell them apart. clusters is extra.Store.Clusters, and secrets has the primary one first.
-func OtherClusters(clusters func(ctx context.Context, own string) ([]string, error), secrets func() []string) Check {
-	return func(ctx context.Context) (f Findings) {
-		var accepted []string
-		for _, secret := range secrets() {
-			accepted = append(accepted, clusterMark(secret))
-		}
-		if len(accepted) == 0 {
-			accepted = []string{clusterMark("")}
-		}
-		switch marks, err := clusters(ctx, accepted[0]); {
-		case err != nil: // Redis and Scripts report why
-		case slices.ContainsFunc(marks, func(mark string) bool { return !slices.Contains(accepted, mark) }):
-			f.fail("redis-clusters", "nodes with another cluster secret use this Redis, so their checks can count against these customers and be billed to them",
-				"give each cluster its own Redis or database number with --redis, or correct --secret; on a copy of a database, such as staging, also run weir restore fork")
-		default:
-			f.pass("redis-clusters", "no other cluster uses this Redis")
-		}
-		return f
-	}
-}
-
-// clusterMark tells secrets apart. Its 24 bits are too few to single one out for a reader of Redis.
-func clusterMark(secret string) string { return keyhash.Of("weir cluster mark " + secret).Hex()[:6] }
 
 // Snapshot reports the files that a node cannot write, or could not read.
 func Snapshot(problems func() (unwritten, damaged error)) Check {

@@ -45,7 +45,7 @@ func Marker(mark func(ctx context.Context, region string) (lua.Marker, error), r
 				"give all nodes of a region the same --redis and database number, or correct their --region")
 		}
 		if len(f) == 0 {
-			f.pass("redis-marker", "region "+region+" has one Redis of its own")
+			f.pass("redis-marker", "region "+region+" has one Redis, which no other region uses")
 		}
 		return f
 	}

@@ -26,10 +26,13 @@ type Store struct {
 	// Claim marks the store as used by an installation, unless another uses it, and returns the one that does.
 	// The mark lasts 15 s. An empty installation only reads it.
 	Claim func(ctx context.Context, installation string) (owner string, err error)
-	// Clusters notes for 15 s that the cluster with a mark uses the store, and returns the marks of all that do.
-	Clusters func(ctx context.Context, own string) ([]string, error)
-	Health   Health
+	// Clusters tells the store's users apart by their secret, and Sources by where their policies come from.
+	Clusters, Sources Marks
+	Health            Health
 }
+
+// Marks notes for 15 s that a node with a mark uses the store, and returns the marks of all that do.
+type Marks func(ctx context.Context, own string) ([]string, error)
 
 // Passwords return the current passwords of a store, in place of the fixed ones. lua.Options holds them. Each may be nil.
 type Passwords struct{ Redis, Sentinel func() string }
