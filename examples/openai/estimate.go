@@ -49,6 +49,11 @@ type call struct {
 	stream   bool
 	// hideUsage says that only the proxy asked for the stream's usage.
 	hideUsage bool
+	// hasMaximum says that the output cannot exceed what is reserved for it.
+	hasMaximum bool
+	// unpriced says why the request costs something other than its model's price. It is nil for most.
+	unpriced    error
+	reservation *reservation
 }
 
 // object is decoded as a map, since a struct would also accept MAX_TOKENS, which the upstream ignores.
@@ -83,7 +88,8 @@ func (e endpoint) read(body []byte) (c call, err error) {
 		}
 	}
 	c.reserved.input = inputTokens(tree)
-	c.reserved.output, err = e.outputTokens(request)
+	c.unpriced = checkExtras(request)
+	c.reserved.output, c.hasMaximum, err = e.outputTokens(request)
 	if err != nil {
 		return c, err
 	}
@@ -91,13 +97,13 @@ func (e endpoint) read(body []byte) (c call, err error) {
 	return c, err
 }
 
-func (e endpoint) outputTokens(request object) (int64, error) {
+func (e endpoint) outputTokens(request object) (tokens int64, isMaximum bool, err error) {
 	if len(e.outputLimits) == 0 {
-		return 0, nil
+		return 0, true, nil
 	}
 	each, err := request.largest(maxOutput, e.outputLimits...)
 	if err != nil {
-		return 0, err
+		return 0, false, err
 	}
 	choices, err := request.largest(maxChoices, "n", "best_of")
 	// A list of prompts gets an answer for each. A list of numbers is one tokenised prompt.
@@ -105,13 +111,13 @@ func (e endpoint) outputTokens(request object) (int64, error) {
 	if request.get("prompt", &prompts) != nil || request.get("prompt", new([]int64)) == nil {
 		prompts = nil
 	}
-	return cmp.Or(each, defaultOutput) * min(max(choices, 1)*int64(max(len(prompts), 1)), maxChoices), err
+	return cmp.Or(each, defaultOutput) * min(max(choices, 1)*int64(max(len(prompts), 1)), maxChoices), each > 0, err
 }
 
 // attachments maps the types of input that are not text to the field with their encoded content.
 var attachments = map[string]string{
 	"image_url": "image_url", "input_audio": "input_audio", "file": "file",
-	"input_image": "image_url", "input_file": "file_data",
+	"input_image": "image_url", "input_file": "file_data", "audio_url": "audio_url", "video_url": "video_url",
 	"computer_screenshot": "image_url", "image_generation_call": "result", "image": "url", "base64": "data",
 }
 
@@ -133,7 +139,7 @@ func inputTokens(value any) (tokens int64) {
 		for name, item := range v {
 			switch {
 			case attachment && (name == "type" || name == encoded):
-			case name == "input_image_mask": // an image without a type
+			case name == "input_image_mask", name == "audio" && hasData(item): // these have no type
 				tokens += attachmentTokens
 			default:
 				tokens += inputTokens(item)
@@ -141,6 +147,11 @@ func inputTokens(value any) (tokens int64) {
 		}
 	}
 	return tokens
+}
+
+func hasData(value any) bool {
+	fields, _ := value.(map[string]any)
+	return fields["data"] != nil
 }
 
 // get decodes a field if it is present.

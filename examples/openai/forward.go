@@ -31,22 +31,23 @@ type forwarder struct {
 
 func (f *forwarder) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	ctx, c := r.Context(), callOf(r)
-	var (
-		connected atomic.Bool
-		rejected  bool
-		m         = meter{call: c}
-	)
+	c.reservation.admit()
+
+	var connected atomic.Bool
+	m := meter{call: c}
 	defer func() { // ReverseProxy panics when the client hangs up mid-answer
 		switch {
 		case m.reported != nil:
-			f.settle(ctx, c.model, *m.reported)
-		case rejected || !connected.Load():
-			f.settle(ctx, c.model, usage{})
+			f.settle(ctx, c, *m.reported)
+		case !connected.Load(), m.failed && m.streamed == 0:
+			f.settle(ctx, c, usage{})
 		case c.stream || errors.Is(context.Cause(ctx), errStopped):
-			f.settle(ctx, c.model, usage{c.reserved.input, m.streamed})
+			f.settle(ctx, c, m.estimate())
+		default: // the model may have done the work, so the reservation stays charged
+			c.reservation.end()
 		}
-		// In every other case the model may have done the work, and the reservation stays.
 	}()
+
 	proxy := httputil.ReverseProxy{
 		Rewrite: func(p *httputil.ProxyRequest) {
 			p.SetURL(f.upstream)
@@ -54,12 +55,12 @@ func (f *forwarder) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 			p.Out.Header = http.Header{"Authorization": {"Bearer " + f.key}, "Content-Type": {"application/json"}}
 		},
 		ModifyResponse: func(res *http.Response) error {
-			rejected = res.StatusCode >= http.StatusBadRequest
 			hideOperator(ctx, res)
-			m.watch(res)
+			m.watch(ctx, res)
 			return nil
 		},
 		ErrorHandler: func(w http.ResponseWriter, r *http.Request, err error) {
+			m.failed = ctx.Err() == nil
 			slog.WarnContext(ctx, "the upstream did not answer", "error", err)
 			refuse(w, r, headers.Problem{Status: http.StatusBadGateway, Code: "UNAVAILABLE", Detail: "The model provider did not answer."})
 		},
@@ -89,9 +90,10 @@ func hideOperator(ctx context.Context, res *http.Response) {
 }
 
 // settle may wait for other regions, so it runs after the response.
-func (f *forwarder) settle(ctx context.Context, model string, used usage) {
+func (f *forwarder) settle(ctx context.Context, c call, used usage) {
 	f.running.Go(func() {
-		if err := middleware.Settle(ctx, f.prices.cost(model, used)); err != nil {
+		defer c.reservation.end()
+		if err := middleware.Settle(ctx, f.prices.cost(c.model, used)); err != nil {
 			slog.WarnContext(ctx, "the reservation stays charged", "used", used.total(), "error", err)
 		}
 	})

@@ -111,13 +111,22 @@ func budget(node middleware.Node, f *forwarder) http.Handler {
 		KeyHeader:   "Authorization",
 		Cost:        func(r *http.Request) middleware.Cost { return f.prices.cost(callOf(r).model, callOf(r).reserved) },
 		Attributes:  func(r *http.Request) map[string]string { return map[string]string{"model": callOf(r).model} },
-		Render:      refuse,
+		Render:      deny,
 		Closed:      func(map[string]string) bool { return true },
 		Corrections: true,
 	}).HTTP(f)
 
+	held := reservations{accounts: map[string]*account{}}
+	reserve := func(w http.ResponseWriter, r *http.Request, c call) {
+		c.reservation = held.begin(strings.Join(headers.Credentials(r.Header.Get("Authorization")), " "))
+		limited.ServeHTTP(w, r.WithContext(context.WithValue(r.Context(), callKey{}, c)))
+		if !c.reservation.admitted { // otherwise its settlement ends it
+			c.reservation.end()
+		}
+	}
+
 	mux := http.NewServeMux()
-	mux.Handle("GET /v1/models", limited)
+	mux.HandleFunc("GET /v1/models", func(w http.ResponseWriter, r *http.Request) { reserve(w, r, call{}) })
 	for path, e := range endpoints {
 		mux.HandleFunc("POST "+path, func(w http.ResponseWriter, r *http.Request) {
 			body, err := io.ReadAll(http.MaxBytesReader(w, r.Body, maxBody))
@@ -126,11 +135,11 @@ func budget(node middleware.Node, f *forwarder) http.Handler {
 				return
 			}
 			c, err := e.read(body)
-			if err := cmp.Or(err, f.prices.check(c.model)); err != nil {
+			if err := cmp.Or(err, f.prices.check(c)); err != nil {
 				refuse(w, r, headers.Invalid(err.Error()))
 				return
 			}
-			limited.ServeHTTP(w, r.WithContext(context.WithValue(r.Context(), callKey{}, c)))
+			reserve(w, r, c)
 		})
 	}
 	return mux

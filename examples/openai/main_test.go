@@ -158,7 +158,10 @@ func TestABudgetInMoney(t *testing.T) {
 	f.expectCharged(t, 40)
 	assert.Equal(t, map[string]int64{"tokens": capacity - 40, "spend": 5_000_000 - 38*2.50 - 2*10, "large-model": 99}, f.remaining())
 
-	for text, cause := range map[string]string{"{}": "no model", "m: { input: 1 }": "m needs", "m: { input: .nan, output: 1 }": "m needs", "m: { cached: 1 }": "cached"} {
+	for text, cause := range map[string]string{
+		"{}": "no model", "m: { input: 1 }": "m needs", "m: { input: .nan, output: 1 }": "m needs", "m: { cached: 1 }": "cached",
+		"m: { input: 2.5e-6, output: 0.00001 }": "price of a million",
+	} {
 		_, err := readPrices(priceFile(t, text))
 		assert.ErrorContains(t, err, cause)
 	}
@@ -267,6 +270,7 @@ func TestReservation(t *testing.T) {
 		{responses, `{"max_output_tokens":10,"input":[{"output":{"type":"computer_screenshot","image_url":` + image + `}}]}`, 1510},
 		{responses, `{"max_output_tokens":10,"input":[{"type":"image_generation_call","result":` + image + `}]}`, 1510},
 		{responses, `{"max_output_tokens":10,"tools":[{"input_image_mask":{"image_url":` + image + `}}]}`, 1510},
+		{chat, `{"max_tokens":10,"messages":[{"audio":{"data":` + image + `}}]}`, 1510},
 		{"/v1/completions", `{"max_tokens":10,"best_of":2,"prompt":["a","b","c"]}`, 63},
 		{"/v1/completions", `{"max_tokens":10,"prompt":[1,2,3]}`, 13},
 		{"/v1/embeddings", `{"input":"12345678"}`, 2},
