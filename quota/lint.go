@@ -1,6 +1,7 @@
 package quota
 
 import (
+	"cmp"
 	"fmt"
 	"math"
 	"slices"
@@ -24,6 +25,7 @@ func Lint(policies []Policy) []string {
 			continue
 		}
 		warn(len(p.Key) == 0 && !p.Unlimited, "has no key, so all requests that match share one limit")
+		warn(p.deniesAll(), "has a limit of 0 and no match, so it denies every request without an override")
 		if p.Shared() && p.Capacity != nil && p.MaxWait == 0 {
 			least := math.Ceil(p.Refill() * DefaultBorrowWait.Seconds())
 			warn(float64(*p.Capacity) < least, fmt.Sprintf("refills faster than regions can borrow, so some checks may be denied wrongly; a capacity of %.0f or more, or scope: regional, avoids it", least))
@@ -58,6 +60,13 @@ func Lint(policies []Policy) []string {
 		}
 	}
 	return append(warnings, lintCaps(policies)...)
+}
+
+// deniesAll leaves out quotas, where a limit of 0 stands for prepaid credits.
+func (p *Policy) deniesAll() bool {
+	size := cmp.Or(p.Capacity, p.Limit)
+	selects := len(p.Conditions())+len(p.Except) > 0 || p.Unit != "" || p.OnMissingKey == MissingSkip
+	return size != nil && *size == 0 && !selects && !p.Shadow && p.Algorithm != Quota
 }
 
 // attributeNames returns each attribute of key, match and except once.

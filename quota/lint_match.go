@@ -7,6 +7,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/weirhq/weir/internal/base/clientip"
 	"github.com/weirhq/weir/internal/base/keyhash"
 )
 
@@ -93,6 +94,9 @@ func lintPattern(attribute, pattern string) string {
 		_, isNetwork := parseNetwork(attribute, pattern)
 		if _, err := netip.ParseAddr(pattern); err != nil && !isNetwork {
 			return "is neither an address nor a network; write 10.1.2.3, 10.0.0.0/8 or a list of them"
+		}
+		if written, err := netip.ParsePrefix(pattern); err == nil && written != written.Masked() && clientip.IsVast(written) {
+			return "has address bits beyond its prefix, and matches a far larger network; check the prefix length"
 		}
 	}
 	return ""

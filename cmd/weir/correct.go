@@ -122,6 +122,7 @@ func (c *call) printReset(a *weirv1.ResetResponse) error {
 			done[i] += " (only for requests without " + strings.Join(m.GetAttributes(), " and ") + ")"
 		}
 	}
+	c.printWarnings(a.GetWarnings())
 	if len(done) == 0 {
 		return errors.New("nothing was reset: no limit applies to these attributes; weir explain shows what matches")
 	}

@@ -180,6 +180,9 @@ func (d *supportDesk) changePlans(t *testing.T) {
 	require.True(t, d.admits(t, 0, map[string]string{"apiKey": headers.HashAPIKey(rawKey)}, 7))
 	d.awaitText(t, acmePage+"&policy=monthly", `Not limited.*Does not apply.*<b>23</b> of 30`)
 	d.awaitText(t, "customer?a.tenant=x&a.customer=ghost&a.plan=por&policy=monthly", `alert warn"><h2>No enforced policy matches`)
+	saved := d.act(http.StatusOK, "override", "target", "monthly", "limit", "9", "expires", "1h")
+	assert.Regexp(t, `The override is saved.*monthly does not match this subject`, saved)
+	d.act(http.StatusOK, "remove", "target", "monthly")
 	d.act(http.StatusNotFound, "plan", "id", "ghost", "plan", "pro")
 }
 

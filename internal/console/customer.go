@@ -24,6 +24,7 @@ type customerView struct {
 	Ref      reference
 	Searched bool
 	Problem  string
+	Warnings []string
 	outlook
 	// DeniedBy names the policies that deny the request, and SomeDeniedBy those that deny it with further attributes.
 	DeniedBy, SomeDeniedBy []string
@@ -247,7 +248,7 @@ func (pg *customerPage) readStored(ctx context.Context, k *card, attributes map[
 // conclude confirms an action, or shows the customer's page with its problem after keepInputs has refilled the form.
 func (pg *customerPage) conclude(ctx context.Context, w http.ResponseWriter, r *request, action string, problem error, keepInputs func(*customerView)) error {
 	ref := referenceIn(r.URL.Query())
-	if problem == nil {
+	if problem == nil && len(r.warnings) == 0 {
 		redirect(w, ref.Link("customer", "done", action))
 		return nil
 	}
@@ -255,7 +256,11 @@ func (pg *customerPage) conclude(ctx context.Context, w http.ResponseWriter, r *
 	if err != nil {
 		return err
 	}
-	keepInputs(&v)
+	if problem == nil {
+		v.Warnings = append([]string{notices[action]}, r.warnings...)
+	} else {
+		keepInputs(&v)
+	}
 	pg.render(w, r, v, problem)
 	return nil
 }

@@ -182,7 +182,7 @@ func (la *limitActions) override(ctx context.Context, r *request, t target) erro
 	if o.Numbers, err = wire.JSON[*structpb.Struct](numbers); err != nil {
 		return err
 	}
-	if err := la.setOverride(ctx, &weirv1.SetOverrideRequest{Override: o}); err != nil {
+	if err := la.setOverride(ctx, r, &weirv1.SetOverrideRequest{Override: o}); err != nil {
 		return err
 	}
 	if fill {
@@ -192,8 +192,9 @@ func (la *limitActions) override(ctx context.Context, r *request, t target) erro
 }
 
 // setOverride keeps the store's message, which quotes the key, off the page.
-func (la *limitActions) setOverride(ctx context.Context, r *weirv1.SetOverrideRequest) error {
-	_, err := la.policyAPI.SetOverride(ctx, r)
+func (la *limitActions) setOverride(ctx context.Context, r *request, change *weirv1.SetOverrideRequest) error {
+	a, err := la.policyAPI.SetOverride(ctx, change)
+	r.warnings = a.GetWarnings()
 	switch {
 	case errors.Is(err, quota.ErrNotFound):
 		return fmt.Errorf("%w: the override or its policy no longer exists", quota.ErrNotFound)
@@ -207,7 +208,7 @@ func (la *limitActions) setOverride(ctx context.Context, r *weirv1.SetOverrideRe
 
 func (la *limitActions) removeOverride(ctx context.Context, r *request, t target) error {
 	o := &weirv1.Override{Policy: t.policy.ID, Key: t.key, Message: r.PostForm.Get("message")}
-	if err := la.setOverride(ctx, &weirv1.SetOverrideRequest{Override: o, Remove: r.PostForm.Get("remove")}); err != nil {
+	if err := la.setOverride(ctx, r, &weirv1.SetOverrideRequest{Override: o, Remove: r.PostForm.Get("remove")}); err != nil {
 		return err
 	}
 	return confirmed(la.policyAPI.Await(ctx, t.policy, t.key))
@@ -240,11 +241,12 @@ func (la *limitActions) reset(ctx context.Context, r *request, t target) error {
 	if len(nodes) == 0 {
 		return errNoNodes
 	}
-	_, err := la.fleet.Node(nodes[0].URL).ResetAs(ctx, &weirv1.ResetAsRequest{
+	a, err := la.fleet.Node(nodes[0].URL).ResetAs(ctx, &weirv1.ResetAsRequest{
 		Request: &weirv1.ResetRequest{Attributes: t.attributes(), Policies: []string{t.policy.ID}}, Actor: r.user.Name,
 	})
 	if err != nil {
 		return nodeError(nodes[0].Name, err)
 	}
+	r.warnings = a.GetWarnings()
 	return nil
 }

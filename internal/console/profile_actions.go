@@ -58,11 +58,11 @@ func (pa *profileActions) block(ctx context.Context, r *request) error {
 		}
 		block.Attribute, block.Value = directory.KeyAttribute, hash.Hex()
 	}
-	_, err = pa.blocker.set(ctx, r, block)
+	r.warnings, err = pa.blocker.set(ctx, r, block)
 	return err
 }
 
-func (pa *profileActions) unblock(ctx context.Context, r *request) error {
-	_, err := pa.blocker.remove(ctx, r)
+func (pa *profileActions) unblock(ctx context.Context, r *request) (err error) {
+	r.warnings, err = pa.blocker.remove(ctx, r)
 	return err
 }

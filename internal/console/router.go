@@ -18,6 +18,8 @@ import (
 type request struct {
 	*http.Request
 	user policystore.Token
+	// warnings are those of an action that has succeeded, for the customer's page.
+	warnings []string
 }
 
 type handler func(ctx context.Context, w http.ResponseWriter, r *request) error
@@ -49,7 +51,7 @@ func (rt *router) guarded(procedure string, h handler) http.HandlerFunc {
 			redirect(w, link("sign-in", "next", raw.URL.RequestURI()))
 			return
 		}
-		r := &request{raw, user}
+		r := &request{Request: raw, user: user}
 		if err == nil {
 			err = parseForm(w, raw, maxFormBytes)
 		} else if raw.ContentLength <= maxAnonymousBytes {

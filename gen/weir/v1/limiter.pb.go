@@ -1375,7 +1375,9 @@ type ResetResponse struct {
 	Policies []string `protobuf:"bytes,1,rep,name=policies,proto3" json:"policies,omitempty"`
 	// Missed lists up to 20 policies that may still limit the customer, because the request lacks an attribute.
 	// If one is in policies too, the reset reached only the limit that checks without that attribute share.
-	Missed        []*MissedPolicy `protobuf:"bytes,2,rep,name=missed,proto3" json:"missed,omitempty"`
+	Missed []*MissedPolicy `protobuf:"bytes,2,rep,name=missed,proto3" json:"missed,omitempty"`
+	// Warnings say that the reset found no usage, or that it reached a shared limit or a quota that the request did not name.
+	Warnings      []string `protobuf:"bytes,3,rep,name=warnings,proto3" json:"warnings,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1420,6 +1422,13 @@ func (x *ResetResponse) GetPolicies() []string {
 func (x *ResetResponse) GetMissed() []*MissedPolicy {
 	if x != nil {
 		return x.Missed
+	}
+	return nil
+}
+
+func (x *ResetResponse) GetWarnings() []string {
+	if x != nil {
+		return x.Warnings
 	}
 	return nil
 }
@@ -2004,10 +2013,11 @@ const file_weir_v1_limiter_proto_rawDesc = "" +
 	"\bpolicies\x18\x02 \x03(\tR\bpolicies\x1a=\n" +
 	"\x0fAttributesEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
-	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"Z\n" +
+	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"v\n" +
 	"\rResetResponse\x12\x1a\n" +
 	"\bpolicies\x18\x01 \x03(\tR\bpolicies\x12-\n" +
-	"\x06missed\x18\x02 \x03(\v2\x15.weir.v1.MissedPolicyR\x06missed\"F\n" +
+	"\x06missed\x18\x02 \x03(\v2\x15.weir.v1.MissedPolicyR\x06missed\x12\x1a\n" +
+	"\bwarnings\x18\x03 \x03(\tR\bwarnings\"F\n" +
 	"\fMissedPolicy\x12\x16\n" +
 	"\x06policy\x18\x01 \x01(\tR\x06policy\x12\x1e\n" +
 	"\n" +

@@ -58,6 +58,14 @@ func Normalise(network netip.Prefix) netip.Prefix {
 	return network
 }
 
+// IsVast reports whether a network is larger than most providers have: beyond an IPv4 /16 or an IPv6 /32.
+func IsVast(network netip.Prefix) bool {
+	if network.Addr().Is4() {
+		return network.Bits() < 16
+	}
+	return network.Bits() < 32
+}
+
 // Widen returns the network around a client, for example 2001:db8::/48. It returns the
 // value as it is if that is no address, or if the length for its kind of address is 0.
 func Widen(value string, ipv4Bits, ipv6Bits int) string {

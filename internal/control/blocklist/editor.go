@@ -60,14 +60,17 @@ func (e *Editor) Block(ctx context.Context, c Change, duration *time.Duration) (
 	if err := e.Fleet.Require(wire.FeatureCustomers); err != nil {
 		return b, nil, fmt.Errorf("a block %w", err)
 	}
-	vocabulary, err := e.vocabulary(ctx)
+	set, err := e.Names.Policies(ctx)
 	if err != nil {
 		return b, nil, err
 	}
+	vocabulary := wire.NewVocabulary(set.Policies)
 	target, warnings, err := e.target(ctx, vocabulary, c.Attribute, c.Value)
 	if err != nil {
 		return b, nil, err
 	}
+	warnings = append(warnings, reachWarnings(set.Policies, c.Attribute, c.Value)...)
+
 	b, err = e.Store.Set(ctx, Request{Target: target, Author: c.Author, Message: c.Message, Shorten: c.Shorten}, d)
 	if longer, kept := errors.AsType[*LongerError](err); kept {
 		b, err = longer.Kept, nil

@@ -23,6 +23,8 @@ const maxKeyDelay = 366 * 24 * time.Hour
 type Result struct {
 	Customer directory.Customer
 	Created  bool
+	// Unchanged says that the customer already had what the edit gives.
+	Unchanged bool
 	// Warnings name what has no effect, or none yet.
 	Warnings []string
 }
@@ -59,7 +61,7 @@ func (s *Store) set(ctx context.Context, e directory.Edit, by Author, expect fun
 	if err != nil {
 		return Result{}, err
 	}
-	result := Result{Customer: *w.Customer, Created: w.Old == nil, Warnings: warnings}
+	result := Result{Customer: *w.Customer, Created: w.Old == nil, Unchanged: same(w.Old, w.Customer), Warnings: warnings}
 	for _, name := range slices.Sorted(maps.Keys(e.Attributes)) {
 		if value := e.Attributes[name]; value != "" {
 			result.Warnings = appendWarning(result.Warnings, rules.editWarning(name, value))

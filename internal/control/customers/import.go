@@ -274,6 +274,10 @@ func (m *importer) check(e *directory.Edit, old, c *directory.Customer) bool {
 	for name, value := range e.Attributes {
 		if value != "" {
 			m.warn(m.rules.editWarning(name, value))
+		} else if old != nil {
+			if held, clears := keyFold(old.Attributes, name); clears {
+				m.warn(fmt.Sprintf("an empty cell clears %s; leave out a column to keep its values", held))
+			}
 		}
 	}
 	m.warn(m.rules.regionWarning(e.Details.Region))

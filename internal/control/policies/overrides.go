@@ -40,7 +40,7 @@ func (e *Editor) setOverride(ctx context.Context, o *quota.Override, remove poli
 		return nil, err
 	}
 	warnings, err = e.Store.ChangeOverride(ctx, *o, remove)
-	return slices.Concat(warnings, keys.literalPairs(o), keys.rotationWarnings(ctx, o)), err
+	return slices.Concat(warnings, keys.literalPairs(o), keys.missWarnings(ctx, o), keys.rotationWarnings(ctx, o)), err
 }
 
 // storedKey puts the network that a policy counts in place of an address. An override from before the policy had a prefix can still be removed.

@@ -47,7 +47,7 @@ func (e *Editor) Apply(ctx context.Context, c policystore.Change, toFill ...stri
 	if len(toFill) > 0 && c.Message == "" {
 		c.Message = fmt.Sprintf("fill %.200s", strings.Join(toFill, ", "))
 	}
-	c.FillPlanner = e.fillNamed(toFill)
+	c.FillPlanner = warningOfReach(e.fillNamed(toFill), c.Delete)
 	done, err := e.Store.Apply(ctx, c)
 	if err == nil {
 		done.Warnings = slices.Concat(e.refusal(ctx), done.Warnings, e.review(ctx, c))
@@ -63,7 +63,7 @@ func (e *Editor) Rollback(ctx context.Context, revision int64, c policystore.Cha
 	if filling {
 		planner = e.fillRaised
 	}
-	c.FillPlanner = planner
+	c.FillPlanner = warningOfReach(planner, nil)
 	done, err := e.Store.Rollback(ctx, revision, c)
 	if err != nil {
 		return done, err

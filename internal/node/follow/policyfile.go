@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/weirhq/weir/internal/base/background"
+	"github.com/weirhq/weir/internal/model/reach"
 	"github.com/weirhq/weir/quota"
 )
 
@@ -28,7 +29,11 @@ func (f *Follower) readPolicies() error {
 	if err := f.keepUnits(policies); err != nil {
 		return err
 	}
-	for _, warning := range append(quota.LintFiles(files), quota.Lint(policies)...) {
+	warnings := append(quota.LintFiles(files), quota.Lint(policies)...)
+	if before := f.Limiter.Index(); before != nil {
+		warnings = append(warnings, reach.Warnings(before.Set().Policies, policies)...)
+	}
+	for _, warning := range warnings {
 		slog.Warn("a policy may not do what you expect", "warning", warning)
 	}
 	f.files, f.revision = files, f.revision+1

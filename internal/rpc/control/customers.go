@@ -117,6 +117,9 @@ func (s Customers) SetCustomer(ctx context.Context, req *weirv1.SetCustomerReque
 	if err != nil {
 		return nil, err
 	}
+	if result.Unchanged {
+		result.Warnings = append(result.Warnings, "nothing changes: the customer already has these values")
+	}
 	return &weirv1.SetCustomerResponse{Customer: wire.CustomerMessage(&result.Customer), Created: result.Created, Warnings: result.Warnings}, nil
 }
 

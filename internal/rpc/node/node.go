@@ -81,10 +81,14 @@ func (n Service) resetAndRecord(ctx context.Context, m *weirv1.ResetRequest) (*w
 	if n.Record == nil || index == nil {
 		return n.Limiter.Reset(ctx, m)
 	}
-	before := n.remaining(ctx, m)
+	before := n.look(ctx, m)
 	response, err := n.Limiter.Reset(ctx, m)
-	after := n.remaining(ctx, m)
+	after := n.look(ctx, m)
 	attributes := n.Limiter.Limiter.Customers.Resolve(m.GetAttributes(), time.Now())
+	if err == nil {
+		response.Warnings = resetWarnings(m, response.GetPolicies(), before, after)
+	}
+
 	attempted := response.GetPolicies()
 	if errors.Is(err, quota.ErrUnavailable) {
 		attempted = resetTargets(index, m.GetPolicies(), attributes)
@@ -96,7 +100,7 @@ func (n Service) resetAndRecord(ctx context.Context, m *weirv1.ResetRequest) (*w
 		}
 		e := policystore.AuditEntry{
 			ID: rand.Text(), Time: time.Now().UTC(), Actor: auth.Author(ctx), Kind: policystore.AuditReset, Action: "reset",
-			Subject: id, Before: before[id], After: after[id], Message: message,
+			Subject: id, Before: auditState(before[id]), After: auditState(after[id]), Message: message,
 		}
 		if p := index.Set().Policy(id); p != nil {
 			for _, value := range p.Customer(attributes) {
@@ -120,22 +124,31 @@ func resetTargets(index *quota.Index, named []string, attributes map[string]stri
 	return ids
 }
 
-// remaining returns the state of each limit of a reset that can be read now.
-func (n Service) remaining(ctx context.Context, m *weirv1.ResetRequest) map[string]json.RawMessage {
+// look returns the limits of a reset by policy id, without those that cannot be read.
+func (n Service) look(ctx context.Context, m *weirv1.ResetRequest) map[string]*regional.Verdict {
 	var look regional.Answer // a reset must not depend on it
 	if len(m.GetPolicies()) > 0 {
 		look, _ = n.Limiter.Limiter.LookPolicies(ctx, m.GetAttributes(), m.GetPolicies())
 	} else {
 		look, _ = n.Limiter.Limiter.Check(ctx, regional.Request{Attributes: m.GetAttributes(), Look: true})
 	}
-	states := map[string]json.RawMessage{}
+	verdicts := map[string]*regional.Verdict{}
 	for _, v := range look.Verdicts {
 		if v.Source != regional.ByFailure {
-			states[v.Policy.ID] = fmt.Appendf(nil, `{"remaining":%d}`, int64(v.Remaining+1e-6))
+			verdicts[v.Policy.ID] = &v
 		}
 	}
-	return states
+	return verdicts
 }
+
+func auditState(v *regional.Verdict) json.RawMessage {
+	if v == nil {
+		return nil
+	}
+	return fmt.Appendf(nil, `{"remaining":%d}`, remaining(v))
+}
+
+func remaining(v *regional.Verdict) int64 { return int64(v.Remaining + 1e-6) }
 
 // CheckStream decides checks as they come.
 func (n Service) CheckStream(ctx context.Context, c *connect.BidiStream[weirv1.CheckBatchRequest, weirv1.CheckBatchResponse]) error {
