@@ -38,7 +38,7 @@ func TestDoctorNamesTheRemedy(t *testing.T) {
 	assert.Equal(t, "WARNING  redis-eviction: "+redis.Addr+` has maxmemory-policy volatile-ttl and has evicted 0 keys
          on:  local/n1
          fix: set maxmemory-policy noeviction; an evicted key resets its limit, including login lockouts
-processes: 1, passed: 13, warnings: 1, errors: 0
+processes: 1, passed: 14, warnings: 1, errors: 0
 `, out.String())
 	assert.Equal(t, failed, doctor("--strict"))
 
