@@ -137,7 +137,7 @@ func appendTake(args []any, entries []quota.Entry, checks homeChecks) []any {
 		case checks.of(i) != nil:
 			args = appendFollowing(args, e, checks[i])
 		case e.Quota != nil:
-			args = append(args, "quota", e.Quota.Account.Limit, argument(e.Cost), e.Quota.Regions, quotaMode(e.Quota))
+			args = append(args, "quota", e.Quota.Account.Limit-e.Quota.Wanted.Held, argument(e.Cost), e.Quota.Regions, quotaMode(e.Quota))
 			args = appendTerms(appendAccount(args, e.Quota.Region, &e.Quota.Account), &e.Quota.Terms)
 			if e.Quota.Terms.Known() {
 				args = append(args, includedArgument(new(e.Quota.Terms.Included())), e.Quota.Final)
@@ -173,6 +173,8 @@ func oneBucket(entries []quota.Entry) bool {
 
 func quotaMode(c *quota.Charge) any {
 	switch {
+	case c.Wanted.Probe:
+		return "probe"
 	case c.Force:
 		return "force"
 	case c.Cautious:

@@ -9,6 +9,8 @@
 --   o  the other writers' spent    k  granted + waived + the other writers' returned    x  the part of k that no longer counts
 --   y, z  s + r as last synced, and as last reported; -1 after other changes    c  the customer
 --   t  the terms of the account, as the latest check saw them if there is one
+-- A record whose checks were all denied expires early, and its t ends with a space. Release 0.7.0 takes that for
+-- other terms, and so restores the expiry when it adds usage.
 -- A record without usage or grant is not stored. Once compared, it leaves a short-lived hash with the fields f and h,
 -- which older versions replace like any unreadable key, so that they never add usage to a key that expires early.
 
@@ -56,10 +58,16 @@ local function create_record(key, r, compared, region, customer, terms, ttl)
   return writer
 end
 
--- A new billing day or time zone can move the period's end.
+-- A new billing day or time zone can move the period's end, and an unused record can get usage.
 local function extend_record(key, ttl)
-  if ttl ~= '' and redis.call('PTTL', key) < ttl + 0 then redis.call('PEXPIRE', key, ttl) end
+  if ttl == '' then
+    redis.call('PERSIST', key)
+  elseif redis.call('PTTL', key) < ttl + 0 then
+    redis.call('PEXPIRE', key, ttl)
+  end
 end
+
+local function expires_early(terms) return terms and terms:sub(-1) == ' ' end
 
 -- Reports whether an included amount, which is empty when it is not known, replaces the stored one.
 local function includes_more(amount, stored)
@@ -93,7 +101,7 @@ end
 -- A script that calls this starts with routine.lua.
 function check.quota(key, limit, cost, at)
   local r, mode, plans, checked = read_record(key, ARGV[at + 2]), ARGV[at + 1], ARGV[at + 6], ARGV[at + 7]
-  local latest = plans ~= '' and checked + 0 >= (r.checked or 0)
+  local latest = mode ~= 'probe' and plans ~= '' and checked + 0 >= (r.checked or 0)
   local new_terms = latest and r.stored and plans ~= r.plans
   if new_terms and mode == 'cautious' and outdates(plans, r) then
     r.compared, r.doubt = false, 'lowered'
@@ -101,9 +109,9 @@ function check.quota(key, limit, cost, at)
   end
   local spent, room, uncompared = r.spent + r.others, limit + r.credit + r.returned, mode == 'cautious' and not r.compared
   local has_room = spent + cost <= room
-  local fits = not (uncompared and r.doubt) and (cost == 0 or mode == 'force' or (has_room and passes_alone(key, r, mode, ARGV[at], limit, cost)))
+  local fits = mode ~= 'probe' and not (uncompared and r.doubt) and (cost == 0 or mode == 'force' or (has_room and passes_alone(key, r, mode, ARGV[at], limit, cost)))
   return 10, fits and 0 or -1, function(take)
-    if latest and r.stored and r.terms ~= ARGV[at + 4] and ((take and cost > 0) or new_terms) then
+    if r.stored and r.terms ~= ARGV[at + 4] and (latest or expires_early(r.terms)) and ((take and cost > 0) or new_terms) then
       redis.call('HSET', key, 't', ARGV[at + 4])
       extend_record(key, ARGV[at + 5])
     end

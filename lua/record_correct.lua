@@ -2,8 +2,10 @@
 --
 -- KEYS  the record, and then the markers
 -- ARGV  region, customer, terms, ttl in ms, limit, units, quota.Overflow, time of the check or empty,
---       lifetime of a marker in ms, and the plans, time and included amount for a record without terms
--- Returns the units applied, those that overflow, and the marker's member if this is a repeat; then the record's fields and values
+--       lifetime of a marker in ms, the plans, time and included amount for a record without terms,
+--       and uncut (0 or 1) and recover of mark.Wanted
+-- Returns the units applied, those that overflow, and the marker's member if this is a repeat; then the record's fields and values.
+-- An uncut return beyond the usage changes nothing, and returns "exceeds".
 local function reply(applied, overflow, member)
   local all = {applied, overflow, member or ''}
   for name, value in pairs(fields) do
@@ -26,7 +28,9 @@ local applied, overflow = 0, 0
 if units > 0 and not fields.p and not t.active and get('s') + get('r') == 0 then merge_terms(ARGV[10], ARGV[11], ARGV[12]) end
 if units < 0 then
   local outstanding = (all or as_needed) and math.max(0, math.min(-units, t.overflowed)) or 0
+  if ARGV[14] ~= '0' then outstanding = ARGV[14] + 0 end
   overflow, recovered = all and units or 0 - outstanding, recovered + outstanding
+  if ARGV[13] == '1' and overflow - units > t.used then return 'exceeds' end
   local returned = math.min(overflow - units, t.used)
   if ARGV[8] ~= '' and ARGV[8] + 0 < get('e') then unwaived = unwaived + math.min(returned, t.waived) end
   raise('r', get('r') + returned)

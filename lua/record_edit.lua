@@ -1,6 +1,7 @@
 -- Edits the usage record KEYS[1] in memory; save() writes it. Follows record.lua.
 -- ARGV starts with region, customer, terms and ttl in ms.
 local key = KEYS[1]
+local empty_lifetime = '600000' -- quota.EmptyRecordLifetime in ms
 local found, fields, changed = read_record(key, ARGV[1]), {}, {}
 local function load_fields()
   local stored = redis.call('HGETALL', key)
@@ -89,7 +90,7 @@ local function trim_grants(names)
 end
 
 -- Writes the changes, and leaves in fields what Redis holds.
-local function save(compared)
+local function save(compared, expire_unused)
   local t = totals()
   compared = compared and not found.ended -- the caller has compared what the server may since have lost
   if changed.p and not compared and outdates(fields.p, found) then
@@ -103,7 +104,7 @@ local function save(compared)
       redis.call('HSET', key, 'f', '1', 'h', found.life)
       fields.h = nil
       for name in pairs(found.stored and fields or {}) do redis.call('HDEL', key, name) end
-      redis.call('PEXPIRE', key, '600000') -- quota.EmptyRecordLifetime
+      redis.call('PEXPIRE', key, empty_lifetime)
     end
     fields = {f = compared and '1' or nil}
     return
@@ -121,7 +122,15 @@ local function save(compared)
   local void = get('g') - t.granted + get('v') - t.waived + get('u')
   if void ~= get('x') then set('x', integer(void)) end
   if not fields.p then set('t', ARGV[3]) end
-  if changed.t or fields.t ~= ARGV[3] then extend_record(key, ARGV[4]) end
+  local unused = t.used == 0 and t.overflowed == 0 and not fields.i and get('g') + get('v') == 0
+  local terms = (fields.t or ARGV[3]):gsub(' $', '')
+  if unused and expire_unused and (ARGV[4] == '' or ARGV[4] - empty_lifetime > 0) then
+    set('t', terms .. ' ')
+    redis.call('PEXPIRE', key, empty_lifetime)
+  elseif changed.t or fields.t ~= ARGV[3] then
+    set('t', terms)
+    extend_record(key, ARGV[4])
+  end
   local changes = {}
   for name in pairs(changed) do
     changes[#changes + 1] = name

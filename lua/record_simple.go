@@ -5,7 +5,6 @@ import (
 	"slices"
 	"time"
 
-	"github.com/weirhq/weir/internal/model/mark"
 	"github.com/weirhq/weir/quota"
 )
 
@@ -16,7 +15,7 @@ func isSimple(u *quota.Update) bool {
 	r := &u.Merge
 	total := r.Total()
 	return len(r.Writers) == 1 && total.Spent > 0 && total == quota.Counts{Spent: total.Spent} && u.Return == 0 &&
-		u.Marks == mark.Update{} &&
+		u.Marks.Asked == 0 && !u.Marks.Served &&
 		r.Terms.Known() && r.Terms.At.UnixMicro() > 0 && r.Included != nil &&
 		r.Granted == 0 && r.Withdrawn == 0 && len(r.Grants) == 0 && r.Waived == 0 && r.Lapsed == 0 && r.Voided == 0 && r.ResetAt.IsZero()
 }

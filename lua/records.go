@@ -4,6 +4,7 @@ import (
 	"context"
 	"strconv"
 
+	"github.com/weirhq/weir/internal/model/report"
 	"github.com/weirhq/weir/internal/model/take"
 	"github.com/weirhq/weir/internal/redisclient"
 	"github.com/weirhq/weir/quota"
@@ -79,6 +80,9 @@ func updateCommand(u *quota.Update) []any {
 	if marks.Served {
 		args = append(args, "served", 1)
 	}
+	if marks.ExpireUnused && u.Merge.Included == nil { // otherwise a check was admitted
+		args = append(args, "expire", 1)
+	}
 	return appendNumbers(args, &u.Merge)
 }
 
@@ -88,6 +92,9 @@ func (s *Store) CorrectRecord(ctx context.Context, correction quota.Correction) 
 	c.Patient = true
 	if err := s.client.Do(ctx, c); err != nil {
 		return quota.Corrected{}, withLateOutcome(c, err)
+	}
+	if c.Reply() == "exceeds" {
+		return quota.Corrected{}, report.ErrExceedsUsage
 	}
 	n := numbersOf(c.Reply())
 	result := quota.Corrected{Applied: n.integer(), Overflow: n.integer()}
@@ -117,5 +124,5 @@ func correctCommand(c *quota.Correction) []any {
 		included = includedArgument(new(c.Terms.Included()))
 	}
 	args = append(appendAccount(args, c.Region, &c.Account), c.Account.Limit, c.Units, int(c.Overflow), checkedAt, quota.CorrectionMemory.Milliseconds())
-	return append(appendTerms(args, &c.Terms), included)
+	return append(appendTerms(args, &c.Terms), included, c.Wanted.Uncut, c.Wanted.Recover)
 }

@@ -15,7 +15,7 @@ do
 
   local only_spender = others and others == (former or '0')
   local same_terms = stored_plans == plans and stored_terms == terms and stored_included == included
-  if only_spender and same_terms and (stored_life == life or life == '') then
+  if mode ~= 'probe' and only_spender and same_terms and (stored_life == life or life == '') then
     former, spent, returned, credit, agreed = tonumber(others), tonumber(spent), tonumber(returned), tonumber(credit), tonumber(agreed)
     local checked = tonumber(stored_time)
     local readable = former and spent and returned and credit and agreed and checked and (former + spent + returned + credit + agreed + checked) * 0 == 0
@@ -35,7 +35,7 @@ do
         end
       end
     end
-  elseif not others and final == '1' and time + 0 >= 0 and redis.call('EXISTS', record) == 0 then
+  elseif mode ~= 'probe' and not others and final == '1' and time + 0 >= 0 and redis.call('EXISTS', record) == 0 then
     limit = limit + 0
     local fits = cost * regions <= limit and cost <= limit
     if cost > 0 and (fits or mode == 'force') then

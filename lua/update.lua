@@ -3,7 +3,7 @@
 -- KEYS  the record
 -- ARGV  region, customer, terms, ttl in ms, units to return, synced writer and changes, reported writer and changes,
 --       compared (0 or 1), plans, time of the check, included, and then pairs of a field and its value to merge,
---       among which "asked" and "served" are those of mark.Update
+--       among which "asked", "served" and "expire" are those of mark.Update
 -- Returns the fields and values of the record, and the pair "returned", units returned
 
 -- Another copy is ahead of this region's writer only if the server has gone back in time, in a life that scripts cannot read.
@@ -18,6 +18,7 @@ for i = 14, #ARGV, 2 do
 end
 
 local risen, asked, served = 0, 0, false
+local expire_unused = false
 for i = 14, #ARGV, 2 do
   local name, value = ARGV[i], ARGV[i + 1]
   local a, b, c = value:match('^(%d+) (%d+) ?(%d*)$')
@@ -25,6 +26,8 @@ for i = 14, #ARGV, 2 do
     asked = value + 0
   elseif name == 'served' then
     served = true
+  elseif name == 'expire' then
+    expire_unused = true
   elseif not a then
     raise(name, value)
   elseif c ~= '' then
@@ -65,7 +68,7 @@ if returned > 0 then
   returned = math.min(returned, totals().used)
   raise('r', get('r') + returned)
 end
-save(ARGV[10] == '1')
+save(ARGV[10] == '1', expire_unused)
 
 local reply = {'returned', integer(math.max(0, returned))}
 for name, value in pairs(fields) do

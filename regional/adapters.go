@@ -7,9 +7,11 @@ import (
 	"time"
 
 	"github.com/weirhq/weir/internal/base/background"
+	"github.com/weirhq/weir/internal/model/outage"
 	"github.com/weirhq/weir/internal/model/report"
 	"github.com/weirhq/weir/quota"
-	"github.com/weirhq/weir/regional/internal/records"
+	"github.com/weirhq/weir/regional/internal/records/copies"
+	"github.com/weirhq/weir/regional/internal/records/decide"
 )
 
 // The adapters present the exported Config to the internal packages, which cannot import its
@@ -33,9 +35,9 @@ func (a recordAdapter) SyncQuotas(ctx context.Context, region string, usage []qu
 	return results
 }
 
-func (a recordAdapter) DecideQuota(ctx context.Context, region string, r records.Request) (records.Decision, error) {
+func (a recordAdapter) DecideQuota(ctx context.Context, region string, r decide.Request) (decide.Decision, error) {
 	d, err := a.l.peers.get().DecideQuota(ctx, region, QuotaRequest(r))
-	return records.Decision(d), err
+	return decide.Decision(d), err
 }
 
 func (a recordAdapter) CorrectQuota(ctx context.Context, region string, c quota.Correction) (quota.Corrected, error) {
@@ -50,10 +52,23 @@ func (a recordAdapter) AllSupportLives() bool {
 	return a.l.peers.get().AllSupportLives()
 }
 
+func (a recordAdapter) MayExpireUnused() bool            { return a.l.peers.get().MayExpireUnused() }
+func (a recordAdapter) Holders() []string                { return a.l.peers.get().Holders() }
+func (a recordAdapter) Holder(node string) outage.Holder { return a.l.peers.get().Holder(node) }
+func (a recordAdapter) KeepWholeSlots() bool             { return a.l.peers.get().neighbours.KeepWholeSlots() }
+
+func (a recordAdapter) Charge(ctx context.Context, node string, charges []outage.Charge) error {
+	return a.l.peers.get().neighbours.Charge(ctx, node, charges)
+}
+
+func (a recordAdapter) PlaceMarker(ctx context.Context, region string, marker quota.Entry) {
+	_, _ = a.l.stores.takeIn(ctx, region, marker)
+}
+
 // backlogLedger is a Ledger that keeps the coordinators informed of the node's backlog.
 type backlogLedger interface {
 	TellBacklog(backlog func() report.Backlog)
-	// Leave is that of records.Ledger.
+	// Leave is that of copies.Safeguards.
 	Leave(ctx context.Context, usage []quota.Usage) bool
 }
 
@@ -63,19 +78,19 @@ func (a recordAdapter) Leave(ctx context.Context, usage []quota.Usage) bool {
 }
 
 func (a recordAdapter) KeepHeld(ctx context.Context, held iter.Seq[[]quota.Usage]) {
-	if ledger, ok := a.l.Ledger.(records.HoldingLedger); ok {
+	if ledger, ok := a.l.Ledger.(copies.HeldUsage); ok {
 		ledger.KeepHeld(ctx, held)
 	}
 }
 
 func (a recordAdapter) NoteHeld() {
-	if ledger, ok := a.l.Ledger.(records.HoldingLedger); ok {
+	if ledger, ok := a.l.Ledger.(copies.HeldUsage); ok {
 		ledger.NoteHeld()
 	}
 }
 
 func (a recordAdapter) NoteLoss(cause report.Cause, since time.Time) {
-	if ledger, ok := a.l.Ledger.(records.HoldingLedger); ok {
+	if ledger, ok := a.l.Ledger.(copies.HeldUsage); ok {
 		ledger.NoteLoss(cause, since)
 	}
 }
@@ -83,6 +98,19 @@ func (a recordAdapter) NoteLoss(cause report.Cause, since time.Time) {
 // correctionLedger is a Ledger that saves the corrections which the node holds.
 type correctionLedger interface {
 	KeepCorrections(held func() []*report.Correction) (saved []*report.Correction)
+}
+
+func (a recordAdapter) HasLastingVolume() bool {
+	ledger, ok := a.l.Ledger.(copies.HeldCorrections)
+	return ok && ledger.HasLastingVolume()
+}
+
+func (a recordAdapter) TakeOver(ctx context.Context, add func()) error {
+	if ledger, ok := a.l.Ledger.(copies.HeldCorrections); ok {
+		return ledger.TakeOver(ctx, add)
+	}
+	add()
+	return nil
 }
 
 // scanAdviser is a Ledger that hears from the coordinators whether the region needs a scan.

@@ -90,7 +90,6 @@ func (l *Limiter) answer(ctx context.Context, k *check, result outcome) Answer {
 		l.late.follow(k, result)
 	}
 	if a.Allowed && !k.Look {
-		l.receipts.addTo(k, result, &a)
 		l.keepSlots(k)
 	}
 	for i := range k.charges {
@@ -111,6 +110,9 @@ func (l *Limiter) answer(ctx context.Context, k *check, result outcome) Answer {
 			l.tellNeighbours(c)
 		}
 		a.Verdicts = append(a.Verdicts, c.verdict())
+	}
+	if a.Allowed && !k.Look {
+		l.receipts.addTo(k, result, &a)
 	}
 	if result == repeated {
 		repeatOverflows(k, &a)

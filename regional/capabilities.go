@@ -62,6 +62,7 @@ type fullPeers struct {
 	NeighbourPeers
 	livesPeers
 	receiptPeers
+	holderPeers
 
 	neighbours   fallback.Peers
 	learnedHomes learnedHomePeers
@@ -77,6 +78,7 @@ func resolvePeers(p Peers) fullPeers {
 		NeighbourPeers:  optional[NeighbourPeers](p, unsupported{}),
 		livesPeers:      optional[livesPeers](p, unsupported{}),
 		receiptPeers:    optional[receiptPeers](p, unsupported{}),
+		holderPeers:     optional[holderPeers](p, unsupported{}),
 		neighbours:      optional[fallback.Peers](p, unsupported{}),
 		learnedHomes:    optional[learnedHomePeers](p, nil),
 		bulk:            optional[bulkPeers](p, nil),
@@ -95,6 +97,13 @@ type livesPeers interface{ AllSupportLives() bool }
 // receiptPeers is Peers that know whether every node that may get a receipt reads more than the basic form.
 type receiptPeers interface{ ReadFullReceipts() bool }
 
+// holderPeers is Peers that know which nodes have wire.FeatureHolders, and can call them.
+type holderPeers interface {
+	Holders() []string
+	Holder(node string) outage.Holder
+	MayExpireUnused() bool
+}
+
 // optional returns value as an Interface, or the substitute if it is none.
 func optional[Interface any](value any, substitute Interface) Interface {
 	if implemented, ok := value.(Interface); ok {
@@ -110,6 +119,9 @@ func (unsupported) AllSupportLives() bool                        { return false 
 func (unsupported) ReadFullReceipts() bool                       { return false }
 func (unsupported) KeepWholeLimits() bool                        { return false }
 func (unsupported) KeepWholeSlots() bool                         { return false }
+func (unsupported) MayExpireUnused() bool                        { return false }
+func (unsupported) Holders() []string                            { return nil }
+func (unsupported) Holder(string) outage.Holder                  { return nil }
 func (unsupported) Forget(context.Context, string, Notice) error { return nil }
 
 func (unsupported) Charge(context.Context, string, []outage.Charge) error {

@@ -14,6 +14,7 @@ import (
 	"github.com/weirhq/weir/regional/internal/cluster"
 	"github.com/weirhq/weir/regional/internal/fallback"
 	"github.com/weirhq/weir/regional/internal/memstore"
+	"github.com/weirhq/weir/regional/internal/records/known"
 	"github.com/weirhq/weir/regional/internal/tokens"
 )
 
@@ -58,6 +59,7 @@ type charge struct {
 //	         ├─► short ──────► charged or denied   a bucket borrows
 //	         │         └─────► pending             once, to overdraw if the tokens come too late
 //	         └─► uncertain ──► charged or denied   a quota asks other copies, after all other limits have passed
+//	                   └─────► pending             its copy in the store can now decide
 type state uint8
 
 const (
@@ -104,6 +106,7 @@ type charger struct {
 	stores       *regionStores
 	floods       *floods
 	lineMemory   *lineMemory
+	sums         *known.Sums
 	local        *memstore.Store
 	whole        *fallback.Limits
 	learnedHomes home.Store // config.Store, or nil if that cannot keep learned homes
@@ -152,6 +155,7 @@ func (ch *charger) chargeStore(ctx context.Context, groups [][]*charge) {
 	flat, entries := make([]quota.Entry, 0, len(groups)), make([][]quota.Entry, len(groups))
 	for i, group := range groups {
 		first := len(flat)
+		ch.countHeldSums(group)
 		flat = appendEntries(flat, group)
 		entries[i] = flat[first:]
 	}
@@ -167,6 +171,15 @@ func (ch *charger) chargeStore(ctx context.Context, groups [][]*charge) {
 			ch.groupFailed(ctx, group, each[i])
 		} else {
 			ch.groupFailed(ctx, group, err)
+		}
+	}
+}
+
+// countHeldSums has the quotas of a group decided net of the corrections that nodes hold now.
+func (ch *charger) countHeldSums(group []*charge) {
+	for _, c := range group {
+		if q := c.entry.Quota; q != nil {
+			q.Wanted.Held = ch.sums.Counted(c.Key, c.onFailure == quota.Closed)
 		}
 	}
 }
@@ -222,6 +235,9 @@ func (ch *charger) groupFailed(ctx context.Context, group []*charge, err error) 
 
 // giveUp leaves a group to a remembered balance or the failure mode. Its store may still answer.
 func (ch *charger) giveUp(ctx context.Context, group []*charge, err error) {
+	if slices.ContainsFunc(group, (*charge).isProbe) { // the script takes nothing, however late it runs
+		err = cluster.NotApplied(err)
+	}
 	noteLateCall(group, err)
 	if !ch.floods.denyWithoutStore(group) {
 		ch.fallBack(ctx, group, err)
@@ -273,6 +289,8 @@ func (ch *charger) recordResults(group []*charge, results []quota.Result, source
 		switch {
 		case !r.OK || c.need > c.entry.Cost && r.Left < c.need-epsilon:
 			c.state = denied
+		case taken && c.isLocalQuotaWithoutStore():
+			c.state = uncertain
 		case taken:
 			c.state = charged
 		default:

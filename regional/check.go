@@ -273,7 +273,9 @@ func requeueFitting(charges []*charge, marker *charge) {
 
 func (l *Limiter) resolve(ctx context.Context, charges []*charge) {
 	background.Parallel(charges, func(_ int, c *charge) {
-		c.state = denied // unless the resolver admits it
+		if c.state == short {
+			c.state = denied // unless it borrows enough
+		}
 		if r, ok := c.counter.(resolver); ok {
 			r.resolve(ctx, l, c)
 		}

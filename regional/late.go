@@ -10,6 +10,7 @@ import (
 	"github.com/weirhq/weir/quota"
 	"github.com/weirhq/weir/regional/internal/observe"
 	"github.com/weirhq/weir/regional/internal/records"
+	"github.com/weirhq/weir/regional/internal/records/spread"
 )
 
 // A store that answers too late has usually taken the costs, while the failure mode decided the check.
@@ -60,9 +61,9 @@ func (lc *lateCalls) await(c *charge, call lateCall) (known, taken, repeat bool)
 	switch {
 	case c.entry.Quota == nil || call.cost == 0:
 	case taken:
-		lc.records.Charged(c.entry.Quota, &results[call.position].Receipt)
+		lc.records.Known.Recent.SawCharge(c.entry.Quota, &results[call.position].Receipt)
 	default:
-		lc.records.ChargeFailed(c.entry.Quota, err)
+		lc.records.Copies.Store.NoteFailure(c.entry.Quota.Account, err)
 	}
 	return err == nil || errors.Is(err, quota.ErrNotApplied), taken, repeat
 }
@@ -126,16 +127,16 @@ func (lc *lateCalls) correctQuota(c *charge, result outcome) {
 		case !known:
 			lc.metrics.UnknownOutcomes.Inc()
 		case taken && !relied:
-			lc.records.Holder.Undo(context.Background(), q.Account, int64(call.cost))
+			lc.records.Desk.Undo(context.Background(), q.Account, int64(call.cost))
 		case relied && !taken:
 			if !repeat {
 				lc.records.Holder.Hold(q.Account, q.Terms, int64(call.cost))
 			}
 			if c.quota.held != nil {
-				lc.records.Holder.UndoHeld(context.Background(), q.Account, *c.quota.held, int64(call.cost))
+				lc.records.Desk.UndoHeld(context.Background(), q.Account, c.quota.held, int64(call.cost))
 			}
 		case relied: // the sync that the check has queued may have overtaken its charge
-			lc.records.Checked(&records.Check{Account: q.Account, Terms: q.Terms, Admitted: true})
+			lc.records.Checked(&spread.Check{Account: q.Account, Terms: q.Terms, Admitted: true})
 		}
 	}
 }

@@ -23,6 +23,7 @@ import (
 	"github.com/weirhq/weir/regional/internal/memstore"
 	"github.com/weirhq/weir/regional/internal/observe"
 	"github.com/weirhq/weir/regional/internal/records"
+	"github.com/weirhq/weir/regional/internal/records/copies"
 	"github.com/weirhq/weir/regional/internal/tokens"
 )
 
@@ -74,7 +75,7 @@ type Limiter struct {
 	late        *lateCalls
 	quotas      *quotaStages
 	lines       *lines
-	corrections *corrections
+	adjustments *adjustments
 
 	metrics *observe.Metrics
 	denials *observe.Denials
@@ -113,9 +114,10 @@ func New(c Config) *Limiter {
 		Self: &l.self, Store: tokenAdapter{l}, LearnedHomes: l.learnedHomes, Peers: tokenAdapter{l}, Local: l.local, Whole: l.whole,
 		Work: l.work, Metrics: l.metrics,
 	})
-	store, _ := c.Store.(records.Store)
+	store, _ := c.Store.(copies.Backend)
 	l.records = records.New(records.Config{
-		Self: &l.self, Store: store, Reports: extras.Reports, Lives: extras.Lives, Correct: l.applyHeld, Tell: l.whole.TellUnapplied,
+		Self: &l.self, Store: store, Reports: extras.Reports, Lives: extras.Lives,
+		Ready: func() bool { return l.Index() != nil }, Corrected: func(key string) { l.floods.Forget(key) },
 		Peers: recordAdapter{l}, Ledger: recordAdapter{l}, Work: l.work, Metrics: l.metrics,
 	})
 	l.denials = observe.NewDenials(l.work, c.Region)
@@ -123,18 +125,18 @@ func New(c Config) *Limiter {
 	l.simulated, _ = c.Store.(*SimulatedMemory)
 	l.connectStages()
 	l.Calls = extra.Calls[Transfer, Level]{
-		Visit: l.visit, SyncQuotas: l.records.Syncer.SyncQuotas, Charge: l.whole.Charge, Flooded: l.floods.rank,
+		Visit: l.visit, SyncQuotas: l.records.Spreader.Receive, Charge: l.whole.Charge, Flooded: l.floods.rank,
 		KeepDenials: l.denials.KeepHistory, SampleSubjects: l.hotKeys.SampleSubjects, UnmatchedCorrections: l.metrics.Unmatched,
-		LargeRecords: l.records.Scanner.LargeRecords,
+		LargeRecords: l.records.Scanner.LargeRecords, Holder: l.records.Desk, SetMaxHeld: l.records.Known.Held.SetMax,
 	}
 	if ledger, ok := c.Ledger.(backlogLedger); ok {
 		ledger.TellBacklog(l.records.Backlog)
 	}
 	if ledger, ok := c.Ledger.(correctionLedger); ok {
-		l.records.Postponed.Resume(ledger.KeepCorrections)
+		l.records.Desk.Resume(ledger.KeepCorrections)
 	}
 	l.traffic = observe.NewTraffic(l.metrics)
-	l.metrics.Watch(observe.Node{Policy: l.policy, Skipped: l.skipped, Lag: l.records.Lag, Memory: l.local.Size, Corrections: l.records.Postponed.Count})
+	l.metrics.Watch(observe.Node{Policy: l.policy, Skipped: l.skipped, Lag: l.records.Lag, Memory: l.local.Size, Corrections: l.records.Desk.Count})
 	return l
 }
 
@@ -148,7 +150,7 @@ func (l *Limiter) connectStages() {
 		receipts: l.receipts, records: l.records, metrics: l.metrics,
 	}
 	l.charger = &charger{
-		self: &l.self, config: &l.Config, algorithms: algorithms{l}, stores: l.stores, lineMemory: turns,
+		self: &l.self, config: &l.Config, algorithms: algorithms{l}, stores: l.stores, lineMemory: turns, sums: l.records.Known.Sums,
 		local: l.local, whole: l.whole, learnedHomes: l.learnedHomes, tokens: l.tokens, work: l.work, simulated: l.simulated != nil,
 	}
 	l.floods = &floods{
@@ -161,8 +163,8 @@ func (l *Limiter) connectStages() {
 	l.late = &lateCalls{stores: l.stores, charger: l.charger, records: l.records, work: l.work, metrics: l.metrics}
 	l.quotas = &quotaStages{self: &l.self, now: l.now, charger: l.charger, records: l.records, metrics: l.metrics}
 	l.lines = &lines{planner: l.planner, charger: l.charger, lineMemory: turns, tokens: l.tokens, work: l.work, metrics: l.metrics}
-	l.corrections = &corrections{
-		self: &l.self, peers: &l.peers, remote: recordAdapter{l}, algorithms: algorithms{l},
+	l.adjustments = &adjustments{
+		self: &l.self, peers: &l.peers, algorithms: algorithms{l},
 		stores: l.stores, planner: l.planner, charger: l.charger, tokens: l.tokens, records: l.records, work: l.work,
 	}
 }

@@ -2,7 +2,6 @@ package regional
 
 import (
 	"context"
-	"errors"
 	"maps"
 	"slices"
 	"strings"
@@ -14,6 +13,8 @@ import (
 	"github.com/weirhq/weir/regional/internal/cluster"
 	"github.com/weirhq/weir/regional/internal/observe"
 	"github.com/weirhq/weir/regional/internal/records"
+	"github.com/weirhq/weir/regional/internal/records/held"
+	"github.com/weirhq/weir/regional/internal/records/spread"
 )
 
 // calendarQuota is the algorithm quota. The store admits a check that fits into this region's
@@ -36,32 +37,40 @@ type quotaStages struct {
 
 // quotaProgress is the part of a charge that only quotas use.
 type quotaProgress struct {
-	// urgent has the record synced with the next batch.
-	urgent bool
-	// created says that the region had no record, and newTerms that it had other plans before.
-	created, newTerms bool
-	// noRoom says that no retry will pass, so an overflow quota takes the cost.
-	noRoom bool
-	// deniedBelow is set when the quota counts as used up, which it does while less than this is left.
-	deniedBelow int64
-	// uncompared says that the record may have been lost, and must be compared before it decides.
-	uncompared bool
-	// hurried says that the store decided without that comparison, because the caller could not wait for it.
-	hurried bool
-	// overdraws says that the store was asked to go beyond the region's allowance.
-	overdraws bool
-	// awaitsReturns says that the cost fits once the store has the corrections that nodes still hold.
-	awaitsReturns bool
+	// copy says whether this region's copy of the record can decide.
+	copy copyState
+	// found is what the other copies need of the record, as far as the answers have shown.
+	found spread.State
 	// marks are those of the store's last answer.
 	marks mark.Charge
 	// waitEnds is when the policy's borrowWait ends; zero before the first wait.
 	waitEnds time.Time
 	// held is the charge in the node's memory, if a local quota admitted it while the store was down.
-	held *records.Held
+	held *held.Charge
+
+	// noRoom says that no retry will pass, so an overflow quota takes the cost.
+	noRoom bool
+	// deniedBelow is set when the quota counts as used up, which it does while less than this is left.
+	deniedBelow int64
 }
 
+// copyState is what a check has learnt about this region's copy. It selects the step for an uncertain charge.
+type copyState uint8
+
+const (
+	trusted     copyState = iota // it decides within the region's allowance
+	uncompared                   // it may have been lost, and must be compared first
+	unverified                   // it decides without that comparison, for which the caller could not wait
+	behind                       // it lacks usage from an outage that has just ended
+	unreachable                  // the store has failed, so the node holds the record
+	unrecorded                   // the same, but the node had no room
+)
+
+// find notes that the record is at least in a state.
+func (p *quotaProgress) find(s spread.State) { p.found = max(p.found, s) }
+
 func (qs *quotaStages) plan(c *charge, k *check) {
-	regions := len(qs.records.Regions().All())
+	regions := len(qs.records.Copies.Regions.All())
 	onlyCounts := c.Policy.Soft || c.Numbers.Unlimited
 	// A shadow counts every request that passes, since it denies none.
 	force := onlyCounts || (c.Policy.Shadow && !k.Look)
@@ -85,12 +94,13 @@ func (qs *quotaStages) plan(c *charge, k *check) {
 	if force {
 		c.onFailure = quota.Open
 	}
-	q.Patient = c.mayOutwaitStore() && qs.records.Decider.JustWaited(c.Key)
+	q.Patient = c.mayOutwaitStore() && qs.records.Known.JustWaited(c.Key)
+	q.Wanted.Probe = c.onFailure == quota.Local && c.need > 0 && qs.records.Holder.IsAhead(&q.Account, int64(c.need))
 }
 
 // mayAskOtherCopies reports whether the record has other copies, and the policy waits for them.
 func (qs *quotaStages) mayAskOtherCopies(c *charge) bool {
-	return qs.records.HasOtherCopies() && cluster.BorrowWait(c.Policy) > 0
+	return qs.records.Copies.HasOthers() && cluster.BorrowWait(c.Policy) > 0
 }
 
 // coverSharedMeters leaves one charge per meter, that of the strictest policy. Its terms list the others too.
@@ -145,61 +155,85 @@ func (qs *quotaStages) interpret(c *charge, r quota.Result) {
 		qs.interpretFailure(c)
 		return
 	}
-	progress := &c.quota
-	progress.marks = r.Receipt.Marks
-	progress.uncompared = r.Receipt.Uncompared
-	progress.created = progress.created || r.Receipt.Created
-	progress.newTerms = progress.newTerms || r.Receipt.NewTerms
-	spent := c.state == charged && c.entry.Cost > 0
-	if spent {
-		qs.records.Charged(c.entry.Quota, &r.Receipt)
-		if progress.overdraws {
+	if c.isProbe() {
+		c.quota.copy = behind
+		c.state = uncertain
+		return
+	}
+
+	q := c.entry.Quota
+	c.noteReceipt(&r)
+	qs.sawBalance(c, q.Wanted.Held)
+	if c.state == charged && c.entry.Cost > 0 {
+		qs.records.Known.Recent.SawCharge(q, &r.Receipt)
+		if q.Wanted.Overdraft {
 			qs.metrics.QuotaOverdrafts.Inc()
 		}
 	}
-	if r.Receipt.NewTerms || c.comparesAtOnce(&r.Receipt) || (spent && syncsAtOnce(&r, c.entry.Cost)) {
-		progress.urgent = true
-	}
-	qs.sawBalance(c)
-	if unapplied := qs.records.Postponed.Units(c.Key); unapplied < 0 && c.onFailure != quota.Closed {
-		c.remaining -= float64(unapplied)
-		progress.awaitsReturns = r.Left < c.need && c.remaining >= c.need
-	}
-	mayFitTotal := c.remaining >= c.need || progress.uncompared || progress.hurried
+
+	mayFitTotal := c.remaining >= c.need || c.quota.copy != trusted
 	shadowOverLimit := c.Policy.Shadow && c.need > 0 && r.Left < 0
 	switch {
-	case c.state == denied && mayFitTotal && !c.entry.Quota.Force:
+	case c.state == denied && mayFitTotal && !q.Force:
 		c.state = uncertain
 	case c.state == denied, shadowOverLimit:
-		c.exhaust(qs.now())
+		qs.exhaust(c)
 	}
 }
 
-// sawBalance keeps what is left of a local quota for the next outage.
-func (qs *quotaStages) sawBalance(c *charge) {
+// noteReceipt keeps what the store's answer says about the record.
+func (c *charge) noteReceipt(r *quota.Result) {
+	p := &c.quota
+	p.marks = r.Receipt.Marks
+	if r.Receipt.Uncompared {
+		p.copy = uncompared
+	} else if p.copy != unverified {
+		p.copy = trusted
+	}
+
+	spent := c.state == charged && c.entry.Cost > 0
+	switch {
+	case r.Receipt.NewTerms:
+		p.find(spread.NewTerms)
+	case c.comparesAtOnce(&r.Receipt), spent && syncsAtOnce(r, c.entry.Cost):
+		p.find(spread.Urgent)
+	case r.Receipt.Created:
+		p.find(spread.Created)
+	}
+}
+
+// sawBalance keeps what is left of a local quota for the next outage, without the held units that it is net of.
+func (qs *quotaStages) sawBalance(c *charge, heldUnits int64) {
 	if c.Policy.OnStoreFailure == quota.Local {
-		qs.records.Holder.Saw(&c.entry.Quota.Account, int64(c.remaining))
+		qs.records.Known.SawBalance(&c.entry.Quota.Account, int64(c.remaining)+heldUnits)
 	}
 }
 
-func (qs *quotaStages) interpretFailure(c *charge) {
-	notApplied := errors.Is(c.failure, quota.ErrNotApplied)
-	c.wait = cluster.FailureWait
-	if c.entry.Cost > 0 && !notApplied && !c.awaitsLateReply() {
-		qs.metrics.UnknownOutcomes.Inc()
-		qs.records.ChargeFailed(c.entry.Quota, c.failure)
-	}
-	if c.onFailure == quota.Local {
-		c.remaining = float64(qs.records.Holder.Left(&c.entry.Quota.Account))
-		if c.state == charged && c.need > 0 {
-			c.state = uncertain
-		}
-	}
+func (qs *quotaStages) heldUnits(c *charge) int64 {
+	return qs.records.Known.Sums.Counted(c.Key, c.onFailure == quota.Closed)
 }
 
 // exhaust denies a charge that does not fit what is left.
-func (c *charge) exhaust(now time.Time) {
-	c.state, c.wait, c.quota.noRoom, c.quota.deniedBelow = denied, c.periodWait(now), true, int64(c.need)
+func (qs *quotaStages) exhaust(c *charge) {
+	// A closed policy spends no held returns. They will make room, so it must not take credits either.
+	if c.onFailure == quota.Closed {
+		if units := qs.records.Known.Sums.Total(c.Key).Units; units < 0 && c.remaining-float64(units) >= c.need {
+			c.denyForFailure()
+			return
+		}
+	}
+
+	c.state = denied
+	c.wait = c.periodWait(qs.now())
+	c.quota.noRoom = true
+	c.quota.deniedBelow = int64(c.need)
+}
+
+// denyForFailure denies a charge that may fit once a failure has ended.
+func (c *charge) denyForFailure() {
+	c.state = denied
+	c.source = ByFailure
+	c.wait = cluster.FailureWait
 }
 
 // comparesAtOnce reports whether a record that may have been lost is compared with the next batch. A region admits
@@ -227,41 +261,45 @@ func (c *charge) periodWait(now time.Time) time.Duration {
 
 func (calendarQuota) undo(ctx context.Context, l *Limiter, c *charge) {
 	if c.quota.held != nil {
-		l.records.Holder.UndoHeld(ctx, c.entry.Quota.Account, *c.quota.held, int64(c.entry.Cost))
+		l.records.Desk.UndoHeld(ctx, c.entry.Quota.Account, c.quota.held, int64(c.entry.Cost))
 	} else {
-		l.records.Holder.Undo(ctx, c.entry.Quota.Account, int64(c.entry.Cost))
+		l.records.Desk.Undo(ctx, c.entry.Quota.Account, int64(c.entry.Cost))
 	}
-}
-
-// missedStore reports whether the failure mode admitted a charge that the store certainly lacks.
-// A call that timed out usually reaches Redis after all, and must not be billed twice.
-func (c *charge) missedStore() bool {
-	return c.state == charged && c.source == ByFailure && errors.Is(c.failure, quota.ErrNotApplied)
 }
 
 // conclude tells the record how a check ended.
 func (qs *quotaStages) conclude(c *charge, result outcome) {
-	q := c.entry.Quota
 	switch {
 	case result != admitted && c.Policy.Shadow: // it was only read
-	case result == admitted && c.missedStore() && c.quota.held != nil:
-		qs.records.Holder.Hold(q.Account, q.Terms, 0)
 	case result == admitted && c.missedStore():
-		qs.records.Holder.Hold(q.Account, q.Terms, int64(c.entry.Cost))
+		qs.hold(c)
 	case c.source != ByMissingKey && c.source != source.Remembered:
-		check := records.Check{Account: q.Account, Terms: q.Terms, Admitted: result == admitted, Urgent: c.quota.urgent}
-		check.Created, check.NewTerms, check.Alone = c.quota.created, c.quota.newTerms, cluster.BorrowWait(c.Policy) == 0
-		check.Unused = c.entry.Cost == 0 && c.quota.marks.Writer == ""
-		if c.quota.deniedBelow > 0 && result != repeated && !c.capped {
-			check.DeniedCost, check.DeniedBelow = int64(c.need), c.quota.deniedBelow
-			check.DeniedGiven = c.quota.marks.Given
-		}
-		if c.source == ByStore {
-			check.Left, check.Charged = int64(c.remaining), result == admitted && c.entry.Cost > 0
-			check.Marks = c.quota.marks
-		}
+		check := c.asCheck(result)
 		qs.records.Checked(&check)
 	}
+}
+
+func (c *charge) asCheck(result outcome) spread.Check {
+	check := spread.Check{
+		Account:  c.entry.Quota.Account,
+		Terms:    c.entry.Quota.Terms,
+		Admitted: result == admitted,
+		Unused:   c.entry.Cost == 0 && c.quota.marks.Writer == "",
+		Alone:    cluster.BorrowWait(c.Policy) == 0,
+		Found:    c.quota.found,
+	}
+
+	if c.quota.deniedBelow > 0 && result != repeated && !c.capped {
+		check.DeniedCost = int64(c.need)
+		check.DeniedBelow = c.quota.deniedBelow
+		check.DeniedGiven = c.quota.marks.Given
+	}
+	if c.source == ByStore {
+		check.Left = int64(c.remaining)
+		check.Charged = result == admitted && c.entry.Cost > 0
+		check.Marks = c.quota.marks
+	}
+	return check
 }
 
 func (calendarQuota) look(ctx context.Context, l *Limiter, c *charge) {
@@ -274,7 +312,7 @@ func (calendarQuota) look(ctx context.Context, l *Limiter, c *charge) {
 
 func (qs *quotaStages) look(ctx context.Context, c *charge) {
 	account := c.entry.Quota.Account
-	record, missing, err := qs.records.Syncer.Read(ctx, account)
+	synced, err := qs.records.Spreader.Read(ctx, account)
 	if err != nil {
 		c.parts = []Part{{Region: qs.self.Region}}
 		if c.onFailure == quota.Local {
@@ -284,23 +322,29 @@ func (qs *quotaStages) look(ctx context.Context, c *charge) {
 		}
 		return
 	}
+
+	record := synced.Record
+	missing := synced.Missing
 	used := map[string]int64{}
-	for _, region := range qs.records.Regions().All() {
+	for _, region := range qs.records.Copies.Regions.All() {
 		used[region] = 0
 	}
 	for writer, counts := range record.Writers {
 		used[quota.WriterRegion(writer)] += counts.Spent - counts.Returned
 	}
 	for _, region := range slices.Sorted(maps.Keys(used)) {
-		answered := slices.Contains(qs.records.Regions().All(), region) && !slices.Contains(missing, region)
+		answered := slices.Contains(qs.records.Copies.Regions.All(), region) && !slices.Contains(missing, region)
 		c.parts = append(c.parts, Part{Region: region, Answered: answered, Used: used[region]})
 	}
-	c.state, c.source, c.remaining = fits, ByStore, float64(record.Remaining(account.Limit))
+
+	c.state = fits
+	c.source = ByStore
+	c.remaining = float64(record.Remaining(account.Limit) - qs.heldUnits(c))
 	failsClosed := len(missing) > 0 && c.onFailure == quota.Closed && c.entry.Cost > 0
 	if c.need > max(0, c.remaining) {
-		c.exhaust(qs.now())
-	} else if failsClosed && !qs.records.Regions().FitsAlone(&record, account.Limit, int64(c.entry.Cost)) {
-		c.state, c.source, c.wait = denied, ByFailure, cluster.FailureWait // as a check would be
+		qs.exhaust(c)
+	} else if failsClosed && !qs.records.Copies.Regions.FitsAlone(&record, account.Limit, int64(c.entry.Cost)) {
+		c.denyForFailure() // as a check would be
 	}
 }
 
@@ -310,7 +354,7 @@ func (calendarQuota) reset(ctx context.Context, l *Limiter, c *charge) error {
 
 // FlushUsage returns nil once the quota usage that this node and its region's store hold has reached
 // the live regions and the ledger. Checks that run meanwhile can add more.
-func (l *Limiter) FlushUsage(ctx context.Context) error { return l.records.Scanner.Flush(ctx) }
+func (l *Limiter) FlushUsage(ctx context.Context) error { return l.records.Flush(ctx) }
 
 // ReportAllUsage sends every usage record in the region's store to a ledger that may have lost some.
 // It reads the store at the bounded rate of a scan.

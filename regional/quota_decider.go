@@ -5,10 +5,10 @@ import (
 	"errors"
 	"time"
 
-	"github.com/weirhq/weir/internal/model/mark"
 	"github.com/weirhq/weir/quota"
 	"github.com/weirhq/weir/regional/internal/cluster"
-	"github.com/weirhq/weir/regional/internal/records"
+	"github.com/weirhq/weir/regional/internal/records/decide"
+	"github.com/weirhq/weir/regional/internal/records/spread"
 )
 
 // QuotaRequest asks a key's home region to decide a check near the end of a quota.
@@ -34,7 +34,7 @@ type QuotaDecision struct {
 // DecideQuota charges a cost, syncs the record with all regions, and returns the cost unless the
 // total still fits. Several regions may do this at once; a home only keeps them from denying each other.
 func (l *Limiter) DecideQuota(ctx context.Context, r QuotaRequest) (QuotaDecision, error) {
-	d, err := l.records.Decider.DecideQuota(ctx, records.Request(r))
+	d, err := l.records.Decider.Serve(ctx, decide.Request(r))
 	return QuotaDecision(d), err
 }
 
@@ -43,50 +43,80 @@ func (l *Limiter) SyncQuota(ctx context.Context, u quota.Usage) (quota.Record, e
 	if u.Record.Granted > 0 {
 		defer l.floods.Forget(u.Account.Key)
 	}
-	return l.records.Syncer.SyncQuota(ctx, u)
+	merged := l.records.Spreader.Receive(ctx, []quota.Usage{u})[0]
+	return merged.Value, merged.Err
 }
 
-// resolve asks the other copies of the record. It leaves the charge pending if the store can now decide.
+// resolve takes one step for an uncertain charge. It leaves the charge pending if the store can now decide.
 func (qs *quotaStages) resolve(ctx context.Context, c *charge) {
-	q := c.entry.Quota
-	canSync, hurried := qs.records.Regions().CanSync(ctx), qs.records.Regions().IsHurried(ctx)
+	t := qs.timeToSync(ctx, c)
 	if c.Policy.BorrowWait != nil {
-		if c.quota.waitEnds.IsZero() {
-			c.quota.waitEnds = time.Now().Add(cluster.BorrowWait(c.Policy))
-		}
-		// A caller who waits as long as the policy does gets the policy's answer.
-		deadline, ok := ctx.Deadline()
-		if !ok || !deadline.Before(c.quota.waitEnds) || cluster.BorrowWait(c.Policy) == 0 {
-			canSync, hurried = true, false
-		}
 		var cancel context.CancelFunc
-		ctx, cancel = context.WithDeadlineCause(ctx, c.quota.waitEnds, records.ErrBorrowWait)
+		ctx, cancel = context.WithDeadlineCause(ctx, c.quota.waitEnds, decide.ErrBorrowWait)
 		defer cancel()
 	}
 	if c.mayOutwaitStore() {
-		q.Patient = true
-		qs.records.Decider.NoteWaiting(c.Key)
+		c.entry.Quota.Patient = true
+		qs.records.Known.NoteWaiting(c.Key)
 	}
-	r := records.Request{Account: q.Account, Cost: int64(c.entry.Cost), FailClosed: c.onFailure == quota.Closed, Terms: q.Terms}
-	switch {
-	case c.source == ByFailure:
+
+	switch c.quota.copy {
+	case unreachable:
 		qs.decideHeld(ctx, c, false)
-	case c.quota.awaitsReturns && r.Cost == 0:
-		c.state = charged
-	case c.quota.awaitsReturns:
+	case behind:
+		qs.catchUp(ctx, c)
+	case uncompared:
+		qs.compare(ctx, c, t)
+	default:
+		qs.exceedAllowance(ctx, c, t)
+	}
+}
+
+// syncTime is the time that a caller has for a sync with the other regions.
+type syncTime uint8
+
+const (
+	ample  syncTime = iota
+	tight           // the sync may well outlast the deadline
+	noTime          // it is likely to
+)
+
+// timeToSync also starts the policy's borrowWait.
+func (qs *quotaStages) timeToSync(ctx context.Context, c *charge) syncTime {
+	if c.Policy.BorrowWait != nil {
+		wait := cluster.BorrowWait(c.Policy)
+		if c.quota.waitEnds.IsZero() {
+			c.quota.waitEnds = time.Now().Add(wait)
+		}
+
+		// A caller who waits as long as the policy does gets the policy's answer.
+		if deadline, ok := ctx.Deadline(); !ok || !deadline.Before(c.quota.waitEnds) || wait == 0 {
+			return ample
+		}
+	}
+
+	switch regions := qs.records.Copies.Regions; {
+	case !regions.CanSync(ctx):
+		return noTime
+	case regions.IsHurried(ctx):
+		return tight
+	}
+	return ample
+}
+
+// exceedAllowance decides a cost that the region may not admit by itself.
+func (qs *quotaStages) exceedAllowance(ctx context.Context, c *charge, t syncTime) {
+	switch {
+	case t != ample && qs.mayOverdraw(c):
 		c.state = pending
-		q.Force = true
-	case c.quota.uncompared:
-		qs.compare(ctx, c, canSync)
-	case hurried && qs.mayOverdraw(c):
-		c.state, c.quota.overdraws, q.Cautious = pending, true, false
-		q.Wanted = mark.Wanted{Marks: true, Overdraft: true}
-	case c.quota.hurried, !canSync && !qs.records.Regions().Partitioned():
+		c.entry.Quota.Cautious = false
+		c.entry.Quota.Wanted.Overdraft = true
+	case c.quota.copy == unverified, t == noTime && !qs.records.Copies.Regions.Partitioned():
 		c.leaveUndecided()
-	case !canSync || ctx.Err() != nil:
+	case t == noTime, ctx.Err() != nil:
 		qs.decideAlone(ctx, c)
 	default:
-		qs.askDecider(ctx, c, r)
+		qs.askDecider(ctx, c)
 	}
 }
 
@@ -99,47 +129,60 @@ func (c *charge) mayOutwaitStore() bool {
 // mayOverdraw reports whether the store has yet to be asked to admit a charge beyond the region's allowance.
 func (qs *quotaStages) mayOverdraw(c *charge) bool {
 	permitted := c.onFailure != quota.Closed && (c.Policy.Overdraft == nil || *c.Policy.Overdraft)
-	return permitted && !c.quota.overdraws && c.remaining >= c.need && qs.records.Regions().AllSupportLives()
+	return permitted && !c.entry.Quota.Wanted.Overdraft && c.remaining >= c.need && qs.records.Copies.Regions.AllSupportLives()
 }
 
-func (qs *quotaStages) compare(ctx context.Context, c *charge, canWait bool) {
-	if !canWait { // the comparison runs on, for the retry
+func (qs *quotaStages) compare(ctx context.Context, c *charge, t syncTime) {
+	if t == noTime { // the comparison runs on, for the retry
 		var cancel context.CancelFunc
 		ctx, cancel = context.WithCancel(ctx)
 		cancel()
 	}
-	if err := qs.records.Syncer.Compare(ctx, c.entry.Quota.Account); err != nil && ctx.Err() != nil && !errors.Is(context.Cause(ctx), records.ErrBorrowWait) {
+
+	err := qs.records.Spreader.Compare(ctx, c.entry.Quota.Account)
+	if callerLeft := err != nil && ctx.Err() != nil && !errors.Is(context.Cause(ctx), decide.ErrBorrowWait); callerLeft {
 		// Each region is safe within its fraction, unless it has lost the record or the limit has fallen.
 		if c.onFailure == quota.Closed || c.quota.marks.Outdated {
 			c.leaveUndecided()
 			return
 		}
-		c.quota.hurried = true
+		c.quota.copy = unverified
 	}
-	c.state, c.entry.Quota.Cautious = pending, false
+
+	c.state = pending
+	c.entry.Quota.Cautious = false
 }
 
 // leaveUndecided denies a check whose caller cannot wait for the other regions. The sync that
 // follows renews this region's fraction, so a retry passes unless it needs an overdraft and may have none.
 func (c *charge) leaveUndecided() {
-	c.source, c.wait, c.quota.urgent = ByDeadline, quota.DefaultBorrowWait, true
+	c.state = denied
+	c.source = ByDeadline
+	c.wait = quota.DefaultBorrowWait
+	c.quota.find(spread.Urgent)
 	c.quota.marks.Given = nil // this copy may lack earlier grants
+
 	q := c.entry.Quota
-	if unreachable := int64(c.need) * int64(q.Regions); !c.quota.uncompared && int64(c.remaining) < unreachable {
-		c.quota.noRoom = c.remaining < c.need // a deadline alone must not cost the customer credits
-		if usedUp := max(int64(q.Regions), q.Account.Limit/100) + 1; int64(c.remaining) < usedUp && !c.quota.overdraws {
-			c.quota.deniedBelow = min(unreachable, usedUp)
-		}
-		if c.remaining < c.need { // the sync that follows drops this denial if it finds a top-up
-			c.quota.deniedBelow = max(c.quota.deniedBelow, int64(c.need))
-		}
+	passesAloneFrom := int64(c.need) * int64(q.Regions)
+	if c.quota.copy == uncompared || int64(c.remaining) >= passesAloneFrom {
+		return
+	}
+
+	if usedUp := max(int64(q.Regions), q.Account.Limit/100) + 1; int64(c.remaining) < usedUp && !q.Wanted.Overdraft {
+		c.quota.deniedBelow = min(passesAloneFrom, usedUp)
+	}
+	c.quota.noRoom = c.remaining < c.need // a deadline alone must not cost the customer credits
+	if c.quota.noRoom {                   // the sync that follows drops this denial if it finds a top-up
+		c.quota.deniedBelow = max(c.quota.deniedBelow, int64(c.need))
 	}
 }
 
-func (qs *quotaStages) askDecider(ctx context.Context, c *charge, r records.Request) {
-	d, err := qs.records.Decider.Ask(ctx, r)
-	switch {
-	case errors.Is(err, records.ErrUndecided):
+func (qs *quotaStages) askDecider(ctx context.Context, c *charge) {
+	q := c.entry.Quota
+	r := decide.Request{Account: q.Account, Cost: int64(c.entry.Cost), FailClosed: c.onFailure == quota.Closed, Terms: q.Terms}
+
+	switch d, err := qs.records.Decider.Ask(ctx, r); {
+	case errors.Is(err, decide.ErrUndecided):
 		c.leaveUndecided()
 	case err != nil:
 		qs.charger.fallBack(ctx, []*charge{c}, err)
@@ -148,23 +191,27 @@ func (qs *quotaStages) askDecider(ctx context.Context, c *charge, r records.Requ
 	}
 }
 
-func (qs *quotaStages) applyDecision(c *charge, d *records.Decision) {
-	c.source, c.quota.urgent = ByHome, true
+func (qs *quotaStages) applyDecision(c *charge, d *decide.Decision) {
+	c.source = ByHome
+	c.quota.find(spread.Urgent)
+
+	heldUnits := qs.heldUnits(c)
 	if !d.Record.Empty() {
 		c.quota.marks.Given = new(d.Record.Granted + d.Record.Waived)
-		c.remaining = float64(d.Record.Remaining(c.entry.Quota.Account.Limit))
+		c.remaining = float64(d.Record.Remaining(c.entry.Quota.Account.Limit) - heldUnits)
 	} else if d.Admitted { // the sync was cut short
 		c.remaining -= c.entry.Cost
 	}
-	qs.sawBalance(c)
+	qs.sawBalance(c, heldUnits)
+
 	switch {
 	case d.Admitted:
 		c.state = charged
 	case d.Incomplete:
-		c.source, c.wait = ByFailure, cluster.FailureWait
+		c.denyForFailure()
 	default:
 		c.remaining = min(c.remaining, c.need-1)
-		c.exhaust(qs.now())
+		qs.exhaust(c)
 	}
 	if d.Incomplete {
 		qs.metrics.Unconfirmed.Inc()
@@ -176,11 +223,13 @@ func (qs *quotaStages) applyDecision(c *charge, d *records.Decision) {
 func (qs *quotaStages) decideAlone(ctx context.Context, c *charge) {
 	qs.metrics.Unconfirmed.Inc()
 	if c.onFailure == quota.Closed {
-		c.source, c.wait = ByFailure, cluster.FailureWait
+		c.denyForFailure()
 		return
 	}
+
 	alone := *c.entry.Quota
-	alone.Regions, c.quota.overdraws = 1, false
+	alone.Regions = 1
+	alone.Wanted.Overdraft = false
 	c.entry.Quota = &alone
 	qs.charger.chargeStore(ctx, [][]*charge{{c}})
 }

@@ -6,21 +6,70 @@ import (
 
 	"github.com/weirhq/weir/quota"
 	"github.com/weirhq/weir/regional/internal/cluster"
-	"github.com/weirhq/weir/regional/internal/records"
+	"github.com/weirhq/weir/regional/internal/records/held"
+	"github.com/weirhq/weir/regional/internal/records/spread"
 )
 
-// decideHeld decides a local quota whose store has failed. records/held_decide.go has the rules.
+// isProbe reports whether the store is only asked whether it is back, because the node knows more of the record.
+func (c *charge) isProbe() bool { return c.entry.Quota != nil && c.entry.Quota.Wanted.Probe }
+
+// isLocalQuotaWithoutStore reports whether decideHeld has to decide a charge, after all others have passed.
+func (c *charge) isLocalQuotaWithoutStore() bool {
+	return c.source == ByFailure && c.entry.Quota != nil && c.onFailure == quota.Local && c.need > 0
+}
+
+// missedStore reports whether the failure mode admitted a charge that the store certainly lacks.
+// A call that timed out usually reaches Redis after all, and must not be billed twice.
+func (c *charge) missedStore() bool {
+	return c.state == charged && c.source == ByFailure && errors.Is(c.failure, quota.ErrNotApplied)
+}
+
+func (qs *quotaStages) interpretFailure(c *charge) {
+	account := &c.entry.Quota.Account
+	c.quota.copy = unreachable
+	c.wait = cluster.FailureWait
+	if c.onFailure == quota.Local {
+		c.remaining = float64(qs.records.Known.Left(account))
+	}
+
+	store := qs.records.Copies.Store
+	store.NoteOutage()
+	if c.entry.Cost > 0 && !errors.Is(c.failure, quota.ErrNotApplied) && !c.awaitsLateReply() {
+		qs.metrics.UnknownOutcomes.Inc()
+		store.NoteFailure(*account, c.failure)
+	}
+}
+
+// hold keeps the terms of an admitted check that the store has missed, and its cost unless decideHeld has.
+func (qs *quotaStages) hold(c *charge) {
+	cost := int64(c.entry.Cost)
+	if c.quota.held != nil {
+		cost = 0
+	}
+	if q := c.entry.Quota; !qs.records.Holder.Hold(q.Account, q.Terms, cost) {
+		c.quota.copy = unrecorded
+	}
+}
+
+// catchUp has a store that is back decide a charge, once it has the usage of the outage.
+func (qs *quotaStages) catchUp(ctx context.Context, c *charge) {
+	qs.records.Holder.CatchUp(ctx, c.Key)
+	c.entry.Quota.Wanted.Probe = false
+	c.state = pending
+}
+
+// decideHeld decides a local quota whose store has failed. Package held has the rules.
 func (qs *quotaStages) decideHeld(ctx context.Context, c *charge, look bool) {
 	q := c.entry.Quota
-	d, ok := qs.records.Holder.DecideHeld(ctx, records.HeldRequest{
-		Request: records.Request{Account: q.Account, Cost: int64(c.entry.Cost), Terms: q.Terms}, Need: int64(c.need), Look: look,
+	d, hasRoom := qs.records.Holder.Decide(ctx, &held.Request{
+		Account: q.Account, Terms: q.Terms, Cost: int64(c.entry.Cost), Need: int64(c.need), Look: look,
 		TimedOut: !errors.Is(c.failure, quota.ErrNotApplied), Overdraft: c.Policy.Overdraft == nil || *c.Policy.Overdraft,
 	})
-	if !ok {
+	if !hasRoom {
 		d = qs.decideUnheld(ctx, c, look)
-	} else if d.Admitted {
-		c.quota.held = &d.Charge
 	}
+
+	c.quota.held = d.Charge
 	c.source = ByFailure
 	c.remaining = float64(d.Left)
 	switch usedUp := c.remaining < c.need; {
@@ -30,24 +79,23 @@ func (qs *quotaStages) decideHeld(ctx context.Context, c *charge, look bool) {
 		c.state = charged
 	case usedUp && d.Confirmed:
 		c.source = ByHome
-		c.quota.urgent = true
+		c.quota.find(spread.Urgent)
 		c.quota.marks.Given = &d.Given
-		c.exhaust(qs.now())
+		qs.exhaust(c)
 	default:
-		c.state = denied
-		c.wait = cluster.FailureWait
+		c.denyForFailure()
 		c.quota.noRoom = usedUp
 	}
 }
 
 // decideUnheld counts the node's part of what is left as a bucket, when the memory for records is full.
-func (qs *quotaStages) decideUnheld(ctx context.Context, c *charge, look bool) records.HeldDecision {
-	left := qs.records.Holder.Left(&c.entry.Quota.Account)
+func (qs *quotaStages) decideUnheld(ctx context.Context, c *charge, look bool) held.Decision {
+	left := qs.records.Known.Left(&c.entry.Quota.Account)
 	part := qs.charger.localEntry(c)
 	part.Capacity = max(1, qs.self.LocalShare(&c.Placement)*float64(left))
 	if float64(left) < c.need || look {
-		return records.HeldDecision{Admitted: float64(left) >= c.need, Left: left}
+		return held.Decision{Admitted: float64(left) >= c.need, Left: left}
 	}
 	results, _ := qs.charger.local.Take(ctx, []quota.Entry{part}) // memory does not fail
-	return records.HeldDecision{Admitted: results[0][0].OK, Left: left}
+	return held.Decision{Admitted: results[0][0].OK, Left: left}
 }

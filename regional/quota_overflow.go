@@ -95,7 +95,7 @@ func (qs *quotaStages) noteOverflows(ctx context.Context, charges []*charge) {
 	}
 	for _, c := range inState(charges, overflowed) {
 		if q := c.entry.Quota; c.entry.Cost > 0 {
-			qs.records.Corrector.Overflowed(context.WithoutCancel(ctx), q.Account, q.Terms, int64(c.entry.Cost))
+			qs.records.Corrector.Overflowed(ctx, q.Account, q.Terms, int64(c.entry.Cost))
 		}
 	}
 }

@@ -53,11 +53,16 @@ func (rs *receipts) of(k *check) string {
 	return r.String()
 }
 
-// uncharged lists the shadow policies that Settle and Refund must leave alone.
+// uncharged lists the shadow policies that Settle and Refund must leave alone, and the records that they must not refund.
 func (k *check) uncharged() (digests []uint32) {
 	for _, c := range k.shadows {
 		if _, corrected := c.counter.(corrector); corrected && c.passedBy {
 			digests = append(digests, shadowDigest(c))
+		}
+	}
+	for i := range k.charges {
+		if c := &k.charges[i]; c.quota.copy == unrecorded {
+			digests = append(digests, receipt.Digest(c.Key))
 		}
 	}
 	return slices.Compact(digests)

@@ -13,6 +13,7 @@ import (
 	"github.com/weirhq/weir/regional/internal/cluster"
 	"github.com/weirhq/weir/regional/internal/receipt"
 	"github.com/weirhq/weir/regional/internal/records"
+	"github.com/weirhq/weir/regional/internal/records/corrections"
 	"github.com/weirhq/weir/regional/internal/tokens"
 )
 
@@ -55,11 +56,6 @@ type step struct {
 	apply  func(ctx context.Context) ([]Correction, error)
 }
 
-// retriableError is the failure of a correction that a repeat with the same id applies exactly once.
-type retriableError struct{ error }
-
-func (e retriableError) Unwrap() error { return e.error }
-
 func (a *Adjustment) extra(p *quota.Policy) int64 {
 	if p.Unit != "" {
 		return a.Extras[p.Unit]
@@ -90,7 +86,7 @@ func (l *Limiter) Settle(ctx context.Context, attributes map[string]string, more
 // Adjust corrects what a check took, into debt if need be. Invalid input changes nothing. After
 // any other error some limits may be corrected; a repeat with the same ID corrects only the others.
 func (l *Limiter) Adjust(ctx context.Context, a Adjustment) ([]Correction, error) {
-	steps, err := l.corrections.plan(&a)
+	steps, err := l.adjustments.plan(&a)
 	if err != nil {
 		return nil, err
 	}
@@ -100,7 +96,7 @@ func (l *Limiter) Adjust(ctx context.Context, a Adjustment) ([]Correction, error
 	background.Parallel(steps, func(i int, s step) {
 		if results[i], errs[i] = s.apply(ctx); errs[i] != nil {
 			advice := "the correction may have been applied, and a retry with the same request_id will not apply it again"
-			if _, retriable := errors.AsType[retriableError](errs[i]); retriable || errors.Is(errs[i], quota.ErrNotApplied) {
+			if _, retriable := errors.AsType[corrections.RetriableError](errs[i]); retriable || errors.Is(errs[i], quota.ErrNotApplied) {
 				advice = "retry with the same request_id"
 			}
 			errs[i] = fmt.Errorf("%w: policy %s: %s; %s", quota.ErrUnavailable, s.charge.Policy.ID, errs[i].Error(), advice)
@@ -111,11 +107,10 @@ func (l *Limiter) Adjust(ctx context.Context, a Adjustment) ([]Correction, error
 	return slices.Concat(results...), errors.Join(errs...)
 }
 
-// corrections plans and applies the steps of Settle and Refund.
-type corrections struct {
+// adjustments plans and applies the steps of Settle and Refund.
+type adjustments struct {
 	self       *cluster.Self
 	peers      *peerCapabilities
-	remote     recordAdapter
 	algorithms algorithms
 	stores     *regionStores
 	planner    *planner
@@ -126,7 +121,7 @@ type corrections struct {
 }
 
 // plan returns the steps by policy id.
-func (cs *corrections) plan(a *Adjustment) (steps []step, err error) {
+func (cs *adjustments) plan(a *Adjustment) (steps []step, err error) {
 	var r receipt.Receipt
 	if a.Receipt != "" {
 		if r, err = a.readReceipt(); err != nil {

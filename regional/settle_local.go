@@ -15,7 +15,7 @@ import (
 
 // correctRateLimit corrects a bucket or a log. A local one whose store is down is corrected in memory, which decides its checks.
 // A bucket with a line is not, since its turns would change.
-func (cs *corrections) correctRateLimit(ctx context.Context, c *charge, a *Adjustment, checkedIn string, apply correction) ([]Correction, error) {
+func (cs *adjustments) correctRateLimit(ctx context.Context, c *charge, a *Adjustment, checkedIn string, apply correction) ([]Correction, error) {
 	results, err := cs.correctOnce(ctx, c, a, checkedIn, apply)
 	if c.onFailure != quota.Local || c.Policy.MaxWait > 0 || !errors.Is(err, quota.ErrNotApplied) || cs.storeAnswers(ctx, c) {
 		return results, err
@@ -47,14 +47,14 @@ func (cs *corrections) correctRateLimit(ctx context.Context, c *charge, a *Adjus
 	return []Correction{result}, nil
 }
 
-func (cs *corrections) storeAnswers(ctx context.Context, c *charge) bool {
+func (cs *adjustments) storeAnswers(ctx context.Context, c *charge) bool {
 	ctx, cancel := context.WithTimeout(ctx, cluster.PeerTimeout(c.Policy))
 	defer cancel()
 	_, err := cs.stores.takeIn(ctx, c.Region, c.blocker().entry)
 	return err == nil
 }
 
-func (cs *corrections) repeatsInMemory(ctx context.Context, c *charge, a *Adjustment) bool {
+func (cs *adjustments) repeatsInMemory(ctx context.Context, c *charge, a *Adjustment) bool {
 	if a.ID == "" {
 		return false
 	}
@@ -64,8 +64,9 @@ func (cs *corrections) repeatsInMemory(ctx context.Context, c *charge, a *Adjust
 
 // hear takes note of a correction that a neighbour has made without the store.
 func (l *Limiter) hear(c outage.Charge) {
-	if c.Unapplied != nil {
-		l.records.Postponed.Hear(c.Key, c.Unapplied.Node, c.Unapplied.Units)
+	if c.Sum != nil {
+		l.records.Neighbours.Hear(*c.Sum)
+	} else {
+		l.floods.Forget(c.Key)
 	}
-	l.floods.Forget(c.Key)
 }

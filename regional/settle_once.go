@@ -14,7 +14,7 @@ import (
 )
 
 // correctOnce applies a correction unless its id was seen before. checkedIn is the region in its receipt, or empty.
-func (cs *corrections) correctOnce(ctx context.Context, c *charge, a *Adjustment, checkedIn string, apply correction) (_ []Correction, err error) {
+func (cs *adjustments) correctOnce(ctx context.Context, c *charge, a *Adjustment, checkedIn string, apply correction) (_ []Correction, err error) {
 	result := Correction{Policy: c.Policy}
 	if a.ID == "" {
 		result.Extra, err = apply(ctx)
@@ -37,7 +37,7 @@ func (cs *corrections) correctOnce(ctx context.Context, c *charge, a *Adjustment
 
 // markerRegions returns the regions that get a marker before its correction, and those that get it later.
 // The region of the check comes first, so that it decides between concurrent repeats.
-func (cs *corrections) markerRegions(c *charge, checkedIn string) (before, later []string) {
+func (cs *adjustments) markerRegions(c *charge, checkedIn string) (before, later []string) {
 	regions := cs.peers.get().Regions()
 	switch {
 	case c.Policy.Scope == quota.Regional:
@@ -52,7 +52,7 @@ func (cs *corrections) markerRegions(c *charge, checkedIn string) (before, later
 
 // copyMarker stores the marker of an applied correction in the other regions. If one has had it for a while,
 // this region had lost it or was out of reach at the first call, and the repeat is taken back.
-func (cs *corrections) copyMarker(ctx context.Context, marker quota.Entry, regions []string, bucket *cluster.Placed, applied float64) {
+func (cs *adjustments) copyMarker(ctx context.Context, marker quota.Entry, regions []string, bucket *cluster.Placed, applied float64) {
 	timeout := cluster.PeerTimeout(bucket.Policy)
 	placing, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
@@ -73,14 +73,14 @@ func isOldMarker(r *quota.Result, timeout time.Duration) bool {
 
 // removeMarker frees the id of an adjustment that was not applied. The store that failed the
 // adjustment may fail this too, so it is tried again for a while.
-func (cs *corrections) removeMarker(ctx context.Context, region string, marker quota.Entry) {
+func (cs *adjustments) removeMarker(ctx context.Context, region string, marker quota.Entry) {
 	if !cs.stores.tryRemove(ctx, region, marker) {
 		cs.retryFor(time.Minute, func() bool { return cs.stores.tryRemove(ctx, region, marker) })
 	}
 }
 
 // retryFor repeats a call in the background until it is done, unless the node has too much of such work.
-func (cs *corrections) retryFor(d time.Duration, call func() (done bool)) {
+func (cs *adjustments) retryFor(d time.Duration, call func() (done bool)) {
 	cs.work.TryGo(func() {
 		for began := time.Now(); cs.work.Sleep(cluster.FailureWait/2) && time.Since(began) < d; {
 			if call() {
@@ -97,7 +97,7 @@ func (a *Adjustment) marker(c *charge) quota.Entry {
 // placeMarker stores the marker of an adjustment in every region, so that it outlasts the loss
 // of one, and reports whether it was there. Concurrent repeats may reach the regions in different
 // orders, so for a young marker only the first region that answers counts.
-func (cs *corrections) placeMarker(ctx context.Context, marker quota.Entry, regions []string, timeout time.Duration) (seen bool, err error) {
+func (cs *adjustments) placeMarker(ctx context.Context, marker quota.Entry, regions []string, timeout time.Duration) (seen bool, err error) {
 	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
 	results, errs := make([][]quota.Result, len(regions)), make([]error, len(regions))

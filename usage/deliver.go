@@ -56,6 +56,10 @@ func (l *Ledger) deliverBatch(ctx context.Context, now time.Time) (claimed int, 
 func (l *Ledger) deliver(ctx context.Context, e Event, now time.Time) error {
 	if e.Attempts == 0 {
 		holds, err := l.confirm(ctx, &e)
+		if errors.Is(err, errNotYet) {
+			e.Due = now.Add(lookAgain)
+			return l.store.UpdateEvent(ctx, e)
+		}
 		if err != nil {
 			return err
 		}

@@ -133,8 +133,10 @@ func eventID(e Entry, plan quota.Plan, c Crossing) string {
 	return fmt.Sprintf("evt_%x", sum[:16])
 }
 
-// confirm reports whether an event still holds. If so, it updates the event with the stored usage, and counts it as fired.
+// confirm reports whether an event still holds. If so, it updates the event with the usage, and counts it as fired.
+// It returns errNotYet if the event holds only without the corrections that nodes hold.
 func (l *Ledger) confirm(ctx context.Context, event *Event) (bool, error) {
+	var held *unreported
 	for {
 		entries, err := l.store.Load(ctx, []string{event.Key})
 		if err != nil {
@@ -145,6 +147,18 @@ func (l *Ledger) confirm(ctx context.Context, event *Event) (bool, error) {
 		if !stored.completed().confirms(event.ID, &c) {
 			return false, nil
 		}
+
+		if exists && held == nil {
+			read, err := l.readUnreported(ctx, stored.Account)
+			if err != nil {
+				return false, err
+			}
+			held = &read
+		}
+		if exists && len(held.sums) > 0 && !held.confirms(stored.completed(), event.ID, &c) {
+			return false, errNotYet
+		}
+
 		if exists && !c.Oversized {
 			err = l.countFiring(ctx, stored, event.ID)
 		}

@@ -12,11 +12,13 @@ package usage
 import (
 	"context"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
 
 	"github.com/weirhq/weir/internal/base/background"
+	"github.com/weirhq/weir/internal/base/throttle"
 	"github.com/weirhq/weir/policystore"
 	"github.com/weirhq/weir/quota"
 	"github.com/weirhq/weir/usage/internal/gaps"
@@ -62,8 +64,11 @@ type Ledger struct {
 	retention retention
 	metrics   metrics
 	gaps      *gaps.Tracker
+	warnings  *throttle.Log
 	// issued holds the last checkpoint that this process gave to each region.
 	issued *sync.Map
+	// unansweredSince is since when a region has failed to say which corrections it holds.
+	unansweredSince *atomic.Pointer[time.Time]
 	// mayWithdraw is nil without a gate. The pointer keeps Ledger comparable.
 	mayWithdraw *func() error
 }
@@ -74,8 +79,8 @@ func New(c Config) *Ledger {
 		c.Regions = noRegions{}
 	}
 	l := &Ledger{
-		store: complete(c.Store), policies: c.Policies, regions: c.Regions,
-		webhook: c.Webhook, metrics: newMetrics(c.Registerer), issued: &sync.Map{},
+		store: complete(c.Store), policies: c.Policies, regions: c.Regions, warnings: &throttle.Log{},
+		webhook: c.Webhook, metrics: newMetrics(c.Registerer), issued: &sync.Map{}, unansweredSince: &atomic.Pointer[time.Time]{},
 		retention: retention{all: c.Retention, hourly: c.HourlyRetention, daily: c.DailyRetention},
 	}
 	l.gaps = l.newTracker()

@@ -2,7 +2,6 @@ package usage
 
 import (
 	"context"
-	"log/slog"
 	"slices"
 	"sync"
 	"time"
@@ -51,7 +50,7 @@ func (l *Ledger) exchange(ctx context.Context, u quota.Usage) (copies []quota.Re
 	calls.Wait()
 	for i, region := range regions {
 		if errs[i] != nil {
-			slog.Warn("region did not answer for a grant", "region", region, "error", errs[i])
+			l.warnings.Warn(context.WithoutCancel(ctx), "region did not answer for a usage record", "region", region, "error", errs[i])
 			silent = append(silent, region)
 		} else {
 			copies = append(copies, records[i])

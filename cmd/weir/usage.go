@@ -251,6 +251,9 @@ func balanceCells(e *weirv1.UsageEntry) []string {
 	if e.GetWaived() > 0 {
 		used += fmt.Sprintf(" (%d waived)", e.GetWaived())
 	}
+	if e.Held != nil {
+		used += fmt.Sprintf(" (%d after held corrections)", max(0, e.GetUsed()+e.GetHeld()))
+	}
 	return []string{used, unitsOrUnlimited(e.Limit), strconv.FormatInt(e.GetGranted(), 10), unitsOrUnlimited(e.Remaining)}
 }
 

@@ -10,6 +10,7 @@ import (
 
 	weirv1 "github.com/weirhq/weir/gen/weir/v1"
 	"github.com/weirhq/weir/internal/gen/appv1/appv1connect"
+	"github.com/weirhq/weir/internal/model/report"
 )
 
 func (c *cli) usageGaps() *cobra.Command {
@@ -21,13 +22,14 @@ func (c *cli) usageGaps() *cobra.Command {
 		if len(a.GetGaps()) == 0 {
 			return c.print(a, []string{"no gap to review"})
 		}
-		rows := [][]string{{"ID", "REGION", "START", "END", "CAUSES"}}
+		rows := [][]string{{"ID", "REGION", "START", "END", "CAUSES", "BILLS MAY BE"}}
 		for _, g := range a.GetGaps() {
 			start := "unknown"
 			if g.GetStart() != nil {
 				start = when(g.GetStart())
 			}
-			rows = append(rows, []string{strconv.FormatInt(g.GetId(), 10), g.GetRegion(), start, when(g.GetEnd()), strings.Join(g.GetCauses(), ",")})
+			gap := report.Gap{Causes: g.GetCauses()}
+			rows = append(rows, []string{strconv.FormatInt(g.GetId(), 10), g.GetRegion(), start, when(g.GetEnd()), strings.Join(gap.Causes, ","), gap.Effect()})
 		}
 		return c.print(a, rows...)
 	})

@@ -23,6 +23,7 @@ import (
 	"github.com/weirhq/weir/internal/control/policies"
 	"github.com/weirhq/weir/internal/control/recovery"
 	"github.com/weirhq/weir/internal/control/regions"
+	"github.com/weirhq/weir/internal/model/outage"
 	"github.com/weirhq/weir/internal/rpc/wire"
 	"github.com/weirhq/weir/policystore"
 	"github.com/weirhq/weir/regional"
@@ -57,6 +58,8 @@ type Stores struct {
 	Feed         *feed.Feed
 	Installation installation.Store
 	Recovery     *recovery.Review
+	// Held is nil if Config.Regions cannot ask the nodes for their held corrections.
+	Held outage.SumReader
 
 	roster fleet.Roster
 }
@@ -103,7 +106,9 @@ func New(c Config) *Stores {
 	history := denials.History{
 		Store: rows.Denials, Customers: directory, Policies: store.Newest, Upgraded: supported(wire.FeatureDenialHistory), Retention: c.DenialRetention,
 	}
+	held, _ := c.Regions.(outage.SumReader)
 	return &Stores{
+		Held:         held,
 		Policies:     &policies.Editor{Store: store, Fleet: members, Names: names, Review: directory.Review, Installation: identity},
 		Ledger:       ledger,
 		Customers:    directory,

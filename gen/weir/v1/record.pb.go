@@ -905,7 +905,11 @@ type QuotaCorrection struct {
 	// Overflow says how the units are divided with the overflow quota.
 	Overflow QuotaOverflow `protobuf:"varint,5,opt,name=overflow,proto3,enum=weir.v1.QuotaOverflow" json:"overflow,omitempty"`
 	// Origin says where the check was charged.
-	Origin        QuotaOrigin `protobuf:"varint,6,opt,name=origin,proto3,enum=weir.v1.QuotaOrigin" json:"origin,omitempty"`
+	Origin QuotaOrigin `protobuf:"varint,6,opt,name=origin,proto3,enum=weir.v1.QuotaOrigin" json:"origin,omitempty"`
+	// Uncut has the call fail if it gives back more than the known usage.
+	Uncut bool `protobuf:"varint,7,opt,name=uncut,proto3" json:"uncut,omitempty"`
+	// Recover, unless 0, is the part of a return that goes to the overflow quota.
+	Recover       int64 `protobuf:"varint,8,opt,name=recover,proto3" json:"recover,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -980,6 +984,20 @@ func (x *QuotaCorrection) GetOrigin() QuotaOrigin {
 		return x.Origin
 	}
 	return QuotaOrigin_QUOTA_ORIGIN_UNSPECIFIED
+}
+
+func (x *QuotaCorrection) GetUncut() bool {
+	if x != nil {
+		return x.Uncut
+	}
+	return false
+}
+
+func (x *QuotaCorrection) GetRecover() int64 {
+	if x != nil {
+		return x.Recover
+	}
+	return 0
 }
 
 // QuotaCorrected is quota.Corrected.
@@ -1122,14 +1140,16 @@ const file_weir_v1_record_proto_rawDesc = "" +
 	"\fQuotaReading\x12\x13\n" +
 	"\x05at_us\x18\x01 \x01(\x03R\x04atUs\x12\x14\n" +
 	"\x05spent\x18\x02 \x01(\x03R\x05spent\x12\x1a\n" +
-	"\breturned\x18\x03 \x01(\x03R\breturned\"\x8d\x02\n" +
+	"\breturned\x18\x03 \x01(\x03R\breturned\"\xbd\x02\n" +
 	"\x0fQuotaCorrection\x12-\n" +
 	"\aaccount\x18\x01 \x01(\v2\x13.weir.v1.QuotaUsageR\aaccount\x12\x14\n" +
 	"\x05units\x18\x02 \x01(\x03R\x05units\x12\x18\n" +
 	"\amarkers\x18\x03 \x03(\tR\amarkers\x12'\n" +
 	"\rchecked_at_us\x18\x04 \x01(\x03H\x00R\vcheckedAtUs\x88\x01\x01\x122\n" +
 	"\boverflow\x18\x05 \x01(\x0e2\x16.weir.v1.QuotaOverflowR\boverflow\x12,\n" +
-	"\x06origin\x18\x06 \x01(\x0e2\x14.weir.v1.QuotaOriginR\x06originB\x10\n" +
+	"\x06origin\x18\x06 \x01(\x0e2\x14.weir.v1.QuotaOriginR\x06origin\x12\x14\n" +
+	"\x05uncut\x18\a \x01(\bR\x05uncut\x12\x18\n" +
+	"\arecover\x18\b \x01(\x03R\arecoverB\x10\n" +
 	"\x0e_checked_at_us\"b\n" +
 	"\x0eQuotaCorrected\x12\x18\n" +
 	"\aapplied\x18\x01 \x01(\x03R\aapplied\x12\x1a\n" +

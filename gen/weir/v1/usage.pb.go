@@ -58,7 +58,10 @@ type UsageEntry struct {
 	// Included is the highest included amount of the period's admitted checks; absent if that was unlimited.
 	Included *int64 `protobuf:"varint,17,opt,name=included,proto3,oneof" json:"included,omitempty"`
 	// Days splits used by day, oldest first and without days of 0; only if the request set daily.
-	Days          []*DailyUsage `protobuf:"bytes,18,rep,name=days,proto3" json:"days,omitempty"`
+	Days []*DailyUsage `protobuf:"bytes,18,rep,name=days,proto3" json:"days,omitempty"`
+	// Held is the sum of the corrections that wait in the nodes for Redis; negative for units given back. No other field
+	// includes it. It is absent if there are none, and only GetUsage and ListUsage set it.
+	Held          *int64 `protobuf:"varint,19,opt,name=held,proto3,oneof" json:"held,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -217,6 +220,13 @@ func (x *UsageEntry) GetDays() []*DailyUsage {
 		return x.Days
 	}
 	return nil
+}
+
+func (x *UsageEntry) GetHeld() int64 {
+	if x != nil && x.Held != nil {
+		return *x.Held
+	}
+	return 0
 }
 
 // DailyUsage is the usage of one day.
@@ -988,7 +998,9 @@ type UsageBacklog struct {
 	// Saved marks the last word of the process. The usage that it had in memory was reported before it.
 	Saved bool `protobuf:"varint,13,opt,name=saved,proto3" json:"saved,omitempty"`
 	// Losses are the latest of each cause that the process knows of.
-	Losses        []*UsageLoss `protobuf:"bytes,14,rep,name=losses,proto3" json:"losses,omitempty"`
+	Losses []*UsageLoss `protobuf:"bytes,14,rep,name=losses,proto3" json:"losses,omitempty"`
+	// Took over says that queued_ms is the age of corrections from another node.
+	TookOver      bool `protobuf:"varint,15,opt,name=took_over,json=tookOver,proto3" json:"took_over,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1119,6 +1131,13 @@ func (x *UsageBacklog) GetLosses() []*UsageLoss {
 		return x.Losses
 	}
 	return nil
+}
+
+func (x *UsageBacklog) GetTookOver() bool {
+	if x != nil {
+		return x.TookOver
+	}
+	return false
 }
 
 // UsageLoss is a span in which a node may have lost usage.
@@ -1342,10 +1361,14 @@ type UsageGap struct {
 	Start *timestamppb.Timestamp `protobuf:"bytes,3,opt,name=start,proto3" json:"start,omitempty"`
 	// End of the span.
 	End *timestamppb.Timestamp `protobuf:"bytes,4,opt,name=end,proto3" json:"end,omitempty"`
-	// Causes: node-lost, redis-error, memory-full, queue-overflow, region-removed, database-restored or database-replaced.
-	Causes        []string `protobuf:"bytes,5,rep,name=causes,proto3" json:"causes,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	// Causes: node-lost, redis-error, memory-full, refunds-lost, queue-overflow, region-removed, database-restored or database-replaced.
+	Causes []string `protobuf:"bytes,5,rep,name=causes,proto3" json:"causes,omitempty"`
+	// May bill too little says that charges may be missing.
+	MayBillTooLittle bool `protobuf:"varint,6,opt,name=may_bill_too_little,json=mayBillTooLittle,proto3" json:"may_bill_too_little,omitempty"`
+	// May bill too much says that refunds of billed charges may be missing.
+	MayBillTooMuch bool `protobuf:"varint,7,opt,name=may_bill_too_much,json=mayBillTooMuch,proto3" json:"may_bill_too_much,omitempty"`
+	unknownFields  protoimpl.UnknownFields
+	sizeCache      protoimpl.SizeCache
 }
 
 func (x *UsageGap) Reset() {
@@ -1411,6 +1434,20 @@ func (x *UsageGap) GetCauses() []string {
 		return x.Causes
 	}
 	return nil
+}
+
+func (x *UsageGap) GetMayBillTooLittle() bool {
+	if x != nil {
+		return x.MayBillTooLittle
+	}
+	return false
+}
+
+func (x *UsageGap) GetMayBillTooMuch() bool {
+	if x != nil {
+		return x.MayBillTooMuch
+	}
+	return false
 }
 
 // ListGapsRequest has no fields.
@@ -1601,7 +1638,7 @@ var File_weir_v1_usage_proto protoreflect.FileDescriptor
 
 const file_weir_v1_usage_proto_rawDesc = "" +
 	"\n" +
-	"\x13weir/v1/usage.proto\x12\aweir.v1\x1a\x1fgoogle/protobuf/timestamp.proto\x1a\x14weir/v1/record.proto\"\x97\x05\n" +
+	"\x13weir/v1/usage.proto\x12\aweir.v1\x1a\x1fgoogle/protobuf/timestamp.proto\x1a\x14weir/v1/record.proto\"\xb9\x05\n" +
 	"\n" +
 	"UsageEntry\x12\x14\n" +
 	"\x05meter\x18\x01 \x01(\tR\x05meter\x12\x1a\n" +
@@ -1622,14 +1659,16 @@ const file_weir_v1_usage_proto_rawDesc = "" +
 	"\aregions\x18\x0f \x03(\v2 .weir.v1.UsageEntry.RegionsEntryR\aregions\x12\x14\n" +
 	"\x05final\x18\x10 \x01(\bR\x05final\x12\x1f\n" +
 	"\bincluded\x18\x11 \x01(\x03H\x02R\bincluded\x88\x01\x01\x12'\n" +
-	"\x04days\x18\x12 \x03(\v2\x13.weir.v1.DailyUsageR\x04days\x1a:\n" +
+	"\x04days\x18\x12 \x03(\v2\x13.weir.v1.DailyUsageR\x04days\x12\x17\n" +
+	"\x04held\x18\x13 \x01(\x03H\x03R\x04held\x88\x01\x01\x1a:\n" +
 	"\fRegionsEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\x03R\x05value:\x028\x01B\b\n" +
 	"\x06_limitB\f\n" +
 	"\n" +
 	"_remainingB\v\n" +
-	"\t_included\"2\n" +
+	"\t_includedB\a\n" +
+	"\x05_held\"2\n" +
 	"\n" +
 	"DailyUsage\x12\x10\n" +
 	"\x03day\x18\x01 \x01(\tR\x03day\x12\x12\n" +
@@ -1694,7 +1733,7 @@ const file_weir_v1_usage_proto_rawDesc = "" +
 	"\x0echeckpoints_us\x18\x03 \x03(\x03R\rcheckpointsUs\x12,\n" +
 	"\x05claim\x18\x04 \x01(\v2\x16.weir.v1.RecoveryClaimR\x05claim\x12\x1b\n" +
 	"\tonly_news\x18\x05 \x01(\bR\bonlyNews\x12/\n" +
-	"\abacklog\x18\x06 \x01(\v2\x15.weir.v1.UsageBacklogR\abacklog\"\xe7\x04\n" +
+	"\abacklog\x18\x06 \x01(\v2\x15.weir.v1.UsageBacklogR\abacklog\"\x84\x05\n" +
 	"\fUsageBacklog\x12 \n" +
 	"\tqueued_ms\x18\x01 \x01(\x03H\x00R\bqueuedMs\x88\x01\x01\x12+\n" +
 	"\x0fdropped_from_ms\x18\x02 \x01(\x03H\x01R\rdroppedFromMs\x88\x01\x01\x12-\n" +
@@ -1712,7 +1751,8 @@ const file_weir_v1_usage_proto_rawDesc = "" +
 	"\rlife_ended_ms\x18\v \x01(\x03H\x06R\vlifeEndedMs\x88\x01\x01\x12+\n" +
 	"\x0fredis_failed_ms\x18\f \x01(\x03H\aR\rredisFailedMs\x88\x01\x01\x12\x14\n" +
 	"\x05saved\x18\r \x01(\bR\x05saved\x12*\n" +
-	"\x06losses\x18\x0e \x03(\v2\x12.weir.v1.UsageLossR\x06lossesB\f\n" +
+	"\x06losses\x18\x0e \x03(\v2\x12.weir.v1.UsageLossR\x06losses\x12\x1b\n" +
+	"\ttook_over\x18\x0f \x01(\bR\btookOverB\f\n" +
 	"\n" +
 	"_queued_msB\x12\n" +
 	"\x10_dropped_from_msB\x13\n" +
@@ -1740,13 +1780,15 @@ const file_weir_v1_usage_proto_rawDesc = "" +
 	"\ftakes_losses\x18\x06 \x01(\bR\vtakesLossesB\x10\n" +
 	"\x0e_checkpoint_usB\r\n" +
 	"\v_recover_usB\t\n" +
-	"\a_now_us\"\xaa\x01\n" +
+	"\a_now_us\"\x84\x02\n" +
 	"\bUsageGap\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\x03R\x02id\x12\x16\n" +
 	"\x06region\x18\x02 \x01(\tR\x06region\x120\n" +
 	"\x05start\x18\x03 \x01(\v2\x1a.google.protobuf.TimestampR\x05start\x12,\n" +
 	"\x03end\x18\x04 \x01(\v2\x1a.google.protobuf.TimestampR\x03end\x12\x16\n" +
-	"\x06causes\x18\x05 \x03(\tR\x06causes\"\x11\n" +
+	"\x06causes\x18\x05 \x03(\tR\x06causes\x12-\n" +
+	"\x13may_bill_too_little\x18\x06 \x01(\bR\x10mayBillTooLittle\x12)\n" +
+	"\x11may_bill_too_much\x18\a \x01(\bR\x0emayBillTooMuch\"\x11\n" +
 	"\x0fListGapsRequest\"9\n" +
 	"\x10ListGapsResponse\x12%\n" +
 	"\x04gaps\x18\x01 \x03(\v2\x11.weir.v1.UsageGapR\x04gaps\"A\n" +

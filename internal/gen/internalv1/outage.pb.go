@@ -5,6 +5,7 @@
 package internalv1
 
 import (
+	v1 "github.com/weirhq/weir/gen/weir/v1"
 	protoreflect "google.golang.org/protobuf/reflect/protoreflect"
 	protoimpl "google.golang.org/protobuf/runtime/protoimpl"
 	reflect "reflect"
@@ -220,13 +221,23 @@ func (x *Charge) GetUnapplied() *Unapplied {
 	return nil
 }
 
-// Unapplied is outage.Unapplied.
+// Unapplied is outage.Sum.
 type Unapplied struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// Node that holds the corrections.
 	Node string `protobuf:"bytes,1,opt,name=node,proto3" json:"node,omitempty"`
 	// Units are their sum.
-	Units         int64 `protobuf:"varint,2,opt,name=units,proto3" json:"units,omitempty"`
+	Units int64 `protobuf:"varint,2,opt,name=units,proto3" json:"units,omitempty"`
+	// Serial orders the node's sums.
+	Serial int64 `protobuf:"varint,3,opt,name=serial,proto3" json:"serial,omitempty"`
+	// Region of the node.
+	Region string `protobuf:"bytes,4,opt,name=region,proto3" json:"region,omitempty"`
+	// Charged is the sum of those that charge.
+	Charged int64 `protobuf:"varint,5,opt,name=charged,proto3" json:"charged,omitempty"`
+	// Overflowed is what they pass on to the overflow quota.
+	Overflowed int64 `protobuf:"varint,6,opt,name=overflowed,proto3" json:"overflowed,omitempty"`
+	// Charges that the node holds.
+	Charges       *HeldCharges `protobuf:"bytes,7,opt,name=charges,proto3" json:"charges,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -275,6 +286,123 @@ func (x *Unapplied) GetUnits() int64 {
 	return 0
 }
 
+func (x *Unapplied) GetSerial() int64 {
+	if x != nil {
+		return x.Serial
+	}
+	return 0
+}
+
+func (x *Unapplied) GetRegion() string {
+	if x != nil {
+		return x.Region
+	}
+	return ""
+}
+
+func (x *Unapplied) GetCharged() int64 {
+	if x != nil {
+		return x.Charged
+	}
+	return 0
+}
+
+func (x *Unapplied) GetOverflowed() int64 {
+	if x != nil {
+		return x.Overflowed
+	}
+	return 0
+}
+
+func (x *Unapplied) GetCharges() *HeldCharges {
+	if x != nil {
+		return x.Charges
+	}
+	return nil
+}
+
+// HeldCharges is outage.Charges.
+type HeldCharges struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// Writer in the node's memory.
+	Writer string `protobuf:"bytes,1,opt,name=writer,proto3" json:"writer,omitempty"`
+	// Spent by that writer.
+	Spent int64 `protobuf:"varint,2,opt,name=spent,proto3" json:"spent,omitempty"`
+	// Returned by that writer.
+	Returned int64 `protobuf:"varint,3,opt,name=returned,proto3" json:"returned,omitempty"`
+	// Earlier spent is the part from before the node last began to hold the record.
+	EarlierSpent int64 `protobuf:"varint,4,opt,name=earlier_spent,json=earlierSpent,proto3" json:"earlier_spent,omitempty"`
+	// Earlier returned, likewise.
+	EarlierReturned int64 `protobuf:"varint,5,opt,name=earlier_returned,json=earlierReturned,proto3" json:"earlier_returned,omitempty"`
+	unknownFields   protoimpl.UnknownFields
+	sizeCache       protoimpl.SizeCache
+}
+
+func (x *HeldCharges) Reset() {
+	*x = HeldCharges{}
+	mi := &file_weir_internal_v1_outage_proto_msgTypes[4]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *HeldCharges) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*HeldCharges) ProtoMessage() {}
+
+func (x *HeldCharges) ProtoReflect() protoreflect.Message {
+	mi := &file_weir_internal_v1_outage_proto_msgTypes[4]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use HeldCharges.ProtoReflect.Descriptor instead.
+func (*HeldCharges) Descriptor() ([]byte, []int) {
+	return file_weir_internal_v1_outage_proto_rawDescGZIP(), []int{4}
+}
+
+func (x *HeldCharges) GetWriter() string {
+	if x != nil {
+		return x.Writer
+	}
+	return ""
+}
+
+func (x *HeldCharges) GetSpent() int64 {
+	if x != nil {
+		return x.Spent
+	}
+	return 0
+}
+
+func (x *HeldCharges) GetReturned() int64 {
+	if x != nil {
+		return x.Returned
+	}
+	return 0
+}
+
+func (x *HeldCharges) GetEarlierSpent() int64 {
+	if x != nil {
+		return x.EarlierSpent
+	}
+	return 0
+}
+
+func (x *HeldCharges) GetEarlierReturned() int64 {
+	if x != nil {
+		return x.EarlierReturned
+	}
+	return 0
+}
+
 // Slot is outage.Slot.
 type Slot struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -290,7 +418,7 @@ type Slot struct {
 
 func (x *Slot) Reset() {
 	*x = Slot{}
-	mi := &file_weir_internal_v1_outage_proto_msgTypes[4]
+	mi := &file_weir_internal_v1_outage_proto_msgTypes[5]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -302,7 +430,7 @@ func (x *Slot) String() string {
 func (*Slot) ProtoMessage() {}
 
 func (x *Slot) ProtoReflect() protoreflect.Message {
-	mi := &file_weir_internal_v1_outage_proto_msgTypes[4]
+	mi := &file_weir_internal_v1_outage_proto_msgTypes[5]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -315,7 +443,7 @@ func (x *Slot) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Slot.ProtoReflect.Descriptor instead.
 func (*Slot) Descriptor() ([]byte, []int) {
-	return file_weir_internal_v1_outage_proto_rawDescGZIP(), []int{4}
+	return file_weir_internal_v1_outage_proto_rawDescGZIP(), []int{5}
 }
 
 func (x *Slot) GetHolder() string {
@@ -339,11 +467,323 @@ func (x *Slot) GetLastRelease() string {
 	return ""
 }
 
+// HoldCorrectionRequest has one correction.
+type HoldCorrectionRequest struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// Correction to hold. One without units only asks whether the node has it.
+	Correction *HeldCorrection `protobuf:"bytes,1,opt,name=correction,proto3" json:"correction,omitempty"`
+	// Deadline of the sender, as a Unix time.
+	DeadlineUs    *int64 `protobuf:"varint,2,opt,name=deadline_us,json=deadlineUs,proto3,oneof" json:"deadline_us,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *HoldCorrectionRequest) Reset() {
+	*x = HoldCorrectionRequest{}
+	mi := &file_weir_internal_v1_outage_proto_msgTypes[6]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *HoldCorrectionRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*HoldCorrectionRequest) ProtoMessage() {}
+
+func (x *HoldCorrectionRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_weir_internal_v1_outage_proto_msgTypes[6]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use HoldCorrectionRequest.ProtoReflect.Descriptor instead.
+func (*HoldCorrectionRequest) Descriptor() ([]byte, []int) {
+	return file_weir_internal_v1_outage_proto_rawDescGZIP(), []int{6}
+}
+
+func (x *HoldCorrectionRequest) GetCorrection() *HeldCorrection {
+	if x != nil {
+		return x.Correction
+	}
+	return nil
+}
+
+func (x *HoldCorrectionRequest) GetDeadlineUs() int64 {
+	if x != nil && x.DeadlineUs != nil {
+		return *x.DeadlineUs
+	}
+	return 0
+}
+
+// HoldCorrectionResponse confirms it.
+type HoldCorrectionResponse struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// Repeated says that the node had it already.
+	Repeated      bool `protobuf:"varint,1,opt,name=repeated,proto3" json:"repeated,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *HoldCorrectionResponse) Reset() {
+	*x = HoldCorrectionResponse{}
+	mi := &file_weir_internal_v1_outage_proto_msgTypes[7]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *HoldCorrectionResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*HoldCorrectionResponse) ProtoMessage() {}
+
+func (x *HoldCorrectionResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_weir_internal_v1_outage_proto_msgTypes[7]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use HoldCorrectionResponse.ProtoReflect.Descriptor instead.
+func (*HoldCorrectionResponse) Descriptor() ([]byte, []int) {
+	return file_weir_internal_v1_outage_proto_rawDescGZIP(), []int{7}
+}
+
+func (x *HoldCorrectionResponse) GetRepeated() bool {
+	if x != nil {
+		return x.Repeated
+	}
+	return false
+}
+
+// TakeOverRequest is outage.Handover. Each list has up to 1000 entries.
+type TakeOverRequest struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// Corrections, of which the node takes all or none.
+	Corrections []*HeldCorrection `protobuf:"bytes,1,rep,name=corrections,proto3" json:"corrections,omitempty"`
+	// Sums of the sender without them.
+	Sums []*Charge `protobuf:"bytes,2,rep,name=sums,proto3" json:"sums,omitempty"`
+	// Usages are held records.
+	Usages []*v1.QuotaUsage `protobuf:"bytes,3,rep,name=usages,proto3" json:"usages,omitempty"`
+	// Deadline of the sender, as a Unix time.
+	DeadlineUs    *int64 `protobuf:"varint,4,opt,name=deadline_us,json=deadlineUs,proto3,oneof" json:"deadline_us,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *TakeOverRequest) Reset() {
+	*x = TakeOverRequest{}
+	mi := &file_weir_internal_v1_outage_proto_msgTypes[8]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *TakeOverRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*TakeOverRequest) ProtoMessage() {}
+
+func (x *TakeOverRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_weir_internal_v1_outage_proto_msgTypes[8]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use TakeOverRequest.ProtoReflect.Descriptor instead.
+func (*TakeOverRequest) Descriptor() ([]byte, []int) {
+	return file_weir_internal_v1_outage_proto_rawDescGZIP(), []int{8}
+}
+
+func (x *TakeOverRequest) GetCorrections() []*HeldCorrection {
+	if x != nil {
+		return x.Corrections
+	}
+	return nil
+}
+
+func (x *TakeOverRequest) GetSums() []*Charge {
+	if x != nil {
+		return x.Sums
+	}
+	return nil
+}
+
+func (x *TakeOverRequest) GetUsages() []*v1.QuotaUsage {
+	if x != nil {
+		return x.Usages
+	}
+	return nil
+}
+
+func (x *TakeOverRequest) GetDeadlineUs() int64 {
+	if x != nil && x.DeadlineUs != nil {
+		return *x.DeadlineUs
+	}
+	return 0
+}
+
+// TakeOverResponse confirms it.
+type TakeOverResponse struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// Sums of the receiver with the corrections.
+	Sums          []*Charge `protobuf:"bytes,1,rep,name=sums,proto3" json:"sums,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *TakeOverResponse) Reset() {
+	*x = TakeOverResponse{}
+	mi := &file_weir_internal_v1_outage_proto_msgTypes[9]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *TakeOverResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*TakeOverResponse) ProtoMessage() {}
+
+func (x *TakeOverResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_weir_internal_v1_outage_proto_msgTypes[9]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use TakeOverResponse.ProtoReflect.Descriptor instead.
+func (*TakeOverResponse) Descriptor() ([]byte, []int) {
+	return file_weir_internal_v1_outage_proto_rawDescGZIP(), []int{9}
+}
+
+func (x *TakeOverResponse) GetSums() []*Charge {
+	if x != nil {
+		return x.Sums
+	}
+	return nil
+}
+
+// ReadSumsRequest names up to 1000 records.
+type ReadSumsRequest struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// Keys of the records.
+	Keys          []string `protobuf:"bytes,1,rep,name=keys,proto3" json:"keys,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ReadSumsRequest) Reset() {
+	*x = ReadSumsRequest{}
+	mi := &file_weir_internal_v1_outage_proto_msgTypes[10]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ReadSumsRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ReadSumsRequest) ProtoMessage() {}
+
+func (x *ReadSumsRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_weir_internal_v1_outage_proto_msgTypes[10]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ReadSumsRequest.ProtoReflect.Descriptor instead.
+func (*ReadSumsRequest) Descriptor() ([]byte, []int) {
+	return file_weir_internal_v1_outage_proto_rawDescGZIP(), []int{10}
+}
+
+func (x *ReadSumsRequest) GetKeys() []string {
+	if x != nil {
+		return x.Keys
+	}
+	return nil
+}
+
+// ReadSumsResponse has a sum for each record and node that holds something.
+type ReadSumsResponse struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// Sums in no order.
+	Sums          []*Charge `protobuf:"bytes,1,rep,name=sums,proto3" json:"sums,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ReadSumsResponse) Reset() {
+	*x = ReadSumsResponse{}
+	mi := &file_weir_internal_v1_outage_proto_msgTypes[11]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ReadSumsResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ReadSumsResponse) ProtoMessage() {}
+
+func (x *ReadSumsResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_weir_internal_v1_outage_proto_msgTypes[11]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ReadSumsResponse.ProtoReflect.Descriptor instead.
+func (*ReadSumsResponse) Descriptor() ([]byte, []int) {
+	return file_weir_internal_v1_outage_proto_rawDescGZIP(), []int{11}
+}
+
+func (x *ReadSumsResponse) GetSums() []*Charge {
+	if x != nil {
+		return x.Sums
+	}
+	return nil
+}
+
 var File_weir_internal_v1_outage_proto protoreflect.FileDescriptor
 
 const file_weir_internal_v1_outage_proto_rawDesc = "" +
 	"\n" +
-	"\x1dweir/internal/v1/outage.proto\x12\x10weir.internal.v1\"C\n" +
+	"\x1dweir/internal/v1/outage.proto\x12\x10weir.internal.v1\x1a!weir/internal/v1/correction.proto\x1a\x14weir/v1/record.proto\"C\n" +
 	"\rChargeRequest\x122\n" +
 	"\acharges\x18\x01 \x03(\v2\x18.weir.internal.v1.ChargeR\acharges\"\x10\n" +
 	"\x0eChargeResponse\"\x9d\x02\n" +
@@ -356,16 +796,54 @@ const file_weir_internal_v1_outage_proto_rawDesc = "" +
 	"\x06age_ms\x18\x06 \x01(\x03R\x05ageMs\x12\x1e\n" +
 	"\vlock_for_ms\x18\a \x01(\x03R\tlockForMs\x12*\n" +
 	"\x04slot\x18\b \x01(\v2\x16.weir.internal.v1.SlotR\x04slot\x129\n" +
-	"\tunapplied\x18\t \x01(\v2\x1b.weir.internal.v1.UnappliedR\tunapplied\"5\n" +
+	"\tunapplied\x18\t \x01(\v2\x1b.weir.internal.v1.UnappliedR\tunapplied\"\xd8\x01\n" +
 	"\tUnapplied\x12\x12\n" +
 	"\x04node\x18\x01 \x01(\tR\x04node\x12\x14\n" +
-	"\x05units\x18\x02 \x01(\x03R\x05units\"]\n" +
+	"\x05units\x18\x02 \x01(\x03R\x05units\x12\x16\n" +
+	"\x06serial\x18\x03 \x01(\x03R\x06serial\x12\x16\n" +
+	"\x06region\x18\x04 \x01(\tR\x06region\x12\x18\n" +
+	"\acharged\x18\x05 \x01(\x03R\acharged\x12\x1e\n" +
+	"\n" +
+	"overflowed\x18\x06 \x01(\x03R\n" +
+	"overflowed\x127\n" +
+	"\acharges\x18\a \x01(\v2\x1d.weir.internal.v1.HeldChargesR\acharges\"\xa7\x01\n" +
+	"\vHeldCharges\x12\x16\n" +
+	"\x06writer\x18\x01 \x01(\tR\x06writer\x12\x14\n" +
+	"\x05spent\x18\x02 \x01(\x03R\x05spent\x12\x1a\n" +
+	"\breturned\x18\x03 \x01(\x03R\breturned\x12#\n" +
+	"\rearlier_spent\x18\x04 \x01(\x03R\fearlierSpent\x12)\n" +
+	"\x10earlier_returned\x18\x05 \x01(\x03R\x0fearlierReturned\"]\n" +
 	"\x04Slot\x12\x16\n" +
 	"\x06holder\x18\x01 \x01(\tR\x06holder\x12\x1a\n" +
 	"\breleased\x18\x02 \x01(\bR\breleased\x12!\n" +
-	"\flast_release\x18\x03 \x01(\tR\vlastRelease2\\\n" +
+	"\flast_release\x18\x03 \x01(\tR\vlastRelease\"\x8f\x01\n" +
+	"\x15HoldCorrectionRequest\x12@\n" +
+	"\n" +
+	"correction\x18\x01 \x01(\v2 .weir.internal.v1.HeldCorrectionR\n" +
+	"correction\x12$\n" +
+	"\vdeadline_us\x18\x02 \x01(\x03H\x00R\n" +
+	"deadlineUs\x88\x01\x01B\x0e\n" +
+	"\f_deadline_us\"4\n" +
+	"\x16HoldCorrectionResponse\x12\x1a\n" +
+	"\brepeated\x18\x01 \x01(\bR\brepeated\"\xe6\x01\n" +
+	"\x0fTakeOverRequest\x12B\n" +
+	"\vcorrections\x18\x01 \x03(\v2 .weir.internal.v1.HeldCorrectionR\vcorrections\x12,\n" +
+	"\x04sums\x18\x02 \x03(\v2\x18.weir.internal.v1.ChargeR\x04sums\x12+\n" +
+	"\x06usages\x18\x03 \x03(\v2\x13.weir.v1.QuotaUsageR\x06usages\x12$\n" +
+	"\vdeadline_us\x18\x04 \x01(\x03H\x00R\n" +
+	"deadlineUs\x88\x01\x01B\x0e\n" +
+	"\f_deadline_us\"@\n" +
+	"\x10TakeOverResponse\x12,\n" +
+	"\x04sums\x18\x01 \x03(\v2\x18.weir.internal.v1.ChargeR\x04sums\"%\n" +
+	"\x0fReadSumsRequest\x12\x12\n" +
+	"\x04keys\x18\x01 \x03(\tR\x04keys\"@\n" +
+	"\x10ReadSumsResponse\x12,\n" +
+	"\x04sums\x18\x01 \x03(\v2\x18.weir.internal.v1.ChargeR\x04sums2\xe7\x02\n" +
 	"\rOutageService\x12K\n" +
-	"\x06Charge\x12\x1f.weir.internal.v1.ChargeRequest\x1a .weir.internal.v1.ChargeResponseB0Z.github.com/weirhq/weir/internal/gen/internalv1b\x06proto3"
+	"\x06Charge\x12\x1f.weir.internal.v1.ChargeRequest\x1a .weir.internal.v1.ChargeResponse\x12c\n" +
+	"\x0eHoldCorrection\x12'.weir.internal.v1.HoldCorrectionRequest\x1a(.weir.internal.v1.HoldCorrectionResponse\x12Q\n" +
+	"\bTakeOver\x12!.weir.internal.v1.TakeOverRequest\x1a\".weir.internal.v1.TakeOverResponse\x12Q\n" +
+	"\bReadSums\x12!.weir.internal.v1.ReadSumsRequest\x1a\".weir.internal.v1.ReadSumsResponseB0Z.github.com/weirhq/weir/internal/gen/internalv1b\x06proto3"
 
 var (
 	file_weir_internal_v1_outage_proto_rawDescOnce sync.Once
@@ -379,25 +857,47 @@ func file_weir_internal_v1_outage_proto_rawDescGZIP() []byte {
 	return file_weir_internal_v1_outage_proto_rawDescData
 }
 
-var file_weir_internal_v1_outage_proto_msgTypes = make([]protoimpl.MessageInfo, 5)
+var file_weir_internal_v1_outage_proto_msgTypes = make([]protoimpl.MessageInfo, 12)
 var file_weir_internal_v1_outage_proto_goTypes = []any{
-	(*ChargeRequest)(nil),  // 0: weir.internal.v1.ChargeRequest
-	(*ChargeResponse)(nil), // 1: weir.internal.v1.ChargeResponse
-	(*Charge)(nil),         // 2: weir.internal.v1.Charge
-	(*Unapplied)(nil),      // 3: weir.internal.v1.Unapplied
-	(*Slot)(nil),           // 4: weir.internal.v1.Slot
+	(*ChargeRequest)(nil),          // 0: weir.internal.v1.ChargeRequest
+	(*ChargeResponse)(nil),         // 1: weir.internal.v1.ChargeResponse
+	(*Charge)(nil),                 // 2: weir.internal.v1.Charge
+	(*Unapplied)(nil),              // 3: weir.internal.v1.Unapplied
+	(*HeldCharges)(nil),            // 4: weir.internal.v1.HeldCharges
+	(*Slot)(nil),                   // 5: weir.internal.v1.Slot
+	(*HoldCorrectionRequest)(nil),  // 6: weir.internal.v1.HoldCorrectionRequest
+	(*HoldCorrectionResponse)(nil), // 7: weir.internal.v1.HoldCorrectionResponse
+	(*TakeOverRequest)(nil),        // 8: weir.internal.v1.TakeOverRequest
+	(*TakeOverResponse)(nil),       // 9: weir.internal.v1.TakeOverResponse
+	(*ReadSumsRequest)(nil),        // 10: weir.internal.v1.ReadSumsRequest
+	(*ReadSumsResponse)(nil),       // 11: weir.internal.v1.ReadSumsResponse
+	(*HeldCorrection)(nil),         // 12: weir.internal.v1.HeldCorrection
+	(*v1.QuotaUsage)(nil),          // 13: weir.v1.QuotaUsage
 }
 var file_weir_internal_v1_outage_proto_depIdxs = []int32{
-	2, // 0: weir.internal.v1.ChargeRequest.charges:type_name -> weir.internal.v1.Charge
-	4, // 1: weir.internal.v1.Charge.slot:type_name -> weir.internal.v1.Slot
-	3, // 2: weir.internal.v1.Charge.unapplied:type_name -> weir.internal.v1.Unapplied
-	0, // 3: weir.internal.v1.OutageService.Charge:input_type -> weir.internal.v1.ChargeRequest
-	1, // 4: weir.internal.v1.OutageService.Charge:output_type -> weir.internal.v1.ChargeResponse
-	4, // [4:5] is the sub-list for method output_type
-	3, // [3:4] is the sub-list for method input_type
-	3, // [3:3] is the sub-list for extension type_name
-	3, // [3:3] is the sub-list for extension extendee
-	0, // [0:3] is the sub-list for field type_name
+	2,  // 0: weir.internal.v1.ChargeRequest.charges:type_name -> weir.internal.v1.Charge
+	5,  // 1: weir.internal.v1.Charge.slot:type_name -> weir.internal.v1.Slot
+	3,  // 2: weir.internal.v1.Charge.unapplied:type_name -> weir.internal.v1.Unapplied
+	4,  // 3: weir.internal.v1.Unapplied.charges:type_name -> weir.internal.v1.HeldCharges
+	12, // 4: weir.internal.v1.HoldCorrectionRequest.correction:type_name -> weir.internal.v1.HeldCorrection
+	12, // 5: weir.internal.v1.TakeOverRequest.corrections:type_name -> weir.internal.v1.HeldCorrection
+	2,  // 6: weir.internal.v1.TakeOverRequest.sums:type_name -> weir.internal.v1.Charge
+	13, // 7: weir.internal.v1.TakeOverRequest.usages:type_name -> weir.v1.QuotaUsage
+	2,  // 8: weir.internal.v1.TakeOverResponse.sums:type_name -> weir.internal.v1.Charge
+	2,  // 9: weir.internal.v1.ReadSumsResponse.sums:type_name -> weir.internal.v1.Charge
+	0,  // 10: weir.internal.v1.OutageService.Charge:input_type -> weir.internal.v1.ChargeRequest
+	6,  // 11: weir.internal.v1.OutageService.HoldCorrection:input_type -> weir.internal.v1.HoldCorrectionRequest
+	8,  // 12: weir.internal.v1.OutageService.TakeOver:input_type -> weir.internal.v1.TakeOverRequest
+	10, // 13: weir.internal.v1.OutageService.ReadSums:input_type -> weir.internal.v1.ReadSumsRequest
+	1,  // 14: weir.internal.v1.OutageService.Charge:output_type -> weir.internal.v1.ChargeResponse
+	7,  // 15: weir.internal.v1.OutageService.HoldCorrection:output_type -> weir.internal.v1.HoldCorrectionResponse
+	9,  // 16: weir.internal.v1.OutageService.TakeOver:output_type -> weir.internal.v1.TakeOverResponse
+	11, // 17: weir.internal.v1.OutageService.ReadSums:output_type -> weir.internal.v1.ReadSumsResponse
+	14, // [14:18] is the sub-list for method output_type
+	10, // [10:14] is the sub-list for method input_type
+	10, // [10:10] is the sub-list for extension type_name
+	10, // [10:10] is the sub-list for extension extendee
+	0,  // [0:10] is the sub-list for field type_name
 }
 
 func init() { file_weir_internal_v1_outage_proto_init() }
@@ -405,13 +905,16 @@ func file_weir_internal_v1_outage_proto_init() {
 	if File_weir_internal_v1_outage_proto != nil {
 		return
 	}
+	file_weir_internal_v1_correction_proto_init()
+	file_weir_internal_v1_outage_proto_msgTypes[6].OneofWrappers = []any{}
+	file_weir_internal_v1_outage_proto_msgTypes[8].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_weir_internal_v1_outage_proto_rawDesc), len(file_weir_internal_v1_outage_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   5,
+			NumMessages:   12,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

@@ -72,6 +72,9 @@ type Calls[Transfer, Level any] struct {
 	Visit      func(context.Context, Transfer, home.Message) (Level, home.Reply, error)
 	SyncQuotas func(context.Context, []quota.Usage) []report.Result[quota.Record]
 	Charge     func([]outage.Charge)
+	Holder     outage.Holder
+	// SetMaxHeld bounds the held records and corrections, in place of the memory limit. Simulations call it.
+	SetMaxHeld func(int)
 	// Flooded reports whether a check with these attributes would meet a limit that keeps denying.
 	Flooded func(attributes map[string]string) (flood.Rank, bool)
 	// KeepDenials passes each denial to add, which must not block. Call it before the first check.

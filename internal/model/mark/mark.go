@@ -24,6 +24,12 @@ type Wanted struct {
 	Overdraft bool
 	// Uncut has a correction fail if it returns more than the known usage.
 	Uncut bool
+	// Recover, unless 0, is the part of a return that goes to the overflow quota, whatever the record says.
+	Recover int64
+	// Held is the sum of the corrections that nodes hold. A charge counts it as usage.
+	Held int64
+	// Probe has the scripts refuse a charge, so that it only shows whether Redis answers.
+	Probe bool
 }
 
 // Update is what Weir's own limiter adds to a quota.Update. It tells whose usage a decider's charge is, which decides overdrafts.
@@ -32,6 +38,8 @@ type Update struct {
 	Asked int64
 	// Served says that this region, as the decider, has charged another region's check. That is usage elsewhere.
 	Served bool
+	// ExpireUnused shortens the life of a record whose charges were all taken back, because their checks were denied.
+	ExpireUnused bool
 }
 
 // Verdict is what Weir's own API reads from a regional.Verdict.

@@ -1,4 +1,5 @@
-// Package outage holds what the nodes of a region share while its Redis is down. The rules are in regional/internal/fallback.
+// Package outage holds what the nodes of a region share while its Redis is down.
+// The rules are in regional/internal/fallback, and for quotas in regional/internal/records.
 package outage
 
 import (
@@ -22,14 +23,8 @@ type Charge struct {
 	Age time.Duration
 	// Slot is set for a concurrency limit, in place of Cost.
 	Slot *Slot
-	// Unapplied is set for a quota, in place of Cost.
-	Unapplied *Unapplied
-}
-
-// Unapplied is the sum of a record's corrections that a node holds. It replaces the node's earlier sums.
-type Unapplied struct {
-	Node  string
-	Units int64
+	// Sum is set for a quota, in place of Cost.
+	Sum *Sum
 }
 
 // Slot says that a holder has taken, renewed or released its slot.

@@ -53,6 +53,8 @@ type NodeBacklog struct {
 	Started time.Time
 	// LifeEnded and RedisFailed are when the run last saw that happen; zero if it never has.
 	LifeEnded, RedisFailed time.Time
+	// TookOver says that Queued is the time of corrections from another node, for which the run may have vouched. It is not stored.
+	TookOver bool
 	// Losses are the latest that the run knows of. They are stored apart from the backlog.
 	Losses []Loss
 	// Ending is empty while nothing shows what the run's memory held at its end.

@@ -2,6 +2,7 @@ package report
 
 import (
 	"context"
+	"slices"
 	"time"
 )
 
@@ -17,6 +18,7 @@ const (
 	DatabaseReplaced Cause = "database-replaced"
 	RedisError       Cause = "redis-error"
 	MemoryFull       Cause = "memory-full"
+	RefundsLost      Cause = "refunds-lost"
 )
 
 // LossesApart is the pause after which the same cause is another loss.
@@ -44,6 +46,27 @@ type Gap struct {
 	Region string
 	Causes []string
 	Losses []int64
+}
+
+// MayBillTooLittle reports whether the gap may lack charges.
+func (g *Gap) MayBillTooLittle() bool { return g.hasCauseOtherThan(RefundsLost) }
+
+// MayBillTooMuch reports whether the gap may lack refunds of charges that are billed.
+func (g *Gap) MayBillTooMuch() bool { return g.hasCauseOtherThan(MemoryFull, DatabaseReplaced) }
+
+func (g *Gap) hasCauseOtherThan(causes ...Cause) bool {
+	return slices.ContainsFunc(g.Causes, func(c string) bool { return !slices.Contains(causes, Cause(c)) })
+}
+
+// Effect completes the sentence "bills may be".
+func (g *Gap) Effect() string {
+	switch {
+	case !g.MayBillTooMuch():
+		return "too low"
+	case !g.MayBillTooLittle():
+		return "too high"
+	}
+	return "too low or too high"
 }
 
 // LossStore keeps losses forever.

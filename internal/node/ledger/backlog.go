@@ -23,6 +23,8 @@ type teller struct {
 	livesHeard bool
 	// untold spans the losses that no coordinator has heard of, and dropped those that a coordinator of 0.5.0 has ignored.
 	untold, dropped report.Span
+	// tookOver is when the node last took corrections from another.
+	tookOver time.Time
 	// scanCanWait was the reply.
 	scanCanWait bool
 	// ledgerTime is a coordinator's clock in the reply that arrived at repliedAt. At first, both are the node's clock.
@@ -36,6 +38,7 @@ func (t *teller) look(node string, backlog func() report.Backlog) *weirv1.UsageB
 	now, known := time.Now(), t.run.Lives
 	t.run.Node, t.run.Backlog = node, backlog()
 	t.run.Dropped = t.run.Dropped.Union(t.dropped)
+	t.run.TookOver = !t.run.Queued.IsZero() && t.run.Queued.Before(t.tookOver)
 	if report.LifeEnded(known, t.run.Lives) {
 		t.run.LifeEnded = now
 	}
@@ -66,6 +69,13 @@ func (t *teller) lose(cause report.Cause, since time.Time) {
 	default:
 		t.run.Losses[i].Span = lost.Union(t.run.Losses[i].Span)
 	}
+}
+
+func (t *teller) takeOver() {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	t.tookOver = time.Now()
+	t.run.RedisFailed = t.tookOver
 }
 
 func (t *teller) redisFailed() {

@@ -7,7 +7,6 @@ import (
 	"fmt"
 	"net/http"
 	"slices"
-	"strings"
 	"sync/atomic"
 	"time"
 
@@ -82,18 +81,10 @@ func (c *Client) ReportUsage(ctx context.Context, batch []quota.Usage) ([]quota.
 
 func toUsages(batch []quota.Usage) (messages []*weirv1.QuotaUsage) {
 	for _, u := range batch {
-		u.Account.Customer = validText(u.Account.Customer)
+		u.Account.Customer = wire.ValidText(u.Account.Customer)
 		messages = append(messages, wire.ToUsage(u))
 	}
 	return messages
-}
-
-// validText replaces the bytes for which protobuf would reject a whole message.
-func validText(values []string) (valid []string) {
-	for _, value := range values {
-		valid = append(valid, strings.ToValidUTF8(value, "\uFFFD"))
-	}
-	return valid
 }
 
 func (c *Client) send(ctx context.Context, request *weirv1.ReportUsageRequest, checkpoint bool) (response *weirv1.ReportUsageResponse, err error) {

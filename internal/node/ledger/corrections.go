@@ -1,11 +1,13 @@
 package ledger
 
 import (
+	"context"
 	"errors"
 	"io"
 	"log/slog"
 	"os"
 	"slices"
+	"sync"
 	"time"
 
 	"google.golang.org/protobuf/proto"
@@ -15,10 +17,9 @@ import (
 	"github.com/weirhq/weir/internal/gen/internalv1"
 	"github.com/weirhq/weir/internal/model/report"
 	"github.com/weirhq/weir/internal/rpc/wire"
-	"github.com/weirhq/weir/quota"
 )
 
-// Only Redis can take a held correction, so a node that stops leaves it to its next process. Its last word stays
+// A node that stops leaves the corrections that no neighbour takes to its next process. Its last word stays
 // in the file until that has applied and reported it. If none comes, the ledger lacks the word, and opens a gap.
 
 // savedCorrections is a journal of HeldCorrection messages. It is saved with each last word.
@@ -27,6 +28,7 @@ type savedCorrections struct {
 	file string
 	held func() []*report.Correction
 
+	mu sync.Mutex
 	// saved is the content of the file, and size its length.
 	saved []*report.Correction
 	size  int64
@@ -60,8 +62,34 @@ func (c *Client) KeepCorrections(held func() []*report.Correction) []*report.Cor
 	return s.saved
 }
 
+// HasLastingVolume reports whether the next process will find what this one saves.
+func (c *Client) HasLastingVolume() bool { return c.corrections.file != "" && !c.left.temporary }
+
+var errNotVouching = errors.New("this node does not report its backlog yet")
+
+// TakeOver has the ledger hold exports back for corrections from another node, which the backlog
+// must show already. It then calls add, and saves them. After an error, add was not called.
+func (c *Client) TakeOver(ctx context.Context, add func()) error {
+	p := c.checkpoints.Load()
+	if p == nil || c.left.next() != nil {
+		return errNotVouching
+	}
+
+	c.teller.takeOver()
+	if _, err := c.send(ctx, &weirv1.ReportUsageRequest{Backlog: c.teller.look(p.Node, c.backlog)}, true); err != nil {
+		return err
+	}
+
+	add()
+	_ = c.corrections.save() // KeepHeld tries again, and withdraws the last word if that fails too
+	return nil
+}
+
 // save appends to the file while corrections only arrive, and otherwise replaces it.
 func (s *savedCorrections) save() error {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+
 	held := s.held()
 	if slices.Equal(held, s.saved) {
 		return nil
@@ -108,24 +136,14 @@ func (c *Client) leaveCorrections() (handedOn bool) {
 	}
 	slog.Error("cannot apply recent corrections of quotas, or save them on a lasting volume; this opens a usage gap", "corrections", len(held), "error", err)
 	for _, one := range held {
-		c.teller.lose(report.NodeLost, one.Held)
+		c.teller.lose(one.CauseOfLoss(report.NodeLost), one.Held)
 	}
 	return false
 }
 
 func encodeCorrections(corrections []*report.Correction) (entries []byte, _ error) {
-	convert := func(c quota.Correction) *weirv1.QuotaCorrection {
-		c.Account.Customer = validText(c.Account.Customer)
-		return wire.ToCorrection(c)
-	}
 	for _, c := range corrections {
-		m := &internalv1.HeldCorrection{
-			Correction: convert(c.Correction), AppliedIn: c.AppliedIn, HeldUs: c.Held.UnixMicro(), MayBeApplied: c.MayBeApplied, Overflows: c.Overflows,
-		}
-		if c.Rest != nil {
-			m.Rest = convert(*c.Rest)
-		}
-		entry, err := proto.Marshal(m)
+		entry, err := proto.Marshal(wire.ToHeld(c))
 		if err != nil {
 			return nil, err
 		}
@@ -139,12 +157,5 @@ func decodeCorrection(entry []byte) (*report.Correction, error) {
 	if err := proto.Unmarshal(entry, &m); err != nil || len(m.GetCorrection().GetMarkers()) == 0 {
 		return nil, errors.Join(journal.ErrDamaged, err)
 	}
-	c := &report.Correction{
-		Correction: wire.FromCorrection(m.GetCorrection()), AppliedIn: m.GetAppliedIn(), Held: time.UnixMicro(m.GetHeldUs()), MayBeApplied: m.GetMayBeApplied(),
-	}
-	if m.GetRest() != nil {
-		c.Rest = new(wire.FromCorrection(m.GetRest()))
-		c.Overflows = m.GetOverflows()
-	}
-	return c, nil
+	return wire.FromHeld(&m), nil
 }

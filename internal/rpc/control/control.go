@@ -15,7 +15,8 @@ import (
 // Route adds the services of a coordinator's stores to a mux. Each procedure needs a rule in package auth.
 func Route(mux *http.ServeMux, s *control.Stores) {
 	store, options := s.Policies.Store, serve.CoordinatorBounds.Options()
-	coordinator, usage := Coordinator{Feed: s.Feed, Topology: s.Topology}, Usage{Ledger: s.Ledger, Names: s.Names, Customers: s.Customers}
+	coordinator := Coordinator{Feed: s.Feed, Topology: s.Topology}
+	usage := Usage{Ledger: s.Ledger, Names: s.Names, Customers: s.Customers, Held: s.Held}
 	restores, forNodes := Restores{Store: store, Review: s.Recovery, Installation: s.Installation}, ownNodes(s.Installation)
 	mux.Handle(weirv1connect.NewPolicyServiceHandler(Policies{s.Policies}, options))
 	mux.Handle(weirv1connect.NewTokenServiceHandler(Tokens{Store: store, Require: s.Topology.Fleet.Require}, options))

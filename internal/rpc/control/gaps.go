@@ -29,5 +29,8 @@ func (u Usage) AcknowledgeGap(ctx context.Context, r *weirv1.AcknowledgeGapReque
 }
 
 func toGap(g *report.Gap) *weirv1.UsageGap {
-	return &weirv1.UsageGap{Id: g.ID, Region: g.Region, Start: timestamp(g.From), End: timestamp(g.Until), Causes: g.Causes}
+	return &weirv1.UsageGap{
+		Id: g.ID, Region: g.Region, Start: timestamp(g.From), End: timestamp(g.Until), Causes: g.Causes,
+		MayBillTooLittle: g.MayBillTooLittle(), MayBillTooMuch: g.MayBillTooMuch(),
+	}
 }

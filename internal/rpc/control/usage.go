@@ -5,6 +5,8 @@ import (
 	"cmp"
 	"context"
 	"fmt"
+	"maps"
+	"slices"
 	"time"
 
 	"connectrpc.com/connect"
@@ -13,6 +15,7 @@ import (
 	weirv1 "github.com/weirhq/weir/gen/weir/v1"
 	"github.com/weirhq/weir/internal/control/customers"
 	"github.com/weirhq/weir/internal/control/naming"
+	"github.com/weirhq/weir/internal/model/outage"
 	"github.com/weirhq/weir/internal/rpc/auth"
 	"github.com/weirhq/weir/quota"
 	"github.com/weirhq/weir/usage"
@@ -26,6 +29,8 @@ type Usage struct {
 	Ledger    *usage.Ledger
 	Names     *naming.Resolver
 	Customers *customers.Store
+	// Held may be nil.
+	Held outage.SumReader
 }
 
 // reveal replaces the digests whose values are known. The ledger looks for the others in its entries.
@@ -49,7 +54,7 @@ func (u Usage) GetUsage(ctx context.Context, r *weirv1.GetUsageRequest) (_ *weir
 		return nil, err
 	}
 	page, err := u.Ledger.History(ctx, f, usage.PageRequest{Size: int(r.GetPageSize()), Token: r.GetPageToken()})
-	entries := toUsageEntries(page.Entries)
+	entries := u.withHeld(ctx, page.Entries)
 	if r.GetDaily() {
 		for i, e := range page.Entries {
 			for _, d := range e.Daily() {
@@ -60,11 +65,31 @@ func (u Usage) GetUsage(ctx context.Context, r *weirv1.GetUsageRequest) (_ *weir
 	return &weirv1.GetUsageResponse{Entries: entries, NextPageToken: page.NextToken}, err
 }
 
+// withHeld converts entries, and adds the held corrections that the answering nodes know of.
+func (u Usage) withHeld(ctx context.Context, entries []usage.Entry) []*weirv1.UsageEntry {
+	messages := toUsageEntries(entries)
+	if u.Held == nil || len(entries) == 0 {
+		return messages
+	}
+
+	byKey := map[string]*weirv1.UsageEntry{}
+	for i, m := range messages {
+		byKey[entries[i].Account.Key] = m
+	}
+	sums, _ := u.Held.HeldSums(ctx, slices.Collect(maps.Keys(byKey)))
+	for _, s := range sums {
+		if m := byKey[s.Key]; m != nil && s.Units != 0 {
+			m.Held = new(m.GetHeld() + s.Units)
+		}
+	}
+	return messages
+}
+
 // ListUsage lists the customers nearest their limit.
 func (u Usage) ListUsage(ctx context.Context, r *weirv1.ListUsageRequest) (*weirv1.ListUsageResponse, error) {
 	f := usage.Filter{Meter: r.GetMeter(), Period: r.GetPeriod()}
 	page, err := u.Ledger.Top(ctx, f, usage.PageRequest{Size: int(r.GetPageSize()), Token: r.GetPageToken()})
-	return &weirv1.ListUsageResponse{Entries: toUsageEntries(page.Entries), NextPageToken: page.NextToken}, err
+	return &weirv1.ListUsageResponse{Entries: u.withHeld(ctx, page.Entries), NextPageToken: page.NextToken}, err
 }
 
 // ExportUsage streams a CSV or JSON file.

@@ -28,8 +28,8 @@ func (p *Client) Charge(ctx context.Context, node string, charges []outage.Charg
 			Key: c.Key, Capacity: c.Capacity, Refill: c.Refill, WindowMs: wire.CeilMillis(c.Window), Cost: c.Cost, AgeMs: c.Age.Milliseconds(),
 			LockForMs: c.LockFor.Milliseconds(),
 		}
-		if u := c.Unapplied; u != nil {
-			request.Charges[i].Unapplied = &internalv1.Unapplied{Node: u.Node, Units: u.Units}
+		if c.Sum != nil {
+			request.Charges[i].Unapplied = toSum(c.Sum)
 		}
 		if s := c.Slot; s != nil {
 			request.Charges[i].Slot = &internalv1.Slot{Holder: s.Holder, Released: s.Released, LastRelease: s.LastRelease}
@@ -54,8 +54,8 @@ func (p Server) Charge(_ context.Context, m *internalv1.ChargeRequest) (*interna
 			Key: c.GetKey(), Capacity: c.GetCapacity(), Refill: c.GetRefill(), Window: millis(c.GetWindowMs()), Cost: c.GetCost(), Age: millis(c.GetAgeMs()),
 			LockFor: millis(c.GetLockForMs()),
 		}
-		if u := c.GetUnapplied(); u != nil {
-			charges[i].Unapplied = &outage.Unapplied{Node: u.GetNode(), Units: u.GetUnits()}
+		if c.GetUnapplied() != nil {
+			charges[i].Sum = new(fromSum(c))
 		}
 		if s := c.GetSlot(); s != nil {
 			charges[i].Slot = &outage.Slot{Holder: s.GetHolder(), Released: s.GetReleased(), LastRelease: s.GetLastRelease()}
@@ -79,6 +79,8 @@ func validCharge(m *internalv1.Charge) error {
 	}
 	return cmp.Or(validSlot(m), validLimit(m.GetKey(), m.GetCapacity(), m.GetRefill()), between("cost", m.GetCost(), -maxCost, maxCost),
 		between("length of unapplied.node", int64(len(m.GetUnapplied().GetNode())), 0, maxNodeBytes),
+		between("length of unapplied.region", int64(len(m.GetUnapplied().GetRegion())), 0, maxNodeBytes),
+		between("length of unapplied.charges.writer", int64(len(m.GetUnapplied().GetCharges().GetWriter())), 0, maxNodeBytes),
 		between("window_ms", m.GetWindowMs(), 0, maxHomeMs), between("age_ms", m.GetAgeMs(), 0, maxHomeMs), between("lock_for_ms", m.GetLockForMs(), 0, maxHomeMs))
 }
 

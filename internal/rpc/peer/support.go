@@ -11,7 +11,8 @@ import (
 type support struct {
 	view                               *regional.View
 	homes, overdrafts, lives, receipts bool
-	wholeLimits, wholeSlots            bool
+	wholeLimits, wholeSlots, expiry    bool
+	holders                            []string
 }
 
 func (p *Client) supported() *support {
@@ -31,6 +32,12 @@ func (p *Client) supported() *support {
 			lives:       !slices.ContainsFunc(view.Members, func(m regional.Member) bool { return !wire.Supports(m.Features, wire.FeatureLives) }),
 			wholeLimits: everyNeighbour(wire.FeatureWholeLimits),
 			wholeSlots:  everyNeighbour(wire.FeatureWholeSlots),
+			expiry:      everyNeighbour(wire.FeatureHolders),
+		}
+		for _, m := range view.Members {
+			if m.Region != "" && wire.Supports(m.Features, wire.FeatureHolders) {
+				known.holders = append(known.holders, m.Name)
+			}
 		}
 		p.support.Store(known)
 	}
@@ -54,3 +61,9 @@ func (p *Client) KeepWholeLimits() bool { return p.supported().wholeLimits }
 
 // KeepWholeSlots reports whether every node of this region has wire.FeatureWholeSlots.
 func (p *Client) KeepWholeSlots() bool { return p.supported().wholeSlots }
+
+// Holders lists the nodes of all regions that have wire.FeatureHolders. The caller must not change the list.
+func (p *Client) Holders() []string { return p.supported().holders }
+
+// MayExpireUnused reports whether every node of this region has wire.FeatureHolders.
+func (p *Client) MayExpireUnused() bool { return p.supported().expiry }

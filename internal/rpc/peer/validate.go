@@ -116,7 +116,7 @@ func validCorrection(m *weirv1.QuotaCorrection) error {
 		return invalid("overflow, origin: this node does not know the value; upgrade it")
 	}
 	if err := cmp.Or(validUsage(m.GetAccount()), between("units", m.GetUnits(), -maxAmount, maxAmount),
-		between("markers", int64(len(m.GetMarkers())), 0, maxMarkers)); err != nil {
+		between("recover", m.GetRecover(), 0, max(0, -m.GetUnits())), between("markers", int64(len(m.GetMarkers())), 0, maxMarkers)); err != nil {
 		return err
 	}
 	for i, key := range m.GetMarkers() {

@@ -20,7 +20,7 @@ func ToBacklog(b *report.NodeBacklog, now time.Time) *weirv1.UsageBacklog {
 		losses = append(losses, &weirv1.UsageLoss{Cause: string(l.Cause), FromUs: l.From.UnixMicro(), UntilUs: l.Until.UnixMicro()})
 	}
 	return &weirv1.UsageBacklog{
-		Node: b.Node, Run: b.Run, Stopped: b.Stopped, Saved: b.Ending == report.Saved, Losses: losses,
+		Node: b.Node, Run: b.Run, Stopped: b.Stopped, Saved: b.Ending == report.Saved, Losses: losses, TookOver: b.TookOver,
 		StartedMs: age(b.Started), Lives: b.Lives, LifeEndedMs: age(b.LifeEnded), RedisFailedMs: age(b.RedisFailed),
 		QueuedMs: age(b.Queued), DroppedFromMs: age(b.Dropped.From), DroppedUntilMs: age(b.Dropped.Until), ScannedMs: age(b.Scanned),
 	}
@@ -39,7 +39,7 @@ func FromBacklog(m *weirv1.UsageBacklog, region string, received time.Time) repo
 		return t
 	}
 	b := report.NodeBacklog{
-		Region: region, Node: m.GetNode(), Run: m.GetRun(), Heard: now,
+		Region: region, Node: m.GetNode(), Run: m.GetRun(), Heard: now, TookOver: m.GetTookOver(),
 		Started: at(m.StartedMs), LifeEnded: at(m.LifeEndedMs), RedisFailed: at(m.RedisFailedMs),
 		Backlog: report.Backlog{
 			Queued: at(m.QueuedMs), Dropped: report.Span{From: at(m.DroppedFromMs), Until: at(m.DroppedUntilMs)}, Scanned: at(m.ScannedMs),

@@ -61,6 +61,9 @@ const FeatureWholeLimits = "wholeLimits"
 // FeatureWholeSlots is FeatureWholeLimits for concurrency limits and corrections.
 const FeatureWholeSlots = "wholeSlots"
 
+// FeatureHolders is the support for the calls of outage.Holder, and for unused records that expire early.
+const FeatureHolders = "holders"
+
 // FeatureDenialHistory is the reporting and storing of denials by minute.
 const FeatureDenialHistory = "denialHistory"
 
@@ -82,7 +85,7 @@ const namedFeatures = "cidr,description,except,ignoreRouteCase,innerWildcard,lon
 // so add a new one at the end, and never remove one.
 var numberedFeatures = []string{
 	FeatureHomes, FeatureManagers, FeatureRoutine, FeatureReceipts, FeatureOverdraft, FeatureFills, FeatureLives, FeatureSubscriptions, FeatureWholeLimits,
-	FeatureDenialHistory, featureIPPrefix, featureDenial, featureLockFor, FeatureWholeSlots,
+	FeatureDenialHistory, featureIPPrefix, featureDenial, featureLockFor, FeatureWholeSlots, FeatureHolders,
 }
 
 // Features returns this build's features, as in regional.Member.Features: the named ones, and the count of the others.

@@ -6,6 +6,7 @@ import (
 	"google.golang.org/protobuf/types/known/timestamppb"
 
 	weirv1 "github.com/weirhq/weir/gen/weir/v1"
+	"github.com/weirhq/weir/internal/model/mark"
 	"github.com/weirhq/weir/quota"
 )
 
@@ -149,6 +150,7 @@ func ToCorrection(c quota.Correction) *weirv1.QuotaCorrection {
 	return &weirv1.QuotaCorrection{
 		Account: ToUsage(quota.Usage{Account: c.Account, Record: quota.Record{Terms: c.Terms}}), Units: c.Units, Markers: c.Markers,
 		CheckedAtUs: toMicros(c.CheckedAt), Overflow: weirv1.QuotaOverflow(c.Overflow), Origin: weirv1.QuotaOrigin(c.Origin),
+		Uncut: c.Wanted.Uncut, Recover: c.Wanted.Recover,
 	}
 }
 
@@ -158,5 +160,6 @@ func FromCorrection(m *weirv1.QuotaCorrection) quota.Correction {
 	return quota.Correction{
 		Account: u.Account, Terms: u.Record.Terms, Units: m.GetUnits(), Markers: m.GetMarkers(),
 		CheckedAt: fromMicros(m.CheckedAtUs), Overflow: quota.Overflow(m.GetOverflow()), Origin: quota.Origin(m.GetOrigin()),
+		Wanted: mark.Wanted{Uncut: m.GetUncut(), Recover: m.GetRecover()},
 	}
 }

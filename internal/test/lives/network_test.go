@@ -184,15 +184,52 @@ func (link) KeepWholeLimits() bool { return true }
 
 func (link) KeepWholeSlots() bool { return true }
 
-func (l link) Charge(_ context.Context, name string, charges []outage.Charge) error {
+// reach returns a running node, or nil.
+func (l link) reach(name string) *node {
 	for _, n := range l.cluster.nodes() {
-		if n != nil && n.Node == name {
-			n.Limiter.Calls.Charge(charges)
-			return nil
+		if n != nil && n.Node == name && !n.killed.Load() && !l.node.killed.Load() {
+			return n
 		}
 	}
-	return errRefused
+	return nil
 }
+
+func (l link) Charge(_ context.Context, name string, charges []outage.Charge) error {
+	n := l.reach(name)
+	if n == nil {
+		return errRefused
+	}
+	n.Calls.Charge(charges)
+	return nil
+}
+
+func (link) MayExpireUnused() bool { return true }
+
+func (l link) Holders() (names []string) {
+	for _, n := range l.cluster.nodes() {
+		if n != nil {
+			names = append(names, n.Node)
+		}
+	}
+	return names
+}
+
+func (l link) Holder(name string) outage.Holder {
+	if n := l.reach(name); n != nil {
+		return n.Calls.Holder
+	}
+	return unreachable{}
+}
+
+type unreachable struct{}
+
+func (unreachable) HoldCorrection(context.Context, *report.Correction) (bool, error) {
+	return false, errRefused
+}
+func (unreachable) TakeOver(context.Context, outage.Handover) ([]outage.Sum, error) {
+	return nil, errRefused
+}
+func (unreachable) ReadSums(context.Context, []string) ([]outage.Sum, error) { return nil, errRefused }
 
 func (link) KeepHomes() bool { return true }
 

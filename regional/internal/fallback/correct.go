@@ -5,7 +5,6 @@ import (
 	"time"
 
 	"github.com/weirhq/weir/internal/base/background"
-	"github.com/weirhq/weir/internal/model/outage"
 	"github.com/weirhq/weir/quota"
 	"github.com/weirhq/weir/regional/internal/memstore"
 )
@@ -31,9 +30,4 @@ func (l *Limits) Correct(ctx context.Context, limit *quota.Limit, extra float64)
 		l.tellSoon(chargeOf(limit, applied))(ctx)
 	}
 	return applied
-}
-
-// TellUnapplied tells the other nodes the sum of the corrections of a quota that this node holds. Its result waits for them.
-func (l *Limits) TellUnapplied(key string, units int64) (await func(context.Context)) {
-	return l.tellSoon(outage.Charge{Key: key, Unapplied: &outage.Unapplied{Node: l.config.Self.Node, Units: units}})
 }

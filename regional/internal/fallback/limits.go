@@ -160,7 +160,7 @@ func (l *Limits) Charge(charges []outage.Charge) {
 		switch {
 		case c.Slot != nil:
 			l.applySlot(c)
-		case c.Unapplied != nil:
+		case c.Sum != nil:
 			l.config.Heard(c)
 		case c.Cost < 0:
 			l.config.Store.Correct(Entry(limitOf(c), 0, ""), c.Cost)

@@ -27,8 +27,9 @@ type usageRecord struct {
 	roseAt time.Time
 	// explained is the other regions' usage that does not count for that, since it is old or a home has charged it for this region.
 	explained int64
-	// forgetAt ends the life of a record that is still empty then.
-	forgetAt time.Time
+	// forgetAt ends the life of a record that is still empty then, or unused if expiresUnused is set.
+	forgetAt      time.Time
+	expiresUnused bool
 }
 
 // openLocked returns a record, or a new one that saveLocked has yet to store.
@@ -54,7 +55,15 @@ func (m *Store) saveLocked(u *usageRecord) {
 	}
 }
 
-func (u *usageRecord) expired(now time.Time) bool { return u.record.Empty() && !now.Before(u.forgetAt) }
+func (u *usageRecord) expired(now time.Time) bool {
+	return (u.record.Empty() || (u.expiresUnused && u.isUnused())) && !now.Before(u.forgetAt)
+}
+
+// isUnused reports whether the record holds only charges that were taken back because their checks were denied.
+func (u *usageRecord) isUnused() bool {
+	r := &u.record
+	return r.Included == nil && r.Used() == 0 && r.Granted+r.Waived == 0 && r.Total().Overflowed == r.Total().Recovered
+}
 
 // writeOff keeps returns beyond the usage, and waivers of usage that was returned, from paying for later checks.
 func (u *usageRecord) writeOff() {
@@ -67,7 +76,8 @@ func (m *Store) checkQuotaLocked(e quota.Entry) quota.Result {
 	q, cost := e.Quota, int64(e.Cost)
 	u := m.openLocked(q.Account, q.Region)
 	r, own := &u.record, u.record.Writers[u.writer]
-	left, unagreed := r.Remaining(q.Account.Limit), r.Total().Spent-r.Agreed
+	left := r.Remaining(q.Account.Limit - q.Wanted.Held)
+	unagreed := r.Total().Spent - r.Agreed
 	if q.Cautious && !q.Force && isLatest(q.Terms, r.Terms) && u.isOutdatedBy(q.Terms) {
 		u.outdate()
 	}
@@ -98,9 +108,10 @@ func (u *usageRecord) region() string { return quota.WriterRegion(u.writer) }
 func (u *usageRecord) passesAlone(q *quota.Charge, cost int64, now time.Time) bool {
 	r, regions := &u.record, int64(q.Regions)
 	own, unagreed := r.Writers[u.writer].Spent, r.Total().Spent-r.Agreed
-	open := r.Remaining(q.Account.Limit) + unagreed
+	limit := q.Account.Limit - q.Wanted.Held
+	open := r.Remaining(limit) + unagreed
 	if (unagreed+cost)*regions <= open {
-		return !q.Cautious || r.Compared || own == 0 || (own+cost)*100 <= q.Account.Limit
+		return !q.Cautious || r.Compared || own == 0 || (own+cost)*100 <= limit
 	}
 	wanted := q.Wanted.Overdraft && !q.Cautious
 	return wanted && !u.outdated && unagreed*regions <= open && now.Sub(u.roseAt) >= overdraftPause
@@ -170,11 +181,8 @@ func (m *Store) chargeQuotaLocked(e quota.Entry, result *quota.Result) {
 }
 
 func (u *usageRecord) add(more quota.Counts) {
-	if own := u.record.Writers[u.writer]; more != (quota.Counts{}) {
-		u.record.Writers[u.writer] = quota.Counts{
-			Spent: own.Spent + more.Spent, Returned: own.Returned + more.Returned, Unwaived: own.Unwaived + more.Unwaived,
-			Overflowed: own.Overflowed + more.Overflowed, Recovered: own.Recovered + more.Recovered,
-		}
+	if more != (quota.Counts{}) {
+		u.record.Writers[u.writer] = report.AddCounts(u.record.Writers[u.writer], more)
 	}
 }
 
@@ -207,6 +215,10 @@ func (m *Store) UpdateRecord(_ context.Context, update quota.Update) (quota.Copy
 	u.writeOff()
 	returned := max(0, min(update.Return, u.record.Used()))
 	u.add(quota.Counts{Returned: returned})
+	u.expiresUnused = update.Marks.ExpireUnused && !u.record.Empty() && u.isUnused()
+	if u.expiresUnused {
+		u.forgetAt = m.nowLocked().Add(quota.EmptyRecordLifetime)
+	}
 	m.saveLocked(u)
 	c := u.snapshot()
 	c.Returned = returned
@@ -252,33 +264,43 @@ func (u *usageRecord) merge(other *quota.Record) {
 func (m *Store) CorrectRecord(_ context.Context, c quota.Correction) (quota.Corrected, error) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	result := m.correctLocked(&c)
-	if c.Wanted.Marks {
+	result, err := m.correctLocked(&c)
+	if err == nil && c.Wanted.Marks {
 		result.After = new(m.openLocked(c.Account, c.Region).snapshot().Record)
 	}
-	return result, nil
+	return result, err
 }
 
-func (m *Store) correctLocked(c *quota.Correction) (result quota.Corrected) {
+func (m *Store) correctLocked(c *quota.Correction) (quota.Corrected, error) {
 	now := m.elapsedLocked()
 	for _, key := range c.Markers {
 		var marked []member
 		m.limits.edit(key, now, func(r *record) { marked = r.liveMembers(quota.CorrectionMemory, now) })
 		if len(marked) > 0 {
-			return quota.RepeatOf(marked[0].name)
+			return quota.RepeatOf(marked[0].name), nil
 		}
 	}
 	if c.Units == 0 {
-		return result
+		return quota.Corrected{}, nil
 	}
+
 	u := m.openLocked(c.Account, c.Region)
+	change, result := report.Effect(c, &u.record)
+	if used := u.record.Used(); change.Returned > used {
+		if c.Wanted.Uncut {
+			return quota.Corrected{}, report.ErrExceedsUsage
+		}
+		change.Returned = used
+		result.Applied = -used
+	}
+
 	if !u.record.Terms.Known() {
 		if u.account = c.Account; c.Units > 0 && c.Terms.Known() && len(u.record.Writers) == 0 {
 			u.setTerms(c.Account, c.Terms)
 			u.record = u.record.Merge(quota.Record{Included: new(c.Terms.Included())})
 		}
 	}
-	result = u.correct(c)
+	u.add(change)
 	if result.Applied == 0 && result.Overflow != 0 && !u.record.Empty() {
 		u.synced, u.reported = -1, -1 // for a scan to find
 	}
@@ -287,33 +309,7 @@ func (m *Store) correctLocked(c *quota.Correction) (result quota.Corrected) {
 		marker := quota.Entry{Capacity: 1, Window: quota.CorrectionMemory, Member: result.Member()}
 		m.limits.edit(c.Markers[0], now, func(r *record) { r.take(marker, &quota.Result{}, now) })
 	}
-	return result
-}
-
-func (u *usageRecord) correct(c *quota.Correction) quota.Corrected {
-	r, total := &u.record, u.record.Total()
-	if c.Units > 0 {
-		if c.Overflow == quota.OverflowAll || c.Overflow == quota.OverflowAsNeeded && c.Units > r.Remaining(c.Account.Limit) {
-			u.add(quota.Counts{Overflowed: c.Units})
-			return quota.Corrected{Overflow: c.Units}
-		}
-		u.add(quota.Counts{Spent: c.Units})
-		return quota.Corrected{Applied: c.Units}
-	}
-	var change quota.Counts
-	if c.Overflow != quota.OverflowNone {
-		change.Recovered = max(0, min(-c.Units, total.Overflowed-total.Recovered))
-	}
-	overflow := -change.Recovered
-	if c.Overflow == quota.OverflowAll {
-		overflow = c.Units
-	}
-	change.Returned = min(overflow-c.Units, r.Used())
-	if !c.CheckedAt.IsZero() && c.CheckedAt.UnixMicro() < r.ResetAt.UnixMicro() {
-		change.Unwaived = min(change.Returned, r.NetWaived())
-	}
-	u.add(change)
-	return quota.Corrected{Applied: -change.Returned, Overflow: overflow}
+	return result, nil
 }
 
 // ScanRecords visits every usage record, and forgets those that have expired.

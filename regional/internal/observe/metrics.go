@@ -30,7 +30,7 @@ type Metrics struct {
 	UnknownOutcomes, Unconfirmed prometheus.Counter
 	QuotaOverdrafts, PutBack     prometheus.Counter
 	KnownChecks, Unmatched       prometheus.Counter
-	Untold                       prometheus.Counter
+	Untold, Booked               prometheus.Counter
 	homeEvents                   map[home.Event]prometheus.Counter
 
 	denied, blocked atomic.Int64 // checks, for Activity
@@ -97,6 +97,9 @@ func NewMetrics(reg prometheus.Registerer) *Metrics {
 		}),
 		Unconfirmed: with.NewCounter(prometheus.CounterOpts{
 			Name: "weir_quota_unconfirmed_total", Help: "Checks near the end of a quota that were decided without an answer from every region.",
+		}),
+		Booked: with.NewCounter(prometheus.CounterOpts{
+			Name: "weir_quota_booked_corrections_total", Help: "Held corrections that went to the coordinators without passing Redis, because the node could not keep them. A repeat of one can count twice.",
 		}),
 		Untold: with.NewCounter(prometheus.CounterOpts{
 			Name: "weir_fallback_lost_charges_total", Help: "Charges made without Redis that another node of the region may have missed, because a call failed or too many subjects waited.",

@@ -24,6 +24,7 @@ type Receipt struct {
 	// Key is Digest of the API key that the request of a Customer carried.
 	Key uint32
 	// Uncharged holds Digest of the id of each shadow policy that would have denied the check, and took nothing.
+	// It also holds Digest of the key of each usage record for which the node had no room.
 	Uncharged []uint32
 	// Basic is the form that 0.3.0 reads and writes. It lacks Key, and the Policies of its entries.
 	Basic bool

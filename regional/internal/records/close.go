@@ -3,48 +3,55 @@ package records
 import (
 	"context"
 	"log/slog"
-	"slices"
 
-	"github.com/weirhq/weir/internal/model/report"
 	"github.com/weirhq/weir/quota"
+	"github.com/weirhq/weir/regional/internal/records/known"
+	"github.com/weirhq/weir/regional/internal/records/queue"
 )
 
-// Closed leaves the usage that may be unreported to the ledger's client. Call it when the node's work has ended.
+// Closed leaves what may be unreported to the neighbours and to the ledger's client.
+// Call it when the node's work has ended.
 //
 //nolint:contextcheck,nolintlint // Close has no context; the finding would be at its callers
 func (k *Keeper) Closed() {
 	ctx := context.Background()
-	var usage []quota.Usage
-	for _, j := range slices.Concat(k.queues.reports.pending(), k.queues.reports.abandonedJobs()) {
-		usage = append(usage, j.Usage)
-	}
-	if behind := len(usage) > 0 || k.ledger.down.Load() || !k.queues.oldest().IsZero(); behind {
-		for _, s := range k.recent.snapshots(k.recent.all()) {
-			usage = append(usage, usageOf(s.account, s.record()))
-		}
-	} else {
-		usage = k.watcher.unreported(ctx)
-	}
-	for _, j := range slices.Concat(k.queues.replays.pending(), k.queues.replays.abandonedJobs()) {
-		if j.returns > 0 { // only the store can apply those
-			k.ledger.NoteLoss(report.NodeLost, j.created)
-		}
-	}
+	k.Desk.Stop(ctx)
+	k.work.Close() // waits for the work that this has started
+	k.Holder.MoveToNeighbour(ctx)
+
+	usage := k.unreportedInStore(ctx)
 	k.closed.Store(true)
-	k.Postponed.closed()
-	held := slices.DeleteFunc(k.Holder.held.takeAll(), func(h *heldRecord) bool { return h.changes == 0 || h.record.Empty() })
-	for _, h := range held {
-		usage = append(usage, usageOf(h.account, h.record))
+	inMemory := k.Known.Held.TakeAll()
+	for i := range inMemory {
+		usage = append(usage, queue.UsageOf(inMemory[i].Account, inMemory[i].Record))
 	}
-	if k.ledger.Leave(ctx, usage) {
-		return
+
+	if !k.Copies.Ledger.Leave(ctx, usage) {
+		k.logLost(inMemory)
 	}
-	for _, h := range held {
-		if own := h.own; own != h.handed {
-			k.queues.replays.dropped(&job{})
+}
+
+// unreportedInStore returns the usage that the store has, and the ledger may lack.
+func (k *Keeper) unreportedInStore(ctx context.Context) []quota.Usage {
+	usage := k.Spreader.UnsentReports()
+	if len(usage) == 0 && !k.Copies.Ledger.Down() && k.Spreader.Oldest().IsZero() {
+		return k.watcher.Unreported(ctx)
+	}
+
+	recent := k.Known.Recent
+	for _, s := range recent.Snapshots(recent.All()) {
+		usage = append(usage, queue.UsageOf(s.Account, s.Record()))
+	}
+	return usage
+}
+
+func (k *Keeper) logLost(inMemory []known.Snapshot) {
+	for i := range inMemory {
+		s := &inMemory[i]
+		if units, lost := s.OnlyHere(); lost {
+			k.metrics.Dropped.WithLabelValues("replay").Inc()
 			slog.Error("quota usage is lost: Redis, the other regions and the coordinators did not answer before this node stopped",
-				"region", k.self.Region, "meter", h.account.Meter, "customer", h.account.Customer, "period", h.account.Period,
-				"units", own.Spent-own.Returned-h.handed.Spent+h.handed.Returned)
+				"region", k.region, "meter", s.Account.Meter, "customer", s.Account.Customer, "period", s.Account.Period, "units", units)
 		}
 	}
 }

@@ -59,7 +59,7 @@ func gapWarning(g *report.Gap) string {
 	if !g.From.IsZero() {
 		span = "between " + utc(g.From) + " and " + utc(g.Until)
 	}
-	return fmt.Sprintf("region %s has a gap: usage %s may be lost (%s); %s", g.Region, span, strings.Join(g.Causes, ", "), remedy)
+	return fmt.Sprintf("region %s has a gap: usage %s may be lost (%s), so bills may be %s; %s", g.Region, span, strings.Join(g.Causes, ", "), g.Effect(), remedy)
 }
 
 // AcknowledgeGap implements report.BacklogLedger. The audit entry comes first, and a retry does not repeat it.

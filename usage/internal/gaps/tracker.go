@@ -114,7 +114,11 @@ func (t *Tracker) saveNext(ctx context.Context, next *report.NodeBacklog) error 
 		next.Heard = last.Heard.Add(time.Microsecond) // so that a review under way cannot overwrite it
 	}
 	if !next.Queued.IsZero() {
-		next.Queued = later(next.Queued, last.Vouched())
+		vouched, err := t.vouchedBefore(ctx, &last, next)
+		if err != nil {
+			return err
+		}
+		next.Queued = later(next.Queued, vouched)
 	}
 	next.DropsSettled = later(last.DropsSettled, runs{}.reportedUntil(&last))
 	if next.Ending == report.Saved {
@@ -126,6 +130,26 @@ func (t *Tracker) saveNext(ctx context.Context, next *report.NodeBacklog) error 
 		return err
 	}
 	return t.Store.CloseLosses(ctx, open) // the run was only cut off, or had saved its usage
+}
+
+// vouchedBefore returns the time behind which a run's next backlog cannot go.
+// With corrections from another node, it goes back as far as that node has held the region.
+func (t *Tracker) vouchedBefore(ctx context.Context, last, next *report.NodeBacklog) (time.Time, error) {
+	vouched := last.Vouched()
+	if !next.TookOver {
+		return vouched, nil
+	}
+
+	if last.Heard.IsZero() {
+		vouched = next.Heard
+	}
+	all, err := t.Store.Backlogs(ctx)
+	for _, run := range runsByRegion(all)[next.Region] {
+		if !run.Ended() {
+			vouched = earlier(vouched, run.Vouched())
+		}
+	}
+	return vouched, err
 }
 
 // verdictStands reports whether a run stays settled as it is, given a last word that is no newer than its backlog.

@@ -35,12 +35,25 @@ const (
 const (
 	// OutageServiceChargeProcedure is the fully-qualified name of the OutageService's Charge RPC.
 	OutageServiceChargeProcedure = "/weir.internal.v1.OutageService/Charge"
+	// OutageServiceHoldCorrectionProcedure is the fully-qualified name of the OutageService's
+	// HoldCorrection RPC.
+	OutageServiceHoldCorrectionProcedure = "/weir.internal.v1.OutageService/HoldCorrection"
+	// OutageServiceTakeOverProcedure is the fully-qualified name of the OutageService's TakeOver RPC.
+	OutageServiceTakeOverProcedure = "/weir.internal.v1.OutageService/TakeOver"
+	// OutageServiceReadSumsProcedure is the fully-qualified name of the OutageService's ReadSums RPC.
+	OutageServiceReadSumsProcedure = "/weir.internal.v1.OutageService/ReadSums"
 )
 
 // OutageServiceClient is a client for the weir.internal.v1.OutageService service.
 type OutageServiceClient interface {
 	// Charge takes what the sender has admitted, into debt if need be.
 	Charge(context.Context, *internalv1.ChargeRequest) (*internalv1.ChargeResponse, error)
+	// HoldCorrection gives a correction to the node that its request id selects.
+	HoldCorrection(context.Context, *internalv1.HoldCorrectionRequest) (*internalv1.HoldCorrectionResponse, error)
+	// TakeOver moves held corrections and records to the node.
+	TakeOver(context.Context, *internalv1.TakeOverRequest) (*internalv1.TakeOverResponse, error)
+	// ReadSums returns what all nodes hold of some records, as far as the node knows.
+	ReadSums(context.Context, *internalv1.ReadSumsRequest) (*internalv1.ReadSumsResponse, error)
 }
 
 // NewOutageServiceClient constructs a client for the weir.internal.v1.OutageService service. By
@@ -60,12 +73,33 @@ func NewOutageServiceClient(httpClient connect.HTTPClient, baseURL string, opts 
 			connect.WithSchema(outageServiceMethods.ByName("Charge")),
 			connect.WithClientOptions(opts...),
 		),
+		holdCorrection: connect.NewClient[internalv1.HoldCorrectionRequest, internalv1.HoldCorrectionResponse](
+			httpClient,
+			baseURL+OutageServiceHoldCorrectionProcedure,
+			connect.WithSchema(outageServiceMethods.ByName("HoldCorrection")),
+			connect.WithClientOptions(opts...),
+		),
+		takeOver: connect.NewClient[internalv1.TakeOverRequest, internalv1.TakeOverResponse](
+			httpClient,
+			baseURL+OutageServiceTakeOverProcedure,
+			connect.WithSchema(outageServiceMethods.ByName("TakeOver")),
+			connect.WithClientOptions(opts...),
+		),
+		readSums: connect.NewClient[internalv1.ReadSumsRequest, internalv1.ReadSumsResponse](
+			httpClient,
+			baseURL+OutageServiceReadSumsProcedure,
+			connect.WithSchema(outageServiceMethods.ByName("ReadSums")),
+			connect.WithClientOptions(opts...),
+		),
 	}
 }
 
 // outageServiceClient implements OutageServiceClient.
 type outageServiceClient struct {
-	charge *connect.Client[internalv1.ChargeRequest, internalv1.ChargeResponse]
+	charge         *connect.Client[internalv1.ChargeRequest, internalv1.ChargeResponse]
+	holdCorrection *connect.Client[internalv1.HoldCorrectionRequest, internalv1.HoldCorrectionResponse]
+	takeOver       *connect.Client[internalv1.TakeOverRequest, internalv1.TakeOverResponse]
+	readSums       *connect.Client[internalv1.ReadSumsRequest, internalv1.ReadSumsResponse]
 }
 
 // Charge calls weir.internal.v1.OutageService.Charge.
@@ -77,10 +111,43 @@ func (c *outageServiceClient) Charge(ctx context.Context, req *internalv1.Charge
 	return nil, err
 }
 
+// HoldCorrection calls weir.internal.v1.OutageService.HoldCorrection.
+func (c *outageServiceClient) HoldCorrection(ctx context.Context, req *internalv1.HoldCorrectionRequest) (*internalv1.HoldCorrectionResponse, error) {
+	response, err := c.holdCorrection.CallUnary(ctx, connect.NewRequest(req))
+	if response != nil {
+		return response.Msg, err
+	}
+	return nil, err
+}
+
+// TakeOver calls weir.internal.v1.OutageService.TakeOver.
+func (c *outageServiceClient) TakeOver(ctx context.Context, req *internalv1.TakeOverRequest) (*internalv1.TakeOverResponse, error) {
+	response, err := c.takeOver.CallUnary(ctx, connect.NewRequest(req))
+	if response != nil {
+		return response.Msg, err
+	}
+	return nil, err
+}
+
+// ReadSums calls weir.internal.v1.OutageService.ReadSums.
+func (c *outageServiceClient) ReadSums(ctx context.Context, req *internalv1.ReadSumsRequest) (*internalv1.ReadSumsResponse, error) {
+	response, err := c.readSums.CallUnary(ctx, connect.NewRequest(req))
+	if response != nil {
+		return response.Msg, err
+	}
+	return nil, err
+}
+
 // OutageServiceHandler is an implementation of the weir.internal.v1.OutageService service.
 type OutageServiceHandler interface {
 	// Charge takes what the sender has admitted, into debt if need be.
 	Charge(context.Context, *internalv1.ChargeRequest) (*internalv1.ChargeResponse, error)
+	// HoldCorrection gives a correction to the node that its request id selects.
+	HoldCorrection(context.Context, *internalv1.HoldCorrectionRequest) (*internalv1.HoldCorrectionResponse, error)
+	// TakeOver moves held corrections and records to the node.
+	TakeOver(context.Context, *internalv1.TakeOverRequest) (*internalv1.TakeOverResponse, error)
+	// ReadSums returns what all nodes hold of some records, as far as the node knows.
+	ReadSums(context.Context, *internalv1.ReadSumsRequest) (*internalv1.ReadSumsResponse, error)
 }
 
 // NewOutageServiceHandler builds an HTTP handler from the service implementation. It returns the
@@ -96,10 +163,34 @@ func NewOutageServiceHandler(svc OutageServiceHandler, opts ...connect.HandlerOp
 		connect.WithSchema(outageServiceMethods.ByName("Charge")),
 		connect.WithHandlerOptions(opts...),
 	)
+	outageServiceHoldCorrectionHandler := connect.NewUnaryHandlerSimple(
+		OutageServiceHoldCorrectionProcedure,
+		svc.HoldCorrection,
+		connect.WithSchema(outageServiceMethods.ByName("HoldCorrection")),
+		connect.WithHandlerOptions(opts...),
+	)
+	outageServiceTakeOverHandler := connect.NewUnaryHandlerSimple(
+		OutageServiceTakeOverProcedure,
+		svc.TakeOver,
+		connect.WithSchema(outageServiceMethods.ByName("TakeOver")),
+		connect.WithHandlerOptions(opts...),
+	)
+	outageServiceReadSumsHandler := connect.NewUnaryHandlerSimple(
+		OutageServiceReadSumsProcedure,
+		svc.ReadSums,
+		connect.WithSchema(outageServiceMethods.ByName("ReadSums")),
+		connect.WithHandlerOptions(opts...),
+	)
 	return "/weir.internal.v1.OutageService/", http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		switch r.URL.Path {
 		case OutageServiceChargeProcedure:
 			outageServiceChargeHandler.ServeHTTP(w, r)
+		case OutageServiceHoldCorrectionProcedure:
+			outageServiceHoldCorrectionHandler.ServeHTTP(w, r)
+		case OutageServiceTakeOverProcedure:
+			outageServiceTakeOverHandler.ServeHTTP(w, r)
+		case OutageServiceReadSumsProcedure:
+			outageServiceReadSumsHandler.ServeHTTP(w, r)
 		default:
 			http.NotFound(w, r)
 		}
@@ -111,4 +202,16 @@ type UnimplementedOutageServiceHandler struct{}
 
 func (UnimplementedOutageServiceHandler) Charge(context.Context, *internalv1.ChargeRequest) (*internalv1.ChargeResponse, error) {
 	return nil, connect.NewError(connect.CodeUnimplemented, errors.New("weir.internal.v1.OutageService.Charge is not implemented"))
+}
+
+func (UnimplementedOutageServiceHandler) HoldCorrection(context.Context, *internalv1.HoldCorrectionRequest) (*internalv1.HoldCorrectionResponse, error) {
+	return nil, connect.NewError(connect.CodeUnimplemented, errors.New("weir.internal.v1.OutageService.HoldCorrection is not implemented"))
+}
+
+func (UnimplementedOutageServiceHandler) TakeOver(context.Context, *internalv1.TakeOverRequest) (*internalv1.TakeOverResponse, error) {
+	return nil, connect.NewError(connect.CodeUnimplemented, errors.New("weir.internal.v1.OutageService.TakeOver is not implemented"))
+}
+
+func (UnimplementedOutageServiceHandler) ReadSums(context.Context, *internalv1.ReadSumsRequest) (*internalv1.ReadSumsResponse, error) {
+	return nil, connect.NewError(connect.CodeUnimplemented, errors.New("weir.internal.v1.OutageService.ReadSums is not implemented"))
 }

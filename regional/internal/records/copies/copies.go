@@ -1,0 +1,108 @@
+// Package copies calls the three places that keep a usage record: this region's store, the other
+// regions and the ledger. It bounds those calls and knows who answers, but never decides what to send.
+package copies
+
+import (
+	"context"
+	"iter"
+	"slices"
+	"time"
+
+	"github.com/weirhq/weir/internal/base/background"
+	"github.com/weirhq/weir/internal/model/report"
+	"github.com/weirhq/weir/quota"
+	"github.com/weirhq/weir/regional/internal/cluster"
+	"github.com/weirhq/weir/regional/internal/observe"
+	"github.com/weirhq/weir/regional/internal/records/known"
+)
+
+// Backend holds this region's copies.
+type Backend interface {
+	Take(ctx context.Context, groups ...[]quota.Entry) ([][]quota.Result, error)
+	UpdateRecord(ctx context.Context, u quota.Update) (quota.Copy, error)
+	ScanRecords(ctx context.Context, visit func(quota.Copy)) error
+}
+
+// correctionBackend is a Backend that applies a correction and its marker in one step.
+type correctionBackend interface {
+	CorrectRecord(ctx context.Context, c quota.Correction) (quota.Corrected, error)
+}
+
+// Peers reaches the copies of other regions.
+type Peers interface {
+	// SyncQuotas returns a result for each record.
+	SyncQuotas(ctx context.Context, region string, usage []quota.Usage) []report.Result[quota.Record]
+	// AllSupportLives reports whether all nodes and coordinators have wire.FeatureLives.
+	// Routine usage and overdrafts need that.
+	AllSupportLives() bool
+	// MayExpireUnused reports whether all nodes of this region restore the expiry of a record that gets usage.
+	MayExpireUnused() bool
+}
+
+// LedgerClient reaches the durable copies.
+type LedgerClient interface {
+	Safeguards
+	// HasLedger reports whether ReportUsage may be called.
+	HasLedger() bool
+	ReportUsage(ctx context.Context, usage []quota.Usage) ([]quota.Record, error)
+}
+
+// Safeguards protect the usage that the ledger lacks. Without a ledger, they do nothing.
+type Safeguards interface {
+	HeldUsage
+	HeldCorrections
+	// ScanCanWait reports whether the ledger knows that no node of the region has left usage to a scan.
+	ScanCanWait() bool
+	// Leave takes what a node that stops may not have reported, and reports whether that is now safe.
+	Leave(ctx context.Context, usage []quota.Usage) bool
+}
+
+// HeldUsage protects the usage that the store lacks.
+type HeldUsage interface {
+	// KeepHeld saves batches of held usage until ctx ends.
+	KeepHeld(ctx context.Context, held iter.Seq[[]quota.Usage])
+	// NoteHeld tells KeepHeld of a change. It does not block.
+	NoteHeld()
+	// NoteLoss says that usage since a time may be missing from every copy.
+	NoteLoss(cause report.Cause, since time.Time)
+}
+
+// HeldCorrections protects the corrections that the store lacks.
+type HeldCorrections interface {
+	// HasLastingVolume reports whether the node's next process will find them.
+	HasLastingVolume() bool
+	// TakeOver reports the node's backlog at once. If that succeeds, it calls add and saves the corrections.
+	TakeOver(ctx context.Context, add func()) error
+}
+
+// Config holds the dependencies of All.
+type Config struct {
+	Self    *cluster.Self
+	Work    *background.Group
+	Metrics *observe.Metrics
+	Recent  *known.Recent
+	// Store and Reports may be nil; see records.Config.
+	Store   Backend
+	Reports report.Store
+	Peers   Peers
+	Ledger  LedgerClient
+}
+
+// All is the copies as one node reaches them.
+type All struct {
+	Store   *Store
+	Regions *Regions
+	Ledger  *Ledger
+}
+
+// New makes no call.
+func New(c Config) *All { return &All{newStore(&c), newRegions(&c), newLedger(&c)} }
+
+// HasOthers reports whether a record that this region lacks can exist elsewhere.
+func (a *All) HasOthers() bool { return len(a.Regions.All()) > 1 || a.Ledger.Exists() }
+
+// OthersAnswer reports whether the ledger or another region has answered its last call.
+func (a *All) OthersAnswer() bool {
+	answers := func(region string) bool { return region != a.Regions.self.Region && !a.Regions.IsSilent(region) }
+	return a.Ledger.Answers() || slices.ContainsFunc(a.Regions.All(), answers)
+}

@@ -1,0 +1,111 @@
+package copies
+
+import (
+	"context"
+	"errors"
+	"slices"
+	"time"
+
+	"github.com/weirhq/weir/internal/base/batch"
+	"github.com/weirhq/weir/internal/model/report"
+	"github.com/weirhq/weir/quota"
+	"github.com/weirhq/weir/regional/internal/cluster"
+)
+
+// syncRetryPause separates attempts to merge a record, which are safe to repeat.
+const syncRetryPause = 50 * time.Millisecond
+
+// Exchanged is a record merged with the replies of all other regions, except the missing ones.
+type Exchanged struct {
+	Merged  quota.Record
+	Missing []string
+}
+
+// Exchange sends records to all other regions and merges their replies into them. It does not wait
+// for regions that failed their last sync, but still calls them, to learn when they are back.
+func (rs *Regions) Exchange(ctx context.Context, timeout time.Duration, usage ...quota.Usage) []Exchanged {
+	type reply struct {
+		region    string
+		perRecord []report.Result[quota.Record]
+	}
+	if len(usage) == 0 {
+		return nil
+	}
+
+	others := cluster.Without(rs.All(), rs.self.Region)
+	results := make([]Exchanged, len(usage))
+	for i := range usage {
+		results[i] = Exchanged{usage[i].Record, slices.Clone(others)}
+	}
+
+	awaited := slices.DeleteFunc(slices.Clone(others), rs.IsSilent)
+	replies := make(chan reply, len(others))
+	for _, region := range others {
+		rs.work.Go(func() { replies <- reply{region, rs.SyncWith(context.WithoutCancel(ctx), region, usage, timeout)} })
+	}
+
+	for len(awaited) > 0 {
+		select {
+		case <-ctx.Done():
+			return results
+		case got := <-replies:
+			awaited = cluster.Without(awaited, got.region)
+			for i, record := range got.perRecord {
+				if record.Err == nil {
+					results[i] = Exchanged{results[i].Merged.Merge(record.Value), cluster.Without(results[i].Missing, got.region)}
+				}
+			}
+		}
+	}
+	return results
+}
+
+// SyncWith returns a region's result for each record. It repeats the call until the region takes any, so that
+// one failed shard does not hold back the others, and notes what that shows. A silent region gets one call at a time.
+func (rs *Regions) SyncWith(ctx context.Context, region string, usage []quota.Usage, timeout time.Duration) []report.Result[quota.Record] {
+	began := time.Now()
+	health := rs.healthOf(region)
+	if health.silent.Load() {
+		if !health.probing.CompareAndSwap(false, true) {
+			return slices.Repeat([]report.Result[quota.Record]{{Err: quota.ErrUnavailable}}, len(usage))
+		}
+		defer health.probing.Store(false)
+	}
+
+	reply, err := Retry(ctx, timeout, func(ctx context.Context) ([]report.Result[quota.Record], error) {
+		reply := rs.peers.SyncQuotas(ctx, region, usage)
+		if slices.ContainsFunc(reply, func(one report.Result[quota.Record]) bool { return one.Err == nil }) {
+			return reply, nil
+		}
+		return reply, reply[0].Err
+	})
+
+	rs.metrics.Asked(region, err)
+	if err == nil {
+		rs.NoteAnswer(region)
+		if batch.Patience(ctx) == 0 || health.roundTrip.Load() == 0 {
+			health.roundTrip.Store(int64(time.Since(began)))
+		}
+	}
+
+	// One lost message is no outage: the region must have answered nothing since.
+	health.silent.Store(err != nil && rs.AnsweredAt(region).Before(began))
+	return reply
+}
+
+// Retry repeats an idempotent call until it succeeds or the timeout has passed.
+func Retry[T any](ctx context.Context, timeout time.Duration, call func(context.Context) (T, error)) (T, error) {
+	ctx, cancel := context.WithTimeout(ctx, timeout)
+	defer cancel()
+	for {
+		result, err := call(ctx)
+		if err == nil || errors.Is(err, errors.ErrUnsupported) {
+			return result, err
+		}
+		select {
+		case <-ctx.Done():
+			return result, err
+		case <-time.After(syncRetryPause):
+		}
+	}
+}

@@ -1,0 +1,166 @@
+package copies
+
+import (
+	"context"
+	"fmt"
+	"sync/atomic"
+	"time"
+
+	"github.com/weirhq/weir/internal/base/background"
+	"github.com/weirhq/weir/internal/base/throttle"
+	"github.com/weirhq/weir/quota"
+	"github.com/weirhq/weir/regional/internal/cluster"
+)
+
+// Ledger calls the ledger at a pace that it can bear, and knows whether it answers.
+type Ledger struct {
+	Safeguards
+
+	client   LedgerClient
+	self     *cluster.Self
+	work     *background.Group
+	warnings throttle.Log
+
+	pace  pace
+	reads chan struct{}
+	// down says that a report failed and none has succeeded since it began, and late that the last read took too long for a check.
+	down, late atomic.Bool
+	replies    atomic.Int64 // counts the reports that succeeded
+}
+
+func newLedger(c *Config) *Ledger {
+	l := &Ledger{Safeguards: c.Ledger, client: c.Ledger, self: c.Self, work: c.Work, reads: make(chan struct{}, maxLedgerReads)}
+	l.pace.size.Store(firstReportSize)
+	return l
+}
+
+// maxLedgerReads bounds the reads that checks wait for, so that a flood of new keys cannot swamp the coordinators.
+const maxLedgerReads = 32
+
+const (
+	// ReportTimeout tells a failed ledger from a slow one, which all nodes have to share.
+	ReportTimeout = 30 * time.Second
+	// closingTimeout ends a report when the node stops.
+	closingTimeout = 5 * time.Second
+	// A report should take about reportTime. Its size adapts, so that a slow ledger answers before the timeout.
+	reportTime      = time.Second
+	minReportSize   = 8
+	firstReportSize = 125
+	maxReportSize   = 500
+)
+
+// pace is the number of records in a report.
+type pace struct{ size atomic.Int64 }
+
+// adapt takes note of how long a report of n records took.
+func (p *pace) adapt(n int, took time.Duration) {
+	switch size := p.size.Load(); {
+	case took > reportTime:
+		p.size.Store(max(minReportSize, min(size, int64(n)*int64(reportTime)/int64(took))))
+	case took < reportTime/2 && int64(n) >= size:
+		p.size.Store(min(maxReportSize, size+size/2))
+	}
+}
+
+// Report returns one compared record for each usage, or none and an error.
+func (l *Ledger) Report(ctx context.Context, usage []quota.Usage, timeout time.Duration) ([]quota.Record, error) {
+	calling, cancel := context.WithTimeout(ctx, timeout)
+	defer cancel()
+	defer context.AfterFunc(l.work.Context(), func() {
+		if background.Sleep(calling, closingTimeout) {
+			cancel()
+		}
+	})()
+
+	began := time.Now()
+	replies := l.replies.Load()
+	records, err := l.client.ReportUsage(calling, usage)
+	l.pace.adapt(len(usage), time.Since(began))
+	if err == nil && len(records) != len(usage) {
+		err = fmt.Errorf("the ledger returned %d records for %d", len(records), len(usage))
+	}
+	if err != nil {
+		// A ledger that has answered other reports meanwhile is only slow. Backing up the whole queue would add to the load.
+		if l.replies.Load() == replies {
+			l.down.Store(true)
+		}
+		l.warnings.Warn(ctx, "cannot report quota usage; it is kept and reported later", "region", l.self.Region, "error", err)
+		return nil, err
+	}
+
+	l.replies.Add(1)
+	l.down.Store(false)
+	for i := range records {
+		records[i].Compared = true
+	}
+	return records, nil
+}
+
+// LedgerReply waits for the ledger's copy of a record.
+type LedgerReply func() (record quota.Record, answered bool)
+
+// Ask starts a read for a check. The reply waits within the policy's borrowWait, counted from now.
+// After one read has taken longer, no check waits until a read is in time again.
+func (l *Ledger) Ask(ctx context.Context, account quota.Account) LedgerReply {
+	wait := max(cluster.BorrowWait(l.self.Policy(account.Policy)), quota.DefaultBorrowWait) - 2*cluster.MaxAnswerMargin
+	due := time.Now().Add(wait)
+	replies := make(chan quota.Record, 1)
+	l.work.Go(func() {
+		defer close(replies)
+		if record, answered := l.Read(context.WithoutCancel(ctx), account); answered {
+			l.late.Store(time.Now().After(due))
+			replies <- record
+		}
+	})
+
+	return func() (quota.Record, bool) {
+		if len(replies) == 0 && l.late.Load() {
+			return quota.Record{}, false
+		}
+		if len(replies) == 0 {
+			timeout := time.NewTimer(time.Until(due))
+			defer timeout.Stop()
+			select {
+			case record, answered := <-replies:
+				return record, answered
+			case <-timeout.C:
+				l.late.Store(true)
+				return quota.Record{}, false
+			}
+		}
+		return <-replies, true
+	}
+}
+
+// Read returns the ledger's copy, if it answers in time. It does not try while reports fail.
+func (l *Ledger) Read(ctx context.Context, account quota.Account) (record quota.Record, answered bool) {
+	if !l.Answers() {
+		return record, false
+	}
+	ctx, cancel := context.WithTimeout(ctx, max(cluster.PeerTimeout(nil), cluster.PeerTimeout(l.self.Policy(account.Policy))))
+	defer cancel()
+	select {
+	case l.reads <- struct{}{}:
+	case <-ctx.Done():
+		return record, false
+	}
+	defer func() { <-l.reads }()
+
+	records, err := l.client.ReportUsage(ctx, []quota.Usage{{Account: account}})
+	if err != nil || len(records) != 1 {
+		return record, false
+	}
+	return records[0], true
+}
+
+// Exists is false for a node that runs from a file.
+func (l *Ledger) Exists() bool { return l.client.HasLedger() }
+
+// Down reports whether reports fail.
+func (l *Ledger) Down() bool { return l.down.Load() }
+
+// Answers reports whether there is a ledger that is not Down.
+func (l *Ledger) Answers() bool { return l.Exists() && !l.Down() }
+
+// ReportSize returns the number of records that the next report should have.
+func (l *Ledger) ReportSize() int { return int(l.pace.size.Load()) }

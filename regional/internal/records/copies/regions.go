@@ -1,0 +1,152 @@
+package copies
+
+import (
+	"cmp"
+	"context"
+	"maps"
+	"slices"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/weirhq/weir/internal/base/background"
+	"github.com/weirhq/weir/quota"
+	"github.com/weirhq/weir/regional/internal/cluster"
+	"github.com/weirhq/weir/regional/internal/observe"
+)
+
+// rememberRegion is how long quotas count a region after gossip has lost it. It may only be
+// cut off, and still spend its fraction.
+const rememberRegion = time.Hour
+
+// GatherTime is how long decisions on one record are collected for a sync.
+const GatherTime = 10 * time.Millisecond
+
+// Regions knows which regions hold copies and which of them answer, and calls them.
+type Regions struct {
+	self    *cluster.Self
+	work    *background.Group
+	metrics *observe.Metrics
+	peers   Peers
+
+	list   atomic.Pointer[regionList]
+	health sync.Map // *regionHealth by region
+}
+
+func newRegions(c *Config) *Regions {
+	rs := &Regions{self: c.Self, work: c.Work, metrics: c.Metrics, peers: c.Peers}
+	rs.list.Store(&regionList{})
+	return rs
+}
+
+// regionList is the regions that hold copies of usage records.
+type regionList struct {
+	live   []string
+	listed quota.RegionList
+	// all is live, and the regions that were lost within rememberRegion, sorted.
+	all  []string
+	lost map[string]time.Time
+	made time.Time
+}
+
+// All returns the regions that count for quotas: the live ones, and for an hour
+// those that are missing although they were live or are listed, unless they are retired.
+func (rs *Regions) All() []string {
+	live := rs.self.Regions()
+	listed := rs.self.List()
+	last := rs.list.Load()
+	if slices.Equal(live, last.live) && maps.Equal(listed, last.listed) && (len(last.lost) == 0 || time.Since(last.made) < time.Minute) {
+		return last.all
+	}
+
+	next := &regionList{live: live, listed: listed, all: slices.Clone(live), lost: map[string]time.Time{}, made: time.Now()}
+	for _, region := range slices.Concat(last.all, listed.Expected()) {
+		if _, seen := next.lost[region]; seen || slices.Contains(live, region) || listed[region].Retired() {
+			continue
+		}
+		next.lost[region] = cmp.Or(last.lost[region], next.made)
+		if time.Since(next.lost[region]) < rememberRegion {
+			next.all = append(next.all, region)
+		}
+	}
+
+	slices.Sort(next.all)
+	rs.list.CompareAndSwap(last, next)
+	return next.all
+}
+
+// regionHealth is what syncs have shown about another region.
+type regionHealth struct {
+	answered        atomic.Pointer[time.Time]
+	silent, probing atomic.Bool
+	// roundTrip is the duration of the last sync that it answered.
+	roundTrip atomic.Int64
+}
+
+func (rs *Regions) healthOf(region string) *regionHealth {
+	stored, _ := rs.health.LoadOrStore(region, &regionHealth{})
+	health, _ := stored.(*regionHealth)
+	return health
+}
+
+// NoteAnswer says that a region has just answered a call about a record.
+func (rs *Regions) NoteAnswer(region string) { rs.healthOf(region).answered.Store(new(time.Now())) }
+
+// AnsweredAt returns the time of the last such answer; zero before the first.
+func (rs *Regions) AnsweredAt(region string) time.Time {
+	if at := rs.healthOf(region).answered.Load(); at != nil {
+		return *at
+	}
+	return time.Time{}
+}
+
+// IsSilent reports whether a region has failed its last sync.
+func (rs *Regions) IsSilent(region string) bool { return rs.healthOf(region).silent.Load() }
+
+// IsAwaited reports whether a region is silent and still counts.
+func (rs *Regions) IsAwaited(region string) bool {
+	return rs.IsSilent(region) && !rs.self.Retired(region) && slices.Contains(rs.All(), region)
+}
+
+// Partitioned reports whether a region that counts is known not to answer.
+func (rs *Regions) Partitioned() bool { return slices.ContainsFunc(rs.All(), rs.IsAwaited) }
+
+// SyncTime estimates how long a decision waits for its sync.
+func (rs *Regions) SyncTime() (slowest time.Duration) {
+	for _, region := range rs.All() {
+		if health := rs.healthOf(region); !health.silent.Load() {
+			slowest = max(slowest, time.Duration(health.roundTrip.Load()))
+		}
+	}
+	return GatherTime + slowest
+}
+
+// CanSync reports whether a sync is likely to end before the deadline of ctx.
+func (rs *Regions) CanSync(ctx context.Context) bool {
+	deadline, ok := ctx.Deadline()
+	return ctx.Err() == nil && (!ok || time.Until(deadline) > rs.SyncTime())
+}
+
+// WithoutDrained excuses drained regions. One may be switched off at any moment, and gossip needs seconds to notice.
+func (rs *Regions) WithoutDrained(missing []string) []string {
+	return slices.DeleteFunc(missing, func(region string) bool { return rs.self.Retired(region) && rs.IsSilent(region) })
+}
+
+// FitsAlone reports whether a cost fits this region's fraction of a record.
+func (rs *Regions) FitsAlone(record *quota.Record, limit, cost int64) bool {
+	unagreed := record.Total().Spent - record.Agreed
+	return (unagreed+cost)*int64(len(rs.All())) <= record.Remaining(limit)+unagreed
+}
+
+// IsHurried reports whether a sync may well outlast the deadline of ctx.
+func (rs *Regions) IsHurried(ctx context.Context) bool {
+	needed := 2 * rs.SyncTime()
+	if unmeasured := needed == 2*GatherTime; unmeasured {
+		needed = quota.DefaultBorrowWait
+	}
+	deadline, ok := ctx.Deadline()
+	return ctx.Err() != nil || (ok && time.Until(deadline) < needed)
+}
+
+// AllSupportLives is that of Peers.
+func (rs *Regions) AllSupportLives() bool { return rs.peers.AllSupportLives() }

@@ -1,0 +1,214 @@
+package copies
+
+import (
+	"context"
+	"errors"
+	"sync/atomic"
+	"time"
+
+	"github.com/weirhq/weir/internal/base/background"
+	"github.com/weirhq/weir/internal/base/batch"
+	"github.com/weirhq/weir/internal/model/report"
+	"github.com/weirhq/weir/internal/model/take"
+	"github.com/weirhq/weir/quota"
+	"github.com/weirhq/weir/regional/internal/cluster"
+	"github.com/weirhq/weir/regional/internal/observe"
+	"github.com/weirhq/weir/regional/internal/records/known"
+	"github.com/weirhq/weir/regional/internal/records/queue"
+)
+
+// MaxUpdates bounds a node's concurrent record updates, so that a wave of syncs
+// cannot fill the store's pipelines and push checks past their deadline.
+const MaxUpdates = 16
+
+var errUnsupported = cluster.NotApplied(errors.ErrUnsupported)
+
+// Store reads and changes the records in this region's store, and has the node remember each change of usage.
+type Store struct {
+	region  string
+	backend Backend
+	batches report.Store
+	recent  *known.Recent
+	losses  HeldUsage
+	work    *background.Group
+	metrics *observe.Metrics
+
+	mayExpireUnused func() bool
+	// The channels bound the calls in flight.
+	updates       chan struct{}
+	bulkUpdates   chan struct{}
+	spreadUpdates chan struct{}
+	attributions  *batch.Collector[string, quota.Update]
+	failedAt      atomic.Pointer[time.Time]
+}
+
+func newStore(c *Config) *Store {
+	s := &Store{
+		region:          c.Self.Region,
+		backend:         c.Store,
+		batches:         c.Reports,
+		recent:          c.Recent,
+		losses:          c.Ledger,
+		work:            c.Work,
+		metrics:         c.Metrics,
+		mayExpireUnused: func() bool { return len(c.Self.Nodes()) < 2 || c.Peers.MayExpireUnused() },
+		updates:         make(chan struct{}, MaxUpdates),
+		bulkUpdates:     make(chan struct{}, maxBulkUpdates),
+		spreadUpdates:   make(chan struct{}, maxSpreadUpdates),
+	}
+	if c.Reports == nil {
+		s.batches = oneByOne{s}
+	}
+	s.attributions = batch.New(c.Work, GatherTime, s.storeAttributions)
+	return s
+}
+
+// Supported reports whether the store keeps records.
+func (s *Store) Supported() bool { return s.backend != nil }
+
+// KeepsMarkers reports whether Correct is supported.
+func (s *Store) KeepsMarkers() bool {
+	_, ok := s.backend.(correctionBackend)
+	return ok
+}
+
+// RunsScripts reports whether the store is that of package lua, which reads without a script and knows probes.
+func (s *Store) RunsScripts() bool {
+	_, other := s.batches.(oneByOne)
+	return !other
+}
+
+// Update changes one record.
+func (s *Store) Update(ctx context.Context, u quota.Update) (quota.Copy, error) {
+	if !s.Supported() {
+		return quota.Copy{}, errUnsupported
+	}
+	select {
+	case s.updates <- struct{}{}:
+	case <-ctx.Done():
+		return quota.Copy{}, cluster.NotApplied(ctx.Err())
+	}
+	defer func() { <-s.updates }()
+
+	s.complete(&u)
+	c, err := s.backend.UpdateRecord(ctx, u)
+	switch {
+	case err != nil && u.Return > 0:
+		s.followFailure(u.Account, err)
+	case err != nil: // a merge can be repeated
+		s.NoteOutage()
+	case u.Return > 0:
+		s.recent.SawRecord(u.Account, c.Record)
+	}
+	return c, err
+}
+
+func (s *Store) complete(u *quota.Update) {
+	u.Region = s.region
+	u.Marks.ExpireUnused = s.mayExpireUnused()
+}
+
+// Correct applies a correction and places its marker.
+func (s *Store) Correct(ctx context.Context, c quota.Correction) (quota.Corrected, error) {
+	backend, ok := s.backend.(correctionBackend)
+	if !ok {
+		return quota.Corrected{}, errUnsupported
+	}
+
+	c.Region = s.region
+	c.Wanted.Marks = true
+	result, err := backend.CorrectRecord(ctx, c)
+	switch {
+	case c.Units == 0, errors.Is(err, report.ErrExceedsUsage):
+	case err != nil:
+		s.followFailure(c.Account, err)
+	case result.After != nil:
+		s.recent.SawRecord(c.Account, *result.After)
+	}
+
+	result.After = nil
+	return result, err
+}
+
+// GiveBack returns units. It first merges what the node remembers, since the store may have lost their charge.
+func (s *Store) GiveBack(ctx context.Context, account quota.Account, units int64) (quota.Copy, error) {
+	return s.Update(ctx, quota.Update{Account: account, Merge: s.recent.Record(account.Key), Return: units})
+}
+
+// Charge charges a cost that only has to fit the known total.
+func (s *Store) Charge(ctx context.Context, c quota.Charge, cost int64) (quota.Result, error) {
+	if !s.Supported() {
+		return quota.Result{}, errUnsupported
+	}
+
+	c.Region = s.region
+	c.Regions = 1
+	c.Patient = true
+	c.Wanted.Marks = true
+	results, err := s.backend.Take(ctx, []quota.Entry{{Key: c.Account.Key, Cost: float64(cost), Quota: &c}})
+	if err != nil {
+		s.NoteFailure(c.Account, err)
+		return quota.Result{}, err
+	}
+
+	result := results[0][0]
+	if result.OK {
+		s.recent.SawCharge(&c, &result.Receipt)
+	}
+	return result, nil
+}
+
+// AddUnits charges units beyond any limit, or returns negative ones. It reports how many it applied.
+func (s *Store) AddUnits(ctx context.Context, account quota.Account, units int64) (applied int64, err error) {
+	if units > 0 {
+		applied = units
+		_, err = s.Charge(ctx, quota.Charge{Account: account, Force: true}, units)
+		if late, ok := errors.AsType[*take.LateError](err); ok {
+			s.work.Go(func() {
+				_, err := late.Await(s.work.Context())
+				s.NoteFailure(account, err)
+			})
+		}
+	} else {
+		var after quota.Copy
+		after, err = s.GiveBack(ctx, account, -units)
+		applied = -after.Returned
+	}
+
+	if err != nil && !errors.Is(err, quota.ErrNotApplied) {
+		s.metrics.UnknownOutcomes.Inc()
+	}
+	return applied, err
+}
+
+// NoteOutage says that the store has just failed a call.
+func (s *Store) NoteOutage() { s.failedAt.Store(new(time.Now())) }
+
+// FailedWithin reports whether the store has failed a call of this node so recently.
+func (s *Store) FailedWithin(d time.Duration) bool {
+	at := s.failedAt.Load()
+	return at != nil && time.Since(*at) < d
+}
+
+// NoteFailure opens a gap if the store has rejected a change of usage. It may have applied it, so it must not get it again.
+func (s *Store) NoteFailure(account quota.Account, err error) {
+	if !errors.Is(err, take.ErrRejected) || errors.Is(err, quota.ErrNotApplied) {
+		return
+	}
+
+	since := queue.Earliest(account.At, time.Now())
+	if time.Since(since) > known.RecentFor { // the account is that of an old check, which this call corrects
+		since = time.Now().Add(-known.RecentFor)
+	}
+	s.losses.NoteLoss(report.RedisError, since)
+}
+
+// followFailure is NoteFailure that also waits for the late reply to an update.
+func (s *Store) followFailure(account quota.Account, err error) {
+	s.NoteOutage()
+	if late, ok := errors.AsType[*take.LateUpdateError](err); ok {
+		s.work.Go(func() { s.NoteFailure(account, late.Await(s.work.Context())) })
+	} else {
+		s.NoteFailure(account, err)
+	}
+}

@@ -1,0 +1,205 @@
+package corrections
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"strings"
+	"time"
+
+	"github.com/weirhq/weir/internal/base/background"
+	"github.com/weirhq/weir/internal/model/mark"
+	"github.com/weirhq/weir/internal/model/report"
+	"github.com/weirhq/weir/quota"
+	"github.com/weirhq/weir/regional/internal/cluster"
+	"github.com/weirhq/weir/regional/internal/observe"
+	"github.com/weirhq/weir/regional/internal/records/copies"
+	"github.com/weirhq/weir/regional/internal/records/held"
+	"github.com/weirhq/weir/regional/internal/records/known"
+	"github.com/weirhq/weir/regional/internal/records/neighbours"
+	"github.com/weirhq/weir/regional/internal/records/spread"
+)
+
+// Peers reaches the stores of other regions.
+type Peers interface {
+	CorrectQuota(ctx context.Context, region string, c quota.Correction) (quota.Corrected, error)
+	// PlaceMarker stores a marker in any region. A failure only shortens the memory of repeats.
+	PlaceMarker(ctx context.Context, region string, marker quota.Entry)
+}
+
+// Config holds the dependencies of a Corrector and its Desk.
+type Config struct {
+	Self    *cluster.Self
+	Work    *background.Group
+	Metrics *observe.Metrics
+	Peers   Peers
+	// Ready reports whether the node has its policies.
+	Ready func() bool
+
+	Known      *known.Records
+	Copies     *copies.All
+	Neighbours *neighbours.Link
+	Spreader   *spread.Spreader
+	Holder     *held.Holder
+}
+
+// Corrector applies corrections through a store.
+type Corrector struct {
+	self     *cluster.Self
+	work     *background.Group
+	peers    Peers
+	known    *known.Records
+	store    *copies.Store
+	regions  *copies.Regions
+	spreader *spread.Spreader
+	holder   *held.Holder
+}
+
+// New returns a desk without corrections, and the corrector that it uses.
+func New(c Config) (*Corrector, *Desk) {
+	cr := &Corrector{
+		self: c.Self, work: c.Work, peers: c.Peers, known: c.Known,
+		store: c.Copies.Store, regions: c.Copies.Regions, spreader: c.Spreader, holder: c.Holder,
+	}
+	return cr, newDesk(&c, cr)
+}
+
+// RetriableError is the failure of a correction that a repeat with the same id applies exactly once.
+type RetriableError struct{ error }
+
+func (e RetriableError) Unwrap() error { return e.error }
+
+// correctIn applies a correction in one region, and copies its marker to the others, to outlast that region.
+func (cr *Corrector) correctIn(ctx context.Context, region string, c quota.Correction) (result quota.Corrected, err error) {
+	timeout := cluster.PeerTimeout(cr.self.Policy(c.Account.Policy))
+	calling, cancel := context.WithTimeout(ctx, 5*timeout) // two syncs, a read of the ledger, and the way there
+	defer cancel()
+
+	if region == cr.self.Region {
+		result, err = cr.Correct(calling, c)
+	} else {
+		result, err = cr.peers.CorrectQuota(calling, region, c)
+		if err == nil && result.Applied > 0 && c.Origin == quota.OriginUnknown { // a receipt would name the region of the check
+			cr.store.Attribute(c.Account, mark.Update{Asked: result.Applied})
+		}
+	}
+	if len(c.Markers) == 0 || c.Units == 0 {
+		return result, err
+	}
+	if err != nil {
+		return result, RetriableError{err}
+	}
+
+	marker := quota.Entry{Key: c.Markers[0], Capacity: 1, Window: quota.CorrectionMemory, Cost: 1, Member: result.Member()}
+	copyMarker := func() {
+		ctx, cancel := context.WithTimeout(ctx, timeout)
+		defer cancel()
+		background.Parallel(cluster.Without(cr.self.Regions(), region), func(_ int, other string) { cr.peers.PlaceMarker(ctx, other, marker) })
+	}
+	if c.Origin == quota.OriginHere {
+		cr.work.TryGo(copyMarker)
+	} else {
+		copyMarker() // an older node that receives the repeat looks for it in every region
+	}
+	return result, nil
+}
+
+// Correct applies a correction in this region. A call that fails can be repeated with the same markers.
+func (cr *Corrector) Correct(ctx context.Context, c quota.Correction) (quota.Corrected, error) {
+	if c.Units == 0 || !cr.store.KeepsMarkers() {
+		return cr.store.Correct(ctx, c)
+	}
+
+	result, err := cr.correct(ctx, c, cr.store.Correct)
+	if errors.Is(err, report.ErrExceedsUsage) { // another return has overtaken this one
+		return cr.correct(ctx, c, cr.store.Correct)
+	}
+	return result, err
+}
+
+// CorrectWithoutMarker is Correct for any store. It knows neither repeats nor overflow.
+func (cr *Corrector) CorrectWithoutMarker(ctx context.Context, c quota.Correction) (quota.Corrected, error) {
+	return cr.correct(ctx, c, func(ctx context.Context, c quota.Correction) (result quota.Corrected, err error) {
+		result.Applied, err = cr.store.AddUnits(ctx, c.Account, c.Units)
+		return result, err
+	})
+}
+
+type applyFunc func(context.Context, quota.Correction) (quota.Corrected, error)
+
+func (cr *Corrector) correct(ctx context.Context, c quota.Correction, apply applyFunc) (quota.Corrected, error) {
+	before, earlier, err := cr.prepare(ctx, &c)
+	if err != nil {
+		return quota.Corrected{}, cluster.NotApplied(err)
+	}
+	if earlier.Repeated {
+		return earlier, nil
+	}
+
+	exceeds := returnsToRecord(&c, &before.Record) > before.Record.Used()
+	if reason := cr.whyUsageMayBeMissing(&c, &before); exceeds && reason != "" {
+		c.Units = 0
+		if result, err := apply(ctx, c); err == nil && result.Repeated {
+			return result, nil
+		}
+		return quota.Corrected{}, cluster.NotApplied(errors.New("less usage is known than this call gives back, and " + reason))
+	}
+	c.Wanted.Uncut = !exceeds // the script cuts only what was judged here
+
+	// Credits keep their terms, which alone name the zone of their days.
+	if len(before.Missing) > 0 && !c.Account.End.IsZero() {
+		c.Terms = quota.Terms{}
+	}
+	result, err := apply(ctx, c)
+	cr.spreadCorrection(ctx, c.Account, &before.Record, result.Applied)
+	return result, err
+}
+
+// spreadCorrection has a correction of 1 % of what is left known everywhere when it returns.
+func (cr *Corrector) spreadCorrection(ctx context.Context, account quota.Account, before *quota.Record, applied int64) {
+	isLarge := func(under quota.Account) bool {
+		left := before.Remaining(under.Limit)
+		return !under.Unlimited && left+max(0, -applied) > 0 && 100*max(applied, -applied) >= left
+	}
+
+	switch {
+	case applied != 0 && (isLarge(account) || isLarge(account.Under(before.Terms))):
+		_, _ = cr.spreader.Sync(ctx, account) // the queue tries again
+		cr.spreader.Queue(account, spread.Urgent)
+	case before.Empty():
+		cr.spreader.Queue(account, spread.Urgent)
+	default:
+		cr.spreader.Queue(account, spread.Changed)
+	}
+}
+
+// Overflowed notes that a check was charged to the overflow quota, for returns without a receipt.
+func (cr *Corrector) Overflowed(ctx context.Context, account quota.Account, terms quota.Terms, units int64) {
+	note := quota.Correction{Account: account, Terms: terms, Units: units, Overflow: quota.OverflowAll}
+	if _, err := cr.store.Correct(context.WithoutCancel(ctx), note); errors.Is(err, quota.ErrNotApplied) && cr.store.KeepsMarkers() {
+		cr.holder.HoldOverflowed(ctx, account, terms, units)
+	}
+}
+
+// Reset waives the current usage. Deleting the record would not work: other copies would restore it.
+func (cr *Corrector) Reset(ctx context.Context, account quota.Account) error {
+	began := time.Now()
+	synced, err := cr.spreader.Read(ctx, account)
+	if err != nil || (synced.Record.Empty() && len(synced.Missing) == 0) {
+		return err
+	}
+
+	r := synced.Record
+	r.Waived = r.Used() + r.Total().Unwaived + r.Lapsed
+	r.ResetAt = began
+	if _, err := cr.store.Update(ctx, quota.Update{Account: account, Merge: r}); err != nil {
+		return err
+	}
+
+	cr.spreader.Queue(account, spread.Urgent)
+	synced, err = cr.spreader.Sync(ctx, account)
+	if err == nil && len(synced.Missing) > 0 {
+		return fmt.Errorf("no answer from region %s", strings.Join(synced.Missing, ", "))
+	}
+	return err
+}

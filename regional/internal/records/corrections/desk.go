@@ -1,0 +1,218 @@
+package corrections
+
+import (
+	"context"
+	"crypto/rand"
+	"errors"
+	"slices"
+	"sync/atomic"
+	"time"
+
+	"github.com/weirhq/weir/internal/base/background"
+	"github.com/weirhq/weir/internal/base/throttle"
+	"github.com/weirhq/weir/internal/model/outage"
+	"github.com/weirhq/weir/internal/model/report"
+	"github.com/weirhq/weir/internal/model/take"
+	"github.com/weirhq/weir/quota"
+	"github.com/weirhq/weir/regional/internal/cluster"
+	"github.com/weirhq/weir/regional/internal/observe"
+	"github.com/weirhq/weir/regional/internal/records/copies"
+	"github.com/weirhq/weir/regional/internal/records/held"
+	"github.com/weirhq/weir/regional/internal/records/known"
+	"github.com/weirhq/weir/regional/internal/records/neighbours"
+	"github.com/weirhq/weir/regional/internal/records/spread"
+)
+
+// Desk takes a node's corrections, and holds those that no store applies. It is the node's outage.Holder.
+type Desk struct {
+	self       *cluster.Self
+	work       *background.Group
+	metrics    *observe.Metrics
+	ready      func() bool
+	known      *known.Records
+	store      *copies.Store
+	ledger     *copies.Ledger
+	neighbours *neighbours.Link
+	spreader   *spread.Spreader
+	holder     *held.Holder
+	corrector  *Corrector
+
+	waiting waiting
+	serving atomic.Bool
+	// sortedFor is the nodes among which each correction is where its id selects. It is nil while some are not.
+	sortedFor atomic.Pointer[[]string]
+	// booking admits one makeRoom at a time, and guards the time of the last that booked nothing.
+	booking      chan struct{}
+	bookedInVain time.Time
+	// saved says that the ledger's client answers for what is left at a stop.
+	saved    bool
+	warnings throttle.Log
+}
+
+func newDesk(c *Config, corrector *Corrector) *Desk {
+	d := &Desk{
+		self: c.Self, work: c.Work, metrics: c.Metrics, ready: c.Ready, known: c.Known, store: c.Copies.Store, ledger: c.Copies.Ledger,
+		neighbours: c.Neighbours, spreader: c.Spreader, holder: c.Holder, corrector: corrector, booking: make(chan struct{}, 1),
+	}
+	d.waiting.sums = c.Known.Sums
+	d.waiting.byMarker = map[string]*entry{}
+	d.waiting.byTarget = map[target]map[*entry]bool{}
+	d.waiting.booked.Size = c.Known.Held.Max() / 2
+	return d
+}
+
+// Outcome is the result of a correction. If it is Held, the overflow quota needs no call of its own.
+type Outcome struct {
+	quota.Corrected
+	Held bool
+}
+
+// Submit applies a correction, or has it held. It fails with errors.ErrUnsupported for a region without markers.
+func (d *Desk) Submit(ctx context.Context, c *report.Correction) (Outcome, error) {
+	// The store cannot judge a split while it lacks what nodes hold.
+	if key := c.Account.Key; c.SplitIsOpen() && (d.known.Held.Find(key) != nil || len(d.known.Sums.Of(key)) > 0) {
+		d.fixSplit(ctx, c, outage.Total{})
+		if d.repeatsHeldSplit(ctx, c) {
+			return Outcome{quota.Corrected{Repeated: true}, true}, nil
+		}
+	}
+
+	result, failure := d.corrector.correctIn(ctx, c.AppliedIn, c.Correction)
+	if failure == nil {
+		return Outcome{Corrected: result}, nil
+	}
+	if errors.Is(failure, errors.ErrUnsupported) || !canWait(c, failure) {
+		return Outcome{}, failure
+	}
+
+	c.MayBeApplied = !errors.Is(failure, quota.ErrNotApplied)
+	switch repeated, err := d.hold(ctx, c); {
+	case err != nil:
+		return Outcome{}, failure
+	case repeated:
+		return Outcome{quota.Corrected{Repeated: true}, true}, nil
+	}
+	return Outcome{quota.Corrected{Applied: c.Units - c.Passed(), Overflow: c.Passed()}, true}, nil
+}
+
+// canWait reports whether a correction that has failed with this error can be repeated later.
+func canWait(c *report.Correction, err error) bool {
+	return errors.Is(err, quota.ErrNotApplied) || (len(c.Markers) > 0 && !errors.Is(err, take.ErrRejected))
+}
+
+// hold gives a correction to the node that its request id selects, or else keeps it.
+func (d *Desk) hold(ctx context.Context, c *report.Correction) (repeated bool, err error) {
+	hasID := len(c.Markers) > 0
+	d.prepareToHold(ctx, c)
+
+	if node := cluster.Pick(d.holders(), c.Markers[0]); hasID && node != d.self.Node {
+		// The node itself waits for its neighbours.
+		err = d.neighbours.Call(ctx, node, 2*neighbours.Wait, func(ctx context.Context, h outage.Holder) (err error) {
+			repeated, err = h.HoldCorrection(ctx, c)
+			return err
+		})
+		if err == nil {
+			return repeated, nil
+		}
+		defer d.sortedFor.Store(nil)
+	}
+
+	repeated, err = d.HoldCorrection(ctx, c)
+	if errors.Is(err, errFull) {
+		d.booking <- struct{}{}
+		d.makeRoom(ctx)
+		repeated, err = d.HoldCorrection(ctx, c)
+	}
+	if err != nil {
+		d.lose(ctx, c, report.MemoryFull)
+	}
+	return repeated, err
+}
+
+func (d *Desk) prepareToHold(ctx context.Context, c *report.Correction) {
+	if c.SplitIsOpen() && !d.fixSplit(ctx, c, outage.Total{}) {
+		c.Overflows = c.Rest != nil && c.Units > max(0, d.known.Left(&c.Account))
+	}
+	if c.Overflow == quota.OverflowAll {
+		c.Overflows = true                  // for a process of 0.7.0 that reads the file
+		c.Wanted.Recover = max(0, -c.Units) // the store may get this before the note of the overflow
+	}
+
+	c.Held = time.Now()
+	for _, one := range []*quota.Correction{&c.Correction, c.Rest} {
+		if one != nil && len(one.Markers) == 0 { // a replay can time out as well
+			one.Markers = []string{quota.RequestEntry(one.Account.Key, rand.Text()).Key + "#adjusted"}
+		}
+	}
+}
+
+// holders returns the nodes of this region that take corrections, including this one, sorted.
+func (d *Desk) holders() []string {
+	nodes := append(d.neighbours.Holders(), d.self.Node)
+	slices.Sort(nodes)
+	return nodes
+}
+
+// HoldCorrection implements outage.Holder.
+func (d *Desk) HoldCorrection(ctx context.Context, c *report.Correction) (repeated bool, err error) {
+	if c.Units == 0 {
+		return d.waiting.repeats(c), nil
+	}
+
+	sums, err := d.waiting.add(d.known.Held.Max(), c)
+	if err != nil {
+		return false, err
+	}
+	d.added(sums).Await(ctx) // the caller's next check may reach any node
+	return len(sums) == 0, nil
+}
+
+// ReadSums implements outage.Holder.
+func (d *Desk) ReadSums(_ context.Context, keys []string) (sums []outage.Sum, _ error) {
+	for _, key := range keys {
+		sums = append(sums, d.known.Sums.Of(key)...)
+	}
+	return sums, nil
+}
+
+// added starts the work on new corrections, and tells their sums.
+func (d *Desk) added(sums []outage.Sum) neighbours.Told {
+	d.startServing()
+	d.makeRoomSoon()
+	return d.changed(sums)
+}
+
+func (d *Desk) changed(sums []outage.Sum) neighbours.Told {
+	d.ledger.NoteHeld()
+	return d.neighbours.Tell(sums...)
+}
+
+func (d *Desk) lose(ctx context.Context, c *report.Correction, fault report.Cause) {
+	d.metrics.Dropped.WithLabelValues("replay").Inc()
+	d.ledger.NoteLoss(c.CauseOfLoss(fault), c.Held)
+	d.warnings.Warn(ctx, "cannot apply or keep a Settle or Refund; the bill may lack it",
+		"cause", fault, "meter", c.Account.Meter, "customer", c.Account.Customer, "units", c.Units)
+}
+
+// Count returns how many corrections this node holds.
+func (d *Desk) Count() int { return d.waiting.count() }
+
+// Oldest returns since when one of them is held; zero if there is none.
+func (d *Desk) Oldest() time.Time { return d.waiting.oldest() }
+
+// Resume takes over what an earlier process has saved, and has the ledger's client save what is held from now on.
+func (d *Desk) Resume(keep func(current func() []*report.Correction) (saved []*report.Correction)) {
+	d.saved = true
+	saved := keep(func() (all []*report.Correction) {
+		for _, e := range d.waiting.all() {
+			all = append(all, e.Correction)
+		}
+		return all
+	})
+
+	if len(saved) > 0 {
+		sums, _ := d.waiting.add(len(saved), saved...) // the table is empty
+		d.startServing()
+		d.changed(sums)
+	}
+}

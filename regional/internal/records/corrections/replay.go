@@ -1,0 +1,173 @@
+package corrections
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"slices"
+	"sync/atomic"
+	"time"
+
+	"golang.org/x/sync/errgroup"
+
+	"github.com/weirhq/weir/internal/base/background"
+	"github.com/weirhq/weir/internal/model/report"
+	"github.com/weirhq/weir/quota"
+	"github.com/weirhq/weir/regional/internal/cluster"
+	"github.com/weirhq/weir/regional/internal/records/copies"
+	"github.com/weirhq/weir/regional/internal/records/queue"
+	"github.com/weirhq/weir/regional/internal/records/spread"
+)
+
+const (
+	replayEvery = time.Second
+	// probes is how many records try a region's store before all do.
+	probes = 8
+)
+
+// startServing has the corrections replayed until none is left, and once more when the node stops.
+func (d *Desk) startServing() {
+	if d.serving.Load() || d.serving.Swap(true) {
+		return
+	}
+
+	d.work.Go(func() {
+		running := d.work.Sleep(replayEvery)
+		if d.ready() {
+			background.Run(d.replayAll)
+		}
+		if d.ready() && running {
+			background.Run(d.moveToSelected)
+			background.Run(d.bookExpiring)
+		}
+
+		d.serving.Store(false)
+		if running && d.Count() > 0 {
+			d.startServing()
+		}
+	})
+}
+
+// replayAll works for a limited time, on records in random order, so that one silent shard cannot starve the others.
+func (d *Desk) replayAll() {
+	ctx, cancel := context.WithTimeout(context.Background(), queue.DrainTime)
+	defer cancel()
+
+	background.Parallel(d.waiting.targets(), func(_ int, targets []target) {
+		if !d.anyAnswers(ctx, targets[:min(len(targets), probes)]) {
+			return
+		}
+
+		var workers errgroup.Group
+		workers.SetLimit(copies.MaxUpdates)
+		for _, at := range targets {
+			workers.Go(func() error { return background.Try(func() error { return d.replayRecord(ctx, at) }) })
+		}
+		_ = workers.Wait() // the next round tries again
+	})
+}
+
+// anyAnswers reports whether the store of one of the records answers, or the node has given up one of their corrections.
+func (d *Desk) anyAnswers(ctx context.Context, targets []target) bool {
+	var answers atomic.Bool
+	background.Parallel(targets, func(_ int, at target) {
+		if entries := d.waiting.of(at); len(entries) > 0 {
+			_, err := d.apply(ctx, at.region, lookFor(&entries[0].Correction.Correction))
+			answers.CompareAndSwap(false, err == nil || d.isOverdue(entries[0]))
+		}
+	})
+	return answers.Load()
+}
+
+// replayRecord replays the corrections of one record in order. A return that
+// must wait holds back only later returns, since it may wait for a later charge.
+func (d *Desk) replayRecord(ctx context.Context, at target) (failure error) {
+	for _, e := range d.waiting.of(at) {
+		if ctx.Err() != nil {
+			return ctx.Err()
+		}
+		if (failure != nil && e.Units < 0) || !d.waiting.claim(e) {
+			continue
+		}
+
+		err := d.replay(ctx, e)
+		d.waiting.unclaim(e)
+		if err != nil && e.Units > 0 {
+			return err
+		}
+		failure = cmp.Or(failure, err)
+	}
+	return failure
+}
+
+// isOverdue reports whether a correction's period is final, or the marker that it may have left has expired.
+func (d *Desk) isOverdue(e *entry) bool {
+	final, expires := e.Account.Expires()
+	return (expires && time.Now().After(final)) || queue.AgeOf(d.waiting.doubtedSince(e)) > quota.CorrectionMemory
+}
+
+// replay finishes a claimed entry, or returns why it has to wait.
+func (d *Desk) replay(ctx context.Context, e *entry) error {
+	if d.isOverdue(e) {
+		d.lose(ctx, e.Correction, report.RedisError)
+		d.changed(d.waiting.finish(e, nil))
+		return nil
+	}
+
+	// A look for the marker changes nothing, so its timeout leaves no doubt.
+	result, err := d.apply(ctx, e.AppliedIn, lookFor(&e.Correction.Correction))
+	if err != nil {
+		return err
+	}
+	if !result.Repeated {
+		result, err = d.applyHeld(context.WithoutCancel(ctx), e)
+	}
+	if err != nil && canWait(e.Correction, err) {
+		return err
+	}
+	if err != nil {
+		d.lose(ctx, e.Correction, report.RedisError)
+	}
+
+	d.known.Recent.Backdate(e.Held)
+	d.spreader.QueueSince(e.Account, spread.Urgent, e.Held)
+	d.changed(d.waiting.finish(e, e.Next(result))).Await(ctx) // so that other nodes count at most one correction twice
+	return nil
+}
+
+// applyHeld applies a correction whose marker the store has just failed to find.
+func (d *Desk) applyHeld(ctx context.Context, e *entry) (quota.Corrected, error) {
+	c := *e.Correction
+	if c.SplitIsOpen() && !d.fixSplit(ctx, &c, totalsOf(&c)[c.Account.Key]) && c.AppliedIn == d.self.Region {
+		return quota.Corrected{}, cluster.NotApplied(quota.ErrUnavailable)
+	}
+
+	began := time.Now()
+	e.reached = queue.Earliest(e.reached, began)
+	c.Wanted.Uncut = time.Since(e.reached) < chargesArrive
+	result, err := d.apply(ctx, c.AppliedIn, c.Correction)
+	if err != nil && !errors.Is(err, quota.ErrNotApplied) {
+		d.waiting.doubt(e, began)
+	}
+	return result, err
+}
+
+// apply applies a correction in its region, or in the one that a retry would now reach.
+func (d *Desk) apply(ctx context.Context, region string, c quota.Correction) (quota.Corrected, error) {
+	if !slices.Contains(d.self.Regions(), region) {
+		region = cluster.Pick(d.self.Active(), quota.Slot(c.Account.Key))
+		if c.Origin == quota.OriginHere {
+			c.Origin = quota.OriginUnknown
+		}
+	}
+	if region != d.self.Region || d.store.KeepsMarkers() {
+		return d.corrector.correctIn(ctx, region, c)
+	}
+
+	// Such a store gets only the returns of denied checks, and none of them twice.
+	result, err := d.corrector.CorrectWithoutMarker(ctx, c)
+	if errors.Is(err, quota.ErrNotApplied) {
+		return result, err
+	}
+	return result, nil
+}

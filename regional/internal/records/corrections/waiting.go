@@ -1,0 +1,254 @@
+package corrections
+
+import (
+	"cmp"
+	"container/list"
+	"fmt"
+	"maps"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/weirhq/weir/internal/base/bounded"
+	"github.com/weirhq/weir/internal/model/outage"
+	"github.com/weirhq/weir/internal/model/report"
+	"github.com/weirhq/weir/quota"
+	"github.com/weirhq/weir/regional/internal/records/known"
+	"github.com/weirhq/weir/regional/internal/records/queue"
+)
+
+var (
+	errFull    = fmt.Errorf("%w: this node has no room for further corrections", quota.ErrUnavailable)
+	errStopped = fmt.Errorf("%w: this node has stopped", quota.ErrUnavailable)
+)
+
+// entry is a held correction. waiting.mu guards the fields that change.
+type entry struct {
+	*report.Correction
+	element *list.Element
+	// claimed says that a replay, a move or a booking is working on it.
+	claimed bool
+	// doubted is since when only its marker can tell whether it was applied; zero if it certainly was not.
+	doubted time.Time
+	// reached is when a replay first reached its store. The claim guards it.
+	reached time.Time
+}
+
+// target is a record in the region that corrects it.
+type target struct{ region, key string }
+
+// waiting is the table of a node's held corrections. Its methods keep the node's sums in step, and return those that changed.
+type waiting struct {
+	sums *known.Sums
+
+	mu       sync.Mutex
+	arrivals list.List // of *entry
+	byMarker map[string]*entry
+	byTarget map[target]map[*entry]bool
+	// ages has the times of the entries, and of those that a neighbour is about to hand over.
+	ages queue.Ages
+	// booked has the times at which corrections were booked, by marker, to recognise repeats.
+	booked  bounded.Map[string, time.Time]
+	stopped bool
+}
+
+// totalsOf returns what a held correction adds to the sums of its one or two records.
+func totalsOf(c *report.Correction) map[string]outage.Total {
+	passed := c.Passed()
+	kept := c.Units - passed
+	totals := map[string]outage.Total{c.Account.Key: {Units: kept, Charged: max(0, kept), Overflowed: passed}}
+	if passed != 0 && c.Rest != nil {
+		totals[c.Rest.Account.Key] = outage.Total{Units: passed, Charged: max(0, passed)}
+	}
+	return totals
+}
+
+// add takes all corrections that are no repeats, or none if the table would exceed a size.
+func (w *waiting) add(size int, corrections ...*report.Correction) (sums []outage.Sum, err error) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+
+	if w.stopped {
+		return nil, errStopped
+	}
+	fresh := slices.DeleteFunc(slices.Clone(corrections), w.repeatsLocked)
+	if len(fresh) > 0 && w.arrivals.Len()+len(fresh) > size {
+		return nil, errFull
+	}
+
+	for _, c := range fresh {
+		sums = append(sums, w.insertLocked(c)...)
+	}
+	return sums, nil
+}
+
+func (w *waiting) repeats(c *report.Correction) bool {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	return w.repeatsLocked(c)
+}
+
+func (w *waiting) repeatsLocked(c *report.Correction) bool {
+	for _, marker := range c.Markers {
+		if first := w.byMarker[marker]; first != nil {
+			if c.MayBeApplied {
+				first.doubted = queue.Earliest(first.doubted, c.Held)
+			}
+			return true
+		}
+		if at, found := w.booked.Get(marker); found && time.Since(at) < quota.CorrectionMemory {
+			return true
+		}
+	}
+	return false
+}
+
+func (w *waiting) insertLocked(c *report.Correction) (sums []outage.Sum) {
+	if w.repeatsLocked(c) {
+		return nil
+	}
+	e := &entry{Correction: c}
+	if c.MayBeApplied {
+		e.doubted = c.Held
+	}
+
+	e.element = w.arrivals.PushBack(e)
+	w.byMarker[c.Markers[0]] = e
+	at := target{c.AppliedIn, c.Account.Key}
+	if w.byTarget[at] == nil {
+		w.byTarget[at] = map[*entry]bool{}
+	}
+	w.byTarget[at][e] = true
+	w.ages.Add(c.Held)
+
+	for key, total := range totalsOf(c) {
+		sums = append(sums, w.sums.Add(key, total))
+	}
+	return sums
+}
+
+// finish removes a claimed entry. next, unless nil, takes its place.
+func (w *waiting) finish(e *entry, next *report.Correction) (sums []outage.Sum) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+
+	w.arrivals.Remove(e.element)
+	delete(w.byMarker, e.Markers[0])
+	at := target{e.AppliedIn, e.Account.Key}
+	delete(w.byTarget[at], e)
+	if len(w.byTarget[at]) == 0 {
+		delete(w.byTarget, at)
+	}
+	w.ages.Remove(e.Held)
+
+	for key, total := range totalsOf(e.Correction) {
+		sums = append(sums, w.sums.Add(key, total.Negated()))
+	}
+	if next != nil {
+		sums = append(sums, w.insertLocked(next)...)
+	}
+	return sums
+}
+
+func (w *waiting) noteBooked(e *entry) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	w.booked.Set(e.Markers[0], time.Now())
+}
+
+// claim reports whether the caller may work on an entry. It must then call finish or unclaim.
+func (w *waiting) claim(e *entry) bool {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+
+	free := !e.claimed
+	e.claimed = true
+	return free
+}
+
+func (w *waiting) unclaim(entries ...*entry) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+
+	for _, e := range entries {
+		e.claimed = w.byMarker[e.Markers[0]] != e // one that is finished stays claimed
+	}
+}
+
+func (w *waiting) doubtedSince(e *entry) time.Time {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	return e.doubted
+}
+
+func (w *waiting) doubt(e *entry, since time.Time) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	e.doubted = since
+}
+
+// all returns the entries in the order of arrival.
+func (w *waiting) all() (entries []*entry) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+
+	for element := w.arrivals.Front(); element != nil; element = element.Next() {
+		e, _ := element.Value.(*entry)
+		entries = append(entries, e)
+	}
+	return entries
+}
+
+// targets returns those of each region, in random order.
+func (w *waiting) targets() [][]target {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+
+	byRegion := map[string][]target{}
+	for at := range w.byTarget {
+		byRegion[at.region] = append(byRegion[at.region], at)
+	}
+	return slices.Collect(maps.Values(byRegion))
+}
+
+// of returns the entries of a target, oldest first.
+func (w *waiting) of(at target) []*entry {
+	w.mu.Lock()
+	entries := slices.Collect(maps.Keys(w.byTarget[at]))
+	w.mu.Unlock()
+
+	slices.SortFunc(entries, func(a, b *entry) int { return cmp.Or(a.Held.Compare(b.Held), cmp.Compare(b.Units, a.Units)) })
+	return entries
+}
+
+func (w *waiting) count() int {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	return w.arrivals.Len()
+}
+
+func (w *waiting) oldest() time.Time {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	return w.ages.Oldest()
+}
+
+// expect has oldest count a time until the result is called.
+func (w *waiting) expect(since time.Time) (done func()) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+
+	w.ages.Add(since)
+	return func() {
+		w.mu.Lock()
+		defer w.mu.Unlock()
+		w.ages.Remove(since)
+	}
+}
+
+// stop makes add fail.
+func (w *waiting) stop() {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	w.stopped = true
+}

@@ -1,0 +1,135 @@
+package decide
+
+import (
+	"context"
+	"errors"
+	"slices"
+	"time"
+
+	"github.com/weirhq/weir/internal/model/mark"
+	"github.com/weirhq/weir/internal/model/report"
+	"github.com/weirhq/weir/quota"
+	"github.com/weirhq/weir/regional/internal/cluster"
+	"github.com/weirhq/weir/regional/internal/records/spread"
+)
+
+const (
+	// lateDecision is how long after its timeout a decider's answer is still expected.
+	lateDecision = 4 * time.Second
+	// slowDecision is the part of that for which a check waits if the decider is only slow.
+	slowDecision = 3 * time.Second
+)
+
+var errStoppedWaiting = errors.New("stopped waiting for the decision")
+
+// Ask sends a check to its decider. If the call fails, this region decides.
+func (dc *Decider) Ask(ctx context.Context, r Request) (Decision, error) {
+	region := dc.deciderOf(ctx, r.Account.Key)
+	if region == dc.cfg.Self.Region {
+		return dc.decideHere(ctx, r)
+	}
+
+	d, err := dc.await(ctx, region, r)
+	switch {
+	case err == nil:
+		if d.Admitted {
+			dc.cfg.Known.Recent.SawRecord(r.Account, d.Record)
+		}
+		if d.Admitted && r.Cost > 0 {
+			dc.cfg.Store.Attribute(r.Account, mark.Update{Asked: r.Cost})
+		}
+		return d, nil
+	case storeTimedOut(err): // the charge usually lands after all, so it is not made again
+		dc.cfg.Spreader.Queue(r.Account, spread.Urgent) // finds out whether the decider is silent
+		return d, err
+	case dc.callerLeft(ctx):
+		return Decision{}, ErrUndecided
+	}
+
+	deciderMayHaveCharged := errors.Is(err, errStoppedWaiting)
+	d, err = dc.decideHere(ctx, r)
+	d.Incomplete = d.Incomplete || (deciderMayHaveCharged && !d.Admitted) // the check may have been denied by its own charge
+	return d, err
+}
+
+// deciderOf returns the region that a key selects among those that answer. A caller with little time saves that round trip.
+func (dc *Decider) deciderOf(ctx context.Context, key string) string {
+	deadline, ok := ctx.Deadline()
+	hasLittleTime := ok && time.Until(deadline) < max(quota.DefaultBorrowWait, 5*dc.cfg.Regions.SyncTime()/2)
+
+	answering := slices.DeleteFunc(slices.Clone(dc.cfg.Self.Active()), dc.cfg.Regions.IsSilent)
+	if hasLittleTime || len(answering) == 0 {
+		return dc.cfg.Self.Region
+	}
+	return cluster.Pick(answering, quota.Slot(key))
+}
+
+// await waits for a region's decision until ctx or the patience ends. The decision runs on,
+// and if it admits too late, its charge is returned so that the check is not billed twice.
+func (dc *Decider) await(ctx context.Context, region string, r Request) (Decision, error) {
+	timeout := 2 * cluster.PeerTimeout(dc.cfg.Self.Policy(r.Account.Policy))
+	patience := dc.patience(ctx, region, timeout)
+	replies := make(chan report.Result[Decision])
+	left := make(chan struct{})
+
+	dc.cfg.Work.Go(func() {
+		d, err := dc.call(context.WithoutCancel(ctx), region, r, timeout+lateDecision)
+		select {
+		case replies <- report.Result[Decision]{Value: d, Err: err}:
+		case <-left:
+			if d.Admitted {
+				dc.cfg.Known.Recent.SawRecord(r.Account, d.Record)
+				dc.undo(ctx, &r)
+			}
+		}
+	})
+
+	for wait := patience(); wait > 0 && ctx.Err() == nil; wait = patience() {
+		select {
+		case <-ctx.Done():
+		case <-time.After(wait):
+		case reply := <-replies:
+			return reply.Value, reply.Err
+		}
+	}
+	close(left)
+	return Decision{}, errStoppedWaiting
+}
+
+// patience returns a function that says how much longer a check waits for its decider. The timeout
+// starts again with each call that the decider answers, because deciding here as well would charge the
+// check twice for a while. Those charges deny other checks, and double the work of a slow cluster.
+func (dc *Decider) patience(ctx context.Context, region string, timeout time.Duration) func() time.Duration {
+	began := time.Now()
+	extension := slowDecision
+	if deadline, ok := ctx.Deadline(); ok { // half a timeout is kept for deciding here
+		extension = max(0, min(extension, deadline.Sub(began)-timeout*3/2))
+	}
+
+	return func() time.Duration {
+		return timeout - time.Since(began) + max(0, min(extension, dc.cfg.Regions.AnsweredAt(region).Sub(began)))
+	}
+}
+
+func (dc *Decider) call(ctx context.Context, region string, r Request, timeout time.Duration) (Decision, error) {
+	calling, cancel := context.WithTimeout(ctx, timeout)
+	defer cancel()
+
+	d, err := dc.cfg.Peers.DecideQuota(calling, region, r)
+	dc.cfg.Metrics.Asked(region, err)
+	if err == nil {
+		dc.cfg.Regions.NoteAnswer(region)
+	}
+
+	if !d.Record.Empty() && (!d.Admitted || d.Incomplete) {
+		// The decider's sync brought its charge here, but not the return.
+		_, _ = dc.cfg.Store.Update(ctx, quota.Update{Account: r.Account, Merge: d.Record})
+	} else if err != nil && !errors.Is(err, quota.ErrNotApplied) && !storeTimedOut(err) { // the failure mode counts the latter
+		dc.cfg.Metrics.UnknownOutcomes.Inc()
+	}
+	return d, err
+}
+
+func storeTimedOut(err error) bool {
+	return errors.Is(err, quota.ErrUnavailable) && !errors.Is(err, quota.ErrNotApplied)
+}

@@ -1,0 +1,73 @@
+package known
+
+import (
+	"strconv"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
+	"github.com/weirhq/weir/internal/model/outage"
+	"github.com/weirhq/weir/internal/model/report"
+	"github.com/weirhq/weir/internal/test/testenv/simtime"
+	"github.com/weirhq/weir/quota"
+)
+
+func empty() *Records {
+	return New(Config{Region: "us", Node: "own", HasLedger: func() bool { return true }, Unconfirmed: func() {}})
+}
+
+func TestUnconfirmedUsageIsForgottenOnlyAsADrop(t *testing.T) {
+	simtime.Test(t, func(t *testing.T) {
+		k := empty()
+		began := time.Now()
+		for i := range report.MaxQueued {
+			k.Recent.note(&quota.Account{Key: strconv.Itoa(i)}, func(*Seen) {})
+		}
+		time.Sleep(time.Hour)
+		k.Recent.ForgetOld()
+		assert.Len(t, k.Recent.All(), report.MaxQueued)
+		assert.Zero(t, k.Backlog.Get().Dropped)
+
+		k.Recent.note(&quota.Account{Key: "one more"}, func(*Seen) {})
+		assert.Less(t, len(k.Recent.All()), report.MaxQueued)
+		assert.Equal(t, report.Span{From: began, Until: time.Now()}, k.Backlog.Get().Dropped)
+	})
+}
+
+func TestSumsCountInTheOrderOfTheirSender(t *testing.T) {
+	sender := newSums("us", "other", 10)
+	first := sender.Add("k", outage.Total{Units: -100})
+	second := sender.Add("k", outage.Total{Units: 100})
+
+	sums := empty().Sums
+	sums.Hear(second)
+	sums.Hear(first)
+	assert.Zero(t, sums.Total("k"))
+
+	sums.Hear(outage.Sum{Key: "k", Node: "other", Total: outage.Total{Units: 7}})
+	assert.EqualValues(t, 7, sums.Total("k").Units, "release 0.7.0 numbers none")
+}
+
+func TestEvictionsDoNotGrowARecord(t *testing.T) {
+	k := empty()
+	k.Held.SetMax(1)
+	var inLedger quota.Record
+	for range 10 {
+		h := k.Held.Open(quota.Account{Key: "regular"})
+		h.Add(quota.Record{}, quota.Counts{Spent: 1}, time.Now())
+		h.Close()
+		require.Nil(t, k.Held.Open(quota.Account{Key: "other"}), "the ledger lacks the change")
+
+		s := h.Snapshot()
+		inLedger = inLedger.Merge(s.Record)
+		s.Handed(report.Ledger, inLedger, true)
+		if other := k.Held.Open(quota.Account{Key: "other"}); other != nil {
+			other.Close()
+		}
+		k.Held.notes = newNotes(1) // as after many other customers
+	}
+	assert.EqualValues(t, 10, inLedger.Used())
+	assert.Len(t, inLedger.Writers, 3)
+}

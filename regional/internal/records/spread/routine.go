@@ -1,0 +1,161 @@
+package spread
+
+import (
+	"context"
+	"slices"
+	"time"
+
+	"github.com/weirhq/weir/internal/base/background"
+	"github.com/weirhq/weir/internal/base/batch"
+	"github.com/weirhq/weir/internal/model/report"
+	"github.com/weirhq/weir/quota"
+	"github.com/weirhq/weir/regional/internal/cluster"
+	"github.com/weirhq/weir/regional/internal/records/queue"
+)
+
+// Most customers call one region, whose usage the others need not know while it is small: they are safe
+// within their fractions. Such usage goes straight to the ledger, or else to one other region as a backup.
+//
+// Only the node whose check found the record marked queues it. Later checks leave it to that node,
+// so every step that moves a mark must queue the record again if it has changed meanwhile.
+
+// maxUnboundedWait is how long usage that no limit bounds may wait for a slow ledger without a backup.
+const maxUnboundedWait = 30 * time.Second
+
+// changedSince queues a record that has changed after a version was read, if checks may have relied on that.
+func (s *Spreader) changedSince(account quota.Account, sent *quota.Record, readAt time.Time) {
+	if spender, only := onlySpender(sent); only && spender == s.self.Region { // nodes of 0.4.0 rely on it during an upgrade too
+		j := queue.JobFor(account, readAt)
+		j.Left = sent.Remaining(account.Under(sent.Terms).Limit)
+		s.advance(j, Routine)
+	}
+}
+
+// onlySpender returns the region that has charged a record, if there is exactly one.
+func onlySpender(r *quota.Record) (region string, only bool) {
+	for writer, counts := range r.Writers {
+		if counts.Spent > 0 {
+			region = quota.WriterRegion(writer)
+			return region, report.SpentIn(r, region) == r.Total().Spent
+		}
+	}
+	return "", false
+}
+
+// MayBeRoutine reports whether some regions may lack usage of a record that its only spender has.
+func MayBeRoutine(r *quota.Record) bool {
+	_, only := onlySpender(r)
+	return only && r.Total().Spent > r.Agreed
+}
+
+func (s *Spreader) read(ctx context.Context, jobs []queue.Job) []report.Result[quota.Copy] {
+	accounts := make([]quota.Account, len(jobs))
+	for i := range jobs {
+		accounts[i] = jobs[i].Account
+	}
+	return s.store.Read(ctx, accounts)
+}
+
+// runRoutine reads the records of routine jobs, and delivers those that still are routine.
+func (s *Spreader) runRoutine(ctx context.Context, jobs []queue.Job) {
+	stored := s.read(ctx, jobs)
+	s.known.Recent.Compare(stored)
+
+	due := make([]queue.Job, 0, len(jobs))
+	for i := range stored {
+		j := &jobs[i]
+		c := &stored[i].Value
+		switch state := s.StateOf(c); {
+		case stored[i].Err != nil:
+			s.syncs.Retry(*j)
+		case c.Record.Empty():
+			if at, expires := j.Account.Expires(); expires && time.Now().After(at) {
+				s.routine.Dropped(j)
+			}
+		case state == Changed: // it has already waited for syncDelay
+			s.advance(*j, Urgent)
+		case state == Routine:
+			due = append(due, routineJob(c, j.Created))
+		}
+	}
+	s.deliver(ctx, due)
+}
+
+func routineJob(c *quota.Copy, created time.Time) queue.Job {
+	return queue.Job{Usage: queue.UsageOf(c.Account, c.Record), Version: c.Version, BackedUp: !c.Unsynced, Created: created}
+}
+
+// deliver gives routine usage to the ledger. If that fails, the usage is backed up and
+// waits with the other reports. It reports whether all of it has arrived or waits.
+func (s *Spreader) deliver(ctx context.Context, jobs []queue.Job) (kept bool) {
+	if len(jobs) > 0 && s.ledger.Answers() {
+		jobs, _ = s.sendReports(ctx, jobs)
+	}
+	s.backUp(ctx, jobs)
+
+	kept = true
+	if s.ledger.Exists() {
+		for _, j := range jobs {
+			kept = s.reports.Add(j) && kept
+		}
+	}
+	return kept
+}
+
+// backUpOverdue backs up the records without a bound that the ledger has not taken in time.
+func (s *Spreader) backUpOverdue(ctx context.Context, jobs []queue.Job) {
+	if queue.AgeOf(s.routine.Oldest()) < maxUnboundedWait-reportEvery {
+		return
+	}
+
+	var due []queue.Job
+	for i, read := range s.read(ctx, jobs) {
+		if read.Err == nil && read.Value.Unreported {
+			due = append(due, routineJob(&read.Value, jobs[i].Created))
+		}
+	}
+	s.backUp(ctx, due)
+}
+
+// backUp gives records to one other region. It leaves Agreed as it is, and has those that fail synced.
+func (s *Spreader) backUp(ctx context.Context, jobs []queue.Job) {
+	jobs = slices.DeleteFunc(slices.Clone(jobs), func(j queue.Job) bool { return j.BackedUp })
+	if len(jobs) == 0 {
+		return
+	}
+
+	var sent []queue.Job
+	var replies []quota.Record
+	for i, reply := range s.sendToBackup(ctx, jobs) {
+		if reply.Err != nil {
+			s.syncs.Retry(queue.JobFor(jobs[i].Account, jobs[i].Created))
+			continue
+		}
+		sent = append(sent, jobs[i])
+		replies = append(replies, reply.Value)
+	}
+
+	for i, err := range s.acknowledge(ctx, report.Regions, sent, replies) {
+		if err != nil {
+			s.syncs.Retry(queue.JobFor(sent[i].Account, sent[i].Created))
+		}
+	}
+}
+
+// sendToBackup uses the same region for all records, so that they share a request. An only region needs no backup.
+func (s *Spreader) sendToBackup(ctx context.Context, jobs []queue.Job) []report.Result[quota.Record] {
+	others := slices.DeleteFunc(cluster.Without(s.self.Active(), s.self.Region), s.regions.IsSilent)
+	if len(others) == 0 && len(s.regions.All()) > 1 {
+		return slices.Repeat([]report.Result[quota.Record]{{Err: quota.ErrUnavailable}}, len(jobs))
+	}
+
+	replies := make([]report.Result[quota.Record], len(jobs))
+	if len(others) > 0 {
+		region := cluster.Pick(others, s.self.Region)
+		ctx = batch.WithPatience(ctx, queue.Tick)
+		background.Parallel(jobs, func(i int, j queue.Job) {
+			replies[i] = s.regions.SyncWith(ctx, region, []quota.Usage{{Account: j.Account, Record: j.Record}}, syncTimeout)[0]
+		})
+	}
+	return replies
+}

@@ -1,0 +1,86 @@
+package spread
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/weirhq/weir/quota"
+	"github.com/weirhq/weir/regional/internal/records/queue"
+)
+
+// This file has what package recovery does with the records that it finds in the store.
+
+// ReadAgainLater queues routine usage that is so recent that a node's job for it may not be
+// due yet, and reports whether it did. A scan would otherwise report it a second time.
+func (s *Spreader) ReadAgainLater(c *quota.Copy) bool {
+	return time.Since(c.Record.Terms.At) < ReadWithin && s.routine.Add(queue.JobFor(c.Account, time.Now()))
+}
+
+// TakeOver spreads the records that a scan found, and reports whether it had room for all.
+// Routine usage is delivered at once, so that the ledger sets the pace of the scan.
+func (s *Spreader) TakeOver(ctx context.Context, found []quota.Copy) (kept bool) {
+	var routine []queue.Job
+	kept = true
+	for i := range found {
+		if c := &found[i]; s.StateOf(c) == Routine {
+			routine = append(routine, routineJob(c, c.Record.Terms.At))
+		} else {
+			kept = s.syncs.Retry(queue.JobFor(c.Account, time.Now())) && kept
+		}
+	}
+	return s.deliver(ctx, routine) && kept
+}
+
+// ReportAgain sends records to a ledger that may have lost them.
+func (s *Spreader) ReportAgain(ctx context.Context, found []quota.Copy) error {
+	jobs := make([]queue.Job, len(found))
+	for i, c := range found {
+		jobs[i] = queue.Job{Usage: queue.UsageOf(c.Account, c.Record), Version: c.Version}
+		jobs[i].Readings = nil // the usage is not today's
+	}
+	_, err := s.sendReports(ctx, jobs)
+	return err
+}
+
+// Flush returns nil once the live regions and the ledger have the records.
+func (s *Spreader) Flush(ctx context.Context, found []quota.Copy) error {
+	jobs := make([]queue.Job, len(found))
+	for i, c := range found {
+		jobs[i] = queue.JobFor(c.Account, time.Now())
+	}
+	return s.flush(ctx, jobs)
+}
+
+// FlushQueued is Flush for the queued jobs, which hold terms and denials that the store lacks.
+// They stay queued, which does no harm.
+func (s *Spreader) FlushQueued(ctx context.Context) error {
+	for jobs := range slices.Chunk(slices.Concat(s.firsts.Pending(), s.syncs.Pending(), s.reports.Pending()), SyncBatch) {
+		if err := s.flush(ctx, jobs); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+func (s *Spreader) flush(ctx context.Context, jobs []queue.Job) error {
+	isLive := func(region string) bool { return slices.Contains(s.self.Regions(), region) }
+	reports := make([]queue.Job, len(jobs))
+	for i, result := range s.syncCopies(ctx, jobs, s.copiesToSend(ctx, jobs), syncTimeout) {
+		if result.Err != nil {
+			return result.Err
+		}
+		synced := &result.Value
+		if at := slices.IndexFunc(synced.Missing, isLive); at >= 0 {
+			return fmt.Errorf("no answer from region %s", synced.Missing[at])
+		}
+		reports[i] = reportOf(&jobs[i], &synced.Copy)
+	}
+
+	if !s.ledger.Exists() {
+		return nil
+	}
+	_, err := s.sendReports(ctx, reports)
+	return err
+}

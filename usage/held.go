@@ -1,0 +1,74 @@
+package usage
+
+import (
+	"context"
+	"errors"
+	"slices"
+	"time"
+
+	"github.com/weirhq/weir/internal/model/outage"
+	"github.com/weirhq/weir/quota"
+)
+
+// While Redis is down, the ledger gets reservations within seconds, but their corrections wait
+// in the nodes. An event is therefore judged by the usage net of what the nodes hold.
+
+const (
+	// lookAgain is the wait of an event that held corrections contradict.
+	lookAgain = 5 * time.Second
+	// awaitNodes is how long events wait for a region that does not say what it holds.
+	awaitNodes = time.Minute
+)
+
+var errNotYet = errors.New("held corrections contradict the event")
+
+// unreported is what the regions have of an entry beyond the ledger's copy.
+type unreported struct {
+	sums   []outage.Sum
+	record quota.Record
+}
+
+// readUnreported reads the sums before the records, so that a return which is applied
+// in between is not missed. It returns errNotYet for a while if a region does not answer.
+func (l *Ledger) readUnreported(ctx context.Context, account quota.Account) (u unreported, err error) {
+	nodes, ok := l.regions.(outage.SumReader)
+	if !ok {
+		return u, nil
+	}
+
+	u.sums, err = nodes.HeldSums(ctx, []string{account.Key})
+	if err == nil {
+		l.unansweredSince.Store(nil)
+	} else {
+		l.unansweredSince.CompareAndSwap(nil, new(time.Now()))
+		if since := l.unansweredSince.Load(); since == nil || time.Since(*since) < awaitNodes {
+			return u, errNotYet
+		}
+	}
+
+	// Nodes keep a sum of 0 for a few seconds, in which the report of its corrections arrives.
+	if len(u.sums) > 0 {
+		account.At = time.Time{}
+		copies, _ := l.exchange(ctx, quota.Usage{Account: account})
+		for _, record := range copies {
+			u.record = u.record.Merge(quota.Record{Writers: record.Writers})
+		}
+	}
+	return u, nil
+}
+
+// confirms is Entry.confirms for the net usage. The event must also hold without the held charges:
+// the returns may be applied first, which would end its condition and have it sent twice.
+func (u *unreported) confirms(e Entry, id string, c *Crossing) bool {
+	net := func(sums []outage.Sum) Entry {
+		net := e
+		net.Record = outage.Net(e.Record.Merge(u.record), sums)
+		return net.withoutEndedDenial()
+	}
+
+	returns := slices.Clone(u.sums)
+	for i := range returns {
+		returns[i].Units -= returns[i].Charged
+	}
+	return net(returns).confirms(id, new(*c)) && net(u.sums).confirms(id, c)
+}
