@@ -39,6 +39,7 @@ compat: ## check the API, flags, routes, stored data, mixed clusters and clients
 soak: ## test 10,000 random schedules and 20,000 customer lives against their oracles, and 1,000 membership changes
 	WEIR_LIVES=20000 go test -timeout 0 -run TestLives ./internal/test/lives
 	WEIR_LIVES=2000 go test -timeout 0 -run TestForgetfulLives ./internal/test/lives
+	WEIR_LIVES=1000 go test -timeout 0 -run TestTwinLives ./internal/test/lives
 	WEIR_SCHEDULES=10000 go test -timeout 0 -run 'Schedule' -skip OfClaims ./regional
 	WEIR_SCHEDULES=1000 go test -timeout 1h -run 'OfClaims' ./regional
 	RAPID_CHECKS=2000 go test -timeout 1h -run 'TestStores' ./regional/internal/storetest

@@ -59,3 +59,37 @@ func TestCorrectionsWithoutRedisCountOnEveryNodeAndOutlastADeploy(t *testing.T) 
 	c.restart(redis, settles)
 	c.awaitExport(used, "^$")
 }
+
+func TestCorrectionsWithoutRedisOutlastADeployWithoutVolumesBesideAHungNode(t *testing.T) {
+	c := startBilledCluster(t, "local")
+	hung, redis := c.region("us")
+	start := func(name string) *harness.Server {
+		flags := []string{"--snapshot", filepath.Join(t.TempDir(), "snapshot.json"), "--snapshot-temporary", "--shutdown-grace", "20s"}
+		node, err := c.StartNode(t.Context(), harness.ServerOptions{Name: name, Region: "us", Flags: flags}, redis.Addr, c.coordinator)
+		require.NoError(t, err)
+		require.NoError(t, node.AwaitReady(t.Context()))
+		return node
+	}
+	nodes := []*harness.Server{start("us-2"), start("us-3")}
+	redis.Stop()
+	c.awaitOutput("status", `(us-\d .* down\n.*){3}`)
+
+	for i := range 40 {
+		require.True(t, c.admits(nodes[i%2], 4000))
+		_, err := weirv1connect.NewLimiterServiceClient(http.DefaultClient, nodes[(i+1)%2].URL).Settle(t.Context(), &weirv1.SettleRequest{
+			Attributes: map[string]string{"customer": "acme"}, Estimate: 4000, Cost: 350, RequestId: strconv.Itoa(i),
+		})
+		require.NoError(t, err)
+	}
+	c.awaitOutput("usage show calls customer=acme", `160000 \(14000 after held corrections\)`)
+
+	// The first node moves its corrections to the second, which has nobody left and books them.
+	hung.Pause()
+	for _, node := range nodes {
+		node.Stop()
+	}
+	hung.Resume()
+	start("us-4")
+	c.restart(redis)
+	c.awaitExport(14_000, "^$")
+}
