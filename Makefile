@@ -98,7 +98,7 @@ chaos: ## run the failure scenarios on processes (after make up, on its containe
 fuzz: ## run every fuzz target for FUZZTIME (default 1m)
 	@scripts/fuzz.sh $(FUZZTIME)
 
-lint: ## run go vet, gofmt, scripts/conditions.sh and golangci-lint
+lint: ## run go vet, gofmt, scripts/conditions.sh, luacheck and golangci-lint
 	@scripts/lint.sh $(GOLANGCI_LINT_VERSION)
 
 lint-clients: ## run ruff, mypy, ESLint and tsc (needs Python and Node.js)

@@ -10,7 +10,7 @@ import (
 	"github.com/weirhq/weir/quota"
 )
 
-// This file converts between quota.Record and the fields that record.lua lists.
+// This file converts between quota.Record and the fields that record_read.lua lists.
 
 const unlimited = "unlimited"
 

@@ -1,9 +1,18 @@
--- Returns the flags of take.lua that mark a stored record as routine (8) and as queued (16), or 0. See report.IsRoutine.
--- elsewhere is what other regions have spent, and changes the writer's spent + returned.
--- synced and reported are the fields y and z of record.lua. While both are -1, no node may have the record queued.
-local function routine_flags(compared, agreed, elsewhere, void, has_terms, changes, synced, reported)
-  if not (compared and agreed > 0 and elsewhere == 0 and void == 0 and has_terms) then return 0 end
+-- The flags of a quota in the reply of take.lua. The last three are those of mark.Charge.
+local CREATED = 1
+local UNCOMPARED = 2
+local NEW_TERMS = 4
+local ROUTINE = 8
+local QUEUED = 16
+local OUTDATED = 32
+
+-- The number of a quota's arguments after its kind, limit and cost.
+local QUOTA_ARGUMENTS = 10
+
+-- Returns the flags of a routine record; see report.IsRoutine. changes is its writer's spent + returned.
+-- While both marks are -1, no node may have the record queued.
+local function routine_flags(changes, synced, reported)
   local marked = math.max(tonumber(synced) or 0, tonumber(reported) or 0)
-  if marked >= 0 and marked < changes then return 24 end
-  return 8
+  if marked >= 0 and marked < changes then return ROUTINE + QUEUED end
+  return ROUTINE
 end

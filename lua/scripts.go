@@ -1,10 +1,6 @@
 package lua
 
-import (
-	_ "embed" // for the scripts
-
-	"github.com/redis/go-redis/v9"
-)
+import _ "embed"
 
 // Redis scripts cannot import each other, so a script is the files that define the
 // value formats it uses, followed by its own file.
@@ -27,6 +23,12 @@ var (
 	lifeLua string
 	//go:embed routine.lua
 	routineLua string
+	//go:embed record_read.lua
+	recordReadLua string
+	//go:embed record_check.lua
+	recordCheckLua string
+	//go:embed update_arguments.lua
+	updateArgumentsLua string
 	//go:embed record.lua
 	recordLua string
 	//go:embed record_edit.lua
@@ -66,19 +68,19 @@ var (
 
 	takeOneSHA      = register(takeOneLua)
 	takeTrackedSHA  = register(takeTrackedLua + commonLua + bucketLua + takeLua)
-	takeSHA         = register(lifeLua + routineLua + commonLua + bucketLua + setLua + recordLua + takeLua)
+	takeSHA         = register(lifeLua + recordReadLua + routineLua + commonLua + bucketLua + setLua + recordLua + recordCheckLua + takeLua)
 	takeBucketsSHA  = register(commonLua + bucketLua + takeLua)
-	takeQuotasSHA   = register(lifeLua + routineLua + commonLua + recordLua + takeLua)
+	takeQuotasSHA   = register(lifeLua + recordReadLua + routineLua + commonLua + recordLua + recordCheckLua + takeLua)
 	takeFollowSHA   = register(homeShortcutLua + takeFollowLua + commonLua + bucketLua + homeValueLua + homeLua + takeLua)
-	takeRoutineSHA  = register(lifeLua + routineLua + homeShortcutLua + takeRoutineLua + commonLua + bucketLua + homeValueLua + homeLua + recordLua + takeLua)
-	takeAnySHA      = register(lifeLua + routineLua + commonLua + bucketLua + homeValueLua + homeLua + setLua + recordLua + takeLua)
+	takeRoutineSHA  = register(lifeLua + recordReadLua + routineLua + homeShortcutLua + takeRoutineLua + commonLua + bucketLua + homeValueLua + homeLua + recordLua + recordCheckLua + takeLua)
+	takeAnySHA      = register(lifeLua + recordReadLua + routineLua + commonLua + bucketLua + homeValueLua + homeLua + setLua + recordLua + recordCheckLua + takeLua)
 	visitSHA        = register(commonLua + bucketLua + moveLua + homeValueLua + homeLua + visitLua)
 	turnSHA         = register(commonLua + bucketLua + turnLua)
 	lendSHA         = register(commonLua + bucketLua + moveLua + lendLua)
 	freeSHA         = register(commonLua + setLua + freeLua)
-	updateSHA       = register(lifeLua + commonLua + recordLua + recordEditLua + updateLua)
-	updateSimpleSHA = register(lifeLua + updateSimpleLua + commonLua + recordLua + recordEditLua + updateLua)
-	correctSHA      = register(lifeLua + commonLua + recordLua + recordEditLua + correctLua)
+	updateSHA       = register(lifeLua + recordReadLua + updateArgumentsLua + commonLua + recordLua + recordEditLua + updateLua)
+	updateSimpleSHA = register(lifeLua + recordReadLua + updateArgumentsLua + updateSimpleLua + commonLua + recordLua + recordEditLua + updateLua)
+	correctSHA      = register(lifeLua + recordReadLua + commonLua + recordLua + recordEditLua + correctLua)
 	markSHA         = register(markLua)
 )
 

@@ -13,7 +13,7 @@
 --         bucket  total, unreported, report, 0
 --         follow  total, unreported, report, the words "role due home" (see check.follow)
 --         set     0, 0, 0, 0
---         quota   own spent, own returned, unagreed, flags (1 created, 2 uncompared, 4 new terms, and mark.Charge: 8 routine, 16 queued, 32 outdated)
+--         quota   own spent, own returned, unagreed, the flags of routine.lua
 --         note    the text that was there, 0, 0, 0
 -- The writer of each quota's record follows these, or an empty text, and then granted + waived if its cost did not fit.
 -- Numbers of tokens and members of buckets and sets are encoded by fraction().

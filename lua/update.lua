@@ -1,27 +1,30 @@
 -- Applies a quota.Update to a usage record. Follows record_edit.lua.
 --
 -- KEYS  the record
--- ARGV  region, customer, terms, ttl in ms, units to return, synced writer and changes, reported writer and changes,
---       compared (0 or 1), plans, time of the check, included, and then pairs of a field and its value to merge,
---       among which "asked", "served" and "expire" are those of mark.Update
+-- ARGV  see update_arguments.lua
 -- Returns the fields and values of the record, and the pair "returned", units returned
 
--- Another copy is ahead of this region's writer only if the server has gone back in time, in a life that scripts cannot read.
-for i = 14, #ARGV, 2 do
+-- Another copy is ahead of this region's writer only if the server has gone back in time,
+-- in a life that scripts cannot read.
+for i = FIRST_PAIR, #ARGV, 2 do
   if found.stored and ARGV[i] == '@' .. fields.w then
     local spent, returned = ARGV[i + 1]:match('^(%d+) (%d+)$')
     if spent + 0 > found.spent or returned + 0 > found.returned then
-      end_writer(key, found, ARGV[1])
+      end_writer(key, found, account.region)
       load_fields()
     end
   end
 end
 
-local risen, asked, served = 0, 0, false
+local risen = 0 -- the other regions' spent
+local asked = 0
+local served = false
 local expire_unused = false
-for i = 14, #ARGV, 2 do
-  local name, value = ARGV[i], ARGV[i + 1]
+for i = FIRST_PAIR, #ARGV, 2 do
+  local name = ARGV[i]
+  local value = ARGV[i + 1]
   local a, b, c = value:match('^(%d+) (%d+) ?(%d*)$')
+
   if name == 'asked' then
     asked = value + 0
   elseif name == 'served' then
@@ -49,7 +52,7 @@ end
 -- A home's charge and the note that this region asked for it arrive in either order.
 if risen + asked > 0 then
   local known = found.others - found.former
-  if now - get('q') >= overdraft_pause then raise('b', known) end
+  if now - get('q') >= OVERDRAFT_PAUSE then raise('b', known) end
   raise('b', get('b') + asked)
   if known + risen > get('b') then
     if risen > 0 then set('q', integer(now)) end
@@ -59,20 +62,15 @@ if risen + asked > 0 then
 end
 if served then set('q', integer(now)) end
 
-merge_terms(ARGV[11], ARGV[12], ARGV[13])
-if ARGV[6] == fields.w then raise('y', ARGV[7]) end
-if ARGV[8] == fields.w then raise('z', ARGV[9]) end
+merge_terms(update.plans, update.checked, update.included)
+if update.synced_writer == fields.w then raise('y', update.synced_changes) end
+if update.reported_writer == fields.w then raise('z', update.reported_changes) end
 
-local returned = ARGV[5] + 0
+local returned = update.returned + 0
 if returned > 0 then
   returned = math.min(returned, totals().used)
   raise('r', get('r') + returned)
 end
-save(ARGV[10] == '1', expire_unused)
 
-local reply = {'returned', integer(math.max(0, returned))}
-for name, value in pairs(fields) do
-  reply[#reply + 1] = name
-  reply[#reply + 1] = value
-end
-return reply
+save({compared = update.compared, expire_unused = expire_unused})
+return with_fields({'returned', integer(math.max(0, returned))})

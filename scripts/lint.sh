@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# lint.sh VERSION: go vet, gofmt, conditions.sh and golangci-lint of that version, built into
+# lint.sh VERSION: go vet, gofmt, conditions.sh, luacheck and golangci-lint of that version, built into
 # bin/ when neither PATH nor GOPATH has it (about two minutes, once).
 set -euo pipefail
 cd "$(dirname "$0")/.."
@@ -11,6 +11,9 @@ if [ -n "$unformatted" ]; then
 	echo "$unformatted" >&2
 	exit 1
 fi
+. scripts/need.sh
+need luacheck lua-check
+(cd lua && luacheck --quiet record*.lua routine.lua take_routine.lua update*.lua)
 scripts/conditions.sh
 go vet -tags compat,quotas,customers,homes,networks,lockouts,interop ./...
 go -C deploy/helm vet -tags interop ./...

@@ -1,0 +1,110 @@
+-- The kinds quota and note of take.lua. Follows routine.lua and record.lua.
+
+-- Reports whether a cost that fits the known total passes without the other regions.
+local function passes_alone(key, r, charge)
+  local unagreed = r.spent + r.others - r.agreed
+  local open = charge.limit + r.credit + r.returned - r.agreed
+  if (unagreed + charge.cost) * charge.regions <= open then
+    return charge.mode ~= 'cautious' or r.compared or r.spent == 0 or (r.spent + charge.cost) * 100 <= charge.limit
+  end
+
+  return charge.mode == 'overdraft' and not r.doubt and unagreed * charge.regions <= open
+    and now - (finite(redis.call('HGET', key, 'q')) or 0) >= OVERDRAFT_PAUSE
+end
+
+-- Stores the terms of a charge, and its cost if it spends. Other denials write nothing;
+-- the sync that follows brings their time.
+local function write_charge(key, r, charge, spends)
+  if not (spends or charge.new_terms) then return end
+
+  if not r.stored then
+    r.writer = create_record(key, r, r.compared, charge)
+  elseif r.terms ~= charge.terms and (charge.latest or (r.terms or ''):sub(-1) == ' ') then
+    redis.call('HSET', key, 't', charge.terms)
+    extend_record(key, charge.ttl)
+  end
+  if not spends then
+    redis.call('HSET', key, 'p', charge.plans, 'm', charge.checked, 'y', '-1', 'z', '-1')
+    return
+  end
+
+  r.spent = r.spent + charge.cost
+  if charge.final and includes_more(charge.included, r.included) then redis.call('HSET', key, 'i', charge.included) end
+  if charge.latest and charge.plans ~= r.plans then redis.call('HSET', key, 'p', charge.plans) end
+  if charge.latest then
+    redis.call('HSET', key, 's', integer(r.spent), 'm', charge.checked)
+  else
+    redis.call('HSET', key, 's', integer(r.spent))
+  end
+end
+
+function check.quota(key, limit, cost, at)
+  local charge = {
+    limit = limit,
+    cost = cost,
+    regions = ARGV[at],
+    mode = ARGV[at + 1],
+    region = ARGV[at + 2],
+    customer = ARGV[at + 3],
+    terms = ARGV[at + 4],
+    ttl = ARGV[at + 5],
+    plans = ARGV[at + 6],
+    checked = ARGV[at + 7],
+    included = ARGV[at + 8],
+    final = ARGV[at + 9] == '1',
+  }
+  local mode = charge.mode
+  local r = read_record(key, charge.region)
+
+  charge.latest = mode ~= 'probe' and charge.plans ~= '' and charge.checked + 0 >= (r.checked or 0)
+  charge.new_terms = charge.latest and r.stored and charge.plans ~= r.plans
+  if charge.new_terms and mode == 'cautious' and outdates(charge.plans, r) then
+    r.compared = false
+    r.doubt = 'lowered'
+    redis.call('HSET', key, 'n', r.doubt)
+  end
+
+  local room = limit + r.credit + r.returned - r.others
+  local has_room = r.spent + cost <= room
+  local uncompared = mode == 'cautious' and not r.compared
+  local refused = mode == 'probe' or (uncompared and r.doubt)
+  local fits = not refused and (cost == 0 or mode == 'force' or (has_room and passes_alone(key, r, charge)))
+
+  local flags = 0
+  local has_terms = charge.plans == r.plans and not includes_more(charge.included, r.included)
+  if has_terms and r.compared and r.agreed > 0 and r.others == r.former and r.void == 0 then
+    flags = routine_flags(r.spent + r.returned, r.synced, r.reported)
+  end
+  if charge.new_terms then flags = flags + NEW_TERMS end
+  if uncompared then flags = flags + UNCOMPARED end
+  if uncompared and has_room and r.doubt == 'lowered' then flags = flags + OUTDATED end
+
+  return QUOTA_ARGUMENTS, fits and 0 or -1, function(take)
+    local spends = take and cost > 0
+    write_charge(key, r, charge, spends)
+    if not r.stored and (spends or not r.compared) then flags = flags + CREATED end
+
+    local given
+    if not fits then
+      local f = redis.pcall('HMGET', key, 'g', 'v')
+      given = (finite(f[1]) or 0) + (finite(f[2]) or 0)
+    end
+    return room - r.spent, r.spent, r.returned, r.spent + r.others - r.agreed, flags, r.writer or '', given
+  end
+end
+
+-- The marker of a request that charges a quota is a string, which holds the request's receipt.
+function check.note(key, _, cost, at)
+  local NOTE_ARGUMENTS = 2
+  local ttl = ARGV[at]
+  local text = ARGV[at + 1]
+
+  local note = redis.pcall('GET', key)
+  if type(note) ~= 'string' then note = nil end
+
+  return NOTE_ARGUMENTS, note and cost > 0 and -1 or 0, function(take)
+    local stores = take and cost > 0
+    if stores then redis.call('SET', key, text, 'PX', ttl) end
+    return (note or stores) and 0 or 1, note or '', 0, 0, 0
+  end
+end
