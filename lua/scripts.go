@@ -1,6 +1,10 @@
 package lua
 
-import _ "embed"
+import (
+	_ "embed" // for the scripts
+
+	"github.com/redis/go-redis/v9"
+)
 
 // Redis scripts cannot import each other, so a script is the files that define the
 // value formats it uses, followed by its own file.

@@ -46,7 +46,7 @@ func (ch *charger) storeIsDown(c *charge, failure error) bool {
 	if _, leftEarly := errors.AsType[*take.LateError](failure); c.route != viaFixedHome || !leftEarly {
 		return true
 	}
-	_, down := ch.stores.fixedHomes.DownFor(c.Region)
+	_, down := ch.self.Health(c.Region).Home.DownFor()
 	return down || slices.Contains(ch.self.Unreachable(), c.Region)
 }
 

@@ -11,21 +11,19 @@ import (
 	"github.com/weirhq/weir/internal/model/take"
 	"github.com/weirhq/weir/quota"
 	"github.com/weirhq/weir/regional/internal/cluster"
-	"github.com/weirhq/weir/regional/internal/fallback"
 	"github.com/weirhq/weir/regional/internal/observe"
 	"github.com/weirhq/weir/regional/internal/tokens"
 )
 
 // regionStores reaches the store of any region: its own directly, and the others through their nodes.
 type regionStores struct {
-	self       *cluster.Self
-	store      *storeCapabilities
-	peers      *peerCapabilities
-	tokens     *tokens.Bank
-	metrics    *observe.Metrics
-	work       *background.Group
-	fixedHomes fallback.FixedHomes
-	removals   removals
+	self     *cluster.Self
+	store    *storeCapabilities
+	peers    *peerCapabilities
+	tokens   *tokens.Bank
+	metrics  *observe.Metrics
+	work     *background.Group
+	removals removals
 }
 
 func (rs *regionStores) takeIn(ctx context.Context, region string, entries ...quota.Entry) ([]quota.Result, error) {
@@ -69,7 +67,7 @@ func (rs *regionStores) takeAtFixedHome(ctx context.Context, region string, entr
 		calling, cancel := context.WithTimeout(context.WithoutCancel(ctx), timeout)
 		defer cancel()
 		results, err = rs.takeIn(calling, region, entries...)
-		rs.fixedHomes.Note(region, err != nil && !errors.Is(err, take.ErrMigrating))
+		rs.self.Health(region).Home.Note(err != nil && !errors.Is(err, take.ErrMigrating))
 	})
 	select {
 	case <-done:

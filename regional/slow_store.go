@@ -55,7 +55,7 @@ func (ch *charger) waitEnds(ctx context.Context, group []*charge) (ends time.Tim
 	}
 	var down time.Duration
 	if first.route == viaFixedHome {
-		down, _ = ch.stores.fixedHomes.DownFor(first.Region)
+		down, _ = ch.self.Health(first.Region).Home.DownFor()
 	} else {
 		down = ch.learnedHomes.Down(ctx, first.entry.Key)
 	}

@@ -4,10 +4,10 @@ package recent
 
 import (
 	"iter"
-	"maps"
 	"strings"
 	"sync"
 
+	"github.com/weirhq/weir/internal/base/bounded"
 	"github.com/weirhq/weir/quota"
 )
 
@@ -33,8 +33,8 @@ type Limits [Other + 1]generations
 
 // generations forgets the older half when the newer one is full.
 type generations struct {
-	mu           sync.RWMutex
-	newer, older map[string]Limit // by Redis key
+	mu     sync.RWMutex
+	limits bounded.Map[string, Limit] // by Redis key
 }
 
 // Limit is the key of a policy with its values.
@@ -49,7 +49,7 @@ func (m *Limits) See(kind Kind, l *quota.Limit, attributes map[string]string) {
 	}
 	g := &m[kind]
 	g.mu.RLock()
-	_, known := g.newer[l.Key]
+	_, known := g.limits.GetYoung(l.Key)
 	g.mu.RUnlock()
 	if known {
 		return
@@ -67,25 +67,22 @@ func (m *Limits) See(kind Kind, l *quota.Limit, attributes map[string]string) {
 	}
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	if g.newer == nil || len(g.newer) == Remembered {
-		g.older, g.newer = g.newer, make(map[string]Limit, len(g.newer))
-	}
-	g.newer[l.Key] = Limit{l.Policy.Key, values}
+	g.limits.Size = Remembered
+	g.limits.Set(l.Key, Limit{l.Policy.Key, values})
 }
 
-// All yields the limits, some more than once.
+// All yields the limits.
 func (m *Limits) All() iter.Seq[Limit] {
 	return func(yield func(Limit) bool) {
 		for i := 0; m != nil && i < len(m); i++ {
 			g := &m[i]
 			g.mu.RLock()
-			newer, older := maps.Clone(g.newer), g.older
+			limits := g.limits.Values()
 			g.mu.RUnlock()
-			for _, limits := range []map[string]Limit{newer, older} {
-				for _, l := range limits {
-					if !yield(l) {
-						return
-					}
+
+			for _, l := range limits {
+				if !yield(l) {
+					return
 				}
 			}
 		}

@@ -4,6 +4,7 @@ package cluster
 import (
 	"cmp"
 	"slices"
+	"sync"
 	"sync/atomic"
 
 	"github.com/cespare/xxhash/v2"
@@ -30,6 +31,7 @@ type Self struct {
 	side       atomic.Pointer[Side]
 	outages    outages
 	outageView atomic.Pointer[outageView]
+	health     sync.Map // *Health by region
 }
 
 // OtherRegions returns the live regions apart from this one.

@@ -74,6 +74,7 @@ type untold struct {
 // New returns limits that are all full.
 func New(c Config) *Limits {
 	l := &Limits{config: c}
+	l.releases.bySlot.Size = maxReleases
 	l.untold = batch.New(c.Work, tellAfter, l.tell)
 	l.urgent = batch.New(c.Work, tellSoonAfter, l.tellUrgent)
 	return l

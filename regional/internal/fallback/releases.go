@@ -1,6 +1,10 @@
 package fallback
 
-import "time"
+import (
+	"time"
+
+	"github.com/weirhq/weir/internal/base/bounded"
+)
 
 // maxReleases bounds one generation of releases.
 const maxReleases = 1 << 14
@@ -14,23 +18,11 @@ type release struct {
 
 // releases remembers the last release of recent holders, since a release on one node can overtake the take from another.
 // A holder may also take a slot again at once, and clocks cannot tell the two apart. So a take names the last release that its node knew.
-type releases struct{ recent, older map[slot]release }
+type releases struct{ bySlot bounded.Map[slot, release] }
 
-func (r *releases) add(s slot, id string) {
-	if r.recent == nil || len(r.recent) == maxReleases {
-		r.older = r.recent
-		r.recent = map[slot]release{}
-	}
-	r.recent[s] = release{id, time.Now()}
-}
+func (r *releases) add(s slot, id string) { r.bySlot.Set(s, release{id, time.Now()}) }
 
-func (r *releases) last(s slot) (release, bool) {
-	last, found := r.recent[s]
-	if !found {
-		last, found = r.older[s]
-	}
-	return last, found
-}
+func (r *releases) last(s slot) (release, bool) { return r.bySlot.Get(s) }
 
 // overtook reports whether a take of some age has been released already.
 // No message travels for longer than tellTimeout, so an older release is one that the take's node has missed or forgotten.

@@ -64,12 +64,12 @@ func (rs *Regions) Exchange(ctx context.Context, timeout time.Duration, usage ..
 // one failed shard does not hold back the others, and notes what that shows. A silent region gets one call at a time.
 func (rs *Regions) SyncWith(ctx context.Context, region string, usage []quota.Usage, timeout time.Duration) []report.Result[quota.Record] {
 	began := time.Now()
-	health := rs.healthOf(region)
-	if health.silent.Load() {
-		if !health.probing.CompareAndSwap(false, true) {
+	health := &rs.self.Health(region).Records
+	if health.Silent() {
+		if !health.Probing.CompareAndSwap(false, true) {
 			return slices.Repeat([]report.Result[quota.Record]{{Err: quota.ErrUnavailable}}, len(usage))
 		}
-		defer health.probing.Store(false)
+		defer health.Probing.Store(false)
 	}
 
 	reply, err := Retry(ctx, timeout, func(ctx context.Context) ([]report.Result[quota.Record], error) {
@@ -81,15 +81,7 @@ func (rs *Regions) SyncWith(ctx context.Context, region string, usage []quota.Us
 	})
 
 	rs.metrics.Asked(region, err)
-	if err == nil {
-		rs.NoteAnswer(region)
-		if batch.Patience(ctx) == 0 || health.roundTrip.Load() == 0 {
-			health.roundTrip.Store(int64(time.Since(began)))
-		}
-	}
-
-	// One lost message is no outage: the region must have answered nothing since.
-	health.silent.Store(err != nil && rs.AnsweredAt(region).Before(began))
+	health.NoteSync(began, batch.Patience(ctx) > 0, err)
 	return reply
 }
 

@@ -5,7 +5,6 @@ import (
 	"context"
 	"maps"
 	"slices"
-	"sync"
 	"sync/atomic"
 	"time"
 
@@ -29,8 +28,7 @@ type Regions struct {
 	metrics *observe.Metrics
 	peers   Peers
 
-	list   atomic.Pointer[regionList]
-	health sync.Map // *regionHealth by region
+	list atomic.Pointer[regionList]
 }
 
 func newRegions(c *Config) *Regions {
@@ -75,33 +73,8 @@ func (rs *Regions) All() []string {
 	return next.all
 }
 
-// regionHealth is what syncs have shown about another region.
-type regionHealth struct {
-	answered        atomic.Pointer[time.Time]
-	silent, probing atomic.Bool
-	// roundTrip is the duration of the last sync that it answered.
-	roundTrip atomic.Int64
-}
-
-func (rs *Regions) healthOf(region string) *regionHealth {
-	stored, _ := rs.health.LoadOrStore(region, &regionHealth{})
-	health, _ := stored.(*regionHealth)
-	return health
-}
-
-// NoteAnswer says that a region has just answered a call about a record.
-func (rs *Regions) NoteAnswer(region string) { rs.healthOf(region).answered.Store(new(time.Now())) }
-
-// AnsweredAt returns the time of the last such answer; zero before the first.
-func (rs *Regions) AnsweredAt(region string) time.Time {
-	if at := rs.healthOf(region).answered.Load(); at != nil {
-		return *at
-	}
-	return time.Time{}
-}
-
 // IsSilent reports whether a region has failed its last sync.
-func (rs *Regions) IsSilent(region string) bool { return rs.healthOf(region).silent.Load() }
+func (rs *Regions) IsSilent(region string) bool { return rs.self.Health(region).Records.Silent() }
 
 // IsAwaited reports whether a region is silent and still counts.
 func (rs *Regions) IsAwaited(region string) bool {
@@ -114,8 +87,8 @@ func (rs *Regions) Partitioned() bool { return slices.ContainsFunc(rs.All(), rs.
 // SyncTime estimates how long a decision waits for its sync.
 func (rs *Regions) SyncTime() (slowest time.Duration) {
 	for _, region := range rs.All() {
-		if health := rs.healthOf(region); !health.silent.Load() {
-			slowest = max(slowest, time.Duration(health.roundTrip.Load()))
+		if health := &rs.self.Health(region).Records; !health.Silent() {
+			slowest = max(slowest, health.RoundTrip())
 		}
 	}
 	return GatherTime + slowest

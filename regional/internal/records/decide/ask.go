@@ -107,7 +107,7 @@ func (dc *Decider) patience(ctx context.Context, region string, timeout time.Dur
 	}
 
 	return func() time.Duration {
-		return timeout - time.Since(began) + max(0, min(extension, dc.cfg.Regions.AnsweredAt(region).Sub(began)))
+		return timeout - time.Since(began) + max(0, min(extension, dc.cfg.Self.Health(region).Records.AnsweredAt().Sub(began)))
 	}
 }
 
@@ -118,7 +118,7 @@ func (dc *Decider) call(ctx context.Context, region string, r Request, timeout t
 	d, err := dc.cfg.Peers.DecideQuota(calling, region, r)
 	dc.cfg.Metrics.Asked(region, err)
 	if err == nil {
-		dc.cfg.Regions.NoteAnswer(region)
+		dc.cfg.Self.Health(region).Records.NoteAnswer()
 	}
 
 	if !d.Record.Empty() && (!d.Admitted || d.Incomplete) {

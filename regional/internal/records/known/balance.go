@@ -88,7 +88,7 @@ func (h *HeldRecord) balanceLocked(limit int64) Balance {
 	b := Balance{
 		AtAnswer:   limit - h.answer.used - h.answer.held,
 		Corrected:  h.booked - h.answer.booked - h.answer.held,
-		Charged:    net(h.writer.counts) - net(h.earlier) - h.booked + h.timedOut,
+		Charged:    net(h.writer.counts) - net(h.earlier.counts) - h.booked + h.timedOut,
 		Given:      h.record.Granted + h.record.Waived,
 		AnsweredAt: h.answer.at,
 		Last:       h.last,
@@ -112,7 +112,7 @@ func (h *HeldRecord) renewAnswerLocked() {
 		at:     time.Now(),
 		used:   others + net(h.handed.counts),
 		held:   h.table.sums.Total(h.account.Key).Units,
-		own:    net(h.handed.counts) - net(h.earlier) - h.handed.booked,
+		own:    net(h.handed.counts) - net(h.earlier.counts) - h.handed.booked,
 		booked: h.handed.booked,
 	}
 }

@@ -83,15 +83,16 @@ func (t *Held) Open(account quota.Account) *HeldRecord {
 	return h
 }
 
+// noWriter is shared by the records that the node has never written.
+var noWriter writer
+
 func (t *Held) insertLocked(key string) *HeldRecord {
 	last := t.notes.get(key)
-	h := &HeldRecord{table: t, opened: time.Now()}
-	if last.writer != nil {
-		h.writer = *last.writer
-	} else {
+	h := &HeldRecord{table: t, opened: time.Now(), earlier: cmp.Or(last.writer, &noWriter)}
+	h.writer = *h.earlier
+	if last.writer == nil {
 		h.writer.name = t.prefix + rand.Text()[:6]
 	}
-	h.earlier = h.writer.counts
 	h.handed.counts = h.writer.counts
 	h.answer.used = last.used
 

@@ -48,8 +48,8 @@ type HeldRecord struct {
 	// A change replaces it, so that snapshots stay as they are.
 	record quota.Record
 	writer writer
-	// earlier is the writer's counts when the record was opened.
-	earlier quota.Counts
+	// earlier is the writer as it was when the record was opened.
+	earlier *writer
 	// changes and booked are those of the current version.
 	changes int
 	booked  int64
@@ -153,7 +153,7 @@ func (h *HeldRecord) ChargesToTell(onlyIfTold bool) []outage.Sum {
 		return nil
 	}
 	h.told = true
-	return h.table.sums.setCharges(h.account.Key, &outage.Charges{Writer: h.writer.name, Counts: h.writer.counts, Earlier: h.earlier})
+	return h.table.sums.setCharges(h.account.Key, &outage.Charges{Writer: h.writer.name, Counts: h.writer.counts, Earlier: h.earlier.counts})
 }
 
 func (h *HeldRecord) stateLocked() HeldState {

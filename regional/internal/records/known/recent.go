@@ -1,12 +1,12 @@
 package known
 
 import (
-	"cmp"
 	"maps"
 	"slices"
 	"sync"
 	"time"
 
+	"github.com/weirhq/weir/internal/base/bounded"
 	"github.com/weirhq/weir/internal/model/report"
 	"github.com/weirhq/weir/quota"
 	"github.com/weirhq/weir/regional/internal/records/queue"
@@ -68,10 +68,10 @@ type Recent struct {
 	wanted func() bool
 	watch  func()
 
-	mu           sync.Mutex
-	young, older map[string]*Seen
-	youngSince   time.Time
-	latest       *Seen
+	mu         sync.Mutex
+	byKey      bounded.Map[string, *Seen]
+	youngSince time.Time
+	latest     *Seen
 	// unconfirmed is the time since which usage may have been lost before its report; zero if none may.
 	unconfirmed time.Time
 	// suspects seemed lower in the store, which replies that overtake each other also cause.
@@ -85,18 +85,18 @@ func (r *Recent) note(account *quota.Account, edit func(*Seen)) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 
-	s := r.young[account.Key]
-	if s == nil {
-		s = r.older[account.Key]
+	s, isYoung := r.byKey.GetYoung(account.Key)
+	if !isYoung {
+		s = r.findLocked(account.Key)
+		young, older := r.byKey.Len()
+		full := s == nil && young+older >= r.bounds.Queued
+		if r.youngSince.IsZero() || full || (young >= r.bounds.Jobs && r.olderIsConfirmedLocked()) {
+			r.ageLocked()
+		}
 		if s == nil {
 			s = &Seen{}
 		}
-		delete(r.older, account.Key)
-		full := len(r.young)+len(r.older) >= r.bounds.Queued
-		if r.young == nil || full || (len(r.young) >= r.bounds.Jobs && r.olderIsConfirmedLocked()) {
-			r.ageLocked()
-		}
-		r.young[account.Key] = s
+		r.byKey.Set(account.Key, s)
 	}
 
 	s.Account = *account
@@ -165,7 +165,10 @@ func (r *Recent) Compare(stored []report.Result[quota.Copy]) {
 	}
 }
 
-func (r *Recent) findLocked(key string) *Seen { return cmp.Or(r.young[key], r.older[key]) }
+func (r *Recent) findLocked(key string) *Seen {
+	s, _ := r.byKey.Get(key)
+	return s
+}
 
 // Record returns what is remembered of a key, which can be nothing.
 func (r *Recent) Record(key string) (record quota.Record) {
@@ -182,13 +185,11 @@ func (r *Recent) All() []*Seen {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	var first, rest []*Seen
-	for _, generation := range []map[string]*Seen{r.young, r.older} {
-		for _, s := range generation {
-			if s.At.Before(r.unconfirmed) {
-				rest = append(rest, s)
-			} else {
-				first = append(first, s)
-			}
+	for _, s := range r.byKey.Values() {
+		if s.At.Before(r.unconfirmed) {
+			rest = append(rest, s)
+		} else {
+			first = append(first, s)
 		}
 	}
 	return append(first, rest...)
@@ -206,7 +207,7 @@ func (r *Recent) TakeSuspects() []*Seen {
 func (r *Recent) Last() []*Seen {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	if len(r.young)+len(r.older) == 0 {
+	if young, older := r.byKey.Len(); young+older == 0 {
 		return nil
 	}
 	return []*Seen{r.latest}
@@ -244,7 +245,8 @@ func (r *Recent) Confirm(until time.Time) {
 }
 
 func (r *Recent) olderIsConfirmedLocked() bool {
-	return len(r.older) == 0 || r.unconfirmed.IsZero() || r.unconfirmed.After(r.youngSince)
+	_, older := r.byKey.Len()
+	return older == 0 || r.unconfirmed.IsZero() || r.unconfirmed.After(r.youngSince)
 }
 
 // ForgetOld starts a new generation if that is due.
@@ -261,8 +263,7 @@ func (r *Recent) ageLocked() {
 		r.backlog.Drop(r.unconfirmed)
 	}
 
-	r.older = r.young
-	r.young = map[string]*Seen{}
+	r.byKey.Age()
 	r.youngSince = time.Now()
 }
 

@@ -13,6 +13,10 @@ type Job struct {
 	Urgent bool
 	// NewTerms says that the job covers a change of plan.
 	NewTerms bool
+	// BackedUp says that another region has the Version.
+	BackedUp bool
+	// Reported says that the change behind a retried sync is already on its way to the ledger.
+	Reported bool
 
 	// DeniedBelow is the balance below which the check that set Denied would still be denied.
 	DeniedBelow int64
@@ -23,12 +27,8 @@ type Job struct {
 
 	// Missing lists the regions that a retried sync has yet to reach.
 	Missing []string
-	// Reported says that the change behind a retried sync is already on its way to the ledger.
-	Reported bool
 	// Version of the record that a report carries.
 	Version quota.Version
-	// BackedUp says that another region has that version.
-	BackedUp bool
 
 	// Created is the time of the oldest change that the job has yet to report; zero if it is reported.
 	Created time.Time

@@ -39,7 +39,7 @@ func (k *Keeper) overdraftFor(ctx context.Context, c *cluster.Placed) home.Overd
 	switch {
 	case !k.overdraws(c.Policy):
 		return home.NoOverdraft
-	case (k.rounds.Flooded() || k.longestRound(ctx, c.Policy) < k.rounds.Pace.Fastest()) && !k.rounds.Swamped(c.Key):
+	case (k.rounds.Saturated() || k.longestRound(ctx, c.Policy) < k.rounds.Pace.Fastest()) && !k.rounds.Swamped(c.Key):
 		return home.OverdraftNow
 	}
 	return home.OverdraftIfStranded

@@ -80,8 +80,14 @@ func (s *roundSource) planByRole(ctx context.Context, n round.Need) {
 		}
 	case s.Own.Event == home.Claimed:
 		s.claim = s.keeper.newClaim(ctx, s.Request.Bucket, s.Own.Claim)
-		s.Request.Step, s.Request.Claim, s.Patient = home.Propose, s.Own.Claim, false
-		plan.Lenders, plan.Gain, plan.Decided, plan.Patient = s.claim.voters, s.claim.win, s.claim.decided, false
+		s.Request.Step = home.Propose
+		s.Request.Claim = s.Own.Claim
+		s.Batched = false
+
+		plan.Lenders = s.claim.voters
+		plan.Gain = s.claim.win
+		plan.Decided = s.claim.decided
+		plan.Batched = false
 		if !n.RanShort && !s.Place.Tracking.Enabled() { // a region that refuses keeps its tokens
 			s.Request.Fraction = 0
 		}

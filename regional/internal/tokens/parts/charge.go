@@ -81,7 +81,7 @@ func (k *Keeper) UsedUp(c *cluster.Placed, need, estimate float64, b round.Borro
 		return !c.Policy.Shared() || len(k.self.Unreachable()) == 0
 	}
 	// The estimate of a fast bucket is only as good as its last rounds.
-	return low && k.rounds.Pace.AllWithin(cluster.PeerTimeout(c.Policy)/2) && !k.rounds.Flooded()
+	return low && k.rounds.Pace.AllWithin(cluster.PeerTimeout(c.Policy)/2) && !k.rounds.Saturated()
 }
 
 // Undo returns the cost of a request that does not pass.

@@ -11,8 +11,8 @@ import (
 	"github.com/weirhq/weir/regional/internal/tokens/round"
 )
 
-// minPatientTokens last a customer with 10 checks a second through patience and a round trip.
-const minPatientTokens = 5
+// minBatchedTokens last a customer with 10 checks a second through patience and a round trip.
+const minBatchedTokens = 5
 
 // Source is the round.Source of a divided bucket.
 type Source struct {
@@ -20,9 +20,9 @@ type Source struct {
 	Place  cluster.Placement
 	// Own is the level that Open found in this region.
 	Own Reply
-	// Request is what Plan asks of each lender. If it is Patient, it may wait for other calls to share its message.
+	// Request is what Plan asks of each lender. If it is Batched, it may wait for other calls to share its message.
 	Request Transfer
-	Patient bool
+	Batched bool
 
 	parts *Keeper
 	loan  quota.Loan
@@ -87,7 +87,8 @@ func (s *Source) Plan(_ context.Context, n round.Need) round.Plan {
 		plan.Lenders = s.parts.Lenders(s.Policy)
 	}
 	s.large = n.Waiting && s.Place.Tracking.Enabled() && s.Place.Share > 0 && s.loan.Want > max(1, s.Place.Share*s.Request.Capacity)
-	plan.Patient, plan.Together = s.Patient, s.large
+	plan.Batched = s.Batched
+	plan.Together = s.large
 	return plan
 }
 
@@ -99,13 +100,13 @@ func (s *Source) planRebalance(n round.Need) (needed bool) {
 		return false
 	}
 	s.Request.Fraction, s.Request.Keep = 1, max(s.Request.Keep, own.Estimate.Total)
-	s.Patient = n.Ahead && own.Left >= max(own.Share*b.Capacity/2, minPatientTokens)
+	s.Batched = n.Ahead && own.Left >= max(own.Share*b.Capacity/2, minBatchedTokens)
 	return true
 }
 
 // Send applies a request in a lender's region.
 func (s *Source) Send(ctx context.Context, lender string, request Transfer) Reply {
-	if s.Patient {
+	if s.Batched {
 		ctx = batch.WithPatience(ctx, patience)
 	}
 	return s.parts.TransferIn(ctx, lender, request)

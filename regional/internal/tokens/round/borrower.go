@@ -65,7 +65,7 @@ type Borrower struct {
 
 // NewBorrower returns a borrower without waiters.
 func NewBorrower(c Config) *Borrower {
-	return &Borrower{config: c, Pace: Pace{self: c.Self, recent: map[string]measurement{}}}
+	return &Borrower{config: c, Pace: Pace{self: c.Self}}
 }
 
 // Borrow obtains tokens through the node that borrows for the key, until the wait or ctx ends. A loan that wants nothing borrows ahead.
@@ -101,7 +101,7 @@ func (b *Borrower) Serve(ctx context.Context, loan quota.Loan) Borrowed {
 	if denial, ok := q.cachedDenial(loan.Want); ok {
 		return denial
 	}
-	if b.Flooded() {
+	if b.Saturated() {
 		b.config.Refused(ctx, loan)
 		return Borrowed{Others: q.lastOthers(), Wait: cluster.FailureWait}
 	}
@@ -132,8 +132,8 @@ func (b *Borrower) starter(ctx context.Context, loan quota.Loan) func(*round) {
 	}
 }
 
-// Flooded reports whether this node has too many rounds in flight to start another.
-func (b *Borrower) Flooded() bool { return b.inFlight.Load() >= maxRounds }
+// Saturated reports whether this node has too many rounds in flight to start another.
+func (b *Borrower) Saturated() bool { return b.inFlight.Load() >= maxRounds }
 
 // Go runs a job in the background that counts as a round in flight.
 func (b *Borrower) Go(job func()) {

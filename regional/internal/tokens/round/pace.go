@@ -3,7 +3,6 @@ package round
 import (
 	"math"
 	"slices"
-	"sync"
 	"sync/atomic"
 	"time"
 
@@ -11,19 +10,15 @@ import (
 )
 
 const (
-	// measuredFor is how long a round's time counts. Heartbeats stand in afterwards.
-	measuredFor = 2 * time.Second
 	// fastestFor is how long checks share one result of Fastest.
 	fastestFor = 20 * time.Millisecond
 	// never is the time of a round with a region that cannot be reached.
 	never = time.Duration(math.MaxInt64)
 )
 
-// Pace knows how long rounds take on this node. A busy node makes them slower than heartbeats.
+// Pace knows how long rounds take on this node.
 type Pace struct {
 	self    *cluster.Self
-	mu      sync.Mutex
-	recent  map[string]measurement // moving averages by region
 	fastest atomic.Pointer[measurement]
 }
 
@@ -32,15 +27,9 @@ type measurement struct {
 	at   time.Time
 }
 
-// measure counts a reply, or a failure. A single late one does not make a region slow.
+// measure counts a reply, or a failure.
 func (p *Pace) measure(region string, took time.Duration) {
-	usual := p.self.RoundTrip(region)
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	if m := p.recent[region]; time.Since(m.at) < measuredFor {
-		usual = m.took
-	}
-	p.recent[region] = measurement{took: usual + (min(took, 2*usual+GatherTime)-usual)/8, at: time.Now()}
+	p.self.Health(region).Rounds.Note(took, p.self.RoundTrip(region), GatherTime)
 }
 
 // With returns how long a check would wait for a region's reply.
@@ -48,13 +37,7 @@ func (p *Pace) With(region string) time.Duration {
 	if slices.Contains(p.self.Unreachable(), region) {
 		return never
 	}
-	took := p.self.RoundTrip(region)
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	if m := p.recent[region]; time.Since(m.at) < measuredFor {
-		took = max(took, m.took)
-	}
-	return took + GatherTime
+	return p.self.Health(region).Rounds.Usual(p.self.RoundTrip(region)) + GatherTime
 }
 
 // Fastest returns how long a check would wait for the first reply of any other region.

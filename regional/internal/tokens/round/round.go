@@ -190,7 +190,7 @@ func (r *round) count(got *replies, g Grant) {
 func (r *round) fetch(ctx context.Context, lender string) Grant {
 	defer r.fetching.Done()
 	g := r.source.Ask(ctx, lender)
-	if !r.plan.Patient {
+	if !r.plan.Batched {
 		r.borrower.Pace.measure(lender, time.Since(r.departed))
 	}
 	rest := g
@@ -205,7 +205,7 @@ func (r *round) fetch(ctx context.Context, lender string) Grant {
 		late, rest.Tokens = rest.Tokens, 0
 	}
 	r.queue.receiveLent(rest)
-	if r.plan.Patient && g.Arrival == Failed {
+	if r.plan.Batched && g.Arrival == Failed {
 		r.queue.disturb()
 	}
 	if g.Agreed && r.agreements.add(late) == len(r.plan.Lenders) {
@@ -227,7 +227,7 @@ func (r *round) withdrawOwn(ctx context.Context) (own Grant) {
 // conclude answers the round's remaining waiters, or moves them to a new round.
 func (r *round) conclude(ctx context.Context, got replies) {
 	complete := r.heardAll(got)
-	if !complete && !r.plan.Patient { // the replies to a patient round may come after its end
+	if !complete && !r.plan.Batched { // the replies to a batched round may come after its end
 		r.queue.disturb()
 	}
 	if r.plan.Repays() && r.queue.disturbedLately() {

@@ -83,8 +83,8 @@ type Plan struct {
 	// Debt is what this region's copy owes now, and Repayment how the round pays for overdrafts.
 	Debt      float64
 	Repayment Repayment
-	// Patient says that the requests may wait for others to share their message.
-	Patient bool
+	// Batched says that the requests may wait for others to share their message.
+	Batched bool
 	// Timeout ends the round. Later replies still serve the next checks.
 	Timeout time.Duration
 	// Together holds the surplus until the round ends, so that it is placed at once.
