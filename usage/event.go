@@ -149,7 +149,7 @@ func (l *Ledger) confirm(ctx context.Context, event *Event) (bool, error) {
 		}
 
 		if exists && held == nil {
-			read, err := l.readUnreported(ctx, stored.Account)
+			read, err := l.readUnreported(ctx, &stored)
 			if err != nil {
 				return false, err
 			}

@@ -30,20 +30,17 @@ type unreported struct {
 
 // readUnreported reads the sums before the records, so that a return which is applied
 // in between is not missed. It returns errNotYet for a while if a region does not answer.
-func (l *Ledger) readUnreported(ctx context.Context, account quota.Account) (u unreported, err error) {
+func (l *Ledger) readUnreported(ctx context.Context, e *Entry) (u unreported, err error) {
 	nodes, ok := l.regions.(outage.SumReader)
 	if !ok {
 		return u, nil
 	}
 
-	u.sums, err = nodes.HeldSums(ctx, []string{account.Key})
-	if err == nil {
-		l.unansweredSince.Store(nil)
-	} else {
-		l.unansweredSince.CompareAndSwap(nil, new(time.Now()))
-		if since := l.unansweredSince.Load(); since == nil || time.Since(*since) < awaitNodes {
-			return u, errNotYet
-		}
+	var answered []string
+	account := e.Account
+	u.sums, answered = nodes.HeldSums(ctx, []string{account.Key})
+	if l.awaitsWriter(&e.Record, answered) {
+		return u, errNotYet
 	}
 
 	// Nodes keep a sum of 0 for a few seconds, in which the report of its corrections arrives.
@@ -55,6 +52,23 @@ func (l *Ledger) readUnreported(ctx context.Context, account quota.Account) (u u
 		}
 	}
 	return u, nil
+}
+
+// awaitsWriter reports whether a region that has charged a record has only just fallen silent.
+// Its nodes may be restarting, with corrections on their volumes.
+func (l *Ledger) awaitsWriter(r *quota.Record, answered []string) (waits bool) {
+	for _, region := range answered {
+		l.silentSince.Delete(region)
+	}
+
+	for writer := range r.Writers {
+		if region := quota.WriterRegion(writer); !slices.Contains(answered, region) {
+			stored, _ := l.silentSince.LoadOrStore(region, time.Now())
+			since, _ := stored.(time.Time)
+			waits = waits || time.Since(since) < awaitNodes
+		}
+	}
+	return waits
 }
 
 // confirms is Entry.confirms for the net usage. The event must also hold without the held charges:

@@ -12,7 +12,6 @@ package usage
 import (
 	"context"
 	"sync"
-	"sync/atomic"
 	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
@@ -67,8 +66,8 @@ type Ledger struct {
 	warnings  *throttle.Log
 	// issued holds the last checkpoint that this process gave to each region.
 	issued *sync.Map
-	// unansweredSince is since when a region has failed to say which corrections it holds.
-	unansweredSince *atomic.Pointer[time.Time]
+	// silentSince holds since when each region has failed to say which corrections it holds.
+	silentSince *sync.Map
 	// mayWithdraw is nil without a gate. The pointer keeps Ledger comparable.
 	mayWithdraw *func() error
 }
@@ -80,7 +79,7 @@ func New(c Config) *Ledger {
 	}
 	l := &Ledger{
 		store: complete(c.Store), policies: c.Policies, regions: c.Regions, warnings: &throttle.Log{},
-		webhook: c.Webhook, metrics: newMetrics(c.Registerer), issued: &sync.Map{}, unansweredSince: &atomic.Pointer[time.Time]{},
+		webhook: c.Webhook, metrics: newMetrics(c.Registerer), issued: &sync.Map{}, silentSince: &sync.Map{},
 		retention: retention{all: c.Retention, hourly: c.HourlyRetention, daily: c.DailyRetention},
 	}
 	l.gaps = l.newTracker()

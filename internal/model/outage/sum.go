@@ -77,8 +77,8 @@ func Net(record quota.Record, sums []Sum) quota.Record {
 
 // SumReader lets a coordinator ask the nodes what they hold.
 type SumReader interface {
-	// HeldSums takes up to MaxCharges keys of records. It fails if a live region does not answer.
-	HeldSums(ctx context.Context, keys []string) ([]Sum, error)
+	// HeldSums takes up to MaxCharges keys of records. It also returns the live regions that have answered.
+	HeldSums(ctx context.Context, keys []string) (sums []Sum, answered []string)
 }
 
 // Handover is what a node moves to a neighbour, which takes all corrections or none.

@@ -3,7 +3,6 @@ package peer
 import (
 	"cmp"
 	"context"
-	"errors"
 	"slices"
 	"time"
 
@@ -20,7 +19,7 @@ const (
 )
 
 // HeldSums implements outage.SumReader.
-func (p *Client) HeldSums(ctx context.Context, keys []string) ([]outage.Sum, error) {
+func (p *Client) HeldSums(ctx context.Context, keys []string) (_ []outage.Sum, answered []string) {
 	ctx, cancel := context.WithTimeout(ctx, sumsTimeout)
 	defer cancel()
 
@@ -30,7 +29,13 @@ func (p *Client) HeldSums(ctx context.Context, keys []string) ([]outage.Sum, err
 	background.Parallel(view.Regions, func(i int, region string) {
 		sums[i], errs[i] = p.sumsOfAny(ctx, view.Nodes[region], keys)
 	})
-	return outage.Newest(slices.Concat(sums...)), errors.Join(errs...)
+
+	for i, region := range view.Regions {
+		if errs[i] == nil {
+			answered = append(answered, region)
+		}
+	}
+	return outage.Newest(slices.Concat(sums...)), answered
 }
 
 func (p *Client) sumsOfAny(ctx context.Context, nodes, keys []string) ([]outage.Sum, error) {

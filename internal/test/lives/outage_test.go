@@ -16,13 +16,17 @@ import (
 )
 
 func TestHeldCorrectionsAreBilledOrAGap(t *testing.T) {
-	for name, c := range map[string]struct{ crash, lost, damaged bool }{
+	for name, c := range map[string]struct{ crash, lost, damaged, neighbour bool }{
 		"stopped": {}, "killed": {crash: true}, "stopped without its files": {lost: true},
 		"killed without its files": {crash: true, lost: true}, "damaged file": {damaged: true},
+		"stopped without its files, beside a neighbour": {lost: true, neighbour: true},
 	} {
 		t.Run(name, func(t *testing.T) {
 			liveForgetfully(t, 1, func(l *forgetfulLife) {
 				h := l.hosts["us"][0]
+				if !c.neighbour {
+					l.stop(l.hosts["us"][1])
+				}
 				first := len(l.admitted)
 				for range 10 {
 					l.use(h, "acme", 4000)
@@ -41,7 +45,7 @@ func TestHeldCorrectionsAreBilledOrAGap(t *testing.T) {
 				l.start(h)
 				l.idle(10 * time.Second)
 				l.region("us").redis.down.Store(false)
-				if c.lost || c.damaged {
+				if (c.lost && !c.neighbour) || c.damaged {
 					l.requireGap("us", report.NodeLost)
 				} else {
 					l.requireExact()

@@ -45,6 +45,21 @@ func TestOutageTakesNoCreditsWithinThePlan(t *testing.T) {
 	})
 }
 
+func TestOutageTakesNoCreditsWhileItEnds(t *testing.T) {
+	withoutRedis(t, "credits", []layout{threeNodes, twoRegions}, func(s *site, c *caller) {
+		for range 4 {
+			c.settle(c.reserve(1000, 12_000))
+			c.settle(c.reserve(2000, 0))
+		}
+		s.setRedisDown(false)
+		for range 100 {
+			c.reserve(1, 1)
+			time.Sleep(23 * time.Millisecond)
+		}
+		assert.Equal(s.t, map[string]invoiceLine{"included/acme": {Used: 48_100}, "credits/acme": {Granted: grantedCredits}}, s.invoice())
+	})
+}
+
 func TestOutageRecognisesARepeatOnAnyNode(t *testing.T) {
 	withoutRedis(t, "credits", []layout{threeNodes}, func(s *site, c *caller) {
 		for range 5 {
@@ -124,6 +139,31 @@ func TestOutageOutlastsADeploy(t *testing.T) {
 	}
 }
 
+func TestOutageSendsNoEventWhileTheOnlyNodeRestarts(t *testing.T) {
+	withoutRedis(t, "hard", []layout{{regions: 1, nodes: 1, lasting: true}}, func(s *site, c *caller) {
+		c.calls(15)
+		only := s.pods[0]
+		s.stop(only)
+		time.Sleep(30 * time.Second)
+		s.start(only.Region, only.Node)
+
+		assert.EqualValues(s.t, 5250, s.invoice()["plan/acme"].Used)
+		assert.Empty(s.t, s.events())
+	})
+}
+
+func TestOutageThatOutlastsAPeriodIsSettled(t *testing.T) {
+	onSite(t, oneNode, func(s *site) {
+		c := s.signUp("acme", "hourly")
+		s.setRedisDown(true)
+		for _, extra := range []int64{4000, -3650} { // the last hour becomes final in three minutes
+			c.settle(regional.Adjustment{Attributes: c.attributes, Extra: extra, CheckedAt: time.Now().Add(-time.Hour)})
+		}
+		time.Sleep(4 * time.Minute)
+		assert.EqualValues(s.t, 350, s.invoice()["hourly/acme"].Used)
+	})
+}
+
 func TestOutageOutlastsADeployBesideAHungNode(t *testing.T) {
 	withoutRedis(t, "hard", []layout{twoNodes, threeNodes}, func(s *site, c *caller) {
 		c.calls(20)
@@ -170,7 +210,7 @@ func TestOutageBillsMoreCustomersThanNodesHold(t *testing.T) {
 			want[fmt.Sprint("prepaid/", i)] = invoiceLine{Used: 700, Granted: grantedCredits}
 		}
 		s.setRedisDown(false)
-		time.Sleep(handback)
+		time.Sleep(2 * time.Second)
 		assert.False(s.t, spent.check(1).Allowed)
 		assert.Equal(s.t, want, s.invoice())
 	})

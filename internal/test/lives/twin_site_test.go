@@ -41,6 +41,7 @@ const sitePolicies = `
 - { id: included, match: { plan: credits }, key: k, algorithm: quota, period: month, limit: 50000, overflow: credits, notifyAt: [80], onStoreFailure: local }
 - { id: credits, match: { plan: credits }, key: k, algorithm: quota, period: lifetime, limit: 0, onStoreFailure: local }
 - { id: prepaid, match: { plan: prepaid }, key: k, algorithm: quota, period: lifetime, limit: 0, onStoreFailure: local }
+- { id: hourly, match: { plan: hourly }, key: k, algorithm: quota, period: hour, limit: 50000, onStoreFailure: local }
 - { id: budget, match: { plan: budget }, key: k, algorithm: quota, period: month, limit: 1000000, onStoreFailure: local }`
 
 // layout describes a site.
@@ -91,7 +92,7 @@ type pod struct {
 func onSite(t *testing.T, l layout, play func(*site)) {
 	t.Helper()
 	simtime.Test(t, func(t *testing.T) {
-		time.Sleep(time.Until(date(2027, time.January, 10)))
+		time.Sleep(time.Until(date(2027, time.January, 10).Add(57 * time.Minute)))
 		s := &site{layout: l, t: t, dir: t.TempDir(), receiver: newReceiver(), redis: map[string]*siteRedis{}}
 		defer s.receiver.close()
 		s.gossip()

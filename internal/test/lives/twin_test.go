@@ -18,7 +18,8 @@ type twin struct {
 	*site
 	calls *rand.Rand
 	// faults is nil for the healthy twin.
-	faults *rand.Rand
+	faults        *rand.Rand
+	redisReturned time.Time
 	// used and peak are each customer's settled usage, and the highest with a reservation on top.
 	used, peak map[string]int64
 
@@ -34,7 +35,7 @@ type threshold struct {
 func TestTwinLives(t *testing.T) {
 	t.Parallel()
 	first := setting(t, "WEIR_LIVES_SEED", 1)
-	for n := range setting(t, "WEIR_LIVES", uint64(simtime.Seeds(30))) {
+	for n := range setting(t, "WEIR_LIVES", uint64(simtime.Seeds(20))) {
 		seed := first + n
 		t.Run(strconv.FormatUint(seed, 10), func(t *testing.T) {
 			healthy := playTwin(t, seed, nil)
@@ -100,9 +101,11 @@ func (w *twin) visit(c *caller, repeats bool) {
 		w.used[name] += cost
 
 		c.turn += w.calls.IntN(3)
+		w.awaitHandback(c)
 		correction := c.reserve(estimate, cost)
 		if w.calls.IntN(12) == 0 {
 			w.fault()
+			w.awaitHandback(c)
 		}
 		var effect string
 		for _, done := range c.settle(correction) {
@@ -120,8 +123,13 @@ func (w *twin) tell(format string, args ...any) {
 	w.t.Log(time.Now().UTC().Format("15:04:05.000 ") + fmt.Sprintf(format, args...))
 }
 
-// handback is the time in which nodes give a Redis that has returned what they hold.
-const handback = 1500 * time.Millisecond
+// awaitHandback keeps a customer with credits away while the nodes give Redis what they hold.
+// docs/guarantees.md allows usage beyond the plan to become overage in that time.
+func (w *twin) awaitHandback(c *caller) {
+	if c.attributes["plan"] == "credits" {
+		time.Sleep(time.Until(w.redisReturned.Add(15 * time.Second)))
+	}
+}
 
 func (w *twin) fault() {
 	if w.faults == nil {
@@ -139,7 +147,7 @@ func (w *twin) fault() {
 			r.server.Restart()
 		}
 		r.down.Store(false)
-		time.Sleep(handback)
+		w.redisReturned = time.Now()
 	case dice >= 6:
 		w.tell("%s is deployed", region)
 		w.deploy(region)

@@ -156,6 +156,7 @@ func (cr *Corrector) correct(ctx context.Context, c quota.Correction, apply appl
 }
 
 // spreadCorrection has a correction of 1 % of what is left known everywhere when it returns.
+// So is a return that may now leave the held sums.
 func (cr *Corrector) spreadCorrection(ctx context.Context, account quota.Account, before *quota.Record, applied int64) {
 	isLarge := func(under quota.Account) bool {
 		left := before.Remaining(under.Limit)
@@ -163,7 +164,8 @@ func (cr *Corrector) spreadCorrection(ctx context.Context, account quota.Account
 	}
 
 	switch {
-	case applied != 0 && (isLarge(account) || isLarge(account.Under(before.Terms))):
+	case applied != 0 && (isLarge(account) || isLarge(account.Under(before.Terms))),
+		applied < 0 && !cr.known.Sums.Total(account.Key).IsZero():
 		_, _ = cr.spreader.Sync(ctx, account) // the queue tries again
 		cr.spreader.Queue(account, spread.Urgent)
 	case before.Empty():

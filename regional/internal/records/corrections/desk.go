@@ -183,7 +183,9 @@ func (d *Desk) added(sums []outage.Sum) neighbours.Told {
 }
 
 func (d *Desk) changed(sums []outage.Sum) neighbours.Told {
-	d.ledger.NoteHeld()
+	if len(sums) > 0 {
+		d.ledger.NoteHeld()
+	}
 	return d.neighbours.Tell(sums...)
 }
 

@@ -11,6 +11,7 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"github.com/weirhq/weir/internal/base/background"
+	"github.com/weirhq/weir/internal/model/outage"
 	"github.com/weirhq/weir/internal/model/report"
 	"github.com/weirhq/weir/quota"
 	"github.com/weirhq/weir/regional/internal/cluster"
@@ -119,8 +120,23 @@ func (d *Desk) replay(ctx context.Context, e *entry) error {
 	if err != nil {
 		return err
 	}
+
+	var changed []outage.Sum
+	var uncounted outage.Total
+	defer func() {
+		if !uncounted.IsZero() {
+			changed = append(changed, d.known.Sums.Add(e.Account.Key, uncounted))
+		}
+		d.changed(changed).Await(ctx) // so that the sums are off by one correction at most
+	}()
+
 	if !result.Repeated {
-		result, err = d.applyHeld(context.WithoutCancel(ctx), e)
+		c := *e.Correction
+		if c.SplitIsOpen() && !d.fixSplit(ctx, &c, totalsOf(&c)[c.Account.Key]) && c.AppliedIn == d.self.Region {
+			return quota.ErrUnavailable
+		}
+		uncounted = d.uncountCharge(ctx, e)
+		result, err = d.applyHeld(context.WithoutCancel(ctx), e, c.Correction)
 	}
 	if err != nil && canWait(e.Correction, err) {
 		return err
@@ -131,21 +147,42 @@ func (d *Desk) replay(ctx context.Context, e *entry) error {
 
 	d.known.Recent.Backdate(e.Held)
 	d.spreader.QueueSince(e.Account, spread.Urgent, e.Held)
-	d.changed(d.waiting.finish(e, e.Next(result))).Await(ctx) // so that other nodes count at most one correction twice
+	changed = d.waiting.finish(e, e.Next(result))
 	return nil
 }
 
-// applyHeld applies a correction whose marker the store has just failed to find.
-func (d *Desk) applyHeld(ctx context.Context, e *entry) (quota.Corrected, error) {
-	c := *e.Correction
-	if c.SplitIsOpen() && !d.fixSplit(ctx, &c, totalsOf(&c)[c.Account.Key]) && c.AppliedIn == d.self.Region {
-		return quota.Corrected{}, cluster.NotApplied(quota.ErrUnavailable)
+// uncountCharge takes a charge out of the sums before the record gets it, and returns what it took.
+// The two cannot change in one step, and a charge that counted twice would deny the customer or take
+// their credits. A return leaves the sums last for the same reason. A spent quota needs no such care.
+func (d *Desk) uncountCharge(ctx context.Context, e *entry) (taken outage.Total) {
+	key := e.Account.Key
+	if e.Units-e.Passed() <= 0 {
+		return taken
+	}
+	if e.AppliedIn == d.self.Region && d.isSpent(ctx, e.Account) {
+		return taken
 	}
 
+	taken.Units = e.Units - e.Passed()
+	d.neighbours.Tell(d.known.Sums.Add(key, taken.Negated())).Await(context.WithoutCancel(ctx))
+	return taken
+}
+
+// isSpent reports whether the store's record has nothing left, net of the held sums.
+func (d *Desk) isSpent(ctx context.Context, account quota.Account) bool {
+	stored, err := d.store.Update(ctx, quota.Update{Account: account})
+	r := &stored.Record
+	limit := account.Under(r.Terms).Limit
+	mayLackCredits := limit == 0 && !r.Compared
+	return err == nil && !mayLackCredits && r.Remaining(limit) <= d.known.Sums.Total(account.Key).Units
+}
+
+// applyHeld applies the correction of an entry whose marker the store has just failed to find.
+func (d *Desk) applyHeld(ctx context.Context, e *entry, c quota.Correction) (quota.Corrected, error) {
 	began := time.Now()
 	e.reached = queue.Earliest(e.reached, began)
 	c.Wanted.Uncut = time.Since(e.reached) < chargesArrive
-	result, err := d.apply(ctx, c.AppliedIn, c.Correction)
+	result, err := d.apply(ctx, e.AppliedIn, c)
 	if err != nil && !errors.Is(err, quota.ErrNotApplied) {
 		d.waiting.doubt(e, began)
 	}
