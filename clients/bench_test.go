@@ -33,7 +33,8 @@ func BenchmarkClients(b *testing.B) {
 		weir = buildWeir(b)
 	}
 	apps := []benchApp{
-		{"Express", "rate-limiter-flexible", 20_000, "node ../typescript/build/express_app.js"},
+		// V8 would shrink the heap of an app that awaits its turn, which slows it by more than a limiter does.
+		{"Express", "rate-limiter-flexible", 20_000, "node --no-memory-reducer ../typescript/build/express_app.js"},
 		{"FastAPI", "limits", 1000, "uvicorn fastapi_app:app --port $PORT --no-access-log --timeout-keep-alive 600"},
 		{"Flask", "limits", 1000, "gunicorn flask_app:app --bind 127.0.0.1:$PORT --threads 32 --worker-connections 5000 --keep-alive 600 --graceful-timeout 1"},
 		{"Go", "redis_rate", 1000, filepath.Join(guide.Build(b, "clients/bench/goapp"), "goapp")},
