@@ -99,9 +99,8 @@ export function admitter<R extends object>(weir: Weir, options: MiddlewareOption
 
   async function check(request: R, http: HttpRequest): Promise<Admission | Refusal> {
     try {
-      const known = options.attributes && (await options.attributes(request));
-      const described = describe(http, asText(known ?? {}), proxies, options.keyHeader);
-      const attributes = described instanceof Promise ? await described : described;
+      const known = asText((options.attributes && (await options.attributes(request))) ?? {});
+      const attributes = await describe(http, known, proxies, options.keyHeader);
       const cost = options.cost ? await options.cost(request) : undefined;
       const costs = options.costs ? await options.costs(request) : undefined;
       const result = await weir.check(attributes, { cost, costs, [IN_TURN]: true });
@@ -115,7 +114,6 @@ export function admitter<R extends object>(weir: Weir, options: MiddlewareOption
     }
   }
 
-  if (!options.allowedOrigins && !options.render) return check;
   return async (request: R, http: HttpRequest): Promise<Admission | Refusal> => {
     const { headers, preflight } = origins.access(http);
     if (preflight) return { status: 204, headers, body: "" };

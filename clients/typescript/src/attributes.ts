@@ -36,32 +36,27 @@ export function hashApiKey(key: string): Promise<string> {
   return hash(encode(key));
 }
 
-/** Returns a promise only where hashing needs one. */
-export function describe(
+export async function describe(
   request: HttpRequest,
   known: Record<string, string>,
   proxies: Proxies,
   keyHeader: string | undefined,
-): Record<string, string> | Promise<Record<string, string>> {
-  const attributes: Record<string, string> = { ip: proxies.client(request.peer, request.header("x-forwarded-for")) };
+): Promise<Record<string, string>> {
+  const derived: Record<string, string> = { ip: proxies.client(request.peer, request.header("x-forwarded-for")) };
   if (known.route === undefined) {
-    const readings = distinct(routes(request.method, request.uri).map(fitRoute));
-    readings.forEach((route, n) => (attributes[n === 0 ? "route" : `weir.route${n}`] = fit(route)));
+    const distinct = [...new Set(routes(request.method, request.uri).map(fitRoute))];
+    for (const [n, route] of distinct.entries()) derived[n === 0 ? "route" : `weir.route${n}`] = route;
   }
-
-  const complete = (hashes: string[]) => {
-    if (hashes[0]) attributes.apiKey = hashes[0];
-    if (hashes.length > 1) attributes["weir.otherApiKeys"] = hashes.slice(1).join(",");
-    for (const [name, value] of Object.entries(known)) attributes[name] = fit(value);
-    return attributes;
-  };
-  const raw = known.apiKey === undefined ? distinct(keys(request, keyHeader?.toLowerCase())).filter(Boolean) : [];
-  if (raw.length > MAX_KEYS) throw new TooManyKeysError(`the request carries more than ${MAX_KEYS} different API keys; send one`);
-  return hashAtOnce ? complete(raw.map(hashAtOnce)) : Promise.all(raw.map(hash)).then(complete);
-}
-
-function distinct(values: string[]): string[] {
-  return values.length > 1 ? [...new Set(values)] : values;
+  if (known.apiKey === undefined) {
+    const distinct = [...new Set(keys(request, keyHeader?.toLowerCase()))].filter(Boolean);
+    if (distinct.length > MAX_KEYS) throw new TooManyKeysError(`the request carries more than ${MAX_KEYS} different API keys; send one`);
+    const [first, ...others] = hashAtOnce ? distinct.map(hashAtOnce) : await Promise.all(distinct.map(hash));
+    if (first) derived.apiKey = first;
+    if (others.length > 0) derived["weir.otherApiKeys"] = others.join(",");
+  }
+  const attributes = Object.assign(derived, known);
+  for (const [name, value] of Object.entries(attributes)) attributes[name] = fit(value);
+  return attributes;
 }
 
 /** Returns everything that the application might read as the request's key. */

@@ -64,11 +64,11 @@ export class Backlog {
     this.#timeoutMs = timeoutMs;
   }
 
-  /** Takes a place in flight, which `leave` frees. If it must wait, it returns a promise, which can fail with UnavailableError or CrowdedOutError. */
-  enter(caller: Caller): Promise<void> | undefined {
+  /** Waits for a place in flight, which `leave` frees. Otherwise it throws UnavailableError or CrowdedOutError. */
+  enter(caller: Caller): Promise<void> {
     if (this.#waiting === 0 && this.#inFlight < MAX_IN_FLIGHT) {
       this.#inFlight++;
-      return undefined;
+      return Promise.resolve();
     }
     return new Promise((resolve, reject) => {
       const key = this.#append(caller, { resolve, reject });

@@ -39,8 +39,7 @@ export function asText(attributes: Attributes): Record<string, string> {
     throw new InvalidRequestError('attributes must be a plain object, for example { user: "anna" }');
   }
   const text: Record<string, string> = {};
-  for (const name of Object.keys(attributes)) {
-    const value = attributes[name];
+  for (const [name, value] of Object.entries(attributes)) {
     if (value === undefined || value === null) continue;
     if (typeof value === "object" || typeof value === "function") {
       throw new InvalidRequestError(`attributes.${name} must be a string, a number or a boolean`);
@@ -83,9 +82,8 @@ export function settleMessage(charge: Charge, used: Cost): object {
   return { ...refundMessage(charge), cost, costs, estimate: charged(charge.cost, cost), estimates };
 }
 
-function validateCosts(cost: number, costs: Cost["costs"]): void {
+function validateCosts(cost: number, costs: Cost["costs"] = {}): void {
   validateInteger("cost", cost, MAX_COST);
-  if (costs === undefined) return;
   for (const [unit, value] of Object.entries(costs)) validateInteger(`costs.${unit}`, value, MAX_COST);
 }
 

@@ -84,7 +84,7 @@ export class Weir {
    */
   async check(attributes: Attributes, options: CheckOptions = {}): Promise<Result> {
     rejectUnknown(options, CHECK_OPTIONS);
-    return await this.#check(attributes, options);
+    return this.#check(attributes, options);
   }
 
   /**

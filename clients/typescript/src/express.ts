@@ -131,11 +131,11 @@ export function rateLimit<R extends NodeRequest = NodeRequest>(weir: Weir, optio
       beforeLastByte(response, () => atMost(RELEASE_WAIT_MS, release()));
     }
     for (const [name, value] of Object.entries(outcome.headers)) {
-      if (LISTS.includes(name) && response.appendHeader) response.appendHeader(name, value);
+      if (response.appendHeader && LISTS.includes(name)) response.appendHeader(name, value);
       else response.setHeader(name, value);
     }
     if ("release" in outcome) {
-      if (options.allowedOrigins) keepLists(response, outcome.headers);
+      keepLists(response, outcome.headers);
       if (outcome.refund) refundByStatus(response, outcome.refund);
       return true;
     }

@@ -35,8 +35,6 @@ export class Node {
 
 export class Nodes {
   readonly all: Node[];
-  /** The orders for when all nodes are healthy. */
-  readonly #rotations: Node[][];
   #turn = 0;
   /** When a call last found no healthy node. */
   #missedAt = 0;
@@ -46,7 +44,6 @@ export class Nodes {
     const parsed = (typeof urls === "string" ? urls.split(",") : urls).map((url, i) => parseUrl(url.trim(), i + 1));
     const credentials = credentialsOf(token);
     this.all = parsed.map((url) => new Node(url, new Link(url, credentials, fetch)));
-    this.#rotations = this.all.map((_, first) => rotate(this.all, first));
   }
 
   get breakerIsOpen(): boolean {
@@ -54,14 +51,13 @@ export class Nodes {
   }
 
   /** Returns the nodes for one call to try. There are none while the circuit breaker is open. */
-  order(): readonly Node[] {
-    if (this.all.every((n) => n.failures === 0)) return this.#rotations[this.#turn++ % this.all.length] ?? [];
-
+  order(): Node[] {
     const healthy = this.all.filter((n) => n.failures === 0);
     const failed = this.all.filter((n) => n.failures > 0).sort((a, b) => a.triedAt - b.triedAt);
     if (healthy.length === 0) return this.#pastBreaker(failed);
     const trial = failed[0]?.claimTrial(TRIAL_INTERVAL_MS) ? failed.splice(0, 1) : [];
-    return [...trial, ...rotate(healthy, this.#turn++ % healthy.length), ...failed];
+    const first = this.#turn++ % healthy.length;
+    return [...trial, ...healthy.slice(first), ...healthy.slice(0, first), ...failed];
   }
 
   #pastBreaker(failed: Node[]): Node[] {
@@ -74,10 +70,6 @@ export class Nodes {
     this.#missedAt = now;
     return failed.filter((n) => n.failures < BREAKER_FAILURES || n.claimTrial(BREAKER_INTERVAL_MS));
   }
-}
-
-function rotate(nodes: Node[], first: number): Node[] {
-  return [...nodes.slice(first), ...nodes.slice(0, first)];
 }
 
 function credentialsOf(token: string | undefined): Headers {

@@ -67,10 +67,6 @@ export interface Correction {
 export function answered(charge: Charge, response: wire.CheckResponse): Result {
   const decisions = (response.decisions ?? []).map(readDecision);
   const denial = decisions.find((d) => !d.allowed && !d.shadow);
-  const headers: Record<string, string> = {};
-  for (const { name, value } of response.headers ?? []) headers[name] = value;
-  charge.response = response;
-
   return {
     allowed: response.allowed,
     reason: response.allowed ? "allowed" : reasonOf(response, denial),
@@ -80,9 +76,9 @@ export function answered(charge: Charge, response: wire.CheckResponse): Result {
     decisions,
     denial,
     blocked: response.blocked?.attribute,
-    headers,
+    headers: Object.fromEntries((response.headers ?? []).map((h) => [h.name, h.value])),
     warnings: response.warnings ?? [],
-    charge,
+    charge: { ...charge, response },
   };
 }
 

@@ -1,7 +1,7 @@
 // One call and its attempts.
 
 import { Backlog, type Caller, type Outcome } from "./backlog.js";
-import { CHECK, ConnectionLostError, LIMITER, RefusedError } from "./channel.js";
+import { ConnectionLostError, LIMITER, RefusedError } from "./channel.js";
 import { LoopClock, wallClock, type Clock } from "./clock.js";
 import { InvalidRequestError, UnavailableError } from "./errors.js";
 import type { Nodes } from "./nodes.js";
@@ -38,8 +38,7 @@ export class Transport {
   /** Sends a check of the middleware when it is its caller's turn. */
   async checkInTurn(caller: Caller, message: object): Promise<CheckResponse> {
     const body = encode(message);
-    const turn = this.#backlog?.enter(caller);
-    if (turn) await turn;
+    await this.#backlog?.enter(caller);
     let outcome: Outcome = "unanswered";
     try {
       const response = await this.#tryNodes("Check", body, this.#timeoutMs, this.#loopClock);
@@ -57,16 +56,15 @@ export class Transport {
   /** Tries each node while there is time. A node that hangs leaves half of it to the others. */
   async #tryNodes<M extends keyof Responses>(method: M, body: string, timeoutMs: number, clock: Clock): Promise<Responses[M]> {
     const deadline = clock.now() + timeoutMs;
-    const order = this.nodes.order();
-    const nodes = order.length === 1 && method !== "Check" ? [...order, ...order] : order;
-    const procedure = method === "Check" ? CHECK : `${LIMITER}/${method}`;
+    const nodes = this.nodes.order();
+    if (nodes.length === 1 && method !== "Check") nodes.push(...nodes);
     const failures: string[] = [];
     let declined = false;
     for (const node of nodes) {
       const ms = Math.min(deadline - clock.now(), node === nodes.at(-1) ? timeoutMs : timeoutMs / 2);
       if (ms < timeoutMs / 20) break; // too short to blame a node for
       try {
-        const response = await node.link.post({ procedure, body, timeoutMs: Math.ceil(ms) }, clock);
+        const response = await node.link.post({ procedure: `${LIMITER}/${method}`, body, timeoutMs: Math.ceil(ms) }, clock);
         if (method === "Check" && typeof response.allowed !== "boolean") {
           throw new Error("the answer holds no decision; check that the URL is that of a node");
         }
