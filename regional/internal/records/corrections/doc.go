@@ -10,7 +10,8 @@
 //  3. All nodes hear its sum, and count that as usage. So does a coordinator before it sends an event.
 //  4. It is replayed through Redis, whose marker removes a repeat. A return is not cut
 //     to the known usage while its charge may still be on the way.
-//  5. A node that stops moves it to a neighbour, or else leaves it on a lasting volume.
+//  5. A node that stops moves it to another node of its region if a coordinator answers,
+//     or else leaves it on a lasting volume.
 //  6. As a last resort, the node books it into a held record, and so into the ledger: when it
 //     runs out of room, before the period becomes final, or at a stop without those two.
 //     A repeat then counts twice, so a correction whose call to Redis timed out is never booked.

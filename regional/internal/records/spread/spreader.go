@@ -5,9 +5,18 @@
 //	Routine ──────────────────────────────────► report ──► Spread
 //	Changed, Created, Urgent, NewTerms ► sync ► report ──► Spread
 //
-// A sync exchanges the record with all regions, and sync.go says why that keeps a quota from being
-// overspent. A report gives it to the ledger. Both can be repeated, and the store marks what each
-// has delivered, so a scan can finish the work of a node that has crashed.
+// A sync exchanges the record with all regions, and a report gives it to the ledger. Both can be repeated,
+// and the store marks what each has delivered, so a scan can finish the work of a node that has crashed.
+//
+// Every region knows Record.Agreed, and none spends more than its fraction of the rest by itself,
+// so together they stay within the limit. Any other charge is admitted only after all regions have
+// seen it and reported their own usage. This holds as long as:
+//
+//  1. all replies are merged before Agreed rises;
+//  2. Agreed rises to the total that was sent, not to the merged total;
+//  3. a reply counts only for its own sync;
+//  4. Agreed travels only with the whole record;
+//  5. package decide counts the writer that it charged as it stood at the charge.
 package spread
 
 import (

@@ -11,16 +11,6 @@ import (
 	"github.com/weirhq/weir/regional/internal/records/queue"
 )
 
-// Every region knows Record.Agreed, and none spends more than its fraction of the rest by itself,
-// so together they stay within the limit. Any other charge is admitted only after all regions have
-// seen it and reported their own usage. This holds as long as:
-//
-//  1. all replies are merged before Agreed rises;
-//  2. Agreed rises to the total that was sent, not to the merged total;
-//  3. a reply counts only for its own sync;
-//  4. Agreed travels only with the whole record;
-//  5. package decide counts the writer that it charged as it stood at the charge.
-
 // Synced is this region's copy after a sync.
 type Synced struct {
 	quota.Copy
