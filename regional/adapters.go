@@ -105,6 +105,12 @@ func (a recordAdapter) HasLastingVolume() bool {
 	return ok && ledger.HasLastingVolume()
 }
 
+func (a recordAdapter) SaveCorrections() {
+	if ledger, ok := a.l.Ledger.(copies.HeldCorrections); ok {
+		ledger.SaveCorrections()
+	}
+}
+
 func (a recordAdapter) TakeOver(ctx context.Context, add func()) error {
 	if ledger, ok := a.l.Ledger.(copies.HeldCorrections); ok {
 		return ledger.TakeOver(ctx, add)

@@ -31,10 +31,12 @@ type HeldCorrection struct {
 	AppliedIn string `protobuf:"bytes,3,opt,name=applied_in,json=appliedIn,proto3" json:"applied_in,omitempty"`
 	// Held since this Unix time.
 	HeldUs int64 `protobuf:"varint,4,opt,name=held_us,json=heldUs,proto3" json:"held_us,omitempty"`
-	// May be applied says that the first call timed out.
+	// May be applied says that a call timed out.
 	MayBeApplied bool `protobuf:"varint,5,opt,name=may_be_applied,json=mayBeApplied,proto3" json:"may_be_applied,omitempty"`
 	// Overflows says that admission counts the units in the overflow quota.
-	Overflows     bool `protobuf:"varint,6,opt,name=overflows,proto3" json:"overflows,omitempty"`
+	Overflows bool `protobuf:"varint,6,opt,name=overflows,proto3" json:"overflows,omitempty"`
+	// Doubted is the Unix time of that call. Without it, that is held_us.
+	DoubtedUs     *int64 `protobuf:"varint,7,opt,name=doubted_us,json=doubtedUs,proto3,oneof" json:"doubted_us,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -111,11 +113,18 @@ func (x *HeldCorrection) GetOverflows() bool {
 	return false
 }
 
+func (x *HeldCorrection) GetDoubtedUs() int64 {
+	if x != nil && x.DoubtedUs != nil {
+		return *x.DoubtedUs
+	}
+	return 0
+}
+
 var File_weir_internal_v1_correction_proto protoreflect.FileDescriptor
 
 const file_weir_internal_v1_correction_proto_rawDesc = "" +
 	"\n" +
-	"!weir/internal/v1/correction.proto\x12\x10weir.internal.v1\x1a\x14weir/v1/record.proto\"\xf4\x01\n" +
+	"!weir/internal/v1/correction.proto\x12\x10weir.internal.v1\x1a\x14weir/v1/record.proto\"\xa7\x02\n" +
 	"\x0eHeldCorrection\x128\n" +
 	"\n" +
 	"correction\x18\x01 \x01(\v2\x18.weir.v1.QuotaCorrectionR\n" +
@@ -125,7 +134,10 @@ const file_weir_internal_v1_correction_proto_rawDesc = "" +
 	"applied_in\x18\x03 \x01(\tR\tappliedIn\x12\x17\n" +
 	"\aheld_us\x18\x04 \x01(\x03R\x06heldUs\x12$\n" +
 	"\x0emay_be_applied\x18\x05 \x01(\bR\fmayBeApplied\x12\x1c\n" +
-	"\toverflows\x18\x06 \x01(\bR\toverflowsB0Z.github.com/weirhq/weir/internal/gen/internalv1b\x06proto3"
+	"\toverflows\x18\x06 \x01(\bR\toverflows\x12\"\n" +
+	"\n" +
+	"doubted_us\x18\a \x01(\x03H\x00R\tdoubtedUs\x88\x01\x01B\r\n" +
+	"\v_doubted_usB0Z.github.com/weirhq/weir/internal/gen/internalv1b\x06proto3"
 
 var (
 	file_weir_internal_v1_correction_proto_rawDescOnce sync.Once
@@ -159,6 +171,7 @@ func file_weir_internal_v1_correction_proto_init() {
 	if File_weir_internal_v1_correction_proto != nil {
 		return
 	}
+	file_weir_internal_v1_correction_proto_msgTypes[0].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{

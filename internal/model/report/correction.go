@@ -18,8 +18,8 @@ type Correction struct {
 
 	// Held is when the first node took it over, because that region did not answer.
 	Held time.Time
-	// MayBeApplied says that the call timed out, so that only the marker keeps a repeat from applying it twice.
-	MayBeApplied bool
+	// Doubted is the time of a call that timed out, or zero. Only the marker then tells whether it was applied.
+	Doubted time.Time
 	// Overflows says that admission counts the units in the overflow quota while the split is open.
 	Overflows bool
 }

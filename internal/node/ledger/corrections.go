@@ -81,9 +81,12 @@ func (c *Client) TakeOver(ctx context.Context, add func()) error {
 	}
 
 	add()
-	_ = c.corrections.save() // KeepHeld tries again, and withdraws the last word if that fails too
+	c.SaveCorrections()
 	return nil
 }
+
+// SaveCorrections updates the file now. After a failure, KeepHeld tries again, or else withdraws the last word.
+func (c *Client) SaveCorrections() { _ = c.corrections.save() }
 
 // save appends to the file while corrections only arrive, and otherwise replaces it.
 func (s *savedCorrections) save() error {

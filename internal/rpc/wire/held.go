@@ -1,6 +1,7 @@
 package wire
 
 import (
+	"cmp"
 	"strings"
 	"time"
 
@@ -21,7 +22,8 @@ func ToHeld(c *report.Correction) *internalv1.HeldCorrection {
 		Correction:   convert(c.Correction),
 		AppliedIn:    c.AppliedIn,
 		HeldUs:       c.Held.UnixMicro(),
-		MayBeApplied: c.MayBeApplied,
+		MayBeApplied: !c.Doubted.IsZero(),
+		DoubtedUs:    toMicros(c.Doubted),
 		Overflows:    c.Overflows,
 	}
 	if c.Rest != nil {
@@ -33,10 +35,12 @@ func ToHeld(c *report.Correction) *internalv1.HeldCorrection {
 // FromHeld is the inverse of ToHeld. The message must have a correction.
 func FromHeld(m *internalv1.HeldCorrection) *report.Correction {
 	c := &report.Correction{
-		Correction:   FromCorrection(m.GetCorrection()),
-		AppliedIn:    m.GetAppliedIn(),
-		Held:         time.UnixMicro(m.GetHeldUs()),
-		MayBeApplied: m.GetMayBeApplied(),
+		Correction: FromCorrection(m.GetCorrection()),
+		AppliedIn:  m.GetAppliedIn(),
+		Held:       time.UnixMicro(m.GetHeldUs()),
+	}
+	if m.GetMayBeApplied() {
+		c.Doubted = cmp.Or(fromMicros(m.DoubtedUs), c.Held)
 	}
 	if m.GetRest() != nil {
 		c.Rest = new(FromCorrection(m.GetRest()))

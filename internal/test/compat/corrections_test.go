@@ -11,6 +11,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	weirv1 "github.com/weirhq/weir/gen/weir/v1"
+	"github.com/weirhq/weir/internal/test/harness"
 )
 
 func TestCorrectionsWithoutRedisCountBesideTheReleaseAndOutlastItsUpgrade(t *testing.T) {
@@ -57,11 +58,18 @@ func TestAnUnusedRecordKeepsTheUsageThatTheReleaseAdds(t *testing.T) {
 	require.Equal(t, 0, admitted(t, 1, map[string]string{"ip": "192.0.2.1", "customer": "acme"}, node))
 
 	const expiresSoon = `return redis.call('TTL', redis.call('KEYS', 'rl:*#quota:*')[1]) <= 600 and 'soon' or 'late'`
-	require.NoError(t, c.redis["us"].AwaitReply(t.Context(), "soon", "EVAL", expiresSoon, "0"))
+	awaitExpiry := func(want string) {
+		require.EventuallyWithT(t, func(collect *assert.CollectT) {
+			reply, err := harness.RedisCommand(t.Context(), c.redis["us"].Addr, "EVAL", expiresSoon, "0")
+			require.NoError(collect, err)
+			assert.Contains(collect, reply, want)
+		}, time.Minute, 100*time.Millisecond)
+	}
+	awaitExpiry("soon")
 
 	node.Stop()
 	node = c.node(t, released, "us-1", control)
 	awaitRevision(t, 1, node)
 	require.Equal(t, 1, admitted(t, 1, map[string]string{"customer": "acme"}, node))
-	require.NoError(t, c.redis["us"].AwaitReply(t.Context(), "late", "EVAL", expiresSoon, "0"))
+	awaitExpiry("late")
 }

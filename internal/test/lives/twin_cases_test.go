@@ -60,6 +60,16 @@ func TestOutageTakesNoCreditsWhileItEnds(t *testing.T) {
 	})
 }
 
+func TestOutageSplitsSimultaneousSettlesInTurn(t *testing.T) {
+	withoutRedis(t, "credits", []layout{oneNode}, func(s *site, c *caller) {
+		c.reserve(49_900, 49_900)
+		background.Parallel(make([]int, 20), func(int, int) {
+			new(*c).settle(regional.Adjustment{Attributes: c.attributes, Extra: 50})
+		})
+		assert.Equal(s.t, map[string]invoiceLine{"included/acme": {Used: 50_000}, "credits/acme": {Used: 900, Granted: grantedCredits}}, s.invoice())
+	})
+}
+
 func TestOutageRecognisesARepeatOnAnyNode(t *testing.T) {
 	withoutRedis(t, "credits", []layout{threeNodes}, func(s *site, c *caller) {
 		for range 5 {

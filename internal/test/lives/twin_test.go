@@ -136,7 +136,8 @@ func (w *twin) fault() {
 		return
 	}
 	region := pick(w.faults, []string{"us", "eu"}[:w.regions]...)
-	switch r, dice := w.redis[region], w.faults.IntN(8); {
+	r := w.redis[region]
+	switch dice := w.faults.IntN(8); {
 	case !r.down.Load() && dice < 6:
 		w.tell("Redis in %s stops", region)
 		r.server.Save()

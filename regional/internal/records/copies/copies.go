@@ -71,6 +71,8 @@ type HeldUsage interface {
 type HeldCorrections interface {
 	// HasLastingVolume reports whether the node's next process will find them.
 	HasLastingVolume() bool
+	// SaveCorrections does not wait for the next regular save.
+	SaveCorrections()
 	// TakeOver reports the node's backlog at once. If that succeeds, it calls add and saves the corrections.
 	TakeOver(ctx context.Context, add func()) error
 }

@@ -119,6 +119,8 @@ func (s *Store) Correct(ctx context.Context, c quota.Correction) (quota.Correcte
 	c.Wanted.Marks = true
 	result, err := backend.CorrectRecord(ctx, c)
 	switch {
+	case c.Units == 0 && err != nil:
+		s.NoteOutage()
 	case c.Units == 0, errors.Is(err, report.ErrExceedsUsage):
 	case err != nil:
 		s.followFailure(c.Account, err)

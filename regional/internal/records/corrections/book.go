@@ -44,7 +44,9 @@ func (d *Desk) makeRoom(ctx context.Context) {
 		return
 	}
 
-	entries := slices.DeleteFunc(d.waiting.all(), func(e *entry) bool { return !d.waiting.doubtedSince(e).IsZero() })
+	entries := slices.DeleteFunc(d.waiting.all(), func(e *entry) bool {
+		return !d.waiting.doubtedSince(e).IsZero() || (e.SplitIsOpen() && d.ledger.Down())
+	})
 	if d.book(ctx, entries[:(len(entries)+3)/4], false) == 0 {
 		d.bookedInVain = time.Now()
 	}
@@ -90,9 +92,9 @@ func (d *Desk) book(ctx context.Context, entries []*entry, force bool) int64 {
 	for _, entries := range byRecord {
 		workers.Go(func() error {
 			defer background.Recover()
-			d.holder.Book(ctx, entries[0].Account, func(h *known.HeldRecord) {
+			d.holder.Book(ctx, entries[0].Account, func(h *known.HeldRecord, fresh bool) {
 				for _, e := range entries {
-					if d.bookOne(h, e, force) {
+					if (fresh || force || !e.SplitIsOpen()) && d.bookOne(h, e, force) {
 						booked.Add(1)
 					}
 				}
@@ -101,6 +103,10 @@ func (d *Desk) book(ctx context.Context, entries []*entry, force bool) int64 {
 		})
 	}
 	_ = workers.Wait()
+
+	if booked.Load() > 0 {
+		d.ledger.SaveCorrections() // or the next process would apply them again
+	}
 	return booked.Load()
 }
 
@@ -111,7 +117,7 @@ func (d *Desk) bookOne(h *known.HeldRecord, e *entry, force bool) bool {
 	defer d.waiting.unclaim(e)
 
 	c := *e.Correction
-	if !d.waiting.doubtedSince(e).IsZero() || (c.SplitIsOpen() && !force) {
+	if !d.waiting.doubtedSince(e).IsZero() {
 		return false
 	}
 	if c.SplitIsOpen() {
@@ -123,6 +129,9 @@ func (d *Desk) bookOne(h *known.HeldRecord, e *entry, force bool) bool {
 	if !booked && force {
 		result, booked = h.Book(&c, true)
 		d.ledger.NoteLoss(report.RefundsLost, c.Held)
+	}
+	if booked && e.shared {
+		d.ledger.NoteLoss(report.NodeLost, c.Held)
 	}
 	if booked {
 		d.metrics.Booked.Inc()

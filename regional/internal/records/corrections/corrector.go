@@ -156,16 +156,14 @@ func (cr *Corrector) correct(ctx context.Context, c quota.Correction, apply appl
 }
 
 // spreadCorrection has a correction of 1 % of what is left known everywhere when it returns.
-// So is a return that may now leave the held sums.
 func (cr *Corrector) spreadCorrection(ctx context.Context, account quota.Account, before *quota.Record, applied int64) {
 	isLarge := func(under quota.Account) bool {
-		left := before.Remaining(under.Limit)
+		left := before.Remaining(under.Limit) - min(0, cr.known.Sums.Total(account.Key).Units)
 		return !under.Unlimited && left+max(0, -applied) > 0 && 100*max(applied, -applied) >= left
 	}
 
 	switch {
-	case applied != 0 && (isLarge(account) || isLarge(account.Under(before.Terms))),
-		applied < 0 && !cr.known.Sums.Total(account.Key).IsZero():
+	case applied != 0 && (isLarge(account) || isLarge(account.Under(before.Terms))):
 		_, _ = cr.spreader.Sync(ctx, account) // the queue tries again
 		cr.spreader.Queue(account, spread.Urgent)
 	case before.Empty():

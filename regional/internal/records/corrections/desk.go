@@ -5,6 +5,7 @@ import (
 	"crypto/rand"
 	"errors"
 	"slices"
+	"sync"
 	"sync/atomic"
 	"time"
 
@@ -39,6 +40,8 @@ type Desk struct {
 
 	waiting waiting
 	serving atomic.Bool
+	// splitting has a channel for each record whose turn is taken; see fixSplitInTurn.
+	splitting sync.Map
 	// sortedFor is the nodes among which each correction is where its id selects. It is nil while some are not.
 	sortedFor atomic.Pointer[[]string]
 	// booking admits one makeRoom at a time, and guards the time of the last that booked nothing.
@@ -70,8 +73,9 @@ type Outcome struct {
 // Submit applies a correction, or has it held. It fails with errors.ErrUnsupported for a region without markers.
 func (d *Desk) Submit(ctx context.Context, c *report.Correction) (Outcome, error) {
 	// The store cannot judge a split while it lacks what nodes hold.
-	if key := c.Account.Key; c.SplitIsOpen() && (d.known.Held.Find(key) != nil || len(d.known.Sums.Of(key)) > 0) {
-		d.fixSplit(ctx, c, outage.Total{})
+	if c.SplitIsOpen() && d.anyNodeHolds(c.Account.Key) {
+		endTurn := d.fixSplitInTurn(ctx, c)
+		defer endTurn()
 		if d.repeatsHeldSplit(ctx, c) {
 			return Outcome{quota.Corrected{Repeated: true}, true}, nil
 		}
@@ -85,7 +89,14 @@ func (d *Desk) Submit(ctx context.Context, c *report.Correction) (Outcome, error
 		return Outcome{}, failure
 	}
 
-	c.MayBeApplied = !errors.Is(failure, quota.ErrNotApplied)
+	if !errors.Is(failure, quota.ErrNotApplied) {
+		c.Doubted = time.Now()
+	}
+	if c.SplitIsOpen() {
+		endTurn := d.fixSplitInTurn(ctx, c)
+		defer endTurn()
+	}
+
 	switch repeated, err := d.hold(ctx, c); {
 	case err != nil:
 		return Outcome{}, failure
@@ -103,7 +114,7 @@ func canWait(c *report.Correction, err error) bool {
 // hold gives a correction to the node that its request id selects, or else keeps it.
 func (d *Desk) hold(ctx context.Context, c *report.Correction) (repeated bool, err error) {
 	hasID := len(c.Markers) > 0
-	d.prepareToHold(ctx, c)
+	d.prepareToHold(c)
 
 	if node := cluster.Pick(d.holders(), c.Markers[0]); hasID && node != d.self.Node {
 		// The node itself waits for its neighbours.
@@ -129,8 +140,8 @@ func (d *Desk) hold(ctx context.Context, c *report.Correction) (repeated bool, e
 	return repeated, err
 }
 
-func (d *Desk) prepareToHold(ctx context.Context, c *report.Correction) {
-	if c.SplitIsOpen() && !d.fixSplit(ctx, c, outage.Total{}) {
+func (d *Desk) prepareToHold(c *report.Correction) {
+	if c.SplitIsOpen() {
 		c.Overflows = c.Rest != nil && c.Units > max(0, d.known.Left(&c.Account))
 	}
 	if c.Overflow == quota.OverflowAll {
@@ -207,7 +218,7 @@ func (d *Desk) Resume(keep func(current func() []*report.Correction) (saved []*r
 	d.saved = true
 	saved := keep(func() (all []*report.Correction) {
 		for _, e := range d.waiting.all() {
-			all = append(all, e.Correction)
+			all = append(all, d.waiting.current(e))
 		}
 		return all
 	})

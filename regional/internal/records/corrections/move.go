@@ -57,16 +57,23 @@ func (d *Desk) moveAmong(ctx context.Context, nodes []string) (failed []string) 
 }
 
 func (d *Desk) move(ctx context.Context, node string, entries []*entry) error {
+	// A node that hangs already gets no corrections, since it would be uncertain whether it has them.
+	err := d.neighbours.Call(ctx, node, moveTimeout/2, func(ctx context.Context, h outage.Holder) error {
+		_, err := h.TakeOver(ctx, outage.Handover{})
+		return err
+	})
+	if err != nil {
+		return err
+	}
+
 	entries = slices.DeleteFunc(entries, func(e *entry) bool { return !d.waiting.claim(e) })
 	defer d.waiting.unclaim(entries...)
 
 	var handover outage.Handover
 	leaving := map[string]outage.Total{}
 	for _, e := range entries {
-		c := *e.Correction
-		c.MayBeApplied = !d.waiting.doubtedSince(e).IsZero()
-		handover.Corrections = append(handover.Corrections, &c)
-		for key, total := range totalsOf(&c) {
+		handover.Corrections = append(handover.Corrections, d.waiting.current(e))
+		for key, total := range totalsOf(e.Correction) {
 			leaving[key] = leaving[key].Plus(total)
 		}
 	}
@@ -75,8 +82,11 @@ func (d *Desk) move(ctx context.Context, node string, entries []*entry) error {
 	}
 
 	var theirs, own []outage.Sum
-	err := d.neighbours.Call(ctx, node, moveTimeout, func(ctx context.Context, h outage.Holder) (err error) {
+	err = d.neighbours.Call(ctx, node, moveTimeout, func(ctx context.Context, h outage.Holder) (err error) {
 		theirs, err = h.TakeOver(ctx, handover)
+		for _, e := range entries {
+			e.shared = e.shared || ctx.Err() != nil
+		}
 		return err
 	})
 	if err != nil {

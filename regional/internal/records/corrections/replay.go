@@ -132,8 +132,12 @@ func (d *Desk) replay(ctx context.Context, e *entry) error {
 
 	if !result.Repeated {
 		c := *e.Correction
-		if c.SplitIsOpen() && !d.fixSplit(ctx, &c, totalsOf(&c)[c.Account.Key]) && c.AppliedIn == d.self.Region {
-			return quota.ErrUnavailable
+		if c.SplitIsOpen() {
+			if net, fresh := d.readNet(ctx, c.Account, totalsOf(&c)[c.Account.Key]); fresh {
+				c.FixSplit(&net)
+			} else if c.AppliedIn == d.self.Region {
+				return quota.ErrUnavailable
+			}
 		}
 		uncounted = d.uncountCharge(ctx, e)
 		result, err = d.applyHeld(context.WithoutCancel(ctx), e, c.Correction)

@@ -28,10 +28,12 @@ type entry struct {
 	element *list.Element
 	// claimed says that a replay, a move or a booking is working on it.
 	claimed bool
-	// doubted is since when only its marker can tell whether it was applied; zero if it certainly was not.
-	doubted time.Time
-	// reached is when a replay first reached its store. The claim guards it.
+	// current is the correction with the doubt that later calls have added.
+	current *report.Correction
+	// reached is when a replay first reached its store. The claim guards it, and shared.
 	reached time.Time
+	// shared says that a neighbour may have it too, because a move timed out.
+	shared bool
 }
 
 // target is a record in the region that corrects it.
@@ -91,9 +93,7 @@ func (w *waiting) repeats(c *report.Correction) bool {
 func (w *waiting) repeatsLocked(c *report.Correction) bool {
 	for _, marker := range c.Markers {
 		if first := w.byMarker[marker]; first != nil {
-			if c.MayBeApplied {
-				first.doubted = queue.Earliest(first.doubted, c.Held)
-			}
+			first.doubtLocked(queue.Earliest(first.current.Doubted, c.Doubted))
 			return true
 		}
 		if at, found := w.booked.Get(marker); found && time.Since(at) < quota.CorrectionMemory {
@@ -107,11 +107,7 @@ func (w *waiting) insertLocked(c *report.Correction) (sums []outage.Sum) {
 	if w.repeatsLocked(c) {
 		return nil
 	}
-	e := &entry{Correction: c}
-	if c.MayBeApplied {
-		e.doubted = c.Held
-	}
-
+	e := &entry{Correction: c, current: c}
 	e.element = w.arrivals.PushBack(e)
 	w.byMarker[c.Markers[0]] = e
 	at := target{c.AppliedIn, c.Account.Key}
@@ -175,16 +171,25 @@ func (w *waiting) unclaim(entries ...*entry) {
 	}
 }
 
-func (w *waiting) doubtedSince(e *entry) time.Time {
+func (w *waiting) current(e *entry) *report.Correction {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	return e.doubted
+	return e.current
 }
+
+func (w *waiting) doubtedSince(e *entry) time.Time { return w.current(e).Doubted }
 
 func (w *waiting) doubt(e *entry, since time.Time) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	e.doubted = since
+	e.doubtLocked(since)
+}
+
+func (e *entry) doubtLocked(since time.Time) {
+	if !since.Equal(e.current.Doubted) {
+		e.current = new(*e.current)
+		e.current.Doubted = since
+	}
 }
 
 // all returns the entries in the order of arrival.
@@ -211,13 +216,15 @@ func (w *waiting) targets() [][]target {
 	return slices.Collect(maps.Values(byRegion))
 }
 
-// of returns the entries of a target, oldest first.
+// of returns the entries of a target, oldest first. Doubted ones precede the others, since their markers expire.
 func (w *waiting) of(at target) []*entry {
 	w.mu.Lock()
 	entries := slices.Collect(maps.Keys(w.byTarget[at]))
 	w.mu.Unlock()
 
-	slices.SortFunc(entries, func(a, b *entry) int { return cmp.Or(a.Held.Compare(b.Held), cmp.Compare(b.Units, a.Units)) })
+	slices.SortFunc(entries, func(a, b *entry) int {
+		return cmp.Or(b.Doubted.Compare(a.Doubted), a.Held.Compare(b.Held), cmp.Compare(b.Units, a.Units))
+	})
 	return entries
 }
 

@@ -150,16 +150,16 @@ func (hd *Holder) PutBack(u *quota.Usage, since time.Time) bool {
 	return changed
 }
 
-// Book runs work with a fresh record, to which it may add corrections. Without room, it does nothing.
-func (hd *Holder) Book(ctx context.Context, account quota.Account, work func(*known.HeldRecord)) {
+// Book runs work with a record to which it may add corrections, and says whether another copy has just
+// renewed that. Without room, it does nothing.
+func (hd *Holder) Book(ctx context.Context, account quota.Account, work func(h *known.HeldRecord, fresh bool)) {
 	h := hd.open(account)
 	if h == nil {
 		return
 	}
 	defer hd.close(h, account)
 
-	hd.ask(ctx, h)
-	work(h)
+	work(h, hd.ask(ctx, h))
 	hd.copies.Ledger.NoteHeld()
 	hd.ask(ctx, h)
 }
