@@ -184,7 +184,7 @@ func (l *Limiter) SetPolicies(x *quota.Index) {
 		for _, p := range x.Set().Policies {
 			next.units[p.Unit] = true
 			if p.Algorithm == quota.Quota {
-				l.records.Start()
+				l.startRecords()
 			}
 		}
 	}
@@ -193,6 +193,13 @@ func (l *Limiter) SetPolicies(x *quota.Index) {
 	}
 	for _, s := range l.skipped() {
 		slog.Error("skipping a policy that this node cannot apply", "policy", s.ID, "reason", s.Reason, "region", l.Region)
+	}
+}
+
+func (l *Limiter) startRecords() {
+	l.records.Start()
+	if _, ok := l.Peers.(holderPeers); ok {
+		l.records.Neighbours.Greet()
 	}
 }
 

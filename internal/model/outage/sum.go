@@ -98,5 +98,6 @@ type Holder interface {
 	// TakeOver returns the node's new sums.
 	TakeOver(ctx context.Context, h Handover) ([]Sum, error)
 	// ReadSums returns the sums of all nodes for some records, as this node knows them.
+	// Without keys, it returns all of its own.
 	ReadSums(ctx context.Context, keys []string) ([]Sum, error)
 }

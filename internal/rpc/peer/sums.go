@@ -44,7 +44,15 @@ func (p *Client) sumsOfAny(ctx context.Context, nodes, keys []string) ([]outage.
 
 	sums := make([][]outage.Sum, len(nodes))
 	errs := make([]error, len(nodes))
-	background.Parallel(nodes, func(i int, node string) { sums[i], errs[i] = p.Holder(node).ReadSums(ctx, keys) })
+	background.Parallel(nodes, func(i int, node string) {
+		n := p.node(node)
+		if n.suspect() && len(nodes) > 1 { // a node that hangs must not slow every event down
+			errs[i] = errSuspect
+			return
+		}
+		defer n.watch().Stop()
+		sums[i], errs[i] = holder{n}.ReadSums(ctx, keys)
+	})
 	if slices.Contains(errs, nil) {
 		return slices.Concat(sums...), nil
 	}
@@ -52,11 +60,6 @@ func (p *Client) sumsOfAny(ctx context.Context, nodes, keys []string) ([]outage.
 }
 
 func (h holder) ReadSums(ctx context.Context, keys []string) ([]outage.Sum, error) {
-	if h.node.suspect() {
-		return nil, errSuspect
-	}
-	defer h.node.watch().Stop()
-
 	m, err := h.node.outage.ReadSums(ctx, &internalv1.ReadSumsRequest{Keys: keys})
 	return fromSums(m.GetSums()), err
 }

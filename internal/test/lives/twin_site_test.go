@@ -175,7 +175,7 @@ func (s *site) start(region, name string) {
 	s.listeners.Store(name, &p.listener)
 	s.pods = append(s.pods, p)
 	s.gossip()
-	time.Sleep(10 * time.Millisecond)
+	time.Sleep(3 * oneWay) // a node is ready when the others have heard of it
 }
 
 func (s *site) stop(pods ...*pod) {

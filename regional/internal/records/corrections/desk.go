@@ -180,6 +180,9 @@ func (d *Desk) HoldCorrection(ctx context.Context, c *report.Correction) (repeat
 
 // ReadSums implements outage.Holder.
 func (d *Desk) ReadSums(_ context.Context, keys []string) (sums []outage.Sum, _ error) {
+	if len(keys) == 0 {
+		return d.known.Sums.Own(), nil
+	}
 	for _, key := range keys {
 		sums = append(sums, d.known.Sums.Of(key)...)
 	}

@@ -3,7 +3,7 @@
 // A node tells each change of its sums to every other node, since the customer's next check can reach
 // any of them. A caller waits only for the nodes of its own region, and not for those that are behind.
 // A message is never repeated. Instead, all sums are told again every 10 s, and each second to a
-// node that is new or behind. A new process also asks for the sums that its first decisions need.
+// node that is new or behind. A new process also asks for them; see greet.go.
 package neighbours
 
 import (
@@ -55,6 +55,7 @@ type Link struct {
 	cfg Config
 	// newUntil is when all nodes have told this process their sums. It counts from the first use.
 	newUntil func() time.Time
+	greeted  sync.Once
 
 	mu sync.Mutex
 	// next collects the sums of the next message, or is nil.
@@ -113,25 +114,6 @@ func (l *Link) Hear(sums ...outage.Sum) {
 	if len(sums) > 0 {
 		l.startServing()
 	}
-}
-
-// fetchedFrom is how many nodes a new process asks, since some of them may be new too.
-const fetchedFrom = 3
-
-// FetchIfNew asks other nodes for the sums of some records, unless they have had the time to tell them.
-func (l *Link) FetchIfNew(ctx context.Context, keys []string) {
-	if len(keys) == 0 || time.Now().After(l.newUntil()) {
-		return
-	}
-
-	nodes := l.Holders()
-	background.Parallel(nodes[:min(len(nodes), fetchedFrom)], func(_ int, node string) {
-		_ = l.Call(ctx, node, Wait, func(ctx context.Context, h outage.Holder) error { // the others may answer
-			sums, err := h.ReadSums(ctx, keys)
-			l.Hear(sums...)
-			return err
-		})
-	})
 }
 
 func (l *Link) standingOf(node string) standing {

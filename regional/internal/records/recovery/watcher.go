@@ -44,9 +44,11 @@ type Watcher struct {
 	warnings throttle.Log
 
 	// Only run uses these.
-	lastPoll   report.Lives
-	silentAt   time.Time // of the last poll that a shard did not answer
-	unverified []*known.Seen
+	lastPoll report.Lives
+	// relievedUntil is the time up to which no other node relies on this one's queues. It never goes back,
+	// although the jobs for held usage are dated back.
+	relievedUntil time.Time
+	unverified    []*known.Seen
 }
 
 // Start also asks for a poll. It may be called again.
@@ -96,6 +98,9 @@ func (w *Watcher) step(ctx context.Context) {
 		return
 	}
 
+	if readUntil.After(w.relievedUntil) {
+		w.relievedUntil = readUntil
+	}
 	if !lives.Equal(w.lastPoll) || (lost && len(w.unverified) == 0) {
 		w.distrustStore(readUntil)
 	}
@@ -104,7 +109,7 @@ func (w *Watcher) step(ctx context.Context) {
 		w.backlog.Polled(began, lives)
 		w.recent.ForgetOld()
 	} else {
-		w.silentAt = began
+		w.relievedUntil = began // the other nodes now hold what they remember
 		w.store.NoteOutage()
 	}
 
@@ -144,9 +149,7 @@ func (w *Watcher) distrustStore(readUntil time.Time) {
 	w.unverified = w.recent.All()
 
 	// Other nodes have left their usage to this node's queues, and remember it only for so long.
-	// They have secured what they left before an outage.
-	waited := min(time.Since(readUntil), time.Since(w.silentAt))
-	if w.lastPoll.Silent == 0 && waited > known.RecentFor && len(w.self.Neighbours()) > 0 {
+	if w.lastPoll.Silent == 0 && time.Since(w.relievedUntil) > known.RecentFor && len(w.self.Neighbours()) > 0 {
 		w.backlog.Drop(readUntil)
 	}
 }
