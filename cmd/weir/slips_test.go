@@ -18,7 +18,7 @@ func TestCommandsWarnWhenTheyHitTooMuchOrNothing(t *testing.T) {
 	}
 	dev := startDevProcess(t, guide.Build(t, "cmd/weir"), "weir dev")
 	// warnings runs a command that must succeed.
-	warnings := func(command, input string) (lines string) {
+	warnings := func(command, input string) string {
 		args := strings.Fields(command)
 		server := dev.address(0)
 		if args[0] == "check" || args[0] == "reset" {
@@ -28,12 +28,13 @@ func TestCommandsWarnWhenTheyHitTooMuchOrNothing(t *testing.T) {
 		var out bytes.Buffer
 		code := newCLI(strings.NewReader(input), &out, &out).run(t.Context(), append(args, "--server", "http://"+server))
 		require.Zero(t, code, "%s: %s", command, &out)
+		var lines strings.Builder
 		for line := range strings.Lines(out.String()) {
 			if strings.HasPrefix(line, "warning:") {
-				lines += line
+				lines.WriteString(line)
 			}
 		}
-		return lines
+		return lines.String()
 	}
 
 	const slow = "- { id: slow, match: { user: bob }, except: [{ ip: 10.0.0.0/8 }], key: [user, ip], limit: 1/hour, onStoreFailure: open }\n"

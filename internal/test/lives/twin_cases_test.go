@@ -3,6 +3,7 @@ package lives
 import (
 	"context"
 	"fmt"
+	"strconv"
 	"sync"
 	"testing"
 	"time"
@@ -216,7 +217,7 @@ func TestOutageBillsMoreCustomersThanNodesHold(t *testing.T) {
 		spent.reserve(50_000, 50_000)
 		want := map[string]invoiceLine{"plan/acme": {Used: 50_000}}
 		for i := range 150 {
-			s.signUp(fmt.Sprint(i), "prepaid").calls(2)
+			s.signUp(strconv.Itoa(i), "prepaid").calls(2)
 			want[fmt.Sprint("prepaid/", i)] = invoiceLine{Used: 700, Granted: grantedCredits}
 		}
 		s.setRedisDown(false)
@@ -234,7 +235,7 @@ func TestOutageRefundsNothingThatItCouldNotRecord(t *testing.T) {
 		s.setRedisDown(true)
 		s.ledgerDown.Store(true)
 		for i := range 40 {
-			s.signUp(fmt.Sprint(i), "hard").check(1)
+			s.signUp(strconv.Itoa(i), "hard").check(1)
 		}
 		c.calls(2)
 
@@ -250,7 +251,7 @@ func TestOutageRefundsNothingThatItCouldNotRecord(t *testing.T) {
 
 func TestOutageLeavesAnIdleNodeIdle(t *testing.T) {
 	withoutRedis(t, "hard", []layout{oneNode}, func(s *site, _ *caller) {
-		background.Parallel(make([]int, 300), func(i, _ int) { s.signUp(fmt.Sprint(i), "hard").calls(1) })
+		background.Parallel(make([]int, 300), func(i, _ int) { s.signUp(strconv.Itoa(i), "hard").calls(1) })
 		time.Sleep(5 * time.Second)
 		before := s.redis["us"].updates.Load()
 		time.Sleep(10 * time.Second)
@@ -304,7 +305,7 @@ func TestOutageWithoutACoordinatorTellsHonestFromGreedy(t *testing.T) {
 		for range 100 {
 			if a := greedy.check(1); a.Allowed {
 				served++
-				greedy.settle(regional.Adjustment{Attributes: greedy.attributes, Extra: 9999, Receipt: a.Receipt, ID: fmt.Sprint(served)})
+				greedy.settle(regional.Adjustment{Attributes: greedy.attributes, Extra: 9999, Receipt: a.Receipt, ID: strconv.Itoa(served)})
 			}
 		}
 		assert.Equal(s.t, 5, served)

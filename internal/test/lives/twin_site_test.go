@@ -5,11 +5,11 @@ import (
 	"context"
 	"encoding/json"
 	"errors"
-	"fmt"
 	"net"
 	"net/http"
 	"path/filepath"
 	"slices"
+	"strconv"
 	"sync"
 	"sync/atomic"
 	"testing"
@@ -365,7 +365,7 @@ func (c *caller) reserve(estimate, cost int64) regional.Adjustment {
 	if c.withoutReceipts {
 		a.Receipt = ""
 	}
-	return regional.Adjustment{Attributes: c.attributes, Extra: cost - estimate, Refund: cost == 0, Receipt: a.Receipt, ID: fmt.Sprint(c.turn)}
+	return regional.Adjustment{Attributes: c.attributes, Extra: cost - estimate, Refund: cost == 0, Receipt: a.Receipt, ID: strconv.Itoa(c.turn)}
 }
 
 func (c *caller) settle(a regional.Adjustment) []regional.Correction {

@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"math/rand/v2"
 	"strconv"
+	"strings"
 	"testing"
 	"time"
 
@@ -107,11 +108,11 @@ func (w *twin) visit(c *caller, repeats bool) {
 			w.fault()
 			w.awaitHandback(c)
 		}
-		var effect string
+		var effect strings.Builder
 		for _, done := range c.settle(correction) {
-			effect += fmt.Sprintf(" %s %+.0f (held: %t)", done.Policy.ID, done.Extra, done.Held)
+			fmt.Fprintf(&effect, " %s %+.0f (held: %t)", done.Policy.ID, done.Extra, done.Held)
 		}
-		w.tell("%s in %s settles %d to %d, receipt: %t:%s", name, c.region, estimate, cost, !c.withoutReceipts, effect)
+		w.tell("%s in %s settles %d to %d, receipt: %t:%s", name, c.region, estimate, cost, !c.withoutReceipts, &effect)
 		if repeats && w.calls.IntN(4) == 0 {
 			w.tell("and repeats that")
 			c.settle(correction)

@@ -217,6 +217,8 @@ func (d *Desk) Count() int { return d.waiting.count() }
 func (d *Desk) Oldest() time.Time { return d.waiting.oldest() }
 
 // Resume takes over what an earlier process has saved, and has the ledger's client save what is held from now on.
+//
+//nolint:contextcheck,nolintlint // the finding would be at the callers of regional.New
 func (d *Desk) Resume(keep func(current func() []*report.Correction) (saved []*report.Correction)) {
 	d.saved = true
 	saved := keep(func() (all []*report.Correction) {

@@ -82,8 +82,9 @@ func (hd *Holder) handToRegions(ctx context.Context, snapshots ...*known.Snapsho
 	}
 
 	others := len(hd.copies.Regions.All()) - 1
-	for i, reply := range hd.copies.Regions.Exchange(ctx, cluster.PeerTimeout(nil), usage...) {
-		if s := snapshots[i]; len(reply.Missing) >= others || !s.Handed(report.Regions, reply.Merged, hd.copies.Ledger.Answers()) {
+	replies := hd.copies.Regions.Exchange(ctx, cluster.PeerTimeout(nil), usage...)
+	for i, s := range snapshots {
+		if reply := &replies[i]; len(reply.Missing) >= others || !s.Handed(report.Regions, reply.Merged, hd.copies.Ledger.Answers()) {
 			unanswered = append(unanswered, s)
 		}
 	}

@@ -13,6 +13,8 @@ const greetEvery = 100 * time.Millisecond
 
 // Greet has a new process ask each other node for its sums, in the background. Further calls do nothing.
 // After a quick restart, the others would not notice that it has forgotten them.
+//
+//nolint:contextcheck,nolintlint // the finding would be at the callers of SetPolicies
 func (l *Link) Greet() { l.greeted.Do(func() { l.cfg.Work.Go(l.greetAll) }) }
 
 func (l *Link) greetAll() {
