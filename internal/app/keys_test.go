@@ -60,7 +60,7 @@ func TestKeysLeaveNoTraceInANode(t *testing.T) {
 		}
 		require.NoError(t, calls.Wait())
 	}
-	measure := func() (heap, series, stored int) {
+	measure := func() (heap int, series []string, stored int) {
 		runtime.GC()
 		runtime.GC() // what pools keep for one more round
 		var m runtime.MemStats
@@ -78,7 +78,7 @@ func TestKeysLeaveNoTraceInANode(t *testing.T) {
 			require.NoError(t, err)
 			stored += used
 		}
-		return int(m.HeapAlloc), len(regexp.MustCompile(`(?m)^\w`).FindAll(text, -1)), stored
+		return int(m.HeapAlloc), regexp.MustCompile(`(?m)^\w.* `).FindAllString(string(text), -1), stored
 	}
 
 	eventually(t, port, map[string]string{"apiKey": "first"}, allowed)
@@ -87,7 +87,7 @@ func TestKeysLeaveNoTraceInANode(t *testing.T) {
 	ask(10_000, keys)
 	heap2, series2, stored2 := measure()
 	t.Logf("%d keys: heap %d kB, then %d kB; %d series, then %d; %d bytes of Redis for a key",
-		keys, heap/1024, heap2/1024, series, series2, (stored2-stored)/(keys-10_000))
+		keys, heap/1024, heap2/1024, len(series), len(series2), (stored2-stored)/(keys-10_000))
 	assert.Less(t, heap2, heap+4<<20)
 	assert.Equal(t, series, series2)
 }

@@ -58,12 +58,7 @@ func FromFiles(index func() *quota.Index, secrets func() []string) Source {
 // OtherSources warns of nodes on the same Redis whose policies come from elsewhere.
 func OtherSources(sources extra.Marks, own Source) Check {
 	return func(ctx context.Context) (f Findings) {
-		accepted := own()
-		if len(accepted) == 0 {
-			return nil
-		}
-
-		switch found, err := hasOthers(ctx, sources, accepted); {
+		switch found, err := hasOthers(ctx, sources, own()); {
 		case err != nil: // Redis and Scripts report why
 		case found:
 			f.warn("redis-policies", "nodes with other policies or another secret use this Redis; policies with the same id share their counts, and the lower limit cuts the higher",
@@ -76,7 +71,12 @@ func OtherSources(sources extra.Marks, own Source) Check {
 }
 
 // hasOthers leaves the first of the accepted marks, and reports whether there is any besides them.
+// A node that has no mark yet has nothing to compare.
 func hasOthers(ctx context.Context, marks extra.Marks, accepted []string) (bool, error) {
+	if len(accepted) == 0 {
+		return false, nil
+	}
+
 	all, err := marks(ctx, accepted[0])
 	return slices.ContainsFunc(all, func(mark string) bool { return !slices.Contains(accepted, mark) }), err
 }
