@@ -84,6 +84,9 @@ func New(c Config) *Link {
 
 // Holders returns the other nodes of this region that can hold corrections, and are not behind.
 func (l *Link) Holders() []string {
+	if len(l.cfg.Peers.Holders()) == 0 {
+		return nil // a limiter without peers has no view to ask
+	}
 	return slices.DeleteFunc(l.cfg.Self.Neighbours(), func(node string) bool { return !l.CanCall(node) })
 }
 
