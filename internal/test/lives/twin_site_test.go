@@ -133,7 +133,7 @@ func (s *site) startCoordinator() (stop func()) {
 		}
 		return live
 	})
-	_, handler := weirv1connect.NewLedgerServiceHandler(services.Ledger{Ledger: s.ledger})
+	_, handler := weirv1connect.NewLedgerServiceHandler(services.Ledger{Ledger: s.ledger}, wire.CompressBatchReplies())
 	s.listeners.Store("coordinator", &listener{Handler: handler, region: "us"})
 	return inBackground(s.ledger.Run)
 }
@@ -169,8 +169,8 @@ func (s *site) start(region, name string) {
 	})
 
 	mux := http.NewServeMux()
-	mux.Handle(weirv1connect.NewRegionServiceHandler(peer.Server{Limiter: p.Limiter}))
-	mux.Handle(internalv1connect.NewOutageServiceHandler(peer.Server{Limiter: p.Limiter}))
+	mux.Handle(weirv1connect.NewRegionServiceHandler(peer.Server{Limiter: p.Limiter}, wire.CompressBatchReplies()))
+	mux.Handle(internalv1connect.NewOutageServiceHandler(peer.Server{Limiter: p.Limiter}, wire.CompressBatchReplies()))
 	p.listener.Handler = mux
 	s.listeners.Store(name, &p.listener)
 	s.pods = append(s.pods, p)
