@@ -1,10 +1,12 @@
 #!/usr/bin/env bash
-# test.sh [long [simulations|servers]] brings up what the tests need, then runs them through
+# test.sh [long] [simulations|servers] brings up what the tests need, then runs them through
 # testrun: the simulations, the tests on servers, or both. What is missing is installed where this
 # user may (root on Debian); otherwise the message says what to install.
 set -euo pipefail
 cd "$(dirname "$0")/.."
-[[ $* =~ ^(long( simulations| servers)?)?$ ]] || { echo "usage: scripts/test.sh [long [simulations|servers]]" >&2 && exit 2; }
+[[ $* =~ ^(long)?\ ?(simulations|servers)?$ ]] || { echo "usage: scripts/test.sh [long] [simulations|servers]" >&2 && exit 2; }
+length=${BASH_REMATCH[1]}
+phase=${BASH_REMATCH[2]}
 
 . scripts/need.sh
 
@@ -18,7 +20,7 @@ export RAPID_SEED=${RAPID_SEED:-1}
 # -vet=off: make lint runs every analyser.
 flags=(-count=1 -timeout 80m -vet=off)
 # CI runs the simulations beside make test, which would replace their kept binaries.
-[ "${2:-}" = simulations ] || flags+=(-toolexec "'$PWD/scripts/toolexec.sh'")
+[ "$phase" = simulations ] || flags+=(-toolexec "'$PWD/scripts/toolexec.sh'")
 
 # Simulations and generated spreadsheets need no servers and have no real deadlines.
 # They run at a low priority, in the time that the other tests spend waiting.
@@ -29,7 +31,7 @@ at_once=$(($(getconf _NPROCESSORS_ONLN) + 3))
 # The tests of a package share 99 ports.
 server_flags=("${flags[@]}" -parallel $((at_once < 8 ? at_once : 8)))
 cgo=0
-if [ "${1:-}" = long ]; then
+if [ "$length" = long ]; then
 	# The race detector links against libc.
 	need gcc gcc libc6-dev
 	export WEIR_TEST_ALL_SEEDS=true
@@ -41,7 +43,7 @@ if [ "${1:-}" = long ]; then
 	server_flags=("${flags[@]}" "${race[@]}" -exec 'env CGO_ENABLED=0')
 fi
 need_backends
-[ "${2:-}" != simulations ] || exec go run ./internal/test/testenv/cmd/testrun "${simulation_runs[@]}"
+[ "$phase" != simulations ] || exec go run ./internal/test/testenv/cmd/testrun "${simulation_runs[@]}"
 
 need nginx nginx-light
 need haproxy haproxy
@@ -67,7 +69,7 @@ build() { go test "$@" -exec true &>/dev/null || true; }
 echo "building the tests"
 build "${chart[@]}"
 CGO_ENABLED=$cgo build "${server_flags[@]}" ./...
-if [ "${2:-}" != servers ]; then
+if [ "$phase" != servers ]; then
 	build "${flags[@]}" "${simulations[@]}"
 	runs+=(--and "${simulation_runs[@]}")
 fi
