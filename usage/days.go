@@ -71,6 +71,28 @@ func dayOf(t time.Time, a quota.Account, zone string) int64 {
 	return date.Unix() / secondsPerDay
 }
 
+// readingsOf returns a report's readings in the entry's totals. Those include charges that were
+// taken back, which Redis forgets when it expires an unused record.
+func (e Entry) readingsOf(u quota.Usage) []quota.Reading {
+	var forgotten Totals
+	for writer, counts := range e.Record.Writers {
+		if _, known := u.Record.Writers[writer]; !known {
+			forgotten.Spent += counts.Spent
+			forgotten.Returned += counts.Returned
+		}
+	}
+	if forgotten.Spent == 0 || forgotten.used() != 0 {
+		return u.Readings
+	}
+
+	readings := slices.Clone(u.Readings)
+	for i := range readings {
+		readings[i].Spent += forgotten.Spent
+		readings[i].Returned += forgotten.Returned
+	}
+	return readings
+}
+
 // dated returns the entry's days with a report's readings added, and its totals as of now.
 // Usage up to the undated totals is not given to a new day.
 func (e Entry) dated(readings []quota.Reading, undated Totals, zone string, now time.Time) []Day {

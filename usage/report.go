@@ -120,7 +120,7 @@ func (e Entry) report(u quota.Usage, set quota.Set, recovering []Recovery) Entry
 			undated = totalsOf(e.Record)
 		}
 	}
-	e.Days = e.dated(u.Readings, undated, zone, now)
+	e.Days = e.dated(e.readingsOf(u), undated, zone, now)
 	return e
 }
 
