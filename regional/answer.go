@@ -154,6 +154,9 @@ func (l *Limiter) observe(k *check, a *Answer) {
 		v := &a.Verdicts[i]
 		_, attributes := k.customerOf(&v.Limit)
 		verdicts = append(verdicts, observe.Verdict{Limit: &v.Limit, Allowed: v.Allowed, Source: v.Source, Attributes: attributes})
+		if k.ID != "" && v.Policy.Enforcement == quota.Leased {
+			l.metrics.LeasedWithID(v.Policy)
+		}
 	}
 	l.hotKeys.See(a.Allowed, verdicts, sightings)
 	l.metrics.Decided(a.Allowed, verdicts, time.Since(k.at))

@@ -26,6 +26,11 @@ func (l *Limiter) Traffic() Traffic {
 	return Traffic{Since: c.Since, Checks: c.Checks, Unmatched: c.Unmatched, Matched: c.Matched, MissingKey: c.MissingKey, Attributes: names, Units: units}
 }
 
+func (l *Limiter) leasedWithID() map[string]int64 {
+	c, _ := l.traffic.Report(time.Now())
+	return c.LeasedWithID
+}
+
 func (l *Limiter) seeUnits(at time.Time, costs map[string]int64) {
 	for unit, cost := range costs {
 		if cost != 0 && l.CountsUnit(unit) {

@@ -20,8 +20,14 @@ const minChecksWithoutUnit = 10
 // Hints compares the policies with the traffic of all nodes. It compares nothing if a node's
 // report is nil, since that node may have seen the very checks that the others lack.
 func Hints(nodes []*weirv1.Traffic) (hints []*weirv1.Hint) {
+	seen := map[string]bool{}
 	for _, n := range nodes {
-		hints = append(hints, n.GetHints()...)
+		for _, h := range n.GetHints() {
+			if !seen[h.GetMessage()] {
+				seen[h.GetMessage()] = true
+				hints = append(hints, h)
+			}
+		}
 	}
 	if len(nodes) == 0 || slices.Contains(nodes, nil) {
 		return hints

@@ -75,6 +75,8 @@ type Calls[Transfer, Level any] struct {
 	Holder     outage.Holder
 	// SetMaxHeld bounds the held records and corrections, in place of the memory limit. Simulations call it.
 	SetMaxHeld func(int)
+	// LeasedWithID counts the checks of each leased policy that had a request id, for the time that Traffic covers.
+	LeasedWithID func() map[string]int64
 	// Flooded reports whether a check with these attributes would meet a limit that keeps denying.
 	Flooded func(attributes map[string]string) (flood.Rank, bool)
 	// KeepDenials passes each denial to add, which must not block. Call it before the first check.

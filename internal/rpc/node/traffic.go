@@ -13,6 +13,9 @@ import (
 	"github.com/weirhq/weir/regional"
 )
 
+// minChecksWithID is the least number of checks with a request id from which a hint is drawn.
+const minChecksWithID = 100
+
 // Traffic returns a node's recent checks, and the policies that counted none of them under a full key or in their unit.
 // It is nil for a node without policies.
 func Traffic(l *regional.Limiter) *weirv1.Traffic {
@@ -32,6 +35,7 @@ func Traffic(l *regional.Limiter) *weirv1.Traffic {
 			"the usage record of %q on meter %s (%s) has %d writers in region %s, which slows its corrections and syncs; it stays exact, and a new period or meter starts a new record",
 			r.Account.Customer, r.Account.Meter, r.Account.Period, r.Writers, l.Region)})
 	}
+	out.Hints = append(out.Hints, bypassedLeases(l.Calls.LeasedWithID(), t.Matched)...)
 	policies, overflows := index.Set().Policies, map[string]bool{}
 	for i := range policies {
 		overflows[policies[i].Overflow] = true
@@ -49,4 +53,17 @@ func Traffic(l *regional.Limiter) *weirv1.Traffic {
 		}
 	}
 	return out
+}
+
+// bypassedLeases names the leased policies whose checks mostly carry a request id.
+// The text is the same on all nodes, so that it is shown once.
+func bypassedLeases(withID, matched map[string]int64) (hints []*weirv1.Hint) {
+	for _, id := range slices.Sorted(maps.Keys(withID)) {
+		if withID[id] >= minChecksWithID && 2*withID[id] > matched[id] {
+			hints = append(hints, &weirv1.Hint{Policy: id, Message: "policy " + id +
+				" is leased, but most of its recent checks on a node carried a request id, and each of those needs Redis; " +
+				"send no ids: set auto_request_ids=False in Python, or autoRequestIds: false in TypeScript"})
+		}
+	}
+	return hints
 }

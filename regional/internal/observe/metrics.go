@@ -51,8 +51,9 @@ const (
 
 // policyCounts are the counters of one policy. They are dropped when it is deleted.
 type policyCounts struct {
-	decisions   [len(decisions)][len(sources)]atomic.Int64
-	missingKeys [len(missingActions)]atomic.Int64
+	decisions    [len(decisions)][len(sources)]atomic.Int64
+	missingKeys  [len(missingActions)]atomic.Int64
+	leasedWithID atomic.Int64
 }
 
 // NewMetrics registers the metrics, unless reg is nil.
@@ -161,6 +162,9 @@ func (m *Metrics) countsOf(policy string) *policyCounts {
 func (m *Metrics) MissingKey(p *quota.Policy) {
 	m.countsOf(p.ID).missingKeys[slices.Index(missingActions[:], cmp.Or(p.OnMissingKey, quota.MissingShare))].Add(1)
 }
+
+// LeasedWithID counts a check of a leased policy that has a request id.
+func (m *Metrics) LeasedWithID(p *quota.Policy) { m.countsOf(p.ID).leasedWithID.Add(1) }
 
 // Blocked counts a check that a block denied.
 func (m *Metrics) Blocked() { m.blocked.Add(1) }

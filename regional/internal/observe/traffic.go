@@ -39,6 +39,8 @@ type TrafficCounts struct {
 	Checks, Unmatched int64
 	// Matched and MissingKey count by policy id.
 	Matched, MissingKey map[string]int64
+	// LeasedWithID counts the checks of each leased policy that had a request id.
+	LeasedWithID map[string]int64
 }
 
 // NewTraffic reads the policies' counters from the metrics.
@@ -94,10 +96,14 @@ func (t *Traffic) sample(now time.Time, attributes map[string]string) {
 
 func (t *Traffic) totals(now time.Time) TrafficCounts {
 	c := TrafficCounts{Since: now, Checks: t.checks.Load(), Unmatched: t.unmatched.Load(), Matched: map[string]int64{}, MissingKey: map[string]int64{}}
+	c.LeasedWithID = map[string]int64{}
 	t.metrics.policies.Range(func(key, value any) bool {
 		id, _ := key.(string)
 		counts, _ := value.(*policyCounts)
 		c.Matched[id], c.MissingKey[id] = counts.matches()
+		if n := counts.leasedWithID.Load(); n > 0 {
+			c.LeasedWithID[id] = n
+		}
 		return true
 	})
 	return c
@@ -112,6 +118,9 @@ func (t *Traffic) Report(now time.Time) (c TrafficCounts, names []string) {
 		c.Since, c.Checks, c.Unmatched = first.Since, c.Checks-first.Checks, c.Unmatched-first.Unmatched
 		for id := range c.Matched {
 			c.Matched[id], c.MissingKey[id] = max(0, c.Matched[id]-first.Matched[id]), max(0, c.MissingKey[id]-first.MissingKey[id])
+		}
+		for id, n := range c.LeasedWithID {
+			c.LeasedWithID[id] = max(0, n-first.LeasedWithID[id])
 		}
 	}
 	return c, slices.Sorted(maps.Keys(t.names))
