@@ -43,6 +43,14 @@ func TestGreedyCustomersAreHeldToTheBound(t *testing.T) {
 	}
 }
 
+func TestEachCustomersBillIsCompared(t *testing.T) {
+	admitted := map[string]int64{"exact": 5, "high": 5, "low": 5, "missing": 1}
+	billed := map[string]int64{"exact": 5, "high": 6, "low": 4, "stranger": 1} // the same total
+
+	assert.Empty(t, wrongBills(admitted, admitted))
+	assert.Equal(t, []string{"high: 6 for 5", "low: 4 for 5", "missing: 0 for 1", "stranger: 1 for 0"}, wrongBills(admitted, billed))
+}
+
 func TestAnOutageIsHeldToItsBounds(t *testing.T) {
 	admit := admitting("failure-mode")
 	burst := func(checks int) schedule { return series(0, 0, checks, 0) }

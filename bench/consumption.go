@@ -31,13 +31,15 @@ func (c consumption) times(f float64) consumption {
 	return consumption{f * c.seconds, f * c.scripts, f * c.micros, f * c.ledgerMicros, f * c.bytes, f * c.reportBytes}
 }
 
-var scriptCalls = regexp.MustCompile(`cmdstat_eval(?:sha)?:calls=\d+`)
-
 // scripts counts the scripts that the running stores have executed.
-func scripts(c *lab.Cluster) (sum float64) {
+func scripts(c *lab.Cluster) float64 { return commandCalls(c, "eval|evalsha") }
+
+// commandCalls counts the calls of the commands that a regular expression names.
+func commandCalls(c *lab.Cluster, names string) (sum float64) {
+	counts := regexp.MustCompile(`cmdstat_(?:` + names + `):calls=\d+`)
 	for _, redis := range c.Stores {
 		if redis.Running() {
-			for _, calls := range scriptCalls.FindAllString(c.Do(redis, "INFO", "commandstats"), -1) {
+			for _, calls := range counts.FindAllString(c.Do(redis, "INFO", "commandstats"), -1) {
 				sum += float64(c.NumberAfter("=", calls))
 			}
 		}

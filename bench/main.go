@@ -22,7 +22,7 @@ import (
 var commands = map[string]lab.Command{
 	// Benchmarks and failure tests that start their own clusters.
 	"keys": keys, "moments": momentDenials, "greedy": momentBounds, "workers": workers,
-	"homes": homeCosts, "usage": usageCosts, "outage-cpu": outageCosts,
+	"homes": homeCosts, "usage": usageCosts, "outage-cpu": outageCosts, "fleet": fleetCosts,
 	"outages": playOutages, "flood": playFloods, "node-loss": playNodeLosses, "redis-deadline": playRedisDeadline,
 	"quota": quotas.Scenarios, "quota-steady": quotas.Steady, "quota-scale": quotas.Scale,
 	// Comparisons of servers that a script has started.

@@ -244,12 +244,24 @@ func (c *Cluster) Apply(policies string) error {
 
 // Exported returns the usage of a quota that would be billed, over all customers and periods.
 func (c *Cluster) Exported(policy string) (used int64) {
-	var rows []usage.Summary
-	c.Must(json.Unmarshal([]byte(c.Weir("usage", "export", policy, "--format", "json")), &rows))
-	for _, row := range rows {
-		used += row.Used
+	for _, bill := range c.Bills(policy) {
+		used += bill
 	}
 	return used
+}
+
+// Bills is Exported for each customer who has usage.
+func (c *Cluster) Bills(policy string) map[string]int64 {
+	var rows []usage.Summary
+	c.Must(json.Unmarshal([]byte(c.Weir("usage", "export", policy, "--format", "json")), &rows))
+
+	bills := map[string]int64{}
+	for _, row := range rows {
+		if row.Used != 0 {
+			bills[strings.Join(row.Customer, ",")] += row.Used
+		}
+	}
+	return bills
 }
 
 // SQL returns the number that a query selects.

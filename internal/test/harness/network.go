@@ -27,6 +27,9 @@ type Network struct {
 	Bytes atomic.Int64
 	// CoordinatorBytes is the part of Bytes that belongs to calls to coordinators.
 	CoordinatorBytes atomic.Int64
+	// Calls counts the requests between servers, also within a region. It leaves out those without
+	// a body, which only probe a connection.
+	Calls atomic.Int64
 
 	coordinators sync.Map // their addresses
 
@@ -104,6 +107,10 @@ func (n *Network) proxy(ctx context.Context, region string, host Host) (string, 
 }
 
 func (n *Network) route(from string, r *http.Request, body []byte) wan.Link {
+	if len(body) > 0 {
+		n.Calls.Add(1)
+	}
+
 	to := strings.TrimSuffix(r.URL.Hostname(), regionSuffix)
 	if to == from {
 		return wan.Link{}

@@ -1,0 +1,38 @@
+#!/usr/bin/env bash
+# What more nodes add to the work of a check. Prints tables of docs/benchmarks.md.
+#
+#	fleet.sh             on real processes; takes nine minutes
+#	fleet.sh simulated   up to 50 nodes in simulated time
+#
+# Settings for real processes:
+#
+#	ONLY=REGEXP   only the loads whose names match, for example failover, signup or leased
+#	NODES=2,12    nodes per region; the clusters of all sizes run at the same time
+#	FOR=30s       the duration of a load; a month's first minute lasts twice as long
+#	WEIR=         the absolute path of another binary to measure
+set -euo pipefail
+cd "$(dirname "$0")/.."
+
+# tables COMMAND...: prints the Markdown tables in a command's output, and the rest on stderr.
+tables() {
+	"$@" | awk '
+		/^\|/ { if (!inside) print ""; inside = 1; print; next }
+		{ inside = 0; print | "cat >&2" }'
+}
+
+case $* in
+'')
+	. chaos/processes.sh
+	need_postgres
+	machine
+	experiment fleet -nodes "${NODES:-2,12}" ${WEIR:+-weir "$WEIR"}
+	;;
+simulated)
+	. scripts/goflags.sh
+	WEIR_FLEET=1 tables go test -count=1 -timeout 1h -v -run '^TestFleet' ./internal/test/lives
+	;;
+*)
+	echo "usage: bench/fleet.sh [simulated]" >&2
+	exit 2
+	;;
+esac
