@@ -20,6 +20,11 @@ export interface WeirOptions {
   onError?: (error: WeirError) => void;
   /** Add RateLimit-Limit, -Remaining and -Reset to the headers. */
   legacyHeaders?: boolean;
+  /**
+   * Give each check a request id if there are several nodes. The default is true. Turn it off for leased policies.
+   * A check that a node may have charged is then not sent to another.
+   */
+  autoRequestIds?: boolean;
   /** Sends every call, for example to present a client certificate. On Node.js, the default is faster. */
   fetch?: Fetch;
 }
@@ -68,11 +73,14 @@ export class Weir {
 
   /** @param urls The nodes, as a list or separated by commas. */
   constructor(urls: string | readonly string[], options: WeirOptions = {}) {
-    rejectUnknown(options, ["token", "timeoutMs", "failClosed", "onError", "legacyHeaders", "fetch"]);
+    rejectUnknown(options, ["token", "timeoutMs", "failClosed", "onError", "legacyHeaders", "autoRequestIds", "fetch"]);
     this.#options = options;
     this.#timeoutMs = options.timeoutMs ?? 800;
     if (!Number.isInteger(this.#timeoutMs) || this.#timeoutMs < 1 || this.#timeoutMs > MAX_WAIT_MS) {
       throw new TypeError(`timeoutMs is ${this.#timeoutMs}; use a positive whole number, for example 800`);
+    }
+    if (typeof (options.autoRequestIds ?? true) !== "boolean") {
+      throw new TypeError(`autoRequestIds is ${JSON.stringify(options.autoRequestIds)}; use true or false`);
     }
     this.#transport = new Transport(new Nodes(urls, options.token, options.fetch), this.#timeoutMs);
     if (isNextEdge) console.warn(EDGE_WARNING);
@@ -182,14 +190,14 @@ export class Weir {
 
   async #check(attributes: Attributes, options: CheckOptions, maxWaitMs?: number): Promise<Result> {
     const charge = newCharge(attributes, options, options.requestId);
-    const { failClosed, legacyHeaders } = this.#options;
+    const { failClosed, legacyHeaders, autoRequestIds } = this.#options;
     const message = {
       attributes: charge.attributes,
       holder: charge.id,
       cost: options.cost,
       costs: charge.costs,
       // An id costs a key in Redis, and only failover needs one.
-      requestId: this.#transport.nodes.all.length > 1 ? charge.id : options.requestId,
+      requestId: autoRequestIds !== false && this.#transport.nodes.all.length > 1 ? charge.id : options.requestId,
       requireRemaining: options.requireRemaining,
       legacyHeaders,
       maxWaitMs,

@@ -11,6 +11,15 @@ import type { CheckResponse, Responses } from "./wire.js";
 /** A node answers an oversized message as it answers overload, which would fail open. */
 const MAX_MESSAGE_LENGTH = 2 ** 18;
 const BREAKER_OPEN = "all nodes keep failing, so the circuit breaker is open";
+/** The codes with which a node refuses a check before charging it. */
+const UNCHARGED = ["unavailable", "resource_exhausted", "unauthenticated", "permission_denied"];
+
+/** The fields of a message that decide whether it can be sent twice. */
+interface Message {
+  requestId?: string | undefined;
+  holder?: string;
+  look?: boolean;
+}
 
 /** A node did answer, but with an error. */
 class DeclinedError extends UnavailableError {}
@@ -32,7 +41,7 @@ export class Transport {
   async call<M extends keyof Responses>(method: M, message: object, timeoutMs = this.#timeoutMs): Promise<Responses[M]> {
     // The middleware makes these calls too. If a stalled event loop timed them out, the circuit breaker would open.
     const clock = method === "Renew" || method === "Release" ? this.#loopClock : wallClock;
-    return this.#tryNodes(method, encode(message), timeoutMs, clock);
+    return this.#tryNodes(method, message, encode(message), timeoutMs, clock);
   }
 
   /** Sends a check of the middleware when it is its caller's turn. */
@@ -41,7 +50,7 @@ export class Transport {
     await this.#backlog?.enter(caller);
     let outcome: Outcome = "unanswered";
     try {
-      const response = await this.#tryNodes("Check", body, this.#timeoutMs, this.#loopClock);
+      const response = await this.#tryNodes("Check", message, body, this.#timeoutMs, this.#loopClock);
       outcome = response.allowed ? "allowed" : "denied";
       return response;
     } catch (error) {
@@ -53,15 +62,22 @@ export class Transport {
     }
   }
 
-  /** Tries each node while there is time. A node that hangs leaves half of it to the others. */
-  async #tryNodes<M extends keyof Responses>(method: M, body: string, timeoutMs: number, clock: Clock): Promise<Responses[M]> {
+  /** Tries each node while there is time. If the call can be repeated, a node that hangs gets half of it. */
+  async #tryNodes<M extends keyof Responses>(method: M, message: Message, body: string, timeoutMs: number, clock: Clock): Promise<Responses[M]> {
     const deadline = clock.now() + timeoutMs;
     const nodes = this.nodes.order();
     if (nodes.length === 1 && method !== "Check") nodes.push(...nodes);
+    let repeatable = method !== "Check" || Boolean(message.requestId) || message.look === true;
+    if (!repeatable && nodes.length > 1 && nodes[0]?.failures) {
+      // The trial of a failed node must not lose a check.
+      body = encode({ ...message, requestId: message.holder });
+      repeatable = true;
+    }
+
     const failures: string[] = [];
     let declined = false;
     for (const node of nodes) {
-      const ms = Math.min(deadline - clock.now(), node === nodes.at(-1) ? timeoutMs : timeoutMs / 2);
+      const ms = Math.min(deadline - clock.now(), repeatable && node !== nodes.at(-1) ? timeoutMs / 2 : timeoutMs);
       if (ms < timeoutMs / 20) break; // too short to blame a node for
       try {
         const response = await node.link.post({ procedure: `${LIMITER}/${method}`, body, timeoutMs: Math.ceil(ms) }, clock);
@@ -77,10 +93,11 @@ export class Transport {
         if (error instanceof RefusedError && (method !== "Check" || error.status === 429)) declined = true;
         else if (node.failures === 0 || !(error instanceof ConnectionLostError)) node.failed();
         failures.push(`${node.url}: ${rootCause(error)}`);
+        if (!repeatable && !chargedNothing(error)) break;
       }
     }
-    const message = `${method} failed: ${failures.join("; ") || BREAKER_OPEN}`;
-    throw declined ? new DeclinedError(message) : new UnavailableError(message);
+    const summary = `${method} failed: ${failures.join("; ") || BREAKER_OPEN}`;
+    throw declined ? new DeclinedError(summary) : new UnavailableError(summary);
   }
 }
 
@@ -90,6 +107,14 @@ function encode(message: object): string {
     throw new InvalidRequestError(`the attributes exceed ${MAX_MESSAGE_LENGTH} characters; send a hash of long values`);
   }
   return body;
+}
+
+/** Whether the node refused a check, or no connection was opened. */
+function chargedNothing(error: unknown): boolean {
+  if (error instanceof RefusedError) return UNCHARGED.includes(error.code);
+  if (error instanceof AggregateError) return error.errors.every(chargedNothing);
+  if (!(error instanceof Error)) return false;
+  return "syscall" in error ? error.syscall === "connect" || error.syscall === "getaddrinfo" : chargedNothing(error.cause);
 }
 
 /** fetch itself only says "fetch failed". */

@@ -2,11 +2,12 @@ import assert from "node:assert/strict";
 import { once } from "node:events";
 import { createServer } from "node:http";
 import type { AddressInfo } from "node:net";
+import { text } from "node:stream/consumers";
 import { test } from "node:test";
 import { setFlagsFromString } from "node:v8";
 import { runInNewContext } from "node:vm";
 import { DeniedError, InvalidRequestError, UnavailableError, Weir, type Result } from "@weirhq/client";
-import { FakeNodes, real, times, until } from "./support.js";
+import { FakeNodes, listen, PATIENT_MS, real, times, until } from "./support.js";
 
 const DOWN = { status: 503, body: { code: "unavailable", message: "no policies yet" } };
 const SLOT = { allowed: true, holder: "h", leaseMs: "30" };
@@ -94,6 +95,55 @@ test("failover repeats the id and returns to the node", async (t) => {
   now += 5000;
   for (let i = 0; i < 3; i++) await weir.check({});
   assert.equal(fake.calls.map((call) => call.host[0]).join(""), "abbbaab");
+});
+
+test("without ids, only a check that was not charged fails over", async (t) => {
+  const calls: string[] = [];
+  const url = await listen(
+    t,
+    createServer((request, response) => {
+      void text(request).then((body) => {
+        const node = request.url?.split("/")[1] ?? "";
+        calls.push(body.includes("requestId") ? `${node} with id` : node);
+        if (node === "drops") request.socket.destroy();
+        else if (node === "unready") response.writeHead(DOWN.status).end(JSON.stringify(DOWN.body));
+        else if (node === "proxy") response.writeHead(503).end('{"message":"upstream reset"}');
+        else response.end('{"allowed":true}');
+      });
+    }),
+  );
+  const stopped = createServer();
+  const stoppedUrl = await listen(t, stopped);
+  await once(stopped.close(), "close");
+
+  for (const [first, reason, reached] of [
+    [stoppedUrl, "allowed", ["healthy"]],
+    [`${url}/unready`, "allowed", ["unready", "healthy"]],
+    [`${url}/drops`, "unavailable", ["drops"]],
+    [`${url}/proxy`, "unavailable", ["proxy"]],
+  ] as const) {
+    const weir = new Weir([first, `${url}/healthy`], { autoRequestIds: false, timeoutMs: PATIENT_MS, onError: () => undefined });
+    assert.deepEqual([(await weir.check({})).reason, calls.splice(0)], [reason, reached]);
+  }
+  assert.throws(() => new Weir(url, { autoRequestIds: "false" as never }), /autoRequestIds is "false"; use true or false/);
+});
+
+test("without ids, a trial, a look and the caller's own id still fail over", async (t) => {
+  let now = 0;
+  t.mock.method(performance, "now", () => now);
+  const fake = new FakeNodes({ "a.invalid": { status: 500, body: { code: "internal" } } });
+  const connect = () => fake.connect({ autoRequestIds: false }, "a.invalid,b.invalid");
+  const weir = connect();
+  assert.equal((await weir.check({})).reason, "unavailable");
+  assert.deepEqual(fake.timeoutsMs, [PATIENT_MS]);
+
+  now += 5000;
+  assert.equal((await weir.check({})).reason, "allowed");
+  assert.ok(fake.calls[1]?.message.requestId);
+  assert.deepEqual(fake.calls[1].message, fake.calls[2]?.message);
+
+  assert.equal((await connect().look({})).reason, "allowed");
+  assert.equal((await connect().check({}, { requestId: "own" })).reason, "allowed");
 });
 
 test("nodes that stall in the body share one timeout, despite garbage collection", { timeout: 60_000 }, async (t) => {

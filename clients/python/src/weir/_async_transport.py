@@ -10,6 +10,7 @@ from typing import cast
 import aiohappyeyeballs
 
 from ._batch import Batcher
+from ._call import ConnectError
 from ._clock import Deadline
 from ._exchange import Exchange
 from ._http import MAX_IDLE, READ_SIZE, SURPLUS_IDLE, Endpoint, Pool
@@ -81,6 +82,8 @@ class AsyncTransport:
         except asyncio.CancelledError:
             exchange.end(ConnectionAbortedError())
             raise
+        except OSError as error:
+            exchange.end(ConnectError(error))
         except Exception as error:
             exchange.end(error)
 

@@ -47,6 +47,7 @@ class BaseClient(Generic[Owner, State]):
         fail_closed: bool | Callable[[Attributes], bool] = False,
         on_error: Callable[[WeirError], None] | None = None,
         legacy_headers: bool = False,
+        auto_request_ids: bool = True,
     ) -> None:
         """Configure a client. It connects on first use.
 
@@ -58,9 +59,13 @@ class BaseClient(Generic[Owner, State]):
             fail_closed: Whether to deny a check that no node answers. A function decides for each check.
             on_error: Receives every error that is not raised. The default logs a warning.
             legacy_headers: Add RateLimit-Limit, -Remaining and -Reset to the headers.
+            auto_request_ids: Give each check a request id if there are several nodes. Turn it off for leased
+                policies. A check that a node may have charged is then not sent to another.
         """
         if not 0 < timeout <= _MAX_WAIT:
             raise ValueError(f"timeout is {timeout!r}; use a positive number of seconds, for example 0.8")
+        if not isinstance(auto_request_ids, bool):
+            raise ValueError(f"auto_request_ids is {auto_request_ids!r}; use True or False")
         headers = {}
         if token:
             if not re.fullmatch(r"[ -~]+", token.strip()):
@@ -72,6 +77,8 @@ class BaseClient(Generic[Owner, State]):
         self._endpoints = {node: Endpoint(node.url, headers, tls) for node in self._nodes.all}
         self._timeout, self._fail_closed, self._on_error = timeout, fail_closed, on_error
         self._legacy_headers = legacy_headers
+        # An id costs a key in Redis, and only failover needs one.
+        self._adds_ids = auto_request_ids and len(self._nodes.all) > 1
         self._logged_at: dict[str, float] = {}
         self._states: dict[Owner, State] = {}
 
@@ -87,7 +94,7 @@ class BaseClient(Generic[Owner, State]):
         message = charge.slots() | {"cost": cost}
         if costs:
             message["costs"] = charge.costs
-        if request_id or len(self._nodes.all) > 1:  # an id costs a key in Redis, and only failover needs one
+        if request_id or self._adds_ids:
             message["requestId"] = charge.id
         if self._legacy_headers:
             message["legacyHeaders"] = True

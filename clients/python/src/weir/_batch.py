@@ -94,7 +94,7 @@ class Batcher:
             outcome = ConnectionError(f"HTTP {outcome.status} without a result: {stream.trailer or 'no details'}")
         checks[0].end(outcome)
         for check in checks[1:]:  # each timeout counts, so that a hung node opens the circuit breaker at once
-            check.end(TimeoutError() if isinstance(outcome, TimeoutError) else SharedError(str(outcome)))
+            check.end(TimeoutError() if isinstance(outcome, TimeoutError) else SharedError(outcome))
 
 
 class _Stream(Exchange):

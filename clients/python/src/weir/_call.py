@@ -19,6 +19,9 @@ ATTEMPT_ERRORS = (OSError, UnavailableError)
 _MAX_MESSAGE = 1 << 18
 """A node answers an oversized message as it answers overload, which would fail open."""
 
+_UNCHARGED = ("unavailable", "resource_exhausted", "unauthenticated", "permission_denied")
+"""The codes with which a node refuses a check before charging it."""
+
 
 class Call:
     def __init__(self, method: Method, message: Message, timeout: float) -> None:
@@ -29,16 +32,25 @@ class Call:
         if len(self.body) > _MAX_MESSAGE:
             raise InvalidRequestError(f"the attributes exceed {_MAX_MESSAGE} bytes; send a hash of long values")
         self.method = method
+        self._message = message
         self._timeout = timeout
+        self._maybe_charged = False
         self._failures: list[str] = []
 
     def attempts(self, nodes: list[Node], clock: Clock) -> Iterator[tuple[Node, Deadline]]:
-        """Yield each node while there is time. A node that hangs leaves half of it to the others."""
+        """Yield each node while there is time. If the call can be repeated, a node that hangs gets half of it."""
         overall = Deadline(self._timeout, clock)
         if len(nodes) == 1 and self.method != "Check":
             nodes = nodes * 2
+        repeatable = self.method != "Check" or "requestId" in self._message or "look" in self._message
+        if not repeatable and len(nodes) > 1 and nodes[0].failures:  # the trial of a failed node must not lose a check
+            self.body = json.dumps(self._message | {"requestId": self._message["holder"]}).encode()
+            repeatable = True
+
         for node in nodes:
-            seconds = overall.left() if node is nodes[-1] else min(overall.left(), self._timeout / 2)
+            if self._maybe_charged and not repeatable:
+                return
+            seconds = min(overall.left(), self._timeout / 2) if repeatable and node is not nodes[-1] else overall.left()
             if seconds < self._timeout / 20:  # too short to blame a node for
                 return
             yield node, Deadline(seconds, clock)
@@ -48,7 +60,7 @@ class Call:
         if response.get("code") == "invalid_argument":
             raise InvalidRequestError(response.get("message"))
         if status != HTTPStatus.OK:
-            raise _RefusedError(status, f"HTTP {status} {response.get('code')}: {response.get('message')}")
+            raise _RefusedError(status, response)
         if self.method == "Check" and not isinstance(response.get("allowed"), bool):
             raise UnavailableError("the answer holds no decision; check that the URL is that of a node")
         node.failures = 0
@@ -61,6 +73,7 @@ class Call:
         )
         if not alive and not isinstance(error, SharedError):
             node.failed()
+        self._maybe_charged = not _charged_nothing(error)
         self._failures.append(f"{node.url}: {str(error) or type(error).__name__}")
 
     def error(self) -> UnavailableError:
@@ -78,11 +91,28 @@ def _decode(status: int, body: bytes) -> _wire.Response:
     return cast(_wire.Response, decoded)
 
 
+def _charged_nothing(error: Exception) -> bool:
+    cause = error.cause if isinstance(error, SharedError) else error
+    return isinstance(cause, ConnectError) or (isinstance(cause, _RefusedError) and cause.code in _UNCHARGED)
+
+
+class ConnectError(ConnectionError):
+    """No connection was opened, so the request was not sent."""
+
+    def __init__(self, cause: OSError) -> None:
+        super().__init__(str(cause) or type(cause).__name__)
+
+
 class SharedError(UnavailableError):
     """A failure that another check of the batch counts against the node. One lost connection is one failure."""
 
+    def __init__(self, cause: Exception) -> None:
+        super().__init__(str(cause))
+        self.cause = cause
+
 
 class _RefusedError(UnavailableError):
-    def __init__(self, status: int, message: str) -> None:
-        super().__init__(message)
+    def __init__(self, status: int, response: _wire.Response) -> None:
+        self.code = response.get("code")
+        super().__init__(f"HTTP {status} {self.code}: {response.get('message')}")
         self.status = status

@@ -3,6 +3,7 @@
 import socket
 from collections.abc import Callable
 
+from ._call import ConnectError
 from ._clock import Deadline
 from ._gevent import fit_for_gevent
 from ._http import MAX_IDLE, READ_SIZE, SURPLUS_IDLE, Endpoint, Pool
@@ -22,7 +23,11 @@ class Transport:
         a thread may wait long for the interpreter, which says nothing about the node.
         """
         next_step = deadline.restarted if per_step else lambda: deadline
-        connection = self._pool.take() or self._connect(next_step)
+        try:
+            connection = self._pool.take() or self._connect(next_step)
+        except OSError as error:
+            raise ConnectError(error) from error
+
         self._in_use.add(connection)
         try:
             deadline = next_step()
