@@ -25,6 +25,7 @@ type View interface {
 type Self struct {
 	Region, Node string
 	View
+	Laggards Laggards
 
 	list       atomic.Pointer[quota.RegionList]
 	contacts   contacts

@@ -13,7 +13,8 @@
 //  4. Nothing is written back. When Redis answers again, it decides.
 //
 // Concurrency limits follow the same rules, but tell each take, renewal and release by its holder's name, within 5 ms.
-// A Release waits until the other nodes have heard of it, and also frees a slot in an equal part.
+// A Release waits until the other nodes have heard of it, except for cluster.Laggards.
+// It also frees a slot in an equal part.
 //
 // Memory ignores learned homes. A limit with a fixed home in another region is kept here only if that home has failed; see cluster.HomeHealth.
 // All other local limits keep the equal parts, as does a region in which an older node runs.

@@ -123,25 +123,37 @@ func (l *Limits) tell(collected map[string]untold) {
 		l.keepWaiting(all[outage.MaxCharges:])
 		all = all[:outage.MaxCharges]
 	}
-	if len(all) > 0 {
-		l.send(all)
-	}
+	l.send(all)
 }
 
-// send gives one message to every neighbour.
+// send gives charges to every neighbour, and waits for those that answer in time.
 func (l *Limits) send(all []untold) {
+	if len(all) == 0 {
+		return
+	}
+
 	charges := make([]outage.Charge, len(all))
 	for i, u := range all {
 		charges[i] = u.Charge
 		charges[i].Age = time.Since(u.since)
 	}
+
+	self := l.config.Self
+	self.Laggards.Broadcast(context.Background(), l.config.Work, self.Neighbours(), func(node string) error { return l.sendTo(node, charges) })
+}
+
+// sendTo keeps the order of the charges.
+func (l *Limits) sendTo(node string, charges []outage.Charge) (failure error) {
 	ctx, cancel := context.WithTimeout(context.Background(), tellTimeout)
 	defer cancel()
-	background.Parallel(l.config.Self.Neighbours(), func(_ int, node string) {
-		if l.config.Peers().Charge(ctx, node, charges) != nil {
-			l.config.Metrics.Untold.Add(float64(len(charges)))
+
+	for message := range slices.Chunk(charges, outage.MaxCharges) {
+		if err := l.config.Peers().Charge(ctx, node, message); err != nil {
+			l.config.Metrics.Untold.Add(float64(len(message)))
+			failure = err
 		}
-	})
+	}
+	return failure
 }
 
 // keepWaiting returns charges, heaviest first, to the next message.

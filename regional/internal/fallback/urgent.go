@@ -2,23 +2,19 @@ package fallback
 
 import (
 	"context"
-	"slices"
 	"time"
 
 	"github.com/weirhq/weir/internal/model/outage"
+	"github.com/weirhq/weir/regional/internal/cluster"
 )
 
-const (
-	// tellSoonAfter is short because callers wait for it, and no debt makes up for a slot too many.
-	tellSoonAfter = 5 * time.Millisecond
-	// toldWait bounds the time that a silent neighbour adds to a Release, Settle or Refund.
-	toldWait = 100 * time.Millisecond
-)
+// tellSoonAfter is short because callers wait for it, and no debt makes up for a slot too many.
+const tellSoonAfter = 5 * time.Millisecond
 
 // urgentChange is a change of a slot, or a correction, that the other nodes have yet to hear of.
 type urgentChange struct {
 	untold
-	// told is closed once they have answered or failed.
+	// told is closed once they have answered, failed or taken too long.
 	told chan struct{}
 }
 
@@ -33,7 +29,7 @@ func (l *Limits) tellSoon(c outage.Charge) (await func(context.Context)) {
 		select {
 		case <-change.told:
 		case <-ctx.Done():
-		case <-time.After(toldWait):
+		case <-time.After(cluster.NeighbourWait):
 		}
 	}
 }
@@ -47,7 +43,5 @@ func (l *Limits) tellUrgent(collected map[string][]urgentChange) {
 			defer close(c.told)
 		}
 	}
-	for message := range slices.Chunk(all, outage.MaxCharges) {
-		l.send(message)
-	}
+	l.send(all)
 }

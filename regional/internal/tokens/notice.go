@@ -3,8 +3,7 @@ package tokens
 import (
 	"context"
 
-	"github.com/weirhq/weir/internal/base/background"
-	"github.com/weirhq/weir/regional/internal/tokens/parts"
+	"github.com/weirhq/weir/regional/internal/cluster"
 )
 
 // Forget drops this node's cached denial of a key.
@@ -25,7 +24,9 @@ func (k *Bank) Forget(ctx context.Context, n Notice) {
 // the notice denies for at most maxDenialAge.
 func (k *Bank) NotifyRegion(ctx context.Context, n Notice) {
 	k.Forget(ctx, n)
-	ctx, cancel := context.WithTimeout(ctx, parts.NeighbourTimeout)
-	defer cancel()
-	background.Parallel(k.self.Neighbours(), func(_ int, node string) { _ = k.peers.Forget(ctx, node, n) })
+	k.self.Laggards.Broadcast(ctx, k.work, k.self.Neighbours(), func(node string) error {
+		ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), cluster.NeighbourWait)
+		defer cancel()
+		return k.peers.Forget(ctx, node, n)
+	})
 }

@@ -118,7 +118,7 @@ func (d *Desk) hold(ctx context.Context, c *report.Correction) (repeated bool, e
 
 	if node := cluster.Pick(d.holders(), c.Markers[0]); hasID && node != d.self.Node {
 		// The node itself waits for its neighbours.
-		err = d.neighbours.Call(ctx, node, 2*neighbours.Wait, func(ctx context.Context, h outage.Holder) (err error) {
+		err = d.neighbours.Call(ctx, node, d.neighbours.TellTime()+cluster.NeighbourWait, func(ctx context.Context, h outage.Holder) (err error) {
 			repeated, err = h.HoldCorrection(ctx, c)
 			return err
 		})

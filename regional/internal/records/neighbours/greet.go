@@ -6,6 +6,7 @@ import (
 
 	"github.com/weirhq/weir/internal/base/background"
 	"github.com/weirhq/weir/internal/model/outage"
+	"github.com/weirhq/weir/regional/internal/cluster"
 )
 
 // greetEvery is how often a new process looks for nodes that gossip has added.
@@ -52,7 +53,7 @@ func (l *Link) FetchIfNew(ctx context.Context, keys []string) {
 
 	nodes := l.Holders()
 	background.Parallel(nodes[:min(len(nodes), fetchedFrom)], func(_ int, node string) {
-		_ = l.Call(ctx, node, Wait, func(ctx context.Context, h outage.Holder) error { // the others may answer
+		_ = l.Call(ctx, node, cluster.NeighbourWait, func(ctx context.Context, h outage.Holder) error { // the others may answer
 			sums, err := h.ReadSums(ctx, keys)
 			l.Hear(sums...)
 			return err

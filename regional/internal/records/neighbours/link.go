@@ -20,8 +20,6 @@ import (
 )
 
 const (
-	// Wait bounds the time that a silent neighbour adds to a Settle or Refund.
-	Wait = 100 * time.Millisecond
 	// callTimeout ends a call that nobody waits for any longer.
 	callTimeout = 2 * time.Second
 	retellEvery = known.ToldFor / 3

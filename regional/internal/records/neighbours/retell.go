@@ -57,11 +57,12 @@ func (l *Link) retell(nodes []string, toAll bool) {
 		}
 
 		l.cfg.Work.Go(func() {
-			if was == behind && l.charge(node, nil, catchUpEvery) != nil {
+			probe := func() error { return l.charge(node, nil, catchUpEvery) }
+			if was == behind && l.cfg.Self.Laggards.Watch(node, probe) != nil {
 				return
 			}
 			l.setStanding(node, current) // first, so that no failure from now on is overlooked
-			l.send(node, l.cfg.Sums.Own())
+			_ = l.send(node, l.cfg.Sums.Own())
 		})
 	}
 }

@@ -5,12 +5,12 @@ import (
 	"slices"
 	"time"
 
-	"github.com/weirhq/weir/internal/base/background"
 	"github.com/weirhq/weir/internal/model/outage"
 	"github.com/weirhq/weir/regional/internal/cluster"
 )
 
-// Changes are collected for minGather, or for gatherPerNode times the nodes, which bounds a node's calls per second.
+// Changes are collected for minGather, or for gatherPerNode times the nodes,
+// so that a node makes at most 2,000 calls a second for them.
 const (
 	minGather     = 5 * time.Millisecond
 	gatherPerNode = time.Millisecond / 2
@@ -47,20 +47,29 @@ func (l *Link) Tell(sums ...outage.Sum) Told {
 	}
 	l.startServing()
 
-	nodes := max(len(l.cfg.Self.Nodes()), len(l.cfg.Peers.Holders()))
-	if nodes < 2 {
+	if l.nodes() < 2 {
 		return Told{}
 	}
+	gather := l.gatherTime()
 
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if l.next == nil {
 		l.next = &message{told: make(chan struct{})}
-		l.cfg.Work.After(max(minGather, time.Duration(nodes)*gatherPerNode), l.sendNext)
+		l.cfg.Work.After(gather, l.sendNext)
 	}
 	l.next.sums = append(l.next.sums, sums...)
 	return Told{l.next.told}
 }
+
+// TellTime is the longest wait for a Tell.
+func (l *Link) TellTime() time.Duration { return l.gatherTime() + cluster.NeighbourWait }
+
+func (l *Link) gatherTime() time.Duration {
+	return max(minGather, time.Duration(l.nodes())*gatherPerNode)
+}
+
+func (l *Link) nodes() int { return max(len(l.cfg.Self.Nodes()), len(l.cfg.Peers.Holders())) }
 
 func (l *Link) sendNext() {
 	l.mu.Lock()
@@ -71,17 +80,22 @@ func (l *Link) sendNext() {
 
 	sums := outage.Newest(m.sums)
 	nearby := l.cfg.Self.Nodes()
-	waiting, cancel := context.WithTimeout(context.Background(), Wait)
-	defer cancel()
+	var awaited []string
+	for _, node := range l.listeners() {
+		if slices.Contains(nearby, node) && l.standingOf(node) != behind {
+			awaited = append(awaited, node)
+		} else {
+			l.cfg.Work.Go(func() { _ = l.send(node, sums) })
+		}
+	}
 
-	background.Parallel(l.listeners(), func(_ int, node string) {
-		send := func() { l.send(node, sums) }
-		if !slices.Contains(nearby, node) || l.standingOf(node) == behind {
-			l.cfg.Work.Go(send)
-		} else if !l.cfg.Work.Await(waiting, send) {
+	laggards := &l.cfg.Self.Laggards
+	laggards.Broadcast(context.Background(), l.cfg.Work, awaited, func(node string) error { return l.send(node, sums) })
+	for _, node := range awaited {
+		if laggards.Has(node) {
 			l.setStanding(node, behind)
 		}
-	})
+	}
 }
 
 // listeners returns the other nodes that read sums.
@@ -95,19 +109,20 @@ func (l *Link) listeners() []string {
 }
 
 // send gives sums to a node, which counts as behind if that fails.
-func (l *Link) send(node string, sums []outage.Sum) {
+func (l *Link) send(node string, sums []outage.Sum) error {
 	for some := range slices.Chunk(sums, outage.MaxCharges) {
 		charges := make([]outage.Charge, len(some))
 		for i := range some {
 			charges[i] = outage.Charge{Key: some[i].Key, Sum: &some[i]}
 		}
 
-		if l.charge(node, charges, callTimeout) != nil {
+		if err := l.charge(node, charges, callTimeout); err != nil {
 			l.cfg.Metrics.Untold.Add(float64(len(some)))
 			l.setStanding(node, behind)
-			return
+			return err
 		}
 	}
+	return nil
 }
 
 func (l *Link) charge(node string, charges []outage.Charge, timeout time.Duration) error {

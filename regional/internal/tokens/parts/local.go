@@ -7,10 +7,8 @@ import (
 
 	"github.com/weirhq/weir/internal/model/outage"
 	"github.com/weirhq/weir/quota"
+	"github.com/weirhq/weir/regional/internal/cluster"
 )
-
-// NeighbourTimeout bounds a call that a node of this region answers from memory.
-const NeighbourTimeout = 100 * time.Millisecond
 
 // TransferLocal applies a transfer to this node's local part of a bucket. It lends no more
 // than is needed now, so that a short store outage cannot move a full part into healthy stores.
@@ -38,19 +36,35 @@ func (k *Keeper) memoryStandsIn(t Transfer, failure error) bool {
 // transferWithoutStore applies a transfer to the local parts of this region's nodes, in turn.
 func (k *Keeper) transferWithoutStore(ctx context.Context, t Transfer) quota.Balance {
 	sum := k.TransferLocal(ctx, t).Balance
-	ctx, cancel := context.WithTimeout(ctx, NeighbourTimeout)
-	defer cancel()
+	began := time.Now()
 	for _, node := range k.self.Neighbours() {
 		rest := t
 		rest.Amount -= sum.Moved
-		if rest.Amount < epsilon {
+		if rest.Amount < epsilon || time.Since(began) >= cluster.NeighbourWait {
 			break
 		}
-		level, err := k.peers.TransferLocal(ctx, node, rest)
+		if k.self.Laggards.Has(node) { // a read finds out when it answers again
+			k.work.TryGo(func() { _, _ = k.transferAt(context.WithoutCancel(ctx), node, Transfer{Bucket: t.Bucket, Op: Read}) })
+			continue
+		}
+
+		level, err := k.transferAt(ctx, node, rest)
 		if err != nil && t.Op.adds() {
 			level.Moved = rest.Amount // the tokens may have arrived, and must not be placed twice
 		}
 		sum.Moved, sum.Left = sum.Moved+level.Moved, sum.Left+level.Left
 	}
 	return sum
+}
+
+// transferAt applies a transfer to a neighbour's local part.
+func (k *Keeper) transferAt(ctx context.Context, node string, t Transfer) (level Level, err error) {
+	ctx, cancel := context.WithTimeout(ctx, cluster.NeighbourWait)
+	defer cancel()
+
+	err = k.self.Laggards.Watch(node, func() (err error) {
+		level, err = k.peers.TransferLocal(ctx, node, t)
+		return err
+	})
+	return level, err
 }
