@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
 # `weir bench` on two nodes over a Redis Cluster of three shards, one of which
-# dies, with two sizings for a million checks a second in three regions. Takes four minutes.
+# dies, with two sizings for a million checks a second in three regions. Takes six minutes.
 cd "$(dirname "$0")/.."
 . chaos/processes.sh
 
@@ -25,4 +25,4 @@ sizing() { # TITLE: prints a report's accuracy and sizing, and the rest on stder
 machine
 size rate | sizing 'Rate limit only.'
 echo
-size monthly --stop "kill -9 $(lab pid redis-2)" | sizing 'With the monthly quota.'
+size monthly --busiest-checks-per-second 80000 --stop "kill -9 $(lab pid redis-2)" | sizing 'With the monthly quota.'

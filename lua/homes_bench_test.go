@@ -16,6 +16,7 @@ import (
 	"github.com/weirhq/weir/internal/model/extra"
 	"github.com/weirhq/weir/internal/model/home"
 	"github.com/weirhq/weir/internal/model/report"
+	"github.com/weirhq/weir/lua"
 	"github.com/weirhq/weir/quota"
 )
 
@@ -123,7 +124,23 @@ func BenchmarkCheckScripts(b *testing.B) {
 		}
 	}
 	round := 0
+	nodes := make([]*lua.Store, keys/4)
+	for i := range nodes {
+		nodes[i] = lua.New(lua.Options{Addrs: []string{client.Options().Addr}, Deadline: time.Minute}, nil)
+		b.Cleanup(func() { require.NoError(b, nodes[i].Close()) })
+	}
 	later := map[string]func() error{
+		"unpipelined": func() error { // many nodes, each with one call in flight
+			errs := make([]error, keys)
+			background.Parallel(nodes, func(n int, node *lua.Store) {
+				for i := n; i < keys; i += len(nodes) {
+					e := bucket("plain", i)
+					e.Tracking = quota.Tracking{}
+					_, errs[i] = node.Take(b.Context(), []quota.Entry{e})
+				}
+			})
+			return errors.Join(errs...)
+		},
 		"transfer": each(func(i int) error {
 			e := bucket("part", i)
 			_, err := homes.Visit(b.Context(), &home.Visit{Terms: terms, Loan: quota.Loan{Key: e.Key, Capacity: e.Capacity, Refill: e.Refill, Want: 1}, Tracking: e.Tracking})

@@ -19,6 +19,7 @@ import (
 	"github.com/weirhq/weir/chaos"
 	weirv1 "github.com/weirhq/weir/gen/weir/v1"
 	"github.com/weirhq/weir/internal/rpc/wire"
+	"github.com/weirhq/weir/internal/tools/sizing"
 	"github.com/weirhq/weir/middleware"
 )
 
@@ -42,8 +43,23 @@ type bench struct {
 	loads []load
 }
 
-// usage is what nodes did since they started: checks and calls of Redis, and the seconds of processor time of each.
-type usage struct{ checks, nodes, calls, redis float64 }
+// usage is what nodes did since they started.
+type usage struct {
+	checks, calls, pipelines float64
+	nodes, redis             float64 // seconds of processor time
+	// links counts each node once for each of its shards.
+	links float64
+}
+
+// speedsSince compares two readings, between which the load rose to a peak.
+func (u usage) speedsSince(before usage, peak int) speeds {
+	calls := u.calls - before.calls
+	shard := sizing.Shard{Calls: calls / (u.redis - before.redis)}
+	if pipelines := u.pipelines - before.pipelines; pipelines > 0 {
+		shard.Pipelines = &sizing.Pipelines{Depth: calls / pipelines, CallsPerNode: float64(peak) / u.links}
+	}
+	return speeds{perCore: (u.checks - before.checks) / (u.nodes - before.nodes), shard: shard}
+}
 
 // load is what became of the checks that were sent at a rate.
 type load struct {
@@ -58,7 +74,7 @@ func (c *cli) bench() *cobra.Command {
 	var servers []string
 	var conn connection
 	var stop string
-	var expected expectation
+	expected := expectation{play: sizing.Sample}
 	cmd := c.local("bench", "Measure the peak throughput of nodes, and size a cluster for a given load", func(ctx context.Context) error {
 		if err := conn.open(); err != nil {
 			return err
@@ -76,7 +92,7 @@ func (c *cli) bench() *cobra.Command {
 			}
 			b.nodes = append(b.nodes, node)
 		}
-		if err := expected.sample(ctx, c); err != nil {
+		if err := expected.read(c); err != nil {
 			return err
 		}
 		peak, err := b.measure(ctx, &expected)
@@ -94,7 +110,8 @@ func (c *cli) bench() *cobra.Command {
 	})
 	cmd.Long = `Finds the highest rate of checks that the nodes sustain, measures their latency at
 25, 50, 100 and 300 % of it, and sizes a cluster for a given load. A run takes about 30 s
-and overloads the nodes.`
+and overloads the nodes. With --regions or --sizing-policies, a simulation of the recommended
+nodes follows, which takes about two minutes.`
 	cmd.Flags().StringSliceVar(&servers, "server", nil, "URLs of all nodes to load")
 	conn.register(cmd.Flags())
 	cmd.Flags().StringVar(&stop, "stop", "", "shell command that stops a Redis shard; the measurement is then repeated")
@@ -144,8 +161,12 @@ func (b *bench) measure(ctx context.Context, expected *expectation) (int, error)
 		fmt.Fprintln(b.out, "\nNo sizing: Redis does not report its CPU time.")
 		return peak, nil
 	}
-	core, shard := (after.checks-before.checks)/(after.nodes-before.nodes), (after.calls-before.calls)/(after.redis-before.redis)
-	expected.print(b.out, core, shard)
+
+	measured := after.speedsSince(before, peak)
+	if err := expected.sample(ctx, b.err, measured); err != nil {
+		return 0, err
+	}
+	expected.print(b.out, measured)
 	return peak, nil
 }
 
@@ -280,6 +301,9 @@ func used(ctx context.Context, client *http.Client, servers []string) (u usage, 
 				u.calls += value
 			case "weir_store_cpu_seconds_total":
 				shards[series] = value
+				u.links++
+			case "weir_store_pipeline_seconds_count":
+				u.pipelines += value
 			}
 		}
 	}

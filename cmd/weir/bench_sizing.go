@@ -27,6 +27,8 @@ const (
 	defaultLedgerRows = 25_000
 	// reportTime is the most by which a report follows its usage while PostgreSQL keeps up, in seconds.
 	reportTime = 5
+	// connsPerShard is the size of a node's pool in package redisclient.
+	connsPerShard = 12
 )
 
 // expectation is the load to size for.
@@ -36,13 +38,17 @@ type expectation struct {
 	// shardScripts replaces the measured scripts a second of a Redis shard, unless it is 0.
 	shardScripts float64
 	ledgerRows   float64
-	// work is that of the benchmark's own checks, unless sample has replaced it.
-	work sizing.Work
+	// play is sizing.Sample.
+	play func(ctx context.Context, l *sizing.Load, nodes int) (sizing.Work, error)
+	// work is that of the benchmark's own checks, until a sample on sampledNodes per region replaces it.
+	work         sizing.Work
+	sampledNodes int
 }
 
 func (e *expectation) register(f *pflag.FlagSet) {
 	f.Float64Var(&e.ChecksPerSecond, "checks-per-second", 1e6, "expected load of all regions, for the sizing")
 	f.Float64Var(&e.Customers, "keys", 10e6, "expected number of active subjects, such as customers, for the sizing")
+	f.Float64Var(&e.BusiestPerSecond, "busiest-checks-per-second", 0, "expected load of the busiest customer; the sizing then says whether one Redis shard can serve it")
 	f.IntVar(&e.Regions, "regions", 1, "number of regions that share the load, for the sizing")
 	f.Float64Var(&e.shardScripts, "shard-scripts-per-second", 0, "scripts of one token bucket that a Redis shard runs, for the sizing (default: as measured)")
 	f.Float64Var(&e.ledgerRows, "postgres-rows-per-second", defaultLedgerRows, "usage records that PostgreSQL can write, for the sizing")
@@ -50,8 +56,8 @@ func (e *expectation) register(f *pflag.FlagSet) {
 	f.StringArrayVar(&e.request, "request", nil, "NAME=VALUE of a typical check, which selects among --sizing-policies; may be repeated")
 }
 
-// sample finds out how much work a check causes, if that is more than one script.
-func (e *expectation) sample(ctx context.Context, c *cli) (err error) {
+// read validates the flags, and reads the policies.
+func (e *expectation) read(c *cli) (err error) {
 	if e.Request, err = pairs(e.request); err != nil {
 		return fmt.Errorf("--request: %w", err)
 	}
@@ -70,57 +76,88 @@ func (e *expectation) sample(ctx context.Context, c *cli) (err error) {
 	if err := cmp.Or(err, e.Validate()); err != nil {
 		return exitError{misuse, err}
 	}
-	if e.work = (sizing.Work{Checks: sizing.Cost{RedisTime: 1}, RateLimits: 1}); len(e.files) > 0 || e.Regions > 1 {
-		fmt.Fprintf(c.err, "Playing a sample of the expected load in this process, for about %s.\n", sizing.SampleTime)
-		defer slog.SetLogLoggerLevel(slog.SetLogLoggerLevel(slog.LevelWarn)) // its busiest customers are denied all the time
-		e.work, err = sizing.Sample(ctx, &e.Load)
-	}
-	return err
+	e.work = sizing.Work{Checks: sizing.Cost{RedisTime: 1}, RateLimits: 1}
+	return nil
 }
 
-// print writes what each region needs. perCore and perShard are the measured checks a second, each of which is one script.
-func (e *expectation) print(out io.Writer, perCore, perShard float64) {
-	w, regions, perShard := &e.work, float64(e.Regions), cmp.Or(e.shardScripts, perShard)
-	checks := e.ChecksPerSecond * spare / regions
+// sample finds out how much work a check causes, if that is more than one script. The work and the
+// number of nodes depend on each other, so it starts with two per region, and repeats with those needed.
+func (e *expectation) sample(ctx context.Context, progress io.Writer, measured speeds) error {
+	const closeEnough = 1.25 // times the nodes of the last sample
+
+	if len(e.files) == 0 && e.Regions == 1 {
+		return nil
+	}
+	defer slog.SetLogLoggerLevel(slog.SetLogLoggerLevel(slog.LevelWarn)) // its busiest customers are denied all the time
+
+	for nodes := 2; float64(nodes) > closeEnough*float64(e.sampledNodes) && !e.work.FellBehind; {
+		fmt.Fprintf(progress, "Playing a sample of the expected load on %d nodes per region in this process, for about %s.\n", nodes, sizing.SampleTime)
+		work, err := e.play(ctx, &e.Load, nodes)
+		if err != nil {
+			return err
+		}
+		if e.sampledNodes > 0 {
+			work.UseBatchesOf(&e.work)
+		}
+
+		e.work = work
+		e.sampledNodes = nodes
+		nodes = int(min(e.needs(measured).nodes, float64(sizing.MaxNodes/e.Regions)))
+	}
+	return nil
+}
+
+// speeds are measured with checks that are one script each.
+type speeds struct {
+	perCore float64 // checks a second
+	shard   sizing.Shard
+}
+
+// needs are those of one region. Rates are per second, and include the headroom.
+type needs struct {
+	checks float64
+	cost   sizing.Cost // of a check
+	// All regions together write rows to PostgreSQL, and have records waiting for it.
+	rows, waiting float64
+
+	nodes     float64
+	nodeBasis string
+
+	shards   float64
+	shard    sizing.Shard
+	capacity sizing.Capacity
+}
+
+func (e *expectation) needs(measured speeds) needs {
+	regions := float64(e.Regions)
+	n := needs{
+		// Any region may be that of the busiest customer.
+		checks: (e.BusiestPerSecond + (e.ChecksPerSecond-e.BusiestPerSecond)/regions) * spare,
+		cost:   e.work.Total(1),
+		rows:   e.ChecksPerSecond * spare * e.work.Rows,
+		shard:  measured.shard,
+	}
+
 	// PostgreSQL sets the pace of reports. Beyond it, records wait in the nodes, and at worst all of them do.
-	rows, cost, waiting := checks*regions*w.Rows, w.Total(1), 0.0
-	if rows > e.ledgerRows {
-		rows, cost, waiting = e.ledgerRows, w.Total(e.ledgerRows/rows), e.Customers*float64(w.Meters)
+	if n.rows > e.ledgerRows {
+		n.cost = e.work.Total(e.ledgerRows / n.rows)
+		n.rows = e.ledgerRows
+		n.waiting = e.Customers * float64(e.work.Meters)
 	}
+
 	// Each script that follows a check counts as another check.
-	nodeWork := 1 + cost.LaterScripts
-	nodes, nodeBasis := math.Ceil(checks*nodeWork/perCore/cores), fmt.Sprintf("%.0f checks/s per core%s", perCore, times(nodeWork))
-	if holders := math.Ceil(waiting / regions / report.MaxQueued); holders > nodes {
-		nodes, nodeBasis = holders, fmt.Sprintf("%d records per node wait for PostgreSQL", report.MaxQueued)
+	nodeWork := 1 + n.cost.LaterScripts
+	n.nodes = math.Ceil(n.checks * nodeWork / measured.perCore / cores)
+	n.nodeBasis = fmt.Sprintf("%.0f checks/s per core%s", measured.perCore, times(nodeWork))
+	if holders := math.Ceil(n.waiting / regions / report.MaxQueued); holders > n.nodes {
+		n.nodes = holders
+		n.nodeBasis = fmt.Sprintf("%d records per node wait for PostgreSQL", report.MaxQueued)
 	}
-	shards := max(1, math.Ceil(checks*cost.RedisTime/perShard))
-	// Every region holds a copy of each quota record.
-	perSubject := float64(w.RateLimits*bytesPerBucket)/regions + float64(w.Meters*bytesPerRecord)
 
-	where := "on"
-	if e.Regions > 1 {
-		where = fmt.Sprintf("in %d regions, per region, on", e.Regions)
+	if e.shardScripts > 0 {
+		n.shard = sizing.Shard{Calls: e.shardScripts}
 	}
-	fmt.Fprintf(out, "\nSizing for %.0f checks/s %s %.0f subjects, with a third more throughput as headroom:\n\n| resource | needed | basis |\n|---|---|---|\n", e.ChecksPerSecond, where, e.Customers)
-	fmt.Fprintf(out, "| nodes with %d cores | %.0f | %s |\n", cores, nodes, nodeBasis)
-	fmt.Fprintf(out, "| Redis shards, each with a replica | %.0f | %.0f calls/s per shard%s |\n", shards, perShard, times(cost.RedisTime))
-	fmt.Fprintf(out, "| memory per shard | %.0f MB | %.0f bytes per subject |\n", math.Ceil(e.Customers*perSubject/shards/1e6), perSubject)
-	if e.Regions > 1 && w.RateLimits > 0 { // every region then holds a copy
-		perSubject := float64(w.RateLimits*bytesPerHomeCopy + w.Meters*bytesPerRecord)
-		fmt.Fprintf(out, "| the same, if every bucket has a learned home | %.0f MB | %.0f bytes per subject |\n", math.Ceil(e.Customers*perSubject/shards/1e6), perSubject)
-	}
-	if e.Regions > 1 {
-		fmt.Fprintf(out, "| traffic to other regions | %.0f Mbit/s | %.0f bytes per check |\n", math.Ceil(checks*cost.Bytes*8/1e6), cost.Bytes)
-	}
-	if w.Meters > 0 {
-		fmt.Fprintf(out, "| writes to one PostgreSQL, from all regions | %.0f rows/s | %.2f rows per check, and at most %.0f rows/s |\n", rows, w.Rows, e.ledgerRows)
-		fmt.Fprintf(out, "| longest report lag | %.0f s | %.0f records wait for PostgreSQL |\n", reportTime+math.Ceil(waiting/e.ledgerRows), waiting)
-	}
-}
-
-func times(work float64) string {
-	if work == 1 {
-		return ""
-	}
-	return fmt.Sprintf(", and %.2f times that work per check", work)
+	n.capacity = n.shard.Capacity(n.nodes, n.cost.RedisTime)
+	n.shards = max(1, math.Ceil(n.checks/n.capacity.Checks))
+	return n
 }

@@ -60,10 +60,10 @@ func TestBench(t *testing.T) {
 		var out, progress bytes.Buffer
 		b := bench{cli: newCLI(strings.NewReader(""), &out, &progress), nodes: []chaos.Node{middleware.New(middleware.Config{Node: node})}, usage: func(context.Context) (usage, error) {
 			n := float64(node.checks)
-			return usage{checks: n, nodes: n * 100e-6, calls: n, redis: n * 16e-6}, nil
+			return usage{checks: n, nodes: n * 100e-6, calls: n, redis: n * 16e-6, pipelines: n / 4, links: 1}, nil
 		}}
 		expected := &expectation{Load: sizing.Load{Regions: 1, ChecksPerSecond: 1e6, Customers: 10e6}, ledgerRows: defaultLedgerRows}
-		require.NoError(t, expected.sample(t.Context(), b.cli))
+		require.NoError(t, expected.read(b.cli))
 		_, err = b.measure(t.Context(), expected)
 		require.NoError(t, err)
 		if *update {
@@ -127,9 +127,10 @@ func TestSizingCountsTheWorkBehindACheck(t *testing.T) {
 		customers, ledgerRows float64
 		rows                  []string
 	}{
-		{6e6, 1e6, []string{"cores | 20 |", "replica | 20 |", "shard | 133 MB |", "home | 206 MB |", "regions | 384 Mbit/s |", "regions | 600000 rows/s |", "lag | 5 s |"}},
+		{6e6, 1e6, []string{"cores | 20 |", "replica | 21 |", "shard | 127 MB |", "home | 196 MB |", "regions | 384 Mbit/s |", "regions | 600000 rows/s |", "lag | 5 s |"}},
 		{6e6, 60_000, []string{"cores | 16 |", "replica | 16 |", "regions | 96 Mbit/s |", "regions | 60000 rows/s |", "lag | 105 s |"}},
-		{60e6, 60_000, []string{"cores | 80 |", "lag | 1005 s |"}},
+		{60e6, 60_000, []string{"cores | 80 |", "each shard | 960 |", "other nodes | 478 |", "polls take 0.4 %", "lag | 1005 s |"}},
+		{60e9, 60_000, []string{"No sizing: the polls of 80000 nodes"}},
 	} {
 		e := expectation{
 			Load: sizing.Load{Regions: 3, ChecksPerSecond: 900_000, Customers: c.customers}, ledgerRows: c.ledgerRows,
@@ -139,10 +140,80 @@ func TestSizingCountsTheWorkBehindACheck(t *testing.T) {
 			},
 		}
 		var out strings.Builder
-		e.print(&out, 10_000, 80_000)
+		e.print(&out, speeds{perCore: 10_000, shard: sizing.Shard{Calls: 80_000}})
 		for _, row := range c.rows {
 			assert.Contains(t, out.String(), row)
 		}
+	}
+}
+
+func TestSizingSamplesTheNodesThatItRecommends(t *testing.T) {
+	for checks, want := range map[float64][]int{9000: {2}, 900_000: {2, 11, 15}, 9e6: {2, 50}} {
+		var sampled []int
+		e := expectation{Load: sizing.Load{Regions: 3, ChecksPerSecond: checks}}
+		e.play = func(_ context.Context, _ *sizing.Load, nodes int) (sizing.Work, error) {
+			sampled = append(sampled, nodes)
+			return sizing.Work{Checks: sizing.Cost{RedisTime: 1, LaterScripts: 0.04 * float64(nodes)}}, nil
+		}
+
+		require.NoError(t, e.sample(t.Context(), io.Discard, speeds{perCore: 10_000, shard: sizing.Shard{Calls: 80_000}}))
+		assert.Equal(t, want, sampled)
+	}
+}
+
+func TestSizingWarnsOfASampleThatFellBehind(t *testing.T) {
+	measured := speeds{perCore: 10_000, shard: sizing.Shard{Calls: 80_000}}
+	e := expectation{Load: sizing.Load{Regions: 3, ChecksPerSecond: 1e6}}
+	e.play = func(context.Context, *sizing.Load, int) (sizing.Work, error) {
+		return sizing.Work{Checks: sizing.Cost{RedisTime: 9}, FellBehind: true}, nil
+	}
+	require.NoError(t, e.sample(t.Context(), io.Discard, measured))
+
+	var out strings.Builder
+	e.print(&out, measured)
+	assert.Contains(t, out.String(), "on 2 simulated nodes per region.\nThis machine could not keep up")
+}
+
+func TestSizingJudgesTheBusiestCustomer(t *testing.T) {
+	const (
+		fits     = " of one shard. That fits into its headroom.\n"
+		tight    = " of one shard. That exceeds its headroom, so it must hold fewer hash slots than the others.\n"
+		tooBusy  = " of one shard. One shard cannot serve that, and more shards do not help.\n"
+		bypassed = "A lease costs about 10 scripts a second per node and limit. Checks with a request id bypass it.\n"
+	)
+	policy := func(fields string) string { return "- { key: customer, onStoreFailure: open, " + fields + " }\n" }
+	bucket := policy("id: rate, limit: 100000/s")
+	monthly := policy("id: monthly, algorithm: quota, limit: 1000000000/month")
+
+	// 50 nodes leave a shard 49,800 scripts a second.
+	for name, c := range map[string]struct {
+		policies string
+		busiest  float64
+		want     string
+	}{
+		"a modest rate":       {bucket, 5000, "10 %" + fits},
+		"beyond the headroom": {bucket, 20_000, "40 %" + tight + "Set `enforcement: leased` on rate to lower it to 4 %.\n" + bypassed},
+		"beyond a shard":      {monthly + bucket, 80_000, "627 %" + tooBusy + "Set `enforcement: leased` on monthly, rate to lower it to 8 %.\n" + bypassed},
+		"leased":              {policy("id: rate, limit: 100000/s, enforcement: leased"), 80_000, "4 %" + fits + bypassed},
+		"sub-buckets":         {policy("id: rate, limit: 100000/s, subBuckets: 8"), 80_000, "20 %" + fits},
+		"no lease is possible": {
+			policy("id: line, limit: 100000/s, maxWait: 1s"), 80_000,
+			"161 %" + tooBusy + "Leases are for quotas, and for token buckets without maxWait. Give this customer one of those in place of line.\n",
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			policies, err := quota.Parse([]byte(c.policies))
+			require.NoError(t, err)
+			e := expectation{
+				Load: sizing.Load{Policies: policies, Regions: 1, ChecksPerSecond: 1.5e6, BusiestPerSecond: c.busiest},
+				work: sizing.Work{Checks: sizing.Cost{RedisTime: 1}}, shardScripts: 50_000,
+			}
+
+			var out strings.Builder
+			e.print(&out, speeds{perCore: 10_000})
+			_, verdict, _ := strings.Cut(out.String(), "checks/s take ")
+			assert.Equal(t, c.want, verdict)
+		})
 	}
 }
 
@@ -156,6 +227,7 @@ weir_check_seconds_count{region="a",source="store"} 1e+06
 weir_check_seconds_count{region="a",source="borrowed"} 7
 weir_check_seconds_sum{region="a",source="store"} 3
 weir_store_commands_total{region="a"} 10
+weir_store_pipeline_seconds_count{region="a"} 4
 weir_store_cpu_seconds_total{region="a",shard="10.0.0.1:6379"} 2
 weir_store_cpu_seconds_total{region="a",shard="10.0.0.2:6379"} 3
 `)
@@ -165,5 +237,5 @@ weir_store_cpu_seconds_total{region="a",shard="10.0.0.2:6379"} 3
 	}
 	u, err := used(t.Context(), http.DefaultClient, nodes)
 	require.NoError(t, err)
-	assert.Equal(t, usage{checks: 2_000_014, nodes: 3, calls: 20, redis: 5}, u)
+	assert.Equal(t, usage{checks: 2_000_014, nodes: 3, calls: 20, redis: 5, pipelines: 8, links: 4}, u)
 }

@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"fmt"
 	"io"
+	"math/rand/v2"
 	"net/http"
 	"net/http/httptest"
 	"time"
@@ -23,16 +24,16 @@ import (
 )
 
 const (
-	nodesPerRegion = 2
-	oneWay         = 50 * time.Millisecond
-	coordinator    = "coordinator"
+	oneWay      = 50 * time.Millisecond
+	coordinator = "coordinator"
 )
 
 // cluster is regions and a coordinator, which is in the first of them.
 type cluster struct {
-	counted counters
-	hosts   map[string]*host
-	nodes   []*host // of region 0 first
+	nodesPerRegion int
+	counted        counters
+	hosts          map[string]*host
+	nodes          []*host // of region 0 first
 }
 
 // host is a node or the coordinator.
@@ -43,8 +44,8 @@ type host struct {
 }
 
 // newCluster has a region for each store.
-func newCluster(index *quota.Index, stores []*lua.Store) *cluster {
-	c := &cluster{hosts: map[string]*host{coordinator: {Member: regional.Member{Region: "r0"}}}}
+func newCluster(index *quota.Index, stores []*lua.Store, nodesPerRegion int) *cluster {
+	c := &cluster{nodesPerRegion: nodesPerRegion, hosts: map[string]*host{coordinator: {Member: regional.Member{Region: "r0"}}}}
 	var members []regional.Member
 	for r := range stores {
 		for n := range nodesPerRegion {
@@ -58,11 +59,18 @@ func newCluster(index *quota.Index, stores []*lua.Store) *cluster {
 	books := control.New(control.Config{Rows: rows}).Ledger
 	c.hosts[coordinator].handler.Handle(weirv1connect.NewLedgerServiceHandler(services.Ledger{Ledger: books}, wire.CompressBatchReplies()))
 	view := regional.NewView(members)
+
+	// The nodes of a region share a client, or memory would grow with the square of their number.
+	peers := map[string]*peer.Client{}
+	for _, region := range view.Regions {
+		peers[region] = peer.NewClient(region, func() *regional.View { return view }, link{c, region})
+	}
+
 	for i, h := range c.nodes {
 		network := link{c, h.Region}
 		h.limiter = regional.New(regional.Config{
 			Region: h.Region, Node: h.Name, Store: newCountedStore(stores[i/nodesPerRegion], &c.counted),
-			Peers:  peer.NewClient(h.Region, func() *regional.View { return view }, network),
+			Peers:  peers[h.Region],
 			Ledger: ledger.NewClient(&http.Client{Transport: network}, []string{"http://" + coordinator}),
 		})
 		h.limiter.SetPolicies(index)
@@ -80,9 +88,9 @@ func (c *cluster) close() {
 	background.Parallel(c.nodes, func(_ int, h *host) { h.limiter.Close() })
 }
 
-// node returns the node of a customer's region whose turn it is.
-func (c *cluster) node(customer, turn int) *regional.Limiter {
-	return c.nodes[(customer*nodesPerRegion+turn%nodesPerRegion)%len(c.nodes)].limiter
+// node returns a random node of a customer's region.
+func (c *cluster) node(customer int, balancer *rand.Rand) *regional.Limiter {
+	return c.nodes[(customer*c.nodesPerRegion+balancer.IntN(c.nodesPerRegion))%len(c.nodes)].limiter
 }
 
 // link carries the calls of one region.

@@ -16,4 +16,6 @@ const (
 	recordUpdate = 4.15
 	recordRead   = 0.6
 	recordMark   = 1.1
+	// pipeline is reading and answering one, whatever it holds: an unpipelined bucket less a plain one.
+	pipeline = 1.0
 )

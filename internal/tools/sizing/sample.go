@@ -27,8 +27,12 @@ const (
 	warmTime, countedTime = 30 * time.Second, 20 * time.Second
 	// SampleTime is how long a sample sends checks.
 	SampleTime = warmTime + countedTime
+	// maxDelay is how much longer it may take, waiting for answers, on a machine that keeps up.
+	maxDelay = 2 * time.Second
 	// zipfExponent gives the busiest of 10,000 customers a tenth of the checks.
 	zipfExponent = 1.01
+	// MaxNodes is the most nodes that a sample should have in all regions together.
+	MaxNodes = 150
 )
 
 // Load is what an installation should serve. Each customer stays in one region.
@@ -39,6 +43,8 @@ type Load struct {
 	Regions         int
 	ChecksPerSecond float64
 	Customers       float64
+	// BusiestPerSecond is the part of ChecksPerSecond that the busiest customer sends, if it is known.
+	BusiestPerSecond float64
 }
 
 // Cost is work in all regions.
@@ -62,10 +68,26 @@ type Work struct {
 	Rows            float64
 	// RateLimits and Meters are those of one customer.
 	RateLimits, Meters int
+	// FellBehind says that this machine could not keep up with the sample, so that retries were counted too.
+	FellBehind bool
 }
 
 // Total is the cost of a check when PostgreSQL takes only a part of the rows. Later reports cover the others.
 func (w *Work) Total(part float64) Cost { return w.Checks.plus(w.Reports, part) }
+
+// UseBatchesOf takes the bytes per script and per row from a sample on fewer nodes. The few checks
+// of a sample leave the batches of many nodes almost empty, which the real load does not.
+func (w *Work) UseBatchesOf(few *Work) {
+	w.Checks.Bytes = few.Checks.Bytes
+	if few.Checks.LaterScripts > 0 {
+		w.Checks.Bytes *= w.Checks.LaterScripts / few.Checks.LaterScripts
+	}
+
+	w.Reports.Bytes = few.Reports.Bytes
+	if few.Rows > 0 {
+		w.Reports.Bytes *= w.Rows / few.Rows
+	}
+}
 
 // request returns a customer's check, which costs 1 in every unit.
 func (l *Load) request(customer int) regional.Request {
@@ -93,14 +115,16 @@ func (l *Load) Validate() error {
 		return fmt.Errorf("%w: --checks-per-second: must be from 1 to 1e12", quota.ErrInvalid)
 	case !(l.Customers >= 1 && l.Customers <= 1e12):
 		return fmt.Errorf("%w: --keys: must be from 1 to 1e12", quota.ErrInvalid)
+	case !(l.BusiestPerSecond >= 0 && l.BusiestPerSecond <= l.ChecksPerSecond):
+		return fmt.Errorf("%w: --busiest-checks-per-second: must be from 0 to --checks-per-second, which includes it", quota.ErrInvalid)
 	case len(l.index().Resolve(l.request(0).Attributes)) == 0:
 		return fmt.Errorf("%w: --request: no policy matches; give the attributes of a typical check, for example --request plan=pro", quota.ErrInvalid)
 	}
 	return nil
 }
 
-// Sample plays a valid load for SampleTime.
-func Sample(ctx context.Context, l *Load) (Work, error) {
+// Sample plays a valid load for SampleTime, on so many nodes per region.
+func Sample(ctx context.Context, l *Load, nodes int) (Work, error) {
 	stores := make([]*lua.Store, l.Regions)
 	for i := range stores {
 		redis := miniredis.NewMiniRedis()
@@ -112,31 +136,36 @@ func Sample(ctx context.Context, l *Load) (Work, error) {
 		stores[i] = lua.New(lua.Options{Addrs: []string{redis.Addr()}, Deadline: time.Second}, nil)
 		defer func() { _ = stores[i].Close() }()
 	}
-	return sampleOn(ctx, l, stores)
+	return sampleOn(ctx, l, stores, nodes)
 }
 
-func sampleOn(ctx context.Context, l *Load, stores []*lua.Store) (Work, error) {
+func sampleOn(ctx context.Context, l *Load, stores []*lua.Store, nodes int) (Work, error) {
 	rate := min(l.ChecksPerSecond, sampleRate)
 	zipf := rand.NewZipf(rand.New(rand.NewPCG(1, 2)), zipfExponent, 1, uint64(l.Customers*rate/l.ChecksPerSecond))
 	callers := make([]int, int(rate*SampleTime.Seconds()))
 	for i := range callers {
 		callers[i] = int(zipf.Uint64())
 	}
-	c := newCluster(l.index(), stores)
+	c := newCluster(l.index(), stores, nodes)
 	defer c.close()
+	balancer := rand.New(rand.NewPCG(3, 4))
 	play := func(callers []int) {
 		var checks sync.WaitGroup
 		for i, began := 0, time.Now(); i < len(callers) && background.Sleep(ctx, time.Duration(float64(i)/rate*float64(time.Second))-time.Since(began)); i++ {
-			checks.Go(func() { _, _ = c.node(callers[i], i).Check(ctx, l.request(callers[i])) }) // Validate has tried the request
+			node := c.node(callers[i], balancer)
+			checks.Go(func() { _, _ = node.Check(ctx, l.request(callers[i])) }) // Validate has tried the request
 		}
 		checks.Wait()
 	}
 	warm := int(rate * warmTime.Seconds())
 	play(slices.Compact(slices.Sorted(slices.Values(callers)))) // so that all records exist
+	began := time.Now()
 	play(callers[:warm])
 	c.counted.per(1)
 	play(callers[warm:])
 	w := c.counted.per(len(callers) - warm)
+	w.FellBehind = time.Since(began) > SampleTime+maxDelay
+
 	meters := map[string]bool{}
 	for _, limit := range l.index().Resolve(l.request(0).Attributes) {
 		if limit.Policy.Algorithm == quota.Quota {
