@@ -18,6 +18,8 @@ func (g glob) literal() bool  { return len(g) == 1 }
 func (g glob) prefix() bool   { return len(g) == 2 && g[1] == "" }
 func (g glob) anything() bool { return g.prefix() && g[0] == "" }
 
+func (g glob) severalStars() bool { return len(g) > 2 }
+
 func (g glob) matches(value string) bool {
 	if g.literal() {
 		return value == g[0]

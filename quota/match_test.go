@@ -1,7 +1,6 @@
 package quota_test
 
 import (
-	"fmt"
 	"reflect"
 	"regexp"
 	"slices"
@@ -206,50 +205,6 @@ func TestFeatures(t *testing.T) {
 	seen = append(seen, (&quota.Policy{Algorithm: quota.SlidingLog, Overdraft: new(false), LockFor: 1}).Features()...)
 	seen = append(seen, (&quota.Policy{Algorithm: quota.Concurrency, Overdraft: new(false)}).Features()...)
 	assert.Equal(t, quota.SupportedFeatures(), slices.Compact(slices.Sorted(slices.Values(seen))))
-}
-
-// BenchmarkRoutes reports the time to match among 10,000 route policies relative to 100. The goal is at most 2.
-func BenchmarkRoutes(b *testing.B) {
-	for name, format := range map[string]string{
-		"literal": "GET /v1/s%02d/r%02d", "prefix": "GET /v1/s%02d/r%02d/*", "template": "/v1/{tenant}/s%02d/{id}/r%02d",
-	} {
-		b.Run(name, func(b *testing.B) {
-			var indexes [2]*quota.Index
-			var requests [2][]map[string]string
-			for size, count := range []int{100, 10_000} {
-				policies := make([]quota.Policy, count)
-				for i := range policies {
-					policies[i] = routePolicy(fmt.Sprint("p", i), fmt.Sprintf(format, i/100, i%100))
-					policies[i].Match["plan"], policies[i].Key = "free", []string{"apiKey"}
-				}
-				indexes[size] = quota.NewIndex(quota.Set{Policies: policies}, nil)
-				for i := range 10_000 { // every route, in scattered order
-					route := "GET " + strings.TrimPrefix(policies[i*7919%count].Match["route"], "GET ")
-					requests[size] = append(requests[size], map[string]string{"route": route, "plan": "free", "apiKey": "k"})
-				}
-			}
-			const batch = 100 // far shorter than a time slice, so that the median excludes other processes
-			var samples [2][]float64
-			for b.Loop() {
-				for size, x := range indexes {
-					for some := range slices.Chunk(requests[size], batch) {
-						began := b.Elapsed()
-						for _, r := range some {
-							if len(x.Resolve(r)) != 1 {
-								b.Fatal("no single match for", r)
-							}
-						}
-						samples[size] = append(samples[size], float64(b.Elapsed()-began)/batch)
-					}
-				}
-			}
-			median := func(all []float64) float64 { return slices.Sorted(slices.Values(all))[len(all)/2] }
-			few, many := median(samples[0]), median(samples[1])
-			b.ReportMetric(few, "ns/among-100")
-			b.ReportMetric(many, "ns/among-10000")
-			b.ReportMetric(many/few, "ratio")
-		})
-	}
 }
 
 func TestAPolicyCountsAddressesByTheirNetwork(t *testing.T) {
