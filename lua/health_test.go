@@ -166,9 +166,11 @@ func TestHealthOverlooksShortFailures(t *testing.T) {
 	missed := 0
 	for began := time.Now(); missed < 10 || time.Since(began) < 3*time.Second; {
 		require.Nil(t, w.Shards()[0].Outage)
-		server.Do(t, "CLIENT", "PAUSE", "30")
+		server.Do(t, "CLIENT", "PAUSE", "100")
 		if _, err := w.Take(t.Context(), []quota.Entry{oneOfTen}); err != nil {
 			missed++
+		} else {
+			time.Sleep(2 * time.Second) // until its slow reply no longer extends the deadline
 		}
 		require.Less(t, time.Since(began), time.Minute, "no call met a pause")
 	}

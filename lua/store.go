@@ -31,7 +31,7 @@ type Options struct {
 	Username, Password string
 	// TLS is nil for plain connections.
 	TLS *tls.Config
-	// Deadline is how long calls wait for a reply from a shard; 0 is 50 ms.
+	// Deadline is how long calls wait for a reply from a shard; 0 is 50 ms. Load can extend it up to 500 ms.
 	Deadline time.Duration
 	// Dialer opens connections in place of TCP and the TLS option; it may be nil.
 	Dialer func(ctx context.Context, network, addr string) (net.Conn, error)
@@ -65,7 +65,7 @@ func New(o Options, reg prometheus.Registerer) *Store {
 	shards := &health{store: s, seeds: slices.Clone(o.Addrs)}
 	s.extras = extra.Store{
 		Homes: learnedHomes{s}, Reports: reports{s}, Lives: s.lives, Claim: s.claim, Health: shards,
-		Clusters: s.marksIn(clustersKey), Sources: s.marksIn(sourcesKey),
+		Clusters: s.marksIn(clustersKey), Sources: s.marksIn(sourcesKey), SharedBy: s.client.SharedBy,
 	}
 	if reg != nil {
 		reg.MustRegister(serverStats{s.client.Direct}, shards)

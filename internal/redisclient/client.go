@@ -33,7 +33,7 @@ type Options struct {
 	DB    int
 	// Sentinel is set if Addrs are Sentinels.
 	Sentinel *Sentinel
-	// Deadline is how long a call waits for a shard that is silent.
+	// Deadline is how long a call waits for a shard that is silent, and shows no sign of load.
 	Deadline time.Duration
 	// Scripts holds the sources by their hashes, for servers that answer NOSCRIPT.
 	Scripts map[any]string
@@ -47,6 +47,7 @@ type Client struct {
 	options Options
 	work    *background.Group
 	known   atomic.Bool // Direct has a slot map, and says without asking where keys live
+	nodes   atomic.Pointer[func() int]
 
 	commands, keyErrors prometheus.Counter
 	seconds             prometheus.Histogram
@@ -75,6 +76,7 @@ func New(o Options, reg prometheus.Registerer) *Client {
 			Buckets: prometheus.ExponentialBuckets(0.0001, 2, 14),
 		}),
 	}
+	c.SharedBy(func() int { return 1 })
 	c.unrouted = &shard{client: c}
 	c.Direct = c.newDirect()
 	return c
@@ -100,18 +102,14 @@ func (c *Client) Do(ctx context.Context, calls ...*Call) (err error) {
 	for _, call := range calls {
 		call.missing = &missing
 		call.since = now
-		if hasDeadline && !now.Before(deadline) {
-			call.abandon()
-		} else {
-			c.shardOf(ctx, call.Key).add(call)
-		}
+	}
+	if hasDeadline && !now.Before(deadline) {
+		abandonAll(calls)
+	} else {
+		c.queue(ctx, calls)
 	}
 	if hasDeadline {
-		timer := time.AfterFunc(time.Until(deadline), func() {
-			for _, call := range calls {
-				call.abandon()
-			}
-		})
+		timer := time.AfterFunc(time.Until(deadline), func() { abandonAll(calls) })
 		defer timer.Stop()
 	}
 	missing.Wait()
@@ -124,6 +122,29 @@ func (c *Client) Do(ctx context.Context, calls ...*Call) (err error) {
 		span.SetStatus(codes.Error, err.Error())
 	}
 	return err
+}
+
+// queue gives each shard its calls at once. A call that left ahead of its batch would get the deadline of a quiet shard.
+func (c *Client) queue(ctx context.Context, calls []*Call) {
+	if len(calls) == 1 {
+		c.shardOf(ctx, calls[0].Key).add(calls...)
+		return
+	}
+
+	byShard := map[*shard][]*Call{}
+	for _, call := range calls {
+		s := c.shardOf(ctx, call.Key)
+		byShard[s] = append(byShard[s], call)
+	}
+	for s, batch := range byShard {
+		s.add(batch...)
+	}
+}
+
+func abandonAll(calls []*Call) {
+	for _, call := range calls {
+		call.abandon()
+	}
 }
 
 // DownFor returns for how long the circuit breaker of a key's shard has been open.

@@ -2,6 +2,7 @@ package redisclient
 
 import (
 	"bufio"
+	"cmp"
 	"context"
 	"math/rand/v2"
 	"net"
@@ -25,6 +26,8 @@ import (
 // server is a standalone Redis in simulated time that knows only GET. It answers each pipeline after a delay.
 type server struct {
 	lookup time.Duration
+	// deadline is that of its client, 5 ms by default.
+	deadline time.Duration
 	// perReply is the time that each GET takes. Its reply is sent at once.
 	perReply time.Duration
 
@@ -92,7 +95,7 @@ func (s *server) next(delay time.Duration) (pipelines [][]string) {
 
 func (s *server) connect(t *testing.T) *Client {
 	t.Helper()
-	c := New(Options{Addrs: []string{"redis:6379"}, Dial: s.dial, Login: Login{Password: func() string { return "" }}, Deadline: 5 * time.Millisecond}, nil)
+	c := New(Options{Addrs: []string{"redis:6379"}, Dial: s.dial, Login: Login{Password: func() string { return "" }}, Deadline: cmp.Or(s.deadline, 5*time.Millisecond)}, nil)
 	t.Cleanup(func() {
 		assert.NoError(t, c.Close())
 		time.Sleep(time.Minute) // until the server has given up its replies

@@ -9,6 +9,8 @@
 // second, the shard sends nothing else. So a call never overtakes one that had failed before it was made.
 // The same holds when a caller gives up at its own deadline, except that later calls wait, and no circuit breaker opens.
 //
+// A shard that other nodes keep busy is not down. Long pipelines and slow replies extend its deadline, up to 500 ms.
+//
 // Three rules deal with a server that is slow, replaced or half-working:
 //
 //  1. A shard that keeps failing is dialled afresh: by name, with the current password, and with back-off.

@@ -46,6 +46,9 @@ func (s *shard) finish(p *pipeline) *pipeline {
 	// The failure of a pipeline that the shard has given up is old news, but its replies show that the server is back.
 	if failure := s.failureLocked(p); len(p.calls) > 0 && (current || failure == nil) {
 		s.recordLocked(failure)
+		if failure == nil {
+			s.replyTimes.record(p.began)
+		}
 	}
 	s.closeIfWellLocked()
 	s.mu.Unlock()

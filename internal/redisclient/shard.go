@@ -21,10 +21,6 @@ const (
 	pipelineTimeout = time.Second
 	// probeEvery is how often a call may try a shard that failed.
 	probeEvery = 100 * time.Millisecond
-	// maxLooks at a pipeline within the deadline. Counted so, the time does not go on while this node is paused.
-	maxLooks = 5
-	// eachLook Redis should have done so many commands of a long pipeline.
-	eachLook = 50
 )
 
 // pipeline is the calls that a shard sends at once. The shard's mutex guards it.
@@ -59,7 +55,8 @@ type shard struct {
 	ride      *time.Timer
 	pipelines []*pipeline
 	// busy says that the last pipeline to finish had many calls. More will follow, so a small one is no sign of a lull.
-	busy bool
+	busy       bool
+	replyTimes replyTimes
 
 	outage    outageLog
 	failure   error     // of the last pipeline
@@ -69,9 +66,15 @@ type shard struct {
 	failedKeys map[string]*conn
 }
 
-func (s *shard) add(c *Call) {
+func (s *shard) add(calls ...*Call) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
+	for _, c := range calls {
+		s.addLocked(c)
+	}
+}
+
+func (s *shard) addLocked(c *Call) {
 	switch {
 	case s.openSince.IsZero() && c.rides:
 		s.addRiderLocked(c)
@@ -134,10 +137,6 @@ func (s *shard) watch(p *pipeline) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.watchLocked(p)
-}
-
-func (s *shard) lookEvery() time.Duration {
-	return min(s.client.options.Deadline, pipelineTimeout) / maxLooks
 }
 
 // serve sends the calls that wait as one pipeline, and returns the next.
@@ -228,7 +227,7 @@ func (s *shard) look(p *pipeline) {
 		p.looks = 0
 	}
 	switch {
-	case !p.late && p.looks < maxLooks+len(p.calls)/eachLook:
+	case !p.late && s.mayBeBusyLocked(p):
 		p.timer.Reset(s.lookEvery())
 	case left > 0 || p.conn == nil: // the wait for a connection ends by itself
 		s.timeOutLocked(p)
@@ -249,6 +248,7 @@ func (s *shard) look(p *pipeline) {
 // timeOutLocked opens the breaker, and fails the calls that are not patient.
 func (s *shard) timeOutLocked(p *pipeline) {
 	p.late = true
+	s.replyTimes.lastTimeout = time.Now()
 	s.openLocked()
 	for _, c := range s.waiting {
 		if !c.Patient {

@@ -29,6 +29,8 @@ type Store struct {
 	// Clusters tells the store's users apart by their secret, and Sources by where their policies come from.
 	Clusters, Sources Marks
 	Health            Health
+	// SharedBy tells the store how to count the nodes that use it, whose load it must not take for an outage.
+	SharedBy func(nodes func() int)
 }
 
 // Marks notes for 15 s that a node with a mark uses the store, and returns the marks of all that do.
