@@ -67,7 +67,7 @@ func (f *floods) finish(ctx context.Context, k *check) (result outcome) {
 		advice = f.Consult(f.limitOf(c), c.need, k.at, false)
 	}
 	if advice.Ask != nil {
-		defer func() { f.Learn(advice.Ask, answerOf(c, result)) }()
+		defer func() { c.wait = max(c.wait, f.Learn(advice.Ask, answerOf(c, result))) }()
 		k.deferOthers()
 	} else if !f.mayRepeat(ctx, k) {
 		f.deny(c, *advice.Deny)
@@ -146,7 +146,7 @@ func (f *floods) deny(c *charge, b flood.Balance) {
 	case c.entry.Quota != nil:
 		c.wait = c.periodWait(time.Now())
 	case isBucket(c.Policy):
-		c.wait = c.refillWait(f.self)
+		c.wait = max(c.refillWait(f.self), min(b.Wait, flood.MaxAge)) // the node may be yielding
 	case c.need > c.Capacity:
 		c.wait = Never
 	default:

@@ -106,6 +106,9 @@ func New(c Config) *Limiter {
 	l.self = cluster.Self{Region: c.Region, Node: c.Node, View: viewAdapter{l}}
 	extras := extra.Of(c.Store)
 	l.learnedHomes = extras.Homes
+	if extras.SharedBy != nil {
+		extras.SharedBy(l.countNodes)
+	}
 	l.whole = fallback.New(fallback.Config{
 		Self: &l.self, Peers: func() fallback.Peers { return l.peers.get().neighbours }, Store: l.local, Work: l.work, Metrics: l.metrics,
 		Heard: l.hear,
@@ -155,7 +158,7 @@ func (l *Limiter) connectStages() {
 		local: l.local, whole: l.whole, learnedHomes: l.learnedHomes, tokens: l.tokens, work: l.work, simulated: l.simulated != nil,
 	}
 	l.floods = &floods{
-		Table: flood.NewTable(memory.Fit(maxFlooded, memory.Ample)), self: &l.self, planner: l.planner, charger: l.charger,
+		Table: flood.NewTable(memory.Fit(maxFlooded, memory.Ample), l.countNodes), self: &l.self, planner: l.planner, charger: l.charger,
 		decide: l.decideCheck, simulated: l.simulated != nil,
 	}
 	l.charger.floods = l.floods
@@ -169,6 +172,8 @@ func (l *Limiter) connectStages() {
 		stores: l.stores, planner: l.planner, charger: l.charger, tokens: l.tokens, records: l.records, work: l.work,
 	}
 }
+
+func (l *Limiter) countNodes() int { return len(l.self.Nodes()) }
 
 // Close returns leases, sends unsynced usage and waits for background work. No check may follow.
 func (l *Limiter) Close() {

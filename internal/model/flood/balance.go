@@ -50,6 +50,22 @@ type reading struct {
 	Balance
 	limit           Limit
 	asked, answered time.Time
+	yield           yield
+}
+
+// yield is a time in which a node leaves a bucket's refill to the others. It denies checks of at least this need.
+type yield struct {
+	need  float64
+	until time.Time
+}
+
+// yieldTo leaves the refill of one need to each neighbour.
+// That ends when the bucket can be half full, so that no refill is lost if they do not come.
+func (r *reading) yieldTo(neighbours int, need float64) {
+	if tokens := min(need*float64(neighbours), r.limit.Capacity/2-r.Left); tokens > 0 {
+		seconds := min(tokens/r.limit.Refill, MaxAge.Seconds())
+		r.yield = yield{need: need, until: r.asked.Add(time.Duration(seconds * float64(time.Second)))}
+	}
 }
 
 // lacks reports whether a need certainly does not fit once the promised tokens are taken, and returns the balance.

@@ -18,7 +18,8 @@ const (
 
 // Table holds the limits that have denied lately. It is safe for concurrent use.
 type Table struct {
-	size int
+	size  int
+	nodes func() int
 	// calmFrom is a time from which no limit is flooded, or nil. It spares ordinary checks the lock.
 	calmFrom atomic.Pointer[time.Time]
 
@@ -46,6 +47,7 @@ type Question struct {
 	Asked time.Time
 
 	sent     float64 // of the entry, with this check
+	expected float64 // the tokens that the balance has promised to this check
 	answered chan struct{}
 }
 
@@ -79,7 +81,10 @@ func (r Rank) Above(other Rank) bool {
 }
 
 // NewTable returns a table for up to size limits, which take about 500 bytes each.
-func NewTable(size int) *Table { return &Table{size: size, entries: map[string]*entry{}} }
+// The function counts the nodes of the region, this one included.
+func NewTable(size int, nodes func() int) *Table {
+	return &Table{size: size, nodes: nodes, entries: map[string]*entry{}}
+}
 
 // Calm reports, without a lock, that no limit is flooded. It may stay false for some time after a flood.
 func (t *Table) Calm(now time.Time) bool {
@@ -110,10 +115,13 @@ func (t *Table) Consult(l Limit, need float64, arrived time.Time, mayWait bool) 
 	e := t.entryLocked(l.Key, now)
 	switch b, lacks := e.lacks(l, need, now); {
 	case !lacks:
+		q := &Question{Limit: l, Asked: now}
 		if e.knows(l) {
-			e.sent += need
+			q.expected = need
 		}
-		return Advice{Ask: &Question{Limit: l, Asked: now, sent: e.sent}}
+		e.sent += q.expected
+		q.sent = e.sent
+		return Advice{Ask: q}
 	case arrived.Sub(e.reading.asked) < MaxAge:
 		e.countDenial(now)
 		return Advice{Deny: &b}
@@ -146,7 +154,8 @@ func (t *Table) WithoutStore(l Limit, need, cost float64) (Balance, bool) {
 }
 
 // Learn takes the answer to a question of Consult, or the denial of a check that did not consult the table.
-func (t *Table) Learn(q *Question, a Answer) {
+// It returns how long the node now leaves the refill to others, which a denied caller must wait at least.
+func (t *Table) Learn(q *Question, a Answer) (wait time.Duration) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	now := time.Now()
@@ -162,14 +171,19 @@ func (t *Table) Learn(q *Question, a Answer) {
 		e.countDenial(now)
 	}
 	if !e.entered {
-		return
+		return 0
 	}
 	if a.Confirmed && !q.Asked.Before(e.knownSince) {
 		e.record(q, a, now)
+		if r := e.reading; r != nil && a.Denied && q.expected > 0 && q.Limit.Refill > 0 {
+			r.yieldTo(t.nodes()-1, q.expected)
+			wait = max(0, r.yield.until.Sub(now))
+		}
 	}
 	if until := e.floodedUntil(); t.Calm(until) {
 		t.calmFrom.Store(new(until.Add(window)))
 	}
+	return wait
 }
 
 // Forget drops the balance of a key that has changed on this node.
@@ -189,6 +203,7 @@ func (t *Table) Return(key string, cost float64) {
 	if e := t.entries[key]; e != nil {
 		if e.reading != nil {
 			e.reading.Left += cost
+			e.reading.yield = yield{}
 		}
 		e.knownSince = time.Now()
 		e.denials = 0
@@ -240,7 +255,16 @@ func (e *entry) lacks(l Limit, need float64, now time.Time) (Balance, bool) {
 	if !e.knows(l) || l.Volatile {
 		return Balance{}, false
 	}
-	return e.reading.lacks(need, e.sent-e.counted, now)
+	r := e.reading
+	b, lacks := r.lacks(need, e.sent-e.counted, now)
+	if wait := r.yield.until.Sub(now); wait > 0 && need >= r.yield.need {
+		b.Wait = max(b.Wait, wait)
+		if !lacks {
+			b.Left = r.Left
+		}
+		return b, true
+	}
+	return b, lacks
 }
 
 func (e *entry) denialsAt(now time.Time) float64 {

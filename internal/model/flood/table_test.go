@@ -12,6 +12,8 @@ import (
 
 var spent = Answer{Denied: true, Confirmed: true, Balance: &Balance{Wait: time.Minute}}
 
+func oneNode() int { return 1 }
+
 func deny(table *Table, key string, times int) {
 	for range times {
 		table.Learn(&Question{Limit: Limit{Key: key}, Asked: time.Now()}, spent)
@@ -20,7 +22,7 @@ func deny(table *Table, key string, times int) {
 
 func TestAFullTableKeepsTheBusiest(t *testing.T) {
 	simtime.Test(t, func(t *testing.T) {
-		table := NewTable(100)
+		table := NewTable(100, oneNode)
 		deny(table, "busy", 20)
 		for i := range 10_000 {
 			deny(table, strconv.Itoa(i), 1+i%3)
@@ -32,7 +34,7 @@ func TestAFullTableKeepsTheBusiest(t *testing.T) {
 
 func TestTheAgeOfABalanceCountsFromItsQuestion(t *testing.T) {
 	simtime.Test(t, func(t *testing.T) {
-		table := NewTable(100)
+		table := NewTable(100, oneNode)
 		consult := func(arrived time.Time) Advice { return table.Consult(Limit{Key: "k"}, 1, arrived, true) }
 		deny(table, "k", 20)
 		time.Sleep(MaxAge)
