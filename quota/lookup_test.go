@@ -145,7 +145,8 @@ func BenchmarkMatching(b *testing.B) {
 				}
 			}
 			median := func(all []float64) float64 { return slices.Sorted(slices.Values(all))[len(all)/2] }
-			few, many := median(samples[0]), median(samples[1])
+			few := median(samples[0])
+			many := median(samples[1])
 			b.ReportMetric(few, "ns/among-100")
 			b.ReportMetric(many, "ns/among-10000")
 			b.ReportMetric(many/few, "ratio")
