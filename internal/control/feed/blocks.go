@@ -2,7 +2,6 @@ package feed
 
 import (
 	"context"
-	"encoding/json"
 
 	weirv1 "github.com/weirhq/weir/gen/weir/v1"
 	"github.com/weirhq/weir/internal/control/blocklist"
@@ -14,15 +13,27 @@ type blockFeed struct {
 	position int64
 }
 
+// blockChanges lead from one position to next.
+type blockChanges struct {
+	encoded []byte
+	next    int64
+}
+
 // fill adds what has changed to a message.
-func (f *blockFeed) fill(ctx context.Context, m *weirv1.FollowResponse) error {
-	changes, position, err := f.store.Changes(ctx, f.position)
+func (f *blockFeed) fill(ctx context.Context, r *reader, m *weirv1.FollowResponse) error {
+	changes, err := r.round.blocks.at(f.position).get(ctx, r, func() (blockChanges, error) {
+		list, next, err := f.store.Changes(ctx, f.position)
+		if err != nil {
+			return blockChanges{}, err
+		}
+		encoded, err := encodeChanges(list)
+		return blockChanges{encoded: encoded, next: next}, err
+	})
 	if err != nil {
 		return err
 	}
-	f.position = position
-	if len(changes) > 0 {
-		m.Blocks, err = json.Marshal(changes)
-	}
-	return err
+
+	f.position = changes.next
+	m.Blocks = changes.encoded
+	return nil
 }

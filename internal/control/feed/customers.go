@@ -3,18 +3,17 @@ package feed
 import (
 	"context"
 
+	"google.golang.org/protobuf/proto"
+
 	weirv1 "github.com/weirhq/weir/gen/weir/v1"
 	"github.com/weirhq/weir/internal/model/directory"
-	"github.com/weirhq/weir/internal/rpc/wire"
-	"github.com/weirhq/weir/policystore"
 )
 
 // customerFeed is one node's position in the customer directory.
 type customerFeed struct {
 	changes directory.Feed
-	store   *policystore.Store
-	// asked is where the node was when it connected. It is nil for an older node, which is sent nothing.
-	asked *weirv1.DirectoryPosition
+	// older says that the node knows no directory, and is sent nothing.
+	older bool
 
 	started  bool
 	position int64
@@ -22,50 +21,42 @@ type customerFeed struct {
 	loadHead int64
 }
 
+// newCustomerFeed resumes at the node's position if its copy is complete and the database still has the history that led to it.
+func (f *Feed) newCustomerFeed(ctx context.Context, s *stream, asked *weirv1.DirectoryPosition) (*customerFeed, error) {
+	customers := &customerFeed{changes: f.Customers, older: asked == nil}
+	if asked.GetChange() <= 0 || asked.GetAbridged() {
+		return customers, nil
+	}
+
+	held, err := s.holds(ctx, asked.GetHistory())
+	if held {
+		customers.position = asked.GetChange()
+	}
+	return customers, err
+}
+
 // fill adds the next page of changes to a message. The first message always gets one.
-func (f *customerFeed) fill(ctx context.Context, m *weirv1.FollowResponse) (err error) {
-	if f.asked == nil {
+func (f *customerFeed) fill(ctx context.Context, r *reader, m *weirv1.FollowResponse) error {
+	if f.older {
 		return nil
 	}
 	first := !f.started
 	f.started = true
-	if first {
-		if f.position, err = f.resumeAt(ctx); err != nil {
-			return err
-		}
-	}
+
 	whole := first && f.position == 0
-	page, err := f.changes.Changes(ctx, f.position)
-	if err == nil && !whole && (f.position > page.Head || page.Horizon > max(f.position, f.loadHead)) {
+	next, err := r.source.pages.get(ctx, r, f.changes, f.position)
+	if err == nil && !whole && (f.position > next.head || next.horizon > max(f.position, f.loadHead)) {
 		whole = true
-		page, err = f.changes.Changes(ctx, 0)
+		next, err = r.source.pages.get(ctx, r, f.changes, 0)
 	}
-	if err != nil || !first && !whole && page.Position == f.position {
+	if err != nil || (!first && !whole && next.position == f.position) {
 		return err
 	}
-	f.position = page.Position
-	if whole {
-		f.loadHead = page.Head
-	}
-	m.Directory = &weirv1.DirectoryUpdate{Whole: whole, Unabridged: true, More: page.Position < page.Head, Position: &weirv1.DirectoryPosition{Change: page.Position}}
-	for _, c := range page.Changes {
-		record, err := wire.DirectoryRecord(c.Record)
-		if err != nil {
-			return err
-		}
-		m.Directory.Records = append(m.Directory.Records, record)
-	}
-	return nil
-}
 
-// resumeAt returns the node's position if its copy is complete and the database still has the history that led to it, and otherwise 0.
-func (f *customerFeed) resumeAt(ctx context.Context) (int64, error) {
-	history := f.asked.GetHistory()
-	if f.asked.GetChange() <= 0 || history.GetId() == "" || f.asked.GetAbridged() {
-		return 0, nil
+	f.position = next.position
+	if whole {
+		f.loadHead = next.head
 	}
-	if held, err := holds(ctx, f.store, history); !held {
-		return 0, err
-	}
-	return f.asked.GetChange(), nil
+	m.Directory = &weirv1.DirectoryUpdate{Whole: whole}
+	return proto.UnmarshalOptions{Merge: true}.Unmarshal(next.update, m.Directory)
 }

@@ -62,22 +62,31 @@ func TestANodeGetsTheWholeDirectoryOnlyWhenItMust(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			changes := &pagedChanges{head: 5, horizon: 3}
-			feed := customerFeed{changes: changes, store: policystore.New(history{memory.New(), []string{"earlier", "newest"}}), asked: c.asked}
-			assert.Equal(t, c.want, readPages(t, &feed))
-			assert.Equal(t, "nothing", readPages(t, &feed))
-			if changes.head++; c.asked != nil {
-				assert.Equal(t, "6", readPages(t, &feed))
-			}
+			f := Feed{Customers: changes, Policies: policystore.New(history{memory.New(), []string{"earlier", "newest"}})}
+			require.NoError(t, f.serve(t.Context(), nil, func(ctx context.Context, s *stream) error {
+				feed, err := f.newCustomerFeed(ctx, s, c.asked)
+				require.NoError(t, err)
+				assert.Equal(t, c.want, readPages(ctx, t, s.source, feed))
+				assert.Equal(t, "nothing", readPages(ctx, t, s.source, feed))
+				changes.head++
+				if c.asked != nil {
+					assert.Equal(t, "6", readPages(ctx, t, s.source, feed))
+				}
+				return nil
+			}))
 		})
 	}
 }
 
-func readPages(t *testing.T, feed *customerFeed) string {
+// newReader returns a reader as after a change.
+func newReader(s *source) *reader { return &reader{source: s, after: s.clock.next(), round: &round{}} }
+
+func readPages(ctx context.Context, t *testing.T, s *source, feed *customerFeed) string {
 	t.Helper()
 	words := []string{}
 	for more := true; more; {
 		var m weirv1.FollowResponse
-		require.NoError(t, feed.fill(t.Context(), &m))
+		require.NoError(t, feed.fill(ctx, newReader(s), &m))
 		u := m.GetDirectory()
 		if u == nil {
 			return "nothing"

@@ -1,4 +1,7 @@
 // Package feed decides what a coordinator sends to each node that follows it: first everything, then what has changed.
+//
+// Each stream has its own goroutine and positions, and holds nothing while it sends, so a slow node
+// delays no other. Streams share the results of their queries: the first to need one runs it.
 package feed
 
 import (
@@ -31,6 +34,9 @@ type Feed struct {
 	Recovery     *recovery.Review
 
 	open sync.Map // *context.CancelCauseFunc of each stream
+
+	mu     sync.Mutex
+	source *source
 }
 
 // Follower is a node that has opened a stream.
@@ -43,39 +49,54 @@ type Follower struct {
 }
 
 // Follow sends what a node has to know: all of it, then what changed, else a
-// heartbeat. Each time it reads anew, so a slow node gets the newest state and not
+// heartbeat. A slow node gets the newest state and not
 // the steps between. A policy without a share is not divided yet: its shares are even.
 func (f *Feed) Follow(ctx context.Context, node Follower, send func(*weirv1.FollowResponse) error) error {
-	region := node.Request.GetRegion()
-	if region == "" {
+	if node.Request.GetRegion() == "" {
 		return fmt.Errorf("%w: region is missing; send the node's region", quota.ErrInvalid)
 	}
+	return f.serve(ctx, node.Authorise, func(ctx context.Context, s *stream) error { return f.follow(ctx, s, node, send) })
+}
+
+func (f *Feed) follow(ctx context.Context, s *stream, node Follower, send func(*weirv1.FollowResponse) error) error {
+	copies, err := f.newCopyFeed(ctx, s, node.Request)
+	if err != nil {
+		return err
+	}
+	customers, err := f.newCustomerFeed(ctx, s, node.Request.GetDirectory())
+	if err != nil {
+		return err
+	}
+
 	var (
+		region    = node.Request.GetRegion()
 		known     = position(node.Request.GetPosition())
-		s         = stream{Feed: f, authorise: node.Authorise, cursor: policystore.Cursor{Head: policystore.Head{Position: known}}}
 		policies  = policyFeed{store: f.Policies, installation: f.Installation, features: node.Features, region: region, address: node.Address}
 		overrides = overrideFeed{store: f.Policies, older: !wire.Supports(node.Features, wire.FeatureSchedules)}
-		regions   = regionFeed{store: f.Policies, region: region}
+		regions   = regionFeed{region: region}
 		shares    = shareFeed{store: f.Shares, region: region}
-		customers = customerFeed{changes: f.Customers, store: f.Policies, asked: node.Request.GetDirectory()}
 		blocks    = blockFeed{store: f.Blocks}
-		copies    = f.newCopyFeed(node.Request)
 		message   *weirv1.FollowResponse
 	)
 	s.more = func() bool { return message.GetDirectory().GetMore() || copies.more() }
-	return s.run(ctx, func(ctx context.Context) error {
+	return s.run(ctx, func(ctx context.Context, r *reader) error {
+		if err := r.joinRound(ctx); err != nil {
+			return err
+		}
+
 		message = &weirv1.FollowResponse{}
-		for _, fill := range []func(context.Context, *weirv1.FollowResponse) error{
-			policies.fill, overrides.fill, regions.fill, shares.fill, blocks.fill, customers.fill, copies.fill,
+		regions.fill(r.round.regions, message)
+		for _, fill := range []func(context.Context, *reader, *weirv1.FollowResponse) error{
+			policies.fill, overrides.fill, blocks.fill, shares.fill, customers.fill, copies.fill,
 		} {
-			if err := fill(ctx, message); err != nil {
+			if err := fill(ctx, r, message); err != nil {
 				return err
 			}
 		}
 		return nil
 	}, func() error {
-		if s.cursor.ID != known.ID {
-			known = s.cursor.Position
+		if s.head.ID != known.ID {
+			known = s.head.Position
 			message.Position = positionMessage(known)
 		}
 		if update := message.GetDirectory(); update != nil {
@@ -87,21 +108,36 @@ func (f *Feed) Follow(ctx context.Context, node Follower, send func(*weirv1.Foll
 
 // WatchTokens sends all tokens whenever they have changed, and otherwise a heartbeat, for as long as authorise succeeds.
 func (f *Feed) WatchTokens(ctx context.Context, authorise func(context.Context) error, send func(*weirv1.WatchTokensResponse) error) error {
-	var read, sent []byte
-	s := stream{Feed: f, authorise: authorise}
-	return s.run(ctx, func(ctx context.Context) error {
-		tokens, err := f.Policies.Tokens(ctx)
-		if err == nil {
-			read, err = json.Marshal(append([]policystore.Token{}, tokens...))
-		}
-		return err
-	}, func() error {
-		message := &weirv1.WatchTokensResponse{}
-		if !bytes.Equal(read, sent) {
-			sent, message.Tokens = read, read
-		}
-		return send(message)
+	return f.serve(ctx, authorise, func(ctx context.Context, s *stream) error {
+		var read, sent []byte
+		return s.run(ctx, func(ctx context.Context, r *reader) (err error) {
+			read, err = r.source.tokens.get(ctx, r, func() ([]byte, error) { return f.readTokens(ctx) })
+			return err
+		}, func() error {
+			message := &weirv1.WatchTokensResponse{}
+			if !bytes.Equal(read, sent) {
+				sent = read
+				message.Tokens = read
+			}
+			return send(message)
+		})
 	})
+}
+
+func (f *Feed) readTokens(ctx context.Context) ([]byte, error) {
+	tokens, err := f.Policies.Tokens(ctx)
+	if err != nil {
+		return nil, err
+	}
+	return json.Marshal(append([]policystore.Token{}, tokens...))
+}
+
+// encodeChanges returns JSON, or nothing for an empty list.
+func encodeChanges[T any](changes []T) ([]byte, error) {
+	if len(changes) == 0 {
+		return nil, nil
+	}
+	return json.Marshal(changes)
 }
 
 func position(m *weirv1.HistoryPosition) policystore.Position {

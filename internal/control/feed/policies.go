@@ -12,6 +12,7 @@ import (
 	weirv1 "github.com/weirhq/weir/gen/weir/v1"
 	"github.com/weirhq/weir/internal/control/fleet"
 	"github.com/weirhq/weir/internal/control/installation"
+	"github.com/weirhq/weir/internal/model/mark"
 	"github.com/weirhq/weir/internal/rpc/wire"
 	"github.com/weirhq/weir/policystore"
 	"github.com/weirhq/weir/quota"
@@ -25,26 +26,49 @@ type policyFeed struct {
 	sent                      *int64
 }
 
+// encodedPolicies is a revision for the nodes that have the same features.
+type encodedPolicies struct {
+	set          []byte
+	installation string
+	generations  mark.Generations
+	unsupported  []string
+}
+
 // fill adds the policies that the node can run to a message, if they have changed.
-func (f *policyFeed) fill(ctx context.Context, m *weirv1.FollowResponse) error {
-	set, err := f.store.Newest(ctx)
-	if err != nil || f.sent != nil && *f.sent == set.Revision {
-		return err
+func (f *policyFeed) fill(ctx context.Context, r *reader, m *weirv1.FollowResponse) error {
+	set := r.round.set
+	if f.sent != nil && *f.sent == set.Revision {
+		return nil
 	}
-	f.sent = &set.Revision
-	if m.Installation, err = f.installation.ID(ctx); err != nil {
-		return err
-	}
-	m.Generations, err = f.store.Fills().At(ctx, set.Revision)
+	encoded, err := r.round.policies.at(f.features).get(ctx, r, func() (encodedPolicies, error) { return f.encode(ctx, set) })
 	if err != nil {
 		return err
 	}
-	if ids := fleet.Unsupported(set.Policies, f.features); len(ids) > 0 {
+
+	if ids := encoded.unsupported; len(ids) > 0 {
 		slog.Warn("a node is too old for some policies and does not enforce them; upgrade it", "region", f.region, "address", f.address, "policies", ids)
 	}
+	f.sent = new(set.Revision)
+	m.Policies = encoded.set
+	m.Installation = encoded.installation
+	m.Generations = encoded.generations
+	return nil
+}
+
+func (f *policyFeed) encode(ctx context.Context, set quota.Set) (e encodedPolicies, err error) {
+	e.installation, err = f.installation.ID(ctx)
+	if err != nil {
+		return e, err
+	}
+	e.generations, err = f.store.Fills().At(ctx, set.Revision)
+	if err != nil {
+		return e, err
+	}
+
+	e.unsupported = fleet.Unsupported(set.Policies, f.features)
 	set.Policies, _ = wire.SplitPolicies(set.Policies, f.features)
-	m.Policies, err = json.Marshal(set)
-	return err
+	e.set, err = json.Marshal(set)
+	return e, err
 }
 
 // shareFeed is the shares that one node has.
@@ -55,8 +79,8 @@ type shareFeed struct {
 }
 
 // fill adds the region's shares to a message, if any has changed.
-func (f *shareFeed) fill(ctx context.Context, m *weirv1.FollowResponse) error {
-	shares, err := f.store.Shares(ctx, f.region)
+func (f *shareFeed) fill(ctx context.Context, r *reader, m *weirv1.FollowResponse) error {
+	shares, err := r.source.shares.at(f.region).get(ctx, r, func() (map[string]float64, error) { return f.store.Shares(ctx, f.region) })
 	if err == nil && !maps.Equal(shares, f.sent) {
 		f.sent, m.Shares = shares, shares
 	}
@@ -69,29 +93,53 @@ type overrideFeed struct {
 	// older says that the node lacks wire.FeatureSchedules, and would skip an override that carries another.
 	older bool
 	// held has the overrides whose standing one an older node is sent when they expire.
-	held                 []quota.Override
-	overrides, schedules int64
+	held     []quota.Override
+	position overridePosition
+}
+
+type overridePosition struct{ overrides, schedules int64 }
+
+// overrideChanges lead from one position to next.
+type overrideChanges struct {
+	overrides                          []quota.Override
+	encodedOverrides, encodedSchedules []byte
+	next                               overridePosition
 }
 
 // fill adds what has changed to a message.
-func (f *overrideFeed) fill(ctx context.Context, m *weirv1.FollowResponse) (err error) {
-	var overrides []quota.Override
-	if overrides, f.overrides, err = f.store.ChangedOverrides(ctx, f.overrides); err != nil {
+func (f *overrideFeed) fill(ctx context.Context, r *reader, m *weirv1.FollowResponse) error {
+	changes, err := r.round.overrides.at(f.position).get(ctx, r, func() (overrideChanges, error) { return f.read(ctx) })
+	if err != nil {
 		return err
+	}
+
+	f.position = changes.next
+	if f.older {
+		m.Overrides, err = encodeChanges(f.oneAtATime(changes.overrides))
+		return err
+	}
+	m.Overrides = changes.encodedOverrides
+	m.Schedules = changes.encodedSchedules
+	return nil
+}
+
+func (f *overrideFeed) read(ctx context.Context) (c overrideChanges, err error) {
+	c.overrides, c.next.overrides, err = f.store.ChangedOverrides(ctx, f.position.overrides)
+	if err != nil {
+		return c, err
 	}
 	var schedules []quota.Schedule
-	if f.older {
-		overrides = f.oneAtATime(overrides)
-	} else if schedules, f.schedules, err = f.store.ChangedSchedules(ctx, f.schedules); err != nil {
-		return err
+	schedules, c.next.schedules, err = f.store.ChangedSchedules(ctx, f.position.schedules)
+	if err != nil {
+		return c, err
 	}
-	if len(overrides) > 0 {
-		m.Overrides, err = json.Marshal(overrides)
+
+	c.encodedOverrides, err = encodeChanges(c.overrides)
+	if err != nil {
+		return c, err
 	}
-	if err == nil && len(schedules) > 0 {
-		m.Schedules, err = json.Marshal(schedules)
-	}
-	return err
+	c.encodedSchedules, err = encodeChanges(schedules)
+	return c, err
 }
 
 // oneAtATime holds standing overrides back until they apply.
@@ -119,18 +167,13 @@ func (f *overrideFeed) oneAtATime(changed []quota.Override) (send []quota.Overri
 
 // regionFeed is what one node knows of the region list.
 type regionFeed struct {
-	store     *policystore.Store
 	region    string
 	sent      *weirv1.RegionStates
 	rollCalls int64
 }
 
 // fill adds the list to a message if it has changed, and passes on a roll call.
-func (f *regionFeed) fill(ctx context.Context, m *weirv1.FollowResponse) error {
-	regions, err := f.store.Regions(ctx)
-	if err != nil {
-		return err
-	}
+func (f *regionFeed) fill(regions []policystore.Region, m *weirv1.FollowResponse) {
 	states := map[string]string{}
 	for _, r := range regions {
 		states[r.Name] = string(r.State)
@@ -143,5 +186,4 @@ func (f *regionFeed) fill(ctx context.Context, m *weirv1.FollowResponse) error {
 		f.sent = &weirv1.RegionStates{States: states}
 		m.Regions = f.sent
 	}
-	return nil
 }

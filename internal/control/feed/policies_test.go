@@ -19,7 +19,7 @@ func TestAnOlderNodeIsSentOneOverrideAtATime(t *testing.T) {
 		feed := overrideFeed{store: policystore.New(rows), older: true}
 		next := func() string {
 			var m weirv1.FollowResponse
-			require.NoError(t, feed.fill(t.Context(), &m))
+			require.NoError(t, feed.fill(t.Context(), newReader(newSource(feed.store)), &m))
 			return string(m.GetOverrides())
 		}
 		for _, key := range []string{"kept", "removed"} {

@@ -5,7 +5,7 @@ import (
 	"fmt"
 	"time"
 
-	"github.com/weirhq/weir/internal/rpc/wire"
+	weirv1 "github.com/weirhq/weir/gen/weir/v1"
 	"github.com/weirhq/weir/policystore"
 	"github.com/weirhq/weir/quota"
 )
@@ -15,6 +15,7 @@ var errReplaced = fmt.Errorf("%w: the database was restored, replaced or restart
 
 // Restart ends all streams, also those that wait for a database server that is gone.
 func (f *Feed) Restart() {
+	f.currentSource().replaced.Store(true)
 	f.open.Range(func(key, _ any) bool {
 		cancel, _ := key.(*context.CancelCauseFunc)
 		(*cancel)(errReplaced)
@@ -22,35 +23,38 @@ func (f *Feed) Restart() {
 	})
 }
 
+func (f *Feed) currentSource() *source {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	if f.source == nil || f.source.replaced.Load() {
+		f.source = newSource(f.Policies)
+	}
+	return f.source
+}
+
 // stream is the state of one stream to a node.
 type stream struct {
-	*Feed
+	source *source
 	// authorise fails once the stream's credentials are no longer valid.
 	authorise func(context.Context) error
-	cursor    policystore.Cursor
+	// head is where the database stood after the stream's last read.
+	head policystore.Head
 	// more, when set, reports that the last read left something for the next.
 	more func() bool
 }
 
-// run reads and sends now, after each change and at each heartbeat, while the stream's credentials are valid.
-// It sends only what was read from the complete database with which the stream began.
-func (s *stream) run(ctx context.Context, read func(context.Context) error, send func() error) error {
+// serve calls use with a new stream, which Restart can end.
+func (f *Feed) serve(ctx context.Context, authorise func(context.Context) error, use func(context.Context, *stream) error) error {
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
-	s.open.Store(&cancel, nil)
-	defer s.open.Delete(&cancel)
-	_, err := s.Policies.Advance(ctx, &s.cursor)
-	for err == nil {
-		changed := s.Policies.Changed()
-		err = s.step(ctx, read, send)
-		if err == nil && (s.more == nil || !s.more()) {
-			select {
-			case <-ctx.Done():
-				err = ctx.Err()
-			case <-changed:
-			case <-time.After(wire.Heartbeat):
-			}
-		}
+	f.open.Store(&cancel, nil)
+	defer f.open.Delete(&cancel)
+
+	from := f.currentSource()
+	first := reader{source: from, after: from.clock.next()}
+	head, err := first.confirm(ctx)
+	if err == nil {
+		err = use(ctx, &stream{source: from, authorise: authorise, head: head})
 	}
 	if ctx.Err() != nil {
 		return context.Cause(ctx)
@@ -58,18 +62,56 @@ func (s *stream) run(ctx context.Context, read func(context.Context) error, send
 	return err
 }
 
-func (s *stream) step(ctx context.Context, read func(context.Context) error, send func() error) error {
+// holds reports whether the database's history contains a node's position. It records a loss.
+func (s *stream) holds(ctx context.Context, p *weirv1.HistoryPosition) (bool, error) {
+	switch p.GetId() {
+	case "":
+		return false, nil
+	case s.head.ID:
+		return true, nil
+	}
+
+	cursor := policystore.Cursor{Head: policystore.Head{Position: position(p), Generation: s.head.Generation}}
+	continuous, err := s.source.store.Advance(ctx, &cursor)
+	return continuous && s.head.ID != "", err
+}
+
+// run reads and sends now, after each change and at each heartbeat, while the stream's credentials are valid.
+// It sends only what was read from the complete database with which the stream began.
+func (s *stream) run(ctx context.Context, read func(context.Context, *reader) error, send func() error) error {
+	// Another coordinator may have sent the node a change of which this one has not been notified yet.
+	opened := s.source.clock.next()
+	for ctx.Err() == nil {
+		quiet := s.source.quietNow()
+		if err := s.step(ctx, max(opened, quiet.began), read, send); err != nil {
+			return err
+		}
+
+		if s.more == nil || !s.more() {
+			select {
+			case <-ctx.Done():
+			case <-quiet.changed:
+			case <-time.After(time.Until(quiet.heartbeat)):
+			}
+		}
+	}
+	return ctx.Err()
+}
+
+func (s *stream) step(ctx context.Context, after tick, read func(context.Context, *reader) error, send func() error) error {
 	if err := s.authorise(ctx); err != nil {
 		return err
 	}
-	if err := read(ctx); err != nil {
+
+	r := &reader{source: s.source, after: after}
+	if err := read(ctx, r); err != nil {
 		return err
 	}
-	switch continuous, err := s.Policies.Advance(ctx, &s.cursor); {
-	case err != nil:
+	head, err := r.confirm(ctx)
+	if err != nil {
 		return err
-	case !continuous:
-		return errReplaced
 	}
+
+	s.head = head
 	return send()
 }

@@ -22,7 +22,8 @@ type change struct {
 	Block    *blocklist.Trace `json:"block,omitempty"`
 }
 
-// Trail reads the audit entries after a time, and keeps up with new ones. It is not safe for concurrent use.
+// Trail reads the audit entries after a time, and keeps up with new ones. It is not safe for concurrent use,
+// but a copy continues independently.
 type Trail struct {
 	review *Review
 	after  time.Time
@@ -33,6 +34,18 @@ type Trail struct {
 
 // Trail starts to read after a time.
 func (r *Review) Trail(after time.Time) *Trail { return &Trail{review: r, after: after} }
+
+// TrailPosition is equal for trails that have the same steps ahead.
+type TrailPosition struct {
+	after  time.Time
+	newest int64
+	unsent int
+}
+
+// Position returns how far the trail has been read.
+func (t *Trail) Position() TrailPosition {
+	return TrailPosition{t.after.UTC(), t.newest, len(t.unsent)}
+}
 
 // More reports whether the last Next has left steps for another.
 func (t *Trail) More() bool { return len(t.unsent) > 0 }
@@ -62,7 +75,7 @@ func (t *Trail) Next(ctx context.Context) (steps []*weirv1.TrailStep, err error)
 		steps = append(steps, &weirv1.TrailStep{Position: &weirv1.HistoryPosition{Id: e.ID, Time: timestamppb.New(e.Time)}, Change: text})
 		size += len(text)
 	}
-	t.unsent = t.unsent[len(steps):]
+	t.unsent = slices.Clip(t.unsent[len(steps):])
 	return steps, nil
 }
 
