@@ -45,13 +45,25 @@ type State struct {
 
 // Demand returns what the nodes reported, by policy and region.
 func (s State) Demand(nodes []Node) map[string]map[string]float64 {
-	demand := map[string]map[string]float64{}
+	// Summing by region first takes one map access for each of the nodes × policies numbers.
+	byRegion := map[string]map[string]float64{}
 	for _, node := range nodes {
+		if byRegion[node.Region] == nil {
+			byRegion[node.Region] = map[string]float64{}
+		}
+		sums := byRegion[node.Region]
 		for policy, d := range s.Reports[node].Demand {
+			sums[policy] += d
+		}
+	}
+
+	demand := map[string]map[string]float64{}
+	for region, sums := range byRegion {
+		for policy, d := range sums {
 			if demand[policy] == nil {
 				demand[policy] = map[string]float64{}
 			}
-			demand[policy][node.Region] += d
+			demand[policy][region] = d
 		}
 	}
 	return demand

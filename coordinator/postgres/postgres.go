@@ -7,6 +7,7 @@ package postgres
 import (
 	"context"
 	"encoding/json"
+	"sync/atomic"
 	"time"
 
 	"github.com/jackc/pgx/v5"
@@ -20,24 +21,35 @@ import (
 
 // Store is a coordinator.Store on tables of package migrations. Nothing in it needs
 // a session, so it works through a transaction pooler.
-type Store struct{ pool *pgxpool.Pool }
+type Store struct {
+	pool  *pgxpool.Pool
+	known *atomic.Pointer[reports]
+}
 
 // New returns a store. The pool stays the caller's; it needs two connections at
 // least, since policies are read while a change is under way.
-func New(pool *pgxpool.Pool) *Store { return &Store{pool} }
+func New(pool *pgxpool.Pool) *Store {
+	s := &Store{pool: pool, known: &atomic.Pointer[reports]{}}
+	s.known.Store(&reports{})
+	return s
+}
 
 // Update changes divisions in one transaction under a lock.
 func (s *Store) Update(ctx context.Context, change func(coordinator.State) (coordinator.Changes, error)) error {
+	// The transaction may not idle for long, so it is left only the reports that arrive from now on.
+	if err := s.readReports(ctx); err != nil {
+		return postgres.Translate(err)
+	}
 	return pgtx.Run(ctx, s.pool, pgtx.Advisory("shares", 2*time.Second), func(tx pgx.Tx) ([]policystore.AuditEntry, error) {
-		return nil, postgres.Translate(update(ctx, tx, change))
+		return nil, postgres.Translate(s.update(ctx, tx, change))
 	})
 }
 
-func update(ctx context.Context, tx pgx.Tx, change func(coordinator.State) (coordinator.Changes, error)) error {
+func (s *Store) update(ctx context.Context, tx pgx.Tx, change func(coordinator.State) (coordinator.Changes, error)) error {
 	if _, err := tx.Exec(ctx, `DELETE FROM nodes WHERE last_seen < now() - interval '1 hour'`); err != nil {
 		return err
 	}
-	state, err := scan(tx.QueryRow(ctx, everything))
+	state, err := s.readState(ctx, tx)
 	if err != nil {
 		return err
 	}
@@ -59,28 +71,8 @@ func update(ctx context.Context, tx pgx.Tx, change func(coordinator.State) (coor
 
 // State returns everything.
 func (s *Store) State(ctx context.Context) (coordinator.State, error) {
-	state, err := scan(s.pool.QueryRow(ctx, everything))
+	state, err := s.readState(ctx, s.pool)
 	return state, postgres.Translate(err)
-}
-
-// everything in one statement is everything of one moment.
-const everything = `SELECT clock_timestamp(),
-	(SELECT coalesce(jsonb_object_agg(policy, d), '{}') FROM (
-		SELECT policy, jsonb_build_object('shares', jsonb_object_agg(region, share), 'moved', max(moved_at)) AS d
-		FROM shares GROUP BY policy) p),
-	(SELECT coalesce(jsonb_agg(n), '[]') FROM (SELECT region, name, demand, last_seen AS seen FROM nodes) n)`
-
-func scan(row pgx.Row) (coordinator.State, error) {
-	s := coordinator.State{Reports: map[coordinator.Node]coordinator.Report{}}
-	var reports []struct {
-		coordinator.Node
-		coordinator.Report
-	}
-	err := row.Scan(&s.Now, &s.Divisions, &reports)
-	for _, r := range reports {
-		s.Reports[r.Node] = r.Report
-	}
-	return s, err
 }
 
 // Shares returns those of a region.

@@ -1,15 +1,21 @@
 package postgres_test
 
 import (
+	"bytes"
 	"context"
 	"maps"
 	"math"
+	"net"
 	"reflect"
+	"strconv"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"time"
 
+	"github.com/jackc/pgx/v5/pgconn"
 	"github.com/jackc/pgx/v5/pgxpool"
+	"github.com/stretchr/testify/require"
 
 	"github.com/weirhq/weir/coordinator"
 	"github.com/weirhq/weir/coordinator/postgres"
@@ -23,17 +29,17 @@ import (
 
 func TestMain(m *testing.M) { testenv.Main(m) }
 
-func open(t *testing.T) *pgxpool.Pool {
-	t.Helper()
-	url := testenv.Postgres(t)
-	if err := migrations.Up(t.Context(), url); err != nil {
-		t.Fatal(err)
+func open(tb testing.TB) *pgxpool.Pool {
+	tb.Helper()
+	url := testenv.Postgres(tb)
+	if err := migrations.Up(tb.Context(), url); err != nil {
+		tb.Fatal(err)
 	}
-	pool, err := policypg.Open(t.Context(), url)
+	pool, err := policypg.Open(tb.Context(), url)
 	if err != nil {
-		t.Fatal(err)
+		tb.Fatal(err)
 	}
-	t.Cleanup(pool.Close)
+	tb.Cleanup(pool.Close)
 	return pool
 }
 
@@ -77,6 +83,59 @@ func TestStores(t *testing.T) {
 	}
 	if m, p := do(coordinator.NewMemory()), do(postgres.New(open(t))); !reflect.DeepEqual(m, p) {
 		t.Errorf("memory:\n%v\npostgres:\n%v", m, p)
+	}
+}
+
+// countedConn counts the bytes that it has received since the last transaction began, and in all.
+type countedConn struct {
+	net.Conn
+	sinceBegin, total *atomic.Int64
+}
+
+func (c countedConn) Write(p []byte) (int, error) {
+	if bytes.Contains(p, []byte("begin")) {
+		c.sinceBegin.Store(0)
+	}
+	return c.Conn.Write(p)
+}
+
+func (c countedConn) Read(p []byte) (int, error) {
+	n, err := c.Conn.Read(p)
+	c.sinceBegin.Add(int64(n))
+	c.total.Add(int64(n))
+	return n, err
+}
+
+func TestAReportIsReadOnceAndOutsideTheLock(t *testing.T) {
+	const policies = 10_000
+	var sinceBegin, total atomic.Int64
+	plain := open(t)
+	config := plain.Config()
+	config.ConnConfig.AfterNetConnect = func(_ context.Context, _ *pgconn.Config, conn net.Conn) (net.Conn, error) {
+		return countedConn{conn, &sinceBegin, &total}, nil
+	}
+	pool, err := pgxpool.NewWithConfig(t.Context(), config)
+	require.NoError(t, err)
+	defer pool.Close()
+
+	s := postgres.New(pool)
+	node := coordinator.Node{Region: "us", Name: "1"}
+	demand := map[string]float64{}
+	look := func(state coordinator.State) (coordinator.Changes, error) {
+		require.True(t, maps.Equal(demand, state.Reports[node].Demand))
+		return nil, nil
+	}
+	for _, rate := range []float64{1, 2} {
+		for i := range policies {
+			demand[strconv.Itoa(i)] = rate
+		}
+		require.NoError(t, postgres.New(plain).Report(t.Context(), node, demand))
+		require.NoError(t, s.Update(t.Context(), look))
+		require.Less(t, sinceBegin.Load(), int64(policies), "bytes under the lock")
+
+		total.Store(0)
+		require.NoError(t, s.Update(t.Context(), look))
+		require.Less(t, total.Load(), int64(policies), "bytes of the next look")
 	}
 }
 
