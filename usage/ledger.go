@@ -12,6 +12,7 @@ package usage
 import (
 	"context"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
@@ -64,6 +65,8 @@ type Ledger struct {
 	metrics   metrics
 	gaps      *gaps.Tracker
 	warnings  *throttle.Log
+	// merged counts the records of all reports.
+	merged *atomic.Int64
 	// issued holds the last checkpoint that this process gave to each region.
 	issued *sync.Map
 	// silentSince holds since when each region has failed to say which corrections it holds.
@@ -78,7 +81,7 @@ func New(c Config) *Ledger {
 		c.Regions = noRegions{}
 	}
 	l := &Ledger{
-		store: complete(c.Store), policies: c.Policies, regions: c.Regions, warnings: &throttle.Log{},
+		store: complete(c.Store), policies: c.Policies, regions: c.Regions, warnings: &throttle.Log{}, merged: &atomic.Int64{},
 		webhook: c.Webhook, metrics: newMetrics(c.Registerer), issued: &sync.Map{}, silentSince: &sync.Map{},
 		retention: retention{all: c.Retention, hourly: c.HourlyRetention, daily: c.DailyRetention},
 	}

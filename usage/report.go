@@ -19,11 +19,15 @@ const maxText = report.MaxText
 // A malformed record is logged and returned unmerged, so that it cannot block its batch.
 func (l *Ledger) ReportUsage(ctx context.Context, batch []quota.Usage) ([]quota.Record, error) {
 	valid := slices.DeleteFunc(slices.Clone(batch), malformed)
+	before := l.merged.Load()
 	entries, err := l.record(ctx, valid)
 	if err != nil {
 		return nil, err
 	}
+	report.NoteOthers(ctx, l.merged.Load()-before)
+	l.merged.Add(int64(len(valid)))
 	l.metrics.merged.Add(float64(len(valid)))
+
 	records := make([]quota.Record, len(batch))
 	for i, u := range batch {
 		e, ok := entries[u.Account.Key]

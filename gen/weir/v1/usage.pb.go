@@ -1273,7 +1273,9 @@ type ReportUsageResponse struct {
 	// Scan can wait answers a backlog: no node of the region has left usage to a scan of Redis.
 	ScanCanWait bool `protobuf:"varint,5,opt,name=scan_can_wait,json=scanCanWait,proto3" json:"scan_can_wait,omitempty"`
 	// Takes losses says that the coordinator stores the losses of a backlog.
-	TakesLosses   bool `protobuf:"varint,6,opt,name=takes_losses,json=takesLosses,proto3" json:"takes_losses,omitempty"`
+	TakesLosses bool `protobuf:"varint,6,opt,name=takes_losses,json=takesLosses,proto3" json:"takes_losses,omitempty"`
+	// Other records counts those that the coordinator merged for other requests during this one.
+	OtherRecords  int64 `protobuf:"varint,7,opt,name=other_records,json=otherRecords,proto3" json:"other_records,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1348,6 +1350,13 @@ func (x *ReportUsageResponse) GetTakesLosses() bool {
 		return x.TakesLosses
 	}
 	return false
+}
+
+func (x *ReportUsageResponse) GetOtherRecords() int64 {
+	if x != nil {
+		return x.OtherRecords
+	}
+	return 0
 }
 
 // UsageGap is a span in which a region's usage may have been lost.
@@ -1769,7 +1778,7 @@ const file_weir_v1_usage_proto_rawDesc = "" +
 	"\buntil_us\x18\x03 \x01(\x03R\auntilUs\"F\n" +
 	"\rRecoveryClaim\x12\x12\n" +
 	"\x04node\x18\x01 \x01(\tR\x04node\x12!\n" +
-	"\frecovered_us\x18\x02 \x01(\x03R\vrecoveredUs\"\xa2\x02\n" +
+	"\frecovered_us\x18\x02 \x01(\x03R\vrecoveredUs\"\xc7\x02\n" +
 	"\x13ReportUsageResponse\x12.\n" +
 	"\arecords\x18\x01 \x03(\v2\x14.weir.v1.QuotaRecordR\arecords\x12(\n" +
 	"\rcheckpoint_us\x18\x02 \x01(\x03H\x00R\fcheckpointUs\x88\x01\x01\x12\"\n" +
@@ -1777,7 +1786,8 @@ const file_weir_v1_usage_proto_rawDesc = "" +
 	"recover_us\x18\x03 \x01(\x03H\x01R\trecoverUs\x88\x01\x01\x12\x1a\n" +
 	"\x06now_us\x18\x04 \x01(\x03H\x02R\x05nowUs\x88\x01\x01\x12\"\n" +
 	"\rscan_can_wait\x18\x05 \x01(\bR\vscanCanWait\x12!\n" +
-	"\ftakes_losses\x18\x06 \x01(\bR\vtakesLossesB\x10\n" +
+	"\ftakes_losses\x18\x06 \x01(\bR\vtakesLosses\x12#\n" +
+	"\rother_records\x18\a \x01(\x03R\fotherRecordsB\x10\n" +
 	"\x0e_checkpoint_usB\r\n" +
 	"\v_recover_usB\t\n" +
 	"\a_now_us\"\x84\x02\n" +

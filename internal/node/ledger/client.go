@@ -55,6 +55,9 @@ func NewClient(client *http.Client, coordinators []string) *Client {
 	return c
 }
 
+// Coordinators returns the list that chooses where reports go.
+func (c *Client) Coordinators() *failover.List { return &c.coordinators }
+
 // ReportUsage implements regional.Ledger. Reports are idempotent, so any failure moves on to the next coordinator.
 func (c *Client) ReportUsage(ctx context.Context, batch []quota.Usage) ([]quota.Record, error) {
 	request := &weirv1.ReportUsageRequest{OnlyNews: true}
@@ -68,6 +71,8 @@ func (c *Client) ReportUsage(ctx context.Context, batch []quota.Usage) ([]quota.
 	if err != nil {
 		return nil, err
 	}
+	report.NoteOthers(ctx, response.GetOtherRecords())
+
 	records := make([]quota.Record, len(batch))
 	for i, m := range response.GetRecords() {
 		if len(m.GetWriters()) == 0 && m.GetGranted() == 0 { // the ledger knows no more than was sent

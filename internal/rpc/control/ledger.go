@@ -23,7 +23,9 @@ func (l Ledger) ReportUsage(ctx context.Context, r *weirv1.ReportUsageRequest) (
 	response := &weirv1.ReportUsageResponse{}
 	defer func() { response.NowUs = new(time.Now().UnixMicro()) }()
 	merge := func() error {
-		records, err := l.Ledger.ReportUsage(ctx, batch)
+		counting, others := report.CountOthers(ctx)
+		records, err := l.Ledger.ReportUsage(counting, batch)
+		response.OtherRecords = others.Load()
 		for i, record := range records {
 			m := &weirv1.QuotaRecord{}
 			if !r.GetOnlyNews() || report.Adds(&record, &batch[i].Record) {

@@ -8,6 +8,7 @@ import (
 
 	"github.com/weirhq/weir/internal/base/background"
 	"github.com/weirhq/weir/internal/base/throttle"
+	"github.com/weirhq/weir/internal/model/report"
 	"github.com/weirhq/weir/quota"
 	"github.com/weirhq/weir/regional/internal/cluster"
 )
@@ -30,7 +31,7 @@ type Ledger struct {
 
 func newLedger(c *Config) *Ledger {
 	l := &Ledger{Safeguards: c.Ledger, client: c.Ledger, self: c.Self, work: c.Work, reads: make(chan struct{}, maxLedgerReads)}
-	l.pace.size.Store(firstReportSize)
+	l.pace.size = firstReportSize
 	return l
 }
 
@@ -42,25 +43,7 @@ const (
 	ReportTimeout = 30 * time.Second
 	// closingTimeout ends a report when the node stops.
 	closingTimeout = 5 * time.Second
-	// A report should take about reportTime. Its size adapts, so that a slow ledger answers before the timeout.
-	reportTime      = time.Second
-	minReportSize   = 8
-	firstReportSize = 125
-	maxReportSize   = 500
 )
-
-// pace is the number of records in a report.
-type pace struct{ size atomic.Int64 }
-
-// adapt takes note of how long a report of n records took.
-func (p *pace) adapt(n int, took time.Duration) {
-	switch size := p.size.Load(); {
-	case took > reportTime:
-		p.size.Store(max(minReportSize, min(size, int64(n)*int64(reportTime)/int64(took))))
-	case took < reportTime/2 && int64(n) >= size:
-		p.size.Store(min(maxReportSize, size+size/2))
-	}
-}
 
 // Report returns one compared record for each usage, or none and an error.
 func (l *Ledger) Report(ctx context.Context, usage []quota.Usage, timeout time.Duration) ([]quota.Record, error) {
@@ -74,8 +57,9 @@ func (l *Ledger) Report(ctx context.Context, usage []quota.Usage, timeout time.D
 
 	began := time.Now()
 	replies := l.replies.Load()
-	records, err := l.client.ReportUsage(calling, usage)
-	l.pace.adapt(len(usage), time.Since(began))
+	counting, others := report.CountOthers(calling)
+	records, err := l.client.ReportUsage(counting, usage)
+	l.pace.adapt(sentReport{began: began, records: len(usage), others: others.Load(), failed: err != nil})
 	if err == nil && len(records) != len(usage) {
 		err = fmt.Errorf("the ledger returned %d records for %d", len(records), len(usage))
 	}
@@ -163,4 +147,4 @@ func (l *Ledger) Down() bool { return l.down.Load() }
 func (l *Ledger) Answers() bool { return l.Exists() && !l.Down() }
 
 // ReportSize returns the number of records that the next report should have.
-func (l *Ledger) ReportSize() int { return int(l.pace.size.Load()) }
+func (l *Ledger) ReportSize() int { return l.pace.next() }

@@ -1,0 +1,3 @@
+package copies
+
+var NewLedger = newLedger
