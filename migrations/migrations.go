@@ -12,7 +12,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/jackc/pgx/v5"
+	"github.com/jackc/pgx/v5/pgxpool"
 	"github.com/jackc/pgx/v5/stdlib"
 	"github.com/pressly/goose/v3"
 	"github.com/pressly/goose/v3/lock"
@@ -42,12 +42,13 @@ func Up(ctx context.Context, url string) error {
 }
 
 func run(ctx context.Context, url string, do func(*goose.Provider, *sql.DB) error) error {
-	config, err := pgx.ParseConfig(url)
+	// The URL may size a coordinator's pool. The server would refuse those parameters.
+	config, err := pgxpool.ParseConfig(url)
 	if err != nil {
 		return fmt.Errorf("migrate: %w", err)
 	}
-	pgconfig.Apply(config)
-	db := sql.OpenDB(timeoutConnector{stdlib.GetConnector(*config)})
+	pgconfig.Apply(config.ConnConfig)
+	db := sql.OpenDB(timeoutConnector{stdlib.GetConnector(*config.ConnConfig)})
 	defer db.Close()
 	// The lock of a session would not survive a pooler.
 	locker, err := lock.NewPostgresTableLocker(lock.WithTableLockTimeout(100*time.Millisecond, 3000))

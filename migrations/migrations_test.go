@@ -38,6 +38,10 @@ func TestUpDownUp(t *testing.T) {
 	}
 }
 
+func TestUpTakesTheURLOfACoordinator(t *testing.T) {
+	require.NoError(t, Up(t.Context(), testenv.Postgres(t)+"&pool_max_conns=16"))
+}
+
 // A dump of an earlier release lacks the table, and must become the same installation again.
 func TestADumpFromBeforeTheInstallationIDGetsTheSameID(t *testing.T) {
 	idAfterUp := func(url string) (id string) {

@@ -2,6 +2,7 @@ package app
 
 import (
 	"context"
+	"fmt"
 	"log/slog"
 	"net"
 	"sync"
@@ -13,6 +14,7 @@ import (
 
 	"github.com/weirhq/weir/internal/base/background"
 	"github.com/weirhq/weir/policystore/postgres"
+	"github.com/weirhq/weir/quota"
 )
 
 // pools are a coordinator's connections to PostgreSQL.
@@ -32,6 +34,11 @@ func (d *Database) openPools(ctx context.Context) (_ *pools, err error) {
 		return nil, err
 	}
 	config := p.watch.Config()
+	if config.MaxConns < 2 { // a rebalance reads the policies beside its transaction
+		p.watch.Close()
+		return nil, fmt.Errorf("%w: --postgres: pool_max_conns: must be at least 2; raise or omit it", quota.ErrInvalid)
+	}
+
 	dial := config.ConnConfig.DialFunc
 	config.ConnConfig.DialFunc = func(ctx context.Context, network, address string) (net.Conn, error) {
 		conn, err := dial(ctx, network, address)
