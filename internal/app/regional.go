@@ -73,7 +73,7 @@ func (c *RegionalConfig) Register(f *pflag.FlagSet) {
 	f.StringVar(&c.Advertise, "advertise", "", "URL at which other nodes reach this one (default: host and port of --listen, with https under --tls-cert)")
 	c.redisConfig.register(f)
 	c.Gateways.Register(f)
-	f.StringSliceVar(&c.Coordinators, "coordinator", nil, "URLs of the coordinators; the node fails over between them")
+	f.StringSliceVar(&c.Coordinators, "coordinator", nil, "URLs of the coordinators, nearest first; the node uses the first that works")
 	f.StringVar(&c.Policies, "policies", "", "read policies from this file or directory instead of from a coordinator")
 	f.StringVar(&c.Snapshot, "snapshot", "", "keep the last policies, overrides, customers, shares and token hashes in this file and beside it, to start without a coordinator; the node also keeps unreported usage there, for after a stop or crash")
 	f.BoolVar(&c.SnapshotTemporary, "snapshot-temporary", false, "the snapshot's volume is deleted with the node, like an emptyDir; usage that is left there is logged as lost")
@@ -207,6 +207,7 @@ func (c *RegionalConfig) run(ctx, signal context.Context, r nodeResources, befor
 		return nil
 	})
 	f.Start(ctx, group, reg, before)
+	failBack(ctx, group, f)
 	recoverUsage(ctx, group, limiter, store, g)
 	serving, stop := context.WithCancel(context.WithoutCancel(ctx))
 	group.Go(func() error {

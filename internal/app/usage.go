@@ -14,6 +14,7 @@ import (
 
 	"github.com/weirhq/weir/internal/credentials"
 	"github.com/weirhq/weir/internal/gossip"
+	"github.com/weirhq/weir/internal/node/follow"
 	"github.com/weirhq/weir/internal/node/ledger"
 	"github.com/weirhq/weir/quota"
 	"github.com/weirhq/weir/regional"
@@ -80,5 +81,12 @@ func recoverUsage(ctx context.Context, group *errgroup.Group, limiter *regional.
 			client.Recover(ctx, ledger.Recovery{Region: limiter.Region, Node: limiter.Node, Store: store, ReportAll: limiter.ReportAllUsage, Announce: g.SetHolding})
 			return nil
 		})
+	}
+}
+
+// failBack has a node that reports to coordinators return to the first one after a failover.
+func failBack(ctx context.Context, group *errgroup.Group, f *follow.Follower) {
+	if client, ok := f.Limiter.Ledger.(*ledger.Client); ok {
+		group.Go(func() error { f.KeepFailingBack(ctx, client.Coordinators()); return nil })
 	}
 }

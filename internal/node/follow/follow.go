@@ -51,6 +51,8 @@ type Config struct {
 // New returns a Follower that does nothing until Start.
 func New(c Config) *Follower {
 	f := &Follower{Config: c, auditors: failover.List{URLs: c.Coordinators}, reported: time.Now(), older: map[string]bool{}}
+	f.policySources.URLs = c.Coordinators
+	f.tokenSources.URLs = c.Coordinators
 	f.Installation = cmp.Or(c.Installation, &Installation{})
 	f.customers.table, f.customers.saved = c.Limiter.Customers, c.Snapshot != ""
 	f.denials = &denialReporter{tally: c.Denials, client: c.Client, coordinators: failover.List{URLs: c.Coordinators}}
@@ -61,6 +63,8 @@ func New(c Config) *Follower {
 // Follower keeps a node's policies, shares and tokens up to date.
 type Follower struct {
 	Config
+	policySources, tokenSources failover.List
+
 	audit    auditQueue
 	auditors failover.List
 	denials  *denialReporter
@@ -108,11 +112,11 @@ func (f *Follower) Start(ctx context.Context, group *errgroup.Group, reg prometh
 	group.Go(func() error {
 		background.Run(func() { f.loadCustomers(ctx, required) }) // a coordinator sends them otherwise
 		background.Run(f.loadCopy)
-		return f.follow(ctx, "cannot reach a coordinator; keeping the current policies", f.readPolicyStream)
+		return f.follow(ctx, &f.policySources, "cannot reach a coordinator; keeping the current policies", f.readPolicyStream)
 	})
 	if f.Tokens.Follows {
 		group.Go(func() error {
-			return f.follow(ctx, "cannot reach a coordinator; keeping the current API tokens", f.readTokenStream)
+			return f.follow(ctx, &f.tokenSources, "cannot reach a coordinator; keeping the current API tokens", f.readTokenStream)
 		})
 	}
 	group.Go(func() error { background.Every(ctx, time.Second/4, func() { f.flushAudit(ctx) }); return nil })

@@ -14,6 +14,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	weirv1 "github.com/weirhq/weir/gen/weir/v1"
+	"github.com/weirhq/weir/internal/base/failover"
 	"github.com/weirhq/weir/internal/node/lookup"
 	"github.com/weirhq/weir/internal/rpc/auth"
 	"github.com/weirhq/weir/internal/test/testenv/simtime"
@@ -63,7 +64,7 @@ func TestASilentCoordinatorIsLeft(t *testing.T) {
 		defer cancel()
 		began := time.Now()
 		var calls []string
-		require.NoError(t, (&Follower{Config: Config{Coordinators: []string{"a", "b"}}}).follow(ctx, "lost", func(ctx context.Context, url string, heard func()) error {
+		require.NoError(t, (&Follower{}).follow(ctx, &failover.List{URLs: []string{"a", "b"}}, "lost", func(ctx context.Context, url string, heard func()) error {
 			calls = append(calls, fmt.Sprint(url, " ", time.Since(began)))
 			time.Sleep(10 * time.Second)
 			heard()

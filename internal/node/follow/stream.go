@@ -14,11 +14,10 @@ import (
 
 // follow reads a stream from one coordinator, and from the next when it ends or falls
 // silent. read calls heard for each message.
-func (f *Follower) follow(ctx context.Context, warning string, read func(ctx context.Context, url string, heard func()) error) error {
+func (f *Follower) follow(ctx context.Context, coordinators *failover.List, warning string, read func(ctx context.Context, url string, heard func()) error) error {
 	const maxSilence = 3 * wire.Heartbeat
-	coordinators := failover.List{URLs: f.Coordinators}
 	background.NowAndEvery(ctx, time.Second, func() {
-		_ = coordinators.Try(func(url string) error { // logs its own error
+		coordinators.Stream(ctx, func(ctx context.Context, url string) {
 			call, cancel := context.WithCancelCause(ctx)
 			defer cancel(nil)
 			silence := time.AfterFunc(maxSilence, func() { cancel(errors.New("the coordinator sent no heartbeat")) })
@@ -33,7 +32,6 @@ func (f *Follower) follow(ctx context.Context, warning string, read func(ctx con
 			if ctx.Err() == nil {
 				f.log.Warn(ctx, warning, "coordinator", url, "error", err)
 			}
-			return err
 		})
 	})
 	return nil
