@@ -21,8 +21,15 @@ const (
 type pace struct {
 	mu   sync.Mutex
 	size int
-	// slowFrom and slowUntil are when the first and the last of a series of slow reports ended.
-	slowFrom, slowUntil time.Time
+	// trial is nil unless the size has just shrunk.
+	trial *trial
+}
+
+// trial lets the next report show whether the ledger is slow, or was only locked. The size cannot
+// wait for that answer: further large reports to a slow ledger would time out.
+type trial struct {
+	began      time.Time
+	formerSize int
 }
 
 // sentReport is a report that has just ended.
@@ -34,31 +41,32 @@ type sentReport struct {
 	failed bool
 }
 
-// load is above 1 for a report that was too large.
-func (r sentReport) load() float64 {
-	took := time.Since(r.began).Seconds()
-	work := took * float64(r.records) / float64(max(1, int64(r.records)+r.others))
-	return max(work/reportWork.Seconds(), took/maxReportWait.Seconds())
-}
-
 func (p *pace) adapt(r sentReport) {
+	took := time.Since(r.began)
+	perRecord := max(time.Microsecond, took/time.Duration(max(1, int64(r.records)+r.others)))
+	affordable := int(reportWork / perRecord)
+	if took > maxReportWait {
+		affordable = min(affordable, int(time.Duration(r.records)*maxReportWait/took))
+	}
+	quick := affordable > 2*r.records && took < maxReportWait/2
+
 	p.mu.Lock()
 	defer p.mu.Unlock()
-
-	switch load := r.load(); {
-	case load > 1:
-		if r.began.Sub(p.slowUntil) > ReportTimeout {
-			p.slowFrom = time.Now()
+	if p.trial != nil && !r.began.Before(p.trial.began) {
+		if quick && !r.failed {
+			p.size = max(p.size, min(p.trial.formerSize, affordable))
 		}
-		p.slowUntil = time.Now()
+		p.trial = nil
+	}
 
-		// A lock delays only the reports in flight. Slow work also delays the next.
-		if r.failed || !r.began.Before(p.slowFrom) {
-			p.size = max(minReportSize, min(p.size, int(float64(r.records)/load)))
+	switch {
+	case took > reportWork && affordable < p.size:
+		if p.trial == nil && !r.failed {
+			p.trial = &trial{began: time.Now(), formerSize: p.size}
 		}
-	case load < 0.5 && r.records >= p.size:
+		p.size = max(minReportSize, affordable)
+	case quick && r.records >= p.size:
 		p.size = min(maxReportSize, p.size+p.size/2)
-		p.slowUntil = time.Time{}
 	}
 }
 

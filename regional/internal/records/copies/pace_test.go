@@ -81,7 +81,7 @@ func TestAReportShrinksOnlyIfThatHelps(t *testing.T) {
 		nodes           int
 		perRecord, lock time.Duration
 		older           bool
-		// least and most bound each node's smallest size. It starts at 125.
+		// least and most bound each node's smallest size after a worker's second report. It starts at 125.
 		least, most int
 	}{
 		"a queue":                       {nodes: 12, perRecord: ms, least: 125, most: 125},
@@ -111,9 +111,11 @@ func TestAReportShrinksOnlyIfThatHelps(t *testing.T) {
 					sendFour := func() {
 						smallest := l.ReportSize()
 						var err error
-						for range 4 {
+						for i := range 4 {
 							_, err = l.Report(t.Context(), batch[:l.ReportSize()], copies.ReportTimeout)
-							smallest = min(smallest, l.ReportSize())
+							if i > 0 {
+								smallest = min(smallest, l.ReportSize())
+							}
 						}
 						assert.NoError(t, err)
 						assert.GreaterOrEqual(t, smallest, c.least)
