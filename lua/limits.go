@@ -140,9 +140,9 @@ func appendTake(args []any, entries []quota.Entry, checks homeChecks) []any {
 			args = append(args, "quota", e.Quota.Account.Limit-e.Quota.Wanted.Held, argument(e.Cost), e.Quota.Regions, quotaMode(e.Quota))
 			args = appendTerms(appendAccount(args, e.Quota.Region, &e.Quota.Account), &e.Quota.Terms)
 			if e.Quota.Terms.Known() {
-				args = append(args, includedArgument(new(e.Quota.Terms.Included())), e.Quota.Final)
+				args = append(args, includedArgument(new(e.Quota.Terms.Included())), e.Quota.Final, e.Quota.Wanted.Claim)
 			} else {
-				args = append(args, "", false)
+				args = append(args, "", false, false)
 			}
 		case e.Note != "":
 			args = append(args, "note", e.Capacity, e.Cost, refillMillis(e), e.Note)

@@ -1,4 +1,4 @@
--- The kinds quota and note of take.lua. Follows routine.lua and record.lua.
+-- The kinds quota and note of take.lua. Follows routine.lua, record.lua and record_claim.lua.
 
 -- Reports whether a cost that fits the known total passes without the other regions.
 local function passes_alone(key, r, charge)
@@ -52,6 +52,7 @@ function check.quota(key, limit, cost, at)
     checked = ARGV[at + 7],
     included = ARGV[at + 8],
     final = ARGV[at + 9] == '1',
+    claim = ARGV[at + 10] == '1',
   }
   local mode = charge.mode
   local r = read_record(key, charge.region)
@@ -70,11 +71,18 @@ function check.quota(key, limit, cost, at)
   local refused = mode == 'probe' or (uncompared and r.doubt)
   local fits = not refused and (cost == 0 or mode == 'force' or (has_room and passes_alone(key, r, charge)))
 
-  local flags = 0
-  local has_terms = charge.plans == r.plans and not includes_more(charge.included, r.included)
-  if has_terms and r.compared and r.agreed > 0 and r.others == r.former and r.void == 0 then
-    flags = routine_flags(r.spent + r.returned, r.synced, r.reported)
+  local trust = 0
+  if r.compared then
+    trust = COMPARED
+  elseif not r.doubt then
+    trust = (finite(r.synced) or 0) > 0 and SYNCED or FRESH
   end
+
+  local flags = trust
+  local has_terms = charge.plans == r.plans and not includes_more(charge.included, r.included)
+  local routine = has_terms and r.compared and r.agreed > 0 and r.others == r.former and r.void == 0
+  local claims = charge.claim and has_terms and trust >= SYNCED and not routine
+  if routine then flags = flags + routine_flags(r.spent + r.returned, r.synced, r.reported) end
   if charge.new_terms then flags = flags + NEW_TERMS end
   if uncompared then flags = flags + UNCOMPARED end
   if uncompared and has_room and r.doubt == 'lowered' then flags = flags + OUTDATED end
@@ -84,12 +92,19 @@ function check.quota(key, limit, cost, at)
     write_charge(key, r, charge, spends)
     if not r.stored and (spends or not r.compared) then flags = flags + CREATED end
 
+    local left = room - r.spent
+    local unagreed = r.spent + r.others - r.agreed
+    if claims then
+      local urgent = left + cost >= 0 and 100 * unagreed >= left -- the node syncs at once
+      flags = flags + CLAIM * claim(key, spends and not urgent)
+    end
+
     local given
     if not fits then
       local f = redis.pcall('HMGET', key, 'g', 'v')
       given = (finite(f[1]) or 0) + (finite(f[2]) or 0)
     end
-    return room - r.spent, r.spent, r.returned, r.spent + r.others - r.agreed, flags, r.writer or '', given
+    return left, r.spent, r.returned, unagreed, flags, r.writer or '', given
   end
 end
 

@@ -1,9 +1,10 @@
--- Applies a quota.Correction to a usage record, by the rule of report.Effect. Follows record_edit.lua.
+-- Applies a quota.Correction to a usage record, by the rule of report.Effect. Follows record_edit.lua and record_claim.lua.
 --
 -- KEYS  the record, and then the markers
 -- ARGV  the account of record_edit.lua, and then the following
 -- Returns the units applied, those that overflow, the marker's member if this is a repeat, and the
--- record's fields and values. An uncut return beyond the usage changes nothing, and returns "exceeds".
+-- record's fields and values, with the pair "claim", a mark.Claim.
+-- An uncut return beyond the usage changes nothing, and returns "exceeds".
 local limit = ARGV[5] + 0
 local units = ARGV[6] + 0
 local split = ARGV[7] -- quota.Overflow
@@ -14,6 +15,7 @@ local plans_time = ARGV[11]
 local included = ARGV[12]
 local uncut = ARGV[13] == '1'
 local recover = ARGV[14] + 0
+local may_claim = ARGV[15] == '1'
 
 local OVERFLOW_NONE = '0'
 local OVERFLOW_AS_NEEDED = '1'
@@ -63,5 +65,8 @@ save({})
 if KEYS[2] then
   redis.call('ZADD', KEYS[2], integer(now + marker_ttl * 1e3), 'overflow ' .. integer(overflow))
   redis.call('PEXPIRE', KEYS[2], marker_ttl)
+end
+if may_claim and applied ~= 0 and overflow == 0 and found.stored and found.compared then
+  fields.claim = integer(claim(key, true))
 end
 return with_fields({applied, overflow, ''})

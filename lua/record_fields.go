@@ -7,6 +7,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/weirhq/weir/internal/model/mark"
 	"github.com/weirhq/weir/quota"
 )
 
@@ -162,6 +163,7 @@ func decodeCopy(account quota.Account, fields map[string]string) quota.Copy {
 	return quota.Copy{
 		Account: account, Record: record, Version: version, Returned: count(fields["returned"]),
 		Unsynced: count(fields["y"]) < version.Changes, Unreported: count(fields["z"]) < version.Changes,
+		Marks: mark.Copy{Reported: max(0, count(fields["z"]))},
 	}
 }
 

@@ -5,6 +5,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/weirhq/weir/internal/model/mark"
 	"github.com/weirhq/weir/quota"
 )
 
@@ -15,7 +16,7 @@ func isSimple(u *quota.Update) bool {
 	r := &u.Merge
 	total := r.Total()
 	return len(r.Writers) == 1 && total.Spent > 0 && total == quota.Counts{Spent: total.Spent} && u.Return == 0 &&
-		u.Marks.Asked == 0 && !u.Marks.Served &&
+		u.Marks.Asked == 0 && !u.Marks.Served && !u.Marks.EndClaim && !u.Marks.Unmark &&
 		r.Terms.Known() && r.Terms.At.UnixMicro() > 0 && r.Included != nil &&
 		r.Granted == 0 && r.Withdrawn == 0 && len(r.Grants) == 0 && r.Waived == 0 && r.Lapsed == 0 && r.Voided == 0 && r.ResetAt.IsZero()
 }
@@ -37,5 +38,6 @@ func simpleCopy(u *quota.Update, reply *numbers) quota.Copy {
 	return quota.Copy{
 		Account: u.Account, Version: version, Unsynced: synced < version.Changes, Unreported: reported < version.Changes,
 		Record: quota.Record{Writers: maps.Clone(u.Merge.Writers), Agreed: agreed, Terms: terms, Included: new(*u.Merge.Included), Compared: compared == 1},
+		Marks:  mark.Copy{Reported: max(0, reported)},
 	}
 }

@@ -4,6 +4,7 @@ import (
 	"context"
 	"strconv"
 
+	"github.com/weirhq/weir/internal/model/mark"
 	"github.com/weirhq/weir/internal/model/report"
 	"github.com/weirhq/weir/internal/model/take"
 	"github.com/weirhq/weir/internal/redisclient"
@@ -83,6 +84,12 @@ func updateCommand(u *quota.Update) []any {
 	if marks.ExpireUnused && u.Merge.Included == nil { // otherwise a check was admitted
 		args = append(args, "expire", 1)
 	}
+	if marks.EndClaim {
+		args = append(args, "unclaim", 1)
+	}
+	if marks.Unmark {
+		args = append(args, "unmark", 1)
+	}
 	return appendNumbers(args, &u.Merge)
 }
 
@@ -105,6 +112,7 @@ func (s *Store) CorrectRecord(ctx context.Context, correction quota.Correction) 
 	if !n.complete() {
 		return quota.Corrected{}, s.malformed(ctx, c)
 	}
+	result.Claim = mark.Claim(count(fields["claim"]) & 0b11)
 	if correction.Wanted.Marks {
 		result.After = new(decodeCopy(correction.Account, fields).Record)
 	}
@@ -124,5 +132,5 @@ func correctCommand(c *quota.Correction) []any {
 		included = includedArgument(new(c.Terms.Included()))
 	}
 	args = append(appendAccount(args, c.Region, &c.Account), c.Account.Limit, c.Units, int(c.Overflow), checkedAt, quota.CorrectionMemory.Milliseconds())
-	return append(appendTerms(args, &c.Terms), included, c.Wanted.Uncut, c.Wanted.Recover)
+	return append(appendTerms(args, &c.Terms), included, c.Wanted.Uncut, c.Wanted.Recover, c.Wanted.Claim)
 }

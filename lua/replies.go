@@ -66,6 +66,10 @@ const (
 	flagRoutine
 	flagQueued
 	flagOutdated
+
+	// Two bits each follow for a mark.Trust and a mark.Claim.
+	trustShift = 6
+	claimShift = 8
 )
 
 // result reads the six values of one entry into r.
@@ -90,6 +94,8 @@ func (n *numbers) result(r *quota.Result, e *quota.Entry, c *home.Check) {
 		flags := n.integer()
 		r.Receipt.Created, r.Receipt.Uncompared, r.Receipt.NewTerms = flags&flagCreated != 0, flags&flagUncompared != 0, flags&flagNewTerms != 0
 		r.Receipt.Marks = mark.Charge{Routine: flags&flagRoutine != 0, Queued: flags&flagQueued != 0, Outdated: flags&flagOutdated != 0}
+		r.Receipt.Marks.Trust = mark.Trust(flags >> trustShift & 0b11)
+		r.Receipt.Marks.Claim = mark.Claim(flags >> claimShift & 0b11)
 	case e.Note != "":
 		r.Note, _, _, _ = n.text(), n.integer(), n.integer(), n.integer()
 	default:

@@ -1,13 +1,19 @@
--- The flags of a quota in the reply of take.lua. The last three are those of mark.Charge.
+-- The flags of a quota in the reply of take.lua. From ROUTINE on, they are those of mark.Charge.
 local CREATED = 1
 local UNCOMPARED = 2
 local NEW_TERMS = 4
 local ROUTINE = 8
 local QUEUED = 16
 local OUTDATED = 32
+-- A mark.Trust times 64.
+local FRESH = 64
+local SYNCED = 128
+local COMPARED = 192
+-- The factor of a mark.Claim.
+local CLAIM = 256
 
 -- The number of a quota's arguments after its kind, limit and cost.
-local QUOTA_ARGUMENTS = 10
+local QUOTA_ARGUMENTS = 11
 
 -- Returns the flags of a routine record; see report.IsRoutine. changes is its writer's spent + returned.
 -- While both marks are -1, no node may have the record queued.

@@ -29,6 +29,8 @@ var (
 	routineLua string
 	//go:embed record_read.lua
 	recordReadLua string
+	//go:embed record_claim.lua
+	recordClaimLua string
 	//go:embed record_check.lua
 	recordCheckLua string
 	//go:embed update_arguments.lua
@@ -72,19 +74,19 @@ var (
 
 	takeOneSHA      = register(takeOneLua)
 	takeTrackedSHA  = register(takeTrackedLua + commonLua + bucketLua + takeLua)
-	takeSHA         = register(lifeLua + recordReadLua + routineLua + commonLua + bucketLua + setLua + recordLua + recordCheckLua + takeLua)
+	takeSHA         = register(lifeLua + recordReadLua + routineLua + commonLua + bucketLua + setLua + recordLua + recordClaimLua + recordCheckLua + takeLua)
 	takeBucketsSHA  = register(commonLua + bucketLua + takeLua)
-	takeQuotasSHA   = register(lifeLua + recordReadLua + routineLua + commonLua + recordLua + recordCheckLua + takeLua)
+	takeQuotasSHA   = register(lifeLua + recordReadLua + routineLua + commonLua + recordLua + recordClaimLua + recordCheckLua + takeLua)
 	takeFollowSHA   = register(homeShortcutLua + takeFollowLua + commonLua + bucketLua + homeValueLua + homeLua + takeLua)
-	takeRoutineSHA  = register(lifeLua + recordReadLua + routineLua + homeShortcutLua + takeRoutineLua + commonLua + bucketLua + homeValueLua + homeLua + recordLua + recordCheckLua + takeLua)
-	takeAnySHA      = register(lifeLua + recordReadLua + routineLua + commonLua + bucketLua + homeValueLua + homeLua + setLua + recordLua + recordCheckLua + takeLua)
+	takeRoutineSHA  = register(lifeLua + recordReadLua + routineLua + homeShortcutLua + takeRoutineLua + commonLua + bucketLua + homeValueLua + homeLua + recordLua + recordClaimLua + recordCheckLua + takeLua)
+	takeAnySHA      = register(lifeLua + recordReadLua + routineLua + commonLua + bucketLua + homeValueLua + homeLua + setLua + recordLua + recordClaimLua + recordCheckLua + takeLua)
 	visitSHA        = register(commonLua + bucketLua + moveLua + homeValueLua + homeLua + visitLua)
 	turnSHA         = register(commonLua + bucketLua + turnLua)
 	lendSHA         = register(commonLua + bucketLua + moveLua + lendLua)
 	freeSHA         = register(commonLua + setLua + freeLua)
 	updateSHA       = register(lifeLua + recordReadLua + updateArgumentsLua + commonLua + recordLua + recordEditLua + updateLua)
 	updateSimpleSHA = register(lifeLua + recordReadLua + updateArgumentsLua + updateSimpleLua + commonLua + recordLua + recordEditLua + updateLua)
-	correctSHA      = register(lifeLua + recordReadLua + commonLua + recordLua + recordEditLua + correctLua)
+	correctSHA      = register(lifeLua + recordReadLua + commonLua + recordLua + recordEditLua + recordClaimLua + correctLua)
 	markSHA         = register(markLua)
 )
 

@@ -7,7 +7,7 @@
 --         follow  a bucket that can have a home: the arguments of read_follow in home_value.lua
 --         set     window in us, member, lockFor in us
 --         quota   regions, mode (probe, force, cautious, overdraft or empty), region, customer, terms, ttl in ms, plans, time of the check,
---                 included, final (0 or 1)
+--                 included, final (0 or 1), claim (0 or 1)
 --         note    ttl in ms, text
 -- Returns six per key: what is left, the us until the cost fits (0: now, -1: not by waiting), and by kind:
 --         bucket  total, unreported, report, 0

@@ -48,12 +48,12 @@ do
     local readable = former and credit and agreed and spent and returned and checked
       and (former + credit + agreed + spent + returned + checked) * 0 == 0
     if readable and agreed > 0 and (not r.void or r.void == '0') then
-      flags = routine_flags(spent + returned, r.synced, r.reported)
+      flags = COMPARED + routine_flags(spent + returned, r.synced, r.reported)
       unagreed = former + spent - agreed
       rest = limit + credit + returned - former - spent
     end
   elseif not r.others and final and cost > 0 and time + 0 >= 0 and redis.call('EXISTS', record) == 0 then
-    flags = mode == 'cautious' and CREATED + UNCOMPARED or CREATED
+    flags = CREATED + FRESH + (mode == 'cautious' and UNCOMPARED or 0)
   end
 
   local fits = cost <= rest and (unagreed + cost) * regions <= rest + unagreed

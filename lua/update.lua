@@ -31,6 +31,10 @@ for i = FIRST_PAIR, #ARGV, 2 do
     served = true
   elseif name == 'expire' then
     expire_unused = true
+  elseif name == 'unclaim' then
+    if fields.C then set('C', '0') end
+  elseif name == 'unmark' then
+    unmark()
   elseif not a then
     raise(name, value)
   elseif c ~= '' then

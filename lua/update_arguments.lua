@@ -12,5 +12,5 @@ local update = {
 }
 
 -- From here on, ARGV has pairs of a field and its value to merge.
--- Among them, "asked", "served" and "expire" are those of mark.Update.
+-- Among them, "asked", "served", "expire", "unclaim" and "unmark" are those of mark.Update.
 local FIRST_PAIR = 14

@@ -71,6 +71,8 @@ type Corrected struct {
 
 	// After is the record after the correction, if marks are wanted. It is for Weir's own use.
 	After *Record `json:"-"`
+	// Claim says which node syncs the correction, if that is wanted. It is for Weir's own use.
+	Claim mark.Claim `json:"-"`
 }
 
 const overflowMember = "overflow "

@@ -60,7 +60,7 @@ type Update struct {
 	// Synced and Reported note what all regions, and a coordinator, have received.
 	Synced, Reported Version
 
-	// Marks tells whose usage a decider's charge is. It is for Weir's own use.
+	// Marks changes what the store notes beside the record. It is for Weir's own use.
 	Marks mark.Update `json:"-"`
 }
 
@@ -81,6 +81,9 @@ type Copy struct {
 	Unsynced, Unreported bool
 	// Returned is how much of Update.Return was given back.
 	Returned int64
+
+	// Marks says what the ledger has. It is for Weir's own use.
+	Marks mark.Copy `json:"-"`
 }
 
 // EmptyRecordLifetime is how long a store remembers that no copy of a record had usage or grants.

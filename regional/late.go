@@ -6,6 +6,7 @@ import (
 	"slices"
 
 	"github.com/weirhq/weir/internal/base/background"
+	"github.com/weirhq/weir/internal/model/mark"
 	"github.com/weirhq/weir/internal/model/take"
 	"github.com/weirhq/weir/quota"
 	"github.com/weirhq/weir/regional/internal/observe"
@@ -61,7 +62,11 @@ func (lc *lateCalls) await(c *charge, call lateCall) (known, taken, repeat bool)
 	switch {
 	case c.entry.Quota == nil || call.cost == 0:
 	case taken:
-		lc.records.Known.Recent.SawCharge(c.entry.Quota, &results[call.position].Receipt)
+		receipt := &results[call.position].Receipt
+		lc.records.Known.Recent.SawCharge(c.entry.Quota, receipt)
+		if receipt.Marks.Claim == mark.ClaimTaken {
+			lc.records.Spreader.QueueClaimed(c.entry.Quota.Account, spread.Changed, mark.ClaimTaken, quota.Version{})
+		}
 	default:
 		lc.records.Copies.Store.NoteFailure(c.entry.Quota.Account, err)
 	}

@@ -41,8 +41,9 @@ type quotaProgress struct {
 	copy copyState
 	// found is what the other copies need of the record, as far as the answers have shown.
 	found spread.State
-	// marks are those of the store's last answer.
-	marks mark.Charge
+	// marks are those of the store's last answer, and changes its writer's spent and returned units.
+	marks   mark.Charge
+	changes int64
 	// waitEnds is when the policy's borrowWait ends; zero before the first wait.
 	waitEnds time.Time
 	// held is the charge in the node's memory, if a local quota admitted it while the store was down.
@@ -83,7 +84,7 @@ func (qs *quotaStages) plan(c *charge, k *check) {
 		Cautious: qs.mayAskOtherCopies(c),
 	}}
 	q := &planned.Charge
-	q.Wanted = mark.Wanted{Marks: true}
+	q.Wanted = mark.Wanted{Marks: true, Claim: q.Cautious}
 	planned.plans[0] = quota.Plan{Policy: c.Policy.ID, Amount: quota.Amount{Limit: q.Account.Limit, Unlimited: q.Account.Unlimited}}
 	q.Terms = quota.Terms{At: k.at, Plans: planned.plans[:], Zone: c.PeriodAt(k.at).Zone, Start: q.Account.Start, End: q.Account.End}
 	c.Placement = cluster.Placement{Region: qs.self.Region, Share: 1 / float64(regions), SubBuckets: 1}
@@ -185,6 +186,7 @@ func (qs *quotaStages) interpret(c *charge, r quota.Result) {
 func (c *charge) noteReceipt(r *quota.Result) {
 	p := &c.quota
 	p.marks = r.Receipt.Marks
+	p.changes = r.Receipt.Own.Spent + r.Receipt.Own.Returned
 	if r.Receipt.Uncompared {
 		p.copy = uncompared
 	} else if p.copy != unverified {
@@ -242,7 +244,7 @@ func (c *charge) comparesAtOnce(r *quota.Receipt) bool {
 	if r.Created {
 		return c.state != charged || c.Policy.Unit != "" || 1000*c.entry.Cost > c.Capacity
 	}
-	return r.Uncompared
+	return r.Uncompared && r.Marks.Trust < mark.Synced // further syncs cannot speed up the ledger
 }
 
 // syncsAtOnce reports whether a charge brings the unagreed usage to 1 % of what is left.
@@ -298,6 +300,10 @@ func (c *charge) asCheck(result outcome) spread.Check {
 		check.Left = int64(c.remaining)
 		check.Charged = result == admitted && c.entry.Cost > 0
 		check.Marks = c.quota.marks
+		check.Changes = c.quota.changes
+	}
+	if c.source == ByFailure || len(c.late) > 0 { // the claim or the mark that it met can be that of its own lost call
+		check.Marks = mark.Charge{Claim: mark.ClaimUnknown}
 	}
 	return check
 }

@@ -1,6 +1,8 @@
 // Package mark holds the fields of released types that are for Weir's own use.
 package mark
 
+import "time"
+
 // Charge describes the record that a charge met. The zero value, which other stores give, has every check synced.
 type Charge struct {
 	// Writer is the region's writer, whose counts the receipt has. It is empty while the record is not stored.
@@ -14,6 +16,47 @@ type Charge struct {
 	Outdated bool
 	// Given is Record.Granted plus Record.Waived, which only grows. It is nil unless the store has refused the charge.
 	Given *int64
+	Trust Trust
+	Claim Claim
+}
+
+// Trust says how far a store's copy is known to have all usage of its record.
+type Trust uint8
+
+// The levels of trust, from the lowest. routine.lua in package lua has the same numbers.
+const (
+	// Doubted copies may lack usage, after a restart of the store or under a lowered limit.
+	Doubted Trust = iota
+	// Fresh copies are new, and may have been lost.
+	Fresh
+	// Synced copies are new, and wait only for the ledger's reply.
+	Synced
+	// Compared copies have what the other regions and the ledger know.
+	Compared
+)
+
+// Claim says which node syncs a change of a record. Package spread has the rules.
+type Claim uint8
+
+// The results of Wanted.Claim. record_claim.lua in package lua has the same numbers.
+const (
+	// NoClaim leaves the change to the node that made it.
+	NoClaim Claim = iota
+	// ClaimTaken has this node also sync the region's changes of the next ClaimTime.
+	ClaimTaken
+	// ClaimRunning says that an earlier change has taken a claim.
+	ClaimRunning
+	// ClaimUnknown stands for a call without a reply, which may take a claim at any time.
+	ClaimUnknown
+)
+
+// ClaimTime is how long a claim runs.
+const ClaimTime = 3500 * time.Millisecond
+
+// Copy describes a stored record. Other stores give the zero value.
+type Copy struct {
+	// Reported is the Version.Changes that the ledger has.
+	Reported int64
 }
 
 // Wanted is what Weir's own limiter asks for in a quota.Charge or a quota.Correction.
@@ -30,9 +73,11 @@ type Wanted struct {
 	Held int64
 	// Probe has the scripts refuse a charge, so that it only shows whether Redis answers.
 	Probe bool
+	// Claim lets a small change take a claim, or rely on one.
+	Claim bool
 }
 
-// Update is what Weir's own limiter adds to a quota.Update. It tells whose usage a decider's charge is, which decides overdrafts.
+// Update is what Weir's own limiter adds to a quota.Update. Asked and Served tell whose usage a decider's charge is, which decides overdrafts.
 type Update struct {
 	// Asked is what a decider has charged for this region. That is no usage elsewhere.
 	Asked int64
@@ -40,6 +85,10 @@ type Update struct {
 	Served bool
 	// ExpireUnused shortens the life of a record whose charges were all taken back, because their checks were denied.
 	ExpireUnused bool
+	// EndClaim ends the running claim.
+	EndClaim bool
+	// Unmark forgets what was synced and reported, so that the next check or scan queues the record.
+	Unmark bool
 }
 
 // Verdict is what Weir's own API reads from a regional.Verdict.

@@ -15,7 +15,7 @@ import (
 // overdraftPause is how long after a check elsewhere a region may overdraw.
 const overdraftPause = time.Minute
 
-// usageRecord is Store's copy of a quota.Record.
+// usageRecord is Store's copy of a quota.Record. It gives no claims, which only pay where nodes share a store.
 type usageRecord struct {
 	account          quota.Account
 	record           quota.Record
@@ -89,6 +89,7 @@ func (m *Store) checkQuotaLocked(e quota.Entry) quota.Result {
 	fits, stale := cost <= left && u.passesAlone(q, cost, m.nowLocked()), receipt.Uncompared && u.outdated
 	routine, marked := report.IsRoutine(r, u.region()) && hasTerms(r, q.Terms), max(u.synced, u.reported)
 	marks := mark.Charge{Routine: routine, Queued: routine && marked >= 0 && marked < own.Spent+own.Returned, Outdated: stale && cost <= left}
+	marks.Trust = u.trust()
 	if !r.Empty() {
 		marks.Writer = u.writer
 	}
@@ -100,6 +101,18 @@ func (m *Store) checkQuotaLocked(e quota.Entry) quota.Result {
 		receipt.Marks = marks
 	}
 	return quota.Result{OK: ok, Left: float64(left), Receipt: receipt}
+}
+
+func (u *usageRecord) trust() mark.Trust {
+	switch {
+	case u.record.Compared:
+		return mark.Compared
+	case u.outdated:
+		return mark.Doubted
+	case u.synced > 0:
+		return mark.Synced
+	}
+	return mark.Fresh
 }
 
 func (u *usageRecord) region() string { return quota.WriterRegion(u.writer) }
@@ -203,6 +216,9 @@ func (m *Store) UpdateRecord(_ context.Context, update quota.Update) (quota.Copy
 	known := u.spentElsewhere()
 	u.merge(&update.Merge)
 	u.hear(known, update.Marks, m.nowLocked())
+	if update.Marks.Unmark && !u.record.Empty() {
+		u.synced, u.reported = -1, -1
+	}
 	if update.Synced.Writer == u.writer {
 		u.synced = max(u.synced, update.Synced.Changes)
 	}
@@ -339,6 +355,6 @@ func (u *usageRecord) snapshot() quota.Copy {
 	changes := own.Spent + own.Returned
 	return quota.Copy{
 		Account: u.account, Record: record, Version: quota.Version{Writer: u.writer, Changes: changes},
-		Unsynced: u.synced < changes, Unreported: u.reported < changes,
+		Unsynced: u.synced < changes, Unreported: u.reported < changes, Marks: mark.Copy{Reported: max(0, u.reported)},
 	}
 }

@@ -150,27 +150,35 @@ func (cr *Corrector) correct(ctx context.Context, c quota.Correction, apply appl
 	if len(before.Missing) > 0 && !c.Account.End.IsZero() {
 		c.Terms = quota.Terms{}
 	}
+	c.Wanted.Claim = cluster.BorrowWait(cr.self.Policy(c.Account.Policy)) > 0
 	result, err := apply(ctx, c)
-	cr.spreadCorrection(ctx, c.Account, &before.Record, result.Applied)
+	if err != nil {
+		result.Claim = mark.ClaimUnknown
+	}
+
+	cr.spreadCorrection(ctx, c.Account, &before.Copy, &result)
+	result.Claim = mark.NoClaim // it concerns no caller
 	return result, err
 }
 
 // spreadCorrection has a correction of 1 % of what is left known everywhere when it returns.
-func (cr *Corrector) spreadCorrection(ctx context.Context, account quota.Account, before *quota.Record, applied int64) {
+func (cr *Corrector) spreadCorrection(ctx context.Context, account quota.Account, stored *quota.Copy, result *quota.Corrected) {
+	before := &stored.Record
+	applied := result.Applied
 	isLarge := func(under quota.Account) bool {
 		left := before.Remaining(under.Limit) - min(0, cr.known.Sums.Total(account.Key).Units)
 		return !under.Unlimited && left+max(0, -applied) > 0 && 100*max(applied, -applied) >= left
 	}
 
+	state := spread.Changed
 	switch {
 	case applied != 0 && (isLarge(account) || isLarge(account.Under(before.Terms))):
 		_, _ = cr.spreader.Sync(ctx, account) // the queue tries again
-		cr.spreader.Queue(account, spread.Urgent)
+		state = spread.Urgent
 	case before.Empty():
-		cr.spreader.Queue(account, spread.Urgent)
-	default:
-		cr.spreader.Queue(account, spread.Changed)
+		state = spread.Urgent
 	}
+	cr.spreader.QueueClaimed(account, state, result.Claim, stored.Version)
 }
 
 // Overflowed notes that a check was charged to the overflow quota, for returns without a receipt.

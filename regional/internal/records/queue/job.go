@@ -29,6 +29,12 @@ type Job struct {
 	Missing []string
 	// Version of the record that a report carries.
 	Version quota.Version
+	// Covers is set if the job stands for nothing but the region's counts up to a version, which other nodes may report first.
+	Covers quota.Version
+	// ClaimEnds is the time until which other nodes may leave their changes to this job.
+	ClaimEnds time.Time
+	// Last says that the node stops, and leaves later routine usage to the others.
+	Last bool
 
 	// Created is the time of the oldest change that the job has yet to report; zero if it is reported.
 	Created time.Time
@@ -51,6 +57,32 @@ func (j *Job) ReadAt() time.Time {
 	return time.Now()
 }
 
+// OnlyCounts reports whether Covers is set.
+func (j *Job) OnlyCounts() bool { return j.Covers.Writer != "" }
+
+// IsOvertaken reports whether a stored copy shows that the ledger has all that the job stands for.
+// A reading from before midnight is still needed, to date the usage.
+func (j *Job) IsOvertaken(stored *quota.Copy) bool {
+	if !j.OnlyCounts() || j.Covers.Writer != stored.Version.Writer || stored.Marks.Reported < j.Covers.Changes {
+		return false
+	}
+	if len(j.Readings) == 0 {
+		return true
+	}
+	zone := j.Record.Terms.Location()
+	return dayOf(j.Readings[0].At, zone) == dayOf(time.Now(), zone)
+}
+
+// Renewed returns a report with the counts that the store has gained since it was queued.
+func (j *Job) Renewed(stored *quota.Copy) Job {
+	if stored.Version.Writer != j.Version.Writer || stored.Version.Changes <= j.Version.Changes {
+		return *j
+	}
+	renewed := Job{Usage: UsageOf(j.Account, stored.Record), Version: stored.Version}
+	renewed.absorb(j)
+	return renewed
+}
+
 // date takes a change whose time is not known for a new one.
 func (j *Job) date() {
 	if j.Created.IsZero() && !j.Reported {
@@ -62,6 +94,15 @@ func (j *Job) date() {
 func (j *Job) absorb(earlier *Job) {
 	j.Reported = j.Reported && earlier.Reported
 	j.NewTerms = j.NewTerms || earlier.NewTerms
+	j.Last = j.Last || earlier.Last
+	if earlier.ClaimEnds.After(j.ClaimEnds) {
+		j.ClaimEnds = earlier.ClaimEnds
+	}
+	if j.Covers.Writer == earlier.Covers.Writer {
+		j.Covers.Changes = max(j.Covers.Changes, earlier.Covers.Changes)
+	} else {
+		j.Covers = quota.Version{}
+	}
 
 	// Background work carries the account of an old check, which must not replace that of a later one.
 	if earlier.Account.At.After(j.Account.At) {
@@ -111,11 +152,12 @@ func (j *Job) absorbTerms(earlier *quota.Record) {
 // maxReadings bounds the days that a report keeps apart while the ledger is down. The oldest join the next.
 const maxReadings = 32
 
+func dayOf(t time.Time, zone *time.Location) string { return t.In(zone).Format(time.DateOnly) }
+
 func lastOfEachDay(readings []quota.Reading, terms quota.Terms) []quota.Reading {
 	slices.SortStableFunc(readings, func(a, b quota.Reading) int { return b.At.Compare(a.At) })
 	zone := terms.Location()
-	day := func(r quota.Reading) string { return r.At.In(zone).Format(time.DateOnly) }
-	readings = slices.CompactFunc(readings, func(a, b quota.Reading) bool { return day(a) == day(b) })
+	readings = slices.CompactFunc(readings, func(a, b quota.Reading) bool { return dayOf(a.At, zone) == dayOf(b.At, zone) })
 	readings = readings[:min(len(readings), maxReadings)]
 	slices.Reverse(readings)
 	return readings

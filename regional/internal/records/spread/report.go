@@ -16,6 +16,9 @@ func reportOf(j *queue.Job, synced *quota.Copy) queue.Job {
 	r := &synced.Record
 	next := queue.Job{Usage: queue.UsageOf(j.Account, *r), Version: synced.Version}
 	next.Readings = append(slices.Clone(j.Readings), next.Readings...)
+	if j.OnlyCounts() && j.Covers.Writer == synced.Version.Writer {
+		next.Covers = synced.Version
+	}
 
 	// A grant, a refund or another plan that arrived since the denial makes it obsolete.
 	samePlan := next.Account.Limit == j.Account.Limit && !next.Account.Unlimited
@@ -48,10 +51,40 @@ func (s *Spreader) reportHeldDenial(j queue.Job) {
 }
 
 func (s *Spreader) runReports(ctx context.Context, jobs []queue.Job) {
-	failed, _ := s.sendReports(ctx, jobs)
+	due := s.renew(ctx, jobs)
+	if len(due) == 0 {
+		return
+	}
+
+	failed, _ := s.sendReports(ctx, due)
 	for _, j := range failed {
+		j.Covers = quota.Version{} // the mark may be its own, whose reply it has missed
 		s.reports.Retry(j)
 	}
+}
+
+// renew lets one report of a record serve the region. Claims rotate, so several nodes hold one:
+// the first that is due takes the store's latest counts, and the others are left out.
+// Until then, each node keeps what it has read, which no failure of the store can take.
+func (s *Spreader) renew(ctx context.Context, jobs []queue.Job) (due []queue.Job) {
+	var shared []queue.Job
+	for i := range jobs {
+		if jobs[i].OnlyCounts() {
+			shared = append(shared, jobs[i])
+		} else {
+			due = append(due, jobs[i])
+		}
+	}
+
+	for i, stored := range s.read(ctx, shared) {
+		switch j := &shared[i]; {
+		case stored.Err != nil:
+			due = append(due, *j)
+		case !j.IsOvertaken(&stored.Value):
+			due = append(due, j.Renewed(&stored.Value))
+		}
+	}
+	return due
 }
 
 // sendReports sends records to the ledger and merges its replies, which restores a region that lost its data.
@@ -115,8 +148,8 @@ func (s *Spreader) acknowledge(ctx context.Context, by report.Receiver, jobs []q
 	errs := make([]error, len(jobs))
 	for i := range jobs {
 		errs[i] = changed[i].Err
-		if j := &jobs[i]; changed[i].Value {
-			s.changedSince(j.Account, &j.Record, j.ReadAt())
+		if j := &jobs[i]; changed[i].Value && !j.Last {
+			s.changedSince(j.Account, &j.Record, j.Version, j.ReadAt())
 		}
 	}
 	return errs

@@ -7,6 +7,7 @@ import (
 
 	"github.com/weirhq/weir/internal/base/background"
 	"github.com/weirhq/weir/internal/base/batch"
+	"github.com/weirhq/weir/internal/model/mark"
 	"github.com/weirhq/weir/internal/model/report"
 	"github.com/weirhq/weir/quota"
 	"github.com/weirhq/weir/regional/internal/cluster"
@@ -18,15 +19,20 @@ import (
 //
 // Only the node whose check found the record marked queues it. Later checks leave it to that node,
 // so every step that moves a mark must queue the record again if it has changed meanwhile.
+// A job that finds the ledger's mark moved can therefore end, and one node is left even for a record that always changes.
+//
+// Unlike a claim, a mark does not expire. While the ledger is slow, every node would otherwise come to queue every record.
 
 // maxUnboundedWait is how long usage that no limit bounds may wait for a slow ledger without a backup.
 const maxUnboundedWait = 30 * time.Second
 
 // changedSince queues a record that has changed after a version was read, if checks may have relied on that.
-func (s *Spreader) changedSince(account quota.Account, sent *quota.Record, readAt time.Time) {
+func (s *Spreader) changedSince(account quota.Account, sent *quota.Record, version quota.Version, readAt time.Time) {
 	if spender, only := onlySpender(sent); only && spender == s.self.Region { // nodes of 0.4.0 rely on it during an upgrade too
 		j := queue.JobFor(account, readAt)
 		j.Left = sent.Remaining(account.Under(sent.Terms).Limit)
+		j.Covers = quota.Version{Writer: version.Writer, Changes: version.Changes + 1}
+		j.Last = s.work.Context().Err() != nil
 		s.advance(j, Routine)
 	}
 }
@@ -58,6 +64,7 @@ func (s *Spreader) read(ctx context.Context, jobs []queue.Job) []report.Result[q
 
 // runRoutine reads the records of routine jobs, and delivers those that still are routine.
 func (s *Spreader) runRoutine(ctx context.Context, jobs []queue.Job) {
+	s.handBack(ctx, jobs)
 	stored := s.read(ctx, jobs)
 	s.known.Recent.Compare(stored)
 
@@ -72,13 +79,31 @@ func (s *Spreader) runRoutine(ctx context.Context, jobs []queue.Job) {
 			if at, expires := j.Account.Expires(); expires && time.Now().After(at) {
 				s.routine.Dropped(j)
 			}
+		case j.Last: // without a version, it leaves no mark
+			due = append(due, queue.Job{Usage: queue.UsageOf(c.Account, c.Record), Created: j.Created, Last: true})
 		case state == Changed: // it has already waited for syncDelay
 			s.advance(*j, Urgent)
-		case state == Routine:
+		case state == Routine && !j.IsOvertaken(c):
 			due = append(due, routineJob(c, j.Created))
 		}
 	}
 	s.deliver(ctx, due)
+}
+
+// handBack has the other nodes queue the records that keep changing while this one stops.
+func (s *Spreader) handBack(ctx context.Context, jobs []queue.Job) {
+	var updates []quota.Update
+	for i := range jobs {
+		if jobs[i].Last {
+			updates = append(updates, quota.Update{Account: jobs[i].Account, Marks: mark.Update{Unmark: true}})
+		}
+	}
+
+	for _, stored := range s.store.UpdateAll(ctx, updates) {
+		if stored.Err != nil {
+			s.known.Backlog.Drop(time.Now())
+		}
+	}
 }
 
 func routineJob(c *quota.Copy, created time.Time) queue.Job {

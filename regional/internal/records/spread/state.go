@@ -37,7 +37,7 @@ func (s *Spreader) advance(j queue.Job, state State) {
 	switch state {
 	case Spread:
 	case Routine:
-		s.routine.Add(queue.JobFor(j.Account, j.Created))
+		s.routine.Add(queue.Job{Usage: quota.Usage{Account: j.Account}, Created: j.Created, Covers: j.Covers, Last: j.Last})
 		if j.Left < 0 && s.ledger.Exists() {
 			s.unbounded.Add(queue.JobFor(j.Account, time.Now()))
 		}
@@ -71,9 +71,10 @@ type Check struct {
 	// Found is the greatest state that the answers to the check have shown.
 	Found State
 
-	// Left and Marks are those of the store's answer, if that decided.
-	Left  int64
-	Marks mark.Charge
+	// These are from the store's answer, if that decided. Changes is that of a quota.Version.
+	Left    int64
+	Changes int64
+	Marks   mark.Charge
 
 	// DeniedCost is the cost that did not fit, or 0. It will not fit while less than DeniedBelow is left.
 	DeniedCost, DeniedBelow int64
@@ -88,7 +89,7 @@ func (s *Spreader) Checked(c *Check) {
 		return
 	}
 
-	j := queue.JobFor(c.Account, time.Now())
+	j := queue.JobFor(c.Account, c.Account.At)
 	j.Left = c.Left
 	j.Record.Terms = c.Terms
 	if c.Admitted {
@@ -101,7 +102,7 @@ func (s *Spreader) Checked(c *Check) {
 		j.DeniedGiven = c.DeniedGiven
 		s.reportHeldDenial(j)
 	}
-	s.advance(j, state)
+	s.advanceClaimed(j, state, c.Marks.Claim, quota.Version{Writer: c.Marks.Writer, Changes: c.Changes})
 }
 
 // stateAfter returns the state in which a check leaves its record.

@@ -4,6 +4,7 @@ import (
 	"context"
 	"time"
 
+	"github.com/weirhq/weir/internal/model/mark"
 	"github.com/weirhq/weir/internal/model/report"
 	"github.com/weirhq/weir/quota"
 	"github.com/weirhq/weir/regional/internal/cluster"
@@ -52,6 +53,7 @@ func (s *Spreader) JoinSync(ctx context.Context, account quota.Account) (Synced,
 
 // copiesToSend merges what jobs hold into the region's copies, and returns those.
 func (s *Spreader) copiesToSend(ctx context.Context, jobs []queue.Job) []report.Result[quota.Copy] {
+	readAt := time.Now()
 	stored := make([]report.Result[quota.Copy], len(jobs))
 	if s.store.RunsScripts() { // a read is then cheaper than a merge
 		stored = s.read(ctx, jobs)
@@ -60,9 +62,10 @@ func (s *Spreader) copiesToSend(ctx context.Context, jobs []queue.Job) []report.
 	var merged []int
 	var updates []quota.Update
 	for i := range jobs {
-		if c := &stored[i]; c.Err != nil || !covers(&c.Value, &jobs[i].Record) {
+		early := readAt.Before(jobs[i].ClaimEnds)
+		if c := &stored[i]; early || c.Err != nil || !covers(&c.Value, &jobs[i].Record) {
 			merged = append(merged, i)
-			updates = append(updates, quota.Update{Account: jobs[i].Account, Merge: jobs[i].Record})
+			updates = append(updates, quota.Update{Account: jobs[i].Account, Merge: jobs[i].Record, Marks: mark.Update{EndClaim: early}})
 		}
 	}
 	for n, result := range s.store.UpdateAll(ctx, updates) {
@@ -134,7 +137,7 @@ func (s *Spreader) copyAfterSync(update *quota.Update, sent *quota.Copy, stored 
 	}
 
 	if merged.Version != sent.Version {
-		s.changedSince(update.Account, &sent.Record, readAt)
+		s.changedSince(update.Account, &sent.Record, sent.Version, readAt)
 	}
 	return merged
 }
