@@ -7,7 +7,7 @@ func (p *Policy) overdraftObstacle() (setting string, found bool) {
 		return "no key", true
 	case p.OnStoreFailure == Closed:
 		return "onStoreFailure: closed", true
-	case p.Enforcement == Leased:
+	case p.Enforcement == Leased && p.Algorithm != Quota:
 		return "enforcement: leased", true
 	case p.SubBuckets > 1:
 		return "subBuckets", true

@@ -93,7 +93,7 @@ type Policy struct { //nolint:recvcheck // marshalling must work on values
 	// lets each node decide a local bucket, sliding log or concurrency limit from the whole limit.
 	// When absent, it is true for the policies that can overdraw; see docs/policies.md.
 	Overdraft *bool `yaml:"overdraft,omitempty" json:"overdraft,omitempty"`
-	// Enforcement is Exact when absent. Leased lets nodes decide from tokens they took ahead.
+	// Enforcement is Exact when absent. Leased lets nodes decide a bucket or a quota from memory.
 	Enforcement string `yaml:"enforcement,omitempty" json:"enforcement,omitempty"`
 	// SubBuckets spreads a hot key over so many slots of the store.
 	SubBuckets int `yaml:"subBuckets,omitempty" json:"subBuckets,omitempty"`

@@ -26,7 +26,7 @@ var fieldHelp = map[string]string{
 	"refillPerMinute": "Token buckets: the sustained rate per minute. Give only one refill rate.",
 	"refillPerHour":   "Token buckets: the sustained rate per hour. Give only one refill rate.",
 	"refillPerDay":    "Token buckets: the sustained rate per day. Give only one refill rate.",
-	"enforcement":     "Token buckets: exact (default), or leased, which lets nodes take tokens in advance for very busy subjects.",
+	"enforcement":     "Token buckets and quotas: exact (default), or leased, which lets nodes decide from memory for very busy subjects.",
 	"subBuckets":      "Token buckets: spread a subject that is too busy for one Redis shard over this many buckets, up to 64.",
 	"maxWait":         "Token buckets: let checks wait in line for up to this long, 1ms to 24h. Default: no line.",
 

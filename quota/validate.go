@@ -119,7 +119,7 @@ func (p *Policy) Validate() []Problem {
 	} else {
 		c.want(algorithm == TokenBucket || p.Scope != Replicated, "scope", "replicated is for token buckets", "write global or regional")
 	}
-	c.want(algorithm == TokenBucket || p.Enforcement != Leased, "enforcement", "leased is for token buckets", "remove it")
+	c.want(algorithm == TokenBucket || algorithm == Quota || p.Enforcement != Leased, "enforcement", "leased is for token buckets and quotas", "remove it")
 	if p.Overdraft != nil {
 		c.overdraft(p)
 	}

@@ -89,6 +89,12 @@ func (a recordAdapter) NoteHeld() {
 	}
 }
 
+func (a recordAdapter) NoteLeased() {
+	if ledger, ok := a.l.Ledger.(copies.HeldUsage); ok {
+		ledger.NoteLeased()
+	}
+}
+
 func (a recordAdapter) NoteLoss(cause report.Cause, since time.Time) {
 	if ledger, ok := a.l.Ledger.(copies.HeldUsage); ok {
 		ledger.NoteLoss(cause, since)

@@ -15,6 +15,7 @@ import (
 	"github.com/weirhq/weir/regional/internal/fallback"
 	"github.com/weirhq/weir/regional/internal/memstore"
 	"github.com/weirhq/weir/regional/internal/records/known"
+	"github.com/weirhq/weir/regional/internal/records/leases"
 	"github.com/weirhq/weir/regional/internal/tokens"
 )
 
@@ -107,6 +108,7 @@ type charger struct {
 	floods       *floods
 	lineMemory   *lineMemory
 	sums         *known.Sums
+	leases       *leases.Table
 	local        *memstore.Store
 	whole        *fallback.Limits
 	learnedHomes home.Store // config.Store, or nil if that cannot keep learned homes
@@ -118,7 +120,11 @@ type charger struct {
 // chargePending tries to take every pending charge.
 func (ch *charger) chargePending(ctx context.Context, charges []*charge) {
 	for _, c := range charges {
-		if c.state == pending && c.route == viaLease {
+		switch {
+		case c.state != pending, c.route != viaLease:
+		case c.entry.Quota != nil:
+			ch.chargeQuotaLease(c)
+		default:
 			ch.chargeLease(ctx, c)
 		}
 	}

@@ -131,6 +131,7 @@ func (lc *lateCalls) correctQuota(c *charge, result outcome) {
 		case call.cost == 0:
 		case !known:
 			lc.metrics.UnknownOutcomes.Inc()
+			c.doubtSum(lc.records)
 		case taken && !relied:
 			lc.records.Desk.Undo(context.Background(), q.Account, int64(call.cost))
 		case relied && !taken:

@@ -120,7 +120,7 @@ func New(c Config) *Limiter {
 	store, _ := c.Store.(copies.Backend)
 	l.records = records.New(records.Config{
 		Self: &l.self, Store: store, Reports: extras.Reports, Lives: extras.Lives,
-		Ready: func() bool { return l.Index() != nil }, Corrected: func(key string) { l.floods.Forget(key) },
+		Ready: func() bool { return l.Index() != nil }, Corrected: func(key string) { l.floods.Forget(key) }, ChargeSum: l.chargeSum,
 		Peers: recordAdapter{l}, Ledger: recordAdapter{l}, Work: l.work, Metrics: l.metrics,
 	})
 	l.denials = observe.NewDenials(l.work, c.Region)
@@ -154,7 +154,7 @@ func (l *Limiter) connectStages() {
 		receipts: l.receipts, records: l.records, metrics: l.metrics,
 	}
 	l.charger = &charger{
-		self: &l.self, config: &l.Config, algorithms: algorithms{l}, stores: l.stores, lineMemory: turns, sums: l.records.Known.Sums,
+		self: &l.self, config: &l.Config, algorithms: algorithms{l}, stores: l.stores, lineMemory: turns, sums: l.records.Known.Sums, leases: l.records.Leases,
 		local: l.local, whole: l.whole, learnedHomes: l.learnedHomes, tokens: l.tokens, work: l.work, simulated: l.simulated != nil,
 	}
 	l.floods = &floods{

@@ -14,6 +14,7 @@ import (
 	"github.com/weirhq/weir/regional/internal/observe"
 	"github.com/weirhq/weir/regional/internal/records"
 	"github.com/weirhq/weir/regional/internal/records/held"
+	"github.com/weirhq/weir/regional/internal/records/leases"
 	"github.com/weirhq/weir/regional/internal/records/spread"
 )
 
@@ -48,6 +49,9 @@ type quotaProgress struct {
 	waitEnds time.Time
 	// held is the charge in the node's memory, if a local quota admitted it while the store was down.
 	held *held.Charge
+	// leased is the charge in a lease. summed is the number of checks in the charge of a lease's sum, and otherwise 0.
+	leased *leases.Taken
+	summed int64
 
 	// noRoom says that no retry will pass, so an overflow quota takes the cost.
 	noRoom bool
@@ -97,6 +101,9 @@ func (qs *quotaStages) plan(c *charge, k *check) {
 	}
 	q.Patient = c.mayOutwaitStore() && qs.records.Known.JustWaited(c.Key)
 	q.Wanted.Probe = c.onFailure == quota.Local && c.need > 0 && qs.records.Holder.IsAhead(&q.Account, int64(c.need))
+	if qs.mayUseLease(c, k) {
+		c.route = viaLease
+	}
 }
 
 // mayAskOtherCopies reports whether the record has other copies, and the policy waits for them.
@@ -152,6 +159,9 @@ func followMeter(c *charge) {
 }
 
 func (qs *quotaStages) interpret(c *charge, r quota.Result) {
+	if qs.isLeased(c) {
+		qs.renewLease(c, r)
+	}
 	if c.source == ByFailure {
 		qs.interpretFailure(c)
 		return
@@ -272,6 +282,8 @@ func (calendarQuota) undo(ctx context.Context, l *Limiter, c *charge) {
 // conclude tells the record how a check ended.
 func (qs *quotaStages) conclude(c *charge, result outcome) {
 	switch {
+	case c.quota.leased != nil:
+		qs.concludeLeased(c, result)
 	case result != admitted && c.Policy.Shadow: // it was only read
 	case result == admitted && c.missedStore():
 		qs.hold(c)

@@ -37,6 +37,7 @@ func (qs *quotaStages) interpretFailure(c *charge) {
 	if c.entry.Cost > 0 && !errors.Is(c.failure, quota.ErrNotApplied) && !c.awaitsLateReply() {
 		qs.metrics.UnknownOutcomes.Inc()
 		store.NoteFailure(*account, c.failure)
+		c.doubtSum(qs.records)
 	}
 }
 

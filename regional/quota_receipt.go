@@ -36,7 +36,7 @@ func (rs *receipts) of(k *check) string {
 			}
 		}
 		// A timed-out charge is in this region's store, if anywhere. One that the node holds is on its way to the others.
-		e.Pending = paid.source == ByFailure
+		e.Pending = paid.source == ByFailure || (paid.quota.leased != nil && paid.quota.leased.Early)
 		if others := cluster.Without(rs.self.Active(), rs.self.Region); paid.missedStore() && len(others) > 0 {
 			e.Region = cluster.Pick(others, quota.Slot(c.Key))
 		}

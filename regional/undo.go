@@ -33,6 +33,9 @@ func (ch *charger) undo(ctx context.Context, charges []*charge, why outcome) {
 
 // undoCharge works on a copy, because the answer goes out meanwhile.
 func (ch *charger) undoCharge(ctx context.Context, c charge) {
+	if c.quota.leased != nil { // its conclusion returns it
+		return
+	}
 	if c.source == ByFailure && c.quota.held == nil {
 		ch.undoLocal(ctx, &c)
 		return

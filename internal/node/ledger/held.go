@@ -26,10 +26,12 @@ const (
 
 // heldUsage is the state of KeepHeld.
 type heldUsage struct {
-	// changed says that a check has held or lost usage since the last save.
+	// changed says that a check has held, leased or lost usage since the last save.
 	changed atomic.Bool
-	wake    chan struct{}
-	log     throttle.Log
+	// redisFailed says that not all of it was leased.
+	redisFailed atomic.Bool
+	wake        chan struct{}
+	log         throttle.Log
 }
 
 func (h *heldUsage) nudge() {
@@ -41,6 +43,12 @@ func (h *heldUsage) nudge() {
 
 // NoteHeld is called when usage has changed that only the node's memory has. It does not block.
 func (c *Client) NoteHeld() {
+	c.held.redisFailed.Store(true)
+	c.NoteLeased()
+}
+
+// NoteLeased is NoteHeld for usage that Redis is about to get. It casts no doubt on the crashes of other nodes.
+func (c *Client) NoteLeased() {
 	if !c.held.changed.Swap(true) {
 		c.held.nudge()
 	}
@@ -63,6 +71,8 @@ func (c *Client) KeepHeld(ctx context.Context, held iter.Seq[[]quota.Usage]) {
 		if changed {
 			changedAt = time.Now()
 			wake = nil // the file then covers the next checks
+		}
+		if c.held.redisFailed.Swap(false) {
 			c.teller.redisFailed()
 		}
 		background.Run(func() {

@@ -76,6 +76,9 @@ const featureDenial = "denial"
 // featureLockFor is the support for sliding logs with a lockout.
 const featureLockFor = "lockFor"
 
+// featureLeasedQuota is the support for quotas with enforcement: leased.
+const featureLeasedQuota = "leasedQuota"
+
 // namedFeatures are announced by name, because released processes look for these names. The list must not
 // grow: a member's announcement in gossip has 512 bytes.
 const namedFeatures = "cidr,description,except,ignoreRouteCase,innerWildcard,longBorrowWait,matchList,maxWait,onMissingKey,overflow,quota," +
@@ -85,7 +88,7 @@ const namedFeatures = "cidr,description,except,ignoreRouteCase,innerWildcard,lon
 // so add a new one at the end, and never remove one.
 var numberedFeatures = []string{
 	FeatureHomes, FeatureManagers, FeatureRoutine, FeatureReceipts, FeatureOverdraft, FeatureFills, FeatureLives, FeatureSubscriptions, FeatureWholeLimits,
-	FeatureDenialHistory, featureIPPrefix, featureDenial, featureLockFor, FeatureWholeSlots, FeatureHolders,
+	FeatureDenialHistory, featureIPPrefix, featureDenial, featureLockFor, FeatureWholeSlots, FeatureHolders, featureLeasedQuota,
 }
 
 // Features returns this build's features, as in regional.Member.Features: the named ones, and the count of the others.

@@ -33,6 +33,9 @@ func (c catalog) document() string {
 		if o.overflows {
 			text.WriteString(", overflow: credits")
 		}
+		if c.leased {
+			text.WriteString(", enforcement: leased")
+		}
 		if c.unit != "" {
 			text.WriteString(", unit: " + c.unit)
 		}

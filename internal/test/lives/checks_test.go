@@ -82,7 +82,7 @@ func (l *life) judge(p *purchase) {
 		l.judgeDecision(p.response, p.tenant, t, p.at)
 	}
 	l.oracle.book(p.request, p.result, p.at)
-	if p.result != denied {
+	if p.result != denied && !p.wasLeased() { // Weir does not cut a second return for that one within ten minutes
 		l.purchases = append(l.purchases, p)
 	}
 }

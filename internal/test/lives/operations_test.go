@@ -59,6 +59,7 @@ var operations = []struct {
 	{4, (*player).datedChange},
 	{4, (*player).someCap},
 	{4, (*player).flood},
+	{4, (*player).busyCustomer},
 }
 
 var (
@@ -261,10 +262,12 @@ func (p *player) grantAgainOrWithdraw() {
 	}
 }
 
-func (p *player) changePlan() {
-	tenant := pick(p.Rand, tenants...)
-	if p.plans[tenant] = pick(p.Rand, plans...); p.listed[tenant] != nil {
-		p.list(tenant, p.plans[tenant])
+func (p *player) changePlan() { p.moveToPlan(pick(p.Rand, tenants...), pick(p.Rand, plans...)) }
+
+func (p *player) moveToPlan(tenant, plan string) {
+	p.plans[tenant] = plan
+	if p.listed[tenant] != nil {
+		p.list(tenant, plan)
 	}
 	p.check(p.callOf(tenant))
 }

@@ -48,6 +48,8 @@ type catalog struct {
 	calendar       calendar
 	unit           string
 	onStoreFailure string
+	// leased changes no answer and no bill.
+	leased bool
 }
 
 func (c catalog) withLimit(id string, limit int64) catalog {

@@ -17,6 +17,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	weirv1 "github.com/weirhq/weir/gen/weir/v1"
 	"github.com/weirhq/weir/gen/weir/v1/weirv1connect"
 	"github.com/weirhq/weir/internal/base/background"
 	"github.com/weirhq/weir/internal/control"
@@ -42,11 +43,16 @@ const sitePolicies = `
 - { id: credits, match: { plan: credits }, key: k, algorithm: quota, period: lifetime, limit: 0, onStoreFailure: local }
 - { id: prepaid, match: { plan: prepaid }, key: k, algorithm: quota, period: lifetime, limit: 0, onStoreFailure: local }
 - { id: hourly, match: { plan: hourly }, key: k, algorithm: quota, period: hour, limit: 50000, onStoreFailure: local }
-- { id: budget, match: { plan: budget }, key: k, algorithm: quota, period: month, limit: 1000000, onStoreFailure: local }`
+- { id: budget, match: { plan: budget }, key: k, algorithm: quota, period: month, limit: 1000000, onStoreFailure: local }
+- { id: large, match: { plan: large }, key: k, algorithm: quota, period: month, limit: 1000000000, enforcement: leased, onStoreFailure: local }
+- { id: rate, match: { plan: large }, key: k, capacity: 600000, refillPerSecond: 600000, enforcement: leased, onStoreFailure: local }
+- { id: leased, match: { plan: leased }, key: k, algorithm: quota, period: hour, limit: 30000, enforcement: leased, onStoreFailure: closed }`
 
 // layout describes a site.
 type layout struct {
 	regions, nodes int
+	// more is the number of further nodes in the first region.
+	more int
 	// lasting says that a node keeps its name and its files across a deploy.
 	lasting bool
 	// maxHeld, unless 0, is how many records and corrections a node can hold.
@@ -65,16 +71,21 @@ type site struct {
 	pods     []*pod
 	started  int
 
-	view       atomic.Pointer[regional.View]
-	listeners  sync.Map // *listener by host
-	ledgerDown atomic.Bool
+	view        atomic.Pointer[regional.View]
+	listeners   sync.Map // *listener by host
+	ledgerDown  atomic.Bool
+	ledgerTakes atomic.Int64 // a time.Duration
+	// ledgerLocked holds up the reports. rows counts their records, and calls all requests between servers.
+	ledgerLocked atomic.Bool
+	rows, calls  atomic.Int64
 }
 
 type siteRedis struct {
 	redis
 	server *testenv.SimulatedRedis
 	// updates counts the nodes' attempts to merge or correct a record.
-	updates atomic.Int64
+	updates   atomic.Int64
+	scansFail atomic.Bool
 }
 
 type listener struct {
@@ -98,13 +109,16 @@ func onSite(t *testing.T, l layout, play func(*site)) {
 		s.gossip()
 		defer s.startCoordinator()()
 
-		for _, region := range []string{"us", "eu"}[:l.regions] {
+		for _, region := range []string{"us", "eu", "ap"}[:l.regions] {
 			r := &siteRedis{server: testenv.NewSimulatedRedis(t)}
 			r.replace(r.server.Store)
 			s.redis[region] = r
 			for range l.nodes {
 				s.start(region, s.newName(region))
 			}
+		}
+		for range l.more {
+			s.start("us", s.newName("us"))
 		}
 		defer time.Sleep(time.Minute) // calls in flight
 		defer func() { s.stop(s.pods...) }()
@@ -133,9 +147,23 @@ func (s *site) startCoordinator() (stop func()) {
 		}
 		return live
 	})
-	_, handler := weirv1connect.NewLedgerServiceHandler(services.Ledger{Ledger: s.ledger}, wire.CompressBatchReplies())
+	_, handler := weirv1connect.NewLedgerServiceHandler(siteLedger{services.Ledger{Ledger: s.ledger}, s}, wire.CompressBatchReplies())
 	s.listeners.Store("coordinator", &listener{Handler: handler, region: "us"})
 	return inBackground(s.ledger.Run)
+}
+
+type siteLedger struct {
+	services.Ledger
+	site *site
+}
+
+func (l siteLedger) ReportUsage(ctx context.Context, r *weirv1.ReportUsageRequest) (*weirv1.ReportUsageResponse, error) {
+	for len(r.GetUsages()) > 0 && l.site.ledgerLocked.Load() {
+		time.Sleep(100 * time.Millisecond)
+	}
+	time.Sleep(time.Duration(l.site.ledgerTakes.Load()))
+	l.site.rows.Add(int64(len(r.GetUsages())))
+	return l.Ledger.ReportUsage(ctx, r)
 }
 
 func (s *site) gossip() {
@@ -267,6 +295,7 @@ func (n sockets) RoundTrip(r *http.Request) (*http.Response, error) {
 	if !listens || (r.URL.Host == "coordinator" && n.site.ledgerDown.Load()) {
 		return nil, &net.OpError{Op: "dial", Err: errors.New("connection refused")}
 	}
+	n.site.calls.Add(1)
 	latency := time.Millisecond / 2
 	if to.region != n.own.region {
 		latency = oneWay
@@ -302,6 +331,20 @@ func (c podRedis) CorrectRecord(ctx context.Context, correction quota.Correction
 	c.shared.updates.Add(1)
 	time.Sleep(time.Millisecond) // so that corrections overlap
 	return c.connection.CorrectRecord(ctx, correction)
+}
+
+func (c podRedis) LendTracked(ctx context.Context, l quota.Loan, tracking quota.Tracking, tally quota.Tally) (quota.Balance, error) {
+	if c.refused() {
+		return quota.Balance{}, errRefused
+	}
+	return c.shared.server.Store.LendTracked(ctx, l, tracking, tally)
+}
+
+func (c podRedis) ScanRecords(ctx context.Context, visit func(quota.Copy)) error {
+	if c.shared.scansFail.Load() {
+		return errRefused
+	}
+	return c.connection.ScanRecords(ctx, visit)
 }
 
 func (c podRedis) lives(ctx context.Context) report.Lives {

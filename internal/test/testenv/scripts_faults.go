@@ -37,6 +37,18 @@ func (r *SimulatedRedis) betweenCommands(do func()) {
 	do()
 }
 
+// Scripts returns how many scripts the server has run.
+func (r *SimulatedRedis) Scripts() (n int64) {
+	r.betweenCommands(func() { n = r.in.runs })
+	return n
+}
+
+// Hang has commands wait until the returned function is called.
+func (r *SimulatedRedis) Hang() (resume func()) {
+	r.in.turn <- struct{}{}
+	return func() { <-r.in.turn }
+}
+
 // DenyInfo is an ACL without the command INFO.
 func (r *SimulatedRedis) DenyInfo() { r.betweenCommands(func() { r.in.deniesInfo = true }) }
 

@@ -3,7 +3,7 @@ package testenv
 import (
 	"bufio"
 	"bytes"
-	"crypto/sha1" //nolint:gosec // Redis names scripts by it
+	"crypto/sha1"
 	"fmt"
 	"net"
 	"strconv"
@@ -29,6 +29,8 @@ type interpreter struct {
 	// life and flushes are what INFO tells, unless that is denied.
 	life, flushes int
 	deniesInfo    bool
+	// runs counts the scripts.
+	runs int64
 
 	// peer is the connection of scripts to back, and replies reads its answers.
 	peer    *server.Peer
@@ -122,6 +124,7 @@ func (in *interpreter) load(source string) (hash string, err error) {
 }
 
 func (in *interpreter) run(c *server.Peer, hash string, args []string) {
+	in.runs++
 	keys, _ := strconv.Atoi(args[0])
 	in.setList("KEYS", args[1:1+keys])
 	in.setList("ARGV", args[1+keys:])

@@ -16,6 +16,7 @@ import (
 	"github.com/weirhq/weir/regional/internal/records/decide"
 	"github.com/weirhq/weir/regional/internal/records/held"
 	"github.com/weirhq/weir/regional/internal/records/known"
+	"github.com/weirhq/weir/regional/internal/records/leases"
 	"github.com/weirhq/weir/regional/internal/records/neighbours"
 	"github.com/weirhq/weir/regional/internal/records/queue"
 	"github.com/weirhq/weir/regional/internal/records/recovery"
@@ -41,6 +42,8 @@ type Config struct {
 	Ready func() bool
 	// Corrected is called with the key of a record whose held sums have changed.
 	Corrected func(key string)
+	// ChargeSum is leases.Config.Charge.
+	ChargeSum func(leases.Sum)
 }
 
 // Peers reaches the other nodes. Each part gets only its own calls.
@@ -56,6 +59,7 @@ type Keeper struct {
 	Known      *known.Records
 	Copies     *copies.All
 	Neighbours *neighbours.Link
+	Leases     *leases.Table
 	Spreader   *spread.Spreader
 	Holder     *held.Holder
 	Corrector  *corrections.Corrector
@@ -87,6 +91,9 @@ func New(c Config) *Keeper {
 	k.Neighbours = neighbours.New(neighbours.Config{
 		Self: c.Self, Work: c.Work, Metrics: c.Metrics, Peers: c.Peers,
 		Sums: k.Known.Sums, CopiesAnswer: k.Copies.OthersAnswer, Changed: c.Corrected,
+	})
+	k.Leases = leases.New(leases.Config{
+		Work: c.Work, Nodes: func() int { return len(c.Self.Nodes()) }, Announce: c.Ledger.NoteLeased, Charge: c.ChargeSum,
 	})
 	k.Spreader = spread.New(spread.Config{Self: c.Self, Work: c.Work, Metrics: c.Metrics, Known: k.Known, Copies: k.Copies})
 	k.Holder = held.New(held.Config{
@@ -143,6 +150,9 @@ func (k *Keeper) Flush(ctx context.Context) error {
 	if !k.Supported() {
 		return nil
 	}
+	if err := k.Leases.AwaitSums(ctx); err != nil {
+		return err
+	}
 	if n := k.Known.Held.Count(); n > 0 {
 		return fmt.Errorf("%d usage records wait in memory for Redis to answer", n)
 	}
@@ -164,7 +174,7 @@ func (k *Keeper) Lag() (regions, ledger time.Duration) {
 
 // Backlog returns how far the node is behind with its reports. It looks in the order in which usage moves.
 func (k *Keeper) Backlog() report.Backlog {
-	corrected := k.Desk.Oldest()
+	accepted := queue.Earliest(k.Leases.Oldest(), k.Desk.Oldest())
 	inMemory := queue.Earliest(k.Known.Recent.UnconfirmedSince(), k.Known.Held.OldestUnreported())
 	queued := k.Spreader.Oldest()
 	if k.work.Context().Err() == nil { // queues that close give up jobs
@@ -173,7 +183,7 @@ func (k *Keeper) Backlog() report.Backlog {
 
 	b := k.Known.Backlog.Get()
 	if !k.closed.Load() {
-		b.Queued = queue.Earliest(corrected, inMemory, queued)
+		b.Queued = queue.Earliest(accepted, inMemory, queued)
 	}
 	k.watcher.Nudge()
 	return b

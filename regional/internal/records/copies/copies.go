@@ -63,6 +63,8 @@ type HeldUsage interface {
 	KeepHeld(ctx context.Context, held iter.Seq[[]quota.Usage])
 	// NoteHeld tells KeepHeld of a change. It does not block.
 	NoteHeld()
+	// NoteLeased is NoteHeld for the usage in a lease, which is no sign that the store fails.
+	NoteLeased()
 	// NoteLoss says that usage since a time may be missing from every copy.
 	NoteLoss(cause report.Cause, since time.Time)
 }

@@ -16,6 +16,7 @@ import (
 	"github.com/weirhq/weir/regional/internal/records/copies"
 	"github.com/weirhq/weir/regional/internal/records/held"
 	"github.com/weirhq/weir/regional/internal/records/known"
+	"github.com/weirhq/weir/regional/internal/records/leases"
 	"github.com/weirhq/weir/regional/internal/records/neighbours"
 	"github.com/weirhq/weir/regional/internal/records/spread"
 )
@@ -191,6 +192,10 @@ func (cr *Corrector) Overflowed(ctx context.Context, account quota.Account, term
 
 // Reset waives the current usage. Deleting the record would not work: other copies would restore it.
 func (cr *Corrector) Reset(ctx context.Context, account quota.Account) error {
+	if cr.isLeased(&account) {
+		time.Sleep(leases.ChargedWithin)
+	}
+
 	began := time.Now()
 	synced, err := cr.spreader.Read(ctx, account)
 	if err != nil || (synced.Record.Empty() && len(synced.Missing) == 0) {

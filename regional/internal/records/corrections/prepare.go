@@ -11,6 +11,7 @@ import (
 	"github.com/weirhq/weir/internal/model/report"
 	"github.com/weirhq/weir/quota"
 	"github.com/weirhq/weir/regional/internal/cluster"
+	"github.com/weirhq/weir/regional/internal/records/leases"
 	"github.com/weirhq/weir/regional/internal/records/spread"
 )
 
@@ -23,7 +24,12 @@ func (cr *Corrector) prepare(ctx context.Context, c *quota.Correction) (before s
 	if err := cr.holder.Release(ctx, c.Account.Key); err != nil {
 		return before, earlier, err
 	}
-	before.Copy, err = cr.store.Update(ctx, quota.Update{Account: c.Account, Merge: cr.known.Recent.Record(c.Account.Key)})
+	read := quota.Update{Account: c.Account, Merge: cr.known.Recent.Record(c.Account.Key)}
+	before.Copy, err = cr.store.Update(ctx, read)
+	if r := &before.Record; err == nil && returnsToRecord(c, r) > r.Used() && cr.isLeased(&c.Account) {
+		time.Sleep(leases.ChargedWithin)
+		before.Copy, err = cr.store.Update(ctx, read)
+	}
 	if err != nil {
 		return before, earlier, err
 	}
@@ -38,6 +44,12 @@ func (cr *Corrector) prepare(ctx context.Context, c *quota.Correction) (before s
 	}
 	background.Parallel(asks, func(_ int, ask func()) { ask() })
 	return before, earlier, err
+}
+
+// isLeased reports whether nodes may have admitted checks of a record that they have yet to charge.
+func (cr *Corrector) isLeased(account *quota.Account) bool {
+	p := cr.self.Policy(account.Policy)
+	return p != nil && p.Enforcement == quota.Leased
 }
 
 // mayHaveLostData reports whether a copy is new, or has lately followed another writer of this region.
@@ -104,7 +116,7 @@ func (cr *Corrector) whyUsageMayBeMissing(c *quota.Correction, synced *spread.Sy
 	case synced.LedgerSilent:
 		return "no coordinator answered"
 	case c.Origin == quota.OriginPending && time.Since(c.CheckedAt) < quota.CorrectionMemory:
-		return "its check was admitted while Redis did not answer"
+		return "its check was admitted before Redis had its charge"
 	case c.Wanted.Uncut, cr.store.FailedWithin(chargesArrive), cr.known.Sums.Total(c.Account.Key).Charged > 0:
 		return "nodes may still hold charges from an outage of Redis"
 	}

@@ -118,7 +118,7 @@ func (hd *Holder) add(account quota.Account, facts quota.Record, more quota.Coun
 	}
 	defer hd.close(h, account)
 
-	h.Add(facts, more, time.Now())
+	h.Add(facts, more, queue.Earliest(account.At, time.Now()))
 	if counts {
 		hd.copies.Ledger.NoteHeld()
 	}

@@ -58,6 +58,12 @@ func (s *Seen) IsAheadOf(stored *quota.Record, region string) bool {
 	return s.spent > stored.Writers[s.Writer].Spent
 }
 
+// IsReported reports whether a copy shows that the ledger has the node's changes, whatever other nodes have added since.
+func (s *Seen) IsReported(stored *quota.Copy) bool {
+	onlyCharged := s.rest == nil && s.Writer != "" && s.Writer == stored.Version.Writer
+	return !stored.Unreported || (onlyCharged && stored.Marks.Reported >= s.spent+stored.Record.Writers[s.Writer].Returned)
+}
+
 // Recent holds two generations of records, at most Bounds.Queued in all. A generation lasts
 // for RecentFor or Bounds.Jobs records, and longer while the one before it is unconfirmed.
 type Recent struct {

@@ -27,7 +27,7 @@ type Job struct {
 
 	// Missing lists the regions that a retried sync has yet to reach.
 	Missing []string
-	// Version of the record that a report carries.
+	// Version of the record that a report carries, or that a retried sync has left.
 	Version quota.Version
 	// Covers is set if the job stands for nothing but the region's counts up to a version, which other nodes may report first.
 	Covers quota.Version
@@ -73,9 +73,14 @@ func (j *Job) IsOvertaken(stored *quota.Copy) bool {
 	return dayOf(j.Readings[0].At, zone) == dayOf(time.Now(), zone)
 }
 
+// IsBehind reports whether the job's writer has changed a stored copy after the job's Version.
+func (j *Job) IsBehind(stored *quota.Copy) bool {
+	return stored.Version.Writer == j.Version.Writer && stored.Version.Changes > j.Version.Changes
+}
+
 // Renewed returns a report with the counts that the store has gained since it was queued.
 func (j *Job) Renewed(stored *quota.Copy) Job {
-	if stored.Version.Writer != j.Version.Writer || stored.Version.Changes <= j.Version.Changes {
+	if !j.IsBehind(stored) {
 		return *j
 	}
 	renewed := Job{Usage: UsageOf(j.Account, stored.Record), Version: stored.Version}

@@ -200,7 +200,7 @@ func (w *Watcher) Unreported(ctx context.Context) (usage []quota.Usage) {
 	confirmed := func(s known.Seen) bool { return since.IsZero() || s.At.Before(since) }
 
 	w.eachStored(ctx, slices.DeleteFunc(w.recent.Snapshots(w.recent.All()), confirmed), func(s *known.Seen, stored *report.Result[quota.Copy]) {
-		if stored.Err != nil || stored.Value.Unreported || s.IsAheadOf(&stored.Value.Record, w.self.Region) {
+		if stored.Err != nil || !s.IsReported(&stored.Value) || s.IsAheadOf(&stored.Value.Record, w.self.Region) {
 			usage = append(usage, queue.UsageOf(s.Account, s.Record().Merge(stored.Value.Record)))
 		}
 	})

@@ -169,6 +169,7 @@ func TestFullQueuesAndHeldUsageTakeUnderAThirdOfTheMemoryLimit(t *testing.T) {
 type unusedLedger struct{ copies.LedgerClient }
 
 func (unusedLedger) HasLedger() bool { return true }
+func (unusedLedger) NoteLeased()     {}
 func (unusedLedger) NoteHeld()       {}
 
 func (unusedLedger) NoteLoss(report.Cause, time.Time) {}

@@ -1,9 +1,11 @@
 package spread
 
 import (
+	"context"
 	"time"
 
 	"github.com/weirhq/weir/internal/model/mark"
+	"github.com/weirhq/weir/internal/model/report"
 	"github.com/weirhq/weir/quota"
 	"github.com/weirhq/weir/regional/internal/records/queue"
 )
@@ -40,4 +42,37 @@ func (s *Spreader) advanceClaimed(j queue.Job, state State, claim mark.Claim, ve
 		}
 	}
 	s.advance(j, state)
+}
+
+// withoutSucceeded leaves out the retries for a silent region whose records have been claimed again. The later
+// claimant retries them, and every node would otherwise come to retry every record. Each retry is read only once.
+func (s *Spreader) withoutSucceeded(ctx context.Context, jobs []queue.Job) (rest []queue.Job) {
+	var retries []queue.Job
+	for _, j := range jobs {
+		if j.OnlyCounts() && j.Reported && j.Version.Writer != "" {
+			retries = append(retries, j)
+		} else {
+			rest = append(rest, j)
+		}
+	}
+
+	for i, stored := range s.read(ctx, retries) {
+		j := retries[i]
+		if c := &stored.Value; j.IsBehind(c) && !report.IsRoutine(&c.Record, s.self.Region) {
+			s.missedSince.CompareAndSwap(nil, new(j.MissedSince))
+			continue
+		}
+		j.Version = quota.Version{}
+		rest = append(rest, j)
+	}
+	return rest
+}
+
+// leftToOthers returns since when a silent region lacks changes that this node no longer retries; zero if none does.
+func (s *Spreader) leftToOthers() time.Time {
+	if since := s.missedSince.Load(); since != nil && s.regions.Partitioned() {
+		return *since
+	}
+	s.missedSince.Store(nil)
+	return time.Time{}
 }

@@ -21,6 +21,7 @@ package spread
 
 import (
 	"slices"
+	"sync/atomic"
 	"time"
 
 	"github.com/cespare/xxhash/v2"
@@ -79,6 +80,7 @@ type Spreader struct {
 
 	decisions   flights
 	comparisons flights
+	missedSince atomic.Pointer[time.Time] // see leftToOthers
 }
 
 // New returns an idle spreader.
@@ -132,7 +134,7 @@ func (s *Spreader) Oldest() time.Time {
 
 // Behind returns the time of the oldest change that has not reached the regions that need it, and the ledger.
 func (s *Spreader) Behind() (regions, ledger time.Time) {
-	regions = queue.Earliest(s.firsts.Oldest(), s.syncs.Oldest())
+	regions = queue.Earliest(s.firsts.Oldest(), s.syncs.Oldest(), s.leftToOthers())
 	s.syncs.Each(func(j *queue.Job) { regions = queue.Earliest(regions, j.MissedSince) })
 
 	if !s.ledger.Exists() {

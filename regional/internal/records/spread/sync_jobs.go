@@ -27,7 +27,7 @@ func (s *Spreader) runSyncs(ctx context.Context, queued []queue.Job) {
 	}
 
 	jobs := make([]queue.Job, 0, len(queued))
-	for i, j := range queued {
+	for i, j := range s.withoutSucceeded(ctx, queued) {
 		// During an outage, one job of each batch is enough to notice its end.
 		if i > 0 && len(j.Missing) > 0 && len(slices.DeleteFunc(slices.Clone(j.Missing), s.regions.IsAwaited)) == 0 {
 			s.syncs.Retry(j)
@@ -82,6 +82,7 @@ func (s *Spreader) concludeSync(j *queue.Job, sent *quota.Record, synced *Synced
 	answers := func(region string) bool { return !s.regions.IsSilent(region) }
 	refused := len(j.Missing) == 0 && slices.ContainsFunc(synced.Missing, answers)
 	j.Missing = synced.Missing
+	j.Version = synced.Version
 	j.MissedSince = queue.Earliest(j.MissedSince, j.Created)
 
 	if s.ledger.Exists() && (!j.Reported || synced.Unreported) {
