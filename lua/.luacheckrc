@@ -7,7 +7,6 @@ local offers = {
   common = {'now', 'discard', 'finite', 'integer'},
   life = {'shard_life'},
   home_shortcut = {'follow_shortcut'},
-  record_read = {'read_fields'},
   routine = {
     'CREATED', 'UNCOMPARED', 'NEW_TERMS', 'OUTDATED', 'FRESH', 'SYNCED', 'COMPARED', 'CLAIM', 'QUOTA_ARGUMENTS', 'routine_flags',
   },
@@ -17,21 +16,23 @@ local offers = {
     'key', 'account', 'found', 'fields', 'load_fields', 'with_fields', 'set', 'get', 'raise', 'unmark',
     'is_former', 'numbers', 'raise_three', 'merge_terms', 'totals', 'save',
   },
-  update_arguments = {'update', 'FIRST_PAIR'},
+  update_arguments = {
+    'to_return', 'synced_writer', 'synced_changes', 'reported_writer', 'reported_changes',
+    'sent_compared', 'sent_plans', 'sent_checked', 'sent_included', 'FIRST_PAIR',
+  },
 }
 
 local follows = {
-  record_read = {},
   routine = {},
   update_arguments = {},
-  record = {'life', 'record_read', 'common'},
+  record = {'life', 'common'},
   record_claim = {'common'},
   record_check = {'routine', 'common', 'record', 'record_claim'},
   record_edit = {'common', 'record'},
   record_correct = {'common', 'record_edit', 'record_claim'},
-  take_routine = {'life', 'record_read', 'routine', 'home_shortcut'},
+  take_routine = {'life', 'routine', 'home_shortcut'},
   update = {'update_arguments', 'common', 'record', 'record_edit'},
-  update_simple = {'life', 'record_read', 'update_arguments'},
+  update_simple = {'life', 'update_arguments'},
 }
 
 for file, earlier in pairs(follows) do

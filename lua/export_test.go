@@ -29,5 +29,5 @@ func UpdateCommands(u quota.Update) [2]Command { return withAndWithoutShortcut(u
 func withAndWithoutShortcut(sent []any) [2]Command {
 	source := sources[sent[1]]
 	_, general, _ := strings.Cut(source, commonLua)
-	return [2]Command{{source, sent[2:]}, {lifeLua + recordReadLua + routineLua + updateArgumentsLua + commonLua + general, sent[2:]}}
+	return [2]Command{{source, sent[2:]}, {lifeLua + routineLua + updateArgumentsLua + commonLua + general, sent[2:]}}
 }

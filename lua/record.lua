@@ -1,4 +1,43 @@
--- What checks and edits of a usage record share. Follows life.lua, record_read.lua and common.lua.
+-- What checks and edits of a usage record share. Follows life.lua and common.lua.
+--
+-- A usage record is a hash, see quota.Record. Field names are short because there is one per customer.
+--
+-- Writers
+--   w      this region's writer
+--   h      the life of the server in which w began
+--   s, r   what w has spent and returned
+--   @NAME  "spent returned" of another writer
+--   ~NAME  "unwaived overflowed recovered" of any writer
+--   a      agreed
+--   u      voided
+-- Grants and resets
+--   +ID    "amount time withdrawn" of a grant
+--   g, d   granted and withdrawn
+--   v, l   waived and lapsed
+--   e      the time of the last reset
+-- Sums that spare a check the fields above
+--   o      the other writers' spent
+--   j      the part of o that this region's former writers have spent
+--   k      granted + waived + the other writers' returned
+--   x      the part of k that no longer counts
+-- Terms
+--   c      the customer
+--   t      the terms of the account, as the latest check saw them if there is one
+--   p, m   the plans and the time of the latest check
+--   i      included
+-- Marks
+--   n      present until the record is compared: 1 for a new record, or else the doubt, restarted or lowered
+--   y, z   s + r as last synced, and as last reported; -1 after other changes
+--   C      when the last claim began; see package spread
+--   q      when checks of other regions were last heard of
+--   b      how much of o - j does not count for q, since it is old or a home has charged it for this region
+--
+-- A record without usage or grant is not stored. Once compared, it leaves a short-lived placeholder
+-- with the fields f and h. Older versions replace that like any unreadable key, so they never add
+-- usage to a key that expires early.
+--
+-- A record whose checks were all denied expires early too, and its t ends with a space.
+-- Release 0.7.0 takes that for other terms, and so restores the expiry when it adds usage.
 
 -- How long after q a region may overdraw, in µs.
 local OVERDRAFT_PAUSE = 60e6
@@ -27,26 +66,40 @@ local function end_writer(key, r, region)
     'j', integer(r.former), 'k', integer(r.credit + r.void), 'y', '-1', 'z', '-1', 'n', r.doubt)
 end
 
--- Returns read_fields with numbers, under a writer of this life. Those of a record that is not stored are 0.
+-- Returns what a check needs of a record, under a writer of this life. The numbers of one that is not stored are 0.
 local function read_record(key, region)
-  local r = read_fields(key)
+  local f = redis.pcall('HMGET', key, 'h', 's', 'r', 'o', 'k', 'a', 'x', 'n', 'w', 'j', 't', 'p', 'm', 'i', 'y', 'z')
   local life = shard_life()
-  local same_life = life == '' or life == r.life
-  r.life = life
-  r.spent = finite(r.spent)
-  r.returned = finite(r.returned)
-  r.others = finite(r.others)
-  r.credit = finite(r.credit)
-  r.agreed = finite(r.agreed)
+  local same_life = life == '' or life == f[1]
+  local spent = finite(f[2])
+  local returned = finite(f[3])
+  local others = finite(f[4])
+  local credit = finite(f[5])
+  local agreed = finite(f[6])
+  local void = finite(f[7]) or 0
+  local uncompared = f[8]
 
-  if r.spent and r.returned and r.others and r.credit and r.agreed then
-    r.stored = true
-    r.former = finite(r.former) or 0
-    r.void = finite(r.void) or 0
-    r.credit = r.credit - r.void
-    r.checked = finite(r.checked)
-    r.compared = not r.uncompared
-    r.doubt = r.uncompared ~= '1' and r.uncompared
+  if spent and returned and others and credit and agreed then
+    local r = {
+      stored = true,
+      life = life,
+      spent = spent,
+      returned = returned,
+      others = others,
+      credit = credit - void,
+      agreed = agreed,
+      void = void,
+      compared = not uncompared,
+      doubt = uncompared ~= '1' and uncompared,
+      writer = f[9],
+      former = finite(f[10]) or 0,
+      terms = f[11],
+      plans = f[12],
+      checked = finite(f[13]),
+      included = f[14],
+      synced = f[15],
+      reported = f[16],
+    }
     if not same_life then end_writer(key, r, region) end
     return r
   end

@@ -1,4 +1,5 @@
--- Applies a quota.Correction to a usage record, by the rule of report.Effect. Follows record_edit.lua and record_claim.lua.
+-- Applies a quota.Correction to a usage record, by the rule of report.Effect.
+-- Follows record_edit.lua and record_claim.lua.
 --
 -- KEYS  the record, and then the markers
 -- ARGV  the account of record_edit.lua, and then the following
@@ -66,7 +67,9 @@ if KEYS[2] then
   redis.call('ZADD', KEYS[2], integer(now + marker_ttl * 1e3), 'overflow ' .. integer(overflow))
   redis.call('PEXPIRE', KEYS[2], marker_ttl)
 end
+local reply = {applied, overflow, ''}
 if may_claim and applied ~= 0 and overflow == 0 and found.stored and found.compared then
-  fields.claim = integer(claim(key, true))
+  table.insert(reply, 'claim')
+  table.insert(reply, integer(claim(key, true)))
 end
-return with_fields({applied, overflow, ''})
+return with_fields(reply)

@@ -11,7 +11,7 @@ import (
 	"github.com/weirhq/weir/quota"
 )
 
-// This file converts between quota.Record and the fields that record_read.lua lists.
+// This file converts between quota.Record and the fields that record.lua lists.
 
 const unlimited = "unlimited"
 

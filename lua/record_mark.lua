@@ -1,4 +1,4 @@
--- Notes which version of a usage record other regions or the ledger have. record_read.lua lists the fields.
+-- Notes which version of a usage record other regions or the ledger have. record.lua lists the fields.
 --
 -- KEYS  the record
 -- ARGV  the mark (y or z), writer, changes

@@ -27,7 +27,7 @@ func (r reports) Read(ctx context.Context, accounts []quota.Account) []report.Re
 	return results
 }
 
-// markFields are the fields of record_read.lua that hold a receiver's version.
+// markFields are the fields of record.lua that hold a receiver's version.
 var markFields = map[report.Receiver]any{report.Regions: "y", report.Ledger: "z"}
 
 func (r reports) Mark(ctx context.Context, by report.Receiver, sent []report.Sent) []report.Result[bool] {

@@ -27,8 +27,6 @@ var (
 	lifeLua string
 	//go:embed routine.lua
 	routineLua string
-	//go:embed record_read.lua
-	recordReadLua string
 	//go:embed record_claim.lua
 	recordClaimLua string
 	//go:embed record_check.lua
@@ -74,19 +72,19 @@ var (
 
 	takeOneSHA      = register(takeOneLua)
 	takeTrackedSHA  = register(takeTrackedLua + commonLua + bucketLua + takeLua)
-	takeSHA         = register(lifeLua + recordReadLua + routineLua + commonLua + bucketLua + setLua + recordLua + recordClaimLua + recordCheckLua + takeLua)
+	takeSHA         = register(lifeLua + routineLua + commonLua + bucketLua + setLua + recordLua + recordClaimLua + recordCheckLua + takeLua)
 	takeBucketsSHA  = register(commonLua + bucketLua + takeLua)
-	takeQuotasSHA   = register(lifeLua + recordReadLua + routineLua + commonLua + recordLua + recordClaimLua + recordCheckLua + takeLua)
+	takeQuotasSHA   = register(lifeLua + routineLua + commonLua + recordLua + recordClaimLua + recordCheckLua + takeLua)
 	takeFollowSHA   = register(homeShortcutLua + takeFollowLua + commonLua + bucketLua + homeValueLua + homeLua + takeLua)
-	takeRoutineSHA  = register(lifeLua + recordReadLua + routineLua + homeShortcutLua + takeRoutineLua + commonLua + bucketLua + homeValueLua + homeLua + recordLua + recordClaimLua + recordCheckLua + takeLua)
-	takeAnySHA      = register(lifeLua + recordReadLua + routineLua + commonLua + bucketLua + homeValueLua + homeLua + setLua + recordLua + recordClaimLua + recordCheckLua + takeLua)
+	takeRoutineSHA  = register(lifeLua + routineLua + homeShortcutLua + takeRoutineLua + commonLua + bucketLua + homeValueLua + homeLua + recordLua + recordClaimLua + recordCheckLua + takeLua)
+	takeAnySHA      = register(lifeLua + routineLua + commonLua + bucketLua + homeValueLua + homeLua + setLua + recordLua + recordClaimLua + recordCheckLua + takeLua)
 	visitSHA        = register(commonLua + bucketLua + moveLua + homeValueLua + homeLua + visitLua)
 	turnSHA         = register(commonLua + bucketLua + turnLua)
 	lendSHA         = register(commonLua + bucketLua + moveLua + lendLua)
 	freeSHA         = register(commonLua + setLua + freeLua)
-	updateSHA       = register(lifeLua + recordReadLua + updateArgumentsLua + commonLua + recordLua + recordEditLua + updateLua)
-	updateSimpleSHA = register(lifeLua + recordReadLua + updateArgumentsLua + updateSimpleLua + commonLua + recordLua + recordEditLua + updateLua)
-	correctSHA      = register(lifeLua + recordReadLua + commonLua + recordLua + recordEditLua + recordClaimLua + correctLua)
+	updateSHA       = register(lifeLua + updateArgumentsLua + commonLua + recordLua + recordEditLua + updateLua)
+	updateSimpleSHA = register(lifeLua + updateArgumentsLua + updateSimpleLua + commonLua + recordLua + recordEditLua + updateLua)
+	correctSHA      = register(lifeLua + commonLua + recordLua + recordEditLua + recordClaimLua + correctLua)
 	markSHA         = register(markLua)
 )
 

@@ -33,40 +33,48 @@ do
   local unagreed = 0
   local rest = limit
 
-  local r = read_fields(record)
+  local f = redis.pcall('HMGET', record, 'w', 'h', 'o', 'j', 'x', 'n', 'p', 't', 'i', 'm', 'k', 'a', 's', 'r', 'y', 'z')
   local life = shard_life()
-  local only_spender = r.others and r.others == (r.former or '0')
-  local same_terms = r.plans == plans and r.terms == terms and r.included == included
-  if only_spender and same_terms and (r.life == life or life == '') and not r.uncompared then
-    local former = tonumber(r.others)
-    local credit = tonumber(r.credit)
-    local agreed = tonumber(r.agreed)
-    spent = tonumber(r.spent)
-    returned = tonumber(r.returned)
-    checked = tonumber(r.checked)
+  local writer = f[1] or ''
+  local same_life = f[2] == life or life == ''
+  local others = f[3]
+  local only_spender = others and others == (f[4] or '0')
+  local void = f[5] or '0'
+  local compared = not f[6]
+  local same_terms = f[7] == plans and f[8] == terms and f[9] == included
+  local stored_time = f[10]
+
+  if only_spender and same_terms and same_life and compared then
+    local former = tonumber(others)
+    local credit = tonumber(f[11])
+    local agreed = tonumber(f[12])
+    spent = tonumber(f[13])
+    returned = tonumber(f[14])
+    checked = tonumber(stored_time)
+    local synced = f[15]
+    local reported = f[16]
 
     local readable = former and credit and agreed and spent and returned and checked
       and (former + credit + agreed + spent + returned + checked) * 0 == 0
-    if readable and agreed > 0 and (not r.void or r.void == '0') then
-      flags = COMPARED + routine_flags(spent + returned, r.synced, r.reported)
+    if readable and agreed > 0 and void == '0' then
+      flags = COMPARED + routine_flags(spent + returned, synced, reported)
       unagreed = former + spent - agreed
       rest = limit + credit + returned - former - spent
     end
-  elseif not r.others and final and cost > 0 and time + 0 >= 0 and redis.call('EXISTS', record) == 0 then
+  elseif not others and final and cost > 0 and time + 0 >= 0 and redis.call('EXISTS', record) == 0 then
     flags = CREATED + FRESH + (mode == 'cautious' and UNCOMPARED or 0)
   end
 
   local fits = cost <= rest and (unagreed + cost) * regions <= rest + unagreed
   if flags and mode ~= 'probe' and (fits or mode == 'force') then
     local left, wait, total, unreported, report, state = follow_shortcut(bucket, before_bucket)
-    local writer = r.writer or ''
 
     if left and wait == 0 and cost > 0 then
       spent = spent + cost
       unagreed = unagreed + cost
       rest = rest - cost
-      if r.others then
-        redis.call('HSET', record, 's', ('%d'):format(spent), 'm', time + 0 >= checked and time or r.checked)
+      if others then
+        redis.call('HSET', record, 's', ('%d'):format(spent), 'm', time + 0 >= checked and time or stored_time)
       else
         local clock = redis.call('TIME')
         writer = ('%s@%d'):format(region, clock[1] * 1e6 + clock[2])

@@ -66,15 +66,15 @@ if risen + asked > 0 then
 end
 if served then set('q', integer(now)) end
 
-merge_terms(update.plans, update.checked, update.included)
-if update.synced_writer == fields.w then raise('y', update.synced_changes) end
-if update.reported_writer == fields.w then raise('z', update.reported_changes) end
+merge_terms(sent_plans, sent_checked, sent_included)
+if synced_writer == fields.w then raise('y', synced_changes) end
+if reported_writer == fields.w then raise('z', reported_changes) end
 
-local returned = update.returned + 0
+local returned = to_return + 0
 if returned > 0 then
   returned = math.min(returned, totals().used)
   raise('r', get('r') + returned)
 end
 
-save({compared = update.compared, expire_unused = expire_unused})
+save({compared = sent_compared, expire_unused = expire_unused})
 return with_fields({'returned', integer(math.max(0, returned))})

@@ -25,43 +25,45 @@ do
     local writer = region .. '@' .. now
 
     redis.call('HSET', key, 'w', writer, 'h', life, 'q', now, 's', '0', 'r', '0', 'o', spent, 'k', '0', 'a', agreed,
-      'c', customer, 't', terms, 'p', update.plans, 'm', update.checked, 'i', update.included, name, counts)
-    if not update.compared then redis.call('HSET', key, 'n', '1') end
+      'c', customer, 't', terms, 'p', sent_plans, 'm', sent_checked, 'i', sent_included, name, counts)
+    if not sent_compared then redis.call('HSET', key, 'n', '1') end
     if ttl ~= '' then redis.call('PEXPIRE', key, ttl) end
-    return {writer, agreed + 0, 0, 0, update.compared and 1 or 0}
+    return {writer, agreed + 0, 0, 0, sent_compared and 1 or 0}
   end
 
   if type(size) == 'number' and size > 0 then
     local REQUIRED_FIELDS = 12
-    local r = read_fields(key)
-    local known = tonumber(r.agreed or '')
-    local synced = tonumber(r.synced or 0)
-    local reported = tonumber(r.reported or 0)
+    local f = redis.call('HMGET', key, 'w', 'h', 's', 'r', 'o', 'k', 'c', 't', 'p', 'm', 'i', 'a', 'y', 'z', 'n')
+    local writer = f[1]
+    local same_life = f[2] == life
+    local same_spent = f[3] == spent
+    local no_other_counts = f[4] == '0' and f[5] == '0' and f[6] == '0'
+    local same_account = f[7] and f[8] == terms
+    local same_check = f[9] == sent_plans and f[10] == sent_checked and f[11] == sent_included
+    local known = tonumber(f[12])
+    local synced = tonumber(f[13] or 0)
+    local reported = tonumber(f[14] or 0)
+    local uncompared = f[15]
+    local marks = (f[13] and 1 or 0) + (f[14] and 1 or 0) + (uncompared and 1 or 0)
 
-    local same_writer = r.writer and '@' .. r.writer == name and r.life == life
-    local same_counts = r.spent == spent and r.returned == '0' and r.others == '0' and r.credit == '0'
-    local same_terms = r.terms == terms and r.plans == update.plans and r.checked == update.checked
-      and r.included == update.included
+    local same_counts = writer and '@' .. writer == name and same_life and same_spent and no_other_counts
     local readable = known and synced and reported and (known + synced + reported) * 0 == 0
-    local marks = (r.synced and 1 or 0) + (r.reported and 1 or 0) + (r.uncompared and 1 or 0)
-
-    if same_writer and same_counts and same_terms and readable
-      and size == REQUIRED_FIELDS + marks and redis.call('HGET', key, 'c') then
+    if same_counts and same_account and same_check and readable and size == REQUIRED_FIELDS + marks then
       if agreed + 0 > known then
         known = agreed + 0
         redis.call('HSET', key, 'a', agreed)
       end
-      if update.synced_writer == r.writer and update.synced_changes + 0 > synced then
-        synced = update.synced_changes + 0
-        redis.call('HSET', key, 'y', update.synced_changes)
+      if synced_writer == writer and synced_changes + 0 > synced then
+        synced = synced_changes + 0
+        redis.call('HSET', key, 'y', synced_changes)
       end
-      if update.reported_writer == r.writer and update.reported_changes + 0 > reported then
-        reported = update.reported_changes + 0
-        redis.call('HSET', key, 'z', update.reported_changes)
+      if reported_writer == writer and reported_changes + 0 > reported then
+        reported = reported_changes + 0
+        redis.call('HSET', key, 'z', reported_changes)
       end
 
-      if update.compared and r.uncompared then redis.call('HDEL', key, 'n') end
-      return {r.writer, known, synced, reported, (update.compared or not r.uncompared) and 1 or 0}
+      if sent_compared and uncompared then redis.call('HDEL', key, 'n') end
+      return {writer, known, synced, reported, (sent_compared or not uncompared) and 1 or 0}
     end
   end
 end
