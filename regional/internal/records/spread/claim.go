@@ -44,12 +44,12 @@ func (s *Spreader) advanceClaimed(j queue.Job, state State, claim mark.Claim, ve
 	s.advance(j, state)
 }
 
-// withoutSucceeded leaves out the retries for a silent region whose records have been claimed again. The later
-// claimant retries them, and every node would otherwise come to retry every record. Each retry is read only once.
+// withoutSucceeded leaves out the retries for a silent region whose records have changed again. The job of the later
+// change retries them, and every node would otherwise come to retry every record. Each retry is read only once.
 func (s *Spreader) withoutSucceeded(ctx context.Context, jobs []queue.Job) (rest []queue.Job) {
 	var retries []queue.Job
 	for _, j := range jobs {
-		if j.OnlyCounts() && j.Reported && j.Version.Writer != "" {
+		if j.Reported && !j.NewTerms && j.Version.Writer != "" {
 			retries = append(retries, j)
 		} else {
 			rest = append(rest, j)

@@ -36,14 +36,14 @@ func (s *Spreader) runSyncs(ctx context.Context, queued []queue.Job) {
 		}
 	}
 
-	var unread []quota.Account
+	var unread []queue.Job
 	sent := s.copiesToSend(ctx, jobs)
 	for i, synced := range s.syncCopies(ctx, jobs, sent, syncTimeout) {
 		if j := &jobs[i]; synced.Err == nil {
 			s.concludeSync(j, &sent[i].Value.Record, &synced.Value)
 		} else {
 			j.Missing = nil
-			unread = append(unread, j.Account)
+			unread = append(unread, *j)
 			s.syncs.Retry(*j)
 		}
 	}
@@ -54,12 +54,12 @@ func (s *Spreader) runSyncs(ctx context.Context, queued []queue.Job) {
 }
 
 // handOverRecent stands in for the last sync of a node whose store does not answer.
-// Without it, the other regions might never learn that this region has charged the records.
-func (s *Spreader) handOverRecent(ctx context.Context, accounts []quota.Account) {
+// Without it, the other regions might never learn that this region has charged the records, or under which terms it has denied.
+func (s *Spreader) handOverRecent(ctx context.Context, jobs []queue.Job) {
 	var usage []quota.Usage
-	for _, account := range accounts {
-		if record := s.known.Recent.Record(account.Key); record.Terms.Known() {
-			usage = append(usage, quota.Usage{Account: account, Record: record, Handover: true})
+	for _, j := range jobs {
+		if record := s.known.Recent.Record(j.Account.Key).Merge(j.Record); record.Terms.Known() {
+			usage = append(usage, quota.Usage{Account: j.Account, Record: record, Handover: true})
 		}
 	}
 	s.regions.Exchange(ctx, cluster.PeerTimeout(nil), usage...)
