@@ -13,6 +13,8 @@ import (
 func TestOlderNodesLackDenialsAndLocks(t *testing.T) {
 	p := &quota.Policy{LockFor: 1, Denial: quota.Denial{Status: 402}}
 	assert.Equal(t, []string{"denial", "lockFor"}, MissingFeatures(p, namedFeatures+",11"), "as 0.6.0 announces them")
+	leased := &quota.Policy{Algorithm: quota.Quota, Enforcement: quota.Leased}
+	assert.Equal(t, []string{"leasedQuota"}, MissingFeatures(leased, namedFeatures+",14"), "as 0.7.0 announces them")
 }
 
 func TestNewFeaturesAreAnnouncedAsOneNumber(t *testing.T) {

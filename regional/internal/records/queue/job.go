@@ -17,6 +17,10 @@ type Job struct {
 	BackedUp bool
 	// Reported says that the change behind a retried sync is already on its way to the ledger.
 	Reported bool
+	// OnlyCounts says that the job stands for nothing but the counts of its Version, which another node may report first.
+	OnlyCounts bool
+	// Last says that the node stops, and leaves later routine usage to the others.
+	Last bool
 
 	// DeniedBelow is the balance below which the check that set Denied would still be denied.
 	DeniedBelow int64
@@ -27,14 +31,10 @@ type Job struct {
 
 	// Missing lists the regions that a retried sync has yet to reach.
 	Missing []string
-	// Version of the record that a report carries, or that a retried sync has left.
+	// Version of the record that a report carries, or that a change or a retried sync has left.
 	Version quota.Version
-	// Covers is set if the job stands for nothing but the region's counts up to a version, which other nodes may report first.
-	Covers quota.Version
-	// ClaimEnds is the time until which other nodes may leave their changes to this job.
-	ClaimEnds time.Time
-	// Last says that the node stops, and leaves later routine usage to the others.
-	Last bool
+	// ClaimEnds is the time until which other nodes may leave their changes to this job, or nil.
+	ClaimEnds *time.Time
 
 	// Created is the time of the oldest change that the job has yet to report; zero if it is reported.
 	Created time.Time
@@ -57,13 +57,13 @@ func (j *Job) ReadAt() time.Time {
 	return time.Now()
 }
 
-// OnlyCounts reports whether Covers is set.
-func (j *Job) OnlyCounts() bool { return j.Covers.Writer != "" }
+// ClaimRunsAt reports whether other nodes may rely on the job at a time.
+func (j *Job) ClaimRunsAt(t time.Time) bool { return j.ClaimEnds != nil && t.Before(*j.ClaimEnds) }
 
 // IsOvertaken reports whether a stored copy shows that the ledger has all that the job stands for.
 // A reading from before midnight is still needed, to date the usage.
 func (j *Job) IsOvertaken(stored *quota.Copy) bool {
-	if !j.OnlyCounts() || j.Covers.Writer != stored.Version.Writer || stored.Marks.Reported < j.Covers.Changes {
+	if !j.OnlyCounts || j.Version.Changes == 0 || j.Version.Writer != stored.Version.Writer || stored.Marks.Reported < j.Version.Changes {
 		return false
 	}
 	if len(j.Readings) == 0 {
@@ -100,13 +100,12 @@ func (j *Job) absorb(earlier *Job) {
 	j.Reported = j.Reported && earlier.Reported
 	j.NewTerms = j.NewTerms || earlier.NewTerms
 	j.Last = j.Last || earlier.Last
-	if earlier.ClaimEnds.After(j.ClaimEnds) {
-		j.ClaimEnds = earlier.ClaimEnds
+	j.OnlyCounts = j.OnlyCounts && earlier.OnlyCounts && j.Version.Writer == earlier.Version.Writer
+	if j.OnlyCounts {
+		j.Version.Changes = max(j.Version.Changes, earlier.Version.Changes)
 	}
-	if j.Covers.Writer == earlier.Covers.Writer {
-		j.Covers.Changes = max(j.Covers.Changes, earlier.Covers.Changes)
-	} else {
-		j.Covers = quota.Version{}
+	if j.ClaimEnds == nil || earlier.ClaimRunsAt(*j.ClaimEnds) {
+		j.ClaimEnds = earlier.ClaimEnds
 	}
 
 	// Background work carries the account of an old check, which must not replace that of a later one.

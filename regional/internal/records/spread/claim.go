@@ -26,16 +26,15 @@ func (s *Spreader) QueueClaimed(account quota.Account, state State, claim mark.C
 // advanceClaimed is advance for a change that has asked for a claim.
 func (s *Spreader) advanceClaimed(j queue.Job, state State, claim mark.Claim, version quota.Version) {
 	onlyCounts := state <= Changed && !j.Denied
-	if onlyCounts && (state == Routine || claim == mark.ClaimTaken) {
-		j.Covers = version
-	}
+	j.OnlyCounts = onlyCounts && (state == Routine || claim == mark.ClaimTaken)
+	j.Version = version
 
 	switch claim {
 	case mark.NoClaim:
 	case mark.ClaimTaken:
-		j.ClaimEnds = time.Now().Add(mark.ClaimTime)
+		j.ClaimEnds = new(time.Now().Add(mark.ClaimTime))
 	case mark.ClaimUnknown:
-		j.ClaimEnds = time.Now().Add(unknownClaimTime)
+		j.ClaimEnds = new(time.Now().Add(unknownClaimTime))
 	case mark.ClaimRunning:
 		if onlyCounts {
 			state = Spread

@@ -16,9 +16,7 @@ func reportOf(j *queue.Job, synced *quota.Copy) queue.Job {
 	r := &synced.Record
 	next := queue.Job{Usage: queue.UsageOf(j.Account, *r), Version: synced.Version}
 	next.Readings = append(slices.Clone(j.Readings), next.Readings...)
-	if j.OnlyCounts() && j.Covers.Writer == synced.Version.Writer {
-		next.Covers = synced.Version
-	}
+	next.OnlyCounts = j.OnlyCounts && j.Version.Writer == synced.Version.Writer
 
 	// A grant, a refund or another plan that arrived since the denial makes it obsolete.
 	samePlan := next.Account.Limit == j.Account.Limit && !next.Account.Unlimited
@@ -35,7 +33,7 @@ func reportOf(j *queue.Job, synced *quota.Copy) queue.Job {
 		}
 	}
 
-	next.Urgent = j.Urgent || next.Denied || !r.Compared
+	next.Urgent = (j.Urgent && !j.Reported) || next.Denied || !r.Compared
 	return next
 }
 
@@ -58,7 +56,7 @@ func (s *Spreader) runReports(ctx context.Context, jobs []queue.Job) {
 
 	failed, _ := s.sendReports(ctx, due)
 	for _, j := range failed {
-		j.Covers = quota.Version{} // the mark may be its own, whose reply it has missed
+		j.OnlyCounts = false // the mark may be its own, whose reply it has missed
 		s.reports.Retry(j)
 	}
 }
@@ -69,7 +67,7 @@ func (s *Spreader) runReports(ctx context.Context, jobs []queue.Job) {
 func (s *Spreader) renew(ctx context.Context, jobs []queue.Job) (due []queue.Job) {
 	var shared []queue.Job
 	for i := range jobs {
-		if jobs[i].OnlyCounts() {
+		if jobs[i].OnlyCounts {
 			shared = append(shared, jobs[i])
 		} else {
 			due = append(due, jobs[i])

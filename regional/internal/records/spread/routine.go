@@ -31,7 +31,8 @@ func (s *Spreader) changedSince(account quota.Account, sent *quota.Record, versi
 	if spender, only := onlySpender(sent); only && spender == s.self.Region { // nodes of 0.4.0 rely on it during an upgrade too
 		j := queue.JobFor(account, readAt)
 		j.Left = sent.Remaining(account.Under(sent.Terms).Limit)
-		j.Covers = quota.Version{Writer: version.Writer, Changes: version.Changes + 1}
+		j.OnlyCounts = true
+		j.Version = quota.Version{Writer: version.Writer, Changes: version.Changes + 1}
 		j.Last = s.work.Context().Err() != nil
 		s.advance(j, Routine)
 	}

@@ -62,7 +62,7 @@ func (s *Spreader) copiesToSend(ctx context.Context, jobs []queue.Job) []report.
 	var merged []int
 	var updates []quota.Update
 	for i := range jobs {
-		early := readAt.Before(jobs[i].ClaimEnds)
+		early := jobs[i].ClaimRunsAt(readAt)
 		if c := &stored[i]; early || c.Err != nil || !covers(&c.Value, &jobs[i].Record) {
 			merged = append(merged, i)
 			updates = append(updates, quota.Update{Account: jobs[i].Account, Merge: jobs[i].Record, Marks: mark.Update{EndClaim: early}})

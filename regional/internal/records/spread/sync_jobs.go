@@ -82,7 +82,6 @@ func (s *Spreader) concludeSync(j *queue.Job, sent *quota.Record, synced *Synced
 	answers := func(region string) bool { return !s.regions.IsSilent(region) }
 	refused := len(j.Missing) == 0 && slices.ContainsFunc(synced.Missing, answers)
 	j.Missing = synced.Missing
-	j.Version = synced.Version
 	j.MissedSince = queue.Earliest(j.MissedSince, j.Created)
 
 	if s.ledger.Exists() && (!j.Reported || synced.Unreported) {
@@ -95,6 +94,7 @@ func (s *Spreader) concludeSync(j *queue.Job, sent *quota.Record, synced *Synced
 		j.Denied = false
 	}
 
+	j.Version = synced.Version
 	if refused {
 		s.advance(*j, Urgent)
 	} else if len(j.Missing) > 0 {
