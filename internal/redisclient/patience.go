@@ -27,7 +27,7 @@ func (s *shard) mayBeBusyLocked(p *pipeline) bool {
 		return true
 	case silence >= maxBusySilence:
 		return false
-	case silence < slowdown*s.replyTimes.slowest():
+	case silence < slowdown*max(p.slowestBefore, s.replyTimes.slowest()):
 		return true
 	}
 

@@ -29,6 +29,7 @@ func TestHowLongAShardMayBeSilent(t *testing.T) {
 		"a deadline above the cap":    {deadline: 600 * ms, nodes: 50, calls: 100, want: 840 * ms},
 		"a slow reply":                {deadline: 50 * ms, nodes: 2, calls: 1, replies: []time.Duration{40 * ms, ms}, lull: 800 * ms, want: 160 * ms},
 		"ever slower replies":         {deadline: 50 * ms, nodes: 2, calls: 1, replies: []time.Duration{40 * ms, 150 * ms}, want: 500 * ms},
+		"a reply about to expire":     {deadline: 50 * ms, nodes: 2, calls: 1, replies: []time.Duration{40 * ms}, lull: 1900 * ms, want: 160 * ms},
 		"an old slow reply":           {deadline: 50 * ms, nodes: 2, calls: 1, replies: []time.Duration{40 * ms}, lull: 2 * time.Second, want: 50 * ms},
 	} {
 		t.Run(name, func(t *testing.T) {

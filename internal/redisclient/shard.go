@@ -31,6 +31,8 @@ type pipeline struct {
 	timer *time.Timer
 	looks int  // in a row that found nothing from Redis
 	late  bool // it has missed the store deadline
+	// slowestBefore is the shard's slowest recent reply when the wait began. It does not expire during the wait.
+	slowestBefore time.Duration
 	// finished is closed when its calls have their replies.
 	finished chan struct{}
 	// abandoned says that a caller has given up on one of its calls.
@@ -125,6 +127,7 @@ func (s *shard) newPipelineLocked() *pipeline {
 // watchLocked starts the deadline of a pipeline that now waits for Redis: for a connection, or for replies.
 func (s *shard) watchLocked(p *pipeline) {
 	p.began = time.Now()
+	p.slowestBefore = s.replyTimes.slowest()
 	p.looks = 0
 	if p.timer == nil {
 		p.timer = time.AfterFunc(s.lookEvery(), func() { s.look(p) })
