@@ -31,7 +31,6 @@ func startFleet(t *lab.Trial, weir string, size int) *fleet {
 
 	l := lab.Regions(0)
 	l.Nodes = size
-	l.Shards = 3
 	l.ControlPlane = lab.RegionName(0)
 	l.PostgresSettings = []string{"log_statement=all", "log_parameter_max_length=0", "log_line_prefix=<%a %c/%v> "}
 	l.Client = &http.Client{Transport: &http.Transport{Protocols: &protocols}, Timeout: time.Minute}
@@ -39,7 +38,8 @@ func startFleet(t *lab.Trial, weir string, size int) *fleet {
 	f := &fleet{Cluster: lab.Start(t, weir, l), size: size}
 	// Nodes stop with the default grace. With more threads, their idle ones would spin on the shared cores.
 	f.Env = append(f.Env, "WEIR_SHUTDOWN_GRACE=20s", "GOMAXPROCS=1")
-	f.AddRegions(lab.RegionName(0), lab.RegionName(1), lab.RegionName(2))
+	f.AddRegion(lab.RegionName(0), 3) // only this one loses a shard, and idle shards cost CPU too
+	f.AddRegions(lab.RegionName(1), lab.RegionName(2))
 	f.apply(monthlyPolicies, "monthly")
 	f.AwaitReady()
 	return f

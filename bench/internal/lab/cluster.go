@@ -106,12 +106,17 @@ func (c *Cluster) AddRegions(names ...string) {
 		if c.layout.Apart { // forgets the nodes that new ones would join
 			c.Cluster = harness.Cluster{Group: c.Cluster.Group, Binary: c.Binary, Env: c.Env, Network: c.Network}
 		}
-		redis := c.AddStore(name+"-redis", c.layout.Shards)
-		for i := range c.layout.Nodes {
-			c.AddNode(harness.ServerOptions{Name: fmt.Sprint(name, "-", i+1), Region: name, Flags: c.nodeFlags}, redis...)
-		}
+		c.AddRegion(name, c.layout.Shards)
 	}
 	c.AwaitGossip()
+}
+
+// AddRegion starts one region with its own number of shards, and does not wait for gossip.
+func (c *Cluster) AddRegion(name string, shards int) {
+	redis := c.AddStore(name+"-redis", shards)
+	for i := range c.layout.Nodes {
+		c.AddNode(harness.ServerOptions{Name: fmt.Sprint(name, "-", i+1), Region: name, Flags: c.nodeFlags}, redis...)
+	}
 }
 
 // AddStore starts a Redis Cluster, or without shards a single Redis.
