@@ -71,6 +71,7 @@ bench-regions: build ## measure what more regions add to the cost of a check
 
 bench-fleet: build ## count what more nodes add to the work of a check, and verify every bill
 	bench/page.sh bench/fleet.sh
+	bench/page.sh bench/fleet.sh busy-shard
 	bench/page.sh bench/fleet.sh simulated
 
 bench-workers: build ## let 20 workers in three regions wait in line for one bucket

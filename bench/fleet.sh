@@ -2,6 +2,7 @@
 # What more nodes add to the work of a check. Prints tables of docs/benchmarks.md.
 #
 #	fleet.sh             on real processes; takes nine minutes
+#	fleet.sh busy-shard  limits beside a customer who saturates their shard; takes ONLY and WEIR
 #	fleet.sh simulated   up to 50 nodes in simulated time
 #
 # Settings for real processes:
@@ -27,12 +28,18 @@ case $* in
 	machine
 	experiment fleet -nodes "${NODES:-2,12}" ${WEIR:+-weir "$WEIR"}
 	;;
+busy-shard)
+	. chaos/processes.sh
+	need taskset util-linux
+	machine
+	experiment busy-shard ${WEIR:+-weir "$WEIR"}
+	;;
 simulated)
 	. scripts/goflags.sh
 	WEIR_FLEET=1 tables go test -count=1 -timeout 1h -v -run '^TestFleet' ./internal/test/lives
 	;;
 *)
-	echo "usage: bench/fleet.sh [simulated]" >&2
+	echo "usage: bench/fleet.sh [busy-shard|simulated]" >&2
 	exit 2
 	;;
 esac
