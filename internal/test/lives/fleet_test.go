@@ -159,7 +159,7 @@ var fleetLoads = []struct {
 }{
 	{name: "steady", earlier: []string{"us"}, play: (*balanced).steady},
 	{name: "after a region's failover", earlier: []string{"eu"}, play: (*balanced).steady},
-	{name: "while that region is down", earlier: []string{"eu"}, play: func(f *balanced) {
+	{name: "in two regions, one of them without Redis", earlier: []string{"eu", "us"}, play: func(f *balanced) {
 		f.redis["eu"].down.Store(true)
 		f.steady()
 		f.redis["eu"].down.Store(false)
