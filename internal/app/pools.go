@@ -2,7 +2,6 @@ package app
 
 import (
 	"context"
-	"fmt"
 	"log/slog"
 	"net"
 	"sync"
@@ -14,7 +13,6 @@ import (
 
 	"github.com/weirhq/weir/internal/base/background"
 	"github.com/weirhq/weir/policystore/postgres"
-	"github.com/weirhq/weir/quota"
 )
 
 // pools are a coordinator's connections to PostgreSQL.
@@ -35,8 +33,8 @@ func (d *Database) openPools(ctx context.Context) (_ *pools, err error) {
 	}
 	config := p.watch.Config()
 	if config.MaxConns < 2 { // a rebalance reads the policies beside its transaction
-		p.watch.Close()
-		return nil, fmt.Errorf("%w: --postgres: pool_max_conns: must be at least 2; raise or omit it", quota.ErrInvalid)
+		slog.Warn("--postgres: pool_max_conns is too low to rebalance; using 2")
+		config.MaxConns = 2
 	}
 
 	dial := config.ConnConfig.DialFunc
