@@ -110,7 +110,7 @@ func countLeased(f *fleet, duration time.Duration) {
 	const maxScripts = 0.03
 
 	f.apply(leasedPolicies, "leased")
-	l := fleetLoad{name: "leased bucket and quota", plan: "leased", customers: 1, perCustomer: 5000, duration: duration, play: playEvenly}
+	l := fleetLoad{name: "leased bucket and quota", plan: "leased", customers: 1, perCustomer: 5000, duration: duration, play: playOnStreams}
 	r := l.measure(f)
 
 	row := f.Table("load", "scripts per check|%.3f", "failure mode (%)|%.1f", "wrong bills|%d")

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/weirhq/weir/bench/internal/lab"
+	"github.com/weirhq/weir/chaos"
 	weirv1 "github.com/weirhq/weir/gen/weir/v1"
 )
 
@@ -19,6 +20,7 @@ type fleetCallers struct {
 	*fleet
 	load     fleetLoad
 	prefix   string // of the customers' names
+	regions  [][]chaos.Node
 	balancer *rand.Rand
 
 	mu                  sync.Mutex
@@ -27,7 +29,10 @@ type fleetCallers struct {
 }
 
 func newFleetCallers(f *fleet, l fleetLoad) *fleetCallers {
-	return &fleetCallers{fleet: f, load: l, prefix: l.name + " #", balancer: rand.New(rand.NewPCG(3, 4)), admitted: map[string]int64{}}
+	return &fleetCallers{
+		fleet: f, load: l, prefix: l.name + " #", regions: f.Clients(),
+		balancer: rand.New(rand.NewPCG(3, 4)), admitted: map[string]int64{},
+	}
 }
 
 func ownRegion(customer int) int  { return customer % 3 }
@@ -41,7 +46,6 @@ func (c *fleetCallers) sendFor(d time.Duration) {
 
 // send lets the customers check in turn. They stay far below their limits, so a denial is a failure.
 func (c *fleetCallers) send(checks int, regionOf func(customer int) int) {
-	regions := c.Clients()
 	nodes := make([]int, checks)
 	for i := range nodes {
 		nodes[i] = c.balancer.IntN(c.size)
@@ -52,7 +56,7 @@ func (c *fleetCallers) send(checks int, regionOf func(customer int) int) {
 		name := fmt.Sprint(c.prefix, customer)
 		request := &weirv1.CheckRequest{Attributes: map[string]string{"plan": c.load.plan, "tenant": name}}
 
-		response, err := regions[regionOf(customer)][nodes[i]].Check(c.Ctx, request)
+		response, err := c.regions[regionOf(customer)][nodes[i]].Check(c.Ctx, request)
 		c.Must(err)
 		c.Expect(response.GetAllowed(), "%s was denied: %v", name, response)
 		c.record(name, response)

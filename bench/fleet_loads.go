@@ -1,10 +1,13 @@
 package main
 
 import (
+	"context"
 	"time"
 
 	"github.com/weirhq/weir/bench/internal/lab"
+	"github.com/weirhq/weir/chaos"
 	"github.com/weirhq/weir/internal/test/harness"
+	"github.com/weirhq/weir/middleware"
 )
 
 // fleetLoad is a row of the table. It has customers of its own, so that loads can share a fleet.
@@ -78,6 +81,17 @@ func callTwoRegions(c *fleetCallers) {
 }
 
 func playEvenly(c *fleetCallers) { c.sendFor(c.load.duration) }
+
+// playOnStreams is for a rate at which a request for each check would saturate a small machine.
+func playOnStreams(c *fleetCallers) {
+	c.regions = c.Dial(func(n lab.Node) chaos.Node {
+		stream, err := middleware.DialStream(n.GRPC)
+		c.Must(err)
+		context.AfterFunc(c.Ctx, func() { _ = stream.Close() })
+		return stream
+	})
+	playEvenly(c)
+}
 
 func playWithLockedLedger(c *fleetCallers) {
 	const (
