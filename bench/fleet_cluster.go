@@ -1,7 +1,6 @@
 package main
 
 import (
-	"net/http"
 	"regexp"
 	"time"
 
@@ -26,14 +25,12 @@ type fleet struct {
 }
 
 func startFleet(t *lab.Trial, weir string, size int) *fleet {
-	var protocols http.Protocols
-	protocols.SetUnencryptedHTTP2(true) // so that a stall does not open thousands of connections
-
 	l := lab.Regions(0)
 	l.Nodes = size
 	l.ControlPlane = lab.RegionName(0)
 	l.PostgresSettings = []string{"log_statement=all", "log_parameter_max_length=0", "log_line_prefix=<%a %c/%v> "}
-	l.Client = &http.Client{Transport: &http.Transport{Protocols: &protocols}, Timeout: time.Minute}
+	l.Client = lab.NewClient()
+	l.Client.Timeout = time.Minute
 
 	f := &fleet{Cluster: lab.Start(t, weir, l), size: size}
 	// Nodes stop with the default grace. With more threads, their idle ones would spin on the shared cores.

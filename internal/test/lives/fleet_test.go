@@ -183,9 +183,11 @@ var fleetLoads = []struct {
 }
 
 func TestFleetCostsNoMorePerCheckThanTwoNodes(t *testing.T) {
-	many, customers := 12, 3
+	many := 12
+	customers := 3
 	if benchmarking() {
-		many, customers = 50, 50
+		many = 50
+		customers = 50
 	}
 
 	printRow("| load | nodes | scripts per check | calls per check | ledger rows per check |\n|---|--:|--:|--:|--:|")

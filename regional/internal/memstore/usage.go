@@ -115,6 +115,12 @@ func (u *usageRecord) trust() mark.Trust {
 	return mark.Fresh
 }
 
+// unmark forgets what was synced and reported.
+func (u *usageRecord) unmark() {
+	u.synced = -1
+	u.reported = -1
+}
+
 func (u *usageRecord) region() string { return quota.WriterRegion(u.writer) }
 
 // passesAlone reports whether a cost that fits the known total passes without the other regions.
@@ -169,7 +175,7 @@ func (u *usageRecord) setTerms(account quota.Account, t quota.Terms) {
 func (m *Store) refuseQuotaLocked(e quota.Entry, result *quota.Result) {
 	if u := m.usage[e.Key]; result.Receipt.NewTerms {
 		u.setTerms(e.Quota.Account, e.Quota.Terms)
-		u.synced, u.reported = -1, -1
+		u.unmark()
 	}
 }
 
@@ -217,7 +223,7 @@ func (m *Store) UpdateRecord(_ context.Context, update quota.Update) (quota.Copy
 	u.merge(&update.Merge)
 	u.hear(known, update.Marks, m.nowLocked())
 	if update.Marks.Unmark && !u.record.Empty() {
-		u.synced, u.reported = -1, -1
+		u.unmark()
 	}
 	if update.Synced.Writer == u.writer {
 		u.synced = max(u.synced, update.Synced.Changes)
@@ -270,7 +276,7 @@ func (u *usageRecord) merge(other *quota.Record) {
 	for writer, counts := range other.Writers {
 		known, own := u.record.Writers[writer], quota.WriterRegion(writer) == u.region()
 		if own && (counts.Spent > known.Spent || counts.Returned > known.Returned) {
-			u.synced, u.reported = -1, -1 // for a scan to find
+			u.unmark() // for a scan to find
 		}
 	}
 	u.record, u.outdated = u.record.Merge(*other), u.outdated && !other.Compared
@@ -311,14 +317,15 @@ func (m *Store) correctLocked(c *quota.Correction) (quota.Corrected, error) {
 	}
 
 	if !u.record.Terms.Known() {
-		if u.account = c.Account; c.Units > 0 && c.Terms.Known() && len(u.record.Writers) == 0 {
+		u.account = c.Account
+		if c.Units > 0 && c.Terms.Known() && len(u.record.Writers) == 0 {
 			u.setTerms(c.Account, c.Terms)
 			u.record = u.record.Merge(quota.Record{Included: new(c.Terms.Included())})
 		}
 	}
 	u.add(change)
 	if result.Applied == 0 && result.Overflow != 0 && !u.record.Empty() {
-		u.synced, u.reported = -1, -1 // for a scan to find
+		u.unmark() // for a scan to find
 	}
 	m.saveLocked(u)
 	if len(c.Markers) > 0 {
@@ -333,7 +340,7 @@ func (m *Store) ScanRecords(_ context.Context, visit func(quota.Copy)) error {
 	var copies []quota.Copy
 	m.mu.Lock()
 	for key, u := range m.usage {
-		if at, expires := u.account.Expires(); expires && m.nowLocked().After(at) || u.expired(m.nowLocked()) {
+		if at, expires := u.account.Expires(); (expires && m.nowLocked().After(at)) || u.expired(m.nowLocked()) {
 			delete(m.usage, key)
 		} else if !u.record.Empty() {
 			copies = append(copies, u.snapshot())
