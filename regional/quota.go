@@ -308,8 +308,10 @@ func (c *charge) asCheck(result outcome) spread.Check {
 		check.DeniedBelow = c.quota.deniedBelow
 		check.DeniedGiven = c.quota.marks.Given
 	}
-	if c.source == ByStore {
+	if c.source == ByStore || c.quota.copy == unreachable {
 		check.Left = int64(c.remaining)
+	}
+	if c.source == ByStore {
 		check.Charged = result == admitted && c.entry.Cost > 0
 		check.Marks = c.quota.marks
 		check.Changes = c.quota.changes

@@ -103,3 +103,30 @@ func TestALargeRecordWorksAndDoctorNamesIt(t *testing.T) {
 		require.Contains(l.t, hints[0].GetMessage(), `["acme"] on meter calls (month:2027-01) has 601 writers in region us`)
 	})
 }
+
+func TestADenialWithoutRedisReachesTheLedger(t *testing.T) {
+	t.Parallel()
+	t.Run("under a limit below its cost", func(t *testing.T) {
+		example(t, "local", func(_ *testing.T, l *life) {
+			l.check(acme("business", 50_000, "ap"))
+			l.rest()
+			l.setOverride(override{tenant: "acme", offer: "business", limit: new(int64(0))})
+			l.setRedisDown("eu", true)
+			l.checkNow(acme("business", 846, "eu"))
+			l.setRedisDown("eu", false)
+		})
+	})
+	t.Run("by a cap, just before the nodes stop", func(t *testing.T) {
+		example(t, "local", func(_ *testing.T, l *life) {
+			l.list("acme", "payg")
+			l.check(acme("payg", 30, "us"))
+			l.setCap("acme", 21)
+			l.rest()
+			l.setOverride(override{tenant: "acme", offer: "payg", limit: new(int64(8))})
+			l.setRedisDown("us", true)
+			l.checkNow(acme("payg", 1, "us"))
+			l.restartNodes("us", false)
+			l.setRedisDown("us", false)
+		})
+	})
+}

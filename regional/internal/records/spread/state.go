@@ -71,8 +71,9 @@ type Check struct {
 	// Found is the greatest state that the answers to the check have shown.
 	Found State
 
-	// These are from the store's answer, if that decided. Changes is that of a quota.Version.
-	Left    int64
+	// Left is the balance in the store or the held record, if that decided.
+	Left int64
+	// Changes, as in a quota.Version, and Marks are from the store's answer.
 	Changes int64
 	Marks   mark.Charge
 
