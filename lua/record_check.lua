@@ -81,7 +81,8 @@ function check.quota(key, limit, cost, at)
   local flags = trust
   local has_terms = charge.plans == r.plans and not includes_more(charge.included, r.included)
   local routine = has_terms and r.compared and r.agreed > 0 and r.others == r.former and r.void == 0
-  local claims = charge.claim and has_terms and trust >= SYNCED and not routine
+  local sync_has_begun = trust >= SYNCED or (trust == FRESH and r.spent > cost) -- a second check syncs at once
+  local claims = charge.claim and has_terms and sync_has_begun and not routine
   if routine then flags = flags + routine_flags(r.spent + r.returned, r.synced, r.reported) end
   if charge.new_terms then flags = flags + NEW_TERMS end
   if uncompared then flags = flags + UNCOMPARED end

@@ -254,7 +254,10 @@ func (c *charge) comparesAtOnce(r *quota.Receipt) bool {
 	if r.Created {
 		return c.state != charged || c.Policy.Unit != "" || 1000*c.entry.Cost > c.Capacity
 	}
-	return r.Uncompared && r.Marks.Trust < mark.Synced // further syncs cannot speed up the ledger
+
+	// Further syncs cannot speed up a slow ledger, and would slow down a first sync that is under way.
+	canWait := r.Marks.Claim != mark.NoClaim && 1000*float64(r.Own.Spent) <= c.Capacity
+	return r.Uncompared && r.Marks.Trust < mark.Synced && !canWait
 }
 
 // syncsAtOnce reports whether a charge brings the unagreed usage to 1 % of what is left.

@@ -174,6 +174,13 @@ var fleetLoads = []struct {
 		time.AfterFunc(10*time.Second, func() { f.ledgerLocked.Store(false) })
 		f.steady()
 	}},
+	{name: "the same, with another region slow for 10 s", play: func(f *balanced) {
+		for _, p := range f.in("eu") {
+			p.listener.hung.Store(true)
+			time.AfterFunc(10*time.Second, func() { p.listener.hung.Store(false) })
+		}
+		f.steady()
+	}},
 	{name: "all nodes restart", earlier: []string{"us"}, play: (*balanced).restartAll},
 	{name: "the only shard is dead for 20 s", earlier: []string{"us"}, withoutRedis: true, play: func(f *balanced) {
 		time.AfterFunc(20*time.Second, func() { f.redis["us"].down.Store(true) })
