@@ -21,6 +21,8 @@ type Client struct {
 	region string
 	view   func() *regional.View
 	client *http.Client
+	// retries has an element for each probe of a silent node; see maxRetries.
+	retries chan struct{}
 
 	mu         sync.Mutex
 	nodes      map[string]*peerNode // by URL
@@ -48,6 +50,7 @@ func NewClient(region string, view func() *regional.View, transport http.RoundTr
 	return &Client{
 		region: region, view: view, client: &http.Client{Transport: trace.Transport(withoutAgent{transport})},
 		nodes: map[string]*peerNode{}, lanes: map[laneID]*regionLane{}, visitLanes: map[string]*visitLane{},
+		retries: make(chan struct{}, maxRetries),
 	}
 }
 

@@ -27,8 +27,12 @@ const (
 	suspectAfter = quota.DefaultBorrowWait - 5*time.Millisecond
 	// probeEvery is the timeout of a probe, and the shortest time between two.
 	probeEvery = time.Second
-	// keepAliveEvery is how often a healthy node is probed. Idle connections close after a minute.
+	// keepAliveEvery is how often a healthy node is probed at most. Each takes up to twice as long,
+	// so that the probes do not come together. Idle connections close after a minute.
 	keepAliveEvery = 20 * time.Second
+	// maxRetries bounds the probes of silent nodes that are in flight. One that times out costs a connection,
+	// and if all nodes retried all others each second, an overloaded cluster would stay overloaded.
+	maxRetries = 4
 )
 
 var errSuspect = fmt.Errorf("%w: the node does not answer", quota.ErrNotApplied)
@@ -46,6 +50,9 @@ type peerNode struct {
 	warm   atomic.Bool // a probe was answered, so a connection is open
 	legacy atomic.Bool // the node has no RegionService
 	probed atomic.Pointer[time.Time]
+
+	keepAlive time.Duration
+	retries   chan struct{} // the client's
 }
 
 func (p *Client) node(name string) *peerNode {
@@ -63,6 +70,8 @@ func (p *Client) node(name string) *peerNode {
 			heartbeat: weirv1connect.NewHeartbeatServiceClient(p.client, url),
 			home:      internalv1connect.NewHomeServiceClient(p.client, url, wire.CompressBatches()),
 			outage:    internalv1connect.NewOutageServiceClient(p.client, url),
+			keepAlive: keepAliveEvery + rand.N(keepAliveEvery),
+			retries:   p.retries,
 		}
 		p.nodes[url] = n
 	}
@@ -87,7 +96,7 @@ func (p *Client) KeepConnected(ctx context.Context, self string) {
 				continue
 			}
 			n := p.node(name)
-			if last := n.probed.Load(); last == nil || n.silent.Load() || time.Since(*last) >= keepAliveEvery {
+			if last := n.probed.Load(); last == nil || n.silent.Load() || time.Since(*last) >= n.keepAlive {
 				n.probe()
 			}
 		}
@@ -147,10 +156,26 @@ func (n *peerNode) suspect() bool {
 //nolint:contextcheck,nolintlint // a probe belongs to no caller; the finding would be at the callers
 func (n *peerNode) probe() {
 	last := n.probed.Load()
-	if last != nil && time.Since(*last) < probeEvery || !n.probed.CompareAndSwap(last, new(time.Now())) {
+	if last != nil && time.Since(*last) < probeEvery {
 		return
 	}
+
+	done := func() {}
+	if last != nil && n.silent.Load() {
+		select {
+		case n.retries <- struct{}{}:
+			done = func() { <-n.retries }
+		default:
+			return
+		}
+	}
+	if !n.probed.CompareAndSwap(last, new(time.Now())) {
+		done()
+		return
+	}
+
 	go func() {
+		defer done()
 		defer background.Recover()
 		ctx, cancel := context.WithTimeout(context.Background(), probeEvery)
 		defer cancel()
