@@ -5,6 +5,7 @@ import (
 	"runtime"
 	"slices"
 	"strconv"
+	"sync"
 	"time"
 
 	"github.com/weirhq/weir/bench/internal/lab"
@@ -12,7 +13,7 @@ import (
 )
 
 // fleetCosts counts the work of the same loads on clusters of several sizes. Nothing is timed, so
-// the clusters play each load together.
+// the clusters run together.
 func fleetCosts(t *lab.Trial, f *lab.Flags) {
 	weir := f.Weir()
 	selects := f.Only()
@@ -90,15 +91,16 @@ func countLoads(t *lab.Trial, fleets []*fleet, loads []fleetLoad) {
 	row := t.Table("load", "nodes per region|%d", "scripts per check|%.2f", "calls per check|%.2f", "rows per check|%.2f",
 		"transactions per check|%.2f", "failure mode (%)|%.1f", "wrong bills|%d")
 
+	var turn sync.Mutex
 	for _, l := range loads {
 		t.Run(l.name, func(t *lab.Trial) {
 			for i := range l.busyLoopsPerCore * runtime.NumCPU() {
-				_, err := t.Group().Start(harness.Program{Name: fmt.Sprint("busy-", i), Args: []string{"sh", "-c", "while :; do :; done"}})
+				_, err := t.Group().Start(harness.Program{Name: fmt.Sprint("busy-", i), Args: []string{"nice", "sh", "-c", "while :; do :; done"}})
 				t.Must(err)
 			}
 
 			row.Rows(onAll(t, fleets, func(f *fleet) []any {
-				r := l.measure(f)
+				r := l.measure(f, &turn)
 				return []any{l.name, f.size, r.scripts, r.calls, r.rows, r.transactions, r.failureModePercent, r.wrongBills}
 			}))
 		})
@@ -111,7 +113,7 @@ func countLeased(f *fleet, duration time.Duration) {
 
 	f.apply(leasedPolicies, "leased")
 	l := fleetLoad{name: "leased bucket and quota", plan: "leased", customers: 1, perCustomer: 5000, duration: duration, play: playOnStreams}
-	r := l.measure(f)
+	r := l.measure(f, &sync.Mutex{})
 
 	row := f.Table("load", "scripts per check|%.3f", "failure mode (%)|%.1f", "wrong bills|%d")
 	row(l.name, r.scripts, r.failureModePercent, r.wrongBills)

@@ -1,7 +1,7 @@
 #!/usr/bin/env bash
 # What more nodes add to the work of a check. Prints tables of docs/benchmarks.md.
 #
-#	fleet.sh             on real processes; takes nine minutes
+#	fleet.sh             on real processes; takes 15 minutes
 #	fleet.sh busy-shard  limits beside a customer who saturates their shard; takes ONLY and WEIR
 #	fleet.sh simulated   up to 50 nodes in simulated time
 #
@@ -26,7 +26,10 @@ case $* in
 	. chaos/processes.sh
 	need_postgres
 	machine
-	experiment fleet -nodes "${NODES:-2,12}" ${WEIR:+-weir "$WEIR"}
+	# The lab carries every call between the servers, so it must not wait in turn with dozens of them.
+	printf '#!/usr/bin/env bash\nexec nice %q "$@"\n' "${WEIR:-$logs/weir}" >"$logs/nice-weir"
+	chmod +x "$logs/nice-weir"
+	experiment fleet -nodes "${NODES:-2,12}" -weir "$logs/nice-weir"
 	;;
 busy-shard)
 	. chaos/processes.sh

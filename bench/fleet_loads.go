@@ -2,6 +2,7 @@ package main
 
 import (
 	"context"
+	"sync"
 	"time"
 
 	"github.com/weirhq/weir/bench/internal/lab"
@@ -54,7 +55,8 @@ type fleetResult struct {
 	wrongBills         int
 }
 
-func (l fleetLoad) measure(f *fleet) fleetResult {
+// measure holds turn while the load plays, so that a fleet shares the cores only with idle ones.
+func (l fleetLoad) measure(f *fleet, turn *sync.Mutex) fleetResult {
 	c := newFleetCallers(f, l)
 	for _, step := range l.prepare {
 		step(c)
@@ -62,8 +64,12 @@ func (l fleetLoad) measure(f *fleet) fleetResult {
 
 	c.checks = 0
 	c.failureMode = 0
+	turn.Lock()
+	endTurn := sync.OnceFunc(turn.Unlock)
+	defer endTurn()
 	work := f.workOf(func() {
 		l.play(c)
+		endTurn()
 		f.settle()
 	})
 
