@@ -18,6 +18,7 @@ cd "$(dirname "$0")/.."
 tables() {
 	"$@" | awk '
 		/^\|/ { if (!inside) print ""; inside = 1; print; next }
+		/^=== / { next }
 		{ inside = 0; print | "cat >&2" }'
 }
 
