@@ -42,14 +42,14 @@ func TestOnlyTheCheckAfterAMarkQueuesARecord(t *testing.T) {
 		require.NoError(t, c.Err)
 		return []report.Sent{{Account: account, Version: c.Value.Version}}
 	}
-	assert.Zero(t, check(), "a new record")
+	assert.Equal(t, mark.Charge{Trust: mark.Fresh}, check(), "a new record")
 	_, err := store.UpdateRecord(t.Context(), quota.Update{Account: account, Merge: quota.Record{Agreed: 1, Compared: true}})
 	require.NoError(t, err)
 	for _, by := range []report.Receiver{report.Ledger, report.Regions} {
 		assert.Equal(t, []report.Result[bool]{{Value: false}}, reports.Mark(t.Context(), by, read()))
-		assert.Equal(t, mark.Charge{Routine: true}, check())
+		assert.Equal(t, mark.Charge{Trust: mark.Compared, Routine: true}, check())
 		sent := read()
-		assert.Equal(t, mark.Charge{Routine: true, Queued: true}, check())
+		assert.Equal(t, mark.Charge{Trust: mark.Compared, Routine: true, Queued: true}, check())
 		assert.Equal(t, []report.Result[bool]{{Value: true}}, reports.Mark(t.Context(), by, sent), "it has changed since")
 		sent = read()
 		sent[0].Version.Writer = "a@1"
