@@ -3,7 +3,7 @@ package testenv
 import (
 	"bufio"
 	"bytes"
-	"crypto/sha1"
+	"crypto/sha1" //nolint:gosec // Redis names scripts by it
 	"fmt"
 	"net"
 	"strconv"

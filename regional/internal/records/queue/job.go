@@ -60,10 +60,10 @@ func (j *Job) ReadAt() time.Time {
 // ClaimRunsAt reports whether other nodes may rely on the job at a time.
 func (j *Job) ClaimRunsAt(t time.Time) bool { return j.ClaimEnds != nil && t.Before(*j.ClaimEnds) }
 
-// IsOvertaken reports whether a stored copy shows that the ledger has all that the job stands for.
+// IsOvertaken reports whether a stored copy shows that another report has brought the job's Version to the ledger.
 // A reading from before midnight is still needed, to date the usage.
 func (j *Job) IsOvertaken(stored *quota.Copy) bool {
-	if !j.OnlyCounts || j.Version.Changes == 0 || j.Version.Writer != stored.Version.Writer || stored.Marks.Reported < j.Version.Changes {
+	if j.Version.Changes == 0 || j.Version.Writer != stored.Version.Writer || stored.Marks.Reported < j.Version.Changes {
 		return false
 	}
 	if len(j.Readings) == 0 {
@@ -101,8 +101,8 @@ func (j *Job) absorb(earlier *Job) {
 	j.NewTerms = j.NewTerms || earlier.NewTerms
 	j.Last = j.Last || earlier.Last
 	j.OnlyCounts = j.OnlyCounts && earlier.OnlyCounts && j.Version.Writer == earlier.Version.Writer
-	if j.OnlyCounts {
-		j.Version.Changes = max(j.Version.Changes, earlier.Version.Changes)
+	if j.Version.Writer == "" || (j.Version.Writer == earlier.Version.Writer && j.Version.Changes < earlier.Version.Changes) {
+		j.Version = earlier.Version
 	}
 	if j.ClaimEnds == nil || earlier.ClaimRunsAt(*j.ClaimEnds) {
 		j.ClaimEnds = earlier.ClaimEnds

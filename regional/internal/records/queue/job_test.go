@@ -16,3 +16,14 @@ func TestBackgroundWorkKeepsTheDenialOfALaterCheck(t *testing.T) {
 	restoring.absorb(&denied)
 	assert.Equal(t, denied.Usage, restoring.Usage)
 }
+
+func TestALateMarkDoesNotMakeAJobLookOvertaken(t *testing.T) {
+	stored := quota.Copy{Version: quota.Version{Writer: "us@1", Changes: 9}}
+	stored.Marks.Reported = 5
+	waiting := Job{Version: quota.Version{Writer: "us@1", Changes: 6}}
+	late := Job{Version: quota.Version{Writer: "us@1", Changes: 3}}
+	assert.True(t, late.IsOvertaken(&stored))
+
+	late.absorb(&waiting)
+	assert.False(t, late.IsOvertaken(&stored))
+}

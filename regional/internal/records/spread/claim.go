@@ -26,7 +26,7 @@ func (s *Spreader) QueueClaimed(account quota.Account, state State, claim mark.C
 // advanceClaimed is advance for a change that has asked for a claim.
 func (s *Spreader) advanceClaimed(j queue.Job, state State, claim mark.Claim, version quota.Version) {
 	onlyCounts := state <= Changed && !j.Denied
-	j.OnlyCounts = onlyCounts && (state == Routine || claim == mark.ClaimTaken)
+	j.OnlyCounts = onlyCounts && claim == mark.ClaimTaken
 	j.Version = version
 
 	switch claim {

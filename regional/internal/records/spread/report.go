@@ -16,7 +16,7 @@ func reportOf(j *queue.Job, synced *quota.Copy) queue.Job {
 	r := &synced.Record
 	next := queue.Job{Usage: queue.UsageOf(j.Account, *r), Version: synced.Version}
 	next.Readings = append(slices.Clone(j.Readings), next.Readings...)
-	next.OnlyCounts = j.OnlyCounts && j.Version.Writer == synced.Version.Writer
+	next.OnlyCounts = j.Reported || (j.OnlyCounts && j.Version.Writer == synced.Version.Writer)
 
 	// A grant, a refund or another plan that arrived since the denial makes it obsolete.
 	samePlan := next.Account.Limit == j.Account.Limit && !next.Account.Unlimited
@@ -146,7 +146,7 @@ func (s *Spreader) acknowledge(ctx context.Context, by report.Receiver, jobs []q
 	errs := make([]error, len(jobs))
 	for i := range jobs {
 		errs[i] = changed[i].Err
-		if j := &jobs[i]; changed[i].Value && !j.Last {
+		if j := &jobs[i]; changed[i].Value && j.Version.Writer != "" {
 			s.changedSince(j.Account, &j.Record, j.Version, j.ReadAt())
 		}
 	}

@@ -19,7 +19,7 @@ import (
 //
 // Only the node whose check found the record marked queues it. Later checks leave it to that node,
 // so every step that moves a mark must queue the record again if it has changed meanwhile.
-// A job that finds the ledger's mark moved can therefore end, and one node is left even for a record that always changes.
+// A job that finds the ledger's mark moved is therefore this node's last, and one node is left even for a record that always changes.
 //
 // Unlike a claim, a mark does not expire. While the ledger is slow, every node would otherwise come to queue every record.
 
@@ -31,7 +31,6 @@ func (s *Spreader) changedSince(account quota.Account, sent *quota.Record, versi
 	if spender, only := onlySpender(sent); only && spender == s.self.Region { // nodes of 0.4.0 rely on it during an upgrade too
 		j := queue.JobFor(account, readAt)
 		j.Left = sent.Remaining(account.Under(sent.Terms).Limit)
-		j.OnlyCounts = true
 		j.Version = quota.Version{Writer: version.Writer, Changes: version.Changes + 1}
 		j.Last = s.work.Context().Err() != nil
 		s.advance(j, Routine)
@@ -80,12 +79,15 @@ func (s *Spreader) runRoutine(ctx context.Context, jobs []queue.Job) {
 			if at, expires := j.Account.Expires(); expires && time.Now().After(at) {
 				s.routine.Dropped(j)
 			}
-		case j.Last: // without a version, it leaves no mark
-			due = append(due, queue.Job{Usage: queue.UsageOf(c.Account, c.Record), Created: j.Created, Last: true})
+		case j.Last:
+			due = append(due, unmarkedJob(c, j.Created))
 		case state == Changed: // it has already waited for syncDelay
 			s.advance(*j, Urgent)
 		case state == Routine && !j.IsOvertaken(c):
 			due = append(due, routineJob(c, j.Created))
+		case state == Routine && queue.AgeOf(j.Created) >= ReadWithin:
+			// A scan takes over usage of this age, and exports do not wait for the changes during its report.
+			due = append(due, unmarkedJob(c, j.Created))
 		}
 	}
 	s.deliver(ctx, due)
@@ -109,6 +111,13 @@ func (s *Spreader) handBack(ctx context.Context, jobs []queue.Job) {
 
 func routineJob(c *quota.Copy, created time.Time) queue.Job {
 	return queue.Job{Usage: queue.UsageOf(c.Account, c.Record), Version: c.Version, BackedUp: !c.Unsynced, Created: created}
+}
+
+// unmarkedJob is a routineJob that moves no mark, and so has no successor.
+func unmarkedJob(c *quota.Copy, created time.Time) queue.Job {
+	j := routineJob(c, created)
+	j.Version = quota.Version{}
+	return j
 }
 
 // deliver gives routine usage to the ledger. If that fails, the usage is backed up and

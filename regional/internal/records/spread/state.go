@@ -37,7 +37,7 @@ func (s *Spreader) advance(j queue.Job, state State) {
 	switch state {
 	case Spread:
 	case Routine:
-		s.routine.Add(queue.Job{Usage: quota.Usage{Account: j.Account}, Created: j.Created, Version: j.Version, OnlyCounts: j.OnlyCounts, Last: j.Last})
+		s.routine.Add(queue.Job{Usage: quota.Usage{Account: j.Account}, Created: j.Created, Version: j.Version, Last: j.Last})
 		if j.Left < 0 && s.ledger.Exists() {
 			s.unbounded.Add(queue.JobFor(j.Account, time.Now()))
 		}
