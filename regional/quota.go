@@ -2,9 +2,6 @@ package regional
 
 import (
 	"context"
-	"maps"
-	"slices"
-	"strings"
 	"time"
 
 	"github.com/weirhq/weir/internal/model/mark"
@@ -109,53 +106,6 @@ func (qs *quotaStages) plan(c *charge, k *check) {
 // mayAskOtherCopies reports whether the record has other copies, and the policy waits for them.
 func (qs *quotaStages) mayAskOtherCopies(c *charge) bool {
 	return qs.records.Copies.HasOthers() && cluster.BorrowWait(c.Policy) > 0
-}
-
-// coverSharedMeters leaves one charge per meter, that of the strictest policy. Its terms list the others too.
-func coverSharedMeters(charges []charge) {
-	for i := range charges {
-		c := &charges[i]
-		if !c.isPendingQuota() {
-			continue
-		}
-		var strictest *charge
-		for j := range charges {
-			other := &charges[j]
-			sameMeter := other.isPendingQuota() && meterKey(other) == meterKey(c)
-			if sameMeter && (strictest == nil || stricter(other.entry.Quota, strictest.entry.Quota)) {
-				strictest = other
-			}
-		}
-		if strictest != nil && strictest != c {
-			terms := &strictest.entry.Quota.Terms
-			c.coveredBy, terms.Plans = strictest, append(terms.Plans, c.entry.Quota.Terms.Plans[0])
-		}
-	}
-}
-
-func (c *charge) isPendingQuota() bool { return c.entry.Quota != nil && c.state == pending }
-
-// meterKey identifies a meter and customer. Overrides can give its policies different periods.
-func meterKey(c *charge) string { return strings.TrimSuffix(c.Key, c.entry.Quota.Account.Period) }
-
-func stricter(a, b *quota.Charge) bool {
-	switch {
-	case a.Force != b.Force:
-		return b.Force
-	case a.Account.Unlimited != b.Account.Unlimited:
-		return b.Account.Unlimited
-	}
-	return a.Account.Limit < b.Account.Limit
-}
-
-// followMeter derives the result of a covered charge from the one that was decided.
-func followMeter(c *charge) {
-	by := c.coveredBy
-	c.state, c.source, c.wait, c.parts, c.overflow = fits, by.source, by.wait, by.parts, by.overflow
-	c.remaining = by.remaining + c.Capacity - by.Capacity
-	if (by.state == denied || by.state == overflowed) && c.need > max(0, c.remaining) {
-		c.state = by.state
-	}
 }
 
 func (qs *quotaStages) interpret(c *charge, r quota.Result) {
@@ -325,60 +275,6 @@ func (c *charge) asCheck(result outcome) spread.Check {
 	return check
 }
 
-func (calendarQuota) look(ctx context.Context, l *Limiter, c *charge) {
-	l.quotas.look(ctx, c)
-	if c.overflow != nil {
-		l.quotas.look(ctx, c.overflow)
-		c.lookPastOverflow()
-	}
-}
-
-func (qs *quotaStages) look(ctx context.Context, c *charge) {
-	account := c.entry.Quota.Account
-	synced, err := qs.records.Spreader.Read(ctx, account)
-	if err != nil {
-		c.parts = []Part{{Region: qs.self.Region}}
-		if c.onFailure == quota.Local {
-			qs.decideHeld(ctx, c, true)
-		} else {
-			qs.charger.lookWithoutStore(ctx, c, err)
-		}
-		return
-	}
-
-	record := synced.Record
-	missing := synced.Missing
-	used := map[string]int64{}
-	for _, region := range qs.records.Copies.Regions.All() {
-		used[region] = 0
-	}
-	for writer, counts := range record.Writers {
-		used[quota.WriterRegion(writer)] += counts.Spent - counts.Returned
-	}
-	for _, region := range slices.Sorted(maps.Keys(used)) {
-		answered := slices.Contains(qs.records.Copies.Regions.All(), region) && !slices.Contains(missing, region)
-		c.parts = append(c.parts, Part{Region: region, Answered: answered, Used: used[region]})
-	}
-
-	c.state = fits
-	c.source = ByStore
-	c.remaining = float64(record.Remaining(account.Limit) - qs.heldUnits(c))
-	failsClosed := len(missing) > 0 && c.onFailure == quota.Closed && c.entry.Cost > 0
-	if c.need > max(0, c.remaining) {
-		qs.exhaust(c)
-	} else if failsClosed && !qs.records.Copies.Regions.FitsAlone(&record, account.Limit, int64(c.entry.Cost)) {
-		c.denyForFailure() // as a check would be
-	}
-}
-
 func (calendarQuota) reset(ctx context.Context, l *Limiter, c *charge) error {
 	return l.records.Corrector.Reset(ctx, c.entry.Quota.Account)
 }
-
-// FlushUsage returns nil once the quota usage that this node and its region's store hold has reached
-// the live regions and the ledger. Checks that run meanwhile can add more.
-func (l *Limiter) FlushUsage(ctx context.Context) error { return l.records.Flush(ctx) }
-
-// ReportAllUsage sends every usage record in the region's store to a ledger that may have lost some.
-// It reads the store at the bounded rate of a scan.
-func (l *Limiter) ReportAllUsage(ctx context.Context) error { return l.records.Scanner.ReportAll(ctx) }

@@ -1,0 +1,113 @@
+package memstore
+
+import (
+	"time"
+
+	"github.com/weirhq/weir/internal/model/mark"
+	"github.com/weirhq/weir/internal/model/report"
+	"github.com/weirhq/weir/quota"
+)
+
+func (m *Store) checkQuotaLocked(e quota.Entry) quota.Result {
+	q := e.Quota
+	cost := int64(e.Cost)
+	u := m.openLocked(q.Account, q.Region)
+	r := &u.record
+	own := r.Writers[u.writer]
+	left := r.Remaining(q.Account.Limit - q.Wanted.Held)
+	unagreed := r.Total().Spent - r.Agreed
+	if q.Cautious && !q.Force && isLatest(q.Terms, r.Terms) && u.isOutdatedBy(q.Terms) {
+		u.outdate()
+	}
+
+	receipt := quota.Receipt{
+		Own: quota.Counts{Spent: own.Spent, Returned: own.Returned}, Unagreed: unagreed,
+		Created: r.Empty() && !r.Compared, Uncompared: q.Cautious && !q.Force && !r.Compared,
+		NewTerms: !r.Empty() && isLatest(q.Terms, r.Terms) && !samePlans(q.Terms, r.Terms),
+	}
+	fits := cost <= left && u.passesAlone(q, cost, m.nowLocked())
+	stale := receipt.Uncompared && u.outdated
+	ok := (fits || cost == 0 || q.Force) && !stale
+
+	routine := report.IsRoutine(r, u.region()) && hasTerms(r, q.Terms)
+	marked := max(u.synced, u.reported)
+	marks := mark.Charge{Routine: routine, Queued: routine && marked >= 0 && marked < own.Spent+own.Returned, Outdated: stale && cost <= left}
+	marks.Trust = u.trust()
+	if !r.Empty() {
+		marks.Writer = u.writer
+	}
+	if !ok {
+		marks.Given = new(r.Granted + r.Waived)
+	}
+	if q.Wanted.Marks {
+		receipt.Marks = marks
+	}
+	return quota.Result{OK: ok, Left: float64(left), Receipt: receipt}
+}
+
+func (u *usageRecord) trust() mark.Trust {
+	switch {
+	case u.record.Compared:
+		return mark.Compared
+	case u.outdated:
+		return mark.Doubted
+	case u.synced > 0:
+		return mark.Synced
+	}
+	return mark.Fresh
+}
+
+// passesAlone reports whether a cost that fits the known total passes without the other regions.
+func (u *usageRecord) passesAlone(q *quota.Charge, cost int64, now time.Time) bool {
+	r := &u.record
+	regions := int64(q.Regions)
+	own := r.Writers[u.writer].Spent
+	unagreed := r.Total().Spent - r.Agreed
+	limit := q.Account.Limit - q.Wanted.Held
+	open := r.Remaining(limit) + unagreed
+	if (unagreed+cost)*regions <= open {
+		return !q.Cautious || r.Compared || own == 0 || (own+cost)*100 <= limit
+	}
+
+	wanted := q.Wanted.Overdraft && !q.Cautious
+	return wanted && !u.outdated && unagreed*regions <= open && now.Sub(u.roseAt) >= overdraftPause
+}
+
+// hasTerms reports whether a check would change neither the record's plans nor its included amount.
+func hasTerms(r *quota.Record, t quota.Terms) bool {
+	return t.Known() && samePlans(t, r.Terms) && r.Included != nil && !r.Included.Less(t.Included())
+}
+
+func isLatest(check, stored quota.Terms) bool {
+	return check.Known() && check.At.UnixMicro() >= stored.At.UnixMicro()
+}
+
+// refuseQuotaLocked keeps the new terms of a check that takes nothing, and has a scan find them.
+func (m *Store) refuseQuotaLocked(e quota.Entry, result *quota.Result) {
+	if u := m.usage[e.Key]; result.Receipt.NewTerms {
+		u.setTerms(e.Quota.Account, e.Quota.Terms)
+		u.unmark()
+	}
+}
+
+// chargeQuotaLocked adds a cost to the record and to the result of its check.
+func (m *Store) chargeQuotaLocked(e quota.Entry, result *quota.Result) {
+	u := m.openLocked(e.Quota.Account, e.Quota.Region)
+	cost := int64(e.Cost)
+	result.Receipt.Created = u.record.Empty()
+	result.Left -= e.Cost
+	result.Receipt.Unagreed += cost
+	result.Receipt.Own.Spent += cost
+	if e.Quota.Wanted.Marks {
+		result.Receipt.Marks.Writer = u.writer
+	}
+
+	u.add(quota.Counts{Spent: cost})
+	if isLatest(e.Quota.Terms, u.record.Terms) {
+		u.setTerms(e.Quota.Account, e.Quota.Terms)
+	}
+	if q := e.Quota; q.Final && q.Terms.Known() && (u.record.Included == nil || u.record.Included.Less(q.Terms.Included())) {
+		u.record.Included = new(q.Terms.Included())
+	}
+	m.usage[e.Key] = u
+}
