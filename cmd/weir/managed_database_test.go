@@ -1,6 +1,7 @@
 package main
 
 import (
+	"context"
 	"net/http"
 	"net/http/httptest"
 	"strings"
@@ -60,6 +61,7 @@ func TestADatabaseWithOtherSettings(t *testing.T) {
 		}
 		_, err := stores.Policies.Store.CreateTokenAs(t.Context(), "test", policystore.Token{Name: "ann", Role: policystore.Admin})
 		require.NoError(t, err)
+		occupyServerConnections(t, url)
 		tokens, err := stores.Policies.Store.Tokens(t.Context())
 		require.NoError(t, err)
 		assert.Len(t, tokens, 1)
@@ -67,4 +69,16 @@ func TestADatabaseWithOtherSettings(t *testing.T) {
 
 	_, err = open(database.URL + "&user=stranger").Policies.Store.Newest(t.Context())
 	assert.ErrorContains(t, err, "the role that ran weir migrate")
+}
+
+// occupyServerConnections makes a pooler serve the next query on a connection that no client has used.
+func occupyServerConnections(t *testing.T, url string) {
+	t.Helper()
+	for range 4 {
+		conn, err := pgx.Connect(t.Context(), url)
+		require.NoError(t, err)
+		t.Cleanup(func() { _ = conn.Close(context.Background()) })
+		_, err = conn.Begin(t.Context())
+		require.NoError(t, err)
+	}
 }

@@ -40,3 +40,25 @@ func TestChangesArriveThroughPgBouncer(t *testing.T) {
 	require.NoError(t, err)
 	require.EqualValues(t, 1, set.Revision)
 }
+
+// Behind a pooler, each transaction can meet another setting.
+func TestBytesAreReadInBothOutputFormats(t *testing.T) {
+	pool, err := postgres.Open(t.Context(), testenv.Postgres(t))
+	require.NoError(t, err)
+	defer pool.Close()
+	every := make([]byte, 256)
+	for i := range every {
+		every[i] = byte(i)
+	}
+
+	for _, format := range []string{"hex", "escape"} {
+		t.Run(format, func(t *testing.T) {
+			for _, want := range [][]byte{nil, {}, every, []byte(`\x41`), []byte(`\101\`)} {
+				var got []byte
+				row := pool.QueryRow(t.Context(), `SELECT set_config('bytea_output', $1, true), $2::bytea`, format, want)
+				require.NoError(t, row.Scan(nil, &got))
+				require.Equal(t, want, got)
+			}
+		})
+	}
+}

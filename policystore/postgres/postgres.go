@@ -35,6 +35,7 @@ func Open(ctx context.Context, url string) (*pgxpool.Pool, error) {
 	config.ConnConfig.ConnectTimeout = cmp.Or(config.ConnConfig.ConnectTimeout, 5*time.Second)
 	config.PingTimeout = cmp.Or(config.PingTimeout, answerWait)
 	config.AfterConnect = func(_ context.Context, conn *pgx.Conn) error {
+		pgconfig.RegisterTypes(conn.TypeMap())
 		conn.TypeMap().RegisterDefaultPgType(&quota.Numbers{}, "jsonb")
 		return nil
 	}
