@@ -134,8 +134,10 @@ func (a *Answer) allowance() int64 {
 
 	receipt := &a.Result.Receipt
 	allowance := (int64(a.Result.Left)+receipt.Unagreed)/int64(a.Regions) - receipt.Unagreed
+	// A store without marks shows only to a cautious check that its copy is compared, so such a check follows each sum.
+	compared := receipt.Marks.Trust == mark.Compared || (q.Cautious && !q.Force && !receipt.Uncompared)
 	switch {
-	case !a.Compares, receipt.Marks.Trust == mark.Compared:
+	case !a.Compares, compared:
 		return allowance
 	case receipt.Marks.Trust == mark.Doubted:
 		return 0
