@@ -22,6 +22,7 @@ import (
 	"github.com/weirhq/weir/internal/test/testenv"
 	"github.com/weirhq/weir/internal/test/testenv/simtime"
 	"github.com/weirhq/weir/middleware"
+	"github.com/weirhq/weir/quota"
 )
 
 // fleet is an http.RoundTripper with nodes in memory, named by their hosts.
@@ -47,7 +48,10 @@ func (f *fleet) RoundTrip(r *http.Request) (*http.Response, error) {
 		<-r.Context().Done()
 		return nil, r.Context().Err()
 	case "is not ready":
-		w.WriteHeader(http.StatusServiceUnavailable)
+		_ = connect.NewErrorWriter().Write(w, r, connect.NewError(connect.CodeUnavailable, quota.ErrUnavailable))
+	case "loses its answer at a proxy":
+		f.service.ServeHTTP(httptest.NewRecorder(), r)
+		http.Error(w, "upstream reset", http.StatusServiceUnavailable)
 	case "is stopping":
 		w.Header().Set(drain.Header, "true")
 		if r.URL.Path == "/readyz" {
@@ -86,6 +90,29 @@ func TestFailover(t *testing.T) {
 			assert.Equal(t, map[string]int{"a": 1, "b": want.atB}, f.checks, "a check that may have been charged is not repeated")
 			assert.Zero(t, run(""))
 			assert.InDelta(t, 46, f.checks["a"], 4, "the node is used again within 1.5 s")
+		})
+	}
+}
+
+func TestAProxysErrorDoesNotChargeACheckTwice(t *testing.T) {
+	for name, id := range map[string]string{"without a request id": "", "with a request id": "first"} {
+		t.Run(name, func(t *testing.T) {
+			simtime.Test(t, func(t *testing.T) {
+				f := &fleet{faults: map[string]string{"b": "loses its answer at a proxy"}, checks: map[string]int{}}
+				_, f.service = weirv1connect.NewLimiterServiceHandler(nodeWith(t,
+					`policies: [{ id: calls, key: user, limit: 10/h, onStoreFailure: local }]`))
+				client, err := middleware.DialNodes(middleware.DialConfig{URLs: []string{"a", "b"}, HTTPClient: &http.Client{Transport: f}})
+				require.NoError(t, err)
+				ann := map[string]string{"user": "ann"}
+
+				_, err = client.Check(t.Context(), &weirv1.CheckRequest{Attributes: ann, RequestId: id})
+				require.Equal(t, 1, f.checks["b"])
+				assert.Equal(t, id != "", err == nil, "only a check with an id fails over: %v", err)
+
+				second, err := client.Check(t.Context(), &weirv1.CheckRequest{Attributes: ann})
+				require.NoError(t, err)
+				assert.EqualValues(t, 8, second.GetDecisions()[0].GetRemaining())
+			})
 		})
 	}
 }

@@ -2,10 +2,8 @@ package middleware
 
 import (
 	"context"
-	"crypto/tls"
 	"errors"
 	"io"
-	"net"
 	"net/http"
 	"net/url"
 	"slices"
@@ -46,22 +44,28 @@ func (p *pool) Do(r *http.Request) (*http.Response, error) {
 	body := r.Body
 	for nodes := p.order(r.Context()); ; nodes = nodes[1:] {
 		out := r.WithContext(r.Context())
-		out.URL, out.Host, out.Body = nodes[0].base.JoinPath(r.URL.Path), "", body
+		out.URL = nodes[0].base.JoinPath(r.URL.Path)
+		out.Host = ""
+		out.Body = body
 		p.authorise(out)
 		res, err := client.Do(out)             //nolint:gosec // the host is a configured node
 		if !errors.Is(err, context.Canceled) { // a caller that gives up says nothing about the node
 			nodes[0].failed.Store(err != nil || avoid(res, check))
 		}
-		// A node that has no policies yet, or is overloaded, refuses a check before charging it.
-		refused := check && err == nil && (res.StatusCode == http.StatusServiceUnavailable || res.StatusCode == http.StatusTooManyRequests)
-		if len(nodes) == 1 || r.GetBody == nil || !refused && !unsent(err) {
+		if len(nodes) == 1 || r.GetBody == nil {
+			return res, err
+		}
+
+		refused := check && err == nil && mayRepeat(r, res)
+		if !refused && !unsent(err) {
 			return res, err
 		}
 		if refused {
 			_, _ = io.Copy(io.Discard, res.Body) // keeps the connection
 			_ = res.Body.Close()
 		}
-		if body, err = r.GetBody(); err != nil {
+		body, err = r.GetBody()
+		if err != nil {
 			return nil, err
 		}
 	}
@@ -78,13 +82,6 @@ func (p *pool) authorise(r *http.Request) {
 		r.Header = r.Header.Clone()
 		r.Header.Set("Authorization", "Bearer "+p.token)
 	}
-}
-
-// unsent reports that a request failed before it could reach the node.
-func unsent(err error) bool {
-	op, network := errors.AsType[*net.OpError](err)
-	var certificate *tls.CertificateVerificationError
-	return network && op.Op == "dial" || errors.As(err, &certificate)
 }
 
 // order returns the healthy nodes, starting with the next in turn, and then the failed ones.
