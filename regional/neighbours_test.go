@@ -141,6 +141,13 @@ func (h slowHolder) ReadSums(ctx context.Context, keys []string) ([]outage.Sum, 
 	return h.Holder.ReadSums(ctx, keys)
 }
 
+func (h slowHolder) Recall(ctx context.Context, keys []string) ([]quota.Usage, error) {
+	if err := h.m.reach(ctx, h.node); err != nil {
+		return nil, err
+	}
+	return h.Holder.Recall(ctx, keys)
+}
+
 func TestOneHungNodeOfFiftyDelaysEachOtherNodeOnce(t *testing.T) {
 	t.Parallel()
 	const bucket = "limit: 100/day"

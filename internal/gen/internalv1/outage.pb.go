@@ -779,6 +779,98 @@ func (x *ReadSumsResponse) GetSums() []*Charge {
 	return nil
 }
 
+// RecallRequest names up to 1000 records.
+type RecallRequest struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// Keys of the records.
+	Keys          []string `protobuf:"bytes,1,rep,name=keys,proto3" json:"keys,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *RecallRequest) Reset() {
+	*x = RecallRequest{}
+	mi := &file_weir_internal_v1_outage_proto_msgTypes[12]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *RecallRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*RecallRequest) ProtoMessage() {}
+
+func (x *RecallRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_weir_internal_v1_outage_proto_msgTypes[12]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use RecallRequest.ProtoReflect.Descriptor instead.
+func (*RecallRequest) Descriptor() ([]byte, []int) {
+	return file_weir_internal_v1_outage_proto_rawDescGZIP(), []int{12}
+}
+
+func (x *RecallRequest) GetKeys() []string {
+	if x != nil {
+		return x.Keys
+	}
+	return nil
+}
+
+// RecallResponse leaves out the records that the node does not know.
+type RecallResponse struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// Usages in no order. Those of one record must be merged.
+	Usages        []*v1.QuotaUsage `protobuf:"bytes,1,rep,name=usages,proto3" json:"usages,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *RecallResponse) Reset() {
+	*x = RecallResponse{}
+	mi := &file_weir_internal_v1_outage_proto_msgTypes[13]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *RecallResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*RecallResponse) ProtoMessage() {}
+
+func (x *RecallResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_weir_internal_v1_outage_proto_msgTypes[13]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use RecallResponse.ProtoReflect.Descriptor instead.
+func (*RecallResponse) Descriptor() ([]byte, []int) {
+	return file_weir_internal_v1_outage_proto_rawDescGZIP(), []int{13}
+}
+
+func (x *RecallResponse) GetUsages() []*v1.QuotaUsage {
+	if x != nil {
+		return x.Usages
+	}
+	return nil
+}
+
 var File_weir_internal_v1_outage_proto protoreflect.FileDescriptor
 
 const file_weir_internal_v1_outage_proto_rawDesc = "" +
@@ -838,12 +930,17 @@ const file_weir_internal_v1_outage_proto_rawDesc = "" +
 	"\x0fReadSumsRequest\x12\x12\n" +
 	"\x04keys\x18\x01 \x03(\tR\x04keys\"@\n" +
 	"\x10ReadSumsResponse\x12,\n" +
-	"\x04sums\x18\x01 \x03(\v2\x18.weir.internal.v1.ChargeR\x04sums2\xe7\x02\n" +
+	"\x04sums\x18\x01 \x03(\v2\x18.weir.internal.v1.ChargeR\x04sums\"#\n" +
+	"\rRecallRequest\x12\x12\n" +
+	"\x04keys\x18\x01 \x03(\tR\x04keys\"=\n" +
+	"\x0eRecallResponse\x12+\n" +
+	"\x06usages\x18\x01 \x03(\v2\x13.weir.v1.QuotaUsageR\x06usages2\xb4\x03\n" +
 	"\rOutageService\x12K\n" +
 	"\x06Charge\x12\x1f.weir.internal.v1.ChargeRequest\x1a .weir.internal.v1.ChargeResponse\x12c\n" +
 	"\x0eHoldCorrection\x12'.weir.internal.v1.HoldCorrectionRequest\x1a(.weir.internal.v1.HoldCorrectionResponse\x12Q\n" +
 	"\bTakeOver\x12!.weir.internal.v1.TakeOverRequest\x1a\".weir.internal.v1.TakeOverResponse\x12Q\n" +
-	"\bReadSums\x12!.weir.internal.v1.ReadSumsRequest\x1a\".weir.internal.v1.ReadSumsResponseB0Z.github.com/weirhq/weir/internal/gen/internalv1b\x06proto3"
+	"\bReadSums\x12!.weir.internal.v1.ReadSumsRequest\x1a\".weir.internal.v1.ReadSumsResponse\x12K\n" +
+	"\x06Recall\x12\x1f.weir.internal.v1.RecallRequest\x1a .weir.internal.v1.RecallResponseB0Z.github.com/weirhq/weir/internal/gen/internalv1b\x06proto3"
 
 var (
 	file_weir_internal_v1_outage_proto_rawDescOnce sync.Once
@@ -857,7 +954,7 @@ func file_weir_internal_v1_outage_proto_rawDescGZIP() []byte {
 	return file_weir_internal_v1_outage_proto_rawDescData
 }
 
-var file_weir_internal_v1_outage_proto_msgTypes = make([]protoimpl.MessageInfo, 12)
+var file_weir_internal_v1_outage_proto_msgTypes = make([]protoimpl.MessageInfo, 14)
 var file_weir_internal_v1_outage_proto_goTypes = []any{
 	(*ChargeRequest)(nil),          // 0: weir.internal.v1.ChargeRequest
 	(*ChargeResponse)(nil),         // 1: weir.internal.v1.ChargeResponse
@@ -871,33 +968,38 @@ var file_weir_internal_v1_outage_proto_goTypes = []any{
 	(*TakeOverResponse)(nil),       // 9: weir.internal.v1.TakeOverResponse
 	(*ReadSumsRequest)(nil),        // 10: weir.internal.v1.ReadSumsRequest
 	(*ReadSumsResponse)(nil),       // 11: weir.internal.v1.ReadSumsResponse
-	(*HeldCorrection)(nil),         // 12: weir.internal.v1.HeldCorrection
-	(*v1.QuotaUsage)(nil),          // 13: weir.v1.QuotaUsage
+	(*RecallRequest)(nil),          // 12: weir.internal.v1.RecallRequest
+	(*RecallResponse)(nil),         // 13: weir.internal.v1.RecallResponse
+	(*HeldCorrection)(nil),         // 14: weir.internal.v1.HeldCorrection
+	(*v1.QuotaUsage)(nil),          // 15: weir.v1.QuotaUsage
 }
 var file_weir_internal_v1_outage_proto_depIdxs = []int32{
 	2,  // 0: weir.internal.v1.ChargeRequest.charges:type_name -> weir.internal.v1.Charge
 	5,  // 1: weir.internal.v1.Charge.slot:type_name -> weir.internal.v1.Slot
 	3,  // 2: weir.internal.v1.Charge.unapplied:type_name -> weir.internal.v1.Unapplied
 	4,  // 3: weir.internal.v1.Unapplied.charges:type_name -> weir.internal.v1.HeldCharges
-	12, // 4: weir.internal.v1.HoldCorrectionRequest.correction:type_name -> weir.internal.v1.HeldCorrection
-	12, // 5: weir.internal.v1.TakeOverRequest.corrections:type_name -> weir.internal.v1.HeldCorrection
+	14, // 4: weir.internal.v1.HoldCorrectionRequest.correction:type_name -> weir.internal.v1.HeldCorrection
+	14, // 5: weir.internal.v1.TakeOverRequest.corrections:type_name -> weir.internal.v1.HeldCorrection
 	2,  // 6: weir.internal.v1.TakeOverRequest.sums:type_name -> weir.internal.v1.Charge
-	13, // 7: weir.internal.v1.TakeOverRequest.usages:type_name -> weir.v1.QuotaUsage
+	15, // 7: weir.internal.v1.TakeOverRequest.usages:type_name -> weir.v1.QuotaUsage
 	2,  // 8: weir.internal.v1.TakeOverResponse.sums:type_name -> weir.internal.v1.Charge
 	2,  // 9: weir.internal.v1.ReadSumsResponse.sums:type_name -> weir.internal.v1.Charge
-	0,  // 10: weir.internal.v1.OutageService.Charge:input_type -> weir.internal.v1.ChargeRequest
-	6,  // 11: weir.internal.v1.OutageService.HoldCorrection:input_type -> weir.internal.v1.HoldCorrectionRequest
-	8,  // 12: weir.internal.v1.OutageService.TakeOver:input_type -> weir.internal.v1.TakeOverRequest
-	10, // 13: weir.internal.v1.OutageService.ReadSums:input_type -> weir.internal.v1.ReadSumsRequest
-	1,  // 14: weir.internal.v1.OutageService.Charge:output_type -> weir.internal.v1.ChargeResponse
-	7,  // 15: weir.internal.v1.OutageService.HoldCorrection:output_type -> weir.internal.v1.HoldCorrectionResponse
-	9,  // 16: weir.internal.v1.OutageService.TakeOver:output_type -> weir.internal.v1.TakeOverResponse
-	11, // 17: weir.internal.v1.OutageService.ReadSums:output_type -> weir.internal.v1.ReadSumsResponse
-	14, // [14:18] is the sub-list for method output_type
-	10, // [10:14] is the sub-list for method input_type
-	10, // [10:10] is the sub-list for extension type_name
-	10, // [10:10] is the sub-list for extension extendee
-	0,  // [0:10] is the sub-list for field type_name
+	15, // 10: weir.internal.v1.RecallResponse.usages:type_name -> weir.v1.QuotaUsage
+	0,  // 11: weir.internal.v1.OutageService.Charge:input_type -> weir.internal.v1.ChargeRequest
+	6,  // 12: weir.internal.v1.OutageService.HoldCorrection:input_type -> weir.internal.v1.HoldCorrectionRequest
+	8,  // 13: weir.internal.v1.OutageService.TakeOver:input_type -> weir.internal.v1.TakeOverRequest
+	10, // 14: weir.internal.v1.OutageService.ReadSums:input_type -> weir.internal.v1.ReadSumsRequest
+	12, // 15: weir.internal.v1.OutageService.Recall:input_type -> weir.internal.v1.RecallRequest
+	1,  // 16: weir.internal.v1.OutageService.Charge:output_type -> weir.internal.v1.ChargeResponse
+	7,  // 17: weir.internal.v1.OutageService.HoldCorrection:output_type -> weir.internal.v1.HoldCorrectionResponse
+	9,  // 18: weir.internal.v1.OutageService.TakeOver:output_type -> weir.internal.v1.TakeOverResponse
+	11, // 19: weir.internal.v1.OutageService.ReadSums:output_type -> weir.internal.v1.ReadSumsResponse
+	13, // 20: weir.internal.v1.OutageService.Recall:output_type -> weir.internal.v1.RecallResponse
+	16, // [16:21] is the sub-list for method output_type
+	11, // [11:16] is the sub-list for method input_type
+	11, // [11:11] is the sub-list for extension type_name
+	11, // [11:11] is the sub-list for extension extendee
+	0,  // [0:11] is the sub-list for field type_name
 }
 
 func init() { file_weir_internal_v1_outage_proto_init() }
@@ -914,7 +1016,7 @@ func file_weir_internal_v1_outage_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_weir_internal_v1_outage_proto_rawDesc), len(file_weir_internal_v1_outage_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   12,
+			NumMessages:   14,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

@@ -91,7 +91,7 @@ type Handover struct {
 	Usage []quota.Usage
 }
 
-// Holder is a node as the others call it about held corrections.
+// Holder is a node as the others call it about held usage and corrections.
 type Holder interface {
 	// HoldCorrection reports whether the node had the correction already. One without units only asks that.
 	HoldCorrection(ctx context.Context, c *report.Correction) (repeated bool, err error)
@@ -100,4 +100,6 @@ type Holder interface {
 	// ReadSums returns the sums of all nodes for some records, as this node knows them.
 	// Without keys, it returns all of its own.
 	ReadSums(ctx context.Context, keys []string) ([]Sum, error)
+	// Recall returns what the node remembers or holds of some records. A record can occur twice.
+	Recall(ctx context.Context, keys []string) ([]quota.Usage, error)
 }

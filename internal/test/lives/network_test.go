@@ -231,6 +231,8 @@ func (unreachable) TakeOver(context.Context, outage.Handover) ([]outage.Sum, err
 }
 func (unreachable) ReadSums(context.Context, []string) ([]outage.Sum, error) { return nil, errRefused }
 
+func (unreachable) Recall(context.Context, []string) ([]quota.Usage, error) { return nil, errRefused }
+
 func (link) KeepHomes() bool { return true }
 
 func (link) AllowOverdrafts() bool { return true }

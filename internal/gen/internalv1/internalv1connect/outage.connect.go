@@ -42,6 +42,8 @@ const (
 	OutageServiceTakeOverProcedure = "/weir.internal.v1.OutageService/TakeOver"
 	// OutageServiceReadSumsProcedure is the fully-qualified name of the OutageService's ReadSums RPC.
 	OutageServiceReadSumsProcedure = "/weir.internal.v1.OutageService/ReadSums"
+	// OutageServiceRecallProcedure is the fully-qualified name of the OutageService's Recall RPC.
+	OutageServiceRecallProcedure = "/weir.internal.v1.OutageService/Recall"
 )
 
 // OutageServiceClient is a client for the weir.internal.v1.OutageService service.
@@ -54,6 +56,8 @@ type OutageServiceClient interface {
 	TakeOver(context.Context, *internalv1.TakeOverRequest) (*internalv1.TakeOverResponse, error)
 	// ReadSums returns what all nodes hold of some records, as far as the node knows.
 	ReadSums(context.Context, *internalv1.ReadSumsRequest) (*internalv1.ReadSumsResponse, error)
+	// Recall returns what the node remembers or holds of some records.
+	Recall(context.Context, *internalv1.RecallRequest) (*internalv1.RecallResponse, error)
 }
 
 // NewOutageServiceClient constructs a client for the weir.internal.v1.OutageService service. By
@@ -91,6 +95,12 @@ func NewOutageServiceClient(httpClient connect.HTTPClient, baseURL string, opts 
 			connect.WithSchema(outageServiceMethods.ByName("ReadSums")),
 			connect.WithClientOptions(opts...),
 		),
+		recall: connect.NewClient[internalv1.RecallRequest, internalv1.RecallResponse](
+			httpClient,
+			baseURL+OutageServiceRecallProcedure,
+			connect.WithSchema(outageServiceMethods.ByName("Recall")),
+			connect.WithClientOptions(opts...),
+		),
 	}
 }
 
@@ -100,6 +110,7 @@ type outageServiceClient struct {
 	holdCorrection *connect.Client[internalv1.HoldCorrectionRequest, internalv1.HoldCorrectionResponse]
 	takeOver       *connect.Client[internalv1.TakeOverRequest, internalv1.TakeOverResponse]
 	readSums       *connect.Client[internalv1.ReadSumsRequest, internalv1.ReadSumsResponse]
+	recall         *connect.Client[internalv1.RecallRequest, internalv1.RecallResponse]
 }
 
 // Charge calls weir.internal.v1.OutageService.Charge.
@@ -138,6 +149,15 @@ func (c *outageServiceClient) ReadSums(ctx context.Context, req *internalv1.Read
 	return nil, err
 }
 
+// Recall calls weir.internal.v1.OutageService.Recall.
+func (c *outageServiceClient) Recall(ctx context.Context, req *internalv1.RecallRequest) (*internalv1.RecallResponse, error) {
+	response, err := c.recall.CallUnary(ctx, connect.NewRequest(req))
+	if response != nil {
+		return response.Msg, err
+	}
+	return nil, err
+}
+
 // OutageServiceHandler is an implementation of the weir.internal.v1.OutageService service.
 type OutageServiceHandler interface {
 	// Charge takes what the sender has admitted, into debt if need be.
@@ -148,6 +168,8 @@ type OutageServiceHandler interface {
 	TakeOver(context.Context, *internalv1.TakeOverRequest) (*internalv1.TakeOverResponse, error)
 	// ReadSums returns what all nodes hold of some records, as far as the node knows.
 	ReadSums(context.Context, *internalv1.ReadSumsRequest) (*internalv1.ReadSumsResponse, error)
+	// Recall returns what the node remembers or holds of some records.
+	Recall(context.Context, *internalv1.RecallRequest) (*internalv1.RecallResponse, error)
 }
 
 // NewOutageServiceHandler builds an HTTP handler from the service implementation. It returns the
@@ -181,6 +203,12 @@ func NewOutageServiceHandler(svc OutageServiceHandler, opts ...connect.HandlerOp
 		connect.WithSchema(outageServiceMethods.ByName("ReadSums")),
 		connect.WithHandlerOptions(opts...),
 	)
+	outageServiceRecallHandler := connect.NewUnaryHandlerSimple(
+		OutageServiceRecallProcedure,
+		svc.Recall,
+		connect.WithSchema(outageServiceMethods.ByName("Recall")),
+		connect.WithHandlerOptions(opts...),
+	)
 	return "/weir.internal.v1.OutageService/", http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		switch r.URL.Path {
 		case OutageServiceChargeProcedure:
@@ -191,6 +219,8 @@ func NewOutageServiceHandler(svc OutageServiceHandler, opts ...connect.HandlerOp
 			outageServiceTakeOverHandler.ServeHTTP(w, r)
 		case OutageServiceReadSumsProcedure:
 			outageServiceReadSumsHandler.ServeHTTP(w, r)
+		case OutageServiceRecallProcedure:
+			outageServiceRecallHandler.ServeHTTP(w, r)
 		default:
 			http.NotFound(w, r)
 		}
@@ -214,4 +244,8 @@ func (UnimplementedOutageServiceHandler) TakeOver(context.Context, *internalv1.T
 
 func (UnimplementedOutageServiceHandler) ReadSums(context.Context, *internalv1.ReadSumsRequest) (*internalv1.ReadSumsResponse, error) {
 	return nil, connect.NewError(connect.CodeUnimplemented, errors.New("weir.internal.v1.OutageService.ReadSums is not implemented"))
+}
+
+func (UnimplementedOutageServiceHandler) Recall(context.Context, *internalv1.RecallRequest) (*internalv1.RecallResponse, error) {
+	return nil, connect.NewError(connect.CodeUnimplemented, errors.New("weir.internal.v1.OutageService.Recall is not implemented"))
 }

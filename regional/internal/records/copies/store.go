@@ -21,6 +21,9 @@ import (
 // cannot fill the store's pipelines and push checks past their deadline.
 const MaxUpdates = 16
 
+// outageNoticed is the time in which every node notices an outage, and gives the other copies what it remembers.
+const outageNoticed = 3 * time.Second
+
 var errUnsupported = cluster.NotApplied(errors.ErrUnsupported)
 
 // Store reads and changes the records in this region's store, and has the node remember each change of usage.
@@ -39,7 +42,8 @@ type Store struct {
 	bulkUpdates   chan struct{}
 	spreadUpdates chan struct{}
 	attributions  *batch.Collector[string, quota.Update]
-	failedAt      atomic.Pointer[time.Time]
+	// outage spans the latest run of failed calls.
+	outage atomic.Pointer[report.Span]
 }
 
 func newStore(c *Config) *Store {
@@ -184,12 +188,25 @@ func (s *Store) AddUnits(ctx context.Context, account quota.Account, units int64
 }
 
 // NoteOutage says that the store has just failed a call.
-func (s *Store) NoteOutage() { s.failedAt.Store(new(time.Now())) }
+func (s *Store) NoteOutage() {
+	now := time.Now()
+	next := report.Span{From: now, Until: now}
+	if last := s.outage.Load(); last != nil && now.Sub(last.Until) < outageNoticed {
+		next.From = last.From
+	}
+	s.outage.Store(&next)
+}
+
+// OutageIsNew reports whether other nodes may have yet to notice that the store fails.
+func (s *Store) OutageIsNew() bool {
+	last := s.outage.Load()
+	return last != nil && time.Since(last.From) < outageNoticed
+}
 
 // FailedWithin reports whether the store has failed a call of this node so recently.
 func (s *Store) FailedWithin(d time.Duration) bool {
-	at := s.failedAt.Load()
-	return at != nil && time.Since(*at) < d
+	last := s.outage.Load()
+	return last != nil && time.Since(last.Until) < d
 }
 
 // NoteFailure opens a gap if the store has rejected a change of usage. It may have applied it, so it must not get it again.

@@ -46,21 +46,22 @@ type Config struct {
 
 // Corrector applies corrections through a store.
 type Corrector struct {
-	self     *cluster.Self
-	work     *background.Group
-	peers    Peers
-	known    *known.Records
-	store    *copies.Store
-	regions  *copies.Regions
-	spreader *spread.Spreader
-	holder   *held.Holder
+	self       *cluster.Self
+	work       *background.Group
+	peers      Peers
+	known      *known.Records
+	store      *copies.Store
+	regions    *copies.Regions
+	neighbours *neighbours.Link
+	spreader   *spread.Spreader
+	holder     *held.Holder
 }
 
 // New returns a desk without corrections, and the corrector that it uses.
 func New(c Config) (*Corrector, *Desk) {
 	cr := &Corrector{
 		self: c.Self, work: c.Work, peers: c.Peers, known: c.Known,
-		store: c.Copies.Store, regions: c.Copies.Regions, spreader: c.Spreader, holder: c.Holder,
+		store: c.Copies.Store, regions: c.Copies.Regions, neighbours: c.Neighbours, spreader: c.Spreader, holder: c.Holder,
 	}
 	return cr, newDesk(&c, cr)
 }
@@ -138,7 +139,7 @@ func (cr *Corrector) correct(ctx context.Context, c quota.Correction, apply appl
 	}
 
 	exceeds := returnsToRecord(&c, &before.Record) > before.Record.Used()
-	if reason := cr.whyUsageMayBeMissing(&c, &before); exceeds && reason != "" {
+	if reason := cr.whyUsageMayBeMissing(ctx, &c, &before); reason != "" {
 		c.Units = 0
 		if result, err := apply(ctx, c); err == nil && result.Repeated {
 			return result, nil

@@ -189,6 +189,14 @@ func (d *Desk) ReadSums(_ context.Context, keys []string) (sums []outage.Sum, _ 
 	return sums, nil
 }
 
+// Recall implements outage.Holder.
+func (d *Desk) Recall(_ context.Context, keys []string) (usage []quota.Usage, _ error) {
+	for _, key := range keys {
+		usage = append(usage, d.known.Usage(key)...)
+	}
+	return usage, nil
+}
+
 // added starts the work on new corrections, and tells their sums.
 func (d *Desk) added(sums []outage.Sum) neighbours.Told {
 	d.startServing()

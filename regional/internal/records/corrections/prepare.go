@@ -109,8 +109,9 @@ func returnsToRecord(c *quota.Correction, r *quota.Record) int64 {
 }
 
 // whyUsageMayBeMissing says why a return beyond the known usage must wait instead of being cut, or returns "".
-func (cr *Corrector) whyUsageMayBeMissing(c *quota.Correction, synced *spread.Synced) string {
+func (cr *Corrector) whyUsageMayBeMissing(ctx context.Context, c *quota.Correction, synced *spread.Synced) string {
 	switch {
+	case returnsToRecord(c, &synced.Record) <= synced.Record.Used():
 	case len(synced.Missing) > 0:
 		return "region " + strings.Join(synced.Missing, ", ") + " did not answer"
 	case synced.LedgerSilent:
@@ -119,6 +120,14 @@ func (cr *Corrector) whyUsageMayBeMissing(c *quota.Correction, synced *spread.Sy
 		return "its check was admitted before Redis had its charge"
 	case c.Wanted.Uncut, cr.store.FailedWithin(chargesArrive), cr.known.Sums.Total(c.Account.Key).Charged > 0:
 		return "nodes may still hold charges from an outage of Redis"
+	case cr.neighboursKnowMore(ctx, c.Account.Key, &synced.Record):
+		return "another node has charges that Redis lacks"
 	}
 	return ""
+}
+
+// neighboursKnowMore finds the usage of an outage or a restart that this node has not noticed.
+func (cr *Corrector) neighboursKnowMore(ctx context.Context, key string, stored *quota.Record) bool {
+	merged := stored.Merge(cr.neighbours.Recall(ctx, key)[key])
+	return merged.Used() > stored.Used()
 }

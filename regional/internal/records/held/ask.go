@@ -19,8 +19,17 @@ const (
 	justFailed = 250 * time.Millisecond
 )
 
+// reach says who is asked for a balance.
+type reach uint8
+
+const (
+	copiesOnly     reach = iota // the other regions and the ledger, which can lack the last second of usage
+	withNeighbours              // also each node of this region, which costs a call to each
+)
+
 // question is a request for a record's balance, for which checks wait.
 type question struct {
+	reach    reach
 	done     chan struct{}
 	answered bool
 }
@@ -33,7 +42,7 @@ func (hd *Holder) canWait(ctx context.Context) bool {
 
 // ask sends a record to the other copies with the next batch, and reports whether
 // they have renewed its balance in time. A caller who cannot wait leaves at once.
-func (hd *Holder) ask(ctx context.Context, h *known.HeldRecord) bool {
+func (hd *Holder) ask(ctx context.Context, h *known.HeldRecord, whom reach) bool {
 	if !hd.copies.HasOthers() || (!hd.copies.OthersAnswer() && time.Since(h.AskedAt()) < replayDelay) {
 		return false
 	}
@@ -44,6 +53,7 @@ func (hd *Holder) ask(ctx context.Context, h *known.HeldRecord) bool {
 			open[h] = &question{done: make(chan struct{})}
 		}
 		q = open[h]
+		q.reach = max(q.reach, whom)
 	})
 	if !hd.canWait(ctx) {
 		return false
@@ -64,7 +74,7 @@ func (hd *Holder) askAll(open map[*known.HeldRecord]*question) {
 
 	background.Parallel(batches, func(_ int, records []*known.HeldRecord) {
 		snapshots := make([]*known.Snapshot, len(records))
-		var firsts []string
+		var firsts, recalled []string
 		for i, h := range records {
 			defer close(open[h].done)
 			first := h.AskedAt().IsZero()
@@ -74,8 +84,18 @@ func (hd *Holder) askAll(open map[*known.HeldRecord]*question) {
 			if first {
 				firsts = append(firsts, s.Account.Key)
 			}
+			if open[h].reach == withNeighbours {
+				recalled = append(recalled, s.Account.Key)
+			}
 		}
+
 		hd.neighbours.FetchIfNew(ctx, firsts)
+		theirs := hd.neighbours.Recall(ctx, recalled...)
+		for _, s := range snapshots {
+			if record, found := theirs[s.Account.Key]; found {
+				s.Record = s.Record.Merge(record)
+			}
+		}
 
 		unanswered := hd.handToLedger(ctx, hd.handToRegions(ctx, snapshots...), cluster.PeerTimeout(nil))
 		for i, h := range records {
@@ -93,7 +113,7 @@ func (hd *Holder) Read(ctx context.Context, account quota.Account) (quota.Record
 	}
 	h.Close() // or readers that overlap would keep the record from the store
 
-	answered := hd.ask(ctx, h)
+	answered := hd.ask(ctx, h, withNeighbours)
 	if !hd.copies.Store.FailedWithin(justFailed) {
 		if stored, err := hd.release(ctx, h); err == nil {
 			return stored, true
@@ -117,7 +137,7 @@ func (hd *Holder) IsAhead(account *quota.Account, need int64) bool {
 // CatchUp gives a store that is back what the node and the other copies have of a record.
 func (hd *Holder) CatchUp(ctx context.Context, key string) {
 	if h := hd.known.Held.Find(key); h != nil {
-		hd.ask(ctx, h)
+		hd.ask(ctx, h, withNeighbours)
 		hd.work.Await(ctx, func() { _, _ = hd.release(context.WithoutCancel(ctx), h) }) // the charge that follows meets any failure
 	}
 }

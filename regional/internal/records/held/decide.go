@@ -64,7 +64,7 @@ func (hd *Holder) Decide(ctx context.Context, r *Request) (d Decision, hasRoom b
 	defer hd.close(h, r.Account)
 
 	b := h.Balance(r.Account.Limit)
-	renewed := isOld(&b, r) && hd.ask(ctx, h)
+	renewed := isOld(&b, r) && hd.ask(ctx, h, hd.reachOf(&b, r))
 	if !r.Look {
 		d = hd.charge(ctx, h, r, renewed)
 	}
@@ -91,6 +91,17 @@ func isOld(b *known.Balance, r *Request) bool {
 	return r.Cost == 0 && stale // no replay follows such a check
 }
 
+// reachOf asks the neighbours only where their last second of usage can change the decision.
+func (hd *Holder) reachOf(b *known.Balance, r *Request) reach {
+	switch left := b.Left(); {
+	case r.TimedOut, left/fastCustomer >= r.Need, left < r.Need && b.Last == known.Denied:
+		return copiesOnly
+	case left < r.Need, r.Cost > 1, hd.copies.Store.OutageIsNew():
+		return withNeighbours
+	}
+	return copiesOnly
+}
+
 // charge applies the three rules.
 func (hd *Holder) charge(ctx context.Context, h *known.HeldRecord, r *Request, renewed bool) Decision {
 	nodes := hd.nodes()
@@ -108,7 +119,7 @@ func (hd *Holder) charge(ctx context.Context, h *known.HeldRecord, r *Request, r
 	left := before.Left()
 	if verdict == known.Denied {
 		if left >= r.Need {
-			hd.ask(ctx, h) // for the retry
+			hd.ask(ctx, h, copiesOnly) // for the retry
 		}
 		return Decision{Left: left}
 	}
@@ -120,7 +131,7 @@ func (hd *Holder) charge(ctx context.Context, h *known.HeldRecord, r *Request, r
 		hd.neighbours.Tell(h.ChargesToTell(false)...)
 	}
 
-	if certain := plenty || (r.Cost == 0 && renewed); !certain && hd.ask(ctx, h) {
+	if certain := plenty || (r.Cost == 0 && renewed); !certain && hd.ask(ctx, h, hd.reachOf(&before, r)) {
 		// This node's later charges decide after this one, so they do not count.
 		after := h.Balance(r.Account.Limit)
 		left = after.Left() + after.Charged - before.Charged

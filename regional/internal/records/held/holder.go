@@ -101,7 +101,7 @@ func (hd *Holder) Hold(account quota.Account, terms quota.Terms, cost int64) boo
 // copy, from which any node can then tell where a return without a receipt goes.
 func (hd *Holder) HoldOverflowed(ctx context.Context, account quota.Account, terms quota.Terms, units int64) {
 	if h := hd.add(account, quota.Record{Terms: terms}, quota.Counts{Overflowed: units}); h != nil {
-		hd.ask(ctx, h)
+		hd.ask(ctx, h, copiesOnly)
 	}
 }
 
@@ -159,7 +159,7 @@ func (hd *Holder) Book(ctx context.Context, account quota.Account, work func(h *
 	}
 	defer hd.close(h, account)
 
-	work(h, hd.ask(ctx, h))
+	work(h, hd.ask(ctx, h, copiesOnly))
 	hd.copies.Ledger.NoteHeld()
-	hd.ask(ctx, h)
+	hd.ask(ctx, h, copiesOnly)
 }

@@ -70,6 +70,18 @@ func (r *Records) Left(account *quota.Account) int64 {
 	return account.Limit - r.notes.get(account.Key).used - r.Sums.Total(account.Key).Units
 }
 
+// Usage returns what the node holds of a record, and what it remembers. It looks in the order in which usage moves.
+func (r *Records) Usage(key string) (usage []quota.Usage) {
+	if h := r.Held.Find(key); h != nil {
+		s := h.Snapshot()
+		usage = append(usage, quota.Usage{Account: s.Account, Record: s.Record})
+	}
+	if seen, found := r.Recent.usage(key); found {
+		usage = append(usage, seen)
+	}
+	return usage
+}
+
 // NoteWaiting says that a check of a record waits for other copies, as checks do near the end of a quota.
 func (r *Records) NoteWaiting(key string) {
 	r.notes.edit(key, func(n note) note {

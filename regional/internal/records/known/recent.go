@@ -177,13 +177,18 @@ func (r *Recent) findLocked(key string) *Seen {
 }
 
 // Record returns what is remembered of a key, which can be nothing.
-func (r *Recent) Record(key string) (record quota.Record) {
+func (r *Recent) Record(key string) quota.Record {
+	u, _ := r.usage(key)
+	return u.Record
+}
+
+func (r *Recent) usage(key string) (u quota.Usage, found bool) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	if s := r.findLocked(key); s != nil {
-		return s.Record()
+		return quota.Usage{Account: s.Account, Record: s.Record()}, true
 	}
-	return record
+	return u, false
 }
 
 // All returns the unconfirmed records first. Like the results of TakeSuspects and Last, they are read through Snapshots.
