@@ -38,6 +38,11 @@ type Self struct {
 // OtherRegions returns the live regions apart from this one.
 func (s *Self) OtherRegions() []string { return Without(s.Regions(), s.Region) }
 
+// HasNeighbours reports whether the region has another node. The number of Nodes does not tell, since one that stops has left them.
+func (s *Self) HasNeighbours() bool {
+	return slices.ContainsFunc(s.Nodes(), func(node string) bool { return node != s.Node })
+}
+
 // Neighbours returns the other nodes of this region.
 func (s *Self) Neighbours() []string { return Without(s.Nodes(), s.Node) }
 

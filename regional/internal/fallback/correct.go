@@ -14,7 +14,7 @@ func (l *Limits) Correct(ctx context.Context, limit *quota.Limit, extra float64)
 	e := Entry(limit, 0, "")
 	applied := l.config.Store.Correct(e, extra)
 	// A return that finds no room may have overtaken the message about its check.
-	if applied > extra+memstore.Epsilon && len(l.config.Self.Nodes()) > 1 && background.Sleep(ctx, tellAfter*3/2) {
+	if applied > extra+memstore.Epsilon && l.config.Self.HasNeighbours() && background.Sleep(ctx, tellAfter*3/2) {
 		applied += l.config.Store.Correct(e, extra-applied)
 	}
 	if applied >= 0 {

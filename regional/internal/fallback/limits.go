@@ -95,7 +95,7 @@ func Entry(limit *quota.Limit, cost float64, member string) quota.Entry {
 
 // Admitted has the other nodes charge a cost that is final.
 func (l *Limits) Admitted(limit *quota.Limit, cost float64) {
-	if cost == 0 || len(l.config.Self.Nodes()) < 2 {
+	if cost == 0 || !l.config.Self.HasNeighbours() {
 		return
 	}
 	charge := chargeOf(limit, cost)

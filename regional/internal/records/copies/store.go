@@ -55,7 +55,7 @@ func newStore(c *Config) *Store {
 		losses:          c.Ledger,
 		work:            c.Work,
 		metrics:         c.Metrics,
-		mayExpireUnused: func() bool { return len(c.Self.Nodes()) < 2 || c.Peers.MayExpireUnused() },
+		mayExpireUnused: func() bool { return !c.Self.HasNeighbours() || c.Peers.MayExpireUnused() },
 		updates:         make(chan struct{}, MaxUpdates),
 		bulkUpdates:     make(chan struct{}, maxBulkUpdates),
 		spreadUpdates:   make(chan struct{}, maxSpreadUpdates),

@@ -47,7 +47,7 @@ func (l *Link) Tell(sums ...outage.Sum) Told {
 	}
 	l.startServing()
 
-	if l.nodes() < 2 {
+	if l.isAlone() {
 		return Told{}
 	}
 	gather := l.gatherTime()
@@ -70,6 +70,12 @@ func (l *Link) gatherTime() time.Duration {
 }
 
 func (l *Link) nodes() int { return max(len(l.cfg.Self.Nodes()), len(l.cfg.Peers.Holders())) }
+
+// isAlone reports whether no other node reads sums.
+func (l *Link) isAlone() bool {
+	isOther := func(node string) bool { return node != l.cfg.Self.Node }
+	return !l.cfg.Self.HasNeighbours() && !slices.ContainsFunc(l.cfg.Peers.Holders(), isOther)
+}
 
 func (l *Link) sendNext() {
 	l.mu.Lock()
