@@ -75,7 +75,9 @@ func (s *Spreader) concludeSync(j *queue.Job, sent *quota.Record, synced *Synced
 
 	// The record bears out a denial only once it has the held corrections that caused it.
 	if j.Denied && s.known.Sums.Total(j.Account.Key).Charged > 0 {
-		s.syncs.Retry(*j)
+		denial := *j
+		denial.Created = time.Now() // the report below takes its usage
+		s.syncs.Retry(denial)
 	}
 
 	// A region that has taken other records may only have met a short failure of one shard.
