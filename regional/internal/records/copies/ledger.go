@@ -86,12 +86,17 @@ type LedgerReply func() (record quota.Record, answered bool)
 // Ask starts a read for a check. The reply waits within the policy's borrowWait, counted from now.
 // After one read has taken longer, no check waits until a read is in time again.
 func (l *Ledger) Ask(ctx context.Context, account quota.Account) LedgerReply {
-	wait := max(cluster.BorrowWait(l.self.Policy(account.Policy)), quota.DefaultBorrowWait) - 2*cluster.MaxAnswerMargin
+	return l.Offer(ctx, quota.Usage{Account: account})
+}
+
+// Offer is Ask that also gives the ledger a record. It does not replace the record's report.
+func (l *Ledger) Offer(ctx context.Context, u quota.Usage) LedgerReply {
+	wait := max(cluster.BorrowWait(l.self.Policy(u.Account.Policy)), quota.DefaultBorrowWait) - 2*cluster.MaxAnswerMargin
 	due := time.Now().Add(wait)
 	replies := make(chan quota.Record, 1)
 	l.work.Go(func() {
 		defer close(replies)
-		if record, answered := l.Read(context.WithoutCancel(ctx), account); answered {
+		if record, answered := l.exchange(context.WithoutCancel(ctx), u); answered {
 			l.late.Store(time.Now().After(due))
 			replies <- record
 		}
@@ -118,10 +123,14 @@ func (l *Ledger) Ask(ctx context.Context, account quota.Account) LedgerReply {
 
 // Read returns the ledger's copy, if it answers in time. It does not try while reports fail.
 func (l *Ledger) Read(ctx context.Context, account quota.Account) (record quota.Record, answered bool) {
+	return l.exchange(ctx, quota.Usage{Account: account})
+}
+
+func (l *Ledger) exchange(ctx context.Context, u quota.Usage) (record quota.Record, answered bool) {
 	if !l.Answers() {
 		return record, false
 	}
-	ctx, cancel := context.WithTimeout(ctx, max(cluster.PeerTimeout(nil), cluster.PeerTimeout(l.self.Policy(account.Policy))))
+	ctx, cancel := context.WithTimeout(ctx, max(cluster.PeerTimeout(nil), cluster.PeerTimeout(l.self.Policy(u.Account.Policy))))
 	defer cancel()
 	select {
 	case l.reads <- struct{}{}:
@@ -130,7 +139,7 @@ func (l *Ledger) Read(ctx context.Context, account quota.Account) (record quota.
 	}
 	defer func() { <-l.reads }()
 
-	records, err := l.client.ReportUsage(ctx, []quota.Usage{{Account: account}})
+	records, err := l.client.ReportUsage(ctx, []quota.Usage{u})
 	if err != nil || len(records) != 1 {
 		return record, false
 	}

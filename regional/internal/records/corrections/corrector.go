@@ -175,7 +175,7 @@ func (cr *Corrector) spreadCorrection(ctx context.Context, account quota.Account
 	state := spread.Changed
 	switch {
 	case applied != 0 && (isLarge(account) || isLarge(account.Under(before.Terms))):
-		_, _ = cr.spreader.Sync(ctx, account) // the queue tries again
+		cr.spreader.Publish(ctx, account)
 		state = spread.Urgent
 	case before.Empty():
 		state = spread.Urgent

@@ -36,6 +36,14 @@ func (s *Spreader) Sync(ctx context.Context, account quota.Account) (Synced, err
 	return s.syncCopies(ctx, jobs, sent, timeout)[0].Value, nil
 }
 
+// Publish makes one attempt to bring a record to every copy from which a node decides.
+// That includes the ledger if a region is missing, since nodes without a store read it.
+func (s *Spreader) Publish(ctx context.Context, account quota.Account) {
+	if synced, err := s.Sync(ctx, account); err == nil && len(synced.Missing) > 0 {
+		_, _ = s.ledger.Offer(ctx, queue.UsageOf(account, synced.Record))()
+	}
+}
+
 // JoinSync is Sync for all decisions on a record that were charged within copies.GatherTime.
 // A sync stops accepting them before it reads the record, so it carries the charge of each.
 func (s *Spreader) JoinSync(ctx context.Context, account quota.Account) (Synced, error) {
