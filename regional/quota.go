@@ -97,7 +97,7 @@ func (qs *quotaStages) plan(c *charge, k *check) {
 		c.onFailure = quota.Open
 	}
 	q.Patient = c.mayOutwaitStore() && qs.records.Known.JustWaited(c.Key)
-	q.Wanted.Probe = c.onFailure == quota.Local && c.need > 0 && qs.records.Holder.IsAhead(&q.Account, int64(c.need))
+	q.Wanted.Probe = qs.needsProbe(c)
 	if qs.mayUseLease(c, k) {
 		c.route = viaLease
 	}

@@ -10,8 +10,20 @@ import (
 	"github.com/weirhq/weir/regional/internal/records/spread"
 )
 
-// isProbe reports whether the store is only asked whether it is back, because the node knows more of the record.
+// isProbe reports whether the store is only asked whether it is back, because it may lack usage of the record.
 func (c *charge) isProbe() bool { return c.entry.Quota != nil && c.entry.Quota.Wanted.Probe }
+
+// needsProbe is stricter for a plan with an overflow quota, where a stale copy changes the bill and not only the admission.
+func (qs *quotaStages) needsProbe(c *charge) bool {
+	if c.onFailure != quota.Local || c.need == 0 {
+		return false
+	}
+
+	q := c.entry.Quota
+	need := int64(c.need)
+	holder := qs.records.Holder
+	return holder.IsAhead(&q.Account, need) || (c.Policy.Overflow != "" && q.Cautious && holder.LedgerMayBeAhead(&q.Account, need))
+}
 
 // isLocalQuotaWithoutStore reports whether decideHeld has to decide a charge, after all others have passed.
 func (c *charge) isLocalQuotaWithoutStore() bool {
@@ -54,7 +66,7 @@ func (qs *quotaStages) hold(c *charge) {
 
 // catchUp has a store that is back decide a charge, once it has the usage of the outage.
 func (qs *quotaStages) catchUp(ctx context.Context, c *charge) {
-	qs.records.Holder.CatchUp(ctx, c.Key)
+	qs.records.Holder.CatchUp(ctx, c.entry.Quota.Account)
 	c.entry.Quota.Wanted.Probe = false
 	c.state = pending
 }

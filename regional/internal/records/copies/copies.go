@@ -110,3 +110,13 @@ func (a *All) OthersAnswer() bool {
 	answers := func(region string) bool { return region != a.Regions.self.Region && !a.Regions.IsSilent(region) }
 	return a.Ledger.Answers() || slices.ContainsFunc(a.Regions.All(), answers)
 }
+
+// StoreMayLackSyncs reports whether some region has not answered since the store's last outage, or the start of this node.
+// If that region's store has failed in turn, only the ledger has what it spent during the outage.
+func (a *All) StoreMayLackSyncs() bool {
+	self := a.Regions.self
+	return a.Ledger.Answers() && slices.ContainsFunc(a.Regions.All(), func(region string) bool {
+		answered := self.Health(region).Records.AnsweredAt()
+		return region != self.Region && (answered.IsZero() || a.Store.FailedWithin(time.Since(answered)))
+	})
+}

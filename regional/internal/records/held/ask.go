@@ -134,10 +134,23 @@ func (hd *Holder) IsAhead(account *quota.Account, need int64) bool {
 	return b.Last != known.TimedOut && !hasPlenty(&b, need)
 }
 
-// CatchUp gives a store that is back what the node and the other copies have of a record.
-func (hd *Holder) CatchUp(ctx context.Context, key string) {
-	if h := hd.known.Held.Find(key); h != nil {
-		hd.ask(ctx, h, withNeighbours)
-		hd.work.Await(ctx, func() { _, _ = hd.release(context.WithoutCancel(ctx), h) }) // the charge that follows meets any failure
+// LedgerMayBeAhead is IsAhead for a record that the node does not hold. A small cost is not worth the wait.
+func (hd *Holder) LedgerMayBeAhead(account *quota.Account, need int64) bool {
+	large := need > max(1, account.Limit/100)
+	if !large || !hd.copies.Store.RunsScripts() || !hd.copies.StoreMayLackSyncs() {
+		return false
 	}
+	return hd.known.Held.Find(account.Key) == nil && hd.known.Left(account) >= need
+}
+
+// CatchUp gives a store that is back what the node and the other copies have of a record.
+func (hd *Holder) CatchUp(ctx context.Context, account quota.Account) {
+	h := hd.open(account)
+	if h == nil {
+		return
+	}
+	h.Close() // as in Read
+
+	hd.ask(ctx, h, withNeighbours)
+	hd.work.Await(ctx, func() { _, _ = hd.release(context.WithoutCancel(ctx), h) }) // the charge that follows meets any failure
 }

@@ -161,5 +161,10 @@ func (hd *Holder) Book(ctx context.Context, account quota.Account, work func(h *
 
 	work(h, hd.ask(ctx, h, copiesOnly))
 	hd.copies.Ledger.NoteHeld()
+
+	// A store that answers decides the checks, and the sums no longer give it these corrections.
+	if !hd.copies.Store.FailedWithin(justFailed) {
+		_, _ = hd.release(ctx, h) // the replay tries again
+	}
 	hd.ask(ctx, h, copiesOnly)
 }
