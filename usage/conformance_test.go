@@ -43,6 +43,7 @@ func TestConformance(t *testing.T) {
 			"bad input changes nothing":       testBadInput,
 			"thresholds fire once":            testThresholds,
 			"tentative charges do not fire":   testTentativeCharge,
+			"late events drop returned units": testTentativeChargeBeforeATopUp,
 			"corrected events fire again":     testRepeats,
 			"plan changes keep the bill":      testPlanChanges,
 			"the whole record returns":        testWholeRecord,

@@ -178,7 +178,9 @@ func (e Entry) confirms(id string, c *Crossing) bool {
 		if plan.Policy == c.Policy && !plan.Unlimited && sameEvent(eventID(e, plan, *c), id) {
 			first := *c
 			*c = e.crossing(plan, c.Threshold, time.Now())
-			c.Shadow, c.Oversized, c.Denied = first.Shadow, first.Oversized, c.Denied || first.Oversized
+			c.Shadow = first.Shadow
+			c.Oversized = first.Oversized
+			c.Denied = c.Denied || first.Oversized
 			holds := c.reached()
 			// Either reading can contain a tentative charge, so the lower one is the safer. A denial keeps it at the threshold.
 			if c.Denied && c.Threshold == 100 && first.Used < c.Used {
@@ -188,9 +190,25 @@ func (e Entry) confirms(id string, c *Crossing) bool {
 		}
 	}
 	// A later grant or upgrade does not undo a crossing under the earlier terms.
-	earlier := *c
-	earlier.Used = e.Record.Used()
-	return c.Oversized || earlier.reached()
+	*c = c.withoutReturns(e.Record)
+	return c.Oversized || c.reached()
+}
+
+// withoutReturns takes the units that were returned since out of a crossing, such as a tentative charge. Its terms stay.
+func (c Crossing) withoutReturns(r quota.Record) Crossing {
+	returned := c.Used - r.Used()
+	if returned <= 0 {
+		return c
+	}
+
+	c.Used -= returned
+	c.Regions = byRegion(r)
+	c.Waived = min(c.Waived, c.Used)
+	c.Overage = max(0, c.Overage-returned)
+	if c.Limit != nil {
+		c.Remaining = new(max(0, *c.Limit+c.Granted+c.Waived-c.Used))
+	}
+	return c
 }
 
 // retract deletes an event that no longer holds. It then reads the entry again,

@@ -95,6 +95,25 @@ func testTentativeCharge(t *testing.T, f *fixture) {
 	require.Equal(t, []int{80}, f.thresholds(), "a withdrawn event can fire later")
 }
 
+func testTentativeChargeBeforeATopUp(t *testing.T, f *fixture) {
+	u := f.spent("free", "acme", 0)
+	u.Record.Writers["us@1"] = quota.Counts{Spent: 120}
+	f.report(u)
+	u = f.spent("free", "acme", 0)
+	u.Record.Writers["us@1"] = quota.Counts{Spent: 120, Returned: 30}
+	u.Record.Granted = 1000
+	f.report(u)
+
+	got := f.deliver(time.Now().Add(time.Hour), http.StatusOK)
+	require.Len(t, got, 1)
+	crossing := got[0].Data
+	assert.Equal(t, 80, crossing.Threshold)
+	assert.EqualValues(t, 90, crossing.Used)
+	assert.EqualValues(t, 10, *crossing.Remaining)
+	assert.Zero(t, crossing.Overage)
+	assert.Equal(t, map[string]int64{"us": 90}, crossing.Regions)
+}
+
 func testRepeats(t *testing.T, f *fixture) {
 	var counts quota.Counts
 	report := func(spent, returned, deniedCost int64) quota.Usage {
