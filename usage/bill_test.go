@@ -156,6 +156,30 @@ calls,acme,month:2024-01,2024-01-31,,10,true
 }
 
 // TestLateReportsGiveTheSameDays delivers each day's report after a random delay, and some twice.
+func TestAZoneFurtherWestMovesNoCreditsToAnotherDay(t *testing.T) {
+	simtime.Test(t, func(t *testing.T) {
+		time.Sleep(time.Until(time.Date(2028, time.May, 5, 20, 0, 0, 0, time.UTC)))
+		f := &fixture{tb: t, Ledger: usage.New(usage.Config{Store: usage.NewMemory(), Policies: policystore.New(memory.New())})}
+		report := func(zone string, spent int64) {
+			f.report(quota.Usage{
+				Account: quota.Account{Key: "k", Meter: "m", Policy: "p", Period: "lifetime", Customer: []string{"acme"}},
+				Record: quota.Record{
+					Writers: map[string]quota.Counts{"us@1": {Spent: spent}},
+					Terms:   quota.Terms{At: time.Now(), Zone: zone, Plans: []quota.Plan{{Policy: "p"}}},
+				},
+				Readings: []quota.Reading{{At: time.Now().Add(-time.Second), Spent: spent}},
+			})
+		}
+
+		report("Asia/Tokyo", 96)
+		time.Sleep(time.Hour)
+		report("America/New_York", 96)
+		time.Sleep(2 * day)
+		report("America/New_York", 100)
+		require.Equal(t, []usage.DailyUsage{{Day: "2028-05-06", Used: 96}, {Day: "2028-05-07", Used: 4}}, f.days("acme"))
+	})
+}
+
 func TestLateReportsGiveTheSameDays(t *testing.T) {
 	for seed := range uint64(50) {
 		simtime.Test(t, func(t *testing.T) {

@@ -96,15 +96,23 @@ func (e Entry) readingsOf(u quota.Usage) []quota.Reading {
 // dated returns the entry's days with a report's readings added, and its totals as of now.
 // Usage up to the undated totals is not given to a new day.
 func (e Entry) dated(readings []quota.Reading, undated Totals, zone string, now time.Time) []Day {
-	days, current := slices.Clone(e.Days), totalsOf(e.Record)
+	days := slices.Clone(e.Days)
+	current := totalsOf(e.Record)
+	day := func(t time.Time) int64 { return dayOf(t, e.Account, zone) }
+	// Credits outlast a change of time zone, which can turn the date back. Their last day then goes on.
+	if n := len(days); n > 0 && e.Account.End.IsZero() && days[n-1].Number > day(now) {
+		day = func(time.Time) int64 { return e.Days[n-1].Number }
+	}
+
 	for _, r := range readings {
 		if !r.At.IsZero() && r.At.Before(now) {
-			days = reach(days, dayOf(r.At, e.Account, zone), Totals{Spent: r.Spent, Returned: r.Returned}, undated)
+			days = reach(days, day(r.At), Totals{Spent: r.Spent, Returned: r.Returned}, undated)
 		}
 	}
-	days = reach(days, dayOf(now, e.Account, zone), current, undated)
+	days = reach(days, day(now), current, undated)
 	for i := range days { // Returned falls when excess returns are voided
-		days[i].Before, days[i].After = days[i].Before.atMost(current), days[i].After.atMost(current)
+		days[i].Before = days[i].Before.atMost(current)
+		days[i].After = days[i].After.atMost(current)
 	}
 	return days[max(0, len(days)-maxDays):]
 }
