@@ -76,16 +76,48 @@ func (l *life) planOf(c correction) string {
 	return c.plan
 }
 
+// awaitCharges keeps returns that may exceed the usage out of the 15 s after an outage.
+// Weir holds those, since their charges may still arrive, and so cannot yet say how much it will cut.
+func (l *life) awaitCharges(all []correction) {
+	var returned int64
+	for _, c := range all {
+		returned += c.cost - c.trueCost
+	}
+
+	c := all[0]
+	at := c.at
+	if c.by == byNothing {
+		at = time.Now()
+	}
+
+	for _, meter := range []string{callsMeter, creditsMeter, trialMeter} {
+		if (meter == creditsMeter && c.result != overflowed) || (meter == trialMeter && c.route != shadowRoute) {
+			continue
+		}
+		var counted, waived int64
+		if a := l.oracle.find(accountID{meter, c.tenant, l.oracle.period(meter, c.tenant, at).label}); a != nil {
+			counted, waived = a.sums()
+		}
+		if returned > counted+waived {
+			time.Sleep(time.Until(l.redisReturned.Add(16 * time.Second)))
+		}
+	}
+}
+
 // correct sends corrections at once. Those with equal ids are repeats, and the others must commute.
 func (l *life) correct(all ...correction) {
-	now, answers, errs := time.Now(), make([]map[string]int64, len(all)), make([]error, len(all))
+	l.awaitCharges(all)
+	now := time.Now()
+	answers := make([]map[string]int64, len(all))
+	errs := make([]error, len(all))
 	var calls sync.WaitGroup
 	for i, c := range all {
 		l.tell("%v", c)
 		calls.Go(func() { answers[i], errs[i] = l.sendCorrection(c) })
 	}
 	calls.Wait()
-	surplus, accepted := map[string]int64{}, true
+	surplus := map[string]int64{}
+	accepted := true
 	for i, c := range all {
 		if c.id == "" || !slices.ContainsFunc(all[:i], func(other correction) bool { return other.id == c.id }) {
 			var want map[string]int64

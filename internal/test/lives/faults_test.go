@@ -51,6 +51,7 @@ func (l *life) setRedisDown(region string, down bool) {
 	l.tell("Redis in %s is down: %t", region, down)
 	l.cluster.region(region).redis.down.Store(down)
 	if !down {
+		l.redisReturned = time.Now()
 		time.Sleep(syncTime)
 	}
 }

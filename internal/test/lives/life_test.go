@@ -32,6 +32,8 @@ type life struct {
 	everyRegion map[string]bool
 	// forgotten lists the copies that a region's Redis lacks, and has not missed yet.
 	forgotten map[regionCopy]bool
+	// redisReturned is the end of the last outage.
+	redisReturned time.Time
 
 	// compared says that no action has followed the last comparison, which found these rows and events.
 	compared bool

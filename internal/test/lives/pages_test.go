@@ -81,6 +81,8 @@ func (p *player) pagesWithoutRedis() {
 	if p.oracle.onStoreFailure == "closed" || p.oracle.decide(c.request, time.Now()) != admitted || p.lacksCopy(c.tenant) {
 		return
 	}
+	earlier := len(p.purchases)
+	defer func() { p.purchases = p.purchases[:earlier] }() // as in redisOutage
 	p.fill("borrowing")
 	p.setRedisDown(c.region, true)
 	p.loadPage(c, "borrowing", false)
