@@ -190,11 +190,14 @@ func (e Entry) confirms(id string, c *Crossing) bool {
 		}
 	}
 	// A later grant or upgrade does not undo a crossing under the earlier terms.
-	*c = c.withoutReturns(e.Record)
-	return c.Oversized || c.reached()
+	net := c.withoutReturns(e.Record)
+	if c.Limit != nil && c.Used > *c.Limit+c.Granted+c.Waived { // as with a tentative charge
+		*c = net
+	}
+	return c.Oversized || net.reached()
 }
 
-// withoutReturns takes the units that were returned since out of a crossing, such as a tentative charge. Its terms stay.
+// withoutReturns takes the units that were returned since out of a crossing. Its terms stay.
 func (c Crossing) withoutReturns(r quota.Record) Crossing {
 	returned := c.Used - r.Used()
 	if returned <= 0 {
