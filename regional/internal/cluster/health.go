@@ -37,6 +37,12 @@ type RecordHealth struct {
 // NoteAnswer says that the region has just answered.
 func (h *RecordHealth) NoteAnswer() { h.answered.Store(new(time.Now())) }
 
+// NoteStored says that the region's store has just taken a change, so that the next sync waits for it.
+func (h *RecordHealth) NoteStored() {
+	h.NoteAnswer()
+	h.silent.Store(false)
+}
+
 // NoteSync takes the result of a sync. The duration of one that waited for a batch counts only for want of another.
 func (h *RecordHealth) NoteSync(began time.Time, waitedForBatch bool, err error) {
 	if err != nil { // one lost message is no outage: the region must have answered nothing since
@@ -44,8 +50,7 @@ func (h *RecordHealth) NoteSync(began time.Time, waitedForBatch bool, err error)
 		return
 	}
 
-	h.NoteAnswer()
-	h.silent.Store(false)
+	h.NoteStored()
 	if !waitedForBatch || h.RoundTrip() == 0 {
 		h.roundTrip.Store(int64(time.Since(began)))
 	}

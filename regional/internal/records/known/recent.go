@@ -58,6 +58,17 @@ func (s *Seen) IsAheadOf(stored *quota.Record, region string) bool {
 	return s.spent > stored.Writers[s.Writer].Spent
 }
 
+// HasEndedWriter reports whether the node remembers a writer that the copy's own has replaced.
+func (s *Seen) HasEndedWriter(stored *quota.Copy) bool {
+	current := stored.Version.Writer
+	for writer := range s.Record().Writers {
+		if writer != current && quota.WriterRegion(writer) == quota.WriterRegion(current) {
+			return true
+		}
+	}
+	return false
+}
+
 // IsReported reports whether a copy shows that the ledger has the node's changes, whatever other nodes have added since.
 func (s *Seen) IsReported(stored *quota.Copy) bool {
 	onlyCharged := s.rest == nil && s.Writer != "" && s.Writer == stored.Version.Writer

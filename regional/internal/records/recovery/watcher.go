@@ -162,10 +162,10 @@ func (w *Watcher) verify(ctx context.Context, remembered []*known.Seen) (lost, f
 	}
 
 	w.eachStored(ctx, w.recent.Snapshots(remembered), func(s *known.Seen, stored *report.Result[quota.Copy]) {
-		switch {
+		switch unconfirmed := !since.IsZero() && !s.At.Before(since); {
 		case stored.Err != nil:
 			failed = true
-			if !since.IsZero() && !s.At.Before(since) {
+			if unconfirmed {
 				putBack(s)
 			}
 		case s.IsAheadOf(&stored.Value.Record, w.self.Region) && putBack(s):
@@ -175,6 +175,8 @@ func (w *Watcher) verify(ctx context.Context, remembered []*known.Seen) (lost, f
 			}
 			w.metrics.PutBack.Inc()
 			w.warnings.Warn(ctx, "Redis has lost quota usage; this node puts back what it remembers", "region", w.self.Region)
+		case unconfirmed && stored.Value.Unreported && s.HasEndedWriter(&stored.Value):
+			w.spreader.QueueSince(s.Account, spread.Changed, since) // a correction may have put it back, under a later date
 		}
 	})
 	return lost, failed
