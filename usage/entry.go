@@ -74,8 +74,7 @@ func unused(r quota.Record) bool { return r.Total() == quota.Counts{} && r.Grant
 // onlyDenied reports whether an entry holds nothing but charges that were taken back because their checks were denied.
 // It is stored all the same, so that a late report of such a charge does not count.
 func (e Entry) onlyDenied() bool {
-	r := e.completed().Record
-	return r.Included == nil && r.Used() == 0 && r.Granted == 0 && r.Waived == 0 && r.Total().Overflowed == 0
+	return report.OnlyDenied(new(e.completed().Record))
 }
 
 // terms are the numbers that decide how much a customer may use.

@@ -10,6 +10,11 @@ func IsRoutine(r *quota.Record, region string) bool {
 	return !r.Empty() && r.Compared && r.Agreed > 0 && alone && allCreditCounts
 }
 
+// OnlyDenied reports whether a record holds nothing but charges that were taken back because their checks were denied.
+func OnlyDenied(r *quota.Record) bool {
+	return r.Included == nil && r.Used() == 0 && r.Granted == 0 && r.Waived == 0 && r.Total().Overflowed == 0
+}
+
 // SpentIn sums what the writers of a region have spent.
 func SpentIn(r *quota.Record, region string) (spent int64) {
 	for writer, counts := range r.Writers {

@@ -94,11 +94,11 @@ func (l *life) awaitCharges(all []correction) {
 		if (meter == creditsMeter && c.result != overflowed) || (meter == trialMeter && c.route != shadowRoute) {
 			continue
 		}
-		var counted, waived int64
+		var counted int64
 		if a := l.oracle.find(accountID{meter, c.tenant, l.oracle.period(meter, c.tenant, at).label}); a != nil {
-			counted, waived = a.sums()
+			counted, _ = a.sums()
 		}
-		if returned > counted+waived {
+		if returned > counted {
 			time.Sleep(time.Until(l.redisReturned.Add(16 * time.Second)))
 		}
 	}

@@ -305,6 +305,39 @@ func TestForgetfulLives(t *testing.T) {
 	}
 }
 
+func TestACorrectionThatRestoresItsCheckKeepsItsDate(t *testing.T) {
+	for seed := range uint64(5) {
+		liveForgetfully(t, seed, func(l *forgetfulLife) {
+			h := l.hosts["us"][0]
+			l.idle(scanTime + time.Duration(seed)*time.Second)
+			l.use(h, "acme", 50)
+			time.Sleep(time.Millisecond)
+			l.servers["us"].Flush()
+			time.Sleep(900 * time.Millisecond) // after the record's first sync, and before the next poll
+			require.True(l.t, l.correct(h, &l.admitted[len(l.admitted)-1], -1))
+			require.Empty(l.t, l.finish())
+		})
+	}
+}
+
+func TestACorrectionForARegionThatReturnsKeepsItsDate(t *testing.T) {
+	for seed := range uint64(8) {
+		liveForgetfully(t, seed, func(l *forgetfulLife) {
+			l.use(l.hosts["eu"][0], "acme", 50)
+			check := l.admitted[len(l.admitted)-1]
+			l.use(l.hosts["us"][0], "acme", 50)
+			l.idle(scanTime)
+
+			l.stop(l.hosts["eu"]...)
+			l.use(l.hosts["us"][0], "bolt", 50) // its sync finds the region silent
+			require.True(l.t, l.correct(l.hosts["us"][0], &check, 400))
+			l.idle(time.Duration(4+seed) * time.Second) // each phase of the repeated syncs
+			l.start(l.hosts["eu"]...)
+			require.Empty(l.t, l.finish())
+		})
+	}
+}
+
 func TestACrashIsAGapOnlyIfRedisForgetsBeforeAScan(t *testing.T) {
 	for pause, want := range map[time.Duration]int{0: 1, 2 * scanTime: 0} {
 		liveForgetfully(t, 1, func(l *forgetfulLife) {

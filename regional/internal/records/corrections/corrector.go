@@ -81,6 +81,9 @@ func (cr *Corrector) correctIn(ctx context.Context, region string, c quota.Corre
 		result, err = cr.Correct(calling, c)
 	} else {
 		result, err = cr.peers.CorrectQuota(calling, region, c)
+		if err == nil {
+			cr.self.Health(region).Records.NoteStored()
+		}
 		if err == nil && result.Applied > 0 && c.Origin == quota.OriginUnknown { // a receipt would name the region of the check
 			cr.store.Attribute(c.Account, mark.Update{Asked: result.Applied})
 		}
@@ -152,6 +155,10 @@ func (cr *Corrector) correct(ctx context.Context, c quota.Correction, apply appl
 	if len(before.Missing) > 0 && !c.Account.End.IsZero() {
 		c.Terms = quota.Terms{}
 	}
+	if err := cr.nameTerms(ctx, &c, &before.Record); err != nil {
+		return quota.Corrected{}, cluster.NotApplied(err)
+	}
+
 	c.Wanted.Claim = cluster.BorrowWait(cr.self.Policy(c.Account.Policy)) > 0
 	result, err := apply(ctx, c)
 	if err != nil {

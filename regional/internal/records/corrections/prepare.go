@@ -46,6 +46,16 @@ func (cr *Corrector) prepare(ctx context.Context, c *quota.Correction) (before s
 	return before, earlier, err
 }
 
+// nameTerms lets a correction stand for its check in a record that only denied checks have written.
+// The script does that for an empty record.
+func (cr *Corrector) nameTerms(ctx context.Context, c *quota.Correction, r *quota.Record) error {
+	if c.Units <= 0 || !c.Terms.Known() || len(r.Writers) == 0 || !report.OnlyDenied(r) {
+		return nil
+	}
+	_, err := cr.store.Update(ctx, quota.Update{Account: c.Account, Merge: quota.Record{Terms: c.Terms, Included: new(c.Terms.Included())}})
+	return err
+}
+
 // isLeased reports whether nodes may have admitted checks of a record that they have yet to charge.
 func (cr *Corrector) isLeased(account *quota.Account) bool {
 	p := cr.self.Policy(account.Policy)
@@ -94,7 +104,7 @@ func (cr *Corrector) decidesAlone(c *quota.Correction, r *quota.Record) bool {
 		total := r.Total()
 		hasOverflow := c.Overflow != quota.OverflowAll || total.Overflowed-total.Recovered >= -c.Units
 		return c.Origin == quota.OriginHere && r.Used() >= returnsToRecord(c, r) && hasOverflow
-	case len(r.Writers) == 0: // the correction's terms must not replace those of checks that other copies know
+	case len(r.Writers) == 0, report.OnlyDenied(r): // the correction's terms must not replace those of checks that other copies know
 		return false
 	case c.Overflow != quota.OverflowAsNeeded:
 		return true
@@ -108,10 +118,16 @@ func returnsToRecord(c *quota.Correction, r *quota.Record) int64 {
 	return change.Returned
 }
 
-// whyUsageMayBeMissing says why a return beyond the known usage must wait instead of being cut, or returns "".
+// losesUnits reports whether a record would cut a return, or let a part of a reset lapse for it. Neither can be undone.
+func losesUnits(c *quota.Correction, r *quota.Record) bool {
+	change, _ := report.Effect(c, r)
+	return change.Returned-change.Unwaived > r.Used()-r.NetWaived()
+}
+
+// whyUsageMayBeMissing says why a return that loses units must wait for more usage, or returns "".
 func (cr *Corrector) whyUsageMayBeMissing(ctx context.Context, c *quota.Correction, synced *spread.Synced) string {
 	switch {
-	case returnsToRecord(c, &synced.Record) <= synced.Record.Used():
+	case !losesUnits(c, &synced.Record):
 	case len(synced.Missing) > 0:
 		return "region " + strings.Join(synced.Missing, ", ") + " did not answer"
 	case synced.LedgerSilent:
