@@ -51,7 +51,28 @@ func (l *Ledger) readUnreported(ctx context.Context, e *Entry) (u unreported, er
 			u.record = u.record.Merge(quota.Record{Writers: record.Writers})
 		}
 	}
+
+	// A charge that is applied in between would count twice.
+	if slices.ContainsFunc(u.sums, func(s outage.Sum) bool { return s.Charged > 0 }) {
+		later, _ := nodes.HeldSums(ctx, []string{account.Key})
+		u.dropAppliedCharges(later)
+	}
 	return u, nil
+}
+
+// dropAppliedCharges leaves each node no more charges than its later sum has.
+func (u *unreported) dropAppliedCharges(later []outage.Sum) {
+	stillHeld := map[string]int64{}
+	for _, s := range later {
+		stillHeld[s.Node] = s.Charged
+	}
+
+	for i := range u.sums {
+		s := &u.sums[i]
+		applied := max(0, s.Charged-stillHeld[s.Node])
+		s.Charged -= applied
+		s.Units -= applied
+	}
 }
 
 // awaitsWriter reports whether a region that has charged a record has only just fallen silent.
