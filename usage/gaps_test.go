@@ -103,6 +103,17 @@ func TestALateWordOfACleanStopTakesItsGapBack(t *testing.T) {
 	require.Empty(t, r.hear(stopped))
 }
 
+func TestALateWordOfAStopDoesNotVouchForTheSuccessor(t *testing.T) {
+	r := newTeller(t, "1", "2")
+	stopped := r.run("1", time.Hour, 20*time.Second, "a")
+	require.Empty(t, r.hear(stopped, r.run("2", time.Hour, 0, "a")))
+
+	stopped.Heard = r.ago(15 * time.Second)
+	stopped.Stopped = true
+	require.Empty(t, r.hear(stopped))
+	r.requireCompleteUntil(stopped.Heard.Add(time.Millisecond))
+}
+
 func TestAFileDoesNotRenumberTheGapOfALostRedis(t *testing.T) {
 	r := newTeller(t, "1")
 	killed := r.run("1", time.Hour, 5*time.Minute, "a")

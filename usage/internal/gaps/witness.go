@@ -69,28 +69,37 @@ const untoldRun = "untold"
 // untold is what the last review saw.
 type untold struct {
 	// heard is by region. No export has been complete beyond it.
-	heard    map[string]time.Time
+	heard map[string]time.Time
+	// awaited is the same for each live node whose run had not ended. Its successor may have worked since then.
+	awaited  map[nodeID]time.Time
 	standIns map[nodeID]report.NodeBacklog
 }
 
 // addUntold adds a stand-in for each live node without a run, last heard just before the node joined.
 // It stores one only after a while, since gossip can still list a node that has stopped.
 func (t *Tracker) addUntold(ctx context.Context, regions map[string]runs, live []report.LiveNode) error {
-	before, now := t.untold, time.Now()
-	t.untold = untold{map[string]time.Time{}, map[nodeID]report.NodeBacklog{}}
+	before := t.untold
+	now := time.Now()
+	t.untold = untold{heard: map[string]time.Time{}, awaited: map[nodeID]time.Time{}, standIns: map[nodeID]report.NodeBacklog{}}
 	for region, rs := range regions {
 		t.untold.heard[region] = rs.heard()
 	}
 	var err error
 	for _, n := range live {
-		id, rs := nodeID{n.Region, n.Name}, regions[n.Region]
+		id := nodeID{n.Region, n.Name}
+		rs := regions[n.Region]
 		last := rs.newestOf(n.Name)
-		if !n.TellsBacklog || (!last.Heard.IsZero() && !last.Ended()) {
+		if !n.TellsBacklog {
 			continue
 		}
+		if !last.Heard.IsZero() && !last.Ended() {
+			t.untold.awaited[id] = last.Heard
+			continue
+		}
+
 		run, known := before.standIns[id]
 		if !known {
-			heard := later(cmp.Or(before.heard[n.Region], rs.heard(), now), last.Heard.Add(time.Millisecond))
+			heard := later(cmp.Or(before.awaited[id], before.heard[n.Region], rs.heard(), now), last.Heard.Add(time.Millisecond))
 			run = report.NodeBacklog{Region: n.Region, Node: n.Name, Run: untoldRun, Started: now, Heard: heard}
 		}
 		t.untold.standIns[id] = run
