@@ -47,7 +47,7 @@ type CorrectionStore interface {
 }
 
 // Ledger is the durable copy of all usage records. A check waits for it only
-// when no region has the record, or its own store is down.
+// when the regions' copies may be incomplete, or its own store is down.
 type Ledger interface {
 	// ReportUsage merges records into the ledger and returns its own, in the same order.
 	ReportUsage(ctx context.Context, usage []quota.Usage) ([]quota.Record, error)
