@@ -30,7 +30,7 @@
 //	known        all that the node remembers of a record; it makes no calls
 //	copies       the calls to Redis, the other regions and the ledger
 //	leases       admits a busy subject's checks from memory, and adds up their costs
-//	neighbours   tells other nodes what this one holds
+//	neighbours   tells other nodes what this one holds, and asks what they remember
 //	spread       chooses a changed record's next step, and syncs and reports it
 //	held         decides checks without Redis, and returns their usage to it
 //	corrections  applies or holds Settle, Refund and the return of a denied check; resets

@@ -70,7 +70,7 @@ const untoldRun = "untold"
 type untold struct {
 	// heard is by region. No export has been complete beyond it.
 	heard map[string]time.Time
-	// awaited is the same for each live node whose run had not ended. Its successor may have worked since then.
+	// awaited is when each live node was last heard, if its run had not ended. Its successor may have worked since then.
 	awaited  map[nodeID]time.Time
 	standIns map[nodeID]report.NodeBacklog
 }

@@ -4,6 +4,8 @@
 // any of them. A caller waits only for the nodes of its own region, and not for those that are behind.
 // A message is never repeated. Instead, all sums are told again every 10 s, and each second to a
 // node that is new or behind. A new process also asks for them; see greet.go.
+//
+// Usage that no copy has yet is not told, but asked for; see [Link.Recall].
 package neighbours
 
 import (

@@ -40,7 +40,8 @@ func (s *Spreader) Sync(ctx context.Context, account quota.Account) (Synced, err
 // That includes the ledger if a region is missing, since nodes without a store read it.
 func (s *Spreader) Publish(ctx context.Context, account quota.Account) {
 	if synced, err := s.Sync(ctx, account); err == nil && len(synced.Missing) > 0 {
-		_, _ = s.ledger.Offer(ctx, queue.UsageOf(account, synced.Record))()
+		awaitReply := s.ledger.Offer(ctx, queue.UsageOf(account, synced.Record))
+		_, _ = awaitReply()
 	}
 }
 
