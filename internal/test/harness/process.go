@@ -94,7 +94,11 @@ func (p *Process) PID() int { return p.cmd.Process.Pid }
 func (p *Process) Signal(s syscall.Signal) { _ = p.cmd.Process.Signal(s) }
 
 // Pause stops the process from answering. Its connections stay open.
-func (p *Process) Pause() { p.Signal(syscall.SIGSTOP) }
+// On Linux it waits for all threads, which run on until one of them has taken the signal.
+func (p *Process) Pause() {
+	p.Signal(syscall.SIGSTOP)
+	awaitStop(p.PID())
+}
 
 // Resume ends a Pause.
 func (p *Process) Resume() { p.Signal(syscall.SIGCONT) }

@@ -1,6 +1,7 @@
 package harness
 
 import (
+	"errors"
 	"os"
 	"syscall"
 	"time"
@@ -9,6 +10,16 @@ import (
 )
 
 func endWithParent(s syscall.Signal) *syscall.SysProcAttr { return &syscall.SysProcAttr{Pdeathsig: s} }
+
+// awaitStop waits until a child has stopped or ended, and leaves its status to exec.Cmd.Wait.
+func awaitStop(pid int) {
+	for {
+		err := unix.Waitid(unix.P_PID, pid, nil, unix.WSTOPPED|unix.WEXITED|unix.WNOWAIT, nil)
+		if !errors.Is(err, unix.EINTR) {
+			return
+		}
+	}
+}
 
 // newNamespace returns a network namespace, which lasts while the file is open or a process is in it.
 func newNamespace() (namespace *os.File, err error) {

@@ -14,6 +14,8 @@ var errNeedsLinux = errors.New("this needs Linux")
 // Only Linux can signal a process when its parent ends.
 func endWithParent(syscall.Signal) *syscall.SysProcAttr { return &syscall.SysProcAttr{} }
 
+func awaitStop(int) {}
+
 func newNamespace() (*os.File, error) { return nil, errNeedsLinux }
 
 func enterNamespace(*os.File) error { return errNeedsLinux }
