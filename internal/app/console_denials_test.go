@@ -123,7 +123,7 @@ func TestConsoleShowsWhoWasDeniedAfterARestart(t *testing.T) {
 		assert.Regexp(collect, `ip=198.51.100.7\s+blocked`, b.text("#denied"))
 	})
 	b.inspect("hot-spots-blocked")
-	b.follow("#denied td a")
+	b.follow("#denied a[href*='198.51.100.7']")
 	b.await("#verdict", "This ip is blocked")
 	assert.Contains(t, b.text("#minutes"), "Blocked")
 
