@@ -96,7 +96,11 @@ func (r *replay) apply(t *Trace) {
 		}
 	}
 	for _, k := range t.Revoked {
-		r.revoke(k, t.Time)
+		if len(t.Added) > 0 { // unlike a removal, a rotation postpones no end
+			r.revoke(k, k.Ends)
+		} else {
+			r.revoke(k, t.Time)
+		}
 	}
 	for _, k := range keysOf(r.Customer) {
 		if !t.OthersEnd.IsZero() && !slices.Contains(t.Given, k.Hash) && k.InForce(t.OthersEnd) {

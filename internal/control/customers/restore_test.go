@@ -85,6 +85,39 @@ func TestALargeImportAfterARestoreIsNotUndone(t *testing.T) {
 	assert.NoError(t, err)
 }
 
+func TestOnlyARemovalAfterARestorePostponesTheLostEndOfAKey(t *testing.T) {
+	t.Parallel()
+	for change, lasts := range map[string]time.Duration{"rotation": time.Hour, "removal": 24 * time.Hour} {
+		t.Run(change, func(t *testing.T) {
+			b := inMemory(t)
+			kept := b.set(t, onPlan("acme", "free", "old")).Customer
+			kept.Keys = []directory.Key{{Hash: keyhash.Of("old"), Ends: time.Now().Add(time.Hour)}}
+
+			var err error
+			if change == "rotation" {
+				_, err = b.Rotate(t.Context(), customers.Rotation{ID: "acme", New: keyhash.Of("new"), After: 24 * time.Hour}, ops)
+			} else {
+				_, err = b.RemoveKey(t.Context(), "acme", "old", 24*time.Hour, ops)
+			}
+			require.NoError(t, err)
+			later, err := b.Traces(t.Context(), slices.DeleteFunc(b.audit(t), func(e policystore.AuditEntry) bool { return e.Action != "update" }))
+			require.NoError(t, err)
+
+			_, err = b.Reapply(t.Context(), customers.Earlier{
+				Pages: func(yield func([]directory.Record, error) bool) {
+					yield([]directory.Record{{ID: "acme", Customer: &kept}}, nil)
+				},
+				Later: func(context.Context) ([]*customers.Trace, error) { return slices.Collect(maps.Values(later)), nil },
+			}, ops)
+			require.NoError(t, err)
+
+			got, err := b.Get(t.Context(), "acme")
+			require.NoError(t, err)
+			assert.WithinDuration(t, time.Now().Add(lasts), got.Keys[0].Ends, 10*time.Minute)
+		})
+	}
+}
+
 func TestApplyFindsRaisedAmountsUnderAnyKey(t *testing.T) {
 	t.Parallel()
 	b, ctx := inPostgres(t), t.Context()
