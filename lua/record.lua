@@ -29,7 +29,7 @@
 --   n      present until the record is compared: 1 for a new record, or else the doubt, restarted or lowered
 --   y, z   s + r as last synced, and as last reported; -1 after other changes
 --   C      when the last claim began; see package spread
---   q      when checks of other regions were last heard of
+--   q      when checks of other regions were last heard of; 0 once they no longer hold an overdraft back
 --   b      how much of o - j does not count for q, since it is old or a home has charged it for this region
 --
 -- A record without usage or grant is not stored. Once compared, it leaves a short-lived placeholder

@@ -1,5 +1,17 @@
 -- The kinds quota and note of take.lua. Follows routine.lua, record.lua and record_claim.lua.
 
+-- Reports whether the checks of other regions leave room for an overdraft. left is the known balance.
+-- A region's first charge may meet routine usage that it has not heard of, up to 1 % of that balance.
+-- A cost that needs those units is refused once, so that its retry follows a sync.
+local function try_overdraft(key, r, cost, left)
+  local heard = finite(redis.call('HGET', key, 'q')) or 0
+  if now - heard < OVERDRAFT_PAUSE then return false end
+
+  local needs_sync = heard > 0 and r.spent + r.former == 0 and left - cost < math.floor(left / 100)
+  if needs_sync then redis.call('HSET', key, 'q', '0') end
+  return not needs_sync
+end
+
 -- Reports whether a cost that fits the known total passes without the other regions.
 local function passes_alone(key, r, charge)
   local unagreed = r.spent + r.others - r.agreed
@@ -9,7 +21,7 @@ local function passes_alone(key, r, charge)
   end
 
   return charge.mode == 'overdraft' and not r.doubt and unagreed * charge.regions <= open
-    and now - (finite(redis.call('HGET', key, 'q')) or 0) >= OVERDRAFT_PAUSE
+    and try_overdraft(key, r, charge.cost, open - unagreed)
 end
 
 -- Stores the terms of a charge, and its cost if it spends. Other denials write nothing;

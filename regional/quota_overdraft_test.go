@@ -60,6 +60,38 @@ func TestAQuotaDoesNotOverdrawInDoubt(t *testing.T) {
 	}
 }
 
+func TestAFirstOverdraftLeavesRoomForRoutineUsageElsewhere(t *testing.T) {
+	for name, c := range map[string]struct {
+		routine, cost int64
+		answers       []bool
+	}{
+		"too much":    {routine: 3, cost: 988, answers: []bool{false, false}},
+		"all of it":   {cost: 990, answers: []bool{false, true}},
+		"all but 1 %": {routine: 9, cost: 981, answers: []bool{true, false}},
+	} {
+		play := func(t *testing.T, w *world, l *ledger) {
+			t.Helper()
+			w.spend(t, "c", 10)
+			time.Sleep(2 * time.Minute)
+			for range c.routine {
+				w.spend(t, "c", 1)
+			}
+			time.Sleep(2 * time.Minute)
+
+			for _, allowed := range c.answers {
+				assert.Equal(t, allowed, w.hurry(t, "a", c.cost).Allowed)
+				time.Sleep(300 * ms)
+			}
+			assert.LessOrEqual(t, l.billed(), 1000)
+		}
+
+		t.Run(name+"/memory", func(t *testing.T) { withLedger(t, monthly(1000, ""), play) })
+		t.Run(name+"/scripts", func(t *testing.T) {
+			withRedis(t, monthly(1000, ""), func(t *testing.T, w *world, l *ledger, _ *testenv.SimulatedRedis) { play(t, w, l) })
+		})
+	}
+}
+
 func TestOverdraftsExceedAQuotaByOneCheckPerRegionAtMost(t *testing.T) {
 	t.Parallel()
 	overspent := 0

@@ -70,7 +70,20 @@ func (u *usageRecord) passesAlone(q *quota.Charge, cost int64, now time.Time) bo
 	}
 
 	wanted := q.Wanted.Overdraft && !q.Cautious
-	return wanted && !u.outdated && unagreed*regions <= open && now.Sub(u.roseAt) >= overdraftPause
+	return wanted && !u.outdated && unagreed*regions <= open && u.tryOverdraft(cost, open-unagreed, now)
+}
+
+// tryOverdraft is try_overdraft of record_check.lua.
+func (u *usageRecord) tryOverdraft(cost, left int64, now time.Time) bool {
+	if now.Sub(u.roseAt) < overdraftPause {
+		return false
+	}
+
+	needsSync := !u.roseAt.IsZero() && report.SpentIn(&u.record, u.region()) == 0 && left-cost < left/100
+	if needsSync {
+		u.roseAt = time.Time{}
+	}
+	return !needsSync
 }
 
 // hasTerms reports whether a check would change neither the record's plans nor its included amount.
