@@ -52,6 +52,13 @@ type forgetfulCluster struct {
 	redisIsFull     atomic.Bool
 	rejected        atomic.Pointer[rejection]
 	afterCorrection atomic.Pointer[func()]
+	// correctedIn has the region whose Redis has applied a correction, by its customer and units.
+	correctedIn sync.Map
+}
+
+type correctionOf struct {
+	customer string
+	units    int64
 }
 
 // rejection is the answer of a region's Redis to one kind of call: take, correct, return or merge.
@@ -252,7 +259,12 @@ func (s scripts) CorrectRecord(ctx context.Context, c quota.Correction) (quota.C
 	if after := s.link.cluster.afterCorrection.Swap(nil); after != nil {
 		defer (*after)()
 	}
-	return s.connection.CorrectRecord(ctx, c)
+
+	result, err := s.connection.CorrectRecord(ctx, c)
+	if err == nil {
+		s.link.cluster.correctedIn.Store(correctionOf{c.Account.Customer[0], c.Units}, s.link.host.region)
+	}
+	return result, err
 }
 
 // ledgerLink is a node's client of the ledger, with the network and the Redis that it uses.

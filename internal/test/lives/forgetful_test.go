@@ -74,6 +74,8 @@ func (l *forgetfulLife) correct(h *host, check *admission, extra int64) bool {
 	if n == nil {
 		return false
 	}
+
+	l.correctedIn.Clear()
 	done, err := n.Adjust(l.t.Context(), regional.Adjustment{
 		Attributes: map[string]string{"k": check.customer}, Extra: extra, Refund: extra == -check.cost, Receipt: check.receipt, ID: strconv.Itoa(l.Int()),
 	})
@@ -83,8 +85,14 @@ func (l *forgetfulLife) correct(h *host, check *admission, extra int64) bool {
 		require.NotNil(l.t, l.rejected.Load(), "only a script that Redis rejects may fail a correction")
 		return false
 	}
+
+	// Another region corrects a check that was admitted without Redis, and only that one can lose the correction.
+	region := check.region
+	if applied, found := l.correctedIn.Load(correctionOf{check.customer, extra}); found {
+		region, _ = applied.(string)
+	}
 	check.receipt = ""
-	l.admitted = append(l.admitted, admission{at: time.Now(), region: check.region, customer: check.customer, cost: int64(done[0].Extra)})
+	l.admitted = append(l.admitted, admission{at: time.Now(), region: region, customer: check.customer, cost: int64(done[0].Extra)})
 	return true
 }
 
