@@ -64,6 +64,14 @@ local function end_stay(b, level, pause)
   b.left, b.total, b.unreported = b.left - debt, b.total - debt, reports(b) and debt or 0
 end
 
+-- Returns the numbers to store. Every read cuts the tokens to the capacity, so a draining region can keep its
+-- estimate as tokens that count only when it resumes. The other parts shrink then, and lose what they held for it.
+local function stored_numbers(b)
+  local drained = b.claims == 'none' and b.capacity == 0 and b.left >= -1e-6
+  if not drained then return b end
+  return {left = math.max(0, b.total), total = b.total, unreported = b.unreported, whole = b.whole, tracked = b.tracked}
+end
+
 local function write_follow(b)
   local words, ends = {'0 ' .. integer(b.ends) .. ' - -', b.role}, b.ends
   if b.role == 'a' then
@@ -72,7 +80,7 @@ local function write_follow(b)
     if b.left < 0 then ends = math.max(ends, now + (b.whole - b.left) / b.rate) end
     b.estimate, b.estimate_at = b.total, now
   else
-    words[1] = format_bucket(b) .. (b.tracked and '' or ' - -')
+    words[1] = format_bucket(stored_numbers(b)) .. (b.tracked and '' or ' - -')
     if b.role == 'h' then
       ends = math.max(ends, now + (b.whole - b.left) / b.rate)
     else

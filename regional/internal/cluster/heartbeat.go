@@ -62,6 +62,8 @@ type contact struct {
 	roundTrip time.Duration
 	// report is the last answer, or nil if it came without shares.
 	report *Heartbeat
+	// misses lists the regions that this node heard then, and that the last answer did not name.
+	misses []string
 }
 
 func (c *contact) silent() bool { return c.unanswered >= silentAfter }
@@ -80,7 +82,12 @@ func (s *Self) Watch(ctx context.Context, ask Ask) {
 				ctx, cancel := context.WithTimeout(ctx, heartbeatTimeout)
 				defer cancel()
 				sent := time.Now()
-				switch h, err := ask(ctx, region, withShares); {
+				h, err := ask(ctx, region, withShares)
+				if err == nil {
+					s.noteHears(region, h.Hears)
+				}
+
+				switch {
 				case err == nil && withShares:
 					s.heard(region, sent, &h)
 				case err == nil, errors.Is(err, errors.ErrUnsupported):
@@ -174,6 +181,27 @@ func (s *Self) Hears() (regions []string) {
 	}
 	slices.Sort(regions)
 	return regions
+}
+
+// noteHears compares the regions that another one hears with those that this node does.
+func (s *Self) noteHears(region string, hears []string) {
+	misses := slices.DeleteFunc(s.Hears(), func(other string) bool { return other == region || slices.Contains(hears, other) })
+
+	s.contacts.mu.Lock()
+	defer s.contacts.mu.Unlock()
+	if c := s.contacts.byRegion[region]; c != nil {
+		c.misses = misses
+	}
+}
+
+// HiddenFrom returns the regions that answer this node but not the given region. The caller must not change them.
+func (s *Self) HiddenFrom(region string) []string {
+	s.contacts.mu.Lock()
+	defer s.contacts.mu.Unlock()
+	if c := s.contacts.byRegion[region]; c != nil {
+		return c.misses
+	}
+	return nil
 }
 
 // Side is the part of the cluster that this node reaches while other regions are silent.

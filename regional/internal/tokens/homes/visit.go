@@ -4,6 +4,7 @@ import (
 	"context"
 	"time"
 
+	"github.com/weirhq/weir/internal/base/background"
 	"github.com/weirhq/weir/internal/model/home"
 	"github.com/weirhq/weir/quota"
 	"github.com/weirhq/weir/regional/internal/cluster"
@@ -41,6 +42,9 @@ func (k *Keeper) Visit(ctx context.Context, t parts.Transfer, place *cluster.Pla
 	level, err := k.visit(ctx, t.Bucket, place, v)
 	if tally.Kind == "" { // the caller of a tally sends its report
 		k.parts.Estimates.ReportLater(t.Bucket, level.Estimate.Report)
+	}
+	if err == nil && t.Op == parts.Withdraw && t.From != "" && level.Role == home.Part {
+		k.parts.Relay(t.Bucket, t.From, level)
 	}
 	return level, err
 }
@@ -116,6 +120,21 @@ func (k *Keeper) storeDown(ctx context.Context, b parts.Bucket) time.Duration {
 // tell sends this region's End to another. If it is lost, the next contact between the two repeats it.
 func (k *Keeper) tell(ctx context.Context, region string, b parts.Bucket, end *home.End) {
 	k.parts.TransferIn(ctx, region, parts.Transfer{Bucket: b, Op: parts.Read, Message: home.Message{End: end}, MinTimeout: slowLink})
+}
+
+// PassOnEnds implements parts.LearnedHomes.
+func (k *Keeper) PassOnEnds(ctx context.Context, b parts.Bucket, survey parts.Replies) {
+	ends := map[string]*home.End{}
+	for _, r := range survey {
+		ends[r.Region] = r.End
+	}
+
+	background.Parallel(survey, func(i int, r parts.Reply) {
+		if r.Role == home.Away && ends[r.At] != nil {
+			end := home.Message{From: r.At, End: ends[r.At]}
+			survey[i] = k.parts.TransferIn(ctx, r.Region, parts.Transfer{Bucket: b, Op: parts.Read, Message: end})
+		}
+	})
 }
 
 // atHome applies a transfer in the region at which this one is away. If that home has ended, this region is a part afterwards.

@@ -41,6 +41,8 @@ type LearnedHomes interface {
 	IsPart(l Level) bool
 	// Holder returns the region that keeps the tokens of the one that replied.
 	Holder(r Reply) string
+	// PassOnEnds tells each copy in a survey if its home has ended, and replaces its reply.
+	PassOnEnds(ctx context.Context, b Bucket, survey Replies)
 }
 
 // Notice is regional.Notice.
@@ -78,7 +80,9 @@ type Keeper struct {
 	shares atomic.Pointer[map[string]float64]
 	turns  [256]atomic.Uint32 // for nextSubBucket, by the hash of a key
 	resets sync.Map           // the time of a recent reset, by store key
-	draws  atomic.Uint64
+	// relaying is the set of store keys with a Relay in flight.
+	relaying sync.Map
+	draws    atomic.Uint64
 }
 
 // New returns a keeper in which every policy has an even share.

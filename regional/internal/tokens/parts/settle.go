@@ -41,7 +41,9 @@ func (k *Keeper) Correct(ctx context.Context, c *cluster.Placed, extra float64, 
 
 // refundTokens returns tokens to a bucket and reports how many found room.
 func (k *Keeper) refundTokens(ctx context.Context, c *cluster.Placed, tokens float64, nearest Level) (float64, error) {
-	deposit, regions := Transfer{Bucket: BucketOf(c), Op: Deposit, Amount: tokens}, k.holders(c)
+	deposit := Transfer{Bucket: BucketOf(c), Op: Deposit, Amount: tokens}
+	regions := k.holders(c)
+
 	// A small refund stays here, and so does one that this part lacks of its share. One that would
 	// overflow the part, or take it out of debt ahead of the others, goes to all regions.
 	lacking := 0.0
@@ -53,7 +55,12 @@ func (k *Keeper) refundTokens(ctx context.Context, c *cluster.Placed, tokens flo
 	if undivided || staysHere {
 		return k.DepositInTurn(ctx, deposit, regions)
 	}
-	return k.depositEvenly(ctx, deposit, k.surveyAtRest(ctx, deposit.Bucket, regions).answered()), nil
+
+	survey := k.surveyAtRest(ctx, deposit.Bucket, regions)
+	if c.Follows { // a copy that has missed the end of its home takes nothing, and would get its share of the debt later
+		k.learnedHomes.PassOnEnds(ctx, deposit.Bucket, survey)
+	}
+	return k.depositEvenly(ctx, deposit, survey.answered()), nil
 }
 
 // chargeExtra takes tokens from all parts of a bucket. The shortfall becomes a debt that the
