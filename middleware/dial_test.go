@@ -187,6 +187,10 @@ func TestStreamAsNode(t *testing.T) {
 	stream := dial("secret")
 	eventually(t, 204, stream, "/")
 	eventually(t, 204, stream, "/export")
+	require.Eventually(t, func() bool {
+		res, err := stream.Check(t.Context(), &weirv1.CheckRequest{Look: true, Attributes: map[string]string{"route": "GET /export"}})
+		return err == nil && res.GetAllowed()
+	}, 10*time.Second, time.Millisecond, "on a busy machine the release ends after the response")
 	require.NoError(t, first.Config.Close())
 	eventually(t, 204, stream, "/export") // on the other node, and the only slot was released
 }

@@ -26,6 +26,7 @@ import (
 	healthv1 "google.golang.org/grpc/health/grpc_health_v1"
 	"google.golang.org/grpc/metadata"
 	"google.golang.org/grpc/status"
+	"google.golang.org/grpc/test/bufconn"
 	"google.golang.org/protobuf/types/known/emptypb"
 
 	"github.com/weirhq/weir/embedded"
@@ -240,14 +241,17 @@ func TestConnect(t *testing.T) {
 	}
 }
 
-func TestGRPC(t *testing.T) {
+func TestGRPC(t *testing.T) { simtime.Test(t, testGRPC) }
+
+func testGRPC(t *testing.T) {
 	l := middleware.New(middleware.Config{Node: node(t), Identify: anna})
 	s := grpc.NewServer(grpc.UnaryInterceptor(l.Unary), grpc.StreamInterceptor(l.Stream))
 	healthv1.RegisterHealthServer(s, health.NewServer())
-	listener := httptest.NewUnstartedServer(nil).Listener
+	listener := bufconn.Listen(1 << 16)
 	go func() { _ = s.Serve(listener) }()
 	defer s.Stop()
-	c, err := grpc.NewClient(listener.Addr().String(), grpc.WithTransportCredentials(insecure.NewCredentials()))
+	c, err := grpc.NewClient("passthrough:///memory", grpc.WithTransportCredentials(insecure.NewCredentials()),
+		grpc.WithContextDialer(func(ctx context.Context, _ string) (net.Conn, error) { return listener.DialContext(ctx) }))
 	require.NoError(t, err)
 	defer c.Close()
 	client := healthv1.NewHealthClient(c)

@@ -124,7 +124,7 @@ func (p *composeProject) runRestoreGuide() {
 		refusal := "no live node has kept"
 		if tried {
 			p.do(asFirstAdmin + "policy apply -f - < policies.yaml\n" + asFirstAdmin + "customer set trial plan=pro")
-			p.await(asFirstAdmin+"explain customer=trial --server http://"+p.node, "pro-monthly")
+			p.await(asFirstAdmin+"explain customer=trial --server http://"+p.node, "pro-monthly +allowed")
 		}
 		p.do(restore)
 		if tried {

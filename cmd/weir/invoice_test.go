@@ -105,9 +105,11 @@ func TestTheInvoiceIsCompleteOrHeldBack(t *testing.T) {
 	require.NoError(t, database.Start())
 	node = start("eu", redis)
 	awaitInvoice(123)
-	left, err := os.ReadFile(saved)
-	require.NoError(t, err)
-	require.NotContains(t, string(left), "acme")
+	require.EventuallyWithT(t, func(ct *assert.CollectT) { // the node replaces the file after its report
+		left, err := os.ReadFile(saved)
+		require.NoError(ct, err)
+		require.NotContains(ct, string(left), "acme")
+	}, time.Minute, 50*time.Millisecond)
 
 	t.Log("the only node of a region is killed")
 	other, err := c.Redis(ctx, harness.RedisOptions{Name: "other-redis"})

@@ -17,7 +17,8 @@ func TestANodeWithAWrongRedisAddressIsHeldBack(t *testing.T) {
 	healthy, redis := c.region("us")
 	c.use(healthy, 100)
 	start := func(name, redis string) *harness.Server {
-		node, err := c.StartNode(t.Context(), harness.ServerOptions{Name: name, Region: "us"}, redis, c.coordinator)
+		flags := []string{"--join", healthy.Gossip} // the coordinator may not know that node's Redis marker yet
+		node, err := c.StartNode(t.Context(), harness.ServerOptions{Name: name, Region: "us", Flags: flags}, redis, c.coordinator)
 		require.NoError(t, err)
 		return node
 	}

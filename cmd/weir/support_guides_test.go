@@ -51,7 +51,7 @@ func TestSupportGuides(t *testing.T) {
 	setUp, traffic, found := strings.Cut(string(ticket.Section(t, "Set up the example")), "$ sleep 1; ")
 	require.True(t, found)
 	guide.Page(setUp+"```").Run(t, m.shell...)
-	m.awaitOutput(t, "weir explain customer=initech action=report", "reports-monthly +allowed", "pro-monthly")
+	m.awaitOutput(t, "weir explain customer=initech action=report", "reports-monthly +allowed", "pro-monthly +allowed")
 	guide.Page("```console\n$ "+traffic).Run(t, m.shell...)
 	follow(rollout, "Let it run")
 	follow(abuser, "Simulate an attack")

@@ -86,7 +86,7 @@ func TestConsoleInChromium(t *testing.T) {
 	assert.Equal(t, 1, b.count("[data-policy=pro]"))
 	assert.Zero(t, b.count(".actions"))
 	b.navigate(http.StatusForbidden, chromedp.Evaluate[chromedp.Void](`
-		document.body.innerHTML = '<form method=post action="/console/customer/reset?a.tenant=acme"><input name=target value=pro></form>';
+		document.body.insertAdjacentHTML("afterbegin", '<form method=post action="/console/customer/reset?a.tenant=acme"><input name=target value=pro></form>');
 		document.forms[0].submit()`))
 	assert.Contains(t, b.text("main"), "needs a token of role editor")
 }

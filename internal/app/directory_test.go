@@ -83,7 +83,9 @@ func TestNodesFollowTheCustomerDirectory(t *testing.T) {
 	}
 
 	set(&weirv1.CustomerEdit{Id: "acme", Region: new("a")}, "free", "key-1")
-	r.awaitPolicies(t, far, map[string]string{"key-1": "free", "invented": "strangers"})
+	for _, n := range []*securedNode{far, r.node} {
+		r.awaitPolicies(t, n, map[string]string{"key-1": "free", "invented": "strangers"})
+	}
 	await(t, func(c *assert.CollectT) {
 		a, err := weirv1connect.NewLimiterServiceClient(r.as(t, "caller"), far.url).
 			Check(t.Context(), &weirv1.CheckRequest{Look: true, Attributes: map[string]string{"customer": "acme"}})
