@@ -155,7 +155,7 @@ func (l *Ledger) confirm(ctx context.Context, event *Event) (bool, error) {
 			}
 			held = &read
 		}
-		if exists && len(held.sums) > 0 && !held.confirms(stored.completed(), event.ID, &c) {
+		if exists && len(held.sums) > 0 && !held.confirms(event.ID, &c) {
 			return false, errNotYet
 		}
 

@@ -22,15 +22,17 @@ const (
 
 var errNotYet = errors.New("held corrections contradict the event")
 
-// unreported is what the regions have of an entry beyond the ledger's copy.
+// unreported is an entry with what the regions have beyond the ledger's copy.
+// Its sums fit no later copy, which may contain them.
 type unreported struct {
-	sums   []outage.Sum
-	record quota.Record
+	entry Entry
+	sums  []outage.Sum
 }
 
 // readUnreported reads the sums before the records, so that a return which is applied
 // in between is not missed. It returns errNotYet for a while if a region does not answer.
 func (l *Ledger) readUnreported(ctx context.Context, e *Entry) (u unreported, err error) {
+	u.entry = e.completed()
 	nodes, ok := l.regions.(outage.SumReader)
 	if !ok {
 		return u, nil
@@ -48,7 +50,7 @@ func (l *Ledger) readUnreported(ctx context.Context, e *Entry) (u unreported, er
 		account.At = time.Time{}
 		copies, _ := l.exchange(ctx, quota.Usage{Account: account})
 		for _, record := range copies {
-			u.record = u.record.Merge(quota.Record{Writers: record.Writers})
+			u.entry.Record = u.entry.Record.Merge(quota.Record{Writers: record.Writers})
 		}
 	}
 
@@ -62,14 +64,16 @@ func (l *Ledger) readUnreported(ctx context.Context, e *Entry) (u unreported, er
 
 // dropAppliedCharges leaves each node no more charges than its later sum has.
 func (u *unreported) dropAppliedCharges(later []outage.Sum) {
-	stillHeld := map[string]int64{}
+	stillHeld := map[string]outage.Total{}
 	for _, s := range later {
-		stillHeld[s.Node] = s.Charged
+		stillHeld[s.Node] = s.Total
 	}
 
 	for i := range u.sums {
 		s := &u.sums[i]
-		applied := max(0, s.Charged-stillHeld[s.Node])
+		still := stillHeld[s.Node]
+		// A charge leaves the units before it is applied, and Charged only afterwards.
+		applied := min(s.Charged, max(0, s.Charged-still.Charged, s.Units-still.Units))
 		s.Charged -= applied
 		s.Units -= applied
 	}
@@ -94,10 +98,10 @@ func (l *Ledger) awaitsWriter(r *quota.Record, answered []string) (waits bool) {
 
 // confirms is Entry.confirms for the net usage. The event must also hold without the held charges:
 // the returns may be applied first, which would end its condition and have it sent twice.
-func (u *unreported) confirms(e Entry, id string, c *Crossing) bool {
+func (u *unreported) confirms(id string, c *Crossing) bool {
 	net := func(sums []outage.Sum) Entry {
-		net := e
-		net.Record = outage.Net(e.Record.Merge(u.record), sums)
+		net := u.entry
+		net.Record = outage.Net(net.Record, sums)
 		return net.withoutEndedDenial()
 	}
 
