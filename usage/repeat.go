@@ -53,7 +53,12 @@ func (e Entry) withFired(f report.FiredEvent) Entry {
 // countFiring stores that an event is about to be sent. It returns quota.ErrConflict if the entry has changed.
 func (l *Ledger) countFiring(ctx context.Context, stored Entry, id string) error {
 	f := stored.fired(id)
+	if f.Counted {
+		return nil
+	}
+
 	f.Times++
+	f.Counted = true
 	stored.Version++
 	return l.store.Save(ctx, []Entry{stored.withFired(f)})
 }
@@ -75,6 +80,7 @@ func (e Entry) rearmed(before Entry, set quota.Set) Entry {
 		if f.Times > 0 && !slices.ContainsFunc(standing, func(s Event) bool { return s.ID == event.ID }) {
 			sum := sha256.Sum256(fmt.Append(nil, e.Record.Total().Returned))
 			f.ID = fmt.Sprintf("%s%x", f.ID[:stemLength], sum[:8])
+			f.Counted = false
 			e = e.withFired(f)
 		}
 	}

@@ -13,4 +13,6 @@ type FiredEvent struct {
 	// ID is the one that was sent last, or that of the next repeat if a correction has ended the condition since.
 	ID    string `json:"id"`
 	Times int    `json:"times"`
+	// Counted says that Times includes ID, which is sent again after a crash or a restore. Release 0.7.0 drops the field.
+	Counted bool `json:"counted,omitempty"`
 }
