@@ -193,3 +193,20 @@ func TestNoScheduleOfRedisOutagesDeniesWronglyOrAdmitsBeyondTheBounds(t *testing
 		assert.Zero(t, o.excess(o.greedy), "seed %d: %+v", seed, o.outagePlan)
 	}
 }
+
+func TestAPagePassesWhenRedisFailsDuringItsClaim(t *testing.T) {
+	t.Parallel()
+	for _, nodes := range []int{2, 8} {
+		withOutages(t, 3, nodes, localPolicy("capacity: 20, refillPerSecond: 1"), func(t *testing.T, w *outages) {
+			o := &outagePlay{w: w}
+			for range 18 {
+				o.send("a1", "acme", func(a regional.Answer) { assert.True(t, a.Allowed, "%d nodes", nodes) })
+				time.Sleep(2 * time.Millisecond)
+			}
+
+			heal := w.servers["a"].Refuse()
+			defer heal()
+			o.all.Wait()
+		})
+	}
+}

@@ -239,7 +239,13 @@ func (r *round) conclude(ctx context.Context, got replies) {
 	if r.previous != nil {
 		<-r.previous // its surplus may be enough
 	}
+
 	own := r.withdrawOwn(ctx) // what refilled meanwhile
+	storeFailed := own.FromMemory || own.Arrival == Failed
+	if storeFailed && got.moving && r.plan.Repays() { // the lenders have frozen their tokens for a claim that this store cannot decide
+		complete = false
+	}
+
 	// With plenty, earlier waiters took this round's tokens.
 	moreElsewhere := got.plenty || (got.moving && !r.repeat.Load())
 	if moreElsewhere && !own.Whole {
