@@ -122,18 +122,25 @@ func (k *Keeper) tell(ctx context.Context, region string, b parts.Bucket, end *h
 	k.parts.TransferIn(ctx, region, parts.Transfer{Bucket: b, Op: parts.Read, Message: home.Message{End: end}, MinTimeout: slowLink})
 }
 
-// PassOnEnds implements parts.LearnedHomes.
-func (k *Keeper) PassOnEnds(ctx context.Context, b parts.Bucket, survey parts.Replies) {
+// RepeatEnds implements parts.LearnedHomes.
+func (k *Keeper) RepeatEnds(ctx context.Context, b parts.Bucket, survey parts.Replies) {
 	ends := map[string]*home.End{}
 	for _, r := range survey {
 		ends[r.Region] = r.End
 	}
 
 	background.Parallel(survey, func(i int, r parts.Reply) {
-		if r.Role == home.Away && ends[r.At] != nil {
-			end := home.Message{From: r.At, End: ends[r.At]}
-			survey[i] = k.parts.TransferIn(ctx, r.Region, parts.Transfer{Bucket: b, Op: parts.Read, Message: end})
+		if r.Role != home.Away || ends[r.At] == nil {
+			return
 		}
+
+		// Only the home's own message counts. A Spend of another region makes the copy ask for that.
+		contact := home.Message{Step: home.Spend, End: ends[k.self.Region]}
+		r = k.parts.TransferIn(ctx, r.Region, parts.Transfer{Bucket: b, Op: parts.Read, Message: contact})
+		if r.Role == home.Away && background.Sleep(ctx, cluster.PeerTimeout(k.self.Policy(b.Policy))/2) {
+			r = k.parts.TransferIn(ctx, r.Region, parts.Transfer{Bucket: b, Op: parts.Read})
+		}
+		survey[i] = r
 	})
 }
 

@@ -41,8 +41,8 @@ type LearnedHomes interface {
 	IsPart(l Level) bool
 	// Holder returns the region that keeps the tokens of the one that replied.
 	Holder(r Reply) string
-	// PassOnEnds tells each copy in a survey if its home has ended, and replaces its reply.
-	PassOnEnds(ctx context.Context, b Bucket, survey Replies)
+	// RepeatEnds lets each copy in a survey hear that its home has ended, and replaces its reply.
+	RepeatEnds(ctx context.Context, b Bucket, survey Replies)
 }
 
 // Notice is regional.Notice.

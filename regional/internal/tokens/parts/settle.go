@@ -58,7 +58,7 @@ func (k *Keeper) refundTokens(ctx context.Context, c *cluster.Placed, tokens flo
 
 	survey := k.surveyAtRest(ctx, deposit.Bucket, regions)
 	if c.Follows { // a copy that has missed the end of its home takes nothing, and would get its share of the debt later
-		k.learnedHomes.PassOnEnds(ctx, deposit.Bucket, survey)
+		k.learnedHomes.RepeatEnds(ctx, deposit.Bucket, survey)
 	}
 	return k.depositEvenly(ctx, deposit, survey.answered()), nil
 }

@@ -172,7 +172,7 @@ func (k *Keeper) send(ctx context.Context, region string, t Transfer) (Level, er
 	policy := k.self.Policy(t.Policy)
 	ctx, cancel := context.WithTimeout(ctx, max(cluster.PeerTimeout(policy), t.MinTimeout))
 	defer cancel()
-	if t.From == "" && k.PlaceBucket(policy, t.Bucket).Follows { // an End that is passed on keeps its sender
+	if k.PlaceBucket(policy, t.Bucket).Follows {
 		t.From = k.self.Region
 	}
 	level, err := k.peers.Transfer(ctx, region, t)
