@@ -62,7 +62,7 @@ type contact struct {
 	roundTrip time.Duration
 	// report is the last answer, or nil if it came without shares.
 	report *Heartbeat
-	// misses lists the regions that this node heard then, and that the last answer did not name.
+	// misses lists the regions that answer this node but not the contact, as of its last answer.
 	misses []string
 }
 
