@@ -97,6 +97,13 @@ func Effect(c *quota.Correction, r *quota.Record) (quota.Counts, quota.Corrected
 	return change, quota.Corrected{Applied: -change.Returned, Overflow: overflow}
 }
 
+// LosesUnits reports whether a record would cut a return, or let a part of a reset lapse for it.
+// Neither can be undone.
+func LosesUnits(c *quota.Correction, r *quota.Record) bool {
+	change, _ := Effect(c, r)
+	return change.Returned-change.Unwaived > r.Used()-r.NetWaived()
+}
+
 // AddCounts returns the sum of two counts.
 func AddCounts(a, b quota.Counts) quota.Counts {
 	return quota.Counts{

@@ -118,16 +118,10 @@ func returnsToRecord(c *quota.Correction, r *quota.Record) int64 {
 	return change.Returned
 }
 
-// losesUnits reports whether a record would cut a return, or let a part of a reset lapse for it. Neither can be undone.
-func losesUnits(c *quota.Correction, r *quota.Record) bool {
-	change, _ := report.Effect(c, r)
-	return change.Returned-change.Unwaived > r.Used()-r.NetWaived()
-}
-
 // whyUsageMayBeMissing says why a return that loses units must wait for more usage, or returns "".
 func (cr *Corrector) whyUsageMayBeMissing(ctx context.Context, c *quota.Correction, synced *spread.Synced) string {
 	switch {
-	case !losesUnits(c, &synced.Record):
+	case !report.LosesUnits(c, &synced.Record):
 	case len(synced.Missing) > 0:
 		return "region " + strings.Join(synced.Missing, ", ") + " did not answer"
 	case synced.LedgerSilent:

@@ -71,3 +71,18 @@ func TestEvictionsDoNotGrowARecord(t *testing.T) {
 	assert.EqualValues(t, 10, inLedger.Used())
 	assert.Len(t, inLedger.Writers, 3)
 }
+
+func TestARefundAfterAResetIsBookedOnlyWithItsCharge(t *testing.T) {
+	reset := time.Now()
+	h := empty().Held.Open(quota.Account{Key: "k"})
+	h.Add(quota.Record{Waived: 100, ResetAt: reset}, quota.Counts{Spent: 100}, reset)
+	refund := &report.Correction{Correction: quota.Correction{Units: -30, CheckedAt: reset.Add(time.Second)}}
+
+	_, booked := h.Book(refund, false)
+	require.False(t, booked, "the reset would lose 30 units")
+
+	h.Add(quota.Record{}, quota.Counts{Spent: 30}, reset)
+	_, booked = h.Book(refund, false)
+	assert.True(t, booked)
+	assert.EqualValues(t, 500, h.Snapshot().Record.Remaining(500))
+}
