@@ -108,6 +108,7 @@ func (o *outagePlay) anyNode(r *rand.Rand, region string) string {
 // keepToTheLimit sends pages and single checks within three quarters of the limit, on one connection or on many.
 func (o *outagePlay) keepToTheLimit(r *rand.Rand, name, region string) {
 	own := chaos.NewCentral(chaos.Limit{Capacity: 0.75 * o.limit.Capacity, Refill: 0.75 * o.limit.Refill, Window: o.limit.Window})
+	received := chaos.NewCentral(o.limit)
 	node, sticks := o.anyNode(r, region), r.IntN(3) > 0
 	for time.Now().Before(o.end) {
 		for range pick(r, 1, 1, 15) {
@@ -119,7 +120,12 @@ func (o *outagePlay) keepToTheLimit(r *rand.Rand, name, region string) {
 			}
 			o.send(node, name, func(a regional.Answer) {
 				o.honest++
-				if !a.Allowed {
+				switch {
+				case a.Allowed:
+					received.Charge(time.Now(), 1)
+				case o.limit.Window > 0 && received.Left(time.Now()) < 1:
+					// Late answers have moved an earlier page into this window, which is full.
+				default:
 					o.denied++
 				}
 			})
@@ -192,6 +198,22 @@ func TestNoScheduleOfRedisOutagesDeniesWronglyOrAdmitsBeyondTheBounds(t *testing
 		assert.Zero(t, o.denied, "seed %d: of %d checks within the limit: %+v", seed, o.honest, o.outagePlan)
 		assert.Zero(t, o.excess(o.greedy), "seed %d: %+v", seed, o.outagePlan)
 	}
+}
+
+func TestALogCountsFromTheTimeOfALateAdmission(t *testing.T) {
+	t.Parallel()
+	withOutages(t, 1, 2, localPolicy("algorithm: sliding-log, limit: 1, window: 10s"), func(t *testing.T, w *outages) {
+		allowed := func() bool { return w.at("a1", regional.Request{Attributes: theKey, Cost: 1}, 0).Allowed }
+
+		time.AfterFunc(30*time.Millisecond, w.servers["a"].hang())
+		assert.True(t, allowed())
+
+		time.Sleep(10*time.Second - 10*time.Millisecond)
+		assert.False(t, allowed(), "the app would get two requests in one window")
+
+		time.Sleep(20 * time.Millisecond)
+		assert.True(t, allowed())
+	})
 }
 
 func TestAPagePassesWhenRedisFailsDuringItsClaim(t *testing.T) {
