@@ -266,10 +266,50 @@ func TestSchedulesWithHomesThatOnceGaveAWrongAnswer(t *testing.T) {
 		4579: "without overdrafts, away copies did not hear of a large refund",
 		5341: "a refund filled the estimate, and the spending that it had covered was reported afterwards",
 		6229: "a refund that had refilled in the other regions' estimates hid later spending from them",
+		7222: "a retry overtook the tokens of its denied cost, which waited for a lost claim to end",
 		8106: "after a lost claim, the tokens of a denied cost filled the parts that had refused",
 	} {
 		assert.Empty(t, truthSchedule(t, seed, drawSetup(seed, true)), fault)
 	}
+}
+
+func TestDividedSchedulesThatOnceGaveAWrongAnswer(t *testing.T) {
+	t.Parallel()
+	for seed, fault := range map[uint64]string{
+		3341: "the tokens for a retry that never came filled one part",
+		5932: "so did those for a cost that the whole bucket lacked",
+		6088: "tokens that the refill had replaced took the room of the next round's",
+	} {
+		assert.Empty(t, truthSchedule(t, seed, drawSetup(seed, false)), fault)
+	}
+}
+
+// Each part holds 30 of 100 tokens after the first check, and the hurried one needs 90.
+func TestTokensWaitForARetryUntilTheyWasteRefill(t *testing.T) {
+	t.Parallel()
+	afterDenial := func(t *testing.T, pause time.Duration, then func(*following)) {
+		t.Helper()
+		followOn(t, 3, 1, nil, func(w *following) {
+			w.setPolicy(quota.Policy{OnStoreFailure: quota.Closed, Numbers: numbersOf(chaos.Limit{Capacity: 300, Refill: 3})})
+			require.True(w.t, w.allows("b", 210))
+			time.Sleep(time.Second)
+
+			a, _ := w.check("a", 90, hurried)
+			require.False(w.t, a.Allowed)
+			time.Sleep(pause)
+			then(w)
+		})
+	}
+
+	t.Run("a retry passes", func(t *testing.T) {
+		afterDenial(t, 10*time.Second, func(w *following) {
+			a, _ := w.check("a", 90, hurried)
+			assert.True(w.t, a.Allowed)
+		})
+	})
+	t.Run("without one the bucket refills", func(t *testing.T) {
+		afterDenial(t, 69*time.Second, func(w *following) { assert.InDelta(w.t, 300, w.tokensOf(theKey), 30) })
+	})
 }
 
 // interrupted is a store that runs a function before each deposit.

@@ -87,6 +87,7 @@ func (s *roundSource) planByRole(ctx context.Context, n round.Need) {
 		plan.Lenders = s.claim.voters
 		plan.Gain = s.claim.win
 		plan.Decided = s.claim.decided
+		plan.BeforeReturn = s.thawLenders
 		plan.Batched = false
 		if !n.RanShort && !s.Place.Tracking.Enabled() { // a region that refuses keeps its tokens
 			s.Request.Fraction = 0
@@ -128,8 +129,14 @@ func (s *roundSource) Deposit(ctx context.Context, surplus round.Surplus) (rest 
 	if s.Own.Role == home.Away { // if the home has ended since it lent these tokens, the estimates lack them
 		s.keeper.parts.Estimates.Check(s.Request.Bucket, &s.Place, -surplus.Tokens)
 	}
-	if s.claim != nil && s.claim.end != nil && surplus.DeniedCost > s.Place.Share*s.Request.Capacity {
-		surplus.Lenders = s.claim.thaw(ctx) // the tokens go back by shares, and a frozen region has told none
-	}
 	return s.Source.Deposit(ctx, surplus)
+}
+
+// thawLenders implements round.Plan.BeforeReturn for a claim. If it has lost, the tokens
+// for a large cost go back by shares, and a frozen region has told none.
+func (s *roundSource) thawLenders(ctx context.Context, deniedCost float64) []round.Grant {
+	if s.claim.end == nil || deniedCost <= s.Place.Share*s.Request.Capacity {
+		return nil
+	}
+	return s.claim.thaw(ctx)
 }

@@ -96,7 +96,7 @@ func (k *Keeper) ReturnTokens(ctx context.Context, c *cluster.Placed, tokens flo
 	if c.HasFixedHome {
 		_, _ = k.DepositInTurn(ctx, deposit, k.holders(c)) // lost tokens refill
 	} else {
-		k.restore(ctx, deposit, nil)
+		k.newDeposit(deposit).restore(ctx, nil)
 	}
 }
 

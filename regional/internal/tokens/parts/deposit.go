@@ -120,8 +120,8 @@ func (k *Keeper) depositEvenly(ctx context.Context, t Transfer, parts Replies) f
 }
 
 // restore puts tokens that were not spent back into a divided bucket: into the given parts, and then wherever there is room.
-func (k *Keeper) restore(ctx context.Context, t Transfer, first Replies) {
-	d, withdrawn := k.newDeposit(t), time.Now().Add(-cluster.PeerTimeout(k.self.Policy(t.Policy)))
+func (d *deposit) restore(ctx context.Context, first Replies) {
+	withdrawn := d.began.Add(-cluster.PeerTimeout(d.parts.self.Policy(d.rest.Policy)))
 	d.evenly(ctx, first)
 	d.anywhere(ctx, withdrawn, restorePasses)
 }

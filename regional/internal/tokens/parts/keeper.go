@@ -82,7 +82,9 @@ type Keeper struct {
 	resets sync.Map           // the time of a recent reset, by store key
 	// relaying is the set of store keys with a Relay in flight.
 	relaying sync.Map
-	draws    atomic.Uint64
+	// spills holds the time of the latest planned spill, by store key.
+	spills sync.Map
+	draws  atomic.Uint64
 }
 
 // New returns a keeper in which every policy has an even share.

@@ -3,6 +3,7 @@ package parts
 import (
 	"context"
 	"errors"
+	"sync"
 
 	"github.com/weirhq/weir/internal/base/batch"
 	"github.com/weirhq/weir/internal/model/home"
@@ -28,6 +29,10 @@ type Source struct {
 	loan  quota.Loan
 	// large says that the round is for a cost that this part of a slow bucket could not hold. Filling the part would only waste its refill.
 	large bool
+
+	mu sync.Mutex
+	// fullest is the most that this region's part held after a deposit of the round.
+	fullest float64
 }
 
 // NewSource returns the source of a round that a loan starts.
@@ -131,13 +136,29 @@ func (s *Source) Deposit(ctx context.Context, surplus round.Surplus) (rest float
 		if s.large || surplus.DeniedCost > capacity {
 			to = append(to, surplus.Lenders...)
 		}
-		s.parts.restore(ctx, deposit, repliesOf(to))
+		s.parts.newDeposit(deposit).restore(ctx, repliesOf(to))
 		return 0
 	}
 	if surplus.Own.FromMemory {
 		return surplus.Tokens - s.parts.transferWithoutStore(ctx, deposit).Moved
 	}
-	return s.parts.TransferHere(ctx, deposit).RestOf(deposit.Amount)
+
+	own := s.parts.TransferHere(ctx, deposit)
+	if s.Place.Tracking.Enabled() && s.loan.Want > 1 && own.Err == nil {
+		s.planSpill(own, surplus.Lenders)
+	}
+	return own.RestOf(deposit.Amount)
+}
+
+// planSpill goes by the fullest reply to the round's deposits, since they return in any order.
+func (s *Source) planSpill(own Reply, lenders []round.Grant) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+
+	if own.Left > s.fullest {
+		s.fullest = own.Left
+		s.parts.spillLater(round.BucketOf(s.loan), own, repliesOf(lenders))
+	}
 }
 
 // Pay implements round.Source. A store without homes takes all that fits.
@@ -159,7 +180,15 @@ func (r Reply) RestOf(deposit float64) float64 {
 
 // Return implements round.Source.
 func (s *Source) Return(ctx context.Context, surplus round.Surplus) {
-	s.parts.restore(ctx, s.Transfer(Deposit, surplus.Tokens), repliesOf(surplus.Lenders))
+	d := s.parts.newDeposit(s.Transfer(Deposit, surplus.Tokens))
+	lenders := repliesOf(surplus.Lenders)
+
+	// This part has just refused the tokens. If all others do so too, the refill has replaced
+	// them, and the room that the next round makes here belongs to that round's tokens.
+	if surplus.Own.Share > 0 && surplus.Own.Share+lenders.sum().Share > 1-epsilon {
+		d.full = []string{s.parts.self.Region}
+	}
+	d.restore(ctx, lenders)
 }
 
 func repliesOf(grants []round.Grant) Replies {

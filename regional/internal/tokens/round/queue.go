@@ -173,6 +173,13 @@ func (q *queue) deny(r *round, asked time.Time, complete bool) {
 	}
 }
 
+// deniedSurplus returns the largest cost that the surplus was too small for.
+func (q *queue) deniedSurplus() (cost float64, denied bool) {
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	return q.deniedCost, q.deniedCost > 0 && q.held >= epsilon && len(q.waiters) == 0
+}
+
 // takeSurplus removes the held tokens, unless a check waits for them.
 func (q *queue) takeSurplus() (s Surplus, ok bool) {
 	q.mu.Lock()

@@ -45,6 +45,8 @@ type round struct {
 	departed   time.Time
 	// fetching counts the requests in flight, which can outlast the round.
 	fetching sync.WaitGroup
+	// returning says that Plan.BeforeReturn is running.
+	returning atomic.Bool
 }
 
 // replies sums up the grants that reached a round in time.
@@ -271,6 +273,10 @@ func (r *round) placeSurplus(ctx context.Context) {
 	if r.plan.Decided != nil {
 		<-r.plan.Decided
 	}
+	if !r.beforeReturn(ctx) {
+		return
+	}
+
 	rest := r.depositSurplus(ctx)
 	if rest.Tokens < epsilon {
 		return
@@ -280,6 +286,25 @@ func (r *round) placeSurplus(ctx context.Context) {
 	if rest := r.depositSurplus(ctx); rest.Tokens >= epsilon {
 		r.source.Return(ctx, rest)
 	}
+}
+
+// beforeReturn calls Plan.BeforeReturn, if the held tokens were too few for a cost.
+// It reports false if another goroutine is doing that, which then places the surplus.
+func (r *round) beforeReturn(ctx context.Context) bool {
+	cost, denied := r.queue.deniedSurplus()
+	if !denied || r.plan.BeforeReturn == nil {
+		return true
+	}
+
+	if !r.returning.CompareAndSwap(false, true) {
+		return false
+	}
+	defer r.returning.Store(false)
+
+	for _, g := range r.plan.BeforeReturn(ctx, cost) {
+		r.queue.receiveLent(g)
+	}
+	return true
 }
 
 // depositSurplus empties the queue into this region's copy, and returns what did not fit.

@@ -94,6 +94,9 @@ type Plan struct {
 	Gain func(ctx context.Context, surplus, lacking float64) Grant
 	// Decided, unless nil, is closed when it is known how much room this region's copy has. A surplus waits for that.
 	Decided <-chan struct{}
+	// BeforeReturn, unless nil, prepares the lenders to take back the tokens that were too few
+	// for a cost, and returns their new replies. Meanwhile the tokens can serve a retry.
+	BeforeReturn func(ctx context.Context, deniedCost float64) []Grant
 }
 
 // Repayment says how a round pays for the overdrafts of this region's copy.
