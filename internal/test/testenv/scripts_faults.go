@@ -54,8 +54,8 @@ func (r *SimulatedRedis) DenyInfo() { r.betweenCommands(func() { r.in.deniesInfo
 
 // Refuse answers all commands with an error until the returned function is called.
 func (r *SimulatedRedis) Refuse() (heal func()) {
-	r.betweenCommands(func() { r.Data.SetError("LOADING Redis is loading the dataset in memory") })
-	return func() { r.betweenCommands(func() { r.Data.SetError("") }) }
+	r.betweenCommands(func() { r.in.loading = true })
+	return func() { r.betweenCommands(func() { r.in.loading = false }) }
 }
 
 // LoseKeys removes all keys, and leaves no sign of it in INFO.

@@ -34,3 +34,21 @@ func TestARefusalBeginsAfterTheRunningScript(t *testing.T) {
 		require.ErrorContains(t, err, "LOADING")
 	})
 }
+
+// A client sends EVAL after NOSCRIPT, and a refusal can begin between the two.
+func TestARefusalAlsoKeepsANewScriptFromRunning(t *testing.T) {
+	simtime.Test(t, func(t *testing.T) {
+		redis := testenv.NewSimulatedRedis(t)
+		redis.Data.Server().SetPreHook(func(_ *server.Peer, command string, _ ...string) bool {
+			if command == "EVALSHA" {
+				go redis.Refuse()
+				synctest.Wait()
+			}
+			return false
+		})
+
+		_, err := redis.Store.Take(t.Context(), []quota.Entry{{Key: "k", Capacity: 2, Refill: 1, Cost: 1}})
+		require.ErrorIs(t, err, quota.ErrNotApplied)
+		require.Zero(t, redis.Scripts())
+	})
+}

@@ -29,6 +29,8 @@ type interpreter struct {
 	// life and flushes are what INFO tells, unless that is denied.
 	life, flushes int
 	deniesInfo    bool
+	// loading says that all commands are refused.
+	loading bool
 	// runs counts the scripts.
 	runs int64
 
@@ -71,6 +73,12 @@ func (in *interpreter) dial() net.Conn {
 func (in *interpreter) serve(c *server.Peer, command string, args ...string) bool {
 	in.turn <- struct{}{}
 	defer func() { <-in.turn }()
+
+	if in.loading && command != "INFO" { // Redis answers that while it loads
+		c.WriteError("LOADING Redis is loading the dataset in memory")
+		return true
+	}
+
 	switch command {
 	case "EVAL":
 		hash, err := in.load(args[0])
