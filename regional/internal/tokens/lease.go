@@ -128,7 +128,9 @@ func (k *Bank) resizeLease(ctx context.Context, p *lease, want float64) {
 		deposit := Transfer{Bucket: p.bucket, Op: parts.Deposit}
 		k.work.Go(func() {
 			deposit.Amount = late.Await()
-			_, _ = k.DepositInTurn(context.Background(), deposit, []string{k.self.Region}) // lost tokens refill
+			if deposit.Amount > epsilon {
+				k.returnLeased(context.Background(), deposit)
+			}
 		})
 	}
 	p.tokens += level.Moved
@@ -138,20 +140,25 @@ func (k *Bank) resizeLease(ctx context.Context, p *lease, want float64) {
 	}
 }
 
-// shrinkLease returns the tokens above keep, to other regions if this one has no room.
+// shrinkLease returns the tokens above keep.
 func (k *Bank) shrinkLease(ctx context.Context, p *lease, keep float64) {
 	deposit := Transfer{Bucket: p.bucket, Op: parts.Deposit, Amount: p.tokens - keep}
 	if p.tokens = keep; deposit.Amount < epsilon {
 		return
 	}
+	p.left = k.returnLeased(ctx, deposit)
+}
+
+// returnLeased deposits tokens in this region, or in others if it has no room. It returns the
+// level of this region's part. Tokens that a failure loses refill.
+func (k *Bank) returnLeased(ctx context.Context, deposit Transfer) (left float64) {
 	level, err := k.Transfer(ctx, deposit)
-	p.left = level.Left
+
 	deposit.Amount -= level.Moved
-	if err == nil && deposit.Amount > epsilon && !parts.HasChosenHome(deposit.Bucket) {
-		k.work.Go(func() {
-			_, _ = k.DepositInTurn(context.Background(), deposit, k.Lenders(k.self.Policy(deposit.Policy)))
-		})
+	if err == nil && deposit.Amount > epsilon {
+		k.work.Go(func() { k.RestoreElsewhere(context.Background(), deposit) })
 	}
+	return level.Left
 }
 
 // forget makes the next check call the store again.

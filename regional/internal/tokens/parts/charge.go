@@ -94,7 +94,7 @@ func (k *Keeper) Undo(ctx context.Context, c *cluster.Placed, cost float64) {
 func (k *Keeper) ReturnTokens(ctx context.Context, c *cluster.Placed, tokens float64) {
 	deposit := Transfer{Bucket: BucketOf(c), Op: Deposit, Amount: tokens, UseLocal: c.Policy.OnStoreFailure == quota.Local}
 	if c.HasFixedHome {
-		_, _ = k.DepositInTurn(ctx, deposit, k.holders(c)) // lost tokens refill
+		_, _ = k.depositInTurn(ctx, deposit, k.holders(c)) // lost tokens refill
 	} else {
 		k.newDeposit(deposit).restore(ctx, nil)
 	}

@@ -105,8 +105,8 @@ func (d *deposit) count(r Reply, offered float64) {
 	}
 }
 
-// DepositInTurn offers a deposit to each region until it is placed, and returns what was placed.
-func (k *Keeper) DepositInTurn(ctx context.Context, t Transfer, regions []string) (placed float64, err error) {
+// depositInTurn offers a deposit to each region until it is placed, and returns what was placed.
+func (k *Keeper) depositInTurn(ctx context.Context, t Transfer, regions []string) (placed float64, err error) {
 	d := k.newDeposit(t)
 	err = d.inTurn(ctx, regions)
 	return d.placed, err
@@ -117,6 +117,17 @@ func (k *Keeper) depositEvenly(ctx context.Context, t Transfer, parts Replies) f
 	d := k.newDeposit(t)
 	d.evenly(ctx, parts)
 	return d.placed
+}
+
+// RestoreElsewhere offers the other regions unspent tokens that this region's part has refused.
+func (k *Keeper) RestoreElsewhere(ctx context.Context, t Transfer) {
+	if HasChosenHome(t.Bucket) || len(k.sharers(t.Bucket)) == 1 {
+		return
+	}
+
+	d := k.newDeposit(t)
+	d.full = []string{k.self.Region}
+	d.restore(ctx, nil)
 }
 
 // restore puts tokens that were not spent back into a divided bucket: into the given parts, and then wherever there is room.

@@ -53,7 +53,7 @@ func (k *Keeper) refundTokens(ctx context.Context, c *cluster.Placed, tokens flo
 	undivided := len(regions) == 1 && c.SubBuckets == 1
 	staysHere := nearest.Left >= 0 && tokens <= min(lacking+k.rebalanceGap(deposit.Bucket), c.Share*c.Capacity-nearest.Left)
 	if undivided || staysHere {
-		return k.DepositInTurn(ctx, deposit, regions)
+		return k.depositInTurn(ctx, deposit, regions)
 	}
 
 	survey := k.surveyAtRest(ctx, deposit.Bucket, regions)
