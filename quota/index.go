@@ -147,6 +147,25 @@ func (x *Index) Limit(policyID string, attributes map[string]string) (Limit, boo
 	return x.limit(p, attributes)
 }
 
+// BucketNumbers returns the numbers in force for the token bucket with this Limit.Key.
+// It returns nil if the policy is unknown or skipped.
+func (x *Index) BucketNumbers(policyID, key string) *Numbers {
+	p := x.policy(policyID)
+	if p == nil {
+		return nil
+	}
+
+	generation := x.withGeneration(p, "")
+	x.mu.RLock()
+	stored := x.overrides[strings.TrimSuffix(key, generation)]
+	x.mu.RUnlock()
+
+	if o := stored.current(); o != nil {
+		return o.inForce
+	}
+	return &p.Numbers
+}
+
 func (x *Index) limit(p *Policy, attributes map[string]string) (l Limit, counted bool) {
 	var stack [4]string
 	values := stack[:0]

@@ -5,6 +5,7 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"time"
 
 	"pgregory.net/rapid"
 
@@ -89,4 +90,24 @@ func TestEachAPIKeyIsCounted(t *testing.T) {
 	require.Len(t, limits, 3)
 	require.Equal(t, alone.Key, limits[1].Key)
 	require.Equal(t, alone.Customer(second), limits[1].Customer(both))
+}
+
+func TestTheNumbersOfABucketKeyFollowItsOverride(t *testing.T) {
+	policies, err := quota.Parse([]byte("- { id: p, key: [k, route], capacity: 10, refillPerSecond: 1, onStoreFailure: open }"))
+	require.NoError(t, err)
+
+	larger := &quota.Numbers{Capacity: new(int64(50)), RefillPerSecond: 5}
+	index := quota.NewIndex(quota.Set{Policies: policies}, []quota.Override{
+		{Policy: "p", Key: []string{"raised", "/"}, Numbers: larger},
+		{Policy: "p", Key: []string{"expired", "/"}, Numbers: larger, Expires: time.Now().Add(-time.Hour)},
+	})
+
+	for _, generations := range []map[string]string{nil, {"p": "7"}} {
+		index.Generations = generations
+		for customer, want := range map[string]int64{"plain": 10, "raised": 50, "expired": 10} {
+			limit, _ := index.Limit("p", map[string]string{"k": customer, "route": "/"})
+			require.Equal(t, want, *index.BucketNumbers("p", limit.Key).Capacity, limit.Key)
+		}
+	}
+	require.Nil(t, index.BucketNumbers("unknown", ""))
 }

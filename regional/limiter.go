@@ -115,7 +115,7 @@ func New(c Config) *Limiter {
 	})
 	l.tokens = tokens.New(tokens.Config{
 		Self: &l.self, Store: tokenAdapter{l}, LearnedHomes: l.learnedHomes, Peers: tokenAdapter{l}, Local: l.local, Whole: l.whole,
-		Work: l.work, Metrics: l.metrics,
+		Index: l.Index, Work: l.work, Metrics: l.metrics,
 	})
 	store, _ := c.Store.(copies.Backend)
 	l.records = records.New(records.Config{

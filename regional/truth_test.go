@@ -310,6 +310,61 @@ func TestTokensWaitForARetryUntilTheyWasteRefill(t *testing.T) {
 	t.Run("without one the bucket refills", func(t *testing.T) {
 		afterDenial(t, 69*time.Second, func(w *following) { assert.InDelta(w.t, 300, w.tokensOf(theKey), 30) })
 	})
+	t.Run("a larger override keeps its tokens", func(t *testing.T) {
+		afterDenial(t, time.Second, func(w *following) {
+			larger := numbersOf(chaos.Limit{Capacity: 3000, Refill: 30})
+			w.each(func(l *regional.Limiter) {
+				l.Index().Override([]quota.Override{{Policy: "p", Key: []string{theKey["k"]}, Numbers: &larger}})
+			})
+
+			before := w.tokensOf(theKey)
+			time.Sleep(30 * time.Second)
+			assert.InDelta(w.t, before+900, w.tokensOf(theKey), 1)
+		})
+	})
+	t.Run("a reset fills all parts", func(t *testing.T) {
+		for pause := 19 * time.Second; pause < 21*time.Second; pause += 20 * time.Millisecond { // around the spill
+			afterDenial(t, pause, func(w *following) {
+				_, err := w.any("a").Reset(w.t.Context(), theKey)
+				require.NoError(w.t, err)
+
+				time.Sleep(time.Second)
+				assert.InDelta(w.t, 300, w.tokensOf(theKey), 0.01, pause)
+			})
+		}
+	})
+}
+
+// Each part fills up just before the tokens of a lease reach it.
+func TestTheTokensOfALeaseFindRoomThatHasMoved(t *testing.T) {
+	t.Parallel()
+	followOn(t, 2, 1, nil, func(w *following) {
+		limit := chaos.Limit{Capacity: 100, Refill: 1e-5}
+		w.setPolicy(quota.Policy{Enforcement: quota.Leased, OnStoreFailure: quota.Closed, Numbers: numbersOf(limit)})
+		w.setRoundTrip(100 * time.Millisecond)
+
+		bucket := regional.Bucket{Policy: "p", Key: w.key(), Capacity: limit.Capacity, Refill: limit.Refill}
+		move := func(from, to string, tokens float64) {
+			_, err := w.any(from).Transfer(w.t.Context(), regional.Transfer{Bucket: bucket, Op: regional.Withdraw, Amount: tokens})
+			require.NoError(w.t, err)
+			_, err = w.any(to).Transfer(w.t.Context(), regional.Transfer{Bucket: bucket, Op: regional.Deposit, Amount: tokens})
+			require.NoError(w.t, err)
+		}
+
+		for range 2 {
+			a, err := w.nodes["a"][0].Check(w.t.Context(), regional.Request{Attributes: theKey, Cost: 1})
+			require.NoError(w.t, err)
+			require.True(w.t, a.Allowed)
+		}
+
+		time.Sleep(190 * time.Millisecond) // the lease holds two tokens, and is about to end
+		move("b", "a", 50-w.copiesOf(theKey)[0])
+		time.Sleep(20 * time.Millisecond)
+		move("a", "b", 50-w.copiesOf(theKey)[1])
+
+		time.Sleep(3 * time.Second)
+		assert.InDelta(w.t, 98, w.tokensOf(theKey), 0.01)
+	})
 }
 
 // interrupted is a store that runs a function before each deposit.

@@ -61,6 +61,8 @@ type Config struct {
 	Whole   *fallback.Limits
 	Work    *background.Group
 	Metrics *observe.Metrics
+	// Index returns the policies and overrides in force, or nil.
+	Index func() *quota.Index
 }
 
 // Bank is one node's state of token buckets. Its methods replace those of parts.Keeper where a bucket's home matters.
@@ -85,7 +87,10 @@ type Bank struct {
 func New(c Config) *Bank {
 	k := &Bank{self: c.Self, peers: c.Peers, local: c.Local, whole: c.Whole, work: c.Work, metrics: c.Metrics}
 	k.Rounds = round.NewBorrower(round.Config{Self: c.Self, Work: c.Work, Neighbour: c.Peers.Borrow, NewSource: k.newSource, Refused: k.refused})
-	k.Keeper = parts.New(parts.Config{Self: c.Self, Store: c.Store, Peers: c.Peers, Local: c.Local, Work: c.Work, Rounds: k.Rounds, Notify: k.NotifyRegion})
+	k.Keeper = parts.New(parts.Config{
+		Self: c.Self, Store: c.Store, Peers: c.Peers, Local: c.Local, Work: c.Work,
+		Rounds: k.Rounds, Notify: k.NotifyRegion, Index: c.Index,
+	})
 	if c.LearnedHomes != nil {
 		k.LearnedHomes = homes.New(homes.Config{
 			Self: c.Self, Store: c.LearnedHomes, Peers: c.Peers, Parts: k.Keeper, Rounds: k.Rounds, Work: c.Work, Metrics: c.Metrics, Notify: k.NotifyRegion,

@@ -62,6 +62,8 @@ type Config struct {
 	Rounds *round.Borrower
 	// Notify passes a notice to every node of this region.
 	Notify func(context.Context, Notice)
+	// Index returns the policies and overrides in force, or nil.
+	Index func() *quota.Index
 }
 
 // Keeper is one node's access to the parts of all regions.
@@ -76,6 +78,7 @@ type Keeper struct {
 	work         *background.Group
 	rounds       *round.Borrower
 	notify       func(context.Context, Notice)
+	index        func() *quota.Index
 
 	shares atomic.Pointer[map[string]float64]
 	turns  [256]atomic.Uint32 // for nextSubBucket, by the hash of a key
@@ -83,13 +86,14 @@ type Keeper struct {
 	// relaying is the set of store keys with a Relay in flight.
 	relaying sync.Map
 	// spills holds the time of the latest planned spill, by store key.
-	spills sync.Map
-	draws  atomic.Uint64
+	spills      sync.Map
+	spillTimers atomic.Int64
+	draws       atomic.Uint64
 }
 
 // New returns a keeper in which every policy has an even share.
 func New(c Config) *Keeper {
-	k := &Keeper{self: c.Self, store: c.Store, peers: c.Peers, local: c.Local, work: c.Work, rounds: c.Rounds, notify: c.Notify}
+	k := &Keeper{self: c.Self, store: c.Store, peers: c.Peers, local: c.Local, work: c.Work, rounds: c.Rounds, notify: c.Notify, index: c.Index}
 	k.SetShares(map[string]float64{})
 	k.Estimates = &Estimates{parts: k}
 	k.Estimates.due = batch.New(c.Work, reportEvery, k.Estimates.sendReports)

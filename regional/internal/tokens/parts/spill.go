@@ -11,8 +11,11 @@ import (
 // If no check comes, this part fills long before the others, and then wastes its refill.
 // A spill sends the tokens back.
 
-// maxSpillDelay bounds the planned spills, and the age of the numbers with which they run.
-const maxSpillDelay = time.Minute
+// A node plans at most maxSpills at a time, each at most maxSpillDelay ahead.
+const (
+	maxSpills     = 10_000
+	maxSpillDelay = time.Minute
+)
 
 // spillLater plans a spill for the time when this region's part has wasted a rebalanceGap.
 // It replaces an earlier plan.
@@ -24,19 +27,36 @@ func (k *Keeper) spillLater(b Bucket, own Reply, lenders Replies) {
 
 	room := own.Share*b.Capacity - own.Left
 	delay := memstore.RefillTime((room + k.rebalanceGap(b)) / (own.Share * b.Refill))
-	if delay > maxSpillDelay {
+	if delay > maxSpillDelay || k.spillTimers.Load() >= maxSpills {
 		return
 	}
 
 	policy := k.self.Policy(b.Policy)
 	due := time.Now().Add(delay)
 	k.spills.Store(b.Key, due)
+	k.spillTimers.Add(1)
 	k.work.After(delay, func() {
+		k.spillTimers.Add(-1)
 		latest := k.spills.CompareAndDelete(b.Key, due)
-		if latest && k.work.Context().Err() == nil && k.self.Policy(b.Policy) == policy {
+		if latest && k.work.Context().Err() == nil && k.self.Policy(b.Policy) == policy && k.inForce(b) {
 			k.spill(context.Background(), b)
 		}
 	})
+}
+
+// inForce reports whether a bucket still has these numbers. A transfer with a former, smaller
+// capacity would cut the parts down to it.
+func (k *Keeper) inForce(b Bucket) bool {
+	index := k.index()
+	if index == nil {
+		return false
+	}
+
+	now := index.BucketNumbers(b.Policy, b.Key)
+	if now == nil || now.Capacity == nil {
+		return false
+	}
+	return float64(*now.Capacity) == b.Capacity && now.Refill() == b.Refill
 }
 
 // spill evens out the parts of a bucket, if this region's is still full and the others are not.
@@ -49,7 +69,7 @@ func (k *Keeper) spill(ctx context.Context, b Bucket) {
 
 	d := k.newDeposit(Transfer{Bucket: b, Op: Deposit}) // a reset from now on voids the tokens
 	parts := k.survey(ctx, b, k.sharers(b))
-	if parts.Failures() != nil || !k.allParts(parts) {
+	if parts.Failures() != nil || !k.allParts(parts) || d.void() {
 		return
 	}
 
