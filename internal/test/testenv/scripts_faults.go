@@ -52,7 +52,7 @@ func (r *SimulatedRedis) Hang() (resume func()) {
 // DenyInfo is an ACL without the command INFO.
 func (r *SimulatedRedis) DenyInfo() { r.betweenCommands(func() { r.in.deniesInfo = true }) }
 
-// Refuse answers all commands with an error until the returned function is called.
+// Refuse answers all commands but INFO with an error until the returned function is called.
 func (r *SimulatedRedis) Refuse() (heal func()) {
 	r.betweenCommands(func() { r.in.loading = true })
 	return func() { r.betweenCommands(func() { r.in.loading = false }) }

@@ -29,7 +29,7 @@ type interpreter struct {
 	// life and flushes are what INFO tells, unless that is denied.
 	life, flushes int
 	deniesInfo    bool
-	// loading says that all commands are refused.
+	// loading says that all commands but INFO are refused.
 	loading bool
 	// runs counts the scripts.
 	runs int64

@@ -150,7 +150,7 @@ func (k *Bank) shrinkLease(ctx context.Context, p *lease, keep float64) {
 }
 
 // returnLeased deposits tokens in this region, or in others if it has no room. It returns the
-// level of this region's part. Tokens that a failure loses refill.
+// level of this region's part. If the store fails, the tokens are lost until they refill.
 func (k *Bank) returnLeased(ctx context.Context, deposit Transfer) (left float64) {
 	level, err := k.Transfer(ctx, deposit)
 
