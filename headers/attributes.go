@@ -8,6 +8,7 @@ import (
 	"strings"
 
 	"github.com/weirhq/weir/internal/base/keyhash"
+	"github.com/weirhq/weir/internal/model/directory"
 	"github.com/weirhq/weir/quota"
 )
 
@@ -29,6 +30,7 @@ var ErrTooManyKeys = fmt.Errorf("the request carries more than %d different API 
 
 // Attributes returns route (for example "POST /auth/login"), ip, apiKey if the request
 // has a key, and the known attributes. Keys are hashed with HashAPIKey, and the route is set with SetRoute.
+// Beside a known customer, weir.keyFrom marks a key from the headers, which may be a session token.
 // With ErrTooManyKeys, the attributes hold the first keys only.
 func (r Request) Attributes() (map[string]string, error) {
 	attributes := map[string]string{"ip": r.Client}
@@ -38,6 +40,9 @@ func (r Request) Attributes() (map[string]string, error) {
 	var err error
 	if _, known := r.Known["apiKey"]; !known {
 		err = SetAPIKeys(attributes, r.keys())
+		if attributes["apiKey"] != "" && r.Known[directory.CustomerAttribute] != "" {
+			attributes[directory.KeyFromAttribute] = directory.KeyFromHeader
+		}
 	}
 	maps.Copy(attributes, r.Known)
 	Fit(attributes)

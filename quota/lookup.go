@@ -12,15 +12,18 @@ type lookup struct {
 	all *group
 	// matchers are shared between policies, so that they stay in the CPU cache.
 	matchers []*matcher
+	// stages holds the stage of each policy.
+	stages []string
 	// needsRoute and needsLowerRoute spare the parsing when no policy would use it.
 	needsRoute, needsLowerRoute bool
 }
 
 func newLookup(policies []Policy, usable []int) *lookup {
-	l := &lookup{matchers: make([]*matcher, len(policies))}
+	l := &lookup{matchers: make([]*matcher, len(policies)), stages: make([]string, len(policies))}
 	var filings []*filing
 	for _, i := range usable {
 		p := &policies[i]
+		l.stages[i] = p.stage()
 		for attribute := range p.patterns() {
 			l.needsRoute = l.needsRoute || attribute == routeAttribute
 		}
@@ -45,9 +48,9 @@ func newLookup(policies []Policy, usable []int) *lookup {
 func (l *lookup) find(buffer []int, attributes map[string]string) []int {
 	found := l.findHandler(buffer, l.parse(attributes))
 	if l.needsRoute && attributes[otherRoutePrefix+"1"] != "" {
-		return l.withOtherRoutes(found, attributes)
+		found = l.withOtherRoutes(found, attributes)
 	}
-	return found
+	return slices.DeleteFunc(found, func(i int) bool { return inOtherStage(l.stages[i], attributes) })
 }
 
 func (l *lookup) findParsed(buffer []int, r request) []int {

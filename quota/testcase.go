@@ -120,6 +120,9 @@ func (x *Index) whyNot(id string, attributes map[string]string) string {
 	if p == nil {
 		return "there is no such policy"
 	}
+	if inOtherStage(p.stage(), attributes) {
+		return "it belongs to the stage " + p.stage()
+	}
 	m, r := newMatcher(p.Conditions(), p.Except, p.IgnoreRouteCase), x.lookup.parse(attributes)
 	for _, c := range m.match {
 		if !c.holds(&r) {

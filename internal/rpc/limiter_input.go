@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/weirhq/weir/internal/model/directory"
+	"github.com/weirhq/weir/internal/model/stage"
 	"github.com/weirhq/weir/internal/node/lookup"
 	"github.com/weirhq/weir/quota"
 	"github.com/weirhq/weir/regional"
@@ -74,7 +75,20 @@ func ValidAttributes(attributes map[string]string) error {
 			return cmp.Or(ValidText(field, name), ValidText(field, value))
 		}
 	}
-	return nil
+	return cmp.Or(
+		validChoice(attributes, stage.Attribute, stage.Address, stage.Plan),
+		validChoice(attributes, directory.KeyFromAttribute, directory.KeyFromHeader),
+	)
+}
+
+// validChoice refuses an unknown value of an attribute that nodes themselves read.
+func validChoice(attributes map[string]string, name string, choices ...string) error {
+	value := attributes[name]
+	if value == "" || slices.Contains(choices, value) {
+		return nil
+	}
+	return fmt.Errorf("%w: attributes[%q]: %.100q is unknown; send %s, or leave it out",
+		quota.ErrInvalid, name, value, strings.Join(choices, " or "))
 }
 
 // unknownUnits warns of costs that no policy counts. They are no error, because callers

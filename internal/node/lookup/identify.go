@@ -48,7 +48,8 @@ func (m *Match) AddTo(attributes map[string]string) {
 }
 
 // Identify appends a match for each of a request's API keys that names a customer at the given
-// time. Only a request without any key is looked up by its customer attribute. t may be nil.
+// time. If there is none, the customer attribute decides, unless the application itself passed
+// a key. t may be nil.
 func (t *Table) Identify(found []Match, attributes map[string]string, at time.Time) []Match {
 	if t == nil {
 		return found
@@ -58,13 +59,10 @@ func (t *Table) Identify(found []Match, attributes map[string]string, at time.Ti
 	if t.customers == 0 {
 		return found
 	}
+
 	key, others := attributes[directory.KeyAttribute], attributes[quota.OtherAPIKeys]
-	if key == "" && others == "" {
-		if m, ok := t.customer(attributes[directory.CustomerAttribute], at); ok {
-			return append(found, m)
-		}
-		return found
-	}
+	keyless := key == "" && others == ""
+	before := len(found)
 	for range quota.MaxAPIKeys {
 		if e, ok := t.key(key); ok && e.ends.inForce(at) {
 			r := decode(t.records.get(e.owner))
@@ -74,6 +72,15 @@ func (t *Table) Identify(found []Match, attributes map[string]string, at time.Ti
 			break
 		}
 		key, others, _ = strings.Cut(others, ",")
+	}
+	if len(found) > before {
+		return found
+	}
+
+	if keyless || attributes[directory.KeyFromAttribute] == directory.KeyFromHeader {
+		if m, ok := t.customer(attributes[directory.CustomerAttribute], at); ok {
+			return append(found, m)
+		}
 	}
 	return found
 }

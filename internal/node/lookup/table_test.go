@@ -37,22 +37,25 @@ func TestResolve(t *testing.T) {
 	ended.Ends, ending.Ends = now, now.Add(time.Microsecond)
 	table := lookup.New()
 	table.Put(record("acme", "pro", key("k"), key(hexKey), ended, ending))
+	table.Put(record("other", "free"))
 	table.Put(directory.Record{ID: "deleted", Schedule: &quota.Schedule{}})
 	for name, c := range map[string]struct {
 		sent  attributes
 		known bool
 	}{
-		"a raw key":                   {attributes{"apiKey": "k", "customer": "other", "plan": "free", "ip": "::1"}, true},
-		"a gateway's hash":            {attributes{"apiKey": headers.HashAPIKey("k")}, true},
-		"a raw key that is hex":       {attributes{"apiKey": hexKey}, true},
-		"a key that has not ended":    {attributes{"apiKey": "ending"}, true},
-		"a second key":                {attributes{"apiKey": "invented", quota.OtherAPIKeys: "a,b,k"}, true},
-		"an id":                       {attributes{"customer": "acme", "apiKey": ""}, true},
-		"an id beside an unknown key": {attributes{"customer": "acme", "apiKey": "invented", "plan": "free"}, false},
-		"a hash sent to a gateway":    {attributes{"apiKey": headers.HashAPIKey(headers.HashAPIKey("k"))}, false},
-		"a key that has ended":        {attributes{"apiKey": "ended"}, false},
-		"a deleted customer":          {attributes{"customer": "deleted"}, false},
-		"nothing":                     {attributes{}, false},
+		"a raw key":                    {attributes{"apiKey": "k", "customer": "other", "plan": "free", "ip": "::1"}, true},
+		"a gateway's hash":             {attributes{"apiKey": headers.HashAPIKey("k")}, true},
+		"a raw key that is hex":        {attributes{"apiKey": hexKey}, true},
+		"a key that has not ended":     {attributes{"apiKey": "ending"}, true},
+		"a second key":                 {attributes{"apiKey": "invented", quota.OtherAPIKeys: "a,b,k"}, true},
+		"an id":                        {attributes{"customer": "acme", "apiKey": ""}, true},
+		"an id beside an unknown key":  {attributes{"customer": "acme", "apiKey": "invented", "plan": "free"}, false},
+		"an id beside a session token": {attributes{"customer": "acme", "apiKey": "session", "weir.keyFrom": "header"}, true},
+		"a known key from a header":    {attributes{"customer": "other", "apiKey": "k", "weir.keyFrom": "header"}, true},
+		"a hash sent to a gateway":     {attributes{"apiKey": headers.HashAPIKey(headers.HashAPIKey("k"))}, false},
+		"a key that has ended":         {attributes{"apiKey": "ended"}, false},
+		"a deleted customer":           {attributes{"customer": "deleted"}, false},
+		"nothing":                      {attributes{}, false},
 	} {
 		want := maps.Clone(c.sent)
 		if c.known {
