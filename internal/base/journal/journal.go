@@ -13,24 +13,33 @@ import (
 	"runtime"
 )
 
-// Replace writes a file atomically and durably, and creates its directory if needed. flush is File.Sync.
+// draftSuffix names the file that Replace writes, and then renames.
+const draftSuffix = ".new"
+
+// Replace writes a file atomically and durably, and creates its directory if needed. flush is
+// File.Sync. A failed write leaves nothing behind, so a full disk keeps its room for other files.
 func Replace(file string, flush func(*os.File) error, write func(io.Writer) error) error {
 	if err := os.MkdirAll(filepath.Dir(file), 0o700); err != nil {
 		return err
 	}
-	next, err := os.OpenFile(file+".new", os.O_WRONLY|os.O_CREATE|os.O_TRUNC, 0o600) //nolint:gosec // the operator names it
+	next, err := os.OpenFile(file+draftSuffix, os.O_WRONLY|os.O_CREATE|os.O_TRUNC, 0o600) //nolint:gosec // the operator names it
 	if err != nil {
 		return err
 	}
+
 	// The content must reach the disk before the name, or a crash leaves an empty file.
-	if err := errors.Join(write(next), flush(next), next.Close()); err != nil {
-		return err
+	err = errors.Join(write(next), flush(next), next.Close())
+	if err == nil {
+		err = os.Rename(next.Name(), file)
 	}
-	if err := os.Rename(next.Name(), file); err != nil {
-		return err
+	if err != nil {
+		return errors.Join(err, RemoveDraft(file))
 	}
 	return flushDirectory(file, flush)
 }
+
+// RemoveDraft deletes what a process has left that was killed during Replace.
+func RemoveDraft(file string) error { return Remove(file + draftSuffix) }
 
 func flushDirectory(file string, flush func(*os.File) error) error {
 	if runtime.GOOS == "windows" { // which cannot sync a directory
@@ -121,10 +130,15 @@ func Extend(file string, size int64, entries []byte) error {
 	if err != nil {
 		return err
 	}
+
 	if err = f.Truncate(size); err == nil {
 		_, err = f.WriteAt(entries, size)
 	}
-	if err := errors.Join(err, f.Sync(), f.Close()); err != nil || size > 0 {
+	if err != nil { // a part of the entries would only keep the disk full
+		return errors.Join(err, f.Truncate(size), f.Close())
+	}
+
+	if err := errors.Join(f.Sync(), f.Close()); err != nil || size > 0 {
 		return err
 	}
 	return flushDirectory(file, (*os.File).Sync)
