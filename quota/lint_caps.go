@@ -21,16 +21,31 @@ func lintCaps(policies []Policy) (warnings []string) {
 			softs[p.MeterName()] = append(softs[p.MeterName()], p)
 		}
 	}
+
+	indexes := make(map[string]*matchIndex, len(softs))
+	for meter, quotas := range softs {
+		indexes[meter] = newMatchIndex(quotas)
+	}
+
 	for _, hard := range caps {
-		capped := slices.DeleteFunc(slices.Clone(softs[hard.MeterName()]), func(soft *Policy) bool {
-			return !hard.Unlimited && *soft.Limit >= *hard.Limit || exclusive(soft, hard)
-		})
-		if len(capped) > 0 && !accompanied(hard, capped) {
+		index := indexes[hard.MeterName()]
+		if index == nil || accompanied(hard, cappedBy(hard, index.sameMatch(hard))) {
+			continue
+		}
+		if capped := cappedBy(hard, index.mayOverlap(hard)); len(capped) > 0 && !accompanied(hard, capped) {
 			warnings = append(warnings, fmt.Sprintf("%s: can match without the soft quota %s; after one such check its own limit counts as included, "+
 				"so that period has no overage; give both the same match, except and onMissingKey", hard.ID, capped[0].ID))
 		}
 	}
 	return warnings
+}
+
+// cappedBy returns the soft quotas that have a lower limit than hard, for some of its requests.
+func cappedBy(hard *Policy, softs []*Policy) []*Policy {
+	return slices.DeleteFunc(slices.Clone(softs), func(soft *Policy) bool {
+		lower := hard.Unlimited || *soft.Limit < *hard.Limit
+		return !lower || exclusive(soft, hard)
+	})
 }
 
 // exclusive reports whether two policies are meant for different requests, as two plans are.
