@@ -104,13 +104,17 @@ func lintPattern(attribute, pattern string) string {
 
 func lintRoute(pattern string) string {
 	r, ok := splitRoute(pattern)
+	hasQuery := strings.Contains(pattern, "?") && !regularExpression.MatchString(pattern)
+	// A name such as users#show has no fragment.
+	isPath := ok || strings.HasPrefix(pattern, "*/")
+
 	switch {
+	case hasQuery, isPath && strings.ContainsAny(pattern, "?#"):
+		return "never matches behind a gateway, which removes the query and fragment; write the path alone"
 	case !ok && (!strings.ContainsAny(pattern, "/ ") || strings.HasPrefix(pattern, "*") || strings.HasSuffix(pattern, " *")):
 		return "" // a route's name, or a plain wildcard
 	case !ok || !methodName.MatchString(r.method) || strings.EqualFold(r.method, "ANY") || strings.Contains(r.path, " /"):
 		return `never matches behind a gateway; write "GET /path", "/path" for any method, or a list of them`
-	case strings.ContainsAny(pattern, "?#"):
-		return "never matches behind a gateway, which removes the query and fragment; write the path alone"
 	case strings.Contains(pattern, ";"):
 		return "matches with any ;parameters or none; write the path alone"
 	case otherSyntax.MatchString(placeholder.ReplaceAllString(restPlaceholder.ReplaceAllString(r.path, "x"), "x")):

@@ -1,6 +1,7 @@
 package quota_test
 
 import (
+	"fmt"
 	"reflect"
 	"regexp"
 	"slices"
@@ -159,6 +160,19 @@ func TestLintFindsPatternsThatNeverMatch(t *testing.T) {
 		assert.Len(t, quota.Lint(single(t, "match: {"+condition+"}").Set().Policies), 1, condition)
 	}
 	assert.Empty(t, quota.Lint(single(t, "match: {descriptor: route, route: api/users}").Set().Policies))
+}
+
+func TestLintNamesARouteWithAQuery(t *testing.T) {
+	for _, route := range []string{"GET /search?q=*", "*/search?q=*", "*?debug=1", "GET *?debug=1", "search?q=1", "*/a#top"} {
+		t.Run(route, func(t *testing.T) {
+			for _, form := range []string{"match: {route: %q}", "except: [{route: [/health, %q]}]"} {
+				warnings := quota.Lint(single(t, fmt.Sprintf(form, route)).Set().Policies)
+				require.Len(t, warnings, 1)
+				assert.Contains(t, warnings[0], "removes the query")
+			}
+		})
+	}
+	assert.Empty(t, quota.Lint(single(t, `match: {route: "users#show"}`).Set().Policies))
 }
 
 // A node skips a policy with a field that it does not know, so the coordinator must refuse one until all nodes do.

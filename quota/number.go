@@ -6,14 +6,15 @@ import (
 	"strings"
 )
 
-// numberText may have commas between its thousands, a fraction, and the suffix k or M.
-const numberText = `(?:[1-9]\d{0,2}(?:,\d{3})+|\d+)(?:\.\d+)?[kKM]?`
+// numberText may have commas or underscores between its digits, a fraction, and the suffix k or M.
+const numberText = `(?:[1-9]\d{0,2}(?:,\d{3})+|\d+(?:_\d+)*)(?:\.\d+)?[kKM]?`
 
 var (
 	numberPattern = regexp.MustCompile(`^` + numberText + `$`)
 	// dottedThousands is ten thousand in much of the world, and ten in the rest.
 	dottedThousands = regexp.MustCompile(`^\+?([1-9]\d{0,2}(?:\.\d{3})+)(?:$|[^\d.])`)
 	multipliers     = map[byte]int64{'k': 1e3, 'K': 1e3, 'M': 1e6}
+	digitSeparators = strings.NewReplacer(",", "", "_", "")
 )
 
 // parseNumber reads numberText exactly.
@@ -25,7 +26,7 @@ func parseNumber(text string) (*big.Rat, bool) {
 	if scaled {
 		text = text[:len(text)-1]
 	}
-	whole, fraction, _ := strings.Cut(strings.ReplaceAll(text, ",", ""), ".")
+	whole, fraction, _ := strings.Cut(digitSeparators.Replace(text), ".")
 	digits, _ := new(big.Int).SetString(whole+fraction, 10)
 	n := new(big.Rat).SetFrac(digits, new(big.Int).Exp(big.NewInt(10), big.NewInt(int64(len(fraction))), nil))
 	return n.Mul(n, big.NewRat(max(1, factor), 1)), true

@@ -22,9 +22,12 @@ const (
 	maxDepth  = 32
 )
 
+// applyInParts says more than to split the file, since one apply sends its files in one request.
+const applyInParts = "split it into files of a few thousand policies, and apply each with its own command, without --replace"
+
 var (
-	tooManyBytes  = Problem{Reason: fmt.Sprintf("is larger than %d MiB, with aliases expanded", MaxFileBytes>>20), Remedy: "split it into several files"}
-	tooManyValues = Problem{Reason: fmt.Sprintf("has more than %d values, with aliases expanded", maxValues), Remedy: "split it into several files"}
+	tooManyBytes  = Problem{Reason: fmt.Sprintf("is larger than %d MiB, with aliases expanded", MaxFileBytes>>20), Remedy: applyInParts}
+	tooManyValues = Problem{Reason: fmt.Sprintf("has more than %d values, with aliases expanded", maxValues), Remedy: applyInParts}
 	tooDeep       = Problem{Reason: fmt.Sprintf("is nested more than %d levels deep, with aliases expanded", maxDepth), Remedy: "check for an anchor that refers to itself"}
 )
 
