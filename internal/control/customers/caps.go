@@ -9,7 +9,6 @@ import (
 
 	"github.com/weirhq/weir/internal/model/directory"
 	"github.com/weirhq/weir/quota"
-	"github.com/weirhq/weir/usage"
 )
 
 func capsOf(c *directory.Customer) map[string]int64 {
@@ -95,18 +94,19 @@ func (r *rules) idleCap(c *directory.Customer, meter string) (reasons []string) 
 
 // atCap returns the meters on which a customer has reached their cap.
 func (s *Store) atCap(ctx context.Context, c *directory.Customer, policies []*quota.Policy) (meters []string, err error) {
+	usageByKey := map[string]usageByMeter{}
 	for _, meter := range slices.Sorted(maps.Keys(c.Caps)) {
 		quotas := cappedQuotas(policies, meter)
 		if len(quotas) == 0 {
 			continue
 		}
-		entries, err := s.currentUsage(ctx, quotas[0], c)
+		entries, err := s.currentUsage(ctx, quotas[0], c, usageByKey)
 		if err != nil {
 			return nil, err
 		}
 		var record quota.Record
-		if i := slices.IndexFunc(entries, func(e usage.Entry) bool { return e.Account.Meter == meter }); i >= 0 {
-			record = entries[i].Record
+		if current := entries[meter]; len(current) > 0 {
+			record = current[0].Record
 		}
 		if record.Remaining(c.Caps[meter]) <= 0 {
 			meters = append(meters, meter)

@@ -193,8 +193,9 @@ func (v *coverage) resolve(id string, values []string) (policies []*quota.Policy
 			policies = append(policies, p)
 		}
 	}
+	named := overflowsOf(policies)
 	for _, overflow := range overflows {
-		if slices.ContainsFunc(policies, func(p *quota.Policy) bool { return p.Overflow == overflow.ID }) {
+		if named[overflow.ID] {
 			policies = append(policies, overflow)
 		}
 	}

@@ -3,6 +3,7 @@ package customers
 import (
 	"context"
 	"slices"
+	"strings"
 
 	"github.com/weirhq/weir/internal/control/paging"
 	"github.com/weirhq/weir/internal/model/block"
@@ -28,7 +29,7 @@ type Status struct {
 // NoLimit reports whether no policy applies, or only ones that are no substitute for a plan.
 func (s *Status) NoLimit() bool { return !s.limited }
 
-// Statuses returns the status of each customer, in their order. It makes one query for each who has a hard quota.
+// Statuses returns the status of each customer, in their order. It makes one query for each key of their hard quotas.
 func (s *Store) Statuses(ctx context.Context, list []directory.Customer) ([]Status, error) {
 	rules, err := s.rules(ctx)
 	if err != nil {
@@ -54,7 +55,7 @@ func (s *Store) Statuses(ctx context.Context, list []directory.Customer) ([]Stat
 		if err != nil {
 			return nil, err
 		}
-		if status.Spent, err = s.spent(ctx, rules, c, status.Policies); err != nil {
+		if status.Spent, err = s.spent(ctx, c, status.Policies); err != nil {
 			return nil, err
 		}
 	}
@@ -92,26 +93,45 @@ func (all blocksByTarget) of(c *directory.Customer) *block.Block {
 }
 
 // spent returns the meters on which a customer's checks are denied until a top-up or the next period.
-func (s *Store) spent(ctx context.Context, rules *rules, c *directory.Customer, policies []*quota.Policy) (meters []string, err error) {
+func (s *Store) spent(ctx context.Context, c *directory.Customer, policies []*quota.Policy) (meters []string, err error) {
+	byID := make(map[string]*quota.Policy, len(policies))
 	for _, p := range policies {
-		isOverflow := slices.ContainsFunc(policies, func(other *quota.Policy) bool { return other.Overflow == p.ID })
-		if p.Algorithm != quota.Quota || p.Soft || isOverflow || slices.Contains(meters, p.MeterName()) {
+		byID[p.ID] = p
+	}
+	isOverflow := overflowsOf(policies)
+
+	listed := map[string]bool{}
+	usageByKey := map[string]usageByMeter{}
+	for _, p := range policies {
+		meter := p.MeterName()
+		if p.Algorithm != quota.Quota || p.Soft || isOverflow[p.ID] || listed[meter] {
 			continue
 		}
-		entries, err := s.currentUsage(ctx, p, c)
+		entries, err := s.currentUsage(ctx, p, c, usageByKey)
 		if err != nil {
 			return nil, err
 		}
+
 		// After a change of plan, an entry has the old limit until the next check.
-		spent := slices.ContainsFunc(entries, func(e usage.Entry) bool { return e.Account.Policy == p.ID && usedUp(e) })
-		if overflow := rules.set.Policy(p.Overflow); spent && slices.Contains(policies, overflow) {
-			spent = overflowUsedUp(overflow, entries)
+		spent := slices.ContainsFunc(entries[meter], func(e usage.Entry) bool { return e.Account.Policy == p.ID && usedUp(e) })
+		if overflow := byID[p.Overflow]; spent && overflow != nil {
+			spent = overflowUsedUp(overflow, entries[overflow.MeterName()])
 		}
 		if spent {
-			meters = append(meters, p.MeterName())
+			meters = append(meters, meter)
+			listed[meter] = true
 		}
 	}
 	return meters, nil
+}
+
+// overflowsOf returns the ids that the policies name as their overflow.
+func overflowsOf(policies []*quota.Policy) map[string]bool {
+	ids := map[string]bool{}
+	for _, p := range policies {
+		ids[p.Overflow] = true
+	}
+	return ids
 }
 
 func usedUp(e usage.Entry) bool {
@@ -122,20 +142,37 @@ func overflowUsedUp(p *quota.Policy, entries []usage.Entry) bool {
 	if p.Soft {
 		return false
 	}
-	if i := slices.IndexFunc(entries, func(e usage.Entry) bool { return e.Account.Meter == p.MeterName() }); i >= 0 {
-		return usedUp(entries[i])
+	if len(entries) > 0 {
+		return usedUp(entries[0])
 	}
 	return !p.Unlimited && *p.Limit == 0
 }
 
-// currentUsage returns the running periods of all meters under a customer's key of a quota. It returns none if the directory does not determine that key.
-func (s *Store) currentUsage(ctx context.Context, p *quota.Policy, c *directory.Customer) ([]usage.Entry, error) {
-	key, ok := keyOf(p, c)
+type usageByMeter map[string][]usage.Entry
+
+// currentUsage returns the running periods under a customer's key of a quota, or none if the
+// directory does not determine that key. Quotas with the same key share one query through cache.
+func (s *Store) currentUsage(ctx context.Context, p *quota.Policy, c *directory.Customer, cache map[string]usageByMeter) (usageByMeter, error) {
+	attributes, ok := keyOf(p, c)
 	if !ok {
 		return nil, nil
 	}
-	page, err := s.ledger.History(ctx, usage.Filter{Customer: p.Customer(key), ActiveAt: now()}, usage.PageRequest{Size: paging.Max})
-	return page.Entries, err
+	values := p.Customer(attributes)
+	key := strings.Join(values, "\n") // no value has a line break
+	if entries, cached := cache[key]; cached {
+		return entries, nil
+	}
+
+	page, err := s.ledger.History(ctx, usage.Filter{Customer: values, ActiveAt: now()}, usage.PageRequest{Size: paging.Max})
+	if err != nil {
+		return nil, err
+	}
+	entries := usageByMeter{}
+	for _, e := range page.Entries {
+		entries[e.Account.Meter] = append(entries[e.Account.Meter], e)
+	}
+	cache[key] = entries
+	return entries, nil
 }
 
 // keyOf returns the attributes of a customer's key of a policy, and whether the directory determines them.

@@ -1,6 +1,7 @@
 package customers_test
 
 import (
+	"context"
 	"fmt"
 	"strings"
 	"testing"
@@ -12,10 +13,13 @@ import (
 	"github.com/weirhq/weir/internal/base/keyhash"
 	"github.com/weirhq/weir/internal/control/blocklist"
 	"github.com/weirhq/weir/internal/control/customers"
+	"github.com/weirhq/weir/internal/control/customers/memory"
 	"github.com/weirhq/weir/internal/model/block"
 	"github.com/weirhq/weir/internal/model/directory"
 	"github.com/weirhq/weir/policystore"
+	policymem "github.com/weirhq/weir/policystore/memory"
 	"github.com/weirhq/weir/quota"
+	"github.com/weirhq/weir/usage"
 )
 
 const tiers = `
@@ -150,6 +154,61 @@ policies:
 	assert.Len(t, statuses[1].Policies, 1)
 	assert.Equal(t, []string{"team"}, statuses[1].Spent)
 	assert.True(t, statuses[2].NoLimit())
+}
+
+type countedQueries struct {
+	usageStore
+	queries int
+}
+
+func (c *countedQueries) Find(ctx context.Context, q usage.Query) ([]usage.Entry, error) {
+	c.queries++
+	return c.usageStore.Find(ctx, q)
+}
+
+func TestQuotasWithOneKeyShareAQuery(t *testing.T) {
+	policies := policystore.New(policymem.New())
+	rows := &countedQueries{usageStore: usage.NewMemory()}
+	b := setup(t, memory.New(policies), policies, rows)
+	b.replace(t, quotaPerRoute(50))
+	b.report(t, b.account(t, "q7", customer("acme"), time.Now()))
+
+	before := rows.queries
+	statuses, err := b.Statuses(t.Context(), []directory.Customer{{ID: "acme"}})
+	require.NoError(t, err)
+	assert.Equal(t, []string{"q7"}, statuses[0].Spent)
+	assert.Equal(t, 1, rows.queries-before)
+}
+
+// BenchmarkStatuses lists 20 customers to whom 500 and 5,000 quotas apply. Linear is a ratio of 10.
+func BenchmarkStatuses(b *testing.B) {
+	list := make([]directory.Customer, 20)
+	for i := range list {
+		list[i].ID = fmt.Sprint("c", i)
+	}
+
+	seconds := map[int]float64{}
+	for _, quotas := range []int{500, 5000} {
+		b.Run(fmt.Sprint(quotas, " quotas"), func(b *testing.B) {
+			s := inMemory(b)
+			s.replace(b, quotaPerRoute(quotas))
+			for b.Loop() {
+				_, err := s.Statuses(b.Context(), list)
+				require.NoError(b, err)
+			}
+			seconds[quotas] = b.Elapsed().Seconds() / float64(b.N)
+		})
+	}
+	assert.Less(b, seconds[5000]/seconds[500], 25.0)
+}
+
+func quotaPerRoute(routes int) string {
+	const common = "algorithm: quota, limit: 3/month, key: customer, onStoreFailure: local"
+	var text strings.Builder
+	for i := range routes {
+		fmt.Fprintf(&text, "- { id: q%d, match: { route: /r%[1]d }, %s }\n", i, common)
+	}
+	return text.String()
 }
 
 // BenchmarkWithoutLimit lists a page of the 1 % who have no limit among 100,000 customers, with their statuses.
