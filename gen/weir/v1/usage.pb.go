@@ -1000,7 +1000,9 @@ type UsageBacklog struct {
 	// Losses are the latest of each cause that the process knows of.
 	Losses []*UsageLoss `protobuf:"bytes,14,rep,name=losses,proto3" json:"losses,omitempty"`
 	// Took over says that queued_ms is the age of corrections from another node.
-	TookOver      bool `protobuf:"varint,15,opt,name=took_over,json=tookOver,proto3" json:"took_over,omitempty"`
+	TookOver bool `protobuf:"varint,15,opt,name=took_over,json=tookOver,proto3" json:"took_over,omitempty"`
+	// Stale file says that the process can neither renew nor remove the last word in its file.
+	StaleFile     bool `protobuf:"varint,16,opt,name=stale_file,json=staleFile,proto3" json:"stale_file,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1136,6 +1138,13 @@ func (x *UsageBacklog) GetLosses() []*UsageLoss {
 func (x *UsageBacklog) GetTookOver() bool {
 	if x != nil {
 		return x.TookOver
+	}
+	return false
+}
+
+func (x *UsageBacklog) GetStaleFile() bool {
+	if x != nil {
+		return x.StaleFile
 	}
 	return false
 }
@@ -1742,7 +1751,7 @@ const file_weir_v1_usage_proto_rawDesc = "" +
 	"\x0echeckpoints_us\x18\x03 \x03(\x03R\rcheckpointsUs\x12,\n" +
 	"\x05claim\x18\x04 \x01(\v2\x16.weir.v1.RecoveryClaimR\x05claim\x12\x1b\n" +
 	"\tonly_news\x18\x05 \x01(\bR\bonlyNews\x12/\n" +
-	"\abacklog\x18\x06 \x01(\v2\x15.weir.v1.UsageBacklogR\abacklog\"\x84\x05\n" +
+	"\abacklog\x18\x06 \x01(\v2\x15.weir.v1.UsageBacklogR\abacklog\"\xa3\x05\n" +
 	"\fUsageBacklog\x12 \n" +
 	"\tqueued_ms\x18\x01 \x01(\x03H\x00R\bqueuedMs\x88\x01\x01\x12+\n" +
 	"\x0fdropped_from_ms\x18\x02 \x01(\x03H\x01R\rdroppedFromMs\x88\x01\x01\x12-\n" +
@@ -1761,7 +1770,9 @@ const file_weir_v1_usage_proto_rawDesc = "" +
 	"\x0fredis_failed_ms\x18\f \x01(\x03H\aR\rredisFailedMs\x88\x01\x01\x12\x14\n" +
 	"\x05saved\x18\r \x01(\bR\x05saved\x12*\n" +
 	"\x06losses\x18\x0e \x03(\v2\x12.weir.v1.UsageLossR\x06losses\x12\x1b\n" +
-	"\ttook_over\x18\x0f \x01(\bR\btookOverB\f\n" +
+	"\ttook_over\x18\x0f \x01(\bR\btookOver\x12\x1d\n" +
+	"\n" +
+	"stale_file\x18\x10 \x01(\bR\tstaleFileB\f\n" +
 	"\n" +
 	"_queued_msB\x12\n" +
 	"\x10_dropped_from_msB\x13\n" +
