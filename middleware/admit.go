@@ -16,6 +16,7 @@ import (
 	weirv1 "github.com/weirhq/weir/gen/weir/v1"
 	"github.com/weirhq/weir/headers"
 	"github.com/weirhq/weir/internal/base/background"
+	"github.com/weirhq/weir/internal/model/stage"
 )
 
 // admission is the outcome of one request's check.
@@ -30,12 +31,25 @@ type admission struct {
 	release func()
 	// corrected is set by a successful Settle or Refund.
 	corrected atomic.Bool
+
+	stage Stage
+	// address is the request's earlier check of StageAddress, if it had one.
+	address *admission
+	// metadataPending says that a gRPC call has yet to get the headers of this check.
+	metadataPending atomic.Bool
 }
 
 func (l *Limiter) admit(ctx context.Context, r *http.Request) *admission {
 	a := &admission{node: l.config.Node, release: func() {}}
+	if l.misconfigured != nil {
+		a.refusal = new(headers.Unavailable("The rate limiter is misconfigured."))
+		return a
+	}
+
 	var err error
-	if a.check, err = l.describe(ctx, r); err != nil {
+	a.stage, a.address = l.stageOf(ctx)
+	a.check, err = l.describe(ctx, r, a.stage)
+	if err != nil {
 		unmeasured(ctx)
 		a.refusal = new(headers.Invalid(err.Error()))
 		return a
@@ -71,16 +85,23 @@ func (l *Limiter) admit(ctx context.Context, r *http.Request) *admission {
 }
 
 // describe builds the check for a request.
-func (l *Limiter) describe(ctx context.Context, r *http.Request) (*weirv1.CheckRequest, error) {
-	c, known := &l.config, map[string]string{}
-	c.addKnown(ctx, r, known)
-	attributes, err := headers.Request{
-		Method: r.Method, URI: requestURI(r.URL), Header: r.Header, KeyHeader: c.KeyHeader, Known: known,
-		Client: c.client(r),
-	}.Attributes()
+func (l *Limiter) describe(ctx context.Context, r *http.Request, s Stage) (*weirv1.CheckRequest, error) {
+	c := &l.config
+	request := headers.Request{Method: r.Method, URI: requestURI(r.URL), KeyHeader: c.KeyHeader, Known: map[string]string{}}
+	if s != StageAddress {
+		request.Header = r.Header
+		c.addKnown(ctx, r, request.Known)
+	}
+	request.Client = c.client(r)
+
+	attributes, err := request.Attributes()
 	if err != nil {
 		return nil, err
 	}
+	if s != "" {
+		attributes[stage.Attribute] = string(s)
+	}
+
 	cost := c.cost(r)
 	return &weirv1.CheckRequest{Attributes: attributes, Cost: cost.Plain, Costs: cost.Units, LegacyHeaders: c.Legacy, Holder: rand.Text()}, nil
 }

@@ -27,8 +27,8 @@ func (a *admission) attach(ctx context.Context) context.Context {
 // Settle replaces the estimate of the request in ctx with its true cost. Whatever used
 // leaves out stays as it was charged. It needs Config.Corrections.
 //
-// A request can be settled or refunded once, also after it has ended; repeating a call
-// that failed is safe. Both calls may wait for other regions. If the request's check got
+// A request can be settled or refunded once, also after it has ended or was cancelled; repeating
+// a call that failed is safe. Both calls may wait for other regions. If the request's check got
 // no answer, nothing is refunded and only the cost above the estimate is charged.
 func Settle(ctx context.Context, used Cost) error {
 	return correct(ctx, func(ctx context.Context, node corrector, a *admission) error {

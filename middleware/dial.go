@@ -11,6 +11,8 @@ import (
 	"strings"
 	"time"
 
+	"connectrpc.com/connect"
+
 	"github.com/weirhq/weir/gen/weir/v1/weirv1connect"
 	"github.com/weirhq/weir/internal/base/trace"
 )
@@ -52,6 +54,7 @@ func (u unreachable) Do(*http.Request) (*http.Response, error) { return nil, u.c
 // until it is ready again. A call moves to the next node only if it cannot have been charged.
 // The client connects on first use, and continues the request's OpenTelemetry trace.
 // As a Limiter's Node, it batches the checks of requests that arrive together.
+// Its Settle, Refund and Release take effect even if their context is cancelled.
 func DialNodes(c DialConfig) (weirv1connect.LimiterServiceClient, error) {
 	if len(c.URLs) == 0 {
 		return nil, errors.New("DialConfig.URLs is empty; list at least one node, for example http://weir:8081")
@@ -61,7 +64,8 @@ func DialNodes(c DialConfig) (weirv1connect.LimiterServiceClient, error) {
 		return nil, err
 	}
 	p.checks, p.others = c.clients()
-	client := weirv1connect.NewLimiterServiceClient(p, placeholderURL)
+	client := weirv1connect.NewLimiterServiceClient(p, placeholderURL,
+		connect.WithInterceptors(connect.UnaryInterceptorFunc(detachCorrections)))
 	if c.HTTPClient != nil {
 		return client, nil
 	}

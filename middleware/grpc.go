@@ -20,6 +20,7 @@ func (l *Limiter) Unary(ctx context.Context, req any, info *grpc.UnaryServerInfo
 	r := asRequest(ctx, info.FullMethod)
 	a := l.admit(ctx, r)
 	defer a.release()
+	defer a.setMetadata(ctx)
 	if err := a.answerGRPC(ctx); err != nil {
 		return nil, err
 	}
@@ -36,15 +37,19 @@ func (l *Limiter) Stream(server any, s grpc.ServerStream, info *grpc.StreamServe
 	r := asRequest(s.Context(), info.FullMethod)
 	a := l.admit(s.Context(), r)
 	defer a.release()
+	defer a.setMetadata(s.Context())
 	if err := a.answerGRPC(s.Context()); err != nil {
 		return err
 	}
-	return l.callAndRefund(r, a, func() error { return next(server, admittedStream{s, l.callContext(s.Context(), a)}) })
+	return l.callAndRefund(r, a, func() error { return next(server, admittedStream{s, l.callContext(s.Context(), a), a}) })
 }
 
 // callContext returns the context for the handler of an admitted call.
 func (l *Limiter) callContext(ctx context.Context, a *admission) context.Context {
 	ctx = l.watchGRPC(ctx, a)
+	if a.stage == StageAddress {
+		ctx = context.WithValue(ctx, addressKey{}, a)
+	}
 	if l.config.Corrections {
 		return a.attach(ctx)
 	}
@@ -53,10 +58,21 @@ func (l *Limiter) callContext(ctx context.Context, a *admission) context.Context
 
 type admittedStream struct {
 	grpc.ServerStream
-	ctx context.Context //nolint:containedctx // grpc-go passes a stream's context this way
+	ctx       context.Context //nolint:containedctx // grpc-go passes a stream's context this way
+	admission *admission
 }
 
 func (s admittedStream) Context() context.Context { return s.ctx }
+
+func (s admittedStream) SendHeader(md metadata.MD) error {
+	s.admission.setMetadata(s.ctx)
+	return s.ServerStream.SendHeader(md)
+}
+
+func (s admittedStream) SendMsg(m any) error {
+	s.admission.setMetadata(s.ctx)
+	return s.ServerStream.SendMsg(m)
+}
 
 // asRequest presents a gRPC call as the HTTP request that carried it.
 func asRequest(ctx context.Context, method string) *http.Request {
@@ -71,11 +87,29 @@ func asRequest(ctx context.Context, method string) *http.Request {
 	return r.WithContext(ctx)
 }
 
-// answerGRPC sets the call's metadata, and returns its error if it is refused.
-func (a *admission) answerGRPC(ctx context.Context) error {
-	for _, h := range a.res.GetHeaders() {
+// setMetadata adds the pending headers of the call's checks to its metadata.
+func (a *admission) setMetadata(ctx context.Context) {
+	if !a.metadataPending.Swap(false) {
+		return
+	}
+
+	fields := a.res.GetHeaders()
+	if a.address != nil && a.address.metadataPending.Swap(false) {
+		fields = mergeStages(a.res, a.address.res)
+	}
+	for _, h := range fields {
 		_ = grpc.SetHeader(ctx, metadata.Pairs(h.GetName(), h.GetValue())) // fails only after the first message
 	}
+}
+
+// answerGRPC sets the call's metadata, and returns its error if it is refused. Metadata cannot be
+// replaced, so that of StageAddress waits for the plan's check, or else for the response.
+func (a *admission) answerGRPC(ctx context.Context) error {
+	a.metadataPending.Store(true)
+	if a.stage != StageAddress {
+		a.setMetadata(ctx)
+	}
+
 	if a.refusal == nil {
 		return nil
 	}

@@ -1,6 +1,7 @@
 package middleware
 
 import (
+	"context"
 	"errors"
 	"net/http"
 	"strconv"
@@ -21,25 +22,41 @@ func (l *Limiter) HTTP(next http.Handler) http.Handler {
 		a := l.admit(r.Context(), r)
 		defer a.release()
 		l.watchHTTP(r.Context(), w.Header(), a)
-		for _, h := range a.res.GetHeaders() {
-			w.Header().Set(h.GetName(), h.GetValue())
-		}
+		a.setHeaders(w.Header())
 		if a.refusal != nil {
 			l.render(w, r, *a.refusal)
 			return
 		}
-		if a.res.GetHolder() != "" {
-			w = beforeLastByte(w, a.release) // so that the caller's next request finds the slots free
+
+		w = l.writerFor(next, w, a)
+		if a.stage == StageAddress {
+			r = r.WithContext(context.WithValue(r.Context(), addressKey{}, a))
 		}
 		if l.config.Corrections {
 			r = r.WithContext(a.attach(r.Context()))
 		}
+
 		if l.config.Refund != nil {
 			l.serveAndRefund(next, w, r, a)
 			return
 		}
 		next.ServeHTTP(w, r)
 	})
+}
+
+// setHeaders adds the headers of the request's checks to its response.
+func (a *admission) setHeaders(response http.Header) {
+	fields := a.res.GetHeaders()
+	if a.address != nil {
+		fields = mergeStages(a.res, a.address.res)
+		for _, h := range a.address.res.GetHeaders() {
+			response.Del(h.GetName())
+		}
+	}
+
+	for _, h := range fields {
+		response.Set(h.GetName(), h.GetValue())
+	}
 }
 
 // Without the header, a POST of JSON may be anybody's.

@@ -59,7 +59,7 @@ func TestASlotIsFreeBeforeItsResponseIsWhole(t *testing.T) {
 				var releases []progress
 				n := releaseWatcher{node(t), func() { releases = append(releases, progress{recorder.Body.String(), recorder.Flushed}) }}
 
-				middleware.New(middleware.Config{Node: n}).HTTP(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+				middleware.New(middleware.Config{Node: n, WrapWriter: true}).HTTP(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 					c.respond(w, r)
 					assert.NoError(t, http.NewResponseController(w).Flush())
 				})).ServeHTTP(recorder, httptest.NewRequestWithContext(t.Context(), http.MethodGet, "/export", nil))

@@ -7,6 +7,7 @@ package middleware
 import (
 	"context"
 	"errors"
+	"log/slog"
 	"net/http"
 	"sync"
 	"sync/atomic"
@@ -72,6 +73,15 @@ type Config struct {
 	// A panic before the response counts as 500, and Unary and Stream pass the HTTP equivalent of the gRPC code.
 	// HTTP does not call it for WebSockets, gRPC and Connect streams, whose HTTP status hides their outcome.
 	Refund func(r *http.Request, status int) Portion
+
+	// Stage limits incoming requests by some of the policies only. Without it, all policies apply,
+	// or those of StagePlan if the request has passed a limiter with StageAddress.
+	Stage Stage
+	// WrapWriter lets HTTP wrap a ResponseWriter of outer middleware, as it wraps that of net/http.
+	// The wrapper frees slots before the response's last byte, and keeps the RateLimit headers
+	// through a proxied 100 or 103. Handlers then reach the outer type only through Unwrap.
+	// Setting Refund implies it.
+	WrapWriter bool
 }
 
 // Cost is what a request is charged.
@@ -84,7 +94,10 @@ type Cost struct {
 
 // Limiter asks a node about requests. Safe for concurrent use.
 type Limiter struct {
-	config  Config
+	config Config
+	// misconfigured is the result of Config.Validate.
+	misconfigured error
+
 	breaker breaker
 	backlog backlog
 	log     throttle.Log
@@ -93,9 +106,14 @@ type Limiter struct {
 	mountedTwice          sync.Once
 }
 
-// New returns a limiter.
+// New returns a limiter. If Config.Validate fails, New logs the cause, and the limiter refuses
+// every incoming request.
 func New(c Config) *Limiter {
-	return &Limiter{config: c, backlog: backlog{waiting: newTurns()}}
+	err := c.Validate()
+	if err != nil {
+		slog.Error("the rate limiter is misconfigured, and refuses all requests", "error", err)
+	}
+	return &Limiter{config: c, misconfigured: err, backlog: backlog{waiting: newTurns()}}
 }
 
 // Stats counts the checks that got no decision.

@@ -4,6 +4,7 @@ import (
 	"context"
 	"log/slog"
 	"net/http"
+	"strings"
 )
 
 // policyField lists the policies that a check was charged to. Two mounts that get the same list charge a request twice.
@@ -28,18 +29,13 @@ func (l *Limiter) watchGRPC(ctx context.Context, a *admission) context.Context {
 }
 
 func (l *Limiter) warnIfChargedTwice(ctx context.Context, earlier string, a *admission) {
-	if earlier != "" && earlier == a.policies() {
+	own := a.policies()
+	repeated := earlier == own || (a.stage != "" && strings.Contains(earlier, own))
+	if own != "" && repeated {
 		l.mountedTwice.Do(func() {
 			slog.WarnContext(ctx, "the rate limit middleware is mounted twice on one request, which is charged twice; mount it once", "policies", earlier)
 		})
 	}
 }
 
-func (a *admission) policies() string {
-	for _, h := range a.res.GetHeaders() {
-		if h.GetName() == policyField {
-			return h.GetValue()
-		}
-	}
-	return ""
-}
+func (a *admission) policies() string { return headerOf(a.res, policyField) }

@@ -19,6 +19,8 @@ const anyOrigin = "*"
 
 const exposedHeaders = "Retry-After, RateLimit, RateLimit-Policy, RateLimit-Limit, RateLimit-Remaining, RateLimit-Reset"
 
+var permissions = []string{"Access-Control-Allow-Origin", "Access-Control-Allow-Credentials"}
+
 // originAsSent is an origin as browsers write it. They leave out a default port.
 var (
 	originAsSent = regexp.MustCompile(`^[a-z][a-z0-9+.-]*://([a-z0-9._-]+|\[[0-9a-f:]+\])(:[0-9]+)?$`)
@@ -67,7 +69,7 @@ func (a *allowedOrigins) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	if r.Method != http.MethodOptions || method == "" {
 		h.Add("Access-Control-Expose-Headers", exposedHeaders)
 		merge := sync.OnceFunc(func() { mergeCORS(h) })
-		a.next.ServeHTTP(beforeResponse(w, func(int) { merge() }), r)
+		a.next.ServeHTTP(beforeResponse(keepHeaders(w, permissions), func(int) { merge() }), r)
 		merge() // if next wrote nothing
 		return
 	}
@@ -81,7 +83,7 @@ func (a *allowedOrigins) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 
 // mergeCORS repairs the headers after the application has added its own, as a ReverseProxy does, or has set them.
 func mergeCORS(h http.Header) {
-	for _, name := range []string{"Access-Control-Allow-Origin", "Access-Control-Allow-Credentials"} {
+	for _, name := range permissions {
 		if values := h[name]; len(values) > 1 { // browsers refuse a repeated permission
 			h[name] = values[len(values)-1:]
 		}

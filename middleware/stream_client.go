@@ -71,8 +71,11 @@ func (b bearer) GetRequestMetadata(context.Context, ...string) (map[string]strin
 // RequireTransportSecurity is false, because a service mesh may provide the encryption.
 func (bearer) RequireTransportSecurity() bool { return false }
 
-// Release frees a holder's concurrency slots.
+// Release frees a holder's concurrency slots, even if ctx is cancelled.
 func (s *Stream) Release(ctx context.Context, r *weirv1.ReleaseRequest) (*weirv1.ReleaseResponse, error) {
+	ctx, cancel := detach(ctx)
+	defer cancel()
+
 	res, err := s.client.Release(ctx, r)
 	return res, fromGRPC(err)
 }
@@ -83,14 +86,20 @@ func (s *Stream) Renew(ctx context.Context, r *weirv1.RenewRequest) (*weirv1.Ren
 	return res, fromGRPC(err)
 }
 
-// Settle replaces a check's estimate with the true cost.
+// Settle replaces a check's estimate with the true cost, even if ctx is cancelled.
 func (s *Stream) Settle(ctx context.Context, r *weirv1.SettleRequest) (*weirv1.SettleResponse, error) {
+	ctx, cancel := detach(ctx)
+	defer cancel()
+
 	res, err := s.client.Settle(ctx, r)
 	return res, fromGRPC(err)
 }
 
-// Refund returns a check's cost.
+// Refund returns a check's cost, even if ctx is cancelled.
 func (s *Stream) Refund(ctx context.Context, r *weirv1.RefundRequest) (*weirv1.RefundResponse, error) {
+	ctx, cancel := detach(ctx)
+	defer cancel()
+
 	res, err := s.client.Refund(ctx, r)
 	return res, fromGRPC(err)
 }

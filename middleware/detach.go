@@ -1,0 +1,36 @@
+package middleware
+
+import (
+	"context"
+	"time"
+
+	"connectrpc.com/connect"
+
+	"github.com/weirhq/weir/gen/weir/v1/weirv1connect"
+)
+
+// detach returns the context for a correction or release, which must outlive a cancelled request.
+// It keeps a deadline that is still ahead, and otherwise allows correctionTimeout.
+func detach(ctx context.Context) (context.Context, context.CancelFunc) {
+	deadline, ok := ctx.Deadline()
+	if !ok || ctx.Err() != nil || time.Until(deadline) <= 0 {
+		deadline = time.Now().Add(correctionTimeout)
+	}
+	return context.WithDeadline(context.WithoutCancel(ctx), deadline)
+}
+
+// detachCorrections is the interceptor that applies detach in the client of DialNodes.
+func detachCorrections(next connect.UnaryFunc) connect.UnaryFunc {
+	return func(ctx context.Context, r connect.AnyRequest) (connect.AnyResponse, error) {
+		switch r.Spec().Procedure {
+		case weirv1connect.LimiterServiceSettleProcedure,
+			weirv1connect.LimiterServiceRefundProcedure,
+			weirv1connect.LimiterServiceReleaseProcedure:
+			ctx, cancel := detach(ctx)
+			defer cancel()
+			return next(ctx, r)
+		default:
+			return next(ctx, r)
+		}
+	}
+}
