@@ -3,6 +3,7 @@ package main
 
 import (
 	"cmp"
+	"context"
 	"fmt"
 	"log/slog"
 	"net/http"
@@ -35,13 +36,38 @@ func service(node middleware.Node) http.Handler {
 	mux.HandleFunc("GET /items", func(w http.ResponseWriter, _ *http.Request) { fmt.Fprintln(w, "[]") })
 	mux.HandleFunc("POST /exports", export)
 
-	limiter := middleware.New(middleware.Config{
+	byAddress := middleware.New(middleware.Config{Node: node, Stage: middleware.StageAddress})
+	byPlan := middleware.New(middleware.Config{
 		Node:        node,
+		Identify:    identify,
 		KeyHeader:   "X-Api-Key",
 		Cost:        estimate,
 		Corrections: true,
 	})
-	return limiter.HTTP(mux)
+	return byAddress.HTTP(authenticate(byPlan.HTTP(mux)))
+}
+
+type customerKey struct{}
+
+// authenticate stands for the service's own authentication. It knows one session.
+func authenticate(next http.Handler) http.Handler {
+	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		switch r.Header.Get("Authorization") {
+		case "":
+			next.ServeHTTP(w, r)
+		case "Bearer demo":
+			next.ServeHTTP(w, r.WithContext(context.WithValue(r.Context(), customerKey{}, "acme")))
+		default:
+			http.Error(w, "unknown session", http.StatusUnauthorized)
+		}
+	})
+}
+
+func identify(ctx context.Context) map[string]string {
+	if customer, ok := ctx.Value(customerKey{}).(string); ok {
+		return map[string]string{"customer": customer}
+	}
+	return nil
 }
 
 func estimate(r *http.Request) middleware.Cost {
@@ -52,11 +78,20 @@ func estimate(r *http.Request) middleware.Cost {
 }
 
 func export(w http.ResponseWriter, r *http.Request) {
-	rows := []string{"apple", "pear", "plum"}
-	fmt.Fprintln(w, strings.Join(rows, "\n"))
+	ctx := r.Context()
+	var sent int64
+	defer func() {
+		used := middleware.Cost{Units: map[string]int64{"rows": sent}}
+		if err := middleware.Settle(ctx, used); err != nil {
+			slog.Warn("the estimate stays charged", "error", err)
+		}
+	}()
 
-	used := middleware.Cost{Units: map[string]int64{"rows": int64(len(rows))}}
-	if err := middleware.Settle(r.Context(), used); err != nil {
-		slog.Warn("the estimate stays charged", "error", err)
+	for _, row := range []string{"apple", "pear", "plum"} {
+		fmt.Fprintln(w, row)
+		if http.NewResponseController(w).Flush() != nil || ctx.Err() != nil {
+			return // the reader hung up
+		}
+		sent++
 	}
 }
