@@ -25,6 +25,7 @@ const (
 type Manager struct {
 	app       appv1connect.AppServiceClient
 	customers weirv1connect.CustomerServiceClient
+	policies  weirv1connect.PolicyServiceClient
 	blocks    weirv1connect.BlockServiceClient
 	usage     weirv1connect.UsageServiceClient
 }
@@ -47,8 +48,12 @@ func DialManager(c DialConfig) (*Manager, error) {
 	p.checks, p.others = c.clients()
 	return &Manager{
 		// In JSON, an older coordinator refuses a field that it does not know, such as a cap, instead of dropping it.
-		app: appv1connect.NewAppServiceClient(p, placeholderURL, connect.WithProtoJSON()), customers: weirv1connect.NewCustomerServiceClient(p, placeholderURL),
-		blocks: weirv1connect.NewBlockServiceClient(p, placeholderURL), usage: weirv1connect.NewUsageServiceClient(p, placeholderURL),
+		app:       appv1connect.NewAppServiceClient(p, placeholderURL, connect.WithProtoJSON()),
+		customers: weirv1connect.NewCustomerServiceClient(p, placeholderURL, connect.WithProtoJSON()),
+		policies:  weirv1connect.NewPolicyServiceClient(p, placeholderURL, connect.WithProtoJSON()),
+
+		blocks: weirv1connect.NewBlockServiceClient(p, placeholderURL),
+		usage:  weirv1connect.NewUsageServiceClient(p, placeholderURL),
 	}, nil
 }
 
@@ -62,7 +67,7 @@ func (m *Manager) UpdateCustomer(ctx context.Context, r *weirv1.UpdateCustomerRe
 	return m.app.UpdateCustomer(ctx, r)
 }
 
-// GetCustomer returns a customer, with their API key hashes.
+// GetCustomer returns a customer, with their API key hashes. WithOverrides adds their overrides.
 func (m *Manager) GetCustomer(ctx context.Context, r *weirv1.GetCustomerRequest) (*weirv1.GetCustomerResponse, error) {
 	return m.customers.GetCustomer(ctx, r)
 }
@@ -98,6 +103,13 @@ func (m *Manager) GetBalance(ctx context.Context, r *weirv1.GetBalanceRequest) (
 }
 
 // GetUsage returns a page of a customer's periods on a meter, newest first, as the nodes last reported them.
+// Daily adds the usage of each day.
 func (m *Manager) GetUsage(ctx context.Context, r *weirv1.GetUsageRequest) (*weirv1.GetUsageResponse, error) {
 	return m.usage.GetUsage(ctx, r)
+}
+
+// SetOverride gives a customer their own numbers in a policy, or removes them if r has no numbers.
+// Name the customer in r.Attributes. The token needs the role editor.
+func (m *Manager) SetOverride(ctx context.Context, r *weirv1.SetOverrideRequest) (*weirv1.SetOverrideResponse, error) {
+	return m.policies.SetOverride(ctx, r)
 }

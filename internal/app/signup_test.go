@@ -74,6 +74,7 @@ func TestAnAppManagesItsCustomers(t *testing.T) {
 	t.Run("the balance follows usage, plan, top-ups and blocks", s.showsBalance)
 	t.Run("a new key can keep the end of the old one", s.keepsAnEnd)
 	t.Run("a deletion removes no override", s.keepsOverrides)
+	t.Run("an editor changes overrides, and a manager lists them", s.changesOverrides)
 }
 
 func onPlan(id, plan string) *weirv1.CustomerEdit {

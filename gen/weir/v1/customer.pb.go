@@ -618,7 +618,9 @@ func (x *CustomerPolicy) GetMeter() string {
 type GetCustomerRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// Id of the customer.
-	Id            string `protobuf:"bytes,1,opt,name=id,proto3" json:"id,omitempty"`
+	Id string `protobuf:"bytes,1,opt,name=id,proto3" json:"id,omitempty"`
+	// With overrides also lists the customer's overrides.
+	WithOverrides bool `protobuf:"varint,2,opt,name=with_overrides,json=withOverrides,proto3" json:"with_overrides,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -660,6 +662,13 @@ func (x *GetCustomerRequest) GetId() string {
 	return ""
 }
 
+func (x *GetCustomerRequest) GetWithOverrides() bool {
+	if x != nil {
+		return x.WithOverrides
+	}
+	return false
+}
+
 // GetCustomerResponse is one customer.
 type GetCustomerResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -672,7 +681,10 @@ type GetCustomerResponse struct {
 	// Used meters have usage of the customer or their keys, also under an earlier plan.
 	UsedMeters []string `protobuf:"bytes,20,rep,name=used_meters,json=usedMeters,proto3" json:"used_meters,omitempty"`
 	// Usage keys maps the digests in usage rows to the customer's API key hashes, including recently revoked ones.
-	UsageKeys     map[string]string `protobuf:"bytes,21,rep,name=usage_keys,json=usageKeys,proto3" json:"usage_keys,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
+	UsageKeys map[string]string `protobuf:"bytes,21,rep,name=usage_keys,json=usageKeys,proto3" json:"usage_keys,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
+	// Overrides that name the customer or one of their API keys, if the request asked for them.
+	// Secret values are digests.
+	Overrides     []*Override `protobuf:"bytes,22,rep,name=overrides,proto3" json:"overrides,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -738,6 +750,13 @@ func (x *GetCustomerResponse) GetUsedMeters() []string {
 func (x *GetCustomerResponse) GetUsageKeys() map[string]string {
 	if x != nil {
 		return x.UsageKeys
+	}
+	return nil
+}
+
+func (x *GetCustomerResponse) GetOverrides() []*Override {
+	if x != nil {
+		return x.Overrides
 	}
 	return nil
 }
@@ -1787,7 +1806,7 @@ var File_weir_v1_customer_proto protoreflect.FileDescriptor
 
 const file_weir_v1_customer_proto_rawDesc = "" +
 	"\n" +
-	"\x16weir/v1/customer.proto\x12\aweir.v1\x1a\x1fgoogle/protobuf/timestamp.proto\"\xa8\x04\n" +
+	"\x16weir/v1/customer.proto\x12\aweir.v1\x1a\x1fgoogle/protobuf/timestamp.proto\x1a\x14weir/v1/policy.proto\"\xa8\x04\n" +
 	"\bCustomer\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x12\n" +
 	"\x04name\x18\x02 \x01(\tR\x04name\x12A\n" +
@@ -1863,9 +1882,10 @@ const file_weir_v1_customer_proto_rawDesc = "" +
 	"\x06at_cap\x18\x06 \x03(\tR\x05atCap\"6\n" +
 	"\x0eCustomerPolicy\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x14\n" +
-	"\x05meter\x18\x02 \x01(\tR\x05meter\"$\n" +
+	"\x05meter\x18\x02 \x01(\tR\x05meter\"K\n" +
 	"\x12GetCustomerRequest\x12\x0e\n" +
-	"\x02id\x18\x01 \x01(\tR\x02id\"\xbc\x02\n" +
+	"\x02id\x18\x01 \x01(\tR\x02id\x12%\n" +
+	"\x0ewith_overrides\x18\x02 \x01(\bR\rwithOverrides\"\xed\x02\n" +
 	"\x13GetCustomerResponse\x12-\n" +
 	"\bcustomer\x18\x01 \x01(\v2\x11.weir.v1.CustomerR\bcustomer\x12\x1a\n" +
 	"\bwarnings\x18\x02 \x03(\tR\bwarnings\x12/\n" +
@@ -1873,7 +1893,8 @@ const file_weir_v1_customer_proto_rawDesc = "" +
 	"\vused_meters\x18\x14 \x03(\tR\n" +
 	"usedMeters\x12J\n" +
 	"\n" +
-	"usage_keys\x18\x15 \x03(\v2+.weir.v1.GetCustomerResponse.UsageKeysEntryR\tusageKeys\x1a<\n" +
+	"usage_keys\x18\x15 \x03(\v2+.weir.v1.GetCustomerResponse.UsageKeysEntryR\tusageKeys\x12/\n" +
+	"\toverrides\x18\x16 \x03(\v2\x11.weir.v1.OverrideR\toverrides\x1a<\n" +
 	"\x0eUsageKeysEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\xa6\x01\n" +
@@ -2013,6 +2034,7 @@ var file_weir_v1_customer_proto_goTypes = []any{
 	nil,                               // 29: weir.v1.GetCustomerResponse.UsageKeysEntry
 	nil,                               // 30: weir.v1.ListCustomersResponse.StatusesEntry
 	(*timestamppb.Timestamp)(nil),     // 31: google.protobuf.Timestamp
+	(*Override)(nil),                  // 32: weir.v1.Override
 }
 var file_weir_v1_customer_proto_depIdxs = []int32{
 	23, // 0: weir.v1.Customer.attributes:type_name -> weir.v1.Customer.AttributesEntry
@@ -2031,37 +2053,38 @@ var file_weir_v1_customer_proto_depIdxs = []int32{
 	0,  // 13: weir.v1.GetCustomerResponse.customer:type_name -> weir.v1.Customer
 	5,  // 14: weir.v1.GetCustomerResponse.status:type_name -> weir.v1.CustomerStatus
 	29, // 15: weir.v1.GetCustomerResponse.usage_keys:type_name -> weir.v1.GetCustomerResponse.UsageKeysEntry
-	0,  // 16: weir.v1.ListCustomersResponse.customers:type_name -> weir.v1.Customer
-	30, // 17: weir.v1.ListCustomersResponse.statuses:type_name -> weir.v1.ListCustomersResponse.StatusesEntry
-	4,  // 18: weir.v1.SetCustomerRequest.customer:type_name -> weir.v1.CustomerEdit
-	0,  // 19: weir.v1.SetCustomerResponse.customer:type_name -> weir.v1.Customer
-	3,  // 20: weir.v1.AddCustomerKeyResponse.key:type_name -> weir.v1.CustomerKey
-	3,  // 21: weir.v1.RemoveCustomerKeyResponse.key:type_name -> weir.v1.CustomerKey
-	4,  // 22: weir.v1.ImportCustomersRequest.customers:type_name -> weir.v1.CustomerEdit
-	22, // 23: weir.v1.ImportCustomersResponse.problems:type_name -> weir.v1.CustomerProblem
-	21, // 24: weir.v1.ImportCustomersResponse.changes:type_name -> weir.v1.CustomerChange
-	1,  // 25: weir.v1.Customer.PendingEntry.value:type_name -> weir.v1.PendingChange
-	2,  // 26: weir.v1.CustomerEdit.ScheduleEntry.value:type_name -> weir.v1.ScheduledChange
-	5,  // 27: weir.v1.ListCustomersResponse.StatusesEntry.value:type_name -> weir.v1.CustomerStatus
-	7,  // 28: weir.v1.CustomerService.GetCustomer:input_type -> weir.v1.GetCustomerRequest
-	9,  // 29: weir.v1.CustomerService.ListCustomers:input_type -> weir.v1.ListCustomersRequest
-	11, // 30: weir.v1.CustomerService.SetCustomer:input_type -> weir.v1.SetCustomerRequest
-	13, // 31: weir.v1.CustomerService.AddCustomerKey:input_type -> weir.v1.AddCustomerKeyRequest
-	15, // 32: weir.v1.CustomerService.RemoveCustomerKey:input_type -> weir.v1.RemoveCustomerKeyRequest
-	17, // 33: weir.v1.CustomerService.DeleteCustomer:input_type -> weir.v1.DeleteCustomerRequest
-	19, // 34: weir.v1.CustomerService.ImportCustomers:input_type -> weir.v1.ImportCustomersRequest
-	8,  // 35: weir.v1.CustomerService.GetCustomer:output_type -> weir.v1.GetCustomerResponse
-	10, // 36: weir.v1.CustomerService.ListCustomers:output_type -> weir.v1.ListCustomersResponse
-	12, // 37: weir.v1.CustomerService.SetCustomer:output_type -> weir.v1.SetCustomerResponse
-	14, // 38: weir.v1.CustomerService.AddCustomerKey:output_type -> weir.v1.AddCustomerKeyResponse
-	16, // 39: weir.v1.CustomerService.RemoveCustomerKey:output_type -> weir.v1.RemoveCustomerKeyResponse
-	18, // 40: weir.v1.CustomerService.DeleteCustomer:output_type -> weir.v1.DeleteCustomerResponse
-	20, // 41: weir.v1.CustomerService.ImportCustomers:output_type -> weir.v1.ImportCustomersResponse
-	35, // [35:42] is the sub-list for method output_type
-	28, // [28:35] is the sub-list for method input_type
-	28, // [28:28] is the sub-list for extension type_name
-	28, // [28:28] is the sub-list for extension extendee
-	0,  // [0:28] is the sub-list for field type_name
+	32, // 16: weir.v1.GetCustomerResponse.overrides:type_name -> weir.v1.Override
+	0,  // 17: weir.v1.ListCustomersResponse.customers:type_name -> weir.v1.Customer
+	30, // 18: weir.v1.ListCustomersResponse.statuses:type_name -> weir.v1.ListCustomersResponse.StatusesEntry
+	4,  // 19: weir.v1.SetCustomerRequest.customer:type_name -> weir.v1.CustomerEdit
+	0,  // 20: weir.v1.SetCustomerResponse.customer:type_name -> weir.v1.Customer
+	3,  // 21: weir.v1.AddCustomerKeyResponse.key:type_name -> weir.v1.CustomerKey
+	3,  // 22: weir.v1.RemoveCustomerKeyResponse.key:type_name -> weir.v1.CustomerKey
+	4,  // 23: weir.v1.ImportCustomersRequest.customers:type_name -> weir.v1.CustomerEdit
+	22, // 24: weir.v1.ImportCustomersResponse.problems:type_name -> weir.v1.CustomerProblem
+	21, // 25: weir.v1.ImportCustomersResponse.changes:type_name -> weir.v1.CustomerChange
+	1,  // 26: weir.v1.Customer.PendingEntry.value:type_name -> weir.v1.PendingChange
+	2,  // 27: weir.v1.CustomerEdit.ScheduleEntry.value:type_name -> weir.v1.ScheduledChange
+	5,  // 28: weir.v1.ListCustomersResponse.StatusesEntry.value:type_name -> weir.v1.CustomerStatus
+	7,  // 29: weir.v1.CustomerService.GetCustomer:input_type -> weir.v1.GetCustomerRequest
+	9,  // 30: weir.v1.CustomerService.ListCustomers:input_type -> weir.v1.ListCustomersRequest
+	11, // 31: weir.v1.CustomerService.SetCustomer:input_type -> weir.v1.SetCustomerRequest
+	13, // 32: weir.v1.CustomerService.AddCustomerKey:input_type -> weir.v1.AddCustomerKeyRequest
+	15, // 33: weir.v1.CustomerService.RemoveCustomerKey:input_type -> weir.v1.RemoveCustomerKeyRequest
+	17, // 34: weir.v1.CustomerService.DeleteCustomer:input_type -> weir.v1.DeleteCustomerRequest
+	19, // 35: weir.v1.CustomerService.ImportCustomers:input_type -> weir.v1.ImportCustomersRequest
+	8,  // 36: weir.v1.CustomerService.GetCustomer:output_type -> weir.v1.GetCustomerResponse
+	10, // 37: weir.v1.CustomerService.ListCustomers:output_type -> weir.v1.ListCustomersResponse
+	12, // 38: weir.v1.CustomerService.SetCustomer:output_type -> weir.v1.SetCustomerResponse
+	14, // 39: weir.v1.CustomerService.AddCustomerKey:output_type -> weir.v1.AddCustomerKeyResponse
+	16, // 40: weir.v1.CustomerService.RemoveCustomerKey:output_type -> weir.v1.RemoveCustomerKeyResponse
+	18, // 41: weir.v1.CustomerService.DeleteCustomer:output_type -> weir.v1.DeleteCustomerResponse
+	20, // 42: weir.v1.CustomerService.ImportCustomers:output_type -> weir.v1.ImportCustomersResponse
+	36, // [36:43] is the sub-list for method output_type
+	29, // [29:36] is the sub-list for method input_type
+	29, // [29:29] is the sub-list for extension type_name
+	29, // [29:29] is the sub-list for extension extendee
+	0,  // [0:29] is the sub-list for field type_name
 }
 
 func init() { file_weir_v1_customer_proto_init() }
@@ -2069,6 +2092,7 @@ func file_weir_v1_customer_proto_init() {
 	if File_weir_v1_customer_proto != nil {
 		return
 	}
+	file_weir_v1_policy_proto_init()
 	file_weir_v1_customer_proto_msgTypes[4].OneofWrappers = []any{}
 	file_weir_v1_customer_proto_msgTypes[10].OneofWrappers = []any{}
 	type x struct{}

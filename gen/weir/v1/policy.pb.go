@@ -669,7 +669,10 @@ type SetOverrideRequest struct {
 	// Remove limits a removal to the "standing" or the "temporary" override.
 	Remove string `protobuf:"bytes,2,opt,name=remove,proto3" json:"remove,omitempty"`
 	// Fill also waits until all nodes apply the override, and then refills the key's limit. It is not for quotas.
-	Fill          bool `protobuf:"varint,3,opt,name=fill,proto3" json:"fill,omitempty"`
+	Fill bool `protobuf:"varint,3,opt,name=fill,proto3" json:"fill,omitempty"`
+	// Attributes give the values by name, in place of the override's key.
+	// They must be exactly those that the policy counts by.
+	Attributes    map[string]string `protobuf:"bytes,4,rep,name=attributes,proto3" json:"attributes,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -723,6 +726,13 @@ func (x *SetOverrideRequest) GetFill() bool {
 		return x.Fill
 	}
 	return false
+}
+
+func (x *SetOverrideRequest) GetAttributes() map[string]string {
+	if x != nil {
+		return x.Attributes
+	}
+	return nil
 }
 
 // SetOverrideResponse confirms the change.
@@ -1592,11 +1602,17 @@ const file_weir_v1_policy_proto_rawDesc = "" +
 	"\x06author\x18\x05 \x01(\tR\x06author\x12\x18\n" +
 	"\amessage\x18\x06 \x01(\tR\amessage\x12-\n" +
 	"\bstanding\x18\a \x01(\v2\x11.weir.v1.OverrideR\bstanding\x12\x1a\n" +
-	"\bcustomer\x18\b \x03(\tR\bcustomer\"o\n" +
+	"\bcustomer\x18\b \x03(\tR\bcustomer\"\xfb\x01\n" +
 	"\x12SetOverrideRequest\x12-\n" +
 	"\boverride\x18\x01 \x01(\v2\x11.weir.v1.OverrideR\boverride\x12\x16\n" +
 	"\x06remove\x18\x02 \x01(\tR\x06remove\x12\x12\n" +
-	"\x04fill\x18\x03 \x01(\bR\x04fill\"I\n" +
+	"\x04fill\x18\x03 \x01(\bR\x04fill\x12K\n" +
+	"\n" +
+	"attributes\x18\x04 \x03(\v2+.weir.v1.SetOverrideRequest.AttributesEntryR\n" +
+	"attributes\x1a=\n" +
+	"\x0fAttributesEntry\x12\x10\n" +
+	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
+	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"I\n" +
 	"\x13SetOverrideResponse\x12\x1a\n" +
 	"\bwarnings\x18\x01 \x03(\tR\bwarnings\x12\x16\n" +
 	"\x06filled\x18\x02 \x01(\bR\x06filled\"\x97\x01\n" +
@@ -1680,7 +1696,7 @@ func file_weir_v1_policy_proto_rawDescGZIP() []byte {
 	return file_weir_v1_policy_proto_rawDescData
 }
 
-var file_weir_v1_policy_proto_msgTypes = make([]protoimpl.MessageInfo, 26)
+var file_weir_v1_policy_proto_msgTypes = make([]protoimpl.MessageInfo, 27)
 var file_weir_v1_policy_proto_goTypes = []any{
 	(*Revision)(nil),              // 0: weir.v1.Revision
 	(*ApplyRequest)(nil),          // 1: weir.v1.ApplyRequest
@@ -1706,61 +1722,63 @@ var file_weir_v1_policy_proto_goTypes = []any{
 	(*StatusResponse)(nil),        // 21: weir.v1.StatusResponse
 	(*NodeStatus)(nil),            // 22: weir.v1.NodeStatus
 	(*PolicyStatus)(nil),          // 23: weir.v1.PolicyStatus
-	nil,                           // 24: weir.v1.PolicyStatus.SharesEntry
-	nil,                           // 25: weir.v1.PolicyStatus.DemandEntry
-	(*timestamppb.Timestamp)(nil), // 26: google.protobuf.Timestamp
-	(*structpb.Struct)(nil),       // 27: google.protobuf.Struct
-	(*RedisShard)(nil),            // 28: weir.v1.RedisShard
+	nil,                           // 24: weir.v1.SetOverrideRequest.AttributesEntry
+	nil,                           // 25: weir.v1.PolicyStatus.SharesEntry
+	nil,                           // 26: weir.v1.PolicyStatus.DemandEntry
+	(*timestamppb.Timestamp)(nil), // 27: google.protobuf.Timestamp
+	(*structpb.Struct)(nil),       // 28: google.protobuf.Struct
+	(*RedisShard)(nil),            // 29: weir.v1.RedisShard
 }
 var file_weir_v1_policy_proto_depIdxs = []int32{
-	26, // 0: weir.v1.Revision.time:type_name -> google.protobuf.Timestamp
-	27, // 1: weir.v1.ApplyRequest.policies:type_name -> google.protobuf.Struct
+	27, // 0: weir.v1.Revision.time:type_name -> google.protobuf.Timestamp
+	28, // 1: weir.v1.ApplyRequest.policies:type_name -> google.protobuf.Struct
 	0,  // 2: weir.v1.ApplyResponse.revision:type_name -> weir.v1.Revision
 	0,  // 3: weir.v1.GetResponse.revision:type_name -> weir.v1.Revision
-	27, // 4: weir.v1.GetResponse.policies:type_name -> google.protobuf.Struct
+	28, // 4: weir.v1.GetResponse.policies:type_name -> google.protobuf.Struct
 	0,  // 5: weir.v1.HistoryResponse.revisions:type_name -> weir.v1.Revision
-	27, // 6: weir.v1.Override.numbers:type_name -> google.protobuf.Struct
-	26, // 7: weir.v1.Override.expires:type_name -> google.protobuf.Timestamp
+	28, // 6: weir.v1.Override.numbers:type_name -> google.protobuf.Struct
+	27, // 7: weir.v1.Override.expires:type_name -> google.protobuf.Timestamp
 	8,  // 8: weir.v1.Override.standing:type_name -> weir.v1.Override
 	8,  // 9: weir.v1.SetOverrideRequest.override:type_name -> weir.v1.Override
-	8,  // 10: weir.v1.ListOverridesRequest.after:type_name -> weir.v1.Override
-	8,  // 11: weir.v1.ListOverridesResponse.overrides:type_name -> weir.v1.Override
-	26, // 12: weir.v1.Token.created:type_name -> google.protobuf.Timestamp
-	26, // 13: weir.v1.Token.expires:type_name -> google.protobuf.Timestamp
-	13, // 14: weir.v1.CreateTokenRequest.token:type_name -> weir.v1.Token
-	13, // 15: weir.v1.ListTokensResponse.tokens:type_name -> weir.v1.Token
-	22, // 16: weir.v1.StatusResponse.nodes:type_name -> weir.v1.NodeStatus
-	23, // 17: weir.v1.StatusResponse.policies:type_name -> weir.v1.PolicyStatus
-	26, // 18: weir.v1.NodeStatus.last_report:type_name -> google.protobuf.Timestamp
-	28, // 19: weir.v1.NodeStatus.redis_shards:type_name -> weir.v1.RedisShard
-	24, // 20: weir.v1.PolicyStatus.shares:type_name -> weir.v1.PolicyStatus.SharesEntry
-	25, // 21: weir.v1.PolicyStatus.demand:type_name -> weir.v1.PolicyStatus.DemandEntry
-	26, // 22: weir.v1.PolicyStatus.moved:type_name -> google.protobuf.Timestamp
-	1,  // 23: weir.v1.PolicyService.Apply:input_type -> weir.v1.ApplyRequest
-	3,  // 24: weir.v1.PolicyService.Rollback:input_type -> weir.v1.RollbackRequest
-	4,  // 25: weir.v1.PolicyService.Get:input_type -> weir.v1.GetRequest
-	6,  // 26: weir.v1.PolicyService.History:input_type -> weir.v1.HistoryRequest
-	9,  // 27: weir.v1.PolicyService.SetOverride:input_type -> weir.v1.SetOverrideRequest
-	11, // 28: weir.v1.PolicyService.ListOverrides:input_type -> weir.v1.ListOverridesRequest
-	14, // 29: weir.v1.TokenService.CreateToken:input_type -> weir.v1.CreateTokenRequest
-	16, // 30: weir.v1.TokenService.ListTokens:input_type -> weir.v1.ListTokensRequest
-	18, // 31: weir.v1.TokenService.RevokeToken:input_type -> weir.v1.RevokeTokenRequest
-	20, // 32: weir.v1.StatusService.Status:input_type -> weir.v1.StatusRequest
-	2,  // 33: weir.v1.PolicyService.Apply:output_type -> weir.v1.ApplyResponse
-	2,  // 34: weir.v1.PolicyService.Rollback:output_type -> weir.v1.ApplyResponse
-	5,  // 35: weir.v1.PolicyService.Get:output_type -> weir.v1.GetResponse
-	7,  // 36: weir.v1.PolicyService.History:output_type -> weir.v1.HistoryResponse
-	10, // 37: weir.v1.PolicyService.SetOverride:output_type -> weir.v1.SetOverrideResponse
-	12, // 38: weir.v1.PolicyService.ListOverrides:output_type -> weir.v1.ListOverridesResponse
-	15, // 39: weir.v1.TokenService.CreateToken:output_type -> weir.v1.CreateTokenResponse
-	17, // 40: weir.v1.TokenService.ListTokens:output_type -> weir.v1.ListTokensResponse
-	19, // 41: weir.v1.TokenService.RevokeToken:output_type -> weir.v1.RevokeTokenResponse
-	21, // 42: weir.v1.StatusService.Status:output_type -> weir.v1.StatusResponse
-	33, // [33:43] is the sub-list for method output_type
-	23, // [23:33] is the sub-list for method input_type
-	23, // [23:23] is the sub-list for extension type_name
-	23, // [23:23] is the sub-list for extension extendee
-	0,  // [0:23] is the sub-list for field type_name
+	24, // 10: weir.v1.SetOverrideRequest.attributes:type_name -> weir.v1.SetOverrideRequest.AttributesEntry
+	8,  // 11: weir.v1.ListOverridesRequest.after:type_name -> weir.v1.Override
+	8,  // 12: weir.v1.ListOverridesResponse.overrides:type_name -> weir.v1.Override
+	27, // 13: weir.v1.Token.created:type_name -> google.protobuf.Timestamp
+	27, // 14: weir.v1.Token.expires:type_name -> google.protobuf.Timestamp
+	13, // 15: weir.v1.CreateTokenRequest.token:type_name -> weir.v1.Token
+	13, // 16: weir.v1.ListTokensResponse.tokens:type_name -> weir.v1.Token
+	22, // 17: weir.v1.StatusResponse.nodes:type_name -> weir.v1.NodeStatus
+	23, // 18: weir.v1.StatusResponse.policies:type_name -> weir.v1.PolicyStatus
+	27, // 19: weir.v1.NodeStatus.last_report:type_name -> google.protobuf.Timestamp
+	29, // 20: weir.v1.NodeStatus.redis_shards:type_name -> weir.v1.RedisShard
+	25, // 21: weir.v1.PolicyStatus.shares:type_name -> weir.v1.PolicyStatus.SharesEntry
+	26, // 22: weir.v1.PolicyStatus.demand:type_name -> weir.v1.PolicyStatus.DemandEntry
+	27, // 23: weir.v1.PolicyStatus.moved:type_name -> google.protobuf.Timestamp
+	1,  // 24: weir.v1.PolicyService.Apply:input_type -> weir.v1.ApplyRequest
+	3,  // 25: weir.v1.PolicyService.Rollback:input_type -> weir.v1.RollbackRequest
+	4,  // 26: weir.v1.PolicyService.Get:input_type -> weir.v1.GetRequest
+	6,  // 27: weir.v1.PolicyService.History:input_type -> weir.v1.HistoryRequest
+	9,  // 28: weir.v1.PolicyService.SetOverride:input_type -> weir.v1.SetOverrideRequest
+	11, // 29: weir.v1.PolicyService.ListOverrides:input_type -> weir.v1.ListOverridesRequest
+	14, // 30: weir.v1.TokenService.CreateToken:input_type -> weir.v1.CreateTokenRequest
+	16, // 31: weir.v1.TokenService.ListTokens:input_type -> weir.v1.ListTokensRequest
+	18, // 32: weir.v1.TokenService.RevokeToken:input_type -> weir.v1.RevokeTokenRequest
+	20, // 33: weir.v1.StatusService.Status:input_type -> weir.v1.StatusRequest
+	2,  // 34: weir.v1.PolicyService.Apply:output_type -> weir.v1.ApplyResponse
+	2,  // 35: weir.v1.PolicyService.Rollback:output_type -> weir.v1.ApplyResponse
+	5,  // 36: weir.v1.PolicyService.Get:output_type -> weir.v1.GetResponse
+	7,  // 37: weir.v1.PolicyService.History:output_type -> weir.v1.HistoryResponse
+	10, // 38: weir.v1.PolicyService.SetOverride:output_type -> weir.v1.SetOverrideResponse
+	12, // 39: weir.v1.PolicyService.ListOverrides:output_type -> weir.v1.ListOverridesResponse
+	15, // 40: weir.v1.TokenService.CreateToken:output_type -> weir.v1.CreateTokenResponse
+	17, // 41: weir.v1.TokenService.ListTokens:output_type -> weir.v1.ListTokensResponse
+	19, // 42: weir.v1.TokenService.RevokeToken:output_type -> weir.v1.RevokeTokenResponse
+	21, // 43: weir.v1.StatusService.Status:output_type -> weir.v1.StatusResponse
+	34, // [34:44] is the sub-list for method output_type
+	24, // [24:34] is the sub-list for method input_type
+	24, // [24:24] is the sub-list for extension type_name
+	24, // [24:24] is the sub-list for extension extendee
+	0,  // [0:24] is the sub-list for field type_name
 }
 
 func init() { file_weir_v1_policy_proto_init() }
@@ -1778,7 +1796,7 @@ func file_weir_v1_policy_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_weir_v1_policy_proto_rawDesc), len(file_weir_v1_policy_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   26,
+			NumMessages:   27,
 			NumExtensions: 0,
 			NumServices:   3,
 		},

@@ -10,7 +10,6 @@ import (
 
 	"github.com/weirhq/weir/internal/base/keyhash"
 	"github.com/weirhq/weir/internal/control/calendar"
-	"github.com/weirhq/weir/internal/control/paging"
 	"github.com/weirhq/weir/internal/model/directory"
 	"github.com/weirhq/weir/internal/model/subject"
 	"github.com/weirhq/weir/policystore"
@@ -167,41 +166,6 @@ func (s *Store) removeOverrides(ctx context.Context, rules *rules, who identity,
 		return err
 	})
 	return removed, err
-}
-
-// eachOverride visits the overrides whose key names the customer or one of their keys.
-func (s *Store) eachOverride(ctx context.Context, rules *rules, who identity, visit func(quota.Override) error) (err error) {
-	for i := range rules.set.Policies {
-		p := &rules.set.Policies[i]
-		q := policystore.OverrideQuery{Policy: p.ID, Limit: paging.Max}
-		switch {
-		case slices.Contains(p.Key, directory.KeyAttribute) && len(who.keys) > 0: // a raw key is found only by hashing each
-		case who.id == "":
-			continue
-		case calendar.ByCustomer(p):
-			q.Key = []string{who.id}
-		case slices.Contains(p.Key, directory.CustomerAttribute):
-			q.Search = who.id
-		default:
-			continue
-		}
-		for more := true; more; {
-			var list []quota.Override
-			if list, more, err = s.policies.FindOverrides(ctx, q); err != nil {
-				return err
-			}
-			for _, o := range list {
-				q.After = o
-				if !who.inOverride(p, o.Key) {
-					continue
-				}
-				if err := visit(o); err != nil {
-					return err
-				}
-			}
-		}
-	}
-	return nil
 }
 
 // usageOf is a customer's stored usage.

@@ -2,8 +2,12 @@ package policies
 
 import (
 	"context"
+	"fmt"
+	"maps"
 	"slices"
+	"strings"
 
+	"github.com/weirhq/weir/internal/control/naming"
 	"github.com/weirhq/weir/internal/model/subject"
 	"github.com/weirhq/weir/policystore"
 	"github.com/weirhq/weir/quota"
@@ -19,6 +23,33 @@ func (e *Editor) DecodeNumbers(ctx context.Context, id string, object map[string
 		return policy.DecodeNumbers(object)
 	}
 	return quota.DecodeNumbers(object)
+}
+
+// ResolveKey orders attributes as a policy's key. It refuses those that the policy does not
+// count by: in a policy that counts by plan, a customer would otherwise stand for their whole plan.
+func (e *Editor) ResolveKey(ctx context.Context, id string, attributes map[string]string) (naming.Name, error) {
+	set, err := e.Store.Newest(ctx)
+	if err != nil {
+		return naming.Name{}, err
+	}
+
+	p := set.Policy(id)
+	if p == nil {
+		return naming.Name{}, fmt.Errorf("%w: policy: there is no policy %.100q; weir policy list shows the ids", quota.ErrNotFound, id)
+	}
+
+	var pairs []string
+	for _, name := range slices.Sorted(maps.Keys(attributes)) {
+		if !slices.Contains(p.Key, name) {
+			return naming.Name{}, fmt.Errorf("%w: attributes: policy %s counts by [%s]; remove %.100q, or name another policy",
+				quota.ErrInvalid, id, strings.Join(p.Key, ", "), name)
+		}
+		if attributes[name] == "" {
+			return naming.Name{}, fmt.Errorf("%w: attributes: %s is empty; give its value", quota.ErrInvalid, name)
+		}
+		pairs = append(pairs, name+"="+attributes[name])
+	}
+	return e.Names.Resolve(ctx, id, pairs)
 }
 
 // SetOverride sets or removes an override, whose key may hold digests.

@@ -39,7 +39,31 @@ func (s Customers) GetCustomer(ctx context.Context, req *weirv1.GetCustomerReque
 		return nil, err
 	}
 	warnings, err := s.Store.Warnings(ctx, &c)
-	return &weirv1.GetCustomerResponse{Customer: shown[0], Warnings: warnings, Status: statuses[c.ID], UsedMeters: meters, UsageKeys: customers.UsageKeys(&c)}, err
+	if err != nil {
+		return nil, err
+	}
+
+	response := &weirv1.GetCustomerResponse{Customer: shown[0], Warnings: warnings, Status: statuses[c.ID], UsedMeters: meters, UsageKeys: customers.UsageKeys(&c)}
+	if req.GetWithOverrides() {
+		response.Overrides, err = s.overrides(ctx, &c)
+	}
+	return response, err
+}
+
+func (s Customers) overrides(ctx context.Context, c *directory.Customer) ([]*weirv1.Override, error) {
+	list, err := s.Store.Overrides(ctx, c)
+	if err != nil {
+		return nil, err
+	}
+
+	messages := make([]*weirv1.Override, len(list))
+	for i, o := range list {
+		messages[i], err = toOverride(&o, o.Key)
+		if err != nil {
+			return nil, err
+		}
+	}
+	return messages, nil
 }
 
 // ListCustomers returns one page of customers.

@@ -10,6 +10,7 @@ import (
 	"google.golang.org/protobuf/types/known/timestamppb"
 
 	weirv1 "github.com/weirhq/weir/gen/weir/v1"
+	"github.com/weirhq/weir/internal/control/naming"
 	"github.com/weirhq/weir/internal/control/policies"
 	"github.com/weirhq/weir/internal/rpc/auth"
 	"github.com/weirhq/weir/internal/rpc/wire"
@@ -94,7 +95,13 @@ func (p Policies) SetOverride(ctx context.Context, req *weirv1.SetOverrideReques
 	if err := wire.ValidMessage(m.GetMessage()); err != nil {
 		return nil, err
 	}
-	o := quota.Override{Policy: m.GetPolicy(), Key: m.GetKey(), Expires: instant(m.GetExpires()), Author: auth.Author(ctx), Message: m.GetMessage()}
+
+	name, err := p.overrideSubject(ctx, req)
+	if err != nil {
+		return nil, err
+	}
+
+	o := quota.Override{Policy: m.GetPolicy(), Key: name.Key, Expires: instant(m.GetExpires()), Author: auth.Author(ctx), Message: m.GetMessage()}
 	if m.GetNumbers() != nil {
 		n, err := p.DecodeNumbers(ctx, o.Policy, m.GetNumbers().AsMap())
 		if err != nil {
@@ -107,10 +114,24 @@ func (p Policies) SetOverride(ctx context.Context, req *weirv1.SetOverrideReques
 		set = p.SetAndFill
 	}
 	warnings, err := set(ctx, o, remove)
+	warnings = append(warnings, name.Warnings...)
 	if m.GetStanding() != nil { // no error, since programs send back what they have listed
 		warnings = append(warnings, "standing: is only read from lists; to change the standing override, send it by itself")
 	}
 	return &weirv1.SetOverrideResponse{Warnings: warnings, Filled: req.GetFill()}, err
+}
+
+// overrideSubject reads the key, or the attributes in its place.
+func (p Policies) overrideSubject(ctx context.Context, req *weirv1.SetOverrideRequest) (naming.Name, error) {
+	o := req.GetOverride()
+	if len(req.GetAttributes()) == 0 {
+		return naming.Name{Key: o.GetKey()}, nil
+	}
+
+	if len(o.GetKey()) > 0 {
+		return naming.Name{}, fmt.Errorf("%w: attributes: cannot be combined with the override's key; give one of them", quota.ErrInvalid)
+	}
+	return p.ResolveKey(ctx, o.GetPolicy(), req.GetAttributes())
 }
 
 // ListOverrides lists the overrides in force. Only editors get secret values, which they may have stored.

@@ -72,6 +72,7 @@ var apis = []api{{
 	more: []protoreflect.FullName{
 		"weir.v1.CustomerService.GetCustomer", "weir.v1.CustomerService.RemoveCustomerKey",
 		"weir.v1.BlockService.SetBlock", "weir.v1.BlockService.RemoveBlock", "weir.v1.UsageService.Grant", "weir.v1.UsageService.GetUsage",
+		"weir.v1.PolicyService.SetOverride",
 	},
 }}
 

@@ -61,6 +61,7 @@ var scalars = map[protoreflect.Kind]schema{
 // wellKnown are the messages that have their own JSON.
 var wellKnown = map[protoreflect.FullName]schema{
 	"google.protobuf.Timestamp": {Type: "string", Format: "date-time"},
+	"google.protobuf.Struct":    {Type: "object", Values: &schema{}},
 	"google.protobuf.Duration":  {Type: "string", Pattern: `^-?[0-9]+(\.[0-9]+)?s$`},
 }
 
