@@ -133,7 +133,7 @@ func counts(ctx context.Context, node chaos.Node) error {
 	}
 	if len(a.GetDecisions()) == 0 {
 		return fmt.Errorf("the benchmark needs its own policy. Apply it, and delete it afterwards:\n\n"+
-			"  echo '%s' | weir policy apply -f -\n  weir policy apply --delete weir-bench", benchPolicy)
+			"  echo '%s' | weir policy apply -f -\n  weir policy delete weir-bench", benchPolicy)
 	}
 	return nil
 }

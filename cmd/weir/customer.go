@@ -8,7 +8,6 @@ import (
 	"slices"
 	"strconv"
 	"strings"
-	"time"
 
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
@@ -17,14 +16,13 @@ import (
 	"github.com/weirhq/weir/gen/weir/v1/weirv1connect"
 	"github.com/weirhq/weir/internal/model/directory"
 	"github.com/weirhq/weir/internal/rpc/wire"
-	"github.com/weirhq/weir/quota"
 )
 
 const reasonHelp = "reason, for the audit log"
 
 func (c *cli) customer() *cobra.Command {
 	return group("customer", "Manage customers, their plans and their API keys",
-		c.setCustomer(), group("key", "Add and remove a customer's API keys", c.addCustomerKey(), c.removeCustomerKey()),
+		c.setCustomer(), group("key", "Add and remove a customer's API keys", c.generateCustomerKey(), c.addCustomerKey(), c.removeCustomerKey()),
 		c.importCustomers(), c.exportCustomers(), c.listCustomers(), c.showCustomer(), c.deleteCustomer())
 }
 
@@ -104,72 +102,6 @@ func readFieldFlags(flags *pflag.FlagSet, e *directory.Edit) error {
 	return nil
 }
 
-const customerKeyHelp = "the raw API key, or its API key hash; only the hash is sent and stored"
-
-// keyDigest hashes --api-key, so that a raw key never leaves this process.
-func keyDigest(key string) (string, error) {
-	if key == "" {
-		return "", exitError{misuse, errors.New("--api-key: is missing; give the key there or in WEIR_API_KEY")}
-	}
-	hash, err := directory.ParseKey(key)
-	if err != nil {
-		return "", exitError{misuse, err}
-	}
-	return hash.String(), nil
-}
-
-func (c *cli) addCustomerKey() *cobra.Command {
-	var key, message string
-	var keepEnd bool
-	cmd := c.ask("add ID --api-key KEY", "Give a customer an API key, or cancel its removal", coordinatorURL, cobra.ExactArgs(1), func(ctx context.Context, c *call, args []string) error {
-		digest, err := keyDigest(key)
-		if err != nil {
-			return err
-		}
-		a, err := c.customers().AddCustomerKey(ctx, &weirv1.AddCustomerKeyRequest{Id: args[0], ApiKey: digest, KeepEnd: keepEnd, Message: message})
-		if err != nil {
-			return err
-		}
-		c.printWarnings(a.GetWarnings())
-		text := "key " + a.GetKey().GetDigest() + " belongs to " + args[0]
-		if ends := a.GetKey().GetEnds(); ends != nil {
-			text += " until " + when(ends)
-		} else if keepEnd {
-			text += ", and never ends"
-		}
-		return c.print(a, []string{text})
-	})
-	cmd.Flags().BoolVar(&keepEnd, "keep-end", false, "end the key with the last of the customer's other keys")
-	cmd.Flags().StringVar(&key, "api-key", "", customerKeyHelp)
-	cmd.Flags().StringVarP(&message, "message", "m", "", reasonHelp)
-	return cmd
-}
-
-func (c *cli) removeCustomerKey() *cobra.Command {
-	var key, message string
-	var after time.Duration
-	cmd := c.ask("remove ID --api-key KEY", "Remove a customer's API key, at once or after a delay", coordinatorURL, cobra.ExactArgs(1), func(ctx context.Context, c *call, args []string) error {
-		digest, err := keyDigest(key)
-		if err != nil {
-			return err
-		}
-		a, err := c.customers().RemoveCustomerKey(ctx, &weirv1.RemoveCustomerKeyRequest{Id: args[0], ApiKey: digest, AfterMs: after.Milliseconds(), Message: message})
-		if err != nil {
-			return err
-		}
-		c.printWarnings(a.GetWarnings())
-		if after.Milliseconds() > 0 {
-			return c.print(a, []string{"key " + a.GetKey().GetDigest() + " ends at " + when(a.GetKey().GetEnds())})
-		}
-		return c.print(a, []string{"removed key " + a.GetKey().GetDigest()})
-	})
-	cmd.Example = "  weir customer key remove acme --api-key OLD_KEY --after 24h"
-	cmd.Flags().StringVar(&key, "api-key", "", customerKeyHelp)
-	cmd.Flags().Var(quota.DurationFlag(&after, 0), "after", "keep the key for this long, for example 24h")
-	cmd.Flags().StringVarP(&message, "message", "m", "", reasonHelp)
-	return cmd
-}
-
 const prefixOnlyNote = "note: in a directory of this size, a search matches only the start of an id or name; for an attribute, write NAME=VALUE"
 
 func (c *cli) listCustomers() *cobra.Command {
@@ -208,7 +140,7 @@ func (c *cli) showCustomer() *cobra.Command {
 		if err != nil {
 			return err
 		}
-		a, err := c.customers().GetCustomer(ctx, &weirv1.GetCustomerRequest{Id: id})
+		a, err := c.customers().GetCustomer(ctx, &weirv1.GetCustomerRequest{Id: id, WithOverrides: !denied})
 		if err != nil {
 			return err
 		}
@@ -220,7 +152,15 @@ func (c *cli) showCustomer() *cobra.Command {
 		if err != nil {
 			return err
 		}
-		return c.print(a, append(rows, statusRows(a.GetStatus())...)...)
+		if c.output == "json" {
+			return c.print(a)
+		}
+
+		used, err := c.currentUsageRows(ctx, a)
+		if err != nil {
+			return err
+		}
+		return c.print(a, slices.Concat(rows, overrideRows(a.GetOverrides()), used, statusRows(a.GetStatus()))...)
 	})
 	cmd.Flags().BoolVar(&denied, "denials", false, "show instead the approximate denials of the last 30 days, by day and policy")
 	key.register(cmd)

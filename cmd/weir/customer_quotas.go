@@ -21,6 +21,16 @@ type customerQuotas struct {
 	arguments []string
 }
 
+func newCustomerQuotas(a *weirv1.GetCustomerResponse) *customerQuotas {
+	q := &customerQuotas{id: a.GetCustomer().GetId(), used: a.GetUsedMeters()}
+	for _, p := range a.GetStatus().GetPolicies() {
+		if p.GetMeter() != "" {
+			q.quotas = append(q.quotas, p)
+		}
+	}
+	return q
+}
+
 // quotasOf reads arguments that start with a customer in place of a policy or meter. It returns nil if
 // they do not. probe asks for the first argument as a policy or meter, which wins over a customer's id.
 func (c *call) quotasOf(ctx context.Context, key *customerKey, args []string, probe func(first string) *weirv1.ResolveNameRequest) (*customerQuotas, error) {
@@ -44,14 +54,10 @@ func (c *call) quotasOf(ctx context.Context, key *customerKey, args []string, pr
 	case err != nil:
 		return nil, err
 	}
-	q := &customerQuotas{id: a.GetCustomer().GetId(), used: a.GetUsedMeters(), arguments: args}
+	q := newCustomerQuotas(a)
+	q.arguments = args
 	if notQuota != nil && args[0] == q.id {
 		q.arguments = append([]string{directory.CustomerAttribute + "=" + q.id}, args[1:]...)
-	}
-	for _, p := range a.GetStatus().GetPolicies() {
-		if p.GetMeter() != "" {
-			q.quotas = append(q.quotas, p)
-		}
 	}
 	return q, nil
 }

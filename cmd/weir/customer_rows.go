@@ -96,3 +96,13 @@ func customerRows(m *weirv1.Customer) ([][]string, error) {
 	}
 	return rows, nil
 }
+
+// overrideRows lists a temporary override before the standing one that follows it.
+func overrideRows(overrides []*weirv1.Override) (rows [][]string) {
+	for _, o := range overrides {
+		for ; o != nil; o = o.GetStanding() {
+			rows = append(rows, []string{"override", overrideText(o, o.GetCustomer())})
+		}
+	}
+	return rows
+}

@@ -3,6 +3,7 @@ package main
 import (
 	"bytes"
 	"context"
+	"encoding/json"
 	"fmt"
 	"net"
 	"net/http"
@@ -26,6 +27,7 @@ import (
 	"github.com/weirhq/weir/internal/model/denial"
 	"github.com/weirhq/weir/internal/rpc/auth"
 	services "github.com/weirhq/weir/internal/rpc/control"
+	"github.com/weirhq/weir/internal/rpc/names"
 	"github.com/weirhq/weir/internal/rpc/serve"
 	"github.com/weirhq/weir/internal/test/testenv"
 	"github.com/weirhq/weir/migrations"
@@ -34,7 +36,7 @@ import (
 	"github.com/weirhq/weir/quota"
 )
 
-// directoryServer serves CustomerService and DenialService as a coordinator without nodes does.
+// directoryServer serves the commands of weir customer as a coordinator without nodes does.
 type directoryServer struct {
 	url    string
 	tokens map[string]string // by role
@@ -60,6 +62,8 @@ func startDirectory(tb testing.TB, rows control.Rows, bounds serve.Bounds) *dire
 	require.NoError(tb, history.Store.Add(tb.Context(), []denial.Count{{Key: today, Denied: 7}}))
 	mux.Handle(weirv1connect.NewCustomerServiceHandler(services.Customers{Store: c.Customers}, bounds.Options()))
 	mux.Handle(weirv1connect.NewDenialServiceHandler(services.Denials{History: history}, bounds.Options()))
+	mux.Handle(weirv1connect.NewNameServiceHandler(names.Service{Resolver: c.Names}, bounds.Options()))
+	mux.Handle(weirv1connect.NewUsageServiceHandler(services.Usage{Ledger: c.Ledger, Names: c.Names, Customers: c.Customers, Held: c.Held}, bounds.Options()))
 	l, err := new(net.ListenConfig).Listen(tb.Context(), "tcp", "127.0.0.1:0")
 	require.NoError(tb, err)
 	stopped := make(chan error)
@@ -189,4 +193,23 @@ func startPostgresDirectory(b *testing.B) *directoryServer {
 	require.NoError(b, err)
 	b.Cleanup(pool.Close)
 	return startDirectory(b, control.InPostgres(pool), serve.CoordinatorBounds)
+}
+
+func TestAGeneratedKeyIsPrintedOnceAndKeepsTheOthers(t *testing.T) {
+	s := startMemoryDirectory(t, serve.CoordinatorBounds)
+	out, _ := s.run(t, 1, "editor", "key generate acme", "")
+	assert.Empty(t, out, "a key that was not stored is not printed")
+
+	s.run(t, 0, "editor", "set acme", "")
+	out, messages := s.run(t, 0, "editor", "key generate acme", "")
+	first := strings.TrimSpace(out)
+	assert.NotContains(t, messages, first)
+
+	var second map[string]string
+	out, _ = s.run(t, 0, "editor", "key generate acme -o json", "")
+	require.NoError(t, json.Unmarshal([]byte(out), &second))
+	assert.NotEqual(t, first, second["apiKey"])
+
+	out, _ = s.run(t, 0, "viewer", "show --api-key "+first, "")
+	assert.Contains(t, out, keyhash.Digest(second["apiKey"]))
 }

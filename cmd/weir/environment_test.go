@@ -67,7 +67,7 @@ func TestArgumentsWinOverTheKeyInTheEnvironment(t *testing.T) {
 		// The key completes arguments that name nobody, and its customer is untouched so far.
 		{1, "explain page=home", `(?s)rate +allowed +3 of 10.*tenants +allowed +3 of 10`},
 		{0, "customer show", `id +other`},
-		{0, "override set pages home -n limit=30/day", `^$`},
+		{0, "override set pages home -n limit=30/day", `^set override pages .*\n$`},
 		{0, "override list pages", `other home`},
 
 		{1, "reset customer=acme --api-key sk_other", `belongs to another customer.*\nexit code 2`},

@@ -19,7 +19,10 @@ import (
 
 	weirv1 "github.com/weirhq/weir/gen/weir/v1"
 	"github.com/weirhq/weir/gen/weir/v1/weirv1connect"
+	"github.com/weirhq/weir/internal/base/keyhash"
 	"github.com/weirhq/weir/internal/control/paging"
+	"github.com/weirhq/weir/internal/model/subject"
+	"github.com/weirhq/weir/internal/rpc/wire"
 	"github.com/weirhq/weir/quota"
 )
 
@@ -50,15 +53,15 @@ func (c *cli) overrideSet() *cobra.Command {
 			return err
 		}
 		o.Policy, o.Key = args[0], name.GetKey()
-		if fill {
-			p, err := c.policyByID(ctx, o.GetPolicy())
-			if err != nil {
-				return err
-			}
-			if p.Algorithm == quota.Quota {
-				return exitError{misuse, errors.New("--fill: a higher quota applies at once; remove the flag, or waive the usage with weir reset --policy " + p.ID)}
-			}
+
+		p, vocabulary, err := c.policyByID(ctx, o.GetPolicy())
+		if err != nil {
+			return err
 		}
+		if fill && p.Algorithm == quota.Quota {
+			return exitError{misuse, errors.New("--fill: a higher quota applies at once; remove the flag, or waive the usage with weir reset --policy " + p.ID)}
+		}
+
 		if expires != 0 {
 			o.Expires = timestamppb.New(time.Now().Add(expires))
 		}
@@ -68,13 +71,17 @@ func (c *cli) overrideSet() *cobra.Command {
 		}
 		c.noteUnhashedKey(name.GetAttributes())
 		c.printWarnings(set.GetWarnings())
-		if !fill || set.GetFilled() {
-			return nil
+		if fill && !set.GetFilled() {
+			if err := c.fillHere(ctx, node, &weirv1.ResetRequest{Policies: []string{o.GetPolicy()}, Attributes: name.GetAttributes()}); err != nil {
+				return fmt.Errorf("the override is set, but the limit was not filled: %s; repeat with --node URL", err.Error())
+			}
 		}
-		if err := c.fillHere(ctx, node, &weirv1.ResetRequest{Policies: []string{o.GetPolicy()}, Attributes: name.GetAttributes()}); err != nil {
-			return fmt.Errorf("the override is set, but the limit was not filled: %s; repeat with --node URL", err.Error())
+
+		text := "set override " + overrideText(o, shownKey(p, vocabulary, o.GetKey()))
+		if fill {
+			text += ", and filled the limit"
 		}
-		return nil
+		return c.print(set, []string{text})
 	})
 	cmd.Example = "  weir override set api-free --api-key sk_live_123 --numbers limit=1000/min,burst=200 --expires 1d --fill"
 	cmd.Flags().StringToStringVarP(&numbers, "numbers", "n", nil, "numbers that replace the policy's")
@@ -86,16 +93,37 @@ func (c *cli) overrideSet() *cobra.Command {
 	return cmd
 }
 
-func (c *call) policyByID(ctx context.Context, id string) (quota.Policy, error) {
+// overrideText describes an override in one line. key is its key without secrets.
+func overrideText(o *weirv1.Override, key []string) string {
+	text := fmt.Sprintf("%s [%s]: %s", o.GetPolicy(), keyCell(key), inline(o.GetNumbers().AsMap()))
+	if o.GetExpires() != nil {
+		text += " until " + when(o.GetExpires())
+	}
+	return text
+}
+
+// shownKey returns a key as lists show it: with the policy's networks, and digests for secrets.
+func shownKey(p *quota.Policy, vocabulary wire.Vocabulary, key []string) []string {
+	shown := slices.Clone(subject.WidenKey(p, key))
+	for i, value := range shown[:min(len(shown), len(p.Key))] {
+		if vocabulary.Secret(p.Key[i]) && value != "" && !quota.IsDigest(value) {
+			shown[i] = keyhash.Digest(value)
+		}
+	}
+	return shown
+}
+
+// policyByID returns a policy in force, and the vocabulary of all of them.
+func (c *call) policyByID(ctx context.Context, id string) (*quota.Policy, wire.Vocabulary, error) {
 	_, policies, err := c.get(ctx, &weirv1.GetRequest{})
 	if err != nil {
-		return quota.Policy{}, err
+		return nil, wire.Vocabulary{}, err
 	}
 	i := slices.IndexFunc(policies, func(p quota.Policy) bool { return p.ID == id })
 	if i < 0 {
-		return quota.Policy{}, fmt.Errorf("there is no policy %q; weir policy list shows the ids", id)
+		return nil, wire.Vocabulary{}, fmt.Errorf("there is no policy %q; weir policy list shows the ids", id)
 	}
-	return policies[i], nil
+	return &policies[i], wire.NewVocabulary(policies), nil
 }
 
 // fillHere stands in for a coordinator of release 0.3.0 or earlier, which cannot say when all nodes have an override.

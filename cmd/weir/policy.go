@@ -18,7 +18,7 @@ import (
 
 func (c *cli) policy() *cobra.Command {
 	return group("policy", "Read and change the policies",
-		c.policyApply(), c.policyGet(), c.policyList(), c.policyDiff(), c.policyHistory(), c.policyRollback(), c.policyFill(),
+		c.policyApply(), c.policyDelete(), c.policyGet(), c.policyList(), c.policyDiff(), c.policyHistory(), c.policyRollback(), c.policyFill(),
 		c.policyLint(), c.policyTest(), c.policyImport(),
 		c.local("schema", "Print the JSON Schema of policy files, for editors", func(context.Context) error { return c.printJSON(quota.Schema()) }))
 }
@@ -46,6 +46,25 @@ func (c *cli) policyApply() *cobra.Command {
 	fileFlag(cmd, &paths, "policy")
 	cmd.Flags().BoolVar(&r.Replace, "replace", false, "remove every policy that the files do not list")
 	cmd.Flags().StringSliceVar(&r.Delete, "delete", nil, "remove these policies")
+	cmd.Flags().StringVarP(&r.Message, "message", "m", "", "reason for the change, shown in the history")
+	cmd.Flags().Int64Var(&expected, "expected-revision", -1, "fail unless this is the newest revision")
+	cmd.Flags().BoolVar(&r.DryRun, "dry-run", false, "show the changes without applying them")
+	return cmd
+}
+
+func (c *cli) policyDelete() *cobra.Command {
+	r := &weirv1.ApplyRequest{}
+	var expected int64
+	cmd := c.ask("delete ID...", "Remove policies in a new revision", coordinatorURL, cobra.MinimumNArgs(1), func(ctx context.Context, c *call, args []string) error {
+		r.Delete = args
+		if expected >= 0 {
+			r.ExpectedRevision = &expected
+		}
+
+		a, err := c.policies().Apply(ctx, r)
+		return c.printApplied(a, r.GetDryRun(), err)
+	})
+
 	cmd.Flags().StringVarP(&r.Message, "message", "m", "", "reason for the change, shown in the history")
 	cmd.Flags().Int64Var(&expected, "expected-revision", -1, "fail unless this is the newest revision")
 	cmd.Flags().BoolVar(&r.DryRun, "dry-run", false, "show the changes without applying them")
