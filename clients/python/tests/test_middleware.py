@@ -1,10 +1,12 @@
 import asyncio
+import io
 import json
 import uuid
 from collections.abc import Callable, Iterator
 from http import HTTPStatus
 from pathlib import Path
 from urllib.parse import unquote
+from wsgiref.handlers import SimpleHandler
 from wsgiref.types import StartResponse, WSGIEnvironment
 
 import anyio
@@ -12,7 +14,8 @@ import httpx
 import pytest
 from conftest import PATIENT, FakeNode
 from fastapi import FastAPI
-from fastapi.responses import JSONResponse
+from fastapi.middleware.gzip import GZipMiddleware
+from fastapi.responses import JSONResponse, StreamingResponse
 from flask import Flask
 
 import weir
@@ -252,8 +255,10 @@ def test_render_keeps_the_headers(fake: FakeNode, via: Callable) -> None:
 
 
 @pytest.mark.parametrize("interface", ["wsgi", "asgi"])
-def test_only_the_last_byte_waits_for_a_release_that_hangs(fake: FakeNode, interface: str) -> None:
+def test_only_the_last_chunk_waits_for_a_release_that_hangs(fake: FakeNode, interface: str) -> None:
     fake.replies["Check"] = (200, {"allowed": True, "holder": "h", "leaseMs": "600000"})
+    chunks = [b"do", b"ne"]
+    sized = {"Content-Length": "4"}
     pieces = []
     errors = []
 
@@ -266,20 +271,47 @@ def test_only_the_last_byte_waits_for_a_release_that_hangs(fake: FakeNode, inter
             fake.answering.set()
 
     async def send(event: dict) -> None:
-        if "body" in event:
+        if event.get("body"):
             deliver(event["body"])
 
     async def serve() -> None:
         async with weir.AsyncClient(fake.url, timeout=PATIENT, on_error=errors.append) as client:
-            scope = {"type": "http", "path": "/", "headers": []}
-            await weir.ASGIMiddleware(JSONResponse(None), client)(scope, None, send)
+            scope = {"type": "http", "path": "/", "headers": [], "asgi": {"spec_version": "2.4"}}
+            await weir.ASGIMiddleware(StreamingResponse(chunks, headers=sized), client)(scope, None, send)
 
     if interface == "asgi":
         asyncio.run(serve())
     else:
         with weir.Client(fake.url, timeout=PATIENT, on_error=errors.append) as client:
-            body = weir.WSGIMiddleware(Flask.response_class("null"), client)({"REQUEST_METHOD": "GET"}, lambda *_: None)
+            app = weir.WSGIMiddleware(Flask.response_class(chunks, headers=sized), client)
+            body = app({"REQUEST_METHOD": "GET"}, lambda *_: None)
             for piece in body:
                 deliver(piece)
             body.close()
-    assert (pieces, fake.methods(), errors) == ([b"nul", b"l"], ["Check", "Release"], [])
+    assert (pieces, fake.methods(), errors) == (chunks, ["Check", "Release"], [])
+
+
+@pytest.mark.anyio
+async def test_a_compressed_body_keeps_its_length(fake: FakeNode) -> None:
+    fake.replies["Check"] = (200, {"allowed": True, "holder": "h", "leaseMs": "600000"})
+    async with weir.AsyncClient(fake.url, timeout=PATIENT) as client:
+        app = GZipMiddleware(weir.ASGIMiddleware(JSONResponse("x" * 1000), client))
+        response = await httpx.AsyncClient(transport=httpx.ASGITransport(app)).get("http://app.invalid")
+
+    assert response.headers["Content-Encoding"] == "gzip"
+    assert int(response.headers["Content-Length"]) == response.num_bytes_downloaded
+
+
+def test_a_wsgi_server_can_measure_a_body_of_one_piece(fake: FakeNode) -> None:
+    def app(_: WSGIEnvironment, start: StartResponse) -> list[bytes]:
+        start("200 OK", [])
+        return [b"done"]
+
+    fake.replies["Check"] = (200, {"allowed": True, "holder": "h", "leaseMs": "600000"})
+    sent = io.BytesIO()
+    server = SimpleHandler(io.BytesIO(), sent, io.StringIO(), {"REQUEST_METHOD": "GET", "SERVER_PROTOCOL": "HTTP/1.1"})
+    with weir.Client(fake.url, timeout=PATIENT) as client:
+        server.run(weir.WSGIMiddleware(app, client))
+
+    assert sent.getvalue().endswith(b"Content-Length: 4\r\n\r\ndone")
+    assert fake.methods() == ["Check", "Release"]

@@ -11,6 +11,7 @@ import socket
 import sys
 import threading
 from collections.abc import Callable
+from contextlib import closing
 from http.server import BaseHTTPRequestHandler, HTTPServer
 from unittest.mock import create_autospec
 
@@ -21,10 +22,14 @@ import weir
 
 class Node(BaseHTTPRequestHandler):
     def do_POST(self) -> None:
-        self.rfile.read(int(self.headers["Content-Length"]))
+        message = json.loads(self.rfile.read(int(self.headers["Content-Length"])))
+        answer = {"allowed": True, "decisions": [{"policy": "api", "allowed": True}]}
+        if message["attributes"].get("route") == "GET /export":
+            answer["holder"] = message["holder"]  # a concurrency limit matches
+
         self.send_response_only(200)
         self.end_headers()
-        self.wfile.write(json.dumps({"allowed": True, "decisions": [{"policy": "api", "allowed": True}]}).encode())
+        self.wfile.write(json.dumps(answer).encode())
 
 
 async def echo(_scope: dict, receive: Callable, send: Callable) -> None:
@@ -51,6 +56,31 @@ async def uvicorn_keeps_its_parser(node: str) -> None:
     await serving
     assert (response.status_code, response.text) == (200, "{}"), "the request lost its body"
     assert server.config.http_protocol_class.__name__ == "H11Protocol"
+
+
+async def outer_asgi_middleware_reads_a_whole_body(node: str) -> None:
+    async def export(_scope: dict, _receive: Callable, send: Callable) -> None:
+        await send({"type": "http.response.start", "status": 200, "headers": [(b"content-length", b"2")]})
+        await send({"type": "http.response.body", "body": b"[]"})
+
+    async def read_json(event: dict) -> None:
+        if event["type"] == "http.response.body":
+            bodies.append(json.loads(event["body"]))
+
+    bodies = []
+    async with weir.AsyncClient(node, timeout=30, fail_closed=True) as client:
+        await weir.ASGIMiddleware(export, client)({"type": "http", "path": "/export", "headers": []}, None, read_json)
+    assert bodies == [[]]
+
+
+def outer_wsgi_middleware_reads_a_whole_body(node: str) -> None:
+    def export(_: dict, start: Callable) -> list[bytes]:
+        start("200 OK", [("Content-Length", "2")])
+        return [b"[]"]
+
+    app = weir.WSGIMiddleware(export, weir.Client(node, timeout=30, fail_closed=True))
+    with closing(app({"REQUEST_METHOD": "GET", "PATH_INFO": "/export"}, lambda *_: None)) as body:
+        assert [json.loads(chunk) for chunk in body] == [[]]
 
 
 def a_mock_decides(allowed: bool) -> None:
@@ -82,6 +112,8 @@ def after(node: str) -> None:
         assert {name: v for name, v in dataclasses.asdict(value).items() if v} == stored
 
     asyncio.run(uvicorn_keeps_its_parser(node))
+    asyncio.run(outer_asgi_middleware_reads_a_whole_body(node))
+    outer_wsgi_middleware_reads_a_whole_body(node)
     for allowed in False, True:
         a_mock_decides(allowed)
 

@@ -30,25 +30,19 @@ class Admission:
         self._freeing: threading.Thread | None = None
 
     def stream(self, body: Iterable[bytes]) -> Iterator[bytes]:
-        """Pass a body on, and free the slots before its last byte or the server's terminator."""
+        """Pass a body on, and free the slots before its last chunk or the server's terminator."""
         try:
             for chunk in body:
-                yield from self.pieces(chunk)
+                self.before_sending(chunk)
+                yield chunk
         except Exception:
             self.progress.fail()
             raise
         self.free_slots()
 
-    def pieces(self, chunk: bytes) -> Iterator[bytes]:
-        last = self.progress.advance(chunk)
-        if last is None or not self._result._holds_slots:
-            yield chunk
-            return
-
-        if last:
-            yield chunk[:last]
-        self.free_slots()
-        yield chunk[last:]
+    def before_sending(self, chunk: bytes) -> None:
+        if self.progress.advance(chunk):
+            self.free_slots()
 
     def free_slots(self) -> None:
         """Begin the release, and wait briefly for it."""

@@ -97,17 +97,10 @@ class AsyncAdmission:
                 await self._send(event)
 
     async def _send_body(self, event: Event) -> None:
-        body = event.get("body", b"")
-        held_from = self._progress.advance(body)
-        if not event.get("more_body"):
+        complete = self._progress.advance(event.get("body", b""))
+        if complete or not event.get("more_body"):
             self._progress.keep_status()
-            held_from = len(body) if held_from is None else held_from
-
-        if self._slots and held_from is not None:
-            if held_from:
-                await self._send({**event, "body": body[:held_from], "more_body": True})
             await self._free_slots()
-            event = {**event, "body": body[held_from:]}
         await self._send(event)
 
     async def _free_slots(self) -> None:

@@ -23,16 +23,13 @@ class Progress:
         else:
             self.left = int(content_length) if content_length and content_length.isdigit() else None
 
-    def advance(self, chunk: bytes) -> int | None:
-        """Count a chunk of the body. If it completes the response, return the position of the last byte."""
+    def advance(self, chunk: bytes) -> bool:
+        """Count a chunk of the body, and return whether it completes the response."""
         if chunk:
             self.keep_status()
-        if self.left is None:
-            return None
-
-        expected = self.left
-        self.left = max(0, expected - len(chunk))
-        return None if self.left else max(0, expected - 1)
+        if self.left is not None:
+            self.left = max(0, self.left - len(chunk))
+        return self.left == 0
 
     def keep_status(self) -> None:
         """Let no later exception change the status."""

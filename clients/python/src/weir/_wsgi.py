@@ -87,7 +87,7 @@ class WSGIMiddleware:
             write = start_response(status, headers, exc_info)
             length = next((value for name, value in headers if name.lower() == "content-length"), None)
             admission.progress.start(int(status[:3]), length)
-            return partial(_write_pieces, admission, write)
+            return partial(_write, admission, write)
 
         admission.progress.status = 500  # the server's answer if the application starts no response
         with ExitStack() as cleanup:
@@ -99,6 +99,10 @@ class WSGIMiddleware:
                 raise
             if hasattr(body, "close"):
                 cleanup.callback(body.close)
+
+            if isinstance(body, list | tuple) and len(body) == 1:
+                admission.progress.left = len(body[0])
+                return _OnePieceBody(admission.stream(body), cleanup.pop_all().close)
             return _Body(admission.stream(body), cleanup.pop_all().close)
 
     def _refuse(
@@ -142,9 +146,9 @@ def _header(environ: WSGIEnvironment, name: str) -> list[bytes]:
     return [value.encode("latin-1")] if value else []
 
 
-def _write_pieces(admission: Admission, write: _Write, chunk: bytes) -> None:
-    for piece in admission.pieces(chunk):
-        write(piece)
+def _write(admission: Admission, write: _Write, chunk: bytes) -> None:
+    admission.before_sending(chunk)
+    write(chunk)
 
 
 @dataclass
@@ -156,6 +160,13 @@ class _Body:
 
     def __iter__(self) -> Iterator[bytes]:
         return iter(self.chunks)
+
+
+class _OnePieceBody(_Body):
+    """A server may add Content-Length to a body whose length is 1."""
+
+    def __len__(self) -> int:
+        return 1
 
 
 def _respond(refusal: _refusal.Refusal, access: Access, start_response: StartResponse) -> list[bytes]:

@@ -101,12 +101,9 @@ async def _astream(admission: Admission, body: AsyncIterable[bytes]) -> AsyncIte
     free_slots = sync_to_async(admission.free_slots)
     try:
         async for chunk in body:
-            last = admission.progress.advance(chunk)
-            if last:
-                yield chunk[:last]
-            if last is not None:
+            if admission.progress.advance(chunk):
                 await free_slots()
-            yield chunk[last:]
+            yield chunk
     except Exception:
         admission.progress.fail()
         await sync_to_async(_close_admissions)()
