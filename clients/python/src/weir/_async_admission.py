@@ -35,12 +35,14 @@ class AsyncAdmission:
         self._access = access
         self._progress = _progress.Progress(scope.get("method", "GET"))
         self._headers: list[tuple[bytes, bytes]] = []
+        self._clients: list[AsyncClient] = []
         self._refunds: list[Callable[[int], Awaitable[None]]] = []
         self._slots: AsyncExitStack | None = None
         self._freeing: asyncio.Task[None] | None = None
 
     async def add(self, client: AsyncClient, result: Result, refund: _Refund | None, *, has_costs: bool) -> None:
         self._headers += encode(result.headers)
+        self._clients.append(client)
         if refund and self._scope["type"] == "http":
             self._refunds.append(partial(_give_back, client, result, refund, has_costs=has_costs))
         if result._holds_slots:
@@ -54,12 +56,20 @@ class AsyncAdmission:
             self._progress.fail()
             raise
         finally:
-            if self._slots:
-                self._freeing = self._freeing or asyncio.create_task(self._slots.aclose())
-                await asyncio.shield(self._freeing)
-            if status := self._progress.status:
-                for refund in self._refunds:
-                    await refund(status)
+            if self._slots or self._refunds:
+                finishing = asyncio.create_task(self._finish())  # it outlives a cancelled request
+                for client in self._clients:
+                    client._track(finishing)
+                await asyncio.shield(finishing)
+
+    async def _finish(self) -> None:
+        if self._slots:
+            self._freeing = self._freeing or asyncio.create_task(self._slots.aclose())
+            await self._freeing
+
+        if status := self._progress.status:
+            for refund in self._refunds:
+                await refund(status)
 
     async def _forward(self, event: Event) -> None:
         if event["type"] in _RESPONSE_STARTS:

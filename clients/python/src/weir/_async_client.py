@@ -1,8 +1,8 @@
 """The asyncio client."""
 
 import asyncio
-from collections.abc import AsyncIterator, Awaitable, Callable, Mapping
-from contextlib import AsyncExitStack, asynccontextmanager, suppress
+from collections.abc import AsyncIterator, Awaitable, Callable, Coroutine, Mapping
+from contextlib import AsyncExitStack, ExitStack, asynccontextmanager, suppress
 from dataclasses import dataclass, field
 from typing import Self
 
@@ -27,7 +27,8 @@ class _LoopState:
     transports: dict[Node, AsyncTransport]
     clock: LoopClock
     gate: AsyncGate
-    undoing: set[asyncio.Task[None]] = field(default_factory=set)
+    background: set[asyncio.Task[object]] = field(default_factory=set)
+    """Corrections and releases, which go on if their caller is cancelled."""
 
 
 class AsyncClient(BaseClient[asyncio.AbstractEventLoop, _LoopState]):
@@ -107,33 +108,85 @@ class AsyncClient(BaseClient[asyncio.AbstractEventLoop, _LoopState]):
         """Replace a check's estimate with the true cost. Costs that are left out stay as charged.
 
         A check can be settled or refunded once. After UnavailableError, it is safe to repeat the call.
+        Like `refund` and `release`, the call goes on if its task is cancelled.
         """
-        with result._charge.correcting(result.allowed):
-            return self._corrected(await self._call("Settle", result._charge.settlement(cost, costs or {})))
+        return await self._correct(result, "Settle", result._charge.settlement(cost, costs or {}))
 
     async def refund(self, result: Result) -> list[Correction]:
         """Return what a check was charged, under the same conditions as `settle`."""
-        with result._charge.correcting(result.allowed):
-            return [] if result.error else self._corrected(await self._call("Refund", result._charge.refund()))
+        if result.error:
+            with result._charge.correcting(result.allowed):
+                return []
+        return await self._correct(result, "Refund", result._charge.refund())
 
     async def release(self, result: Result) -> None:
         """Free the concurrency slots that `check` or `acquire` took, if any."""
         if result._charge.renewal_interval:
-            with self._reporting("slot stays taken until its lease ends"):
-                await self._call("Release", result._charge.slots())
+            await self._shielded(self._release(result._charge))
 
     async def aclose(self) -> None:
-        """Wait until cancelled checks are undone, and close the idle connections."""
-        state = self._state()
-        await asyncio.gather(*state.undoing, return_exceptions=True)
-        for transport in state.transports.values():
-            await transport.aclose()
+        """Wait for the calls of cancelled tasks, and close the idle connections."""
+        await asyncio.shield(self._close())
 
     async def __aenter__(self) -> Self:
         return self
 
     async def __aexit__(self, *_: object) -> None:
         await self.aclose()
+
+    async def _close(self) -> None:
+        state = self._state()
+        while state.background:
+            await asyncio.wait(state.background)
+
+        for transport in state.transports.values():
+            await transport.aclose()
+
+    def _track(self, task: asyncio.Task[object]) -> None:
+        """Keep a task from the garbage collector, and make `aclose` wait for it."""
+        background = self._state().background
+        background.add(task)
+        task.add_done_callback(background.discard)
+
+    async def _shielded(self, work: Coroutine[object, object, None]) -> None:
+        """Let work outlive its caller. Under anyio, every await of a cancelled task raises."""
+        task = asyncio.create_task(work)
+        self._track(task)
+        await asyncio.shield(task)
+
+    async def _correct(self, result: Result, method: Method, message: Message) -> list[Correction]:
+        charge = result._charge
+        if charge.unawaited == message:  # a retry after a timeout, which the node applies once
+            charge.unawaited = None
+            charge.corrected = False
+
+        # The check counts as corrected before the task starts, so middleware cannot refund it too.
+        correcting = ExitStack()
+        correcting.enter_context(charge.correcting(result.allowed))
+
+        async def send() -> list[Correction]:
+            with correcting:
+                return self._corrected(await self._call(method, message))
+
+        task = asyncio.create_task(send())
+        self._track(task)
+        try:
+            await asyncio.wait([task])
+        except asyncio.CancelledError:
+            charge.unawaited = message
+            task.add_done_callback(self._report_unawaited)
+            raise
+        return task.result()
+
+    def _report_unawaited(self, correction: asyncio.Task[list[Correction]]) -> None:
+        with self._reporting("a cancelled request may stay charged at its estimate"):
+            if correction.cancelled():
+                raise UnavailableError("the event loop ended during a correction; await client.aclose() at shutdown")
+            correction.result()
+
+    async def _release(self, charge: Charge) -> None:
+        with self._reporting("slot stays taken until its lease ends"):
+            await self._call("Release", charge.slots())
 
     def _check(self, charge: Charge, message: Message, request_id: str | None) -> Awaitable[Result]:
         if request_id:  # a retry with this id would share the slots
@@ -154,9 +207,7 @@ class AsyncClient(BaseClient[asyncio.AbstractEventLoop, _LoopState]):
         try:
             return await self._result(charge, call.response())
         except asyncio.CancelledError:
-            task = asyncio.create_task(self._undo(charge, call, undo))
-            self._state().undoing.add(task)
-            task.add_done_callback(self._state().undoing.discard)
+            self._track(asyncio.create_task(self._undo(charge, call, undo)))
             raise
 
     async def _undo(self, charge: Charge, call: AsyncCall, undo: Callable[[Result], Awaitable[None]]) -> None:
@@ -174,7 +225,7 @@ class AsyncClient(BaseClient[asyncio.AbstractEventLoop, _LoopState]):
             async with self._renewing(result):
                 await asyncio.sleep(result.wait)
         except asyncio.CancelledError:
-            await asyncio.shield(self._abandon(result))
+            await self._shielded(self._abandon(result))
             raise
 
     @asynccontextmanager
@@ -187,7 +238,7 @@ class AsyncClient(BaseClient[asyncio.AbstractEventLoop, _LoopState]):
         try:
             yield await stack.enter_async_context(self._renewing(result))
         finally:
-            await asyncio.shield(stack.aclose())  # frameworks on anyio cancel every await of a cancelled task
+            await self._shielded(stack.aclose())
 
     @asynccontextmanager
     async def _renewing(self, result: Result) -> AsyncIterator[Slot]:

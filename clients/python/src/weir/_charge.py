@@ -26,6 +26,8 @@ class Charge:
     response: _wire.Response | None = None
     corrected: bool = False
     look: bool = False
+    unawaited: Message | None = None
+    """A correction whose caller was cancelled, and so never learnt its outcome."""
 
     def __post_init__(self) -> None:
         _validate_costs(self.cost, self.costs)
