@@ -3,8 +3,10 @@
 package clients_test
 
 import (
+	"maps"
 	"os"
 	"path/filepath"
+	"slices"
 	"strconv"
 	"strings"
 	"syscall"
@@ -22,6 +24,23 @@ const (
 	djangoWSGI = "gunicorn shop.wsgi --threads 20 --bind 127.0.0.1:$PORT"
 	djangoASGI = "uvicorn shop.asgi:application --port $PORT"
 )
+
+// shopSettings is what a project with token authentication and allauth has before it adds Weir.
+const shopSettings = `
+INSTALLED_APPS += ["rest_framework", "rest_framework.authtoken", "allauth", "allauth.account"]
+MIDDLEWARE += ["allauth.account.middleware.AccountMiddleware"]
+REST_FRAMEWORK = {"DEFAULT_AUTHENTICATION_CLASSES": ["rest_framework.authentication.TokenAuthentication"]}
+ACCOUNT_LOGIN_METHODS = {"username", "email"}
+ACCOUNT_EMAIL_VERIFICATION = "none"
+PASSWORD_HASHERS = ["django.contrib.auth.hashers.MD5PasswordHasher"]
+DATABASES["default"]["OPTIONS"] = {"timeout": 60, "transaction_mode": "IMMEDIATE"}
+`
+
+const shopPolicies = `
+  - { id: orders, match: { route: /orders }, key: user, limit: 2/day, onStoreFailure: local }
+  - { id: orders-address, match: { route: /orders }, key: ip, limit: 10/day, onStoreFailure: local }
+  - { id: login, match: { action: login }, key: [ip, username], limit: 5/day, onStoreFailure: local }
+`
 
 // serveDjango starts a new project with the user anna, after appending code to its files.
 func serveDjango(t *testing.T, server, policies string, appended map[string]string) (address string) {
@@ -46,14 +65,45 @@ func serveDjango(t *testing.T, server, policies string, appended map[string]stri
 	return "127.0.0.1:" + port
 }
 
+// TestInteropDjangoSettings appends the recipes of both guides to one project.
 func TestInteropDjangoSettings(t *testing.T) {
 	t.Parallel()
 	page := python.guide(t)
-	address := serveDjango(t, djangoASGI, page.Blocks(t, "yaml")[0], map[string]string{
-		"settings.py": page.Section(t, "Django").Blocks(t, "python")[0],
-		"urls.py":     `from django.http import HttpResponse; urlpatterns = [path("reports", lambda _: HttpResponse())]`,
+	login := guide.Read(t, "../docs/guides/protect-a-login.md")
+	recipes := slices.Concat(
+		page.Section(t, "Django").Blocks(t, "python"),
+		page.Section(t, "Django REST framework").Blocks(t, "python"),
+		login.Section(t, "Django").Blocks(t, "python"),
+	)
+
+	address := serveDjango(t, djangoASGI, page.Blocks(t, "yaml")[0]+shopPolicies, map[string]string{
+		"settings.py": shopSettings + strings.Join(recipes, ""),
+		"urls.py":     string(guide.Read(t, "testdata/shop_urls.py")),
 	})
 	page.Section(t, "Try it").Replace("localhost:8000", address).Run(t)
+
+	t.Run("tokens", func(t *testing.T) {
+		t.Parallel()
+		for _, user := range []string{"ben", "cleo"} {
+			key := run(t, shell(t, t.TempDir(), "curl -s "+address+"/sign-up/"+user))
+			assert.Equal(t, map[string]int{"200": 2, "429": 1}, tallyStatuses(t, 3, address+"/orders", "-H", "Authorization: Token "+key))
+		}
+
+		// The users took 6 of the address's 10 requests.
+		assert.Equal(t, map[string]int{"401": 4, "429": 6}, tallyStatuses(t, 10, address+"/orders", "-H", "Authorization: Token wrong"))
+	})
+
+	t.Run("allauth", func(t *testing.T) {
+		t.Parallel()
+		csrf := strings.Repeat("a", 32)
+		logIn := func(times int, form string) map[string]int {
+			return tallyStatuses(t, times, address+"/accounts/login/", "-H", "Cookie: csrftoken="+csrf, "-H", "X-CSRFToken: "+csrf, "-d", form)
+		}
+
+		assert.Equal(t, map[string]int{"302": 1}, logIn(1, "login=a@example.com&password=demo"))
+		assert.Equal(t, map[string]int{"200": 3}, logIn(3, "login=Anna&password=guess"))
+		assert.Equal(t, map[string]int{"200": 2, "429": 1}, logIn(3, "login=A@example.com&password=guess"))
+	})
 }
 
 func TestInteropDjangoAdmin(t *testing.T) {
@@ -63,12 +113,15 @@ func TestInteropDjangoAdmin(t *testing.T) {
 		"settings.py": page.Section(t, "Django").Blocks(t, "python")[0],
 		"urls.py":     `urlpatterns = [path("staff/", admin.site.urls)]`,
 	}
+	lockoutThenLimits := maps.Clone(lockout)
+	lockoutThenLimits["settings.py"] += python.guide(t).Section(t, "Django").Blocks(t, "python")[0]
+
 	for name, c := range map[string]struct {
 		server, form string
 		appended     map[string]string
 	}{
 		"WSGI":         {djangoWSGI, "/staff/login/", lockout},
-		"ASGI":         {djangoASGI, "/staff/login/", lockout},
+		"ASGI":         {djangoASGI, "/staff/login/", lockoutThenLimits},
 		"older recipe": {djangoWSGI, "/admin/login/", map[string]string{"wsgi.py": string(guide.Read(t, "testdata/admin_wsgi.py"))}},
 	} {
 		t.Run(name, func(t *testing.T) {

@@ -23,7 +23,7 @@ task_test() {
 	need chromium chromium
 	need_postgres
 	use envoy workerd
-	prepare flit_core pytest openapi-spec-validator httptools fastapi uvicorn flask django gunicorn gevent
+	prepare flit_core pytest openapi-spec-validator httptools fastapi uvicorn flask django djangorestframework django-allauth gunicorn gevent
 	install_packages
 	go test -tags interop -count=1 -timeout 20m -run TestInterop ./clients "$@"
 }

@@ -13,6 +13,7 @@ import pytest
 
 import weir
 from weir import _reader
+from weir.testing import AsyncFakeClient, FakeClient
 
 T = TypeVar("T")
 PATIENT = 30
@@ -105,6 +106,37 @@ def anyio_backend() -> str:
 @pytest.fixture(params=["httptools", "h11"])
 def parser(request: pytest.FixtureRequest, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(_reader, "_HAS_HTTPTOOLS", request.param == "httptools")
+
+
+class _Counting:
+    """Makes a fake answer like a node with one limit for each stage, and one for checks without."""
+
+    def __init__(self, **remaining: int) -> None:
+        super().__init__()
+        self.remaining = {"address": 9, "plan": 5, "all": 5} | remaining
+
+    def stages(self) -> list[str]:
+        return [check.attributes.get("weir.stage", "all") for check in self.checks]
+
+    def _answer(self, method: str, message: dict) -> dict:
+        answer = super()._answer(method, message)
+        if method != "Check":
+            return answer
+
+        stage = self.stages()[-1]
+        if answer["allowed"]:
+            self.remaining[stage] -= 1
+        left = self.remaining[stage]
+        headers = {"RateLimit": f"{stage};r={left}", "RateLimit-Policy": stage, "RateLimit-Remaining": str(left)}
+        return answer | {"headers": [{"name": name, "value": value} for name, value in headers.items()]}
+
+
+class Counting(_Counting, FakeClient):
+    pass
+
+
+class AsyncCounting(_Counting, AsyncFakeClient):
+    pass
 
 
 class Blocking(AbstractContextManager):

@@ -34,7 +34,10 @@ async def time_out(work: Work) -> None:
 async def test_a_cancelled_call_arrives(fake: FakeNode, cancel: Callable, method: str, options: dict) -> None:
     fake.replies["Check"] = (200, SLOT)
     async with weir.AsyncClient(fake.url, timeout=PATIENT) as client:
-        await cancel(partial(getattr(client, method), await client.check({}), **options))
+        result = await client.check({})
+        await client.aclose()  # on an idle connection, the call would leave before the cancellation
+
+        await cancel(partial(getattr(client, method), result, **options))
         await cancel(client.aclose)
 
     assert fake.methods() == ["Check", method.title()]

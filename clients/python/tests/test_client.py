@@ -4,6 +4,7 @@ import signal
 import ssl
 import threading
 import time
+import uuid
 from concurrent.futures import ThreadPoolExecutor
 
 import pytest
@@ -46,6 +47,20 @@ def test_check_settle_and_refund(connect: Connect, node: str, user: str) -> None
 def test_an_invalid_check_never_fails_open(connect: Connect, node: str, value: str, cost: int) -> None:
     with pytest.raises(weir.InvalidRequestError):
         connect(node).check({"user": value}, cost=cost)
+
+
+def test_a_uuid_counts_as_its_text(connect: Connect, node: str, user: str) -> None:
+    client = connect(node)
+    search = {"api": "search", "user": uuid.UUID(user)}
+    client.settle(client.check(search), cost=3)
+    client.acquire(search)
+
+    assert client.look(search).remaining == client.look(search | {"user": user}).remaining == 26
+
+
+def test_a_uuid_names_a_customer(fake: FakeNode, user: str) -> None:
+    weir.Manager(fake.url, timeout=PATIENT).block(uuid.UUID(user))
+    assert fake.calls[0][1]["value"] == user
 
 
 def test_hold_excludes_others_and_releases_after_an_error(connect: Connect, node: str, user: str) -> None:

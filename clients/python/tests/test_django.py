@@ -1,13 +1,17 @@
 """weir.django as a project's own tests see it: with Django's test client and the fake."""
 
+import uuid
 from collections.abc import Iterator
 
 import django
+import httpx
 import pytest
-from conftest import PATIENT, FakeNode
+from conftest import PATIENT, Counting, FakeNode
 from django.conf import settings
 from django.contrib import auth
 from django.core import checks, management
+from django.core.cache import cache
+from django.core.wsgi import get_wsgi_application
 from django.http import HttpRequest, HttpResponse
 from django.test import Client, override_settings
 from django.urls import path
@@ -20,6 +24,9 @@ OWN = [
     "django.contrib.sessions.middleware.SessionMiddleware",
     "django.contrib.auth.middleware.AuthenticationMiddleware",
 ]
+UPDATE_CACHE = "django.middleware.cache.UpdateCacheMiddleware"
+FETCH_CACHE = "django.middleware.cache.FetchFromCacheMiddleware"
+ADDRESS = "weir.django.AddressLimitMiddleware"
 RATE_LIMIT = "weir.django.RateLimitMiddleware"
 LOCKOUT = "weir.django.LockoutMiddleware"
 BACKENDS = ["weir.django.LockoutBackend", "django.contrib.auth.backends.ModelBackend"]
@@ -32,13 +39,18 @@ def log_in(request: HttpRequest) -> HttpResponse:
     return HttpResponse(status=200 if user else 401)
 
 
-urlpatterns = [path("login", log_in)]
+urlpatterns = [
+    path("login", log_in),
+    path("public", lambda request: HttpResponse(str(uuid.uuid4()))),
+    path("private", lambda request: HttpResponse(request.user.username)),
+]
 
 
 @pytest.fixture(scope="module", autouse=True)
 def project() -> None:
     settings.configure(
         ROOT_URLCONF=__name__,
+        ALLOWED_HOSTS=["testserver"],
         SECRET_KEY="test",
         DATABASES={"default": {"ENGINE": "django.db.backends.sqlite3", "NAME": ":memory:"}},
         PASSWORD_HASHERS=["django.contrib.auth.hashers.MD5PasswordHasher"],
@@ -103,6 +115,88 @@ def test_a_lockout_without_a_policy_is_logged(fake: FakeNode, caplog: pytest.Log
     assert "logins are not limited" in caplog.text
 
 
+def test_only_a_view_that_reads_the_user_varies_by_cookie(limiter: FakeClient) -> None:
+    browser = Client()
+    for name in "", "anna":
+        assert "Vary" not in browser.get("/public")
+        private = browser.get("/private")
+        assert (private.text, private["Vary"]) == (name, "Cookie")
+        browser.force_login(auth.get_user_model().objects.get())
+
+    assert [check.attributes.get("user") for check in limiter.checks] == [None, None, "1", "1"]
+
+
+@pytest.mark.parametrize(
+    ("first", "header"),
+    [
+        ([UPDATE_CACHE], "all;r=3"),
+        ([ADDRESS, UPDATE_CACHE], "plan;r=3, address;r=7"),
+        ([UPDATE_CACHE, ADDRESS], "plan;r=3, address;r=7"),
+    ],
+)
+def test_a_cached_page_has_its_own_callers_headers(first: list[str], header: str) -> None:
+    cache.clear()
+    with override_settings(MIDDLEWARE=[*first, *OWN, RATE_LIMIT, FETCH_CACHE], WEIR={"CLIENT": Counting()}):
+        fresh, cached = (Client().get("/public") for _ in range(2))
+        assert (cached.text, cached["RateLimit"]) == (fresh.text, header)
+
+        with override_settings(WEIR={"CLIENT": FakeClient()}):  # no policy matches
+            assert "RateLimit" not in Client().get("/public")
+
+
+def test_a_login_charges_the_address_once() -> None:
+    limiter = Counting()
+    with override_settings(MIDDLEWARE=[ADDRESS, *OWN, RATE_LIMIT, LOCKOUT], WEIR={"CLIENT": limiter}):
+        assert Client().post("/login", ANNA).status_code == 200
+    assert limiter.stages() == ["address", "plan", "plan"]
+
+
+def test_the_address_stage_may_wrap_django() -> None:
+    limiter = Counting()
+    with override_settings(WEIR={"CLIENT": limiter}):
+        transport = httpx.WSGITransport(weir.WSGIMiddleware(get_wsgi_application(), limiter, stage="address"))
+        response = httpx.Client(transport=transport).get("http://testserver/public")
+    assert response.headers.get_list("RateLimit") == ["plan;r=4, address;r=8"]
+
+
+@pytest.mark.parametrize("url", ["/class", "/argument"])
+@pytest.mark.parametrize(
+    ("middleware", "stage", "stages", "header"),
+    [
+        ([], None, ["all"], "all;r=4"),
+        ([RATE_LIMIT], None, ["address", "plan"], "plan;r=4, address;r=8"),
+        ([ADDRESS, RATE_LIMIT], None, ["address", "plan"], "plan;r=4, address;r=8"),
+        ([RATE_LIMIT], "plan", ["plan"], "plan;r=4"),
+    ],
+)
+def test_the_throttle_bills_once(url: str, middleware: list, stage: str | None, stages: list, header: str) -> None:
+    limiter = Counting()
+    with override_settings(ROOT_URLCONF="rest_urls", MIDDLEWARE=middleware, WEIR={"CLIENT": limiter, "STAGE": stage}):
+        admitted = Client().get(url, headers={"Authorization": "Token ben"})
+        assert (admitted.status_code, admitted["RateLimit"], limiter.stages()) == (200, header, stages)
+
+        limiter.deny({"user": "ben"}, retry_after=7)
+        denied = Client().get(url, headers={"Authorization": "Token ben"})
+        assert (denied.status_code, denied["Retry-After"], denied.data) == (429, "7", {"detail": "Try again in 7 s."})
+        assert denied["RateLimit"] == header.replace("r=8", "r=7")
+
+
+def test_the_throttle_refunds_and_fails_closed(limiter: FakeClient) -> None:
+    with override_settings(ROOT_URLCONF="rest_urls", WEIR={"CLIENT": limiter, "REFUND": lambda *_: "all"}):
+        Client().get("/class", headers={"Authorization": "Token ben"})
+        assert [refund.attributes["user"] for refund in limiter.refunds] == ["ben"]
+
+        limiter.deny({"weir.stage": "plan"}, reason="unavailable")
+        assert Client().get("/class").status_code == 503
+
+
+def test_a_hidden_throttle_does_not_bill_again(limiter: FakeClient, caplog: pytest.LogCaptureFixture) -> None:
+    with override_settings(ROOT_URLCONF="rest_urls"):
+        assert Client().get("/hidden").status_code == 200
+    assert len(limiter.checks) == 1
+    assert "already charged" in caplog.text
+
+
 @pytest.mark.parametrize(
     ("changed", "found"),
     [
@@ -122,6 +216,12 @@ def test_a_lockout_without_a_policy_is_logged(fake: FakeNode, caplog: pytest.Log
         ({"AUTHENTICATION_BACKENDS": BACKENDS[::-1]}, "weir.E003"),
         ({"AUTHENTICATION_BACKENDS": BACKENDS[1:]}, "weir.E003"),
         ({"AUTHENTICATION_BACKENDS": BACKENDS[:1]}, "weir.E004"),
+        ({"WEIR": {"CLIENT": FakeClient(), "STAGE": "address"}}, "use weir.django.AddressLimitMiddleware"),
+        ({"MIDDLEWARE": [*OWN, RATE_LIMIT, ADDRESS, LOCKOUT]}, "weir.E005"),
+        ({"MIDDLEWARE": [ADDRESS, *OWN, RATE_LIMIT, LOCKOUT, FETCH_CACHE]}, None),
+        ({"MIDDLEWARE": [ADDRESS, *OWN, FETCH_CACHE, RATE_LIMIT, LOCKOUT]}, "weir.W004"),
+        ({"MIDDLEWARE": [*OWN, RATE_LIMIT, LOCKOUT, FETCH_CACHE], "ROOT_URLCONF": "rest_urls"}, "weir.W005"),
+        ({"MIDDLEWARE": OWN, "AUTHENTICATION_BACKENDS": BACKENDS[1:], "ROOT_URLCONF": "rest_urls"}, None),
     ],
 )
 def test_check_names_a_wrong_setup(changed: dict, found: str | None) -> None:

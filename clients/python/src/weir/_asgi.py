@@ -6,9 +6,20 @@ from functools import partial
 from typing import TypeVar
 from urllib.parse import quote
 
-from . import _refusal
+from . import _refusal, _stage
 from ._address import Proxies
-from ._async_admission import App, AsyncAdmission, MaybeAwaitable, Receive, Scope, Send, encode, resolve
+from ._async_admission import (
+    RESPONSE_STARTS,
+    App,
+    AsyncAdmission,
+    Event,
+    MaybeAwaitable,
+    Receive,
+    Scope,
+    Send,
+    encode,
+    resolve,
+)
 from ._async_client import AsyncClient
 from ._attributes import Request, describe
 from ._base import InTurn
@@ -40,10 +51,13 @@ class ASGIMiddleware:
     costs: FromScope[Mapping[str, int]] | None = None
     render: Callable[[Scope, _refusal.Problem], MaybeAwaitable[_refusal.Rendering | None]] | None = None
     refund: Callable[[Scope, int], MaybeAwaitable[Portion | None]] | None = None
+    stage: _stage.Stage | None = None
 
     def __post_init__(self) -> None:
         if not isinstance(self.client, AsyncClient):
             raise TypeError("client must be a weir.AsyncClient; a weir.Client would block the event loop")
+        _stage.validate(self.stage, self)
+
         self._proxies = Proxies(self.trusted_proxies)
         self._origins = Origins(self.allowed_origins)
         self._mount = Mount()
@@ -55,15 +69,21 @@ class ASGIMiddleware:
         access = self._origins.access(request)
         if access.preflight:
             return await _respond(_refusal.PREFLIGHT, access, scope, send)
+
         try:
-            result = scope["weir.result"] = await self._check(scope, request)
+            result = await self._check(scope, request)
         except InvalidRequestError as error:
             self.client._report("refusing an invalid request", error)
             return await self._refuse(_refusal.invalid(error), access, scope, send)
+        _stage.publish(scope, self.stage, result)
         if not result:
             return await self._refuse(_refusal.denied(result), access, scope, send)
 
+        if self.stage == "address":
+            send = partial(_send_merged, _stage.begin(scope), send)
         admission = AsyncAdmission(scope, send, access)
+        admission.add_headers(_stage.hand_over(scope, result))
+
         refund = partial(self.refund, scope) if self.refund else None
         await admission.add(self.client, result, refund, has_costs=bool(self.costs))
         return await admission.serve(self.app, receive)
@@ -75,7 +95,7 @@ class ASGIMiddleware:
 
     async def _check(self, scope: Scope, request: Request) -> Result:
         known = await resolve(self.attributes(scope)) if self.attributes else {}
-        attributes = describe(request, known, self._proxies, self.key_header)
+        attributes = describe(request, known, self._proxies, self.key_header, _stage.choose(scope, self.stage))
         self._mount.mark(scope, self.client, attributes)
         cost = await resolve(self.cost(scope)) if self.cost else 1
         costs = await resolve(self.costs(scope)) if self.costs else None
@@ -98,6 +118,14 @@ def read_request(scope: Scope, app: object) -> Request:
         root_path=quote(root_path) if isinstance(root_path, str) else "",
         separator=b", ",
     )
+
+
+async def _send_merged(staged: _stage.StagedHeaders, send: Send, event: Event) -> None:
+    if event["type"] in RESPONSE_STARTS:
+        own = [(name.decode("latin-1"), value.decode("latin-1")) for name, value in event["headers"]]
+        merged = [(name.encode("latin-1").lower(), value.encode("latin-1")) for name, value in staged.merged_into(own)]
+        event = {**event, "headers": merged}
+    await send(event)
 
 
 async def _respond(refusal: _refusal.Refusal, access: Access, scope: Scope, send: Send) -> None:

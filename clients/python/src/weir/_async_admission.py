@@ -23,7 +23,7 @@ T = TypeVar("T")
 MaybeAwaitable: TypeAlias = T | Awaitable[T]
 _Refund = Callable[[int], MaybeAwaitable[Portion | None]]
 
-_RESPONSE_STARTS = ("http.response.start", "websocket.accept", "websocket.http.response.start")
+RESPONSE_STARTS = ("http.response.start", "websocket.accept", "websocket.http.response.start")
 
 
 class AsyncAdmission:
@@ -40,8 +40,10 @@ class AsyncAdmission:
         self._slots: AsyncExitStack | None = None
         self._freeing: asyncio.Task[None] | None = None
 
+    def add_headers(self, headers: Mapping[str, str]) -> None:
+        self._headers += encode(headers)
+
     async def add(self, client: AsyncClient, result: Result, refund: _Refund | None, *, has_costs: bool) -> None:
-        self._headers += encode(result.headers)
         self._clients.append(client)
         if refund and self._scope["type"] == "http":
             self._refunds.append(partial(_give_back, client, result, refund, has_costs=has_costs))
@@ -72,7 +74,7 @@ class AsyncAdmission:
                 await refund(status)
 
     async def _forward(self, event: Event) -> None:
-        if event["type"] in _RESPONSE_STARTS:
+        if event["type"] in RESPONSE_STARTS:
             event = self._with_headers(event)
         if not self._slots and not self._refunds:
             return await self._send(event)

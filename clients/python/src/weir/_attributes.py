@@ -7,8 +7,9 @@ from dataclasses import dataclass
 
 from ._address import Proxies
 from ._errors import InvalidRequestError
-from ._result import Attributes
+from ._result import Attributes, as_sent
 from ._route import routes
+from ._stage import Stage
 
 _MAX_KEYS = 4
 _MAX_VALUE = 1024
@@ -38,9 +39,13 @@ def hash_api_key(key: str | bytes) -> str:
     return hashlib.sha256(key.encode() if isinstance(key, str) else key).hexdigest()[:16]
 
 
-def describe(request: Request, known: Attributes, proxies: Proxies, key_header: str | None) -> Attributes:
+def describe(
+    request: Request, known: Attributes, proxies: Proxies, key_header: str | None, stage: Stage | None
+) -> Attributes:
     forwarded = [line.decode("latin-1") for line in request.header("x-forwarded-for")] if proxies.listed else []
     attributes: dict[str, str | int] = {"ip": proxies.client(request.peer, forwarded)}
+    if stage:
+        attributes["weir.stage"] = stage
 
     if known.get("route") is None:
         for n, route in enumerate(dict.fromkeys(map(_fit_route, routes(request.method, request.uri)))):
@@ -48,7 +53,7 @@ def describe(request: Request, known: Attributes, proxies: Proxies, key_header: 
         if request.root_path:
             attributes["weir.rootPath"] = _fit(request.root_path)
 
-    if known.get("apiKey") is None:
+    if stage != "address" and known.get("apiKey") is None:
         hashes = [hash_api_key(key) for key in dict.fromkeys(_keys(request, key_header)) if key]
         if len(hashes) > _MAX_KEYS:
             raise TooManyKeysError(f"the request carries more than {_MAX_KEYS} different API keys; send one")
@@ -56,12 +61,14 @@ def describe(request: Request, known: Attributes, proxies: Proxies, key_header: 
             attributes["apiKey"] = hashes[0]
         if hashes[1:]:
             attributes["weir.otherApiKeys"] = ",".join(hashes[1:])
+        if hashes and known.get("customer") not in (None, ""):
+            attributes["weir.keyFrom"] = "header"  # a session's token must not hide the customer
     return attributes | fitted(known) if known else attributes
 
 
 def fitted(attributes: Attributes) -> dict[str, str | int]:
     """Shorten and mend the values that a node would refuse."""
-    return {name: _fit(v) if isinstance(v, str) else v for name, v in attributes.items() if v is not None}
+    return {name: _fit(v) if isinstance(v, str) else v for name, v in as_sent(attributes).items()}
 
 
 def _keys(request: Request, key_header: str | None) -> list[bytes]:

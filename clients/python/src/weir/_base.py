@@ -20,7 +20,7 @@ from ._clock import Deadline
 from ._errors import DeniedError, InvalidRequestError, UnavailableError, WeirError
 from ._http import Endpoint
 from ._nodes import Nodes
-from ._result import Attributes, Correction, Result, Slot, read_correction, read_result
+from ._result import Attributes, Correction, Result, Slot, as_sent, read_correction, read_result
 
 Owner = TypeVar("Owner")
 """A process id or an event loop. Each has its own connections and backlog."""
@@ -89,8 +89,7 @@ class BaseClient(Generic[Owner, State]):
     def _new_check(
         self, attributes: Attributes, cost: int, costs: Mapping[str, int] | None, request_id: str | None = None
     ) -> tuple[Charge, Message]:
-        given = {name: value for name, value in attributes.items() if value is not None}
-        charge = Charge(given, cost, dict(costs or {}), request_id or secrets.token_hex(16))
+        charge = Charge(as_sent(attributes), cost, dict(costs or {}), request_id or secrets.token_hex(16))
         message = charge.slots() | {"cost": cost}
         if costs:
             message["costs"] = charge.costs

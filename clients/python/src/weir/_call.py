@@ -28,7 +28,7 @@ class Call:
         try:
             self.body = json.dumps(message).encode()
         except TypeError as error:
-            raise InvalidRequestError(f"attributes must be strings or integers: {error}") from None
+            raise InvalidRequestError(f"attributes must be strings, integers or UUIDs: {error}") from None
         if len(self.body) > _MAX_MESSAGE:
             raise InvalidRequestError(f"the attributes exceed {_MAX_MESSAGE} bytes; send a hash of long values")
         self.method = method

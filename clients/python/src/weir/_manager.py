@@ -7,6 +7,7 @@ import ssl
 from collections.abc import Callable, Coroutine, Iterator, Sequence
 from contextlib import contextmanager
 from typing import Concatenate, ParamSpec, TypeVar, cast
+from uuid import UUID
 
 import httpx
 
@@ -60,15 +61,21 @@ class _BaseManager:
     def _attempts(self, operation: Operation[T], failures: list[str]) -> Iterator[tuple[Node, httpx.Request]]:
         """Yield a request for each coordinator, and raise after the last one."""
         try:
-            body = json.dumps(operation.message).encode()
+            body = json.dumps(operation.message, default=_uuid_text).encode()
         except TypeError as error:
-            raise InvalidRequestError(f"the arguments must be strings or numbers: {error}") from None
+            raise InvalidRequestError(f"the arguments must be strings, numbers or UUIDs: {error}") from None
         for node in self._coordinators.order():
             request = httpx.Request("POST", f"{node.url}/{operation.procedure}", content=body, headers=self._headers)
             request.extensions = {"timeout": self._timeout.as_dict()}
             yield node, request
         causes = "; ".join(failures) or "all of them keep failing, so the circuit breaker is open"
         raise UnavailableError(f"no coordinator can be reached: {causes}")
+
+
+def _uuid_text(value: object) -> str:
+    if not isinstance(value, UUID):
+        raise TypeError(f"found {type(value).__name__}")
+    return str(value)
 
 
 @contextmanager

@@ -1,4 +1,4 @@
-"""The warning about middleware that is mounted twice."""
+"""The warnings about middleware that is mounted twice, or in the wrong order."""
 
 from collections.abc import MutableMapping
 from typing import Any
@@ -7,6 +7,7 @@ from ._base import logger
 from ._result import Attributes
 
 _TWICE = "the rate limit middleware is mounted twice on one request, which is charged twice; mount it once"
+_TOO_LATE = 'the middleware with stage "address" runs after another check; make it the outermost'
 
 
 class Mount:
@@ -20,6 +21,12 @@ class Mount:
         request["weir.mounts"] = (*earlier, (id(self), id(client), attributes))
         for mount_id, client_id, checked in earlier:
             same_check = client_id == id(client) and checked == attributes
-            if (mount_id == id(self) or same_check) and not self._warned:
-                self._warned = True
-                logger.warning("weir: %s", _TWICE)
+            if mount_id == id(self) or same_check:
+                self._warn(_TWICE)
+            elif attributes.get("weir.stage") == "address":
+                self._warn(_TOO_LATE)
+
+    def _warn(self, message: str) -> None:
+        if not self._warned:
+            self._warned = True
+            logger.warning("weir: %s", message)

@@ -3,6 +3,7 @@
 from collections.abc import Mapping
 from dataclasses import dataclass, field
 from typing import TYPE_CHECKING, Literal
+from uuid import UUID
 
 from . import _wire
 from ._charge import Charge
@@ -10,7 +11,7 @@ from ._errors import UnavailableError
 from ._pickling import loads_older_pickles
 
 Attributes = Mapping[str, str | int | None]
-"""What policies match and count by. An attribute that is None is left out."""
+"""What policies match and count by. None is left out, and a UUID is sent as text."""
 
 Reason = Literal["allowed", "rate_limited", "quota_exceeded", "missing_key", "blocked", "unavailable"]
 
@@ -126,6 +127,10 @@ class Correction:
     refunded: int
     charged: int
     repeated: bool
+
+
+def as_sent(attributes: Mapping[str, str | int | UUID | None]) -> dict[str, str | int]:
+    return {name: str(v) if isinstance(v, UUID) else v for name, v in attributes.items() if v is not None}
 
 
 def read_result(charge: Charge, response: _wire.Response) -> Result:

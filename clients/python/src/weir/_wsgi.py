@@ -9,7 +9,7 @@ from typing import TYPE_CHECKING
 from urllib.parse import quote
 from wsgiref.types import StartResponse, WSGIApplication, WSGIEnvironment
 
-from . import _refusal
+from . import _refusal, _stage
 from ._address import Proxies
 from ._admission import Admission
 from ._attributes import Request, describe
@@ -51,10 +51,14 @@ class WSGIMiddleware:
     """Returns the status, further headers and body of a refusal, or None for the default."""
     refund: Callable[[WSGIEnvironment, int], Portion | None] | None = None
     """Returns what to give back for a response's status. An exception before its first byte counts as 500."""
+    stage: _stage.Stage | None = None
+    """With "address", only address limits apply. A later check then applies the rest: "plan"."""
 
     def __post_init__(self) -> None:
         if not isinstance(self.client, Client):
             raise TypeError("client must be a weir.Client")
+        _stage.validate(self.stage, self)
+
         self._proxies = Proxies(self.trusted_proxies)
         self._origins = Origins(self.allowed_origins)
         self._mount = Mount()
@@ -64,16 +68,23 @@ class WSGIMiddleware:
         access = self._origins.access(request)
         if access.preflight:
             return _respond(_refusal.PREFLIGHT, access, start_response)
+
         try:
-            result = environ["weir.result"] = self._check(environ, request)
+            result = self._check(environ, request)
         except InvalidRequestError as error:
             self.client._report("refusing an invalid request", error)
             return self._refuse(environ, _refusal.invalid(error), access, start_response)
+        _stage.publish(environ, self.stage, result)
         if not result:
             return self._refuse(environ, _refusal.denied(result), access, start_response)
 
+        staged = _stage.begin(environ) if self.stage == "address" else None
+        limit_headers = _stage.hand_over(environ, result)
+
         def start(status: str, headers: _Headers, exc_info: "OptExcInfo | None" = None) -> _Write:
-            added = {**result.headers, **access.added_to(name for name, _ in headers)}
+            if staged:
+                headers = staged.merged_into(headers)
+            added = {**limit_headers, **access.added_to(name for name, _ in headers)}
             return start_response(status, [*headers, *added.items()], exc_info)
 
         if not result._holds_slots and not self.refund:
@@ -114,7 +125,7 @@ class WSGIMiddleware:
 
     def _check(self, environ: WSGIEnvironment, request: Request) -> Result:
         known = self.attributes(environ) if self.attributes else {}
-        attributes = describe(request, known, self._proxies, self.key_header)
+        attributes = describe(request, known, self._proxies, self.key_header, _stage.choose(environ, self.stage))
         self._mount.mark(environ, self.client, attributes)
         cost = self.cost(environ) if self.cost else 1
         costs = self.costs(environ) if self.costs else None

@@ -3,12 +3,12 @@
 from collections.abc import Awaitable, Callable, Mapping, Sequence
 from dataclasses import dataclass
 from functools import partial
-from typing import Annotated, cast
+from typing import Annotated, Literal, cast
 
 from fastapi import Depends, FastAPI, HTTPException, Response
 from fastapi.requests import HTTPConnection
 
-from . import _refusal
+from . import _refusal, _stage
 from ._address import Proxies
 from ._asgi import read_request
 from ._async_admission import App, AsyncAdmission, MaybeAwaitable, Receive, Scope, Send, resolve
@@ -32,11 +32,15 @@ def install(
     trusted_proxies: Sequence[str] = (),
     key_header: str | None = None,
     render: _Render | None = None,
+    stage: Literal["plan"] | None = None,
 ) -> None:
     """Prepare an application for `rate_limit`. This checks no request. The options are those of the middleware."""
     if not isinstance(client, AsyncClient):
         raise TypeError("client must be a weir.AsyncClient; a weir.Client would block the event loop")
-    app.add_middleware(_Responses, _Settings(client, Proxies(trusted_proxies), key_header))
+    if stage not in (None, "plan"):
+        raise ValueError(f'stage is {stage!r}; use "plan", or add weir.ASGIMiddleware with stage="address"')
+
+    app.add_middleware(_Responses, _Settings(client, Proxies(trusted_proxies), key_header, stage))
 
     @app.exception_handler(_RefusedError)
     async def refuse(request: HTTPConnection, error: _RefusedError) -> Response:
@@ -76,8 +80,11 @@ def rate_limit(
         amounts: Annotated[Mapping[str, int], Depends(costs or _empty)],
     ) -> Result:
         settings, admission = _installed(request)
+        seen = read_request(request.scope, request.app)
+        stage = _stage.choose(request.scope, settings.stage)
+
         try:
-            described = describe(read_request(request.scope, request.app), known, settings.proxies, settings.key_header)
+            described = describe(seen, known, settings.proxies, settings.key_header, stage)
             mount.mark(request.scope, client, described)
             with InTurn():
                 result = request.scope["weir.result"] = await client.check(described, cost=amount, costs=amounts)
@@ -87,6 +94,7 @@ def rate_limit(
         if not result:
             raise _RefusedError(_refusal.denied(result))
 
+        admission.add_headers(_stage.hand_over(request.scope, result))
         await admission.add(client, result, partial(refund, request) if refund else None, has_costs=bool(costs))
         return result
 
@@ -106,6 +114,7 @@ class _Settings:
     client: AsyncClient
     proxies: Proxies
     key_header: str | None
+    stage: _stage.Stage | None
 
 
 @dataclass(eq=False)

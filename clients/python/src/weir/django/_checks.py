@@ -9,12 +9,16 @@ from django.core.checks import CheckMessage, Error, Warning
 from django.core.exceptions import ImproperlyConfigured
 from django.utils.module_loading import import_string
 
-from ._settings import Options, read_options, signed_in_user
+from ._settings import Options, read_options
+from ._user import signed_in_user
+from ._views import any_view_is_throttled
 
+_ADDRESS = "weir.django.AddressLimitMiddleware"
 _RATE_LIMIT = "weir.django.RateLimitMiddleware"
 _LOCKOUT = "weir.django.LockoutMiddleware"
 _BACKEND = "weir.django.LockoutBackend"
 _AUTHENTICATION = "django.contrib.auth.middleware.AuthenticationMiddleware"
+_CACHE = "django.middleware.cache.FetchFromCacheMiddleware"
 
 
 def check_setup(**_: object) -> list[CheckMessage]:
@@ -22,21 +26,49 @@ def check_setup(**_: object) -> list[CheckMessage]:
         options = read_options()
     except ImproperlyConfigured as error:
         return [Error(str(error), id="weir.E001")]
-    return [*_check_middleware(options), *_check_lockout(options)]
+    return [*_check_middleware(options), *_check_address(), *_check_cache(), *_check_lockout(options)]
 
 
 def _check_middleware(options: Options) -> Iterator[CheckMessage]:
     position = _find(_RATE_LIMIT, settings.MIDDLEWARE)
     if position is None:
-        unused = [key for key in ("KEY_HEADER", "ATTRIBUTES", "COST", "COSTS", "REFUND") if settings.WEIR.get(key)]
-        if unused or _find(_BACKEND, settings.AUTHENTICATION_BACKENDS) is None:
-            setting = f"WEIR[{unused[0]!r}]" if unused else "WEIR"
+        if setting := _unused_without_middleware():
             yield Warning(f"{setting} has no effect.", f"Add {_RATE_LIMIT} to MIDDLEWARE.", id="weir.W001")
         return
 
     needs_user = options.attributes is signed_in_user and apps.is_installed("django.contrib.auth")
     if needs_user and _find(_AUTHENTICATION, settings.MIDDLEWARE[position:]) is not None:
         yield Error(f"{_RATE_LIMIT} cannot see request.user.", f"List it after {_AUTHENTICATION}.", id="weir.E002")
+
+
+def _unused_without_middleware() -> str | None:
+    throttled = any_view_is_throttled()
+    has_address = _find(_ADDRESS, settings.MIDDLEWARE) is not None
+    if throttled and has_address:
+        return None
+
+    # A throttle sees no response, so it cannot refund by the status.
+    for key in ("REFUND",) if throttled else ("KEY_HEADER", "ATTRIBUTES", "COST", "COSTS", "REFUND"):
+        if settings.WEIR.get(key):
+            return f"WEIR[{key!r}]"
+
+    has_lockout = _find(_BACKEND, settings.AUTHENTICATION_BACKENDS) is not None
+    return None if throttled or has_address or has_lockout else "WEIR"
+
+
+def _check_address() -> Iterator[CheckMessage]:
+    if _precedes(_RATE_LIMIT, _ADDRESS):
+        yield Error("Address limits are charged twice.", f"List {_ADDRESS} first in MIDDLEWARE.", id="weir.E005")
+
+
+def _check_cache() -> Iterator[CheckMessage]:
+    for limiter in _ADDRESS, _RATE_LIMIT:
+        if _precedes(_CACHE, limiter):
+            yield Warning("Cached pages pass uncounted.", f"List {limiter} before {_CACHE}.", id="weir.W004")
+
+    if _find(_CACHE, settings.MIDDLEWARE) is not None and any_view_is_throttled():
+        hint = "Use cache_page on the views' methods instead, or mark them never_cache and silence this check."
+        yield Warning("The site cache answers before RateLimitThrottle can count.", hint, id="weir.W005")
 
 
 def _check_lockout(options: Options) -> Iterator[CheckMessage]:
@@ -56,6 +88,11 @@ def _check_lockout(options: Options) -> Iterator[CheckMessage]:
     if not options.client._fail_closed:
         hint = 'Give the client fail_closed=lambda attributes: attributes.get("action") == "login".'
         yield Warning("Password guesses pass uncounted while no node answers.", hint, id="weir.W003")
+
+
+def _precedes(first: str, second: str) -> bool:
+    position = _find(second, settings.MIDDLEWARE)
+    return position is not None and _find(first, settings.MIDDLEWARE[:position]) is not None
 
 
 def _find(wanted: str, paths: Sequence[str]) -> int | None:

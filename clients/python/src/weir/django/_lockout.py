@@ -19,6 +19,7 @@ from .._attributes import fitted
 from .._base import InTurn
 from .._errors import InvalidRequestError
 from .._result import Result
+from ._limits import next_stage
 from ._responses import refuse
 from ._settings import read_options
 
@@ -80,6 +81,8 @@ def _charge(request: HttpRequest | None, credentials: Mapping[str, object]) -> R
     meta = getattr(request, "META", {})
     ip = options.trusted_proxies.client(meta.get("REMOTE_ADDR", ""), [meta.get("HTTP_X_FORWARDED_FOR", "")])
     attributes = fitted({"action": "login", "ip": ip, **options.login_attributes(request, credentials)})
+    if request is not None and meta and (stage := next_stage(request)):
+        attributes["weir.stage"] = stage
 
     try:
         with InTurn():

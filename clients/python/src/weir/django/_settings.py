@@ -5,7 +5,7 @@ from collections.abc import Callable, Mapping
 from dataclasses import dataclass, field, fields
 from functools import cache
 from inspect import iscoroutinefunction
-from typing import Any
+from typing import Any, Literal
 
 from django.conf import settings
 from django.contrib.auth import get_user_model
@@ -20,11 +20,7 @@ from .._client import Client
 from .._portion import Portion
 from .._refusal import Problem
 from .._result import Attributes
-
-
-def signed_in_user(request: HttpRequest) -> Attributes:
-    user = getattr(request, "user", None)
-    return {"user": str(user.pk)} if user and user.is_authenticated else {}
+from ._user import signed_in_user
 
 
 def _username(_request: HttpRequest | None, credentials: Mapping[str, object]) -> Attributes:
@@ -48,6 +44,7 @@ class Options:
     render: Callable[[HttpRequest, Problem], HttpResponse | None] | None = None
     refund: Callable[[HttpRequest, int], Portion | None] | None = None
     login_attributes: Callable[[HttpRequest | None, Mapping[str, object]], Attributes] = _username
+    stage: Literal["plan"] | None = None
 
 
 @cache
@@ -77,6 +74,10 @@ def _parse(key: str, value: object) -> object:
     if key == "KEY_HEADER":
         if not isinstance(value, str) or value.startswith("HTTP_"):
             raise ValueError('must be the name of a header, for example "X-Api-Key"')
+        return value
+    if key == "STAGE":
+        if value != "plan":
+            raise ValueError('must be "plan"; for the address stage, use weir.django.AddressLimitMiddleware')
         return value
 
     value = import_string(value) if isinstance(value, str) else value

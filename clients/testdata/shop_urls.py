@@ -1,0 +1,25 @@
+# TestInteropDjangoSettings appends this to a new project's urls.py.
+from django.contrib.auth.models import User
+from django.http import HttpRequest, HttpResponse
+from django.urls import include, path
+from rest_framework.authtoken.models import Token
+from rest_framework.decorators import api_view
+from rest_framework.request import Request
+from rest_framework.response import Response
+
+
+def sign_up(request: HttpRequest, name: str) -> HttpResponse:
+    return HttpResponse(Token.objects.create(user=User.objects.create_user(name)).key)
+
+
+@api_view()
+def orders(request: Request) -> Response:
+    return Response([])
+
+
+urlpatterns = [
+    path("reports", lambda _: HttpResponse()),
+    path("sign-up/<name>", sign_up),
+    path("orders", orders),
+    path("accounts/", include("allauth.urls")),
+]
