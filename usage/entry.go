@@ -7,6 +7,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/weirhq/weir/internal/model/bill"
 	"github.com/weirhq/weir/internal/model/report"
 	"github.com/weirhq/weir/quota"
 )
@@ -30,11 +31,14 @@ type Entry struct {
 	Days []Day
 	// Events is for Weir's own use. With a store that does not keep it, no event fires again after a correction.
 	Events report.EventState
+	// Inclusion is nil unless an admin has set the included amount. It is for Weir's own use.
+	Inclusion *bill.Inclusion `json:",omitempty"`
 }
 
 // merge returns the entry with a report added. Reports may repeat and arrive in any order.
 func (e Entry) merge(u quota.Usage) Entry {
 	before := termsOf(e.Account, e.Record)
+	used := e.Record.Used()
 	e, u = e.completed(), withoutCap(u)
 	e.Record = e.Record.Merge(u.Record).Merge(impliedTerms(u, e.Record))
 	e.Record.Agreed, e.Record.Compared = 0, false
@@ -48,6 +52,9 @@ func (e Entry) merge(u quota.Usage) Entry {
 	if t := e.Record.Terms; t.Known() {
 		e.Account = e.Account.Under(t)
 		e.Account.At = t.At.Truncate(time.Microsecond) // as PostgreSQL stores it
+	}
+	if e.Inclusion != nil && e.Record.Used() > used {
+		e.Inclusion = e.Inclusion.Admitted(e.Record.Terms)
 	}
 	e.Denied = e.Denied && before == termsOf(e.Account, e.Record)
 	e = e.withoutEndedDenial()
@@ -132,7 +139,8 @@ type Summary struct {
 	Regions map[string]int64 `json:"regions"`
 	// Final reports that the period no longer accepts corrections.
 	Final bool `json:"final"`
-	// Included is the highest included amount of the period's admitted checks; nil if that was unlimited.
+	// Included is the highest included amount of the period's admitted checks, or what an admin
+	// has set; nil if that is unlimited.
 	// Overage is the usage beyond it, Granted and Waived.
 	Included *int64 `json:"included"`
 }

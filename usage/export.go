@@ -10,7 +10,6 @@ import (
 	"time"
 
 	"github.com/weirhq/weir/internal/base/spreadsheet"
-	"github.com/weirhq/weir/internal/control/paging"
 	"github.com/weirhq/weir/quota"
 )
 
@@ -29,6 +28,8 @@ type ExportRequest struct {
 	Format Format
 	// Daily asks for one DailySummary per entry and day, in place of one Summary per entry.
 	Daily bool
+	// Names, if set, returns the column name for each of some entries. It is for Weir's own use.
+	Names func(context.Context, []Entry) ([]string, error) `json:"-"`
 }
 
 // DailySummary is one day of an entry, as exports show it.
@@ -48,8 +49,9 @@ func (l *Ledger) Export(ctx context.Context, w io.Writer, f Filter, format Forma
 	return err
 }
 
-// ExportFile writes each selected entry once, oldest period first. It reads a page at a time, so a
-// slow reader holds neither a database connection nor much memory. The warnings say why usage or overage may be missing.
+// ExportFile writes each selected entry once, by period label, meter and customer. It reads a page
+// at a time, so a slow reader holds no database connection.
+// The warnings say why usage or overage may be missing.
 func (l *Ledger) ExportFile(ctx context.Context, w io.Writer, r ExportRequest) (warnings []string, err error) {
 	if err := l.checkFilter(ctx, r.Filter); err != nil {
 		return nil, err
@@ -61,38 +63,67 @@ func (l *Ledger) ExportFile(ctx context.Context, w io.Writer, r ExportRequest) (
 	if err != nil {
 		return nil, err
 	}
-	raised, err := l.findRaisedAmounts(ctx)
+	sources := l.newIncludedSources(ctx, nil)
+	amounts, err := l.findRaisedAmounts(ctx, sources)
 	if err != nil {
 		return nil, err
 	}
+
 	var file rowWriter = &jsonWriter{w: w}
 	if r.Format == CSV {
-		file = newCSVWriter(w, r.Daily)
+		file = newCSVWriter(w, r)
 	}
-	q, now, sources := Query{Filter: r.Filter, Order: OldestFirst, Limit: paging.Max}, time.Now(), l.newIncludedSources(ctx)
-	for {
-		entries, err := l.store.Find(ctx, q)
+	now := time.Now()
+	raised := raisedWarnings{amounts: amounts, most: namedByExport}
+	err = l.walkSorted(ctx, r.Filter, func(entries []Entry) error {
+		names, err := r.namesOf(ctx, entries)
 		if err != nil {
-			return nil, err
+			return err
 		}
-		for _, e := range entries {
+
+		for i, e := range entries {
 			doubts.Check(e.Account)
-			raised.check(e)
-			rows, err := e.rows(r.Daily, now, sources)
+			rows, err := e.rows(r.Daily, now, sources, names[i])
 			if err != nil {
-				return nil, err
+				return err
 			}
 			for _, row := range rows {
 				if err := file.write(row); err != nil {
-					return nil, err
+					return err
 				}
 			}
 		}
-		if len(entries) < q.Limit {
-			return append(doubts.Warnings(), raised.warnings()...), file.close()
-		}
-		q.After = cursorOf(entries[len(entries)-1])
+		return raised.check(entries)
+	})
+	if err != nil {
+		return nil, err
 	}
+	return append(doubts.Warnings(), raised.list()...), file.close()
+}
+
+// nameColumn ends a row. Name is nil in an export without names.
+type nameColumn struct {
+	Name *string `json:"name,omitempty"`
+}
+
+func (n nameColumn) after(cells []string) []string {
+	if n.Name == nil {
+		return cells
+	}
+	return append(cells, spreadsheet.Escape(*n.Name))
+}
+
+func (r ExportRequest) namesOf(ctx context.Context, entries []Entry) ([]nameColumn, error) {
+	columns := make([]nameColumn, len(entries))
+	if r.Names == nil {
+		return columns, nil
+	}
+
+	names, err := r.Names(ctx, entries)
+	for i := range names {
+		columns[i].Name = &names[i]
+	}
+	return columns, err
 }
 
 // periodRow is an entry as exports show it.
@@ -100,22 +131,29 @@ type periodRow struct {
 	Summary
 	// IncludedBy names the policy or override that set Included.
 	IncludedBy string `json:"includedBy"`
+	nameColumn
 }
 
-// row is a periodRow or a DailySummary.
+type dayRow struct {
+	DailySummary
+	nameColumn
+}
+
+// row is a periodRow or a dayRow.
 type row interface{ cells() []string }
 
-func (e Entry) rows(daily bool, now time.Time, sources includedSources) (rows []row, err error) {
+func (e Entry) rows(daily bool, now time.Time, sources includedSources, name nameColumn) (rows []row, err error) {
 	if e.onlyDenied() {
 		return nil, nil
 	}
 	s := e.Summary(now)
 	if !daily {
 		source, err := sources.of(e)
-		return []row{periodRow{s, source}}, err
+		return []row{periodRow{s, source, name}}, err
 	}
 	for _, d := range e.Daily() {
-		rows = append(rows, DailySummary{Meter: s.Meter, Customer: s.Customer, Period: s.Period, Unit: s.Unit, DailyUsage: d, Final: s.Final})
+		day := DailySummary{Meter: s.Meter, Customer: s.Customer, Period: s.Period, Unit: s.Unit, DailyUsage: d, Final: s.Final}
+		rows = append(rows, dayRow{day, name})
 	}
 	return rows, nil
 }
@@ -155,10 +193,13 @@ func (j *jsonWriter) close() error {
 
 type csvWriter struct{ w *csv.Writer }
 
-func newCSVWriter(w io.Writer, daily bool) csvWriter {
+func newCSVWriter(w io.Writer, r ExportRequest) csvWriter {
 	header := []string{"meter", "customer", "period", "start", "end", "policy", "unit", "used", "limit", "granted", "waived", "overage", "final", "included", "includedBy"}
-	if daily {
+	if r.Daily {
 		header = []string{"meter", "customer", "period", "day", "unit", "used", "final"}
+	}
+	if r.Names != nil {
+		header = append(header, "name")
 	}
 	c := csvWriter{csv.NewWriter(w)}
 	_ = c.w.Write(header) // close returns the error
@@ -177,15 +218,15 @@ func (s periodRow) cells() []string {
 	if !s.End.IsZero() {
 		start, end = s.Start.Format(time.RFC3339), s.End.Format(time.RFC3339)
 	}
-	return []string{
+	return s.after([]string{
 		spreadsheet.Escape(s.Meter), spreadsheet.Key(s.Customer), s.Period, start, end, spreadsheet.Escape(s.Policy), spreadsheet.Escape(s.Unit),
 		numberCell(&s.Used), numberCell(s.Limit), numberCell(&s.Granted), numberCell(&s.Waived), numberCell(&s.Overage),
 		strconv.FormatBool(s.Final), numberCell(s.Included), spreadsheet.Escape(s.IncludedBy),
-	}
+	})
 }
 
-func (d DailySummary) cells() []string {
-	return []string{spreadsheet.Escape(d.Meter), spreadsheet.Key(d.Customer), d.Period, d.Day, spreadsheet.Escape(d.Unit), numberCell(&d.Used), strconv.FormatBool(d.Final)}
+func (d dayRow) cells() []string {
+	return d.after([]string{spreadsheet.Escape(d.Meter), spreadsheet.Key(d.Customer), d.Period, d.Day, spreadsheet.Escape(d.Unit), numberCell(&d.Used), strconv.FormatBool(d.Final)})
 }
 
 func numberCell(n *int64) string {

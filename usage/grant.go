@@ -206,10 +206,14 @@ func (l *Ledger) audit(ctx context.Context, c grantChange, g Grant, a quota.Acco
 	}
 	entry := policystore.AuditEntry{
 		ID: c.action + " " + g.Key + " " + g.ID, Actor: g.Author, Kind: policystore.AuditGrant, Action: c.action,
-		Subject: c.policy, Before: fmt.Appendf(nil, `{"granted":%d}`, c.before), After: details, Message: g.Message,
-	}
-	for _, value := range a.Customer {
-		entry.Key = append(entry.Key, strings.ReplaceAll(value, "\x00", "\uFFFD")) // the log cannot store NUL
+		Subject: c.policy, Key: auditKey(a.Customer), Before: fmt.Appendf(nil, `{"granted":%d}`, c.before), After: details, Message: g.Message,
 	}
 	return l.policies.Record(ctx, []policystore.AuditEntry{entry})
+}
+
+func auditKey(customer []string) (key []string) {
+	for _, value := range customer {
+		key = append(key, strings.ReplaceAll(value, "\x00", "\uFFFD")) // the log cannot store NUL
+	}
+	return key
 }

@@ -24,22 +24,33 @@ type includedSources struct {
 type pastLimit struct {
 	quota.Plan
 	from, until time.Time
+	// soft is set only for a policy.
+	soft bool
 }
 
-func (l *Ledger) newIncludedSources(ctx context.Context) includedSources {
+// during reports whether a check of an account's period can have had the limit.
+func (l pastLimit) during(a *quota.Account) bool {
+	endedBefore := !l.until.IsZero() && !l.until.Add(reportMargin).After(a.Start)
+	return a.End.IsZero() || (l.from.Before(a.End) && !endedBefore)
+}
+
+// newIncludedSources takes any planned policies for a revision that starts now.
+func (l *Ledger) newIncludedSources(ctx context.Context, planned []quota.Policy) includedSources {
 	return includedSources{
-		policies:  sync.OnceValues(func() (map[string][]pastLimit, error) { return pastPolicies(ctx, l.policies) }),
+		policies:  sync.OnceValues(func() (map[string][]pastLimit, error) { return pastPolicies(ctx, l.policies, planned) }),
 		overrides: sync.OnceValues(func() (map[string][]pastLimit, error) { return pastOverrides(ctx, l.policies) }),
 	}
 }
 
 // of names the policy or override behind an entry's included amount. It returns "" if the history has none.
 func (s includedSources) of(e Entry) (string, error) {
+	if e.includedByAdmin() {
+		return "weir usage include", nil
+	}
+
 	e = e.completed()
 	included, a := e.included(), &e.Account
-	fits := func(l pastLimit) bool {
-		return l.Amount == included && (a.End.IsZero() || l.from.Before(a.End) && (l.until.IsZero() || l.until.Add(reportMargin).After(a.Start)))
-	}
+	fits := func(l pastLimit) bool { return l.Amount == included && l.during(a) }
 	byMeter, err := s.policies()
 	if err != nil {
 		return "", err
@@ -82,29 +93,33 @@ func amountOf(n *quota.Numbers) (quota.Amount, bool) {
 }
 
 // pastPolicies reads the quotas of all revisions, newest first.
-func pastPolicies(ctx context.Context, store *policystore.Store) (map[string][]pastLimit, error) {
+func pastPolicies(ctx context.Context, store *policystore.Store, planned []quota.Policy) (map[string][]pastLimit, error) {
 	byMeter := map[string][]pastLimit{}
 	var until time.Time
-	err := store.PastQuotas(ctx, func(r policystore.Revision, policies []quota.Policy) {
+	add := func(r policystore.Revision, policies []quota.Policy) {
 		from := r.Time
 		if r.Number == 1 { // it stands for a policy file before it
 			from = time.Time{}
 		}
 		for _, p := range policies {
 			amount, named := amountOf(&p.Numbers)
-			if !named {
+			if !named || p.Algorithm != quota.Quota {
 				continue
 			}
 			plan, limits := quota.Plan{Policy: p.ID, Amount: amount}, byMeter[p.MeterName()]
 			if at := slices.IndexFunc(limits, func(l pastLimit) bool { return l.Plan == plan && l.from.Equal(until) }); at >= 0 {
 				limits[at].from = from
 			} else {
-				byMeter[p.MeterName()] = append(limits, pastLimit{plan, from, until})
+				byMeter[p.MeterName()] = append(limits, pastLimit{plan, from, until, p.Soft})
 			}
 		}
 		until = r.Time
-	})
-	return byMeter, err
+	}
+
+	if planned != nil {
+		add(policystore.Revision{Time: time.Now()}, planned)
+	}
+	return byMeter, store.PastQuotas(ctx, add)
 }
 
 // pastOverrides reads the overrides with an amount from the audit log, newest first.
@@ -130,7 +145,7 @@ func pastOverrides(ctx context.Context, store *policystore.Store) (map[string][]
 			replaced[[2]string{e.Subject, customer}] = e.Time
 			add := func(n *quota.Numbers, until time.Time) {
 				if amount, named := amountOf(n); named {
-					byCustomer[customer] = append(byCustomer[customer], pastLimit{quota.Plan{Policy: e.Subject, Amount: amount}, e.Time, until})
+					byCustomer[customer] = append(byCustomer[customer], pastLimit{Plan: quota.Plan{Policy: e.Subject, Amount: amount}, from: e.Time, until: until})
 				}
 			}
 			add(after.Standing, until)

@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/weirhq/weir/policystore"
@@ -13,7 +14,7 @@ import (
 // indexLifetime is well below the day for which the policy store remembers removed overrides.
 const indexLifetime = time.Hour
 
-// indexCache saves reading every customer's override for each grant.
+// indexCache saves reading every customer's override for each grant or list.
 type indexCache struct {
 	mu    sync.Mutex
 	index *quota.Index
@@ -22,6 +23,16 @@ type indexCache struct {
 	overrides, schedules int64
 	// history reveals a restore, after which the positions mean nothing.
 	history policystore.Cursor
+	// calendar is that of the customer whom limit is looking up.
+	calendar atomic.Pointer[quota.Schedule]
+}
+
+// Index returns the policies and overrides in force. It is shared, so do not change it, and use
+// its limits but not its periods. It is for Weir's own use.
+func (l *Ledger) Index(ctx context.Context) (*quota.Index, error) {
+	l.index.mu.Lock()
+	defer l.index.mu.Unlock()
+	return l.index.currentLocked(ctx, l.policies)
 }
 
 // limit applies a quota to a customer.
@@ -40,7 +51,8 @@ func (c *indexCache) limit(ctx context.Context, policies *policystore.Store, pol
 	if err != nil {
 		return quota.Limit{}, err
 	}
-	index.UseCalendars(func(string) *quota.Schedule { return schedule })
+	c.calendar.Store(schedule)
+	defer c.calendar.Store(nil)
 	limit, ok := index.Limit(policy, attributes)
 	if !ok || limit.Policy.Algorithm != quota.Quota {
 		return quota.Limit{}, fmt.Errorf("%w: policy: %s is not a quota; use an override to raise a rate limit", quota.ErrInvalid, policy)
@@ -63,6 +75,7 @@ func (c *indexCache) currentLocked(ctx context.Context, policies *policystore.St
 	}
 	if c.index == nil || c.index.Set().Revision != set.Revision || time.Since(c.built) > indexLifetime {
 		c.index, c.built, c.overrides, c.schedules = quota.NewIndex(set, nil), time.Now(), 0, 0
+		c.index.UseCalendars(func(string) *quota.Schedule { return c.calendar.Load() })
 	}
 	overrides, lastOverride, err := policies.ChangedOverrides(ctx, c.overrides)
 	if err != nil {

@@ -52,8 +52,14 @@ func (e Entry) plans() []quota.Plan {
 
 // included returns what a completed entry may use without overage, apart from grants.
 func (e Entry) included() quota.Amount {
+	if e.Inclusion != nil {
+		return e.Inclusion.Included()
+	}
 	if e.Record.Included != nil {
 		return *e.Record.Included
 	}
 	return quota.Terms{Plans: e.plans()}.Included()
 }
+
+// includedByAdmin reports whether the included amount is one that an admin has set or kept.
+func (e Entry) includedByAdmin() bool { return e.Inclusion != nil && e.Inclusion.Raised == nil }

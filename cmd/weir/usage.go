@@ -22,7 +22,7 @@ import (
 )
 
 func (c *cli) usage() *cobra.Command {
-	return group("usage", "Show and export the usage of calendar quotas, and withdraw grants", c.usageShow(), c.usageTop(), c.usageExport(), c.usageGaps(), c.usageAcknowledge(), c.usageWithdraw())
+	return group("usage", "Show and export the usage of calendar quotas, and withdraw grants", c.usageShow(), c.usageTop(), c.usageExport(), c.usageInclude(), c.usageGaps(), c.usageAcknowledge(), c.usageWithdraw())
 }
 
 func (c *call) usageClient() weirv1connect.UsageServiceClient {
@@ -190,6 +190,7 @@ func (c *cli) usageExport() *cobra.Command {
 	k.register(f)
 	f.StringVar(&r.Format, "format", "csv", "csv or json")
 	f.BoolVar(&r.Daily, "daily", false, "write one row per customer, period and day")
+	f.BoolVar(&r.Names, "names", false, "add a last column with each customer's name in the directory")
 	f.StringVar(&r.Period, "period", "", "export only this period, for example month:2026-12")
 	f.StringVar(&untilFile, "complete-until-file", "", "write the time up to which the export is complete to this file; a terminal shows it anyway")
 	f.TimeVar(&from, "ends-from", time.Time{}, layouts, "export periods that end at or after this date (UTC) or RFC 3339 time")
@@ -202,7 +203,11 @@ func (c *call) exportUsage(ctx context.Context, r *weirv1.ExportUsageRequest, un
 		return err
 	}
 	defer c.http.CloseIdleConnections()
-	stream, err := c.usageClient().ExportUsage(ctx, r)
+	client := c.usageClient()
+	if r.GetNames() { // in JSON, an older coordinator refuses the field instead of ignoring it
+		client = weirv1connect.NewUsageServiceClient(c.http, c.server, wire.WithJSON())
+	}
+	stream, err := client.ExportUsage(ctx, r)
 	if err != nil {
 		return err
 	}

@@ -133,6 +133,11 @@ func followInvoiceGuide(t *testing.T, coordinator string, local, env []string) {
 	}, time.Minute, 50*time.Millisecond)
 	page.Section(t, "Read the bill").Run(t, env...)
 	page.Section(t, "Send running totals").Run(t, env...)
+
+	const mistyped = "for _ in {1..600}; do weir explain globex --server http://localhost:8081 | grep -q 10000000 && break; sleep 0.1; done;"
+	undo := page.Section(t, "Undo a mistyped limit").Replace("sleep 1;", mistyped, "business.yaml", filepath.Join(t.TempDir(), "business.yaml"))
+	undo.Replace(local...).Run(t, env...)
+
 	mu.Lock()
 	defer mu.Unlock()
 	require.Subset(t, overages, map[string]int64{"acme": 0, "initech": 200000})

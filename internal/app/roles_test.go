@@ -95,6 +95,8 @@ var admitted = map[string]string{
 	"GapService.ListGaps":       allowViewers,
 	"GapService.AcknowledgeGap": allowAdmins,
 
+	"BillingService.SetIncluded": allowAdmins,
+
 	"GrantService.WithdrawGrant": allowManagers,
 
 	"BlockService.ListBlocks":  allowViewers,

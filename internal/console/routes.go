@@ -133,7 +133,7 @@ func (w *wiring) routeUsage(rt *router) {
 	}
 	rt.get("usage", readProcedure, usage.show)
 
-	export := &usageExportPage{layout: w.layout, database: w.database, downloader: w.downloader, ledger: w.Usage.Ledger}
+	export := &usageExportPage{layout: w.layout, database: w.database, downloader: w.downloader, ledger: w.Usage.Ledger, customers: w.Usage.Customers}
 	rt.get("usage-export", readProcedure, export.show)
 	rt.get("usage.csv", readProcedure, export.download)
 }

@@ -9,6 +9,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/weirhq/weir/internal/control/customers"
 	"github.com/weirhq/weir/quota"
 	"github.com/weirhq/weir/usage"
 )
@@ -18,7 +19,7 @@ type usageForm struct {
 	Meters        []string
 	Meter, Period string
 	Customer      []string
-	Daily         bool
+	Daily, Names  bool
 	Problem       string
 	// Warnings say why usage may be missing.
 	Warnings []string
@@ -32,6 +33,7 @@ type usageExportPage struct {
 	database   *database
 	downloader *downloader
 	ledger     *usage.Ledger
+	customers  *customers.Store
 }
 
 func (pg *usageExportPage) newForm(ctx context.Context, r *request) usageForm {
@@ -42,6 +44,7 @@ func (pg *usageExportPage) newForm(ctx context.Context, r *request) usageForm {
 		}
 	}
 	f := usageForm{Meter: r.Form.Get("meter"), Period: strings.TrimSpace(r.Form.Get("period")), Customer: r.Form["customer"], Daily: r.Form.Has("daily")}
+	f.Names = r.Form.Has("names")
 	if f.Meter != "" { // usage outlives its policies
 		meters[f.Meter] = true
 	}
@@ -71,6 +74,9 @@ func (pg *usageExportPage) download(ctx context.Context, w http.ResponseWriter, 
 			if err != nil || len(f.Warnings) > 0 {
 				return err
 			}
+		}
+		if f.Names {
+			export.Names = pg.customers.NamesOf
 		}
 		_, err = pg.ledger.ExportFile(ctx, file, export)
 		return err

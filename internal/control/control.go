@@ -20,6 +20,7 @@ import (
 	"github.com/weirhq/weir/internal/control/fleet"
 	"github.com/weirhq/weir/internal/control/installation"
 	"github.com/weirhq/weir/internal/control/naming"
+	"github.com/weirhq/weir/internal/control/plans"
 	"github.com/weirhq/weir/internal/control/policies"
 	"github.com/weirhq/weir/internal/control/recovery"
 	"github.com/weirhq/weir/internal/control/regions"
@@ -49,6 +50,7 @@ type Stores struct {
 	// Policies.Store also keeps tokens, the region list and the audit log.
 	Policies     *policies.Editor
 	Ledger       *usage.Ledger
+	Plans        *plans.Book
 	Customers    *customers.Store
 	Blocks       *blocklist.Editor
 	Balances     *balance.Reader
@@ -106,11 +108,13 @@ func New(c Config) *Stores {
 	history := denials.History{
 		Store: rows.Denials, Customers: directory, Policies: store.Newest, Upgraded: supported(wire.FeatureDenialHistory), Retention: c.DenialRetention,
 	}
+	book := &plans.Book{Ledger: ledger, Rows: rows.Usage, Customers: directory}
 	held, _ := c.Regions.(outage.SumReader)
 	return &Stores{
 		Held:         held,
-		Policies:     &policies.Editor{Store: store, Fleet: members, Names: names, Review: directory.Review, Installation: identity},
+		Policies:     &policies.Editor{Store: store, Fleet: members, Names: names, Review: directory.Review, Plans: book, Installation: identity},
 		Ledger:       ledger,
+		Plans:        book,
 		Customers:    directory,
 		Blocks:       blockEditor,
 		Balances:     &balance.Reader{Customers: directory, Blocks: blockEditor, Fleet: members, Names: names},

@@ -10,6 +10,7 @@ import (
 	"github.com/jackc/pgx/v5"
 	"github.com/jackc/pgx/v5/pgtype/zeronull"
 
+	"github.com/weirhq/weir/internal/model/bill"
 	"github.com/weirhq/weir/internal/model/report"
 	"github.com/weirhq/weir/quota"
 	"github.com/weirhq/weir/usage"
@@ -19,7 +20,7 @@ const (
 	columns         = `key, ` + columnsAfterKey
 	columnsAfterKey = `version, meter, customer, period, period_start, period_end, checked_at,
 		policy, unit, plan_limit, unlimited, denied, granted, waived, writers, percent,
-		withdrawn, voided, lapsed, reset_at, terms, included, grants, details, days, event_state`
+		withdrawn, voided, lapsed, reset_at, terms, included, grants, details, days, event_state, inclusion`
 )
 
 // row is an entry as json_populate_recordset reads it.
@@ -52,6 +53,7 @@ type row struct {
 	Details   map[string]quota.Counts `json:"details,omitempty"`
 	Days      string                  `json:"days,omitempty"`
 	Events    report.EventState       `json:"event_state,omitzero"`
+	Inclusion *bill.Inclusion         `json:"inclusion,omitempty"`
 }
 
 func rowOf(e usage.Entry) row {
@@ -66,7 +68,7 @@ func rowOf(e usage.Entry) row {
 		Start: a.Start, End: a.End, CheckedAt: a.At, Policy: a.Policy, Unit: e.Unit, Limit: a.Limit, Unlimited: a.Unlimited,
 		Denied: e.Denied, Granted: r.Granted, Waived: r.Waived, Writers: r.Writers, Percent: e.Percent(),
 		Withdrawn: r.Withdrawn, Voided: r.Voided, Lapsed: r.Lapsed, ResetAt: r.ResetAt, Terms: r.Terms, Included: r.Included,
-		Grants: r.Grants, Details: details, Days: fmt.Sprintf(`\x%x`, encodeDays(e.Days)), Events: e.Events,
+		Grants: r.Grants, Details: details, Days: fmt.Sprintf(`\x%x`, encodeDays(e.Days)), Events: e.Events, Inclusion: e.Inclusion,
 	}
 }
 
@@ -84,7 +86,7 @@ func scanEntry(from pgx.CollectableRow) (usage.Entry, error) {
 	a, r := &e.Account, &e.Record
 	err := from.Scan(&a.Key, &e.Version, &a.Meter, &customer, &a.Period, (*zeronull.Timestamptz)(&a.Start), (*zeronull.Timestamptz)(&a.End), &a.At,
 		&a.Policy, &e.Unit, &a.Limit, &a.Unlimited, &e.Denied, &r.Granted, &r.Waived, &r.Writers, nil,
-		&r.Withdrawn, &r.Voided, &r.Lapsed, (*zeronull.Timestamptz)(&r.ResetAt), &terms, &r.Included, &r.Grants, &details, &days, &events)
+		&r.Withdrawn, &r.Voided, &r.Lapsed, (*zeronull.Timestamptz)(&r.ResetAt), &terms, &r.Included, &r.Grants, &details, &days, &events, &e.Inclusion)
 	if err != nil {
 		return e, err
 	}

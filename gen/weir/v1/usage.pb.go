@@ -33,13 +33,13 @@ type UsageEntry struct {
 	Start *timestamppb.Timestamp `protobuf:"bytes,4,opt,name=start,proto3" json:"start,omitempty"`
 	// End of the period, exclusive; absent for lifetime credits.
 	End *timestamppb.Timestamp `protobuf:"bytes,5,opt,name=end,proto3" json:"end,omitempty"`
-	// Policy of the customer's latest check.
+	// Policy of the latest check. For a running period, GetUsage and ListUsage give the one in force.
 	Policy string `protobuf:"bytes,6,opt,name=policy,proto3" json:"policy,omitempty"`
 	// Unit that the meter counts; empty for the plain cost.
 	Unit string `protobuf:"bytes,7,opt,name=unit,proto3" json:"unit,omitempty"`
 	// Used is the billable usage: charged and not refunded.
 	Used int64 `protobuf:"varint,8,opt,name=used,proto3" json:"used,omitempty"`
-	// Limit at the latest check, without grants; absent for an unlimited customer.
+	// Limit of that policy or its override, without grants; absent for an unlimited customer.
 	Limit *int64 `protobuf:"varint,9,opt,name=limit,proto3,oneof" json:"limit,omitempty"`
 	// Granted is the sum of the top-ups that were not withdrawn.
 	Granted int64 `protobuf:"varint,10,opt,name=granted,proto3" json:"granted,omitempty"`
@@ -55,7 +55,8 @@ type UsageEntry struct {
 	Regions map[string]int64 `protobuf:"bytes,15,rep,name=regions,proto3" json:"regions,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"varint,2,opt,name=value"`
 	// Final reports that the period no longer accepts corrections.
 	Final bool `protobuf:"varint,16,opt,name=final,proto3" json:"final,omitempty"`
-	// Included is the highest included amount of the period's admitted checks; absent if that was unlimited.
+	// Included is the highest included amount of the period's admitted checks, or what SetIncluded
+	// has set; absent if that is unlimited.
 	Included *int64 `protobuf:"varint,17,opt,name=included,proto3,oneof" json:"included,omitempty"`
 	// Days splits used by day, oldest first and without days of 0; only if the request set daily.
 	Days []*DailyUsage `protobuf:"bytes,18,rep,name=days,proto3" json:"days,omitempty"`
@@ -581,7 +582,9 @@ type ExportUsageRequest struct {
 	// Format is csv (default) or json.
 	Format string `protobuf:"bytes,5,opt,name=format,proto3" json:"format,omitempty"`
 	// Daily exports one row per customer, period and day.
-	Daily         bool `protobuf:"varint,6,opt,name=daily,proto3" json:"daily,omitempty"`
+	Daily bool `protobuf:"varint,6,opt,name=daily,proto3" json:"daily,omitempty"`
+	// Names adds the column name, with each customer's name in the directory.
+	Names         bool `protobuf:"varint,7,opt,name=names,proto3" json:"names,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -654,6 +657,13 @@ func (x *ExportUsageRequest) GetFormat() string {
 func (x *ExportUsageRequest) GetDaily() bool {
 	if x != nil {
 		return x.Daily
+	}
+	return false
+}
+
+func (x *ExportUsageRequest) GetNames() bool {
+	if x != nil {
+		return x.Names
 	}
 	return false
 }
@@ -1652,6 +1662,226 @@ func (x *AcknowledgeGapResponse) GetGap() *UsageGap {
 	return nil
 }
 
+// SetIncludedRequest selects one customer's row, or else the rows of a meter that include too much
+// after a rollback or a restore. Without amount or keep, such rows get the amount of their plan.
+type SetIncludedRequest struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// Meter name.
+	Meter string `protobuf:"bytes,1,opt,name=meter,proto3" json:"meter,omitempty"`
+	// Attributes holds the meter's key attributes, as a check sends them.
+	Attributes map[string]string `protobuf:"bytes,2,rep,name=attributes,proto3" json:"attributes,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
+	// Customer as in UsageEntry, in place of attributes.
+	Customer []string `protobuf:"bytes,3,rep,name=customer,proto3" json:"customer,omitempty"`
+	// Period label; empty for each customer's current period.
+	Period string `protobuf:"bytes,4,opt,name=period,proto3" json:"period,omitempty"`
+	// Amount that the period includes, without top-ups.
+	Amount *int64 `protobuf:"varint,5,opt,name=amount,proto3,oneof" json:"amount,omitempty"`
+	// Keep confirms the amount that each row has.
+	Keep bool `protobuf:"varint,6,opt,name=keep,proto3" json:"keep,omitempty"`
+	// Message for the audit log.
+	Message string `protobuf:"bytes,7,opt,name=message,proto3" json:"message,omitempty"`
+	// Dry run reports the changes without making them.
+	DryRun        bool `protobuf:"varint,8,opt,name=dry_run,json=dryRun,proto3" json:"dry_run,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *SetIncludedRequest) Reset() {
+	*x = SetIncludedRequest{}
+	mi := &file_weir_v1_usage_proto_msgTypes[20]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *SetIncludedRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*SetIncludedRequest) ProtoMessage() {}
+
+func (x *SetIncludedRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_weir_v1_usage_proto_msgTypes[20]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use SetIncludedRequest.ProtoReflect.Descriptor instead.
+func (*SetIncludedRequest) Descriptor() ([]byte, []int) {
+	return file_weir_v1_usage_proto_rawDescGZIP(), []int{20}
+}
+
+func (x *SetIncludedRequest) GetMeter() string {
+	if x != nil {
+		return x.Meter
+	}
+	return ""
+}
+
+func (x *SetIncludedRequest) GetAttributes() map[string]string {
+	if x != nil {
+		return x.Attributes
+	}
+	return nil
+}
+
+func (x *SetIncludedRequest) GetCustomer() []string {
+	if x != nil {
+		return x.Customer
+	}
+	return nil
+}
+
+func (x *SetIncludedRequest) GetPeriod() string {
+	if x != nil {
+		return x.Period
+	}
+	return ""
+}
+
+func (x *SetIncludedRequest) GetAmount() int64 {
+	if x != nil && x.Amount != nil {
+		return *x.Amount
+	}
+	return 0
+}
+
+func (x *SetIncludedRequest) GetKeep() bool {
+	if x != nil {
+		return x.Keep
+	}
+	return false
+}
+
+func (x *SetIncludedRequest) GetMessage() string {
+	if x != nil {
+		return x.Message
+	}
+	return ""
+}
+
+func (x *SetIncludedRequest) GetDryRun() bool {
+	if x != nil {
+		return x.DryRun
+	}
+	return false
+}
+
+// SetIncludedResponse says what changed.
+type SetIncludedResponse struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// Changes of the first 1000 rows.
+	Changes []*IncludedChange `protobuf:"bytes,1,rep,name=changes,proto3" json:"changes,omitempty"`
+	// Rows counts all that were set or kept.
+	Rows          int64 `protobuf:"varint,2,opt,name=rows,proto3" json:"rows,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *SetIncludedResponse) Reset() {
+	*x = SetIncludedResponse{}
+	mi := &file_weir_v1_usage_proto_msgTypes[21]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *SetIncludedResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*SetIncludedResponse) ProtoMessage() {}
+
+func (x *SetIncludedResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_weir_v1_usage_proto_msgTypes[21]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use SetIncludedResponse.ProtoReflect.Descriptor instead.
+func (*SetIncludedResponse) Descriptor() ([]byte, []int) {
+	return file_weir_v1_usage_proto_rawDescGZIP(), []int{21}
+}
+
+func (x *SetIncludedResponse) GetChanges() []*IncludedChange {
+	if x != nil {
+		return x.Changes
+	}
+	return nil
+}
+
+func (x *SetIncludedResponse) GetRows() int64 {
+	if x != nil {
+		return x.Rows
+	}
+	return 0
+}
+
+// IncludedChange is one row of the export around a call of SetIncluded.
+type IncludedChange struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// Before the call.
+	Before *UsageEntry `protobuf:"bytes,1,opt,name=before,proto3" json:"before,omitempty"`
+	// After the call.
+	After         *UsageEntry `protobuf:"bytes,2,opt,name=after,proto3" json:"after,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *IncludedChange) Reset() {
+	*x = IncludedChange{}
+	mi := &file_weir_v1_usage_proto_msgTypes[22]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *IncludedChange) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*IncludedChange) ProtoMessage() {}
+
+func (x *IncludedChange) ProtoReflect() protoreflect.Message {
+	mi := &file_weir_v1_usage_proto_msgTypes[22]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use IncludedChange.ProtoReflect.Descriptor instead.
+func (*IncludedChange) Descriptor() ([]byte, []int) {
+	return file_weir_v1_usage_proto_rawDescGZIP(), []int{22}
+}
+
+func (x *IncludedChange) GetBefore() *UsageEntry {
+	if x != nil {
+		return x.Before
+	}
+	return nil
+}
+
+func (x *IncludedChange) GetAfter() *UsageEntry {
+	if x != nil {
+		return x.After
+	}
+	return nil
+}
+
 var File_weir_v1_usage_proto protoreflect.FileDescriptor
 
 const file_weir_v1_usage_proto_rawDesc = "" +
@@ -1716,7 +1946,7 @@ const file_weir_v1_usage_proto_rawDesc = "" +
 	"page_token\x18\x04 \x01(\tR\tpageToken\"j\n" +
 	"\x11ListUsageResponse\x12-\n" +
 	"\aentries\x18\x01 \x03(\v2\x13.weir.v1.UsageEntryR\aentries\x12&\n" +
-	"\x0fnext_page_token\x18\x02 \x01(\tR\rnextPageToken\"\xe6\x01\n" +
+	"\x0fnext_page_token\x18\x02 \x01(\tR\rnextPageToken\"\xfc\x01\n" +
 	"\x12ExportUsageRequest\x12\x14\n" +
 	"\x05meter\x18\x01 \x01(\tR\x05meter\x12\x16\n" +
 	"\x06period\x18\x02 \x01(\tR\x06period\x127\n" +
@@ -1724,7 +1954,8 @@ const file_weir_v1_usage_proto_rawDesc = "" +
 	"\vends_before\x18\x04 \x01(\v2\x1a.google.protobuf.TimestampR\n" +
 	"endsBefore\x12\x16\n" +
 	"\x06format\x18\x05 \x01(\tR\x06format\x12\x14\n" +
-	"\x05daily\x18\x06 \x01(\bR\x05daily\"\x88\x01\n" +
+	"\x05daily\x18\x06 \x01(\bR\x05daily\x12\x14\n" +
+	"\x05names\x18\a \x01(\bR\x05names\"\x88\x01\n" +
 	"\x13ExportUsageResponse\x12\x12\n" +
 	"\x04data\x18\x01 \x01(\fR\x04data\x12\x1a\n" +
 	"\bwarnings\x18\x02 \x03(\tR\bwarnings\x12A\n" +
@@ -1817,7 +2048,28 @@ const file_weir_v1_usage_proto_rawDesc = "" +
 	"\x02id\x18\x01 \x01(\x03R\x02id\x12\x18\n" +
 	"\amessage\x18\x02 \x01(\tR\amessage\"=\n" +
 	"\x16AcknowledgeGapResponse\x12#\n" +
-	"\x03gap\x18\x01 \x01(\v2\x11.weir.v1.UsageGapR\x03gap2\x97\x02\n" +
+	"\x03gap\x18\x01 \x01(\v2\x11.weir.v1.UsageGapR\x03gap\"\xd9\x02\n" +
+	"\x12SetIncludedRequest\x12\x14\n" +
+	"\x05meter\x18\x01 \x01(\tR\x05meter\x12K\n" +
+	"\n" +
+	"attributes\x18\x02 \x03(\v2+.weir.v1.SetIncludedRequest.AttributesEntryR\n" +
+	"attributes\x12\x1a\n" +
+	"\bcustomer\x18\x03 \x03(\tR\bcustomer\x12\x16\n" +
+	"\x06period\x18\x04 \x01(\tR\x06period\x12\x1b\n" +
+	"\x06amount\x18\x05 \x01(\x03H\x00R\x06amount\x88\x01\x01\x12\x12\n" +
+	"\x04keep\x18\x06 \x01(\bR\x04keep\x12\x18\n" +
+	"\amessage\x18\a \x01(\tR\amessage\x12\x17\n" +
+	"\adry_run\x18\b \x01(\bR\x06dryRun\x1a=\n" +
+	"\x0fAttributesEntry\x12\x10\n" +
+	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
+	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01B\t\n" +
+	"\a_amount\"\\\n" +
+	"\x13SetIncludedResponse\x121\n" +
+	"\achanges\x18\x01 \x03(\v2\x17.weir.v1.IncludedChangeR\achanges\x12\x12\n" +
+	"\x04rows\x18\x02 \x01(\x03R\x04rows\"h\n" +
+	"\x0eIncludedChange\x12+\n" +
+	"\x06before\x18\x01 \x01(\v2\x13.weir.v1.UsageEntryR\x06before\x12)\n" +
+	"\x05after\x18\x02 \x01(\v2\x13.weir.v1.UsageEntryR\x05after2\x97\x02\n" +
 	"\fUsageService\x12?\n" +
 	"\bGetUsage\x12\x18.weir.v1.GetUsageRequest\x1a\x19.weir.v1.GetUsageResponse\x12B\n" +
 	"\tListUsage\x12\x19.weir.v1.ListUsageRequest\x1a\x1a.weir.v1.ListUsageResponse\x12J\n" +
@@ -1838,7 +2090,7 @@ func file_weir_v1_usage_proto_rawDescGZIP() []byte {
 	return file_weir_v1_usage_proto_rawDescData
 }
 
-var file_weir_v1_usage_proto_msgTypes = make([]protoimpl.MessageInfo, 23)
+var file_weir_v1_usage_proto_msgTypes = make([]protoimpl.MessageInfo, 27)
 var file_weir_v1_usage_proto_goTypes = []any{
 	(*UsageEntry)(nil),             // 0: weir.v1.UsageEntry
 	(*DailyUsage)(nil),             // 1: weir.v1.DailyUsage
@@ -1860,50 +2112,58 @@ var file_weir_v1_usage_proto_goTypes = []any{
 	(*ListGapsResponse)(nil),       // 17: weir.v1.ListGapsResponse
 	(*AcknowledgeGapRequest)(nil),  // 18: weir.v1.AcknowledgeGapRequest
 	(*AcknowledgeGapResponse)(nil), // 19: weir.v1.AcknowledgeGapResponse
-	nil,                            // 20: weir.v1.UsageEntry.RegionsEntry
-	nil,                            // 21: weir.v1.GetUsageRequest.AttributesEntry
-	nil,                            // 22: weir.v1.GrantRequest.AttributesEntry
-	(*timestamppb.Timestamp)(nil),  // 23: google.protobuf.Timestamp
-	(*QuotaUsage)(nil),             // 24: weir.v1.QuotaUsage
-	(*QuotaRecord)(nil),            // 25: weir.v1.QuotaRecord
+	(*SetIncludedRequest)(nil),     // 20: weir.v1.SetIncludedRequest
+	(*SetIncludedResponse)(nil),    // 21: weir.v1.SetIncludedResponse
+	(*IncludedChange)(nil),         // 22: weir.v1.IncludedChange
+	nil,                            // 23: weir.v1.UsageEntry.RegionsEntry
+	nil,                            // 24: weir.v1.GetUsageRequest.AttributesEntry
+	nil,                            // 25: weir.v1.GrantRequest.AttributesEntry
+	nil,                            // 26: weir.v1.SetIncludedRequest.AttributesEntry
+	(*timestamppb.Timestamp)(nil),  // 27: google.protobuf.Timestamp
+	(*QuotaUsage)(nil),             // 28: weir.v1.QuotaUsage
+	(*QuotaRecord)(nil),            // 29: weir.v1.QuotaRecord
 }
 var file_weir_v1_usage_proto_depIdxs = []int32{
-	23, // 0: weir.v1.UsageEntry.start:type_name -> google.protobuf.Timestamp
-	23, // 1: weir.v1.UsageEntry.end:type_name -> google.protobuf.Timestamp
-	20, // 2: weir.v1.UsageEntry.regions:type_name -> weir.v1.UsageEntry.RegionsEntry
+	27, // 0: weir.v1.UsageEntry.start:type_name -> google.protobuf.Timestamp
+	27, // 1: weir.v1.UsageEntry.end:type_name -> google.protobuf.Timestamp
+	23, // 2: weir.v1.UsageEntry.regions:type_name -> weir.v1.UsageEntry.RegionsEntry
 	1,  // 3: weir.v1.UsageEntry.days:type_name -> weir.v1.DailyUsage
-	21, // 4: weir.v1.GetUsageRequest.attributes:type_name -> weir.v1.GetUsageRequest.AttributesEntry
+	24, // 4: weir.v1.GetUsageRequest.attributes:type_name -> weir.v1.GetUsageRequest.AttributesEntry
 	0,  // 5: weir.v1.GetUsageResponse.entries:type_name -> weir.v1.UsageEntry
 	0,  // 6: weir.v1.ListUsageResponse.entries:type_name -> weir.v1.UsageEntry
-	23, // 7: weir.v1.ExportUsageRequest.ends_from:type_name -> google.protobuf.Timestamp
-	23, // 8: weir.v1.ExportUsageRequest.ends_before:type_name -> google.protobuf.Timestamp
-	23, // 9: weir.v1.ExportUsageResponse.complete_until:type_name -> google.protobuf.Timestamp
-	22, // 10: weir.v1.GrantRequest.attributes:type_name -> weir.v1.GrantRequest.AttributesEntry
+	27, // 7: weir.v1.ExportUsageRequest.ends_from:type_name -> google.protobuf.Timestamp
+	27, // 8: weir.v1.ExportUsageRequest.ends_before:type_name -> google.protobuf.Timestamp
+	27, // 9: weir.v1.ExportUsageResponse.complete_until:type_name -> google.protobuf.Timestamp
+	25, // 10: weir.v1.GrantRequest.attributes:type_name -> weir.v1.GrantRequest.AttributesEntry
 	0,  // 11: weir.v1.GrantResponse.entry:type_name -> weir.v1.UsageEntry
-	24, // 12: weir.v1.ReportUsageRequest.usages:type_name -> weir.v1.QuotaUsage
+	28, // 12: weir.v1.ReportUsageRequest.usages:type_name -> weir.v1.QuotaUsage
 	13, // 13: weir.v1.ReportUsageRequest.claim:type_name -> weir.v1.RecoveryClaim
 	11, // 14: weir.v1.ReportUsageRequest.backlog:type_name -> weir.v1.UsageBacklog
 	12, // 15: weir.v1.UsageBacklog.losses:type_name -> weir.v1.UsageLoss
-	25, // 16: weir.v1.ReportUsageResponse.records:type_name -> weir.v1.QuotaRecord
-	23, // 17: weir.v1.UsageGap.start:type_name -> google.protobuf.Timestamp
-	23, // 18: weir.v1.UsageGap.end:type_name -> google.protobuf.Timestamp
+	29, // 16: weir.v1.ReportUsageResponse.records:type_name -> weir.v1.QuotaRecord
+	27, // 17: weir.v1.UsageGap.start:type_name -> google.protobuf.Timestamp
+	27, // 18: weir.v1.UsageGap.end:type_name -> google.protobuf.Timestamp
 	15, // 19: weir.v1.ListGapsResponse.gaps:type_name -> weir.v1.UsageGap
 	15, // 20: weir.v1.AcknowledgeGapResponse.gap:type_name -> weir.v1.UsageGap
-	2,  // 21: weir.v1.UsageService.GetUsage:input_type -> weir.v1.GetUsageRequest
-	4,  // 22: weir.v1.UsageService.ListUsage:input_type -> weir.v1.ListUsageRequest
-	6,  // 23: weir.v1.UsageService.ExportUsage:input_type -> weir.v1.ExportUsageRequest
-	8,  // 24: weir.v1.UsageService.Grant:input_type -> weir.v1.GrantRequest
-	10, // 25: weir.v1.LedgerService.ReportUsage:input_type -> weir.v1.ReportUsageRequest
-	3,  // 26: weir.v1.UsageService.GetUsage:output_type -> weir.v1.GetUsageResponse
-	5,  // 27: weir.v1.UsageService.ListUsage:output_type -> weir.v1.ListUsageResponse
-	7,  // 28: weir.v1.UsageService.ExportUsage:output_type -> weir.v1.ExportUsageResponse
-	9,  // 29: weir.v1.UsageService.Grant:output_type -> weir.v1.GrantResponse
-	14, // 30: weir.v1.LedgerService.ReportUsage:output_type -> weir.v1.ReportUsageResponse
-	26, // [26:31] is the sub-list for method output_type
-	21, // [21:26] is the sub-list for method input_type
-	21, // [21:21] is the sub-list for extension type_name
-	21, // [21:21] is the sub-list for extension extendee
-	0,  // [0:21] is the sub-list for field type_name
+	26, // 21: weir.v1.SetIncludedRequest.attributes:type_name -> weir.v1.SetIncludedRequest.AttributesEntry
+	22, // 22: weir.v1.SetIncludedResponse.changes:type_name -> weir.v1.IncludedChange
+	0,  // 23: weir.v1.IncludedChange.before:type_name -> weir.v1.UsageEntry
+	0,  // 24: weir.v1.IncludedChange.after:type_name -> weir.v1.UsageEntry
+	2,  // 25: weir.v1.UsageService.GetUsage:input_type -> weir.v1.GetUsageRequest
+	4,  // 26: weir.v1.UsageService.ListUsage:input_type -> weir.v1.ListUsageRequest
+	6,  // 27: weir.v1.UsageService.ExportUsage:input_type -> weir.v1.ExportUsageRequest
+	8,  // 28: weir.v1.UsageService.Grant:input_type -> weir.v1.GrantRequest
+	10, // 29: weir.v1.LedgerService.ReportUsage:input_type -> weir.v1.ReportUsageRequest
+	3,  // 30: weir.v1.UsageService.GetUsage:output_type -> weir.v1.GetUsageResponse
+	5,  // 31: weir.v1.UsageService.ListUsage:output_type -> weir.v1.ListUsageResponse
+	7,  // 32: weir.v1.UsageService.ExportUsage:output_type -> weir.v1.ExportUsageResponse
+	9,  // 33: weir.v1.UsageService.Grant:output_type -> weir.v1.GrantResponse
+	14, // 34: weir.v1.LedgerService.ReportUsage:output_type -> weir.v1.ReportUsageResponse
+	30, // [30:35] is the sub-list for method output_type
+	25, // [25:30] is the sub-list for method input_type
+	25, // [25:25] is the sub-list for extension type_name
+	25, // [25:25] is the sub-list for extension extendee
+	0,  // [0:25] is the sub-list for field type_name
 }
 
 func init() { file_weir_v1_usage_proto_init() }
@@ -1915,13 +2175,14 @@ func file_weir_v1_usage_proto_init() {
 	file_weir_v1_usage_proto_msgTypes[0].OneofWrappers = []any{}
 	file_weir_v1_usage_proto_msgTypes[11].OneofWrappers = []any{}
 	file_weir_v1_usage_proto_msgTypes[14].OneofWrappers = []any{}
+	file_weir_v1_usage_proto_msgTypes[20].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_weir_v1_usage_proto_rawDesc), len(file_weir_v1_usage_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   23,
+			NumMessages:   27,
 			NumExtensions: 0,
 			NumServices:   2,
 		},

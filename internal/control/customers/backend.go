@@ -30,6 +30,8 @@ type Backend interface {
 	directory.Feed
 	// Holders returns the customers who hold a key with this hash, and then those with this Rehashed hash.
 	Holders(ctx context.Context, h keyhash.Hash) ([]string, error)
+	// ShownHolders returns a holder for each of the hashes that has any, in either form.
+	ShownHolders(ctx context.Context, hashes []keyhash.Hash) (map[keyhash.Hash]string, error)
 	// Count returns the number of customers.
 	Count(ctx context.Context) (int64, error)
 	// AttributeNames returns each name that some stored customer has among their attributes. It reads every customer.

@@ -225,7 +225,7 @@ func (l *lostPlans) warnings() (warnings []string) {
 	}
 	if named.count > 0 {
 		warnings = append(warnings, fmt.Sprintf("since the restore, checks of these customers ran under a larger plan than theirs, which the period now includes: %s; "+
-			"weir usage export names each row whose overage is too low, and the overage to invoice", &named))
+			"weir usage export names each row whose overage is too low, and weir usage include corrects it", &named))
 	}
 	if l.unread > 0 {
 		warnings = append(warnings, fmt.Sprintf("only %d lost downgrades were compared with their usage, and %d were not; "+

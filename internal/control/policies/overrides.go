@@ -71,6 +71,9 @@ func (e *Editor) setOverride(ctx context.Context, o *quota.Override, remove poli
 		return nil, err
 	}
 	warnings, err = e.Store.ChangeOverride(ctx, *o, remove)
+	if err == nil {
+		warnings = append(warnings, e.overageWarnings(ctx, keys.set.Policy(o.Policy), o)...)
+	}
 	return slices.Concat(warnings, keys.literalPairs(o), keys.missWarnings(ctx, o), keys.rotationWarnings(ctx, o)), err
 }
 

@@ -5,12 +5,12 @@ package policies
 import (
 	"context"
 	"fmt"
-	"slices"
 	"strings"
 
 	"github.com/weirhq/weir/internal/control/fleet"
 	"github.com/weirhq/weir/internal/control/installation"
 	"github.com/weirhq/weir/internal/control/naming"
+	"github.com/weirhq/weir/internal/control/plans"
 	"github.com/weirhq/weir/policystore"
 	"github.com/weirhq/weir/quota"
 )
@@ -26,6 +26,8 @@ type Editor struct {
 	Names *naming.Resolver
 	// Review returns warnings about what a set of policies means for the customers. It may be nil.
 	Review func(context.Context, quota.Set) ([]string, error)
+	// Plans tells what a change means for the usage of running periods.
+	Plans *plans.Book
 	// Installation knows of the nodes that refuse this database.
 	Installation installation.Store
 }
@@ -48,11 +50,7 @@ func (e *Editor) Apply(ctx context.Context, c policystore.Change, toFill ...stri
 		c.Message = fmt.Sprintf("fill %.200s", strings.Join(toFill, ", "))
 	}
 	c.FillPlanner = warningOfReach(e.fillNamed(toFill), c.Delete)
-	done, err := e.Store.Apply(ctx, c)
-	if err == nil {
-		done.Warnings = slices.Concat(e.refusal(ctx), done.Warnings, e.review(ctx, c))
-	}
-	return done, err
+	return e.reviewed(ctx, c, func() (policystore.Applied, error) { return e.Store.Apply(ctx, c) })
 }
 
 // Rollback applies the policies of an earlier revision, if all live members support them.
@@ -64,15 +62,12 @@ func (e *Editor) Rollback(ctx context.Context, revision int64, c policystore.Cha
 		planner = e.fillRaised
 	}
 	c.FillPlanner = warningOfReach(planner, nil)
-	done, err := e.Store.Rollback(ctx, revision, c)
-	if err != nil {
-		return done, err
-	}
+	store := func() (policystore.Applied, error) { return e.Store.Rollback(ctx, revision, c) }
+
 	if _, restored, err := e.Store.Get(ctx, revision); err == nil {
-		done.Warnings = append(done.Warnings, e.review(ctx, policystore.Change{Policies: restored, Replace: true})...)
+		return e.reviewed(ctx, policystore.Change{Policies: restored, Replace: true}, store)
 	}
-	done.Warnings = append(e.refusal(ctx), done.Warnings...)
-	return done, nil
+	return store() // which says what is wrong with the revision
 }
 
 // refusal warns of nodes that no change reaches.

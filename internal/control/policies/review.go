@@ -22,8 +22,6 @@ func (e *Editor) review(ctx context.Context, c policystore.Change) []string {
 	if e.Review == nil {
 		return idle
 	}
-	ctx, cancel := context.WithTimeout(ctx, reviewTime)
-	defer cancel()
 	set, err := e.Store.Newest(ctx)
 	var warnings []string
 	if err == nil {

@@ -9,7 +9,7 @@ const (
 )
 
 // Raised says that a check ran under a customer's former plan, because a restore had lost the change, and that the period
-// now includes that plan's amount. Copies of a record merge by maximum, so the amount cannot be lowered again.
+// now includes that plan's amount. Copies of a record merge by maximum, so only weir usage include lowers it.
 type Raised struct {
 	Customer string `json:"customer"`
 	// Meter, Subject and Period name the row of the export.

@@ -102,6 +102,8 @@ var rules = withClusterServices(map[string]rule{
 	appv1connect.GapServiceListGapsProcedure:       viewers,
 	appv1connect.GapServiceAcknowledgeGapProcedure: admins,
 
+	appv1connect.BillingServiceSetIncludedProcedure: admins,
+
 	weirv1connect.GrantServiceWithdrawGrantProcedure: managers,
 
 	weirv1connect.BlockServiceListBlocksProcedure:  viewers,

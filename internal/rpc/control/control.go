@@ -16,7 +16,7 @@ import (
 func Route(mux *http.ServeMux, s *control.Stores) {
 	store, options := s.Policies.Store, serve.CoordinatorBounds.Options()
 	coordinator := Coordinator{Feed: s.Feed, Topology: s.Topology}
-	usage := Usage{Ledger: s.Ledger, Names: s.Names, Customers: s.Customers, Held: s.Held}
+	usage := Usage{Ledger: s.Ledger, Plans: s.Plans, Names: s.Names, Customers: s.Customers, Held: s.Held}
 	restores, forNodes := Restores{Store: store, Review: s.Recovery, Installation: s.Installation}, ownNodes(s.Installation)
 	mux.Handle(weirv1connect.NewPolicyServiceHandler(Policies{s.Policies}, options))
 	mux.Handle(weirv1connect.NewTokenServiceHandler(Tokens{Store: store, Require: s.Topology.Fleet.Require}, options))
@@ -35,6 +35,7 @@ func Route(mux *http.ServeMux, s *control.Stores) {
 	mux.Handle(weirv1connect.NewNameServiceHandler(names.Service{Resolver: s.Names}, options))
 	mux.Handle(weirv1connect.NewUsageServiceHandler(usage, options))
 	mux.Handle(appv1connect.NewGapServiceHandler(usage, options))
+	mux.Handle(appv1connect.NewBillingServiceHandler(usage, options))
 	mux.Handle(weirv1connect.NewGrantServiceHandler(usage, options))
 	mux.Handle(forNodes(weirv1connect.NewLedgerServiceHandler(Ledger{s.Ledger}, options, wire.CompressBatchReplies())))
 	mux.Handle(weirv1connect.NewHotSpotServiceHandler(HotSpots{s.Topology.Fleet}, serve.Options()))

@@ -15,6 +15,7 @@ import (
 	weirv1 "github.com/weirhq/weir/gen/weir/v1"
 	"github.com/weirhq/weir/internal/control/customers"
 	"github.com/weirhq/weir/internal/control/naming"
+	"github.com/weirhq/weir/internal/control/plans"
 	"github.com/weirhq/weir/internal/model/outage"
 	"github.com/weirhq/weir/internal/rpc/auth"
 	"github.com/weirhq/weir/quota"
@@ -24,9 +25,10 @@ import (
 // exportChunk is the size of an export's messages, in bytes.
 const exportChunk = 32 << 10
 
-// Usage implements UsageService, GrantService and GapService.
+// Usage implements UsageService, GrantService, GapService and BillingService.
 type Usage struct {
 	Ledger    *usage.Ledger
+	Plans     *plans.Book
 	Names     *naming.Resolver
 	Customers *customers.Store
 	// Held may be nil.
@@ -39,21 +41,27 @@ func (u Usage) reveal(ctx context.Context, attributes map[string]string) map[str
 	return revealed
 }
 
+// customer returns the key values of a request that names them either way.
+func (u Usage) customer(ctx context.Context, meter string, values []string, attributes map[string]string) ([]string, error) {
+	switch {
+	case meter == "":
+		return nil, fmt.Errorf("%w: meter: is required; a policy without a meter uses its id", quota.ErrInvalid)
+	case len(values) == 0:
+		return u.Ledger.Customer(ctx, meter, u.reveal(ctx, attributes))
+	case len(attributes) > 0:
+		return nil, fmt.Errorf("%w: customer: give either customer or attributes, not both", quota.ErrInvalid)
+	}
+	return values, nil
+}
+
 // GetUsage returns one customer's periods.
 func (u Usage) GetUsage(ctx context.Context, r *weirv1.GetUsageRequest) (_ *weirv1.GetUsageResponse, err error) {
-	f := usage.Filter{Meter: r.GetMeter(), Period: r.GetPeriod(), Customer: r.GetCustomer()}
-	switch {
-	case f.Meter == "":
-		err = fmt.Errorf("%w: meter: is required; a policy without a meter uses its id", quota.ErrInvalid)
-	case len(f.Customer) == 0:
-		f.Customer, err = u.Ledger.Customer(ctx, f.Meter, u.reveal(ctx, r.GetAttributes()))
-	case len(r.GetAttributes()) > 0:
-		err = fmt.Errorf("%w: customer: give either customer or attributes, not both", quota.ErrInvalid)
-	}
+	f := usage.Filter{Meter: r.GetMeter(), Period: r.GetPeriod()}
+	f.Customer, err = u.customer(ctx, f.Meter, r.GetCustomer(), r.GetAttributes())
 	if err != nil {
 		return nil, err
 	}
-	page, err := u.Ledger.History(ctx, f, usage.PageRequest{Size: int(r.GetPageSize()), Token: r.GetPageToken()})
+	page, err := u.Plans.History(ctx, f, usage.PageRequest{Size: int(r.GetPageSize()), Token: r.GetPageToken()})
 	entries := u.withHeld(ctx, page.Entries)
 	if r.GetDaily() {
 		for i, e := range page.Entries {
@@ -88,7 +96,7 @@ func (u Usage) withHeld(ctx context.Context, entries []usage.Entry) []*weirv1.Us
 // ListUsage lists the customers nearest their limit.
 func (u Usage) ListUsage(ctx context.Context, r *weirv1.ListUsageRequest) (*weirv1.ListUsageResponse, error) {
 	f := usage.Filter{Meter: r.GetMeter(), Period: r.GetPeriod()}
-	page, err := u.Ledger.Top(ctx, f, usage.PageRequest{Size: int(r.GetPageSize()), Token: r.GetPageToken()})
+	page, err := u.Plans.Top(ctx, f, usage.PageRequest{Size: int(r.GetPageSize()), Token: r.GetPageToken()})
 	return &weirv1.ListUsageResponse{Entries: u.withHeld(ctx, page.Entries), NextPageToken: page.NextToken}, err
 }
 
@@ -106,7 +114,11 @@ func (u Usage) ExportUsage(ctx context.Context, r *weirv1.ExportUsageRequest, st
 		return err
 	}
 	w := bufio.NewWriterSize(exportWriter{stream}, exportChunk)
-	warnings, err := u.Ledger.ExportFile(ctx, w, usage.ExportRequest{Filter: f, Format: cmp.Or(usage.Format(r.GetFormat()), usage.CSV), Daily: r.GetDaily()})
+	export := usage.ExportRequest{Filter: f, Format: cmp.Or(usage.Format(r.GetFormat()), usage.CSV), Daily: r.GetDaily()}
+	if r.GetNames() {
+		export.Names = u.Customers.NamesOf
+	}
+	warnings, err := u.Ledger.ExportFile(ctx, w, export)
 	if err != nil {
 		return err
 	}
@@ -143,7 +155,7 @@ func (u Usage) Grant(ctx context.Context, r *weirv1.GrantRequest) (*weirv1.Grant
 	if err != nil {
 		return nil, err
 	}
-	return &weirv1.GrantResponse{Entry: toUsageEntry(result.Entry), Duplicate: result.Duplicate, PendingRegions: result.PendingRegions, Withdrawn: result.Withdrawn}, nil
+	return &weirv1.GrantResponse{Entry: u.changedEntry(ctx, result.Entry), Duplicate: result.Duplicate, PendingRegions: result.PendingRegions, Withdrawn: result.Withdrawn}, nil
 }
 
 // WithdrawGrant takes a top-up back.
@@ -152,7 +164,14 @@ func (u Usage) WithdrawGrant(ctx context.Context, r *weirv1.WithdrawGrantRequest
 	if err != nil {
 		return nil, err
 	}
-	return &weirv1.WithdrawGrantResponse{Entry: toUsageEntry(result.Entry), Amount: result.Amount, Duplicate: result.Duplicate, PendingRegions: result.PendingRegions}, nil
+	return &weirv1.WithdrawGrantResponse{Entry: u.changedEntry(ctx, result.Entry), Amount: result.Amount, Duplicate: result.Duplicate, PendingRegions: result.PendingRegions}, nil
+}
+
+// changedEntry shows an entry as the lists do. Its change is stored, so this does not fail.
+func (u Usage) changedEntry(ctx context.Context, e usage.Entry) *weirv1.UsageEntry {
+	entries := []usage.Entry{e}
+	_ = u.Plans.PutInForce(ctx, entries) // or else it has the limit of its latest check
+	return toUsageEntry(entries[0])
 }
 
 func toUsageEntries(entries []usage.Entry) []*weirv1.UsageEntry {

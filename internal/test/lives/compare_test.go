@@ -66,6 +66,7 @@ func decode[T any](l *life, text []byte) (value T) {
 func (l *life) export(format usage.Format, daily bool) []byte {
 	var file bytes.Buffer
 	warnings, err := l.ledger().ExportFile(l.t.Context(), &file, usage.ExportRequest{Format: format, Daily: daily})
+	warnings = slices.DeleteFunc(warnings, l.namesUndoneRaise)
 	if l.must(err); len(warnings) > 0 {
 		l.differs("the export warns: %q", warnings)
 	}
@@ -77,6 +78,7 @@ func (l *life) compare() {
 	time.Sleep(reportTime)
 	l.rows = decode[[]exported](l, l.export(usage.JSON, false))
 	l.compareRows()
+	l.compareLists()
 	l.compareDays()
 	l.compareEvents()
 	l.compared = true
@@ -134,6 +136,9 @@ func (l *life) compareRows() {
 
 // sourcesOf lists the policies, and the customer's overrides, that have had a row's included amount as their limit.
 func (l *life) sourcesOf(r row) (sources []string) {
+	if set := l.oracle.find(r.accountID).setByAdmin; set != nil && *set == r.included {
+		return []string{"weir usage include"}
+	}
 	for _, o := range offers {
 		if o.meter == r.meter && slices.ContainsFunc(l.revisions, func(c catalog) bool { return c.limits[o.id] == r.included }) {
 			sources = append(sources, o.id)

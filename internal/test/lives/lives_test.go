@@ -85,5 +85,9 @@ func play(t *testing.T, seed uint64, steps []uint64) (failure string) {
 				p.step()
 			}
 		}
+		if seed%3 == 0 && l.difference == "" {
+			p.Rand = random
+			p.mistypedLimit()
+		}
 	})
 }

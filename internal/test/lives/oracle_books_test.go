@@ -20,6 +20,8 @@ type account struct {
 	// checked says that a check has left its terms, and highest is the most that an admitted one included.
 	checked bool
 	highest *int64
+	// setByAdmin is the amount of the last weir usage include.
+	setByAdmin *int64
 	// admitted says that a check has passed, perhaps at no cost.
 	admitted bool
 	// zones are those in which the days of credits may be counted: the customer's, at each check and correction.

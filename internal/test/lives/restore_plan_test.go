@@ -12,6 +12,7 @@ import (
 
 	"github.com/weirhq/weir/internal/control/customers"
 	"github.com/weirhq/weir/internal/control/recovery"
+	"github.com/weirhq/weir/internal/model/bill"
 	"github.com/weirhq/weir/usage"
 )
 
@@ -82,6 +83,13 @@ func TestACheckUnderALostDowngradeIsNamed(t *testing.T) {
 				l.send(acme("payg", 999, "ap"))
 				_, warnings = l.invoice()
 				assert.Contains(t, fmt.Sprint(warnings), "invoice an overage of 50000", c.name)
+
+				if beforeUsage {
+					l.include(bill.Correction{}, 1000)
+					overage, warnings = l.invoice()
+					assert.EqualValues(t, 50_000, overage, c.name)
+					assert.Empty(t, warnings, c.name)
+				}
 
 				l.list("acme", "business")
 				l.send(acme("business", 1, "us"))

@@ -120,6 +120,23 @@ func (b *Backend) Holders(_ context.Context, h keyhash.Hash) (ids []string, err 
 	return ids, nil
 }
 
+// ShownHolders implements customers.Backend.
+func (b *Backend) ShownHolders(_ context.Context, hashes []keyhash.Hash) (map[keyhash.Hash]string, error) {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+
+	wanted := slices.Sorted(slices.Values(hashes))
+	holders := map[keyhash.Hash]string{}
+	for held, id := range b.owners {
+		for _, shown := range []keyhash.Hash{held, held.Rehashed()} {
+			if _, ok := slices.BinarySearch(wanted, shown); ok {
+				holders[shown] = id
+			}
+		}
+	}
+	return holders, nil
+}
+
 // Count implements customers.Backend.
 func (b *Backend) Count(context.Context) (int64, error) {
 	b.mu.Lock()

@@ -114,6 +114,25 @@ func (b *Backend) Holders(ctx context.Context, h keyhash.Hash) (ids []string, er
 	return ids, err
 }
 
+// ShownHolders implements customers.Backend.
+func (b *Backend) ShownHolders(ctx context.Context, hashes []keyhash.Hash) (map[keyhash.Hash]string, error) {
+	wanted := make([]int64, len(hashes))
+	for i, h := range hashes {
+		wanted[i] = signed(h)
+	}
+
+	holders := map[keyhash.Hash]string{}
+	err := b.read(ctx, func(rows pgx.Rows) error {
+		var hash int64
+		var id string
+		err := rows.Scan(&hash, &id)
+		holders[keyhash.Hash(hash)] = id
+		return err
+	}, `SELECT rehashed, customer FROM customer_keys WHERE rehashed = ANY($1)
+		UNION ALL SELECT hash, customer FROM customer_keys WHERE hash = ANY($1)`, wanted)
+	return holders, err
+}
+
 func signed(h keyhash.Hash) int64 { return int64(h) }
 
 // Count implements customers.Backend.

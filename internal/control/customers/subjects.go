@@ -1,0 +1,125 @@
+package customers
+
+import (
+	"context"
+	"slices"
+
+	"github.com/weirhq/weir/internal/base/keyhash"
+	"github.com/weirhq/weir/internal/model/directory"
+	"github.com/weirhq/weir/quota"
+	"github.com/weirhq/weir/usage"
+)
+
+// OwnersOf returns the customer of each entry whose meter counts by customer or API key.
+// The others have nil, as have those who are not in the directory.
+func (s *Store) OwnersOf(ctx context.Context, set quota.Set, entries []usage.Entry) ([]*directory.Customer, error) {
+	keys := map[string][]string{}
+	for i := range set.Policies {
+		if p := &set.Policies[i]; p.Algorithm == quota.Quota {
+			keys[p.MeterName()] = p.Key
+		}
+	}
+
+	ids := make([]string, len(entries))
+	var hashes []keyhash.Hash
+	positions := map[keyhash.Hash][]int{}
+	for i := range entries {
+		a := &entries[i].Account
+		ids[i] = keyValue(keys[a.Meter], a.Customer, directory.CustomerAttribute)
+		if hash, ok := keyhash.ParseDigest(keyValue(keys[a.Meter], a.Customer, directory.KeyAttribute)); ok && ids[i] == "" {
+			hashes = append(hashes, hash)
+			positions[hash] = append(positions[hash], i)
+		}
+	}
+
+	if len(hashes) > 0 {
+		holders, err := s.rows.ShownHolders(ctx, hashes)
+		if err != nil {
+			return nil, err
+		}
+		for hash, id := range holders {
+			for _, i := range positions[hash] {
+				ids[i] = id
+			}
+		}
+	}
+
+	found, err := s.GetMany(ctx, ids)
+	owners := make([]*directory.Customer, len(entries))
+	for i, id := range ids {
+		if c, ok := found[id]; ok {
+			owners[i] = &c
+		}
+	}
+	return owners, err
+}
+
+// keyValue returns "" if the key lacks the attribute, or has changed since the values were counted.
+func keyValue(key, values []string, attribute string) string {
+	if i := slices.Index(key, attribute); i >= 0 && len(values) == len(key) {
+		return values[i]
+	}
+	return ""
+}
+
+// NamesOf returns the name of each entry's customer, or "".
+func (s *Store) NamesOf(ctx context.Context, entries []usage.Entry) ([]string, error) {
+	set, err := s.policies.Newest(ctx)
+	if err != nil {
+		return nil, err
+	}
+
+	owners, err := s.OwnersOf(ctx, set, entries)
+	names := make([]string, len(owners))
+	for i, c := range owners {
+		if c != nil {
+			names[i] = c.Name
+		}
+	}
+	return names, err
+}
+
+// Matcher finds the quotas of a customer's next check. It is not safe for concurrent use.
+type Matcher struct{ coverage *coverage }
+
+// Matcher returns that of any policies, sorted by id.
+func (s *Store) Matcher(ctx context.Context, set quota.Set) (*Matcher, error) {
+	v, err := s.coverage(ctx, set)
+	return &Matcher{v}, err
+}
+
+// Quotas returns those of a meter that apply to a customer. Where that depends on the request, it
+// goes by the quotas of their latest check.
+func (m *Matcher) Quotas(c *directory.Customer, meter string, latest []*quota.Policy) []*quota.Policy {
+	var sure, possible []*quota.Policy
+	for _, p := range m.coverage.of(c) {
+		switch {
+		case p.Algorithm != quota.Quota, p.MeterName() != meter:
+		case !m.coverage.partial(p), slices.ContainsFunc(latest, func(l *quota.Policy) bool { return l.ID == p.ID }):
+			sure = append(sure, p)
+		default:
+			possible = append(possible, p)
+		}
+	}
+
+	switch {
+	case slices.ContainsFunc(latest, func(p *quota.Policy) bool { return m.chosenByCaller(c, p) }):
+		return latest
+	case len(sure) > 0:
+		return sure
+	case len(possible) > 0:
+		return possible
+	}
+	return latest
+}
+
+// chosenByCaller reports whether a policy matched by something that the directory does not say
+// about a customer, such as a plan that their checks carry.
+func (m *Matcher) chosenByCaller(c *directory.Customer, p *quota.Policy) bool {
+	for name := range p.Conditions() {
+		if slices.Contains(m.coverage.names, name) && c.Attributes[name] == "" {
+			return true
+		}
+	}
+	return listsKeys(p)
+}

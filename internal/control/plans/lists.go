@@ -1,0 +1,123 @@
+package plans
+
+import (
+	"cmp"
+	"context"
+	"slices"
+	"time"
+
+	"github.com/weirhq/weir/internal/control/paging"
+	"github.com/weirhq/weir/quota"
+	"github.com/weirhq/weir/usage"
+)
+
+// rankedAtOnce bounds the rows that Top reads. The store orders rows by the limits of their latest
+// checks, and Top sorts each batch of this size again.
+const rankedAtOnce = 5000
+
+// History is Ledger.History, with the limit in force for running periods.
+func (b *Book) History(ctx context.Context, f usage.Filter, r usage.PageRequest) (usage.Page, error) {
+	page, err := b.Ledger.History(ctx, f, r)
+	if err != nil {
+		return page, err
+	}
+	return page, b.PutInForce(ctx, page.Entries)
+}
+
+// topCursor is a position in Top.
+type topCursor struct {
+	// Batch is the store's position before the batch, and nil for the first.
+	Batch *usage.Cursor `json:"batch,omitempty"`
+	// Listed is the last row of the batch that was returned, if any.
+	Listed *usage.Cursor `json:"listed,omitempty"`
+}
+
+// Top is Ledger.Top, with the limit in force for running periods.
+func (b *Book) Top(ctx context.Context, f usage.Filter, r usage.PageRequest) (usage.Page, error) {
+	var at topCursor
+	size, err := paging.Size("pageSize", r.Size)
+	if err := cmp.Or(err, paging.ReadToken(r.Token, &at)); err != nil {
+		return usage.Page{}, err
+	}
+	if r.Token != "" && at == (topCursor{}) { // an older coordinator began the list
+		return b.Ledger.Top(ctx, f, r)
+	}
+	if _, err := b.Ledger.History(ctx, f, usage.PageRequest{Size: 1}); err != nil { // checks the filter
+		return usage.Page{}, err
+	}
+
+	if f.Period == "" {
+		f.ActiveAt = time.Now()
+	}
+	entries, next, err := b.rankBatch(ctx, f, at.Batch)
+	if err != nil {
+		return usage.Page{}, err
+	}
+	if at.Listed != nil {
+		entries = slices.DeleteFunc(entries, func(e usage.Entry) bool { return fullestFirst(rank(&e), *at.Listed) <= 0 })
+	}
+
+	entries, more := paging.Cut(entries, size)
+	page := usage.Page{Entries: entries}
+	if more {
+		page.NextToken, err = paging.Token(topCursor{Batch: at.Batch, Listed: new(rank(&entries[size-1]))})
+	} else if next != nil {
+		page.NextToken, err = paging.Token(topCursor{Batch: next})
+	}
+	return page, err
+}
+
+// rankBatch returns a sorted batch, and the position before the next one if there is any.
+func (b *Book) rankBatch(ctx context.Context, f usage.Filter, after *usage.Cursor) (entries []usage.Entry, next *usage.Cursor, err error) {
+	entries, err = b.Rows.Find(ctx, usage.Query{Filter: f, Order: usage.FullestFirst, After: after, Limit: rankedAtOnce + 1})
+	if err != nil {
+		return nil, nil, err
+	}
+	entries, more := paging.Cut(entries, rankedAtOnce)
+	if more {
+		next = new(rank(&entries[rankedAtOnce-1]))
+	}
+
+	err = b.PutInForce(ctx, entries)
+	slices.SortFunc(entries, func(x, y usage.Entry) int { return fullestFirst(rank(&x), rank(&y)) })
+	return entries, next, err
+}
+
+func rank(e *usage.Entry) usage.Cursor { return usage.Cursor{Percent: e.Percent(), Key: e.Account.Key} }
+
+func fullestFirst(a, b usage.Cursor) int {
+	return cmp.Or(cmp.Compare(b.Percent, a.Percent), cmp.Compare(b.Key, a.Key))
+}
+
+// PutInForce gives the entries of running periods the policy and the limit in force. Their included
+// amounts and overage stay those of the export. The entries are then only for display.
+func (b *Book) PutInForce(ctx context.Context, entries []usage.Entry) error {
+	running := func(e usage.Entry) bool { return e.Account.End.IsZero() || e.Account.End.After(time.Now()) }
+	if !slices.ContainsFunc(entries, running) {
+		return nil
+	}
+	current, err := b.inForce(ctx)
+	if err != nil {
+		return err
+	}
+
+	offers, err := current.offers(ctx, entries)
+	for i, o := range offers {
+		if e := &entries[i]; running(*e) {
+			e.Record.Included = new(billed(e))
+			e.Account.Policy = o.decider.Policy
+			e.Account.Limit = o.decider.Limit
+			e.Account.Unlimited = o.decider.Unlimited
+			e.Account.At = time.Time{} // no check had these terms
+		}
+	}
+	return err
+}
+
+// billed returns the included amount that the export shows.
+func billed(e *usage.Entry) quota.Amount {
+	if included := e.Summary(time.Now()).Included; included != nil {
+		return quota.Amount{Limit: *included}
+	}
+	return quota.Amount{Unlimited: true}
+}

@@ -1,0 +1,76 @@
+package plans_test
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
+	"github.com/weirhq/weir/internal/base/keyhash"
+	"github.com/weirhq/weir/internal/model/directory"
+	"github.com/weirhq/weir/usage"
+)
+
+func TestListsUseTheLimitInForce(t *testing.T) {
+	onBothBackends(t, "customer", func(t *testing.T, c *company) {
+		c.use("free", 990, "upgraded", "overridden", "edited")
+		c.use("pro", 1000, "downgraded")
+		c.use("pro", 2500, "planless")
+		before, _ := c.export()
+
+		c.subscribe("upgraded", "pro")
+		c.subscribe("downgraded", "free")
+		c.set(directory.Edit{ID: "planless"})
+		c.override("free", "overridden", 9900)
+		c.apply("free", 500)
+		assert.Equal(t, []string{"downgraded free 200%", "edited free 198%", "planless pro 50%", "upgraded pro 20%", "overridden free 10%"}, c.top(2))
+
+		page, err := c.Plans.History(t.Context(), usage.Filter{Customer: []string{"upgraded"}}, usage.PageRequest{})
+		require.NoError(t, err)
+		assert.EqualValues(t, 5000, page.Entries[0].Account.Limit)
+
+		after, warnings := c.export()
+		assert.Equal(t, before, after)
+		assert.Empty(t, warnings)
+	})
+}
+
+func TestAMeterByAPIKeyFindsItsCustomersAndOverrides(t *testing.T) {
+	onBothBackends(t, "apiKey", func(t *testing.T, c *company) {
+		hash := keyhash.Of("sk_live_8f14e45fceea167a")
+		c.use("free", 1000, hash.Hex(), "secret")
+		c.set(directory.Edit{ID: "acme", Details: directory.Details{Name: "=Acme"}, Keys: []directory.Key{{Hash: hash}}})
+		c.subscribe("acme", "pro")
+		c.override("free", "secret", 2000)
+		assert.Equal(t, []string{keyhash.Digest("secret") + " free 50%", hash.Rehashed().String() + " pro 20%"}, c.top(10))
+
+		for _, daily := range []bool{false, true} {
+			var file strings.Builder
+			_, err := c.Ledger.ExportFile(t.Context(), &file, usage.ExportRequest{Format: usage.CSV, Daily: daily, Names: c.Customers.NamesOf})
+			require.NoError(t, err)
+			assert.Regexp(t, "(?s),name\n.*,'=Acme\n", file.String())
+		}
+	})
+}
+
+func TestLongListsHoldEachRowOnce(t *testing.T) {
+	onBothBackends(t, "customer", func(t *testing.T, c *company) {
+		var ids, lines []string
+		for i := range 5100 {
+			ids = append(ids, fmt.Sprintf("c%04d", i))
+			lines = append(lines, ids[i]+" free 140%")
+		}
+		c.use("free", 700, ids...)
+		c.apply("free", 500)
+		assert.Equal(t, lines, slices.Sorted(slices.Values(c.top(1000))))
+
+		rows, _ := c.export()
+		require.Len(t, rows, len(ids))
+		for i, r := range rows {
+			require.Equal(t, ids[i], r.Customer[0])
+		}
+	})
+}

@@ -1,0 +1,65 @@
+package policies
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/weirhq/weir/policystore"
+	"github.com/weirhq/weir/quota"
+)
+
+// previewTime is how long the reading of usage may delay a change.
+const previewTime = 3 * time.Second
+
+// reviewed stores a change, and adds what it means for customers and their bills.
+// A failure to read those never stops the change.
+func (e *Editor) reviewed(ctx context.Context, c policystore.Change, store func() (policystore.Applied, error)) (policystore.Applied, error) {
+	began := time.Now()
+	before, err := e.Store.Newest(ctx)
+	if err != nil {
+		return policystore.Applied{}, err
+	}
+	next := after(before, c)
+
+	// The first check under a raise erases the overage, so it is counted beforehand.
+	previewing, cancel := context.WithTimeout(ctx, previewTime)
+	defer cancel()
+	preview, err := e.Plans.Preview(previewing, before, next)
+	if err != nil {
+		preview = append(preview, fmt.Sprintf("not all usage was read, so the change may erase more overage or cut off more customers: %v; see weir usage top", err))
+	}
+
+	done, err := store()
+	if err != nil {
+		return done, err
+	}
+	done.Warnings = slices.Concat(e.refusal(ctx), done.Warnings, preview)
+
+	ctx, cancel = context.WithTimeout(ctx, reviewTime)
+	defer cancel()
+	done.Warnings = append(done.Warnings, e.review(ctx, c)...)
+	undone, err := e.Plans.Undone(ctx, before, next, began.Truncate(time.Microsecond))
+	if err != nil {
+		undone = append(undone, fmt.Sprintf("cannot tell which rows include too much: %v; weir usage export names them", err))
+	}
+
+	done.Warnings = append(done.Warnings, undone...)
+	return done, nil
+}
+
+// overageWarnings says how much overage a stored or removed override of a soft quota will erase.
+func (e *Editor) overageWarnings(ctx context.Context, p *quota.Policy, o *quota.Override) []string {
+	if p == nil || !p.Soft || len(p.Key) != len(o.Key) {
+		return nil
+	}
+
+	switch units, err := e.Plans.Erased(ctx, p.MeterName(), p.Customer(KeyAttributes(p, o.Key))); {
+	case err != nil:
+		return []string{fmt.Sprintf("cannot tell whether this erases overage: %v; see weir usage show", err)}
+	case units > 0:
+		return []string{fmt.Sprintf("the customer's next check erases an overage of %d; to keep it, run weir usage include for them with --amount and the former limit", units)}
+	}
+	return nil
+}

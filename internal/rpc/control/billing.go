@@ -1,0 +1,34 @@
+package control
+
+import (
+	"context"
+
+	weirv1 "github.com/weirhq/weir/gen/weir/v1"
+	"github.com/weirhq/weir/internal/control/paging"
+	"github.com/weirhq/weir/internal/model/bill"
+	"github.com/weirhq/weir/internal/rpc/auth"
+	"github.com/weirhq/weir/usage"
+)
+
+// SetIncluded sets or keeps the included amount of a period.
+func (u Usage) SetIncluded(ctx context.Context, r *weirv1.SetIncludedRequest) (_ *weirv1.SetIncludedResponse, err error) {
+	c := bill.Correction{
+		Meter: r.GetMeter(), Period: r.GetPeriod(), Amount: r.Amount, Keep: r.GetKeep(),
+		DryRun: r.GetDryRun(), Author: auth.Author(ctx), Message: r.GetMessage(),
+	}
+	if len(r.GetCustomer()) > 0 || len(r.GetAttributes()) > 0 {
+		c.Customer, err = u.customer(ctx, c.Meter, r.GetCustomer(), r.GetAttributes())
+		if err != nil {
+			return nil, err
+		}
+	}
+
+	response := &weirv1.SetIncludedResponse{}
+	err = u.Plans.Include(ctx, c, func(before, after usage.Entry) {
+		response.Rows++
+		if len(response.Changes) < paging.Max {
+			response.Changes = append(response.Changes, &weirv1.IncludedChange{Before: toUsageEntry(before), After: toUsageEntry(after)})
+		}
+	})
+	return response, err
+}
