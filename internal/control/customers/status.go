@@ -2,7 +2,6 @@ package customers
 
 import (
 	"context"
-	"slices"
 	"strings"
 
 	"github.com/weirhq/weir/internal/control/paging"
@@ -18,7 +17,7 @@ type Status struct {
 	Policies []*quota.Policy
 	// Block is the longest on the customer or an attribute, or the shortest if each key has one. It may be nil.
 	Block *block.Block
-	// Spent has the meters of the hard quotas that are used up, as of the last report of usage.
+	// Spent has the meters of the hard quotas whose limit in force the reported usage has reached.
 	Spent []string
 	// AtCap is the same for the customer's own caps.
 	AtCap []string
@@ -32,6 +31,10 @@ func (s *Status) NoLimit() bool { return !s.limited }
 // Statuses returns the status of each customer, in their order. It makes one query for each key of their hard quotas.
 func (s *Store) Statuses(ctx context.Context, list []directory.Customer) ([]Status, error) {
 	rules, err := s.rules(ctx)
+	if err != nil {
+		return nil, err
+	}
+	index, err := s.ledger.Index(ctx)
 	if err != nil {
 		return nil, err
 	}
@@ -55,7 +58,8 @@ func (s *Store) Statuses(ctx context.Context, list []directory.Customer) ([]Stat
 		if err != nil {
 			return nil, err
 		}
-		if status.Spent, err = s.spent(ctx, c, status.Policies); err != nil {
+		status.Spent, err = s.spent(ctx, index, rules.coverage(), c, status.Policies)
+		if err != nil {
 			return nil, err
 		}
 	}
@@ -93,7 +97,7 @@ func (all blocksByTarget) of(c *directory.Customer) *block.Block {
 }
 
 // spent returns the meters on which a customer's checks are denied until a top-up or the next period.
-func (s *Store) spent(ctx context.Context, c *directory.Customer, policies []*quota.Policy) (meters []string, err error) {
+func (s *Store) spent(ctx context.Context, index *quota.Index, v *coverage, c *directory.Customer, policies []*quota.Policy) (meters []string, err error) {
 	byID := make(map[string]*quota.Policy, len(policies))
 	for _, p := range policies {
 		byID[p.ID] = p
@@ -112,10 +116,15 @@ func (s *Store) spent(ctx context.Context, c *directory.Customer, policies []*qu
 			return nil, err
 		}
 
-		// After a change of plan, an entry has the old limit until the next check.
-		spent := slices.ContainsFunc(entries[meter], func(e usage.Entry) bool { return e.Account.Policy == p.ID && usedUp(e) })
+		// A quota for some requests counts unless another of the customer's decided the latest check.
+		decidedByOther := func(e usage.Entry) bool { return e.Account.Policy != p.ID && byID[e.Account.Policy] != nil }
+		if len(entries[meter]) == 0 || (v.partial(p) && decidedByOther(entries[meter][0])) {
+			continue
+		}
+
+		spent := usedUp(index, p, c, entries)
 		if overflow := byID[p.Overflow]; spent && overflow != nil {
-			spent = overflowUsedUp(overflow, entries[overflow.MeterName()])
+			spent = usedUp(index, overflow, c, entries)
 		}
 		if spent {
 			meters = append(meters, meter)
@@ -134,18 +143,19 @@ func overflowsOf(policies []*quota.Policy) map[string]bool {
 	return ids
 }
 
-func usedUp(e usage.Entry) bool {
-	return !e.Account.Unlimited && e.Record.Remaining(e.Account.Limit) <= 0
-}
-
-func overflowUsedUp(p *quota.Policy, entries []usage.Entry) bool {
-	if p.Soft {
+// usedUp reports whether a customer has nothing left of a hard quota's limit in force.
+func usedUp(index *quota.Index, p *quota.Policy, c *directory.Customer, entries usageByMeter) bool {
+	key, _ := keyOf(p, c)
+	limit, counts := index.Limit(p.ID, key)
+	if !counts || p.Soft || limit.Numbers.Unlimited {
 		return false
 	}
-	if len(entries) > 0 {
-		return usedUp(entries[0])
+
+	var record quota.Record
+	if running := entries[p.MeterName()]; len(running) > 0 {
+		record = running[0].Record
 	}
-	return !p.Unlimited && *p.Limit == 0
+	return record.Remaining(int64(limit.Capacity)) <= 0
 }
 
 type usageByMeter map[string][]usage.Entry

@@ -74,9 +74,9 @@ func testStatus(t *testing.T, b *bundle) {
 		b.report(t, b.account(t, policy, customer(id), now))
 	}
 	b.report(t, b.account(t, "free", customer("last-month"), now.AddDate(0, -2, 0)))
-	credits := b.account(t, "credits", customer("topped"), now)
-	credits.Limit = 10
-	b.report(t, credits)
+	b.report(t, b.account(t, "credits", customer("topped"), now))
+	_, err = b.ledger.Grant(t.Context(), usage.GrantRequest{ID: "order", Policy: "credits", Attributes: customer("topped"), Amount: 10})
+	require.NoError(t, err)
 	for value, attribute := range map[string]string{"blocked": "customer", "k1": "apiKey", "k3": "apiKey"} {
 		target, err := block.NewTarget(attribute, value, false)
 		require.NoError(t, err)

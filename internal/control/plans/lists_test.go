@@ -38,6 +38,34 @@ func TestListsUseTheLimitInForce(t *testing.T) {
 	})
 }
 
+func TestTheStatusUsesTheLimitInForce(t *testing.T) {
+	for name, test := range map[string]struct {
+		used   int64
+		change func(*company)
+		spent  []string
+	}{
+		"a cut":             {700, func(c *company) { c.apply("pro", 500) }, []string{"calls"}},
+		"a downgrade":       {1000, func(c *company) { c.subscribe("acme", "free") }, []string{"calls"}},
+		"a lower override":  {700, func(c *company) { c.override("pro", "acme", 700) }, []string{"calls"}},
+		"a higher override": {5000, func(c *company) { c.override("pro", "acme", 5001) }, nil},
+		"a raise":           {5000, func(c *company) { c.apply("pro", 6000) }, nil},
+	} {
+		t.Run(name, func(t *testing.T) {
+			monthly(t, func(t *testing.T, c *company) {
+				c.subscribe("acme", "pro")
+				c.use("pro", test.used, "acme")
+				test.change(c)
+
+				acme, err := c.Customers.Get(t.Context(), "acme")
+				require.NoError(t, err)
+				statuses, err := c.Customers.Statuses(t.Context(), []directory.Customer{acme})
+				require.NoError(t, err)
+				assert.Equal(t, test.spent, statuses[0].Spent)
+			})
+		})
+	}
+}
+
 func TestAMeterByAPIKeyFindsItsCustomersAndOverrides(t *testing.T) {
 	onBothBackends(t, "apiKey", func(t *testing.T, c *company) {
 		hash := keyhash.Of("sk_live_8f14e45fceea167a")
