@@ -10,6 +10,7 @@ import (
 	"runtime"
 	"strconv"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -29,6 +30,13 @@ type network struct {
 	joined  int
 	members map[string]*member // by address
 	cut     string             // this region and the others do not hear each other
+	dials   atomic.Int64
+}
+
+func (n *network) cutOff(region string) {
+	n.Lock()
+	defer n.Unlock()
+	n.cut = region
 }
 
 type member struct {
@@ -70,6 +78,7 @@ func (m *member) WriteTo(b []byte, addr string) (time.Time, error) {
 }
 
 func (m *member) DialTimeout(addr string, timeout time.Duration) (net.Conn, error) {
+	m.dials.Add(1)
 	if to := m.reach(addr); to != nil {
 		here, there := net.Pipe()
 		select {
@@ -99,7 +108,12 @@ func (n *network) start(c gossip.Config, addr string) *member {
 	n.Unlock()
 	var err error
 	m.name = cmp.Or(c.Self.Name, m.addr)
-	c.Self.Name, c.Bind, c.Join, c.Transport = m.name, "127.0.0.1:0", []string{"127.0.0.1:1", "127.0.0.1:2"}, m
+	c.Self.Name = m.name
+	c.Bind = "127.0.0.1:0"
+	c.Transport = m
+	if c.Join == nil {
+		c.Join = []string{"127.0.0.1:1", "127.0.0.1:2"}
+	}
 	m.Gossip, err = gossip.Start(c)
 	require.NoError(n.t, err)
 	done := make(chan struct{})
@@ -146,9 +160,7 @@ func TestARegionThatWasCutOffComesBack(t *testing.T) {
 			wait        time.Duration
 			inside, out int
 		}{{"none", time.Minute, 8, 8}, {"b", 2 * time.Minute, 2, 6}, {"none", time.Minute, 8, 8}} {
-			n.Lock()
-			n.cut = step.cut
-			n.Unlock()
+			n.cutOff(step.cut)
 			time.Sleep(step.wait)
 			for _, m := range all {
 				want := step.out

@@ -26,9 +26,6 @@ import (
 )
 
 const (
-	// rejoin is how often the seeds are asked again: memberlist forgets the dead, so that
-	// a healed partition would stay split.
-	rejoin = 15 * time.Second
 	// reclaim is when the name of a dead node may come back at another address. memberlist takes 0 for never.
 	reclaim = time.Nanosecond
 	// rememberDeparture is longer than a node's last report counts as recent.
@@ -54,6 +51,8 @@ type Config struct {
 	Accept []string
 	// Transport carries what members say; nil is TCP and UDP.
 	Transport memberlist.Transport
+	// LookupHost resolves the names in Join; nil is net.LookupHost.
+	LookupHost func(name string) ([]string, error)
 }
 
 // Gossip is one member of the cluster.
@@ -67,11 +66,13 @@ type Gossip struct {
 	changed   chan struct{} // wakes publish
 	announced atomic.Bool
 	// displaced says that a seed knew this member's name at another address, at the last exchange.
-	displaced atomic.Bool
+	displaced  atomic.Bool
+	lookupHost func(name string) ([]string, error)
 
 	mu        sync.Mutex
 	hidden    bool
 	members   map[string]metadata // with this one, hidden or not
+	addresses map[string]string   // of the other members, by name
 	departed  map[string]time.Time
 	published []byte                        // this member's metadata, as memberlist has it
 	address   string                        // this member's, as memberlist has it
@@ -84,6 +85,10 @@ func Start(c Config) (*Gossip, error) {
 	g := &Gossip{
 		join: c.Join, self: c.Self, regions: c.Regions, changed: make(chan struct{}, 1), hidden: c.Hidden,
 		members: map[string]metadata{c.Self.Name: {Member: c.Self}}, departed: map[string]time.Time{},
+		addresses: map[string]string{}, lookupHost: c.LookupHost,
+	}
+	if g.lookupHost == nil {
+		g.lookupHost = net.LookupHost
 	}
 	if excess := len(metadata{Member: c.Self}.encode()) + maxStatusBytes - memberlist.MetaMaxSize; excess > 0 {
 		return nil, fmt.Errorf("%w: --region and --advertise are too long; shorten them by %d bytes", quota.ErrInvalid, excess)
@@ -121,31 +126,6 @@ func Start(c Config) (*Gossip, error) {
 	return g, nil
 }
 
-// seedBriefly is seed that leaves silent seeds to the background, so that they hold nobody up.
-func (g *Gossip) seedBriefly(failed func(error)) {
-	done := make(chan struct{})
-	go func() {
-		defer close(done)
-		if err := background.Try(g.seed); err != nil {
-			failed(err)
-		}
-	}()
-	select {
-	case <-done:
-	case <-time.After(2 * time.Second):
-	}
-}
-
-// seed exchanges state with all seeds at once. It fails if none answers.
-func (g *Gossip) seed() error {
-	errs := make([]error, len(g.join))
-	background.Parallel(g.join, func(i int, seed string) { _, errs[i] = g.list.Join([]string{seed}) })
-	if slices.Contains(errs, nil) {
-		return nil
-	}
-	return errors.Join(errs...)
-}
-
 // unique fails when another member has this one's name and lives. One that does not
 // is this one before it crashed, and its address is forgotten soon.
 func (g *Gossip) unique() error {
@@ -167,17 +147,6 @@ func (g *Gossip) Run(ctx context.Context) error {
 	background.NowAndEvery(ctx, time.Second, func() { g.publish(ctx) }) // again after a panic
 	_ = g.list.Leave(time.Second)                                       // if nobody hears it, they notice
 	return g.list.Shutdown()
-}
-
-func (g *Gossip) keepSeeding(ctx context.Context) {
-	for last := time.Now(); background.Sleep(ctx, time.Second); {
-		// The others may be starting too. After a crash, they accept a new address once they have found the old one dead.
-		alone, displaced := len(g.View().Members) == 1, g.displaced.Swap(false)
-		if alone || displaced || time.Since(last) >= rejoin {
-			_ = background.Try(g.seed)
-			last = time.Now()
-		}
-	}
 }
 
 // Addr is the address that this member advertises.
@@ -228,8 +197,10 @@ func (d *delegate) set(n *memberlist.Node, alive bool) {
 	m := metadata{Member: regional.Member{Name: n.Name}}
 	if err := json.Unmarshal(n.Meta, &m); err == nil && alive {
 		d.members[n.Name] = m
+		d.addresses[n.Name] = n.Address()
 	} else {
 		delete(d.members, n.Name)
+		delete(d.addresses, n.Name)
 		maps.DeleteFunc(d.departed, func(_ string, at time.Time) bool { return time.Since(at) > rememberDeparture })
 		d.departed[n.Name] = time.Now()
 	}

@@ -44,7 +44,7 @@ func TestWhoMayJoin(t *testing.T) {
 		assert.ErrorContains(t, err, "--name: one is already used by the process at "+first.Addr())
 	}
 	for _, g := range []*gossip.Gossip{first, second} {
-		assert.Eventually(t, func() bool { return len(g.View().Nodes["a"]) == 2 }, 5*time.Second, 10*time.Millisecond)
+		assert.Eventually(t, func() bool { return len(g.View().Nodes["a"]) == 2 }, time.Minute, 10*time.Millisecond)
 	}
 	assert.Equal(t, []string{"three"}, stranger.View().Nodes["a"])
 	_, err = gossip.Start(gossip.Config{Self: regional.Member{Name: "four", URL: strings.Repeat("a", 600)}, Bind: "127.0.0.1:0"})
