@@ -49,6 +49,7 @@ type flood struct {
 	allRegions   bool // otherwise the gateway calls the first region only
 	redisDead    bool
 	smallNode    bool
+	nodeHangs    bool // the first one, after a third of the flood
 }
 
 func plainFlood(g gateway, connections int) flood {
@@ -90,6 +91,14 @@ func floods() (all []flood) {
 		vary("Redis dead", func(f *flood) { f.redisDead = true })
 		vary("256 MiB", func(f *flood) { f.smallNode = true })
 	}
+
+	for _, g := range []gateway{nginxGateway, caddyGateway, haproxyGateway, envoyGateway} {
+		f := plainFlood(g, exactConnections)
+		f.name += ", one of two nodes hangs"
+		f.layout.Nodes = 2
+		f.nodeHangs = true
+		all = append(all, f)
+	}
 	return all
 }
 
@@ -106,6 +115,7 @@ func playFloods(t *lab.Trial, flags *lab.Flags) {
 	for _, f := range floods() {
 		if selects(f.name) {
 			f.layout.Policies = f.limit.policies()
+			f.layout.Secure = true
 			t.Run(f.name, func(t *lab.Trial) { f.play(lab.Start(t, *weir, managed(f.layout)), *duration, row) })
 		}
 	}
@@ -131,7 +141,7 @@ func (f flood) play(c *lab.Cluster, duration time.Duration, row lab.Table) {
 		called = c.Nodes
 	}
 	before := scripts(c)
-	r := f.send(c.Trial, called, duration)
+	r := f.send(c.Trial, f.gateway.secured(c), called, duration)
 	executed := scripts(c) - before
 	peak := peakMiB(c)
 	if f.redisDead {
@@ -147,6 +157,10 @@ func (f flood) play(c *lab.Cluster, duration time.Duration, row lab.Table) {
 
 	c.Bound(!f.smallNode || peak <= smallNodeMiB, name, "the node grew to %d MiB", peak)
 	c.Bound(r.passed >= f.limit.burst, name, "only %d requests passed, of a burst of %d", r.passed, f.limit.burst)
+	if f.nodeHangs {
+		c.Bound(r.passed <= limit+f.gateway.hungChecks*f.connections, name, "%d requests passed, over %d for each connection", r.passed, f.gateway.hungChecks)
+		return
+	}
 	if f.connections > exactConnections {
 		c.Bound(100*r.passed < r.sent, name, "%d of %d requests passed, which is 1 %% or more", r.passed, r.sent)
 		return

@@ -24,10 +24,10 @@ type floodTraffic struct {
 func (r floodTraffic) refused() int { return r.honest.Checks - r.honest.Allowed }
 
 // send starts the gateway and its app, and plays the flooder, 40 honest customers and a password guesser.
-func (f flood) send(t *lab.Trial, nodes []lab.Node, duration time.Duration) floodTraffic {
+func (f flood) send(t *lab.Trial, config string, nodes []lab.Node, duration time.Duration) floodTraffic {
 	app := startCountingApp()
 	defer app.Close()
-	addr := f.gateway.start(t, nodes, app)
+	addr := f.gateway.start(t, config, nodes, app)
 	items := func(agent, apiKey string) string {
 		return "GET /items HTTP/1.1\r\nHost: app\r\nUser-Agent: " + agent + "\r\nX-Api-Key: " + apiKey + "\r\n\r\n"
 	}
@@ -45,6 +45,11 @@ func (f flood) send(t *lab.Trial, nodes []lab.Node, duration time.Duration) floo
 	guesser := senders{connections: 20, gap: time.Second, from: oneAddress(3), appStatus: http.StatusOK, request: func(_, _ int) string {
 		return "POST /login HTTP/1.1\r\nHost: app\r\nUser-Agent: guesser\r\nContent-Length: 0\r\n\r\n"
 	}}
+
+	if f.nodeHangs {
+		defer nodes[0].Resume()
+		defer time.AfterFunc(duration/3, nodes[0].Pause).Stop()
+	}
 	verdicts, took := sendTogether(t, addr, duration, honest, guesser, flooder)
 	r := floodTraffic{honest: verdicts[0], sent: verdicts[2].Checks - verdicts[2].Failed, passed: app.reachedBy("flooder"), guesses: app.reachedBy("guesser"), took: took}
 	r.billable = r.passed + app.reachedBy("honest")

@@ -13,14 +13,18 @@ import (
 )
 
 // gateway is a program and its shipped configuration.
-type gateway struct{ name, file string }
+type gateway struct {
+	name, file string
+	// hungChecks is how many checks in a row can time out before it avoids a node that hangs.
+	hungChecks int
+}
 
 var (
-	nginxGateway   = gateway{"nginx", "deploy/gateways/nginx.conf"}
-	caddyGateway   = gateway{"Caddy", "deploy/gateways/Caddyfile"}
-	haproxyGateway = gateway{"HAProxy", "deploy/gateways/haproxy.cfg"}
-	traefikGateway = gateway{"Traefik", "deploy/gateways/traefik.yaml"}
-	envoyGateway   = gateway{"Envoy", "deploy/gateways/envoy.yaml"}
+	nginxGateway   = gateway{"nginx", "deploy/gateways/nginx.conf", 1}
+	caddyGateway   = gateway{"Caddy", "deploy/gateways/Caddyfile", 2}
+	haproxyGateway = gateway{"HAProxy", "deploy/gateways/haproxy.cfg", 4}
+	traefikGateway = gateway{"Traefik", "deploy/gateways/traefik.yaml", 0}
+	envoyGateway   = gateway{"Envoy", "deploy/gateways/envoy.yaml", 4}
 
 	gateways = []gateway{nginxGateway, caddyGateway, haproxyGateway, traefikGateway, envoyGateway}
 )
@@ -28,12 +32,20 @@ var (
 // nodeLine finds the lines that nginx, HAProxy and Envoy need once for each node.
 var nodeLine = regexp.MustCompile(`(?m)^ *(server weir|- endpoint: .*address: weir,).*\n`)
 
-// start runs the shipped file with nothing changed but its addresses, and returns the gateway's. Traefik takes one node only.
-func (g gateway) start(t *lab.Trial, nodes []lab.Node, app *countingApp) string {
-	config := nodeLine.ReplaceAllStringFunc(t.Read(g.file), func(line string) string {
+// secured returns the shipped file with the guide's edit for TLS and tokens.
+func (g gateway) secured(c *lab.Cluster) string {
+	config, err := harness.SecureGateway(c.Ctx, g.file, c.Read(g.file), c.CAFile, lab.CallerToken)
+	c.Must(err)
+	return config
+}
+
+// start fills in the addresses of a configuration, runs it, and returns the gateway's address.
+// Traefik takes one node only.
+func (g gateway) start(t *lab.Trial, config string, nodes []lab.Node, app *countingApp) string {
+	config = nodeLine.ReplaceAllStringFunc(config, func(line string) string {
 		var lines strings.Builder
 		for _, n := range nodes {
-			lines.WriteString(strings.NewReplacer("weir:8081", n.Addr, "weir", n.Name).Replace(line))
+			lines.WriteString(strings.NewReplacer("weir:8081", n.Addr, "weir ", n.Name+" ", "weir,", n.Name+",").Replace(line))
 		}
 		return lines.String()
 	})
@@ -55,7 +67,7 @@ func (g gateway) start(t *lab.Trial, nodes []lab.Node, app *countingApp) string 
 		addrs = append(addrs, n.Addr)
 	}
 	config = strings.NewReplacer("weir:8081", strings.Join(addrs, " "), "app:3000", appAddr).Replace(config)
-	addr, err := t.Group().Proxy(t.Ctx, harness.ProxyOptions{File: g.file, Config: config})
+	addr, err := t.Group().Proxy(t.Ctx, harness.ProxyOptions{File: g.file, Config: config, Env: []string{"WEIR_TOKEN=" + lab.CallerToken}})
 	t.Must(err)
 	return addr
 }

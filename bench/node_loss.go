@@ -59,7 +59,7 @@ func (l nodeLoss) play(t *lab.Trial, weir string, row lab.Table) {
 	tested := slices.DeleteFunc(slices.Clone(gateways), func(g gateway) bool { return g == traefikGateway && l.nodes > 1 })
 	addrs := make([]string, len(tested))
 	for i, g := range tested {
-		addrs[i] = g.start(t, c.Nodes, app)
+		addrs[i] = g.start(t, t.Read(g.file), c.Nodes, app)
 	}
 	within := make([][]chaos.Answer, len(tested))
 	beyond := make([][]chaos.Answer, len(tested))

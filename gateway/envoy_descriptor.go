@@ -12,7 +12,9 @@ import (
 
 	weirv1 "github.com/weirhq/weir/gen/weir/v1"
 	"github.com/weirhq/weir/headers"
+	"github.com/weirhq/weir/internal/model/directory"
 	"github.com/weirhq/weir/internal/model/envoyrules"
+	"github.com/weirhq/weir/internal/model/stage"
 	"github.com/weirhq/weir/quota"
 )
 
@@ -42,7 +44,9 @@ func readDescriptor(req *rlsv3.RateLimitRequest, message *commonv3.RateLimitDesc
 		case "settle":
 			d.settle = true
 		case "weir.unit":
-			d.unit = value
+			d.unit = strings.ToValidUTF8(value, "!")
+		case stage.Attribute:
+			d.attributes[key] = value
 		case "weir.method":
 			request.method = value
 		case "weir.path":
@@ -71,7 +75,7 @@ func readDescriptor(req *rlsv3.RateLimitRequest, message *commonv3.RateLimitDesc
 }
 
 // weirEntries are the names with the reserved prefix that readDescriptor knows.
-var weirEntries = []string{"weir.method", "weir.path", "weir.api_key", "weir.authorization", "weir.unit"}
+var weirEntries = []string{"weir.method", "weir.path", "weir.api_key", "weir.authorization", "weir.unit", stage.Attribute}
 
 func checkEntryName(name string) error {
 	if strings.HasPrefix(name, "weir.") && !slices.Contains(weirEntries, name) {
@@ -100,6 +104,11 @@ func (h httpEntries) addTo(attributes map[string]string) error {
 		}
 	case h.path != "":
 		return fmt.Errorf("%w: the entry weir.path needs an entry weir.method", quota.ErrInvalid)
+	}
+
+	// The header may hold a session token, which must not hide the customer.
+	if cmp.Or(h.keys...) != "" && attributes[directory.CustomerAttribute] != "" {
+		attributes[directory.KeyFromAttribute] = directory.KeyFromHeader
 	}
 	return headers.SetAPIKeys(attributes, h.keys)
 }

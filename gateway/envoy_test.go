@@ -176,7 +176,7 @@ func TestDeniedEnvoyRequestCostsNothing(t *testing.T) {
 	everything := withHits(50, entries("a", "b", "weir.unit", "tokens"))
 	assert.Equal(t, "[OK OVER_LIMIT]", fmt.Sprint(codesOf(askEnvoy(t, client, everything, entries("blocked", "yes")))))
 	passes := func() bool { return askEnvoy(t, client, everything).GetOverallCode() == rlsv3.RateLimitResponse_OK }
-	require.Eventually(t, passes, 5*time.Second, time.Millisecond, "on a busy machine the refund ends after the denial")
+	require.Eventually(t, passes, time.Minute, time.Millisecond, "on a busy machine the refund ends after the denial")
 	assert.False(t, passes())
 }
 

@@ -31,7 +31,7 @@ const (
 	fieldValue       = 2 // of RateLimitDescriptor.Entry
 )
 
-// envoyService is the generated service, with prepareRequest in front of its decoder.
+// envoyService is the generated service, with decodeRequest as its decoder.
 func envoyService() *grpc.ServiceDesc {
 	service := rlsv3.RateLimitService_ServiceDesc
 	service.Methods = slices.Clone(service.Methods)
@@ -43,10 +43,9 @@ func envoyService() *grpc.ServiceDesc {
 				return err
 			}
 			wire := raw.ProtoReflect().GetUnknown()
-			err := background.Try(func() error { return prepareRequest(wire) }) // runs before any interceptor
-			if err == nil {
-				err = proto.Unmarshal(wire, request.(proto.Message)) //nolint:errcheck // the generated handler passes its request
-			}
+			err := background.Try(func() error { // runs before any interceptor
+				return decodeRequest(wire, request.(*rlsv3.RateLimitRequest)) //nolint:errcheck // the generated handler passes its request
+			})
 			if err != nil {
 				return status.Error(codes.InvalidArgument, "invalid request: "+err.Error())
 			}
@@ -56,25 +55,63 @@ func envoyService() *grpc.ServiceDesc {
 	return &service
 }
 
-// prepareRequest enforces the input limits on an encoded request and repairs its values in
-// place. They come from clients' headers: protobuf refuses invalid UTF-8, and Envoy would fail open.
-func prepareRequest(wire []byte) error {
-	descriptors := 0
-	for descriptor := range wireFields(wire, fieldDescriptors) {
-		if descriptors++; descriptors > maxDescriptors {
-			return fmt.Errorf("too many descriptors; send at most %d", maxDescriptors)
-		}
-		entries := 0
-		for entry := range wireFields(descriptor, fieldEntries) {
-			if entries++; entries > maxEntries {
-				return fmt.Errorf("too many entries in a descriptor; send at most %d", maxEntries)
-			}
-			for value := range wireFields(entry, fieldValue) {
-				repairUTF8(value)
-			}
-		}
+// decodeRequest also accepts values that are not UTF-8. They come from clients' headers:
+// protobuf refuses them, and Envoy would fail open.
+func decodeRequest(wire []byte, request *rlsv3.RateLimitRequest) error {
+	hidden, err := prepareRequest(wire)
+	if err != nil {
+		return err
+	}
+	if err := proto.Unmarshal(wire, request); err != nil {
+		return err
+	}
+
+	for _, h := range hidden {
+		request.GetDescriptors()[h.descriptor].GetEntries()[h.entry].Value = h.value
 	}
 	return nil
+}
+
+// hiddenValue is a value that the decoder must not see, with its position in the request.
+type hiddenValue struct {
+	descriptor, entry int
+	value             string
+}
+
+// prepareRequest enforces the input limits on an encoded request. It zeroes the values that are
+// not UTF-8, and returns what they were.
+func prepareRequest(wire []byte) (hidden []hiddenValue, err error) {
+	descriptors := 0
+	for descriptor := range wireFields(wire, fieldDescriptors) {
+		if descriptors == maxDescriptors {
+			return nil, fmt.Errorf("too many descriptors; send at most %d", maxDescriptors)
+		}
+
+		entries := 0
+		for entry := range wireFields(descriptor, fieldEntries) {
+			if entries == maxEntries {
+				return nil, fmt.Errorf("too many entries in a descriptor; send at most %d", maxEntries)
+			}
+			if value, invalid := hideInvalid(entry); invalid {
+				hidden = append(hidden, hiddenValue{descriptor: descriptors, entry: entries, value: value})
+			}
+			entries++
+		}
+		descriptors++
+	}
+	return hidden, nil
+}
+
+// hideInvalid zeroes an entry's value if it is not UTF-8. If the field is repeated, the last counts.
+func hideInvalid(entry []byte) (original string, invalid bool) {
+	for value := range wireFields(entry, fieldValue) {
+		invalid = !utf8.Valid(value)
+		if invalid {
+			original = string(value)
+			clear(value)
+		}
+	}
+	return original, invalid
 }
 
 // wireFields yields each occurrence of a length-delimited field. It stops at malformed input, which the decoder then refuses.
@@ -93,16 +130,5 @@ func wireFields(message []byte, want protowire.Number) iter.Seq[[]byte] {
 			}
 			rest = rest[size:]
 		}
-	}
-}
-
-// repairUTF8 replaces invalid bytes with "!", which has no meaning in a path.
-func repairUTF8(text []byte) {
-	for len(text) > 0 {
-		r, size := utf8.DecodeRune(text)
-		if r == utf8.RuneError && size == 1 {
-			text[0] = '!'
-		}
-		text = text[size:]
 	}
 }

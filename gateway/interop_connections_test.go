@@ -20,7 +20,7 @@ var envoyFiles = []string{"envoy.yaml", "envoy-usage.yaml"}
 func TestInteropALimitHoldsWhenTheGatewayRunsOutOfConnections(t *testing.T) {
 	t.Run("traefik.yaml", func(t *testing.T) {
 		s := newSite(t, startWithFewFiles("traefik.yaml"), shipped(t, "traefik.yaml")+harness.TraefikRoutes)
-		assert.NotContains(t, s.outlastsCrowd(t), 0, "every client gets an answer")
+		assert.NotContains(t, s.outlastsCrowd(t, wholeCrowd), 0, "every client gets an answer")
 	})
 	for _, file := range envoyFiles {
 		t.Run(file, func(t *testing.T) {
@@ -31,7 +31,7 @@ func TestInteropALimitHoldsWhenTheGatewayRunsOutOfConnections(t *testing.T) {
 			e, err := group.Envoy(t.Context(), "envoy", patient.Replace(shipped(t, file))+envoyBlock(t, "Floods"), upstreams)
 			require.NoError(t, err)
 			s.address = e.Addr
-			s.outlastsCrowd(t)
+			s.outlastsCrowd(t, wholeCrowd)
 		})
 	}
 }

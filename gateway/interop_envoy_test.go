@@ -88,6 +88,14 @@ func expectGRPCDenial(t *testing.T, p proxy, method, apiKey string) {
 	assert.Equal(t, codes.ResourceExhausted, status.Code(err), "%v", err)
 }
 
+func TestInteropEnvoyHasManyChecksInFlight(t *testing.T) {
+	t.Parallel()
+	s, ca := newSecuredBackends(t, envoyProtocol)
+	config := withTLS(t, "envoy.yaml", patient.Replace(shipped(t, "envoy.yaml")), ca)
+	s.proxy = startEnvoy(t, config, s.weir.Listener.Addr().String(), s.app)
+	s.manyInFlight(t)
+}
+
 func TestInteropEnvoyKeepsItsOwnDeadline(t *testing.T) {
 	t.Parallel()
 	s := envoySite(t, patient.Replace(shipped(t, "envoy.yaml")))
@@ -204,10 +212,9 @@ func (g envoyGuide) chargeAfterwards(t *testing.T) {
 func (g envoyGuide) tlsAndTokens(t *testing.T) {
 	ca, flags := secured(t)
 	node := g.node(t, flags...)
-	config := strings.NewReplacer("# initial_metadata", "initial_metadata",
-		"- name: weir\n", "- "+strings.ReplaceAll(envoyBlock(t, "TLS and tokens"), "\n", "\n    ")+"name: weir\n").Replace(patient.Replace(shipped(t, "envoy.yaml")))
-	start := func(ca *testenv.CA, token string) proxy {
-		return startEnvoy(t, strings.NewReplacer("/etc/weir/ca.pem", ca.File, "CALLER_TOKEN", token).Replace(config), node.GRPC, g.app)
+	start := func(ca *testenv.CA, sent string) proxy {
+		config := withTLS(t, "envoy.yaml", patient.Replace(shipped(t, "envoy.yaml")), ca)
+		return startEnvoy(t, strings.Replace(config, token, sent, 1), node.GRPC, g.app)
 	}
 	expectLimits(t, start(ca, token), "X-Api-Key: secret")
 	assert.Equal(t, 200, start(ca, "wrong").post(t, "/v1/items", "X-Api-Key: secret").status, "a wrong token fails open")

@@ -16,6 +16,8 @@ import (
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
+	weirv1 "github.com/weirhq/weir/gen/weir/v1"
+	"github.com/weirhq/weir/gen/weir/v1/weirv1connect"
 	"github.com/weirhq/weir/internal/test/harness"
 	"github.com/weirhq/weir/internal/test/testenv"
 	"github.com/weirhq/weir/internal/test/testenv/guide"
@@ -62,7 +64,15 @@ func TestInteropEnvoyKeepsABudgetOnTwoNodesWithoutRedis(t *testing.T) {
 		second, _ := region.Nodes[1].Metric(ctx, "weir_quota_held_corrections")
 		return first+second == 100
 	}, time.Minute, 100*time.Millisecond)
-	time.Sleep(time.Second)
+
+	anyLeft := &weirv1.CheckRequest{Attributes: map[string]string{"ip": "127.0.0.1"}, Costs: map[string]int64{"tokens": 0}, RequireRemaining: true}
+	for _, n := range region.Nodes {
+		require.EventuallyWithT(t, func(c *assert.CollectT) {
+			res, err := weirv1connect.NewLimiterServiceClient(http.DefaultClient, n.URL).Check(ctx, anyLeft)
+			require.NoError(c, err)
+			assert.False(c, res.GetAllowed())
+		}, time.Minute, 100*time.Millisecond, "%s learns that the budget is used up", n.Name)
+	}
 
 	for range 400 {
 		p.post(t, "/")

@@ -40,6 +40,7 @@ func TestInteropTraefik(t *testing.T) {
 	t.Run("browsers", newSite(t, startTraefik, withOrigin(t, file, exposing)).servesPages)
 	balanced := guide.Read(t, "../docs/guides/reverse-proxies.md").Section(t, "Behind a load balancer").Patch(t, file, config)
 	newSite(t, startTraefik, balanced).runForwardAuthSuite(t)
+	newSecuredSite(t, startTraefik, file, config).runFloodSuite(t)
 	runCommonSections(t, guide.Build(t, "cmd/weir"), file, config, startTraefik)
 }
 

@@ -7,8 +7,8 @@ import (
 	"net/http"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"testing"
-	"time"
 
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
@@ -28,11 +28,18 @@ func startWithFewFiles(file string) startFunc {
 	return func(t *testing.T, config string) proxy {
 		group := testenv.Group(t)
 		group.OpenFiles = openFiles
-		// nginx sets its own limit.
-		config = strings.NewReplacer("nofile 18000", fmt.Sprint("nofile ", openFiles), "connections 16384", "connections 3700").Replace(config)
-		address, err := group.Proxy(t.Context(), harness.ProxyOptions{File: snippets + file, Config: config})
+		// nginx sets its own limit, for each worker.
+		return startIn(group, file)(t, strings.NewReplacer(
+			"nofile 18000", fmt.Sprint("nofile ", openFiles), "connections 16384", "connections 3700", "processes auto", "processes 1",
+		).Replace(config))
+	}
+}
+
+func startIn(group *harness.Group, file string) startFunc {
+	return func(t *testing.T, config string) proxy {
+		address, err := group.Proxy(t.Context(), harness.ProxyOptions{File: snippets + file, Config: config, Env: []string{tokenEnv}})
 		require.NoError(t, err)
-		return proxy{address: address}
+		return proxy{address: address, appFailure: http.StatusBadGateway}
 	}
 }
 
@@ -46,7 +53,11 @@ func TestALimitHoldsWhenTheProxyRunsOutOfConnections(t *testing.T) {
 	)
 	eachProxy(t, func(t *testing.T, file string) {
 		s := newSite(t, startWithFewFiles(file), edits.Replace(patient.Replace(shipped(t, file))))
-		assert.NotContains(t, s.outlastsCrowd(t), 0, "every client gets an answer")
+		room := wholeCrowd
+		if file == "haproxy.cfg" {
+			room.clients = 2000 // nearly its global maxconn
+		}
+		assert.NotContains(t, s.outlastsCrowd(t, room), 0, "every client gets an answer")
 	})
 }
 
@@ -56,26 +67,52 @@ func TestTheGuideQueuesClientsBeyondTheBound(t *testing.T) {
 	}
 	t.Parallel()
 	section := guide.Read(t, "../docs/guides/reverse-proxies.md").Section(t, "Too many connections")
-	for _, file := range []string{"Caddyfile", "haproxy.cfg"} {
+	for file, room := range map[string]capacity{
+		"Caddyfile":   {clients: crowdSize, checks: 990},
+		"haproxy.cfg": {clients: 990, checks: 990},
+	} {
 		t.Run(file, func(t *testing.T) {
 			s := newSite(t, startWithFewFiles(file), patient.Replace(section.Patch(t, file, shipped(t, file))))
-			assert.Equal(t, map[int]int{429: crowdSize}, s.outlastsCrowd(t))
+			assert.Equal(t, map[int]int{429: crowdSize}, s.outlastsCrowd(t, room))
 		})
 	}
+}
+
+// capacity is how many clients a gateway accepts, and how many checks it sends, without queueing.
+type capacity struct{ clients, checks int }
+
+var wholeCrowd = capacity{clients: crowdSize, checks: crowdSize}
+
+// awaitAccepted returns when the gateway has accepted all earlier connections. It accepts them in
+// order, and refuses this one's request without a check.
+func (p proxy) awaitAccepted(t *testing.T) {
+	c := p.dial(t)
+	defer c.Close()
+	fmt.Fprint(c, "this is no request\r\n\r\n")
+	readReply(bufio.NewReader(c))
 }
 
 var oneCrowd sync.Mutex
 
 // outlastsCrowd has many clients call at once with a limit that is used up. It counts their statuses, with 0 for a closed connection.
-func (s *site) outlastsCrowd(t *testing.T) map[int]int {
+func (s *site) outlastsCrowd(t *testing.T, room capacity) map[int]int {
 	// Three crowds at once could exceed the test's own limit of open files.
 	oneCrowd.Lock()
 	defer oneCrowd.Unlock()
 
 	require.Equal(t, []int{200, 200, 429}, s.statuses(t, 3, "/"))
+
+	// The node holds all checks until the gateway is full, or has refused a client.
 	node := *s.handler.Load()
+	full := make(chan struct{})
+	release := sync.OnceFunc(func() { close(full) })
+	defer release()
+	var held atomic.Int32
 	s.answer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		time.Sleep(time.Second) // so that the checks overlap
+		if int(held.Add(1)) == room.checks {
+			release()
+		}
+		<-full
 		node.ServeHTTP(w, r)
 	}))
 
@@ -83,8 +120,10 @@ func (s *site) outlastsCrowd(t *testing.T) map[int]int {
 	for i := range conns {
 		conns[i] = s.dial(t)
 		fmt.Fprint(conns[i], "GET / HTTP/1.1\r\n")
+		if i+1 == room.clients {
+			s.awaitAccepted(t)
+		}
 	}
-	time.Sleep(time.Second) // the gateway accepts as many as it can
 
 	replies := make([]reply, crowdSize)
 	var calls sync.WaitGroup
@@ -93,6 +132,7 @@ func (s *site) outlastsCrowd(t *testing.T) map[int]int {
 			defer c.Close()
 			fmt.Fprint(c, "Host: example\r\n\r\n")
 			replies[i] = readReply(bufio.NewReader(c))
+			release()
 		})
 	}
 	calls.Wait()

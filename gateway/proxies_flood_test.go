@@ -6,6 +6,7 @@ import (
 	"net"
 	"net/http"
 	"strings"
+	"sync"
 	"sync/atomic"
 	"testing"
 
@@ -16,6 +17,33 @@ import (
 	"github.com/weirhq/weir/internal/test/testenv/guide"
 )
 
+func (s *site) runFloodSuite(t *testing.T) {
+	t.Run("many in flight", s.manyInFlight)
+	t.Run("connections end", s.connectionsEnd)
+}
+
+// A node ends its old connections. With HTTP/2, further checks are already on their way.
+func (s *site) connectionsEnd(t *testing.T) {
+	node := s.protocol(limiter(t, hourly))
+	var checks atomic.Int32
+	s.answer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		if checks.Add(1)%200 == 0 {
+			w.Header().Set("Connection", "close")
+		}
+		node.ServeHTTP(w, r)
+	}))
+	s.app.calls.Store(0)
+
+	var clients sync.WaitGroup
+	for range 20 {
+		clients.Go(func() { assert.Subset(t, []int{200, 429}, s.statuses(t, 40, "/")) })
+	}
+	clients.Wait()
+
+	assert.EqualValues(t, 2, s.app.calls.Load())
+	assert.EqualValues(t, 800, checks.Load(), "each request is checked once")
+}
+
 // The node answers nothing until every check has arrived. They need more than nginx's default of 512 connections.
 func (s *site) manyInFlight(t *testing.T) {
 	const requests = 300
@@ -23,6 +51,11 @@ func (s *site) manyInFlight(t *testing.T) {
 	var arrived atomic.Int32
 	complete := make(chan struct{})
 	s.answer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		if isProbe(r) {
+			node.ServeHTTP(w, r)
+			return
+		}
+
 		if arrived.Add(1) == requests {
 			close(complete)
 		}

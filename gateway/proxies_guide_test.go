@@ -40,7 +40,7 @@ func TestReverseProxyGuide(t *testing.T) {
 				commands.Replace("weir:8081", node, "localhost", p.address).Run(t, "PATH="+bin+":"+os.Getenv("PATH"))
 			})
 		}
-		runCommonSections(t, bin, file, shipped(t, file), starter(file, "WEIR_TOKEN="+token))
+		runCommonSections(t, bin, file, shipped(t, file), starter(file, tokenEnv))
 	})
 }
 
@@ -66,7 +66,10 @@ func (s *site) countsByHost(t *testing.T) {
 	}
 }
 
-const token = "0123456789abcdef"
+const (
+	token    = "0123456789abcdef"
+	tokenEnv = "WEIR_TOKEN=" + token
+)
 
 // secured returns the flags of a node that is called weir.internal and accepts token.
 func secured(t *testing.T) (*testenv.CA, []string) {
@@ -94,8 +97,11 @@ func runCommonSections(t *testing.T, bin, file, config string, start startFunc) 
 		ca, flags := secured(t)
 		flags = append(flags, strings.Fields(page.Section(t, "Behind a load balancer").Blocks(t, "text")[0])...)
 		node := guide.Node(t, bin, `policies: [{ id: address, key: [ip], capacity: 1, refillPerDay: 1, onStoreFailure: local }]`, flags...)
-		filled := strings.NewReplacer("/etc/weir/ca.pem", ca.File, "CALLER_TOKEN", token, "weir:8081", node, "app:3000", app.address)
-		p := start(t, filled.Replace(edited(page.Section(t, "Behind a load balancer")+page.Section(t, "TLS and tokens"))))
+		config := withTLS(t, file, config, ca)
+		if file == "traefik.yaml" {
+			config = page.Section(t, "Behind a load balancer").Patch(t, file, config)
+		}
+		p := start(t, strings.NewReplacer("weir:8081", node, "app:3000", app.address).Replace(patient.Replace(config)))
 		for i, want := range []int{200, 200, 429, 429} {
 			r := p.post(t, "/", fmt.Sprintf("X-Forwarded-For: 198.51.100.%d, 10.0.0.7", i%2), "Weir-Token: mine")
 			assert.Equal(t, want, r.status)

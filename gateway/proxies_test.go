@@ -40,6 +40,7 @@ func TestReverseProxies(t *testing.T) {
 		s := newSite(t, starter(file), patient.Replace(shipped(t, file)))
 		s.runSuite(t)
 		s.runForwardAuthSuite(t)
+		newSecuredSite(t, starter(file, tokenEnv), file, shipped(t, file)).runFloodSuite(t)
 	})
 }
 
@@ -49,6 +50,7 @@ func (s *site) runSuite(t *testing.T) {
 		"admits and denies": s.admitsAndDenies, "no header escapes": s.noHeaderEscapes, "missing key": s.missingKey, "quota": s.spentQuota,
 		"app fails": s.appFails, "websocket": s.webSocket, "request unchanged": s.requestUnchanged, "streamed answer": s.streamedAnswer,
 		"blocked": s.blocked, "no spelling escapes": s.noSpellingEscapes, "no origin is allowed": s.noOriginAllowed, "own denial": s.ownDenial,
+		"no reserved attribute": s.noReservedAttribute,
 	} {
 		s.enforce(t, hourly)
 		s.app.calls.Store(0)
@@ -59,7 +61,6 @@ func (s *site) runSuite(t *testing.T) {
 func (s *site) runForwardAuthSuite(t *testing.T) {
 	t.Run("client address", s.clientAddress)
 	t.Run("refused gateway", s.refusedGateway)
-	t.Run("many in flight", s.manyInFlight)
 }
 
 func (s *site) requestUnchanged(t *testing.T) {
@@ -129,13 +130,14 @@ func (s *site) noHeaderEscapes(t *testing.T) {
 	s.post(t, "/", spent)
 	for _, line := range []string{
 		"Authorization: Bearer other", "X-Api-Key: other", "X-Api-Key:", "Weir-Plan: pro", "Weir-Cost: 0", "Weir-Cost: x",
-		"Connection: Weir-Plan", "Connection: Upgrade\r\nUpgrade: websocket", "Expect: 100-continue", "Authorization: \xff",
+		"Connection: Weir-Plan", "Expect: 100-continue", "Authorization: \xff",
 		"X-Forwarded-For: ,", "Range: bytes=0-0", "If-None-Match: *",
+		"Connection: Upgrade\r\nUpgrade: websocket\r\nSec-WebSocket-Key: AAAAAAAAAAAAAAAAAAAAAA==",
 	} {
 		assert.Equal(t, 429, s.post(t, "/", spent, line).status, "%q", line)
 	}
 	// Proxies differ in how they refuse these; none may reach the app.
-	malformed := []string{"Expect: x", "Trailer: a b", "Connection: Upgrade\r\nUpgrade: \xff", "X(y): 1"}
+	malformed := []string{"Expect: x", "Trailer: a b", "Connection: Upgrade\r\nUpgrade: \xff", "Connection: Upgrade\r\nUpgrade: websocket", "X(y): 1"}
 	for _, name := range []string{"X-Api-Key", "Authorization", "X-Forwarded-For", "Cookie"} {
 		malformed = append(malformed, name+": a\x01b", name+": a\x7f"+strings.Repeat("b", 6000))
 		for _, size := range []int{7000, 11900, 15000, 15250, 30000, 1 << 20} {
@@ -323,12 +325,25 @@ type site struct {
 func newSite(t *testing.T, start startFunc, config string) *site {
 	t.Helper()
 	s := newBackends(t, gateway.PrivateForwardAuth)
-	s.proxy = start(t, strings.NewReplacer("weir:8081", s.weir.Listener.Addr().String(), "app:3000", s.app.address).Replace(config))
+	s.connect(t, start, config)
 	return s
+}
+
+// connect starts the site's proxy.
+func (s *site) connect(t *testing.T, start startFunc, config string) {
+	t.Helper()
+	s.proxy = start(t, strings.NewReplacer("weir:8081", s.weir.Listener.Addr().String(), "app:3000", s.app.address).Replace(config))
 }
 
 // newBackends returns a site that still lacks its proxy.
 func newBackends(t *testing.T, protocol func(gateway.Limiter) http.Handler) *site {
+	t.Helper()
+	s := newUnstartedBackends(t, protocol)
+	s.weir.Start()
+	return s
+}
+
+func newUnstartedBackends(t *testing.T, protocol func(gateway.Limiter) http.Handler) *site {
 	t.Helper()
 	s := &site{app: newEchoApp(t), protocol: protocol}
 	s.enforce(t, hourly)
@@ -341,7 +356,6 @@ func newBackends(t *testing.T, protocol func(gateway.Limiter) http.Handler) *sit
 	s.weir.Config.Protocols.SetHTTP1(true)
 	s.weir.Config.Protocols.SetUnencryptedHTTP2(true)
 	s.weir.Config.HTTP2 = &http.HTTP2Config{MaxConcurrentStreams: crowdSize}
-	s.weir.Start()
 	t.Cleanup(s.weir.Close)
 	return s
 }

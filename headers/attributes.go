@@ -124,19 +124,3 @@ func SetAPIKeys(attributes map[string]string, keys []string) error {
 // HashAPIKey returns the apiKey attribute that gateways and the middleware send for
 // a raw key: the first 16 hex digits of its SHA-256.
 func HashAPIKey(raw string) string { return keyhash.Of(raw).Hex() }
-
-// Lengths in bytes. maxValue is below what a node refuses.
-const (
-	maxValue   = 1 << 10
-	maxSegment = 64
-)
-
-// Fit truncates long values and replaces invalid UTF-8. A node would refuse such a
-// check, and a client must not be able to make its check fail.
-func Fit(attributes map[string]string) {
-	for name, v := range attributes {
-		if fitted := strings.ToValidUTF8(v[:min(len(v), maxValue)], "?"); fitted != v {
-			attributes[name] = fitted
-		}
-	}
-}

@@ -114,7 +114,7 @@ func fitRoute(route string) string {
 	if len(route) > maxValue {
 		route = shortenSegments(route)
 	}
-	return strings.ToValidUTF8(route, "!") // Fit's "?" would be read as the start of a query
+	return strings.ToValidUTF8(route, "!") // it has no meaning in a path
 }
 
 // shortenSegments keeps both ends of each segment of a long route. If Fit cut off the

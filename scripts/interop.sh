@@ -11,9 +11,8 @@ suite_clients() { scripts/clients.sh test; }
 
 suite_gateways() {
 	need curl curl
-	need caddy caddy
 	need haproxy haproxy
-	use envoy traefik nginx
+	use envoy traefik nginx caddy
 	go_test -tags interop -run '^TestInterop' ./gateway
 }
 

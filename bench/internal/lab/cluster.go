@@ -33,6 +33,8 @@ type Layout struct {
 	ControlPlane     string
 	PostgresSettings []string
 	Policies         string
+	// Secure servers require TLS and tokens. Only gateways and the CLI can call them.
+	Secure bool
 	// Observe, if set, sees each call between sites.
 	Observe func(harness.Call)
 	// Client replaces NewClient for calls to the nodes.
@@ -71,6 +73,9 @@ func Start(t *Trial, weir string, l Layout) *Cluster {
 	var names []string
 	for i := range l.Regions {
 		names = append(names, RegionName(i))
+	}
+	if l.Secure {
+		c.secure(names)
 	}
 	if len(l.RoundTrips) > 0 {
 		c.Network = &harness.Network{Observe: l.Observe, RoundTrip: func(from, to string) time.Duration {

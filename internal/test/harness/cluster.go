@@ -16,6 +16,9 @@ const Secret = "harness-secret-0123456789abcdefghij"
 // SecretEnv gives a Cluster a secret, as part of its Env.
 const SecretEnv = "WEIR_SECRET=" + Secret
 
+// AuthEnv makes the servers of a Cluster require tokens, as part of its Env.
+const AuthEnv = "WEIR_AUTH=required"
+
 // promptStop makes servers stop without waiting for callers or coordinators, unless Env or the flags say otherwise.
 var promptStop = []string{"WEIR_SHUTDOWN_DELAY=0s", "WEIR_SHUTDOWN_GRACE=0s"}
 
@@ -38,6 +41,8 @@ type Cluster struct {
 	Env []string
 	// TLS says that Env or the flags make servers listen with TLS.
 	TLS bool
+	// CAFile, if set, holds the authority that Command trusts.
+	CAFile string
 	// Database is the URL of PostgreSQL, for coordinators.
 	Database string
 	// Token is the API token of Command.
@@ -76,7 +81,12 @@ func (c *Cluster) StartControlPlane(ctx context.Context, region string, settings
 	if err != nil {
 		return nil, err
 	}
-	c.Token, err = Output(c.Command(ctx, "token", "create", "harness", "--role", "admin"))
+
+	create := []string{"token", "create", "harness", "--role", "admin"}
+	if slices.Contains(c.Env, AuthEnv) {
+		create = []string{"token", "bootstrap", "harness", "--postgres", c.Database}
+	}
+	c.Token, err = Output(c.Command(ctx, create...))
 	return s, err
 }
 
@@ -204,6 +214,9 @@ func (c *Cluster) Server(name string) (s *Server, found bool) {
 func (c *Cluster) Command(ctx context.Context, args ...string) *exec.Cmd {
 	cmd := exec.CommandContext(ctx, c.Binary, args...) //nolint:gosec // the program under test
 	cmd.Env = append(inheritedEnv(), "WEIR_TOKEN="+c.Token)
+	if c.CAFile != "" {
+		cmd.Env = append(cmd.Env, "WEIR_TLS_CA="+c.CAFile)
+	}
 	if coordinators := running(c.coordinators); len(coordinators) > 0 {
 		cmd.Env = append(cmd.Env, "WEIR_SERVER="+coordinators[0].URL)
 	}

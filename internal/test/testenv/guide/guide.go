@@ -9,6 +9,8 @@ import (
 	"testing"
 
 	"github.com/stretchr/testify/require"
+
+	"github.com/weirhq/weir/internal/test/harness"
 )
 
 // Page is Markdown text.
@@ -47,28 +49,11 @@ func (p Page) Blocks(tb testing.TB, language string) []string {
 	return blocks
 }
 
-// Patch applies the page's diff blocks to the text of a file. A hunk starts with the line
-// "@@ FILE @@". Indentation is ignored when it is matched, so it does not suit YAML.
+// Patch applies the page's diff blocks to the text of a file, with harness.Patch.
 func (p Page) Patch(tb testing.TB, file, text string) string {
 	tb.Helper()
-	hunks := strings.Split(strings.Join(p.Blocks(tb, "diff"), ""), "@@ "+file+" @@\n")[1:]
-	require.NotEmpty(tb, hunks, "the page has no hunk for %s", file)
-	for _, hunk := range hunks {
-		hunk, _, _ = strings.Cut(hunk, "@@")
-		var before, after []string
-		for line := range strings.Lines(hunk) {
-			content := strings.TrimSpace(line[1:])
-			if line[0] != '+' {
-				before = append(before, regexp.QuoteMeta(content))
-			}
-			if line[0] != '-' {
-				after = append(after, content)
-			}
-		}
-		old := regexp.MustCompile(strings.Join(before, `\s+`))
-		require.Len(tb, old.FindAllString(text, -1), 1, "this hunk must match %s once:\n%s", file, hunk)
-		text = old.ReplaceAllLiteralString(text, strings.Join(after, "\n"))
-	}
+	text, err := harness.Patch(strings.Join(p.Blocks(tb, "diff"), ""), file, text)
+	require.NoError(tb, err)
 	return text
 }
 

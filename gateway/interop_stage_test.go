@@ -1,0 +1,37 @@
+//go:build interop
+
+package gateway_test
+
+import (
+	"strings"
+	"testing"
+
+	"github.com/stretchr/testify/assert"
+
+	"github.com/weirhq/weir/internal/test/harness"
+)
+
+func TestInteropAGatewayLeavesThePlanToTheApp(t *testing.T) {
+	t.Parallel()
+	eachProxy(t, leavesThePlanToTheApp)
+
+	t.Run("traefik.yaml", func(t *testing.T) {
+		s := stagedSite(t, "traefik.yaml", shipped(t, "traefik.yaml")+harness.TraefikRoutes)
+
+		assert.Equal(t, `"plan";r=1`, withoutParameters("t", s.post(t, "/", "X-User: ann").header["Ratelimit"]...))
+		assert.Equal(t, []int{200, 200, 200, 429}, s.statuses(t, 4, "/"))
+	})
+
+	t.Run("envoy.yaml", func(t *testing.T) {
+		const action = "\n                    - "
+		config := strings.Replace(shipped(t, "envoy.yaml"), "- actions:", "- actions:"+
+			action+"generic_key: { descriptor_key: weir.stage, descriptor_value: address }"+
+			action+"generic_key: { descriptor_key: user, descriptor_value: ann }", 1)
+		s := newBackends(t, envoyProtocol)
+		s.checkPlansInApp(t)
+		s.proxy = startEnvoy(t, patient.Replace(config), s.weir.Listener.Addr().String(), s.app)
+
+		lines := s.post(t, "/", "X-User: ann").header["Ratelimit"]
+		assert.Equal(t, "\"plan\";r=1\n\"address\";r=3", withoutParameters("t", lines...))
+	})
+}

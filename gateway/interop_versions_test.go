@@ -1,0 +1,30 @@
+//go:build interop
+
+package gateway_test
+
+import (
+	"testing"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
+	"github.com/weirhq/weir/gateway"
+	"github.com/weirhq/weir/internal/test/testenv"
+)
+
+// The suite puts a newer nginx and Caddy than Debian's in the PATH.
+func TestInteropNewProxiesUseTLSAndNothingDeprecated(t *testing.T) {
+	t.Parallel()
+	eachProxy(t, func(t *testing.T, file string) {
+		s, ca := newSecuredBackends(t, gateway.PrivateForwardAuth)
+		group := testenv.Group(t)
+		s.connect(t, startIn(group, file), patient.Replace(withTLS(t, file, shipped(t, file), ca)))
+		s.runSuite(t)
+
+		process, err := group.Process(file)
+		require.NoError(t, err)
+		log, err := process.Log()
+		require.NoError(t, err)
+		assert.NotRegexp(t, `(?i)deprecated|\[WARNING\].* config :`, log)
+	})
+}

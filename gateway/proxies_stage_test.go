@@ -1,0 +1,94 @@
+package gateway_test
+
+import (
+	"net/http"
+	"net/http/httptest"
+	"regexp"
+	"strings"
+	"testing"
+
+	"github.com/stretchr/testify/assert"
+
+	"github.com/weirhq/weir/gateway"
+	"github.com/weirhq/weir/internal/test/testenv/guide"
+)
+
+const stagedPolicies = `
+- { id: address, key: ip, except: [{ route: /open/* }], limit: 4/day, onStoreFailure: local }
+- { id: plan, key: user, onMissingKey: skip, limit: 2/day, onStoreFailure: local }`
+
+// checkPlansInApp replaces the app with one that makes the plan check, for the user in X-User.
+func (s *site) checkPlansInApp(t *testing.T) {
+	node := limiter(t, stagedPolicies)
+	s.answer(s.protocol(node))
+
+	check := gateway.PrivateForwardAuth(node)
+	app := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		r.URL.Path = gateway.ForwardAuthPath + "/weir.stage=plan&header.user=X-User"
+		check.ServeHTTP(w, r)
+	}))
+	t.Cleanup(app.Close)
+	s.app.address = app.Listener.Addr().String()
+}
+
+func stagedSite(t *testing.T, file, config string) *site {
+	t.Helper()
+	section := guide.Read(t, "../docs/guides/reverse-proxies.md").Section(t, "Leave the plan to the app")
+	s := newBackends(t, gateway.PrivateForwardAuth)
+	s.checkPlansInApp(t)
+
+	// A proxy that knows the user would charge the plan too, if it checked every policy.
+	config = strings.Replace(section.Patch(t, file, config), "trust=listed", "trust=listed&user=ann", 1)
+	s.connect(t, starter(file), patient.Replace(config))
+	return s
+}
+
+func TestAProxyLeavesThePlanToTheApp(t *testing.T) {
+	eachProxy(t, leavesThePlanToTheApp)
+}
+
+func leavesThePlanToTheApp(t *testing.T, file string) {
+	s := stagedSite(t, file, shipped(t, file))
+	for _, step := range []struct {
+		name, path, user string
+		status           int
+		items            string
+	}{
+		{"both admit", "/", "ann", 200, `"plan";r=1, "address";r=3`},
+		{"only the app has a limit", "/open/a", "ann", 200, `"plan";r=0`},
+		{"only the proxy has a limit", "/", "", 200, `"address";r=2`},
+		{"neither has a limit", "/open/a", "", 200, ""},
+		{"the app denies", "/", "ann", 429, `"plan";r=0, "address";r=1`},
+		{"another user has a plan", "/", "bob", 200, `"plan";r=1, "address";r=0`},
+		{"the proxy denies", "/", "bob", 429, `"address";r=0`},
+	} {
+		t.Run(step.name, func(t *testing.T) {
+			r := s.post(t, step.path, "X-User: "+step.user)
+
+			assert.Equal(t, step.status, r.status)
+			assert.Equal(t, step.items, withoutParameters("t", r.header["Ratelimit"]...))
+			assert.Equal(t, withoutParameters("r", step.items), withoutParameters("qw", r.header["Ratelimit-Policy"]...))
+			assert.Equal(t, step.status == 429, len(r.header["Retry-After"]) == 1)
+		})
+	}
+}
+
+// withoutParameters returns the lines of a header without the parameters named by some letters.
+func withoutParameters(letters string, lines ...string) string {
+	return regexp.MustCompile(`;[`+letters+`]=\d+`).ReplaceAllString(strings.Join(lines, "\n"), "")
+}
+
+// With weir.stage a client could skip its plan, and with weir.keyFrom keep using a revoked key.
+func (s *site) noReservedAttribute(t *testing.T) {
+	node := &recordingLimiter{}
+	s.answer(s.protocol(node))
+
+	const options = "&weir.stage=address&weir.keyFrom=header&customer=acme"
+	r := s.post(t, "/"+options+"?"+options, "X-Api-Key: k"+options, "Weir-Plan: free"+options, "Weir-Customer: acme",
+		"Weir-Stage: address", "weir.stage: address", "Weir-KeyFrom: header", "weir.keyFrom: header")
+
+	assert.Equal(t, 200, r.status)
+	for _, name := range []string{"weir.stage", "weir.keyFrom", "customer"} {
+		assert.NotContains(t, node.attributes(t), name)
+	}
+}

@@ -1,0 +1,62 @@
+package gateway_test
+
+import (
+	"crypto/tls"
+	"net/http"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/weirhq/weir/gateway"
+	"github.com/weirhq/weir/internal/test/harness"
+	"github.com/weirhq/weir/internal/test/testenv"
+)
+
+// withTLS applies the guides' edit for TLS and tokens.
+func withTLS(t *testing.T, file, config string, ca *testenv.CA) string {
+	t.Helper()
+	config, err := harness.SecureGateway(t.Context(), snippets+file, config, ca.File, token)
+	require.NoError(t, err)
+	return config
+}
+
+// newSecuredSite is newSite with TLS, a token and patient timeouts.
+func newSecuredSite(t *testing.T, start startFunc, file, config string) *site {
+	t.Helper()
+	s, ca := newSecuredBackends(t, gateway.PrivateForwardAuth)
+	s.connect(t, start, patient.Replace(withTLS(t, file, config, ca)))
+	return s
+}
+
+// newSecuredBackends is newBackends with a Weir that is called weir.internal and requires token.
+func newSecuredBackends(t *testing.T, protocol func(gateway.Limiter) http.Handler) (*site, *testenv.CA) {
+	t.Helper()
+	ca := testenv.NewCA(t)
+	certificate, err := tls.LoadX509KeyPair(ca.Issue(t, time.Now().AddDate(0, 6, 0), "weir.internal"))
+	require.NoError(t, err)
+
+	s := newUnstartedBackends(t, protocol)
+	s.weir.Config.Handler = requireToken(s.weir.Config.Handler)
+	s.weir.Config.Protocols.SetHTTP2(true)
+	s.weir.TLS = &tls.Config{ // as a node's
+		Certificates: []tls.Certificate{certificate}, NextProtos: []string{"h2", "http/1.1"}, SessionTicketsDisabled: true,
+	}
+	s.weir.StartTLS()
+	return s, ca
+}
+
+func requireToken(next http.Handler) http.Handler {
+	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		if !isProbe(r) && r.Header.Get("Weir-Token") != token && r.Header.Get("Authorization") != "Bearer "+token {
+			w.WriteHeader(http.StatusUnauthorized)
+			return
+		}
+		next.ServeHTTP(w, r)
+	})
+}
+
+func isProbe(r *http.Request) bool {
+	return r.URL.Path == "/livez" || strings.HasPrefix(r.URL.Path, "/grpc.health.")
+}
