@@ -77,6 +77,26 @@ export interface Grant {
   pendingRegions: string[];
 }
 
+/** A customer's own numbers in one policy. */
+export interface Override {
+  policy: string;
+  /** The values that the policy counts by. Secret ones are digests. */
+  key: string[];
+  numbers: Record<string, string | number | boolean>;
+  /** Undefined for a standing override, which applies while no temporary one does. */
+  expires?: Date;
+  author?: string;
+  message?: string;
+}
+
+/** One day of a period. */
+export interface DailyUsage {
+  /** In the period's time zone, such as 2026-12-24. Undefined if the day is not recorded. */
+  day?: string;
+  /** A refund for an earlier day can make it negative. */
+  used: number;
+}
+
 /** One period of a meter. `limit` and `included` are undefined if unlimited, and the times for lifetime credits. */
 export interface PeriodUsage {
   period: string;
@@ -91,6 +111,8 @@ export interface PeriodUsage {
   overage: number;
   /** The period no longer accepts corrections. */
   final: boolean;
+  /** With `daily`, the days that have usage, oldest first. */
+  days?: DailyUsage[];
 }
 
 /** A page of periods, as the nodes last reported them. */
@@ -99,14 +121,25 @@ export interface Usage {
   nextPageToken?: string;
 }
 
+interface PeriodMessage extends Partial<Record<Exclude<keyof PeriodUsage, "final" | "days">, string>> {
+  period: string;
+  final?: boolean;
+  days?: { day?: string; used?: string }[];
+}
+
 export interface UsageResponse {
-  entries?: ({ period: string; final?: boolean } & Partial<Record<Exclude<keyof PeriodUsage, "period" | "final">, string>>)[];
+  entries?: PeriodMessage[];
   nextPageToken?: string;
 }
 
 interface PendingMessage {
   value?: string;
   at: string;
+}
+
+interface OverrideMessage extends Omit<Override, "expires"> {
+  expires?: string;
+  standing?: OverrideMessage;
 }
 
 export interface CustomerResponse {
@@ -118,6 +151,7 @@ export interface CustomerResponse {
   };
   apiKey?: string;
   warnings?: string[];
+  overrides?: OverrideMessage[];
 }
 
 type LimitMessage = Pick<LimitBalance, "policy" | "meter" | "algorithm" | "unit" | "period"> &
@@ -144,7 +178,7 @@ export function readBalance({ id, plan, limits = [], blocked, blockedUntil, next
   return { id, plan, limits: limits.map(readLimit), blocked, blockedUntil: date(blockedUntil), nextPlan: nextPlan && readPending(nextPlan) };
 }
 
-export function readUsage({ entries = [], nextPageToken }: UsageResponse): Usage {
+export function readUsage({ entries = [], nextPageToken }: UsageResponse, daily = false): Usage {
   const periods = entries.map((e) => ({
     period: e.period,
     start: date(e.start),
@@ -157,8 +191,15 @@ export function readUsage({ entries = [], nextPageToken }: UsageResponse): Usage
     included: optionalNumber(e.included),
     overage: Number(e.overage ?? 0),
     final: e.final ?? false,
+    ...(daily && { days: (e.days ?? []).map(({ day, used }) => ({ day, used: Number(used ?? 0) })) }),
   }));
   return { periods, nextPageToken };
+}
+
+export function readOverrides({ overrides = [] }: CustomerResponse): Override[] {
+  return overrides
+    .flatMap((override) => (override.standing ? [override, override.standing] : [override]))
+    .map(({ policy, key, numbers, expires, author, message }) => ({ policy, key, numbers, expires: date(expires), author, message }));
 }
 
 function readLimit(l: LimitMessage): LimitBalance {

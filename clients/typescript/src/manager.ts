@@ -3,8 +3,8 @@ import type { Fetch } from "./channel-fetch.js";
 import { RefusedError } from "./channel.js";
 import { wallClock } from "./clock.js";
 import { asText, validateInteger, type Attributes } from "./charge.js";
-import { mapValues, readBalance, readCustomer, readUsage } from "./customer.js";
-import type { Balance, BalanceResponse, Customer, CustomerResponse, Grant, Usage, UsageResponse } from "./customer.js";
+import { mapValues, readBalance, readCustomer, readOverrides, readUsage } from "./customer.js";
+import type { Balance, BalanceResponse, Customer, CustomerResponse, Grant, Override, Usage, UsageResponse } from "./customer.js";
 import { AlreadyExistsError, ConflictError, InvalidRequestError, NotFoundError, UnavailableError, type WeirError } from "./errors.js";
 import { Nodes } from "./nodes.js";
 import { rejectUnknown } from "./options.js";
@@ -47,7 +47,15 @@ export interface Change {
   meter?: string;
 }
 
+export interface OverrideOptions extends ChangeOptions {
+  /** A policy that counts by `customer`. */
+  policy: string;
+  /** The other attributes that it counts by. */
+  attributes?: Attributes;
+}
+
 const APP = "weir.app.v1.AppService";
+const SET_OVERRIDE = "weir.v1.PolicyService/SetOverride";
 const FIELDS = ["plan", "name", "attributes", "billingDay", "timeZone", "region", "schedule", "caps", "message"] as const;
 const ERRORS: Partial<Record<string, typeof WeirError>> = {
   not_found: NotFoundError,
@@ -153,10 +161,40 @@ export class Manager {
   }
 
   /** Returns up to 100 periods of a meter that counts by `customer` and by any `attributes`, newest first. */
-  async usage(id: string, options: { meter: string; period?: string; attributes?: Attributes; pageToken?: string }): Promise<Usage> {
-    rejectUnknown(options, ["meter", "period", "attributes", "pageToken"]);
+  async usage(id: string, options: { meter: string; period?: string; attributes?: Attributes; pageToken?: string; daily?: boolean }): Promise<Usage> {
+    rejectUnknown(options, ["meter", "period", "attributes", "pageToken", "daily"]);
     const request = { ...options, attributes: { ...asText(options.attributes ?? {}), customer: id } };
-    return readUsage(await this.#call<UsageResponse>("weir.v1.UsageService/GetUsage", request));
+    return readUsage(await this.#call<UsageResponse>("weir.v1.UsageService/GetUsage", request), options.daily);
+  }
+
+  /** Returns the overrides of a customer and their API keys, temporary before standing. */
+  async overrides(id: string): Promise<Override[]> {
+    return readOverrides(await this.#call<CustomerResponse>("weir.v1.CustomerService/GetCustomer", { id, withOverrides: true }));
+  }
+
+  /**
+   * Gives a customer their own numbers in a policy. The token needs the role `editor`.
+   * `expires` makes the override temporary, and `fill` refills a rate limit.
+   */
+  async setOverride(id: string, numbers: Override["numbers"], options: OverrideOptions & { expires?: Date; fill?: boolean }): Promise<void> {
+    rejectUnknown(options, ["policy", "attributes", "expires", "fill", "message"]);
+    const { policy, attributes, expires, fill, message } = options;
+
+    validateNumbers(numbers);
+    if (expires !== undefined && !isDate(expires)) throw new InvalidRequestError(`expires is ${String(expires)}; use a valid Date`);
+
+    await this.#change(SET_OVERRIDE, { override: { policy, numbers, expires, message }, attributes: subject(id, attributes), fill });
+  }
+
+  /** Removes a customer's overrides of a policy, or throws NotFoundError. Needs the role `editor`. */
+  async removeOverride(id: string, options: OverrideOptions & { only?: "standing" | "temporary" }): Promise<void> {
+    rejectUnknown(options, ["policy", "attributes", "only", "message"]);
+    const { policy, attributes, only, message } = options;
+    if (only !== undefined && !["standing", "temporary"].includes(only)) {
+      throw new InvalidRequestError(`only is "${only}"; use "standing" or "temporary", or omit it to remove both`);
+    }
+
+    await this.#change(SET_OVERRIDE, { override: { policy, message }, attributes: subject(id, attributes), remove: only });
   }
 
   async #change(procedure: string, message: object): Promise<void> {
@@ -212,8 +250,7 @@ function scheduleOf(change: Change): object | undefined {
   }
   validateInteger("afterMs", afterMs ?? 0, Number.MAX_SAFE_INTEGER);
   const when = at === "period-end" ? { periodEnd: true } : { at, afterMs };
-  const isDate = when.at instanceof Date && !Number.isNaN(when.at.getTime());
-  if (when.at !== undefined && !isDate) throw new InvalidRequestError(`at is ${String(at)}; use a valid Date, or "period-end"`);
+  if (when.at !== undefined && !isDate(when.at)) throw new InvalidRequestError(`at is ${String(at)}; use a valid Date, or "period-end"`);
   return mapValues(values, (value) => ({ value, meter, ...when }));
 }
 
@@ -222,6 +259,27 @@ function capsOf(given: Record<string, number | null>): object {
   for (const [meter, cap] of entries) if (cap !== null) validateInteger(`caps.${meter}`, cap, Number.MAX_SAFE_INTEGER);
   const removeCaps = entries.filter(([, cap]) => cap === null).map(([meter]) => meter);
   return { caps: Object.fromEntries(entries.filter(([, cap]) => cap !== null)), removeCaps };
+}
+
+function isDate(value: unknown): boolean {
+  return value instanceof Date && !Number.isNaN(value.getTime());
+}
+
+function subject(id: string, attributes: Attributes = {}): Record<string, string> {
+  const all = { customer: id, ...asText(attributes) };
+  if (all.customer !== id) throw new InvalidRequestError("attributes.customer differs from the id; omit it");
+  return all;
+}
+
+/** Refuses what JSON would drop. The API reads an override without numbers as a removal. */
+function validateNumbers(numbers: unknown): void {
+  const fields = typeof numbers === "object" ? Object.entries<unknown>({ ...numbers }) : [];
+  if (fields.length === 0) throw new InvalidRequestError("numbers has no fields; give the policy's, for example { limit: 5000 }");
+
+  for (const [name, value] of fields) {
+    const valid = typeof value === "string" || typeof value === "boolean" || Number.isFinite(value);
+    if (!valid) throw new InvalidRequestError(`numbers.${name} is ${String(value)}; use a finite number, a string or true`);
+  }
 }
 
 /** Refuses an empty key, which the API would read as absent, and so end every key or add none. */

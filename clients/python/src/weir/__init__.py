@@ -5,7 +5,18 @@ from ._async_client import AsyncClient
 from ._attributes import hash_api_key
 from ._change import Change
 from ._client import Client
-from ._customer import Balance, Customer, Grant, Key, LimitBalance, PendingChange, PeriodUsage, Usage
+from ._customer import (
+    Balance,
+    Customer,
+    DailyUsage,
+    Grant,
+    Key,
+    LimitBalance,
+    Override,
+    PendingChange,
+    PeriodUsage,
+    Usage,
+)
 from ._errors import (
     AlreadyExistsError,
     ConflictError,
@@ -33,6 +44,7 @@ __all__ = [
     "ConflictError",
     "Correction",
     "Customer",
+    "DailyUsage",
     "Decision",
     "DeniedError",
     "Grant",
@@ -41,6 +53,7 @@ __all__ = [
     "LimitBalance",
     "Manager",
     "NotFoundError",
+    "Override",
     "PendingChange",
     "PeriodUsage",
     "Portion",

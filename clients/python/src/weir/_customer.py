@@ -2,7 +2,7 @@
 
 from collections.abc import Mapping
 from dataclasses import dataclass, field
-from datetime import datetime
+from datetime import date, datetime
 from typing import Required, TypedDict
 
 from ._pickling import loads_older_pickles
@@ -104,6 +104,31 @@ class Grant:
 
 
 @dataclass(frozen=True, slots=True)
+class Override:
+    """A customer's own numbers in one policy."""
+
+    policy: str
+    key: tuple[str, ...]
+    """The values that the policy counts by. Secret ones are digests."""
+    numbers: Mapping[str, str | float]
+    expires: datetime | None
+    """None for a standing override, which applies while no temporary one does."""
+    author: str | None
+    message: str | None
+
+
+@dataclass(frozen=True, slots=True)
+class DailyUsage:
+    """One day of a period."""
+
+    day: date | None
+    """In the period's time zone. None for usage whose day is not recorded."""
+    used: int
+    """A refund for an earlier day can make it negative."""
+
+
+@loads_older_pickles
+@dataclass(frozen=True, slots=True)
 class PeriodUsage:
     """One period of a meter. `limit` and `included` are None if unlimited, and the times for lifetime credits."""
 
@@ -119,6 +144,8 @@ class PeriodUsage:
     overage: int
     final: bool
     """The period no longer accepts corrections."""
+    days: tuple[DailyUsage, ...] = ()
+    """With `daily`, the days that have usage, oldest first."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -171,6 +198,21 @@ class _Limit(TypedDict, total=False):
     capped: bool
 
 
+class _Override(TypedDict, total=False):
+    policy: Required[str]
+    key: Required[list[str]]
+    numbers: Required[dict[str, str | float]]
+    expires: str
+    author: str
+    message: str
+    standing: "_Override"
+
+
+class _Day(TypedDict, total=False):
+    day: str
+    used: str
+
+
 class _Period(TypedDict, total=False):
     period: Required[str]
     start: str
@@ -183,6 +225,7 @@ class _Period(TypedDict, total=False):
     included: str
     overage: str
     final: bool
+    days: list[_Day]
 
 
 class Response(TypedDict, total=False):
@@ -191,6 +234,7 @@ class Response(TypedDict, total=False):
     customer: _Customer
     apiKey: str
     warnings: list[str]
+    overrides: list[_Override]
     # GetBalance
     id: str
     plan: str
@@ -245,6 +289,31 @@ def read_usage(response: Response) -> Usage:
     return Usage(tuple(map(_read_period, response.get("entries", ()))), response.get("nextPageToken"))
 
 
+def read_overrides(response: Response) -> tuple[Override, ...]:
+    overrides = []
+    for override in response.get("overrides", ()):
+        overrides.append(_read_override(override))
+        if "standing" in override:
+            overrides.append(_read_override(override["standing"]))
+    return tuple(overrides)
+
+
+def _read_override(override: _Override) -> Override:
+    return Override(
+        policy=override["policy"],
+        key=tuple(override["key"]),
+        numbers=override["numbers"],
+        expires=_time(override.get("expires")),
+        author=override.get("author"),
+        message=override.get("message"),
+    )
+
+
+def _read_day(entry: _Day) -> DailyUsage:
+    day = date.fromisoformat(entry["day"]) if "day" in entry else None
+    return DailyUsage(day, int(entry.get("used", 0)))
+
+
 def _read_pending(change: _Pending) -> PendingChange:
     return PendingChange(change.get("value"), datetime.fromisoformat(change["at"]))
 
@@ -262,6 +331,7 @@ def _read_period(entry: _Period) -> PeriodUsage:
         included=_number(entry.get("included")),
         overage=int(entry.get("overage", 0)),
         final=entry.get("final", False),
+        days=tuple(map(_read_day, entry.get("days", ()))),
     )
 
 

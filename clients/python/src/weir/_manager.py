@@ -153,6 +153,9 @@ class Manager(_BaseManager):
     grant = _blocking(_operations.grant)
     balance = _blocking(_operations.balance)
     usage = _blocking(_operations.usage)
+    overrides = _blocking(_operations.overrides)
+    set_override = _blocking(_operations.set_override)
+    remove_override = _blocking(_operations.remove_override)
 
 
 class AsyncManager(_BaseManager):
@@ -168,3 +171,6 @@ class AsyncManager(_BaseManager):
     grant = _awaitable(_operations.grant)
     balance = _awaitable(_operations.balance)
     usage = _awaitable(_operations.usage)
+    overrides = _awaitable(_operations.overrides)
+    set_override = _awaitable(_operations.set_override)
+    remove_override = _awaitable(_operations.remove_override)

@@ -5,19 +5,20 @@ import math
 from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass
 from datetime import UTC, datetime
-from typing import Generic, TypeVar
+from typing import Generic, Literal, TypeVar
 
 from . import _customer
 from ._attributes import hash_api_key
 from ._change import Change
 from ._charge import Message
-from ._customer import Balance, Customer, Grant, Usage
+from ._customer import Balance, Customer, Grant, Override, Usage
 from ._errors import InvalidRequestError
 from ._result import Attributes
 
 T = TypeVar("T")
 
 _APP = "weir.app.v1.AppService"
+_SET_OVERRIDE = "weir.v1.PolicyService/SetOverride"
 
 
 @dataclass(frozen=True, slots=True)
@@ -160,11 +161,74 @@ def usage(
     period: str | None = None,
     attributes: Mapping[str, str] | None = None,
     page_token: str | None = None,
+    daily: bool = False,
 ) -> Operation[Usage]:
-    """Return up to 100 periods of a meter that counts by `customer` and by any `attributes`, newest first."""
+    """Return up to 100 periods of a meter that counts by `customer` and by any `attributes`, newest first.
+
+    With `daily`, each period has its `days`.
+    """
     request: Message = {"meter": meter, "period": period, "pageToken": page_token}
     request["attributes"] = {**(attributes or {}), "customer": customer}
+    if daily:
+        request["daily"] = True
     return Operation("weir.v1.UsageService/GetUsage", request, _customer.read_usage)
+
+
+def overrides(customer: str) -> Operation[tuple[Override, ...]]:
+    """Return the overrides of a customer and their API keys, each temporary one before its standing one."""
+    request: Message = {"id": customer, "withOverrides": True}
+    return Operation("weir.v1.CustomerService/GetCustomer", request, _customer.read_overrides)
+
+
+def set_override(
+    customer: str,
+    numbers: Mapping[str, str | float],
+    *,
+    policy: str,
+    attributes: Mapping[str, str] | None = None,
+    expires: datetime | None = None,
+    fill: bool = False,
+    message: str | None = None,
+) -> Operation[None]:
+    """Give a customer their own numbers in a policy that counts by `customer` and by any `attributes`.
+
+    `expires` makes the override temporary, and `fill` refills a rate limit. The token needs the role `editor`.
+    """
+    if not isinstance(numbers, Mapping) or not numbers:  # the API would read None as a removal
+        raise InvalidRequestError(f"numbers is {numbers!r}; give the policy's fields, for example {{'limit': 5000}}")
+
+    override: Message = {"policy": policy, "numbers": dict(numbers), "message": message}
+    if expires is not None:
+        if not isinstance(expires, datetime) or not expires.tzinfo:
+            raise InvalidRequestError(f"expires is {expires!r}; use a datetime with a time zone")
+        override["expires"] = expires.astimezone(UTC).isoformat()
+
+    request: Message = {"override": override, "attributes": _subject(customer, attributes), "fill": fill}
+    return Operation(_SET_OVERRIDE, request, _log_warnings)
+
+
+def remove_override(
+    customer: str,
+    *,
+    policy: str,
+    attributes: Mapping[str, str] | None = None,
+    only: Literal["standing", "temporary"] | None = None,
+    message: str | None = None,
+) -> Operation[None]:
+    """Remove a customer's overrides of a policy, or raise NotFoundError. The token needs the role `editor`."""
+    if only not in (None, "standing", "temporary"):
+        raise InvalidRequestError(f"only is {only!r}; use 'standing' or 'temporary', or omit it to remove both")
+
+    override: Message = {"policy": policy, "message": message}
+    request: Message = {"override": override, "attributes": _subject(customer, attributes), "remove": only}
+    return Operation(_SET_OVERRIDE, request, _log_warnings)
+
+
+def _subject(customer: str, attributes: Mapping[str, str] | None) -> dict[str, str]:
+    subject = dict(attributes or {})
+    if subject.setdefault("customer", customer) != customer:
+        raise InvalidRequestError("attributes['customer'] differs from the customer; omit it")
+    return subject
 
 
 def _edit(customer: str, plan: str | None, attributes: Mapping[str, str] | None) -> Message:

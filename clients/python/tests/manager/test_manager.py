@@ -74,7 +74,7 @@ def test_a_customers_life(manage: Manage, user: str) -> None:
     assert (balance.id, balance.plan, balance.blocked) == (user, "business", True)
     assert timedelta(minutes=50) < balance.blocked_until - datetime.now(UTC) <= timedelta(hours=1)
     assert [(b.policy, b.limit, b.used, b.granted, b.remaining) for b in balance.limits] == [
-        ("business", 100_000, 0, 50, 100_050)
+        ("business", 1_000_000, 0, 50, 1_000_050)
     ]
     manager.unblock(user)
     assert not manager.balance(user).blocked
@@ -95,9 +95,9 @@ def test_a_customers_life(manage: Manage, user: str) -> None:
 def test_a_look_charges_nothing(connect: Connect, node: str, user: str) -> None:
     token = os.environ["WEIR_TOKEN"]
     client, customer = connect(node, token=token), {"customer": user}
-    weir.Manager(os.environ["WEIR_TEST_COORDINATOR"], token=token).create_customer(user)
+    weir.Manager(os.environ["WEIR_TEST_COORDINATOR"], token=token).create_customer(user, plan="starter")
     deadline = time.monotonic() + PATIENT
-    while not (look := client.look(customer, cost=1000)):
+    while not (look := client.look(customer, cost=1000)).decisions:
         assert time.monotonic() < deadline
     with pytest.raises(weir.InvalidRequestError, match="look"):
         client.refund(look)
@@ -129,6 +129,7 @@ def test_every_operation_of_the_openapi_document_matches_a_coordinator(user: str
         jsonschema.validate(value, schema | {"components": document["components"]})
 
     block = {"attribute": "customer", "value": user}
+    override = {"policy": "business", "numbers": {"limit": 5}}
     calls = [
         ("CreateCustomer", {"customer": {"id": user, "billingDay": 3}, "generateKey": True}, 200),
         ("CreateCustomer", {"customer": {"id": user}}, 409),
@@ -137,14 +138,15 @@ def test_every_operation_of_the_openapi_document_matches_a_coordinator(user: str
         ("RemoveCustomerKey", {"id": user, "apiKey": user}, 200),
         ("Grant", {"id": user, "policy": "business", "attributes": {"customer": user}, "amount": 5}, 200),
         ("SetBlock", block | {"duration": "3600s"}, 200),
-        ("GetCustomer", {"id": user}, 200),
+        ("SetOverride", {"override": override, "attributes": {"customer": user}}, 200),
+        ("GetCustomer", {"id": user, "withOverrides": True}, 200),
         ("GetBalance", {"id": user}, 200),
         ("GetUsage", {"meter": "calls", "attributes": {"customer": user}, "daily": True}, 200),
         ("RemoveBlock", block, 200),
     ]
     paths = {item["post"]["operationId"]: path for path, item in document["paths"].items()}
     assert {method for method, _, _ in calls} == set(paths)
-    url, headers = os.environ["WEIR_TEST_COORDINATOR"], {"Authorization": f"Bearer {os.environ['WEIR_TOKEN']}"}
+    url, headers = os.environ["WEIR_TEST_COORDINATOR"], {"Authorization": f"Bearer {os.environ['WEIR_TEST_EDITOR']}"}
     with httpx.Client(base_url=url, headers=headers, timeout=PATIENT, trust_env=False) as http:
         for method, request, status in calls:
             operation, response = document["paths"][paths[method]]["post"], http.post(paths[method], json=request)
@@ -161,9 +163,49 @@ def test_pending_changes_and_caps(manage: Manage, user: str) -> None:
     assert created.pending == {"plan": weir.PendingChange("starter", at), "tier": weir.PendingChange(None, at)}
     assert created.caps == {"calls": 0}
     (calls,) = manager.balance(user).limits
-    assert (calls.limit, calls.cap, calls.capped, calls.remaining) == (100_000, 0, True, 0)
+    assert (calls.limit, calls.cap, calls.capped, calls.remaining) == (1_000_000, 0, True, 0)
     for when in {}, {"at": at, "after": 1}, {"at": at.replace(tzinfo=None)}, {"after": 1, "meter": "calls"}:
         with pytest.raises(weir.InvalidRequestError):
             manager.update_customer(user, schedule=weir.Change(plan="starter", **when))
     cleared = manager.update_customer(user, cancel=["plan", "tier"], caps={"calls": None})
     assert (cleared.plan, cleared.pending, cleared.caps) == ("business", {}, {})
+
+
+def test_overrides(manage: Manage, user: str) -> None:
+    manager = manage()
+    editor = manage(token=os.environ["WEIR_TEST_EDITOR"])
+    manager.create_customer(user, plan="starter")
+    with pytest.raises(weir.UnavailableError, match="role editor"):
+        manager.set_override(user, {"limit": 5}, policy="starter")
+
+    end = datetime.fromisoformat("2100-03-04T12:00:00+05:30")
+    editor.set_override(user, {"limit": 5000}, policy="starter", message="contract")
+    editor.set_override(user, {"unlimited": True}, policy="starter", expires=end)
+    standing = weir.Override("starter", (user,), {"limit": 5000}, None, "sales", "contract")
+    temporary = weir.Override("starter", (user,), {"unlimited": True}, end, "sales", None)
+    assert manager.overrides(user) == (temporary, standing)
+
+    editor.remove_override(user, policy="starter", only="temporary")
+    assert manager.overrides(user) == (standing,)
+
+    editor.remove_override(user, policy="starter")
+    assert manager.overrides(user) == ()
+    with pytest.raises(weir.NotFoundError):
+        editor.remove_override(user, policy="starter")
+
+
+@pytest.mark.parametrize(
+    ("options", "error"),
+    [
+        ({"numbers": None}, "numbers is None"),
+        ({"numbers": {"limt": 5}}, "limt"),
+        ({"expires": datetime(2100, 1, 1)}, "time zone"),
+        ({"policy": "customers-only"}, r"counts by \[ip\]"),
+        ({"attributes": {"customer": "other"}}, "differs"),
+        ({"fill": True}, "fill"),
+    ],
+)
+def test_a_wrong_override_is_refused(manage: Manage, user: str, options: dict, error: str) -> None:
+    editor = manage(token=os.environ["WEIR_TEST_EDITOR"])
+    with pytest.raises(weir.InvalidRequestError, match=error):
+        editor.set_override(user, **{"numbers": {"limit": 5}, "policy": "starter"} | options)

@@ -37,7 +37,7 @@ await test("a customer's life", async () => {
   const balance = await manager.balance({ apiKey: second }, { region: "us" });
   assert.deepEqual([balance.id, balance.plan, balance.blocked], [id, "business", true]);
   assert.ok(Math.abs(Number(balance.blockedUntil) - Date.now() - 3_600_000) < 600_000);
-  assert.deepEqual(balance.limits.map((l) => [l.policy, l.limit, l.used, l.granted, l.remaining]), [["business", 100_000, 0, 50, 100_050]]);
+  assert.deepEqual(balance.limits.map((l) => [l.policy, l.limit, l.used, l.granted, l.remaining]), [["business", 1_000_000, 0, 50, 1_000_050]]);
   await manager.unblock(id);
   assert.equal((await manager.balance(id)).blocked, false);
 
@@ -58,7 +58,7 @@ await test("pending changes and caps", async () => {
   const schedule = { plan: "starter", attributes: { tier: "" }, at };
   const created = await manager.createCustomer(id, { plan: "business", attributes: { tier: "gold" }, schedule, caps: { calls: 0 } });
   assert.deepEqual([created.pending, created.caps], [{ plan: { value: "starter", at }, tier: { value: undefined, at } }, { calls: 0 }]);
-  assert.deepEqual((await manager.balance(id)).limits.map((l) => [l.limit, l.cap, l.capped, l.remaining]), [[100_000, 0, true, 0]]);
+  assert.deepEqual((await manager.balance(id)).limits.map((l) => [l.limit, l.cap, l.capped, l.remaining]), [[1_000_000, 0, true, 0]]);
   for (const invalid of [{ at }, { plan: "a" }, { plan: "a", at, afterMs: 1 }, { plan: "a", at: new Date(NaN) }]) {
     await assert.rejects(manager.updateCustomer(id, { schedule: invalid }), /schedule needs|valid Date/);
   }
@@ -68,10 +68,10 @@ await test("pending changes and caps", async () => {
 });
 
 await test("a look charges nothing", { timeout: 60_000 }, async () => {
-  const customer = { customer: (await manager.createCustomer(crypto.randomUUID())).id };
+  const customer = { customer: (await manager.createCustomer(crypto.randomUUID(), { plan: "starter" })).id };
   const weir = new Weir(node, patient);
   let look = await weir.look(customer, { cost: 1000 });
-  while (!look.allowed) look = await weir.look(customer, { cost: 1000 });
+  while (look.decisions.length === 0) look = await weir.look(customer, { cost: 1000 });
   await assert.rejects(weir.refund(look), /look/);
   assert.equal((await weir.look(customer, { cost: 1001 })).reason, "quota_exceeded");
   assert.equal((await weir.look(customer)).remaining, 1000);
@@ -86,4 +86,33 @@ await test("only a call that was not sent fails over", async () => {
   await assert.rejects(new Manager(urls, patient).createCustomer(id), /may have taken effect/);
   await once(server.close(), "close");
   assert.equal((await new Manager(urls, patient).createCustomer(id)).id, id);
+});
+
+await test("overrides", async () => {
+  const editor = new Manager(coordinator, { ...patient, token: process.env.WEIR_TEST_EDITOR });
+  const policy = "starter";
+  const { id } = await manager.createCustomer(crypto.randomUUID(), { plan: "starter" });
+  await assert.rejects(manager.setOverride(id, { limit: 5 }, { policy }), /role editor/);
+
+  const expires = new Date("2100-03-04T12:00:00Z");
+  await editor.setOverride(id, { limit: 5000 }, { policy, message: "contract" });
+  await editor.setOverride(id, { unlimited: true }, { policy, expires });
+
+  await assert.rejects(editor.setOverride(id, undefined as never, { policy }), /numbers has no fields/);
+  await assert.rejects(editor.setOverride(id, { limit: NaN }, { policy }), /numbers.limit is NaN/);
+  await assert.rejects(editor.setOverride(id, { limit: 5 }, { policy, expires: new Date(NaN) }), /valid Date/);
+  await assert.rejects(editor.setOverride(id, { limit: 5 }, { policy, fill: true }), /fill/);
+  await assert.rejects(editor.setOverride(id, { limit: 5 }, { policy: "customers-only" }), /counts by \[ip\]/);
+  await assert.rejects(editor.removeOverride(id, { policy, attributes: { customer: "other" } }), /differs/);
+
+  const standing = { policy, key: [id], numbers: { limit: 5000 }, expires: undefined, author: "sales", message: "contract" };
+  const temporary = { ...standing, numbers: { unlimited: true }, expires, message: undefined };
+  assert.deepEqual(await manager.overrides(id), [temporary, standing]);
+
+  await editor.removeOverride(id, { policy, only: "temporary" });
+  assert.deepEqual(await manager.overrides(id), [standing]);
+
+  await editor.removeOverride(id, { policy });
+  assert.deepEqual(await manager.overrides(id), []);
+  await assert.rejects(editor.removeOverride(id, { policy }), NotFoundError);
 });
