@@ -7,6 +7,8 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"regexp"
+	"strconv"
 	"strings"
 	"testing"
 	"time"
@@ -19,16 +21,19 @@ import (
 	"github.com/weirhq/weir/internal/test/testenv/guide"
 )
 
-const signUpGuide = "../docs/guides/sign-up-customers.md"
+const (
+	signUpGuide   = "../docs/guides/sign-up-customers.md"
+	signUpExample = "../examples/signup"
+)
 
 // shop is the sign-up guide on a coordinator and two regions, all of which need a token.
 type shop struct {
 	cluster *harness.Cluster
 	page    guide.Page
-	// env has a token of role manager, and the URLs of the coordinator and a node.
+	// env has tokens of the roles manager and editor, and the URLs of the coordinator and a node.
 	env []string
-	// node is the URL of the node that the apps call.
-	node string
+	// coordinator and node are the URLs that the apps call.
+	coordinator, node string
 }
 
 func openShop(t *testing.T) shop {
@@ -51,8 +56,35 @@ func openShop(t *testing.T) shop {
 		out, _ := cluster.Command(ctx, "explain", "customer=nobody", "plan=business", "--server", node.URL, "--token", token, "-o", "json").CombinedOutput()
 		assert.Regexp(c, `(?s)"eu".*"us"`, string(out))
 	}, time.Minute, 100*time.Millisecond)
-	env := []string{"WEIR_TOKEN=" + token, "WEIR_TEST_COORDINATOR=" + coordinator.URL, "WEIR_TEST_NODE=" + node.URL}
-	return shop{cluster, pointAt(page, coordinator.Addr, node.Addr), env, node.URL}
+
+	editor, err := harness.Output(cluster.Command(ctx, "token", "create", "sales", "--role", "editor"))
+	require.NoError(t, err)
+	env := []string{"WEIR_TOKEN=" + token, "WEIR_TEST_EDITOR=" + editor, "WEIR_TEST_COORDINATOR=" + coordinator.URL, "WEIR_TEST_NODE=" + node.URL}
+	return shop{cluster, pointAt(page, coordinator.Addr, node.Addr), env, coordinator.URL, node.URL}
+}
+
+// serveExample starts a copy of the example app, with more code at its end, as the guide says.
+func (s shop) serveExample(t *testing.T, l language, more string) (address string) {
+	t.Helper()
+	file := map[string]string{"python": "app.py", "js": "app.mjs"}[l.fence]
+	start := regexp.MustCompile("run `(.+)` for \\[" + file).FindStringSubmatch(string(s.page))
+	require.NotNil(t, start)
+
+	group := testenv.Group(t)
+	dir := filepath.Join(group.Dir, "signup")
+	port := strconv.Itoa(testenv.Port(t))
+	code := pointAt(guide.Read(t, filepath.Join(signUpExample, file)).Replace("8000", port), s.coordinator, s.node)
+	require.NotContains(t, string(code), "localhost", "the app must call the test's own servers")
+
+	require.NoError(t, os.CopyFS(filepath.Join(dir, "static"), os.DirFS(signUpExample+"/static")))
+	require.NoError(t, os.WriteFile(filepath.Join(dir, file), []byte(string(code)+more), 0o600))
+	require.NoError(t, os.Symlink(workspace(t, "typescript/node_modules"), filepath.Join(dir, "node_modules")))
+
+	cmd := shell(t, dir, strings.ReplaceAll(start[1], "8000", port), s.env...)
+	app, err := group.Start(harness.Program{Name: "app", Args: cmd.Args, Env: cmd.Env, Dir: dir})
+	require.NoError(t, err)
+	require.NoError(t, app.AwaitListener(t.Context(), "127.0.0.1:"+port))
+	return "127.0.0.1:" + port
 }
 
 // pointAt directs the guide's programs at the test's servers, and lets them wait for a busy machine.
@@ -73,7 +105,7 @@ func savePlans(t *testing.T, page guide.Page) string {
 
 func signUpWithoutKeys(t *testing.T, page guide.Page, env ...string) {
 	t.Helper()
-	section := page.Section(t, "If your app verifies API keys")
+	section := page.Section(t, "Manage a customer")
 	assert.Equal(t, section.Blocks(t, "text")[0], run(t, python.program(t, section, env...)))
 }
 
@@ -90,14 +122,25 @@ func TestInteropSignUpOnWeirDev(t *testing.T) {
 	signUpWithoutKeys(t, pointAt(page, coordinator, node))
 }
 
+func TestInteropSignUpGuideQuotesTheExample(t *testing.T) {
+	page := guide.Read(t, signUpGuide)
+	for file, quotes := range map[string][]string{"app.py": page.Blocks(t, "python")[1:], "app.mjs": page.Blocks(t, "js")} {
+		for _, quote := range quotes {
+			assert.Contains(t, string(guide.Read(t, filepath.Join(signUpExample, file))), quote)
+		}
+	}
+}
+
 func TestInteropSignUp(t *testing.T) {
 	s := openShop(t)
 	t.Run("without keys", func(t *testing.T) { signUpWithoutKeys(t, s.page, s.env...) })
 	for framework, l := range map[string]language{"FastAPI": python, "Express": typescript} {
 		t.Run(framework, func(t *testing.T) {
-			_, address := l.serve(t, s.page.Section(t, framework), s.env...)
+			t.Parallel() // both wait for a usage report
+			address := s.serveExample(t, l, "")
 			s.page.Section(t, "Try it").Replace("localhost:8000", address, "acme", framework).Run(t)
 			s.testAccess(t, address, framework+"-2")
+			s.testUsagePage(t, address, framework+"-3")
 		})
 	}
 	for client, command := range map[string]string{"python": "pytest -q --tb=short tests/manager", "typescript": "node --test --test-reporter=spec build/manager/*.test.js"} {
@@ -122,6 +165,13 @@ func (s shop) testAccess(t *testing.T, address, customer string) {
 	assert.Equal(t, "200", status("GET", "/account"))
 	run(t, s.cluster.Command(t.Context(), "unblock", "customer="+customer))
 	awaitAPI("200")
+
+	// A key that only the app knows would not be billed.
+	run(t, s.cluster.Command(t.Context(), "customer", "key", "remove", customer, "--api-key", key))
+	awaitAPI("429")
+	assert.NotEqual(t, "200", status("GET", "/API/reports"))
+	run(t, s.cluster.Command(t.Context(), "customer", "key", "add", customer, "--api-key", key))
+
 	assert.Equal(t, "204", status("DELETE", "/account/key"))
 	awaitAPI("401")
 	assert.Equal(t, "401", status("GET", "/account"))

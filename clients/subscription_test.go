@@ -25,9 +25,7 @@ func TestInteropTrialsAndCaps(t *testing.T) {
 	for framework, l := range map[string]language{"FastAPI": python, "Express": typescript} {
 		t.Run(framework, func(t *testing.T) {
 			apply(t, page)
-			app := s.page.Section(t, framework)
-			code := app.Blocks(t, l.fence)[0]
-			_, address := l.serve(t, app.Replace(code, code+page.Blocks(t, l.fence)[0]), s.env...)
+			address := s.serveExample(t, l, page.Blocks(t, l.fence)[0])
 			page.Section(t, "Try it").Replace("localhost:8000", address, "initech", framework).Run(t)
 			s.testEnforcement(t, address, framework+"-2")
 			s.testInvoice(t, address, framework+"-hard", 1000, 0)
@@ -62,19 +60,9 @@ func (s shop) testInvoice(t *testing.T, address, customer string, calls, overage
 	t.Helper()
 	ctx := t.Context()
 	run(t, exec.CommandContext(ctx, "curl", "-sf", "-X", "POST", address+"/trial/"+customer))
-	check := func(cost int) {
-		require.EventuallyWithT(t, func(c *assert.CollectT) { // until the node has the plan; a denial charges nothing
-			out, err := s.cluster.Command(ctx, "check", "customer="+customer, "--cost", strconv.Itoa(cost), "--server", s.node).CombinedOutput()
-			assert.NoError(c, err, "%s", out)
-		}, time.Minute, 100*time.Millisecond)
-	}
-	check(3000)
+	s.charge(t, customer, "trial", 3000)
 	run(t, s.cluster.Command(ctx, "customer", "set", customer, "plan=starter"))
-	require.EventuallyWithT(t, func(c *assert.CollectT) {
-		out, _ := s.cluster.Command(ctx, "explain", "customer="+customer, "--server", s.node, "-o", "json").CombinedOutput()
-		assert.Regexp(c, `"policy": *"starter"`, string(out))
-	}, time.Minute, 100*time.Millisecond)
-	check(calls)
+	s.charge(t, customer, "starter", calls)
 
 	require.EventuallyWithT(t, func(c *assert.CollectT) {
 		out, err := s.cluster.Command(ctx, "usage", "export", "--format", "json").Output()
@@ -93,4 +81,20 @@ func (s shop) testInvoice(t *testing.T, address, customer string, calls, overage
 		}
 		assert.Equal(c, map[string][2]int{"trial-calls": {3000, 0}, "calls": {calls, overage}}, invoice)
 	}, time.Minute, 500*time.Millisecond)
+}
+
+// charge makes one check, as soon as the node would admit it under a policy.
+func (s shop) charge(t *testing.T, customer, policy string, cost int) {
+	t.Helper()
+	command := func(verb string) *exec.Cmd {
+		return s.cluster.Command(t.Context(), verb, "customer="+customer, "--cost", strconv.Itoa(cost), "--server", s.node, "-o", "json")
+	}
+
+	require.EventuallyWithT(t, func(c *assert.CollectT) {
+		out, _ := command("explain").CombinedOutput()
+		require.Regexp(c, `"policy": *"`+policy+`"`, string(out))
+
+		out, err := command("check").CombinedOutput() // a denial charges nothing
+		assert.NoError(c, err, "%s", out)
+	}, time.Minute, 100*time.Millisecond)
 }

@@ -12,7 +12,12 @@ cd "$(dirname "$0")/.."
 task_lint() {
 	prepare_bench ruff mypy django-stubs httpx httptools aiohappyeyeballs
 	(cd "$python" && ruff check . ../bench && ruff format --diff . ../bench && mypy src ../bench)
+	cp -r examples/signup "$typescript" # ESLint finds it there, and it finds the package
 	(cd "$typescript" && npm run --silent lint)
+
+	(cd examples/signup && ruff check --no-cache . && ruff format --no-cache --diff .)
+	(cd "$python" && mypy src "$typescript/signup/app.py")
+	(cd "$typescript" && npx tsc --noEmit --checkJs --strict --skipLibCheck --module NodeNext signup/app.mjs signup/static/usage.js)
 }
 
 task_test() {
