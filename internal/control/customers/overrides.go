@@ -66,7 +66,8 @@ func (s *Store) eachOverride(ctx context.Context, rules *rules, who identity, vi
 		}
 		for more := true; more; {
 			var list []quota.Override
-			if list, more, err = s.policies.FindOverrides(ctx, q); err != nil {
+			list, more, err = s.policies.FindOverrides(ctx, q)
+			if err != nil {
 				return err
 			}
 			for _, o := range list {
