@@ -120,9 +120,9 @@ func (app middlewareApp) testFullThreadPool(t *testing.T, node *harness.Server) 
 		require.NoError(t, err)
 	}
 
-	assert.Equal(t, 10, load{path: "/ten", key: rand.Text()}.play(t, connections).served, "through fetch")
+	assert.Equal(t, 10, load{path: "/ten", key: rand.Text()}.play(t, connections).served, "on a new client")
 	time.Sleep(5 * time.Second) // the connections to the node close
-	assert.Equal(t, 10, load{path: "/ten", key: rand.Text()}.play(t, connections).served, "through HTTP/2")
+	assert.Equal(t, 10, load{path: "/ten", key: rand.Text()}.play(t, connections).served, "on a new connection")
 }
 
 func (app middlewareApp) testBrokenStream(t *testing.T, node *harness.Server) {

@@ -15,9 +15,9 @@ export const wallClock: Clock = {
 };
 
 /** Waits for work, but resolves to undefined after a time. The work goes on. */
-export function atMost<T>(ms: number, work: Promise<T>): Promise<T | undefined> {
+export function atMost<T>(ms: number, work: Promise<T>, clock = wallClock): Promise<T | undefined> {
   return new Promise((resolve, reject) => {
-    const cancel = wallClock.after(ms, () => resolve(undefined));
+    const cancel = clock.after(ms, () => resolve(undefined));
     work.finally(cancel).then(resolve, reject);
   });
 }

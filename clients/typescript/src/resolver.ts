@@ -3,9 +3,8 @@
 
 import type { LookupAddress } from "node:dns";
 import type { LookupFunction } from "node:net";
-import type { Fetch } from "./channel-fetch.js";
 import { atMost } from "./clock.js";
-import { builtin, type Builtin } from "./runtime.js";
+import type { Builtin } from "./runtime.js";
 
 /** How long a connection waits for fresh addresses before it takes the known ones. */
 const PATIENCE_MS = 25;
@@ -37,37 +36,7 @@ export function rememberingLookup(builtin: Builtin, host: string): LookupFunctio
   };
 }
 
-interface Dispatcher {
-  constructor: new (options?: object) => Dispatcher;
-  dispatch: unknown;
-}
-
-const GLOBAL_DISPATCHER = Symbol.for("undici.globalDispatcher.1");
-
-/** Returns the global fetch. It uses `lookup`, unless the application has installed a dispatcher for a proxy, certificates or mocks. */
-export function fetchWith(lookup: LookupFunction | undefined): Fetch {
-  if (!lookup) return (url, init) => fetch(url, init);
-  let seen: Dispatcher | undefined;
-  let options = {};
-  return (url, init) => {
-    Reflect.get(globalThis, "Response"); // loads fetch, which installs the default dispatcher
-    const installed = Reflect.get(globalThis, GLOBAL_DISPATCHER) as Dispatcher | undefined;
-    if (installed !== seen) {
-      seen = installed;
-      options = installed && isDefault(installed) ? { dispatcher: new installed.constructor({ connect: { lookup } }) } : {};
-    }
-    return fetch(url, { ...init, ...options });
-  };
-}
-
-/** An agent does not publish its settings. One that keeps them in an unknown way counts as the application's own. */
-function isDefault(dispatcher: Dispatcher): boolean {
-  if (!builtin || dispatcher.constructor.name !== "Agent") return false;
-  const util = builtin("node:util");
-  const fresh = new dispatcher.constructor();
-  const hasDefault = (name: string) => {
-    const key = Object.getOwnPropertySymbols(fresh).find((symbol) => symbol.description === name);
-    return key !== undefined && util.isDeepStrictEqual(Reflect.get(dispatcher, key), Reflect.get(fresh, key));
-  };
-  return dispatcher.dispatch === fresh.dispatch && hasDefault("options") && hasDefault("factory");
+/** Resolves when a new lookup has passed through the thread pool, whatever it found. */
+export function lookupEnds(builtin: Builtin, host: string): Promise<true> {
+  return new Promise((resolve) => builtin("node:dns").lookup(host, () => resolve(true)));
 }
