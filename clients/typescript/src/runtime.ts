@@ -16,4 +16,8 @@ const imitatesNode = "Bun" in globalThis || "Deno" in globalThis;
 /** Loads a module of Node.js 20.16 or later. It is undefined elsewhere. */
 export const builtin: Builtin | undefined = sharesIo && !imitatesNode ? process?.getBuiltinModule : undefined;
 
+export function onExit(listener: () => void): void {
+  process?.once?.("exit", listener);
+}
+
 export type Builtin = NodeJS.Process["getBuiltinModule"];
