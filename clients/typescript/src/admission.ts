@@ -1,20 +1,26 @@
 // What the Express and Fetch middleware have in common.
 
 import { Proxies } from "./address.js";
-import { describe, type HttpRequest } from "./attributes.js";
+import { addKeys, describe, type HttpRequest } from "./attributes.js";
 import { CrowdedOutError } from "./backlog.js";
-import { asText, type Attributes } from "./charge.js";
+import { asText, type AttributesInput } from "./charge.js";
 import { IN_TURN, type Weir } from "./client.js";
 import { InvalidRequestError, WeirError } from "./errors.js";
 import { rejectUnknown } from "./options.js";
 import { Origins } from "./origins.js";
 import { crowdedOut, invalid, refusalOf, rendered, type Problem, type Refusal, type Rendering } from "./refusal.js";
 import type { Result } from "./result.js";
+import { STAGE_ATTRIBUTE, validateStage, type Stage } from "./stages.js";
 
 /** With "units", each of the request's `costs` is settled to 0, and policies without a unit stay charged. */
 export type Portion = "all" | "units";
 
 export interface MiddlewareOptions<R> {
+  /**
+   * Mount "address" before authentication. A later mount then applies only the other policies.
+   * Set "plan" yourself if the address was checked elsewhere, as in a gateway.
+   */
+  stage?: Stage;
   /** The addresses and networks whose X-Forwarded-For is trusted. "unix" names a peer on a Unix socket. */
   trustedProxies?: readonly string[];
   /** The origins whose pages may call the application from a browser. Their preflights are answered uncounted. */
@@ -22,7 +28,7 @@ export interface MiddlewareOptions<R> {
   /** The header that holds the API key. The default counts both X-Api-Key and Authorization. */
   keyHeader?: string;
   /** Returns further attributes, which replace the derived ones. */
-  attributes?: (request: R) => Attributes | Promise<Attributes>;
+  attributes?: (request: R) => AttributesInput | Promise<AttributesInput>;
   cost?: (request: R) => number | Promise<number>;
   costs?: (request: R) => Record<string, number> | Promise<Record<string, number>>;
   /** Returns the response to a refused request, or undefined for the default. */
@@ -59,14 +65,25 @@ export function resultOf(request: object): Result {
   return result;
 }
 
-/** Mounts with different attributes are intended: one may count by address before a login, and another by user after it. */
-function repeats(a: Visit, b: Visit): boolean {
-  const names = Object.keys({ ...a.attributes, ...b.attributes });
-  return a.middleware === b.middleware || (a.weir === b.weir && names.every((name) => a.attributes[name] === b.attributes[name]));
+/** Returns the headers of the request's check with stage "address", if it has had one. */
+export function addressHeadersOf(request: object): Record<string, string> | undefined {
+  return visits.get(request)?.find(({ attributes }) => attributes[STAGE_ATTRIBUTE] === "address")?.result.headers;
+}
+
+/** Mounts with different attributes are intended: they may count for different policies. */
+function repeats(later: Visit, earlier: Visit): boolean {
+  if (later.middleware === earlier.middleware) return true;
+  if (later.weir !== earlier.weir) return false;
+  if (later.attributes[STAGE_ATTRIBUTE] === "address") return earlier.attributes[STAGE_ATTRIBUTE] !== "plan";
+
+  const names = Object.keys({ ...later.attributes, ...earlier.attributes });
+  return names.every((name) => later.attributes[name] === earlier.attributes[name]);
 }
 
 export function admitter<R extends object>(weir: Weir, options: MiddlewareOptions<R>) {
-  rejectUnknown(options, ["trustedProxies", "allowedOrigins", "keyHeader", "attributes", "cost", "costs", "render", "refund"]);
+  rejectUnknown(options, ["trustedProxies", "allowedOrigins", "keyHeader", "attributes", "cost", "costs", "render", "refund", "stage"]);
+  validateStage(options);
+
   const proxies = new Proxies(options.trustedProxies ?? []);
   const origins = new Origins(options.allowedOrigins ?? []);
   let warned = false;
@@ -100,7 +117,11 @@ export function admitter<R extends object>(weir: Weir, options: MiddlewareOption
   async function check(request: R, http: HttpRequest): Promise<Admission | Refusal> {
     try {
       const known = asText((options.attributes && (await options.attributes(request))) ?? {});
-      const attributes = await describe(http, known, proxies, options.keyHeader);
+      const attributes = describe(http, known, proxies);
+      const stage = options.stage ?? (addressHeadersOf(request) ? "plan" : undefined);
+      if (stage) attributes[STAGE_ATTRIBUTE] = stage;
+      if (stage !== "address") await addKeys(attributes, http, options.keyHeader);
+
       const cost = options.cost ? await options.cost(request) : undefined;
       const costs = options.costs ? await options.costs(request) : undefined;
       const result = await weir.check(attributes, { cost, costs, [IN_TURN]: true });

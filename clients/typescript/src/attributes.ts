@@ -36,27 +36,32 @@ export function hashApiKey(key: string): Promise<string> {
   return hash(encode(key));
 }
 
-export async function describe(
-  request: HttpRequest,
-  known: Record<string, string>,
-  proxies: Proxies,
-  keyHeader: string | undefined,
-): Promise<Record<string, string>> {
+/** Returns `ip` and the route attributes, and the application's own, which replace them. */
+export function describe(request: HttpRequest, known: Record<string, string>, proxies: Proxies): Record<string, string> {
   const derived: Record<string, string> = { ip: proxies.client(request.peer, request.header("x-forwarded-for")) };
   if (known.route === undefined) {
     const distinct = [...new Set(routes(request.method, request.uri).map(fitRoute))];
     for (const [n, route] of distinct.entries()) derived[n === 0 ? "route" : `weir.route${n}`] = route;
   }
-  if (known.apiKey === undefined) {
-    const distinct = [...new Set(keys(request, keyHeader?.toLowerCase()))].filter(Boolean);
-    if (distinct.length > MAX_KEYS) throw new TooManyKeysError(`the request carries more than ${MAX_KEYS} different API keys; send one`);
-    const [first, ...others] = hashAtOnce ? distinct.map(hashAtOnce) : await Promise.all(distinct.map(hash));
-    if (first) derived.apiKey = first;
-    if (others.length > 0) derived["weir.otherApiKeys"] = others.join(",");
-  }
+
   const attributes = Object.assign(derived, known);
   for (const [name, value] of Object.entries(attributes)) attributes[name] = fit(value);
   return attributes;
+}
+
+/** Adds the API keys in the request's headers, unless the application has passed its own. */
+export async function addKeys(attributes: Record<string, string>, request: HttpRequest, keyHeader: string | undefined): Promise<void> {
+  if (attributes.apiKey !== undefined) return;
+
+  const distinct = [...new Set(keys(request, keyHeader?.toLowerCase()))].filter(Boolean);
+  if (distinct.length > MAX_KEYS) throw new TooManyKeysError(`the request carries more than ${MAX_KEYS} different API keys; send one`);
+  const [first, ...others] = hashAtOnce ? distinct.map(hashAtOnce) : await Promise.all(distinct.map(hash));
+  if (!first) return;
+
+  attributes.apiKey = first;
+  if (others.length > 0) attributes["weir.otherApiKeys"] ??= others.join(",");
+  // The header may hold a session token, which must not hide the customer as an unknown key.
+  if (attributes.customer) attributes["weir.keyFrom"] = "header";
 }
 
 /** Returns everything that the application might read as the request's key. */

@@ -6,6 +6,14 @@ import type { CheckResponse } from "./wire.js";
 /** What policies match and count by. An attribute that is null or undefined is left out. */
 export type Attributes = Readonly<Record<string, string | number | boolean | null | undefined>>;
 
+/** An ObjectId or UUID of MongoDB. */
+interface DatabaseId {
+  toHexString(): string;
+}
+
+/** Attributes whose values may also be ids, as database drivers return them. */
+export type AttributesInput = Readonly<Record<string, Attributes[string] | bigint | DatabaseId>>;
+
 export interface Cost {
   /** The charge to policies without a unit. A check's default is 1. */
   cost?: number | undefined;
@@ -28,25 +36,27 @@ const MAX_COST = 2 ** 40;
 const DEFAULT_LEASE_MS = 30_000; // older nodes do not report the lease
 const RENEWALS_PER_LEASE = 3; // so that one may fail
 
-export function newCharge(attributes: Attributes, { cost = 1, costs }: Cost, requestId?: string): Charge {
+export function newCharge(attributes: AttributesInput, { cost = 1, costs }: Cost, requestId?: string): Charge {
   validateCosts(cost, costs);
   return { attributes: asText(attributes), cost, costs: costs && { ...costs }, id: requestId || crypto.randomUUID() };
 }
 
-export function asText(attributes: Attributes): Record<string, string> {
+export function asText(attributes: AttributesInput): Record<string, string> {
   // A string, Map or Promise has no useful entries, so the check would match no policy and pass.
   if (Object.prototype.toString.call(attributes) !== "[object Object]") {
     throw new InvalidRequestError('attributes must be a plain object, for example { user: "anna" }');
   }
   const text: Record<string, string> = {};
   for (const [name, value] of Object.entries(attributes)) {
-    if (value === undefined || value === null) continue;
-    if (typeof value === "object" || typeof value === "function") {
-      throw new InvalidRequestError(`attributes.${name} must be a string, a number or a boolean`);
-    }
-    text[name] = String(value);
+    if (value !== undefined && value !== null) text[name] = valueAsText(name, value);
   }
   return text;
+}
+
+function valueAsText(name: string, value: NonNullable<AttributesInput[string]>): string {
+  if (typeof value !== "object" && typeof value !== "function") return String(value);
+  if (typeof value.toHexString === "function") return value.toHexString();
+  throw new InvalidRequestError(`attributes.${name} must be a string, a number or a boolean; convert it to a string`);
 }
 
 /** Returns undefined if the check holds no slots. */

@@ -1,7 +1,7 @@
 import { CrowdedOutError } from "./backlog.js";
 import type { Fetch } from "./channel-fetch.js";
 import { newCharge, refundMessage, renewalIntervalMs, settleMessage, slotsMessage, validateInteger } from "./charge.js";
-import type { Attributes, Cost } from "./charge.js";
+import type { AttributesInput, Cost } from "./charge.js";
 import { DeniedError, InvalidRequestError, UnavailableError, WeirError } from "./errors.js";
 import { Nodes } from "./nodes.js";
 import { rejectUnknown } from "./options.js";
@@ -90,7 +90,7 @@ export class Weir {
    * Decides a request, and charges all matching policies or none.
    * A denial and an outage are results. An invalid check throws InvalidRequestError.
    */
-  async check(attributes: Attributes, options: CheckOptions = {}): Promise<Result> {
+  async check(attributes: AttributesInput, options: CheckOptions = {}): Promise<Result> {
     rejectUnknown(options, CHECK_OPTIONS);
     return this.#check(attributes, options);
   }
@@ -99,7 +99,7 @@ export class Weir {
    * Is `check` for an incoming request, as in a guard or resolver. It queues like the middleware's checks, so that a flood
    * cannot time it out. Callers take turns by `ip`, and then by `apiKey` or else `user`.
    */
-  async checkInTurn(attributes: Attributes, options: CheckOptions = {}): Promise<Result> {
+  async checkInTurn(attributes: AttributesInput, options: CheckOptions = {}): Promise<Result> {
     rejectUnknown(options, CHECK_OPTIONS);
     try {
       return await this.check(attributes, { ...options, [IN_TURN]: true });
@@ -110,7 +110,7 @@ export class Weir {
   }
 
   /** Returns what a check would decide, measured in all regions. It charges nothing, and never fails open. */
-  async look(attributes: Attributes, options: Cost = {}): Promise<Result> {
+  async look(attributes: AttributesInput, options: Cost = {}): Promise<Result> {
     rejectUnknown(options, ["cost", "costs"]);
     const charge = { ...newCharge(attributes, options), look: true };
     const message = { attributes: charge.attributes, ...options, legacyHeaders: this.#options.legacyHeaders, look: true };
@@ -118,7 +118,7 @@ export class Weir {
   }
 
   /** Waits until the request may proceed. Throws DeniedError if that would take more than `maxWaitMs`. */
-  async acquire(attributes: Attributes, options: AcquireOptions = {}): Promise<Result> {
+  async acquire(attributes: AttributesInput, options: AcquireOptions = {}): Promise<Result> {
     rejectUnknown(options, ["cost", "costs", "maxWaitMs", "signal"]);
     const { maxWaitMs = 30_000, signal } = options;
     validateInteger("maxWaitMs", maxWaitMs, MAX_WAIT_MS);
@@ -140,7 +140,7 @@ export class Weir {
   }
 
   /** Acquires, renews the concurrency slots while `work` runs, and releases them. */
-  async hold<T>(attributes: Attributes, work: (slot: Slot) => T | Promise<T>, options: AcquireOptions = {}): Promise<T> {
+  async hold<T>(attributes: AttributesInput, work: (slot: Slot) => T | Promise<T>, options: AcquireOptions = {}): Promise<T> {
     const result = await this.acquire(attributes, { ...options, maxWaitMs: options.maxWaitMs ?? 0 });
     const lost = new AbortController();
     const release = this.keep(result, lost);
@@ -181,6 +181,11 @@ export class Weir {
     return stop && (() => (released ??= stop().then(() => this.release(result))));
   }
 
+  /** @internal Refunds a check whose work never began. */
+  async abandon(result: Result): Promise<void> {
+    await this.refund(result).catch((error: unknown) => this.report("abandoned check stays charged", error));
+  }
+
   /** @internal */
   report(consequence: string, error: unknown): void {
     if (!(error instanceof WeirError)) throw error;
@@ -188,7 +193,7 @@ export class Weir {
     else this.#log(consequence, error.message);
   }
 
-  async #check(attributes: Attributes, options: CheckOptions, maxWaitMs?: number): Promise<Result> {
+  async #check(attributes: AttributesInput, options: CheckOptions, maxWaitMs?: number): Promise<Result> {
     const charge = newCharge(attributes, options, options.requestId);
     const { failClosed, legacyHeaders, autoRequestIds } = this.#options;
     const message = {
@@ -220,7 +225,7 @@ export class Weir {
     await stop?.();
     if (signal?.aborted) {
       await this.release(result);
-      await this.refund(result).catch((error: unknown) => this.report("abandoned check stays charged", error));
+      await this.abandon(result);
       signal.throwIfAborted();
     }
   }

@@ -1,10 +1,13 @@
-import { admitter, RELEASE_WAIT_MS, resultOf, type MiddlewareOptions } from "./admission.js";
+import { addressHeadersOf, admitter, RELEASE_WAIT_MS, resultOf, type Admission, type MiddlewareOptions } from "./admission.js";
 import type { HttpRequest } from "./attributes.js";
 import { leaseMs } from "./charge.js";
 import type { Weir } from "./client.js";
 import { atMost } from "./clock.js";
 import { beforeLastByte } from "./last-byte.js";
 import { LISTS } from "./origins.js";
+import type { Refusal } from "./refusal.js";
+import { beforeFinish, isServerless } from "./serverless.js";
+import { combineHeaders, LEGACY_HEADERS } from "./stages.js";
 
 /** The parts of an Express or node:http request that the middleware uses. */
 export interface NodeRequest {
@@ -27,6 +30,7 @@ export interface NodeResponse {
   writableEnded?: boolean;
   setHeader(name: string, value: string): unknown;
   appendHeader?(name: string, value: string): unknown;
+  removeHeader?(name: string): unknown;
   end(body: string): unknown;
   once(event: "close", listener: () => void): unknown;
 }
@@ -54,6 +58,20 @@ function read(request: NodeRequest): HttpRequest {
       return Array.isArray(lines) ? lines : [lines];
     },
   };
+}
+
+/** Returns the headers of an outcome, combined with those of an earlier check by address. */
+function headersOf(outcome: Admission | Refusal, address: Record<string, string> | undefined): Record<string, string> {
+  if (!address) return outcome.headers;
+
+  // A rendered refusal has its names in lower case.
+  const own = Object.entries(outcome.headers);
+  const sameName = (a: string, b: string) => a.toLowerCase() === b.toLowerCase();
+  const combined = combineHeaders((name) => own.find(([other]) => sameName(name, other))?.[1], address, "status" in outcome);
+
+  const replaced = [...Object.keys(combined), ...LEGACY_HEADERS];
+  const kept = own.filter(([name]) => !replaced.some((other) => sameName(name, other)));
+  return { ...Object.fromEntries(kept), ...combined };
 }
 
 /** Makes later handlers add to the CORS lists. CORS middleware and proxies set them, which would hide `RateLimit` from the page. */
@@ -113,6 +131,17 @@ function refundByStatus(response: NodeResponse, refund: (status: number) => Prom
   response.once("close", () => {
     if ("errored" in response && response.errored) refunded ??= refund(500); // as when a piped stream fails
   });
+  if (isServerless(response)) beforeFinish(response, async () => refunded);
+}
+
+function releaseAtEnd(request: NodeRequest, response: NodeResponse, release: () => Promise<void>): void {
+  if (isServerless(response)) {
+    beforeFinish(response, release);
+    return;
+  }
+
+  whenHandled(request, response, leaseMs(resultOf(request).charge), () => void release());
+  beforeLastByte(response, () => atMost(RELEASE_WAIT_MS, release()));
 }
 
 /** Returns Express middleware that checks each request by `route`, `ip` and `apiKey`. */
@@ -120,20 +149,24 @@ export function rateLimit<R extends NodeRequest = NodeRequest>(weir: Weir, optio
   const admit = admitter(weir, options);
 
   async function passes(request: R, response: NodeResponse): Promise<boolean> {
+    const addressHeaders = addressHeadersOf(request);
     const outcome = await admit(request, read(request));
     if ("release" in outcome && outcome.release) {
-      const { release } = outcome;
       if (request.socket.destroyed || response.headersSent) {
-        void release(); // the request ended during the check, and must not run without a slot
+        // The request ended during the check. Its handler must not run without a slot, and so
+        // cannot settle the estimate.
+        await Promise.all([outcome.release(), weir.abandon(resultOf(request))]);
         return false;
       }
-      whenHandled(request, response, leaseMs(resultOf(request).charge), () => void release());
-      beforeLastByte(response, () => atMost(RELEASE_WAIT_MS, release()));
+      releaseAtEnd(request, response, outcome.release);
     }
-    for (const [name, value] of Object.entries(outcome.headers)) {
+
+    if (addressHeaders) for (const name of LEGACY_HEADERS) response.removeHeader?.(name);
+    for (const [name, value] of Object.entries(headersOf(outcome, addressHeaders))) {
       if (response.appendHeader && LISTS.includes(name)) response.appendHeader(name, value);
       else response.setHeader(name, value);
     }
+
     if ("release" in outcome) {
       keepLists(response, outcome.headers);
       if (outcome.refund) refundByStatus(response, outcome.refund);
@@ -161,12 +194,13 @@ export function rateLimitUpgrade<R extends NodeRequest = NodeRequest>(weir: Weir
 
   return async (request: R, socket: NodeSocket): Promise<boolean> => {
     socket.on("error", () => socket.destroy()); // Node.js has removed its own listener, so a reset would end the process
+    const addressHeaders = addressHeadersOf(request);
     const outcome = await admit(request, read(request)).catch((error: unknown) => {
       socket.destroy();
       throw error;
     });
     if ("status" in outcome) {
-      const head = Object.entries({ ...outcome.headers, Connection: "close" }).map(([name, value]) => `${name}: ${value}\r\n`);
+      const head = Object.entries({ ...headersOf(outcome, addressHeaders), Connection: "close" }).map(([name, value]) => `${name}: ${value}\r\n`);
       socket.end(`HTTP/1.1 ${outcome.status} ${REASONS[outcome.status] ?? ""}\r\n${head.join("")}\r\n${outcome.body}`, () => socket.destroy());
       return false;
     }

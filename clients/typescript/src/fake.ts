@@ -1,6 +1,6 @@
 // A client for an application's own tests. Only the node is fake, so input is validated and results are built as usual.
 
-import { asText, type Attributes } from "./charge.js";
+import { asText, type AttributesInput } from "./charge.js";
 import { Weir, type WeirOptions } from "./client.js";
 import { rejectUnknown } from "./options.js";
 import type { Reason } from "./result.js";
@@ -43,7 +43,7 @@ export class FakeWeir extends Weir {
   }
 
   /** Denies the checks that have all attributes of `match`, or else every check. The latest denial that matches applies. */
-  deny(match: Attributes = {}, options: DenyOptions = {}): void {
+  deny(match: AttributesInput = {}, options: DenyOptions = {}): void {
     rejectUnknown(options, ["reason", "retryAfterMs", "policy"]);
     const { reason = "rate_limited", retryAfterMs = 60_000, policy = "fake" } = options;
     if (!REASONS.includes(reason)) throw new TypeError(`reason is ${reason}; use one of ${REASONS.join(", ")}`);

@@ -1,14 +1,19 @@
 // Follows the body of a Fetch response: its first byte decides the refund, and its last waits for the slots' release.
 
+import type { ServerResponse } from "node:http";
 import { RELEASE_WAIT_MS, type Admission } from "./admission.js";
 import { atMost } from "./clock.js";
+import { beforeLastByte, ownsSocket } from "./last-byte.js";
 
 type Body = ReadableStream<Uint8Array>;
 type Reader = ReadableStreamDefaultReader<Uint8Array>;
 type Read = ReadableStreamReadResult<Uint8Array>;
 
-/** Returns the body to send in place of `source`, and a promise for the end of the refund and the release. */
-export async function followBody(request: Request, response: Response, source: Body, { release, refund }: Admission) {
+/**
+ * Returns the body to send in place of `source`, and a promise for the end of the refund and the
+ * release. `outgoing` is the response of node:http that will carry the body, if that is known.
+ */
+export async function followBody(request: Request, response: Response, source: Body, { release, refund }: Admission, outgoing?: ServerResponse) {
   const reader = source.getReader();
   const first = readBytes(reader);
   const refunded = first.then(
@@ -26,16 +31,31 @@ export async function followBody(request: Request, response: Response, source: B
     if (request.signal.aborted) resolve();
   }).then(release);
 
-  let waited: Promise<unknown> | undefined;
+  let waited: Promise<void> | undefined;
   const beforeEnd = () => {
     end();
     return (waited ??= atMost(RELEASE_WAIT_MS, released));
   };
 
+  // A server declares the length of bytes, but not of a stream. Bytes do not tell when they have
+  // been sent, so slots need `outgoing` for that.
+  const canSendBytes = () => !response.headers.has("content-length") && (!release || (outgoing !== undefined && ownsSocket(outgoing)));
+  const readAhead = canSendBytes() ? [first, first.then(() => readBytes(reader))] : [first];
+  const whole = readAhead.length > 1 ? await wholeBody(readAhead) : undefined;
+  if (whole) await refunded;
+  if (whole && canSendBytes()) {
+    if (!release || !outgoing) return { body: whole, finished: refunded };
+
+    beforeLastByte(outgoing, beforeEnd);
+    outgoing.once("close", () => end());
+    return { body: whole, finished: released };
+  }
+
+  const next = () => readAhead.shift() ?? readBytes(reader);
   async function* chunks(): AsyncGenerator<Uint8Array, void> {
     let left = Number(response.headers.get("content-length") ?? Infinity);
     try {
-      for (let read = await first; !read.done; read = await readBytes(reader)) {
+      for (let read = await next(); !read.done; read = await next()) {
         left -= read.value.byteLength;
         if (left !== 0) {
           yield read.value;
@@ -55,6 +75,13 @@ export async function followBody(request: Request, response: Response, source: B
     return reader.cancel(reason);
   });
   return { body, finished: Promise.all([refunded, released]) };
+}
+
+/** Returns the body if its first two reads show at once that it is a single chunk. */
+async function wholeBody(reads: Promise<Read>[]): Promise<Uint8Array<ArrayBuffer> | undefined> {
+  const [first, second] = (await atMost(0, Promise.all(reads)).catch(() => undefined)) ?? [];
+  if (!second?.done) return undefined;
+  return (first?.value ?? new Uint8Array()) as Uint8Array<ArrayBuffer>;
 }
 
 /** Skips empty chunks. */

@@ -1,8 +1,10 @@
-import { admitter, RELEASE_WAIT_MS, type MiddlewareOptions } from "./admission.js";
+import type { ServerResponse } from "node:http";
+import { admitter, RELEASE_WAIT_MS, resultOf, type MiddlewareOptions } from "./admission.js";
 import type { Weir } from "./client.js";
 import { atMost } from "./clock.js";
 import { followBody } from "./fetch-body.js";
 import { PERMISSIONS } from "./origins.js";
+import { combineHeaders, LEGACY_HEADERS } from "./stages.js";
 
 export interface FetchOptions<Rest extends unknown[]> extends MiddlewareOptions<Request> {
   /** Returns the address of the connection's other end, which a Request lacks. It receives the handler's arguments. */
@@ -19,7 +21,18 @@ export function withRateLimit<Rest extends unknown[]>(
   if (typeof peer !== "function") throw new TypeError("peer must be a function that returns the caller's address");
   const admit = admitter(weir, common);
 
-  return async (request, ...rest) => {
+  function addHeaders(request: Request, response: Response, headers: Record<string, string>): Response {
+    if (response.status < 200) return response; // an upgrade cannot be copied
+    if (common.stage !== "address") return withHeaders(response, headers, []);
+
+    // Only the status tells of a later mount that denied a copy of the request.
+    const denied = !resultOf(request).allowed || (response.status === 429 && response.headers.has("RateLimit"));
+    const combined = combineHeaders((name) => response.headers.get(name), headers, denied);
+    const others = Object.entries(headers).filter(([name]) => !LEGACY_HEADERS.includes(name));
+    return withHeaders(response, { ...Object.fromEntries(others), ...combined }, [...Object.keys(combined), ...LEGACY_HEADERS]);
+  }
+
+  async function serve(request: Request, rest: Rest, context: WorkerContext | undefined): Promise<Response> {
     const outcome = await admit(request, {
       method: request.method,
       uri: request.url,
@@ -27,25 +40,40 @@ export function withRateLimit<Rest extends unknown[]>(
       header: (name) => [request.headers.get(name) ?? ""],
     });
     if ("status" in outcome) return new Response(outcome.body || null, outcome);
+
     const { headers, release, refund } = outcome;
-    const context = rest.find(isWorkerContext);
     try {
       const response = await handler(request, ...rest);
+      // Hono's server forgets its default Content-Type unless the headers are read before the body.
+      response.headers.has("Content-Type");
       if (response.body && request.method !== "HEAD" && (release ?? refund)) {
-        const { body, finished } = await followBody(request, response, response.body, outcome);
+        const { body, finished } = await followBody(request, response, response.body, outcome, rest.find(isNodeBindings)?.outgoing);
         context?.waitUntil(finished);
-        return withHeaders(new Response(body, response), headers);
+        return addHeaders(request, new Response(body, response), headers);
       }
 
       if (refund && response.status >= 200) await refund(response.status);
       if (release) await waitBriefly(release(), context);
-      return withHeaders(response, headers);
+      return addHeaders(request, response, headers);
     } catch (error) {
       if (release) await waitBriefly(release(), context);
       await refund?.(500);
       throw error;
     }
+  }
+
+  return (request, ...rest) => {
+    const context = rest.find(isWorkerContext);
+    const response = serve(request, rest, context);
+    // A Worker whose caller hangs up would otherwise end before its corrections and its release.
+    context?.waitUntil(Promise.allSettled([response]));
+    return response;
   };
+}
+
+/** Recognises the argument that Hono's server for Node.js passes to a handler. */
+function isNodeBindings(argument: unknown): argument is { outgoing: ServerResponse } {
+  return typeof argument === "object" && argument !== null && "outgoing" in argument && Boolean(argument.outgoing);
 }
 
 /** Cloudflare Workers drop the work that outlasts a response, unless their context is told of it. */
@@ -62,9 +90,10 @@ function isWorkerContext(argument: unknown): argument is WorkerContext {
   return typeof argument === "object" && argument !== null && "waitUntil" in argument && typeof argument.waitUntil === "function";
 }
 
-function withHeaders(response: Response, headers: Record<string, string>): Response {
-  if (response.status < 200) return response; // an upgrade cannot be copied
+function withHeaders(response: Response, headers: Record<string, string>, replaced: string[]): Response {
   const copy = new Response(response.body, response); // the headers of a redirect or a fetched response are immutable
+  for (const name of replaced) copy.headers.delete(name);
+
   // An application that allows the origin has also decided on its cookies.
   const own = PERMISSIONS.filter((name) => copy.headers.has(name) || copy.headers.has("Access-Control-Allow-Origin"));
   for (const [name, value] of Object.entries(headers)) {

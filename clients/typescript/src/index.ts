@@ -1,6 +1,6 @@
 export { resultOf, type MiddlewareOptions, type Portion } from "./admission.js";
 export { hashApiKey } from "./attributes.js";
-export type { Attributes, Cost } from "./charge.js";
+export type { Attributes, AttributesInput, Cost } from "./charge.js";
 export { Weir, type AcquireOptions, type CheckOptions, type Slot, type WeirOptions } from "./client.js";
 export type { Balance, Customer, DailyUsage, Grant, LimitBalance, Override, PendingChange, PeriodUsage, Usage } from "./customer.js";
 export { AlreadyExistsError, ConflictError, DeniedError, InvalidRequestError, NotFoundError, UnavailableError, WeirError } from "./errors.js";
@@ -10,3 +10,4 @@ export { withRateLimit, type FetchOptions } from "./fetch.js";
 export { Manager, type Change, type ChangeOptions, type CustomerFields, type ManagerOptions, type OverrideOptions } from "./manager.js";
 export type { Problem, Rendering } from "./refusal.js";
 export type { Correction, Decision, Reason, Result } from "./result.js";
+export type { Stage } from "./stages.js";
