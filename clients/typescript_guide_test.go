@@ -3,10 +3,15 @@
 package clients_test
 
 import (
+	"io"
+	"net/http"
 	"os"
 	"path/filepath"
+	"regexp"
 	"strconv"
+	"strings"
 	"testing"
+	"time"
 
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
@@ -30,6 +35,89 @@ func TestInteropAGuardHoldsUnderAFlood(t *testing.T) {
 	_, app := typescript.serve(t, page.Section(t, "Express").Replace("app.use(rateLimit(weir));", guard, `"127.0.0.1")`, `"127.0.0.1").keepAliveTimeout = 600_000`))
 
 	assert.Equal(t, 30, load{path: "/search"}.play(t, openConnections(t, app, 2000, 1)).served)
+}
+
+// These tests concern the parts of Node.js that change between its versions.
+func TestInteropNodeJSVersions(t *testing.T) {
+	t.Parallel()
+	node := testNode(t)
+
+	for _, version := range []string{"OLDEST", "NEWEST"} {
+		t.Run(version, func(t *testing.T) {
+			command := `"$WEIR_TEST_` + version + `_NODEJS" --test build/{thread-pool,responses,last-byte,fake}.test.js`
+			run(t, shell(t, workspace(t, "typescript"), command, node))
+		})
+	}
+}
+
+// nodeJSOwnCode is what the guide leaves to the app. The stream stalls until its reader hangs up.
+const nodeJSOwnCode = `
+const findUser = (header) => header === "Bearer anna" && { id: 7n, customerId: "acme" };
+async function* generate(request) {
+  yield* "x".repeat(30);
+  await new Promise((resolve) => request.res.once("close", resolve));
+  yield* "x".repeat(1970);
+}
+`
+
+// serveSignedIn serves a framework's example, with other code in place of its mount.
+func serveSignedIn(t *testing.T, framework, mounts, policies string) (address string) {
+	t.Helper()
+	node := startNodes(t, &harness.Cluster{Binary: buildWeir(t)}, 1, policies)[0]
+	example := typescript.guide(t).Section(t, framework).Blocks(t, "js")[0]
+	mount := regexp.MustCompile(`.*ateLimit\(weir.*`).FindString(example)
+
+	return serveFramework(t, framework, node.Addr, mount, nodeJSOwnCode+mounts)
+}
+
+func TestInteropNodeJSSignedInUsers(t *testing.T) {
+	t.Parallel()
+	section := typescript.guide(t).Section(t, "Signed-in users").Replace("1200/min, burst 300", "5/day")
+	policies := "policies:\n" + section.Blocks(t, "yaml")[0] +
+		"  - { id: plan, match: { customer: acme }, key: user, limit: 2/day, onStoreFailure: local }"
+
+	for i, framework := range []string{"Express", "Hono"} {
+		t.Run(framework, func(t *testing.T) {
+			app := serveSignedIn(t, framework, section.Blocks(t, "js")[i], policies)
+			get := func(token string) string {
+				got := curl(t, "-H", "Authorization: Bearer "+token, app+"/reports")
+				return regexp.MustCompile(`;t=\d+`).ReplaceAllString(got, "")
+			}
+
+			assert.Equal(t, `401 "address";r=4`, get("wrong"))
+			assert.Equal(t, `200 "plan";r=1, "address";r=3`, get("anna"))
+			assert.Equal(t, `200 "plan";r=0, "address";r=2`, get("anna"))
+			assert.Equal(t, `429 "plan";r=0, "address";r=1`, get("anna"))
+			assert.Equal(t, `401 "address";r=0`, get("wrong"))
+			assert.Equal(t, `429 "address";r=0`, get("wrong"))
+		})
+	}
+}
+
+func TestInteropNodeJSStreamsSettleAfterAHangUp(t *testing.T) {
+	t.Parallel()
+	page := typescript.guide(t)
+	const general = "app.use(rateLimit(weir, { attributes"
+	const look = `app.get("/left", async (_, response) => response.set((await weir.look({ job: "chat" }, { costs: { tokens: 0 } })).headers).end());`
+	routes := page.Section(t, "Streams").Blocks(t, "js")[0] + look
+	app := serveSignedIn(t, "Express", page.Section(t, "Signed-in users").Replace(general, routes+general).Blocks(t, "js")[0], `policies:
+  - { id: chat, match: { job: chat }, unit: tokens, algorithm: quota, period: lifetime, limit: 20000, onStoreFailure: local }`)
+
+	for range 10 {
+		request, err := http.NewRequestWithContext(t.Context(), http.MethodPost, "http://"+app+"/chat", http.NoBody)
+		require.NoError(t, err)
+		request.Header.Set("Authorization", "Bearer anna")
+		response, err := http.DefaultClient.Do(request)
+		require.NoError(t, err)
+
+		_, err = io.CopyN(io.Discard, response.Body, 30)
+		require.NoError(t, err)
+		require.NoError(t, response.Body.Close())
+	}
+
+	require.Eventually(t, func() bool {
+		return strings.Contains(curl(t, "-H", "Authorization: Bearer anna", app+"/left"), ";r=19700")
+	}, time.Minute, 50*time.Millisecond, "300 tokens are billed")
 }
 
 // npmProject is a directory with Next.js, Jest and the built package. They are too large for the client's own lock file.

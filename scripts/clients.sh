@@ -28,9 +28,17 @@ task_test() {
 	need chromium chromium
 	need_postgres
 	use envoy workerd
+	node_versions
 	prepare flit_core pytest openapi-spec-validator httptools fastapi uvicorn flask django djangorestframework django-allauth gunicorn gevent
 	install_packages
 	go test -tags interop -count=1 -timeout 20m -run TestInterop ./clients "$@"
+}
+
+# node_versions names the oldest and the newest Node.js for the tests, and leaves the PATH alone.
+node_versions() {
+	WEIR_TEST_OLDEST_NODEJS=$(use oldest-node && command -v node)
+	WEIR_TEST_NEWEST_NODEJS=$(use newest-node && command -v node)
+	export WEIR_TEST_OLDEST_NODEJS WEIR_TEST_NEWEST_NODEJS
 }
 
 task_compat() {
@@ -51,7 +59,25 @@ task_compat() {
 	NODE_OPTIONS=--import=$PWD/$checks/keep_requests.mjs PYTEST_ADDOPTS=--ignore=tests/test_openapi.py \
 		go test -tags interop -vet=off -count=1 -run TestInteropClientSuites ./clients || status=1
 	upgrade_python_app || status=1
+	[ ! -e "$typescript/tsconfig.cjs.json" ] || upgrade_node_apps || status=1 # from 0.8.0 on
 	return $status
+}
+
+# upgrade_node_apps installs the current client in place of the released one, and runs the
+# programs that an upgrade once broke.
+upgrade_node_apps() {
+	local current=$typescript/current
+	mkdir "$current" &&
+		cp -r clients/typescript/{src,*.json,*.js} "$current" &&
+		cp -r internal/test/compat/testdata/node "$typescript/apps" &&
+		(cd "$current" && npm pack --loglevel=error) &&
+		(
+			cd "$typescript" &&
+				npm install "${npm_flags[@]}" "$current"/*.tgz &&
+				npx tsc --strict --skipLibCheck --types node --module nodenext apps/*.cts &&
+				npx tsc --strict --skipLibCheck --types node --module node16 apps/require.cts &&
+				node --test apps/*.cjs apps/*.mjs
+		)
 }
 
 # upgrade_python_app installs the current client beside plain Uvicorn, and gives it what the released one has pickled.

@@ -22,6 +22,8 @@ use() {
 		openai) provide from_requirements openai 3.51.0 python3 -c 'import openai; print(openai.__version__)' ;;
 		openai-node) provide from_npm_library openai 7.79.0 node -p 'require("openai/version").VERSION' ;;
 		workerd) provide from_npm workerd 1.20261211.1 workerd --version ;;
+		oldest-node) provide from_conda nodejs 20.17.0 node --version ;;
+		newest-node) provide from_conda nodejs 26.10.0 node --version ;;
 		*) echo "use: no program is named $name" >&2 && exit 2 ;;
 		esac
 	done
