@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"io"
 	"maps"
 	"net/http"
 	"os"
@@ -35,7 +34,7 @@ const (
 func (c *cli) importCustomers() *cobra.Command {
 	var cmd *cobra.Command
 	first := &weirv1.ImportCustomersRequest{}
-	var options sheet.Options
+	options := sheet.Options{MaxCount: customers.MaxImport}
 	var columns []string
 	//nolint:contextcheck // callTimeout would cut off a large import
 	cmd = c.ask("import FILE", "Create and update customers from a CSV or .xlsx file, all or none", coordinatorURL, cobra.ExactArgs(1), func(short context.Context, c *call, args []string) error {
@@ -138,13 +137,19 @@ func changeRows(changes []*weirv1.CustomerChange, count int64) (rows [][]string)
 }
 
 func (c *call) readSheet(file string, o sheet.Options) (*sheet.Sheet, error) {
-	read := os.ReadFile
-	if file == "-" {
-		read = func(string) ([]byte, error) { return io.ReadAll(c.in) }
+	in := c.in
+	if file != "-" {
+		opened, err := os.Open(file) //nolint:gosec // the user names the file
+		if err != nil {
+			return nil, err
+		}
+		defer opened.Close()
+		in = opened
 	}
-	data, err := read(file)
+
+	data, err := sheet.Load(in)
 	if err != nil {
-		return nil, err
+		return nil, fmt.Errorf("%s: %w", file, err)
 	}
 	if len(data) > importBytes {
 		fmt.Fprintf(c.err, "reading %d MB\n", len(data)/1e6)

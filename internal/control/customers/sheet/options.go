@@ -11,7 +11,9 @@ import (
 
 // Options say how to read a file. The zero value judges by the file alone.
 type Options struct {
-	Columns []Mapping
+	// MaxCount, if set, is the most customers, and the most keys.
+	MaxCount int
+	Columns  []Mapping
 	// DateOrder settles dates such as 3/4/2027. When it is empty, the column must do so.
 	DateOrder DateOrder
 	// Worksheet is the one to read of a workbook. When it is empty, that is the first visible one with a header.

@@ -96,6 +96,9 @@ func read(h *header, o Options) (*Sheet, error) {
 	if err := s.nameColumns(h.cells); err != nil {
 		return nil, err
 	}
+	if err := s.checkCounts(h); err != nil {
+		return nil, err
+	}
 	if err := s.survey(h); err != nil {
 		return nil, err
 	}
