@@ -12,7 +12,8 @@ import (
 // These keys are placed like markerKey, and last as long.
 const (
 	clustersKey = "rl:{weir.clusters}"
-	sourcesKey  = "rl:{weir.sources}"
+	// Nodes of 0.8.0 warn of any other mark under rl:{weir.sources}, so that key is left to them.
+	sourcesKey = "rl:{weir.policies}"
 )
 
 //go:embed clusters.lua

@@ -22,8 +22,8 @@ func (c *RegionalConfig) installation(ctx context.Context, before *follow.Snapsh
 func (c *RegionalConfig) watchSharers(w *doctor.Watch, store *lua.Store, f *follow.Follower, secrets *credentials.Secrets) {
 	marks := extra.Of(store)
 	if c.Policies != "" {
-		w.AfterGrace(doctor.OtherSources(marks.Sources, doctor.FromFiles(f.Limiter.Index, secrets.All)))
+		w.AfterGrace(doctor.OtherSources(marks.Sources, doctor.FromFiles(f.Limiter.Index, secrets.All), f.Limiter.Index))
 		return
 	}
-	w.AfterGrace(doctor.OtherSources(marks.Sources, doctor.FromCoordinator), doctor.OtherClusters(marks.Clusters, secrets.All))
+	w.AfterGrace(doctor.OtherSources(marks.Sources, doctor.FromCoordinator, f.Limiter.Index), doctor.OtherClusters(marks.Clusters, secrets.All))
 }

@@ -3,6 +3,7 @@ package doctor
 import (
 	"context"
 	"encoding/json"
+	"maps"
 	"slices"
 	"strings"
 
@@ -55,28 +56,73 @@ func FromFiles(index func() *quota.Index, secrets func() []string) Source {
 	}
 }
 
-// OtherSources warns of nodes on the same Redis whose policies come from elsewhere.
-func OtherSources(sources extra.Marks, own Source) Check {
-	return func(ctx context.Context) (f Findings) {
-		switch found, err := hasOthers(ctx, sources, own()); {
-		case err != nil: // Redis and Scripts report why
-		case found:
-			f.warn("redis-policies", "nodes with other policies or another secret use this Redis; policies with the same id share their counts, and the lower limit cuts the higher",
-				"give each environment, such as staging, its own Redis or database number with --redis; within one, give all nodes the same --policies and --secret")
-		default:
-			f.pass("redis-policies", "no node with other policy files is known to use this Redis")
+// OtherSources warns of nodes on the same Redis whose policies come from elsewhere, and have an id
+// or meter of these. A mark is a source, followed by a line for each of its ids and meters. There
+// can be thousands, so a node adds them only while it sees another source.
+func OtherSources(sources extra.Marks, own Source, index func() *quota.Index) Check {
+	alone := true
+	return func(ctx context.Context) Findings {
+		accepted := own()
+		if len(accepted) == 0 {
+			return sharedCounts(nil)
 		}
-		return f
+
+		var names map[string]string
+		if current := index(); current != nil && !alone {
+			names = countNames(current.Set().Policies)
+		}
+		lines := append([]string{accepted[0]}, slices.Sorted(maps.Keys(names))...)
+		marks, err := sources(ctx, strings.Join(lines, "\n"))
+		if err != nil { // Redis and Scripts report why
+			return nil
+		}
+
+		alone = true
+		shared := map[string]bool{}
+		for _, mark := range marks {
+			source, digests, _ := strings.Cut(mark, "\n")
+			alone = alone && source == accepted[0]
+			if slices.Contains(accepted, source) {
+				continue
+			}
+			for digest := range strings.SplitSeq(digests, "\n") {
+				if id, ours := names[digest]; ours {
+					shared[id] = true
+				}
+			}
+		}
+		return sharedCounts(slices.Sorted(maps.Keys(shared)))
 	}
 }
 
-// hasOthers leaves the first of the accepted marks, and reports whether there is any besides them.
-// A node that has no mark yet has nothing to compare.
-func hasOthers(ctx context.Context, marks extra.Marks, accepted []string) (bool, error) {
-	if len(accepted) == 0 {
-		return false, nil
+// countNames maps the digest of each id and meter to a policy that has it.
+func countNames(policies []quota.Policy) map[string]string {
+	names := make(map[string]string, len(policies))
+	for i := range policies {
+		p := &policies[i]
+		names[keyhash.Of("policy "+p.ID).Hex()] = p.ID
+		if p.Algorithm == quota.Quota {
+			names[keyhash.Of("meter "+p.MeterName()).Hex()] = p.ID
+		}
+	}
+	return names
+}
+
+func sharedCounts(ids []string) (f Findings) {
+	if len(ids) == 0 {
+		f.pass("redis-policies", "no node with other policy files is known to share counts in this Redis")
+		return f
 	}
 
+	f.warn("redis-policies", "nodes with other policies or another secret use this Redis, and the id or meter of "+some(ids)+
+		"; such policies share their counts, and the lower limit cuts the higher",
+		"give each environment, such as staging, its own Redis or database number with --redis, or its own ids and meters; "+
+			"within one, give all nodes the same --policies and --secret")
+	return f
+}
+
+// hasOthers leaves the first of the accepted marks, and reports whether there is any besides them.
+func hasOthers(ctx context.Context, marks extra.Marks, accepted []string) (bool, error) {
 	all, err := marks(ctx, accepted[0])
 	return slices.ContainsFunc(all, func(mark string) bool { return !slices.Contains(accepted, mark) }), err
 }
