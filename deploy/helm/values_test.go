@@ -4,6 +4,7 @@ import (
 	"os/exec"
 	"path/filepath"
 	"regexp"
+	"slices"
 	"strings"
 	"testing"
 
@@ -48,6 +49,13 @@ func TestValuesOfEarlierReleasesRenderAsBefore(t *testing.T) {
 			}
 			assert.Equal(t, before, now, commit)
 		}
+	}
+}
+
+func TestOnlyCoordinatorsGetThePoolSize(t *testing.T) {
+	for _, d := range render(t, "weir", minimal, "postgres: {poolSize: 16}").deployments {
+		sized := slices.Contains(d.Spec.Template.Spec.Containers[0].Args, "--postgres-pool-size=16")
+		assert.Equal(t, d.Name == "weir-coordinator", sized, d.Name)
 	}
 }
 

@@ -51,7 +51,7 @@ type CoordinatorConfig struct {
 // Register adds the flags.
 func (c *CoordinatorConfig) Register(f *pflag.FlagSet) {
 	c.register(f, ":8080", ":7946")
-	c.Database.Register(f)
+	c.Database.registerWithPool(f)
 	c.RegisterUsage(f)
 	c.RegisterDenials(f)
 	f.Var(quota.DurationFlag(&c.ReportInterval, time.Minute), "report-interval", "interval between rebalances of shares; use the same value on the nodes")
@@ -68,7 +68,7 @@ func (c *CoordinatorConfig) validate() error {
 	case c.ShutdownDelay < 0:
 		return errShutdownDelay
 	}
-	return nil
+	return c.Database.validatePool()
 }
 
 // Run serves until ctx ends.

@@ -17,7 +17,10 @@ import (
 )
 
 // Database holds the flags that name PostgreSQL.
-type Database struct{ url, file string }
+type Database struct {
+	url, file string
+	poolSize  int32
+}
 
 // Register adds the flags.
 func (d *Database) Register(f *pflag.FlagSet) {
@@ -26,7 +29,7 @@ func (d *Database) Register(f *pflag.FlagSet) {
 }
 
 // IsSet reports whether a database is named.
-func (d *Database) IsSet() bool { return *d != Database{} }
+func (d *Database) IsSet() bool { return d.url != "" || d.file != "" }
 
 // URL returns the database's URL, which is empty when none is named.
 func (d *Database) URL() (string, error) { return credentials.Value("postgres", d.url, d.file) }

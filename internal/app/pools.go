@@ -1,7 +1,10 @@
 package app
 
 import (
+	"cmp"
 	"context"
+	"errors"
+	"fmt"
 	"log/slog"
 	"net"
 	"sync"
@@ -10,6 +13,7 @@ import (
 
 	"github.com/jackc/pgx/v5/pgconn"
 	"github.com/jackc/pgx/v5/pgxpool"
+	"github.com/spf13/pflag"
 
 	"github.com/weirhq/weir/internal/base/background"
 	"github.com/weirhq/weir/policystore/postgres"
@@ -26,15 +30,47 @@ type pools struct {
 	pingedAt atomic.Pointer[time.Time]
 }
 
+// minPoolSize lets a rebalance read the policies beside its transaction.
+const minPoolSize = 2
+
+// registerWithPool is Register for a command that runs a coordinator.
+func (d *Database) registerWithPool(f *pflag.FlagSet) {
+	d.Register(f)
+	f.Int32Var(&d.poolSize, "postgres-pool-size", 0, "most connections in the pool to PostgreSQL (default: one for each CPU, and at least 4)")
+}
+
+func (d *Database) validatePool() error {
+	if d.poolSize == 0 {
+		return nil
+	}
+	if d.poolSize < minPoolSize {
+		return fmt.Errorf("--postgres-pool-size: must be at least %d; raise it, or omit the flag", minPoolSize)
+	}
+
+	url, err := d.URL()
+	if err != nil {
+		return err
+	}
+	config, err := pgconn.ParseConfig(url)
+	if err != nil {
+		return fmt.Errorf("--postgres: %w", err)
+	}
+	if _, sized := config.RuntimeParams["pool_max_conns"]; sized {
+		return errors.New("--postgres-pool-size: the URL sets the size too; remove its pool_max_conns")
+	}
+	return nil
+}
+
 func (d *Database) openPools(ctx context.Context) (_ *pools, err error) {
 	p := &pools{sockets: sockets{opened: map[net.Conn]time.Time{}}}
 	if p.watch, err = d.open(ctx); err != nil {
 		return nil, err
 	}
 	config := p.watch.Config()
-	if config.MaxConns < 2 { // a rebalance reads the policies beside its transaction
+	config.MaxConns = cmp.Or(d.poolSize, config.MaxConns)
+	if config.MaxConns < minPoolSize {
 		slog.Warn("--postgres: pool_max_conns is too low to rebalance; using 2")
-		config.MaxConns = 2
+		config.MaxConns = minPoolSize
 	}
 
 	dial := config.ConnConfig.DialFunc

@@ -51,7 +51,7 @@ func (c *SingleConfig) Register(f *pflag.FlagSet) {
 			f.AddFlag(flag)
 		}
 	})
-	c.coordinator.Database.Register(f)
+	c.coordinator.Database.registerWithPool(f)
 	c.coordinator.RegisterUsage(f)
 	c.coordinator.RegisterDenials(f)
 	f.StringVar(&c.coordinator.Listen, "coordinator-listen", ":8080", "address of the coordinator's HTTP listener, for the console and the CLI")

@@ -61,6 +61,8 @@ postgres:
   # Secret with certificates, mounted at /etc/weir/postgres-tls. The URL must name them,
   # as in sslmode=verify-full&sslrootcert=/etc/weir/postgres-tls/ca.crt.
   tlsSecretName: ""
+  # Most connections in each coordinator's pool, at least 2. With 0, it has one for each CPU, and at least 4.
+  poolSize: 0
   # Run `weir migrate` before each install and upgrade of a release with coordinators.
   migrate: true
 

@@ -29,6 +29,9 @@ tls: {{ quote .Values.tls.secretName }}
 {{- define "weir.coordinator.args" -}}
 - coordinator
 - --postgres-file=/etc/weir/postgres/url
+{{- with .Values.postgres.poolSize }}
+- --postgres-pool-size={{ int . }}
+{{- end }}
 {{- end }}
 
 {{- define "weir.coordinator.secrets" -}}
