@@ -161,6 +161,8 @@ func (c *installation) runRestoreGuide(t *testing.T) {
 	page := guide.Read(t, "../../docs/guides/back-up-and-restore.md").Replace("weir.dump", filepath.Join(t.TempDir(), "weir.dump"))
 	c.weir(t, "token create old-laptop")
 	page.Section(t, "Back up").Run(t, c.shell...)
+	// The restore below needs that backup to outlive one that fails.
+	page.Section(t, "Back up").Replace(`"$WEIR_POSTGRES"`, `"$WEIR_POSTGRES&pool_max_conns=16" 2>/dev/null`).Run(t, c.shell...)
 	// A reader types more slowly than a change travels to the nodes.
 	c.weir(t, "override set plan ann -n limit=91")
 	require.NoError(t, c.nodes[0].Await(t.Context(), func(context.Context) error {

@@ -29,6 +29,7 @@ func TestMigrationGuide(t *testing.T) {
 		args, target, redirected := strings.Cut(m[1], " > ")
 		stdout, stderr := typed(t, strings.Fields(args))
 		if redirected {
+			target, _, _ = strings.Cut(target, ".new && mv ")
 			require.Equal(t, files[target], stdout)
 			require.NoError(t, os.WriteFile(target, []byte(stdout), 0o600))
 			stdout = ""

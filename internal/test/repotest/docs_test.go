@@ -91,3 +91,16 @@ func TestEveryAlertHasARunbookSection(t *testing.T) {
 		assert.Contains(t, sections, strings.ToLower(strings.TrimPrefix(line, "alert: ")))
 	}
 }
+
+// A shell empties the target of > before the command runs, and so does pg_dump with its file.
+func TestNoCommandInAGuideEmptiesAFileWhenItFails(t *testing.T) {
+	writes := regexp.MustCompile(`\b(?:(?:weir [a-z]|pg_dump |curl )[^\n&>]* > |pg_dump .*--file=)([\w.][\w./-]*)`)
+	for _, file := range git(t, "ls-files", "README.md", "docs/guides") {
+		text, err := os.ReadFile(filepath.Join(root, file))
+		require.NoError(t, err)
+
+		for _, m := range writes.FindAllStringSubmatch(string(text), -1) {
+			assert.Equal(t, ".new", filepath.Ext(m[1]), "%s: %s: write FILE.new && mv FILE.new FILE", file, m[0])
+		}
+	}
+}
