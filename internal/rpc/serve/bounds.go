@@ -107,7 +107,7 @@ func encodingOf(h http.Header) (framed, gzipped bool) {
 }
 
 func (b Bounds) tooLarge() error {
-	return connect.NewError(connect.CodeResourceExhausted, fmt.Errorf("the message is larger than %d bytes; split it", b.Bytes))
+	return connect.NewError(connect.CodeResourceExhausted, fmt.Errorf("the message is larger than %d bytes; split it over several calls or commands", b.Bytes))
 }
 
 // streams returns the streaming procedures by path.

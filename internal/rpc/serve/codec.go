@@ -18,7 +18,7 @@ const maxDepth = 100
 func (b Bounds) needsCount(size int) bool { return size > 2*b.Elements }
 
 func (b Bounds) tooMany() error {
-	return fmt.Errorf("the message has more than %d list and map elements or more than %d levels; split it", b.Elements, maxDepth)
+	return fmt.Errorf("the message has more than %d list and map elements or more than %d levels; split it over several calls or commands", b.Elements, maxDepth)
 }
 
 // boundedProto is the binary codec.
