@@ -147,6 +147,40 @@ func TestTheBackupOfALostRegionIsBilled(t *testing.T) {
 	c.awaitOutput("audit", "acknowledge-gap.*us.*reviewed")
 }
 
+func TestAnUnwritableFileOfUsageIsAFindingAndACrashAGap(t *testing.T) {
+	c := startBilledCluster(t, "open")
+	snapshot := filepath.Join(c.Dir, "snapshot")
+	file := snapshot + ".usage"
+	node, redis := c.region("us", "--snapshot", snapshot)
+	c.use(node, 10)
+	c.awaitExport(10, "^$")
+
+	c.await(func(t *assert.CollectT) { // a save may come in between
+		require.NoError(t, os.Rename(file, file+".frozen"))
+		require.NoError(t, os.Mkdir(file, 0o700)) // stops root too
+	})
+	c.awaitOutput("doctor", "snapshot: quota usage cannot be saved")
+	c.await(func(t *assert.CollectT) {
+		told, err := harness.Output(harness.PostgresCommand(c.t.Context(), "psql", "-c", "SELECT ending FROM usage_backlogs", c.Database))
+		require.NoError(t, err)
+		require.Contains(t, told, "stale-file")
+	})
+
+	c.coordinator.Stop()
+	redis.Pause()
+	c.use(node, 100)
+	node.Kill()
+	redis.Resume()
+	require.NoError(t, os.Remove(file))
+	require.NoError(t, os.Rename(file+".frozen", file))
+
+	for _, s := range []*harness.Server{c.coordinator, node} {
+		require.NoError(t, s.Start())
+		require.NoError(t, s.AwaitReady(t.Context()))
+	}
+	c.awaitOutput("usage gaps", "node-lost")
+}
+
 func TestARestoreAfterARestartOfRedisIsAGap(t *testing.T) {
 	c := startBilledCluster(t, "open")
 	node, redis := c.region("us", "--snapshot", filepath.Join(t.TempDir(), "snapshot.json"))

@@ -16,6 +16,7 @@ import (
 	"github.com/weirhq/weir/internal/gossip"
 	"github.com/weirhq/weir/internal/model/extra"
 	"github.com/weirhq/weir/internal/node/follow"
+	"github.com/weirhq/weir/internal/node/ledger"
 	"github.com/weirhq/weir/lua"
 	"github.com/weirhq/weir/policystore"
 	"github.com/weirhq/weir/quota"
@@ -36,7 +37,10 @@ func (c *RegionalConfig) newWatch(g *gossip.Gossip, store *lua.Store, f *follow.
 		w.AtOnce(doctor.Installation(f.Installation.Refusals, f.Installation.ClaimRedis))
 	}
 	if c.Policies == "" && c.Snapshot != "" {
-		w.AtOnce(doctor.Snapshot(f.SnapshotProblems))
+		w.AtOnce(doctor.Snapshot(f.SnapshotProblems), doctor.SavedSecret(c.unsavedSecret))
+		if client, ok := f.Limiter.Ledger.(*ledger.Client); ok {
+			w.AtOnce(doctor.SavedUsage(client.SaveError))
+		}
 	}
 	return w
 }

@@ -317,10 +317,12 @@ func TestFindingSnapshot(t *testing.T) {
 	i := newInstallation(t)
 	redis, snapshot := i.redis(), filepath.Join(t.TempDir(), "snapshot")
 	flags := []string{i.join(), "--snapshot=" + snapshot}
-	require.NoError(t, os.Mkdir(snapshot+".new", 0o700)) // stops root too
+	require.NoError(t, os.MkdirAll(snapshot+".new/x", 0o700)) // stops root too
+	require.NoError(t, os.WriteFile(snapshot+".before-restore.new", []byte("left by a crash"), 0o600))
 	node := i.startNode("us", "n1", redis, flags...)
 	i.awaitFinding(node, "snapshot", "warning", "cannot be written", "writable", i.coordinator)
-	require.NoError(t, os.Remove(snapshot+".new"))
+	require.NoFileExists(t, snapshot+".before-restore.new")
+	require.NoError(t, os.RemoveAll(snapshot+".new"))
 	i.awaitNoFindings(node)
 
 	node.stop()

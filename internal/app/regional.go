@@ -59,6 +59,8 @@ type RegionalConfig struct {
 
 	// besideCoordinator says that the process also runs a coordinator, which can take the first policies.
 	besideCoordinator bool
+	// unsavedSecret is why weir serve could not write the cluster secret that it has made.
+	unsavedSecret error
 }
 
 // Register adds the flags.

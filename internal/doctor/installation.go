@@ -31,23 +31,44 @@ func Installation(refusals func() map[string]wire.InstallationError, claimRedis 
 	}
 }
 
+const mendDisk = "make the directory of --snapshot writable, and free space on its disk"
+
 // Snapshot reports the files that a node cannot write, or could not read.
 func Snapshot(problems func() (unwritten, damaged error)) Check {
 	return func(context.Context) (all Findings) {
 		var writing, reading Findings
 		unwritten, damaged := problems()
 		if unwritten != nil {
-			writing.warn("snapshot", "the snapshot cannot be written, so a restart without a coordinator would bring back an earlier state: "+unwritten.Error(),
-				"make the directory of --snapshot writable, and free space on its disk")
+			writing.warn("snapshot", "the snapshot cannot be written, so a restart without a coordinator would bring back an earlier state: "+unwritten.Error(), mendDisk)
 		}
 		if damaged != nil {
 			reading.warn("snapshot", "a part of the snapshot is damaged, so the node may lack changes of overrides, customers, blocks and tokens: "+damaged.Error(),
 				"let the node reach a coordinator, which sends what is missing; if the machine did not crash, check its disk")
 		}
 		if all = append(writing.concerning("write"), reading.concerning("read")...); len(all) == 0 {
-			all.pass("snapshot", "the snapshot has no problem")
+			all.pass("snapshot", "the snapshot of policies and customers has no problem")
 		}
 		return all
+	}
+}
+
+// SavedUsage reports that a node cannot write its usage or corrections beside the snapshot.
+func SavedUsage(problem func() error) Check {
+	return func(context.Context) (f Findings) {
+		if err := problem(); err != nil {
+			f.warn("snapshot", "quota usage cannot be saved, so a crash may lose some, and open a usage gap: "+err.Error(), mendDisk)
+		}
+		return f.concerning("usage")
+	}
+}
+
+// SavedSecret reports why weir serve could not write its cluster secret beside the snapshot.
+func SavedSecret(problem error) Check {
+	return func(context.Context) (f Findings) {
+		if problem != nil {
+			f.warn("snapshot", "the cluster secret was not saved, so other machines cannot join: "+problem.Error(), mendDisk+"; then restart")
+		}
+		return f.concerning("secret")
 	}
 }
 

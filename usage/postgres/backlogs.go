@@ -35,7 +35,11 @@ func backlogFields(b *report.NodeBacklog) []any {
 func scanBacklog(row pgx.CollectableRow) (b report.NodeBacklog, err error) {
 	err = row.Scan(backlogFields(&b)...)
 	if b.Heard.After(b.Gone) { // an older coordinator has heard the run since, and has left these columns alone
-		b.Gone, b.Settled, b.Ending = time.Time{}, false, ""
+		b.Gone = time.Time{}
+		b.Settled = false
+		if b.Ending != report.StaleFile { // which is told by a run that has not gone
+			b.Ending = ""
+		}
 	}
 	return b, err
 }

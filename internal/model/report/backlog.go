@@ -69,7 +69,7 @@ type NodeBacklog struct {
 	Settled bool
 }
 
-// Ending is the evidence that a run has left no usage in its memory. The values are stored.
+// Ending is the evidence of whether a run has left usage in its memory. The values are stored.
 type Ending string
 
 const (
@@ -77,6 +77,8 @@ const (
 	Saved Ending = "saved"
 	// Witnessed says that a coordinator saw the run end without such usage.
 	Witnessed Ending = "witnessed"
+	// StaleFile says that the run cannot change its file, so the last word in it proves nothing.
+	StaleFile Ending = "stale-file"
 )
 
 // Validate returns quota.ErrInvalid for a backlog that a store may not accept.
@@ -146,6 +148,8 @@ type BacklogStore interface {
 // BacklogLedger is the part of a ledger that knows how far the regions are behind.
 type BacklogLedger interface {
 	NoteBacklog(ctx context.Context, b NodeBacklog) error
+	// NoteStaleFile remembers that a run cannot change its file now. It needs no database.
+	NoteStaleFile(run string)
 	// UseNodes names the source of live nodes. Call it before the ledger is used.
 	UseNodes(live func() []LiveNode)
 	// CompleteUntil returns the time up to which the ledger has the usage of all regions; zero if none is known.

@@ -107,6 +107,7 @@ func (f *Follower) Start(ctx context.Context, group *errgroup.Group, reg prometh
 		f.Limiter.Calls.KeepDenials(f.Denials.Add)
 	}
 	f.register(reg)
+	f.removeDrafts()
 	f.restore(before)
 	required := before.NeedsCustomers // the goroutine must not keep the whole snapshot in memory
 	group.Go(func() error {

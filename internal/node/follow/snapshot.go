@@ -114,6 +114,16 @@ func (f *Follower) restore(s Snapshot) {
 	}
 }
 
+// removeDrafts frees the room of the writes that a crash has cut short.
+func (f *Follower) removeDrafts() {
+	if f.Snapshot == "" {
+		return
+	}
+	for _, file := range []string{f.Snapshot, f.Snapshot + customerSuffix, f.Snapshot + keptSuffix} {
+		_ = journal.RemoveDraft(file) // a save reports what is wrong with the disk
+	}
+}
+
 // save brings the snapshot's files up to date. Calls must not overlap.
 func (f *Follower) save(ctx context.Context) {
 	if f.Snapshot == "" || f.Limiter.Index() == nil {

@@ -15,6 +15,9 @@ const adviceLife = 30 * time.Second
 
 // teller adds to a node's backlog what the ledger needs to judge it after a crash or a restore.
 type teller struct {
+	// hasStaleFile reports whether the file has a last word that may no longer be true.
+	hasStaleFile func() bool
+
 	mu sync.Mutex
 	// run is this process, as of the last look.
 	run report.NodeBacklog
@@ -43,6 +46,7 @@ func (t *teller) look(node string, backlog func() report.Backlog) *weirv1.UsageB
 		t.run.LifeEnded = now
 	}
 	m := wire.ToBacklog(&t.run, now)
+	m.StaleFile = t.hasStaleFile()
 	m.SentUs = new(t.inLedgerTimeLocked(now).UnixMicro())
 	return m
 }

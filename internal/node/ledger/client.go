@@ -4,6 +4,7 @@ package ledger
 import (
 	"context"
 	"crypto/rand"
+	"errors"
 	"fmt"
 	"net/http"
 	"slices"
@@ -52,6 +53,7 @@ func NewClient(client *http.Client, coordinators []string) *Client {
 	now := time.Now()
 	c.wordsWait = func() bool { return false }
 	c.teller = teller{run: report.NodeBacklog{Run: rand.Text(), Started: now}, ledgerTime: now, repliedAt: now}
+	c.teller.hasStaleFile = func() bool { return errors.Is(c.left.lastSave.get(), errStaleFile) }
 	return c
 }
 

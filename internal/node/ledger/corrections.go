@@ -32,6 +32,8 @@ type savedCorrections struct {
 	// saved is the content of the file, and size its length.
 	saved []*report.Correction
 	size  int64
+
+	lastSave outcome
 }
 
 // KeepCorrections has the client save what held returns, and returns what earlier processes have saved. The limiter calls it when it is built.
@@ -89,9 +91,10 @@ func (c *Client) TakeOver(ctx context.Context, add func()) error {
 func (c *Client) SaveCorrections() { _ = c.corrections.save() }
 
 // save appends to the file while corrections only arrive, and otherwise replaces it.
-func (s *savedCorrections) save() error {
+func (s *savedCorrections) save() (err error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
+	defer func() { s.lastSave.set(err) }()
 
 	held := s.held()
 	if slices.Equal(held, s.saved) {

@@ -82,9 +82,14 @@ func (c *Client) KeepHeld(ctx context.Context, held iter.Seq[[]quota.Usage]) {
 			}
 			p.announce(time.Since(changedAt) < announcedFor)
 			heard, _ := c.teller.lastHeard()
-			changing := changed || hasAny(held) || time.Since(heard) > checkpointEvery+saveEvery
-			if changing || outdated {
-				outdated = !c.saveHeld(ctx, c.lastWords(ctx, p, held, changed)) || changing
+			holding := changed || hasAny(held)
+			changing := holding || time.Since(heard) > checkpointEvery+saveEvery
+			if changing || outdated || c.SaveError() != nil || !c.left.writable() {
+				c.saveHeld(ctx, c.lastWords(ctx, p, held, changed))
+				outdated = changing
+			}
+			if holding {
+				c.tellStaleFile(ctx, p)
 			}
 		})
 		select {
@@ -110,16 +115,14 @@ func hasAny(held iter.Seq[[]quota.Usage]) bool {
 	return false
 }
 
-func (c *Client) saveHeld(ctx context.Context, own iter.Seq[*weirv1.ReportUsageRequest]) (saved bool) {
+func (c *Client) saveHeld(ctx context.Context, own iter.Seq[*weirv1.ReportUsageRequest]) {
 	if c.left.file == "" {
-		return true
+		return
 	}
 	c.left.setOwn(own)
-	err := c.left.save()
-	if err != nil {
+	if err := c.left.save(); err != nil {
 		c.held.log.Warn(ctx, "cannot save the quota usage that this node holds in memory; a crash may lose it", "file", c.left.file, "error", err)
 	}
-	return err == nil
 }
 
 // lastWords returns what the next process has to send if this one is killed: the held usage, and then a backlog.
@@ -129,6 +132,7 @@ func (c *Client) lastWords(ctx context.Context, p *checkpoints, held iter.Seq[[]
 		p.addTo(word)
 		b := word.GetBacklog()
 		b.Saved = true
+		b.StaleFile = false               // this word replaces the stale one
 		b.QueuedMs = new(b.GetQueuedMs()) // later usage waits in Redis
 		if moreMayFollow {
 			b.Losses = append(b.Losses, &weirv1.UsageLoss{Cause: string(report.NodeLost), FromUs: b.GetSentUs(), UntilUs: b.GetSentUs() + unsavedFor.Microseconds()})

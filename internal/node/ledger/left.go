@@ -46,6 +46,8 @@ type leftUsage struct {
 	writing sync.Mutex
 	// beforeOwn is the size of the file without the last entry of own, and written its whole size.
 	beforeOwn, written int64
+
+	lastSave outcome
 }
 
 // KeepUsageBeside has unreported usage kept beside a snapshot, and loads what an earlier process left there.
@@ -77,6 +79,10 @@ func (c *Client) KeepUsageBeside(snapshot string, temporary bool) {
 	}
 	if err != nil {
 		slog.Error("cannot read all of the usage that this node left when it stopped; bills may lack it", "file", l.file, "error", err)
+	}
+
+	if !l.writable() {
+		l.distrustLastWords()
 	}
 }
 
@@ -123,12 +129,14 @@ func (l *leftUsage) sent(request *weirv1.ReportUsageRequest) {
 }
 
 // save replaces the file. Usage precedes backlogs, so that a damaged file claims no clean stop.
-func (l *leftUsage) save() error {
+func (l *leftUsage) save() (err error) {
 	if l.file == "" {
 		return errNoSnapshot
 	}
 	l.writing.Lock()
 	defer l.writing.Unlock()
+	defer func() { l.lastSave.set(err) }()
+
 	l.mu.Lock()
 	var requests []*weirv1.ReportUsageRequest
 	for batch := range slices.Chunk(l.usages, leftBatch) {
@@ -141,7 +149,7 @@ func (l *leftUsage) save() error {
 		return journal.Remove(l.file)
 	}
 	var size, beforeOwn int64
-	err := journal.Replace(l.file, (*os.File).Sync, func(w io.Writer) (err error) {
+	err = journal.Replace(l.file, (*os.File).Sync, func(w io.Writer) (err error) {
 		write := func(request *weirv1.ReportUsageRequest) bool {
 			var entry []byte
 			entry, err = proto.Marshal(request)
@@ -159,12 +167,13 @@ func (l *leftUsage) save() error {
 		}
 		return err
 	})
-	if err == nil {
-		l.beforeOwn, l.written = beforeOwn, size
-	} else if l.beforeOwn < l.written { // the last word may no longer be true, and a full disk still allows this
-		err = errors.Join(err, os.Truncate(l.file, l.beforeOwn))
+	if err != nil {
+		return errors.Join(err, l.withdrawLastWord())
 	}
-	return err
+
+	l.beforeOwn = beforeOwn
+	l.written = size
+	return nil
 }
 
 // sendLeft sends until nothing is left, or only last words that await corrections. Calls must not overlap.

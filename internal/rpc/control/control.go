@@ -37,6 +37,7 @@ func Route(mux *http.ServeMux, s *control.Stores) {
 	mux.Handle(appv1connect.NewGapServiceHandler(usage, options))
 	mux.Handle(appv1connect.NewBillingServiceHandler(usage, options))
 	mux.Handle(weirv1connect.NewGrantServiceHandler(usage, options))
-	mux.Handle(forNodes(weirv1connect.NewLedgerServiceHandler(Ledger{s.Ledger}, options, wire.CompressBatchReplies())))
+	ledger := Ledger{s.Ledger}
+	mux.Handle(ledger.NotingStaleFiles(forNodes(weirv1connect.NewLedgerServiceHandler(ledger, options, wire.CompressBatchReplies()))))
 	mux.Handle(weirv1connect.NewHotSpotServiceHandler(HotSpots{s.Topology.Fleet}, serve.Options()))
 }

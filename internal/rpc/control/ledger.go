@@ -2,6 +2,7 @@ package control
 
 import (
 	"context"
+	"net/http"
 	"time"
 
 	weirv1 "github.com/weirhq/weir/gen/weir/v1"
@@ -13,6 +14,16 @@ import (
 
 // Ledger implements LedgerService.
 type Ledger struct{ Ledger *usage.Ledger }
+
+// NotingStaleFiles wraps the service, and must precede all that needs the database.
+func (l Ledger) NotingStaleFiles(path string, service http.Handler) (string, http.Handler) {
+	return path, http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		if run := r.Header.Get(wire.StaleFileHeader); run != "" && report.PlainText(run) {
+			l.Ledger.Backlogs().NoteStaleFile(run)
+		}
+		service.ServeHTTP(w, r)
+	})
+}
 
 // ReportUsage merges a node's records, and keeps its region's checkpoints and recoveries.
 func (l Ledger) ReportUsage(ctx context.Context, r *weirv1.ReportUsageRequest) (*weirv1.ReportUsageResponse, error) {

@@ -1,11 +1,25 @@
 package wire
 
 import (
+	"context"
 	"time"
+
+	"connectrpc.com/connect"
 
 	weirv1 "github.com/weirhq/weir/gen/weir/v1"
 	"github.com/weirhq/weir/internal/model/report"
 )
+
+// StaleFileHeader names a run that cannot change its file. A coordinator without a database
+// refuses a call before it reads the message, which says the same.
+const StaleFileHeader = "Weir-Stale-File"
+
+// WithStaleFile returns a context whose calls send StaleFileHeader.
+func WithStaleFile(ctx context.Context, run string) context.Context {
+	ctx, call := connect.NewClientContext(ctx)
+	call.RequestHeader().Set(StaleFileHeader, run)
+	return ctx
+}
 
 // ToBacklog converts a backlog to its message.
 func ToBacklog(b *report.NodeBacklog, now time.Time) *weirv1.UsageBacklog {
@@ -23,6 +37,7 @@ func ToBacklog(b *report.NodeBacklog, now time.Time) *weirv1.UsageBacklog {
 		Node: b.Node, Run: b.Run, Stopped: b.Stopped, Saved: b.Ending == report.Saved, Losses: losses, TookOver: b.TookOver,
 		StartedMs: age(b.Started), Lives: b.Lives, LifeEndedMs: age(b.LifeEnded), RedisFailedMs: age(b.RedisFailed),
 		QueuedMs: age(b.Queued), DroppedFromMs: age(b.Dropped.From), DroppedUntilMs: age(b.Dropped.Until), ScannedMs: age(b.Scanned),
+		StaleFile: b.Ending == report.StaleFile,
 	}
 }
 
@@ -48,6 +63,8 @@ func FromBacklog(m *weirv1.UsageBacklog, region string, received time.Time) repo
 	}
 	if m.GetSaved() {
 		b.Ending = report.Saved
+	} else if m.GetStaleFile() {
+		b.Ending = report.StaleFile
 	}
 	for _, l := range m.GetLosses() {
 		span := report.Span{From: time.UnixMicro(l.GetFromUs()), Until: time.UnixMicro(l.GetUntilUs())}

@@ -138,10 +138,22 @@ func (c *forgetfulCluster) setCoordinatorDown(down bool) {
 		c.others.Usage = c.rows
 		c.ledger = control.New(control.Config{Rows: c.others, Regions: link{cluster: &c.cluster}}).Ledger
 		c.backlogs().UseNodes(c.liveNodes)
-		_, handler := weirv1connect.NewLedgerServiceHandler(ledgerService{services.Ledger{Ledger: c.ledger}, &c.ignoresLosses})
+		service := ledgerService{services.Ledger{Ledger: c.ledger}, &c.ignoresLosses}
+		_, handler := service.NotingStaleFiles(c.needingTheDatabase(weirv1connect.NewLedgerServiceHandler(service)))
 		c.handler.Store(&handler)
 		c.stopLedger = inBackground(c.ledger.Run)
 	}
+}
+
+// needingTheDatabase refuses calls while ledgerDown is set, as the check of the installation does.
+func (c *forgetfulCluster) needingTheDatabase(path string, service http.Handler) (string, http.Handler) {
+	return path, http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		if c.ledgerDown.Load() {
+			w.WriteHeader(http.StatusServiceUnavailable)
+			return
+		}
+		service.ServeHTTP(w, r)
+	})
 }
 
 type ledgerService struct {
@@ -307,7 +319,7 @@ func (l *ledgerLink) ReplaceCheckpoints(ctx context.Context, old []int64, next i
 func (l *ledgerLink) RoundTrip(r *http.Request) (*http.Response, error) {
 	return roundTrip(r.Context(), link{node: l.redis.node}, func() (*http.Response, error) {
 		handler := l.cluster.handler.Load()
-		if handler == nil || l.cluster.ledgerDown.Load() || l.host.cut.Load() {
+		if handler == nil || l.host.cut.Load() {
 			return nil, errRefused
 		}
 		return handlerTransport{http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {

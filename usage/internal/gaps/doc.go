@@ -13,6 +13,9 @@
 //     of the region saw Redis fail.
 //   - Redis has the rest. It is safe once a scan that began after the end has read the same lives.
 //
+// A disk that turns read-only keeps a last word that is no longer true. The run says so in its
+// backlogs, and so does a successor that cannot write the file. A crash of that run is a gap.
+//
 // Usage that a running node drops from a full queue needs the second kind of evidence. So does a restore of the
 // database, after which a recovery takes the place of the scan: Redis must have kept the lives that it had at the backup.
 // A loss that a node knows of needs no review, and no recovery, because no copy can have that usage.

@@ -95,7 +95,7 @@ func (t *Tracker) reviewRuns(ctx context.Context, live []report.LiveNode) (map[s
 func (t *Tracker) reviewGone(ctx context.Context, rs runs, run *report.NodeBacklog) error {
 	if run.Gone.IsZero() {
 		run.Gone = later(run.Heard, time.Now())
-		if t.witness.saw(run) {
+		if run.Ending != report.StaleFile && t.witness.saw(run) {
 			run.Ending = report.Witnessed
 		}
 		if err := t.Store.SaveBacklog(ctx, *run); err != nil {

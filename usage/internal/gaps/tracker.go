@@ -51,6 +51,7 @@ type Tracker struct {
 	Config
 
 	witness witness
+	stale   staleFiles
 	advice  atomic.Pointer[scanAdvice]
 	// reviewing admits one review at a time, and guards untold.
 	reviewing chan struct{}
@@ -61,7 +62,10 @@ type Tracker struct {
 
 // New returns a tracker. Call Review every ReviewEvery, and Witness once.
 func New(c Config) *Tracker {
-	return &Tracker{Config: c, reviewing: make(chan struct{}, 1), noting: make(chan struct{}, 1)}
+	return &Tracker{
+		Config: c, reviewing: make(chan struct{}, 1), noting: make(chan struct{}, 1),
+		stale: staleFiles{told: map[string]time.Time{}},
+	}
 }
 
 // NoteBacklog stores a node's losses and backlog, and a delay that is long enough for a period to leave Redis.
@@ -98,6 +102,14 @@ func (t *Tracker) saveNext(ctx context.Context, next *report.NodeBacklog) error 
 	if err != nil {
 		return err
 	}
+
+	if next.Ending == report.Saved && !next.Queued.IsZero() && t.stale.disproves(next, &last) {
+		next.Ending = report.StaleFile
+	}
+	if next.Ending == report.StaleFile && !next.Heard.After(last.Heard) {
+		return t.markStale(ctx, last)
+	}
+
 	open, err := t.openLossesOf(ctx, &last)
 	if err != nil {
 		return err
