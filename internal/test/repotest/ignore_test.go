@@ -43,7 +43,7 @@ func TestTheBinaryNeedsNothingThatDockerIgnores(t *testing.T) {
 
 func TestGitAndDockerIgnoreWhatTheGuidesCreate(t *testing.T) {
 	t.Parallel()
-	creation := regexp.MustCompile("(?m)(?: >>? | -out | -keyout | --snapshot |[Ss]ave .{0,70} as `)([.a-z][\\w./-]*)(?:`|$| -)")
+	creation := regexp.MustCompile("(?m)(?: >>? | mv \\S+ | -out | -keyout | --snapshot |[Ss]ave .{0,70} as `)([.a-z][\\w./-]*)(?:`|$| -| &&)")
 	pages, err := filepath.Glob(root + "/docs/guides/*.md")
 	require.NoError(t, err)
 	var files []string
