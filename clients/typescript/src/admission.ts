@@ -117,7 +117,7 @@ export function admitter<R extends object>(weir: Weir, options: MiddlewareOption
   async function check(request: R, http: HttpRequest): Promise<Admission | Refusal> {
     try {
       const known = asText((options.attributes && (await options.attributes(request))) ?? {});
-      const attributes = describe(http, known, proxies);
+      const attributes = await describe(http, known, proxies);
       const stage = options.stage ?? (addressHeadersOf(request) ? "plan" : undefined);
       if (stage) attributes[STAGE_ATTRIBUTE] = stage;
       if (stage !== "address") await addKeys(attributes, http, options.keyHeader);

@@ -37,7 +37,7 @@ export function hashApiKey(key: string): Promise<string> {
 }
 
 /** Returns `ip` and the route attributes, and the application's own, which replace them. */
-export function describe(request: HttpRequest, known: Record<string, string>, proxies: Proxies): Record<string, string> {
+export async function describe(request: HttpRequest, known: Record<string, string>, proxies: Proxies): Promise<Record<string, string>> {
   const derived: Record<string, string> = { ip: proxies.client(request.peer, request.header("x-forwarded-for")) };
   if (known.route === undefined) {
     const distinct = [...new Set(routes(request.method, request.uri).map(fitRoute))];
@@ -45,7 +45,9 @@ export function describe(request: HttpRequest, known: Record<string, string>, pr
   }
 
   const attributes = Object.assign(derived, known);
-  for (const [name, value] of Object.entries(attributes)) attributes[name] = fit(value);
+  for (const [name, value] of Object.entries(attributes)) {
+    if (value.length > MAX_VALUE || !ASCII.test(value)) attributes[name] = await fit(value);
+  }
   return attributes;
 }
 
@@ -91,20 +93,29 @@ function credentials(authorization: Bytes): Bytes[] {
   return words.slice(hasParameters ? -1 : 1);
 }
 
-async function hash(key: Bytes): Promise<string> {
-  const digest = await crypto.subtle.digest("SHA-256", toArray(key));
+function hash(key: Bytes): Promise<string> {
+  return hashArray(toArray(key));
+}
+
+async function hashArray(bytes: Uint8Array<ArrayBuffer>): Promise<string> {
+  const digest = await crypto.subtle.digest("SHA-256", bytes);
   return new DataView(digest).getBigUint64(0).toString(16).padStart(16, "0");
 }
 
 function fitRoute(route: Bytes): string {
   // Cutting off the end would let a padded id escape a policy on /users/{id}/posts.
   const shorten = (s: Bytes) => (s.length > MAX_SEGMENT ? s.slice(0, MAX_SEGMENT / 2) + s.slice(-MAX_SEGMENT / 2) : s);
-  return decode(route.length > MAX_VALUE ? route.split("/").map(shorten).join("/") : route, "!");
+  return decode(route.length > MAX_VALUE ? route.split("/").map(shorten).join("/") : route);
 }
 
-function fit(value: string): string {
-  if (value.length <= MAX_VALUE && ASCII.test(value)) return value;
-  return decode(encode(value.slice(0, MAX_VALUE + 1)).slice(0, MAX_VALUE), "?");
+/** Mends a value that a node would refuse. A long one ends in its hash, and so keeps its own count. */
+async function fit(value: string): Promise<string> {
+  const bytes = encoder.encode(value);
+  if (bytes.length <= MAX_VALUE) return decoder.decode(bytes);
+
+  const end = `~${await hashArray(bytes)}`;
+  const { written } = encoder.encodeInto(value, new Uint8Array(MAX_VALUE - end.length));
+  return decoder.decode(bytes.subarray(0, written)) + end;
 }
 
 function encode(text: string): Bytes {
@@ -112,11 +123,11 @@ function encode(text: string): Bytes {
 }
 
 /** Decodes UTF-8, replacing each run of invalid bytes. A U+FFFD that was sent is kept. */
-function decode(bytes: Bytes, replacement: string): string {
+function decode(bytes: Bytes): string {
   if (ASCII.test(bytes)) return bytes;
   return bytes
     .split(encode("\ufffd"))
-    .map((part) => decoder.decode(toArray(part)).replace(/\ufffd+/g, replacement))
+    .map((part) => decoder.decode(toArray(part)).replace(/\ufffd+/g, "!"))
     .join("\ufffd");
 }
 

@@ -100,17 +100,29 @@ def _fit_route(route: bytes) -> str:
     if len(route) > _MAX_VALUE:  # cutting off the end would let a padded id escape a policy on /users/{id}/posts
         half = _MAX_SEGMENT // 2
         route = b"/".join(s[:half] + s[-half:] if len(s) > _MAX_SEGMENT else s for s in route.split(b"/"))
-    return _decode(route, "!")
+    return _decode(route)
 
 
 def _fit(value: str) -> str:
-    if value.isascii():
-        return value[:_MAX_VALUE]
-    return _decode(value.encode(errors="surrogatepass")[:_MAX_VALUE], "?")
+    """Mend a value that a node would refuse, so that it keeps a count of its own."""
+    if not value.isascii():
+        value = re.sub("[\ud800-\udfff]", _escape_surrogate, value)
+
+    encoded = value.encode()
+    if len(encoded) <= _MAX_VALUE:
+        return value
+    end = f"~{hash_api_key(encoded)}"
+    return encoded[: _MAX_VALUE - len(end)].decode(errors="ignore") + end
 
 
-def _decode(text: bytes, replacement: str) -> str:
+def _escape_surrogate(found: re.Match[str]) -> str:
+    """Spell a byte that `surrogateescape` kept as gateways do, and any other surrogate by its bytes."""
+    errors = "surrogateescape" if "\udc80" <= found[0] <= "\udcff" else "surrogatepass"
+    return "".join(f"\ufffd{byte:02X}" for byte in found[0].encode(errors=errors))
+
+
+def _decode(text: bytes) -> str:
     """Decode UTF-8, replacing each run of invalid bytes."""
     if text.isascii():
         return text.decode()
-    return re.sub("[\udc80-\udcff]+", replacement, text.decode(errors="surrogateescape"))
+    return re.sub("[\udc80-\udcff]+", "!", text.decode(errors="surrogateescape"))
