@@ -1,7 +1,7 @@
 #!/usr/bin/env bash
 # One caller floods each shipped gateway, beside 40 honest customers and a password guesser. The app counts what passes.
 # Prints the tables of docs/chaos.md#floods, and exits with 1 if a bound is broken. Servers require TLS and tokens.
-# Each row takes about 20 seconds, and all take ten minutes. It always runs on processes.
+# Each row takes about 20 seconds, and all take 15 minutes. It always runs on processes.
 #
 #	-only REGEXP    selects rows by their first column, for example 'Envoy|1000, four nodes|login'
 #	-duration 10s   length of each flood
