@@ -12,13 +12,16 @@ import (
 
 // This file connects the stages of a quota's charge to package leases.
 
+// isLeased is false for a check that only asks whether anything is left.
+// Its cost comes later, so no lease can tell how many such checks have room.
 func (qs *quotaStages) isLeased(c *charge) bool {
-	return c.Policy.Enforcement == quota.Leased && !qs.charger.simulated
+	return c.Policy.Enforcement == quota.Leased && c.need <= c.entry.Cost && !qs.charger.simulated
 }
 
 // mayUseLease is false for a check with a request id, which one script must store together with the charge.
 func (qs *quotaStages) mayUseLease(c *charge, k *check) bool {
-	return qs.isLeased(c) && k.ID == "" && !k.Look && !c.isProbe() && qs.records.Leases.IsOpen(c.Key)
+	return qs.isLeased(c) && k.ID == "" && !k.Look && !c.isProbe() &&
+		qs.records.Leases.IsOpen(c.Key) && !qs.records.Known.Sums.LeasesPaused(c.Key)
 }
 
 // chargeQuotaLease takes a charge from its lease, or else leaves it to the store.

@@ -237,7 +237,9 @@ type Unapplied struct {
 	// Overflowed is what they pass on to the overflow quota.
 	Overflowed int64 `protobuf:"varint,6,opt,name=overflowed,proto3" json:"overflowed,omitempty"`
 	// Charges that the node holds.
-	Charges       *HeldCharges `protobuf:"bytes,7,opt,name=charges,proto3" json:"charges,omitempty"`
+	Charges *HeldCharges `protobuf:"bytes,7,opt,name=charges,proto3" json:"charges,omitempty"`
+	// Pauses leases says that the node has lately applied a large correction.
+	PausesLeases  bool `protobuf:"varint,8,opt,name=pauses_leases,json=pausesLeases,proto3" json:"pauses_leases,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -319,6 +321,13 @@ func (x *Unapplied) GetCharges() *HeldCharges {
 		return x.Charges
 	}
 	return nil
+}
+
+func (x *Unapplied) GetPausesLeases() bool {
+	if x != nil {
+		return x.PausesLeases
+	}
+	return false
 }
 
 // HeldCharges is outage.Charges.
@@ -888,7 +897,7 @@ const file_weir_internal_v1_outage_proto_rawDesc = "" +
 	"\x06age_ms\x18\x06 \x01(\x03R\x05ageMs\x12\x1e\n" +
 	"\vlock_for_ms\x18\a \x01(\x03R\tlockForMs\x12*\n" +
 	"\x04slot\x18\b \x01(\v2\x16.weir.internal.v1.SlotR\x04slot\x129\n" +
-	"\tunapplied\x18\t \x01(\v2\x1b.weir.internal.v1.UnappliedR\tunapplied\"\xd8\x01\n" +
+	"\tunapplied\x18\t \x01(\v2\x1b.weir.internal.v1.UnappliedR\tunapplied\"\xfd\x01\n" +
 	"\tUnapplied\x12\x12\n" +
 	"\x04node\x18\x01 \x01(\tR\x04node\x12\x14\n" +
 	"\x05units\x18\x02 \x01(\x03R\x05units\x12\x16\n" +
@@ -898,7 +907,8 @@ const file_weir_internal_v1_outage_proto_rawDesc = "" +
 	"\n" +
 	"overflowed\x18\x06 \x01(\x03R\n" +
 	"overflowed\x127\n" +
-	"\acharges\x18\a \x01(\v2\x1d.weir.internal.v1.HeldChargesR\acharges\"\xa7\x01\n" +
+	"\acharges\x18\a \x01(\v2\x1d.weir.internal.v1.HeldChargesR\acharges\x12#\n" +
+	"\rpauses_leases\x18\b \x01(\bR\fpausesLeases\"\xa7\x01\n" +
 	"\vHeldCharges\x12\x16\n" +
 	"\x06writer\x18\x01 \x01(\tR\x06writer\x12\x14\n" +
 	"\x05spent\x18\x02 \x01(\x03R\x05spent\x12\x1a\n" +

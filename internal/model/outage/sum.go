@@ -41,6 +41,8 @@ type Sum struct {
 	Total
 	// Charges is nil unless other nodes need them sooner than a copy can tell.
 	Charges *Charges
+	// PausesLeases says that the node has lately applied a large correction of a leased quota.
+	PausesLeases bool
 }
 
 // Charges are the counts of the writer in a node's memory.

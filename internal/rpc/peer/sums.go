@@ -75,6 +75,7 @@ func (p Server) ReadSums(ctx context.Context, m *internalv1.ReadSumsRequest) (*i
 
 func toSum(s *outage.Sum) *internalv1.Unapplied {
 	m := &internalv1.Unapplied{Node: s.Node, Region: s.Region, Serial: s.Serial, Units: s.Units, Charged: s.Charged, Overflowed: s.Overflowed}
+	m.PausesLeases = s.PausesLeases
 	if c := s.Charges; c != nil {
 		m.Charges = &internalv1.HeldCharges{
 			Writer:          c.Writer,
@@ -93,6 +94,7 @@ func fromSum(m *internalv1.Charge) outage.Sum {
 	s.Units = u.GetUnits()
 	s.Charged = max(u.GetCharged(), u.GetUnits()) // release 0.7.0 tells only the units
 	s.Overflowed = u.GetOverflowed()
+	s.PausesLeases = u.GetPausesLeases()
 
 	if c := u.GetCharges(); c != nil {
 		s.Charges = &outage.Charges{

@@ -10,6 +10,7 @@
 // TestForgetfulLives has no oracle. It lets Redis, nodes and the database lose usage, and compares the export with its gaps.
 //
 // TestTwinLives plays each life twice: on healthy stores, and with outages of Redis, deploys and full nodes. The invoices must agree.
+// So must those of TestLeasedTwinLives, which plays each life on exact and on leased quotas.
 //
 // WEIR_LIVES sets the number of lives, and WEIR_LIVES_SEED the first seed. A failure prints its
 // seed and the life without the steps that the difference does not need.

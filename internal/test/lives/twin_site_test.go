@@ -44,6 +44,7 @@ const sitePolicies = `
 - { id: prepaid, match: { plan: prepaid }, key: k, algorithm: quota, period: lifetime, limit: 0, onStoreFailure: local }
 - { id: hourly, match: { plan: hourly }, key: k, algorithm: quota, period: hour, limit: 50000, onStoreFailure: local }
 - { id: budget, match: { plan: budget }, key: k, algorithm: quota, period: month, limit: 1000000, onStoreFailure: local }
+- { id: tokens, match: { plan: tokens }, key: k, algorithm: quota, period: month, limit: 100000000000, onStoreFailure: local }
 - { id: large, match: { plan: large }, key: k, algorithm: quota, period: month, limit: 1000000000, enforcement: leased, onStoreFailure: local }
 - { id: rate, match: { plan: large }, key: k, capacity: 600000, refillPerSecond: 600000, enforcement: leased, onStoreFailure: local }
 - { id: leased, match: { plan: leased }, key: k, algorithm: quota, period: hour, limit: 30000, enforcement: leased, onStoreFailure: closed }`
@@ -57,6 +58,8 @@ type layout struct {
 	lasting bool
 	// maxHeld, unless 0, is how many records and corrections a node can hold.
 	maxHeld int
+	// leased has all quotas leased.
+	leased bool
 }
 
 // site runs the shipped scripts, RPC clients and handlers. Only gossip and the sockets are simulated.
@@ -136,6 +139,11 @@ func (s *site) startCoordinator() (stop func()) {
 
 	policies, err := quota.Parse([]byte(sitePolicies))
 	require.NoError(s.t, err)
+	if s.leased {
+		for i := range policies {
+			policies[i].Enforcement = quota.Leased
+		}
+	}
 	_, err = stores.Policies.Apply(s.t.Context(), policystore.Change{Policies: policies})
 	require.NoError(s.t, err)
 	s.policies = quota.NewIndex(quota.Set{Revision: 1, Policies: policies}, nil)

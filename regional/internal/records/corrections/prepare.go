@@ -11,7 +11,6 @@ import (
 	"github.com/weirhq/weir/internal/model/report"
 	"github.com/weirhq/weir/quota"
 	"github.com/weirhq/weir/regional/internal/cluster"
-	"github.com/weirhq/weir/regional/internal/records/leases"
 	"github.com/weirhq/weir/regional/internal/records/spread"
 )
 
@@ -26,8 +25,7 @@ func (cr *Corrector) prepare(ctx context.Context, c *quota.Correction) (before s
 	}
 	read := quota.Update{Account: c.Account, Merge: cr.known.Recent.Record(c.Account.Key)}
 	before.Copy, err = cr.store.Update(ctx, read)
-	if r := &before.Record; err == nil && returnsToRecord(c, r) > r.Used() && cr.isLeased(&c.Account) {
-		time.Sleep(leases.ChargedWithin)
+	if err == nil && cr.pauseLeases(ctx, c, &before.Record) {
 		before.Copy, err = cr.store.Update(ctx, read)
 	}
 	if err != nil {
@@ -54,12 +52,6 @@ func (cr *Corrector) nameTerms(ctx context.Context, c *quota.Correction, r *quot
 	}
 	_, err := cr.store.Update(ctx, quota.Update{Account: c.Account, Merge: quota.Record{Terms: c.Terms, Included: new(c.Terms.Included())}})
 	return err
-}
-
-// isLeased reports whether nodes may have admitted checks of a record that they have yet to charge.
-func (cr *Corrector) isLeased(account *quota.Account) bool {
-	p := cr.self.Policy(account.Policy)
-	return p != nil && p.Enforcement == quota.Leased
 }
 
 // mayHaveLostData reports whether a copy is new, or has lately followed another writer of this region.

@@ -32,6 +32,8 @@ type Sums struct {
 type datedSum struct {
 	outage.Sum
 	changed time.Time
+	// pausedSince is when this node began to set PausesLeases without a break.
+	pausedSince time.Time
 }
 
 func newSums(region, node string, size int) *Sums {
@@ -89,7 +91,7 @@ func (s *Sums) Hear(sum outage.Sum) {
 		last = s.insertLocked(sum)
 	}
 	if last != nil && (sum.Serial >= last.Serial || sum.Serial == 0) {
-		*last = datedSum{sum, time.Now()}
+		*last = datedSum{Sum: sum, changed: time.Now()}
 	}
 }
 

@@ -6,6 +6,7 @@
 //
 // A lease stays open only by further answers. When the store fails or the allowance runs low,
 // checks therefore return to the store, and to all of its rules, without a message to anyone.
+// Only a large correction needs one; see leased.go in package corrections.
 package leases
 
 import (
@@ -37,6 +38,9 @@ const (
 	// maxSubjects is how many of the last subjects a node keeps at least. A busy one is always among them.
 	maxSubjects = 5000
 )
+
+// IsLarge reports whether so few amounts of these units make up a total that sums could hold it.
+func IsLarge(units, total int64) bool { return units > total/manyChecks }
 
 // Config holds the dependencies of a Table.
 type Config struct {
@@ -100,7 +104,7 @@ type Answer struct {
 // Renew opens, resizes or closes a record's lease.
 func (t *Table) Renew(a *Answer) {
 	allowance := a.allowance()
-	ample := a.Result.OK && allowance/manyChecks >= max(1, a.Units/a.Checks)
+	ample := a.Result.OK && !IsLarge(max(1, a.Units/a.Checks), allowance)
 	nodes := int64(max(1, t.cfg.Nodes()))
 	key := a.Charge.Account.Key
 
@@ -183,7 +187,7 @@ func (t *Table) Take(q *quota.Charge, cost int64) *Taken {
 	}
 
 	l.held += cost
-	return &Taken{Left: l.left - l.held, Early: l.used/manyChecks < cost, lease: l, cost: cost}
+	return &Taken{Left: l.left - l.held, Early: IsLarge(cost, l.used), lease: l, cost: cost}
 }
 
 // Return gives back the cost of a check that another limit has denied.
