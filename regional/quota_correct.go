@@ -7,10 +7,10 @@ import (
 	"slices"
 	"time"
 
+	"github.com/weirhq/weir/internal/model/receipt"
 	"github.com/weirhq/weir/internal/model/report"
 	"github.com/weirhq/weir/quota"
 	"github.com/weirhq/weir/regional/internal/cluster"
-	"github.com/weirhq/weir/regional/internal/receipt"
 	"github.com/weirhq/weir/regional/internal/records/corrections"
 )
 

@@ -5,9 +5,9 @@ import (
 
 	"github.com/weirhq/weir/internal/base/keyhash"
 	"github.com/weirhq/weir/internal/model/directory"
+	"github.com/weirhq/weir/internal/model/receipt"
 	"github.com/weirhq/weir/quota"
 	"github.com/weirhq/weir/regional/internal/cluster"
-	"github.com/weirhq/weir/regional/internal/receipt"
 )
 
 // receipts writes the receipts of checks. settle_receipt.go reads them.
@@ -26,6 +26,7 @@ func (rs *receipts) of(k *check) string {
 			continue
 		}
 		e := receipt.Entry{Meter: c.entry.Quota.Account.Meter, Customer: receipt.Digest(meterKey(c)), Region: rs.self.Region, Overflowed: c.state == overflowed}
+		e.Cost = receipt.CostOf(c.Policy.Unit, k.Cost, k.Costs)
 		for _, p := range c.quotas() {
 			e.Policies = append(e.Policies, p.Policy)
 		}

@@ -9,9 +9,9 @@ import (
 	"time"
 
 	"github.com/weirhq/weir/internal/base/background"
+	"github.com/weirhq/weir/internal/model/receipt"
 	"github.com/weirhq/weir/quota"
 	"github.com/weirhq/weir/regional/internal/cluster"
-	"github.com/weirhq/weir/regional/internal/receipt"
 	"github.com/weirhq/weir/regional/internal/records"
 	"github.com/weirhq/weir/regional/internal/records/corrections"
 	"github.com/weirhq/weir/regional/internal/tokens"

@@ -6,8 +6,8 @@ import (
 	"time"
 
 	"github.com/weirhq/weir/internal/model/directory"
+	"github.com/weirhq/weir/internal/model/receipt"
 	"github.com/weirhq/weir/quota"
-	"github.com/weirhq/weir/regional/internal/receipt"
 )
 
 // verifyCustomer refuses the receipt of a customer in the directory with the attributes of another.

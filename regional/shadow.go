@@ -7,9 +7,9 @@ import (
 	"time"
 
 	"github.com/weirhq/weir/internal/base/background"
+	"github.com/weirhq/weir/internal/model/receipt"
 	"github.com/weirhq/weir/quota"
 	"github.com/weirhq/weir/regional/internal/cluster"
-	"github.com/weirhq/weir/regional/internal/receipt"
 )
 
 // A shadow policy has the state and the verdicts that it would have if it alone were enforced too. So it judges

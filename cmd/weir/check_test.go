@@ -55,7 +55,7 @@ func TestCommandsCarryTheReceipt(t *testing.T) {
 	out, _ = typed(t, strings.Fields("check tenant=acme"))
 	assert.Contains(t, out, "went to credits")
 	for _, command := range []string{"settle", "refund"} {
-		_, rest := typed(t, []string{command, "tenant=acme", "--receipt", "opaque"})
+		_, rest := typed(t, []string{command, "tenant=acme", "--receipt", "opaque", "--cost", "1"})
 		require.Empty(t, rest)
 		assert.Equal(t, command+" opaque", <-node.calls)
 	}

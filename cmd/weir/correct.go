@@ -11,6 +11,7 @@ import (
 
 	weirv1 "github.com/weirhq/weir/gen/weir/v1"
 	"github.com/weirhq/weir/gen/weir/v1/weirv1connect"
+	"github.com/weirhq/weir/internal/model/receipt"
 	"github.com/weirhq/weir/internal/rpc/wire"
 )
 
@@ -30,7 +31,37 @@ func (c *cli) settle() *cobra.Command {
 	cmd.Flags().StringToInt64Var(&r.Estimates, "estimates", nil, "costs that the check took by unit, for example tokens=2000")
 	cmd.Flags().StringToInt64Var(&r.Costs, "costs", nil, "true costs by unit, for example tokens=1250")
 	correctionFlags(cmd, &r.RequestId, &r.Receipt, &r.CheckedAtMs)
+	cmd.PreRunE = func(*cobra.Command, []string) error { return askForEstimates(r.GetReceipt(), cmd.Flags().Changed) }
+	cmd.Long = cmd.Short + `.
+
+It charges rate limits too. For usage from before Weir, see weir usage enter.`
 	return cmd
+}
+
+// askForEstimates refuses to settle a receipt by a default that contradicts it.
+func askForEstimates(text string, given func(flag string) bool) error {
+	charged := receipt.Shows(text, receipt.CostOne, receipt.CostSeveral)
+	switch {
+	case charged && given("cost") && !given("estimate"):
+		return errors.New("--estimate: is required, since a receipt holds no amounts; give the cost of the check, or 0 to add to it")
+	case charged && given("estimate") && !given("cost"):
+		return errors.New("--cost: is required; give the true cost, or 0 to return the whole estimate")
+	case given("costs") && !given("estimates") && receipt.Shows(text, receipt.CostInUnit):
+		return errors.New("--estimates: is required, since a receipt holds no amounts; give the costs of the check, for example tokens=2000")
+	}
+	return nil
+}
+
+// askForCosts refuses to refund a receipt by the default of 1, unless it shows that to be right.
+func askForCosts(text string, given func(flag string) bool) error {
+	namesNothing := text != "" && !given("cost") && !given("costs")
+	switch {
+	case namesNothing && receipt.Shows(text, receipt.CostInUnit):
+		return errors.New("--costs: is required, since a receipt holds no amounts; give the costs of the check, for example tokens=2000")
+	case namesNothing && !receipt.Shows(text, receipt.CostOne), !given("cost") && receipt.Shows(text, receipt.CostSeveral):
+		return errors.New("--cost: is required, since a receipt holds no amounts; give the cost of the check")
+	}
+	return nil
 }
 
 func (c *cli) refund() *cobra.Command {
@@ -47,12 +78,13 @@ func (c *cli) refund() *cobra.Command {
 	cmd.Flags().Int64Var(r.Cost, "cost", 1, "cost to return to policies without a unit")
 	cmd.Flags().StringToInt64Var(&r.Costs, "costs", nil, "costs to return by unit, for example tokens=2000")
 	correctionFlags(cmd, &r.RequestId, &r.Receipt, &r.CheckedAtMs)
+	cmd.PreRunE = func(*cobra.Command, []string) error { return askForCosts(r.GetReceipt(), cmd.Flags().Changed) }
 	return cmd
 }
 
-func correctionFlags(cmd *cobra.Command, id, receipt *string, checkedAt *int64) {
+func correctionFlags(cmd *cobra.Command, id, receiptText *string, checkedAt *int64) {
 	cmd.Flags().StringVar(id, "request-id", "", "id that makes repeats within ten minutes change nothing")
-	cmd.Flags().StringVar(receipt, "receipt", "", "receipt from weir check -o json, which selects the quotas, periods and regions that the check charged")
+	cmd.Flags().StringVar(receiptText, "receipt", "", "receipt from weir check -o json, which selects the quotas, periods and regions that the check charged")
 	cmd.Flags().Int64Var(checkedAt, "checked-at-ms", 0, "checkedAtMs of the check, which selects the quota period (default the current one)")
 }
 

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	weirv1 "github.com/weirhq/weir/gen/weir/v1"
+	"github.com/weirhq/weir/internal/model/receipt"
 	"github.com/weirhq/weir/quota"
 	"github.com/weirhq/weir/regional"
 )
@@ -33,7 +34,18 @@ func (s Limiter) Settle(ctx context.Context, m *weirv1.SettleRequest) (*weirv1.S
 	if err != nil {
 		return &weirv1.SettleResponse{Corrections: corrections}, err
 	}
-	return &weirv1.SettleResponse{Corrections: corrections, Warnings: s.uncounted(&a, corrections)}, nil
+	return &weirv1.SettleResponse{Corrections: corrections, Warnings: append(s.uncounted(&a, corrections), missingEstimates(m)...)}, nil
+}
+
+// missingEstimates only warns, since a caller may mean to add to what the check took.
+func missingEstimates(m *weirv1.SettleRequest) (warnings []string) {
+	if m.GetCost() > 0 && m.GetEstimate() == 0 && receipt.Shows(m.GetReceipt(), receipt.CostOne, receipt.CostSeveral) {
+		warnings = append(warnings, "estimate: is 0, so the cost was added to that of the check; send the check's cost to replace it")
+	}
+	if len(m.GetCosts()) > 0 && len(m.GetEstimates()) == 0 && receipt.Shows(m.GetReceipt(), receipt.CostInUnit) {
+		warnings = append(warnings, "estimates: is missing, so the costs were added to those of the check; send the check's costs to replace them")
+	}
+	return warnings
 }
 
 // Refund returns the cost of a check.
@@ -41,6 +53,10 @@ func (s Limiter) Refund(ctx context.Context, m *weirv1.RefundRequest) (*weirv1.R
 	if err := cmp.Or(validCost("cost", m.GetCost()), validCosts("costs", m.GetCosts())); err != nil {
 		return nil, err
 	}
+	if m.Cost == nil && receipt.Shows(m.GetReceipt(), receipt.CostSeveral) {
+		return nil, fmt.Errorf("%w: cost: is missing, and the check of this receipt cost more than 1; send the check's cost", quota.ErrInvalid)
+	}
+
 	extras := maps.Clone(m.GetCosts())
 	for unit, cost := range extras {
 		extras[unit] = -cost
@@ -50,7 +66,12 @@ func (s Limiter) Refund(ctx context.Context, m *weirv1.RefundRequest) (*weirv1.R
 	if err != nil {
 		return &weirv1.RefundResponse{Corrections: corrections}, err
 	}
-	return &weirv1.RefundResponse{Corrections: corrections, Warnings: s.uncounted(&a, corrections)}, nil
+
+	warnings := s.uncounted(&a, corrections)
+	if len(extras) == 0 && receipt.Shows(a.Receipt, receipt.CostInUnit) {
+		warnings = append(warnings, "costs: is missing, so the check's costs by unit stay charged; send them to have them returned")
+	}
+	return &weirv1.RefundResponse{Corrections: corrections, Warnings: warnings}, nil
 }
 
 func (s Limiter) adjust(ctx context.Context, a regional.Adjustment, checkedAtMs int64) ([]*weirv1.Correction, error) {

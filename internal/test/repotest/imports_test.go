@@ -33,7 +33,7 @@ var layers = [][]string{
 	// The limiter, and its clients.
 	{"internal/redisclient"},
 	{"splitter", "lua", "headers", "internal/node"},
-	{"regional/internal/cluster", "regional/internal/memstore", "regional/internal/observe", "regional/internal/receipt"},
+	{"regional/internal/cluster", "regional/internal/memstore", "regional/internal/observe"},
 	{"regional/internal/fallback"},
 	{"regional/internal/tokens", "regional/internal/records"},
 	{"regional", "gateway", "middleware"},

@@ -43,6 +43,8 @@ type Entry struct {
 	Overflowed bool
 	// Pending says that the store did not answer, so Region may not have the charge yet.
 	Pending bool
+	// Cost says which amounts a correction must name.
+	Cost Cost
 	// Policies are the quotas of the meter that the check matched.
 	Policies []string
 }
@@ -55,6 +57,9 @@ const (
 
 	flagOverflowed = 1
 	flagPending    = 2
+	// Entry.Cost takes the next three bits of the flags, which older releases ignore.
+	costShift = 2
+	costMask  = 7
 )
 
 // String returns the opaque text, which is safe in headers and URLs.
@@ -69,7 +74,7 @@ func (r Receipt) String() string {
 	}
 	for i := range r.Entries {
 		e := &r.Entries[i]
-		var flags byte
+		flags := byte(e.Cost) << costShift
 		if e.Overflowed {
 			flags |= flagOverflowed
 		}
@@ -126,6 +131,7 @@ func Parse(text string) (r Receipt, err error) {
 			return Receipt{}, ErrMalformed
 		}
 		e := Entry{Overflowed: b[0]&flagOverflowed != 0, Pending: b[0]&flagPending != 0, Customer: binary.LittleEndian.Uint32(b[1:])}
+		e.Cost = Cost((b[0] >> costShift) & costMask)
 		b = b[5:]
 		for _, field := range [...]*string{&e.Meter, &e.Region, &e.OverflowMeter} {
 			if *field, b, ok = cutText(b); !ok {

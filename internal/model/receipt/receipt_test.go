@@ -15,7 +15,7 @@ import (
 func FuzzParse(f *testing.F) {
 	want := Receipt{At: time.UnixMicro(1798221600123456), Customer: "acme", Region: "eu", Entries: []Entry{
 		{Meter: "calls", Customer: 7, Region: "eu", OverflowMeter: "credits", Overflowed: true, Policies: []string{"cap", "soft"}},
-		{Meter: "tokens", Region: "us", Pending: true, Policies: []string{"tokens"}},
+		{Meter: "tokens", Region: "us", Pending: true, Cost: CostInUnit, Policies: []string{"tokens"}},
 	}, Key: 9, Uncharged: []uint32{0, 5}}
 	got, err := Parse(want.String())
 	require.NoError(f, err)
