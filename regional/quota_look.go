@@ -5,6 +5,7 @@ import (
 	"maps"
 	"slices"
 
+	"github.com/weirhq/weir/internal/model/report"
 	"github.com/weirhq/weir/quota"
 )
 
@@ -40,7 +41,7 @@ func (qs *quotaStages) look(ctx context.Context, c *charge) {
 	}
 	for _, region := range slices.Sorted(maps.Keys(used)) {
 		answered := slices.Contains(qs.records.Copies.Regions.All(), region) && !slices.Contains(missing, region)
-		c.parts = append(c.parts, Part{Region: region, Answered: answered, Used: used[region]})
+		c.parts = append(c.parts, Part{Region: region, Answered: answered || region == report.EarlierRegion, Used: used[region]})
 	}
 
 	c.state = fits

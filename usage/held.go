@@ -86,8 +86,8 @@ func (l *Ledger) awaitsWriter(r *quota.Record, answered []string) (waits bool) {
 		l.silentSince.Delete(region)
 	}
 
-	for writer := range r.Writers {
-		if region := quota.WriterRegion(writer); !slices.Contains(answered, region) {
+	for _, region := range writingRegions(r) {
+		if !slices.Contains(answered, region) {
 			stored, _ := l.silentSince.LoadOrStore(region, time.Now())
 			since, _ := stored.(time.Time)
 			waits = waits || time.Since(since) < awaitNodes

@@ -23,7 +23,7 @@ type indexCache struct {
 	overrides, schedules int64
 	// history reveals a restore, after which the positions mean nothing.
 	history policystore.Cursor
-	// calendar is that of the customer whom limit is looking up.
+	// calendar is that of the customer whom limit or onMeter is looking up.
 	calendar atomic.Pointer[quota.Schedule]
 }
 

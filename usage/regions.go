@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/weirhq/weir/internal/base/background"
+	"github.com/weirhq/weir/internal/model/report"
 	"github.com/weirhq/weir/policystore"
 	"github.com/weirhq/weir/quota"
 )
@@ -23,16 +24,23 @@ func (l *Ledger) syncQuota(ctx context.Context, region string, u quota.Usage) (r
 	return record, err
 }
 
+// writingRegions returns the region of each writer that has one.
+func writingRegions(r *quota.Record) (regions []string) {
+	for writer := range r.Writers {
+		if writer != report.EarlierWriter {
+			regions = append(regions, quota.WriterRegion(writer))
+		}
+	}
+	return regions
+}
+
 // exchange merges a record into the copy of each region. It returns the copies, and the regions that did not answer.
 func (l *Ledger) exchange(ctx context.Context, u quota.Usage) (copies []quota.Record, silent []string) {
 	if expired(u.Account) {
 		return nil, nil
 	}
 	live := l.regions.Regions()
-	regions := slices.Clone(live)
-	for writer := range u.Record.Writers { // gossip no longer lists a region that is cut off
-		regions = append(regions, quota.WriterRegion(writer))
-	}
+	regions := append(writingRegions(&u.Record), live...) // gossip no longer lists a region that is cut off
 	slices.Sort(regions)
 	regions = slices.Compact(regions)
 	if listed, err := l.policies.Regions(ctx); err == nil { // else a removed region only shows as silent

@@ -38,3 +38,21 @@ func TestGuideImportCustomers(t *testing.T) {
 	assert.Contains(t, inCheckout(t, "weir customer import "+workbook, dev.env...), "1 created")
 	dev.run(t, dev.localise(t, guide.Read(t, "testdata/support.md")).Replace("customers.csv", file), "Imports", "The customer alone", "Warnings")
 }
+
+func TestGuideEnterEarlierUsage(t *testing.T) {
+	t.Parallel()
+	dev := startDevProcess(t, guide.Build(t, "cmd/weir"), "weir dev")
+	page := dev.localise(t, guide.Read(t, "../../docs/guides/import-customers.md"))
+	for i, name := range []string{"customers.csv", "usage.csv"} {
+		file := filepath.Join(t.TempDir(), name)
+		require.NoError(t, os.WriteFile(file, []byte(page.Blocks(t, "csv")[i]), 0o600))
+		page = page.Replace(name, file)
+	}
+
+	now := time.Now().UTC().Format(time.RFC3339)
+	dev.run(t, page.Replace("2027-03-14T09:00:00Z", now), "Define the plans", "Import the sheet", "Enter earlier usage")
+
+	page = dev.localise(t, guide.Read(t, "testdata/corrections.md"))
+	page = page.Replace("NOW", now, "receipt.txt", filepath.Join(t.TempDir(), "receipt"))
+	dev.run(t, page, "Bad files", "Policies", "Only the quota", "Receipts")
+}

@@ -22,7 +22,8 @@ import (
 )
 
 func (c *cli) usage() *cobra.Command {
-	return group("usage", "Show and export the usage of calendar quotas, and withdraw grants", c.usageShow(), c.usageTop(), c.usageExport(), c.usageInclude(), c.usageGaps(), c.usageAcknowledge(), c.usageWithdraw())
+	return group("usage", "Show and export the usage of calendar quotas, and withdraw grants", c.usageShow(), c.usageTop(), c.usageExport(), c.usageInclude(), c.usageGaps(), c.usageAcknowledge(), c.usageWithdraw(),
+		c.usageEnter(), c.usageImport())
 }
 
 func (c *call) usageClient() weirv1connect.UsageServiceClient {

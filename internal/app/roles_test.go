@@ -99,6 +99,8 @@ var admitted = map[string]string{
 
 	"GrantService.WithdrawGrant": allowManagers,
 
+	"EarlierUsageService.SetEarlierUsage": allowEditors,
+
 	"BlockService.ListBlocks":  allowViewers,
 	"BlockService.SetBlock":    allowManagers,
 	"BlockService.RemoveBlock": allowManagers,

@@ -106,6 +106,8 @@ var rules = withClusterServices(map[string]rule{
 
 	weirv1connect.GrantServiceWithdrawGrantProcedure: managers,
 
+	appv1connect.EarlierUsageServiceSetEarlierUsageProcedure: editors,
+
 	weirv1connect.BlockServiceListBlocksProcedure:  viewers,
 	weirv1connect.BlockServiceSetBlockProcedure:    managers,
 	weirv1connect.BlockServiceRemoveBlockProcedure: managers,

@@ -33,6 +33,7 @@ func Route(mux *http.ServeMux, s *control.Stores) {
 	mux.Handle(forNodes(weirv1connect.NewDenialServiceHandler(Denials{s.Denials}, options)))
 	mux.Handle(appv1connect.NewDenialHistoryServiceHandler(Denials{s.Denials}, options))
 	mux.Handle(weirv1connect.NewNameServiceHandler(names.Service{Resolver: s.Names}, options))
+	mux.Handle(appv1connect.NewEarlierUsageServiceHandler(usage, options))
 	mux.Handle(weirv1connect.NewUsageServiceHandler(usage, options))
 	mux.Handle(appv1connect.NewGapServiceHandler(usage, options))
 	mux.Handle(appv1connect.NewBillingServiceHandler(usage, options))

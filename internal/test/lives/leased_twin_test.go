@@ -31,7 +31,7 @@ func besideExactTwin(t *testing.T, l layout, play func(*site)) map[string]invoic
 	return invoices[true]
 }
 
-// openLeases makes quick checks of cost 1 on all nodes of the caller's region, and returns their sum.
+// openLeases makes quick checks of cost 1 on all nodes of a region, and returns their sum.
 func (c *caller) openLeases() (used int64) {
 	c.check(1)
 	time.Sleep(syncTime)

@@ -14,6 +14,8 @@ type account struct {
 	period period
 	lines  []line
 	grants []*grant
+	// earlier is the usage from before Weir, as last entered.
+	earlier int64
 	// terms holds those of the latest check. It has several elements while the rules leave
 	// the choice open, as when only grants and denied checks have touched the account.
 	terms []terms
@@ -392,4 +394,23 @@ func (o *oracle) grant(id, tenant, offer string, amount int64, now time.Time) *g
 func (o *oracle) withdraw(g *grant) {
 	g.withdrawn, g.account.denials, g.account.recentDenials = true, nil, nil
 	o.events.note(g.account)
+}
+
+// setEarlier charges or returns the difference. It stands for a check if none has been admitted.
+func (o *oracle) setEarlier(a *account, plan string, used int64, now time.Time) {
+	switch {
+	case used == a.earlier:
+		return
+	case used > a.earlier:
+		a.charge(used-a.earlier, now)
+	default:
+		a.giveBack(a.earlier-used, time.Time{}, now)
+		o.events.noteReturn(a)
+	}
+
+	a.earlier = used
+	if a.highest == nil {
+		a.see(o.planTerms(a.tenant, plan, now), true)
+	}
+	o.events.note(a)
 }

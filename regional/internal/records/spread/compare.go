@@ -5,6 +5,7 @@ import (
 	"maps"
 	"slices"
 
+	"github.com/weirhq/weir/internal/model/report"
 	"github.com/weirhq/weir/quota"
 	"github.com/weirhq/weir/regional/internal/records/copies"
 )
@@ -87,6 +88,7 @@ func (s *Spreader) lacksOwnUsage(c *quota.Copy) bool {
 func (s *Spreader) missedSpender(synced *Synced) bool {
 	others := quota.Record{Writers: maps.Clone(synced.Record.Writers)}
 	maps.DeleteFunc(others.Writers, func(writer string, _ quota.Counts) bool { return quota.WriterRegion(writer) == s.self.Region })
+	delete(others.Writers, report.EarlierWriter)
 
 	region, only := onlySpender(&others)
 	return only && (slices.Contains(synced.Missing, region) || s.regions.IsSilent(region) || !slices.Contains(s.regions.All(), region))
