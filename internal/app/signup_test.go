@@ -297,7 +297,8 @@ func (s shop) showsBalance(t *testing.T) {
 		billed, err := usage.ListUsage(ctx, &weirv1.ListUsageRequest{})
 		require.NoError(c, err)
 		require.Len(c, billed.GetEntries(), 1, "reading an unused quota makes no row")
-		assert.Equal(c, "free", billed.GetEntries()[0].GetPolicy(), "only a check changes the plan on the bill")
+		assert.Equal(c, "flat", billed.GetEntries()[0].GetPolicy(), "lists show the plan in force")
+		assert.NotNil(c, billed.GetEntries()[0].Included, "only a check changes what the bill includes")
 		assert.EqualValues(c, 30, billed.GetEntries()[0].GetUsed())
 	})
 
