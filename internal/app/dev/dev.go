@@ -105,7 +105,17 @@ func (c *Config) Run(ctx context.Context) error {
 	coordinator := app.CoordinatorConfig{UsageConfig: c.UsageConfig, ReportInterval: devInterval, InMemory: &rows, Playground: sim}
 	coordinator.DenialRetention = denials.DefaultRetention
 	coordinator.Name, coordinator.Listen, coordinator.Gossip = "coordinator", listener(0), gossip(0)
-	group.Go(func() error { return coordinator.Run(ctx) })
+
+	// The nodes stop first, since they hand their last usage to the coordinator.
+	coordinating, stopCoordinator := context.WithCancel(context.WithoutCancel(ctx))
+	group.Go(func() error { return coordinator.Run(coordinating) })
+	group.Go(func() error {
+		defer stopCoordinator()
+		<-ctx.Done()
+		sim.stopNodes()
+		return nil
+	})
+
 	for _, region := range devRegions {
 		group.Go(func() error { return sim.SetNode(region, true) })
 	}
@@ -115,6 +125,12 @@ func (c *Config) Run(ctx context.Context) error {
 		}
 		return sim.play(ctx)
 	})
+	c.announce(address)
+	return group.Wait()
+}
+
+// announce prints where to start. Address 0 is the coordinator's, and the regions follow.
+func (c *Config) announce(address func(int) string) {
 	fmt.Fprintf(c.Out, "Weir is up: three regions share each limit.\n\n  console             http://%s/console/\n", address(0))
 	for i, region := range devRegions {
 		fmt.Fprintf(c.Out, "  %-19s http://%s\n", region, address(i+1))
@@ -123,5 +139,4 @@ func (c *Config) Run(ctx context.Context) error {
 	if c.Traffic {
 		fmt.Fprintf(c.Out, "Watch customers use up a monthly quota:\n\n  weir usage top --server http://%s\n\n", address(0))
 	}
-	return group.Wait()
 }

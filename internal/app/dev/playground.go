@@ -102,6 +102,13 @@ func (p *playground) SetNode(region string, running bool) error {
 	return nil
 }
 
+// stopNodes returns when all nodes have stopped.
+func (p *playground) stopNodes() {
+	for _, region := range devRegions {
+		_ = p.SetNode(region, false) // it refuses only unknown regions
+	}
+}
+
 func (p *playground) SetRedis(region string, running bool) error {
 	p.switching.Lock()
 	defer p.switching.Unlock()
