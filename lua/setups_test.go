@@ -116,10 +116,10 @@ func TestSentinelFailover(t *testing.T) {
 	sentinel.Do(t, "SENTINEL", "FAILOVER", "limits")
 	awaitReply(t, sentinel, strconv.Itoa(replica.Port), "SENTINEL", "GET-MASTER-ADDR-BY-NAME", "limits")
 	// The old primary still accepts writes, so no error announces the change.
-	require.Eventually(t, func() bool {
+	testenv.Within(t, 2*time.Second, func() bool {
 		_, err := s.Take(t.Context(), []quota.Entry{{Key: "probe", Capacity: plenty, Cost: 1}})
 		return err == nil && replica.Do(t, "EXISTS", "probe") == "1"
-	}, 2*time.Second, 20*time.Millisecond)
+	})
 
 	primary.Kill()
 	sentinel.Kill()

@@ -148,11 +148,11 @@ func TestAChargeIsNeverSentTwice(t *testing.T) {
 func back(t *testing.T, s *lua.Store, e quota.Entry) quota.Result {
 	t.Helper()
 	var results [][]quota.Result
-	require.Eventually(t, func() (ok bool) {
+	testenv.Within(t, 2*time.Second, func() bool {
 		var err error
 		results, err = s.Take(t.Context(), []quota.Entry{e})
 		return err == nil
-	}, 2*time.Second, 5*time.Millisecond)
+	})
 	return results[0][0]
 }
 

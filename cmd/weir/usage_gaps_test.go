@@ -259,7 +259,12 @@ func TestHeldUsageThatOnlyGossipKnowsOfIsAGap(t *testing.T) {
 	c.use(node, 10_000)
 	c.awaitExport(10_000, "^$")
 	c.postgres("psql", "-c", "ALTER TABLE usage_checkpoints RENAME TO away") // which fails every report
-	c.holdAtMaxmemory(node, redis, func() { time.Sleep(5 * time.Second) })
+	c.holdAtMaxmemory(node, redis, func() {
+		c.await(func(t *assert.CollectT) {
+			log, _ := c.coordinator.Log()
+			require.Contains(t, log, "a node holds usage that Redis may lack")
+		})
+	})
 	c.postgres("psql", "-c", "ALTER TABLE away RENAME TO usage_checkpoints")
 	require.NoError(t, node.Start())
 	c.acknowledge("node-lost", 10_000)
@@ -337,7 +342,7 @@ func TestBillsAreExactWhenRedisFailsUnderALiveNode(t *testing.T) {
 	for range 60 {
 		checks.Go(func() { assert.False(t, c.admits(node, 10)) })
 	}
-	time.Sleep(1200 * time.Millisecond)
+	time.Sleep(1200 * time.Millisecond) // the least length of the stall
 	checks.Wait()
 	redis.Resume()
 	c.use(node, 1)

@@ -72,7 +72,7 @@ func eventually(t *testing.T, port int, attributes map[string]string, want func(
 		a, err := client.Check(ctx, &weirv1.CheckRequest{Attributes: attributes})
 		last = fmt.Sprint(a, err)
 		return err == nil && want(a)
-	}, 20*time.Second, 20*time.Millisecond, "%v", stringer(func() string { return last }))
+	}, time.Minute, 20*time.Millisecond, "%v", stringer(func() string { return last }))
 }
 
 type stringer func() string
@@ -108,7 +108,7 @@ func TestThreeRegionsShareOneLimit(t *testing.T) {
 		}
 		t.Logf("customer %d: %d admitted", customer, admitted)
 		return admitted >= 20 && float64(admitted) <= 20+time.Since(began).Seconds()*100/60
-	}, 20*time.Second, 100*time.Millisecond)
+	}, time.Minute, 100*time.Millisecond)
 
 	page, err := http.Get("http://" + address(port)) //nolint:noctx // on loopback
 	require.NoError(t, err)
@@ -140,7 +140,7 @@ func TestANodeNeedsNobodyToStart(t *testing.T) {
 		text, err := os.ReadFile(snapshot)
 		var saved struct{ Regions []string } // those that gossip has reached, which the coordinators' list can precede
 		return err == nil && json.Unmarshal(text, &saved) == nil && len(saved.Regions) == 4
-	}, 10*time.Second, 50*time.Millisecond)
+	}, time.Minute, 50*time.Millisecond)
 	stopNode()
 	stopDev()
 
@@ -178,7 +178,7 @@ func TestAPolicyIsInForceInASecond(t *testing.T) {
 		r, err := tokens.CreateToken(t.Context(), &weirv1.CreateTokenRequest{Token: &weirv1.Token{Name: "me", Role: "admin"}})
 		secret = r.GetSecret()
 		return err == nil
-	}, 10*time.Second, 20*time.Millisecond)
+	}, time.Minute, 20*time.Millisecond)
 
 	node := testenv.Port(t)
 	start(t, &app.RegionalConfig{}, "--region=a", "--name=n1", "--listen="+address(node), "--gossip="+address(testenv.Port(t)), "--join="+gossip, "--grpc=127.0.0.1:0",

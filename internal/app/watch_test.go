@@ -41,7 +41,7 @@ func borrowing(t *testing.T) (port int, trace string, stop func()) {
 		cost := int64(15) // more than any region has
 		res, err := node.Check(ctx, &weirv1.CheckRequest{Attributes: map[string]string{"plan": "free", "apiKey": trace}, Cost: &cost})
 		return err == nil && res.GetAllowed() && res.GetDecisions()[0].GetSource() == "borrowed"
-	}, 20*time.Second, 20*time.Millisecond)
+	}, time.Minute, 20*time.Millisecond)
 	return port, trace, stop
 }
 

@@ -31,11 +31,14 @@ func TestChangesArriveThroughPgBouncer(t *testing.T) {
 	changed := reader.Changed()
 	_, err = writer.Apply(t.Context(), policystore.Change{})
 	require.NoError(t, err)
-	select {
-	case <-changed:
-	case <-time.After(2 * time.Second):
-		t.Fatal("the other coordinator was not woken within 2 s")
-	}
+	testenv.Within(t, 2*time.Second, func() bool {
+		select {
+		case <-changed:
+			return true
+		default:
+			return false
+		}
+	})
 	set, err := reader.Newest(t.Context())
 	require.NoError(t, err)
 	require.EqualValues(t, 1, set.Revision)

@@ -3,6 +3,7 @@
 package compat
 
 import (
+	"os/exec"
 	"strconv"
 	"testing"
 	"time"
@@ -24,7 +25,11 @@ func TestCorrectionsWithoutRedisCountBesideTheReleaseAndOutlastItsUpgrade(t *tes
 	nodes := []*server{c.node(t, current, "us-1", control), c.node(t, released, "us-2", control)}
 	awaitRevision(t, 1, nodes...)
 	c.redis["us"].Kill()
-	time.Sleep(time.Second) // a call on a connection that is just closing has no certain outcome
+	// A call on a connection that is just closing has no certain outcome.
+	require.EventuallyWithT(t, func(collect *assert.CollectT) {
+		status, _ := exec.CommandContext(t.Context(), current, "status", "--server", control.URL, "--token", c.Token).Output()
+		assert.Regexp(collect, `us-1 .* down\n.*us-2 .* down\n`, string(status))
+	}, time.Minute, 200*time.Millisecond)
 
 	acme := customer("plan", "acme")
 	for i := range 40 {

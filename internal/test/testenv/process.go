@@ -13,8 +13,12 @@ import (
 )
 
 // Group returns a group whose processes are killed when the test ends. Their output is logged if it failed.
+// They end before any tb.TempDir is removed, even one that the test makes later.
 func Group(tb testing.TB) *harness.Group {
 	tb.Helper()
+	// The first call registers the removal of all the test's folders, and cleanups run in reverse.
+	tb.TempDir()
+
 	g, err := harness.NewGroup()
 	require.NoError(tb, err)
 	tb.Cleanup(func() {

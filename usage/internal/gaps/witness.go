@@ -3,6 +3,7 @@ package gaps
 import (
 	"cmp"
 	"context"
+	"log/slog"
 	"slices"
 	"sync"
 	"time"
@@ -49,9 +50,15 @@ func (w *witness) look() []report.LiveNode {
 	}
 	w.watched.Until = now
 	for _, n := range live {
-		if n.Holding {
-			w.holding[nodeID{n.Region, n.Name}] = now
+		if !n.Holding {
+			continue
 		}
+
+		id := nodeID{n.Region, n.Name}
+		if _, known := w.holding[id]; !known {
+			slog.Info("a node holds usage that Redis may lack", "region", n.Region, "node", n.Name)
+		}
+		w.holding[id] = now
 	}
 	return live
 }
