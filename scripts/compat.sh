@@ -1,6 +1,7 @@
 #!/usr/bin/env bash
 # compat.sh COMMIT... [go test flags]: fails if the working tree breaks users of those releases.
 # docs/testing.md lists the checks. Each one runs even if an earlier one failed.
+# MIXED=ends runs mixed clusters only for the first and the last two releases.
 set -euo pipefail
 cd "$(dirname "$0")/.."
 . scripts/need.sh
@@ -11,6 +12,7 @@ while [[ $# -gt 0 && $1 != -* ]]; do
 	shift
 done
 [ ${#releases[@]} -gt 0 ] || { echo "usage: compat.sh COMMIT... [go test flags]" >&2 && exit 2; }
+[[ ${MIXED:=all} =~ ^(all|ends)$ ]] || { echo "compat: MIXED must be all or ends" >&2 && exit 2; }
 need protoc protobuf-compiler libprotobuf-dev
 need_backends
 
@@ -55,7 +57,14 @@ binaries() {
 	[ "$schema" -lt 16 ] || tags+=,homes
 	[ "$schema" -lt 22 ] || tags+=,networks
 	[ "$schema" -lt 29 ] || tags+=,lockouts
-	CI=true go test -tags $tags -vet=off -parallel 4 -count=1 ./internal/test/compat "$@" \
+	[ ! -e "$source/regional/quota_lease.go" ] || tags+=,leases
+
+	# Flags, routes and stored data are checked for every release.
+	local tests=.
+	if [[ $MIXED == ends && $i -gt 0 && $i -lt $((${#releases[@]} - 2)) ]]; then
+		tests='^TestReleased|Survive(An)?Upgrade'
+	fi
+	CI=true go test -run "$tests" -tags $tags -vet=off -parallel 4 -count=1 ./internal/test/compat "$@" \
 		-args -released "$tmp/weir-$release" -schema "$schema" -current "$PWD/bin/test/weir"
 }
 

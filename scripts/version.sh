@@ -1,6 +1,7 @@
 #!/usr/bin/env bash
 # version.sh VERSION sets a release's version in the changelog, the clients, the chart and the manual.
 # version.sh VERSION COMMIT also records the released commit, which make compat protects from then on.
+# The clients and the chart then get the next version, as a pre-release.
 set -euo pipefail
 cd "$(dirname "$0")/.."
 
@@ -17,16 +18,19 @@ read -r _ latest recorded < <(grep -m 1 '^## [0-9]' CHANGELOG.md)
 printf '%s\n' "$latest" "$version" | sort -C -V || refuse "VERSION $version is older than $latest; choose a later one"
 [[ $version != "$latest" || -z $recorded ]] || refuse "VERSION $version is already released $recorded; choose a later one"
 [[ $version == "$latest" || -n $recorded ]] || refuse "$latest has no commit yet; first run scripts/version.sh $latest COMMIT"
+packages=$version
 if [ $# = 2 ]; then
+	IFS=. read -r major minor _ <<<"$version"
+	packages=$major.$((minor + 1)).0-dev
 	commit=$(git rev-parse --quiet --verify "$2^{commit}") || refuse "COMMIT $2 is not in this checkout; name a hash or a tag"
 fi
 
 [ "$version" = "$latest" ] || edit CHANGELOG.md "s/^## Unreleased$/&\\"$'\n\\\n'"## $version/"
-edit clients/python/pyproject.toml "s/^version = .*/version = \"$version\"/"
+edit clients/python/pyproject.toml "s/^version = .*/version = \"$packages\"/"
 for file in clients/typescript/package{,-lock}.json; do
-	edit "$file" "1,/\"node_modules\//s/(\"version\": )\".*\"/\1\"$version\"/"
+	edit "$file" "1,/\"node_modules\//s/(\"version\": )\".*\"/\1\"$packages\"/"
 done
-edit deploy/helm/weir/Chart.yaml "s/^version: .*/version: $version/"
+edit deploy/helm/weir/Chart.yaml "s/^version: .*/version: $packages/"
 edit docs/upgrades.md "s/(data from 0\.1\.0 to )[0-9.]+/\1$version/"
 
 if [ $# = 2 ]; then

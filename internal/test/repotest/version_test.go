@@ -39,8 +39,21 @@ func filesByVersion(t *testing.T, checkout string) map[string][]string {
 }
 
 // A client or chart that is installed from git has the version in its source.
-func TestEveryFileHasTheVersionOfTheLastRelease(t *testing.T) {
-	assert.Len(t, filesByVersion(t, root), 1)
+func TestPackagesNeverHaveTheVersionOfAnEarlierCommit(t *testing.T) {
+	heading := regexp.MustCompile(`\n## (\d\S+)(.*)`).FindStringSubmatch(string(guide.Read(t, root+"/CHANGELOG.md")))
+	release := heading[1]
+	files := filesByVersion(t, root)
+	if heading[2] == "" { // this commit is the release
+		assert.Len(t, files, 1)
+		return
+	}
+
+	assert.ElementsMatch(t, []string{"CHANGELOG.md", "docs/upgrades.md"}, files[release])
+	delete(files, release)
+	require.Len(t, files, 1)
+	for next := range files {
+		assert.Regexp(t, `-dev$`, next)
+	}
 }
 
 func TestOneScriptSetsTheVersion(t *testing.T) {
@@ -65,6 +78,7 @@ func TestOneScriptSetsTheVersion(t *testing.T) {
 		scripts/version.sh 90.10.0
 		git rev-parse HEAD`, args...)
 	require.NoError(t, err)
+	assert.Len(t, filesByVersion(t, dir), 1)
 
 	for arguments, problem := range map[string]string{
 		"v91.0.0": "such as 1.2.3", "90.9.1": "older than 90.10.0", "91.0.0": "has no commit yet", "90.10.0 typo": "COMMIT typo",
@@ -76,7 +90,7 @@ func TestOneScriptSetsTheVersion(t *testing.T) {
 	changes, err := shell("scripts/version.sh 90.10.0 HEAD; git diff --shortstat")
 	require.NoError(t, err)
 	assert.Equal(t, "7 files changed, 9 insertions(+), 7 deletions(-)", changes, "dependencies keep their versions")
-	assert.Len(t, filesByVersion(t, dir), 1)
+	assert.Len(t, filesByVersion(t, dir)["90.11.0-dev"], 5)
 	assert.Contains(t, guide.Read(t, dir+"/CHANGELOG.md"), "## Unreleased\n\n## 90.10.0 (commit "+commit[:7]+")\n\n- News")
 	assert.Regexp(t, `\nRELEASED := .* `+commit+`\n`, guide.Read(t, dir+"/Makefile"))
 
