@@ -192,7 +192,8 @@ func TestInteropSinglePageApp(t *testing.T) {
 
 	allowed, refused := listed.report(t), unlisted.report(t)
 	answers := func(total string) string {
-		const first, second = `"free";r=1;t=\d+, "free-monthly";r=999;t=\d+`, `"free";r=0;t=\d+, "free-monthly";r=998;t=\d+`
+		const first = `"free";r=1;t=\d+, "address";r=\d+;t=\d+, "free-monthly";r=999;t=\d+`
+		const second = `"free";r=0;t=\d+, "address";r=\d+;t=\d+, "free-monthly";r=998;t=\d+`
 		return `^200 ` + first + `  ` + total + `\|200 ` + second + `  ` + total + `\|429 ` + second + ` \d+ RATE_LIMITED$`
 	}
 	for _, name := range names {

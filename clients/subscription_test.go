@@ -24,12 +24,13 @@ func TestInteropTrialsAndCaps(t *testing.T) {
 	}
 	for framework, l := range map[string]language{"FastAPI": python, "Express": typescript} {
 		t.Run(framework, func(t *testing.T) {
+			apply(t, s.page)
 			apply(t, page)
 			address := s.serveExample(t, l, page.Blocks(t, l.fence)[0])
 			page.Section(t, "Try it").Replace("localhost:8000", address, "initech", framework).Run(t)
 			s.testEnforcement(t, address, framework+"-2")
 			s.testInvoice(t, address, framework+"-hard", 1000, 0)
-			apply(t, page.Replace("limit: 1000 }", "limit: 1000, soft: true }"))
+			apply(t, s.page.Replace("limit: 1000,", "limit: 1000, soft: true,"))
 			s.testInvoice(t, address, framework+"-soft", 50_000, 49_000)
 		})
 	}
@@ -49,7 +50,7 @@ func (s shop) testEnforcement(t *testing.T, address, customer string) {
 	await("PUT", "/account/cap?calls=3", "204")
 	await("GET", "/api/reports", `429.*"business";q=3;`)
 	await("PUT", "/account/cap", "204")
-	await("GET", "/api/reports", `200.*"business";q=100000;`)
+	await("GET", "/api/reports", `200.*"business";q=1000000;`)
 	run(t, s.cluster.Command(t.Context(), "customer", "set", customer, "plan=closed", "--at", "1s"))
 	await("GET", "/api/reports", `429.*"closed";q=0;`)
 	await("GET", "/account", `200.*"plan":"closed"`)

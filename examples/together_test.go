@@ -2,6 +2,9 @@ package examples_test
 
 import (
 	"fmt"
+	"maps"
+	"net/url"
+	"slices"
 	"strings"
 	"testing"
 
@@ -15,33 +18,80 @@ import (
 	"github.com/weirhq/weir/regional"
 )
 
-// A login passes the gateway, and then the app checks it. Neither check may count as a stranger's.
-func TestThePoliciesOfTwoGuidesWorkTogether(t *testing.T) {
-	plans := guide.Read(t, "../docs/guides/one-machine.md").Section(t, "Add plans and customers").Blocks(t, "yaml")[0]
-	login := guide.Read(t, "../docs/guides/protect-a-login.md").Section(t, "Policies").Blocks(t, "yaml")[0]
-	stuffing := guide.Read(t, "../docs/guides/stop-an-abuser.md").Blocks(t, "yaml")
-	policies, err := quota.Parse([]byte(strings.Join(append(stuffing, plans, login), "\n---\n")))
-	require.NoError(t, err)
-	limiter := embedded.New(regional.NewMemory(), policies, nil)
+// allPolicies returns those of every guide. An id must mean the same on each page, since applying
+// a file replaces the policies with its ids.
+func allPolicies(t *testing.T) []quota.Policy {
+	t.Helper()
+	byID := map[string]quota.Policy{}
+	for _, file := range guide.PolicyFiles(t, "../docs/guides") {
+		policies, err := quota.Parse([]byte(file.Text))
+		require.NoError(t, err, file.Guide)
+
+		for _, p := range policies {
+			if earlier, repeated := byID[p.ID]; repeated {
+				assert.Equal(t, earlier, p, "%s changes the policy %s", file.Guide, p.ID)
+			}
+			byID[p.ID] = p
+		}
+	}
+	return slices.Collect(maps.Values(byID))
+}
+
+func TestNoGuideLimitsTheRequestsOfAnother(t *testing.T) {
+	index := quota.NewIndex(quota.Set{Policies: allPolicies(t)}, nil)
+	const customer = "ip=192.0.2.1&route=GET /api/orders&apiKey=k&weir.known=true&customer=acme&plan="
+	for name, c := range map[string]struct{ request, policies string }{
+		"free":               {customer + "free", "address by-key free free-monthly"},
+		"pro":                {customer + "pro", "address by-key pro pro-monthly"},
+		"starter":            {customer + "starter", "address by-key starter"},
+		"business":           {customer + "business", "address business by-key"},
+		"team":               {customer + "team", "address by-key team-monthly"},
+		"flex":               {customer + "flex", "address by-key flex flex-credits"},
+		"trial":              {customer + "trial", "address by-key trial"},
+		"a mistyped plan":    {customer + "por", "address by-key other-plans"},
+		"a signed-in user":   {"ip=192.0.2.1&route=GET /profile&apiKey=session&user=anna", "address"},
+		"a report":           {"ip=192.0.2.1&route=GET /reports&apiKey=demo", "address reports"},
+		"a public page":      {"ip=192.0.2.1&route=GET /health&plan=free", "address"},
+		"a key in the proxy": {"ip=192.0.2.1&route=GET /orders&apiKey=k&plan=pro", "address pro-key pro-key-monthly"},
+		"a login in the app": {"ip=192.0.2.1&action=login&username=anna", "address login login-account login-address login-network login-site"},
+		"a model":            {"ip=192.0.2.1&route=POST /v1/responses&apiKey=k", "address parallel requests spend tokens"},
+		"a job":              {"job=chat&tenant=acme", "chat"},
+		"an outside call":    {"host=api.example.com", "supplier-requests supplier-tokens"},
+	} {
+		t.Run(name, func(t *testing.T) {
+			values, err := url.ParseQuery(c.request)
+			require.NoError(t, err)
+			attributes := map[string]string{}
+			for name := range values {
+				attributes[name] = values.Get(name)
+			}
+
+			var counted []string
+			for _, l := range index.Resolve(attributes) {
+				if l.MissingKey == "" || l.Policy.OnMissingKey != quota.MissingSkip {
+					counted = append(counted, l.Policy.ID)
+				}
+			}
+			assert.Equal(t, c.policies, strings.Join(counted, " "))
+		})
+	}
+}
+
+// A login passes the gateway, and then the app checks it.
+func TestALoginHasFiveAttemptsBesideAllGuides(t *testing.T) {
+	limiter := embedded.New(regional.NewMemory(), allPolicies(t), nil)
 	defer limiter.Close()
 	passes := func(attributes map[string]string) bool {
-		attributes["ip"] = "192.0.2.1"
 		answer, err := limiter.Check(t.Context(), &weirv1.CheckRequest{Attributes: attributes})
 		require.NoError(t, err)
 		return answer.GetAllowed()
 	}
-	for attempt := range 6 {
-		assert.True(t, passes(map[string]string{"route": "POST /login"}))
-		assert.Equal(t, attempt < 5, passes(map[string]string{"action": "login", "username": "anna"}))
-	}
-	assert.True(t, passes(map[string]string{"route": "GET /items"}))
-	assert.False(t, passes(map[string]string{"route": "GET /items"}))
 
-	// The Python and Node.js apps send the client's whole IPv6 address.
 	for attempt := range 6 {
-		attributes := map[string]string{"action": "login", "username": "ben", "ip": fmt.Sprint("2001:db8::", attempt)}
-		answer, err := limiter.Check(t.Context(), &weirv1.CheckRequest{Attributes: attributes})
-		require.NoError(t, err)
-		assert.Equal(t, attempt < 5, answer.GetAllowed())
+		assert.True(t, passes(map[string]string{"ip": "192.0.2.1", "route": "POST /login", "plan": "free"}))
+		assert.Equal(t, attempt < 5, passes(map[string]string{"ip": "192.0.2.1", "action": "login", "username": "anna"}))
+
+		// The Python and Node.js apps send the client's whole IPv6 address.
+		assert.Equal(t, attempt < 5, passes(map[string]string{"ip": fmt.Sprint("2001:db8::", attempt), "action": "login", "username": "ben"}))
 	}
 }

@@ -201,8 +201,8 @@ func (g envoyGuide) chargeAfterwards(t *testing.T) {
 
 	// The reports follow the responses. The second empties the bucket, and then adds the debt.
 	require.EventuallyWithT(t, func(c *assert.CollectT) {
-		r := p.post(t, "/", key)
-		require.Contains(c, r.body, `"policy":"tokens"`)
+		r := p.post(t, "/events?pause=1ms&tokens=0", key)
+		require.Contains(c, r.body, `"policy":"event-tokens"`)
 		wait, err := time.ParseDuration(r.header.Get("Retry-After") + "s")
 		require.NoError(c, err)
 		assert.Equal(c, 12*time.Minute, wait.Round(time.Minute))

@@ -60,7 +60,7 @@ GOGC=400 GOBIN=$PWD/bin/test go install -buildvcs=false -ldflags=-s ./cmd/weir .
 
 others=$(go list -e ./... | grep -vxF "$(go list -e "${simulations[@]}")")
 # The slowest packages start first, so that none runs alone at the end.
-real_time=(./internal/app ./cmd/weir ./gateway ./usage ./lua ./migrations ./regional/internal/storetest $others)
+real_time=(./internal/app ./cmd/weir ./gateway ./internal/test/month ./usage ./lua ./migrations ./regional/internal/storetest $others)
 chart=(-C deploy/helm "${flags[@]}" ./...)
 runs=("${server_flags[@]}" -p $at_once "${real_time[@]}" --and "${chart[@]}")
 

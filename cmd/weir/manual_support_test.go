@@ -61,6 +61,6 @@ func runProxyTopUp(t *testing.T, dev *devProcess) {
 	dev.awaitNodes(t)
 	dev.awaitStatus(t, http.StatusTooManyRequests, 1, "pro", "key-of-acme")
 	dev.awaitStatus(t, http.StatusTooManyRequests, 3, "pro", "key-of-acme")
-	require.Contains(t, inCheckout(t, "weir grant pro-monthly --api-key key-of-acme --amount 50000 --id order-1042", dev.env...), "granted 50000 pro-monthly")
+	require.Contains(t, inCheckout(t, "weir grant pro-key-monthly --api-key key-of-acme --amount 50000 --id order-1042", dev.env...), "granted 50000 pro-key-monthly")
 	dev.awaitStatus(t, http.StatusOK, 3, "pro", "key-of-acme")
 }

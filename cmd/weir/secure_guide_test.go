@@ -22,12 +22,12 @@ func TestSecureAClusterGuide(t *testing.T) {
 	page := guide.Read(t, "../../docs/guides/secure-a-cluster.md").Replace(
 		"127.0.0.1:8080", coordinator, "127.0.0.1:8081", node, "127.0.0.1:9081", testenv.Address(t),
 		"127.0.0.1:7946", testenv.Address(t), "127.0.0.1:7947", testenv.Address(t), "127.0.0.1:6379", miniredis.RunT(t).Addr(),
-		"postgres://weir@localhost/weir", testenv.Postgres(t), "50ms", "5s", "\n...      ", "\n...",
+		"postgres://weir@localhost/weir", testenv.Postgres(t), "\n...      ", "\n...",
 	)
 	// Every shell reads this file first.
 	profile := filepath.Join(dir, "profile")
 	env := "BASH_ENV=" + profile
-	require.NoError(t, os.WriteFile(profile, fmt.Appendf(nil, "cd %q\nPATH=%q:$PATH\n%s",
+	require.NoError(t, os.WriteFile(profile, fmt.Appendf(nil, "cd %q\nexport WEIR_STORE_DEADLINE=5s\nPATH=%q:$PATH\n%s",
 		dir, guide.Build(t, "cmd/weir"), page.Section(t, "Create tokens").Blocks(t, "sh")[0]), 0o600))
 	shell := func(script string) *exec.Cmd {
 		cmd := exec.CommandContext(t.Context(), "bash", "-ec", script)
@@ -45,7 +45,7 @@ func TestSecureAClusterGuide(t *testing.T) {
 	guide.Serve(t, shell("exec "+servers[1]), node)
 	page.Section(t, "Create tokens").Run(t, env)
 	// A reader types more slowly than a change travels to the node.
-	const explain = "weir explain tenant=acme --server $NODE --token-file gateway.token"
+	const explain = "weir explain probe=1 --server $NODE --token-file gateway.token"
 	await(explain + " | grep 'source: store'")
 	const revoke = "revoke gateway --token-file admin.token"
 	page.Section(t, "Check the protection").Replace(revoke, revoke+"; while [ $SECONDS -lt 60 ] && "+explain+" &>/dev/null; do :; done").Run(t, env)

@@ -39,7 +39,7 @@ func TestSupportGuides(t *testing.T) {
 	// The plans and each guide add a revision.
 	rollout := m.openGuide(t, "roll-out-a-limit", "searches.yaml").Replace("rollback 2", "rollback 4")
 	abuser := m.openGuide(t, "stop-an-abuser", "stuffing.yaml")
-	ticket := m.openGuide(t, "answer-a-ticket", "reports.yaml")
+	ticket := m.openGuide(t, "answer-a-ticket", "uploads.yaml")
 	follow := func(page guide.Page, sections ...string) {
 		for _, heading := range sections {
 			page.Section(t, heading).Run(t, m.shell...)
@@ -51,17 +51,17 @@ func TestSupportGuides(t *testing.T) {
 	setUp, traffic, found := strings.Cut(string(ticket.Section(t, "Set up the example")), "$ sleep 1; ")
 	require.True(t, found)
 	guide.Page(setUp+"```").Run(t, m.shell...)
-	m.awaitOutput(t, "weir explain customer=initech action=report", "reports-monthly +allowed", "pro-monthly +allowed")
+	m.awaitOutput(t, "weir explain customer=initech action=upload", "uploads-monthly +allowed", "pro-monthly +allowed")
 	guide.Page("```console\n$ "+traffic).Run(t, m.shell...)
 	follow(rollout, "Let it run")
 	follow(abuser, "Simulate an attack")
 	follow(ticket, "Find out why")
 
-	m.awaitOutput(t, "weir denials --since 1h", `searches \(shadow\) +limit`, "login-network +limit", "reports +limit")
+	m.awaitOutput(t, "weir denials --since 1h", `searches \(shadow\) +limit`, "login-network +limit", "uploads +limit")
 	follow(abuser, "Find the source", "Block it")
 	m.awaitOutput(t, "weir explain action=login ip=203.0.113.99", "is blocked until")
 	follow(ticket, "Look at earlier denials", "Lift a limit")
-	m.awaitOutput(t, "weir explain customer=initech action=report", "^allowed", "an override sets")
+	m.awaitOutput(t, "weir explain customer=initech action=upload", "^allowed", "an override sets")
 	follow(ticket, "Confirm it")
 	follow(rollout, "See whom it would deny", "Enforce it")
 	m.awaitOutput(t, "weir explain action=search customer=globex --cost 4", "^denied")

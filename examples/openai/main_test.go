@@ -73,7 +73,7 @@ func setupWithPrices(t *testing.T, text string, api http.HandlerFunc) fixture {
 
 // remaining returns what is left of each policy.
 func (f fixture) remaining() map[string]int64 {
-	attributes := map[string]string{"apiKey": headers.HashAPIKey("customer"), "model": "gpt-4o"}
+	attributes := map[string]string{"apiKey": headers.HashAPIKey("customer"), "model": "gpt-4o", "route": "POST /v1/responses"}
 	res, _ := f.node.Check(context.Background(), &weirv1.CheckRequest{Attributes: attributes, Look: true})
 	left := map[string]int64{}
 	for _, d := range res.GetDecisions() {

@@ -55,7 +55,7 @@ var layers = [][]string{
 
 	// Programs.
 	{"internal/app"},
-	{"cmd", "clients", "embedded", "examples", "bench", "internal/test/compat", "internal/test/lives"},
+	{"cmd", "clients", "embedded", "examples", "bench", "internal/test/compat", "internal/test/lives", "internal/test/month"},
 }
 
 // owners says where a dependency may be imported: elsewhere its types must not show.

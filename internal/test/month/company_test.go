@@ -1,0 +1,185 @@
+package month
+
+import (
+	"crypto/tls"
+	"crypto/x509"
+	"io"
+	"net/http"
+	"net/http/httptest"
+	"os/exec"
+	"path/filepath"
+	"regexp"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
+	"github.com/weirhq/weir/internal/test/harness"
+	"github.com/weirhq/weir/internal/test/testenv"
+	"github.com/weirhq/weir/internal/test/testenv/guide"
+	"github.com/weirhq/weir/middleware"
+)
+
+const root = "../../../"
+
+func TestMain(m *testing.M) { testenv.Main(m) }
+
+// company has Weir, an app, and nginx in front of it.
+type company struct {
+	t   *testing.T
+	app *app
+	// binary and env run the CLI as an admin.
+	binary string
+	env    []string
+
+	node, coordinator, frontend string
+}
+
+func openCompany(t *testing.T) *company {
+	t.Helper()
+	c := &company{t: t, node: testenv.Address(t), coordinator: testenv.Address(t)}
+	ca := testenv.NewCA(t)
+	c.startWeir(ca)
+	for _, file := range guide.PolicyFiles(t, root+"docs/guides") {
+		c.pipe(file.Text, "policy apply -f -")
+	}
+
+	c.startNginx(ca, c.startApp(ca))
+	return c
+}
+
+func (c *company) startWeir(ca *testenv.CA) {
+	t := c.t
+	database := testenv.Postgres(t)
+	redis := testenv.Redis(t)
+	c.binary = filepath.Join(guide.Build(t, "cmd/weir"), "weir")
+	cert, key := ca.Issue(t, time.Now().AddDate(0, 3, 0), "weir.internal")
+
+	group := testenv.Group(t)
+	serve, err := group.Start(harness.Program{Name: "weir", Dir: group.Dir, Args: []string{
+		c.binary, "serve", "--postgres", database, "--redis", redis.Addr, "--snapshot", "snapshot.json", "--store-deadline", "5s",
+		"--auth", "required", "--tls-cert", cert, "--tls-key", key, "--tls-ca", ca.File,
+		"--listen", c.node, "--grpc", testenv.Address(t), "--gossip", testenv.Address(t),
+		"--coordinator-listen", c.coordinator, "--coordinator-gossip", testenv.Address(t),
+	}})
+	require.NoError(t, err)
+	require.NoError(t, serve.AwaitURL(t.Context(), "https://"+c.coordinator+"/readyz"))
+
+	log, err := serve.Log()
+	require.NoError(t, err)
+	c.env = []string{"WEIR_SERVER=https://" + c.coordinator, "WEIR_TLS_CA=" + ca.File, regexp.MustCompile(`WEIR_TOKEN=weir_\w+`).FindString(log)}
+}
+
+// newToken returns a token that the node knows.
+func (c *company) newToken(name, role string) string {
+	token, _ := c.weir("token create " + name + " --role " + role)
+	c.awaitNode("host=api.example.com --token "+token, "^allowed")
+	return token
+}
+
+func (c *company) startApp(ca *testenv.CA) (address string) {
+	t := c.t
+	roots := x509.NewCertPool()
+	require.True(t, roots.AppendCertsFromPEM([]byte(guide.Read(t, ca.File))))
+	client := &http.Client{Transport: &http.Transport{TLSClientConfig: &tls.Config{RootCAs: roots}}}
+	t.Cleanup(client.CloseIdleConnections)
+
+	token := c.newToken("app", "manager")
+	node, err := middleware.DialNodes(middleware.DialConfig{URLs: []string{"https://" + c.node}, Token: token, HTTPClient: client})
+	require.NoError(t, err)
+	manager, err := middleware.DialManager(middleware.DialConfig{URLs: []string{"https://" + c.coordinator}, Token: token, HTTPClient: client})
+	require.NoError(t, err)
+
+	c.app = &app{t: t, manager: manager, served: map[string]int64{}, settled: make(chan error, 1)}
+	server := httptest.NewServer(c.app.routes(patientNode{node}))
+	t.Cleanup(server.Close)
+	return server.Listener.Addr().String()
+}
+
+func (c *company) startNginx(ca *testenv.CA, app string) {
+	t := c.t
+	page := guide.Read(t, root+"docs/guides/reverse-proxies.md")
+	edits := page.Section(t, "TLS and tokens") + page.Section(t, "Leave the plan to the app")
+	config := edits.Patch(t, "nginx.conf", string(guide.Read(t, root+"deploy/gateways/nginx.conf")))
+
+	filled := strings.NewReplacer("/etc/weir/ca.pem", ca.File, "CALLER_TOKEN", c.newToken("nginx", "caller"), "weir:8081", c.node, "app:3000", app)
+	c.frontend = guide.Proxy(t, root+"deploy/gateways/nginx.conf", filled.Replace(guide.Patient.Replace(config)))
+}
+
+func (c *company) command(line string) *exec.Cmd {
+	cmd := exec.CommandContext(c.t.Context(), c.binary, strings.Fields(line)...)
+	cmd.Env = c.env
+	return cmd
+}
+
+// weir runs a command that must succeed.
+func (c *company) weir(line string) (output, warnings string) {
+	c.t.Helper()
+	return c.pipe("", line)
+}
+
+func (c *company) pipe(input, line string) (output, warnings string) {
+	c.t.Helper()
+	var stderr strings.Builder
+	cmd := c.command(line)
+	cmd.Stdin = strings.NewReader(input)
+	cmd.Stderr = &stderr
+
+	out, err := cmd.Output()
+	require.NoError(c.t, err, "weir %s\n%s%s", line, input, &stderr)
+	return strings.TrimSpace(string(out)), stderr.String()
+}
+
+// await repeats a command until its output matches, whatever its exit code.
+func (c *company) await(line, pattern string) {
+	c.t.Helper()
+	require.EventuallyWithT(c.t, func(t *assert.CollectT) {
+		out, _ := c.command(line).CombinedOutput()
+		assert.Regexp(t, "(?m)"+pattern, string(out))
+	}, 2*time.Minute, 300*time.Millisecond, "weir %s", line)
+}
+
+// awaitNode waits until a change has reached the node. It charges nothing.
+func (c *company) awaitNode(attributes, pattern string) {
+	c.t.Helper()
+	c.await("explain --server https://"+c.node+" "+attributes, pattern)
+}
+
+// open sends a request through nginx. Every response must name each of its limits once.
+func (c *company) open(path string, credential http.Header) *http.Response {
+	t := c.t
+	r, err := http.NewRequestWithContext(t.Context(), http.MethodPost, "http://"+c.frontend+path, http.NoBody)
+	require.NoError(t, err)
+	r.Header = credential
+	r.Close = true
+	response, err := http.DefaultClient.Do(r)
+	require.NoError(t, err)
+
+	names := regexp.MustCompile(`(^|, )"[\w-]+"`)
+	states := response.Header.Values("RateLimit")
+	policies := response.Header.Values("RateLimit-Policy")
+	require.Len(t, states, 1, path)
+	require.Len(t, policies, 1, path)
+	assert.Equal(t, names.FindAllString(policies[0], -1), names.FindAllString(states[0], -1))
+	assert.Equal(t, 1, strings.Count(states[0], `"address"`), states[0])
+	return response
+}
+
+func (c *company) call(path string, credential http.Header) (status int, body string) {
+	response := c.open(path, credential)
+	defer response.Body.Close()
+
+	text, err := io.ReadAll(response.Body)
+	require.NoError(c.t, err)
+	return response.StatusCode, string(text)
+}
+
+// page returns the body of a request that must succeed.
+func (c *company) page(path string, credential http.Header) string {
+	c.t.Helper()
+	status, body := c.call(path, credential)
+	require.Equal(c.t, http.StatusOK, status, "%s: %s", path, body)
+	return body
+}
