@@ -31,25 +31,10 @@ func (c *cli) settle() *cobra.Command {
 	cmd.Flags().StringToInt64Var(&r.Estimates, "estimates", nil, "costs that the check took by unit, for example tokens=2000")
 	cmd.Flags().StringToInt64Var(&r.Costs, "costs", nil, "true costs by unit, for example tokens=1250")
 	correctionFlags(cmd, &r.RequestId, &r.Receipt, &r.CheckedAtMs)
-	cmd.PreRunE = func(*cobra.Command, []string) error { return askForEstimates(r.GetReceipt(), cmd.Flags().Changed) }
 	cmd.Long = cmd.Short + `.
 
 It charges rate limits too. For usage from before Weir, see weir usage enter.`
 	return cmd
-}
-
-// askForEstimates refuses to settle a receipt by a default that contradicts it.
-func askForEstimates(text string, given func(flag string) bool) error {
-	charged := receipt.Shows(text, receipt.CostOne, receipt.CostSeveral)
-	switch {
-	case charged && given("cost") && !given("estimate"):
-		return errors.New("--estimate: is required, since a receipt holds no amounts; give the cost of the check, or 0 to add to it")
-	case charged && given("estimate") && !given("cost"):
-		return errors.New("--cost: is required; give the true cost, or 0 to return the whole estimate")
-	case given("costs") && !given("estimates") && receipt.Shows(text, receipt.CostInUnit):
-		return errors.New("--estimates: is required, since a receipt holds no amounts; give the costs of the check, for example tokens=2000")
-	}
-	return nil
 }
 
 // askForCosts refuses to refund a receipt by the default of 1, unless it shows that to be right.
