@@ -2,6 +2,9 @@ module github.com/weirhq/weir
 
 go 1.26.8
 
+// Some npm packages contain Go files.
+ignore node_modules
+
 require (
 	connectrpc.com/connect v1.21.1
 	github.com/KimMachineGun/automemlimit v1.0.2
