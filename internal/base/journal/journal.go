@@ -131,7 +131,8 @@ func Extend(file string, size int64, entries []byte) error {
 		return err
 	}
 
-	if err = f.Truncate(size); err == nil {
+	err = f.Truncate(size)
+	if err == nil {
 		_, err = f.WriteAt(entries, size)
 	}
 	if err != nil { // a part of the entries would only keep the disk full

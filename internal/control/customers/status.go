@@ -52,7 +52,8 @@ func (s *Store) Statuses(ctx context.Context, list []directory.Customer) ([]Stat
 	statuses := make([]Status, len(list))
 	for i := range list {
 		c, status := &list[i], &statuses[i]
-		status.Policies, status.Block = rules.coverage().of(c), blocks.of(c)
+		status.Policies = rules.coverage().of(c)
+		status.Block = blocks.of(c)
 		status.limited = rules.coverage().limits(status.Policies)
 		status.AtCap, err = s.atCap(ctx, c, status.Policies)
 		if err != nil {
