@@ -1,6 +1,7 @@
 package middleware
 
 import (
+	"context"
 	"crypto/tls"
 	"errors"
 	"fmt"
@@ -121,9 +122,23 @@ func (c DialConfig) clients() (checks, others *http.Client) {
 }
 
 func (c DialConfig) transport() *http.Transport {
-	transport := &http.Transport{MaxIdleConnsPerHost: maxIdleConnections, IdleConnTimeout: time.Minute, TLSClientConfig: c.TLS.Clone()}
+	var dialer net.Dialer
 	if len(c.URLs) > 1 {
-		transport.DialContext = (&net.Dialer{Timeout: connectTimeout}).DialContext
+		dialer.Timeout = connectTimeout
+	}
+	transport := &http.Transport{
+		MaxIdleConnsPerHost: maxIdleConnections, IdleConnTimeout: time.Minute,
+		DialContext: dialer.DialContext, TLSClientConfig: c.TLS.Clone(),
+		ForceAttemptHTTP2: c.TLS == nil && len(c.URLs) == 1, // as net/http does with its defaults
+	}
+
+	turns := handshakes{running: map[string]chan struct{}{}}
+	transport.DialTLSContext = func(ctx context.Context, network, address string) (net.Conn, error) {
+		conn, err := transport.DialContext(ctx, network, address)
+		if err != nil {
+			return nil, err
+		}
+		return turns.secure(ctx, conn, address, transport.TLSClientConfig)
 	}
 	return transport
 }

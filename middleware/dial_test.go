@@ -143,6 +143,20 @@ func TestDial(t *testing.T) {
 	require.NoError(t, err)
 	eventually(t, 429, client, "/")
 
+	for name, c := range map[string]middleware.DialConfig{
+		"an unknown CA": {URLs: []string{secure.URL}},
+		"another name":  {URLs: []string{strings.Replace(secure.URL, "127.0.0.1", "localhost", 1)}, TLS: trust},
+	} {
+		t.Run(name, func(t *testing.T) {
+			client, err := middleware.DialNodes(c)
+			require.NoError(t, err)
+			assert.EventuallyWithT(t, func(collect *assert.CollectT) {
+				_, err := client.Release(t.Context(), &weirv1.ReleaseRequest{})
+				assert.ErrorAs(collect, err, new(*tls.CertificateVerificationError))
+			}, time.Minute, time.Millisecond)
+		})
+	}
+
 	for cause, c := range map[string]middleware.DialConfig{
 		"URLs is empty":         {},
 		"URL 2: must be host":   {URLs: []string{address, "grpc://" + address}},

@@ -1,0 +1,128 @@
+package middleware
+
+import (
+	"context"
+	"crypto/tls"
+	"crypto/x509"
+	"net"
+	"net/http"
+	"net/http/httptest"
+	"sync"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"connectrpc.com/connect"
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
+	weirv1 "github.com/weirhq/weir/gen/weir/v1"
+	"github.com/weirhq/weir/gen/weir/v1/weirv1connect"
+	"github.com/weirhq/weir/internal/test/testenv"
+	"github.com/weirhq/weir/internal/test/testenv/simtime"
+)
+
+// oneCoreNode admits 30 checks. A handshake takes ten times the CPU of a check.
+type oneCoreNode struct {
+	weirv1connect.UnimplementedLimiterServiceHandler
+	core   chan struct{}
+	checks atomic.Int64
+}
+
+func (n *oneCoreNode) compute(timeSlices int) {
+	for range timeSlices {
+		n.core <- struct{}{}
+		time.Sleep(300 * time.Microsecond)
+		<-n.core
+	}
+}
+
+func (n *oneCoreNode) Check(ctx context.Context, _ *weirv1.CheckRequest) (*weirv1.CheckResponse, error) {
+	if call, _ := connect.CallInfoForHandlerContext(ctx); call.RequestHeader().Get("Authorization") != "Bearer secret" {
+		return nil, connect.NewError(connect.CodeUnauthenticated, nil)
+	}
+
+	n.compute(1)
+	return &weirv1.CheckResponse{Allowed: new(n.checks.Add(1) <= 30)}, nil
+}
+
+// pipeListener accepts the connections that are sent to it.
+type pipeListener chan net.Conn
+
+func (l pipeListener) Accept() (net.Conn, error) {
+	if conn, open := <-l; open {
+		return conn, nil
+	}
+	return nil, net.ErrClosed
+}
+
+func (l pipeListener) Close() error {
+	close(l)
+	return nil
+}
+
+func (pipeListener) Addr() net.Addr { return &net.TCPAddr{} }
+
+// dialOneCore reaches a oneCoreNode in memory, with TLS and a token. Its first connections hang.
+func dialOneCore(t *testing.T, hanging int64) Node {
+	t.Helper()
+	certificate, err := tls.LoadX509KeyPair(testenv.NewCA(t).Issue(t, time.Now().Add(time.Hour)))
+	require.NoError(t, err)
+	node := &oneCoreNode{core: make(chan struct{}, 1)}
+	_, service := weirv1connect.NewLimiterServiceHandler(node)
+	listener := make(pipeListener)
+	server := http.Server{Handler: service, TLSConfig: &tls.Config{
+		SessionTicketsDisabled: true, // a pipe has no buffer for them
+		GetCertificate: func(*tls.ClientHelloInfo) (*tls.Certificate, error) {
+			node.compute(10)
+			return &certificate, nil
+		},
+	}}
+	go func() { _ = server.ServeTLS(listener, "", "") }()
+	t.Cleanup(func() {
+		time.Sleep(2 * time.Minute) // all connections time out
+		_ = server.Close()
+	})
+
+	config := DialConfig{URLs: []string{"localhost"}, Token: "secret", TLS: &tls.Config{RootCAs: x509.NewCertPool()}}
+	config.TLS.RootCAs.AddCert(certificate.Leaf)
+	transport := config.transport()
+	var dials atomic.Int64
+	transport.DialContext = func(context.Context, string, string) (net.Conn, error) {
+		near, far := net.Pipe()
+		if dials.Add(1) > hanging {
+			listener <- far
+		}
+		return near, nil
+	}
+
+	p, err := config.newPool()
+	require.NoError(t, err)
+	p.checks = &http.Client{Transport: transport}
+	p.others = p.checks
+	return weirv1connect.NewLimiterServiceClient(p, placeholderURL)
+}
+
+func TestAFloodOnNewTLSConnectionsDoesNotPass(t *testing.T) {
+	for name, hanging := range map[string]int64{"a healthy node": 0, "the first handshakes hang": maxHandshakes} {
+		t.Run(name, func(t *testing.T) {
+			simtime.Test(t, func(t *testing.T) {
+				var served atomic.Int64
+				l := New(Config{Node: dialOneCore(t, hanging)})
+				h := l.HTTP(http.HandlerFunc(func(http.ResponseWriter, *http.Request) { served.Add(1) }))
+
+				var flood sync.WaitGroup
+				for range 500 {
+					flood.Go(func() {
+						h.ServeHTTP(httptest.NewRecorder(), httptest.NewRequestWithContext(t.Context(), http.MethodGet, "/", nil))
+					})
+					time.Sleep(time.Microsecond)
+				}
+				flood.Wait()
+
+				assert.EqualValues(t, 30, served.Load())
+				assert.Zero(t, l.Stats())
+			})
+		})
+	}
+}
