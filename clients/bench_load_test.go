@@ -56,6 +56,18 @@ func openConnections(tb testing.TB, app string, count, addresses int) []connecti
 	return connections
 }
 
+// unusedConnections returns connections that have caused no check yet.
+func unusedConnections(tb testing.TB, app string, count int) []connection {
+	tb.Helper()
+	connections := make([]connection, count)
+	for i := range connections {
+		var err error
+		connections[i], err = dialApp(tb, app, net.IPv4(127, 0, 0, 1))
+		require.NoError(tb, err)
+	}
+	return connections
+}
+
 type reply struct {
 	// served says that the request reached the handler, and decided that a node answered its check.
 	served, decided bool

@@ -75,22 +75,25 @@ func (l language) onPlainNode(t *testing.T, weir string, page guide.Page) guide.
 // secured is a guide on two nodes that need TLS and credentials.
 type secured struct {
 	language
-	page  guide.Page
-	nodes []*harness.Server
-	env   []string
+	securedRegion
+	page guide.Page
 }
 
+// in points the guide's production client at a region of two nodes.
+func (l language) in(t *testing.T, r securedRegion) *secured {
+	t.Helper()
+	page := l.guide(t).Replace("https://weir-1:8081", r.nodes[0].URL, "https://weir-2:8081", r.nodes[1].URL,
+		"client.pem", r.cert, "client.key", r.key, "ca.pem", r.ca)
+	return &secured{l, r, page}
+}
+
+// onSecuredNodes starts a region for the guide, and lets its client wait for a busy machine.
 func (l language) onSecuredNodes(t *testing.T, weir string) *secured {
 	t.Helper()
-	ca, tokens := testenv.NewCA(t), filepath.Join(t.TempDir(), "tokens")
-	cert, key := ca.Issue(t, time.Now().AddDate(0, 6, 0))
-	require.NoError(t, os.WriteFile(tokens, []byte("app caller "+token+"\n"), 0o600))
 	policies := l.guide(t).Blocks(t, "yaml")[0] + "  - { <<: *common, id: by-address, match: { route: /ip, ip: 127.0.0.1 }, limit: 1/day }"
-	nodes := startNodes(t, &harness.Cluster{Binary: weir, TLS: true, Env: []string{harness.SecretEnv}}, 2, policies,
-		"--auth", "required", "--static-tokens", tokens, "--tls-cert", cert, "--tls-key", key, "--tls-ca", ca.File, "--tls-client-auth", "optional")
-	page := l.guide(t).Replace("https://weir-1:8081", nodes[0].URL, "https://weir-2:8081", nodes[1].URL, "timeout=0.8", "timeout=8",
-		"timeoutMs: 800", "timeoutMs: 8000", "client.pem", cert, "client.key", key, "ca.pem", ca.File)
-	return &secured{l, page, nodes, []string{"WEIR_TOKEN=" + token, "NODE_EXTRA_CA_CERTS=" + ca.File}}
+	s := l.in(t, startSecuredRegion(t, weir, 2, policies))
+	s.page = s.page.Replace("timeout=0.8", "timeout=8", "timeoutMs: 800", "timeoutMs: 8000")
+	return s
 }
 
 // withClient returns a section whose program uses the client of another section.

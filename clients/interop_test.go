@@ -66,12 +66,19 @@ func testNode(tb testing.TB) string {
 	return "WEIR_TEST_NODE=" + startNodes(tb, &harness.Cluster{Binary: buildWeir(tb)}, 1, policies)[0].URL
 }
 
+// securedTestNode is testNode with TLS and a token, for the floods.
+func securedTestNode(t *testing.T) (env []string) {
+	t.Helper()
+	r := startSecuredRegion(t, buildWeir(t), 1, string(guide.Read(t, workspace(t, "testdata/policies.yaml"))))
+	return []string{"WEIR_TEST_SECURED_NODE=" + r.nodes[0].URL, "WEIR_TEST_TOKEN=" + token, "WEIR_TEST_CA=" + r.ca}
+}
+
 func TestInteropClientSuites(t *testing.T) {
-	node := testNode(t)
+	env := append(securedTestNode(t), testNode(t))
 	for client, command := range map[string]string{"python": "pytest -q --tb=short", "typescript": "node --test --test-reporter=spec build/*.test.js"} {
 		t.Run(client, func(t *testing.T) {
 			t.Parallel()
-			t.Log(run(t, shell(t, workspace(t, client), command, node)))
+			t.Log(run(t, shell(t, workspace(t, client), command, env...)))
 		})
 	}
 }

@@ -4,12 +4,14 @@ package clients_test
 
 import (
 	"crypto/rand"
+	"fmt"
 	"io"
-	"net"
 	"net/http"
 	"net/http/httptest"
+	"net/netip"
 	"os"
 	"path/filepath"
+	"regexp"
 	"strconv"
 	"strings"
 	"syscall"
@@ -26,11 +28,11 @@ import (
 )
 
 // middlewareApp starts a process of an app, and returns its address.
-type middlewareApp func(t *testing.T, node *harness.Server) string
+type middlewareApp func(t *testing.T, region securedRegion) string
 
 // nodeJSApp is a file of testdata/node. It knows the node by a host name.
 func nodeJSApp(file string) middlewareApp {
-	return func(t *testing.T, node *harness.Server) string {
+	return func(t *testing.T, region securedRegion) string {
 		t.Helper()
 		dir := t.TempDir()
 		require.NoError(t, os.CopyFS(dir, os.DirFS("testdata/node")))
@@ -38,15 +40,16 @@ func nodeJSApp(file string) middlewareApp {
 		require.NoError(t, syscall.Mkfifo(filepath.Join(dir, "pipe"), 0o600))
 
 		port := strconv.Itoa(testenv.Port(t))
-		url := strings.Replace(node.URL, "127.0.0.1", "localhost", 1)
-		guide.Serve(t, shell(t, dir, "node "+file, "WEIR="+url, "PORT="+port, "PIPE=pipe"), "127.0.0.1:"+port)
+		url := strings.Replace(region.nodes[0].URL, "127.0.0.1", "localhost", 1)
+		env := append([]string{"WEIR=" + url, "PORT=" + port, "PIPE=pipe"}, region.env...)
+		guide.Serve(t, shell(t, dir, "node "+file, env...), "127.0.0.1:"+port)
 		return "127.0.0.1:" + port
 	}
 }
 
-func goApp(t *testing.T, node *harness.Server) string {
+func goApp(t *testing.T, region securedRegion) string {
 	t.Helper()
-	limiter := middleware.New(middleware.Config{Node: middleware.Dial(node.URL)})
+	limiter := middleware.New(middleware.Config{Node: region.dial(t)})
 	server := httptest.NewServer(limiter.HTTP(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		if r.URL.Path == "/slot/sized" {
 			w.Header().Set("Content-Length", "2")
@@ -61,25 +64,25 @@ func goApp(t *testing.T, node *harness.Server) string {
 }
 
 func TestInteropMiddlewareApps(t *testing.T) {
-	node := startNodes(t, &harness.Cluster{Binary: buildWeir(t)}, 1, `x-common: &common { key: apiKey, onStoreFailure: local }
+	region := startSecuredRegion(t, buildWeir(t), 1, `x-common: &common { key: apiKey, onStoreFailure: local }
 policies:
   - { <<: *common, id: slot, match: { route: /slot/* }, algorithm: concurrency, limit: 1 }
   - { <<: *common, id: ten, match: { route: /ten }, limit: 10/day }
-  - { <<: *common, id: bill, match: { route: /bill/* }, unit: calls, algorithm: quota, period: lifetime, limit: 1000 }`)[0]
+  - { <<: *common, id: bill, match: { route: /bill/* }, unit: calls, algorithm: quota, period: lifetime, limit: 1000 }`)
 
 	for name, app := range map[string]middlewareApp{"Express": nodeJSApp("express.mjs"), "Hono": nodeJSApp("hono.mjs"), "Go": goApp} {
-		t.Run(name+"/sequential caller", func(t *testing.T) { app.testSequentialCaller(t, node) })
-		t.Run(name+"/burst after an outage", func(t *testing.T) { app.testBurstAfterOutage(t, node) })
+		t.Run(name+"/sequential caller", func(t *testing.T) { app.testSequentialCaller(t, region) })
+		t.Run(name+"/burst after an outage", func(t *testing.T) { app.testBurstAfterOutage(t, region) })
 		if name != "Go" {
-			t.Run(name+"/full thread pool", func(t *testing.T) { app.testFullThreadPool(t, node) })
-			t.Run(name+"/broken stream", func(t *testing.T) { app.testBrokenStream(t, node) })
+			t.Run(name+"/full thread pool", func(t *testing.T) { app.testFullThreadPool(t, region) })
+			t.Run(name+"/broken stream", func(t *testing.T) { app.testBrokenStream(t, region) })
 		}
 	}
 }
 
-func (app middlewareApp) testSequentialCaller(t *testing.T, node *harness.Server) {
+func (app middlewareApp) testSequentialCaller(t *testing.T, region securedRegion) {
 	const releaseWait = 50 * time.Millisecond
-	processes := append(openConnections(t, app(t, node), 1, 1), openConnections(t, app(t, node), 1, 1)...)
+	processes := append(openConnections(t, app(t, region), 1, 1), openConnections(t, app(t, region), 1, 1)...)
 	for _, path := range []string{"/slot/plain", "/slot/stream", "/slot/sized"} {
 		key := rand.Text()
 		denied := 0
@@ -97,36 +100,48 @@ func (app middlewareApp) testSequentialCaller(t *testing.T, node *harness.Server
 	}
 }
 
-func (app middlewareApp) testBurstAfterOutage(t *testing.T, node *harness.Server) {
-	connections := openConnections(t, app(t, node), 100, 1)
+func (app middlewareApp) testBurstAfterOutage(t *testing.T, region securedRegion) {
+	connections := openConnections(t, app(t, region), 100, 1)
 	spend := load{path: "/ten", key: rand.Text()}
 	require.Equal(t, 10, spend.play(t, connections[:20]).served)
 
+	node := region.nodes[0]
 	node.Pause()
 	assert.Equal(t, 10, spend.play(t, connections[:10]).served, "these open the circuit breaker")
 	node.Resume()
-	time.Sleep(2 * time.Second)
+	require.NoError(t, node.AwaitReady(t.Context()))
+	time.Sleep(2 * time.Second) // the idle spell is the input: any call would end it
 
 	assert.Zero(t, spend.play(t, connections).served)
 }
 
-func (app middlewareApp) testFullThreadPool(t *testing.T, node *harness.Server) {
-	address := app(t, node)
+func (app middlewareApp) testFullThreadPool(t *testing.T, region securedRegion) {
+	others := peersOf(t, region.nodes[0])
+	address := app(t, region)
 	require.Regexp(t, "^200", curl(t, address+"/fill-pool"))
-	connections := make([]connection, 100)
-	for i := range connections {
-		var err error
-		connections[i], err = dialApp(t, address, net.IPv4(127, 0, 0, 1))
-		require.NoError(t, err)
-	}
+	connections := unusedConnections(t, address, 100)
 
 	assert.Equal(t, 10, load{path: "/ten", key: rand.Text()}.play(t, connections).served, "on a new client")
-	time.Sleep(5 * time.Second) // the connections to the node close
+	require.EventuallyWithT(t, func(c *assert.CollectT) {
+		assert.Subset(c, others, peersOf(c, region.nodes[0]))
+	}, time.Minute, 100*time.Millisecond, "the app closes its idle connections")
 	assert.Equal(t, 10, load{path: "/ten", key: rand.Text()}.play(t, connections).served, "on a new connection")
 }
 
-func (app middlewareApp) testBrokenStream(t *testing.T, node *harness.Server) {
-	address := app(t, node)
+// peersOf returns the local addresses of the established connections to a node.
+func peersOf(t require.TestingT, node *harness.Server) (peers []string) {
+	table, err := os.ReadFile("/proc/net/tcp")
+	require.NoError(t, err)
+
+	established := regexp.MustCompile(fmt.Sprintf(`(\S+) \w+:%04X 01 `, netip.MustParseAddrPort(node.Addr).Port()))
+	for _, row := range established.FindAllStringSubmatch(string(table), -1) {
+		peers = append(peers, row[1])
+	}
+	return peers
+}
+
+func (app middlewareApp) testBrokenStream(t *testing.T, region securedRegion) {
+	address := app(t, region)
 	key := rand.Text()
 	for _, c := range openConnections(t, address, 10, 1) {
 		c.get("/bill/broken", key)

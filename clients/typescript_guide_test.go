@@ -18,21 +18,20 @@ import (
 
 	"github.com/weirhq/weir/internal/test/harness"
 	"github.com/weirhq/weir/internal/test/testenv"
-	"github.com/weirhq/weir/internal/test/testenv/guide"
 )
 
-// floodableGuide returns the TypeScript guide for a new node. The client keeps its default timeout, which a flood would exceed.
-func floodableGuide(t *testing.T) guide.Page {
+// floodableGuide returns the TypeScript guide for a new region. The client keeps the guide's
+// timeout, which a flood would exceed.
+func floodableGuide(t *testing.T) *secured {
 	t.Helper()
-	page := typescript.guide(t)
-	node := startNodes(t, &harness.Cluster{Binary: buildWeir(t)}, 1, page.Blocks(t, "yaml")[0])[0]
-	return page.Replace("localhost:8081", node.Addr)
+	return typescript.in(t, startSecuredRegion(t, buildWeir(t), 2, typescript.guide(t).Blocks(t, "yaml")[0]))
 }
 
 func TestInteropAGuardHoldsUnderAFlood(t *testing.T) {
-	page := floodableGuide(t)
-	guard := "app.use((request, _, next) => { request.user = { id: 'anna' }; next(); });\n" + page.Section(t, "Guards and resolvers").Blocks(t, "js")[0]
-	_, app := typescript.serve(t, page.Section(t, "Express").Replace("app.use(rateLimit(weir));", guard, `"127.0.0.1")`, `"127.0.0.1").keepAliveTimeout = 600_000`))
+	s := floodableGuide(t)
+	guard := "app.use((request, _, next) => { request.user = { id: 'anna' }; next(); });\n" + s.page.Section(t, "Guards and resolvers").Blocks(t, "js")[0]
+	express := s.withClient(t, "Express", "In production")
+	_, app := s.serve(t, express.Replace("app.use(rateLimit(weir));", guard, `"127.0.0.1")`, `"127.0.0.1").keepAliveTimeout = 600_000`), s.env...)
 
 	assert.Equal(t, 30, load{path: "/search"}.play(t, openConnections(t, app, 2000, 1)).served)
 }
@@ -139,13 +138,13 @@ func (p npmProject) save(t *testing.T, name, code string) {
 	t.Cleanup(func() { _ = os.Remove(file) })
 }
 
-func (p npmProject) serveNext(t *testing.T) (app *harness.Process, address string) {
+func (p npmProject) serveNext(t *testing.T, env []string) (app *harness.Process, address string) {
 	t.Helper()
 	const offline = "NEXT_TELEMETRY_DISABLED=1"
 	run(t, shell(t, string(p), "node_modules/.bin/next build", offline))
 
 	port := strconv.Itoa(testenv.Port(t))
-	cmd := shell(t, string(p), "node_modules/.bin/next start --hostname 127.0.0.1 --keepAliveTimeout 600000 --port "+port, offline)
+	cmd := shell(t, string(p), "node_modules/.bin/next start --hostname 127.0.0.1 --keepAliveTimeout 600000 --port "+port, append(env, offline)...)
 	app, err := testenv.Group(t).Start(harness.Program{Name: "next", Args: cmd.Args, Env: cmd.Env, Dir: cmd.Dir})
 	require.NoError(t, err)
 	require.NoError(t, app.AwaitListener(t.Context(), "127.0.0.1:"+port))
@@ -154,8 +153,9 @@ func (p npmProject) serveNext(t *testing.T) (app *harness.Process, address strin
 
 func TestInteropNextAndJest(t *testing.T) {
 	project := newNPMProject(t)
-	page := floodableGuide(t)
-	proxy := page.Section(t, "Next.js").Blocks(t, "js")[0]
+	s := floodableGuide(t)
+	page := s.page
+	proxy := s.withClient(t, "Next.js", "In production").Blocks(t, "js")[0]
 
 	t.Run("Jest's defaults", func(t *testing.T) {
 		project.save(t, "limit.test.js", page.Section(t, "Test your app").Blocks(t, "js")[0])
@@ -164,14 +164,14 @@ func TestInteropNextAndJest(t *testing.T) {
 
 	t.Run("proxy.js holds", func(t *testing.T) {
 		project.save(t, "proxy.js", proxy)
-		_, address := project.serveNext(t)
+		_, address := project.serveNext(t, s.env)
 		assert.Equal(t, 2, load{path: "/reports", key: "flood"}.play(t, openConnections(t, address, 1000, 1)).served)
 		page.Section(t, "Try it").Replace("localhost:8000", address).Run(t)
 	})
 
 	t.Run("middleware.js warns", func(t *testing.T) {
 		project.save(t, "middleware.js", proxy)
-		app, address := project.serveNext(t)
+		app, address := project.serveNext(t, s.env)
 		assert.Regexp(t, "^200", curl(t, address+"/wide"))
 		log, err := app.Log()
 		require.NoError(t, err)

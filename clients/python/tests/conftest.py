@@ -1,6 +1,7 @@
 import asyncio
 import json
 import os
+import ssl
 import threading
 import time
 import uuid
@@ -91,6 +92,18 @@ other = pytest.fixture(_serve, name="other")
 def node() -> str:
     """A real node with the policies in testdata. `scripts/clients.sh test` starts it."""
     return os.environ["WEIR_TEST_NODE"]
+
+
+@pytest.fixture
+def secured_node() -> str:
+    """Another such node, which needs the client options in `credentials`."""
+    return os.environ["WEIR_TEST_SECURED_NODE"]
+
+
+@pytest.fixture
+def credentials() -> dict[str, object]:
+    tls = ssl.create_default_context(cafile=os.environ["WEIR_TEST_CA"])
+    return {"token": os.environ["WEIR_TEST_TOKEN"], "tls": tls}
 
 
 @pytest.fixture

@@ -1,4 +1,4 @@
-"""One small app of each framework, on real servers and a real node."""
+"""One small app of each framework, on real servers and a real node with TLS and tokens."""
 
 import os
 import resource
@@ -71,8 +71,8 @@ def apps(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Apps]:
 
 
 @pytest.fixture
-def client(node: str) -> Iterator[weir.Client]:
-    with weir.Client(node, timeout=PATIENT) as client:
+def client(secured_node: str, credentials: dict) -> Iterator[weir.Client]:
+    with weir.Client(secured_node, timeout=PATIENT, **credentials) as client:
         yield client
 
 

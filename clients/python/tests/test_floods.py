@@ -107,8 +107,8 @@ async def statuses(requests: list[asyncio.Task]) -> Counter:
     return Counter(await asyncio.wait_for(asyncio.gather(*requests), PATIENT))
 
 
-async def test_a_flood_is_held_to_its_limit(start: Start, node: str, user: str) -> None:
-    server = start(node, {"api": "chat", "user": user})
+async def test_a_flood_is_held_to_its_limit(start: Start, secured_node: str, credentials: dict, user: str) -> None:
+    server = start(secured_node, {"api": "chat", "user": user}, **credentials)
     assert await statuses(flood(server.get, 500)) == {200: 2, 429: 498}
 
 
@@ -207,12 +207,12 @@ async def test_a_second_mount_is_warned_of_once(start: Start, fake: FakeNode, ca
     assert (caplog.text.count("mounted twice"), len(fake.calls)) == (1, 8)
 
 
-async def test_busy_handlers_hold_up_no_dns_look_up(node: str, user: str) -> None:
+async def test_busy_handlers_hold_up_no_dns_look_up(secured_node: str, credentials: dict, user: str) -> None:
     loop = asyncio.get_running_loop()
     loop.set_default_executor(ThreadPoolExecutor(6))
     done = threading.Event()
     handlers = [loop.run_in_executor(None, done.wait) for _ in range(6)]
-    server = ASGI(node.replace("127.0.0.1", "localhost"), timeout=PATIENT)
+    server = ASGI(secured_node.replace("127.0.0.1", "localhost"), timeout=PATIENT, **credentials)
     server.mount(api="search", user=user)
     try:
         assert await statuses(flood(server.get, 100)) == {200: 30, 429: 70}

@@ -3,7 +3,7 @@
 import { open } from "node:fs";
 import { Weir } from "@weirhq/client";
 
-export const weir = new Weir(process.env.WEIR, { timeoutMs: 3000 });
+export const weir = new Weir(process.env.WEIR, { token: process.env.WEIR_TOKEN, timeoutMs: 3000 });
 
 /** The recipe that bills no server errors. */
 export const billing = { costs: () => ({ calls: 1 }), refund: (_, status) => (status >= 500 ? "units" : undefined) };

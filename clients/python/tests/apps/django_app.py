@@ -56,7 +56,7 @@ settings.configure(
     MIDDLEWARE=["weir.django.RateLimitMiddleware", "weir.django.LockoutMiddleware"],
     AUTHENTICATION_BACKENDS=["weir.django.LockoutBackend", "django_app.Passwords"],
     WEIR={
-        "CLIENT": weir.Client(shared.NODE, timeout=shared.TIMEOUT),
+        "CLIENT": weir.Client(shared.NODE, token=shared.TOKEN, tls=shared.TLS, timeout=shared.TIMEOUT),
         "ATTRIBUTES": lambda request: {"api": request.path.split("/")[1], "user": request.headers["X-User"]},
         "COSTS": lambda request: shared.costs(request.path.split("/")[1]),
         "REFUND": "shared.refund",

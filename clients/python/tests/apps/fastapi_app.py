@@ -32,5 +32,5 @@ async def answer(api: str, kind: str, background: BackgroundTasks) -> Response:
 
 
 app = FastAPI()
-install(app, weir.AsyncClient(shared.NODE, timeout=shared.TIMEOUT))
+install(app, weir.AsyncClient(shared.NODE, token=shared.TOKEN, tls=shared.TLS, timeout=shared.TIMEOUT))
 app.include_router(router)

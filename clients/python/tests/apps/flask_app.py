@@ -6,7 +6,7 @@ import weir
 app = Flask(__name__)
 app.wsgi_app = weir.WSGIMiddleware(
     app.wsgi_app,
-    weir.Client(shared.NODE, timeout=shared.TIMEOUT),
+    weir.Client(shared.NODE, token=shared.TOKEN, tls=shared.TLS, timeout=shared.TIMEOUT),
     attributes=lambda environ: {"api": environ["PATH_INFO"].split("/")[1], "user": environ["HTTP_X_USER"]},
     costs=lambda environ: shared.costs(environ["PATH_INFO"].split("/")[1]),
     refund=shared.refund,

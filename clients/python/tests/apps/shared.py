@@ -1,11 +1,14 @@
 """What the apps of test_apps.py have in common. Each serves /API/KIND: the policies to match, and the response."""
 
 import os
+import ssl
 from collections.abc import Iterator
 
 from weir import Portion, _progress
 
-NODE = os.environ["WEIR_TEST_NODE"]
+NODE = os.environ["WEIR_TEST_SECURED_NODE"]
+TOKEN = os.environ["WEIR_TEST_TOKEN"]
+TLS = ssl.create_default_context(cafile=os.environ["WEIR_TEST_CA"])
 TIMEOUT = 30
 _progress.HOLD_BACK = TIMEOUT  # a busy machine may need longer; test_middleware.py tests the bound
 
