@@ -62,7 +62,8 @@ type Config struct {
 
 // With returns the config with the services of a coordinator's stores.
 func (c Config) With(s *control.Stores) Config {
-	c.Policies, c.Usage = services.Policies{Editor: s.Policies}, services.Usage{Ledger: s.Ledger, Plans: s.Plans, Names: s.Names, Customers: s.Customers}
+	c.Policies = services.Policies{Editor: s.Policies}
+	c.Usage = services.Usage{Ledger: s.Ledger, Plans: s.Plans, Names: s.Names, Customers: s.Customers}
 	c.Fleet, c.Regions, c.Shares = s.Topology.Fleet, services.Regions{Topology: s.Topology}, s.Topology.LastState
 	c.Customers, c.Blocks, c.Denials = services.Customers{Store: s.Customers}, services.Blocks{Editor: s.Blocks}, services.Denials{History: s.Denials}
 	c.App = services.App{Store: s.Customers}
