@@ -74,8 +74,13 @@ func (c *indexCache) currentLocked(ctx context.Context, policies *policystore.St
 		return nil, err
 	}
 	if c.index == nil || c.index.Set().Revision != set.Revision || time.Since(c.built) > indexLifetime {
-		c.index, c.built, c.overrides, c.schedules = quota.NewIndex(set, nil), time.Now(), 0, 0
-		c.index.UseCalendars(func(string) *quota.Schedule { return c.calendar.Load() })
+		index := quota.NewIndex(set, nil)
+		index.UseCalendars(func(string) *quota.Schedule { return c.calendar.Load() })
+
+		c.index = index
+		c.built = time.Now()
+		c.overrides = 0
+		c.schedules = 0
 	}
 	overrides, lastOverride, err := policies.ChangedOverrides(ctx, c.overrides)
 	if err != nil {

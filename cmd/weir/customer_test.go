@@ -63,7 +63,7 @@ func startDirectory(tb testing.TB, rows control.Rows, bounds serve.Bounds) *dire
 	mux.Handle(weirv1connect.NewCustomerServiceHandler(services.Customers{Store: c.Customers}, bounds.Options()))
 	mux.Handle(weirv1connect.NewDenialServiceHandler(services.Denials{History: history}, bounds.Options()))
 	mux.Handle(weirv1connect.NewNameServiceHandler(names.Service{Resolver: c.Names}, bounds.Options()))
-	mux.Handle(weirv1connect.NewUsageServiceHandler(services.Usage{Ledger: c.Ledger, Names: c.Names, Customers: c.Customers, Held: c.Held}, bounds.Options()))
+	mux.Handle(weirv1connect.NewUsageServiceHandler(services.Usage{Ledger: c.Ledger, Plans: c.Plans, Names: c.Names, Customers: c.Customers, Held: c.Held}, bounds.Options()))
 	l, err := new(net.ListenConfig).Listen(tb.Context(), "tcp", "127.0.0.1:0")
 	require.NoError(tb, err)
 	stopped := make(chan error)

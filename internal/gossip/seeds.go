@@ -57,7 +57,8 @@ func (g *Gossip) seed() error { return anyAnswers(g.join, g.askSeed) }
 func (g *Gossip) askSeed(seed string) (err error) {
 	others, listsSelf := g.strangersFirst(g.resolve(seed))
 	for few := range slices.Chunk(others, addressesPerSeed) {
-		if err = anyAnswers(few, g.exchange); err == nil {
+		err = anyAnswers(few, g.exchange)
+		if err == nil {
 			return nil
 		}
 	}
