@@ -14,8 +14,8 @@ import (
 var Patient = strings.NewReplacer(
 	" 2s", " 20s", " 5s", " 20s", "timeoutMs=350", "timeoutMs=19000",
 	"connect_timeout 1s", "connect_timeout 10s", "upstream_timeout 1500ms", "upstream_timeout 15s",
-	// nginx with TLS.
-	"connect_timeout 4s", "connect_timeout 40s", "timeout 4500ms", "timeout 45s", "read_timeout 5s", "read_timeout 50s",
+	// With TLS.
+	" 4s", " 40s", "timeout 4500ms", "timeout 45s", "read_timeout 5s", "read_timeout 50s",
 )
 
 // Proxy runs an edited copy of a file in deploy/gateways until the test ends, and returns the proxy's address.
