@@ -80,6 +80,9 @@ func (r Request) keys() []string {
 func withJoinedLines(values ...string) (lines []string) {
 	for _, value := range values {
 		lines = append(lines, value)
+		if strings.HasSuffix(value, ",") { // the last line was empty, and HTTP has dropped the space
+			value += " "
+		}
 		if strings.Contains(value, ", ") {
 			lines = append(lines, strings.Split(value, ", ")...)
 		}

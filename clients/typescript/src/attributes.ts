@@ -82,7 +82,8 @@ function keys(request: HttpRequest, keyHeader: string | undefined): Bytes[] {
 
 /** Follows a value with the lines that Node.js, Fetch or a proxy may have joined into it. */
 function withJoinedLines(value: Bytes): Bytes[] {
-  return value.includes(", ") ? [value, ...value.split(", ")] : [value];
+  const lines = value.split(/, |,$/); // HTTP drops the space before an empty last line
+  return lines.length > 1 ? [value, ...lines] : [value];
 }
 
 function credentials(authorization: Bytes): Bytes[] {

@@ -84,7 +84,11 @@ def _keys(request: Request, key_header: str | None) -> list[bytes]:
 
 
 def _with_joined_lines(values: list[bytes], separator: bytes) -> list[bytes]:
-    return [line for value in values for line in (value, *map(bytes.strip, value.split(separator)))]
+    lines: list[bytes] = []
+    for value in values:
+        joined = value.removesuffix(b",")  # what HTTP leaves of an empty last line
+        lines += [value, *map(bytes.strip, joined.split(separator))]
+    return lines
 
 
 def _credentials(authorization: bytes) -> list[bytes]:
