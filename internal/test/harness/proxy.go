@@ -18,6 +18,8 @@ type ProxyOptions struct {
 	Config string
 	// Env is added to the environment.
 	Env []string
+	// ScriptEdits are pairs of old and new text in HAProxy's ratelimit.lua.
+	ScriptEdits []string
 }
 
 // TraefikRoutes is what users add to the shipped middlewares, and a route that shows when they are loaded.
@@ -68,7 +70,7 @@ func (g *Group) Proxy(ctx context.Context, o ProxyOptions) (addr string, err err
 		if err != nil {
 			return "", err
 		}
-		files["ratelimit.lua"] = string(script)
+		files["ratelimit.lua"] = strings.NewReplacer(o.ScriptEdits...).Replace(string(script))
 	case "traefik.yaml":
 		program.Args = []string{"traefik", "--configFile=static.yaml"}
 		files["static.yaml"] = fmt.Sprintf(traefikStatic, addr)

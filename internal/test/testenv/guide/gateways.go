@@ -21,7 +21,10 @@ var Patient = strings.NewReplacer(
 // Proxy runs an edited copy of a file in deploy/gateways until the test ends, and returns the proxy's address.
 func Proxy(tb testing.TB, file, config string, env ...string) string {
 	tb.Helper()
-	address, err := testenv.Group(tb).Proxy(tb.Context(), harness.ProxyOptions{File: file, Config: config, Env: env})
+	// The script's timeout must exceed those that Patient lengthens, or HAProxy repeats a slow check.
+	patientScript := []string{"timeout_ms = 15000", "timeout_ms = 150000"}
+
+	address, err := testenv.Group(tb).Proxy(tb.Context(), harness.ProxyOptions{File: file, Config: config, Env: env, ScriptEdits: patientScript})
 	require.NoError(tb, err)
 	return address
 }
