@@ -15,7 +15,7 @@ fi
 need luacheck lua-check
 (cd lua && luacheck --quiet record*.lua routine.lua take_routine.lua update*.lua)
 scripts/conditions.sh
-go vet -tags compat,quotas,customers,homes,networks,lockouts,leases,interop ./...
+GOGC=400 go vet -tags compat,quotas,customers,homes,networks,lockouts,leases,interop ./...
 go -C deploy/helm vet -tags interop ./...
 
 linter=
@@ -28,7 +28,8 @@ done
 if [ -z "$linter" ]; then
 	echo "lint: building golangci-lint $version" >&2
 	# Its dependencies are its own, not this module's.
-	GOFLAGS='' GOBIN=$PWD/bin go install "github.com/golangci/golangci-lint/v2/cmd/golangci-lint@v$version"
+	# The flags only shorten the build.
+	GOFLAGS="-trimpath '-gcflags=all=-dwarf=false -c=1'" GOGC=400 GOBIN=$PWD/bin go install -ldflags=-s "github.com/golangci/golangci-lint/v2/cmd/golangci-lint@v$version"
 	linter=$PWD/bin/golangci-lint
 fi
 "$linter" run
