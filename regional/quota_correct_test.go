@@ -10,6 +10,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/weirhq/weir/chaos"
+	"github.com/weirhq/weir/internal/model/receipt"
 	"github.com/weirhq/weir/quota"
 	"github.com/weirhq/weir/regional"
 )
@@ -99,6 +100,12 @@ func TestAReceiptOutlastsItsPolicyAndIsChecked(t *testing.T) {
 		refused("receipt: is for another customer", regional.Adjustment{Attributes: attributes{"k": "other"}, Receipt: check.Receipt})
 		refused("receipt: is not the receipt", regional.Adjustment{Attributes: customer, Receipt: check.Receipt[:len(check.Receipt)-3]})
 		refused("checked_at_ms: differs", regional.Adjustment{Attributes: customer, Receipt: check.Receipt, CheckedAt: time.Now().Add(-time.Hour)})
+
+		edited, err := receipt.Parse(check.Receipt)
+		require.NoError(t, err)
+		edited.Entries[0].Overflowed = true // but it names no overflow quota
+		refused("receipt: is not the receipt", regional.Adjustment{Attributes: customer, Receipt: edited.String()})
+
 		w.applyDocument(t, "- { id: later, "+rest)
 		refused(`receipt: names the meter "calls"`, regional.Adjustment{Attributes: customer, Receipt: check.Receipt})
 		assert.Equal(t, 25, l.billed())

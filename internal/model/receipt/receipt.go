@@ -138,6 +138,9 @@ func Parse(text string) (r Receipt, err error) {
 				return Receipt{}, ErrMalformed
 			}
 		}
+		if e.Overflowed && e.OverflowMeter == "" {
+			return Receipt{}, ErrMalformed
+		}
 		if !r.Basic {
 			var ids string
 			if ids, b, ok = cutText(b); !ok {
