@@ -4,6 +4,7 @@ import (
 	"context"
 
 	"github.com/weirhq/weir/quota"
+	"github.com/weirhq/weir/regional/internal/adjust"
 )
 
 // counter is anything that a check charges: a limit, or the marker of its request id.
@@ -26,11 +27,11 @@ type committer interface {
 	commit(l *Limiter, c *charge)
 }
 
-// corrector is an algorithm that Settle and Refund change. Quotas are corrected in quota_correct.go.
-type corrector interface {
-	// correction returns how Settle or Refund changes the limit, or nil when it does not.
-	correction(l *Limiter, c *charge, a *Adjustment) correction
-}
+var (
+	_ resolver  = tokenBucket{}
+	_ resolver  = calendarQuota{}
+	_ committer = tokenBucket{}
+)
 
 // algorithm is one way to count a policy's requests.
 type algorithm interface {
@@ -39,8 +40,8 @@ type algorithm interface {
 	plan(l *Limiter, c *charge, k *check)
 	// look decides a charge from the state of all regions and takes nothing.
 	look(ctx context.Context, l *Limiter, c *charge)
-	// reset fills the limit in all regions.
-	reset(ctx context.Context, l *Limiter, c *charge) error
+	// kind tells package adjust how to correct and reset the limit.
+	kind() adjust.Kind
 }
 
 func algorithmOf(p *quota.Policy) algorithm {
@@ -62,11 +63,3 @@ type algorithms struct{ l *Limiter }
 func (a algorithms) plan(c *charge, k *check)            { algorithmOf(c.Policy).plan(a.l, c, k) }
 func (a algorithms) interpret(c *charge, r quota.Result) { c.counter.interpret(a.l, c, r) }
 func (a algorithms) undo(ctx context.Context, c *charge) { c.counter.undo(ctx, a.l, c) }
-
-// correction is nil for a limit that the adjustment does not change.
-func (a algorithms) correction(c *charge, adjustment *Adjustment) correction {
-	if algorithm, ok := c.counter.(corrector); ok {
-		return algorithm.correction(a.l, c, adjustment)
-	}
-	return nil
-}

@@ -3,11 +3,11 @@ package regional
 import (
 	"cmp"
 	"context"
-	"fmt"
 	"time"
 
 	"github.com/weirhq/weir/internal/model/source"
 	"github.com/weirhq/weir/quota"
+	"github.com/weirhq/weir/regional/internal/adjust"
 	"github.com/weirhq/weir/regional/internal/cluster"
 	"github.com/weirhq/weir/regional/internal/memstore"
 	"github.com/weirhq/weir/regional/internal/tokens"
@@ -122,12 +122,6 @@ func (tokenBucket) undo(ctx context.Context, l *Limiter, c *charge) {
 	l.tokens.Undo(ctx, &c.Placed, c.entry.Cost)
 }
 
-func (tokenBucket) correction(l *Limiter, c *charge, a *Adjustment) correction {
-	return a.ifChanged(c.Policy, func(ctx context.Context, extra float64) (float64, error) {
-		return l.tokens.Correct(ctx, &c.Placed, extra)
-	})
-}
-
 func (tokenBucket) commit(l *Limiter, c *charge) {
 	if c.Policy.Scope == quota.Replicated {
 		l.tokens.Replicate(&c.Placed, c.entry.Cost)
@@ -169,16 +163,4 @@ func (tokenBucket) look(ctx context.Context, l *Limiter, c *charge) {
 	}
 }
 
-func (tokenBucket) reset(ctx context.Context, l *Limiter, c *charge) error {
-	if wait := l.lengthOfLine(ctx, c); wait > 0 {
-		return fmt.Errorf("callers wait in line for another %s, and a full bucket would hand out their turns again", wait.Round(time.Millisecond))
-	}
-	if c.Follows {
-		return l.tokens.LearnedHomes.Reset(ctx, &c.Placed)
-	}
-	keys := []quota.Entry{{Key: c.Key}}
-	for i := range c.Policy.SubBuckets {
-		keys = append(keys, quota.Entry{Key: quota.SubKey(c.Key, i)})
-	}
-	return l.deleteEverywhere(ctx, keys)
-}
+func (tokenBucket) kind() adjust.Kind { return adjust.Bucket }

@@ -11,11 +11,14 @@ import (
 	"github.com/weirhq/weir/internal/model/home"
 	"github.com/weirhq/weir/internal/model/take"
 	"github.com/weirhq/weir/quota"
+	"github.com/weirhq/weir/regional/internal/adjust"
 	"github.com/weirhq/weir/regional/internal/cluster"
 	"github.com/weirhq/weir/regional/internal/fallback"
+	"github.com/weirhq/weir/regional/internal/line"
 	"github.com/weirhq/weir/regional/internal/memstore"
 	"github.com/weirhq/weir/regional/internal/records/known"
 	"github.com/weirhq/weir/regional/internal/records/leases"
+	"github.com/weirhq/weir/regional/internal/stores"
 	"github.com/weirhq/weir/regional/internal/tokens"
 )
 
@@ -99,14 +102,19 @@ func (c *charge) sharesScript(other *charge) bool {
 	return c.route == other.route && c.Region == other.Region && quota.Slot(c.entry.Key) == quota.Slot(other.entry.Key)
 }
 
+// adjustable returns the limit of a planned charge, for a correction, release or reset.
+func (c *charge) adjustable() *adjust.Limit {
+	return &adjust.Limit{Placed: c.Placed, Kind: algorithmOf(c.Policy).kind(), Entry: c.entry}
+}
+
 // charger takes and returns charges on their routes, and applies onStoreFailure where a route fails.
 type charger struct {
 	self         *cluster.Self
 	config       *Config
 	algorithms   algorithms
-	stores       *regionStores
+	stores       *stores.Regions
 	floods       *floods
-	lineMemory   *lineMemory
+	lineMemory   *line.Memory
 	sums         *known.Sums
 	leases       *leases.Table
 	local        *memstore.Store
@@ -271,7 +279,7 @@ func (ch *charger) chargeLease(ctx context.Context, c *charge) {
 func (ch *charger) chargeFixedHome(ctx context.Context, group []*charge) {
 	waiting, cancel := context.WithTimeout(ctx, cmp.Or(cluster.BorrowWait(group[0].Policy), quota.DefaultBorrowWait))
 	defer cancel()
-	results, err := ch.stores.takeAtFixedHome(waiting, group[0].Region, appendEntries(nil, group), cluster.PeerTimeout(group[0].Policy))
+	results, err := ch.stores.TakeAtFixedHome(waiting, group[0].Region, appendEntries(nil, group), cluster.PeerTimeout(group[0].Policy))
 	if err != nil {
 		ch.groupFailed(ctx, group, err)
 		return
@@ -288,7 +296,7 @@ func appendEntries(entries []quota.Entry, group []*charge) []quota.Entry {
 
 // recordResults moves the charges of a group to the states that their results imply.
 func (ch *charger) recordResults(group []*charge, results []quota.Result, source string) {
-	taken := allOK(results)
+	taken := stores.Taken(results)
 	for i, c := range group {
 		r := &results[i]
 		c.source, c.remaining, c.wait, c.untilTurn = source, r.Left, r.Wait, r.Turn

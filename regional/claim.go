@@ -9,6 +9,7 @@ import (
 	"github.com/weirhq/weir/internal/base/background"
 	"github.com/weirhq/weir/quota"
 	"github.com/weirhq/weir/regional/internal/cluster"
+	"github.com/weirhq/weir/regional/internal/stores"
 )
 
 // A check of a quota that one script does not decide has its marker only at the end. A retry that arrived before
@@ -56,7 +57,7 @@ func (k *check) firstGroups(groups [][]*charge) [][]*charge {
 
 // idClaims makes the checks with one request id take turns.
 type idClaims struct {
-	stores  *regionStores
+	stores  *stores.Regions
 	charger *charger
 }
 
@@ -108,7 +109,7 @@ func (ic *idClaims) end(ctx context.Context, k *check, result outcome) {
 		ic.charger.work.Await(ctx, func() {
 			ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), cluster.PeerTimeout(nil))
 			defer cancel()
-			_ = ic.stores.removeHere(ctx, []quota.Entry{slot}) // it ends by itself
+			_ = ic.stores.Remove(ctx, ic.stores.Self.Region, slot) // it ends by itself
 		})
 	}
 }

@@ -74,11 +74,7 @@ func (ch *charger) localEntry(c *charge) quota.Entry {
 	if c.whole {
 		return fallback.Entry(&c.Limit, c.entry.Cost, c.entry.Member)
 	}
-	share := ch.self.LocalShare(&c.Placement)
-	return quota.Entry{
-		Key: c.Key, Capacity: max(min(1, c.Capacity), share*c.Capacity), Refill: share * c.Refill,
-		Window: c.Window, LockFor: c.LockFor, Cost: c.entry.Cost, Member: c.entry.Member, MaxWait: c.entry.MaxWait,
-	}
+	return fallback.PartEntry(ch.self, &c.Placed, &c.entry)
 }
 
 // continueLine has the node's local part of a bucket start behind the turns that the node has handed out.
@@ -86,7 +82,7 @@ func (ch *charger) continueLine(ctx context.Context, c *charge) {
 	if c.Policy.MaxWait == 0 {
 		return
 	}
-	if debt := time.Until(ch.lineMemory.paidAt(c.Key)); debt > 0 {
+	if debt := time.Until(ch.lineMemory.PaidAt(c.Key)); debt > 0 {
 		e := ch.localEntry(c)
 		_, _, _ = ch.local.Lend(ctx, quota.Loan{Key: e.Key, Capacity: e.Capacity, Refill: e.Refill, Want: math.Inf(1), Keep: -debt.Seconds() * e.Refill})
 	}

@@ -32,7 +32,7 @@ func (l *Limiter) Heartbeat(withShares bool) Heartbeat {
 // WatchRegions sends heartbeats until ctx ends. Meanwhile the regions that answer take over the refill of
 // those that do not, for token buckets that are not closed. It returns at once without HeartbeatPeers.
 func (l *Limiter) WatchRegions(ctx context.Context) {
-	if peers := l.peers.get().heartbeats; peers != nil {
+	if peers, ok := l.Peers.(HeartbeatPeers); ok {
 		l.self.Watch(ctx, func(ctx context.Context, region string, withShares bool) (cluster.Heartbeat, error) {
 			h, err := peers.Heartbeat(ctx, region, withShares)
 			return cluster.Heartbeat(h), err

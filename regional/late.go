@@ -12,6 +12,7 @@ import (
 	"github.com/weirhq/weir/regional/internal/observe"
 	"github.com/weirhq/weir/regional/internal/records"
 	"github.com/weirhq/weir/regional/internal/records/spread"
+	"github.com/weirhq/weir/regional/internal/stores"
 )
 
 // A store that answers too late has usually taken the costs, while the failure mode decided the check.
@@ -57,7 +58,7 @@ func (lc *lateCalls) await(c *charge, call lateCall) (known, taken, repeat bool)
 		return false, false, false
 	}
 	results, err := call.timeout.Await(lc.work.Context())
-	taken = err == nil && allOK(results)
+	taken = err == nil && stores.Taken(results)
 	repeat = err == nil && slices.ContainsFunc(call.markers, func(i int) bool { return !results[i].OK })
 	switch {
 	case c.entry.Quota == nil || call.cost == 0:
@@ -80,7 +81,7 @@ func (c *charge) awaitsLateReply() bool {
 
 // lateCalls corrects the stores when their replies arrive.
 type lateCalls struct {
-	stores  *regionStores
+	stores  *stores.Regions
 	charger *charger
 	records *records.Keeper
 	work    *background.Group
@@ -114,9 +115,9 @@ func (lc *lateCalls) undo(c *charge) {
 			c.source, c.entry.Cost = ByStore, call.cost
 			lc.charger.undoCharge(context.Background(), *c)
 		case !known && call.removable:
-			lc.stores.tryRemove(context.Background(), c.Region, c.entry)
+			lc.stores.TryRemove(context.Background(), c.Region, c.entry)
 			if c.entry.Window > 0 && !c.namedMember { // later, any other entry could be that of a retry
-				lc.stores.removeLater(c.Region, c.entry)
+				lc.stores.RemoveLater(c.Region, c.entry)
 			}
 		}
 	}

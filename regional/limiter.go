@@ -2,6 +2,7 @@ package regional
 
 import (
 	"cmp"
+	"context"
 	"log/slog"
 	"slices"
 	"sync"
@@ -14,16 +15,20 @@ import (
 	"github.com/weirhq/weir/internal/model/extra"
 	"github.com/weirhq/weir/internal/model/flood"
 	"github.com/weirhq/weir/internal/model/home"
+	"github.com/weirhq/weir/internal/model/optional"
 	"github.com/weirhq/weir/internal/model/subject"
 	"github.com/weirhq/weir/internal/node/lookup"
 	"github.com/weirhq/weir/internal/node/recent"
 	"github.com/weirhq/weir/quota"
+	"github.com/weirhq/weir/regional/internal/adapt"
+	"github.com/weirhq/weir/regional/internal/adjust"
 	"github.com/weirhq/weir/regional/internal/cluster"
 	"github.com/weirhq/weir/regional/internal/fallback"
+	"github.com/weirhq/weir/regional/internal/line"
 	"github.com/weirhq/weir/regional/internal/memstore"
 	"github.com/weirhq/weir/regional/internal/observe"
 	"github.com/weirhq/weir/regional/internal/records"
-	"github.com/weirhq/weir/regional/internal/records/copies"
+	"github.com/weirhq/weir/regional/internal/stores"
 	"github.com/weirhq/weir/regional/internal/tokens"
 )
 
@@ -51,8 +56,6 @@ type Limiter struct {
 	// Calls serves the node and its peers. It is for Weir's own use.
 	Calls extra.Calls[Transfer, Level]
 
-	store        storeCapabilities
-	peers        peerCapabilities
 	learnedHomes home.Store // Store, if it can keep learned homes
 	self         cluster.Self
 	policies     atomic.Pointer[policies]
@@ -62,20 +65,21 @@ type Limiter struct {
 	work         *background.Group
 	simulated    *SimulatedMemory // the store, if it is one
 
-	tokens  *tokens.Bank
-	records *records.Keeper
+	tokens   *tokens.Bank
+	records  *records.Keeper
+	stores   *stores.Regions
+	adjuster *adjust.Adjuster
 
-	stores      *regionStores
-	receipts    *receipts
-	planner     *planner
-	charger     *charger
-	floods      *floods
-	claims      *idClaims
-	shadows     *shadows
-	late        *lateCalls
-	quotas      *quotaStages
-	lines       *lines
-	adjustments *adjustments
+	// The stages of a check.
+	receipts *receipts
+	planner  *planner
+	charger  *charger
+	floods   *floods
+	claims   *idClaims
+	shadows  *shadows
+	late     *lateCalls
+	quotas   *quotaStages
+	lines    *lines
 
 	metrics *observe.Metrics
 	denials *observe.Denials
@@ -99,60 +103,80 @@ func New(c Config) *Limiter {
 		c.Metrics = NewMetrics(nil)
 	}
 	c.Blocks = cmp.Or(c.Blocks, &block.Set{})
+
 	l := &Limiter{Config: c, local: fallback.NewStore(), work: background.NewGroup(), metrics: c.Metrics.counts}
-	l.store = storeCapabilities{field: &l.Store, resolve: resolveStore}
-	l.peers = peerCapabilities{field: &l.Peers, resolve: resolvePeers}
 	l.policies.Store(&policies{})
-	l.self = cluster.Self{Region: c.Region, Node: c.Node, View: viewAdapter{l}}
-	extras := extra.Of(c.Store)
-	l.learnedHomes = extras.Homes
-	if extras.SharedBy != nil {
-		extras.SharedBy(l.countNodes)
-	}
-	l.whole = fallback.New(fallback.Config{
-		Self: &l.self, Peers: func() fallback.Peers { return l.peers.get().neighbours }, Store: l.local, Work: l.work, Metrics: l.metrics,
-		Heard: l.hear,
-	})
-	l.tokens = tokens.New(tokens.Config{
-		Self: &l.self, Store: tokenAdapter{l}, LearnedHomes: l.learnedHomes, Peers: tokenAdapter{l}, Local: l.local, Whole: l.whole,
-		Index: l.Index, Work: l.work, Metrics: l.metrics,
-	})
-	store, _ := c.Store.(copies.Backend)
-	l.records = records.New(records.Config{
-		Self: &l.self, Store: store, Reports: extras.Reports, Lives: extras.Lives,
-		Ready: func() bool { return l.Index() != nil }, Corrected: func(key string) { l.floods.Forget(key) }, ChargeSum: l.chargeSum,
-		Peers: recordAdapter{l}, Ledger: recordAdapter{l}, Work: l.work, Metrics: l.metrics,
-	})
 	l.denials = observe.NewDenials(l.work, c.Region)
 	l.roomToWait.Store(int64(memory.Fit(maxWaitingBytes, memory.Ample)))
 	l.simulated, _ = c.Store.(*SimulatedMemory)
-	l.connectStages()
+
+	peers := &peerAdapter{Peers: adapt.Peers{Current: func() any { return l.Peers }}, config: &l.Config, metrics: l.metrics}
+	l.self = cluster.Self{Region: c.Region, Node: c.Node, View: &clusterView{peers, l.policy}}
+	l.connectLimits(peers)
+	l.connectStages(peers)
+	l.adjuster = &adjust.Adjuster{
+		Self: &l.self, Work: l.work, Stores: l.stores, Tokens: l.tokens, Corrector: l.records.Corrector, Desk: l.records.Desk,
+		Local: l.local, Whole: l.whole, Floods: l.floods.Table,
+	}
+
 	l.Calls = extra.Calls[Transfer, Level]{
 		Visit: l.visit, SyncQuotas: l.records.Spreader.Receive, Charge: l.whole.Charge, Flooded: l.floods.rank,
 		KeepDenials: l.denials.KeepHistory, SampleSubjects: l.hotKeys.SampleSubjects, UnmatchedCorrections: l.metrics.Unmatched,
 		LargeRecords: l.records.Scanner.LargeRecords, Holder: l.records.Desk, SetMaxHeld: l.records.Known.Held.SetMax,
 		LeasedWithID: l.leasedWithID,
 	}
-	if ledger, ok := c.Ledger.(backlogLedger); ok {
+	if ledger, ok := c.Ledger.(optional.BacklogLedger); ok {
 		ledger.TellBacklog(l.records.Backlog)
 	}
-	if ledger, ok := c.Ledger.(correctionLedger); ok {
+	if ledger, ok := c.Ledger.(optional.CorrectionLedger); ok {
 		l.records.Desk.Resume(ledger.KeepCorrections)
 	}
+
 	l.traffic = observe.NewTraffic(l.metrics)
 	l.metrics.Watch(observe.Node{Policy: l.policy, Skipped: l.skipped, Lag: l.records.Lag, Memory: l.local.Size, Corrections: l.records.Desk.Count})
 	return l
 }
 
-// connectStages builds the stages of checks and corrections.
-func (l *Limiter) connectStages() {
-	turns := &lineMemory{}
-	l.stores = &regionStores{self: &l.self, store: &l.store, peers: &l.peers, tokens: l.tokens, work: l.work, metrics: l.metrics}
-	l.receipts = &receipts{self: &l.self, peers: &l.peers}
+// connectLimits builds the parts that keep limits in the stores and in the node's memory.
+func (l *Limiter) connectLimits(peers *peerAdapter) {
+	store := adapt.Store{Current: func() adapt.BasicStore { return l.Store }}
+	ledger := adapt.Ledger{Current: func() adapt.BasicLedger { return l.Ledger }}
+	recordStore, _ := l.Store.(optional.RecordStore)
+	extras := extra.Of(l.Store)
+	l.learnedHomes = extras.Homes
+	if extras.SharedBy != nil {
+		extras.SharedBy(l.countNodes)
+	}
+
+	l.whole = fallback.New(fallback.Config{
+		Self: &l.self, Peers: peers, Store: l.local, Work: l.work, Metrics: l.metrics, Heard: l.hear,
+	})
+	l.tokens = tokens.New(tokens.Config{
+		Self: &l.self, Store: store, LearnedHomes: l.learnedHomes, Peers: peers, Local: l.local, Whole: l.whole,
+		Index: l.Index, Work: l.work, Metrics: l.metrics,
+	})
+	l.stores = &stores.Regions{
+		Self: &l.self, Store: store, Peers: peers, Work: l.work,
+		OnReset: func(ctx context.Context, key string) {
+			l.tokens.NotifyRegion(ctx, tokens.Notice{Key: key, Reset: true})
+		},
+	}
+	l.records = records.New(records.Config{
+		Self: &l.self, Store: recordStore, Reports: extras.Reports, Lives: extras.Lives,
+		Ready: func() bool { return l.Index() != nil }, Corrected: func(key string) { l.floods.Forget(key) }, ChargeSum: l.chargeSum,
+		Peers: recordPeers{peers, l.stores}, Ledger: ledger, Work: l.work, Metrics: l.metrics,
+	})
+}
+
+// connectStages builds the stages of a check.
+func (l *Limiter) connectStages(peers *peerAdapter) {
+	l.receipts = &receipts{self: &l.self, peers: peers}
 	l.planner = &planner{
 		self: &l.self, config: &l.Config, index: l.Index, algorithms: algorithms{l},
 		receipts: l.receipts, records: l.records, metrics: l.metrics,
 	}
+
+	turns := &line.Memory{Work: l.work, Locate: l.planner.locateBuckets, Lower: l.tokens.Lower}
 	l.charger = &charger{
 		self: &l.self, config: &l.Config, algorithms: algorithms{l}, stores: l.stores, lineMemory: turns, sums: l.records.Known.Sums, leases: l.records.Leases,
 		local: l.local, whole: l.whole, learnedHomes: l.learnedHomes, tokens: l.tokens, work: l.work, simulated: l.simulated != nil,
@@ -162,15 +186,12 @@ func (l *Limiter) connectStages() {
 		decide: l.decideCheck, simulated: l.simulated != nil,
 	}
 	l.charger.floods = l.floods
+
 	l.shadows = &shadows{charger: l.charger, decide: l.decide}
 	l.claims = &idClaims{stores: l.stores, charger: l.charger}
 	l.late = &lateCalls{stores: l.stores, charger: l.charger, records: l.records, work: l.work, metrics: l.metrics}
 	l.quotas = &quotaStages{self: &l.self, now: l.now, charger: l.charger, records: l.records, metrics: l.metrics}
-	l.lines = &lines{planner: l.planner, charger: l.charger, lineMemory: turns, tokens: l.tokens, work: l.work, metrics: l.metrics}
-	l.adjustments = &adjustments{
-		self: &l.self, peers: &l.peers, algorithms: algorithms{l},
-		stores: l.stores, planner: l.planner, charger: l.charger, tokens: l.tokens, records: l.records, work: l.work,
-	}
+	l.lines = &lines{charger: l.charger, memory: turns, metrics: l.metrics}
 }
 
 func (l *Limiter) countNodes() int { return len(l.self.Nodes()) }
@@ -204,7 +225,7 @@ func (l *Limiter) SetPolicies(x *quota.Index) {
 
 func (l *Limiter) startRecords() {
 	l.records.Start()
-	if _, ok := l.Peers.(holderPeers); ok {
+	if _, ok := l.Peers.(optional.HolderPeers); ok {
 		l.records.Neighbours.Greet()
 	}
 }

@@ -2,15 +2,14 @@ package regional
 
 import (
 	"context"
-	"fmt"
 	"slices"
 	"time"
 
 	"github.com/weirhq/weir/internal/base/background"
 	"github.com/weirhq/weir/quota"
-	"github.com/weirhq/weir/regional/internal/memstore"
+	"github.com/weirhq/weir/regional/internal/cluster"
+	"github.com/weirhq/weir/regional/internal/line"
 	"github.com/weirhq/weir/regional/internal/observe"
-	"github.com/weirhq/weir/regional/internal/tokens"
 )
 
 // planLine lets a check wait for the buckets that have a maxWait. They move from k.enforced to
@@ -20,9 +19,11 @@ func (k *check) planLine() {
 	longest := k.MaxWait
 	for _, c := range k.enforced {
 		if canWait(c) {
-			k.line, longest = append(k.line, c), min(longest, time.Duration(c.Policy.MaxWait))
+			k.line = append(k.line, c)
+			longest = min(longest, time.Duration(c.Policy.MaxWait))
 		}
 	}
+
 	for _, c := range slices.Concat(k.line, k.shadows) {
 		if canWait(c) {
 			c.entry.MaxWait = min(longest, time.Duration(c.Policy.MaxWait))
@@ -36,20 +37,17 @@ func (k *check) planLine() {
 // lineGroup is the buckets in one hash slot and region, which give a check one common turn.
 type lineGroup struct {
 	buckets []*charge
-	// ticket is the marker of the request id, or nil. It is charged at the turn, so a repeat can read the turn from it.
+	// ticket records the turn for a repeat of the check. It is nil without a request id.
 	ticket *charge
 	// sent is when the turn was asked for.
 	sent, turn time.Time
 }
 
-// lines gives checks their turns in buckets with a maxWait.
+// lines is the stage that gives checks their turns. Package line explains how a line is kept.
 type lines struct {
-	planner    *planner
-	charger    *charger
-	lineMemory *lineMemory
-	tokens     *tokens.Bank
-	work       *background.Group
-	metrics    *observe.Metrics
+	charger *charger
+	memory  *line.Memory
+	metrics *observe.Metrics
 }
 
 // join completes the decision of a check whose other limits had the given result.
@@ -58,12 +56,15 @@ func (ls *lines) join(ctx context.Context, k *check, result outcome) outcome {
 	for _, buckets := range appendGroups(appendGroups(nil, k.line, viaStore), k.line, viaFixedHome) {
 		groups = append(groups, newLineGroup(k, buckets))
 	}
+
+	// Read without charging first, so that no group takes a turn for a check that is denied.
 	if result == rejected || len(groups) > 1 {
 		background.Parallel(groups, func(_ int, g *lineGroup) { ls.askTurn(ctx, g, g.buckets[0].blocker()) })
 	}
 	if result == rejected {
 		return rejected
 	}
+
 	if !anyIn(k.line, denied) {
 		background.Parallel(groups, func(_ int, g *lineGroup) { ls.askTurn(ctx, g) })
 	}
@@ -74,6 +75,7 @@ func (ls *lines) join(ctx context.Context, k *check, result outcome) outcome {
 		}
 		return rejected
 	}
+
 	for _, g := range groups {
 		ls.rememberTurn(k, g)
 	}
@@ -85,8 +87,7 @@ func (ls *lines) join(ctx context.Context, k *check, result outcome) outcome {
 func newLineGroup(k *check, buckets []*charge) *lineGroup {
 	g := &lineGroup{buckets: buckets}
 	if k.ID != "" {
-		id := fmt.Sprintf("turn %s %q %s", buckets[0].Key, k.Attributes, k.ID) // customers in one line can use the same ids
-		g.ticket = buckets[0].beside(quota.RequestEntry(buckets[0].Key, id), quota.Open)
+		g.ticket = buckets[0].beside(line.Ticket(buckets[0].Key, k.Attributes, k.ID), quota.Open)
 		k.tickets = append(k.tickets, g.ticket)
 	}
 	return g
@@ -101,27 +102,31 @@ func (g *lineGroup) charges() []*charge {
 
 // askTurn asks for a group's turn. A repeated check gets the turn of the first.
 func (ls *lines) askTurn(ctx context.Context, g *lineGroup, extra ...*charge) {
-	charges, paidAt := slices.Concat(g.charges(), extra), make([]time.Time, len(g.buckets))
+	charges := slices.Concat(g.charges(), extra)
 	for _, c := range charges {
 		c.state = pending
 	}
+	paidAt := make([]time.Time, len(g.buckets))
 	for i, c := range g.buckets {
-		paidAt[i] = ls.lineMemory.paidAt(c.Key)
+		paidAt[i] = ls.memory.PaidAt(c.Key)
 	}
+
 	g.sent = time.Now()
 	ls.charger.chargePending(ctx, charges)
 	for i, c := range g.buckets {
 		ls.denyIfLost(c, paidAt[i])
 	}
+
 	wait := untilTurn(g.buckets)
 	if t := g.ticket; t != nil && t.state == denied {
-		wait = memstore.RefillTime(max(0, -t.remaining) / t.entry.Refill)
+		wait = line.UntilTurn(&t.entry, t.remaining)
 		for _, c := range g.buckets {
 			c.state = fits
 		}
 	}
 	if g.buckets[0].source == ByHome {
-		wait -= time.Since(g.sent) / 2 // spent on the way back; otherwise a distant caller would run into the next turn
+		// Deduct the reply's way back, or a distant caller would run into the next turn.
+		wait -= time.Since(g.sent) / 2
 	}
 	g.turn = time.Now().Add(wait)
 }
@@ -141,14 +146,45 @@ func (k *check) wait() time.Duration {
 	return max(0, time.Until(k.turn))
 }
 
-// lengthOfLine returns the time until a bucket's last turn. A debt beyond the policy's maxWait is from a Settle, and no line.
-func (l *Limiter) lengthOfLine(ctx context.Context, c *charge) time.Duration {
-	if c.Policy.MaxWait == 0 || c.Policy.Shadow {
-		return 0
+// denyIfLost denies a charge whose bucket has lost a known debt, since another caller has its turn.
+func (ls *lines) denyIfLost(c *charge, paidAt time.Time) {
+	if c.state == charged && c.source != ByFailure && !ls.memory.Verify(c.Key, paidAt, ls.untilPaid(c)) {
+		c.state = denied
+		c.wait = cluster.FailureWait
+		c.remaining = 0
 	}
-	debt := -l.tokens.Look(ctx, &c.Placed)[0].Left
-	if wait := memstore.RefillTime(max(0, debt) / c.Refill); wait <= time.Duration(c.Policy.MaxWait) {
-		return wait
+}
+
+// rememberTurn notes the buckets for which an admitted check has to wait.
+func (ls *lines) rememberTurn(k *check, g *lineGroup) {
+	for _, c := range g.buckets {
+		if c.state != charged || c.untilTurn == 0 {
+			continue
+		}
+
+		_, attributes := k.customerOf(&c.Limit)
+		ls.memory.Remember(line.Turn{
+			Bucket: &c.Placed, Attributes: attributes,
+			At: g.turn, PaidAt: g.sent.Add(ls.untilPaid(c)), Stored: c.source != ByFailure,
+		})
 	}
-	return 0
+}
+
+// untilPaid is the time from a charge until the bucket that took it is out of debt.
+func (ls *lines) untilPaid(c *charge) time.Duration {
+	if c.source == ByFailure {
+		return line.UntilPaid(c.remaining, ls.charger.localEntry(c).Refill)
+	}
+	return line.UntilPaid(c.remaining, c.Refill)
+}
+
+// locateBuckets returns the buckets of a policy that a check with these attributes would charge.
+func (pl *planner) locateBuckets(policy string, attributes map[string]string) (buckets []*cluster.Placed) {
+	charges, _ := pl.planMatching(attributes, "", time.Now()) // without policies there is no bucket
+	for _, c := range charges {
+		if c.Policy.ID == policy && c.OtherAPIKey == "" && isBucket(c.Policy) {
+			buckets = append(buckets, &c.Placed)
+		}
+	}
+	return buckets
 }

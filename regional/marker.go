@@ -7,6 +7,7 @@ import (
 
 	"github.com/weirhq/weir/quota"
 	"github.com/weirhq/weir/regional/internal/cluster"
+	"github.com/weirhq/weir/regional/internal/stores"
 )
 
 // requestMarker recognises a repeated check: it is a bucket per request id that admits once a minute.
@@ -63,7 +64,7 @@ func (k *check) identity() string {
 func (requestMarker) interpret(_ *Limiter, c *charge, r quota.Result) { c.note = r.Note }
 
 func (requestMarker) undo(ctx context.Context, l *Limiter, c *charge) {
-	_ = l.stores.removeIn(ctx, c.Region, c.entry) // at worst one repeat passes
+	_ = l.stores.Remove(ctx, c.Region, c.entry) // at worst one repeat passes
 }
 
 func (c *charge) isMarker() bool { return c.counter == counter(requestMarker{}) }
@@ -73,7 +74,7 @@ func onlyRead(marker *charge) bool { return marker != nil && marker.entry.Cost =
 
 // blocker never fits. With it, the store only reports on the charges in its hash slot and takes nothing.
 func (c *charge) blocker() *charge {
-	return c.beside(quota.Entry{Key: c.entry.Key + "#look", Cost: 1}, quota.Closed)
+	return c.beside(stores.Blocker(c.entry.Key), quota.Closed)
 }
 
 // beside returns a marker that takes the same route as a charge.

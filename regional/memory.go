@@ -12,6 +12,13 @@ import (
 // do, and forgets full buckets and members that ended. Safe for concurrent use.
 type Memory struct{ store *memstore.Store }
 
+var (
+	_ TrackingStore   = (*Memory)(nil)
+	_ LogStore        = (*Memory)(nil)
+	_ RecordStore     = (*Memory)(nil)
+	_ CorrectionStore = (*Memory)(nil)
+)
+
 // NewMemory returns an empty store, in which every limit is full.
 func NewMemory() *Memory { return &Memory{memstore.New()} }
 

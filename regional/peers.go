@@ -2,10 +2,8 @@ package regional
 
 import (
 	"context"
-	"errors"
 	"time"
 
-	"github.com/weirhq/weir/internal/model/take"
 	"github.com/weirhq/weir/quota"
 )
 
@@ -45,16 +43,16 @@ type NeighbourPeers interface {
 
 // Take decides limits whose home is this region.
 func (l *Limiter) Take(ctx context.Context, entries []quota.Entry) ([]quota.Result, error) {
-	results, err := l.stores.takeHere(ctx, entries)
-	if late, ok := errors.AsType[*take.LateError](err); ok {
-		l.work.Go(func() { l.stores.returnLate(late, entries) })
-		return nil, late.Err // a caller in this process must not return the tokens too
-	}
-	return results, err
+	return l.stores.ServeTake(ctx, entries)
 }
 
 // Give removes members from sets whose home is this region. An entry without a member resets its key.
 func (l *Limiter) Give(ctx context.Context, entries []quota.Entry) error {
-	l.releaseFromMemory(ctx, entries)
-	return l.stores.removeHere(ctx, entries)
+	l.adjuster.ReleaseFromMemory(ctx, entries)
+	return l.stores.Remove(ctx, l.self.Region, entries...)
+}
+
+// FreeNewest removes the newest entry of a sliding log whose home is this region.
+func (l *Limiter) FreeNewest(ctx context.Context, key string, window time.Duration) (bool, error) {
+	return l.stores.FreeNewest(ctx, l.self.Region, key, window)
 }

@@ -7,6 +7,7 @@ import (
 	"github.com/weirhq/weir/internal/model/mark"
 	"github.com/weirhq/weir/internal/model/source"
 	"github.com/weirhq/weir/quota"
+	"github.com/weirhq/weir/regional/internal/adjust"
 	"github.com/weirhq/weir/regional/internal/cluster"
 	"github.com/weirhq/weir/regional/internal/observe"
 	"github.com/weirhq/weir/regional/internal/records"
@@ -275,6 +276,4 @@ func (c *charge) asCheck(result outcome) spread.Check {
 	return check
 }
 
-func (calendarQuota) reset(ctx context.Context, l *Limiter, c *charge) error {
-	return l.records.Corrector.Reset(ctx, c.entry.Quota.Account)
-}
+func (calendarQuota) kind() adjust.Kind { return adjust.Quota }

@@ -5,15 +5,16 @@ import (
 
 	"github.com/weirhq/weir/internal/base/keyhash"
 	"github.com/weirhq/weir/internal/model/directory"
+	"github.com/weirhq/weir/internal/model/optional"
 	"github.com/weirhq/weir/internal/model/receipt"
 	"github.com/weirhq/weir/quota"
 	"github.com/weirhq/weir/regional/internal/cluster"
 )
 
-// receipts writes the receipts of checks. settle_receipt.go reads them.
+// receipts writes the receipts of checks. settle_plan.go reads them.
 type receipts struct {
 	self  *cluster.Self
-	peers *peerCapabilities
+	peers optional.ReceiptPeers
 }
 
 // of returns the receipt of a check as it stands, or "" if a correction would not need one.
@@ -47,7 +48,7 @@ func (rs *receipts) of(k *check) string {
 	if len(entries)+len(uncharged) == 0 && !rs.estimatesSharedCost(k) {
 		return ""
 	}
-	r := receipt.Receipt{At: k.at, Customer: k.customer.ID, Region: rs.self.Region, Entries: entries, Uncharged: uncharged, Basic: !rs.peers.get().ReadFullReceipts()}
+	r := receipt.Receipt{At: k.at, Customer: k.customer.ID, Region: rs.self.Region, Entries: entries, Uncharged: uncharged, Basic: !rs.peers.ReadFullReceipts()}
 	if r.Customer != "" {
 		r.Key = keyDigest(k.Attributes)
 	}
@@ -57,7 +58,7 @@ func (rs *receipts) of(k *check) string {
 // uncharged lists the shadow policies that Settle and Refund must leave alone, and the records that they must not refund.
 func (k *check) uncharged() (digests []uint32) {
 	for _, c := range k.shadows {
-		if _, corrected := c.counter.(corrector); corrected && c.passedBy {
+		if c.passedBy && algorithmOf(c.Policy).kind().IsRateLimit() {
 			digests = append(digests, shadowDigest(c))
 		}
 	}
@@ -83,7 +84,7 @@ func (rs *receipts) estimatesSharedCost(k *check) bool {
 	for i := range k.charges {
 		c := &k.charges[i]
 		if (c.Policy.Unit != "" || c.entry.Cost > 1) && isBucket(c.Policy) && c.Policy.Scope != quota.Regional {
-			return len(rs.peers.get().Regions()) > 1
+			return len(rs.self.Regions()) > 1
 		}
 	}
 	return false

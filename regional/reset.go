@@ -2,15 +2,13 @@ package regional
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"slices"
 	"time"
 
-	"github.com/weirhq/weir/internal/base/background"
 	"github.com/weirhq/weir/internal/model/flood"
 	"github.com/weirhq/weir/quota"
-	"github.com/weirhq/weir/regional/internal/cluster"
+	"github.com/weirhq/weir/regional/internal/adjust"
 )
 
 // Reset fills all limits of a request in all regions, and returns the ids of their policies.
@@ -71,33 +69,14 @@ func (l *Limiter) planPolicies(attributes map[string]string, ids []string) (*che
 }
 
 func (l *Limiter) reset(ctx context.Context, charges []*charge) (policies []string, err error) {
-	errs := make([]error, len(charges))
-	background.Parallel(charges, func(i int, c *charge) {
-		ctx, cancel := context.WithTimeout(ctx, 3*cluster.PeerTimeout(c.Policy))
-		defer cancel()
-		errs[i] = algorithmOf(c.Policy).reset(ctx, l, c)
-		l.floods.Forget(c.Key)
-	})
-	if len(charges) > 0 && l.simulated == nil {
+	limits := make([]*adjust.Limit, len(charges))
+	for i, c := range charges {
+		limits[i] = c.adjustable()
+	}
+
+	policies, err = l.adjuster.Reset(ctx, limits)
+	if len(limits) > 0 && l.simulated == nil {
 		flood.Outwait(ctx)
 	}
-	for i, c := range charges {
-		if errs[i] == nil {
-			policies = append(policies, c.Policy.ID)
-		} else {
-			errs[i] = fmt.Errorf("%w: policy %s was not reset everywhere; try again: %s", quota.ErrUnavailable, c.Policy.ID, errs[i].Error())
-		}
-	}
-	return policies, errors.Join(errs...)
-}
-
-func (l *Limiter) deleteEverywhere(ctx context.Context, keys []quota.Entry) error {
-	regions := l.Peers.Regions()
-	errs := make([]error, len(regions))
-	background.Parallel(regions, func(i int, region string) {
-		if err := l.stores.removeIn(ctx, region, keys...); err != nil {
-			errs[i] = fmt.Errorf("region %s: %w", region, err)
-		}
-	})
-	return errors.Join(errs...)
+	return policies, err
 }

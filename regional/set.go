@@ -3,11 +3,11 @@ package regional
 import (
 	"context"
 	"crypto/rand"
-	"errors"
-	"time"
 
 	"github.com/weirhq/weir/quota"
+	"github.com/weirhq/weir/regional/internal/adjust"
 	"github.com/weirhq/weir/regional/internal/cluster"
+	"github.com/weirhq/weir/regional/internal/stores"
 )
 
 // memberSet is what sliding logs and concurrency limits have in common: a set in the
@@ -29,8 +29,8 @@ func (memberSet) interpret(_ *Limiter, c *charge, _ quota.Result) {
 }
 
 func (memberSet) undo(ctx context.Context, l *Limiter, c *charge) {
-	if l.stores.removeIn(ctx, c.Region, c.entry) != nil && !c.namedMember {
-		l.stores.removeLater(c.Region, c.entry)
+	if l.stores.Remove(ctx, c.Region, c.entry) != nil && !c.namedMember {
+		l.stores.RemoveLater(c.Region, c.entry)
 	}
 }
 
@@ -41,7 +41,7 @@ func (memberSet) look(ctx context.Context, l *Limiter, c *charge) {
 	defer cancel()
 	entry := c.entry
 	entry.Cost = c.need
-	results, err := l.stores.takeIn(ctx, c.Region, entry, quota.Entry{Key: c.Key + "#look", Cost: 1})
+	results, err := l.stores.Take(ctx, c.Region, entry, stores.Blocker(c.Key))
 	if err != nil {
 		c.parts = []Part{{Region: c.Region}}
 		l.charger.lookWithoutStore(ctx, c, err)
@@ -51,44 +51,9 @@ func (memberSet) look(ctx context.Context, l *Limiter, c *charge) {
 	l.charger.recordResults([]*charge{c}, results, c.route.source())
 }
 
-func (memberSet) reset(ctx context.Context, l *Limiter, c *charge) error {
-	return l.deleteEverywhere(ctx, []quota.Entry{{Key: c.Key}})
-}
-
 // slidingLog is the algorithm sliding-log.
 type slidingLog struct{ memberSet }
 
 func (s slidingLog) plan(l *Limiter, c *charge, k *check) { s.planMember(l, c, k, rand.Text()) }
 
-// correction frees one entry for a Refund. A log counts requests, so Settle leaves it alone.
-func (slidingLog) correction(l *Limiter, c *charge, a *Adjustment) correction {
-	if !a.Refund {
-		return nil
-	}
-	return a.ifChanged(c.Policy, func(ctx context.Context, _ float64) (float64, error) {
-		ctx, cancel := context.WithTimeout(ctx, cluster.PeerTimeout(c.Policy))
-		defer cancel()
-		var freed bool
-		var err error
-		if c.Region == l.Region {
-			freed, err = l.FreeNewest(ctx, c.Key, c.Window)
-		} else {
-			freed, err = l.peers.get().FreeNewest(ctx, c.Region, c.Key, c.Window)
-		}
-		switch {
-		case errors.Is(err, errors.ErrUnsupported): // an older node or store; the result says that nothing was freed
-			return 0, nil
-		case err != nil || !freed:
-			return 0, err
-		}
-		return -1, nil
-	})
-}
-
-// FreeNewest removes the newest entry of a sliding log whose home is this region.
-func (l *Limiter) FreeNewest(ctx context.Context, key string, window time.Duration) (bool, error) {
-	if store := l.store.get().logs; store != nil {
-		return store.FreeNewest(ctx, key, window)
-	}
-	return false, errors.ErrUnsupported
-}
+func (slidingLog) kind() adjust.Kind { return adjust.Log }

@@ -1,20 +1,12 @@
 package regional
 
 import (
-	"cmp"
 	"context"
-	"errors"
-	"fmt"
-	"slices"
 	"time"
 
-	"github.com/weirhq/weir/internal/base/background"
-	"github.com/weirhq/weir/internal/model/receipt"
+	"github.com/weirhq/weir/internal/model/outage"
 	"github.com/weirhq/weir/quota"
-	"github.com/weirhq/weir/regional/internal/cluster"
-	"github.com/weirhq/weir/regional/internal/records"
-	"github.com/weirhq/weir/regional/internal/records/corrections"
-	"github.com/weirhq/weir/regional/internal/tokens"
+	"github.com/weirhq/weir/regional/internal/adjust"
 )
 
 // Adjustment is a Settle or a Refund.
@@ -46,37 +38,6 @@ type Correction struct {
 	Held bool
 }
 
-// correction changes one limit and returns the extra units charged. Its error
-// wraps quota.ErrNotApplied only if the limit is certainly unchanged.
-type correction func(ctx context.Context) (extra float64, err error)
-
-// step corrects one limit, or a quota and its overflow quota.
-type step struct {
-	charge *charge
-	apply  func(ctx context.Context) ([]Correction, error)
-}
-
-func (a *Adjustment) extra(p *quota.Policy) int64 {
-	if p.Unit != "" {
-		return a.Extras[p.Unit]
-	}
-	return a.Extra
-}
-
-// markerKey names the marker of this adjustment for a limit's key.
-func (a *Adjustment) markerKey(key string) string {
-	return quota.RequestEntry(key, fmt.Sprintf("%s %t %s", key, a.Refund, a.ID)).Key + "#adjusted"
-}
-
-// ifChanged binds apply to the adjustment's amount for a policy. It returns nil if that is 0.
-func (a *Adjustment) ifChanged(p *quota.Policy, apply func(ctx context.Context, extra float64) (float64, error)) correction {
-	extra := a.extra(p)
-	if extra == 0 {
-		return nil
-	}
-	return func(ctx context.Context) (float64, error) { return apply(ctx, float64(extra)) }
-}
-
 // Settle is Adjust for policies without a unit: more is the true cost minus the estimate.
 func (l *Limiter) Settle(ctx context.Context, attributes map[string]string, more int64) error {
 	_, err := l.Adjust(ctx, Adjustment{Attributes: attributes, Extra: more})
@@ -86,77 +47,35 @@ func (l *Limiter) Settle(ctx context.Context, attributes map[string]string, more
 // Adjust corrects what a check took, into debt if need be. Invalid input changes nothing. After
 // any other error some limits may be corrected; a repeat with the same ID corrects only the others.
 func (l *Limiter) Adjust(ctx context.Context, a Adjustment) ([]Correction, error) {
-	steps, err := l.adjustments.plan(&a)
+	targets, err := l.planner.findTargets(&a)
+	if err != nil {
+		return nil, err
+	}
+	steps, err := l.adjuster.Plan((*adjust.Request)(&a), targets)
 	if err != nil {
 		return nil, err
 	}
 	l.seeUnits(time.Now(), a.Extras)
-	ctx = context.WithoutCancel(ctx) // stopping halfway would lose tokens; every call has its own timeout
-	results, errs := make([][]Correction, len(steps)), make([]error, len(steps))
-	background.Parallel(steps, func(i int, s step) {
-		if results[i], errs[i] = s.apply(ctx); errs[i] != nil {
-			advice := "the correction may have been applied, and a retry with the same request_id will not apply it again"
-			if _, retriable := errors.AsType[corrections.RetriableError](errs[i]); retriable || errors.Is(errs[i], quota.ErrNotApplied) {
-				advice = "retry with the same request_id"
-			}
-			errs[i] = fmt.Errorf("%w: policy %s: %s; %s", quota.ErrUnavailable, s.charge.Policy.ID, errs[i].Error(), advice)
-		} else {
-			l.floods.Forget(s.charge.Key)
-		}
-	})
-	return slices.Concat(results...), errors.Join(errs...)
+
+	results, err := l.adjuster.Apply(ctx, steps)
+	var corrected []Correction
+	for _, r := range results {
+		corrected = append(corrected, Correction(r))
+	}
+	return corrected, err
 }
 
-// adjustments plans and applies the steps of Settle and Refund.
-type adjustments struct {
-	self       *cluster.Self
-	peers      *peerCapabilities
-	algorithms algorithms
-	stores     *regionStores
-	planner    *planner
-	charger    *charger
-	tokens     *tokens.Bank
-	records    *records.Keeper
-	work       *background.Group
+// CorrectQuota applies a correction to this region's copy of a record, once per marker.
+func (l *Limiter) CorrectQuota(ctx context.Context, c quota.Correction) (quota.Corrected, error) {
+	defer l.floods.Forget(c.Account.Key)
+	return l.records.Corrector.Correct(ctx, c)
 }
 
-// plan returns the steps by policy id.
-func (cs *adjustments) plan(a *Adjustment) (steps []step, err error) {
-	var r receipt.Receipt
-	if a.Receipt != "" {
-		if r, err = a.readReceipt(); err != nil {
-			return nil, err
-		}
-	}
-	at := a.CheckedAt
-	if at.IsZero() {
-		at = time.Now()
-	}
-	index, err := cs.planner.ready()
-	if err != nil {
-		return nil, err
-	}
-	k := newLook(a.Attributes, at)
-	if err := cs.planner.verifyCustomer(&r, a.Attributes); err != nil {
-		return nil, err
-	}
-	if a.Receipt != "" {
-		cs.planner.identifyAsChecked(k, r.Customer)
+// hear takes note of a correction that another node of the region has made without the store.
+func (l *Limiter) hear(c outage.Charge) {
+	if c.Sum != nil {
+		l.records.Neighbours.Hear(*c.Sum)
 	} else {
-		cs.planner.identify(k)
+		l.floods.Forget(c.Key)
 	}
-	cs.planner.planCheck(k, k.match(index))
-	steps, err = cs.quotaSteps(k, a, &r)
-	if err != nil {
-		return nil, err
-	}
-	for _, c := range k.applicable() {
-		if apply := cs.algorithms.correction(c, a); apply != nil && !slices.Contains(r.Uncharged, shadowDigest(c)) {
-			steps = append(steps, step{c, func(ctx context.Context) ([]Correction, error) {
-				return cs.correctRateLimit(ctx, c, a, r.Region, apply)
-			}})
-		}
-	}
-	slices.SortStableFunc(steps, func(x, y step) int { return cmp.Compare(x.charge.Policy.ID, y.charge.Policy.ID) })
-	return steps, nil
 }

@@ -10,11 +10,13 @@ import (
 
 	"github.com/weirhq/weir/internal/base/background"
 	"github.com/weirhq/weir/quota"
-	"github.com/weirhq/weir/regional/internal/cluster"
+	"github.com/weirhq/weir/regional/internal/adjust"
 )
 
 // concurrency is the algorithm concurrency.
 type concurrency struct{ memberSet }
+
+func (concurrency) kind() adjust.Kind { return adjust.Slots }
 
 // plan gives all slots of a request one holder. A repeat has the holder of the first check.
 func (s concurrency) plan(l *Limiter, c *charge, k *check) {
@@ -32,7 +34,7 @@ func (l *Limiter) keepSlots(k *check) {
 	}
 	for i := range k.charges {
 		if c := &k.charges[i]; c.namedMember && c.entry.Cost > 0 && c.state != denied {
-			l.stores.keepSlot(c.Region, c.entry)
+			l.stores.KeepSlot(c.Region, c.entry)
 		}
 	}
 }
@@ -44,7 +46,7 @@ func (pl *planner) planSlots(attributes map[string]string, holder string) ([]*ch
 
 // Renew keeps a holder's slots for another lease, or takes them again if they have ended.
 // It reports false when they went to others. If the store does not answer, the holder keeps them.
-func (l *Limiter) Renew(ctx context.Context, attributes map[string]string, holder string) (held bool, err error) {
+func (l *Limiter) Renew(ctx context.Context, attributes map[string]string, holder string) (kept bool, err error) {
 	if holder == "" {
 		return false, fmt.Errorf("%w: holder: is missing; send the holder from the check's response", quota.ErrInvalid)
 	}
@@ -53,7 +55,7 @@ func (l *Limiter) Renew(ctx context.Context, attributes map[string]string, holde
 		if c.Policy.Shadow { // the holders that it would have denied renew too, so it has no room for a new one
 			c.Capacity, c.entry.Capacity = 0, 0
 		}
-		l.stores.keepSlot(c.Region, c.entry)
+		l.stores.KeepSlot(c.Region, c.entry)
 		l.charger.chargePending(ctx, []*charge{c})
 		if c.decidedWhole() && (c.state == charged || !c.Policy.Shadow) { // the holder keeps its slot even if memory had no room
 			l.whole.Hold(&c.Limit, holder)
@@ -68,52 +70,6 @@ func (l *Limiter) Renew(ctx context.Context, attributes map[string]string, holde
 func (l *Limiter) Release(ctx context.Context, attributes map[string]string, holder string) error {
 	slots, err := l.planner.planSlots(attributes, holder)
 	errs := make([]error, len(slots))
-	background.Parallel(slots, func(i int, c *charge) { errs[i] = l.releaseSlot(context.WithoutCancel(ctx), c) })
+	background.Parallel(slots, func(i int, c *charge) { errs[i] = l.adjuster.Release(context.WithoutCancel(ctx), c.adjustable()) })
 	return cmp.Or(err, cmp.Or(errs...))
-}
-
-func (l *Limiter) releaseSlot(ctx context.Context, c *charge) error {
-	l.floods.Forget(c.Key)
-	inMemory, heldHere := l.whole.Knows(c.Key, c.entry.Member)
-	if inMemory { // even if the store is back, or its next failure would find the slot taken
-		l.whole.Release(ctx, c.Key, c.entry.Member)
-	}
-	removing, cancel := context.WithTimeout(ctx, 2*cluster.PeerTimeout(c.Policy))
-	defer cancel()
-	err := l.stores.removeIn(removing, c.Region, c.entry)
-	if err == nil {
-		return nil
-	}
-	l.stores.releaseLater(c.Region, c.entry)
-	if c.onFailure != quota.Local {
-		return err
-	}
-	if !inMemory { // a neighbour's take may be on its way
-		l.whole.Release(ctx, c.Key, c.entry.Member)
-	}
-	if !heldHere && c.HasFixedHome {
-		l.releaseInOtherRegions(ctx, c.Region, c.entry)
-	}
-	if l.whole.Keeps(c.Policy) {
-		return nil
-	}
-	return err
-}
-
-// releaseInOtherRegions frees, in the background, a slot that a third region may have admitted from memory while its home failed.
-func (l *Limiter) releaseInOtherRegions(ctx context.Context, home string, slot quota.Entry) {
-	for _, region := range l.self.Regions() {
-		if region != home && region != l.Region {
-			l.work.Go(func() { l.stores.tryRemove(ctx, region, slot) })
-		}
-	}
-}
-
-// releaseFromMemory frees the slots that this region has admitted from memory and another has released.
-func (l *Limiter) releaseFromMemory(ctx context.Context, entries []quota.Entry) {
-	for _, e := range entries {
-		if _, held := l.whole.Knows(e.Key, e.Member); held {
-			l.whole.Release(ctx, e.Key, e.Member)
-		}
-	}
 }

@@ -4,6 +4,7 @@ import (
 	"context"
 	"time"
 
+	"github.com/weirhq/weir/internal/model/optional"
 	"github.com/weirhq/weir/quota"
 )
 
@@ -52,3 +53,14 @@ type Ledger interface {
 	// ReportUsage merges records into the ledger and returns its own, in the same order.
 	ReportUsage(ctx context.Context, usage []quota.Usage) ([]quota.Record, error)
 }
+
+// The limiter looks for the interfaces of package optional, so the released ones must imply them.
+var (
+	_ optional.TrackingStore   = TrackingStore(nil)
+	_ optional.LogStore        = LogStore(nil)
+	_ optional.CorrectionStore = CorrectionStore(nil)
+	_ optional.RecordStore     = interface {
+		Store
+		RecordStore
+	}(nil)
+)

@@ -4,6 +4,7 @@ import (
 	"context"
 	"time"
 
+	"github.com/weirhq/weir/internal/model/home"
 	"github.com/weirhq/weir/quota"
 	"github.com/weirhq/weir/regional/internal/tokens"
 )
@@ -87,6 +88,14 @@ func (l *Limiter) Lend(ctx context.Context, loan quota.Loan) (moved, left float6
 func (l *Limiter) Transfer(ctx context.Context, t Transfer) (Level, error) {
 	level, err := l.tokens.Transfer(ctx, t.internal().FromOlderNode())
 	return Level{Balance: level.Balance, Share: level.Share}, err
+}
+
+// visit is Limiter.Transfer with a message and its reply. Only Weir's own nodes call it.
+func (l *Limiter) visit(ctx context.Context, t Transfer, m home.Message) (Level, home.Reply, error) {
+	transfer := t.internal()
+	transfer.Message = m
+	level, err := l.tokens.Transfer(ctx, transfer)
+	return Level{Balance: level.Balance, Share: level.Share}, level.Reply, err
 }
 
 // TransferLocal applies a transfer to this node's local part of a bucket.

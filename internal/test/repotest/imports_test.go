@@ -33,9 +33,10 @@ var layers = [][]string{
 	// The limiter, and its clients.
 	{"internal/redisclient"},
 	{"splitter", "lua", "headers", "internal/node"},
-	{"regional/internal/cluster", "regional/internal/memstore", "regional/internal/observe"},
-	{"regional/internal/fallback"},
+	{"regional/internal/adapt", "regional/internal/cluster", "regional/internal/memstore", "regional/internal/observe"},
+	{"regional/internal/fallback", "regional/internal/line", "regional/internal/stores"},
 	{"regional/internal/tokens", "regional/internal/records"},
+	{"regional/internal/adjust"},
 	{"regional", "gateway", "middleware"},
 	{"internal/rpc/wire"},
 	{"internal/rpc", "internal/rpc/peer", "internal/rpc/serve", "internal/gossip"},

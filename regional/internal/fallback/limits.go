@@ -11,6 +11,7 @@ import (
 
 	"github.com/weirhq/weir/internal/base/background"
 	"github.com/weirhq/weir/internal/base/batch"
+	"github.com/weirhq/weir/internal/model/optional"
 	"github.com/weirhq/weir/internal/model/outage"
 	"github.com/weirhq/weir/quota"
 	"github.com/weirhq/weir/regional/internal/cluster"
@@ -33,20 +34,10 @@ func NewStore() *memstore.Store {
 	return memstore.NewBounded(int(min(maxBytes, debug.SetMemoryLimit(-1)/4)))
 }
 
-// Peers reaches the other nodes of this region.
-type Peers interface {
-	// KeepWholeLimits reports whether all of them can answer Charge.
-	KeepWholeLimits() bool
-	// KeepWholeSlots reports whether all of them read the slots and corrections in an outage.Charge.
-	KeepWholeSlots() bool
-	// Charge calls Limits.Charge on one of them.
-	Charge(ctx context.Context, node string, charges []outage.Charge) error
-}
-
 // Config holds the dependencies of Limits.
 type Config struct {
 	Self    *cluster.Self
-	Peers   func() Peers
+	Peers   optional.FallbackPeers
 	Store   *memstore.Store
 	Work    *background.Group
 	Metrics *observe.Metrics
@@ -83,14 +74,24 @@ func New(c Config) *Limits {
 // Keeps reports whether a policy is decided from whole limits.
 func (l *Limits) Keeps(p *quota.Policy) bool {
 	if p.Algorithm == quota.Concurrency {
-		return outage.KeptWhole(p) && l.config.Peers().KeepWholeSlots()
+		return outage.KeptWhole(p) && l.config.Peers.KeepWholeSlots()
 	}
-	return outage.KeptWhole(p) && l.config.Peers().KeepWholeLimits()
+	return outage.KeptWhole(p) && l.config.Peers.KeepWholeLimits()
 }
 
 // Entry returns what a request takes from the whole limit in the store.
 func Entry(limit *quota.Limit, cost float64, member string) quota.Entry {
 	return quota.Entry{Key: limit.Key + wholeSuffix, Capacity: limit.Capacity, Refill: limit.Refill, Window: limit.Window, LockFor: limit.LockFor, Cost: cost, Member: member}
+}
+
+// PartEntry returns what a request takes from this node's equal part of a limit, given what it
+// would take from the region's store. The part has room for one token if the limit does.
+func PartEntry(self *cluster.Self, limit *cluster.Placed, e *quota.Entry) quota.Entry {
+	share := self.LocalShare(&limit.Placement)
+	return quota.Entry{
+		Key: limit.Key, Capacity: max(min(1, limit.Capacity), share*limit.Capacity), Refill: share * limit.Refill,
+		Window: limit.Window, LockFor: limit.LockFor, Cost: e.Cost, Member: e.Member, MaxWait: e.MaxWait,
+	}
 }
 
 // Admitted has the other nodes charge a cost that is final.
@@ -148,7 +149,7 @@ func (l *Limits) sendTo(node string, charges []outage.Charge) (failure error) {
 	defer cancel()
 
 	for message := range slices.Chunk(charges, outage.MaxCharges) {
-		if err := l.config.Peers().Charge(ctx, node, message); err != nil {
+		if err := l.config.Peers.Charge(ctx, node, message); err != nil {
 			l.config.Metrics.Untold.Add(float64(len(message)))
 			failure = err
 		}

@@ -4,11 +4,11 @@ package copies
 
 import (
 	"context"
-	"iter"
 	"slices"
 	"time"
 
 	"github.com/weirhq/weir/internal/base/background"
+	"github.com/weirhq/weir/internal/model/optional"
 	"github.com/weirhq/weir/internal/model/report"
 	"github.com/weirhq/weir/quota"
 	"github.com/weirhq/weir/regional/internal/cluster"
@@ -21,11 +21,6 @@ type Backend interface {
 	Take(ctx context.Context, groups ...[]quota.Entry) ([][]quota.Result, error)
 	UpdateRecord(ctx context.Context, u quota.Update) (quota.Copy, error)
 	ScanRecords(ctx context.Context, visit func(quota.Copy)) error
-}
-
-// correctionBackend is a Backend that applies a correction and its marker in one step.
-type correctionBackend interface {
-	CorrectRecord(ctx context.Context, c quota.Correction) (quota.Corrected, error)
 }
 
 // Peers reaches the copies of other regions.
@@ -49,34 +44,12 @@ type LedgerClient interface {
 
 // Safeguards protect the usage that the ledger lacks. Without a ledger, they do nothing.
 type Safeguards interface {
-	HeldUsage
-	HeldCorrections
+	optional.HeldUsage
+	optional.HeldCorrections
 	// ScanCanWait reports whether the ledger knows that no node of the region has left usage to a scan.
 	ScanCanWait() bool
 	// Leave takes what a node that stops may not have reported, and reports whether that is now safe.
 	Leave(ctx context.Context, usage []quota.Usage) bool
-}
-
-// HeldUsage protects the usage that the store lacks.
-type HeldUsage interface {
-	// KeepHeld saves batches of held usage until ctx ends.
-	KeepHeld(ctx context.Context, held iter.Seq[[]quota.Usage])
-	// NoteHeld tells KeepHeld of a change. It does not block.
-	NoteHeld()
-	// NoteLeased is NoteHeld for the usage in a lease, which is no sign that the store fails.
-	NoteLeased()
-	// NoteLoss says that usage since a time may be missing from every copy.
-	NoteLoss(cause report.Cause, since time.Time)
-}
-
-// HeldCorrections protects the corrections that the store lacks.
-type HeldCorrections interface {
-	// HasLastingVolume reports whether the node's next process will find them.
-	HasLastingVolume() bool
-	// SaveCorrections does not wait for the next regular save.
-	SaveCorrections()
-	// TakeOver reports the node's backlog at once. If that succeeds, it calls add and saves the corrections.
-	TakeOver(ctx context.Context, add func()) error
 }
 
 // Config holds the dependencies of All.

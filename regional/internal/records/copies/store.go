@@ -8,6 +8,7 @@ import (
 
 	"github.com/weirhq/weir/internal/base/background"
 	"github.com/weirhq/weir/internal/base/batch"
+	"github.com/weirhq/weir/internal/model/optional"
 	"github.com/weirhq/weir/internal/model/report"
 	"github.com/weirhq/weir/internal/model/take"
 	"github.com/weirhq/weir/quota"
@@ -32,7 +33,7 @@ type Store struct {
 	backend Backend
 	batches report.Store
 	recent  *known.Recent
-	losses  HeldUsage
+	losses  optional.HeldUsage
 	work    *background.Group
 	metrics *observe.Metrics
 
@@ -72,7 +73,7 @@ func (s *Store) Supported() bool { return s.backend != nil }
 
 // KeepsMarkers reports whether Correct is supported.
 func (s *Store) KeepsMarkers() bool {
-	_, ok := s.backend.(correctionBackend)
+	_, ok := s.backend.(optional.CorrectionStore)
 	return ok
 }
 
@@ -114,7 +115,7 @@ func (s *Store) complete(u *quota.Update) {
 
 // Correct applies a correction and places its marker.
 func (s *Store) Correct(ctx context.Context, c quota.Correction) (quota.Corrected, error) {
-	backend, ok := s.backend.(correctionBackend)
+	backend, ok := s.backend.(optional.CorrectionStore)
 	if !ok {
 		return quota.Corrected{}, errUnsupported
 	}

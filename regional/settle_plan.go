@@ -8,7 +8,72 @@ import (
 	"github.com/weirhq/weir/internal/model/directory"
 	"github.com/weirhq/weir/internal/model/receipt"
 	"github.com/weirhq/weir/quota"
+	"github.com/weirhq/weir/regional/internal/adjust"
 )
+
+// findTargets returns the limits that an adjustment corrects: the rate limits that match, and the
+// quotas in its receipt. Without a receipt, it takes the quotas that match.
+func (pl *planner) findTargets(a *Adjustment) (t adjust.Targets, err error) {
+	var r receipt.Receipt
+	if a.Receipt != "" {
+		if r, err = a.readReceipt(); err != nil {
+			return t, err
+		}
+	}
+	k, err := pl.replan(a, &r)
+	if err != nil {
+		return t, err
+	}
+
+	t.CheckedIn = r.Region
+	for i := range r.Entries {
+		m, err := pl.followReceipt(k, &r.Entries[i])
+		if err != nil {
+			return t, err
+		}
+		m.Unrecorded = slices.Contains(r.Uncharged, receipt.Digest(m.Payer().Key))
+		t.Meters = append(t.Meters, m)
+	}
+
+	for _, c := range k.applicable() {
+		switch kind := algorithmOf(c.Policy).kind(); {
+		case kind.IsRateLimit() && !slices.Contains(r.Uncharged, shadowDigest(c)):
+			t.RateLimits = append(t.RateLimits, c.adjustable())
+		case kind == adjust.Quota && a.Receipt == "":
+			m := adjust.Meter{Quota: c.adjustable()}
+			if c.overflow != nil {
+				m.Overflow = c.overflow.adjustable()
+			}
+			t.Meters = append(t.Meters, m)
+		}
+	}
+	return t, nil
+}
+
+// replan plans the check that an adjustment refers to, under the policies that are in force now.
+func (pl *planner) replan(a *Adjustment, r *receipt.Receipt) (*check, error) {
+	index, err := pl.ready()
+	if err != nil {
+		return nil, err
+	}
+	if err := pl.verifyCustomer(r, a.Attributes); err != nil {
+		return nil, err
+	}
+
+	at := a.CheckedAt
+	if at.IsZero() {
+		at = time.Now()
+	}
+	k := newLook(a.Attributes, at)
+	if a.Receipt != "" {
+		pl.identifyAsChecked(k, r.Customer)
+	} else {
+		pl.identify(k)
+	}
+
+	pl.planCheck(k, k.match(index))
+	return k, nil
+}
 
 // verifyCustomer refuses the receipt of a customer in the directory with the attributes of another.
 // The key of the check itself may belong to anybody by now.
@@ -16,8 +81,10 @@ func (pl *planner) verifyCustomer(r *receipt.Receipt, attributes map[string]stri
 	if r.Customer == "" || pl.config.Customers == nil {
 		return nil
 	}
+
 	found := pl.config.Customers.Identify(nil, attributes, time.Now())
-	named, keyed := attributes[directory.CustomerAttribute], attributes[directory.KeyAttribute]+attributes[quota.OtherAPIKeys] != ""
+	named := attributes[directory.CustomerAttribute]
+	keyed := attributes[directory.KeyAttribute]+attributes[quota.OtherAPIKeys] != ""
 	switch {
 	case len(found) > 0 && found[0].ID == r.Customer:
 	case keyed && (r.Basic || r.Key == keyDigest(attributes)):
@@ -37,34 +104,39 @@ func (a *Adjustment) readReceipt() (receipt.Receipt, error) {
 	if !a.CheckedAt.IsZero() && a.CheckedAt.Sub(r.At).Abs() >= time.Millisecond {
 		return r, fmt.Errorf("%w: checked_at_ms: differs from the time in the receipt; send only the receipt", quota.ErrInvalid)
 	}
+
 	a.CheckedAt = r.At
 	return r, nil
 }
 
-// followReceipt returns the quota that an entry names. The policies may have changed since the check.
-func (pl *planner) followReceipt(k *check, e *receipt.Entry) (quotaTarget, error) {
+// followReceipt returns the quotas that an entry names. The policies may have changed since the check.
+func (pl *planner) followReceipt(k *check, e *receipt.Entry) (adjust.Meter, error) {
 	c, err := pl.chargeOfEntry(k, e)
 	if err != nil {
-		return quotaTarget{}, err
+		return adjust.Meter{}, err
 	}
-	t := quotaTarget{charge: c, overflowed: e.Overflowed}
+
+	m := adjust.Meter{Quota: c.adjustable(), Overflowed: e.Overflowed}
 	if slices.Contains(pl.self.Regions(), e.Region) {
-		t.region, t.origin = e.Region, quota.OriginHere
+		m.Region = e.Region
+		m.Origin = quota.OriginHere
 	}
 	if e.Pending {
-		t.origin = quota.OriginPending
+		m.Origin = quota.OriginPending
 	}
 	if e.OverflowMeter == "" {
-		return t, nil
+		return m, nil
 	}
-	t.overflow, err = pl.chargeOnMeter(k, e.OverflowMeter, func(to *charge) bool { return to.OtherAPIKey == c.OtherAPIKey })
+
+	overflow, err := pl.chargeOnMeter(k, e.OverflowMeter, func(to *charge) bool { return to.OtherAPIKey == c.OtherAPIKey })
 	if err == nil {
-		t.overflow.takeZoneOf(c)
+		overflow.takeZoneOf(c)
+		m.Overflow = overflow.adjustable()
 	}
-	if !e.Overflowed { // the overflow quota may have been deleted
+	if !e.Overflowed { // the check did not use the overflow quota, so it may have been deleted
 		err = nil
 	}
-	return t, err
+	return m, err
 }
 
 // chargeOfEntry returns the charge under the check's plan, or under the customer's current one if that allows no less.
@@ -74,12 +146,14 @@ func (pl *planner) chargeOfEntry(k *check, e *receipt.Entry) (*charge, error) {
 	if current != nil && slices.EqualFunc(current.entry.Quota.Terms.Plans, e.Policies, func(p quota.Plan, id string) bool { return p.Policy == id }) {
 		return current, nil
 	}
+
 	matched := pl.planOnMeter(k, e.Meter, func(p *quota.Policy) bool { return slices.Contains(e.Policies, p.ID) })
 	coverSharedMeters(matched)
 	checked := decidingCharge(matched, e.Meter, ofCustomer)
 	if checked != nil && (current == nil || stricter(current.entry.Quota, checked.entry.Quota)) {
 		return checked, nil
 	}
+
 	if current == nil && e.OverflowMeter != "" { // the plan is not known, and the largest one takes no credits wrongly
 		plans := pl.planOnMeter(k, e.Meter, func(p *quota.Policy) bool { return p.Overflow != "" })
 		for i := range plans {
@@ -99,6 +173,7 @@ func (pl *planner) chargeOnMeter(k *check, meter string, ofCustomer func(*charge
 	if c := decidingCharge(k.charges, meter, ofCustomer); c != nil {
 		return c, nil
 	}
+
 	switch all := pl.planOnMeter(k, meter, func(*quota.Policy) bool { return true }); {
 	case len(all) == 0:
 		return nil, fmt.Errorf("%w: receipt: names the meter %.100q, which no quota counts on any more; omit the receipt to correct the other limits", quota.ErrInvalid, meter)

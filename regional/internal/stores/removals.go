@@ -1,4 +1,4 @@
-package regional
+package stores
 
 import (
 	"context"
@@ -12,20 +12,20 @@ import (
 // maxRemovals bounds the members that a node keeps trying to remove. Further ones end with their windows.
 const maxRemovals = 1000
 
-// removeLater keeps trying for a minute to remove a member that no other request has. It must succeed twice,
+// RemoveLater keeps trying for a minute to remove a member that no other request has. It must succeed twice,
 // because a Redis that resumes can run the first removal before a charge that waits in another connection.
-func (rs *regionStores) removeLater(region string, member quota.Entry) {
+func (rs *Regions) RemoveLater(region string, member quota.Entry) {
 	rs.retryRemoval(region, member, retries{successes: 2, pause: cluster.FailureWait, length: time.Minute})
 }
 
-// releaseLater is removeLater for a slot, and lasts for its lease. The holder's name may be used again,
-// so it stops at the first success, or at keepSlot.
-func (rs *regionStores) releaseLater(region string, slot quota.Entry) {
+// ReleaseLater is RemoveLater for a slot, and lasts for its lease. The holder's name may be used again,
+// so it stops at the first success, or at KeepSlot.
+func (rs *Regions) ReleaseLater(region string, slot quota.Entry) {
 	rs.retryRemoval(region, slot, retries{successes: 1, pause: cluster.FailureWait / 4, length: max(time.Minute, slot.Window)})
 }
 
-// keepSlot ends the retries of an earlier release, because the same holder has taken the slot again.
-func (rs *regionStores) keepSlot(region string, slot quota.Entry) {
+// KeepSlot ends the retries of an earlier release, because the same holder has taken the slot again.
+func (rs *Regions) KeepSlot(region string, slot quota.Entry) {
 	rs.removals.cancel(setMember{region, slot.Key, slot.Member})
 }
 
@@ -35,29 +35,30 @@ type retries struct {
 	pause, length time.Duration
 }
 
-func (rs *regionStores) retryRemoval(region string, entry quota.Entry, r retries) {
+func (rs *Regions) retryRemoval(region string, entry quota.Entry, r retries) {
 	wanted, done, ok := rs.removals.begin(setMember{region, entry.Key, entry.Member})
 	if !ok {
 		return
 	}
-	rs.work.Go(func() {
+
+	rs.Work.Go(func() {
 		defer done()
 		for began := time.Now(); r.successes > 0 && time.Since(began) < r.length; {
-			if !rs.work.Sleep(r.pause) || wanted.Err() != nil {
+			if !rs.Work.Sleep(r.pause) || wanted.Err() != nil {
 				return
 			}
-			if rs.tryRemove(wanted, region, entry) {
+			if rs.TryRemove(wanted, region, entry) {
 				r.successes--
 			}
 		}
 	})
 }
 
-// tryRemove is removeIn with a timeout, and reports whether it succeeded.
-func (rs *regionStores) tryRemove(ctx context.Context, region string, entry quota.Entry) bool {
+// TryRemove is Remove with a timeout, and reports whether it succeeded.
+func (rs *Regions) TryRemove(ctx context.Context, region string, entry quota.Entry) bool {
 	ctx, cancel := context.WithTimeout(ctx, cluster.PeerTimeout(nil))
 	defer cancel()
-	return rs.removeIn(ctx, region, entry) == nil
+	return rs.Remove(ctx, region, entry) == nil
 }
 
 // setMember names one member of a set in the store of a region.
@@ -82,9 +83,11 @@ func (r *removals) begin(m setMember) (wanted context.Context, done func(), ok b
 	if r.jobs == nil {
 		r.jobs = map[setMember]context.CancelFunc{}
 	}
+
 	r.cancelLocked(m)
 	wanted, r.jobs[m] = context.WithCancel(context.Background())
 	r.running++
+
 	return wanted, func() {
 		r.mu.Lock()
 		defer r.mu.Unlock()

@@ -1,0 +1,110 @@
+package adjust
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/weirhq/weir/internal/base/background"
+	"github.com/weirhq/weir/quota"
+	"github.com/weirhq/weir/regional/internal/records/corrections"
+)
+
+// Request is a Settle or a Refund. regional.Adjustment documents its fields.
+type Request struct {
+	Attributes map[string]string
+	Extra      int64
+	Extras     map[string]int64
+	Refund     bool
+	ID         string
+	CheckedAt  time.Time
+	Receipt    string
+}
+
+// extra returns the units to charge to a policy. They are negative for units to give back.
+func (r *Request) extra(p *quota.Policy) int64 {
+	if p.Unit != "" {
+		return r.Extras[p.Unit]
+	}
+	return r.Extra
+}
+
+// Result is the effect of a Request on one limit. regional.Correction documents its fields.
+type Result struct {
+	Policy   *quota.Policy
+	Extra    float64
+	Repeated bool
+	Held     bool
+}
+
+// Targets are the limits that the check behind a Request has charged.
+type Targets struct {
+	RateLimits []*Limit
+	Meters     []Meter
+	// CheckedIn is the region that admitted the check. It is empty without a receipt.
+	CheckedIn string
+}
+
+// Step corrects one rate limit or one Meter.
+type Step struct {
+	limit *Limit
+	apply func(ctx context.Context) ([]Result, error)
+}
+
+// Plan validates a request, and returns its steps by policy id. It changes no limit.
+func (a *Adjuster) Plan(r *Request, t Targets) (steps []Step, err error) {
+	for _, m := range t.Meters {
+		if err := m.checkPeriods(r); err != nil {
+			return nil, err
+		}
+		if r.extra(m.Quota.Policy) != 0 {
+			steps = append(steps, Step{m.Quota, func(ctx context.Context) ([]Result, error) {
+				return a.correctMeter(ctx, &m, r)
+			}})
+		}
+	}
+
+	for _, l := range t.RateLimits {
+		// A sliding log counts requests and not their costs, so a Settle leaves it alone.
+		if r.extra(l.Policy) != 0 && (l.Kind == Bucket || r.Refund) {
+			steps = append(steps, Step{l, func(ctx context.Context) ([]Result, error) {
+				result, err := a.correctRateLimit(ctx, l, r, t.CheckedIn)
+				return []Result{result}, err
+			}})
+		}
+	}
+
+	slices.SortStableFunc(steps, func(x, y Step) int { return cmp.Compare(x.limit.Policy.ID, y.limit.Policy.ID) })
+	return steps, nil
+}
+
+// Apply runs all steps, even if some fail or the caller leaves: stopping halfway would lose tokens.
+// Each call to a store has its own timeout.
+func (a *Adjuster) Apply(ctx context.Context, steps []Step) ([]Result, error) {
+	ctx = context.WithoutCancel(ctx)
+	results := make([][]Result, len(steps))
+	errs := make([]error, len(steps))
+
+	background.Parallel(steps, func(i int, s Step) {
+		var err error
+		results[i], err = s.apply(ctx)
+		if err != nil {
+			errs[i] = withAdvice(s.limit.Policy, err)
+			return
+		}
+		a.Floods.Forget(s.limit.Key)
+	})
+	return slices.Concat(results...), errors.Join(errs...)
+}
+
+// withAdvice tells the caller what a retry of a failed step will do.
+func withAdvice(p *quota.Policy, err error) error {
+	advice := "the correction may have been applied, and a retry with the same request_id will not apply it again"
+	if _, retriable := errors.AsType[corrections.RetriableError](err); retriable || errors.Is(err, quota.ErrNotApplied) {
+		advice = "retry with the same request_id"
+	}
+	return fmt.Errorf("%w: policy %s: %s; %s", quota.ErrUnavailable, p.ID, err.Error(), advice)
+}

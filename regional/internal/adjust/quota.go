@@ -1,0 +1,168 @@
+package adjust
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/weirhq/weir/internal/model/report"
+	"github.com/weirhq/weir/quota"
+	"github.com/weirhq/weir/regional/internal/cluster"
+	"github.com/weirhq/weir/regional/internal/records/corrections"
+)
+
+// Meter is a quota that a check has met, with the overflow quota that takes what does not fit it.
+type Meter struct {
+	Quota *Limit
+	// Overflow is nil if there is no overflow quota.
+	Overflow *Limit
+
+	// The other fields come from the check's receipt, and are zero without one.
+
+	// Overflowed says that the overflow quota paid for the check.
+	Overflowed bool
+	// Unrecorded says that the check's usage was never recorded, so none can be given back.
+	Unrecorded bool
+	// Region has recorded the check's usage. It is empty if that region is gone.
+	Region string
+	Origin quota.Origin
+}
+
+// Payer returns the quota that paid for the check.
+func (m *Meter) Payer() *Limit {
+	if m.Overflowed {
+		return m.Overflow
+	}
+	return m.Quota
+}
+
+// checkPeriods refuses the correction of a period whose usage is final. If that concerns only an
+// overflow quota that the check did not use, it drops the overflow quota instead.
+func (m *Meter) checkPeriods(r *Request) error {
+	if err := stillOpen(m.Quota, r); err != nil {
+		return err
+	}
+	if m.Overflow == nil {
+		return nil
+	}
+
+	if err := stillOpen(m.Overflow, r); err != nil {
+		if m.Overflowed {
+			return err
+		}
+		m.Overflow = nil
+	}
+	return nil
+}
+
+func stillOpen(l *Limit, r *Request) error {
+	account := &l.Entry.Quota.Account
+	at, expires := account.Expires()
+	if !expires || !time.Now().After(at) {
+		return nil
+	}
+
+	field := "checked_at_ms"
+	if r.Receipt != "" {
+		field = "receipt"
+	}
+	return fmt.Errorf("%w: %s: period %s of policy %s became final at %s; omit the field to correct the current period",
+		quota.ErrInvalid, field, account.Period, l.Policy.ID, at.UTC().Format(time.RFC3339))
+}
+
+// correctMeter corrects a quota, and then its overflow quota by the units that the first passed on.
+// The node holds a correction whose store is down.
+func (a *Adjuster) correctMeter(ctx context.Context, m *Meter, r *Request) ([]Result, error) {
+	if m.Unrecorded && r.extra(m.Quota.Policy) < 0 {
+		return []Result{{Policy: m.Payer().Policy}}, nil
+	}
+
+	planned := a.planMeter(m, r)
+	first, err := a.Desk.Submit(ctx, planned)
+	if errors.Is(err, errors.ErrUnsupported) {
+		return a.correctHere(ctx, m.Payer(), r)
+	}
+
+	results := []Result{resultOf(m.Quota, first)}
+	next := planned.Next(first.Corrected)
+	if next == nil {
+		return results, err
+	}
+	if first.Held { // the held correction includes the units for the overflow quota
+		results = append(results, Result{Policy: m.Overflow.Policy, Extra: float64(first.Overflow), Held: true})
+		return slices.DeleteFunc(results, func(result Result) bool { return result.Extra == 0 }), nil
+	}
+
+	second, err := a.Desk.Submit(ctx, next)
+	if err != nil && r.ID == "" {
+		err = cluster.PartlyApplied(err)
+	}
+	return append(results, resultOf(m.Overflow, second)), err
+}
+
+func resultOf(l *Limit, o corrections.Outcome) Result {
+	return Result{Policy: l.Policy, Extra: float64(o.Applied), Repeated: o.Repeated, Held: o.Held}
+}
+
+func (a *Adjuster) planMeter(m *Meter, r *Request) *report.Correction {
+	c := &report.Correction{Correction: newCorrection(m.Quota, r, r.extra(m.Quota.Policy))}
+	c.Origin = m.Origin
+
+	switch returnsByReceipt := c.Units < 0 && r.Receipt != ""; {
+	case returnsByReceipt && m.Overflowed:
+		c.Overflow = quota.OverflowAll
+	case !returnsByReceipt && m.Overflow != nil && (c.Units < 0 || !c.Account.Unlimited):
+		c.Overflow = quota.OverflowAsNeeded
+	}
+	if m.Overflow != nil {
+		c.Rest = new(newCorrection(m.Overflow, r, 0))
+		if m.Overflowed || c.Units > 0 {
+			c.Rest.Origin = m.Origin
+		}
+	}
+
+	c.AppliedIn = a.correctingRegion(m, &c.Correction)
+	return c
+}
+
+func newCorrection(l *Limit, r *Request, units int64) quota.Correction {
+	q := l.Entry.Quota
+	c := quota.Correction{Account: q.Account, Terms: q.Terms, Units: units, CheckedAt: r.CheckedAt}
+	if r.ID == "" {
+		return c
+	}
+	c.Markers = []string{r.markerKey(l.Key)}
+
+	// Without the time of the check, an earlier call with this id may have corrected the last period.
+	if start := q.Account.Start; r.CheckedAt.IsZero() && !start.IsZero() && time.Since(start) < quota.CorrectionMemory {
+		lastKey := strings.TrimSuffix(l.Key, q.Account.Period) + l.PeriodAt(start.Add(-time.Second)).Label
+		c.Markers = append(c.Markers, r.markerKey(lastKey))
+	}
+	return c
+}
+
+// correctingRegion returns the same region for every repeat: that of the receipt, or else the one
+// that a hash of the key selects. A plain addition without an id can be made in any region.
+func (a *Adjuster) correctingRegion(m *Meter, c *quota.Correction) string {
+	switch {
+	case m.Region != "":
+		return m.Region
+	case c.Units > 0 && len(c.Markers) == 0 && c.Overflow == quota.OverflowNone:
+		return a.Self.Region
+	}
+	return cluster.Pick(a.Self.Active(), quota.Slot(c.Account.Key))
+}
+
+// correctHere corrects a quota in this region's store, with a separate marker. It serves stores,
+// peers and older nodes that cannot apply a correction and its marker in one step.
+func (a *Adjuster) correctHere(ctx context.Context, l *Limit, r *Request) ([]Result, error) {
+	result, err := a.once(ctx, l, r, "", func() (float64, error) {
+		c := quota.Correction{Account: l.Entry.Quota.Account, Units: r.extra(l.Policy)}
+		corrected, err := a.Corrector.CorrectWithoutMarker(ctx, c)
+		return float64(corrected.Applied), err
+	})
+	return []Result{result}, err
+}
