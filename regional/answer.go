@@ -1,7 +1,6 @@
 package regional
 
 import (
-	"cmp"
 	"context"
 	"time"
 
@@ -165,20 +164,4 @@ func (l *Limiter) observe(k *check, a *Answer) {
 	}
 	l.traffic.See(k.at, len(k.charges) > 0, k.Attributes)
 	l.seeUnits(k.at, k.Costs)
-}
-
-func (c *charge) verdict() Verdict {
-	v := Verdict{Limit: c.Limit, Allowed: c.state != denied, Remaining: max(0, c.remaining), Source: c.source, Cost: c.entry.Cost}
-	if !v.Allowed {
-		v.Wait = c.wait
-	}
-	if c.entry.Quota != nil {
-		v.Account = &c.entry.Quota.Account
-	}
-	unchecked := !v.Allowed && c.source == ByFailure && cmp.Or(c.coveredBy, c).onFailure == quota.Closed
-	v.Marks = mark.Verdict{Capped: c.capped, Unchecked: unchecked, Whole: c.decidedWhole()}
-	if c.state == overflowed && c.overflow.state != denied && (c.overflow.state == charged || c.parts != nil) { // or a look
-		v.Overflow = c.overflow.Policy.ID
-	}
-	return v
 }

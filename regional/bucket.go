@@ -55,7 +55,7 @@ func (tokenBucket) interpret(l *Limiter, c *charge, r quota.Result) {
 		c.wait = c.refillWait(&l.self)
 	}
 	if borrows && c.wait != Never {
-		c.state = short
+		c.escalate()
 	}
 }
 
@@ -81,11 +81,12 @@ func (c *charge) follow(v homes.Verdict) {
 	c.remaining, c.source = v.Remaining, cmp.Or(v.Source, c.source)
 	switch v.Outcome {
 	case homes.Admitted:
-		c.state = charged
+		c.admit()
 	case homes.Denied:
-		c.state, c.wait = denied, v.Wait
+		c.deny()
+		c.wait = v.Wait
 	case homes.Again:
-		c.state = pending
+		c.requeue()
 	case homes.Stands, homes.Short:
 	}
 }
@@ -100,7 +101,7 @@ func (tokenBucket) resolve(ctx context.Context, l *Limiter, c *charge) {
 	} else {
 		b, c.remaining = l.tokens.Borrow(ctx, &c.Placed, c.attempt(), estimate)
 		if b.Granted {
-			c.state = charged
+			c.admit()
 		}
 		if b.Granted || c.source != ByFailure {
 			c.source = ByBorrowed
@@ -153,12 +154,16 @@ func (tokenBucket) look(ctx context.Context, l *Limiter, c *charge) {
 		}
 		left, available = overdraft, overdraft
 	}
-	c.state, c.remaining = fits, left
+
+	c.spare()
+	c.remaining = left
 	if (c.need > 0 && available < c.need-epsilon) || c.refillWait(&l.self) == Never {
-		c.state, c.remaining = denied, available
+		c.deny()
+		c.remaining = available
 		c.wait = c.refillWait(&l.self)
 		if c.wait <= c.entry.MaxWait {
-			c.state, c.untilTurn = fits, c.wait
+			c.spare()
+			c.untilTurn = c.wait
 		}
 	}
 }

@@ -2,27 +2,21 @@ package regional
 
 import (
 	"cmp"
-	"context"
 	"errors"
 	"slices"
 	"time"
 
-	"github.com/weirhq/weir/internal/base/background"
 	"github.com/weirhq/weir/internal/model/home"
-	"github.com/weirhq/weir/internal/model/take"
+	"github.com/weirhq/weir/internal/model/mark"
+	"github.com/weirhq/weir/internal/model/source"
 	"github.com/weirhq/weir/quota"
 	"github.com/weirhq/weir/regional/internal/adjust"
 	"github.com/weirhq/weir/regional/internal/cluster"
-	"github.com/weirhq/weir/regional/internal/fallback"
-	"github.com/weirhq/weir/regional/internal/line"
-	"github.com/weirhq/weir/regional/internal/memstore"
-	"github.com/weirhq/weir/regional/internal/records/known"
-	"github.com/weirhq/weir/regional/internal/records/leases"
 	"github.com/weirhq/weir/regional/internal/stores"
-	"github.com/weirhq/weir/regional/internal/tokens"
 )
 
-// charge is a plan and its progress.
+// charge is what a check takes from one limit: a plan, and its progress. bucket.go and quota.go
+// have the methods that concern only their algorithms.
 type charge struct {
 	plan
 	state state
@@ -45,56 +39,12 @@ type charge struct {
 	// parts is filled by a look.
 	parts []Part
 	quota quotaProgress
-	// learnedHome is the state of a bucket that follows its customer.
+	// learnedHome is the state of a bucket that can move to the region that uses it.
 	learnedHome home.Check
-	// note is what the marker of a repeated request holds.
+	// note is the receipt of the first check, which a repeat finds in the marker of its request id.
 	note string
 	// passedBy says that the request runs without this charge, because its shadow policy would have denied it.
 	passedBy bool
-}
-
-// state is how far a charge has come:
-//
-//	pending ─┬─► charged
-//	         ├─► denied ─────► overflowed          a quota passes its cost to its overflow quota
-//	         ├─► fits ───────► pending             another limit in its script did not fit
-//	         ├─► deferred ───► pending             a flooded limit is decided first
-//	         ├─► delayed ────► any state           a closed policy waits for a slow store
-//	         ├─► short ──────► charged or denied   a bucket borrows
-//	         │         └─────► pending             once, to overdraw if the tokens come too late
-//	         └─► uncertain ──► charged or denied   a quota asks other copies, after all other limits have passed
-//	                   └─────► pending             its copy in the store can now decide
-type state uint8
-
-const (
-	pending   state = iota // the store has not been asked
-	fits                   // the cost is available and not taken
-	charged                // the cost is taken
-	short                  // this part is too small, and others may have the rest
-	uncertain              // only all regions together can tell; decided after all other charges
-	delayed                // the store has not answered, and the check will wait for it
-	deferred               // not asked until a flooded limit has passed
-	denied
-	reserved   // an overflow quota that is not needed so far
-	overflowed // the cost did not fit, and goes to the overflow quota
-)
-
-func anyIn(charges []*charge, s state) bool {
-	return slices.ContainsFunc(charges, func(c *charge) bool { return c.state == s })
-}
-
-func allCharged(charges []*charge) bool {
-	return !slices.ContainsFunc(charges, func(c *charge) bool { return c.state != charged && c.state != reserved })
-}
-
-func inState(charges []*charge, s state) []*charge {
-	return slices.DeleteFunc(slices.Clone(charges), func(c *charge) bool { return c.state != s })
-}
-
-func moveAll(charges []*charge, from, to state) {
-	for _, c := range inState(charges, from) {
-		c.state = to
-	}
 }
 
 // sharesScript reports whether two charges go to the same hash slot of the same store.
@@ -107,209 +57,61 @@ func (c *charge) adjustable() *adjust.Limit {
 	return &adjust.Limit{Placed: c.Placed, Kind: algorithmOf(c.Policy).kind(), Entry: c.entry}
 }
 
-// charger takes and returns charges on their routes, and applies onStoreFailure where a route fails.
-type charger struct {
-	self         *cluster.Self
-	config       *Config
-	algorithms   algorithms
-	stores       *stores.Regions
-	floods       *floods
-	lineMemory   *line.Memory
-	sums         *known.Sums
-	leases       *leases.Table
-	local        *memstore.Store
-	whole        *fallback.Limits
-	learnedHomes home.Store // config.Store, or nil if that cannot keep learned homes
-	tokens       *tokens.Bank
-	work         *background.Group
-	simulated    bool
+func (c *charge) isMarker() bool { return c.counter == counter(requestMarker{}) }
+
+// blocker returns a charge that never fits, so that the store only reports on c and takes nothing.
+func (c *charge) blocker() *charge {
+	return c.beside(stores.Blocker(c.entry.Key), quota.Closed)
 }
 
-// chargePending tries to take every pending charge.
-func (ch *charger) chargePending(ctx context.Context, charges []*charge) {
-	for _, c := range charges {
-		switch {
-		case c.state != pending, c.route != viaLease:
-		case c.entry.Quota != nil:
-			ch.chargeQuotaLease(c)
-		default:
-			ch.chargeLease(ctx, c)
-		}
-	}
-	ch.chargeStore(ctx, appendGroups(nil, charges, viaStore))
-	if groups := appendGroups(nil, charges, viaFixedHome); len(groups) > 0 {
-		background.Parallel(groups, func(_ int, group []*charge) { ch.chargeFixedHome(ctx, group) })
-	}
-	ch.awaitDelayed(ctx, charges)
+// beside returns a marker that takes the same route as a charge.
+func (c *charge) beside(e quota.Entry, onFailure string) *charge {
+	return &charge{plan: plan{
+		Placed: cluster.Placed{Placement: cluster.Placement{Region: c.Region}}, route: c.route, counter: requestMarker{}, entry: e, onFailure: onFailure,
+		checkedAt: c.checkedAt, deadline: c.deadline,
+	}}
 }
 
-// appendGroups groups the pending charges of one request and route by hash slot.
-// A store takes a group atomically.
-func appendGroups(groups [][]*charge, charges []*charge, r route) [][]*charge {
-	first := len(groups)
-	for n, c := range charges {
-		if c.state != pending || c.route != r {
-			continue
-		}
-		i := slices.IndexFunc(groups[first:], func(group []*charge) bool { return c.sharesScript(group[0]) })
-		if i < 0 {
-			groups = append(groups, charges[n:n+1:n+1])
-		} else {
-			groups[first+i] = append(groups[first+i], c)
-		}
-	}
-	return groups
+// canFlood reports whether a charge is an enforced limit that can deny by itself.
+func (c *charge) canFlood() bool {
+	return !c.isMarker() && !c.Policy.Shadow && !c.isOverflow && c.need > 0 && c.entry.MaxWait == 0
 }
 
-// chargeStore sends groups to this region's store in one call.
-func (ch *charger) chargeStore(ctx context.Context, groups [][]*charge) {
-	if len(groups) == 0 {
-		return
-	}
-	flat, entries := make([]quota.Entry, 0, len(groups)), make([][]quota.Entry, len(groups))
-	for i, group := range groups {
-		first := len(flat)
-		ch.countHeldSums(group)
-		flat = appendEntries(flat, group)
-		entries[i] = flat[first:]
-	}
-	if len(flat) > len(groups) {
-		ctx = take.Divisible(ctx)
-	}
-	first := groups[0][0] // all checks of a call have one deadline
-	results, err := ch.takeFromStore(first.deadline.forStore(ctx, first.confirmed()), groups, entries)
-	for i, group := range groups {
-		if results[i] != nil {
-			ch.recordResults(group, results[i], ByStore)
-		} else if each, ok := errors.AsType[quota.GroupErrors](err); ok && len(each) == len(groups) {
-			ch.groupFailed(ctx, group, each[i])
-		} else {
-			ch.groupFailed(ctx, group, err)
-		}
-	}
+// confirmed reports whether a store has decided a charge.
+func (c *charge) confirmed() bool {
+	return slices.Contains([]string{ByStore, ByHome, ByBorrowed, source.Overdraft}, c.source)
 }
 
-// countHeldSums has the quotas of a group decided net of the corrections that nodes hold now.
-func (ch *charger) countHeldSums(group []*charge) {
-	for _, c := range group {
-		if q := c.entry.Quota; q != nil {
-			q.Wanted.Held = ch.sums.Counted(c.Key, c.onFailure == quota.Closed)
-		}
-	}
+// decidedWhole reports whether the whole limit in this node's memory has decided a charge.
+func (c *charge) decidedWhole() bool { return c.source == ByFailure && c.whole }
+
+// awaitsLateReply reports whether the charge's last call timed out, and may still be answered.
+func (c *charge) awaitsLateReply() bool {
+	return len(c.late) > 0 && errors.Is(c.failure, c.late[len(c.late)-1].timeout)
 }
 
-// takeFromStore makes the call to the store. entries has an element for each charge of each group.
-func (ch *charger) takeFromStore(ctx context.Context, groups [][]*charge, entries [][]quota.Entry) ([][]quota.Result, error) {
-	count := 0
-	anyFollows := false
-	for _, group := range groups {
-		count += len(group)
-		anyFollows = anyFollows || slices.ContainsFunc(group, func(c *charge) bool { return c.Follows })
+// unasked reports whether a charge, or the one that covers it, was not read: an overflow quota that the
+// check did not need, or a limit behind a flooded one.
+func (c *charge) unasked() bool {
+	if c.coveredBy != nil {
+		c = c.coveredBy
 	}
-	if !anyFollows {
-		return ch.config.Store.Take(ctx, entries...)
-	}
-	checks := make([]*home.Check, 0, count)
-	for _, group := range groups {
-		for _, c := range group {
-			var check *home.Check
-			if c.Follows {
-				check = &c.learnedHome
-				ch.tokens.LearnedHomes.Prepare(ctx, &c.Placed, check)
-			}
-			checks = append(checks, check)
-		}
-	}
-	return ch.learnedHomes.Take(ctx, entries, checks) // the same Redis, through lua/homes.go
+	return c.source == ""
 }
 
-// groupFailed has the failure mode decide a group, unless it waits for its store or its charges can be taken one by one.
-func (ch *charger) groupFailed(ctx context.Context, group []*charge, err error) {
-	if len(group) == 1 || !errors.Is(err, take.ErrMigrating) {
-		if !ch.postpone(ctx, group, err) {
-			ch.giveUp(ctx, group, err)
-		}
-		return
+func (c *charge) verdict() Verdict {
+	v := Verdict{Limit: c.Limit, Allowed: c.state != denied, Remaining: max(0, c.remaining), Source: c.source, Cost: c.entry.Cost}
+	if !v.Allowed {
+		v.Wait = c.wait
 	}
-	singles := make([][]*charge, len(group))
-	for i, c := range group { // as for a check whose limits are in different slots
-		singles[i] = group[i : i+1]
-		if c.isMarker() {
-			c.entry.Cost = 0
-		} else if c.entry.Quota != nil {
-			c.entry.Quota.Final = false
-		}
+	if c.entry.Quota != nil {
+		v.Account = &c.entry.Quota.Account
 	}
-	if group[0].route == viaFixedHome {
-		background.Parallel(singles, func(_ int, single []*charge) { ch.chargeFixedHome(ctx, single) })
-	} else {
-		ch.chargeStore(ctx, singles)
-	}
-}
 
-// giveUp leaves a group to a remembered balance or the failure mode. Its store may still answer.
-func (ch *charger) giveUp(ctx context.Context, group []*charge, err error) {
-	if slices.ContainsFunc(group, (*charge).isProbe) { // the script takes nothing, however late it runs
-		err = cluster.NotApplied(err)
+	unchecked := !v.Allowed && c.source == ByFailure && cmp.Or(c.coveredBy, c).onFailure == quota.Closed
+	v.Marks = mark.Verdict{Capped: c.capped, Unchecked: unchecked, Whole: c.decidedWhole()}
+	if c.state == overflowed && c.overflow.state != denied && (c.overflow.state == charged || c.parts != nil) { // a look has parts, and charges nothing
+		v.Overflow = c.overflow.Policy.ID
 	}
-	noteLateCall(group, err)
-	if !ch.floods.denyWithoutStore(group) {
-		ch.fallBack(ctx, group, err)
-	}
-}
-
-// chargeLease decides a charge from the tokens that this node took ahead.
-func (ch *charger) chargeLease(ctx context.Context, c *charge) {
-	result, err := ch.tokens.TakeLeased(c.deadline.forStore(ctx, false), &c.Placed, c.entry.Cost)
-	if err != nil {
-		if _, waits := ch.waitEnds(ctx, []*charge{c}); waits {
-			c.route = viaStore // the lease would not ask again in this interval
-		} else {
-			ch.fallBack(ctx, []*charge{c}, err)
-		}
-		return
-	}
-	ch.recordResults([]*charge{c}, []quota.Result{result}, ByLease)
-	if c.state == denied {
-		c.wait = max(c.wait, tokens.LeaseTime) // a dry lease does not see the refill earlier
-	}
-}
-
-// chargeFixedHome sends a group to its hashed or chosen home.
-func (ch *charger) chargeFixedHome(ctx context.Context, group []*charge) {
-	waiting, cancel := context.WithTimeout(ctx, cmp.Or(cluster.BorrowWait(group[0].Policy), quota.DefaultBorrowWait))
-	defer cancel()
-	results, err := ch.stores.TakeAtFixedHome(waiting, group[0].Region, appendEntries(nil, group), cluster.PeerTimeout(group[0].Policy))
-	if err != nil {
-		ch.groupFailed(ctx, group, err)
-		return
-	}
-	ch.recordResults(group, results, ByHome)
-}
-
-func appendEntries(entries []quota.Entry, group []*charge) []quota.Entry {
-	for _, c := range group {
-		entries = append(entries, c.entry)
-	}
-	return entries
-}
-
-// recordResults moves the charges of a group to the states that their results imply.
-func (ch *charger) recordResults(group []*charge, results []quota.Result, source string) {
-	taken := stores.Taken(results)
-	for i, c := range group {
-		r := &results[i]
-		c.source, c.remaining, c.wait, c.untilTurn = source, r.Left, r.Wait, r.Turn
-		switch {
-		case !r.OK || c.need > c.entry.Cost && r.Left < c.need-epsilon:
-			c.state = denied
-		case taken && c.isLocalQuotaWithoutStore():
-			c.state = uncertain
-		case taken:
-			c.state = charged
-		default:
-			c.state = fits
-		}
-		ch.algorithms.interpret(c, *r)
-	}
+	return v
 }

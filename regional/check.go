@@ -59,8 +59,8 @@ type check struct {
 	tickets []*charge
 	// marker recognises a repeat. It is among the enforced charges, or nil without a request id.
 	marker *charge
-	// claim makes checks with one request id take turns. It is nil without an id or a quota.
-	claim *idClaim
+	// guard makes checks with one request id take turns. It is nil without an id or a quota.
+	guard *idGuard
 	// slotHolder is set when a concurrency limit matches.
 	slotHolder string
 	// byName says that the policies were listed and not matched, so an overflow quota stands for itself.
@@ -195,11 +195,11 @@ func (l *Limiter) decideCheck(ctx context.Context, k *check) outcome {
 	if k.Look {
 		return l.look(ctx, k)
 	}
-	if k.claim != nil {
-		// A delayed call may have taken the marker, and the claim must not mistake it for that of another check.
+	if k.guard != nil {
+		// A delayed call may have taken the marker, and the guard must not mistake it for that of another check.
 		l.charger.awaitDelayed(ctx, k.enforced)
-		if !l.claims.await(ctx, k) {
-			l.claims.leaveToRetry(ctx, k)
+		if !l.guards.await(ctx, k) {
+			l.guards.leaveToRetry(ctx, k)
 			return rejected
 		}
 	}
@@ -208,7 +208,7 @@ func (l *Limiter) decideCheck(ctx context.Context, k *check) outcome {
 		result = l.lines.join(ctx, k, result)
 	}
 	l.floods.countDenials(k)
-	l.claims.end(ctx, k, result)
+	l.guards.end(ctx, k, result)
 	if result == admitted {
 		l.quotas.noteOverflows(ctx, k.enforced)
 	}
@@ -226,7 +226,7 @@ func (l *Limiter) decide(ctx context.Context, k *check, charges []*charge, marke
 		moveToOverflows(charges)
 		switch {
 		case marker != nil && marker.state == denied && anyIn(charges, deferred): // a repeat reports on every limit
-			moveAll(charges, deferred, pending)
+			moveAll(charges, deferred, (*charge).requeue)
 		case marker != nil && l.isRepeat(ctx, k, charges, marker):
 			l.charger.undo(ctx, charges, repeated)
 			return repeated
@@ -239,12 +239,12 @@ func (l *Limiter) decide(ctx context.Context, k *check, charges []*charge, marke
 		case anyIn(charges, fits):
 			requeueFitting(charges, marker)
 		case anyIn(charges, deferred):
-			moveAll(charges, deferred, fits)
+			moveAll(charges, deferred, (*charge).spare)
 		case anyIn(charges, uncertain):
 			l.resolve(ctx, inState(charges, uncertain))
 		case onlyRead(marker):
 			marker.entry.Cost = 1
-			marker.state = pending
+			marker.requeue()
 		default:
 			return admitted
 		}
@@ -253,7 +253,7 @@ func (l *Limiter) decide(ctx context.Context, k *check, charges []*charge, marke
 
 // isRepeat reports whether another check with the same request id was admitted, before this one or while it was denied.
 func (l *Limiter) isRepeat(ctx context.Context, k *check, charges []*charge, marker *charge) bool {
-	return marker.state == denied || (anyIn(charges, denied) && l.claims.passedMeanwhile(ctx, k))
+	return marker.state == denied || (anyIn(charges, denied) && l.guards.passedMeanwhile(ctx, k))
 }
 
 // requeueFitting makes the charges pending that fit but were not taken. While an uncertain
@@ -261,7 +261,7 @@ func (l *Limiter) isRepeat(ctx context.Context, k *check, charges []*charge, mar
 func requeueFitting(charges []*charge, marker *charge) {
 	mayBeDenied := anyIn(charges, uncertain)
 	for _, c := range inState(charges, fits) {
-		c.state = pending
+		c.requeue()
 		if mayBeDenied && c.entry.Quota != nil {
 			c.entry.Quota.Final = false
 		}
@@ -274,7 +274,7 @@ func requeueFitting(charges []*charge, marker *charge) {
 func (l *Limiter) resolve(ctx context.Context, charges []*charge) {
 	background.Parallel(charges, func(_ int, c *charge) {
 		if c.state == short {
-			c.state = denied // unless it borrows enough
+			c.deny() // unless it borrows enough
 		}
 		if r, ok := c.counter.(resolver); ok {
 			r.resolve(ctx, l, c)

@@ -6,6 +6,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/weirhq/weir/internal/model/directory"
 	"github.com/weirhq/weir/internal/node/lookup"
 	"github.com/weirhq/weir/quota"
 )
@@ -134,3 +135,19 @@ func (k *check) chosenHome(l *quota.Limit) string {
 }
 
 func keyedByCustomer(p *quota.Policy) bool { return len(p.Key) > 0 && p.Key[0] == "customer" }
+
+// applyCaps lowers the charge that decides each meter to its customer's cap.
+func (k *check) applyCaps() {
+	for i := range k.charges {
+		c := &k.charges[i]
+		if c.entry.Quota == nil || c.coveredBy != nil {
+			continue
+		}
+		customer, _ := k.customerOf(&c.Limit)
+		limit, has := customer.Cap(c.entry.Quota.Account.Meter)
+		if has && directory.TakesCap(c.Policy) && directory.CapBinds(limit, c.Policy, c.entry.Quota.Terms.Plans[0].Amount) {
+			c.lowerTo(limit)
+			c.need = k.need(c.Policy, c.entry.Cost)
+		}
+	}
+}

@@ -1,24 +1,41 @@
 // Package regional decides the checks of one node.
 //
-// A check passes through these stages:
+// This package has the released API, the wiring (limiter.go, peer_adapter.go) and the stages of a
+// check. A check has one charge for each limit that it matches. check.go runs these stages, which
+// move the charges between the states that charge_state.go draws:
 //
 //	identify  customer.go, block.go  add the customer's attributes, and end a blocked request
-//	plan      plan.go                find the limits of the request, and what each is charged where
+//	plan      plan.go                find the request's limits, and what each is charged where
 //	flood     flood.go               decide a limit that keeps denying first, and from memory
-//	charge    charge.go              take the costs from the region's store, a lease or a key's home region
+//	charge    charger.go             take the costs from the store, a lease or a home region
 //	borrow    bucket.go              fetch what a bucket lacks from the other regions
-//	line      line.go                charge the buckets that the check may wait for, and find its turn
-//	fallback  fallback.go            apply onStoreFailure where a store did not answer; slow_store.go waits for it first
+//	line      line.go                charge the buckets that the check may wait for
+//	fallback  fallback.go            apply onStoreFailure where a store did not answer
 //	undo      undo.go                return the costs when one limit denies
 //	answer    answer.go              build the verdicts, metrics and log lines
 //
-// check.go runs the stages. They reach limits through the algorithm interface, which
-// bucket.go, set.go, slots.go and quota.go implement, and know the meters and overflows of quotas.
+// The stages reach limits through the algorithm interface, which bucket.go, set.go, slots.go and
+// quota.go implement. A check with a request id also stores that id as a marker, by which a repeat
+// is recognised (marker.go, id_guard.go).
 //
-// A token bucket is divided into one part per region. No part holds more than its
+// The other jobs are packages under internal. None knows the Limiter or a charge, and each imports
+// only packages that are listed below it:
+//
+//	adjust    Settle, Refund, Release and Reset, for limits that the plan stage has found
+//	tokens    token buckets across regions
+//	records   the usage of quotas across regions
+//	line      the turns of callers who wait for a bucket
+//	stores    calls to the store of any region
+//	fallback  rate limits while the store is down
+//	adapt     defaults for what a program's own Store, Peers or Ledger lacks
+//	cluster   the other nodes, and which region keeps a limit
+//	memstore  a store in memory
+//	observe   metrics, denials and hot keys
+//
+// A token bucket is divided into one part per region. No part has more than its
 // share, and a token leaves one part before it is spent or enters another, so a lost
 // message loses tokens and never duplicates them. A region that alone uses a bucket
-// comes to hold all of it; see docs/design/buckets.md. Sliding logs, concurrency limits and
+// comes to keep all of it; see docs/design/buckets.md. Sliding logs, concurrency limits and
 // very small buckets have a home region that decides alone. A quota is a record of
 // usage that all regions merge; internal/records says why it cannot be overspent.
 //
@@ -26,7 +43,7 @@
 //
 //	hashed home   keeps a limit that cannot be divided; a hash of the key selects it
 //	chosen home   keeps a customer's limits whole; the directory names it
-//	learned home  holds all of a divided bucket while no other region uses it
+//	learned home  keeps all of a divided bucket while no other region uses it
 //	decider       decides the checks near the end of a quota; a hash of the key selects it
 //
 // A fixed home is a hashed or a chosen one. Packages home and homes are about learned homes only.

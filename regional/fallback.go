@@ -50,9 +50,6 @@ func (ch *charger) storeIsDown(c *charge, failure error) bool {
 	return down || slices.Contains(ch.self.Unreachable(), c.Region)
 }
 
-// decidedWhole reports whether the whole limit in this node's memory has decided a charge.
-func (c *charge) decidedWhole() bool { return c.source == ByFailure && c.whole }
-
 // lookWithoutStore predicts what the failure mode would decide.
 func (ch *charger) lookWithoutStore(ctx context.Context, c *charge, failure error) {
 	free := *c
@@ -62,10 +59,14 @@ func (ch *charger) lookWithoutStore(ctx context.Context, c *charge, failure erro
 		results, _ := ch.local.Take(ctx, []quota.Entry{fallback.Entry(&c.Limit, c.need, c.entry.Member), c.blocker().entry})
 		free.wait = cmp.Or(results[0][0].Wait, free.wait)
 	}
-	c.state, c.source, c.remaining, c.wait = fits, ByFailure, min(c.Capacity, free.remaining), free.wait
+
+	c.spare()
+	c.source = ByFailure
+	c.remaining = min(c.Capacity, free.remaining)
+	c.wait = free.wait
 	c.whole = free.whole
 	if free.state != charged {
-		c.state = denied
+		c.deny()
 	}
 }
 

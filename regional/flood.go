@@ -2,7 +2,6 @@ package regional
 
 import (
 	"context"
-	"slices"
 	"time"
 
 	"github.com/weirhq/weir/internal/model/flood"
@@ -89,24 +88,24 @@ func awaitAnswer(ctx context.Context, answered <-chan struct{}) {
 	}
 }
 
-// deferOthers holds back the limits that the script of the flooded one does not decide.
+// deferOthers puts off the limits that the script of the flooded one does not decide.
 func (k *check) deferOthers() {
 	for _, c := range k.enforced {
 		together := k.flooded.state == pending && c.route != viaLease && c.sharesScript(k.flooded)
 		if c.state == pending && c != k.flooded && c != k.marker && !together {
-			c.state = deferred
+			c.putOff()
 		}
 	}
 }
 
-// mayRepeat reports whether a check with the same request id was admitted, or holds its claim. It charges nothing.
+// mayRepeat reports whether a check with the same request id was admitted, or is in flight. It charges nothing.
 func (f *floods) mayRepeat(ctx context.Context, k *check) bool {
 	if k.marker == nil {
 		return false
 	}
 	reads := []*charge{new(*k.marker)}
-	if k.claim != nil {
-		reads = new(*k.claim).request()
+	if k.guard != nil {
+		reads = new(*k.guard).request()
 	}
 	for _, c := range reads {
 		c.entry.Cost = 0
@@ -129,7 +128,7 @@ func (f *floods) denyWithoutStore(group []*charge) bool {
 		}
 		if balance, lacks := f.WithoutStore(f.limitOf(c), c.need, cost); lacks {
 			for _, unread := range group {
-				unread.state = fits
+				unread.spare()
 			}
 			f.deny(c, balance)
 			return true
@@ -139,7 +138,7 @@ func (f *floods) denyWithoutStore(group []*charge) bool {
 }
 
 func (f *floods) deny(c *charge, b flood.Balance) {
-	c.state = denied
+	c.deny()
 	c.source = source.Remembered
 	c.remaining = b.Left
 	switch {
@@ -169,11 +168,6 @@ func (f *floods) countDenials(k *check) {
 			f.Learn(&flood.Question{Limit: f.limitOf(c), Asked: k.at}, answerOf(c, rejected))
 		}
 	}
-}
-
-// canFlood reports whether a charge is an enforced limit that can deny by itself.
-func (c *charge) canFlood() bool {
-	return !c.isMarker() && !c.Policy.Shadow && !c.isOverflow && c.need > 0 && c.entry.MaxWait == 0
 }
 
 func (f *floods) limitOf(c *charge) flood.Limit {
@@ -208,9 +202,4 @@ func answerOf(c *charge, result outcome) flood.Answer {
 		a.Balance = &b
 	}
 	return a
-}
-
-// confirmed reports whether a store has decided a charge.
-func (c *charge) confirmed() bool {
-	return slices.Contains([]string{ByStore, ByHome, ByBorrowed, source.Overdraft}, c.source)
 }

@@ -74,11 +74,6 @@ func (lc *lateCalls) await(c *charge, call lateCall) (known, taken, repeat bool)
 	return err == nil || errors.Is(err, quota.ErrNotApplied), taken, repeat
 }
 
-// awaitsLateReply reports whether the charge's last failure is a late call.
-func (c *charge) awaitsLateReply() bool {
-	return len(c.late) > 0 && errors.Is(c.failure, c.late[len(c.late)-1].timeout)
-}
-
 // lateCalls corrects the stores when their replies arrive.
 type lateCalls struct {
 	stores  *stores.Regions

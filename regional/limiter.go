@@ -75,7 +75,7 @@ type Limiter struct {
 	planner  *planner
 	charger  *charger
 	floods   *floods
-	claims   *idClaims
+	guards   *idGuards
 	shadows  *shadows
 	late     *lateCalls
 	quotas   *quotaStages
@@ -188,7 +188,7 @@ func (l *Limiter) connectStages(peers *peerAdapter) {
 	l.charger.floods = l.floods
 
 	l.shadows = &shadows{charger: l.charger, decide: l.decide}
-	l.claims = &idClaims{stores: l.stores, charger: l.charger}
+	l.guards = &idGuards{stores: l.stores, charger: l.charger}
 	l.late = &lateCalls{stores: l.stores, charger: l.charger, records: l.records, work: l.work, metrics: l.metrics}
 	l.quotas = &quotaStages{self: &l.self, now: l.now, charger: l.charger, records: l.records, metrics: l.metrics}
 	l.lines = &lines{charger: l.charger, memory: turns, metrics: l.metrics}

@@ -104,7 +104,7 @@ func (g *lineGroup) charges() []*charge {
 func (ls *lines) askTurn(ctx context.Context, g *lineGroup, extra ...*charge) {
 	charges := slices.Concat(g.charges(), extra)
 	for _, c := range charges {
-		c.state = pending
+		c.requeue()
 	}
 	paidAt := make([]time.Time, len(g.buckets))
 	for i, c := range g.buckets {
@@ -121,7 +121,7 @@ func (ls *lines) askTurn(ctx context.Context, g *lineGroup, extra ...*charge) {
 	if t := g.ticket; t != nil && t.state == denied {
 		wait = line.UntilTurn(&t.entry, t.remaining)
 		for _, c := range g.buckets {
-			c.state = fits
+			c.spare()
 		}
 	}
 	if g.buckets[0].source == ByHome {
@@ -149,7 +149,7 @@ func (k *check) wait() time.Duration {
 // denyIfLost denies a charge whose bucket has lost a known debt, since another caller has its turn.
 func (ls *lines) denyIfLost(c *charge, paidAt time.Time) {
 	if c.state == charged && c.source != ByFailure && !ls.memory.Verify(c.Key, paidAt, ls.untilPaid(c)) {
-		c.state = denied
+		c.deny()
 		c.wait = cluster.FailureWait
 		c.remaining = 0
 	}

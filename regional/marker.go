@@ -6,8 +6,6 @@ import (
 	"strings"
 
 	"github.com/weirhq/weir/quota"
-	"github.com/weirhq/weir/regional/internal/cluster"
-	"github.com/weirhq/weir/regional/internal/stores"
 )
 
 // requestMarker recognises a repeated check: it is a bucket per request id that admits once a minute.
@@ -67,20 +65,5 @@ func (requestMarker) undo(ctx context.Context, l *Limiter, c *charge) {
 	_ = l.stores.Remove(ctx, c.Region, c.entry) // at worst one repeat passes
 }
 
-func (c *charge) isMarker() bool { return c.counter == counter(requestMarker{}) }
-
 // onlyRead reports whether there is a marker that has yet to be taken.
 func onlyRead(marker *charge) bool { return marker != nil && marker.entry.Cost == 0 }
-
-// blocker never fits. With it, the store only reports on the charges in its hash slot and takes nothing.
-func (c *charge) blocker() *charge {
-	return c.beside(stores.Blocker(c.entry.Key), quota.Closed)
-}
-
-// beside returns a marker that takes the same route as a charge.
-func (c *charge) beside(e quota.Entry, onFailure string) *charge {
-	return &charge{plan: plan{
-		Placed: cluster.Placed{Placement: cluster.Placement{Region: c.Region}}, route: c.route, counter: requestMarker{}, entry: e, onFailure: onFailure,
-		checkedAt: c.checkedAt, deadline: c.deadline,
-	}}
-}

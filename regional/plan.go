@@ -72,7 +72,7 @@ func (pl *planner) planCheck(k *check, limits []quota.Limit) {
 		c := &k.charges[len(k.charges)-1]
 		pl.planCharge(c, limit, k)
 		if deniedByKey(limit) {
-			c.state, c.source, c.wait = denied, ByMissingKey, Never
+			c.denyBy(ByMissingKey, Never)
 		}
 	}
 	coverSharedMeters(k.charges)
@@ -101,7 +101,8 @@ func (pl *planner) planCheck(k *check, limits []quota.Limit) {
 	}
 	if k.ID != "" && !k.Look && len(k.enforced)+len(k.shadows) > 0 && !anyIn(k.enforced, denied) {
 		k.marker = pl.planMarker(k)
-		k.claim, k.enforced = planClaim(k), append(k.enforced, k.marker)
+		k.guard = planGuard(k)
+		k.enforced = append(k.enforced, k.marker)
 	}
 }
 

@@ -2,14 +2,15 @@ package regional
 
 import (
 	"context"
+	"errors"
+	"slices"
 	"time"
 
 	"github.com/weirhq/weir/internal/model/mark"
-	"github.com/weirhq/weir/internal/model/source"
+	"github.com/weirhq/weir/internal/model/report"
 	"github.com/weirhq/weir/quota"
 	"github.com/weirhq/weir/regional/internal/adjust"
 	"github.com/weirhq/weir/regional/internal/cluster"
-	"github.com/weirhq/weir/regional/internal/observe"
 	"github.com/weirhq/weir/regional/internal/records"
 	"github.com/weirhq/weir/regional/internal/records/held"
 	"github.com/weirhq/weir/regional/internal/records/leases"
@@ -24,15 +25,6 @@ type calendarQuota struct{}
 func (calendarQuota) plan(l *Limiter, c *charge, k *check)               { l.quotas.plan(c, k) }
 func (calendarQuota) interpret(l *Limiter, c *charge, r quota.Result)    { l.quotas.interpret(c, r) }
 func (calendarQuota) resolve(ctx context.Context, l *Limiter, c *charge) { l.quotas.resolve(ctx, c) }
-
-// quotaStages takes the charge of a quota from its plan to its conclusion.
-type quotaStages struct {
-	self    *cluster.Self
-	now     func() time.Time
-	charger *charger
-	records *records.Keeper
-	metrics *observe.Metrics
-}
 
 // quotaProgress is the part of a charge that only quotas use.
 type quotaProgress struct {
@@ -72,77 +64,6 @@ const (
 // find notes that the record is at least in a state.
 func (p *quotaProgress) find(s spread.State) { p.found = max(p.found, s) }
 
-func (qs *quotaStages) plan(c *charge, k *check) {
-	regions := len(qs.records.Copies.Regions.All())
-	onlyCounts := c.Policy.Soft || c.Numbers.Unlimited
-	// A shadow counts every request that passes, since it denies none.
-	force := onlyCounts || (c.Policy.Shadow && !k.Look)
-	_, attributes := k.customerOf(&c.Limit)
-	planned := &struct { // one allocation
-		quota.Charge
-		plans [1]quota.Plan
-	}{Charge: quota.Charge{
-		Account: c.Account(attributes, k.at), Region: qs.self.Region, Regions: regions, Force: force,
-		Cautious: qs.mayAskOtherCopies(c),
-	}}
-	q := &planned.Charge
-	q.Wanted = mark.Wanted{Marks: true, Claim: q.Cautious}
-	planned.plans[0] = quota.Plan{Policy: c.Policy.ID, Amount: quota.Amount{Limit: q.Account.Limit, Unlimited: q.Account.Unlimited}}
-	q.Terms = quota.Terms{At: k.at, Plans: planned.plans[:], Zone: c.PeriodAt(k.at).Zone, Start: q.Account.Start, End: q.Account.End}
-	c.Placement = cluster.Placement{Region: qs.self.Region, Share: 1 / float64(regions), SubBuckets: 1}
-	c.Key, c.entry.Key, c.entry.Quota = q.Account.Key, q.Account.Key, q
-	if onlyCounts {
-		c.need = 0
-	}
-	if force {
-		c.onFailure = quota.Open
-	}
-	q.Patient = c.mayOutwaitStore() && qs.records.Known.JustWaited(c.Key)
-	q.Wanted.Probe = qs.needsProbe(c)
-	if qs.mayUseLease(c, k) {
-		c.route = viaLease
-	}
-}
-
-// mayAskOtherCopies reports whether the record has other copies, and the policy waits for them.
-func (qs *quotaStages) mayAskOtherCopies(c *charge) bool {
-	return qs.records.Copies.HasOthers() && cluster.BorrowWait(c.Policy) > 0
-}
-
-func (qs *quotaStages) interpret(c *charge, r quota.Result) {
-	if qs.isLeased(c) {
-		qs.renewLease(c, r)
-	}
-	if c.source == ByFailure {
-		qs.interpretFailure(c)
-		return
-	}
-	if c.isProbe() {
-		c.quota.copy = behind
-		c.state = uncertain
-		return
-	}
-
-	q := c.entry.Quota
-	c.noteReceipt(&r)
-	qs.sawBalance(c, q.Wanted.Held)
-	if c.state == charged && c.entry.Cost > 0 {
-		qs.records.Known.Recent.SawCharge(q, &r.Receipt)
-		if q.Wanted.Overdraft {
-			qs.metrics.QuotaOverdrafts.Inc()
-		}
-	}
-
-	mayFitTotal := c.remaining >= c.need || c.quota.copy != trusted
-	shadowOverLimit := c.Policy.Shadow && c.need > 0 && r.Left < 0
-	switch {
-	case c.state == denied && mayFitTotal && !q.Force:
-		c.state = uncertain
-	case c.state == denied, shadowOverLimit:
-		qs.exhaust(c)
-	}
-}
-
 // noteReceipt keeps what the store's answer says about the record.
 func (c *charge) noteReceipt(r *quota.Result) {
 	p := &c.quota
@@ -165,38 +86,9 @@ func (c *charge) noteReceipt(r *quota.Result) {
 	}
 }
 
-// sawBalance keeps what is left of a local quota for the next outage, without the held units that it is net of.
-func (qs *quotaStages) sawBalance(c *charge, heldUnits int64) {
-	if c.Policy.OnStoreFailure == quota.Local {
-		qs.records.Known.SawBalance(&c.entry.Quota.Account, int64(c.remaining)+heldUnits)
-	}
-}
-
-func (qs *quotaStages) heldUnits(c *charge) int64 {
-	return qs.records.Known.Sums.Counted(c.Key, c.onFailure == quota.Closed)
-}
-
-// exhaust denies a charge that does not fit what is left.
-func (qs *quotaStages) exhaust(c *charge) {
-	// A closed policy spends no held returns. They will make room, so it must not take credits either.
-	if c.onFailure == quota.Closed {
-		if units := qs.records.Known.Sums.Total(c.Key).Units; units < 0 && c.remaining-float64(units) >= c.need {
-			c.denyForFailure()
-			return
-		}
-	}
-
-	c.state = denied
-	c.wait = c.periodWait(qs.now())
-	c.quota.noRoom = true
-	c.quota.deniedBelow = int64(c.need)
-}
-
 // denyForFailure denies a charge that may fit once a failure has ended.
 func (c *charge) denyForFailure() {
-	c.state = denied
-	c.source = ByFailure
-	c.wait = cluster.FailureWait
+	c.denyBy(ByFailure, cluster.FailureWait)
 }
 
 // comparesAtOnce reports whether a record that may have been lost is compared with the next batch. A region admits
@@ -233,20 +125,6 @@ func (calendarQuota) undo(ctx context.Context, l *Limiter, c *charge) {
 	}
 }
 
-// conclude tells the record how a check ended.
-func (qs *quotaStages) conclude(c *charge, result outcome) {
-	switch {
-	case c.quota.leased != nil:
-		qs.concludeLeased(c, result)
-	case result != admitted && c.Policy.Shadow: // it was only read
-	case result == admitted && c.missedStore():
-		qs.hold(c)
-	case c.source != ByMissingKey && c.source != source.Remembered:
-		check := c.asCheck(result)
-		qs.records.Checked(&check)
-	}
-}
-
 func (c *charge) asCheck(result outcome) spread.Check {
 	check := spread.Check{
 		Account:  c.entry.Quota.Account,
@@ -270,10 +148,88 @@ func (c *charge) asCheck(result outcome) spread.Check {
 		check.Marks = c.quota.marks
 		check.Changes = c.quota.changes
 	}
-	if c.source == ByFailure || len(c.late) > 0 { // the claim or the mark that it met can be that of its own lost call
+	if c.source == ByFailure || len(c.late) > 0 { // the marks may stem from this check's own lost call
 		check.Marks = mark.Charge{Claim: mark.ClaimUnknown}
 	}
 	return check
 }
 
 func (calendarQuota) kind() adjust.Kind { return adjust.Quota }
+
+// lowerTo applies a spending cap as a hard limit. The cap becomes the first plan of the charge, so
+// regions treat a new cap as they do a new limit.
+func (c *charge) lowerTo(limit int64) {
+	q := c.entry.Quota
+	q.Account.Limit = limit
+	q.Account.Unlimited = false
+	q.Force = false
+	q.Terms.Plans = slices.Insert(q.Terms.Plans, 0, quota.Plan{Policy: mark.CapPlan, Amount: quota.Amount{Limit: limit}})
+
+	c.Capacity = float64(limit)
+	c.entry.Capacity = float64(limit)
+	c.capped = true
+	c.onFailure = c.Policy.OnStoreFailure
+}
+
+// quotas returns the plans of a quota's charge, without its spending cap.
+func (c *charge) quotas() []quota.Plan {
+	if c.capped {
+		return c.entry.Quota.Terms.Plans[1:]
+	}
+	return c.entry.Quota.Terms.Plans
+}
+
+func (c *charge) isPendingQuota() bool { return c.entry.Quota != nil && c.state == pending }
+
+// takeZoneOf gives an overflow quota without a period the time zone of the quota that overflows
+// to it, for usage by day.
+func (c *charge) takeZoneOf(allowance *charge) {
+	if q := c.entry.Quota; q.Account.End.IsZero() {
+		q.Terms.Zone = allowance.entry.Quota.Terms.Zone
+	}
+}
+
+// overflows reports whether a charge was denied because its quota is used up, and has another to go to.
+func (c *charge) overflows() bool {
+	return c.state == denied && c.quota.noRoom && c.usableOverflow() != nil
+}
+
+// usableOverflow returns the charge that takes what this one cannot, or nil. Nothing overflows from a customer's cap.
+func (c *charge) usableOverflow() *charge {
+	if c.capped {
+		return nil
+	}
+	return c.overflow
+}
+
+// lookPastOverflow combines the looks at a quota and at its overflow quota.
+func (c *charge) lookPastOverflow() {
+	if !c.overflows() {
+		c.overflow.spare()
+		return
+	}
+	c.spill()
+	denyWithOverflows([]*charge{c})
+}
+
+// isProbe reports whether the store is only asked whether it is back, because it may lack usage of the record.
+func (c *charge) isProbe() bool { return c.entry.Quota != nil && c.entry.Quota.Wanted.Probe }
+
+// isLocalQuotaWithoutStore reports whether decideHeld has to decide a charge, after all others have passed.
+func (c *charge) isLocalQuotaWithoutStore() bool {
+	return c.source == ByFailure && c.entry.Quota != nil && c.onFailure == quota.Local && c.need > 0
+}
+
+// missedStore reports whether the failure mode admitted a charge that the store certainly lacks.
+// A call that timed out usually reaches Redis after all, and must not be billed twice.
+func (c *charge) missedStore() bool {
+	return c.state == charged && c.source == ByFailure && errors.Is(c.failure, quota.ErrNotApplied)
+}
+
+// doubtSum opens a gap if a charge whose outcome stays unknown is the sum of a leased quota,
+// which can stand for thousands of checks.
+func (c *charge) doubtSum(keeper *records.Keeper) {
+	if c.quota.summed > 0 {
+		keeper.Copies.Ledger.NoteLoss(report.RedisError, c.entry.Quota.Account.At)
+	}
+}

@@ -108,7 +108,7 @@ func (qs *quotaStages) timeToSync(ctx context.Context, c *charge) syncTime {
 func (qs *quotaStages) exceedAllowance(ctx context.Context, c *charge, t syncTime) {
 	switch {
 	case t != ample && qs.mayOverdraw(c):
-		c.state = pending
+		c.requeue()
 		c.entry.Quota.Cautious = false
 		c.entry.Quota.Wanted.Overdraft = true
 	case c.quota.copy == unverified, t == noTime && !qs.records.Copies.Regions.Partitioned():
@@ -149,16 +149,14 @@ func (qs *quotaStages) compare(ctx context.Context, c *charge, t syncTime) {
 		c.quota.copy = unverified
 	}
 
-	c.state = pending
+	c.requeue()
 	c.entry.Quota.Cautious = false
 }
 
 // leaveUndecided denies a check whose caller cannot wait for the other regions. The sync that
 // follows renews this region's fraction, so a retry passes unless it needs an overdraft and may have none.
 func (c *charge) leaveUndecided() {
-	c.state = denied
-	c.source = ByDeadline
-	c.wait = quota.DefaultBorrowWait
+	c.denyBy(ByDeadline, quota.DefaultBorrowWait)
 	c.quota.find(spread.Urgent)
 	c.quota.marks.Given = nil // this copy may lack earlier grants
 
@@ -206,7 +204,7 @@ func (qs *quotaStages) applyDecision(c *charge, d *decide.Decision) {
 
 	switch {
 	case d.Admitted:
-		c.state = charged
+		c.admit()
 	case d.Incomplete:
 		c.denyForFailure()
 	default:

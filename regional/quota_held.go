@@ -10,9 +10,6 @@ import (
 	"github.com/weirhq/weir/regional/internal/records/spread"
 )
 
-// isProbe reports whether the store is only asked whether it is back, because it may lack usage of the record.
-func (c *charge) isProbe() bool { return c.entry.Quota != nil && c.entry.Quota.Wanted.Probe }
-
 // needsProbe is stricter for a plan with an overflow quota, where a stale copy changes the bill and not only the admission.
 func (qs *quotaStages) needsProbe(c *charge) bool {
 	if c.onFailure != quota.Local || c.need == 0 {
@@ -23,17 +20,6 @@ func (qs *quotaStages) needsProbe(c *charge) bool {
 	need := int64(c.need)
 	holder := qs.records.Holder
 	return holder.IsAhead(&q.Account, need) || (c.Policy.Overflow != "" && q.Cautious && holder.LedgerMayBeAhead(&q.Account, need))
-}
-
-// isLocalQuotaWithoutStore reports whether decideHeld has to decide a charge, after all others have passed.
-func (c *charge) isLocalQuotaWithoutStore() bool {
-	return c.source == ByFailure && c.entry.Quota != nil && c.onFailure == quota.Local && c.need > 0
-}
-
-// missedStore reports whether the failure mode admitted a charge that the store certainly lacks.
-// A call that timed out usually reaches Redis after all, and must not be billed twice.
-func (c *charge) missedStore() bool {
-	return c.state == charged && c.source == ByFailure && errors.Is(c.failure, quota.ErrNotApplied)
 }
 
 func (qs *quotaStages) interpretFailure(c *charge) {
@@ -68,7 +54,7 @@ func (qs *quotaStages) hold(c *charge) {
 func (qs *quotaStages) catchUp(ctx context.Context, c *charge) {
 	qs.records.Holder.CatchUp(ctx, c.entry.Quota.Account)
 	c.entry.Quota.Wanted.Probe = false
-	c.state = pending
+	c.requeue()
 }
 
 // decideHeld decides a local quota whose store has failed. Package held has the rules.
@@ -87,9 +73,9 @@ func (qs *quotaStages) decideHeld(ctx context.Context, c *charge, look bool) {
 	c.remaining = float64(d.Left)
 	switch usedUp := c.remaining < c.need; {
 	case d.Admitted && look:
-		c.state = fits
+		c.spare()
 	case d.Admitted:
-		c.state = charged
+		c.admit()
 	case usedUp && d.Confirmed:
 		c.source = ByHome
 		c.quota.find(spread.Urgent)

@@ -4,9 +4,7 @@ import (
 	"context"
 	"time"
 
-	"github.com/weirhq/weir/internal/model/report"
 	"github.com/weirhq/weir/quota"
-	"github.com/weirhq/weir/regional/internal/records"
 	"github.com/weirhq/weir/regional/internal/records/leases"
 )
 
@@ -32,7 +30,7 @@ func (ch *charger) chargeQuotaLease(c *charge) {
 		return
 	}
 
-	c.state = charged
+	c.admit()
 	c.source = ByLease
 	c.remaining = float64(c.quota.leased.Left)
 }
@@ -76,11 +74,4 @@ func (l *Limiter) chargeSum(sum leases.Sum) {
 	l.charger.chargeStore(context.Background(), [][]*charge{{c}})
 	l.late.follow(&check{enforced: []*charge{c}}, admitted)
 	l.quotas.conclude(c, admitted)
-}
-
-// doubtSum opens a gap if a charge whose outcome stays unknown is a sum, which can stand for thousands of checks.
-func (c *charge) doubtSum(keeper *records.Keeper) {
-	if c.quota.summed > 0 {
-		keeper.Copies.Ledger.NoteLoss(report.RedisError, c.entry.Quota.Account.At)
-	}
 }

@@ -44,7 +44,7 @@ func (qs *quotaStages) look(ctx context.Context, c *charge) {
 		c.parts = append(c.parts, Part{Region: region, Answered: answered || region == report.EarlierRegion, Used: used[region]})
 	}
 
-	c.state = fits
+	c.spare()
 	c.source = ByStore
 	c.remaining = float64(record.Remaining(account.Limit) - qs.heldUnits(c))
 	failsClosed := len(missing) > 0 && c.onFailure == quota.Closed && c.entry.Cost > 0

@@ -31,8 +31,6 @@ func coverSharedMeters(charges []charge) {
 	}
 }
 
-func (c *charge) isPendingQuota() bool { return c.entry.Quota != nil && c.state == pending }
-
 // meterKey identifies a meter and customer. Overrides can give its policies different periods.
 func meterKey(c *charge) string { return strings.TrimSuffix(c.Key, c.entry.Quota.Account.Period) }
 
@@ -55,8 +53,12 @@ func followMeter(c *charge) {
 	c.overflow = by.overflow
 	c.remaining = by.remaining + c.Capacity - by.Capacity
 
-	c.state = fits
-	if (by.state == denied || by.state == overflowed) && c.need > max(0, c.remaining) {
-		c.state = by.state
+	switch lacks := c.need > max(0, c.remaining); {
+	case lacks && by.state == denied:
+		c.deny()
+	case lacks && by.state == overflowed:
+		c.spill()
+	default:
+		c.spare()
 	}
 }

@@ -20,7 +20,8 @@ func reserveOverflows(charges []charge) {
 			if to.coveredBy != nil {
 				to = to.coveredBy
 			}
-			if to.state, to.isOverflow = reserved, true; c.state == pending && c.coveredBy == nil {
+			to.reserve()
+			if c.state == pending && c.coveredBy == nil {
 				c.overflow = to
 				to.takeZoneOf(c)
 			}
@@ -28,31 +29,13 @@ func reserveOverflows(charges []charge) {
 	}
 }
 
-// takeZoneOf has credits count their days as the quota does that overflows to them.
-func (c *charge) takeZoneOf(allowance *charge) {
-	if q := c.entry.Quota; q.Account.End.IsZero() {
-		q.Terms.Zone = allowance.entry.Quota.Terms.Zone
-	}
-}
-
-// overflows reports whether a charge was denied because its quota is used up, and has another to go to.
-func (c *charge) overflows() bool {
-	return c.state == denied && c.quota.noRoom && c.usableOverflow() != nil
-}
-
-// usableOverflow returns the charge that takes what this one cannot, or nil. Nothing overflows from a customer's cap.
-func (c *charge) usableOverflow() *charge {
-	if c.capped {
-		return nil
-	}
-	return c.overflow
-}
-
-// moveToOverflows replaces such charges. Their overflow quotas are taken with the other charges that fit.
+// moveToOverflows replaces the quotas that are used up with their overflow quotas, which are then
+// taken with the other charges that fit.
 func moveToOverflows(charges []*charge) {
 	for _, c := range charges {
 		if c.overflows() {
-			c.state, c.overflow.state = overflowed, fits
+			c.spill()
+			c.overflow.spare()
 		}
 	}
 }
@@ -63,29 +46,10 @@ func denyWithOverflows(charges []*charge) {
 		if c.state == overflowed && c.overflow.state == denied {
 			c.wait = min(c.wait, c.overflow.wait)
 			if c.overflow.wait = c.wait; c.overflow.quota.noRoom {
-				c.state = denied
+				c.deny()
 			}
 		}
 	}
-}
-
-// lookPastOverflow combines the looks at a quota and at its overflow quota.
-func (c *charge) lookPastOverflow() {
-	if !c.overflows() {
-		c.overflow.state = fits
-		return
-	}
-	c.state = overflowed
-	denyWithOverflows([]*charge{c})
-}
-
-// unasked reports whether a charge, or the one that covers it, was not read: an overflow quota that the
-// check did not need, or a limit behind a flooded one.
-func (c *charge) unasked() bool {
-	if c.coveredBy != nil {
-		c = c.coveredBy
-	}
-	return c.source == ""
 }
 
 // noteOverflows counts the costs of an admitted check in the quotas that they did not fit.

@@ -105,7 +105,7 @@ func (s *shadows) ask(ctx context.Context, group []*charge, why outcome) {
 			s.charger.chargePending(ctx, []*charge{c})
 			c.entry = entry
 			if c.state == charged {
-				c.state = fits
+				c.spare()
 			}
 		case c.route == viaLease: // a lease can only be charged, and gets the cost back below
 			s.charger.chargePending(ctx, []*charge{c})

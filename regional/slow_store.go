@@ -30,8 +30,7 @@ func (ch *charger) postpone(ctx context.Context, group []*charge, failure error)
 	}
 	d := &delay{group: group, failure: failure, ends: ends}
 	for _, c := range group {
-		c.state = delayed
-		c.delay = d
+		c.awaitStore(d)
 	}
 	return true
 }

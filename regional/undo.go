@@ -23,10 +23,10 @@ func (ch *charger) undo(ctx context.Context, charges []*charge, why outcome) {
 		// The other regions are not asked for a short charge; its estimate has to do.
 		switch {
 		case why == rejected && (c.state == denied || c.state == short && c.remaining < c.need-epsilon):
-			c.state = denied
+			c.deny()
 		case why == rejected && c.state == overflowed: // stays, for denyWithOverflows
 		default:
-			c.state = fits
+			c.spare()
 		}
 	}
 }
