@@ -14,6 +14,7 @@ import (
 	"github.com/weirhq/weir/internal/base/background"
 	"github.com/weirhq/weir/internal/base/throttle"
 	"github.com/weirhq/weir/internal/model/flood"
+	"github.com/weirhq/weir/internal/model/nodeapi"
 	"github.com/weirhq/weir/internal/model/take"
 	"github.com/weirhq/weir/quota"
 )
@@ -104,7 +105,7 @@ func (e *envoy) askAll(ctx context.Context, req *rlsv3.RateLimitRequest) []answe
 
 // flooded returns the descriptor that keeps being denied, or nil. If it is denied again, no other needs to be charged.
 func (e *envoy) flooded(answers []answer) (first *answer) {
-	node, ok := e.limiter.(floodWatcher)
+	node, ok := e.limiter.(nodeapi.FloodWatcher)
 	if !ok {
 		return nil
 	}
@@ -185,7 +186,7 @@ func (e *envoy) chargeIntoDebt(ctx context.Context, a answer) error {
 func (e *envoy) undo(ctx context.Context, a answer) error {
 	check := a.descriptor.check()
 	attributes, cost := check.GetAttributes(), check.GetCost()
-	node, ok := e.limiter.(reverser)
+	node, ok := e.limiter.(nodeapi.Reverser)
 	if !ok {
 		refund := &weirv1.SettleRequest{
 			Attributes: attributes, Estimate: cost, Estimates: check.GetCosts(), Costs: map[string]int64{},

@@ -11,24 +11,12 @@ import (
 
 	weirv1 "github.com/weirhq/weir/gen/weir/v1"
 	"github.com/weirhq/weir/internal/base/throttle"
-	"github.com/weirhq/weir/internal/model/flood"
 )
 
 // Limiter is the part of a node that decides.
 type Limiter interface {
 	Check(context.Context, *weirv1.CheckRequest) (*weirv1.CheckResponse, error)
 	Settle(context.Context, *weirv1.SettleRequest) (*weirv1.SettleResponse, error)
-}
-
-// reverser is a Limiter that can undo a whole check, as nodes can.
-type reverser interface {
-	Refund(context.Context, *weirv1.RefundRequest) (*weirv1.RefundResponse, error)
-	Release(context.Context, *weirv1.ReleaseRequest) (*weirv1.ReleaseResponse, error)
-}
-
-// floodWatcher is a Limiter that knows which limits keep denying, as nodes do.
-type floodWatcher interface {
-	Flooded(attributes map[string]string) (flood.Rank, bool)
 }
 
 // warnSlots reports concurrency slots that an admitted request took and no gateway will release.

@@ -18,6 +18,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 
 	"github.com/weirhq/weir/internal/model/extra"
+	"github.com/weirhq/weir/internal/model/optional"
 	"github.com/weirhq/weir/internal/redisclient"
 )
 
@@ -55,6 +56,14 @@ type Store struct {
 	extras extra.Store
 	client *redisclient.Client
 }
+
+var (
+	_ optional.TrackingStore   = (*Store)(nil)
+	_ optional.LogStore        = (*Store)(nil)
+	_ optional.RecordStore     = (*Store)(nil)
+	_ optional.CorrectionStore = (*Store)(nil)
+	_ extra.Provider           = (*Store)(nil)
+)
 
 // Extras returns the further interfaces of the store. It is for Weir's own use.
 func (s *Store) Extras() extra.Store { return s.extras }

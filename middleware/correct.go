@@ -8,12 +8,8 @@ import (
 	"time"
 
 	weirv1 "github.com/weirhq/weir/gen/weir/v1"
+	"github.com/weirhq/weir/internal/model/nodeapi"
 )
-
-type corrector interface {
-	Settle(context.Context, *weirv1.SettleRequest) (*weirv1.SettleResponse, error)
-	Refund(context.Context, *weirv1.RefundRequest) (*weirv1.RefundResponse, error)
-}
 
 // correctionTimeout allows for several round trips between regions.
 const correctionTimeout = 3 * time.Second
@@ -31,7 +27,7 @@ func (a *admission) attach(ctx context.Context) context.Context {
 // a call that failed is safe. Both calls may wait for other regions. If the request's check got
 // no answer, nothing is refunded and only the cost above the estimate is charged.
 func Settle(ctx context.Context, used Cost) error {
-	return correct(ctx, func(ctx context.Context, node corrector, a *admission) error {
+	return correct(ctx, func(ctx context.Context, node nodeapi.Corrector, a *admission) error {
 		_, err := node.Settle(ctx, a.settlement(used))
 		return err
 	})
@@ -39,7 +35,7 @@ func Settle(ctx context.Context, used Cost) error {
 
 // Refund returns everything that the request in ctx was charged. See Settle for the conditions.
 func Refund(ctx context.Context) error {
-	return correct(ctx, func(ctx context.Context, node corrector, a *admission) error {
+	return correct(ctx, func(ctx context.Context, node nodeapi.Corrector, a *admission) error {
 		if a.res == nil {
 			return nil
 		}
@@ -72,12 +68,12 @@ func (a *admission) settlement(used Cost) *weirv1.SettleRequest {
 }
 
 // correct sends a correction, and once more if that fails. The request id makes the repeat harmless.
-func correct(ctx context.Context, send func(context.Context, corrector, *admission) error) error {
+func correct(ctx context.Context, send func(context.Context, nodeapi.Corrector, *admission) error) error {
 	a, ok := ctx.Value(admissionKey{}).(*admission)
 	if !ok {
 		return errors.New("the context holds no check; set Config.Corrections and pass the request's context")
 	}
-	node, ok := a.node.(corrector)
+	node, ok := a.node.(nodeapi.Corrector)
 	if !ok {
 		return fmt.Errorf("the node (%T) has no Settle and Refund methods", a.node)
 	}

@@ -16,6 +16,7 @@ import (
 
 	"github.com/weirhq/weir/gen/weir/v1/weirv1connect"
 	"github.com/weirhq/weir/internal/base/trace"
+	"github.com/weirhq/weir/internal/model/nodeapi"
 )
 
 // DialConfig says how to reach the nodes of one region, or the coordinators. Only URLs is required.
@@ -46,6 +47,12 @@ func Dial(url string) weirv1connect.LimiterServiceClient {
 	}
 	return client
 }
+
+var (
+	_ nodeapi.Corrector = weirv1connect.LimiterServiceClient(nil)
+	_ nodeapi.Renewer   = weirv1connect.LimiterServiceClient(nil)
+	_ nodeapi.Reverser  = weirv1connect.LimiterServiceClient(nil)
+)
 
 type unreachable struct{ cause error }
 

@@ -8,12 +8,9 @@ import (
 
 	weirv1 "github.com/weirhq/weir/gen/weir/v1"
 	"github.com/weirhq/weir/internal/base/background"
+	"github.com/weirhq/weir/internal/model/nodeapi"
 	"github.com/weirhq/weir/quota"
 )
-
-type renewer interface {
-	Renew(context.Context, *weirv1.RenewRequest) (*weirv1.RenewResponse, error)
-}
 
 // renewalsPerLease lets one renewal fail without losing the slot.
 const renewalsPerLease = 3
@@ -22,7 +19,7 @@ const renewalsPerLease = 3
 func (l *Limiter) hold(ctx context.Context, check *weirv1.CheckRequest, lease time.Duration) (release func()) {
 	var renewing sync.WaitGroup
 	ended := make(chan struct{})
-	if node, ok := l.config.Node.(renewer); ok {
+	if node, ok := l.config.Node.(nodeapi.Renewer); ok {
 		renewing.Go(func() {
 			tick := time.Tick(cmp.Or(lease, quota.DefaultLease) / renewalsPerLease) // older nodes do not report the lease
 			for {
@@ -61,7 +58,7 @@ func waitBriefly(release func()) func() {
 	})
 }
 
-func (l *Limiter) renew(ctx context.Context, node renewer, check *weirv1.CheckRequest) {
+func (l *Limiter) renew(ctx context.Context, node nodeapi.Renewer, check *weirv1.CheckRequest) {
 	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
 	res, err := node.Renew(ctx, &weirv1.RenewRequest{Attributes: check.GetAttributes(), Holder: check.GetHolder()})

@@ -18,6 +18,13 @@ import (
 	"google.golang.org/grpc/status"
 
 	weirv1 "github.com/weirhq/weir/gen/weir/v1"
+	"github.com/weirhq/weir/internal/model/nodeapi"
+)
+
+var (
+	_ nodeapi.Corrector = (*Stream)(nil)
+	_ nodeapi.Renewer   = (*Stream)(nil)
+	_ nodeapi.Reverser  = (*Stream)(nil)
 )
 
 // DialStream returns the node at the address of its --grpc port, such as weir:9081.

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/weirhq/weir/internal/control/paging"
+	"github.com/weirhq/weir/internal/model/optional"
 	"github.com/weirhq/weir/quota"
 )
 
@@ -19,7 +20,7 @@ type completeBackend struct {
 	OverrideFinder
 	scheduleRows
 	history
-	quotaHistory
+	optional.QuotaHistory[Revision]
 	// keepsSchedules and keepsRegions are false for a stand-in. Some rules differ then.
 	keepsSchedules, keepsRegions bool
 }
@@ -27,7 +28,7 @@ type completeBackend struct {
 func complete(b Backend) *completeBackend {
 	c := &completeBackend{
 		Backend: b, AuditBackend: noAuditLog{b}, RegionBackend: noRegions{}, OverrideFinder: overrideScanner{b},
-		scheduleRows: noSchedules{}, history: unbrokenHistory{}, quotaHistory: revisionScanner{b},
+		scheduleRows: noSchedules{}, history: unbrokenHistory{}, QuotaHistory: revisionScanner{b},
 	}
 	if log, ok := b.(AuditBackend); ok {
 		c.AuditBackend = log
@@ -44,8 +45,8 @@ func complete(b Backend) *completeBackend {
 	if restorable, ok := b.(HistoryBackend); ok {
 		c.history = restorableHistory{restorable}
 	}
-	if quotas, ok := b.(quotaHistory); ok {
-		c.quotaHistory = quotas
+	if quotas, ok := b.(optional.QuotaHistory[Revision]); ok {
+		c.QuotaHistory = quotas
 	}
 	return c
 }

@@ -8,6 +8,7 @@ import (
 
 	"github.com/weirhq/weir/internal/model/fill"
 	"github.com/weirhq/weir/internal/model/mark"
+	"github.com/weirhq/weir/internal/model/optional"
 	"github.com/weirhq/weir/quota"
 )
 
@@ -36,7 +37,7 @@ func addFills(ctx context.Context, rows Backend, r Revision, ids []string) (entr
 }
 
 func fillsOf(b Backend) fill.Rows {
-	if own, ok := b.(interface{ Fills() fill.Rows }); ok {
+	if own, ok := b.(optional.FillBackend); ok {
 		return own.Fills()
 	}
 	return noFills{}

@@ -24,12 +24,6 @@ func (s *Store) PastQuotas(ctx context.Context, visit func(Revision, []quota.Pol
 	})
 }
 
-// quotaHistory is a further interface of a Backend.
-type quotaHistory interface {
-	// PastQuotas visits every revision, newest first, with a JSON array of at least its calendar quotas.
-	PastQuotas(ctx context.Context, visit func(Revision, []byte) error) error
-}
-
 // revisionScanner reads the revisions one by one.
 type revisionScanner struct{ rows Backend }
 

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"time"
 
+	"github.com/weirhq/weir/internal/model/optional"
 	"github.com/weirhq/weir/internal/model/report"
 	"github.com/weirhq/weir/quota"
 )
@@ -33,7 +34,7 @@ func complete(s Store) completeStore {
 		c.Sweeper = sweeper
 	}
 	c.backlogs = &report.MemoryBacklogs{} // enough for a store that one process uses
-	if own, ok := s.(interface{ Backlogs() report.BacklogStore }); ok {
+	if own, ok := s.(optional.BacklogKeeper); ok {
 		c.backlogs = own.Backlogs()
 	}
 	return c

@@ -8,6 +8,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/weirhq/weir/internal/model/optional"
 	"github.com/weirhq/weir/quota"
 )
 
@@ -19,6 +20,12 @@ type Memory struct {
 	topUps  map[string]TopUp // by digest and key
 	events  map[string]Event
 }
+
+var (
+	_ TopUpStore            = (*Memory)(nil)
+	_ Sweeper               = (*Memory)(nil)
+	_ optional.UsageDeleter = (*Memory)(nil)
+)
 
 // NewMemory returns an empty store.
 func NewMemory() *Memory {

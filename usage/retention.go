@@ -8,15 +8,12 @@ import (
 	"time"
 
 	"github.com/weirhq/weir/internal/control/paging"
+	"github.com/weirhq/weir/internal/model/optional"
 	"github.com/weirhq/weir/quota"
 )
 
 // retention says how long entries are kept after their period ends. A field that is not set deletes nothing.
 type retention struct{ all, hourly, daily time.Duration }
-
-type deleter interface {
-	Delete(ctx context.Context, keys []string) error
-}
 
 func (l *Ledger) prune(ctx context.Context, now time.Time) (err error) {
 	if l.retention.all > 0 {
@@ -32,7 +29,7 @@ func (l *Ledger) prune(ctx context.Context, now time.Time) (err error) {
 
 // pruneKind deletes the old entries of one kind of period, whose labels sort together.
 func (l *Ledger) pruneKind(ctx context.Context, kind string, endedBefore time.Time) error {
-	store, ok := l.store.Store.(deleter)
+	store, ok := l.store.Store.(optional.UsageDeleter)
 	if !ok {
 		return fmt.Errorf("%w: a retention for each %s needs a store with a Delete method", errors.ErrUnsupported, kind)
 	}

@@ -13,6 +13,7 @@ import (
 
 	weirv1 "github.com/weirhq/weir/gen/weir/v1"
 	"github.com/weirhq/weir/internal/base/background"
+	"github.com/weirhq/weir/internal/model/nodeapi"
 	"github.com/weirhq/weir/internal/model/subject"
 	"github.com/weirhq/weir/internal/node/denials"
 	"github.com/weirhq/weir/internal/rpc/wire"
@@ -33,6 +34,12 @@ type Limiter struct {
 	// Denials may be nil.
 	Denials *denials.Tally
 }
+
+var (
+	_ nodeapi.Corrector = Limiter{}
+	_ nodeapi.Renewer   = Limiter{}
+	_ nodeapi.Reverser  = Limiter{}
+)
 
 // Check decides one request.
 func (s Limiter) Check(ctx context.Context, m *weirv1.CheckRequest) (*weirv1.CheckResponse, error) {

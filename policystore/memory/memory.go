@@ -13,6 +13,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/weirhq/weir/internal/model/optional"
 	"github.com/weirhq/weir/policystore"
 	"github.com/weirhq/weir/quota"
 )
@@ -36,7 +37,11 @@ type override struct {
 	position int64
 }
 
-var _ policystore.Backend = (*Backend)(nil)
+var (
+	_ policystore.Backend        = (*Backend)(nil)
+	_ policystore.OverrideFinder = (*Backend)(nil)
+	_ optional.FillBackend       = (*Backend)(nil)
+)
 
 // New returns an empty backend.
 func New() *Backend {

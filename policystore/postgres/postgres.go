@@ -20,6 +20,7 @@ import (
 
 	"github.com/weirhq/weir/internal/base/pgconfig"
 	"github.com/weirhq/weir/internal/control/pgtx"
+	"github.com/weirhq/weir/internal/model/optional"
 	"github.com/weirhq/weir/policystore"
 	"github.com/weirhq/weir/quota"
 )
@@ -57,7 +58,12 @@ type statements interface {
 	QueryRow(ctx context.Context, sql string, args ...any) pgx.Row
 }
 
-var _ policystore.Backend = (*Backend)(nil)
+var (
+	_ policystore.Backend                         = (*Backend)(nil)
+	_ policystore.OverrideFinder                  = (*Backend)(nil)
+	_ optional.FillBackend                        = (*Backend)(nil)
+	_ optional.QuotaHistory[policystore.Revision] = (*Backend)(nil)
+)
 
 // New returns a backend over a pool that Open made and the caller closes.
 func New(pool *pgxpool.Pool) *Backend { return newBackend(pool, pool) }

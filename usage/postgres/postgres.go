@@ -15,6 +15,7 @@ import (
 	"github.com/jackc/pgx/v5"
 	"github.com/jackc/pgx/v5/pgxpool"
 
+	"github.com/weirhq/weir/internal/model/optional"
 	"github.com/weirhq/weir/policystore/postgres"
 	"github.com/weirhq/weir/quota"
 	"github.com/weirhq/weir/usage"
@@ -26,9 +27,11 @@ type Store struct {
 }
 
 var (
-	_ usage.TopUpStore      = (*Store)(nil)
-	_ usage.Sweeper         = (*Store)(nil)
-	_ usage.CheckpointStore = (*Store)(nil)
+	_ usage.TopUpStore       = (*Store)(nil)
+	_ usage.Sweeper          = (*Store)(nil)
+	_ usage.CheckpointStore  = (*Store)(nil)
+	_ optional.BacklogKeeper = (*Store)(nil)
+	_ optional.UsageDeleter  = (*Store)(nil)
 )
 
 // New returns a store over a pool from policystore/postgres.Open, which the caller closes.

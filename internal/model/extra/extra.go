@@ -61,9 +61,12 @@ type Outage struct {
 	Err error
 }
 
-// Of returns those of a store. They are nil for other stores.
+// Provider is a store that has further interfaces.
+type Provider interface{ Extras() Store }
+
+// Of returns the further interfaces of a store. They are nil unless it is a Provider.
 func Of(store any) Store {
-	if s, ok := store.(interface{ Extras() Store }); ok {
+	if s, ok := store.(Provider); ok {
 		return s.Extras()
 	}
 	return Store{}

@@ -17,6 +17,7 @@ import (
 	"github.com/weirhq/weir/gateway"
 	weirv1 "github.com/weirhq/weir/gen/weir/v1"
 	"github.com/weirhq/weir/internal/control/naming"
+	"github.com/weirhq/weir/internal/model/nodeapi"
 	"github.com/weirhq/weir/internal/rpc"
 	"github.com/weirhq/weir/internal/rpc/auth"
 	"github.com/weirhq/weir/policystore"
@@ -36,6 +37,11 @@ type Service struct {
 	// Names, when set, lets looks and resets name a customer by digests.
 	Names *naming.Resolver
 }
+
+var (
+	_ nodeapi.Reverser     = Service{}
+	_ nodeapi.FloodWatcher = Service{}
+)
 
 // Check lets a viewer look at a limit but not charge it.
 func (n Service) Check(ctx context.Context, m *weirv1.CheckRequest) (*weirv1.CheckResponse, error) {

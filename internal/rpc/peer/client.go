@@ -11,6 +11,8 @@ import (
 
 	weirv1 "github.com/weirhq/weir/gen/weir/v1"
 	"github.com/weirhq/weir/internal/base/trace"
+	"github.com/weirhq/weir/internal/model/optional"
+	"github.com/weirhq/weir/internal/model/outage"
 	"github.com/weirhq/weir/internal/rpc/wire"
 	"github.com/weirhq/weir/quota"
 	"github.com/weirhq/weir/regional"
@@ -36,6 +38,14 @@ var (
 	_ regional.RegionPeers     = (*Client)(nil)
 	_ regional.NeighbourPeers  = (*Client)(nil)
 	_ regional.CorrectionPeers = (*Client)(nil)
+	_ optional.BulkPeers       = (*Client)(nil)
+	_ optional.LivesPeers      = (*Client)(nil)
+	_ optional.ReceiptPeers    = (*Client)(nil)
+	_ optional.HolderPeers     = (*Client)(nil)
+	_ optional.FallbackPeers   = (*Client)(nil)
+	_ outage.SumReader         = (*Client)(nil)
+
+	_ optional.HomePeers[regional.Transfer, regional.Level] = (*Client)(nil)
 )
 
 // Alone returns the client of a node that is the only member of its cluster.

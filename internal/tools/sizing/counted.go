@@ -48,6 +48,8 @@ type countedStore struct {
 	counted *counters
 }
 
+var _ extra.Provider = countedStore{}
+
 func (s countedStore) Extras() extra.Store { return s.extras }
 
 func newCountedStore(store *lua.Store, c *counters) countedStore {

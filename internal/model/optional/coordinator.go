@@ -1,0 +1,26 @@
+package optional
+
+import (
+	"context"
+
+	"github.com/weirhq/weir/internal/model/fill"
+	"github.com/weirhq/weir/internal/model/report"
+)
+
+// FillBackend is a policystore.Backend that can start a rate limit afresh for all its subjects.
+type FillBackend interface{ Fills() fill.Rows }
+
+// QuotaHistory is a policystore.Backend that reads the quotas of past revisions without the other
+// policies. Revision is the type of package policystore, which imports this one.
+type QuotaHistory[Revision any] interface {
+	// PastQuotas visits every revision, newest first, with a JSON array of at least its quotas.
+	PastQuotas(ctx context.Context, visit func(Revision, []byte) error) error
+}
+
+// BacklogKeeper is a usage.Store that tells all coordinators how far each node's reports are behind.
+type BacklogKeeper interface{ Backlogs() report.BacklogStore }
+
+// UsageDeleter is a usage.Store that can delete single records.
+type UsageDeleter interface {
+	Delete(ctx context.Context, keys []string) error
+}
