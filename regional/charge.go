@@ -90,8 +90,8 @@ func (c *charge) awaitsLateReply() bool {
 	return len(c.late) > 0 && errors.Is(c.failure, c.late[len(c.late)-1].timeout)
 }
 
-// unasked reports whether a charge, or the one that covers it, was not read: an overflow quota that the
-// check did not need, or a limit behind a flooded one.
+// unasked reports whether a charge, or the one that covers it, was not read: an overflow quota that
+// the check did not need, or a limit behind a flooded one.
 func (c *charge) unasked() bool {
 	if c.coveredBy != nil {
 		c = c.coveredBy

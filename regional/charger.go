@@ -20,7 +20,8 @@ import (
 	"github.com/weirhq/weir/regional/internal/tokens"
 )
 
-// charger takes and returns charges on their routes, and applies onStoreFailure where a route fails.
+// charger takes and returns charges on their routes, and applies onStoreFailure where a route
+// fails.
 type charger struct {
 	self         *cluster.Self
 	config       *Config
@@ -141,7 +142,8 @@ func (ch *charger) takeFromStore(ctx context.Context, groups [][]*charge, entrie
 	return ch.learnedHomes.Take(ctx, entries, checks) // the same Redis, through lua/homes.go
 }
 
-// groupFailed has the failure mode decide a group, unless it waits for its store or its charges can be taken one by one.
+// groupFailed has the failure mode decide a group, unless it waits for its store or its charges can
+// be taken one by one.
 func (ch *charger) groupFailed(ctx context.Context, group []*charge, err error) {
 	if len(group) == 1 || !errors.Is(err, take.ErrMigrating) {
 		if !ch.postpone(ctx, group, err) {
@@ -166,7 +168,8 @@ func (ch *charger) groupFailed(ctx context.Context, group []*charge, err error) 
 	}
 }
 
-// giveUp leaves a group to a remembered balance or the failure mode. Its store may still answer.
+// giveUp decides a group by a remembered denial, or else by the failure mode. Its store may still
+// answer.
 func (ch *charger) giveUp(ctx context.Context, group []*charge, err error) {
 	if slices.ContainsFunc(group, (*charge).isProbe) { // the script takes nothing, however late it runs
 		err = cluster.NotApplied(err)

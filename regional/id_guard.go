@@ -70,7 +70,8 @@ type idGuards struct {
 	charger *charger
 }
 
-// await waits until no other check with this request id is in flight. It reports false if the caller cannot wait so long.
+// await waits until no other check with this request id is in flight. It reports false if the
+// caller cannot wait so long.
 func (gs *idGuards) await(ctx context.Context, k *check) bool {
 	guard := k.guard
 	if guard.slot.state == pending {

@@ -183,9 +183,9 @@ func (c *charge) isPendingQuota() bool { return c.entry.Quota != nil && c.state 
 
 // takeZoneOf gives an overflow quota without a period the time zone of the quota that overflows
 // to it, for usage by day.
-func (c *charge) takeZoneOf(allowance *charge) {
+func (c *charge) takeZoneOf(from *charge) {
 	if q := c.entry.Quota; q.Account.End.IsZero() {
-		q.Terms.Zone = allowance.entry.Quota.Terms.Zone
+		q.Terms.Zone = from.entry.Quota.Terms.Zone
 	}
 }
 

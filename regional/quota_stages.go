@@ -25,6 +25,7 @@ func (qs *quotaStages) plan(c *charge, k *check) {
 	onlyCounts := c.Policy.Soft || c.Numbers.Unlimited
 	// A shadow counts every request that passes, since it denies none.
 	force := onlyCounts || (c.Policy.Shadow && !k.Look)
+
 	_, attributes := k.customerOf(&c.Limit)
 	planned := &struct { // one allocation
 		quota.Charge
@@ -37,8 +38,12 @@ func (qs *quotaStages) plan(c *charge, k *check) {
 	q.Wanted = mark.Wanted{Marks: true, Claim: q.Cautious}
 	planned.plans[0] = quota.Plan{Policy: c.Policy.ID, Amount: quota.Amount{Limit: q.Account.Limit, Unlimited: q.Account.Unlimited}}
 	q.Terms = quota.Terms{At: k.at, Plans: planned.plans[:], Zone: c.PeriodAt(k.at).Zone, Start: q.Account.Start, End: q.Account.End}
+
 	c.Placement = cluster.Placement{Region: qs.self.Region, Share: 1 / float64(regions), SubBuckets: 1}
-	c.Key, c.entry.Key, c.entry.Quota = q.Account.Key, q.Account.Key, q
+	c.Key = q.Account.Key
+	c.entry.Key = q.Account.Key
+	c.entry.Quota = q
+
 	if onlyCounts {
 		c.need = 0
 	}
@@ -91,7 +96,8 @@ func (qs *quotaStages) interpret(c *charge, r quota.Result) {
 	}
 }
 
-// sawBalance keeps what is left of a local quota for the next outage, without the held units that it is net of.
+// sawBalance keeps what is left of a local quota for the next outage, before held corrections are
+// deducted.
 func (qs *quotaStages) sawBalance(c *charge, heldUnits int64) {
 	if c.Policy.OnStoreFailure == quota.Local {
 		qs.records.Known.SawBalance(&c.entry.Quota.Account, int64(c.remaining)+heldUnits)

@@ -16,7 +16,8 @@ import (
 func (pl *planner) findTargets(a *Adjustment) (t adjust.Targets, err error) {
 	var r receipt.Receipt
 	if a.Receipt != "" {
-		if r, err = a.readReceipt(); err != nil {
+		r, err = a.readReceipt()
+		if err != nil {
 			return t, err
 		}
 	}
@@ -76,7 +77,7 @@ func (pl *planner) replan(a *Adjustment, r *receipt.Receipt) (*check, error) {
 }
 
 // verifyCustomer refuses the receipt of a customer in the directory with the attributes of another.
-// The key of the check itself may belong to anybody by now.
+// It accepts the check's own API key, which may have moved to another customer since.
 func (pl *planner) verifyCustomer(r *receipt.Receipt, attributes map[string]string) error {
 	if r.Customer == "" || pl.config.Customers == nil {
 		return nil
@@ -109,7 +110,8 @@ func (a *Adjustment) readReceipt() (receipt.Receipt, error) {
 	return r, nil
 }
 
-// followReceipt returns the quotas that an entry names. The policies may have changed since the check.
+// followReceipt returns the quotas that an entry names. The policies may have changed since the
+// check.
 func (pl *planner) followReceipt(k *check, e *receipt.Entry) (adjust.Meter, error) {
 	c, err := pl.chargeOfEntry(k, e)
 	if err != nil {
@@ -139,7 +141,8 @@ func (pl *planner) followReceipt(k *check, e *receipt.Entry) (adjust.Meter, erro
 	return m, err
 }
 
-// chargeOfEntry returns the charge under the check's plan, or under the customer's current one if that allows no less.
+// chargeOfEntry returns the charge under the check's plan, or under the customer's current one if
+// that allows no less.
 func (pl *planner) chargeOfEntry(k *check, e *receipt.Entry) (*charge, error) {
 	ofCustomer := func(c *charge) bool { return receipt.Digest(meterKey(c)) == e.Customer }
 	current := decidingCharge(k.charges, e.Meter, ofCustomer)
@@ -168,7 +171,8 @@ func (pl *planner) chargeOfEntry(k *check, e *receipt.Entry) (*charge, error) {
 	return pl.chargeOnMeter(k, e.Meter, ofCustomer)
 }
 
-// chargeOnMeter returns a charge of the planned check, or else plans one for any quota on the meter.
+// chargeOnMeter returns a charge of the planned check, or else plans one for any quota on the
+// meter.
 func (pl *planner) chargeOnMeter(k *check, meter string, ofCustomer func(*charge) bool) (*charge, error) {
 	if c := decidingCharge(k.charges, meter, ofCustomer); c != nil {
 		return c, nil

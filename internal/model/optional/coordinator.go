@@ -17,7 +17,8 @@ type QuotaHistory[Revision any] interface {
 	PastQuotas(ctx context.Context, visit func(Revision, []byte) error) error
 }
 
-// BacklogKeeper is a usage.Store that tells all coordinators how far each node's reports are behind.
+// BacklogKeeper is a usage.Store that tells all coordinators how far each node's reports are
+// behind.
 type BacklogKeeper interface{ Backlogs() report.BacklogStore }
 
 // UsageDeleter is a usage.Store that can delete single records.

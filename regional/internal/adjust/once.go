@@ -51,8 +51,8 @@ func (a *Adjuster) once(ctx context.Context, l *Limit, r *Request, checkedIn str
 	return result, err
 }
 
-// markerRegions returns the regions that get a marker before its correction, and those that get it later.
-// The region of the check comes first, so that it decides between concurrent repeats.
+// markerRegions returns the regions that get a marker before its correction, and those that get it
+// later. The region of the check comes first, so that it decides between concurrent repeats.
 func (a *Adjuster) markerRegions(l *Limit, checkedIn string) (before, later []string) {
 	regions := a.Self.Regions()
 	switch {
@@ -66,8 +66,9 @@ func (a *Adjuster) markerRegions(l *Limit, checkedIn string) (before, later []st
 	return append([]string{checkedIn}, cluster.Without(regions, checkedIn)...), nil
 }
 
-// copyMarker stores the marker of an applied correction in the other regions. If one has had it for a while,
-// this region had lost it or was out of reach at the first call, and the repeat is taken back.
+// copyMarker stores the marker of an applied correction in the other regions. If one has had it for
+// a while, this region had lost it or was out of reach at the first call, and the repeat is taken
+// back.
 func (a *Adjuster) copyMarker(ctx context.Context, marker quota.Entry, regions []string, bucket *cluster.Placed, applied float64) {
 	timeout := cluster.PeerTimeout(bucket.Policy)
 	placing, cancel := context.WithTimeout(ctx, timeout)
@@ -97,7 +98,8 @@ func (a *Adjuster) removeMarker(ctx context.Context, region string, marker quota
 	}
 }
 
-// retryFor repeats a call in the background until it is done, unless the node has too much of such work.
+// retryFor repeats a call in the background until it is done, unless the node has too much of such
+// work.
 func (a *Adjuster) retryFor(d time.Duration, call func() (done bool)) {
 	a.Work.TryGo(func() {
 		for began := time.Now(); a.Work.Sleep(cluster.FailureWait/2) && time.Since(began) < d; {

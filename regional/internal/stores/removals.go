@@ -9,22 +9,25 @@ import (
 	"github.com/weirhq/weir/regional/internal/cluster"
 )
 
-// maxRemovals bounds the members that a node keeps trying to remove. Further ones end with their windows.
+// maxRemovals bounds the members that a node keeps trying to remove. Further ones end with their
+// windows.
 const maxRemovals = 1000
 
-// RemoveLater keeps trying for a minute to remove a member that no other request has. It must succeed twice,
-// because a Redis that resumes can run the first removal before a charge that waits in another connection.
+// RemoveLater keeps trying for a minute to remove a member that no other request has. It must
+// succeed twice, because a Redis that resumes can run the first removal before a charge that waits
+// in another connection.
 func (rs *Regions) RemoveLater(region string, member quota.Entry) {
 	rs.retryRemoval(region, member, retries{successes: 2, pause: cluster.FailureWait, length: time.Minute})
 }
 
-// ReleaseLater is RemoveLater for a slot, and lasts for its lease. The holder's name may be used again,
-// so it stops at the first success, or at KeepSlot.
+// ReleaseLater is RemoveLater for a slot, and lasts for its lease. The holder's name may be used
+// again, so it stops at the first success, or at KeepSlot.
 func (rs *Regions) ReleaseLater(region string, slot quota.Entry) {
 	rs.retryRemoval(region, slot, retries{successes: 1, pause: cluster.FailureWait / 4, length: max(time.Minute, slot.Window)})
 }
 
-// KeepSlot ends the retries of an earlier release, because the same holder has taken the slot again.
+// KeepSlot ends the retries of an earlier release, because the same holder has taken the slot
+// again.
 func (rs *Regions) KeepSlot(region string, slot quota.Entry) {
 	rs.removals.cancel(setMember{region, slot.Key, slot.Member})
 }
@@ -73,7 +76,8 @@ type removals struct {
 	running int
 }
 
-// begin registers a job in place of any earlier one for the member. The context ends when the job is cancelled.
+// begin registers a job in place of any earlier one for the member. The context ends when the job
+// is cancelled.
 func (r *removals) begin(m setMember) (wanted context.Context, done func(), ok bool) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
