@@ -57,7 +57,6 @@ bench: build ## measure the hot paths, and compare with envoyproxy/ratelimit, di
 	bench/page.sh bench/speed.sh envoy
 	bench/page.sh bench/nodes.sh
 	bench/page.sh bench/overload.sh
-	bench/page.sh bench/outage-cpu.sh
 
 bench-keys: build ## compare each customer's decisions with those of an ideal central limiter
 	bench/page.sh bench/moments.sh alone
@@ -73,9 +72,6 @@ bench-fleet: build ## count what more nodes add to the work of a check, and veri
 	bench/page.sh bench/fleet.sh
 	bench/page.sh bench/fleet.sh busy-shard
 	bench/page.sh bench/fleet.sh simulated
-
-bench-workers: build ## let 20 workers in three regions wait in line for one bucket
-	bench/page.sh bench/workers.sh
 
 bench-clients: ## compare the middleware with Redis libraries, also under floods; ROWS=flood/Go prints a part
 ifdef ROWS

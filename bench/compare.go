@@ -64,7 +64,7 @@ func oneCustomer(requests int, within time.Duration, regions ...int) crowd {
 	return crowd{Count: 1, Rounds: requests, Every: within / time.Duration(requests), Burst: 1, Regions: regions}
 }
 
-// compareSpread prints a row of the README. All of its columns describe the same checks.
+// compareSpread prints a row of the README. All of its columns describe the same load, the last two with Envoy's deadline.
 func compareSpread(t *lab.Trial, f *lab.Flags) {
 	r, nodes := dialRegions(t, f)
 	load := oneCustomer(6*dayLimit, time.Second, thirds...)
@@ -80,8 +80,18 @@ func compareSpread(t *lab.Trial, f *lab.Flags) {
 	t.Must(all.Err)
 	admitted := count(slices.DeleteFunc(answers, func(a chaos.Answer) bool { return !a.Allowed }))
 
-	row := t.Table("Limiter", "Admitted, on average|%.1f", "p50 (ms)|%.0f", "p99 (ms)|%.0f", "Checks that waited (%)|%.1f", "Admitted checks that waited (%)|%.1f")
-	row(r.name, float64(all.Allowed)/hasty, all.Took(50), all.Took(99), all.percent(all.Waited), admitted.percent(admitted.Waited))
+	var inHurry []chaos.Answer
+	nodes = withDeadlines(nodes)
+	for i := range hurried {
+		t.Sleep(betweenBursts) // until the checks that timed out are done
+		inHurry = append(inHurry, load.send(t, nodes, "customer", fmt.Sprint("hurried", i))...)
+	}
+	short := count(inHurry)
+
+	row := t.Table("Limiter", "Admitted, on average|%.1f", "p50 (ms)|%.0f", "p99 (ms)|%.0f", "Checks that waited (%)|%.1f", "Admitted checks that waited (%)|%.1f",
+		"20 ms timeout: admitted|%.1f", "20 ms timeout: timed out (%)|%.1f")
+	row(r.name, float64(all.Allowed)/hasty, all.Took(50), all.Took(99), all.percent(all.Waited), admitted.percent(admitted.Waited),
+		float64(short.Allowed)/hurried, short.failedPercent())
 }
 
 // compare prints what one system does under the other loads. Each column names its own.
@@ -97,7 +107,7 @@ func compare(t *lab.Trial, f *lab.Flags) {
 	before := cpuMicros(t, *pids...)
 	usual := chaos.Count(play(single, "calm"))
 	used := cpuMicros(t, *pids...) - before
-	var inOne, later, atOnce, inHurry []chaos.Answer
+	var inOne, later, atOnce []chaos.Answer
 	for i := range hasty {
 		inOne = append(inOne, play(oneCustomer(2*dayLimit, time.Second, i%3), "one", i)...)
 		play(oneCustomer(dayLimit/2, time.Second/4, i%3), "again", i)
@@ -108,15 +118,12 @@ func compare(t *lab.Trial, f *lab.Flags) {
 	for i := range hurried {
 		t.Sleep(betweenBursts) // until the checks that timed out are done
 		atOnce = append(atOnce, play(crowd{Count: 1, Rounds: 1, Burst: dayLimit / 2, Regions: []int{i % 3}}, "at once", i)...)
-		t.Sleep(betweenBursts)
-		inHurry = append(inHurry, play(oneCustomer(6*dayLimit, time.Second, thirds...), "hurried", i)...)
 	}
-	admitted := func(answers []chaos.Answer) float64 { return float64(count(answers).Allowed) }
 	row := t.Table("limit: 100 a day", "paced: admitted|%.1f", "single: p50 (ms)|%.0f", "single: p99 (ms)|%.0f",
 		"paced: p50 (ms)|%.0f", "paced: p99 (ms)|%.0f", "later: p99 (ms)|%.0f", "single: CPU per check (µs)|%.0f", "at once, 20 ms: denied (%)|%.1f",
-		"at once, 20 ms: timed out (%)|%.1f", "spread, 20 ms: admitted|%.1f", "spread, 20 ms: timed out (%)|%.1f")
-	row(r.name, admitted(inOne)/hasty, usual.Took(50), usual.Took(99), count(inOne).Took(50), count(inOne).Took(99), count(later).Took(99),
-		used/calm, count(atOnce).deniedPercent(), count(atOnce).failedPercent(), admitted(inHurry)/hurried, count(inHurry).failedPercent())
+		"at once, 20 ms: timed out (%)|%.1f")
+	row(r.name, float64(count(inOne).Allowed)/hasty, usual.Took(50), usual.Took(99), count(inOne).Took(50), count(inOne).Took(99), count(later).Took(99),
+		used/calm, count(atOnce).deniedPercent(), count(atOnce).failedPercent())
 	t.Must(cmp.Or(usual.Err, count(inOne, later).Err))
 }
 

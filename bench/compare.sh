@@ -1,8 +1,8 @@
 #!/usr/bin/env bash
 # One customer with one limit in three regions, a 100 ms round trip apart: how much passes, how long an answer takes and what it
 # costs, with Weir, envoyproxy/ratelimit and gubernator, each in the ways that it can be deployed over regions.
-# Prints the table of docs/benchmarks.md; takes seven minutes once all are built. Linux only.
-# `bench/compare.sh spread` prints the table of the README; takes two minutes.
+# Prints the table of docs/benchmarks.md; takes six minutes once all are built. Linux only.
+# `bench/compare.sh spread` prints the table of the README; takes three minutes.
 # `bench/compare.sh alone` measures only Weir.
 # `bench/compare.sh redis-down` prints the table of those that use Redis, in one region of four nodes whose Redis is killed; takes a minute.
 # `bench/compare.sh flood` prints the table of one caller who floods Weir and ratelimit through the shipped envoy.yaml; takes 80 seconds.
@@ -89,7 +89,6 @@ fi
 | single | one request; 2,000 customers a second |
 | paced | 200 requests within a second, 5 ms apart on average, to one region |
 | later | the same, 0.5 s after 50 requests there |
-| spread | the paced load to each of three regions |
 | at once | their first 50 requests at the same instant, to one region |
 | 20 ms | with Envoy's default deadline; Envoy would let a request pass that times out |
 TEXT

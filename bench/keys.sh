@@ -8,7 +8,7 @@
 #	ONLY     regular expression that selects lines of those suites by name
 #	RELEASE  a commit, such as 37c41b7, on which each line is played as well
 #
-# With none of them set, it plays that page's tables of three regions, and four more on stderr, which takes 23 minutes.
+# With none of them set, it plays that page's tables of three regions, which takes about 20 minutes.
 # `bench/keys.sh five-regions` plays its table of five regions, which takes 90 seconds.
 [[ $* == '' || $* == five-regions ]] || { echo "keys.sh: unknown argument '$*'; use five-regions or none" >&2 && exit 2; }
 cd "$(dirname "$0")/.."
@@ -31,8 +31,4 @@ else
 	table usual 'Three regions, 100 ms round trip'
 	table later 'Customers in one region, after their first burst'
 	table roaming 'Customers who stray or move, after their first burst'
-	REGIONS=5 table later 'Customers in one of five regions, after their first burst' >&2
-	table remaining 'The error of `remaining`' >&2
-	RTT=230ms table distance 'Three regions, 230 ms round trip' >&2
-	RTT=70ms,150ms,230ms table distance 'Three regions, round trips of 70, 150 and 230 ms' >&2
 fi

@@ -44,7 +44,7 @@ const usualRoundTrip = 2 * chaos.OneWay
 
 var moments = []moment{
 	{name: "a new customer's page, 20 ms deadline", regions: 3, roundTrip: usualRoundTrip, customers: 30, within: 5 * time.Second, hurried: true},
-	{name: "their region goes dark, and they move", regions: 3, roundTrip: usualRoundTrip, customers: 20, within: time.Second, moves: true, dark: true},
+	{name: "a move out of a lost region", regions: 3, roundTrip: usualRoundTrip, customers: 20, within: time.Second, moves: true, dark: true},
 	{name: "a move between healthy regions, 20 ms deadline", regions: 3, roundTrip: usualRoundTrip, customers: 20, within: 4 * time.Second, moves: true, hurried: true},
 	{name: "pages as the round trip rises to 400 ms", regions: 3, roundTrip: usualRoundTrip, customers: 30, within: 5 * time.Second, slower: 300 * time.Millisecond},
 	{name: "300 pages within 2 s", regions: 3, roundTrip: usualRoundTrip, customers: 300, within: 2 * time.Second, crowded: true},

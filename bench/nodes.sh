@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
 # `weir bench` on two nodes over a Redis Cluster of three shards, one of which
-# dies, with two sizings for a million checks a second in three regions. Takes six minutes.
+# dies, with a sizing for a million checks a second in three regions. Takes about four minutes.
 cd "$(dirname "$0")/.."
 . chaos/processes.sh
 
@@ -11,18 +11,13 @@ start_node node2 "$redis" --policies "$logs/policies.yaml" --join "${gossip[node
 echo 'policies:
 - { id: rate, key: customer, limit: 60/min, onStoreFailure: local }
 - { id: monthly, match: { plan: monthly }, key: customer, algorithm: quota, limit: 10000/month, onStoreFailure: open }' >"$logs/plans.yaml"
-size() { # PLAN FLAG...
-	bin/weir bench --server "http://${http[node1]},http://${http[node2]}" --regions 3 --shard-scripts-per-second 50000 \
-		--sizing-policies "$logs/plans.yaml" --request "plan=$1" "${@:2}"
-}
-sizing() { # TITLE: prints a report's accuracy and sizing, and the rest on stderr
-	awk -v title="$1" '
-		/^Sizing/ { print "\n" title; inside = 1; next }
+sizing() { # prints a report's accuracy and sizing, and the rest on stderr
+	awk '
+		/^Sizing/ { print ""; inside = 1; next }
 		/^After `/ { print "After one shard is killed:"; inside = 0 }
 		inside || /share one bucket|^The failure mode/ { print; next }
 		{ print | "cat >&2" }'
 }
 machine
-size rate | sizing 'Rate limit only.'
-echo
-size monthly --busiest-checks-per-second 80000 --stop "kill -9 $(lab pid redis-2)" | sizing 'With the monthly quota.'
+bin/weir bench --server "http://${http[node1]},http://${http[node2]}" --regions 3 --shard-scripts-per-second 50000 \
+	--sizing-policies "$logs/plans.yaml" --request plan=monthly --busiest-checks-per-second 80000 --stop "kill -9 $(lab pid redis-2)" | sizing

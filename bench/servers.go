@@ -1,8 +1,6 @@
 package main
 
 import (
-	"context"
-	"io"
 	"net"
 	"net/http"
 	"path"
@@ -15,29 +13,7 @@ import (
 	"github.com/weirhq/weir/internal/test/harness"
 	"github.com/weirhq/weir/internal/test/harness/redisproxy"
 	"github.com/weirhq/weir/internal/test/harness/wan"
-	"github.com/weirhq/weir/lua"
-	"github.com/weirhq/weir/quota"
 )
-
-// serveBare answers every check after the script of one plain bucket, with the least that a limiter on Redis has to do.
-func serveBare(t *lab.Trial, f *lab.Flags) {
-	redis := f.String("redis", "", "address of Redis")
-	l := listen(t, f, "redis")
-	store := lua.New(lua.Options{Addrs: []string{*redis}, Deadline: time.Second}, nil)
-	defer store.Close()
-	server := &http.Server{ReadHeaderTimeout: time.Minute, Handler: http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		key, err := io.ReadAll(r.Body)
-		if err == nil {
-			_, err = store.Take(r.Context(), []quota.Entry{{Key: string(key), Capacity: 60, Refill: 1, Cost: 1}})
-		}
-		w.Header().Set("Content-Type", "application/proto")
-		if err != nil {
-			http.Error(w, err.Error(), http.StatusServiceUnavailable)
-		}
-	})}
-	context.AfterFunc(t.Ctx, func() { _ = server.Close() })
-	t.Must(server.Serve(l))
-}
 
 // delay makes a server as distant as another region.
 func delay(t *lab.Trial, f *lab.Flags) {

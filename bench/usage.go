@@ -2,14 +2,9 @@ package main
 
 import (
 	"errors"
-	"fmt"
-	"os"
 	"time"
 
 	"github.com/weirhq/weir/bench/internal/lab"
-	"github.com/weirhq/weir/chaos"
-	"github.com/weirhq/weir/gen/weir/v1/weirv1connect"
-	"github.com/weirhq/weir/internal/test/harness"
 )
 
 // usageRow is one way to run customers who have a rate limit and a quota.
@@ -28,7 +23,6 @@ func usageRows(customers, perSecond int) []usageRow {
 		{"one region, three times the rate", managed(inRegions(1)), 3 * customers, 3 * perSecond},
 		{"three regions, three times the rate", managed(inRegions(3)), 3 * customers, 3 * perSecond},
 		{"six regions, half the rate", managed(inRegions(6)), (customers + 1) / 2, (perSecond + 1) / 2}, // twice the servers share the cores
-		{"three regions, ten times the customers", managed(inRegions(3)), 10 * customers, perSecond},
 		{"one region, from a file", inRegions(1), customers, perSecond},
 	}
 }
@@ -37,11 +31,10 @@ func usageRows(customers, perSecond int) []usageRow {
 func usageCosts(t *lab.Trial, f *lab.Flags) {
 	weir := f.Weir()
 	selects := f.Only()
-	released := f.String("released", "", "binary that the start of a period is compared with")
 	l, runs := evenLoad{perSecond: 1000, duration: 15 * time.Second}.parse(t, f)
 	t.Printf("%d customers, %d checks a second. Medians of %d alternating runs.\n", l.checks(), l.perSecond, runs)
 	row := t.Table("set-up", "record", "scripts per check|%.2f", "CPU (floor = 1)|%.2f", "of that, coordinator and PostgreSQL|%.2f", "p99 (ms)|%.1f",
-		"p99 of the floor (ms)|%.1f", "p99 of a bare handler (ms)|%.1f", "bytes per check between nodes|%.0f", "bytes per check in reports|%.0f")
+		"p99 of the floor (ms)|%.1f", "bytes per check between nodes|%.0f", "bytes per check in reports|%.0f")
 	for _, r := range usageRows(l.checks(), l.perSecond) {
 		if !selects(r.name) {
 			continue
@@ -52,21 +45,11 @@ func usageCosts(t *lab.Trial, f *lab.Flags) {
 			t.Must(err)
 		}
 	}
-	if selects("period start") {
-		periodStart(t, t.Report, "this version", *weir)
-		if *released != "" { // the manual describes only this version
-			periodStart(t, &lab.Report{Out: os.Stderr}, "the release", *released)
-		}
-	}
-	if selects("idle") {
-		idleRegion(lab.Start(t, *weir, managed(inRegions(1))))
-	}
 }
 
-// measure returns rows for each customer's first check and their second. The floor and bare handlers are loaded for a duration.
+// measure returns rows for each customer's first check and their second. The floor is loaded for a duration.
 func (r usageRow) measure(t *lab.Trial, weir string, duration time.Duration, runs int) (rows [][]any) {
 	var own, floors [2][]checkCost // by pass
-	var bare []checkCost
 	passes := func(costs *[2][]checkCost, layout lab.Layout, l evenLoad) {
 		t.Run(r.name, func(t *lab.Trial) {
 			c := lab.Start(t, weir, layout)
@@ -80,33 +63,12 @@ func (r usageRow) measure(t *lab.Trial, weir string, duration time.Duration, run
 	for range runs {
 		passes(&own, r.layout, evenLoad{"plain", r.perSecond, time.Duration(r.customers) * time.Second / time.Duration(r.perSecond)})
 		passes(&floors, apart(inRegions(r.layout.Regions)), rateOnly)
-		t.Run("bare handlers", func(t *lab.Trial) {
-			v := rateOnly.send(t, startBare(t, r.layout), inTurn)
-			t.Must(v.Err)
-			bare = append(bare, checkCost{p99: v.Took(99)})
-		})
 	}
 	for pass, record := range []string{"new", "exists"} {
 		c := medianCost(own[pass])
 		floor := medianCost(floors[pass])
 		rows = append(rows, []any{r.name, record, c.scripts, c.micros / floor.micros, c.ledgerMicros / floor.micros,
-			c.p99, floor.p99, medianCost(bare).p99, c.bytes - c.reportBytes, c.reportBytes})
+			c.p99, floor.p99, c.bytes - c.reportBytes, c.reportBytes})
 	}
 	return rows
-}
-
-// startBare starts a bare handler in place of each node.
-func startBare(t *lab.Trial, l lab.Layout) [][]chaos.Node {
-	regions := make([][]chaos.Node, l.Regions)
-	client := lab.NewClient()
-	for i := range regions {
-		store, err := t.Group().Redis(t.Ctx, harness.RedisOptions{Name: lab.RegionName(i) + "-redis"})
-		t.Must(err)
-		for n := range l.Nodes {
-			command := func(addr string) []string { return []string{os.Args[0], "bare", "-listen", addr, "-redis", store.Addr} }
-			addr := startServer(t, fmt.Sprint(lab.RegionName(i), "-", n), command)
-			regions[i] = append(regions[i], weirv1connect.NewLimiterServiceClient(client, "http://"+addr))
-		}
-	}
-	return regions
 }

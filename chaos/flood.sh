@@ -14,4 +14,5 @@ need openssl openssl
 
 go build -o "$logs" ./examples/login
 machine
+echo 'Nodes run with TLS and tokens.'
 experiment flood -login-app "$logs/login" "$@"

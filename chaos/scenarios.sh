@@ -22,6 +22,6 @@ for name; do
 	[ "$(marks)" != "$before" ] || title=$name.sh broke "the script failed" >&2
 done
 (. scripts/goflags.sh && go run ./bench summary) <"$RESULTS"
-printf '\n%s\n\n' "$(measured_with)"
+printf '\nNodes run with TLS and tokens%s, as %s.\n\n' "${DEADLINE:+, \`--store-deadline $DEADLINE\`}" "$CHAOS_ON"
 [ -z "$failed" ] || broke "see the output of$failed"
 exit $broken
