@@ -111,7 +111,7 @@ func admitted(t *testing.T, url, customer string, checks int) (allowed int) {
 }
 
 func (c *installation) runRegionGuide(t *testing.T) {
-	page := guide.Read(t, "../../docs/guides/add-and-retire-regions.md").
+	page := guide.Read(t, "../../docs/regions.md").
 		Replace("c1.example:7946", c.coordinator.Gossip, "c1.example:8080", c.coordinator.Addr, "/var/lib/weir", t.TempDir())
 	add := page.Section(t, "Add a region")
 	node, url := c.startNode(t, "ap-south", add.Blocks(t, "sh")[0])

@@ -25,7 +25,7 @@ func TestManual(t *testing.T) {
 		t.Skip("installs the binary, and needs curl, jq and Python")
 	}
 	bin := t.TempDir()
-	commands := strings.Split(guide.Read(t, "../../README.md").Blocks(t, "sh")[0], "\n")
+	commands := strings.Split(guide.Read(t, "../../README.md").Blocks(t, "sh")[0], "\n")[1:] // after git clone
 	install, makeDev, makeTest := commands[0], commands[1], commands[2]
 	inCheckout(t, install, "GOBIN="+bin, "GOFLAGS="+os.Getenv("GOFLAGS")+" -buildvcs=false -ldflags=-s") // other flags would compile everything again
 

@@ -49,7 +49,7 @@ func newMachine(t *testing.T) (*machine, *harness.Postgres) {
 		"WEIR_LISTEN=" + port(m.node), "WEIR_GRPC=" + port(testenv.Address(t)), "WEIR_GOSSIP=" + port(testenv.Address(t)),
 		"WEIR_COORDINATOR_LISTEN=" + port(coordinator), "WEIR_COORDINATOR_GOSSIP=" + port(gossip),
 	}
-	pages := guide.Read(t, "../../docs/guides/one-machine.md") + guide.Read(t, "../../docs/guides/add-and-retire-regions.md")
+	pages := guide.Read(t, "../../docs/guides/one-machine.md") + guide.Read(t, "../../docs/regions.md")
 	m.page = pages.Replace(
 		"postgres://weir:PASSWORD@localhost/weir", "'"+postgres.URL+"'", "http://localhost/", "http://"+m.frontend+"/",
 		"m1.example:8080", coordinator, "m1.example:7946", gossip, "/min,", "/hour,",

@@ -83,7 +83,7 @@ func TestACredentialThatAReleaseStoredCanBeRemoved(t *testing.T) {
 	}
 	assert.Equal(t, 1, leaks(), "only the release's entry has the key")
 
-	page, err := os.ReadFile("../../../docs/upgrades.md")
+	page, err := os.ReadFile("../../../CHANGELOG.md")
 	require.NoError(t, err)
 	pool, err := policypg.Open(ctx, url)
 	require.NoError(t, err)

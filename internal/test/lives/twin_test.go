@@ -125,7 +125,7 @@ func (w *twin) tell(format string, args ...any) {
 }
 
 // awaitHandback keeps a customer with credits away while the nodes give Redis what they hold.
-// docs/guarantees.md allows usage beyond the plan to become overage in that time.
+// docs/design/bounds.md allows usage beyond the plan to become overage in that time.
 func (w *twin) awaitHandback(c *caller) {
 	if c.attributes["plan"] == "credits" {
 		time.Sleep(time.Until(w.redisReturned.Add(15 * time.Second)))
