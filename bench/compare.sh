@@ -1,7 +1,7 @@
 #!/usr/bin/env bash
 # One customer with one limit in three regions, a 100 ms round trip apart: how much passes, how long an answer takes and what it
 # costs, with Weir, envoyproxy/ratelimit and gubernator, each in the ways that it can be deployed over regions.
-# Prints the table of docs/benchmarks.md; takes six minutes once all are built. Linux only.
+# Prints the table of docs/benchmarks.md; takes seven minutes once all are built. Linux only.
 # `bench/compare.sh spread` prints the table of the README; takes three minutes.
 # `bench/compare.sh alone` measures only Weir.
 # `bench/compare.sh redis-down` prints the table of those that use Redis, in one region of four nodes whose Redis is killed; takes a minute.
@@ -94,6 +94,10 @@ fi
 TEXT
 for r in 1 2 3; do weir $r; done
 row '**Weir**'
+sed -i 's/onStoreFailure/scope: replicated, &/' "$logs/policies.yaml"
+unset 'gossip[server1]' # or the new first node would join the one that has ended
+for r in 1 2 3; do weir $r; done
+row 'Weir with `scope: replicated`'
 [ "$table" != alone ] || exit 0
 # The newest that this version of Go builds. Later ones count alike: see "Planned" in gubernator's README.
 GOBIN="$PWD/bin" go install github.com/gubernator-io/gubernator/v2/cmd/gubernator@v2.13.0
