@@ -131,7 +131,7 @@ func TestInteropSinglePageApp(t *testing.T) {
 	listed := servePage(t, apis, unlisted.URL+"/page.html")
 	origin := listed.URL
 
-	config := guide.Read(t, "../docs/guides/reverse-proxies.md").Section(t, "Browsers").Patch(t, "nginx.conf", string(shippedNginx(t)))
+	config := guide.WithRecipes(t, "../deploy/gateways/nginx.conf", string(shippedNginx(t)), "browsers")
 	client := patientNode{weirv1connect.NewLimiterServiceClient(http.DefaultClient, "http://"+node)}
 	serveProxies := func(suffix string, own map[string]string) {
 		app := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {

@@ -163,19 +163,17 @@ func patientGateway(t *testing.T, file string) guide.Page {
 
 func startEnvoy(t *testing.T, nodes []*harness.Server, app string) (address string) {
 	t.Helper()
-	const endpoint = "        - endpoint: { address: { socket_address: { address: weir, port_value: 9081 } } }\n"
-	config := patientGateway(t, "envoy.yaml").Replace(endpoint, endpoint+strings.Replace(endpoint, "weir", "weir-2", 1))
-	require.Contains(t, config, "weir-2")
-	envoy, err := testenv.Group(t).Envoy(t.Context(), "envoy", string(config), map[string]string{"weir:9081": nodes[0].GRPC, "weir-2:9081": nodes[1].GRPC, "app:3000": app})
+	config := guide.WithRecipes(t, "../deploy/gateways/envoy.yaml", string(patientGateway(t, "envoy.yaml")), "several-nodes")
+	envoy, err := testenv.Group(t).Envoy(t.Context(), "envoy", config, map[string]string{"weir:9081": nodes[0].GRPC, "weir-2:9081": nodes[1].GRPC, "app:3000": app})
 	require.NoError(t, err)
 	return envoy.Addr
 }
 
-// startProxy runs a shipped file with the guide's edit for several nodes.
+// startProxy runs a shipped file with the recipe for several nodes.
 func startProxy(t *testing.T, file string, nodes []*harness.Server, app string) (address string) {
 	t.Helper()
 	addresses := strings.NewReplacer("weir:8081", nodes[0].Addr, "weir-2:8081", nodes[1].Addr, "app:3000", app)
-	config := guide.Read(t, "../docs/guides/reverse-proxies.md").Section(t, "Several nodes").Patch(t, file, string(patientGateway(t, file)))
+	config := guide.WithRecipes(t, "../deploy/gateways/"+file, string(patientGateway(t, file)), "several-nodes")
 	return guide.Proxy(t, "../deploy/gateways/"+file, addresses.Replace(config))
 }
 

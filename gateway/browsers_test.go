@@ -15,10 +15,10 @@ import (
 
 const pageOrigin = "https://app.example"
 
-// withOrigin lists pageOrigin in a shipped file, as the guide says.
+// withOrigin lists pageOrigin in a shipped file.
 func withOrigin(t *testing.T, file, config string) string {
 	t.Helper()
-	return guide.Read(t, "../docs/guides/reverse-proxies.md").Section(t, "Browsers").Patch(t, file, patient.Replace(config))
+	return guide.WithRecipes(t, snippets+file, patient.Replace(config), "browsers")
 }
 
 func TestBrowsersBehindReverseProxies(t *testing.T) {

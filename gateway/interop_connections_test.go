@@ -28,7 +28,7 @@ func TestInteropALimitHoldsWhenTheGatewayRunsOutOfConnections(t *testing.T) {
 			group := testenv.Group(t)
 			group.OpenFiles = openFiles / 2 // its checks share a connection
 			upstreams := map[string]string{"weir:9081": s.weir.Listener.Addr().String(), "app:3000": s.app.address}
-			e, err := group.Envoy(t.Context(), "envoy", patient.Replace(shipped(t, file))+envoyBlock(t, "Floods"), upstreams)
+			e, err := group.Envoy(t.Context(), "envoy", withRecipes(t, file, "cap-connections"), upstreams)
 			require.NoError(t, err)
 			s.address = e.Addr
 			s.outlastsCrowd(t, wholeCrowd)

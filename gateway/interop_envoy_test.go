@@ -59,7 +59,7 @@ func TestInteropEnvoyFiles(t *testing.T) {
 		t.Run(file, func(t *testing.T) {
 			t.Parallel()
 			config := patient.Replace(shipped(t, file))
-			t.Run("browsers", envoySite(t, strings.Replace(config, "# allow_origin", "allow_origin", 1)).servesPages)
+			t.Run("browsers", envoySite(t, withRecipes(t, file, "browsers")).servesPages)
 			s := envoySite(t, config)
 			long := s.dial(t)
 			fmt.Fprint(long, "GET /events?pause=16s HTTP/1.1\r\nHost: example\r\n\r\n")
@@ -107,23 +107,16 @@ func TestInteropEnvoyKeepsItsOwnDeadline(t *testing.T) {
 
 func TestInteropEnvoyFailsClosedOnOneRoute(t *testing.T) {
 	t.Parallel()
-	blocks := guide.Read(t, "../docs/guides/envoy-and-istio.md").Section(t, "Fail closed on one route").Blocks(t, "yaml")
-	config := shipped(t, "envoy.yaml")
-	for i, next := range []string{"          - name: envoy.filters.http.router", "              - match: { prefix: / }"} {
-		require.Contains(t, config, next)
-		indent, _, _ := strings.Cut(next, "-")
-		config = strings.Replace(config, next, indent+strings.ReplaceAll(blocks[i], "\n", "\n"+indent)+"\n"+next, 1)
-	}
-	envoySite(t, patient.Replace(config)).onlyLoginFailsClosed(t)
+	s, ca := newSecuredBackends(t, envoyProtocol) // the second filter needs the token too
+	config := withTLS(t, "envoy.yaml", withRecipes(t, "envoy.yaml", "fail-closed-login"), ca)
+	s.proxy = startEnvoy(t, config, s.weir.Listener.Addr().String(), s.app)
+	s.onlyLoginFailsClosed(t)
 }
 
 func TestInteropEnvoyCountsByHost(t *testing.T) {
 	t.Parallel()
-	const start = "local headers = handle:headers()"
-	line := guide.Read(t, "../docs/guides/envoy-and-istio.md").Section(t, "Descriptors").Blocks(t, "lua")[0]
 	for _, file := range envoyFiles {
-		config := strings.Replace(shipped(t, file), start, start+" "+line, 1)
-		t.Run(file, envoySite(t, patient.Replace(config)).countsByHost)
+		t.Run(file, envoySite(t, withRecipes(t, file, "count-by-host")).countsByHost)
 	}
 }
 
@@ -224,7 +217,7 @@ func (g envoyGuide) tlsAndTokens(t *testing.T) {
 func (g envoyGuide) outage(t *testing.T) {
 	node, config := guide.StartNode(t, g.bin, `policies: [{ id: blocked, capacity: 0, onStoreFailure: local }]`), shipped(t, "envoy.yaml")
 	open := startEnvoy(t, config, node.GRPC, g.app)
-	closed := startEnvoy(t, strings.Replace(config, "failure_mode_deny: false", "failure_mode_deny: true", 1), node.GRPC, g.app)
+	closed := startEnvoy(t, guide.WithRecipes(t, snippets+"envoy.yaml", config, "fail-closed"), node.GRPC, g.app)
 	for _, fail := range []func(){node.Pause, node.Kill} {
 		fail()
 		// The signal takes effect a moment later.

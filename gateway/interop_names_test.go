@@ -23,7 +23,6 @@ import (
 // Debian's nginx is too old for the recipe.
 func TestInteropProxiesFollowANameThatMoves(t *testing.T) {
 	t.Parallel()
-	section := guide.Read(t, "../docs/guides/reverse-proxies.md").Section(t, "A node's address changes")
 	for _, file := range []string{"nginx.conf", "haproxy.cfg"} {
 		t.Run(file, func(t *testing.T) {
 			s := newBackends(t, gateway.PrivateForwardAuth)
@@ -34,7 +33,7 @@ func TestInteropProxiesFollowANameThatMoves(t *testing.T) {
 				"app:3000", s.app.address,
 				"127.0.0.11:53", dns.LocalAddr().String(),
 				"libc,none", "none", // only the test's server is asked
-			).Replace(section.Patch(t, file, shipped(t, file))))
+			).Replace(guide.WithRecipes(t, snippets+file, shipped(t, file), "follow-dns")))
 			denied := func() bool { return s.post(t, "/").status == http.StatusTooManyRequests }
 			require.Eventually(t, denied, 30*time.Second, 100*time.Millisecond)
 

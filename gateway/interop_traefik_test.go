@@ -38,7 +38,7 @@ func TestInteropTraefik(t *testing.T) {
 	require.Contains(t, config, "such as X-Total.\n        accessControlExposeHeaders: [")
 	exposing := strings.Replace(config, "ExposeHeaders: [", "ExposeHeaders: [X-Total, ", 1)
 	t.Run("browsers", newSite(t, startTraefik, withOrigin(t, file, exposing)).servesPages)
-	balanced := guide.Read(t, "../docs/guides/reverse-proxies.md").Section(t, "Behind a load balancer").Patch(t, file, config)
+	balanced := guide.WithRecipes(t, snippets+file, config, "load-balancer")
 	newSite(t, startTraefik, balanced).runForwardAuthSuite(t)
 	newSecuredSite(t, startTraefik, file, config).runFloodSuite(t)
 	runCommonSections(t, guide.Build(t, "cmd/weir"), file, config, startTraefik)

@@ -15,7 +15,6 @@ import (
 
 	"github.com/weirhq/weir/internal/test/harness"
 	"github.com/weirhq/weir/internal/test/testenv"
-	"github.com/weirhq/weir/internal/test/testenv/guide"
 )
 
 // A gateway with openFiles cannot hold both a connection and a check for each of crowdSize clients.
@@ -66,13 +65,12 @@ func TestTheGuideQueuesClientsBeyondTheBound(t *testing.T) {
 		t.Skip("make quick installs no proxies")
 	}
 	t.Parallel()
-	section := guide.Read(t, "../docs/guides/reverse-proxies.md").Section(t, "Too many connections")
 	for file, room := range map[string]capacity{
 		"Caddyfile":   {clients: crowdSize, checks: 990},
 		"haproxy.cfg": {clients: 990, checks: 990},
 	} {
 		t.Run(file, func(t *testing.T) {
-			s := newSite(t, startWithFewFiles(file), patient.Replace(section.Patch(t, file, shipped(t, file))))
+			s := newSite(t, startWithFewFiles(file), withRecipes(t, file, "cap-connections"))
 			assert.Equal(t, map[int]int{429: crowdSize}, s.outlastsCrowd(t, room))
 		})
 	}

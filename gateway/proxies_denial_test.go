@@ -15,7 +15,6 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/weirhq/weir/headers"
-	"github.com/weirhq/weir/internal/test/testenv/guide"
 )
 
 // These are as long as a policy allows, grow most when escaped, and have each proxy's syntax for variables.
@@ -48,18 +47,13 @@ func (s *site) ownDenial(t *testing.T) {
 	}
 }
 
-func withRecipe(t *testing.T, file, heading string) string {
-	t.Helper()
-	return patient.Replace(guide.Read(t, "../docs/guides/reverse-proxies.md").Section(t, heading).Patch(t, file, shipped(t, file)))
-}
-
 func TestProxiesRenderADenial(t *testing.T) {
 	eachProxy(t, func(t *testing.T, file string) {
-		r := newSite(t, starter(file), withRecipe(t, file, "A page for people")).deniedWith(t, 403)
+		r := newSite(t, starter(file), withRecipes(t, file, "denial-page")).deniedWith(t, 403)
 		assert.Equal(t, []string{"text/html"}, r.header["Content-Type"])
 		assert.Contains(t, r.body, "<p>"+html.EscapeString(ownMessage)+` <a href="`+html.EscapeString(ownURL)+`">`)
 
-		r = newSite(t, starter(file), withRecipe(t, file, "Your API's error format")).deniedWith(t, 402)
+		r = newSite(t, starter(file), withRecipes(t, file, "denial-json")).deniedWith(t, 402)
 		assert.Equal(t, []string{"application/json"}, r.header["Content-Type"])
 		assert.JSONEq(t, fmt.Sprintf(`{"error":{"message":%q}}`, ownMessage+" "+ownURL), r.body)
 	})
@@ -97,7 +91,7 @@ func TestNginxInAnExistingSite(t *testing.T) {
 		assert.Contains(t, s.preflight(t, pageOrigin).header, "Strict-Transport-Security")
 	})
 	t.Run("wrong passwords count", func(t *testing.T) {
-		s := newSite(t, starter(file), strings.Replace(withRecipe(t, file, "Passwords in nginx"), "/etc/nginx", root, 1))
+		s := newSite(t, starter(file), strings.Replace(withRecipes(t, file, "passwords"), "/etc/nginx", root, 1))
 		try := func(password string) int {
 			return s.post(t, "/", "Authorization: Basic "+base64.StdEncoding.EncodeToString([]byte("anna:"+password))).status
 		}

@@ -14,7 +14,6 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/weirhq/weir/headers"
-	"github.com/weirhq/weir/internal/test/testenv/guide"
 )
 
 func (s *site) runFloodSuite(t *testing.T) {
@@ -80,9 +79,8 @@ func (s *site) manyInFlight(t *testing.T) {
 }
 
 func TestOnlyTheLoginFailsClosed(t *testing.T) {
-	section := guide.Read(t, "../docs/guides/reverse-proxies.md").Section(t, "Fail closed on one route")
 	eachProxy(t, func(t *testing.T, file string) {
-		newSite(t, starter(file), patient.Replace(section.Patch(t, file, shipped(t, file)))).onlyLoginFailsClosed(t)
+		newSite(t, starter(file), withRecipes(t, file, "fail-closed-login")).onlyLoginFailsClosed(t)
 	})
 }
 
@@ -107,9 +105,8 @@ func TestTheCapOnConnectionsComesBeforeTheCheck(t *testing.T) {
 	if testing.Short() {
 		t.Skip("make quick installs no proxies")
 	}
-	section := guide.Read(t, "../docs/guides/reverse-proxies.md").Section(t, "Floods").Replace(" 100", " 3")
 	for _, file := range []string{"nginx.conf", "haproxy.cfg"} {
-		s := newSite(t, starter(file), patient.Replace(section.Patch(t, file, shipped(t, file))))
+		s := newSite(t, starter(file), strings.NewReplacer("addresses 100", "addresses 3", "gt 100", "gt 3").Replace(withRecipes(t, file, "cap-per-address")))
 		s.enforce(t, strings.Replace(hourly, "capacity: 2", "capacity: 9", 1))
 		for range 3 {
 			s.streamedAnswer(t)

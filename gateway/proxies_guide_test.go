@@ -18,7 +18,7 @@ import (
 	"github.com/weirhq/weir/internal/test/testenv/guide"
 )
 
-// TestReverseProxyGuide applies the guide's edits to the shipped files, and runs them against real nodes.
+// TestReverseProxyGuide applies the guide's recipes to the shipped files, and runs them against real nodes.
 func TestReverseProxyGuide(t *testing.T) {
 	if testing.Short() {
 		t.Skip("make quick installs no proxies")
@@ -29,7 +29,9 @@ func TestReverseProxyGuide(t *testing.T) {
 		config, policies := shipped(t, file), ""
 		for _, heading := range []string{"Free and pro plans", "Users, tenants and costs"} {
 			section := page.Section(t, heading)
-			config, policies = section.Patch(t, file, config), policies+strings.TrimPrefix(section.Blocks(t, "yaml")[0], "policies:\n")
+			_, recipes, _ := strings.Cut(section.Blocks(t, "sh")[0], "apply.sh nginx.conf ")
+			config = guide.WithRecipes(t, snippets+file, config, strings.Fields(recipes)...)
+			policies += strings.TrimPrefix(section.Blocks(t, "yaml")[0], "policies:\n")
 			t.Run(heading, func(t *testing.T) {
 				node := guide.Node(t, bin, "policies:\n"+policies)
 				p := startProxy(t, file, strings.NewReplacer("weir:8081", node, "app:3000", app.address).Replace(patient.Replace(config)))
@@ -45,9 +47,8 @@ func TestReverseProxyGuide(t *testing.T) {
 }
 
 func TestEverySpellingOfAHostSharesItsLimit(t *testing.T) {
-	section := guide.Read(t, "../docs/guides/reverse-proxies.md").Section(t, "Users, tenants and costs").Replace("Weir-Cost 2", "Weir-Cost 1")
 	eachProxy(t, func(t *testing.T, file string) {
-		newSite(t, starter(file), patient.Replace(section.Patch(t, file, shipped(t, file)))).countsByHost(t)
+		newSite(t, starter(file), withRecipes(t, file, "count-by-host")).countsByHost(t)
 	})
 }
 
@@ -83,7 +84,6 @@ func secured(t *testing.T) (*testenv.CA, []string) {
 // runCommonSections follows the parts of the guides that apply to Traefik too.
 func runCommonSections(t *testing.T, bin, file, config string, start startFunc) {
 	page, app := guide.Read(t, "../docs/guides/reverse-proxies.md"), newEchoApp(t)
-	edited := func(section guide.Page) string { return patient.Replace(section.Patch(t, file, config)) }
 	t.Run("Protect a login", func(t *testing.T) {
 		section := guide.Read(t, "../docs/guides/protect-a-login.md").Section(t, "At the gateway only")
 		addresses := strings.NewReplacer("weir:8081", guide.Node(t, bin, section.Blocks(t, "yaml")[0]), "app:3000", app.address)
@@ -99,7 +99,7 @@ func runCommonSections(t *testing.T, bin, file, config string, start startFunc) 
 		node := guide.Node(t, bin, `policies: [{ id: address, key: [ip], capacity: 1, refillPerDay: 1, onStoreFailure: local }]`, flags...)
 		config := withTLS(t, file, config, ca)
 		if file == "traefik.yaml" {
-			config = page.Section(t, "Behind a load balancer").Patch(t, file, config)
+			config = guide.WithRecipes(t, snippets+file, config, "load-balancer")
 		}
 		p := start(t, strings.NewReplacer("weir:8081", node, "app:3000", app.address).Replace(patient.Replace(config)))
 		for i, want := range []int{200, 200, 429, 429} {
@@ -109,7 +109,7 @@ func runCommonSections(t *testing.T, bin, file, config string, start startFunc) 
 		}
 	})
 	t.Run("Fail closed", func(t *testing.T) {
-		s := newSite(t, start, edited(page.Section(t, "Fail closed")))
+		s := newSite(t, start, patient.Replace(guide.WithRecipes(t, snippets+file, config, "fail-closed")))
 		s.enforce(t, hourly)
 		assert.Equal(t, 200, s.post(t, "/").status)
 		s.answer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) { headers.Unavailable("").Write(w) }))

@@ -33,12 +33,11 @@ func (s *site) checkPlansInApp(t *testing.T) {
 
 func stagedSite(t *testing.T, file, config string) *site {
 	t.Helper()
-	section := guide.Read(t, "../docs/guides/reverse-proxies.md").Section(t, "Leave the plan to the app")
 	s := newBackends(t, gateway.PrivateForwardAuth)
 	s.checkPlansInApp(t)
 
 	// A proxy that knows the user would charge the plan too, if it checked every policy.
-	config = strings.Replace(section.Patch(t, file, config), "trust=listed", "trust=listed&user=ann", 1)
+	config = strings.Replace(guide.WithRecipes(t, snippets+file, config, "plan-in-app"), "trust=listed", "trust=listed&user=ann", 1)
 	s.connect(t, starter(file), patient.Replace(config))
 	return s
 }

@@ -348,7 +348,7 @@ func newUnstartedBackends(t *testing.T, protocol func(gateway.Limiter) http.Hand
 	s := &site{app: newEchoApp(t), protocol: protocol}
 	s.enforce(t, hourly)
 	s.weir = httptest.NewUnstartedServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		if r.URL.Path != "/livez" {
+		if r.URL.Path != "/livez" && r.URL.Path != "/readyz" {
 			(*s.handler.Load()).ServeHTTP(w, r)
 		}
 	}))

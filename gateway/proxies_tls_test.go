@@ -14,7 +14,7 @@ import (
 	"github.com/weirhq/weir/internal/test/testenv"
 )
 
-// withTLS applies the guides' edit for TLS and tokens.
+// withTLS applies the recipe for TLS and tokens.
 func withTLS(t *testing.T, file, config string, ca *testenv.CA) string {
 	t.Helper()
 	config, err := harness.SecureGateway(t.Context(), snippets+file, config, ca.File, token)
@@ -58,5 +58,5 @@ func requireToken(next http.Handler) http.Handler {
 }
 
 func isProbe(r *http.Request) bool {
-	return r.URL.Path == "/livez" || strings.HasPrefix(r.URL.Path, "/grpc.health.")
+	return r.URL.Path == "/livez" || r.URL.Path == "/readyz" || strings.HasPrefix(r.URL.Path, "/grpc.health.")
 }

@@ -100,12 +100,11 @@ func (c *company) startApp(ca *testenv.CA) (address string) {
 
 func (c *company) startNginx(ca *testenv.CA, app string) {
 	t := c.t
-	page := guide.Read(t, root+"docs/guides/reverse-proxies.md")
-	edits := page.Section(t, "TLS and tokens") + page.Section(t, "Leave the plan to the app")
-	config := edits.Patch(t, "nginx.conf", string(guide.Read(t, root+"deploy/gateways/nginx.conf")))
+	const file = root + "deploy/gateways/nginx.conf"
+	config := guide.WithRecipes(t, file, string(guide.Read(t, file)), "tls", "plan-in-app")
 
 	filled := strings.NewReplacer("/etc/weir/ca.pem", ca.File, "CALLER_TOKEN", c.newToken("nginx", "caller"), "weir:8081", c.node, "app:3000", app)
-	c.frontend = guide.Proxy(t, root+"deploy/gateways/nginx.conf", filled.Replace(guide.Patient.Replace(config)))
+	c.frontend = guide.Proxy(t, file, filled.Replace(guide.Patient.Replace(config)))
 }
 
 func (c *company) command(line string) *exec.Cmd {

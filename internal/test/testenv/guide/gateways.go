@@ -28,3 +28,11 @@ func Proxy(tb testing.TB, file, config string, env ...string) string {
 	require.NoError(tb, err)
 	return address
 }
+
+// WithRecipes applies recipes to config, the text of a file in deploy/gateways.
+func WithRecipes(tb testing.TB, file, config string, recipes ...string) string {
+	tb.Helper()
+	config, err := harness.ApplyRecipes(tb.Context(), file, config, recipes...)
+	require.NoError(tb, err)
+	return config
+}

@@ -9,8 +9,6 @@ import (
 	"testing"
 
 	"github.com/stretchr/testify/require"
-
-	"github.com/weirhq/weir/internal/test/harness"
 )
 
 // Page is Markdown text.
@@ -47,14 +45,6 @@ func (p Page) Blocks(tb testing.TB, language string) []string {
 	}
 	require.NotEmpty(tb, blocks, "the page has no %s block", language)
 	return blocks
-}
-
-// Patch applies the page's diff blocks to the text of a file, with harness.Patch.
-func (p Page) Patch(tb testing.TB, file, text string) string {
-	tb.Helper()
-	text, err := harness.Patch(strings.Join(p.Blocks(tb, "diff"), ""), file, text)
-	require.NoError(tb, err)
-	return text
 }
 
 // Run executes each "$ " line of the page's console blocks with bash, and compares its output
