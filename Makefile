@@ -115,7 +115,7 @@ tidy: ## run go mod tidy in both modules
 generate: ## write gen/ from proto/
 	scripts/generate.sh
 
-docs: ## regenerate the references of flags and metrics
+docs: ## regenerate the reference pages
 	go test ./cmd/weir -run '^TestReferenceOf' -update
 
 screenshot: ## renew docs/console.png; PAGES=DIR also saves every page, light, dark and narrow (needs Chromium)

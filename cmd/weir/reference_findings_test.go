@@ -1,0 +1,49 @@
+package main
+
+import (
+	"fmt"
+	"regexp"
+	"strings"
+	"testing"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/weirhq/weir/internal/doctor"
+)
+
+func TestReferenceOfFindings(t *testing.T) {
+	var page strings.Builder
+	described := map[string]bool{}
+	section := func(introduction string, checks []doctor.Description) {
+		fmt.Fprintf(&page, "\n%s\n\n| Check | Error | Warning |\n|---|---|---|\n", introduction)
+		for _, c := range checks {
+			fmt.Fprintf(&page, "| `%s` | %s | %s |\n", c.Name, c.Error, c.Warning)
+			if c.Error != "" {
+				described["error "+c.Name] = true
+			}
+			if c.Warning != "" {
+				described["warning "+c.Name] = true
+			}
+		}
+	}
+	section("## Findings\n\nThe servers run these checks by themselves.", doctor.Watched)
+	section("## Other checks\n\nThese checks run only when you call `weir doctor`.", doctor.OnDemand)
+
+	require.Equal(t, reportedFindings(t), described, "internal/doctor/reference.go must describe each finding, and no others")
+	requireGenerated(t, "../../docs/doctor.md", page.String())
+}
+
+// reportedFindings reads the severity and name of each finding from the source.
+func reportedFindings(t *testing.T) map[string]bool {
+	t.Helper()
+	severities := map[string][]string{"fail": {"error"}, "warn": {"warning"}, "latency": {"error", "warning"}}
+	source := inCheckout(t, "cat $(ls internal/doctor/*.go | grep -v _test.go)")
+
+	reported := map[string]bool{}
+	for _, call := range regexp.MustCompile(`\.(fail|warn|latency)\(\s*"([^"]+)"`).FindAllStringSubmatch(source, -1) {
+		for _, severity := range severities[call[1]] {
+			reported[severity+" "+call[2]] = true
+		}
+	}
+	return reported
+}
