@@ -19,10 +19,10 @@ import (
 func TestSecureAClusterGuide(t *testing.T) {
 	t.Parallel()
 	dir, coordinator, node := t.TempDir(), testenv.Address(t), testenv.Address(t)
-	page := guide.Read(t, "../../docs/guides/secure-a-cluster.md").Replace(
+	page := guide.Read(t, "../../docs/security.md").Replace(
 		"127.0.0.1:8080", coordinator, "127.0.0.1:8081", node, "127.0.0.1:9081", testenv.Address(t),
 		"127.0.0.1:7946", testenv.Address(t), "127.0.0.1:7947", testenv.Address(t), "127.0.0.1:6379", miniredis.RunT(t).Addr(),
-		"postgres://weir@localhost/weir", testenv.Postgres(t), "\n...      ", "\n...",
+		"postgres://weir@localhost/weir", testenv.Postgres(t),
 	)
 	// Every shell reads this file first.
 	profile := filepath.Join(dir, "profile")
@@ -38,23 +38,27 @@ func TestSecureAClusterGuide(t *testing.T) {
 		require.Eventually(t, func() bool { return shell(script).Run() == nil }, time.Minute, 50*time.Millisecond, script)
 	}
 
-	out, err := shell(page.Section(t, "Create a certificate and a cluster secret").Blocks(t, "sh")[0]).CombinedOutput()
+	servers := page.Section(t, "Turn it on for separate servers").Blocks(t, "sh")
+	out, err := shell(page.Section(t, "Create a certificate and a cluster secret").Blocks(t, "sh")[0] + servers[0]).CombinedOutput()
 	require.NoError(t, err, "%s", out)
-	servers := page.Section(t, "Start the servers").Blocks(t, "sh")
-	guide.Serve(t, shell("exec "+servers[0]), coordinator)
-	guide.Serve(t, shell("exec "+servers[1]), node)
+	guide.Serve(t, shell("exec "+servers[1]), coordinator)
+	guide.Serve(t, shell("exec "+servers[2]), node)
 	page.Section(t, "Create tokens").Run(t, env)
+	transcript := guide.Read(t, "testdata/protection.md").Replace("\n...      ", "\n...")
+	transcript.Section(t, "Add a policy").Run(t, env)
 	// A reader types more slowly than a change travels to the node.
 	const explain = "weir explain probe=1 --server $NODE --token-file gateway.token"
 	await(explain + " | grep 'source: store'")
+	page.Section(t, "Check the protection").Run(t, env)
 	const revoke = "revoke gateway --token-file admin.token"
-	page.Section(t, "Check the protection").Replace(revoke, revoke+"; while [ $SECONDS -lt 60 ] && "+explain+" &>/dev/null; do :; done").Run(t, env)
+	transcript.Section(t, "Use and revoke a token").Replace(revoke, revoke+"; while [ $SECONDS -lt 60 ] && "+explain+" &>/dev/null; do :; done").Run(t, env)
 	page.Section(t, "Recover admin access").Run(t, env)
 
 	for script, want := range map[string]string{
 		"WEIR_TLS_CA= weir status":                                                                        "with --tls-ca",
 		"openssl verify -x509_strict -CAfile ca.pem weir.pem":                                             "weir.pem: OK",
 		"weir status --tls-server-name other":                                                             "valid certificate for the host",
+		"weir status --token-file admin.token --tls-server-name weir.internal":                            "VERSION",
 		"weir status --server http://" + coordinator:                                                      "write https://",
 		"weir health --listen " + node + " && echo 0":                                                     "ready\n0",
 		"weir status --token-file admin.token":                                                            "VERSION",

@@ -30,10 +30,10 @@ func TestTheServiceReadsItsKeys(t *testing.T) {
 		group = dynamicUser + 1
 	}
 	underRoot := []string{"/etc/", g.Dir + "/etc/", "/usr/local/bin/", g.Dir + "/", "/var/lib/weir/", g.Dir + "/state/"}
-	page := guide.Read(t, "../../docs/guides/secure-a-cluster.md").Replace(underRoot...).Replace(
-		"groupadd --system weir-keys", "", "weir-keys", strconv.Itoa(group), "systemctl", "true", "postgres://weir@localhost/weir", database)
-	script := "install " + guide.Build(t, "cmd/weir") + "/weir .; PATH=$PWD:$PATH; mkdir -m 777 state\n" +
-		page.Section(t, "Create a certificate and a cluster secret").Blocks(t, "sh")[0] + page.Section(t, "Give the credentials to the systemd unit").Blocks(t, "sh")[0]
+	page := guide.Read(t, "../../docs/security.md").Replace(underRoot...).Replace(
+		"groupadd --system weir-keys", "", "weir-keys", strconv.Itoa(group), "systemctl", "true")
+	script := "install " + guide.Build(t, "cmd/weir") + "/weir .; mkdir -m 777 state\n" +
+		page.Section(t, "Create a certificate and a cluster secret").Blocks(t, "sh")[0] + page.Section(t, "Turn it on under systemd").Blocks(t, "sh")[0]
 	shell := func(script string) *exec.Cmd {
 		cmd := exec.CommandContext(t.Context(), "bash", "-ec", script)
 		cmd.Dir = g.Dir

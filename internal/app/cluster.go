@@ -120,7 +120,7 @@ func (c *cluster) startGossip(p protection, self regional.Member, regions []stri
 // warnIfExposed names the protection that is off on a server that other hosts can reach.
 func (c *cluster) warnIfExposed(p protection, g *gossip.Gossip, listeners ...net.Addr) {
 	if missing := c.missingProtection(p, g.Loopback(), listeners); len(missing) > 0 {
-		slog.Warn("listening beyond loopback without full protection; see docs/guides/secure-a-cluster.md", "missing", strings.Join(missing, ", "))
+		slog.Warn("listening beyond loopback without full protection; see docs/security.md", "missing", strings.Join(missing, ", "))
 	}
 }
 

@@ -35,7 +35,7 @@ func Certificates(prefix string, expiries func() map[string]time.Time) Check {
 func Access(missing []string) Check {
 	return func(context.Context) (f Findings) {
 		if len(missing) > 0 {
-			f.warn("access", "listens beyond loopback without "+strings.Join(missing, ", "), "set these flags; see docs/guides/secure-a-cluster.md")
+			f.warn("access", "listens beyond loopback without "+strings.Join(missing, ", "), "set these flags; see docs/security.md")
 		} else {
 			f.pass("access", "every listener is protected or on loopback")
 		}

@@ -29,7 +29,7 @@ func (c *Cluster) secure(regions []string) {
 		"WEIR_TLS_CERT="+filepath.Join(c.Dir, "weir.pem"), "WEIR_TLS_KEY="+filepath.Join(c.Dir, "weir.key"))
 }
 
-// issue writes NAME.pem and NAME.key, with the kind of key that secure-a-cluster.md uses.
+// issue writes NAME.pem and NAME.key, with the kind of key that docs/security.md uses.
 func (c *Cluster) issue(name string, flags ...string) {
 	cmd := exec.CommandContext(c.Ctx, "openssl", "req", "-x509", "-newkey", "ec", "-pkeyopt", "ec_paramgen_curve:P-256", "-nodes", "-days", "90")
 	cmd.Args = append(cmd.Args, "-subj", "/CN="+name, "-keyout", name+".key", "-out", name+".pem")

@@ -95,7 +95,7 @@ func TestEveryAlertHasARunbookSection(t *testing.T) {
 // A shell empties the target of > before the command runs, and so does pg_dump with its file.
 func TestNoCommandInAGuideEmptiesAFileWhenItFails(t *testing.T) {
 	writes := regexp.MustCompile(`\b(?:(?:weir [a-z]|pg_dump |curl )[^\n&>]* > |pg_dump .*--file=)([\w.][\w./-]*)`)
-	for _, file := range git(t, "ls-files", "README.md", "docs/guides") {
+	for _, file := range git(t, "ls-files", "README.md", "docs/security.md", "docs/guides") {
 		text, err := os.ReadFile(filepath.Join(root, file))
 		require.NoError(t, err)
 

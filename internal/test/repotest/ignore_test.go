@@ -47,7 +47,7 @@ func TestGitAndDockerIgnoreWhatTheGuidesCreate(t *testing.T) {
 	pages, err := filepath.Glob(root + "/docs/guides/*.md")
 	require.NoError(t, err)
 	var files []string
-	for _, page := range pages {
+	for _, page := range append(pages, root+"/docs/security.md") {
 		for _, m := range creation.FindAllStringSubmatch(string(guide.Read(t, page)), -1) {
 			files = append(files, m[1])
 		}

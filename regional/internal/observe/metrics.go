@@ -207,7 +207,7 @@ var (
 	memoryDesc = prometheus.NewDesc("weir_fallback_memory_bytes",
 		"Memory taken by the limits that this node keeps while Redis does not answer.", nil, nil)
 	evictedDesc = prometheus.NewDesc("weir_fallback_evictions_total",
-		"Limits that started afresh because that memory was full.", nil, nil)
+		"Limits that started afresh because the node's memory for deciding without Redis was full.", nil, nil)
 )
 
 // limiterCollector exports the metrics that depend on the limiter's current state.

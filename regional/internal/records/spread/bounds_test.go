@@ -148,7 +148,7 @@ func BenchmarkFullQueues(b *testing.B) {
 	}
 }
 
-// The limit is that of a container with 256 MiB, and the counts are those of docs/operations.md.
+// The limit is that of a container with 256 MiB, and the counts are those of docs/design/bounds.md.
 func TestFullQueuesAndHeldUsageTakeUnderAThirdOfTheMemoryLimit(t *testing.T) {
 	const limit = 256 << 20 * 8 / 10
 	defer debug.SetMemoryLimit(debug.SetMemoryLimit(limit))
