@@ -124,7 +124,7 @@ func (s *roundSource) planOverdraft(n round.Need) {
 	}
 	if plan.Debt > 0 && s.claim == nil {
 		s.Request.MinTimeout = slowLink
-		if s.Own.Estimate.Known && s.Own.Total > 0 && !n.Waiting && !n.Repeat { // more would fill this part, which then wastes its refill
+		if s.Own.Estimate.Known && s.Own.Total > 0 && !n.Waiting() && !n.Repeat { // more would fill this part, which then wastes its refill
 			s.Request.Keep = s.Own.Total
 			plan.Repayment = round.Modest
 		}

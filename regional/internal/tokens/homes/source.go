@@ -49,7 +49,10 @@ func (s *roundSource) Plan(ctx context.Context, n round.Need) round.Plan {
 		n.Tokens, n.All = n.Tokens+debt, n.All+debt
 	}
 	if s.Own.Event == home.Claimed && (debt > 0 || s.keeper.claimsByEstimate(s.Policy)) {
-		n.Tokens, n.All, n.Everything = 0, 0, false // the new home must count all tokens; if the claim loses, the next round asks
+		// The new home must count all tokens. If the claim loses, the next round asks.
+		n.Tokens = 0
+		n.All = 0
+		n.Urgency = min(n.Urgency, round.ChecksWait)
 	}
 	if !s.Place.Tracking.Enabled() && s.Own.Left >= s.Own.Share*s.Transfer(parts.Read, 0).Capacity/2 {
 		n.Ahead = false // an earlier round has done it
@@ -88,8 +91,10 @@ func (s *roundSource) planByRole(ctx context.Context, n round.Need) {
 		plan.Gain = s.claim.win
 		plan.Decided = s.claim.decided
 		plan.BeforeReturn = s.thawLenders
-		plan.Batched = false
-		if !n.RanShort && !s.Place.Tracking.Enabled() { // a region that refuses keeps its tokens
+		if plan.Kind == round.Batched {
+			plan.Kind = round.Ordinary
+		}
+		if n.Urgency == round.NeverShort && !s.Place.Tracking.Enabled() { // a region that refuses keeps its tokens
 			s.Request.Fraction = 0
 		}
 	}

@@ -46,7 +46,7 @@ func (k *Keeper) surveyAtRest(ctx context.Context, b Bucket, regions []string) R
 	select {
 	case <-ctx.Done():
 		return parts
-	case <-time.After(time.Since(began) + 2*round.HoldSurplus):
+	case <-time.After(time.Since(began) + 2*round.SurplusWait):
 	}
 	if again := k.survey(ctx, b, regions); len(again.answered()) == len(again) {
 		return again

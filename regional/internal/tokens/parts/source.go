@@ -48,9 +48,12 @@ func (s *Source) Transfer(op Op, amount float64) Transfer {
 
 // Grant describes the reply to a withdrawal.
 func (r Reply) Grant() round.Grant {
-	g := round.Grant{Lender: r.Region, Tokens: r.Moved, Left: r.Left, Share: r.Share, FromMemory: r.local}
-	if r.Err != nil {
+	g := round.Grant{Lender: r.Region, Tokens: r.Moved, Left: r.Left, Share: r.Share}
+	switch {
+	case r.Err != nil:
 		g.Arrival = round.Failed
+	case r.local:
+		g.Arrival = round.FromMemory
 	}
 	return g
 }
@@ -58,12 +61,12 @@ func (r Reply) Grant() round.Grant {
 // Open implements round.Source.
 func (s *Source) Open(ctx context.Context, n round.Need) (round.Grant, bool) {
 	switch {
-	case n.Waiting:
+	case n.Waiting():
 		s.Own = s.parts.TransferHere(ctx, s.Transfer(Withdraw, n.All))
 	case n.Tokens == 0 && s.Place.Tracking.Enabled():
 		s.Own = s.parts.TransferHere(ctx, s.Transfer(Read, 0))
 	}
-	return s.Own.Grant(), n.Waiting
+	return s.Own.Grant(), n.Waiting()
 }
 
 // Plan asks for enough to spare the next checks a round.
@@ -74,15 +77,15 @@ func (s *Source) Plan(_ context.Context, n round.Need) round.Plan {
 	plan := round.Plan{
 		Tokens: n.Tokens,
 		// Each lender is asked for all that a round lacks, so rounds that together lack an even part empty all of them.
-		Final: n.Waiting && n.All > n.Tokens+epsilon && n.All >= evenShare*s.Request.Capacity,
+		Final: n.Waiting() && n.All > n.Tokens+epsilon && n.All >= evenShare*s.Request.Capacity,
 		// The round ends before its waiters do, so that a denial is cached even if a region is silent.
 		Timeout: cluster.PeerTimeout(s.Policy)/2 - round.GatherTime - 2*cluster.MaxAnswerMargin,
 	}
 	needed := n.Tokens > 0
 	switch {
-	case n.Waiting && (plan.Final || n.Everything):
+	case plan.Final || n.Urgency == round.DrainsFast:
 		s.Request.Fraction = 1
-	case n.Waiting || needed:
+	case n.Waiting() || needed:
 	case s.Place.Tracking.Enabled():
 		needed = s.planRebalance(n)
 	default:
@@ -91,9 +94,14 @@ func (s *Source) Plan(_ context.Context, n round.Need) round.Plan {
 	if needed {
 		plan.Lenders = s.parts.Lenders(s.Policy)
 	}
-	s.large = n.Waiting && s.Place.Tracking.Enabled() && s.Place.Share > 0 && s.loan.Want > max(1, s.Place.Share*s.Request.Capacity)
-	plan.Batched = s.Batched
-	plan.Together = s.large
+
+	s.large = n.Waiting() && s.Place.Tracking.Enabled() && s.Place.Share > 0 && s.loan.Want > max(1, s.Place.Share*s.Request.Capacity)
+	switch {
+	case s.large:
+		plan.Kind = round.LargeCost
+	case s.Batched:
+		plan.Kind = round.Batched
+	}
 	return plan
 }
 
@@ -139,7 +147,7 @@ func (s *Source) Deposit(ctx context.Context, surplus round.Surplus) (rest float
 		s.parts.newDeposit(deposit).restore(ctx, repliesOf(to))
 		return 0
 	}
-	if surplus.Own.FromMemory {
+	if surplus.Own.Arrival == round.FromMemory {
 		return surplus.Tokens - s.parts.transferWithoutStore(ctx, deposit).Moved
 	}
 

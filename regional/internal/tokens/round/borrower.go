@@ -17,7 +17,8 @@ const (
 	maxRounds = 2000
 )
 
-// Bucket is regional.Bucket.
+// Bucket names a token bucket, with the capacity and the refill per second of all regions together.
+// It converts to regional.Bucket.
 type Bucket struct {
 	Policy, Key      string
 	Capacity, Refill float64
@@ -28,17 +29,20 @@ func BucketOf(loan quota.Loan) Bucket {
 	return Bucket{Policy: loan.Policy, Key: loan.Key, Capacity: loan.Capacity, Refill: loan.Refill}
 }
 
-// Borrowed is regional.Borrowed.
+// Borrowed is the answer to a check that lacks tokens. It converts to regional.Borrowed.
 type Borrowed struct {
-	Granted   bool
-	Others    float64
-	Wait      time.Duration
+	Granted bool
+	// Others estimates what the other regions have left. If Exhausted, it includes this region.
+	Others float64
+	// Wait is how long the region denies this cost without asking again.
+	Wait time.Duration
+	// Exhausted says that the regions together had too little, as opposed to answering too late.
 	Exhausted bool
 }
 
 // Wait is how long a loan may take.
 type Wait struct {
-	// Regions is the time for the lenders. The answer of a neighbour that borrows may take Handover longer.
+	// Regions is the time for the lenders. If another node of the region borrows, its answer may take Handover longer.
 	Regions, Handover time.Duration
 }
 
@@ -68,22 +72,27 @@ func NewBorrower(c Config) *Borrower {
 	return &Borrower{config: c, Pace: Pace{self: c.Self}}
 }
 
-// Borrow obtains tokens through the node that borrows for the key, until the wait or ctx ends. A loan that wants nothing borrows ahead.
+// Borrow obtains tokens through the node that borrows for the key, until the wait or ctx ends.
+// A loan that wants nothing is a background request: it refills this region's copy, or pays its debt.
 func (b *Borrower) Borrow(ctx context.Context, loan quota.Loan, wait Wait) Borrowed {
 	q := b.queues.get(BucketOf(loan))
 	if loan.Want > 0 {
 		q.ranShort.Store(true)
 		q.addDemand(loan)
 	}
+
 	forRegions, cancel := context.WithTimeout(ctx, wait.Regions)
 	defer cancel()
+
 	if node := cluster.Pick(b.config.Self.Nodes(), loan.Key); node != b.config.Self.Node {
 		if denial, ok := q.cachedDenial(loan.Want); ok {
 			return denial
 		}
+
 		deadline, _ := forRegions.Deadline()
 		forAnswer, cancel := context.WithDeadline(ctx, deadline.Add(wait.Handover))
 		defer cancel()
+
 		answer, err := b.askNeighbour(forAnswer, node, loan, deadline)
 		if err == nil {
 			q.learn(loan.Want, answer)
@@ -92,7 +101,9 @@ func (b *Borrower) Borrow(ctx context.Context, loan quota.Loan, wait Wait) Borro
 			return answer
 		}
 	}
-	return b.Serve(forRegions, loan) // also when that node is down and gossip does not know yet
+
+	// This node borrows for the key, or stands in for one that is down before gossip knows.
+	return b.Serve(forRegions, loan)
 }
 
 // Serve answers a loan on the node that borrows for its key.
@@ -105,14 +116,16 @@ func (b *Borrower) Serve(ctx context.Context, loan quota.Loan) Borrowed {
 		b.config.Refused(ctx, loan)
 		return Borrowed{Others: q.lastOthers(), Wait: cluster.FailureWait}
 	}
+
 	start := b.starter(context.WithoutCancel(ctx), loan)
 	if loan.Want == 0 {
 		select {
-		case <-q.anyRound(start).done:
+		case <-q.backgroundRound(start).signals.concluded:
 		case <-ctx.Done():
 		}
 		return Borrowed{Granted: true, Others: q.lastOthers()}
 	}
+
 	w := q.add(loan.Want, start)
 	select {
 	case answer := <-w.result:
@@ -127,7 +140,8 @@ func (b *Borrower) Serve(ctx context.Context, loan quota.Loan) Borrowed {
 // starter returns the function that runs a new round for a loan.
 func (b *Borrower) starter(ctx context.Context, loan quota.Loan) func(*round) {
 	return func(r *round) {
-		r.borrower, r.loan = b, loan
+		r.borrower = b
+		r.loan = loan
 		b.Go(func() { r.run(ctx) })
 	}
 }
@@ -144,7 +158,8 @@ func (b *Borrower) Go(job func()) {
 	})
 }
 
-// Elsewhere estimates the tokens outside this region, which holds the given share. It reports false unless a check has lacked tokens lately.
+// Elsewhere estimates the tokens outside this region, which has the given share.
+// It reports false unless a check has lacked tokens lately.
 func (b *Borrower) Elsewhere(key string, share float64) (tokens float64, known bool) {
 	q := b.queues.find(key)
 	if q == nil || !q.ranShort.Load() {
@@ -156,10 +171,10 @@ func (b *Borrower) Elsewhere(key string, share float64) (tokens float64, known b
 // Exhausted reports whether all regions have answered a round lately, and had too little for a cost.
 func (b *Borrower) Exhausted(key string, cost float64) bool {
 	q := b.queues.find(key)
-	return q != nil && q.exhausted(cost)
+	return q != nil && q.isExhausted(cost)
 }
 
-// Forget drops the cached denial of a key. After a reset, its held tokens are void too.
+// Forget drops the cached denial of a key. After a reset, the tokens in its pool are void too.
 func (b *Borrower) Forget(key string, reset bool) {
 	if q := b.queues.find(key); q != nil {
 		q.forget(reset)

@@ -3,32 +3,48 @@ package round
 import (
 	"context"
 	"time"
-
-	"github.com/weirhq/weir/quota"
 )
 
+// A debt that is unpaid for lack of replies gets maxRetries further rounds, after delays that double from
+// firstRetry. Otherwise its subject would pay it at the next visit, when the bucket should long be full.
 const (
-	// A debt that is unpaid for lack of replies gets maxRetries further rounds, after pauses that double from
-	// firstRetry. Otherwise its customer would pay it at their next visit, when the bucket should long be full.
 	maxRetries = 5
 	firstRetry = 2 * time.Second
 )
 
-// followUp starts a round for a debt that this one came too early for, or could not ask for. One that
-// found too little is followed only after a pause, and only if a new check has asked for it.
+// payDebt offers a lender's tokens for the debt of this region's copy, and returns those that are left.
+func (r *round) payDebt(ctx context.Context, g Grant) (rest float64) {
+	pays := g.Tokens > 0 && r.plan.Repays() && (g.Arrival == Late || r.queue.inDebt())
+	if !pays {
+		return g.Tokens
+	}
+
+	own := r.source.Pay(ctx, g.Tokens)
+	rest = own.Tokens
+	own.Tokens = 0
+	r.queue.receiveOwn(own)
+	return rest
+}
+
+// followUp ends the round, and starts another if that can pay more of this region's debt.
 func (r *round) followUp(ctx context.Context, got replies) {
-	divided := r.plan.Repays() && !r.whole.Load()
-	unpaid := divided && got.tokens < r.plan.Debt-epsilon
-	withheld := got.moving || r.plan.Repayment == Exclusive || (r.plan.Repayment == Modest && got.answered > 0)
-	repeat := unpaid && withheld && !r.repeat.Load()
+	mayOwe := r.plan.Repays() && !r.whole.Load() // the whole bucket has nobody to borrow from
+	unpaid := mayOwe && got.tokens < r.plan.Debt-epsilon
+	repeat := unpaid && r.leftTokensBehind(got) && !r.repeat.Load()
+
 	if unpaid && !repeat {
 		r.borrower.config.Work.Sleep(r.queue.pause())
-		if r.queue.lateSince(r.departed) { // the link is slow, not broken, and the next round would fetch the same debt again
-			r.fetching.Wait()
+
+		// Over a slow link, more tokens may be on their way. The next round would fetch the same debt again.
+		if r.queue.lateReplySince(r.departed) {
+			r.requests.Wait()
 		}
 	}
-	switch wasMissed := r.queue.finish(r); {
-	case wasMissed && divided:
+
+	missed := r.queue.enterOver(r)
+
+	switch {
+	case missed && mayOwe:
 		r.startNext(ctx, repeat, 0)
 	case repeat:
 		r.startNext(ctx, true, r.retries)
@@ -41,38 +57,28 @@ func (r *round) followUp(ctx context.Context, got replies) {
 	}
 }
 
-// retryLater runs a retry after the pause that follows so many earlier ones, unless the node stops.
-func (b *Borrower) retryLater(earlier int, retry func()) {
-	b.config.Work.After(firstRetry<<earlier, func() {
-		if b.config.Work.Context().Err() == nil {
-			retry()
-		}
-	})
+// leftTokensBehind reports whether the lenders may have tokens that were frozen, or that the plan did not ask for.
+func (r *round) leftTokensBehind(got replies) bool {
+	return got.moving || r.plan.Repayment == Exclusive || (r.plan.Repayment == Modest && got.answered > 0)
 }
 
+// startNext starts a round without waiters, unless one is in flight.
 func (r *round) startNext(ctx context.Context, repeat bool, retries int) {
 	ahead := r.loan
 	ahead.Want = 0
-	r.queue.anyRound(func(next *round) {
+
+	r.queue.backgroundRound(func(next *round) {
 		next.retries = retries
 		next.repeat.Store(repeat)
 		r.borrower.starter(ctx, ahead)(next)
 	})
 }
 
-// beforeOverdraft moves the tokens held for a waiter that has waited in vain into this region's copy, whose floor must count them.
-func (b *Borrower) beforeOverdraft(ctx context.Context, q *queue, loan quota.Loan) {
-	if !q.repays.Load() {
-		return
-	}
-	q.awaitMoves() // their tokens may serve the waiter, and a new home would deny it without them
-	s, ok := q.takeHeld()
-	if !ok {
-		return
-	}
-	mover := b.config.NewSource(loan)
-	s.Tokens = mover.Deposit(ctx, s)
-	if s.Tokens >= epsilon {
-		b.config.Work.Go(func() { mover.Return(ctx, s) })
-	}
+// retryLater runs a retry after a delay that doubles with each earlier retry, unless the node stops.
+func (b *Borrower) retryLater(earlier int, retry func()) {
+	b.config.Work.After(firstRetry<<earlier, func() {
+		if b.config.Work.Context().Err() == nil {
+			retry()
+		}
+	})
 }

@@ -1,125 +1,162 @@
 package round
 
-import (
-	"sync/atomic"
-	"time"
-)
+import "time"
 
 // departures assigns the waiters of a queue to rounds.
 type departures struct {
-	// gathering is the round that new waiters join, and latest the one that started last.
-	gathering, latest *round
-	// latestStage is how far that one has come.
-	latestStage stage
-	exclusive   atomic.Pointer[round] // the round in flight whose Repayment is Exclusive, or nil
-	abandoned   float64               // cost of the last waiter that gave up before its round departed
-	arrivals    int                   // waiters since a round last departed
+	// Each of these is nil if there is no such round.
+	joinable  *round // takes new waiters, because it is gathering or final
+	latest    *round // started last
+	exclusive *round // has an Exclusive plan, and has not concluded
+
+	repayment Repayment // of the latest plan
+	abandoned float64   // cost of the last waiter that gave up while its round was joinable
+	arrivals  int       // waiters since a round last departed
 }
 
-// stage is how far a round has come: started, departed, perhaps missed, and over.
-type stage int
+// stopJoining keeps further waiters out of a round.
+func (d *departures) stopJoining(r *round) {
+	if d.joinable == r {
+		d.joinable = nil
+	}
+}
 
-const (
-	over stage = iota
-	started
-	departed
-	missed // a request to borrow ahead came after the departure
-)
+func (q *queue) stopJoining(r *round) {
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	q.departures.stopJoining(r)
+}
 
-// gatherLocked returns the round that takes new waiters, and starts one if necessary.
-func (q *queue) gatherLocked(start func(*round)) *round {
-	if q.gathering == nil {
-		overloaded := len(q.waiters) > 0 && time.Since(q.shortage.pausedUntil) < q.pauseLocked()
-		q.gathering = &round{queue: q, done: make(chan struct{}), planned: make(chan struct{}), final: overloaded}
-		if q.latest != nil {
-			q.gathering.previous, q.gathering.previousPlan = q.latest.done, q.latest.planned
+// joinLocked returns the round that takes new waiters, and starts one if necessary.
+func (q *queue) joinLocked(start func(*round)) *round {
+	d := &q.departures
+	if d.joinable != nil {
+		return d.joinable
+	}
+
+	r := &round{
+		queue:   q,
+		state:   gathering,
+		signals: signals{planned: make(chan struct{}), concluded: make(chan struct{})},
+		final:   len(q.waiters) > 0 && q.shortage.overloaded(q.bucket),
+	}
+	if d.latest != nil {
+		r.previous = d.latest.signals
+	}
+
+	d.joinable = r
+	d.latest = r
+	start(r)
+	return r
+}
+
+// backgroundRound returns the round for a request without a waiter: the latest, or a new one if that is over.
+func (q *queue) backgroundRound(start func(*round)) *round {
+	q.mu.Lock()
+	defer q.mu.Unlock()
+
+	r := q.departures.latest
+	if r == nil || r.state == over {
+		return q.joinLocked(start)
+	}
+
+	if r.state != gathering {
+		r.missed = true
+	}
+	return r
+}
+
+// enterPlanning has a round depart, and returns what it needs at that moment.
+func (q *queue) enterPlanning(r *round) Need {
+	q.mu.Lock()
+	defer q.mu.Unlock()
+
+	r.enterLocked(planning)
+
+	d := &q.departures
+	n := Need{Ahead: r.loan.Want == 0, Repeat: r.repeat.Load(), Arrivals: d.arrivals}
+	n.Tokens, n.All = q.missingLocked(r)
+	n.Urgency = q.urgencyLocked(r, n.Tokens)
+	d.arrivals = 0
+
+	if !n.Waiting() {
+		n.Tokens = d.abandoned // for the retry of the check that gave up
+		d.abandoned = 0
+		q.levels.assumeStoreIsBack()
+	}
+	return n
+}
+
+func (q *queue) urgencyLocked(r *round, missing float64) Urgency {
+	switch {
+	case missing > 0 && (r.final || q.levels.drainsFast(q.bucket)):
+		return DrainsFast
+	case missing > 0:
+		return ChecksWait
+	case q.ranShort.Load():
+		return RanShort
+	}
+	return NeverShort
+}
+
+// notePlan applies a round's plan to the waiters and rounds that come after it.
+func (q *queue) notePlan(r *round) {
+	q.mu.Lock()
+	defer q.mu.Unlock()
+
+	d := &q.departures
+	d.repayment = r.plan.Repayment
+	if r.plan.Repayment == Exclusive {
+		d.exclusive = r
+	}
+	if !r.plan.Final {
+		return
+	}
+
+	// The round takes waiters again, until enough has refilled to be worth another round.
+	r.final = true
+	if d.joinable == nil {
+		d.joinable = r
+		time.AfterFunc(pauseOf(q.bucket), func() { q.stopJoining(r) })
+	}
+}
+
+// moveWaiters gives the waiters of a round to the next one.
+func (q *queue) moveWaiters(from *round, start func(*round)) {
+	q.mu.Lock()
+	defer q.mu.Unlock()
+
+	for _, w := range q.waiters {
+		if w.round == from {
+			w.round = q.joinLocked(start)
+			w.round.repeat.Store(true)
 		}
-		q.latest = q.gathering
-		q.latestStage = started
-		start(q.gathering)
 	}
-	return q.gathering
 }
 
-// anyRound returns the round in flight, or starts one.
-func (q *queue) anyRound(start func(*round)) *round {
+// enterOver ends a round. It reports whether a background request has missed it, and no round has started since.
+func (q *queue) enterOver(r *round) (missed bool) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
-	if q.latestStage == over {
-		return q.gatherLocked(start)
-	}
-	if q.latestStage == departed {
-		q.latestStage = missed
-	}
-	return q.latest
-}
 
-// finish lets the next request to borrow ahead start a round. It reports whether one has missed this round.
-func (q *queue) finish(r *round) (wasMissed bool) {
-	q.mu.Lock()
-	defer q.mu.Unlock()
-	if q.latest != r {
-		return false
-	}
-	wasMissed = q.latestStage == missed
-	q.latestStage = over
-	return wasMissed
+	r.enterLocked(over)
+	return r.missed && q.departures.latest == r
 }
 
 func (q *queue) isLatest(r *round) bool {
 	q.mu.Lock()
 	defer q.mu.Unlock()
-	return q.latest == r
+	return q.departures.latest == r
 }
 
-// depart closes a round to further waiters, unless it is final, and returns what it needs.
-func (q *queue) depart(r *round) Need {
-	if !r.final {
-		q.close(r)
-	}
-	n := Need{Ahead: r.loan.Want == 0, Repeat: r.repeat.Load(), RanShort: q.ranShort.Load()}
-	n.Tokens, n.All = q.missing(r)
+func (q *queue) exclusiveRound() *round {
 	q.mu.Lock()
 	defer q.mu.Unlock()
-	n.Waiting, n.Everything = n.Tokens > 0, r.final || q.drainsFastLocked()
-	if q.latest == r {
-		q.latestStage = departed
-	}
-	n.Arrivals, q.arrivals = q.arrivals, 0
-	if !n.Waiting {
-		n.Tokens, q.abandoned, q.own.FromMemory = q.abandoned, 0, false
-	}
-	return n
+	return q.departures.exclusive
 }
 
-// makeFinal opens a departed round to further waiters, until enough has refilled to be worth another round.
-func (q *queue) makeFinal(r *round) {
+func (q *queue) allowsOverdrafts() bool {
 	q.mu.Lock()
 	defer q.mu.Unlock()
-	r.final = true
-	if q.gathering == nil {
-		q.gathering = r
-		time.AfterFunc(q.pauseLocked(), func() { q.close(r) })
-	}
-}
-
-// close makes further waiters start a new round.
-func (q *queue) close(r *round) {
-	q.mu.Lock()
-	defer q.mu.Unlock()
-	if q.gathering == r {
-		q.gathering = nil
-	}
-}
-
-// retry moves the waiters of a round to a new one.
-func (q *queue) retry(r *round, start func(*round)) {
-	q.mu.Lock()
-	defer q.mu.Unlock()
-	for _, w := range q.waiters {
-		if w.round == r {
-			w.round = q.gatherLocked(start)
-			w.round.repeat.Store(true)
-		}
-	}
+	return q.departures.repayment != NoOverdrafts
 }

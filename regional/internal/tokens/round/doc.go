@@ -1,24 +1,20 @@
 // Package round fetches tokens for the checks that their region's copy of a bucket cannot serve.
+// docs/design/rounds.md draws the states of a round, and shows why no token is created or left behind.
 //
-// One node of each region borrows for a key, because two would take each other's tokens. Short checks
-// become waiters in that node's queue. A round asks the lenders for what its waiters lack, and rounds of
-// one key overlap, so that no check waits for two round trips. A [Source] says who lends, and moves the tokens.
+// One node of each region borrows for a bucket, because two would take each other's tokens. A check
+// that lacks tokens becomes a waiter in that node's queue. A round sends one request to each lender,
+// a region that may have tokens, for the waiters that arrived together. The replies fill the queue's
+// pool, which serves the waiters in order. Tokens for which nobody waits are a surplus, and go back
+// into the bucket. A [Source] chooses the lenders, and makes the calls.
 //
-// # Why no token is lost
+// Read the files in this order:
 //
-// Tokens enter as a [Grant], which names its lender. In round.fetch they first pay the debt of this region's
-// copy. The rest is added to queue.held, and leaves it in three ways:
-//
-//   - queue.grantLocked gives a waiter its whole cost. A waiter that is denied or gives up takes nothing.
-//     If the check is on another node and has left, Borrower.askNeighbour returns its tokens there.
-//   - round.placeSurplus takes all of them while nobody waits. It offers them to this region's copy, and
-//     passes the rest to [Source.Return], which drops only what finds no room in any region.
-//     Borrower.beforeOverdraft does the same for a waiter that has waited in vain, and round.gain
-//     offers them to a copy that becomes the whole bucket.
-//   - A reset voids them, because it has filled the bucket.
-//
-// No token stays held: placeSurplus follows every grant and every round, and each waiter belongs to a round
-// that ends after the waiter has left. So fetched = granted + returned + lost in transit, where the last are
-// the tokens of a call that failed, also between two nodes of a region,
-// and those of a late grant beyond the debt. A call that failed is never repeated, since it may have been applied.
+//	borrower.go    where a check enters; neighbour.go forwards it to the node that borrows
+//	queue.go       the waiters and the pool
+//	departures.go  which round a waiter joins
+//	state.go       the states of a round
+//	round.go       gathering, planning and asking
+//	conclude.go    concluding: the answer for the waiters that are left
+//	debt.go        following up: further rounds for a debt
+//	surplus.go     the way back for tokens
 package round

@@ -7,11 +7,11 @@ import (
 	"github.com/weirhq/weir/quota"
 )
 
-// lateAnswer is how long a call to a neighbour outlives its deadline. A busy neighbour starts
+// lateAnswer is how long a call to another node of the region outlives its deadline. A busy node starts
 // counting late and answers late, and the tokens in an answer that nobody reads would be lost.
 const lateAnswer = 500 * time.Millisecond
 
-// announced tells the callee a deadline, and ends only with its parent.
+// announced is a context that reports a deadline to the callee, but ends only with its parent.
 type announced struct {
 	context.Context //nolint:containedctx // it is a context
 	deadline        time.Time
@@ -19,19 +19,23 @@ type announced struct {
 
 func (a announced) Deadline() (time.Time, bool) { return a.deadline, true }
 
-// askNeighbour has another node borrow until the deadline, and waits until ctx ends. A later grant goes back into the bucket.
+// askNeighbour has another node borrow until the deadline, and waits until ctx ends.
+// A later grant goes back into the bucket.
 func (b *Borrower) askNeighbour(ctx context.Context, node string, loan quota.Loan, deadline time.Time) (Borrowed, error) {
 	if ctx.Err() != nil {
 		return Borrowed{}, ctx.Err()
 	}
+
 	type reply struct {
 		answer Borrowed
 		err    error
 	}
 	handover := make(chan reply) // unbuffered, so exactly one side has the tokens
+
 	b.config.Work.Go(func() {
 		call, cancel := context.WithDeadline(context.WithoutCancel(ctx), deadline.Add(lateAnswer))
 		defer cancel()
+
 		answer, err := b.config.Neighbour(announced{call, deadline}, node, loan)
 		select {
 		case handover <- reply{answer, err}:
@@ -41,6 +45,7 @@ func (b *Borrower) askNeighbour(ctx context.Context, node string, loan quota.Loa
 			}
 		}
 	})
+
 	select {
 	case r := <-handover:
 		return r.answer, r.err

@@ -5,29 +5,28 @@ import (
 	"slices"
 	"sync"
 	"sync/atomic"
-	"time"
 )
 
-// queue holds the waiters of one key and the tokens fetched for them. On nodes that do not
-// borrow for the key, it only caches the answers of the node that does. Only this file changes held.
+// queue has the waiters of one bucket, and the tokens fetched for them. On nodes that
+// do not borrow for the bucket, it only caches the answers of the node that does.
 type queue struct {
-	inBackground atomic.Bool // this node has a request without a check in flight
-	overdrawn    atomic.Bool // a check has left a debt since that request was sent
-	retrying     atomic.Bool // such a request was refused, and will be repeated
-	repays       atomic.Bool // Plan.Repays of the last round
-	ranShort     atomic.Bool // a check has lacked tokens; borrowing ahead also creates a queue
+	ranShort atomic.Bool // a check has lacked tokens; borrowing ahead also creates a queue
+	retrying atomic.Bool // a request to repay was refused, and a timer will repeat it
 
-	mu         sync.Mutex
+	mu         sync.Mutex // guards all that follows
 	bucket     Bucket
 	waiters    []*waiter // in order of arrival
-	held       float64   // fetched tokens that no waiter has received
-	deniedCost float64   // largest cost denied since the surplus was last taken
-	granted    bool      // a waiter was granted since the last denial
-	// moves holds a channel for each call that has tokens on their way between held and this region's copy.
-	moves  []chan struct{}
-	demand demand
-	departures
-	findings
+	pool       float64   // fetched tokens that no waiter has received; only this file changes it
+	deniedCost float64   // largest cost denied since the pool was last emptied
+	served     bool      // a waiter has received its cost since the last shortage
+	// moves has a channel for each call that has tokens on their way between the pool and this region's copy.
+	moves []chan struct{}
+
+	departures departures
+	levels     levels
+	shortage   shortage
+	demand     demand
+	background backgroundState
 }
 
 // waiter is a check that waits for tokens.
@@ -41,13 +40,15 @@ type waiter struct {
 func (q *queue) add(cost float64, start func(*round)) *waiter {
 	q.mu.Lock()
 	defer q.mu.Unlock()
+
 	w := &waiter{cost: cost, result: make(chan Borrowed, 1)}
 	q.waiters = append(q.waiters, w)
-	q.arrivals++
+	q.departures.arrivals++
 	q.ranShort.Store(true)
+
 	q.serveLocked()
 	if len(q.waiters) > 0 {
-		w.round = q.gatherLocked(start)
+		w.round = q.joinLocked(start)
 	}
 	return w
 }
@@ -56,49 +57,64 @@ func (q *queue) add(cost float64, start func(*round)) *waiter {
 func (q *queue) abandon(w *waiter) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
-	if i := slices.Index(q.waiters, w); i >= 0 {
-		q.waiters = slices.Delete(q.waiters, i, i+1)
-		if w.round == q.gathering {
-			q.abandoned = w.cost
-		}
-		w.result <- Borrowed{Others: q.elsewhereLocked(q.own.Share)}
-		q.serveLocked()
+
+	i := slices.Index(q.waiters, w)
+	if i < 0 {
+		return
 	}
+
+	q.waiters = slices.Delete(q.waiters, i, i+1)
+	if w.round == q.departures.joinable {
+		q.departures.abandoned = w.cost
+	}
+	w.result <- Borrowed{Others: q.levels.elsewhere(q.bucket, q.levels.own.Share)}
+
+	q.serveLocked() // the pool may be enough for the next waiter
 }
 
-// beginMove notes a call to this region's copy until end is called.
+// beginMove announces a call that moves tokens between the pool and this region's copy. The caller must call end.
 func (q *queue) beginMove() (end func()) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
+
 	done := make(chan struct{})
 	q.moves = append(q.moves, done)
+
 	return func() {
 		q.mu.Lock()
 		defer q.mu.Unlock()
+
 		q.moves = slices.DeleteFunc(q.moves, func(move chan struct{}) bool { return move == done })
 		close(done)
 	}
 }
 
-// awaitMoves waits for the calls that have begun. The store's deadline bounds them.
+// awaitMoves waits for the moves that have begun. The store's deadline bounds them.
 func (q *queue) awaitMoves() {
 	q.mu.Lock()
 	moves := slices.Clone(q.moves)
 	q.mu.Unlock()
+
 	for _, done := range moves {
 		<-done
 	}
 }
 
-// missing returns what the waiters of one round lack, and those of all rounds. Held tokens count for the earliest waiter.
+// missing returns what the waiters of one round lack, and those of all rounds.
+// The pool counts for the earliest waiter.
 func (q *queue) missing(r *round) (tokens, all float64) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
+	return q.missingLocked(r)
+}
+
+func (q *queue) missingLocked(r *round) (tokens, all float64) {
 	for i, w := range q.waiters {
 		lacks := w.cost
 		if i == 0 {
-			lacks -= q.held
+			lacks -= q.pool
 		}
+
 		all += lacks
 		if w.round == r {
 			tokens += lacks
@@ -111,65 +127,71 @@ func (q *queue) missing(r *round) (tokens, all float64) {
 func (q *queue) receiveOwn(g Grant) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
-	q.noteOwn(g)
-	q.holdLocked(g)
+
+	q.levels.noteOwn(g)
+	q.receiveLocked(g)
 }
 
 // receiveLent hands a grant of another region to the waiters.
 func (q *queue) receiveLent(g Grant) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
-	q.noteLender(g)
-	q.holdLocked(g)
+
+	q.levels.noteLender(g)
+	q.receiveLocked(g)
 }
 
-func (q *queue) holdLocked(g Grant) {
-	q.held += g.Tokens
+func (q *queue) receiveLocked(g Grant) {
+	q.pool += g.Tokens
 	q.serveLocked()
+
+	// Tokens that arrive after their round has denied its waiters must be able to serve a retry.
 	if len(q.waiters) == 0 && g.Tokens > 0 {
-		q.shortage.found = max(q.shortage.found, q.held) // late tokens
+		q.shortage.found = max(q.shortage.found, q.pool)
 	}
 }
 
-// serveLocked grants waiters in their order, as far as the held tokens go.
+// serveLocked grants waiters in their order, as far as the pool goes.
 func (q *queue) serveLocked() {
 	for len(q.waiters) > 0 && q.grantLocked(q.waiters[0]) {
 		q.waiters = q.waiters[1:]
 	}
 }
 
-// grantLocked gives a waiter its cost, if that much is held.
+// grantLocked gives a waiter its cost, if the pool has that much.
 func (q *queue) grantLocked(w *waiter) bool {
-	if w.cost > q.held+epsilon {
+	if w.cost > q.pool+epsilon {
 		return false
 	}
-	q.held, q.granted = q.held-w.cost, true
-	w.result <- Borrowed{Granted: true, Others: q.others}
+
+	q.pool -= w.cost
+	q.served = true
+	w.result <- Borrowed{Granted: true, Others: q.levels.others}
 	return true
 }
 
-// deny ends a round that found too little. Its waiters are granted if they fit, and denied otherwise.
-func (q *queue) deny(r *round, asked time.Time, complete bool) {
+// deny answers the waiters of a round that found too little. Those that fit the pool are still served, out of turn.
+func (q *queue) deny(r *round, o outcome) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
-	var losers []*waiter
+
+	var denied []*waiter
 	q.waiters = slices.DeleteFunc(q.waiters, func(w *waiter) bool {
 		if w.round == r && !q.grantLocked(w) {
-			losers = append(losers, w)
+			denied = append(denied, w)
 		}
 		return w.round == r
 	})
+
 	q.serveLocked()
-	if len(losers) == 0 {
+	if len(denied) == 0 {
 		return
 	}
-	// A retry that is merely early grants nothing, and so does not move the advised time.
-	overloaded := q.granted && len(losers)+len(q.waiters) > 1
-	q.noteShortageLocked(asked, complete, overloaded)
-	q.granted = false
-	for _, w := range losers {
+
+	q.noteShortageLocked(r, o, len(denied))
+	for _, w := range denied {
 		q.deniedCost = max(q.deniedCost, w.cost)
-		w.result <- q.denialLocked(w.cost)
+		w.result <- q.shortage.denial(q.bucket, w.cost)
 	}
 }
 
@@ -177,38 +199,43 @@ func (q *queue) deny(r *round, asked time.Time, complete bool) {
 func (q *queue) deniedSurplus() (cost float64, denied bool) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
-	return q.deniedCost, q.deniedCost > 0 && q.held >= epsilon && len(q.waiters) == 0
+	return q.deniedCost, q.deniedCost > 0 && q.pool >= epsilon && len(q.waiters) == 0
 }
 
-// takeSurplus removes the held tokens, unless a check waits for them.
+// takeSurplus empties the pool, unless a check waits for it.
 func (q *queue) takeSurplus() (s Surplus, ok bool) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
+
 	if len(q.waiters) > 0 {
 		return Surplus{}, false
 	}
-	return q.takeHeldLocked()
+	return q.takePoolLocked()
 }
 
-// takeHeld removes the held tokens although a check waits for them, unless they are less than one.
-func (q *queue) takeHeld() (s Surplus, ok bool) {
+// takePool empties the pool even if a check waits for it, unless it has less than one token.
+func (q *queue) takePool() (s Surplus, ok bool) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
-	if q.held < 1 {
+
+	if q.pool < 1 {
 		return Surplus{}, false
 	}
+
 	q.deniedCost = 0
-	return q.takeHeldLocked()
+	return q.takePoolLocked()
 }
 
-func (q *queue) takeHeldLocked() (s Surplus, ok bool) {
-	s = Surplus{Tokens: q.held, DeniedCost: q.deniedCost, Own: q.own}
-	q.held, q.deniedCost = 0, 0
+func (q *queue) takePoolLocked() (s Surplus, ok bool) {
+	s = Surplus{Tokens: q.pool, DeniedCost: q.deniedCost, Own: q.levels.own}
+	q.pool = 0
+	q.deniedCost = 0
 	if s.Tokens < epsilon {
 		return Surplus{}, false
 	}
-	for _, lender := range slices.Sorted(maps.Keys(q.lenders)) {
-		s.Lenders = append(s.Lenders, q.lenders[lender])
+
+	for _, lender := range slices.Sorted(maps.Keys(q.levels.lenders)) {
+		s.Lenders = append(s.Lenders, q.levels.lenders[lender])
 	}
 	return s, true
 }
@@ -217,16 +244,19 @@ func (q *queue) takeHeldLocked() (s Surplus, ok bool) {
 func (q *queue) putBack(tokens float64) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
-	q.held += tokens
+
+	q.pool += tokens
 	q.serveLocked()
 }
 
-// forget drops what the queue knows about the bucket's level.
+// forget drops the last shortage. A reset has filled the bucket, so it voids the pool too.
 func (q *queue) forget(reset bool) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
+
 	q.shortage = shortage{}
 	if reset {
-		q.held, q.others = 0, q.bucket.Capacity
+		q.pool = 0
+		q.levels.others = q.bucket.Capacity
 	}
 }

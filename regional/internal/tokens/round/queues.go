@@ -11,12 +11,12 @@ import (
 // maxQueues bounds the memory that a flood of keys can take, per generation.
 const maxQueues = 100_000
 
-// queues holds the queues of the keys that borrowed in the last minute or two.
+// queues has the queues of the buckets that borrowed in the last minute or two.
 type queues struct {
 	mu      sync.Mutex
 	byKey   bounded.Map[string, *queue]
 	rotated time.Time
-	room    int // of a generation: maxQueues under the memory limit
+	room    int // queues per generation: maxQueues, or fewer under a memory limit
 }
 
 // find returns nil for a key that has not borrowed lately.
@@ -27,10 +27,11 @@ func (qs *queues) find(key string) *queue {
 	return q
 }
 
-// get returns the queue of a bucket. New numbers end its cached denial.
+// get returns the queue of a bucket. A change of its capacity or refill ends its cached denial.
 func (qs *queues) get(b Bucket) *queue {
 	qs.mu.Lock()
 	defer qs.mu.Unlock()
+
 	if young, _ := qs.byKey.Len(); time.Since(qs.rotated) > time.Minute || young >= qs.room {
 		qs.byKey.Age()
 		qs.rotated = time.Now()
@@ -39,14 +40,16 @@ func (qs *queues) get(b Bucket) *queue {
 
 	q, found := qs.byKey.Get(b.Key)
 	if !found {
-		q = &queue{findings: findings{lenders: map[string]Grant{}, others: b.Capacity, heard: time.Now()}}
+		q = &queue{levels: levels{lenders: map[string]Grant{}, others: b.Capacity, heardAt: time.Now()}}
 	}
 	qs.byKey.Set(b.Key, q)
 
 	q.mu.Lock()
 	defer q.mu.Unlock()
+
 	if q.bucket != b {
-		q.bucket, q.shortage = b, shortage{}
+		q.bucket = b
+		q.shortage = shortage{}
 	}
 	return q
 }

@@ -15,100 +15,77 @@ const (
 	gatherGap = 2500 * time.Microsecond
 	// GatherTime is the most that a round adds to the round trip.
 	GatherTime = 10 * time.Millisecond
-	// HoldSurplus is how long tokens that do not fit into this region's copy wait for further checks before they go back.
-	HoldSurplus = 100 * time.Millisecond
 )
 
 // round is one request to each lender, for the waiters that arrived within GatherTime.
 type round struct {
+	// These fields are set before the round runs.
 	borrower *Borrower
 	queue    *queue
-	// loan is the request that started the round.
-	loan   quota.Loan
-	source Source
-	plan   Plan
-	// previous is closed when the round before has ended; nil for the first.
-	previous <-chan struct{}
-	done     chan struct{}
-	// planned is closed when it is known whether the round is exclusive. previousPlan is that of the round before.
-	planned      chan struct{}
-	previousPlan <-chan struct{}
-	// final marks the round of an overloaded key or of a long burst, see Plan.Final.
-	final bool
-	// repeat says that the round has taken over the waiters or the debt of another.
-	repeat atomic.Bool
-	// retries counts the rounds that have failed to pay a debt since its last check.
-	retries int
-	// whole says that this region's copy has turned out to be the whole bucket.
-	whole      atomic.Bool
+	loan     quota.Loan // the request that started the round
+	retries  int        // earlier rounds that have failed to pay the debt since the last check
+	signals  signals
+	previous signals // of the round that started before this one; zero for the first
+
+	// The round's goroutine sets these before it asks the lenders.
+	source   Source
+	departed time.Time
+	plan     Plan
+	final    bool // the bucket is overloaded, or the plan is Final
+
+	// queue.mu guards these.
+	state  state
+	missed bool // a background request came after the departure, too late for the plan
+
+	// These are shared with the goroutines of the requests, which can outlast the round, and with other rounds.
+	repeat     atomic.Bool // the round has taken over the waiters or the debt of another
+	whole      atomic.Bool // this region's copy has turned out to be the whole bucket
+	returning  atomic.Bool // Plan.BeforeReturn is running
+	requests   sync.WaitGroup
 	agreements agreements
-	departed   time.Time
-	// fetching counts the requests in flight, which can outlast the round.
-	fetching sync.WaitGroup
-	// returning says that Plan.BeforeReturn is running.
-	returning atomic.Bool
 }
 
-// replies sums up the grants that reached a round in time.
+// replies sums up the grants that reached a round before its timeout.
 type replies struct {
-	answered int
 	tokens   float64
-	// plenty says that a lender had all that the round asked for.
-	plenty bool
-	// moving says that a grant was Moving, and partial that one was Partial or Late.
-	moving, partial bool
+	answered int  // grants that have not Failed
+	complete int  // those of them that are neither Partial nor Late
+	plenty   bool // a lender gave all that the round asked for, so it may have more
+	moving   bool // a grant was Moving
 }
 
+// run takes a round through its states.
 func (r *round) run(ctx context.Context) {
-	var got replies
 	r.source = r.borrower.config.NewSource(r.loan)
-	background.Run(func() { // the next round waits for this one, even after a panic
-		if !r.prepare(ctx) {
+
+	var got replies
+	background.Run(func() { // recovers from a panic, since later rounds wait for this one
+		r.gather()
+		if needless := r.awaitExclusive(); needless {
 			return
 		}
+
+		need := r.depart(ctx) // enters planning
+		r.makePlan(ctx, need)
+
+		r.enter(asking)
 		got = r.ask(ctx)
-		r.queue.close(r)
+
+		r.enter(concluding)
 		r.conclude(ctx, got)
 	})
-	r.queue.close(r)
-	r.queue.exclusive.CompareAndSwap(r, nil)
-	close(r.done)
-	if r.plan.Debt > 0 {
+
+	r.enter(followingUp)
+	if r.plan.Debt > 0 { // followUp may then sleep, which must not delay the surplus
 		r.borrower.config.Work.Go(func() { r.followUp(ctx, got) })
 	} else {
 		r.followUp(ctx, got)
 	}
+
 	r.placeSurplus(ctx)
 }
 
-// prepare gathers waiters and plans the round, unless it has become needless.
-func (r *round) prepare(ctx context.Context) (needed bool) {
-	defer close(r.planned)
-	r.gather()
-	if r.awaitExclusive() {
-		return false
-	}
-	r.open(ctx)
-	return true
-}
-
-// awaitExclusive gathers until an exclusive round has ended, and reports whether that has made this one needless.
-func (r *round) awaitExclusive() (needless bool) {
-	if r.previousPlan != nil { // tokens fetched beside an exclusive round would be missing from the whole bucket
-		<-r.previousPlan
-	}
-	exclusive := r.queue.exclusive.Load()
-	if exclusive == nil {
-		return false
-	}
-	<-exclusive.done
-	if !exclusive.whole.Load() {
-		return false
-	}
-	r.queue.close(r)
-	return r.missing() == 0
-}
-
+// missing returns the tokens that the round's waiters lack.
 func (r *round) missing() float64 {
 	tokens, _ := r.queue.missing(r)
 	return tokens
@@ -125,48 +102,69 @@ func (r *round) gather() {
 	}
 }
 
-// open takes what this region's copy has, and plans the rest.
-func (r *round) open(ctx context.Context) {
-	r.departed = time.Now()
-	need := r.depart(ctx)
-	if need.Waiting {
-		need.Tokens, need.All = r.queue.missing(r)
+// awaitExclusive keeps gathering while an Exclusive round is in flight. It reports whether
+// that round has gained the whole bucket, and has served the waiters of this one.
+func (r *round) awaitExclusive() (needless bool) {
+	if r.previous.planned != nil {
+		<-r.previous.planned // only its plan shows whether it is Exclusive
 	}
-	r.plan = r.source.Plan(ctx, need)
-	r.queue.repays.Store(r.plan.Repays())
-	if r.plan.Repayment == Exclusive {
-		r.queue.exclusive.Store(r)
+
+	exclusive := r.queue.exclusiveRound()
+	if exclusive == nil {
+		return false
 	}
-	if r.plan.Final {
-		r.queue.makeFinal(r)
+
+	<-exclusive.signals.concluded
+	if !exclusive.whole.Load() {
+		return false
 	}
+
+	r.queue.stopJoining(r)
+	return r.missing() == 0
 }
 
+// depart ends the gathering, and serves the waiters from this region's copy. It returns what they needed before that.
 func (r *round) depart(ctx context.Context) Need {
-	defer r.queue.beginMove()()
-	need := r.queue.depart(r)
-	if own, called := r.source.Open(ctx, need); called {
+	r.departed = time.Now()
+	endMove := r.queue.beginMove()
+	defer endMove()
+
+	need := r.queue.enterPlanning(r)
+	if own, withdrew := r.source.Open(ctx, need); withdrew {
 		r.whole.Store(own.Whole)
 		r.queue.receiveOwn(own)
 	}
 	return need
 }
 
-// ask fetches from all lenders at once.
+// makePlan chooses the lenders for the tokens that are still missing.
+func (r *round) makePlan(ctx context.Context, need Need) {
+	if need.Waiting() {
+		need.Tokens, need.All = r.queue.missing(r)
+	}
+
+	r.plan = r.source.Plan(ctx, need)
+	r.queue.notePlan(r)
+}
+
+// ask fetches from all lenders at once, and waits for them until the plan's timeout.
 func (r *round) ask(ctx context.Context) (got replies) {
 	if len(r.plan.Lenders) == 0 {
 		return replies{plenty: r.plan.Tokens <= 0}
 	}
+
 	grants := make(chan Grant, len(r.plan.Lenders))
-	r.fetching.Add(len(r.plan.Lenders))
+	r.requests.Add(len(r.plan.Lenders))
 	for _, lender := range r.plan.Lenders {
 		r.borrower.config.Work.Go(func() {
 			grants <- r.fetch(ctx, lender)
 			r.placeSurplus(ctx)
 		})
 	}
+
 	timeout := time.NewTimer(r.plan.Timeout)
 	defer timeout.Stop()
+
 	for range r.plan.Lenders {
 		select {
 		case g := <-grants:
@@ -178,140 +176,52 @@ func (r *round) ask(ctx context.Context) (got replies) {
 	return got
 }
 
+// count adds a grant to the sum of the replies.
 func (r *round) count(got *replies, g Grant) {
 	got.tokens += g.Tokens
 	got.moving = got.moving || g.Moving
-	got.partial = got.partial || g.Partial || g.Arrival == Late
-	if g.Arrival != Failed {
-		got.answered++
-		gaveAllAsked := !r.final && g.Tokens >= r.plan.Tokens-epsilon
-		got.plenty = got.plenty || gaveAllAsked
+	if g.Arrival == Failed {
+		return
+	}
+
+	got.answered++
+	if !g.Partial && g.Arrival != Late {
+		got.complete++
+	}
+	if !r.final && g.Tokens >= r.plan.Tokens-epsilon {
+		got.plenty = true
 	}
 }
 
+// heardAll reports whether the replies account for all tokens of the bucket.
+func (r *round) heardAll(got replies) bool {
+	return got.complete == len(r.plan.Lenders) && !r.plan.Partial
+}
+
+// fetch asks one lender, and returns its grant. The tokens pay this region's debt first, and the rest enters the pool.
 func (r *round) fetch(ctx context.Context, lender string) Grant {
-	defer r.fetching.Done()
+	defer r.requests.Done()
+
 	g := r.source.Ask(ctx, lender)
-	if !r.plan.Batched {
+	if r.plan.Kind != Batched {
 		r.borrower.Pace.measure(lender, time.Since(r.departed))
 	}
+
 	rest := g
-	paysDebt := g.Tokens > 0 && r.plan.Repays() && (g.Arrival == Late || r.queue.inDebt())
-	if paysDebt {
-		own := r.source.Pay(ctx, g.Tokens)
-		rest.Tokens, own.Tokens = own.Tokens, 0
-		r.queue.receiveOwn(own)
-	}
+	rest.Tokens = r.payDebt(ctx, g)
+
 	late := 0.0
 	if g.Arrival == Late {
-		late, rest.Tokens = rest.Tokens, 0
+		late = rest.Tokens
+		rest.Tokens = 0
 	}
 	r.queue.receiveLent(rest)
-	if r.plan.Batched && g.Arrival == Failed {
-		r.queue.disturb()
+
+	if r.plan.Kind == Batched && g.Arrival == Failed {
+		r.queue.noteLostReply()
 	}
 	if g.Agreed && r.agreements.add(late) == len(r.plan.Lenders) {
 		r.gain(ctx)
 	}
 	return g
-}
-
-// withdrawOwn takes what the waiters lack from this region's copy.
-func (r *round) withdrawOwn(ctx context.Context) (own Grant) {
-	defer r.queue.beginMove()()
-	if _, all := r.queue.missing(r); all > 0 {
-		own = r.source.Withdraw(ctx, all)
-		r.queue.receiveOwn(own)
-	}
-	return own
-}
-
-// conclude answers the round's remaining waiters, or moves them to a new round.
-func (r *round) conclude(ctx context.Context, got replies) {
-	complete := r.heardAll(got)
-	if !complete && !r.plan.Batched { // the replies to a batched round may come after its end
-		r.queue.disturb()
-	}
-	if r.plan.Repays() && r.queue.disturbedLately() {
-		complete = false
-	}
-	if r.missing() == 0 {
-		return
-	}
-	if r.previous != nil {
-		<-r.previous // its surplus may be enough
-	}
-
-	own := r.withdrawOwn(ctx) // what refilled meanwhile
-	storeFailed := own.FromMemory || own.Arrival == Failed
-	if storeFailed && got.moving && r.plan.Repays() { // the lenders have frozen their tokens for a claim that this store cannot decide
-		complete = false
-	}
-
-	// With plenty, earlier waiters took this round's tokens.
-	moreElsewhere := got.plenty || (got.moving && !r.repeat.Load())
-	if moreElsewhere && !own.Whole {
-		r.queue.retry(r, r.borrower.starter(ctx, r.loan))
-		return
-	}
-	if !complete && !own.Whole {
-		r.borrower.beforeOverdraft(ctx, r.queue, r.loan)
-	}
-	r.queue.deny(r, r.departed, complete || own.Whole)
-}
-
-// heardAll reports whether the replies speak for the whole bucket.
-func (r *round) heardAll(got replies) bool {
-	return got.answered == len(r.plan.Lenders) && !got.partial && !r.plan.Partial
-}
-
-// placeSurplus puts the tokens that no check waits for back into the bucket.
-func (r *round) placeSurplus(ctx context.Context) {
-	if r.plan.Together {
-		<-r.done
-	}
-	if r.plan.Decided != nil {
-		<-r.plan.Decided
-	}
-	if !r.beforeReturn(ctx) {
-		return
-	}
-
-	rest := r.depositSurplus(ctx)
-	if rest.Tokens < epsilon {
-		return
-	}
-	r.queue.putBack(rest.Tokens)
-	r.borrower.config.Work.Sleep(HoldSurplus)
-	if rest := r.depositSurplus(ctx); rest.Tokens >= epsilon {
-		r.source.Return(ctx, rest)
-	}
-}
-
-// beforeReturn calls Plan.BeforeReturn, if the held tokens were too few for a cost.
-// It reports false if another goroutine is doing that, which then places the surplus.
-func (r *round) beforeReturn(ctx context.Context) bool {
-	cost, denied := r.queue.deniedSurplus()
-	if !denied || r.plan.BeforeReturn == nil {
-		return true
-	}
-
-	if !r.returning.CompareAndSwap(false, true) {
-		return false
-	}
-	defer r.returning.Store(false)
-
-	for _, g := range r.plan.BeforeReturn(ctx, cost) {
-		r.queue.receiveLent(g)
-	}
-	return true
-}
-
-// depositSurplus empties the queue into this region's copy, and returns what did not fit.
-func (r *round) depositSurplus(ctx context.Context) (rest Surplus) {
-	s, ok := r.queue.takeSurplus()
-	if ok {
-		s.Tokens = r.source.Deposit(ctx, s)
-	}
-	return s
 }

@@ -5,9 +5,10 @@ import (
 	"time"
 )
 
-// Source moves the tokens of one round. Ask and Pay follow one call each of Open and Plan. The rest may be called at any time.
+// Source moves the tokens of one round.
+// Ask and Pay follow one call each of Open and Plan. The other methods may be called at any time.
 type Source interface {
-	// Open withdraws up to n.All from this region's copy. It reports false if it had no need to call the store.
+	// Open withdraws up to n.All from this region's copy. It reports false if it attempted no withdrawal.
 	Open(ctx context.Context, n Need) (Grant, bool)
 	// Plan chooses the lenders for what is still needed.
 	Plan(ctx context.Context, n Need) Plan
@@ -15,7 +16,8 @@ type Source interface {
 	Ask(ctx context.Context, lender string) Grant
 	// Withdraw takes up to this many tokens from this region's copy.
 	Withdraw(ctx context.Context, tokens float64) Grant
-	// Pay offers tokens for the debt of this region's copy. It returns the copy's reply, whose Tokens are those that it did not take.
+	// Pay offers tokens for the debt of this region's copy.
+	// It returns the copy's reply, whose Tokens are those that it did not take.
 	Pay(ctx context.Context, tokens float64) Grant
 	// Deposit offers a surplus to this region's copy, and returns the tokens that it has not placed.
 	Deposit(ctx context.Context, s Surplus) (rest float64)
@@ -29,25 +31,27 @@ type Grant struct {
 	// Tokens that the lender gave, and those that it has Left in its Share of the bucket.
 	Tokens, Left, Share float64
 	Arrival             Arrival
-	// Partial says that the lender cannot tell where the rest of the bucket's tokens are.
+
+	// Partial says that the lender may have more, or cannot tell where the rest of the bucket's tokens are.
 	Partial bool
-	// Whole says that Left describes the whole bucket, so that earlier replies are out of date.
+	// Whole says that Left describes the whole bucket, as at its home, so that earlier replies are out of date.
 	Whole bool
-	// FromMemory says that the nodes' local parts stood in for this region's store.
-	FromMemory bool
-	// Moving says that further tokens were out of reach for a moment, so that a second round may find them.
+	// Moving says that further tokens were out of reach while a home began or ended. A second round may find them.
 	Moving bool
-	// Agreed says that the lender leaves the whole bucket to this region. It needs Plan.Gain.
+	// Agreed says that the lender accepts this region's claim to become the home. It needs Plan.Gain.
 	Agreed bool
 }
 
-// Arrival says whether a grant has reached its round.
+// Arrival says whether and how a grant has reached its round.
 type Arrival uint8
 
 const (
 	// InTime lets the tokens serve waiters.
 	InTime Arrival = iota
-	// Late says that the bucket has refilled too long while the tokens travelled. They may only pay a debt, or go into Plan.Gain.
+	// FromMemory is InTime for a grant of this region whose store has failed: the nodes' memory stood in.
+	FromMemory
+	// Late says that the bucket has refilled too long while the tokens travelled.
+	// They may only pay a debt, or go into Plan.Gain.
 	Late
 	// Failed says that no reply came. Whatever the lender gave is lost in transit.
 	Failed
@@ -57,47 +61,77 @@ const (
 type Need struct {
 	// Tokens that the round is to fetch, and what the waiters of All rounds lack.
 	Tokens, All float64
-	// Waiting says that checks waited for the round when it departed. Otherwise it borrows ahead, or they were served or gave up.
-	Waiting bool
-	// Ahead says that no check started the round.
-	Ahead bool
-	// Repeat says that the round continues the work of another.
-	Repeat bool
+	Urgency     Urgency
 	// Arrivals counts the waiters since the last round departed.
 	Arrivals int
-	// Everything says that the key is overloaded or drains fast, so that the round should empty its lenders.
-	Everything bool
-	// RanShort says that a check of the key has lacked tokens on this node.
-	RanShort bool
+
+	// Ahead says that a background request started the round. Waiters may have joined it since.
+	Ahead bool
+	// Repeat says that the round has taken over the waiters or the debt of another.
+	Repeat bool
 }
+
+// Waiting reports whether checks waited for the round when it departed.
+func (n Need) Waiting() bool { return n.Urgency >= ChecksWait }
+
+// Urgency says how badly a round's tokens are needed, in rising order.
+type Urgency uint8
+
+const (
+	// NeverShort says that no check of the bucket has lacked tokens on this node.
+	NeverShort Urgency = iota
+	// RanShort says that some have, but none waits for this round: they were served, gave up or overdrew.
+	RanShort
+	// ChecksWait says that the round has waiters.
+	ChecksWait
+	// DrainsFast says that it has waiters, and so many more are likely that it should empty its lenders.
+	DrainsFast
+)
 
 // Plan is what a round asks of other regions.
 type Plan struct {
+	Kind    Kind
 	Lenders []string
 	// Tokens are asked of each lender, so one that gives less has no more.
 	Tokens float64
-	// Final says that the round empties its lenders. Later waiters join it, since a round of their own would find nothing.
+	// Timeout ends the wait for the lenders. Later replies still serve the next checks.
+	Timeout time.Duration
+
+	// Final says that the round empties its lenders.
+	// Later waiters join it, since a round of their own would find nothing.
 	Final bool
 	// Partial says that tokens are out of every lender's reach, so that finding too little proves nothing.
 	Partial bool
+
 	// Debt is what this region's copy owes now, and Repayment how the round pays for overdrafts.
 	Debt      float64
 	Repayment Repayment
-	// Batched says that the requests may wait for others to share their message.
-	Batched bool
-	// Timeout ends the round. Later replies still serve the next checks.
-	Timeout time.Duration
-	// Together holds the surplus until the round ends, so that it is placed at once.
-	Together bool
+
+	// The remaining fields are for a round that carries this region's claim to become the bucket's home.
+
 	// Gain is called once all lenders have agreed, and tries to make this region's copy the whole bucket. It returns
 	// the copy's reply, whose Tokens are what it did not take of the surplus, and what it gave of the lacking ones.
 	Gain func(ctx context.Context, surplus, lacking float64) Grant
-	// Decided, unless nil, is closed when it is known how much room this region's copy has. A surplus waits for that.
+	// Decided, unless nil, is closed when the claim has won or lost.
+	// A surplus waits for that, since a home has more room for it.
 	Decided <-chan struct{}
 	// BeforeReturn, unless nil, prepares the lenders to take back the tokens that were too few
 	// for a cost, and returns their new replies. Meanwhile the tokens can serve a retry.
 	BeforeReturn func(ctx context.Context, deniedCost float64) []Grant
 }
+
+// Kind says when a round sends its requests, and when it places its surplus.
+type Kind uint8
+
+const (
+	// Ordinary sends at once, and places the surplus after each reply.
+	Ordinary Kind = iota
+	// Batched departs without waiters, so its requests may wait to share a message with those of other buckets.
+	Batched
+	// LargeCost is for a cost above the capacity of this region's copy. Its surplus is divided
+	// between the regions, so it is placed in one step when the round has concluded.
+	LargeCost
+)
 
 // Repayment says how a round pays for the overdrafts of this region's copy.
 type Repayment uint8
@@ -109,7 +143,8 @@ const (
 	InFull
 	// Modest lets the lenders keep tokens that the debt needs. The round is then repeated.
 	Modest
-	// Exclusive holds later rounds back until this one ends, because it may gain the whole bucket.
+	// Exclusive keeps later rounds from departing until this one has concluded. It may gain
+	// the whole bucket, which would not count the tokens that they fetch.
 	Exclusive
 )
 
@@ -119,7 +154,7 @@ func (p *Plan) Repays() bool { return p.Repayment != NoOverdrafts }
 // Surplus is fetched tokens for which no check waits.
 type Surplus struct {
 	Tokens float64
-	// Own is the last reply of this region's copy, and Lenders holds that of each other region that answered.
+	// Own is the last reply of this region's copy, and Lenders has that of each other region that answered.
 	Own     Grant
 	Lenders []Grant
 	// DeniedCost is the largest cost that these tokens were too few for, or 0.
