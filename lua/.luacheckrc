@@ -9,6 +9,7 @@ local offers = {
   home_shortcut = {'follow_shortcut'},
   routine = {
     'CREATED', 'UNCOMPARED', 'NEW_TERMS', 'OUTDATED', 'FRESH', 'SYNCED', 'COMPARED', 'CLAIM', 'QUOTA_ARGUMENTS', 'routine_flags',
+    'fits_allowance',
   },
   record_claim = {'claim'},
   record = {'OVERDRAFT_PAUSE', 'end_writer', 'read_record', 'create_record', 'extend_record', 'includes_more', 'outdates'},

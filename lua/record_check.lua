@@ -1,5 +1,9 @@
 -- The kinds quota and note of take.lua. Follows routine.lua, record.lua and record_claim.lua.
 
+-- Both stand for 1 %, and must equal their namesakes in the Go package allowance, which explains them.
+local SYNC_DIVISOR = 100
+local UNCOMPARED_DIVISOR = 100
+
 -- Reports whether the checks of other regions leave room for an overdraft. left is the known balance.
 -- A region's first charge may meet routine usage that it has not heard of, up to 1 % of that balance.
 -- A cost that needs those units is refused once, so that its retry follows a sync.
@@ -7,7 +11,7 @@ local function try_overdraft(key, r, cost, left)
   local heard = finite(redis.call('HGET', key, 'q')) or 0
   if now - heard < OVERDRAFT_PAUSE then return false end
 
-  local needs_sync = heard > 0 and r.spent + r.former == 0 and left - cost < math.floor(left / 100)
+  local needs_sync = heard > 0 and r.spent + r.former == 0 and left - cost < math.floor(left / SYNC_DIVISOR)
   if needs_sync then redis.call('HSET', key, 'q', '0') end
   return not needs_sync
 end
@@ -15,13 +19,15 @@ end
 -- Reports whether a cost that fits the known total passes without the other regions.
 local function passes_alone(key, r, charge)
   local unagreed = r.spent + r.others - r.agreed
-  local open = charge.limit + r.credit + r.returned - r.agreed
-  if (unagreed + charge.cost) * charge.regions <= open then
-    return charge.mode ~= 'cautious' or r.compared or r.spent == 0 or (r.spent + charge.cost) * 100 <= charge.limit
+  local left = charge.limit + r.credit + r.returned - r.spent - r.others
+  if fits_allowance(charge.cost, left, unagreed, charge.regions) then
+    return charge.mode ~= 'cautious' or r.compared or r.spent == 0
+      or (r.spent + charge.cost) * UNCOMPARED_DIVISOR <= charge.limit
   end
 
-  return charge.mode == 'overdraft' and not r.doubt and unagreed * charge.regions <= open
-    and try_overdraft(key, r, charge.cost, open - unagreed)
+  -- An overdraft needs an allowance that is not overdrawn yet.
+  return charge.mode == 'overdraft' and not r.doubt and fits_allowance(0, left, unagreed, charge.regions)
+    and try_overdraft(key, r, charge.cost, left)
 end
 
 -- Stores the terms of a charge, and its cost if it spends. Other denials write nothing;
@@ -108,7 +114,7 @@ function check.quota(key, limit, cost, at)
     local left = room - r.spent
     local unagreed = r.spent + r.others - r.agreed
     if claims then
-      local urgent = left + cost >= 0 and 100 * unagreed >= left -- the node syncs at once
+      local urgent = left + cost >= 0 and SYNC_DIVISOR * unagreed >= left -- the node syncs at once
       flags = flags + CLAIM * claim(key, spends and not urgent)
     end
 

@@ -15,6 +15,12 @@ local CLAIM = 256
 -- The number of a quota's arguments after its kind, limit and cost.
 local QUOTA_ARGUMENTS = 11
 
+-- Reports whether a region may admit a cost by itself: each may spend an equal fraction of what was left
+-- when all last agreed. allowance.Of is the same rule in Go.
+local function fits_allowance(cost, left, unagreed, regions)
+  return (unagreed + cost) * regions <= left + unagreed
+end
+
 -- Returns the flags of a routine record; see report.IsRoutine. changes is its writer's spent + returned.
 -- While both marks are -1, no node may have the record queued.
 local function routine_flags(changes, synced, reported)

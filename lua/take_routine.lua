@@ -45,7 +45,7 @@ do
   local stored_time = f[10]
 
   if only_spender and same_terms and same_life and compared then
-    local former = tonumber(others)
+    local former = others == '0' and 0 or tonumber(others) -- nearly always 0, and parsing is slow
     local credit = tonumber(f[11])
     local agreed = tonumber(f[12])
     spent = tonumber(f[13])
@@ -65,7 +65,7 @@ do
     flags = CREATED + FRESH + (mode == 'cautious' and UNCOMPARED or 0)
   end
 
-  local fits = cost <= rest and (unagreed + cost) * regions <= rest + unagreed
+  local fits = cost <= rest and fits_allowance(cost, rest, unagreed, regions)
   if flags and mode ~= 'probe' and (fits or mode == 'force') then
     local left, wait, total, unreported, report, state = follow_shortcut(bucket, before_bucket)
 

@@ -10,6 +10,7 @@ import (
 	"github.com/weirhq/weir/internal/model/report"
 	"github.com/weirhq/weir/quota"
 	"github.com/weirhq/weir/regional/internal/adjust"
+	"github.com/weirhq/weir/regional/internal/allowance"
 	"github.com/weirhq/weir/regional/internal/cluster"
 	"github.com/weirhq/weir/regional/internal/records"
 	"github.com/weirhq/weir/regional/internal/records/held"
@@ -105,7 +106,7 @@ func (c *charge) comparesAtOnce(r *quota.Receipt) bool {
 
 // syncsAtOnce reports whether a charge brings the unagreed usage to 1 % of what is left.
 func syncsAtOnce(r *quota.Result, cost float64) bool {
-	return r.Left+cost >= 0 && 100*float64(r.Receipt.Unagreed) >= r.Left
+	return r.Left+cost >= 0 && allowance.SyncDivisor*float64(r.Receipt.Unagreed) >= r.Left
 }
 
 // periodWait is the time until a new period has room for the charge.

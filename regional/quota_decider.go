@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/weirhq/weir/quota"
+	"github.com/weirhq/weir/regional/internal/allowance"
 	"github.com/weirhq/weir/regional/internal/cluster"
 	"github.com/weirhq/weir/regional/internal/records/decide"
 	"github.com/weirhq/weir/regional/internal/records/spread"
@@ -153,6 +154,10 @@ func (qs *quotaStages) compare(ctx context.Context, c *charge, t syncTime) {
 	c.entry.Quota.Cautious = false
 }
 
+// usedUpDivisor has a quota count as used up for its events, if at most 1 % of the limit is left
+// and the caller cannot wait for that. No other threshold depends on it.
+const usedUpDivisor = 100
+
 // leaveUndecided denies a check whose caller cannot wait for the other regions. The sync that
 // follows renews this region's fraction, so a retry passes unless it needs an overdraft and may have none.
 func (c *charge) leaveUndecided() {
@@ -161,12 +166,12 @@ func (c *charge) leaveUndecided() {
 	c.quota.marks.Given = nil // this copy may lack earlier grants
 
 	q := c.entry.Quota
-	passesAloneFrom := int64(c.need) * int64(q.Regions)
+	passesAloneFrom := allowance.LeftNeeded(int64(c.need), q.Regions)
 	if c.quota.copy == uncompared || int64(c.remaining) >= passesAloneFrom {
 		return
 	}
 
-	if usedUp := max(int64(q.Regions), q.Account.Limit/100) + 1; int64(c.remaining) < usedUp && !q.Wanted.Overdraft {
+	if usedUp := max(int64(q.Regions), q.Account.Limit/usedUpDivisor) + 1; int64(c.remaining) < usedUp && !q.Wanted.Overdraft {
 		c.quota.deniedBelow = min(passesAloneFrom, usedUp)
 	}
 	c.quota.noRoom = c.remaining < c.need // a deadline alone must not cost the customer credits

@@ -6,6 +6,7 @@ import (
 	"github.com/weirhq/weir/internal/model/mark"
 	"github.com/weirhq/weir/internal/model/report"
 	"github.com/weirhq/weir/quota"
+	"github.com/weirhq/weir/regional/internal/allowance"
 )
 
 func (m *Store) checkQuotaLocked(e quota.Entry) quota.Result {
@@ -60,17 +61,18 @@ func (u *usageRecord) trust() mark.Trust {
 // passesAlone reports whether a cost that fits the known total passes without the other regions.
 func (u *usageRecord) passesAlone(q *quota.Charge, cost int64, now time.Time) bool {
 	r := &u.record
-	regions := int64(q.Regions)
 	own := r.Writers[u.writer].Spent
 	unagreed := r.Total().Spent - r.Agreed
 	limit := q.Account.Limit - q.Wanted.Held
-	open := r.Remaining(limit) + unagreed
-	if (unagreed+cost)*regions <= open {
-		return !q.Cautious || r.Compared || own == 0 || (own+cost)*100 <= limit
+	left := r.Remaining(limit)
+
+	allowed := allowance.Of(left, unagreed, q.Regions)
+	if cost <= allowed {
+		return !q.Cautious || r.Compared || own == 0 || (own+cost)*allowance.UncomparedDivisor <= limit
 	}
 
 	wanted := q.Wanted.Overdraft && !q.Cautious
-	return wanted && !u.outdated && unagreed*regions <= open && u.tryOverdraft(cost, open-unagreed, now)
+	return wanted && !u.outdated && allowed >= 0 && u.tryOverdraft(cost, left, now)
 }
 
 // tryOverdraft is try_overdraft of record_check.lua.
@@ -79,7 +81,7 @@ func (u *usageRecord) tryOverdraft(cost, left int64, now time.Time) bool {
 		return false
 	}
 
-	needsSync := !u.roseAt.IsZero() && report.SpentIn(&u.record, u.region()) == 0 && left-cost < left/100
+	needsSync := !u.roseAt.IsZero() && report.SpentIn(&u.record, u.region()) == 0 && left-cost < left/allowance.SyncDivisor
 	if needsSync {
 		u.roseAt = time.Time{}
 	}

@@ -10,6 +10,7 @@ import (
 
 	"github.com/weirhq/weir/internal/base/background"
 	"github.com/weirhq/weir/quota"
+	"github.com/weirhq/weir/regional/internal/allowance"
 	"github.com/weirhq/weir/regional/internal/cluster"
 	"github.com/weirhq/weir/regional/internal/observe"
 )
@@ -105,10 +106,10 @@ func (rs *Regions) WithoutDrained(missing []string) []string {
 	return slices.DeleteFunc(missing, func(region string) bool { return rs.self.Retired(region) && rs.IsSilent(region) })
 }
 
-// FitsAlone reports whether a cost fits this region's fraction of a record.
+// FitsAlone reports whether a cost fits this region's allowance.
 func (rs *Regions) FitsAlone(record *quota.Record, limit, cost int64) bool {
 	unagreed := record.Total().Spent - record.Agreed
-	return (unagreed+cost)*int64(len(rs.All())) <= record.Remaining(limit)+unagreed
+	return cost <= allowance.Of(record.Remaining(limit), unagreed, len(rs.All()))
 }
 
 // IsHurried reports whether a sync may well outlast the deadline of ctx.

@@ -11,6 +11,7 @@ import (
 	"github.com/weirhq/weir/internal/model/mark"
 	"github.com/weirhq/weir/internal/model/report"
 	"github.com/weirhq/weir/quota"
+	"github.com/weirhq/weir/regional/internal/allowance"
 	"github.com/weirhq/weir/regional/internal/cluster"
 	"github.com/weirhq/weir/regional/internal/observe"
 	"github.com/weirhq/weir/regional/internal/records/copies"
@@ -176,7 +177,7 @@ func (cr *Corrector) spreadCorrection(ctx context.Context, account quota.Account
 	applied := result.Applied
 	isLarge := func(under quota.Account) bool {
 		left := before.Remaining(under.Limit) - min(0, cr.known.Sums.Total(account.Key).Units)
-		return !under.Unlimited && left+max(0, -applied) > 0 && 100*max(applied, -applied) >= left
+		return !under.Unlimited && left+max(0, -applied) > 0 && allowance.SyncDivisor*max(applied, -applied) >= left
 	}
 
 	state := spread.Changed

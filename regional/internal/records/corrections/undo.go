@@ -7,6 +7,7 @@ import (
 	"github.com/weirhq/weir/internal/model/report"
 	"github.com/weirhq/weir/internal/model/take"
 	"github.com/weirhq/weir/quota"
+	"github.com/weirhq/weir/regional/internal/allowance"
 	"github.com/weirhq/weir/regional/internal/records/held"
 	"github.com/weirhq/weir/regional/internal/records/queue"
 	"github.com/weirhq/weir/regional/internal/records/spread"
@@ -26,7 +27,7 @@ func (d *Desk) Undo(ctx context.Context, account quota.Account, units int64) quo
 
 	// A charge that was large enough to be synced at once must be withdrawn at once.
 	unagreed := after.Record.Total().Spent - after.Record.Agreed
-	large := !account.Unlimited && 100*max(units, unagreed) >= after.Record.Remaining(account.Limit)-units
+	large := !account.Unlimited && allowance.SyncDivisor*max(units, unagreed) >= after.Record.Remaining(account.Limit)-units
 	// So must one that waited for another region: a sync from elsewhere may have read and reported it meanwhile.
 	if waited := queue.AgeOf(account.At) >= queue.Tick; large || waited {
 		d.spreader.Queue(account, spread.Urgent)

@@ -134,9 +134,12 @@ func (hd *Holder) IsAhead(account *quota.Account, need int64) bool {
 	return b.Last != known.TimedOut && !hasPlenty(&b, need)
 }
 
+// largeCostDivisor makes a cost above 1 % of the limit worth a wait for the ledger. No other threshold depends on it.
+const largeCostDivisor = 100
+
 // LedgerMayBeAhead is IsAhead for a record that the node does not hold. A small cost is not worth the wait.
 func (hd *Holder) LedgerMayBeAhead(account *quota.Account, need int64) bool {
-	large := need > max(1, account.Limit/100)
+	large := need > max(1, account.Limit/largeCostDivisor)
 	if !large || !hd.copies.Store.RunsScripts() || !hd.copies.StoreMayLackSyncs() {
 		return false
 	}

@@ -18,6 +18,8 @@ import (
 const (
 	// fastCustomer is the checks a second with which other nodes are assumed to spend a balance unnoticed.
 	fastCustomer = 1000
+	// plentyDivisor lets a node admit 1 % of a balance before it asks again. No other threshold depends on it.
+	plentyDivisor = 100
 	// freshFor is how long an answer serves repeated denials, and checks without a cost.
 	freshFor = 100 * time.Millisecond
 )
@@ -177,7 +179,7 @@ func (hd *Holder) nodes() int64 {
 func hasPlenty(b *known.Balance, need int64) bool {
 	changed := b.Own + b.Told + max(b.Corrected, -b.Corrected)
 	unnoticed := fastCustomer * (time.Since(b.AnsweredAt).Seconds() + replayDelay.Seconds())
-	return changed+need <= b.AtAnswer/100 && unnoticed*float64(need) <= float64(b.AtAnswer)
+	return changed+need <= b.AtAnswer/plentyDivisor && unnoticed*float64(need) <= float64(b.AtAnswer)
 }
 
 // fitsPart reports whether a check fits the node's equal part of its last balance.

@@ -18,6 +18,7 @@ import (
 	"github.com/weirhq/weir/internal/base/bounded"
 	"github.com/weirhq/weir/internal/model/mark"
 	"github.com/weirhq/weir/quota"
+	"github.com/weirhq/weir/regional/internal/allowance"
 	"github.com/weirhq/weir/regional/internal/records/queue"
 )
 
@@ -103,8 +104,8 @@ type Answer struct {
 
 // Renew opens, resizes or closes a record's lease.
 func (t *Table) Renew(a *Answer) {
-	allowance := a.allowance()
-	ample := a.Result.OK && !IsLarge(max(1, a.Units/a.Checks), allowance)
+	allowed := a.allowance()
+	ample := a.Result.OK && !IsLarge(max(1, a.Units/a.Checks), allowed)
 	nodes := int64(max(1, t.cfg.Nodes()))
 	key := a.Charge.Account.Key
 
@@ -125,7 +126,7 @@ func (t *Table) Renew(a *Answer) {
 	l.used = a.Result.Receipt.Own.Spent - a.Result.Receipt.Own.Returned
 	l.mayHold = 0
 	if ample && busy {
-		l.mayHold = allowance / (heldPart * nodes)
+		l.mayHold = allowed / (heldPart * nodes)
 	}
 }
 
@@ -137,16 +138,17 @@ func (a *Answer) allowance() int64 {
 	}
 
 	receipt := &a.Result.Receipt
-	allowance := (int64(a.Result.Left)+receipt.Unagreed)/int64(a.Regions) - receipt.Unagreed
+	allowed := allowance.Of(int64(a.Result.Left), receipt.Unagreed, a.Regions)
+
 	// A store without marks shows only to a cautious check that its copy is compared, so such a check follows each sum.
 	compared := receipt.Marks.Trust == mark.Compared || (q.Cautious && !q.Force && !receipt.Uncompared)
 	switch {
 	case !a.Compares, compared:
-		return allowance
+		return allowed
 	case receipt.Marks.Trust == mark.Doubted:
 		return 0
 	}
-	return min(allowance, q.Account.Limit/100-receipt.Own.Spent)
+	return min(allowed, q.Account.Limit/allowance.UncomparedDivisor-receipt.Own.Spent)
 }
 
 // End closes a record's lease.

@@ -6,6 +6,7 @@ import (
 	"github.com/weirhq/weir/internal/model/mark"
 	"github.com/weirhq/weir/internal/model/report"
 	"github.com/weirhq/weir/quota"
+	"github.com/weirhq/weir/regional/internal/allowance"
 	"github.com/weirhq/weir/regional/internal/cluster"
 	"github.com/weirhq/weir/regional/internal/records/queue"
 )
@@ -145,5 +146,6 @@ func (s *Spreader) needsNoSync(c *quota.Copy) bool {
 	left := r.Remaining(account.Limit)
 	unagreed := r.Total().Spent - r.Agreed
 	knownToBeExceeded := left+unagreed < 0 // the others then compare the record under any new limit
-	return (knownToBeExceeded || 100*unagreed < left) && cluster.BorrowWait(s.self.Policy(account.Policy)) > 0
+	small := allowance.SyncDivisor*unagreed < left
+	return (knownToBeExceeded || small) && cluster.BorrowWait(s.self.Policy(account.Policy)) > 0
 }
