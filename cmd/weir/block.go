@@ -46,6 +46,17 @@ func (c *cli) block() *cobra.Command {
 		}
 		return c.print(a, []string{fmt.Sprintf("blocked %s until %s", blockCell(a.GetBlock()), until)})
 	})
+	cmd.Long = cmd.Short + `.
+
+NAME is customer, ip, or any other attribute that a policy uses, except route. An IPv6 address
+stands for its /64 or its IPv4 client. A block on ip also applies to Envoy's remote_address.
+
+A blocked check charges nothing, does not reach Redis, and does not wait in line. Retry-After
+runs to the end of the longest block that applies, and is absent for a block without an end.
+Requests that were admitted earlier can still be settled, refunded, renewed and released.
+
+A block lasts from 1 second to ten years, or has no end. Blocking a value again can extend it.
+Deleting a customer or key leaves its block in force. At most 10,000 blocks are in force at a time.`
 	cmd.Example = "  weir block customer=acme --for 1h -m \"unpaid invoice\"\n  weir block --api-key sk_live_123\n  weir block ip=203.0.113.0/24 --for 1d"
 	key.register(cmd)
 	cmd.Flags().Var(quota.DurationFlag(&duration, 0), "for", "how long the block lasts (default until weir unblock)")

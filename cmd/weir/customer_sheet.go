@@ -89,7 +89,7 @@ The columns are ` + strings.Join(directory.Columns, ", ") + `. Only id is
 required. Headings such as Customer ID, Company and Key Expires are understood, and any
 other column is an attribute. Give each further key a row, or a column such as API Key 2.
 A column such as Key, Token or Password is refused; API keys belong in apiKey.
-An empty cell clears its field. Customers, keys and fields that the file leaves out are kept.`
+An empty cell clears its field. Customers, keys and fields that the file leaves out are kept.` + sheetRules
 	cmd.Example = `  weir customer import customers.xlsx --column Tier=plan --column Notes= --dry-run`
 	cmd.Flags().BoolVar(&first.DryRun, "dry-run", false, "check the file and list the changes, without making them")
 	cmd.Flags().BoolVar(&first.RestoreKeys, "restore-keys", false, "add keys again that were removed from their customer")
@@ -101,6 +101,37 @@ An empty cell clears its field. Customers, keys and fields that the file leaves 
 	cmd.Flags().StringVarP(&first.Message, "message", "m", "", reasonHelp)
 	return cmd
 }
+
+const sheetRules = `
+
+Files
+  CSV may use commas, semicolons or tabs, and UTF-8, UTF-16 or Windows-1252.
+  Up to 10 title rows are skipped, and so are totals rows. Merged cells are filled down.
+  If more than 256 columns have no value at all, they are skipped instead of cleared.
+  Damaged workbooks, error values and uncalculated formulas are refused.
+  The apostrophe that an export puts before a formula is removed.
+
+Values
+  apiKey also takes an API key hash. A key that is masked, or unlike the others, is skipped
+  with a warning. The API sees only hashes, so it stores such keys and warns of common ones.
+  apiKeyEnds is a time, or a date at 00:00 UTC: 2027-03-04, 2027/03/04, 4 Mar 2027 or 4.3.2027.
+  The form 3/4/2027 needs a date such as 25/12/2027 in its column, or --date-order.
+  "-" and "N/A" are empty in apiKey and apiKeyEnds, text in an attribute, and an error in billingDay.
+  The id 10,042 is read as 10042. Ids and keys stored as numbers above 15 digits are refused.
+
+Pending changes and caps
+  weir.next.plan and weir.at.plan hold a pending change, which applies at once if it is due.
+  weir.cap.METER holds a cap. An empty cell changes neither; write none as the time or the cap
+  to remove it. The column plan cancels a pending plan only if it differs from the current one.
+  A pending change that has since been cancelled, replaced or applied is skipped with a warning,
+  and the customer keeps their value. Weir remembers 16 such changes per customer.
+
+Limits
+  An import may have 2,000,000 customers and as many keys, and may take 15 minutes.
+  The file may have 512 MiB, and an unpacked worksheet 1 GiB.
+  Above 5,000 customers or 2 MiB, the command needs HTTP/2 to the coordinator.
+  Other changes of customers wait for an import, and fail as unavailable after 10 to 20 s.
+  Checks are not affected. The audit log lists the first 1,000 changed customers.`
 
 // describeInstallation tells the reader what policies and regions there are. A token that may not read them does without.
 func (c *call) describeInstallation(ctx context.Context, o *sheet.Options) error {

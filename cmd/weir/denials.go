@@ -43,6 +43,25 @@ func (c *cli) denials() *cobra.Command {
 		c.printWarnings(a.GetWarnings())
 		return c.print(a, denialTable{zone: zone, byMinute: r.GetByMinute()}.rows(a)...)
 	})
+	cmd.Long = cmd.Short + `.
+
+A minute appears when it has ended. Select subjects by any attributes in a policy's key:
+
+  customer=acme          the customer's denials, whatever the policy counts by
+  --api-key KEY          the key's denials, and those of its customer
+  ip=203.0.113.7         the address, and the networks around it
+  ip=203.0.113.0/24      also the addresses within the network
+  tenant=acme user=anna  the subjects that have both
+
+--since and --until take these forms:
+
+  a time before now      2h, 7d, 90 minutes ago
+  a day                  today, yesterday, friday, 24 Dec, 2026-12-24
+  a time of day          14:05, yesterday 2:05pm, 2026-12-24T14:05:00Z
+  with a zone            14:05 UTC, yesterday 14:05 +05:30, friday 9am America/New_York
+
+--until includes the minute or day that it names, and takes a missing date or zone from --since.
+Times are read and shown in this machine's zone, or in the one that you name. JSON has UTC.`
 	cmd.Example = `  weir denials --policy new-limit
   weir denials customer=acme --since "yesterday 14:00" --until 14:10
   weir denials ip=203.0.113.0/24 --by subject --since 2h`

@@ -73,7 +73,14 @@ TESTS are files or directories in this form:
         - { checks: 21, allowed: 20, deniedBy: api-free }
         - { after: 1s, checks: 5, allowed: 1 }
 
-Steps run in simulated time, on one node with empty limits.
+expect lists all policies that should apply, including shadow and unlimited ones.
+
+A step sends its checks (default 1) at one moment, and may add request, cost and costs.
+after is the time since the step before. allowed is the number that should pass, and the
+optional deniedBy names the policies that should deny the last.
+
+Steps run on one node with empty limits, and without the directory, overrides, leases or
+sub-buckets. The simulated clock begins at the test's start (default 2024-01-01T00:00:00Z).
 
 The exit code is 1 if a test fails, and 2 if a file is invalid.`
 	fileFlag(cmd, &paths, "policy")

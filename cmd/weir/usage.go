@@ -166,6 +166,27 @@ func (c *cli) usageTop() *cobra.Command {
 	return cmd
 }
 
+const exportHelp = `Write usage for billing to standard output.
+
+Invoice only from an export that exits with 0 and has no warning; see docs/billing.md.
+
+Rows are sorted by period, meter and customer. Each appears once, but rows that are not final
+can change while the export runs. start and end are in UTC. includedBy names the policy, override
+or command that set included. --names works on meters that count by customer or apiKey.
+
+In CSV, several key values form a JSON array in customer. So that a spreadsheet sees no formula,
+an apostrophe precedes = + - @ or ' at the start of a value, or after a semicolon, tab or line
+break. JSON holds the exact text, and also has remaining and regions.
+
+With --daily, a row has meter, customer, period, day, unit, used and final:
+
+  A period's days add up to its usage, and follow its time zone.
+  A check can be dated a minute late, or more while reports lag.
+  A correction counts on the day it is made, or on the last day of an ended period, so a day
+  can be negative. day is empty if the date is unknown, as for usage recovered after a restore.
+  Lifetime credits follow the zone of the quota that overflows to them, or else the customer's.
+  They keep only their latest 400 days with usage.`
+
 // usageExport does not use ask, whose timeout would cut off a large export.
 func (c *cli) usageExport() *cobra.Command {
 	r, k := &weirv1.ExportUsageRequest{}, &call{cli: c}
@@ -173,6 +194,7 @@ func (c *cli) usageExport() *cobra.Command {
 	var untilFile string
 	cmd := &cobra.Command{
 		Use: "export [METER]", Short: "Write usage for billing to standard output", Args: cobra.MaximumNArgs(1),
+		Long:    exportHelp,
 		Example: "  weir usage export --period month:2026-12 > december.csv",
 		RunE: func(cmd *cobra.Command, args []string) error {
 			c.started = true
