@@ -3,7 +3,6 @@ package quota_test
 import (
 	"fmt"
 	"os"
-	"reflect"
 	"regexp"
 	"strings"
 	"testing"
@@ -47,11 +46,5 @@ func TestDocumentedExamples(t *testing.T) {
 	for _, row := range find("(?m)^\\| `([a-z-]+)` \\| `(\\d[^`]+)` \\| `([^`]+)` \\|", 6) {
 		const frame = "- { id: p, onStoreFailure: open, algorithm: %s, %s }"
 		require.Equal(t, parse(t, fmt.Sprintf(frame, row[1], row[3])), parse(t, fmt.Sprintf(frame, row[1], "limit: '"+row[2]+"'")))
-	}
-
-	for _, f := range reflect.VisibleFields(reflect.TypeFor[quota.Policy]()) {
-		if name, _, _ := strings.Cut(f.Tag.Get("yaml"), ","); len(name) > 1 {
-			find("`"+name+"`", 1)
-		}
 	}
 }

@@ -256,7 +256,7 @@ func TestSchema(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	for _, want := range []string{`"required":["id","onStoreFailure"]`, `"enum":["local","open","closed"]`, `"capacity":{"description":"Token buckets: the burst size. 0 admits nothing.","type":["integer","string"]}`} {
+	for _, want := range []string{`"required":["id","onStoreFailure"]`, `"enum":["local","open","closed"]`, `"capacity":{"description":"Token buckets: the burst size, up to 2^40. It needs exactly one refill rate, except for 0, which admits nothing. Default: set by limit.","type":["integer","string"]}`} {
 		if !strings.Contains(string(text), want) {
 			t.Errorf("%s is not in %s", want, text)
 		}

@@ -9,16 +9,33 @@ import (
 // Cause says why usage may be lost. The values are stored, and shown to operators.
 type Cause string
 
-// The causes of a gap.
+// The causes of a gap. `make docs` copies their comments to docs/billing.md.
 const (
-	NodeLost         Cause = "node-lost"
-	QueueOverflow    Cause = "queue-overflow"
-	RegionRemoved    Cause = "region-removed"
+	// NodeLost means that a node ended with usage or corrections that may have no other copy.
+	// A crash has that effect if Redis was down or restarted soon afterwards, or if the node had
+	// leased usage, held corrections or a read-only disk. So has a stop with held corrections or
+	// without a running coordinator, unless the node returns with its snapshot.
+	NodeLost Cause = "node-lost"
+	// QueueOverflow means that Redis failed, restarted or failed over while a node's queues were
+	// overflowing.
+	QueueOverflow Cause = "queue-overflow"
+	// RegionRemoved means that a region was removed whose nodes had not stopped cleanly.
+	RegionRemoved Cause = "region-removed"
+	// DatabaseRestored means that Redis restarted or failed over between a backup and its restore,
+	// or the region is newer than the backup.
 	DatabaseRestored Cause = "database-restored"
+	// DatabaseReplaced means that the database was recreated. Only periods that were final by then
+	// are affected.
 	DatabaseReplaced Cause = "database-replaced"
-	RedisError       Cause = "redis-error"
-	MemoryFull       Cause = "memory-full"
-	RefundsLost      Cause = "refunds-lost"
+	// RedisError means that an error or a missing answer of Redis left it open whether a charge or
+	// correction was applied.
+	RedisError Cause = "redis-error"
+	// MemoryFull means that a node without Redis had no room for further charges. Refunding such a
+	// check with its receipt changes nothing.
+	MemoryFull Cause = "memory-full"
+	// RefundsLost means that a node could neither apply nor keep a Refund, or a Settle for less
+	// than its estimate.
+	RefundsLost Cause = "refunds-lost"
 )
 
 // LossesApart is the pause after which the same cause is another loss.
