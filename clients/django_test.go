@@ -73,6 +73,7 @@ func TestInteropDjangoSettings(t *testing.T) {
 	recipes := slices.Concat(
 		page.Section(t, "Django").Blocks(t, "python"),
 		page.Section(t, "Django REST framework").Blocks(t, "python"),
+		[]string{string(guide.Read(t, "../examples/login/by_account.py"))},
 		login.Section(t, "Django").Blocks(t, "python"),
 	)
 

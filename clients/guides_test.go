@@ -146,9 +146,15 @@ func (l language) testLogin(t *testing.T, weir string) {
 	t.Helper()
 	page := guide.Read(t, "../docs/guides/protect-a-login.md")
 	node := startNodes(t, &harness.Cluster{Binary: weir}, 1, page.Blocks(t, "yaml")[0])[0]
-	page = page.Replace("localhost:8081", node.Addr, "fail_closed=True", "fail_closed=True, timeout=30", "failClosed: true", "failClosed: true, timeoutMs: 30000")
-	_, address := l.serve(t, page.Replace("## Node.js", "## TypeScript").Section(t, l.title))
-	page.Section(t, "Try it").Replace("localhost:8000", address).Run(t, "PATH="+filepath.Dir(weir)+":"+os.Getenv("PATH"))
+
+	file := map[string]string{"python": "app.py", "js": "app.mjs"}[l.fence]
+	start := regexp.MustCompile("examples/login/" + file + ".* `(.+)`").FindStringSubmatch(string(page))
+	require.NotNil(t, start, "the page must show how to start the example")
+	code := guide.Read(t, "../examples/login/"+file).Replace("localhost:8081", node.Addr,
+		"fail_closed=True", "fail_closed=True, timeout=30", "failClosed: true", "failClosed: true, timeoutMs: 30000")
+	_, address := l.serve(t, guide.Page("Save this as `"+file+"`, and run `"+start[1]+"`\n```"+l.fence+"\n")+code+"```")
+
+	page.Section(t, "Try it").Replace("localhost:8081", node.Addr, "localhost:8000", address).Run(t, "PATH="+filepath.Dir(weir)+":"+os.Getenv("PATH"))
 
 	node.Kill()
 	login := exec.CommandContext(t.Context(), "curl", "-s", "-o", os.DevNull, "-w", "%{http_code}", "-d", "username=ben&password=demo", address+"/login")

@@ -22,7 +22,7 @@ import (
 )
 
 const (
-	signUpGuide   = "../docs/guides/sign-up-customers.md"
+	signUpGuide   = "../docs/guides/manage-customers.md"
 	signUpExample = "../examples/signup"
 )
 
@@ -63,8 +63,8 @@ func openShop(t *testing.T) shop {
 	return shop{cluster, pointAt(page, coordinator.Addr, node.Addr), env, coordinator.URL, node.URL}
 }
 
-// serveExample starts a copy of the example app, with more code at its end, as the guide says.
-func (s shop) serveExample(t *testing.T, l language, more string) (address string) {
+// serveExample starts a copy of the example app as the guide says.
+func (s shop) serveExample(t *testing.T, l language) (address string) {
 	t.Helper()
 	file := map[string]string{"python": "app.py", "js": "app.mjs"}[l.fence]
 	start := regexp.MustCompile("run `(.+)` for \\[" + file).FindStringSubmatch(string(s.page))
@@ -77,7 +77,7 @@ func (s shop) serveExample(t *testing.T, l language, more string) (address strin
 	require.NotContains(t, string(code), "localhost", "the app must call the test's own servers")
 
 	require.NoError(t, os.CopyFS(filepath.Join(dir, "static"), os.DirFS(signUpExample+"/static")))
-	require.NoError(t, os.WriteFile(filepath.Join(dir, file), []byte(string(code)+more), 0o600))
+	require.NoError(t, os.WriteFile(filepath.Join(dir, file), []byte(code), 0o600))
 	require.NoError(t, os.Symlink(workspace(t, "typescript/node_modules"), filepath.Join(dir, "node_modules")))
 
 	cmd := shell(t, dir, strings.ReplaceAll(start[1], "8000", port), s.env...)
@@ -89,7 +89,7 @@ func (s shop) serveExample(t *testing.T, l language, more string) (address strin
 
 // pointAt directs the guide's programs at the test's servers, and lets them wait for a busy machine.
 func pointAt(page guide.Page, coordinator, node string) guide.Page {
-	return page.Replace("localhost:8080", coordinator, "--retry 2", "--retry 60 --retry-delay 1",
+	return page.Replace("localhost:8080", coordinator,
 		`Client("localhost:8081", `, `Client("`+node+`", timeout=30, `, `Weir("localhost:8081", { `, `Weir("`+node+`", { timeoutMs: 30000, `,
 		"time.sleep(1)", `while not any(d.period for d in client.look({"customer": "globex"}).decisions): time.sleep(0.05)`)
 }
@@ -137,8 +137,8 @@ func TestInteropSignUp(t *testing.T) {
 	for framework, l := range map[string]language{"FastAPI": python, "Express": typescript} {
 		t.Run(framework, func(t *testing.T) {
 			t.Parallel() // both wait for a usage report
-			address := s.serveExample(t, l, "")
-			s.page.Section(t, "Try it").Replace("localhost:8000", address, "acme", framework).Run(t)
+			address := s.serveExample(t, l)
+			guide.Read(t, "testdata/signup.md").Section(t, "Sign up").Replace("localhost:8000", address, "acme", framework).Run(t)
 			s.testAccess(t, address, framework+"-2")
 			s.testUsagePage(t, address, framework+"-3")
 		})

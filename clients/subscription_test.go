@@ -17,7 +17,7 @@ import (
 )
 
 func TestInteropTrialsAndCaps(t *testing.T) {
-	s, page := openShop(t), guide.Read(t, "../docs/guides/trials-and-caps.md")
+	s := openShop(t)
 	apply := func(t *testing.T, page guide.Page) {
 		t.Helper()
 		run(t, s.cluster.Command(t.Context(), "policy", "apply", "-f", savePlans(t, page)))
@@ -25,9 +25,9 @@ func TestInteropTrialsAndCaps(t *testing.T) {
 	for framework, l := range map[string]language{"FastAPI": python, "Express": typescript} {
 		t.Run(framework, func(t *testing.T) {
 			apply(t, s.page)
-			apply(t, page)
-			address := s.serveExample(t, l, page.Blocks(t, l.fence)[0])
-			page.Section(t, "Try it").Replace("localhost:8000", address, "initech", framework).Run(t)
+			apply(t, s.page.Section(t, "Offer trials and caps"))
+			address := s.serveExample(t, l)
+			guide.Read(t, "testdata/signup.md").Section(t, "Trials and caps").Replace("localhost:8000", address, "initech", framework).Run(t)
 			s.testEnforcement(t, address, framework+"-2")
 			s.testInvoice(t, address, framework+"-hard", 1000, 0)
 			apply(t, s.page.Replace("limit: 1000,", "limit: 1000, soft: true,"))

@@ -47,7 +47,7 @@ func TestGuides(t *testing.T) {
 			cmd.Env = append(strings.Fields(start[1]), "LISTEN="+address)
 			guide.Serve(t, cmd, address)
 			if example == "login" {
-				page = page.Section(t, "Try it") // TestReverseProxyGuide runs the section on gateways
+				page = page.Section(t, "Try it") // TestSupportGuides runs the later sections
 			}
 			page.Run(t, "PATH="+bin+":"+os.Getenv("PATH"))
 		})

@@ -88,7 +88,7 @@ func runCommonSections(t *testing.T, bin, file, config string, start startFunc) 
 		section := guide.Read(t, "../docs/guides/protect-a-login.md").Section(t, "At the gateway only")
 		addresses := strings.NewReplacer("weir:8081", guide.Node(t, bin, section.Blocks(t, "yaml")[0]), "app:3000", app.address)
 		p := start(t, addresses.Replace(patient.Replace(config)))
-		section.Replace("localhost", p.address).Run(t)
+		guide.Read(t, "testdata/login.md").Replace("localhost", p.address).Run(t)
 		for _, path := range []string{"/items", "/login-help"} {
 			assert.Equal(t, 200, p.post(t, path).status, "other routes stay open")
 		}

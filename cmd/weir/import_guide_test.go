@@ -14,6 +14,8 @@ import (
 	"github.com/weirhq/weir/internal/test/testenv/guide"
 )
 
+const customersGuide = "../../docs/guides/manage-customers.md"
+
 func TestGuideImportCustomers(t *testing.T) {
 	t.Parallel()
 	dev := startDevProcess(t, guide.Build(t, "cmd/weir"), "weir dev")
@@ -21,15 +23,13 @@ func TestGuideImportCustomers(t *testing.T) {
 		return strings.Contains(inCheckout(t, "weir customer list", dev.env...), "library")
 	}, time.Minute, 50*time.Millisecond, "the last of the example customers")
 	file := filepath.Join(t.TempDir(), "customers.csv")
-	page := dev.localise(t, guide.Read(t, "../../docs/guides/import-customers.md")).Replace("customers.csv", file)
-	require.NoError(t, os.WriteFile(file, []byte(page.Blocks(t, "csv")[0]), 0o600))
-	dev.run(t, page, "Define the plans", "Import the sheet")
+	section := dev.localise(t, guide.Read(t, customersGuide).Section(t, "Import customers"))
+	require.NoError(t, os.WriteFile(file, []byte(section.Blocks(t, "csv")[0]), 0o600))
+	page := guide.Read(t, "testdata/import.md").Replace("customers.csv", file, "policies.yaml", dev.policyFile)
+	dev.run(t, page, "Apply the plans", "Import the sheet", "Without the catch-all")
 
-	before, after, _ := strings.Cut(string(page.Section(t, "Give everybody a limit")), "```yaml")
-	guide.Page(before).Run(t, dev.env...)
-	require.NoError(t, os.WriteFile(dev.policyFile, []byte(strings.Join(page.Blocks(t, "yaml"), "")), 0o600))
-	guide.Page(after).Run(t, dev.env...)
-	dev.run(t, page, "Import it again")
+	require.NoError(t, os.WriteFile(dev.policyFile, []byte(strings.Join(section.Blocks(t, "yaml"), "")), 0o600))
+	dev.run(t, page, "With the catch-all", "Import it again")
 
 	book, workbook := excelize.NewFile(), filepath.Join(t.TempDir(), "customers.xlsx")
 	require.NoError(t, book.SetSheetRow("Sheet1", "A1", &[]string{"Customer ID", "Plan"}))
@@ -42,7 +42,7 @@ func TestGuideImportCustomers(t *testing.T) {
 func TestGuideEnterEarlierUsage(t *testing.T) {
 	t.Parallel()
 	dev := startDevProcess(t, guide.Build(t, "cmd/weir"), "weir dev")
-	page := dev.localise(t, guide.Read(t, "../../docs/guides/import-customers.md"))
+	page := guide.Read(t, customersGuide) + guide.Read(t, "testdata/import.md")
 	for i, name := range []string{"customers.csv", "usage.csv"} {
 		file := filepath.Join(t.TempDir(), name)
 		require.NoError(t, os.WriteFile(file, []byte(page.Blocks(t, "csv")[i]), 0o600))
@@ -50,7 +50,9 @@ func TestGuideEnterEarlierUsage(t *testing.T) {
 	}
 
 	now := time.Now().UTC().Format(time.RFC3339)
-	dev.run(t, page.Replace("2027-03-14T09:00:00Z", now), "Define the plans", "Import the sheet", "Enter earlier usage")
+	dev.localise(t, page.Section(t, "Import customers")).Run(t, dev.env...)
+	dev.awaitNodes(t)
+	dev.run(t, page.Replace("2027-03-14T09:00:00Z", now, "NOW", now), "Enter earlier usage", "Enter the usage again")
 
 	page = dev.localise(t, guide.Read(t, "testdata/corrections.md"))
 	page = page.Replace("NOW", now, "receipt.txt", filepath.Join(t.TempDir(), "receipt"))

@@ -69,7 +69,7 @@ func TestTheInvoiceIsCompleteOrHeldBack(t *testing.T) {
 		billed.Store(sent.Overage)
 	}))
 	defer billing.Close()
-	script := guide.Read(t, "../../docs/guides/invoice-usage.md").Blocks(t, "bash")[0]
+	script := string(guide.Read(t, "../../examples/invoice/send-usage.sh"))
 	invoice := func() error {
 		cmd := exec.CommandContext(ctx, "bash", "-c", script)
 		cmd.Env = []string{"PATH=" + dir + ":" + os.Getenv("PATH"), "WEIR_SERVER=" + coordinator.URL, "WEIR_TOKEN=" + c.Token, "BILLING_URL=" + billing.URL}

@@ -60,11 +60,11 @@ func TestManual(t *testing.T) {
 	})
 	// The policies of the later pages would add warnings to these two.
 	t.Run("customers", func(t *testing.T) {
-		dev.localise(t, guide.Read(t, "../../docs/customers.md")).Run(t, dev.env...)
+		dev.localise(t, guide.Read(t, "testdata/directory.md")).Run(t, dev.env...)
 		dev.awaitNodes(t)
 	})
 	t.Run("blocking", func(t *testing.T) {
-		page := dev.localise(t, guide.Read(t, "../../docs/blocking.md").Replace("explain customer=evil", "explain customer=evil 2>/dev/null"))
+		page := dev.localise(t, guide.Read(t, "testdata/blocking.md").Replace("explain customer=evil", "explain customer=evil 2>/dev/null"))
 		page.Section(t, "Block").Run(t, dev.env...)
 		dev.awaitNodes(t)
 		dev.awaitStatus(t, http.StatusTooManyRequests, 1, "none&customer=evil", "k")

@@ -37,9 +37,9 @@ func TestSupportGuides(t *testing.T) {
 	plans.Run(t, m.shell...)
 
 	// The plans and each guide add a revision.
-	rollout := m.openGuide(t, "roll-out-a-limit", "searches.yaml").Replace("rollback 2", "rollback 4")
-	abuser := m.openGuide(t, "stop-an-abuser", "stuffing.yaml")
-	ticket := m.openGuide(t, "answer-a-ticket", "uploads.yaml")
+	rollout := m.openGuide(t, "roll-out-a-limit", "Apply it in shadow", "searches.yaml").Replace("rollback 2", "rollback 4")
+	abuser := m.openGuide(t, "protect-a-login", "Limit credential stuffing", "stuffing.yaml")
+	ticket := m.openGuide(t, "roll-out-a-limit", "Set up the example", "uploads.yaml")
 	follow := func(page guide.Page, sections ...string) {
 		for _, heading := range sections {
 			page.Section(t, heading).Run(t, m.shell...)
@@ -54,11 +54,11 @@ func TestSupportGuides(t *testing.T) {
 	m.awaitOutput(t, "weir explain customer=initech action=upload", "uploads-monthly +allowed", "pro-monthly +allowed")
 	guide.Page("```console\n$ "+traffic).Run(t, m.shell...)
 	follow(rollout, "Let it run")
-	follow(abuser, "Simulate an attack")
+	guide.Page(m.toNode(string(guide.Read(t, "testdata/stuffing.md")))).Run(t, m.shell...)
 	follow(ticket, "Find out why")
 
 	m.awaitOutput(t, "weir denials --since 1h", `searches \(shadow\) +limit`, "login-network +limit", "uploads +limit")
-	follow(abuser, "Find the source", "Block it")
+	follow(abuser, "Find the source", "Block a client")
 	m.awaitOutput(t, "weir explain action=login ip=203.0.113.99", "is blocked until")
 	follow(ticket, "Look at earlier denials", "Lift a limit")
 	m.awaitOutput(t, "weir explain customer=initech action=upload", "^allowed", "an override sets")
@@ -79,12 +79,12 @@ func TestSupportGuides(t *testing.T) {
 	follow(rollout, "Undo it")
 }
 
-// openGuide saves a guide's policies under the name that it gives them, and points its commands at this machine.
-func (m *machine) openGuide(t *testing.T, name, file string) guide.Page {
+// openGuide saves a section's policies under the name that it gives them, and points the guide's commands at this machine.
+func (m *machine) openGuide(t *testing.T, name, section, file string) guide.Page {
 	t.Helper()
-	page := guide.Read(t, "../../docs/guides/"+name+".md")
+	page := guide.Read(t, "../../docs/guides/"+name+".md").Replace("\n### ", "\n## ")
 	path := filepath.Join(m.Dir, file)
-	patient := strings.ReplaceAll(page.Blocks(t, "yaml")[0], "onStoreFailure: closed }", "onStoreFailure: closed, borrowWait: 2s }")
+	patient := strings.ReplaceAll(page.Section(t, section).Blocks(t, "yaml")[0], "onStoreFailure: closed }", "onStoreFailure: closed, borrowWait: 2s }")
 	require.NoError(t, os.WriteFile(path, []byte(patient), 0o600))
 	// The history's counts are approximate: a minute may not have ended, and a slow report can count twice.
 	text := regexp.MustCompile(`  limit   \d`).ReplaceAllString(string(page.Replace(file, path, "localhost:8081", m.node)), "  limit   ...")

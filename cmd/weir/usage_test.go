@@ -91,7 +91,7 @@ func TestGuideSellAPIPlans(t *testing.T) {
 // splitUsageByKey follows the recipe with a key that a gateway has hashed, and that is revoked by then.
 func splitUsageByKey(t *testing.T, node string, env []string) {
 	t.Helper()
-	recipe, file := guide.Read(t, "../../docs/guides/invoice-usage.md").Section(t, "Split usage by API key"), filepath.Join(t.TempDir(), "by-key.yaml")
+	recipe, file := guide.Read(t, "../../docs/guides/sell-api-plans.md").Section(t, "Split usage by API key"), filepath.Join(t.TempDir(), "by-key.yaml")
 	require.NoError(t, os.WriteFile(file, []byte(recipe.Blocks(t, "yaml")[0]), 0o600))
 	await := func(command, want string) {
 		require.EventuallyWithT(t, func(c *assert.CollectT) { assert.Contains(c, inCheckout(t, command+" || true", env...), want) }, 2*time.Minute, 200*time.Millisecond)
@@ -122,20 +122,19 @@ func followInvoiceGuide(t *testing.T, coordinator string, local, env []string) {
 		overages[sent.Customer] = sent.Overage
 	}))
 	defer billing.Close()
-	script := filepath.Join(t.TempDir(), "send-usage.sh")
-	page := guide.Read(t, "../../docs/guides/invoice-usage.md").Replace(slices.Concat(local, []string{"http://localhost:9001", billing.URL, "send-usage.sh", script})...)
-	require.NoError(t, os.WriteFile(script, []byte(page.Blocks(t, "bash")[0]), 0o600))
+	script, err := filepath.Abs("../../examples/invoice/send-usage.sh")
+	require.NoError(t, err)
+	page := guide.Read(t, "../../docs/guides/sell-api-plans.md").Replace(slices.Concat(local, []string{"http://localhost:9001", billing.URL, "send-usage.sh", script})...)
 
 	page.Section(t, "Run up an overage").Run(t, env...)
 	require.Eventually(t, func() bool {
 		r, _ := weirv1connect.NewUsageServiceClient(http.DefaultClient, coordinator).GetUsage(t.Context(), &weirv1.GetUsageRequest{Meter: "calls", Customer: []string{"initech"}})
 		return len(r.GetEntries()) == 1
 	}, time.Minute, 50*time.Millisecond)
-	page.Section(t, "Read the bill").Run(t, env...)
-	page.Section(t, "Send running totals").Run(t, env...)
+	page.Section(t, "Invoice usage").Run(t, env...)
 
 	const mistyped = "for _ in {1..600}; do weir explain globex --server http://localhost:8081 | grep -q 10000000 && break; sleep 0.1; done;"
-	undo := page.Section(t, "Undo a mistyped limit").Replace("sleep 1;", mistyped, "business.yaml", filepath.Join(t.TempDir(), "business.yaml"))
+	undo := guide.Read(t, "testdata/mistyped.md").Replace("sleep 1;", mistyped, "business.yaml", filepath.Join(t.TempDir(), "business.yaml"))
 	undo.Replace(local...).Run(t, env...)
 
 	mu.Lock()

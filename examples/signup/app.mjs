@@ -1,5 +1,5 @@
 // Signs up customers, limits their API calls, and shows their usage.
-// See docs/guides/sign-up-customers.md.
+// See docs/guides/manage-customers.md.
 
 import assert from "node:assert";
 import { createHash } from "node:crypto";
@@ -101,5 +101,23 @@ app.delete("/account/key", async (request, response) => {
   await manager.revokeKey(response.locals.customer, key);
   response.sendStatus(204);
 });
+
+app.post("/trial/:customer", async (request, response) => {
+  const schedule = { plan: "starter", afterMs: 14 * 86_400_000 };
+  response.json(storeKey(await manager.createCustomer(request.params.customer, { plan: "trial", schedule, generateKey: true })));
+});
+
+app.post("/account/downgrade", async ({ query }, response) => {
+  const plan = query.leave === "true" ? "closed" : "starter";
+  await manager.updateCustomer(response.locals.customer, { schedule: { plan, at: "period-end" } });
+  response.sendStatus(204);
+});
+
+app.put("/account/cap", async ({ query }, response) => {
+  await manager.updateCustomer(response.locals.customer, { caps: { calls: query.calls ? Number(query.calls) : null } });
+  response.sendStatus(204);
+});
+
+app.get("/account/next", (request, response) => response.json(response.locals.account.nextPlan ?? null));
 
 app.listen(8000, "127.0.0.1");

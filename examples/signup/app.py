@@ -1,4 +1,4 @@
-"""Signs up customers, limits their API calls, and shows their usage. See docs/guides/sign-up-customers.md."""
+"""Signs up customers, limits their API calls, and shows their usage. See docs/guides/manage-customers.md."""
 
 import hashlib
 import os
@@ -98,3 +98,25 @@ async def upgrade(account: Account) -> None:  # take the payment first
 async def revoke(account: Account, key: Key) -> None:
     owners.pop(fingerprint(key), None)
     await manager.revoke_key(account.id, key)
+
+
+@app.post("/trial/{customer}")
+async def start_trial(customer: str) -> str:
+    end = weir.Change(plan="starter", after=14 * 86400)
+    return store_key(await manager.create_customer(customer, plan="trial", schedule=end, generate_key=True))
+
+
+@app.post("/account/downgrade", status_code=204)
+async def downgrade(account: Account, leave: bool = False) -> None:
+    change = weir.Change(plan="closed" if leave else "starter", at="period-end")
+    await manager.update_customer(account.id, schedule=change)
+
+
+@app.put("/account/cap", status_code=204)
+async def set_cap(account: Account, calls: int | None = None) -> None:
+    await manager.update_customer(account.id, caps={"calls": calls})  # None removes it
+
+
+@app.get("/account/next")
+async def next_plan(account: Account) -> weir.PendingChange | None:
+    return account.next_plan
