@@ -11,73 +11,130 @@ import (
 
 	"github.com/failsafe-go/failsafe-go/priority"
 	"github.com/stretchr/testify/assert"
+	"google.golang.org/grpc"
 
 	"github.com/weirhq/weir/internal/test/testenv/simtime"
 	"github.com/weirhq/weir/middleware"
 )
 
-// A service that can do 100 requests a second is offered 300 for half a minute, after
-// a quiet time to learn from. Clients give up after a second.
-func TestShedKeepsTheServiceUseful(t *testing.T) {
-	const capacity, workers = 100, 10
-	const quiet, overload = 30 * time.Second, 30 * time.Second
-	rates := map[priority.Priority]float64{priority.High: 50, priority.Medium: 100, priority.Low: 150}
-	run := func(t *testing.T, shed bool) (served, offered map[priority.Priority]float64) {
-		served, offered = map[priority.Priority]float64{}, map[priority.Priority]float64{}
-		ctx, cancel := context.WithCancel(t.Context())
-		defer cancel()
-		free := make(chan struct{}, workers)
-		var service http.Handler = http.HandlerFunc(func(http.ResponseWriter, *http.Request) {
-			free <- struct{}{}
-			time.Sleep(time.Second * workers / capacity)
-			<-free
-		})
-		if shed {
-			service = middleware.Shed(ctx, func(r *http.Request) priority.Priority { return priority.FromContext(r.Context()) }, service)
-		}
-		var mu sync.Mutex
-		var all sync.WaitGroup
-		began := time.Now()
-		ask := func(p priority.Priority) {
-			asked, w := time.Now(), httptest.NewRecorder()
-			service.ServeHTTP(w, httptest.NewRequestWithContext(p.AddTo(ctx), http.MethodGet, "/", nil))
-			mu.Lock()
-			defer mu.Unlock()
-			if asked.Sub(began) > quiet {
-				offered[p]++
-				if w.Code == http.StatusOK && time.Since(asked) < time.Second {
-					served[p]++
-				}
+// shedCall makes one request, whose priority is in its context.
+type shedCall func(context.Context) (served bool)
+
+func priorityInContext(r *http.Request) priority.Priority { return priority.FromContext(r.Context()) }
+
+func handlerOf(work func()) http.Handler {
+	return http.HandlerFunc(func(http.ResponseWriter, *http.Request) { work() })
+}
+
+func postTo(h http.Handler, header http.Header) shedCall {
+	r := httptest.NewRequestWithContext(context.Background(), http.MethodPost, "/a.B/C", http.NoBody)
+	r.Header = header
+	return func(ctx context.Context) bool {
+		w := httptest.NewRecorder()
+		h.ServeHTTP(w, r.WithContext(ctx))
+		return w.Code == http.StatusOK
+	}
+}
+
+// offerThreeTimes sends 300 requests a second for half a minute to a service that can do 100, after a quiet
+// time to learn from. It returns the fraction of each priority that is served within a second,
+// and the fraction of the capacity that those requests use.
+func offerThreeTimes(ctx context.Context, mount func(work func()) shedCall) (fractions map[priority.Priority]float64, goodput float64) {
+	const (
+		capacity = 100
+		workers  = 10
+		quiet    = 30 * time.Second
+		overload = 30 * time.Second
+	)
+	busy := make(chan struct{}, workers)
+	call := mount(func() {
+		busy <- struct{}{}
+		time.Sleep(time.Second * workers / capacity)
+		<-busy
+	})
+
+	var mu sync.Mutex
+	served := map[priority.Priority]float64{}
+	offered := map[priority.Priority]float64{}
+	began := time.Now()
+	ask := func(p priority.Priority) {
+		asked := time.Now()
+		ok := call(p.AddTo(ctx))
+
+		mu.Lock()
+		defer mu.Unlock()
+		if asked.Sub(began) > quiet {
+			offered[p]++
+			if ok && time.Since(asked) < time.Second {
+				served[p]++
 			}
 		}
-		for p, rate := range rates {
-			all.Go(func() {
-				random := rand.New(rand.NewPCG(uint64(p), 1))
-				for time.Since(began) < quiet+overload {
-					now := rate
-					if time.Since(began) < quiet {
-						now /= 5
-					}
-					time.Sleep(time.Duration(random.ExpFloat64() / now * float64(time.Second)))
-					all.Go(func() { ask(p) })
+	}
+
+	var all sync.WaitGroup
+	for p, rate := range map[priority.Priority]float64{priority.High: 50, priority.Medium: 100, priority.Low: 150} {
+		all.Go(func() {
+			random := rand.New(rand.NewPCG(uint64(p), 1))
+			for time.Since(began) < quiet+overload {
+				now := rate
+				if time.Since(began) < quiet {
+					now /= 5
 				}
+				time.Sleep(time.Duration(random.ExpFloat64() / now * float64(time.Second)))
+				all.Go(func() { ask(p) })
+			}
+		})
+	}
+	all.Wait()
+
+	fractions = map[priority.Priority]float64{}
+	for p := range offered {
+		fractions[p] = served[p] / offered[p]
+		goodput += served[p] / capacity / overload.Seconds()
+	}
+	return fractions, goodput
+}
+
+func TestShedKeepsTheServiceUseful(t *testing.T) {
+	const figures = "served: high %.3f, medium %.3f, low %.3f; %.3f of the capacity"
+
+	for name, mount := range map[string]func(context.Context, func()) shedCall{
+		"HTTP": func(ctx context.Context, work func()) shedCall {
+			return postTo(middleware.Shed(ctx, priorityInContext, handlerOf(work)), http.Header{})
+		},
+		"Connect": func(ctx context.Context, work func()) shedCall {
+			header := http.Header{"Content-Type": {"application/proto"}, "Connect-Protocol-Version": {"1"}}
+			return postTo(middleware.NewShedder(ctx, priorityInContext).HTTP(handlerOf(work)), header)
+		},
+		"gRPC": func(ctx context.Context, work func()) shedCall {
+			shedder := middleware.NewShedder(ctx, priorityInContext)
+			return func(ctx context.Context) bool {
+				_, err := shedder.Unary(ctx, nil, &grpc.UnaryServerInfo{}, func(_ context.Context, m any) (any, error) {
+					work()
+					return m, nil
+				})
+				return err == nil
+			}
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			simtime.Test(t, func(t *testing.T) {
+				served, goodput := offerThreeTimes(t.Context(), func(work func()) shedCall { return mount(t.Context(), work) })
+				t.Logf(figures, served[priority.High], served[priority.Medium], served[priority.Low], goodput)
+
+				assert.GreaterOrEqual(t, goodput, 0.9)
+				assert.GreaterOrEqual(t, served[priority.High], 0.99)
+				assert.InDelta(t, 0.42, served[priority.Medium], 0.03)
+				assert.InDelta(t, 0.04, served[priority.Low], 0.02)
 			})
-		}
-		all.Wait()
-		return served, offered
+		})
 	}
-	goodput := func(served map[priority.Priority]float64) float64 {
-		return (served[priority.High] + served[priority.Medium] + served[priority.Low]) / capacity / overload.Seconds()
-	}
-	simtime.Test(t, func(t *testing.T) {
-		served, offered := run(t, true)
-		t.Logf("served %v of %v, %.3f of the capacity", served, offered, goodput(served))
-		assert.GreaterOrEqual(t, goodput(served), 0.9)
-		assert.GreaterOrEqual(t, served[priority.High], 0.99*offered[priority.High])
-	})
-	simtime.Test(t, func(t *testing.T) {
-		served, offered := run(t, false)
-		t.Logf("without shedding, served %v of %v, %.3f of the capacity", served, offered, goodput(served))
-		assert.Less(t, goodput(served), 0.1)
+
+	t.Run("without shedding", func(t *testing.T) {
+		simtime.Test(t, func(t *testing.T) {
+			served, goodput := offerThreeTimes(t.Context(), func(work func()) shedCall { return postTo(handlerOf(work), http.Header{}) })
+			t.Logf(figures, served[priority.High], served[priority.Medium], served[priority.Low], goodput)
+			assert.Less(t, goodput, 0.1)
+		})
 	})
 }
