@@ -57,7 +57,7 @@ func curl(t *testing.T, args ...string) string {
 	return run(t, exec.CommandContext(t.Context(), "curl", args...))
 }
 
-const flaskRun = "flask run --port 8000"
+const flaskRun = "flask --app flask_app run --port 8000"
 
 func TestInteropFastAPIDependency(t *testing.T) {
 	t.Parallel()
@@ -73,7 +73,7 @@ func TestInteropFastAPIDependency(t *testing.T) {
 func TestInteropGeventPreload(t *testing.T) {
 	t.Parallel()
 	s := python.onSecuredNodes(t, buildWeir(t))
-	app := s.withClient(t, "Flask", "In production").Replace(flaskRun, "gunicorn app:app --preload -k gevent --bind 127.0.0.1:8000")
+	app := s.withClient(t, "Flask", "In production").Replace(flaskRun, "gunicorn flask_app:app --preload -k gevent --bind 127.0.0.1:8000")
 	_, address := s.serve(t, app, s.env...)
 	s.page.Section(t, "Try it").Replace("localhost:8000", address).Run(t)
 }
@@ -91,7 +91,7 @@ func TestInteropRootPaths(t *testing.T) {
 		"uvicorn": {"FastAPI", []string{"--port", "--root-path /api --port"}, []string{"/reports"}},
 		"FastAPI": {"FastAPI", []string{"FastAPI()", `FastAPI(root_path="/api")`}, []string{"/reports", "/api/reports"}},
 		"gunicorn": {
-			"Flask", []string{flaskRun, "gunicorn app:app --env SCRIPT_NAME=/api --bind 127.0.0.1:8000"}, []string{"/api/reports", "/apireports"},
+			"Flask", []string{flaskRun, "gunicorn flask_app:app --env SCRIPT_NAME=/api --bind 127.0.0.1:8000"}, []string{"/api/reports", "/apireports"},
 		},
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -129,7 +129,7 @@ func TestInteropUnixSocket(t *testing.T) {
 	t.Cleanup(func() { _ = os.RemoveAll(dir) })
 	require.NoError(t, os.Chmod(dir, 0o755))
 	for framework, edits := range map[string][]string{
-		"Flask":   {flaskRun, "gunicorn app:app --bind unix:SOCKET", "wsgi_app, client)", `wsgi_app, client, trusted_proxies=["unix"])`},
+		"Flask":   {flaskRun, "gunicorn flask_app:app --bind unix:SOCKET", "wsgi_app, client)", `wsgi_app, client, trusted_proxies=["unix"])`},
 		"FastAPI": {"--port 8000", "--uds SOCKET --no-proxy-headers", "client=client)", `client=client, trusted_proxies=["unix"])`},
 		"Express": {`8000, "127.0.0.1"`, `{ path: "SOCKET", writableAll: true }`, "rateLimit(weir)", `rateLimit(weir, { trustedProxies: ["unix"] })`},
 	} {
@@ -156,8 +156,7 @@ func TestInteropUnixSocket(t *testing.T) {
 
 func TestInteropWebSockets(t *testing.T) {
 	page := typescript.onPlainNode(t, buildWeir(t), typescript.guide(t))
-	code := page.Section(t, "WebSockets").Blocks(t, "js")[0]
-	_, app := typescript.serve(t, page.Section(t, "Express").Replace("app.listen(8000, \"127.0.0.1\");\n", code))
+	_, app := typescript.serve(t, page.Section(t, "WebSockets"))
 	client := fmt.Sprintf(`import { WebSocket } from "ws";
 for (const _ of [1, 2, 3]) {
   const ws = new WebSocket("ws://%s/reports");

@@ -3,6 +3,7 @@
 package clients_test
 
 import (
+	"fmt"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -39,9 +40,15 @@ var (
 
 const token = "0123456789abcdef"
 
+// guide returns the language's guide with each link to a recipe replaced by the recipe's code,
+// which thus becomes the first block of its section.
 func (l language) guide(t *testing.T) guide.Page {
 	t.Helper()
-	return guide.Read(t, "../docs/guides/"+l.name+".md")
+	page := guide.Read(t, "../docs/guides/"+l.name+".md")
+	for _, r := range page.Recipes(t, "../docs/guides") {
+		page = page.Replace(r.Mention, fmt.Sprintf("\nSave this as `%s`, and run `%s`:\n```%s\n%s```\n", r.Name, r.Command, l.fence, r.Code))
+	}
+	return page
 }
 
 // program saves the code of a section and returns its command, both as the section says.

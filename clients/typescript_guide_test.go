@@ -18,6 +18,7 @@ import (
 
 	"github.com/weirhq/weir/internal/test/harness"
 	"github.com/weirhq/weir/internal/test/testenv"
+	"github.com/weirhq/weir/internal/test/testenv/guide"
 )
 
 // floodableGuide returns the TypeScript guide for a new region. The client keeps the guide's
@@ -29,9 +30,8 @@ func floodableGuide(t *testing.T) *secured {
 
 func TestInteropAGuardHoldsUnderAFlood(t *testing.T) {
 	s := floodableGuide(t)
-	guard := "app.use((request, _, next) => { request.user = { id: 'anna' }; next(); });\n" + s.page.Section(t, "Guards and resolvers").Blocks(t, "js")[0]
-	express := s.withClient(t, "Express", "In production")
-	_, app := s.serve(t, express.Replace("app.use(rateLimit(weir));", guard, `"127.0.0.1")`, `"127.0.0.1").keepAliveTimeout = 600_000`), s.env...)
+	guard := s.withClient(t, "Guards and resolvers", "In production")
+	_, app := s.serve(t, guard.Replace(`"127.0.0.1")`, `"127.0.0.1").keepAliveTimeout = 600_000`), s.env...)
 
 	assert.Equal(t, 30, load{path: "/search"}.play(t, openConnections(t, app, 2000, 1)).served)
 }
@@ -49,35 +49,22 @@ func TestInteropNodeJSVersions(t *testing.T) {
 	}
 }
 
-// nodeJSOwnCode is what the guide leaves to the app. The stream stalls until its reader hangs up.
-const nodeJSOwnCode = `
-const findUser = (header) => header === "Bearer anna" && { id: 7n, customerId: "acme" };
-async function* generate(request) {
-  yield* "x".repeat(30);
-  await new Promise((resolve) => request.res.once("close", resolve));
-  yield* "x".repeat(1970);
-}
-`
-
-// serveSignedIn serves a framework's example, with other code in place of its mount.
-func serveSignedIn(t *testing.T, framework, mounts, policies string) (address string) {
+// serveRecipe serves a section's recipe, with a node of its own that has these policies.
+func serveRecipe(t *testing.T, section guide.Page, policies string) (address string) {
 	t.Helper()
 	node := startNodes(t, &harness.Cluster{Binary: buildWeir(t)}, 1, policies)[0]
-	example := typescript.guide(t).Section(t, framework).Blocks(t, "js")[0]
-	mount := regexp.MustCompile(`.*ateLimit\(weir.*`).FindString(example)
-
-	return serveFramework(t, framework, node.Addr, mount, nodeJSOwnCode+mounts)
+	_, address = typescript.serve(t, section.Replace(`"localhost:8081"`, strconv.Quote(node.Addr)+", "+typescript.patient))
+	return address
 }
 
 func TestInteropNodeJSSignedInUsers(t *testing.T) {
 	t.Parallel()
-	section := typescript.guide(t).Section(t, "Signed-in users").Replace("1200/min, burst 300", "5/day")
-	policies := "policies:\n" + section.Blocks(t, "yaml")[0] +
+	policies := guide.Read(t, "../docs/clients.md").Replace("1200/min, burst 300", "5/day").Blocks(t, "yaml")[0] +
 		"  - { id: plan, match: { customer: acme }, key: user, limit: 2/day, onStoreFailure: local }"
 
-	for i, framework := range []string{"Express", "Hono"} {
+	for _, framework := range typescript.frameworks {
 		t.Run(framework, func(t *testing.T) {
-			app := serveSignedIn(t, framework, section.Blocks(t, "js")[i], policies)
+			app := serveRecipe(t, typescript.guide(t).Section(t, "Signed-in users in "+framework), policies)
 			get := func(token string) string {
 				got := curl(t, "-H", "Authorization: Bearer "+token, app+"/reports")
 				return regexp.MustCompile(`;t=\d+`).ReplaceAllString(got, "")
@@ -95,11 +82,11 @@ func TestInteropNodeJSSignedInUsers(t *testing.T) {
 
 func TestInteropNodeJSStreamsSettleAfterAHangUp(t *testing.T) {
 	t.Parallel()
-	page := typescript.guide(t)
 	const general = "app.use(rateLimit(weir, { attributes"
 	const look = `app.get("/left", async (_, response) => response.set((await weir.look({ job: "chat" }, { costs: { tokens: 0 } })).headers).end());`
-	routes := page.Section(t, "Streams").Blocks(t, "js")[0] + look
-	app := serveSignedIn(t, "Express", page.Section(t, "Signed-in users").Replace(general, routes+general).Blocks(t, "js")[0], `policies:
+	const untilHangUp = `new Promise((resolve) => response.once("close", resolve))`
+	section := typescript.guide(t).Section(t, "Streams").Replace(general, look+general, "generate()", "generate(response)", "setTimeout(100)", untilHangUp)
+	app := serveRecipe(t, section, `policies:
   - { id: chat, match: { job: chat }, unit: tokens, algorithm: quota, period: lifetime, limit: 20000, onStoreFailure: local }`)
 
 	for range 10 {

@@ -1,3 +1,3 @@
 // Package examples holds the programs that the guides in docs/guides describe.
-// Each reads WEIR (node URLs, separated by commas), WEIR_TOKEN and LISTEN from the environment.
+// Each Go program reads WEIR (node URLs, separated by commas), WEIR_TOKEN and LISTEN from the environment.
 package examples

@@ -16,6 +16,7 @@ task_lint() {
 	(cd "$typescript" && npm run --silent lint)
 
 	(cd examples/signup && ruff check --no-cache . && ruff format --no-cache --diff .)
+	(cd examples/python && ruff check --no-cache . && ruff format --no-cache --diff .)
 	(cd "$python" && mypy src "$typescript/signup/app.py")
 	(cd "$typescript" && npx tsc --noEmit --checkJs --strict --skipLibCheck --module NodeNext signup/app.mjs signup/static/usage.js)
 }

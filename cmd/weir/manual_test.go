@@ -71,8 +71,9 @@ func TestManual(t *testing.T) {
 		dev.run(t, page, "What a blocked client gets", "Unblock")
 	})
 	t.Run("API", func(t *testing.T) {
-		page := dev.localise(t, guide.Read(t, "../../docs/api.md").Replace("scope: regional,", "scope: regional, borrowWait: 2s,"))
-		dev.run(t, page, "Example policies", "LimiterService", "Management services", "Errors")
+		page := guide.Read(t, "../../docs/api.md") + guide.Read(t, "testdata/api.md")
+		page = dev.localise(t, page.Replace("scope: regional,", "scope: regional, borrowWait: 2s,"))
+		dev.run(t, page, "Example policies", "LimiterService", "Management services", "Errors", "Calls")
 	})
 	t.Run("customer commands", func(t *testing.T) {
 		dev.run(t, dev.localise(t, guide.Read(t, "testdata/customers.md")), "Policies", "Corrections", "Overrides")
@@ -92,7 +93,7 @@ var patientPolicy = []string{"    onStoreFailure:", "    borrowWait: 2s\n    onS
 func runOtherLanguages(t *testing.T, dev *devProcess) {
 	t.Helper()
 	page := dev.localise(t, guide.Read(t, "../../docs/guides/other-languages.md").Replace(patientPolicy...))
-	dev.run(t, page.Replace("--max-time 0.4", "--max-time 20"), "Add a policy", "Check with curl")
+	dev.run(t, page.Replace("--max-time 0.4", "--max-time 20", "Ms: 400", "Ms: 20000"), "Add a policy", "Check with curl")
 }
 
 // inCheckout runs a shell command that must succeed, and returns its output.

@@ -12,10 +12,13 @@ import (
 func TestAPIReferenceNamesEveryPublicMethod(t *testing.T) {
 	page, err := os.ReadFile("../../../docs/api.md")
 	require.NoError(t, err)
+	services, err := os.ReadFile("../../../proto/README.md")
+	require.NoError(t, err)
+
 	for procedure, rule := range rules {
 		public := strings.HasPrefix(procedure, "/weir.") && !rule.members
-		if public && !strings.Contains(string(page), "`"+path.Base(procedure)+"`") {
-			t.Errorf("docs/api.md does not mention %s", procedure)
+		if public && !strings.Contains(string(page)+string(services), "`"+path.Base(procedure)+"`") {
+			t.Errorf("neither docs/api.md nor proto/README.md mentions %s", procedure)
 		}
 	}
 }
