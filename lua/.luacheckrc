@@ -1,10 +1,25 @@
--- For the record scripts, which scripts/lint.sh lists. A script is several files in a row
+-- For the bucket and record scripts, which scripts/lint.sh lists. A script is several files in a row
 -- (see scripts.go), so each file names what it takes from earlier ones, and what it leaves to later ones.
 std = 'lua51'
 read_globals = {'redis', 'KEYS', 'ARGV'}
 
 local offers = {
-  common = {'now', 'discard', 'finite', 'integer'},
+  bucket = {
+    'EPSILON', 'MAX_TTL_MS', 'format_bucket', 'write_bucket', 'extend_ttl', 'refilled', 'refill_bucket', 'read_bucket',
+    'tally', 'bucket_wait',
+  },
+  move = {'move', 'apply_tally'},
+  home = {
+    'PART', 'HOME', 'AWAY', 'STRANDED', 'MINUTE', 'CLAIM_PAUSE', 'IDLE_AFTER',
+    'is_frozen', 'sends_reports', 'full_at', 'may_claim', 'renewal_due', 'count_spending',
+    'set_role', 'become_part', 'end_stay', 'outage_of', 'resolve_away', 'apply_deadlines',
+  },
+  home_value = {'read_copy', 'write_copy'},
+  visit_arguments = {'request', 'STEP', 'reply'},
+  visit_roles = {
+    'own_end_message', 'begin_claim', 'pause_claims', 'begin_tenure', 'become_home', 'end_home', 'freeze', 'hear_end',
+  },
+  common = {'now', 'discard', 'finite', 'integer', 'fraction'},
   life = {'shard_life'},
   home_shortcut = {'follow_shortcut'},
   routine = {
@@ -24,6 +39,19 @@ local offers = {
 }
 
 local follows = {
+  common = {},
+  bucket = {'common'},
+  move = {'bucket'},
+  lend = {'common', 'bucket', 'move'},
+  turn = {'common', 'bucket'},
+  home = {'common', 'bucket'},
+  home_value = {'common', 'bucket', 'home'},
+  home_check = {'common', 'bucket', 'home', 'home_value'},
+  home_shortcut = {},
+  visit_arguments = {'common', 'home', 'home_value'},
+  visit_roles = {'common', 'bucket', 'home', 'visit_arguments'},
+  visit = {'common', 'bucket', 'move', 'home', 'home_value', 'visit_arguments', 'visit_roles'},
+  take_follow = {'home_shortcut'},
   routine = {},
   update_arguments = {},
   record = {'life', 'common'},
@@ -44,4 +72,12 @@ for file, earlier in pairs(follows) do
   for _, name in ipairs(offers[file] or {}) do table.insert(options.ignore, '211/' .. name) end -- unused here
   files[file .. '.lua'] = options
 end
+
+-- Tables that one file declares and later ones fill.
+table.insert(files['common.lua'].ignore, '211/check')
+files['take.lua'] = {read_globals = {'check'}}
+files['bucket.lua'].globals = {'check'}
+files['home_check.lua'].globals = {'check'}
+files['visit_roles.lua'].globals = {'b', 'result'}
+files['visit.lua'].globals = {'b', 'result'}
 files['record_check.lua'].globals = {'check'}

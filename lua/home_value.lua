@@ -1,173 +1,185 @@
--- The stored form of a bucket that can have a home. Follows bucket.lua.
+-- Reads and writes a region's copy of a bucket that can have a home. Follows home.lua.
 --
--- The value is that of bucket.lua, with "- -" for the estimate unless it is a part, then a role and the role's fields. Scripts that know
--- no homes ignore these: to them a home is a part, and an away copy is an empty part, because its time lies in the future.
--- Times are in us, and 0 is never.
---
---   p  a part
---        checked      when the region last had a check of its own
---        busy         1 if that check found the part less than full
---        paused       until when the region makes no claim
---        claim_until  until when its claim stands
---        id, won      its last claim, and the last one that won
---        level        how full the bucket was when its home ended, at the time level_at
---        agreed, at   the claim and the region of the last stay, which has ended
---   h  the home
---        spent        tokens since the last claim won
---        strays       checks of other regions, in hundredths, less one hundredth for each of its own
---        voters       the regions that agreed and still answer
---        ends, life   when the home ends without a renewal, and how long the last claim asked for
---   a  away
---        at           the home, or the region that has claimed to be
---        first        the claim that began this stay, and agreed the latest
---        ends         when the stay ends by itself
---        frozen       the tokens that the part had at the time frozen_at
---        estimate     the total of bucket.lua at the time estimate_at, or at frozen_at in a value of 0.4.0
---        credit_at    read only by 0.4.0
---        spare        a debt if negative, or else the tokens of a stranded copy. It has had its refill until spare_at
+-- The value is that of bucket.lua, then a role and that role's FIELDS, which new_copy describes.
+-- Only a part has the estimate of bucket.lua; other roles have "- -" in its place.
+-- Scripts that know no homes ignore the role. They read a home as a part, and an away copy as an
+-- empty part, because its time lies in the future.
 local FIELDS = {
-  p = {'checked', 'busy', 'paused', 'claim_until', 'id', 'won', 'level', 'level_at', 'agreed', 'at'},
-  h = {'spent', 'strays', 'voters', 'ends', 'life', 'claim_until', 'id', 'won'},
-  a = {'first', 'ends', 'frozen', 'estimate', 'frozen_at', 'credit_at', 'spare', 'spare_at', 'id', 'won', 'level', 'level_at', 'agreed', 'at', 'estimate_at'},
+  [PART] = {
+    'checked_at', 'busy', 'paused_until', 'claim_until',
+    'claim_id', 'won_id', 'level', 'level_at', 'agreed_id', 'home',
+  },
+  [HOME] = {'spent', 'strays', 'voters', 'ends_at', 'tenure', 'claim_until', 'claim_id', 'won_id'},
+  [AWAY] = {
+    'first_id', 'ends_at', 'frozen', 'estimate', 'frozen_at', 'credit_at', 'balance', 'balance_at',
+    'claim_id', 'won_id', 'level', 'level_at', 'agreed_id', 'home', 'estimate_at',
+  },
 }
--- A part that has made no claim and agreed to none stores only the first of its fields.
-local PLAIN_PART_FIELDS = 4
-local MINUTE = 60e6
 
--- Gives a copy a role and that role's numbers, and fills it.
-local function set_role(b, role)
-  b.role, b.stranded, b.tracked = role, false, role == 'p'
-  if role == 'h' then
-    b.capacity, b.refill = b.whole, b.rate
-  else
-    b.capacity, b.refill = b.part_capacity, b.part_refill
+-- Returns a full part, for the arguments from ARGV[at] on. It also has the fields of bucket.lua.
+-- Times are in us, and 0 is never.
+local function new_copy(key, capacity, at)
+  local b = {
+    key = key,
+    changed = false, -- the copy must be written
+
+    -- The arguments; see home.Terms.
+    part_capacity = capacity,
+    part_refill = ARGV[at] + 0,
+    overdraft = ARGV[at + 1], -- 'no', 'stranded' or 'now'
+    regions = ARGV[at + 2] + 0, -- 0 if the bucket sends no reports
+    whole = ARGV[at + 3] + 0,
+    rate = ARGV[at + 4] + 0,
+    voters_now = ARGV[at + 5] + 0,
+    claims = ARGV[at + 6], -- those that the region may make: 'any', 'renewals', or 'none' while it drains
+    outages = ARGV[at + 7],
+
+    -- This region's claims.
+    claim_until = 0, -- when the undecided claim expires; set only while claiming or renewing
+    claim_id = 0, -- the last claim
+    won_id = 0, -- the last claim that won
+    level = 1, -- how full the bucket was when this region's home ended
+    level_at = 0,
+
+    -- A part.
+    checked_at = 0, -- the last check in this region
+    busy = 0, -- 1 if that check found the part less than full
+    paused_until = 0, -- the region makes no claim before this time
+
+    -- A home.
+    spent = 0, -- tokens since the last claim won
+    strays = 0, -- each stray adds STRAY_WEIGHT, and each check at the home subtracts 1
+    voters = 0, -- the number of regions that agreed and still answer
+    tenure = 0,
+    ends_at = 0, -- the end of the tenure, or of an away copy's stay
+
+    -- An away copy. A part keeps home and agreed_id from its last stay, to refuse late claims.
+    home = '-', -- the region that is the home, or has claimed to be
+    first_id = 0, -- the claim that began the stay
+    agreed_id = 0, -- the latest claim of that region
+    frozen = 0, -- the tokens that the part had
+    frozen_at = 0,
+    estimate = 0, -- the total of bucket.lua
+    estimate_at = 0, -- missing in a value of 0.4.0, where frozen_at applies
+    balance = 0, -- a debt if negative, or else the tokens of a stranded copy
+    balance_at = 0,
+    credit_at = 0, -- read only by 0.4.0
+  }
+  set_role(b, PART)
+  return b
+end
+
+-- Returns the copy as it is now, after the refill and the changes of role that time has caused.
+local function read_copy(key, capacity, at)
+  local b = new_copy(key, capacity, at)
+  local value = redis.pcall('GET', key)
+  if not value then return b end
+
+  local words = {}
+  if type(value) == 'string' then
+    local count = 0
+    for word in value:gmatch('%S+') do
+      count = count + 1
+      words[count] = word
+    end
   end
-  b.share = b.refill / b.rate
-  b.left, b.total, b.unreported = b.capacity, b.whole, 0
+
+  local BEFORE_FIELDS = 5
+  local tokens = finite(words[1])
+  local time = finite(words[2])
+  local total = words[3]
+  local unreported = words[4]
+  local role = words[5] or '' -- missing in a value of bucket.lua
+  if not (tokens and time) then
+    discard(key)
+    return b
+  end
+
+  local fields = FIELDS[role]
+  if fields then
+    if role ~= PART then set_role(b, role) end
+    for i = 1, math.min(#words - BEFORE_FIELDS, #fields) do
+      local field = fields[i]
+      local text = words[BEFORE_FIELDS + i]
+      if field == 'home' then
+        b.home = text
+      elseif text == '0' then -- common, and much faster than parsing it
+        b[field] = 0
+      else
+        b[field] = finite(text) or 0
+      end
+    end
+  end
+
+  if role == AWAY then
+    resolve_away(b)
+  else
+    refill_bucket(b, tokens, time, total, unreported)
+    apply_deadlines(b, time)
+  end
+  return b
 end
 
--- Makes a copy a part of the given level, which makes no claim for a while.
-local function start_part(b, level, pause)
-  set_role(b, 'p')
-  level = math.min(1, level)
-  b.left, b.total = level * b.capacity, level * b.whole
-  b.checked, b.busy, b.claim_until, b.paused, b.changed = 0, 0, 0, now + pause, true
+-- Returns when the key may expire, because a full part can stand in for the copy.
+local function expires_at(b)
+  if b.role ~= PART then
+    if b.role == HOME or b.left < 0 then return math.max(b.ends_at, full_at(b)) end
+    return b.ends_at
+  end
+
+  local lowest_level = math.min(0, b.left / (b.capacity > 0 and b.capacity or b.whole), b.total / b.whole)
+  local own_full_at = now + (1 - lowest_level) * b.whole / b.rate
+  -- Other regions may still need the level at which this region's home ended.
+  local level_full_at = b.level_at + (1 - b.level) * b.whole / b.rate
+  -- A pause shows that several regions use the bucket, so the part must remember its last check.
+  local idle_at = b.paused_until > 0 and b.checked_at + IDLE_AFTER or 0
+  return math.max(own_full_at, level_full_at, idle_at, b.paused_until, b.claim_until)
 end
 
--- Whether a copy tells other regions what it spends.
-local function reports(b) return b.role == 'p' and b.regions > 0 end
-
--- start_part for a copy that is away. The level knows nothing of its debt.
-local function end_stay(b, level, pause)
-  local debt = math.max(0, -b.left)
-  start_part(b, level, pause)
-  b.left, b.total, b.unreported = b.left - debt, b.total - debt, reports(b) and debt or 0
-end
-
--- Returns the numbers to store. Every read cuts the tokens to the capacity, so a draining region can keep its
--- estimate as tokens that count only when it resumes. The other parts shrink then, and lose what they held for it.
+-- Returns the numbers that a part or a home stores. A draining region stores its estimate as its
+-- tokens, so that its part is not empty when it resumes and the other parts shrink.
+-- Until then, every read cuts them to its capacity of 0.
 local function stored_numbers(b)
-  local drained = b.claims == 'none' and b.capacity == 0 and b.left >= -1e-6
+  local drained = b.claims == 'none' and b.capacity == 0 and b.left >= -EPSILON
   if not drained then return b end
   return {left = math.max(0, b.total), total = b.total, unreported = b.unreported, whole = b.whole, tracked = b.tracked}
 end
 
-local function write_follow(b)
-  local words, ends = {'0 ' .. integer(b.ends) .. ' - -', b.role}, b.ends
-  if b.role == 'a' then
-    if b.stranded then b.spare_at = now end
-    if b.stranded or b.left < 0 or b.spare < 0 then b.spare = b.left end
-    if b.left < 0 then ends = math.max(ends, now + (b.whole - b.left) / b.rate) end
-    b.estimate, b.estimate_at = b.total, now
+local function write_copy(b)
+  -- A part that has made no claim and agreed to none stores only this many of its fields.
+  local PLAIN_PART_FIELDS = 4
+  local MAX_INTEGER = 1e18
+
+  local role = b.role
+  local bucket
+  if role == PART then
+    bucket = format_bucket(stored_numbers(b))
+  elseif role == HOME then
+    bucket = format_bucket(stored_numbers(b)) .. ' - -'
   else
-    words[1] = format_bucket(stored_numbers(b)) .. (b.tracked and '' or ' - -')
-    if b.role == 'h' then
-      ends = math.max(ends, now + (b.whole - b.left) / b.rate)
-    else
-      -- A part lives until it is full in any case, and until the other regions are, so that they can ask for its level.
-      local lowest = math.min(0, b.left / (b.capacity > 0 and b.capacity or b.whole), b.total / b.whole)
-      ends = math.max(now + (1 - lowest) * b.whole / b.rate, b.level_at + (1 - b.level) * b.whole / b.rate, b.paused, b.claim_until)
-      -- A pause shows that several regions use the bucket, so the part keeps its last check, with which it refuses claims.
-      if b.paused > 0 then ends = math.max(ends, b.checked + MINUTE) end
+    if role == STRANDED then b.balance_at = now end
+    if role == STRANDED or b.left < 0 or b.balance < 0 then b.balance = b.left end
+    b.estimate = b.total
+    b.estimate_at = now
+    bucket = '0 ' .. integer(b.ends_at) .. ' - -'
+    role = AWAY
+  end
+
+  local words = {bucket, role}
+  local before_fields = #words
+  local fields = FIELDS[role]
+  local plain = role == PART and b.claim_id == 0 and b.agreed_id == 0
+  for i = 1, plain and PLAIN_PART_FIELDS or #fields do
+    local value = b[fields[i]]
+    if value == 0 then -- common, and much faster than formatting it
+      value = '0'
+    elseif fields[i] ~= 'home' then
+      local is_integer = value % 1 == 0 and value < MAX_INTEGER and value > -MAX_INTEGER
+      value = (is_integer and '%d' or '%.17g'):format(value)
     end
+    words[before_fields + i] = value
   end
-  local fields = FIELDS[b.role]
-  for i = 1, b.role == 'p' and b.id == 0 and b.agreed == 0 and PLAIN_PART_FIELDS or #fields do
-    local v = b[fields[i]]
-    words[i + 2] = fields[i] == 'at' and v or (v % 1 == 0 and v < 1e18 and v > -1e18 and '%d' or '%.17g'):format(v)
-  end
-  redis.call('PSETEX', b.key, integer(math.min(1e12, math.floor(math.max(0, ends - now) / 1e3) + 1)), table.concat(words, ' '))
-end
 
--- Reads a stored value into b, and returns its tokens, time, total and unreported, or nothing if it is unreadable.
-local function parse_follow(b, value)
-  if type(value) ~= 'string' then return end
-  local words = {}
-  for word in value:gmatch('%S+') do words[#words + 1] = word end
-  local tokens, time, role = finite(words[1]), finite(words[2]), words[5]
-  if not (tokens and time) then return end
-  if FIELDS[role or ''] then
-    set_role(b, role)
-    for i = 1, math.min(#words - 5, #FIELDS[role]) do
-      local field, text = FIELDS[role][i], words[i + 5]
-      b[field] = field == 'at' and text or finite(text) or 0
-    end
-  end
-  return tokens, time, words[3], words[4]
-end
-
--- Returns the us for which a region has been unusable as a home, or nil.
-local function outage_of(b, region)
-  local _, last = b.outages:find(' ' .. region .. '=', 1, true)
-  return last and b.outages:match('^%d+', last + 1) + 0
-end
-
--- An away copy holds no tokens, unless its home cannot be used. It then refills from the start of that outage,
--- and becomes a part after a minute. A flapping link therefore hands out no capacity.
-local function read_away(b)
-  b.left, b.total = math.min(0, b.spare), refilled(b.estimate, math.max(b.estimate_at, b.frozen_at), b.rate, b.whole)
-  if now >= b.ends then return end_stay(b, 1, 0) end
-  local outage = outage_of(b, b.at)
-  if not outage then return end
-  local began = math.max(now - outage, b.frozen_at)
-  if b.spare_at < began then b.spare, b.spare_at = b.left, began end
-  b.stranded, b.left = true, refilled(b.spare, b.spare_at, b.refill, b.capacity)
-  b.changed = b.spare < 0 -- the next read may find the outage over, and could not tell what it has paid
-  if now - began >= MINUTE then
-    -- The estimate stands in for the level that the home cannot tell.
-    -- Other nodes noticed the outage a moment later, and would refuse a claim until their minute is over.
-    local left, total = b.left, b.total
-    end_stay(b, (total - math.min(0, left)) / b.whole, math.max(0, began + MINUTE + 2e6 - now))
-    b.left, b.total = left > 0 and math.max(left, b.left) or b.left, total
-  end
-end
-
--- ARGV from at: refill of the part per us, overdraft (see home.Overdraft), regions (0: it sends no reports), capacity of the whole limit,
--- its refill per us, voters, claims (see home.Claims), outages (see home.Outages)
-local FOLLOW_ARGUMENTS = 8
-local function read_follow(key, capacity, at)
-  local b = {
-    key = key, part_capacity = capacity, part_refill = ARGV[at] + 0, overdraft = ARGV[at + 1], regions = ARGV[at + 2] + 0,
-    whole = ARGV[at + 3] + 0, rate = ARGV[at + 4] + 0, voters_now = ARGV[at + 5] + 0, claims = ARGV[at + 6], outages = ARGV[at + 7],
-    checked = 0, busy = 0, paused = 0, claim_until = 0, id = 0, won = 0, level = 1, level_at = 0, agreed = 0, at = '-',
-    spent = 0, strays = 0, voters = 0, ends = 0, life = 0,
-    first = 0, frozen = 0, estimate = 0, estimate_at = 0, frozen_at = 0, credit_at = 0, spare = 0, spare_at = 0,
-  }
-  set_role(b, 'p')
-  local value = redis.pcall('GET', key)
-  if not value then return b end
-  local tokens, time, total, unreported = parse_follow(b, value)
-  if not tokens then
-    discard(key)
-  elseif b.role == 'a' then
-    read_away(b)
-  else
-    refill_bucket(b, tokens, time, total, unreported)
-    if now < time then -- the clock stepped back: refill continues from now
-      b.checked, b.paused, b.claim_until, b.changed = math.min(b.checked, now), math.min(b.paused, now + MINUTE), 0, true
-    end
-    if b.claim_until <= now then b.claim_until = 0 end
-    if b.role == 'h' and b.ends <= now then start_part(b, b.left / b.whole, 0) end
-  end
-  return b
+  local ttl = math.floor(math.max(0, expires_at(b) - now) / 1e3) + 1
+  redis.call('PSETEX', b.key, integer(math.min(MAX_TTL_MS, ttl)), table.concat(words, ' '))
 end

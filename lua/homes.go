@@ -24,24 +24,29 @@ func (h learnedHomes) Down(ctx context.Context, key string) time.Duration {
 
 // stepNames are the functions in visit.lua.
 var stepNames = map[home.Step]string{
-	home.Neutral: "neutral", home.Spend: "spend", home.Stray: "stray", home.Propose: "propose", home.Reset: "reset",
-	home.Open: "open", home.Decline: "decline", home.Win: "win", home.Lose: "lose",
-	home.Repay: "repay", home.Indebt: "indebt", home.Pay: "pay", home.Admit: "admit",
+	home.Neutral: "neutral",
+	home.Spend:   "spend",
+	home.Stray:   "stray",
+	home.Repay:   "repay",
+	home.Propose: "propose",
+	home.Reset:   "reset",
+	home.Indebt:  "indebt",
+	home.Open:    "open",
+	home.Decline: "decline",
+	home.Lose:    "lose",
+	home.Win:     "win",
+	home.Pay:     "pay",
+	home.Admit:   "admit",
 }
 
 func (h learnedHomes) Visit(ctx context.Context, v *home.Visit) (home.Outcome, error) {
-	l, end := &v.Loan, home.End{}
-	if v.End != nil {
-		end = *v.End
-	}
-	args := appendFollow(append(make([]any, 0, 26), "evalsha", visitSHA, 1, l.Key, l.Capacity), l.Refill, v.Tracking, &v.Terms)
-	args = append(args, l.Want, l.Part, l.Keep, string(v.Tally.Kind), v.Tally.Amount, home.Word(v.From), end.UpTo, end.Won, end.Level, stepNames[v.Step])
-	c := redisclient.NewCall(ctx, l.Key, append(args, stepArguments(v)...)...)
+	c := redisclient.NewCall(ctx, v.Loan.Key, visitCommand(v)...)
 	// Other regions stay frozen until the outcome of a claim is known.
 	c.Patient = v.Step == home.Win || v.Step == home.Lose || v.Step == home.Reset
 	if err := h.store.client.Do(ctx, c); err != nil {
 		return home.Outcome{}, err
 	}
+
 	n := numbersOf(c.Reply())
 	o := n.outcome(v.Tracking)
 	if !n.complete() {
@@ -50,30 +55,63 @@ func (h learnedHomes) Visit(ctx context.Context, v *home.Visit) (home.Outcome, e
 	return o, nil
 }
 
-func stepArguments(v *home.Visit) []any {
+// visitCommand returns the call of visit.lua, in the order of visit_arguments.lua.
+func visitCommand(v *home.Visit) []any {
+	const usualLength = 27 // enough for every step but Admit
+
+	args := append(make([]any, 0, usualLength), "evalsha", visitSHA, 1, v.Loan.Key, v.Loan.Capacity)
+	args = appendFollow(args, v.Loan.Refill, v.Tracking, &v.Terms)
+
+	args = append(args, v.Loan.Want, v.Loan.Part, v.Loan.Keep)
+	args = append(args, string(v.Tally.Kind), v.Tally.Amount)
+
+	var end home.End // the script reads an UpTo of 0 as no message
+	if v.End != nil {
+		end = *v.End
+	}
+	args = append(args, home.Word(v.From), end.UpTo, end.Won, end.Level)
+	return appendStep(args, v)
+}
+
+// appendStep appends the name of a function in visit.lua, and the arguments that it reads.
+func appendStep(args []any, v *home.Visit) []any {
+	args = append(args, stepNames[v.Step])
+
 	switch v.Step {
 	case home.Stray, home.Repay:
-		return []any{v.Strays}
-	case home.Propose, home.Win, home.Lose:
-		return []any{v.Claim.ID, v.Claim.Life.Microseconds(), v.Frozen, v.ByEstimate}
-	case home.Open:
-		return []any{v.ClaimFor.Microseconds(), v.ByEstimate}
+		return append(args, v.Strays)
+	case home.Propose:
+		return append(args, v.Claim.ID, v.Claim.Tenure.Microseconds())
 	case home.Indebt:
-		return []any{v.Debt}
+		return append(args, v.Debt)
+	case home.Open:
+		return append(args, v.ClaimFor.Microseconds(), v.ByEstimate)
+	case home.Lose:
+		return append(args, v.Claim.ID)
+	case home.Win:
+		return append(args, v.Claim.ID, v.Claim.Tenure.Microseconds(), v.Frozen, v.ByEstimate)
 	case home.Admit:
-		costs := make([]any, len(v.Costs))
-		for i, cost := range v.Costs {
-			costs[i] = cost
+		for _, cost := range v.Costs {
+			args = append(args, cost)
 		}
-		return costs
+		return args
 	default:
-		return nil
+		return args
 	}
 }
 
-// appendFollow appends the arguments of read_follow. refill is that of the part.
-func appendFollow(args []any, refill float64, tracking quota.Tracking, t *home.Terms) []any {
-	return append(args, refill/1e6, overdraftArguments[t.Overdraft], tracking.Regions, t.Capacity, t.Refill/1e6, t.Voters, claimsArguments[t.Claims], string(t.Outages))
+// appendFollow appends the arguments of new_copy in home_value.lua, which counts refill per µs.
+func appendFollow(args []any, partRefill float64, tracking quota.Tracking, t *home.Terms) []any {
+	return append(args,
+		partRefill/1e6,
+		overdraftArguments[t.Overdraft],
+		tracking.Regions,
+		t.Capacity,
+		t.Refill/1e6,
+		t.Voters,
+		claimsArguments[t.Claims],
+		string(t.Outages),
+	)
 }
 
 var overdraftArguments = [...]any{home.NoOverdraft: "no", home.OverdraftIfStranded: "stranded", home.OverdraftNow: "now"}
@@ -83,17 +121,32 @@ var claimsArguments = map[home.Claims]any{
 	home.AnyClaims: string(home.AnyClaims), home.Renewals: string(home.Renewals), home.NoClaims: string(home.NoClaims),
 }
 
-// outcome reads the reply of visit.lua.
+// outcome reads the reply of visit.lua, in the order of visit_arguments.lua.
 func (n *numbers) outcome(tracking quota.Tracking) (o home.Outcome) {
-	o.Balance = quota.Balance{Moved: n.fraction(), Left: n.fraction(), Estimate: n.anyEstimate()}
-	o.State = n.state(n.text(), n.text())
-	o.Total, o.Estimate = o.Estimate.Total, reportedEstimate(o.Estimate, tracking, o.Role)
-	if end := (home.End{UpTo: n.integer(), Won: n.integer(), Level: n.fraction()}); end.UpTo != 0 {
+	o.Moved = n.fraction()
+	o.Left = n.fraction()
+	estimate := n.anyEstimate()
+
+	role := n.text()
+	homeRegion := n.text()
+	o.State = n.state(role, homeRegion)
+
+	end := home.End{UpTo: n.integer(), Won: n.integer(), Level: n.fraction()}
+	if end.UpTo != 0 {
 		o.End = &end
 	}
-	o.Agreed, o.Frozen, o.Event = n.integer() == 1, n.fraction(), home.Event(n.text())
-	o.Claim = home.Claim{ID: n.integer(), Life: time.Duration(n.integer()) * time.Microsecond}
-	o.Admitted, o.Ended = int(n.integer()), slices.Contains(home.Ends, o.Event)
+
+	o.Agreed = n.integer() == 1
+	o.Frozen = n.fraction()
+
+	o.Event = home.Event(n.text())
+	o.Claim.ID = n.integer()
+	o.Claim.Tenure = time.Duration(n.integer()) * time.Microsecond
+	o.Admitted = int(n.integer())
+
+	o.Total = estimate.Total
+	o.Estimate = reportedEstimate(estimate, tracking, o.Role)
+	o.Ended = slices.Contains(home.Ends, o.Event)
 	return o
 }
 
@@ -109,9 +162,11 @@ func reportedEstimate(e quota.Estimate, tracking quota.Tracking, role home.Role)
 func (n *numbers) checked(c *home.Check) {
 	role, rest, _ := strings.Cut(n.text(), " ")
 	due, at, _ := strings.Cut(rest, " ")
-	c.State, c.Due = n.state(role, at), due == "1"
+	c.State = n.state(role, at)
+	c.Due = due == "1"
 }
 
+// roles has the letters of home.lua.
 var roles = map[string]home.Role{"p": home.Part, "h": home.Home, "a": home.Away, "s": home.Stranded}
 
 func (n *numbers) state(letter, at string) home.State {

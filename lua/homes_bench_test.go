@@ -37,7 +37,7 @@ func BenchmarkHomeMemory(b *testing.B) {
 		for i := range keys {
 			o, err := homes.Visit(b.Context(), &home.Visit{
 				Terms:   home.Terms{Capacity: 100, Refill: 1, Claims: home.AnyClaims},
-				Message: home.Message{From: "eu-west", Step: home.Propose, Claim: home.Claim{ID: time.Now().UnixMicro(), Life: time.Hour}},
+				Message: home.Message{From: "eu-west", Step: home.Propose, Claim: home.Claim{ID: time.Now().UnixMicro(), Tenure: time.Hour}},
 				Loan:    quota.Loan{Key: fmt.Sprintf("rl:{%016x}:api-free", i), Capacity: 100. / 3, Refill: 1. / 3},
 			})
 			require.NoError(b, err)

@@ -16,7 +16,7 @@ import (
 const (
 	// maxTakeOne is the largest capacity whose billionths are exact in take_one.lua and take_tracked.lua.
 	maxTakeOne = 1e6
-	// maxTTLMillis bounds the lifetime of a bucket that never refills.
+	// maxTTLMillis bounds the TTL of a bucket that never refills.
 	maxTTLMillis = 1e12
 )
 
@@ -57,7 +57,8 @@ func (c homeChecks) blank() homeChecks {
 }
 
 func (s *Store) take(ctx context.Context, groups [][]quota.Entry, checks homeChecks) ([][]quota.Result, error) {
-	calls, args := make([]*redisclient.Call, len(groups)), make([]any, 0, 8*len(groups)+8*len(checks))
+	calls := make([]*redisclient.Call, len(groups))
+	args := make([]any, 0, 8*len(groups)+8*len(checks))
 	var own homeChecks
 	rest := checks
 	for i, entries := range groups {
@@ -69,14 +70,17 @@ func (s *Store) take(ctx context.Context, groups [][]quota.Entry, checks homeChe
 		calls[i].Divisible = len(entries) > 1 && entries[0].MaxWait == 0 && take.IsDivisible(ctx)
 	}
 	_ = s.client.Do(ctx, calls...) // each call has its own error
-	all, results := make([][]quota.Result, len(groups)), make([]quota.Result, 0, len(groups))
+
+	all := make([][]quota.Result, len(groups))
+	results := make([]quota.Result, 0, len(groups))
 	var failures quota.GroupErrors
 	for i, c := range calls {
 		own, checks = checks.cut(len(groups[i]))
 		err := c.Err()
 		if err == nil {
 			if more, ok := appendResults(results, c.Reply(), groups[i], own); ok {
-				all[i], results = more[len(results):], more
+				all[i] = more[len(results):]
+				results = more
 				continue
 			}
 			err = s.malformed(ctx, c)
@@ -205,7 +209,7 @@ func appendFollowing(args []any, e *quota.Entry, c *home.Check) []any {
 	return appendFollow(append(args, "follow", argument(e.Capacity), argument(e.Cost)), e.Refill, e.Tracking, &c.Terms)
 }
 
-// refillMillis is the lifetime of a bucket without debt.
+// refillMillis is the TTL of a bucket without debt.
 func refillMillis(e *quota.Entry) int64 { return millisToFill(e.Capacity, e.Refill) }
 
 func millisToFill(capacity, refill float64) int64 {
@@ -223,7 +227,8 @@ func takeScript(entries []quota.Entry, checks homeChecks) any {
 		}
 		return takeAnySHA
 	}
-	buckets, quotas := 0, 0
+
+	var buckets, quotas int
 	for i := range entries {
 		if entries[i].Quota != nil || entries[i].Note != "" {
 			quotas++

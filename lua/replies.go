@@ -25,17 +25,21 @@ func (s *Store) malformed(ctx context.Context, c *redisclient.Call) error {
 // appendResults decodes the reply for one group, and reports whether it was well formed.
 func appendResults(results []quota.Result, reply any, entries []quota.Entry, checks homeChecks) ([]quota.Result, bool) {
 	switch short := reply.(type) {
-	case int64:
+	case int64: // take_one.lua or a home has admitted the check
 		if c := checks.of(0); c != nil {
-			c.State, c.Due = home.State{Role: home.Home}, false
+			c.State = home.State{Role: home.Home}
+			c.Due = false
 		}
 		return append(results, quota.Result{OK: true, Left: float64(short) / 1e9}), oneBucket(entries)
-	case string:
+	case string: // the stored value of a part that has admitted it
 		bucket, _, isPart := strings.Cut(short, " p ")
 		r, ok := trackedResult(bucket)
 		if c := checks.of(0); c != nil {
-			c.State, c.Due, c.Total = home.State{Role: home.Part}, false, r.Estimate.Total
-			r.Estimate, ok = reportedEstimate(r.Estimate, entries[0].Tracking, home.Part), ok && isPart
+			c.State = home.State{Role: home.Part}
+			c.Due = false
+			c.Total = r.Estimate.Total
+			r.Estimate = reportedEstimate(r.Estimate, entries[0].Tracking, home.Part)
+			ok = ok && isPart
 		}
 		return append(results, r), ok && oneBucket(entries)
 	}
@@ -106,7 +110,15 @@ func (n *numbers) result(r *quota.Result, e *quota.Entry, c *home.Check) {
 
 // trackedResult decodes the reply of take_tracked.lua.
 func trackedResult(reply string) (quota.Result, bool) {
-	var fields [5]float64 // left, time, total, unreported, and the report if one is due
+	const (
+		left = iota
+		_    // the time
+		total
+		unreported
+		report // only if one is due
+	)
+
+	var fields [report + 1]float64
 	count := 0
 	for text := range strings.SplitSeq(reply, " ") {
 		v, err := strconv.ParseFloat(text, 64)
@@ -116,8 +128,9 @@ func trackedResult(reply string) (quota.Result, bool) {
 		fields[count] = v
 		count++
 	}
-	estimate := quota.Estimate{Known: true, Total: fields[2], Unreported: fields[3], Report: fields[4]}
-	return quota.Result{OK: true, Left: fields[0], Estimate: estimate}, count >= len(fields)-1
+
+	estimate := quota.Estimate{Known: true, Total: fields[total], Unreported: fields[unreported], Report: fields[report]}
+	return quota.Result{OK: true, Left: fields[left], Estimate: estimate}, count > unreported
 }
 
 // numbers reads a script's array in order. The values count only if complete returns true afterwards.

@@ -19,6 +19,12 @@ var (
 	homeValueLua string
 	//go:embed home.lua
 	homeLua string
+	//go:embed home_check.lua
+	homeCheckLua string
+	//go:embed visit_arguments.lua
+	visitArgumentsLua string
+	//go:embed visit_roles.lua
+	visitRolesLua string
 	//go:embed home_shortcut.lua
 	homeShortcutLua string
 	//go:embed set.lua
@@ -75,10 +81,10 @@ var (
 	takeSHA         = register(lifeLua + routineLua + commonLua + bucketLua + setLua + recordLua + recordClaimLua + recordCheckLua + takeLua)
 	takeBucketsSHA  = register(commonLua + bucketLua + takeLua)
 	takeQuotasSHA   = register(lifeLua + routineLua + commonLua + recordLua + recordClaimLua + recordCheckLua + takeLua)
-	takeFollowSHA   = register(homeShortcutLua + takeFollowLua + commonLua + bucketLua + homeValueLua + homeLua + takeLua)
-	takeRoutineSHA  = register(lifeLua + routineLua + homeShortcutLua + takeRoutineLua + commonLua + bucketLua + homeValueLua + homeLua + recordLua + recordClaimLua + recordCheckLua + takeLua)
-	takeAnySHA      = register(lifeLua + routineLua + commonLua + bucketLua + homeValueLua + homeLua + setLua + recordLua + recordClaimLua + recordCheckLua + takeLua)
-	visitSHA        = register(commonLua + bucketLua + moveLua + homeValueLua + homeLua + visitLua)
+	takeFollowSHA   = register(homeShortcutLua + takeFollowLua + commonLua + bucketLua + homeLua + homeValueLua + homeCheckLua + takeLua)
+	takeRoutineSHA  = register(lifeLua + routineLua + homeShortcutLua + takeRoutineLua + commonLua + bucketLua + homeLua + homeValueLua + homeCheckLua + recordLua + recordClaimLua + recordCheckLua + takeLua)
+	takeAnySHA      = register(lifeLua + routineLua + commonLua + bucketLua + homeLua + homeValueLua + homeCheckLua + setLua + recordLua + recordClaimLua + recordCheckLua + takeLua)
+	visitSHA        = register(commonLua + bucketLua + moveLua + homeLua + homeValueLua + visitArgumentsLua + visitRolesLua + visitLua)
 	turnSHA         = register(commonLua + bucketLua + turnLua)
 	lendSHA         = register(commonLua + bucketLua + moveLua + lendLua)
 	freeSHA         = register(commonLua + setLua + freeLua)

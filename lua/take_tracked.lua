@@ -5,24 +5,44 @@
 -- KEYS, ARGV  as for take.lua, followed by the time to refill completely in ms
 -- Returns the stored value, followed by the report if one is due
 do
-  local key, call, args = KEYS[1], redis.call, ARGV
+  local EPSILON = 1e3
+  local REPORT_DIVISOR = 10
+  local MIN_REPORT_DIVISOR = 100
+
+  local call = redis.call
+  local args = ARGV
+  local key = KEYS[1]
+  local capacity = args[2] * 1e9
+  local cost = args[3] * 1e9
+  local refill = args[4]
+  local share = args[5] + 0
+  local regions = args[6]
+  local ttl = args[7]
+  local whole = capacity / share
+
   local clock = call('TIME')
   local now = clock[1] * 1e6 + clock[2]
-  local capacity, cost, share = args[2] * 1e9, args[3] * 1e9, args[5] + 0
-  local whole = capacity / share
-  local left, total, unreported, time = capacity, whole, 0, nil
 
+  local left = capacity
+  local total = whole
+  local unreported = 0
   local value = redis.pcall('GET', key)
   local readable = not value
   if type(value) == 'string' then
+    local time
     left, time, total, unreported = value:match('^(%d+)%.0e%-9 (%d+) (%d+)%.0e%-9 (%d+)%.0e%-9$')
     local elapsed = time and now - time
     readable = elapsed and elapsed >= 0
+
     if readable then
-      local refilled = elapsed * args[4] * 1e9
-      left, total, unreported = left + refilled, total + refilled / share, unreported + 0
+      local refilled = elapsed * refill * 1e9
+      left = left + refilled
+      total = total + refilled / share
       if left > capacity then left = capacity end
       if total > whole then total = whole end
+
+      -- Spending that has refilled needs no report.
+      unreported = unreported + 0
       local spent = capacity - left
       if whole - total > spent then spent = whole - total end
       if unreported > spent then unreported = spent end
@@ -30,12 +50,16 @@ do
   end
 
   if readable and cost <= left and cost <= total then
-    left, total, unreported = left - cost, total - cost, unreported + cost
-    local in_all_regions = (unreported + 1e3) * args[6]
-    local due = in_all_regions >= total / 10 and in_all_regions >= whole / 100
+    left = left - cost
+    total = total - cost
+    unreported = unreported + cost
+
+    local in_all_regions = (unreported + EPSILON) * regions
+    local due = in_all_regions >= total / REPORT_DIVISOR and in_all_regions >= whole / MIN_REPORT_DIVISOR
+
     -- %d truncates, so adding a half rounds.
     value = ('%d.0e-9 %d %d.0e-9 %d.0e-9'):format(left + 0.5, now, total + 0.5, due and 0 or unreported + 0.5)
-    call('PSETEX', key, args[7], value)
+    call('PSETEX', key, ttl, value)
     return due and ('%s %d.0e-9'):format(value, unreported + 0.5) or value
   end
 end

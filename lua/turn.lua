@@ -5,13 +5,23 @@
 -- ARGV  for each its capacity, cost, refill per us, and the longest wait in us
 -- Returns six per key, as take.lua does: what is left, the us until the cost fits if that is
 -- too long (otherwise 0; -1: never), 0, 0, 0, and the us until the turn if it was taken
-local buckets, turn, fits = {}, 0, true
+local ARGUMENTS_PER_KEY = 4
+local UNTRACKED = 0
+
+local buckets = {}
+local turn = 0
+local fits = true
 for i, key in ipairs(KEYS) do
-  local at = 4 * i - 3
-  local b = read_bucket(key, ARGV[at] + 0, ARGV[at + 2] + 0, 0)
-  b.cost = ARGV[at + 1] + 0
-  b.wait = bucket_wait(b, b.cost)
-  if b.wait >= 0 and b.wait <= ARGV[at + 3] + 0 then
+  local before = ARGUMENTS_PER_KEY * (i - 1)
+  local capacity = ARGV[before + 1] + 0
+  local cost = ARGV[before + 2] + 0
+  local refill = ARGV[before + 3] + 0
+  local max_wait = ARGV[before + 4] + 0
+
+  local b = read_bucket(key, capacity, refill, UNTRACKED)
+  b.cost = cost
+  b.wait = bucket_wait(b, cost)
+  if b.wait >= 0 and b.wait <= max_wait then
     turn = math.max(turn, b.wait)
     b.wait = 0
   else
@@ -23,12 +33,14 @@ end
 local result = {}
 for _, b in ipairs(buckets) do
   if fits and b.cost > 0 then
-    -- A bucket that is full before the turn refills no further until then. The turn was rounded up by under 1 us.
+    -- A bucket that is full before the turn refills no further until then.
+    -- The turn was rounded up by under 1 us.
     b.left = math.min(b.left, b.capacity - math.max(0, turn - 1) * b.refill) - b.cost
     write_bucket(b)
   else
-    keep_bucket(b)
+    extend_ttl(b)
   end
+
   for _, n in ipairs({fraction(b.left), b.wait, 0, 0, 0, fits and turn or 0}) do result[#result + 1] = n end
 end
 return result

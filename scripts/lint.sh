@@ -13,7 +13,7 @@ if [ -n "$unformatted" ]; then
 fi
 . scripts/need.sh
 need luacheck lua-check
-(cd lua && luacheck --quiet record*.lua routine.lua take_routine.lua update*.lua)
+(cd lua && luacheck --quiet {bucket,common,lend,move,routine,turn}.lua {home,record,take,update,visit}*.lua)
 scripts/conditions.sh
 GOGC=400 go vet -tags compat,quotas,customers,homes,networks,lockouts,leases,interop ./...
 go -C deploy/helm vet -tags interop ./...

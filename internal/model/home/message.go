@@ -1,5 +1,5 @@
 // Package home holds the terms in which nodes and Redis move a token bucket to the region that uses it.
-// lua/home.lua has the rules, and docs/design/buckets.md explains them.
+// docs/design/buckets.md explains the rules, which the scripts of package lua apply.
 package home
 
 import "time"
@@ -67,11 +67,11 @@ const (
 type Claim struct {
 	// ID grows with each claim of a region to a bucket. It is a time of Redis in µs.
 	ID int64
-	// Life is how long the home lasts without a renewal.
-	Life time.Duration
+	// Tenure is how long the home lasts without a renewal.
+	Tenure time.Duration
 }
 
-// End says that a region is not the home, and that no claim of it stands.
+// End is the end message. It says that a region is not the home, and that no claim of it stands.
 type End struct {
 	// UpTo is the id up to which its claims have ended, and Won that of the last one that won, or 0.
 	UpTo, Won int64

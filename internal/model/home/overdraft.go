@@ -17,7 +17,7 @@ func (o Overdraft) Applies(r Role) bool {
 	return (o == OverdraftNow && r != Home) || (o == OverdraftIfStranded && r == Stranded)
 }
 
-// Floor is the level down to which a copy overdraws, as in lua/home.lua. share is the region's.
+// Floor is the level down to which a copy overdraws, as in lua/home_check.lua. share is the region's.
 func Floor(r Role, share, capacity float64) float64 {
 	if r == Part {
 		return (share - 1) * capacity

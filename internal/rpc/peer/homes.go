@@ -19,7 +19,7 @@ type visitLane = lane[*internalv1.Visit, *internalv1.VisitResult]
 // Visit is Transfer for a bucket that can have a learned home.
 func (p *Client) Visit(ctx context.Context, region string, t regional.Transfer, m home.Message) (regional.Level, home.Reply, error) {
 	r, err := p.visitLane(region).call(ctx, &internalv1.Visit{
-		Transfer: toTransfer(t), Step: internalv1.Step(m.Step), End: toEnd(m.End), ClaimId: m.Claim.ID, LifeMs: m.Claim.Life.Milliseconds(),
+		Transfer: toTransfer(t), Step: internalv1.Step(m.Step), End: toEnd(m.End), ClaimId: m.Claim.ID, LifeMs: m.Claim.Tenure.Milliseconds(),
 		Strays: int64(m.Strays), StoreDownMs: m.StoreDown.Milliseconds(),
 	})
 	if err = cmp.Or(err, validVisitResult(r)); err != nil {
@@ -72,7 +72,7 @@ func (p Server) visit(ctx context.Context, from string, v *internalv1.Visit, res
 		return err
 	}
 	level, reply, err := p.Limiter.Calls.Visit(ctx, fromTransfer(v.GetTransfer()), home.Message{
-		From: from, Step: home.Step(v.GetStep()), End: fromEnd(v.GetEnd()), Claim: home.Claim{ID: v.GetClaimId(), Life: millis(v.GetLifeMs())},
+		From: from, Step: home.Step(v.GetStep()), End: fromEnd(v.GetEnd()), Claim: home.Claim{ID: v.GetClaimId(), Tenure: millis(v.GetLifeMs())},
 		Strays: int(v.GetStrays()), StoreDown: millis(v.GetStoreDownMs()),
 	})
 	result.StoreDownMs = reply.StoreDown.Milliseconds()
