@@ -55,7 +55,10 @@ func (m *Store) Take(_ context.Context, groups ...[]quota.Entry) ([][]quota.Resu
 			all[g] = m.takeTurnLocked(entries, now)
 			continue
 		}
-		results, needs, fits := make([]quota.Result, len(entries)), make([]float64, len(entries)), true
+
+		results := make([]quota.Result, len(entries))
+		needs := make([]float64, len(entries))
+		fits := true
 		for i, e := range entries {
 			if e.Quota != nil {
 				results[i] = m.checkQuotaLocked(e)
@@ -64,6 +67,7 @@ func (m *Store) Take(_ context.Context, groups ...[]quota.Entry) ([][]quota.Resu
 			}
 			fits = fits && results[i].OK
 		}
+
 		for i, e := range entries {
 			switch {
 			case (!fits || e.Cost <= 0) && e.Quota != nil:

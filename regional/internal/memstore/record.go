@@ -11,6 +11,13 @@ import (
 // Without it, a bucket that refills in less than their delay would be in debt although its subject keeps to the limit.
 const lateRefill = 250 * time.Millisecond
 
+// All regions together may leave 1/10 of a bucket's estimate unreported, and at least 1/100 of its
+// capacity. tally in lua/bucket.lua must agree.
+const (
+	reportDivisor    = 10
+	minReportDivisor = 100
+)
+
 // record is a bucket or a set.
 type record struct {
 	tokens   float64        // in the bucket
@@ -25,8 +32,11 @@ type record struct {
 
 // look says whether an entry fits, and what it needs: a member that is there is renewed for free.
 func (r *record) look(e quota.Entry, now time.Duration) (result quota.Result, need float64) {
-	need, result.Left, result.Note = e.Cost, r.level(e.Capacity, e.Refill, now), r.note
+	need = e.Cost
+	result.Left = r.tokensAt(e.Capacity, e.Refill, now)
+	result.Note = r.note
 	result.Estimate = r.estimateAt(e, now)
+
 	var live []member
 	if e.Window > 0 {
 		r.set.dropEnded(e.Window, now-e.LockFor)
@@ -36,8 +46,9 @@ func (r *record) look(e quota.Entry, now time.Duration) (result quota.Result, ne
 		}
 		result.Left = e.Capacity - float64(len(live))
 	} else {
-		r.keep(e, result.Left, result.Estimate, now)
+		r.extendTTL(e, result.Left, result.Estimate, now)
 	}
+
 	short := need - result.Left
 	switch {
 	case need <= 0 || short <= Epsilon:
@@ -48,6 +59,7 @@ func (r *record) look(e quota.Entry, now time.Duration) (result quota.Result, ne
 	default:
 		result.Wait = RefillTime(short/e.Refill) % forever
 	}
+
 	if locked := r.set.lockLeft(e, now); locked > 0 {
 		r.expires = max(r.expires, now+locked) // LockFor may have grown since the last charge
 		result.Left = min(result.Left, 0)
@@ -71,21 +83,26 @@ func (r *record) liveMembers(window, now time.Duration) []member {
 	return live
 }
 
-// lend moves the tokens of a loan.
+// lend moves the tokens of a loan, as lend.lua does.
 func (r *record) lend(l quota.Loan, tracking quota.Tracking, tally quota.Tally, now time.Duration) quota.Balance {
-	left := r.level(l.Capacity, l.Refill, now)
-	out := max(0, min(left-l.Keep, max(l.Want, l.Part*left)))
-	if l.Want < 0 && l.NotIntoDebt && left < -Epsilon {
-		out = 0
-	} else if l.Want < 0 {
+	left := r.tokensAt(l.Capacity, l.Refill, now)
+
+	var out float64
+	switch {
+	case l.Want < 0 && l.NotIntoDebt && left < -Epsilon: // the deposit is refused
+	case l.Want < 0:
 		out = max(l.Want, left-l.Capacity)
+	default:
+		out = max(0, min(left-l.Keep, max(l.Want, l.Part*left)))
 	}
+
 	e := quota.Entry{Capacity: l.Capacity, Refill: l.Refill, Tracking: tracking}
 	estimate := applyTally(r.estimateAt(e, now), e, tally)
+
 	if out != 0 || tally != (quota.Tally{}) {
-		r.fill(e, left-out, estimate, now)
+		r.write(e, left-out, estimate, now)
 	} else {
-		r.keep(e, left, estimate, now)
+		r.extendTTL(e, left, estimate, now)
 	}
 	return quota.Balance{Moved: math.Abs(out), Left: left - out, Estimate: estimate}
 }
@@ -99,13 +116,15 @@ func (r *record) chargeLate(e quota.Entry, ago, now time.Duration) {
 		r.used = (float64(live) + e.Cost) / e.Capacity
 		return
 	}
+
 	paid := min(e.Cost, r.wastedAt(e, now))
-	r.fill(e, r.level(e.Capacity, e.Refill, now)-(e.Cost-paid), quota.Estimate{}, now)
+	r.write(e, r.tokensAt(e.Capacity, e.Refill, now)-(e.Cost-paid), quota.Estimate{}, now)
 	r.wasted -= paid
 }
 
-// keep extends the life of a bucket that was written for a faster refill or a smaller capacity.
-func (r *record) keep(e quota.Entry, tokens float64, estimate quota.Estimate, now time.Duration) {
+// extendTTL keeps an unchanged bucket from expiring before it is full. Its expiry may have been set
+// for a faster refill or a smaller capacity.
+func (r *record) extendTTL(e quota.Entry, tokens float64, estimate quota.Estimate, now time.Duration) {
 	if estimate.Known {
 		tokens = min(tokens, estimate.Total*e.Tracking.Share)
 	}
@@ -114,11 +133,11 @@ func (r *record) keep(e quota.Entry, tokens float64, estimate quota.Estimate, no
 	}
 }
 
-// take charges an entry that fits. result.Left is the level after the charge.
+// take charges an entry that fits. result.Left is what remains after the charge.
 func (r *record) take(e quota.Entry, result *quota.Result, now time.Duration) {
 	if e.Window == 0 {
 		result.Estimate = applyTally(result.Estimate, e, quota.Tally{Kind: quota.SpentHere, Amount: e.Cost})
-		r.fill(e, result.Left, result.Estimate, now)
+		r.write(e, result.Left, result.Estimate, now)
 		r.note = e.Note
 		return
 	}
@@ -140,8 +159,8 @@ func (r *record) refilled(refill float64, now time.Duration) float64 {
 	return (now - r.at).Seconds() * refill
 }
 
-// level is what is in the bucket now.
-func (r *record) level(capacity, refill float64, now time.Duration) float64 {
+// tokensAt returns the stored tokens plus the refill since, up to the capacity.
+func (r *record) tokensAt(capacity, refill float64, now time.Duration) float64 {
 	return min(capacity, r.tokens+r.refilled(refill, now))
 }
 
@@ -151,12 +170,16 @@ func (r *record) wastedAt(e quota.Entry, now time.Duration) float64 {
 	return min(r.wasted+overflow, e.Refill*lateRefill.Seconds())
 }
 
-// fill sets the level, until the bucket is full whatever happens.
-func (r *record) fill(e quota.Entry, tokens float64, estimate quota.Estimate, now time.Duration) {
+// write stores a bucket for as long as it takes to refill from empty, or from its debt.
+func (r *record) write(e quota.Entry, tokens float64, estimate quota.Estimate, now time.Duration) {
 	lowest := min(0, tokens, estimate.Total*e.Tracking.Share)
 	r.wasted = r.wastedAt(e, now)
 	r.used = 1 - tokens/e.Capacity
-	r.tokens, r.estimate, r.at, r.expires = tokens, estimate, now, now+RefillTime((e.Capacity-lowest)/e.Refill)
+
+	r.tokens = tokens
+	r.estimate = estimate
+	r.at = now
+	r.expires = now + RefillTime((e.Capacity-lowest)/e.Refill)
 }
 
 // estimateAt returns the estimate of a tracked bucket, refilled until now.
@@ -164,11 +187,15 @@ func (r *record) estimateAt(e quota.Entry, now time.Duration) quota.Estimate {
 	if !e.Tracking.Enabled() {
 		return quota.Estimate{}
 	}
-	whole, deficit := e.Capacity/e.Tracking.Share, e.Capacity-r.level(e.Capacity, e.Refill, now)
+
+	whole := e.Capacity / e.Tracking.Share
+	deficit := e.Capacity - r.tokensAt(e.Capacity, e.Refill, now)
 	total := whole - deficit
 	if r.estimate.Known {
 		total = min(whole, r.estimate.Total+r.refilled(e.Refill, now)/e.Tracking.Share)
 	}
+
+	// Spending that has refilled needs no report. Nor does a refund, after a whole refill.
 	unreported := min(r.estimate.Unreported, max(deficit, whole-total))
 	if r.refilled(e.Refill, now)+Epsilon >= e.Capacity {
 		unreported = max(0, unreported)
@@ -176,10 +203,12 @@ func (r *record) estimateAt(e quota.Entry, now time.Duration) quota.Estimate {
 	return quota.Estimate{Known: true, Total: total, Unreported: unreported}
 }
 
+// applyTally is apply_tally in lua/move.lua.
 func applyTally(estimate quota.Estimate, e quota.Entry, tally quota.Tally) quota.Estimate {
 	if !estimate.Known {
 		return estimate
 	}
+
 	whole := e.Capacity / e.Tracking.Share
 	switch tally.Kind {
 	case quota.Measured:
@@ -189,10 +218,12 @@ func applyTally(estimate quota.Estimate, e quota.Entry, tally quota.Tally) quota
 	case quota.SpentHere, quota.CorrectedHere:
 		estimate.Total = min(whole, estimate.Total-tally.Amount)
 		estimate.Unreported += tally.Amount
-		step := max(estimate.Total/10, whole/100) / float64(e.Tracking.Regions)
-		returnsReported := estimate.Unreported-Epsilon <= -1
-		if tally.Kind == quota.CorrectedHere || returnsReported || math.Abs(estimate.Unreported)+Epsilon >= step {
-			estimate.Report, estimate.Unreported = estimate.Unreported, 0
+
+		threshold := max(estimate.Total/reportDivisor, whole/minReportDivisor) / float64(e.Tracking.Regions)
+		refundsReported := estimate.Unreported-Epsilon <= -1
+		if tally.Kind == quota.CorrectedHere || refundsReported || math.Abs(estimate.Unreported)+Epsilon >= threshold {
+			estimate.Report = estimate.Unreported
+			estimate.Unreported = 0
 		}
 	}
 	return estimate

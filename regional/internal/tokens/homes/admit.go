@@ -11,16 +11,18 @@ import (
 	"github.com/weirhq/weir/regional/internal/tokens/round"
 )
 
-// admitGather is how long a check that has its tokens waits for the others of its round, so that one script counts them all.
+// admitGather is how long a check that has its tokens waits for the others of its round,
+// so that one script counts them all.
 const admitGather = time.Millisecond
 
-// admissions holds the batches that still take checks.
+// admissions has the batch of each bucket that checks can still join.
 type admissions struct {
 	mu   sync.Mutex
 	open map[parts.Bucket]*admission
 }
 
-// admission is one home.Admit step. The fields are final when done is closed.
+// admission is a batch of checks for one home.Admit step.
+// The fields are final when done is closed.
 type admission struct {
 	costs []float64
 	done  chan struct{}
@@ -32,6 +34,7 @@ type admission struct {
 func (all *admissions) join(b parts.Bucket, cost float64) (a *admission, index int) {
 	all.mu.Lock()
 	defer all.mu.Unlock()
+
 	if all.open == nil {
 		all.open = map[parts.Bucket]*admission{}
 	}
@@ -40,6 +43,7 @@ func (all *admissions) join(b parts.Bucket, cost float64) (a *admission, index i
 		a = &admission{done: make(chan struct{})}
 		all.open[b] = a
 	}
+
 	a.costs = append(a.costs, cost)
 	return a, len(a.costs) - 1
 }
@@ -58,17 +62,22 @@ func (k *Keeper) admit(c *cluster.Placed, cost float64, v *Verdict) {
 		k.runAdmission(parts.BucketOf(c), a)
 	}
 	<-a.done
+
 	own := &a.level
 	if a.err == nil && i > own.Admitted && cost <= own.Total { // a larger cost has stopped the batch
 		k.admit(c, cost, v)
 		return
 	}
 	if a.err == nil && i >= own.Admitted {
-		v.Remaining, v.Borrowed = own.Total, round.Borrowed{Exhausted: true}
+		v.Remaining = own.Total
+		v.Borrowed = round.Borrowed{Exhausted: true}
 		k.giveBack(*c, cost)
 		return
 	}
-	v.Outcome, v.Remaining = Admitted, v.Remaining-cost
+
+	// The check has its tokens, so it also passes if the store has failed.
+	v.Outcome = Admitted
+	v.Remaining -= cost
 	switch {
 	case own.Role == home.Home:
 		v.Remaining = own.Left
@@ -80,7 +89,12 @@ func (k *Keeper) admit(c *cluster.Placed, cost float64, v *Verdict) {
 
 func (k *Keeper) runAdmission(b parts.Bucket, a *admission) {
 	defer close(a.done)
+
 	time.Sleep(admitGather)
 	k.admissions.close(b)
-	a.level, a.err = k.step(context.Background(), b, func(v *home.Visit) { v.Step, v.Costs = home.Admit, a.costs })
+
+	a.level, a.err = k.step(context.Background(), b, func(v *home.Visit) {
+		v.Step = home.Admit
+		v.Costs = a.costs
+	})
 }

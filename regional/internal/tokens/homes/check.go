@@ -29,20 +29,21 @@ const (
 	Again
 )
 
-// Verdict is the state of a check after a step.
+// Verdict is the state of a check after Read or Borrow.
 type Verdict struct {
 	Outcome Outcome
 	// Remaining in the whole bucket.
 	Remaining float64
 	// Source of the decision, or empty if it is the store.
 	Source string
-	// Wait is the advice for a check that Read has denied.
+	// Wait is the retry delay for a check that Read has denied.
 	Wait time.Duration
 	// Borrowed is the answer to a check that Borrow has denied.
 	Borrowed round.Borrowed
 }
 
-// Prepare sets the terms on which the store decides a check. One that has waited in vain does not wait again.
+// Prepare sets the terms on which the store decides a check.
+// A check whose wait for a round has timed out keeps its permission to overdraw.
 func (k *Keeper) Prepare(ctx context.Context, c *cluster.Placed, check *home.Check) {
 	overdraft := max(check.Overdraft, k.overdraftFor(ctx, c))
 	*check = home.Check{Terms: k.self.Terms(c.Capacity, c.Refill)}
@@ -53,21 +54,25 @@ func (k *Keeper) Prepare(ctx context.Context, c *cluster.Placed, check *home.Che
 func (k *Keeper) Read(c *cluster.Placed, a parts.Attempt, r *quota.Result, check *home.Check) Verdict {
 	role := check.State.Role
 	whole := role == home.Home || (role == home.Part && !c.Divided())
-	inDebt, short := r.Left < -epsilon, a.Short && !whole && a.Need <= c.Capacity+epsilon
+	inDebt := r.Left < -epsilon
+	canBorrow := a.Short && !whole && a.Need <= c.Capacity+epsilon
+
 	switch {
-	case short: // its own round does all that is due
+	case canBorrow: // the round that fetches its tokens also pays debts and carries claims
 	case inDebt && !whole && check.Overdraft != home.NoOverdraft:
 		k.rounds.Repay(parts.LoanOf(c, 0))
 	case check.Due:
 		k.rounds.BorrowAhead(parts.LoanOf(c, 0))
 	}
+
 	if whole {
 		return Verdict{Remaining: r.Left}
 	}
+
 	v := Verdict{Remaining: k.remaining(c, a, r, check)}
 	overdrawn := inDebt && !a.Short
 	switch {
-	case (short || overdrawn) && check.Overdraft.Applies(role):
+	case (canBorrow || overdrawn) && check.Overdraft.Applies(role):
 		return k.readOverdraft(c, a, r.Left, check)
 	case a.Short:
 		v.Outcome = Short
@@ -75,6 +80,7 @@ func (k *Keeper) Read(c *cluster.Placed, a parts.Attempt, r *quota.Result, check
 	return v
 }
 
+// remaining estimates the tokens of the whole bucket, from a copy that has only some of them.
 func (k *Keeper) remaining(c *cluster.Placed, a parts.Attempt, r *quota.Result, check *home.Check) float64 {
 	role := check.State.Role
 	switch {
@@ -90,18 +96,21 @@ func (k *Keeper) remaining(c *cluster.Placed, a parts.Attempt, r *quota.Result, 
 
 // Borrow fetches what a short check lacks. remaining is that of Read.
 func (k *Keeper) Borrow(ctx context.Context, c *cluster.Placed, a parts.Attempt, remaining float64, check *home.Check) Verdict {
+	b := k.await(ctx, c, a.Need, check)
+	v := Verdict{Outcome: Denied, Remaining: remaining, Source: observe.ByBorrowed, Borrowed: b}
+
 	stray := check.State.Role == home.Away
-	v := Verdict{Outcome: Denied, Remaining: remaining, Source: observe.ByBorrowed, Borrowed: k.await(ctx, c, a.Need, check)}
-	b := v.Borrowed
 	if stray {
 		v.Source = observe.ByHome
 	}
 	if stray && b.Granted {
 		v.Remaining = b.Others + a.Need
 	}
+
 	switch {
 	case b.Granted && a.Cost == 0: // the token only proves that something is left
-		v.Outcome, v.Remaining = Admitted, max(v.Remaining, a.Need)
+		v.Outcome = Admitted
+		v.Remaining = max(v.Remaining, a.Need)
 		k.giveBack(*c, a.Need)
 	case b.Granted:
 		k.admit(c, a.Cost, &v)
@@ -113,16 +122,18 @@ func (k *Keeper) Borrow(ctx context.Context, c *cluster.Placed, a parts.Attempt,
 	case errors.Is(ctx.Err(), context.Canceled): // an end user who hangs up must not earn an overdraft
 	case k.rounds.Swamped(c.Key): // nor one whose own flood delays the tokens
 	case check.Overdraft != home.NoOverdraft:
-		v.Outcome, check.Overdraft = Again, home.OverdraftNow
-	case stray: // the home may have ended meanwhile, and told its level
-		if own := k.parts.TransferHere(ctx, parts.Transfer{Bucket: parts.BucketOf(c), Op: parts.Read}); own.Err == nil {
+		v.Outcome = Again
+		check.Overdraft = home.OverdraftNow
+	case stray: // the home may have ended meanwhile, and sent its level
+		if own := k.parts.TransferHere(ctx, read(parts.BucketOf(c))); own.Err == nil {
 			v.Remaining = own.Total
 		}
 	}
 	return v
 }
 
-// await waits for a round. A check that can overdraw waits only if that can help, and keeps time for its second script.
+// await waits for a round. A check that can overdraw waits only if that can help,
+// and keeps time for the script call that overdraws.
 func (k *Keeper) await(ctx context.Context, c *cluster.Placed, need float64, check *home.Check) round.Borrowed {
 	if check.Overdraft == home.NoOverdraft {
 		return k.parts.Await(ctx, c, need)
@@ -130,16 +141,20 @@ func (k *Keeper) await(ctx context.Context, c *cluster.Placed, need float64, che
 	if check.State.Role == home.Away && k.longestRound(ctx, c.Policy) < k.rounds.Pace.With(check.State.At) {
 		return round.Borrowed{}
 	}
+
 	if deadline, ok := ctx.Deadline(); ok {
 		var cancel context.CancelFunc
 		ctx, cancel = context.WithDeadline(ctx, deadline.Add(-secondScript))
 		defer cancel()
 	}
-	// A check that overtook its grant would be charged twice for a moment, and a new home would deny others.
+
+	// If another node borrows for the check, wait for its answer too. An overdraft before that answer
+	// would charge the check twice for a moment, and a new home would deny other checks.
 	wait := k.self.BorrowWait(c.Policy)
 	return k.rounds.Borrow(ctx, parts.LoanOf(c, need), round.Wait{Regions: wait, Handover: wait})
 }
 
+// giveBack returns borrowed tokens to the bucket in the background.
 func (k *Keeper) giveBack(c cluster.Placed, tokens float64) {
 	k.work.Go(func() { k.parts.ReturnTokens(context.Background(), &c, tokens) })
 }

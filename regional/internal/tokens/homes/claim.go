@@ -13,25 +13,41 @@ import (
 	"github.com/weirhq/weir/regional/internal/tokens/round"
 )
 
-// claim collects the answers of the other regions to a claim that this region's store holds.
+// voteState is how far the vote on a claim has come.
+type voteState int
+
+const (
+	// voting waits for answers. All so far have agreed.
+	voting voteState = iota
+	// allAgreed leads to home.Win, which the store can still refuse.
+	allAgreed
+	// refused leads to home.Lose. A voter has refused, or has not answered.
+	refused
+)
+
+// claim collects the votes while this region's copy is claiming or renewing.
 type claim struct {
 	home.Claim
 	keeper *Keeper
 	bucket parts.Bucket
 	voters []string
 
-	mu      sync.Mutex
-	waiting int // voters that have not answered; 0 once the claim is decided
-	frozen  float64
-	// decided is closed when the store has the result. end is then nil if the claim has won, or the store failed.
+	mu     sync.Mutex
+	state  voteState
+	agreed int     // voters
+	frozen float64 // tokens of those voters
+
+	// decided is closed when the store has answered home.Win or home.Lose.
 	decided chan struct{}
-	end     *home.End
+	// end is then the end message of a claim that lost. It is nil after a win, or if the store failed.
+	end *home.End
 }
 
-// claimTime is how long a claim stands.
-func claimTime(p *quota.Policy) time.Duration { return 2 * cluster.PeerTimeout(p) }
+// claimTimeout is how long a claim may stay undecided.
+func claimTimeout(p *quota.Policy) time.Duration { return 2 * cluster.PeerTimeout(p) }
 
-// newClaim returns the claim that the store has just recorded. One without voters has won already.
+// newClaim begins the vote on a claim that the store has just recorded.
+// A claim without voters wins at once.
 func (k *Keeper) newClaim(ctx context.Context, b parts.Bucket, stored home.Claim) *claim {
 	c := &claim{Claim: stored, keeper: k, bucket: b, decided: make(chan struct{})}
 	for _, region := range k.self.Active() {
@@ -39,33 +55,50 @@ func (k *Keeper) newClaim(ctx context.Context, b parts.Bucket, stored home.Claim
 			c.voters = append(c.voters, region)
 		}
 	}
-	c.waiting = len(c.voters)
-	if c.waiting == 0 {
+
+	if len(c.voters) == 0 {
+		c.state = allAgreed
 		c.win(ctx, 0, 0)
 	}
 	return c
 }
 
-// count takes one region's answer, and reports whether all have now agreed. The caller must then call win. The first refusal loses the claim.
+// count takes a voter's reply. The first refusal loses the claim.
+// It reports whether the reply was the last agreement needed. The caller must then call win.
 func (c *claim) count(ctx context.Context, r parts.Reply) (unanimous bool) {
-	c.mu.Lock()
-	open := c.waiting > 0
-	if open && r.Agreed {
-		c.waiting, c.frozen = c.waiting-1, c.frozen+r.Frozen
-		unanimous = c.waiting == 0
-	} else {
-		c.waiting = 0
-	}
-	c.mu.Unlock()
-	if open && !r.Agreed {
+	state, counted := c.recordVote(r)
+	if counted && state == refused {
 		c.decide(ctx, home.Lose, 0)
 	}
-	return unanimous
+	return counted && state == allAgreed
 }
 
-// win implements round.Plan.Gain.
+// recordVote returns the state after a reply. A reply after the end of the vote is not counted.
+func (c *claim) recordVote(r parts.Reply) (state voteState, counted bool) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+
+	if c.state != voting {
+		return c.state, false
+	}
+	if !r.Agreed {
+		c.state = refused
+		return c.state, true
+	}
+
+	c.agreed++
+	c.frozen += r.Frozen
+	if c.agreed == len(c.voters) {
+		c.state = allAgreed
+	}
+	return c.state, true
+}
+
+// win implements round.Plan.Gain. The new home takes the tokens that the round has
+// in surplus, or gives those that its checks are lacking.
 func (c *claim) win(ctx context.Context, surplus, lacking float64) round.Grant {
 	own := c.decide(ctx, home.Win, lacking-surplus)
+
 	g := grantOf(own)
 	if surplus > lacking {
 		g.Tokens = lacking + own.RestOf(surplus-lacking)
@@ -75,27 +108,34 @@ func (c *claim) win(ctx context.Context, surplus, lacking float64) round.Grant {
 	return g
 }
 
-// decide stores the result. A new home gives the wanted tokens, or takes negative ones. After an error the claim expires.
+// decide stores the result of the vote. It withdraws want tokens from a new home, or deposits
+// them if want is negative. If the store fails, the claim expires by itself.
 func (c *claim) decide(ctx context.Context, step home.Step, want float64) parts.Reply {
 	defer close(c.decided)
+
 	own, err := c.keeper.step(ctx, c.bucket, func(v *home.Visit) {
-		v.Step, v.Claim, v.Frozen, v.Voters, v.Loan.Want = step, c.Claim, c.frozen, len(c.voters), want
+		v.Step = step
+		v.Claim = c.Claim
+		v.Frozen = c.frozen
+		v.Voters = len(c.voters)
+		v.Loan.Want = want
 	})
 	c.end = own.End
 	return parts.Reply{Level: own, Region: c.keeper.self.Region, Err: err}
 }
 
-// release waits for the decision. If the claim has lost, it thaws a region that agreed, or may have.
-func (c *claim) release(ctx context.Context, r parts.Reply) {
+// thawIfLost waits for the decision. If the claim has lost, it sends the end message
+// to a voter that has frozen its tokens, or may have.
+func (c *claim) thawIfLost(ctx context.Context, r parts.Reply) {
 	<-c.decided
 	if c.end != nil && (r.Agreed || r.Err != nil) {
-		c.keeper.tell(ctx, r.Region, c.bucket, c.end)
+		c.keeper.sendEnd(ctx, r.Region, c.bucket, c.end)
 	}
 }
 
-// thaw tells all voters that the claim has lost, and returns the parts that answered.
-func (c *claim) thaw(ctx context.Context) (voters []round.Grant) {
-	for _, r := range c.keeper.parts.TransferAll(ctx, c.voters, parts.Transfer{Bucket: c.bucket, Op: parts.Read, Message: home.Message{End: c.end}}) {
+// thawAll sends the end message of a lost claim to all voters, and returns their replies.
+func (c *claim) thawAll(ctx context.Context) (voters []round.Grant) {
+	for _, r := range c.keeper.parts.TransferAll(ctx, c.voters, message(c.bucket, home.Message{End: c.end})) {
 		if r.Err == nil {
 			voters = append(voters, r.Grant())
 		}
@@ -103,11 +143,12 @@ func (c *claim) thaw(ctx context.Context) (voters []round.Grant) {
 	return voters
 }
 
-// renew sends the claim of a home in the background. If it loses, the home ends, which tells all regions.
+// renew sends the claim of a home in the background. If it loses, the home ends.
 func (k *Keeper) renew(ctx context.Context, b parts.Bucket, stored home.Claim) {
 	k.rounds.Go(func() {
 		c := k.newClaim(ctx, b, stored)
-		request := parts.Transfer{Bucket: b, Op: parts.Read, Message: home.Message{Step: home.Propose, Claim: stored}}
+		request := message(b, home.Message{Step: home.Propose, Claim: stored})
+
 		background.Parallel(c.voters, func(_ int, region string) {
 			if c.count(ctx, k.parts.TransferIn(ctx, region, request)) {
 				c.win(ctx, 0, 0)

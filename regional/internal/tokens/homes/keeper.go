@@ -1,8 +1,3 @@
-// Package homes lets a token bucket live whole in the region that uses it.
-//
-// Such a bucket is a part, the home or away in each region. The store holds that role and the rules
-// (lua/home.lua, lua/visit.lua). This package carries their messages, and is the only one of the limiter
-// that reads a role. It leaves a bucket that is divided to package parts. See docs/design/buckets.md.
 package homes
 
 import (
@@ -21,7 +16,8 @@ const epsilon = memstore.Epsilon
 
 // Peers knows the versions of the other nodes.
 type Peers interface {
-	// KeepHomes reports whether all nodes know learned homes. A transfer then carries a message that names its sender.
+	// KeepHomes reports whether all nodes know learned homes.
+	// A transfer then carries a message that names its sender.
 	KeepHomes() bool
 	// AllowOverdrafts reports whether all nodes know overdrafts.
 	AllowOverdrafts() bool
@@ -40,7 +36,7 @@ type Config struct {
 	Notify func(context.Context, parts.Notice)
 }
 
-// Keeper is one node's access to the buckets that follow their customers.
+// Keeper is one node's access to the buckets that can have a learned home.
 type Keeper struct {
 	self    *cluster.Self
 	store   home.Store
@@ -56,5 +52,14 @@ type Keeper struct {
 
 // New returns a keeper, for parts.Keeper.UseLearnedHomes.
 func New(c Config) *Keeper {
-	return &Keeper{self: c.Self, store: c.Store, peers: c.Peers, parts: c.Parts, rounds: c.Rounds, work: c.Work, metrics: c.Metrics, notify: c.Notify}
+	return &Keeper{
+		self:    c.Self,
+		store:   c.Store,
+		peers:   c.Peers,
+		parts:   c.Parts,
+		rounds:  c.Rounds,
+		work:    c.Work,
+		metrics: c.Metrics,
+		notify:  c.Notify,
+	}
 }

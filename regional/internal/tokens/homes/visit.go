@@ -12,23 +12,37 @@ import (
 )
 
 const (
-	// maxRefillSeconds keeps the life of a home, which is twice the refill time, exact in the scripts.
+	// maxRefillSeconds keeps the tenure of a home, which is twice the refill time, exact in the scripts.
 	maxRefillSeconds = 366 * 24 * 60 * 60
 	// minStoreOutage is how long a store must fail before the other regions stop using it as a home.
 	minStoreOutage = 250 * time.Millisecond
 )
 
-// Follows reports whether a bucket that is not kept whole anyway can have a learned home.
+// Follows reports whether a bucket without a fixed home can have a learned home.
 func (k *Keeper) Follows(p *quota.Policy, b parts.Bucket) bool {
 	return !k.self.Alone() && home.Learned(p) && b.Capacity < maxRefillSeconds*b.Refill && k.peers.KeepHomes()
 }
 
-// newVisit returns a transfer as the store of this region needs it.
+// read returns a transfer that only reads a copy.
+func read(b parts.Bucket) parts.Transfer { return parts.Transfer{Bucket: b, Op: parts.Read} }
+
+// message returns a transfer that carries a message and moves no tokens.
+func message(b parts.Bucket, m home.Message) parts.Transfer {
+	t := read(b)
+	t.Message = m
+	return t
+}
+
+// newVisit adds to a transfer what this node knows of the bucket and the other regions.
 func (k *Keeper) newVisit(t parts.Transfer, place *cluster.Placement) *home.Visit {
 	policy := k.self.Policy(t.Policy)
 	return &home.Visit{
-		Terms: k.self.Terms(t.Capacity, t.Refill), Message: t.Message, Loan: t.LoanFor(place.Share, place.RefillShare()),
-		Tracking: place.Tracking, ClaimFor: claimTime(policy), ByEstimate: k.claimsByEstimate(policy),
+		Terms:      k.self.Terms(t.Capacity, t.Refill),
+		Message:    t.Message,
+		Loan:       t.LoanFor(place.Share, place.RefillShare()),
+		Tracking:   place.Tracking,
+		ClaimFor:   claimTimeout(policy),
+		ByEstimate: k.claimsByEstimate(policy),
 	}
 }
 
@@ -39,6 +53,7 @@ func (k *Keeper) Visit(ctx context.Context, t parts.Transfer, place *cluster.Pla
 	if t.Step == home.Indebt {
 		v.Debt = t.Amount
 	}
+
 	level, err := k.visit(ctx, t.Bucket, place, v)
 	if tally.Kind == "" { // the caller of a tally sends its report
 		k.parts.Estimates.ReportLater(t.Bucket, level.Estimate.Report)
@@ -63,8 +78,9 @@ func (*Keeper) Holder(r parts.Reply) string {
 // step applies a step without a transfer to this region's copy. set chooses the step and its arguments.
 func (k *Keeper) step(ctx context.Context, b parts.Bucket, set func(v *home.Visit)) (parts.Level, error) {
 	place := k.parts.PlaceBucket(k.self.Policy(b.Policy), b)
-	v := k.newVisit(parts.Transfer{Bucket: b, Op: parts.Read}, &place)
+	v := k.newVisit(read(b), &place)
 	set(v)
+
 	level, err := k.visit(ctx, b, &place, v)
 	k.parts.Estimates.ReportLater(b, level.Estimate.Report)
 	return level, err
@@ -76,6 +92,7 @@ func (k *Keeper) visit(ctx context.Context, b parts.Bucket, place *cluster.Place
 		k.self.NoteStoreDown(v.From, v.StoreDown)
 		v.Terms = k.self.Terms(b.Capacity, b.Refill)
 	}
+
 	o, err := k.store.Visit(ctx, v)
 	if v.Step == home.Reset {
 		k.notify(ctx, parts.Notice{Key: b.Key, Reset: true})
@@ -83,6 +100,7 @@ func (k *Keeper) visit(ctx context.Context, b parts.Bucket, place *cluster.Place
 	if err != nil {
 		return parts.Level{Reply: home.Reply{StoreDown: k.storeDown(ctx, b)}}, err
 	}
+
 	level := parts.Level{Balance: o.Balance, Reply: o.Reply, Share: place.Share, Effect: o.Effect}
 	switch o.Role {
 	case home.Home:
@@ -90,26 +108,45 @@ func (k *Keeper) visit(ctx context.Context, b parts.Bucket, place *cluster.Place
 	case home.Away:
 		level.Share = 0
 		k.self.NoteAway(o.At)
-		if (v.Step == home.Spend || v.Step == home.Propose) && v.From != o.At { // a part stands beside the home, or the home has ended
-			k.work.TryGo(func() {
-				k.atHome(context.WithoutCancel(ctx), o.At, parts.Transfer{Bucket: b, Op: parts.Read, Message: home.Message{Step: home.Spend}, MinTimeout: slowLink})
-			})
+		senderIsPart := v.Step == home.Spend || v.Step == home.Propose
+		if senderIsPart && v.From != o.At {
+			k.forwardSpend(ctx, b, o.At)
 		}
 	case home.Part, home.Stranded:
 	}
+
 	k.metrics.HomeEvent(o.Event)
-	// A reset goes to all regions anyway, and a node that declines has no room for further calls.
-	if v.Step != home.Reset && v.Step != home.Decline && o.Ended {
-		stray := v.Step == home.Stray || v.Step == home.Repay
-		for _, region := range k.self.OtherRegions() {
-			if !stray || region != v.From { // that region reads the end in the reply
-				k.work.TryGo(func() { k.tell(context.WithoutCancel(ctx), region, b, o.End) })
-			}
-		}
+	if o.Ended {
+		k.broadcastEnd(ctx, b, v, o.End)
 	}
 	return level, nil
 }
 
+// forwardSpend tells this copy's home that a third region acts as a part. That ends the home, unless
+// it has ended already. In both cases, the reply makes this copy a part too.
+func (k *Keeper) forwardSpend(ctx context.Context, b parts.Bucket, homeRegion string) {
+	spend := message(b, home.Message{Step: home.Spend})
+	spend.MinTimeout = slowLink
+	k.work.TryGo(func() { k.atHome(context.WithoutCancel(ctx), homeRegion, spend) })
+}
+
+// broadcastEnd tells the other regions in the background that a visit has ended this region's home.
+func (k *Keeper) broadcastEnd(ctx context.Context, b parts.Bucket, cause *home.Visit, end *home.End) {
+	// A reset goes to all regions anyway, and a node that declines has no room for further calls.
+	if cause.Step == home.Reset || cause.Step == home.Decline {
+		return
+	}
+
+	stray := cause.Step == home.Stray || cause.Step == home.Repay
+	for _, region := range k.self.OtherRegions() {
+		if stray && region == cause.From {
+			continue // it finds the end message in its reply
+		}
+		k.work.TryGo(func() { k.sendEnd(context.WithoutCancel(ctx), region, b, end) })
+	}
+}
+
+// storeDown returns for how long a bucket's store has been failing, or 0 below minStoreOutage.
 func (k *Keeper) storeDown(ctx context.Context, b parts.Bucket) time.Duration {
 	if down := k.store.Down(ctx, b.Key); down >= minStoreOutage {
 		return down
@@ -117,9 +154,12 @@ func (k *Keeper) storeDown(ctx context.Context, b parts.Bucket) time.Duration {
 	return 0
 }
 
-// tell sends this region's End to another. If it is lost, the next contact between the two repeats it.
-func (k *Keeper) tell(ctx context.Context, region string, b parts.Bucket, end *home.End) {
-	k.parts.TransferIn(ctx, region, parts.Transfer{Bucket: b, Op: parts.Read, Message: home.Message{End: end}, MinTimeout: slowLink})
+// sendEnd sends this region's end message to another.
+// If it is lost, the next contact between the two repeats it.
+func (k *Keeper) sendEnd(ctx context.Context, region string, b parts.Bucket, end *home.End) {
+	t := message(b, home.Message{End: end})
+	t.MinTimeout = slowLink
+	k.parts.TransferIn(ctx, region, t)
 }
 
 // RepeatEnds implements parts.LearnedHomes.
@@ -134,39 +174,47 @@ func (k *Keeper) RepeatEnds(ctx context.Context, b parts.Bucket, survey parts.Re
 			return
 		}
 
-		// Only the home's own message counts. A Spend of another region makes the copy ask for that.
+		// The copy accepts an end message only from its home. If that is a third region,
+		// the Spend makes the copy ask there (see forwardSpend), which takes a moment.
 		contact := home.Message{Step: home.Spend, End: ends[k.self.Region]}
-		r = k.parts.TransferIn(ctx, r.Region, parts.Transfer{Bucket: b, Op: parts.Read, Message: contact})
+		r = k.parts.TransferIn(ctx, r.Region, message(b, contact))
 		if r.Role == home.Away && background.Sleep(ctx, cluster.PeerTimeout(k.self.Policy(b.Policy))/2) {
-			r = k.parts.TransferIn(ctx, r.Region, parts.Transfer{Bucket: b, Op: parts.Read})
+			r = k.parts.TransferIn(ctx, r.Region, read(b))
 		}
 		survey[i] = r
 	})
 }
 
-// atHome applies a transfer in the region at which this one is away. If that home has ended, this region is a part afterwards.
+// atHome applies a transfer at the home of this region's away copy.
+// If that home has ended, the copy is a part afterwards.
 func (k *Keeper) atHome(ctx context.Context, region string, t parts.Transfer) parts.Reply {
 	r := k.parts.TransferIn(ctx, region, t)
 	k.hearEnd(ctx, t, r)
 	return r
 }
 
-// hearEnd passes the End in the reply to a request on to this region's copy. If that fails, the next reply repeats it.
+// hearEnd passes the end message in a reply on to this region's copy.
+// If that fails, the next reply repeats it.
 func (k *Keeper) hearEnd(ctx context.Context, request parts.Transfer, r parts.Reply) {
 	if r.End == nil {
 		return
 	}
+
 	_, _ = k.step(ctx, request.Bucket, func(v *home.Visit) {
-		v.From, v.End = r.Region, r.End
-		// All estimates start at the home's level, which lacks the tokens that it lent last. They are not spent yet.
+		v.From = r.Region
+		v.End = r.End
+
+		// All estimates start at the home's level, which lacks the tokens that it lent last.
+		// Add those back, because no check has spent them yet.
 		if r.Ended && request.Op == parts.Withdraw {
 			v.Tally = quota.Tally{Kind: quota.SpentHere, Amount: -r.Moved}
 		}
 	})
 }
 
-// Reset fills a bucket that follows its customer, in all regions. No region claims it for a minute,
+// Reset fills a bucket that can have a home, in all regions. No region claims it for a minute,
 // since a claim could win between the reset of one region and that of another.
 func (k *Keeper) Reset(ctx context.Context, c *cluster.Placed) error {
-	return k.parts.TransferAll(ctx, k.self.Regions(), parts.Transfer{Bucket: parts.BucketOf(c), Op: parts.Read, Message: home.Message{Step: home.Reset}}).Failures()
+	reset := message(parts.BucketOf(c), home.Message{Step: home.Reset})
+	return k.parts.TransferAll(ctx, k.self.Regions(), reset).Failures()
 }
