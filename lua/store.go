@@ -11,6 +11,7 @@ import (
 	"cmp"
 	"context"
 	"crypto/tls"
+	"log/slog"
 	"net"
 	"slices"
 	"time"
@@ -26,6 +27,8 @@ import (
 type Options struct {
 	// Passwords replaces the fixed passwords. It is for Weir's own use.
 	Passwords extra.Passwords `json:"-"`
+	// Logger replaces the default logger. It is for Weir's own use.
+	Logger *slog.Logger `json:"-"`
 
 	// Addrs are host:port of a standalone server, of some nodes of a cluster, or of the Sentinels.
 	Addrs              []string
@@ -86,7 +89,7 @@ func (o Options) forClient() redisclient.Options {
 	current := o.Passwords
 	client := redisclient.Options{
 		Addrs: o.Addrs, Dial: o.Dialer, Login: login(o.Username, o.Password, current.Redis), DB: o.DB,
-		Deadline: cmp.Or(o.Deadline, redisclient.DefaultDeadline), Scripts: sources,
+		Deadline: cmp.Or(o.Deadline, redisclient.DefaultDeadline), Scripts: sources, Logger: o.Logger,
 	}
 	switch {
 	case o.Dialer != nil:

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/weirhq/weir/internal/base/background"
+	"github.com/weirhq/weir/internal/base/logs"
 	"github.com/weirhq/weir/internal/base/memory"
 	"github.com/weirhq/weir/internal/model/block"
 	"github.com/weirhq/weir/internal/model/extra"
@@ -46,6 +47,10 @@ type Config struct {
 	Blocks *block.Set
 	// Recent, unless nil, remembers the key values of checks for Weir's own nodes.
 	Recent *recent.Limits
+	// NodeLogger replaces the default logger. It is for Weir's own use.
+	NodeLogger *slog.Logger
+	// NodeMemory replaces Go's memory limit in the bounds of queues. It is for Weir's own use.
+	NodeMemory memory.Budget
 }
 
 const epsilon = memstore.Epsilon
@@ -104,14 +109,14 @@ func New(c Config) *Limiter {
 	}
 	c.Blocks = cmp.Or(c.Blocks, &block.Set{})
 
-	l := &Limiter{Config: c, local: fallback.NewStore(), work: background.NewGroup(), metrics: c.Metrics.counts}
+	l := &Limiter{Config: c, local: fallback.NewStore(c.NodeMemory, c.NodeLogger), work: background.NewGroup(), metrics: c.Metrics.counts}
 	l.policies.Store(&policies{})
-	l.denials = observe.NewDenials(l.work, c.Region)
-	l.roomToWait.Store(int64(memory.Fit(maxWaitingBytes, memory.Ample)))
+	l.denials = observe.NewDenials(l.work, c.Region, c.NodeLogger)
+	l.roomToWait.Store(int64(c.NodeMemory.Fit(maxWaitingBytes, memory.Ample)))
 	l.simulated, _ = c.Store.(*SimulatedMemory)
 
 	peers := &peerAdapter{Peers: adapt.Peers{Current: func() any { return l.Peers }}, config: &l.Config, metrics: l.metrics}
-	l.self = cluster.Self{Region: c.Region, Node: c.Node, View: &clusterView{peers, l.policy}}
+	l.self = cluster.Self{Region: c.Region, Node: c.Node, View: &clusterView{peers, l.policy}, Logger: c.NodeLogger, Memory: c.NodeMemory}
 	l.connectLimits(peers)
 	l.connectStages(peers)
 	l.adjuster = &adjust.Adjuster{
@@ -182,7 +187,7 @@ func (l *Limiter) connectStages(peers *peerAdapter) {
 		local: l.local, whole: l.whole, learnedHomes: l.learnedHomes, tokens: l.tokens, work: l.work, simulated: l.simulated != nil,
 	}
 	l.floods = &floods{
-		Table: flood.NewTable(memory.Fit(maxFlooded, memory.Ample), l.countNodes), self: &l.self, planner: l.planner, charger: l.charger,
+		Table: flood.NewTable(l.self.Memory.Fit(maxFlooded, memory.Ample), l.countNodes), self: &l.self, planner: l.planner, charger: l.charger,
 		decide: l.decideCheck, simulated: l.simulated != nil,
 	}
 	l.charger.floods = l.floods
@@ -219,7 +224,7 @@ func (l *Limiter) SetPolicies(x *quota.Index) {
 		l.traffic.Restart(time.Now())
 	}
 	for _, s := range l.skipped() {
-		slog.Error("skipping a policy that this node cannot apply", "policy", s.ID, "reason", s.Reason, "region", l.Region)
+		logs.To(l.self.Logger).Error("skipping a policy that this node cannot apply", "policy", s.ID, "reason", s.Reason, "region", l.Region)
 	}
 }
 

@@ -10,9 +10,11 @@ import (
 	"time"
 
 	"github.com/weirhq/weir/internal/app"
+	"github.com/weirhq/weir/internal/redisclient"
 )
 
 func main() {
+	redisclient.SilenceGoRedis()
 	os.Exit(newCLI(os.Stdin, os.Stdout, os.Stderr).run(untilSignal(), os.Args[1:]))
 }
 

@@ -154,7 +154,7 @@ func (c *CoordinatorConfig) run(signal context.Context, r coordinatorResources) 
 	group.Go(func() error { watch.Run(ctx); return nil })
 	group.Go(func() error { pages.Run(ctx); return nil })
 	group.Go(func() error {
-		return serve.HTTPWithDrain(ctx, p.listener(l), serve.Turnover{}.Handler(serve.CoordinatorBounds.Handler(guard.Handler(mux))), signal.Done())
+		return serve.HTTPWithDrain(ctx, p.listener(l), serve.Turnover{}.Handler(serve.CoordinatorBounds.Handler(guard.Handler(mux))), signal.Done(), nil)
 	})
 	group.Go(func() error { return p.reload(ctx, g, reg) })
 	group.Go(func() error { return g.Run(ctx) })

@@ -47,7 +47,7 @@ func (d *Database) open(ctx context.Context) (*pgxpool.Pool, error) {
 	config := pool.Config()
 	current := func() string { return url }
 	if d.file != "" {
-		current = credentials.Current("postgres", d.file, url)
+		current = credentials.Current("postgres", d.file, url, nil)
 	}
 	// Parsing also rereads a password file that the URL or PGPASSFILE names.
 	config.BeforeConnect = func(_ context.Context, next *pgx.ConnConfig) error {

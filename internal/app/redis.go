@@ -108,10 +108,10 @@ func (c *redisConfig) storeOptions() (lua.Options, error) {
 // passwordFiles follows the files from which the passwords were read.
 func (c *redisConfig) passwordFiles(password string, sentinel *lua.Sentinel) (current extra.Passwords) {
 	if c.RedisPasswordFile != "" {
-		current.Redis = credentials.Current("redis-password", c.RedisPasswordFile, password)
+		current.Redis = credentials.Current("redis-password", c.RedisPasswordFile, password, nil)
 	}
 	if c.SentinelPasswordFile != "" {
-		current.Sentinel = credentials.Current("redis-sentinel-password", c.SentinelPasswordFile, sentinel.Password)
+		current.Sentinel = credentials.Current("redis-sentinel-password", c.SentinelPasswordFile, sentinel.Password, nil)
 	}
 	return current
 }

@@ -179,7 +179,7 @@ func (c *RegionalConfig) run(ctx, signal context.Context, r nodeResources, befor
 	f := follow.New(follow.Config{
 		Name: c.Name, Region: c.Region, Policies: c.Policies, Coordinators: c.Coordinators,
 		Client: &http.Client{Transport: installation.Transport(transport)}, Installation: installation,
-		Snapshot: c.Snapshot, ReportInterval: c.ReportInterval, Limiter: limiter, Tokens: r.tokens, View: g.View, Denials: denials.NewTally(reg),
+		Snapshot: c.Snapshot, ReportInterval: c.ReportInterval, Limiter: limiter, Tokens: r.tokens, View: g.View, Denials: denials.NewTally(reg, 0),
 		Admitted: gate.opened,
 	})
 
@@ -213,7 +213,7 @@ func (c *RegionalConfig) run(ctx, signal context.Context, r nodeResources, befor
 	recoverUsage(ctx, group, limiter, store, g)
 	serving, stop := context.WithCancel(context.WithoutCancel(ctx))
 	group.Go(func() error {
-		return serve.HTTPWithDrain(serving, p.listener(l), serve.NodeBounds.Handler(handler), signal.Done())
+		return serve.HTTPWithDrain(serving, p.listener(l), serve.NodeBounds.Handler(handler), signal.Done(), nil)
 	})
 	group.Go(func() error { return grpcServer.Serve(serving, native) })
 	group.Go(func() error { return p.reload(ctx, g, reg, r.tokens.ReloadStatic) })

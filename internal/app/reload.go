@@ -44,7 +44,7 @@ func (p protection) reload(ctx context.Context, g *gossip.Gossip, reg prometheus
 			return
 		}
 		ok.Set(0)
-		log.Error(ctx, "cannot reload credentials; the previous ones stay in use", err)
+		log.ErrorTo(ctx, nil, "cannot reload credentials; the previous ones stay in use", err)
 	})
 	return nil
 }

@@ -1,6 +1,7 @@
 package credentials
 
 import (
+	"cmp"
 	"log/slog"
 	"sync"
 	"time"
@@ -11,7 +12,8 @@ const rereadEvery = 250 * time.Millisecond
 
 // Current returns a function that returns the content of the file --FLAG-file as it changes, as Value would.
 // While the file cannot be read, it returns the last content, which is first until then.
-func Current(flag, file, first string) func() string {
+// logger may be nil.
+func Current(flag, file, first string, logger *slog.Logger) func() string {
 	var (
 		mu      sync.Mutex
 		last    = first
@@ -29,7 +31,7 @@ func Current(flag, file, first string) func() string {
 		if err == nil {
 			last = value
 		} else if !failing {
-			slog.Warn("cannot reread a secret; using the previous one", "error", err)
+			cmp.Or(logger, slog.Default()).Warn("cannot reread a secret; using the previous one", "error", err)
 		}
 		failing = err != nil
 		return last

@@ -3,18 +3,20 @@ package credentials
 import (
 	"crypto/tls"
 	"crypto/x509"
-	"net"
 	"net/http"
 	"sync"
 	"time"
 )
+
+const networkTimeout = 5 * time.Second
 
 // Transport is an http.RoundTripper that uses the current certificates and bearer token.
 type Transport struct {
 	tls   *TLS
 	token func() string
 	// h2c speaks HTTP/2 to http:// URLs too.
-	h2c bool
+	h2c    bool
+	dialer *dialer
 
 	mu    sync.Mutex
 	pools *pools
@@ -33,12 +35,12 @@ type pools struct {
 
 // NewTransport returns a transport that calls token for each request. An empty token is not sent.
 func NewTransport(tls *TLS, token func() string) *Transport {
-	return &Transport{tls: tls, token: token}
+	return &Transport{tls: tls, token: token, dialer: newDialer()}
 }
 
 // NewStreamTransport is NewTransport for long request streams. It uses HTTP/2 also without TLS.
 func NewStreamTransport(tls *TLS, token func() string) *Transport {
-	return &Transport{tls: tls, token: token, h2c: true}
+	return &Transport{tls: tls, token: token, dialer: newDialer(), h2c: true}
 }
 
 // RoundTrip sends one request. The token does not follow a redirect to another host or to plain HTTP.
@@ -66,6 +68,9 @@ func (t *Transport) RoundTrip(r *http.Request) (*http.Response, error) {
 // CloseIdleConnections closes the connections that carry no request.
 func (t *Transport) CloseIdleConnections() { t.current().closeIdle() }
 
+// Close ends all connections. Requests in flight fail, and so do later ones.
+func (t *Transport) Close() { t.dialer.closeAll() }
+
 // current returns the pools. A change of authorities starts new ones, so that no
 // request reuses a connection to a server that is no longer trusted.
 func (t *Transport) current() *pools {
@@ -76,7 +81,7 @@ func (t *Transport) current() *pools {
 			t.pools.closeIdle()
 		}
 		config := t.tls.ClientConfig()
-		t.pools = &pools{roots: config.RootCAs, multiplexed: newPool(config), parallel: newPool(config)}
+		t.pools = &pools{roots: config.RootCAs, multiplexed: t.newPool(config), parallel: t.newPool(config)}
 		t.pools.multiplexed.MaxConnsPerHost = 3 // over HTTP/1.1, room for a node's two streams and a call
 		if t.h2c {
 			t.pools.parallel.Protocols = &http.Protocols{}
@@ -92,13 +97,12 @@ func (p *pools) closeIdle() {
 	p.parallel.CloseIdleConnections()
 }
 
-func newPool(config *tls.Config) *http.Transport {
-	const timeout = 5 * time.Second
+func (t *Transport) newPool(config *tls.Config) *http.Transport {
 	return &http.Transport{
-		Proxy: http.ProxyFromEnvironment, DialContext: (&net.Dialer{Timeout: timeout}).DialContext,
-		TLSClientConfig: config.Clone(), TLSHandshakeTimeout: timeout,
+		Proxy: http.ProxyFromEnvironment, DialContext: t.dialer.dial,
+		TLSClientConfig: config.Clone(), TLSHandshakeTimeout: networkTimeout,
 		MaxIdleConnsPerHost: 256, IdleConnTimeout: time.Minute,
 		// With HTTP/2 a call that times out does not cost its connection. Pings detect one that a partition has cut.
-		ForceAttemptHTTP2: true, HTTP2: &http.HTTP2Config{SendPingTimeout: timeout, PingTimeout: timeout},
+		ForceAttemptHTTP2: true, HTTP2: &http.HTTP2Config{SendPingTimeout: networkTimeout, PingTimeout: networkTimeout},
 	}
 }

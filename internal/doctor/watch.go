@@ -14,6 +14,7 @@ import (
 
 	weirv1 "github.com/weirhq/weir/gen/weir/v1"
 	"github.com/weirhq/weir/internal/base/background"
+	"github.com/weirhq/weir/internal/base/logs"
 )
 
 const (
@@ -29,6 +30,9 @@ const (
 // Watch repeats checks in the background and keeps the problems that they find. It logs each
 // problem when it begins and ends, and counts it in a metric. Add all checks before Run.
 type Watch struct {
+	// Logger may be nil, for the default one.
+	Logger *slog.Logger
+
 	process string
 	grace   time.Duration
 	gauge   *prometheus.GaugeVec
@@ -154,7 +158,7 @@ func (w *Watch) round(ctx context.Context, c *watched) {
 	for id, p := range before {
 		if p.reported && c.problems[id] == nil {
 			w.count(p.Finding).Dec()
-			slog.InfoContext(ctx, "a problem is resolved", "process", w.process, "check", p.GetCheck(), "cause", p.GetMessage())
+			logs.To(w.Logger).InfoContext(ctx, "a problem is resolved", "process", w.process, "check", p.GetCheck(), "cause", p.GetMessage())
 		}
 	}
 }
@@ -165,7 +169,7 @@ func (w *Watch) begin(ctx context.Context, f *weirv1.Finding) {
 	if f.GetSeverity() == weirv1.Finding_SEVERITY_ERROR {
 		level = slog.LevelError
 	}
-	slog.Log(ctx, level, "found a problem", "process", w.process, "check", f.GetCheck(), "cause", f.GetMessage(), "remedy", f.GetRemedy())
+	logs.To(w.Logger).Log(ctx, level, "found a problem", "process", w.process, "check", f.GetCheck(), "cause", f.GetMessage(), "remedy", f.GetRemedy())
 }
 
 func (w *Watch) count(f *weirv1.Finding) prometheus.Gauge {

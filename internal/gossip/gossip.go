@@ -21,6 +21,7 @@ import (
 	"github.com/hashicorp/memberlist"
 
 	"github.com/weirhq/weir/internal/base/background"
+	"github.com/weirhq/weir/internal/base/logs"
 	"github.com/weirhq/weir/quota"
 	"github.com/weirhq/weir/regional"
 )
@@ -53,6 +54,8 @@ type Config struct {
 	Transport memberlist.Transport
 	// LookupHost resolves the names in Join; nil is net.LookupHost.
 	LookupHost func(name string) ([]string, error)
+	// Logger may be nil, for the default one.
+	Logger *slog.Logger
 }
 
 // Gossip is one member of the cluster.
@@ -117,7 +120,7 @@ func Start(c Config) (*Gossip, error) {
 	}
 	g.seedBriefly(func(err error) {
 		if len(g.View().Members) == 1 {
-			slog.Warn("cannot join the cluster yet; retrying", "join", g.join, "regions", g.View().Regions, "error", err)
+			logs.To(c.Logger).Warn("cannot join the cluster yet; retrying", "join", g.join, "regions", g.View().Regions, "error", err)
 		}
 	})
 	if err := g.unique(); err != nil {

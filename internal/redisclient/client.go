@@ -3,6 +3,7 @@ package redisclient
 import (
 	"context"
 	"errors"
+	"log/slog"
 	"net"
 	"sync"
 	"sync/atomic"
@@ -37,6 +38,8 @@ type Options struct {
 	Deadline time.Duration
 	// Scripts holds the sources by their hashes, for servers that answer NOSCRIPT.
 	Scripts map[any]string
+	// Logger may be nil, for the default one.
+	Logger *slog.Logger
 }
 
 // Client is safe for concurrent use. It connects when it is first called.
@@ -59,9 +62,12 @@ type Client struct {
 	unrouted *shard
 }
 
+// SilenceGoRedis turns off the log of go-redis, since all that it has to say comes back as errors.
+// That affects the whole process, so only a program's main may call it.
+func SilenceGoRedis() { logging.Disable() }
+
 // New returns a client. reg may be nil.
 func New(o Options, reg prometheus.Registerer) *Client {
-	logging.Disable() // all that go-redis has to say comes back as errors
 	with := promauto.With(reg)
 	c := &Client{
 		options: o, work: background.NewGroup(), shards: map[string]*shard{},
@@ -165,7 +171,7 @@ func (c *Client) ProbePassed(addr string, sent time.Time) {
 // ReportKeyError counts and logs a failure that concerns one key.
 func (c *Client) ReportKeyError(ctx context.Context, key string, err error) {
 	c.keyErrors.Inc()
-	c.log.Warn(ctx, "redis rejected a command", "key", key, "error", err)
+	c.log.WarnTo(ctx, c.options.Logger, "redis rejected a command", "key", key, "error", err)
 }
 
 func (c *Client) shardOf(ctx context.Context, key string) *shard {

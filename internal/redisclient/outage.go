@@ -3,6 +3,8 @@ package redisclient
 import (
 	"log/slog"
 	"time"
+
+	"github.com/weirhq/weir/internal/base/logs"
 )
 
 // recoveredAfter is how long a server must go without an error reply before its outage ends. It spans several health probes.
@@ -16,14 +18,14 @@ type outageLog struct {
 }
 
 // record takes nil if the shard has served.
-func (o *outageLog) record(addr string, failure error) {
+func (o *outageLog) record(logger *slog.Logger, addr string, failure error) {
 	switch {
 	case failure != nil && !o.ongoing:
 		o.ongoing = true
-		slog.Warn("redis is unavailable", "shard", addr, "error", failure)
+		logs.To(logger).Warn("redis is unavailable", "shard", addr, "error", failure)
 	case failure == nil && o.ongoing && !time.Now().Before(o.earliestEnd):
 		o.ongoing = false
-		slog.Info("redis has recovered", "shard", addr)
+		logs.To(logger).Info("redis has recovered", "shard", addr)
 	}
 }
 

@@ -10,6 +10,8 @@ import (
 	"time"
 
 	"github.com/redis/go-redis/v9"
+
+	"github.com/weirhq/weir/internal/base/logs"
 )
 
 // sentinelRefresh is how often a store in use asks for the primary. After a planned
@@ -26,6 +28,7 @@ type Sentinel struct {
 type sentinels struct {
 	master string
 	pools  []*pool
+	logger *slog.Logger
 
 	mu          sync.Mutex
 	current     int // index of the Sentinel to ask first
@@ -34,7 +37,7 @@ type sentinels struct {
 }
 
 func (c *Client) newSentinels() *sentinels {
-	s := &sentinels{master: c.options.Sentinel.Master}
+	s := &sentinels{master: c.options.Sentinel.Master, logger: c.options.Logger}
 	for _, addr := range c.options.Addrs {
 		s.pools = append(s.pools, c.newPool(addr, c.options.Sentinel.Login, 0))
 	}
@@ -66,7 +69,7 @@ func (s *sentinels) slots(ctx context.Context) ([]redis.ClusterSlot, error) {
 		return nil, failure
 	}
 	if !s.unreachable {
-		slog.Warn("redis sentinels are unavailable; using the last known primary", "error", failure)
+		logs.To(s.logger).Warn("redis sentinels are unavailable; using the last known primary", "error", failure)
 	}
 	s.unreachable = true
 	return s.last, nil

@@ -279,7 +279,7 @@ func (s *shard) removeLocked(p *pipeline) bool {
 
 // recordLocked notes how the shard has served: failure is nil if it did.
 func (s *shard) recordLocked(failure error) {
-	s.outage.record(s.addr, failure)
+	s.outage.record(s.client.options.Logger, s.addr, failure)
 	if failure == nil && s.failure != nil {
 		clear(s.failedKeys)
 	}

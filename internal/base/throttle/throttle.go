@@ -7,6 +7,8 @@ import (
 	"strings"
 	"sync"
 	"time"
+
+	"github.com/weirhq/weir/internal/base/logs"
 )
 
 // Log writes each message at most once a minute. The zero value is ready, and safe for concurrent use.
@@ -23,19 +25,24 @@ type line struct {
 
 // Warn is slog.WarnContext for a constant message.
 func (l *Log) Warn(ctx context.Context, message string, args ...any) {
+	l.WarnTo(ctx, nil, message, args...)
+}
+
+// WarnTo is Warn with a logger. Nil is the default one.
+func (l *Log) WarnTo(ctx context.Context, logger *slog.Logger, message string, args ...any) {
 	if l.due(message, "") {
-		slog.WarnContext(ctx, message, args...)
+		logs.To(logger).WarnContext(ctx, message, args...)
 	}
 }
 
 // Due reports whether the caller should write a message now. It is for code without a context.
 func (l *Log) Due(message string) bool { return l.due(message, "") }
 
-// Error logs a constant message with an error, and at once if the error has changed.
+// ErrorTo logs a constant message with an error, and at once if the error has changed.
 // It is for files that an operator is correcting.
-func (l *Log) Error(ctx context.Context, message string, err error) {
+func (l *Log) ErrorTo(ctx context.Context, logger *slog.Logger, message string, err error) {
 	if cause := strings.ReplaceAll(err.Error(), "\n", "; "); l.due(message, cause) {
-		slog.ErrorContext(ctx, message, "error", cause)
+		logs.To(logger).ErrorContext(ctx, message, "error", cause)
 	}
 }
 

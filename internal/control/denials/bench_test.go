@@ -27,7 +27,7 @@ func BenchmarkFloodedHistory(b *testing.B) {
 	defer pool.Close()
 	h, minute := newHistory(denialspg.New(pool)), minutesAgo(5)
 	for node := range nodes {
-		tally := nodedenials.NewTally(nil)
+		tally := nodedenials.NewTally(nil, 0)
 		for i := range flood / nodes {
 			tally.Add(denial.Event{Minute: minute, Cause: burst, Subject: subject.Subject(fmt.Sprintf("ip=%d.%d.%d.%d", node+1, i>>16, i>>8&255, i&255))})
 		}

@@ -58,7 +58,7 @@ func (r results) of(err error) (prometheus.Counter, bool) {
 }
 
 // NewTally returns an empty tally.
-func NewTally(reg prometheus.Registerer) *Tally {
+func NewTally(reg prometheus.Registerer, budget memory.Budget) *Tally {
 	daily := promauto.With(reg).NewCounterVec(prometheus.CounterOpts{
 		Name: "weir_customer_denials_total",
 		Help: "Denied checks of directory customers, including shadow denials: reported to a coordinator, or dropped from the daily counts because too many were waiting or the report was refused.",
@@ -69,7 +69,7 @@ func NewTally(reg prometheus.Registerer) *Tally {
 	}, []string{"result"})
 	return &Tally{
 		dailyResults: newResults(daily), historyResults: newResults(history),
-		maxDaily: memory.Fit(maxDaily, boundsFullAt), maxUnsent: memory.Fit(maxUnsent, boundsFullAt),
+		maxDaily: budget.Fit(maxDaily, boundsFullAt), maxUnsent: budget.Fit(maxUnsent, boundsFullAt),
 		daily: map[denial.Key]int64{}, minutes: map[time.Time]*minute{},
 	}
 }

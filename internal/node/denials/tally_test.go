@@ -61,7 +61,7 @@ func flush(tb testing.TB, node *denials.Tally, before time.Time) (rows []denial.
 
 func TestAFullTallyKeepsCountingItsKeys(t *testing.T) {
 	reg := prometheus.NewRegistry()
-	node := denials.NewTally(reg)
+	node := denials.NewTally(reg, 0)
 	for i := range 50_010 {
 		node.Add(ofCustomer(strconv.Itoa(i)))
 	}
@@ -78,7 +78,7 @@ func TestAFullTallyKeepsCountingItsKeys(t *testing.T) {
 
 func TestAFloodOfStrangersHidesNeitherCustomersNorLateAbusers(t *testing.T) {
 	const flood = 300_000
-	node, random := denials.NewTally(nil), rand.New(rand.NewPCG(1, 2))
+	node, random := denials.NewTally(nil, 0), rand.New(rand.NewPCG(1, 2))
 	quiet, abuser := ofCustomer("quiet"), ofStranger("abuser")
 	node.Add(quiet)
 	for i := range 4000 { // these would keep all places if counts alone decided
@@ -110,7 +110,7 @@ func TestAFloodOfStrangersHidesNeitherCustomersNorLateAbusers(t *testing.T) {
 
 func TestWithoutACoordinatorTheOldestMinutesAreDropped(t *testing.T) {
 	reg := prometheus.NewRegistry()
-	node := denials.NewTally(reg)
+	node := denials.NewTally(reg, 0)
 	for minute := range 130 {
 		for i := range denial.NodeRows {
 			e := ofStranger(strconv.Itoa(i))
@@ -133,7 +133,7 @@ func BenchmarkFlood(b *testing.B) {
 	}
 	padding := strings.Repeat("x", 300)
 	for b.Loop() {
-		before, node, most := heap(), denials.NewTally(nil), 0.0
+		before, node, most := heap(), denials.NewTally(nil, 0), 0.0
 		for i := range 1_000_000 {
 			node.Add(ofStranger(strconv.Itoa(i) + padding))
 			if i%(1<<16) == 1<<16-1 { // just before an eviction

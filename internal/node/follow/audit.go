@@ -3,7 +3,6 @@ package follow
 import (
 	"context"
 	"encoding/json"
-	"log/slog"
 	"slices"
 	"sync"
 
@@ -11,6 +10,7 @@ import (
 
 	weirv1 "github.com/weirhq/weir/gen/weir/v1"
 	"github.com/weirhq/weir/gen/weir/v1/weirv1connect"
+	"github.com/weirhq/weir/internal/base/logs"
 	"github.com/weirhq/weir/internal/rpc/wire"
 	"github.com/weirhq/weir/policystore"
 )
@@ -50,7 +50,7 @@ func (q *auditQueue) removeOldest(n int) {
 
 // Record logs a reset, without the customer's key, and queues it for the audit log.
 func (f *Follower) Record(e policystore.AuditEntry) {
-	slog.Info("limit reset", "actor", e.Actor, "policy", e.Subject)
+	logs.To(f.Logger).Info("limit reset", "actor", e.Actor, "policy", e.Subject)
 	if f.Policies == "" {
 		f.audit.add(e)
 		f.changed.Store(true)
@@ -79,7 +79,7 @@ func (f *Follower) sendAudit(ctx context.Context, batch []policystore.AuditEntry
 		if !wire.IsInvalid(err) {
 			return err
 		}
-		slog.Error("the coordinator refused audit entries", "count", len(batch), "error", err)
+		logs.To(f.Logger).Error("the coordinator refused audit entries", "count", len(batch), "error", err)
 		f.audit.dropped.Add(float64(len(batch)))
 		return nil
 	})

@@ -38,6 +38,6 @@ func (f *Follower) report(ctx context.Context, c weirv1connect.CoordinatorServic
 	call, cancel := context.WithTimeout(ctx, failover.Timeout)
 	defer cancel()
 	if _, err := c.Report(call, &weirv1.ReportRequest{Node: f.Name, Region: f.Region, Demand: demand}); err != nil && ctx.Err() == nil {
-		f.log.Warn(ctx, "cannot report demand; shares are not rebalanced", "error", err)
+		f.log.WarnTo(ctx, f.Logger, "cannot report demand; shares are not rebalanced", "error", err)
 	}
 }

@@ -3,6 +3,7 @@ package follow
 import (
 	"context"
 	"fmt"
+	"log/slog"
 	"net/http"
 	"time"
 
@@ -23,6 +24,7 @@ type denialReporter struct {
 	client       *http.Client
 	coordinators failover.List
 	log          throttle.Log
+	logger       *slog.Logger
 }
 
 // run reports until ctx ends: at the end of each minute, so that the heaviest subjects of a whole minute are known, or at a shorter interval.
@@ -50,7 +52,7 @@ func (d *denialReporter) flush(ctx context.Context, before time.Time) {
 		return
 	}
 	if err := d.tally.Flush(ctx, before, d.report); err != nil && ctx.Err() == nil {
-		d.log.Warn(ctx, "cannot report denials; the history lacks them meanwhile", "error", err)
+		d.log.WarnTo(ctx, d.logger, "cannot report denials; the history lacks them meanwhile", "error", err)
 	}
 }
 

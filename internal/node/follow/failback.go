@@ -2,7 +2,6 @@ package follow
 
 import (
 	"context"
-	"log/slog"
 	"math/rand/v2"
 	"time"
 
@@ -10,6 +9,7 @@ import (
 	"github.com/weirhq/weir/gen/weir/v1/weirv1connect"
 	"github.com/weirhq/weir/internal/base/background"
 	"github.com/weirhq/weir/internal/base/failover"
+	"github.com/weirhq/weir/internal/base/logs"
 	"github.com/weirhq/weir/internal/rpc/wire"
 )
 
@@ -25,7 +25,7 @@ func (f *Follower) KeepFailingBack(ctx context.Context, others ...*failover.List
 			return
 		}
 		if url, moved := failover.FailBack(lists, func(url string) bool { return f.canFollow(ctx, url) }); moved {
-			slog.Info("returning to an earlier coordinator", "coordinator", url)
+			logs.To(f.Logger).Info("returning to an earlier coordinator", "coordinator", url)
 		}
 	})
 }

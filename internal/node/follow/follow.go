@@ -6,6 +6,7 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"log/slog"
 	"net/http"
 	"sync/atomic"
 	"time"
@@ -46,6 +47,8 @@ type Config struct {
 	Denials *denials.Tally
 	// Admitted, when set, is closed once the node may show itself to the cluster. It reports no demand before that.
 	Admitted <-chan struct{}
+	// Logger may be nil, for the default one.
+	Logger *slog.Logger
 }
 
 // New returns a Follower that does nothing until Start.
@@ -55,7 +58,8 @@ func New(c Config) *Follower {
 	f.tokenSources.URLs = c.Coordinators
 	f.Installation = cmp.Or(c.Installation, &Installation{})
 	f.customers.table, f.customers.saved = c.Limiter.Customers, c.Snapshot != ""
-	f.denials = &denialReporter{tally: c.Denials, client: c.Client, coordinators: failover.List{URLs: c.Coordinators}}
+	f.denials = &denialReporter{tally: c.Denials, client: c.Client, logger: c.Logger, coordinators: failover.List{URLs: c.Coordinators}}
+	f.health.logger = c.Logger
 	f.drain = &drainService{regions: f.Regions, flush: c.Limiter.FlushUsage, work: background.NewGroup()}
 	return f
 }

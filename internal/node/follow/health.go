@@ -5,16 +5,20 @@ import (
 	"fmt"
 	"log/slog"
 	"sync"
+
+	"github.com/weirhq/weir/internal/base/logs"
 )
 
 // snapshotHealth remembers what is wrong with the snapshot's files.
 type snapshotHealth struct {
+	logger *slog.Logger
+
 	mu                 sync.Mutex
 	unwritten, damaged error
 }
 
 func (h *snapshotHealth) noteDamage(file string, cause error) {
-	slog.Warn("cannot read all of the snapshot; a coordinator will send what is missing", "file", file, "error", cause)
+	logs.To(h.logger).Warn("cannot read all of the snapshot; a coordinator will send what is missing", "file", file, "error", cause)
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	h.damaged = errors.Join(h.damaged, fmt.Errorf("%s: %w", file, cause))

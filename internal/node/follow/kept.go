@@ -7,7 +7,6 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"log/slog"
 	"os"
 	"sync/atomic"
 	"time"
@@ -16,6 +15,7 @@ import (
 
 	weirv1 "github.com/weirhq/weir/gen/weir/v1"
 	"github.com/weirhq/weir/internal/base/journal"
+	"github.com/weirhq/weir/internal/base/logs"
 	"github.com/weirhq/weir/internal/gen/internalv1"
 	"github.com/weirhq/weir/quota"
 )
@@ -53,7 +53,7 @@ func (f *Follower) takeCopyOrder(m *weirv1.FollowResponse) error {
 			return err
 		}
 		f.kept.journal.Store(&copied)
-		slog.Warn("the database has lost changes; keeping the earlier customers and blocks for weir restore apply")
+		logs.To(f.Logger).Warn("the database has lost changes; keeping the earlier customers and blocks for weir restore apply")
 	default:
 		return nil
 	}

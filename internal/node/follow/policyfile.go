@@ -3,12 +3,12 @@ package follow
 import (
 	"context"
 	"fmt"
-	"log/slog"
 	"maps"
 	"slices"
 	"time"
 
 	"github.com/weirhq/weir/internal/base/background"
+	"github.com/weirhq/weir/internal/base/logs"
 	"github.com/weirhq/weir/internal/model/reach"
 	"github.com/weirhq/weir/quota"
 )
@@ -34,7 +34,7 @@ func (f *Follower) readPolicies() error {
 		warnings = append(warnings, reach.Warnings(before.Set().Policies, policies)...)
 	}
 	for _, warning := range warnings {
-		slog.Warn("a policy may not do what you expect", "warning", warning)
+		logs.To(f.Logger).Warn("a policy may not do what you expect", "warning", warning)
 	}
 	f.files, f.revision = files, f.revision+1
 	f.Limiter.SetPolicies(quota.NewIndex(quota.Set{Revision: f.revision, Policies: policies}, nil))
@@ -67,7 +67,7 @@ func (f *Follower) watchFile(ctx context.Context) error {
 	}
 	background.Every(ctx, time.Second, func() {
 		if err := f.readPolicies(); err != nil {
-			f.log.Error(ctx, "cannot reload the policy file; keeping the current policies", err)
+			f.log.ErrorTo(ctx, f.Logger, "cannot reload the policy file; keeping the current policies", err)
 		}
 	})
 	return nil

@@ -132,7 +132,7 @@ func (f *Follower) save(ctx context.Context) {
 	// The copy precedes the files that it is a copy of. The snapshot says that the customers' file is needed.
 	err := cmp.Or(f.saveCopy(), f.saveSnapshot(), f.saveCustomers())
 	if f.health.noteSave(err); err != nil {
-		f.log.Warn(ctx, "cannot write the snapshot; retrying", "file", f.Snapshot, "error", err)
+		f.log.WarnTo(ctx, f.Logger, "cannot write the snapshot; retrying", "file", f.Snapshot, "error", err)
 	}
 }
 

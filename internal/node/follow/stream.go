@@ -30,7 +30,7 @@ func (f *Follower) follow(ctx context.Context, coordinators *failover.List, warn
 			}
 			err = cmp.Or(context.Cause(call), err, io.EOF)
 			if ctx.Err() == nil {
-				f.log.Warn(ctx, warning, "coordinator", url, "error", err)
+				f.log.WarnTo(ctx, f.Logger, warning, "coordinator", url, "error", err)
 			}
 		})
 	})

@@ -6,6 +6,7 @@ import (
 	"crypto/rand"
 	"errors"
 	"fmt"
+	"log/slog"
 	"net/http"
 	"slices"
 	"sync/atomic"
@@ -28,6 +29,9 @@ const encodeAtOnce = 100
 
 // Client reports a node's usage. It stays with one coordinator until a call fails.
 type Client struct {
+	// Logger may be nil, for the default one. Set it before any call.
+	Logger *slog.Logger
+
 	// clients are kept by URL, because each pools its compressors, which take a megabyte apiece.
 	clients      map[string]weirv1connect.LedgerServiceClient
 	coordinators failover.List

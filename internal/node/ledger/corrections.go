@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"io"
-	"log/slog"
 	"os"
 	"slices"
 	"sync"
@@ -14,6 +13,7 @@ import (
 
 	weirv1 "github.com/weirhq/weir/gen/weir/v1"
 	"github.com/weirhq/weir/internal/base/journal"
+	"github.com/weirhq/weir/internal/base/logs"
 	"github.com/weirhq/weir/internal/gen/internalv1"
 	"github.com/weirhq/weir/internal/model/report"
 	"github.com/weirhq/weir/internal/rpc/wire"
@@ -52,7 +52,7 @@ func (c *Client) KeepCorrections(held func() []*report.Correction) []*report.Cor
 		return err
 	})
 	if err != nil && !errors.Is(err, os.ErrNotExist) {
-		slog.Error("cannot read all of the corrections that this node left when it stopped; bills may lack them", "file", s.file, "error", err)
+		logs.To(c.Logger).Error("cannot read all of the corrections that this node left when it stopped; bills may lack them", "file", s.file, "error", err)
 		c.left.backlogs = slices.DeleteFunc(c.left.backlogs, func(r *weirv1.ReportUsageRequest) bool { return r.GetBacklog() != nil })
 	}
 	if started := time.Now(); len(s.saved) > 0 {
@@ -137,10 +137,10 @@ func (c *Client) leaveCorrections() (handedOn bool) {
 		return false
 	}
 	if err == nil && !c.left.temporary {
-		slog.Warn("cannot apply recent corrections of quotas; they are saved, and applied at the next start", "file", c.corrections.file, "corrections", len(held))
+		logs.To(c.Logger).Warn("cannot apply recent corrections of quotas; they are saved, and applied at the next start", "file", c.corrections.file, "corrections", len(held))
 		return true
 	}
-	slog.Error("cannot apply recent corrections of quotas, or save them on a lasting volume; this opens a usage gap", "corrections", len(held), "error", err)
+	logs.To(c.Logger).Error("cannot apply recent corrections of quotas, or save them on a lasting volume; this opens a usage gap", "corrections", len(held), "error", err)
 	for _, one := range held {
 		c.teller.lose(one.CauseOfLoss(report.NodeLost), one.Held)
 	}

@@ -121,7 +121,7 @@ func (c *Client) saveHeld(ctx context.Context, own iter.Seq[*weirv1.ReportUsageR
 	}
 	c.left.setOwn(own)
 	if err := c.left.save(); err != nil {
-		c.held.log.Warn(ctx, "cannot save the quota usage that this node holds in memory; a crash may lose it", "file", c.left.file, "error", err)
+		c.held.log.WarnTo(ctx, c.Logger, "cannot save the quota usage that this node holds in memory; a crash may lose it", "file", c.left.file, "error", err)
 	}
 }
 
@@ -138,7 +138,7 @@ func (c *Client) lastWords(ctx context.Context, p *checkpoints, held iter.Seq[[]
 			b.Losses = append(b.Losses, &weirv1.UsageLoss{Cause: string(report.NodeLost), FromUs: b.GetSentUs(), UntilUs: b.GetSentUs() + unsavedFor.Microseconds()})
 		}
 		if err := c.corrections.save(); err != nil {
-			c.held.log.Warn(ctx, "cannot save the corrections that this node holds in memory; a crash may lose them", "file", c.corrections.file, "error", err)
+			c.held.log.WarnTo(ctx, c.Logger, "cannot save the corrections that this node holds in memory; a crash may lose them", "file", c.corrections.file, "error", err)
 			b.Saved = false
 		}
 		for batch := range held {

@@ -16,6 +16,7 @@ import (
 	weirv1 "github.com/weirhq/weir/gen/weir/v1"
 	"github.com/weirhq/weir/internal/base/background"
 	"github.com/weirhq/weir/internal/base/journal"
+	"github.com/weirhq/weir/internal/base/logs"
 	"github.com/weirhq/weir/quota"
 )
 
@@ -78,7 +79,7 @@ func (c *Client) KeepUsageBeside(snapshot string, temporary bool) {
 		err = errors.New("the file is damaged")
 	}
 	if err != nil {
-		slog.Error("cannot read all of the usage that this node left when it stopped; bills may lack it", "file", l.file, "error", err)
+		logs.To(c.Logger).Error("cannot read all of the usage that this node left when it stopped; bills may lack it", "file", l.file, "error", err)
 	}
 
 	if !l.writable() {
@@ -113,7 +114,7 @@ func (l *leftUsage) next() *weirv1.ReportUsageRequest {
 }
 
 // sent forgets the result of next, and clears the file after the last.
-func (l *leftUsage) sent(request *weirv1.ReportUsageRequest) {
+func (l *leftUsage) sent(request *weirv1.ReportUsageRequest, logger *slog.Logger) {
 	l.mu.Lock()
 	if n := len(request.GetUsages()); n > 0 {
 		l.usages = l.usages[n:]
@@ -123,7 +124,7 @@ func (l *leftUsage) sent(request *weirv1.ReportUsageRequest) {
 	l.mu.Unlock()
 	if l.next() == nil && l.file != "" {
 		if err := l.save(); err != nil {
-			slog.Warn("cannot delete usage that has been reported; it is reported again at the next start", "file", l.file, "error", err)
+			logs.To(logger).Warn("cannot delete usage that has been reported; it is reported again at the next start", "file", l.file, "error", err)
 		}
 	}
 }
@@ -185,7 +186,7 @@ func (c *Client) sendLeft(ctx context.Context) error {
 		if _, err := c.send(ctx, request, true); err != nil {
 			return err
 		}
-		c.left.sent(request)
+		c.left.sent(request, c.Logger)
 	}
 	return nil
 }
@@ -205,7 +206,7 @@ func (c *Client) Leave(ctx context.Context, usage []quota.Usage) bool {
 	}
 	unsaved := c.left.save() // before the retries, during which the process may be killed
 	if c.mayRetryLeave() {
-		slog.Warn("cannot report this node's stop yet; retrying", "for", time.Until(c.leaveBy).Round(time.Second), "error", unsent)
+		logs.To(c.Logger).Warn("cannot report this node's stop yet; retrying", "for", time.Until(c.leaveBy).Round(time.Second), "error", unsent)
 	}
 	for c.mayRetryLeave() && background.Sleep(ctx, leavePause) {
 		// Half of the rest suits a slow database, and leaves time for another coordinator if this one hangs.
@@ -217,17 +218,17 @@ func (c *Client) Leave(ctx context.Context, usage []quota.Usage) bool {
 	}
 	switch onlyBacklog := len(c.left.next().GetUsages()) == 0; {
 	case onlyBacklog && unsaved == nil && !c.left.temporary:
-		slog.Warn("cannot report this node's stop; it is saved, and reported at the next start", "file", c.left.file, "error", unsent)
+		logs.To(c.Logger).Warn("cannot report this node's stop; it is saved, and reported at the next start", "file", c.left.file, "error", unsent)
 	case onlyBacklog:
-		slog.Error("cannot report this node's stop, so it counts as a crash and may open a usage gap", "error", unsent)
+		logs.To(c.Logger).Error("cannot report this node's stop, so it counts as a crash and may open a usage gap", "error", unsent)
 	case unsaved != nil:
-		slog.Error("cannot report or save recent quota usage; it is lost if Redis loses it", "error", errors.Join(unsent, unsaved))
+		logs.To(c.Logger).Error("cannot report or save recent quota usage; it is lost if Redis loses it", "error", errors.Join(unsent, unsaved))
 		return false
 	case c.left.temporary:
-		slog.Error("cannot report recent quota usage, and the snapshot is on a temporary volume; it is lost if Redis loses it", "file", c.left.file, "error", unsent)
+		logs.To(c.Logger).Error("cannot report recent quota usage, and the snapshot is on a temporary volume; it is lost if Redis loses it", "file", c.left.file, "error", unsent)
 		return false
 	default:
-		slog.Warn("cannot report recent quota usage; it is saved, and reported at the next start", "file", c.left.file, "error", unsent)
+		logs.To(c.Logger).Warn("cannot report recent quota usage; it is saved, and reported at the next start", "file", c.left.file, "error", unsent)
 	}
 	return true
 }

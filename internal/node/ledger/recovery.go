@@ -2,7 +2,6 @@ package ledger
 
 import (
 	"context"
-	"log/slog"
 	"slices"
 	"sync"
 	"sync/atomic"
@@ -11,6 +10,7 @@ import (
 	weirv1 "github.com/weirhq/weir/gen/weir/v1"
 	"github.com/weirhq/weir/internal/base/background"
 	"github.com/weirhq/weir/internal/base/failover"
+	"github.com/weirhq/weir/internal/base/logs"
 )
 
 const (
@@ -88,12 +88,12 @@ func (c *Client) Recover(ctx context.Context, r Recovery) {
 		pass.Go(func() {
 			defer running.Store(false)
 			defer background.Recover()
-			slog.Warn("the database may lack usage; reporting all records again", "region", r.Region)
+			logs.To(c.Logger).Warn("the database may lack usage; reporting all records again", "region", r.Region)
 			if err := r.ReportAll(ctx); err != nil {
-				slog.Warn("cannot report all records; this is tried again", "region", r.Region, "error", err)
+				logs.To(c.Logger).Warn("cannot report all records; this is tried again", "region", r.Region, "error", err)
 				return
 			}
-			slog.Info("reported all records again", "region", r.Region)
+			logs.To(c.Logger).Info("reported all records again", "region", r.Region)
 			recovered.Store(*wanted)
 		})
 	}

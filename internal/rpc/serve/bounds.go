@@ -2,6 +2,7 @@ package serve
 
 import (
 	"fmt"
+	"log/slog"
 	"net/http"
 	"strings"
 	"sync"
@@ -35,6 +36,8 @@ type Bounds struct {
 	// Elements of all lists and maps together. Two bytes on the wire can decode to
 	// a struct of over a hundred, so Bytes alone does not bound memory.
 	Elements int
+	// Logger receives the refusals of Handler. It may be nil, for the default one.
+	Logger *slog.Logger
 }
 
 var (
@@ -60,7 +63,7 @@ func (b Bounds) Options() connect.HandlerOption {
 
 // Handler bounds the size of each request body and of all together, and lifts the server's deadlines for streams.
 func (b Bounds) Handler(next http.Handler) http.Handler {
-	inFlight := &budget{free: smallMessage}
+	inFlight := &budget{free: smallMessage, logger: b.Logger}
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		in := body{ReadCloser: r.Body, bounds: b, budget: inFlight}
 		stream, api := streams()[r.URL.Path], strings.HasPrefix(r.URL.Path, "/weir.")

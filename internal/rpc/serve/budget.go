@@ -3,6 +3,7 @@ package serve
 import (
 	"context"
 	"errors"
+	"log/slog"
 	"sync"
 	"sync/atomic"
 
@@ -25,7 +26,8 @@ const (
 // queues: on HTTP/2, waiting requests would use up the flow control window of the one they wait for.
 type budget struct {
 	// free is how many bytes of each message are not charged.
-	free int
+	free   int
+	logger *slog.Logger
 
 	mu   sync.Mutex
 	used int
@@ -56,7 +58,7 @@ func (b *budget) resize(from, to int) (ok bool) {
 // refuse logs and counts a message that found no room, and returns its error.
 func (b *budget) refuse() error {
 	refused.Add(1)
-	b.log.Warn(context.Background(), "refusing large requests because too many bytes are in flight", "limit_bytes", maxBytesInFlight)
+	b.log.WarnTo(context.Background(), b.logger, "refusing large requests because too many bytes are in flight", "limit_bytes", maxBytesInFlight)
 	return connect.NewError(connect.CodeResourceExhausted, errors.New("too many large requests are in flight; retry, or send smaller messages"))
 }
 

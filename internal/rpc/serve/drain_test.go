@@ -50,7 +50,9 @@ func TestHTTPConnectionsTurnOverByAgeAndWhileDraining(t *testing.T) {
 		simtime.Test(t, func(t *testing.T) {
 			draining := make(chan struct{})
 			handler := serve.Turnover{MaxAge: 5 * time.Minute}.Handler(http.NotFoundHandler())
-			l := inMemory(t, func(ctx context.Context, l net.Listener) error { return serve.HTTPWithDrain(ctx, l, handler, draining) })
+			l := inMemory(t, func(ctx context.Context, l net.Listener) error {
+				return serve.HTTPWithDrain(ctx, l, handler, draining, nil)
+			})
 			dials := 0
 			transport := &http.Transport{Protocols: &http.Protocols{}, DialContext: func(ctx context.Context, _, _ string) (net.Conn, error) {
 				dials++
@@ -101,7 +103,7 @@ func TestGRPCCallsOnTheHTTPPortOfTheOnlyNodePassWhileItDrains(t *testing.T) {
 		close(draining)
 		_, handler := weirv1connect.NewLimiterServiceHandler(node.Service{Limiter: limiter}, serve.Options())
 		client := weirv1.NewLimiterServiceClient(dialInMemory(t, inMemory(t, func(ctx context.Context, l net.Listener) error {
-			return serve.HTTPWithDrain(ctx, l, serve.Turnover{}.Handler(handler), draining)
+			return serve.HTTPWithDrain(ctx, l, serve.Turnover{}.Handler(handler), draining, nil)
 		})))
 		var callers sync.WaitGroup
 		for range 20 {

@@ -9,11 +9,13 @@ package serve
 import (
 	"context"
 	"errors"
+	"log/slog"
 	"net"
 	"net/http"
 	"time"
 
 	"github.com/weirhq/weir/internal/base/background"
+	"github.com/weirhq/weir/internal/base/logs"
 	"github.com/weirhq/weir/internal/rpc/wire"
 )
 
@@ -23,11 +25,12 @@ const finishTimeout = 2 * time.Second
 // HTTP answers HTTP/1.1 and HTTP/2 on a listener until ctx ends, and then finishes the requests in flight.
 // The listener may be one of crypto/tls. A handler with streams needs Bounds.Handler.
 func HTTP(ctx context.Context, l net.Listener, h http.Handler) error {
-	return HTTPWithDrain(ctx, l, h, nil)
+	return HTTPWithDrain(ctx, l, h, nil, nil)
 }
 
 // HTTPWithDrain is HTTP with a channel that is closed when the server is about to stop. Turnover's handlers then move their callers.
-func HTTPWithDrain(ctx context.Context, l net.Listener, h http.Handler, draining <-chan struct{}) error {
+// logger may be nil.
+func HTTPWithDrain(ctx context.Context, l net.Listener, h http.Handler, draining <-chan struct{}, logger *slog.Logger) error {
 	var protocols http.Protocols
 	protocols.SetHTTP1(true)
 	protocols.SetHTTP2(true)
@@ -35,7 +38,7 @@ func HTTPWithDrain(ctx context.Context, l net.Listener, h http.Handler, draining
 	base, cancel := context.WithCancel(context.WithoutCancel(ctx))
 	defer cancel()
 	server := &http.Server{
-		Handler: recovering(h), Protocols: &protocols,
+		Handler: recovering(h), Protocols: &protocols, ErrorLog: slog.NewLogLogger(logs.To(logger).Handler(), slog.LevelInfo),
 		ReadHeaderTimeout: headerTimeout, ReadTimeout: requestTimeout, WriteTimeout: responseTimeout, IdleTimeout: idleTimeout,
 		HTTP2:       &http.HTTP2Config{MaxConcurrentStreams: 1000, SendPingTimeout: pingAfter, WriteByteTimeout: responseTimeout},
 		BaseContext: func(net.Listener) context.Context { return base }, ConnContext: noteConnections(draining),

@@ -3,12 +3,14 @@ package cluster
 
 import (
 	"cmp"
+	"log/slog"
 	"slices"
 	"sync"
 	"sync/atomic"
 
 	"github.com/cespare/xxhash/v2"
 
+	"github.com/weirhq/weir/internal/base/memory"
 	"github.com/weirhq/weir/quota"
 )
 
@@ -26,6 +28,9 @@ type Self struct {
 	Region, Node string
 	View
 	Laggards Laggards
+	// Logger may be nil, for the default one.
+	Logger *slog.Logger
+	Memory memory.Budget
 
 	list       atomic.Pointer[quota.RegionList]
 	contacts   contacts

@@ -3,13 +3,13 @@ package cluster
 import (
 	"context"
 	"errors"
-	"log/slog"
 	"maps"
 	"slices"
 	"sync"
 	"time"
 
 	"github.com/weirhq/weir/internal/base/background"
+	"github.com/weirhq/weir/internal/base/logs"
 )
 
 const (
@@ -257,8 +257,8 @@ func (s *Self) setSide(side *Side) {
 	before := s.Silent()
 	s.side.Store(side)
 	if side == nil && before != nil {
-		slog.Info("the takeover of refill has ended", "region", s.Region, "from", before)
+		logs.To(s.Logger).Info("the takeover of refill has ended", "region", s.Region, "from", before)
 	} else if side != nil && !slices.Equal(before, side.Silent) {
-		slog.Warn("regions are silent; taking over their refill for local and open policies", "region", s.Region, "silent", side.Silent)
+		logs.To(s.Logger).Warn("regions are silent; taking over their refill for local and open policies", "region", s.Region, "silent", side.Silent)
 	}
 }

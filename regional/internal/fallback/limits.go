@@ -3,14 +3,15 @@ package fallback
 import (
 	"cmp"
 	"context"
+	"log/slog"
 	"maps"
-	"runtime/debug"
 	"slices"
 	"sync"
 	"time"
 
 	"github.com/weirhq/weir/internal/base/background"
 	"github.com/weirhq/weir/internal/base/batch"
+	"github.com/weirhq/weir/internal/base/memory"
 	"github.com/weirhq/weir/internal/model/optional"
 	"github.com/weirhq/weir/internal/model/outage"
 	"github.com/weirhq/weir/quota"
@@ -29,9 +30,9 @@ const (
 	maxBytes    = 256 << 20
 )
 
-// NewStore returns the memory of a node. It takes at most 256 MiB, or a quarter of Go's memory limit.
-func NewStore() *memstore.Store {
-	return memstore.NewBounded(int(min(maxBytes, debug.SetMemoryLimit(-1)/4)))
+// NewStore returns the memory of a node. It takes at most 256 MiB, or a quarter of its budget.
+func NewStore(budget memory.Budget, logger *slog.Logger) *memstore.Store {
+	return memstore.NewBounded(int(min(maxBytes, budget.Bytes()/4)), logger)
 }
 
 // Config holds the dependencies of Limits.

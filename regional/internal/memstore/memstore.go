@@ -3,6 +3,7 @@ package memstore
 
 import (
 	"context"
+	"log/slog"
 	"math"
 	"sync"
 	"time"
@@ -30,11 +31,11 @@ const (
 )
 
 // New returns an empty store, in which every limit is full. It holds up to a million limits of any size.
-func New() *Store { return NewBounded(math.MaxInt) }
+func New() *Store { return NewBounded(math.MaxInt, nil) }
 
 // NewBounded is New for a store whose limits take at most so many bytes together.
-func NewBounded(maxBytes int) *Store {
-	return &Store{start: time.Now(), limits: table{records: map[string]*record{}, maxBytes: maxBytes}, usage: map[string]*usageRecord{}}
+func NewBounded(maxBytes int, logger *slog.Logger) *Store {
+	return &Store{start: time.Now(), limits: table{records: map[string]*record{}, maxBytes: maxBytes, logger: logger}, usage: map[string]*usageRecord{}}
 }
 
 // Size returns the bytes that the limits take, and how many limits were forgotten for lack of room.

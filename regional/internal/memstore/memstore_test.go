@@ -58,7 +58,7 @@ func TestAFullStoreKeepsToItsBytesAndRemembersAnAbuser(t *testing.T) {
 		},
 	} {
 		before := heap()
-		m := memstore.NewBounded(bound)
+		m := memstore.NewBounded(bound, nil)
 		abuser := quota.Entry{Key: "abuser", Capacity: 5, Refill: 1e-3, Cost: 5}
 		require.True(t, take(t, m, abuser).OK)
 		for i := range 150_000 {

@@ -5,6 +5,7 @@ import (
 	"math"
 	"time"
 
+	"github.com/weirhq/weir/internal/base/logs"
 	"github.com/weirhq/weir/internal/base/throttle"
 )
 
@@ -26,6 +27,7 @@ type table struct {
 	bytes, maxBytes int
 	evicted         int64
 	log             throttle.Log
+	logger          *slog.Logger
 }
 
 func (r *record) size(key string) int {
@@ -92,7 +94,7 @@ func (t *table) evict(now time.Duration) {
 	t.remove(leastUsed)
 	t.evicted++
 	if t.log.Due(fullMessage) {
-		slog.Warn(fullMessage, "limits", len(t.records), "bytes", t.bytes)
+		logs.To(t.logger).Warn(fullMessage, "limits", len(t.records), "bytes", t.bytes)
 	}
 }
 

@@ -25,7 +25,7 @@ func TestAFloodOfKeysIsBounded(t *testing.T) {
 		work, policy := background.NewGroup(), &quota.Policy{ID: "p"}
 		work.Go(func() { counted = len(hot.Count(t.Context(), time.Second)) })
 		synctest.Wait()
-		denials := NewDenials(work, "a")
+		denials := NewDenials(work, "a", nil)
 		for i := range 100_100 {
 			verdicts := []Verdict{{Limit: &quota.Limit{Policy: policy, Key: strconv.Itoa(i)}}}
 			hot.See(false, verdicts, nil)

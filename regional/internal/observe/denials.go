@@ -7,6 +7,7 @@ import (
 
 	"github.com/weirhq/weir/internal/base/background"
 	"github.com/weirhq/weir/internal/base/batch"
+	"github.com/weirhq/weir/internal/base/logs"
 	"github.com/weirhq/weir/internal/model/block"
 	"github.com/weirhq/weir/internal/model/denial"
 	"github.com/weirhq/weir/internal/model/subject"
@@ -34,6 +35,7 @@ type Denial struct {
 // Denials collects denials for the log and the history.
 type Denials struct {
 	region   string
+	logger   *slog.Logger
 	history  func(denial.Event)
 	lines    *batch.Collector[logLine, int]
 	unlogged atomic.Int64
@@ -48,8 +50,8 @@ type logLine struct {
 }
 
 // NewDenials returns a collector whose log is flushed when work closes.
-func NewDenials(work *background.Group, region string) *Denials {
-	d := &Denials{region: region}
+func NewDenials(work *background.Group, region string, logger *slog.Logger) *Denials {
+	d := &Denials{region: region, logger: logger}
 	d.lines = batch.New(work, logEvery, d.write)
 	return d
 }
@@ -95,12 +97,12 @@ func (d *Denial) line() logLine {
 func (d *Denials) write(lines map[logLine]int) {
 	for line, times := range lines {
 		if line.blocked != "" {
-			slog.Info("denied by blocks", "attribute", line.blocked, "times", times, "region", d.region)
+			logs.To(d.logger).Info("denied by blocks", "attribute", line.blocked, "times", times, "region", d.region)
 		} else {
-			slog.Info("denied", "policy", line.policy, "key", line.key, "times", times, "region", d.region, "revision", line.revision, "source", line.source)
+			logs.To(d.logger).Info("denied", "policy", line.policy, "key", line.key, "times", times, "region", d.region, "revision", line.revision, "source", line.source)
 		}
 	}
 	if more := d.unlogged.Swap(0); more > 0 {
-		slog.Info("denied further keys that are not logged individually", "times", more, "region", d.region)
+		logs.To(d.logger).Info("denied further keys that are not logged individually", "times", more, "region", d.region)
 	}
 }

@@ -2,8 +2,8 @@ package records
 
 import (
 	"context"
-	"log/slog"
 
+	"github.com/weirhq/weir/internal/base/logs"
 	"github.com/weirhq/weir/quota"
 	"github.com/weirhq/weir/regional/internal/records/known"
 	"github.com/weirhq/weir/regional/internal/records/queue"
@@ -50,7 +50,7 @@ func (k *Keeper) logLost(inMemory []known.Snapshot) {
 		s := &inMemory[i]
 		if units, lost := s.OnlyHere(); lost {
 			k.metrics.Dropped.WithLabelValues("replay").Inc()
-			slog.Error("quota usage is lost: Redis, the other regions and the coordinators did not answer before this node stopped",
+			logs.To(k.logger).Error("quota usage is lost: Redis, the other regions and the coordinators did not answer before this node stopped",
 				"region", k.region, "meter", s.Account.Meter, "customer", s.Account.Customer, "period", s.Account.Period, "units", units)
 		}
 	}

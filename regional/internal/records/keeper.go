@@ -3,6 +3,7 @@ package records
 import (
 	"context"
 	"fmt"
+	"log/slog"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -69,6 +70,7 @@ type Keeper struct {
 
 	watcher *recovery.Watcher
 	region  string
+	logger  *slog.Logger
 	work    *background.Group
 	metrics *observe.Metrics
 	started sync.Once
@@ -78,10 +80,10 @@ type Keeper struct {
 
 // New returns an idle keeper.
 func New(c Config) *Keeper {
-	k := &Keeper{region: c.Self.Region, work: c.Work, metrics: c.Metrics}
+	k := &Keeper{region: c.Self.Region, logger: c.Self.Logger, work: c.Work, metrics: c.Metrics}
 
 	k.Known = known.New(known.Config{
-		Region: c.Self.Region, Node: c.Self.Node, HasLedger: c.Ledger.HasLedger,
+		Region: c.Self.Region, Node: c.Self.Node, Memory: c.Self.Memory, HasLedger: c.Ledger.HasLedger,
 		Unconfirmed: func() { k.watcher.Start() },
 	})
 	k.Copies = copies.New(copies.Config{

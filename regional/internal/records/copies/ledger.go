@@ -68,7 +68,7 @@ func (l *Ledger) Report(ctx context.Context, usage []quota.Usage, timeout time.D
 		if l.replies.Load() == replies {
 			l.down.Store(true)
 		}
-		l.warnings.Warn(ctx, "cannot report quota usage; it is kept and reported later", "region", l.self.Region, "error", err)
+		l.warnings.WarnTo(ctx, l.self.Logger, "cannot report quota usage; it is kept and reported later", "region", l.self.Region, "error", err)
 		return nil, err
 	}
 

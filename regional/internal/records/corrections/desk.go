@@ -214,7 +214,7 @@ func (d *Desk) changed(sums []outage.Sum) neighbours.Told {
 func (d *Desk) lose(ctx context.Context, c *report.Correction, fault report.Cause) {
 	d.metrics.Dropped.WithLabelValues("replay").Inc()
 	d.ledger.NoteLoss(c.CauseOfLoss(fault), c.Held)
-	d.warnings.Warn(ctx, "cannot apply or keep a Settle or Refund; the bill may lack it",
+	d.warnings.WarnTo(ctx, d.self.Logger, "cannot apply or keep a Settle or Refund; the bill may lack it",
 		"cause", fault, "meter", c.Account.Meter, "customer", c.Account.Customer, "units", c.Units)
 }
 

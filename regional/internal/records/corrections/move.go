@@ -3,10 +3,10 @@ package corrections
 import (
 	"cmp"
 	"context"
-	"log/slog"
 	"slices"
 	"time"
 
+	"github.com/weirhq/weir/internal/base/logs"
 	"github.com/weirhq/weir/internal/model/outage"
 	"github.com/weirhq/weir/internal/model/report"
 	"github.com/weirhq/weir/regional/internal/cluster"
@@ -148,6 +148,6 @@ func (d *Desk) Stop(ctx context.Context) {
 	}
 	if n := d.Count(); n > 0 && !d.saved {
 		d.metrics.Dropped.WithLabelValues("replay").Add(float64(n))
-		slog.Error("corrections of quotas are lost: Redis did not answer before this node stopped", "region", d.self.Region, "corrections", n)
+		logs.To(d.self.Logger).Error("corrections of quotas are lost: Redis did not answer before this node stopped", "region", d.self.Region, "corrections", n)
 	}
 }

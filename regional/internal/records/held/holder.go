@@ -8,12 +8,12 @@ package held
 
 import (
 	"context"
-	"log/slog"
 	"sync/atomic"
 	"time"
 
 	"github.com/weirhq/weir/internal/base/background"
 	"github.com/weirhq/weir/internal/base/batch"
+	"github.com/weirhq/weir/internal/base/logs"
 	"github.com/weirhq/weir/internal/base/throttle"
 	"github.com/weirhq/weir/internal/model/report"
 	"github.com/weirhq/weir/quota"
@@ -129,7 +129,7 @@ func (hd *Holder) noteFull() {
 	const message = "the memory for quota usage is full, so further customers' usage is not recorded until Redis or a coordinator is back"
 	hd.metrics.Dropped.WithLabelValues("replay").Inc()
 	if hd.warnings.Due(message) {
-		slog.Warn(message, "region", hd.self.Region, "records", hd.known.Held.Max())
+		logs.To(hd.self.Logger).Warn(message, "region", hd.self.Region, "records", hd.known.Held.Max())
 	}
 }
 

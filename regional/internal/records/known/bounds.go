@@ -14,13 +14,13 @@ const (
 	heldFullAt = memory.Ample / 2
 )
 
-// Bounds are maxJobs, report.MaxQueued and maxHeld under the memory limit of this process.
+// Bounds are maxJobs, report.MaxQueued and maxHeld under the node's memory budget.
 type Bounds struct{ Jobs, Queued, held int }
 
-func fitBounds() Bounds {
+func fitBounds(budget memory.Budget) Bounds {
 	return Bounds{
-		Jobs:   memory.Fit(maxJobs, memory.Ample),
-		Queued: memory.Fit(report.MaxQueued, memory.Ample),
-		held:   memory.Fit(maxHeld, heldFullAt),
+		Jobs:   budget.Fit(maxJobs, memory.Ample),
+		Queued: budget.Fit(report.MaxQueued, memory.Ample),
+		held:   budget.Fit(maxHeld, heldFullAt),
 	}
 }

@@ -13,6 +13,7 @@ package known
 import (
 	"time"
 
+	"github.com/weirhq/weir/internal/base/memory"
 	"github.com/weirhq/weir/quota"
 )
 
@@ -20,6 +21,7 @@ import (
 type Config struct {
 	Region string
 	Node   string
+	Memory memory.Budget
 	// HasLedger reports whether there is a bill to protect.
 	HasLedger func() bool
 	// Unconfirmed is called when Recent needs calls of Confirm. It must not block.
@@ -37,9 +39,9 @@ type Records struct {
 	notes *notes
 }
 
-// New returns an empty memory that fits the memory limit of the process.
+// New returns an empty memory that fits the node's budget.
 func New(c Config) *Records {
-	r := &Records{Backlog: &Backlog{}, Bounds: fitBounds()}
+	r := &Records{Backlog: &Backlog{}, Bounds: fitBounds(c.Memory)}
 	r.notes = newNotes(2 * r.Bounds.held)
 	r.Sums = newSums(c.Region, c.Node, 4*r.Bounds.held)
 	r.Held = newHeld(c.Region, r.Bounds.held, r.notes, r.Sums)

@@ -73,7 +73,7 @@ func (sc *Scanner) scanIfDue() {
 		if strings.Contains(err.Error(), "NOPERM") {
 			message = "cannot scan Redis for unreported usage; the Redis user needs SCAN and HGETALL"
 		}
-		sc.warnings.Warn(ctx, message, "region", sc.self.Region, "error", err)
+		sc.warnings.WarnTo(ctx, sc.self.Logger, message, "region", sc.self.Region, "error", err)
 	case err == nil && kept:
 		sc.backlog.ConfirmScan(sc.spreader.Oldest()) // the one before this
 		sc.backlog.ScanEnded(began)

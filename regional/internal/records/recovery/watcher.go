@@ -174,7 +174,7 @@ func (w *Watcher) verify(ctx context.Context, remembered []*known.Seen) (lost, f
 				w.backlog.WentBack(since)
 			}
 			w.metrics.PutBack.Inc()
-			w.warnings.Warn(ctx, "Redis has lost quota usage; this node puts back what it remembers", "region", w.self.Region)
+			w.warnings.WarnTo(ctx, w.self.Logger, "Redis has lost quota usage; this node puts back what it remembers", "region", w.self.Region)
 		case unconfirmed && stored.Value.Unreported && s.HasEndedWriter(&stored.Value):
 			w.spreader.QueueSince(s.Account, spread.Changed, since) // a correction may have put it back, under a later date
 		}

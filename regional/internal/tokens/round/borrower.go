@@ -69,7 +69,7 @@ type Borrower struct {
 
 // NewBorrower returns a borrower without waiters.
 func NewBorrower(c Config) *Borrower {
-	return &Borrower{config: c, Pace: Pace{self: c.Self}}
+	return &Borrower{config: c, Pace: Pace{self: c.Self}, queues: queues{budget: c.Self.Memory}}
 }
 
 // Borrow obtains tokens through the node that borrows for the key, until the wait or ctx ends.

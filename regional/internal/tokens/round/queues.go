@@ -13,6 +13,8 @@ const maxQueues = 100_000
 
 // queues has the queues of the buckets that borrowed in the last minute or two.
 type queues struct {
+	budget memory.Budget
+
 	mu      sync.Mutex
 	byKey   bounded.Map[string, *queue]
 	rotated time.Time
@@ -35,7 +37,7 @@ func (qs *queues) get(b Bucket) *queue {
 	if young, _ := qs.byKey.Len(); time.Since(qs.rotated) > time.Minute || young >= qs.room {
 		qs.byKey.Age()
 		qs.rotated = time.Now()
-		qs.room = memory.Fit(maxQueues, memory.Ample)
+		qs.room = qs.budget.Fit(maxQueues, memory.Ample)
 	}
 
 	q, found := qs.byKey.Get(b.Key)
