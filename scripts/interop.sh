@@ -46,7 +46,7 @@ suite_postgresql() {
 
 redis_tests() {
 	go_test ./lua
-	go_test -run 'Redis|StoresGiveTheSameAnswers|LimitsHoldUnderParallelCalls' ./regional/internal/storetest ./internal/doctor ./internal/app
+	go_test -run 'Redis|StoresGiveTheSameAnswers|LimitsHoldUnderParallelCalls' ./regional/internal/storetest ./internal/doctor ./internal/app ./internal/app/redisconfig
 }
 
 go_test() { go test "$@" -count=1 -timeout 10m; }

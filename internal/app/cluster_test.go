@@ -8,21 +8,22 @@ import (
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
+	"github.com/weirhq/weir/internal/app/member"
 	"github.com/weirhq/weir/internal/credentials"
 	"github.com/weirhq/weir/internal/test/testenv"
 )
 
 func TestStartUpWarningNamesWhatIsMissing(t *testing.T) {
 	cert, key := testenv.NewCA(t).Issue(t, time.Now().Add(time.Hour))
-	full := cluster{Auth: "required", Secrets: credentials.SecretSource{Secret: "s"}, TLS: credentials.TLSFiles{Cert: cert, Key: key}}
+	full := member.Settings{Auth: "required", Secrets: credentials.SecretSource{Secret: "s"}, TLS: credentials.TLSFiles{Cert: cert, Key: key}}
 	local, all := &net.TCPAddr{IP: net.IPv6loopback}, &net.TCPAddr{IP: net.IPv4zero}
-	missing := func(c cluster, localGossip bool, listeners ...net.Addr) []string {
-		p, err := c.protect()
+	missing := func(c member.Settings, localGossip bool, listeners ...net.Addr) []string {
+		p, err := c.Protect()
 		require.NoError(t, err)
-		return c.missingProtection(p, localGossip, listeners)
+		return c.MissingProtection(p, localGossip, listeners)
 	}
-	assert.Empty(t, missing(cluster{}, true, local))
+	assert.Empty(t, missing(member.Settings{}, true, local))
 	assert.Empty(t, missing(full, false, all))
-	assert.Equal(t, []string{"--secret"}, missing(cluster{}, false, local))
-	assert.Equal(t, []string{"--tls-cert", "--auth required", "--secret"}, missing(cluster{}, true, local, all))
+	assert.Equal(t, []string{"--secret"}, missing(member.Settings{}, false, local))
+	assert.Equal(t, []string{"--tls-cert", "--auth required", "--secret"}, missing(member.Settings{}, true, local, all))
 }

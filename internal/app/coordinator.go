@@ -14,6 +14,7 @@ import (
 	"github.com/spf13/pflag"
 	"golang.org/x/sync/errgroup"
 
+	"github.com/weirhq/weir/internal/app/member"
 	"github.com/weirhq/weir/internal/console"
 	"github.com/weirhq/weir/internal/control"
 	"github.com/weirhq/weir/internal/control/fleet"
@@ -30,7 +31,7 @@ import (
 
 // CoordinatorConfig is one coordinator. Any number may run over one database.
 type CoordinatorConfig struct {
-	cluster
+	member.Settings
 	UsageConfig
 	DenialsConfig
 	Database       Database
@@ -50,7 +51,7 @@ type CoordinatorConfig struct {
 
 // Register adds the flags.
 func (c *CoordinatorConfig) Register(f *pflag.FlagSet) {
-	c.register(f, ":8080", ":7946")
+	c.Settings.Register(f, ":8080", ":7946")
 	c.Database.registerWithPool(f)
 	c.RegisterUsage(f)
 	c.RegisterDenials(f)
@@ -62,7 +63,7 @@ func (c *CoordinatorConfig) validate() error {
 	case c.InMemory == nil && !c.Database.IsSet():
 		return errors.New("set the database URL with --postgres or --postgres-file")
 	case c.ReportInterval < time.Millisecond:
-		return errReportInterval
+		return member.ErrReportInterval
 	case c.DenialRetention != 0 && c.DenialRetention < time.Hour:
 		return errors.New("--denial-retention: must be at least 1h, or 0 to keep no history by minute")
 	case c.ShutdownDelay < 0:
@@ -73,7 +74,7 @@ func (c *CoordinatorConfig) validate() error {
 
 // Run serves until ctx ends.
 func (c *CoordinatorConfig) Run(ctx context.Context) error {
-	p, err := c.protect()
+	p, err := c.Protect()
 	if err := cmp.Or(err, c.validate()); err != nil {
 		return fmt.Errorf("%w: %w", quota.ErrInvalid, err)
 	}
@@ -81,17 +82,17 @@ func (c *CoordinatorConfig) Run(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	l, err := listen(ctx, "listen", c.Listen)
+	l, err := member.Listen(ctx, "listen", c.Listen)
 	if err != nil {
 		return err
 	}
 	defer func() { _ = l.Close() }()
-	g, err := c.startGossip(p, regional.Member{Name: c.Name}, nil)
+	g, err := c.StartGossip(p, regional.Member{Name: c.Name}, nil)
 	if err != nil {
 		return err
 	}
-	c.warnIfExposed(p, g, l.Addr())
-	if c.InMemory == nil && p.secrets.Primary() == "" {
+	c.WarnIfExposed(p, g, l.Addr())
+	if c.InMemory == nil && p.Secrets.Primary() == "" {
 		slog.Warn("there is no cluster secret, so the procedures for nodes answer without a token; give all nodes and coordinators the same --secret-file")
 	}
 	return c.run(ctx, coordinatorResources{protection: p, ledger: ledger, http: l, gossip: g})
@@ -99,7 +100,7 @@ func (c *CoordinatorConfig) Run(ctx context.Context) error {
 
 // coordinatorResources is what a coordinator loads and opens before its database.
 type coordinatorResources struct {
-	protection protection
+	protection member.Protection
 	ledger     usage.Config
 	http       net.Listener
 	gossip     *gossip.Gossip
@@ -108,17 +109,17 @@ type coordinatorResources struct {
 // run opens the database and serves until signal has ended and the shutdown delay has passed.
 func (c *CoordinatorConfig) run(signal context.Context, r coordinatorResources) error {
 	p, l, g, reg := r.protection, r.http, r.gossip, newRegistry()
-	ctx, release := c.afterDelay(signal)
+	ctx, release := afterDelay(signal, c.Name, c.ShutdownDelay)
 	defer release()
 	group, ctx := errgroup.WithContext(ctx)
-	transport := p.transport()
+	transport := p.Transport()
 	defer transport.CloseIdleConnections()
 	config := control.Config{
 		Fleet: fleet.Fleet{View: g.View, Holding: g.Holding, Client: &http.Client{Transport: transport}}, Regions: peer.NewClient("", g.View, transport),
 		Webhook: r.ledger.Webhook, Registerer: reg, DenialRetention: c.DenialRetention,
 		Retention: r.ledger.Retention, HourlyRetention: r.ledger.HourlyRetention, DailyRetention: r.ledger.DailyRetention,
 	}
-	guard := auth.Guard{Secrets: p.secrets, AnonymousBootstrap: !c.authRequired(), Refused: auth.NewRefusedCounter(reg)}
+	guard := auth.Guard{Secrets: p.Secrets, AnonymousBootstrap: !c.AuthRequired(), Refused: auth.NewRefusedCounter(reg)}
 	var stores *control.Stores
 	database := &databaseWatch{}
 	if c.InMemory != nil {
@@ -139,8 +140,8 @@ func (c *CoordinatorConfig) run(signal context.Context, r coordinatorResources) 
 	}
 	mux, watch := http.NewServeMux(), c.newWatch(g, stores, database, r.ledger.Webhook, reg)
 	services.Route(mux, stores)
-	handleOps(mux, reg, untilStopping(signal, c.readiness(database)))
-	mux.Handle(c.doctorRoute(c.newDoctor(p, g, l.Addr()), watch, database, stores))
+	member.HandleOps(mux, reg, member.UntilStopping(signal, c.readiness(database)))
+	mux.Handle(c.doctorRoute(c.NewDoctor(p, g, p.Transport(), l.Addr()), watch, database, stores))
 	pages, err := console.New(console.Config{Guard: &guard, Findings: watch.Findings, Playground: c.Playground}.With(stores))
 	if err != nil {
 		return err
@@ -154,9 +155,9 @@ func (c *CoordinatorConfig) run(signal context.Context, r coordinatorResources) 
 	group.Go(func() error { watch.Run(ctx); return nil })
 	group.Go(func() error { pages.Run(ctx); return nil })
 	group.Go(func() error {
-		return serve.HTTPWithDrain(ctx, p.listener(l), serve.Turnover{}.Handler(serve.CoordinatorBounds.Handler(guard.Handler(mux))), signal.Done(), nil)
+		return serve.HTTPWithDrain(ctx, p.Listener(l), serve.Turnover{}.Handler(serve.CoordinatorBounds.Handler(guard.Handler(mux))), signal.Done(), nil)
 	})
-	group.Go(func() error { return p.reload(ctx, g, reg) })
+	group.Go(c.ReloadJob(ctx, p, g, reg))
 	group.Go(func() error { return g.Run(ctx) })
 	slog.Info("coordinator is up", "name", c.Name, "address", l.Addr())
 	return group.Wait()

@@ -1,16 +1,20 @@
 package app
 
 import (
+	"context"
+	"errors"
 	"fmt"
 	"net/http"
 	"runtime"
 	"strings"
 
 	"github.com/spf13/pflag"
+	"google.golang.org/grpc"
 
 	"github.com/weirhq/weir/gateway"
 	"github.com/weirhq/weir/headers"
 	"github.com/weirhq/weir/internal/base/memory"
+	"github.com/weirhq/weir/internal/rpc/node"
 	"github.com/weirhq/weir/internal/rpc/serve"
 )
 
@@ -54,6 +58,13 @@ func (c *GatewayConfig) forwardAuth(l gateway.Limiter) http.Handler {
 		handler = gateway.ForwardAuth(l, c.TrustedProxies)
 	}
 	return serve.Queue(min(forwardAuthPerCore*runtime.GOMAXPROCS(0), memory.Fit(maxForwardAuth, memory.Ample)), handler)
+}
+
+// grpcServices returns a serve.GRPC.Register that adds Envoy's rate limit service to Weir's own.
+func (c *GatewayConfig) grpcServices(service node.Service) func(grpc.ServiceRegistrar, func() (context.Context, context.CancelFunc)) error {
+	return func(s grpc.ServiceRegistrar, lifetime func() (context.Context, context.CancelFunc)) error {
+		return errors.Join(service.RegisterGRPC(s, lifetime), c.Envoy.Register(s, service))
+	}
 }
 
 // proxiesFlag is a repeatable, comma-separated list of networks.

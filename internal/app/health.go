@@ -12,14 +12,9 @@ import (
 
 	"github.com/spf13/pflag"
 
+	"github.com/weirhq/weir/internal/app/member"
 	"github.com/weirhq/weir/internal/credentials"
 )
-
-// errNoPoliciesYet is why the node of a new weir serve is not ready, although nothing is wrong with it.
-var errNoPoliciesYet = errors.New("no policies yet: apply some")
-
-// noPoliciesHeader marks the answer of /readyz whose cause is errNoPoliciesYet.
-const noPoliciesHeader = "Weir-No-Policies"
 
 const (
 	healthTimeout  = 4 * time.Second
@@ -60,7 +55,7 @@ func (c *HealthConfig) Check(ctx context.Context) (state string, err error) {
 	switch {
 	case answer.StatusCode == http.StatusOK:
 		return "ready", nil
-	case answer.Header.Get(noPoliciesHeader) != "":
+	case answer.Header.Get(member.NoPoliciesHeader) != "":
 		return "ready for its first policies", nil
 	case answer.StatusCode != http.StatusServiceUnavailable:
 		return "", fmt.Errorf("%s answers %s; set --listen to the HTTP listener of a node or coordinator", address, answer.Status)

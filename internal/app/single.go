@@ -74,18 +74,20 @@ func (c *SingleConfig) connect() (coordinatorURL string, err error) {
 			return "", err
 		}
 	}
-	shared := node.cluster
+	shared := node.Settings
 	shared.Listen, shared.Gossip = coordinator.Listen, coordinator.Gossip
 	if host, _, err := net.SplitHostPort(shared.GossipAdvertise); err == nil {
 		shared.GossipAdvertise = host // the port is the node's
 	}
-	coordinator.cluster, coordinator.ReportInterval, coordinator.besideNode = shared, node.ReportInterval, true
-	node.besideCoordinator = true
-	p, err := node.protect()
-	coordinatorURL = p.scheme() + OnThisHost(coordinator.Listen)
+	coordinator.Settings = shared
+	coordinator.ReportInterval = node.ReportInterval
+	coordinator.besideNode = true
+	node.BesideCoordinator = true
+	p, err := node.Protect()
+	coordinatorURL = p.Scheme() + OnThisHost(coordinator.Listen)
 	node.Coordinators = append([]string{coordinatorURL}, node.Coordinators...)
 	node.Join = append([]string{OnThisHost(coordinator.Gossip)}, node.Join...)
-	return coordinatorURL, errors.Join(err, node.validate(), coordinator.validate())
+	return coordinatorURL, errors.Join(err, node.Validate(), node.validateServer(), coordinator.validate())
 }
 
 // bindAddress completes the address of a listener that names no host.

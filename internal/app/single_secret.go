@@ -41,7 +41,7 @@ func (c *SingleConfig) keepSecret(s *ownSecret) error {
 	if err != nil {
 		slog.Warn("cannot keep the cluster secret, so other machines cannot join and a restart ends console sessions; "+
 			"set --snapshot to a file in a writable directory, or set --secret-file", "error", err)
-		c.node.unsavedSecret = err
+		c.node.UnsavedSecret = err
 		return nil
 	}
 	source := credentials.SecretSource{File: file, Accept: c.node.Secrets.Accept}

@@ -23,9 +23,9 @@ func secretOfServe(t *testing.T, args ...string) (string, error) {
 		return "", err
 	}
 	require.Equal(t, c.node.Secrets, c.coordinator.Secrets)
-	p, err := c.node.protect()
+	p, err := c.node.Protect()
 	require.NoError(t, err)
-	return p.secrets.Primary(), nil
+	return p.Secrets.Primary(), nil
 }
 
 func TestServeKeepsItsSecret(t *testing.T) {

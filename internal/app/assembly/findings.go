@@ -1,43 +1,37 @@
-package app
+package assembly
 
 import (
-	"cmp"
 	"context"
-	"log/slog"
 	"net/http"
 	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
 
-	"github.com/weirhq/weir/coordinator"
 	weirv1 "github.com/weirhq/weir/gen/weir/v1"
-	"github.com/weirhq/weir/internal/control"
+	"github.com/weirhq/weir/internal/app/member"
+	"github.com/weirhq/weir/internal/base/logs"
 	"github.com/weirhq/weir/internal/doctor"
 	"github.com/weirhq/weir/internal/gossip"
 	"github.com/weirhq/weir/internal/model/extra"
 	"github.com/weirhq/weir/internal/node/follow"
 	"github.com/weirhq/weir/internal/node/ledger"
 	"github.com/weirhq/weir/lua"
-	"github.com/weirhq/weir/policystore"
-	"github.com/weirhq/weir/quota"
-	"github.com/weirhq/weir/usage"
 )
 
-func (c *cluster) grace() time.Duration { return cmp.Or(c.FindingsGrace, doctor.DefaultGrace) }
-
 // newWatch returns the checks that a node repeats in the background.
-func (c *RegionalConfig) newWatch(g *gossip.Gossip, store *lua.Store, f *follow.Follower, client *http.Client, p protection, reg prometheus.Registerer) *doctor.Watch {
-	w := doctor.NewWatch(c.Name, c.grace(), reg)
+func (c *Config) newWatch(g *gossip.Gossip, store *lua.Store, f *follow.Follower, client *http.Client, p member.Protection, reg prometheus.Registerer) *doctor.Watch {
+	w := doctor.NewWatch(c.Name, c.Grace(), reg)
+	w.Logger = c.Logger
 	w.AtOnce(doctor.IgnoredFlags(c.ignoredFlags()), doctor.Scripts(store), doctor.Overdrafts(g.View, f.Limiter.Index))
 	w.AfterGrace(doctor.Gossip(g.View, c.Join, client, c.followed()), doctor.Marker(store.Mark, c.Region, g), doctor.Advertise(client, c.Name, c.Advertise, g.View))
 	w.AfterGrace(doctor.MissingKeys(f.Limiter))
 	w.AtOnce(doctor.ChangingLives(extra.Of(store).Lives))
-	c.watchSharers(w, store, f, p.secrets)
+	c.watchSharers(w, store, f, p.Secrets)
 	if c.Policies == "" {
 		w.AtOnce(doctor.Installation(f.Installation.Refusals, f.Installation.ClaimRedis))
 	}
 	if c.Policies == "" && c.Snapshot != "" {
-		w.AtOnce(doctor.Snapshot(f.SnapshotProblems), doctor.SavedSecret(c.unsavedSecret))
+		w.AtOnce(doctor.Snapshot(f.SnapshotProblems), doctor.SavedSecret(c.UnsavedSecret))
 		if client, ok := f.Limiter.Ledger.(*ledger.Client); ok {
 			w.AtOnce(doctor.SavedUsage(client.SaveError))
 		}
@@ -52,14 +46,14 @@ func openStore(ctx context.Context, o lua.Options, reg prometheus.Registerer) *l
 	defer cancel()
 	for _, f := range doctor.Scripts(store)(ctx) {
 		if f.GetSeverity() == weirv1.Finding_SEVERITY_ERROR {
-			slog.Error("redis cannot run the scripts, so onStoreFailure decides checks", "cause", f.GetMessage(), "remedy", f.GetRemedy())
+			logs.To(o.Logger).Error("redis cannot run the scripts, so onStoreFailure decides checks", "cause", f.GetMessage(), "remedy", f.GetRemedy())
 		}
 	}
 	return store
 }
 
 // followed returns the coordinators that the node takes its policies from.
-func (c *RegionalConfig) followed() []string {
+func (c *Config) followed() []string {
 	if c.Policies != "" {
 		return nil
 	}
@@ -67,7 +61,7 @@ func (c *RegionalConfig) followed() []string {
 }
 
 // ignoredFlags lists the flags that --policies makes ineffective. Earlier releases accepted them, so they are no error.
-func (c *RegionalConfig) ignoredFlags() (flags []string) {
+func (c *Config) ignoredFlags() (flags []string) {
 	if c.Policies != "" && len(c.Coordinators) > 0 {
 		flags = append(flags, "--coordinator")
 	}
@@ -75,33 +69,4 @@ func (c *RegionalConfig) ignoredFlags() (flags []string) {
 		flags = append(flags, "--snapshot")
 	}
 	return flags
-}
-
-// newWatch returns the checks that a coordinator repeats in the background.
-func (c *CoordinatorConfig) newWatch(g *gossip.Gossip, stores *control.Stores, database *databaseWatch, webhook *usage.Webhook, reg prometheus.Registerer) *doctor.Watch {
-	regions, outage := stores.Topology, database.outage
-	topology := &doctor.Topology{Members: g, ReportInterval: c.ReportInterval, Joined: time.Now().Add(c.grace())}
-	topology.Read = func(ctx context.Context) (quota.RegionList, coordinator.State, error) {
-		list, err := regions.Store.Regions(ctx)
-		if err != nil {
-			return nil, coordinator.State{}, err
-		}
-		reports, err := regions.Shares.State(ctx)
-		return policystore.RegionStates(list), reports, err
-	}
-	status := func(ctx context.Context) gossip.Status {
-		s := gossip.Status{NoDatabase: outage() != nil, NoWebhook: webhook == nil}
-		if !s.NoDatabase {
-			s.Installation, _ = stores.Installation.ID(ctx) // empty after an error, which the database's watch reports
-		}
-		return s
-	}
-	w := doctor.NewWatch(c.Name, c.grace(), reg)
-	w.AtOnce(doctor.Restore(regions.Store.Restore), doctor.UsageRecovery(stores.Ledger.Recoveries))
-	w.AfterGrace(doctor.Gossip(g.View, c.Join, regions.Fleet.Client, nil), topology.Check, doctor.Database(outage), doctor.OtherCoordinators(status, g))
-	w.AtOnce(doctor.UsageGaps(stores.Ledger.Backlogs().Gaps))
-	if webhook != nil {
-		w.AtOnce(doctor.Webhook(webhook.Disabled))
-	}
-	return w
 }

@@ -1,4 +1,4 @@
-package app
+package assembly
 
 import (
 	"context"
@@ -11,7 +11,7 @@ import (
 )
 
 // installation ties a node to the installation of its snapshot. A node that runs from a file belongs to none.
-func (c *RegionalConfig) installation(ctx context.Context, before *follow.Snapshot, store *lua.Store) (*follow.Installation, error) {
+func (c *Config) installation(ctx context.Context, before *follow.Snapshot, store *lua.Store) (*follow.Installation, error) {
 	if c.Policies != "" {
 		return &follow.Installation{}, nil
 	}
@@ -19,7 +19,7 @@ func (c *RegionalConfig) installation(ctx context.Context, before *follow.Snapsh
 }
 
 // watchSharers looks for another environment on the node's Redis. The grace outlasts the mark of a secret or a file that was replaced.
-func (c *RegionalConfig) watchSharers(w *doctor.Watch, store *lua.Store, f *follow.Follower, secrets *credentials.Secrets) {
+func (c *Config) watchSharers(w *doctor.Watch, store *lua.Store, f *follow.Follower, secrets *credentials.Secrets) {
 	marks := extra.Of(store)
 	if c.Policies != "" {
 		w.AfterGrace(doctor.OtherSources(marks.Sources, doctor.FromFiles(f.Limiter.Index, secrets.All), f.Limiter.Index))

@@ -1,10 +1,11 @@
-package app
+package assembly
 
 import (
 	"context"
 	"errors"
 	"time"
 
+	"github.com/weirhq/weir/internal/app/member"
 	"github.com/weirhq/weir/internal/base/background"
 	"github.com/weirhq/weir/internal/gossip"
 	"github.com/weirhq/weir/internal/node/follow"
@@ -12,32 +13,19 @@ import (
 
 var errUnannounced = errors.New("this node is announcing itself to the cluster")
 
-// readiness waits for the seeds to know this node, so that a rolling restart does not stop the next one too early.
-func (c *RegionalConfig) readiness(f *follow.Follower, g *gossip.Gossip, gate *redisGate) func() error {
-	return func() error {
-		if err := gate.ready(); err != nil {
-			return err
-		}
-		if c.besideCoordinator && f.Heard() && f.Limiter.Index() == nil {
-			return errNoPoliciesYet
-		}
-		if err := f.Ready(); err != nil || g.Announced() {
-			return err
-		}
-		return errUnannounced
+// Ready returns why the node should get no checks yet. It waits for the seeds to know this node,
+// so that a rolling restart does not stop the next one too early.
+func (n *Node) Ready() error {
+	if err := n.gate.ready(); err != nil {
+		return err
 	}
-}
-
-var errMigrating = errors.New("the migration of the database has not finished; the log has the cause")
-
-// readiness waits for the migration of weir serve, since commands need the new schema and the first token.
-func (c *CoordinatorConfig) readiness(database *databaseWatch) func() error {
-	return func() error {
-		if err := database.ready(); err != nil || !c.migrating.Load() {
-			return err
-		}
-		return errMigrating
+	if n.config.BesideCoordinator && n.follower.Heard() && n.limiter.Index() == nil {
+		return member.ErrNoPoliciesYet
 	}
+	if err := n.follower.Ready(); err != nil || n.gossip.Announced() {
+		return err
+	}
+	return errUnannounced
 }
 
 // announceWait bounds how long a node without policies stays hidden. Status and doctor see it only afterwards.

@@ -1,4 +1,4 @@
-package app
+package assembly
 
 import (
 	"context"
@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/weirhq/weir/internal/base/background"
+	"github.com/weirhq/weir/internal/base/logs"
 	"github.com/weirhq/weir/internal/base/throttle"
 	"github.com/weirhq/weir/internal/doctor"
 	"github.com/weirhq/weir/lua"
@@ -55,7 +56,7 @@ func (g *redisGate) ready() error {
 }
 
 // run asks Redis until it answers or ctx ends.
-func (g *redisGate) run(ctx context.Context) {
+func (g *redisGate) run(ctx context.Context, logger *slog.Logger) {
 	open := sync.OnceFunc(func() { close(g.opened) })
 	if g.ready() == nil {
 		open()
@@ -68,7 +69,7 @@ func (g *redisGate) run(ctx context.Context) {
 		if held := g.ready(); held == nil {
 			open()
 		} else if log.Due("held") {
-			slog.ErrorContext(ctx, "this node is not ready", "error", held)
+			logs.To(logger).ErrorContext(ctx, "this node is not ready", "error", held)
 		}
 		background.Sleep(ctx, gateInterval)
 	}

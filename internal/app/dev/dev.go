@@ -4,7 +4,7 @@ package dev
 import (
 	"cmp"
 	"context"
-	_ "embed" // for the policies
+	_ "embed"
 	"fmt"
 	"io"
 	"log/slog"
@@ -19,6 +19,7 @@ import (
 
 	"github.com/weirhq/weir/gen/weir/v1/weirv1connect"
 	"github.com/weirhq/weir/internal/app"
+	"github.com/weirhq/weir/internal/app/assembly"
 	"github.com/weirhq/weir/internal/console"
 	"github.com/weirhq/weir/internal/control"
 	"github.com/weirhq/weir/internal/control/denials"
@@ -95,7 +96,8 @@ func (c *Config) Run(ctx context.Context) error {
 			return err
 		}
 		defer redis.Close()
-		node := app.RegionalConfig{Region: region, Coordinators: []string{"http://" + address(0)}, GRPC: listener(i + 1001), ReportInterval: devInterval}
+		node := app.RegionalConfig{GRPC: listener(i + 1001)}
+		node.Config = assembly.Config{Region: region, Coordinators: []string{"http://" + address(0)}, ReportInterval: devInterval}
 		node.Name, node.Listen, node.Gossip, node.Join = "n1", listener(i+1), gossip(i+1), []string{gossip(0)}
 		node.Advertise = "http://" + address(i+1)
 		node.Redis, node.StoreDeadline, node.InProcess = []string{redis.Addr()}, cmp.Or(c.StoreDeadline, devStoreDeadline), true

@@ -1,4 +1,6 @@
-package app
+// Package member is what nodes and coordinators have in common as members of a cluster:
+// credentials, gossip, and the routes for probes and metrics.
+package member
 
 import (
 	"cmp"
@@ -16,6 +18,7 @@ import (
 
 	"github.com/spf13/pflag"
 
+	"github.com/weirhq/weir/internal/base/logs"
 	"github.com/weirhq/weir/internal/base/version"
 	"github.com/weirhq/weir/internal/credentials"
 	"github.com/weirhq/weir/internal/gossip"
@@ -24,8 +27,14 @@ import (
 	"github.com/weirhq/weir/regional"
 )
 
-// cluster holds the settings that nodes and coordinators have in common.
-type cluster struct {
+// defaultShutdownDelay covers two health checks of the shipped gateway files.
+const defaultShutdownDelay = 5 * time.Second
+
+// ErrReportInterval refuses a flag that both kinds of member have.
+var ErrReportInterval = errors.New("--report-interval must be at least 1ms")
+
+// Settings are those that nodes and coordinators have in common.
+type Settings struct {
 	Name, Listen            string
 	Gossip, GossipAdvertise string
 	Join                    []string
@@ -35,9 +44,12 @@ type cluster struct {
 	ShutdownDelay           time.Duration
 	// FindingsGrace replaces doctor.DefaultGrace in tests. It has no flag.
 	FindingsGrace time.Duration
+	// Logger may be nil, for the default one.
+	Logger *slog.Logger
 }
 
-func (c *cluster) register(f *pflag.FlagSet, listen, gossip string) {
+// Register adds the flags, with the default addresses of the listeners.
+func (c *Settings) Register(f *pflag.FlagSet, listen, gossip string) {
 	host, _ := os.Hostname()
 	f.StringVar(&c.Name, "name", host, "name of this process, unique in its region")
 	f.StringVar(&c.Listen, "listen", listen, "address of the HTTP listener")
@@ -51,26 +63,30 @@ func (c *cluster) register(f *pflag.FlagSet, listen, gossip string) {
 	f.StringVar(&c.Auth, "auth", "none", "none or required: callers of a node need a token or client certificate, and the first admin token needs the cluster secret")
 }
 
-func (c *cluster) authRequired() bool { return c.Auth == "required" }
+// AuthRequired reports whether callers need a token or a client certificate.
+func (c *Settings) AuthRequired() bool { return c.Auth == "required" }
+
+// VerifiesClients reports whether a client certificate can stand in for a token.
+func (c *Settings) VerifiesClients() bool { return clientAuthModes[c.ClientAuth] != tls.NoClientCert }
 
 var clientAuthModes = map[string]tls.ClientAuthType{
 	"none": tls.NoClientCert, "optional": tls.VerifyClientCertIfGiven, "required": tls.RequireAndVerifyClientCert,
 }
 
-// protection is a process's loaded certificates and secrets.
-type protection struct {
-	tls     *credentials.TLS
-	secrets *credentials.Secrets
-	// server is nil when the listeners do not use TLS.
-	server *tls.Config
+// Protection is a process's loaded certificates and secrets.
+type Protection struct {
+	TLS     *credentials.TLS
+	Secrets *credentials.Secrets
+	// Server is nil when the listeners do not use TLS.
+	Server *tls.Config
 }
 
-// protect validates the security flags and reads their files.
-func (c *cluster) protect() (p protection, err error) {
-	if p.tls, err = credentials.LoadTLS(c.TLS); err != nil {
+// Protect validates the security flags and reads their files.
+func (c *Settings) Protect() (p Protection, err error) {
+	if p.TLS, err = credentials.LoadTLS(c.TLS); err != nil {
 		return p, err
 	}
-	if p.secrets, err = credentials.LoadSecrets(c.Secrets); err != nil {
+	if p.Secrets, err = credentials.LoadSecrets(c.Secrets); err != nil {
 		return p, err
 	}
 	clients, known := clientAuthModes[cmp.Or(c.ClientAuth, "none")]
@@ -79,69 +95,72 @@ func (c *cluster) protect() (p protection, err error) {
 		return p, fmt.Errorf("--tls-client-auth: cannot be %q; use none, optional or required", c.ClientAuth)
 	case clients != tls.NoClientCert && (c.TLS.Cert == "" || c.TLS.CA == ""):
 		return p, errors.New("--tls-client-auth needs --tls-cert, --tls-key and --tls-ca")
-	case cmp.Or(c.Auth, "none") != "none" && !c.authRequired():
+	case cmp.Or(c.Auth, "none") != "none" && !c.AuthRequired():
 		return p, fmt.Errorf("--auth: cannot be %q; use none or required", c.Auth)
-	case c.authRequired() && p.secrets.Primary() == "":
+	case c.AuthRequired() && p.Secrets.Primary() == "":
 		return p, errors.New("--auth required needs a cluster secret; set --secret or --secret-file")
 	}
-	p.server = p.tls.ServerConfig(clients)
+	p.Server = p.TLS.ServerConfig(clients)
 	return p, nil
 }
 
-// listener adds TLS to an HTTP listener, when it is configured.
-func (p protection) listener(l net.Listener) net.Listener {
-	if p.server == nil {
+// Listener adds TLS to an HTTP listener, when it is configured.
+func (p Protection) Listener(l net.Listener) net.Listener {
+	if p.Server == nil {
 		return l
 	}
-	return tls.NewListener(l, p.server)
+	return tls.NewListener(l, p.Server)
 }
 
-func (p protection) scheme() string {
-	if p.server == nil {
+// Scheme starts the URL of a listener.
+func (p Protection) Scheme() string {
+	if p.Server == nil {
 		return "http://"
 	}
 	return "https://"
 }
 
-// transport is for calls to other members of the cluster.
-func (p protection) transport() *credentials.Transport {
-	return credentials.NewTransport(p.tls, p.secrets.Primary)
+// Transport is for calls to other members of the cluster.
+func (p Protection) Transport() *credentials.Transport {
+	return credentials.NewTransport(p.TLS, p.Secrets.Primary)
 }
 
-// startGossip joins the cluster with this process's version and features. A node stays hidden until it is announced.
-func (c *cluster) startGossip(p protection, self regional.Member, regions []string) (*gossip.Gossip, error) {
+// StartGossip joins the cluster with this process's version and features. A node stays hidden until it is announced.
+func (c *Settings) StartGossip(p Protection, self regional.Member, regions []string) (*gossip.Gossip, error) {
 	self.Version, self.Features = version.String(), wire.Features()
 	return gossip.Start(gossip.Config{
 		Self: self, Hidden: self.Region != "", Bind: c.Gossip, Advertise: c.GossipAdvertise, Join: c.Join, Regions: regions,
-		Secret: p.secrets.Primary(), Accept: p.secrets.All(),
+		Secret: p.Secrets.Primary(), Accept: p.Secrets.All(), Logger: c.Logger,
 	})
 }
 
-// warnIfExposed names the protection that is off on a server that other hosts can reach.
-func (c *cluster) warnIfExposed(p protection, g *gossip.Gossip, listeners ...net.Addr) {
-	if missing := c.missingProtection(p, g.Loopback(), listeners); len(missing) > 0 {
-		slog.Warn("listening beyond loopback without full protection; see docs/security.md", "missing", strings.Join(missing, ", "))
+// WarnIfExposed names the protection that is off on a server that other hosts can reach.
+func (c *Settings) WarnIfExposed(p Protection, g *gossip.Gossip, listeners ...net.Addr) {
+	if missing := c.MissingProtection(p, g.Loopback(), listeners); len(missing) > 0 {
+		logs.To(c.Logger).Warn("listening beyond loopback without full protection; see docs/security.md", "missing", strings.Join(missing, ", "))
 	}
 }
 
-func (c *cluster) missingProtection(p protection, localGossip bool, listeners []net.Addr) (missing []string) {
+// MissingProtection lists the flags that the listeners need, because other hosts can reach them.
+func (c *Settings) MissingProtection(p Protection, localGossip bool, listeners []net.Addr) (missing []string) {
 	exposed := slices.ContainsFunc(listeners, func(a net.Addr) bool {
 		address, err := netip.ParseAddrPort(a.String())
 		return err != nil || !address.Addr().IsLoopback()
 	})
-	if exposed && p.server == nil {
+	if exposed && p.Server == nil {
 		missing = append(missing, "--tls-cert")
 	}
-	if exposed && !c.authRequired() {
+	if exposed && !c.AuthRequired() {
 		missing = append(missing, "--auth required")
 	}
-	if (exposed || !localGossip) && p.secrets.Primary() == "" {
+	if (exposed || !localGossip) && p.Secrets.Primary() == "" {
 		missing = append(missing, "--secret")
 	}
 	return missing
 }
 
-func listen(ctx context.Context, flag, address string) (net.Listener, error) {
+// Listen opens a listener, and names the flag in an error.
+func Listen(ctx context.Context, flag, address string) (net.Listener, error) {
 	var lc net.ListenConfig
 	l, err := lc.Listen(ctx, "tcp", address)
 	if err != nil {

@@ -1,4 +1,5 @@
-package app
+// Package redisconfig turns a node's settings for Redis into the options of its store.
+package redisconfig
 
 import (
 	"bufio"
@@ -17,6 +18,7 @@ import (
 
 	"github.com/spf13/pflag"
 
+	"github.com/weirhq/weir/internal/base/logs"
 	"github.com/weirhq/weir/internal/credentials"
 	"github.com/weirhq/weir/internal/model/extra"
 	"github.com/weirhq/weir/internal/redisclient"
@@ -25,15 +27,14 @@ import (
 )
 
 const (
-	defaultStoreDeadline = redisclient.DefaultDeadline
 	// handshakeTimeout does not include the name lookup, which may take much longer. It is short so that the first
 	// failed call can name the cause, such as a port without TLS. Once it has been missed, slowHandshakeTimeout applies.
 	handshakeTimeout     = 500 * time.Millisecond
 	slowHandshakeTimeout = 5 * time.Second
 )
 
-// redisConfig is a node's connection to the Redis of its region.
-type redisConfig struct {
+// Flags describe a node's connection to the Redis of its region.
+type Flags struct {
 	Redis                                           []string
 	RedisUsername, RedisPassword, RedisPasswordFile string
 	RedisTLS                                        bool
@@ -45,7 +46,8 @@ type redisConfig struct {
 	InProcess bool
 }
 
-func (c *redisConfig) register(f *pflag.FlagSet) {
+// Register adds the flags.
+func (c *Flags) Register(f *pflag.FlagSet) {
 	c.Redis = []string{"127.0.0.1:6379"}
 	f.Var(&redisList{values: &c.Redis}, "redis", "the region's Redis as host:port or redis[s]://user:password@host:port/db: one server, some nodes of a cluster, or the Sentinels")
 	f.StringVar(&c.RedisUsername, "redis-username", "", "Redis ACL user")
@@ -60,11 +62,11 @@ func (c *redisConfig) register(f *pflag.FlagSet) {
 	f.StringVar(&c.Sentinel.Username, "redis-sentinel-username", "", "ACL user for the Sentinels")
 	f.StringVar(&c.Sentinel.Password, "redis-sentinel-password", "", "password for the Sentinels; prefer the environment or --redis-sentinel-password-file")
 	f.StringVar(&c.SentinelPasswordFile, "redis-sentinel-password-file", "", "file with the password for the Sentinels; it is reread when it changes")
-	f.Var(quota.DurationFlag(&c.StoreDeadline, defaultStoreDeadline), "store-deadline", "how long a check waits for a silent Redis before its policy's onStoreFailure decides")
+	f.Var(quota.DurationFlag(&c.StoreDeadline, redisclient.DefaultDeadline), "store-deadline", "how long a check waits for a silent Redis before its policy's onStoreFailure decides")
 }
 
-// storeOptions turns the flags into options for the store. Its errors contain no secret.
-func (c *redisConfig) storeOptions() (lua.Options, error) {
+// StoreOptions turns the flags into options for the store. Its errors contain no secret.
+func (c *Flags) StoreOptions(logger *slog.Logger) (lua.Options, error) {
 	if c.StoreDeadline < 0 {
 		return lua.Options{}, errors.New("--store-deadline is negative; give a duration such as 50ms")
 	}
@@ -91,33 +93,33 @@ func (c *redisConfig) storeOptions() (lua.Options, error) {
 		return lua.Options{}, errors.New("--redis has a user but no password; write user:password@ or :password@, or set --redis-password")
 	}
 	options := lua.Options{
-		Addrs: addrs, DB: url.db, Sentinel: sentinel, Deadline: c.StoreDeadline,
+		Addrs: addrs, DB: url.db, Sentinel: sentinel, Deadline: c.StoreDeadline, Logger: logger,
 		Username: cmp.Or(url.username, c.RedisUsername), Password: cmp.Or(url.password, password),
 	}
-	options.Passwords = c.passwordFiles(password, sentinel)
+	options.Passwords = c.passwordFiles(password, sentinel, logger)
 	if url.tls || c.RedisTLS || c.RedisTLSFiles != (credentials.TLSFiles{}) {
 		files, err := credentials.LoadTLS(c.RedisTLSFiles)
 		if err != nil {
 			return lua.Options{}, withRedisFlags(err)
 		}
-		options.Dialer = (&redisTLSDialer{files: files}).dial
+		options.Dialer = (&redisTLSDialer{files: files, logger: logger}).dial
 	}
 	return options, nil
 }
 
 // passwordFiles follows the files from which the passwords were read.
-func (c *redisConfig) passwordFiles(password string, sentinel *lua.Sentinel) (current extra.Passwords) {
+func (c *Flags) passwordFiles(password string, sentinel *lua.Sentinel, logger *slog.Logger) (current extra.Passwords) {
 	if c.RedisPasswordFile != "" {
-		current.Redis = credentials.Current("redis-password", c.RedisPasswordFile, password, nil)
+		current.Redis = credentials.Current("redis-password", c.RedisPasswordFile, password, logger)
 	}
 	if c.SentinelPasswordFile != "" {
-		current.Sentinel = credentials.Current("redis-sentinel-password", c.SentinelPasswordFile, sentinel.Password, nil)
+		current.Sentinel = credentials.Current("redis-sentinel-password", c.SentinelPasswordFile, sentinel.Password, logger)
 	}
 	return current
 }
 
 // sentinel returns nil if Sentinel is not used.
-func (c *redisConfig) sentinel() (_ *lua.Sentinel, err error) {
+func (c *Flags) sentinel() (_ *lua.Sentinel, err error) {
 	s := c.Sentinel
 	s.Password, err = credentials.Value("redis-sentinel-password", s.Password, c.SentinelPasswordFile)
 	if err != nil || s == (lua.Sentinel{}) {
@@ -129,8 +131,8 @@ func (c *redisConfig) sentinel() (_ *lua.Sentinel, err error) {
 	return &s, nil
 }
 
-// redisExpiries returns the expiry dates in the Redis TLS files. The dialer logs a file that cannot be read.
-func (c *redisConfig) redisExpiries() map[string]time.Time {
+// RedisExpiries returns the expiry dates in the Redis TLS files. The dialer logs a file that cannot be read.
+func (c *Flags) RedisExpiries() map[string]time.Time {
 	files, err := credentials.LoadTLS(c.RedisTLSFiles)
 	if err != nil {
 		return nil
@@ -146,12 +148,13 @@ func withRedisFlags(err error) error {
 // redisTLSDialer reads its files for each connection, so they can be replaced without a restart.
 type redisTLSDialer struct {
 	files    *credentials.TLS
+	logger   *slog.Logger
 	timedOut atomic.Bool
 }
 
 func (d *redisTLSDialer) dial(ctx context.Context, network, addr string) (net.Conn, error) {
 	if err := d.files.Reload(); err != nil {
-		slog.Warn("cannot reload the Redis TLS files; using the previous ones", "error", withRedisFlags(err))
+		logs.To(d.logger).Warn("cannot reload the Redis TLS files; using the previous ones", "error", withRedisFlags(err))
 	}
 	socket, err := new(net.Dialer).DialContext(ctx, network, addr)
 	if err != nil {

@@ -1,4 +1,4 @@
-package app
+package redisconfig
 
 import (
 	"crypto/tls"
@@ -22,14 +22,16 @@ import (
 	"github.com/weirhq/weir/quota"
 )
 
+func TestMain(m *testing.M) { testenv.Main(m) }
+
 // redisOptions parses a command line without connecting.
 func redisOptions(t *testing.T, flags string) (lua.Options, error) {
 	t.Helper()
-	var c redisConfig
+	var c Flags
 	set := pflag.NewFlagSet(t.Name(), pflag.ContinueOnError)
-	c.register(set)
+	c.Register(set)
 	require.NoError(t, set.Parse(strings.Fields("--store-deadline=1m "+flags)))
-	return c.storeOptions()
+	return c.StoreOptions(nil)
 }
 
 // connectRedis returns a function that charges one token in the Redis that the flags name.

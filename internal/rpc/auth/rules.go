@@ -3,13 +3,11 @@ package auth
 import (
 	"strings"
 
-	rlsv3 "github.com/envoyproxy/go-control-plane/envoy/service/ratelimit/v3"
 	healthv1 "google.golang.org/grpc/health/grpc_health_v1"
 	reflectionv1 "google.golang.org/grpc/reflection/grpc_reflection_v1"
 	reflectionv1alpha "google.golang.org/grpc/reflection/grpc_reflection_v1alpha"
 	"google.golang.org/protobuf/reflect/protoreflect"
 
-	"github.com/weirhq/weir/gateway"
 	weirv1 "github.com/weirhq/weir/gen/weir/v1"
 	"github.com/weirhq/weir/gen/weir/v1/weirv1connect"
 	"github.com/weirhq/weir/internal/gen/appv1/appv1connect"
@@ -17,6 +15,12 @@ import (
 	"github.com/weirhq/weir/internal/model/directory"
 	"github.com/weirhq/weir/internal/rpc/wire"
 	"github.com/weirhq/weir/policystore"
+)
+
+// The gateways' paths are spelt out, so that a node inside a service does not link Envoy's protocol.
+const (
+	envoyProcedure  = "/envoy.service.ratelimit.v3.RateLimitService/ShouldRateLimit"
+	forwardAuthPath = "/v1/forward-auth"
 )
 
 // rule says who may use a procedure or route. Exactly one field is set.
@@ -38,16 +42,16 @@ var (
 
 // rules by path. A path without a rule is not served.
 var rules = withClusterServices(map[string]rule{
-	weirv1connect.LimiterServiceCheckProcedure:            anyToken, // node.Service.Check holds viewers to look
-	weirv1connect.LimiterServiceCheckBatchProcedure:       callers,
-	weirv1connect.LimiterServiceCheckStreamProcedure:      callers,
-	weirv1connect.LimiterServiceSettleProcedure:           callers,
-	weirv1connect.LimiterServiceRefundProcedure:           callers,
-	weirv1connect.LimiterServiceRenewProcedure:            callers,
-	weirv1connect.LimiterServiceReleaseProcedure:          callers,
-	weirv1connect.LimiterServiceTopProcedure:              viewers,
-	weirv1connect.LimiterServiceResetProcedure:            editors,
-	rlsv3.RateLimitService_ShouldRateLimit_FullMethodName: callers,
+	weirv1connect.LimiterServiceCheckProcedure:       anyToken, // node.Service.Check holds viewers to look
+	weirv1connect.LimiterServiceCheckBatchProcedure:  callers,
+	weirv1connect.LimiterServiceCheckStreamProcedure: callers,
+	weirv1connect.LimiterServiceSettleProcedure:      callers,
+	weirv1connect.LimiterServiceRefundProcedure:      callers,
+	weirv1connect.LimiterServiceRenewProcedure:       callers,
+	weirv1connect.LimiterServiceReleaseProcedure:     callers,
+	weirv1connect.LimiterServiceTopProcedure:         viewers,
+	weirv1connect.LimiterServiceResetProcedure:       editors,
+	envoyProcedure: callers,
 
 	weirv1connect.PolicyServiceGetProcedure:             viewers,
 	weirv1connect.PolicyServiceHistoryProcedure:         viewers,
@@ -152,7 +156,7 @@ func ruleFor(path string) (rule, bool) {
 }
 
 func isForwardAuth(path string) bool {
-	return path == gateway.ForwardAuthPath || strings.HasPrefix(path, gateway.ForwardAuthPath+"/")
+	return path == forwardAuthPath || strings.HasPrefix(path, forwardAuthPath+"/")
 }
 
 // isConsole matches the console's routes. Its token is in a cookie, so it calls Guard.Authorise itself.

@@ -10,10 +10,10 @@ import (
 	"github.com/weirhq/weir/internal/rpc"
 )
 
-// RegisterGRPC adds LimiterService and Envoy's rate limit service. It is a serve.GRPC.Register.
+// RegisterGRPC adds LimiterService. It is a serve.GRPC.Register.
 func (n Service) RegisterGRPC(s grpc.ServiceRegistrar, lifetime func() (context.Context, context.CancelFunc)) error {
 	weirv1.RegisterLimiterServiceServer(s, native{n, lifetime})
-	return n.Envoy.Register(s, n)
+	return nil
 }
 
 // Flooded lets Envoy's service ask first for the descriptor that keeps being denied.

@@ -14,7 +14,6 @@ import (
 	"connectrpc.com/connect"
 	"google.golang.org/protobuf/proto"
 
-	"github.com/weirhq/weir/gateway"
 	weirv1 "github.com/weirhq/weir/gen/weir/v1"
 	"github.com/weirhq/weir/internal/control/naming"
 	"github.com/weirhq/weir/internal/model/nodeapi"
@@ -32,8 +31,6 @@ type Service struct {
 	Name string
 	// Record, when set, receives an entry for each limit that is reset. It must not block.
 	Record func(policystore.AuditEntry)
-	// Envoy configures the rate limit service of RegisterGRPC.
-	Envoy gateway.EnvoyOptions
 	// Names, when set, lets looks and resets name a customer by digests.
 	Names *naming.Resolver
 }

@@ -30,7 +30,7 @@ func TestAPanicFailsOnlyItsCall(t *testing.T) {
 		mux.Handle(weirv1connect.NewLimiterServiceHandler(node.Service{}, serve.Options()))
 		mux.Handle(weirv1connect.NewRegionServiceHandler(peer.Server{}, serve.Options()))
 		overHTTP := dialInMemory(t, inMemory(t, func(ctx context.Context, l net.Listener) error { return serve.HTTP(ctx, l, mux) }))
-		native := dialInMemory(t, inMemory(t, (&serve.GRPC{Register: node.Service{}.RegisterGRPC}).Serve))
+		native := dialInMemory(t, inMemory(t, (&serve.GRPC{Register: withEnvoy(node.Service{})}).Serve))
 		for _, conn := range []*grpc.ClientConn{overHTTP, native} {
 			client := weirv1.NewLimiterServiceClient(conn)
 			_, err := client.Check(ctx, &weirv1.CheckRequest{})

@@ -2,6 +2,7 @@ package serve_test
 
 import (
 	"context"
+	"errors"
 	"io"
 	"net"
 	"net/http"
@@ -20,6 +21,7 @@ import (
 	"google.golang.org/grpc/test/bufconn"
 
 	"github.com/weirhq/weir/embedded"
+	"github.com/weirhq/weir/gateway"
 	weirv1 "github.com/weirhq/weir/gen/weir/v1"
 	"github.com/weirhq/weir/gen/weir/v1/weirv1connect"
 	"github.com/weirhq/weir/internal/control"
@@ -68,7 +70,7 @@ func serveBoundedHTTP(ctx context.Context, l net.Listener) error {
 func serveBoundedGRPC(ctx context.Context, l net.Listener) error {
 	limiter, began := emptyLimiter(), time.Now()
 	defer limiter.Limiter.Close()
-	server := serve.GRPC{Register: node.Service{Limiter: limiter}.RegisterGRPC, Ready: func() error {
+	server := serve.GRPC{Register: withEnvoy(node.Service{Limiter: limiter}), Ready: func() error {
 		if time.Since(began) < time.Second {
 			return quota.ErrUnavailable
 		}
@@ -133,4 +135,11 @@ func TestGRPCHealthAndKeepalive(t *testing.T) {
 		time.Sleep(15 * time.Second)
 		assert.Equal(t, connectivity.Idle, conn.GetState())
 	})
+}
+
+// withEnvoy registers the services of a node's gRPC port.
+func withEnvoy(service node.Service) func(grpc.ServiceRegistrar, func() (context.Context, context.CancelFunc)) error {
+	return func(s grpc.ServiceRegistrar, lifetime func() (context.Context, context.CancelFunc)) error {
+		return errors.Join(service.RegisterGRPC(s, lifetime), gateway.EnvoyOptions{}.Register(s, service))
+	}
 }

@@ -12,7 +12,6 @@ import (
 	"time"
 
 	"go.opentelemetry.io/contrib/instrumentation/google.golang.org/grpc/otelgrpc"
-	"go.opentelemetry.io/contrib/instrumentation/net/http/otelhttp"
 	"go.opentelemetry.io/otel/attribute"
 	"go.opentelemetry.io/otel/exporters/otlp/otlptrace/otlptracegrpc"
 	"go.opentelemetry.io/otel/exporters/otlp/otlptrace/otlptracehttp"
@@ -23,7 +22,7 @@ import (
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/stats"
 
-	"github.com/weirhq/weir/internal/base/trace"
+	"github.com/weirhq/weir/internal/base/trace/inbound"
 )
 
 // Traces records the requests of one node. When tracing is off, it adds nothing to them.
@@ -109,16 +108,7 @@ func (t Traces) Handler(next http.Handler) http.Handler {
 	if t.provider == nil {
 		return next
 	}
-	return otelhttp.NewHandler(next, "",
-		otelhttp.WithTracerProvider(t.provider), otelhttp.WithPropagators(propagation.TraceContext{}),
-		otelhttp.WithFilter(func(r *http.Request) bool { return traced(r.URL.Path) }),
-		otelhttp.WithSpanNameFormatter(func(_ string, r *http.Request) string {
-			if method, ok := trace.Procedure(r.URL.Path); ok {
-				return method
-			}
-			return cmp.Or(r.Pattern, r.Method) // a forward-auth path holds attributes
-		}),
-	)
+	return inbound.Handler(next, t.provider)
 }
 
 // ServerOptions makes a gRPC server do the same as Handler.
@@ -128,13 +118,6 @@ func (t Traces) ServerOptions() []grpc.ServerOption {
 	}
 	return []grpc.ServerOption{grpc.StatsHandler(otelgrpc.NewServerHandler(
 		otelgrpc.WithTracerProvider(t.provider), otelgrpc.WithPropagators(propagation.TraceContext{}),
-		otelgrpc.WithFilter(func(call *stats.RPCTagInfo) bool { return traced(call.FullMethodName) }),
+		otelgrpc.WithFilter(func(call *stats.RPCTagInfo) bool { return inbound.Traced(call.FullMethodName) }),
 	))}
-}
-
-// traced leaves out probes, polls by coordinators, and CheckStream, whose one trace
-// would grow for as long as the connection lasts.
-func traced(path string) bool {
-	api := strings.HasPrefix(path, "/weir.") || strings.HasPrefix(path, "/envoy.") || strings.HasPrefix(path, "/v1/")
-	return api && !strings.HasSuffix(path, "/CheckStream") && !strings.HasPrefix(path, "/weir.v1.MonitorService/")
 }

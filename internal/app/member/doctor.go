@@ -1,0 +1,26 @@
+package member
+
+import (
+	"cmp"
+	"net"
+	"net/http"
+	"time"
+
+	"github.com/weirhq/weir/internal/base/version"
+	"github.com/weirhq/weir/internal/credentials"
+	"github.com/weirhq/weir/internal/doctor"
+	"github.com/weirhq/weir/internal/gossip"
+)
+
+// NewDoctor returns the checks that nodes and coordinators share.
+// own must carry no other calls, whose open connections would hide a failing handshake.
+func (c *Settings) NewDoctor(p Protection, g *gossip.Gossip, own *credentials.Transport, listeners ...net.Addr) *doctor.Service {
+	missing := c.MissingProtection(p, g.Loopback(), listeners)
+	return &doctor.Service{
+		Name: c.Name, Version: version.String(), View: g.View, Client: &http.Client{Transport: own},
+		Checks: []doctor.Check{doctor.Access(missing), doctor.Certificates("--tls-", p.TLS.Expiries)},
+	}
+}
+
+// Grace is how long a problem lasts before it is reported.
+func (c *Settings) Grace() time.Duration { return cmp.Or(c.FindingsGrace, doctor.DefaultGrace) }
