@@ -163,13 +163,17 @@ linters:
       # Tests use fixed seeds, open fixture paths and start programs on purpose.
       - path: _test\.go
         linters: [gosec]
+      # This table has the names of fields for credentials, not their values.
+      - path: ^embedded/inprocess/errors\.go
+        linters: [gosec]
+        text: G101
       # A test may drop an error that another assertion would show.
       - path: _test\.go
         linters: [errcheck]
         text: type assertion
       # A part that is started outlives the context that bounds its start, and is
       # stopped when that context has long ended.
-      - path: ^internal/app/
+      - path: ^(internal/app|embedded/inprocess)/
         linters: [contextcheck]
       # So does a question to other regions, whose answer serves whoever asks next.
       - path: ^regional/

@@ -44,6 +44,9 @@ func measureSpeed(b *testing.B, s *stage) (rows []row) {
 	control := warmUp(b, s, benchLimiter{name: "none"})
 	library := warmUp(b, s, s.library)
 	all := []*contestant{control, library, warmUp(b, s, s.oneURL), warmUp(b, s, s.twoURLs)}
+	if s.app.name == "Go" {
+		all = append(all, warmUp(b, s, s.inProcess(b)))
+	}
 
 	measureThroughput(b, all)
 	measureLatency(b, all)

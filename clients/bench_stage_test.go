@@ -4,6 +4,7 @@ package clients_test
 
 import (
 	"context"
+	"encoding/json"
 	"fmt"
 	"math/big"
 	"net"
@@ -17,6 +18,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/weirhq/weir/embedded/inprocess"
 	weirv1 "github.com/weirhq/weir/gen/weir/v1"
 	"github.com/weirhq/weir/headers"
 	"github.com/weirhq/weir/internal/test/harness"
@@ -67,6 +69,18 @@ func newStage(b *testing.B, binary string, app benchApp) *stage {
 		require.NoError(b, node.AwaitReady(b.Context()))
 	}
 	return s
+}
+
+// inProcess makes the Go app a third node of the region.
+func (s *stage) inProcess(b *testing.B) benchLimiter {
+	b.Helper()
+	config, err := json.Marshal(inprocess.Config{
+		Coordinators: []string{s.coordinator.URL},
+		Redis:        inprocess.Redis{Addrs: []string{s.Redis.Addr}},
+		Cluster:      inprocess.Cluster{Listen: "127.0.0.1:0", Gossip: testenv.Address(b), Join: []string{s.coordinator.Gossip}, Secret: harness.Secret},
+	})
+	require.NoError(b, err)
+	return benchLimiter{name: "Weir, node in the process", env: "BENCH_INPROCESS=" + string(config), weir: true}
 }
 
 // reserveCore gives the app a core of its own. The servers and the load share the others.

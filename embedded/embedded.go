@@ -3,6 +3,7 @@
 // the limits, Weir's own nodes included. Other regions know nothing of it, so it
 // is for one region, and for policies of scope regional. Nor do the processes know of
 // each other: without Redis, onStoreFailure: local gives each the whole limit.
+// Package inprocess has none of these restrictions.
 package embedded
 
 import (

@@ -2,6 +2,8 @@
 package main
 
 import (
+	"context"
+	"encoding/json"
 	"io"
 	"log/slog"
 	"net/http"
@@ -11,6 +13,7 @@ import (
 	"github.com/go-redis/redis_rate/v10"
 	"github.com/redis/go-redis/v9"
 
+	"github.com/weirhq/weir/embedded/inprocess"
 	"github.com/weirhq/weir/middleware"
 )
 
@@ -19,11 +22,29 @@ func main() {
 	if nodes := os.Getenv("BENCH_NODES"); nodes != "" {
 		app = middleware.New(middleware.Config{Node: middleware.Dial(nodes)}).HTTP(app)
 	}
+	if config := os.Getenv("BENCH_INPROCESS"); config != "" {
+		node, err := startNode(config)
+		if err != nil {
+			slog.Error("cannot start the node", "error", err)
+			return
+		}
+		defer node.Close()
+		app = middleware.New(middleware.Config{Node: node}).HTTP(app)
+	}
 	if address := os.Getenv("BENCH_REDIS"); address != "" {
 		app = library(address, app)
 	}
 	server := &http.Server{Addr: "127.0.0.1:" + os.Getenv("PORT"), Handler: app, ReadHeaderTimeout: time.Minute}
 	slog.Error("the server stopped", "error", server.ListenAndServe())
+}
+
+// startNode takes an inprocess.Config as JSON.
+func startNode(text string) (*inprocess.Node, error) {
+	var config inprocess.Config
+	if err := json.Unmarshal([]byte(text), &config); err != nil {
+		return nil, err
+	}
+	return inprocess.Start(context.Background(), config)
 }
 
 func library(address string, next http.Handler) http.Handler {

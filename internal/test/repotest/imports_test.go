@@ -57,7 +57,8 @@ var layers = [][]string{
 
 	// Programs.
 	{"internal/app"},
-	{"cmd", "clients", "embedded", "examples", "bench", "internal/test/compat", "internal/test/lives", "internal/test/month"},
+	{"embedded"},
+	{"cmd", "clients", "examples", "bench", "internal/test/compat", "internal/test/lives", "internal/test/month"},
 }
 
 // owners says where a dependency may be imported: elsewhere its types must not show.
@@ -118,6 +119,19 @@ func TestEmbeddedLinksNoServer(t *testing.T) {
 	require.NoError(t, err)
 	servers := regexp.MustCompile(`envoyproxy|memberlist|pgx|` + module + `(gateway|usage|coordinator|policystore|internal/control|internal/rpc/(serve|auth|node|control))`)
 	assert.Empty(t, servers.FindAllString(string(out), -1))
+}
+
+// A node inside a service leaves gateways, the database, signals, exporters and the memory limit alone.
+func TestInProcessLinksOnlyANode(t *testing.T) {
+	unwanted := regexp.MustCompile(`envoyproxy|jackc|miniredis|automemlimit|otel/(sdk|exporters)|^net/http/pprof$|` +
+		module + `(gateway|migrations|internal/console|internal/app$)`)
+	for _, line := range goList(t, "-deps", "-f", "{{.ImportPath}} {{.Imports}}", module+"embedded/inprocess") {
+		linked, imports, _ := strings.Cut(line, " ")
+		assert.NotRegexp(t, unwanted, linked)
+		if linked != "github.com/hashicorp/go-metrics" { // handles a signal only if a program asks it to
+			assert.NotContains(t, imports, "os/signal", linked)
+		}
+	}
 }
 
 // place returns the layer and the folder of a package: the closest that is listed.
