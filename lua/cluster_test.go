@@ -94,7 +94,7 @@ func TestAClusterThatAnnouncesNoHosts(t *testing.T) {
 }
 
 func batchMeetsHangingShard(t *testing.T, c *testenv.Cluster) {
-	s := open(t, lua.Options{Addrs: c.Addrs})
+	s := open(t, lua.Options{Addrs: c.Addrs, Deadline: 5 * time.Second})
 	tags, accounts := []string{keyOn(t, c, 0), keyOn(t, c, 1)}, make([]quota.Account, 200)
 	for i := range accounts {
 		accounts[i].Key = fmt.Sprint(tags[i%2], "record", i)

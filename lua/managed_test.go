@@ -34,7 +34,7 @@ func TestAShardThatKeepsFailingIsDialledAfresh(t *testing.T) {
 		"MASTERDOWN Link with MASTER is down", "CLUSTERDOWN The cluster is down", "ERR this node has been retired", "a hang",
 	} {
 		proxy := testenv.RedisProxy(t, former.Addr)
-		s := open(t, lua.Options{Addrs: []string{proxy.Addr}})
+		s := open(t, lua.Options{Addrs: []string{proxy.Addr}, Deadline: 3 * time.Second})
 		load(t, s, bucket("warm"))()
 		take(t, s, bucket("warm"))
 		proxy.PointAt(promoted.Addr)

@@ -1,7 +1,6 @@
 package lua_test
 
 import (
-	"errors"
 	"math/rand/v2"
 	"slices"
 	"strconv"
@@ -16,7 +15,6 @@ import (
 	"github.com/weirhq/weir/internal/model/home"
 	"github.com/weirhq/weir/internal/model/mark"
 	"github.com/weirhq/weir/internal/model/report"
-	taking "github.com/weirhq/weir/internal/model/take"
 	"github.com/weirhq/weir/internal/test/testenv"
 	"github.com/weirhq/weir/internal/test/testenv/simtime"
 	"github.com/weirhq/weir/quota"
@@ -134,9 +132,6 @@ func TestARecordWithThousandsOfWritersIsRestored(t *testing.T) {
 		record.Writers["a@"+strconv.Itoa(i)] = quota.Counts{Spent: 1}
 	}
 	_, err := store.UpdateRecord(t.Context(), quota.Update{Account: entry.Quota.Account, Region: "a", Merge: record})
-	if late, ok := errors.AsType[*taking.LateUpdateError](err); ok { // no call waits for over a second
-		err = late.Await(t.Context())
-	}
 	require.NoError(t, err)
 	assert.False(t, take(t, store, entry).OK)
 	stored, err := store.UpdateRecord(t.Context(), quota.Update{Account: entry.Quota.Account, Region: "a"})

@@ -17,7 +17,7 @@ import (
 // Call is one command.
 type Call struct {
 	Key string
-	// Patient calls give something back, and wait for a second whatever the deadline.
+	// Patient calls give something back, and wait for at least a second whatever the deadline.
 	Patient bool
 	// Divisible calls have several keys, for each of which the caller can make a call of its own.
 	Divisible bool
@@ -60,7 +60,7 @@ func (c *Call) AwaitLate(ctx context.Context) error {
 	case <-ctx.Done():
 		select {
 		case <-timeout.finished:
-		case <-time.After(pipelineTimeout):
+		case <-time.After(time.Second):
 			return errTimeout
 		}
 	}

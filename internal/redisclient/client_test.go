@@ -262,7 +262,7 @@ func TestAllCallsPassAsSoonAsAConnectionIsOpen(t *testing.T) {
 			require.Error(t, get(t, c, "k").Err())
 			time.Sleep(100 * time.Millisecond)
 		}
-		time.Sleep(lateReply)
+		time.Sleep(time.Second + lateReply)
 		s.next(0)
 		require.NoError(t, c.Direct.Get(t.Context(), "k").Err())
 		require.NoError(t, c.Do(t.Context(), NewCall(t.Context(), "a", "get", "a"), NewCall(t.Context(), "b", "get", "b")))

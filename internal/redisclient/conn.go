@@ -19,8 +19,9 @@ import (
 const (
 	// dialTimeout has room for a name lookup whose first server is silent. It holds up no later attempt.
 	dialTimeout = 15 * time.Second
-	// lateReply is how long a connection stays open for a reply. A Redis that stalls still runs what it has received.
-	lateReply = 11 * time.Second
+	// lateReply is how long a connection stays open after its pipeline has timed out.
+	// A Redis that stalls still runs what it has received.
+	lateReply = 10 * time.Second
 )
 
 // Login is a user, which may be empty, and a source of its current password.
@@ -57,7 +58,7 @@ func (p *pool) connect() (*conn, error) {
 		Addr: p.addr, Dialer: func(context.Context, string, string) (net.Conn, error) { return c.socket, nil },
 		Username: p.login.Username, Password: c.password, DB: p.db, Protocol: 2, DisableIdentity: true,
 		OnConnect:  func(context.Context, *redis.Conn) error { loggedIn = true; return nil },
-		MaxRetries: -1, PoolSize: 1, ReadTimeout: lateReply, ContextTimeoutEnabled: true,
+		MaxRetries: -1, PoolSize: 1, ReadTimeout: p.timeout + lateReply, ContextTimeoutEnabled: true,
 		MaintNotificationsConfig: &maintnotifications.Config{Mode: maintnotifications.ModeDisabled},
 	})
 	c.redis = client.Conn()
@@ -66,7 +67,7 @@ func (p *pool) connect() (*conn, error) {
 		stop()
 		_, _ = socket.Close(), client.Close() // the second finds the socket closed
 	}
-	if err := c.greet(ctx, socket); err != nil && (!loggedIn || !IsReply(err)) {
+	if err := c.greet(ctx, socket, time.Now().Add(p.timeout)); err != nil && (!loggedIn || !IsReply(err)) {
 		c.close()
 		return nil, err
 	}
@@ -75,8 +76,7 @@ func (p *pool) connect() (*conn, error) {
 
 // greet logs in. A server that turns a connection away, as at maxclients, says why in its first line and hangs up.
 // go-redis would take that line for a server without HELLO.
-func (c *conn) greet(ctx context.Context, socket net.Conn) error {
-	deadline := time.Now().Add(pipelineTimeout)
+func (c *conn) greet(ctx context.Context, socket net.Conn, deadline time.Time) error {
 	ctx, cancel := context.WithDeadline(ctx, deadline)
 	defer cancel()
 	_ = socket.SetDeadline(deadline)                      // if these fail,

@@ -15,8 +15,11 @@ const (
 // SharedBy tells the client how to count the nodes that use its servers, this one included.
 func (c *Client) SharedBy(nodes func() int) { c.nodes.Store(&nodes) }
 
+// pipelineTimeout is how long a shard, and a patient call, wait for a pipeline or a connection.
+func (c *Client) pipelineTimeout() time.Duration { return max(c.options.Deadline, time.Second) }
+
 func (s *shard) lookEvery() time.Duration {
-	return min(s.client.options.Deadline, pipelineTimeout) / maxLooks
+	return s.client.options.Deadline / maxLooks
 }
 
 // mayBeBusyLocked reports whether load can explain why Redis is silent on a pipeline.

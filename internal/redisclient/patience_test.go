@@ -27,6 +27,7 @@ func TestHowLongAShardMayBeSilent(t *testing.T) {
 		"long pipelines of 20 nodes":  {deadline: 50 * ms, nodes: 20, calls: 101, want: 450 * ms},
 		"long pipelines of 50 nodes":  {deadline: 50 * ms, nodes: 50, calls: 101, want: 500 * ms},
 		"a deadline above the cap":    {deadline: 600 * ms, nodes: 50, calls: 100, want: 840 * ms},
+		"a deadline above a second":   {deadline: 20 * time.Second, nodes: 2, calls: 1, want: 20 * time.Second},
 		"a slow reply":                {deadline: 50 * ms, nodes: 2, calls: 1, replies: []time.Duration{40 * ms, ms}, lull: 800 * ms, want: 160 * ms},
 		"ever slower replies":         {deadline: 50 * ms, nodes: 2, calls: 1, replies: []time.Duration{40 * ms, 150 * ms}, want: 500 * ms},
 		"a reply about to expire":     {deadline: 50 * ms, nodes: 2, calls: 1, replies: []time.Duration{40 * ms}, lull: 1900 * ms, want: 160 * ms},
@@ -43,7 +44,7 @@ func TestHowLongAShardMayBeSilent(t *testing.T) {
 				}
 				time.Sleep(c.lull)
 
-				s.next(5 * time.Second)
+				s.next(c.want + 4*time.Second)
 				calls := make([]*Call, c.calls)
 				for i := range calls {
 					calls[i] = NewCall(t.Context(), "k", "get", "k")

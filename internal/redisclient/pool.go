@@ -24,6 +24,8 @@ const (
 	// redialFullEvery applies to a server that is full. It is still the primary, so its name rarely moves.
 	redialFullEvery = 10 * time.Second
 	maxUnused       = 10 * time.Minute
+	// directTimeout bounds probes and other commands that are not a check's.
+	directTimeout = time.Second
 )
 
 // pool holds the connections to one server. It connects in the background and keeps one to spare, because logging in
@@ -34,6 +36,8 @@ type pool struct {
 	login Login
 	db    int
 	work  *background.Group
+	// timeout is the client's pipelineTimeout.
+	timeout time.Duration
 
 	mu      sync.Mutex
 	conns   []*conn // idle or in use. One that is missing here is closed after its use.
@@ -50,10 +54,10 @@ type pool struct {
 }
 
 func (c *Client) newPool(addr string, login Login, db int) *pool {
-	return &pool{addr: addr, dial: c.options.Dial, login: login, db: db, work: c.work, pause: minPause}
+	return &pool{addr: addr, dial: c.options.Dial, login: login, db: db, work: c.work, timeout: c.pipelineTimeout(), pause: minPause}
 }
 
-// get returns an idle connection. While one is in use or being opened, it calls waits, and waits for up to pipelineTimeout.
+// get returns an idle connection. While one is in use or being opened, it calls waits, and waits for up to p.timeout.
 func (p *pool) get(ctx context.Context, waits func()) (*conn, error) {
 	var timeout <-chan time.Time
 	for {
@@ -67,7 +71,7 @@ func (p *pool) get(ctx context.Context, waits func()) (*conn, error) {
 		}
 		if timeout == nil {
 			waits()
-			timeout = time.After(pipelineTimeout)
+			timeout = time.After(p.timeout)
 		}
 		select {
 		case <-changed:
@@ -220,7 +224,7 @@ func (p *pool) dropLocked() {
 
 // exec runs direct commands, and returns the first error.
 func (p *pool) exec(ctx context.Context, cmds ...redis.Cmder) error {
-	ctx, cancel := context.WithTimeout(ctx, pipelineTimeout)
+	ctx, cancel := context.WithTimeout(ctx, directTimeout)
 	defer cancel()
 	c, err := p.get(ctx, func() {})
 	if err == nil {

@@ -17,8 +17,6 @@ const (
 	fewCalls = 8
 	// maxCalls keeps the first command of a pipeline from waiting long for the last.
 	maxCalls = 256
-	// pipelineTimeout is how long a shard, and a patient call, wait for a pipeline.
-	pipelineTimeout = time.Second
 	// probeEvery is how often a call may try a shard that failed.
 	probeEvery = 100 * time.Millisecond
 )
@@ -147,7 +145,7 @@ func (s *shard) serve(p *pipeline) *pipeline {
 	if s == s.client.unrouted {
 		return s.route(p)
 	}
-	runtime.Gosched() // who is about to ask comes along
+	runtime.Gosched() // so that concurrent checks join this pipeline
 	conn, err := s.pool.get(context.Background(), func() { s.watch(p) })
 	if err != nil {
 		return s.turnAway(p, err)
@@ -224,7 +222,7 @@ func (s *shard) look(p *pipeline) {
 		return
 	}
 	p.looks++
-	left := pipelineTimeout - time.Since(p.began)
+	left := s.client.pipelineTimeout() - time.Since(p.began)
 	advancing := left > 0 && p.conn != nil && !p.conn.socket.silent()
 	if advancing || slices.ContainsFunc(s.pipelines, func(other *pipeline) bool { return other.conn != nil && other.conn.readable() }) {
 		p.looks = 0
