@@ -17,6 +17,7 @@ func TestInteropANewAppHoldsUnderAFlood(t *testing.T) {
 
 	for name, app := range map[string]middlewareApp{
 		"FastAPI": python.productionApp("ASGI middleware"),
+		"Flask":   python.productionApp("Flask"),
 		"Express": typescript.productionApp("Express"),
 	} {
 		t.Run(name, func(t *testing.T) {

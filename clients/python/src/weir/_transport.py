@@ -2,12 +2,15 @@
 
 import socket
 from collections.abc import Callable
+from typing import TypeVar
 
 from ._call import ConnectError
 from ._clock import Deadline
 from ._gevent import fit_for_gevent
 from ._http import MAX_IDLE, READ_SIZE, SURPLUS_IDLE, Endpoint, Pool
 from ._reader import Response, new_reader
+
+_T = TypeVar("_T")
 
 
 class Transport:
@@ -47,8 +50,10 @@ class Transport:
             sock.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
             if tls := self._endpoint.tls:
                 tls.set_alpn_protocols(["http/1.1"])  # the context may be shared with an HTTP/2 client
-                sock.settimeout(_socket_timeout(next_step()))
-                sock = fit_for_gevent(tls).wrap_socket(sock, server_hostname=self._endpoint.host)
+                sock = fit_for_gevent(tls).wrap_socket(
+                    sock, server_hostname=self._endpoint.host, do_handshake_on_connect=False
+                )
+                _await_node(sock, next_step(), sock.do_handshake)
         except BaseException:
             sock.close()
             raise
@@ -61,13 +66,12 @@ class _Connection:
         self._socket = sock
 
     def send(self, request: bytes, deadline: Deadline) -> None:
-        self._limit_wait(deadline)
+        _limit_wait(self._socket, deadline)
         self._socket.sendall(request)
 
     def receive(self, deadline: Deadline) -> Response:
         while not self.reader.response:
-            self._limit_wait(deadline)
-            if data := self._socket.recv(READ_SIZE):
+            if data := _await_node(self._socket, deadline, lambda: self._socket.recv(READ_SIZE)):
                 self.reader.feed(data)
             else:
                 self.reader.feed_eof()
@@ -79,10 +83,25 @@ class _Connection:
     def close(self) -> None:
         self._socket.close()
 
-    def _limit_wait(self, deadline: Deadline) -> None:
-        timeout = _socket_timeout(deadline)
-        if timeout != self._socket.gettimeout():  # setting it is a system call, and gives up the interpreter
-            self._socket.settimeout(timeout)
+
+def _await_node(sock: socket.socket, deadline: Deadline, read: Callable[[], _T]) -> _T:
+    """Call `read`, and time out only if the node has sent nothing.
+
+    When a thread has waited for the interpreter beyond its timeout, the ssl module gives up without looking at the
+    socket. The second attempt reads what has arrived meanwhile.
+    """
+    _limit_wait(sock, deadline)
+    try:
+        return read()
+    except TimeoutError:
+        _limit_wait(sock, deadline)
+        return read()
+
+
+def _limit_wait(sock: socket.socket, deadline: Deadline) -> None:
+    timeout = _socket_timeout(deadline)
+    if timeout != sock.gettimeout():  # setting it is a system call, and gives up the interpreter
+        sock.settimeout(timeout)
 
 
 def _socket_timeout(deadline: Deadline) -> float:
