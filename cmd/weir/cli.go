@@ -107,8 +107,15 @@ type call struct {
 	server, output string
 }
 
+// callFunc is the body of such a command.
+type callFunc func(ctx context.Context, c *call, args []string) error
+
 // ask makes a command that asks a server.
-func (c *cli) ask(use, short, server string, args cobra.PositionalArgs, do func(ctx context.Context, c *call, args []string) error) *cobra.Command {
+func (c *cli) ask(use, short, server string, args cobra.PositionalArgs, do callFunc) *cobra.Command {
+	return c.askWithin(callTimeout, use, short, server, args, do)
+}
+
+func (c *cli) askWithin(timeout time.Duration, use, short, server string, args cobra.PositionalArgs, do callFunc) *cobra.Command {
 	k := &call{cli: c}
 	cmd := &cobra.Command{Use: use, Short: short, Args: args, RunE: func(cmd *cobra.Command, args []string) error {
 		if k.output != "text" && k.output != "json" {
@@ -119,7 +126,7 @@ func (c *cli) ask(use, short, server string, args cobra.PositionalArgs, do func(
 			return err
 		}
 		defer k.http.CloseIdleConnections()
-		ctx, cancel := context.WithTimeout(cmd.Context(), callTimeout)
+		ctx, cancel := context.WithTimeout(cmd.Context(), timeout)
 		defer cancel()
 		return wire.Plain(k.server, do(ctx, k, args))
 	}}

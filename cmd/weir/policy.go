@@ -6,6 +6,7 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"time"
 
 	"github.com/spf13/cobra"
 	"google.golang.org/protobuf/types/known/structpb"
@@ -15,6 +16,10 @@ import (
 	"github.com/weirhq/weir/internal/rpc/wire"
 	"github.com/weirhq/weir/quota"
 )
+
+// revisionTimeout bounds a command that makes or tries a revision, whose work grows with the
+// policies. It covers reading the files, and the minute that a coordinator may take to answer.
+const revisionTimeout = 90 * time.Second
 
 func (c *cli) policy() *cobra.Command {
 	return group("policy", "Read and change the policies",
@@ -27,7 +32,7 @@ func (c *cli) policyApply() *cobra.Command {
 	r := &weirv1.ApplyRequest{}
 	var paths []string
 	var expected int64
-	cmd := c.ask("apply", "Create or update the policies in files", coordinatorURL, cobra.NoArgs, func(ctx context.Context, c *call, _ []string) error {
+	cmd := c.askWithin(revisionTimeout, "apply", "Create or update the policies in files", coordinatorURL, cobra.NoArgs, func(ctx context.Context, c *call, _ []string) error {
 		if len(paths) > 0 || len(r.GetDelete()) == 0 {
 			policies, err := c.readPolicies(paths)
 			if err != nil {
@@ -55,7 +60,7 @@ func (c *cli) policyApply() *cobra.Command {
 func (c *cli) policyDelete() *cobra.Command {
 	r := &weirv1.ApplyRequest{}
 	var expected int64
-	cmd := c.ask("delete ID...", "Remove policies in a new revision", coordinatorURL, cobra.MinimumNArgs(1), func(ctx context.Context, c *call, args []string) error {
+	cmd := c.askWithin(revisionTimeout, "delete ID...", "Remove policies in a new revision", coordinatorURL, cobra.MinimumNArgs(1), func(ctx context.Context, c *call, args []string) error {
 		r.Delete = args
 		if expected >= 0 {
 			r.ExpectedRevision = &expected
@@ -160,7 +165,7 @@ func (c *cli) policyDiff() *cobra.Command {
 	r := &weirv1.GetRequest{}
 	var paths []string
 	var replace bool
-	cmd := c.ask("diff", "Show what apply would change; exit code 1 if there are changes, 2 on errors", coordinatorURL, cobra.NoArgs, func(ctx context.Context, c *call, _ []string) error {
+	cmd := c.askWithin(revisionTimeout, "diff", "Show what apply would change; exit code 1 if there are changes, 2 on errors", coordinatorURL, cobra.NoArgs, func(ctx context.Context, c *call, _ []string) error {
 		after, err := c.readPolicies(paths)
 		if err != nil {
 			return exitError{misuse, err}
@@ -228,7 +233,7 @@ func (c *cli) policyHistory() *cobra.Command {
 func (c *cli) policyRollback() *cobra.Command {
 	r := &weirv1.RollbackRequest{}
 	var expected int64
-	cmd := c.ask("rollback REVISION", "Restore an earlier revision as a new one", coordinatorURL, cobra.ExactArgs(1), func(ctx context.Context, c *call, args []string) (err error) {
+	cmd := c.askWithin(revisionTimeout, "rollback REVISION", "Restore an earlier revision as a new one", coordinatorURL, cobra.ExactArgs(1), func(ctx context.Context, c *call, args []string) (err error) {
 		if r.Revision, err = strconv.ParseInt(args[0], 10, 64); err != nil {
 			return exitError{misuse, fmt.Errorf("%q is not a revision number; weir policy history lists them", args[0])}
 		}
