@@ -32,7 +32,7 @@ task_test() {
 	node_versions
 	prepare flit_core pytest openapi-spec-validator httptools fastapi uvicorn flask django djangorestframework django-allauth gunicorn gevent
 	install_packages
-	go test -tags interop -count=1 -timeout 20m -run TestInterop ./clients "$@"
+	go test -tags interop -vet=off -count=1 -timeout 20m -run TestInterop ./clients "$@"
 }
 
 # node_versions names the oldest and the newest Node.js for the tests, and leaves the PATH alone.

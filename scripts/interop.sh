@@ -49,7 +49,7 @@ redis_tests() {
 	go_test -run 'Redis|StoresGiveTheSameAnswers|LimitsHoldUnderParallelCalls' ./regional/internal/storetest ./internal/doctor ./internal/app ./internal/app/redisconfig
 }
 
-go_test() { go test "$@" -count=1 -timeout 10m; }
+go_test() { go test "$@" -vet=off -count=1 -timeout 10m; }
 
 # A missing backend fails, and every backend is a program from the PATH.
 export CI=true WEIR_TEST_NO_CONTAINERS=true

@@ -4,6 +4,8 @@
 set -euo pipefail
 cd "$(dirname "$0")/.."
 version=$1
+# The tools spend much of their time on garbage collection.
+export GOGC=400
 
 unformatted=$(gofmt -l .)
 if [ -n "$unformatted" ]; then
@@ -15,7 +17,7 @@ fi
 need luacheck lua-check
 (cd lua && luacheck --quiet {bucket,common,lend,move,routine,turn}.lua {home,record,take,update,visit}*.lua)
 scripts/conditions.sh
-GOGC=400 go vet -tags compat,quotas,customers,homes,networks,lockouts,leases,interop ./...
+go vet -tags compat,quotas,customers,homes,networks,lockouts,leases,interop ./...
 go -C deploy/helm vet -tags interop ./...
 
 linter=
@@ -29,7 +31,7 @@ if [ -z "$linter" ]; then
 	echo "lint: building golangci-lint $version" >&2
 	# Its dependencies are its own, not this module's.
 	# The flags only shorten the build.
-	GOFLAGS="-trimpath '-gcflags=all=-dwarf=false -c=1'" GOGC=400 GOBIN=$PWD/bin go install -ldflags=-s "github.com/golangci/golangci-lint/v2/cmd/golangci-lint@v$version"
+	GOFLAGS="-trimpath '-gcflags=all=-dwarf=false -c=1'" GOBIN=$PWD/bin go install -ldflags=-s "github.com/golangci/golangci-lint/v2/cmd/golangci-lint@v$version"
 	linter=$PWD/bin/golangci-lint
 fi
 "$linter" run

@@ -26,10 +26,12 @@ flags=(-count=1 -timeout 80m -vet=off)
 # They run at a low priority, in the time that the other tests spend waiting.
 simulations=(./regional ./internal/test/lives ./internal/control/customers/sheet)
 simulation_runs=("${flags[@]}" -exec nice "${simulations[@]}")
-# Many of the others wait for servers, so more run at once than the machine has cores.
-at_once=$(($(getconf _NPROCESSORS_ONLN) + 3))
+# Many of the others wait for servers, so more run at once than the machine has cores. The two numbers
+# multiply, and with too many, a healthy server waits for the CPU until its peers give up on it.
+cores=$(getconf _NPROCESSORS_ONLN)
+packages_at_once=$((cores / 2 + 2))
 # The tests of a package share 99 ports.
-server_flags=("${flags[@]}" -parallel $((at_once < 8 ? at_once : 8)))
+server_flags=("${flags[@]}" -parallel $((cores < 6 ? cores + 2 : 8)))
 cgo=0
 if [ "$length" = long ]; then
 	# The race detector links against libc.
@@ -61,8 +63,8 @@ GOGC=400 GOBIN=$PWD/bin/test go install -buildvcs=false -ldflags=-s ./cmd/weir .
 others=$(go list -e ./... | grep -vxF "$(go list -e "${simulations[@]}")")
 # The slowest packages start first, so that none runs alone at the end.
 real_time=(./internal/app ./cmd/weir ./gateway ./internal/test/month ./usage ./lua ./migrations ./regional/internal/storetest $others)
-chart=(-C deploy/helm "${flags[@]}" ./...)
-runs=("${server_flags[@]}" -p $at_once "${real_time[@]}" --and "${chart[@]}")
+chart=(-C deploy/helm "${flags[@]}" -exec nice ./...)
+runs=("${server_flags[@]}" -p $packages_at_once "${real_time[@]}" --and "${chart[@]}")
 
 # The compiler must not compete with real deadlines. The run itself reports what does not build.
 build() { go test "$@" -exec true &>/dev/null || true; }

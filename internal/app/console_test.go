@@ -19,6 +19,7 @@ import (
 	"github.com/weirhq/weir/gen/weir/v1/weirv1connect"
 	"github.com/weirhq/weir/headers"
 	"github.com/weirhq/weir/internal/rpc/wire"
+	"github.com/weirhq/weir/internal/test/testenv"
 	"github.com/weirhq/weir/quota"
 )
 
@@ -43,8 +44,12 @@ func startConsole(t *testing.T, database string) *consoleCluster {
 	require.NoError(t, err)
 	_, err = weirv1connect.NewPolicyServiceClient(c.as(t, "admin"), c.coordinator).Apply(t.Context(), &weirv1.ApplyRequest{Policies: objects, Replace: true})
 	require.NoError(t, err)
-	c.nodes, c.caller = []*securedNode{c.startNode(t, "a", "--zone=a1"), c.startNode(t, "b")}, c.as(t, "caller")
+
+	// An in-process Redis compiles each script on every call, which competes with the nodes' deadlines.
+	c.nodes = []*securedNode{c.startNodeOn(t, testenv.Redis(t).Addr, "a", "--zone=a1"), c.startNodeOn(t, testenv.Redis(t).Addr, "b")}
+	c.caller = c.as(t, "caller")
 	c.awaitPage(t, c.nodes[0].url+"/metrics", `weir_regions{region="a"} 2`)
+	c.awaitPage(t, c.nodes[1].url+"/metrics", `weir_regions{region="b"} 2`)
 	return c
 }
 
@@ -52,6 +57,7 @@ func (c *consoleCluster) admits(t *testing.T, node int, attributes map[string]st
 	t.Helper()
 	a, err := weirv1connect.NewLimiterServiceClient(c.caller, c.nodes[node].url).Check(t.Context(), &weirv1.CheckRequest{Attributes: attributes, Cost: &cost})
 	require.NoError(t, err)
+	t.Log(a)
 	return a.GetAllowed()
 }
 
