@@ -13,7 +13,7 @@ local max_bytes, max_lines = 12000, 40
 
 -- This ends a call that "listen weir" never accepts. It must exceed that section's timeouts with their retries,
 -- because the HTTP client repeats a call that times out.
-local timeout_ms = 15000
+local timeout_ms = 25000
 
 -- named_headers returns the request headers that the URL's options name.
 local function named_headers(url)
