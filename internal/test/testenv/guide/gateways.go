@@ -22,7 +22,7 @@ var Patient = strings.NewReplacer(
 func Proxy(tb testing.TB, file, config string, env ...string) string {
 	tb.Helper()
 	// The script's timeout must exceed those that Patient lengthens, or HAProxy repeats a slow check.
-	patientScript := []string{"timeout_ms = 15000", "timeout_ms = 150000"}
+	patientScript := []string{"timeout_ms = 25000", "timeout_ms = 250000"}
 
 	address, err := testenv.Group(tb).Proxy(tb.Context(), harness.ProxyOptions{File: file, Config: config, Env: env, ScriptEdits: patientScript})
 	require.NoError(tb, err)
