@@ -12,12 +12,15 @@ cd "$(dirname "$0")/.."
 task_lint() {
 	prepare_bench ruff mypy django-stubs httpx httptools aiohappyeyeballs
 	(cd "$python" && ruff check . ../bench && ruff format --diff . ../bench && mypy src ../bench)
-	cp -r examples/signup "$typescript" # ESLint finds it there, and it finds the package
+	cp -r examples/{signup,login,node,python} "$typescript" # ESLint finds them there, and they find the package
 	(cd "$typescript" && npm run --silent lint)
 
-	(cd examples/signup && ruff check --no-cache . && ruff format --no-cache --diff .)
-	(cd examples/python && ruff check --no-cache . && ruff format --no-cache --diff .)
+	for example in signup login python; do
+		(cd "examples/$example" && ruff check --no-cache . && ruff format --no-cache --diff .)
+	done
 	(cd "$python" && mypy src "$typescript/signup/app.py")
+	# Flask takes middleware by an assignment to a method.
+	(cd "$python" && mypy --disable-error-code method-assign --exclude /test_ src "$typescript"/{python,login/app.py})
 	(cd "$typescript" && npx tsc --noEmit --checkJs --strict --skipLibCheck --module NodeNext signup/app.mjs signup/static/usage.js)
 }
 

@@ -2,7 +2,16 @@ import js from "@eslint/js";
 import { defineConfig } from "eslint/config";
 import ts from "typescript-eslint";
 
-export default defineConfig({ ignores: ["dist", "build"] }, js.configs.recommended, {
+// scripts/clients.sh copies examples/node here.
+const examples = [
+  { files: ["node/*.{js,mjs}"], languageOptions: { globals: { console: "readonly", Request: "readonly", Response: "readonly" } } },
+  {
+    files: ["node/*.test.js"],
+    languageOptions: { sourceType: "commonjs", globals: { test: "readonly", expect: "readonly" } },
+  },
+];
+
+export default defineConfig({ ignores: ["dist", "build"] }, js.configs.recommended, examples, {
   files: ["**/*.ts"],
   extends: [ts.configs.strictTypeChecked],
   languageOptions: { parserOptions: { projectService: true } },
