@@ -31,7 +31,7 @@ var commands = map[string]lab.Command{
 	"compare": compare, "compare-spread": compareSpread, "compare-outage": compareOutage, "compare-flood": compareFlood,
 	// Tools for scripts.
 	"serve": shell.Serve, "do": shell.Do, "play": driver.Play, "charge": driver.Charge, "summary": driver.Summary,
-	"delay": delay, "delay-redis": delayRedis, "wire": delayRegions,
+	"delay": delay, "delay-redis": delayRedis, "wire": delayRegions, "empty": serveEmpty,
 }
 
 func main() {

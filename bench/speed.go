@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"cmp"
 	"fmt"
+	"io"
 	"math/rand/v2"
 	"net/http"
 	"slices"
@@ -38,13 +39,14 @@ type server struct {
 
 // process is a running server.
 type process struct {
-	grpc string
-	pid  int
+	grpc, http string
+	pid        int
 }
 
 func processFlags(f *lab.Flags, name, what string) *process {
 	var p process
 	f.StringVar(&p.grpc, name, "", "gRPC address of "+what)
+	f.StringVar(&p.http, name+"-http", "", "HTTP address of "+what)
 	f.IntVar(&p.pid, name+"-pid", 0, "process of "+what)
 	return &p
 }
@@ -52,35 +54,42 @@ func processFlags(f *lab.Flags, name, what string) *process {
 // speed compares the CPU time that servers need for a check, and their latency at equal load.
 func speed(t *lab.Trial, f *lab.Flags) {
 	peer := processFlags(f, "ratelimit", "envoyproxy/ratelimit")
+	empty := processFlags(f, "empty", "the command empty")
 	node := processFlags(f, "node", "a node with a bucket")
 	quota := processFlags(f, "quota", "a node with a quota")
-	release := processFlags(f, "release", "a node of another version")
+	release := processFlags(f, "release", "a node of another version, with a bucket")
+	releaseQuota := processFlags(f, "release-quota", "a node of that version, with a quota")
 	releaseName := f.String("release-name", "", "that version")
-	nodeHTTP := f.String("node-http", "", "HTTP address of the node with a bucket")
 	redisPID := f.Int("redis-pid", 0, "process of their Redis")
-	f.Parse("ratelimit", "ratelimit-pid", "node", "node-pid", "node-http", "quota", "quota-pid", "redis-pid")
-	compared := []server{peer.asEnvoy(t, "envoyproxy/ratelimit"), node.asEnvoy(t, "Weir, Envoy's protocol")}
-	servers := slices.Concat(compared, ownProtocols(t, node, quota, *nodeHTTP))
+	f.Parse("ratelimit", "ratelimit-pid", "empty", "empty-pid", "empty-http", "node", "node-pid", "node-http", "quota", "quota-pid", "redis-pid")
+
+	others := metered(peer.asEnvoy(t, "envoyproxy/ratelimit"), empty.asEnvoy(t, "an empty grpc-go server"), empty.asProxy(t, "an empty net/http server"))
+	current := metered(weirProtocols(t, node, quota)...)
+	var released []*meteredServer
 	if release.grpc != "" {
-		servers = append(servers, release.asEnvoy(t, "Weir "+*releaseName+", Envoy's protocol"))
+		released = metered(weirProtocols(t, release, releaseQuota)...)
 	}
-	used := make([]struct{ own, redis, checks float64 }, len(servers))
-	for range rounds {
-		for i, s := range servers {
-			own := cpuMicros(t, s.pid)
-			redis := cpuMicros(t, *redisPID)
-			t.Run(s.name, func(t *lab.Trial) { used[i].checks += float64(s.checks * len(keepBusy(t, s.call))) })
-			used[i].own += cpuMicros(t, s.pid) - own
-			used[i].redis += cpuMicros(t, *redisPID) - redis
+
+	// A row and its released twin run back to back, and take turns to be first.
+	order := slices.Clone(others)
+	for i, s := range current {
+		order = append(order, s)
+		if released != nil {
+			order = append(order, released[i])
 		}
 	}
-	row := t.Table("server", "server CPU (µs)|%.1f", "Redis CPU (µs)|%.1f", "checks per server CPU second (ratelimit = 1)|%.1f", "the same, Redis included|%.1f")
-	base := used[0]
-	for i, u := range used {
-		more := u.checks / base.checks
-		row(servers[i].name, u.own/u.checks, u.redis/u.checks, more*base.own/u.own, more*(base.own+base.redis)/(u.own+u.redis))
+	for range rounds {
+		for _, s := range order {
+			t.Run(s.name, func(t *lab.Trial) { s.playRound(t, *redisPID) })
+		}
+		slices.Reverse(order)
 	}
-	latencies(t, compared)
+
+	printCPU(t, others[0], slices.Concat(others, current))
+	if released != nil {
+		compareCPU(t, current, released, *releaseName)
+	}
+	latencies(t, []server{others[0].server, current[0].server})
 }
 
 // latencies offers the same loads to each server, in alternating rounds of a second.
@@ -123,7 +132,26 @@ func (p *process) asEnvoy(t *lab.Trial, name string) server {
 	}}
 }
 
-func ownProtocols(t *lab.Trial, node, quota *process, nodeHTTP string) []server {
+// asProxy calls forward auth, and expects an admission with the given headers.
+func (p *process) asProxy(t *lab.Trial, name string, headers ...string) server {
+	const request = "GET /v1/forward-auth/header.customer=Weir-Customer HTTP/1.1\r\nHost: weir\r\n" +
+		"X-Forwarded-For: 203.0.113.7\r\nX-Forwarded-Method: GET\r\nX-Forwarded-Uri: /items\r\nWeir-Customer: "
+
+	wires := openWires(t.Ctx, t, p.http, callers, oneAddress(1))
+	return server{name, p.pid, 1, func(caller int) error {
+		status, answer, err := wires[caller].exchange(t.Ctx, request+key()+"\r\n\r\n", io.Discard)
+		if err != nil {
+			return err
+		}
+		if status != http.StatusOK || slices.ContainsFunc(headers, func(h string) bool { return answer.Get(h) == "" }) {
+			return fmt.Errorf("no limit admitted the request: status %d, headers %v", status, answer)
+		}
+		return nil
+	}}
+}
+
+// weirProtocols returns the rows of one version of Weir, with Envoy's protocol first.
+func weirProtocols(t *lab.Trial, node, quota *process) []server {
 	var nodes, quotas, streams [connections]chaos.Node
 	for i := range connections {
 		stream, err := middleware.DialStream(node.grpc)
@@ -138,7 +166,7 @@ func ownProtocols(t *lab.Trial, node, quota *process, nodeHTTP string) []server 
 			return cmp.Or(err, byStore(r))
 		}
 	}
-	wires := openWires(t.Ctx, t, nodeHTTP, callers, oneAddress(1))
+	wires := openWires(t.Ctx, t, node.http, callers, oneAddress(1))
 	connect := func(caller int, method string, in, out proto.Message) {
 		body, err := proto.Marshal(in)
 		t.Must(err)
@@ -150,6 +178,8 @@ func ownProtocols(t *lab.Trial, node, quota *process, nodeHTTP string) []server 
 		t.Must(proto.Unmarshal(answer.Bytes(), out))
 	}
 	return []server{
+		node.asEnvoy(t, "Weir, Envoy's protocol"),
+		node.asProxy(t, "Weir, forward auth", "RateLimit"),
 		{"Weir, Connect over HTTP/1.1", node.pid, 1, func(caller int) error {
 			r := &weirv1.CheckResponse{}
 			connect(caller, "Check", check(), r)

@@ -1,0 +1,55 @@
+package main
+
+import "github.com/weirhq/weir/bench/internal/lab"
+
+// maxSlowdown against a release leaves room for the noise of a run.
+const maxSlowdown = 1.1
+
+// meteredServer adds up a server's checks, and the CPU time that they took.
+type meteredServer struct {
+	server
+	answered               float64
+	ownMicros, redisMicros float64
+}
+
+func metered(servers ...server) (all []*meteredServer) {
+	for _, s := range servers {
+		all = append(all, &meteredServer{server: s})
+	}
+	return all
+}
+
+func (s *meteredServer) playRound(t *lab.Trial, redisPID int) {
+	own := cpuMicros(t, s.pid)
+	redis := cpuMicros(t, redisPID)
+
+	s.answered += float64(s.checks * len(keepBusy(t, s.call)))
+
+	s.ownMicros += cpuMicros(t, s.pid) - own
+	s.redisMicros += cpuMicros(t, redisPID) - redis
+}
+
+// own, redis and total return microseconds per check.
+func (s *meteredServer) own() float64   { return s.ownMicros / s.answered }
+func (s *meteredServer) redis() float64 { return s.redisMicros / s.answered }
+func (s *meteredServer) total() float64 { return s.own() + s.redis() }
+
+func printCPU(t *lab.Trial, base *meteredServer, servers []*meteredServer) {
+	row := t.Table("server", "server CPU (µs)|%.1f", "Redis CPU (µs)|%.1f", "checks per server CPU second (ratelimit = 1)|%.1f", "the same, Redis included|%.1f")
+	for _, s := range servers {
+		row(s.name, s.own(), s.redis(), base.own()/s.own(), base.total()/s.total())
+	}
+}
+
+// compareCPU fails the run if a row has become slower than in a release.
+func compareCPU(t *lab.Trial, current, released []*meteredServer, release string) {
+	row := t.Table("server", "server CPU ("+release+" = 1)|%.2f", "Redis CPU ("+release+" = 1)|%.2f")
+	for i, s := range current {
+		own := s.own() / released[i].own()
+		redis := s.redis() / released[i].redis()
+
+		row(s.name, own, redis)
+		t.Bound(own <= maxSlowdown, s.name, "the node needs %.2f times the CPU of %s", own, release)
+		t.Bound(redis <= maxSlowdown, s.name, "Redis needs %.2f times the CPU that it needs for %s", redis, release)
+	}
+}
