@@ -27,7 +27,7 @@ import (
 )
 
 const (
-	// readyWait bounds how long a failure of Weir can delay the start of a service.
+	// readyWait bounds the wait for policies and for Redis, after the first probe of Redis.
 	readyWait = 5 * time.Second
 	readyPoll = 5 * time.Millisecond
 )
@@ -54,7 +54,7 @@ type Node struct {
 //
 // Start fails for a wrong Config or policy file, or an address in use, but not because Redis or a
 // coordinator is down. It waits up to 5 s for the node to be ready. After that it logs the cause
-// and returns the node, which keeps trying.
+// and returns the node, which keeps trying. If ctx ends earlier, Start fails and names that cause.
 func Start(ctx context.Context, c Config) (*Node, error) {
 	if err := c.validate(); err != nil {
 		return nil, fmt.Errorf("%w: %w", quota.ErrInvalid, err)
@@ -71,7 +71,7 @@ func Start(ctx context.Context, c Config) (*Node, error) {
 
 	n.awaitReady(ctx)
 	if ctx.Err() != nil || n.running.Err() != nil {
-		return nil, errors.Join(ctx.Err(), n.Close())
+		return nil, errors.Join(ctx.Err(), n.Ready(), n.Close())
 	}
 	if err := n.Ready(); err != nil {
 		logs.To(c.Logger).WarnContext(ctx, "the limiter node is not ready yet; the service starts anyway", "error", err)

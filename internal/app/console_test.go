@@ -57,7 +57,7 @@ func (c *consoleCluster) admits(t *testing.T, node int, attributes map[string]st
 	t.Helper()
 	a, err := weirv1connect.NewLimiterServiceClient(c.caller, c.nodes[node].url).Check(t.Context(), &weirv1.CheckRequest{Attributes: attributes, Cost: &cost})
 	require.NoError(t, err)
-	t.Log(a)
+	t.Log(a) // says why, if the caller expects the opposite
 	return a.GetAllowed()
 }
 
