@@ -91,7 +91,8 @@ func TestGuideSellAPIPlans(t *testing.T) {
 // splitUsageByKey follows the recipe with a key that a gateway has hashed, and that is revoked by then.
 func splitUsageByKey(t *testing.T, node string, env []string) {
 	t.Helper()
-	recipe, file := guide.Read(t, "../../docs/guides/sell-api-plans.md").Section(t, "Split usage by API key"), filepath.Join(t.TempDir(), "by-key.yaml")
+	recipe := guide.Read(t, "../../docs/guides/sell-api-plans.md").Section(t, "Split usage by API key")
+	file := filepath.Join(t.TempDir(), "by-key.yaml")
 	require.NoError(t, os.WriteFile(file, []byte(recipe.Blocks(t, "yaml")[0]), 0o600))
 	await := func(command, want string) {
 		require.EventuallyWithT(t, func(c *assert.CollectT) { assert.Contains(c, inCheckout(t, command+" || true", env...), want) }, 2*time.Minute, 200*time.Millisecond)

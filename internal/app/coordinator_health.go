@@ -33,7 +33,8 @@ func (c *CoordinatorConfig) readiness(database *databaseWatch) func() error {
 
 // newWatch returns the checks that a coordinator repeats in the background.
 func (c *CoordinatorConfig) newWatch(g *gossip.Gossip, stores *control.Stores, database *databaseWatch, webhook *usage.Webhook, reg prometheus.Registerer) *doctor.Watch {
-	regions, outage := stores.Topology, database.outage
+	regions := stores.Topology
+	outage := database.outage
 	topology := &doctor.Topology{Members: g, ReportInterval: c.ReportInterval, Joined: time.Now().Add(c.Grace())}
 	topology.Read = func(ctx context.Context) (quota.RegionList, coordinator.State, error) {
 		list, err := regions.Store.Regions(ctx)

@@ -83,10 +83,12 @@ type Protection struct {
 
 // Protect validates the security flags and reads their files.
 func (c *Settings) Protect() (p Protection, err error) {
-	if p.TLS, err = credentials.LoadTLS(c.TLS); err != nil {
+	p.TLS, err = credentials.LoadTLS(c.TLS)
+	if err != nil {
 		return p, err
 	}
-	if p.Secrets, err = credentials.LoadSecrets(c.Secrets); err != nil {
+	p.Secrets, err = credentials.LoadSecrets(c.Secrets)
+	if err != nil {
 		return p, err
 	}
 	clients, known := clientAuthModes[cmp.Or(c.ClientAuth, "none")]

@@ -21,7 +21,7 @@ func TestALineIsRepeatedAfterAMinuteOrForANewCause(t *testing.T) {
 		var log throttle.Log
 		for second := range 100 {
 			log.Warn(t.Context(), "slow", "second", second)
-			log.Error(t.Context(), "unreadable", fmt.Errorf("line %d", second/90))
+			log.ErrorTo(t.Context(), nil, "unreadable", fmt.Errorf("line %d", second/90))
 			time.Sleep(time.Second)
 		}
 	})

@@ -62,7 +62,8 @@ func newHistory(s denials.Store) denials.History {
 
 func TestDenialsAreKeptByDayForThirtyDays(t *testing.T) {
 	simtime.Test(t, func(t *testing.T) { // starts on 2000-01-01
-		node, h := nodedenials.NewTally(nil, 0), newHistory(denials.NewMemory())
+		node := nodedenials.NewTally(nil, 0)
+		h := newHistory(denials.NewMemory())
 		go h.Run(t.Context())
 		report := h.Report
 		deny := func(customer string, cause denial.Cause) {

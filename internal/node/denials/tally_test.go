@@ -78,7 +78,8 @@ func TestAFullTallyKeepsCountingItsKeys(t *testing.T) {
 
 func TestAFloodOfStrangersHidesNeitherCustomersNorLateAbusers(t *testing.T) {
 	const flood = 300_000
-	node, random := denials.NewTally(nil, 0), rand.New(rand.NewPCG(1, 2))
+	node := denials.NewTally(nil, 0)
+	random := rand.New(rand.NewPCG(1, 2))
 	quiet, abuser := ofCustomer("quiet"), ofStranger("abuser")
 	node.Add(quiet)
 	for i := range 4000 { // these would keep all places if counts alone decided
@@ -133,7 +134,9 @@ func BenchmarkFlood(b *testing.B) {
 	}
 	padding := strings.Repeat("x", 300)
 	for b.Loop() {
-		before, node, most := heap(), denials.NewTally(nil, 0), 0.0
+		before := heap()
+		node := denials.NewTally(nil, 0)
+		most := 0.0
 		for i := range 1_000_000 {
 			node.Add(ofStranger(strconv.Itoa(i) + padding))
 			if i%(1<<16) == 1<<16-1 { // just before an eviction
