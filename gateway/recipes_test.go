@@ -92,7 +92,7 @@ func TestARecipeThatFailsLeavesTheFileAlone(t *testing.T) {
 
 	for recipes, want := range map[string]string{
 		"cost tsl":                 "no recipe is named tsl",
-		"cost cost":                "cost would be applied twice",
+		"cost cost":                "cost would be applied twice", //nolint:dupword // the repeat is the case
 		"cost load-balancer":       "has no edit for nginx.conf",
 		"cost browsers":            "found it 0 times",
 		"denial-page denial-json":  "conflict; choose one",

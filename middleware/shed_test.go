@@ -26,8 +26,8 @@ func handlerOf(work func()) http.Handler {
 	return http.HandlerFunc(func(http.ResponseWriter, *http.Request) { work() })
 }
 
-func postTo(h http.Handler, header http.Header) shedCall {
-	r := httptest.NewRequestWithContext(context.Background(), http.MethodPost, "/a.B/C", http.NoBody)
+func postTo(ctx context.Context, h http.Handler, header http.Header) shedCall {
+	r := httptest.NewRequestWithContext(ctx, http.MethodPost, "/a.B/C", http.NoBody)
 	r.Header = header
 	return func(ctx context.Context) bool {
 		w := httptest.NewRecorder()
@@ -100,11 +100,11 @@ func TestShedKeepsTheServiceUseful(t *testing.T) {
 
 	for name, mount := range map[string]func(context.Context, func()) shedCall{
 		"HTTP": func(ctx context.Context, work func()) shedCall {
-			return postTo(middleware.Shed(ctx, priorityInContext, handlerOf(work)), http.Header{})
+			return postTo(ctx, middleware.Shed(ctx, priorityInContext, handlerOf(work)), http.Header{})
 		},
 		"Connect": func(ctx context.Context, work func()) shedCall {
 			header := http.Header{"Content-Type": {"application/proto"}, "Connect-Protocol-Version": {"1"}}
-			return postTo(middleware.NewShedder(ctx, priorityInContext).HTTP(handlerOf(work)), header)
+			return postTo(ctx, middleware.NewShedder(ctx, priorityInContext).HTTP(handlerOf(work)), header)
 		},
 		"gRPC": func(ctx context.Context, work func()) shedCall {
 			shedder := middleware.NewShedder(ctx, priorityInContext)
@@ -132,7 +132,7 @@ func TestShedKeepsTheServiceUseful(t *testing.T) {
 
 	t.Run("without shedding", func(t *testing.T) {
 		simtime.Test(t, func(t *testing.T) {
-			served, goodput := offerThreeTimes(t.Context(), func(work func()) shedCall { return postTo(handlerOf(work), http.Header{}) })
+			served, goodput := offerThreeTimes(t.Context(), func(work func()) shedCall { return postTo(t.Context(), handlerOf(work), http.Header{}) })
 			t.Logf(figures, served[priority.High], served[priority.Medium], served[priority.Low], goodput)
 			assert.Less(t, goodput, 0.1)
 		})

@@ -5,10 +5,9 @@ package nodeapi
 import (
 	"context"
 
+	weirv1 "github.com/weirhq/weir/gen/weir/v1"
 	"github.com/weirhq/weir/internal/model/flood"
 )
-
-import weirv1 "github.com/weirhq/weir/gen/weir/v1"
 
 // Corrector can change the cost of an admitted check.
 type Corrector interface {
