@@ -54,14 +54,14 @@ func throughEnvoy(t *lab.Trial, f *lab.Flags) {
 	none := &envoyRoute{name: "none", path: "/none"}
 	routes := []*envoyRoute{none, {name: "envoyproxy/ratelimit", path: "/ratelimit", limited: true}, {name: "Weir", path: "/weir", limited: true}}
 	for _, r := range routes {
-		keepBusy(t, get(r)) // warms up
+		keepBusy(t, roundTime, get(r)) // warms up
 	}
 	for _, r := range slices.Repeat(routes, rounds) {
 		for i, rate := range envoyRates {
 			r.offered[i] = append(r.offered[i], offer(t, rate, get(r))...)
 		}
 		began := time.Now()
-		r.saturated = append(r.saturated, keepBusy(t, get(r))...)
+		r.saturated = append(r.saturated, keepBusy(t, roundTime, get(r))...)
 		r.busy += time.Since(began)
 	}
 	added := func(with, without []chaos.Answer) float64 { return count(with).Took(99) - count(without).Took(99) }

@@ -78,7 +78,7 @@ func speed(t *lab.Trial, f *lab.Flags) {
 			order = append(order, released[i])
 		}
 	}
-	for range rounds {
+	for range cpuRounds {
 		for _, s := range order {
 			t.Run(s.name, func(t *lab.Trial) { s.playRound(t, *redisPID) })
 		}
@@ -114,8 +114,8 @@ func offer(t *lab.Trial, rate int, call func(caller int) error) []chaos.Answer {
 }
 
 // keepBusy lets all callers call for a round, as fast as they are answered.
-func keepBusy(t *lab.Trial, call func(caller int) error) []chaos.Answer {
-	return t.Repeat(callers, 0, roundTime, func(caller, _ int) (bool, error) {
+func keepBusy(t *lab.Trial, length time.Duration, call func(caller int) error) []chaos.Answer {
+	return t.Repeat(callers, 0, length, func(caller, _ int) (bool, error) {
 		t.Must(call(caller))
 		return true, nil
 	})

@@ -1,6 +1,16 @@
 package main
 
-import "github.com/weirhq/weir/bench/internal/lab"
+import (
+	"time"
+
+	"github.com/weirhq/weir/bench/internal/lab"
+)
+
+// The speed of a shared machine drifts from second to second, so the servers take many short turns.
+const (
+	cpuRounds    = 40
+	cpuRoundTime = 200 * time.Millisecond
+)
 
 // maxSlowdown against a release leaves room for the noise of a run.
 const maxSlowdown = 1.1
@@ -23,7 +33,7 @@ func (s *meteredServer) playRound(t *lab.Trial, redisPID int) {
 	own := cpuMicros(t, s.pid)
 	redis := cpuMicros(t, redisPID)
 
-	s.answered += float64(s.checks * len(keepBusy(t, s.call)))
+	s.answered += float64(s.checks * len(keepBusy(t, cpuRoundTime, s.call)))
 
 	s.ownMicros += cpuMicros(t, s.pid) - own
 	s.redisMicros += cpuMicros(t, redisPID) - redis
