@@ -71,9 +71,9 @@ type handlerTransport struct{ http.Handler }
 
 func (h handlerTransport) RoundTrip(r *http.Request) (*http.Response, error) {
 	reply, served := httptest.NewRecorder(), make(chan struct{})
-	go func() {
+	go func() { //nolint:contextcheck // servedContext wraps the request's context
 		defer close(served)
-		h.ServeHTTP(reply, r)
+		h.ServeHTTP(reply, r.WithContext(servedContext{r.Context()}))
 	}()
 	select {
 	case <-served:
