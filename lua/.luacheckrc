@@ -27,6 +27,7 @@ local offers = {
     'fits_allowance',
   },
   record_claim = {'claim'},
+  record_read = {'read_fields'},
   record = {'OVERDRAFT_PAUSE', 'end_writer', 'read_record', 'create_record', 'extend_record', 'includes_more', 'outdates'},
   record_edit = {
     'key', 'account', 'found', 'fields', 'load_fields', 'with_fields', 'set', 'get', 'raise', 'unmark',
@@ -54,11 +55,13 @@ local follows = {
   take_follow = {'home_shortcut'},
   routine = {},
   update_arguments = {},
-  record = {'life', 'common'},
+  record_read = {},
+  record = {'life', 'common', 'record_read'},
   record_claim = {'common'},
   record_check = {'routine', 'common', 'record', 'record_claim'},
   record_edit = {'common', 'record'},
   record_correct = {'common', 'record_edit', 'record_claim'},
+  take_quota = {'life', 'routine'},
   take_routine = {'life', 'routine', 'home_shortcut'},
   update = {'update_arguments', 'common', 'record', 'record_edit'},
   update_simple = {'life', 'update_arguments'},
@@ -81,3 +84,6 @@ files['home_check.lua'].globals = {'check'}
 files['visit_roles.lua'].globals = {'b', 'result'}
 files['visit.lua'].globals = {'b', 'result'}
 files['record_check.lua'].globals = {'check'}
+
+-- A function that a later file replaces.
+files['take_quota.lua'].globals = {'read_fields'}

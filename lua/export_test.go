@@ -20,6 +20,9 @@ func TakeCommands(entries []quota.Entry, checks ...*home.Check) [2]Command {
 	if sent[1] == takeOneSHA {
 		return [2]Command{{takeOneLua, sent[2:]}, {sources[takeBucketsSHA], appendBucket(slices.Clone(sent[2:4]), &entries[0])}}
 	}
+	if sent[1] == takeOneQuotaSHA {
+		return [2]Command{{sources[takeOneQuotaSHA], sent[2:]}, {sources[takeQuotasSHA], sent[2:]}}
+	}
 	return withAndWithoutShortcut(sent)
 }
 

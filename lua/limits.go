@@ -228,6 +228,10 @@ func takeScript(entries []quota.Entry, checks homeChecks) any {
 		return takeAnySHA
 	}
 
+	if e := &entries[0]; len(entries) == 1 && e.Quota != nil && e.Cost > 0 && e.Quota.Terms.Known() && !e.Quota.Wanted.Probe {
+		return takeOneQuotaSHA
+	}
+
 	var buckets, quotas int
 	for i := range entries {
 		if entries[i].Quota != nil || entries[i].Note != "" {

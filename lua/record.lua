@@ -1,4 +1,4 @@
--- What checks and edits of a usage record share. Follows life.lua and common.lua.
+-- What checks and edits of a usage record share. Follows life.lua, common.lua and record_read.lua.
 --
 -- A usage record is a hash, see quota.Record. Field names are short because there is one per customer.
 --
@@ -68,7 +68,7 @@ end
 
 -- Returns what a check needs of a record, under a writer of this life. The numbers of one that is not stored are 0.
 local function read_record(key, region)
-  local f = redis.pcall('HMGET', key, 'h', 's', 'r', 'o', 'k', 'a', 'x', 'n', 'w', 'j', 't', 'p', 'm', 'i', 'y', 'z')
+  local f = read_fields(key)
   local life = shard_life()
   local same_life = life == '' or life == f[1]
   local spent = finite(f[2])

@@ -31,7 +31,12 @@ func appendResults(results []quota.Result, reply any, entries []quota.Entry, che
 			c.Due = false
 		}
 		return append(results, quota.Result{OK: true, Left: float64(short) / 1e9}), oneBucket(entries)
-	case string: // the stored value of a part that has admitted it
+	case string: // take_quota.lua has admitted it, or a part, whose stored value this is
+		if q := entries[0].Quota; q != nil {
+			r, ok := quotaResult(short, q.Wanted)
+			return append(results, r), ok && len(entries) == 1
+		}
+
 		bucket, _, isPart := strings.Cut(short, " p ")
 		r, ok := trackedResult(bucket)
 		if c := checks.of(0); c != nil {
@@ -76,6 +81,18 @@ const (
 	claimShift = 8
 )
 
+func setFlags(r *quota.Receipt, flags int64) {
+	r.Created = flags&flagCreated != 0
+	r.Uncompared = flags&flagUncompared != 0
+	r.NewTerms = flags&flagNewTerms != 0
+
+	r.Marks.Routine = flags&flagRoutine != 0
+	r.Marks.Queued = flags&flagQueued != 0
+	r.Marks.Outdated = flags&flagOutdated != 0
+	r.Marks.Trust = mark.Trust(flags >> trustShift & 0b11)
+	r.Marks.Claim = mark.Claim(flags >> claimShift & 0b11)
+}
+
 // result reads the six values of one entry into r.
 func (n *numbers) result(r *quota.Result, e *quota.Entry, c *home.Check) {
 	if e.Quota != nil || e.Note != "" {
@@ -95,17 +112,43 @@ func (n *numbers) result(r *quota.Result, e *quota.Entry, c *home.Check) {
 		}
 	case e.Quota != nil:
 		r.Receipt = quota.Receipt{Own: quota.Counts{Spent: n.integer(), Returned: n.integer()}, Unagreed: n.integer()}
-		flags := n.integer()
-		r.Receipt.Created, r.Receipt.Uncompared, r.Receipt.NewTerms = flags&flagCreated != 0, flags&flagUncompared != 0, flags&flagNewTerms != 0
-		r.Receipt.Marks = mark.Charge{Routine: flags&flagRoutine != 0, Queued: flags&flagQueued != 0, Outdated: flags&flagOutdated != 0}
-		r.Receipt.Marks.Trust = mark.Trust(flags >> trustShift & 0b11)
-		r.Receipt.Marks.Claim = mark.Claim(flags >> claimShift & 0b11)
+		setFlags(&r.Receipt, n.integer())
 	case e.Note != "":
 		r.Note, _, _, _ = n.text(), n.integer(), n.integer(), n.integer()
 	default:
 		r.Estimate = n.estimate(e.Tracking)
 		r.Turn = time.Duration(n.integer()) * time.Microsecond
 	}
+}
+
+// quotaResult decodes the reply of take_quota.lua.
+func quotaResult(reply string, wanted mark.Wanted) (quota.Result, bool) {
+	const (
+		left = iota
+		unagreed
+		flags
+		spent
+		returned
+	)
+
+	var fields [returned + 1]int64
+	for i := range fields {
+		text, rest, found := strings.Cut(reply, " ")
+		n, err := strconv.ParseInt(text, 10, 64)
+		if err != nil || !found {
+			return quota.Result{}, false
+		}
+		fields[i] = n
+		reply = rest
+	}
+
+	receipt := quota.Receipt{Own: quota.Counts{Spent: fields[spent], Returned: fields[returned]}, Unagreed: fields[unagreed]}
+	setFlags(&receipt, fields[flags])
+	receipt.Marks.Writer = strings.Clone(reply) // nodes keep it for each record
+	if !wanted.Marks {
+		receipt.Marks = mark.Charge{}
+	}
+	return quota.Result{OK: true, Left: float64(fields[left]), Receipt: receipt}, true
 }
 
 // trackedResult decodes the reply of take_tracked.lua.

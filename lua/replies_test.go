@@ -17,6 +17,7 @@ func TestAMalformedReplyIsAStoreError(t *testing.T) {
 	s := open(t, lua.Options{Addrs: []string{redis.Addr()}})
 	bucket := quota.Entry{Key: "{k}b", Capacity: 10, Refill: 1, Cost: 1}
 	log := quota.Entry{Key: "{k}l", Capacity: 3, Window: time.Minute, Member: "m", Cost: 1}
+	record := quotaEntry("{k}q", 10, 1)
 	require.True(t, take(t, s, bucket).OK)
 
 	taking := func(entries ...quota.Entry) func() error {
@@ -44,6 +45,9 @@ func TestAMalformedReplyIsAStoreError(t *testing.T) {
 		"one number for two limits": {taking(bucket, log), zero},
 		"billionths as text":        {taking(bucket), proto.String("9000000000")},
 		"a status":                  {taking(bucket), proto.Inline("OK")},
+		"a charge without a writer": {taking(record), proto.String("9 1 64 1 0")},
+		"a charge with a fraction":  {taking(record), proto.String("9.0 1 64 1 0 a@1")},
+		"one charge for two limits": {taking(record, bucket), proto.String("9 1 64 1 0 a@1")},
 		"a loan as text":            {lending, proto.Array(proto.String("3000000000"), zero, zero, zero, zero)},
 		"a loan with an exponent":   {lending, proto.Array(proto.String("3e+09"), zero, zero, zero, zero)},
 		"a count as text":           {freeing, proto.String("1.0")},

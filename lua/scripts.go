@@ -39,6 +39,8 @@ var (
 	recordCheckLua string
 	//go:embed update_arguments.lua
 	updateArgumentsLua string
+	//go:embed record_read.lua
+	recordReadLua string
 	//go:embed record.lua
 	recordLua string
 	//go:embed record_edit.lua
@@ -50,6 +52,8 @@ var (
 	takeTrackedLua string
 	//go:embed take_follow.lua
 	takeFollowLua string
+	//go:embed take_quota.lua
+	takeQuotaLua string
 	//go:embed take_routine.lua
 	takeRoutineLua string
 	//go:embed take.lua
@@ -78,19 +82,20 @@ var (
 
 	takeOneSHA      = register(takeOneLua)
 	takeTrackedSHA  = register(takeTrackedLua + commonLua + bucketLua + takeLua)
-	takeSHA         = register(lifeLua + routineLua + commonLua + bucketLua + setLua + recordLua + recordClaimLua + recordCheckLua + takeLua)
+	takeSHA         = register(lifeLua + routineLua + commonLua + bucketLua + setLua + recordReadLua + recordLua + recordClaimLua + recordCheckLua + takeLua)
 	takeBucketsSHA  = register(commonLua + bucketLua + takeLua)
-	takeQuotasSHA   = register(lifeLua + routineLua + commonLua + recordLua + recordClaimLua + recordCheckLua + takeLua)
+	takeOneQuotaSHA = register(lifeLua + routineLua + recordReadLua + takeQuotaLua + commonLua + recordLua + recordClaimLua + recordCheckLua + takeLua)
+	takeQuotasSHA   = register(lifeLua + routineLua + commonLua + recordReadLua + recordLua + recordClaimLua + recordCheckLua + takeLua)
 	takeFollowSHA   = register(homeShortcutLua + takeFollowLua + commonLua + bucketLua + homeLua + homeValueLua + homeCheckLua + takeLua)
-	takeRoutineSHA  = register(lifeLua + routineLua + homeShortcutLua + takeRoutineLua + commonLua + bucketLua + homeLua + homeValueLua + homeCheckLua + recordLua + recordClaimLua + recordCheckLua + takeLua)
-	takeAnySHA      = register(lifeLua + routineLua + commonLua + bucketLua + homeLua + homeValueLua + homeCheckLua + setLua + recordLua + recordClaimLua + recordCheckLua + takeLua)
+	takeRoutineSHA  = register(lifeLua + routineLua + homeShortcutLua + takeRoutineLua + commonLua + bucketLua + homeLua + homeValueLua + homeCheckLua + recordReadLua + recordLua + recordClaimLua + recordCheckLua + takeLua)
+	takeAnySHA      = register(lifeLua + routineLua + commonLua + bucketLua + homeLua + homeValueLua + homeCheckLua + setLua + recordReadLua + recordLua + recordClaimLua + recordCheckLua + takeLua)
 	visitSHA        = register(commonLua + bucketLua + moveLua + homeLua + homeValueLua + visitArgumentsLua + visitRolesLua + visitLua)
 	turnSHA         = register(commonLua + bucketLua + turnLua)
 	lendSHA         = register(commonLua + bucketLua + moveLua + lendLua)
 	freeSHA         = register(commonLua + setLua + freeLua)
-	updateSHA       = register(lifeLua + updateArgumentsLua + commonLua + recordLua + recordEditLua + updateLua)
-	updateSimpleSHA = register(lifeLua + updateArgumentsLua + updateSimpleLua + commonLua + recordLua + recordEditLua + updateLua)
-	correctSHA      = register(lifeLua + commonLua + recordLua + recordEditLua + recordClaimLua + correctLua)
+	updateSHA       = register(lifeLua + updateArgumentsLua + commonLua + recordReadLua + recordLua + recordEditLua + updateLua)
+	updateSimpleSHA = register(lifeLua + updateArgumentsLua + updateSimpleLua + commonLua + recordReadLua + recordLua + recordEditLua + updateLua)
+	correctSHA      = register(lifeLua + commonLua + recordReadLua + recordLua + recordEditLua + recordClaimLua + correctLua)
 	markSHA         = register(markLua)
 )
 

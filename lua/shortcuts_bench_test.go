@@ -42,6 +42,7 @@ func BenchmarkShortcuts(b *testing.B) {
 			return lua.TakeCommands([]quota.Entry{bucket("part")}, &home.Check{Terms: home.Terms{Capacity: terms.Capacity, Refill: terms.Refill}})
 		},
 		"home":       func() [2]lua.Command { return lua.TakeCommands([]quota.Entry{bucket("home")}, check) },
+		"quota":      func() [2]lua.Command { return lua.TakeCommands([]quota.Entry{routine}) },
 		"routine":    func() [2]lua.Command { return lua.TakeCommands([]quota.Entry{bucket("home"), routine}, check, nil) },
 		"new-record": func() [2]lua.Command { return lua.TakeCommands([]quota.Entry{bucket("home"), newRecord()}, check, nil) },
 		"simple-update": func() [2]lua.Command {
