@@ -18,6 +18,7 @@ import (
 
 	weirv1 "github.com/weirhq/weir/gen/weir/v1"
 	"github.com/weirhq/weir/headers"
+	"github.com/weirhq/weir/internal/base/lazytimer"
 	"github.com/weirhq/weir/internal/base/throttle"
 	"github.com/weirhq/weir/quota"
 )
@@ -188,7 +189,7 @@ func (l *Limiter) countUnsent(ctx context.Context, cause error) {
 }
 
 func checkAlone(ctx context.Context, node Node, req *weirv1.CheckRequest, deadline time.Time) (*weirv1.CheckResponse, error) {
-	ctx, cancel := context.WithDeadline(ctx, deadline)
+	ctx, cancel := lazytimer.WithDeadline(ctx, deadline)
 	defer cancel()
 	return node.Check(ctx, req)
 }

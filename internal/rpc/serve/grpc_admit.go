@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"strings"
+	"time"
 
 	"connectrpc.com/connect"
 	healthv1 "google.golang.org/grpc/health/grpc_health_v1"
@@ -74,6 +75,9 @@ func headerSize(header metadata.MD) (size int) {
 // limitTime gives a unary call and a health Watch their deadlines, and lets a stream be ended.
 func (g *gate) limitTime(ctx context.Context, method string) context.Context {
 	if streams()[method] == nil {
+		if at, ok := ctx.Deadline(); ok && time.Until(at) <= requestTimeout {
+			return ctx
+		}
 		ctx, cancel := context.WithTimeout(ctx, requestTimeout) //nolint:gosec // grpc-go cancels the parent when the call ends
 		_ = cancel
 		return ctx

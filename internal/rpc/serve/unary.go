@@ -12,6 +12,7 @@ import (
 	"connectrpc.com/connect"
 	"google.golang.org/protobuf/proto"
 
+	"github.com/weirhq/weir/internal/base/lazytimer"
 	"github.com/weirhq/weir/internal/rpc/wire"
 	"github.com/weirhq/weir/quota"
 )
@@ -48,7 +49,7 @@ func Unary[Q, R any, PQ message[Q], PR message[R]](call func(context.Context, PQ
 				return
 			}
 			var cancel context.CancelFunc
-			ctx, cancel = context.WithTimeout(ctx, time.Duration(ms)*time.Millisecond)
+			ctx, cancel = lazytimer.WithDeadline(ctx, time.Now().Add(time.Duration(ms)*time.Millisecond))
 			defer cancel()
 		}
 		in, request := make([]byte, r.ContentLength), PQ(new(Q))
