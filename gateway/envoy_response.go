@@ -28,10 +28,7 @@ func envoyResponse(answers []answer) *rlsv3.RateLimitResponse {
 			tightest = a
 		}
 	}
-	add := make([]*corev3.HeaderValue, 0, len(tightest.res.GetHeaders())+1)
-	for _, h := range tightest.res.GetHeaders() {
-		add = append(add, &corev3.HeaderValue{Key: h.GetName(), Value: h.GetValue()})
-	}
+	add := envoyHeaders(tightest.res.GetHeaders())
 	if res.GetOverallCode() == rlsv3.RateLimitResponse_OVER_LIMIT {
 		p := headers.Limited(tightest.res)
 		res.RawBody = p.JSON()
@@ -42,6 +39,16 @@ func envoyResponse(answers []answer) *rlsv3.RateLimitResponse {
 	}
 	res.ResponseHeadersToAdd = add
 	return res
+}
+
+func envoyHeaders(fields []*weirv1.Header) []*corev3.HeaderValue {
+	values := make([]corev3.HeaderValue, len(fields))
+	list := make([]*corev3.HeaderValue, len(fields))
+	for i, h := range fields {
+		values[i] = corev3.HeaderValue{Key: h.GetName(), Value: h.GetValue()}
+		list[i] = &values[i]
+	}
+	return list
 }
 
 // tighterThan puts blocks before all limits, and the longest block first.

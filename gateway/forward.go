@@ -7,9 +7,12 @@ import (
 	"net/netip"
 	"strconv"
 	"strings"
+	"time"
 
 	"github.com/weirhq/weir/headers"
+	"github.com/weirhq/weir/internal/base/lazytimer"
 	"github.com/weirhq/weir/internal/base/throttle"
+	"github.com/weirhq/weir/internal/model/httpfields"
 	"github.com/weirhq/weir/internal/model/take"
 	"github.com/weirhq/weir/quota"
 )
@@ -71,13 +74,11 @@ func (f *forwardAuth) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	}
 	if o.timeout > 0 {
 		var cancel context.CancelFunc
-		ctx, cancel = context.WithTimeout(ctx, o.timeout)
+		ctx, cancel = lazytimer.WithDeadline(ctx, time.Now().Add(o.timeout))
 		defer cancel()
 	}
 	res, err := f.limiter.Check(ctx, check)
-	for _, h := range res.GetHeaders() {
-		w.Header().Set(h.GetName(), h.GetValue())
-	}
+	httpfields.Set(w.Header(), res.GetHeaders())
 	switch {
 	case errors.Is(err, quota.ErrInvalid):
 		o.refuse(w, headers.Invalid(err.Error()))

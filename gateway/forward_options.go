@@ -1,6 +1,7 @@
 package gateway
 
 import (
+	"cmp"
 	"fmt"
 	"maps"
 	"net/http"
@@ -139,10 +140,8 @@ func (o *forwardOptions) switched(name, on, off string) bool {
 
 // check builds the check for the request that a gateway describes in h.
 func (o *forwardOptions) check(h http.Header, client string) (*weirv1.CheckRequest, error) {
-	known := o.attributes
-	if len(o.attributeHeaders) > 0 {
-		known = maps.Clone(known)
-	}
+	known := map[string]string{} // unlike a clone, it stays on the stack
+	maps.Copy(known, o.attributes)
 	for attribute, name := range o.attributeHeaders {
 		value, err := trustedHeader(h, name)
 		if err != nil {
@@ -177,10 +176,11 @@ func (o *forwardOptions) check(h http.Header, client string) (*weirv1.CheckReque
 
 // trustedHeader reads a header that the gateway sets. A second line can only be the client's.
 func trustedHeader(h http.Header, name string) (string, error) {
-	if len(h.Values(name)) > 1 {
+	lines := h.Values(name)
+	if len(lines) > 1 {
 		return "", fmt.Errorf("header %s appears more than once; the gateway must replace the client's copy", name)
 	}
-	return h.Get(name), nil
+	return cmp.Or(lines...), nil
 }
 
 // headerCost returns the cost in a header, or nil if the header is absent or empty.

@@ -81,11 +81,16 @@ func (p Proxies) Trust(ip netip.Addr) bool {
 
 // parse reads an address with or without a port, brackets and zone.
 func parse(s string) (netip.Addr, bool) {
-	at, err := netip.ParseAddrPort(s)
-	ip := at.Addr()
-	if err != nil {
-		ip, err = netip.ParseAddr(strings.TrimSuffix(strings.TrimPrefix(s, "["), "]"))
-	}
+	ip, err := parseAddr(s)
 	ip = ip.Unmap().WithZone("")
 	return ip, err == nil && !ip.IsUnspecified()
+}
+
+func parseAddr(s string) (netip.Addr, error) {
+	if strings.Contains(s, ":") { // spares a plain IPv4 address the allocation of an error
+		if at, err := netip.ParseAddrPort(s); err == nil {
+			return at.Addr(), nil
+		}
+	}
+	return netip.ParseAddr(strings.TrimSuffix(strings.TrimPrefix(s, "["), "]"))
 }

@@ -108,7 +108,8 @@ func For(policies []Policy, legacy bool) []*weirv1.Header {
 	slices.SortStableFunc(policies, tighter)
 	policies = distinct(policies)
 	limits, states := fields(policies)
-	h := []*weirv1.Header{{Name: "RateLimit-Policy", Value: limits}, {Name: "RateLimit", Value: states}}
+	pair := []weirv1.Header{{Name: "RateLimit-Policy", Value: limits}, {Name: "RateLimit", Value: states}}
+	h := []*weirv1.Header{&pair[0], &pair[1]}
 	first := &policies[0]
 	if legacy {
 		limits := appendInt(nil, first.Quota)
@@ -186,7 +187,8 @@ func fields(policies []Policy) (policy, state string) {
 			states = appendInt(append(states, ";t="...), p.reset())
 		}
 	}
-	return string(limits), string(states)
+	both := string(limits) + string(states)
+	return both[:len(limits)], both[len(limits):]
 }
 
 // reset in whole seconds; a denied client never comes back at once.

@@ -12,6 +12,7 @@ import (
 	"google.golang.org/protobuf/types/known/durationpb"
 
 	"github.com/weirhq/weir/headers"
+	"github.com/weirhq/weir/internal/model/httpfields"
 )
 
 // HTTP checks each request, and adds the RateLimit fields to each response. A denied
@@ -54,9 +55,7 @@ func (a *admission) setHeaders(response http.Header) {
 		}
 	}
 
-	for _, h := range fields {
-		response.Set(h.GetName(), h.GetValue())
-	}
+	httpfields.Set(response, fields)
 }
 
 // Without the header, a POST of JSON may be anybody's.

@@ -69,9 +69,15 @@ type check struct {
 	uncapped bool
 }
 
-// checkPool reuses checks and their charges, which are most of what a check would allocate.
+// checkBatch is the checks of one call, and the groups of charges that they send to the store first.
+type checkBatch struct {
+	checks []check
+	groups [][]*charge
+}
+
+// batchPool reuses checks and their charges, which are most of what a check would allocate.
 // Work that outlives a check must copy its charge.
-var checkPool = sync.Pool{New: func() any { return new([]check) }}
+var batchPool = sync.Pool{New: func() any { return new(checkBatch) }}
 
 // outcome is the result of deciding a list of charges.
 type outcome int
@@ -93,47 +99,30 @@ const (
 var errNoPolicies = fmt.Errorf("this node has no policies yet: %w", quota.ErrUnavailable)
 
 // Check decides a request and charges all enforced policies that match, or none.
-func (l *Limiter) Check(ctx context.Context, r Request) (a Answer, err error) {
-	err = l.CheckAll(ctx, []Request{r}, func(_ int, answer Answer) { a = answer })
-	return a, err
+func (l *Limiter) Check(ctx context.Context, r Request) (Answer, error) {
+	b, _ := batchPool.Get().(*checkBatch)
+	defer batchPool.Put(b)
+	if err := l.begin(ctx, b, []Request{r}); err != nil {
+		return Answer{}, err
+	}
+
+	k := &b.checks[0]
+	if k.admittedAtOnce() {
+		return l.answer(ctx, k, admitted), nil
+	}
+	return l.answer(ctx, k, l.finish(ctx, k)), nil
 }
 
 // CheckAll decides each request by itself, but calls the store once for all of them.
 // Requests that need another region do not delay the others.
 func (l *Limiter) CheckAll(ctx context.Context, requests []Request, answer func(i int, a Answer)) error {
-	index, err := l.planner.ready()
-	if err != nil {
-		return err
-	}
-	now := l.now()
-	deadline := deadlineOf(ctx)
-	pooled, _ := checkPool.Get().(*[]check)
-	defer checkPool.Put(pooled)
-	*pooled = slices.Grow((*pooled)[:0], len(requests))
-	checks, groups := (*pooled)[:len(requests)], make([][]*charge, 0, len(requests))
-	for i, r := range requests {
-		k := &checks[i]
-		*k = check{Request: r, at: now, deadline: deadline, revision: index.Set().Revision, charges: k.charges, enforced: k.enforced, resolved: k.resolved}
-		l.planner.identify(k)
-		var limits []quota.Limit
-		k.block = l.planner.blockOf(k)
-		if k.block == nil || k.Look {
-			limits = k.match(index)
-		}
-		l.planner.planCheck(k, limits)
-		if k.Look {
-			continue
-		}
-		k.addDemand(&l.demand)
-		k.flooded, _ = l.floods.find(k)
-		if k.flooded == nil {
-			groups = k.firstGroups(groups)
-		}
-	}
-	if err := l.chargeFirst(ctx, groups, len(checks)); err != nil {
+	b, _ := batchPool.Get().(*checkBatch)
+	defer batchPool.Put(b)
+	if err := l.begin(ctx, b, requests); err != nil {
 		return err
 	}
 
+	checks := b.checks
 	var open []int
 	for i := range checks {
 		if k := &checks[i]; k.admittedAtOnce() {
@@ -146,6 +135,40 @@ func (l *Limiter) CheckAll(ctx context.Context, requests []Request, answer func(
 		background.Parallel(open, func(_, i int) { answer(i, l.answer(ctx, &checks[i], l.finish(ctx, &checks[i]))) })
 	}
 	return nil
+}
+
+// begin fills a batch with a planned check for each request, and makes their first call to the store.
+func (l *Limiter) begin(ctx context.Context, b *checkBatch, requests []Request) error {
+	index, err := l.planner.ready()
+	if err != nil {
+		return err
+	}
+
+	now := l.now()
+	deadline := deadlineOf(ctx)
+	b.checks = slices.Grow(b.checks[:0], len(requests))[:len(requests)]
+	b.groups = b.groups[:0]
+	for i, r := range requests {
+		k := &b.checks[i]
+		*k = check{Request: r, at: now, deadline: deadline, revision: index.Set().Revision, charges: k.charges, enforced: k.enforced, resolved: k.resolved}
+		l.planner.identify(k)
+		var limits []quota.Limit
+		k.block = l.planner.blockOf(k)
+		if k.block == nil || k.Look {
+			limits = k.match(index)
+		}
+		l.planner.planCheck(k, limits)
+		if k.Look {
+			continue
+		}
+
+		k.addDemand(&l.demand)
+		k.flooded, _ = l.floods.find(k)
+		if k.flooded == nil {
+			b.groups = k.firstGroups(b.groups)
+		}
+	}
+	return l.chargeFirst(ctx, b.groups, len(requests))
 }
 
 // chargeFirst makes the first call to the store for some checks, unless those that wait for it have used up their memory.

@@ -98,8 +98,8 @@ func (s *shard) isLateLocked() bool {
 func (s *shard) startLocked() {
 	if p := s.newPipelineLocked(); p != nil {
 		s.client.work.Go(func() {
-			for p != nil { // one goroutine for many pipelines, so that its stack has grown
-				p = s.serve(p)
+			for next := p; next != nil; { // one goroutine for many pipelines, so that its stack has grown
+				next = s.serve(next)
 			}
 		})
 	}

@@ -18,9 +18,14 @@ type Map[K comparable, V any] struct {
 
 // Set stores a value in the young generation.
 func (m *Map[K, V]) Set(key K, value V) {
-	if m.young == nil || (m.Size > 0 && len(m.young) >= m.Size) {
-		m.Age()
+	if m.Size > 0 && len(m.young) >= m.Size {
+		clear(m.older) // a new map would rehash its keys each time it grows
+		m.young, m.older = m.older, m.young
 	}
+	if m.young == nil {
+		m.young = map[K]V{}
+	}
+
 	m.young[key] = value
 	delete(m.older, key)
 }

@@ -78,7 +78,10 @@ func (g *Guard) Handler(mux *http.ServeMux) http.Handler {
 		}
 		ctx, err := g.admit(r.Context(), a)
 		if err == nil {
-			admitted := r.WithContext(ctx)
+			admitted := r
+			if ctx != r.Context() {
+				admitted = r.WithContext(ctx)
+			}
 			mux.ServeHTTP(w, admitted)
 			r.Pattern = admitted.Pattern // names the span
 			return
@@ -97,17 +100,20 @@ func (g *Guard) Handler(mux *http.ServeMux) http.Handler {
 // admit returns the context for the request's handler, or a Connect error.
 func (g *Guard) admit(ctx context.Context, a attempt) (context.Context, error) {
 	rule, ok := ruleFor(a.path)
+	if !ok {
+		return ctx, connect.NewError(connect.CodeUnimplemented, fmt.Errorf("unknown procedure %.200q", a.path))
+	}
+	if !rule.members && (rule.public || g.Tokens == nil) {
+		return ctx, nil
+	}
+
 	s := &session{attempt: a, guard: g}
 	var err error
-	switch {
-	case !ok:
-		return ctx, connect.NewError(connect.CodeUnimplemented, fmt.Errorf("unknown procedure %.200q", a.path))
-	case rule.members:
+	if rule.members {
 		err = g.verifyMember(a.secret)
-	case rule.public, g.Tokens == nil:
-		return ctx, nil
-	default:
-		if err = g.identify(ctx, s); err == nil && !slices.ContainsFunc(rule.roles, s.token.May) {
+	} else {
+		err = g.identify(ctx, s)
+		if err == nil && !slices.ContainsFunc(rule.roles, s.token.May) {
 			err = denied(s.token, rule.roles[0])
 		}
 	}
