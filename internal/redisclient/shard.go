@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/weirhq/weir/internal/base/background"
+	"github.com/weirhq/weir/internal/base/stack"
 )
 
 const (
@@ -98,6 +99,7 @@ func (s *shard) isLateLocked() bool {
 func (s *shard) startLocked() {
 	if p := s.newPipelineLocked(); p != nil {
 		s.client.work.Go(func() {
+			stack.Grow()
 			for next := p; next != nil; { // one goroutine for many pipelines, so that its stack has grown
 				next = s.serve(next)
 			}

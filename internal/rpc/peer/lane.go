@@ -8,6 +8,7 @@ import (
 
 	"github.com/weirhq/weir/internal/base/background"
 	"github.com/weirhq/weir/internal/base/batch"
+	"github.com/weirhq/weir/internal/base/stack"
 	"github.com/weirhq/weir/quota"
 )
 
@@ -82,6 +83,8 @@ func (l *lane[Call, Result]) enqueue(ctx context.Context, call Call) (b *request
 }
 
 func (l *lane[Call, Result]) leave(ctx context.Context, b *request[Call, Result]) {
+	stack.Grow()
+
 	l.mu.Lock()
 	l.lastSent = time.Now()
 	if l.open == b {

@@ -66,7 +66,8 @@ func (b Bounds) Handler(next http.Handler) http.Handler {
 	inFlight := &budget{free: smallMessage, logger: b.Logger}
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		in := body{ReadCloser: r.Body, bounds: b, budget: inFlight}
-		stream, api := streams()[r.URL.Path], strings.HasPrefix(r.URL.Path, "/weir.")
+		stream := streams()[r.URL.Path]
+		api := isRPC(r)
 		if stream != nil {
 			_ = http.NewResponseController(w).SetWriteDeadline(time.Time{})
 		}

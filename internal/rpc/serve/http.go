@@ -12,10 +12,12 @@ import (
 	"log/slog"
 	"net"
 	"net/http"
+	"strings"
 	"time"
 
 	"github.com/weirhq/weir/internal/base/background"
 	"github.com/weirhq/weir/internal/base/logs"
+	"github.com/weirhq/weir/internal/base/stack"
 	"github.com/weirhq/weir/internal/rpc/wire"
 )
 
@@ -38,7 +40,7 @@ func HTTPWithDrain(ctx context.Context, l net.Listener, h http.Handler, draining
 	base, cancel := context.WithCancel(context.WithoutCancel(ctx))
 	defer cancel()
 	server := &http.Server{
-		Handler: recovering(h), Protocols: &protocols, ErrorLog: slog.NewLogLogger(logs.To(logger).Handler(), slog.LevelInfo),
+		Handler: withStack(recovering(h)), Protocols: &protocols, ErrorLog: slog.NewLogLogger(logs.To(logger).Handler(), slog.LevelInfo),
 		ReadHeaderTimeout: headerTimeout, ReadTimeout: requestTimeout, WriteTimeout: responseTimeout, IdleTimeout: idleTimeout,
 		HTTP2:       &http.HTTP2Config{MaxConcurrentStreams: 1000, SendPingTimeout: pingAfter, WriteByteTimeout: responseTimeout},
 		BaseContext: func(net.Listener) context.Context { return base }, ConnContext: noteConnections(draining),
@@ -62,6 +64,18 @@ func HTTPWithDrain(ctx context.Context, l net.Listener, h http.Handler, draining
 	<-stopped
 	return nil
 }
+
+// withStack prepares the goroutine that HTTP/2 starts for each RPC. Forward auth is left out, since its requests may wait in a Queue.
+func withStack(next http.Handler) http.Handler {
+	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		if r.ProtoMajor > 1 && isRPC(r) {
+			stack.Grow()
+		}
+		next.ServeHTTP(w, r)
+	})
+}
+
+func isRPC(r *http.Request) bool { return strings.HasPrefix(r.URL.Path, "/weir.") }
 
 // recovering counts a handler's panic and answers with an error, where net/http would drop the connection.
 func recovering(next http.Handler) http.Handler {
