@@ -21,16 +21,17 @@
 // The other jobs are packages under internal. None knows the Limiter or a charge, and each imports
 // only packages that are listed below it:
 //
-//	adjust    Settle, Refund, Release and Reset, for limits that the plan stage has found
-//	tokens    token buckets across regions
-//	records   the usage of quotas across regions
-//	line      the turns of callers who wait for a bucket
-//	stores    calls to the store of any region
-//	fallback  rate limits while the store is down
-//	adapt     defaults for what a program's own Store, Peers or Ledger lacks
-//	cluster   the other nodes, and which region keeps a limit
-//	memstore  a store in memory
-//	observe   metrics, denials and hot keys
+//	adjust     Settle, Refund, Release and Reset, for limits that the plan stage has found
+//	tokens     token buckets across regions
+//	records    the usage of quotas across regions
+//	line       the turns of callers who wait for a bucket
+//	stores     calls to the store of any region
+//	fallback   rate limits while the store is down
+//	adapt      defaults for what a program's own Store, Peers or Ledger lacks
+//	cluster    the other nodes, and which region keeps a limit
+//	memstore   a store in memory
+//	allowance  how much of a quota a region may spend unseen by the others
+//	observe    metrics, denials and hot keys
 //
 // A token bucket is divided into one part per region. No part has more than its
 // share, and a token leaves one part before it is spent or enters another, so a lost
