@@ -8,6 +8,7 @@ import (
 
 	weirv1 "github.com/weirhq/weir/gen/weir/v1"
 	"github.com/weirhq/weir/internal/base/background"
+	"github.com/weirhq/weir/internal/rpc/callinfo"
 	"github.com/weirhq/weir/quota"
 )
 
@@ -51,7 +52,8 @@ func (n *Node) Release(ctx context.Context, m *weirv1.ReleaseRequest) (*weirv1.R
 	return call(ctx, n, n.assembled.Service.Limiter.Release, m)
 }
 
-// call does what a listener would: it refuses calls after the stop, and recovers from panics.
+// call does what a listener would: it refuses calls after the stop, recovers from panics,
+// and keeps the headers of the service's own Connect calls from peers and coordinators.
 func call[In, Out any](ctx context.Context, n *Node, method func(context.Context, *In) (*Out, error), in *In) (out *Out, err error) {
 	n.calls.RLock()
 	defer n.calls.RUnlock()
@@ -60,7 +62,7 @@ func call[In, Out any](ctx context.Context, n *Node, method func(context.Context
 	}
 
 	err = background.Try(func() (err error) {
-		out, err = method(ctx, in)
+		out, err = method(callinfo.Hide(ctx), in)
 		return err
 	})
 	return out, err

@@ -94,10 +94,10 @@ func (in *installation) clientWith(t *testing.T, token string) *http.Client {
 	return &http.Client{Transport: transport}
 }
 
-func (in *installation) billed(t *testing.T, customer string) (used int64) {
+func (in *installation) billed(t *testing.T, meter, customer string) (used int64) {
 	t.Helper()
 	bill, err := weirv1connect.NewUsageServiceClient(in.client, in.coordinator.URL).
-		ListUsage(t.Context(), &weirv1.ListUsageRequest{Meter: "calls"})
+		ListUsage(t.Context(), &weirv1.ListUsageRequest{Meter: meter})
 	require.NoError(t, err)
 	for _, entry := range bill.GetEntries() {
 		if entry.GetCustomer()[0] == customer {
@@ -163,7 +163,11 @@ func (s *service) start(t *testing.T) {
 
 func (s *service) admits(t *testing.T, path, customer string) bool {
 	t.Helper()
-	return get(t.Context(), s.handler, path, keyOf(customer)) == http.StatusOK
+	// A call to a peer with this context would send the service's headers, and overwrite its Spec.
+	ctx, ownCall := connect.NewClientContext(t.Context())
+	t.Cleanup(func() { assert.Empty(t, ownCall.Spec().Procedure, "the node has used the service's own Connect call") })
+
+	return get(ctx, s.handler, path, keyOf(customer)) == http.StatusOK
 }
 
 // offer sends one request to each entrance, and counts the admitted ones.
@@ -237,9 +241,14 @@ func TestServicesAndNodesHoldOneLimitAndBillExactly(t *testing.T) {
 
 	t.Log("Redis goes down, and comes back empty")
 	left = 20 - offer(t, all, "/quota", "outage")
-	await(t, "the ledger knows the quota", func() bool { return in.billed(t, "outage") == int64(20-left) })
+	for _, meter := range []string{"quota", "calls"} {
+		await(t, "the ledger knows the meter "+meter, func() bool { return in.billed(t, meter, "outage") == int64(20-left) })
+	}
 	in.east.Redis.Kill()
 	useUp(t, all, "/quota", "outage", left)
+	for _, s := range services {
+		await(t, "the service logs the outage", func() bool { return strings.Contains(s.log.String(), "redis is unavailable") })
+	}
 	require.NoError(t, in.east.Redis.Start())
 	awaitBucket(t, all, 40)
 
@@ -253,7 +262,7 @@ func TestServicesAndNodesHoldOneLimitAndBillExactly(t *testing.T) {
 	for _, s := range services {
 		require.NoError(t, s.Close())
 	}
-	require.EqualValues(t, 1, in.billed(t, "last"))
+	require.EqualValues(t, 1, in.billed(t, "calls", "last"))
 
 	in.client.CloseIdleConnections()
 	in.east.Nodes[0].Stop()
@@ -262,7 +271,7 @@ func TestServicesAndNodesHoldOneLimitAndBillExactly(t *testing.T) {
 
 	in.west.Nodes[0].Stop()
 	for customer, admitted := range map[string]int64{"first": 20, "pushed": 40, "rolling": 40, "outage": 20} {
-		assert.Equal(t, admitted, in.billed(t, customer), "the bill of %s", customer)
+		assert.Equal(t, admitted, in.billed(t, "calls", customer), "the bill of %s", customer)
 	}
 
 	t.Run("the example joins from a module of its own", func(t *testing.T) { runExample(t, in) })
@@ -274,7 +283,6 @@ func assertMember(t *testing.T, in *installation, s *service) {
 		status, err := harness.Output(in.Command(t.Context(), "status"))
 		return err == nil && strings.Contains(status, "east/"+s.config.Name)
 	})
-	assert.Contains(t, s.log.String(), "redis is unavailable")
 
 	stranger := in.clientWith(t, "")
 	defer stranger.CloseIdleConnections()

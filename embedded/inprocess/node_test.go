@@ -88,6 +88,14 @@ func (p patient) Check(ctx context.Context, m *weirv1.CheckRequest) (*weirv1.Che
 	return p.Node.Check(context.WithoutCancel(ctx), m)
 }
 
+func (p patient) Settle(ctx context.Context, m *weirv1.SettleRequest) (*weirv1.SettleResponse, error) {
+	return p.Node.Settle(context.WithoutCancel(ctx), m)
+}
+
+func (p patient) Refund(ctx context.Context, m *weirv1.RefundRequest) (*weirv1.RefundResponse, error) {
+	return p.Node.Refund(context.WithoutCancel(ctx), m)
+}
+
 func (p patient) Release(ctx context.Context, m *weirv1.ReleaseRequest) (*weirv1.ReleaseResponse, error) {
 	return p.Node.Release(context.WithoutCancel(ctx), m)
 }

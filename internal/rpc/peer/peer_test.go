@@ -22,6 +22,7 @@ import (
 	"github.com/weirhq/weir/internal/base/batch"
 	"github.com/weirhq/weir/internal/gen/internalv1/internalv1connect"
 	"github.com/weirhq/weir/internal/rpc"
+	"github.com/weirhq/weir/internal/rpc/callinfo"
 	"github.com/weirhq/weir/internal/rpc/peer"
 	"github.com/weirhq/weir/internal/rpc/serve"
 	"github.com/weirhq/weir/internal/test/testenv/simtime"
@@ -60,7 +61,7 @@ func (l link) RoundTrip(r *http.Request) (*http.Response, error) {
 	mux.Handle(internalv1connect.NewHomeServiceHandler(server, serve.Options()))
 	mux.Handle(internalv1connect.NewOutageServiceHandler(server, serve.Options()))
 	mux.Handle(weirv1connect.NewNeighbourServiceHandler(server, serve.Options()))
-	mux.ServeHTTP(w, r)
+	mux.ServeHTTP(w, r.WithContext(callinfo.Hide(r.Context())))
 	return w.Result(), nil
 }
 

@@ -19,6 +19,7 @@ import (
 	"github.com/weirhq/weir/internal/base/background"
 	"github.com/weirhq/weir/internal/control"
 	"github.com/weirhq/weir/internal/node/ledger"
+	"github.com/weirhq/weir/internal/rpc/callinfo"
 	services "github.com/weirhq/weir/internal/rpc/control"
 	"github.com/weirhq/weir/internal/test/testenv/simtime"
 	"github.com/weirhq/weir/quota"
@@ -71,9 +72,10 @@ type handlerTransport struct{ http.Handler }
 
 func (h handlerTransport) RoundTrip(r *http.Request) (*http.Response, error) {
 	reply, served := httptest.NewRecorder(), make(chan struct{})
-	go func() { //nolint:contextcheck // servedContext wraps the request's context
+	received := r.WithContext(callinfo.Hide(r.Context()))
+	go func() {
 		defer close(served)
-		h.ServeHTTP(reply, r.WithContext(servedContext{r.Context()}))
+		h.ServeHTTP(reply, received)
 	}()
 	select {
 	case <-served:

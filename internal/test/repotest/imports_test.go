@@ -27,7 +27,7 @@ var layers = [][]string{
 	{"internal/base/keyhash", "internal/base/clientip", "internal/base/pgconfig", "internal/base/secrecy", "internal/model/mark", "internal/model/stage"},
 	{"quota", "gen", "migrations", "internal/credentials"},
 	{"internal/gen"}, // calls between Weir's own processes
-	{"internal/base"},
+	{"internal/base", "internal/rpc/callinfo"},
 	{"internal/model"},
 
 	// The limiter, and its clients.

@@ -14,6 +14,7 @@ import (
 	"github.com/weirhq/weir/internal/control"
 	"github.com/weirhq/weir/internal/gen/internalv1/internalv1connect"
 	"github.com/weirhq/weir/internal/node/ledger"
+	"github.com/weirhq/weir/internal/rpc/callinfo"
 	services "github.com/weirhq/weir/internal/rpc/control"
 	"github.com/weirhq/weir/internal/rpc/peer"
 	"github.com/weirhq/weir/internal/rpc/wire"
@@ -105,7 +106,10 @@ func (l link) RoundTrip(r *http.Request) (*http.Response, error) {
 		return nil, err
 	}
 	_ = r.Body.Close()
-	to, reply, received := l.hosts[r.URL.Host], httptest.NewRecorder(), r.Clone(r.Context())
+
+	to := l.hosts[r.URL.Host]
+	reply := httptest.NewRecorder()
+	received := r.Clone(callinfo.Hide(r.Context()))
 	received.Body = io.NopCloser(bytes.NewReader(body))
 	if to.Region != l.region {
 		time.Sleep(oneWay)
