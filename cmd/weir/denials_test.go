@@ -2,12 +2,11 @@ package main
 
 import (
 	"encoding/json"
+	"fmt"
 	"os"
 	"path/filepath"
 	"regexp"
-	"sync"
 	"testing"
-	"time"
 
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
@@ -74,16 +73,17 @@ func TestDenialsSayWhoWasDeniedAndWhen(t *testing.T) {
 	term.await(1, "check api=sign-up ip=2001:db8:7:2::/64", `^allowed`)
 	term.ok(0, "override delete network ip=2001:db8:7::/48")
 
-	require.EventuallyWithT(t, func(c *assert.CollectT) {
-		var checks sync.WaitGroup
-		defer checks.Wait()
-		checks.Go(func() {
-			time.Sleep(500 * time.Millisecond) // into the sample
-			term.run(1, "check api=partner partner=globex")
-			term.run(1, "check ip=198.51.100.7")
-		})
-		out, _ := term.run(1, "top --seconds 2")
-		assert.Regexp(c, `^MOST DENIED .*\nip=198.51.100.7 +blocked +1 +1 +0\n\nBUSIEST`, out)
-		assert.Regexp(c, `partner=globex +partners-too \(shadow\), partners \(unlimited\) +1 +0 +0`, out)
-	}, time.Minute, 200*time.Millisecond)
+	// Each round has a blocked address of its own, even if weir top takes until its timeout.
+	rounds := int(callTimeout.Seconds())
+	for round := range rounds {
+		term.ok(0, fmt.Sprint("block ip=192.0.2.", round))
+	}
+	term.await(1, fmt.Sprint("explain ip=192.0.2.", rounds-1), "is blocked")
+
+	out, _ := term.topDuring(1, func(round int) {
+		term.run(1, fmt.Sprint("check api=partner partner=globex-", round))
+		term.run(1, fmt.Sprint("check ip=192.0.2.", round))
+	})
+	assert.Regexp(t, `^MOST DENIED .*\n(ip=192.0.2.\d+ +blocked +1 +1 +0\n)+\nBUSIEST`, out)
+	assert.Regexp(t, `partner=globex-\d+ +partners-too \(shadow\), partners \(unlimited\) +1 +0 +0`, out)
 }

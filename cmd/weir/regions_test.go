@@ -14,7 +14,7 @@ import (
 func TestADenialInAnotherRegionCostsNothing(t *testing.T) {
 	t.Parallel()
 	// The longest borrowWait lets every check hear all regions on a busy machine.
-	regions := multiregion.Start(t, `{ id: daily, match: { plan: free }, key: customer, limit: 100/day, borrowWait: 2s, onStoreFailure: local }`)
+	regions := multiregion.Start(t, 100*time.Millisecond, `{ id: daily, match: { plan: free }, key: customer, limit: 100/day, borrowWait: 2s, onStoreFailure: local }`)
 	home, other, ada := regions[0], regions[1], map[string]string{"plan": "free", "customer": "ada"}
 	admitted := func(r multiregion.Region, checks int, cost int64) (n int) {
 		for range checks {

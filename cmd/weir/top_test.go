@@ -19,32 +19,47 @@ import (
 	"github.com/weirhq/weir/internal/test/testenv"
 )
 
+// topDuring runs weir top once. Nothing shows when its count begins, so it plays numbered rounds of
+// checks until the command ends. The rounds are few enough for a node to count each check.
+func (t terminal) topDuring(server int, play func(round int)) (stdout, rest string) {
+	ended := make(chan struct{})
+	go func() {
+		defer close(ended)
+		stdout, rest = t.run(server, "top --seconds 10")
+	}()
+
+	for round := 0; ; round++ {
+		select {
+		case <-ended:
+			return stdout, rest
+		case <-time.After(time.Second):
+			play(round)
+		}
+	}
+}
+
 func TestTopSumsAllNodes(t *testing.T) {
-	dev := &dev.Config{Port: testenv.Port(t), Out: io.Discard}
+	dev := &dev.Config{Port: testenv.Port(t), StoreDeadline: 10 * time.Second, Out: io.Discard}
 	var running sync.WaitGroup
 	t.Cleanup(running.Wait)
 	running.Go(func() { assert.NoError(t, dev.Run(t.Context())) })
-	on := func(server int, args ...string) (stdout, rest string) {
-		return typed(t, append(args, fmt.Sprintf("--server=http://127.0.0.1:%d", dev.Port+server)))
+	term := terminal{t, dev.Port}
+	for node := 1; node <= 3; node++ {
+		term.await(node, "explain plan=pro customer=probe", "api-pro +allowed")
 	}
+	term.await(0, "status", `(?s)( alive .*){3}`)
 
-	require.EventuallyWithT(t, func(c *assert.CollectT) {
-		var checks sync.WaitGroup
-		defer checks.Wait()
+	out, rest := term.topDuring(0, func(round int) {
 		for node := 1; node <= 3; node++ {
-			checks.Go(func() {
-				time.Sleep(500 * time.Millisecond) // into the sample
-				on(node, "check", "plan=pro", "customer=acme", "--cost=51")
-				on(node, "check", "plan=free", "apiKey=ak_1", "--cost=0")
-			})
+			term.run(node, fmt.Sprint("check plan=pro --cost=51 customer=acme-", round))
+			term.run(node, fmt.Sprint("check plan=free --cost=0 apiKey=ak_", round))
 		}
-		out, rest := on(0, "top", "--seconds=2")
-		assert.Regexp(c, `^MOST DENIED +POLICIES +CHECKS +DENIED +IN SHADOW\ncustomer=acme +api-pro.* +3 +3 +0\n\nBUSIEST`, out)
-		assert.Regexp(c, `apiKey=sha256:\w{16} +api-free +3 +0`, out)
-		assert.Empty(c, rest)
-	}, time.Minute, 200*time.Millisecond)
+	})
+	assert.Regexp(t, `^MOST DENIED +POLICIES +CHECKS +DENIED +IN SHADOW\ncustomer=acme-\d+ +api-pro.* +3 +3 +0\n(customer=acme-.*\n)*\nBUSIEST`, out)
+	assert.Regexp(t, `apiKey=sha256:\w{16} +api-free +3 +0`, out)
+	assert.Empty(t, rest)
 
-	_, rest := on(1, "top", "--all")
+	_, rest = term.run(1, "top --all")
 	assert.Contains(t, rest, "is not a coordinator")
 }
 

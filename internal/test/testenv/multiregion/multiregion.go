@@ -20,7 +20,7 @@ import (
 	"github.com/weirhq/weir/internal/test/testenv/guide"
 )
 
-const probePolicy = `{ id: probe, match: { probe: homes }, key: customer, limit: 30/day, onStoreFailure: local }`
+const probePolicy = `{ id: probe, match: { probe: homes }, key: customer, limit: 30/day, borrowWait: 2s, onStoreFailure: local }`
 
 // Region is the only node of a region, and a client of it.
 type Region struct {
@@ -28,16 +28,16 @@ type Region struct {
 	weirv1connect.LimiterServiceClient
 }
 
-// Start runs weir in three regions a 100 ms round trip apart, each with a Redis, under one policy in YAML's flow style.
+// Start runs weir in three regions a round trip apart, each with a Redis, under one policy in YAML's flow style.
 // It returns when each hears the others and has then won a home.
-func Start(tb testing.TB, policy string) (regions []Region) {
+func Start(tb testing.TB, roundTrip time.Duration, policy string) (regions []Region) {
 	tb.Helper()
 	stores := []*testenv.RedisServer{testenv.Redis(tb), testenv.Redis(tb), testenv.Redis(tb)}
 	file := filepath.Join(tb.TempDir(), "policies.yaml")
 	require.NoError(tb, os.WriteFile(file, fmt.Appendf(nil, "policies: [%s, %s]", policy, probePolicy), 0o600))
 	cluster := harness.Cluster{
 		Binary: filepath.Join(guide.Build(tb, "cmd/weir"), "weir"), Group: testenv.Group(tb), Env: []string{harness.SecretEnv},
-		Network: &harness.Network{RoundTrip: func(_, _ string) time.Duration { return 100 * time.Millisecond }},
+		Network: &harness.Network{RoundTrip: func(_, _ string) time.Duration { return roundTrip }},
 	}
 	for i, name := range []string{"us", "eu", "ap"} {
 		options := harness.ServerOptions{Name: name, Region: name, Flags: []string{"--policies", file, "--store-deadline", "5s"}}
