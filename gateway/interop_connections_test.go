@@ -19,16 +19,17 @@ var envoyFiles = []string{"envoy.yaml", "envoy-usage.yaml"}
 
 func TestInteropALimitHoldsWhenTheGatewayRunsOutOfConnections(t *testing.T) {
 	t.Run("traefik.yaml", func(t *testing.T) {
-		s := newSite(t, startWithFewFiles("traefik.yaml"), shipped(t, "traefik.yaml")+harness.TraefikRoutes)
+		s := newSecuredSite(t, startWithFewFiles("traefik.yaml"), "traefik.yaml", shipped(t, "traefik.yaml")+harness.TraefikRoutes)
 		assert.NotContains(t, s.outlastsCrowd(t, wholeCrowd), 0, "every client gets an answer")
 	})
 	for _, file := range envoyFiles {
 		t.Run(file, func(t *testing.T) {
-			s := newBackends(t, envoyProtocol)
+			s, ca := newSecuredBackends(t, envoyProtocol)
+			config := patient.Replace(withTLS(t, file, withCappedConnections(t, file), ca))
 			group := testenv.Group(t)
 			group.OpenFiles = openFiles / 2 // its checks share a connection
 			upstreams := map[string]string{"weir:9081": s.weir.Listener.Addr().String(), "app:3000": s.app.address}
-			e, err := group.Envoy(t.Context(), "envoy", withRecipes(t, file, "cap-connections"), upstreams)
+			e, err := group.Envoy(t.Context(), "envoy", config, upstreams)
 			require.NoError(t, err)
 			s.address = e.Addr
 			s.outlastsCrowd(t, wholeCrowd)

@@ -9,12 +9,14 @@ import (
 	"sync"
 	"sync/atomic"
 	"testing"
+	"time"
 
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
 	"github.com/weirhq/weir/internal/test/harness"
 	"github.com/weirhq/weir/internal/test/testenv"
+	"github.com/weirhq/weir/internal/test/testenv/guide"
 )
 
 // A gateway with openFiles cannot hold both a connection and a check for each of crowdSize clients.
@@ -23,6 +25,10 @@ const (
 	crowdSize = 2300
 )
 
+// crowdPatient lengthens the timeouts of patient again. The first check of a crowd waits
+// for the TLS handshakes of all the others, which take seconds of CPU time.
+var crowdPatient = strings.NewReplacer(" 20s", " 200s", " 40s", " 200s", " 45s", " 210s", " 50s", " 220s", "client 30s", "client 200s")
+
 func startWithFewFiles(file string) startFunc {
 	return func(t *testing.T, config string) proxy {
 		group := testenv.Group(t)
@@ -30,13 +36,15 @@ func startWithFewFiles(file string) startFunc {
 		// nginx sets its own limit, for each worker.
 		return startIn(group, file)(t, strings.NewReplacer(
 			"nofile 18000", fmt.Sprint("nofile ", openFiles), "connections 16384", "connections 3700", "processes auto", "processes 1",
-		).Replace(config))
+		).Replace(crowdPatient.Replace(config)))
 	}
 }
 
 func startIn(group *harness.Group, file string) startFunc {
 	return func(t *testing.T, config string) proxy {
-		address, err := group.Proxy(t.Context(), harness.ProxyOptions{File: snippets + file, Config: config, Env: []string{tokenEnv}})
+		address, err := group.Proxy(t.Context(), harness.ProxyOptions{
+			File: snippets + file, Config: config, Env: []string{tokenEnv}, ScriptEdits: guide.PatientScript,
+		})
 		require.NoError(t, err)
 		return proxy{address: address, appFailure: http.StatusBadGateway}
 	}
@@ -51,7 +59,7 @@ func TestALimitHoldsWhenTheProxyRunsOutOfConnections(t *testing.T) {
 		"health_interval 1s", "health_interval 1h",
 	)
 	eachProxy(t, func(t *testing.T, file string) {
-		s := newSite(t, startWithFewFiles(file), edits.Replace(patient.Replace(shipped(t, file))))
+		s := newSecuredSite(t, startWithFewFiles(file), file, edits.Replace(shipped(t, file)))
 		room := wholeCrowd
 		if file == "haproxy.cfg" {
 			room.clients = 2000 // nearly its global maxconn
@@ -67,13 +75,35 @@ func TestTheGuideQueuesClientsBeyondTheBound(t *testing.T) {
 	t.Parallel()
 	for file, room := range map[string]capacity{
 		"Caddyfile":   {clients: crowdSize, checks: 990},
-		"haproxy.cfg": {clients: 990, checks: 990},
+		"haproxy.cfg": {clients: 990, checks: 300}, // the recipe for TLS queues further checks
 	} {
 		t.Run(file, func(t *testing.T) {
-			s := newSite(t, startWithFewFiles(file), withRecipes(t, file, "cap-connections"))
+			s := newSecuredSite(t, startWithFewFiles(file), file, withCappedConnections(t, file))
+			connections := s.countConnections()
+
 			assert.Equal(t, map[int]int{429: crowdSize}, s.outlastsCrowd(t, room))
+			assert.Less(t, int(connections.Load()), crowdSize*2/3, "queued checks reuse connections, and need no handshake")
 		})
 	}
+}
+
+// countConnections counts the connections on which checks arrive from now on.
+func (s *site) countConnections() *atomic.Int32 {
+	var count atomic.Int32
+	var seen sync.Map
+	node := *s.handler.Load()
+	s.answer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		if _, known := seen.LoadOrStore(r.RemoteAddr, true); !known {
+			count.Add(1)
+		}
+		node.ServeHTTP(w, r)
+	}))
+	return &count
+}
+
+func withCappedConnections(t *testing.T, file string) string {
+	t.Helper()
+	return guide.WithRecipes(t, snippets+file, shipped(t, file), "cap-connections")
 }
 
 // capacity is how many clients a gateway accepts, and how many checks it sends, without queueing.
@@ -117,6 +147,7 @@ func (s *site) outlastsCrowd(t *testing.T, room capacity) map[int]int {
 	conns := make([]net.Conn, crowdSize)
 	for i := range conns {
 		conns[i] = s.dial(t)
+		require.NoError(t, conns[i].SetDeadline(time.Now().Add(5*time.Minute)))
 		fmt.Fprint(conns[i], "GET / HTTP/1.1\r\n")
 		if i+1 == room.clients {
 			s.awaitAccepted(t)

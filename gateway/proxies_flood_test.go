@@ -14,6 +14,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/weirhq/weir/headers"
+	"github.com/weirhq/weir/internal/test/testenv/guide"
 )
 
 func (s *site) runFloodSuite(t *testing.T) {
@@ -106,7 +107,8 @@ func TestTheCapOnConnectionsComesBeforeTheCheck(t *testing.T) {
 		t.Skip("make quick installs no proxies")
 	}
 	for _, file := range []string{"nginx.conf", "haproxy.cfg"} {
-		s := newSite(t, starter(file), strings.NewReplacer("addresses 100", "addresses 3", "gt 100", "gt 3").Replace(withRecipes(t, file, "cap-per-address")))
+		config := guide.WithRecipes(t, snippets+file, shipped(t, file), "cap-per-address")
+		s := newSecuredSite(t, starter(file, tokenEnv), file, strings.NewReplacer("addresses 100", "addresses 3", "gt 100", "gt 3").Replace(config))
 		s.enforce(t, strings.Replace(hourly, "capacity: 2", "capacity: 9", 1))
 		for range 3 {
 			s.streamedAnswer(t)

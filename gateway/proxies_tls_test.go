@@ -14,6 +14,18 @@ import (
 	"github.com/weirhq/weir/internal/test/testenv"
 )
 
+// The kernel still accepts connections for a node that hangs, so only the handshake can time out.
+func TestAProxyFailsOpenWhenTheHandshakeHangs(t *testing.T) {
+	t.Parallel()
+	eachProxy(t, func(t *testing.T, file string) {
+		s := newUnstartedBackends(t, gateway.PrivateForwardAuth)
+		config := withTLS(t, file, shipped(t, file), testenv.NewCA(t))
+		s.connect(t, starter(file, tokenEnv), strings.Replace(config, "timeout connect 1s", "timeout connect 20s", 1)) // to the app
+
+		require.Equal(t, "POST / hello", s.post(t, "/").body)
+	})
+}
+
 // withTLS applies the recipe for TLS and tokens.
 func withTLS(t *testing.T, file, config string, ca *testenv.CA) string {
 	t.Helper()

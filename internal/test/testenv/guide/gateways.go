@@ -18,13 +18,13 @@ var Patient = strings.NewReplacer(
 	" 4s", " 40s", "timeout 4500ms", "timeout 45s", "read_timeout 5s", "read_timeout 50s",
 )
 
+// PatientScript edits ratelimit.lua. Its timeout must exceed those that Patient lengthens, or HAProxy repeats a slow check.
+var PatientScript = []string{"timeout_ms = 25000", "timeout_ms = 250000"}
+
 // Proxy runs an edited copy of a file in deploy/gateways until the test ends, and returns the proxy's address.
 func Proxy(tb testing.TB, file, config string, env ...string) string {
 	tb.Helper()
-	// The script's timeout must exceed those that Patient lengthens, or HAProxy repeats a slow check.
-	patientScript := []string{"timeout_ms = 25000", "timeout_ms = 250000"}
-
-	address, err := testenv.Group(tb).Proxy(tb.Context(), harness.ProxyOptions{File: file, Config: config, Env: env, ScriptEdits: patientScript})
+	address, err := testenv.Group(tb).Proxy(tb.Context(), harness.ProxyOptions{File: file, Config: config, Env: env, ScriptEdits: PatientScript})
 	require.NoError(tb, err)
 	return address
 }
