@@ -4,17 +4,20 @@ import (
 	"context"
 	"io"
 	"net/http"
+	"path"
 	"strings"
 	"testing"
 	"testing/synctest"
 	"time"
 
+	"connectrpc.com/connect"
 	"github.com/prometheus/client_golang/prometheus"
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
 	"github.com/weirhq/weir/embedded"
 	weirv1 "github.com/weirhq/weir/gen/weir/v1"
+	"github.com/weirhq/weir/gen/weir/v1/weirv1connect"
 	"github.com/weirhq/weir/internal/test/testenv/guide"
 	"github.com/weirhq/weir/internal/test/testenv/simtime"
 	"github.com/weirhq/weir/middleware"
@@ -133,6 +136,42 @@ func TestRoundTripperWaitsHoldsAndCorrects(t *testing.T) {
 		_, err = client.Do(r.WithContext(ctx)) //nolint:bodyclose // there is no response
 		require.ErrorIs(t, err, context.Canceled)
 		assert.Equal(t, map[string]int64{"slots": 1, "rows": 80}, n.leftOfExports(t))
+	})
+}
+
+// headerSpy answers each call to a node with an empty message, or an admission, and notes the API keys that arrive.
+type headerSpy map[string]string
+
+func (s headerSpy) Do(r *http.Request) (*http.Response, error) {
+	method := path.Base(r.URL.Path)
+	s[method] = r.Header.Get("X-Api-Key")
+
+	body := "{}"
+	if method == "Check" {
+		body = `{"allowed": true}`
+	}
+	return &http.Response{
+		StatusCode: http.StatusOK, Header: http.Header{"Content-Type": {"application/json"}}, Body: io.NopCloser(strings.NewReader(body)),
+	}, nil
+}
+
+func TestRoundTripperKeepsTheHeadersOfAConnectCallFromWeir(t *testing.T) {
+	simtime.Test(t, func(t *testing.T) {
+		seen := headerSpy{}
+		node := weirv1connect.NewLimiterServiceClient(seen, "http://weir.invalid", connect.WithProtoJSON())
+		transport := middleware.New(middleware.Config{Node: node, Corrections: true}).RoundTripper(outsideAPI{}, time.Hour)
+
+		ctx, call := connect.NewClientContext(t.Context())
+		call.RequestHeader().Set("X-Api-Key", "for the outside API")
+		r, err := http.NewRequestWithContext(ctx, http.MethodPost, "https://api.invalid/", http.NoBody)
+		require.NoError(t, err)
+
+		res, err := transport.RoundTrip(r)
+		require.NoError(t, err)
+		defer res.Body.Close()
+		require.NoError(t, middleware.Refund(res.Request.Context()))
+
+		assert.Equal(t, headerSpy{"Check": "", "Refund": ""}, seen)
 	})
 }
 

@@ -31,6 +31,8 @@ type admission struct {
 	release func()
 	// corrected is set by a successful Settle or Refund.
 	corrected atomic.Bool
+	// outgoing says that RoundTripper made the check, so a Connect call in the context goes to an outside API.
+	outgoing bool
 
 	stage Stage
 	// address is the request's earlier check of StageAddress, if it had one.

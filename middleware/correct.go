@@ -9,6 +9,7 @@ import (
 
 	weirv1 "github.com/weirhq/weir/gen/weir/v1"
 	"github.com/weirhq/weir/internal/model/nodeapi"
+	"github.com/weirhq/weir/internal/rpc/callinfo"
 )
 
 // correctionTimeout allows for several round trips between regions.
@@ -80,6 +81,10 @@ func correct(ctx context.Context, send func(context.Context, nodeapi.Corrector, 
 	if a.corrected.Swap(true) {
 		return errors.New("the request is already settled or refunded")
 	}
+	if a.outgoing {
+		ctx = callinfo.Hide(ctx)
+	}
+
 	attempt := func() error {
 		ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), correctionTimeout)
 		defer cancel()

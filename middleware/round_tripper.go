@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/weirhq/weir/headers"
+	"github.com/weirhq/weir/internal/rpc/callinfo"
 )
 
 // RoundTripper returns a transport that calls Acquire before it passes a request to next, or to
@@ -32,7 +33,9 @@ func (t *roundTripper) RoundTrip(r *http.Request) (*http.Response, error) {
 	attributes := map[string]string{"host": strings.ToLower(r.URL.Hostname()), "route": headers.Route(r.Method, r.URL.RequestURI())}
 	config.addKnown(ctx, r, attributes)
 	headers.Fit(attributes)
-	permit, err := t.limiter.Acquire(ctx, attributes, config.cost(r), t.maxWait)
+
+	// If the request is a Connect call, its headers are meant for the outside API and not for Weir.
+	permit, err := t.limiter.Acquire(callinfo.Hide(ctx), attributes, config.cost(r), t.maxWait)
 	if err != nil {
 		if r.Body != nil {
 			_ = r.Body.Close()
@@ -40,6 +43,7 @@ func (t *roundTripper) RoundTrip(r *http.Request) (*http.Response, error) {
 		return nil, err
 	}
 	if config.Corrections {
+		permit.admission.outgoing = true
 		r = r.WithContext(permit.admission.attach(ctx))
 	}
 	res, err := t.next.RoundTrip(r)
