@@ -52,7 +52,7 @@ func play(base context.Context, seed uint64, derive withDeadline) (seen []string
 
 		for _, c := range watched {
 			at, _ := c.Deadline()
-			seen = append(seen, fmt.Sprint(at.Sub(began), context.Cause(c), c.Err()))
+			seen = append(seen, fmt.Sprint(at.Sub(began), context.Cause(c), c.Err())) //nolint:contextcheck // c is derived from the context under test
 		}
 	}
 
