@@ -63,7 +63,7 @@ GOGC=400 GOBIN=$PWD/bin/test go install -buildvcs=false -ldflags=-s ./cmd/weir .
 others=$(go list -e ./... | grep -vxF "$(go list -e "${simulations[@]}")")
 # The slowest packages start first, so that none runs alone at the end.
 real_time=(./internal/app ./cmd/weir ./gateway ./internal/test/month ./usage ./lua ./migrations ./regional/internal/storetest $others)
-chart=(-C deploy/helm "${flags[@]}" -exec nice ./...)
+chart=(-C deploy/helm "${flags[@]}" ./...)
 runs=("${server_flags[@]}" -p $packages_at_once "${real_time[@]}" --and "${chart[@]}")
 
 # The compiler must not compete with real deadlines. The run itself reports what does not build.

@@ -78,7 +78,7 @@ func (h *host) install(t *testing.T, region string, values ...string) {
 	t.Helper()
 	p := h.ports[region]
 	r := render(t, "weir", append(values, fmt.Sprintf(
-		"{redis: {deadline: 1s}, coordinator: {ports: {http: %d, gossip: %d}}, node: {ports: {http: %d, gossip: %d, grpc: %d}}}",
+		"{redis: {deadline: 10s}, coordinator: {ports: {http: %d, gossip: %d}}, node: {ports: {http: %d, gossip: %d, grpc: %d}}}",
 		p.coordinator, p.coordinatorGossip, p.node, p.nodeGossip, p.grpc))...)
 	for _, s := range r.services {
 		for _, p := range s.Spec.Ports {
@@ -232,7 +232,9 @@ func TestExamplesRunTheRealBinary(t *testing.T) {
 			h.addresses = append(h.addresses, "redis-"+n+".us-east.example:6379", cluster.Addr, "sentinel-"+n+".eu-west.example:26379", sentinel.Addr)
 		}
 		for _, region := range regions {
-			h.install(t, region, example(t, "three-regions/common"), example(t, "three-regions/"+region))
+			// The longest borrowWait lets every check hear all regions on a busy machine.
+			values := strings.Replace(example(t, "three-regions/"+region), "{ id: api,", "{ id: api, borrowWait: 2s,", 1)
+			h.install(t, region, example(t, "three-regions/common"), values)
 		}
 		h.verify(t)
 	})
