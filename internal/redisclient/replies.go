@@ -57,8 +57,15 @@ func (s *shard) finish(p *pipeline) *pipeline {
 			c.end(c.outcome())
 		}
 	}
+
 	s.mu.Lock()
 	defer s.mu.Unlock()
+
+	// The calls share an array with those that still wait, and each points to its pipeline.
+	// While the queue is never empty, that chain would keep all earlier calls in memory.
+	clear(p.calls)
+	p.calls = nil
+
 	return s.newPipelineLocked()
 }
 
