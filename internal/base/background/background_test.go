@@ -1,6 +1,8 @@
 package background_test
 
 import (
+	"runtime"
+	"sync"
 	"sync/atomic"
 	"testing"
 	"time"
@@ -40,4 +42,24 @@ func TestOptionalJobsAreBounded(t *testing.T) {
 		assert.EqualValues(t, 10_000, ran.Load())
 		assert.True(t, g.TryGo(func() {}))
 	})
+}
+
+func TestAJobMayStartWhileTheGroupCloses(t *testing.T) {
+	const groups, jobs = 2000, 20
+
+	var ran atomic.Int64
+	for range groups {
+		g := background.NewGroup()
+		var request sync.WaitGroup
+		request.Go(func() {
+			for range jobs {
+				g.Await(t.Context(), func() { ran.Add(1) })
+			}
+		})
+
+		runtime.Gosched()
+		g.Close()
+		request.Wait()
+	}
+	assert.EqualValues(t, groups*jobs, ran.Load())
 }

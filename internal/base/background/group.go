@@ -14,25 +14,40 @@ const maxOptional = 10_000
 
 // Group owns the goroutines of one component until Close.
 type Group struct {
-	running  sync.WaitGroup
 	optional atomic.Int64
 	closing  context.Context //nolint:containedctx // the lifetime of the group, not of a call
 	close    context.CancelFunc
+
+	// A request may start a job while Close waits, at which a sync.WaitGroup can panic.
+	mu      sync.Mutex
+	running int
+	idle    sync.Cond
 }
 
 // NewGroup returns an open group.
 func NewGroup() *Group {
 	g := &Group{}
+	g.idle.L = &g.mu
 	g.closing, g.close = context.WithCancel(context.Background())
 	return g
 }
 
 // Go runs a job. A panic is logged and counted, and ends only that job.
 func (g *Group) Go(job func()) {
-	g.running.Go(func() {
-		defer Recover()
-		job()
-	})
+	g.addRunning(1)
+	go func() {
+		defer g.addRunning(-1)
+		Run(job)
+	}()
+}
+
+func (g *Group) addRunning(jobs int) {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	g.running += jobs
+	if g.running == 0 {
+		g.idle.Broadcast()
+	}
 }
 
 // Await is Go that waits for the job until ctx ends, and reports whether the job has ended.
@@ -53,10 +68,10 @@ func (g *Group) Await(ctx context.Context, job func()) bool {
 // After is Go after a delay, or as soon as the group closes. No goroutine waits meanwhile,
 // so a user's test passes synctest and leak checks without closing its limiter.
 func (g *Group) After(d time.Duration, job func()) {
-	g.running.Add(1)
+	g.addRunning(1)
 	due, cancel := context.WithTimeout(g.closing, d)
 	context.AfterFunc(due, func() {
-		defer g.running.Done()
+		defer g.addRunning(-1)
 		cancel()
 		Run(job)
 	})
@@ -84,5 +99,10 @@ func (g *Group) Sleep(d time.Duration) bool { return Sleep(g.closing, d) }
 // Close wakes all sleeping jobs and waits for every job, including those that they start.
 func (g *Group) Close() {
 	g.close()
-	g.running.Wait()
+
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	for g.running > 0 {
+		g.idle.Wait()
+	}
 }
