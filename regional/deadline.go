@@ -46,3 +46,19 @@ func (d deadline) forStore(ctx context.Context, hasAnswered bool) context.Contex
 	}
 	return take.WithDeadline(ctx, d.waitsEnd.Add(d.margin/2))
 }
+
+// awaitAll waits until all channels are closed, but keeps half of the caller's time for the rest of the check.
+func awaitAll(ctx context.Context, channels ...<-chan struct{}) {
+	var halfTime <-chan time.Time
+	if deadline, ok := ctx.Deadline(); ok && len(channels) > 0 {
+		halfTime = time.After(time.Until(deadline) / 2)
+	}
+
+	for _, done := range channels {
+		select {
+		case <-done:
+		case <-halfTime:
+			return
+		}
+	}
+}

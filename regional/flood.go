@@ -62,7 +62,7 @@ func (f *floods) finish(ctx context.Context, k *check) (result outcome) {
 	c := k.flooded
 	advice := f.Consult(f.limitOf(c), c.need, k.at, true)
 	if advice.Await != nil {
-		awaitAnswer(ctx, advice.Await)
+		awaitAll(ctx, advice.Await)
 		advice = f.Consult(f.limitOf(c), c.need, k.at, false)
 	}
 	if advice.Ask != nil {
@@ -74,18 +74,6 @@ func (f *floods) finish(ctx context.Context, k *check) (result outcome) {
 	}
 	f.charger.chargeStore(ctx, k.firstGroups(nil))
 	return f.decide(ctx, k)
-}
-
-// awaitAnswer keeps half of the caller's time, since the check may still have to ask for itself.
-func awaitAnswer(ctx context.Context, answered <-chan struct{}) {
-	var halfTime <-chan time.Time
-	if deadline, ok := ctx.Deadline(); ok {
-		halfTime = time.After(time.Until(deadline) / 2)
-	}
-	select {
-	case <-answered:
-	case <-halfTime:
-	}
 }
 
 // deferOthers puts off the limits that the script of the flooded one does not decide.

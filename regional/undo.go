@@ -9,12 +9,13 @@ import (
 // undo returns what a rejected or repeated request took, and leaves every charge as fits,
 // overflowed or denied. A cost that cannot be returned is lost until it refills, never granted twice.
 func (ch *charger) undo(ctx context.Context, charges []*charge, why outcome) {
+	var nearby []<-chan struct{}
 	for _, c := range charges {
 		if c.state == charged && c.entry.Cost > 0 && (why == rejected || !c.keptOnRepeat) {
 			if why == repeated && c.source == ByStore { // or the caller's next check could overtake the return, and be denied
 				ch.undoNow(ctx, c)
-			} else {
-				ch.undoCharge(ctx, *c)
+			} else if returned := ch.undoCharge(ctx, *c); ch.returnsInRegion(c) {
+				nearby = append(nearby, returned)
 			}
 			if c.source != ByFailure || c.whole || c.quota.held != nil {
 				c.remaining += c.entry.Cost
@@ -29,22 +30,38 @@ func (ch *charger) undo(ctx context.Context, charges []*charge, why outcome) {
 			c.spare()
 		}
 	}
+
+	// The caller's next check must find these costs returned.
+	awaitAll(ctx, nearby...)
 }
 
-// undoCharge works on a copy, because the answer goes out meanwhile.
-func (ch *charger) undoCharge(ctx context.Context, c charge) {
-	if c.quota.leased != nil { // its conclusion returns it
-		return
-	}
-	if c.source == ByFailure && c.quota.held == nil {
+// returnsInRegion reports whether undoing a charge calls only this region's store.
+// A divided bucket offers other regions the tokens for which its part has no room.
+func (ch *charger) returnsInRegion(c *charge) bool {
+	_, bucket := c.counter.(tokenBucket)
+	divided := bucket && !c.HasFixedHome && len(ch.tokens.Lenders(c.Policy)) > 0
+	return c.source == ByStore && !divided
+}
+
+// undoCharge works on a copy, because the answer may go out meanwhile. It closes the channel when it has finished.
+func (ch *charger) undoCharge(ctx context.Context, c charge) <-chan struct{} {
+	done := make(chan struct{})
+	switch {
+	case c.quota.leased != nil: // its conclusion returns it
+	case c.source == ByFailure && c.quota.held == nil:
 		ch.undoLocal(ctx, &c)
-		return
-	}
-	if c.isMarker() || c.quota.held != nil || ch.simulated {
+	case c.isMarker(), c.quota.held != nil, ch.simulated:
 		ch.undoNow(ctx, &c) // or a retry would find the marker and pass, and a simulation would depend on chance
-	} else {
-		ch.work.Go(func() { ch.undoNow(ctx, &c) })
+	default:
+		ch.work.Go(func() {
+			defer close(done)
+			ch.undoNow(ctx, &c)
+		})
+		return done
 	}
+
+	close(done)
+	return done
 }
 
 func (ch *charger) undoNow(ctx context.Context, c *charge) {
