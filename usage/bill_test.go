@@ -213,3 +213,19 @@ func TestLateReportsGiveTheSameDays(t *testing.T) {
 		})
 	}
 }
+
+func TestAnExportNamesEveryEarlierPlanWithTheIncludedAmount(t *testing.T) {
+	f := setup(t, usage.NewMemory())
+	sameLimit, err := quota.Parse([]byte(plans +
+		`  - { id: business, match: { plan: business }, key: [tenant], algorithm: quota, meter: calls, limit: 1000, period: month, onStoreFailure: open }`))
+	require.NoError(t, err)
+	_, err = f.policies.Apply(t.Context(), policystore.Change{Policies: sameLimit})
+	require.NoError(t, err)
+	f.now = time.Now()
+
+	f.report(f.checked("acme", 1, plan("pro", 1000)))
+	assert.Contains(t, f.export(usage.Filter{}, usage.JSON).String(), `"includedBy":"pro"`)
+
+	f.report(f.checked("acme", 2, plan("free", 100)))
+	assert.Contains(t, f.export(usage.Filter{}, usage.JSON).String(), `"includedBy":"business or pro"`)
+}

@@ -71,10 +71,16 @@ func (s includedSources) of(e Entry) (string, error) {
 			return overrideOf(o.Policy), nil
 		}
 	}
-	if i := slices.IndexFunc(policies, fits); i >= 0 {
-		return policies[i].Policy, err
+
+	// The record does not say which earlier plan the customer had.
+	var candidates []string
+	for _, l := range policies {
+		if fits(l) {
+			candidates = append(candidates, l.Policy)
+		}
 	}
-	return "", err
+	slices.Sort(candidates)
+	return strings.Join(slices.Compact(candidates), " or "), err
 }
 
 func overrideOf(policy string) string { return "override of " + policy }

@@ -172,7 +172,8 @@ Invoice only from an export that exits with 0 and has no warning; see docs/billi
 
 Rows are sorted by period, meter and customer. Each appears once, but rows that are not final
 can change while the export runs. start and end are in UTC. includedBy names the policy, override
-or command that set included. --names works on meters that count by customer or apiKey.
+or command that set included. If the customer has left that policy, and others had the same limit,
+it names them all, joined by "or". --names works on meters that count by customer or apiKey.
 
 In CSV, several key values form a JSON array in customer. So that a spreadsheet sees no formula,
 an apostrophe precedes = + - @ or ' at the start of a value, or after a semicolon, tab or line

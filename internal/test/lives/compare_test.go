@@ -105,8 +105,10 @@ func (l *life) compareRows() {
 		if !slices.Contains(want, got) {
 			l.differs("the export has\n\t%+v, and should have\n\t%+v", got, want[len(want)-1])
 		}
-		if sources := l.sourcesOf(got); !slices.Contains(sources, e.IncludedBy) {
-			l.differs("%v: %d is included by %q, but only %q had that limit", got.accountID, got.included, e.IncludedBy, sources)
+		for named := range strings.SplitSeq(e.IncludedBy, " or ") {
+			if sources := l.sourcesOf(got); !slices.Contains(sources, named) {
+				l.differs("%v: %d is included by %q, but only %q had that limit", got.accountID, got.included, named, sources)
+			}
 		}
 		var sum int64
 		for region, used := range e.Regions {
