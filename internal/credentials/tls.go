@@ -169,12 +169,16 @@ func (t *TLS) ServerConfig(clients tls.ClientAuthType) *tls.Config {
 	if t.files.Cert == "" {
 		return nil
 	}
-	return &tls.Config{MinVersion: tls.VersionTLS12, GetConfigForClient: func(*tls.ClientHelloInfo) (*tls.Config, error) {
+	return &tls.Config{MinVersion: tls.VersionTLS12, GetConfigForClient: func(hello *tls.ClientHelloInfo) (*tls.Config, error) {
+		// nginx opens a connection for each request of a flood, and keeps up only if it can skip the key exchange,
+		// as a resumed session of TLS 1.2 does. A client certificate is verified against the current files every time.
+		resumes := clients == tls.NoClientCert && !slices.Contains(hello.SupportedVersions, tls.VersionTLS13)
+
 		return &tls.Config{
 			MinVersion: tls.VersionTLS12, NextProtos: []string{"h2", "http/1.1"},
 			Certificates: []tls.Certificate{t.certificate.Load().Certificate},
 			ClientAuth:   clients, ClientCAs: t.roots(),
-			SessionTicketsDisabled: true, // every connection is verified against the current files
+			SessionTicketsDisabled: !resumes,
 		}, nil
 	}}
 }
