@@ -13,6 +13,9 @@ const (
 	manyConnections  = 4000
 	floodTime        = 10 * time.Second
 	allowedGuesses   = 5
+
+	// billingTime is how soon usage must reach an export.
+	billingTime = 30 * time.Second
 )
 
 // floodLimit is the policy that must stop the flood.
@@ -50,6 +53,7 @@ type flood struct {
 	redisDead    bool
 	smallNode    bool
 	nodeHangs    bool // the first one, after a third of the flood
+	warmedUp     bool // otherwise the flood is the gateway's first traffic
 }
 
 func plainFlood(g gateway, connections int) flood {
@@ -66,8 +70,12 @@ func floods() (all []flood) {
 		vary := func(name string, change func(*flood)) {
 			f := plainFlood(nginxGateway, connections)
 			f.name += ", " + name
+			f.warmedUp = connections == manyConnections
 			change(&f)
 			all = append(all, f)
+		}
+		if connections == manyConnections {
+			vary("warmed up", func(*flood) {})
 		}
 		vary("sliding log", func(f *flood) { f.limit = floodLog })
 		vary("concurrency", func(f *flood) { f.limit = floodSlots })
@@ -148,7 +156,7 @@ func (f flood) play(c *lab.Cluster, duration time.Duration, row lab.Table) {
 		c.Must(c.Stores[0].Start())
 	}
 	var unbilled int
-	c.Poll(time.Minute, func() bool {
+	c.Poll(billingTime, func() bool {
 		unbilled = r.billable - int(c.Exported("bill"))
 		return unbilled == 0
 	})

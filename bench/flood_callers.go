@@ -23,6 +23,14 @@ type floodTraffic struct {
 
 func (r floodTraffic) refused() int { return r.honest.Checks - r.honest.Allowed }
 
+// warmUp sends a second of ordinary traffic that no policy counts. Each nginx worker then has a TLS session with each node.
+func warmUp(t *lab.Trial, gateway string) {
+	visitors := senders{connections: 200, gap: time.Second, from: oneAddress(4), appStatus: http.StatusOK, request: func(_, _ int) string {
+		return "GET / HTTP/1.1\r\nHost: app\r\nUser-Agent: visitor\r\n\r\n"
+	}}
+	sendTogether(t, gateway, time.Second, visitors)
+}
+
 // send starts the gateway and its app, and plays the flooder, 40 honest customers and a password guesser.
 func (f flood) send(t *lab.Trial, config string, nodes []lab.Node, duration time.Duration) floodTraffic {
 	app := startCountingApp()
@@ -46,6 +54,9 @@ func (f flood) send(t *lab.Trial, config string, nodes []lab.Node, duration time
 		return "POST /login HTTP/1.1\r\nHost: app\r\nUser-Agent: guesser\r\nContent-Length: 0\r\n\r\n"
 	}}
 
+	if f.warmedUp {
+		warmUp(t, addr)
+	}
 	if f.nodeHangs {
 		defer nodes[0].Resume()
 		defer time.AfterFunc(duration/3, nodes[0].Pause).Stop()
