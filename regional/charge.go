@@ -36,6 +36,8 @@ type charge struct {
 	delay *delay
 	// late lists the calls to the store that timed out, and may still be answered.
 	late []lateCall
+	// returned is closed when an undone cost is back in this region's store. It is nil if the answer does not wait for that.
+	returned <-chan struct{}
 	// parts is filled by a look.
 	parts []Part
 	quota quotaProgress

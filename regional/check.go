@@ -230,7 +230,8 @@ func (l *Limiter) decideCheck(ctx context.Context, k *check) outcome {
 	if len(k.line) > 0 {
 		result = l.lines.join(ctx, k, result)
 	}
-	l.floods.countDenials(k)
+	l.floods.countDenials(k) // first, or more checks of a flood would charge the other limits meanwhile
+	awaitReturns(ctx, k.enforced)
 	l.guards.end(ctx, k, result)
 	if result == admitted {
 		l.quotas.noteOverflows(ctx, k.enforced)

@@ -9,13 +9,12 @@ import (
 // undo returns what a rejected or repeated request took, and leaves every charge as fits,
 // overflowed or denied. A cost that cannot be returned is lost until it refills, never granted twice.
 func (ch *charger) undo(ctx context.Context, charges []*charge, why outcome) {
-	var nearby []<-chan struct{}
 	for _, c := range charges {
 		if c.state == charged && c.entry.Cost > 0 && (why == rejected || !c.keptOnRepeat) {
 			if why == repeated && c.source == ByStore { // or the caller's next check could overtake the return, and be denied
 				ch.undoNow(ctx, c)
 			} else if returned := ch.undoCharge(ctx, *c); ch.returnsInRegion(c) {
-				nearby = append(nearby, returned)
+				c.returned = returned
 			}
 			if c.source != ByFailure || c.whole || c.quota.held != nil {
 				c.remaining += c.entry.Cost
@@ -30,9 +29,17 @@ func (ch *charger) undo(ctx context.Context, charges []*charge, why outcome) {
 			c.spare()
 		}
 	}
+}
 
-	// The caller's next check must find these costs returned.
-	awaitAll(ctx, nearby...)
+// awaitReturns delays a denial, so that the caller's next check finds the costs returned to this region's store.
+func awaitReturns(ctx context.Context, charges []*charge) {
+	var returns []<-chan struct{}
+	for _, c := range charges {
+		if c.returned != nil {
+			returns = append(returns, c.returned)
+		}
+	}
+	awaitAll(ctx, returns...)
 }
 
 // returnsInRegion reports whether undoing a charge calls only this region's store.
