@@ -169,6 +169,15 @@ func (t *TLS) ServerConfig(clients tls.ClientAuthType) *tls.Config {
 	if t.files.Cert == "" {
 		return nil
 	}
+
+	tickets := &tls.Config{MinVersion: tls.VersionTLS12} // holds and rotates the keys
+	issueTicket := func(connection tls.ConnectionState, session *tls.SessionState) ([]byte, error) {
+		if connection.DidResume { // nginx would give up its ticket without saving the new one
+			return []byte{}, nil
+		}
+		return tickets.EncryptTicket(connection, session)
+	}
+
 	return &tls.Config{MinVersion: tls.VersionTLS12, GetConfigForClient: func(hello *tls.ClientHelloInfo) (*tls.Config, error) {
 		// nginx opens a connection for each request of a flood, and keeps up only if it can skip the key exchange,
 		// as a resumed session of TLS 1.2 does. A client certificate is verified against the current files every time.
@@ -178,7 +187,7 @@ func (t *TLS) ServerConfig(clients tls.ClientAuthType) *tls.Config {
 			MinVersion: tls.VersionTLS12, NextProtos: []string{"h2", "http/1.1"},
 			Certificates: []tls.Certificate{t.certificate.Load().Certificate},
 			ClientAuth:   clients, ClientCAs: t.roots(),
-			SessionTicketsDisabled: !resumes,
+			SessionTicketsDisabled: !resumes, WrapSession: issueTicket, UnwrapSession: tickets.DecryptTicket,
 		}, nil
 	}}
 }
