@@ -133,5 +133,10 @@ local function apply_deadlines(b, written_at)
   end
 
   if b.claim_until <= now then b.claim_until = 0 end
-  if b.role == HOME and b.ends_at <= now then become_part(b, b.left / b.whole, 0) end
+  if b.role == HOME and b.ends_at <= now then
+    -- A home that was still renewing need not be full, and its end message must say so.
+    b.level = b.left / b.whole
+    b.level_at = now
+    become_part(b, b.level, 0)
+  end
 end

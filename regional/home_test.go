@@ -556,3 +556,18 @@ func TestNoScheduleOfClaimsDeniesMoreThanDividedBuckets(t *testing.T) {
 		assert.LessOrEqual(t, homes.Wrong, divided.Wrong+homes.Checks/1000, kind)
 	}
 }
+
+func TestATenureThatEndsDuringItsRenewalCreatesNoTokens(t *testing.T) {
+	t.Parallel()
+	const capacity = 30
+	follow(t, 3, chaos.Limit{Capacity: capacity, Refill: 0.25}, func(w *following) {
+		tenureEnds := time.Now().Add(5 * time.Minute)
+		w.burst("a", capacity/2, 0)
+		time.Sleep(time.Until(tenureEnds) - 20*time.Millisecond)
+		require.Equal(t, "haa", w.roles())
+
+		require.Equal(t, capacity, w.admits("a", capacity))
+		time.Sleep(2 * time.Second)
+		assert.Zero(t, w.admits("b", capacity)+w.admits("c", capacity))
+	})
+}
