@@ -29,7 +29,7 @@ status=0
 flags=$(awk 'sub(/^Nodes run with /, "") { sub(/\.$/, ""); printf "%s%s", separator, $0; separator = ", " }' "$output")
 result=$({
 	printf 'Commit %s, on %s. Flags: %s.%s\n\n' "$commit" "$machine" "${flags:-default}" "${settings:+ Settings:$settings.}"
-	sed '/^Nodes run with /d; / for everything, /d' "$output"
+	sed '/^Nodes run with /d; / for everything, /d; s/ (logs in [^)]*)//' "$output"
 } | cat -s)
 
 text=$(RESULT=$result awk -v marker="$marker" '
