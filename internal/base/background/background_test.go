@@ -45,7 +45,8 @@ func TestOptionalJobsAreBounded(t *testing.T) {
 }
 
 func TestAJobMayStartWhileTheGroupCloses(t *testing.T) {
-	const groups, jobs = 2000, 20
+	const groups = 2000
+	const jobs = 20
 
 	var ran atomic.Int64
 	for range groups {
