@@ -228,4 +228,11 @@ func TestAnExportNamesEveryEarlierPlanWithTheIncludedAmount(t *testing.T) {
 
 	f.report(f.checked("acme", 2, plan("free", 100)))
 	assert.Contains(t, f.export(usage.Filter{}, usage.JSON).String(), `"includedBy":"business or pro"`)
+
+	for _, policy := range []string{"pro", "business"} {
+		require.NoError(t, f.policies.SetOverride(t.Context(), forAcme(policy, &quota.Numbers{Limit: new(int64(5000))})))
+	}
+	f.report(f.checked("acme", 3, plan("business", 5000)))
+	f.report(f.checked("acme", 4, plan("free", 100)))
+	assert.Contains(t, f.export(usage.Filter{}, usage.JSON).String(), `"includedBy":"override of business or override of pro"`)
 }

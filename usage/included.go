@@ -65,20 +65,23 @@ func (s includedSources) of(e Entry) (string, error) {
 		}
 		return overrideOf(latest.Policy), nil
 	}
-	byCustomer, err := s.overrides()
-	for _, o := range byCustomer[customerText(a.Customer)] {
-		if fits(o) && slices.ContainsFunc(policies, func(l pastLimit) bool { return l.Policy == o.Policy }) {
-			return overrideOf(o.Policy), nil
-		}
-	}
 
 	// The record does not say which earlier plan the customer had.
 	var candidates []string
-	for _, l := range policies {
-		if fits(l) {
-			candidates = append(candidates, l.Policy)
+	byCustomer, err := s.overrides()
+	for _, o := range byCustomer[customerText(a.Customer)] {
+		if fits(o) && slices.ContainsFunc(policies, func(l pastLimit) bool { return l.Policy == o.Policy }) {
+			candidates = append(candidates, overrideOf(o.Policy))
 		}
 	}
+	if len(candidates) == 0 {
+		for _, l := range policies {
+			if fits(l) {
+				candidates = append(candidates, l.Policy)
+			}
+		}
+	}
+
 	slices.Sort(candidates)
 	return strings.Join(slices.Compact(candidates), " or "), err
 }
