@@ -172,7 +172,9 @@ func (t *TLS) ServerConfig(clients tls.ClientAuthType) *tls.Config {
 
 	tickets := &tls.Config{MinVersion: tls.VersionTLS12} // holds and rotates the keys
 	issueTicket := func(connection tls.ConnectionState, session *tls.SessionState) ([]byte, error) {
-		if connection.DidResume { // nginx would give up its ticket without saving the new one
+		// A client certificate is verified against the current files every time.
+		// After a resumption, nginx would give up its ticket without saving the new one.
+		if len(connection.PeerCertificates) > 0 || connection.DidResume {
 			return []byte{}, nil
 		}
 		return tickets.EncryptTicket(connection, session)
@@ -180,8 +182,8 @@ func (t *TLS) ServerConfig(clients tls.ClientAuthType) *tls.Config {
 
 	return &tls.Config{MinVersion: tls.VersionTLS12, GetConfigForClient: func(hello *tls.ClientHelloInfo) (*tls.Config, error) {
 		// nginx opens a connection for each request of a flood, and keeps up only if it can skip the key exchange,
-		// as a resumed session of TLS 1.2 does. A client certificate is verified against the current files every time.
-		resumes := clients == tls.NoClientCert && !slices.Contains(hello.SupportedVersions, tls.VersionTLS13)
+		// as a resumed session of TLS 1.2 does.
+		resumes := !slices.Contains(hello.SupportedVersions, tls.VersionTLS13)
 
 		return &tls.Config{
 			MinVersion: tls.VersionTLS12, NextProtos: []string{"h2", "http/1.1"},

@@ -21,14 +21,16 @@ func TestOnlyTLS12WithoutClientCertificatesResumesSessions(t *testing.T) {
 	require.NoError(t, err)
 
 	for name, c := range map[string]struct {
-		version uint16
-		clients tls.ClientAuthType
-		resumes bool
+		version          uint16
+		clients          tls.ClientAuthType
+		sendsCertificate bool
+		resumes          bool
 	}{
-		"as nginx connects":     {tls.VersionTLS12, tls.NoClientCert, true},
-		"TLS 1.3":               {tls.VersionTLS13, tls.NoClientCert, false},
-		"optional certificates": {tls.VersionTLS12, tls.VerifyClientCertIfGiven, false},
-		"required certificates": {tls.VersionTLS12, tls.RequireAndVerifyClientCert, false},
+		"as nginx connects":              {tls.VersionTLS12, tls.NoClientCert, false, true},
+		"TLS 1.3":                        {tls.VersionTLS13, tls.NoClientCert, false, false},
+		"as nginx connects to the chart": {tls.VersionTLS12, tls.VerifyClientCertIfGiven, false, true},
+		"an optional certificate":        {tls.VersionTLS12, tls.VerifyClientCertIfGiven, true, false},
+		"a required certificate":         {tls.VersionTLS12, tls.RequireAndVerifyClientCert, true, false},
 	} {
 		t.Run(name, func(t *testing.T) {
 			server := httptest.NewUnstartedServer(http.NotFoundHandler())
@@ -39,6 +41,9 @@ func TestOnlyTLS12WithoutClientCertificatesResumesSessions(t *testing.T) {
 			config := files.ClientConfig()
 			config.MaxVersion = c.version
 			config.ClientSessionCache = tls.NewLRUClientSessionCache(1)
+			if !c.sendsCertificate {
+				config.GetClientCertificate = nil
+			}
 			client := http.Client{Transport: &http.Transport{TLSClientConfig: config, DisableKeepAlives: true}}
 
 			for _, want := range []bool{false, c.resumes} {
