@@ -232,7 +232,7 @@ func TestAnExportNamesEveryEarlierPlanWithTheIncludedAmount(t *testing.T) {
 	for _, policy := range []string{"pro", "business"} {
 		require.NoError(t, f.policies.SetOverride(t.Context(), forAcme(policy, &quota.Numbers{Limit: new(int64(5000))})))
 	}
-	f.report(f.checked("acme", 3, plan("business", 5000)))
+	f.report(f.checked("acme", 3, plan("pro", 5000)))
 	f.report(f.checked("acme", 4, plan("free", 100)))
 	assert.Contains(t, f.export(usage.Filter{}, usage.JSON).String(), `"includedBy":"override of business or override of pro"`)
 }
