@@ -32,6 +32,8 @@ type RecordHealth struct {
 	roundTrip atomic.Int64
 	// Probing is set during the one sync at a time that a silent region gets.
 	Probing atomic.Bool
+	// Watched is set while a goroutine waits for a silent region to answer again.
+	Watched atomic.Bool
 }
 
 // NoteAnswer says that the region has just answered.
@@ -42,6 +44,9 @@ func (h *RecordHealth) NoteStored() {
 	h.NoteAnswer()
 	h.silent.Store(false)
 }
+
+// Forget ends the silence of a region that no longer counts, so that it is awaited if it joins again.
+func (h *RecordHealth) Forget() { h.silent.Store(false) }
 
 // NoteSync takes the result of a sync. The duration of one that waited for a batch counts only for want of another.
 func (h *RecordHealth) NoteSync(began time.Time, waitedForBatch bool, err error) {

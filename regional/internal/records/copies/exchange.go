@@ -15,6 +15,9 @@ import (
 // syncRetryPause separates attempts to merge a record, which are safe to repeat.
 const syncRetryPause = 50 * time.Millisecond
 
+// watchEvery separates the reads by which a node notices that a silent region is back, and is their timeout.
+const watchEvery = 3 * time.Second
+
 // Exchanged is a record merged with the replies of all other regions, except the missing ones.
 type Exchanged struct {
 	Merged  quota.Record
@@ -82,7 +85,39 @@ func (rs *Regions) SyncWith(ctx context.Context, region string, usage []quota.Us
 
 	rs.metrics.Asked(region, err)
 	health.NoteSync(began, batch.Patience(ctx) > 0, err)
+	if health.Silent() {
+		account := usage[0].Account
+		rs.work.Go(func() { rs.watch(region, account) })
+	}
 	return reply
+}
+
+// watch reads a record in a silent region until that region answers. The node may have no sync to retry,
+// because it has only looked at the record, or another node has taken over the retries.
+func (rs *Regions) watch(region string, account quota.Account) {
+	health := &rs.self.Health(region).Records
+	for health.Silent() && health.Watched.CompareAndSwap(false, true) {
+		if !rs.work.Sleep(watchEvery) {
+			return
+		}
+
+		if !slices.Contains(rs.All(), region) {
+			health.Forget()
+		} else if health.Silent() && rs.canRead(region, account) {
+			health.NoteStored()
+		}
+		health.Watched.Store(false)
+	}
+}
+
+// canRead sends an empty record, which changes nothing in the region's copy.
+func (rs *Regions) canRead(region string, account quota.Account) bool {
+	ctx, cancel := context.WithTimeout(rs.work.Context(), watchEvery)
+	defer cancel()
+
+	err := rs.peers.SyncQuotas(ctx, region, []quota.Usage{{Account: account}})[0].Err
+	rs.metrics.Asked(region, err)
+	return err == nil
 }
 
 // Retry repeats an idempotent call until it succeeds or the timeout has passed.

@@ -274,13 +274,6 @@ func (q *Queue) stopIfIdle() bool {
 	return q.byKey == nil
 }
 
-// HasWaiting reports whether a job has yet to start.
-func (q *Queue) HasWaiting() bool {
-	q.mu.Lock()
-	defer q.mu.Unlock()
-	return len(q.byKey) > 0
-}
-
 // Each visits the jobs that are waiting or in flight.
 func (q *Queue) Each(visit func(*Job)) {
 	q.mu.Lock()

@@ -45,7 +45,6 @@ func (s *Spreader) advanceClaimed(j queue.Job, state State, claim mark.Claim, ve
 
 // withoutSucceeded leaves out the retries for a silent region whose records have changed again. The job of the later
 // change retries them, and every node would otherwise come to retry every record. Each retry is read only once.
-// A node keeps its last retry, because only its own sync shows it that the region is back.
 func (s *Spreader) withoutSucceeded(ctx context.Context, jobs []queue.Job) (rest []queue.Job) {
 	var retries []queue.Job
 	for _, j := range jobs {
@@ -58,9 +57,7 @@ func (s *Spreader) withoutSucceeded(ctx context.Context, jobs []queue.Job) (rest
 
 	for i, stored := range s.read(ctx, retries) {
 		j := retries[i]
-		succeeded := j.IsBehind(&stored.Value) && !report.IsRoutine(&stored.Value.Record, s.self.Region)
-		othersRemain := len(rest) > 0 || i+1 < len(retries) || s.syncs.HasWaiting()
-		if succeeded && othersRemain {
+		if c := &stored.Value; j.IsBehind(c) && !report.IsRoutine(&c.Record, s.self.Region) {
 			s.missedSince.CompareAndSwap(nil, new(j.MissedSince))
 			continue
 		}

@@ -2,7 +2,6 @@ package spread
 
 import (
 	"context"
-	"slices"
 	"time"
 
 	"github.com/weirhq/weir/internal/model/mark"
@@ -34,13 +33,7 @@ func (s *Spreader) Sync(ctx context.Context, account quota.Account) (Synced, err
 	if err != nil {
 		return Synced{}, err
 	}
-
-	synced := s.syncCopies(ctx, jobs, sent, timeout)[0].Value
-	if slices.ContainsFunc(synced.Missing, s.regions.IsAwaited) && !s.syncs.HasWaiting() {
-		// A region counts as silent until it answers a sync, and a look queues none of its own.
-		s.syncs.Retry(queue.Job{Usage: quota.Usage{Account: account}, Reported: true, Missing: slices.Clone(synced.Missing)})
-	}
-	return synced, nil
+	return s.syncCopies(ctx, jobs, sent, timeout)[0].Value, nil
 }
 
 // Publish makes one attempt to bring a record to every copy from which a node decides.
