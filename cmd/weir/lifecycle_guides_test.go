@@ -213,7 +213,8 @@ func TestServeOnARecreatedDatabaseSaysThatOldPoliciesDecide(t *testing.T) {
 	awaitPolicy("old-plan")
 	first.Stop()
 
-	serveOnNewDatabase("second")
+	second := serveOnNewDatabase("second")
+	defer second.Kill() // before its schema is dropped
 	said := apply("new-plan")
 	assert.Contains(t, said, "revision 1 is stored, but those nodes do not apply it")
 	awaitPolicy("old-plan")

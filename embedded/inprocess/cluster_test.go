@@ -49,8 +49,8 @@ func startInstallation(t *testing.T) *installation {
 	in := &installation{files: inprocess.TLSFiles{CA: ca.File}}
 	in.files.Cert, in.files.Key = ca.Issue(t, time.Now().Add(time.Hour))
 	in.Cluster = &harness.Cluster{
-		Group: testenv.Group(t), Binary: filepath.Join(guide.Build(t, "cmd/weir"), "weir"),
 		Database: testenv.Postgres(t), TLS: true, CAFile: ca.File,
+		Group: testenv.Group(t), Binary: filepath.Join(guide.Build(t, "cmd/weir"), "weir"),
 		Env: []string{
 			harness.SecretEnv, harness.AuthEnv, "WEIR_STORE_DEADLINE=1m",
 			"WEIR_TLS_CERT=" + in.files.Cert, "WEIR_TLS_KEY=" + in.files.Key, "WEIR_TLS_CA=" + ca.File,

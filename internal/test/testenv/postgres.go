@@ -3,6 +3,7 @@ package testenv
 import (
 	"context"
 	"crypto/rand"
+	"errors"
 	"fmt"
 	"net/netip"
 	"net/url"
@@ -13,6 +14,7 @@ import (
 	"time"
 
 	"github.com/jackc/pgx/v5"
+	"github.com/jackc/pgx/v5/pgconn"
 	"github.com/moby/moby/api/types/container"
 	"github.com/moby/moby/api/types/network"
 	"github.com/testcontainers/testcontainers-go"
@@ -44,7 +46,7 @@ func Postgres(tb testing.TB) string {
 		unavailable(tb, "PostgreSQL", err)
 	}
 	tb.Cleanup(func() {
-		if err := execute(context.WithoutCancel(tb.Context()), base, "DROP SCHEMA "+schema+" CASCADE"); err != nil {
+		if err := dropSchema(context.WithoutCancel(tb.Context()), base, schema); err != nil {
 			tb.Errorf("testenv: drop schema: %v", err)
 		}
 	})
@@ -56,6 +58,22 @@ func Postgres(tb testing.TB) string {
 	query.Set("search_path", schema)
 	u.RawQuery = query.Encode()
 	return u.String()
+}
+
+// dropSchema tries again after a deadlock. A server that the test has not stopped yet, or the last
+// statement of one that it killed, may lock the same tables in another order.
+func dropSchema(ctx context.Context, url, schema string) error {
+	const deadlockDetected = "40P01"
+
+	ctx, cancel := context.WithTimeout(ctx, time.Minute)
+	defer cancel()
+
+	for {
+		err := execute(ctx, url, "DROP SCHEMA "+schema+" CASCADE")
+		if refusal, ok := errors.AsType[*pgconn.PgError](err); !ok || refusal.Code != deadlockDetected {
+			return err
+		}
+	}
 }
 
 // StartPostgres starts a server that lives until Close and returns its URL.

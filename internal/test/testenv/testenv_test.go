@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/jackc/pgx/v5"
+	"github.com/stretchr/testify/require"
 
 	"github.com/weirhq/weir/internal/test/testenv"
 )
@@ -93,6 +94,40 @@ func TestPostgresSchemaIsDroppedWithItsTest(t *testing.T) {
 	if n != 0 {
 		t.Errorf("schema %s is still there", schema)
 	}
+}
+
+func TestPostgresSchemaIsDroppedAfterADeadlock(t *testing.T) {
+	t.Parallel()
+	ctx := t.Context()
+	server := connect(t, testenv.Postgres(t))
+	finished := make(chan error, 1)
+
+	var schema string
+	require.True(t, t.Run("owner", func(t *testing.T) {
+		conn := connect(t, testenv.Postgres(t))
+		require.NoError(t, conn.QueryRow(ctx, "SELECT current_schema").Scan(&schema))
+		_, err := conn.Exec(ctx, "CREATE TABLE a (); CREATE TABLE b ()")
+		require.NoError(t, err)
+
+		// The drop locks a and waits for b. The server holds b, and then asks for a.
+		_, err = server.Exec(ctx, "SET search_path = "+schema+"; BEGIN; LOCK b")
+		require.NoError(t, err)
+		go func() {
+			_, err := server.Exec(ctx, `DO $$ BEGIN
+				WHILE NOT EXISTS (SELECT FROM pg_locks WHERE relation = 'b'::regclass AND NOT granted) LOOP
+					PERFORM pg_sleep(0.05);
+				END LOOP;
+				LOCK a;
+			EXCEPTION WHEN deadlock_detected THEN -- on a busy machine, PostgreSQL may abort this side
+			END $$; COMMIT`)
+			finished <- err
+		}()
+	}))
+	require.NoError(t, <-finished)
+
+	var dropped bool
+	require.NoError(t, server.QueryRow(ctx, "SELECT to_regnamespace($1) IS NULL", schema).Scan(&dropped))
+	require.True(t, dropped)
 }
 
 func do(t *testing.T, c *testenv.Cluster, i int, args ...string) string {
