@@ -5,10 +5,12 @@
 #	RATE=1000     checks a second, in all regions together
 #	FOR=15s       the duration of a pass, in which each customer checks once
 #	RUNS=3        how often each set-up is measured
+#	RELEASE=      a commit, such as 41ce0bc, to measure instead of the working tree
 cd "$(dirname "$0")/.."
 export DEADLINE=${DEADLINE:-250ms}
 . chaos/processes.sh
 
 need_postgres
+[ -z "${RELEASE:-}" ] || build_release "$RELEASE" "$logs/released"
 machine
-experiment usage
+experiment usage ${RELEASE:+-weir "$logs/released"}
