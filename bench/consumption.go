@@ -19,16 +19,38 @@ import (
 
 // consumption is what all servers have used in some seconds. The coordinator and PostgreSQL are the ledger,
 // whose figures are also part of the totals.
-type consumption struct{ seconds, scripts, micros, ledgerMicros, bytes, reportBytes float64 }
+type consumption struct {
+	seconds        float64
+	scripts        float64
+	micros         float64
+	ledgerMicros   float64
+	postgresMicros float64
+	bytes          float64
+	reportBytes    float64
+}
 
 func (c consumption) since(o consumption) consumption {
 	return consumption{
-		c.seconds - o.seconds, c.scripts - o.scripts, c.micros - o.micros, c.ledgerMicros - o.ledgerMicros, c.bytes - o.bytes, c.reportBytes - o.reportBytes,
+		seconds:        c.seconds - o.seconds,
+		scripts:        c.scripts - o.scripts,
+		micros:         c.micros - o.micros,
+		ledgerMicros:   c.ledgerMicros - o.ledgerMicros,
+		postgresMicros: c.postgresMicros - o.postgresMicros,
+		bytes:          c.bytes - o.bytes,
+		reportBytes:    c.reportBytes - o.reportBytes,
 	}
 }
 
 func (c consumption) times(f float64) consumption {
-	return consumption{f * c.seconds, f * c.scripts, f * c.micros, f * c.ledgerMicros, f * c.bytes, f * c.reportBytes}
+	return consumption{
+		seconds:        f * c.seconds,
+		scripts:        f * c.scripts,
+		micros:         f * c.micros,
+		ledgerMicros:   f * c.ledgerMicros,
+		postgresMicros: f * c.postgresMicros,
+		bytes:          f * c.bytes,
+		reportBytes:    f * c.reportBytes,
+	}
 }
 
 // scripts counts the scripts that the running stores have executed.
@@ -50,11 +72,18 @@ func commandCalls(c *lab.Cluster, names string) (sum float64) {
 // consumedBy measures the servers during some work.
 func consumedBy(c *lab.Cluster, work func()) consumption {
 	total := func() consumption {
-		regions, ledger := pids(c)
-		ofLedger := cpuMicros(c.Trial, ledger...)
+		regions, coordinators, postgres := pids(c)
+		ofPostgres := cpuMicros(c.Trial, postgres...)
+		ofLedger := cpuMicros(c.Trial, coordinators...) + ofPostgres
+
 		return consumption{
-			micros: cpuMicros(c.Trial, regions...) + ofLedger, ledgerMicros: ofLedger, scripts: scripts(c), seconds: float64(time.Now().UnixMilli()) / 1e3,
-			bytes: float64(c.Network.Bytes.Load()), reportBytes: float64(c.Network.CoordinatorBytes.Load()),
+			micros:         cpuMicros(c.Trial, regions...) + ofLedger,
+			ledgerMicros:   ofLedger,
+			postgresMicros: ofPostgres,
+			scripts:        scripts(c),
+			seconds:        float64(time.Now().UnixMilli()) / 1e3,
+			bytes:          float64(c.Network.Bytes.Load()),
+			reportBytes:    float64(c.Network.CoordinatorBytes.Load()),
 		}
 	}
 	before := total()
@@ -80,24 +109,28 @@ func cpuMicros(t *lab.Trial, pids ...int) (sum float64) {
 	return sum
 }
 
-func pids(c *lab.Cluster) (regions, ledger []int) {
+func pids(c *lab.Cluster) (regions, coordinators, postgres []int) {
 	for _, p := range c.Processes() {
-		if p.Name == "coordinator" || p.Name == "postgres" {
-			ledger = append(ledger, p.PID())
-		} else {
+		switch p.Name {
+		case "coordinator":
+			coordinators = append(coordinators, p.PID())
+		case "postgres":
+			postgres = append(postgres, p.PID())
+		default:
 			regions = append(regions, p.PID())
 		}
 	}
+
 	files, _ := filepath.Glob("/proc/[0-9]*/stat")
 	for _, file := range files { // finds the backends of PostgreSQL
 		text, _ := os.ReadFile(file) //nolint:gosec // empty if the process has ended
 		var pid, parent int
 		var name, state string
-		if _, err := fmt.Sscan(string(text), &pid, &name, &state, &parent); err == nil && slices.Contains(ledger, parent) {
-			ledger = append(ledger, pid)
+		if _, err := fmt.Sscan(string(text), &pid, &name, &state, &parent); err == nil && slices.Contains(postgres, parent) {
+			postgres = append(postgres, pid)
 		}
 	}
-	return regions, ledger
+	return regions, coordinators, postgres
 }
 
 // deprioritiseLedger gives the ledger only idle time, as if it ran on other machines.
@@ -105,8 +138,8 @@ func pids(c *lab.Cluster) (regions, ledger []int) {
 //nolint:gosec // the ids are those of the group's processes
 func deprioritiseLedger(c *lab.Cluster) {
 	own, _ := os.ReadFile("/proc/self/autogroup") // missing where Linux does not schedule by session
-	_, ledger := pids(c)
-	for _, id := range ledger {
+	_, coordinators, postgres := pids(c)
+	for _, id := range slices.Concat(coordinators, postgres) {
 		pid := strconv.Itoa(id)
 		err := harness.Run(exec.CommandContext(c.Ctx, "chrt", "--idle", "--all-tasks", "--pid", "0", pid), io.Discard)
 		_, ended := os.Stat("/proc/" + pid)

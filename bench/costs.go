@@ -100,7 +100,7 @@ func alternate[Result any](runs, setups int, measure func(setup, run int) Result
 // medianCost takes the median of each figure.
 func medianCost(runs []checkCost) (median checkCost) {
 	figures := func(c *checkCost) []*float64 {
-		return []*float64{&c.waited, &c.p99, &c.scripts, &c.micros, &c.ledgerMicros, &c.bytes, &c.reportBytes}
+		return []*float64{&c.waited, &c.p99, &c.scripts, &c.micros, &c.ledgerMicros, &c.postgresMicros, &c.bytes, &c.reportBytes}
 	}
 	for i, figure := range figures(&median) {
 		values := make([]float64, len(runs))

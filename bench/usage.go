@@ -33,8 +33,9 @@ func usageCosts(t *lab.Trial, f *lab.Flags) {
 	selects := f.Only()
 	l, runs := evenLoad{perSecond: 1000, duration: 15 * time.Second}.parse(t, f)
 	t.Printf("%d customers, %d checks a second. Medians of %d alternating runs.\n", l.checks(), l.perSecond, runs)
-	row := t.Table("set-up", "record", "scripts per check|%.2f", "CPU (floor = 1)|%.2f", "of that, coordinator and PostgreSQL|%.2f", "p99 (ms)|%.1f",
-		"p99 of the floor (ms)|%.1f", "bytes per check between nodes|%.0f", "bytes per check in reports|%.0f")
+	row := t.Table("set-up", "record", "scripts per check|%.2f", "CPU (floor = 1)|%.2f", "of that, coordinator and PostgreSQL|%.2f",
+		"PostgreSQL's CPU per check (µs)|%.0f", "p99 (ms)|%.1f", "p99 of the floor (ms)|%.1f",
+		"bytes per check between nodes|%.0f", "bytes per check in reports|%.0f")
 	for _, r := range usageRows(l.checks(), l.perSecond) {
 		if !selects(r.name) {
 			continue
@@ -68,7 +69,7 @@ func (r usageRow) measure(t *lab.Trial, weir string, duration time.Duration, run
 		c := medianCost(own[pass])
 		floor := medianCost(floors[pass])
 		rows = append(rows, []any{r.name, record, c.scripts, c.micros / floor.micros, c.ledgerMicros / floor.micros,
-			c.p99, floor.p99, c.bytes - c.reportBytes, c.reportBytes})
+			c.postgresMicros, c.p99, floor.p99, c.bytes - c.reportBytes, c.reportBytes})
 	}
 	return rows
 }
