@@ -106,7 +106,7 @@ func (s *Store) createToken(ctx context.Context, actor string, t Token, bootstra
 		case bootstrap && slices.ContainsFunc(tokens, Token.IsAdmin):
 			return nil, fmt.Errorf("%w: an admin token exists; use it to create other tokens", quota.ErrConflict)
 		case slices.ContainsFunc(tokens, func(other Token) bool { return other.Name == t.Name }):
-			return nil, fmt.Errorf("%w: name: token %q already exists; choose another name, or revoke that one first", quota.ErrConflict, t.Name)
+			return nil, fmt.Errorf("%w: name: token %q already exists; choose another name, or revoke that one first if nothing uses it", quota.ErrConflict, t.Name)
 		}
 		return []AuditEntry{e}, rows.AddToken(ctx, t)
 	}); err != nil {

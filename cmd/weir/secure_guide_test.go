@@ -16,6 +16,20 @@ import (
 	"github.com/weirhq/weir/internal/test/testenv/guide"
 )
 
+// Running servers reread the file, so a new secret would split their cluster.
+func TestCreatingACertificateKeepsTheClusterSecret(t *testing.T) {
+	t.Parallel()
+	dir := t.TempDir()
+	require.NoError(t, os.WriteFile(filepath.Join(dir, "secret"), []byte("in use"), 0o600))
+
+	section := guide.Read(t, "../../docs/security.md").Section(t, "Create a certificate and a cluster secret")
+	cmd := exec.CommandContext(t.Context(), "bash", "-ec", section.Blocks(t, "sh")[0]+"\ncat secret")
+	cmd.Dir = dir
+	secret, err := cmd.Output()
+	require.NoError(t, err)
+	require.Equal(t, "in use", string(secret))
+}
+
 func TestSecureAClusterGuide(t *testing.T) {
 	t.Parallel()
 	dir, coordinator, node := t.TempDir(), testenv.Address(t), testenv.Address(t)
