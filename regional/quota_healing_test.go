@@ -1,12 +1,17 @@
 package regional_test
 
 import (
+	"context"
+	"strconv"
 	"testing"
 	"time"
 
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
+	"github.com/weirhq/weir/internal/base/background"
+	"github.com/weirhq/weir/internal/model/report"
+	"github.com/weirhq/weir/quota"
 	"github.com/weirhq/weir/regional"
 )
 
@@ -69,4 +74,53 @@ func TestTheLastUnitIsAdmittedAfterAPartition(t *testing.T) {
 			})
 		})
 	}
+}
+
+// peersWithFullRedis reaches a region "c" whose Redis answers reads, and refuses writes.
+type peersWithFullRedis struct{ peers }
+
+func (p peersWithFullRedis) SyncQuota(ctx context.Context, region string, u quota.Usage) (quota.Record, error) {
+	if region != "c" || u.Record.Empty() {
+		return p.peers.SyncQuota(ctx, region, u)
+	}
+
+	time.Sleep(2 * p.w.oneWay)
+	return quota.Record{}, quota.ErrNotApplied
+}
+
+func (p peersWithFullRedis) SyncQuotas(ctx context.Context, region string, usage []quota.Usage) []report.Result[quota.Record] {
+	results := make([]report.Result[quota.Record], len(usage))
+	background.Parallel(usage, func(i int, u quota.Usage) { results[i].Value, results[i].Err = p.SyncQuota(ctx, region, u) })
+	return results
+}
+
+func (p peersWithFullRedis) DecideQuota(ctx context.Context, region string, r regional.QuotaRequest) (regional.QuotaDecision, error) {
+	if region != "c" {
+		return p.peers.DecideQuota(ctx, region, r)
+	}
+
+	time.Sleep(2 * p.w.oneWay)
+	return regional.QuotaDecision{}, quota.ErrNotApplied
+}
+
+func TestChecksDoNotKeepWaitingForARegionWhoseRedisIsFull(t *testing.T) {
+	withLedger(t, monthly(1, "onStoreFailure: local"), func(t *testing.T, w *world, _ *ledger) {
+		w.each(func(node *regional.Limiter) { node.Peers = peersWithFullRedis{peers{w, node.Region}} })
+
+		const roundTrip = 100 * ms
+		var slow int
+		for i := range 12 {
+			began := time.Now()
+			request := regional.Request{Attributes: attributes{"k": strconv.Itoa(i)}, Cost: 1}
+			answer, err := w.nodes["a"][0].Check(t.Context(), request)
+			require.NoError(t, err)
+			require.True(t, answer.Allowed)
+
+			if time.Since(began) > 5*roundTrip {
+				slow++
+			}
+			time.Sleep(4 * time.Second)
+		}
+		assert.LessOrEqual(t, slow, 1+nodesPerRegion, "this node and those of region b each wait for retries once")
+	})
 }

@@ -25,10 +25,20 @@ func (s *Self) Health(region string) *Health {
 	return health
 }
 
+// The states of a RecordHealth.
+const (
+	// recordsStoring is the usual state: the region takes syncs.
+	recordsStoring int32 = iota
+	// recordsSilent follows a failed sync.
+	recordsSilent
+	// recordsRecovering follows a silence, until the region stores usage. A full Redis still answers reads.
+	recordsRecovering
+)
+
 // RecordHealth is about the syncs and decisions of usage records.
 type RecordHealth struct {
 	answered  atomic.Pointer[time.Time]
-	silent    atomic.Bool
+	state     atomic.Int32
 	roundTrip atomic.Int64
 	// Probing is set during the one sync at a time that a silent region gets.
 	Probing atomic.Bool
@@ -42,22 +52,31 @@ func (h *RecordHealth) NoteAnswer() { h.answered.Store(new(time.Now())) }
 // NoteStored says that the region's store has just taken a change, so that the next sync waits for it.
 func (h *RecordHealth) NoteStored() {
 	h.NoteAnswer()
-	h.silent.Store(false)
+	h.state.Store(recordsStoring)
+}
+
+// NoteRead says that the region's store has just answered, which does not show that it takes changes.
+func (h *RecordHealth) NoteRead() {
+	h.NoteAnswer()
+	h.state.CompareAndSwap(recordsSilent, recordsRecovering)
 }
 
 // Forget ends the silence of a region that no longer counts, so that it is awaited if it joins again.
-func (h *RecordHealth) Forget() { h.silent.Store(false) }
+func (h *RecordHealth) Forget() { h.state.Store(recordsStoring) }
 
-// NoteSync takes the result of a sync. The duration of one that waited for a batch counts only for want of another.
-func (h *RecordHealth) NoteSync(began time.Time, waitedForBatch bool, err error) {
-	if err != nil { // one lost message is no outage: the region must have answered nothing since
-		h.silent.Store(h.AnsweredAt().Before(began))
-		return
+// NoteFailure takes a failed sync. One lost message is no outage: the region must have answered nothing since it began.
+func (h *RecordHealth) NoteFailure(began time.Time) {
+	if h.AnsweredAt().Before(began) {
+		h.state.Store(recordsSilent)
+	} else {
+		h.state.CompareAndSwap(recordsSilent, recordsRecovering)
 	}
+}
 
-	h.NoteStored()
+// NoteRoundTrip takes the duration of a sync. That of one that waited for a batch counts only for want of another.
+func (h *RecordHealth) NoteRoundTrip(took time.Duration, waitedForBatch bool) {
 	if !waitedForBatch || h.RoundTrip() == 0 {
-		h.roundTrip.Store(int64(time.Since(began)))
+		h.roundTrip.Store(int64(took))
 	}
 }
 
@@ -70,7 +89,10 @@ func (h *RecordHealth) AnsweredAt() time.Time {
 }
 
 // Silent reports whether the region has failed its last sync.
-func (h *RecordHealth) Silent() bool { return h.silent.Load() }
+func (h *RecordHealth) Silent() bool { return h.state.Load() == recordsSilent }
+
+// Recovering reports whether the region answers again after a silence, but has stored no usage yet.
+func (h *RecordHealth) Recovering() bool { return h.state.Load() == recordsRecovering }
 
 // RoundTrip returns the duration of the last sync that it answered; 0 before the first.
 func (h *RecordHealth) RoundTrip() time.Duration { return time.Duration(h.roundTrip.Load()) }

@@ -65,6 +65,7 @@ func (rs *Regions) Exchange(ctx context.Context, timeout time.Duration, usage ..
 
 // SyncWith returns a region's result for each record. It repeats the call until the region takes any, so that
 // one failed shard does not hold back the others, and notes what that shows. A silent region gets one call at a time.
+// A recovering one gets a single attempt, because checks wait for it, and it may still refuse every write.
 func (rs *Regions) SyncWith(ctx context.Context, region string, usage []quota.Usage, timeout time.Duration) []report.Result[quota.Record] {
 	began := time.Now()
 	health := &rs.self.Health(region).Records
@@ -75,7 +76,11 @@ func (rs *Regions) SyncWith(ctx context.Context, region string, usage []quota.Us
 		defer health.Probing.Store(false)
 	}
 
-	reply, err := Retry(ctx, timeout, func(ctx context.Context) ([]report.Result[quota.Record], error) {
+	send := Retry[[]report.Result[quota.Record]]
+	if health.Recovering() {
+		send = tryOnce
+	}
+	reply, err := send(ctx, timeout, func(ctx context.Context) ([]report.Result[quota.Record], error) {
 		reply := rs.peers.SyncQuotas(ctx, region, usage)
 		if slices.ContainsFunc(reply, func(one report.Result[quota.Record]) bool { return one.Err == nil }) {
 			return reply, nil
@@ -84,12 +89,30 @@ func (rs *Regions) SyncWith(ctx context.Context, region string, usage []quota.Us
 	})
 
 	rs.metrics.Asked(region, err)
-	health.NoteSync(began, batch.Patience(ctx) > 0, err)
-	if health.Silent() {
+	if err != nil {
+		health.NoteFailure(began)
 		account := usage[0].Account
 		rs.work.Go(func() { rs.watch(region, account) })
+		return reply
+	}
+
+	health.NoteRoundTrip(time.Since(began), batch.Patience(ctx) > 0)
+	if tookUsage(usage, reply) {
+		health.NoteStored()
+	} else {
+		health.NoteRead()
 	}
 	return reply
+}
+
+// tookUsage reports whether a region has accepted a record that is not empty.
+func tookUsage(sent []quota.Usage, reply []report.Result[quota.Record]) bool {
+	for i := range reply {
+		if reply[i].Err == nil && !sent[i].Record.Empty() {
+			return true
+		}
+	}
+	return false
 }
 
 // watch reads a record in a silent region until that region answers. The node may have no sync to retry,
@@ -104,7 +127,7 @@ func (rs *Regions) watch(region string, account quota.Account) {
 		if !slices.Contains(rs.All(), region) {
 			health.Forget()
 		} else if health.Silent() && rs.canRead(region, account) {
-			health.NoteStored()
+			health.NoteRead()
 		}
 		health.Watched.Store(false)
 	}
@@ -118,6 +141,13 @@ func (rs *Regions) canRead(region string, account quota.Account) bool {
 	err := rs.peers.SyncQuotas(ctx, region, []quota.Usage{{Account: account}})[0].Err
 	rs.metrics.Asked(region, err)
 	return err == nil
+}
+
+func tryOnce[T any](ctx context.Context, timeout time.Duration, call func(context.Context) (T, error)) (T, error) {
+	ctx, cancel := context.WithTimeout(ctx, timeout)
+	defer cancel()
+
+	return call(ctx)
 }
 
 // Retry repeats an idempotent call until it succeeds or the timeout has passed.
