@@ -98,22 +98,21 @@ func TestPostgresSchemaIsDroppedWithItsTest(t *testing.T) {
 
 func TestPostgresSchemaIsDroppedAfterADeadlock(t *testing.T) {
 	t.Parallel()
-	ctx := t.Context()
 	server := connect(t, testenv.Postgres(t))
 	finished := make(chan error, 1)
 
 	var schema string
 	require.True(t, t.Run("owner", func(t *testing.T) {
 		conn := connect(t, testenv.Postgres(t))
-		require.NoError(t, conn.QueryRow(ctx, "SELECT current_schema").Scan(&schema))
-		_, err := conn.Exec(ctx, "CREATE TABLE a (); CREATE TABLE b ()")
+		require.NoError(t, conn.QueryRow(t.Context(), "SELECT current_schema").Scan(&schema))
+		_, err := conn.Exec(t.Context(), "CREATE TABLE a (); CREATE TABLE b ()")
 		require.NoError(t, err)
 
 		// The drop locks a and waits for b. The server holds b, and then asks for a.
-		_, err = server.Exec(ctx, "SET search_path = "+schema+"; BEGIN; LOCK b")
+		_, err = server.Exec(t.Context(), "SET search_path = "+schema+"; BEGIN; LOCK b")
 		require.NoError(t, err)
 		go func() {
-			_, err := server.Exec(ctx, `DO $$ BEGIN
+			_, err := server.Exec(context.WithoutCancel(t.Context()), `DO $$ BEGIN
 				WHILE NOT EXISTS (SELECT FROM pg_locks WHERE relation = 'b'::regclass AND NOT granted) LOOP
 					PERFORM pg_sleep(0.05);
 				END LOOP;
@@ -126,7 +125,7 @@ func TestPostgresSchemaIsDroppedAfterADeadlock(t *testing.T) {
 	require.NoError(t, <-finished)
 
 	var dropped bool
-	require.NoError(t, server.QueryRow(ctx, "SELECT to_regnamespace($1) IS NULL", schema).Scan(&dropped))
+	require.NoError(t, server.QueryRow(t.Context(), "SELECT to_regnamespace($1) IS NULL", schema).Scan(&dropped))
 	require.True(t, dropped)
 }
 
