@@ -29,6 +29,8 @@ type admission struct {
 	refusal *headers.Problem
 	// release frees the request's concurrency slots. Call it when the request ends.
 	release func()
+	// freed is closed when the release has ended. It is nil unless an incoming request has slots.
+	freed <-chan struct{}
 	// corrected is set by a successful Settle or Refund.
 	corrected atomic.Bool
 	// outgoing says that RoundTripper made the check, so a Connect call in the context goes to an outside API.
@@ -60,7 +62,7 @@ func (l *Limiter) admit(ctx context.Context, r *http.Request) *admission {
 	// Nor may its deadline apply, since a short one earns overdrafts.
 	ctx = context.WithoutCancel(ctx)
 	began := time.Now()
-	a.res, err = l.checkInTurn(ctx, a.check)
+	err = l.decide(ctx, a)
 	if !a.res.GetAllowed() || time.Since(began) > slow {
 		unmeasured(ctx)
 	}
@@ -81,7 +83,7 @@ func (l *Limiter) admit(ctx context.Context, r *http.Request) *admission {
 	case a.res != nil && !a.res.GetAllowed():
 		a.refusal = new(headers.Limited(a.res))
 	case a.res.GetHolder() != "":
-		a.release = waitBriefly(l.hold(ctx, a.check, time.Duration(a.res.GetLeaseMs())*time.Millisecond))
+		a.release, a.freed = l.waitBriefly(l.hold(ctx, a.check, time.Duration(a.res.GetLeaseMs())*time.Millisecond))
 	}
 	return a
 }

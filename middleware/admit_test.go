@@ -60,8 +60,9 @@ func TestSlotsAreRenewed(t *testing.T) {
 	simtime.Test(t, func(t *testing.T) {
 		l := middleware.New(middleware.Config{Node: nodeWith(t, `policies: [{ id: one, algorithm: concurrency, limit: 1, lease: 3s, onStoreFailure: local }]`)})
 		go get(l.HTTP(http.HandlerFunc(func(http.ResponseWriter, *http.Request) { time.Sleep(time.Minute) })), "/")
+		tick := time.Tick(time.Second)
 		for second := 1; second < 70; second++ {
-			time.Sleep(time.Second)
+			<-tick
 			synctest.Wait()
 			assert.Equal(t, second >= 60, get(l.HTTP(ok), "/").Code == 204, "after %d s", second)
 		}

@@ -29,7 +29,6 @@ func (l *Limiter) HTTP(next http.Handler) http.Handler {
 			return
 		}
 
-		w = l.writerFor(next, w, a)
 		if a.stage == StageAddress {
 			r = r.WithContext(context.WithValue(r.Context(), addressKey{}, a))
 		}
@@ -37,6 +36,12 @@ func (l *Limiter) HTTP(next http.Handler) http.Handler {
 			r = r.WithContext(a.attach(r.Context()))
 		}
 
+		if a.freed != nil && !l.config.WrapWriter && mayAssert(next, w) {
+			returned := l.lateSlots.addHandler(callerOf(a.check), a.freed)
+			defer returned()
+		}
+
+		w = l.writerFor(next, w, r, a)
 		if l.config.Refund != nil {
 			l.serveAndRefund(next, w, r, a)
 			return

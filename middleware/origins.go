@@ -69,7 +69,7 @@ func (a *allowedOrigins) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	if r.Method != http.MethodOptions || method == "" {
 		h.Add("Access-Control-Expose-Headers", exposedHeaders)
 		merge := sync.OnceFunc(func() { mergeCORS(h) })
-		a.next.ServeHTTP(beforeResponse(keepHeaders(w, permissions), func(int) { merge() }), r)
+		a.next.ServeHTTP(beforeResponse(keepHeaders(keepBodyLimit(w, r), permissions), func(int) { merge() }), r)
 		merge() // if next wrote nothing
 		return
 	}

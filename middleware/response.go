@@ -22,21 +22,6 @@ const (
 	RefundAll
 )
 
-// serveAndRefund runs an HTTP handler, and applies Config.Refund to the status that it sent.
-func (l *Limiter) serveAndRefund(next http.Handler, w http.ResponseWriter, r *http.Request, a *admission) {
-	ctx := r.Context()
-	var sent int
-	implied := http.StatusInternalServerError // until next returns without a panic
-	defer func() {
-		abandoned := sent == 0 && ctx.Err() != nil
-		if !abandoned && sent != http.StatusSwitchingProtocols && !hidesErrors(w.Header().Get("Content-Type")) {
-			l.refundByStatus(ctx, r, a, cmp.Or(sent, implied))
-		}
-	}()
-	next.ServeHTTP(beforeResponse(w, func(status int) { sent = cmp.Or(sent, status) }), r)
-	implied = http.StatusOK
-}
-
 // hidesErrors reports whether a protocol sends its errors with status 200, so that a failed login would look like a success.
 func hidesErrors(contentType string) bool {
 	return strings.HasPrefix(contentType, "application/grpc") || strings.HasPrefix(contentType, "application/connect+")

@@ -43,9 +43,10 @@ func (l *Limiter) hold(ctx context.Context, check *weirv1.CheckRequest, lease ti
 const releaseWait = 50 * time.Millisecond
 
 // waitBriefly returns a function that starts a release once, and waits for it for releaseWait at most.
-func waitBriefly(release func()) func() {
+// The channel is closed when the release has ended.
+func (l *Limiter) waitBriefly(release func()) (start func(), freed <-chan struct{}) {
+	done := make(chan struct{})
 	return sync.OnceFunc(func() {
-		done := make(chan struct{})
 		go background.Run(func() {
 			defer close(done)
 			release()
@@ -54,8 +55,9 @@ func waitBriefly(release func()) func() {
 		select {
 		case <-done:
 		case <-time.After(releaseWait):
+			l.lateSlots.addRelease(done)
 		}
-	})
+	}), done
 }
 
 func (l *Limiter) renew(ctx context.Context, node nodeapi.Renewer, check *weirv1.CheckRequest) {

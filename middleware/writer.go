@@ -13,12 +13,16 @@ import (
 var rateLimitKeys = []string{"Ratelimit", "Ratelimit-Policy", "Ratelimit-Limit", "Ratelimit-Remaining", "Ratelimit-Reset"}
 
 // writerFor returns the writer for the handler of an admitted request. See Config.WrapWriter.
-func (l *Limiter) writerFor(next http.Handler, w http.ResponseWriter, a *admission) http.ResponseWriter {
+func (l *Limiter) writerFor(next http.Handler, w http.ResponseWriter, r *http.Request, a *admission) http.ResponseWriter {
 	asked := l.config.WrapWriter || l.config.Refund != nil
 	if !asked && mayAssert(next, w) {
 		return w
 	}
 
+	wrapped := len(a.res.GetHeaders()) > 0 || a.freed != nil || a.address != nil || l.config.Refund != nil
+	if wrapped {
+		w = keepBodyLimit(w, r)
+	}
 	if len(a.res.GetHeaders()) > 0 {
 		w = keepHeaders(w, rateLimitKeys)
 	}
@@ -36,12 +40,16 @@ func mayAssert(next http.Handler, w http.ResponseWriter) bool {
 	if proxy, ok := next.(*httputil.ReverseProxy); ok && proxy.ErrorHandler == nil {
 		return false
 	}
+	return !isOpaque(w)
+}
 
-	t := reflect.TypeOf(w)
+// isOpaque reports whether the type of a writer or body is from one of opaquePackages.
+func isOpaque(value any) bool {
+	t := reflect.TypeOf(value)
 	if t.Kind() == reflect.Pointer {
 		t = t.Elem()
 	}
-	return !slices.Contains(opaquePackages, t.PkgPath())
+	return slices.Contains(opaquePackages, t.PkgPath())
 }
 
 // keepHeaders restores the headers with these keys if they are missing after an informational

@@ -1,0 +1,151 @@
+package middleware
+
+import (
+	"context"
+	"net/http"
+	"reflect"
+	"strings"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/weirhq/weir/internal/base/background"
+)
+
+// lateStatusWait is how long a router may take to answer after the request's context has ended.
+// A hang-up, or the return of a timeout middleware, ends the context before the response.
+const lateStatusWait = time.Second
+
+const wrapTheRouter = "wrap the whole router in Limiter.HTTP"
+
+// ginWriter is the writer of Gin, whose handlers write past any wrapper.
+type ginWriter interface {
+	Status() int
+	Written() bool
+	WriteHeaderNow()
+}
+
+// echoWriter is the writer of Echo, which answers a handler's error after all middleware has
+// returned.
+type echoWriter interface{ Before(func()) }
+
+// statusWatch passes the status of one HTTP response to Config.Refund.
+type statusWatch struct {
+	limiter   *Limiter
+	admission *admission
+	request   *http.Request
+	outer     http.ResponseWriter
+
+	sent atomic.Pointer[int]
+	// onLate takes a status that is sent after the handler has returned.
+	onLate atomic.Pointer[func(status int)]
+}
+
+// serveAndRefund runs an HTTP handler, and applies Config.Refund to the status of its response.
+func (l *Limiter) serveAndRefund(next http.Handler, w http.ResponseWriter, r *http.Request, a *admission) {
+	s := &statusWatch{limiter: l, admission: a, request: r, outer: w}
+	s.watchEcho()
+
+	panicked := true
+	defer func(ctx context.Context) { s.finish(ctx, panicked) }(r.Context())
+	next.ServeHTTP(beforeResponse(w, s.record), r)
+	panicked = false
+}
+
+func (s *statusWatch) record(status int) {
+	if s.sent.Load() != nil {
+		return
+	}
+
+	s.sent.Store(new(status))
+	if late := s.onLate.Load(); late != nil {
+		(*late)(status)
+	}
+}
+
+// watchEcho records a status that is written to Echo's own writer, which has no method to read it.
+func (s *statusWatch) watchEcho() {
+	echo, ok := findWriter[echoWriter](s.outer)
+	response := reflect.Indirect(reflect.ValueOf(echo))
+	if !ok || response.Kind() != reflect.Struct {
+		return
+	}
+
+	if status := response.FieldByName("Status"); status.CanInt() {
+		echo.Before(func() { s.record(int(status.Int())) })
+	}
+}
+
+// finish runs when the handler has ended. If it wrote nothing, the status depends on the router.
+func (s *statusWatch) finish(ctx context.Context, panicked bool) {
+	if hidesErrors(s.outer.Header().Get("Content-Type")) {
+		return
+	}
+
+	_, inEcho := findWriter[echoWriter](s.outer)
+	gin, inGin := findWriter[ginWriter](s.outer)
+	switch sent := s.sent.Load(); {
+	case sent != nil:
+		s.refund(ctx, *sent)
+	case inGin && strings.EqualFold(s.request.Header.Get("Upgrade"), "websocket"):
+		// Gin reports 200 for a hijacked connection.
+	case inGin && gin.Written():
+		s.refund(ctx, gin.Status())
+	case ctx.Err() != nil:
+		// The caller has left without a response.
+	case panicked:
+		s.refund(ctx, http.StatusInternalServerError)
+	case inGin && gin.Status() != http.StatusOK:
+		s.refund(ctx, gin.Status())
+	case inGin:
+		s.limiter.log.Warn(ctx, "Config.Refund cannot see a status that Gin sends later, so the request stays charged; "+wrapTheRouter)
+	case inEcho || s.limiter.routerAnswersLate.Load():
+		s.awaitStatus(ctx)
+	default:
+		s.assumeOK(ctx)
+	}
+}
+
+// awaitStatus refunds by the status that the router sends, or by 200 if it sends none.
+func (s *statusWatch) awaitStatus(ctx context.Context) {
+	var once sync.Once
+	stop := context.AfterFunc(ctx, func() {
+		time.Sleep(lateStatusWait)
+		background.Run(func() { once.Do(func() { s.refund(ctx, http.StatusOK) }) })
+	})
+
+	s.onLate.Store(new(func(status int) {
+		stop()
+		once.Do(func() { s.refund(ctx, status) })
+	}))
+}
+
+// assumeOK refunds by the 200 that net/http sends. If that proves wrong, later requests wait.
+func (s *statusWatch) assumeOK(ctx context.Context) {
+	s.refund(ctx, http.StatusOK)
+
+	s.onLate.Store(new(func(status int) {
+		if status != http.StatusOK {
+			s.limiter.routerAnswersLate.Store(true)
+			s.limiter.log.Warn(ctx, "Config.Refund got 200, but the router sent another status later; "+wrapTheRouter, "status", status)
+		}
+	}))
+}
+
+func (s *statusWatch) refund(ctx context.Context, status int) {
+	if status >= http.StatusOK {
+		s.limiter.refundByStatus(ctx, s.request, s.admission, status)
+	}
+}
+
+// findWriter returns the first T among w and the writers that it wraps.
+func findWriter[T any](w http.ResponseWriter) (T, bool) {
+	for {
+		found, ok := w.(T)
+		wrapper, wraps := w.(interface{ Unwrap() http.ResponseWriter })
+		if ok || !wraps {
+			return found, ok
+		}
+		w = wrapper.Unwrap()
+	}
+}
