@@ -3,6 +3,7 @@ package main
 import (
 	"io"
 	"slices"
+	"strings"
 	"testing"
 	"time"
 
@@ -37,7 +38,7 @@ func TestGreedyCustomersAreHeldToTheBound(t *testing.T) {
 		"a debt recurs while unpaid":  {admit(burst(0, 1)), admit(burst(0, 60), burst(30*time.Second, 60)), true},
 		"the rate exceeds the refill": {admit(burst(0, 1)), admit(series(0, 0, 700, 900*time.Millisecond)), true},
 	} {
-		judge := lab.Command(func(t *lab.Trial, _ *lab.Flags) { moment{regions: 3}.judgeGreedy(t.Report, c.inOne, c.inAll) })
+		judge := lab.Command(func(t *lab.Trial, _ *lab.Flags) { moment{regions: 3}.judgeGreedy(t, c.inOne, c.inAll) })
 		err := judge.Execute(t.Context(), io.Discard, name, nil)
 		assert.Equal(t, c.broken, err != nil, "%s: %v", name, err)
 	}
@@ -71,5 +72,35 @@ func TestAnOutageIsHeldToItsBounds(t *testing.T) {
 		c.change(&a)
 		_, problems := outage{Layout: oneRegion(4)}.judge(pagePolicy, a)
 		assert.Equal(t, c.broken, len(problems) > 0, "%s: %v", name, problems)
+		for _, p := range problems {
+			assert.NotEmpty(t, p.trace.Answers, p.text)
+		}
+	}
+}
+
+func TestAShiftIsHeldToItsBounds(t *testing.T) {
+	shares := func(first, third float64) map[string]float64 {
+		return map[string]float64{"region1": first, "region2": 1 - first - third, "region3": third}
+	}
+	for want, change := range map[string]func(*shiftResult){
+		"5.6 points from its target after 3 minutes": func(r *shiftResult) { r.shares[3] = shares(0.21, 0.50) },
+		"from its target before the shift":           func(r *shiftResult) { r.shares[0] = shares(0.33, 0.33) },
+		"1 of 285 checks within the limit":           func(r *shiftResult) { r.answers[0][7].Allowed = false },
+	} {
+		t.Run(want, func(t *testing.T) {
+			daily := shiftLoads[3]
+			r := shiftResult{answers: admitting("store")(daily.schedules()[0])}
+			r.shares = []map[string]float64{shares(0.51, 0.21), nil, nil, shares(0.21, 0.51)}
+			judge := lab.Command(func(t *lab.Trial, _ *lab.Flags) {
+				t.Details = io.Discard
+				daily.judge(t, r, shiftTable(t))
+			})
+			assert.NoError(t, judge.Execute(t.Context(), io.Discard, "shift", nil))
+
+			change(&r)
+			var out strings.Builder
+			assert.Error(t, judge.Execute(t.Context(), &out, "shift", nil))
+			assert.Contains(t, out.String(), want)
+		})
 	}
 }

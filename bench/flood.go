@@ -164,21 +164,22 @@ func (f flood) play(c *lab.Cluster, duration time.Duration, row lab.Table) {
 	row(name, r.sent, r.passed, limit, r.guesses, r.refused(), r.honest.Took(99), unbilled, executed/float64(r.checks), peak)
 
 	c.Bound(!f.smallNode || peak <= smallNodeMiB, name, "the node grew to %d MiB", peak)
-	c.Bound(r.passed >= f.limit.burst, name, "only %d requests passed, of a burst of %d", r.passed, f.limit.burst)
+	flooder := traceLimit("flooder", limit, r.flooder.answers)
+	c.BoundFor(flooder, r.passed >= f.limit.burst, name, "only %d requests passed, of a burst of %d", r.passed, f.limit.burst)
 	if f.nodeHangs {
-		c.Bound(r.passed <= limit+f.gateway.hungChecks*f.connections, name, "%d requests passed, over %d for each connection", r.passed, f.gateway.hungChecks)
+		c.BoundFor(flooder, r.passed <= limit+f.gateway.hungChecks*f.connections, name, "%d requests passed, over %d for each connection", r.passed, f.gateway.hungChecks)
 		return
 	}
 	if f.connections > exactConnections {
-		c.Bound(100*r.passed < r.sent, name, "%d of %d requests passed, which is 1 %% or more", r.passed, r.sent)
+		c.BoundFor(flooder, 100*r.passed < r.sent, name, "%d of %d requests passed, which is 1 %% or more", r.passed, r.sent)
 		return
 	}
 	guesses := allowedGuesses
 	if f.redisDead {
 		guesses = 0 // the policy is closed
 	}
-	c.Bound(10*r.passed <= 11*limit, name, "%d requests passed, over 10 %% beyond the limit of %d", r.passed, limit)
-	c.Bound(r.guesses == guesses, name, "%d guesses passed instead of %d", r.guesses, guesses)
-	c.Bound(r.refused() == 0, name, "%d honest requests were refused", r.refused())
+	c.BoundFor(flooder, 10*r.passed <= 11*limit, name, "%d requests passed, over 10 %% beyond the limit of %d", r.passed, limit)
+	c.BoundFor(traceLimit("guesser", guesses, r.guesser.answers), r.guesses == guesses, name, "%d guesses passed instead of %d", r.guesses, guesses)
+	c.BoundFor(r.honest.traceRefused("customer"), r.refused() == 0, name, "%d honest requests were refused", r.refused())
 	c.Bound(unbilled == 0, name, "the bill is off by %d", -unbilled)
 }

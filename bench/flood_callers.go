@@ -4,11 +4,11 @@ import (
 	"fmt"
 	"net"
 	"net/http"
+	"slices"
 	"strings"
 	"time"
 
 	"github.com/weirhq/weir/bench/internal/lab"
-	"github.com/weirhq/weir/chaos"
 )
 
 // floodTraffic is what the callers and the app saw.
@@ -17,7 +17,7 @@ type floodTraffic struct {
 	sent, checks int
 	// The app counts what passed of the flood, the guesses, and the billable requests of all customers.
 	passed, guesses, billable int
-	honest                    chaos.Verdict
+	honest, guesser, flooder  senderResult
 	took                      time.Duration
 }
 
@@ -63,6 +63,8 @@ func (f flood) send(t *lab.Trial, config string, nodes []lab.Node, duration time
 	}
 	verdicts, took := sendTogether(t, addr, duration, honest, guesser, flooder)
 	r := floodTraffic{honest: verdicts[0], sent: verdicts[2].Checks - verdicts[2].Failed, passed: app.reachedBy("flooder"), guesses: app.reachedBy("guesser"), took: took}
+	r.guesser = verdicts[1]
+	r.flooder = verdicts[2]
 	r.billable = r.passed + app.reachedBy("honest")
 	for _, v := range verdicts {
 		r.checks += v.Checks - v.Failed
@@ -93,8 +95,10 @@ func playLoginFlood(t *lab.Trial, weir, app string, duration time.Duration) {
 	refused := logins.Checks - logins.Allowed
 	row := t.Table("app, connections", "guesses: sent|%d", "guesses: verified|%d", "owner: logins|%d", "owner: refused|%d", "scripts per check|%.3f")
 	row(loginFloodName, sent, guesses, logins.Checks, refused, scripts(c)/float64(sent+logins.Checks))
-	t.Bound(guesses == allowedGuesses, loginFloodName, "%d guesses passed instead of %d", guesses, allowedGuesses)
-	t.Bound(refused == 0, loginFloodName, "%d of the owner's logins were refused", refused)
+
+	guessed := traceLimit("guesser", allowedGuesses, slices.Concat(locking[0].answers, verdicts[0].answers))
+	t.BoundFor(guessed, guesses == allowedGuesses, loginFloodName, "%d guesses passed instead of %d", guesses, allowedGuesses)
+	t.BoundFor(logins.traceRefused("owner"), refused == 0, loginFloodName, "%d of the owner's logins were refused", refused)
 }
 
 func loginWith(password string) func(_, _ int) string {

@@ -24,8 +24,8 @@ var commands = map[string]lab.Command{
 	"keys": keys, "moments": momentDenials, "greedy": momentBounds,
 	"homes": homeCosts, "usage": usageCosts, "fleet": fleetCosts,
 	"outages": playOutages, "flood": playFloods, "node-loss": playNodeLosses, "redis-deadline": playRedisDeadline,
-	"busy-shard": playBusyShard,
-	"quota":      quotas.Scenarios, "quota-steady": quotas.Steady, "quota-scale": quotas.Scale,
+	"busy-shard": playBusyShard, "traffic-shift": playTrafficShift, "new-region": playNewRegion,
+	"quota": quotas.Scenarios, "quota-steady": quotas.Steady, "quota-scale": quotas.Scale,
 	// Comparisons of servers that a script has started.
 	"speed": speed, "envoy": throughEnvoy, "round-trip": roundTrips,
 	"compare": compare, "compare-spread": compareSpread, "compare-outage": compareOutage, "compare-flood": compareFlood,

@@ -39,7 +39,7 @@ func momentBounds(t *lab.Trial, f *lab.Flags) {
 		setup{weir: *weir}.sideBySide(t, batch, func(i int, c *lab.Cluster) {
 			c.Sleep(time.Duration(i) * batch[i].stagger())
 			inOne, inAll := batch[i].playGreedy(c, *duration)
-			rows[i] = batch[i].judgeGreedy(t.Report, inOne, inAll)
+			rows[i] = batch[i].judgeGreedy(t, inOne, inAll)
 		})
 		table.Rows(rows...)
 	}
@@ -94,7 +94,7 @@ func (m moment) greedy(firstRegion int, from, duration time.Duration) []schedule
 	return all
 }
 
-func (m moment) judgeGreedy(r *lab.Report, inOne, inAll [][]chaos.Answer) (rows [][]any) {
+func (m moment) judgeGreedy(t *lab.Trial, inOne, inAll [][]chaos.Answer) (rows [][]any) {
 	judge := func(calls string, customers [][]chaos.Answer, bound float64) {
 		var worst float64
 		for _, answers := range customers {
@@ -103,8 +103,8 @@ func (m moment) judgeGreedy(r *lab.Report, inOne, inAll [][]chaos.Answer) (rows 
 		}
 		v := count(customers...)
 		rows = append(rows, []any{m.name, calls, v.Checks, v.failedPercent(), v.percent(v.FailureMode), lab.Percent(v.Allowed, v.Central), worst, bound})
-		r.Bound(worst <= bound, m.name+", "+calls, "%.1f tokens beyond the limit, and the bound is %g", worst, bound)
-		r.Bound(2*(v.Failed+v.FailureMode) <= v.Checks, m.name+", "+calls, "most checks were not decided in time; use an idle machine, or select fewer moments")
+		t.Bound(worst <= bound, m.name+", "+calls, "%.1f tokens beyond the limit, and the bound is %g", worst, bound)
+		t.Bound(2*(v.Failed+v.FailureMode) <= v.Checks, m.name+", "+calls, "most checks were not decided in time; use an idle machine, or select fewer moments")
 	}
 	if m.moves {
 		judge("one other region", inOne, overdraftBound(pageLimit, m.regions))

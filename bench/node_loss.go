@@ -9,6 +9,7 @@ import (
 
 	"github.com/weirhq/weir/bench/internal/lab"
 	"github.com/weirhq/weir/chaos"
+	weirv1 "github.com/weirhq/weir/gen/weir/v1"
 	"github.com/weirhq/weir/internal/test/harness"
 )
 
@@ -61,8 +62,8 @@ func (l nodeLoss) play(t *lab.Trial, weir string, row lab.Table) {
 	for i, g := range tested {
 		addrs[i] = g.start(t, t.Read(g.file), c.Nodes, app)
 	}
-	within := make([][]chaos.Answer, len(tested))
-	beyond := make([][]chaos.Answer, len(tested))
+	within := make([][][]chaos.Answer, len(tested))
+	beyond := make([][][]chaos.Answer, len(tested))
 	lost := duringLoad(t, func() { l.fault(c.Nodes[0].Process) }, len(tested), func(i int) {
 		t.Together(
 			func() { within[i] = requestSteadily(t, "http://"+addrs[i]+"/items", 200) },
@@ -79,8 +80,10 @@ func (l nodeLoss) play(t *lab.Trial, weir string, row lab.Table) {
 		}
 		row(l.name, g.name, lab.Percent(failed, honest.Checks), lab.Percent(spent.Allowed, spent.Checks), honest.Took(50), honest.Took(99), recovery)
 		name := g.name + ", " + l.name
-		t.Bound(failed == 0 || g == traefikGateway, name, "%d requests failed", failed)
-		t.Bound(l.nodes == 1 || slow.Seconds() <= recoverySeconds, name, "requests were slow for %s", slow)
+		customers := lab.Customers{Kind: "key", Answers: within[i]}
+		stillSlow := customers.Trace(func(a chaos.Answer) bool { return isSlow(a) && a.Sent.Sub(lost).Seconds() >= recoverySeconds })
+		t.BoundFor(customers.Trace(lab.Refused), failed == 0 || g == traefikGateway, name, "%d requests failed", failed)
+		t.BoundFor(stillSlow, l.nodes == 1 || slow.Seconds() <= recoverySeconds, name, "requests were slow for %s", slow)
 	}
 }
 
@@ -95,31 +98,44 @@ func duringLoad(t *lab.Trial, fault func(), loads int, load func(i int)) (began 
 }
 
 // requestSteadily sends requests before and during the loss, whether or not earlier ones were answered.
-func requestSteadily(t *lab.Trial, url string, perSecond int) []chaos.Answer {
+func requestSteadily(t *lab.Trial, url string, perSecond int) [][]chaos.Answer {
 	client := lab.NewClient()
 	client.Timeout = 10 * time.Second // outlasts the timeout of each gateway that fails open
 	defer client.CloseIdleConnections()
-	get := ask(func(ctx context.Context, customer string) (bool, error) {
-		request, err := http.NewRequestWithContext(ctx, http.MethodGet, url, nil)
-		t.Must(err)
-		status, _, err := fetch(client, request, "X-Api-Key", customer)
-		return status == http.StatusOK, err
-	})
 	c := crowd{Count: perSecond, Rounds: int((beforeLoss + lossTime).Seconds()), Every: time.Second, Burst: 1, Regions: []int{0}}
-	return c.send(t, [][]chaos.Node{{get}}, "customer", "key-")
+	return c.sendEach(t, [][]chaos.Node{{gatewayRoute{client, url}}}, "customer", "key-")
 }
 
-func sentWithin(answers []chaos.Answer, from time.Time, length time.Duration) []chaos.Answer {
-	return slices.DeleteFunc(slices.Clone(answers), func(a chaos.Answer) bool { return a.Sent.Before(from) || a.Sent.Sub(from) >= length })
+// gatewayRoute is a chaos.Node that requests a URL with the customer's API key.
+type gatewayRoute struct {
+	client *http.Client
+	url    string
 }
+
+func (g gatewayRoute) Check(ctx context.Context, r *weirv1.CheckRequest) (*weirv1.CheckResponse, error) {
+	request, err := http.NewRequestWithContext(ctx, http.MethodGet, g.url, nil)
+	if err != nil {
+		return nil, err
+	}
+
+	status, _, err := fetch(g.client, request, "X-Api-Key", r.GetAttributes()["customer"])
+	decision := &weirv1.Decision{Source: statusSource(status)}
+	return &weirv1.CheckResponse{Allowed: new(status == http.StatusOK), Decisions: []*weirv1.Decision{decision}}, err
+}
+
+func sentWithin(answers [][]chaos.Answer, from time.Time, length time.Duration) []chaos.Answer {
+	return slices.DeleteFunc(slices.Concat(answers...), func(a chaos.Answer) bool { return a.Sent.Before(from) || a.Sent.Sub(from) >= length })
+}
+
+func isSlow(a chaos.Answer) bool { return !a.Allowed || a.Done.Sub(a.Sent) > slowRequest }
 
 // slowUntil returns the time from the loss to the end of the last slow second.
-func slowUntil(answers []chaos.Answer, lost time.Time) (until time.Duration) {
+func slowUntil(answers [][]chaos.Answer, lost time.Time) (until time.Duration) {
 	for at := time.Duration(0); at < lossTime; at += time.Second {
 		second := sentWithin(answers, lost.Add(at), time.Second)
 		slow := 0
 		for _, a := range second {
-			if !a.Allowed || a.Done.Sub(a.Sent) > slowRequest {
+			if isSlow(a) {
 				slow++
 			}
 		}

@@ -4,7 +4,6 @@ import (
 	"fmt"
 	"path/filepath"
 	"slices"
-	"strings"
 	"time"
 
 	"github.com/weirhq/weir/bench/internal/lab"
@@ -24,29 +23,48 @@ func playOutages(t *lab.Trial, f *lab.Flags) {
 	for _, o := range slices.DeleteFunc(slices.Clone(outages), func(o outage) bool { return !selects(o.name) }) {
 		rows := make([][][]any, len(o.policies))
 		for _, weir := range *builds {
-			var answers []outageAnswers
-			t.Run(o.name, func(t *lab.Trial) { answers = o.play(t, weir) })
-			for i, p := range o.policies {
-				name := o.name
-				cells, problems := o.judge(p, answers[i])
-				if build := filepath.Base(weir); build != currentBuild {
-					name += " (" + build + ")"
-				} else if len(problems) > 0 {
-					name += " (**broke its bound**)"
-					t.Bound(false, o.name+", "+p.name, "%s", strings.Join(problems, "; "))
+			t.Run(o.name, func(t *lab.Trial) {
+				for i, answers := range o.play(t, weir) {
+					rows[i] = append(rows[i], o.row(t, filepath.Base(weir), o.policies[i], answers))
 				}
-				rows[i] = append(rows[i], append([]any{name, p.name}, cells...))
-			}
+			})
 		}
 		table.Rows(rows...)
 	}
 }
 
+// row returns the cells of one build and policy, and holds the current build to the bounds.
+func (o outage) row(t *lab.Trial, build string, p regionPolicy, answers outageAnswers) []any {
+	name := o.name
+	cells, problems := o.judge(p, answers)
+	if build != currentBuild {
+		name += " (" + build + ")"
+	} else if len(problems) > 0 {
+		name += " (**broke its bound**)"
+		for _, problem := range problems {
+			t.BoundFor(problem.trace, false, o.name+", "+p.name, "%s", problem.text)
+		}
+	}
+	return append([]any{name, p.name}, cells...)
+}
+
+// outageProblem is a broken bound.
+type outageProblem struct {
+	text  string
+	trace lab.Trace
+}
+
+// traceByNode traces customers who choose their node, as eachNode lets them.
+func traceByNode(kind string, offends func(chaos.Answer) bool, customers ...[]chaos.Answer) lab.Trace {
+	place := func(node int) string { return fmt.Sprint("node ", node+1) }
+	return lab.Customers{Kind: kind, Answers: customers, Place: place}.Trace(offends)
+}
+
 // judge returns the cells of a row, and what they break.
-func (o outage) judge(p regionPolicy, a outageAnswers) (cells []any, problems []string) {
-	expect := func(holds bool, format string, args ...any) {
+func (o outage) judge(p regionPolicy, a outageAnswers) (cells []any, problems []outageProblem) {
+	expect := func(trace lab.Trace, holds bool, format string, args ...any) {
 		if !holds {
-			problems = append(problems, fmt.Sprintf(format, args...))
+			problems = append(problems, outageProblem{fmt.Sprintf(format, args...), trace})
 		}
 	}
 	denied := func(kind string, customers [][]chaos.Answer) any {
@@ -58,7 +76,8 @@ func (o outage) judge(p regionPolicy, a outageAnswers) (cells []any, problems []
 		denials := slices.DeleteFunc(all, func(c chaos.Answer) bool { return c.Allowed || c.Err != nil })
 		if len(denials) > 0 {
 			first := slices.MinFunc(denials, func(a, b chaos.Answer) int { return a.Sent.Compare(b.Sent) })
-			expect(false, "%d of %d checks of %s were denied; the first came %.1f s into the fault, took %d ms and has the source %s",
+			trace := traceByNode(kind, func(c chaos.Answer) bool { return !c.Allowed && c.Err == nil }, customers...)
+			expect(trace, false, "%d of %d checks of %s were denied; the first came %.1f s into the fault, took %d ms and has the source %s",
 				len(denials), checks, kind, first.Sent.Sub(a.began).Seconds(), first.Done.Sub(first.Sent).Milliseconds(), first.Source)
 		}
 		return lab.Percent(len(denials), checks)
@@ -68,21 +87,26 @@ func (o outage) judge(p regionPolicy, a outageAnswers) (cells []any, problems []
 	if o.hurried {
 		mayTimeOut = honest.Checks / 20
 	}
-	expect(honest.Failed <= mayTimeOut, "%d of %d checks got no answer: %v", honest.Failed, honest.Checks, honest.Err)
+	unanswered := lab.Worst(traceByNode("pages", lab.Failed, a.pages...), traceByNode("steady", lab.Failed, a.steady...),
+		traceByNode("elsewhere", lab.Failed, a.elsewhere...))
+	expect(unanswered, honest.Failed <= mayTimeOut, "%d of %d checks got no answer: %v", honest.Failed, honest.Checks, honest.Err)
 	cells = []any{denied("pages", a.pages), denied("steady customers", a.steady), denied("other regions", a.elsewhere), lab.Percent(honest.Failed, honest.Checks)}
 
 	// worst adds the figure and the bound of the customer who comes nearest to theirs.
 	worst := func(kind string, customers [][]chaos.Answer, measure func([]chaos.Answer) (got, bound float64)) {
-		got, bound := measure(customers[0])
+		nearest := customers[0]
+		got, bound := measure(nearest)
 		for _, answers := range customers[1:] {
 			if g, b := measure(answers); g-b > got-bound {
+				nearest = answers
 				got, bound = g, b
 			}
 		}
-		expect(got <= bound, "a %s customer got %.1f tokens, and the bound is %.1f", kind, got, bound)
+		trace := traceByNode(kind, func(c chaos.Answer) bool { return c.Allowed && c.Source != "store" }, nearest)
+		expect(trace, got <= bound, "a %s customer got %.1f tokens, and the bound is %.1f", kind, got, bound)
 		cells = append(cells, got, bound)
 		reached := chaos.Count(slices.Concat(customers...)).FailureMode > 0
-		expect(reached || o.stutters, "the failure mode decided no check of a %s customer, so the fault missed them", kind)
+		expect(trace, reached || o.stutters, "the failure mode decided no check of a %s customer, so the fault missed them", kind)
 	}
 	worst("persistent", a.persistent, func(answers []chaos.Answer) (got, bound float64) {
 		return excess(p.Limit, answers), o.excessBound(p, o.otherStutters(a, answers))

@@ -115,10 +115,11 @@ func offer(t *lab.Trial, rate int, call func(caller int) error) []chaos.Answer {
 
 // keepBusy lets all callers call for a round, as fast as they are answered.
 func keepBusy(t *lab.Trial, length time.Duration, call func(caller int) error) []chaos.Answer {
-	return t.Repeat(callers, 0, length, func(caller, _ int) (bool, error) {
+	answers := t.Repeat(callers, 0, length, func(caller, _ int) (bool, error) {
 		t.Must(call(caller))
 		return true, nil
 	})
+	return slices.Concat(answers...)
 }
 
 func (p *process) asEnvoy(t *lab.Trial, name string) server {

@@ -38,9 +38,14 @@ func (c crowd) play(t *lab.Trial, regions [][]chaos.Node, line string) (all []cu
 
 // send returns the answers of all customers, whose checks have one attribute beside their number.
 func (c crowd) send(t *lab.Trial, regions [][]chaos.Node, attribute, value string) []chaos.Answer {
+	return slices.Concat(c.sendEach(t, regions, attribute, value)...)
+}
+
+// sendEach is send, with the answers by customer.
+func (c crowd) sendEach(t *lab.Trial, regions [][]chaos.Node, attribute, value string) [][]chaos.Answer {
 	answers := chaos.Customers(c).Play(t.Ctx, regions, map[string]string{attribute: value})
 	t.Must(t.Ctx.Err())
-	return slices.Concat(answers...)
+	return answers
 }
 
 // tally is a verdict with its shares.

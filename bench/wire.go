@@ -6,6 +6,8 @@ import (
 	"io"
 	"net"
 	"net/http"
+	"slices"
+	"strconv"
 	"time"
 
 	"github.com/weirhq/weir/bench/internal/lab"
@@ -86,26 +88,74 @@ type senders struct {
 	appStatus int
 }
 
-// sendTogether opens all connections, and then lets them send for a while. It returns a verdict for each
+// sendTogether opens all connections, and then lets them send for a while. It returns a result for each
 // kind of sender, and the time until the last answer.
-func sendTogether(t *lab.Trial, addr string, duration time.Duration, kinds ...senders) (verdicts []chaos.Verdict, took time.Duration) {
+func sendTogether(t *lab.Trial, addr string, duration time.Duration, kinds ...senders) (results []senderResult, took time.Duration) {
 	ctx, hangUp := context.WithCancel(t.Ctx)
 	defer hangUp()
 	var wires [][]*wire
 	for _, kind := range kinds {
 		wires = append(wires, openWires(ctx, t, addr, kind.connections, kind.from))
 	}
-	answers := make([][]chaos.Answer, len(kinds))
+
+	results = make([]senderResult, len(kinds))
 	began := time.Now()
-	t.Each(len(kinds), func(k int) {
-		answers[k] = t.Repeat(kinds[k].connections, kinds[k].gap, duration, func(i, n int) (bool, error) {
-			status, _, err := wires[k][i].exchange(ctx, kinds[k].request(i, n), io.Discard)
-			return status == kinds[k].appStatus, err
-		})
-	})
+	t.Each(len(kinds), func(k int) { results[k].answers = kinds[k].send(ctx, t, wires[k], duration) })
 	took = time.Since(began)
-	for _, ofKind := range answers {
-		verdicts = append(verdicts, chaos.Count(ofKind))
+
+	for k := range results {
+		results[k].Verdict = chaos.Count(slices.Concat(results[k].answers...))
 	}
-	return verdicts, took
+	return results, took
+}
+
+// send returns the answers of each connection.
+func (s senders) send(ctx context.Context, t *lab.Trial, wires []*wire, duration time.Duration) [][]chaos.Answer {
+	statuses := make([][]int, len(wires))
+	answers := t.Repeat(len(wires), s.gap, duration, func(i, n int) (bool, error) {
+		status, _, err := wires[i].exchange(ctx, s.request(i, n), io.Discard)
+		statuses[i] = append(statuses[i], status)
+		return status == s.appStatus, err
+	})
+
+	for i := range answers {
+		for n, status := range statuses[i] {
+			answers[i][n].Source = statusSource(status)
+		}
+	}
+	return answers
+}
+
+// statusSource stands in for the source of a decision, which a gateway does not pass on.
+func statusSource(status int) string { return "HTTP " + strconv.Itoa(status) }
+
+// senderResult is what one kind of sender was answered.
+type senderResult struct {
+	chaos.Verdict
+	answers [][]chaos.Answer // by connection
+}
+
+// traceRefused takes each connection for a customer, and marks the requests that did not pass.
+func (r senderResult) traceRefused(kind string) lab.Trace {
+	return lab.Customers{Kind: kind, Answers: r.answers}.Trace(lab.Refused)
+}
+
+// traceLimit takes all connections for one customer. It marks the requests that passed beyond a
+// limit, or the others if too few passed.
+func traceLimit(customer string, limit int, connections [][]chaos.Answer) lab.Trace {
+	answers := slices.Concat(connections...)
+	slices.SortFunc(answers, func(a, b chaos.Answer) int { return a.Sent.Compare(b.Sent) })
+	tooFew := chaos.Count(answers).Allowed < limit
+
+	trace := lab.Trace{Customer: customer}
+	passed := 0
+	for _, a := range answers {
+		offends := tooFew
+		if a.Allowed {
+			passed++
+			offends = passed > limit
+		}
+		trace.Answers = append(trace.Answers, lab.TracedAnswer{Answer: a, Offends: offends})
+	}
+	return trace
 }

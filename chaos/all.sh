@@ -1,7 +1,8 @@
 #!/usr/bin/env bash
-# Runs every failure scenario, prints their output, and writes the tables of docs/chaos.md. Takes about 70 minutes.
+# Runs every failure scenario, prints their output, and writes the tables of docs/chaos.md. Takes about 80 minutes.
 cd "$(dirname "$0")/.." || exit
-for script in scenarios redis-outage redis-deadline flood node-loss quota; do
-	bench/page.sh chaos/$script.sh || broken=1
+. chaos/verdict.sh
+for script in scenarios traffic-shift new-region redis-outage redis-deadline flood node-loss quota; do
+	bench/page.sh chaos/$script.sh || broken_bounds+=("- Broken: see the output of $script.sh.")
 done
-exit "${broken:-0}"
+exit $((${#broken_bounds[@]} > 0))

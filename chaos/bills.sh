@@ -5,6 +5,7 @@
 #	compare_bills REGION NODE   compares the export with what was admitted. Only the crashed NODE's customers may lack
 #	                            usage, and REGION must have a gap, which is then acknowledged
 declare -A admitted
+charges= # the answers, one on each line
 bills=$RANDOM # containers keep the customers of earlier runs
 
 open_bills() {
@@ -24,7 +25,7 @@ spend() {
 		done
 	done
 	# One process sends them all, since Redis does not promote a replica that was cut off for long.
-	printf '%s\n' "${checks[@]}" | charge
+	charges+=$(printf '%s\n' "${checks[@]}" | charge)$'\n'
 }
 
 compare_bills() {
@@ -45,6 +46,7 @@ compare_bills() {
 		if [[ $customer == "$bills-$2"-* && $used -le ${admitted[$customer]} ]]; then
 			missing=$((missing + ${admitted[$customer]} - used))
 		elif [ "$used" != "${admitted[$customer]}" ]; then
+			grep -F " $customer " <<<"$charges" >&2
 			broke "customer $customer is billed $used of ${admitted[$customer]} units"
 		fi
 	done

@@ -1,11 +1,11 @@
-// Package chaos plays customers against real processes, breaks things meanwhile,
-// and holds every answer beside one ideal limiter in one place.
+// Package chaos plays customers against real processes, and compares every answer with one
+// ideal, central limiter.
 //
 // Nothing here shares code with the product: Central, Judge and Oracle know
 // admissions, times and limits only.
 //
-// This package is kept for existing programs and gains no exported names. New programs use
-// package middleware or embedded, or the RPC API.
+// The scripts in this folder are the failure scenarios. The program in bench starts their servers
+// and sends their load, and docs/chaos.md has the results.
 package chaos
 
 import "time"

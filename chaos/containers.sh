@@ -1,5 +1,17 @@
 # The commands of scenario.sh on the containers of deploy/compose.
 . deploy/compose/credentials.sh
+. chaos/verdict.sh
+
+keep_logs() {
+	local folder region name
+	folder=$(mktemp -d -t weir-logs-XXXXXX)
+	for region in weir us-east eu-west ap-south; do
+		for name in $(docker ps -a --filter "label=com.docker.compose.project=$region" --format '{{.Names}}'); do
+			docker logs "$name" &>"$folder/$name.log"
+		done
+	done
+	echo "$folder"
+}
 
 regions_up() {
 	[ -e bin/compose.env ] || { echo "the containers are not running; run make up first" >&2 && exit 1; }
@@ -7,7 +19,7 @@ regions_up() {
 }
 
 own_regions() {
-	trap 'deploy/compose/compose.sh down >&2' EXIT
+	at_exit 'deploy/compose/compose.sh down >&2'
 	MODE=$2 WEIR_IMAGE=$1 deploy/compose/compose.sh up >&2
 	regions_up
 }

@@ -10,9 +10,9 @@
 case $* in
 both-ways | one-way | flapping | coordinators) ;;
 '')
-	broken=0
-	for fault in coordinators flapping one-way both-ways; do "$0" $fault || broken=1; done
-	exit $broken
+	. "$(dirname "$0")/verdict.sh"
+	for fault in coordinators flapping one-way both-ways; do "$0" $fault || broken_bounds+=("- Broken: see the output of $fault."); done
+	exit $((${#broken_bounds[@]} > 0))
 	;;
 *) echo "partition.sh: unknown fault '$*'; use both-ways, one-way, flapping or coordinators" >&2 && exit 2 ;;
 esac
@@ -20,7 +20,7 @@ needs_cuts=1
 . "$(dirname "$0")/scenario.sh"
 regions_up
 await_shares
-[ "$CHAOS_ON" = processes ] || trap 'lab heal eu-west' EXIT # containers outlive the script
+[ "$CHAOS_ON" = processes ] || at_exit 'lab heal eu-west' # containers outlive the script
 
 # partition TITLE VERB TEXT
 partition() {

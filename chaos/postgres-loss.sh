@@ -6,7 +6,7 @@ regions_up
 lost=(postgres coordinator-1 coordinator-2)
 if [ "$CHAOS_ON" = containers ]; then
 	# Their start would take the cores from the nodes, which in production have other machines.
-	trap 'docker update --cpu-shares 1024 "${lost[@]}" >/dev/null' EXIT
+	at_exit 'docker update --cpu-shares 1024 "${lost[@]}" >/dev/null'
 	docker update --cpu-shares 2 "${lost[@]}" >/dev/null
 fi
 

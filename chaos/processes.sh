@@ -13,7 +13,7 @@
 #	experiment COMMAND FLAG...     runs a command of bench/main.go on bin/weir, with ONLY, RATE, FOR and RUNS as its flags
 #
 # Nodes have the default store deadline, unless DEADLINE is exported before this file is sourced. machine then says so.
-# $logs is a temporary directory. When the script ends, so do its servers; when it fails, the ends of their logs are printed.
+# $logs is a temporary directory. When the script ends, so do its servers; when it fails, their logs are kept (see verdict.sh).
 set -euo pipefail
 . scripts/need.sh
 need redis-server redis-server
@@ -51,11 +51,10 @@ experiment() {
 	bin/lab "$1" -weir "$logs/weir" ${ONLY:+-only "$ONLY"} ${RATE:+-rate "$RATE"} ${FOR:+-duration "$FOR"} ${RUNS:+-runs "$RUNS"} "${@:2}"
 }
 
-finish() {
-	local code=$?
-	set +e
-	[ -z "${driver:-}" ] || kill -KILL "$driver" 2>/dev/null
-	[ $code = 0 ] || lab logs >&2 2>/dev/null
+. chaos/verdict.sh
+keep_logs() { lab keep-logs 2>/dev/null; }
+
+stop_lab() {
 	kill "$lab_pid" 2>/dev/null
 	wait "$lab_pid"
 	rm -rf "$logs"
@@ -63,7 +62,7 @@ finish() {
 
 bin/lab serve -socket "$logs/lab.sock" &
 lab_pid=$!
-trap finish EXIT
+at_exit stop_lab
 until lab running 2>/dev/null; do
 	kill -0 $lab_pid
 	sleep 0.05

@@ -15,6 +15,7 @@
 #	                                 the wrong denials, in percent. NO_REDIS=1 says that a Redis is out of reach: what a region's
 #	                                 failure mode admits in this phase, up to the limit, comes on top of BEYOND
 #	broke TEXT                       reports a broken bound, which marks the scenario and fails the script
+#	at_exit COMMAND                  runs a command when the script ends; use it instead of a trap
 #	work                             prints the checks of us-east-a, and its Redis commands and calls to other regions
 #	end                              stops the traffic and prints the results as Markdown
 #
@@ -36,7 +37,7 @@
 #	published NAME                   prints the address of coordinator-1 or us-east-a
 #	play FLAG...                     becomes the traffic driver
 #	node_address NODE                prints the address at which the driver reaches a node
-#	charge                           lets the driver send a check for each input line: ADDRESS CUSTOMER COST
+#	charge                           lets the driver send a check for each input line: ADDRESS CUSTOMER COST, and prints the answers
 set -euo pipefail
 scenario=$(realpath "$0")
 cd "$(dirname "${BASH_SOURCE[0]}")/.."
@@ -48,16 +49,28 @@ heading() {
 	printf '\n## %s\n\n%s\n\n' "$1" "$(measured_with)"
 }
 
+report=$(mktemp) # what the driver has printed, and the script has not yet shown
+stop_driver() {
+	[ -z "${driver:-}" ] || { kill -KILL "$driver" 2>/dev/null; cat "$report"; }
+	rm "$report"
+}
+at_exit stop_driver
+
 begin() {
 	heading "$1"
-	exec {phases}> >(play -title "$1" ${SCHEMES:+-schemes "$SCHEMES"} ${WORST:+-worst "$WORST"} ${ANSWER_ALL:+-answer-all} ${BUSY_BUCKETS:+-busy-buckets} 2>&1 >>"$RESULTS")
+	exec {phases}> >(play -title "$1" ${SCHEMES:+-schemes "$SCHEMES"} ${WORST:+-worst "$WORST"} ${ANSWER_ALL:+-answer-all} ${BUSY_BUCKETS:+-busy-buckets} 2>"$report" >>"$RESULTS")
 	driver=$!
 }
 phase() { echo "$1 $2 ${WRONG:-100} ${NO_REDIS:-0} ${*:3}" >&"$phases"; }
 end() {
+	local code=0 bound
 	exec {phases}>&-
-	wait $driver || broke "the traffic driver reports the bounds above"
+	wait $driver || code=$?
 	driver=
+
+	sed '/^- Broken: /,$d' "$report"
+	while read -r bound; do broke "${bound%.}"; done < <(sed -n 's/^- Broken: //p' "$report")
+	[ $code = 0 ] || grep -q '^- Broken: ' "$report" || broke "the traffic driver failed"
 }
 
 work() {

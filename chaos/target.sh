@@ -14,6 +14,7 @@ measured_with() {
 broken=0 title=${0##*/} # how the script ends, and the scenario that broke marks
 broke() {
 	echo "- Broken: $*."
+	broken_bounds+=("- Broken: $title: $*.")
 	printf '{"scenario": "%s", "broken": true}\n' "${title//\"/\\\"}" >>"$RESULTS"
 	broken=1
 }

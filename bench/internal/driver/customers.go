@@ -23,6 +23,7 @@ var (
 	keyless = policy{"keyless", chaos.Limit{Capacity: 30, Refill: 30}}
 	leased  = policy{"leased", chaos.Limit{Capacity: 50, Refill: 50}}
 
+	regionNames = []string{"us-east", "eu-west", "ap-south"}
 	// The scenarios break a zone of us-east, or all of eu-west.
 	usEast, euWest, apSouth = []int{0}, []int{1}, []int{2}
 	thirds                  = []int{0, 1, 2}
@@ -90,7 +91,7 @@ func (l line) play(ctx context.Context, regions []nodes, keyPrefix string) [][]c
 }
 
 // judge compares one customer's answers with a central limiter.
-func (l line) judge(answers []chaos.Answer, failedOver bool) []outcome {
+func (l line) judge(key string, answers []chaos.Answer, failedOver bool) []outcome {
 	judged := slices.Clone(answers)
 	for i := range judged {
 		judged[i].Source = "" // what a failure mode admits is admitted
@@ -98,12 +99,13 @@ func (l line) judge(answers []chaos.Answer, failedOver bool) []outcome {
 	chaos.Judge(l.policy.Limit, judged)
 	severalRegions := failedOver || slices.ContainsFunc(answers, func(a chaos.Answer) bool { return a.Region != answers[0].Region })
 	overdrew := slices.ContainsFunc(answers, func(a chaos.Answer) bool { return a.Source == source.Overdraft })
+	name := key + " (" + l.name + ")"
 	outcomes := make([]outcome, len(answers))
 	for i, a := range judged {
 		// Of double a limit, a little is always denied wrongly: docs/benchmarks.md.
 		a.Wrong = a.Wrong && a.Err == nil && l.policy != double
 		a.Source = answers[i].Source
-		outcomes[i] = outcome{Answer: a, late: l.hurried && a.Err != nil && ranOut(a.Done.Sub(a.Sent))}
+		outcomes[i] = outcome{Answer: a, customer: name, late: l.hurried && a.Err != nil && ranOut(a.Done.Sub(a.Sent))}
 		if severalRegions && overdrew {
 			outcomes[i].overdraft = float64(len(thirds)-1) * l.policy.Capacity
 		}

@@ -218,7 +218,7 @@ func Play(t *lab.Trial, f *lab.Flags) {
 	byLine := make([]timeline, len(lines))
 	for c, answers := range played {
 		_, moved := failedOver.Load(c.key)
-		outcomes := lines[c.line].judge(answers, moved)
+		outcomes := lines[c.line].judge(c.key, answers, moved)
 		lines[c.line].allowOutage(outcomes, func(at time.Time) bool { return lacksRedis(phases, int(at.Sub(began).Seconds())) })
 		byLine[c.line] = byLine[c.line].with(began, outcomes)
 		if !lines[c.line].lasting {
@@ -241,6 +241,7 @@ func readPhases(t *lab.Trial, began time.Time) (phases []phase) {
 }
 
 // Charge sends a check of the policy "billed" for each input line, ADDRESS CUSTOMER COST, and fails unless all are admitted.
+// It prints the answers.
 func Charge(t *lab.Trial, f *lab.Flags) {
 	f.Parse()
 	client := newClient(t)
@@ -251,7 +252,12 @@ func Charge(t *lab.Trial, f *lab.Flags) {
 		_, err := fmt.Sscan(lines.Text(), &address, &customer, &cost)
 		t.Must(err)
 		request := &weirv1.CheckRequest{Attributes: map[string]string{"play": "billed", "customer": customer}, Cost: &cost}
+		sent := time.Now()
 		answer, err := weirv1connect.NewLimiterServiceClient(client, "https://"+address).Check(t.Ctx, request)
-		t.Expect(answer.GetAllowed(), "check %q was not admitted; error: %v", lines.Text(), err)
+		t.Expect(answer.GetAllowed(), "check %q was not admitted; answer: %v; error: %v", lines.Text(), answer, err)
+
+		for _, d := range answer.GetDecisions() {
+			t.Printf("%s %s was admitted %d units by %s, source %s\n", sent.Format("15:04:05.000"), customer, cost, address, d.GetSource())
+		}
 	}
 }

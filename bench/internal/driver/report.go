@@ -98,14 +98,22 @@ func (r reporter) phases(phases []phase, seconds timeline) result {
 		percent := all.percent
 		row(p.began, p.name, all.Checks,
 			percent(all.Checks-all.Failed), percent(all.Wrong), percent(all.FailureMode), all.Excess, all.unexplained, p.excess, all.Took(99), steady, promised)
-		r.Bound(all.Failed == 0 || !r.answerAll, p.name, "%d checks failed: %v", all.Failed, all.Err)
-		r.Bound(percent(all.Wrong) < p.wrong, p.name, "%g %% or more of the checks were denied wrongly", p.wrong)
-		r.Bound(all.Failed*10_000 <= all.Checks, p.name, "under 99.99 %% of the checks were answered")
-		r.Bound(all.unexplained <= p.excess, p.name, "over %g tokens were admitted beyond a limit", p.excess)
+
+		failed := seconds.trace(p.began, end, outcome.failed)
+		wrong := seconds.trace(p.began, end, outcome.wrong)
+		beyond := seconds.trace(p.began, end, func(o outcome) bool { return o.unexplained() > p.excess })
+		r.BoundFor(failed, all.Failed == 0 || !r.answerAll, p.name, "%d checks failed: %v", all.Failed, all.Err)
+		r.BoundFor(wrong, percent(all.Wrong) < p.wrong, p.name, "%g %% or more of the checks were denied wrongly", p.wrong)
+		r.BoundFor(failed, all.Failed*10_000 <= all.Checks, p.name, "under 99.99 %% of the checks were answered")
+		r.BoundFor(beyond, all.unexplained <= p.excess, p.name, "over %g tokens were admitted beyond a limit", p.excess)
 		if p.steady > 0 {
 			late := seconds[min(end, p.began+p.steady):end].count()
-			r.Bound(late.FailureMode*100 <= late.Checks, p.name, "the failure mode still decided over 1 %% of the checks after %d s", p.steady)
-			r.Bound(steady <= p.steady, p.name, "recovery took over %d s", p.steady)
+			fellBack := seconds.trace(p.began+p.steady, end, outcome.byFailureMode)
+			r.BoundFor(fellBack, late.FailureMode*100 <= late.Checks, p.name, "the failure mode still decided over 1 %% of the checks after %d s", p.steady)
+
+			calm := p.began + steady
+			lastHit := seconds.trace(calm-1, calm, func(o outcome) bool { return o.failed() || o.wrong() || o.unexplained() >= 1 })
+			r.BoundFor(lastHit, steady <= p.steady, p.name, "recovery took over %d s", p.steady)
 		}
 	}
 	return worst
@@ -139,6 +147,7 @@ func (r reporter) lines(lines []line, timelines []timeline) (worstCell string, l
 	row := r.Table("customers", "checks|%d", "past the deadline|%d", "answered (%)|%.2f", "wrong denials (%)|%.2f", "worst 10 s (%)|%.1f", "from (s)|%d",
 		"failure mode (%)|%.2f", "tokens beyond a limit|%.1f", "p99 (ms)|%.0f")
 	var affected float64
+	var hardestHit lab.Trace
 	var inTime, late int
 	for i, l := range lines {
 		v := timelines[i].count()
@@ -158,8 +167,9 @@ func (r reporter) lines(lines []line, timelines []timeline) (worstCell string, l
 			own.include(v)
 			lasting = append(lasting, own)
 		}
-		if l.policy == api || l.policy == page {
-			affected = max(affected, worst)
+		if (l.policy == api || l.policy == page) && worst > affected {
+			affected = worst
+			hardestHit = timelines[i].trace(from, from+worstWindow, outcome.wrong)
 		}
 	}
 	worstCell = fmt.Sprintf("%.1f", affected)
@@ -167,6 +177,6 @@ func (r reporter) lines(lines []line, timelines []timeline) (worstCell string, l
 		worstCell += " (most bursts timed out)"
 	}
 	r.Printf("\nWorst 10 s of customers within a bucket of their own (%%): %s\n", worstCell)
-	r.Bound(affected < r.worstBound, "worst 10 s", "%.1f %% of the checks were denied wrongly; expected less than %g %%", affected, r.worstBound)
+	r.BoundFor(hardestHit, affected < r.worstBound, "worst 10 s", "%.1f %% of the checks were denied wrongly; expected less than %g %%", affected, r.worstBound)
 	return worstCell, lasting
 }

@@ -1,6 +1,7 @@
 package driver
 
 import (
+	"maps"
 	"slices"
 	"time"
 
@@ -14,6 +15,7 @@ const worstWindow = 10
 // outcome is a judged answer.
 type outcome struct {
 	chaos.Answer
+	customer string
 	// overdraft is the excess that overdrafts permit this customer: (N − 1) × C, or none.
 	overdraft float64
 	// outage is the excess that a lost Redis has permitted this customer so far.
@@ -21,6 +23,13 @@ type outcome struct {
 	// late says that a hurried check ran into its deadline.
 	late bool
 }
+
+// unexplained is the excess, less what overdrafts and a lost Redis permit.
+func (o outcome) unexplained() float64 { return o.Excess - o.overdraft - o.outage }
+
+func (o outcome) failed() bool        { return o.Err != nil }
+func (o outcome) wrong() bool         { return o.Wrong }
+func (o outcome) byFailureMode() bool { return o.Source == "failure-mode" }
 
 // timeline holds outcomes by the second in which their checks were sent.
 type timeline [][]outcome
@@ -32,6 +41,25 @@ func (t timeline) with(began time.Time, outcomes []outcome) timeline {
 		t[at] = append(t[at], o)
 	}
 	return t
+}
+
+// trace returns all answers of the customer who has the most offending ones from one second until
+// before another. As in a tally, late checks do not count.
+func (t timeline) trace(from, until int, offends func(outcome) bool) lab.Trace {
+	answers := map[string][]lab.TracedAnswer{}
+	for second, outcomes := range t {
+		for _, o := range outcomes {
+			counts := second >= from && second < until && !o.late
+			traced := lab.TracedAnswer{Answer: o.Answer, To: regionNames[o.Region], Offends: counts && offends(o)}
+			answers[o.customer] = append(answers[o.customer], traced)
+		}
+	}
+
+	var traces []lab.Trace
+	for _, name := range slices.Sorted(maps.Keys(answers)) {
+		traces = append(traces, lab.Trace{Customer: name, Answers: answers[name]})
+	}
+	return lab.Worst(traces...)
 }
 
 // tally sums up a part of a timeline. Its Verdict leaves out late checks, which a gateway lets pass.
@@ -50,7 +78,7 @@ func (t timeline) count() (sum tally) {
 			continue
 		}
 		answers = append(answers, o.Answer)
-		sum.unexplained = max(sum.unexplained, o.Excess-o.overdraft-o.outage)
+		sum.unexplained = max(sum.unexplained, o.unexplained())
 	}
 	sum.Verdict = chaos.Count(answers)
 	return sum

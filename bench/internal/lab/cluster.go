@@ -13,7 +13,9 @@ import (
 	"time"
 
 	"github.com/weirhq/weir/chaos"
+	weirv1 "github.com/weirhq/weir/gen/weir/v1"
 	"github.com/weirhq/weir/gen/weir/v1/weirv1connect"
+	"github.com/weirhq/weir/internal/credentials"
 	"github.com/weirhq/weir/internal/test/harness"
 	"github.com/weirhq/weir/usage"
 )
@@ -33,6 +35,8 @@ type Layout struct {
 	ControlPlane     string
 	PostgresSettings []string
 	Policies         string
+	// Env holds further settings of all servers.
+	Env []string
 	// Secure servers require TLS and tokens. Only gateways and the CLI can call them.
 	Secure bool
 	// Observe, if set, sees each call between sites.
@@ -70,6 +74,7 @@ type Node struct {
 func Start(t *Trial, weir string, l Layout) *Cluster {
 	l.Client = cmp.Or(l.Client, NewClient())
 	c := &Cluster{Trial: t, layout: l, Cluster: harness.Cluster{Group: t.Group(), Binary: weir, Env: append(harness.DeadlineEnv(), harness.SecretEnv)}}
+	c.Env = append(c.Env, l.Env...)
 	var names []string
 	for i := range l.Regions {
 		names = append(names, RegionName(i))
@@ -250,6 +255,23 @@ func (c *Cluster) Apply(policies string) error {
 	cmd := c.Command(c.Ctx, "policy", "apply", "-f", "-")
 	cmd.Stdin = strings.NewReader(policies)
 	return harness.Run(cmd, io.Discard)
+}
+
+// Shares returns the shares that the coordinator has assigned, by policy and region.
+func (c *Cluster) Shares() map[string]map[string]float64 {
+	tls, err := credentials.LoadTLS(credentials.TLSFiles{CA: c.CAFile})
+	c.Must(err)
+	client := &http.Client{Transport: credentials.NewTransport(tls, func() string { return c.Token })}
+	defer client.CloseIdleConnections()
+
+	status, err := weirv1connect.NewStatusServiceClient(client, c.Coordinators[0].URL).Status(c.Ctx, &weirv1.StatusRequest{})
+	c.Must(err)
+
+	shares := map[string]map[string]float64{}
+	for _, p := range status.GetPolicies() {
+		shares[p.GetPolicy()] = p.GetShares()
+	}
+	return shares
 }
 
 // Exported returns the usage of a quota that would be billed, over all customers and periods.

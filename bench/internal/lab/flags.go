@@ -2,9 +2,9 @@ package lab
 
 import (
 	"context"
-	"errors"
 	"flag"
 	"io"
+	"os"
 	"regexp"
 	"slices"
 	"strings"
@@ -13,19 +13,15 @@ import (
 // Command is an experiment or a tool. It declares its flags, and then calls Parse.
 type Command func(*Trial, *Flags)
 
-// Execute runs the command, and lists the bounds that it broke in the form that page.sh looks for.
+// Execute runs the command, and ends its output with the bounds that it broke.
 func (c Command) Execute(ctx context.Context, out io.Writer, name string, args []string) error {
-	report := &Report{Out: out}
+	report := &Report{Out: out, Details: os.Stderr}
 	err := Try(ctx, report, func(t *Trial) {
 		f := &Flags{FlagSet: flag.NewFlagSet(name, flag.ContinueOnError), trial: t, Given: args}
 		c(t, f)
 		t.Expect(f.matched || len(f.rows) == 0, "-only matches no row; the rows are %q", f.rows)
 	})
-	if err != nil || len(report.broken) == 0 {
-		return err
-	}
-	report.Printf("\n%s", strings.Join(report.broken, ""))
-	return errors.New("a bound was broken")
+	return report.conclude(err)
 }
 
 // Flags are the settings of a command.

@@ -2,7 +2,6 @@ package lab
 
 import (
 	"net/http"
-	"slices"
 	"sync"
 	"time"
 
@@ -62,7 +61,8 @@ func (t *Trial) Time(l Load, call func(i int) error) []chaos.Answer {
 }
 
 // Repeat has callers who each wait for an answer, and call once per gap at most. They start evenly spread over one gap.
-func (t *Trial) Repeat(callers int, gap, duration time.Duration, call func(caller, n int) (allowed bool, err error)) []chaos.Answer {
+// It returns the answers of each.
+func (t *Trial) Repeat(callers int, gap, duration time.Duration, call func(caller, n int) (allowed bool, err error)) [][]chaos.Answer {
 	answers := make([][]chaos.Answer, callers)
 	began := time.Now()
 	t.Each(callers, func(i int) {
@@ -73,7 +73,7 @@ func (t *Trial) Repeat(callers int, gap, duration time.Duration, call func(calle
 			answers[i] = append(answers[i], chaos.Answer{Sent: sent, Done: time.Now(), Allowed: allowed, Err: err})
 		}
 	})
-	return slices.Concat(answers...)
+	return answers
 }
 
 // NewClient returns an HTTP/1.1 client that keeps its connections.

@@ -12,23 +12,15 @@ import (
 // Report is the Markdown that a command prints.
 type Report struct {
 	Out io.Writer
+	// Details gets what explains a failure, and belongs on no page.
+	Details io.Writer
 	// Continued leaves out the headings of tables, since an earlier command has printed them.
 	Continued bool
-	mu        sync.Mutex
-	broken    []string
+	findings  findings
 }
 
 // Printf prints text between tables.
 func (r *Report) Printf(format string, args ...any) { fmt.Fprintf(r.Out, format, args...) }
-
-// Bound notes a bound that a row broke. The command goes on, and fails at its end.
-func (r *Report) Bound(held bool, row, format string, args ...any) {
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	if !held {
-		r.broken = append(r.broken, fmt.Sprintf("- Broken: %s: %s.\n", row, fmt.Sprintf(format, args...)))
-	}
-}
 
 // Table prints a row. Strings are printed as they are, and missing cells stay empty.
 type Table func(cells ...any)

@@ -11,6 +11,7 @@ import (
 	"runtime"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/weirhq/weir/internal/test/harness"
@@ -24,9 +25,12 @@ type Trial struct {
 	fail  context.CancelCauseFunc
 	mu    sync.Mutex
 	group *harness.Group
+
+	brokeBound atomic.Bool
 }
 
-// Try runs an experiment, ends its processes, and returns its first failure. The logs of a failure are kept.
+// Try runs an experiment, ends its processes, and returns its first failure.
+// The logs are kept after a failure or a broken bound.
 func Try(ctx context.Context, report *Report, experiment func(*Trial)) error {
 	t := &Trial{Report: report}
 	t.Ctx, t.fail = context.WithCancelCause(ctx)
@@ -41,6 +45,11 @@ func Try(ctx context.Context, report *Report, experiment func(*Trial)) error {
 	if err != nil && ctx.Err() == nil {
 		t.group.Kill()
 		return fmt.Errorf("%w (logs in %s)", err, t.group.Dir)
+	}
+	if t.brokeBound.Load() {
+		t.group.Kill()
+		report.findings.addDetail("\nLogs: %s\n", t.group.Dir)
+		return err
 	}
 	return errors.Join(err, t.group.Close())
 }

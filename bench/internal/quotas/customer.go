@@ -5,6 +5,7 @@ import (
 	"crypto/rand"
 	"slices"
 	"strconv"
+	"sync"
 	"sync/atomic"
 	"time"
 
@@ -23,6 +24,9 @@ type customer struct {
 
 	// The bounds that the scenario allows: beyond the limit, and missing from the export.
 	maxOverspend, maxUnbilled int64
+
+	mu      sync.Mutex
+	answers []answer
 }
 
 // patience is the deadline of a caller who waits for any answer.
@@ -49,6 +53,7 @@ func (u *customer) check(n lab.Node) *weirv1.CheckResponse {
 		defer cancel()
 		began := time.Now()
 		response, err := n.Check(ctx, request)
+		u.record(n, began, response, err)
 		return response, err != nil && time.Since(began) >= u.deadline*9/10, err
 	}
 	retries := 0
@@ -61,9 +66,6 @@ func (u *customer) check(n lab.Node) *weirv1.CheckResponse {
 		response, late, err = send()
 	}
 	u.Must(err)
-	if response.GetAllowed() {
-		u.admitted.Add(1)
-	}
 	return response
 }
 

@@ -3,7 +3,6 @@ package quotas
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"slices"
 	"sync"
@@ -50,6 +49,7 @@ func Scenarios(t *lab.Trial, f *lab.Flags) {
 			defer played()
 			err := lab.Try(t.Ctx, t.Report, func(t *lab.Trial) {
 				c := start(t, *weir)
+				defer c.explainFailure()
 				c.options = o
 				s.play(c)
 				played()
@@ -64,7 +64,6 @@ func Scenarios(t *lab.Trial, f *lab.Flags) {
 
 // judge prints a row per customer. Each must have received its whole limit, and none may be billed too much.
 func (c *cluster) judge(row lab.Table) {
-	var err error
 	c.Sleep(reportTime)
 	for _, u := range c.customers {
 		admitted := u.admitted.Load()
@@ -74,12 +73,16 @@ func (c *cluster) judge(row lab.Table) {
 			return exported >= admitted-u.maxUnbilled
 		})
 		row(u.title, u.limit, admitted, max(0, admitted-u.limit), u.maxOverspend, exported)
-		if admitted < u.limit || admitted > u.limit+u.maxOverspend {
-			err = errors.Join(err, fmt.Errorf("%s: admitted %d, expected %d to %d", u.title, admitted, u.limit, u.limit+u.maxOverspend))
+
+		withinLimit := admitted >= u.limit && admitted <= u.limit+u.maxOverspend
+		billedRight := billed && exported <= admitted
+		if withinLimit && billedRight {
+			continue
 		}
-		if !billed || exported > admitted {
-			err = errors.Join(err, fmt.Errorf("%s: exported %d, expected %d to %d", u.title, exported, admitted-u.maxUnbilled, admitted))
-		}
+
+		timeouts := fmt.Sprintf("%s=%d %s=%d", unknownOutcomes, c.count(unknownOutcomes), unconfirmed, c.count(unconfirmed))
+		trace := u.traceLimit()
+		c.BoundFor(trace, withinLimit, u.title, "admitted %d, expected %d to %d (%s)", admitted, u.limit, u.limit+u.maxOverspend, timeouts)
+		c.BoundFor(trace, billedRight, u.title, "exported %d, expected %d to %d (%s)", exported, admitted-u.maxUnbilled, admitted, timeouts)
 	}
-	c.Expect(err == nil, "%w\n%s=%d %s=%d", err, unknownOutcomes, c.count(unknownOutcomes), unconfirmed, c.count(unconfirmed))
 }

@@ -40,8 +40,9 @@ func Steady(t *lab.Trial, f *lab.Flags) {
 				}
 			})
 			row(title, u.admitted.Load(), remote, slow, worst)
-			c.Bound(max(remote, slow) <= size/200, title, "more than 0.5 %% of the checks waited")
-			c.Bound(worst <= size*3/100, title, "remaining was off by more than 3 %% of the limit")
+			waited := u.trace(func(a answer) bool { return a.Source == "home" || a.Done.Sub(a.Sent) >= 2*chaos.OneWay })
+			c.BoundFor(waited, max(remote, slow) <= size/200, title, "more than 0.5 %% of the checks waited")
+			c.BoundFor(u.traceLimit(), worst <= size*3/100, title, "remaining was off by more than 3 %% of the limit")
 		})
 	}
 	customers.Wait()

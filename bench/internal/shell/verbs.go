@@ -3,6 +3,8 @@ package shell
 import (
 	"fmt"
 	"maps"
+	"os"
+	"path/filepath"
 	"slices"
 	"strconv"
 	"strings"
@@ -34,7 +36,7 @@ func (s *session) execute(name string, args []string) {
 		"pid":           {"NAME...", func() { s.pids(args) }},
 		"running":       {"", s.running},
 		"limit-cpu":     {"NAME CORES", func() { s.limitCPU(args[0], args[1]) }},
-		"logs":          {"", s.logs},
+		"keep-logs":     {"", s.keepLogs},
 
 		"start":  {"NAME...", func() { s.start(args) }},
 		"kill":   {"NAME...", func() { s.atOnce(args, (*harness.Process).Kill) }},
@@ -113,12 +115,18 @@ func (s *session) limitCPU(name, number string) {
 	s.Must(s.Find(name).LimitCPU(cores))
 }
 
-// logs prints the last lines of every process.
-func (s *session) logs() {
+// keepLogs copies the logs to a folder that outlasts the session, and prints its name.
+func (s *session) keepLogs() {
+	if len(s.Processes()) == 0 {
+		return
+	}
+	folder, err := os.MkdirTemp("", "weir-logs-")
+	s.Must(err)
+
 	for _, p := range s.Processes() {
 		log, err := p.Log()
 		s.Must(err)
-		lines := strings.SplitAfter(log, "\n")
-		s.Printf("==> %s <==\n%s\n", p.Name, strings.Join(lines[max(0, len(lines)-12):], ""))
+		s.Must(os.WriteFile(filepath.Join(folder, p.Name+".log"), []byte(log), 0o600))
 	}
+	s.say(folder)
 }
