@@ -10,8 +10,10 @@
 // others for gone. Those go on with what they have, so each side may admit up to
 // the whole limit until they see each other again.
 //
-// This package is kept for existing programs and gains no exported names. New programs use
-// package middleware or embedded, or the RPC API.
+// Package splitter computes the target shares, and coordinator/postgres stores shares and demand.
+// Package internal/control/regions runs the rebalancing, and internal/control/feed sends the shares
+// to the nodes. The coordinator process also keeps policies (policystore), usage (usage) and
+// customers (internal/control/customers). docs/architecture.md has the path of a rebalance.
 package coordinator
 
 import (

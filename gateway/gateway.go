@@ -2,8 +2,8 @@
 // limit service, and nginx, Caddy, HAProxy and Traefik by forward auth. The
 // configuration of each is in deploy/gateways.
 //
-// This package is kept for existing programs and gains no exported names. New programs use
-// package middleware or embedded, or the RPC API.
+// It turns their requests into checks, which package regional decides. Package headers writes the
+// response headers, and package middleware limits requests inside a Go service.
 package gateway
 
 import (

@@ -3,8 +3,7 @@
 // The store only reports failures, and the limiter applies onStoreFailure: one request can match policies with
 // different failure modes. Package internal/redisclient holds the connections.
 //
-// This package is kept for existing programs and gains no exported names. New programs use
-// package middleware or embedded, or the RPC API.
+// Package regional is the limiter that calls the store, and package quota defines its requests.
 package lua
 
 import (

@@ -1,7 +1,7 @@
 // Package migrations holds the schema in Postgres, as numbered files that only add.
 //
-// This package is kept for existing programs and gains no exported names. New programs use
-// package middleware or embedded, or the RPC API.
+// The command weir migrate applies them. The queries are in the postgres packages below
+// policystore, coordinator, usage and internal/control.
 package migrations
 
 import (

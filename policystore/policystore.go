@@ -6,8 +6,9 @@
 // login lockout. A temporary override carries the standing one in its row, and readers choose by the clock, so expiry
 // needs neither a job nor a coordinator.
 //
-// This package is kept for existing programs and gains no exported names. New programs use
-// package middleware or embedded, or the RPC API.
+// The backends are policystore/postgres and policystore/memory. Package internal/control/policies
+// adds the rules that need the cluster, and internal/control/feed sends changes to the nodes.
+// docs/architecture.md has the path of a policy change.
 package policystore
 
 import (

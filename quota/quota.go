@@ -9,8 +9,9 @@
 // All matching policies apply. Without priorities, each can be understood alone. Without regular expressions, each can
 // be indexed under its rarest condition.
 //
-// Programs use Policy and the functions that read policy files, for package embedded. The other
-// names are kept for existing programs, and the package gains only fields of policies.
+// Package policystore keeps the policies, regional enforces them, and lua answers the requests to a
+// store. A program that uses package embedded needs only Policy and the functions that read policy
+// files.
 package quota
 
 import (

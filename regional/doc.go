@@ -51,6 +51,7 @@
 //
 // docs/guarantees.md lists the effect of each failure.
 //
-// This package is kept for existing programs and gains no exported names. New programs use
-// package middleware or embedded, or the RPC API.
+// Checks arrive through internal/rpc, and package lua keeps their limits in Redis. Package
+// internal/node/follow supplies the coordinator's policies and shares. To limit a Go service, use
+// package middleware, which calls a node, or embedded, which runs this limiter in the process.
 package regional

@@ -1,7 +1,7 @@
 // Package splitter says which part of a limit each region should have.
 //
-// This package is kept for existing programs and gains no exported names. New programs use
-// package middleware or embedded, or the RPC API.
+// It computes only the target. Package coordinator supplies the demand and moves the shares towards
+// that target, and package regional applies them to each token bucket.
 package splitter
 
 import (

@@ -5,8 +5,9 @@
 // into them and writes them back if their version is unchanged, or else starts again.
 // Merging is idempotent, so a node can repeat a report that failed at any point.
 //
-// This package is kept for existing programs and gains no exported names. New programs use
-// package middleware or embedded, or the RPC API.
+// Nodes count usage in regional/internal/records, and report it through internal/node/ledger.
+// Package usage/postgres is the Store for production, and usage/internal/gaps tracks what may be
+// missing. docs/architecture.md has the path of an export.
 package usage
 
 import (

@@ -1,7 +1,7 @@
 // Package postgres keeps shares and reports in PostgreSQL.
 //
-// This package is kept for existing programs and gains no exported names. New programs use
-// package middleware or embedded, or the RPC API.
+// It is the coordinator.Store that several coordinators share. An advisory lock lets one rebalance
+// at a time. Package migrations creates its tables, shares and nodes.
 package postgres
 
 import (

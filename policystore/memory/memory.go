@@ -1,7 +1,6 @@
 // Package memory keeps the rows of a policystore in memory, for `weir dev` and tests.
 //
-// This package is kept for existing programs and gains no exported names. New programs use
-// package middleware or embedded, or the RPC API.
+// Package policystore has the rules, and policystore/postgres is the backend for production.
 package memory
 
 import (

@@ -1,8 +1,8 @@
 // Package postgres keeps the rows of a policystore in PostgreSQL. No call
 // needs session state, so transaction poolers such as pgbouncer work.
 //
-// This package is kept for existing programs and gains no exported names. New programs use
-// package middleware or embedded, or the RPC API.
+// Package policystore has the rules, and package migrations the tables. Listen tells a coordinator
+// of the changes that other processes make.
 package postgres
 
 import (

@@ -1,7 +1,6 @@
 // Package storetest holds every backend of a policystore to the same answers.
 //
-// This package is kept for existing programs and gains no exported names. New programs use
-// package middleware or embedded, or the RPC API.
+// The tests of policystore/memory and policystore/postgres run it.
 package storetest
 
 import (

@@ -1,8 +1,8 @@
 // Package postgres keeps usage, grants and the event outbox in PostgreSQL. It needs
 // no session state, so it works through a transaction pooler such as PgBouncer.
 //
-// This package is kept for existing programs and gains no exported names. New programs use
-// package middleware or embedded, or the RPC API.
+// It is the usage.Store that several coordinators share. Package usage has the rules, and package
+// migrations the tables.
 package postgres
 
 import (
