@@ -9,6 +9,7 @@ import (
 	"net"
 	"net/http"
 	"net/url"
+	"slices"
 	"strings"
 	"time"
 
@@ -22,6 +23,7 @@ import (
 // DialConfig says how to reach the nodes of one region, or the coordinators. Only URLs is required.
 type DialConfig struct {
 	// URLs of the nodes, such as http://weir:8081. Without a scheme, https is used if TLS is set, and otherwise http.
+	// While a cluster switches to TLS, list each node with both schemes.
 	URLs []string
 	// Token is sent as a bearer token, for nodes that run with --auth required.
 	Token string
@@ -93,7 +95,19 @@ func (c DialConfig) newPool() (*pool, error) {
 		}
 		p.nodes = append(p.nodes, &poolNode{base: base})
 	}
+
+	for i, n := range p.nodes {
+		if c.TLS != nil && !p.hasHTTPS(n.base.Hostname()) {
+			return nil, fmt.Errorf("node URL %d: must start with https:// when DialConfig.TLS is set, or be listed both ways", i+1)
+		}
+	}
 	return p, nil
+}
+
+func (p *pool) hasHTTPS(host string) bool {
+	return slices.ContainsFunc(p.nodes, func(n *poolNode) bool {
+		return n.base.Scheme == "https" && n.base.Hostname() == host
+	})
 }
 
 func (c DialConfig) parseURL(text string) (*url.URL, error) {
@@ -105,11 +119,8 @@ func (c DialConfig) parseURL(text string) (*url.URL, error) {
 		text = "http://" + text
 	}
 	base, err := url.Parse(text + "/") // JoinPath needs an absolute path, and removes a double slash
-	switch {
-	case err != nil || base.Host == "" || base.Scheme != "http" && base.Scheme != "https":
+	if err != nil || base.Host == "" || (base.Scheme != "http" && base.Scheme != "https") {
 		return nil, errors.New("must be host:port or an http or https URL, for example http://weir:8081")
-	case c.TLS != nil && base.Scheme != "https":
-		return nil, errors.New("must start with https:// when DialConfig.TLS is set")
 	}
 	return base, nil
 }

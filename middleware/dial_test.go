@@ -161,6 +161,7 @@ func TestDial(t *testing.T) {
 		"URLs is empty":         {},
 		"URL 2: must be host":   {URLs: []string{address, "grpc://" + address}},
 		"must start with https": {URLs: []string{plain.URL}, TLS: trust},
+		"URL 2: must start":     {URLs: []string{secure.URL, "http://" + address}, TLS: trust},
 		"has no effect":         {URLs: []string{secure.URL}, TLS: trust, HTTPClient: secure.Client()},
 	} {
 		_, err := middleware.DialNodes(c)
@@ -170,6 +171,34 @@ func TestDial(t *testing.T) {
 	assert.ErrorContains(t, err, "must be host:port")
 	_, err = middleware.DialStream(plain.URL)
 	assert.ErrorContains(t, err, "--grpc")
+}
+
+func TestANodeMayBeListedWithBothSchemes(t *testing.T) {
+	_, service := weirv1connect.NewLimiterServiceHandler(nodeWith(t, nobody))
+	plain := httptest.NewServer(service)
+	defer plain.Close()
+	secure := httptest.NewTLSServer(service)
+	defer secure.Close()
+	trust := &tls.Config{RootCAs: x509.NewCertPool()}
+	trust.RootCAs.AddCert(secure.Certificate())
+
+	for name, node := range map[string]*httptest.Server{"before TLS": plain, "with TLS": secure} {
+		t.Run(name, func(t *testing.T) {
+			address := node.Listener.Addr().String()
+			urls := []string{"http://" + address, "https://" + address}
+
+			// A busy machine may time a check out, so each try has a new client.
+			assert.EventuallyWithT(t, func(collect *assert.CollectT) {
+				client, err := middleware.DialNodes(middleware.DialConfig{URLs: urls, TLS: trust})
+				require.NoError(collect, err)
+
+				for range 4 {
+					_, err := client.Check(t.Context(), &weirv1.CheckRequest{Attributes: map[string]string{"route": "GET /"}})
+					require.NoError(collect, err)
+				}
+			}, 20*time.Second, 50*time.Millisecond)
+		})
+	}
 }
 
 func TestStreamAsNode(t *testing.T) {

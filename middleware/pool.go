@@ -48,7 +48,7 @@ func (p *pool) Do(r *http.Request) (*http.Response, error) {
 		out.Host = ""
 		out.Body = body
 		p.authorise(out)
-		res, err := client.Do(out)             //nolint:gosec // the host is a configured node
+		res, err := exchange(client, out)
 		if !errors.Is(err, context.Canceled) { // a caller that gives up says nothing about the node
 			nodes[0].failed.Store(err != nil || avoid(res, check))
 		}
@@ -69,6 +69,18 @@ func (p *pool) Do(r *http.Request) (*http.Response, error) {
 			return nil, err
 		}
 	}
+}
+
+var errExpectsTLS = errors.New("the server expects TLS; use https://")
+
+// exchange sends a request. A TLS listener answers plain text with a bare 400, without reading it.
+func exchange(client *http.Client, r *http.Request) (*http.Response, error) {
+	res, err := client.Do(r) //nolint:gosec // the host is a configured node
+	if err == nil && res.StatusCode == http.StatusBadRequest && len(res.Header) == 0 {
+		_ = res.Body.Close()
+		return nil, errExpectsTLS
+	}
+	return res, err
 }
 
 // avoid reports whether a response says that further calls should go to other nodes.
@@ -114,7 +126,7 @@ func (p *pool) probe(ctx context.Context, n *poolNode) {
 	defer cancel()
 	r := (&http.Request{Method: http.MethodGet, URL: n.base.JoinPath("readyz"), Header: http.Header{}}).WithContext(ctx)
 	p.authorise(r)
-	if res, err := p.checks.Do(r); err == nil {
+	if res, err := exchange(p.checks, r); err == nil {
 		_ = res.Body.Close()
 		n.failed.Store(res.StatusCode >= http.StatusInternalServerError)
 	}

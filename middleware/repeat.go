@@ -25,7 +25,8 @@ const maxErrorBytes = 64 << 10
 func unsent(err error) bool {
 	op, network := errors.AsType[*net.OpError](err)
 	var certificate *tls.CertificateVerificationError
-	return (network && op.Op == "dial") || errors.As(err, &certificate)
+	wrongScheme := errors.Is(err, http.ErrSchemeMismatch) || errors.Is(err, errExpectsTLS)
+	return (network && op.Op == "dial") || wrongScheme || errors.As(err, &certificate)
 }
 
 // mayRepeat reports whether a check was refused, and is safe to send again.

@@ -244,6 +244,7 @@ def test_checks_do_not_block_the_loop_or_each_other(fake: FakeNode) -> None:
         ("localhost:1,ftp://localhost", {}, "node URL 2 must be"),
         ("http://anna:secret@localhost", {}, "pass a token"),
         ("http://localhost", {"tls": ssl.create_default_context()}, "must start with https"),
+        ("https://localhost,http://127.0.0.1", {"tls": ssl.create_default_context()}, "URL 2 must start with https"),
         ("localhost", {"timeout": 0}, "timeout is 0"),
         ("localhost", {"token": "a\nb"}, "token must be"),
     ],

@@ -46,6 +46,16 @@ export class RefusedError extends Error {
   }
 }
 
+/** How a server's TLS listener answers plain text. */
+const EXPECTS_TLS = "Client sent an HTTP request to an HTTPS server";
+/** How versions of OpenSSL report a server that answers a handshake in plain text. */
+const EXPECTS_PLAIN_TEXT = /wrong version number|packet length too long/;
+
+/** Whether the server speaks the other one of http and https, and so has not read the call. */
+export function isWrongScheme(error: Error): boolean {
+  return error.message.includes(EXPECTS_TLS) || EXPECTS_PLAIN_TEXT.test(error.message);
+}
+
 export function headersOf(credentials: Headers, timeoutMs: number, type = "application/json"): Record<string, string> {
   return { "content-type": type, "connect-timeout-ms": String(timeoutMs), ...credentials };
 }

@@ -1,6 +1,6 @@
 import { hashApiKey } from "./attributes.js";
 import type { Fetch } from "./channel-fetch.js";
-import { RefusedError } from "./channel.js";
+import { isWrongScheme, RefusedError } from "./channel.js";
 import { wallClock } from "./clock.js";
 import { asText, validateInteger, type Attributes } from "./charge.js";
 import { mapValues, readBalance, readCustomer, readOverrides, readUsage } from "./customer.js";
@@ -290,5 +290,6 @@ function key(name: string, value: string | undefined): string | undefined {
 
 function unsent(error: unknown): boolean {
   if (error instanceof AggregateError) return error.errors.every(unsent);
-  return error instanceof Error && (("code" in error && UNSENT.includes(String(error.code))) || unsent(error.cause));
+  if (!(error instanceof Error)) return false;
+  return ("code" in error && UNSENT.includes(String(error.code))) || isWrongScheme(error) || unsent(error.cause);
 }

@@ -1,7 +1,7 @@
 // One call and its attempts.
 
 import { Backlog, type Caller, type Outcome } from "./backlog.js";
-import { ConnectionLostError, LIMITER, RefusedError } from "./channel.js";
+import { ConnectionLostError, isWrongScheme, LIMITER, RefusedError } from "./channel.js";
 import { LoopClock, wallClock, type Clock } from "./clock.js";
 import { InvalidRequestError, UnavailableError } from "./errors.js";
 import type { Nodes } from "./nodes.js";
@@ -114,6 +114,7 @@ function chargedNothing(error: unknown): boolean {
   if (error instanceof RefusedError) return UNCHARGED.includes(error.code);
   if (error instanceof AggregateError) return error.errors.every(chargedNothing);
   if (!(error instanceof Error)) return false;
+  if (isWrongScheme(error)) return true;
   return "syscall" in error ? error.syscall === "connect" || error.syscall === "getaddrinfo" : chargedNothing(error.cause);
 }
 

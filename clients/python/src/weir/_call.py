@@ -22,6 +22,9 @@ _MAX_MESSAGE = 1 << 18
 _UNCHARGED = ("unavailable", "resource_exhausted", "unauthenticated", "permission_denied")
 """The codes with which a node refuses a check before charging it."""
 
+_EXPECTS_TLS = b"Client sent an HTTP request to an HTTPS server"
+"""How a node's TLS listener answers plain text, without reading the request."""
+
 
 class Call:
     def __init__(self, method: Method, message: Message, timeout: float) -> None:
@@ -82,6 +85,9 @@ class Call:
 
 
 def _decode(status: int, body: bytes) -> _wire.Response:
+    if body.startswith(_EXPECTS_TLS):
+        raise ConnectError(OSError("the server expects TLS; use https://"))
+
     try:
         decoded = json.loads(body.decode())
     except ValueError:

@@ -92,6 +92,12 @@ def _attempt(node: Node, failures: list[str]) -> Iterator[None]:
         raise UnavailableError(f"{node.url}: {cause}; the call may have taken effect") from error
 
 
+def _check_scheme(response: httpx.Response) -> None:
+    """A TLS listener answers plain text with a bare 400, without reading the request."""
+    if response.status_code == httpx.codes.BAD_REQUEST and not response.headers:
+        raise httpx.ConnectError("the server expects TLS; use https://")
+
+
 def _decode(node: Node, status: int, body: bytes) -> _customer.Response:
     try:
         decoded = json.loads(body)
@@ -117,6 +123,7 @@ def _blocking(describe: Callable[P, Operation[T]]) -> Callable[Concatenate[_Base
             node, request = next(attempts)
             with _attempt(node, failures), httpx.HTTPTransport(verify=fit_for_gevent(self._tls)) as transport:
                 response = transport.handle_request(request)
+                _check_scheme(response)
                 return operation.read(_decode(node, response.status_code, response.read()))
 
     call.__name__, call.__doc__ = describe.__name__, describe.__doc__
@@ -134,6 +141,7 @@ def _awaitable(
             with _attempt(node, failures):
                 async with httpx.AsyncHTTPTransport(verify=self._tls) as transport:
                     response = await transport.handle_async_request(request)
+                    _check_scheme(response)
                     return operation.read(_decode(node, response.status_code, await response.aread()))
 
     call.__name__, call.__doc__ = describe.__name__, describe.__doc__

@@ -51,7 +51,11 @@ class Nodes:
         urls = urls.split(",") if isinstance(urls, str) else urls
         if not urls:
             raise ValueError("urls is empty; list at least one node, for example http://weir:8081")
-        self.all = [Node(_parse_url(url.strip(), number, tls)) for number, url in enumerate(urls, 1)]
+        parsed = [_parse_url(url.strip(), number, tls) for number, url in enumerate(urls, 1)]
+        if tls:
+            _require_https(parsed)
+
+        self.all = [Node(str(url).rstrip("/")) for url in parsed]
         self._turns = itertools.count()
         self._lock = threading.Lock()
 
@@ -80,7 +84,7 @@ class Nodes:
         return nodes[first:] + nodes[:first]
 
 
-def _parse_url(text: str, number: int, tls: bool) -> str:
+def _parse_url(text: str, number: int, tls: bool) -> httpx.URL:
     # The errors omit the URL, which may hold a password.
     malformed = f"node URL {number} must be host:port or an http or https URL, for example http://weir:8081"
     try:
@@ -91,6 +95,12 @@ def _parse_url(text: str, number: int, tls: bool) -> str:
         raise ValueError(malformed)
     if url.userinfo:
         raise ValueError(f"node URL {number} must not hold credentials; pass a token instead")
-    if tls and url.scheme != "https":
-        raise ValueError(f"node URL {number} must start with https:// when tls is set")
-    return str(url).rstrip("/")
+    return url
+
+
+def _require_https(urls: Sequence[httpx.URL]) -> None:
+    """A host may also have an http URL, for the time in which a cluster switches to TLS."""
+    secured = {url.host for url in urls if url.scheme == "https"}
+    for number, url in enumerate(urls, 1):
+        if url.host not in secured:
+            raise ValueError(f"node URL {number} must start with https:// when tls is set, or be listed both ways")
