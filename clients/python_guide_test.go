@@ -41,6 +41,39 @@ var fastAPISignIn = []string{
 	"reports()", "reports(query: dict)",
 }
 
+// slowMiddleware makes a hang-up find the stream at its second yield. There, only the garbage
+// collector would run a generator's finally block.
+const slowMiddleware = `install(app, client)
+
+@app.middleware("http")
+async def hold_back(request, call_next):
+    response = await call_next(request)
+
+    async def first_chunk():
+        chunk = await anext(response.body_iterator)
+        await asyncio.sleep(0.15)
+        yield chunk
+        await asyncio.Event().wait()
+
+    return StreamingResponse(first_chunk())
+`
+
+// hangUp repeatedly reads the start of a chat, and closes the connection.
+func hangUp(t *testing.T, app, from string, times int) {
+	t.Helper()
+	request, err := http.NewRequestWithContext(t.Context(), http.MethodGet, "http://"+app+"/chat", http.NoBody)
+	require.NoError(t, err)
+	request.Header.Set("X-Forwarded-For", from)
+
+	for range times {
+		response, err := http.DefaultClient.Do(request)
+		require.NoError(t, err)
+		_, err = response.Body.Read(make([]byte, 1))
+		require.NoError(t, err)
+		require.NoError(t, response.Body.Close())
+	}
+}
+
 // tallyStatuses repeats a request with curl, and counts the responses by status.
 func tallyStatuses(t *testing.T, times int, url string, args ...string) map[string]int {
 	t.Helper()
@@ -126,18 +159,17 @@ func TestInteropPythonBills(t *testing.T) {
 	t.Run("readers hang up after 30 tokens", func(t *testing.T) {
 		t.Parallel()
 		_, app := python.serve(t, page.Section(t, "Bill a stream").Replace("sleep(0.1)", "sleep(3600)"))
-		request, err := http.NewRequestWithContext(t.Context(), http.MethodGet, "http://"+app+"/chat", http.NoBody)
-		require.NoError(t, err)
-		request.Header.Set("X-Forwarded-For", "198.51.100.4")
-
-		for range 10 {
-			response, err := http.DefaultClient.Do(request)
-			require.NoError(t, err)
-			_, err = response.Body.Read(make([]byte, 1))
-			require.NoError(t, err)
-			require.NoError(t, response.Body.Close())
-		}
+		hangUp(t, app, "198.51.100.4", 10)
 
 		awaitQuotaLeft(t, node, map[string]string{"job": "chat", "tenant": "acme"}, 100_000-300)
+	})
+
+	t.Run("readers hang up under app.middleware", func(t *testing.T) {
+		t.Parallel()
+		_, app := python.serve(t, page.Section(t, "Bill a stream").Replace(`"acme"`, `"globex"`, "install(app, client)", slowMiddleware))
+		hangUp(t, app, "198.51.100.5", 20)
+
+		// The middleware has taken one chunk, and the stream has produced the next.
+		awaitQuotaLeft(t, node, map[string]string{"job": "chat", "tenant": "globex"}, 100_000-20*60)
 	})
 }

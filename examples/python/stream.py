@@ -3,6 +3,7 @@
 import asyncio
 from collections.abc import AsyncIterator
 from contextlib import asynccontextmanager
+from dataclasses import dataclass
 from typing import Annotated
 
 import weir
@@ -24,16 +25,25 @@ install(app, client)
 reserve = rate_limit(lambda: {"job": "chat", "tenant": "acme"}, costs=lambda: {"tokens": 2000})
 
 
+@dataclass
+class Usage:
+    tokens: int = 0
+
+
+async def metered(result: Annotated[weir.Result, Depends(reserve)]) -> AsyncIterator[Usage]:
+    usage = Usage()
+    try:
+        yield usage
+    finally:
+        await client.settle(result, costs={"tokens": usage.tokens})
+
+
 @app.get("/chat")
-async def chat(result: Annotated[weir.Result, Depends(reserve)]) -> StreamingResponse:
+async def chat(usage: Annotated[Usage, Depends(metered, scope="request")]) -> StreamingResponse:
     async def answer() -> AsyncIterator[str]:
-        used = 0
-        try:
-            while used < 1500:
-                used += 30
-                yield "thirty tokens\n"
-                await asyncio.sleep(0.1)  # read from the model here
-        finally:
-            await client.settle(result, costs={"tokens": used})
+        while usage.tokens < 1500:
+            usage.tokens += 30
+            yield "thirty tokens\n"
+            await asyncio.sleep(0.1)  # read from the model here
 
     return StreamingResponse(answer())
