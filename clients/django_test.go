@@ -39,6 +39,7 @@ DATABASES["default"]["OPTIONS"] = {"timeout": 60, "transaction_mode": "IMMEDIATE
 const shopPolicies = `
   - { id: orders, match: { route: /orders }, key: user, limit: 2/day, onStoreFailure: local }
   - { id: orders-address, match: { route: /orders }, key: ip, limit: 10/day, onStoreFailure: local }
+  - { id: invoices, match: { route: /invoices/* }, key: user, onMissingKey: skip, algorithm: quota, period: lifetime, limit: 5, onStoreFailure: closed }
   - { id: login, match: { action: login }, key: [ip, username], limit: 5/day, onStoreFailure: local }
 `
 
@@ -93,6 +94,17 @@ func TestInteropDjangoSettings(t *testing.T) {
 		// The users took 6 of the address's 10 requests.
 		assert.Equal(t, map[string]int{"401": 4, "429": 6}, tallyStatuses(t, 10, address+"/orders", "-H", "Authorization: Token wrong"))
 	})
+
+	for _, view := range []string{"own", "both"} {
+		t.Run(view+" throttles", func(t *testing.T) {
+			t.Parallel()
+			signedIn := "Authorization: Token " + run(t, shell(t, t.TempDir(), "curl -s "+address+"/sign-up/"+view))
+
+			// The view's own throttle admits 3, which leaves 2 of the quota.
+			assert.Equal(t, map[string]int{"200": 3, "429": 3}, tallyStatuses(t, 6, address+"/invoices/"+view, "-H", signedIn))
+			assert.Equal(t, map[string]int{"200": 2, "429": 4}, tallyStatuses(t, 6, address+"/invoices/default", "-H", signedIn))
+		})
+	}
 
 	t.Run("allauth", func(t *testing.T) {
 		t.Parallel()

@@ -2,10 +2,14 @@
 
 from types import SimpleNamespace
 
+from django.http import HttpResponse
 from django.urls import path
+from django.views.decorators.cache import cache_page
 from rest_framework.authentication import TokenAuthentication
+from rest_framework.exceptions import Throttled
 from rest_framework.request import Request
 from rest_framework.response import Response
+from rest_framework.throttling import BaseThrottle
 from rest_framework.views import APIView
 
 from weir.django.throttling import RateLimitThrottle
@@ -20,6 +24,8 @@ class Reports(APIView):
     authentication_classes = (NameAsToken,)
 
     def get(self, request: Request) -> Response:
+        if "busy" in request.GET:
+            raise Throttled
         return Response([])
 
 
@@ -27,7 +33,48 @@ class ThrottledReports(Reports):
     throttle_classes = (RateLimitThrottle,)
 
 
+class OwnThrottle(BaseThrottle):
+    def allow_request(self, request: Request, view: APIView) -> bool:
+        if "raise" in request.GET:
+            raise Throttled
+        return "deny" not in request.GET
+
+
+class ExceptStaff(RateLimitThrottle):
+    def allow_request(self, request: Request, view: APIView) -> bool:
+        return request.user.pk == "staff" or super().allow_request(request, view)
+
+
+class OwnClasses(ThrottledReports):
+    throttle_classes = (OwnThrottle,)
+
+
+class ChoosesOwn(ThrottledReports):
+    def get_throttles(self) -> list[BaseThrottle]:
+        return [OwnThrottle()]
+
+
+class ChoosesWeir(Reports):
+    def get_throttles(self) -> list[BaseThrottle]:
+        return [RateLimitThrottle()]
+
+
+class FreeForStaff(Reports):
+    throttle_classes = (ExceptStaff,)
+
+
 urlpatterns = [
+    path("plain", lambda request: HttpResponse()),
+    path("own-classes", OwnClasses.as_view()),
+    path("no-classes", ThrottledReports.as_view(throttle_classes=[])),
+    path("chooses-own", ChoosesOwn.as_view()),
+    path("chooses-weir", ChoosesWeir.as_view()),
+    path("weir-first", Reports.as_view(throttle_classes=[RateLimitThrottle, OwnThrottle])),
+    path("weir-last", Reports.as_view(throttle_classes=[OwnThrottle, RateLimitThrottle])),
+    path("subclass", FreeForStaff.as_view()),
+    path("inherited-subclass", FreeForStaff.as_view(throttle_classes=[])),
+    path("cached", cache_page(600)(ThrottledReports.as_view())),
+    path("cached-own-classes", cache_page(600)(OwnClasses.as_view())),
     path("class", ThrottledReports.as_view()),
     path("argument", Reports.as_view(throttle_classes=[RateLimitThrottle])),
     path("hidden", lambda request: ThrottledReports.as_view()(request)),

@@ -1,7 +1,7 @@
 """weir.django as a project's own tests see it: with Django's test client and the fake."""
 
 import uuid
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator
 
 import django
 import httpx
@@ -31,6 +31,7 @@ RATE_LIMIT = "weir.django.RateLimitMiddleware"
 LOCKOUT = "weir.django.LockoutMiddleware"
 BACKENDS = ["weir.django.LockoutBackend", "django.contrib.auth.backends.ModelBackend"]
 ANNA = {"username": "anna", "password": "demo"}
+BEN = {"Authorization": "Token ben"}
 
 
 def log_in(request: HttpRequest) -> HttpResponse:
@@ -188,6 +189,62 @@ def test_the_throttle_refunds_and_fails_closed(limiter: FakeClient) -> None:
 
         limiter.deny({"weir.stage": "plan"}, reason="unavailable")
         assert Client().get("/class").status_code == 503
+
+
+@pytest.mark.parametrize("url", ["/own-classes", "/no-classes", "/chooses-own", "/chooses-weir"])
+def test_a_view_with_its_own_throttles_is_billed(url: str, caplog: pytest.LogCaptureFixture) -> None:
+    limiter = Counting()
+    with override_settings(ROOT_URLCONF="rest_urls", WEIR={"CLIENT": limiter}):
+        assert Client().get(url, headers=BEN)["RateLimit"] == "plan;r=4, address;r=8"
+        assert [check.attributes.get("user") for check in limiter.checks] == [None, "ben"]
+
+        limiter.deny({"user": "ben"})
+        assert Client().get(url, headers=BEN).status_code == 429
+    assert "weir:" not in caplog.text
+
+
+@pytest.mark.parametrize(("query", "billed"), [("deny", 0), ("raise", 0), ("busy", 1)])
+@pytest.mark.parametrize(
+    ("url", "middleware"), [("/weir-first", []), ("/weir-last", [RATE_LIMIT]), ("/own-classes", [RATE_LIMIT])]
+)
+def test_another_throttles_denial_is_free(
+    limiter: FakeClient, url: str, middleware: list[str], query: str, billed: int
+) -> None:
+    with override_settings(ROOT_URLCONF="rest_urls", MIDDLEWARE=middleware):
+        assert Client().get(f"{url}?{query}", headers=BEN).status_code == 429
+    assert sum("user" in check.attributes for check in limiter.checks) - len(limiter.refunds) == billed
+
+
+@pytest.mark.parametrize("url", ["/subclass", "/inherited-subclass"])
+def test_a_subclass_of_the_throttle_may_exempt(limiter: FakeClient, url: str) -> None:
+    limiter.deny({"weir.stage": "plan"})
+    with override_settings(ROOT_URLCONF="rest_urls"):
+        assert Client().get(url, headers={"Authorization": "Token staff"}).status_code == 200
+        assert Client().get(url, headers=BEN).status_code == 429
+
+
+@pytest.mark.parametrize(("url", "checks"), [("/cached-own-classes", 2), ("/cached", 1)])
+def test_a_cached_view_is_checked_or_logged(url: str, checks: int, caplog: pytest.LogCaptureFixture) -> None:
+    limiter = Counting()
+    with override_settings(ROOT_URLCONF="rest_urls", WEIR={"CLIENT": limiter}):
+        assert [Client().get(url).status_code for _ in range(2)] == [200, 200]
+
+    assert limiter.stages().count("plan") == checks
+    assert ("served but not billed" in caplog.text) == (checks == 1)
+
+
+def reroute(get_response: Callable) -> Callable:
+    def to_plain_view(request: HttpRequest) -> HttpResponse:
+        request.path_info = "/plain"
+        return get_response(request)
+
+    return to_plain_view
+
+
+def test_a_request_routed_away_from_the_throttle_is_checked(limiter: FakeClient) -> None:
+    limiter.deny({"weir.stage": "plan"})
+    with override_settings(ROOT_URLCONF="rest_urls", MIDDLEWARE=[RATE_LIMIT, f"{__name__}.reroute"]):
+        assert Client().get("/class").status_code == 429
 
 
 def test_a_hidden_throttle_does_not_bill_again(limiter: FakeClient, caplog: pytest.LogCaptureFixture) -> None:

@@ -24,7 +24,7 @@ from ._async_client import AsyncClient
 from ._attributes import Request, describe
 from ._base import InTurn
 from ._errors import InvalidRequestError
-from ._mount import Mount
+from ._mount import Check, Mount
 from ._origins import Access, Origins
 from ._portion import Portion
 from ._result import Attributes, Result
@@ -96,11 +96,13 @@ class ASGIMiddleware:
     async def _check(self, scope: Scope, request: Request) -> Result:
         known = await resolve(self.attributes(scope)) if self.attributes else {}
         attributes = describe(request, known, self._proxies, self.key_header, _stage.choose(scope, self.stage))
-        self._mount.mark(scope, self.client, attributes)
         cost = await resolve(self.cost(scope)) if self.cost else 1
         costs = await resolve(self.costs(scope)) if self.costs else None
         with InTurn():
-            return await self.client.check(attributes, cost=cost, costs=costs)
+            result = await self.client.check(attributes, cost=cost, costs=costs)
+
+        self._mount.mark(scope, Check(id(self.client), attributes, cost, costs or {}, result))
+        return result
 
 
 def read_request(scope: Scope, app: object) -> Request:

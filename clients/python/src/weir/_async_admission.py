@@ -43,10 +43,13 @@ class AsyncAdmission:
     def add_headers(self, headers: Mapping[str, str]) -> None:
         self._headers += encode(headers)
 
-    async def add(self, client: AsyncClient, result: Result, refund: _Refund | None, *, has_costs: bool) -> None:
+    def add_refund(self, client: AsyncClient, result: Result, refund: _Refund | None, *, has_costs: bool) -> None:
         self._clients.append(client)
         if refund and self._scope["type"] == "http":
             self._refunds.append(partial(_give_back, client, result, refund, has_costs=has_costs))
+
+    async def add(self, client: AsyncClient, result: Result, refund: _Refund | None, *, has_costs: bool) -> None:
+        self.add_refund(client, result, refund, has_costs=has_costs)
         if result._holds_slots:
             self._slots = self._slots or AsyncExitStack()
             await self._slots.enter_async_context(client._holding(result))

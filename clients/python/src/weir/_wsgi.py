@@ -16,7 +16,7 @@ from ._attributes import Request, describe
 from ._base import InTurn
 from ._client import Client
 from ._errors import InvalidRequestError
-from ._mount import Mount
+from ._mount import Check, Mount
 from ._origins import Access, Origins
 from ._portion import Portion
 from ._result import Attributes, Result
@@ -113,7 +113,7 @@ class WSGIMiddleware:
 
             if isinstance(body, list | tuple) and len(body) == 1:
                 admission.progress.left = len(body[0])
-                return _OnePieceBody(admission.stream(body), cleanup.pop_all().close)
+                return _OnePieceBody(admission, body[0], cleanup.pop_all().close)
             return _Body(admission.stream(body), cleanup.pop_all().close)
 
     def _refuse(
@@ -126,11 +126,13 @@ class WSGIMiddleware:
     def _check(self, environ: WSGIEnvironment, request: Request) -> Result:
         known = self.attributes(environ) if self.attributes else {}
         attributes = describe(request, known, self._proxies, self.key_header, _stage.choose(environ, self.stage))
-        self._mount.mark(environ, self.client, attributes)
         cost = self.cost(environ) if self.cost else 1
         costs = self.costs(environ) if self.costs else None
         with InTurn():
-            return self.client.check(attributes, cost=cost, costs=costs)
+            result = self.client.check(attributes, cost=cost, costs=costs)
+
+        self._mount.mark(environ, Check(id(self.client), attributes, cost, costs or {}, result))
+        return result
 
 
 def read_request(environ: WSGIEnvironment, path_encoding: str = "latin-1") -> Request:
@@ -173,8 +175,16 @@ class _Body:
         return iter(self.chunks)
 
 
-class _OnePieceBody(_Body):
-    """A server may add Content-Length to a body whose length is 1."""
+@dataclass
+class _OnePieceBody:
+    """A server may add Content-Length to a body whose length is 1. For that, gevent reads it twice."""
+
+    admission: Admission
+    piece: bytes
+    close: Callable[[], None]
+
+    def __iter__(self) -> Iterator[bytes]:
+        return self.admission.stream([self.piece])
 
     def __len__(self) -> int:
         return 1

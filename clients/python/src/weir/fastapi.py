@@ -16,7 +16,7 @@ from ._async_client import AsyncClient
 from ._attributes import describe
 from ._base import InTurn
 from ._errors import InvalidRequestError
-from ._mount import Mount
+from ._mount import Check, Mount, charged_checks
 from ._portion import Portion
 from ._result import Attributes, Result
 
@@ -66,6 +66,7 @@ def rate_limit(
     """Return a dependency that checks a request as the middleware does. Its value is the result.
 
     `attributes`, `cost` and `costs` are dependencies themselves, so they can depend on the user or on parameters.
+    A request that was already checked with the same attributes is not counted again.
     """
     for name, option in {"attributes": attributes, "cost": cost, "costs": costs, "refund": refund}.items():
         if option is not None and not callable(option):
@@ -82,23 +83,42 @@ def rate_limit(
         settings, admission = _installed(request)
         seen = read_request(request.scope, request.app)
         stage = _stage.choose(request.scope, settings.stage)
+        earlier = [other for other in charged_checks(request.scope, client) if not other.by_address]
+        by_status = partial(refund, request) if refund else None
 
         try:
             described = describe(seen, known, settings.proxies, settings.key_header, stage)
-            mount.mark(request.scope, client, described)
+            alike = [other for other in earlier if other.attributes == described]
+            if same := next((other for other in alike if (other.cost, other.costs) == (amount, amounts)), None):
+                request.scope["weir.result"] = same.result
+                admission.add_refund(client, same.result, by_status, has_costs=bool(costs))
+                return same.result
+
+            if cost is None and any(other.cost for other in alike):
+                amount = 0
             with InTurn():
                 result = request.scope["weir.result"] = await client.check(described, cost=amount, costs=amounts)
         except InvalidRequestError as error:
             client._report("refusing an invalid request", error)
             raise _RefusedError(_refusal.invalid(error)) from error
+
+        mount.mark(request.scope, Check(id(client), described, amount, amounts or {}, result))
         if not result:
+            _refund_quotas(admission, client, earlier)
             raise _RefusedError(_refusal.denied(result))
 
         admission.add_headers(_stage.hand_over(request.scope, result))
-        await admission.add(client, result, partial(refund, request) if refund else None, has_costs=bool(costs))
+        await admission.add(client, result, by_status, has_costs=bool(costs))
         return result
 
     return check
+
+
+def _refund_quotas(admission: AsyncAdmission, client: AsyncClient, checks: Sequence[Check]) -> None:
+    """Keep a denied request off the bill, although earlier checks have admitted it."""
+    for check in checks:
+        if any(decision.period for decision in check.result.decisions):
+            admission.add_refund(client, check.result, lambda _: "all", has_costs=False)
 
 
 async def _empty() -> dict[str, int]:

@@ -12,11 +12,12 @@ from .._admission import Admission
 from .._attributes import describe
 from .._base import InTurn
 from .._errors import InvalidRequestError
-from .._mount import Mount
+from .._mount import Check, Mount
 from .._result import Result
 from .._wsgi import read_request
 from . import _admissions
 from ._settings import Options, read_options
+from ._views import ThrottledView
 
 
 @dataclass
@@ -25,6 +26,8 @@ class RequestLimits:
     """Those of an admitted check that followed no address stage."""
     staged: _stage.StagedHeaders | None = None
     admissions: list[Admission] = field(default_factory=list)
+    deferred_to: ThrottledView | None = None
+    """The view to which the middleware has left the check, until that view starts."""
 
     @classmethod
     def of(cls, request: HttpRequest) -> Self:
@@ -34,6 +37,8 @@ class RequestLimits:
         options = read_options()
         if stage == "address":
             options = Options(options.client, options.trusted_proxies, attributes=lambda _: {})
+        else:
+            self.deferred_to = None
 
         try:
             result = _ask(request, options, mount, stage)
@@ -84,9 +89,11 @@ def next_stage(request: HttpRequest) -> _stage.Stage | None:
 def _ask(request: HttpRequest, options: Options, mount: Mount, stage: _stage.Stage | None) -> Result:
     seen = read_request(request.META, path_encoding="utf-8")
     attributes = describe(seen, options.attributes(request), options.trusted_proxies, options.key_header, stage)
-    mount.mark(scope_or_environ(request), options.client, attributes)
 
     cost = options.cost(request) if options.cost else 1
     costs = options.costs(request) if options.costs else None
     with InTurn():
-        return options.client.check(attributes, cost=cost, costs=costs)
+        result = options.client.check(attributes, cost=cost, costs=costs)
+
+    mount.mark(scope_or_environ(request), Check(id(options.client), attributes, cost, costs or {}, result))
+    return result

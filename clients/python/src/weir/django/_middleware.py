@@ -6,6 +6,7 @@ and the functions of the settings can use the ORM.
 
 from collections.abc import Awaitable
 from functools import cached_property
+from http import HTTPStatus
 
 from django.http import HttpRequest, HttpResponse, HttpResponseBase
 from django.utils.deprecation import MiddlewareMixin
@@ -15,7 +16,9 @@ from .._stage import Stage
 from . import _admissions
 from ._limits import RequestLimits, next_stage
 from ._responses import refuse
-from ._views import reaches_throttle
+from ._rest_framework import wrap_views
+from ._settings import read_options
+from ._views import as_throttled, expected_view
 
 
 class _Middleware(MiddlewareMixin):
@@ -51,8 +54,35 @@ class RateLimitMiddleware(_Middleware):
 
     def process_request(self, request: HttpRequest) -> HttpResponse | None:
         stage = next_stage(request)
-        if not reaches_throttle(request):
+        view = expected_view(request)
+        if not view:
             return self._check(request, stage)
 
         # The throttle applies the plan, but it never sees a request that fails to authenticate.
-        return None if stage == "plan" else self._check(request, "address")
+        if stage != "plan" and (refusal := self._check(request, "address")):
+            return refusal
+
+        wrap_views()
+        RequestLimits.of(request).deferred_to = view
+        return None
+
+    def process_view(self, request: HttpRequest, view: object, *_: object) -> HttpResponse | None:
+        """Check a request that later middleware has routed away from the throttle."""
+        limits = RequestLimits.of(request)
+        if not limits.deferred_to:
+            return None
+
+        limits.deferred_to = as_throttled(view)
+        return None if limits.deferred_to else self._check(request, "plan")
+
+    def process_response(self, request: HttpRequest, response: HttpResponseBase) -> HttpResponseBase:
+        # If the view has not started, a cache or other middleware has answered. The functions of
+        # WEIR expect the framework's request on views that list the throttle, and there is none.
+        skipped = RequestLimits.of(request).deferred_to
+        if skipped and not skipped.listed:
+            response = self._check(request, "plan") or response
+        elif skipped and response.status_code == HTTPStatus.OK and request.method != "OPTIONS":
+            remedy = f"{request.path!r} was answered before RateLimitThrottle ran; put cache_page on the view's method"
+            read_options().client._log("a request is served but not billed", remedy)
+
+        return super().process_response(request, response)

@@ -1,12 +1,15 @@
 """A throttle for Django REST framework, which authenticates inside the view."""
 
+from traceback import walk_tb
 from typing import TYPE_CHECKING
 
 from rest_framework.exceptions import Throttled
 from rest_framework.throttling import BaseThrottle
 
 from .._mount import Mount
+from .._portion import refundable
 from .._refusal import Problem
+from .._result import Result
 from ._limits import RequestLimits, next_stage, scope_or_environ
 from ._settings import read_options
 from ._views import WeirThrottle
@@ -17,6 +20,11 @@ if TYPE_CHECKING:  # rest_framework.views imports the default throttles
 
 __all__ = ["RateLimitThrottle"]
 
+_SKIP_REMEDY = (
+    "list it once in throttle_classes, route to the view directly, list RateLimitMiddleware after middleware that "
+    'affects routing, and give middleware around Django stage="address"'
+)
+
 _mount = Mount()
 
 
@@ -25,8 +33,7 @@ class RateLimitThrottle(WeirThrottle, BaseThrottle):  # type: ignore[misc]
 
     def allow_request(self, request: "Request", view: "APIView") -> bool:
         if request.META.get("weir.result") or scope_or_environ(request).get("weir.result"):
-            remedy = 'list it once in throttle_classes, and give middleware around Django stage="address"'
-            read_options().client._log("RateLimitThrottle skips a request that is already charged", remedy)
+            read_options().client._log("RateLimitThrottle skips a request that is already charged", _SKIP_REMEDY)
             return True
 
         limits = RequestLimits.of(request)
@@ -35,7 +42,24 @@ class RateLimitThrottle(WeirThrottle, BaseThrottle):  # type: ignore[misc]
             raise _throttled(refusal.problem())
 
         view.headers.update(limits.headers)  # for a project without the middleware
+        _refund_if_throttled(view, request.META["weir.result"])
         return True
+
+
+def _refund_if_throttled(view: "APIView", result: Result) -> None:
+    """The framework asks every throttle, and tells none what the others said. A view serves one request."""
+    handle_exception = view.handle_exception
+    client = read_options().client
+
+    def refund_and_handle(exc: Exception) -> object:
+        # Throttles and `throttled()` raise exceptions of any class, and handlers may raise Throttled.
+        by_throttle = any(frame.f_code.co_name == "check_throttles" for frame, _ in walk_tb(exc.__traceback__))
+        if by_throttle and result.decisions and refundable(result):
+            with client._reporting("a request that another throttle denied stays charged"):
+                client.refund(result)
+        return handle_exception(exc)
+
+    view.handle_exception = refund_and_handle
 
 
 def _throttled(problem: Problem) -> Throttled:
