@@ -50,6 +50,7 @@ task_compat() {
 	local frameworks=()
 	[ ! -e "$source/clients/python/tests/test_middleware.py" ] || frameworks=(fastapi uvicorn flask django gunicorn)
 	[ ! -e "$source/clients/python/src/weir/_reader.py" ] || frameworks+=(httptools)
+	[ ! -d "$source/clients/python/src/weir/django" ] || frameworks+=(djangorestframework gevent)
 	prepare flit_core pytest griffelib==2.3.0 "${frameworks[@]}"
 	local checks=internal/test/compat/testdata api=$typescript/api status=0
 	python "$checks/client_api.py" "$source/clients/python/src" clients/python/src || status=1
@@ -85,12 +86,18 @@ upgrade_node_apps() {
 }
 
 # upgrade_python_app installs the current client beside plain Uvicorn, and gives it what the released one has pickled.
+# From 0.8.0 on, it then replaces the released client, and runs the programs that an upgrade once broke.
 upgrade_python_app() {
 	local app=$work/app/bin/python script=clients/python/tests/upgraded_app.py
 	python3 -m venv --without-pip "$work/app" &&
 		pip wheel --quiet --no-deps --no-build-isolation --wheel-dir "$work/app" clients/python &&
 		pip --python "$app" install --quiet --no-compile --constraint clients/python/constraints.txt uvicorn "$work"/app/*.whl &&
-		python "$script" before | "$app" "$script" after
+		python "$script" before | "$app" "$script" after || return
+
+	[ -d "$source/clients/python/src/weir/django" ] || return 0
+	pip_install --force-reinstall --no-deps "$work"/app/*.whl &&
+		cp -r clients/python/tests/{upgraded,test_upgraded_projects.py} "$python/tests" &&
+		(cd "$python" && pytest -q --tb=short tests/test_{upgraded_projects,django,fastapi}.py)
 }
 
 # declarations SOURCE DIR writes the types of a TypeScript client. Private members are removed, since they make two classes differ.
