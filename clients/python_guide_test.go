@@ -41,9 +41,15 @@ var fastAPISignIn = []string{
 	"reports()", "reports(query: dict)",
 }
 
-// slowMiddleware makes a hang-up find the stream at its second yield. There, only the garbage
-// collector would run a generator's finally block.
+// slowMiddleware makes a hang-up find the stream at its second yield. A generator's finally block then
+// waits until its response is freed, which a reference cycle can delay. Here, none is ever freed.
 const slowMiddleware = `install(app, client)
+responses = []
+
+class StreamingResponse(StreamingResponse):
+    def __init__(self, content):
+        super().__init__(content)
+        responses.append(self)
 
 @app.middleware("http")
 async def hold_back(request, call_next):
