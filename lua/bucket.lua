@@ -2,6 +2,7 @@
 --
 -- The value is the string "tokens time". A tracked bucket (share above 0) appends its estimate,
 -- "total unreported"; see quota.Estimate. A missing key is a full bucket.
+-- A part whose tokens follow its share ends with the word "s=" and that share in billionths.
 
 -- Comparisons allow this many tokens, because fractions do not add up exactly.
 local EPSILON = 1e-6
@@ -21,10 +22,22 @@ local function format_bucket(b)
   return ('%d.0e-9 %d'):format(fraction(b.left), now)
 end
 
+-- Returns the end of a value that is written under a share, which may be nil.
+local function format_share(share)
+  return share and (' s=%d'):format(share) or ''
+end
+
+-- Returns the share under which a value was written, or nil.
+local function stored_share_of(value)
+  local _, before = value:find(' s=', 1, true)
+  return before and finite(value:sub(before + 1))
+end
+
 -- Stores a bucket for as long as it takes to refill from empty, or from its debt.
 local function write_bucket(b)
   local ttl = (b.capacity - math.min(0, b.left, b.total * b.share)) / b.refill / 1e3
-  redis.call('PSETEX', b.key, integer(ttl < MAX_TTL_MS and math.floor(ttl) + 1 or MAX_TTL_MS), format_bucket(b))
+  local value = format_bucket(b) .. format_share(b.capacity_share)
+  redis.call('PSETEX', b.key, integer(ttl < MAX_TTL_MS and math.floor(ttl) + 1 or MAX_TTL_MS), value)
 end
 
 -- Keeps an unchanged bucket from expiring before it is full. Its TTL may have been set for a faster
@@ -43,33 +56,58 @@ local function refilled(tokens, time, refill, capacity)
   return math.min(capacity, tokens + elapsed * refill)
 end
 
--- Sets a bucket to its stored numbers, and adds the refill since.
--- total and unreported may be texts or missing.
-local function refill_bucket(b, tokens, time, total, unreported)
-  b.left = refilled(tokens, time, b.refill, b.capacity)
-  if not b.tracked then return end
+-- Returns the fraction of the limit that a part has gained since it had a share, or 0 if that is unknown.
+local function growth_since(b, share)
+  if not (b.capacity_share and share) then return 0 end
+  return (b.capacity_share - share) / 1e9
+end
+
+-- Sets a bucket to its stored numbers, adds the refill since, and lets its tokens follow its share.
+-- total and unreported may be texts or missing. docs/design/buckets.md explains the rule for shares.
+local function refill_bucket(b, tokens, time, total, unreported, stored_share)
+  if not b.tracked then
+    b.left = refilled(tokens, time, b.refill, b.capacity)
+    return
+  end
+
+  -- Until now, the part had the capacity and the refill of the stored share.
+  local growth = growth_since(b, stored_share)
+  local capacity = b.capacity - growth * b.whole
+  b.left = refilled(tokens, time, b.refill - growth * b.rate, capacity)
 
   total = finite(total)
   if total then
     b.total = refilled(total, time, b.rate, b.whole)
   else
-    b.total = b.left + b.whole - b.capacity -- as if the other parts were full
+    b.total = b.left + b.whole - capacity -- as if the other parts were full
   end
 
   -- Spending that has refilled needs no report.
-  b.unreported = math.min(finite(unreported) or 0, math.max(b.capacity - b.left, b.whole - b.total))
+  b.unreported = math.min(finite(unreported) or 0, math.max(capacity - b.left, b.whole - b.total))
   -- Nor does a refund, after a whole refill. The key expires at about that time, but only to the ms.
   if b.unreported < 0 and refilled(EPSILON, time, b.rate, b.whole) == b.whole then b.unreported = 0 end
+  if not (b.capacity_share and total) then return end
+
+  -- All regions have the same estimate, apart from what each has not reported.
+  local agreed = math.max(0, math.min(b.whole, b.total + b.unreported))
+  if stored_share then
+    -- A part that has shrunk keeps what no longer fits, for as long as the whole bucket has room.
+    b.left = math.min(math.max(tokens, b.left) + growth * agreed, b.capacity + b.whole - agreed)
+  elseif agreed > 0 then -- the writer's share is unknown, so each region takes its share anew
+    b.left = math.min(b.capacity, b.capacity_share / 1e9 * agreed - b.unreported)
+  end
 end
 
 -- Returns a bucket as it is now.
-local function read_bucket(key, capacity, refill, share)
+local function read_bucket(key, capacity, refill, share, capacity_share)
   local tracked = share > 0
   local whole = tracked and capacity / share or capacity
   local b = {
     key = key,
     tracked = tracked,
     share = share,
+    -- The share to store with the tokens, in billionths, or nil; see quota.Tracking.
+    capacity_share = capacity_share,
 
     -- In this region: the capacity, the refill per us, and the tokens, which are negative in debt.
     capacity = capacity,
@@ -99,7 +137,7 @@ local function read_bucket(key, capacity, refill, share)
     return b
   end
 
-  refill_bucket(b, tokens, time, total, unreported)
+  refill_bucket(b, tokens, time, total, unreported, capacity_share and stored_share_of(value))
   if now < time then write_bucket(b) end -- the clock stepped back: refill continues from now
   return b
 end
@@ -138,11 +176,12 @@ local function bucket_wait(b, cost)
 end
 
 function check.bucket(key, capacity, cost, at)
-  local ARGUMENTS = 3
+  local ARGUMENTS = 4
   local refill = ARGV[at] + 0
   local share = ARGV[at + 1] + 0
   local regions = ARGV[at + 2]
-  local b = read_bucket(key, capacity, refill, share)
+  local capacity_share = tonumber(ARGV[at + 3])
+  local b = read_bucket(key, capacity, refill, share, capacity_share)
 
   return ARGUMENTS, bucket_wait(b, cost), function(take)
     local report = 0

@@ -12,7 +12,7 @@ import (
 	"github.com/weirhq/weir/quota"
 )
 
-// take_one.lua and take_tracked.lua, with debts, spending elsewhere and limits that change.
+// take_one.lua and take_tracked.lua, with debts, spending elsewhere and limits and shares that change.
 func TestTheShortcutsForOneBucketAgreeWithTheRules(t *testing.T) {
 	simtime.Test(t, func(t *testing.T) {
 		w, r := newTwins(t), rand.New(rand.NewPCG(3, 4))
@@ -25,6 +25,12 @@ func TestTheShortcutsForOneBucketAgreeWithTheRules(t *testing.T) {
 			for step := range 60 {
 				if step%20 == 0 {
 					e.Capacity, e.Refill = 1+50*r.Float64(), 0.1+3*r.Float64()
+				}
+				if e.Tracking.Enabled() && step%7 == 3 {
+					share := 0.1 + r.Float64()/2
+					e.Capacity *= share / e.Tracking.Share
+					e.Refill *= share / e.Tracking.Share
+					e.Tracking = quota.Tracking{Share: share, Regions: e.Tracking.Regions, CapacityShare: share, StoresShare: r.IntN(4) > 0}
 				}
 				time.Sleep(time.Duration(r.ExpFloat64() * float64([]time.Duration{0, time.Second, 10 * time.Second}[r.IntN(3)])))
 				e.Cost = float64(1 + r.IntN(1+r.IntN(30)))

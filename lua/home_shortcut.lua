@@ -1,6 +1,6 @@
 -- A shortcut for a bucket of under a million tokens that can have a home, and a cost above 0.
--- It decides at a home, and admits from a part, as long as no claim is due or undecided.
--- In every other case it changes and returns nothing.
+-- It decides at a home, and admits from a part, as long as no claim is due or undecided
+-- and the share has not moved. In every other case it changes and returns nothing.
 --
 -- The rules are those of home_check.lua, in billionths of a token. Most checks run nothing else,
 -- so it is one function with its own constants: Redis would allocate for each outer name on each call.
@@ -67,6 +67,7 @@ local function follow_shortcut(key, at)
   local capacity = args[at + 2] * 1e9
   local refill = args[at + 4]
   local regions = args[at + 6]
+  local capacity_share = args[at + 12]
 
   -- A missing key is a full part, with no pause and no claim.
   local left = capacity
@@ -76,10 +77,10 @@ local function follow_shortcut(key, at)
   local unchanged = '0 0'
   if value then
     -- The pattern fails for an away copy, a part that is claiming, and negative numbers.
-    local time
-    left, time, total, unreported, unchanged, paused_until =
-      value:match('^(%d+)%.0e%-9 (%d+) (%d+)%.0e%-9 (%d+)%.0e%-9 p %d+ %d ((%d+) 0.*)')
-    if not time then return end
+    local time, stored_share
+    left, time, total, unreported, unchanged, paused_until, stored_share =
+      value:match('^(%d+)%.0e%-9 (%d+) (%d+)%.0e%-9 (%d+)%.0e%-9 p %d+ %d ((%d+) 0[^=]*=?(.*))')
+    if not time or stored_share ~= capacity_share or left - EPSILON > capacity then return end
     unreported = unreported + 0
     paused_until = paused_until + 0
 
@@ -94,6 +95,8 @@ local function follow_shortcut(key, at)
     local spent = capacity - left
     if whole - total > spent then spent = whole - total end
     if unreported > spent then unreported = spent end
+  elseif capacity_share ~= '' then
+    unchanged = '0 0 s=' .. capacity_share
   end
   if cost > left or cost > total then return end
 

@@ -2,6 +2,7 @@
 --
 -- The value is that of bucket.lua, then a role and that role's FIELDS, which new_copy describes.
 -- Only a part has the estimate of bucket.lua; other roles have "- -" in its place.
+-- The share of bucket.lua comes last. An away copy stores that of its frozen tokens.
 -- Scripts that know no homes ignore the role. They read a home as a part, and an away copy as an
 -- empty part, because its time lies in the future.
 local FIELDS = {
@@ -33,6 +34,7 @@ local function new_copy(key, capacity, at)
     voters_now = ARGV[at + 5] + 0,
     claims = ARGV[at + 6], -- those that the region may make: 'any', 'renewals', or 'none' while it drains
     outages = ARGV[at + 7],
+    capacity_share = tonumber(ARGV[at + 8]), -- as in bucket.lua
 
     -- This region's claims.
     claim_until = 0, -- when the undecided claim expires; set only while claiming or renewing
@@ -59,6 +61,7 @@ local function new_copy(key, capacity, at)
     agreed_id = 0, -- the latest claim of that region
     frozen = 0, -- the tokens that the part had
     frozen_at = 0,
+    frozen_share = nil, -- the part's capacity_share
     estimate = 0, -- the total of bucket.lua
     estimate_at = 0, -- missing in a value of 0.4.0, where frozen_at applies
     balance = 0, -- a debt if negative, or else the tokens of a stranded copy
@@ -95,6 +98,9 @@ local function read_copy(key, capacity, at)
     return b
   end
 
+  local stored_share = stored_share_of(value)
+  if stored_share then words[#words] = nil end
+
   local fields = FIELDS[role]
   if fields then
     if role ~= PART then set_role(b, role) end
@@ -112,9 +118,10 @@ local function read_copy(key, capacity, at)
   end
 
   if role == AWAY then
+    b.frozen_share = stored_share
     resolve_away(b)
   else
-    refill_bucket(b, tokens, time, total, unreported)
+    refill_bucket(b, tokens, time, total, unreported, stored_share)
     apply_deadlines(b, time)
   end
   return b
@@ -136,26 +143,18 @@ local function expires_at(b)
   return math.max(own_full_at, level_full_at, idle_at, b.paused_until, b.claim_until)
 end
 
--- Returns the numbers that a part or a home stores. A draining region stores its estimate as its
--- tokens, so that its part is not empty when it resumes and the other parts shrink.
--- Until then, every read cuts them to its capacity of 0.
-local function stored_numbers(b)
-  local drained = b.claims == 'none' and b.capacity == 0 and b.left >= -EPSILON
-  if not drained then return b end
-  return {left = math.max(0, b.total), total = b.total, unreported = b.unreported, whole = b.whole, tracked = b.tracked}
-end
-
 local function write_copy(b)
   -- A part that has made no claim and agreed to none stores only this many of its fields.
   local PLAIN_PART_FIELDS = 4
   local MAX_INTEGER = 1e18
 
   local role = b.role
-  local bucket
+  local bucket, share
   if role == PART then
-    bucket = format_bucket(stored_numbers(b))
+    bucket = format_bucket(b)
+    share = b.capacity_share
   elseif role == HOME then
-    bucket = format_bucket(stored_numbers(b)) .. ' - -'
+    bucket = format_bucket(b) .. ' - -'
   else
     if role == STRANDED then b.balance_at = now end
     if role == STRANDED or b.left < 0 or b.balance < 0 then b.balance = b.left end
@@ -163,6 +162,7 @@ local function write_copy(b)
     b.estimate_at = now
     bucket = '0 ' .. integer(b.ends_at) .. ' - -'
     role = AWAY
+    share = b.frozen_share
   end
 
   local words = {bucket, role}
@@ -181,5 +181,5 @@ local function write_copy(b)
   end
 
   local ttl = math.floor(math.max(0, expires_at(b) - now) / 1e3) + 1
-  redis.call('PSETEX', b.key, integer(math.min(MAX_TTL_MS, ttl)), table.concat(words, ' '))
+  redis.call('PSETEX', b.key, integer(math.min(MAX_TTL_MS, ttl)), table.concat(words, ' ') .. format_share(share))
 end

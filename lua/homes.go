@@ -44,11 +44,17 @@ func (h learnedHomes) Visit(ctx context.Context, v *home.Visit) (home.Outcome, e
 	// Other regions stay frozen until the outcome of a claim is known.
 	c.Patient = v.Step == home.Win || v.Step == home.Lose || v.Step == home.Reset
 	if err := h.store.client.Do(ctx, c); err != nil {
+		if c.Late() {
+			err = lateReply(c, err, func() (home.Outcome, error) { return h.outcome(ctx, c, v.Tracking) })
+		}
 		return home.Outcome{}, err
 	}
+	return h.outcome(ctx, c, v.Tracking)
+}
 
+func (h learnedHomes) outcome(ctx context.Context, c *redisclient.Call, tracking quota.Tracking) (home.Outcome, error) {
 	n := numbersOf(c.Reply())
-	o := n.outcome(v.Tracking)
+	o := n.outcome(tracking)
 	if !n.complete() {
 		return home.Outcome{}, h.store.malformed(ctx, c)
 	}
@@ -57,7 +63,7 @@ func (h learnedHomes) Visit(ctx context.Context, v *home.Visit) (home.Outcome, e
 
 // visitCommand returns the call of visit.lua, in the order of visit_arguments.lua.
 func visitCommand(v *home.Visit) []any {
-	const usualLength = 27 // enough for every step but Admit
+	const usualLength = 28 // enough for every step but Admit
 
 	args := append(make([]any, 0, usualLength), "evalsha", visitSHA, 1, v.Loan.Key, v.Loan.Capacity)
 	args = appendFollow(args, v.Loan.Refill, v.Tracking, &v.Terms)
@@ -111,6 +117,7 @@ func appendFollow(args []any, partRefill float64, tracking quota.Tracking, t *ho
 		t.Voters,
 		claimsArguments[t.Claims],
 		string(t.Outages),
+		shareArgument(tracking),
 	)
 }
 

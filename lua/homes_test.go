@@ -26,13 +26,15 @@ type regionCopy struct {
 	key      string
 	terms    home.Terms
 	tracking quota.Tracking
+	// parts divides the limit's numbers.
+	parts float64
 }
 
 func newCopy(t *testing.T, store *lua.Store, name string) *regionCopy {
 	t.Helper()
 	return &regionCopy{
 		t: t, store: store, name: name, key: "rl:{k}:" + home.Word(name), tracking: quota.Tracking{Share: 1. / 3, Regions: 3},
-		terms: home.Terms{Capacity: 90, Refill: 1e-5, Voters: 2, Claims: home.AnyClaims},
+		terms: home.Terms{Capacity: 90, Refill: 1e-5, Voters: 2, Claims: home.AnyClaims}, parts: 3,
 	}
 }
 
@@ -50,7 +52,7 @@ func (r *regionCopy) homes() home.Store {
 }
 
 func (r *regionCopy) entry(cost float64) quota.Entry {
-	return quota.Entry{Key: r.key, Capacity: r.terms.Capacity / 3, Refill: r.terms.Refill / 3, Cost: cost, Tracking: r.tracking}
+	return quota.Entry{Key: r.key, Capacity: r.terms.Capacity / r.parts, Refill: r.terms.Refill / r.parts, Cost: cost, Tracking: r.tracking}
 }
 
 // check sends others along, which keeps the script from its shortcut.
@@ -243,7 +245,13 @@ func TestTheShortcutForHomesAgreesWithTheRules(t *testing.T) {
 			}
 			both := func(v home.Visit) home.Outcome { short.visit(v); return long.visit(v) }
 			roles := map[home.Role]bool{}
-			for range 150 {
+			for step := range 150 {
+				if seed > 1 && short.tracking.Enabled() && step%5 == 0 { // the share moves
+					for _, c := range []*regionCopy{short, long} {
+						c.parts = []float64{2, 4, 5}[step%3]
+						c.tracking = quota.Tracking{Share: 1, Regions: 3, CapacityShare: 1 / c.parts, StoresShare: step%35 > 0}
+					}
+				}
 				time.Sleep(time.Duration(r.ExpFloat64() * float64([]time.Duration{time.Millisecond, time.Second, 20 * time.Second}[r.IntN(3)])))
 				cost := float64(1 + r.IntN(1+r.IntN(40)))
 				got, gotCheck := short.check(cost)

@@ -14,8 +14,9 @@ local regions = ARGV[7] + 0
 local tally_kind = ARGV[8] -- empty without a tally
 local tally_amount = ARGV[9] + 0
 local not_into_debt = ARGV[10] == '1' -- a bucket in debt refuses a deposit
+local capacity_share = tonumber(ARGV[11]) -- in billionths; empty unless the part stores it
 
-local b = read_bucket(KEYS[1], capacity, refill, share)
+local b = read_bucket(KEYS[1], capacity, refill, share, capacity_share)
 
 local refused = want < 0 and not_into_debt and b.left < -EPSILON
 local out = refused and 0 or move(b, want, min_fraction, keep)

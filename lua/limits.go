@@ -3,6 +3,7 @@ package lua
 import (
 	"cmp"
 	"context"
+	"math"
 	"slices"
 	"sync"
 	"time"
@@ -58,7 +59,7 @@ func (c homeChecks) blank() homeChecks {
 
 func (s *Store) take(ctx context.Context, groups [][]quota.Entry, checks homeChecks) ([][]quota.Result, error) {
 	calls := make([]*redisclient.Call, len(groups))
-	args := make([]any, 0, 8*len(groups)+8*len(checks))
+	args := make([]any, 0, 8*len(groups)+9*len(checks))
 	var own homeChecks
 	rest := checks
 	for i, entries := range groups {
@@ -202,7 +203,16 @@ func appendTurn(args []any, entries []quota.Entry) []any {
 }
 
 func appendBucket(args []any, e *quota.Entry) []any {
-	return append(args, "bucket", argument(e.Capacity), argument(e.Cost), e.Refill/1e6, e.Tracking.Share, e.Tracking.Regions)
+	return append(args, "bucket", argument(e.Capacity), argument(e.Cost), e.Refill/1e6, e.Tracking.Share, e.Tracking.Regions, shareArgument(e.Tracking))
+}
+
+// shareArgument returns the share that a part stores, in billionths, so that shortcuts can compare
+// it as text. It is empty for a part that stores none.
+func shareArgument(t quota.Tracking) any {
+	if !t.StoresShare {
+		return ""
+	}
+	return int64(math.Round(t.CapacityShare * 1e9))
 }
 
 func appendFollowing(args []any, e *quota.Entry, c *home.Check) []any {
@@ -259,20 +269,18 @@ func (s *Store) Lend(ctx context.Context, l quota.Loan) (moved, left float64, er
 // LendTracked is Lend that also applies a tally to the bucket's estimate.
 func (s *Store) LendTracked(ctx context.Context, l quota.Loan, tracking quota.Tracking, tally quota.Tally) (quota.Balance, error) {
 	c := redisclient.NewCall(ctx, l.Key, "evalsha", lendSHA, 1, l.Key, l.Capacity, l.Refill/1e6, l.Want, l.Part, l.Keep,
-		tracking.Share, tracking.Regions, string(tally.Kind), tally.Amount, l.NotIntoDebt)
+		tracking.Share, tracking.Regions, string(tally.Kind), tally.Amount, l.NotIntoDebt, shareArgument(tracking))
 	if err := s.client.Do(ctx, c); err != nil {
 		if c.Late() {
-			err = &take.LateLoanError{Err: err, Await: func() float64 {
-				ended, end := context.WithCancel(ctx)
-				end() // so that the wait is short
-				if c.AwaitLate(ended) != nil {
-					return 0
-				}
-				return numbersOf(c.Reply()).fraction()
-			}}
+			err = lateReply(c, err, func() (quota.Balance, error) { return s.balance(ctx, c, tracking) })
 		}
 		return quota.Balance{}, err
 	}
+	return s.balance(ctx, c, tracking)
+}
+
+// balance reads the reply of lend.lua.
+func (s *Store) balance(ctx context.Context, c *redisclient.Call, tracking quota.Tracking) (quota.Balance, error) {
 	n := numbersOf(c.Reply())
 	b := quota.Balance{Moved: n.fraction(), Left: n.fraction(), Estimate: n.estimate(tracking)}
 	if !n.complete() {

@@ -6,7 +6,7 @@
 local function move(b, want, min_fraction, keep)
   local out
   if want < 0 then
-    out = math.max(want, b.left - b.capacity)
+    out = math.min(0, math.max(want, b.left - b.capacity))
   else
     out = math.max(0, math.min(b.left - keep, math.max(want, min_fraction * b.left)))
   end

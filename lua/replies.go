@@ -9,6 +9,7 @@ import (
 
 	"github.com/weirhq/weir/internal/model/home"
 	"github.com/weirhq/weir/internal/model/mark"
+	"github.com/weirhq/weir/internal/model/take"
 	"github.com/weirhq/weir/internal/redisclient"
 	"github.com/weirhq/weir/quota"
 )
@@ -20,6 +21,16 @@ func (s *Store) malformed(ctx context.Context, c *redisclient.Call) error {
 		quota.ErrUnavailable, fmt.Sprintf("%#v", c.Reply()))
 	s.client.ReportKeyError(ctx, c.Key, err)
 	return err
+}
+
+// lateReply adds to the timeout of a call a way to wait for its reply, which read then decodes.
+func lateReply[T any](c *redisclient.Call, timeout error, read func() (T, error)) error {
+	return &take.LateReplyError[T]{Err: timeout, Await: func(ctx context.Context) (none T, _ error) {
+		if err := c.AwaitLate(ctx); err != nil {
+			return none, err
+		}
+		return read()
+	}}
 }
 
 // appendResults decodes the reply for one group, and reports whether it was well formed.

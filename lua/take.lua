@@ -2,7 +2,7 @@
 --
 -- KEYS  one per limit, all different and in one hash slot
 -- ARGV  for each key its kind, capacity and cost, and then by kind:
---         bucket  refill per us, share (0: not tracked), regions
+--         bucket  refill per us, share (0: not tracked), regions, the share to store in billionths or empty
 --         follow  a bucket that can have a home: the arguments of new_copy in home_value.lua
 --         set     window in us, member, lockFor in us
 --         quota   regions, mode (probe, force, cautious, overdraft or empty), region, customer, terms, ttl in ms,

@@ -5,7 +5,7 @@
 -- KEYS, ARGV  as for take.lua, followed by the bucket's time to refill completely in ms
 -- Returns the reply of take.lua
 do
-  local FOLLOW_ARGUMENTS = 8
+  local FOLLOW_ARGUMENTS = 9
   local quota_first = ARGV[1] == 'quota'
   local record = KEYS[quota_first and 1 or 2]
   local bucket = KEYS[quota_first and 2 or 1]

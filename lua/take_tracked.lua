@@ -1,9 +1,10 @@
 -- A shortcut in front of take.lua, for one tracked bucket of under a million tokens in all regions.
--- It admits when the stored numbers are not negative, and leaves every other case to take.lua.
+-- It admits when the stored numbers are from 0 to the capacity and the share has not moved, and
+-- leaves every other case to take.lua.
 -- The arithmetic is that of bucket.lua, in billionths of a token.
 --
 -- KEYS, ARGV  as for take.lua, followed by the time to refill completely in ms
--- Returns the stored value, followed by the report if one is due
+-- Returns the stored numbers, followed by the report if one is due
 do
   local EPSILON = 1e3
   local REPORT_DIVISOR = 10
@@ -17,7 +18,8 @@ do
   local refill = args[4]
   local share = args[5] + 0
   local regions = args[6]
-  local ttl = args[7]
+  local capacity_share = args[7]
+  local ttl = args[8]
   local whole = capacity / share
 
   local clock = call('TIME')
@@ -29,10 +31,11 @@ do
   local value = redis.pcall('GET', key)
   local readable = not value
   if type(value) == 'string' then
-    local time
-    left, time, total, unreported = value:match('^(%d+)%.0e%-9 (%d+) (%d+)%.0e%-9 (%d+)%.0e%-9$')
+    local time, stored_share
+    left, time, total, unreported, stored_share =
+      value:match('^(%d+)%.0e%-9 (%d+) (%d+)%.0e%-9 (%d+)%.0e%-9 ?s?=?(%d*)$')
     local elapsed = time and now - time
-    readable = elapsed and elapsed >= 0
+    readable = elapsed and elapsed >= 0 and stored_share == capacity_share and left - EPSILON <= capacity
 
     if readable then
       local refilled = elapsed * refill * 1e9
@@ -59,7 +62,7 @@ do
 
     -- %d truncates, so adding a half rounds.
     value = ('%d.0e-9 %d %d.0e-9 %d.0e-9'):format(left + 0.5, now, total + 0.5, due and 0 or unreported + 0.5)
-    call('PSETEX', key, ttl, value)
+    call('PSETEX', key, ttl, capacity_share == '' and value or value .. ' s=' .. capacity_share)
     return due and ('%s %d.0e-9'):format(value, unreported + 0.5) or value
   end
 end

@@ -1,27 +1,27 @@
 -- The arguments and results of visit.lua: a home.Visit and a home.Outcome. Follows home_value.lua.
 -- visitCommand and outcome in homes.go list them in the same order.
 local part_capacity = ARGV[1] + 0
-local b = read_copy(KEYS[1], part_capacity, 2) -- reads ARGV[2] to ARGV[9]
+local b = read_copy(KEYS[1], part_capacity, 2) -- reads ARGV[2] to ARGV[10]
 
 local request = {
   -- The transfer, as in lend.lua.
-  want = ARGV[10] + 0,
-  min_fraction = ARGV[11] + 0,
-  keep = ARGV[12] + 0,
-  tally_kind = ARGV[13],
-  tally_amount = ARGV[14] + 0,
+  want = ARGV[11] + 0,
+  min_fraction = ARGV[12] + 0,
+  keep = ARGV[13] + 0,
+  tally_kind = ARGV[14],
+  tally_amount = ARGV[15] + 0,
 
   -- The home.Message.
-  sender = ARGV[15],
-  end_message = ARGV[16] ~= '0' and {
-    up_to = ARGV[16] + 0,
-    won_id = ARGV[17] + 0,
-    level = ARGV[18] + 0,
+  sender = ARGV[16],
+  end_message = ARGV[17] ~= '0' and {
+    up_to = ARGV[17] + 0,
+    won_id = ARGV[18] + 0,
+    level = ARGV[19] + 0,
   },
-  step = ARGV[19],
+  step = ARGV[20],
 }
 -- The step's own arguments follow ARGV[STEP].
-local STEP = 19
+local STEP = 20
 
 local result = {
   out = 0, -- tokens that left the copy, negative for those that came in

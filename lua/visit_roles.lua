@@ -76,6 +76,7 @@ local function freeze(claim_id)
   b.ends_at = 0
   b.frozen = b.left
   b.frozen_at = now
+  b.frozen_share = b.capacity_share
   b.balance = 0
   b.balance_at = 0
 
@@ -94,7 +95,10 @@ local function hear_end(message)
   else -- no claim of this stay won, so no other region has used the frozen tokens or their refill
     local total = b.total
     end_stay(b, 0, CLAIM_PAUSE)
-    b.left = b.left + refilled(b.frozen, b.frozen_at, b.refill, b.capacity)
+
+    local growth = growth_since(b, b.frozen_share)
+    local thawed = refilled(b.frozen, b.frozen_at, b.refill - growth * b.rate, b.capacity - growth * b.whole)
+    b.left = b.left + math.min(b.capacity, thawed + growth * math.max(0, total))
     b.total = total
   end
   b.agreed_id = message.up_to

@@ -6,6 +6,12 @@ type Tracking struct {
 	Share float64
 	// Regions that divide the limit.
 	Regions int
+
+	// StoresShare asks the store to keep CapacityShare with the tokens, and to adjust them when
+	// it differs at the next call. Both are for Weir's own use, and other stores may ignore them.
+	StoresShare bool
+	// CapacityShare is the region's share without the refill that it has taken over from others.
+	CapacityShare float64
 }
 
 // Enabled reports whether the bucket has an Estimate.

@@ -302,6 +302,7 @@ func TestNoScheduleOfClaimsAdmitsMoreThanTheBounds(t *testing.T) {
 			// Half of the lives have no event with an allowance, which could hide a fault.
 			events := seed%2 == 1
 			l.noOverdrafts.Store(seed%6 >= 4)
+			l.noStoredShares.Store(seed%5 == 4)
 			l.change(func() { l.lose, l.repeat = pick(l.r, 0, 0.05, 0.15), pick(l.r, 0, 0.3) })
 			for range 8 {
 				l.spend()

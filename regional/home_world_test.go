@@ -152,6 +152,7 @@ func (w *following) rolesOf(subject map[string]string) string {
 	var roles strings.Builder
 	for _, region := range w.names {
 		value, _ := w.redis[region].Data.Get(key)
+		value, _, _ = strings.Cut(value, " s=")
 		roles.WriteString(append(strings.Fields(value), "p", "p", "p", "p", "p")[4])
 	}
 	return roles.String()

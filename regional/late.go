@@ -9,14 +9,18 @@ import (
 	"github.com/weirhq/weir/internal/model/mark"
 	"github.com/weirhq/weir/internal/model/take"
 	"github.com/weirhq/weir/quota"
+	"github.com/weirhq/weir/regional/internal/cluster"
 	"github.com/weirhq/weir/regional/internal/observe"
 	"github.com/weirhq/weir/regional/internal/records"
 	"github.com/weirhq/weir/regional/internal/records/spread"
 	"github.com/weirhq/weir/regional/internal/stores"
+	"github.com/weirhq/weir/regional/internal/tokens"
+	"github.com/weirhq/weir/regional/internal/tokens/parts"
 )
 
 // A store that answers too late has usually taken the costs, while the failure mode decided the check.
-// When the reply arrives, the node makes the store agree with the answer that the caller got.
+// When the reply arrives, the node makes the store agree with the answer that the caller got,
+// and starts the background work that a timely reply would have started.
 
 // lateCall is a failed call for a charge, which the store may have run.
 type lateCall struct {
@@ -79,6 +83,7 @@ type lateCalls struct {
 	stores  *stores.Regions
 	charger *charger
 	records *records.Keeper
+	tokens  *tokens.Bank
 	work    *background.Group
 	metrics *observe.Metrics
 }
@@ -95,8 +100,44 @@ func (lc *lateCalls) follow(k *check, result outcome) {
 				lc.work.Go(func() { lc.correctQuota(&copied, result) })
 			case result == rejected, c.passedBy:
 				copied := *c
-				lc.work.Go(func() { lc.undo(&copied) })
+				lc.work.Go(func() {
+					lc.readBucket(&copied)
+					lc.undo(&copied)
+				})
+			case c.hasOtherParts():
+				copied := *c
+				lc.work.Go(func() { lc.readBucket(&copied) })
 			}
+		}
+	}
+}
+
+// hasOtherParts reports whether the charge is for a bucket whose replies can start rounds or reports.
+func (c *charge) hasOtherParts() bool {
+	return c.Policy != nil && isBucket(c.Policy) && (c.Follows || c.Divided())
+}
+
+// readBucket starts the repayment, the claim or the report that the late replies about a bucket call for.
+func (lc *lateCalls) readBucket(c *charge) {
+	for _, call := range c.late {
+		if call.timeout == nil || !c.hasOtherParts() {
+			continue
+		}
+		results, err := call.timeout.Await(lc.work.Context())
+		if err != nil {
+			continue
+		}
+
+		// The check has its answer, so it is not short of tokens, whatever the reply says.
+		attempt := parts.Attempt{Need: c.need, Cost: call.cost, Charged: stores.Taken(results)}
+		result := results[call.position]
+		switch {
+		case c.Follows:
+			check := *call.timeout.Homes[call.position]
+			check.Terms = c.learnedHome.Terms
+			lc.tokens.LearnedHomes.Read(&c.Placed, attempt, &result, &check)
+		case cluster.BorrowWait(c.Policy) > 0:
+			lc.tokens.Remaining(&c.Placed, attempt, &result)
 		}
 	}
 }

@@ -194,7 +194,7 @@ func (l *Limiter) connectStages(peers *peerAdapter) {
 
 	l.shadows = &shadows{charger: l.charger, decide: l.decide}
 	l.guards = &idGuards{stores: l.stores, charger: l.charger}
-	l.late = &lateCalls{stores: l.stores, charger: l.charger, records: l.records, work: l.work, metrics: l.metrics}
+	l.late = &lateCalls{stores: l.stores, charger: l.charger, records: l.records, tokens: l.tokens, work: l.work, metrics: l.metrics}
 	l.quotas = &quotaStages{self: &l.self, now: l.now, charger: l.charger, records: l.records, metrics: l.metrics}
 	l.lines = &lines{charger: l.charger, memory: turns, metrics: l.metrics}
 }

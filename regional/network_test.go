@@ -22,6 +22,8 @@ type peers struct {
 	region string
 }
 
+func (p peers) StoreShares() bool { return !p.w.noStoredShares.Load() }
+
 // cross is one way between two regions.
 func (p peers) cross(ctx context.Context, to string) error {
 	w := p.w

@@ -35,6 +35,8 @@ type world struct {
 	noRoutine atomic.Bool
 	// olderNeighbour says that a node of 0.5.0 runs in each region.
 	olderNeighbour atomic.Bool
+	// noStoredShares says that a node of 0.9.0 runs.
+	noStoredShares atomic.Bool
 	// registries holds the metrics by node.
 	registries map[string]*prometheus.Registry
 	// Calls between regions, and between the nodes of one.

@@ -23,6 +23,9 @@ type LivesPeers interface{ AllSupportLives() bool }
 // ReceiptPeers know whether every node that may get a receipt reads more than the basic form.
 type ReceiptPeers interface{ ReadFullReceipts() bool }
 
+// SharePeers know whether every node can store a part's share with its tokens.
+type SharePeers interface{ StoreShares() bool }
+
 // HolderPeers reach the corrections that other nodes hold while a store is down.
 type HolderPeers interface {
 	// Holders lists the nodes that have wire.FeatureHolders, for which Holder may be called.

@@ -67,15 +67,15 @@ type LateError struct {
 func (e *LateError) Error() string { return e.Err.Error() }
 func (e *LateError) Unwrap() error { return e.Err }
 
-// LateLoanError is the timeout of a loan whose reply may still arrive.
-type LateLoanError struct {
+// LateReplyError is the timeout of a loan or a visit whose reply may still arrive.
+type LateReplyError[T any] struct {
 	Err error
-	// Await returns the tokens that the store is known to have moved.
-	Await func() float64
+	// Await returns the reply, or why there is none. It gives up soon after the context ends.
+	Await func(context.Context) (T, error)
 }
 
-func (e *LateLoanError) Error() string { return e.Err.Error() }
-func (e *LateLoanError) Unwrap() error { return e.Err }
+func (e *LateReplyError[T]) Error() string { return e.Err.Error() }
+func (e *LateReplyError[T]) Unwrap() error { return e.Err }
 
 // LateUpdateError is the timeout of an update whose reply may still arrive.
 type LateUpdateError struct {

@@ -41,6 +41,7 @@ var (
 	_ optional.BulkPeers       = (*Client)(nil)
 	_ optional.LivesPeers      = (*Client)(nil)
 	_ optional.ReceiptPeers    = (*Client)(nil)
+	_ optional.SharePeers      = (*Client)(nil)
 	_ optional.HolderPeers     = (*Client)(nil)
 	_ optional.FallbackPeers   = (*Client)(nil)
 	_ outage.SumReader         = (*Client)(nil)

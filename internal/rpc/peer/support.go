@@ -12,6 +12,7 @@ type support struct {
 	view                               *regional.View
 	homes, overdrafts, lives, receipts bool
 	wholeLimits, wholeSlots, expiry    bool
+	shares                             bool
 	holders                            []string
 }
 
@@ -29,6 +30,7 @@ func (p *Client) supported() *support {
 			homes:       everyNode(wire.FeatureHomes),
 			overdrafts:  everyNode(wire.FeatureOverdraft),
 			receipts:    everyNode(wire.FeatureReceipts),
+			shares:      everyNode(wire.FeatureStoredShares),
 			lives:       !slices.ContainsFunc(view.Members, func(m regional.Member) bool { return !wire.Supports(m.Features, wire.FeatureLives) }),
 			wholeLimits: everyNeighbour(wire.FeatureWholeLimits),
 			wholeSlots:  everyNeighbour(wire.FeatureWholeSlots),
@@ -49,6 +51,9 @@ func (p *Client) KeepHomes() bool { return p.supported().homes }
 
 // AllowOverdrafts reports whether every node has wire.FeatureOverdraft.
 func (p *Client) AllowOverdrafts() bool { return p.supported().overdrafts }
+
+// StoreShares reports whether every node has wire.FeatureStoredShares.
+func (p *Client) StoreShares() bool { return p.supported().shares }
 
 // AllSupportLives reports whether every node and coordinator has wire.FeatureLives.
 func (p *Client) AllSupportLives() bool { return p.supported().lives }

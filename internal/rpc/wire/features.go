@@ -67,6 +67,9 @@ const FeatureHolders = "holders"
 // FeatureDenialHistory is the reporting and storing of denials by minute.
 const FeatureDenialHistory = "denialHistory"
 
+// FeatureStoredShares is the support for parts of a bucket whose tokens follow their share.
+const FeatureStoredShares = "storedShares"
+
 // featureIPPrefix is the support for policies that count by a network.
 const featureIPPrefix = "ipPrefix"
 
@@ -89,6 +92,7 @@ const namedFeatures = "cidr,description,except,ignoreRouteCase,innerWildcard,lon
 var numberedFeatures = []string{
 	FeatureHomes, FeatureManagers, FeatureRoutine, FeatureReceipts, FeatureOverdraft, FeatureFills, FeatureLives, FeatureSubscriptions, FeatureWholeLimits,
 	FeatureDenialHistory, featureIPPrefix, featureDenial, featureLockFor, FeatureWholeSlots, FeatureHolders, featureLeasedQuota,
+	FeatureStoredShares,
 }
 
 // Features returns this build's features, as in regional.Member.Features: the named ones, and the count of the others.

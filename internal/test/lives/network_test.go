@@ -235,6 +235,8 @@ func (unreachable) Recall(context.Context, []string) ([]quota.Usage, error) { re
 
 func (link) KeepHomes() bool { return true }
 
+func (link) StoreShares() bool { return true }
+
 func (link) AllowOverdrafts() bool { return true }
 
 func (l link) Visit(ctx context.Context, region string, t regional.Transfer, m home.Message) (level regional.Level, reply home.Reply, err error) {

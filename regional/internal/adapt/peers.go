@@ -24,6 +24,12 @@ func (p Peers) ReadFullReceipts() bool {
 	return ok && peers.ReadFullReceipts()
 }
 
+// StoreShares reports false without optional.SharePeers.
+func (p Peers) StoreShares() bool {
+	peers, ok := p.Current().(optional.SharePeers)
+	return ok && peers.StoreShares()
+}
+
 // KeepWholeLimits reports false without optional.FallbackPeers.
 func (p Peers) KeepWholeLimits() bool {
 	peers, ok := p.Current().(optional.FallbackPeers)

@@ -24,18 +24,24 @@ type record struct {
 	wasted   float64        // refill that did not fit, up to lateRefill
 	at       time.Duration  // when there were so many
 	estimate quota.Estimate // at the same time
-	set      *set           // nil for a bucket
-	note     string         // of a request's marker
-	used     float64        // fraction of the capacity, after the last charge
-	expires  time.Duration  // from then on the record says the same as none: full
+	share    storedShare
+	set      *set          // nil for a bucket
+	note     string        // of a request's marker
+	used     float64       // fraction of the capacity, after the last charge
+	expires  time.Duration // from then on the record says the same as none: full
+}
+
+// storedShare is the share under which a part was written; see quota.Tracking.
+type storedShare struct {
+	known    bool
+	fraction float64
 }
 
 // look says whether an entry fits, and what it needs: a member that is there is renewed for free.
 func (r *record) look(e quota.Entry, now time.Duration) (result quota.Result, need float64) {
 	need = e.Cost
-	result.Left = r.tokensAt(e.Capacity, e.Refill, now)
+	result.Left, result.Estimate = r.read(e, now)
 	result.Note = r.note
-	result.Estimate = r.estimateAt(e, now)
 
 	var live []member
 	if e.Window > 0 {
@@ -85,20 +91,19 @@ func (r *record) liveMembers(window, now time.Duration) []member {
 
 // lend moves the tokens of a loan, as lend.lua does.
 func (r *record) lend(l quota.Loan, tracking quota.Tracking, tally quota.Tally, now time.Duration) quota.Balance {
-	left := r.tokensAt(l.Capacity, l.Refill, now)
+	e := quota.Entry{Capacity: l.Capacity, Refill: l.Refill, Tracking: tracking}
+	left, estimate := r.read(e, now)
 
 	var out float64
 	switch {
 	case l.Want < 0 && l.NotIntoDebt && left < -Epsilon: // the deposit is refused
 	case l.Want < 0:
-		out = max(l.Want, left-l.Capacity)
+		out = min(0, max(l.Want, left-l.Capacity))
 	default:
 		out = max(0, min(left-l.Keep, max(l.Want, l.Part*left)))
 	}
 
-	e := quota.Entry{Capacity: l.Capacity, Refill: l.Refill, Tracking: tracking}
-	estimate := applyTally(r.estimateAt(e, now), e, tally)
-
+	estimate = applyTally(estimate, e, tally)
 	if out != 0 || tally != (quota.Tally{}) {
 		r.write(e, left-out, estimate, now)
 	} else {
@@ -178,18 +183,42 @@ func (r *record) write(e quota.Entry, tokens float64, estimate quota.Estimate, n
 
 	r.tokens = tokens
 	r.estimate = estimate
+	r.share = storedShare{e.Tracking.StoresShare, e.Tracking.CapacityShare}
 	r.at = now
 	r.expires = now + RefillTime((e.Capacity-lowest)/e.Refill)
 }
 
-// estimateAt returns the estimate of a tracked bucket, refilled until now.
-func (r *record) estimateAt(e quota.Entry, now time.Duration) quota.Estimate {
-	if !e.Tracking.Enabled() {
-		return quota.Estimate{}
+// read returns a bucket's tokens and its estimate as they are now, like refill_bucket in lua/bucket.lua.
+func (r *record) read(e quota.Entry, now time.Duration) (left float64, estimate quota.Estimate) {
+	t := e.Tracking
+	if !t.Enabled() {
+		return r.tokensAt(e.Capacity, e.Refill, now), quota.Estimate{}
 	}
 
+	// Until now, the part had the capacity and the refill of the stored share.
+	growth := 0.0
+	if t.StoresShare && r.share.known {
+		growth = t.CapacityShare - r.share.fraction
+	}
+	scale := 1 - growth/t.Share
+	left = r.tokensAt(scale*e.Capacity, scale*e.Refill, now)
+	estimate = r.estimateAt(e, scale*e.Capacity-left, now)
+
+	whole := e.Capacity / t.Share
+	agreed := max(0, min(whole, estimate.Total+estimate.Unreported))
+	switch {
+	case !t.StoresShare, !r.estimate.Known:
+	case r.share.known:
+		left = min(max(r.tokens, left)+growth*agreed, e.Capacity+whole-agreed)
+	case agreed > 0:
+		left = min(e.Capacity, t.CapacityShare*agreed-estimate.Unreported)
+	}
+	return left, estimate
+}
+
+// estimateAt returns the estimate of a tracked bucket, refilled until now. Its part lacks deficit tokens.
+func (r *record) estimateAt(e quota.Entry, deficit float64, now time.Duration) quota.Estimate {
 	whole := e.Capacity / e.Tracking.Share
-	deficit := e.Capacity - r.tokensAt(e.Capacity, e.Refill, now)
 	total := whole - deficit
 	if r.estimate.Known {
 		total = min(whole, r.estimate.Total+r.refilled(e.Refill, now)/e.Tracking.Share)

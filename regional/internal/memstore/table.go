@@ -12,7 +12,7 @@ import (
 const (
 	maxRecords = 1_000_000
 	// recordBytes and setBytes are what the Go runtime allocates for a record with its place in the table, and for an empty set.
-	recordBytes = 184
+	recordBytes = 200
 	setBytes    = 320
 	// sample is the number of records from which a full table chooses one to forget.
 	sample = 8

@@ -147,7 +147,7 @@ func sameAnswers(t *testing.T, s regional.Store, timePasses bool) {
 			limits[i] = limit(i)
 		}
 		get := func(i int) quota.Entry {
-			if !timePasses {
+			if !timePasses && !limits[i].Tracking.StoresShare {
 				return limit(i)
 			}
 			return limits[i]
@@ -229,6 +229,13 @@ func sameAnswers(t *testing.T, s regional.Store, timePasses bool) {
 				same("moved", got.Moved, want.Moved, 1e-6)
 				same("left", got.Left, want.Left, 1e-6)
 				sameEstimate(got.Estimate, want.Estimate)
+			},
+			"move": func(t *rapid.T) {
+				e := &limits[1]
+				share := float64(rapid.IntRange(1, 7).Draw(t, "eighths")) / 8
+				e.Capacity *= share / e.Tracking.Share
+				e.Refill *= share / e.Tracking.Share
+				e.Tracking = quota.Tracking{Share: share, Regions: 3, CapacityShare: share, StoresShare: rapid.IntRange(0, 4).Draw(t, "stored") > 0}
 			},
 			"give": func(t *rapid.T) {
 				k, member := key(rapid.IntRange(3, 4).Draw(t, "key")), rapid.StringMatching("[a-f]").Draw(t, "member")

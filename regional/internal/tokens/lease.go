@@ -124,10 +124,14 @@ func (k *Bank) resizeLease(ctx context.Context, p *lease, want float64) {
 		return
 	}
 	level, err := k.Transfer(ctx, Transfer{Bucket: p.bucket, Op: parts.Withdraw, Amount: want - p.tokens})
-	if late, ok := errors.AsType[*take.LateLoanError](err); ok {
+	if late, ok := errors.AsType[*take.LateReplyError[quota.Balance]](err); ok {
 		deposit := Transfer{Bucket: p.bucket, Op: parts.Deposit}
 		k.work.Go(func() {
-			deposit.Amount = late.Await()
+			ended, end := context.WithCancel(ctx)
+			end() // so that the wait is short: the refill replaces tokens that return later
+
+			balance, _ := late.Await(ended)
+			deposit.Amount = balance.Moved
 			if deposit.Amount > epsilon {
 				k.returnLeased(context.Background(), deposit)
 			}

@@ -143,15 +143,20 @@ func (c *claim) thawAll(ctx context.Context) (voters []round.Grant) {
 	return voters
 }
 
-// renew sends the claim of a home in the background. If it loses, the home ends.
-func (k *Keeper) renew(ctx context.Context, b parts.Bucket, stored home.Claim) {
+// propose sends the claim that home.Open has stored, in the background and without a round.
+// If a renewal loses, the home ends.
+func (k *Keeper) propose(ctx context.Context, b parts.Bucket, opened parts.Level) {
 	k.rounds.Go(func() {
-		c := k.newClaim(ctx, b, stored)
-		request := message(b, home.Message{Step: home.Propose, Claim: stored})
+		c := k.newClaim(ctx, b, opened.Claim)
+		request := message(b, home.Message{Step: home.Propose, Claim: opened.Claim, End: opened.End})
 
 		background.Parallel(c.voters, func(_ int, region string) {
-			if c.count(ctx, k.parts.TransferIn(ctx, region, request)) {
+			r := k.parts.TransferIn(ctx, region, request)
+			if c.count(ctx, r) {
 				c.win(ctx, 0, 0)
+			}
+			if opened.Event == home.Claimed { // a home that ends tells all regions by itself
+				c.thawIfLost(ctx, r)
 			}
 		})
 	})

@@ -92,7 +92,7 @@ func (s *roundSource) planAtHome(ctx context.Context) {
 	s.plan.Final = false
 
 	if s.Own.Event == home.Renewing {
-		s.keeper.renew(ctx, s.Request.Bucket, s.Own.Claim)
+		s.keeper.propose(ctx, s.Request.Bucket, s.Own.Level)
 	}
 }
 

@@ -2,10 +2,12 @@ package homes
 
 import (
 	"context"
+	"errors"
 	"time"
 
 	"github.com/weirhq/weir/internal/base/background"
 	"github.com/weirhq/weir/internal/model/home"
+	"github.com/weirhq/weir/internal/model/take"
 	"github.com/weirhq/weir/quota"
 	"github.com/weirhq/weir/regional/internal/cluster"
 	"github.com/weirhq/weir/regional/internal/tokens/parts"
@@ -86,7 +88,7 @@ func (k *Keeper) step(ctx context.Context, b parts.Bucket, set func(v *home.Visi
 	return level, err
 }
 
-// visit calls the store, and tells the regions that the outcome concerns.
+// visit calls the store, and spreads the outcome.
 func (k *Keeper) visit(ctx context.Context, b parts.Bucket, place *cluster.Placement, v *home.Visit) (parts.Level, error) {
 	if v.StoreDown > 0 {
 		k.self.NoteStoreDown(v.From, v.StoreDown)
@@ -96,6 +98,9 @@ func (k *Keeper) visit(ctx context.Context, b parts.Bucket, place *cluster.Place
 	o, err := k.store.Visit(ctx, v)
 	if v.Step == home.Reset {
 		k.notify(ctx, parts.Notice{Key: b.Key, Reset: true})
+	}
+	if late, ok := errors.AsType[*take.LateReplyError[home.Outcome]](err); ok {
+		k.work.TryGo(func() { k.followLate(b, v, late) })
 	}
 	if err != nil {
 		return parts.Level{Reply: home.Reply{StoreDown: k.storeDown(ctx, b)}}, err
@@ -107,19 +112,27 @@ func (k *Keeper) visit(ctx context.Context, b parts.Bucket, place *cluster.Place
 		level.Share = 1
 	case home.Away:
 		level.Share = 0
+	case home.Part, home.Stranded:
+	}
+
+	k.spreadOutcome(ctx, b, v, &o)
+	return level, nil
+}
+
+// spreadOutcome tells the regions that the outcome of a visit concerns.
+func (k *Keeper) spreadOutcome(ctx context.Context, b parts.Bucket, v *home.Visit, o *home.Outcome) {
+	if o.Role == home.Away {
 		k.self.NoteAway(o.At)
 		senderIsPart := v.Step == home.Spend || v.Step == home.Propose
 		if senderIsPart && v.From != o.At {
 			k.forwardSpend(ctx, b, o.At)
 		}
-	case home.Part, home.Stranded:
 	}
 
 	k.metrics.HomeEvent(o.Event)
 	if o.Ended {
 		k.broadcastEnd(ctx, b, v, o.End)
 	}
-	return level, nil
 }
 
 // forwardSpend tells this copy's home that a third region acts as a part. That ends the home, unless

@@ -2,12 +2,14 @@ package parts
 
 import (
 	"context"
+	"errors"
 	"math"
 	"sync"
 	"time"
 
 	"github.com/weirhq/weir/internal/base/batch"
 	"github.com/weirhq/weir/internal/model/home"
+	"github.com/weirhq/weir/internal/model/take"
 	"github.com/weirhq/weir/quota"
 	"github.com/weirhq/weir/regional/internal/cluster"
 )
@@ -56,7 +58,15 @@ func (e *Estimates) tally(ctx context.Context, b Bucket, place *cluster.Placemen
 	if place.SubBuckets > 1 && (t.Kind == quota.SpentHere || t.Kind == quota.CorrectedHere) {
 		loan.Want = t.Amount // no check spends this key's tokens; they show how much of the spending has refilled
 	}
-	balance, _ := e.parts.lendTracked(ctx, loan, place.Tracking, t)
+
+	balance, err := e.parts.lendTracked(ctx, loan, place.Tracking, t)
+	if late, ok := errors.AsType[*take.LateReplyError[quota.Balance]](err); ok {
+		e.parts.work.TryGo(func() {
+			if reply, err := late.Await(e.parts.work.Context()); err == nil {
+				e.ReportLater(b, reply.Estimate.Report)
+			}
+		})
+	}
 	return balance
 }
 
@@ -95,6 +105,7 @@ func (e *Estimates) countBuffered(c *cluster.Placed, a Attempt) quota.Estimate {
 		}
 	}
 	b, place := BucketOf(c), c.Placement
+	loan := LoanOf(c, a.Need)
 	fresh.estimate = e.CountSpent(b, &place, spent)
 	e.parts.work.Go(func() {
 		e.parts.work.Sleep(tallyEvery)
@@ -102,7 +113,10 @@ func (e *Estimates) countBuffered(c *cluster.Placed, a Attempt) quota.Estimate {
 		defer fresh.mu.Unlock()
 		fresh.closed = true
 		if fresh.spent > 0 {
-			e.CountSpent(b, &place, fresh.spent)
+			estimate := e.CountSpent(b, &place, fresh.spent)
+			if place.Tracking.StoresShare { // rounds have not seen this spending
+				e.parts.levelLater(loan, estimate)
+			}
 		}
 		e.buffers.Delete(b.Key)
 	})

@@ -29,6 +29,8 @@ type Store interface {
 type Peers interface {
 	Transfer(ctx context.Context, region string, t Transfer) (Level, error)
 	TransferLocal(ctx context.Context, node string, t Transfer) (Level, error)
+	// StoreShares reports whether all nodes can store a part's share with its tokens.
+	StoreShares() bool
 }
 
 // LearnedHomes stands in for the store where a bucket can have a learned home, and reads the replies about it.
@@ -85,7 +87,7 @@ type Keeper struct {
 	resets sync.Map           // the time of a recent reset, by store key
 	// relaying is the set of store keys with a Relay in flight.
 	relaying sync.Map
-	// spills holds the time of the latest planned spill, by store key.
+	// spills holds the time of the latest planned spill, by spillKey.
 	spills      sync.Map
 	spillTimers atomic.Int64
 	draws       atomic.Uint64

@@ -3,13 +3,10 @@ package parts
 import (
 	"strings"
 
+	"github.com/weirhq/weir/internal/model/share"
 	"github.com/weirhq/weir/quota"
 	"github.com/weirhq/weir/regional/internal/cluster"
 )
-
-// trackFromSeconds is the shortest refill time of a bucket with an estimate. A faster
-// bucket is full again before a client could act on a better figure.
-const trackFromSeconds = 30
 
 // chosenHomeSuffix ends the key of a bucket with a chosen home. It tells the region that receives a transfer
 // to apply no share, and keeps the bucket apart from the divided one that the key had before.
@@ -37,14 +34,28 @@ func (k *Keeper) PlaceBucket(p *quota.Policy, b Bucket) cluster.Placement {
 		}
 	}
 	place.Follows = k.learnedHomes != nil && k.learnedHomes.Follows(p, b)
-	if place.Divided() && cluster.BorrowWait(p) > 0 && b.Capacity >= trackFromSeconds*b.Refill && k.store.Tracks() {
-		// After a takeover the estimate covers the reachable parts, which refill at the whole rate.
-		place.Tracking = quota.Tracking{Share: place.RefillShare(), Regions: regions}
-		if place.Follows { // its estimate is of the whole limit, whatever the share
-			place.Tracking.Share = 1
-		}
+	if cluster.BorrowWait(p) > 0 && share.Slow(b.Capacity, b.Refill) && k.store.Tracks() {
+		place.Tracking = k.tracking(&place, regions)
 	}
 	return place
+}
+
+// tracking returns what the store keeps beside the tokens of a slow bucket.
+func (k *Keeper) tracking(place *cluster.Placement, regions int) (t quota.Tracking) {
+	if place.Divided() {
+		// After a takeover the estimate covers the reachable parts, which refill at the whole rate.
+		t = quota.Tracking{Share: place.RefillShare(), Regions: regions}
+		if place.Follows { // its estimate is of the whole limit, whatever the share
+			t.Share = 1
+		}
+	}
+
+	hasEstimate := place.Follows || (t.Enabled() && place.SubBuckets == 1)
+	if hasEstimate && k.peers.StoreShares() {
+		t.StoresShare = true
+		t.CapacityShare = place.Share
+	}
+	return t
 }
 
 // hasLine reports whether checks may wait in line for a policy's buckets.

@@ -7,6 +7,7 @@ import (
 
 	"github.com/weirhq/weir/internal/base/batch"
 	"github.com/weirhq/weir/internal/model/home"
+	"github.com/weirhq/weir/internal/model/share"
 	"github.com/weirhq/weir/quota"
 	"github.com/weirhq/weir/regional/internal/cluster"
 	"github.com/weirhq/weir/regional/internal/tokens/round"
@@ -14,6 +15,9 @@ import (
 
 // minBatchedTokens last a customer with 10 checks a second through patience and a round trip.
 const minBatchedTokens = 5
+
+// minAheadShare of the capacity may be fetched ahead even without a share, or each check would wait.
+const minAheadShare = 0.02
 
 // Source is the round.Source of a divided bucket.
 type Source struct {
@@ -73,7 +77,8 @@ func (s *Source) Open(ctx context.Context, n round.Need) (round.Grant, bool) {
 func (s *Source) Plan(_ context.Context, n round.Need) round.Plan {
 	evenShare := 1 / float64(len(s.parts.self.Active()))
 	s.Request = s.Transfer(Withdraw, n.Tokens)
-	s.Request.Keep, s.Request.Fraction = s.loan.Keep, evenShare
+	s.Request.Keep = s.loan.Keep
+	s.Request.Fraction = min(evenShare, s.aheadFraction())
 	plan := round.Plan{
 		Tokens: n.Tokens,
 		// Each lender is asked for all that a round lacks, so rounds that together lack an even part empty all of them.
@@ -83,8 +88,10 @@ func (s *Source) Plan(_ context.Context, n round.Need) round.Plan {
 	}
 	needed := n.Tokens > 0
 	switch {
-	case plan.Final || n.Urgency == round.DrainsFast:
+	case plan.Final || n.Urgency == round.Overloaded:
 		s.Request.Fraction = 1
+	case n.Urgency == round.DrainsFast:
+		s.Request.Fraction = s.aheadFraction()
 	case n.Waiting() || needed:
 	case s.Place.Tracking.Enabled():
 		needed = s.planRebalance(n)
@@ -103,6 +110,25 @@ func (s *Source) Plan(_ context.Context, n round.Need) round.Plan {
 		plan.Kind = round.Batched
 	}
 	return plan
+}
+
+// aheadFraction returns the fraction of the lenders' tokens that a round may fetch ahead of its checks.
+// Tokens that this part cannot store wait on the node, where no other region finds them. A slow
+// bucket would then deny checks that are well within its limit, and advise a long wait.
+// A round therefore takes about one part's capacity from each lender: all, with an even share.
+func (s *Source) aheadFraction() float64 {
+	b := round.BucketOf(s.loan)
+	if !share.Slow(b.Capacity, b.Refill) || s.Place.Share == 1 {
+		return 1
+	}
+
+	elsewhere := (1 - s.Place.Share) * b.Capacity
+	if s.Own.Estimate.Known {
+		elsewhere = min(elsewhere, s.Own.Estimate.Total)
+	}
+	lenders := float64(len(s.parts.self.Active()) - 1)
+	room := max(lenders*s.Place.Share, minAheadShare) * b.Capacity
+	return room / max(room, elsewhere)
 }
 
 // planRebalance asks for all that the lenders hold above their shares of the estimate, if this part is below its own.
@@ -154,6 +180,11 @@ func (s *Source) Deposit(ctx context.Context, surplus round.Surplus) (rest float
 	own := s.parts.TransferHere(ctx, deposit)
 	if s.Place.Tracking.Enabled() && s.loan.Want > 1 && own.Err == nil {
 		s.planSpill(own, surplus.Lenders)
+	}
+
+	// The estimate may not yet count the checks that have waited for the round.
+	if s.Place.Tracking.StoresShare && (s.loan.Want > 0 || s.parts.uneven(deposit.Bucket, own.Level)) {
+		s.parts.levelLater(s.loan, own.Estimate)
 	}
 	return own.RestOf(deposit.Amount)
 }

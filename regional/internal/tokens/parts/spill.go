@@ -2,14 +2,27 @@ package parts
 
 import (
 	"context"
+	"math"
 	"time"
 
+	"github.com/weirhq/weir/quota"
 	"github.com/weirhq/weir/regional/internal/memstore"
+	"github.com/weirhq/weir/regional/internal/tokens/round"
 )
 
-// The tokens that a round fetches for a large cost stay in this region, where a retry needs them.
-// If no check comes, this part fills long before the others, and then wastes its refill.
-// A spill sends the tokens back.
+// The parts of a slow bucket should be equally full while no checks come. A part that fills
+// before the others wastes its refill, and a move of the shares can overflow it or put another
+// into debt. A spill sends a part's excess back: soon after a burst, but as late as possible for
+// the tokens of one large cost, which a retry needs in this region.
+
+// burstPause is the time without a round after which a burst is over.
+const burstPause = time.Second
+
+// spillKey names a planned spill. A bucket has at most one of each kind.
+type spillKey struct {
+	bucket     string
+	afterBurst bool
+}
 
 // A node plans at most maxSpills at a time, each at most maxSpillDelay ahead.
 const (
@@ -27,19 +40,63 @@ func (k *Keeper) spillLater(b Bucket, own Reply, lenders Replies) {
 
 	room := own.Share*b.Capacity - own.Left
 	delay := memstore.RefillTime((room + k.rebalanceGap(b)) / (own.Share * b.Refill))
-	if delay > maxSpillDelay || k.spillTimers.Load() >= maxSpills {
+	if delay > maxSpillDelay {
+		return
+	}
+
+	k.lookAgain(spillKey{bucket: b.Key}, b, delay, func(own Reply) {
+		full := own.Left >= own.Share*b.Capacity-epsilon
+		if full && aboveShare(b, own, own.Estimate.Total) {
+			k.spill(context.Background(), b, 0)
+		}
+	})
+}
+
+// levelLater brings this region's part to its share of the estimate, when a burst of checks
+// like the loan's is over.
+func (k *Keeper) levelLater(loan quota.Loan, estimate quota.Estimate) {
+	b := round.BucketOf(loan)
+	if !estimate.Known || estimate.Total <= k.rebalanceGap(b) {
+		return
+	}
+
+	k.lookAgain(spillKey{bucket: b.Key, afterBurst: true}, b, burstPause, func(own Reply) {
+		switch {
+		case !k.uneven(b, own.Level):
+		case own.Left < own.Share*own.Estimate.Total:
+			k.rounds.BorrowAhead(loan)
+		case own.Left > loan.Want && own.Share > 0:
+			k.spill(context.Background(), b, loan.Want/own.Share)
+		}
+	})
+}
+
+// uneven reports whether a part is further from its share of the estimate than it should stay.
+func (k *Keeper) uneven(b Bucket, part Level) bool {
+	return math.Abs(part.Left-part.Share*part.Estimate.Total) > k.rebalanceGap(b)
+}
+
+// lookAgain reads this region's part after a delay, and passes it on if it still has an estimate.
+// A later call with the same key replaces this one.
+func (k *Keeper) lookAgain(key spillKey, b Bucket, delay time.Duration, then func(own Reply)) {
+	if k.spillTimers.Load() >= maxSpills {
 		return
 	}
 
 	policy := k.self.Policy(b.Policy)
 	due := time.Now().Add(delay)
-	k.spills.Store(b.Key, due)
+	k.spills.Store(key, due)
 	k.spillTimers.Add(1)
+
 	k.work.After(delay, func() {
 		k.spillTimers.Add(-1)
-		latest := k.spills.CompareAndDelete(b.Key, due)
-		if latest && k.work.Context().Err() == nil && k.self.Policy(b.Policy) == policy && k.inForce(b) {
-			k.spill(context.Background(), b)
+		latest := k.spills.CompareAndDelete(key, due)
+		if !latest || k.work.Context().Err() != nil || k.self.Policy(b.Policy) != policy || !k.inForce(b) {
+			return
+		}
+
+		if own := k.TransferHere(context.Background(), Transfer{Bucket: b, Op: Read}); own.Estimate.Known {
+			then(own)
 		}
 	})
 }
@@ -59,14 +116,9 @@ func (k *Keeper) inForce(b Bucket) bool {
 	return float64(*now.Capacity) == b.Capacity && now.Refill() == b.Refill
 }
 
-// spill evens out the parts of a bucket, if this region's is still full and the others are not.
-func (k *Keeper) spill(ctx context.Context, b Bucket) {
-	own := k.TransferHere(ctx, Transfer{Bucket: b, Op: Read})
-	full := own.Left >= own.Share*b.Capacity-epsilon
-	if !full || !own.Estimate.Known || !aboveShare(b, own, own.Estimate.Total) {
-		return
-	}
-
+// spill sends the others what this region's part holds above its share of all tokens.
+// It keeps at least its share of minKeep.
+func (k *Keeper) spill(ctx context.Context, b Bucket, minKeep float64) {
 	d := k.newDeposit(Transfer{Bucket: b, Op: Deposit}) // a reset from now on voids the tokens
 	parts := k.survey(ctx, b, k.sharers(b))
 	if parts.Failures() != nil || !k.allParts(parts) || d.void() {
@@ -74,7 +126,7 @@ func (k *Keeper) spill(ctx context.Context, b Bucket) {
 	}
 
 	total := parts.sum()
-	excess := Transfer{Bucket: b, Op: Withdraw, Amount: b.Capacity, Keep: max(0, total.Left/total.Share)}
+	excess := Transfer{Bucket: b, Op: Withdraw, Amount: b.Capacity, Keep: max(minKeep, total.Left/total.Share)}
 	d.rest.Amount = k.TransferHere(ctx, excess).Moved
 	d.restore(ctx, parts[1:])
 }

@@ -89,7 +89,9 @@ func (q *queue) enterPlanning(r *round) Need {
 
 func (q *queue) urgencyLocked(r *round, missing float64) Urgency {
 	switch {
-	case missing > 0 && (r.final || q.levels.drainsFast(q.bucket)):
+	case missing > 0 && r.final:
+		return Overloaded
+	case missing > 0 && q.levels.drainsFast(q.bucket):
 		return DrainsFast
 	case missing > 0:
 		return ChecksWait

@@ -84,8 +84,10 @@ const (
 	RanShort
 	// ChecksWait says that the round has waiters.
 	ChecksWait
-	// DrainsFast says that it has waiters, and so many more are likely that it should empty its lenders.
+	// DrainsFast says that it has waiters, and so many more are likely that it should fetch all that it may.
 	DrainsFast
+	// Overloaded says that the bucket is used up, so that the round should empty its lenders.
+	Overloaded
 )
 
 // Plan is what a round asks of other regions.
