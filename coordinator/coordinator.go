@@ -23,7 +23,6 @@ import (
 	"github.com/weirhq/weir/internal/base/background"
 	"github.com/weirhq/weir/internal/base/throttle"
 	"github.com/weirhq/weir/policystore"
-	"github.com/weirhq/weir/quota"
 )
 
 // Store keeps shares and reports: Memory, or Postgres for several coordinators.
@@ -46,6 +45,11 @@ const looks = 10
 
 // Coordinator rebalances the shares. Use New.
 type Coordinator struct {
+	// SharesAreStored reports whether the tokens of all nodes follow their shares, so that slow
+	// buckets need not refill between two moves. It is for Weir's own use: a limiter with a
+	// program's own store or peers keeps no shares. Set it before Run; nil means false.
+	SharesAreStored func() bool
+
 	store    Store
 	policies *policystore.Store
 	living   func() []Node
@@ -54,9 +58,7 @@ type Coordinator struct {
 	look int            // number of the last one
 	seen map[string]int // the last look that found a region alive
 
-	overrides *quota.Index // of nothing else
-	position  int64        // up to which it has them
-	history   policystore.Cursor
+	slowest map[string]time.Duration // results of slowestOverride in this interval
 }
 
 // New returns a coordinator that moves shares once in an interval, which is a
@@ -65,7 +67,7 @@ type Coordinator struct {
 func New(store Store, policies *policystore.Store, living func() []Node, interval time.Duration) *Coordinator {
 	return &Coordinator{
 		store: store, policies: policies, living: living, interval: interval,
-		seen: map[string]int{}, overrides: quota.NewIndex(quota.Set{}, nil),
+		seen: map[string]int{}, slowest: map[string]time.Duration{},
 	}
 }
 
@@ -84,10 +86,7 @@ func (c *Coordinator) Run(ctx context.Context) error {
 func (c *Coordinator) Rebalance(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, c.interval)
 	defer cancel()
-	if err := c.readOverrides(ctx); err != nil {
-		c.overrides, c.position = quota.NewIndex(quota.Set{}, nil), 0 // the database may begin anew
-		return err
-	}
+
 	moved := false
 	err := c.store.Update(ctx, func(s State) (Changes, error) {
 		// Under the lock, so that nobody decides by policies of long ago.
@@ -99,29 +98,19 @@ func (c *Coordinator) Rebalance(ctx context.Context) error {
 		if err != nil {
 			return nil, err
 		}
+		paces, err := c.paces(ctx, set, s)
+		if err != nil {
+			return nil, err
+		}
+
 		s, view := withoutRetired(s, c.view(), policystore.RegionStates(regions))
-		changes := Rebalance(s, c.limits(set, s.Now), view, c.interval)
+		changes := rebalance(s, paces, view, c.interval)
 		moved = len(changes) > 0
 		return changes, nil
 	})
 	if err == nil && moved {
 		c.policies.Wake()
 	}
-	return err
-}
-
-// readOverrides brings the overrides up to date.
-func (c *Coordinator) readOverrides(ctx context.Context) error {
-	continuous, err := c.policies.Advance(ctx, &c.history)
-	if err != nil {
-		return err
-	}
-	if !continuous {
-		c.overrides, c.position = quota.NewIndex(quota.Set{}, nil), 0
-	}
-	changed, position, err := c.policies.ChangedOverrides(ctx, c.position)
-	c.overrides.Override(changed)
-	c.position = position
 	return err
 }
 
@@ -139,30 +128,4 @@ func (c *Coordinator) view() View {
 		}
 	}
 	return v
-}
-
-// limits returns the policies that are divided: one bucket for all regions.
-func (c *Coordinator) limits(set quota.Set, now time.Time) map[string]Limit {
-	limits := map[string]Limit{}
-	for _, p := range set.Policies {
-		if p.Shared() && (p.Algorithm == "" || p.Algorithm == quota.TokenBucket) {
-			limits[p.ID] = Limit{Refill: p.Refill(), Full: full(&p.Numbers)}
-		}
-	}
-	for _, o := range c.overrides.Overrides() {
-		if l, ok := limits[o.Policy]; ok && o.InForce(now) != nil {
-			l.Full = max(l.Full, full(o.InForce(now).Numbers))
-			limits[o.Policy] = l
-		}
-	}
-	return limits
-}
-
-// full returns how long an empty bucket needs to be full again.
-func full(n *quota.Numbers) time.Duration {
-	if n.Capacity == nil || *n.Capacity == 0 {
-		return 0
-	}
-	const forever = 1e9 // seconds, which a Duration can hold
-	return time.Duration(min(float64(*n.Capacity)/n.Refill(), forever) * float64(time.Second))
 }

@@ -171,7 +171,7 @@ func TestVacate(t *testing.T) {
 	}
 }
 
-// The slowest override decides how often a policy moves.
+// Where shares are not stored, the slowest override decides how often a policy moves.
 func TestSlowOverride(t *testing.T) {
 	run(t, func(c *cluster) {
 		hourly := int64(1000)

@@ -7,11 +7,13 @@ import (
 )
 
 const (
-	// step is the part of a limit that may change hands at a time. The bucket of a
-	// region that grows may begin full, so each move lets a key pass a little more, once.
+	// step is the part of a limit that may change hands at a time. Nodes hear of a move at
+	// slightly different times, and in between a key can gain or lose that much.
 	step = 0.05
 	// noise is too little to be worth a move.
 	noise = 0.01
+	// minInertia is the least tokens per interval that count as wanted where the shares are.
+	minInertia = 100
 )
 
 // Node is one limiter node.
@@ -104,39 +106,55 @@ type Limit struct {
 // is gone, and the others get its share at once. One that is new, or comes back,
 // begins with nothing, borrows, and grows in steps.
 func Rebalance(s State, limits map[string]Limit, v View, interval time.Duration) Changes {
+	paces := make(map[string]pace, len(limits))
+	for policy, l := range limits {
+		paces[policy] = oncePerRefill(l, interval)
+	}
+	return rebalance(s, paces, v, interval)
+}
+
+// rebalance is Rebalance with any pace.
+func rebalance(s State, paces map[string]pace, v View, interval time.Duration) Changes {
 	changes := Changes{}
 	for policy := range s.Divisions {
-		if _, ok := limits[policy]; !ok {
+		if _, ok := paces[policy]; !ok {
 			changes[policy] = nil
 		}
 	}
+
 	fresh := s.Now.Add(-interval * 5 / 4) // nodes report once in an interval
 	regions, heard := s.regions(v, fresh)
 	if len(regions) == 0 {
 		return changes // nobody is there to have a share
 	}
+	allReport := !heard.Before(fresh)
+
 	demand := s.Demand(v.Living)
-	for policy, l := range limits {
+	for policy, p := range paces {
 		d, began := s.Divisions[policy]
-		rest, wanted := max(interval, l.Full), map[string]float64{}
-		for region := range regions {
-			if d.Shares[region] == 0 {
-				rest = interval // a region that has nothing is not kept waiting
+		if !began {
+			if allReport && v.Lately != nil {
+				changes[policy] = d.target(regions, nil, 0) // even shares
 			}
-			wanted[region] = 0
-			if began {
-				// What one key may use counts as wanted where it is, so that a little
-				// traffic, which any share can serve, moves nothing.
-				wanted[region] = demand[policy][region] + l.Refill*d.Shares[region]
-			}
+			continue
 		}
-		may := !heard.Before(fresh) && heard.After(d.Moved) && s.Now.Sub(d.Moved) >= rest
-		if target := splitter.Split(wanted); began {
-			if next := d.next(target, may); next != nil {
-				changes[policy] = next
-			}
-		} else if may && v.Lately != nil {
-			changes[policy] = target
+
+		target := d.target(regions, demand[policy], max(p.refill, minInertia/interval.Seconds()))
+		distance := d.distanceTo(target)
+		if d.leavesOut(regions) {
+			p.rest = min(p.rest, interval) // a region that has nothing is not kept waiting
+		}
+
+		rested := s.Now.Sub(d.Moved)
+		due := rested >= p.rest && heard.After(d.Moved) && distance >= noise
+		catchingUp := p.catchesUp && rested >= interval/looks-lookMargin(interval) &&
+			farFrom(distance, sum(demand[policy])*interval.Seconds())
+
+		switch free := d.outside(regions); {
+		case free > 0:
+			changes[policy] = d.plus(free, target)
+		case allReport && (due || catchingUp):
+			changes[policy] = d.towards(target, min(1, step/distance))
 		}
 	}
 	return changes
@@ -173,28 +191,58 @@ func (s State) regions(v View, fresh time.Time) (regions map[string]bool, heard 
 	return regions, heard
 }
 
-// next returns the shares on their way to the target, whose regions are those that
-// are not gone; nil when they stay as they are.
-func (d Division) next(target map[string]float64, may bool) map[string]float64 {
-	free, moving := 0.0, 0.0
+// target returns the shares that suit a demand. inertia, in tokens per second, counts as wanted
+// where the shares are now, so that a little traffic, which any share can serve, moves little.
+func (d Division) target(regions map[string]bool, demand map[string]float64, inertia float64) map[string]float64 {
+	wanted := map[string]float64{}
+	for region := range regions {
+		wanted[region] = demand[region] + inertia*d.Shares[region]
+	}
+	return splitter.Split(wanted)
+}
+
+// distanceTo returns the part of the limit that has to change hands to reach a target.
+func (d Division) distanceTo(target map[string]float64) (distance float64) {
+	for region, want := range target {
+		distance += max(0, want-d.Shares[region])
+	}
+	return distance
+}
+
+// leavesOut reports whether one of the regions has no share.
+func (d Division) leavesOut(regions map[string]bool) bool {
+	for region := range regions {
+		if d.Shares[region] == 0 {
+			return true
+		}
+	}
+	return false
+}
+
+// outside returns the shares of the regions that are gone.
+func (d Division) outside(regions map[string]bool) (free float64) {
 	for region, share := range d.Shares {
-		if _, ok := target[region]; !ok {
+		if _, stays := regions[region]; !stays {
 			free += share
 		}
 	}
-	for region, want := range target {
-		moving += max(0, want-d.Shares[region])
-	}
-	if free == 0 && (!may || moving < noise) {
-		return nil
-	}
+	return free
+}
+
+// plus returns the shares of the target's regions, with a free share divided as the target is.
+func (d Division) plus(free float64, target map[string]float64) map[string]float64 {
 	next := map[string]float64{}
 	for region, want := range target {
-		if have := d.Shares[region]; free > 0 {
-			next[region] = have + free*want
-		} else {
-			next[region] = have + (want-have)*min(1, step/moving)
-		}
+		next[region] = d.Shares[region] + free*want
+	}
+	return next
+}
+
+// towards returns the shares at a fraction of their way to a target.
+func (d Division) towards(target map[string]float64, fraction float64) map[string]float64 {
+	next := map[string]float64{}
+	for region, want := range target {
+		next[region] = d.Shares[region] + fraction*(want-d.Shares[region])
 	}
 	return next
 }

@@ -15,6 +15,7 @@ import (
 
 	"github.com/weirhq/weir/coordinator"
 	"github.com/weirhq/weir/internal/control/fleet"
+	"github.com/weirhq/weir/internal/rpc/wire"
 	"github.com/weirhq/weir/policystore"
 	"github.com/weirhq/weir/quota"
 )
@@ -75,9 +76,11 @@ func (t *Topology) Report(ctx context.Context, node coordinator.Node, demand map
 	return t.Store.RegisterRegion(ctx, node.Region, node.Name)
 }
 
-// Rebalance moves the shares once in each interval, until ctx ends.
+// Rebalance moves the shares towards the demand of each interval, until ctx ends.
 func (t *Topology) Rebalance(ctx context.Context, interval time.Duration) {
-	_ = coordinator.New(observed{t.Shares, &t.rebalanced}, t.Store, t.Fleet.Living, interval).Run(ctx) // returns the error of ctx
+	c := coordinator.New(observed{t.Shares, &t.rebalanced}, t.Store, t.Fleet.Living, interval)
+	c.SharesAreStored = func() bool { return t.Fleet.Require(wire.FeatureStoredShares) == nil }
+	_ = c.Run(ctx) // returns the error of ctx
 }
 
 // LastState returns the shares and reports as the last rebalance read them. It needs no query.
