@@ -55,13 +55,14 @@ class StreamingResponse(StreamingResponse):
 async def hold_back(request, call_next):
     response = await call_next(request)
 
-    async def first_chunk():
-        chunk = await anext(response.body_iterator)
+    async def first_chunk(body):
+        chunk = await anext(body)
         await asyncio.sleep(0.15)
         yield chunk
         await asyncio.Event().wait()
 
-    return StreamingResponse(first_chunk())
+    response.body_iterator = first_chunk(response.body_iterator)
+    return response
 `
 
 // hangUp repeatedly reads the start of a chat, and closes the connection.
@@ -172,7 +173,8 @@ func TestInteropPythonBills(t *testing.T) {
 
 	t.Run("readers hang up under app.middleware", func(t *testing.T) {
 		t.Parallel()
-		_, app := python.serve(t, page.Section(t, "Bill a stream").Replace(`"acme"`, `"globex"`, "install(app, client)", slowMiddleware))
+		_, app := python.serve(t, page.Section(t, "Bill a stream").Replace(`"acme"`, `"globex"`, "install(app, client)", slowMiddleware,
+			"--port", "--timeout-graceful-shutdown 1 --port"))
 		hangUp(t, app, "198.51.100.5", 20)
 
 		// The middleware has taken one chunk, and the stream has produced the next.
