@@ -2,12 +2,13 @@ package middleware
 
 import (
 	"context"
+	"hash/maphash"
 	"net/http"
 	"path"
+	"strings"
 	"sync/atomic"
 	"time"
 
-	"github.com/failsafe-go/failsafe-go/adaptivelimiter"
 	"github.com/failsafe-go/failsafe-go/priority"
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/codes"
@@ -16,32 +17,28 @@ import (
 	"google.golang.org/protobuf/reflect/protoregistry"
 
 	"github.com/weirhq/weir/headers"
+	"github.com/weirhq/weir/middleware/internal/overload"
 )
 
 const overloadMessage = "The service is overloaded."
 
-// Shedder refuses requests while the service takes longer than it used to, those of the lowest
-// priority first. It belongs before the Limiter, so that a refused request is not charged.
+// Shedder refuses requests while they queue inside the service, those of the lowest priority first.
+// It sets no limit on a healthy service, however slow its requests are or however many run at once.
+// It belongs before the Limiter, so that a refused request is not charged.
 // Safe for concurrent use.
 //
 // A Connect or gRPC stream can be refused when it opens. An open stream is neither counted nor timed,
 // since it may be idle for hours. So a service that has only streams never counts as overloaded.
 type Shedder struct {
 	priorityOf func(*http.Request) priority.Priority
-	inFlight   adaptivelimiter.PriorityLimiter[any]
+	gate       *overload.Gate
+	seed       maphash.Seed
 }
 
-// NewShedder returns a shedder that learns until ctx ends. For a gRPC call, of gets
+// NewShedder returns a shedder that works until ctx ends. For a gRPC call, of gets
 // a POST without a body: the path is the full method name, and the headers are the metadata.
 func NewShedder(ctx context.Context, of func(*http.Request) priority.Priority) *Shedder {
-	prioritizer := adaptivelimiter.NewPrioritizer()
-	// So often that the queue cannot fill up in between, when all priorities would suffer.
-	prioritizer.ScheduleCalibrations(ctx, 10*time.Millisecond)
-
-	// Twice as many as usual may run before others wait. When as many wait as run, the
-	// lowest priorities are turned away, and everybody when three times as many wait.
-	builder := adaptivelimiter.NewBuilder[any]().WithMaxLimitFactor(2).WithQueueing(1, 3)
-	return &Shedder{priorityOf: of, inFlight: builder.BuildPrioritized(prioritizer)}
+	return &Shedder{priorityOf: of, gate: overload.NewGate(ctx), seed: maphash.MakeSeed()}
 }
 
 // Shed is NewShedder(ctx, of).HTTP(next), except that it counts and times a stream like any other
@@ -96,21 +93,47 @@ func (s *Shedder) measureHTTP(next http.Handler) http.Handler {
 
 // measure runs a request's handler in its turn and learns from its latency, unless the request is shed.
 func (s *Shedder) measure(ctx context.Context, r *http.Request, handler func(context.Context)) (admitted bool) {
-	permit, err := s.inFlight.AcquirePermitWithPriority(ctx, s.priorityOf(r))
-	if err != nil {
+	turn, admitted := s.gate.Enter(ctx, s.route(r), s.rank(ctx, r))
+	if !admitted {
 		return false
 	}
 
 	var ignored atomic.Bool
 	defer func() {
 		if ignored.Load() {
-			permit.Drop()
+			turn.Drop()
 		} else {
-			permit.Record()
+			turn.Record()
 		}
 	}()
 	handler(context.WithValue(ctx, unmeasuredKey{}, &ignored))
 	return true
+}
+
+// route identifies a request's method and path, without the segments that look like ids.
+func (s *Shedder) route(r *http.Request) uint64 {
+	var h maphash.Hash
+	h.SetSeed(s.seed)
+	_, _ = h.WriteString(r.Method)
+
+	for segment := range strings.SplitSeq(r.URL.Path, "/") {
+		_ = h.WriteByte('/')
+		if !strings.ContainsAny(segment, "0123456789") {
+			_, _ = h.WriteString(segment)
+		}
+	}
+	return h.Sum64()
+}
+
+// rank returns a request's priority. As in failsafe-go, one in the context takes precedence.
+func (s *Shedder) rank(ctx context.Context, r *http.Request) int {
+	level := priority.LevelFromContext(ctx)
+	if level < 0 {
+		level = s.priorityOf(r).MinLevel()
+	}
+
+	levelsPerPriority := priority.Low.MinLevel()
+	return min(level/levelsPerPriority, overload.Priorities-1)
 }
 
 // admitStream waits for a stream's turn, and passes the turn on at once.

@@ -27,32 +27,35 @@ type (
 	healthResponse = healthv1.HealthCheckResponse
 )
 
-// stalledHealth holds its calls and streams until resume is closed.
-type stalledHealth struct {
+// slowHealth answers ten calls a second, and holds its streams until resume is closed.
+type slowHealth struct {
 	healthv1.UnimplementedHealthServer
+	worker  chan struct{}
 	resume  chan struct{}
 	streams atomic.Int64
 }
 
-func (h *stalledHealth) Check(context.Context, *healthRequest) (*healthResponse, error) {
-	<-h.resume
+func (h *slowHealth) Check(context.Context, *healthRequest) (*healthResponse, error) {
+	h.worker <- struct{}{}
+	time.Sleep(100 * time.Millisecond)
+	<-h.worker
 	return &healthResponse{}, nil
 }
 
-func (h *stalledHealth) Watch(*healthRequest, grpc.ServerStreamingServer[healthResponse]) error {
+func (h *slowHealth) Watch(*healthRequest, grpc.ServerStreamingServer[healthResponse]) error {
 	h.streams.Add(1)
 	<-h.resume
 	return nil
 }
 
-func (h *stalledHealth) serveGRPC(l net.Listener, shedder *middleware.Shedder) (stop func()) {
+func (h *slowHealth) serveGRPC(l net.Listener, shedder *middleware.Shedder) (stop func()) {
 	server := grpc.NewServer(grpc.ChainUnaryInterceptor(shedder.Unary), grpc.ChainStreamInterceptor(shedder.Stream))
 	healthv1.RegisterHealthServer(server, h)
 	go func() { _ = server.Serve(l) }()
 	return server.Stop
 }
 
-func (h *stalledHealth) serveConnect(l net.Listener, shedder *middleware.Shedder) (stop func()) {
+func (h *slowHealth) serveConnect(l net.Listener, shedder *middleware.Shedder) (stop func()) {
 	watch := func(context.Context, *healthRequest, *connect.ServerStream[healthResponse]) error {
 		return h.Watch(nil, nil)
 	}
@@ -108,19 +111,19 @@ func (c tieredCaller) watch(ctx context.Context) error {
 
 func TestStreamsAreShedByPriorityWhenTheyOpen(t *testing.T) {
 	for name, c := range map[string]struct {
-		serve    func(*stalledHealth, net.Listener, *middleware.Shedder) func()
+		serve    func(*slowHealth, net.Listener, *middleware.Shedder) func()
 		protocol connect.ClientOption
 	}{
-		"grpc-go":             {(*stalledHealth).serveGRPC, connect.WithGRPC()},
-		"Connect":             {(*stalledHealth).serveConnect, connect.WithProtoJSON()},
-		"gRPC to Connect":     {(*stalledHealth).serveConnect, connect.WithGRPC()},
-		"gRPC-Web to Connect": {(*stalledHealth).serveConnect, connect.WithGRPCWeb()},
+		"grpc-go":             {(*slowHealth).serveGRPC, connect.WithGRPC()},
+		"Connect":             {(*slowHealth).serveConnect, connect.WithProtoJSON()},
+		"gRPC to Connect":     {(*slowHealth).serveConnect, connect.WithGRPC()},
+		"gRPC-Web to Connect": {(*slowHealth).serveConnect, connect.WithGRPCWeb()},
 	} {
 		t.Run(name, func(t *testing.T) {
 			simtime.Test(t, func(t *testing.T) {
 				ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 				defer cancel()
-				service := &stalledHealth{resume: make(chan struct{})}
+				service := &slowHealth{worker: make(chan struct{}, 1), resume: make(chan struct{})}
 				listener := bufconn.Listen(1 << 20)
 				t.Cleanup(c.serve(service, listener, middleware.NewShedder(ctx, priorityOfTier)))
 
@@ -136,11 +139,21 @@ func TestStreamsAreShedByPriorityWhenTheyOpen(t *testing.T) {
 					time.Sleep(time.Second)
 				}
 
-				// A new shedder runs 20 requests at once, and sheds when 20 more wait.
 				start(30, as("free").watch)
-				assert.EqualValues(t, 30, service.streams.Load(), "open streams are not in flight")
+				assert.EqualValues(t, 30, service.streams.Load())
 
-				start(50, as("pro").check)
+				// The shedder learns the usual latency, and then meets twice the capacity.
+				for range 20 {
+					require.NoError(t, as("pro").check(ctx))
+				}
+				admitted.Go(func() {
+					for range 400 {
+						admitted.Go(func() { _ = as("pro").check(ctx) })
+						time.Sleep(50 * time.Millisecond)
+					}
+				})
+				time.Sleep(16 * time.Second)
+
 				const refusal = "unavailable: The service is overloaded."
 				assert.EqualError(t, as("free").check(ctx), refusal)
 				assert.EqualError(t, as("free").watch(ctx), refusal)

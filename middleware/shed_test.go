@@ -6,6 +6,7 @@ import (
 	"net/http"
 	"net/http/httptest"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -124,8 +125,8 @@ func TestShedKeepsTheServiceUseful(t *testing.T) {
 
 				assert.GreaterOrEqual(t, goodput, 0.9)
 				assert.GreaterOrEqual(t, served[priority.High], 0.99)
-				assert.InDelta(t, 0.42, served[priority.Medium], 0.03)
-				assert.InDelta(t, 0.04, served[priority.Low], 0.02)
+				assert.InDelta(t, 0.47, served[priority.Medium], 0.02)
+				assert.InDelta(t, 0.02, served[priority.Low], 0.01)
 			})
 		})
 	}
@@ -137,4 +138,44 @@ func TestShedKeepsTheServiceUseful(t *testing.T) {
 			assert.Less(t, goodput, 0.1)
 		})
 	})
+}
+
+func TestAHealthyServiceShedsNothing(t *testing.T) {
+	for name, slowPerTick := range map[string]int{"50 in flight": 1, "500 in flight": 10} {
+		t.Run(name, func(t *testing.T) {
+			simtime.Test(t, func(t *testing.T) {
+				service := http.HandlerFunc(func(_ http.ResponseWriter, r *http.Request) {
+					work, _ := time.ParseDuration(r.URL.RawQuery)
+					time.Sleep(work)
+				})
+				handlers := []http.Handler{
+					middleware.Shed(t.Context(), priorityInContext, service),
+					middleware.NewShedder(t.Context(), priorityInContext).HTTP(service),
+				}
+
+				var all sync.WaitGroup
+				var hindered atomic.Int64
+				ask := func(h http.Handler, times int, work time.Duration) {
+					for range times {
+						all.Go(func() {
+							began := time.Now()
+							if get(h, "/?"+work.String()).Code != http.StatusOK || time.Since(began) > work {
+								hindered.Add(1)
+							}
+						})
+					}
+				}
+
+				for range 300 {
+					for _, h := range handlers {
+						ask(h, 2, 5*time.Millisecond)
+						ask(h, slowPerTick, 5*time.Second)
+					}
+					time.Sleep(100 * time.Millisecond)
+				}
+				all.Wait()
+				assert.Zero(t, hindered.Load())
+			})
+		})
+	}
 }

@@ -1,0 +1,267 @@
+package overload_test
+
+import (
+	"context"
+	"fmt"
+	"math"
+	"math/rand/v2"
+	"slices"
+	"sync"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/assert"
+
+	"github.com/weirhq/weir/internal/test/testenv/simtime"
+	"github.com/weirhq/weir/middleware/internal/overload"
+)
+
+const (
+	ms     = time.Millisecond
+	second = time.Second
+	high   = overload.Priorities - 1
+)
+
+type duration func(*rand.Rand) time.Duration
+
+func fixed(d time.Duration) duration { return func(*rand.Rand) time.Duration { return d } }
+
+func exponential(mean time.Duration) duration {
+	return func(r *rand.Rand) time.Duration { return time.Duration(r.ExpFloat64() * float64(mean)) }
+}
+
+func logNormal(median time.Duration, sigma float64) duration {
+	return func(r *rand.Rand) time.Duration {
+		return time.Duration(math.Exp(r.NormFloat64()*sigma) * float64(median))
+	}
+}
+
+// flow is requests that arrive at random, at a rate per second, between two times in seconds.
+type flow struct {
+	from, to int
+	rate     float64
+	work     duration
+	timeout  time.Duration
+	// clients replaces the rate: each client sends a request when its last one has ended.
+	clients int
+	// pooled requests need one of the service's workers.
+	pooled   bool
+	priority int
+	// Requests are spread over route and the moreRoutes after it.
+	route, moreRoutes uint64
+}
+
+type outcome struct {
+	flow                 int
+	arrived, wait, total time.Duration
+	refused              bool
+}
+
+type outcomes []outcome
+
+func (all outcomes) where(keep func(outcome) bool) outcomes {
+	return slices.DeleteFunc(slices.Clone(all), func(o outcome) bool { return !keep(o) })
+}
+
+func (all outcomes) share(of func(outcome) bool) float64 {
+	return float64(len(all.where(of))) / float64(len(all))
+}
+
+func refused(o outcome) bool  { return o.refused }
+func hindered(o outcome) bool { return o.refused || o.wait > 0 }
+
+func play(ctx context.Context, seed uint64, workers int, flows []flow) (all outcomes) {
+	gate := overload.NewGate(ctx)
+	pool := make(chan struct{}, workers)
+	began := time.Now()
+	var mu sync.Mutex
+
+	request := func(i int, route uint64, work time.Duration) {
+		ctx := ctx
+		if timeout := flows[i].timeout; timeout > 0 {
+			var cancel context.CancelFunc
+			ctx, cancel = context.WithTimeout(ctx, timeout)
+			defer cancel()
+		}
+
+		arrived := time.Now()
+		turn, admitted := gate.Enter(ctx, route, flows[i].priority)
+		wait := time.Since(arrived)
+		if admitted {
+			if flows[i].pooled {
+				pool <- struct{}{}
+				defer func() { <-pool }()
+			}
+			time.Sleep(work)
+			turn.Record()
+		}
+
+		mu.Lock()
+		defer mu.Unlock()
+		all = append(all, outcome{flow: i, arrived: arrived.Sub(began), wait: wait, total: time.Since(arrived), refused: !admitted})
+	}
+
+	var running sync.WaitGroup
+	for i, f := range flows {
+		running.Go(func() {
+			random := rand.New(rand.NewPCG(seed, uint64(i)))
+			time.Sleep(time.Duration(f.from) * second)
+			for range f.clients {
+				work := f.work(random)
+				running.Go(func() {
+					for time.Since(began) < time.Duration(f.to)*second {
+						request(i, f.route, work)
+					}
+				})
+			}
+			for f.clients == 0 && time.Since(began) < time.Duration(f.to)*second {
+				time.Sleep(time.Duration(random.ExpFloat64() / f.rate * float64(second)))
+				route := f.route + random.Uint64N(f.moreRoutes+1)
+				work := f.work(random)
+				running.Go(func() { request(i, route, work) })
+			}
+		})
+	}
+	running.Wait()
+	return all
+}
+
+func simulate(t *testing.T, name string, workers int, flows []flow, check func(*testing.T, outcomes)) {
+	t.Helper()
+	for seed := range uint64(simtime.Seeds(100) / 10) {
+		t.Run(fmt.Sprint(name, "/", seed), func(t *testing.T) {
+			simtime.Test(t, func(t *testing.T) { check(t, play(t.Context(), seed, workers, flows)) })
+		})
+	}
+}
+
+func TestAHealthyServiceIsLeftAlone(t *testing.T) {
+	fast := flow{to: 90, rate: 20, work: fixed(5 * ms)}
+	for name, flows := range map[string][]flow{
+		"fast and slow routes":       {fast, {to: 90, rate: 10, work: fixed(5 * second), route: 1}},
+		"fast and slow on one route": {fast, {to: 90, rate: 10, work: fixed(5 * second)}},
+		"mostly slow":                {fast, {to: 40, rate: 200, work: logNormal(5*second, 0.5)}},
+		"rarely slow":                {fast, {to: 90, rate: 1, work: exponential(30 * second)}},
+		"slow requests begin":        {fast, {from: 30, to: 90, rate: 50, work: exponential(5 * second)}},
+		"a burst of slow requests":   {fast, {from: 30, to: 31, rate: 1000, work: fixed(5 * second)}},
+		"a burst on a new route":     {fast, {from: 30, to: 31, rate: 1000, work: logNormal(5*second, 0.5), route: 1}},
+		"3,000 in flight":            {{to: 60, rate: 150, work: logNormal(20*second, 0.3)}},
+		"a long tail":                {{to: 60, rate: 100, work: logNormal(100*ms, 2)}},
+		"1,000 clients":              {fast, {to: 30, clients: 1000, work: logNormal(5*second, 0.5), route: 1}},
+		"many routes":                {{to: 60, rate: 100, work: exponential(second), moreRoutes: 200}},
+		"fifty times the traffic":    {{to: 40, rate: 10, work: logNormal(second, 0.5)}, {from: 30, to: 40, rate: 500, work: logNormal(second, 0.5)}},
+		"a step in latency":          {{to: 20, rate: 50, work: fixed(50 * ms)}, {from: 20, to: 100, rate: 50, work: fixed(2 * second)}},
+	} {
+		simulate(t, name, 0, flows, func(t *testing.T, all outcomes) { assert.Zero(t, all.share(hindered)) })
+	}
+}
+
+func TestSlownessWithoutOverloadRefusesNothing(t *testing.T) {
+	before := flow{to: 20, rate: 100, work: logNormal(50*ms, 0.3)}
+	for name, flows := range map[string][]flow{
+		"busy workers":                {{to: 90, rate: 85, work: exponential(100 * ms), pooled: true}},
+		"a varied burst":              {before, {from: 10, to: 11, rate: 1000, work: logNormal(5*second, 0.5)}},
+		"a slower, varied dependency": {before, {from: 20, to: 45, rate: 400, work: logNormal(400*ms, 0.8)}},
+		"a slower dependency":         {before, {from: 20, to: 60, rate: 100, work: logNormal(300*ms, 0.3)}},
+		"a much slower dependency":    {before, {from: 20, to: 60, rate: 100, work: logNormal(2*second, 0.5)}},
+	} {
+		simulate(t, name, 10, flows, func(t *testing.T, all outcomes) {
+			assert.Zero(t, all.share(refused))
+			assert.Zero(t, all.share(func(o outcome) bool { return o.arrived > 30*second && o.wait > second }))
+		})
+	}
+}
+
+// In each case, the first flow has the top priority, and the second overloads the workers.
+func TestOverloadIsShedUntilItEnds(t *testing.T) {
+	type scenario struct {
+		workers    int
+		top, flood flow
+		others     []flow
+		// spare is the rate of the flood that the workers can serve.
+		spare  float64
+		timely time.Duration
+	}
+	use := func(s *scenario, work duration) {
+		s.top.work = work
+		s.flood.work = work
+	}
+
+	for name, edit := range map[string]func(*scenario){
+		"threefold":         func(*scenario) {},
+		"slight":            func(s *scenario) { s.flood.rate = 90 },
+		"from the start":    func(s *scenario) { s.flood.from = 0 },
+		"varied work":       func(s *scenario) { use(s, exponential(100*ms)) },
+		"on another route":  func(s *scenario) { s.flood.route = 1 },
+		"beside cache hits": func(s *scenario) { s.others = []flow{{to: 90, rate: 60, work: fixed(ms), priority: high}} },
+		"beside a slow route": func(s *scenario) {
+			s.others = []flow{{to: 90, rate: 10, work: fixed(5 * second), priority: high, route: 1}}
+		},
+		"slight and varied": func(s *scenario) {
+			s.flood.rate = 90
+			use(s, exponential(100*ms))
+		},
+		"on many routes": func(s *scenario) {
+			s.top.moreRoutes = 10
+			s.flood.moreRoutes = 10
+		},
+		"by heavy requests": func(s *scenario) {
+			s.flood = flow{from: 20, to: 70, rate: 20, work: fixed(second), pooled: true, route: 1}
+			s.spare = 7
+			s.timely = 3 * second
+		},
+		"tenfold": func(s *scenario) {
+			s.flood.rate = 1000
+			s.flood.to = 53
+		},
+		"by slower work": func(s *scenario) {
+			s.others = []flow{{to: 20, rate: 300, work: fixed(10 * ms), pooled: true}}
+			s.top.from = 20
+			s.timely = 2 * second
+		},
+		"300 clients": func(s *scenario) { s.flood.clients = 300 },
+		"300 clients from the start": func(s *scenario) {
+			s.flood.clients = 300
+			s.flood.from = 0
+		},
+		"one worker": func(s *scenario) {
+			s.workers = 1
+			use(s, fixed(10*ms))
+		},
+		"300 workers": func(s *scenario) {
+			s.workers = 300
+			use(s, logNormal(3*second, 0.1))
+			s.flood.to = 140
+			s.top.to = 170
+			s.timely = 10 * second
+		},
+	} {
+		s := scenario{
+			workers: 10, spare: 70, timely: second,
+			top:   flow{to: 90, rate: 30, work: fixed(100 * ms), pooled: true, priority: high},
+			flood: flow{from: 20, to: 70, rate: 270, work: fixed(100 * ms), pooled: true},
+		}
+		edit(&s)
+		end := time.Duration(s.flood.to) * second
+		afterwards := flow{from: s.top.to - 5, to: s.top.to, rate: 100, work: fixed(5 * second), route: 100}
+
+		simulate(t, name, s.workers, append([]flow{s.top, s.flood, afterwards}, s.others...), func(t *testing.T, all outcomes) {
+			const span = 25 * second
+			settled := all.where(func(o outcome) bool { return o.arrived > end-span && o.arrived < end })
+			top := settled.where(func(o outcome) bool { return o.flow == 0 })
+			served := settled.where(func(o outcome) bool { return o.flow == 1 && !o.refused && o.total < 2*s.timely })
+
+			assert.GreaterOrEqual(t, top.share(func(o outcome) bool { return !o.refused && o.total < s.timely }), 0.99, "the top priority")
+			assert.GreaterOrEqual(t, float64(len(served))/span.Seconds(), 0.85*s.spare, "the workers stay busy")
+			assert.Zero(t, all.share(func(o outcome) bool { return o.refused && o.arrived > end+s.timely }), "recovery")
+		})
+	}
+}
+
+func TestRequestsThatGiveUpLeaveNoTurnTaken(t *testing.T) {
+	flows := []flow{{to: 20, rate: 300, work: fixed(100 * ms), pooled: true, timeout: 200 * ms}}
+	simulate(t, "threefold", 10, flows, func(t *testing.T, all outcomes) {
+		assert.Zero(t, all.share(func(o outcome) bool { return o.wait > 200*ms }))
+		assert.InDelta(t, 2.0/3, all.share(refused), 0.03)
+	})
+}
