@@ -78,7 +78,7 @@ upgrade_node_apps() {
 		(cd "$current" && npm pack --loglevel=error) &&
 		(
 			cd "$typescript" &&
-				npm install "${npm_flags[@]}" "$current"/*.tgz &&
+				npm install "${npm_flags[@]}" "$current"/*.tgz msw@2.15.0 nock@14.0.17 @sinonjs/fake-timers@15.5.0 &&
 				npx tsc --strict --skipLibCheck --types node --module nodenext apps/*.cts &&
 				npx tsc --strict --skipLibCheck --types node --module node16 apps/require.cts &&
 				node --test apps/*.cjs apps/*.mjs

@@ -2,6 +2,7 @@ import type * as http2 from "node:http2";
 import type { LookupFunction } from "node:net";
 import { Batch, divide } from "./batch.js";
 import { CHECK, ConnectionLostError, deliver, headersOf, IDLE_MS, LIMITER, type Attempt, type Channel, type Headers } from "./channel.js";
+import { afterThisTurn } from "./mocks.js";
 import type { Builtin } from "./runtime.js";
 
 /** With small batches, the node decides one while the application serves another. */
@@ -39,7 +40,7 @@ export class Http2Channel implements Channel {
       this.#sendAlone(attempt);
       return;
     }
-    if (this.#unsent.size === 0) setImmediate(() => this.#flush());
+    if (this.#unsent.size === 0) afterThisTurn(() => this.#flush());
     this.#unsent.add(attempt);
     attempt.cancel = () => this.#unsent.delete(attempt);
     if (this.#unsent.size === MAX_BATCH) this.#flush();

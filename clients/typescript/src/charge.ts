@@ -11,8 +11,14 @@ interface DatabaseId {
   toHexString(): string;
 }
 
+/** In an intersection, this accepts no further value, but lets a mock that takes Attributes stand in for a method. */
+// eslint-disable-next-line @typescript-eslint/no-explicit-any -- no other type is assignable in both directions
+type FitsAttributes = Readonly<Record<string, any>>;
+
+type InputValue = Attributes[string] | bigint | DatabaseId;
+
 /** Attributes whose values may also be ids, as database drivers return them. */
-export type AttributesInput = Readonly<Record<string, Attributes[string] | bigint | DatabaseId>>;
+export type AttributesInput = Readonly<Record<string, InputValue>> & FitsAttributes;
 
 export interface Cost {
   /** The charge to policies without a unit. A check's default is 1. */
@@ -47,13 +53,13 @@ export function asText(attributes: AttributesInput): Record<string, string> {
     throw new InvalidRequestError('attributes must be a plain object, for example { user: "anna" }');
   }
   const text: Record<string, string> = {};
-  for (const [name, value] of Object.entries(attributes)) {
+  for (const [name, value] of Object.entries<InputValue>(attributes)) {
     if (value !== undefined && value !== null) text[name] = valueAsText(name, value);
   }
   return text;
 }
 
-function valueAsText(name: string, value: NonNullable<AttributesInput[string]>): string {
+function valueAsText(name: string, value: NonNullable<InputValue>): string {
   if (typeof value !== "object" && typeof value !== "function") return String(value);
   if (typeof value.toHexString === "function") return value.toHexString();
   throw new InvalidRequestError(`attributes.${name} must be a string, a number or a boolean; convert it to a string`);

@@ -9,6 +9,7 @@ import { http1Channel } from "./channel-http1.js";
 import { Http2Channel } from "./channel-http2.js";
 import { LIMITER, type Answer, type Attempt, type Call, type Channel, type Headers } from "./channel.js";
 import { atMost, LoopClock, type Clock } from "./clock.js";
+import { watchForMocks } from "./mocks.js";
 import { lookupEnds, rememberingLookup } from "./resolver.js";
 import { builtin, type Builtin } from "./runtime.js";
 
@@ -28,6 +29,7 @@ export class Link {
   readonly #fetch: Channel;
   readonly #builtin: Builtin | undefined;
   readonly #lookup: LookupFunction | undefined;
+  readonly #mayBeMocked: (() => boolean) | undefined;
   #channel: Channel;
   #answers = 0;
   #probes = 0;
@@ -40,21 +42,26 @@ export class Link {
     this.#credentials = credentials;
     this.#builtin = ownFetch ? undefined : builtin;
     this.#lookup = this.#builtin && rememberingLookup(this.#builtin, new URL(url).hostname);
+    this.#mayBeMocked = this.#builtin && this.#lookup && watchForMocks(this.#builtin, url);
     this.#fetch = fetchChannel(url, credentials, ownFetch ?? ((target, init) => fetch(target, init)));
     this.#channel = this.#fetch;
   }
 
   /** Makes one attempt. */
   post(call: Call, clock: Clock): Promise<Answer> {
-    const fetchesByName = this.#lookup && this.#channel === this.#fetch;
+    // A mock needs no lookup. It also gets the calls of a link that has left fetch early.
+    if (this.#answers < ANSWERS_BEFORE_PROBE && this.#mayBeMocked?.()) return post(this.#fetch, call, clock);
+
+    const fetchesByName = this.#lookup && this.#channel === this.#fetch && !this.#mayBeMocked?.();
     if (this.#builtin && fetchesByName && call.procedure.startsWith(LIMITER)) return this.#postByName(this.#builtin, call, clock);
     return post(this.#channel, call, clock);
   }
 
   /** Notes a node's answer, and looks for a faster channel if that is due. */
   answered(): void {
+    this.#answers++;
     if (!this.#builtin || this.#channel instanceof Http2Channel) return;
-    if (++this.#answers < ANSWERS_BEFORE_PROBE || performance.now() < this.#nextProbeAt) return;
+    if (this.#answers < ANSWERS_BEFORE_PROBE || performance.now() < this.#nextProbeAt) return;
     this.#probe(this.#builtin);
   }
 

@@ -3,10 +3,11 @@
 import assert from "node:assert/strict";
 import * as http from "node:http";
 import * as http2 from "node:http2";
+import { createServer } from "node:net";
 import { buffer } from "node:stream/consumers";
 import { test, type TestContext } from "node:test";
 import { InvalidRequestError, Weir } from "@weirhq/client";
-import { Agent, getGlobalDispatcher, MockAgent, setGlobalDispatcher } from "undici";
+import { Agent, getGlobalDispatcher, MockAgent, Pool, setGlobalDispatcher } from "undici";
 import { listen, nodeUrl, PATIENT_MS, times, until } from "./support.js";
 
 /** Returns a client that has stopped using the global fetch. */
@@ -86,6 +87,23 @@ test("the application's own dispatcher carries the first calls to a host name", 
     setGlobalDispatcher(refusing);
     assert.equal((await weir.check({})).reason, "unavailable");
   }
+});
+
+test("checks that only fetch can deliver keep their timeout while the probe hangs", async (t) => {
+  const timeoutsMs: number[] = [];
+  const proxy = http.createServer((request, response) => {
+    timeoutsMs.push(Number(request.headers["connect-timeout-ms"]));
+    response.end('{"allowed":false}');
+  });
+  const original = getGlobalDispatcher();
+  t.after(() => setGlobalDispatcher(original));
+  setGlobalDispatcher(new Pool(await listen(t, proxy)));
+
+  const silent = await listen(t, createServer());
+  const weir = new Weir(silent.replace("127.0.0.1", "localhost"), { timeoutMs: 800 });
+
+  for (const { reason } of await times(5, () => weir.checkInTurn({}))) assert.equal(reason, "rate_limited");
+  assert.ok(Math.min(...timeoutsMs) > 400);
 });
 
 test("a slow check does not hold up those sent with it", async (t) => {

@@ -5,12 +5,11 @@ import { execFileSync } from "node:child_process";
 import { lookup } from "node:dns/promises";
 import { closeSync, mkdtempSync, openSync, rmSync } from "node:fs";
 import { open } from "node:fs/promises";
-import { createServer } from "node:net";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { test, type TestContext } from "node:test";
 import { Weir } from "@weirhq/client";
-import { listen, nodeUrl, times } from "./support.js";
+import { nodeUrl, times } from "./support.js";
 
 const LIMIT = 30;
 
@@ -59,11 +58,11 @@ test("the first handler of a burst fills the pool", async (t) => {
   assert.equal(served, LIMIT);
 });
 
-test("checks that only fetch can deliver keep their timeout while the probe hangs", async (t) => {
-  const { mock } = t.mock.method(globalThis, "fetch", () => Promise.resolve(Response.json({ allowed: false })));
-  const silent = await listen(t, createServer());
-  const weir = new Weir(silent.replace("127.0.0.1", "localhost"), { timeoutMs: 800 });
+test("a burst meets a full pool behind a tracer's fetch", async (t) => {
+  t.mock.method(globalThis, "fetch");
+  const check = await startUp();
+  assert.ok(await check());
 
-  for (const { reason } of await times(5, () => weir.checkInTurn({}))) assert.equal(reason, "rate_limited");
-  for (const call of mock.calls) assert.ok(Number(new Headers(call.arguments[1]?.headers).get("connect-timeout-ms")) > 400);
+  fillPool(t);
+  assert.equal((await times(100, check)).filter(Boolean).length, LIMIT - 1);
 });
