@@ -46,7 +46,7 @@ class Mount:
         self._warned = False
 
     def mark(self, request: MutableMapping[str, Any], check: Check) -> None:
-        """Note a check in the scope or environ, and warn once if it conflicts with an earlier one."""
+        """Note a check in the scope or environ, and warn once of a conflict."""
         marks = request.get(_KEY, ())
         request[_KEY] = (*marks, (id(self), check))
 

@@ -177,7 +177,7 @@ class _Body:
 
 @dataclass
 class _OnePieceBody:
-    """A server may add Content-Length to a body whose length is 1. For that, gevent reads it twice."""
+    """A server may add Content-Length to a body whose length is 1. gevent reads it twice."""
 
     admission: Admission
     piece: bytes

@@ -47,12 +47,12 @@ class RateLimitThrottle(WeirThrottle, BaseThrottle):  # type: ignore[misc]
 
 
 def _refund_if_throttled(view: "APIView", result: Result) -> None:
-    """The framework asks every throttle, and tells none what the others said. A view serves one request."""
+    """The framework asks every throttle, and tells none what the others said."""
     handle_exception = view.handle_exception
     client = read_options().client
 
     def refund_and_handle(exc: Exception) -> object:
-        # Throttles and `throttled()` raise exceptions of any class, and handlers may raise Throttled.
+        # Throttles and `throttled()` raise any exception, and handlers may raise Throttled.
         by_throttle = any(frame.f_code.co_name == "check_throttles" for frame, _ in walk_tb(exc.__traceback__))
         if by_throttle and result.decisions and refundable(result):
             with client._reporting("a request that another throttle denied stays charged"):
