@@ -4,7 +4,7 @@
 // such as one in a nested module, which proceeds at the same time.
 //
 // It sets CI, so that a missing backend fails, and counts a skipped test as
-// failed. Its last line is "N passed, N failed".
+// failed. It lists the slowest tests, and its last line is "N passed, N failed".
 package main
 
 import (
@@ -45,6 +45,8 @@ func run(ctx context.Context, args []string) (err error) {
 	if err != nil {
 		return err
 	}
+
+	printSlowest(os.Stdout, total.timings)
 	fmt.Println(total)
 	return total.err()
 }

@@ -28,7 +28,8 @@ type event struct {
 type summary struct {
 	passed, failed int
 	// recap has the start of each failure's output, for readers who see only the end of the log.
-	recap string
+	recap   string
+	timings []timing
 }
 
 // recapLines is the most lines that the recap repeats of one failure.
@@ -39,7 +40,7 @@ func (s summary) String() string {
 }
 
 func (s summary) plus(o summary) summary {
-	return summary{s.passed + o.passed, s.failed + o.failed, s.recap + o.recap}
+	return summary{s.passed + o.passed, s.failed + o.failed, s.recap + o.recap, slices.Concat(s.timings, o.timings)}
 }
 
 func (s summary) err() error {
@@ -90,6 +91,11 @@ func (r *report) add(e event) {
 		p = &packageRun{printed: map[string][]string{}}
 		r.packages[e.Package] = p
 	}
+
+	if e.Test != "" && e.Elapsed > 0 {
+		r.sum.timings = append(r.sum.timings, timing{pkg: e.Package, test: e.Test, seconds: e.Elapsed})
+	}
+
 	switch {
 	case e.Action == "build-output":
 		fmt.Fprint(r.out, e.Output)
