@@ -4,6 +4,7 @@ import (
 	"os"
 	"testing"
 
+	rlsv3 "github.com/envoyproxy/go-control-plane/envoy/service/ratelimit/v3"
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 	"go.yaml.in/yaml/v4"
@@ -40,6 +41,15 @@ items:
         descriptors: [{ key: domain, value: "api.*.com", rate_limit: { unit: day, requests_per_unit: 30 } }]
 ---
 `
+
+func askOne(t *testing.T, c rlsv3.RateLimitServiceClient, domain string, pairs ...string) *rlsv3.RateLimitResponse_DescriptorStatus {
+	t.Helper()
+	request := &rlsv3.RateLimitRequest{Domain: domain}
+	request.Descriptors = append(request.Descriptors, entries(pairs...))
+	response, err := c.ShouldRateLimit(t.Context(), request)
+	require.NoError(t, err)
+	return response.GetStatuses()[0]
+}
 
 func TestImportMergesConfigMaps(t *testing.T) {
 	policies, notes, err := gateway.Import([]byte(manifests))

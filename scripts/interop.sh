@@ -13,6 +13,10 @@ suite_gateways() {
 	need curl curl
 	need haproxy haproxy
 	use envoy traefik nginx caddy
+	# The compiler must not compete with real deadlines. The tests find this build up to date.
+	local reference
+	reference=$(sed -n 's/^const reference = "\(.*\)"$/\1/p' gateway/interop_reference_test.go)
+	GOGC=400 GOBIN=$PWD/bin/test go install -buildvcs=false -ldflags=-s "$reference"
 	go_test -tags interop -run '^TestInterop' ./gateway
 }
 

@@ -1,3 +1,5 @@
+//go:build interop
+
 package gateway_test
 
 import (
@@ -22,6 +24,7 @@ import (
 	"github.com/weirhq/weir/quota"
 )
 
+// scripts/interop.sh reads this line.
 const reference = "github.com/envoyproxy/ratelimit/src/service_cmd@v1.4.1-0.20260122083618-3fb702589d36"
 
 // randomRules writes a list of descriptors. Their window is a year, so that nothing refills during the test.
@@ -52,17 +55,9 @@ var (
 	entryValues = []string{"", "x", "y", "z", "xy", "xz", "xyz"}
 )
 
-func askOne(t *testing.T, c rlsv3.RateLimitServiceClient, domain string, pairs ...string) *rlsv3.RateLimitResponse_DescriptorStatus {
-	t.Helper()
-	request := &rlsv3.RateLimitRequest{Domain: domain}
-	request.Descriptors = append(request.Descriptors, entries(pairs...))
-	response, err := c.ShouldRateLimit(t.Context(), request)
-	require.NoError(t, err)
-	return response.GetStatuses()[0]
-}
-
-// TestReferenceService sends the same requests to envoyproxy/ratelimit, and to Weir with the imported rules.
-func TestReferenceService(t *testing.T) {
+// TestInteropReferenceService sends the same requests to envoyproxy/ratelimit, and to Weir with
+// the imported rules.
+func TestInteropReferenceService(t *testing.T) {
 	for _, long := range []envoyrules.LongWindows{envoyrules.Quotas, envoyrules.Buckets} {
 		t.Run(string(long), func(t *testing.T) { compareRandomRules(t, long) })
 	}
@@ -106,7 +101,7 @@ func compareRandomRules(t *testing.T, long envoyrules.LongWindows) {
 }
 
 // Envoy Gateway names a route after its host, which is a star if the route has none.
-func TestImportOfEnvoyGatewaysKeys(t *testing.T) {
+func TestInteropImportOfEnvoyGatewaysKeys(t *testing.T) {
 	const route = "httproute/ns/app/rule/0/match/0/"
 	hosts, config := []string{"*", "*_example_com", "www_example_com"}, []byte("domain: ns/eg/http\ndescriptors:")
 	for n, host := range hosts {
