@@ -21,10 +21,10 @@ dist: ## write release archives for Linux and macOS, the client packages and che
 dev: build ## run a coordinator, three regions and traffic in one process (needs Go only)
 	./bin/weir dev --traffic
 
-test: ## run every test: the simulations with a tenth of their seeds, and the others on real servers; PHASE as in test-long
+test: ## test every feature, in simulations with few seeds and on real servers; PHASE as in test-long
 	@scripts/test.sh $(PHASE)
 
-test-long: ## make test with all seeds, and with the race detector; PHASE=simulations or servers runs one half
+test-long: ## make test with all seeds, the costly tests and the race detector; PHASE=simulations or servers runs one half
 	@scripts/test.sh long $(PHASE)
 
 test-interop: ## test with Envoy, Traefik, Valkey, Kubernetes and other pinned programs; SUITES selects some (needs micromamba)

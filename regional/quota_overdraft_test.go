@@ -95,7 +95,7 @@ func TestAFirstOverdraftLeavesRoomForRoutineUsageElsewhere(t *testing.T) {
 func TestOverdraftsExceedAQuotaByOneCheckPerRegionAtMost(t *testing.T) {
 	t.Parallel()
 	overspent := 0
-	for seed := range uint64(schedules(40)) {
+	for seed := range uint64(max(10, schedules(40))) { // with fewer, none may come near the bound
 		r := rand.New(rand.NewPCG(seed, 6))
 		limit := 1 + r.IntN(200)
 		withRedis(t, monthly(limit, "onStoreFailure: local"), func(t *testing.T, w *world, l *ledger, _ *testenv.SimulatedRedis) {

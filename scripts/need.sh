@@ -24,7 +24,8 @@ need() {
 	command -v "$command" >/dev/null && return
 	if [ "$(id -u)" = 0 ] && command -v apt-get >/dev/null; then
 		echo "installing $*" >&2
-		apt-get update -qq >&2
+		[ -n "${apt_updated:-}" ] || apt-get update -qq >&2
+		apt_updated=true
 		# Servers are for scripts to start, not for the system.
 		local policy=/usr/sbin/policy-rc.d mine= enabled
 		enabled=$(boot_links)

@@ -2,6 +2,7 @@
 # test.sh [long] [simulations|servers] brings up what the tests need, then runs them through
 # testrun: the simulations, the tests on servers, or both. What is missing is installed where this
 # user may (root on Debian); otherwise the message says what to install.
+# Without long, it leaves out the tests in long-tests.txt, and those that compile Helm.
 set -euo pipefail
 cd "$(dirname "$0")/.."
 [[ $* =~ ^(long)?\ ?(simulations|servers)?$ ]] || { echo "usage: scripts/test.sh [long] [simulations|servers]" >&2 && exit 2; }
@@ -21,6 +22,12 @@ export RAPID_SEED=${RAPID_SEED:-1}
 flags=(-count=1 -timeout 80m -vet=off)
 # CI runs the simulations beside make test, which would replace their kept binaries.
 [ "$phase" = simulations ] || flags+=(-toolexec "'$PWD/scripts/toolexec.sh'")
+if [ "$length" = long ]; then
+	chart=(-C deploy/helm "${flags[@]}" ./...)
+else
+	chart=(-C deploy/helm "${flags[@]}" ./smoke)
+	flags+=(-skip "$(awk '/^Test/ { gsub("/", "$/^", $1); print "^" $1 "$" }' scripts/long-tests.txt | paste -sd '|' -)")
+fi
 
 # Simulations and generated spreadsheets need no servers and have no real deadlines.
 # They run at a low priority, in the time that the other tests spend waiting.
@@ -44,26 +51,33 @@ if [ "$length" = long ]; then
 	# Only the detector needs cgo, so the programs that tests build share their packages with make build.
 	server_flags=("${flags[@]}" "${race[@]}" -exec 'env CGO_ENABLED=0')
 fi
-need_backends
-[ "$phase" != simulations ] || exec go run ./internal/test/testenv/cmd/testrun "${simulation_runs[@]}"
+if [ "$phase" = simulations ]; then
+	need_backends
+	exec go run ./internal/test/testenv/cmd/testrun "${simulation_runs[@]}"
+fi
 
-need nginx nginx-light
-need haproxy haproxy
-need caddy caddy
-need promtool prometheus
-need pgbouncer pgbouncer
-command -v chromium >/dev/null || need chromium-headless-shell chromium-headless-shell
-need openssl openssl
-need curl curl
-need jq jq
-need python3 python3
+# Programs are installed while Go downloads and compiles.
+{
+	need_backends
+	need nginx nginx-light
+	need haproxy haproxy
+	need caddy caddy
+	need promtool prometheus
+	need pgbouncer pgbouncer
+	command -v chromium >/dev/null || need chromium-headless-shell chromium-headless-shell
+	need openssl openssl
+	need curl curl
+	need jq jq
+	need python3 python3
+} &
+programs=$!
 # The tests find this build of weir up to date; see guide.Install.
 GOGC=400 GOBIN=$PWD/bin/test go install -buildvcs=false -ldflags=-s ./cmd/weir ./internal/test/testenv/cmd/testrun
+wait "$programs"
 
 others=$(go list -e ./... | grep -vxF "$(go list -e "${simulations[@]}")")
 # The slowest packages start first, so that none runs alone at the end.
-real_time=(./internal/app ./cmd/weir ./gateway ./internal/test/month ./usage ./lua ./migrations ./regional/internal/storetest $others)
-chart=(-C deploy/helm "${flags[@]}" ./...)
+real_time=(./internal/app ./cmd/weir ./gateway ./internal/test/month ./embedded/inprocess ./middleware ./usage ./lua ./migrations ./regional/internal/storetest $others)
 runs=("${server_flags[@]}" -p $packages_at_once "${real_time[@]}" --and "${chart[@]}")
 
 # The compiler must not compete with real deadlines. The run itself reports what does not build.
@@ -72,7 +86,7 @@ echo "building the tests"
 build "${chart[@]}"
 CGO_ENABLED=$cgo build "${server_flags[@]}" ./...
 if [ "$phase" != servers ]; then
-	build "${flags[@]}" "${simulations[@]}"
+	[ "$length" != long ] || build "${flags[@]}" "${simulations[@]}"
 	runs+=(--and "${simulation_runs[@]}")
 fi
 bin/test/testrun "${runs[@]}"

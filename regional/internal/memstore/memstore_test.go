@@ -37,7 +37,7 @@ func heap() int {
 	return int(stats.HeapAlloc)
 }
 
-func TestAFloodOfKeysIsBounded(t *testing.T) {
+func TestAFloodOfKeysKeepsTheStoreBounded(t *testing.T) {
 	m := memstore.New()
 	for i := range 1_000_100 {
 		take(t, m, quota.Entry{Key: strconv.Itoa(i), Capacity: 1, Cost: 1})

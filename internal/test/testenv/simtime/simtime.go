@@ -24,14 +24,18 @@ func Test(t *testing.T, f func(*testing.T)) {
 	synctest.Test(t, f) //nolint:forbidigo // the one caller
 }
 
-// Seeds returns how many of n seeded simulations to run: a tenth, or all if WEIR_TEST_ALL_SEEDS is set,
-// as in make test-long. The race detector makes each about five times slower, so it always gets a tenth.
-// At least ten run, since tests derive their variants from the seed.
+// Seeds returns how many of n seeded simulations to run: a fortieth, or all if WEIR_TEST_ALL_SEEDS
+// is set, as in make test-long. The race detector makes each about five times slower, so it always
+// gets a tenth. At least six run, since tests derive their variants from the seed.
 func Seeds(n int) int {
-	if os.Getenv("WEIR_TEST_ALL_SEEDS") != "" && !raceDetector {
+	switch {
+	case raceDetector:
+		return max(n/10, min(n, 10))
+	case os.Getenv("WEIR_TEST_ALL_SEEDS") != "":
 		return n
+	default:
+		return max(n/40, min(n, 6))
 	}
-	return max(n/10, min(n, 10))
 }
 
 var bubbles struct {
