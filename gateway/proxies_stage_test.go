@@ -1,16 +1,21 @@
 package gateway_test
 
 import (
+	"context"
 	"net/http"
 	"net/http/httptest"
 	"regexp"
+	"slices"
 	"strings"
 	"testing"
 
 	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 
 	"github.com/weirhq/weir/gateway"
+	weirv1 "github.com/weirhq/weir/gen/weir/v1"
 	"github.com/weirhq/weir/internal/test/testenv/guide"
+	"github.com/weirhq/weir/middleware"
 )
 
 const stagedPolicies = `
@@ -70,6 +75,43 @@ func leavesThePlanToTheApp(t *testing.T, file string) {
 			assert.Equal(t, step.status == 429, len(r.header["Retry-After"]) == 1)
 		})
 	}
+}
+
+func TestAGatewaysAddressCheckLeavesSlotsToTheApp(t *testing.T) {
+	eachProxy(t, func(t *testing.T, file string) {
+		s := newBackends(t, gateway.PrivateForwardAuth)
+		s.holdSlotsInApp(t)
+		s.connect(t, starter(file), withRecipes(t, file, "plan-in-app"))
+		s.limitsOnlyOverlappingRequests(t)
+	})
+}
+
+// patientNode ignores the middleware's timeout, which a busy machine could exceed.
+type patientNode struct{ middleware.Node }
+
+func (n patientNode) Check(ctx context.Context, r *weirv1.CheckRequest) (*weirv1.CheckResponse, error) {
+	return n.Node.Check(context.WithoutCancel(ctx), r)
+}
+
+// holdSlotsInApp gives each address five slots, and puts the middleware in front of the app.
+func (s *site) holdSlotsInApp(t *testing.T) {
+	node := limiter(t, `[{ id: slots, key: ip, algorithm: concurrency, limit: 5, lease: 1h, onStoreFailure: local }]`)
+	s.answer(s.protocol(node))
+
+	shared, ok := node.(middleware.Node)
+	require.True(t, ok)
+	app := httptest.NewServer(middleware.New(middleware.Config{Node: patientNode{shared}, Stage: middleware.StagePlan}).HTTP(s.app))
+	t.Cleanup(app.Close)
+	s.app.address = app.Listener.Addr().String()
+}
+
+func (s *site) limitsOnlyOverlappingRequests(t *testing.T) {
+	require.Equal(t, slices.Repeat([]int{200}, 20), s.statuses(t, 20, "/"))
+
+	for range 5 {
+		s.streamedAnswer(t)
+	}
+	assert.Equal(t, 429, s.post(t, "/").status)
 }
 
 // withoutParameters returns the lines of a header without the parameters named by some letters.

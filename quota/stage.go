@@ -7,9 +7,10 @@ import (
 )
 
 // stage returns the check that charges a policy when a request is checked twice.
-// Quotas and units wait for the second check, which is the one that an application settles.
+// Quotas, units and slots wait for the second check, which an application settles and releases.
+// The first may be a gateway's, which can do neither.
 func (p *Policy) stage() string {
-	if p.Algorithm == Quota || p.Unit != "" || !slices.Contains(p.Key, ipAttribute) {
+	if p.Algorithm == Quota || p.Unit != "" || p.hasSlots() || !slices.Contains(p.Key, ipAttribute) {
 		return stage.Plan
 	}
 
@@ -22,6 +23,11 @@ func (p *Policy) stage() string {
 		}
 	}
 	return stage.Address
+}
+
+// hasSlots is false for a concurrency limit of 0, which is a rule that only denies.
+func (p *Policy) hasSlots() bool {
+	return p.Algorithm == Concurrency && (p.Limit == nil || *p.Limit > 0)
 }
 
 func needsAuthentication(attribute string) bool {

@@ -15,10 +15,12 @@ x-all: &all { limit: 10/day, onStoreFailure: local }
 policies:
   - { <<: *all, id: address, key: ip }
   - { <<: *all, id: by-route, key: [ip, route], match: { route: "/v1/*" }, except: { ip: 10.0.0.0/8 } }
+  - { id: closed, key: ip, algorithm: concurrency, limit: 0, onStoreFailure: local }
   - { <<: *all, id: everyone }
   - { <<: *all, id: free, key: ip, except: { plan: pro } }
   - { <<: *all, id: login, key: [ip, user] }
   - { <<: *all, id: quota, key: ip, algorithm: quota }
+  - { id: slots, key: ip, algorithm: concurrency, limit: 5, onStoreFailure: local }
   - { <<: *all, id: strangers, key: ip, match: { weir.known: "" } }
   - { <<: *all, id: tokens, key: ip, unit: tokens }
 `))
@@ -31,7 +33,7 @@ policies:
 		return ids
 	}
 
-	assert.Equal(t, []string{"address", "by-route"}, charged("address"))
-	assert.Equal(t, []string{"everyone", "free", "login", "quota", "strangers", "tokens"}, charged("plan"))
+	assert.Equal(t, []string{"address", "by-route", "closed"}, charged("address"))
+	assert.Equal(t, []string{"everyone", "free", "login", "quota", "slots", "strangers", "tokens"}, charged("plan"))
 	assert.Len(t, charged(""), len(policies))
 }
