@@ -9,15 +9,18 @@ import (
 	"log/slog"
 	"net"
 	"net/netip"
+	"os"
 	"time"
 
 	"github.com/spf13/pflag"
 	"golang.org/x/sync/errgroup"
 
+	"github.com/weirhq/weir/internal/app/member"
 	"github.com/weirhq/weir/internal/base/background"
 	"github.com/weirhq/weir/internal/base/throttle"
 	"github.com/weirhq/weir/internal/control"
 	"github.com/weirhq/weir/internal/control/pgtx"
+	"github.com/weirhq/weir/internal/credentials"
 	"github.com/weirhq/weir/internal/node/follow"
 	"github.com/weirhq/weir/migrations"
 	"github.com/weirhq/weir/policystore"
@@ -87,7 +90,26 @@ func (c *SingleConfig) connect() (coordinatorURL string, err error) {
 	coordinatorURL = p.Scheme() + OnThisHost(coordinator.Listen)
 	node.Coordinators = append([]string{coordinatorURL}, node.Coordinators...)
 	node.Join = append([]string{OnThisHost(coordinator.Gossip)}, node.Join...)
-	return coordinatorURL, errors.Join(err, node.Validate(), node.validateServer(), coordinator.validate())
+	return coordinatorURL, errors.Join(err, c.makeSiblings(p, coordinatorURL), node.Validate(), node.validateServer(), coordinator.validate())
+}
+
+// makeSiblings lets the node and the coordinator call each other under any name.
+func (c *SingleConfig) makeSiblings(p member.Protection, coordinatorURL string) error {
+	listener, err := net.ResolveTCPAddr("tcp", c.node.Listen)
+	if err != nil {
+		return fmt.Errorf("--listen: %w", err)
+	}
+
+	// The coordinator needs the node's URL before the node has started.
+	host, port, _ := net.SplitHostPort(listener.String())
+	if listener.IP.IsUnspecified() {
+		host, _ = os.Hostname()
+	}
+	c.node.Advertise = cmp.Or(c.node.Advertise, p.Scheme()+net.JoinHostPort(host, port))
+
+	c.node.Sibling = &credentials.Sibling{URL: coordinatorURL, LocalURL: coordinatorURL, TLS: p.TLS}
+	c.coordinator.Sibling = &credentials.Sibling{URL: c.node.Advertise, LocalURL: p.Scheme() + OnThisHost(listener.String()), TLS: p.TLS}
+	return nil
 }
 
 // bindAddress completes the address of a listener that names no host.

@@ -18,6 +18,10 @@ type Transport struct {
 	h2c    bool
 	dialer *dialer
 
+	// sibling and toSibling are nil without ReachDirectly.
+	sibling   *Sibling
+	toSibling *http.Transport
+
 	mu    sync.Mutex
 	pools *pools
 }
@@ -54,6 +58,11 @@ func (t *Transport) RoundTrip(r *http.Request) (*http.Response, error) {
 		r = r.Clone(r.Context())
 		r.Header.Set("Authorization", "Bearer "+token)
 	}
+
+	if local, ok := t.sibling.localRequest(r); ok {
+		return t.toSibling.RoundTrip(local)
+	}
+
 	p := t.current()
 	if _, http1 := p.http1.Load(r.URL.Host); http1 || r.URL.Scheme != "https" {
 		return p.parallel.RoundTrip(r)
@@ -66,7 +75,12 @@ func (t *Transport) RoundTrip(r *http.Request) (*http.Response, error) {
 }
 
 // CloseIdleConnections closes the connections that carry no request.
-func (t *Transport) CloseIdleConnections() { t.current().closeIdle() }
+func (t *Transport) CloseIdleConnections() {
+	t.current().closeIdle()
+	if t.toSibling != nil {
+		t.toSibling.CloseIdleConnections()
+	}
+}
 
 // Close ends all connections. Requests in flight fail, and so do later ones.
 func (t *Transport) Close() { t.dialer.closeAll() }

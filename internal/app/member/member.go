@@ -46,6 +46,8 @@ type Settings struct {
 	FindingsGrace time.Duration
 	// Logger may be nil, for the default one.
 	Logger *slog.Logger
+	// Sibling is set in weir serve. Both members use its TLS, so they change certificates together.
+	Sibling *credentials.Sibling
 }
 
 // Register adds the flags, with the default addresses of the listeners.
@@ -79,11 +81,14 @@ type Protection struct {
 	Secrets *credentials.Secrets
 	// Server is nil when the listeners do not use TLS.
 	Server *tls.Config
+
+	sibling *credentials.Sibling
 }
 
 // Protect validates the security flags and reads their files.
 func (c *Settings) Protect() (p Protection, err error) {
-	p.TLS, err = credentials.LoadTLS(c.TLS)
+	p.sibling = c.Sibling
+	p.TLS, err = c.loadTLS()
 	if err != nil {
 		return p, err
 	}
@@ -106,6 +111,13 @@ func (c *Settings) Protect() (p Protection, err error) {
 	return p, nil
 }
 
+func (c *Settings) loadTLS() (*credentials.TLS, error) {
+	if c.Sibling != nil {
+		return c.Sibling.TLS, nil
+	}
+	return credentials.LoadTLS(c.TLS)
+}
+
 // Listener adds TLS to an HTTP listener, when it is configured.
 func (p Protection) Listener(l net.Listener) net.Listener {
 	if p.Server == nil {
@@ -124,7 +136,11 @@ func (p Protection) Scheme() string {
 
 // Transport is for calls to other members of the cluster.
 func (p Protection) Transport() *credentials.Transport {
-	return credentials.NewTransport(p.TLS, p.Secrets.Primary)
+	transport := credentials.NewTransport(p.TLS, p.Secrets.Primary)
+	if p.sibling != nil {
+		transport.ReachDirectly(p.sibling)
+	}
+	return transport
 }
 
 // StartGossip joins the cluster with this process's version and features. A node stays hidden until it is announced.
