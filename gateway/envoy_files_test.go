@@ -12,6 +12,7 @@ import (
 	_ "github.com/envoyproxy/go-control-plane/envoy/extensions/filters/http/ratelimit/v3"
 	_ "github.com/envoyproxy/go-control-plane/envoy/extensions/filters/http/router/v3"
 	_ "github.com/envoyproxy/go-control-plane/envoy/extensions/filters/network/http_connection_manager/v3"
+	_ "github.com/envoyproxy/go-control-plane/envoy/extensions/transport_sockets/tls/v3"
 	_ "github.com/envoyproxy/go-control-plane/envoy/extensions/upstreams/http/v3"
 	"github.com/stretchr/testify/require"
 	"go.yaml.in/yaml/v4"
@@ -23,9 +24,15 @@ import (
 
 // This finds mistakes without Envoy. The tests with the build tag interop run the files.
 func TestEnvoyFilesAreValid(t *testing.T) {
+	texts := map[string]string{}
 	for _, file := range []string{"envoy.yaml", "envoy-usage.yaml"} {
+		texts[file] = shipped(t, file)
+		texts[file+" with recipes"] = withRecipes(t, file, "fail-closed-login", "tls", "several-nodes")
+	}
+
+	for file, text := range texts {
 		var config bootstrapv3.Bootstrap
-		require.NoError(t, protojson.Unmarshal(yamlToJSON(t, shipped(t, file)), &config), file)
+		require.NoError(t, protojson.Unmarshal(yamlToJSON(t, text), &config), file)
 		// Validate alone does not look inside a typed_config.
 		require.NoError(t, protorange.Range(config.ProtoReflect(), func(path protopath.Values) error {
 			if message, ok := path.Index(-1).Value.Interface().(protoreflect.Message); ok {

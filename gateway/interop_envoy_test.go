@@ -107,10 +107,18 @@ func TestInteropEnvoyKeepsItsOwnDeadline(t *testing.T) {
 
 func TestInteropEnvoyFailsClosedOnOneRoute(t *testing.T) {
 	t.Parallel()
-	s, ca := newSecuredBackends(t, envoyProtocol) // the second filter needs the token too
-	config := withTLS(t, "envoy.yaml", withRecipes(t, "envoy.yaml", "fail-closed-login"), ca)
-	s.proxy = startEnvoy(t, config, s.weir.Listener.Addr().String(), s.app)
-	s.onlyLoginFailsClosed(t)
+	for _, file := range envoyFiles {
+		t.Run(file, func(t *testing.T) {
+			s, ca := newSecuredBackends(t, envoyProtocol) // the second filter needs the token too
+			config := withTLS(t, file, withRecipes(t, file, "fail-closed-login"), ca)
+			s.proxy = startEnvoy(t, config, s.weir.Listener.Addr().String(), s.app)
+
+			assert.Equal(t, []int{200, 200, 429}, s.statuses(t, 3, "/items", "X-Api-Key: k"), "other routes are charged once")
+			expectGRPCDenial(t, s.proxy, "/shop.Accounts/Login", "k")
+			s.onlyLoginFailsClosed(t)
+			assert.GreaterOrEqual(t, s.post(t, "/login?name=\xfc").status, 400, "a query that is not UTF-8")
+		})
+	}
 }
 
 func TestInteropEnvoyCountsByHost(t *testing.T) {

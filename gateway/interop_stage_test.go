@@ -8,7 +8,9 @@ import (
 
 	"github.com/stretchr/testify/assert"
 
+	"github.com/weirhq/weir/gateway"
 	"github.com/weirhq/weir/internal/test/harness"
+	"github.com/weirhq/weir/internal/test/testenv/guide"
 )
 
 func TestInteropAGatewayLeavesThePlanToTheApp(t *testing.T) {
@@ -29,9 +31,31 @@ func TestInteropAGatewayLeavesThePlanToTheApp(t *testing.T) {
 			action+"generic_key: { descriptor_key: user, descriptor_value: ann }", 1)
 		s := newBackends(t, envoyProtocol)
 		s.checkPlansInApp(t)
+		config = guide.WithRecipes(t, snippets+"envoy.yaml", config, "fail-closed-login")
 		s.proxy = startEnvoy(t, patient.Replace(config), s.weir.Listener.Addr().String(), s.app)
 
 		lines := s.post(t, "/", "X-User: ann").header["Ratelimit"]
 		assert.Equal(t, "\"plan\";r=1\n\"address\";r=3", withoutParameters("t", lines...))
+		lines = s.post(t, "/login", "X-User: ann").header["Ratelimit"]
+		assert.Equal(t, "\"plan\";r=0\n\"address\";r=2", withoutParameters("t", lines...))
+	})
+}
+
+func TestInteropAGatewaysAddressCheckLeavesSlotsToTheApp(t *testing.T) {
+	t.Parallel()
+	t.Run("traefik.yaml", func(t *testing.T) {
+		s := newBackends(t, gateway.PrivateForwardAuth)
+		s.holdSlotsInApp(t)
+		s.connect(t, starter("traefik.yaml"), withRecipes(t, "traefik.yaml", "plan-in-app")+harness.TraefikRoutes)
+		s.limitsOnlyOverlappingRequests(t)
+	})
+
+	t.Run("envoy.yaml", func(t *testing.T) {
+		config := strings.Replace(shipped(t, "envoy.yaml"), "- actions:",
+			"- actions:\n                    - generic_key: { descriptor_key: weir.stage, descriptor_value: address }", 1)
+		s := newBackends(t, envoyProtocol)
+		s.holdSlotsInApp(t)
+		s.proxy = startEnvoy(t, patient.Replace(config), s.weir.Listener.Addr().String(), s.app)
+		s.limitsOnlyOverlappingRequests(t)
 	})
 }

@@ -3,6 +3,10 @@
 package gateway_test
 
 import (
+	"io"
+	"net"
+	"net/http"
+	"net/http/httptest"
 	"strings"
 	"testing"
 
@@ -52,4 +56,44 @@ func TestInteropTraefikCountsByHost(t *testing.T) {
 	forBoth := func(text string) string { return text + strings.ReplaceAll(text, "shop", "blog") }
 	routes := strings.Replace(harness.TraefikRoutes, "routers:\n", "routers:\n"+forBoth(router), 1)
 	newSite(t, starter(file), shipped(t, file)+forBoth(middleware)+routes).countsByHost(t)
+}
+
+// Unlike the other gateways, Traefik verifies the host in its address.
+func TestInteropTraefikAcceptsTheGuidesCertificate(t *testing.T) {
+	t.Parallel()
+	const file = "traefik.yaml"
+	dir := t.TempDir()
+	runIn(t, dir, guide.Read(t, "../docs/security.md").Section(t, "Create a certificate and a cluster secret").Blocks(t, "sh")[0])
+	s := newBackendsWithCertificate(t, gateway.PrivateForwardAuth, dir+"/weir.pem", dir+"/weir.key")
+
+	config, err := harness.SecureGateway(t.Context(), snippets+file, shipped(t, file), dir+"/ca.pem", token)
+	require.NoError(t, err)
+	require.Contains(t, config, "https://weir:8081/")
+	config += strings.Replace(harness.TraefikRoutes, "app:3000", s.app.address, 1)
+
+	p := startProxy(t, file, config, "HTTPS_PROXY="+tunnelTo(t, s.weir.Listener.Addr().String()), "NO_PROXY=127.0.0.1")
+	assert.Equal(t, []int{200, 200, 429}, p.statuses(t, 3, "/"))
+}
+
+// tunnelTo stands in for DNS. It returns the URL of a proxy that leads every host to one address.
+func tunnelTo(t *testing.T, address string) string {
+	t.Helper()
+	tunnel := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		server, err := (&net.Dialer{}).DialContext(r.Context(), "tcp", address)
+		if !assert.NoError(t, err) {
+			return
+		}
+		defer server.Close()
+		client, _, err := http.NewResponseController(w).Hijack()
+		if !assert.NoError(t, err) {
+			return
+		}
+		defer client.Close()
+
+		_, _ = io.WriteString(client, "HTTP/1.1 200 OK\r\n\r\n")
+		go func() { _, _ = io.Copy(client, server) }()
+		_, _ = io.Copy(server, client)
+	}))
+	t.Cleanup(tunnel.Close)
+	return tunnel.URL
 }

@@ -79,3 +79,24 @@ func TestInteropEnvoyChargesStreamsAndHangUps(t *testing.T) {
 		assert.Contains(c, log, "an estimate of 13 tokens")
 	}, time.Minute, 100*time.Millisecond)
 }
+
+func TestInteropEnvoyChargesUsageOnPathsThatFailClosed(t *testing.T) {
+	t.Parallel()
+	for _, installedAs := range envoyFiles {
+		t.Run(installedAs, func(t *testing.T) {
+			config := guide.WithRecipes(t, snippets+installedAs, shipped(t, "envoy-usage.yaml"), "fail-closed-login")
+			s := envoySite(t, patient.Replace(config))
+			node := limiter(t, `[{ id: tokens, unit: tokens, capacity: 1000, refillPerDay: 1, onStoreFailure: local }]`)
+			s.answer(s.protocol(node))
+
+			require.Equal(t, 200, s.post(t, "/bots/login-help/chat?tokens=300").status)
+			require.Equal(t, 200, s.post(t, "/bots/sales/chat?tokens=40").status)
+
+			require.EventuallyWithT(t, func(c *assert.CollectT) {
+				res, err := node.Check(t.Context(), &weirv1.CheckRequest{Look: true})
+				require.NoError(c, err)
+				assert.EqualValues(c, 1000-300-40, res.GetDecisions()[0].GetRemaining())
+			}, time.Minute, 20*time.Millisecond)
+		})
+	}
+}

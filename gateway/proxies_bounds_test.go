@@ -43,7 +43,7 @@ func startWithFewFiles(file string) startFunc {
 func startIn(group *harness.Group, file string) startFunc {
 	return func(t *testing.T, config string) proxy {
 		address, err := group.Proxy(t.Context(), harness.ProxyOptions{
-			File: snippets + file, Config: config, Env: []string{tokenEnv}, ScriptEdits: guide.PatientScript,
+			File: snippets + file, Config: config, ScriptEdits: guide.PatientScript,
 		})
 		require.NoError(t, err)
 		return proxy{address: address, appFailure: http.StatusBadGateway}

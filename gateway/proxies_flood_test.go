@@ -108,7 +108,7 @@ func TestTheCapOnConnectionsComesBeforeTheCheck(t *testing.T) {
 	}
 	for _, file := range []string{"nginx.conf", "haproxy.cfg"} {
 		config := guide.WithRecipes(t, snippets+file, shipped(t, file), "cap-per-address")
-		s := newSecuredSite(t, starter(file, tokenEnv), file, strings.NewReplacer("addresses 100", "addresses 3", "gt 100", "gt 3").Replace(config))
+		s := newSecuredSite(t, starter(file), file, strings.NewReplacer("addresses 100", "addresses 3", "gt 100", "gt 3").Replace(config))
 		s.enforce(t, strings.Replace(hourly, "capacity: 2", "capacity: 9", 1))
 		for range 3 {
 			s.streamedAnswer(t)

@@ -42,7 +42,7 @@ func TestReverseProxyGuide(t *testing.T) {
 				commands.Replace("weir:8081", node, "localhost", p.address).Run(t, "PATH="+bin+":"+os.Getenv("PATH"))
 			})
 		}
-		runCommonSections(t, bin, file, shipped(t, file), starter(file, tokenEnv))
+		runCommonSections(t, bin, file, shipped(t, file), starter(file))
 	})
 }
 
@@ -67,10 +67,7 @@ func (s *site) countsByHost(t *testing.T) {
 	}
 }
 
-const (
-	token    = "0123456789abcdef"
-	tokenEnv = "WEIR_TOKEN=" + token
-)
+const token = "0123456789abcdef"
 
 // secured returns the flags of a node that is called weir.internal and accepts token.
 func secured(t *testing.T) (*testenv.CA, []string) {

@@ -40,7 +40,7 @@ func TestReverseProxies(t *testing.T) {
 		s := newSite(t, starter(file), patient.Replace(shipped(t, file)))
 		s.runSuite(t)
 		s.runForwardAuthSuite(t)
-		newSecuredSite(t, starter(file, tokenEnv), file, shipped(t, file)).runFloodSuite(t)
+		newSecuredSite(t, starter(file), file, shipped(t, file)).runFloodSuite(t)
 	})
 }
 
@@ -318,6 +318,8 @@ type site struct {
 	app     *echoApp
 	weir    *httptest.Server
 	handler atomic.Pointer[http.Handler]
+	// token is what a secured Weir requires.
+	token atomic.Pointer[string]
 	// protocol is how the gateway calls a limiter.
 	protocol func(gateway.Limiter) http.Handler
 }
@@ -438,8 +440,8 @@ type proxy struct {
 // startFunc runs a configuration in one kind of gateway.
 type startFunc func(t *testing.T, config string) proxy
 
-func starter(file string, env ...string) startFunc {
-	return func(t *testing.T, config string) proxy { return startProxy(t, file, config, env...) }
+func starter(file string) startFunc {
+	return func(t *testing.T, config string) proxy { return startProxy(t, file, config) }
 }
 
 func startProxy(t *testing.T, file, config string, env ...string) proxy {

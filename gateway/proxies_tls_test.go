@@ -20,7 +20,7 @@ func TestAProxyFailsOpenWhenTheHandshakeHangs(t *testing.T) {
 	eachProxy(t, func(t *testing.T, file string) {
 		s := newUnstartedBackends(t, gateway.PrivateForwardAuth)
 		config := withTLS(t, file, shipped(t, file), testenv.NewCA(t))
-		s.connect(t, starter(file, tokenEnv), strings.Replace(config, "timeout connect 1s", "timeout connect 20s", 1)) // to the app
+		s.connect(t, starter(file), strings.Replace(config, "timeout connect 1s", "timeout connect 20s", 1)) // to the app
 
 		require.Equal(t, "POST / hello", s.post(t, "/").body)
 	})
@@ -46,22 +46,30 @@ func newSecuredSite(t *testing.T, start startFunc, file, config string) *site {
 func newSecuredBackends(t *testing.T, protocol func(gateway.Limiter) http.Handler) (*site, *testenv.CA) {
 	t.Helper()
 	ca := testenv.NewCA(t)
-	certificate, err := tls.LoadX509KeyPair(ca.Issue(t, time.Now().AddDate(0, 6, 0), "weir.internal"))
+	certFile, keyFile := ca.Issue(t, time.Now().AddDate(0, 6, 0), "weir.internal")
+	return newBackendsWithCertificate(t, protocol, certFile, keyFile), ca
+}
+
+func newBackendsWithCertificate(t *testing.T, protocol func(gateway.Limiter) http.Handler, certFile, keyFile string) *site {
+	t.Helper()
+	certificate, err := tls.LoadX509KeyPair(certFile, keyFile)
 	require.NoError(t, err)
 
 	s := newUnstartedBackends(t, protocol)
-	s.weir.Config.Handler = requireToken(s.weir.Config.Handler)
+	s.token.Store(new(token))
+	s.weir.Config.Handler = s.requireToken(s.weir.Config.Handler)
 	s.weir.Config.Protocols.SetHTTP2(true)
 	s.weir.TLS = &tls.Config{ // as a node's
 		Certificates: []tls.Certificate{certificate}, NextProtos: []string{"h2", "http/1.1"}, SessionTicketsDisabled: true,
 	}
 	s.weir.StartTLS()
-	return s, ca
+	return s
 }
 
-func requireToken(next http.Handler) http.Handler {
+func (s *site) requireToken(next http.Handler) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		if !isProbe(r) && r.Header.Get("Weir-Token") != token && r.Header.Get("Authorization") != "Bearer "+token {
+		want := *s.token.Load()
+		if !isProbe(r) && r.Header.Get("Weir-Token") != want && r.Header.Get("Authorization") != "Bearer "+want {
 			w.WriteHeader(http.StatusUnauthorized)
 			return
 		}

@@ -29,7 +29,7 @@ func recipesFor(t *testing.T, file string, except ...string) (names []string) {
 
 	for _, path := range paths {
 		name := strings.TrimSuffix(filepath.Base(path), ".recipe")
-		if strings.Contains(string(guide.Read(t, path)), "@@ "+file+" @@") && !slices.Contains(except, name) {
+		if strings.Contains(string(guide.Read(t, path)), "@@ "+file) && !slices.Contains(except, name) {
 			names = append(names, name)
 		}
 	}
@@ -70,10 +70,57 @@ func TestRecipesApplyInEitherOrder(t *testing.T) {
 }
 
 func TestEveryListedNodeFollowsDNS(t *testing.T) {
-	for file, servers := range map[string]int{"nginx.conf": 4, "haproxy.cfg": 2} {
-		config := withRecipes(t, file, "several-nodes", "follow-dns")
-		assert.Len(t, regexp.MustCompile(`server weir.*:8081 .*resolve`).FindAllString(config, -1), servers, file)
+	config := strings.Replace(shipped(t, "nginx.conf"), "app:3000", "app:8081", 1)
+	config = guide.WithRecipes(t, snippets+"nginx.conf", config, "several-nodes", "follow-dns")
+	assert.Len(t, regexp.MustCompile(`server weir.*:8081 .*resolve`).FindAllString(config, -1), 4)
+	assert.Contains(t, config, "server app:8081;")
+
+	assert.Regexp(t, `(?s)listen weir\n.*default-server resolvers .*server weir .*server weir-2 `,
+		withRecipes(t, "haproxy.cfg", "several-nodes", "follow-dns"))
+}
+
+// ownEdits are those that the guides and the files' comments ask for.
+var ownEdits = strings.NewReplacer(
+	"weir:8081", "127.0.0.1:18081", "app:3000", "127.0.0.1:8081",
+	"address: weir, port_value: 9081", "address: 127.0.0.1, port_value: 19081",
+	"bind :80", "bind :8000\n  bind :8443 ssl crt site.pem", "listen 80;", "listen 443 ssl;", ":80 {", "shop.example {",
+	"X-Api-Key", "Authorization", "http_x_api_key", "http_authorization", "x-api-key", "authorization",
+	"lua-load ", "lua-load /etc/haproxy/", "trust=listed", "legacy=true&trust=listed",
+	"weir-headers, weir-check", "weir-headers, sign-in, weir-check",
+)
+
+func TestRecipesKeepTheReadersOwnEdits(t *testing.T) {
+	t.Parallel()
+	for file := range gatewayNames {
+		for _, recipe := range recipesFor(t, file) {
+			t.Run(file+" "+recipe, func(t *testing.T) {
+				editedLast := ownEdits.Replace(guide.WithRecipes(t, snippets+file, shipped(t, file), recipe))
+				editedFirst := guide.WithRecipes(t, snippets+file, ownEdits.Replace(shipped(t, file)), recipe)
+				assert.Equal(t, editedLast, editedFirst)
+			})
+		}
 	}
+}
+
+func TestRecipesFitAMergedNginxSite(t *testing.T) {
+	config := shipped(t, "nginx.conf")
+	location := regexp.MustCompile(`(?s)    location / \{.*?\n    }\n`).FindString(config)
+	config = strings.Replace(config, location, location+strings.Replace(location, "/", "/api/", 1), 1)
+	config = regexp.MustCompile(`(?m)^ +`).ReplaceAllStringFunc(config, strings.NewReplacer("  ", "\t").Replace)
+
+	config = guide.WithRecipes(t, snippets+"nginx.conf", config, "tls", "several-nodes", "fail-closed-login", "denial-json")
+	assert.Equal(t, 2, strings.Count(config, "set $client_path"))
+	assert.Equal(t, 2, strings.Count(config, "$upstream_http_weir_detail"))
+}
+
+func TestProKeysWorkAsBearerTokens(t *testing.T) {
+	eachProxy(t, func(t *testing.T, file string) {
+		config := strings.NewReplacer("X-Api-Key", "Authorization", "http_x_api_key", "http_authorization").Replace(shipped(t, file))
+		s := newSite(t, starter(file), patient.Replace(guide.WithRecipes(t, snippets+file, config, "pro-keys")))
+
+		assert.Equal(t, []int{200, 200, 200}, s.statuses(t, 3, "/", "Authorization: Bearer key-of-acme"))
+		assert.Equal(t, []int{200, 200, 429}, s.statuses(t, 3, "/", "Authorization: Bearer key-of-anna", "X-Api-Key: key-of-acme"))
+	})
 }
 
 func TestRecipesWorkTogether(t *testing.T) {
@@ -81,12 +128,13 @@ func TestRecipesWorkTogether(t *testing.T) {
 		config := guide.WithRecipes(t, snippets+file, shipped(t, file),
 			"several-nodes", "pro-keys", "count-by-host", "browsers", "denial-json", "fail-closed-login")
 		config = strings.ReplaceAll(config, "weir-2:8081", "weir:8081")
-		newSecuredSite(t, starter(file, tokenEnv), file, config).onlyLoginFailsClosed(t)
+		newSecuredSite(t, starter(file), file, config).onlyLoginFailsClosed(t)
 	})
 }
 
 func TestARecipeThatFailsLeavesTheFileAlone(t *testing.T) {
 	config := strings.Replace(shipped(t, "nginx.conf"), "# https://app.example", "https://shop.example", 1)
+	config = strings.Replace(config, "      error_page 403 = @denied;", "      error_page 403 = @denied; error_page 404 /404.html;", 1)
 	file := filepath.Join(t.TempDir(), "nginx.conf")
 	require.NoError(t, os.WriteFile(file, []byte(config), 0o600))
 
@@ -94,7 +142,8 @@ func TestARecipeThatFailsLeavesTheFileAlone(t *testing.T) {
 		"cost tsl":                 "no recipe is named tsl",
 		"cost cost":                "cost would be applied twice", //nolint:dupword // the repeat is the case
 		"cost load-balancer":       "has no edit for nginx.conf",
-		"cost browsers":            "found it 0 times",
+		"cost browsers":            "found them 0 times",
+		"cost passwords":           "found them 0 times",
 		"denial-page denial-json":  "conflict; choose one",
 		"follow-dns several-nodes": "apply several-nodes before follow-dns",
 	} {

@@ -1,9 +1,17 @@
 #!/usr/bin/env bash
 # apply.sh FILE RECIPE... edits your copy of a file in deploy/gateways. If any recipe fails, the file stays as it was.
 #
-# A recipe is a description, followed by hunks that each start with "@@ FILE @@". A hunk's old text must occur once,
-# or with "@@ FILE, everywhere @@" at least once. It may be part of a line, so that several recipes can change the
-# same line, which patch(1) does not allow.
+# A recipe is a description, followed by hunks like those of a diff. A hunk's header says where
+# its old lines must occur:
+#
+#   @@ FILE @@              once in the file
+#   @@ FILE, everywhere @@  at least once
+#   @@ FILE @@ LINE         in the block that is indented under LINE, also with "everywhere";
+#                           a hunk that has only new lines puts them after that block
+#
+# Only whole lines match, and their indentation counts only in YAML. {{name}} matches any text
+# within a line, such as your own address, and repeats that text in the hunk's new lines.
+# A copy of envoy-usage.yaml takes the hunks of envoy.yaml as well as its own.
 set -euo pipefail
 export LC_ALL=C # bash searches multibyte text slowly
 recipes=$(dirname "$0")
@@ -21,54 +29,144 @@ usage() {
 	done
 }
 
-# replace HEADER OLD NEW applies one hunk to $config, unless it is for another gateway.
-replace() {
-	local header=$1 old=${2%"$newline"} new=${3%"$newline"}
-	[[ $header == "@@ $gateway"[\ ,]* ]] || return 0
-
-	local edited='' rest=$config before count=0
-	while [[ $rest == *"$old"* ]]; do
-		before=${rest%%"$old"*}
-		edited+=$before$new
-		rest=${rest:${#before}+${#old}}
-		count=$((count + 1))
-	done
-
-	if [[ $count == 0 || ($count != 1 && $header != *everywhere*) ]]; then
-		fail "the recipe $name expects this text once in $file, but found it $count times:$newline$old${newline}Start from the shipped file, or follow $path by hand."
-	fi
-	config=$edited$rest
+misfit() {
+	fail "the recipe $name expects these whole lines in $file, but found them $1 times:$newline$2${newline}Start from the shipped file, or follow $path by hand."
 }
 
-applied() { [[ $config == *"# Recipe: $1$newline"* ]]; }
+# matches PATTERN LINE adds the pattern's placeholders to $names, and their texts to $values.
+matches() {
+	local pattern=$1 line=$2
+	if [[ $gateway != *.yaml ]]; then
+		pattern=${pattern#"${pattern%%[![:blank:]]*}"}
+		line=${line#"${line%%[![:blank:]]*}"}
+	fi
+
+	local literal=${pattern%%'{{'*} value
+	while [[ $pattern == *'{{'* && $line == "$literal"* ]]; do
+		line=${line:${#literal}}
+		pattern=${pattern#*'{{'}
+		names+=("${pattern%%'}}'*}")
+		pattern=${pattern#*'}}'}
+
+		# A placeholder takes the shortest text, but the last one reaches to the line's ending.
+		literal=${pattern%%'{{'*}
+		if [[ $pattern == *'{{'* ]]; then
+			value=${line%%"$literal"*}
+		else
+			value=${line%"$literal"}
+		fi
+		values+=("$value")
+		line=${line:${#value}}
+	done
+	[[ $line == "$pattern" ]]
+}
+
+# fits INDEX reports whether the hunk's old lines start at that line of the file.
+fits() {
+	local at=$1 entry
+	names=()
+	values=()
+	for entry in "${hunk[@]}"; do
+		[[ $entry != +* ]] || continue
+		((at < end)) && matches "${entry:1}" "${lines[at]}" || return 1
+		at=$((at + 1))
+	done
+}
+
+# rewrite adds the hunk's result to $edited, and moves $next past its old lines.
+rewrite() {
+	local entry i placeholder
+	for entry in "${hunk[@]}"; do
+		if [[ $entry == +* ]]; then
+			for ((i = 0; i < ${#names[@]}; i++)); do
+				placeholder="{{${names[i]}}}"
+				[[ $entry != *"$placeholder"* ]] || entry=${entry%%"$placeholder"*}${values[i]}${entry#*"$placeholder"}
+			done
+			edited+=("${entry:1}")
+		else
+			[[ $entry == -* ]] || edited+=("${lines[next]}")
+			next=$((next + 1))
+		fi
+	done
+}
+
+# narrow LINE sets $next and $end to the block under that line, which must occur once.
+narrow() {
+	local i count=0 indent
+	for i in "${!lines[@]}"; do
+		if [[ ${lines[i]} == *"$1" && ${lines[i]%"$1"} != *[![:blank:]]* ]]; then
+			count=$((count + 1))
+			indent=${lines[i]%"$1"}
+			next=$((i + 1))
+		fi
+	done
+	((count == 1)) || misfit "$count" "$1"
+
+	local comment='^[[:blank:]]*(#|$)'
+	end=$next
+	for ((i = next; i < ${#lines[@]}; i++)); do
+		if [[ ${lines[i]} == "$indent"[[:blank:]]* ]]; then
+			end=$((i + 1))
+		elif [[ ! ${lines[i]} =~ $comment ]]; then
+			break
+		fi
+	done
+}
+
+# edit HEADER applies $hunk to $lines, unless it is for another gateway.
+edit() {
+	[[ $1 == "@@ $gateway"[\ ,]* || $1 == "@@ $original"[\ ,]* ]] || return 0
+
+	local next=0 end=${#lines[@]} names=() values=() old='' entry
+	[[ $1 == *@@ ]] || narrow "${1##*@@ }"
+	for entry in "${hunk[@]}"; do
+		[[ $entry == +* ]] || old+=${entry:1}$newline
+	done
+
+	local edited start count=0
+	if [ -z "$old" ]; then
+		edited=("${lines[@]:0:end}")
+		rewrite
+	else
+		edited=("${lines[@]:0:next}")
+		read -r start <<<"${old%%'{{'*}" # rules out most lines cheaply
+		while ((next < end)); do
+			if [[ ${lines[next]} == *"$start"* ]] && fits "$next"; then
+				rewrite
+				count=$((count + 1))
+			else
+				edited+=("${lines[next]}")
+				next=$((next + 1))
+			fi
+		done
+		[[ $count == 1 || ($count != 0 && $1 == *', everywhere @@'*) ]] || misfit "$count" "${old%"$newline"}"
+	fi
+	lines=("${edited[@]}" "${lines[@]:end}")
+}
+
+applied() { [[ "${lines[*]} " == *"# Recipe: $1 "* ]]; }
 
 apply() {
 	local name=$1 path=$recipes/$1.recipe
 	[ -f "$path" ] || fail "no recipe is named $name$newline$(usage)"
-	grep -qF "@@ $gateway @@" "$path" || fail "the recipe $name has no edit for $gateway; leave it out"
+	grep -q "^@@ ${gateway}[ ,]" "$path" || fail "the recipe $name has no edit for $gateway; leave it out"
 	! applied "$name" || fail "the recipe $name would be applied twice; leave it out"
 
-	local line header='' old='' new=''
+	local line header='' hunk=()
 	while IFS= read -r line; do
 		case $line in
 		'Conflicts: '*) ! applied "${line#* }" || fail "the recipes $name and ${line#* } conflict; choose one" ;;
 		'Before: '*) ! applied "${line#* }" || fail "apply $name before ${line#* }, starting from the shipped file" ;;
 		@@*)
-			replace "$header" "$old" "$new"
+			edit "$header"
 			header=$line
-			old=''
-			new=''
+			hunk=()
 			;;
-		-*) old+=${line:1}$newline ;;
-		+*) new+=${line:1}$newline ;;
-		' '*)
-			old+=${line:1}$newline
-			new+=${line:1}$newline
-			;;
+		[-+\ ]*) hunk+=("$line") ;;
 		esac
 	done <"$path"
-	replace "$header" "$old" "$new"
-	config="# Recipe: $name$newline$config"
+	edit "$header"
+	lines=("# Recipe: $name" "${lines[@]}")
 }
 
 [ $# -ge 2 ] || fail "name a file and at least one recipe$newline$(usage)"
@@ -81,8 +179,18 @@ envoy-usage.yaml) gateway=envoy.yaml ;;
 esac
 [ -f "$file" ] || fail "$file does not exist; copy it from deploy/gateways first"
 
-config=$(cat "$file")
+# A copy of envoy-usage.yaml is often installed as envoy.yaml.
+original=$gateway
+if grep -q '^[^#]*apply_on_stream_done' "$file"; then
+	original=envoy-usage.yaml
+fi
+
+lines=()
+while IFS= read -r line || [ -n "$line" ]; do
+	lines+=("$line")
+done <"$file"
+
 for name in "${@:2}"; do
 	apply "$name"
 done
-printf '%s\n' "$config" >"$file"
+printf '%s\n' "${lines[@]}" >"$file"

@@ -33,7 +33,7 @@ func ApplyRecipes(ctx context.Context, path, config string, recipes ...string) (
 
 // SecureGateway applies the recipe for TLS and tokens to config, the text of the file at
 // path in deploy/gateways. The nodes need a certificate for weir.internal from the authority in
-// caFile. Caddy and HAProxy also need the token in WEIR_TOKEN.
+// caFile.
 func SecureGateway(ctx context.Context, path, config, caFile, token string) (string, error) {
 	recipe := "tls"
 	if filepath.Base(path) == "Caddyfile" {
