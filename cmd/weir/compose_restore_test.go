@@ -6,6 +6,7 @@ import (
 	"os"
 	"path/filepath"
 	"regexp"
+	"slices"
 	"strings"
 	"testing"
 
@@ -24,6 +25,8 @@ type composeProject struct {
 	weir  *harness.Process
 	redis *harness.Redis
 	runs  int
+	// environment is the shell without compose.override.yaml.
+	environment []string
 }
 
 // do runs lines of a guide, and returns their output. It stands in for Compose where they start or stop a container.
@@ -39,9 +42,10 @@ func (p *composeProject) do(lines string) string {
 			require.True(p.t, p.weir.Running(), "a build takes minutes, so Weir must still serve")
 		case "docker compose up --wait":
 			p.runs++
+			p.shell = slices.Concat(p.environment, p.overrides())
 			p.weir = p.run(p.t, fmt.Sprint("weir-", p.runs), p.serve)
 			p.await("weir health", "ready")
-			require.NoError(p.t, p.weir.AwaitURL(p.t.Context(), "http://"+p.coordinator+"/readyz"))
+			p.await("weir health --listen "+p.coordinator, "ready")
 		default:
 			out, err := p.output(p.t.Context(), line)
 			require.NoError(p.t, err, line)
@@ -108,7 +112,7 @@ func (p *composeProject) runRestoreGuide() {
 	t.Log("a move to a new machine")
 	p.do(move[0] + move[1])
 	p.deleteVolumes()
-	p.do(move[2])
+	p.do(move[len(move)-1]) // the dump is already here
 	expectEverything()
 
 	t.Log("a restore into an emptied database")

@@ -127,9 +127,11 @@ func TestOneMachineGuideWithCompose(t *testing.T) {
 	require.NoError(t, weir.AwaitURL(t.Context(), "http://"+m.coordinator+"/readyz"))
 	m.page.Section(t, "Read the usage").Run(t, m.shell...)
 
-	project := &composeProject{machine: m, t: t, serve: serve, weir: weir, redis: redis}
+	project := &composeProject{machine: m, t: t, serve: serve, weir: weir, redis: redis, environment: m.shell}
 	project.runRestoreGuide()
-	project.turnOnTLS()
+	nginx := project.turnOnTLS()
+	project.reachesItsOwnNode()
+	project.moveWithTLS(nginx)
 }
 
 // initializeAsTheImage creates the user and database that the official image would, and stops
@@ -164,31 +166,4 @@ func awaitLog(t *testing.T, p *harness.Process, want string) {
 		}
 		return nil
 	}))
-}
-
-// turnOnTLS follows security.md, and restarts Weir with the environment of its override file.
-func (p *composeProject) turnOnTLS() {
-	t := p.t
-	page := guide.Read(t, "../../docs/security.md").Replace(
-		"sudo ", "", "-o 65532 ", "", "/etc/weir/keys", p.Dir+"/keys", "/keys", p.Dir+"/keys",
-		"127.0.0.1:8080", p.coordinator, "docker compose up --wait", "")
-	script := page.Section(t, "Create a certificate and a cluster secret").Blocks(t, "sh")[0] +
-		page.Section(t, "Turn it on under Docker Compose").Blocks(t, "sh")[0]
-	_, err := p.output(t.Context(), script)
-	require.NoError(t, err)
-
-	var override struct{ Services map[string]composeService }
-	require.NoError(t, yaml.Unmarshal([]byte(guide.Read(t, p.Dir+"/compose.override.yaml")), &override))
-	for name, value := range override.Services["weir"].Environment {
-		p.shell = append(p.shell, name+"="+value)
-	}
-	p.weir.Stop()
-	p.weir = p.run(t, "secured", p.serve)
-
-	p.await("weir health", "^ready")
-	p.await("weir token list", "owner")
-	token := p.await("weir token create gateway --role caller", `weir_\w+`)
-	check := " weir check probe=1 --server https://" + p.node
-	p.await("WEIR_TOKEN="+token+check, "allowed")
-	p.await("! WEIR_TOKEN="+check, "an API token is missing")
 }
