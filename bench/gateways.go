@@ -67,7 +67,7 @@ func (g gateway) start(t *lab.Trial, config string, nodes []lab.Node, app *count
 		addrs = append(addrs, n.Addr)
 	}
 	config = strings.NewReplacer("weir:8081", strings.Join(addrs, " "), "app:3000", appAddr).Replace(config)
-	addr, err := t.Group().Proxy(t.Ctx, harness.ProxyOptions{File: g.file, Config: config, Env: []string{"WEIR_TOKEN=" + lab.CallerToken}})
+	addr, err := t.Group().Proxy(t.Ctx, harness.ProxyOptions{File: g.file, Config: config})
 	t.Must(err)
 	return addr
 }
