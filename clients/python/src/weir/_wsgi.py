@@ -111,9 +111,9 @@ class WSGIMiddleware:
             if hasattr(body, "close"):
                 cleanup.callback(body.close)
 
-            if isinstance(body, list | tuple) and len(body) == 1:
-                admission.progress.left = len(body[0])
-                return _OnePieceBody(admission, body[0], cleanup.pop_all().close)
+            if isinstance(body, list | tuple):
+                admission.progress.left = sum(map(len, body))
+                return _ListBody(admission, body, cleanup.pop_all().close)
             return _Body(admission.stream(body), cleanup.pop_all().close)
 
     def _refuse(
@@ -176,18 +176,18 @@ class _Body:
 
 
 @dataclass
-class _OnePieceBody:
-    """A server may add Content-Length to a body whose length is 1. gevent reads it twice."""
+class _ListBody:
+    """A server may add Content-Length to a body that has a length. gevent reads it twice."""
 
     admission: Admission
-    piece: bytes
+    pieces: Sequence[bytes]
     close: Callable[[], None]
 
     def __iter__(self) -> Iterator[bytes]:
-        return self.admission.stream([self.piece])
+        return self.admission.stream(self.pieces)
 
     def __len__(self) -> int:
-        return 1
+        return len(self.pieces)
 
 
 def _respond(refusal: _refusal.Refusal, access: Access, start_response: StartResponse) -> list[bytes]:
