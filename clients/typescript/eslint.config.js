@@ -2,12 +2,16 @@ import js from "@eslint/js";
 import { defineConfig } from "eslint/config";
 import ts from "typescript-eslint";
 
-// scripts/clients.sh copies examples/node here.
+// scripts/clients.sh copies examples/node and clients/frameworks/node here.
 const examples = [
-  { files: ["node/*.{js,mjs}"], languageOptions: { globals: { console: "readonly", Request: "readonly", Response: "readonly" } } },
+  { files: ["node/*.{js,mjs}"], languageOptions: { globals: { console: "readonly", Headers: "readonly", Request: "readonly", Response: "readonly" } } },
   {
     files: ["node/*.test.js"],
     languageOptions: { sourceType: "commonjs", globals: { test: "readonly", expect: "readonly" } },
+  },
+  {
+    files: ["frameworks/*.mjs"],
+    languageOptions: { globals: { fetch: "readonly", process: "readonly", ReadableStream: "readonly", Response: "readonly" } },
   },
 ];
 

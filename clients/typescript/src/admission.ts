@@ -6,6 +6,7 @@ import { CrowdedOutError } from "./backlog.js";
 import { asText, type AttributesInput } from "./charge.js";
 import { IN_TURN, type Weir } from "./client.js";
 import { InvalidRequestError, WeirError } from "./errors.js";
+import { addressHeadersOf, Mount } from "./mounts.js";
 import { rejectUnknown } from "./options.js";
 import { Origins } from "./origins.js";
 import { crowdedOut, invalid, refusalOf, rendered, type Problem, type Refusal, type Rendering } from "./refusal.js";
@@ -48,53 +49,12 @@ export interface Admission {
   refund: ((status: number) => Promise<void>) | undefined;
 }
 
-/** One middleware's check of a request. */
-interface Visit {
-  middleware: object;
-  weir: Weir;
-  attributes: Record<string, string>;
-  result: Result;
-}
-
-const visits = new WeakMap<object, Visit[]>();
-
-/** Returns the result of the middleware's check of a request, for `settle` and `refund`. */
-export function resultOf(request: object): Result {
-  const result = visits.get(request)?.at(-1)?.result;
-  if (!result) throw new TypeError("the request was not checked; pass the object that rateLimit or withRateLimit received");
-  return result;
-}
-
-/** Returns the headers of the request's check with stage "address", if it has had one. */
-export function addressHeadersOf(request: object): Record<string, string> | undefined {
-  return visits.get(request)?.find(({ attributes }) => attributes[STAGE_ATTRIBUTE] === "address")?.result.headers;
-}
-
-/** Mounts with different attributes are intended: they may count for different policies. */
-function repeats(later: Visit, earlier: Visit): boolean {
-  if (later.middleware === earlier.middleware) return true;
-  if (later.weir !== earlier.weir) return false;
-  if (later.attributes[STAGE_ATTRIBUTE] === "address") return earlier.attributes[STAGE_ATTRIBUTE] !== "plan";
-
-  const names = Object.keys({ ...later.attributes, ...earlier.attributes });
-  return names.every((name) => later.attributes[name] === earlier.attributes[name]);
-}
-
-export function admitter<R extends object>(weir: Weir, options: MiddlewareOptions<R>) {
+export function admitter<R extends object>(weir: Weir, options: MiddlewareOptions<R>, mount = new Mount()) {
   rejectUnknown(options, ["trustedProxies", "allowedOrigins", "keyHeader", "attributes", "cost", "costs", "render", "refund", "stage"]);
   validateStage(options);
 
   const proxies = new Proxies(options.trustedProxies ?? []);
   const origins = new Origins(options.allowedOrigins ?? []);
-  let warned = false;
-
-  function record(request: R, visit: Visit): void {
-    const earlier = visits.get(request) ?? [];
-    visits.set(request, [...earlier, visit]);
-    if (warned || !earlier.some((other) => repeats(visit, other))) return;
-    warned = true;
-    console.warn("weir: the rate limit middleware is mounted twice on one request, which is charged twice; mount it once");
-  }
 
   async function refund(request: R, result: Result, status: number): Promise<void> {
     if (result.error || result.charge.corrected) return;
@@ -125,7 +85,7 @@ export function admitter<R extends object>(weir: Weir, options: MiddlewareOption
       const cost = options.cost ? await options.cost(request) : undefined;
       const costs = options.costs ? await options.costs(request) : undefined;
       const result = await weir.check(attributes, { cost, costs, [IN_TURN]: true });
-      record(request, { middleware: check, weir, attributes, result });
+      mount.record(request, { weir, attributes, result });
       return refusalOf(result) ?? { headers: result.headers, release: weir.keep(result), refund: options.refund && ((status) => refund(request, result, status)) };
     } catch (error) {
       if (error instanceof CrowdedOutError) return crowdedOut();

@@ -1,9 +1,10 @@
-import { addressHeadersOf, admitter, RELEASE_WAIT_MS, resultOf, type Admission, type MiddlewareOptions } from "./admission.js";
+import { admitter, RELEASE_WAIT_MS, type Admission, type MiddlewareOptions } from "./admission.js";
 import type { HttpRequest } from "./attributes.js";
 import { leaseMs } from "./charge.js";
 import type { Weir } from "./client.js";
 import { atMost } from "./clock.js";
 import { beforeLastByte } from "./last-byte.js";
+import { addressHeadersOf, resultOf } from "./mounts.js";
 import { LISTS } from "./origins.js";
 import type { Refusal } from "./refusal.js";
 import { beforeFinish, isServerless } from "./serverless.js";
@@ -92,23 +93,39 @@ function keepLists(response: NodeResponse, headers: Record<string, string>): voi
  * not tell when it returns. It then counts as running until it tries to respond, but for `patienceMs` at most.
  */
 function whenHandled({ socket }: NodeRequest, response: NodeResponse, patienceMs: number, done: () => void): void {
+  let piped = false;
+  onPipe(response, () => (piped = true));
+
   let closed = false;
   const onClose = () => {
     if (closed) return;
     closed = true;
     socket.off("close", onClose);
-    if (response.headersSent || response.writableEnded) {
+    if (response.headersSent || response.writableEnded || piped || hasFailed(response)) {
       done();
       return;
     }
+
     const timer = setTimeout(done, Math.min(patienceMs, MAX_TIMER_MS));
-    onFirstWrite(response, () => {
+    const onResponse = () => {
       clearTimeout(timer);
       done();
-    });
+    };
+    onFirstWrite(response, onResponse);
+    onPipe(response, onResponse);
   };
   response.once("close", onClose);
   socket.once("close", onClose); // a pipelined response that has not started gets no event of its own
+}
+
+/** Whether the application has destroyed the response, as when a piped stream fails. */
+function hasFailed(response: NodeResponse): boolean {
+  return "errored" in response && Boolean(response.errored);
+}
+
+/** A stream that is piped to a closed response may never write to it. */
+function onPipe(response: { once(event: string, listener: () => void): unknown }, listener: () => void): void {
+  response.once("pipe", listener);
 }
 
 /** A closed response emits no event when it is written to. */
@@ -129,7 +146,7 @@ function refundByStatus(response: NodeResponse, refund: (status: number) => Prom
   let refunded: Promise<void> | undefined;
   onFirstWrite(response, () => void (refunded ??= refund(response.statusCode)));
   response.once("close", () => {
-    if ("errored" in response && response.errored) refunded ??= refund(500); // as when a piped stream fails
+    if (hasFailed(response)) refunded ??= refund(500);
   });
   if (isServerless(response)) beforeFinish(response, async () => refunded);
 }

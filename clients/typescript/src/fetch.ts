@@ -1,8 +1,10 @@
 import type { ServerResponse } from "node:http";
-import { admitter, RELEASE_WAIT_MS, resultOf, type MiddlewareOptions } from "./admission.js";
+import { admitter, RELEASE_WAIT_MS, type MiddlewareOptions } from "./admission.js";
 import type { Weir } from "./client.js";
 import { atMost } from "./clock.js";
 import { followBody } from "./fetch-body.js";
+import { Mount, resultOf } from "./mounts.js";
+import { isNextRequest, passesToRoute, thrownStatus } from "./next.js";
 import { PERMISSIONS } from "./origins.js";
 import { combineHeaders, LEGACY_HEADERS } from "./stages.js";
 
@@ -10,6 +12,9 @@ export interface FetchOptions<Rest extends unknown[]> extends MiddlewareOptions<
   /** Returns the address of the connection's other end, which a Request lacks. It receives the handler's arguments. */
   peer: (request: Request, ...rest: Rest) => string | null | undefined;
 }
+
+const PROXY_PROBLEM = "proxy.js ends before the route runs, so it holds no concurrency slot and refunds nothing";
+const PROXY_REMEDY = 'give it stage "address", and wrap the route handler in withRateLimit with stage "plan"';
 
 /** Wraps a Fetch handler, such as Hono's `app.fetch`, and checks each request by `route`, `ip` and `apiKey`. */
 export function withRateLimit<Rest extends unknown[]>(
@@ -19,7 +24,8 @@ export function withRateLimit<Rest extends unknown[]>(
 ): (request: Request, ...rest: Rest) => Promise<Response> {
   const { peer, ...common } = { ...options };
   if (typeof peer !== "function") throw new TypeError("peer must be a function that returns the caller's address");
-  const admit = admitter(weir, common);
+  const mount = new Mount();
+  const admit = admitter(weir, common, mount);
 
   function addHeaders(request: Request, response: Response, headers: Record<string, string>): Response {
     if (response.status < 200) return response; // an upgrade cannot be copied
@@ -39,6 +45,7 @@ export function withRateLimit<Rest extends unknown[]>(
       peer: peer(request, ...rest) ?? "",
       header: (name) => [request.headers.get(name) ?? ""],
     });
+    if (isNextRequest(request)) mount.compare(request, request.headers);
     if ("status" in outcome) return new Response(outcome.body || null, outcome);
 
     const { headers, release, refund } = outcome;
@@ -46,18 +53,22 @@ export function withRateLimit<Rest extends unknown[]>(
       const response = await handler(request, ...rest);
       // Hono's server forgets its default Content-Type unless the headers are read before the body.
       response.headers.has("Content-Type");
+      mount.compare(request, response.headers);
+
       if (response.body && request.method !== "HEAD" && (release ?? refund)) {
         const { body, finished } = await followBody(request, response, response.body, outcome, rest.find(isNodeBindings)?.outgoing);
         context?.waitUntil(finished);
         return addHeaders(request, new Response(body, response), headers);
       }
 
-      if (refund && response.status >= 200) await refund(response.status);
+      if ((release ?? refund) && passesToRoute(response)) mount.warn(PROXY_PROBLEM, PROXY_REMEDY);
+      else if (refund && response.status >= 200) await refund(response.status);
+
       if (release) await waitBriefly(release(), context);
       return addHeaders(request, response, headers);
     } catch (error) {
       if (release) await waitBriefly(release(), context);
-      await refund?.(500);
+      await refund?.(thrownStatus(error) ?? 500);
       throw error;
     }
   }

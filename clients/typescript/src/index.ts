@@ -1,4 +1,4 @@
-export { resultOf, type MiddlewareOptions, type Portion } from "./admission.js";
+export type { MiddlewareOptions, Portion } from "./admission.js";
 export { hashApiKey } from "./attributes.js";
 export type { Attributes, AttributesInput, Cost } from "./charge.js";
 export { Weir, type AcquireOptions, type CheckOptions, type Slot, type WeirOptions } from "./client.js";
@@ -8,6 +8,7 @@ export { rateLimit, rateLimitUpgrade, type NodeRequest, type NodeResponse, type 
 export { FakeWeir, type DenyOptions, type Recorded } from "./fake.js";
 export { withRateLimit, type FetchOptions } from "./fetch.js";
 export { Manager, type Change, type ChangeOptions, type CustomerFields, type ManagerOptions, type OverrideOptions } from "./manager.js";
+export { resultOf } from "./mounts.js";
 export type { Problem, Rendering } from "./refusal.js";
 export type { Correction, Decision, Reason, Result } from "./result.js";
 export type { Stage } from "./stages.js";

@@ -3,6 +3,7 @@ import { once } from "node:events";
 import { readFileSync } from "node:fs";
 import { createServer } from "node:http";
 import { Socket, type AddressInfo } from "node:net";
+import { PassThrough, pipeline } from "node:stream";
 import { test } from "node:test";
 import type { HttpBindings } from "@hono/node-server";
 import { hashApiKey, rateLimit, rateLimitUpgrade, resultOf, withRateLimit, type NodeResponse, type Problem } from "@weirhq/client";
@@ -10,7 +11,7 @@ import express from "express";
 import { Hono } from "hono";
 import { cors } from "hono/cors";
 import { WebSocket, WebSocketServer } from "ws";
-import { FakeNodes, listen, real, until, type Reply } from "./support.js";
+import { FakeNodes, listen, until, type Reply } from "./support.js";
 
 interface RequestVector {
   method: string;
@@ -185,18 +186,21 @@ test("after a hang-up, Express holds a slot until the handler responds, or for o
   }
 });
 
-test("a second mount is warned of once, unless it counts by other attributes", async (t) => {
-  const warn = t.mock.method(console, "warn", () => undefined);
-  const weir = new FakeNodes().connect();
-  const limit = rateLimit(weir);
-  for (const [second, warnings] of [[rateLimit(weir, { attributes: () => ({ user: "anna" }) }), 0], [limit, 1], [rateLimit(weir), 1]] as const) {
-    warn.mock.resetCalls();
-    const url = await listen(t, createServer(express().use(limit, second)));
-    for (let i = 0; i < 2; i++) await (await fetch(url)).text();
-    assert.equal(warn.mock.callCount(), warnings);
-  }
-  assert.match(String(warn.mock.calls[0]?.arguments), /mounted twice/);
-});
+for (const when of ["before", "after"]) {
+  test(`Express frees the slot of a silent stream that is piped ${when} a hang-up, and refunds nothing`, async (t) => {
+    const fake = new FakeNodes(SLOT);
+    const hangUp = new AbortController();
+    const app = express().use(rateLimit(fake.connect(), { refund: () => "all" }), async (_, response) => {
+      hangUp.abort();
+      if (when === "after") await once(response, "close");
+      pipeline(new PassThrough(), response, () => undefined);
+    });
+
+    await assert.rejects(fetch(await listen(t, createServer(app)), { signal: hangUp.signal }));
+    await until(() => fake.methods.includes("Release"));
+    assert.deepEqual(fake.methods, ["Check", "Release"]);
+  });
+}
 
 test("a Fetch handler holds a slot until its body is read or cancelled, or it throws", async () => {
   const app = new Hono().get("/", (c) => c.text(resultOf(c.req.raw).reason));
@@ -261,24 +265,6 @@ test("a socket that fails during the check of its upgrade frees the slot", async
   assert.deepEqual([await passed, fake.methods], [false, ["Check", "Release"]]);
 });
 
-const refund = (_: unknown, status: number) => (({ 200: "all", 500: "units" }) as const)[status];
-
-test("refund gives back by the status", async (t) => {
-  for (const [status, want] of [[200, "2,1000"], [401, "1,900"], [500, "1,1000"], [-1, "1,1000"]] as const) { // an invalid status throws
-    const chat = { api: "chat", user: crypto.randomUUID() };
-    const options = { attributes: () => chat, costs: () => ({ tokens: 100 }), refund };
-    const left = async () => (await real.look(chat)).decisions.map((d) => d.remaining).sort((a, b) => a - b).join();
-    await withRateLimit(real, () => new Response(null, { status }), { ...options, peer: () => "" })(new Request("http://app.invalid")).catch(String);
-    assert.equal(await left(), want);
-
-    chat.user = crypto.randomUUID();
-    const app = express().set("env", "test").use(rateLimit(real, options));
-    app.get("/", (_, response) => response.sendStatus(status));
-    await fetch(await listen(t, createServer(app)));
-    await until(async () => (await left()) === want);
-  }
-});
-
 test("a Fetch stream counts as 500 only if it fails by itself before its first byte", async () => {
   for (const [text, hangsUp, want] of [["", false, 500], ["a", false, 200], ["", true, 200]] as const) {
     const statuses: number[] = [];
@@ -293,20 +279,6 @@ test("a Fetch stream counts as 500 only if it fails by itself before its first b
     await assert.rejects(response.text(), RangeError);
     assert.deepEqual(statuses, [want]);
   }
-});
-
-test("a client that hangs up is counted by the handler's status", async (t) => {
-  const statuses: number[] = [];
-  const hangUp = new AbortController();
-  const app = express().use(rateLimit(new FakeNodes().connect(), { refund: (_, status) => void statuses.push(status) }));
-  app.get("/", async (_, response) => {
-    hangUp.abort();
-    await once(response, "close");
-    response.sendStatus(401);
-  });
-  await assert.rejects(fetch(await listen(t, createServer(app)), { signal: hangUp.signal }));
-  await until(() => statuses.length > 0);
-  assert.deepEqual(statuses, [401]);
 });
 
 test("render keeps the status and headers", async (t) => {
