@@ -108,15 +108,17 @@ lint-clients: ## run ruff, mypy, ESLint and tsc (needs Python and Node.js)
 vulncheck: ## list known vulnerabilities that the Go code can reach (needs the Go vulnerability database, or VULNDB=URL)
 	go run golang.org/x/vuln/cmd/govulncheck@v$(GOVULNCHECK_VERSION) $(if $(VULNDB),-db $(VULNDB)) ./...
 
-tidy: ## run go mod tidy in both modules
+tidy: ## run go mod tidy in every module
 	go mod tidy
 	go -C deploy/helm mod tidy
+	go -C clients/frameworks/go mod tidy
 
 generate: ## write gen/ from proto/
 	scripts/generate.sh
 
 docs: ## regenerate the reference pages
 	go test ./cmd/weir -run '^TestReferenceOf' -update
+	go test -tags interop ./clients -run '^TestInteropTableOfFrameworks' -update
 
 screenshot: ## renew docs/console.png; PAGES=DIR also saves every page, light, dark and narrow (needs Chromium)
 	WEIR_SCREENSHOT=$(abspath docs/console.png) WEIR_SCREENSHOT_PAGES=$(abspath $(PAGES)) go test -count=1 -run 'TestConsoleTour$(if $(PAGES),|TestConsoleInChromium)' ./internal/app

@@ -15,7 +15,6 @@ import (
 	"strings"
 	"syscall"
 	"testing"
-	"time"
 
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
@@ -179,29 +178,42 @@ const config :Workerd.Config = (
   sockets = [(name = "http", address = %q, http = (), service = "main")],
 );`
 
-func TestInteropWorkers(t *testing.T) {
-	page, dir, address := typescript.guide(t), t.TempDir(), testenv.Address(t)
-	policies := page.Blocks(t, "yaml")[0] + "  - { <<: *common, id: slot, match: { ip: 198.51.100.7 }, algorithm: concurrency, limit: 1, lease: 1h }"
-	node := startNodes(t, &harness.Cluster{Binary: buildWeir(t)}, 1, policies)[0]
-	installed := filepath.Join(workspace(t, "typescript"), "node_modules/@weirhq/client/dist")
-	require.NoError(t, os.CopyFS(filepath.Join(dir, "weir"), os.DirFS(installed)))
-	files, err := filepath.Glob(filepath.Join(dir, "weir/*.js"))
+// workerd returns the command that serves a Worker with the built package and other modules.
+func workerd(t *testing.T, address string, worker guide.Page, imported map[string]guide.Page) *exec.Cmd {
+	t.Helper()
+	byPath := []string{"@weirhq/client", "./weir/index.js"}
+	files := map[string]guide.Page{}
+	for name, code := range imported {
+		files[name] = code.Replace(byPath...)
+	}
+
+	installed, err := filepath.Glob(workspace(t, "typescript/node_modules/@weirhq/client/dist/*.js"))
 	require.NoError(t, err)
+	for _, file := range installed {
+		files["weir/"+filepath.Base(file)] = guide.Read(t, file)
+	}
+
 	var modules []string
-	for _, file := range files {
-		modules = append(modules, fmt.Sprintf("(name = %q, esModule = embed %[1]q)", "weir/"+filepath.Base(file)))
+	for name := range files {
+		modules = append(modules, fmt.Sprintf("(name = %q, esModule = embed %[1]q)", name))
 	}
-	worker := page.Section(t, "Cloudflare Workers").Replace("@weirhq/client", "./weir/index.js",
-		`"https://weir.example:8081"`, strconv.Quote(node.Addr)+", "+typescript.patient).Blocks(t, "js")[0]
-	for name, text := range map[string]string{"worker.js": worker, "config.capnp": fmt.Sprintf(workerdConfig, strings.Join(modules, ", "), address)} {
-		require.NoError(t, os.WriteFile(filepath.Join(dir, name), []byte(text), 0o600))
-	}
-	guide.Serve(t, shell(t, dir, "workerd serve config.capnp"), address)
+	files["worker.js"] = worker.Replace(byPath...)
+	files["config.capnp"] = guide.Page(fmt.Sprintf(workerdConfig, strings.Join(modules, ", "), address))
+
+	dir := t.TempDir()
+	saveFiles(t, dir, files)
+	return shell(t, dir, "workerd serve config.capnp")
+}
+
+func TestInteropWorkers(t *testing.T) {
+	page := typescript.guide(t)
+	policies := page.Blocks(t, "yaml")[0] + "  - { <<: *common, id: client, match: { ip: 198.51.100.7 }, limit: 1/day }"
+	node := startNodes(t, &harness.Cluster{Binary: buildWeir(t)}, 1, policies)[0]
+
+	address := testenv.Address(t)
+	section := page.Section(t, "Cloudflare Workers").Replace(`"https://weir.example:8081"`, strconv.Quote(node.Addr)+", "+typescript.patient)
+	guide.Serve(t, workerd(t, address, guide.Page(section.Blocks(t, "js")[0]), nil), address)
 
 	page.Section(t, "Try it").Replace("localhost:8000", address).Run(t)
-	for range 3 {
-		require.Eventually(t, func() bool {
-			return strings.HasPrefix(curl(t, "-H", "CF-Connecting-IP: 198.51.100.7", address), `200 "slot"`)
-		}, time.Minute, 50*time.Millisecond, "the slot is released after the response")
-	}
+	assert.Regexp(t, `^200 "client"`, curl(t, "-H", "CF-Connecting-IP: 198.51.100.7", address))
 }

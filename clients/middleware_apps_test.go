@@ -50,53 +50,21 @@ func nodeJSApp(file string) middlewareApp {
 func goApp(t *testing.T, region securedRegion) string {
 	t.Helper()
 	limiter := middleware.New(middleware.Config{Node: region.dial(t)})
-	server := httptest.NewServer(limiter.HTTP(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		if r.URL.Path == "/slot/sized" {
-			w.Header().Set("Content-Length", "2")
-		}
+	server := httptest.NewServer(limiter.HTTP(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
 		_, _ = io.WriteString(w, "ab")
-		if r.URL.Path != "/slot/plain" {
-			_ = http.NewResponseController(w).Flush()
-		}
 	})))
 	t.Cleanup(server.Close)
 	return server.Listener.Addr().String()
 }
 
 func TestInteropMiddlewareApps(t *testing.T) {
-	region := startSecuredRegion(t, buildWeir(t), 1, `x-common: &common { key: apiKey, onStoreFailure: local }
-policies:
-  - { <<: *common, id: slot, match: { route: /slot/* }, algorithm: concurrency, limit: 1 }
-  - { <<: *common, id: ten, match: { route: /ten }, limit: 10/day }
-  - { <<: *common, id: bill, match: { route: /bill/* }, unit: calls, algorithm: quota, period: lifetime, limit: 1000 }`)
+	region := startSecuredRegion(t, buildWeir(t), 1, `policies: [{ id: ten, match: { route: /ten }, key: apiKey, limit: 10/day, onStoreFailure: local }]`)
 
 	for name, app := range map[string]middlewareApp{"Express": nodeJSApp("express.mjs"), "Hono": nodeJSApp("hono.mjs"), "Go": goApp} {
-		t.Run(name+"/sequential caller", func(t *testing.T) { app.testSequentialCaller(t, region) })
 		t.Run(name+"/burst after an outage", func(t *testing.T) { app.testBurstAfterOutage(t, region) })
 		if name != "Go" {
 			t.Run(name+"/full thread pool", func(t *testing.T) { app.testFullThreadPool(t, region) })
-			t.Run(name+"/broken stream", func(t *testing.T) { app.testBrokenStream(t, region) })
 		}
-	}
-}
-
-func (app middlewareApp) testSequentialCaller(t *testing.T, region securedRegion) {
-	const releaseWait = 50 * time.Millisecond
-	processes := append(openConnections(t, app(t, region), 1, 1), openConnections(t, app(t, region), 1, 1)...)
-	for _, path := range []string{"/slot/plain", "/slot/stream", "/slot/sized"} {
-		key := rand.Text()
-		denied := 0
-		for i := range 500 {
-			r := processes[i%2].get(path, key)
-			require.NoError(t, r.err)
-			if !r.served {
-				denied++
-			}
-			if r.took >= releaseWait { // on a busy machine, the slot may rightly still be taken
-				key = rand.Text()
-			}
-		}
-		assert.Zero(t, denied, path)
 	}
 }
 
@@ -138,18 +106,4 @@ func peersOf(t require.TestingT, node *harness.Server) (peers []string) {
 		peers = append(peers, row[1])
 	}
 	return peers
-}
-
-func (app middlewareApp) testBrokenStream(t *testing.T, region securedRegion) {
-	address := app(t, region)
-	key := rand.Text()
-	for _, c := range openConnections(t, address, 10, 1) {
-		c.get("/bill/broken", key)
-	}
-
-	left := 1000
-	require.Eventually(t, func() bool {
-		left--
-		return strings.Contains(curl(t, "-H", "X-Api-Key: "+key, address+"/bill/whole"), ";r="+strconv.Itoa(left))
-	}, 30*time.Second, 100*time.Millisecond, "only whole responses are billed")
 }

@@ -93,7 +93,7 @@ func TestInteropRollout(t *testing.T) {
 	}
 }
 
-func logOf(t require.TestingT, s *harness.Server) string {
+func logOf(t require.TestingT, s interface{ Log() (string, error) }) string {
 	log, err := s.Log()
 	require.NoError(t, err)
 	return log

@@ -3,10 +3,11 @@
 package clients_test
 
 import (
+	"crypto/rand"
 	"io"
 	"net/http"
 	"os"
-	"path/filepath"
+	"os/exec"
 	"regexp"
 	"strconv"
 	"strings"
@@ -106,62 +107,110 @@ func TestInteropNodeJSStreamsSettleAfterAHangUp(t *testing.T) {
 	}, time.Minute, 50*time.Millisecond, "300 tokens are billed")
 }
 
-// npmProject is a directory with Next.js, Jest and the built package. They are too large for the client's own lock file.
+// npmProject is a directory that finds the packages of frameworks/node.
 type npmProject string
 
-func newNPMProject(t *testing.T) npmProject {
+const nextOffline = "NEXT_TELEMETRY_DISABLED=1"
+
+func newNPMProject(t *testing.T, files map[string]guide.Page) npmProject {
 	t.Helper()
-	dir := t.TempDir()
-	require.NoError(t, os.CopyFS(dir, os.DirFS("testdata/next")))
-	run(t, shell(t, dir, "npm install --prefer-offline --ignore-scripts --no-audit --no-fund "+workspace(t, "../dist/*.tgz")))
+	dir := workspace(t, "frameworks/node/"+rand.Text())
+	t.Cleanup(func() { _ = os.RemoveAll(dir) })
+
+	saveFiles(t, dir, files)
 	return npmProject(dir)
 }
 
-// save adds a file until the test ends.
-func (p npmProject) save(t *testing.T, name, code string) {
+func (p npmProject) buildNext(t *testing.T) {
 	t.Helper()
-	file := filepath.Join(string(p), name)
-	require.NoError(t, os.WriteFile(file, []byte(code), 0o600))
-	t.Cleanup(func() { _ = os.Remove(file) })
+	run(t, shell(t, string(p), "../node_modules/.bin/next build", nextOffline))
+}
+
+func (p npmProject) nextServer(t *testing.T, port string, env []string) *exec.Cmd {
+	t.Helper()
+	return shell(t, string(p), "../node_modules/.bin/next start --hostname 127.0.0.1 --keepAliveTimeout 600000 --port "+port, append(env, nextOffline)...)
 }
 
 func (p npmProject) serveNext(t *testing.T, env []string) (app *harness.Process, address string) {
 	t.Helper()
-	const offline = "NEXT_TELEMETRY_DISABLED=1"
-	run(t, shell(t, string(p), "node_modules/.bin/next build", offline))
+	p.buildNext(t)
 
 	port := strconv.Itoa(testenv.Port(t))
-	cmd := shell(t, string(p), "node_modules/.bin/next start --hostname 127.0.0.1 --keepAliveTimeout 600000 --port "+port, append(env, offline)...)
-	app, err := testenv.Group(t).Start(harness.Program{Name: "next", Args: cmd.Args, Env: cmd.Env, Dir: cmd.Dir})
-	require.NoError(t, err)
+	app = startApp(t, "next", p.nextServer(t, port, env))
 	require.NoError(t, app.AwaitListener(t.Context(), "127.0.0.1:"+port))
 	return app, "127.0.0.1:" + port
 }
 
-func TestInteropNextAndJest(t *testing.T) {
-	project := newNPMProject(t)
-	s := floodableGuide(t)
-	page := s.page
-	proxy := s.withClient(t, "Next.js", "In production").Blocks(t, "js")[0]
+func TestInteropJest(t *testing.T) {
+	t.Parallel()
+	project := newNPMProject(t, map[string]guide.Page{"package.json": "{}", "limit.test.js": guide.Read(t, "../examples/node/limit.test.js")})
+	assert.Contains(t, run(t, shell(t, string(project), "../node_modules/.bin/jest")), "1 passed")
+}
 
-	t.Run("Jest's defaults", func(t *testing.T) {
-		project.save(t, "limit.test.js", page.Section(t, "Test your app").Blocks(t, "js")[0])
-		assert.Contains(t, run(t, shell(t, string(project), "node_modules/.bin/jest")), "1 passed")
-	})
+func TestInteropFastify(t *testing.T) {
+	t.Parallel()
+	page := typescript.onPlainNode(t, buildWeir(t), typescript.guide(t))
+	port := strconv.Itoa(testenv.Port(t))
+	code := strings.Replace(page.Section(t, "Fastify").Blocks(t, "js")[0], "port: 8000", "port: "+port, 1)
 
-	t.Run("proxy.js holds", func(t *testing.T) {
-		project.save(t, "proxy.js", proxy)
-		_, address := project.serveNext(t, s.env)
+	project := newNPMProject(t, map[string]guide.Page{"fastify.mjs": guide.Page(code)})
+	guide.Serve(t, shell(t, string(project), "node fastify.mjs"), "127.0.0.1:"+port)
+	page.Section(t, "Try it").Replace("localhost:8000", "127.0.0.1:"+port).Run(t)
+}
+
+func TestInteropNext(t *testing.T) {
+	const visitor = "X-Forwarded-For: 198.51.100.7"
+	policies := typescript.guide(t).Blocks(t, "yaml")[0] + "  - { <<: *common, id: address, match: { ip: 198.51.100.7 }, key: ip, limit: 20/day }"
+	s := typescript.in(t, startSecuredRegion(t, buildWeir(t), 2, policies))
+
+	recipes := s.withClient(t, "Next.js", "In production").Blocks(t, "js")
+	proxy := guide.Page(recipes[0])
+	route := guide.Page(recipes[1])
+	unstagedRoute := route.Replace(`, stage: "plan"`, "")
+
+	t.Run("the guide's files", func(t *testing.T) {
+		app, address := newNPMProject(t, map[string]guide.Page{
+			"proxy.js":             proxy,
+			"app/reports/route.js": route,
+			"app/twice/route.js":   unstagedRoute,
+			"app/wide/route.js":    "export const GET = () => Response.json([]);",
+			"app/layout.js":        "export default ({ children }) => <html><body>{children}</body></html>;",
+			"app/page.js":          `export default () => "home";`,
+		}).serveNext(t, s.env)
+
 		assert.Equal(t, 2, load{path: "/reports", key: "flood"}.play(t, openConnections(t, address, 1000, 1)).served)
-		page.Section(t, "Try it").Replace("localhost:8000", address).Run(t)
+		s.page.Section(t, "Try it").Replace("localhost:8000", address).Run(t)
+
+		viewPage(t, address, visitor)
+		assert.NotContains(t, logOf(t, app), "mounted twice")
+
+		assert.Regexp(t, `^200 "address";r=17;`, curl(t, "-H", visitor, address+"/twice"), "the page cost one check, and this request two")
+		assert.Regexp(t, `weir: .*mounted twice.*match "address"`, logOf(t, app))
 	})
 
-	t.Run("middleware.js warns", func(t *testing.T) {
-		project.save(t, "middleware.js", proxy)
-		app, address := project.serveNext(t, s.env)
-		assert.Regexp(t, "^200", curl(t, address+"/wide"))
-		log, err := app.Log()
-		require.NoError(t, err)
+	t.Run("a middleware.js for all policies", func(t *testing.T) {
+		everything := `import { NextResponse } from "next/server";` + unstagedRoute.Replace(
+			"export const GET =", "export default", "Response.json([])", "NextResponse.next()", "{ peer }", `{ peer, refund: () => "all" }`,
+			"timeoutMs: 800", "timeoutMs: 30000")
+		app, address := newNPMProject(t, map[string]guide.Page{"middleware.js": everything, "app/reports/route.js": unstagedRoute}).serveNext(t, s.env)
+
+		assert.Regexp(t, "^200", curl(t, "-H", "X-Api-Key: twice", address+"/reports"))
+		log := logOf(t, app)
 		assert.Regexp(t, `weir: the edge runtime.*proxy\.js.*runtime: "nodejs"`, log)
+		assert.Regexp(t, `weir: .*mounted twice.*match "reports"`, log)
+		assert.Contains(t, log, "weir: proxy.js ends before the route runs")
 	})
+}
+
+// viewPage fetches a site's first page with its scripts and icon, as a browser does.
+func viewPage(t *testing.T, address, header string) {
+	t.Helper()
+	html := run(t, exec.CommandContext(t.Context(), "curl", "-s", "-H", header, address))
+	scripts := regexp.MustCompile(`<script src="(/[^"]+)"`).FindAllStringSubmatch(html, -1)
+	require.NotEmpty(t, scripts)
+
+	for _, script := range scripts {
+		assert.Regexp(t, "^200", curl(t, "-H", header, address+script[1]))
+	}
+	curl(t, "-H", header, address+"/favicon.ico")
 }

@@ -11,8 +11,10 @@ cd "$(dirname "$0")/.."
 
 task_lint() {
 	prepare_bench ruff mypy django-stubs httpx httptools aiohappyeyeballs
-	(cd "$python" && ruff check . ../bench && ruff format --diff . ../bench && mypy src ../bench)
+	(cd "$python" && ruff check . ../{bench,frameworks} && ruff format --diff . ../{bench,frameworks})
+	(cd "$python" && mypy src ../bench && mypy src ../frameworks/python)
 	cp -r examples/{signup,login,node,python} "$typescript" # ESLint finds them there, and they find the package
+	cp -r "$work/clients/frameworks/node" "$typescript/frameworks"
 	(cd "$typescript" && npm run --silent lint)
 
 	for example in signup login python; do
@@ -35,7 +37,17 @@ task_test() {
 	node_versions
 	prepare flit_core pytest openapi-spec-validator httptools fastapi uvicorn flask django djangorestframework django-allauth gunicorn gevent
 	install_packages
+	install_frameworks
 	go test -tags interop -vet=off -count=1 -timeout 20m -run TestInterop ./clients "$@"
+}
+
+# install_frameworks prepares the apps of clients/frameworks. The tag leaves out a large part of Gin.
+install_frameworks() {
+	local apps=$work/clients/frameworks
+	(cd "$apps/node" && npm install "${npm_flags[@]}" "$work"/dist/*.tgz) &
+	local npm=$!
+	go build -C clients/frameworks/go -tags nomsgpack -o "$apps/go/apps" .
+	wait "$npm"
 }
 
 # node_versions names the oldest and the newest Node.js for the tests, and leaves the PATH alone.

@@ -19,6 +19,7 @@ need luacheck lua-check
 scripts/conditions.sh
 go vet -tags compat,quotas,customers,homes,networks,lockouts,leases,interop ./...
 go -C deploy/helm vet -tags interop ./...
+go -C clients/frameworks/go vet -tags nomsgpack ./...
 
 linter=
 for candidate in golangci-lint "$(go env GOPATH)/bin/golangci-lint" "$PWD/bin/golangci-lint"; do
@@ -35,5 +36,6 @@ if [ -z "$linter" ]; then
 	linter=$PWD/bin/golangci-lint
 fi
 "$linter" run
+(cd clients/frameworks/go && "$linter" run --build-tags nomsgpack)
 cd deploy/helm
 exec "$linter" run

@@ -1,4 +1,4 @@
-"""One small app of each framework, on real servers and a real node with TLS and tokens."""
+"""Floods, logins and cancelled views, on real servers and a real node with TLS and tokens."""
 
 import os
 import resource
@@ -7,9 +7,9 @@ import socket
 import subprocess
 from collections import Counter
 from collections.abc import Iterator
-from contextlib import ExitStack, closing, suppress
+from contextlib import ExitStack, closing
 from dataclasses import dataclass
-from http.client import HTTPConnection, IncompleteRead
+from http.client import HTTPConnection
 from pathlib import Path
 
 import pytest
@@ -32,9 +32,9 @@ SERVERS = {
 class Process:
     port: int
 
-    def send(self, path: str, user: str, method: str = "GET") -> closing[HTTPConnection]:
+    def send(self, path: str, user: str) -> closing[HTTPConnection]:
         connection = HTTPConnection("127.0.0.1", self.port, timeout=4 * PATIENT)
-        connection.request(method, path, headers={"X-User": user, "Connection": "close"})
+        connection.request("GET", path, headers={"X-User": user, "Connection": "close"})
         return closing(connection)
 
     def flood(self, path: str, user: str, count: int) -> Counter:
@@ -43,13 +43,11 @@ class Process:
             return Counter(connection.getresponse().status for connection in connections)
 
 
-Apps = dict[str, list[Process]]
-every_app = pytest.mark.parametrize("app", SERVERS)
+Apps = dict[str, Process]
 
 
 @pytest.fixture(scope="module")
 def apps(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Apps]:
-    """Two processes of each app."""
     soft, hard = resource.getrlimit(resource.RLIMIT_NOFILE)
     resource.setrlimit(resource.RLIMIT_NOFILE, (max(soft, 2 * FLOOD), hard))
 
@@ -67,7 +65,7 @@ def apps(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Apps]:
             return Process(listener.getsockname()[1])
 
     with ExitStack() as stack:
-        yield {name: [start(command), start(command)] for name, command in SERVERS.items()}
+        yield {name: start(command) for name, command in SERVERS.items()}
 
 
 @pytest.fixture
@@ -76,39 +74,16 @@ def client(secured_node: str, credentials: dict) -> Iterator[weir.Client]:
         yield client
 
 
-@every_app
+@pytest.mark.parametrize("app", SERVERS)
 def test_a_flood_is_held_to_the_users_limit(apps: Apps, app: str, user: str) -> None:
-    assert apps[app][0].flood("/search/plain", user, FLOOD) == {200: 30, 429: FLOOD - 30}
-    assert apps[app][0].flood("/search/plain", "not " + user, 1) == {200: 1}
-
-
-@every_app
-@pytest.mark.parametrize("request_line", ["GET plain", "GET stream", "GET sized-stream", "GET empty", "HEAD plain"])
-def test_one_slot_serves_a_sequential_caller(apps: Apps, app: str, user: str, request_line: str) -> None:
-    method, kind = request_line.split()
-    want = {"GET empty": (204, b""), "HEAD plain": (200, b"")}.get(request_line, (200, b"done"))
-    for process in apps[app] * 50:
-        with process.send(f"/export/{kind}", user, method) as connection:
-            response = connection.getresponse()
-            assert (response.status, response.read()) == want
-            assert response.headers["RateLimit"].startswith('"exports";r=0')
-
-
-@every_app
-def test_a_stream_is_billed_from_its_first_byte(apps: Apps, app: str, user: str, client: weir.Client) -> None:
-    def remaining() -> dict[str, int]:
-        return {d.policy: d.remaining for d in client.look({"api": "chat", "user": user}).decisions}
-
-    for kind, requests in ("fails-later", 1), ("fails-at-once", 0):
-        with apps[app][0].send(f"/chat/{kind}", user) as connection, suppress(IncompleteRead):
-            connection.getresponse().read()
-        assert remaining() == {"requests": requests, "tokens": 900}
+    assert apps[app].flood("/search/plain", user, FLOOD) == {200: 30, 429: FLOOD - 30}
+    assert apps[app].flood("/search/plain", "not " + user, 1) == {200: 1}
 
 
 @pytest.mark.parametrize("kind", ["hang", "endless"])
 def test_django_frees_the_slot_of_a_caller_who_left(apps: Apps, kind: str, user: str, client: weir.Client) -> None:
     export = {"api": "export", "user": user}
-    with apps["django-asgi"][0].send(f"/export/{kind}", user):
+    with apps["django-asgi"].send(f"/export/{kind}", user):
         until(lambda: not client.look(export))
     until(lambda: client.look(export))
 
@@ -117,7 +92,7 @@ def test_django_frees_the_slot_of_a_caller_who_left(apps: Apps, kind: str, user:
 @pytest.mark.parametrize("view", ["login", "alogin"])
 def test_django_counts_only_failed_logins(apps: Apps, app: str, view: str, user: str, client: weir.Client) -> None:
     def log_in(username: str, password: str, times: int = 1) -> Counter:
-        return apps[app][0].flood(f"/{view}?username={username}&password={password}", user, times)
+        return apps[app].flood(f"/{view}?username={username}&password={password}", user, times)
 
     assert [log_in(user, "demo") for _ in range(8)] == [{200: 1}] * 8
     assert log_in(user, "guess", 60) == {401: 5, 429: 55}

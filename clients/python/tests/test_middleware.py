@@ -1,9 +1,7 @@
 import asyncio
 import io
 import json
-import uuid
 from collections.abc import Callable, Iterator
-from http import HTTPStatus
 from pathlib import Path
 from urllib.parse import unquote
 from wsgiref.handlers import SimpleHandler
@@ -210,48 +208,35 @@ def test_asgi_releases_the_slot_of_a_cancelled_request(node: str, user: str) -> 
     asyncio.run(serve())
 
 
-def via_flask(url: str, status: int, **options: object) -> httpx.Response:
+def via_flask(url: str, **options: object) -> httpx.Response:
     app = Flask(__name__)
-    app.get("/")(lambda: ("", HTTPStatus(status)))
+    app.get("/")(lambda: "")
     with weir.Client(url, timeout=PATIENT) as client:
         transport = httpx.WSGITransport(weir.WSGIMiddleware(app, client, **options))
         return httpx.Client(transport=transport).get("http://app.invalid")
 
 
-def via_fastapi(url: str, status: int, **options: object) -> httpx.Response:
+def via_fastapi(url: str, **options: object) -> httpx.Response:
     app = FastAPI()
-    app.get("/")(lambda: JSONResponse("", HTTPStatus(status)))
+    app.get("/")(lambda: JSONResponse(""))
 
     async def ask() -> httpx.Response:
         async with weir.AsyncClient(url, timeout=PATIENT) as client:
             app.add_middleware(weir.ASGIMiddleware, client=client, **options)
-            transport = httpx.ASGITransport(app, raise_app_exceptions=False)
+            transport = httpx.ASGITransport(app)
             return await httpx.AsyncClient(transport=transport).get("http://app.invalid")
 
     return asyncio.run(ask())
 
 
 @pytest.mark.parametrize("via", [via_flask, via_fastapi])
-@pytest.mark.parametrize(
-    ("status", "requests", "tokens"),
-    [(200, 2, 1000), (401, 1, 900), (500, 1, 1000), pytest.param(-1, 1, 1000, id="exception")],
-)
-def test_refund_by_status(node: str, via: Callable, status: int, requests: int, tokens: int) -> None:
-    chat = {"api": "chat", "user": str(uuid.uuid4())}
-    portions = {200: "all", 500: "units"}
-    via(node, status, attributes=lambda _: chat, costs=lambda _: {"tokens": 100}, refund=lambda _, s: portions.get(s))
-    with weir.Client(node, timeout=PATIENT) as client:
-        assert {d.policy: d.remaining for d in client.look(chat).decisions} == {"requests": requests, "tokens": tokens}
-
-
-@pytest.mark.parametrize("via", [via_flask, via_fastapi])
 def test_render_keeps_the_headers(fake: FakeNode, via: Callable) -> None:
     denial = {"policy": "api", "allowed": False, "message": "Pay 5 €.", "status": 402}
     fake.replies["Check"] = (200, {"allowed": False, "retryAfterMs": "5000", "decisions": [denial]})
-    response = via(fake.url, 200, render=lambda _, p: (p["status"], {"content-type": "text/html"}, p["detail"]))
+    response = via(fake.url, render=lambda _, p: (p["status"], {"content-type": "text/html"}, p["detail"]))
     assert (response.status_code, response.text) == (402, "Pay 5 €.")
     assert [response.headers[n] for n in ("retry-after", "content-type", "content-length")] == ["5", "text/html", "10"]
-    assert via(fake.url, 200, render=lambda *_: None).json()["detail"] == "Pay 5 €."
+    assert via(fake.url, render=lambda *_: None).json()["detail"] == "Pay 5 €."
 
 
 @pytest.mark.parametrize("interface", ["wsgi", "asgi"])

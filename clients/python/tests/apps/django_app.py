@@ -33,20 +33,13 @@ async def hang(request: HttpRequest) -> None:
     await asyncio.Event().wait()
 
 
-async def achunks(kind: str) -> AsyncIterator[bytes]:
-    for chunk in shared.chunks(kind):
-        yield chunk
-    if kind == "endless":
-        await asyncio.Event().wait()
+async def endless() -> AsyncIterator[bytes]:
+    yield b"more"
+    await asyncio.Event().wait()
 
 
 def answer(request: HttpRequest, api: str, kind: str) -> HttpResponseBase:
-    if kind == "plain":
-        return HttpResponse("done")
-    if kind == "empty":
-        return HttpResponse(status=204)
-    chunks = achunks if hasattr(request, "scope") else shared.chunks
-    return StreamingHttpResponse(chunks(kind), headers=shared.headers(kind))
+    return StreamingHttpResponse(endless()) if kind == "endless" else HttpResponse("done")
 
 
 urlpatterns = [path("login", log_in), path("alogin", alog_in), path("export/hang", hang), path("<api>/<kind>", answer)]
@@ -58,8 +51,6 @@ settings.configure(
     WEIR={
         "CLIENT": weir.Client(shared.NODE, token=shared.TOKEN, tls=shared.TLS, timeout=shared.TIMEOUT),
         "ATTRIBUTES": lambda request: {"api": request.path.split("/")[1], "user": request.headers["X-User"]},
-        "COSTS": lambda request: shared.costs(request.path.split("/")[1]),
-        "REFUND": "shared.refund",
     },
 )
 wsgi = get_wsgi_application()

@@ -1,9 +1,7 @@
-import asyncio
 from typing import Annotated
 
 import shared
-from fastapi import APIRouter, BackgroundTasks, Depends, FastAPI, Header, Response
-from fastapi.responses import StreamingResponse
+from fastapi import APIRouter, Depends, FastAPI, Header, Response
 
 import weir
 from weir.fastapi import install, rate_limit
@@ -17,18 +15,12 @@ async def by_user(api: str, user: Annotated[str, Depends(current_user)]) -> weir
     return {"api": api, "user": user}
 
 
-router = APIRouter(dependencies=[Depends(rate_limit(by_user, costs=shared.costs, refund=shared.refund))])
+router = APIRouter(dependencies=[Depends(rate_limit(by_user))])
 
 
-@router.api_route("/{api}/{kind}", methods=["GET", "HEAD"])
-async def answer(api: str, kind: str, background: BackgroundTasks) -> Response:
-    if api == "export":
-        background.add_task(asyncio.sleep, 1)
-    if kind == "plain":
-        return Response("done")
-    if kind == "empty":
-        return Response(status_code=204)
-    return StreamingResponse(shared.chunks(kind), headers=shared.headers(kind))
+@router.get("/{api}/plain")
+async def answer() -> Response:
+    return Response("done")
 
 
 app = FastAPI()

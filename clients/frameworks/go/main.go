@@ -1,0 +1,28 @@
+// Command apps serves the app of ../README.md in the framework that its argument names.
+package main
+
+import (
+	"flag"
+	"fmt"
+	"log"
+	"net/http"
+	"os"
+	"time"
+)
+
+var apps = map[string]func(stages) http.Handler{"http": newHTTP, "chi": newChi, "gin": newGin, "echo": newEcho}
+
+func main() {
+	flag.Parse()
+	log.Fatal(serve(flag.Arg(0))) //nolint:forbidigo // a main ends its process
+}
+
+func serve(framework string) error {
+	newApp, ok := apps[framework]
+	if !ok {
+		return fmt.Errorf("no app is named %q; use http, chi, gin or echo", framework)
+	}
+
+	server := http.Server{Addr: "127.0.0.1:" + os.Getenv("PORT"), Handler: newApp(newStages(os.Getenv("WEIR"))), ReadHeaderTimeout: time.Minute}
+	return server.ListenAndServe()
+}
