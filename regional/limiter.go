@@ -112,6 +112,7 @@ func New(c Config) *Limiter {
 	l := &Limiter{Config: c, local: fallback.NewStore(c.NodeMemory, c.NodeLogger), work: background.NewGroup(), metrics: c.Metrics.counts}
 	l.policies.Store(&policies{})
 	l.denials = observe.NewDenials(l.work, c.Region, c.NodeLogger)
+	l.traffic = observe.NewTraffic(l.metrics)
 	l.roomToWait.Store(int64(c.NodeMemory.Fit(maxWaitingBytes, memory.Ample)))
 	l.simulated, _ = c.Store.(*SimulatedMemory)
 
@@ -128,7 +129,7 @@ func New(c Config) *Limiter {
 		Visit: l.visit, SyncQuotas: l.records.Spreader.Receive, Charge: l.whole.Charge, Flooded: l.floods.rank,
 		KeepDenials: l.denials.KeepHistory, SampleSubjects: l.hotKeys.SampleSubjects, UnmatchedCorrections: l.metrics.Unmatched,
 		LargeRecords: l.records.Scanner.LargeRecords, Holder: l.records.Desk, SetMaxHeld: l.records.Known.Held.SetMax,
-		LeasedWithID: l.leasedWithID,
+		LeasedWithID: l.leasedWithID, Activity: l.traffic,
 	}
 	if ledger, ok := c.Ledger.(optional.BacklogLedger); ok {
 		ledger.TellBacklog(l.records.Backlog)
@@ -137,7 +138,6 @@ func New(c Config) *Limiter {
 		l.records.Desk.Resume(ledger.KeepCorrections)
 	}
 
-	l.traffic = observe.NewTraffic(l.metrics)
 	l.metrics.Watch(observe.Node{Policy: l.policy, Skipped: l.skipped, Lag: l.records.Lag, Memory: l.local.Size, Corrections: l.records.Desk.Count})
 	return l
 }

@@ -65,7 +65,7 @@ func newCLI(in io.Reader, out, errOut io.Writer) *cli {
 	root.SetOut(out)
 	root.SetErr(errOut)
 	root.AddCommand(
-		c.top(), c.denials(), c.status(), c.bench(), c.policy(), c.customer(), c.override(), c.tokenCommands(), c.audit(), c.usage(), c.grant(), c.region(), c.restore(),
+		c.top(), c.denials(), c.traffic(), c.status(), c.bench(), c.policy(), c.customer(), c.override(), c.tokenCommands(), c.audit(), c.usage(), c.grant(), c.region(), c.restore(),
 		c.doctor(), c.health(), c.migrate(), c.local("version", "Print the version", c.version),
 	)
 	root.AddCommand(c.customerCommands()...)

@@ -9,7 +9,6 @@ import (
 	"time"
 
 	"github.com/spf13/cobra"
-	"google.golang.org/protobuf/types/known/timestamppb"
 
 	weirv1 "github.com/weirhq/weir/gen/weir/v1"
 	"github.com/weirhq/weir/internal/base/moment"
@@ -21,10 +20,13 @@ func (c *cli) denials() *cobra.Command {
 	r, key := &weirv1.SearchDenialsRequest{}, &customerKey{}
 	var since, until, by string
 	cmd := c.ask("denials [NAME=VALUE...]", "Show who was denied, or would have been by a shadow policy, and when", coordinatorURL, cobra.ArbitraryArgs, func(ctx context.Context, c *call, args []string) error {
-		zone, err := setRange(r, since, until)
+		span, err := readTimeRange(since, until)
 		if err != nil {
-			return exitError{misuse, fmt.Errorf("--%w", err)}
+			return err
 		}
+		r.Since = span.since
+		r.Until = span.until
+
 		if by != "" && by != "subject" && by != "minute" {
 			return exitError{misuse, fmt.Errorf("--by: cannot be %q; write subject or minute", by)}
 		}
@@ -41,7 +43,7 @@ func (c *cli) denials() *cobra.Command {
 			return err
 		}
 		c.printWarnings(a.GetWarnings())
-		return c.print(a, denialTable{zone: zone, byMinute: r.GetByMinute()}.rows(a)...)
+		return c.print(a, denialTable{zone: span.zone, byMinute: r.GetByMinute()}.rows(a)...)
 	})
 	cmd.Long = cmd.Short + `.
 
@@ -73,19 +75,6 @@ Times are read and shown in this machine's zone, or in the one that you name. JS
 	cmd.Flags().StringVar(&by, "by", "", "a row for each subject, or for each minute (default minute if a subject is given)")
 	cmd.Flags().Int32Var(&r.Limit, "limit", 50, "most rows to show, up to 10000")
 	return cmd
-}
-
-// setRange reads the flags into a request, and returns the zone in which to show times.
-func setRange(r *weirv1.SearchDenialsRequest, since, until string) (*time.Location, error) {
-	start, end, err := moment.Range(since, until, time.Now())
-	zone := time.Local
-	if !end.IsZero() {
-		r.Until, zone = timestamppb.New(end), end.Location()
-	}
-	if !start.IsZero() {
-		r.Since, zone = timestamppb.New(start), start.Location()
-	}
-	return zone, err
 }
 
 type denialTable struct {

@@ -42,6 +42,7 @@ func TestDenialsSayWhoWasDeniedAndWhen(t *testing.T) {
 	const minute = `\d{4}-\d\d-\d\d \d\d:\d\d \S+`
 	term.await(0, "denials --policy tighter", `^SUBJECT .*\ncustomer=initech +initech +tighter \(shadow\) +limit +3 +`+minute+` +`+minute+`\n`)
 	term.await(0, "denials --api-key sk_listed --since yesterday", `^MINUTE .*\n`+minute+` +customer=initech .*tighter`)
+	term.await(0, "traffic --policy names --region us-east --since 7d", `(?s)^HOUR .*`+minute+` +us-east +0 +[1-3] `)
 	term.await(0, "customer show --denials initech", `tighter \(shadow\)`)
 	term.await(0, "denials --reason block --since 1h", `ip=198.51.100.7 +- +- +block +5 `)
 	term.await(0, "denials ip=2001:db8:7:ffff::1 --by subject", `ip=2001:db8:7::/48 +- +network +limit +3 `)

@@ -162,7 +162,7 @@ func BenchmarkConsolePages(b *testing.B) {
 		})
 	}
 	for _, p := range []struct{ name, page, want string }{
-		{"overview", "?range=1h", "10,000"},
+		{"overview", "?range=10m", "10,000"},
 		{"customers", "customers", "1,000,000 in all"},
 		{"customers-by-name", "customers?q=company+9999", "Company 99990"},
 		{"customers-none", "customers?q=nobody", "No customer matches"},

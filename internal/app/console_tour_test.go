@@ -3,6 +3,7 @@ package app_test
 import (
 	"fmt"
 	"io"
+	"math"
 	"net/http"
 	"os"
 	"path/filepath"
@@ -13,11 +14,14 @@ import (
 	"github.com/chromedp/chromedp"
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
+	"google.golang.org/protobuf/types/known/timestamppb"
 
 	weirv1 "github.com/weirhq/weir/gen/weir/v1"
 	"github.com/weirhq/weir/gen/weir/v1/weirv1connect"
 	"github.com/weirhq/weir/headers"
 	"github.com/weirhq/weir/internal/app/dev"
+	"github.com/weirhq/weir/internal/gen/internalv1"
+	"github.com/weirhq/weir/internal/gen/internalv1/internalv1connect"
 	"github.com/weirhq/weir/internal/test/testenv"
 )
 
@@ -68,6 +72,7 @@ func TestConsoleTour(t *testing.T) {
 	b.click("[data-form=override] summary")
 	b.inspect("customer")
 
+	b.tourTheTraffic()
 	b.tourTheDirectory()
 
 	b.open("policies")
@@ -115,6 +120,37 @@ func TestConsoleTour(t *testing.T) {
 		require.Contains(c, b.errors[0], "Content Security Policy")
 		b.errors = nil
 	})
+}
+
+// tourTheTraffic reports 50 earlier minutes, of which eu-west misses five.
+func (b *browser) tourTheTraffic() {
+	coordinator := internalv1connect.NewTrafficReportServiceClient(http.DefaultClient, b.server)
+	for i, region := range []string{"us-east", "eu-west", "ap-south"} {
+		for ago := 3; ago < 53; ago++ {
+			if region == "eu-west" && ago/5 == 4 {
+				continue
+			}
+			counts := &internalv1.TrafficCounts{Admitted: int64(700 + 500*math.Sin(float64(ago)/9+float64(i))), Denied: 40}
+			_, err := coordinator.ReportTraffic(b.t.Context(), &internalv1.ReportTrafficRequest{
+				Node: "earlier", Region: region, Since: timestamppb.New(time.Now().Add(-time.Duration(ago) * time.Minute)),
+				Counts: map[string]*internalv1.TrafficCounts{"": counts, "api-free": counts, "trial-monthly": counts},
+			})
+			require.NoError(b.t, err)
+		}
+	}
+
+	b.open("?range=1h")
+	assert.Equal(b.t, 3, b.count("#traffic [data-region]"))
+	b.inspect("overview-history")
+
+	b.open("policy?id=api-free")
+	assert.Equal(b.t, 3, b.count("#split .share"))
+	assert.Contains(b.t, b.text("#traffic path.revision title"), "examples")
+	b.inspect("policy-traffic")
+
+	b.open("policy?id=trial-monthly&range=1d")
+	assert.Contains(b.t, b.text("#quotas"), "Nearest their quota")
+	b.inspect("policy-quota")
 }
 
 func (b *browser) tourTheDirectory() {

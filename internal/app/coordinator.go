@@ -139,6 +139,7 @@ func (c *CoordinatorConfig) run(signal context.Context, r coordinatorResources) 
 		stores.Installation.NoteNode(c.nodeInstallation)
 	}
 	mux, watch := http.NewServeMux(), c.newWatch(g, stores, database, r.ledger.Webhook, reg)
+	reg.MustRegister(stores.Topology)
 	services.Route(mux, stores)
 	member.HandleOps(mux, reg, member.UntilStopping(signal, c.readiness(database)))
 	mux.Handle(c.doctorRoute(c.NewDoctor(p, g, p.Transport(), l.Addr()), watch, database, stores))

@@ -83,6 +83,9 @@ var admitted = map[string]string{
 
 	"DenialHistoryService.SearchDenials": allowViewers,
 
+	"TrafficService.GetTraffic":          allowViewers,
+	"TrafficReportService.ReportTraffic": allowMembers,
+
 	"DoctorService.Diagnose": allowViewers + " " + allowMembers,
 	"DoctorService.Inspect":  allowMembers,
 

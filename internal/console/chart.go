@@ -2,57 +2,135 @@ package console
 
 import (
 	"math"
+	"slices"
 	"time"
 )
 
-const (
-	chartBars = 60
-	// chartLag leaves out the time for which nodes have yet to be polled.
-	chartLag = pollInterval + 500*time.Millisecond
-)
+// chartLag leaves out the time for which nodes have yet to be polled.
+const chartLag = pollInterval + 500*time.Millisecond
 
-// chart is a stacked bar chart of checks per second. The SVG is chartBars wide and 100 high.
+// chart is a stacked bar chart of checks. In the SVG, each bar is 1 wide and at most 100 high.
 type chart struct {
-	Bars       []bar
-	Top, Half  float64
-	Times      []time.Time
-	Now, Total traffic
+	Bars  []bar
+	Marks []revisionMark
+	Total traffic
+	// Top and Half label the axis, in checks per Unit, which lasts unitTime.
+	Top, Half float64
+	Unit      string
+	unitTime  time.Duration
+	// Times label the other axis, in the format of Layout.
+	Times  []time.Time
+	Layout string
 }
 
 type bar struct {
-	X     int
 	Start time.Time
-	Rate  traffic
+	// Rate is per second.
+	Rate traffic
 	// Heights in percent.
 	Admitted, Denied float64
+	// Part is the region's percentage of the checks, and Share that of the limit, if it is known.
+	Part  float64
+	Share *float64
+
+	// reported is the time that has counts, and incomplete the number of steps that lack a report.
+	reported   time.Duration
+	incomplete int
 }
 
-func (m *monitor) chart(span time.Duration, now time.Time) chart {
-	m.mu.Lock()
-	defer m.mu.Unlock()
-	width, end := span/chartBars, now.Add(-chartLag).Truncate(pollInterval)
-	first := end.Add(-pollInterval).Truncate(width).Add(width - span)
-	rate := func(from, to time.Time) traffic {
-		return m.traffic.sum(from, to).perSecond(to.Sub(later(from, m.started)))
+// Reported reports whether anything is known of the bar's time.
+func (b bar) Reported() bool { return b.reported > 0 }
+
+// Hole reports whether some or all counts are missing.
+func (b bar) Hole() bool { return !b.Reported() || b.incomplete > 0 }
+
+func newChart(r chartRange, first, end time.Time) *chart {
+	c := &chart{Bars: make([]bar, r.bars()), Times: []time.Time{first, first.Add(r.span / 2), end}}
+	for x := range c.Bars {
+		c.Bars[x].Start = first.Add(time.Duration(x) * r.width)
 	}
-	c := chart{
-		Times: []time.Time{first, first.Add(span / 2), end},
-		Now:   rate(end.Add(-2*pollInterval), end), Total: m.traffic.sum(first, end),
-	}
-	var peak float64
-	for x := range chartBars {
-		start := first.Add(time.Duration(x) * width)
-		if r := rate(start, earlier(start.Add(width), end)); r.Checks > 0 {
-			c.Bars, peak = append(c.Bars, bar{X: x, Start: start, Rate: r}), max(peak, r.Checks)
-		}
-	}
-	c.Top = axisTop(peak)
-	c.Half = c.Top / 2
-	for i := range c.Bars {
-		b := &c.Bars[i]
-		b.Admitted, b.Denied = percentOf(b.Rate.Admitted(), c.Top), percentOf(b.Rate.Denied, c.Top)
+
+	switch {
+	case r.width < time.Minute:
+		c.Layout = time.TimeOnly
+	case r.span <= time.Hour:
+		c.Layout = "15:04"
+	default:
+		c.Layout = "2 Jan 15:04"
 	}
 	return c
+}
+
+// HasReports reports whether anything is known of the chart's time.
+func (c *chart) HasReports() bool { return slices.ContainsFunc(c.Bars, bar.Reported) }
+
+// HasHoles reports whether any counts are missing.
+func (c *chart) HasHoles() bool { return slices.ContainsFunc(c.Bars, bar.Hole) }
+
+// InUnit converts a rate per second to the unit of the axis.
+func (c *chart) InUnit(rate traffic) traffic { return rate.times(c.unitTime.Seconds()) }
+
+func (c *chart) peak() (peak float64) {
+	for _, b := range c.Bars {
+		peak = max(peak, b.Rate.Checks)
+	}
+	return peak
+}
+
+// scale chooses an axis for a peak rate per second, and sets the heights of the bars.
+func (c *chart) scale(peak float64) {
+	switch {
+	case peak == 0 || peak >= 0.5:
+		c.Unit = "second"
+		c.unitTime = time.Second
+	case 60*peak >= 0.5:
+		c.Unit = "minute"
+		c.unitTime = time.Minute
+	default:
+		c.Unit = "hour"
+		c.unitTime = time.Hour
+	}
+	c.Top = axisTop(peak * c.unitTime.Seconds())
+	c.Half = c.Top / 2
+
+	for x := range c.Bars {
+		b := &c.Bars[x]
+		b.Admitted = percentOf(c.InUnit(b.Rate).Admitted(), c.Top)
+		b.Denied = percentOf(c.InUnit(b.Rate).Denied, c.Top)
+	}
+}
+
+// polledUntil returns the end of the traffic that the monitor knows.
+func polledUntil(now time.Time) time.Time { return now.Add(-chartLag).Truncate(pollInterval) }
+
+// chart draws one of the live ranges.
+func (m *monitor) chart(r chartRange, now time.Time) *chart {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+
+	end := polledUntil(now)
+	first := end.Add(-pollInterval).Truncate(r.width).Add(r.width - r.span)
+	c := newChart(r, first, end)
+	c.Total = m.traffic.sum(first, end)
+
+	for x := range c.Bars {
+		b := &c.Bars[x]
+		until := earlier(b.Start.Add(r.width), end)
+		b.reported = max(0, until.Sub(later(b.Start, m.started)))
+		b.Rate = m.traffic.sum(b.Start, until).perSecond(b.reported)
+	}
+	c.scale(c.peak())
+	return c
+}
+
+// rate returns the checks per second of the last two polls.
+func (m *monitor) rate(now time.Time) traffic {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+
+	end := polledUntil(now)
+	start := end.Add(-2 * pollInterval)
+	return m.traffic.sum(start, end).perSecond(end.Sub(later(start, m.started)))
 }
 
 // axisTop returns a round number, at least peak, whose half is round too.

@@ -7,9 +7,10 @@
 // Each page is a type that holds the dependencies it uses. routes.go builds the pages and lists their URLs; start there.
 // A request passes router.go, which checks its session (session.go), and the page answers through the layout (render.go).
 //
-// History is kept in memory, and sessions in an encrypted cookie, because PostgreSQL may be down when an operator
-// needs the console most. Signing out therefore cannot invalidate a copy of the cookie; revoking the token does. Hot
-// spots come from samples, since a sketch would cost every check a hash and a shared write.
+// The live chart is kept in memory, and sessions in an encrypted cookie, because PostgreSQL may be
+// down when an operator needs the console most. Signing out therefore cannot invalidate a copy of
+// the cookie; revoking the token does. Hot spots come from samples, since a sketch would cost
+// every check a hash and a shared write.
 package console
 
 import (
@@ -22,6 +23,7 @@ import (
 	"github.com/weirhq/weir/internal/base/background"
 	"github.com/weirhq/weir/internal/control"
 	"github.com/weirhq/weir/internal/control/fleet"
+	"github.com/weirhq/weir/internal/control/history"
 	"github.com/weirhq/weir/internal/rpc/auth"
 	services "github.com/weirhq/weir/internal/rpc/control"
 	"github.com/weirhq/weir/quota"
@@ -51,6 +53,7 @@ type Config struct {
 	Customers services.Customers
 	Blocks    services.Blocks
 	Denials   services.Denials
+	Traffic   *history.History
 
 	// Findings returns the problems that this coordinator reports. It must not block.
 	Findings func() []*weirv1.Finding
@@ -67,6 +70,7 @@ func (c Config) With(s *control.Stores) Config {
 	c.Fleet, c.Regions, c.Shares = s.Topology.Fleet, services.Regions{Topology: s.Topology}, s.Topology.LastState
 	c.Customers, c.Blocks, c.Denials = services.Customers{Store: s.Customers}, services.Blocks{Editor: s.Blocks}, services.Denials{History: s.Denials}
 	c.App = services.App{Store: s.Customers}
+	c.Traffic = s.Traffic
 	return c
 }
 

@@ -105,11 +105,11 @@ func TestTheChartStaysLevelThroughMissedPollsAndRestarts(t *testing.T) {
 		go c.Run(t.Context())
 		n.after(30*time.Minute, func() { n.status = http.StatusServiceUnavailable })
 		n.after(5*time.Minute, func() { n.status = http.StatusOK })
-		n.after(5*time.Minute, func() { n.started = time.Now() })
-		n.after(25*time.Minute+17*time.Second, func() { assert.Zero(t, n.probed, "nobody has opened the console") })
-		for _, r := range chartRanges {
-			bars := c.monitor.chart(r.span, time.Now()).Bars
-			require.Len(t, bars, chartBars)
+		n.after(time.Minute, func() { n.started = time.Now() })
+		n.after(time.Minute+17*time.Second, func() { assert.Zero(t, n.probed, "nobody has opened the console") })
+		for _, r := range liveRanges {
+			bars := c.monitor.chart(r, time.Now()).Bars
+			require.Len(t, bars, 60)
 			for _, b := range bars {
 				assert.InDelta(t, 90, b.Rate.Admitted(), 0.01)
 				assert.InDelta(t, 10, b.Rate.Denied, 0.01)

@@ -79,14 +79,7 @@ func (r ranking) links() (links []*customerLink) {
 type hotSpotsView struct {
 	Denied, Busiest ranking
 	MissingNodes    map[string]string
-	Quotas          []quotaRow
-	QuotasRead      bool
-	MissingQuotas   string
-}
-
-type quotaRow struct {
-	*weirv1.UsageEntry
-	Who *customerLink
+	Quotas          *nearestView
 }
 
 // hotSpotsPage ranks the most denied subjects, the busiest, and those nearest their quota.
@@ -95,30 +88,24 @@ type hotSpotsPage struct {
 	database *database
 	monitor  *monitor
 	linker   *linker
-	nearest  *nearestCache
+	nearest  *nearestReader
 }
 
 func (pg *hotSpotsPage) show(ctx context.Context, w http.ResponseWriter, r *request) error {
-	policies := pg.database.catalogue(ctx)
+	quotas, err := pg.nearest.read(ctx, pg.database.catalogue(ctx), "")
+	if err != nil {
+		return err
+	}
+
 	recent, span := pg.monitor.recent()
 	subjects := wire.SumSubjects(recent.Subjects)
 	v := hotSpotsView{
 		Denied:       newRanking(subjectRows(subjects, (*weirv1.HotSubject).GetDenied), span, "Nobody was denied."),
 		Busiest:      newRanking(subjectRows(subjects, (*weirv1.HotSubject).GetChecks), span, "No check matched a policy."),
 		MissingNodes: recent.Missing,
+		Quotas:       quotas,
 	}
-	links := append(v.Denied.links(), v.Busiest.links()...)
-	if ranked := pg.nearest.get(ctx); ranked != nil {
-		v.QuotasRead, v.MissingQuotas = true, ranked.missing
-		for _, e := range ranked.entries {
-			who, err := pg.linker.linkAccount(policies, e.GetPolicy(), e.GetMeter(), e.GetCustomer())
-			if err != nil {
-				return err
-			}
-			v.Quotas, links = append(v.Quotas, quotaRow{e, who}), append(links, who)
-		}
-	}
-	pg.linker.addNames(ctx, links)
+	pg.linker.addNames(ctx, append(v.Denied.links(), v.Busiest.links()...))
 	pg.layout.render(w, r, page{template: "hot-spots", Title: "Hot spots", Section: "Hot spots", live: true, View: v})
 	return nil
 }

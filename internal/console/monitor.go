@@ -21,6 +21,8 @@ const (
 	hotWindow = time.Minute
 	// usesInterval is how often an open console asks which policies are unused. The answer can be long.
 	usesInterval = 10 * time.Second
+	// retention is how long lost nodes and regions are remembered.
+	retention = time.Hour
 	// keptKeys bounds the busiest keys, and the most denied, that are kept of each sample.
 	keptKeys = 100
 )
@@ -33,9 +35,8 @@ type monitor struct {
 	mu      sync.Mutex
 	watched time.Time
 	nodes   map[string]*node
-	traffic *series
-	shadows map[string]*series // by policy
-	samples []sample           // oldest first
+	traffic series
+	samples []sample // oldest first
 }
 
 // node is the last known state of a limiter node.
@@ -62,7 +63,7 @@ type sample struct {
 }
 
 func newMonitor(nodes fleet.Fleet) *monitor {
-	return &monitor{fleet: nodes, started: time.Now(), nodes: map[string]*node{}, traffic: newSeries(pollInterval), shadows: map[string]*series{}}
+	return &monitor{fleet: nodes, started: time.Now(), nodes: map[string]*node{}}
 }
 
 // watch notes that the console is open.
@@ -99,7 +100,6 @@ func (m *monitor) tick(ctx context.Context, work *background.Group) {
 		work.Go(func() { m.sample(ctx) })
 	}
 	maps.DeleteFunc(m.nodes, func(_ string, n *node) bool { return now.Sub(n.seen) > retention })
-	maps.DeleteFunc(m.shadows, func(_ string, s *series) bool { return s.sum(now.Add(-retention), now) == traffic{} })
 	m.samples = slices.DeleteFunc(m.samples, func(s sample) bool { return now.Sub(s.ended) > hotWindow })
 }
 
@@ -131,16 +131,6 @@ func (m *monitor) recordLocked(n *node, a *weirv1.GetActivityResponse, now time.
 	m.traffic.add(from, now, added)
 	n.Rate = added.perSecond(now.Sub(from))
 	n.fellBack, n.overloaded = a.GetFallbacks() > before.GetFallbacks(), a.GetOverloads() > before.GetOverloads()
-	for policy, counts := range a.GetShadows() {
-		// A policy that has just become a shadow still holds the counts from before.
-		previous, known := before.GetShadows()[policy]
-		if added := since(previous, counts); added.Checks > 0 && (known || before == nil) {
-			if m.shadows[policy] == nil {
-				m.shadows[policy] = newSeries(time.Minute)
-			}
-			m.shadows[policy].add(from, now, added)
-		}
-	}
 }
 
 func since(before, now *weirv1.CheckCounts) traffic {
@@ -171,16 +161,6 @@ func (m *monitor) recent() (all fleet.Sample, span time.Duration) {
 func (m *monitor) hotKeys() (keys []*weirv1.HotSpot, span time.Duration) {
 	all, span := m.recent()
 	return fleet.SumHotSpots(all.Keys), span
-}
-
-// shadow returns what a shadow policy saw in the last hour.
-func (m *monitor) shadow(policy string) traffic {
-	m.mu.Lock()
-	defer m.mu.Unlock()
-	if s := m.shadows[policy]; s != nil {
-		return s.sum(time.Now().Add(-retention), time.Now())
-	}
-	return traffic{}
 }
 
 // hints returns messages by policy id, and under "" the one about all traffic.

@@ -23,10 +23,55 @@ type nearest struct {
 	missing string
 }
 
+// nearestView is a ranking as a page shows it.
+type nearestView struct {
+	Rows    []quotaRow
+	Loading bool
+	Missing string
+}
+
+type quotaRow struct {
+	*weirv1.UsageEntry
+	Who *customerLink
+}
+
+// nearestReader ranks customers by the part of their quota that they have used.
+type nearestReader struct {
+	database *database
+	linker   *linker
+	usageAPI services.Usage
+
+	caches sync.Map // *nearestCache by meter
+}
+
+// read ranks the customers of one meter, or of all if it is empty.
+func (n *nearestReader) read(ctx context.Context, policies *catalogue, meter string) (*nearestView, error) {
+	stored, _ := n.caches.LoadOrStore(meter, &nearestCache{database: n.database, usageAPI: n.usageAPI, meter: meter})
+	cache, _ := stored.(*nearestCache)
+	ranked := cache.get(ctx)
+	if ranked == nil {
+		return &nearestView{Loading: true}, nil
+	}
+
+	v := &nearestView{Missing: ranked.missing}
+	var links []*customerLink
+	for _, e := range ranked.entries {
+		who, err := n.linker.linkAccount(policies, e.GetPolicy(), e.GetMeter(), e.GetCustomer())
+		if err != nil {
+			return nil, err
+		}
+		v.Rows = append(v.Rows, quotaRow{e, who})
+		links = append(links, who)
+	}
+	n.linker.addNames(ctx, links)
+	return v, nil
+}
+
 // nearestCache lets all open pages share one ranking.
 type nearestCache struct {
 	database *database
 	usageAPI services.Usage
+	meter    string
 
 	mu      sync.Mutex
 	started time.Time
@@ -69,7 +114,7 @@ func (n *nearestCache) claim() bool {
 func (n *nearestCache) rank(ctx context.Context) {
 	var a *weirv1.ListUsageResponse
 	missing := n.database.try(ctx, func(ctx context.Context) (err error) {
-		a, err = n.usageAPI.ListUsage(ctx, &weirv1.ListUsageRequest{PageSize: hotRows})
+		a, err = n.usageAPI.ListUsage(ctx, &weirv1.ListUsageRequest{Meter: n.meter, PageSize: hotRows})
 		return err
 	})
 	n.mu.Lock()

@@ -74,7 +74,7 @@ func (pg *overviewPage) play(ctx context.Context, w http.ResponseWriter, r *requ
 		err = invalid("do: unknown action; use the buttons on the overview")
 	}
 	if err == nil {
-		redirect(w, link("", "range", chartRanges[0].Name))
+		redirect(w, link("", "range", liveRanges[0].Name))
 	}
 	return err
 }

@@ -18,8 +18,7 @@ type policyRow struct {
 	Shares []share
 	// Divided says that the regions hold shares of the limit.
 	Divided bool
-	// Shadow is what a shadow policy saw in the last hour.
-	Shadow traffic
+	Shadow  shadowView
 }
 
 // share compares a region's part of a limit with its part of the demand, both in percent.
@@ -29,7 +28,7 @@ type share struct {
 }
 
 func (c *cluster) policyRow(p *quota.Policy) policyRow {
-	row := policyRow{Policy: p, Shadow: c.monitor.shadow(p.ID), Divided: p.Capacity != nil && p.Shared()}
+	row := policyRow{Policy: p, Divided: p.Capacity != nil && p.Shared()}
 	state := c.shares()
 	live := c.fleet.View().URLs
 	var total float64
@@ -57,10 +56,11 @@ type policiesView struct {
 
 // policiesPage lists and searches the policies.
 type policiesPage struct {
-	layout   *layout
-	database *database
-	monitor  *monitor
-	cluster  *cluster
+	layout        *layout
+	database      *database
+	monitor       *monitor
+	cluster       *cluster
+	trafficReader *trafficReader
 }
 
 func (pg *policiesPage) show(ctx context.Context, w http.ResponseWriter, r *request) error {
@@ -81,6 +81,7 @@ func (pg *policiesPage) show(ctx context.Context, w http.ResponseWriter, r *requ
 			v.Next = v.Rows[pageSize-1].Policy.ID
 		}
 	}
+	pg.trafficReader.addShadows(ctx, v.Rows)
 	pg.layout.render(w, r, page{template: "policies", Title: "Policies", Section: "Policies", live: true, View: v})
 	return nil
 }
@@ -103,9 +104,12 @@ type policyView struct {
 	Denied    ranking
 	History   denialTable
 	Overrides overridesView
+	Traffic   trafficView
+	// Usage is nil unless the policy is a quota.
+	Usage *nearestView
 }
 
-// policyPage shows one policy with its shares, denials and overrides.
+// policyPage shows one policy with its traffic, shares, usage, denials and overrides.
 type policyPage struct {
 	layout         *layout
 	database       *database
@@ -114,6 +118,8 @@ type policyPage struct {
 	linker         *linker
 	denialReader   *denialReader
 	overrideReader *overrideReader
+	trafficReader  *trafficReader
+	nearest        *nearestReader
 }
 
 func (pg *policyPage) show(ctx context.Context, w http.ResponseWriter, r *request) error {
@@ -133,6 +139,22 @@ func (pg *policyPage) show(ctx context.Context, w http.ResponseWriter, r *reques
 		Overrides: overridesView{Policy: p.ID},
 		Denied:    newRanking(keyRows(p, fleet.MostDenied(keys, hotRows)), span, "None of the most denied keys belongs to this policy."),
 	}
+
+	v.Traffic, err = pg.trafficReader.read(ctx, r, p.ID, storedRanges)
+	if err != nil {
+		return err
+	}
+	if p.Shadow {
+		v.Traffic.Shadow = true
+		v.Row.Shadow = pg.trafficReader.shadow(ctx, p.ID)
+	}
+	if p.Algorithm == quota.Quota {
+		v.Usage, err = pg.nearest.read(ctx, policies, p.MeterName())
+		if err != nil {
+			return err
+		}
+	}
+
 	pg.linker.addNames(ctx, v.Denied.links())
 	v.History = pg.denialReader.read(ctx, r, denials.Query{Range: denials.Range{Policy: p.ID, Limit: hotRows}})
 	pg.overrideReader.read(ctx, policies, &v.Overrides)

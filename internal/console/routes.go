@@ -19,6 +19,8 @@ type wiring struct {
 	linker         *linker
 	subjectFinder  *subjectFinder
 	denialReader   *denialReader
+	trafficReader  *trafficReader
+	nearest        *nearestReader
 	overrideReader *overrideReader
 	blocker        *blocker
 	downloader     *downloader
@@ -38,6 +40,8 @@ func newWiring(c Config) (*wiring, error) {
 	w.linker = &linker{database: w.database, sealer: w.sealer, customerStore: c.Customers.Store}
 	w.subjectFinder = &subjectFinder{database: w.database, sealer: w.sealer, names: c.Policies.Names, customerStore: c.Customers.Store}
 	w.denialReader = &denialReader{database: w.database, linker: w.linker, history: c.Denials.History}
+	w.trafficReader = &trafficReader{database: w.database, monitor: w.monitor, history: c.Traffic}
+	w.nearest = &nearestReader{database: w.database, linker: w.linker, usageAPI: c.Usage}
 	w.overrideReader = &overrideReader{database: w.database, linker: w.linker, guard: c.Guard, policyAPI: c.Policies}
 	w.blocker = &blocker{database: w.database, blockAPI: c.Blocks}
 	w.downloader = &downloader{database: w.database}
@@ -69,7 +73,10 @@ func (w *wiring) routes() http.Handler {
 }
 
 func (w *wiring) routeOverview(rt *router) {
-	overview := &overviewPage{layout: w.layout, database: w.database, monitor: w.monitor, cluster: w.cluster, playground: w.Playground}
+	overview := &overviewPage{
+		layout: w.layout, database: w.database, monitor: w.monitor, cluster: w.cluster,
+		trafficReader: w.trafficReader, playground: w.Playground,
+	}
 	rt.get("{$}", readProcedure, overview.show)
 	if w.Playground != nil {
 		rt.post("playground", api.PolicyServiceApplyProcedure, overview.play)
@@ -139,8 +146,7 @@ func (w *wiring) routeUsage(rt *router) {
 }
 
 func (w *wiring) routeHotSpots(rt *router) {
-	nearest := &nearestCache{database: w.database, usageAPI: w.Usage}
-	hotSpots := &hotSpotsPage{layout: w.layout, database: w.database, monitor: w.monitor, linker: w.linker, nearest: nearest}
+	hotSpots := &hotSpotsPage{layout: w.layout, database: w.database, monitor: w.monitor, linker: w.linker, nearest: w.nearest}
 	rt.get("hot-spots", readProcedure, hotSpots.show)
 
 	denials := &denialsPage{layout: w.layout, database: w.database, denialReader: w.denialReader}
@@ -157,12 +163,13 @@ func (w *wiring) routeBlocks(rt *router) {
 }
 
 func (w *wiring) routePolicies(rt *router) {
-	policies := &policiesPage{layout: w.layout, database: w.database, monitor: w.monitor, cluster: w.cluster}
+	policies := &policiesPage{layout: w.layout, database: w.database, monitor: w.monitor, cluster: w.cluster, trafficReader: w.trafficReader}
 	rt.get("policies", readProcedure, policies.show)
 
 	policy := &policyPage{
 		layout: w.layout, database: w.database, monitor: w.monitor, cluster: w.cluster,
 		linker: w.linker, denialReader: w.denialReader, overrideReader: w.overrideReader,
+		trafficReader: w.trafficReader, nearest: w.nearest,
 	}
 	rt.get("policy", readProcedure, policy.show)
 

@@ -2,8 +2,8 @@ package console
 
 import "time"
 
-// retention is how long traffic and lost regions are remembered.
-const retention = time.Hour
+// liveSpan is how long the monitor remembers traffic. Longer ranges come from the history.
+const liveSpan = 10 * time.Minute
 
 // traffic is a number of checks, or a rate, and the denied part.
 type traffic struct{ Checks, Denied float64 }
@@ -25,40 +25,33 @@ func (t traffic) perSecond(d time.Duration) traffic {
 	return t.times(1 / d.Seconds())
 }
 
-// series holds the traffic of the last hour in a ring of equal steps.
-type series struct {
-	step  time.Duration
-	slots []slot
-}
+// series holds the traffic of the last liveSpan in a ring, with a slot for each poll.
+type series [(liveSpan + time.Minute) / pollInterval]slot
 
 type slot struct {
 	start time.Time
 	traffic
 }
 
-func newSeries(step time.Duration) *series {
-	return &series{step: step, slots: make([]slot, (retention+time.Minute)/step)}
-}
-
 func (s *series) slotAt(start time.Time) *slot {
-	return &s.slots[start.UnixNano()/int64(s.step)%int64(len(s.slots))]
+	return &s[start.UnixNano()/int64(pollInterval)%int64(len(s))]
 }
 
 // add spreads traffic evenly over the time in which it was counted, so that a missed poll leaves no spike.
 func (s *series) add(from, to time.Time, t traffic) {
 	rate := t.perSecond(to.Sub(from))
-	for start := later(from, to.Add(-retention)).Truncate(s.step); start.Before(to); start = start.Add(s.step) {
+	for start := later(from, to.Add(-liveSpan)).Truncate(pollInterval); start.Before(to); start = start.Add(pollInterval) {
 		at := s.slotAt(start)
 		if !at.start.Equal(start) {
 			*at = slot{start: start}
 		}
-		at.traffic = at.plus(rate.times(earlier(to, start.Add(s.step)).Sub(later(from, start)).Seconds()))
+		at.traffic = at.plus(rate.times(earlier(to, start.Add(pollInterval)).Sub(later(from, start)).Seconds()))
 	}
 }
 
 // sum returns the traffic of the steps that overlap a span of time.
 func (s *series) sum(from, to time.Time) (total traffic) {
-	for start := from.Truncate(s.step); start.Before(to); start = start.Add(s.step) {
+	for start := from.Truncate(pollInterval); start.Before(to); start = start.Add(pollInterval) {
 		if at := s.slotAt(start); at.start.Equal(start) {
 			total = total.plus(at.traffic)
 		}

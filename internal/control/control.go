@@ -18,6 +18,7 @@ import (
 	"github.com/weirhq/weir/internal/control/denials"
 	"github.com/weirhq/weir/internal/control/feed"
 	"github.com/weirhq/weir/internal/control/fleet"
+	"github.com/weirhq/weir/internal/control/history"
 	"github.com/weirhq/weir/internal/control/installation"
 	"github.com/weirhq/weir/internal/control/naming"
 	"github.com/weirhq/weir/internal/control/plans"
@@ -55,6 +56,7 @@ type Stores struct {
 	Blocks       *blocklist.Editor
 	Balances     *balance.Reader
 	Denials      denials.History
+	Traffic      *history.History
 	Names        *naming.Resolver
 	Topology     *regions.Topology
 	Feed         *feed.Feed
@@ -105,11 +107,12 @@ func New(c Config) *Stores {
 	blockEditor := &blocklist.Editor{Store: blocks, Names: names, Customers: directory, Fleet: members, Log: store}
 	identity := installation.New(rows.Installation)
 	review := &recovery.Review{Policies: store, Customers: directory, Blocks: blockEditor, Newest: recovery.Nodes{Fleet: members, Installation: identity}.Newest}
-	history := denials.History{
+	denied := denials.History{
 		Store: rows.Denials, Customers: directory, Policies: store.Newest, Upgraded: supported(wire.FeatureDenialHistory), Retention: c.DenialRetention,
 	}
 	book := &plans.Book{Ledger: ledger, Rows: rows.Usage, Customers: directory}
 	held, _ := c.Regions.(outage.SumReader)
+	topology := &regions.Topology{Store: store, Shares: rows.Shares, Fleet: members}
 	return &Stores{
 		Held:         held,
 		Policies:     &policies.Editor{Store: store, Fleet: members, Names: names, Review: directory.Review, Plans: book, Installation: identity},
@@ -118,9 +121,10 @@ func New(c Config) *Stores {
 		Customers:    directory,
 		Blocks:       blockEditor,
 		Balances:     &balance.Reader{Customers: directory, Blocks: blockEditor, Fleet: members, Names: names},
-		Denials:      history,
+		Denials:      denied,
+		Traffic:      history.New(rows.Traffic, store, topology.LastState),
 		Names:        names,
-		Topology:     &regions.Topology{Store: store, Shares: rows.Shares, Fleet: members},
+		Topology:     topology,
 		Feed:         &feed.Feed{Policies: store, Shares: rows.Shares, Customers: directory, Blocks: blocks, Installation: identity, Recovery: review},
 		Installation: identity,
 		Recovery:     review,
@@ -153,6 +157,7 @@ func (s *Stores) Run(ctx context.Context, reportInterval time.Duration) {
 	jobs.Go(func() { s.Ledger.Run(ctx) })
 	jobs.Go(func() { s.Customers.Run(ctx) })
 	jobs.Go(func() { s.Denials.Run(ctx) })
+	jobs.Go(func() { s.Traffic.Run(ctx) })
 	jobs.Go(func() { s.Topology.Rebalance(ctx, reportInterval) })
 	jobs.Go(func() { s.Topology.Fleet.KeepRoster(ctx, s.roster) })
 	if background.Sleep(ctx, adoptEvery) {

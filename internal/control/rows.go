@@ -14,6 +14,8 @@ import (
 	denialspg "github.com/weirhq/weir/internal/control/denials/postgres"
 	"github.com/weirhq/weir/internal/control/fleet"
 	rosterpg "github.com/weirhq/weir/internal/control/fleet/postgres"
+	"github.com/weirhq/weir/internal/control/history"
+	historypg "github.com/weirhq/weir/internal/control/history/postgres"
 	"github.com/weirhq/weir/internal/control/installation"
 	installationpg "github.com/weirhq/weir/internal/control/installation/postgres"
 	"github.com/weirhq/weir/internal/control/regions"
@@ -32,6 +34,7 @@ type Rows struct {
 	Customers    customers.Backend
 	Blocks       blocklist.Backend
 	Denials      denials.Store
+	Traffic      history.Store
 	Roster       fleet.Roster
 	Installation installation.Backend
 }
@@ -47,7 +50,7 @@ func InPostgres(pool *pgxpool.Pool) Rows {
 	return Rows{
 		Policies: postgres.New(pool), Shares: sharespg.New(pool), Usage: usagepg.New(pool),
 		Customers: customerspg.New(pool), Blocks: blockspg.New(pool), Denials: denialspg.New(pool), Roster: rosterpg.New(pool),
-		Installation: installationpg.New(pool),
+		Installation: installationpg.New(pool), Traffic: historypg.New(pool),
 	}
 }
 
@@ -58,6 +61,6 @@ func InMemory() Rows {
 	return Rows{
 		Policies: policyRows, Shares: coordinator.NewMemory(), Usage: usage.NewMemory(),
 		Customers: customersmem.New(auditLog), Blocks: blocklist.NewMemory(auditLog), Denials: denials.NewMemory(), Roster: fleet.NoRoster{},
-		Installation: installation.None{},
+		Installation: installation.None{}, Traffic: history.NewMemory(),
 	}
 }

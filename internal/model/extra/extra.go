@@ -9,6 +9,7 @@ import (
 	"context"
 	"time"
 
+	"github.com/weirhq/weir/internal/model/activity"
 	"github.com/weirhq/weir/internal/model/denial"
 	"github.com/weirhq/weir/internal/model/flood"
 	"github.com/weirhq/weir/internal/model/home"
@@ -80,6 +81,8 @@ type Calls[Transfer, Level any] struct {
 	Holder     outage.Holder
 	// SetMaxHeld bounds the held records and corrections, in place of the memory limit. Simulations call it.
 	SetMaxHeld func(int)
+	// Activity counts the checks for the history of traffic.
+	Activity activity.Source
 	// LeasedWithID counts the checks of each leased policy that had a request id, for the time that Traffic covers.
 	LeasedWithID func() map[string]int64
 	// Flooded reports whether a check with these attributes would meet a limit that keeps denying.

@@ -12,12 +12,7 @@ import (
 
 // keepReporting reports now, at each interval and at each roll call.
 func (f *Follower) keepReporting(ctx context.Context, c weirv1connect.CoordinatorServiceClient, rollCall <-chan struct{}) {
-	if f.Admitted != nil {
-		select {
-		case <-ctx.Done():
-		case <-f.Admitted:
-		}
-	}
+	f.awaitAdmission(ctx)
 	for ctx.Err() == nil {
 		background.Run(func() { f.report(ctx, c) })
 		select {

@@ -20,6 +20,7 @@ import (
 	"github.com/weirhq/weir/internal/base/throttle"
 	"github.com/weirhq/weir/internal/node/denials"
 	"github.com/weirhq/weir/internal/node/lookup"
+	"github.com/weirhq/weir/internal/node/traffic"
 	"github.com/weirhq/weir/internal/rpc/auth"
 	"github.com/weirhq/weir/quota"
 	"github.com/weirhq/weir/regional"
@@ -59,6 +60,7 @@ func New(c Config) *Follower {
 	f.Installation = cmp.Or(c.Installation, &Installation{})
 	f.customers.table, f.customers.saved = c.Limiter.Customers, c.Snapshot != ""
 	f.denials = &denialReporter{tally: c.Denials, client: c.Client, logger: c.Logger, coordinators: failover.List{URLs: c.Coordinators}}
+	f.traffic = f.newTrafficReporter()
 	f.health.logger = c.Logger
 	f.drain = &drainService{regions: f.Regions, flush: c.Limiter.FlushUsage, work: background.NewGroup()}
 	return f
@@ -72,6 +74,7 @@ type Follower struct {
 	audit    auditQueue
 	auditors failover.List
 	denials  *denialReporter
+	traffic  *traffic.Reporter
 	drain    *drainService
 	log      throttle.Log
 
@@ -126,7 +129,24 @@ func (f *Follower) Start(ctx context.Context, group *errgroup.Group, reg prometh
 	}
 	group.Go(func() error { background.Every(ctx, time.Second/4, func() { f.flushAudit(ctx) }); return nil })
 	group.Go(func() error { f.denials.run(ctx, f.ReportInterval); return nil })
+	group.Go(func() error {
+		if f.awaitAdmission(ctx) {
+			f.traffic.Run(ctx, f.ReportInterval)
+		}
+		return nil
+	})
 	group.Go(func() error { background.Every(ctx, saveEvery, func() { f.save(ctx) }); return nil })
+}
+
+// awaitAdmission waits until the node may report. It returns false if ctx has ended.
+func (f *Follower) awaitAdmission(ctx context.Context) bool {
+	if f.Admitted != nil {
+		select {
+		case <-ctx.Done():
+		case <-f.Admitted:
+		}
+	}
+	return ctx.Err() == nil
 }
 
 // Finish hands over or saves what is pending, after everything that Start began has ended.
@@ -137,6 +157,7 @@ func (f *Follower) Finish(ctx context.Context) {
 	f.foldJournal()
 	f.save(ctx)
 	f.denials.finish(ctx)
+	f.traffic.Finish(ctx)
 }
 
 // DataBytes estimates the memory of the node's customers, overrides and schedules.

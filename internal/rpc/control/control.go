@@ -7,6 +7,7 @@ import (
 	"github.com/weirhq/weir/gen/weir/v1/weirv1connect"
 	"github.com/weirhq/weir/internal/control"
 	"github.com/weirhq/weir/internal/gen/appv1/appv1connect"
+	"github.com/weirhq/weir/internal/gen/internalv1/internalv1connect"
 	"github.com/weirhq/weir/internal/rpc/names"
 	"github.com/weirhq/weir/internal/rpc/serve"
 	"github.com/weirhq/weir/internal/rpc/wire"
@@ -32,6 +33,8 @@ func Route(mux *http.ServeMux, s *control.Stores) {
 	mux.Handle(weirv1connect.NewBlockServiceHandler(Blocks{s.Blocks}, options))
 	mux.Handle(forNodes(weirv1connect.NewDenialServiceHandler(Denials{s.Denials}, options)))
 	mux.Handle(appv1connect.NewDenialHistoryServiceHandler(Denials{s.Denials}, options))
+	mux.Handle(forNodes(internalv1connect.NewTrafficReportServiceHandler(Traffic{s.Traffic}, options)))
+	mux.Handle(appv1connect.NewTrafficServiceHandler(Traffic{s.Traffic}, options))
 	mux.Handle(weirv1connect.NewNameServiceHandler(names.Service{Resolver: s.Names}, options))
 	mux.Handle(appv1connect.NewEarlierUsageServiceHandler(usage, options))
 	mux.Handle(weirv1connect.NewUsageServiceHandler(usage, options))

@@ -1,0 +1,175 @@
+package history_test
+
+import (
+	"fmt"
+	"sync"
+	"testing"
+	"time"
+
+	"github.com/jackc/pgx/v5/pgxpool"
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
+	"github.com/weirhq/weir/coordinator"
+	"github.com/weirhq/weir/internal/control/history"
+	historypg "github.com/weirhq/weir/internal/control/history/postgres"
+	"github.com/weirhq/weir/internal/model/activity"
+	"github.com/weirhq/weir/internal/test/testenv"
+	"github.com/weirhq/weir/internal/test/testenv/simtime"
+	"github.com/weirhq/weir/migrations"
+	"github.com/weirhq/weir/policystore"
+	"github.com/weirhq/weir/policystore/memory"
+	"github.com/weirhq/weir/policystore/postgres"
+)
+
+func TestMain(m *testing.M) { testenv.Main(m) }
+
+func openDatabase(tb testing.TB) *pgxpool.Pool {
+	tb.Helper()
+	url := testenv.PgBouncer(tb, testenv.Postgres(tb))
+	require.NoError(tb, migrations.Up(tb.Context(), url))
+	pool, err := postgres.Open(tb.Context(), url)
+	require.NoError(tb, err)
+	tb.Cleanup(pool.Close)
+	return pool
+}
+
+// newCoordinator divides policy p, which is in demand.
+func newCoordinator(store history.Store) *history.History {
+	return history.New(store, policystore.New(memory.New()), func() coordinator.State {
+		return coordinator.State{
+			Divisions: map[string]coordinator.Division{"p": {Shares: map[string]float64{"eu": 0.75, "us": 0.25}}},
+			Reports:   map[coordinator.Node]coordinator.Report{{}: {Demand: map[string]float64{"p": 1}}},
+		}
+	})
+}
+
+func report(node string, since time.Time, admitted int64, neighbours ...string) activity.Report {
+	r := activity.Report{Node: node, Region: "eu", Since: since, Neighbours: neighbours, Attributes: []string{"plan"}}
+	if admitted > 0 {
+		counts := activity.Counts{Admitted: admitted, Denied: 1}
+		r.Counts = map[string]activity.Counts{activity.Total: counts, "p": counts}
+	}
+	return r
+}
+
+func TestAHoleIsNotZero(t *testing.T) {
+	t.Run("memory", func(t *testing.T) { testHoles(t, history.NewMemory()) })
+	t.Run("postgres", func(t *testing.T) { testHoles(t, historypg.New(openDatabase(t))) })
+}
+
+func testHoles(t *testing.T, store history.Store) {
+	first := time.Now().UTC().Add(-3 * time.Hour).Truncate(time.Hour)
+	minute := func(n int) time.Time { return first.Add(time.Duration(n) * time.Minute) }
+	reports := []activity.Report{
+		report("a", minute(0), 10, "a", "b"), report("b", minute(0), 20, "a", "b"),
+		report("a", minute(1), 0, "a"),
+		report("a", minute(3), 10, "a", "too-old"),
+		report("a", minute(4), 10, "a"), report("a", minute(4).Add(time.Second), 5, "a"), // a restart
+	}
+	for n := 60; n < 120; n++ {
+		reports = append(reports, report("a", minute(n), 2, "a"))
+	}
+
+	// Each report reaches both coordinators, as after a timeout.
+	var coordinators sync.WaitGroup
+	for range 2 {
+		coordinators.Go(func() {
+			h := newCoordinator(store)
+			for _, r := range reports {
+				assert.NoError(t, h.Record(t.Context(), r))
+			}
+		})
+	}
+	coordinators.Wait()
+
+	read := func(step time.Duration, steps int) []history.Point {
+		series, err := newCoordinator(store).Read(t.Context(), "p", history.Span{Step: step, Since: first, Until: first.Add(step * time.Duration(steps))})
+		require.NoError(t, err)
+		require.Len(t, series, 1)
+		return series[0].Points
+	}
+	point := func(n int, admitted, denied int64, c history.Coverage) history.Point {
+		return history.Point{Start: minute(n), Counts: activity.Counts{Admitted: admitted, Denied: denied}, Share: new(0.75), Coverage: c}
+	}
+	assert.Equal(t, []history.Point{
+		point(0, 30, 2, history.Complete), point(1, 0, 0, history.Complete), {Start: minute(2), Coverage: history.Missing},
+		point(3, 10, 1, history.Partial), point(4, 15, 2, history.Complete),
+	}, read(time.Minute, 5))
+
+	require.NoError(t, store.Expire(t.Context(), time.Minute, minute(4)))
+	assert.Len(t, read(time.Minute, 5), 1)
+	assert.Equal(t, []history.Point{point(0, 55, 5, history.Partial), point(60, 120, 60, history.Complete)}, read(time.Hour, 2))
+}
+
+func TestMinutesLastADayAndHours35Days(t *testing.T) {
+	simtime.Test(t, func(t *testing.T) {
+		const day = 24 * time.Hour
+		h := newCoordinator(history.NewMemory())
+		go h.Run(t.Context())
+		start := time.Now()
+		require.NoError(t, h.Record(t.Context(), report("a", start, 1)))
+
+		kept := func(step, age time.Duration) bool {
+			time.Sleep(time.Until(start.Add(age)))
+			series, err := h.Read(t.Context(), "p", history.Span{Step: step, Since: start, Until: start.Add(step)})
+			require.NoError(t, err)
+			return len(series) > 0
+		}
+		assert.True(t, kept(time.Minute, day))
+		assert.False(t, kept(time.Minute, day+3*time.Hour))
+		assert.True(t, kept(time.Hour, 35*day))
+		assert.False(t, kept(time.Hour, 35*day+2*time.Hour))
+	})
+}
+
+func TestBadInputNamesItsField(t *testing.T) {
+	h := newCoordinator(history.NewMemory())
+	for want, q := range map[string]history.Query{
+		"step: cannot be":            {Step: "day"},
+		"since: must be in the past": {Since: time.Now().Add(time.Hour)},
+		"since: traffic is kept":     {Since: time.Now().AddDate(0, 0, -40)},
+		"since: minutes are kept":    {Since: time.Now().AddDate(0, 0, -2), Step: "minute"},
+		"policy: there is no":        {Policy: "typo"},
+		"there is no region":         {Region: "typo"},
+	} {
+		_, err := h.Search(t.Context(), q)
+		assert.ErrorContains(t, err, want)
+	}
+
+	for want, r := range map[string]activity.Report{
+		"node is missing": report("", time.Now(), 1),
+		"since: ":         report("a", time.Now().AddDate(0, 0, 1), 1),
+		"counts of ":      report("a", time.Now(), 1<<62),
+	} {
+		assert.ErrorContains(t, h.Record(t.Context(), r), want)
+	}
+}
+
+// One operation is a minute in which two nodes report 5,000 policies each.
+func BenchmarkSize(b *testing.B) {
+	pool := openDatabase(b)
+	state := coordinator.State{Divisions: map[string]coordinator.Division{}}
+	h := history.New(historypg.New(pool), nil, func() coordinator.State { return state })
+	r := activity.Report{Region: "eu-west", Since: time.Now().AddDate(0, 0, -1), Counts: map[string]activity.Counts{}}
+	for i := range 5000 {
+		id := fmt.Sprintf("api-policy-%05d", i)
+		r.Counts[id] = activity.Counts{Admitted: 1000, Denied: 10}
+		state.Divisions[id] = coordinator.Division{Shares: map[string]float64{r.Region: 1}}
+	}
+
+	for b.Loop() {
+		r.Since = r.Since.Add(time.Minute)
+		for _, r.Node = range []string{"a", "b"} {
+			require.NoError(b, h.Record(b.Context(), r))
+		}
+		b.StopTimer()
+		_, err := pool.Exec(b.Context(), `VACUUM traffic`)
+		require.NoError(b, err)
+		b.StartTimer()
+	}
+
+	var size float64
+	require.NoError(b, pool.QueryRow(b.Context(), `SELECT pg_total_relation_size('traffic')::float8 / count(*) FROM traffic`).Scan(&size))
+	b.ReportMetric(size, "bytes/row")
+}
