@@ -32,6 +32,9 @@ func (c *cli) doctor() *cobra.Command {
 		rows = append(rows, hintRows(res.GetHints(), all)...)
 		failures, warnings := count[weirv1.Finding_SEVERITY_ERROR], count[weirv1.Finding_SEVERITY_WARNING]
 		summary := fmt.Sprintf("processes: %d, passed: %d, warnings: %d, errors: %d", len(processes), count[weirv1.Finding_SEVERITY_OK], warnings, failures)
+		if notices := count[weirv1.Finding_SEVERITY_NOTICE]; notices > 0 {
+			summary += fmt.Sprintf(", notices: %d", notices)
+		}
 		if err := c.print(res, append(rows, []string{summary})...); err != nil {
 			return err
 		}
@@ -46,7 +49,8 @@ func (c *cli) doctor() *cobra.Command {
 permissions and latency, the regions and their gossip, clocks, versions, certificates
 and open access. No limit is changed. The exit code is 1 if a check finds an error.
 
-Hints name policies that recent checks did not use. They never change the exit code.`
+Notices report traffic that suggests a mistake, such as checks that have stopped. Hints
+name policies that do not fit recent checks. Neither changes the exit code.`
 	cmd.Flags().BoolVar(&all, "all", false, "also list the checks that passed, and every hint")
 	cmd.Flags().BoolVar(&strict, "strict", false, "exit with 1 on warnings too")
 	return cmd

@@ -15,11 +15,14 @@ func TestReferenceOfFindings(t *testing.T) {
 	var page strings.Builder
 	described := map[string]bool{}
 	section := func(introduction string, checks []doctor.Description) {
-		fmt.Fprintf(&page, "\n%s\n\n| Check | Error | Warning |\n|---|---|---|\n", introduction)
+		fmt.Fprintf(&page, "\n%s\n\n| Check | Error | Warning | Notice |\n|---|---|---|---|\n", introduction)
 		for _, c := range checks {
-			fmt.Fprintf(&page, "| `%s` | %s | %s |\n", c.Name, c.Error, c.Warning)
+			fmt.Fprintf(&page, "| `%s` | %s | %s | %s |\n", c.Name, c.Error, c.Warning, c.Notice)
 			if c.Error != "" {
 				described["error "+c.Name] = true
+			}
+			if c.Notice != "" {
+				described["notice "+c.Name] = true
 			}
 			if c.Warning != "" {
 				described["warning "+c.Name] = true
@@ -36,11 +39,11 @@ func TestReferenceOfFindings(t *testing.T) {
 // reportedFindings reads the severity and name of each finding from the source.
 func reportedFindings(t *testing.T) map[string]bool {
 	t.Helper()
-	severities := map[string][]string{"fail": {"error"}, "warn": {"warning"}, "latency": {"error", "warning"}}
+	severities := map[string][]string{"fail": {"error"}, "warn": {"warning"}, "notice": {"notice"}, "latency": {"error", "warning"}}
 	source := inCheckout(t, "cat $(ls internal/doctor/*.go | grep -v _test.go)")
 
 	reported := map[string]bool{}
-	for _, call := range regexp.MustCompile(`\.(fail|warn|latency)\(\s*"([^"]+)"`).FindAllStringSubmatch(source, -1) {
+	for _, call := range regexp.MustCompile(`\.(fail|warn|notice|latency)\(\s*"([^"]+)"`).FindAllStringSubmatch(source, -1) {
 		for _, severity := range severities[call[1]] {
 			reported[severity+" "+call[2]] = true
 		}

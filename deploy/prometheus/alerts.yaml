@@ -41,17 +41,22 @@ groups:
         labels: { severity: critical }
         annotations:
           summary: "{{ $labels.region }} sees {{ $value }} regions, fewer than before"
-      # The processes have already waited out restarts, so these two rules need no "for".
+      # The processes have already waited out restarts, so the rules on findings need no "for".
       - alert: WeirInstallationError
         expr: max by (check) (weir_findings{severity="error"}) > 0
         labels: { severity: critical }
         annotations:
           summary: "The check {{ $labels.check }} fails; weir doctor gives the cause and the remedy"
       - alert: WeirInstallationWarning
-        expr: max by (check) (weir_findings{severity="warning", check!="usage-gap"}) > 0
+        expr: max by (check) (weir_findings{severity="warning", check!~"usage-gap"}) > 0
         labels: { severity: warning }
         annotations:
           summary: "The check {{ $labels.check }} warns; weir doctor gives the cause and the remedy"
+      - alert: WeirTrafficStopped
+        expr: max(weir_findings{check="traffic-stopped"}) > 0
+        labels: { severity: warning }
+        annotations:
+          summary: "A policy or region had steady checks and now has none; weir doctor names it"
       - alert: WeirDeniesMore
         expr: |
           sum by (policy) (rate(weir_decisions_total{decision="allowed"}[10m] offset 1h))

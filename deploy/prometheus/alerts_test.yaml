@@ -296,3 +296,19 @@ tests:
         exp_alerts:
           - exp_labels: { severity: critical, region: eu }
             exp_annotations: { summary: "eu sees 2 regions, fewer than before" }
+
+  - name: traffic-stopped raises one alert, for as long as it lasts
+    interval: 1m
+    input_series:
+      - { series: 'weir_findings{instance="a", check="traffic-stopped", severity="notice"}', values: 0 1x120 0 }
+      - { series: 'weir_findings{instance="b", check="traffic-stopped", severity="notice"}', values: 0 1x120 0 }
+    alert_rule_test:
+      - { eval_time: 0m, alertname: WeirTrafficStopped }
+      - eval_time: 1m
+        alertname: WeirTrafficStopped
+        exp_alerts: &traffic-stopped
+          - exp_labels: { severity: warning }
+            exp_annotations: { summary: "A policy or region had steady checks and now has none; weir doctor names it" }
+      - { eval_time: 2h, alertname: WeirTrafficStopped, exp_alerts: *traffic-stopped }
+      - { eval_time: 2h, alertname: WeirInstallationWarning }
+      - { eval_time: 122m, alertname: WeirTrafficStopped }

@@ -12,6 +12,7 @@ import (
 	"github.com/weirhq/weir/coordinator"
 	weirv1 "github.com/weirhq/weir/gen/weir/v1"
 	"github.com/weirhq/weir/internal/control/fleet"
+	"github.com/weirhq/weir/internal/control/history"
 	"github.com/weirhq/weir/internal/rpc/wire"
 	"github.com/weirhq/weir/policystore"
 	"github.com/weirhq/weir/regional"
@@ -45,6 +46,7 @@ var (
 	overloaded = condition{"Overloaded", "bad", "Checks are refused on %s because of overload. Add nodes.", true}
 	cutOff     = condition{"Cut off", "warn", "Another region is unreachable from %s, so its share cannot be borrowed.", true}
 	fallback   = condition{"Falling back", "warn", "Calls from %s to Redis or a home region fail, so onStoreFailure decides some checks.", true}
+	noChecks   = condition{Label: "No checks", Tone: "warn"} // a finding has the details
 	behind     = condition{"Behind", "warn", "The newest revision has not reached %s, so older policies apply there.", true}
 )
 
@@ -112,6 +114,7 @@ type cluster struct {
 	fleet       fleet.Fleet
 	ownFindings func() []*weirv1.Finding
 	shares      func() coordinator.State
+	stops       func() []history.Stop
 }
 
 // findings merges those of this coordinator and of the nodes that answer.
@@ -124,6 +127,9 @@ func (c *cluster) findings(nodes []nodeRow) (rows []findingRow) {
 		row := findingRow{Finding: f, Tone: "warn", Headline: "Warning: " + f.GetMessage(), Reporters: some(f.GetProcesses())}
 		if f.GetSeverity() == weirv1.Finding_SEVERITY_ERROR {
 			row.Tone, row.Headline = "bad", "Error: "+f.GetMessage()
+		}
+		if f.GetSeverity() == weirv1.Finding_SEVERITY_NOTICE {
+			row.Headline = "Notice: " + f.GetMessage()
 		}
 		rows = append(rows, row)
 	}
@@ -163,6 +169,9 @@ func (c *cluster) health() health {
 			lost[row.Region] = true
 		case time.Since(row.seen) > showGone:
 			continue
+		}
+		if row.Condition == healthy && slices.ContainsFunc(c.stops(), func(s history.Stop) bool { return s.Region == row.Region }) {
+			row.Condition = noChecks
 		}
 		if row.Condition == gone || row.err != nil {
 			row.Activity = nil // out of date

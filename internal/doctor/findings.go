@@ -14,6 +14,11 @@ func (f *Findings) pass(check, message string) {
 	*f = append(*f, &weirv1.Finding{Severity: weirv1.Finding_SEVERITY_OK, Check: check, Message: message})
 }
 
+// notice reports a guess, which does not fail weir doctor --strict.
+func (f *Findings) notice(check, message, remedy string) {
+	*f = append(*f, &weirv1.Finding{Severity: weirv1.Finding_SEVERITY_NOTICE, Check: check, Message: message, Remedy: remedy})
+}
+
 func (f *Findings) warn(check, message, remedy string) {
 	*f = append(*f, &weirv1.Finding{Severity: weirv1.Finding_SEVERITY_WARNING, Check: check, Message: message, Remedy: remedy})
 }

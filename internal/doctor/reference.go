@@ -1,11 +1,12 @@
 package doctor
 
-// Description says when a check reports an error and when a warning, in Markdown.
+// Description says when a check reports an error, a warning or a notice, in Markdown.
 // `make docs` writes the descriptions into docs/doctor.md, and fails if a finding has none.
 type Description struct {
 	Name    string
 	Error   string
 	Warning string
+	Notice  string
 }
 
 // Watched describes the checks that a Watch repeats.
@@ -86,6 +87,10 @@ var Watched = []Description{
 	{
 		Name:    "snapshot",
 		Warning: "One of the [snapshot's files](operations.md#snapshots) cannot be written, or the snapshot is damaged.",
+	},
+	{
+		Name:   "traffic-stopped",
+		Notice: "A policy or region had steady traffic, and [now has none](traffic.md#when-traffic-stops).",
 	},
 	{
 		Name:    "usage-gap",

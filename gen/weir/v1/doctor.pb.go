@@ -32,6 +32,8 @@ const (
 	Finding_SEVERITY_WARNING Finding_Severity = 2
 	// Something does not work now.
 	Finding_SEVERITY_ERROR Finding_Severity = 3
+	// The traffic suggests a mistake, but may be intended. It ranks below a warning, and fails no check.
+	Finding_SEVERITY_NOTICE Finding_Severity = 4
 )
 
 // Enum value maps for Finding_Severity.
@@ -41,12 +43,14 @@ var (
 		1: "SEVERITY_OK",
 		2: "SEVERITY_WARNING",
 		3: "SEVERITY_ERROR",
+		4: "SEVERITY_NOTICE",
 	}
 	Finding_Severity_value = map[string]int32{
 		"SEVERITY_UNSPECIFIED": 0,
 		"SEVERITY_OK":          1,
 		"SEVERITY_WARNING":     2,
 		"SEVERITY_ERROR":       3,
+		"SEVERITY_NOTICE":      4,
 	}
 )
 
@@ -74,7 +78,7 @@ func (x Finding_Severity) Number() protoreflect.EnumNumber {
 
 // Deprecated: Use Finding_Severity.Descriptor instead.
 func (Finding_Severity) EnumDescriptor() ([]byte, []int) {
-	return file_weir_v1_doctor_proto_rawDescGZIP(), []int{6, 0}
+	return file_weir_v1_doctor_proto_rawDescGZIP(), []int{7, 0}
 }
 
 // DiagnoseRequest has no options.
@@ -240,7 +244,9 @@ type Traffic struct {
 	// Unsent are the policies whose unit no check or settlement has named.
 	Unsent []*UnsentUnit `protobuf:"bytes,6,rep,name=unsent,proto3" json:"unsent,omitempty"`
 	// Hints that hold whatever the other nodes have seen.
-	Hints         []*Hint `protobuf:"bytes,7,rep,name=hints,proto3" json:"hints,omitempty"`
+	Hints []*Hint `protobuf:"bytes,7,rep,name=hints,proto3" json:"hints,omitempty"`
+	// Stages is absent if the node is too old to count them.
+	Stages        *StageCounts `protobuf:"bytes,8,opt,name=stages,proto3" json:"stages,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -324,6 +330,68 @@ func (x *Traffic) GetHints() []*Hint {
 	return nil
 }
 
+func (x *Traffic) GetStages() *StageCounts {
+	if x != nil {
+		return x.Stages
+	}
+	return nil
+}
+
+// StageCounts are the checks that named a stage.
+type StageCounts struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// Address checks come before authentication.
+	Address int64 `protobuf:"varint,1,opt,name=address,proto3" json:"address,omitempty"`
+	// Plan checks come after it.
+	Plan          int64 `protobuf:"varint,2,opt,name=plan,proto3" json:"plan,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *StageCounts) Reset() {
+	*x = StageCounts{}
+	mi := &file_weir_v1_doctor_proto_msgTypes[4]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *StageCounts) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*StageCounts) ProtoMessage() {}
+
+func (x *StageCounts) ProtoReflect() protoreflect.Message {
+	mi := &file_weir_v1_doctor_proto_msgTypes[4]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use StageCounts.ProtoReflect.Descriptor instead.
+func (*StageCounts) Descriptor() ([]byte, []int) {
+	return file_weir_v1_doctor_proto_rawDescGZIP(), []int{4}
+}
+
+func (x *StageCounts) GetAddress() int64 {
+	if x != nil {
+		return x.Address
+	}
+	return 0
+}
+
+func (x *StageCounts) GetPlan() int64 {
+	if x != nil {
+		return x.Plan
+	}
+	return 0
+}
+
 // UnsentUnit is a policy that has been charged nothing.
 type UnsentUnit struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -339,7 +407,7 @@ type UnsentUnit struct {
 
 func (x *UnsentUnit) Reset() {
 	*x = UnsentUnit{}
-	mi := &file_weir_v1_doctor_proto_msgTypes[4]
+	mi := &file_weir_v1_doctor_proto_msgTypes[5]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -351,7 +419,7 @@ func (x *UnsentUnit) String() string {
 func (*UnsentUnit) ProtoMessage() {}
 
 func (x *UnsentUnit) ProtoReflect() protoreflect.Message {
-	mi := &file_weir_v1_doctor_proto_msgTypes[4]
+	mi := &file_weir_v1_doctor_proto_msgTypes[5]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -364,7 +432,7 @@ func (x *UnsentUnit) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UnsentUnit.ProtoReflect.Descriptor instead.
 func (*UnsentUnit) Descriptor() ([]byte, []int) {
-	return file_weir_v1_doctor_proto_rawDescGZIP(), []int{4}
+	return file_weir_v1_doctor_proto_rawDescGZIP(), []int{5}
 }
 
 func (x *UnsentUnit) GetPolicy() string {
@@ -405,7 +473,7 @@ type UnusedPolicy struct {
 
 func (x *UnusedPolicy) Reset() {
 	*x = UnusedPolicy{}
-	mi := &file_weir_v1_doctor_proto_msgTypes[5]
+	mi := &file_weir_v1_doctor_proto_msgTypes[6]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -417,7 +485,7 @@ func (x *UnusedPolicy) String() string {
 func (*UnusedPolicy) ProtoMessage() {}
 
 func (x *UnusedPolicy) ProtoReflect() protoreflect.Message {
-	mi := &file_weir_v1_doctor_proto_msgTypes[5]
+	mi := &file_weir_v1_doctor_proto_msgTypes[6]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -430,7 +498,7 @@ func (x *UnusedPolicy) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UnusedPolicy.ProtoReflect.Descriptor instead.
 func (*UnusedPolicy) Descriptor() ([]byte, []int) {
-	return file_weir_v1_doctor_proto_rawDescGZIP(), []int{5}
+	return file_weir_v1_doctor_proto_rawDescGZIP(), []int{6}
 }
 
 func (x *UnusedPolicy) GetId() string {
@@ -482,7 +550,7 @@ type Finding struct {
 
 func (x *Finding) Reset() {
 	*x = Finding{}
-	mi := &file_weir_v1_doctor_proto_msgTypes[6]
+	mi := &file_weir_v1_doctor_proto_msgTypes[7]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -494,7 +562,7 @@ func (x *Finding) String() string {
 func (*Finding) ProtoMessage() {}
 
 func (x *Finding) ProtoReflect() protoreflect.Message {
-	mi := &file_weir_v1_doctor_proto_msgTypes[6]
+	mi := &file_weir_v1_doctor_proto_msgTypes[7]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -507,7 +575,7 @@ func (x *Finding) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Finding.ProtoReflect.Descriptor instead.
 func (*Finding) Descriptor() ([]byte, []int) {
-	return file_weir_v1_doctor_proto_rawDescGZIP(), []int{6}
+	return file_weir_v1_doctor_proto_rawDescGZIP(), []int{7}
 }
 
 func (x *Finding) GetSeverity() Finding_Severity {
@@ -561,7 +629,7 @@ type InspectRequest struct {
 
 func (x *InspectRequest) Reset() {
 	*x = InspectRequest{}
-	mi := &file_weir_v1_doctor_proto_msgTypes[7]
+	mi := &file_weir_v1_doctor_proto_msgTypes[8]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -573,7 +641,7 @@ func (x *InspectRequest) String() string {
 func (*InspectRequest) ProtoMessage() {}
 
 func (x *InspectRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_weir_v1_doctor_proto_msgTypes[7]
+	mi := &file_weir_v1_doctor_proto_msgTypes[8]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -586,7 +654,7 @@ func (x *InspectRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use InspectRequest.ProtoReflect.Descriptor instead.
 func (*InspectRequest) Descriptor() ([]byte, []int) {
-	return file_weir_v1_doctor_proto_rawDescGZIP(), []int{7}
+	return file_weir_v1_doctor_proto_rawDescGZIP(), []int{8}
 }
 
 // InspectResponse is the state of one process.
@@ -610,7 +678,7 @@ type InspectResponse struct {
 
 func (x *InspectResponse) Reset() {
 	*x = InspectResponse{}
-	mi := &file_weir_v1_doctor_proto_msgTypes[8]
+	mi := &file_weir_v1_doctor_proto_msgTypes[9]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -622,7 +690,7 @@ func (x *InspectResponse) String() string {
 func (*InspectResponse) ProtoMessage() {}
 
 func (x *InspectResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_weir_v1_doctor_proto_msgTypes[8]
+	mi := &file_weir_v1_doctor_proto_msgTypes[9]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -635,7 +703,7 @@ func (x *InspectResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use InspectResponse.ProtoReflect.Descriptor instead.
 func (*InspectResponse) Descriptor() ([]byte, []int) {
-	return file_weir_v1_doctor_proto_rawDescGZIP(), []int{8}
+	return file_weir_v1_doctor_proto_rawDescGZIP(), []int{9}
 }
 
 func (x *InspectResponse) GetName() string {
@@ -691,7 +759,7 @@ const file_weir_v1_doctor_proto_rawDesc = "" +
 	"\x05hints\x18\x02 \x03(\v2\r.weir.v1.HintR\x05hints\"8\n" +
 	"\x04Hint\x12\x16\n" +
 	"\x06policy\x18\x01 \x01(\tR\x06policy\x12\x18\n" +
-	"\amessage\x18\x02 \x01(\tR\amessage\"\x92\x02\n" +
+	"\amessage\x18\x02 \x01(\tR\amessage\"\xc0\x02\n" +
 	"\aTraffic\x120\n" +
 	"\x05since\x18\x01 \x01(\v2\x1a.google.protobuf.TimestampR\x05since\x12\x16\n" +
 	"\x06checks\x18\x02 \x01(\x03R\x06checks\x12\x1c\n" +
@@ -701,7 +769,11 @@ const file_weir_v1_doctor_proto_rawDesc = "" +
 	"attributes\x12-\n" +
 	"\x06unused\x18\x05 \x03(\v2\x15.weir.v1.UnusedPolicyR\x06unused\x12+\n" +
 	"\x06unsent\x18\x06 \x03(\v2\x13.weir.v1.UnsentUnitR\x06unsent\x12#\n" +
-	"\x05hints\x18\a \x03(\v2\r.weir.v1.HintR\x05hints\"R\n" +
+	"\x05hints\x18\a \x03(\v2\r.weir.v1.HintR\x05hints\x12,\n" +
+	"\x06stages\x18\b \x01(\v2\x14.weir.v1.StageCountsR\x06stages\";\n" +
+	"\vStageCounts\x12\x18\n" +
+	"\aaddress\x18\x01 \x01(\x03R\aaddress\x12\x12\n" +
+	"\x04plan\x18\x02 \x01(\x03R\x04plan\"R\n" +
 	"\n" +
 	"UnsentUnit\x12\x16\n" +
 	"\x06policy\x18\x01 \x01(\tR\x06policy\x12\x12\n" +
@@ -713,19 +785,20 @@ const file_weir_v1_doctor_proto_rawDesc = "" +
 	"\n" +
 	"conditions\x18\x03 \x03(\tR\n" +
 	"conditions\x12\x10\n" +
-	"\x03key\x18\x04 \x03(\tR\x03key\"\xa1\x02\n" +
+	"\x03key\x18\x04 \x03(\tR\x03key\"\xb6\x02\n" +
 	"\aFinding\x125\n" +
 	"\bseverity\x18\x01 \x01(\x0e2\x19.weir.v1.Finding.SeverityR\bseverity\x12\x14\n" +
 	"\x05check\x18\x02 \x01(\tR\x05check\x12\x1c\n" +
 	"\tprocesses\x18\x03 \x03(\tR\tprocesses\x12\x18\n" +
 	"\amessage\x18\x04 \x01(\tR\amessage\x12\x16\n" +
 	"\x06remedy\x18\x05 \x01(\tR\x06remedy\x12\x18\n" +
-	"\asubject\x18\x06 \x01(\tR\asubject\"_\n" +
+	"\asubject\x18\x06 \x01(\tR\asubject\"t\n" +
 	"\bSeverity\x12\x18\n" +
 	"\x14SEVERITY_UNSPECIFIED\x10\x00\x12\x0f\n" +
 	"\vSEVERITY_OK\x10\x01\x12\x14\n" +
 	"\x10SEVERITY_WARNING\x10\x02\x12\x12\n" +
-	"\x0eSEVERITY_ERROR\x10\x03\"\x10\n" +
+	"\x0eSEVERITY_ERROR\x10\x03\x12\x13\n" +
+	"\x0fSEVERITY_NOTICE\x10\x04\"\x10\n" +
 	"\x0eInspectRequest\"\x87\x02\n" +
 	"\x0fInspectResponse\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x18\n" +
@@ -751,41 +824,43 @@ func file_weir_v1_doctor_proto_rawDescGZIP() []byte {
 }
 
 var file_weir_v1_doctor_proto_enumTypes = make([]protoimpl.EnumInfo, 1)
-var file_weir_v1_doctor_proto_msgTypes = make([]protoimpl.MessageInfo, 9)
+var file_weir_v1_doctor_proto_msgTypes = make([]protoimpl.MessageInfo, 10)
 var file_weir_v1_doctor_proto_goTypes = []any{
 	(Finding_Severity)(0),         // 0: weir.v1.Finding.Severity
 	(*DiagnoseRequest)(nil),       // 1: weir.v1.DiagnoseRequest
 	(*DiagnoseResponse)(nil),      // 2: weir.v1.DiagnoseResponse
 	(*Hint)(nil),                  // 3: weir.v1.Hint
 	(*Traffic)(nil),               // 4: weir.v1.Traffic
-	(*UnsentUnit)(nil),            // 5: weir.v1.UnsentUnit
-	(*UnusedPolicy)(nil),          // 6: weir.v1.UnusedPolicy
-	(*Finding)(nil),               // 7: weir.v1.Finding
-	(*InspectRequest)(nil),        // 8: weir.v1.InspectRequest
-	(*InspectResponse)(nil),       // 9: weir.v1.InspectResponse
-	(*timestamppb.Timestamp)(nil), // 10: google.protobuf.Timestamp
+	(*StageCounts)(nil),           // 5: weir.v1.StageCounts
+	(*UnsentUnit)(nil),            // 6: weir.v1.UnsentUnit
+	(*UnusedPolicy)(nil),          // 7: weir.v1.UnusedPolicy
+	(*Finding)(nil),               // 8: weir.v1.Finding
+	(*InspectRequest)(nil),        // 9: weir.v1.InspectRequest
+	(*InspectResponse)(nil),       // 10: weir.v1.InspectResponse
+	(*timestamppb.Timestamp)(nil), // 11: google.protobuf.Timestamp
 }
 var file_weir_v1_doctor_proto_depIdxs = []int32{
-	7,  // 0: weir.v1.DiagnoseResponse.findings:type_name -> weir.v1.Finding
+	8,  // 0: weir.v1.DiagnoseResponse.findings:type_name -> weir.v1.Finding
 	3,  // 1: weir.v1.DiagnoseResponse.hints:type_name -> weir.v1.Hint
-	10, // 2: weir.v1.Traffic.since:type_name -> google.protobuf.Timestamp
-	6,  // 3: weir.v1.Traffic.unused:type_name -> weir.v1.UnusedPolicy
-	5,  // 4: weir.v1.Traffic.unsent:type_name -> weir.v1.UnsentUnit
+	11, // 2: weir.v1.Traffic.since:type_name -> google.protobuf.Timestamp
+	7,  // 3: weir.v1.Traffic.unused:type_name -> weir.v1.UnusedPolicy
+	6,  // 4: weir.v1.Traffic.unsent:type_name -> weir.v1.UnsentUnit
 	3,  // 5: weir.v1.Traffic.hints:type_name -> weir.v1.Hint
-	0,  // 6: weir.v1.Finding.severity:type_name -> weir.v1.Finding.Severity
-	10, // 7: weir.v1.InspectResponse.started:type_name -> google.protobuf.Timestamp
-	10, // 8: weir.v1.InspectResponse.finished:type_name -> google.protobuf.Timestamp
-	7,  // 9: weir.v1.InspectResponse.findings:type_name -> weir.v1.Finding
-	4,  // 10: weir.v1.InspectResponse.traffic:type_name -> weir.v1.Traffic
-	1,  // 11: weir.v1.DoctorService.Diagnose:input_type -> weir.v1.DiagnoseRequest
-	8,  // 12: weir.v1.DoctorService.Inspect:input_type -> weir.v1.InspectRequest
-	2,  // 13: weir.v1.DoctorService.Diagnose:output_type -> weir.v1.DiagnoseResponse
-	9,  // 14: weir.v1.DoctorService.Inspect:output_type -> weir.v1.InspectResponse
-	13, // [13:15] is the sub-list for method output_type
-	11, // [11:13] is the sub-list for method input_type
-	11, // [11:11] is the sub-list for extension type_name
-	11, // [11:11] is the sub-list for extension extendee
-	0,  // [0:11] is the sub-list for field type_name
+	5,  // 6: weir.v1.Traffic.stages:type_name -> weir.v1.StageCounts
+	0,  // 7: weir.v1.Finding.severity:type_name -> weir.v1.Finding.Severity
+	11, // 8: weir.v1.InspectResponse.started:type_name -> google.protobuf.Timestamp
+	11, // 9: weir.v1.InspectResponse.finished:type_name -> google.protobuf.Timestamp
+	8,  // 10: weir.v1.InspectResponse.findings:type_name -> weir.v1.Finding
+	4,  // 11: weir.v1.InspectResponse.traffic:type_name -> weir.v1.Traffic
+	1,  // 12: weir.v1.DoctorService.Diagnose:input_type -> weir.v1.DiagnoseRequest
+	9,  // 13: weir.v1.DoctorService.Inspect:input_type -> weir.v1.InspectRequest
+	2,  // 14: weir.v1.DoctorService.Diagnose:output_type -> weir.v1.DiagnoseResponse
+	10, // 15: weir.v1.DoctorService.Inspect:output_type -> weir.v1.InspectResponse
+	14, // [14:16] is the sub-list for method output_type
+	12, // [12:14] is the sub-list for method input_type
+	12, // [12:12] is the sub-list for extension type_name
+	12, // [12:12] is the sub-list for extension extendee
+	0,  // [0:12] is the sub-list for field type_name
 }
 
 func init() { file_weir_v1_doctor_proto_init() }
@@ -799,7 +874,7 @@ func file_weir_v1_doctor_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_weir_v1_doctor_proto_rawDesc), len(file_weir_v1_doctor_proto_rawDesc)),
 			NumEnums:      1,
-			NumMessages:   9,
+			NumMessages:   10,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

@@ -1,5 +1,5 @@
 // Package history keeps admitted checks, denied checks and shares by policy and region: minutes
-// for a day, and hours for 35 days.
+// for a day, and hours for 35 days. It also finds the policies and regions whose checks stop.
 //
 // A policy has rows only while it has traffic. The region's total has a row for every reported
 // step, which tells zero from a hole. Each report names the other nodes of its region, and a
@@ -11,6 +11,7 @@ package history
 import (
 	"context"
 	"errors"
+	"sync/atomic"
 	"time"
 
 	"golang.org/x/sync/semaphore"
@@ -37,6 +38,7 @@ type History struct {
 	shares   func() coordinator.State
 	// writers keeps reports that wait for each other from taking all database connections.
 	writers *semaphore.Weighted
+	stops   atomic.Pointer[[]Stop]
 }
 
 // New returns a history. shares returns the current shares and demand without a query.
@@ -44,12 +46,18 @@ func New(store Store, policies *policystore.Store, shares func() coordinator.Sta
 	return &History{store: store, policies: policies, shares: shares, writers: semaphore.NewWeighted(2)}
 }
 
-// Run deletes old rows until ctx ends.
+// Run looks for stops and deletes old rows until ctx ends.
 func (h *History) Run(ctx context.Context) {
-	const interval = 5 * time.Minute
-	if background.Sleep(ctx, interval) {
-		background.Repeat(ctx, "delete old traffic", interval, h.expire)
+	if !background.Sleep(ctx, ReportDelay) { // weir serve may still be migrating
+		return
 	}
+
+	jobs := background.NewGroup()
+	defer jobs.Close()
+	jobs.Go(func() { background.Repeat(ctx, "delete old traffic", 5*time.Minute, h.expire) })
+
+	finder := stopFinder{history: h}
+	background.Repeat(ctx, "look for stopped traffic", ReportDelay, finder.examine)
 }
 
 func (h *History) expire(ctx context.Context) error {

@@ -97,6 +97,14 @@ func testHoles(t *testing.T, store history.Store) {
 		point(3, 10, 1, history.Partial), point(4, 15, 2, history.Complete),
 	}, read(time.Minute, 5))
 
+	span := history.Span{Step: time.Minute, Since: minute(0), Until: minute(4)}
+	checks, err := store.Checks(t.Context(), span)
+	require.NoError(t, err)
+	assert.Equal(t, map[history.Stream]int64{{Policy: "p"}: 43, {Region: "eu"}: 43}, checks)
+	names, err := store.Attributes(t.Context(), span)
+	require.NoError(t, err)
+	assert.Equal(t, []string{"plan"}, names)
+
 	require.NoError(t, store.Expire(t.Context(), time.Minute, minute(4)))
 	assert.Len(t, read(time.Minute, 5), 1)
 	assert.Equal(t, []history.Point{point(0, 55, 5, history.Partial), point(60, 120, 60, history.Complete)}, read(time.Hour, 2))

@@ -6,6 +6,8 @@ import (
 	"maps"
 	"sync"
 	"time"
+
+	"github.com/weirhq/weir/internal/model/activity"
 )
 
 // Memory is a Store that lasts as long as the process.
@@ -62,6 +64,27 @@ func (m *Memory) Rows(_ context.Context, policy string, span Span) (rows []Row, 
 		}
 	})
 	return rows, nil
+}
+
+// Checks implements Store.
+func (m *Memory) Checks(_ context.Context, span Span) (map[Stream]int64, error) {
+	checks := map[Stream]int64{}
+	m.visit(span, func(at cell, s *regionSlot) {
+		for policy, entry := range s.entries {
+			stream := Stream{Policy: policy}
+			if policy == activity.Total {
+				stream.Region = at.region
+			}
+			checks[stream] += entry.Checks()
+		}
+	})
+	return checks, nil
+}
+
+// Attributes implements Store.
+func (m *Memory) Attributes(_ context.Context, span Span) (names []string, _ error) {
+	m.visit(span, func(_ cell, s *regionSlot) { names = union(names, s.sources.Attributes) })
+	return names, nil
 }
 
 func (m *Memory) visit(span Span, see func(cell, *regionSlot)) {

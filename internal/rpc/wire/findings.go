@@ -12,7 +12,7 @@ import (
 // MergeFindings returns copies of the findings, the most severe first, and joins those that differ only in their process.
 func MergeFindings(findings []*weirv1.Finding) (merged []*weirv1.Finding) {
 	order := func(a, b *weirv1.Finding) int {
-		return cmp.Or(cmp.Compare(b.GetSeverity(), a.GetSeverity()), cmp.Compare(a.GetCheck(), b.GetCheck()), cmp.Compare(a.GetMessage(), b.GetMessage()))
+		return cmp.Or(cmp.Compare(severityRank(a), severityRank(b)), cmp.Compare(a.GetCheck(), b.GetCheck()), cmp.Compare(a.GetMessage(), b.GetMessage()))
 	}
 	for _, f := range slices.SortedFunc(slices.Values(findings), order) {
 		if last := len(merged) - 1; last >= 0 && order(merged[last], f) == 0 {
@@ -26,4 +26,10 @@ func MergeFindings(findings []*weirv1.Finding) (merged []*weirv1.Finding) {
 		f.Processes = slices.Compact(f.Processes)
 	}
 	return merged
+}
+
+func severityRank(f *weirv1.Finding) int {
+	return slices.Index([]weirv1.Finding_Severity{
+		weirv1.Finding_SEVERITY_ERROR, weirv1.Finding_SEVERITY_WARNING, weirv1.Finding_SEVERITY_NOTICE, weirv1.Finding_SEVERITY_OK,
+	}, f.GetSeverity())
 }

@@ -77,6 +77,29 @@ func (s *Store) Rows(ctx context.Context, policy string, span history.Span) ([]h
 	return found, pgtx.Translate(err)
 }
 
+// Checks implements history.Store.
+func (s *Store) Checks(ctx context.Context, span history.Span) (map[history.Stream]int64, error) {
+	rows, _ := s.pool.Query(ctx, `SELECT policy, CASE policy WHEN '' THEN region ELSE '' END, sum(admitted + denied)::bigint
+		FROM traffic WHERE step = $1 AND start >= $2 AND start < $3 GROUP BY 1, 2`, minutes(span.Step), span.Since, span.Until)
+
+	checks := map[history.Stream]int64{}
+	var stream history.Stream
+	var sum int64
+	_, err := pgx.ForEachRow(rows, []any{&stream.Policy, &stream.Region, &sum}, func() error {
+		checks[stream] = sum
+		return nil
+	})
+	return checks, pgtx.Translate(err)
+}
+
+// Attributes implements history.Store.
+func (s *Store) Attributes(ctx context.Context, span history.Span) ([]string, error) {
+	rows, _ := s.pool.Query(ctx, `SELECT DISTINCT name COLLATE "C" FROM traffic, jsonb_array_elements_text(sources->'attributes') name
+		WHERE step = 1 AND start = ANY($1::timestamptz[]) AND policy = '' ORDER BY 1`, slices.Collect(span.Starts()))
+	names, err := pgx.CollectRows(rows, pgx.RowTo[string])
+	return names, pgtx.Translate(err)
+}
+
 // Expire implements history.Store. It deletes in batches, so that a backlog fits any statement
 // timeout.
 func (s *Store) Expire(ctx context.Context, step time.Duration, before time.Time) error {

@@ -1,0 +1,73 @@
+package doctor
+
+import (
+	"context"
+	"fmt"
+	"strings"
+
+	"github.com/weirhq/weir/internal/control/history"
+)
+
+// StoppedTraffic reports the regions and policies whose checks have stopped.
+// The policies share one finding, since one mistake often stops many.
+func StoppedTraffic(stops func() []history.Stop) Check {
+	return func(context.Context) (f Findings) {
+		var policies []history.Stop
+		for _, s := range stops() {
+			if s.Region == "" {
+				policies = append(policies, s)
+			} else {
+				f = append(f, stoppedRegion(s)...)
+			}
+		}
+
+		if len(policies) > 0 {
+			f.notice("traffic-stopped", describePolicyStops(policies),
+				"requests may be passing unlimited and unbilled; check the last deploy of the callers, their token, and weir policy history; "+
+					"delete a policy that is no longer needed")
+		}
+		return f
+	}
+}
+
+func stoppedRegion(s history.Stop) (f Findings) {
+	f.notice("traffic-stopped", "region "+s.Region+" "+describeStop(s),
+		"requests may be passing unlimited and unbilled; check that its gateways and apps still call Weir, with a valid token and the same attributes; "+
+			"if its traffic was moved on purpose, run weir region drain")
+	return f.concerning(s.Region)
+}
+
+func describePolicyStops(stops []history.Stop) string {
+	const detailed = 3
+	var parts, others []string
+	for i, s := range stops {
+		if i < detailed {
+			parts = append(parts, "policy "+s.Policy+" "+describeStop(s))
+		} else {
+			others = append(others, s.Policy)
+		}
+	}
+
+	if len(others) > 0 {
+		parts = append(parts, "these policies have stopped too: "+some(others))
+	}
+	return strings.Join(parts, "; ")
+}
+
+// describeStop quotes attribute names, since callers choose them and a terminal shows them.
+func describeStop(s history.Stop) string {
+	const mostNames = 5
+	text := fmt.Sprintf("has counted no checks since %s, after about %d a minute", moment(s.Since), s.PerMinute)
+
+	var changes []string
+	if len(s.Lacking) > 0 {
+		changes = append(changes, fmt.Sprintf("lack %q", s.Lacking))
+	}
+	if len(s.Added) > 0 {
+		changes = append(changes, fmt.Sprintf("have %q", s.Added[:min(mostNames, len(s.Added))]))
+	}
+	if len(changes) > 0 {
+		text += ", and sampled checks now " + strings.Join(changes, " but ")
+	}
+	return text
+}
