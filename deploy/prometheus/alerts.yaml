@@ -48,7 +48,7 @@ groups:
         annotations:
           summary: "The check {{ $labels.check }} fails; weir doctor gives the cause and the remedy"
       - alert: WeirInstallationWarning
-        expr: max by (check) (weir_findings{severity="warning", check!~"usage-gap"}) > 0
+        expr: max by (check) (weir_findings{severity="warning", check!~"usage-gap|token-expiry|token-refused"}) > 0
         labels: { severity: warning }
         annotations:
           summary: "The check {{ $labels.check }} warns; weir doctor gives the cause and the remedy"
@@ -57,6 +57,16 @@ groups:
         labels: { severity: warning }
         annotations:
           summary: "A policy or region had steady checks and now has none; weir doctor names it"
+      - alert: WeirTokenRefused
+        expr: max(weir_findings{check="token-refused"}) > 0
+        labels: { severity: critical }
+        annotations:
+          summary: "A caller's checks are refused for its token, so its requests may pass unlimited; weir doctor has the cause"
+      - alert: WeirTokenExpiring
+        expr: max(weir_findings{check="token-expiry"}) > 0
+        labels: { severity: warning }
+        annotations:
+          summary: "An API token expires within 14 days; weir doctor names it"
       - alert: WeirDeniesMore
         expr: |
           sum by (policy) (rate(weir_decisions_total{decision="allowed"}[10m] offset 1h))

@@ -312,3 +312,35 @@ tests:
       - { eval_time: 2h, alertname: WeirTrafficStopped, exp_alerts: *traffic-stopped }
       - { eval_time: 2h, alertname: WeirInstallationWarning }
       - { eval_time: 122m, alertname: WeirTrafficStopped }
+
+  - name: token-refused raises one alert, for as long as it lasts
+    interval: 1m
+    input_series:
+      - { series: 'weir_findings{instance="a", check="token-refused", severity="warning"}', values: 0 1x120 0 }
+      - { series: 'weir_findings{instance="b", check="token-refused", severity="warning"}', values: 0 1x120 0 }
+    alert_rule_test:
+      - { eval_time: 0m, alertname: WeirTokenRefused }
+      - eval_time: 1m
+        alertname: WeirTokenRefused
+        exp_alerts: &token-refused
+          - exp_labels: { severity: critical }
+            exp_annotations: { summary: "A caller's checks are refused for its token, so its requests may pass unlimited; weir doctor has the cause" }
+      - { eval_time: 2h, alertname: WeirTokenRefused, exp_alerts: *token-refused }
+      - { eval_time: 2h, alertname: WeirInstallationWarning }
+      - { eval_time: 122m, alertname: WeirTokenRefused }
+
+  - name: token-expiry raises one alert, for as long as it lasts
+    interval: 1m
+    input_series:
+      - { series: 'weir_findings{instance="a", check="token-expiry", severity="warning"}', values: 0 1x120 0 }
+      - { series: 'weir_findings{instance="b", check="token-expiry", severity="warning"}', values: 0 1x120 0 }
+    alert_rule_test:
+      - { eval_time: 0m, alertname: WeirTokenExpiring }
+      - eval_time: 1m
+        alertname: WeirTokenExpiring
+        exp_alerts: &token-expiry
+          - exp_labels: { severity: warning }
+            exp_annotations: { summary: "An API token expires within 14 days; weir doctor names it" }
+      - { eval_time: 2h, alertname: WeirTokenExpiring, exp_alerts: *token-expiry }
+      - { eval_time: 2h, alertname: WeirInstallationWarning }
+      - { eval_time: 122m, alertname: WeirTokenExpiring }

@@ -55,7 +55,7 @@ func (c *CoordinatorConfig) newWatch(g *gossip.Gossip, stores *control.Stores, d
 	w.AtOnce(doctor.Restore(regions.Store.Restore), doctor.UsageRecovery(stores.Ledger.Recoveries))
 	w.AfterGrace(doctor.Gossip(g.View, c.Join, regions.Fleet.Client, nil), topology.Check, doctor.Database(outage), doctor.OtherCoordinators(status, g))
 	w.AtOnce(doctor.UsageGaps(stores.Ledger.Backlogs().Gaps))
-	w.AtOnce(doctor.StoppedTraffic(stores.Traffic.Stops))
+	w.AtOnce(doctor.StoppedTraffic(stores.Traffic.Stops), doctor.ExpiringTokens(regions.Store.Tokens))
 	if webhook != nil {
 		w.AtOnce(doctor.Webhook(webhook.Disabled))
 	}

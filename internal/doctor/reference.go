@@ -89,6 +89,15 @@ var Watched = []Description{
 		Warning: "One of the [snapshot's files](operations.md#snapshots) cannot be written, or the snapshot is damaged.",
 	},
 	{
+		Name:    "token-expiry",
+		Warning: "A token expires within 14 days. One that was created for 14 days or less counts only if its role is `caller`.",
+	},
+	{
+		Name:    "token-refused",
+		Warning: "For 50 s, a node has refused the checks of a token that is revoked, has expired or lacks the role.",
+		Notice:  "For 50 s, and at least 20 times, a node has refused checks with no token, or with the same unknown one.",
+	},
+	{
 		Name:   "traffic-stopped",
 		Notice: "A policy or region had steady traffic, and [now has none](traffic.md#when-traffic-stops).",
 	},

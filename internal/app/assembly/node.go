@@ -119,6 +119,7 @@ func (n *Node) buildLimiter(installation *follow.Installation) {
 
 func (n *Node) buildServices(listeners []net.Addr) {
 	n.Guard = &auth.Guard{Secrets: n.protection.Secrets, Refused: auth.NewRefusedCounter(n.metrics)}
+	n.Guard.Refusals = auth.NewRefusals(n.tokens, 2*n.config.Grace())
 	if n.config.AuthRequired() {
 		n.Guard.Tokens = n.tokens
 	}
@@ -130,6 +131,7 @@ func (n *Node) buildServices(listeners []net.Addr) {
 		Name:    n.config.Name, Record: n.follower.Record, Names: names.Resolver,
 	}
 	n.watch = n.config.newWatch(n.gossip, n.store, n.follower, client, n.protection, n.metrics)
+	n.watch.AtOnce(doctor.RefusedTokens(n.Guard.Refusals.Lasting))
 	n.route(names, client, listeners)
 }
 

@@ -50,6 +50,8 @@ type Guard struct {
 	AnonymousBootstrap bool
 	// Refused counts refusals, when set. See NewRefusedCounter.
 	Refused *prometheus.CounterVec
+	// Refusals follows the refused checks of a node, when set.
+	Refusals *Refusals
 }
 
 // NewRefusedCounter registers the metric for Guard.Refused.
@@ -115,6 +117,9 @@ func (g *Guard) admit(ctx context.Context, a attempt) (context.Context, error) {
 		err = g.identify(ctx, s)
 		if err == nil && !slices.ContainsFunc(rule.roles, s.token.May) {
 			err = denied(s.token, rule.roles[0])
+		}
+		if err != nil && !errors.Is(err, quota.ErrUnavailable) {
+			g.noteRefusal(a, rule.roles[0])
 		}
 	}
 	if err != nil {

@@ -42,6 +42,7 @@ func RequireRole(ctx context.Context, role string) error {
 		return nil
 	}
 	s := sessionOf(ctx)
+	s.guard.noteRefusal(s.attempt, role)
 	return s.guard.refuse(denied(s.token, role))
 }
 

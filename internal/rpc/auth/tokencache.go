@@ -8,6 +8,7 @@ import (
 	"os"
 	"slices"
 	"strings"
+	"sync"
 	"sync/atomic"
 	"time"
 
@@ -23,6 +24,15 @@ const minStaticSecret = 16
 // tokenTable holds tokens by the hash of their secret, so a lookup's timing reveals nothing of a secret.
 type tokenTable map[string]policystore.Token
 
+// find accepts a table that is not loaded.
+func (t *tokenTable) find(hash string) (policystore.Token, bool) {
+	if t == nil {
+		return policystore.Token{}, false
+	}
+	token, ok := (*t)[hash]
+	return token, ok
+}
+
 // TokenCache verifies API tokens from memory. All methods may run concurrently.
 type TokenCache struct {
 	File string // --static-tokens
@@ -30,16 +40,18 @@ type TokenCache struct {
 	Follows bool
 
 	static, issued atomic.Pointer[tokenTable] // nil until loaded
+
+	// revoked holds tokens that have left the other tables, only to name them in a Refusal.
+	revoked   atomic.Pointer[tokenTable]
+	replacing sync.Mutex
 }
 
 // Authenticate implements Authenticator.
 func (c *TokenCache) Authenticate(_ context.Context, secret string) (policystore.Token, error) {
 	hash := sha256.Sum256([]byte(secret))
 	for _, table := range []*tokenTable{c.issued.Load(), c.static.Load()} {
-		if table != nil {
-			if t, ok := (*table)[string(hash[:])]; ok && !t.Expired() {
-				return t, nil
-			}
+		if t, ok := table.find(string(hash[:])); ok && !t.Expired() {
+			return t, nil
 		}
 	}
 	if err := c.Ready(); err != nil {
@@ -62,7 +74,29 @@ func (c *TokenCache) SetIssued(tokens []policystore.Token) {
 	for _, t := range tokens {
 		table[string(t.Hash)] = t
 	}
-	c.issued.Store(&table)
+	c.replace(&c.issued, table)
+}
+
+// replace stores a table, and remembers the tokens that it drops.
+func (c *TokenCache) replace(current *atomic.Pointer[tokenTable], next tokenTable) {
+	const maxRevoked = 1000
+	c.replacing.Lock()
+	defer c.replacing.Unlock()
+
+	revoked := tokenTable{}
+	for _, table := range []*tokenTable{current.Load(), c.revoked.Load()} {
+		if table == nil {
+			continue
+		}
+		for hash, t := range *table {
+			if _, kept := next[hash]; !kept && len(revoked) < maxRevoked {
+				revoked[hash] = t
+			}
+		}
+	}
+
+	c.revoked.Store(&revoked)
+	current.Store(&next)
 }
 
 // ListIssued returns the coordinator's tokens, or nil before they are known.
@@ -86,7 +120,7 @@ func (c *TokenCache) ReloadStatic() error {
 	if err != nil {
 		return fmt.Errorf("--static-tokens %s: %w", c.File, err)
 	}
-	c.static.Store(&table)
+	c.replace(&c.static, table)
 	return nil
 }
 

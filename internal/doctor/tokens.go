@@ -1,0 +1,67 @@
+package doctor
+
+import (
+	"context"
+	"fmt"
+	"time"
+
+	"github.com/weirhq/weir/internal/rpc/auth"
+	"github.com/weirhq/weir/policystore"
+)
+
+// RefusedTokens reports the callers whose checks a node keeps refusing.
+func RefusedTokens(lasting func() map[auth.Refusal]bool) Check {
+	return func(context.Context) (f Findings) {
+		for r := range lasting() {
+			f = append(f, refusedToken(r)...)
+		}
+		return f
+	}
+}
+
+// refusedToken only guesses that a token without a name belongs to a real caller.
+func refusedToken(r auth.Refusal) (f Findings) {
+	const remedy = "callers that fail open are passing requests unlimited and unbilled; " +
+		"give the gateway or app a token from weir token create NAME --role caller"
+	cause := map[auth.Cause]string{
+		auth.MissingToken: "is missing",
+		auth.UnknownToken: "is unknown, or was revoked before the node started",
+		auth.RevokedToken: "was revoked",
+		auth.ExpiredToken: "has expired",
+		auth.WrongRole:    "lacks the role caller",
+	}[r.Cause]
+
+	if r.Name == "" {
+		f.notice("token-refused", "checks keep being refused because their token "+cause, remedy)
+		return f.concerning(cause)
+	}
+	f.warn("token-refused", fmt.Sprintf("checks keep being refused because their token %q %s", r.Name, cause), remedy)
+	return f.concerning(r.Name)
+}
+
+// ExpiringTokens warns of the tokens that expire soon.
+func ExpiringTokens(list func(context.Context) ([]policystore.Token, error)) Check {
+	return keptOnError(func(ctx context.Context) (all Findings, err error) {
+		tokens, err := list(ctx)
+		for _, t := range tokens {
+			if !needsRenewal(t) {
+				continue
+			}
+
+			var f Findings
+			f.warn("token-expiry", fmt.Sprintf("the %s token %q expires at %s", t.Role, t.Name, moment(t.Expires)),
+				"create another with weir token create, give it to this token's users, and then run weir token revoke on this one")
+			all = append(all, f.concerning(t.Name)...)
+		}
+		return all, err
+	})
+}
+
+// needsRenewal leaves out temporary access for people, which is meant to end.
+func needsRenewal(t policystore.Token) bool {
+	if t.Expires.IsZero() || t.Expired() {
+		return false
+	}
+	temporary := t.Role != policystore.Caller && t.Expires.Sub(t.Created) <= renewBefore
+	return !temporary && time.Until(t.Expires) < renewBefore
+}

@@ -1,0 +1,126 @@
+package auth
+
+import (
+	"crypto/sha256"
+	"maps"
+	"sync"
+	"time"
+
+	"github.com/weirhq/weir/policystore"
+)
+
+const (
+	// A token that the node knows was given to a caller. Any other may be a stray, and needs more.
+	minKnownRefusals   = 3
+	minUnknownRefusals = 20
+	// maxUnknownTokens bounds the memory for secrets that callers invent.
+	maxUnknownTokens = 1000
+)
+
+// Cause is why a token is refused.
+type Cause int
+
+// The causes of a Refusal.
+const (
+	MissingToken Cause = iota
+	UnknownToken
+	RevokedToken
+	ExpiredToken
+	WrongRole
+)
+
+// Refusal describes a token whose checks are refused. It holds no secret.
+type Refusal struct {
+	Cause Cause
+	// Name is empty for a missing or unknown token.
+	Name string
+}
+
+// Refusals finds the tokens whose checks a node keeps refusing. Admitted calls never reach it.
+type Refusals struct {
+	tokens *TokenCache
+	span   time.Duration
+
+	mu      sync.Mutex
+	streaks map[[sha256.Size]byte]*streak // by the hash of the secret
+}
+
+type streak struct {
+	Refusal
+	first, last time.Time
+	count       int
+}
+
+// NewRefusals follows refusals. They count once they last for span, and end after as long a pause.
+func NewRefusals(tokens *TokenCache, span time.Duration) *Refusals {
+	return &Refusals{tokens: tokens, span: span, streaks: map[[sha256.Size]byte]*streak{}}
+}
+
+func (r *Refusals) add(secret string) {
+	hash := sha256.Sum256([]byte(secret))
+	refusal := Refusal{Cause: MissingToken}
+	if secret != "" {
+		refusal = r.tokens.explain(string(hash[:]))
+	}
+
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	s := r.streaks[hash]
+	if s == nil && refusal.Cause == UnknownToken && len(r.streaks) >= maxUnknownTokens {
+		return
+	}
+	if s == nil || r.hasEnded(s) {
+		s = &streak{first: time.Now()}
+		r.streaks[hash] = s
+	}
+
+	s.Refusal = refusal
+	s.last = time.Now()
+	s.count++
+}
+
+func (r *Refusals) hasEnded(s *streak) bool { return time.Since(s.last) >= r.span }
+
+// Lasting returns the set of refusals that go on, and forgets those that have ended.
+func (r *Refusals) Lasting() map[Refusal]bool {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	maps.DeleteFunc(r.streaks, func(_ [sha256.Size]byte, s *streak) bool { return r.hasEnded(s) })
+
+	lasting := map[Refusal]bool{}
+	for _, s := range r.streaks {
+		least := minKnownRefusals
+		if s.Name == "" {
+			least = minUnknownRefusals
+		}
+		if s.count >= least && s.last.Sub(s.first) >= r.span {
+			lasting[s.Refusal] = true
+		}
+	}
+	return lasting
+}
+
+// explain says why the secret with a hash was refused.
+func (c *TokenCache) explain(hash string) Refusal {
+	for _, table := range []*tokenTable{c.issued.Load(), c.static.Load()} {
+		t, known := table.find(hash)
+		if known && t.Expired() {
+			return Refusal{ExpiredToken, t.Name}
+		}
+		if known {
+			return Refusal{WrongRole, t.Name}
+		}
+	}
+
+	if t, known := c.revoked.Load().find(hash); known {
+		return Refusal{RevokedToken, t.Name}
+	}
+	return Refusal{Cause: UnknownToken}
+}
+
+// noteRefusal passes on the refusal of a call that needs the role of a caller.
+func (g *Guard) noteRefusal(a attempt, role string) {
+	if g.Refusals != nil && role == policystore.Caller {
+		g.Refusals.add(a.secret)
+	}
+}
