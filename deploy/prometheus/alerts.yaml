@@ -67,6 +67,11 @@ groups:
         labels: { severity: warning }
         annotations:
           summary: "An API token expires within 14 days; weir doctor names it"
+      - alert: WeirSharedAddress
+        expr: max(weir_findings{check="shared-address"}) > 0
+        labels: { severity: warning }
+        annotations:
+          summary: "A limit by address denies, and nearly all of its checks have one private address; weir doctor names it"
       - alert: WeirDeniesMore
         expr: |
           sum by (policy) (rate(weir_decisions_total{decision="allowed"}[10m] offset 1h))

@@ -344,3 +344,19 @@ tests:
       - { eval_time: 2h, alertname: WeirTokenExpiring, exp_alerts: *token-expiry }
       - { eval_time: 2h, alertname: WeirInstallationWarning }
       - { eval_time: 122m, alertname: WeirTokenExpiring }
+
+  - name: shared-address raises one alert, for as long as it lasts
+    interval: 1m
+    input_series:
+      - { series: 'weir_findings{instance="a", check="shared-address", severity="notice"}', values: 0 1x120 0 }
+      - { series: 'weir_findings{instance="b", check="shared-address", severity="notice"}', values: 0 1x120 0 }
+    alert_rule_test:
+      - { eval_time: 0m, alertname: WeirSharedAddress }
+      - eval_time: 1m
+        alertname: WeirSharedAddress
+        exp_alerts: &shared-address
+          - exp_labels: { severity: warning }
+            exp_annotations: { summary: "A limit by address denies, and nearly all of its checks have one private address; weir doctor names it" }
+      - { eval_time: 2h, alertname: WeirSharedAddress, exp_alerts: *shared-address }
+      - { eval_time: 2h, alertname: WeirInstallationWarning }
+      - { eval_time: 122m, alertname: WeirSharedAddress }

@@ -85,6 +85,10 @@ var Watched = []Description{
 			"acknowledged. Revoked tokens work again.",
 	},
 	{
+		Name:   "shared-address",
+		Notice: "A limit by `ip` has denied one private address for 2 minutes, and 90% of its checks on a node, of 20 or more, have that address.",
+	},
+	{
 		Name:    "snapshot",
 		Warning: "One of the [snapshot's files](operations.md#snapshots) cannot be written, or the snapshot is damaged.",
 	},

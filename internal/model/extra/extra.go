@@ -83,6 +83,8 @@ type Calls[Transfer, Level any] struct {
 	SetMaxHeld func(int)
 	// Activity counts the checks for the history of traffic.
 	Activity activity.Source
+	// SharedAddresses returns, by policy id, a denied private address that nearly all checks have.
+	SharedAddresses func() map[string]string
 	// LeasedWithID counts the checks of each leased policy that had a request id, for the time that Traffic covers.
 	LeasedWithID func() map[string]int64
 	// Flooded reports whether a check with these attributes would meet a limit that keeps denying.

@@ -54,6 +54,7 @@ type policyCounts struct {
 	decisions    [len(decisions)][len(sources)]atomic.Int64
 	missingKeys  [len(missingActions)]atomic.Int64
 	leasedWithID atomic.Int64
+	suspect      atomic.Pointer[suspect]
 }
 
 // NewMetrics registers the metrics, unless reg is nil.
@@ -183,7 +184,9 @@ func (m *Metrics) Decided(allowed bool, verdicts []Verdict, took time.Duration) 
 		} else if v.Policy.Shadow {
 			decision = decisionShadowDenied
 		}
-		m.countsOf(v.Policy.ID).decisions[decision][source].Add(1)
+		counts := m.countsOf(v.Policy.ID)
+		counts.decisions[decision][source].Add(1)
+		counts.seeAddress(v)
 		slowest = max(slowest, source)
 	}
 	if len(verdicts) > 0 {
