@@ -42,6 +42,7 @@ func TestConformance(t *testing.T) {
 			"grants follow the billing day":   testGrantPeriod,
 			"bad input changes nothing":       testBadInput,
 			"thresholds fire once":            testThresholds,
+			"a delivery ends a failure":       testDeliveryFailure,
 			"tentative charges do not fire":   testTentativeCharge,
 			"late events drop returned units": testTentativeChargeBeforeATopUp,
 			"corrected events fire again":     testRepeats,

@@ -88,6 +88,7 @@ func (l *Ledger) deliver(ctx context.Context, e Event, now time.Time) error {
 func (l *Ledger) attempt(ctx context.Context, e Event, now time.Time) (wait time.Duration, err error) {
 	began := time.Now()
 	err = l.webhook.send(ctx, e)
+	l.noteAttempt(e, now, err)
 	refusal, ok := errors.AsType[*refusalError](err)
 	if !ok {
 		return 0, err

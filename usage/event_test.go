@@ -10,6 +10,8 @@ import (
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
+	"github.com/weirhq/weir/internal/model/optional"
+	"github.com/weirhq/weir/internal/model/report"
 	"github.com/weirhq/weir/quota"
 	"github.com/weirhq/weir/usage"
 )
@@ -180,4 +182,26 @@ func TestWebhookSettingsAreValidated(t *testing.T) {
 		_, err := usage.NewWebhook("https://billing.example/hook", bad)
 		require.ErrorContains(t, err, "webhook-secret:")
 	}
+}
+
+func testDeliveryFailure(t *testing.T, f *fixture) {
+	failure := func() *report.DeliveryFailure {
+		found, err := f.DeliveryFailure(t.Context())
+		require.NoError(t, err)
+		return found
+	}
+	first := time.Now().Add(time.Hour)
+	f.report(f.spent("free", "acme", 80))
+	f.deliver(first, http.StatusInternalServerError)
+	f.deliver(first.Add(time.Hour), http.StatusUnauthorized)
+	require.NotNil(t, failure())
+	assert.WithinDuration(t, first, failure().Since, time.Minute)
+	assert.Contains(t, failure().Cause, "status 401")
+
+	deliverer := f
+	if _, shared := f.store.(optional.SharedOutbox); shared {
+		deliverer = setup(t, f.store)
+	}
+	require.Len(t, deliverer.deliver(first.Add(2*time.Hour), http.StatusOK), 1)
+	assert.Nil(t, failure())
 }

@@ -20,6 +20,7 @@ import (
 
 	"github.com/weirhq/weir/internal/base/background"
 	"github.com/weirhq/weir/internal/base/throttle"
+	"github.com/weirhq/weir/internal/model/report"
 	"github.com/weirhq/weir/policystore"
 	"github.com/weirhq/weir/quota"
 	"github.com/weirhq/weir/usage/internal/gaps"
@@ -74,6 +75,8 @@ type Ledger struct {
 	silentSince *sync.Map
 	// mayWithdraw is nil without a gate. The pointer keeps Ledger comparable.
 	mayWithdraw *func() error
+	// failure holds nil while deliveries succeed.
+	failure *atomic.Pointer[report.DeliveryFailure]
 }
 
 // New returns a ledger. Call Run to deliver events and apply the retention.
@@ -82,7 +85,7 @@ func New(c Config) *Ledger {
 		c.Regions = noRegions{}
 	}
 	l := &Ledger{
-		store: complete(c.Store), policies: c.Policies, regions: c.Regions, warnings: &throttle.Log{}, merged: &atomic.Int64{},
+		store: complete(c.Store), policies: c.Policies, regions: c.Regions, warnings: &throttle.Log{}, failure: &atomic.Pointer[report.DeliveryFailure]{}, merged: &atomic.Int64{},
 		webhook: c.Webhook, metrics: newMetrics(c.Registerer), issued: &sync.Map{}, silentSince: &sync.Map{},
 		retention: retention{all: c.Retention, hourly: c.HourlyRetention, daily: c.DailyRetention},
 	}

@@ -48,7 +48,7 @@ groups:
         annotations:
           summary: "The check {{ $labels.check }} fails; weir doctor gives the cause and the remedy"
       - alert: WeirInstallationWarning
-        expr: max by (check) (weir_findings{severity="warning", check!~"usage-gap|token-expiry|token-refused"}) > 0
+        expr: max by (check) (weir_findings{severity="warning", check!~"usage-gap|webhook-failing|token-expiry|token-refused"}) > 0
         labels: { severity: warning }
         annotations:
           summary: "The check {{ $labels.check }} warns; weir doctor gives the cause and the remedy"
@@ -72,6 +72,11 @@ groups:
         labels: { severity: warning }
         annotations:
           summary: "A limit by address denies, and nearly all of its checks have one private address; weir doctor names it"
+      - alert: WeirWebhooksFailing
+        expr: max(weir_findings{check="webhook-failing"}) > 0
+        labels: { severity: warning }
+        annotations:
+          summary: "Deliveries of quota events keep failing; weir doctor has the cause"
       - alert: WeirDeniesMore
         expr: |
           sum by (policy) (rate(weir_decisions_total{decision="allowed"}[10m] offset 1h))
@@ -166,15 +171,6 @@ groups:
         labels: { severity: warning }
         annotations:
           summary: "Quota usage may be lost; weir usage gaps lists the spans"
-      - alert: WeirWebhooksFailing
-        expr: |
-          sum(increase(weir_webhook_attempts_total{result="failed"}[2h])) > 5
-            and sum(increase(weir_webhook_attempts_total{result="failed"}[2h]))
-              > 2 * sum(increase(weir_webhook_attempts_total{result="delivered"}[2h]))
-        for: 10m
-        labels: { severity: warning }
-        annotations:
-          summary: "Most attempts to deliver quota events fail"
       - alert: WeirWebhookDisabled
         expr: max(weir_webhook_disabled) > 0
         labels: { severity: warning }

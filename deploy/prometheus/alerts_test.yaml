@@ -215,15 +215,13 @@ tests:
           - exp_labels: { severity: warning, instance: n1 }
             exp_annotations: { summary: "n1 could not write some resets to the audit log" }
 
-  - name: quota usage is late or lost, and webhooks fail; dropped syncs recover by themselves
+  - name: quota usage is late or lost, and the webhook is disabled; dropped syncs recover by themselves
     interval: 1m
     input_series:
       - { series: 'weir_quota_sync_lag_seconds{region="us"}', values: 4x20 60+60x30 }
       - { series: 'weir_quota_report_lag_seconds{region="us"}', values: 20x20 60+60x30 }
       - { series: 'weir_quota_dropped_total{region="us", queue="sync"}', values: 0+9x50 }
       - { series: 'weir_quota_dropped_total{region="us", queue="replay"}', values: 0x20 1+1x30 }
-      - { series: 'weir_webhook_attempts_total{result="delivered"}', values: 0+1x20 20x30 }
-      - { series: 'weir_webhook_attempts_total{result="failed"}', values: 0x20 10+10x30 }
       - { series: weir_usage_gaps, values: 0x40 1x10 }
       - { series: weir_webhook_disabled, values: 0x40 1x10 }
     alert_rule_test:
@@ -251,12 +249,6 @@ tests:
         exp_alerts:
           - exp_labels: { severity: warning }
             exp_annotations: { summary: "Quota usage may be lost; weir usage gaps lists the spans" }
-      - { eval_time: 20m, alertname: WeirWebhooksFailing }
-      - eval_time: 45m
-        alertname: WeirWebhooksFailing
-        exp_alerts:
-          - exp_labels: { severity: warning }
-            exp_annotations: { summary: "Most attempts to deliver quota events fail" }
       - { eval_time: 20m, alertname: WeirWebhookDisabled }
       - eval_time: 45m
         alertname: WeirWebhookDisabled
@@ -360,3 +352,19 @@ tests:
       - { eval_time: 2h, alertname: WeirSharedAddress, exp_alerts: *shared-address }
       - { eval_time: 2h, alertname: WeirInstallationWarning }
       - { eval_time: 122m, alertname: WeirSharedAddress }
+
+  - name: webhook-failing raises one alert, for as long as it lasts
+    interval: 1m
+    input_series:
+      - { series: 'weir_findings{instance="a", check="webhook-failing", severity="warning"}', values: 0 1x120 0 }
+      - { series: 'weir_findings{instance="b", check="webhook-failing", severity="warning"}', values: 0 1x120 0 }
+    alert_rule_test:
+      - { eval_time: 0m, alertname: WeirWebhooksFailing }
+      - eval_time: 1m
+        alertname: WeirWebhooksFailing
+        exp_alerts: &webhook-failing
+          - exp_labels: { severity: warning }
+            exp_annotations: { summary: "Deliveries of quota events keep failing; weir doctor has the cause" }
+      - { eval_time: 2h, alertname: WeirWebhooksFailing, exp_alerts: *webhook-failing }
+      - { eval_time: 2h, alertname: WeirInstallationWarning }
+      - { eval_time: 122m, alertname: WeirWebhooksFailing }

@@ -57,7 +57,7 @@ func (c *CoordinatorConfig) newWatch(g *gossip.Gossip, stores *control.Stores, d
 	w.AtOnce(doctor.UsageGaps(stores.Ledger.Backlogs().Gaps))
 	w.AtOnce(doctor.StoppedTraffic(stores.Traffic.Stops), doctor.ExpiringTokens(regions.Store.Tokens))
 	if webhook != nil {
-		w.AtOnce(doctor.Webhook(webhook.Disabled))
+		w.AtOnce(doctor.Webhook(webhook.Disabled), doctor.Deliveries(stores.Ledger.DeliveryFailure))
 	}
 	return w
 }

@@ -117,6 +117,10 @@ var Watched = []Description{
 		Name:    "webhook",
 		Warning: "One coordinator lacks `--webhook-url`, or a 410 has disabled webhooks.",
 	},
+	{
+		Name:    "webhook-failing",
+		Warning: "A coordinator's deliveries have failed for 6 minutes.",
+	},
 }
 
 // OnDemand describes the checks that only `weir doctor` runs.

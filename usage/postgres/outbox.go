@@ -7,6 +7,7 @@ import (
 
 	"github.com/jackc/pgx/v5"
 
+	"github.com/weirhq/weir/internal/model/optional"
 	"github.com/weirhq/weir/policystore/postgres"
 	"github.com/weirhq/weir/usage"
 )
@@ -52,4 +53,12 @@ func (s *Store) UpdateEvent(ctx context.Context, e usage.Event) error {
 func (s *Store) DeleteEvent(ctx context.Context, id string) error {
 	_, err := s.pool.Exec(ctx, `DELETE FROM usage_events WHERE id = $1`, id)
 	return postgres.Translate(err)
+}
+
+var _ optional.SharedOutbox = (*Store)(nil)
+
+// EventPending reports whether an event exists and is not finished. It is for Weir's own use.
+func (s *Store) EventPending(ctx context.Context, id string) (pending bool, err error) {
+	err = s.pool.QueryRow(ctx, `SELECT EXISTS (SELECT FROM usage_events WHERE id = $1 AND NOT finished)`, id).Scan(&pending)
+	return pending, postgres.Translate(err)
 }

@@ -25,3 +25,9 @@ type BacklogKeeper interface{ Backlogs() report.BacklogStore }
 type UsageDeleter interface {
 	Delete(ctx context.Context, keys []string) error
 }
+
+// SharedOutbox is a usage.Store whose events other coordinators may deliver.
+type SharedOutbox interface {
+	// EventPending reports whether an event exists and is not finished.
+	EventPending(ctx context.Context, id string) (bool, error)
+}

@@ -1,0 +1,39 @@
+package usage
+
+import (
+	"context"
+	"time"
+
+	"github.com/weirhq/weir/internal/model/optional"
+	"github.com/weirhq/weir/internal/model/report"
+)
+
+// noteAttempt extends or ends this coordinator's series of failed deliveries.
+func (l *Ledger) noteAttempt(e Event, now time.Time, err error) {
+	if err == nil {
+		l.failure.Store(nil)
+		return
+	}
+
+	next := &report.DeliveryFailure{Since: now, Event: e.ID, Cause: err.Error()}
+	if last := l.failure.Load(); last != nil {
+		next.Since = last.Since
+	}
+	l.failure.Store(next)
+}
+
+// DeliveryFailure returns nil unless this coordinator's last delivery failed, and no other has
+// delivered that event since. It is for Weir's own use.
+func (l *Ledger) DeliveryFailure(ctx context.Context) (*report.DeliveryFailure, error) {
+	failure := l.failure.Load()
+	outbox, shared := l.store.Store.(optional.SharedOutbox)
+	if failure == nil || !shared {
+		return failure, nil
+	}
+
+	pending, err := outbox.EventPending(ctx, failure.Event)
+	if err == nil && !pending {
+		l.failure.CompareAndSwap(failure, nil)
+	}
+	return l.failure.Load(), err
+}
