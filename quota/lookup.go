@@ -23,7 +23,7 @@ func newLookup(policies []Policy, usable []int) *lookup {
 	var filings []*filing
 	for _, i := range usable {
 		p := &policies[i]
-		l.stages[i] = p.stage()
+		l.stages[i] = p.Stage()
 		for attribute := range p.patterns() {
 			l.needsRoute = l.needsRoute || attribute == routeAttribute
 		}

@@ -6,10 +6,10 @@ import (
 	"github.com/weirhq/weir/internal/model/stage"
 )
 
-// stage returns the check that charges a policy when a request is checked twice.
+// Stage returns the check that charges a policy when a request is checked twice.
 // Quotas, units and slots wait for the second check, which an application settles and releases.
-// The first may be a gateway's, which can do neither.
-func (p *Policy) stage() string {
+// The first may be a gateway's, which can do neither. Stage is for Weir's own use.
+func (p *Policy) Stage() string {
 	if p.Algorithm == Quota || p.Unit != "" || p.hasSlots() || !slices.Contains(p.Key, ipAttribute) {
 		return stage.Plan
 	}

@@ -120,8 +120,8 @@ func (x *Index) whyNot(id string, attributes map[string]string) string {
 	if p == nil {
 		return "there is no such policy"
 	}
-	if inOtherStage(p.stage(), attributes) {
-		return "it belongs to the stage " + p.stage()
+	if inOtherStage(p.Stage(), attributes) {
+		return "it belongs to the stage " + p.Stage()
 	}
 	m, r := newMatcher(p.Conditions(), p.Except, p.IgnoreRouteCase), x.lookup.parse(attributes)
 	for _, c := range m.match {

@@ -129,7 +129,7 @@ func New(c Config) *Limiter {
 		Visit: l.visit, SyncQuotas: l.records.Spreader.Receive, Charge: l.whole.Charge, Flooded: l.floods.rank,
 		KeepDenials: l.denials.KeepHistory, SampleSubjects: l.hotKeys.SampleSubjects, UnmatchedCorrections: l.metrics.Unmatched,
 		LargeRecords: l.records.Scanner.LargeRecords, Holder: l.records.Desk, SetMaxHeld: l.records.Known.Held.SetMax,
-		LeasedWithID: l.leasedWithID, Activity: l.traffic, SharedAddresses: l.metrics.SharedAddresses,
+		LeasedWithID: l.leasedWithID, Stages: l.stageCounts, Activity: l.traffic, SharedAddresses: l.metrics.SharedAddresses,
 	}
 	if ledger, ok := c.Ledger.(optional.BacklogLedger); ok {
 		ledger.TellBacklog(l.records.Backlog)

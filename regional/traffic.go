@@ -1,6 +1,10 @@
 package regional
 
-import "time"
+import (
+	"time"
+
+	"github.com/weirhq/weir/internal/model/stage"
+)
 
 // Traffic describes a node's checks in their last hour, or since its policies last changed. It holds no attribute values.
 type Traffic struct {
@@ -29,6 +33,11 @@ func (l *Limiter) Traffic() Traffic {
 func (l *Limiter) leasedWithID() map[string]int64 {
 	c, _ := l.traffic.Report(time.Now())
 	return c.LeasedWithID
+}
+
+func (l *Limiter) stageCounts() stage.Counts {
+	c, _ := l.traffic.Report(time.Now())
+	return c.Stages
 }
 
 func (l *Limiter) seeUnits(at time.Time, costs map[string]int64) {

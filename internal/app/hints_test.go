@@ -64,3 +64,38 @@ func TestHintsNameUnusedPolicies(t *testing.T) {
 	}}})
 	assert.Regexp(t, "knew none of their API keys.*came from a customer of the directory$", strangers[0].GetMessage())
 }
+
+func TestHintsOnStages(t *testing.T) {
+	t.Parallel()
+	i := newInstallation(t)
+	file := filepath.Join(t.TempDir(), "policies.yaml")
+	replaceFile(t, file, `policies:
+- {id: address, match: {route: GET /a}, key: ip, limit: 900/s, onStoreFailure: open}
+- {id: strangers, except: [{weir.known: "true"}], key: ip, limit: 900/s, onStoreFailure: open}
+- {id: login, key: [ip, user], limit: 900/s, onStoreFailure: open}`)
+	node := i.startNode("eu", "n1", i.redis(), i.join(), "--policies="+file)
+	i.awaitText(node.url+"/readyz", "")
+
+	hintsAfterTen := func(attributes map[string]string) []*weirv1.Hint {
+		for range 10 {
+			_, err := weirv1connect.NewLimiterServiceClient(i.client, node.url).Check(t.Context(), &weirv1.CheckRequest{Attributes: attributes})
+			require.NoError(t, err)
+		}
+		res, err := weirv1connect.NewDoctorServiceClient(i.client, node.url).Diagnose(t.Context(), &weirv1.DiagnoseRequest{})
+		require.NoError(t, err)
+		return res.GetHints()
+	}
+	assert.Empty(t, hintsAfterTen(map[string]string{"ip": "203.0.113.7"}))
+
+	hints := hintsAfterTen(map[string]string{"ip": "203.0.113.7", "weir.stage": "plan"})
+	require.Len(t, hints, 1)
+	assert.Regexp(t, "^10 checks .* charged twice; apply the recipe plan-in-app", hints[0].GetMessage())
+	i.awaitText(i.coordinator.url+"/console/policies", "stage: plan")
+
+	hints = hintsAfterTen(map[string]string{"ip": "203.0.113.7", "weir.stage": "address"})
+	require.Len(t, hints, 1)
+	assert.Contains(t, hints[0].GetMessage(), `policy strangers counts by ip, but its conditions on ["weir.known"] put it in the stage plan`)
+
+	older := &weirv1.Traffic{Checks: 10}
+	assert.Empty(t, fleet.Hints([]*weirv1.Traffic{{Checks: 10, Stages: &weirv1.StageCounts{Plan: 10}}, older}))
+}

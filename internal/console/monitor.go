@@ -163,16 +163,23 @@ func (m *monitor) hotKeys() (keys []*weirv1.HotSpot, span time.Duration) {
 	return fleet.SumHotSpots(all.Keys), span
 }
 
-// hints returns messages by policy id, and under "" the one about all traffic.
-func (m *monitor) hints() map[string]string {
-	var uses []*weirv1.Traffic
+// uses returns each live node's comparison of policies and checks, or nil in its place.
+func (m *monitor) uses() (uses []*weirv1.Traffic) {
 	nodes := m.snapshot()
 	for name := range m.fleet.View().URLs {
 		uses = append(uses, nodes[name].uses)
 	}
-	hints := map[string]string{}
-	for _, h := range fleet.Hints(uses) {
-		hints[h.GetPolicy()] = h.GetMessage()
+	return uses
+}
+
+// hints returns messages by policy id, and under "" those about all traffic.
+func (m *monitor) hints() map[string][]string {
+	hints := map[string][]string{}
+	for _, h := range fleet.Hints(m.uses()) {
+		hints[h.GetPolicy()] = append(hints[h.GetPolicy()], h.GetMessage())
+	}
+	for _, messages := range hints {
+		slices.Sort(messages)
 	}
 	return hints
 }

@@ -19,6 +19,8 @@ type policyRow struct {
 	// Divided says that the regions hold shares of the limit.
 	Divided bool
 	Shadow  shadowView
+	// Stage is empty unless checks use stages.
+	Stage string
 }
 
 // share compares a region's part of a limit with its part of the demand, both in percent.
@@ -29,6 +31,10 @@ type share struct {
 
 func (c *cluster) policyRow(p *quota.Policy) policyRow {
 	row := policyRow{Policy: p, Divided: p.Capacity != nil && p.Shared()}
+	if fleet.UsesStages(c.monitor.uses()) {
+		row.Stage = p.Stage()
+	}
+
 	state := c.shares()
 	live := c.fleet.View().URLs
 	var total float64
@@ -51,7 +57,7 @@ type policiesView struct {
 	Search, After, Next string
 	Found, Total        int64
 	EditAll             bool
-	Hints               map[string]string
+	Hints               map[string][]string
 }
 
 // policiesPage lists and searches the policies.
@@ -100,7 +106,7 @@ func searchText(p *quota.Policy) string {
 type policyView struct {
 	Row       policyRow
 	YAML      string
-	Hint      string
+	Hints     []string
 	Denied    ranking
 	History   denialTable
 	Overrides overridesView
@@ -135,7 +141,7 @@ func (pg *policyPage) show(ctx context.Context, w http.ResponseWriter, r *reques
 	keys, span := pg.monitor.hotKeys()
 	keys = slices.DeleteFunc(keys, func(k *weirv1.HotSpot) bool { return k.GetPolicy() != p.ID || k.GetShadow() != p.Shadow })
 	v := policyView{
-		Row: pg.cluster.policyRow(p), YAML: strings.Join(lines, "\n"), Hint: pg.monitor.hints()[p.ID],
+		Row: pg.cluster.policyRow(p), YAML: strings.Join(lines, "\n"), Hints: pg.monitor.hints()[p.ID],
 		Overrides: overridesView{Policy: p.ID},
 		Denied:    newRanking(keyRows(p, fleet.MostDenied(keys, hotRows)), span, "None of the most denied keys belongs to this policy."),
 	}

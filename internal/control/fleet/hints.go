@@ -47,6 +47,7 @@ func Hints(nodes []*weirv1.Traffic) (hints []*weirv1.Hint) {
 	}
 	window := "since " + since.Format("2006-01-02 15:04 UTC")
 	hints = append(hints, unsentUnits(nodes, window)...)
+	hints = append(hints, doubleCharges(nodes, window)...)
 	if checks < minChecks {
 		return hints
 	}

@@ -15,6 +15,7 @@ import (
 	"github.com/weirhq/weir/internal/model/home"
 	"github.com/weirhq/weir/internal/model/outage"
 	"github.com/weirhq/weir/internal/model/report"
+	"github.com/weirhq/weir/internal/model/stage"
 	"github.com/weirhq/weir/internal/model/subject"
 	"github.com/weirhq/weir/quota"
 )
@@ -87,6 +88,8 @@ type Calls[Transfer, Level any] struct {
 	SharedAddresses func() map[string]string
 	// LeasedWithID counts the checks of each leased policy that had a request id, for the time that Traffic covers.
 	LeasedWithID func() map[string]int64
+	// Stages counts the checks of each stage, for the same time.
+	Stages func() stage.Counts
 	// Flooded reports whether a check with these attributes would meet a limit that keeps denying.
 	Flooded func(attributes map[string]string) (flood.Rank, bool)
 	// KeepDenials passes each denial to add, which must not block. Call it before the first check.

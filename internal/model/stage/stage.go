@@ -12,3 +12,6 @@ const (
 	// Plan selects all other policies.
 	Plan = "plan"
 )
+
+// Counts are the checks of each stage.
+type Counts struct{ Address, Plan int64 }

@@ -36,6 +36,13 @@ func Traffic(l *regional.Limiter) *weirv1.Traffic {
 			r.Account.Customer, r.Account.Meter, r.Account.Period, r.Writers, l.Region)})
 	}
 	out.Hints = append(out.Hints, bypassedLeases(l.Calls.LeasedWithID(), t.Matched)...)
+
+	stages := l.Calls.Stages()
+	out.Stages = &weirv1.StageCounts{Address: stages.Address, Plan: stages.Plan}
+	if stages.Address > 0 {
+		out.Hints = append(out.Hints, lateAddressLimits(index.Set().Policies)...)
+	}
+
 	policies, overflows := index.Set().Policies, map[string]bool{}
 	for i := range policies {
 		overflows[policies[i].Overflow] = true

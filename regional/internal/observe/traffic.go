@@ -7,6 +7,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/weirhq/weir/internal/model/stage"
 	"github.com/weirhq/weir/quota"
 )
 
@@ -22,9 +23,10 @@ const (
 
 // Traffic tells which policies recent checks matched, and which attribute names they had. It keeps no values.
 type Traffic struct {
-	metrics           *Metrics
-	checks, unmatched atomic.Int64
-	nextSample        atomic.Int64 // Unix nanoseconds
+	metrics   *Metrics
+	unmatched atomic.Int64
+	// Each stage is sampled by itself, or a request's first check would always hide its second.
+	unstaged, address, plan stageTraffic
 	// units holds the time.Time at which each unit was last charged, to within sampleEvery.
 	units sync.Map
 
@@ -33,10 +35,16 @@ type Traffic struct {
 	names map[string]time.Time
 }
 
+type stageTraffic struct {
+	checks     atomic.Int64
+	nextSample atomic.Int64 // Unix nanoseconds
+}
+
 // TrafficCounts are checks since a time.
 type TrafficCounts struct {
 	Since             time.Time
 	Checks, Unmatched int64
+	Stages            stage.Counts
 	// Matched and MissingKey count by policy id.
 	Matched, MissingKey map[string]int64
 	// LeasedWithID counts the checks of each leased policy that had a request id.
@@ -55,10 +63,19 @@ func (t *Traffic) Restart(now time.Time) {
 
 // See counts a check that the metrics have counted.
 func (t *Traffic) See(now time.Time, matched bool, attributes map[string]string) {
-	if t.checks.Add(1); !matched {
+	s := &t.unstaged
+	switch attributes[stage.Attribute] {
+	case stage.Address:
+		s = &t.address
+	case stage.Plan:
+		s = &t.plan
+	}
+
+	s.checks.Add(1)
+	if !matched {
 		t.unmatched.Add(1)
 	}
-	if due := t.nextSample.Load(); now.UnixNano() >= due && t.nextSample.CompareAndSwap(due, now.Add(sampleEvery).UnixNano()) {
+	if due := s.nextSample.Load(); now.UnixNano() >= due && s.nextSample.CompareAndSwap(due, now.Add(sampleEvery).UnixNano()) {
 		t.sample(now, attributes)
 	}
 }
@@ -95,7 +112,9 @@ func (t *Traffic) sample(now time.Time, attributes map[string]string) {
 }
 
 func (t *Traffic) totals(now time.Time) TrafficCounts {
-	c := TrafficCounts{Since: now, Checks: t.checks.Load(), Unmatched: t.unmatched.Load(), Matched: map[string]int64{}, MissingKey: map[string]int64{}}
+	c := TrafficCounts{Since: now, Unmatched: t.unmatched.Load(), Matched: map[string]int64{}, MissingKey: map[string]int64{}}
+	c.Stages = stage.Counts{Address: t.address.checks.Load(), Plan: t.plan.checks.Load()}
+	c.Checks = t.unstaged.checks.Load() + c.Stages.Address + c.Stages.Plan
 	c.LeasedWithID = map[string]int64{}
 	t.metrics.policies.Range(func(key, value any) bool {
 		id, _ := key.(string)
@@ -116,6 +135,8 @@ func (t *Traffic) Report(now time.Time) (c TrafficCounts, names []string) {
 	if c = t.totals(now); len(t.marks) > 0 {
 		first := &t.marks[0]
 		c.Since, c.Checks, c.Unmatched = first.Since, c.Checks-first.Checks, c.Unmatched-first.Unmatched
+		c.Stages.Address -= first.Stages.Address
+		c.Stages.Plan -= first.Stages.Plan
 		for id := range c.Matched {
 			c.Matched[id], c.MissingKey[id] = max(0, c.Matched[id]-first.Matched[id]), max(0, c.MissingKey[id]-first.MissingKey[id])
 		}
