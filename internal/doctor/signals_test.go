@@ -1,0 +1,150 @@
+package doctor_test
+
+import (
+	"context"
+	"fmt"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
+	"github.com/weirhq/weir/internal/doctor"
+	"github.com/weirhq/weir/internal/model/report"
+	"github.com/weirhq/weir/internal/test/testenv/simtime"
+	"github.com/weirhq/weir/policystore"
+	"github.com/weirhq/weir/quota"
+)
+
+func TestAQuietWeekAndThenEachMistake(t *testing.T) {
+	simtime.Test(t, func(t *testing.T) {
+		time.Sleep(48*time.Hour + time.Second) // to Monday, 3 January
+		c := newCompany(t)
+		playHarmlessWeek(c)
+
+		c.quietUntil(10, 13)
+		c.balancer = "10.0.0.5"
+		c.signalled(10*time.Minute, `^NOTICE shared-address .* policy login keeps denying, .*"ip=10.0.0.5"$`)
+		c.balancer = ""
+		require.Empty(t, c.after(6*time.Minute))
+
+		c.planAttribute = "tier"
+		c.signalled(7*time.Minute, `^NOTICE traffic-stopped .* policy api has counted no checks .* now lack \["plan"\] but have \["tier"\]$`)
+		c.planAttribute = "plan"
+		require.Empty(t, c.after(2*time.Minute))
+
+		c.quietFor(time.Hour)
+		c.calling["us"] = false
+		const regionStopped = `^NOTICE traffic-stopped .* region us has counted no checks .* a minute$`
+		c.signalled(7*time.Minute, regionStopped)
+		c.after(3 * time.Hour)
+		c.stopCoordinator()
+		c.startCoordinator()
+		c.signalled(time.Minute, regionStopped)
+		c.calling["us"] = true
+		require.Empty(t, c.after(2*time.Minute))
+
+		c.quietFor(time.Hour)
+		require.NoError(t, c.policies.RevokeToken(t.Context(), "app"))
+		c.publish()
+		c.signalled(2*time.Minute, `WARNING token-refused .* token "app" was revoked`)
+		c.token = c.createToken(policystore.Token{Name: "next", Role: policystore.Caller, Expires: time.Now().AddDate(0, 0, 14).Add(time.Hour)})
+		require.Empty(t, c.after(2*time.Minute))
+
+		c.quietFor(57 * time.Minute)
+		c.signalled(2*time.Minute, `^WARNING token-expiry .* token "next" expires at 2000-01-24`)
+		c.token = c.createToken(policystore.Token{Name: "last", Role: policystore.Caller})
+		require.NoError(t, c.policies.RevokeToken(t.Context(), "next"))
+		c.quietFor(time.Minute)
+	})
+}
+
+// playHarmlessWeek adds events to the office's evenings and the nightly batch.
+func playHarmlessWeek(c *company) {
+	c.quietUntil(4, 10)
+	for _, region := range []string{"ap", "eu", "us"} {
+		c.restartNode(region, 8*time.Minute)
+	}
+	c.stopCoordinator()
+	c.startCoordinator()
+
+	// Stray tokens, temporary access, an abuser, and a colleague who has forgotten a password.
+	c.createToken(policystore.Token{Name: "guest", Role: policystore.Viewer, Expires: time.Now().Add(8 * time.Hour)})
+	c.check("us", "one burst", 100, nil)
+	for i := range 15 {
+		c.check("us", "mistyped", 1, nil)
+		c.check("us", fmt.Sprint("guess-", i), 5, nil)
+		c.logIn("203.0.113.7", 50)
+		c.quietFor(30 * time.Second)
+	}
+	for range 30 {
+		c.logIn("10.2.0.1", 3)
+		c.quietFor(30 * time.Second)
+	}
+
+	c.quietUntil(5, 10)
+	c.apply(policystore.Change{Delete: []string{"legacy"}})
+
+	setState := func(state quota.RegionState) {
+		require.NoError(c.t, c.policies.ChangeRegion(c.t.Context(), policystore.RegionChange{Name: "ap", State: state}))
+	}
+	c.quietUntil(5, 14)
+	c.calling["ap"] = false
+	c.quietFor(3 * time.Minute)
+	setState(quota.RegionDraining)
+	c.quietFor(time.Hour)
+	setState(quota.RegionActive) // its traffic does not return
+
+	// A node of an older release takes over, and the office closes meanwhile.
+	c.quietUntil(6, 14)
+	c.oldNode = true
+	c.restartNode("eu", 0)
+	c.quietUntil(6, 20)
+	c.oldNode = false
+	c.restartNode("eu", 0)
+}
+
+func TestAStopIsFoundInTheFirstHour(t *testing.T) {
+	simtime.Test(t, func(t *testing.T) {
+		time.Sleep(time.Second)
+		c := newCompany(t)
+		c.quietFor(25 * time.Minute)
+		c.calling["us"] = false
+		c.signalled(7*time.Minute, "region us has counted no checks")
+	})
+}
+
+func TestARefusalNamesItsCause(t *testing.T) {
+	for want, token := range map[string]func(*company) string{
+		"NOTICE .* token is missing": func(*company) string { return "" },
+		"NOTICE .* token is unknown": func(*company) string { return "mistyped" },
+		`WARNING .* "t" lacks the role`: func(c *company) string {
+			return c.createToken(policystore.Token{Name: "t", Role: policystore.Viewer})
+		},
+		`WARNING .* "t" has expired`: func(c *company) string {
+			return c.createToken(policystore.Token{Name: "t", Role: policystore.Caller, Expires: time.Now().Add(time.Second)})
+		},
+	} {
+		t.Run(want, func(t *testing.T) {
+			simtime.Test(t, func(t *testing.T) {
+				c := newCompany(t)
+				c.token = token(c)
+				c.signalled(2*time.Minute, want)
+			})
+		})
+	}
+}
+
+func TestAWebhookMayFailBriefly(t *testing.T) {
+	simtime.Test(t, func(t *testing.T) {
+		failure := &report.DeliveryFailure{Since: time.Now(), Cause: "status 500"}
+		check := doctor.Deliveries(func(context.Context) (*report.DeliveryFailure, error) { return failure, nil })
+
+		time.Sleep(5 * time.Minute)
+		assert.Empty(t, check(t.Context()))
+		time.Sleep(time.Minute)
+		assert.Regexp(t, "^WARNING webhook-failing .* status 500$", problems(t, check(t.Context())))
+		failure = nil
+		assert.Empty(t, check(t.Context()))
+	})
+}
