@@ -6,6 +6,7 @@
 //
 //  1. Each route learns its usual latency. A queue delays all of a route's requests, and by more
 //     and more. A change in the mix of requests, or a step in a dependency's latency, does not.
+//     A queue of steady length makes the route both slower and busier than in its fastest period.
 //  2. A route that shows a queue begins an episode, which limits the requests in flight. The others
 //     wait by priority. The limit covers all routes, since any of them may cause the queue.
 //  3. If the route gets faster, the service is overloaded. Requests that wait too long are refused,

@@ -39,6 +39,8 @@ type episode struct {
 
 	roundBegan time.Time
 	samples    []time.Duration
+	// abandoned counts the requests of the round whose callers gave up.
+	abandoned int
 
 	lastFull   time.Time
 	lastSample time.Time
@@ -47,6 +49,17 @@ type episode struct {
 type round struct {
 	limit   int
 	latency time.Duration
+	// capped says that most callers timed out, in this round or since.
+	capped bool
+}
+
+// lowestTrial is the limit at which cuts that do not help end. A timeout caps the latency, which
+// hides that a long queue is getting shorter.
+func (r *round) lowestTrial() int {
+	if r.capped {
+		return max(1, r.limit/10)
+	}
+	return max(1, r.limit/3)
 }
 
 // load counts the requests in flight.
@@ -73,12 +86,21 @@ func newEpisode(now time.Time, t Turn, l load) *episode {
 func (e *episode) patience() time.Duration { return max(minPatience, e.witness.usual.target()) }
 
 // record takes a request of the witness, and reports whether it completes the round.
-func (e *episode) record(now, began time.Time) (complete bool) {
+func (e *episode) record(now time.Time, t Turn) (complete bool) {
 	e.lastSample = now
-	if began.Before(e.roundBegan) {
+	if t.began.Before(e.roundBegan) {
 		return false
 	}
-	e.samples = newest(append(e.samples, now.Sub(began)))
+
+	latency := now.Sub(t.began)
+	select {
+	case <-t.abandoned:
+		// The wait used up part of the timeout. That must not look like a faster route.
+		latency += t.waited
+		e.abandoned++
+	default:
+	}
+	e.samples = newest(append(e.samples, latency))
 
 	// The fastest requests end first, so a short round would see only those.
 	return len(e.samples) >= roundSamples && now.Sub(e.roundBegan) >= e.witness.usual.target()
@@ -90,24 +112,28 @@ func (e *episode) adjust(now time.Time, l load) {
 	if e.missed != nil && latency < e.missed.latency*3/4 {
 		e.missed = nil
 	}
+	if e.missed != nil && e.abandoned > len(e.samples)/2 {
+		e.missed.capped = true
+	}
 
 	switch usual := &e.witness.usual; {
 	case latency <= usual.target():
 		e.raise(latency)
 	case l.all < min(e.limit, minDelayed):
 		// So few requests are slow by chance.
-	case e.missed == nil || e.limit > max(1, e.missed.limit/3):
+	case e.missed == nil || e.limit > e.missed.lowestTrial():
 		e.cut(latency, l)
 	default:
-		// The route takes this long even with a third of the load.
-		*usual = history{}
-		usual.add(e.samples)
+		// The route takes this long even with a fraction of the load.
+		usual.replace(e.samples)
+		e.witness.trend = trend{}
 		e.phase = opening
 		e.limit = max(e.limit, e.initialLoad)
 		e.raise(latency)
 	}
 
 	e.samples = nil
+	e.abandoned = 0
 	e.roundBegan = now
 }
 

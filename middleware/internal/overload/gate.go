@@ -33,6 +33,8 @@ type Gate struct {
 	inFlight int
 	// waiting has a queue of *waiter for each priority.
 	waiting [Priorities]list.List
+	// backlogged is since when each queue has not been empty.
+	backlogged [Priorities]time.Time
 	// admitted is when each priority last got a turn.
 	admitted [Priorities]time.Time
 	// episode is nil while there is no limit.
@@ -47,6 +49,10 @@ type Turn struct {
 	began time.Time
 	// crowd is how many requests of the route were then in flight.
 	crowd int
+	// waited is the time before the turn began.
+	waited time.Duration
+	// abandoned is closed when the caller gives up.
+	abandoned <-chan struct{}
 }
 
 type waiter struct {
@@ -80,15 +86,22 @@ func (g *Gate) Enter(ctx context.Context, route uint64, priority int) (Turn, boo
 	g.mu.Lock()
 	if g.hasRoom() {
 		defer g.mu.Unlock()
-		return g.begin(route, priority), true
+		turn := g.begin(route, priority)
+		turn.abandoned = ctx.Done()
+		return turn, true
 	}
 
 	w := &waiter{route: route, since: time.Now(), turn: make(chan Turn, 1)}
+	if g.waiting[priority].Len() == 0 {
+		g.backlogged[priority] = w.since
+	}
 	place := g.waiting[priority].PushBack(w)
 	g.mu.Unlock()
 
 	select {
 	case turn, admitted := <-w.turn:
+		turn.waited = time.Since(w.since)
+		turn.abandoned = ctx.Done()
 		return turn, admitted
 	case <-ctx.Done():
 	}
@@ -144,11 +157,26 @@ func (g *Gate) admitWaiting() {
 	for priority := Priorities - 1; priority >= 0; priority-- {
 		queue := &g.waiting[priority]
 		for queue.Len() > 0 && g.hasRoom() {
-			if w, ok := queue.Remove(queue.Front()).(*waiter); ok {
+			if w, ok := queue.Remove(g.next(priority)).(*waiter); ok {
 				w.turn <- g.begin(w.route, priority)
 			}
 		}
 	}
+}
+
+// next returns the waiter whose turn it is. If callers give up, or the priority cannot be served in
+// full, that is the newest, because the caller of the oldest may time out before its answer.
+func (g *Gate) next(priority int) *list.Element {
+	queue := &g.waiting[priority]
+	e := g.episode
+	if e == nil {
+		return queue.Front()
+	}
+
+	if e.abandoned > 0 || (e.phase == shedding && time.Since(g.backlogged[priority]) > 4*e.patience()) {
+		return queue.Back()
+	}
+	return queue.Front()
 }
 
 // refuseWaiting refuses the requests that have waited too long. If a lower priority has just had a
@@ -188,7 +216,7 @@ func (g *Gate) measure(now time.Time, t Turn) {
 		if r.learn(now, t) && g.load().delayed >= minDelayed {
 			g.episode = newEpisode(now, t, g.load())
 		}
-	case r == e.witness && counts && e.record(now, t.began):
+	case r == e.witness && counts && e.record(now, t):
 		e.adjust(now, g.load())
 	}
 }
@@ -214,6 +242,7 @@ func (g *Gate) endEpisode() {
 	g.episode = nil
 	for r := range g.allRoutes {
 		r.slowdown = slowdown{}
+		r.trend.resume()
 	}
 	g.admitWaiting()
 }

@@ -42,6 +42,10 @@ type flow struct {
 	rate     float64
 	work     duration
 	timeout  time.Duration
+	// cancels stops the work at the timeout.
+	cancels bool
+	// The work is repeated moreQueries times, each with its own wait for a worker.
+	moreQueries int
 	// clients replaces the rate: each client sends a request when its last one has ended.
 	clients int
 	// pooled requests need one of the service's workers.
@@ -49,6 +53,27 @@ type flow struct {
 	priority int
 	// Requests are spread over route and the moreRoutes after it.
 	route, moreRoutes uint64
+}
+
+func (f flow) query(ctx context.Context, pool chan struct{}, work time.Duration) {
+	var canceled <-chan struct{}
+	if f.cancels {
+		canceled = ctx.Done()
+	}
+
+	if f.pooled {
+		select {
+		case pool <- struct{}{}:
+			defer func() { <-pool }()
+		case <-canceled:
+			return
+		}
+	}
+
+	select {
+	case <-time.After(work):
+	case <-canceled:
+	}
 }
 
 type outcome struct {
@@ -70,6 +95,10 @@ func (all outcomes) share(of func(outcome) bool) float64 {
 func refused(o outcome) bool  { return o.refused }
 func hindered(o outcome) bool { return o.refused || o.wait > 0 }
 
+func servedWithin(d time.Duration) func(outcome) bool {
+	return func(o outcome) bool { return !o.refused && o.total < d }
+}
+
 func play(ctx context.Context, seed uint64, workers int, flows []flow) (all outcomes) {
 	gate := overload.NewGate(ctx)
 	pool := make(chan struct{}, workers)
@@ -88,11 +117,9 @@ func play(ctx context.Context, seed uint64, workers int, flows []flow) (all outc
 		turn, admitted := gate.Enter(ctx, route, flows[i].priority)
 		wait := time.Since(arrived)
 		if admitted {
-			if flows[i].pooled {
-				pool <- struct{}{}
-				defer func() { <-pool }()
+			for range 1 + flows[i].moreQueries {
+				flows[i].query(ctx, pool, work)
 			}
-			time.Sleep(work)
 			turn.Record()
 		}
 
@@ -256,6 +283,56 @@ func TestOverloadIsShedUntilItEnds(t *testing.T) {
 			assert.Zero(t, all.share(func(o outcome) bool { return o.refused && o.arrived > end+s.timely }), "recovery")
 		})
 	}
+}
+
+func TestAQueueThatHardlyGrowsIsShed(t *testing.T) {
+	ramp := []flow{{to: 420, rate: 10, work: logNormal(50*ms, 1), pooled: true, priority: high}}
+	for from := 12; from < 420; from += 6 {
+		ramp = append(ramp, flow{from: from, to: 420, clients: 1, work: logNormal(50*ms, 1), pooled: true})
+	}
+
+	for name, flows := range map[string][]flow{
+		"another client every 6 s": ramp,
+		"100 clients with ten queries a request": {
+			{to: 100, rate: 4, work: fixed(8 * ms), moreQueries: 9, pooled: true, priority: high},
+			{from: 40, to: 100, clients: 100, work: fixed(8 * ms), moreQueries: 9, pooled: true},
+		},
+	} {
+		settled := time.Duration(flows[0].to-30) * second
+		simulate(t, name, 4, flows, func(t *testing.T, all outcomes) {
+			top := all.where(func(o outcome) bool { return o.flow == 0 && o.arrived > settled })
+			assert.GreaterOrEqual(t, top.share(servedWithin(second)), 0.97)
+		})
+	}
+}
+
+func TestWorkIsNotSpentOnCallersThatTimeOut(t *testing.T) {
+	for _, timeout := range []time.Duration{250 * ms, 400 * ms} {
+		flows := []flow{
+			{to: 40, rate: 10, work: fixed(80 * ms), pooled: true, timeout: timeout, cancels: true, priority: high},
+			{from: 15, to: 40, rate: 300, work: fixed(80 * ms), pooled: true, timeout: timeout, cancels: true},
+		}
+		simulate(t, timeout.String(), 4, flows, func(t *testing.T, all outcomes) {
+			settled := all.where(func(o outcome) bool { return o.arrived > 25*second })
+			top := settled.where(func(o outcome) bool { return o.flow == 0 })
+
+			assert.GreaterOrEqual(t, top.share(servedWithin(timeout)), 0.95, "the top priority")
+			assert.GreaterOrEqual(t, len(settled.where(servedWithin(timeout)))/15, 42, "answers a second, of 50")
+		})
+	}
+}
+
+func TestARouteThatHangsLeavesTheOthersServed(t *testing.T) {
+	flows := []flow{
+		{to: 70, rate: 10, work: fixed(10 * ms), priority: high},
+		{to: 15, rate: 40, work: fixed(10 * ms), route: 1},
+		{from: 15, to: 70, rate: 120, work: fixed(time.Hour), timeout: 2 * second, cancels: true, route: 1},
+	}
+	simulate(t, "with retries", 0, flows, func(t *testing.T, all outcomes) {
+		top := all.where(func(o outcome) bool { return o.flow == 0 })
+		assert.Zero(t, top.share(refused))
+		assert.GreaterOrEqual(t, top.share(servedWithin(second)), 0.97)
+	})
 }
 
 func TestRequestsThatGiveUpLeaveNoTurnTaken(t *testing.T) {

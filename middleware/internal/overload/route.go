@@ -29,6 +29,7 @@ type route struct {
 
 	usual    history
 	slowdown slowdown
+	trend    trend
 }
 
 // history holds latencies from times without a queue.
@@ -68,6 +69,11 @@ func (h *history) add(samples []time.Duration) {
 	h.median = median(slices.DeleteFunc(sorted, h.trivial))
 }
 
+func (h *history) replace(samples []time.Duration) {
+	*h = history{}
+	h.add(samples)
+}
+
 func (h *history) known() bool { return len(h.samples) >= minHistory }
 
 // trivial reports whether a request was so fast that it may have passed a queue, as cache hits do.
@@ -80,6 +86,13 @@ func (h *history) target() time.Duration { return h.median + max(h.median, minDe
 func (r *route) learn(now time.Time, t Turn) (queueing bool) {
 	latency := now.Sub(t.began)
 	usual := &r.usual
+	if r.trend.record(now, latency) {
+		usual.replace(r.trend.fastest.samples)
+		r.delayed = true
+		r.slowdown.crowd = r.inFlight
+		return true
+	}
+
 	if len(usual.samples) == 0 {
 		r.firstEnded = now
 	}
