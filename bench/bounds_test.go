@@ -85,15 +85,17 @@ func TestAShiftIsHeldToItsBounds(t *testing.T) {
 	for want, change := range map[string]func(*shiftResult){
 		"5.6 points from its target after 3 minutes": func(r *shiftResult) { r.shares[3] = shares(0.21, 0.50) },
 		"from its target before the shift":           func(r *shiftResult) { r.shares[0] = shares(0.33, 0.33) },
+		"nearer to their target in minute 2":         func(r *shiftResult) { r.shares[2] = r.shares[1] },
 		"1 of 285 checks within the limit":           func(r *shiftResult) { r.answers[0][7].Allowed = false },
 	} {
 		t.Run(want, func(t *testing.T) {
 			daily := shiftLoads[3]
 			r := shiftResult{answers: admitting("store")(daily.schedules()[0])}
-			r.shares = []map[string]float64{shares(0.51, 0.21), nil, nil, shares(0.21, 0.51)}
+			r.shares = []map[string]float64{shares(0.51, 0.21), shares(0.41, 0.31), shares(0.31, 0.41), shares(0.21, 0.51)}
 			judge := lab.Command(func(t *lab.Trial, _ *lab.Flags) {
 				t.Details = io.Discard
 				daily.judge(t, r, shiftTable(t))
+				shiftLoads[0].judge(t, r, shiftTable(t))
 			})
 			assert.NoError(t, judge.Execute(t.Context(), io.Discard, "shift", nil))
 

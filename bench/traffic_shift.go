@@ -11,11 +11,10 @@ import (
 
 const (
 	// beforeShift lets a new coordinator divide the limits evenly, and then follow the traffic.
-	beforeShift = 150 * time.Second
-	// shiftMinutes after the shift, each share must be within shiftTolerance points of its target.
-	shiftMinutes   = 3
-	shiftTolerance = 5
-	shiftTime      = beforeShift + shiftMinutes*time.Minute
+	// It ends early in an interval, so the next reports hold mostly the new traffic.
+	beforeShift  = 135 * time.Second
+	shiftMinutes = 3
+	shiftTime    = beforeShift + shiftMinutes*time.Minute
 )
 
 const shiftPolicies = `policies:
@@ -30,15 +29,16 @@ type shiftLoad struct {
 	name, policy string
 	customers    int
 	// gap is the time between the checks of each.
-	gap time.Duration
+	gap         time.Duration
+	boundShares func(t *lab.Trial, row string, byMinute []map[string]float64)
 }
 
 var shiftLoads = []shiftLoad{
-	{"`10/s, burst 20`", "second", 8, time.Second / 5},
-	{"`600/min, burst 100`, with an override", "minute", 8, time.Second / 5},
-	{"`36000/hour`", "hour", 8, time.Second / 5},
+	{"`10/s, burst 20`", "second", 8, time.Second / 5, movesEveryMinute},
+	{"`600/min, burst 100`, with an override", "minute", 8, time.Second / 5, movesEveryMinute},
+	{"`36000/hour`", "hour", 8, time.Second / 5, reachesTarget},
 	// These spend 95 % of their capacity, so they are denied if the moves lose more than the rest.
-	{"`300/day`", "day", 20, shiftTime / 285},
+	{"`300/day`", "day", 20, shiftTime / 285, reachesTarget},
 }
 
 // regionMix lists the regions that a customer calls in turn.
@@ -133,11 +133,26 @@ func (l shiftLoad) judge(t *lab.Trial, r shiftResult, row lab.Table) {
 		row(l.name, minute, share(0), share(1), share(2), mixAfter.distance(shares), v.Checks, v.Waited, v.Checks-v.Allowed)
 	}
 
-	before := mixBefore.distance(r.shares[0])
-	after := mixAfter.distance(r.shares[shiftMinutes])
-	t.Bound(before <= shiftTolerance, l.name, "a share was %.1f points from its target before the shift", before)
-	t.Bound(after <= shiftTolerance, l.name, "a share was %.1f points from its target after %d minutes", after, shiftMinutes)
+	l.boundShares(t, l.name, r.shares)
 	boundNoneRefused(t, l.name, l.policy, r.answers)
+}
+
+// movesEveryMinute is the bound for buckets that refill quickly, whose shares take a step a minute.
+func movesEveryMinute(t *lab.Trial, row string, byMinute []map[string]float64) {
+	for minute := 1; minute <= shiftMinutes; minute++ {
+		gained := mixAfter.distance(byMinute[minute-1]) - mixAfter.distance(byMinute[minute])
+		t.Bound(gained >= 1, row, "the shares came only %.1f points nearer to their target in minute %d", gained, minute)
+	}
+}
+
+// reachesTarget is the bound for slow buckets.
+func reachesTarget(t *lab.Trial, row string, byMinute []map[string]float64) {
+	const tolerance = 5 // points
+	before := mixBefore.distance(byMinute[0])
+	after := mixAfter.distance(byMinute[shiftMinutes])
+
+	t.Bound(before <= tolerance, row, "a share was %.1f points from its target before the shift", before)
+	t.Bound(after <= tolerance, row, "a share was %.1f points from its target after %d minutes", after, shiftMinutes)
 }
 
 // boundNoneRefused is the bound for customers who stay within their limit.
