@@ -64,7 +64,7 @@ func TestCommandsWarnWhenTheyHitTooMuchOrNothing(t *testing.T) {
 		{try, edited("[user, ip]", "ip"), "no longer counts by user"},
 		{try, edited("10.0.0.0/8", "203.0.113.0/2"), "check the prefix length"},
 		{try, "[{ id: stop, key: ip, algorithm: concurrency, limit: 0, onStoreFailure: open }]", "denies every request"},
-		{try + " --replace", slow, "this removes 13 of 14 policies"},
+		{try + " --replace", slow, "this removes 14 of 15 policies"},
 		{"policy apply -f -", edited("bob", "bob, job: a"), ""},
 		{"policy rollback 2", "", "no longer selects by job, so it applies to everybody with a matching user"},
 

@@ -139,6 +139,8 @@ func (c *Config) announce(address func(int) string) {
 	}
 	fmt.Fprintf(c.Out, "\nTry, in any region:\n\n  curl -s %s/weir.v1.LimiterService/Check -H 'Content-Type: application/json' -d '{\"attributes\":{\"plan\":\"free\",\"apiKey\":\"ak_1\"}}'\n\n", address(1))
 	if c.Traffic {
+		fmt.Fprintf(c.Out, "After a minute, most traffic moves from us-east to ap-south. Watch the shares of api-pro and batch-daily\n"+
+			"follow it (nodes report every %s here, and every minute by default):\n\n  http://%s/console/policies\n\n", devInterval, address(0))
 		fmt.Fprintf(c.Out, "Watch customers use up a monthly quota:\n\n  weir usage top --server http://%s\n\n", address(0))
 	}
 }

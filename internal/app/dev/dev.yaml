@@ -12,6 +12,11 @@ policies:
     capacity: 50
     refillPerSecond: 5
     onStoreFailure: local
+  - id: batch-daily
+    match: { plan: batch }
+    key: [customer]
+    limit: 300/day
+    onStoreFailure: local
   - id: search
     match: { route: "GET /search" }
     key: [customer]

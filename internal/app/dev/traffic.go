@@ -25,8 +25,13 @@ import (
 const (
 	// devPolicy limits the requests of plan pro.
 	devPolicy = "api-pro"
-	// devDay is the time in which rotating traffic goes around the world.
-	devDay = 2 * time.Minute
+	// stageTime is how long rotating traffic stays before it shifts.
+	stageTime = time.Minute
+
+	tickTime     = 100 * time.Millisecond
+	drawsPerTick = 10
+	// batchCustomers send one request per tick between them, so their daily limits last for hours.
+	batchCustomers = 500
 
 	burstClients, burstChecks = 6, 50
 	// burstTime ends a burst early on a slow machine.
@@ -36,51 +41,71 @@ const (
 // The simulated customers have ids that no guide adds to the directory, where the traffic would spend their quotas.
 var trialCustomers = []string{"vandelay", "cyberdyne", "oscorp", "soylent", "tyrell", "wonka"}
 
+// rotation is the route of rotating traffic. Each stage lists the regions that its ticks call in
+// turn.
+var rotation = [][]int{
+	{0, 1, 0, 0, 1, 0, 2, 0, 1, 0}, // 60/30/10
+	{2, 1, 2, 2, 1, 2, 0, 2, 1, 2}, // 10/30/60
+	{1, 0, 1, 1, 0, 1, 2, 1, 0, 1}, // 30/60/10
+}
+
 // play sends the simulated traffic until ctx ends. Slow answers do not lower its rate.
 func (p *playground) play(ctx context.Context) error {
-	const tick, requestsPerTick = 100 * time.Millisecond, 10
 	var inFlight errgroup.Group
 	inFlight.SetLimit(burstClients)
 	start := time.Now()
-	background.Every(ctx, tick, func() {
+	background.Every(ctx, tickTime, func() {
 		inFlight.TryGo(func() error {
-			for range requestsPerTick {
-				p.sendOne(ctx, float64(time.Since(start))/float64(devDay))
-			}
+			p.sendTick(ctx, time.Since(start))
 			return nil
 		})
 	})
 	return inFlight.Wait()
 }
 
-func (p *playground) sendOne(ctx context.Context, days float64) {
-	route, attributes := p.State().Route, simulatedRequest(days)
-	if route == routeOff || attributes == nil {
+// sendTick sends the requests of one tick to one region.
+func (p *playground) sendTick(ctx context.Context, elapsed time.Duration) {
+	route := p.State().Route
+	if route == routeOff {
 		return
 	}
+
+	tick := int(elapsed / tickTime)
 	region := slices.Index(devRegions, route)
 	if route == routeRotate {
-		region = int(math.Abs(math.Round((1+days)*float64(len(devRegions)) + rand.NormFloat64()/2)))
+		stage := rotation[int(elapsed/stageTime)%len(rotation)]
+		region = stage[tick%len(stage)]
 	}
-	_, _ = p.check(ctx, region, attributes) // the console shows denials and outages
+
+	random := rand.New(rand.NewPCG(uint64(tick), 1))
+	requests := []map[string]string{{"plan": "batch", "customer": "batch-" + strconv.Itoa(random.IntN(batchCustomers))}}
+	for range drawsPerTick {
+		if attributes := simulatedRequest(random, elapsed); attributes != nil {
+			requests = append(requests, attributes)
+		}
+	}
+
+	for _, attributes := range requests {
+		_, _ = p.check(ctx, region, attributes) // the console shows denials and outages
+	}
 }
 
 // simulatedRequest draws the next request, or nil for a pause. Each percent is one request per second.
-func simulatedRequest(days float64) map[string]string {
-	switch percent := rand.Float64() * 100; {
+func simulatedRequest(random *rand.Rand, elapsed time.Duration) map[string]string {
+	switch percent := random.Float64() * 100; {
 	case percent < 10:
 		// Each customer sends half as much as the one before, so the first runs out in under two minutes.
-		return map[string]string{"plan": "trial", "customer": trialCustomers[bits.TrailingZeros32(rand.Uint32())%len(trialCustomers)]}
+		return map[string]string{"plan": "trial", "customer": trialCustomers[bits.TrailingZeros32(random.Uint32())%len(trialCustomers)]}
 	case percent < 14:
 		return map[string]string{"plan": "free", "apiKey": headers.HashAPIKey("sk_demo")}
 	case percent < 21:
 		return map[string]string{"plan": "pro", "customer": "duff", "route": "GET /search"}
 	case percent < 25:
 		// The first example customer sends half of these.
-		return map[string]string{"apiKey": keyOf(devCustomers[bits.TrailingZeros32(rand.Uint32())%len(devCustomers)].id)}
+		return map[string]string{"apiKey": keyOf(devCustomers[bits.TrailingZeros32(random.Uint32())%len(devCustomers)].id)}
 	case percent < 64:
-		return map[string]string{"plan": "pro", "customer": "customer-" + strconv.Itoa(rand.IntN(20))}
-	case percent < 86+14*math.Sin(4*math.Pi*days):
+		return map[string]string{"plan": "pro", "customer": "customer-" + strconv.Itoa(random.IntN(20))}
+	case percent < 86+14*math.Sin(2*math.Pi*elapsed.Minutes()):
 		return map[string]string{"plan": "pro", "customer": "stark"} // waves, always above the limit
 	}
 	return nil
