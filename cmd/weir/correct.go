@@ -11,7 +11,6 @@ import (
 
 	weirv1 "github.com/weirhq/weir/gen/weir/v1"
 	"github.com/weirhq/weir/gen/weir/v1/weirv1connect"
-	"github.com/weirhq/weir/internal/model/receipt"
 	"github.com/weirhq/weir/internal/rpc/wire"
 )
 
@@ -37,18 +36,6 @@ It charges rate limits too. For usage from before Weir, see weir usage enter.`
 	return cmd
 }
 
-// askForCosts refuses to refund a receipt by the default of 1, unless it shows that to be right.
-func askForCosts(text string, given func(flag string) bool) error {
-	namesNothing := text != "" && !given("cost") && !given("costs")
-	switch {
-	case namesNothing && receipt.Shows(text, receipt.CostInUnit):
-		return errors.New("--costs: is required, since a receipt holds no amounts; give the costs of the check, for example tokens=2000")
-	case namesNothing && !receipt.Shows(text, receipt.CostOne), !given("cost") && receipt.Shows(text, receipt.CostSeveral):
-		return errors.New("--cost: is required, since a receipt holds no amounts; give the cost of the check")
-	}
-	return nil
-}
-
 func (c *cli) refund() *cobra.Command {
 	r := &weirv1.RefundRequest{Cost: new(int64)}
 	cmd := c.askAbout("refund NAME=VALUE...", "Return the cost of a check", func(ctx context.Context, c *call, attributes map[string]string) error {
@@ -63,7 +50,11 @@ func (c *cli) refund() *cobra.Command {
 	cmd.Flags().Int64Var(r.Cost, "cost", 1, "cost to return to policies without a unit")
 	cmd.Flags().StringToInt64Var(&r.Costs, "costs", nil, "costs to return by unit, for example tokens=2000")
 	correctionFlags(cmd, &r.RequestId, &r.Receipt, &r.CheckedAtMs)
-	cmd.PreRunE = func(*cobra.Command, []string) error { return askForCosts(r.GetReceipt(), cmd.Flags().Changed) }
+	cmd.PreRun = func(*cobra.Command, []string) {
+		if !cmd.Flags().Changed("cost") {
+			r.Cost = nil // so that the node warns if the default does not fit the receipt
+		}
+	}
 	return cmd
 }
 

@@ -53,9 +53,6 @@ func (s Limiter) Refund(ctx context.Context, m *weirv1.RefundRequest) (*weirv1.R
 	if err := cmp.Or(validCost("cost", m.GetCost()), validCosts("costs", m.GetCosts())); err != nil {
 		return nil, err
 	}
-	if m.Cost == nil && receipt.Shows(m.GetReceipt(), receipt.CostSeveral) {
-		return nil, fmt.Errorf("%w: cost: is missing, and the check of this receipt cost more than 1; send the check's cost", quota.ErrInvalid)
-	}
 
 	extras := maps.Clone(m.GetCosts())
 	for unit, cost := range extras {
@@ -66,12 +63,24 @@ func (s Limiter) Refund(ctx context.Context, m *weirv1.RefundRequest) (*weirv1.R
 	if err != nil {
 		return &weirv1.RefundResponse{Corrections: corrections}, err
 	}
+	return &weirv1.RefundResponse{Corrections: corrections, Warnings: append(s.uncounted(&a, corrections), missingCosts(m)...)}, nil
+}
 
-	warnings := s.uncounted(&a, corrections)
-	if len(extras) == 0 && receipt.Shows(a.Receipt, receipt.CostInUnit) {
+// missingCosts only warns, since a caller may mean to return a part of what the check took.
+func missingCosts(m *weirv1.RefundRequest) (warnings []string) {
+	const remedy = "; refund the rest under another request id, and always send the check's cost"
+	switch {
+	case m.Cost != nil:
+	case receipt.Shows(m.GetReceipt(), receipt.CostSeveral):
+		warnings = append(warnings, "cost: is missing, so 1 was returned, but the check cost more"+remedy)
+	case receipt.Shows(m.GetReceipt(), receipt.CostUnknown):
+		warnings = append(warnings, "cost: is missing, so 1 was returned, but the check of this older receipt may have cost more"+remedy)
+	}
+
+	if len(m.GetCosts()) == 0 && receipt.Shows(m.GetReceipt(), receipt.CostInUnit) {
 		warnings = append(warnings, "costs: is missing, so the check's costs by unit stay charged; send them to have them returned")
 	}
-	return &weirv1.RefundResponse{Corrections: corrections, Warnings: warnings}, nil
+	return warnings
 }
 
 func (s Limiter) adjust(ctx context.Context, a regional.Adjustment, checkedAtMs int64) ([]*weirv1.Correction, error) {

@@ -1170,7 +1170,7 @@ type RefundRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// Attributes of the check.
 	Attributes map[string]string `protobuf:"bytes,1,rep,name=attributes,proto3" json:"attributes,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
-	// Cost of the check; absent means 1. It is required if the receipt shows that a quota took more.
+	// Cost of the check; absent means 1. The response warns if the receipt shows that a quota took more.
 	Cost *int64 `protobuf:"varint,2,opt,name=cost,proto3,oneof" json:"cost,omitempty"`
 	// Costs of the check by unit.
 	Costs map[string]int64 `protobuf:"bytes,3,rep,name=costs,proto3" json:"costs,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"varint,2,opt,name=value"`

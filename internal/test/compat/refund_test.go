@@ -1,0 +1,66 @@
+//go:build compat && quotas && customers && homes && leases
+
+package compat
+
+import (
+	"os/exec"
+	"testing"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
+	weirv1 "github.com/weirhq/weir/gen/weir/v1"
+)
+
+// A Refund without a cost returns 1, as in 0.8.0, whichever version has issued the receipt.
+func TestRefundsWithoutACostSurviveAnUpgrade(t *testing.T) {
+	t.Parallel()
+	c := newCluster(t)
+	control, old := c.startRegion(t, released)
+	c.admin(t, released, control, "policy apply -f "+policyFile(t, tokenQuota))
+	node := c.node(t, current, "us-2", control)
+	awaitRevision(t, 2, old, node)
+
+	for _, issuer := range []*server{old, node} {
+		acme := customer("monthly", "acme")
+		tokens := map[string]int64{"tokens": 20}
+		receipt := receiptOf(t, issuer, &weirv1.CheckRequest{Attributes: acme, Cost: new(int64(3)), Costs: tokens})
+		refund, err := node.Refund(t.Context(), &weirv1.RefundRequest{Attributes: acme, Receipt: receipt, Costs: tokens})
+		require.NoError(t, err)
+		assert.Equal(t, map[string]int64{"monthly": 1, "tokens": 20}, refunded(refund))
+		assert.Contains(t, refund.String(), "cost: is missing, so 1 was returned")
+
+		receipt = receiptOf(t, issuer, &weirv1.CheckRequest{Attributes: acme})
+		out, err := exec.CommandContext(t.Context(), current, "refund", "policy=monthly", "customer=acme", "--receipt", receipt, "--server", node.URL).CombinedOutput()
+		require.NoError(t, err, "%s", out)
+		assert.Regexp(t, "monthly +refunded 1", string(out))
+		if issuer == old && schema < inclusionsSchema {
+			assert.Contains(t, string(out), "warning: cost: is missing")
+		} else {
+			assert.NotContains(t, string(out), "warning")
+		}
+	}
+}
+
+// inclusionsSchema is that of release 0.9.0, from which receipts have the kind of cost.
+const inclusionsSchema = 30
+
+const tokenQuota = `
+- { id: tokens, match: { policy: monthly }, key: customer, algorithm: quota, unit: tokens, limit: 1000, period: lifetime, onStoreFailure: closed }`
+
+func receiptOf(t *testing.T, node *server, check *weirv1.CheckRequest) string {
+	t.Helper()
+	answer, err := node.Check(t.Context(), check)
+	require.NoError(t, err)
+	require.NotEmpty(t, answer.GetReceipt(), "%v", answer)
+	return answer.GetReceipt()
+}
+
+// refunded returns the amounts by policy.
+func refunded(refund *weirv1.RefundResponse) map[string]int64 {
+	amounts := map[string]int64{}
+	for _, c := range refund.GetCorrections() {
+		amounts[c.GetPolicy()] = c.GetRefunded()
+	}
+	return amounts
+}
