@@ -2,6 +2,8 @@ package regional
 
 import (
 	"github.com/weirhq/weir/internal/model/block"
+	"github.com/weirhq/weir/internal/model/directory"
+	"github.com/weirhq/weir/internal/node/lookup"
 	"github.com/weirhq/weir/internal/node/recent"
 )
 
@@ -10,6 +12,15 @@ func (pl *planner) blockOf(k *check) *block.Block {
 	longest := pl.config.Blocks.Match(k.Attributes, k.at)
 	for i := range k.others {
 		longest = block.Longer(longest, pl.config.Blocks.Match(k.others[i].attributes, k.at))
+	}
+
+	// Another account's key has replaced the customer whom the application named.
+	if id := k.sent[directory.CustomerAttribute]; id != "" && id != k.customer.ID {
+		attributes := lookup.With(k.sent, nil)
+		if named, listed := pl.config.Customers.Customer(id, k.at); listed {
+			named.AddTo(attributes)
+		}
+		longest = block.Longer(longest, pl.config.Blocks.Match(attributes, k.at))
 	}
 	return longest
 }

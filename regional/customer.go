@@ -20,6 +20,8 @@ type caller struct {
 	// others are further customers whose keys the request carries. The application may accept any of
 	// the keys, so each of them is charged too.
 	others []otherCustomer
+	// sent has the attributes of a customer's request before the directory replaced any.
+	sent map[string]string
 }
 
 type otherCustomer struct {
@@ -80,20 +82,21 @@ func (k *check) identifyAs(found []lookup.Match) {
 		delete(k.Attributes, lookup.Known)
 		return
 	}
+	k.sent = sent
 	k.customer = found[0]
 	k.customer.AddTo(k.Attributes)
 	for _, m := range found[1:] {
 		if m.ID != k.customer.ID {
-			k.addOtherCustomer(m, sent)
+			k.addOtherCustomer(m)
 		}
 	}
 }
 
 // addOtherCustomer takes a key out of the request, and counts it with its own customer's attributes.
-func (k *check) addOtherCustomer(m lookup.Match, sent map[string]string) {
+func (k *check) addOtherCustomer(m lookup.Match) {
 	rest := slices.DeleteFunc(strings.Split(k.Attributes[quota.OtherAPIKeys], ","), func(key string) bool { return key == m.Key })
 	k.Attributes[quota.OtherAPIKeys] = strings.Join(rest, ",")
-	attributes := maps.Clone(sent)
+	attributes := maps.Clone(k.sent)
 	delete(attributes, quota.OtherAPIKeys)
 	attributes["apiKey"] = m.Key
 	m.AddTo(attributes)
@@ -110,9 +113,29 @@ func (k *check) match(index *quota.Index) []quota.Limit {
 				limits = append(limits, l)
 			}
 		}
-		slices.SortStableFunc(limits, func(a, b quota.Limit) int { return strings.Compare(a.Policy.ID, b.Policy.ID) })
+		sortByPolicy(limits)
+	}
+
+	if k.customer.EndedKey {
+		return k.withLimitsOfStrangers(limits, index)
 	}
 	return limits
+}
+
+// withLimitsOfStrangers adds the policies that the request would meet without its customer.
+// The customer's own stay, or a signed-in customer could send an old key to be served for free.
+func (k *check) withLimitsOfStrangers(limits []quota.Limit, index *quota.Index) []quota.Limit {
+	further := slices.DeleteFunc(index.Resolve(lookup.With(k.sent, nil)), func(l quota.Limit) bool {
+		return slices.ContainsFunc(limits, func(have quota.Limit) bool { return have.Policy.ID == l.Policy.ID })
+	})
+
+	limits = append(limits, further...)
+	sortByPolicy(limits)
+	return limits
+}
+
+func sortByPolicy(limits []quota.Limit) {
+	slices.SortStableFunc(limits, func(a, b quota.Limit) int { return strings.Compare(a.Policy.ID, b.Policy.ID) })
 }
 
 // customerOf returns the customer that a limit counts, and the attributes that it matched.

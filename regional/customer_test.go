@@ -1,6 +1,7 @@
 package regional_test
 
 import (
+	"strings"
 	"testing"
 	"time"
 
@@ -8,6 +9,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/weirhq/weir/internal/base/keyhash"
+	"github.com/weirhq/weir/internal/model/block"
 	"github.com/weirhq/weir/internal/model/directory"
 	"github.com/weirhq/weir/internal/node/lookup"
 	"github.com/weirhq/weir/quota"
@@ -54,6 +56,66 @@ func TestEveryKeyOfARequestChargesItsCustomer(t *testing.T) {
 		require.NoError(t, err)
 		assert.Equal(t, []string{"free"}, reset)
 		assert.Equal(t, []int{10}, w.remaining(t, attributes{"customer": "acme"}))
+	})
+}
+
+func signedIn(id, key string) regional.Request {
+	return regional.Request{Attributes: attributes{"customer": id, "apiKey": key, directory.KeyFromAttribute: directory.KeyFromHeader}}
+}
+
+func TestAnEndedKeyMeetsThePoliciesOfStrangersAndOfItsCustomer(t *testing.T) {
+	acme := directory.Record{ID: "acme", FormerKeys: []keyhash.Hash{keyhash.Of("former")}, Customer: &directory.Customer{
+		ID: "acme", Attributes: attributes{"plan": "free"}, Revoked: []keyhash.Hash{keyhash.Of("revoked")},
+		Keys: []directory.Key{{Hash: keyhash.Of("expired"), Ends: time.Unix(1, 0)}, {Hash: keyhash.Of("current")}},
+	}}
+
+	for name, c := range map[string]struct {
+		policies  string
+		admitted  bool
+		remaining int
+	}{
+		"strangers are denied":  {plans, false, 8},
+		"strangers are limited": {strings.Replace(plans, "capacity: 0", "capacity: 90", 1), true, 2},
+	} {
+		t.Run(name, func(t *testing.T) {
+			inWorld(t, c.policies, func(t *testing.T, w *world) {
+				w.shareDirectory().Put(acme)
+				for _, key := range []string{"former", "revoked", "expired"} {
+					assert.Equal(t, c.admitted, w.ask(t, "a", signedIn("acme", key)).Allowed, key)
+
+					behindJunk := signedIn("acme", "junk")
+					behindJunk.Attributes[quota.OtherAPIKeys] = keyhash.Of(key).Hex()
+					assert.Equal(t, c.admitted, w.ask(t, "a", behindJunk).Allowed, key)
+				}
+
+				assert.True(t, w.ask(t, "a", signedIn("acme", "junk")).Allowed)
+				assert.True(t, w.ask(t, "a", signedIn("acme", "current")).Allowed)
+				assert.Equal(t, []int{c.remaining}, w.remaining(t, attributes{"customer": "acme"}))
+			})
+		})
+	}
+}
+
+func TestAnotherAccountsKeyPassesNoBlock(t *testing.T) {
+	inWorld(t, plans, func(t *testing.T, w *world) {
+		table := w.shareDirectory()
+		enrol(table, "blocked", "pro", "", "key-of-blocked")
+		enrol(table, "on-blocked-plan", "free", "")
+		enrol(table, "bolt", "pro", "", "key-of-bolt")
+		enrol(table, "agency", "pro", "")
+		w.each(func(l *regional.Limiter) {
+			for value, attribute := range map[string]string{"blocked": "customer", "unlisted": "customer", "free": "plan"} {
+				l.Blocks.Apply([]block.Change{{Block: block.Block{Target: block.Target{Attribute: attribute, Value: value}}}})
+			}
+		})
+
+		for _, id := range []string{"blocked", "on-blocked-plan", "unlisted"} {
+			assert.NotNil(t, w.ask(t, "a", signedIn(id, "key-of-bolt")).Block, id)
+		}
+		assert.NotNil(t, w.ask(t, "a", signedIn("bolt", "key-of-blocked")).Block)
+
+		assert.True(t, w.ask(t, "a", signedIn("agency", "key-of-bolt")).Allowed)
+		assert.Equal(t, []int{99}, w.remaining(t, attributes{"customer": "bolt"}))
 	})
 }
 

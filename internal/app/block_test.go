@@ -84,11 +84,13 @@ func blockOutlastsARestart(t *testing.T, s *secured, n *securedNode) {
 	t.Helper()
 	ctx, editor := t.Context(), s.as(t, "editor")
 	customers, blocks := weirv1connect.NewCustomerServiceClient(editor, s.coordinator), weirv1connect.NewBlockServiceClient(editor, s.coordinator)
-	_, err := customers.SetCustomer(ctx, &weirv1.SetCustomerRequest{Customer: &weirv1.CustomerEdit{Id: "acme"}})
-	require.NoError(t, err)
-	_, err = customers.AddCustomerKey(ctx, &weirv1.AddCustomerKeyRequest{Id: "acme", ApiKey: "sk_acme"})
-	require.NoError(t, err)
-	_, err = blocks.SetBlock(ctx, &weirv1.SetBlockRequest{Attribute: "customer", Value: "acme", Duration: durationpb.New(time.Hour)})
+	for _, id := range []string{"bolt", "acme"} {
+		_, err := customers.SetCustomer(ctx, &weirv1.SetCustomerRequest{Customer: &weirv1.CustomerEdit{Id: id}})
+		require.NoError(t, err)
+		_, err = customers.AddCustomerKey(ctx, &weirv1.AddCustomerKeyRequest{Id: id, ApiKey: "sk_" + id})
+		require.NoError(t, err)
+	}
+	_, err := blocks.SetBlock(ctx, &weirv1.SetBlockRequest{Attribute: "customer", Value: "acme", Duration: durationpb.New(time.Hour)})
 	require.NoError(t, err)
 
 	limiter := weirv1connect.NewLimiterServiceClient(s.as(t, "caller"), n.url)
@@ -107,10 +109,14 @@ func blockOutlastsARestart(t *testing.T, s *secured, n *securedNode) {
 		code, text := exchange(ctx, s.client(t, ""), http.MethodGet, n.url+"/v1/forward-auth/k=x", header)
 		assert.Equal(t, http.StatusTooManyRequests, code)
 		assert.Regexp(t, `"code":"BLOCKED","retryAfterSeconds":3[3-6]\d\d`, text)
+
+		header.Set("Authorization", "Bearer sk_bolt")
+		_, text = exchange(ctx, s.client(t, ""), http.MethodGet, n.url+"/v1/forward-auth/k=x&customer=acme", header)
+		assert.Contains(t, text, `"code":"BLOCKED"`, "signed in, with another account's key")
 	}
 	awaitLook(true)
 	expectDenial()
-	s.awaitPage(t, n.url+"/metrics", `weir_blocked_checks_total{region="a"} 1`)
+	s.awaitPage(t, n.url+"/metrics", `weir_blocked_checks_total{region="a"} 2`)
 
 	n.stop()
 	s.stopCoordinator()

@@ -606,7 +606,9 @@ type DirectoryRecord struct {
 	// Caps by meter.
 	Caps map[string]int64 `protobuf:"bytes,8,rep,name=caps,proto3" json:"caps,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"varint,2,opt,name=value"`
 	// Revoked has the hashes of the newest revoked keys, so that a restore cannot revive them.
-	Revoked       []uint64 `protobuf:"fixed64,20,rep,packed,name=revoked,proto3" json:"revoked,omitempty"`
+	Revoked []uint64 `protobuf:"fixed64,20,rep,packed,name=revoked,proto3" json:"revoked,omitempty"`
+	// Former keys has the hashes of removed and expired keys, which a node must not take for session tokens.
+	FormerKeys    []uint64 `protobuf:"fixed64,21,rep,packed,name=former_keys,json=formerKeys,proto3" json:"former_keys,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -700,6 +702,13 @@ func (x *DirectoryRecord) GetCaps() map[string]int64 {
 func (x *DirectoryRecord) GetRevoked() []uint64 {
 	if x != nil {
 		return x.Revoked
+	}
+	return nil
+}
+
+func (x *DirectoryRecord) GetFormerKeys() []uint64 {
+	if x != nil {
+		return x.FormerKeys
 	}
 	return nil
 }
@@ -2706,7 +2715,7 @@ const file_weir_v1_node_proto_rawDesc = "" +
 	"\bposition\x18\x04 \x01(\v2\x1a.weir.v1.DirectoryPositionR\bposition\x12\x1e\n" +
 	"\n" +
 	"unabridged\x18\x05 \x01(\bR\n" +
-	"unabridged\"\xc3\x04\n" +
+	"unabridged\"\xe4\x04\n" +
 	"\x0fDirectoryRecord\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x18\n" +
 	"\adeleted\x18\x02 \x01(\bR\adeleted\x12H\n" +
@@ -2718,7 +2727,9 @@ const file_weir_v1_node_proto_rawDesc = "" +
 	"\bschedule\x18\x06 \x01(\fR\bschedule\x12?\n" +
 	"\apending\x18\a \x03(\v2%.weir.v1.DirectoryRecord.PendingEntryR\apending\x126\n" +
 	"\x04caps\x18\b \x03(\v2\".weir.v1.DirectoryRecord.CapsEntryR\x04caps\x12\x18\n" +
-	"\arevoked\x18\x14 \x03(\x06R\arevoked\x1a=\n" +
+	"\arevoked\x18\x14 \x03(\x06R\arevoked\x12\x1f\n" +
+	"\vformer_keys\x18\x15 \x03(\x06R\n" +
+	"formerKeys\x1a=\n" +
 	"\x0fAttributesEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\x1aR\n" +

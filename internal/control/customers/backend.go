@@ -66,6 +66,8 @@ type Write struct {
 	Old *directory.Customer
 	// Revoked are the keys to mark as such among the former keys, and Restored those to take out of them.
 	Revoked, Restored []keyhash.Hash
+	// Expired are further former keys, which had ended before they were imported.
+	Expired []keyhash.Hash
 }
 
 // Keys returns the keys that the customer gains and loses.

@@ -211,6 +211,7 @@ func (m *importer) batch(ctx context.Context, tx Tx, edits []directory.Edit) err
 		e := new(m.admitChanges(edits[i], old.Customer, at))
 		allowed, restored := m.admitKeys(m.rules.withoutRestated(*e, old.Customer), old.Customer, former[e.ID])
 		c := m.rules.apply(&allowed, old.Customer, at)
+		expired := newlyExpired(e, old.Customer, former[e.ID])
 		m.findings.addCustomer(c)
 		m.guessable.add(c)
 		if old.Customer != nil && keepsEnd(e, c) {
@@ -218,14 +219,14 @@ func (m *importer) batch(ctx context.Context, tx Tx, edits []directory.Edit) err
 		}
 		switch {
 		case !m.check(e, old.Customer, c):
-		case same(old.Customer, c):
+		case same(old.Customer, c) && len(expired) == 0:
 			m.result.Unchanged++
 		default:
 			if calendar.Last(old.Schedule) != c.Calendar() {
 				m.formerSchedules[e.ID], m.calendars[e.ID] = old.Schedule, c.Calendar()
 			}
 			schedule := reschedule(old.Schedule, c.Calendar(), true, m.calendarsAt) // until delayCalendars finds usage
-			writes = append(writes, Write{Record: directory.Record{ID: e.ID, Customer: c, Schedule: schedule}, Old: old.Customer, Restored: restored})
+			writes = append(writes, Write{Record: directory.Record{ID: e.ID, Customer: c, Schedule: schedule}, Old: old.Customer, Restored: restored, Expired: expired})
 		}
 	}
 	if len(m.keys) > MaxImport {

@@ -69,6 +69,16 @@ func revived(e *directory.Edit, old *directory.Customer, former FormerKeys) (has
 	return hashes
 }
 
+// newlyExpired returns the ended keys of an edit that the customer has never had. old may be nil.
+func newlyExpired(e *directory.Edit, old *directory.Customer, former FormerKeys) (hashes []keyhash.Hash) {
+	for _, k := range e.Keys {
+		if _, had := former[k.Hash]; !had && !k.InForce(now()) && findKey(keysOf(old), k.Hash) < 0 {
+			hashes = append(hashes, k.Hash)
+		}
+	}
+	return hashes
+}
+
 // everyKey returns the hashes of the keys that a customer has or had, without those that are now another's.
 func (s *Store) everyKey(ctx context.Context, r directory.Record) (hashes []keyhash.Hash, err error) {
 	former, err := s.rows.FormerKeys(ctx, []string{r.ID})

@@ -54,6 +54,13 @@ func testRevokedKeys(t *testing.T, b *bundle) {
 	require.NoError(t, err)
 	b.load(t, false, onPlan("a", "pro", "removed", "rotated", "ending"))
 	assert.Equal(t, keys("removed", "rotated"), held(), "a deletion neither revokes keys nor forgets that one was")
+
+	late := directory.Edit{ID: "a", Keys: []directory.Key{{Hash: keyhash.Of("imported late"), Ends: year.AddDate(-2, 0, 0)}}}
+	b.load(t, false, late)
+	assert.EqualValues(t, 1, b.load(t, false, late).Unchanged)
+	page, err := b.Changes(ctx, 0)
+	require.NoError(t, err)
+	assert.Subset(t, page.Changes[len(page.Changes)-1].FormerKeys, []keyhash.Hash{ending.Hash, keyhash.Of("renewed"), late.Keys[0].Hash}, "nodes learn of all kinds")
 }
 
 func TestAnImportSaysThatAKeyKeepsItsEnd(t *testing.T) {

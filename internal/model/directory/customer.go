@@ -19,6 +19,8 @@ const (
 	KeyAttribute = "apiKey"
 	// ReservedPrefix starts the names of the attributes that only nodes set.
 	ReservedPrefix = "weir."
+	// KnownAttribute is "true" in the requests of the directory's customers.
+	KnownAttribute = ReservedPrefix + "known"
 )
 
 // ErrExists refuses a new customer whose id is taken.
@@ -32,7 +34,7 @@ type Customer struct {
 	Attributes map[string]string `json:"attributes,omitempty"`
 	// Keys may include some that have ended.
 	Keys []Key `json:"keys,omitempty"`
-	// Revoked are the newest keys that were revoked. Nodes hold them only so that a restore cannot revive them.
+	// Revoked are the newest keys that were revoked. Nodes hold them so that a restore cannot revive them.
 	Revoked []keyhash.Hash `json:"revoked,omitempty"`
 	// Pending has the changes of attributes that wait for their time, by attribute. At applies them.
 	Pending map[string]Pending `json:"pending,omitempty"`
@@ -110,4 +112,10 @@ type Record struct {
 	// Schedule is the history of the customer's calendar, without Meter and Key, or nil when
 	// there is none. It outlives a customer who has usage, so that periods never overlap.
 	Schedule *quota.Schedule `json:"schedule,omitempty"`
+	// FormerKeys are up to MaxFormerKeys of the keys that the customer has lost or is about to
+	// lose, so that a node can tell them from session tokens. Only a Feed sets them.
+	FormerKeys []keyhash.Hash `json:"-"`
 }
+
+// MaxFormerKeys bounds Record.FormerKeys.
+const MaxFormerKeys = 1000

@@ -52,7 +52,7 @@ type Feed interface {
 // Bounds of a Page. It ends with the change that reaches either.
 const (
 	PageChanges = 2000
-	// PageBytes counts the customers as JSON.
+	// PageBytes counts the customers as JSON, and 8 bytes for each former key.
 	PageBytes = 1 << 20
 )
 

@@ -2,6 +2,7 @@ package lookup
 
 import (
 	"maps"
+	"slices"
 	"strings"
 	"time"
 
@@ -11,7 +12,7 @@ import (
 )
 
 // Known is the attribute that is "true" in the requests of the directory's customers, and absent from all others.
-const Known = directory.ReservedPrefix + "known"
+const Known = directory.KnownAttribute
 
 // Match is a customer that a request names.
 type Match struct {
@@ -20,6 +21,8 @@ type Match struct {
 	Region string
 	// Key is the request's API key that names the customer, as it was sent. It is empty for a match by id.
 	Key string
+	// EndedKey says that a match by id came with a key that was removed or has expired.
+	EndedKey bool
 
 	attributes, changing, caps string
 	// atMicro is the time of the request, which decides its pending changes.
@@ -60,29 +63,57 @@ func (t *Table) Identify(found []Match, attributes map[string]string, at time.Ti
 		return found
 	}
 
-	key, others := attributes[directory.KeyAttribute], attributes[quota.OtherAPIKeys]
-	keyless := key == "" && others == ""
+	keys := appendAPIKeys(make([]string, 0, quota.MaxAPIKeys), attributes)
 	before := len(found)
-	for range quota.MaxAPIKeys {
+	for _, key := range keys {
 		if e, ok := t.key(key); ok && e.ends.inForce(at) {
 			r := decode(t.records.get(e.owner))
 			found = append(found, r.match(key, at))
 		}
-		if others == "" {
-			break
-		}
-		key, others, _ = strings.Cut(others, ",")
 	}
-	if len(found) > before {
+	keyOfApplication := len(keys) > 0 && attributes[directory.KeyFromAttribute] != directory.KeyFromHeader
+	if len(found) > before || keyOfApplication {
 		return found
 	}
 
-	if keyless || attributes[directory.KeyFromAttribute] == directory.KeyFromHeader {
-		if m, ok := t.customer(attributes[directory.CustomerAttribute], at); ok {
-			return append(found, m)
+	r, ok := t.customer(attributes[directory.CustomerAttribute])
+	if !ok {
+		return found
+	}
+	m := r.match("", at)
+	m.EndedKey = slices.ContainsFunc(keys, func(key string) bool { return t.hasEnded(key, &r) })
+	return append(found, m)
+}
+
+func appendAPIKeys(keys []string, attributes map[string]string) []string {
+	key := attributes[directory.KeyAttribute]
+	others := attributes[quota.OtherAPIKeys]
+	for range quota.MaxAPIKeys {
+		if key != "" {
+			keys = append(keys, key)
+		}
+		key, others, _ = strings.Cut(others, ",")
+	}
+	return keys
+}
+
+// hasEnded reports whether a value that names no customer is an ended key that a record still
+// lists, or a former key of r. Older coordinators send only the revoked ones.
+func (c *content) hasEnded(value string, r *record) bool {
+	if _, listed := c.key(value); listed {
+		return true
+	}
+
+	asRaw := keyhash.Of(value)
+	asHash, isHash := keyhash.ParseHex(value)
+	for _, list := range [...]string{r.revoked, r.former} {
+		for hash := range allHashes(list) {
+			if hash == asRaw || (isHash && hash == asHash) {
+				return true
+			}
 		}
 	}
-	return found
+	return false
 }
 
 // key reads a value as a gateway's hash, and then as a raw key, which can have the same form.
@@ -100,7 +131,10 @@ func (c *content) key(value string) (e keyEntry, ok bool) {
 func (t *Table) Customer(id string, at time.Time) (Match, bool) {
 	t.mu.RLock()
 	defer t.mu.RUnlock()
-	return t.customer(id, at)
+	if r, ok := t.customer(id); ok {
+		return r.match("", at), true
+	}
+	return Match{}, false
 }
 
 // Keys returns the keys of a customer that are in force at a time, oldest first. t may be nil.
@@ -120,13 +154,13 @@ func (t *Table) Keys(id string, at time.Time) (keys []keyhash.Hash) {
 	return keys
 }
 
-func (c *content) customer(id string, at time.Time) (Match, bool) {
-	if place, ok := c.byID[hashID(id)]; ok {
-		if r := decode(c.records.get(place)); r.exists {
-			return r.match("", at), true
-		}
+func (c *content) customer(id string) (record, bool) {
+	place, ok := c.byID[hashID(id)]
+	if !ok {
+		return record{}, false
 	}
-	return Match{}, false
+	r := decode(c.records.get(place))
+	return r, r.exists
 }
 
 // Resolve returns a copy of a request's attributes as policies see them. If the request

@@ -3,6 +3,7 @@ package lookup
 import (
 	"encoding/binary"
 	"iter"
+	"slices"
 	"time"
 
 	"github.com/weirhq/weir/internal/base/keyhash"
@@ -21,8 +22,10 @@ type record struct {
 	attributes, keys string
 	// changing holds the attributes with a pending change, which attributes lacks.
 	changing string
-	// caps holds meters and limits in turn, and revoked holds hashes.
-	caps, revoked string
+	// caps holds meters and limits in turn.
+	caps string
+	// revoked and former hold hashes.
+	revoked, former string
 }
 
 // keyEnd is directory.Key.Ends in Unix microseconds. The zero time has its own, negative value.
@@ -37,7 +40,7 @@ func newRecord(from directory.Record, calendar calendarNumber) record {
 	if c == nil {
 		return r
 	}
-	var attributes, keys, changing, caps, revoked []byte
+	var attributes, keys, changing, caps []byte
 	for name, value := range c.Attributes {
 		if _, pending := c.Pending[name]; !pending {
 			attributes = appendText(appendText(attributes, name), value)
@@ -49,14 +52,14 @@ func newRecord(from directory.Record, calendar calendarNumber) record {
 	for meter, limit := range c.Caps {
 		caps = appendNumber(appendText(caps, meter), uint64(limit))
 	}
-	for _, hash := range c.Revoked {
-		revoked = appendNumber(revoked, uint64(hash))
-	}
 	for _, k := range c.Keys {
 		keys = appendKey(keys, k.Hash, keyEnd(k.Ends.UnixMicro()))
 	}
 	r.exists, r.region, r.attributes, r.keys = true, c.Region, string(attributes), string(keys)
-	r.changing, r.caps, r.revoked = string(changing), string(caps), string(revoked)
+	r.changing = string(changing)
+	r.caps = string(caps)
+	r.revoked = encodeHashes(c.Revoked)
+	r.former = encodeHashes(from.FormerKeys)
 	return r
 }
 
@@ -74,11 +77,8 @@ func (r record) export(schedule *quota.Schedule) directory.Record {
 	for meter, limit := range allCaps(r.caps) {
 		out.Customer.SetCap(meter, limit)
 	}
-	for rest := r.revoked; rest != ""; {
-		var hash uint64
-		hash, rest = cutNumber(rest)
-		out.Customer.Revoked = append(out.Customer.Revoked, keyhash.Hash(hash))
-	}
+	out.Customer.Revoked = slices.Collect(allHashes(r.revoked))
+	out.FormerKeys = slices.Collect(allHashes(r.former))
 	for hash, ends := range r.allKeys() {
 		out.Customer.Keys = append(out.Customer.Keys, directory.Key{Hash: hash, Ends: time.UnixMicro(int64(ends)).UTC()})
 	}
@@ -86,13 +86,13 @@ func (r record) export(schedule *quota.Schedule) directory.Record {
 }
 
 func (r record) encode() []byte {
-	b := make([]byte, 0, len(r.id)+len(r.region)+len(r.attributes)+len(r.keys)+len(r.changing)+len(r.caps)+len(r.revoked)+16)
+	b := make([]byte, 0, len(r.id)+len(r.region)+len(r.attributes)+len(r.keys)+len(r.changing)+len(r.caps)+len(r.revoked)+len(r.former)+16)
 	b = append(appendText(b, r.id), 0)
 	if r.exists {
 		b[len(b)-1] = 1
 	}
 	b = appendNumber(b, uint64(r.calendar))
-	for _, text := range [...]string{r.region, r.changing, r.caps, r.revoked, r.attributes} {
+	for _, text := range [...]string{r.region, r.changing, r.caps, r.revoked, r.former, r.attributes} {
 		b = appendText(b, text)
 	}
 	return append(b, r.keys...)
@@ -107,6 +107,7 @@ func decode(text string) (r record) {
 	r.changing, text = cutText(text)
 	r.caps, text = cutText(text)
 	r.revoked, text = cutText(text)
+	r.former, text = cutText(text)
 	r.attributes, r.keys = cutText(text)
 	return r
 }
@@ -126,6 +127,26 @@ func allCaps(encoded string) iter.Seq2[string, int64] {
 			meter, rest = cutText(rest)
 			limit, rest = cutNumber(rest)
 			if !yield(meter, int64(limit)) {
+				return
+			}
+		}
+	}
+}
+
+func encodeHashes(hashes []keyhash.Hash) string {
+	var encoded []byte
+	for _, hash := range hashes {
+		encoded = appendNumber(encoded, uint64(hash))
+	}
+	return string(encoded)
+}
+
+func allHashes(encoded string) iter.Seq[keyhash.Hash] {
+	return func(yield func(keyhash.Hash) bool) {
+		for rest := encoded; rest != ""; {
+			var hash uint64
+			hash, rest = cutNumber(rest)
+			if !yield(keyhash.Hash(hash)) {
 				return
 			}
 		}

@@ -19,6 +19,9 @@ func DirectoryRecord(r directory.Record) (m *weirv1.DirectoryRecord, err error) 
 		for _, h := range c.Revoked {
 			m.Revoked = append(m.Revoked, uint64(h))
 		}
+		for _, h := range r.FormerKeys {
+			m.FormerKeys = append(m.FormerKeys, uint64(h))
+		}
 		for _, k := range c.Keys {
 			key := &weirv1.DirectoryKey{Hash: uint64(k.Hash)}
 			if !k.Ends.IsZero() {
@@ -41,6 +44,9 @@ func ReadDirectoryRecord(m *weirv1.DirectoryRecord) (directory.Record, error) {
 		r.Customer.Pending, r.Customer.Caps = pendingOf(m.GetPending()), m.GetCaps()
 		for _, h := range m.GetRevoked() {
 			r.Customer.Revoked = append(r.Customer.Revoked, keyhash.Hash(h))
+		}
+		for _, h := range m.GetFormerKeys() {
+			r.FormerKeys = append(r.FormerKeys, keyhash.Hash(h))
 		}
 		for _, k := range m.GetKeys() {
 			key := directory.Key{Hash: keyhash.Hash(k.GetHash())}

@@ -3,6 +3,7 @@ package memory
 import (
 	"context"
 	"maps"
+	"slices"
 	"time"
 
 	"github.com/weirhq/weir/internal/base/keyhash"
@@ -86,7 +87,7 @@ func (t *tx) FormerKeys(ctx context.Context, ids []string) (map[string]customers
 func (t *tx) putFormerKeys(ctx context.Context, w *customers.Write, lost []keyhash.Hash) error {
 	stored, err := t.FormerKeys(ctx, []string{w.ID})
 	keys := customers.FormerKeys{}
-	for _, h := range lost {
+	for _, h := range slices.Concat(lost, w.Expired) {
 		keys[h] = false
 	}
 	maps.Copy(keys, stored[w.ID])

@@ -224,7 +224,13 @@ func (b *Backend) Changes(_ context.Context, after int64) (directory.Page, error
 		if err != nil {
 			return directory.Page{}, err
 		}
-		page.Changes, size = append(page.Changes, r.Change), size+len(text)
+
+		if r.Customer != nil {
+			former := slices.Sorted(maps.Keys(b.former[r.ID]))
+			r.FormerKeys = former[:min(len(former), directory.MaxFormerKeys)]
+		}
+		page.Changes = append(page.Changes, r.Change)
+		size += len(text) + 8*len(r.FormerKeys)
 	}
 	return page, nil
 }

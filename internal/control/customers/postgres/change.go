@@ -113,6 +113,7 @@ func (t *tx) Put(ctx context.Context, writes []customers.Write) error {
 			gained, keys = append(gained, signed(h)), append(keys, []any{signed(h), signed(h.Rehashed()), w.ID})
 		}
 		lost.add(w.ID, losses)
+		lost.add(w.ID, w.Expired)
 	}
 	t.head += int64(len(writes))
 	var batch pgx.Batch

@@ -43,7 +43,7 @@ func (b *Backend) read(ctx context.Context, each func(pgx.Rows) error, sql strin
 	var batch pgx.Batch // runs as one implicit transaction
 	// Every query has its index. After an import, the statistics do not say so yet.
 	batch.Queue(`SELECT bool_and(EXISTS (SELECT FROM pg_index WHERE indrelid = t AND indisprimary)), ` + preferIndexes + `
-		FROM unnest('{customers, customer_keys, customer_directory}'::regclass[]) AS t`,
+		FROM unnest('{customers, customer_keys, customer_former_keys, customer_directory}'::regclass[]) AS t`,
 	).QueryRow(func(row pgx.Row) error {
 		var restored bool
 		if err := row.Scan(&restored, nil, nil, nil); err != nil || restored {
@@ -200,21 +200,31 @@ func (b *Backend) Changes(ctx context.Context, after int64) (page directory.Page
 	err = b.read(ctx, func(rows pgx.Rows) error {
 		var c directory.Change
 		var customer, schedule []byte
-		if err := rows.Scan(&page.Head, &page.Horizon, (*zeronull.Int8)(&c.Position), (*zeronull.Text)(&c.ID), &customer, &schedule); err != nil {
+		var former []int64
+		if err := rows.Scan(&page.Head, &page.Horizon, (*zeronull.Int8)(&c.Position), (*zeronull.Text)(&c.ID), &customer, &schedule, &former); err != nil {
 			return err
 		}
 		if c.Position == 0 { // the join found no change
 			page.Position = page.Head
 			return nil
 		}
+
+		for _, hash := range former {
+			c.FormerKeys = append(c.FormerKeys, keyhash.Hash(hash))
+		}
 		err := errors.Join(decode(customer, &c.Customer), decode(schedule, &c.Schedule))
 		page.Changes, page.Position = append(page.Changes, c), c.Position
 		return err
-	}, `SELECT head, horizon, position, id, customer, schedule FROM customer_directory LEFT JOIN (
-			SELECT position, id, customer, schedule,
-				sum(octet_length(customer)) OVER (ORDER BY position ROWS BETWEEN UNBOUNDED PRECEDING AND 1 PRECEDING) AS earlier
-			FROM customers WHERE position > $1 ORDER BY position LIMIT $2
-		) page ON coalesce(earlier, 0) < $3 ORDER BY position`, after, directory.PageChanges, directory.PageBytes)
+	}, `SELECT head, horizon, position, id, customer, schedule, hashes FROM customer_directory LEFT JOIN (
+			SELECT position, id, customer, schedule, hashes,
+				sum(octet_length(customer) + 8 * keys) OVER (ORDER BY position ROWS BETWEEN UNBOUNDED PRECEDING AND 1 PRECEDING) AS earlier
+			FROM customers c, LATERAL (
+				SELECT array_agg(hash) AS hashes, count(*) AS keys FROM (
+					SELECT hash FROM customer_former_keys k WHERE k.customer = c.id AND c.customer IS NOT NULL ORDER BY hash LIMIT $4
+				) bounded
+			) former
+			WHERE position > $1 ORDER BY position LIMIT $2
+		) page ON coalesce(earlier, 0) < $3 ORDER BY position`, after, directory.PageChanges, directory.PageBytes, directory.MaxFormerKeys)
 	return page, err
 }
 
