@@ -8,6 +8,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/weirhq/weir/internal/model/envoyrules"
+	"github.com/weirhq/weir/internal/model/reach"
 	"github.com/weirhq/weir/internal/tools/policytest"
 	"github.com/weirhq/weir/quota"
 )
@@ -20,7 +21,7 @@ func (c *cli) policyLint() *cobra.Command {
 			return err
 		}
 		policies, err := quota.ParseFiles(files)
-		for _, warning := range append(quota.LintFiles(files), quota.Lint(policies)...) {
+		for _, warning := range append(quota.LintFiles(files), reach.Lint(policies)...) {
 			fmt.Fprintln(c.out, warning)
 		}
 		return err

@@ -48,6 +48,9 @@ func TestCommandsWarnWhenTheyHitTooMuchOrNothing(t *testing.T) {
 		warnings("check user=ann job="+job, "")
 	}
 
+	const credits = "- { id: credits, key: customer, algorithm: quota, limit: 0, period: lifetime, onStoreFailure: closed }\n"
+	const flex = "- { id: flex, match: { plan: flex }, key: customer, algorithm: quota, limit: 0/month, overflow: credits, onStoreFailure: local }\n"
+	const deniesAll = "credits: has a limit of 0 and is no quota's overflow, so it denies everybody,"
 	const try = "policy apply --dry-run -f -"
 	edited := func(pairs ...string) string { return strings.NewReplacer(pairs...).Replace(slow) }
 	for _, c := range []struct{ command, input, want string }{
@@ -67,6 +70,16 @@ func TestCommandsWarnWhenTheyHitTooMuchOrNothing(t *testing.T) {
 		{try + " --replace", slow, "this removes 14 of 15 policies"},
 		{"policy apply -f -", edited("bob", "bob, job: a"), ""},
 		{"policy rollback 2", "", "no longer selects by job, so it applies to everybody with a matching user"},
+
+		{try, edited("limit: 1/hour", "capacity: 0, refillPerDay: 1"), "slow: has a limit of 0, so it denies everybody with a matching user"},
+		{try, `[{ id: stop, match: { weir.known: "" }, key: ip, algorithm: concurrency, limit: 0, onStoreFailure: open }]`, ""},
+		{"policy apply -f -", flex + credits, ""},
+		{try, strings.Replace(flex, "overflow: credits,", "", 1), "flex: has a limit of 0"},
+		{try + " --replace", credits, deniesAll},
+		{try + " --delete flex", strings.Replace(credits, "0", "5", 1), "credits: is no longer an overflow, so it charges everybody"},
+		{"policy delete flex", "", deniesAll},
+		{"policy rollback 5", "", ""},
+		{"policy rollback 6 --dry-run", "", deniesAll},
 
 		{"block ip=203.0.113.0/2", "", "1/4 of all IPv4 addresses; if the prefix length is a mistake, run weir unblock ip=192.0.0.0/2"},
 		{"unblock ip=192.0.0.0/2", "", ""},

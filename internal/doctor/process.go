@@ -6,6 +6,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/weirhq/weir/internal/model/reach"
 	"github.com/weirhq/weir/quota"
 )
 
@@ -54,6 +55,9 @@ func Policies(index func() *quota.Index) Check {
 		f.pass("policies", fmt.Sprint("enforces revision ", x.Set().Revision))
 		for _, skipped := range x.Skipped() {
 			f.fail("policies", fmt.Sprintf("skips policy %s: %s", skipped.ID, skipped.Reason), "upgrade the node, or change the policy or its override")
+		}
+		for _, zero := range reach.Unintended(x.Set().Policies) {
+			f.warn("policies", "policy "+zero.Problem(), zero.Remedy())
 		}
 		return f
 	}

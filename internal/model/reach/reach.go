@@ -16,6 +16,8 @@ func Warnings(before, after []quota.Policy) (warnings []string) {
 	for i := range before {
 		former[before[i].ID] = &before[i]
 	}
+	wasOverflow := overflowIDs(before)
+	isOverflow := overflowIDs(after)
 
 	for i := range after {
 		is := &after[i]
@@ -26,18 +28,25 @@ func Warnings(before, after []quota.Policy) (warnings []string) {
 		for _, text := range widenings(was, is) {
 			warnings = append(warnings, is.ID+": "+text)
 		}
+		if wasOverflow[is.ID] && !isOverflow[is.ID] {
+			warnings = append(warnings, fmt.Sprintf("%s: is no longer an overflow, so it charges %s from their first request; "+
+				"if that is a mistake, restore the quota that named it", is.ID, everybodyWith(selectors(is))))
+		}
 	}
-	return warnings
+	return append(warnings, newDenials(before, after)...)
+}
+
+func everybodyWith(attributes []string) string {
+	if len(attributes) == 0 {
+		return "everybody"
+	}
+	return "everybody with a matching " + strings.Join(attributes, " and ")
 }
 
 func widenings(was, is *quota.Policy) (texts []string) {
 	remaining := selectors(is)
 	if lost := dropped(selectors(was), remaining); lost != "" {
-		whom := "everybody"
-		if len(remaining) > 0 {
-			whom = "everybody with a matching " + strings.Join(remaining, " and ")
-		}
-		texts = append(texts, fmt.Sprintf("no longer selects by %s, so it applies to %s; if that is a mistake, restore its match", lost, whom))
+		texts = append(texts, fmt.Sprintf("no longer selects by %s, so it applies to %s; if that is a mistake, restore its match", lost, everybodyWith(remaining)))
 	}
 
 	if len(was.Except) > 0 && len(is.Except) == 0 {

@@ -29,11 +29,12 @@ func (f *Follower) readPolicies() error {
 	if err := f.keepUnits(policies); err != nil {
 		return err
 	}
-	warnings := append(quota.LintFiles(files), quota.Lint(policies)...)
+	warnings := append(quota.LintFiles(files), reach.Lint(policies)...)
 	if before := f.Limiter.Index(); before != nil {
 		warnings = append(warnings, reach.Warnings(before.Set().Policies, policies)...)
 	}
-	for _, warning := range warnings {
+	slices.Sort(warnings) // a new limit of 0 can be in both lists
+	for _, warning := range slices.Compact(warnings) {
 		logs.To(f.Logger).Warn("a policy may not do what you expect", "warning", warning)
 	}
 	f.files, f.revision = files, f.revision+1
