@@ -57,6 +57,7 @@ binaries() {
 	[ "$schema" -lt 16 ] || tags+=,homes
 	[ "$schema" -lt 22 ] || tags+=,networks
 	[ "$schema" -lt 29 ] || tags+=,lockouts
+	[ "$schema" -lt 30 ] || tags+=,inclusions
 	[ ! -e "$source/regional/quota_lease.go" ] || tags+=,leases
 
 	# Flags, routes and stored data are checked for every release.
