@@ -4,8 +4,12 @@ import (
 	"context"
 	"crypto/rand"
 	_ "embed" // for the script
+	"errors"
 	"fmt"
+	"strings"
 	"time"
+
+	"github.com/redis/go-redis/v9"
 
 	"github.com/weirhq/weir/quota"
 )
@@ -40,4 +44,15 @@ func (s *Store) Mark(ctx context.Context, region string) (Marker, error) {
 		return Marker{}, fmt.Errorf("redis: %w: malformed marker %q", quota.ErrUnavailable, reply)
 	}
 	return Marker{ID: reply[0], Region: reply[1]}, nil
+}
+
+// markedRegion is extra.Store.MarkedRegion. Unlike Mark, it leaves no marker behind.
+func (s *Store) markedRegion(ctx context.Context) (string, error) {
+	marker, err := s.client.Direct.Get(ctx, markerKey).Result()
+	if err != nil && !errors.Is(err, redis.Nil) {
+		return "", fmt.Errorf("redis: %w: %w", quota.ErrUnavailable, err)
+	}
+
+	_, region, _ := strings.Cut(marker, " ")
+	return region, nil
 }

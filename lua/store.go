@@ -75,7 +75,7 @@ func New(o Options, reg prometheus.Registerer) *Store {
 	s := &Store{client: redisclient.New(o.forClient(), reg)}
 	shards := &health{store: s, seeds: slices.Clone(o.Addrs)}
 	s.extras = extra.Store{
-		Homes: learnedHomes{s}, Reports: reports{s}, Lives: s.lives, Claim: s.claim, Health: shards,
+		Homes: learnedHomes{s}, Reports: reports{s}, Lives: s.lives, Claim: s.claim, MarkedRegion: s.markedRegion, Health: shards,
 		Clusters: s.marksIn(clustersKey), Sources: s.marksIn(sourcesKey), SharedBy: s.client.SharedBy,
 	}
 	if reg != nil {

@@ -28,6 +28,8 @@ type Store struct {
 	// Claim marks the store as used by an installation, unless another uses it, and returns the one that does.
 	// The mark lasts 15 s. An empty installation only reads it.
 	Claim func(ctx context.Context, installation string) (owner string, err error)
+	// MarkedRegion returns the region whose nodes have used the store in the last 15 s, if any.
+	MarkedRegion func(context.Context) (string, error)
 	// Clusters tells the store's users apart by their secret, and Sources by where their policies come from.
 	Clusters, Sources Marks
 	Health            Health
