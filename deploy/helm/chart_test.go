@@ -100,6 +100,25 @@ func TestNetworkPoliciesOpenOnlyWhatIsListed(t *testing.T) {
 	}, rules)
 }
 
+func TestAServiceWithANodeInsidePassesTheNetworkPolicy(t *testing.T) {
+	open := map[string][]string{}
+	for _, policy := range render(t, "weir", minimal, "networkPolicy: {members: [{podSelector: {matchLabels: {app: shop}}}]}").policies {
+		for _, rule := range policy.Spec.Ingress {
+			if rule.From[len(rule.From)-1].PodSelector.MatchLabels["app"] != "shop" {
+				continue
+			}
+			for _, p := range rule.Ports {
+				open[policy.Name] = append(open[policy.Name], fmt.Sprintf("%s/%s", p.Port, *p.Protocol))
+			}
+		}
+	}
+
+	assert.Equal(t, map[string][]string{
+		"weir-coordinator": {"8080/TCP", "7946/TCP", "7946/UDP"},
+		"weir-node":        {"8081/TCP", "7947/TCP", "7947/UDP"},
+	}, open)
+}
+
 func TestEachPodIsScrapedOnceAsJobWeir(t *testing.T) {
 	r := render(t, "weir", example(t, "one-region"), "monitoring: {labels: {release: prometheus}}")
 	monitor := r.monitors[0]

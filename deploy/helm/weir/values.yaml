@@ -176,6 +176,8 @@ networkPolicy:
   admins: []
   # Weir's pods in other regions, usually as ipBlock.
   regions: []
+  # Go services that run a node in their own process. They reach the HTTP and gossip ports of nodes and coordinators.
+  members: []
   # Prometheus.
   scrapers: []
 

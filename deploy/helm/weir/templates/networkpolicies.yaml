@@ -17,7 +17,7 @@ spec:
     - from:
         - podSelector:
             matchLabels: {{- include "weir.selectorLabels" $ | nindent 14 }}
-        {{- range $policy.regions }}
+        {{- range concat ($policy.regions | default list) ($policy.members | default list) }}
         - {{ toJson . }}
         {{- end }}
       ports:
