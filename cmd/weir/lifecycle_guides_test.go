@@ -145,9 +145,9 @@ func (c *installation) runRegionGuide(t *testing.T) {
 	c.refuses(t, "region resume ap-south", "was removed")
 }
 
-// A node with a mistyped region and no --join only shows in its reports.
+// A node with a mistyped region and --join only shows in its reports.
 func (c *installation) removeIsolatedRegion(t *testing.T) {
-	node, _ := c.startNode(t, "typo", "weir regional --region us-esat --name n1 --redis redis.ap-south.example:6379 --coordinator "+c.coordinator.URL)
+	node, _ := c.startNode(t, "typo", "weir regional --region us-esat --name n1 --redis redis.ap-south.example:6379 --coordinator "+c.coordinator.URL+" --join "+testenv.Address(t))
 	c.awaitOutput(t, "region list", "us-esat active 0")
 	c.refuses(t, "region drain us-esat", "no node of region us-esat is reachable")
 	c.refuses(t, "region drain eu-west", "region us-esat is unreachable")

@@ -309,7 +309,7 @@ func runExample(t *testing.T, in *installation) {
 
 	address := testenv.Address(t)
 	shop, err := in.Start(harness.Program{Name: "shop", Args: []string{filepath.Join(build.Dir, "shop")}, Env: []string{
-		"LISTEN=" + address, "PEERS=" + testenv.Address(t), "GOSSIP=" + testenv.Address(t), "JOIN=" + in.coordinator.Gossip,
+		"LISTEN=" + address, "PEERS=" + testenv.Address(t), "GOSSIP=" + testenv.Address(t),
 		"REGION=west", "REDIS=" + in.west.Redis.Addr, "COORDINATORS=" + in.coordinator.URL,
 		"SECRET=" + harness.Secret, "CERT=" + in.files.Cert, "KEY=" + in.files.Key, "CA=" + in.files.CA,
 	}})

@@ -30,7 +30,8 @@ const (
 //
 // Logs and weir doctor name the flags of weir regional, so each field gives its flag.
 type Config struct {
-	// Region is the same for all nodes on one Redis (--region). The default is "local".
+	// Region is the same for all nodes on one Redis (--region). By default, the node joins the
+	// region that uses its Redis, or else "local". Start fails if it may be another region's Redis.
 	Region string
 	// Name must be unique in the region (--name). The default is the host's name.
 	Name string
@@ -91,12 +92,15 @@ type Cluster struct {
 	// Listen is the host:port for other nodes, coordinators and the weir command (--listen).
 	Listen string
 	// Advertise is the URL of Listen, if the others need another host or port (--advertise).
+	// If Listen names no host, the default has the IP address that gossip advertises, or the
+	// host's name if TLS.Cert is valid only for that.
 	Advertise string
 	// Gossip is the host:port for membership, over TCP and UDP (--gossip).
 	Gossip string
 	// GossipAdvertise is the host or host:port of Gossip behind NAT (--gossip-advertise).
 	GossipAdvertise string
 	// Join lists the gossip addresses of the coordinators, or else of some nodes (--join).
+	// By default, the node asks its Coordinators for theirs.
 	Join []string
 
 	// Secret authenticates the members to each other, so the node needs no API token (--secret).
@@ -151,8 +155,9 @@ func (c *Config) forAssembly() assembly.Config {
 	return assembly.Config{
 		Settings:          settings,
 		Flags:             c.Redis.flags(),
-		Region:            cmp.Or(c.Region, "local"),
+		Region:            c.Region,
 		Advertise:         c.Cluster.Advertise,
+		AdvertiseGossipIP: true, // no peer resolves the name of a pod
 		StaticTokens:      c.Cluster.TokenFile,
 		Coordinators:      slices.Clone(c.Coordinators),
 		Policies:          c.PolicyFile,

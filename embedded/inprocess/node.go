@@ -52,9 +52,10 @@ type Node struct {
 
 // Start starts a node, which runs until Close. ctx bounds only the start.
 //
-// Start fails for a wrong Config or policy file, or an address in use, but not because Redis or a
-// coordinator is down. It waits up to 5 s for the node to be ready. After that it logs the cause
-// and returns the node, which keeps trying. If ctx ends earlier, Start fails and names that cause.
+// Start fails for a wrong Config or policy file, an address in use, or a secret that the
+// coordinators refuse. With a Region, it does not fail because Redis or a coordinator is down.
+// It waits up to 5 s for the node to be ready. After that it logs the cause and returns the node,
+// which keeps trying. If ctx ends earlier, Start fails and names that cause.
 func Start(ctx context.Context, c Config) (*Node, error) {
 	if err := c.validate(); err != nil {
 		return nil, fmt.Errorf("%w: %w", quota.ErrInvalid, err)
@@ -80,10 +81,14 @@ func Start(ctx context.Context, c Config) (*Node, error) {
 }
 
 func join(ctx context.Context, c assembly.Config) (*Node, error) {
-	loaded, err := assembly.Load(c)
+	loaded, err := assembly.Load(ctx, c)
 	if err != nil {
 		return nil, err
 	}
+	if err := loaded.VerifySecret(ctx); err != nil {
+		return nil, err
+	}
+
 	listener, err := member.Listen(ctx, "listen", c.Listen)
 	if err != nil {
 		return nil, err

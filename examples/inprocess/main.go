@@ -38,9 +38,8 @@ func run() error {
 		Cluster: inprocess.Cluster{
 			Listen:        os.Getenv("PEERS"),  // such as :8081
 			Gossip:        os.Getenv("GOSSIP"), // such as :7947
-			Join:          strings.Fields(os.Getenv("JOIN")),
 			Secret:        os.Getenv("SECRET"),
-			TLS:           inprocess.TLSFiles{Cert: os.Getenv("CERT"), Key: os.Getenv("KEY"), CA: os.Getenv("CA")},
+			TLS:           inprocess.TLSFiles{Cert: os.Getenv("CERT"), Key: os.Getenv("KEY"), CA: os.Getenv("CA"), ServerName: os.Getenv("SERVER_NAME")},
 			RequireTokens: true,
 		},
 	})

@@ -18,6 +18,7 @@ import (
 	"github.com/weirhq/weir/internal/console"
 	"github.com/weirhq/weir/internal/control"
 	"github.com/weirhq/weir/internal/control/fleet"
+	"github.com/weirhq/weir/internal/gen/internalv1/internalv1connect"
 	"github.com/weirhq/weir/internal/gossip"
 	"github.com/weirhq/weir/internal/rpc/auth"
 	services "github.com/weirhq/weir/internal/rpc/control"
@@ -87,7 +88,7 @@ func (c *CoordinatorConfig) Run(ctx context.Context) error {
 		return err
 	}
 	defer func() { _ = l.Close() }()
-	g, err := c.StartGossip(p, regional.Member{Name: c.Name}, nil)
+	g, err := gossip.Start(c.GossipConfig(p, regional.Member{Name: c.Name}))
 	if err != nil {
 		return err
 	}
@@ -141,6 +142,7 @@ func (c *CoordinatorConfig) run(signal context.Context, r coordinatorResources) 
 	mux, watch := http.NewServeMux(), c.newWatch(g, stores, database, r.ledger.Webhook, reg)
 	reg.MustRegister(stores.Topology)
 	services.Route(mux, stores)
+	mux.Handle(internalv1connect.NewMembershipServiceHandler(services.Membership{Name: c.Name, Gossip: g, Store: stores.Policies.Store}, serve.Options()))
 	member.HandleOps(mux, reg, member.UntilStopping(signal, c.readiness(database)))
 	mux.Handle(c.doctorRoute(c.NewDoctor(p, g, p.Transport(), l.Addr()), watch, database, stores))
 	pages, err := console.New(console.Config{Guard: &guard, Findings: watch.Findings, Playground: c.Playground}.With(stores))

@@ -163,13 +163,13 @@ func TestFindingGossipThatNeverMeets(t *testing.T) {
 	i := newInstallation(t)
 	i.startNode("us", "n1", i.redis(), i.join())
 	seed, redis := testenv.Address(t), i.redis()
-	i.startNode("eu", "n1", redis, "--gossip="+seed)
+	i.startNode("eu", "n1", redis, "--gossip="+seed, "--join="+seed)
 	apart := i.startNode("eu", "n2", redis, "--join="+seed)
 	i.awaitFinding(i.coordinator, "region", "error", "gossip does not reach nodes of region eu that report to the database", "--join", i.coordinator)
 	i.awaitFinding(apart, "gossip", "error", "follows a coordinator that its gossip does not reach", "--join")
 }
 
-func TestFindingNewRegionWithoutJoin(t *testing.T) {
+func TestFindingNewRegionWithAWrongJoin(t *testing.T) {
 	t.Parallel()
 	i := newInstallation(t)
 	i.startNode("us", "n1", i.redis(), i.join())
@@ -179,8 +179,8 @@ func TestFindingNewRegionWithoutJoin(t *testing.T) {
 		assert.NotEmpty(c, status.GetPolicies(), "us has the whole share")
 	})
 	redis := i.redis()
-	node := i.startNode("eu", "n1", redis)
-	i.awaitFinding(node, "gossip", "error", "has no --join", "--join")
+	node := i.startNode("eu", "n1", redis, "--join="+testenv.Address(t))
+	i.awaitFinding(node, "gossip", "error", "has found no other member", "--join")
 	i.awaitFinding(i.coordinator, "region", "error", "gossip does not reach nodes of region eu", "--join", i.coordinator)
 	client := weirv1connect.NewLimiterServiceClient(i.client, node.url)
 	await(t, func(c *assert.CollectT) {
@@ -190,7 +190,7 @@ func TestFindingNewRegionWithoutJoin(t *testing.T) {
 	})
 
 	node.stop()
-	i.awaitNoFindings(i.startNode("eu", "n1", redis, i.join()))
+	i.awaitNoFindings(i.startNode("eu", "n1", redis)) // the coordinator supplies the seed
 }
 
 func TestFindingTwoRegionsOnOneRedis(t *testing.T) {
@@ -200,7 +200,7 @@ func TestFindingTwoRegionsOnOneRedis(t *testing.T) {
 	for _, node := range []process{i.startNode("us", "n1", redis, i.join()), i.startNode("eu", "n1", redis, i.join())} {
 		i.awaitFinding(node, "redis-shared", "error", "regions eu and us use the same Redis", "its own Redis", i.coordinator)
 	}
-	i.awaitFinding(i.startNode("ap", "n1", redis), "redis-shared", "error", "regions ap and ", "its own Redis") // without gossip
+	i.awaitFinding(i.startNode("ap", "n1", redis, "--join="+testenv.Address(t)), "redis-shared", "error", "regions ap and ", "its own Redis") // without gossip
 }
 
 func TestFindingStagingOnTheRedisOfProduction(t *testing.T) {

@@ -30,11 +30,13 @@ type RegionalConfig struct {
 // Register adds the flags.
 func (c *RegionalConfig) Register(f *pflag.FlagSet) {
 	c.Settings.Register(f, ":8081", ":7947")
+	f.Lookup("join").Usage += " (default: the node asks each --coordinator for its address)"
 	f.StringVar(&c.GRPC, "grpc", ":9081", "address to serve gRPC on, for Envoy and for streams of checks")
 	f.Var(quota.DurationFlag(&c.GRPCMaxAge, 5*time.Minute), "grpc-max-connection-age", "ask gRPC clients to reconnect after this time, so that they spread over new nodes; 0 never does")
 	f.Var(quota.DurationFlag(&c.HTTPMaxAge, 5*time.Minute), "http-max-connection-age", "ask HTTP callers to reconnect after this time, so that they spread over new nodes; 0 never does")
 	f.Var(quota.DurationFlag(&c.ShutdownGrace, defaultShutdownGrace), "shutdown-grace", "until this time after SIGTERM, retry reporting the last quota usage to a coordinator; keep it 5s below the time to SIGKILL")
-	f.StringVar(&c.Region, "region", "local", "region of this node")
+	f.StringVar(&c.Region, "region", "", "region of this node; without the flag, a node joins the region that already uses its Redis")
+	f.Lookup("region").DefValue = assembly.DefaultRegion
 	f.StringVar(&c.Zone, "zone", "", "zone of this node, which weir status shows in its name")
 	f.StringVar(&c.Advertise, "advertise", "", "URL at which other nodes reach this one (default: host and port of --listen, with https under --tls-cert)")
 	c.Flags.Register(f)
@@ -65,10 +67,11 @@ func (c *RegionalConfig) Run(ctx context.Context) error {
 	if err := c.validateServer(); err != nil {
 		return fmt.Errorf("%w: %w", quota.ErrInvalid, err)
 	}
-	loaded, err := assembly.Load(c.Config)
+	loaded, err := assembly.Load(ctx, c.Config)
 	if err != nil {
 		return err
 	}
+	c.Region = loaded.Region()
 
 	l, err := member.Listen(ctx, "listen", c.Listen)
 	if err != nil {

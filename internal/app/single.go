@@ -43,6 +43,7 @@ func (c *SingleConfig) Register(f *pflag.FlagSet) {
 	node := pflag.NewFlagSet("node", pflag.ContinueOnError)
 	c.node.Register(node)
 	node.Lookup("listen").Usage = "address of the node's HTTP listener, for checks"
+	node.Lookup("join").Usage = "gossip addresses (host:port) of further coordinators"
 	node.Lookup("coordinator").Usage = "URLs of further coordinators, to which the node fails over"
 	node.Lookup("secret").Usage += " (default: made at the first start, and kept beside --snapshot or in the user's configuration directory)"
 	for _, name := range []string{"shutdown-delay", "shutdown-grace"} { // one machine has no other node or coordinator to wait for

@@ -36,8 +36,6 @@ func Gossip(view func() *regional.View, join []string, client *http.Client, coor
 			f.fail("gossip", "gossip has found no other member at "+strings.Join(join, ", "), joinRemedy)
 		case seesCoordinator || !anyAnswers(ctx, client, coordinators):
 			f.pass("gossip", fmt.Sprintf("members: %d, regions: %v", len(v.Members), v.Regions))
-		case len(join) == 0:
-			f.fail("gossip", "the node follows a coordinator but has no --join, so it serves as if cut off from the cluster", joinRemedy)
 		default:
 			f.fail("gossip", "the node follows a coordinator that its gossip does not reach, so it serves as if cut off from the cluster", joinRemedy)
 		}

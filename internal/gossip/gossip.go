@@ -36,6 +36,8 @@ const (
 // Config of a member.
 type Config struct {
 	Self regional.Member
+	// URLAt, if set, returns the URL of a hidden member from the IP address that it advertises.
+	URLAt func(ip string) string
 	// Hidden keeps this member out of the others' views until Announce. It sees them meanwhile.
 	Hidden bool
 	// Bind is host:port for TCP and UDP.
@@ -44,6 +46,8 @@ type Config struct {
 	Advertise string
 	// Join lists seeds, host:port each. Those that do not answer are tried again.
 	Join []string
+	// SeedFinders each return a further seed. They are called whenever the seeds are asked.
+	SeedFinders []SeedFinder
 	// Regions there were, until somebody answers. Without them a member that finds nobody is the only region.
 	Regions []string
 	// Secret encrypts what members say; all have the same. Empty: anyone can join.
@@ -63,7 +67,7 @@ type Gossip struct {
 	list      *memberlist.Memberlist
 	keyring   *memberlist.Keyring // nil without a secret
 	loopback  bool
-	join      []string
+	seeds     []SeedFinder
 	self      regional.Member
 	regions   []string
 	changed   chan struct{} // wakes publish
@@ -86,15 +90,15 @@ type Gossip struct {
 // Start joins the cluster. It goes on alone while no seed answers.
 func Start(c Config) (*Gossip, error) {
 	g := &Gossip{
-		join: c.Join, self: c.Self, regions: c.Regions, changed: make(chan struct{}, 1), hidden: c.Hidden,
+		seeds: c.seeds(), self: c.Self, regions: c.Regions, changed: make(chan struct{}, 1), hidden: c.Hidden,
 		members: map[string]metadata{c.Self.Name: {Member: c.Self}}, departed: map[string]time.Time{},
 		addresses: map[string]string{}, lookupHost: c.LookupHost,
 	}
 	if g.lookupHost == nil {
 		g.lookupHost = net.LookupHost
 	}
-	if excess := len(metadata{Member: c.Self}.encode()) + maxStatusBytes - memberlist.MetaMaxSize; excess > 0 {
-		return nil, fmt.Errorf("%w: --region and --advertise are too long; shorten them by %d bytes", quota.ErrInvalid, excess)
+	if err := checkSize(c.Self); err != nil {
+		return nil, err
 	}
 	conf := memberlist.DefaultLANConfig()
 	conf.Name = c.Self.Name
@@ -118,15 +122,38 @@ func Start(c Config) (*Gossip, error) {
 	if g.list, err = memberlist.Create(conf); err != nil {
 		return nil, fmt.Errorf("--gossip %s: %w; it must be a free address of this host, and the one that others use goes in --gossip-advertise", c.Bind, err)
 	}
+
+	if c.URLAt != nil {
+		if err := g.setURL(c.URLAt(g.list.LocalNode().Addr.String())); err != nil {
+			return nil, errors.Join(err, g.list.Shutdown())
+		}
+	}
+
 	g.seedBriefly(func(err error) {
 		if len(g.View().Members) == 1 {
-			logs.To(c.Logger).Warn("cannot join the cluster yet; retrying", "join", g.join, "regions", g.View().Regions, "error", err)
+			logs.To(c.Logger).Warn("cannot join the cluster yet; retrying", "join", c.Join, "regions", g.View().Regions, "error", err)
 		}
 	})
 	if err := g.unique(); err != nil {
 		return nil, errors.Join(err, g.list.Shutdown())
 	}
 	return g, nil
+}
+
+func checkSize(self regional.Member) error {
+	if excess := len(metadata{Member: self}.encode()) + maxStatusBytes - memberlist.MetaMaxSize; excess > 0 {
+		return fmt.Errorf("%w: --region and --advertise are too long; shorten them by %d bytes", quota.ErrInvalid, excess)
+	}
+	return nil
+}
+
+func (g *Gossip) setURL(url string) error {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+
+	g.self.URL = url
+	g.members[g.self.Name] = metadata{Member: g.self}
+	return checkSize(g.self)
 }
 
 // unique fails when another member has this one's name and lives. One that does not
@@ -153,7 +180,11 @@ func (g *Gossip) Run(ctx context.Context) error {
 }
 
 // Addr is the address that this member advertises.
-func (g *Gossip) Addr() string { return g.list.LocalNode().Address() }
+func (g *Gossip) Addr() string {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	return g.address
+}
 
 // Loopback reports whether only this host can reach the listener.
 func (g *Gossip) Loopback() bool { return g.loopback }

@@ -20,6 +20,17 @@ const (
 	addressesPerSeed = 3
 )
 
+// SeedFinder returns the host:port of a seed.
+type SeedFinder func() (string, error)
+
+func (c *Config) seeds() []SeedFinder {
+	seeds := slices.Clone(c.SeedFinders)
+	for _, address := range c.Join {
+		seeds = append(seeds, func() (string, error) { return address, nil })
+	}
+	return seeds
+}
+
 func (g *Gossip) keepSeeding(ctx context.Context) {
 	for last := time.Now(); background.Sleep(ctx, time.Second); {
 		// The others may be starting too. After a crash, they accept a new address once they
@@ -51,10 +62,15 @@ func (g *Gossip) seedBriefly(failed func(error)) {
 }
 
 // seed exchanges state with all seeds at once. It fails if none answers.
-func (g *Gossip) seed() error { return anyAnswers(g.join, g.askSeed) }
+func (g *Gossip) seed() error { return anyAnswers(g.seeds, g.askSeed) }
 
 // askSeed tries a few of a seed's addresses at a time, until one answers.
-func (g *Gossip) askSeed(seed string) (err error) {
+func (g *Gossip) askSeed(find SeedFinder) error {
+	seed, err := find()
+	if err != nil {
+		return err
+	}
+
 	others, listsSelf := g.strangersFirst(g.resolve(seed))
 	for few := range slices.Chunk(others, addressesPerSeed) {
 		err = anyAnswers(few, g.exchange)
@@ -119,9 +135,9 @@ func (g *Gossip) strangersFirst(addresses []string) (others []string, listsSelf 
 }
 
 // anyAnswers asks all targets at once. It fails only if every call does.
-func anyAnswers(targets []string, ask func(string) error) error {
+func anyAnswers[T any](targets []T, ask func(T) error) error {
 	errs := make([]error, len(targets))
-	background.Parallel(targets, func(i int, target string) { errs[i] = ask(target) })
+	background.Parallel(targets, func(i int, target T) { errs[i] = ask(target) })
 
 	if slices.Contains(errs, nil) {
 		return nil

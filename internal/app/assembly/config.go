@@ -2,6 +2,7 @@ package assembly
 
 import (
 	"cmp"
+	"context"
 	"errors"
 	"fmt"
 	"path"
@@ -32,6 +33,8 @@ type Config struct {
 
 	// Memory is set for a node that shares its process with a service.
 	Memory memory.Budget
+	// AdvertiseGossipIP makes the address of gossip, not the host's name, the default of Advertise.
+	AdvertiseGossipIP bool
 	// BesideCoordinator says that the process also runs a coordinator, which can take the first policies.
 	BesideCoordinator bool
 	// UnsavedSecret is why weir serve could not write the cluster secret that it has made.
@@ -68,8 +71,9 @@ type Loaded struct {
 	snapshot   follow.Snapshot
 }
 
-// Load reads a node's files. Call it before opening a listener, where callers would wait meanwhile.
-func Load(c Config) (*Loaded, error) {
+// Load reads a node's files, and finds its region if it names none.
+// Call it before opening a listener, where callers would wait meanwhile.
+func Load(ctx context.Context, c Config) (*Loaded, error) {
 	tokens := &auth.TokenCache{File: c.StaticTokens, Follows: c.AuthRequired() && c.Policies == ""}
 	p, err := c.Protect()
 	if err := cmp.Or(err, c.Validate(), tokens.ReloadStatic()); err != nil {
@@ -80,10 +84,21 @@ func Load(c Config) (*Loaded, error) {
 		return nil, err
 	}
 
+	l := &Loaded{config: c, protection: p, tokens: tokens, store: options, snapshot: follow.ReadSnapshot(c.Snapshot)}
+	if c.Region == "" {
+		l.config.Region, err = l.findRegion(ctx)
+		if err != nil {
+			return nil, err
+		}
+	}
+
 	// Hosts of different clusters may have the same name.
-	c.Name = path.Join(c.Region, c.Zone, c.Name)
-	return &Loaded{config: c, protection: p, tokens: tokens, store: options, snapshot: follow.ReadSnapshot(c.Snapshot)}, nil
+	l.config.Name = path.Join(l.config.Region, c.Zone, c.Name)
+	return l, nil
 }
+
+// Region is the node's region.
+func (l *Loaded) Region() string { return l.config.Region }
 
 // Name is the node's name in the cluster.
 func (l *Loaded) Name() string { return l.config.Name }

@@ -6,13 +6,11 @@
 package assembly
 
 import (
-	"cmp"
 	"context"
 	"crypto/tls"
 	"errors"
 	"net"
 	"net/http"
-	"os"
 	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
@@ -76,18 +74,17 @@ func (l *Loaded) Join(ctx context.Context, registry *prometheus.Registry, listen
 		listener: listener, mux: http.NewServeMux(), transport: l.protection.Transport(), doctorTransport: l.protection.Transport(),
 	}
 	c := &n.config
-	c.Advertise = cmp.Or(c.Advertise, n.protection.Scheme()+reachable(listener.Addr()))
-	c.warnIfUnverifiable(n.protection)
-
 	n.store = openStore(ctx, l.store, n.metrics)
 	installation, err := c.installation(ctx, &n.snapshot, n.store)
 	if err != nil {
 		return nil, errors.Join(err, n.store.Close())
 	}
-	n.gossip, err = c.StartGossip(n.protection, regional.Member{Name: c.Name, Region: c.Region, URL: c.Advertise}, n.snapshot.Regions)
-	if err != nil {
+	if err := n.startGossip(installation); err != nil {
+		n.transport.Close()
 		return nil, errors.Join(err, n.store.Close())
 	}
+
+	c.warnIfUnverifiable(n.protection)
 	listeners := append([]net.Addr{listener.Addr()}, further...)
 	c.WarnIfExposed(n.protection, n.gossip, listeners...)
 
@@ -215,13 +212,4 @@ func (c *Config) warnIfUnverifiable(p member.Protection) {
 	if err := p.TLS.Covers(c.Advertise); err != nil {
 		logs.To(c.Logger).Warn("other nodes cannot verify this node; add its host to --tls-cert, or set --advertise or --tls-server-name", "advertise", c.Advertise, "error", err)
 	}
-}
-
-// reachable is an address that others on this host or network can use.
-func reachable(a net.Addr) string {
-	host, port, _ := net.SplitHostPort(a.String())
-	if ip := net.ParseIP(host); ip == nil || ip.IsUnspecified() {
-		host, _ = os.Hostname()
-	}
-	return net.JoinHostPort(host, port)
 }

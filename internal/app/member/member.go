@@ -143,13 +143,13 @@ func (p Protection) Transport() *credentials.Transport {
 	return transport
 }
 
-// StartGossip joins the cluster with this process's version and features. A node stays hidden until it is announced.
-func (c *Settings) StartGossip(p Protection, self regional.Member, regions []string) (*gossip.Gossip, error) {
+// GossipConfig adds this process's version and features. A node stays hidden until it is announced.
+func (c *Settings) GossipConfig(p Protection, self regional.Member) gossip.Config {
 	self.Version, self.Features = version.String(), wire.Features()
-	return gossip.Start(gossip.Config{
-		Self: self, Hidden: self.Region != "", Bind: c.Gossip, Advertise: c.GossipAdvertise, Join: c.Join, Regions: regions,
+	return gossip.Config{
+		Self: self, Hidden: self.Region != "", Bind: c.Gossip, Advertise: c.GossipAdvertise, Join: c.Join,
 		Secret: p.Secrets.Primary(), Accept: p.Secrets.All(), Logger: c.Logger,
-	})
+	}
 }
 
 // WarnIfExposed names the protection that is off on a server that other hosts can reach.

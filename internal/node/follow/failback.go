@@ -51,5 +51,5 @@ func (f *Follower) canFollow(ctx context.Context, url string) bool {
 
 	m := stream.Msg()
 	behind := m.GetPosition().GetTime().AsTime().Before(known.GetTime().AsTime())
-	return m.GetDirectory().GetUnabridged() && !behind && f.Installation.verify(m.GetInstallation()) == nil
+	return m.GetDirectory().GetUnabridged() && !behind && f.Installation.Verify(m.GetInstallation()) == nil
 }

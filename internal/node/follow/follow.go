@@ -26,6 +26,9 @@ import (
 	"github.com/weirhq/weir/regional"
 )
 
+// ErrSecretRefused is why a node with a wrong cluster secret gets no policies.
+var ErrSecretRefused = errors.New("the coordinator refuses the cluster secret; give --secret or --secret-file that of the coordinators")
+
 // Config describes the node that a Follower serves.
 type Config struct {
 	Name, Region string
@@ -84,6 +87,7 @@ type Follower struct {
 	reported time.Time
 	heard    prometheus.Gauge
 	answered atomic.Bool
+	refused  atomic.Bool // a coordinator has refused the cluster secret
 
 	// position is the database's when the node last heard of it.
 	position atomic.Pointer[weirv1.HistoryPosition]
@@ -173,6 +177,9 @@ func (f *Follower) DataBytes() int {
 // Ready returns why the node cannot decide checks yet.
 func (f *Follower) Ready() error {
 	if f.Limiter.Index() == nil {
+		if f.refused.Load() && !f.Heard() {
+			return ErrSecretRefused
+		}
 		return errors.New("no policies yet: apply some, and check that a coordinator can be reached")
 	}
 	if !f.customers.table.Loaded() {

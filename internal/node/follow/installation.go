@@ -73,8 +73,8 @@ func (i *Installation) expected() string {
 	return cmp.Or(i.id, i.redis)
 }
 
-// verify refuses a database of another installation. An older coordinator names none.
-func (i *Installation) verify(database string) error {
+// Verify refuses a database of another installation. An older coordinator names none.
+func (i *Installation) Verify(database string) error {
 	if expected := i.expected(); database != "" && expected != "" && database != expected {
 		return wire.InstallationError{Node: expected, Database: database}
 	}

@@ -50,7 +50,7 @@ func (f *Follower) readPolicyStream(ctx context.Context, url string, heard func(
 
 // take puts what changed into force. The first message of a stream holds everything.
 func (f *Follower) take(m *weirv1.FollowResponse, first bool) error {
-	if err := f.Installation.verify(m.GetInstallation()); err != nil {
+	if err := f.Installation.Verify(m.GetInstallation()); err != nil {
 		return err
 	}
 	if err := f.takeCopyOrder(m); err != nil {

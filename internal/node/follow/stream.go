@@ -28,6 +28,9 @@ func (f *Follower) follow(ctx context.Context, coordinators *failover.List, warn
 			for wire.IsAborted(err) && background.Sleep(call, 50*time.Millisecond) {
 				err = read(call, url, heard)
 			}
+			if wire.IsUnauthenticated(err) {
+				f.refused.Store(true)
+			}
 			err = cmp.Or(context.Cause(call), err, io.EOF)
 			if ctx.Err() == nil {
 				f.log.WarnTo(ctx, f.Logger, warning, "coordinator", url, "error", err)

@@ -132,6 +132,7 @@ var rules = withClusterServices(map[string]rule{
 	"/readyz":  everyone,
 	"/metrics": everyone,
 }, weirv1.File_weir_v1_node_proto, weirv1.File_weir_v1_heartbeat_proto, weirv1.File_weir_v1_access_proto, weirv1.File_weir_v1_monitor_proto,
+	internalv1.File_weir_internal_v1_membership_proto,
 	internalv1.File_weir_internal_v1_home_proto, internalv1.File_weir_internal_v1_balance_proto, internalv1.File_weir_internal_v1_copy_proto,
 	internalv1.File_weir_internal_v1_outage_proto, internalv1.File_weir_internal_v1_traffic_proto)
 

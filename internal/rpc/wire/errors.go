@@ -63,6 +63,9 @@ func IsAborted(err error) bool { return connect.CodeOf(err) == connect.CodeAbort
 // IsUnimplemented reports whether a server does not know a procedure.
 func IsUnimplemented(err error) bool { return connect.CodeOf(err) == connect.CodeUnimplemented }
 
+// IsUnauthenticated reports whether the server has refused the caller's token or secret.
+func IsUnauthenticated(err error) bool { return connect.CodeOf(err) == connect.CodeUnauthenticated }
+
 // IsWithheld reports whether a server lacks a procedure, or does not let the caller's role use it.
 func IsWithheld(err error) bool {
 	return IsUnimplemented(err) || connect.CodeOf(err) == connect.CodePermissionDenied

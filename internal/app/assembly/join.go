@@ -1,0 +1,75 @@
+package assembly
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"net"
+	"net/http"
+	"os"
+	"time"
+
+	"github.com/weirhq/weir/internal/gen/internalv1"
+	"github.com/weirhq/weir/internal/gen/internalv1/internalv1connect"
+	"github.com/weirhq/weir/internal/gossip"
+	"github.com/weirhq/weir/internal/node/follow"
+	"github.com/weirhq/weir/internal/rpc/wire"
+	"github.com/weirhq/weir/regional"
+)
+
+// askTimeout bounds each question of a starting node, which must start without an answer too.
+const askTimeout = 2 * time.Second
+
+// startGossip enters the cluster, and completes the node's Advertise.
+func (n *Node) startGossip(installation *follow.Installation) (err error) {
+	c := &n.config
+	settings := c.GossipConfig(n.protection, regional.Member{Name: c.Name, Region: c.Region})
+	settings.Regions = n.snapshot.Regions
+	settings.URLAt = func(ip string) string {
+		c.Advertise = cmp.Or(c.Advertise, n.defaultURL(ip))
+		return c.Advertise
+	}
+	if len(c.Join) == 0 {
+		for _, url := range c.followed() {
+			settings.SeedFinders = append(settings.SeedFinders, n.seedOf(url, installation))
+		}
+	}
+
+	n.gossip, err = gossip.Start(settings)
+	return err
+}
+
+// defaultURL is where the others reach a node whose gossip advertises this IP address.
+func (n *Node) defaultURL(gossipIP string) string {
+	bound, port, _ := net.SplitHostPort(n.listener.Addr().String())
+	at := func(host string) string { return n.protection.Scheme() + net.JoinHostPort(host, port) }
+	if !net.ParseIP(bound).IsUnspecified() {
+		return at(bound)
+	}
+
+	name, _ := os.Hostname()
+	certifiesOnlyName := n.protection.TLS.Covers(at(name)) == nil && n.protection.TLS.Covers(at(gossipIP)) != nil
+	if n.config.AdvertiseGossipIP && !certifiesOnlyName {
+		return at(gossipIP)
+	}
+	return at(name)
+}
+
+// seedOf asks a coordinator for its gossip address, which can change when it restarts.
+func (n *Node) seedOf(url string, installation *follow.Installation) gossip.SeedFinder {
+	coordinator := internalv1connect.NewMembershipServiceClient(&http.Client{Transport: n.transport}, url)
+	return func() (string, error) {
+		ctx, cancel := context.WithTimeout(context.Background(), askTimeout)
+		defer cancel()
+
+		seed, err := coordinator.GetSeed(ctx, &internalv1.GetSeedRequest{})
+		if wire.IsUnimplemented(err) {
+			err = errors.New("is too old to supply a seed; upgrade it, or set --join")
+		}
+		if err != nil {
+			return "", fmt.Errorf("coordinator %s: %w", url, err)
+		}
+		return seed.GetAddress(), installation.Verify(seed.GetInstallation())
+	}
+}

@@ -1,0 +1,37 @@
+package assembly
+
+import (
+	"net"
+	"os"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
+	"github.com/weirhq/weir/internal/credentials"
+	"github.com/weirhq/weir/internal/test/testenv"
+)
+
+type onAllInterfaces struct{ net.Listener }
+
+func (onAllInterfaces) Addr() net.Addr { return &net.TCPAddr{IP: net.IPv6unspecified, Port: 8081} }
+
+func TestAServiceAdvertisesWhatPeersCanVerify(t *testing.T) {
+	host, err := os.Hostname()
+	require.NoError(t, err)
+	cert, key := testenv.NewCA(t).Issue(t, time.Now().Add(time.Hour), host, "weir.internal")
+
+	for want, files := range map[string]credentials.TLSFiles{
+		"http://192.0.2.1:8081":     {},
+		"https://192.0.2.1:8081":    {Cert: cert, Key: key, ServerName: "weir.internal"},
+		"https://" + host + ":8081": {Cert: cert, Key: key},
+	} {
+		n := &Node{listener: onAllInterfaces{}, config: Config{AdvertiseGossipIP: true}}
+		n.config.TLS = files
+		n.protection, err = n.config.Protect()
+		require.NoError(t, err)
+
+		assert.Equal(t, want, n.defaultURL("192.0.2.1"))
+	}
+}
