@@ -59,6 +59,7 @@ func TestAServiceWithMissingOrWrongSettings(t *testing.T) {
 		start(t, s.config)
 		wrong := in.newService(t, "wrong").config
 		wrong.Cluster.Secret = "the-secret-of-another-installation"
+		wrong.ShutdownGrace = 0 // nobody takes its last report
 		refused, err := inprocess.Start(t.Context(), wrong)
 		require.NoError(t, err)
 		defer refused.Close()
