@@ -106,4 +106,8 @@ func TestCommandsWarnWhenTheyHitTooMuchOrNothing(t *testing.T) {
 			assert.Contains(t, got, c.want, "%s %s", c.command, c.input)
 		}
 	}
+
+	var linted bytes.Buffer
+	require.Zero(t, newCLI(strings.NewReader(credits), &linted, &linted).run(t.Context(), strings.Fields("policy lint -f -")))
+	assert.Contains(t, linted.String(), deniesAll)
 }

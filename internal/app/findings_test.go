@@ -203,6 +203,19 @@ func TestFindingTwoRegionsOnOneRedis(t *testing.T) {
 	i.awaitFinding(i.startNode("ap", "n1", redis, "--join="+testenv.Address(t)), "redis-shared", "error", "regions ap and ", "its own Redis") // without gossip
 }
 
+func TestANodeWithoutARegionJoinsThatOfItsRedis(t *testing.T) {
+	t.Parallel()
+	i := newInstallation(t)
+	redis := miniredis.RunT(t)
+	i.startNode("us", "n1", redis.Addr())
+	await(t, func(c *assert.CollectT) { assert.True(c, redis.Exists("rl:{weir.marker}")) })
+
+	listen := testenv.Address(t)
+	start(t, &app.RegionalConfig{}, "--listen="+listen, "--grpc=127.0.0.1:0", "--gossip="+testenv.Address(t),
+		"--redis="+redis.Addr(), "--store-deadline=5s", "--coordinator="+i.coordinator.url)
+	i.awaitText("http://"+listen+"/metrics", `weir_regions{region="us"} 1`)
+}
+
 func TestFindingStagingOnTheRedisOfProduction(t *testing.T) {
 	t.Parallel()
 	i := newInstallation(t)

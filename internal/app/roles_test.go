@@ -126,6 +126,8 @@ var admitted = map[string]string{
 	"CopyService.DescribeCopy":  allowMembers,
 	"CopyService.ReadCopy":      allowMembers,
 	"CopyService.ReadTrail":     allowMembers,
+
+	"weir/internal/v1/membership.proto": allowMembers,
 }
 
 func allowedFor(m protoreflect.MethodDescriptor) string {

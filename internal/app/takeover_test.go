@@ -8,6 +8,7 @@ import (
 
 	weirv1 "github.com/weirhq/weir/gen/weir/v1"
 	"github.com/weirhq/weir/gen/weir/v1/weirv1connect"
+	"github.com/weirhq/weir/internal/test/testenv"
 )
 
 func TestNodesTakeOverFromRegionsThatTheyCannotReach(t *testing.T) {
@@ -21,7 +22,7 @@ func TestNodesTakeOverFromRegionsThatTheyCannotReach(t *testing.T) {
 	})
 
 	redis := i.redis()
-	apart := i.startNode("eu", "n1", redis)
+	apart := i.startNode("eu", "n1", redis, "--join="+testenv.Address(t))
 	i.awaitText(apart.url+"/metrics", `weir_silent_regions{region="eu"} 2`)
 	await(t, func(c *assert.CollectT) {
 		answer, err := weirv1connect.NewLimiterServiceClient(i.client, apart.url).Check(t.Context(), &weirv1.CheckRequest{Attributes: map[string]string{"k": "1"}})

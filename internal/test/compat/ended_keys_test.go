@@ -37,7 +37,7 @@ func TestDenialsOfEndedKeysSurviveAnUpgrade(t *testing.T) {
 		node := c.node(t, current, "us-1", control)
 		awaitRevision(t, 2, node)
 
-		for key, want := range map[string]bool{"current": true, "never-known": true, "removed": false, "expired": false} {
+		for key, want := range map[string]bool{"key-current-1": true, "never-known": true, "key-removed-1": false, "key-expired-1": false} {
 			assert.Equal(t, want, reachesApp(t, node, "X-Api-Key", key), "%s, from %s", key, source)
 			assert.Equal(t, want, reachesApp(t, node, "Authorization", "Bearer "+key), "%s, from %s", key, source)
 		}
@@ -45,24 +45,24 @@ func TestDenialsOfEndedKeysSurviveAnUpgrade(t *testing.T) {
 		awaitBalances(t, []*account{acme}, node)
 
 		// The middleware of 0.8.0 does not say where a key is from.
-		assert.Zero(t, admitted(t, 1, map[string]string{"customer": "acme", "apiKey": headers.HashAPIKey("removed")}, node))
+		assert.Zero(t, admitted(t, 1, map[string]string{"customer": "acme", "apiKey": headers.HashAPIKey("key-removed-1")}, node))
 		node.Stop()
 		control.Stop()
 	}
 }
 
-// endKeys leaves acme with the key "current". Its record lists neither of the others.
+// endKeys leaves acme with one key. Its record lists neither of the other two.
 func (c *cluster) endKeys(t *testing.T, control *server) {
 	t.Helper()
 	c.admin(t, released, control, "customer set acme policy=monthly")
-	for _, key := range []string{"current", "removed", "expired"} {
+	for _, key := range []string{"key-current-1", "key-removed-1", "key-expired-1"} {
 		c.admin(t, released, control, "customer key add acme --api-key "+key)
 	}
 
 	sheet := filepath.Join(t.TempDir(), "keys.csv")
-	require.NoError(t, os.WriteFile(sheet, []byte("id,apiKey,keyEnds\nacme,expired,2020-01-01"), 0o600))
+	require.NoError(t, os.WriteFile(sheet, []byte("id,apiKey,keyEnds\nacme,key-expired-1,2020-01-01"), 0o600))
 	c.admin(t, released, control, "customer import "+sheet)
-	c.admin(t, released, control, "customer key remove acme --api-key removed")
+	c.admin(t, released, control, "customer key remove acme --api-key key-removed-1")
 }
 
 // patient lifts the middleware's timeout, which a busy machine would miss.

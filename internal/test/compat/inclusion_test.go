@@ -32,12 +32,12 @@ func editedBill(t *testing.T, first, next string) {
 	run(t, first, "migrate", "--postgres", c.Database)
 	control := c.coordinator(t, first, "coordinator")
 	c.admin(t, first, control, "policy apply -f "+policyFile(t, `
-- { id: soft, key: customer, algorithm: quota, limit: 30, period: lifetime, soft: true, onStoreFailure: open }`))
+- { id: soft, match: { policy: soft }, key: customer, algorithm: quota, limit: 30, period: lifetime, soft: true, onStoreFailure: open }`))
 	node := c.node(t, first, "us-1", control)
 	awaitRevision(t, 1, node)
 
 	a := &account{policy: "soft", name: "acme"}
-	enter := "usage enter soft customer=acme --as-of " + time.Now().Format(time.RFC3339) + " --used "
+	enter := "usage enter soft policy=soft customer=acme --as-of " + time.Now().Format(time.RFC3339) + " --used "
 	a.spend(t, 4, node)
 	c.admin(t, first, control, enter+"20")
 	a.Used += 20
