@@ -248,6 +248,10 @@ func TestManyLowPartsDoNotAddUpToAWrongAnswer(t *testing.T) {
 	}
 }
 
+func TestEveningOutThePartsDoesNotUndoAReset(t *testing.T) {
+	assert.Empty(t, truthSchedule(t, 406, divided(inMemory)))
+}
+
 // Without estimates in the store, nodes know only what they learn by borrowing.
 func TestTheOracleNoticesWrongAnswers(t *testing.T) {
 	wrong := map[string]string{}

@@ -41,10 +41,12 @@ func (k *Keeper) NoteReset(key string) {
 	k.work.After(resetMemory, func() { k.resets.CompareAndDelete(key, now) })
 }
 
-func (d *deposit) void() bool {
-	stored, _ := d.parts.resets.Load(d.rest.Key)
+func (d *deposit) void() bool { return d.parts.resetSince(d.rest.Key, d.began) }
+
+func (k *Keeper) resetSince(key string, since time.Time) bool {
+	stored, _ := k.resets.Load(key)
 	reset, found := stored.(time.Time)
-	return found && reset.After(d.began)
+	return found && reset.After(since)
 }
 
 // inTurn offers the rest to each region that may have room.

@@ -99,7 +99,15 @@ func (k *Keeper) Lend(ctx context.Context, loan quota.Loan) (moved, left float64
 
 // Transfer applies an operation to this region's part of a bucket.
 func (k *Keeper) Transfer(ctx context.Context, t Transfer) (Level, error) {
-	place := k.PlaceBucket(k.self.Policy(t.Policy), t.Bucket)
+	policy := k.self.Policy(t.Policy)
+	place := k.PlaceBucket(policy, t.Bucket)
+
+	// A request that only evens out the parts may have been planned before a reset filled them.
+	evensOut := t.Op == Withdraw && t.Amount == 0 && t.Keep > 0
+	if evensOut && k.resetSince(t.Key, time.Now().Add(-cluster.PeerTimeout(policy))) {
+		t.Fraction = 0
+	}
+
 	var tally quota.Tally
 	if t.Op == Report || t.Op == Replicate {
 		tally = quota.Tally{Kind: quota.SpentElsewhere, Amount: t.Amount}
