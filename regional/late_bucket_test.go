@@ -103,6 +103,26 @@ func TestALateReplyStartsWhatATimelyOneWould(t *testing.T) {
 	})
 }
 
+func TestADebtIsPaidAfterRedisHasRefusedItsRound(t *testing.T) {
+	t.Parallel()
+	for name, after := range map[string]time.Duration{"at its start": 0, "at the payment": 50 * time.Millisecond} {
+		t.Run(name, func(t *testing.T) {
+			follow(t, 3, perDay, func(w *following) {
+				w.warmUp()
+				w.admits("b", 1)
+				w.admits("a", 20) // its claim loses
+				time.Sleep(3 * time.Second)
+
+				w.batch(35)
+				time.Sleep(after)
+				time.AfterFunc(400*time.Millisecond, w.redis["a"].Refuse())
+				time.Sleep(10 * time.Second)
+				assert.GreaterOrEqual(t, w.copiesOf(theKey)[0], 0.0)
+			})
+		})
+	}
+}
+
 // A customer in one region sends pages of three quarters of the capacity, and waits until they have refilled.
 func TestNoScheduleOfLateRepliesDeniesACustomerWithinTheLimit(t *testing.T) {
 	t.Parallel()

@@ -20,6 +20,10 @@ func (r *round) payDebt(ctx context.Context, g Grant) (rest float64) {
 	}
 
 	own := r.source.Pay(ctx, g.Tokens)
+	if own.Arrival != InTime {
+		r.unsettled.Store(true)
+	}
+
 	rest = own.Tokens
 	own.Tokens = 0
 	r.queue.receiveOwn(own)
@@ -42,13 +46,14 @@ func (r *round) followUp(ctx context.Context, got replies) {
 	}
 
 	missed := r.queue.enterOver(r)
+	lacksReplies := (unpaid && !r.heardAll(got)) || (mayOwe && r.unsettled.Load())
 
 	switch {
 	case missed && mayOwe:
 		r.startNext(ctx, repeat, 0)
 	case repeat:
 		r.startNext(ctx, true, r.retries)
-	case unpaid && !r.heardAll(got) && r.retries < maxRetries:
+	case lacksReplies && r.retries < maxRetries:
 		r.borrower.retryLater(r.retries, func() {
 			if r.queue.isLatest(r) {
 				r.startNext(ctx, false, r.retries+1)

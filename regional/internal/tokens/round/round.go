@@ -41,6 +41,7 @@ type round struct {
 	repeat     atomic.Bool // the round has taken over the waiters or the debt of another
 	whole      atomic.Bool // this region's copy has turned out to be the whole bucket
 	returning  atomic.Bool // Plan.BeforeReturn is running
+	unsettled  atomic.Bool // the store has failed to show this region's debt, or to take its payment
 	requests   sync.WaitGroup
 	agreements agreements
 }
@@ -132,6 +133,7 @@ func (r *round) depart(ctx context.Context) Need {
 	need := r.queue.enterPlanning(r)
 	if own, withdrew := r.source.Open(ctx, need); withdrew {
 		r.whole.Store(own.Whole)
+		r.unsettled.Store(need.Ahead && own.Arrival != InTime)
 		r.queue.receiveOwn(own)
 	}
 	return need
