@@ -93,7 +93,7 @@ up: image images ## start three regions in containers, with TLS and tokens
 down: ## stop the containers of make up
 	@deploy/compose/compose.sh down
 
-chaos: ## run the failure scenarios on processes (after make up, on its containers), and write docs/chaos.md (about 70 minutes)
+chaos: ## run the failure scenarios on processes (after make up, on its containers), and write docs/chaos.md (about 80 minutes)
 	chaos/all.sh
 
 fuzz: ## run every fuzz target for FUZZTIME (default 1m)

@@ -145,7 +145,8 @@ func (p Protection) Transport() *credentials.Transport {
 
 // GossipConfig adds this process's version and features. A node stays hidden until it is announced.
 func (c *Settings) GossipConfig(p Protection, self regional.Member) gossip.Config {
-	self.Version, self.Features = version.String(), wire.Features()
+	self.Version = version.String()
+	self.Features = wire.Features()
 	return gossip.Config{
 		Self: self, Hidden: self.Region != "", Bind: c.Gossip, Advertise: c.GossipAdvertise, Join: c.Join,
 		Secret: p.Secrets.Primary(), Accept: p.Secrets.All(), Logger: c.Logger,
