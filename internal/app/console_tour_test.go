@@ -124,6 +124,9 @@ func TestConsoleTour(t *testing.T) {
 
 // tourTheTraffic reports 50 earlier minutes, of which eu-west misses five.
 func (b *browser) tourTheTraffic() {
+	b.open("policy?id=api-free")
+	b.await("#activity .shares", "eu-west") // a report is stored with the current shares
+
 	coordinator := internalv1connect.NewTrafficReportServiceClient(http.DefaultClient, b.server)
 	for i, region := range []string{"us-east", "eu-west", "ap-south"} {
 		for ago := 3; ago < 53; ago++ {
