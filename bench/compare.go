@@ -69,12 +69,12 @@ func compareSpread(t *lab.Trial, f *lab.Flags) {
 	r, nodes := dialRegions(t, f)
 	load := oneCustomer(6*dayLimit, time.Second, thirds...)
 	for i := range 3 { // all open their connections
-		load.send(t, nodes, "customer", fmt.Sprint("first", i))
+		load.send(t, nodes, fmt.Sprint("first", i))
 	}
 
 	var answers []chaos.Answer
 	for i := range hasty {
-		answers = append(answers, load.send(t, nodes, "customer", fmt.Sprint("all", i))...)
+		answers = append(answers, load.send(t, nodes, fmt.Sprint("all", i))...)
 	}
 	all := count(answers)
 	t.Must(all.Err)
@@ -84,7 +84,7 @@ func compareSpread(t *lab.Trial, f *lab.Flags) {
 	nodes = withDeadlines(nodes)
 	for i := range hurried {
 		t.Sleep(betweenBursts) // until the checks that timed out are done
-		inHurry = append(inHurry, load.send(t, nodes, "customer", fmt.Sprint("hurried", i))...)
+		inHurry = append(inHurry, load.send(t, nodes, fmt.Sprint("hurried", i))...)
 	}
 	short := count(inHurry)
 
@@ -99,7 +99,7 @@ func compare(t *lab.Trial, f *lab.Flags) {
 	pids := lab.List(f, "pids", "processes whose CPU time counts", strconv.Atoi)
 	r, nodes := dialRegions(t, f, "pids")
 	play := func(c crowd, customer ...any) []chaos.Answer {
-		return c.send(t, nodes, "customer", fmt.Sprint(customer...))
+		return c.send(t, nodes, fmt.Sprint(customer...))
 	}
 
 	single := crowd{Count: calm, Rounds: 1, Every: 10 * time.Second, Burst: 1, Regions: thirds}
@@ -143,7 +143,7 @@ func compareOutage(t *lab.Trial, f *lab.Flags) {
 		t.Must(syscall.Kill(pid, syscall.SIGKILL))
 	}
 	play := func(customer string, requests int, nodes ...chaos.Node) []chaos.Answer {
-		return crowd{Count: 1, Rounds: requests, Every: 5 * time.Millisecond, Burst: 1, Regions: one}.send(t, [][]chaos.Node{nodes}, "customer", customer)
+		return crowd{Count: 1, Rounds: requests, Every: 5 * time.Millisecond, Burst: 1, Regions: one}.send(t, [][]chaos.Node{nodes}, customer)
 	}
 	var within, beyond []chaos.Answer
 	for i := range hurried {

@@ -36,12 +36,12 @@ func (c crowd) play(t *lab.Trial, regions [][]chaos.Node, line string) (all []cu
 	return all
 }
 
-// send returns the answers of all customers, whose checks have one attribute beside their number.
-func (c crowd) send(t *lab.Trial, regions [][]chaos.Node, attribute, value string) []chaos.Answer {
-	return slices.Concat(c.sendEach(t, regions, attribute, value)...)
+// send returns the answers of all customers, whose checks have the attribute customer beside their number.
+func (c crowd) send(t *lab.Trial, regions [][]chaos.Node, customer string) []chaos.Answer {
+	return slices.Concat(c.sendEach(t, regions, "customer", customer)...)
 }
 
-// sendEach is send, with the answers by customer.
+// sendEach is send for any attribute, with the answers by customer.
 func (c crowd) sendEach(t *lab.Trial, regions [][]chaos.Node, attribute, value string) [][]chaos.Answer {
 	answers := chaos.Customers(c).Play(t.Ctx, regions, map[string]string{attribute: value})
 	t.Must(t.Ctx.Err())

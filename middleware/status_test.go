@@ -51,6 +51,11 @@ func TestRefundGetsTheStatusThatARouterSends(t *testing.T) {
 	unknown := func(w writer) writer { return &loggingWriter{w} }
 	nothing := func(_, _ writer) {}
 	deny := func(_, passed writer) { passed.WriteHeader(http.StatusUnauthorized) }
+	sendNow := func(own, _ writer) {
+		if w, ok := own.(*ginLike); ok {
+			w.WriteHeaderNow()
+		}
+	}
 	denyOnOwn := func(own, _ writer) { own.WriteHeader(http.StatusUnauthorized) }
 
 	for name, c := range map[string]struct {
@@ -63,7 +68,7 @@ func TestRefundGetsTheStatusThatARouterSends(t *testing.T) {
 		"Echo restores its writer":     {echo, nothing, denyOnOwn, []int{401, 401}},
 		"Echo sends nothing":           {echo, nothing, nothing, []int{200, 200}},
 		"Gin sets a status":            {gin, denyOnOwn, nothing, []int{401, 401}},
-		"Gin sends 200":                {gin, func(own, _ writer) { own.(*ginLike).WriteHeaderNow() }, nothing, []int{200, 200}},
+		"Gin sends 200":                {gin, sendNow, nothing, []int{200, 200}},
 		"Gin answers an error":         {gin, nothing, denyOnOwn, nil},
 		"another router answers late":  {unknown, nothing, deny, []int{200, 401}},
 		"another router sends nothing": {unknown, nothing, nothing, []int{200, 200}},

@@ -13,9 +13,9 @@ import (
 	"github.com/weirhq/weir/regional"
 )
 
-// pauseRedis is CLIENT PAUSE.
-func (w *following) pauseRedis(region string, d time.Duration) {
-	time.AfterFunc(d, w.redis[region].Hang())
+// pauseRedis is CLIENT PAUSE in region a.
+func (w *following) pauseRedis(d time.Duration) {
+	time.AfterFunc(d, w.redis["a"].Hang())
 }
 
 // warmUp gives the nodes of region a their connection and scripts.
@@ -46,7 +46,7 @@ func TestALateReplyStartsWhatATimelyOneWould(t *testing.T) {
 	t.Parallel()
 	lateBatch := func(w *following, n int) {
 		w.warmUp()
-		w.pauseRedis("a", 40*time.Millisecond)
+		w.pauseRedis(40*time.Millisecond)
 		require.Equal(w.t, map[string]int{regional.ByFailure: n}, w.batch(n))
 		time.Sleep(2400 * time.Millisecond)
 	}
@@ -79,7 +79,7 @@ func TestALateReplyStartsWhatATimelyOneWould(t *testing.T) {
 				w.warmUp()
 				w.admits("b", elsewhere)
 				w.batch(50)
-				w.pauseRedis("a", 200*time.Millisecond) // the round is still gathering
+				w.pauseRedis(200*time.Millisecond) // the round is still gathering
 				time.Sleep(2400 * time.Millisecond)
 
 				assert.GreaterOrEqual(t, w.copiesOf(theKey)[0], 0.0, "the debt is paid")
@@ -95,7 +95,7 @@ func TestALateReplyStartsWhatATimelyOneWould(t *testing.T) {
 			require.True(t, w.allows("b", 6))
 			time.Sleep(time.Second)
 
-			w.pauseRedis("a", 40*time.Millisecond)
+			w.pauseRedis(40*time.Millisecond)
 			require.Equal(t, regional.ByFailure, w.verdict("a", 6, hurried).Source)
 			time.Sleep(time.Second)
 			assert.InDelta(t, 83, w.verdict("b", 1, 0).Remaining, 0.1, "it offsets the report of the refund")
@@ -133,7 +133,7 @@ func TestNoScheduleOfLateRepliesDeniesACustomerWithinTheLimit(t *testing.T) {
 			for range 4 {
 				if l.r.IntN(3) > 0 {
 					pause := time.Duration(20+l.r.IntN(200)) * time.Millisecond
-					time.AfterFunc(pick(l.r, 0, 2*time.Millisecond, 30*time.Millisecond), func() { l.pauseRedis("a", pause) })
+					time.AfterFunc(pick(l.r, 0, 2*time.Millisecond, 30*time.Millisecond), func() { l.pauseRedis(pause) })
 				}
 				time.Sleep(time.Millisecond)
 				answers = append(answers, l.burst("a", int(0.75*l.limit.Capacity), hurried)...)

@@ -149,8 +149,9 @@ func (r reporter) lines(lines []line, timelines []timeline) (worstCell string, l
 	var affected float64
 	var hardestHit lab.Trace
 	var inTime, late int
-	for i, l := range lines {
-		v := timelines[i].count()
+	for i, answers := range timelines {
+		l := lines[i] //nolint:gosec // each line has one timeline
+		v := answers.count()
 		if l.hurried {
 			inTime += v.Checks
 			late += v.late
@@ -159,7 +160,7 @@ func (r reporter) lines(lines []line, timelines []timeline) (worstCell string, l
 			row(l.name, v.late, v.late)
 			continue
 		}
-		worst, from := timelines[i].worst()
+		worst, from := answers.worst()
 		row(l.name, v.Checks+v.late, v.late,
 			v.percent(v.Checks-v.Failed), v.percent(v.Wrong), worst, from, v.percent(v.FailureMode), v.Excess, v.Took(99))
 		if l.lasting {
@@ -169,7 +170,7 @@ func (r reporter) lines(lines []line, timelines []timeline) (worstCell string, l
 		}
 		if (l.policy == api || l.policy == page) && worst > affected {
 			affected = worst
-			hardestHit = timelines[i].trace(from, from+worstWindow, outcome.wrong)
+			hardestHit = answers.trace(from, from+worstWindow, outcome.wrong)
 		}
 	}
 	worstCell = fmt.Sprintf("%.1f", affected)
