@@ -96,6 +96,12 @@ func TestWhatOperatorsWatch(t *testing.T) {
 	port, _, _ := borrowing(t)
 	var metrics strings.Builder
 	node, client, _ := startWithDocumentedRedis(t) // weir dev has neither TLS nor a real Redis
+
+	await(t, func(c *assert.CollectT) {
+		_, text := exchange(t.Context(), client, http.MethodGet, "http://"+address(port)+"/metrics", nil)
+		assert.Contains(c, text, "weir_share_ratio{", "a rebalance has read the shares")
+	})
+
 	for _, url := range []string{"http://" + address(port), "http://" + address(port+1), node} {
 		res, err := client.Get(url + "/metrics") //nolint:noctx // on loopback
 		require.NoError(t, err)
