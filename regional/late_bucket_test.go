@@ -46,7 +46,7 @@ func TestALateReplyStartsWhatATimelyOneWould(t *testing.T) {
 	t.Parallel()
 	lateBatch := func(w *following, n int) {
 		w.warmUp()
-		w.pauseRedis(40*time.Millisecond)
+		w.pauseRedis(40 * time.Millisecond)
 		require.Equal(w.t, map[string]int{regional.ByFailure: n}, w.batch(n))
 		time.Sleep(2400 * time.Millisecond)
 	}
@@ -79,7 +79,7 @@ func TestALateReplyStartsWhatATimelyOneWould(t *testing.T) {
 				w.warmUp()
 				w.admits("b", elsewhere)
 				w.batch(50)
-				w.pauseRedis(200*time.Millisecond) // the round is still gathering
+				w.pauseRedis(200 * time.Millisecond) // the round is still gathering
 				time.Sleep(2400 * time.Millisecond)
 
 				assert.GreaterOrEqual(t, w.copiesOf(theKey)[0], 0.0, "the debt is paid")
@@ -95,7 +95,7 @@ func TestALateReplyStartsWhatATimelyOneWould(t *testing.T) {
 			require.True(t, w.allows("b", 6))
 			time.Sleep(time.Second)
 
-			w.pauseRedis(40*time.Millisecond)
+			w.pauseRedis(40 * time.Millisecond)
 			require.Equal(t, regional.ByFailure, w.verdict("a", 6, hurried).Source)
 			time.Sleep(time.Second)
 			assert.InDelta(t, 83, w.verdict("b", 1, 0).Remaining, 0.1, "it offsets the report of the refund")
