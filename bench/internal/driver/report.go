@@ -150,7 +150,7 @@ func (r reporter) lines(lines []line, timelines []timeline) (worstCell string, l
 	var hardestHit lab.Trace
 	var inTime, late int
 	for i, answers := range timelines {
-		l := lines[i] //nolint:gosec // each line has one timeline
+		l := lines[i]
 		v := answers.count()
 		if l.hurried {
 			inTime += v.Checks
