@@ -52,6 +52,6 @@ func stream(w http.ResponseWriter, r *http.Request) {
 		if len(chunk) == 0 {
 			return
 		}
-		_, _ = w.Write(chunk)
+		_, _ = w.Write(chunk) //nolint:gosec // the test that calls this app also supplies the chunk
 	}
 }
