@@ -15,6 +15,7 @@ import (
 	"github.com/weirhq/weir/chaos"
 	"github.com/weirhq/weir/internal/model/source"
 	"github.com/weirhq/weir/quota"
+	"github.com/weirhq/weir/regional"
 )
 
 // promise is the bound of docs/design/bounds.md as one bucket, which no schedule may overdraw. It knows only
@@ -126,7 +127,7 @@ func (l *life) send(region string) {
 	cost := 1 + l.r.Int64N(1+int64(l.maxCost*l.limit.Capacity))
 	l.checks.Go(func() {
 		_, a := l.check(region, cost, l.deadline)
-		if a.Allowed {
+		if a.Allowed && a.Source != regional.ByFailure { // the failure mode has bounds of its own
 			l.promise.admit(a)
 		}
 		l.promise.do(func() { l.answers = append(l.answers, a) })
@@ -232,6 +233,16 @@ func (l *life) disturb() {
 	}
 }
 
+// move is one step of a coordinator, from the largest share to any other.
+func (l *life) move() {
+	l.shares[slices.Index(l.shares, slices.Max(l.shares))] -= 0.05
+	l.shares[l.r.IntN(len(l.shares))] += 0.05
+	l.note("the shares become %.2f", l.shares)
+
+	l.promise.allow(l.limit.Capacity / 10)
+	l.share(l.shares...)
+}
+
 func (l *life) drain(region string) {
 	l.setStates(quota.RegionList{region: quota.RegionDraining})
 	rest := slices.Clone(l.shares)
@@ -305,6 +316,12 @@ func TestNoScheduleOfClaimsAdmitsMoreThanTheBounds(t *testing.T) {
 			l.noStoredShares.Store(seed%5 == 4)
 			l.change(func() { l.lose, l.repeat = pick(l.r, 0, 0.05, 0.15), pick(l.r, 0, 0.3) })
 			for range 8 {
+				if seed%4 == 3 {
+					l.move()
+				}
+				if seed%4 == 1 && l.deadline == hurried {
+					l.pauseRedis(2 * hurried)
+				}
 				l.spend()
 				if events && l.r.IntN(3) == 0 {
 					l.disturb()
