@@ -93,26 +93,19 @@ local function refill_bucket(b, tokens, time, total, unreported, stored_share)
   if stored_share then
     -- A part that has shrunk keeps what no longer fits, for as long as the whole bucket has room.
     b.left = math.min(math.max(tokens, b.left) + growth * agreed, b.capacity + b.whole - agreed)
-    return
-  end
-
-  -- The writer's share is unknown, so each region takes its share anew. A share that is still
-  -- even has not moved, and the tokens are then more exact than the estimate.
-  local still_even = math.abs(b.capacity_share - 1e9 / b.regions) < 1
-  if agreed > 0 and not still_even then
+  elseif agreed > 0 then -- the writer's share is unknown, so each region takes its share anew
     b.left = math.min(b.capacity, b.capacity_share / 1e9 * agreed - b.unreported)
   end
 end
 
 -- Returns a bucket as it is now.
-local function read_bucket(key, capacity, refill, share, regions, capacity_share)
+local function read_bucket(key, capacity, refill, share, capacity_share)
   local tracked = share > 0
   local whole = tracked and capacity / share or capacity
   local b = {
     key = key,
     tracked = tracked,
     share = share,
-    regions = regions,
     -- The share to store with the tokens, in billionths, or nil; see quota.Tracking.
     capacity_share = capacity_share,
 
@@ -186,15 +179,15 @@ function check.bucket(key, capacity, cost, at)
   local ARGUMENTS = 4
   local refill = ARGV[at] + 0
   local share = ARGV[at + 1] + 0
-  local regions = ARGV[at + 2] + 0
+  local regions = ARGV[at + 2]
   local capacity_share = tonumber(ARGV[at + 3])
-  local b = read_bucket(key, capacity, refill, share, regions, capacity_share)
+  local b = read_bucket(key, capacity, refill, share, capacity_share)
 
   return ARGUMENTS, bucket_wait(b, cost), function(take)
     local report = 0
     if take and cost > 0 then
       b.left = b.left - cost
-      if b.tracked then report = tally(b, cost, regions) end
+      if b.tracked then report = tally(b, cost, regions + 0) end
       write_bucket(b)
     else
       extend_ttl(b)

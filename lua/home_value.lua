@@ -72,6 +72,11 @@ local function new_copy(key, capacity, at)
   return b
 end
 
+-- Whether the part has the share with which every policy begins.
+local function has_even_share(b)
+  return b.capacity_share and math.abs(b.capacity_share * b.regions - 1e9) < b.regions
+end
+
 -- Returns the copy as it is now, after the refill and the changes of role that time has caused.
 local function read_copy(key, capacity, at)
   local b = new_copy(key, capacity, at)
@@ -99,7 +104,12 @@ local function read_copy(key, capacity, at)
   end
 
   local stored_share = stored_share_of(value)
-  if stored_share then words[#words] = nil end
+  if stored_share then
+    words[#words] = nil
+  elseif role == '' and has_even_share(b) then
+    -- Nodes that write no role may have sent no reports, so the tokens are safer than the estimate.
+    stored_share = b.capacity_share
+  end
 
   local fields = FIELDS[role]
   if fields then

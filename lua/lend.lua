@@ -16,7 +16,7 @@ local tally_amount = ARGV[9] + 0
 local not_into_debt = ARGV[10] == '1' -- a bucket in debt refuses a deposit
 local capacity_share = tonumber(ARGV[11]) -- in billionths; empty unless the part stores it
 
-local b = read_bucket(KEYS[1], capacity, refill, share, regions, capacity_share)
+local b = read_bucket(KEYS[1], capacity, refill, share, capacity_share)
 
 local refused = want < 0 and not_into_debt and b.left < -EPSILON
 local out = refused and 0 or move(b, want, min_fraction, keep)

@@ -159,6 +159,12 @@ func TestNoScheduleOfSharesChangesACustomersTotal(t *testing.T) {
 	}
 }
 
+// An older value is first read while a shift passes through 50/50.
+func TestAnEvenShareMayHaveMoved(t *testing.T) {
+	lost, log := playShift(t, 135, "move")
+	assert.LessOrEqual(t, lost, 0.05, log)
+}
+
 // This is why a coordinator keeps its slow pace while a node of 0.9.0 runs.
 func TestTheOracleNoticesTokensThatDoNotFollowTheirShare(t *testing.T) {
 	t.Parallel()

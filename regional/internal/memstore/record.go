@@ -206,12 +206,11 @@ func (r *record) read(e quota.Entry, now time.Duration) (left float64, estimate 
 
 	whole := e.Capacity / t.Share
 	agreed := max(0, min(whole, estimate.Total+estimate.Unreported))
-	stillEven := math.Abs(t.CapacityShare-1/float64(t.Regions)) < 1e-9
 	switch {
 	case !t.StoresShare, !r.estimate.Known:
 	case r.share.known:
 		left = min(max(r.tokens, left)+growth*agreed, e.Capacity+whole-agreed)
-	case agreed > 0 && !stillEven:
+	case agreed > 0:
 		left = min(e.Capacity, t.CapacityShare*agreed-estimate.Unreported)
 	}
 	return left, estimate

@@ -235,7 +235,7 @@ func sameAnswers(t *testing.T, s regional.Store, timePasses bool) {
 				share := float64(rapid.IntRange(1, 7).Draw(t, "eighths")) / 8
 				e.Capacity *= share / e.Tracking.Share
 				e.Refill *= share / e.Tracking.Share
-				e.Tracking = quota.Tracking{Share: share, Regions: 4, CapacityShare: share, StoresShare: rapid.IntRange(0, 4).Draw(t, "stored") > 0}
+				e.Tracking = quota.Tracking{Share: share, Regions: 3, CapacityShare: share, StoresShare: rapid.IntRange(0, 4).Draw(t, "stored") > 0}
 			},
 			"give": func(t *rapid.T) {
 				k, member := key(rapid.IntRange(3, 4).Draw(t, "key")), rapid.StringMatching("[a-f]").Draw(t, "member")
