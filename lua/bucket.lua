@@ -121,6 +121,8 @@ local function read_bucket(key, capacity, refill, share, capacity_share)
 
     -- Spending that the other regions have not been told of.
     unreported = 0,
+    -- Whether the stored value belongs to another share.
+    moved = false,
   }
 
   local value = redis.pcall('GET', key)
@@ -137,7 +139,9 @@ local function read_bucket(key, capacity, refill, share, capacity_share)
     return b
   end
 
-  refill_bucket(b, tokens, time, total, unreported, capacity_share and stored_share_of(value))
+  local stored_share = capacity_share and stored_share_of(value)
+  b.moved = stored_share ~= capacity_share
+  refill_bucket(b, tokens, time, total, unreported, stored_share)
   if now < time then write_bucket(b) end -- the clock stepped back: refill continues from now
   return b
 end
@@ -182,12 +186,15 @@ function check.bucket(key, capacity, cost, at)
   local regions = ARGV[at + 2]
   local capacity_share = tonumber(ARGV[at + 3])
   local b = read_bucket(key, capacity, refill, share, capacity_share)
+  local wait = bucket_wait(b, cost)
 
-  return ARGUMENTS, bucket_wait(b, cost), function(take)
+  return ARGUMENTS, wait, function(take)
     local report = 0
     if take and cost > 0 then
       b.left = b.left - cost
       if b.tracked then report = tally(b, cost, regions + 0) end
+      write_bucket(b)
+    elseif wait > 0 and b.moved then -- the wait assumes the refill of the new share
       write_bucket(b)
     else
       extend_ttl(b)

@@ -64,6 +64,9 @@ func (r *record) look(e quota.Entry, now time.Duration) (result quota.Result, ne
 		result.Wait = live[int(math.Ceil(short-Epsilon))-1].ends + e.Window - r.set.window - now
 	default:
 		result.Wait = RefillTime(short/e.Refill) % forever
+		if result.Wait > 0 && r.shareMoved(e.Tracking) { // the wait assumes the refill of the new share
+			r.write(e, result.Left, result.Estimate, now)
+		}
 	}
 
 	if locked := r.set.lockLeft(e, now); locked > 0 {
@@ -75,6 +78,11 @@ func (r *record) look(e quota.Entry, now time.Duration) (result quota.Result, ne
 		}
 	}
 	return result, need
+}
+
+// shareMoved reports whether a part was written under another share than it has now.
+func (r *record) shareMoved(t quota.Tracking) bool {
+	return t.StoresShare && r.share != storedShare{known: true, fraction: t.CapacityShare}
 }
 
 // liveMembers returns the members that count under a window, oldest first, and keeps the record for as long as they do.

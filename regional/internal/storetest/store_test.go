@@ -12,6 +12,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/require"
 	"pgregory.net/rapid"
 
 	"github.com/weirhq/weir/internal/test/testenv"
@@ -109,6 +110,37 @@ func TestAReturnIsForgottenAfterAWholeRefill(t *testing.T) {
 				}
 				time.Sleep(2900 * time.Microsecond)
 			}
+		}
+	})
+}
+
+// The small part is full, so it would gain nothing during the wait under its former share.
+func TestACostFitsAfterTheWaitOfAPartThatHasGrown(t *testing.T) {
+	part := func(share float64) quota.Entry {
+		tracking := quota.Tracking{Share: share, Regions: 3, StoresShare: true, CapacityShare: share}
+		return quota.Entry{Key: "{a}b", Capacity: 80 * share, Refill: 8 * share, Cost: 20, Tracking: tracking}
+	}
+
+	type store interface {
+		regional.Store
+		regional.TrackingStore
+	}
+	simtime.Test(t, func(t *testing.T) {
+		for _, s := range []store{testenv.Scripts(t), regional.NewMemory()} {
+			small := part(0.125)
+			loan := quota.Loan{Key: small.Key, Capacity: small.Capacity, Refill: small.Refill}
+			_, err := s.LendTracked(t.Context(), loan, small.Tracking, quota.Tally{Kind: quota.SpentElsewhere, Amount: 70})
+			require.NoError(t, err)
+
+			grown := []quota.Entry{part(0.625)}
+			denied, err := s.Take(t.Context(), grown)
+			require.NoError(t, err)
+			require.InDelta(t, 1, denied[0][0].Wait.Seconds(), 1e-5, "%T: 5 tokens are missing, at 5 a second", s)
+
+			time.Sleep(denied[0][0].Wait)
+			retried, err := s.Take(t.Context(), grown)
+			require.NoError(t, err)
+			require.True(t, retried[0][0].OK, "%T", s)
 		}
 	})
 }
