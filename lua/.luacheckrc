@@ -21,9 +21,11 @@ local offers = {
   },
   common = {'now', 'discard', 'finite', 'integer', 'fraction'},
   life = {'shard_life'},
-  home_shortcut = {'follow_shortcut'},
+  take = {'take', 'replies', 'i', 'fits', 'now', 'life', 'key', 'args', 'kind', 'capacity', 'cost', 'own', 'next_at'},
+  take_value = {'MAX_EXACT', 'EPSILON', 'value', 'price'},
+  take_quota = {'f'},
   routine = {
-    'CREATED', 'UNCOMPARED', 'NEW_TERMS', 'OUTDATED', 'FRESH', 'SYNCED', 'COMPARED', 'CLAIM', 'QUOTA_ARGUMENTS', 'routine_flags',
+    'CREATED', 'UNCOMPARED', 'NEW_TERMS', 'OUTDATED', 'FRESH', 'SYNCED', 'COMPARED', 'CLAIM', 'ACCOUNT_WORDS', 'routine_flags',
     'fits_allowance',
   },
   record_claim = {'claim'},
@@ -42,27 +44,31 @@ local offers = {
 local follows = {
   common = {},
   bucket = {'common'},
+  bucket_check = {'common', 'bucket'},
   move = {'bucket'},
   lend = {'common', 'bucket', 'move'},
   turn = {'common', 'bucket'},
   home = {'common', 'bucket'},
   home_value = {'common', 'bucket', 'home'},
   home_check = {'common', 'bucket', 'home', 'home_value'},
-  home_shortcut = {},
   visit_arguments = {'common', 'home', 'home_value'},
   visit_roles = {'common', 'bucket', 'home', 'visit_arguments'},
   visit = {'common', 'bucket', 'move', 'home', 'home_value', 'visit_arguments', 'visit_roles'},
-  take_follow = {'home_shortcut'},
+  take_value = {'take'},
+  take_bucket = {'take', 'take_value'},
+  take_home = {'take', 'take_value'},
+  take_part = {'take', 'take_value'},
+  take_note = {'take'},
+  take_rules = {'take'},
   routine = {},
   update_arguments = {},
   record_read = {},
-  record = {'life', 'common', 'record_read'},
+  record = {'common'},
   record_claim = {'common'},
-  record_check = {'routine', 'common', 'record', 'record_claim'},
-  record_edit = {'common', 'record'},
+  record_check = {'take', 'take_quota', 'routine', 'common', 'record', 'record_claim'},
+  record_edit = {'life', 'common', 'record_read', 'record'},
   record_correct = {'common', 'record_edit', 'record_claim'},
-  take_quota = {'life', 'routine'},
-  take_routine = {'life', 'routine', 'home_shortcut'},
+  take_quota = {'take', 'life', 'routine', 'record_read'},
   update = {'update_arguments', 'common', 'record', 'record_edit'},
   update_simple = {'life', 'update_arguments'},
 }
@@ -78,12 +84,18 @@ end
 
 -- Tables that one file declares and later ones fill.
 table.insert(files['common.lua'].ignore, '211/check')
-files['take.lua'] = {read_globals = {'check'}}
-files['bucket.lua'].globals = {'check'}
+table.insert(files['take_rules.lua'].read_globals, 'check')
+files['bucket_check.lua'].globals = {'check'}
 files['home_check.lua'].globals = {'check'}
 files['visit_roles.lua'].globals = {'b', 'result'}
 files['visit.lua'].globals = {'b', 'result'}
 files['record_check.lua'].globals = {'check'}
 
--- A function that a later file replaces.
-files['take_quota.lua'].globals = {'read_fields'}
+-- take.lua declares its names for the files that go inside it. A step leaves its loop in the first pass.
+table.insert(files['take_value.lua'].ignore, '311/value')
+files['take.lua'] = {ignore = {'211', '212'}}
+for _, step in ipairs({'value', 'bucket', 'home', 'part', 'quota', 'note', 'rules'}) do
+  local options = files['take_' .. step .. '.lua']
+  options.globals = {'replies', 'now', 'life'}
+  table.insert(options.ignore, '51[12]')
+end

@@ -149,7 +149,7 @@ end
 -- Counts spending of this region in the estimate, and returns the amount to report now.
 local function tally(b, amount, regions, at_once)
   -- All regions together may leave 1/10 of the total unreported, and at least 1/100 of the capacity.
-  -- take_tracked.lua, home_shortcut.lua and package memstore must agree.
+  -- take_part.lua and package memstore must agree.
   local REPORT_DIVISOR = 10
   local MIN_REPORT_DIVISOR = 100
 
@@ -177,30 +177,4 @@ local function bucket_wait(b, cost)
   local wait = math.ceil((cost - b.left) / b.refill)
   if cost > b.capacity + EPSILON or wait >= MAX_WAIT then return NEVER end
   return wait
-end
-
-function check.bucket(key, capacity, cost, at)
-  local ARGUMENTS = 4
-  local refill = ARGV[at] + 0
-  local share = ARGV[at + 1] + 0
-  local regions = ARGV[at + 2]
-  local capacity_share = tonumber(ARGV[at + 3])
-  local b = read_bucket(key, capacity, refill, share, capacity_share)
-  local wait = bucket_wait(b, cost)
-
-  return ARGUMENTS, wait, function(take)
-    local report = 0
-    if take and cost > 0 then
-      b.left = b.left - cost
-      if b.tracked then report = tally(b, cost, regions + 0) end
-      write_bucket(b)
-    elseif wait > 0 and b.moved then -- the wait assumes the refill of the new share
-      write_bucket(b)
-    else
-      extend_ttl(b)
-    end
-
-    if not b.tracked then return fraction(b.left), 0, 0, 0, 0 end
-    return fraction(b.left), fraction(b.total), fraction(b.unreported), fraction(report), 0
-  end
 end

@@ -1,4 +1,4 @@
--- Shared by every script except take_one.lua. Times are in us, by the clock of Redis.
+-- Shared by the general rules of every script. Times are in us, by the clock of Redis.
 local clock = redis.call('TIME')
 local now = clock[1] * 1e6 + clock[2]
 
@@ -23,6 +23,6 @@ local function fraction(n)
   return n - n % 1
 end
 
--- The kinds of limits for take.lua. A check returns its number of arguments, the wait, and a
--- function that takes the cost if told to and returns the other results.
+-- The kinds of limits for take.lua. A check returns the wait, and a function that takes the
+-- cost if told to and returns the other results.
 local check = {}

@@ -49,11 +49,10 @@ end
 
 -- The last result has these words: the role, 1 if a round is due or else 0, and a frozen copy's home.
 function check.follow(key, capacity, cost, at)
-  local ARGUMENTS = 9 -- those of new_copy
   local b = read_copy(key, capacity, at)
   local wait = overdraws(b, cost) and 0 or bucket_wait(b, cost)
 
-  return ARGUMENTS, wait, function(take)
+  return wait, function(take)
     local report = 0
     local round_due = false
     if cost > 0 and b.role == HOME then

@@ -1,19 +1,14 @@
 package lua_test
 
 import (
-	"math/rand/v2"
-	"strings"
 	"testing"
 	"time"
 
-	"github.com/alicebob/miniredis/v2"
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
 	"github.com/weirhq/weir/internal/model/extra"
 	"github.com/weirhq/weir/internal/model/home"
-	"github.com/weirhq/weir/internal/test/testenv"
-	"github.com/weirhq/weir/internal/test/testenv/simtime"
 	"github.com/weirhq/weir/lua"
 	"github.com/weirhq/weir/quota"
 )
@@ -55,7 +50,6 @@ func (r *regionCopy) entry(cost float64) quota.Entry {
 	return quota.Entry{Key: r.key, Capacity: r.terms.Capacity / r.parts, Refill: r.terms.Refill / r.parts, Cost: cost, Tracking: r.tracking}
 }
 
-// check sends others along, which keeps the script from its shortcut.
 func (r *regionCopy) check(cost float64, others ...quota.Entry) (quota.Result, home.Check) {
 	c := home.Check{Terms: r.terms}
 	checks := append([]*home.Check{&c}, make([]*home.Check, len(others))...)
@@ -230,49 +224,5 @@ func TestAnUnreadableCopyHeals(t *testing.T) {
 		result, c := r.check(1)
 		assert.Equal(t, []any{true, home.Part}, []any{result.OK, c.State.Role}, garbage)
 		assert.InDelta(t, 29, result.Left, 0.01, garbage)
-	}
-}
-
-func TestTheShortcutForHomesAgreesWithTheRules(t *testing.T) {
-	for seed := range uint64(6) {
-		simtime.Test(t, func(t *testing.T) {
-			redis, r := miniredis.NewMiniRedis(), rand.New(rand.NewPCG(seed, 0))
-			store := testenv.ScriptsOn(t, redis)
-			short, long := newCopy(t, store, "short"), newCopy(t, store, "long")
-			short.terms.Refill, long.terms.Refill = 1.5, 1.5
-			if seed%2 == 0 {
-				short.tracking, long.tracking = quota.Tracking{}, quota.Tracking{}
-			}
-			both := func(v home.Visit) home.Outcome { short.visit(v); return long.visit(v) }
-			roles := map[home.Role]bool{}
-			for step := range 150 {
-				if seed > 1 && short.tracking.Enabled() && step%5 == 0 { // the share moves
-					for _, c := range []*regionCopy{short, long} {
-						c.parts = []float64{2, 4, 5}[step%3]
-						c.tracking = quota.Tracking{Share: 1, Regions: 3, CapacityShare: 1 / c.parts, StoresShare: step%35 > 0}
-					}
-				}
-				time.Sleep(time.Duration(r.ExpFloat64() * float64([]time.Duration{time.Millisecond, time.Second, 20 * time.Second}[r.IntN(3)])))
-				cost := float64(1 + r.IntN(1+r.IntN(40)))
-				got, gotCheck := short.check(cost)
-				want, wantCheck := long.check(cost, quota.Entry{Key: "rl:{k}:free", Capacity: 1, Refill: 1})
-				require.Equal(t, []any{want.OK, wantCheck}, []any{got.OK, gotCheck})
-				roles[wantCheck.State.Role] = true
-				numbers := func(r quota.Result, key string) []float64 {
-					return []float64{r.Left, r.Wait.Seconds(), r.Estimate.Total, r.Estimate.Unreported, r.Estimate.Report, redis.TTL(key).Seconds()}
-				}
-				require.InDeltaSlice(t, numbers(want, long.key), numbers(got, short.key), 0.003)
-				fields := func(key string) []string { value, _ := redis.Get(key); return strings.Fields(value)[4:] }
-				require.Equal(t, fields(long.key), fields(short.key))
-				switch {
-				case wantCheck.Due:
-					claim := both(home.Visit{Message: home.Message{Step: home.Open}}).Claim
-					both(home.Visit{Message: home.Message{Step: []home.Step{home.Win, home.Win, home.Lose}[r.IntN(3)], Claim: claim}, Frozen: 50})
-				case r.IntN(10) == 0:
-					both(home.Visit{Message: home.Message{From: "b", Step: home.Stray, Strays: 1 + r.IntN(2)}, Loan: quota.Loan{Want: 1}})
-				}
-			}
-			assert.Len(t, roles, 2)
-		})
 	}
 }

@@ -1,9 +1,7 @@
 package lua
 
 import (
-	"cmp"
 	"context"
-	"math"
 	"slices"
 	"sync"
 	"time"
@@ -12,13 +10,6 @@ import (
 	"github.com/weirhq/weir/internal/model/take"
 	"github.com/weirhq/weir/internal/redisclient"
 	"github.com/weirhq/weir/quota"
-)
-
-const (
-	// maxTakeOne is the largest capacity whose billionths are exact in take_one.lua and take_tracked.lua.
-	maxTakeOne = 1e6
-	// maxTTLMillis bounds the TTL of a bucket that never refills.
-	maxTTLMillis = 1e12
 )
 
 // Take takes, for each group of entries, every entry's cost or nothing. The entries of a
@@ -59,7 +50,7 @@ func (c homeChecks) blank() homeChecks {
 
 func (s *Store) take(ctx context.Context, groups [][]quota.Entry, checks homeChecks) ([][]quota.Result, error) {
 	calls := make([]*redisclient.Call, len(groups))
-	args := make([]any, 0, 8*len(groups)+9*len(checks))
+	args := make([]any, 0, commandLength(groups, checks))
 	var own homeChecks
 	rest := checks
 	for i, entries := range groups {
@@ -114,149 +105,6 @@ func (s *Store) lateResults(ctx context.Context, c *redisclient.Call, entries []
 		}
 		return results()
 	}
-}
-
-// appendTake appends the command for one group.
-func appendTake(args []any, entries []quota.Entry, checks homeChecks) []any {
-	if entries[0].MaxWait > 0 {
-		return appendTurn(args, entries)
-	}
-	if e := &entries[0]; oneBucket(entries) && e.Cost > 0 {
-		switch c := checks.of(0); {
-		case c != nil && c.Capacity < maxTakeOne:
-			return append(appendFollowing(append(args, "evalsha", takeFollowSHA, 1, e.Key), e, c), millisToFill(c.Capacity, c.Refill))
-		case c != nil:
-		case !e.Tracking.Enabled() && e.Capacity <= maxTakeOne:
-			return append(args, "evalsha", takeOneSHA, 1, e.Key, argument(e.Capacity), e.Refill/1e6, argument(e.Cost), refillMillis(e))
-		case e.Tracking.Enabled() && e.Capacity/e.Tracking.Share < maxTakeOne:
-			return append(appendBucket(append(args, "evalsha", takeTrackedSHA, 1, e.Key), e), refillMillis(e))
-		}
-	}
-	script := takeScript(entries, checks)
-	args = append(args, "evalsha", script, len(entries))
-	for i := range entries {
-		args = append(args, entries[i].Key)
-	}
-	for i := range entries {
-		switch e := &entries[i]; {
-		case checks.of(i) != nil:
-			args = appendFollowing(args, e, checks[i])
-		case e.Quota != nil:
-			args = append(args, "quota", e.Quota.Account.Limit-e.Quota.Wanted.Held, argument(e.Cost), e.Quota.Regions, quotaMode(e.Quota))
-			args = appendTerms(appendAccount(args, e.Quota.Region, &e.Quota.Account), &e.Quota.Terms)
-			if e.Quota.Terms.Known() {
-				args = append(args, includedArgument(new(e.Quota.Terms.Included())), e.Quota.Final, e.Quota.Wanted.Claim)
-			} else {
-				args = append(args, "", false, false)
-			}
-		case e.Note != "":
-			args = append(args, "note", e.Capacity, e.Cost, refillMillis(e), e.Note)
-		case e.Window > 0:
-			args = append(args, "set", e.Capacity, e.Cost, e.Window.Microseconds(), e.Member, e.LockFor.Microseconds())
-		default:
-			args = appendBucket(args, e)
-		}
-	}
-	if script == takeRoutineSHA {
-		c := cmp.Or(checks...)
-		args = append(args, millisToFill(c.Capacity, c.Refill))
-	}
-	return args
-}
-
-// argument passes a whole number as an integer, which has the same text and is cheaper to format.
-func argument(x float64) any {
-	if whole := int64(x); float64(whole) == x {
-		return whole
-	}
-	return x
-}
-
-func oneBucket(entries []quota.Entry) bool {
-	return len(entries) == 1 && entries[0].Window == 0 && entries[0].Quota == nil && entries[0].Note == ""
-}
-
-func quotaMode(c *quota.Charge) any {
-	switch {
-	case c.Wanted.Probe:
-		return "probe"
-	case c.Force:
-		return "force"
-	case c.Cautious:
-		return "cautious"
-	case c.Wanted.Overdraft:
-		return "overdraft"
-	}
-	return ""
-}
-
-func appendTurn(args []any, entries []quota.Entry) []any {
-	args = append(args, "evalsha", turnSHA, len(entries))
-	for i := range entries {
-		args = append(args, entries[i].Key)
-	}
-	for i := range entries {
-		e := &entries[i]
-		args = append(args, e.Capacity, e.Cost, e.Refill/1e6, e.MaxWait.Microseconds())
-	}
-	return args
-}
-
-func appendBucket(args []any, e *quota.Entry) []any {
-	return append(args, "bucket", argument(e.Capacity), argument(e.Cost), e.Refill/1e6, e.Tracking.Share, e.Tracking.Regions, shareArgument(e.Tracking))
-}
-
-// shareArgument returns the share that a part stores, in billionths, so that shortcuts can compare
-// it as text. It is empty for a part that stores none.
-func shareArgument(t quota.Tracking) any {
-	if !t.StoresShare {
-		return ""
-	}
-	return int64(math.Round(t.CapacityShare * 1e9))
-}
-
-func appendFollowing(args []any, e *quota.Entry, c *home.Check) []any {
-	return appendFollow(append(args, "follow", argument(e.Capacity), argument(e.Cost)), e.Refill, e.Tracking, &c.Terms)
-}
-
-// refillMillis is the TTL of a bucket without debt.
-func refillMillis(e *quota.Entry) int64 { return millisToFill(e.Capacity, e.Refill) }
-
-func millisToFill(capacity, refill float64) int64 {
-	if millis := 1e3 * capacity / refill; millis < maxTTLMillis {
-		return int64(millis) + 1
-	}
-	return maxTTLMillis
-}
-
-// takeScript returns the shortest script for a group. Redis runs its definitions on every call.
-func takeScript(entries []quota.Entry, checks homeChecks) any {
-	if i := slices.IndexFunc(checks, func(c *home.Check) bool { return c != nil }); i >= 0 {
-		if len(entries) == 2 && entries[1-i].Quota != nil && entries[i].Cost > 0 && checks[i].Capacity < maxTakeOne {
-			return takeRoutineSHA
-		}
-		return takeAnySHA
-	}
-
-	if e := &entries[0]; len(entries) == 1 && e.Quota != nil && e.Cost > 0 && e.Quota.Terms.Known() && !e.Quota.Wanted.Probe {
-		return takeOneQuotaSHA
-	}
-
-	var buckets, quotas int
-	for i := range entries {
-		if entries[i].Quota != nil || entries[i].Note != "" {
-			quotas++
-		} else if entries[i].Window == 0 {
-			buckets++
-		}
-	}
-	switch len(entries) {
-	case buckets:
-		return takeBucketsSHA
-	case quotas:
-		return takeQuotasSHA
-	}
-	return takeSHA
 }
 
 // Lend moves tokens out of a bucket, or into it when Want is negative. It returns how

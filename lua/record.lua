@@ -1,4 +1,4 @@
--- What checks and edits of a usage record share. Follows life.lua, common.lua and record_read.lua.
+-- What checks and edits of a usage record share. Follows common.lua.
 --
 -- A usage record is a hash, see quota.Record. Field names are short because there is one per customer.
 --
@@ -67,9 +67,8 @@ local function end_writer(key, r, region)
 end
 
 -- Returns what a check needs of a record, under a writer of this life. The numbers of one that is not stored are 0.
-local function read_record(key, region)
-  local f = read_fields(key)
-  local life = shard_life()
+-- f is what read_fields has returned.
+local function read_record(key, f, life, region)
   local same_life = life == '' or life == f[1]
   local spent = finite(f[2])
   local returned = finite(f[3])

@@ -1,4 +1,5 @@
--- The kinds quota and note of take.lua. Follows routine.lua, record.lua and record_claim.lua.
+-- The kind quota of take.lua. Follows take_quota.lua, which has read the record's fields f,
+-- record.lua and record_claim.lua.
 
 -- Both stand for 1 %, and must equal their namesakes in the Go package allowance, which explains them.
 local SYNC_DIVISOR = 100
@@ -57,23 +58,24 @@ local function write_charge(key, r, charge, spends)
 end
 
 function check.quota(key, limit, cost, at)
+  local final, ttl, customer, region = ARGV[at + 7]:match(ACCOUNT_WORDS)
   local charge = {
     limit = limit,
     cost = cost,
     regions = ARGV[at],
     mode = ARGV[at + 1],
-    region = ARGV[at + 2],
-    customer = ARGV[at + 3],
-    terms = ARGV[at + 4],
-    ttl = ARGV[at + 5],
-    plans = ARGV[at + 6],
-    checked = ARGV[at + 7],
-    included = ARGV[at + 8],
-    final = ARGV[at + 9] == '1',
-    claim = ARGV[at + 10] == '1',
+    terms = ARGV[at + 2],
+    plans = ARGV[at + 3],
+    checked = ARGV[at + 4],
+    included = ARGV[at + 5],
+    claim = ARGV[at + 6] == '1',
+    final = final == '1',
+    ttl = ttl,
+    customer = customer,
+    region = region,
   }
   local mode = charge.mode
-  local r = read_record(key, charge.region)
+  local r = read_record(key, f, life, charge.region)
 
   charge.latest = mode ~= 'probe' and charge.plans ~= '' and charge.checked + 0 >= (r.checked or 0)
   charge.new_terms = charge.latest and r.stored and charge.plans ~= r.plans
@@ -106,7 +108,7 @@ function check.quota(key, limit, cost, at)
   if uncompared then flags = flags + UNCOMPARED end
   if uncompared and has_room and r.doubt == 'lowered' then flags = flags + OUTDATED end
 
-  return QUOTA_ARGUMENTS, fits and 0 or -1, function(take)
+  return fits and 0 or -1, function(take)
     local spends = take and cost > 0
     write_charge(key, r, charge, spends)
     if not r.stored and (spends or not r.compared) then flags = flags + CREATED end
@@ -120,25 +122,9 @@ function check.quota(key, limit, cost, at)
 
     local given
     if not fits then
-      local f = redis.pcall('HMGET', key, 'g', 'v')
-      given = (finite(f[1]) or 0) + (finite(f[2]) or 0)
+      local gifts = redis.pcall('HMGET', key, 'g', 'v')
+      given = (finite(gifts[1]) or 0) + (finite(gifts[2]) or 0)
     end
     return left, r.spent, r.returned, unagreed, flags, r.writer or '', given
-  end
-end
-
--- The marker of a request that charges a quota is a string, which holds the request's receipt.
-function check.note(key, _, cost, at)
-  local NOTE_ARGUMENTS = 2
-  local ttl = ARGV[at]
-  local text = ARGV[at + 1]
-
-  local note = redis.pcall('GET', key)
-  if type(note) ~= 'string' then note = nil end
-
-  return NOTE_ARGUMENTS, note and cost > 0 and -1 or 0, function(take)
-    local stores = take and cost > 0
-    if stores then redis.call('SET', key, text, 'PX', ttl) end
-    return (note or stores) and 0 or 1, note or '', 0, 0, 0
   end
 end

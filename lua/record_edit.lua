@@ -1,4 +1,4 @@
--- Edits the usage record KEYS[1] in memory; save() writes it. Follows record.lua.
+-- Edits the usage record KEYS[1] in memory; save() writes it. Follows life.lua, record_read.lua and record.lua.
 local EMPTY_LIFETIME = '600000' -- quota.EmptyRecordLifetime in ms
 local MAX_GRANTS = 32 -- quota.MaxRecordGrants
 
@@ -10,7 +10,7 @@ local account = {
   ttl = ARGV[4], -- in ms, or empty for a record that never expires
 }
 
-local found = read_record(key, account.region)
+local found = read_record(key, read_fields(key), shard_life(), account.region)
 local fields = {}
 local changed = {}
 

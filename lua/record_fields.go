@@ -20,19 +20,37 @@ const unlimited = "unlimited"
 // The customer is "/value/value", and the terms are "policy limit [start end]".
 func appendAccount(args []any, region string, a *quota.Account) []any {
 	var space [128]byte
-	text := space[:0]
+	args = append(args, region, string(appendCustomer(space[:0], a)), accountTerms(a))
+	if ttl, expires := recordTTL(a); expires {
+		return append(args, ttl.Milliseconds())
+	}
+	return append(args, "")
+}
+
+// appendCustomer appends the field c, which has no spaces.
+func appendCustomer(text []byte, a *quota.Account) []byte {
 	for _, value := range a.Customer {
 		text = append(append(text, '/'), url.PathEscape(value)...)
 	}
-	customer := string(text)
-	text = appendAmount(append(append(text[:0], a.Policy...), ' '), quota.Amount{Limit: a.Limit, Unlimited: a.Unlimited})
-	expiry, expires := a.Expires()
-	if !expires {
-		return append(args, region, customer, string(text), "")
+	return text
+}
+
+// accountTerms returns the field t.
+func accountTerms(a *quota.Account) string {
+	var space [128]byte
+	text := append(append(space[:0], a.Policy...), ' ')
+	text = appendAmount(text, quota.Amount{Limit: a.Limit, Unlimited: a.Unlimited})
+	if _, expires := a.Expires(); expires {
+		text = strconv.AppendInt(append(text, ' '), a.Start.Unix(), 10)
+		text = strconv.AppendInt(append(text, ' '), a.End.Unix(), 10)
 	}
-	text = strconv.AppendInt(append(text, ' '), a.Start.Unix(), 10)
-	text = strconv.AppendInt(append(text, ' '), a.End.Unix(), 10)
-	return append(args, region, customer, string(text), max(time.Second, time.Until(expiry)).Milliseconds())
+	return string(text)
+}
+
+// recordTTL returns how long Redis must keep an account's record, unless that never expires.
+func recordTTL(a *quota.Account) (ttl time.Duration, expires bool) {
+	expiry, expires := a.Expires()
+	return max(time.Second, time.Until(expiry)), expires
 }
 
 // decodeAccount is the inverse of appendAccount. The key holds the meter and the period.

@@ -2,7 +2,6 @@ package lua_test
 
 import (
 	"math/rand/v2"
-	"slices"
 	"strconv"
 	"testing"
 	"time"
@@ -10,7 +9,6 @@ import (
 	"github.com/alicebob/miniredis/v2"
 	"github.com/stretchr/testify/require"
 
-	"github.com/weirhq/weir/internal/model/home"
 	"github.com/weirhq/weir/internal/test/testenv"
 	"github.com/weirhq/weir/internal/test/testenv/simtime"
 	"github.com/weirhq/weir/lua"
@@ -47,30 +45,11 @@ func (w *twins) requireSame(key string) {
 	require.Equal(w.t, fields[1], fields[0])
 }
 
-func (w *twins) check(bucket string, record quota.Entry, tokens float64, quotaFirst bool) {
+func (w *twins) charge(record quota.Entry) {
 	w.t.Helper()
-	var answers [2][]quota.Result
-	for i, store := range w.stores {
-		c := newCopy(w.t, store, bucket)
-		group, checks := []quota.Entry{c.entry(tokens), record}, []*home.Check{{Terms: c.terms}, nil}
-		if quotaFirst {
-			slices.Reverse(group)
-			slices.Reverse(checks)
-		}
-		if i == 1 { // a third entry rules out the shortcut
-			group, checks = append(group, quota.Entry{Key: "rl:{k}:free", Capacity: 1, Refill: 1}), append(checks, nil)
-		}
-		results, err := c.homes().Take(w.t.Context(), [][]quota.Entry{group}, checks)
-		require.NoError(w.t, err)
-		if checks[slices.IndexFunc(checks, func(c *home.Check) bool { return c != nil })].Due {
-			c.visit(home.Visit{Message: home.Message{Step: home.Win, Claim: c.visit(home.Visit{Message: home.Message{Step: home.Open}}).Claim}})
-		}
-		answers[i] = results[0][:2]
-	}
-	for n, want := range answers[1] {
-		require.Equal(w.t, []any{want.OK, want.Receipt}, []any{answers[0][n].OK, answers[0][n].Receipt})
-		require.InDelta(w.t, want.Left, answers[0][n].Left, 0.003)
-	}
+	want, err := w.stores[1].TakeByRules(w.t.Context(), []quota.Entry{record}, nil)
+	require.NoError(w.t, err)
+	require.Equal(w.t, want[0], take(w.t, w.stores[0], record))
 	w.requireSame(record.Key)
 }
 
@@ -105,8 +84,8 @@ func randomCharge(r *rand.Rand, customer int) quota.Entry {
 // playRecord takes a record through the steps of a new one, which other events sometimes disturb.
 func (w *twins) playRecord(r *rand.Rand, customer int) {
 	e := randomCharge(r, customer)
-	account, bucket := e.Quota.Account, strconv.Itoa(customer/12) // which some of the twelve find empty
-	charge := func() { w.check(bucket, e, float64(1+r.IntN(1+r.IntN(20))), r.IntN(2) == 0) }
+	account := e.Quota.Account
+	charge := func() { w.charge(e) }
 	foreign := quota.Record{
 		Writers: map[string]quota.Counts{[]string{"b@1", "b@1", "a@1"}[r.IntN(3)]: {Spent: 1 + r.Int64N(9)}}, Agreed: r.Int64N(2), Compared: r.IntN(2) == 0,
 		Terms: e.Quota.Terms, Included: new(e.Quota.Terms.Included()),

@@ -35,47 +35,43 @@ func lateReply[T any](c *redisclient.Call, timeout error, read func() (T, error)
 
 // appendResults decodes the reply for one group, and reports whether it was well formed.
 func appendResults(results []quota.Result, reply any, entries []quota.Entry, checks homeChecks) ([]quota.Result, bool) {
+	replies := []any{reply}
+	if len(entries) > 1 {
+		replies, _ = reply.([]any)
+	}
+	if len(replies) != len(entries) {
+		return results, false
+	}
+
+	for i := range entries {
+		results = append(results, quota.Result{})
+		if !readResult(&results[len(results)-1], replies[i], &entries[i], checks.of(i)) {
+			return results, false
+		}
+	}
+	return results, true
+}
+
+// readResult decodes the reply for one entry into r and c, and reports whether it was well formed.
+func readResult(r *quota.Result, reply any, e *quota.Entry, c *home.Check) bool {
 	switch short := reply.(type) {
-	case int64: // take_one.lua or a home has admitted the check
-		if c := checks.of(0); c != nil {
+	case int64: // a bucket, a home or a note
+		*r = quota.Result{OK: true, Left: float64(short) / 1e9}
+		if c != nil {
 			c.State = home.State{Role: home.Home}
 			c.Due = false
 		}
-		return append(results, quota.Result{OK: true, Left: float64(short) / 1e9}), oneBucket(entries)
-	case string: // take_quota.lua has admitted it, or a part, whose stored value this is
-		if q := entries[0].Quota; q != nil {
-			r, ok := quotaResult(short, q.Wanted)
-			return append(results, r), ok && len(entries) == 1
+		return e.Quota == nil && e.Window == 0
+	case string:
+		if e.Quota != nil {
+			return readCharge(r, short, e.Quota.Wanted)
 		}
+		return readPart(r, short, e, c)
+	}
 
-		bucket, _, isPart := strings.Cut(short, " p ")
-		r, ok := trackedResult(bucket)
-		if c := checks.of(0); c != nil {
-			c.State = home.State{Role: home.Part}
-			c.Due = false
-			c.Total = r.Estimate.Total
-			r.Estimate = reportedEstimate(r.Estimate, entries[0].Tracking, home.Part)
-			ok = ok && isPart
-		}
-		return append(results, r), ok && oneBucket(entries)
-	}
 	n := numbersOf(reply)
-	for i := range entries {
-		results = append(results, quota.Result{})
-		n.result(&results[len(results)-1], &entries[i], checks.of(i))
-	}
-	for i := range entries {
-		if r := &results[len(results)-len(entries)+i]; entries[i].Quota != nil {
-			r.Receipt.Marks.Writer = n.text()
-			if !r.OK {
-				r.Receipt.Marks.Given = new(n.integer())
-			}
-			if !entries[i].Quota.Wanted.Marks {
-				r.Receipt.Marks = mark.Charge{}
-			}
-		}
-	}
-	return results, n.complete()
+	n.result(r, e, c)
+	return n.complete()
 }
 
 // The flags of a quota's result in take.lua.
@@ -104,7 +100,7 @@ func setFlags(r *quota.Receipt, flags int64) {
 	r.Marks.Claim = mark.Claim(flags >> claimShift & 0b11)
 }
 
-// result reads the six values of one entry into r.
+// result reads the full reply for one entry into r.
 func (n *numbers) result(r *quota.Result, e *quota.Entry, c *home.Check) {
 	if e.Quota != nil || e.Note != "" {
 		r.Left = float64(n.integer())
@@ -124,6 +120,13 @@ func (n *numbers) result(r *quota.Result, e *quota.Entry, c *home.Check) {
 	case e.Quota != nil:
 		r.Receipt = quota.Receipt{Own: quota.Counts{Spent: n.integer(), Returned: n.integer()}, Unagreed: n.integer()}
 		setFlags(&r.Receipt, n.integer())
+		r.Receipt.Marks.Writer = n.text()
+		if !r.OK {
+			r.Receipt.Marks.Given = new(n.integer())
+		}
+		if !e.Quota.Wanted.Marks {
+			r.Receipt.Marks = mark.Charge{}
+		}
 	case e.Note != "":
 		r.Note, _, _, _ = n.text(), n.integer(), n.integer(), n.integer()
 	default:
@@ -132,8 +135,8 @@ func (n *numbers) result(r *quota.Result, e *quota.Entry, c *home.Check) {
 	}
 }
 
-// quotaResult decodes the reply of take_quota.lua.
-func quotaResult(reply string, wanted mark.Wanted) (quota.Result, bool) {
+// readCharge decodes the reply of take_quota.lua.
+func readCharge(r *quota.Result, reply string, wanted mark.Wanted) bool {
 	const (
 		left = iota
 		unagreed
@@ -147,7 +150,7 @@ func quotaResult(reply string, wanted mark.Wanted) (quota.Result, bool) {
 		text, rest, found := strings.Cut(reply, " ")
 		n, err := strconv.ParseInt(text, 10, 64)
 		if err != nil || !found {
-			return quota.Result{}, false
+			return false
 		}
 		fields[i] = n
 		reply = rest
@@ -159,32 +162,40 @@ func quotaResult(reply string, wanted mark.Wanted) (quota.Result, bool) {
 	if !wanted.Marks {
 		receipt.Marks = mark.Charge{}
 	}
-	return quota.Result{OK: true, Left: float64(fields[left]), Receipt: receipt}, true
+	*r = quota.Result{OK: true, Left: float64(fields[left]), Receipt: receipt}
+	return true
 }
 
-// trackedResult decodes the reply of take_tracked.lua.
-func trackedResult(reply string) (quota.Result, bool) {
+// readPart decodes the reply of take_part.lua, which is the part's stored value.
+func readPart(r *quota.Result, reply string, e *quota.Entry, c *home.Check) bool {
 	const (
 		left = iota
 		_    // the time
 		total
 		unreported
-		report // only if one is due
 	)
 
-	var fields [report + 1]float64
-	count := 0
-	for text := range strings.SplitSeq(reply, " ") {
+	var fields [unreported + 1]float64
+	for i := range fields {
+		text, rest, _ := strings.Cut(reply, " ")
 		v, err := strconv.ParseFloat(text, 64)
-		if err != nil || count == len(fields) {
-			return quota.Result{}, false
+		if err != nil {
+			return false
 		}
-		fields[count] = v
-		count++
+		fields[i] = v
+		reply = rest
 	}
 
-	estimate := quota.Estimate{Known: true, Total: fields[total], Unreported: fields[unreported], Report: fields[report]}
-	return quota.Result{OK: true, Left: fields[left], Estimate: estimate}, count > unreported
+	estimate := quota.Estimate{Known: true, Total: fields[total], Unreported: fields[unreported]}
+	*r = quota.Result{OK: true, Left: fields[left], Estimate: reportedEstimate(estimate, e.Tracking, home.Part)}
+	if c == nil {
+		return e.Tracking.Enabled()
+	}
+
+	c.State = home.State{Role: home.Part}
+	c.Due = false
+	c.Total = estimate.Total
+	return strings.HasPrefix(reply, "p ")
 }
 
 // numbers reads a script's array in order. The values count only if complete returns true afterwards.

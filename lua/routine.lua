@@ -12,8 +12,9 @@ local COMPARED = 192
 -- The factor of a mark.Claim.
 local CLAIM = 256
 
--- The number of a quota's arguments after its kind, limit and cost.
-local QUOTA_ARGUMENTS = 11
+-- The last argument of a quota has what routine usage does not need, since each argument has a cost:
+-- final (0 or 1), the record's ttl or nothing, the customer and the region.
+local ACCOUNT_WORDS = '^(%d) (%d*) (%S*) (.*)$'
 
 -- Reports whether a region may admit a cost by itself: each may spend an equal fraction of what was left
 -- when all last agreed. allowance.Of is the same rule in Go.

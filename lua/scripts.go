@@ -2,6 +2,7 @@ package lua
 
 import (
 	_ "embed" // for the scripts
+	"strings"
 
 	"github.com/redis/go-redis/v9"
 )
@@ -13,6 +14,8 @@ var (
 	commonLua string
 	//go:embed bucket.lua
 	bucketLua string
+	//go:embed bucket_check.lua
+	bucketCheckLua string
 	//go:embed move.lua
 	moveLua string
 	//go:embed home_value.lua
@@ -25,8 +28,6 @@ var (
 	visitArgumentsLua string
 	//go:embed visit_roles.lua
 	visitRolesLua string
-	//go:embed home_shortcut.lua
-	homeShortcutLua string
 	//go:embed set.lua
 	setLua string
 	//go:embed life.lua
@@ -46,16 +47,20 @@ var (
 	//go:embed record_edit.lua
 	recordEditLua string
 
-	//go:embed take_one.lua
-	takeOneLua string
-	//go:embed take_tracked.lua
-	takeTrackedLua string
-	//go:embed take_follow.lua
-	takeFollowLua string
+	//go:embed take_value.lua
+	takeValueLua string
+	//go:embed take_bucket.lua
+	takeBucketLua string
+	//go:embed take_home.lua
+	takeHomeLua string
+	//go:embed take_part.lua
+	takePartLua string
 	//go:embed take_quota.lua
 	takeQuotaLua string
-	//go:embed take_routine.lua
-	takeRoutineLua string
+	//go:embed take_note.lua
+	takeNoteLua string
+	//go:embed take_rules.lua
+	takeRulesLua string
 	//go:embed take.lua
 	takeLua string
 	//go:embed turn.lua
@@ -80,15 +85,7 @@ var (
 	// sources holds the scripts by their hashes, for servers that answer NOSCRIPT.
 	sources = map[any]string{}
 
-	takeOneSHA      = register(takeOneLua)
-	takeTrackedSHA  = register(takeTrackedLua + commonLua + bucketLua + takeLua)
-	takeSHA         = register(lifeLua + routineLua + commonLua + bucketLua + setLua + recordReadLua + recordLua + recordClaimLua + recordCheckLua + takeLua)
-	takeBucketsSHA  = register(commonLua + bucketLua + takeLua)
-	takeOneQuotaSHA = register(lifeLua + routineLua + recordReadLua + takeQuotaLua + commonLua + recordLua + recordClaimLua + recordCheckLua + takeLua)
-	takeQuotasSHA   = register(lifeLua + routineLua + commonLua + recordReadLua + recordLua + recordClaimLua + recordCheckLua + takeLua)
-	takeFollowSHA   = register(homeShortcutLua + takeFollowLua + commonLua + bucketLua + homeLua + homeValueLua + homeCheckLua + takeLua)
-	takeRoutineSHA  = register(lifeLua + routineLua + homeShortcutLua + takeRoutineLua + commonLua + bucketLua + homeLua + homeValueLua + homeCheckLua + recordReadLua + recordLua + recordClaimLua + recordCheckLua + takeLua)
-	takeAnySHA      = register(lifeLua + routineLua + commonLua + bucketLua + homeLua + homeValueLua + homeCheckLua + setLua + recordReadLua + recordLua + recordClaimLua + recordCheckLua + takeLua)
+	takeSHA         = registerTakes()
 	visitSHA        = register(commonLua + bucketLua + moveLua + homeLua + homeValueLua + visitArgumentsLua + visitRolesLua + visitLua)
 	turnSHA         = register(commonLua + bucketLua + turnLua)
 	lendSHA         = register(commonLua + bucketLua + moveLua + lendLua)
@@ -98,6 +95,49 @@ var (
 	correctSHA      = register(lifeLua + commonLua + recordReadLua + recordLua + recordEditLua + recordClaimLua + correctLua)
 	markSHA         = register(markLua)
 )
+
+// kinds is a set of the kinds of take.lua, apart from bucket and note, which are always there.
+type kinds uint8
+
+const (
+	partKinds kinds = 1 << iota
+	setKind
+	quotaKind
+
+	allKinds = partKinds | setKind | quotaKind
+)
+
+// takeSource returns take.lua with the files of some kinds: first their steps, then their rules.
+// The others would cost a call nothing, but a new server is sent the script with every call in flight.
+func takeSource(k kinds) string {
+	bucketRules := commonLua + bucketLua + bucketCheckLua + takeRulesLua
+	files := []string{
+		"-- <bucket>", takeValueLua + takeBucketLua + bucketRules,
+		"-- <note>", takeNoteLua,
+	}
+
+	if k&partKinds != 0 {
+		followRules := commonLua + bucketLua + homeLua + homeValueLua + homeCheckLua + takeRulesLua
+		files = append(files, "-- <tracked>", takeValueLua+takePartLua+bucketRules)
+		files = append(files, "-- <follow>", takeValueLua+takeHomeLua+takePartLua+followRules)
+	}
+	if k&setKind != 0 {
+		files = append(files, "-- <set>", commonLua+setLua+takeRulesLua)
+	}
+	if k&quotaKind != 0 {
+		quotaRules := commonLua + recordLua + recordClaimLua + recordCheckLua + takeRulesLua
+		files = append(files, "-- <quota>", lifeLua+routineLua+recordReadLua+takeQuotaLua+quotaRules)
+	}
+	return strings.NewReplacer(files...).Replace(takeLua)
+}
+
+// registerTakes returns the hash of take.lua for each set of kinds.
+func registerTakes() (hashes [allKinds + 1]any) {
+	for k := range allKinds + 1 {
+		hashes[k] = register(takeSource(k))
+	}
+	return hashes
+}
 
 // register returns a script's hash as a command argument, so that no call allocates for it.
 func register(source string) any {

@@ -17,13 +17,16 @@ local function keep(key, us)
   if redis.call('PTTL', key) < ttl then redis.call('PEXPIRE', key, integer(ttl + 2)) end
 end
 
--- Returns the time on the set's clock, the number of members that have not ended, and WINDOW if it is there.
+-- Returns the time on the set's clock, the number of members that have not ended, WINDOW if it is there,
+-- and whether the set is stored. That of a request id's guard hardly ever is.
 local function read_set(key, window)
   local settings = redis.pcall('ZRANGEBYSCORE', key, '-inf', '(0', 'WITHSCORES', 'LIMIT', 0, 2)
   if settings.err then
     discard(key)
     return now, 0
   end
+  if #settings == 0 and redis.call('EXISTS', key) == 0 then return now, 0 end
+
   for i = 1, #settings, 2 do settings[settings[i]] = finite(-settings[i + 1]) end
   local scored_for = settings[WINDOW]
   local lag = math.max(0, window - (scored_for or window))
@@ -50,7 +53,7 @@ local function read_set(key, window)
   end
   local members = redis.call('ZCOUNT', key, '(' .. integer(time), '+inf')
   if lag > 0 and members > 0 then keep(key, newest(key, 1) - time) end
-  return time, members, scored_for
+  return time, members, scored_for, true
 end
 
 -- Returns how much longer a log is locked: its newest `limit` members lie within one window, and the newest is younger than lock_for.
@@ -64,11 +67,14 @@ end
 
 function check.set(key, capacity, cost, at)
   local window, member, lock_for = ARGV[at] + 0, ARGV[at + 1], ARGV[at + 2] + 0
-  local time, members, scored_for = read_set(key, window)
-  local ended = redis.call('ZRANGEBYSCORE', key, 0, integer(time - lock_for), 'LIMIT', 0, MAX_MEMBERS)
-  if #ended > 0 then redis.call('ZREM', key, unpack(ended)) end
+  local time, members, scored_for, stored = read_set(key, window)
   local left, need, wait = capacity - members, cost, 0
-  if (finite(redis.call('ZSCORE', key, member)) or 0) > time then need = 0 end -- a renewal is free
+  if stored then
+    local ended = redis.call('ZRANGEBYSCORE', key, 0, integer(time - lock_for), 'LIMIT', 0, MAX_MEMBERS)
+    if #ended > 0 then redis.call('ZREM', key, unpack(ended)) end
+    if (finite(redis.call('ZSCORE', key, member)) or 0) > time then need = 0 end -- a renewal is free
+  end
+
   if need > 0 and need > left + 1e-6 then
     wait = -1
     if cost <= capacity + 1e-6 then
@@ -81,7 +87,7 @@ function check.set(key, capacity, cost, at)
     left = math.min(left, 0)
     if need > 0 and wait >= 0 then wait = math.max(wait, locked) end
   end
-  return 3, wait, function(take)
+  return wait, function(take)
     if take and cost > 0 then
       left = left - need
       redis.call('ZADD', key, integer(time + window), member)

@@ -17,8 +17,8 @@ import (
 	"github.com/weirhq/weir/quota"
 )
 
-// BenchmarkShortcuts reports the share of Redis's CPU time that each shortcut saves, with reading and answering
-// the command: medians of alternating rounds. A shortcut that saves less than 10 % should be deleted.
+// BenchmarkShortcuts reports the share of Redis's CPU time that each step or shortcut saves, with reading and
+// answering the command: medians of alternating rounds. One that saves less than 10 % should be deleted.
 func BenchmarkShortcuts(b *testing.B) {
 	store, client := standalone(b)
 	terms := home.Terms{Capacity: 600_000, Refill: 10_000, Claims: home.AnyClaims}
@@ -26,6 +26,7 @@ func BenchmarkShortcuts(b *testing.B) {
 		return quota.Entry{Key: key, Capacity: terms.Capacity / 3, Refill: terms.Refill / 3, Cost: 1, Tracking: quota.Tracking{Share: 1. / 3, Regions: 3}}
 	}
 	winHome(b, extra.Of(store).Homes, bucket("home"), terms)
+	plain := quota.Entry{Key: "plain", Capacity: 1e5, Refill: 1e4, Cost: 1}
 	routine := quotaEntry("routine", 1e9, 1)
 	_, err := store.Take(b.Context(), []quota.Entry{routine})
 	require.NoError(b, err)
@@ -34,17 +35,16 @@ func BenchmarkShortcuts(b *testing.B) {
 	records, check := 0, &home.Check{Terms: terms}
 	newRecord := func() quota.Entry { records++; return quotaEntry(strconv.Itoa(records), 1e9, 1) }
 	cases := map[string]func() [2]lua.Command{
-		"one": func() [2]lua.Command {
-			return lua.TakeCommands([]quota.Entry{{Key: "one", Capacity: 1e5, Refill: 1e4, Cost: 1}})
-		},
+		"bucket":  func() [2]lua.Command { return lua.TakeCommands([]quota.Entry{plain}) },
 		"tracked": func() [2]lua.Command { return lua.TakeCommands([]quota.Entry{bucket("tracked")}) },
 		"part": func() [2]lua.Command {
 			return lua.TakeCommands([]quota.Entry{bucket("part")}, &home.Check{Terms: home.Terms{Capacity: terms.Capacity, Refill: terms.Refill}})
 		},
 		"home":       func() [2]lua.Command { return lua.TakeCommands([]quota.Entry{bucket("home")}, check) },
 		"quota":      func() [2]lua.Command { return lua.TakeCommands([]quota.Entry{routine}) },
-		"routine":    func() [2]lua.Command { return lua.TakeCommands([]quota.Entry{bucket("home"), routine}, check, nil) },
-		"new-record": func() [2]lua.Command { return lua.TakeCommands([]quota.Entry{bucket("home"), newRecord()}, check, nil) },
+		"plan":       func() [2]lua.Command { return lua.TakeCommands([]quota.Entry{plain, routine}) },
+		"home-plan":  func() [2]lua.Command { return lua.TakeCommands([]quota.Entry{bucket("home"), routine}, check, nil) },
+		"new-record": func() [2]lua.Command { return lua.TakeCommands([]quota.Entry{newRecord()}) },
 		"simple-update": func() [2]lua.Command {
 			q := newRecord().Quota
 			first := quota.Record{Writers: map[string]quota.Counts{"b@1": {Spent: 1}}, Terms: q.Terms, Included: new(q.Terms.Included())}

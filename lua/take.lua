@@ -1,63 +1,62 @@
--- Takes from every limit of a request, or from none. Follows common.lua and the files of the kinds in use.
+-- Takes from every limit of a request, or from none. docs/design/scripts.md explains the layout.
 --
 -- KEYS  one per limit, all different and in one hash slot
 -- ARGV  for each key its kind, capacity and cost, and then by kind:
---         bucket  refill per us, share (0: not tracked), regions, the share to store in billionths or empty
---         follow  a bucket that can have a home: the arguments of new_copy in home_value.lua
---         set     window in us, member, lockFor in us
---         quota   regions, mode (probe, force, cautious, overdraft or empty), region, customer, terms, ttl in ms,
---                 plans, time of the check, included, final (0 or 1), claim (0 or 1)
---         note    ttl in ms, text
--- Returns six per key: what is left, the us until the cost fits (0: now, -1: not by waiting), and by kind:
---         bucket  total, unreported, report, 0
---         follow  total, unreported, report, the words "role due home" (see check.follow)
---         set     0, 0, 0, 0
---         quota   own spent, own returned, unagreed, the flags of routine.lua
---         note    the text that was there, 0, 0, 0
--- The writer of each quota's record follows these, or an empty text,
--- and then granted + waived if its cost did not fit.
--- Numbers of tokens and members of buckets and sets are encoded by fraction().
-local COMMON_ARGUMENTS = 3
-local RESULTS_PER_KEY = 6
+--   bucket   refill per us, ttl
+--   tracked  refill per us, share, regions, the share to store in billionths or empty, ttl
+--   follow   a bucket that can have a home: the arguments of new_copy in home_value.lua, ttl
+--   set      window in us, member, lockFor in us
+--   quota    regions, mode (probe, force, cautious, overdraft or empty), terms, plans, time of the check,
+--            included, claim (0 or 1), and the ACCOUNT_WORDS of routine.lua
+--   note     ttl, text
+--   A ttl is in ms. That of a bucket is its time to refill completely.
+--
+-- Returns a list with a reply for each key, or the reply of a single key. In full, a reply is a list
+-- of what is left, the us until the cost fits (0: now, -1: not by waiting), and by kind:
+--   bucket, tracked  total, unreported, report, 0
+--   follow           total, unreported, report, the words "role due home" (see check.follow)
+--   set              0, 0, 0, 0
+--   quota            own spent, own returned, unagreed, the flags of routine.lua, the record's writer
+--                    or an empty text, and granted + waived if the cost did not fit
+--   note             the text that was there, 0, 0, 0
+-- Numbers of tokens and members of buckets and sets are encoded by fraction() in common.lua.
+-- A list is costly, so the steps have shorter replies for a cost that fits.
+local replies = {0, 0} -- allocated at once for a plan's two limits
 
--- Find out whether every cost fits.
-local waits = {}
-local finishers = {}
-local fits = true
-local at = 1
-for i = 1, #KEYS do
-  local kind = ARGV[at]
-  local capacity = ARGV[at + 1] + 0
-  local cost = ARGV[at + 2] + 0
-  local own_arguments, wait, finish = check[kind](KEYS[i], capacity, cost, at + COMMON_ARGUMENTS)
+-- Decides the limits from KEYS[i] on, and reports whether all limits fit. Each call reads its limit,
+-- calls take for the others, and only then writes, so its locals are all the state that it needs.
+-- fits says whether the earlier limits fit. now and life are nil until a step has read them.
+local function take(i, at, fits, now, life)
+  local key = KEYS[i]
+  if not key then return fits end
 
-  waits[i] = wait
-  finishers[i] = finish
-  fits = fits and wait == 0
-  at = at + COMMON_ARGUMENTS + own_arguments
-end
+  local args = ARGV -- a local is faster to read
+  local kind = args[at]
+  local capacity = args[at + 1] + 0
+  local cost = args[at + 2] == '1' and 1 or args[at + 2] + 0 -- parsing is slow
+  local own = at + 3 -- the first of the kind's own arguments
 
--- Take the costs if so, and collect the results.
-local result = {0, 0, 0, 0, 0, 0} -- allocated at once for the first key
-local last = RESULTS_PER_KEY * #KEYS
-for i = 1, #KEYS do
-  local left, third, fourth, fifth, sixth, writer, given = finishers[i](fits)
-
-  local before = RESULTS_PER_KEY * (i - 1)
-  result[before + 1] = left
-  result[before + 2] = waits[i]
-  result[before + 3] = third
-  result[before + 4] = fourth
-  result[before + 5] = fifth
-  result[before + 6] = sixth
-
-  if writer then
-    last = last + 1
-    result[last] = writer
-  end
-  if given then
-    last = last + 1
-    result[last] = given
+  -- scripts.go puts the files of each kind in place of its comment. They end with a return.
+  if kind == 'bucket' then
+    local next_at = own + 2
+    -- <bucket>
+  elseif kind == 'quota' then
+    local next_at = own + 8
+    -- <quota>
+  elseif kind == 'follow' then
+    local next_at = own + 10
+    -- <follow>
+  elseif kind == 'tracked' then
+    local next_at = own + 5
+    -- <tracked>
+  elseif kind == 'note' then
+    local next_at = own + 2
+    -- <note>
+  elseif kind == 'set' then
+    local next_at = own + 3
+    -- <set>
   end
 end
-return result
+
+take(1, 1, true)
+return KEYS[2] and replies or replies[1]

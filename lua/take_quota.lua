@@ -1,74 +1,94 @@
--- A shortcut in front of take.lua, for one quota with known terms and a cost above 0, and no probe.
--- It admits a cost that fits the region's allowance, if the record has these terms and needs neither
--- a comparison nor a claim. That holds for routine usage, and for a node that has no other copy to ask.
--- The rules are those of record_check.lua.
---
--- KEYS, ARGV  as for take.lua
--- Returns the text "left unagreed flags spent returned writer" if it admitted the cost, since a list
--- costs Redis a tenth more time, and otherwise the reply of take.lua
-do
-  local args = ARGV
-  local key = KEYS[1]
-  local limit = args[2]
-  local regions = args[4]
-  local mode = args[5]
-  local terms = args[8]
-  local plans = args[10]
-  local time = args[11]
-  local included = args[12]
-  local wants_claim = args[14] == '1'
+-- The step of take.lua for a quota whose cost fits the region's allowance. The record must be new, or
+-- have the check's terms and need neither a comparison nor a claim. That holds for routine usage, and
+-- for a node that has no other copy to ask. The rules are in record_check.lua.
+-- The reply is the text "left unagreed flags spent returned writer".
+life = life or shard_life()
+local f = read_fields(key)
 
-  local f = read_fields(key)
-  local same_terms = f[11] == terms and f[12] == plans and f[14] == included
-  local void = f[7] or '0'
-  local uncompared = f[8]
-  local only_spender = f[4] == (f[10] or '0')
-  local alone = mode ~= 'cautious' and not wants_claim
+repeat
+  local regions = args[own]
+  local mode = args[own + 1]
+  local terms = args[own + 2]
+  local plans = args[own + 3]
+  local time = args[own + 4]
+  local included = args[own + 5]
+  if mode == 'probe' or plans == '' then break end
 
-  if same_terms and only_spender and void == '0' and (alone or not uncompared) then
+  -- The record before the charge.
+  local left = capacity
+  local spent = 0
+  local returned = 0
+  local unagreed = 0
+  local checked = 0
+  local writer = f[9]
+  local flags
+
+  if writer then
+    local same_life = life == f[1] or life == ''
+    local same_terms = f[11] == terms and f[12] == plans and f[14] == included
+    local only_spender = f[4] == (f[10] or '0')
+    local void = f[7] or '0'
+    if not (same_life and same_terms and only_spender and void == '0') then break end
+
     -- Most counts are 0, and parsing is slow.
-    local spent = tonumber(f[2])
-    local returned = f[3] == '0' and 0 or tonumber(f[3])
+    spent = tonumber(f[2])
+    returned = f[3] == '0' and 0 or tonumber(f[3])
+    checked = tonumber(f[13])
     local former = f[4] == '0' and 0 or tonumber(f[4])
     local credit = f[5] == '0' and 0 or tonumber(f[5])
     local agreed = f[6] == '0' and 0 or tonumber(f[6])
-    local checked = tonumber(f[13])
-    local stored_life = f[1]
-    local writer = f[9]
+    local readable = spent and returned and checked and former and credit and agreed
+      and (spent + returned + checked + former + credit + agreed) * 0 == 0
+    if not readable then break end
+
+    left = capacity + credit + returned - former - spent
+    unagreed = former + spent - agreed
+
+    local uncompared = f[8]
     local synced = f[15]
     local reported = f[16]
-
-    local readable = writer and spent and returned and former and credit and agreed and checked
-      and (spent + returned + former + credit + agreed + checked) * 0 == 0
-    if readable and (uncompared or agreed > 0) then
-      local cost = args[3] + 0
-      local left = limit + credit + returned - former - spent
-      local unagreed = former + spent - agreed
-      local fits = mode == 'force' or (cost <= left and fits_allowance(cost, left, unagreed, regions))
-
-      local life = fits and shard_life()
-      if fits and (life == stored_life or life == '') then
-        local flags = 0 -- a doubted record
-        if not uncompared then
-          flags = COMPARED + routine_flags(spent + returned, synced, reported)
-        elseif uncompared == '1' then
-          flags = (synced and tonumber(synced) or 0) > 0 and SYNCED or FRESH
-        end
-
-        local spent_text = ('%d'):format(spent + cost)
-        if time + 0 >= checked then
-          redis.call('HSET', key, 's', spent_text, 'm', time)
-        else
-          redis.call('HSET', key, 's', spent_text)
-        end
-
-        local balance = ('%d %d %d '):format(left - cost, unagreed + cost, flags)
-        local returned_text = returned == 0 and '0' or ('%d'):format(returned)
-        return balance .. spent_text .. ' ' .. returned_text .. ' ' .. writer
-      end
+    local wants_claim = args[own + 6] == '1'
+    if not uncompared and agreed > 0 then
+      flags = COMPARED + routine_flags(spent + returned, synced, reported)
+    elseif not uncompared or mode == 'cautious' or wants_claim then
+      break
+    elseif uncompared == '1' then
+      flags = (synced and tonumber(synced) or 0) > 0 and SYNCED or FRESH
+    else
+      flags = 0 -- a doubted record
     end
+  elseif time + 0 >= 0 and redis.call('EXISTS', key) == 0 then
+    flags = CREATED + FRESH + (mode == 'cautious' and UNCOMPARED or 0)
+  else
+    break
   end
 
-  -- take.lua reads the same record next, which would add a fifth to its work.
-  read_fields = function() return f end
-end
+  local always_fits = cost == 0 or mode == 'force'
+  if not (always_fits or (cost <= left and fits_allowance(cost, left, unagreed, regions))) then break end
+
+  local all_fit = take(i + 1, next_at, fits, now, life)
+  local spends = all_fit and cost > 0
+  if spends then
+    left = left - cost
+    spent = spent + cost
+    unagreed = unagreed + cost
+  end
+
+  local spent_text = ('%d'):format(spent)
+  if spends and writer then
+    redis.call('HSET', key, 's', spent_text, 'm', time + 0 >= checked and time or f[13])
+  elseif spends then -- as create_record
+    local final, ttl, customer, region = args[own + 7]:match(ACCOUNT_WORDS)
+    local clock = redis.call('TIME')
+    writer = region .. ('@%d'):format(clock[1] * 1e6 + clock[2])
+    redis.call('HSET', key, 'w', writer, 'h', life, 's', spent_text, 'r', '0', 'o', '0', 'k', '0', 'a', '0',
+      'c', customer, 't', terms, 'n', '1', 'p', plans, 'm', time)
+    if final == '1' then redis.call('HSET', key, 'i', included) end
+    if ttl ~= '' then redis.call('PEXPIRE', key, ttl) end
+  end
+
+  local balance = ('%d %d %d '):format(left, unagreed, flags)
+  local returned_text = returned == 0 and '0' or ('%d'):format(returned)
+  replies[i] = balance .. spent_text .. ' ' .. returned_text .. ' ' .. (writer or '')
+  return all_fit
+until true

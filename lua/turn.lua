@@ -3,7 +3,7 @@
 --
 -- KEYS  the buckets, all different and in one hash slot
 -- ARGV  for each its capacity, cost, refill per us, and the longest wait in us
--- Returns six per key, as take.lua does: what is left, the us until the cost fits if that is
+-- Returns a reply for each key, as take.lua does: what is left, the us until the cost fits if that is
 -- too long (otherwise 0; -1: never), 0, 0, 0, and the us until the turn if it was taken
 local ARGUMENTS_PER_KEY = 4
 local UNTRACKED = 0
@@ -30,8 +30,8 @@ for i, key in ipairs(KEYS) do
   buckets[i] = b
 end
 
-local result = {}
-for _, b in ipairs(buckets) do
+local replies = {}
+for i, b in ipairs(buckets) do
   if fits and b.cost > 0 then
     -- A bucket that is full before the turn refills no further until then.
     -- The turn was rounded up by under 1 us.
@@ -41,6 +41,6 @@ for _, b in ipairs(buckets) do
     extend_ttl(b)
   end
 
-  for _, n in ipairs({fraction(b.left), b.wait, 0, 0, 0, fits and turn or 0}) do result[#result + 1] = n end
+  replies[i] = {fraction(b.left), b.wait, 0, 0, 0, fits and turn or 0}
 end
-return result
+return KEYS[2] and replies or replies[1]

@@ -15,7 +15,7 @@ if [ -n "$unformatted" ]; then
 fi
 . scripts/need.sh
 need luacheck lua-check
-(cd lua && luacheck --quiet {bucket,common,lend,move,routine,turn}.lua {home,record,take,update,visit}*.lua)
+(cd lua && luacheck --quiet {common,lend,move,routine,turn}.lua {bucket,home,record,take,update,visit}*.lua)
 scripts/conditions.sh
 go vet -tags compat,quotas,customers,homes,networks,lockouts,leases,inclusions,interop ./...
 go -C deploy/helm vet -tags interop ./...

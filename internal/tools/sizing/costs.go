@@ -8,9 +8,7 @@ const (
 	dividedBucket = 1.15
 	partBucket    = 1.33
 	homeBucket    = 1.45
-	// quotaBesideHome is what a quota adds to the script of one bucket that can have a home.
-	quotaBesideHome = 1.75
-	quotaCharge     = 2.9
+	quotaCharge   = 1.9
 	// transfer moves tokens between regions, or a bucket's home.
 	transfer     = 4.2
 	recordUpdate = 4.15

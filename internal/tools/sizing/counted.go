@@ -65,8 +65,6 @@ func (c *counters) taken(groups [][]quota.Entry, checks []*home.Check) {
 		time := 0.0
 		for i := range group {
 			switch e := &group[i]; {
-			case e.Quota != nil && len(group) == 2 && own[1-i] != nil:
-				time += quotaBesideHome
 			case e.Quota != nil:
 				time += quotaCharge
 			case own[i] != nil && own[i].State.Role == home.Home:

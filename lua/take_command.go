@@ -1,0 +1,155 @@
+package lua
+
+import (
+	"math"
+	"strconv"
+
+	"github.com/weirhq/weir/quota"
+)
+
+// This file builds the calls of take.lua and turn.lua, whose headers list the arguments.
+
+// maxTTLMillis bounds the TTL of a bucket that never refills.
+const maxTTLMillis = 1e12
+
+// commandLength returns enough room for the commands of all groups.
+func commandLength(groups [][]quota.Entry, checks homeChecks) (length int) {
+	const (
+		perGroup  = 3
+		perBucket = 9
+		perQuota  = 12
+		perCheck  = 5 // beyond perBucket
+	)
+
+	for _, entries := range groups {
+		length += perGroup
+		for i := range entries {
+			if entries[i].Quota != nil {
+				length += perQuota
+			} else {
+				length += perBucket
+			}
+		}
+	}
+	return length + perCheck*len(checks)
+}
+
+// appendTake appends the command for one group.
+func appendTake(args []any, entries []quota.Entry, checks homeChecks) []any {
+	if entries[0].MaxWait > 0 {
+		return appendTurn(args, entries)
+	}
+
+	script := len(args) + 1
+	args = appendKeys(append(args, "evalsha", nil), entries)
+
+	var used kinds
+	for i := range entries {
+		switch e, c := &entries[i], checks.of(i); {
+		case c != nil:
+			used |= partKinds
+			args = append(args, "follow", argument(e.Capacity), argument(e.Cost))
+			args = append(appendFollow(args, e.Refill, e.Tracking, &c.Terms), millisToFill(c.Capacity, c.Refill))
+		case e.Quota != nil:
+			used |= quotaKind
+			args = appendQuota(args, e)
+		case e.Note != "":
+			args = append(args, "note", argument(e.Capacity), argument(e.Cost), millisToFill(e.Capacity, e.Refill), e.Note)
+		case e.Window > 0:
+			used |= setKind
+			args = append(args, "set", argument(e.Capacity), argument(e.Cost), e.Window.Microseconds(), e.Member, e.LockFor.Microseconds())
+		case e.Tracking.Enabled():
+			used |= partKinds
+			args = append(args, "tracked", argument(e.Capacity), argument(e.Cost), e.Refill/1e6)
+			args = append(args, e.Tracking.Share, e.Tracking.Regions, shareArgument(e.Tracking), millisToFill(e.Capacity, e.Refill))
+		default:
+			args = append(args, "bucket", argument(e.Capacity), argument(e.Cost), e.Refill/1e6, millisToFill(e.Capacity, e.Refill))
+		}
+	}
+
+	args[script] = takeSHA[used]
+	return args
+}
+
+func appendKeys(args []any, entries []quota.Entry) []any {
+	args = append(args, len(entries))
+	for i := range entries {
+		args = append(args, entries[i].Key)
+	}
+	return args
+}
+
+func appendQuota(args []any, e *quota.Entry) []any {
+	q := e.Quota
+	args = append(args, "quota", q.Account.Limit-q.Wanted.Held, argument(e.Cost), q.Regions, quotaMode(q), accountTerms(&q.Account))
+	args = appendTerms(args, &q.Terms)
+	if !q.Terms.Known() {
+		return append(args, "", false, accountWords(q, false))
+	}
+
+	included := q.Terms.Included()
+	return append(args, includedArgument(&included), q.Wanted.Claim, accountWords(q, q.Final))
+}
+
+// accountWords returns the ACCOUNT_WORDS of routine.lua.
+func accountWords(q *quota.Charge, final bool) string {
+	var space [128]byte
+	text := append(space[:0], "0 "...)
+	if final {
+		text[0] = '1'
+	}
+
+	if ttl, expires := recordTTL(&q.Account); expires {
+		text = strconv.AppendInt(text, ttl.Milliseconds(), 10)
+	}
+	text = appendCustomer(append(text, ' '), &q.Account)
+	return string(append(append(text, ' '), q.Region...))
+}
+
+func quotaMode(c *quota.Charge) any {
+	switch {
+	case c.Wanted.Probe:
+		return "probe"
+	case c.Force:
+		return "force"
+	case c.Cautious:
+		return "cautious"
+	case c.Wanted.Overdraft:
+		return "overdraft"
+	}
+	return ""
+}
+
+func appendTurn(args []any, entries []quota.Entry) []any {
+	args = appendKeys(append(args, "evalsha", turnSHA), entries)
+	for i := range entries {
+		e := &entries[i]
+		args = append(args, e.Capacity, e.Cost, e.Refill/1e6, e.MaxWait.Microseconds())
+	}
+	return args
+}
+
+// argument passes a whole number as an integer, which has the same text and is cheaper to format.
+func argument(x float64) any {
+	if whole := int64(x); float64(whole) == x {
+		return whole
+	}
+	return x
+}
+
+// shareArgument returns the share that a part stores, in billionths, so that take_part.lua can compare
+// it as text. It is empty for a part that stores none.
+func shareArgument(t quota.Tracking) any {
+	if !t.StoresShare {
+		return ""
+	}
+	return int64(math.Round(t.CapacityShare * 1e9))
+}
+
+// millisToFill is the TTL of a bucket without debt.
+func millisToFill(capacity, refill float64) int64 {
+	if millis := 1e3 * capacity / refill; millis < maxTTLMillis {
+		return int64(millis) + 1
+	}
+	return maxTTLMillis
+}
