@@ -65,6 +65,7 @@ func oneCustomer(requests int, within time.Duration, regions ...int) crowd {
 }
 
 // compareSpread prints a row of the README. All of its columns describe the same load, the last two with Envoy's deadline.
+// Envoy lets a request pass if its check times out.
 func compareSpread(t *lab.Trial, f *lab.Flags) {
 	r, nodes := dialRegions(t, f)
 	load := oneCustomer(6*dayLimit, time.Second, thirds...)
@@ -89,9 +90,9 @@ func compareSpread(t *lab.Trial, f *lab.Flags) {
 	short := count(inHurry)
 
 	row := t.Table("Limiter", "Admitted, on average|%.1f", "p50 (ms)|%.0f", "p99 (ms)|%.0f", "Checks that waited (%)|%.1f", "Admitted checks that waited (%)|%.1f",
-		"20 ms timeout: admitted|%.1f", "20 ms timeout: timed out (%)|%.1f")
+		"20 ms timeout: passed|%.1f", "20 ms timeout: timed out (%)|%.1f")
 	row(r.name, float64(all.Allowed)/hasty, all.Took(50), all.Took(99), all.percent(all.Waited), admitted.percent(admitted.Waited),
-		float64(short.Allowed)/hurried, short.failedPercent())
+		float64(short.Allowed+short.Failed)/hurried, short.failedPercent())
 }
 
 // compare prints what one system does under the other loads. Each column names its own.

@@ -57,37 +57,34 @@ func speed(t *lab.Trial, f *lab.Flags) {
 	empty := processFlags(f, "empty", "the command empty")
 	node := processFlags(f, "node", "a node with a bucket")
 	quota := processFlags(f, "quota", "a node with a quota")
-	release := processFlags(f, "release", "a node of another version, with a bucket")
-	releaseQuota := processFlags(f, "release-quota", "a node of that version, with a quota")
-	releaseName := f.String("release-name", "", "that version")
+	old := processFlags(f, "release", "a node of another version, with a bucket")
+	oldQuota := processFlags(f, "release-quota", "a node of that version, with a quota")
+	var other release
+	f.StringVar(&other.name, "release-name", "", "that version")
+	f.StringVar(&other.binary, "release-weir", "", "binary of that version")
+	weir := f.Weir()
+	selects := f.Only()
 	redisPID := f.Int("redis-pid", 0, "process of their Redis")
 	f.Parse("ratelimit", "ratelimit-pid", "empty", "empty-pid", "empty-http", "node", "node-pid", "node-http", "quota", "quota-pid", "redis-pid")
 
-	others := metered(peer.asEnvoy(t, "envoyproxy/ratelimit"), empty.asEnvoy(t, "an empty grpc-go server"), empty.asProxy(t, "an empty net/http server"))
-	current := metered(weirProtocols(t, node, quota)...)
-	var released []*meteredServer
-	if release.grpc != "" {
-		released = metered(weirProtocols(t, release, releaseQuota)...)
+	if selects("three limits") {
+		t.Run("three limits", func(t *lab.Trial) { planCosts(t, peer, *redisPID, *weir, other) })
+	}
+	if !selects("one limit") {
+		return
 	}
 
-	// A row and its released twin run back to back, and take turns to be first.
-	order := slices.Clone(others)
-	for i, s := range current {
-		order = append(order, s)
-		if released != nil {
-			order = append(order, released[i])
-		}
+	others := metered(*redisPID, peer.asEnvoy(t, "envoyproxy/ratelimit"), empty.asEnvoy(t, "an empty grpc-go server"), empty.asProxy(t, "an empty net/http server"))
+	current := metered(*redisPID, weirProtocols(t, node, quota)...)
+	var released []*meteredServer
+	if other.binary != "" {
+		released = metered(*redisPID, weirProtocols(t, old, oldQuota)...)
 	}
-	for range cpuRounds {
-		for _, s := range order {
-			t.Run(s.name, func(t *lab.Trial) { s.playRound(t, *redisPID) })
-		}
-		slices.Reverse(order)
-	}
+	playRounds(t, playOrder(others, current, released), cpuRounds, cpuRoundTime)
 
 	printCPU(t, others[0], slices.Concat(others, current))
 	if released != nil {
-		compareCPU(t, current, released, *releaseName)
+		compareCPU(t, current, released, other.name)
 	}
 	latencies(t, []server{others[0].server, current[0].server})
 }

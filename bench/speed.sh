@@ -1,8 +1,8 @@
 #!/usr/bin/env bash
-# The processor time that a check costs, beside envoyproxy/ratelimit on the same
-# Redis. Prints the table of docs/benchmarks.md; takes two minutes once both are built.
+# The processor time that a check costs, beside envoyproxy/ratelimit: first with three limits, then with one.
+# Prints the tables of docs/benchmarks.md; takes five minutes once both are built. ONLY=three or ONLY=one selects one.
 # "speed.sh envoy" measures both through a real Envoy instead, in little over a minute.
-# RELEASE=41ce0bc compares each of Weir's rows with that commit, and fails if one needs over 10 % more CPU.
+# RELEASE=3a074db compares each of Weir's rows with that commit, and fails if one needs over 10 % more CPU.
 [[ $# = 0 || ($* = envoy && -z ${RELEASE:-}) ]] || { echo "usage: [RELEASE=COMMIT] $0, or $0 envoy" >&2; exit 2; }
 cd "$(dirname "$0")/.."
 export DEADLINE=${DEADLINE:-10s}
@@ -12,6 +12,14 @@ export DEADLINE=${DEADLINE:-10s}
 redis=$(lab redis redis)
 limit 100000 Minute
 echo 'policies: [{id: monthly, key: [tenant], algorithm: quota, limit: 1000000000, period: month, onStoreFailure: open}]' >"$logs/quota.yaml"
+# The counterpart of the plan in speed_plan.go.
+cat >"$logs/runtime/ratelimit/config/plan.yaml" <<EOF
+domain: plan
+descriptors:
+  - { key: remote_address, rate_limit: { unit: minute, requests_per_unit: 120000 } }
+  - { key: rate, rate_limit: { unit: minute, requests_per_unit: 60000 } }
+  - { key: quota, rate_limit: { unit: month, requests_per_unit: 1000000 } }
+EOF
 start_ratelimit ratelimit "$redis"
 start_node node "$redis" --policies "$logs/policies.yaml"
 start_node quota "$redis" --policies "$logs/quota.yaml"
@@ -29,6 +37,7 @@ if [ -n "${RELEASE:-}" ]; then
 	sed 's/id: monthly/id: earlier/' "$logs/quota.yaml" >"$logs/released-quota.yaml"
 	binary=$logs/released start_node release-quota "$redis" --policies "$logs/released-quota.yaml"
 fi
+need_postgres
 port=$(lab port)
 http[empty]=127.0.0.1:$port
 grpc[empty]=127.0.0.1:$((port + 1))
@@ -36,4 +45,4 @@ lab run empty bin/lab empty -listen "${http[empty]}" -grpc "${grpc[empty]}"
 lab ready empty "http://${http[empty]}/"
 
 for name in "${!grpc[@]}"; do servers+=("-$name" "${grpc[$name]}" "-$name-http" "${http[$name]}" "-$name-pid" "$(lab pid "$name")"); done
-bin/lab speed "${servers[@]}" -redis-pid "$(lab pid redis)" ${RELEASE:+-release-name "$RELEASE"}
+experiment speed "${servers[@]}" -redis-pid "$(lab pid redis)" ${RELEASE:+-release-name "$RELEASE" -release-weir "$logs/released"}

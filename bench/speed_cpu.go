@@ -1,6 +1,7 @@
 package main
 
 import (
+	"slices"
 	"time"
 
 	"github.com/weirhq/weir/bench/internal/lab"
@@ -18,25 +19,51 @@ const maxSlowdown = 1.1
 // meteredServer adds up a server's checks, and the CPU time that they took.
 type meteredServer struct {
 	server
+	pids, redisPIDs        []int
 	answered               float64
 	ownMicros, redisMicros float64
 }
 
-func metered(servers ...server) (all []*meteredServer) {
+func metered(redisPID int, servers ...server) (all []*meteredServer) {
 	for _, s := range servers {
-		all = append(all, &meteredServer{server: s})
+		all = append(all, &meteredServer{server: s, pids: []int{s.pid}, redisPIDs: []int{redisPID}})
 	}
 	return all
 }
 
-func (s *meteredServer) playRound(t *lab.Trial, redisPID int) {
-	own := cpuMicros(t, s.pid)
-	redis := cpuMicros(t, redisPID)
+// release is another version of Weir to compare with. Its binary is empty if there is none.
+type release struct{ name, binary string }
 
-	s.answered += float64(s.checks * len(keepBusy(t, cpuRoundTime, s.call)))
+// playOrder puts each row next to its released twin, if it has one.
+func playOrder(others, current, released []*meteredServer) []*meteredServer {
+	order := slices.Clone(others)
+	for i, s := range current {
+		order = append(order, s)
+		if released != nil {
+			order = append(order, released[i])
+		}
+	}
+	return order
+}
 
-	s.ownMicros += cpuMicros(t, s.pid) - own
-	s.redisMicros += cpuMicros(t, redisPID) - redis
+// playRounds reverses the order after each round, so that twins take turns to be first.
+func playRounds(t *lab.Trial, order []*meteredServer, rounds int, length time.Duration) {
+	for range rounds {
+		for _, s := range order {
+			t.Run(s.name, func(t *lab.Trial) { s.playRound(t, length) })
+		}
+		slices.Reverse(order)
+	}
+}
+
+func (s *meteredServer) playRound(t *lab.Trial, length time.Duration) {
+	own := cpuMicros(t, s.pids...)
+	redis := cpuMicros(t, s.redisPIDs...)
+
+	s.answered += float64(s.checks * len(keepBusy(t, length, s.call)))
+
+	s.ownMicros += cpuMicros(t, s.pids...) - own
+	s.redisMicros += cpuMicros(t, s.redisPIDs...) - redis
 }
 
 // own, redis and total return microseconds per check.
@@ -45,7 +72,7 @@ func (s *meteredServer) redis() float64 { return s.redisMicros / s.answered }
 func (s *meteredServer) total() float64 { return s.own() + s.redis() }
 
 func printCPU(t *lab.Trial, base *meteredServer, servers []*meteredServer) {
-	row := t.Table("server", "server CPU (µs)|%.1f", "Redis CPU (µs)|%.1f", "checks per server CPU second (ratelimit = 1)|%.1f", "the same, Redis included|%.1f")
+	row := t.Table("one limit", "server CPU (µs)|%.1f", "Redis CPU (µs)|%.1f", "checks per server CPU second (ratelimit = 1)|%.1f", "the same, Redis included|%.1f")
 	for _, s := range servers {
 		row(s.name, s.own(), s.redis(), base.own()/s.own(), base.total()/s.total())
 	}
@@ -53,12 +80,12 @@ func printCPU(t *lab.Trial, base *meteredServer, servers []*meteredServer) {
 
 // compareCPU fails the run if a row has become slower than in a release.
 func compareCPU(t *lab.Trial, current, released []*meteredServer, release string) {
-	row := t.Table("server", "server CPU ("+release+" = 1)|%.2f", "Redis CPU ("+release+" = 1)|%.2f")
+	row := t.Table("server", "server CPU ("+release+" = 1)|%.2f", "Redis CPU ("+release+" = 1)|%.2f", "both ("+release+" = 1)|%.2f")
 	for i, s := range current {
 		own := s.own() / released[i].own()
 		redis := s.redis() / released[i].redis()
 
-		row(s.name, own, redis)
+		row(s.name, own, redis, s.total()/released[i].total())
 		t.Bound(own <= maxSlowdown, s.name, "the node needs %.2f times the CPU of %s", own, release)
 		t.Bound(redis <= maxSlowdown, s.name, "Redis needs %.2f times the CPU that it needs for %s", redis, release)
 	}

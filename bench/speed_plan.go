@@ -1,0 +1,211 @@
+package main
+
+import (
+	"crypto/rand"
+	"errors"
+	"fmt"
+	mathrand "math/rand/v2"
+	"slices"
+	"strings"
+	"time"
+
+	entry "github.com/envoyproxy/go-control-plane/envoy/extensions/common/ratelimit/v3"
+	ratelimit "github.com/envoyproxy/go-control-plane/envoy/service/ratelimit/v3"
+
+	"github.com/weirhq/weir/bench/internal/lab"
+	weirv1 "github.com/weirhq/weir/gen/weir/v1"
+)
+
+// planPolicies are those of the start guide, with rates that the load does not reach.
+const planPolicies = `policies:
+  - { id: free, match: { plan: free, customer: "*" }, key: customer, limit: 2/min, onStoreFailure: local }
+  - { id: free-monthly, match: { plan: free, customer: "*" }, key: customer, algorithm: quota, meter: calls, limit: 1000, period: month, onStoreFailure: local }
+  - { id: pro, match: { plan: pro, customer: "*" }, key: customer, limit: "60000/min, burst 1000", onStoreFailure: local }
+  - { id: pro-monthly, match: { plan: pro, customer: "*" }, key: customer, algorithm: quota, meter: calls, limit: 1000000, period: month, onStoreFailure: local }
+  - { id: other-plans, match: { weir.known: "true" }, key: customer, limit: 100/day, onStoreFailure: local, except: { plan: [free, pro] } }
+  - { id: address, key: [ip], onMissingKey: skip, limit: "120000/min, burst 3000", onStoreFailure: local }
+`
+
+const (
+	planCustomers = 1000
+	warmUpChecks  = 2 * planCustomers
+	planRounds    = 4
+	// planRoundTime includes a report of each customer's usage, which follows within 5 s.
+	planRoundTime = 6 * time.Second
+)
+
+// planCustomer has one API key, calls from one address, and uses one region.
+type planCustomer int
+
+func anyPlanCustomer() planCustomer { return planCustomer(mathrand.IntN(planCustomers)) }
+
+func (c planCustomer) id() string      { return fmt.Sprint("customer-", int(c)) }
+func (c planCustomer) apiKey() string  { return "key-of-" + c.id() }
+func (c planCustomer) address() string { return fmt.Sprintf("198.18.%d.%d", c/256, c%256) }
+
+// planCosts compares the CPU time of a request that meets three limits: one by address, a rate and a quota.
+func planCosts(t *lab.Trial, peer *process, peerRedis int, weir string, release release) {
+	base := warmedUp(t, "envoyproxy/ratelimit", ratelimitPlan(t, peer))
+	base.pids = []int{peer.pid}
+	base.redisPIDs = []int{peerRedis}
+
+	current := startPlans(t, weir)
+	var released plans
+	if release.binary != "" {
+		released = startPlans(t, release.binary)
+	}
+
+	playRounds(t, playOrder([]*meteredServer{base}, current.rows, released.rows), planRounds, planRoundTime)
+
+	row := t.Table("three limits", "server CPU (µs)|%.1f", "Redis CPU (µs)|%.1f", "both (ratelimit = 1)|%.2f")
+	for _, s := range slices.Insert(slices.Clone(current.rows), 1, base) {
+		row(s.name, s.own(), s.redis(), s.total()/base.total())
+	}
+	if release.binary != "" {
+		compareCPU(t, current.rows, released.rows, release.name)
+	}
+	current.verifyBills(t)
+}
+
+// plans are the rows of one version of Weir, and the clusters that serve them.
+type plans struct {
+	rows     []*meteredServer
+	clusters map[*lab.Cluster][]*meteredServer
+}
+
+func startPlans(t *lab.Trial, weir string) plans {
+	one := startPlanCluster(t, weir, 1)
+	three := startPlanCluster(t, weir, 3)
+
+	rows := []*meteredServer{
+		planRow(one, "Weir, Envoy's protocol", envoyPlan(one)),
+		planRow(one, "Weir, gRPC with a request id", planWithRequestID(one)),
+		planRow(three, "Weir, Envoy's protocol, three regions", envoyPlan(three)),
+	}
+	return plans{rows, map[*lab.Cluster][]*meteredServer{one: rows[:2], three: rows[2:]}}
+}
+
+// verifyBills fails the run unless every check was billed, so that no row is cheap because it did less.
+func (p plans) verifyBills(t *lab.Trial) {
+	t.Sleep(2 * planRoundTime)
+	for c, rows := range p.clusters {
+		var answered int64
+		for _, s := range rows {
+			answered += int64(s.answered) + warmUpChecks
+		}
+
+		billed := c.Exported("pro-monthly")
+		t.Bound(billed == answered, rows[0].name, "%d checks were admitted, and %d billed", answered, billed)
+	}
+}
+
+func startPlanCluster(t *lab.Trial, weir string, regions int) *lab.Cluster {
+	layout := lab.Regions(regions)
+	layout.Nodes = 1
+	layout.Policies = planPolicies
+	if regions == 1 {
+		layout.RoundTrips = nil
+	}
+	c := lab.Start(t, weir, managed(layout))
+
+	var sheet strings.Builder
+	sheet.WriteString("id,plan,apiKey\n")
+	for customer := range planCustomer(planCustomers) {
+		fmt.Fprintf(&sheet, "%s,pro,%s\n", customer.id(), customer.apiKey())
+	}
+	command := c.Command(t.Ctx, "customer", "import", "-")
+	command.Stdin = strings.NewReader(sheet.String())
+	c.Output(command)
+
+	t.Sleep(3 * time.Second) // until the nodes have the customers
+	return c
+}
+
+// planCall makes one check for a customer, which must be admitted.
+type planCall func(caller int, c planCustomer) error
+
+// planRow counts the CPU time of a cluster's coordinator, nodes and Redis servers, but not of PostgreSQL.
+func planRow(c *lab.Cluster, name string, call planCall) *meteredServer {
+	s := warmedUp(c.Trial, name, call)
+	s.pids = []int{c.Coordinators[0].PID()}
+	for _, n := range c.Nodes {
+		s.pids = append(s.pids, n.PID())
+	}
+	for _, redis := range c.Stores {
+		s.redisPIDs = append(s.redisPIDs, redis.PID())
+	}
+	return s
+}
+
+// warmedUp returns a row after two checks of each customer, so that its rounds meet no new record.
+func warmedUp(t *lab.Trial, name string, call planCall) *meteredServer {
+	answers := t.Time(lab.Even(warmUpChecks/2, 2*time.Second), func(n int) error { return call(n, planCustomer(n%planCustomers)) })
+	t.Must(count(answers).Err)
+
+	return &meteredServer{server: server{name: name, checks: 1, call: func(caller int) error { return call(caller, anyPlanCustomer()) }}}
+}
+
+var errPlanDenied = errors.New("a check was denied; raise the limits of the benchmark")
+
+// envoyPlan sends the descriptor of the shipped envoy.yaml.
+func envoyPlan(c *lab.Cluster) planCall {
+	regions := make([][]ratelimit.RateLimitServiceClient, len(c.Nodes))
+	for i, n := range c.Nodes {
+		regions[i] = dialEnvoyService(c.Trial, n.GRPC)
+	}
+
+	return func(caller int, customer planCustomer) error {
+		client := regions[int(customer)%len(regions)][caller%connections]
+		return askEnvoyService(c.Trial, client, descriptor(
+			"remote_address", customer.address(), "weir.method", "GET", "weir.path", "/items", "weir.api_key", customer.apiKey()))
+	}
+}
+
+// ratelimitPlan sends a descriptor for each of the limits in speed.sh.
+func ratelimitPlan(t *lab.Trial, p *process) planCall {
+	clients := dialEnvoyService(t, p.grpc)
+	return func(caller int, customer planCustomer) error {
+		return askEnvoyService(t, clients[caller%connections],
+			descriptor("remote_address", customer.address()), descriptor("rate", customer.apiKey()), descriptor("quota", customer.apiKey()))
+	}
+}
+
+func planWithRequestID(c *lab.Cluster) planCall {
+	var nodes [connections]grpcNode
+	for i := range nodes {
+		nodes[i] = grpcNode{dial(c.Trial, c.Nodes[0].GRPC)}
+	}
+
+	return func(caller int, customer planCustomer) error {
+		attributes := map[string]string{"ip": customer.address(), "method": "GET", "route": "/items", "apiKey": customer.apiKey()}
+		r, err := nodes[caller%connections].Check(c.Ctx, &weirv1.CheckRequest{Attributes: attributes, RequestId: rand.Text()})
+		if err == nil && !r.GetAllowed() {
+			return errPlanDenied
+		}
+		return err
+	}
+}
+
+func dialEnvoyService(t *lab.Trial, addr string) (clients []ratelimit.RateLimitServiceClient) {
+	for range connections {
+		clients = append(clients, ratelimit.NewRateLimitServiceClient(dial(t, addr)))
+	}
+	return clients
+}
+
+func askEnvoyService(t *lab.Trial, client ratelimit.RateLimitServiceClient, descriptors ...*entry.RateLimitDescriptor) error {
+	r, err := client.ShouldRateLimit(t.Ctx, &ratelimit.RateLimitRequest{Domain: "plan", Descriptors: descriptors})
+	if err == nil && r.GetOverallCode() != ratelimit.RateLimitResponse_OK {
+		return errPlanDenied
+	}
+	return err
+}
+
+// descriptor takes keys and values in turn.
+func descriptor(pairs ...string) *entry.RateLimitDescriptor {
+	var d entry.RateLimitDescriptor
+	for pair := range slices.Chunk(pairs, 2) {
+		d.Entries = append(d.Entries, &entry.RateLimitDescriptor_Entry{Key: pair[0], Value: pair[1]})
+	}
+	return &d
+}
