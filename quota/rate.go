@@ -5,12 +5,14 @@ import (
 	"math"
 	"math/big"
 	"regexp"
-	"strconv"
 	"strings"
 	"time"
 )
 
-var ratePattern = regexp.MustCompile(`^(` + numberText + `)(?i: ?(?:r|reqs?|requests?|calls?)? ?(?:/|per |an? |every ) ?([1-9]\d{0,3})? ?([a-z]+)| ?[rq]p([smhd]))` +
+// spanText has groups for the number of a time, and for its unit with any further parts: 1h30m.
+const spanText = `(\d[\d,_.]*)? ?([a-z]+(?: ?\d+ ?[a-z]+)*?)`
+
+var ratePattern = regexp.MustCompile(`^(` + numberText + `)(?i: ?(?:r|reqs?|requests?|calls?)? ?(?:/|per |an? |every ) ?` + spanText + `| ?[rq]p([smhd]))` +
 	`(?:(?i: ?,? ?burst[ :=]+)(` + numberText + `))?$`)
 
 // rateUnit is a unit of time in a rate. A month or year has no fixed length, and a second or minute is no period.
@@ -33,7 +35,7 @@ var rateUnits = []rateUnit{
 // rate is a limit in words, such as "1,000/min, burst 200" or "10 per 15 minutes": count per units times unit.
 type rate struct {
 	count *big.Rat
-	units int64
+	units float64
 	unit  rateUnit
 	burst *int64
 	// capitalM says that the unit was written M, which is read as minutes and may have meant months.
@@ -50,7 +52,6 @@ func parseRate(text string) (rate, bool) {
 		return rate{}, false
 	}
 	r := rate{count: count, capitalM: m[3] == "M"}
-	r.units, _ = strconv.ParseInt(cmp.Or(m[2], "1"), 10, 64)
 	if m[5] != "" {
 		burst, ok := parseNumber(m[5])
 		if !ok || !burst.IsInt() || ambiguous(m[5], false) {
@@ -58,8 +59,26 @@ func parseRate(text string) (rate, bool) {
 		}
 		r.burst = new(roundedUp(burst))
 	}
-	r.unit, ok = findRateUnit(m[3] + m[4])
+	r.units, r.unit, ok = parseSpan(cmp.Or(m[2], "1"), m[3]+m[4])
 	return r, ok
+}
+
+// parseSpan reads the time of a rate. One that only ParseDuration reads, such as 500ms or 1h30m,
+// is returned in seconds.
+func parseSpan(number, name string) (units float64, unit rateUnit, ok bool) {
+	count, ok := parseNumber(number)
+	if !ok || count.Sign() == 0 || ambiguous(number, false) {
+		return 0, rateUnit{}, false
+	}
+
+	if unit, ok := findRateUnit(name); ok {
+		units, _ = count.Float64()
+		return units, unit, true
+	}
+
+	span, err := ParseDuration(digitSeparators.Replace(number) + name)
+	seconds, _ := findRateUnit("s")
+	return span.Seconds(), seconds, err == nil && span > 0
 }
 
 func findRateUnit(name string) (rateUnit, bool) {
@@ -79,7 +98,7 @@ func roundedUp(n *big.Rat) int64 {
 
 // expand sets the fields that the rate stands for under the policy's algorithm.
 func (r rate) expand(p *Policy) (c checks) {
-	span := time.Duration(r.units) * r.unit.length
+	span := time.Duration(min(math.Round(r.units*float64(r.unit.length)), 1<<62)) // Validate refuses that
 	c.want(r.burst == nil || p.algorithm() == TokenBucket, "limit", "has a burst, which is for token buckets", "remove the burst")
 	c.want(span > 0 || p.Algorithm == Quota, "limit", "is per calendar "+r.unit.period, "write algorithm: quota, or a rate per day")
 	c.want(r.count.IsInt() || p.algorithm() == TokenBucket, "limit", "has a fraction, which is for token buckets", `write a whole number in a longer time, such as "1 per 2 seconds"`)
@@ -89,7 +108,7 @@ func (r rate) expand(p *Policy) (c checks) {
 	case TokenBucket:
 		c.want(p.Capacity == nil && p.Refill() == 0, "limit", "is a rate, which already sets the capacity and refill", `remove those fields and write, for example, "60/min, burst 20"`)
 		p.Capacity = cmp.Or(r.burst, &count)
-		switch perUnit := exact / float64(r.units); r.unit.length {
+		switch perUnit := exact / r.units; r.unit.length {
 		case time.Second:
 			p.RefillPerSecond = perUnit
 		case time.Minute:
@@ -97,7 +116,7 @@ func (r rate) expand(p *Policy) (c checks) {
 		case time.Hour:
 			p.RefillPerHour = perUnit
 		default:
-			p.RefillPerDay = exact / (span.Hours() / 24)
+			p.RefillPerDay = exact / (r.units * r.unit.length.Hours() / 24)
 		}
 	case SlidingLog:
 		c.want(p.Window == 0, "limit", "is a rate, which already sets the window", "remove window")
