@@ -1,7 +1,7 @@
 #!/usr/bin/env bash
-# version.sh VERSION sets a release's version in the changelog, the clients, the chart and the manual.
+# version.sh VERSION sets a release's version in the changelog, the binary, the clients, the chart and the manual.
 # version.sh VERSION COMMIT also records the released commit, which make compat protects from then on.
-# The clients and the chart then get the next version, as a pre-release.
+# The binary, the clients and the chart then get the next version, as a pre-release.
 # version.sh tables lists the result tables that are older than the last release. The first form lists them too.
 set -euo pipefail
 cd "$(dirname "$0")/.."
@@ -48,6 +48,7 @@ edit clients/python/pyproject.toml "s/^version = .*/version = \"$packages\"/"
 for file in clients/typescript/package{,-lock}.json; do
 	edit "$file" "1,/\"node_modules\//s/(\"version\": )\".*\"/\1\"$packages\"/"
 done
+edit internal/base/version/version.go "s/^const source = .*/const source = \"v$packages\"/"
 edit deploy/helm/weir/Chart.yaml "s/^version: .*/version: $packages/"
 edit docs/upgrades.md "s/(data from 0\.1\.0 to )[0-9.]+/\1$version/"
 

@@ -17,3 +17,17 @@ func TestAServiceReportsTheVersionOfWeir(t *testing.T) {
 		}
 	}
 }
+
+func TestEveryBuildNamesAVersionOfTheChangelog(t *testing.T) {
+	for recorded, want := range map[string]string{
+		"":                                   source,
+		"(devel)":                            source,
+		"v0.9.0":                             "v0.9.0",
+		"v0.0.0-20270103074128-3a074db6c2fb": source + "+3a074db",
+		"v0.9.1-0.20270103074128-3a074db6c2fb+dirty": source + "+3a074db.dirty",
+	} {
+		if got := ofModule(recorded); got != want {
+			t.Errorf("a build of %q reports %s, not %s", recorded, got, want)
+		}
+	}
+}

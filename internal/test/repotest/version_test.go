@@ -21,6 +21,7 @@ var versionLines = map[string]string{
 	"clients/typescript/package.json":      `"version": "(.*)"`,
 	"clients/typescript/package-lock.json": `"version": "(.*)"(?s:.*?)"version": "(.*)"`,
 	"deploy/helm/weir/Chart.yaml":          `\nversion: (.*)`,
+	"internal/base/version/version.go":     `\nconst source = "v(.*)"`,
 	"docs/upgrades.md":                     `data from 0\.1\.0 to (\S+)`,
 }
 
@@ -89,8 +90,8 @@ func TestOneScriptSetsTheVersion(t *testing.T) {
 
 	changes, err := shell("scripts/version.sh 90.10.0 HEAD; git diff --shortstat")
 	require.NoError(t, err)
-	assert.Equal(t, "7 files changed, 9 insertions(+), 7 deletions(-)", changes, "dependencies keep their versions")
-	assert.Len(t, filesByVersion(t, dir)["90.11.0-dev"], 5)
+	assert.Equal(t, "8 files changed, 10 insertions(+), 8 deletions(-)", changes, "dependencies keep their versions")
+	assert.Len(t, filesByVersion(t, dir)["90.11.0-dev"], 6)
 	assert.Contains(t, guide.Read(t, dir+"/CHANGELOG.md"), "## Unreleased\n\n## 90.10.0 (commit "+commit[:7]+")\n\n- News")
 	assert.Regexp(t, `\nRELEASED := .* `+commit+`\n`, guide.Read(t, dir+"/Makefile"))
 
