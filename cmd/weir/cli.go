@@ -54,11 +54,11 @@ func newCLI(in io.Reader, out, errOut io.Writer) *cli {
 	root := &cobra.Command{
 		Use:               "weir",
 		Short:             "Rate limits that hold across regions",
-		Long:              "Rate limits that hold across regions.\n\nEach flag can be set in the environment too: --server as WEIR_SERVER. Flags and arguments win over it.",
+		Long:              "Rate limits that hold across regions.\n\nFlags can be set in the environment too, unless their help says \"command line only\":\n--server as WEIR_SERVER. Flags and arguments win over it.",
 		Version:           version.String() + " " + runtime.Version(),
 		SilenceErrors:     true,
 		SilenceUsage:      true,
-		PersistentPreRunE: func(cmd *cobra.Command, _ []string) error { return fromEnvironment(cmd.CommandPath(), cmd.Flags()) },
+		PersistentPreRunE: readEnvironment,
 	}
 	c := &cli{errIsTerminal: isTerminal(errOut), in: in, out: &textWriter{to: out}, err: &textWriter{to: errOut}, data: dataWriter(out), root: root}
 	root.SetVersionTemplate("weir {{.Version}}\n")
@@ -70,6 +70,7 @@ func newCLI(in io.Reader, out, errOut io.Writer) *cli {
 	)
 	root.AddCommand(c.customerCommands()...)
 	root.AddCommand(c.servers()...)
+	labelCommandLineOnly(root)
 	return c
 }
 

@@ -113,3 +113,18 @@ func TestAFlagWinsOverItsAlternativeInTheEnvironment(t *testing.T) {
 		})
 	}
 }
+
+func TestAFlagThatIgnoresTheEnvironmentSaysSo(t *testing.T) {
+	t.Setenv("WEIR_CAP", "calls=5")
+	t.Setenv("WEIR_REGION", "eu") // as on a node's host
+	var notes strings.Builder
+	root := newCLI(nil, io.Discard, &notes).root
+	cmd, _, err := root.Find([]string{"customer", "set"})
+	require.NoError(t, err)
+
+	require.NoError(t, root.PersistentPreRunE(cmd, nil))
+	assert.Equal(t, "note: WEIR_CAP is ignored: give --cap on the command line\n", notes.String())
+	assert.False(t, cmd.Flag("cap").Changed)
+	assert.Contains(t, cmd.Flag("cap").Usage, "command line only")
+	assert.NotContains(t, cmd.Flag("server").Usage, "command line only")
+}
