@@ -37,13 +37,10 @@ func (c *cli) importCustomers() *cobra.Command {
 	options := sheet.Options{MaxCount: customers.MaxImport}
 	var columns []string
 	//nolint:contextcheck // callTimeout would cut off a large import
-	cmd = c.ask("import FILE", "Create and update customers from a CSV or .xlsx file, all or none", coordinatorURL, cobra.ExactArgs(1), func(short context.Context, c *call, args []string) error {
-		for _, text := range columns {
-			m, err := sheet.ParseMapping(text)
-			if err != nil {
-				return exitError{misuse, err}
-			}
-			options.Columns = append(options.Columns, m)
+	cmd = c.ask("import FILE", "Create and update customers from a CSV or .xlsx file, all or none", coordinatorURL, cobra.ExactArgs(1), func(short context.Context, c *call, args []string) (err error) {
+		options.Columns, err = parseMappings(columns)
+		if err != nil {
+			return err
 		}
 		if err := c.describeInstallation(short, &options); err != nil {
 			return err
@@ -167,7 +164,19 @@ func changeRows(changes []*weirv1.CustomerChange, count int64) (rows [][]string)
 	return rows
 }
 
-func (c *call) readSheet(file string, o sheet.Options) (*sheet.Sheet, error) {
+// parseMappings reads the flags --column.
+func parseMappings(columns []string) (mappings []sheet.Mapping, _ error) {
+	for _, text := range columns {
+		m, err := sheet.ParseMapping(text)
+		if err != nil {
+			return nil, exitError{misuse, err}
+		}
+		mappings = append(mappings, m)
+	}
+	return mappings, nil
+}
+
+func (c *call) loadSheet(file string) ([]byte, error) {
 	in := c.in
 	if file != "-" {
 		opened, err := os.Open(file) //nolint:gosec // the user names the file
@@ -184,6 +193,14 @@ func (c *call) readSheet(file string, o sheet.Options) (*sheet.Sheet, error) {
 	}
 	if len(data) > importBytes {
 		fmt.Fprintf(c.err, "reading %d MB\n", len(data)/1e6)
+	}
+	return data, nil
+}
+
+func (c *call) readSheet(file string, o sheet.Options) (*sheet.Sheet, error) {
+	data, err := c.loadSheet(file)
+	if err != nil {
+		return nil, err
 	}
 	s, err := sheet.Read(data, o)
 	if err != nil {

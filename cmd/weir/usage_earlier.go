@@ -2,7 +2,6 @@ package main
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"maps"
 	"slices"
@@ -10,7 +9,6 @@ import (
 	"time"
 
 	"github.com/spf13/cobra"
-	"golang.org/x/sync/errgroup"
 	"google.golang.org/protobuf/types/known/timestamppb"
 
 	weirv1 "github.com/weirhq/weir/gen/weir/v1"
@@ -18,9 +16,6 @@ import (
 	"github.com/weirhq/weir/internal/model/directory"
 	"github.com/weirhq/weir/internal/rpc/wire"
 )
-
-// enteredAtOnce is how many rows wait for the regions at the same time.
-const enteredAtOnce = 16
 
 const earlierHelp = `
 The amount replaces that of an earlier call, so a repeat changes nothing, and 0 removes it.
@@ -52,63 +47,39 @@ func (o *earlierOptions) remark() string {
 
 func (c *cli) usageEnter() *cobra.Command {
 	var options earlierOptions
-	var row earlierRow
+	var used int64
 	key := &customerKey{}
-	cmd := c.ask("enter METER CUSTOMER", "Set what a customer used in this period before Weir counted", coordinatorURL, cobra.MinimumNArgs(1), func(ctx context.Context, c *call, args []string) (err error) {
+	cmd := c.ask("enter METER CUSTOMER", "Set what a customer used in this period before Weir counted", coordinatorURL, cobra.MinimumNArgs(1), func(ctx context.Context, c *call, args []string) error {
 		options.meter = args[0]
 		if len(args) > 1 && !isPair(args[1]) && !isHash(args[1]) {
 			args[1] = directory.CustomerAttribute + "=" + args[1]
 		}
-		row.attributes, err = c.readAttributes(ctx, key, args[1:])
+		attributes, err := c.readAttributes(ctx, key, args[1:])
 		if err != nil {
 			return err
 		}
-		if err := c.refuseUnread(ctx, row.attributes); err != nil {
+		if err := c.refuseUnread(ctx, attributes); err != nil {
 			return err
 		}
 
-		a, err := c.enter(ctx, options, &row)
+		a, err := c.enter(ctx, options, attributes, used)
 		if err != nil {
 			return err
 		}
 		c.warnOfPending(a.GetPendingRegions())
-		return c.print(a, []string{describeEntered(a) + options.remark()})
+		return c.print(a, []string{enteredOf(a).String() + options.remark()})
 	})
 	cmd.Long = cmd.Short + ".\n\nCUSTOMER is an id, --api-key, or the attributes of a check as NAME=VALUE." + earlierHelp
 	cmd.Example = "  weir usage enter requests acme --used 7000 --as-of 2027-03-14T09:00:00Z"
 
 	key.register(cmd)
 	options.register(cmd)
-	cmd.Flags().Int64Var(&row.used, "used", 0, "units used (required)")
+	cmd.Flags().Int64Var(&used, "used", 0, "units used (required)")
 	_ = cmd.MarkFlagRequired("used")
 	return cmd
 }
 
-func (c *cli) usageImport() *cobra.Command {
-	var options earlierOptions
-	var cmd *cobra.Command
-	cmd = c.ask("import METER FILE", "Set what the customers in a CSV file used before Weir counted", coordinatorURL, cobra.ExactArgs(2), func(ctx context.Context, c *call, args []string) error {
-		options.meter = args[0]
-		rows, err := c.readEarlierFile(args[1])
-		if err != nil {
-			return err
-		}
-		if err := c.refuseUnread(ctx, rows[0].attributes); err != nil {
-			return err
-		}
-		return c.importEarlier(cmd.Context(), options, rows) //nolint:contextcheck // each row has its own timeout
-	})
-	cmd.Long = cmd.Short + `; - reads standard input.
-
-The column used has the units. The others are attributes of a check, such as customer;
-api-key is read like --api-key. Nothing is entered unless all rows are valid.` + earlierHelp
-	cmd.Example = "  weir usage import requests usage.csv --as-of 2027-03-14T09:00:00Z"
-
-	options.register(cmd)
-	return cmd
-}
-
-// refuseUnread refuses attributes that would have no effect, such as a column of periods.
+// refuseUnread refuses attributes that would have no effect.
 func (c *call) refuseUnread(ctx context.Context, attributes map[string]string) error {
 	_, policies, err := c.get(ctx, &weirv1.GetRequest{})
 	if err != nil {
@@ -125,98 +96,31 @@ func (c *call) refuseUnread(ctx context.Context, attributes map[string]string) e
 	return nil
 }
 
-func (c *call) importEarlier(ctx context.Context, options earlierOptions, rows []earlierRow) error {
-	trial := options
-	trial.dryRun = true
-	answers, err := c.enterAll(ctx, trial, rows)
-	if err == nil {
-		err = refuseRepeatedRows(rows, answers)
-	}
-	if err != nil {
-		return fmt.Errorf("%w\nnothing was entered", err)
-	}
-
-	if !options.dryRun {
-		answers, err = c.enterAll(ctx, options, rows)
-		if err != nil {
-			return fmt.Errorf("%w\nsome rows may be entered; repeat the command", err)
-		}
-	}
-	return c.printEntered(options, answers)
-}
-
-// enterAll names all rows that the coordinator refuses, and stops at any other failure.
-func (c *call) enterAll(ctx context.Context, options earlierOptions, rows []earlierRow) ([]*weirv1.SetEarlierUsageResponse, error) {
-	answers := make([]*weirv1.SetEarlierUsageResponse, len(rows))
-	refusals := make([]error, len(rows))
-	calls, ctx := errgroup.WithContext(ctx)
-	calls.SetLimit(enteredAtOnce)
-	for i := range rows {
-		calls.Go(func() (err error) {
-			answers[i], err = c.enter(ctx, options, &rows[i])
-			if wire.IsInvalid(err) || wire.IsNotFound(err) {
-				refusals[i] = fmt.Errorf("line %d: %s", rows[i].line, wire.Message(err))
-				return nil
-			}
-			return err
-		})
-	}
-
-	if err := calls.Wait(); err != nil {
-		return nil, errors.New(wire.Plain(c.server, err).Error())
-	}
-	return answers, joinProblems(refusals)
-}
-
-func (c *call) enter(ctx context.Context, o earlierOptions, row *earlierRow) (*weirv1.SetEarlierUsageResponse, error) {
+func (c *call) enter(ctx context.Context, o earlierOptions, attributes map[string]string, used int64) (*weirv1.SetEarlierUsageResponse, error) {
 	ctx, cancel := context.WithTimeout(ctx, callTimeout)
 	defer cancel()
 
 	return appv1connect.NewEarlierUsageServiceClient(c.http, c.server).SetEarlierUsage(ctx, &weirv1.SetEarlierUsageRequest{
-		Meter: o.meter, Attributes: row.attributes, Used: &row.used, AsOf: timestamppb.New(o.asOf), DryRun: o.dryRun, Message: o.message,
+		Meter: o.meter, Attributes: attributes, Used: &used, AsOf: timestamppb.New(o.asOf), DryRun: o.dryRun, Message: o.message,
 	})
 }
 
-// refuseRepeatedRows goes by the answers, since different API keys can be those of one customer.
-func refuseRepeatedRows(rows []earlierRow, answers []*weirv1.SetEarlierUsageResponse) error {
-	var problems []error
-	lines := map[string]int{}
-	for i, a := range answers {
-		customer := keyCell(a.GetCustomer())
-		if line, seen := lines[customer]; seen {
-			problems = append(problems, fmt.Errorf("line %d: customer %s is in line %d too; add up their rows", rows[i].line, customer, line))
-		}
-		lines[customer] = rows[i].line
-	}
-	return joinProblems(problems)
+// entered is the part of an answer that is shown. An import holds millions of them.
+type entered struct {
+	customer, period string
+	previous, used   int64
 }
 
-func (c *call) printEntered(options earlierOptions, answers []*weirv1.SetEarlierUsageResponse) error {
-	var changes [][]string
-	var pending []string
-	for _, a := range answers {
-		pending = append(pending, a.GetPendingRegions()...)
-		if a.GetPrevious() != a.GetUsed() {
-			changes = append(changes, []string{describeEntered(a)})
-		}
-	}
-	c.warnOfPending(slices.Compact(slices.Sorted(slices.Values(pending))))
-
-	unchanged := len(answers) - len(changes)
-	if c.output == "json" {
-		return c.printJSON(map[string]int{"changed": len(changes), "unchanged": unchanged})
-	}
-	summary := fmt.Sprintf("customers: %d changed, %d unchanged%s", len(changes), unchanged, options.remark())
-	_, err := fmt.Fprint(c.out, aligned(append(changes, []string{summary})))
-	return err
+func enteredOf(a *weirv1.SetEarlierUsageResponse) entered {
+	return entered{keyCell(a.GetCustomer()), a.GetPeriod(), a.GetPrevious(), a.GetUsed()}
 }
 
-func describeEntered(a *weirv1.SetEarlierUsageResponse) string {
-	subject := keyCell(a.GetCustomer()) + ": earlier usage in " + a.GetPeriod()
-	if a.GetPrevious() == a.GetUsed() {
-		return fmt.Sprintf("%s: %d, unchanged", subject, a.GetUsed())
+func (e entered) String() string {
+	subject := e.customer + ": earlier usage in " + e.period
+	if e.previous == e.used {
+		return fmt.Sprintf("%s: %d, unchanged", subject, e.used)
 	}
-	return fmt.Sprintf("%s: %d -> %d", subject, a.GetPrevious(), a.GetUsed())
+	return fmt.Sprintf("%s: %d -> %d", subject, e.previous, e.used)
 }
 
 func (c *call) warnOfPending(regions []string) {

@@ -92,13 +92,21 @@ func (s *Sheet) skipsKey(row int, c cell) bool {
 func (s *Sheet) fault(c *Column, v value, text string) string {
 	switch {
 	case v.kind == missingValue:
-		return "is a formula without a value; open the file in a spreadsheet, and save it again"
+		return lostValue(v, text)
 	case c.isIdentifier() && v.isRounded():
 		return errRounded(c.Name).Problem
 	case !v.isError(text):
 		return ""
 	case c.isKey() && (s.options.KeysAsWritten || isPlaceholder(text)):
 		return ""
+	}
+	return lostValue(v, text)
+}
+
+// lostValue describes a formula without a value, or an error value.
+func lostValue(v value, text string) string {
+	if v.kind == missingValue {
+		return "is a formula without a value; open the file in a spreadsheet, and save it again"
 	}
 	return fmt.Sprintf("has the error value %.32q; correct or clear the cell", text)
 }

@@ -1,6 +1,7 @@
 package sheet
 
 import (
+	"bytes"
 	"cmp"
 	"errors"
 	"fmt"
@@ -69,9 +70,11 @@ type alias struct {
 var idHeadings = strings.Fields(`customerid customerno customernumber customer# accountid accountno accountnumber account# clientid tenantid
 	companyid organizationid organisationid orgid customer tenant`)
 
+var nameHeadings = strings.Fields("customername companyname company accountname clientname organizationname organisationname organization organisation customer") //nolint:misspell // sheets have both spellings
+
 var aliases = []alias{
 	{directory.FieldID, idHeadings},
-	{directory.FieldName, strings.Fields("customername companyname company accountname clientname organizationname organisationname organization organisation customer")}, //nolint:misspell // sheets have both spellings
+	{directory.FieldName, nameHeadings},
 	{directory.FieldKeyEnds, strings.Fields(`keyexpires keyexpiry keyexpiration keyexpirydate keyexpirationdate keyexpiresat keyexpireson keyends keyvaliduntil
 		apikeyexpires apikeyexpiry apikeyexpiration apikeyexpirydate apikeyexpirationdate apikeyexpiresat apikeyexpireson apikeyvaliduntil`)},
 	{directory.FieldTimeZone, []string{"tz"}},
@@ -130,9 +133,25 @@ func (h *header) yieldsTo(later *header) bool {
 
 var errNoHeader = errors.New(`no row near the top has a column such as id or Customer ID; add a header, or name that column with --column "HEADING=id"`)
 
-// findHeader returns the header among several readings of one file. It is the first row that names an id,
-// except that a doubtful name, which may be a title, yields to a wider row.
-func (o *Options) findHeader(readings ...opener) (*header, error) {
+// finder finds one kind of table in a file.
+type finder struct {
+	// worksheet is that of Options.
+	worksheet string
+	// asHeader returns nil for a row that cannot be the table's header.
+	asHeader func(cells []string) *header
+}
+
+// find returns the table's header, and warnings about the file. Without one, it returns errNoHeader.
+func (f finder) find(data []byte) (*header, []string, error) {
+	if bytes.HasPrefix(data, []byte("PK\x03\x04")) {
+		return f.inWorkbook(data)
+	}
+	return f.inText(data)
+}
+
+// findHeader returns the header among several readings of one file. It is the first row that can be one,
+// except that a doubtful row, which may be a title, yields to a wider one.
+func (f finder) findHeader(readings ...opener) (*header, error) {
 	var candidates []*header
 	for reading, open := range readings {
 		t := open()
@@ -143,7 +162,7 @@ func (o *Options) findHeader(readings ...opener) (*header, error) {
 			} else if err != nil {
 				break
 			}
-			if h := o.asHeader(cells); h != nil {
+			if h := f.asHeader(cells); h != nil {
 				h.open, h.row, h.reading = open, t.row(), reading
 				candidates = append(candidates, h)
 			}
@@ -194,21 +213,45 @@ func (o *Options) mapping(position int, heading string) *Mapping {
 	return nil
 }
 
-// nameColumns fills s.Columns. A column without a heading or a mapping is left out, so that it costs no memory.
-func (s *Sheet) nameColumns(cells []string) error {
-	// A header that writes "ID" capitalises for looks, so its "Tier" means tier. An export never does.
-	styled := !slices.Contains(cells, directory.FieldID)
+// columns returns a header's columns, with the names that the mappings give. A column without a
+// heading or a mapping is left out, so that it costs no memory.
+func (o *Options) columns(h *header) (columns []Column, _ error) {
 	applied := map[*Mapping]bool{}
-	for i := range max(len(cells), s.options.lastPosition()) {
+	for i := range max(len(h.cells), o.lastPosition()) {
 		c := Column{Number: i + 1}
-		if i < len(cells) {
-			c.Heading = oneLine(cells[i])
+		if i < len(h.cells) {
+			c.Heading = oneLine(h.cells[i])
 		}
-		if m := s.options.mapping(i, c.Heading); m != nil {
-			c.Name, c.chosen, applied[m] = m.Name, true, true
-		} else if c.Heading == "" {
-			continue
-		} else {
+		if m := o.mapping(i, c.Heading); m != nil {
+			c.Name = m.Name
+			c.chosen = true
+			applied[m] = true
+		}
+		if c.chosen || c.Heading != "" {
+			columns = append(columns, c)
+		}
+	}
+
+	for i := range o.Columns {
+		if m := &o.Columns[i]; !applied[m] {
+			return nil, fmt.Errorf("--column: %.64q is no heading in row %d, or is given twice; give a heading once, or a column's letter as in @F", m.Heading, h.row)
+		}
+	}
+	return columns, nil
+}
+
+// nameColumns fills s.Columns.
+func (s *Sheet) nameColumns(h *header) (err error) {
+	s.Columns, err = s.options.columns(h)
+	if err != nil {
+		return err
+	}
+
+	// A header that writes "ID" capitalises for looks, so its "Tier" means tier. An export never does.
+	styled := !slices.Contains(h.cells, directory.FieldID)
+	for i := range s.Columns {
+		c := &s.Columns[i]
+		if !c.chosen {
 			c.Name = c.Heading
 			if _, size := utf8.DecodeRuneInString(c.Name); styled && (c.Name == strings.ToUpper(c.Name) || c.Name[size:] == strings.ToLower(c.Name[size:])) {
 				c.Name = strings.ToLower(c.Name)
@@ -219,13 +262,8 @@ func (s *Sheet) nameColumns(cells []string) error {
 		} else if !c.chosen && keyHeading.MatchString(plain(c.Heading)) {
 			c.Name = directory.FieldKey
 		}
-		s.Columns = append(s.Columns, c)
 	}
-	for i := range s.options.Columns {
-		if m := &s.options.Columns[i]; !applied[m] {
-			return fmt.Errorf("--column: %.64q is no heading in row %d, or is given twice; give a heading once, or a column's letter as in @F", m.Heading, s.headerRow)
-		}
-	}
+
 	s.applyAliases()
 	return nil
 }
@@ -267,9 +305,11 @@ func (s *Sheet) applyAlias(a alias, byHeading map[string][]*Column) {
 }
 
 // find returns the column of a field or attribute, or nil.
-func (s *Sheet) find(name string) *Column {
-	if i := slices.IndexFunc(s.Columns, func(c Column) bool { return c.Name == name }); i >= 0 {
-		return &s.Columns[i]
+func (s *Sheet) find(name string) *Column { return columnNamed(s.Columns, name) }
+
+func columnNamed(columns []Column, name string) *Column {
+	if i := slices.IndexFunc(columns, func(c Column) bool { return c.Name == name }); i >= 0 {
+		return &columns[i]
 	}
 	return nil
 }

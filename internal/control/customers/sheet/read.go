@@ -1,8 +1,8 @@
-// Package sheet reads customers from the files that spreadsheets save, and writes them as CSV.
+// Package sheet reads customers and their usage from the files that spreadsheets save, and writes
+// customers as CSV.
 package sheet
 
 import (
-	"bytes"
 	"errors"
 	"fmt"
 	"io"
@@ -14,17 +14,11 @@ import (
 	"github.com/weirhq/weir/internal/model/directory"
 )
 
-// MaxProblems are listed; the others are only counted.
-const MaxProblems = 100
-
 // Sheet is the customers of a file, in the order of their first rows.
 type Sheet struct {
 	// Columns are those with a heading or a mapping, from left to right.
 	Columns []Column
-	// Problems are in the order of their rows. A sheet with any must not be imported.
-	Problems     []Problem
-	ProblemCount int
-	Warnings     []string
+	Findings
 
 	options   Options
 	headerRow int
@@ -39,8 +33,6 @@ type Sheet struct {
 	keyRows     map[keyhash.Hash]keyRow
 	// ended counts the keys whose end has passed.
 	ended int
-	// skipped counts the cells and rows that were left out with a warning.
-	skipped int
 }
 
 // entry is one customer's rows, merged. It has no cells of keys.
@@ -61,39 +53,28 @@ type keyRow struct {
 	column        *Column
 }
 
-// Problem is a cell that cannot be imported.
-type Problem struct {
-	// Row and Column count from 1, as a spreadsheet shows them.
-	Row    int `json:"row"`
-	Column int `json:"column"`
-	// Name is the column's field or attribute, if it has one.
-	Name    string `json:"field,omitempty"`
-	Problem string `json:"problem"`
-}
-
-func (p Problem) String() string {
-	column := letters(p.Column)
-	if p.Name != "" {
-		column += fmt.Sprintf(" (%.64s)", p.Name)
-	}
-	return fmt.Sprintf("row %d, column %s: %s", p.Row, column, p.Problem)
-}
-
 // Read parses a file. The error is for one that holds no table of customers, or does not fit the options; see also Sheet.Problems.
 func Read(data []byte, o Options) (*Sheet, error) {
-	switch {
-	case o.DateOrder != "" && orderNotes[o.DateOrder] == "":
+	if o.DateOrder != "" && orderNotes[o.DateOrder] == "" {
 		return nil, fmt.Errorf("--date-order: cannot be %.16q; write %s or %s", o.DateOrder, DayFirst, MonthFirst)
-	case bytes.HasPrefix(data, []byte("PK\x03\x04")):
-		return readWorkbook(data, o)
 	}
-	return readText(data, o)
+
+	h, warnings, err := finder{o.Worksheet, o.asHeader}.find(data)
+	if err != nil {
+		return nil, err
+	}
+	s, err := read(h, o)
+	if err != nil {
+		return nil, err
+	}
+	s.Warnings = append(s.Warnings, warnings...)
+	return s, nil
 }
 
 func read(h *header, o Options) (*Sheet, error) {
 	s := &Sheet{options: o, headerRow: h.row, census: newKeyCensus(), byID: map[string]int{}, keyRows: map[keyhash.Hash]keyRow{}}
 	s.isExport = len(h.cells) >= len(directory.Columns) && slices.Equal(h.cells[:len(directory.Columns)], directory.Columns)
-	if err := s.nameColumns(h.cells); err != nil {
+	if err := s.nameColumns(h); err != nil {
 		return nil, err
 	}
 	if err := s.checkCounts(h); err != nil {
@@ -119,10 +100,10 @@ func read(h *header, o Options) (*Sheet, error) {
 			s.dropEmptyColumns()
 			return s, nil
 		case errors.Is(err, errQuote):
-			s.refuse(t.row(), s.columnAt(len(cells)), err.Error())
+			s.refuse(t.row(), columnAt(s.Columns, len(cells)), err.Error())
 		case err != nil:
 			return nil, err
-		case len(cells) == 1 && cells[0] == "```": // the end of a Markdown block, whose start counts as a title
+		case isFence(cells):
 		case !s.isExport && s.isTotals(t, cells):
 			s.skip(t.row(), s.column(directory.FieldID), "the row holds totals, and is skipped; if it is a customer, give it a name or a key")
 		case slices.ContainsFunc(s.credentials, func(c *Column) bool { return c.in(cells) != "" }):
@@ -133,6 +114,9 @@ func read(h *header, o Options) (*Sheet, error) {
 		}
 	}
 }
+
+// isFence reports whether a row ends a Markdown block, whose start counts as a title.
+func isFence(cells []string) bool { return len(cells) == 1 && cells[0] == "```" }
 
 // maxEmptyColumns is the most columns without a value that still clear their attributes.
 const maxEmptyColumns = 256
@@ -236,20 +220,6 @@ func (s *Sheet) doubtfulRegion() *Column {
 	return &s.Columns[i]
 }
 
-func (s *Sheet) refuse(row int, c *Column, problem string) {
-	if s.ProblemCount++; len(s.Problems) < MaxProblems {
-		s.Problems = append(s.Problems, Problem{Row: row, Column: c.Number, Name: c.Name, Problem: problem})
-	}
-}
-
-// skip warns of a cell that is left out.
-func (s *Sheet) skip(row int, c *Column, reason string) {
-	s.skipped++
-	if s.skipped <= MaxProblems {
-		s.Warnings = append(s.Warnings, Problem{Row: row, Column: c.Number, Name: c.Name, Problem: reason}.String())
-	}
-}
-
 // refuseCredentials reports only the header, as for its other problems.
 func (s *Sheet) refuseCredentials() {
 	s.Problems, s.ProblemCount = nil, 0
@@ -258,10 +228,10 @@ func (s *Sheet) refuseCredentials() {
 	}
 }
 
-// columnAt returns the column at a position from 0. One that s.Columns lacks has only its number.
-func (s *Sheet) columnAt(position int) *Column {
-	if i, ok := slices.BinarySearchFunc(s.Columns, position+1, func(c Column, number int) int { return c.Number - number }); ok {
-		return &s.Columns[i]
+// columnAt returns the column at a position from 0. One that is not listed has only its number.
+func columnAt(columns []Column, position int) *Column {
+	if i, ok := slices.BinarySearchFunc(columns, position+1, func(c Column, number int) int { return c.Number - number }); ok {
+		return &columns[i]
 	}
 	return &Column{Number: position + 1}
 }

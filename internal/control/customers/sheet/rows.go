@@ -16,7 +16,7 @@ func (s *Sheet) filled(t table, texts []string) (cells []cell) {
 		if text == "" && !v.isFaulty() {
 			continue
 		}
-		c := s.columnAt(i)
+		c := columnAt(s.Columns, i)
 		switch fault := s.fault(c, v, text); {
 		case c.Name == "" && c.chosen:
 			continue

@@ -74,28 +74,25 @@ type opener func() table
 
 var errQuote = errors.New(`has a stray or missing quotation mark; enclose the cell in "..." and double each " within it`)
 
-// readText reads a file whose cells are separated by commas, semicolons or tabs.
-func readText(data []byte, o Options) (*Sheet, error) {
-	if o.Worksheet != "" {
-		return nil, errors.New("--worksheet: the file is no workbook; omit the flag")
+// inText is find for a file whose cells are separated by commas, semicolons or tabs.
+func (f finder) inText(data []byte) (h *header, warnings []string, err error) {
+	if f.worksheet != "" {
+		return nil, nil, errors.New("--worksheet: the file is no workbook; omit the flag")
 	}
 	text, warning, err := decode(data)
 	if err != nil {
-		return nil, err
+		return nil, nil, err
 	}
+	if warning != "" {
+		warnings = []string{warning}
+	}
+
 	var readings []opener
 	for _, separator := range ",;\t" {
 		readings = append(readings, func() table { return openText(text, separator) })
 	}
-	h, err := o.findHeader(readings...)
-	if err != nil {
-		return nil, err
-	}
-	s, err := read(h, o)
-	if err == nil && warning != "" {
-		s.Warnings = append(s.Warnings, warning)
-	}
-	return s, err
+	h, err = f.findHeader(readings...)
+	return h, warnings, err
 }
 
 // textTable is a table of separated cells.
@@ -103,13 +100,15 @@ type textTable struct {
 	csv *csv.Reader
 	// number is that of the last row. It lags behind the lines by the breaks within cells.
 	number, breaks int
+	// tidyCell is the function of that name, unless apostrophes are to be kept.
+	tidyCell func(string) string
 }
 
 func openText(text []byte, separator rune) *textTable {
 	r := csv.NewReader(bytes.NewReader(text))
 	r.Comma, r.FieldsPerRecord, r.ReuseRecord = separator, -1, true
 	r.LazyQuotes = separator == '\t' // some programs write tab-separated cells without quoting
-	return &textTable{csv: r}
+	return &textTable{csv: r, tidyCell: tidyCell}
 }
 
 func (t *textTable) row() int { return t.number }
@@ -133,21 +132,22 @@ func (t *textTable) next() ([]string, error) {
 		for _, cell := range cells {
 			t.breaks += strings.Count(cell, "\n")
 		}
-		if tidy(cells) {
+		if t.tidy(cells) {
 			return cells, nil
 		}
 	}
 }
 
-// tidy removes the space around cells and the apostrophes of an export, and reports whether any has a value.
-func tidy(cells []string) (filled bool) {
+// tidy applies tidyCell, and reports whether any cell has a value.
+func (t *textTable) tidy(cells []string) (filled bool) {
 	for i, cell := range cells {
-		cell = tidyCell(cell)
+		cell = t.tidyCell(cell)
 		cells[i], filled = cell, filled || cell != ""
 	}
 	return filled
 }
 
+// tidyCell removes the space around a cell, and the apostrophes of an export.
 func tidyCell(cell string) string {
 	cell = strings.TrimSpace(cell)
 	if strings.Contains(cell, "'") {

@@ -1,6 +1,7 @@
 package sheet
 
 import (
+	"fmt"
 	"regexp"
 	"slices"
 
@@ -24,6 +25,11 @@ func (s *Sheet) isTotals(t table, texts []string) bool {
 	if id.in(texts) == "" || t.value(label).isFormula {
 		label = slices.IndexFunc(texts, totalLabel.MatchString)
 	}
+	return labelsFigures(texts, label)
+}
+
+// labelsFigures reports whether a row has a label such as Total at a position, and otherwise only figures.
+func labelsFigures(texts []string, label int) bool {
 	if label < 0 || !totalLabel.MatchString(texts[label]) {
 		return false
 	}
@@ -33,4 +39,50 @@ func (s *Sheet) isTotals(t table, texts []string) bool {
 		}
 	}
 	return true
+}
+
+const holdsTotals = "the row holds totals, and is skipped; if it is a customer, use weir usage enter"
+
+// totalLabelIn returns the column in which a row has a label such as Total, or nil.
+func (u *Usage) totalLabelIn(texts []string) *Column {
+	var label int
+	if i := slices.IndexFunc(u.subjects, func(c *Column) bool { return c.in(texts) != "" }); i >= 0 {
+		label = u.subjects[i].Number - 1
+	} else {
+		label = slices.IndexFunc(texts, totalLabel.MatchString)
+	}
+
+	if !labelsFigures(texts, label) {
+		return nil
+	}
+	return columnAt(u.columns, label)
+}
+
+// dropTotals removes the labelled rows that hold the sum of all others, or of those since the last
+// label. A customer can be called Sum, and their row looks the same in every other way.
+func (u *Usage) dropTotals() {
+	var all int64
+	sections := make([]int64, len(u.labelled)+1)
+	section := 0
+	for i, row := range u.Rows {
+		if section < len(u.labelled) && u.labelled[section] == i {
+			section++
+			continue
+		}
+		all += row.Used
+		sections[section] += row.Used
+	}
+
+	dropped := map[int]bool{}
+	for section, i := range u.labelled {
+		row := u.Rows[i]
+		isSum := row.Used == all || (row.Used == sections[section] && row.Used > 0)
+		if isSum && len(u.Rows) > len(u.labelled) {
+			dropped[row.Number] = true
+			u.skip(row.Number, u.used, holdsTotals)
+		} else {
+			u.Warnings = append(u.Warnings, fmt.Sprintf("row %d is not the sum of the others, so it is read as a customer despite its label", row.Number))
+		}
+	}
+	u.Rows = slices.DeleteFunc(u.Rows, func(row UsageRow) bool { return dropped[row.Number] })
 }

@@ -7,18 +7,18 @@ import (
 	"strings"
 )
 
-// readWorkbook reads one worksheet of an .xlsx file.
-func readWorkbook(data []byte, o Options) (*Sheet, error) {
+// inWorkbook is find for an .xlsx file, of which it reads one worksheet.
+func (f finder) inWorkbook(data []byte) (h *header, warnings []string, err error) {
 	book, err := openArchive(data)
 	if err != nil {
-		return nil, errUnreadable(err)
+		return nil, nil, errUnreadable(err)
 	}
-	tabs, err := o.candidates(book.tabs)
+	tabs, err := f.candidates(book.tabs)
 	if err != nil {
-		return nil, err
+		return nil, nil, err
 	}
 	for i, tab := range tabs {
-		h, err := o.headerOf(book, tab)
+		h, err := f.headerOf(book, tab)
 		if errors.Is(err, errNoHeader) {
 			err = book.verify(tab.part) // damage to a header must not select the next worksheet
 			if err == nil {
@@ -26,53 +26,52 @@ func readWorkbook(data []byte, o Options) (*Sheet, error) {
 			}
 		}
 		if err != nil {
-			return nil, errUnreadable(err)
+			return nil, nil, errUnreadable(err)
 		}
 		w, err := book.worksheet(tab)
 		if err != nil {
-			return nil, errUnreadable(err)
+			return nil, nil, errUnreadable(err)
 		}
 		w.fillDown(h.row)
 		h.open = w.open
-		s, err := read(h, o)
-		if others := o.withHeader(book, tabs[i+1:]); err == nil && len(others) > 0 {
-			s.Warnings = append(s.Warnings, fmt.Sprintf("only the worksheet %q was read; for one of %q, give --worksheet", tab.name, others))
+		if others := f.withHeader(book, tabs[i+1:]); len(others) > 0 {
+			warnings = append(warnings, fmt.Sprintf("only the worksheet %q was read; for one of %q, give --worksheet", tab.name, others))
 		}
-		return s, err
+		return h, warnings, nil
 	}
-	return nil, errNoHeader
+	return nil, nil, errNoHeader
 }
 
 func errUnreadable(cause error) error {
 	return fmt.Errorf("the file cannot be read as a workbook (%w); save it as .xlsx or CSV", cause)
 }
 
-// candidates returns the worksheet that the options name, or else the visible ones.
-func (o *Options) candidates(tabs []tab) ([]tab, error) {
-	if o.Worksheet == "" {
+// candidates returns the worksheet that is asked for, or else the visible ones.
+func (f finder) candidates(tabs []tab) ([]tab, error) {
+	if f.worksheet == "" {
 		return slices.DeleteFunc(slices.Clone(tabs), func(t tab) bool { return t.hidden }), nil
 	}
 	var names []string
 	for _, t := range tabs {
-		if strings.EqualFold(t.name, o.Worksheet) {
+		if strings.EqualFold(t.name, f.worksheet) {
 			return []tab{t}, nil
 		}
 		names = append(names, t.name)
 	}
-	return nil, fmt.Errorf("--worksheet: the workbook has none named %.64q; choose one of %q", o.Worksheet, names)
+	return nil, fmt.Errorf("--worksheet: the workbook has none named %.64q; choose one of %q", f.worksheet, names)
 }
 
-func (o *Options) headerOf(book *archive, t tab) (*header, error) {
+func (f finder) headerOf(book *archive, t tab) (*header, error) {
 	w, err := book.top(t)
 	if err != nil {
 		return nil, err
 	}
-	return o.findHeader(w.open)
+	return f.findHeader(w.open)
 }
 
-func (o *Options) withHeader(book *archive, tabs []tab) (names []string) {
+func (f finder) withHeader(book *archive, tabs []tab) (names []string) {
 	for _, t := range tabs {
-		if _, err := o.headerOf(book, t); err == nil {
+		if _, err := f.headerOf(book, t); err == nil {
 			names = append(names, t.name)
 		}
 	}
