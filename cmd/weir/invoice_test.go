@@ -70,9 +70,10 @@ func TestTheInvoiceIsCompleteOrHeldBack(t *testing.T) {
 	}))
 	defer billing.Close()
 	script := string(guide.Read(t, "../../examples/invoice/send-usage.sh"))
+	state := t.TempDir()
 	invoice := func() error {
 		cmd := exec.CommandContext(ctx, "bash", "-c", script)
-		cmd.Env = []string{"PATH=" + dir + ":" + os.Getenv("PATH"), "WEIR_SERVER=" + coordinator.URL, "WEIR_TOKEN=" + c.Token, "BILLING_URL=" + billing.URL}
+		cmd.Env = []string{"PATH=" + dir + ":" + os.Getenv("PATH"), "WEIR_SERVER=" + coordinator.URL, "WEIR_TOKEN=" + c.Token, "BILLING_URL=" + billing.URL, "STATE_DIR=" + state}
 		return harness.Run(cmd, io.Discard)
 	}
 	awaitInvoice := func(overage int64) {

@@ -132,7 +132,7 @@ func followInvoiceGuide(t *testing.T, coordinator string, local, env []string) {
 		r, _ := weirv1connect.NewUsageServiceClient(http.DefaultClient, coordinator).GetUsage(t.Context(), &weirv1.GetUsageRequest{Meter: "calls", Customer: []string{"initech"}})
 		return len(r.GetEntries()) == 1
 	}, time.Minute, 50*time.Millisecond)
-	page.Section(t, "Invoice usage").Run(t, env...)
+	page.Section(t, "Invoice usage").Run(t, slices.Concat(env, []string{"STATE_DIR=" + t.TempDir()})...)
 
 	const mistyped = "for _ in {1..600}; do weir explain globex --server http://localhost:8081 | grep -q 10000000 && break; sleep 0.1; done;"
 	undo := guide.Read(t, "testdata/mistyped.md").Replace("sleep 1;", mistyped, "business.yaml", filepath.Join(t.TempDir(), "business.yaml"))
