@@ -18,12 +18,22 @@ import (
 	"github.com/weirhq/weir/regional"
 )
 
-// allPolicies returns those of every guide. An id must mean the same on each page, since applying
-// a file replaces the policies with its ids.
+// allPolicies returns those of every guide.
 func allPolicies(t *testing.T) []quota.Policy {
 	t.Helper()
+	return mergePolicies(t, guide.PolicyFiles(t, "../docs/guides"))
+}
+
+func TestNoPageReplacesThePolicyOfAnother(t *testing.T) {
+	mergePolicies(t, slices.Concat(guide.PolicyFiles(t, ".."), guide.PolicyFiles(t, "../docs"), guide.PolicyFiles(t, "../docs/guides")))
+}
+
+// mergePolicies asserts that an id means the same in each file, since applying one replaces the
+// policies with its ids.
+func mergePolicies(t *testing.T, files []guide.PolicyFile) []quota.Policy {
+	t.Helper()
 	byID := map[string]quota.Policy{}
-	for _, file := range guide.PolicyFiles(t, "../docs/guides") {
+	for _, file := range files {
 		policies, err := quota.Parse([]byte(file.Text))
 		require.NoError(t, err, file.Guide)
 

@@ -165,6 +165,19 @@ func TestMappedHeaders(t *testing.T) {
 	}
 }
 
+func TestWhichPoliciesAreChargedAProxysCost(t *testing.T) {
+	h := gateway.PrivateForwardAuth(limiter(t, `policies:
+  - { id: bucket, limit: 10/day, onStoreFailure: local }
+  - { id: quota, algorithm: quota, limit: 10/year, onStoreFailure: local }
+  - { id: log, algorithm: sliding-log, limit: 10/day, onStoreFailure: local }
+  - { id: tokens, unit: tokens, limit: 10/day, onStoreFailure: local }`))
+
+	left := forward(t, h, "costHeader=Cost", "Cost", "3").Header().Get("RateLimit")
+	for _, want := range []string{`"bucket";r=7`, `"quota";r=7`, `"log";r=9`, `"tokens";r=10`} {
+		assert.Contains(t, left, want)
+	}
+}
+
 func TestOptionsAreNoAttributes(t *testing.T) {
 	h := gateway.PrivateForwardAuth(limiter(t, `policies:
   - { id: none, except: [{ deny: "*" }, { trust: "*" }, { legacy: "*" }, { undecided: "*" }, { timeoutMs: "*" }], capacity: 0, onStoreFailure: local }`))

@@ -117,7 +117,8 @@ declarations() {
 	mkdir -p "$2"
 	cp -r "$1"/clients/typescript/{src,tsconfig.json} "$2"
 	(cd "$typescript" && npx tsc -p "$2" --emitDeclarationOnly)
-	sed -i '/#private;/d' "$2"/dist/*.d.ts
+	sed -i.bak '/#private;/d' "$2"/dist/*.d.ts
+	rm "$2"/dist/*.d.ts.bak
 }
 
 task_bench() {

@@ -5,6 +5,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"regexp"
 	"testing"
 	"time"
 
@@ -58,7 +59,8 @@ func TestSecureAClusterGuide(t *testing.T) {
 	guide.Serve(t, shell("exec "+servers[1]), coordinator)
 	guide.Serve(t, shell("exec "+servers[2]), node)
 	page.Section(t, "Create tokens").Run(t, env)
-	transcript := guide.Read(t, "testdata/protection.md").Replace("\n...      ", "\n...")
+	apply := regexp.MustCompile("weir policy apply[^`]*").FindString(string(page.Section(t, "Check the protection")))
+	transcript := guide.Read(t, "testdata/protection.md").Replace("\n...      ", "\n...", "APPLY", apply)
 	transcript.Section(t, "Add a policy").Run(t, env)
 	// A reader types more slowly than a change travels to the node.
 	const explain = "weir explain probe=1 --server $NODE --token-file gateway.token"

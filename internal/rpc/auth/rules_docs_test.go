@@ -22,3 +22,16 @@ func TestAPIReferenceNamesEveryPublicMethod(t *testing.T) {
 		}
 	}
 }
+
+// docs/api.md sends its readers to this list for the path of a method.
+func TestTheListOfServicesGivesEachPackage(t *testing.T) {
+	services, err := os.ReadFile("../../../proto/README.md")
+	require.NoError(t, err)
+
+	for procedure := range rules {
+		service, inApp := strings.CutPrefix(path.Dir(procedure), "/weir.app.v1.")
+		if inApp {
+			require.Regexp(t, `\[`+service+`\]\S+, in .weir\.app\.v1.`, string(services))
+		}
+	}
+}
