@@ -4,8 +4,8 @@
 # PLATFORMS defaults to all that are supported.
 set -euo pipefail
 cd "$(dirname "$0")/.."
-source_version=$(sed -n 's/^const source = "\(.*\)"$/\1/p' internal/base/version/version.go)
-VERSION=${VERSION:-$(git describe --tags --dirty 2>/dev/null || echo "$source_version+$(git describe --always --dirty=.dirty)")}
+source_version() { sed -n 's/^const source = "\(.*\)"$/\1/p' internal/base/version/version.go; }
+VERSION=${VERSION:-$(git describe --tags --dirty 2>/dev/null || echo "$(source_version)+$(git describe --always --dirty=.dirty)")}
 export VERSION
 if ! [[ $VERSION =~ ^[A-Za-z0-9._+-]+$ ]]; then
 	echo "dist: VERSION may contain only letters, digits and ._+-, as in v1.2.3" >&2
