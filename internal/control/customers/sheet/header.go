@@ -141,7 +141,7 @@ type finder struct {
 	asHeader func(cells []string) *header
 }
 
-// find returns the table's header, and warnings about the file. Without one, it returns errNoHeader.
+// find returns the table's header, and warnings about the file, or else errNoHeader.
 func (f finder) find(data []byte) (*header, []string, error) {
 	if bytes.HasPrefix(data, []byte("PK\x03\x04")) {
 		return f.inWorkbook(data)
@@ -149,8 +149,8 @@ func (f finder) find(data []byte) (*header, []string, error) {
 	return f.inText(data)
 }
 
-// findHeader returns the header among several readings of one file. It is the first row that can be one,
-// except that a doubtful row, which may be a title, yields to a wider one.
+// findHeader returns the header among several readings of one file. It is the first row that can
+// be one, except that a doubtful row, which may be a title, yields to a wider one.
 func (f finder) findHeader(readings ...opener) (*header, error) {
 	var candidates []*header
 	for reading, open := range readings {

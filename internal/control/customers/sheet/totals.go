@@ -28,7 +28,7 @@ func (s *Sheet) isTotals(t table, texts []string) bool {
 	return labelsFigures(texts, label)
 }
 
-// labelsFigures reports whether a row has a label such as Total at a position, and otherwise only figures.
+// labelsFigures reports whether a row has only figures beside a label such as Total.
 func labelsFigures(texts []string, label int) bool {
 	if label < 0 || !totalLabel.MatchString(texts[label]) {
 		return false

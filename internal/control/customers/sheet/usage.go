@@ -124,7 +124,8 @@ func (u *Usage) survey(most int) (count int, _ error) {
 			}
 		}
 		count++
-		if most > 0 && count > most && u.totalLabelIn(cells) == nil {
+		fits := count <= most || (count == most+1 && u.totalLabelIn(cells) != nil)
+		if most > 0 && !fits {
 			return 0, fmt.Errorf("row %d: an import holds at most %d customers; %s", t.row(), most, importInParts)
 		}
 	}

@@ -67,7 +67,7 @@ func (n *usageNames) asHeader(cells []string) *header {
 	return h
 }
 
-// name names the columns that have no mapping. One that it does not understand stays without a name.
+// name names the columns that have no mapping. One that it does not understand stays open.
 func (n *usageNames) name(columns []Column) {
 	for i := range columns {
 		if c := &columns[i]; !c.chosen && n.isKnown(c.Heading) {
