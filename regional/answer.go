@@ -90,6 +90,7 @@ func (l *Limiter) answer(ctx context.Context, k *check, result outcome) Answer {
 	}
 	if a.Allowed && !k.Look {
 		l.keepSlots(k)
+		l.planner.countLeasable(k)
 	}
 	for i := range k.charges {
 		c := &k.charges[i]

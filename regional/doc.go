@@ -30,6 +30,7 @@
 //	adapt      defaults for what a program's own Store, Peers or Ledger lacks
 //	cluster    the other nodes, and which region keeps a limit
 //	memstore   a store in memory
+//	busy       the limits that a node checks often enough for a lease (lease.go)
 //	allowance  how much of a quota a region may spend unseen by the others
 //	observe    metrics, denials and hot keys
 //

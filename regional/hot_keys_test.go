@@ -17,6 +17,7 @@ import (
 	"github.com/weirhq/weir/chaos"
 	"github.com/weirhq/weir/internal/test/testenv/guide"
 	"github.com/weirhq/weir/quota"
+	"github.com/weirhq/weir/regional/internal/busy"
 )
 
 // hotKeyRow is a row of the guide's table.
@@ -65,6 +66,7 @@ func playHotKey(w *following, policy quota.Policy, load float64) (row hotKeyRow)
 		before[region] = redis.Scripts()
 	}
 
+	w.leaseAfter(busy.DefaultRun)
 	w.apply(policy)
 	answers := w.play(attributes{"job": "ingest", "tenant": "acme"}, requests)
 	for region, redis := range w.redis {

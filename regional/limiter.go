@@ -23,6 +23,7 @@ import (
 	"github.com/weirhq/weir/quota"
 	"github.com/weirhq/weir/regional/internal/adapt"
 	"github.com/weirhq/weir/regional/internal/adjust"
+	"github.com/weirhq/weir/regional/internal/busy"
 	"github.com/weirhq/weir/regional/internal/cluster"
 	"github.com/weirhq/weir/regional/internal/fallback"
 	"github.com/weirhq/weir/regional/internal/line"
@@ -130,6 +131,7 @@ func New(c Config) *Limiter {
 		KeepDenials: l.denials.KeepHistory, SampleSubjects: l.hotKeys.SampleSubjects, UnmatchedCorrections: l.metrics.Unmatched,
 		LargeRecords: l.records.Scanner.LargeRecords, Holder: l.records.Desk, SetMaxHeld: l.records.Known.Held.SetMax,
 		LeasedWithID: l.leasedWithID, Stages: l.stageCounts, Activity: l.traffic, SharedAddresses: l.metrics.SharedAddresses,
+		LeaseAfter: l.planner.busy.SetRun,
 	}
 	if ledger, ok := c.Ledger.(optional.BacklogLedger); ok {
 		ledger.TellBacklog(l.records.Backlog)
@@ -178,7 +180,7 @@ func (l *Limiter) connectStages(peers *peerAdapter) {
 	l.receipts = &receipts{self: &l.self, peers: peers}
 	l.planner = &planner{
 		self: &l.self, config: &l.Config, index: l.Index, algorithms: algorithms{l},
-		receipts: l.receipts, records: l.records, metrics: l.metrics,
+		receipts: l.receipts, records: l.records, busy: busy.NewTable(), metrics: l.metrics,
 	}
 
 	turns := &line.Memory{Work: l.work, Locate: l.planner.locateBuckets, Lower: l.tokens.Lower}

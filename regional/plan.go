@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/weirhq/weir/quota"
+	"github.com/weirhq/weir/regional/internal/busy"
 	"github.com/weirhq/weir/regional/internal/cluster"
 	"github.com/weirhq/weir/regional/internal/observe"
 	"github.com/weirhq/weir/regional/internal/records"
@@ -35,6 +36,8 @@ type plan struct {
 	isOverflow bool
 	// capped says that the limit is the customer's cap, and not that of the policy.
 	capped bool
+	// leasable says that a lease takes the charge if its limit is busy.
+	leasable bool
 }
 
 // route is the way to a limit's state.
@@ -54,6 +57,7 @@ type planner struct {
 	algorithms algorithms
 	receipts   *receipts
 	records    *records.Keeper
+	busy       *busy.Table
 	metrics    *observe.Metrics
 }
 
@@ -94,6 +98,7 @@ func (pl *planner) planCheck(k *check, limits []quota.Limit) {
 	if k.MaxWait > 0 {
 		k.planLine()
 	}
+	pl.chooseLeases(k)
 	for i := range k.charges {
 		if c := &k.charges[i]; c.entry.Quota != nil {
 			c.entry.Quota.Final = c.Policy.Shadow || len(k.line) == 0 && !anyIn(k.enforced, denied) && k.oneScript(c)

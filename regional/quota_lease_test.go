@@ -12,6 +12,7 @@ import (
 	"github.com/weirhq/weir/internal/test/testenv/simtime"
 	"github.com/weirhq/weir/quota"
 	"github.com/weirhq/weir/regional"
+	"github.com/weirhq/weir/regional/internal/busy"
 )
 
 // withoutMarks answers like a store from another module, which cannot name the marks of a receipt.
@@ -43,6 +44,7 @@ func TestAQuotaIsLeasedOnAUsersOwnStore(t *testing.T) {
 		defer w.close()
 		books := &ledger{records: map[string]quota.Record{}}
 		w.each(func(node *regional.Limiter) { node.Ledger = books })
+		w.leaseAfter(busy.DefaultRun)
 		w.apply(policies...)
 
 		var admitted, leased int

@@ -68,6 +68,7 @@ func schedule(t *testing.T, seed uint64, s setup, f fault) (excess float64) {
 		policy := quota.Policy{ID: "p", Key: []string{"k"}, Numbers: now}
 		policy.Enforcement = []string{quota.Exact, quota.Exact, quota.Leased}[r.IntN(3)]
 		policy.SubBuckets = []int{0, 0, 4}[r.IntN(3)]
+		w.mixLeases(seed)
 		s.configure(w, &policy)
 		apply := func() {
 			_, err := policies.Apply(ctx, policystore.Change{Policies: []quota.Policy{policy}})

@@ -112,6 +112,7 @@ func playShift(t *testing.T, seed uint64, olderUntil string) (lost float64, log 
 
 		policy := quota.Policy{Numbers: numbersOf(limit), OnStoreFailure: pick(r, quota.Local, quota.Closed)}
 		policy.Enforcement = pick(r, "", "", "", quota.Leased)
+		w.mixLeases(seed)
 		w.setPolicy(policy)
 		w.setRoundTrip(time.Duration(2+r.IntN(150)) * time.Millisecond)
 		w.share(shares...)

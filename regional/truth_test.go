@@ -193,6 +193,7 @@ func truthSchedule(t *testing.T, seed uint64, setup setup) (wrong map[string]str
 		p := quota.Policy{ID: "p", Key: []string{"k"}}
 		p.Numbers = quota.Numbers{Capacity: &capacity, RefillPerSecond: float64(capacity) / []float64{60, 600, 3e7}[r.IntN(3)]}
 		p.Enforcement, p.SubBuckets = []string{"", "", "", quota.Leased}[r.IntN(4)], []int{0, 0, 0, 4}[r.IntN(4)]
+		w.mixLeases(seed)
 		setup.configure(w, &p)
 		w.apply(p)
 		skew := float64(r.IntN(2)) / 2

@@ -16,6 +16,7 @@ import (
 	"github.com/weirhq/weir/internal/test/testenv/simtime"
 	"github.com/weirhq/weir/quota"
 	"github.com/weirhq/weir/regional"
+	"github.com/weirhq/weir/regional/internal/busy"
 )
 
 // counting notes how often the store is called.
@@ -81,6 +82,7 @@ func TestEveryWayToCountOnAHotKey(t *testing.T) {
 			simtime.Test(t, func(t *testing.T) {
 				w := newWorld(t, 3, 1, func(testing.TB) regional.Store { return counting{regional.NewMemory(), &calls} })
 				defer w.close()
+				w.leaseAfter(busy.DefaultRun)
 				w.apply(policies...)
 				part := float64(w.offer(t, c.regions)) / 11_000
 				perCall := 50_000 / float64(calls.Load())

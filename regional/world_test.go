@@ -67,7 +67,21 @@ func newWorldOf(t *testing.T, regions, nodes int, seed uint64, store func(testin
 			}))
 		}
 	}
+
+	w.leaseAfter(0) // or only tests with a heavy load would meet a lease
 	return w
+}
+
+// leaseAfter sets how many quick checks of a leased limit take the exact path on each node.
+func (w *world) leaseAfter(checks int64) {
+	w.each(func(l *regional.Limiter) { l.Calls.LeaseAfter(checks) })
+}
+
+// mixLeases has the nodes of every second seed change between leases and the exact path.
+func (w *world) mixLeases(seed uint64) {
+	if seed%2 == 1 {
+		w.leaseAfter(1)
+	}
 }
 
 // counter reads a node's counter that has no labels.

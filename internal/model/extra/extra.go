@@ -84,6 +84,9 @@ type Calls[Transfer, Level any] struct {
 	Holder     outage.Holder
 	// SetMaxHeld bounds the held records and corrections, in place of the memory limit. Simulations call it.
 	SetMaxHeld func(int)
+	// LeaseAfter sets how many quick checks of a limit go to the store before its lease is used.
+	// Simulations call it, to meet leases without a heavy load.
+	LeaseAfter func(checks int64)
 	// Activity counts the checks for the history of traffic.
 	Activity activity.Source
 	// SharedAddresses returns, by policy id, a denied private address that nearly all checks have.

@@ -38,7 +38,7 @@ func TestUsageUnderAClaimIsReportedInTime(t *testing.T) {
 		},
 	} {
 		t.Run(name, func(t *testing.T) {
-			onFleet(t, 3, "budget", func(f *balanced) {
+			onFleet(t, fleetOf(3), "budget", func(f *balanced) {
 				f.redis["us"].scansFail.Store(true)
 				f.visit("eu")
 				pods := f.in("us")
@@ -58,7 +58,7 @@ func TestUsageUnderAClaimIsReportedInTime(t *testing.T) {
 // Such a record has changed again after each of its reports.
 func TestOneNodeReportsABusyRecordAndHandsItOnWhenItStops(t *testing.T) {
 	t.Parallel()
-	onFleet(t, 6, "budget", func(f *balanced) {
+	onFleet(t, fleetOf(6), "budget", func(f *balanced) {
 		f.redis["us"].scansFail.Store(true)
 		f.ledgerTakes.Store(int64(50 * time.Millisecond))
 		f.send(50, 10*time.Second)

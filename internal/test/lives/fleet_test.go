@@ -16,7 +16,7 @@ import (
 	"github.com/weirhq/weir/regional"
 )
 
-// balanced is a site of three regions, whose customers call random nodes of the first.
+// balanced is a site whose customers call random nodes of its first region.
 type balanced struct {
 	*site
 	random    *rand.Rand
@@ -33,19 +33,16 @@ type balanced struct {
 // work is what all servers have done.
 type work struct{ scripts, calls, rows float64 }
 
-// benchmarking is true in make bench-fleet, which plays 50 nodes and prints the tables.
-func benchmarking() bool { return os.Getenv("WEIR_FLEET") != "" }
+// playsFiftyNodes is true in make bench-fleet. So many nodes take minutes.
+func playsFiftyNodes() bool { return os.Getenv("WEIR_FLEET") != "" }
 
-func printRow(format string, cells ...any) {
-	if benchmarking() {
-		fmt.Fprintf(os.Stdout, format+"\n", cells...)
-	}
-}
+// fleetOf returns three regions, the first of which has so many nodes.
+func fleetOf(nodes int) layout { return layout{regions: 3, nodes: 2, more: nodes - 2} }
 
 // onFleet requires exact bills after the play.
-func onFleet(t *testing.T, nodes int, plan string, play func(*balanced)) {
+func onFleet(t *testing.T, l layout, plan string, play func(*balanced)) {
 	t.Helper()
-	onSite(t, layout{regions: 3, nodes: 2, more: nodes - 2}, func(s *site) {
+	onSite(t, l, func(s *site) {
 		f := &balanced{site: s, random: rand.New(rand.NewPCG(1, 2)), plan: plan, customers: 1, admitted: map[string]int64{}}
 		play(f)
 
@@ -53,7 +50,7 @@ func onFleet(t *testing.T, nodes int, plan string, play func(*balanced)) {
 		for name, line := range s.completeExport() {
 			billed[name] = line.Used
 		}
-		assert.Equal(s.t, f.admitted, billed, "on %d nodes", nodes)
+		assert.Equal(s.t, f.admitted, billed, "on %+v", l)
 	})
 }
 
@@ -192,24 +189,23 @@ var fleetLoads = []struct {
 func TestFleetCostsNoMorePerCheckThanTwoNodes(t *testing.T) {
 	many := 12
 	customers := 3
-	if benchmarking() {
+	if playsFiftyNodes() {
 		many = 50
 		customers = 50
 	}
 
-	printRow("| load | nodes | scripts per check | calls per check | ledger rows per check |\n|---|--:|--:|--:|--:|")
 	for _, load := range fleetLoads {
 		t.Run(load.name, func(t *testing.T) {
 			on := map[int]work{}
 			for _, nodes := range []int{2, many} {
-				onFleet(t, nodes, "budget", func(f *balanced) {
+				onFleet(t, fleetOf(nodes), "budget", func(f *balanced) {
 					f.customers = customers
 					for _, region := range load.earlier {
 						f.visit(region)
 					}
 					on[nodes] = f.perCheck(func() { load.play(f) })
 				})
-				printRow("| %s | %d | %.2f | %.2f | %.3f |", load.name, nodes, on[nodes].scripts, on[nodes].calls, on[nodes].rows)
+				t.Logf("per check on %d nodes: %+.3v", nodes, on[nodes])
 			}
 
 			if !load.withoutRedis {
@@ -221,16 +217,18 @@ func TestFleetCostsNoMorePerCheckThanTwoNodes(t *testing.T) {
 }
 
 func TestFleetServesOneBusyCustomerFromLeases(t *testing.T) {
-	printRow("\n| nodes with a leased quota and bucket | checks a second | scripts a second |\n|--:|--:|--:|")
 	sizes := []struct{ nodes, perSecond, maxScripts int }{{4, 5000, 150}, {50, 80_000, 2000}}
-	if !benchmarking() {
+	if !playsFiftyNodes() {
 		sizes = sizes[:1]
 	}
+
 	for _, c := range sizes {
-		onFleet(t, c.nodes, "large", func(f *balanced) {
-			w, seconds := f.during(func() { f.send(c.perSecond, 5*time.Second) })
-			printRow("| %d | %d | %.0f |", c.nodes, c.perSecond, w.scripts/seconds)
-			assert.Less(t, w.scripts/seconds, float64(c.maxScripts))
+		t.Run(fmt.Sprint(c.nodes, " nodes"), func(t *testing.T) {
+			onFleet(t, fleetOf(c.nodes), "large", func(f *balanced) {
+				w, seconds := f.during(func() { f.send(c.perSecond, 5*time.Second) })
+				f.t.Logf("%.0f scripts a second", w.scripts/seconds)
+				assert.Less(f.t, w.scripts/seconds, float64(c.maxScripts))
+			})
 		})
 	}
 }

@@ -22,6 +22,7 @@ func besideExactTwin(t *testing.T, l layout, play func(*site)) map[string]invoic
 	invoices := map[bool]map[string]invoiceLine{}
 	for _, l.leased = range []bool{false, true} {
 		onSite(t, l, func(s *site) {
+			s.leaseAtOnce()
 			play(s)
 			invoices[l.leased] = s.invoice()
 		})
@@ -100,6 +101,7 @@ func playCorrections(s *site, seed uint64) int64 {
 func TestALeasedQuotaBillsQuickSettles(t *testing.T) {
 	t.Parallel()
 	onSite(t, twoNodes, func(s *site) {
+		s.leaseAtOnce()
 		var calls, slow atomic.Int64
 		background.Parallel(make([]int, 6), func(i, _ int) {
 			c := s.signUp("acme", "large")
@@ -165,6 +167,7 @@ func TestALeasedPlanOverflowsAsAnExactOneDoes(t *testing.T) {
 func TestOnlyLargeCorrectionsPauseLeases(t *testing.T) {
 	t.Parallel()
 	onSite(t, layout{regions: 1, nodes: 2, leased: true}, func(s *site) {
+		s.leaseAtOnce()
 		c := s.signUp("acme", "tokens")
 		large := c.reserve(1_000_000, 1_000_000_000)
 		c.openLeases()

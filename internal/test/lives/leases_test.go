@@ -68,7 +68,7 @@ func (p *player) busyCustomer() {
 				p.setRedisDown(c.region, false)
 			},
 			func() {
-				c.route = blockedRoute
+				c.route = pick(p.Rand, blockedRoute, bannedRoute) // beside the quota, or in another slot
 				p.checkNow(c)
 			},
 		)()
@@ -86,8 +86,16 @@ func TestALifeUsesLeases(t *testing.T) {
 	})
 }
 
+// leaseAtOnce has the running nodes lease a subject however few checks it has.
+func (s *site) leaseAtOnce() {
+	for _, p := range s.pods {
+		p.Calls.LeaseAfter(0)
+	}
+}
+
 // leasing returns a customer for whom the nodes of "us" hold sums, and the units admitted so far.
 func (s *site) leasing(plan string) (c *caller, admitted int64) {
+	s.leaseAtOnce()
 	c = s.signUp("acme", plan)
 	c.check(1)
 	time.Sleep(syncTime)
@@ -212,6 +220,7 @@ func TestACrashWithLeasedUsageOpensAGap(t *testing.T) {
 				set.Policy("calls").Enforcement = quota.Leased
 				busy := l.hosts["us"][0]
 				l.slot(busy).Load().SetPolicies(quota.NewIndex(set, nil))
+				l.slot(busy).Load().Calls.LeaseAfter(0)
 				for range 300 {
 					time.Sleep(20 * time.Millisecond)
 					l.use(busy, "acme", 1)

@@ -33,7 +33,7 @@ var layers = [][]string{
 	// The limiter, and its clients.
 	{"internal/redisclient"},
 	{"splitter", "lua", "headers", "internal/node"},
-	{"regional/internal/allowance"},
+	{"regional/internal/allowance", "regional/internal/busy"},
 	{"regional/internal/adapt", "regional/internal/cluster", "regional/internal/memstore", "regional/internal/observe"},
 	{"regional/internal/fallback", "regional/internal/line", "regional/internal/stores"},
 	{"regional/internal/tokens", "regional/internal/records"},

@@ -16,6 +16,9 @@ import (
 // LeaseTime is how long a node keeps tokens that it took ahead.
 const LeaseTime = 100 * time.Millisecond
 
+// fewChecks in one LeaseTime are no reason to take tokens ahead for the next.
+const fewChecks = 4
+
 // A lease holds tokens that this node took from a leased policy's bucket, to decide without
 // the store. After each LeaseTime it is resized to the demand of that interval.
 type lease struct {
@@ -23,6 +26,7 @@ type lease struct {
 	bucket  Bucket
 	tokens  float64
 	demand  float64 // in this interval, including denied checks
+	checks  int     // that make up the demand
 	cost    float64 // of the last check
 	left    float64 // in the region's part, as the store last said
 	dry     bool    // the store had no more, and is not asked again in this interval
@@ -82,6 +86,7 @@ func (k *Bank) spendLease(ctx context.Context, bucket Bucket, cost float64) (quo
 	p.bucket = bucket
 	p.cost = cost
 	p.demand += cost
+	p.checks++
 	if p.tokens < cost-epsilon && !p.dry {
 		k.resizeLease(context.Background(), p, p.demand) // for the next checks too, so this one's deadline does not apply
 	}
@@ -106,13 +111,18 @@ func (k *Bank) maintainLease(key string, p *lease) {
 		if p.ended = p.demand == 0; p.ended {
 			k.leases.Delete(key)
 		}
-		if p.demand > p.cost {
-			k.resizeLease(context.Background(), p, p.demand)
-		} else { // a single check is no reason to take tokens ahead
+
+		switch {
+		case p.checks <= fewChecks:
 			k.shrinkLease(context.Background(), p, 0)
 			p.dry = false
+		case p.dry, p.tokens < p.demand/2, p.tokens > p.demand:
+			k.resizeLease(context.Background(), p, p.demand)
+		default: // the call that a check makes when the tokens run out is enough for one interval
 		}
+
 		p.demand = 0
+		p.checks = 0
 		p.mu.Unlock()
 	}
 }
@@ -169,7 +179,10 @@ func (k *Bank) returnLeased(ctx context.Context, deposit Transfer) (left float64
 func (p *lease) forget(n Notice) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	if p.dry = false; n.Reset {
-		p.tokens, p.demand = 0, 0
+	p.dry = false
+	if n.Reset {
+		p.tokens = 0
+		p.demand = 0
+		p.checks = 0
 	}
 }

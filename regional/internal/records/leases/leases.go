@@ -1,8 +1,8 @@
 // Package leases lets a node admit a busy subject's checks of a quota from memory.
 //
-// The store's answers open a lease while much of the region's allowance is left. The node then adds up
-// the costs that it admits, and charges the sum afterwards. Charging ahead would hold the limit exactly,
-// but a crash would bill usage that never happened.
+// The store's answers open a lease while much of the region's allowance is left. If the subject is
+// busy, the node then adds up the costs that it admits, and charges the sum afterwards. Charging
+// ahead would hold the limit exactly, but a crash would bill usage that never happened.
 //
 // A lease stays open only by further answers. When the store fails or the allowance runs low,
 // checks therefore return to the store, and to all of its rules, without a message to anyone.
@@ -23,7 +23,7 @@ import (
 )
 
 const (
-	// interval is how long a sum is collected. A subject with two checks in that time is busy.
+	// interval is how long a sum is collected.
 	interval = 100 * time.Millisecond
 	// lifetime is how long a lease stays open after the call that renewed it was sent.
 	lifetime = 250 * time.Millisecond
@@ -120,12 +120,11 @@ func (t *Table) Renew(a *Answer) {
 		return
 	}
 
-	busy := a.Checks > 1 || a.SentAt.Sub(l.renewedAt) < interval
 	l.renewedAt = a.SentAt
 	l.left = int64(a.Result.Left)
 	l.used = a.Result.Receipt.Own.Spent - a.Result.Receipt.Own.Returned
 	l.mayHold = 0
-	if ample && busy {
+	if ample {
 		l.mayHold = allowed / (heldPart * nodes)
 	}
 }
