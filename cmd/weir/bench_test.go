@@ -195,7 +195,11 @@ func TestSizingJudgesTheBusiestCustomer(t *testing.T) {
 		"beyond the headroom": {bucket, 20_000, "40 %" + tight + "Set `enforcement: leased` on rate to lower it to 4 %.\n" + bypassed},
 		"beyond a shard":      {monthly + bucket, 80_000, "627 %" + tooBusy + "Set `enforcement: leased` on monthly, rate to lower it to 8 %.\n" + bypassed},
 		"leased":              {policy("id: rate, limit: 100000/s, enforcement: leased"), 80_000, "4 %" + fits + bypassed},
-		"sub-buckets":         {policy("id: rate, limit: 100000/s, subBuckets: 8"), 80_000, "20 %" + fits},
+		"leased beside an exact quota": {
+			monthly + policy("id: rate, limit: 100000/s, enforcement: leased"), 80_000,
+			"627 %" + tooBusy + "Set `enforcement: leased` on monthly to lower it to 8 %.\n" + bypassed,
+		},
+		"sub-buckets": {policy("id: rate, limit: 100000/s, subBuckets: 8"), 80_000, "20 %" + fits},
 		"no lease is possible": {
 			policy("id: line, limit: 100000/s, maxWait: 1s"), 80_000,
 			"161 %" + tooBusy + "Leases are for quotas, and for token buckets without maxWait. Give this customer one of those in place of line.\n",

@@ -21,36 +21,58 @@ type Busiest struct {
 // Busiest assumes the worst: the customer calls all nodes of one region, and one shard holds all
 // of their limits. The shard must have some capacity left for so many nodes.
 func (l *Load) Busiest(shard Shard, nodes, shards float64) Busiest {
-	var b Busiest
-	var now, leased demand
+	limits := l.index().Resolve(l.request(0).Attributes)
+	b := Busiest{
+		Share:       l.demandOf(limits, isLeased, nodes, shards).shareOf(shard, nodes),
+		LeasedShare: l.demandOf(limits, canLease, nodes, shards).shareOf(shard, nodes),
+	}
 
-	for _, limit := range l.index().Resolve(l.request(0).Attributes) {
-		p := limit.Policy
-		algorithm := cmp.Or(p.Algorithm, quota.TokenBucket)
-		canLease := algorithm == quota.Quota || (algorithm == quota.TokenBucket && p.MaxWait == 0)
-
-		checks := l.BusiestPerSecond / min(shards, float64(max(1, p.SubBuckets)))
-		renewals := min(checks, LeaseScripts*nodes)
-		switch {
-		case p.Enforcement == quota.Leased:
+	for _, limit := range limits {
+		switch p := limit.Policy; {
+		case isLeased(p):
 			b.Leased = append(b.Leased, p.ID)
-			now.addRenewals(renewals)
-			leased.addRenewals(renewals)
-		case canLease:
+		case canLease(p):
 			b.Leasable = append(b.Leasable, p.ID)
-			now.addChecks(checks, l.chargeTime(p))
-			leased.addRenewals(renewals)
 		default:
 			b.Unleasable = append(b.Unleasable, p.ID)
-			now.addChecks(checks, l.chargeTime(p))
-			leased.addChecks(checks, l.chargeTime(p))
+		}
+	}
+	return b
+}
+
+func isLeased(p *quota.Policy) bool { return p.Enforcement == quota.Leased }
+
+func canLease(p *quota.Policy) bool {
+	algorithm := cmp.Or(p.Algorithm, quota.TokenBucket)
+	return algorithm == quota.Quota || (algorithm == quota.TokenBucket && p.MaxWait == 0)
+}
+
+// demandOf adds up the busiest customer's limits, of which some are leased. A node uses no lease
+// for a limit that shares its script with an exact one.
+func (l *Load) demandOf(limits []quota.Limit, leased func(*quota.Policy) bool, nodes, shards float64) *demand {
+	exactSlots := map[string]bool{}
+	for _, limit := range limits {
+		if !leased(limit.Policy) && sharesScripts(limit.Policy) {
+			exactSlots[quota.Slot(limit.Key)] = true
 		}
 	}
 
-	b.Share = now.shareOf(shard, nodes)
-	b.LeasedShare = leased.shareOf(shard, nodes)
-	return b
+	var d demand
+	for _, limit := range limits {
+		p := limit.Policy
+		checks := l.BusiestPerSecond / min(shards, float64(max(1, p.SubBuckets)))
+		besideExact := sharesScripts(p) && exactSlots[quota.Slot(limit.Key)]
+		if leased(p) && !besideExact {
+			d.addRenewals(min(checks, LeaseScripts*nodes))
+		} else {
+			d.addChecks(checks, l.chargeTime(p))
+		}
+	}
+	return &d
 }
+
+// sharesScripts reports whether a check takes a limit together with the others of its subject.
+func sharesScripts(p *quota.Policy) bool { return !p.Shadow && p.SubBuckets <= 1 }
 
 // chargeTime is what a policy adds to the script of a busy customer's check.
 func (l *Load) chargeTime(p *quota.Policy) float64 {
