@@ -71,7 +71,8 @@ bench-regions: build ## measure what more regions add to the cost of a check
 bench-fleet: build ## count what more nodes add to the work of a check, and verify every bill
 	bench/page.sh bench/fleet.sh
 	bench/page.sh bench/fleet.sh busy-shard
-	bench/page.sh bench/fleet.sh simulated
+	bench/page.sh bench/inprocess.sh
+	WEIR_FLEET=1 go test -count=1 -timeout 1h -run '^TestFleet' ./internal/test/lives
 
 bench-clients: ## compare the middleware with Redis libraries, also under floods; ROWS=flood/Go prints a part
 ifdef ROWS

@@ -3,7 +3,6 @@
 #
 #	fleet.sh             on real processes; takes 15 minutes
 #	fleet.sh busy-shard  limits beside a customer who saturates their shard; takes ONLY and WEIR
-#	fleet.sh simulated   up to 50 nodes in simulated time
 #
 # Settings for real processes:
 #
@@ -13,14 +12,6 @@
 #	WEIR=         the absolute path of another binary to measure
 set -euo pipefail
 cd "$(dirname "$0")/.."
-
-# tables COMMAND...: prints the Markdown tables in a command's output, and the rest on stderr.
-tables() {
-	"$@" | awk '
-		/^\|/ { if (!inside) print ""; inside = 1; print; next }
-		/^=== / { next }
-		{ inside = 0; print | "cat >&2" }'
-}
 
 case $* in
 '')
@@ -38,12 +29,8 @@ busy-shard)
 	machine
 	experiment busy-shard ${WEIR:+-weir "$WEIR"}
 	;;
-simulated)
-	. scripts/goflags.sh
-	WEIR_FLEET=1 tables go test -count=1 -timeout 1h -v -run '^TestFleet' ./internal/test/lives
-	;;
 *)
-	echo "usage: bench/fleet.sh [busy-shard|simulated]" >&2
+	echo "usage: bench/fleet.sh [busy-shard]" >&2
 	exit 2
 	;;
 esac

@@ -22,7 +22,7 @@ import (
 var commands = map[string]lab.Command{
 	// Benchmarks and failure tests that start their own clusters.
 	"keys": keys, "moments": momentDenials, "greedy": momentBounds,
-	"homes": homeCosts, "usage": usageCosts, "fleet": fleetCosts,
+	"homes": homeCosts, "usage": usageCosts, "fleet": fleetCosts, "inprocess": inProcess,
 	"outages": playOutages, "flood": playFloods, "node-loss": playNodeLosses, "redis-deadline": playRedisDeadline,
 	"busy-shard": playBusyShard, "traffic-shift": playTrafficShift, "new-region": playNewRegion,
 	"quota": quotas.Scenarios, "quota-steady": quotas.Steady, "quota-scale": quotas.Scale,
@@ -31,7 +31,7 @@ var commands = map[string]lab.Command{
 	"compare": compare, "compare-spread": compareSpread, "compare-outage": compareOutage, "compare-flood": compareFlood,
 	// Tools for scripts.
 	"serve": shell.Serve, "do": shell.Do, "play": driver.Play, "charge": driver.Charge, "summary": driver.Summary,
-	"delay": delay, "delay-redis": delayRedis, "wire": delayRegions, "empty": serveEmpty,
+	"delay": delay, "delay-redis": delayRedis, "wire": delayRegions, "empty": serveEmpty, "service": runService,
 }
 
 func main() {
