@@ -134,6 +134,7 @@ func (c *cluster) newNode(region string, i int, r *redis) *node {
 	calls := n.Limiter.Calls
 	calls.KeepDenials(c.denied.add)
 	calls.LeaseAfter(1) // so that a short burst meets both the exact path and a lease
+
 	if c.unmatched == nil { // all nodes share it
 		c.unmatched = calls.UnmatchedCorrections
 	}
