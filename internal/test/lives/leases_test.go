@@ -176,6 +176,18 @@ func TestLeasedUsageIsBilledOnce(t *testing.T) {
 			require.False(s.t, c.check(1).Allowed)
 			return 0
 		},
+		"a limit in another hash slot denies": func(s *site, c *caller) int64 {
+			policies, err := quota.Parse([]byte(sitePolicies + "\n- { id: shut, key: plan, capacity: 0, onStoreFailure: closed }"))
+			require.NoError(s.t, err)
+			for _, p := range s.pods {
+				p.SetPolicies(quota.NewIndex(quota.Set{Revision: 2, Policies: policies}, nil))
+			}
+
+			a := c.check(1)
+			require.False(s.t, a.Allowed)
+			require.Equal(s.t, regional.ByLease, a.Verdicts[0].Source)
+			return 0
+		},
 		"a cost exceeds the quota": func(s *site, c *caller) int64 {
 			require.False(s.t, c.check(30_000).Allowed)
 			return 0
