@@ -18,7 +18,7 @@ import (
 )
 
 const (
-	// arrivalTick is how often checks arrive at a service. A timer for each would cost more than a check.
+	// arrivalTick is how often checks arrive at a service. A timer for each would cost too much.
 	arrivalTick = 500 * time.Microsecond
 	// serviceCallers is how many checks of a group a service has in flight at most. Others wait.
 	serviceCallers = 64

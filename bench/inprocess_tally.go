@@ -13,7 +13,7 @@ import (
 // checkTally sums up checks in little memory, so that it does not distort that of a service.
 type checkTally struct {
 	Checks int
-	// ByLease counts the checks that leases alone decided, and ByFailureMode those in which that had a part.
+	// ByLease counts the checks that leases alone decided. ByFailureMode needs only one limit.
 	ByLease, ByFailureMode int
 	// Admitted counts checks by customer. Refused is the rest, which were denied or failed.
 	Admitted map[string]int64

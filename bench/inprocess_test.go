@@ -14,7 +14,7 @@ import (
 func TestAServicesBacklogCountsAsLatency(t *testing.T) {
 	slow := func(context.Context, *weirv1.CheckRequest) (*weirv1.CheckResponse, error) {
 		time.Sleep(10 * time.Millisecond)
-		return &weirv1.CheckResponse{Allowed: true}, nil
+		return &weirv1.CheckResponse{Allowed: new(true)}, nil
 	}
 	group := customerGroup{Plan: "plan", Name: "name", Customers: 2, PerSecond: 32_000}
 	load := serviceLoad{Start: time.Now(), Duration: 100 * time.Millisecond, Groups: []customerGroup{group}, Services: 1}
