@@ -75,9 +75,9 @@ func (x *Index) Override(changed []Override) {
 				values[i] = p.keyValue(attribute, values[i])
 			}
 		}
-		key := storeKey(o.Policy, values)
+		key := string(appendStoreKey(nil, o.Policy, values))
 		if p != nil {
-			key = p.storeKey(values)
+			key = string(p.appendStoreKey(nil, values))
 		}
 		if o.Numbers == nil && o.Unreadable == nil {
 			delete(x.overrides, key)
@@ -126,15 +126,23 @@ func (x *Index) Overrides() (list []Override) {
 // It leaves out unlimited ones, except quotas. Quotas that share a meter have the same Key.
 // An overflow quota applies only beside a quota that names it.
 func (x *Index) Resolve(attributes map[string]string) []Limit {
+	return x.resolve(make([]Limit, 0, 4), attributes) // is inlined, so these can stay on the stack
+}
+
+// resolve is Resolve into the memory of an empty list.
+func (x *Index) resolve(limits []Limit, attributes map[string]string) []Limit {
+	return x.withOtherKeys(x.resolveOneKey(limits, attributes), attributes)
+}
+
+// resolveOneKey is resolve without the request's other API keys.
+func (x *Index) resolveOneKey(limits []Limit, attributes map[string]string) []Limit {
 	var buffer [16]int
-	found := x.lookup.find(buffer[:], attributes)
-	limits := make([]Limit, 0, len(found))
-	for _, i := range found {
+	for _, i := range x.lookup.find(buffer[:], attributes) {
 		if l, counted := x.limit(&x.set.Policies[i], attributes); counted {
 			limits = append(limits, l)
 		}
 	}
-	return x.withOtherKeys(x.withoutIdleOverflows(limits), attributes)
+	return x.withoutIdleOverflows(limits)
 }
 
 // Limit applies one policy to these attributes, whether or not its conditions hold. It reports
@@ -155,7 +163,7 @@ func (x *Index) BucketNumbers(policyID, key string) *Numbers {
 		return nil
 	}
 
-	generation := x.withGeneration(p, "")
+	generation := string(x.appendGeneration(nil, p))
 	x.mu.RLock()
 	stored := x.overrides[strings.TrimSuffix(key, generation)]
 	x.mu.RUnlock()
@@ -172,48 +180,53 @@ func (x *Index) limit(p *Policy, attributes map[string]string) (l Limit, counted
 	for _, a := range p.Key {
 		values = append(values, p.keyValue(a, attributes[a]))
 	}
-	l = Limit{Policy: p, Numbers: &p.Numbers, Key: p.storeKey(values)}
+	l = Limit{Policy: p, Numbers: &p.Numbers}
 	if i := slices.Index(values, ""); i >= 0 {
 		l.MissingKey = p.Key[i]
 	}
+
+	var space [128]byte
+	key := p.appendStoreKey(space[:0], values)
 	x.mu.RLock()
-	stored := x.overrides[l.Key]
+	stored := x.overrides[string(key)]
 	x.mu.RUnlock()
 	var own Calendar
 	if o := stored.current(); o != nil {
 		l.Numbers, own = o.inForce, Calendar{TimeZone: o.Numbers.TimeZone, ResetDay: o.Numbers.ResetDay}
 	}
 	if l.Numbers.Unlimited && p.Algorithm != Quota {
+		l.Key = string(key)
 		return l, false
 	}
+
 	// Each algorithm has its own keys, so a policy whose algorithm changes starts empty.
 	switch p.Algorithm {
 	case SlidingLog:
-		l.Key = x.withGeneration(p, l.Key) + "#log"
+		l.Key = string(append(x.appendGeneration(key, p), "#log"...))
 		l.Capacity, l.Window = float64(*l.Numbers.Limit), time.Duration(l.Numbers.Window)
 		l.LockFor = time.Duration(p.LockFor)
 	case Concurrency:
-		l.Key += "#slots"
+		l.Key = string(append(key, "#slots"...))
 		l.Capacity, l.Window = float64(*l.Numbers.Limit), cmp.Or(time.Duration(l.Numbers.Lease), DefaultLease)
 	case Quota:
 		if p.Meter != "" {
-			l.Key = storeKey(p.Meter, values)
+			key = appendStoreKey(key[:0], p.Meter, values)
 		}
-		l.Key += "#quota"
+		l.Key = string(append(key, "#quota"...))
 		l.timeline = x.timelineOf(&l, values, own)
 		if !l.Numbers.Unlimited {
 			l.Capacity = float64(*l.Numbers.Limit)
 		}
 	default:
-		l.Key = x.withGeneration(p, l.Key)
+		l.Key = string(x.appendGeneration(key, p))
 		l.Capacity, l.Refill = float64(*l.Numbers.Capacity), l.Numbers.Refill()
 	}
 	return l, true
 }
 
-func (x *Index) withGeneration(p *Policy, key string) string {
+func (x *Index) appendGeneration(key []byte, p *Policy) []byte {
 	if generation, filled := x.Generations[p.ID]; filled {
-		return key + "#g" + generation
+		return append(append(key, "#g"...), generation...)
 	}
 	return key
 }

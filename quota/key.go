@@ -1,21 +1,17 @@
 package quota
 
 import (
-	"crypto/sha256"
-	"encoding/binary"
-	"encoding/hex"
 	"strconv"
 	"strings"
 
 	"github.com/weirhq/weir/internal/base/clientip"
 )
 
-// storeKey names what a policy counts for these values: rl:{first}:policy#rest.
+// appendStoreKey appends the name of what a policy counts for these values: rl:{first}:policy#rest.
 // The braces hold the first value, which decides the hash slot: policies that
 // count by the tenant first are decided together. Values are hashed, since some are secrets.
-func storeKey(policy string, values []string) string {
-	var stack [128]byte
-	key := append(stack[:0], "rl:{"...)
+func appendStoreKey(key []byte, policy string, values []string) []byte {
+	key = append(key, "rl:{"...)
 	if len(values) > 0 {
 		key = appendDigest(key, values[:1])
 	} else {
@@ -25,35 +21,25 @@ func storeKey(policy string, values []string) string {
 	if len(values) > 1 {
 		key = appendDigest(append(key, '#'), values[1:])
 	}
-	return string(key)
+	return key
 }
 
-// storeKey names what the policy counts for these values. Buckets with a maxWait and no key
-// share one slot, so that a request gets one turn in all of them.
-func (p *Policy) storeKey(values []string) string {
+// appendStoreKey appends the name of what the policy counts for these values. Buckets with a
+// maxWait and no key share one slot, so that a request gets one turn in all of them.
+func (p *Policy) appendStoreKey(key []byte, values []string) []byte {
 	if p.MaxWait > 0 && len(values) == 0 {
-		return "rl:{maxWait}:" + p.ID
+		return append(append(key, "rl:{maxWait}:"...), p.ID...)
 	}
-	return storeKey(p.ID, values)
-}
-
-// appendDigest hashes values so that no two lists meet: each goes in with its length.
-func appendDigest(key []byte, values []string) []byte {
-	var stack [256]byte
-	b := stack[:0]
-	for _, v := range values {
-		b = binary.AppendUvarint(b, uint64(len(v)))
-		b = append(b, v...)
-	}
-	sum := sha256.Sum256(b)
-	return hex.AppendEncode(key, sum[:8])
+	return appendStoreKey(key, p.ID, values)
 }
 
 // RequestEntry is the limit "once a minute" that recognises a repeated request.
 // It shares the slot of key.
 func RequestEntry(key, id string) Entry {
-	key = string(appendDigest([]byte(key[:strings.IndexByte(key, '}')+1]+"::"), []string{id}))
-	return Entry{Key: key, Capacity: 1, Refill: 1. / 60, Cost: 1}
+	var stack [128]byte
+	d := digestOf(appendValues(stack[:0], id)) // an id would only displace a recent digest
+	slot := key[:strings.IndexByte(key, '}')+1]
+	return Entry{Key: slot + "::" + string(d[:]), Capacity: 1, Refill: 1. / 60, Cost: 1}
 }
 
 // SubKey names one of the sub-buckets that a hot key is spread over.

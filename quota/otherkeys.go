@@ -21,7 +21,7 @@ func (x *Index) withOtherKeys(limits []Limit, attributes map[string]string) []Li
 		return limits
 	}
 	for _, key := range strings.SplitN(others, ",", MaxAPIKeys-1) {
-		for _, l := range x.Resolve(withAPIKey(attributes, key)) {
+		for _, l := range x.resolveOneKey(nil, withAPIKey(attributes, key)) {
 			if !slices.ContainsFunc(limits, func(have Limit) bool { return have.Key == l.Key && have.Policy == l.Policy }) {
 				l.OtherAPIKey = key
 				limits = append(limits, l)

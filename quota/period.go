@@ -43,8 +43,10 @@ func (p Period) Bridge() bool { return strings.HasSuffix(p.Label, bridgeSuffix) 
 
 // Both caches are bounded by the number of valid zones and billing days.
 var (
-	zones         sync.Map // name to *time.Location
-	latestPeriods sync.Map // Calendar to the *Period that was asked for last
+	zones sync.Map // name to *time.Location
+
+	latestPeriodsMu sync.RWMutex
+	latestPeriods   = map[Calendar]*Period{} // that were asked for last
 )
 
 // PeriodAt returns the period of a quota that contains t, by the customer's time zone and billing day.
@@ -60,13 +62,20 @@ func (c Calendar) periodAt(t time.Time) Period {
 	if c.Period == PeriodLifetime {
 		return Period{Label: PeriodLifetime}
 	}
-	cached, _ := latestPeriods.Load(c)
-	if p, ok := cached.(*Period); ok && !t.Before(p.Start) && t.Before(p.End) {
-		return *p
+
+	latestPeriodsMu.RLock()
+	latest := latestPeriods[c]
+	latestPeriodsMu.RUnlock()
+	if latest != nil && !t.Before(latest.Start) && t.Before(latest.End) {
+		return *latest
 	}
+
 	p := c.findPeriod(t)
 	p.Zone = c.TimeZone
-	latestPeriods.Store(c, &p)
+
+	latestPeriodsMu.Lock()
+	defer latestPeriodsMu.Unlock()
+	latestPeriods[c] = &p
 	return p
 }
 

@@ -152,12 +152,12 @@ func (l *Limiter) begin(ctx context.Context, b *checkBatch, requests []Request) 
 		k := &b.checks[i]
 		*k = check{Request: r, at: now, deadline: deadline, revision: index.Set().Revision, charges: k.charges, enforced: k.enforced, resolved: k.resolved}
 		l.planner.identify(k)
-		var limits []quota.Limit
 		k.block = l.planner.blockOf(k)
 		if k.block == nil || k.Look {
-			limits = k.match(index)
+			l.planner.planMatched(k, index)
+		} else {
+			l.planner.planCheck(k, nil)
 		}
-		l.planner.planCheck(k, limits)
 		if k.Look {
 			continue
 		}

@@ -103,9 +103,14 @@ func (k *check) addOtherCustomer(m lookup.Match) {
 	k.others = append(k.others, otherCustomer{m, attributes})
 }
 
-// match returns the limits of an identified request, sorted by policy id.
-func (k *check) match(index *quota.Index) []quota.Limit {
-	limits := index.Resolve(k.Attributes)
+// planMatched plans the charges of the limits that an identified request meets.
+func (pl *planner) planMatched(k *check, index *quota.Index) {
+	pl.planCheck(k, k.withLimitsOfOtherKeys(index.Resolve(k.Attributes), index))
+}
+
+// withLimitsOfOtherKeys adds the limits that the request's further or ended API keys bring.
+// The list stays sorted by policy id.
+func (k *check) withLimitsOfOtherKeys(limits []quota.Limit, index *quota.Index) []quota.Limit {
 	for _, other := range k.others {
 		for _, l := range index.Resolve(other.attributes) {
 			if !slices.ContainsFunc(limits, func(have quota.Limit) bool { return have.Key == l.Key && have.Policy == l.Policy }) {

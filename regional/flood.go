@@ -52,7 +52,7 @@ func (f *floods) rank(attributes map[string]string) (flood.Rank, bool) {
 	k := newLook(attributes, now)
 	k.uncapped = false
 	f.planner.identify(k)
-	f.planner.planCheck(k, k.match(index))
+	f.planner.planMatched(k, index)
 	first, rank := f.find(k)
 	return rank, first != nil
 }

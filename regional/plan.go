@@ -172,7 +172,7 @@ func (pl *planner) planMatching(attributes map[string]string, holder string, at 
 	k := newLook(attributes, at)
 	k.Holder = holder
 	pl.identify(k)
-	pl.planCheck(k, k.match(index))
+	pl.planMatched(k, index)
 	return k.applicable(), nil
 }
 

@@ -72,7 +72,7 @@ func (pl *planner) replan(a *Adjustment, r *receipt.Receipt) (*check, error) {
 		pl.identify(k)
 	}
 
-	pl.planCheck(k, k.match(index))
+	pl.planMatched(k, index)
 	return k, nil
 }
 
