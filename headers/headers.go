@@ -108,8 +108,11 @@ func For(policies []Policy, legacy bool) []*weirv1.Header {
 	slices.SortStableFunc(policies, tighter)
 	policies = distinct(policies)
 	limits, states := fields(policies)
-	pair := []weirv1.Header{{Name: "RateLimit-Policy", Value: limits}, {Name: "RateLimit", Value: states}}
-	h := []*weirv1.Header{&pair[0], &pair[1]}
+	usual := &struct { // one allocation
+		limits, states weirv1.Header
+		list           [2]*weirv1.Header
+	}{limits: weirv1.Header{Name: "RateLimit-Policy", Value: limits}, states: weirv1.Header{Name: "RateLimit", Value: states}}
+	h := append(usual.list[:0], &usual.limits, &usual.states)
 	first := &policies[0]
 	if legacy {
 		limits := appendInt(nil, first.Quota)

@@ -82,7 +82,7 @@ func (ch *charger) chargeStore(ctx context.Context, groups [][]*charge) {
 		return
 	}
 
-	flat := make([]quota.Entry, 0, len(groups))
+	flat := make([]quota.Entry, 0, countCharges(groups))
 	entries := make([][]quota.Entry, len(groups))
 	for i, group := range groups {
 		first := len(flat)
@@ -107,6 +107,13 @@ func (ch *charger) chargeStore(ctx context.Context, groups [][]*charge) {
 	}
 }
 
+func countCharges(groups [][]*charge) (count int) {
+	for _, group := range groups {
+		count += len(group)
+	}
+	return count
+}
+
 // countHeldSums has the quotas of a group decided net of the corrections that nodes hold now.
 func (ch *charger) countHeldSums(group []*charge) {
 	for _, c := range group {
@@ -118,17 +125,15 @@ func (ch *charger) countHeldSums(group []*charge) {
 
 // takeFromStore makes the call to the store. entries has an element for each charge of each group.
 func (ch *charger) takeFromStore(ctx context.Context, groups [][]*charge, entries [][]quota.Entry) ([][]quota.Result, error) {
-	count := 0
 	anyFollows := false
 	for _, group := range groups {
-		count += len(group)
 		anyFollows = anyFollows || slices.ContainsFunc(group, func(c *charge) bool { return c.Follows })
 	}
 	if !anyFollows {
 		return ch.config.Store.Take(ctx, entries...)
 	}
 
-	checks := make([]*home.Check, 0, count)
+	checks := make([]*home.Check, 0, countCharges(groups))
 	for _, group := range groups {
 		for _, c := range group {
 			var check *home.Check

@@ -4,6 +4,7 @@ import (
 	"context"
 	"time"
 
+	"github.com/weirhq/weir/internal/base/lazytimer"
 	"github.com/weirhq/weir/internal/model/take"
 	"github.com/weirhq/weir/regional/internal/cluster"
 )
@@ -30,7 +31,7 @@ func (d deadline) forWaits(ctx context.Context) (context.Context, context.Cancel
 	if d.waitsEnd.IsZero() {
 		return ctx, func() {}
 	}
-	return context.WithDeadline(ctx, d.waitsEnd)
+	return lazytimer.WithDeadline(ctx, d.waitsEnd) // a check that leases decide never waits
 }
 
 // forStore returns the context for one call to the store. A call that follows a long wait gets half of the margin.

@@ -39,8 +39,8 @@ func (rs *receipts) of(k *check) string {
 		}
 		// A timed-out charge is in this region's store, if anywhere. One that the node holds is on its way to the others.
 		e.Pending = paid.source == ByFailure || (paid.quota.leased != nil && paid.quota.leased.Early)
-		if others := cluster.Without(rs.self.Active(), rs.self.Region); paid.missedStore() && len(others) > 0 {
-			e.Region = cluster.Pick(others, quota.Slot(c.Key))
+		if paid.missedStore() {
+			e.Region = rs.regionOfHeld(c)
 		}
 		entries = append(entries, e)
 	}
@@ -53,6 +53,14 @@ func (rs *receipts) of(k *check) string {
 		r.Key = keyDigest(k.Attributes)
 	}
 	return r.String()
+}
+
+// regionOfHeld returns the region that corrects a charge which this node holds.
+func (rs *receipts) regionOfHeld(c *charge) string {
+	if others := cluster.Without(rs.self.Active(), rs.self.Region); len(others) > 0 {
+		return cluster.Pick(others, quota.Slot(c.Key))
+	}
+	return rs.self.Region
 }
 
 // uncharged lists the shadow policies that Settle and Refund must leave alone, and the records that they must not refund.

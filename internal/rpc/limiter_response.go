@@ -16,10 +16,8 @@ import (
 
 // Response builds the API's answer to a check.
 func Response(s Limiter, m *weirv1.CheckRequest, a regional.Answer) *weirv1.CheckResponse {
-	out := &weirv1.CheckResponse{
-		Allowed: new(a.Allowed), Revision: a.Revision, Holder: a.Holder, Receipt: a.Receipt,
-		Decisions: make([]*weirv1.Decision, len(a.Verdicts)), Warnings: s.unknownUnits(m.GetCosts()),
-	}
+	out := newResponse(&a)
+	out.Warnings = s.unknownUnits(m.GetCosts())
 	if m.GetLook() {
 		out.Warnings = slices.Concat(out.Warnings, s.unlistedCustomer(m.GetAttributes()), s.otherStoredKeys(m), s.uncheckedPolicies(s.attributesOf(m)))
 	}
@@ -32,9 +30,9 @@ func Response(s Limiter, m *weirv1.CheckRequest, a regional.Answer) *weirv1.Chec
 	for i := range a.Verdicts {
 		v := &a.Verdicts[i]
 		p := headerPolicy(v, a.Time)
-		d := decision(v, &p)
+		d := out.GetDecisions()[i]
+		fillDecision(d, v, &p)
 		addWording(d, v, &a)
-		out.Decisions[i] = d
 		if m.GetLook() {
 			d.Parts = s.parts(v, a.Parts[v.Key])
 			d.Notes = notes(v, a.Customer, d.GetParts())
@@ -55,6 +53,28 @@ func Response(s Limiter, m *weirv1.CheckRequest, a regional.Answer) *weirv1.Chec
 	out.Headers = headers.For(policies, m.GetLegacyHeaders())
 	if a.Block != nil {
 		s.addBlock(out, a, m.GetLook())
+	}
+	return out
+}
+
+// newResponse returns a response with an empty decision for each verdict, in few allocations.
+func newResponse(a *regional.Answer) *weirv1.CheckResponse {
+	space := &struct {
+		response  weirv1.CheckResponse
+		allowed   bool
+		decisions [3]*weirv1.Decision
+	}{allowed: a.Allowed}
+
+	out := &space.response
+	out.Allowed = &space.allowed
+	out.Revision = a.Revision
+	out.Holder = a.Holder
+	out.Receipt = a.Receipt
+
+	out.Decisions = space.decisions[:0]
+	decisions := make([]weirv1.Decision, len(a.Verdicts))
+	for i := range decisions {
+		out.Decisions = append(out.Decisions, &decisions[i])
 	}
 	return out
 }
@@ -103,8 +123,8 @@ func headerPolicy(v *regional.Verdict, now time.Time) headers.Policy {
 	return p
 }
 
-func decision(v *regional.Verdict, p *headers.Policy) *weirv1.Decision {
-	d := &weirv1.Decision{
+func fillDecision(d *weirv1.Decision, v *regional.Verdict, p *headers.Policy) {
+	*d = weirv1.Decision{
 		Policy: v.Policy.ID, Allowed: &v.Allowed, Limit: int64(v.Capacity), Remaining: p.Remaining, Unit: v.Policy.Unit,
 		RetryAfterMs: wire.CeilMillis(advice(retryAfter(v))), Source: v.Source, Shadow: v.Policy.Shadow,
 		Rate: p.Quota, WindowMs: wire.CeilMillis(p.Window), ResetMs: wire.CeilMillis(p.Reset), Overflow: v.Overflow, Capped: isCapped(v),
@@ -117,7 +137,6 @@ func decision(v *regional.Verdict, p *headers.Policy) *weirv1.Decision {
 			d.Remaining = 0
 		}
 	}
-	return d
 }
 
 func isCapped(v *regional.Verdict) bool { return v.Marks.Capped }

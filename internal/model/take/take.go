@@ -36,13 +36,29 @@ type deadlineKey struct{}
 // WithDeadline tells a store when its caller gives up. A store ignores the context's own deadline, which may be that
 // of a wait for another region, and after which a check still has to charge or return its costs.
 func WithDeadline(ctx context.Context, at time.Time) context.Context {
-	return context.WithValue(ctx, deadlineKey{}, at)
+	return &deadlineContext{ctx, at}
+}
+
+// deadlineContext takes one allocation, where context.WithValue would take another for the time.
+type deadlineContext struct {
+	context.Context //nolint:containedctx,nolintlint // it is a context
+
+	at time.Time
+}
+
+func (c *deadlineContext) Value(key any) any {
+	if key == (deadlineKey{}) {
+		return &c.at
+	}
+	return c.Context.Value(key)
 }
 
 // Deadline returns the time that WithDeadline has set.
 func Deadline(ctx context.Context) (at time.Time, ok bool) {
-	at, ok = ctx.Value(deadlineKey{}).(time.Time)
-	return at, ok
+	if set, ok := ctx.Value(deadlineKey{}).(*time.Time); ok {
+		return *set, true
+	}
+	return time.Time{}, false
 }
 
 type noRefusalKey struct{}

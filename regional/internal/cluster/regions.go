@@ -22,6 +22,9 @@ func (s *Self) List() quota.RegionList {
 	return nil
 }
 
+// ListVersion is comparable, and changes with each SetList. Read it before the list.
+func (s *Self) ListVersion() *quota.RegionList { return s.list.Load() }
+
 // Retired reports whether a region is draining or removed.
 func (s *Self) Retired(region string) bool { return s.List()[region].Retired() }
 

@@ -3,7 +3,6 @@ package copies
 import (
 	"cmp"
 	"context"
-	"maps"
 	"slices"
 	"sync/atomic"
 	"time"
@@ -40,8 +39,9 @@ func newRegions(c *Config) *Regions {
 
 // regionList is the regions that hold copies of usage records.
 type regionList struct {
-	live   []string
-	listed quota.RegionList
+	live []string
+	// version is that of the coordinators' list.
+	version *quota.RegionList
 	// all is live, and the regions that were lost within rememberRegion, sorted.
 	all  []string
 	lost map[string]time.Time
@@ -52,13 +52,14 @@ type regionList struct {
 // those that are missing although they were live or are listed, unless they are retired.
 func (rs *Regions) All() []string {
 	live := rs.self.Regions()
-	listed := rs.self.List()
+	version := rs.self.ListVersion()
 	last := rs.list.Load()
-	if slices.Equal(live, last.live) && maps.Equal(listed, last.listed) && (len(last.lost) == 0 || time.Since(last.made) < time.Minute) {
+	if slices.Equal(live, last.live) && version == last.version && (len(last.lost) == 0 || time.Since(last.made) < time.Minute) {
 		return last.all
 	}
 
-	next := &regionList{live: live, listed: listed, all: slices.Clone(live), lost: map[string]time.Time{}, made: time.Now()}
+	listed := rs.self.List()
+	next := &regionList{live: live, version: version, all: slices.Clone(live), lost: map[string]time.Time{}, made: time.Now()}
 	for _, region := range slices.Concat(last.all, listed.Expected()) {
 		if _, seen := next.lost[region]; seen || slices.Contains(live, region) || listed[region].Retired() {
 			continue
