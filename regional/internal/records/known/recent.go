@@ -33,6 +33,21 @@ type Seen struct {
 	rest *quota.Record
 }
 
+// seeTerms keeps the later terms. It copies their plans, which would keep the check's whole charge
+// alive, and lengthen each garbage collection.
+func (s *Seen) seeTerms(t *quota.Terms) {
+	if !t.After(s.terms) {
+		return
+	}
+
+	plans := s.terms.Plans
+	if !slices.Equal(plans, t.Plans) {
+		plans = slices.Clone(t.Plans)
+	}
+	s.terms = *t
+	s.terms.Plans = plans
+}
+
 // Record returns what a copy should have at least.
 func (s *Seen) Record() quota.Record {
 	record := quota.Record{Terms: s.terms, Included: s.included}
@@ -145,9 +160,7 @@ func (r *Recent) SawCharge(c *quota.Charge, receipt *quota.Receipt) {
 		} else {
 			r.suspects[s] = true
 		}
-		if c.Terms.After(s.terms) {
-			s.terms = c.Terms
-		}
+		s.seeTerms(&c.Terms)
 	})
 }
 
@@ -157,9 +170,7 @@ func (r *Recent) SawAdmission(account *quota.Account, terms *quota.Terms) {
 		if included := terms.Included(); s.included == nil || s.included.Less(included) {
 			s.included = new(included)
 		}
-		if terms.After(s.terms) {
-			s.terms = *terms
-		}
+		s.seeTerms(terms)
 	})
 }
 

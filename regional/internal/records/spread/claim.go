@@ -2,6 +2,7 @@ package spread
 
 import (
 	"context"
+	"slices"
 	"time"
 
 	"github.com/weirhq/weir/internal/model/mark"
@@ -46,9 +47,14 @@ func (s *Spreader) advanceClaimed(j queue.Job, state State, claim mark.Claim, ve
 // withoutSucceeded leaves out the retries for a silent region whose records have changed again. The job of the later
 // change retries them, and every node would otherwise come to retry every record. Each retry is read only once.
 func (s *Spreader) withoutSucceeded(ctx context.Context, jobs []queue.Job) (rest []queue.Job) {
+	isRetry := func(j queue.Job) bool { return j.Reported && !j.NewTerms && j.Version.Writer != "" }
+	if !slices.ContainsFunc(jobs, isRetry) {
+		return jobs
+	}
+
 	var retries []queue.Job
 	for _, j := range jobs {
-		if j.Reported && !j.NewTerms && j.Version.Writer != "" {
+		if isRetry(j) {
 			retries = append(retries, j)
 		} else {
 			rest = append(rest, j)

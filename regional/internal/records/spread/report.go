@@ -114,18 +114,21 @@ func (s *Spreader) sendReports(ctx context.Context, jobs []queue.Job) (failed []
 // acknowledge notes in the store that a receiver has the jobs' versions, and merges those of its replies that hold news.
 func (s *Spreader) acknowledge(ctx context.Context, by report.Receiver, jobs []queue.Job, replies []quota.Record) []error {
 	var merged, marked []int
-	var updates []quota.Update
-	marks := make([]report.Sent, 0, len(jobs))
 	for i := range jobs {
-		j := &jobs[i]
-		sent := report.Sent{Account: j.Account, Version: j.Version}
-		if report.Adds(&replies[i], &j.Record) || (replies[i].Compared && !j.Record.Compared) {
+		if sent := &jobs[i].Record; report.Adds(&replies[i], sent) || (replies[i].Compared && !sent.Compared) {
 			merged = append(merged, i)
-			updates = append(updates, copies.Acknowledgement(by, sent, replies[i]))
 		} else {
 			marked = append(marked, i)
-			marks = append(marks, sent)
 		}
+	}
+
+	marks := make([]report.Sent, len(marked))
+	for n, i := range marked {
+		marks[n] = sentBy(&jobs[i])
+	}
+	updates := make([]quota.Update, len(merged))
+	for n, i := range merged {
+		updates[n] = copies.Acknowledgement(by, sentBy(&jobs[i]), replies[i])
 	}
 
 	changed := make([]report.Result[bool], len(jobs))
@@ -152,6 +155,8 @@ func (s *Spreader) acknowledge(ctx context.Context, by report.Receiver, jobs []q
 	}
 	return errs
 }
+
+func sentBy(j *queue.Job) report.Sent { return report.Sent{Account: j.Account, Version: j.Version} }
 
 // restores reports whether the ledger knows a writer or a change of credit that the regions did not.
 func restores(ledger, synced *quota.Record) bool {

@@ -94,8 +94,8 @@ func covers(c *quota.Copy, ofJob *quota.Record) bool {
 func (s *Spreader) syncCopies(ctx context.Context, jobs []queue.Job, sent []report.Result[quota.Copy], timeout time.Duration) []report.Result[Synced] {
 	readAt := time.Now()
 	results := make([]report.Result[Synced], len(jobs))
-	var read []int
-	var usage []quota.Usage
+	read := make([]int, 0, len(jobs))
+	usage := make([]quota.Usage, 0, len(jobs))
 	for i := range jobs {
 		results[i].Err = sent[i].Err
 		if sent[i].Err != nil {
