@@ -94,3 +94,40 @@ func TestALargeStoreIsRarelyScannedUnlessANodeHasCrashed(t *testing.T) {
 		assert.EqualValues(t, 3, store.scans.Load())
 	})
 }
+
+// steadyScan is a store whose scan visits 2,000 reported records a second, and never ends.
+type steadyScan struct {
+	*regional.Memory
+	visited atomic.Int64
+}
+
+func (s *steadyScan) ScanRecords(ctx context.Context, visit func(quota.Copy)) error {
+	for background.Sleep(ctx, 50*time.Millisecond) {
+		for range 100 {
+			visit(quota.Copy{Record: quota.Record{Granted: 1}})
+			s.visited.Add(1)
+		}
+	}
+	return ctx.Err()
+}
+
+func TestAScanIsSlowUntilANodeHasCrashed(t *testing.T) {
+	simtime.Test(t, func(t *testing.T) {
+		l := &advisingLedger{}
+		store := &steadyScan{Memory: regional.NewMemory()}
+		node := regional.New(regional.Config{Region: "a", Node: "a1", Store: store, Peers: alone{}, Ledger: l})
+		defer node.Close()
+		node.SetPolicies(quota.NewIndex(quota.Set{Revision: 1, Policies: parsed(t, monthly(10, ""))}, nil))
+
+		perSecond := func() int64 {
+			store.visited.Store(0)
+			time.Sleep(10 * time.Second)
+			return store.visited.Load() / 10
+		}
+		time.Sleep(31 * time.Second)
+		assert.InDelta(t, 400, perSecond(), 20)
+
+		l.crashed.Store(true)
+		assert.InDelta(t, 2000, perSecond(), 50)
+	})
+}

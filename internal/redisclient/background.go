@@ -20,8 +20,8 @@ const (
 	maxRiders = 4
 	rideWait  = 16 * time.Millisecond
 	maxSpread = 300 * time.Millisecond
-	// rideGap separates those pipelines when several jobs wait.
-	rideGap = 4 * time.Millisecond
+	// rideGap separates those pipelines. Each has only twice maxRiders, since checks wait behind it.
+	rideGap = 2 * time.Millisecond
 )
 
 // Job is one patient command for each of many keys. Commands are built and read a few at a time, which spreads the node's work too.
@@ -76,15 +76,22 @@ func (s *shard) addRiderLocked(c *Call) {
 func (s *shard) sendRiders() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if len(s.riders) > 0 {
-		s.ride.Reset(rideGap)
-		s.boardRidersLocked(maxBackground)
-		s.startLocked()
+	if len(s.riders) == 0 {
+		return
 	}
+	// The riders that set the timer may have left. With several jobs, the queue is rarely empty.
+	if left := rideWait - time.Since(s.riders[0].since); left > 0 {
+		s.ride.Reset(left)
+		return
+	}
+
+	s.ride.Reset(rideGap)
+	s.boardRidersLocked() // board takes as many again
+	s.startLocked()
 }
 
-func (s *shard) boardRidersLocked(most int) {
-	n := min(most, len(s.riders))
+func (s *shard) boardRidersLocked() {
+	n := min(maxRiders, len(s.riders))
 	s.waiting = append(s.waiting, s.riders[:n]...)
 	s.riders = slices.Delete(s.riders, 0, n)
 	if len(s.riders) == 0 {

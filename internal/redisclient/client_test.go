@@ -297,3 +297,38 @@ func TestBackgroundCommandsRideBehindChecksAFewAtATime(t *testing.T) {
 		assert.Equal(t, [][]string{riders[8:]}, s.next(0), "checks do not postpone the rest")
 	})
 }
+
+// spreadJobs starts jobs that may wait for checks, each of which reads the key k so many times.
+func spreadJobs(t *testing.T, c *Client, jobs, size int) {
+	t.Helper()
+	for range jobs {
+		go c.DoInBackground(report.WithSpread(t.Context(), true), Job{
+			Size: size, Key: func(int) string { return "k" }, Command: func(int) []any { return []any{"get", "k"} },
+			Done: func(_ int, call *Call) { assert.NoError(t, call.Err()) },
+		})
+	}
+}
+
+func TestJobsSendNoPipelinesWhileChecksTakeThemAlongInTime(t *testing.T) {
+	simtime.Test(t, func(t *testing.T) {
+		s := &server{}
+		c := s.connect(t)
+		spreadJobs(t, c, 2, 64)
+
+		for range 2 * 64 / 4 {
+			time.Sleep(time.Millisecond)
+			get(t, c, "check")
+			assert.Equal(t, [][]string{{"check", "k", "k", "k", "k"}}, s.next(0))
+		}
+	})
+}
+
+func TestOverdueRidersLeaveInShortPipelines(t *testing.T) {
+	simtime.Test(t, func(t *testing.T) {
+		s := &server{}
+		spreadJobs(t, s.connect(t), 3, 16)
+
+		time.Sleep(30 * time.Millisecond)
+		assert.Equal(t, slices.Repeat([][]string{slices.Repeat([]string{"k"}, 8)}, 6), s.next(0))
+	})
+}

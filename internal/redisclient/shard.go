@@ -206,7 +206,7 @@ func (s *shard) board(p *pipeline, conn *conn) bool {
 		return false
 	}
 	if len(s.riders) > 0 {
-		s.boardRidersLocked(maxRiders)
+		s.boardRidersLocked()
 	}
 	n := min(len(s.waiting), maxCalls)
 	p.calls = slices.DeleteFunc(s.waiting[:n:n], func(c *Call) bool { return !c.board(p) })

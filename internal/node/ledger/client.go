@@ -24,8 +24,8 @@ import (
 // reportTimeout bounds the wait for one coordinator to store usage. A slow database would be just as slow behind the next.
 const reportTimeout = 25 * time.Second
 
-// encodeAtOnce is how many records are converted before checks get a turn. That takes about 0.2 ms.
-const encodeAtOnce = 100
+// convertAtOnce is how many records are converted before checks get a turn, in about 0.3 ms.
+const convertAtOnce = 100
 
 // Client reports a node's usage. It stays with one coordinator until a call fails.
 type Client struct {
@@ -59,7 +59,7 @@ var (
 func NewClient(client *http.Client, coordinators []string) *Client {
 	c := &Client{clients: map[string]weirv1connect.LedgerServiceClient{}, coordinators: failover.List{URLs: coordinators}}
 	for _, url := range coordinators {
-		c.clients[url] = weirv1connect.NewLedgerServiceClient(client, url, wire.CompressBatches())
+		c.clients[url] = weirv1connect.NewLedgerServiceClient(client, url, wire.CompressReports())
 	}
 	c.held.wake = make(chan struct{}, 1)
 	c.corrections.held = func() []*report.Correction { return nil }
@@ -76,12 +76,12 @@ func (c *Client) Coordinators() *failover.List { return &c.coordinators }
 // ReportUsage implements regional.Ledger. Reports are idempotent, so any failure moves on to the next coordinator.
 func (c *Client) ReportUsage(ctx context.Context, batch []quota.Usage) ([]quota.Record, error) {
 	request := &weirv1.ReportUsageRequest{OnlyNews: true}
-	for some := range slices.Chunk(batch, encodeAtOnce) {
+	for some := range slices.Chunk(batch, convertAtOnce) {
+		letChecksPass(ctx)
 		request.Usages = append(request.Usages, toUsages(some)...)
-		if len(some) == encodeAtOnce && report.Spreads(ctx) {
-			time.Sleep(time.Microsecond) // unlike runtime.Gosched, this lets the scheduler look at the network
-		}
 	}
+	letChecksPass(ctx)
+
 	response, err := c.send(ctx, request, slices.ContainsFunc(batch, func(u quota.Usage) bool { return !u.Record.Empty() }))
 	if err != nil {
 		return nil, err
@@ -97,6 +97,14 @@ func (c *Client) ReportUsage(ctx context.Context, batch []quota.Usage) ([]quota.
 		}
 	}
 	return records, nil
+}
+
+// letChecksPass separates the steps of a report that has time. The first follows a pipeline,
+// whose checks have yet to be answered.
+func letChecksPass(ctx context.Context) {
+	if report.Spreads(ctx) {
+		time.Sleep(wire.ReportPause)
+	}
 }
 
 func toUsages(batch []quota.Usage) (messages []*weirv1.QuotaUsage) {

@@ -24,6 +24,10 @@ const (
 	scanPause = known.RecentFor
 	// scanRest is the pause between scans that are only a precaution, as a multiple of their duration.
 	scanRest = 50
+	// Such a scan takes some of that pause as it goes: slowScanPause after every slowScanRecords.
+	// At full speed, it competes with checks for a tenth of a core.
+	slowScanRecords = 100
+	slowScanPause   = 200 * time.Millisecond
 	// largeFrom is the number of writers at which a record's scripts hold Redis up for milliseconds.
 	largeFrom = 500
 	maxLarge  = 5
@@ -67,7 +71,8 @@ func (sc *Scanner) scanIfDue() {
 
 	ctx := report.WithSpread(sc.work.Context(), precaution)
 	began := time.Now()
-	switch kept, err := sc.scan(ctx); {
+	pace := &scanPace{canWait: sc.copies.Ledger.ScanCanWait}
+	switch kept, err := sc.scan(ctx, pace); {
 	case err != nil && ctx.Err() == nil:
 		message := "cannot scan Redis for unreported usage; the scan will be repeated"
 		if strings.Contains(err.Error(), "NOPERM") {
@@ -78,16 +83,32 @@ func (sc *Scanner) scanIfDue() {
 		sc.backlog.ConfirmScan(sc.spreader.Oldest()) // the one before this
 		sc.backlog.ScanEnded(began)
 		sc.watcher.Nudge()
-		sc.restsUntil = time.Now().Add(scanRest * time.Since(began))
+		working := time.Since(began) - pace.paused
+		sc.restsUntil = time.Now().Add(scanRest*working - pace.paused)
+	}
+}
+
+// scanPace slows a scan down for as long as no usage is known to wait for it.
+type scanPace struct {
+	canWait func() bool
+	records int
+	paused  time.Duration
+}
+
+func (p *scanPace) afterRecord(ctx context.Context) {
+	p.records++
+	if p.records%slowScanRecords == 0 && p.canWait() && background.Sleep(ctx, slowScanPause) {
+		p.paused += slowScanPause
 	}
 }
 
 // scan reports whether the node had room for all that it found.
-func (sc *Scanner) scan(ctx context.Context) (kept bool, err error) {
+func (sc *Scanner) scan(ctx context.Context, pace *scanPace) (kept bool, err error) {
 	var large []report.LargeRecord
 	defer sc.large.Store(&large)
 
 	wanted := func(c *quota.Copy) bool {
+		pace.afterRecord(ctx)
 		if n := len(c.Record.Writers); n >= largeFrom && len(large) < maxLarge {
 			large = append(large, report.LargeRecord{Account: c.Account, Writers: n})
 		}
