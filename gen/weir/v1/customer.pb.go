@@ -40,9 +40,11 @@ type Customer struct {
 	// Pending has the changes that wait for their time, by attribute.
 	Pending map[string]*PendingChange `protobuf:"bytes,8,rep,name=pending,proto3" json:"pending,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
 	// Caps are the customer's own limits per period, by meter.
-	Caps          map[string]int64 `protobuf:"bytes,9,rep,name=caps,proto3" json:"caps,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"varint,2,opt,name=value"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	Caps map[string]int64 `protobuf:"bytes,9,rep,name=caps,proto3" json:"caps,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"varint,2,opt,name=value"`
+	// Billing year start is the date on which the yearly ones among those quotas start; empty leaves it to each quota.
+	BillingYearStart string `protobuf:"bytes,10,opt,name=billing_year_start,json=billingYearStart,proto3" json:"billing_year_start,omitempty"`
+	unknownFields    protoimpl.UnknownFields
+	sizeCache        protoimpl.SizeCache
 }
 
 func (x *Customer) Reset() {
@@ -136,6 +138,13 @@ func (x *Customer) GetCaps() map[string]int64 {
 		return x.Caps
 	}
 	return nil
+}
+
+func (x *Customer) GetBillingYearStart() string {
+	if x != nil {
+		return x.BillingYearStart
+	}
+	return ""
 }
 
 // PendingChange is the value that an attribute takes at a time. Nodes apply it by their clock.
@@ -356,9 +365,11 @@ type CustomerEdit struct {
 	// Top-ups add to it. The meter must count by "customer" alone.
 	Caps map[string]int64 `protobuf:"bytes,10,rep,name=caps,proto3" json:"caps,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"varint,2,opt,name=value"`
 	// Remove caps names meters whose cap ends.
-	RemoveCaps    []string `protobuf:"bytes,11,rep,name=remove_caps,json=removeCaps,proto3" json:"remove_caps,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	RemoveCaps []string `protobuf:"bytes,11,rep,name=remove_caps,json=removeCaps,proto3" json:"remove_caps,omitempty"`
+	// Billing year start is the date on which the customer's yearly quotas start, as 03-15 or 2027-03-15.
+	BillingYearStart *string `protobuf:"bytes,12,opt,name=billing_year_start,json=billingYearStart,proto3,oneof" json:"billing_year_start,omitempty"`
+	unknownFields    protoimpl.UnknownFields
+	sizeCache        protoimpl.SizeCache
 }
 
 func (x *CustomerEdit) Reset() {
@@ -466,6 +477,13 @@ func (x *CustomerEdit) GetRemoveCaps() []string {
 		return x.RemoveCaps
 	}
 	return nil
+}
+
+func (x *CustomerEdit) GetBillingYearStart() string {
+	if x != nil && x.BillingYearStart != nil {
+		return *x.BillingYearStart
+	}
+	return ""
 }
 
 // CustomerStatus says how a customer's checks fare.
@@ -1064,7 +1082,9 @@ type AddCustomerKeyRequest struct {
 	// Message gives the reason, for the audit log.
 	Message string `protobuf:"bytes,3,opt,name=message,proto3" json:"message,omitempty"`
 	// Keep end gives the key the latest end of the customer's other keys, if all of them have one. Otherwise the key never ends.
-	KeepEnd       bool `protobuf:"varint,4,opt,name=keep_end,json=keepEnd,proto3" json:"keep_end,omitempty"`
+	KeepEnd bool `protobuf:"varint,4,opt,name=keep_end,json=keepEnd,proto3" json:"keep_end,omitempty"`
+	// Generate key asks Weir for a random key, in place of api_key.
+	GenerateKey   bool `protobuf:"varint,5,opt,name=generate_key,json=generateKey,proto3" json:"generate_key,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1127,13 +1147,22 @@ func (x *AddCustomerKeyRequest) GetKeepEnd() bool {
 	return false
 }
 
+func (x *AddCustomerKeyRequest) GetGenerateKey() bool {
+	if x != nil {
+		return x.GenerateKey
+	}
+	return false
+}
+
 // AddCustomerKeyResponse is the key that was added.
 type AddCustomerKeyResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// Key as stored.
 	Key *CustomerKey `protobuf:"bytes,1,opt,name=key,proto3" json:"key,omitempty"`
 	// Warnings name an end that only this key lacks.
-	Warnings      []string `protobuf:"bytes,2,rep,name=warnings,proto3" json:"warnings,omitempty"`
+	Warnings []string `protobuf:"bytes,2,rep,name=warnings,proto3" json:"warnings,omitempty"`
+	// Api key is the generated key. Weir keeps only its API key hash, and cannot show it again.
+	ApiKey        string `protobuf:"bytes,3,opt,name=api_key,json=apiKey,proto3" json:"api_key,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1180,6 +1209,13 @@ func (x *AddCustomerKeyResponse) GetWarnings() []string {
 		return x.Warnings
 	}
 	return nil
+}
+
+func (x *AddCustomerKeyResponse) GetApiKey() string {
+	if x != nil {
+		return x.ApiKey
+	}
+	return ""
 }
 
 // RemoveCustomerKeyRequest names a customer and a key.
@@ -1806,7 +1842,7 @@ var File_weir_v1_customer_proto protoreflect.FileDescriptor
 
 const file_weir_v1_customer_proto_rawDesc = "" +
 	"\n" +
-	"\x16weir/v1/customer.proto\x12\aweir.v1\x1a\x1fgoogle/protobuf/timestamp.proto\x1a\x14weir/v1/policy.proto\"\xa8\x04\n" +
+	"\x16weir/v1/customer.proto\x12\aweir.v1\x1a\x1fgoogle/protobuf/timestamp.proto\x1a\x14weir/v1/policy.proto\"\xd6\x04\n" +
 	"\bCustomer\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x12\n" +
 	"\x04name\x18\x02 \x01(\tR\x04name\x12A\n" +
@@ -1819,7 +1855,9 @@ const file_weir_v1_customer_proto_rawDesc = "" +
 	"\ttime_zone\x18\x06 \x01(\tR\btimeZone\x12\x16\n" +
 	"\x06region\x18\a \x01(\tR\x06region\x128\n" +
 	"\apending\x18\b \x03(\v2\x1e.weir.v1.Customer.PendingEntryR\apending\x12/\n" +
-	"\x04caps\x18\t \x03(\v2\x1b.weir.v1.Customer.CapsEntryR\x04caps\x1a=\n" +
+	"\x04caps\x18\t \x03(\v2\x1b.weir.v1.Customer.CapsEntryR\x04caps\x12,\n" +
+	"\x12billing_year_start\x18\n" +
+	" \x01(\tR\x10billingYearStart\x1a=\n" +
 	"\x0fAttributesEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\x1aR\n" +
@@ -1841,7 +1879,7 @@ const file_weir_v1_customer_proto_rawDesc = "" +
 	"\x05meter\x18\x05 \x01(\tR\x05meter\"U\n" +
 	"\vCustomerKey\x12\x16\n" +
 	"\x06digest\x18\x01 \x01(\tR\x06digest\x12.\n" +
-	"\x04ends\x18\x02 \x01(\v2\x1a.google.protobuf.TimestampR\x04ends\"\xbd\x05\n" +
+	"\x04ends\x18\x02 \x01(\v2\x1a.google.protobuf.TimestampR\x04ends\"\x87\x06\n" +
 	"\fCustomerEdit\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x17\n" +
 	"\x04name\x18\x02 \x01(\tH\x00R\x04name\x88\x01\x01\x12E\n" +
@@ -1858,7 +1896,8 @@ const file_weir_v1_customer_proto_rawDesc = "" +
 	"\x04caps\x18\n" +
 	" \x03(\v2\x1f.weir.v1.CustomerEdit.CapsEntryR\x04caps\x12\x1f\n" +
 	"\vremove_caps\x18\v \x03(\tR\n" +
-	"removeCaps\x1a=\n" +
+	"removeCaps\x121\n" +
+	"\x12billing_year_start\x18\f \x01(\tH\x04R\x10billingYearStart\x88\x01\x01\x1a=\n" +
 	"\x0fAttributesEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\x1aU\n" +
@@ -1872,7 +1911,8 @@ const file_weir_v1_customer_proto_rawDesc = "" +
 	"\f_billing_dayB\f\n" +
 	"\n" +
 	"_time_zoneB\t\n" +
-	"\a_region\"\xe8\x01\n" +
+	"\a_regionB\x15\n" +
+	"\x13_billing_year_start\"\xe8\x01\n" +
 	"\x0eCustomerStatus\x12\x19\n" +
 	"\bno_limit\x18\x01 \x01(\bR\anoLimit\x12\x18\n" +
 	"\ablocked\x18\x02 \x01(\bR\ablocked\x12?\n" +
@@ -1924,15 +1964,17 @@ const file_weir_v1_customer_proto_rawDesc = "" +
 	"\x13SetCustomerResponse\x12-\n" +
 	"\bcustomer\x18\x01 \x01(\v2\x11.weir.v1.CustomerR\bcustomer\x12\x18\n" +
 	"\acreated\x18\x02 \x01(\bR\acreated\x12\x1a\n" +
-	"\bwarnings\x18\x03 \x03(\tR\bwarnings\"u\n" +
+	"\bwarnings\x18\x03 \x03(\tR\bwarnings\"\x98\x01\n" +
 	"\x15AddCustomerKeyRequest\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x17\n" +
 	"\aapi_key\x18\x02 \x01(\tR\x06apiKey\x12\x18\n" +
 	"\amessage\x18\x03 \x01(\tR\amessage\x12\x19\n" +
-	"\bkeep_end\x18\x04 \x01(\bR\akeepEnd\"\\\n" +
+	"\bkeep_end\x18\x04 \x01(\bR\akeepEnd\x12!\n" +
+	"\fgenerate_key\x18\x05 \x01(\bR\vgenerateKey\"u\n" +
 	"\x16AddCustomerKeyResponse\x12&\n" +
 	"\x03key\x18\x01 \x01(\v2\x14.weir.v1.CustomerKeyR\x03key\x12\x1a\n" +
-	"\bwarnings\x18\x02 \x03(\tR\bwarnings\"x\n" +
+	"\bwarnings\x18\x02 \x03(\tR\bwarnings\x12\x17\n" +
+	"\aapi_key\x18\x03 \x01(\tR\x06apiKey\"x\n" +
 	"\x18RemoveCustomerKeyRequest\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x17\n" +
 	"\aapi_key\x18\x02 \x01(\tR\x06apiKey\x12\x19\n" +

@@ -672,7 +672,12 @@ type SetOverrideRequest struct {
 	Fill bool `protobuf:"varint,3,opt,name=fill,proto3" json:"fill,omitempty"`
 	// Attributes give the values by name, in place of the override's key.
 	// They must be exactly those that the policy counts by.
-	Attributes    map[string]string `protobuf:"bytes,4,rep,name=attributes,proto3" json:"attributes,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
+	Attributes map[string]string `protobuf:"bytes,4,rep,name=attributes,proto3" json:"attributes,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
+	// Period end makes the override expire with the current period, in place of its expires. That is the period of
+	// the policy if it is a quota with periods, and otherwise the billing period of the customer that the key names.
+	PeriodEnd bool `protobuf:"varint,5,opt,name=period_end,json=periodEnd,proto3" json:"period_end,omitempty"`
+	// Meter selects the customer's period. It is required if their periods end at different times.
+	Meter         string `protobuf:"bytes,6,opt,name=meter,proto3" json:"meter,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -735,13 +740,29 @@ func (x *SetOverrideRequest) GetAttributes() map[string]string {
 	return nil
 }
 
+func (x *SetOverrideRequest) GetPeriodEnd() bool {
+	if x != nil {
+		return x.PeriodEnd
+	}
+	return false
+}
+
+func (x *SetOverrideRequest) GetMeter() string {
+	if x != nil {
+		return x.Meter
+	}
+	return ""
+}
+
 // SetOverrideResponse confirms the change.
 type SetOverrideResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// Warnings about the parts of the change that do not apply at once.
 	Warnings []string `protobuf:"bytes,1,rep,name=warnings,proto3" json:"warnings,omitempty"`
 	// Filled confirms fill, which coordinators up to release 0.3.0 do not know.
-	Filled        bool `protobuf:"varint,2,opt,name=filled,proto3" json:"filled,omitempty"`
+	Filled bool `protobuf:"varint,2,opt,name=filled,proto3" json:"filled,omitempty"`
+	// Expires is the time that period_end stands for.
+	Expires       *timestamppb.Timestamp `protobuf:"bytes,3,opt,name=expires,proto3" json:"expires,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -788,6 +809,13 @@ func (x *SetOverrideResponse) GetFilled() bool {
 		return x.Filled
 	}
 	return false
+}
+
+func (x *SetOverrideResponse) GetExpires() *timestamppb.Timestamp {
+	if x != nil {
+		return x.Expires
+	}
+	return nil
 }
 
 // ListOverridesRequest asks for overrides.
@@ -1602,20 +1630,24 @@ const file_weir_v1_policy_proto_rawDesc = "" +
 	"\x06author\x18\x05 \x01(\tR\x06author\x12\x18\n" +
 	"\amessage\x18\x06 \x01(\tR\amessage\x12-\n" +
 	"\bstanding\x18\a \x01(\v2\x11.weir.v1.OverrideR\bstanding\x12\x1a\n" +
-	"\bcustomer\x18\b \x03(\tR\bcustomer\"\xfb\x01\n" +
+	"\bcustomer\x18\b \x03(\tR\bcustomer\"\xb0\x02\n" +
 	"\x12SetOverrideRequest\x12-\n" +
 	"\boverride\x18\x01 \x01(\v2\x11.weir.v1.OverrideR\boverride\x12\x16\n" +
 	"\x06remove\x18\x02 \x01(\tR\x06remove\x12\x12\n" +
 	"\x04fill\x18\x03 \x01(\bR\x04fill\x12K\n" +
 	"\n" +
 	"attributes\x18\x04 \x03(\v2+.weir.v1.SetOverrideRequest.AttributesEntryR\n" +
-	"attributes\x1a=\n" +
+	"attributes\x12\x1d\n" +
+	"\n" +
+	"period_end\x18\x05 \x01(\bR\tperiodEnd\x12\x14\n" +
+	"\x05meter\x18\x06 \x01(\tR\x05meter\x1a=\n" +
 	"\x0fAttributesEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
-	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"I\n" +
+	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\x7f\n" +
 	"\x13SetOverrideResponse\x12\x1a\n" +
 	"\bwarnings\x18\x01 \x03(\tR\bwarnings\x12\x16\n" +
-	"\x06filled\x18\x02 \x01(\bR\x06filled\"\x97\x01\n" +
+	"\x06filled\x18\x02 \x01(\bR\x06filled\x124\n" +
+	"\aexpires\x18\x03 \x01(\v2\x1a.google.protobuf.TimestampR\aexpires\"\x97\x01\n" +
 	"\x14ListOverridesRequest\x12\x16\n" +
 	"\x06policy\x18\x01 \x01(\tR\x06policy\x12'\n" +
 	"\x05after\x18\x02 \x01(\v2\x11.weir.v1.OverrideR\x05after\x12\x14\n" +
@@ -1741,44 +1773,45 @@ var file_weir_v1_policy_proto_depIdxs = []int32{
 	8,  // 8: weir.v1.Override.standing:type_name -> weir.v1.Override
 	8,  // 9: weir.v1.SetOverrideRequest.override:type_name -> weir.v1.Override
 	24, // 10: weir.v1.SetOverrideRequest.attributes:type_name -> weir.v1.SetOverrideRequest.AttributesEntry
-	8,  // 11: weir.v1.ListOverridesRequest.after:type_name -> weir.v1.Override
-	8,  // 12: weir.v1.ListOverridesResponse.overrides:type_name -> weir.v1.Override
-	27, // 13: weir.v1.Token.created:type_name -> google.protobuf.Timestamp
-	27, // 14: weir.v1.Token.expires:type_name -> google.protobuf.Timestamp
-	13, // 15: weir.v1.CreateTokenRequest.token:type_name -> weir.v1.Token
-	13, // 16: weir.v1.ListTokensResponse.tokens:type_name -> weir.v1.Token
-	22, // 17: weir.v1.StatusResponse.nodes:type_name -> weir.v1.NodeStatus
-	23, // 18: weir.v1.StatusResponse.policies:type_name -> weir.v1.PolicyStatus
-	27, // 19: weir.v1.NodeStatus.last_report:type_name -> google.protobuf.Timestamp
-	29, // 20: weir.v1.NodeStatus.redis_shards:type_name -> weir.v1.RedisShard
-	25, // 21: weir.v1.PolicyStatus.shares:type_name -> weir.v1.PolicyStatus.SharesEntry
-	26, // 22: weir.v1.PolicyStatus.demand:type_name -> weir.v1.PolicyStatus.DemandEntry
-	27, // 23: weir.v1.PolicyStatus.moved:type_name -> google.protobuf.Timestamp
-	1,  // 24: weir.v1.PolicyService.Apply:input_type -> weir.v1.ApplyRequest
-	3,  // 25: weir.v1.PolicyService.Rollback:input_type -> weir.v1.RollbackRequest
-	4,  // 26: weir.v1.PolicyService.Get:input_type -> weir.v1.GetRequest
-	6,  // 27: weir.v1.PolicyService.History:input_type -> weir.v1.HistoryRequest
-	9,  // 28: weir.v1.PolicyService.SetOverride:input_type -> weir.v1.SetOverrideRequest
-	11, // 29: weir.v1.PolicyService.ListOverrides:input_type -> weir.v1.ListOverridesRequest
-	14, // 30: weir.v1.TokenService.CreateToken:input_type -> weir.v1.CreateTokenRequest
-	16, // 31: weir.v1.TokenService.ListTokens:input_type -> weir.v1.ListTokensRequest
-	18, // 32: weir.v1.TokenService.RevokeToken:input_type -> weir.v1.RevokeTokenRequest
-	20, // 33: weir.v1.StatusService.Status:input_type -> weir.v1.StatusRequest
-	2,  // 34: weir.v1.PolicyService.Apply:output_type -> weir.v1.ApplyResponse
-	2,  // 35: weir.v1.PolicyService.Rollback:output_type -> weir.v1.ApplyResponse
-	5,  // 36: weir.v1.PolicyService.Get:output_type -> weir.v1.GetResponse
-	7,  // 37: weir.v1.PolicyService.History:output_type -> weir.v1.HistoryResponse
-	10, // 38: weir.v1.PolicyService.SetOverride:output_type -> weir.v1.SetOverrideResponse
-	12, // 39: weir.v1.PolicyService.ListOverrides:output_type -> weir.v1.ListOverridesResponse
-	15, // 40: weir.v1.TokenService.CreateToken:output_type -> weir.v1.CreateTokenResponse
-	17, // 41: weir.v1.TokenService.ListTokens:output_type -> weir.v1.ListTokensResponse
-	19, // 42: weir.v1.TokenService.RevokeToken:output_type -> weir.v1.RevokeTokenResponse
-	21, // 43: weir.v1.StatusService.Status:output_type -> weir.v1.StatusResponse
-	34, // [34:44] is the sub-list for method output_type
-	24, // [24:34] is the sub-list for method input_type
-	24, // [24:24] is the sub-list for extension type_name
-	24, // [24:24] is the sub-list for extension extendee
-	0,  // [0:24] is the sub-list for field type_name
+	27, // 11: weir.v1.SetOverrideResponse.expires:type_name -> google.protobuf.Timestamp
+	8,  // 12: weir.v1.ListOverridesRequest.after:type_name -> weir.v1.Override
+	8,  // 13: weir.v1.ListOverridesResponse.overrides:type_name -> weir.v1.Override
+	27, // 14: weir.v1.Token.created:type_name -> google.protobuf.Timestamp
+	27, // 15: weir.v1.Token.expires:type_name -> google.protobuf.Timestamp
+	13, // 16: weir.v1.CreateTokenRequest.token:type_name -> weir.v1.Token
+	13, // 17: weir.v1.ListTokensResponse.tokens:type_name -> weir.v1.Token
+	22, // 18: weir.v1.StatusResponse.nodes:type_name -> weir.v1.NodeStatus
+	23, // 19: weir.v1.StatusResponse.policies:type_name -> weir.v1.PolicyStatus
+	27, // 20: weir.v1.NodeStatus.last_report:type_name -> google.protobuf.Timestamp
+	29, // 21: weir.v1.NodeStatus.redis_shards:type_name -> weir.v1.RedisShard
+	25, // 22: weir.v1.PolicyStatus.shares:type_name -> weir.v1.PolicyStatus.SharesEntry
+	26, // 23: weir.v1.PolicyStatus.demand:type_name -> weir.v1.PolicyStatus.DemandEntry
+	27, // 24: weir.v1.PolicyStatus.moved:type_name -> google.protobuf.Timestamp
+	1,  // 25: weir.v1.PolicyService.Apply:input_type -> weir.v1.ApplyRequest
+	3,  // 26: weir.v1.PolicyService.Rollback:input_type -> weir.v1.RollbackRequest
+	4,  // 27: weir.v1.PolicyService.Get:input_type -> weir.v1.GetRequest
+	6,  // 28: weir.v1.PolicyService.History:input_type -> weir.v1.HistoryRequest
+	9,  // 29: weir.v1.PolicyService.SetOverride:input_type -> weir.v1.SetOverrideRequest
+	11, // 30: weir.v1.PolicyService.ListOverrides:input_type -> weir.v1.ListOverridesRequest
+	14, // 31: weir.v1.TokenService.CreateToken:input_type -> weir.v1.CreateTokenRequest
+	16, // 32: weir.v1.TokenService.ListTokens:input_type -> weir.v1.ListTokensRequest
+	18, // 33: weir.v1.TokenService.RevokeToken:input_type -> weir.v1.RevokeTokenRequest
+	20, // 34: weir.v1.StatusService.Status:input_type -> weir.v1.StatusRequest
+	2,  // 35: weir.v1.PolicyService.Apply:output_type -> weir.v1.ApplyResponse
+	2,  // 36: weir.v1.PolicyService.Rollback:output_type -> weir.v1.ApplyResponse
+	5,  // 37: weir.v1.PolicyService.Get:output_type -> weir.v1.GetResponse
+	7,  // 38: weir.v1.PolicyService.History:output_type -> weir.v1.HistoryResponse
+	10, // 39: weir.v1.PolicyService.SetOverride:output_type -> weir.v1.SetOverrideResponse
+	12, // 40: weir.v1.PolicyService.ListOverrides:output_type -> weir.v1.ListOverridesResponse
+	15, // 41: weir.v1.TokenService.CreateToken:output_type -> weir.v1.CreateTokenResponse
+	17, // 42: weir.v1.TokenService.ListTokens:output_type -> weir.v1.ListTokensResponse
+	19, // 43: weir.v1.TokenService.RevokeToken:output_type -> weir.v1.RevokeTokenResponse
+	21, // 44: weir.v1.StatusService.Status:output_type -> weir.v1.StatusResponse
+	35, // [35:45] is the sub-list for method output_type
+	25, // [25:35] is the sub-list for method input_type
+	25, // [25:25] is the sub-list for extension type_name
+	25, // [25:25] is the sub-list for extension extendee
+	0,  // [0:25] is the sub-list for field type_name
 }
 
 func init() { file_weir_v1_policy_proto_init() }
