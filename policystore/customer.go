@@ -52,7 +52,7 @@ func (c *customer) base(at time.Time) quota.Calendar {
 	if c.directory == nil || !calendar.ByCustomer(&c.policies[0]) {
 		return c.policies[0].Calendar()
 	}
-	return c.policies[0].Calendar().With(c.directory.Wanted(at))
+	return c.policies[0].Calendar().With(c.directory.OnMeter(c.meterName()).Wanted(at))
 }
 
 // save stores the customer's schedule, or returns errStale if the rows are no longer those that c holds.
@@ -155,6 +155,7 @@ func (s *Store) mayStartAtOnce(ctx context.Context, c *customer, to quota.Calend
 	}
 	used, err := reader.RecentUse(ctx, stored)
 	to.TimeZone = cmp.Or(to.TimeZone, "UTC") // not the meter's
+	to.ResetDate = cmp.Or(to.ResetDate, "01-01")
 	return slices.ContainsFunc(used, func(a quota.Account) bool {
 		return calendar.Yields(&c.policies[0], to, a) && calendar.Overlaps(stored, a)
 	}), err
@@ -166,14 +167,19 @@ func (e *overrideEdit) standingCalendar(current quota.Calendar, overrides []laye
 	if e.Numbers != nil && e.Expires.IsZero() {
 		return overlay(current, calendarOf(&e.Override))
 	}
-	var zones []string
+	var zones, dates []string
 	var days []int
 	for _, l := range overrides {
 		c := calendarOf(l.standing)
 		zones, days = append(zones, c.TimeZone), append(days, c.ResetDay)
+		dates = append(dates, c.ResetDate)
 	}
 	was := calendarOf(e.before.standing)
-	return quota.Calendar{TimeZone: release(current.TimeZone, was.TimeZone, zones), ResetDay: release(current.ResetDay, was.ResetDay, days)}
+	return quota.Calendar{
+		TimeZone:  release(current.TimeZone, was.TimeZone, zones),
+		ResetDay:  release(current.ResetDay, was.ResetDay, days),
+		ResetDate: release(current.ResetDate, was.ResetDate, dates),
+	}
 }
 
 // release keeps a field's value, unless it came from a removed override and no remaining one names it.

@@ -22,6 +22,9 @@ func layersOf(row *quota.Override) layers {
 	if own.ResetDay == inherited.ResetDay {
 		own.ResetDay = 0
 	}
+	if own.ResetDate == inherited.ResetDate {
+		own.ResetDate = ""
+	}
 	temporary := withCalendar(*row, own)
 	temporary.Standing = nil
 	return layers{row.Standing, temporary}
@@ -48,6 +51,9 @@ func (l layers) with(p *quota.Policy, o quota.Override) layers {
 	if p.Period != quota.PeriodMonth {
 		kept.ResetDay = 0
 	}
+	if p.Period != quota.PeriodYear {
+		kept.ResetDate = ""
+	}
 	if p.Algorithm != quota.Quota || p.Period == quota.PeriodLifetime {
 		kept.TimeZone = ""
 	}
@@ -68,22 +74,27 @@ func (l layers) without(kind OverrideKind) layers {
 
 func (l layers) namesCalendar() bool { return calendarOf(l.row()) != quota.Calendar{} }
 
-// calendarOf returns the time zone and billing day that an override names. o may be nil.
+// calendarOf returns the fields of a calendar that an override names. o may be nil.
 func calendarOf(o *quota.Override) quota.Calendar {
 	if o == nil || o.Numbers == nil {
 		return quota.Calendar{}
 	}
-	return quota.Calendar{TimeZone: o.Numbers.TimeZone, ResetDay: o.Numbers.ResetDay}
+	return quota.Calendar{TimeZone: o.Numbers.TimeZone, ResetDay: o.Numbers.ResetDay, ResetDate: o.Numbers.ResetDate}
 }
 
 func withCalendar(o quota.Override, c quota.Calendar) *quota.Override {
 	o.Numbers = new(*o.Numbers)
 	o.Numbers.TimeZone, o.Numbers.ResetDay = c.TimeZone, c.ResetDay
+	o.Numbers.ResetDate = c.ResetDate
 	return &o
 }
 
 func overlay(below, above quota.Calendar) quota.Calendar {
-	return quota.Calendar{TimeZone: cmp.Or(above.TimeZone, below.TimeZone), ResetDay: cmp.Or(above.ResetDay, below.ResetDay)}
+	return quota.Calendar{
+		TimeZone:  cmp.Or(above.TimeZone, below.TimeZone),
+		ResetDay:  cmp.Or(above.ResetDay, below.ResetDay),
+		ResetDate: cmp.Or(above.ResetDate, below.ResetDate),
+	}
 }
 
 // overrideState is a key's overrides as the audit log shows them.

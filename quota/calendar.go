@@ -4,7 +4,12 @@ import (
 	"cmp"
 	"sync/atomic"
 	"time"
+
+	"github.com/weirhq/weir/internal/base/anniversary"
 )
+
+// newYear is the default of ResetDate.
+const newYear = "01-01"
 
 // Calendar divides time into the periods of a quota. A customer's calendar has
 // no Period, and takes the fields that it leaves out from its meter's.
@@ -12,15 +17,22 @@ type Calendar struct {
 	Period   string `json:"period,omitempty"`
 	TimeZone string `json:"timeZone,omitempty"`
 	ResetDay int    `json:"resetDay,omitempty"`
+	// ResetDate is that of Numbers.
+	ResetDate string `json:"resetDate,omitempty"`
 }
 
 // Calendar returns the calendar of a quota's customers who have none of their own.
 func (p *Policy) Calendar() Calendar {
-	return Calendar{Period: p.Period}.With(Calendar{TimeZone: p.TimeZone, ResetDay: p.ResetDay})
+	return Calendar{Period: p.Period}.With(p.calendar())
 }
 
-// With returns a meter's calendar for a customer who has their own time zone or
-// billing day. Defaults are spelled in one way, so results can be compared.
+// calendar returns the fields of a calendar that the numbers name.
+func (n *Numbers) calendar() Calendar {
+	return Calendar{TimeZone: n.TimeZone, ResetDay: n.ResetDay, ResetDate: n.ResetDate}
+}
+
+// With returns a meter's calendar for a customer who has their own time zone, billing day
+// or reset date. Defaults are spelled in one way, so results can be compared.
 func (c Calendar) With(own Calendar) Calendar {
 	merged := Calendar{Period: c.Period}
 	if zone := cmp.Or(own.TimeZone, c.TimeZone); zone != "UTC" && c.Period != PeriodLifetime {
@@ -28,6 +40,9 @@ func (c Calendar) With(own Calendar) Calendar {
 	}
 	if c.Period == PeriodMonth {
 		merged.ResetDay = max(1, cmp.Or(own.ResetDay, c.ResetDay))
+	}
+	if date := anniversary.Short(cmp.Or(own.ResetDate, c.ResetDate)); date != newYear && c.Period == PeriodYear {
+		merged.ResetDate = date
 	}
 	return merged
 }
@@ -48,6 +63,24 @@ type Schedule struct {
 	// of the customer directory. That is reversed at each time in Rekeyed, which counts like a CalendarChange.
 	ByCustomer bool        `json:"byCustomer,omitempty"`
 	Rekeyed    []time.Time `json:"rekeyed,omitempty"`
+	// ByMeter replaces a schedule of the customer directory on the meters where a change started at
+	// once, while it had to wait on others. It is for Weir's own use.
+	ByMeter []Schedule `json:"byMeter,omitempty"`
+}
+
+// OnMeter returns a schedule of the customer directory as it applies to a meter, or nil for nil.
+// It is for Weir's own use.
+func (s *Schedule) OnMeter(meter string) *Schedule {
+	if s == nil {
+		return nil
+	}
+
+	for i := range s.ByMeter {
+		if s.ByMeter[i].Meter == meter {
+			return &s.ByMeter[i]
+		}
+	}
+	return s
 }
 
 // CalendarChange starts a calendar at the end of the period that contains At.
@@ -139,9 +172,9 @@ func (x *Index) timelineOf(l *Limit, values []string, own Calendar) *timeline {
 	var directory *Schedule
 	if x.calendars != nil && len(values) > 0 {
 		if meter != nil && len(meter.Rekeyed) > 0 {
-			directory = meter.whileByCustomer(x.calendars(values[0]))
+			directory = meter.whileByCustomer(x.calendars(values[0]).OnMeter(name))
 		} else if l.Policy.Key[0] == "customer" {
-			directory = x.calendars(values[0])
+			directory = x.calendars(values[0]).OnMeter(name)
 		}
 	}
 	holder := cmp.Or(key, meter)

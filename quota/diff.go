@@ -78,6 +78,8 @@ func (p *Policy) defaultOf(field string) string {
 		return "UTC"
 	case field == "resetDay" && p.Period == PeriodMonth:
 		return "1"
+	case field == "resetDate" && p.Period == PeriodYear:
+		return newYear
 	}
 	return ""
 }

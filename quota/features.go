@@ -27,6 +27,7 @@ var features = []struct {
 	{"overdraft", func(p *Policy) bool { return p.Overdraft != nil }},
 	{"overflow", func(p *Policy) bool { return p.Overflow != "" }},
 	{"quota", func(p *Policy) bool { return p.Algorithm == Quota }},
+	{"resetDate", func(p *Policy) bool { return p.ResetDate != "" }},
 	{"routePattern", anyPattern(func(attribute, pattern string) bool {
 		r, ok := parseRoutePattern(pattern, false)
 		return attribute == routeAttribute && ok && (r.method == "" || strings.Contains(pattern, "{") || NormalizeRoute(pattern) != pattern)

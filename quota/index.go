@@ -192,7 +192,7 @@ func (x *Index) limit(p *Policy, attributes map[string]string) (l Limit, counted
 	x.mu.RUnlock()
 	var own Calendar
 	if o := stored.current(); o != nil {
-		l.Numbers, own = o.inForce, Calendar{TimeZone: o.Numbers.TimeZone, ResetDay: o.Numbers.ResetDay}
+		l.Numbers, own = o.inForce, o.Numbers.calendar()
 	}
 	if l.Numbers.Unlimited && p.Algorithm != Quota {
 		l.Key = string(key)

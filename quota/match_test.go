@@ -216,6 +216,7 @@ func TestFeatures(t *testing.T) {
 		seen = append(seen, got...)
 	}
 	seen = append(seen, (&quota.Policy{Algorithm: quota.Quota, Enforcement: quota.Leased}).Features()...)
+	seen = append(seen, (&quota.Policy{Numbers: quota.Numbers{ResetDate: "03-15"}}).Features()...)
 	seen = append(seen, (&quota.Policy{Overflow: "credits"}).Features()...)
 	seen = append(seen, (&quota.Policy{Algorithm: quota.SlidingLog, Overdraft: new(false), LockFor: 1}).Features()...)
 	seen = append(seen, (&quota.Policy{Algorithm: quota.Concurrency, Overdraft: new(false)}).Features()...)

@@ -6,6 +6,7 @@ import (
 	"slices"
 	"strconv"
 
+	"github.com/weirhq/weir/internal/base/anniversary"
 	"github.com/weirhq/weir/internal/base/keyhash"
 )
 
@@ -84,6 +85,7 @@ func (p *Policy) meterSettings() []setting {
 		{"period", p.Period},
 		{"timeZone", cmp.Or(p.TimeZone, "UTC")},
 		{"resetDay", strconv.Itoa(max(1, p.ResetDay))},
+		{"resetDate", anniversary.Short(cmp.Or(p.ResetDate, newYear))},
 		{"ipv4Prefix", strconv.Itoa(p.IPv4Prefix)},
 		{"ipv6Prefix", strconv.Itoa(p.IPv6Prefix)},
 		{"ignoreRouteCase", strconv.FormatBool(p.IgnoreRouteCase && slices.Contains(p.Key, routeAttribute))},

@@ -8,6 +8,8 @@ import (
 	"sync"
 	"time"
 	_ "time/tzdata" // named zones must work on hosts and in images without a zone database
+
+	"github.com/weirhq/weir/internal/base/anniversary"
 )
 
 // The values of Policy.Period.
@@ -41,7 +43,7 @@ const bridgeSuffix = "-bridge"
 // rest of a period of the new calendar, and is named after it: month:2026-12-bridge.
 func (p Period) Bridge() bool { return strings.HasSuffix(p.Label, bridgeSuffix) }
 
-// Both caches are bounded by the number of valid zones and billing days.
+// Both caches are bounded by the number of valid zones, billing days and reset dates.
 var (
 	zones sync.Map // name to *time.Location
 
@@ -54,7 +56,7 @@ func (l *Limit) PeriodAt(t time.Time) Period {
 	if l.timeline != nil {
 		return l.timeline.periodAt(t)
 	}
-	return Calendar{Period: l.Policy.Period}.With(Calendar{TimeZone: l.Numbers.TimeZone, ResetDay: l.Numbers.ResetDay}).periodAt(t)
+	return Calendar{Period: l.Policy.Period}.With(l.Numbers.calendar()).periodAt(t)
 }
 
 // periodAt needs a calendar that With returned.
@@ -127,14 +129,18 @@ func (c Calendar) firstDay(t time.Time, n int) (first time.Time, name string) {
 		isoYear, week := first.ISOWeek()
 		return first, fmt.Sprintf("%d-W%02d", isoYear, week)
 	case PeriodMonth:
-		month += time.Month(n)
-		lastDay := date(year, month+1, 0).Day()
-		first = date(year, month, min(c.ResetDay, lastDay))
+		first = dateWithin(year, month+time.Month(n), c.ResetDay)
 		return first, first.Format("2006-01")
 	default:
-		first = date(year+n, time.January, 1)
+		month, day = anniversary.MonthAndDay(c.ResetDate)
+		first = dateWithin(year+n, month, day)
 		return first, first.Format("2006")
 	}
+}
+
+// dateWithin returns a day of a month, or the last day of a shorter one.
+func dateWithin(year int, month time.Month, day int) time.Time {
+	return date(year, month, min(day, date(year, month+1, 0).Day()))
 }
 
 // date represents a calendar day by its midnight in UTC.

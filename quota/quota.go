@@ -136,6 +136,8 @@ type Numbers struct {
 	TimeZone string `yaml:"timeZone,omitempty" json:"timeZone,omitempty"`
 	// ResetDay is the day on which a monthly quota starts, or the last day of a shorter month; 1 when absent.
 	ResetDay int `yaml:"resetDay,omitempty" json:"resetDay,omitempty"`
+	// ResetDate is the date on which a yearly quota starts, as 03-15 or 2027-03-15; 01-01 when absent.
+	ResetDate string `yaml:"resetDate,omitempty" json:"resetDate,omitempty"`
 }
 
 // Refill in tokens per second.
@@ -153,6 +155,7 @@ func (p *Policy) overridden(n *Numbers) *Numbers {
 		merged.Limit, merged.Unlimited = p.Limit, p.Unlimited
 	}
 	merged.TimeZone, merged.ResetDay = cmp.Or(n.TimeZone, p.TimeZone), cmp.Or(n.ResetDay, p.ResetDay)
+	merged.ResetDate = cmp.Or(n.ResetDate, p.ResetDate)
 	return &merged
 }
 

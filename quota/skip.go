@@ -4,6 +4,8 @@ import (
 	"cmp"
 	"fmt"
 	"slices"
+
+	"github.com/weirhq/weir/internal/base/anniversary"
 )
 
 // Skipped is a policy, or an override of one, that an Index does not apply.
@@ -42,6 +44,9 @@ func (p *Policy) unusable() string {
 	if _, ok := loadZone(p.TimeZone); !ok {
 		return fmt.Sprintf("unknown timeZone %q", p.TimeZone)
 	}
+	if p.ResetDate != "" && !anniversary.Valid(p.ResetDate) {
+		return fmt.Sprintf("unknown resetDate %q", p.ResetDate)
+	}
 	switch bucket := p.algorithm() == TokenBucket; {
 	case p.Algorithm == Quota && p.Period == "":
 		return "period is missing"
@@ -62,6 +67,9 @@ func (o *Override) unusable(p *Policy) string {
 	n := o.Numbers
 	if _, ok := loadZone(n.TimeZone); !ok {
 		return fmt.Sprintf("unknown timeZone %q", n.TimeZone)
+	}
+	if n.ResetDate != "" && !anniversary.Valid(n.ResetDate) {
+		return fmt.Sprintf("unknown resetDate %q", n.ResetDate)
 	}
 	var fits bool
 	switch p.algorithm() {

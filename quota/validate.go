@@ -10,6 +10,8 @@ import (
 	"unicode"
 
 	"github.com/weirhq/weir/internal/base/clientip"
+
+	"github.com/weirhq/weir/internal/base/anniversary"
 )
 
 var idPattern = regexp.MustCompile(`^[A-Za-z0-9_.:/-]{1,64}$`)
@@ -57,6 +59,7 @@ var (
 		"period":     {Quota},
 		"timeZone":   {Quota},
 		"resetDay":   {Quota},
+		"resetDate":  {Quota},
 		"meter":      {Quota},
 		"notifyAt":   {Quota},
 		"soft":       {Quota},
@@ -134,7 +137,7 @@ func (p *Policy) With(n Numbers) (Policy, error) {
 	changed := *p
 	changed.Numbers = *p.overridden(&n)
 	c := checks(changed.Validate())
-	c.want(p.Algorithm != Quota || n != Numbers{}, "limit", "is missing", "set limit, unlimited, timeZone or resetDay")
+	c.want(p.Algorithm != Quota || n != Numbers{}, "limit", "is missing", "set limit, unlimited, timeZone, resetDay or resetDate")
 	return changed, invalid(c)
 }
 
@@ -198,7 +201,15 @@ func (c *checks) quota(p *Policy) {
 	c.want(p.TimeZone == "" || p.Period != PeriodLifetime, "timeZone", "has no effect with period: lifetime", "remove it")
 	if p.ResetDay != 0 {
 		c.resetDay(p.ResetDay)
-		c.want(p.Period == PeriodMonth, "resetDay", "is for period: month", "change the period or remove the field")
+		remedy := "change the period or remove the field"
+		if p.Period == PeriodYear {
+			remedy = "use resetDate, such as 03-15"
+		}
+		c.want(p.Period == PeriodMonth, "resetDay", "is for period: month", remedy)
+	}
+	if p.ResetDate != "" {
+		c.want(anniversary.Valid(p.ResetDate), "resetDate", fmt.Sprintf("%q is not a date", clip(p.ResetDate)), anniversary.Remedy)
+		c.want(p.Period == PeriodYear, "resetDate", "is for period: year", "change the period or remove the field")
 	}
 	seen := map[int]bool{}
 	for i, percent := range p.NotifyAt {

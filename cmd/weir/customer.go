@@ -45,7 +45,8 @@ func (c *cli) setCustomer() *cobra.Command {
 		if err := terms.addTo(&edit, cmd.Flags()); err != nil {
 			return exitError{misuse, err}
 		}
-		client := weirv1connect.NewCustomerServiceClient(c.http, c.server, wire.EditCodec(slices.ContainsFunc(termFlagNames, cmd.Flags().Changed)))
+		hasNewFields := slices.ContainsFunc(termFlagNames, cmd.Flags().Changed) || edit.Details.BillingYearStart != ""
+		client := weirv1connect.NewCustomerServiceClient(c.http, c.server, wire.EditCodec(hasNewFields))
 		a, err := client.SetCustomer(ctx, &weirv1.SetCustomerRequest{Message: message, Customer: wire.EditMessage(&edit)})
 		if err != nil {
 			return err

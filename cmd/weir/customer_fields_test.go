@@ -21,6 +21,8 @@ func TestEachCustomerFieldReachesEveryPlace(t *testing.T) {
 		id, value, unset := "with-"+f.Flag(), "Europe/Oslo", "" // which suits the strictest text, too
 		if f.IsNumber {
 			value, unset = strconv.Itoa(f.Max), "0"
+		} else if f.Name == directory.FieldBillingYearStart {
+			value = "03-15"
 		}
 		shown := fmt.Sprintf(`(?m)^%s +%s$`, strings.ReplaceAll(f.Flag(), "-", " "), value)
 		term.ok(0, "customer set "+id)

@@ -8,6 +8,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/weirhq/weir/internal/base/anniversary"
 	"github.com/weirhq/weir/internal/model/outage"
 	"github.com/weirhq/weir/internal/node/lookup"
 	"github.com/weirhq/weir/quota"
@@ -144,6 +145,8 @@ func behaviour(p *quota.Policy, manyRegions bool) (notes []string) {
 	note(p.Denial.Status != 0, fmt.Sprintf("Answers with status %d when the limit is used up.", p.Denial.Status))
 	note(p.Meter != "", "Shares its usage with the other quotas on meter "+p.Meter+".")
 	note(p.ResetDay > 1, fmt.Sprintf("A period starts on day %d of the month.", p.ResetDay))
+	month, day := anniversary.MonthAndDay(p.ResetDate)
+	note(p.ResetDate != "", fmt.Sprintf("A period starts on %d %s.", day, month))
 	note(p.TimeZone != "", "Periods follow the time zone "+p.TimeZone+".")
 	note(p.Enforcement == quota.Leased && p.Algorithm != quota.Quota, "Nodes decide from tokens that they lease in advance.")
 	note(p.Enforcement == quota.Leased && p.Algorithm == quota.Quota, "Nodes admit busy subjects from memory, and charge the sum every 100 ms.")

@@ -19,7 +19,8 @@ type UseReader interface {
 // Yields reports whether a quota has the period of an account for a customer with this calendar of their own.
 func Yields(p *quota.Policy, own quota.Calendar, a quota.Account) bool {
 	c := p.Calendar().With(own)
-	period := (&quota.Limit{Policy: p, Numbers: &quota.Numbers{TimeZone: c.TimeZone, ResetDay: c.ResetDay}}).PeriodAt(a.Start)
+	numbers := &quota.Numbers{TimeZone: c.TimeZone, ResetDay: c.ResetDay, ResetDate: c.ResetDate}
+	period := (&quota.Limit{Policy: p, Numbers: numbers}).PeriodAt(a.Start)
 	return period.Label == a.Period && period.Start.Equal(a.Start) && period.End.Equal(a.End)
 }
 

@@ -1,6 +1,7 @@
 package customers
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"maps"
@@ -28,24 +29,40 @@ func calendarOf(c *directory.Customer) quota.Calendar {
 	return c.Calendar()
 }
 
-// reschedule returns a schedule that ends with a calendar. A customer without usage has no
-// period to protect. For any other, the change is dated at, and replaces all later ones.
-func reschedule(old *quota.Schedule, to quota.Calendar, unused bool, at time.Time) *quota.Schedule {
+// atOnce says where a new calendar need not wait, because the customer has no period to protect.
+type atOnce struct {
+	everywhere bool
+	// meters matter only without everywhere.
+	meters []string
+}
+
+// reschedule returns a schedule that ends with a calendar. Where the calendar has to wait, the
+// change is dated at, and replaces all later ones.
+func reschedule(old *quota.Schedule, to quota.Calendar, start atOnce, at time.Time) *quota.Schedule {
 	if calendar.Last(old) == to {
 		return old
 	}
-	s := &quota.Schedule{}
-	if old != nil {
-		s.First, s.Changes = old.First, old.Changes
+
+	s := quota.Schedule{First: to}
+	if !start.everywhere {
+		s = *cmp.Or(old, &quota.Schedule{})
+		calendar.Change(&s, at, to)
+
+		s.ByMeter = slices.DeleteFunc(slices.Clone(s.ByMeter), func(own quota.Schedule) bool {
+			return slices.Contains(start.meters, own.Meter)
+		})
+		for i := range s.ByMeter {
+			calendar.Change(&s.ByMeter[i], at, to)
+		}
+		for _, meter := range start.meters {
+			s.ByMeter = append(s.ByMeter, quota.Schedule{Meter: meter, First: to})
+		}
 	}
-	calendar.Change(s, at, to)
-	if unused {
-		calendar.StartAtOnce(s, at)
-	}
-	if s.First == (quota.Calendar{}) && len(s.Changes) == 0 {
+
+	if s.First == (quota.Calendar{}) && len(s.Changes)+len(s.ByMeter) == 0 {
 		return nil
 	}
-	return s
+	return &s
 }
 
 // customerMeters returns a quota of each meter that follows the customers' calendars, by meter.
@@ -58,54 +75,112 @@ func (r *rules) customerMeters() (quotas []*quota.Policy) {
 	return quotas
 }
 
-// mayStartAtOnce reports whether a calendar is new to a customer who has no usage, or whose usage already follows it.
-func (s *Store) mayStartAtOnce(ctx context.Context, rules *rules, r directory.Record, to quota.Calendar) (bool, error) {
+// mayStartAtOnce says where a calendar that is new to a customer starts at once.
+func (s *Store) mayStartAtOnce(ctx context.Context, rules *rules, r directory.Record, to quota.Calendar) (atOnce, error) {
 	if calendar.Last(r.Schedule) == to {
-		return false, nil
+		return atOnce{}, nil
 	}
-	used, err := s.mayHaveUsage(ctx, rules, []string{r.ID})
-	if err != nil || !used[r.ID] {
-		return true, err
-	}
-	resumes, err := s.resuming(ctx, rules, map[string]quota.Calendar{r.ID: to})
-	return resumes[r.ID], err
+
+	protected, err := s.protectedMeters(ctx, rules, map[string]quota.Calendar{r.ID: to})
+	return s.startBeside(rules, protected[r.ID]), err
 }
 
-// mayHaveUsage returns the customers whose usage is reported, or is not ruled out by every region.
-func (s *Store) mayHaveUsage(ctx context.Context, rules *rules, ids []string) (map[string]bool, error) {
-	used, quotas := map[string]bool{}, rules.customerMeters()
+// startBeside returns the start of a calendar that must wait on some meters.
+func (s *Store) startBeside(rules *rules, protected []string) atOnce {
+	if len(protected) == 0 {
+		return atOnce{everywhere: true}
+	}
+	if s.knowMeterCalendars() != nil { // an older node would count in other periods
+		return atOnce{}
+	}
+
+	var start atOnce
+	for _, p := range rules.customerMeters() {
+		if !slices.Contains(protected, p.MeterName()) {
+			start.meters = append(start.meters, p.MeterName())
+		}
+	}
+	return start
+}
+
+// protectedMeters returns the meters on which a new calendar must wait, for the customers who have any.
+func (s *Store) protectedMeters(ctx context.Context, rules *rules, wanted map[string]quota.Calendar) (map[string][]string, error) {
+	protected, err := s.mayHaveUsage(ctx, rules, slices.Collect(maps.Keys(wanted)))
+	if err != nil || len(protected) == 0 {
+		return nil, err
+	}
+
+	ofUsers := make(map[string]quota.Calendar, len(protected))
+	for id := range protected {
+		ofUsers[id] = wanted[id]
+	}
+	resumes, err := s.resuming(ctx, rules, ofUsers)
+
+	for id, others := range resumes {
+		if len(others) == 0 || s.knowMeterCalendars() != nil {
+			delete(protected, id)
+		} else {
+			protected[id] = others
+		}
+	}
+	return protected, err
+}
+
+// mayHaveUsage returns, by customer, the meters on which usage is reported, or is not ruled out by every region.
+func (s *Store) mayHaveUsage(ctx context.Context, rules *rules, ids []string) (map[string][]string, error) {
+	used := map[string][]string{}
+	quotas := rules.customerMeters()
+
 	// Regions can be asked only about whole keys, and only about a few. Reports reveal the rest.
 	askable := len(ids) <= askLimit && !slices.ContainsFunc(quotas, func(p *quota.Policy) bool { return len(p.Key) > 1 })
 	if !askable && len(quotas) > 0 {
 		if !background.Sleep(ctx, directory.FirstReportDelay) {
 			return nil, ctx.Err()
 		}
-		if answering, err := s.unusedInRegions(ctx, quotas[:1], nobody); err != nil || !answering {
+		if answering, err := s.unusedInRegions(ctx, quotas[0], nobody); err != nil || !answering {
+			meters := slices.Collect(maps.Keys(rules.meters))
 			for _, id := range ids {
-				used[id] = true
+				used[id] = meters
 			}
 			return used, err
 		}
 	}
+
 	if err := s.markReported(ctx, rules, ids, used); err != nil || len(ids) > askLimit {
 		return used, err
 	}
-	ids = slices.DeleteFunc(slices.Clone(ids), func(id string) bool { return used[id] })
-	unused, errs := make([]bool, len(ids)), make([]error, len(ids))
-	background.Parallel(ids, func(i int, id string) { unused[i], errs[i] = s.unusedInRegions(ctx, quotas, id) })
-	for i, id := range ids {
-		if errs[i] != nil {
-			return nil, errs[i]
-		}
-		if !unused[i] {
-			used[id] = true
-		}
-	}
-	return used, nil
+	return used, s.markUnreported(ctx, quotas, ids, used)
 }
 
-// markReported marks the customers who have stored usage that their calendar could divide anew.
-func (s *Store) markReported(ctx context.Context, rules *rules, ids []string, used map[string]bool) error {
+// markUnreported adds the meters on which a region has usage, or does not answer.
+func (s *Store) markUnreported(ctx context.Context, quotas []*quota.Policy, ids []string, used map[string][]string) error {
+	type question struct {
+		id     string
+		policy *quota.Policy
+	}
+	var questions []question
+	for _, id := range ids {
+		for _, p := range quotas {
+			if !slices.Contains(used[id], p.MeterName()) {
+				questions = append(questions, question{id, p})
+			}
+		}
+	}
+
+	unused := make([]bool, len(questions))
+	errs := make([]error, len(questions))
+	background.Parallel(questions, func(i int, q question) { unused[i], errs[i] = s.unusedInRegions(ctx, q.policy, q.id) })
+
+	for i, q := range questions {
+		if !unused[i] {
+			used[q.id] = append(used[q.id], q.policy.MeterName())
+		}
+	}
+	return cmp.Or(errs...)
+}
+
+// markReported adds the meters with stored usage that a customer's calendar could divide anew.
+func (s *Store) markReported(ctx context.Context, rules *rules, ids []string, used map[string][]string) error {
 	// Any meter counts, since its key may be about to change from tenant, say, to customer.
 	hasPeriods := func(meter string) bool {
 		p := rules.meters[meter]
@@ -123,8 +198,10 @@ func (s *Store) markReported(ctx context.Context, rules *rules, ids []string, us
 			return err
 		}
 		for value, names := range meters {
-			if slices.ContainsFunc(names, hasPeriods) {
-				used[byValue[value]] = true
+			for _, name := range names {
+				if id := byValue[value]; hasPeriods(name) {
+					used[id] = append(used[id], name)
+				}
 			}
 		}
 	}
@@ -132,16 +209,9 @@ func (s *Store) markReported(ctx context.Context, rules *rules, ids []string, us
 }
 
 // unusedInRegions asks every region about a customer's current and previous periods under the stored calendars.
-func (s *Store) unusedInRegions(ctx context.Context, quotas []*quota.Policy, id string) (bool, error) {
-	var accounts []quota.Account
-	for _, p := range quotas {
-		recent, err := s.policies.RecentAccounts(ctx, p, customerKey(p, id))
-		if err != nil {
-			return false, err
-		}
-		accounts = append(accounts, recent...)
-	}
-	return s.ledger.Unused(ctx, accounts), nil
+func (s *Store) unusedInRegions(ctx context.Context, p *quota.Policy, id string) (bool, error) {
+	accounts, err := s.policies.RecentAccounts(ctx, p, customerKey(p, id))
+	return err == nil && s.ledger.Unused(ctx, accounts), err
 }
 
 // customerKey returns a key of a quota in which only the customer is given.
@@ -153,12 +223,22 @@ func customerKey(p *quota.Policy, id string) []string {
 
 const noCalendarQuota = "no quota with periods has a key that starts with customer, so billing day and time zone have no effect yet"
 
+// yearWarning returns "" unless a customer has a billing year that no quota follows.
+func (r *rules) yearWarning(c *directory.Customer) string {
+	yearly := func(p *quota.Policy) bool { return p.Period == quota.PeriodYear }
+	if c.BillingYearStart == "" || slices.ContainsFunc(r.customerMeters(), yearly) {
+		return ""
+	}
+	return "no yearly quota has a key that starts with customer, so the start of the billing year has no effect yet"
+}
+
 // calendarWarnings says where a customer's calendar does not apply yet. It follows a change that has succeeded, so it never fails.
 func (s *Store) calendarWarnings(ctx context.Context, rules *rules, c *directory.Customer) (warnings []string) {
 	quotas := rules.customerMeters()
 	if len(quotas) == 0 && c.Calendar() != (quota.Calendar{}) {
 		return []string{noCalendarQuota}
 	}
+	warnings = appendWarning(warnings, rules.yearWarning(c))
 	for _, p := range quotas {
 		if pending, err := s.policies.PendingCalendar(ctx, p, customerKey(p, c.ID)); err != nil {
 			return append(warnings, fmt.Sprintf("cannot tell when the calendar starts: %v", err))
@@ -178,13 +258,7 @@ func (m *importer) delayCalendars(ctx context.Context, tx Tx) error {
 	if len(m.rules.customerMeters()) == 0 {
 		m.warned[noCalendarQuota] = len(m.formerSchedules)
 	}
-	used, err := m.store.mayHaveUsage(ctx, m.rules, slices.Collect(maps.Keys(m.formerSchedules)))
-	if err != nil || len(used) == 0 {
-		return err
-	}
-	maps.DeleteFunc(m.calendars, func(id string, _ quota.Calendar) bool { return !used[id] })
-	resumes, err := m.store.resuming(ctx, m.rules, m.calendars)
-	maps.DeleteFunc(used, func(id string, _ bool) bool { return resumes[id] })
+	used, err := m.store.protectedMeters(ctx, m.rules, m.calendars)
 	if err != nil || len(used) == 0 {
 		return err
 	}
@@ -200,7 +274,7 @@ func (m *importer) delayCalendars(ctx context.Context, tx Tx) error {
 		writes := make([]Write, len(ids))
 		for i, id := range ids {
 			r := records[id]
-			r.Schedule = reschedule(m.formerSchedules[id], r.Customer.Calendar(), false, m.calendarsAt)
+			r.Schedule = reschedule(m.formerSchedules[id], r.Customer.Calendar(), m.store.startBeside(m.rules, used[id]), m.calendarsAt)
 			writes[i] = Write{Record: r, Old: r.Customer}
 		}
 		if err := tx.Put(ctx, writes); err != nil {

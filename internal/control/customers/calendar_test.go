@@ -38,6 +38,7 @@ func TestBillingDayFollowsPlansAndYieldsToOverrides(t *testing.T) {
 		granted, err := b.ledger.Grant(t.Context(), usage.GrantRequest{ID: "g", Policy: "pro", Attributes: acme, Amount: 1})
 		require.NoError(t, err)
 		assert.Equal(t, b.account(t, "pro", acme, time.Now()).End, granted.Entry.Account.End)
+		b.report(t, b.account(t, "models", model, time.Now()))
 
 		// The override names the meter's own day, which differs only from the customer's.
 		warnings, err := b.policies.ChangeOverride(t.Context(), quota.Override{Policy: "pro", Key: []string{"acme"}, Numbers: &quota.Numbers{ResetDay: 1}}, 0)

@@ -175,7 +175,7 @@ func (s *Store) update(ctx context.Context, rules *rules, r request, edit func(o
 	if err != nil {
 		return w, err
 	}
-	unused, err := s.mayStartAtOnce(ctx, rules, planned, calendarOf(c))
+	start, err := s.mayStartAtOnce(ctx, rules, planned, calendarOf(c))
 	if err != nil {
 		return w, err
 	}
@@ -191,7 +191,7 @@ func (s *Store) update(ctx context.Context, rules *rules, r request, edit func(o
 		if w = (Write{Record: old, Old: old.Customer}); err != nil || same(old.Customer, c) {
 			return intended, err
 		}
-		w.Customer, w.Schedule = c, reschedule(old.Schedule, calendarOf(c), unused, calendar.Earliest())
+		w.Customer, w.Schedule = c, reschedule(old.Schedule, calendarOf(c), start, calendar.Earliest())
 		w.noteRevocations()
 		if err := cmp.Or(s.admit(tx), s.admitTerms(&w)); err != nil {
 			return nil, err

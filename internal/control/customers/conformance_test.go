@@ -325,7 +325,7 @@ func testImport(t *testing.T, b *bundle) {
 	assert.Equal(t, []string{"import ", "update old", "create a", "create same", "create old"}, actions)
 }
 
-// A calendar starts at once unless the customer has usage, under whatever attribute.
+// A calendar starts at once on the meters where the customer has no usage, under whatever attribute.
 func testFirstCalendar(t *testing.T, b *bundle) {
 	now := time.Now()
 	for way, change := range map[string]func(directory.Edit){"set": func(e directory.Edit) { b.set(t, e) }, "import": func(e directory.Edit) { b.load(t, false, e) }} {
@@ -333,11 +333,16 @@ func testFirstCalendar(t *testing.T, b *bundle) {
 		b.report(t, b.account(t, "free", customer(reported), now))
 		b.report(t, b.account(t, "per-user", map[string]string{"user": asUser, "customer": "other"}, now))
 		b.region.keys = append(b.region.keys, b.account(t, "free", customer(unreported), now).Key)
-		for id, day := range map[string]int{fresh: 15, reported: 1, unreported: 1, asUser: 1} {
+		for id, day := range map[string]int{fresh: 15, reported: 1, unreported: 1, asUser: 15} {
 			change(directory.Edit{ID: id, Details: directory.Details{BillingDay: 15}})
 			assert.Equal(t, day, b.account(t, "pro", customer(id), now).Start.Day(), id)
 			assert.Equal(t, 15, b.account(t, "pro", customer(id), now.AddDate(0, 4, 0)).Start.Day(), id)
 		}
+
+		// The key of per-user may yet change to start with customer.
+		schedule, err := b.Schedule(t.Context(), asUser)
+		require.NoError(t, err)
+		assert.Zero(t, schedule.OnMeter("per-user").First)
 	}
 }
 

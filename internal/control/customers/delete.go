@@ -74,7 +74,7 @@ func (s *Store) delete(ctx context.Context, id string, how deletion, by Author) 
 	if err != nil {
 		return d, err
 	}
-	unused, err := s.mayStartAtOnce(ctx, rules, r, quota.Calendar{})
+	start, err := s.mayStartAtOnce(ctx, rules, r, quota.Calendar{})
 	if err != nil {
 		return d, err
 	}
@@ -85,7 +85,7 @@ func (s *Store) delete(ctx context.Context, id string, how deletion, by Author) 
 		d.Remains = append(d.Remains, "the customer's API key hashes, until a purge leaves no usage")
 	}
 	d.Remains = append(d.Remains, slices.Compact(overrides)...)
-	err = s.change(ctx, by, func(tx Tx) ([]policystore.AuditEntry, error) { return rules.delete(ctx, tx, id, unused, purge, &d) })
+	err = s.change(ctx, by, func(tx Tx) ([]policystore.AuditEntry, error) { return rules.delete(ctx, tx, id, start, purge, &d) })
 	if err == nil && purge {
 		err = s.denials.Forget(ctx, id, found.subjects)
 	}
@@ -103,12 +103,12 @@ func (s *Store) delete(ctx context.Context, id string, how deletion, by Author) 
 }
 
 // delete removes the record, and completes d.
-func (r *rules) delete(ctx context.Context, tx Tx, id string, unused, purge bool, d *Deleted) (entries []policystore.AuditEntry, err error) {
+func (r *rules) delete(ctx context.Context, tx Tx, id string, start atOnce, purge bool, d *Deleted) (entries []policystore.AuditEntry, err error) {
 	old, err := read(ctx, tx, id)
 	if err != nil {
 		return nil, err
 	}
-	w := Write{Record: directory.Record{ID: id, Schedule: reschedule(old.Schedule, quota.Calendar{}, unused, calendar.Earliest())}, Old: old.Customer}
+	w := Write{Record: directory.Record{ID: id, Schedule: reschedule(old.Schedule, quota.Calendar{}, start, calendar.Earliest())}, Old: old.Customer}
 	if w.Schedule != nil {
 		d.Remains = append(d.Remains, "the id with its past billing days and time zones, so that periods never overlap")
 	}

@@ -57,6 +57,7 @@ func (l laterChanges) merge(stored, kept directory.Record) (_ directory.Record, 
 	}
 	last := calendar.Last(r.Schedule)
 	c.BillingDay, c.TimeZone, c.Revoked = last.ResetDay, last.TimeZone, old.Revoked
+	c.BillingYearStart = last.ResetDate
 	own := slices.DeleteFunc(c.KeysAt(now()), func(k directory.Key) bool { return cmp.Or(l.owners[k.Hash], kept.ID) != kept.ID })
 	c.Succeed(old)
 	c.Keys, r.Customer = inOrderOf(old.Keys, own), c
@@ -121,7 +122,7 @@ func (r *replay) setValues(t *Trace, from *directory.Customer) {
 			f.Copy(&c.Details, &from.Details)
 		}
 	}
-	setsCalendar := slices.Contains(t.Fields, directory.FieldBillingDay) || slices.Contains(t.Fields, directory.FieldTimeZone)
+	setsCalendar := slices.ContainsFunc(t.Fields, directory.IsCalendarField)
 	if setsCalendar && calendar.Last(r.Schedule) != from.Calendar() {
 		r.Schedule = t.Values.Schedule
 	}

@@ -32,7 +32,7 @@ func (s *Store) dated(ctx context.Context, rules *rules, e directory.Edit, expec
 				return nil, nil, err
 			}
 		}
-		at, err := ends.of(change.Meter)
+		at, err := ends.of("at", change.Meter)
 		if err != nil {
 			return nil, nil, err
 		}
@@ -44,6 +44,26 @@ func (s *Store) dated(ctx context.Context, rules *rules, e directory.Edit, expec
 		schedule[name] = directory.Scheduled{Value: change.Value, When: directory.When{At: at}}
 	}
 	return schedule, warnings, nil
+}
+
+// PeriodEnd returns the end of a customer's current period. meter may be empty if all end together.
+// Errors name field, which asked for that time.
+func (s *Store) PeriodEnd(ctx context.Context, field, id, meter string) (time.Time, error) {
+	rules, err := s.rules(ctx)
+	if err != nil {
+		return time.Time{}, err
+	}
+
+	_, ends, err := s.periodEnds(ctx, rules, directory.Edit{ID: id}, func(old *directory.Customer) error {
+		if old == nil {
+			return &directory.FieldError{Field: field, Problem: "the customer is not in the directory, so their billing period is unknown; give a time"}
+		}
+		return nil
+	})
+	if err != nil {
+		return time.Time{}, err
+	}
+	return ends.of(field, meter)
 }
 
 // periodEnds has the ends of a customer's current periods by meter.
@@ -66,11 +86,11 @@ func (s *Store) periodEnds(ctx context.Context, rules *rules, e directory.Edit, 
 	if err := c.Validate(); err != nil {
 		return nil, nil, err
 	}
-	unused, err := s.mayStartAtOnce(ctx, rules, r, c.Calendar())
+	start, err := s.mayStartAtOnce(ctx, rules, r, c.Calendar())
 	if err != nil {
 		return nil, nil, err
 	}
-	r.Schedule = reschedule(r.Schedule, c.Calendar(), unused, calendar.Earliest())
+	r.Schedule = reschedule(r.Schedule, c.Calendar(), start, calendar.Earliest())
 	ctx, ends := context.WithValue(ctx, plannedRecord{}, r), periodEnds{}
 	for _, p := range rules.coverage().of(c) {
 		if p.Algorithm != quota.Quota {
@@ -89,15 +109,15 @@ func (s *Store) periodEnds(ctx context.Context, rules *rules, e directory.Edit, 
 	return c, ends, nil
 }
 
-// of returns the end for a meter, or without one the end that all share.
-func (ends periodEnds) of(meter string) (time.Time, error) {
+// of returns the end for a meter, or without one the end that all share. field asked for it.
+func (ends periodEnds) of(field, meter string) (time.Time, error) {
 	distinct := slices.CompactFunc(slices.SortedFunc(maps.Values(ends), time.Time.Compare), time.Time.Equal)
 	choices := strings.Join(slices.Sorted(maps.Keys(ends)), ", ")
 	switch end, known := ends[meter]; {
 	case known:
 		return end, nil
 	case len(ends) == 0:
-		return end, &directory.FieldError{Field: "at", Problem: "no quota with periods applies to the customer, so no period ends; give a time or a duration"}
+		return end, &directory.FieldError{Field: field, Problem: "no quota with periods applies to the customer, so no period ends; give a time or a duration"}
 	case meter != "":
 		return end, &directory.FieldError{Field: "meter", Problem: fmt.Sprintf("the customer has no period on %.64q; name one of %s", meter, choices)}
 	case len(distinct) > 1:

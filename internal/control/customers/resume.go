@@ -23,8 +23,10 @@ const (
 
 // resuming returns the customers whose usage is already counted by the calendar that they ask for, as after a
 // restore that lost the calendar. It must start at once: waiting would open a second period beside the used one.
-func (s *Store) resuming(ctx context.Context, rules *rules, wanted map[string]quota.Calendar) (map[string]bool, error) {
-	resumes := map[string]bool{}
+// For each, it lists the meters that must wait nevertheless, because their recent usage follows only other calendars.
+func (s *Store) resuming(ctx context.Context, rules *rules, wanted map[string]quota.Calendar) (map[string][]string, error) {
+	resumed := map[string]bool{}
+	others := map[string][]string{}
 	for _, p := range rules.customerMeters() {
 		find := s.usedByFew
 		if len(wanted) > askLimit || len(p.Key) > 1 {
@@ -34,20 +36,42 @@ func (s *Store) resuming(ctx context.Context, rules *rules, wanted map[string]qu
 		if err != nil {
 			return nil, err
 		}
+
 		for id, accounts := range used {
-			for _, a := range accounts {
-				if resumes[id] || !calendar.Yields(p, wanted[id], a) {
-					continue
-				}
-				stored, err := s.policies.RecentAccounts(ctx, p, append([]string{id}, a.Customer[1:]...))
-				if err != nil {
-					return nil, err
-				}
-				resumes[id] = calendar.Overlaps(stored, a)
+			lost, err := s.countedByLostCalendar(ctx, p, id, wanted[id], accounts)
+			if err != nil {
+				return nil, err
+			}
+
+			differs := func(a quota.Account) bool { return !calendar.Yields(p, wanted[id], a) }
+			if lost {
+				resumed[id] = true
+			} else if slices.ContainsFunc(accounts, differs) {
+				others[id] = append(others[id], p.MeterName())
 			}
 		}
 	}
+
+	resumes := map[string][]string{}
+	for id := range resumed {
+		resumes[id] = others[id]
+	}
 	return resumes, nil
+}
+
+// countedByLostCalendar reports whether one of a customer's accounts follows a calendar that is not the stored one.
+func (s *Store) countedByLostCalendar(ctx context.Context, p *quota.Policy, id string, c quota.Calendar, accounts []quota.Account) (bool, error) {
+	for _, a := range accounts {
+		if !calendar.Yields(p, c, a) {
+			continue
+		}
+
+		stored, err := s.policies.RecentAccounts(ctx, p, append([]string{id}, a.Customer[1:]...))
+		if err != nil || calendar.Overlaps(stored, a) {
+			return err == nil, err
+		}
+	}
+	return false, nil
 }
 
 // usedByFew returns the recent accounts with usage, by customer, of a quota whose key is the customer alone.
@@ -62,6 +86,7 @@ func (s *Store) usedByFew(ctx context.Context, p *quota.Policy, wanted map[strin
 		attributes := map[string]string{directory.CustomerAttribute: id}
 		asWanted, c := *p, p.Calendar().With(wanted[id])
 		asWanted.TimeZone, asWanted.ResetDay = c.TimeZone, c.ResetDay
+		asWanted.ResetDate = c.ResetDate
 		if limit, ok := quota.NewIndex(quota.Set{Policies: []quota.Policy{asWanted}}, nil).Limit(p.ID, attributes); ok {
 			current := limit.Account(attributes, now())
 			if !slices.ContainsFunc(asked, func(a quota.Account) bool { return a.Key == current.Key && !expired(a) }) {

@@ -41,6 +41,10 @@ type Config struct {
 	Upgraded func() error
 	// KnowSubscriptions is the same for pending changes and caps.
 	KnowSubscriptions func() error
+	// KnowMeterCalendars is the same for a calendar that starts at once on only some meters.
+	KnowMeterCalendars func() error
+	// KnowResetDates is the same for the start of a billing year.
+	KnowResetDates func() error
 }
 
 // Store is the directory. Its methods may run concurrently, in many processes over one backend.
@@ -53,7 +57,8 @@ type Store struct {
 	denials  denials.Store
 	blocks   *blocklist.Store
 
-	upgraded, knowSubscriptions func() error
+	upgraded, knowSubscriptions        func() error
+	knowMeterCalendars, knowResetDates func() error
 	// scanLimit is the size up to which a search reads every customer.
 	scanLimit int64
 	// held is nil unless the directory is large.
@@ -70,6 +75,7 @@ func New(c Config) *Store {
 	return &Store{
 		rows: c.Backend, policies: c.Policies, ledger: c.Ledger, usage: c.Usage, regions: c.Regions, denials: c.Denials, blocks: c.Blocks,
 		upgraded: c.Upgraded, knowSubscriptions: c.KnowSubscriptions, scanLimit: 100_000,
+		knowMeterCalendars: c.KnowMeterCalendars, knowResetDates: c.KnowResetDates,
 	}
 }
 
@@ -199,9 +205,16 @@ func (s *Store) admit(tx Tx) error {
 	return nil
 }
 
-// admitTerms refuses a new pending change or cap while an older process runs. Removing one is always possible.
+// admitTerms refuses a new pending change, cap or billing year while an older process runs.
+// Removing one is always possible.
 func (s *Store) admitTerms(w *Write) error {
 	old, isNew := cmp.Or(w.Old, &directory.Customer{}), false
+	if start := w.Customer.BillingYearStart; start != "" && start != old.BillingYearStart {
+		if err := s.knowResetDates(); err != nil {
+			return fmt.Errorf("%s %w", directory.FieldBillingYearStart, err)
+		}
+	}
+
 	for name, p := range w.Customer.Pending {
 		isNew = isNew || !p.Equal(old.Pending[name])
 	}

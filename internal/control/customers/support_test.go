@@ -86,6 +86,7 @@ func setup(tb testing.TB, backend customers.Backend, policies *policystore.Store
 	b.Store = customers.New(customers.Config{
 		Backend: backend, Policies: policies, Ledger: b.ledger, Usage: entries, Blocks: b.blocks, Denials: denials.NewMemory(),
 		Upgraded: func() error { return b.outdated }, KnowSubscriptions: func() error { return b.outdated },
+		KnowMeterCalendars: func() error { return b.outdated }, KnowResetDates: func() error { return b.outdated },
 	})
 	policies.UseCalendars(b.Schedule)
 	b.apply(tb, plans)

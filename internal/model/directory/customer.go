@@ -44,9 +44,14 @@ type Customer struct {
 	Past Past `json:"past,omitzero"`
 }
 
-// Calendar returns the customer's billing day and time zone.
+// Calendar returns the customer's billing day, time zone and start of the billing year.
 func (c *Customer) Calendar() quota.Calendar {
-	return quota.Calendar{TimeZone: c.TimeZone, ResetDay: c.BillingDay}
+	return quota.Calendar{TimeZone: c.TimeZone, ResetDay: c.BillingDay, ResetDate: c.BillingYearStart}
+}
+
+// IsCalendarField reports whether a field is a part of the customer's calendar.
+func IsCalendarField(name string) bool {
+	return name == FieldBillingDay || name == FieldTimeZone || name == FieldBillingYearStart
 }
 
 // Clone returns a copy that shares no memory with c, except in Past.
@@ -90,9 +95,9 @@ func (e *Edit) Include(f *Field) {
 // Changes reports whether the edit sets or clears a field.
 func (e *Edit) Changes(f *Field) bool { return f.IsSet(&e.Details) || slices.Contains(e.Clear, f.Name) }
 
-// ChangesCalendar reports whether the edit sets or clears the billing day or the time zone.
+// ChangesCalendar reports whether the edit sets or clears a part of the calendar.
 func (e *Edit) ChangesCalendar() bool {
-	return slices.ContainsFunc(Fields, func(f *Field) bool { return (f.Name == FieldBillingDay || f.Name == FieldTimeZone) && e.Changes(f) })
+	return slices.ContainsFunc(Fields, func(f *Field) bool { return IsCalendarField(f.Name) && e.Changes(f) })
 }
 
 // ApplyTo sets and clears the fields that the edit changes.

@@ -15,11 +15,13 @@ import (
 // the CLI help. The tag nodes says that checks need the field; it then needs a place in DirectoryRecord and lookup.
 type Details struct {
 	Name string `json:"name,omitempty" max:"256" label:"Name" help:"name for people"`
-	// BillingDay and TimeZone are the calendar that was last asked for; zero leaves a field to the
-	// quota. Periods follow Record.Schedule, since a new calendar waits for the end of a period.
+	// BillingDay, TimeZone and BillingYearStart are the calendar that was last asked for; zero leaves
+	// a field to the quota. Periods follow Record.Schedule, since a new calendar waits for their end.
 	BillingDay int    `json:"billingDay,omitempty" max:"31" label:"Billing day" help:"day of the month on which the customer's monthly quotas start; 0 clears it"`
 	TimeZone   string `json:"timeZone,omitempty" max:"64" label:"Time zone" help:"time zone of the customer's quotas, for example Europe/Berlin"`
 	Region     string `json:"region,omitempty" max:"64" label:"Home region" help:"home region of the customer's global rate limits" nodes:"true"`
+
+	BillingYearStart string `json:"billingYearStart,omitempty" max:"64" label:"Billing year start" help:"date on which the customer's yearly quotas start, for example 03-15 or 2027-03-15"`
 }
 
 // Field is one field of Details, with its tags.

@@ -12,6 +12,7 @@ import (
 	"unicode"
 	"unicode/utf8"
 
+	"github.com/weirhq/weir/internal/base/anniversary"
 	"github.com/weirhq/weir/internal/base/keyhash"
 	"github.com/weirhq/weir/quota"
 )
@@ -35,6 +36,9 @@ const (
 	FieldKeyEnds    = "apiKeyEnds"
 	FieldBillingDay = "billingDay"
 	FieldTimeZone   = "timeZone"
+	FieldRegion     = "region"
+
+	FieldBillingYearStart = "billingYearStart"
 )
 
 // FieldError is a quota.ErrInvalid that names a field or an attribute.
@@ -65,6 +69,9 @@ func (c *Customer) Problems() []*FieldError {
 		problem := f.problem(&c.Details)
 		if problem == nil && f.Name == FieldTimeZone && c.TimeZone != "" {
 			problem = checkTimeZone(c.TimeZone)
+		}
+		if problem == nil && f.Name == FieldBillingYearStart && f.IsSet(&c.Details) && !anniversary.Valid(c.BillingYearStart) {
+			problem = &FieldError{f.Name, fmt.Sprintf("%q is not a date; %s", c.BillingYearStart, anniversary.Remedy)}
 		}
 		problems = append(problems, problem)
 	}

@@ -26,6 +26,9 @@ func scheduleText(s *quota.Schedule) string {
 	for _, c := range s.Changes {
 		b = fmt.Appendf(b, "%d%v", c.At.UnixNano(), c.To)
 	}
+	for i := range s.ByMeter {
+		b = fmt.Appendf(b, "(%q%s)", s.ByMeter[i].Meter, scheduleText(&s.ByMeter[i]))
+	}
 	return string(b)
 }
 

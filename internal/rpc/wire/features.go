@@ -70,6 +70,12 @@ const FeatureDenialHistory = "denialHistory"
 // FeatureStoredShares is the support for parts of a bucket whose tokens follow their share.
 const FeatureStoredShares = "storedShares"
 
+// FeatureMeterCalendars is the support for quota.Schedule.ByMeter.
+const FeatureMeterCalendars = "meterCalendars"
+
+// FeatureResetDate is the support for yearly quotas that start on another date than 1 January.
+const FeatureResetDate = "resetDate"
+
 // featureIPPrefix is the support for policies that count by a network.
 const featureIPPrefix = "ipPrefix"
 
@@ -92,7 +98,7 @@ const namedFeatures = "cidr,description,except,ignoreRouteCase,innerWildcard,lon
 var numberedFeatures = []string{
 	FeatureHomes, FeatureManagers, FeatureRoutine, FeatureReceipts, FeatureOverdraft, FeatureFills, FeatureLives, FeatureSubscriptions, FeatureWholeLimits,
 	FeatureDenialHistory, featureIPPrefix, featureDenial, featureLockFor, FeatureWholeSlots, FeatureHolders, featureLeasedQuota,
-	FeatureStoredShares,
+	FeatureStoredShares, FeatureMeterCalendars, FeatureResetDate,
 }
 
 // Features returns this build's features, as in regional.Member.Features: the named ones, and the count of the others.

@@ -15,9 +15,10 @@ import (
 	"github.com/weirhq/weir/quota"
 )
 
-// EditCodec sends edits with pending changes or caps as JSON, so that an older coordinator refuses those fields instead of dropping them.
-func EditCodec(withChangesOrCaps bool) connect.ClientOption {
-	if withChangesOrCaps {
+// EditCodec sends a change with later fields, such as caps, as JSON, so that an older coordinator
+// refuses those fields instead of dropping them.
+func EditCodec(withLaterFields bool) connect.ClientOption {
+	if withLaterFields {
 		return connect.WithProtoJSON()
 	}
 	return connect.WithClientOptions()

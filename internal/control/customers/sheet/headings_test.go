@@ -44,7 +44,7 @@ func TestHeadings(t *testing.T) {
 		{"ID,Region,Home Region\na,EMEA,eu-west", "", "^id,salesRegion,region$"},
 		{"ID,Zone,Region\na,eu-west,EMEA", "Zone=region", "^id,region,salesRegion$"},
 		{"ID,Region\na,EMEA", "Region=region", "^id,region$"},
-		{strings.Join(directory.Columns, ",") + "\na,,,,,,EMEA", "", ",region$"},
+		{strings.Join(directory.Columns, ",") + "\na,,,,,,EMEA", "", ",region,"},
 		{"Our list\nKd-Nr,Key,Tier,Token\na,k,pro,t,stray", "kd-nr=id,KEY=apiKey,Tier=plan,Token=,@E=", "^id,apiKey,plan,,$"},
 		{"ID,Customer No\n1,a", "ID=row,Customer No=id", "^row,id$"},
 		{"Our list\nNr,Plan\na,pro,stray", "@A=id,@C=", "^id,plan,$"},

@@ -73,7 +73,7 @@ func Read(data []byte, o Options) (*Sheet, error) {
 
 func read(h *header, o Options) (*Sheet, error) {
 	s := &Sheet{options: o, headerRow: h.row, census: newKeyCensus(), byID: map[string]int{}, keyRows: map[keyhash.Hash]keyRow{}}
-	s.isExport = len(h.cells) >= len(directory.Columns) && slices.Equal(h.cells[:len(directory.Columns)], directory.Columns)
+	s.isExport = len(h.cells) >= len(exportColumns) && slices.Equal(h.cells[:len(exportColumns)], exportColumns)
 	if err := s.nameColumns(h); err != nil {
 		return nil, err
 	}

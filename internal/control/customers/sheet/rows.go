@@ -34,6 +34,10 @@ func (s *Sheet) filled(t table, texts []string) (cells []cell) {
 			if stored, ok := t.date(i); ok {
 				text = stored.Format(time.RFC3339)
 			}
+		case c.Name == directory.FieldBillingYearStart:
+			if stored, ok := t.date(i); ok {
+				text = stored.Format(time.DateOnly)
+			}
 		case c.Name == directory.FieldName, c.isAttribute() && !s.options.uses(c.Name):
 			if line := oneLine(text); line != text {
 				text = line

@@ -21,9 +21,9 @@ func (c *Column) isTerm() bool {
 
 func (c *Column) isChangeTime() bool { return strings.HasPrefix(c.Name, directory.AtPrefix) }
 
-// HasTerms reports whether the sheet has a column of pending changes or caps.
+// HasTerms reports whether the sheet has a column of pending changes, caps or billing years.
 func (s *Sheet) HasTerms() bool {
-	return slices.ContainsFunc(s.Columns, func(c Column) bool { return c.isTerm() })
+	return slices.ContainsFunc(s.Columns, func(c Column) bool { return c.isTerm() || c.Name == directory.FieldBillingYearStart })
 }
 
 // parseTerms returns an edit with only the terms that a customer's cells give.
@@ -88,11 +88,14 @@ func (s *Sheet) parseChange(e *directory.Edit, name, value, when string) (proble
 
 // namedCells returns the cells of a customer's attributes and terms, by column.
 func namedCells(c *directory.Customer) map[string]string {
-	if len(c.Pending)+len(c.Caps) == 0 {
+	if len(c.Pending)+len(c.Caps) == 0 && c.BillingYearStart == "" {
 		return c.Attributes
 	}
 	cells := map[string]string{}
 	maps.Copy(cells, c.Attributes)
+	if c.BillingYearStart != "" {
+		cells[directory.FieldBillingYearStart] = c.BillingYearStart
+	}
 	for name, p := range c.Pending {
 		cells[directory.NextPrefix+name], cells[directory.AtPrefix+name] = p.Value, p.At.UTC().Format(time.RFC3339Nano)
 	}

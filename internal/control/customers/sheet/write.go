@@ -17,6 +17,8 @@ var (
 	idColumn   = slices.Index(directory.Columns, directory.FieldID)
 	keyColumn  = slices.Index(directory.Columns, directory.FieldKey)
 	endsColumn = slices.Index(directory.Columns, directory.FieldKeyEnds)
+	// exportColumns start every export. A later field gets a column only if a customer has it, as an attribute does.
+	exportColumns = directory.Columns[:slices.Index(directory.Columns, directory.FieldRegion)+1]
 )
 
 // Export writes, as CSV that Read accepts, the customers on all pages of a search. page is given the
@@ -35,7 +37,7 @@ func Export(w io.Writer, page func(after string) (directory.Found, error)) error
 		}
 	}
 	out, attributes := csv.NewWriter(w), slices.Sorted(maps.Keys(used))
-	if err := out.Write(escape(slices.Concat(directory.Columns, attributes))); err != nil {
+	if err := out.Write(escape(slices.Concat(exportColumns, attributes))); err != nil {
 		return err
 	}
 	for c, err := range all(page) {
@@ -75,10 +77,12 @@ func all(page func(after string) (directory.Found, error)) iter.Seq2[*directory.
 
 // writeCustomer writes one row per key, or one without a key.
 func writeCustomer(out *csv.Writer, c *directory.Customer, attributes []string) error {
-	row := make([]string, len(directory.Columns), len(directory.Columns)+len(attributes))
+	row := make([]string, len(exportColumns), len(exportColumns)+len(attributes))
 	row[idColumn] = c.ID
 	for _, f := range directory.Fields {
-		row[slices.Index(directory.Columns, f.Name)] = f.Text(&c.Details)
+		if i := slices.Index(exportColumns, f.Name); i >= 0 {
+			row[i] = f.Text(&c.Details)
+		}
 	}
 	cells := namedCells(c)
 	for _, name := range attributes {
