@@ -28,6 +28,7 @@ type Manager struct {
 	policies  weirv1connect.PolicyServiceClient
 	blocks    weirv1connect.BlockServiceClient
 	usage     weirv1connect.UsageServiceClient
+	grants    weirv1connect.GrantServiceClient
 }
 
 // DialManager returns a client of the coordinators at c.URLs. It connects on first use.
@@ -54,6 +55,7 @@ func DialManager(c DialConfig) (*Manager, error) {
 
 		blocks: weirv1connect.NewBlockServiceClient(p, placeholderURL),
 		usage:  weirv1connect.NewUsageServiceClient(p, placeholderURL),
+		grants: weirv1connect.NewGrantServiceClient(p, placeholderURL),
 	}, nil
 }
 
@@ -70,6 +72,17 @@ func (m *Manager) UpdateCustomer(ctx context.Context, r *weirv1.UpdateCustomerRe
 // GetCustomer returns a customer, with their API key hashes. WithOverrides adds their overrides.
 func (m *Manager) GetCustomer(ctx context.Context, r *weirv1.GetCustomerRequest) (*weirv1.GetCustomerResponse, error) {
 	return m.customers.GetCustomer(ctx, r)
+}
+
+// DeleteCustomer removes a customer and their keys, and keeps their usage for invoices.
+// Their overrides stay unless the token has the role editor, and Purge needs the role admin.
+func (m *Manager) DeleteCustomer(ctx context.Context, r *weirv1.DeleteCustomerRequest) (*weirv1.DeleteCustomerResponse, error) {
+	return m.customers.DeleteCustomer(ctx, r)
+}
+
+// AddCustomerKey adds a generated key or your own. The customer's other keys stay.
+func (m *Manager) AddCustomerKey(ctx context.Context, r *weirv1.AddCustomerKeyRequest) (*weirv1.AddCustomerKeyResponse, error) {
+	return m.customers.AddCustomerKey(ctx, r)
 }
 
 // RotateCustomerKey adds a key and ends older ones, in one transaction.
@@ -97,6 +110,11 @@ func (m *Manager) Grant(ctx context.Context, r *weirv1.GrantRequest) (*weirv1.Gr
 	return m.usage.Grant(ctx, r)
 }
 
+// WithdrawGrant takes a top-up back, until its period is final. Repeating it removes nothing more.
+func (m *Manager) WithdrawGrant(ctx context.Context, r *weirv1.WithdrawGrantRequest) (*weirv1.WithdrawGrantResponse, error) {
+	return m.grants.WithdrawGrant(ctx, r)
+}
+
 // GetBalance returns a customer's plan and limits, measured in all regions. It charges nothing.
 func (m *Manager) GetBalance(ctx context.Context, r *weirv1.GetBalanceRequest) (*weirv1.GetBalanceResponse, error) {
 	return m.app.GetBalance(ctx, r)
@@ -109,7 +127,8 @@ func (m *Manager) GetUsage(ctx context.Context, r *weirv1.GetUsageRequest) (*wei
 }
 
 // SetOverride gives a customer their own numbers in a policy, or removes them if r has no numbers.
-// Name the customer in r.Attributes. The token needs the role editor.
+// Name the customer in r.Attributes. r.PeriodEnd ends the override with the current period.
+// The token needs the role editor.
 func (m *Manager) SetOverride(ctx context.Context, r *weirv1.SetOverrideRequest) (*weirv1.SetOverrideResponse, error) {
 	return m.policies.SetOverride(ctx, r)
 }

@@ -15,7 +15,6 @@ import (
 
 	"github.com/spf13/cobra"
 	"google.golang.org/protobuf/types/known/structpb"
-	"google.golang.org/protobuf/types/known/timestamppb"
 
 	weirv1 "github.com/weirhq/weir/gen/weir/v1"
 	"github.com/weirhq/weir/gen/weir/v1/weirv1connect"
@@ -36,7 +35,7 @@ func (c *cli) override() *cobra.Command {
 func (c *cli) overrideSet() *cobra.Command {
 	o := &weirv1.Override{}
 	var numbers map[string]string
-	var expires time.Duration
+	var end overrideEnd
 	key := &customerKey{}
 	var node string
 	var fill bool
@@ -44,6 +43,10 @@ func (c *cli) overrideSet() *cobra.Command {
 	cmd = c.ask("set POLICY [NAME=]VALUE...", "Override a policy's numbers for the key with these values", coordinatorURL, cobra.MinimumNArgs(1), func(ctx context.Context, c *call, args []string) (err error) {
 		if o.Numbers, err = object(numbers); err != nil {
 			return err
+		}
+		request := &weirv1.SetOverrideRequest{Override: o, Fill: fill}
+		if err := end.addTo(request); err != nil {
+			return exitError{misuse, err}
 		}
 		if node != "" && !fill && !marked(cmd.Flag("node"), setByEnvironment) {
 			return exitError{misuse, errors.New("--node is only used by --fill; add that, or remove --node")}
@@ -62,13 +65,13 @@ func (c *cli) overrideSet() *cobra.Command {
 			return exitError{misuse, errors.New("--fill: a higher quota applies at once; remove the flag, or waive the usage with weir reset --policy " + p.ID)}
 		}
 
-		if expires != 0 {
-			o.Expires = timestamppb.New(time.Now().Add(expires))
-		}
-		set, err := c.policies().SetOverride(ctx, &weirv1.SetOverrideRequest{Override: o, Fill: fill})
+		// An older coordinator must refuse periodEnd, or the override would never end.
+		client := weirv1connect.NewPolicyServiceClient(c.http, c.server, wire.EditCodec(request.GetPeriodEnd()))
+		set, err := client.SetOverride(ctx, request)
 		if err != nil {
 			return err
 		}
+		o.Expires = cmp.Or(set.GetExpires(), o.GetExpires())
 		c.noteUnhashedKey(name.GetAttributes())
 		c.printWarnings(set.GetWarnings())
 		if fill && !set.GetFilled() {
@@ -83,9 +86,10 @@ func (c *cli) overrideSet() *cobra.Command {
 		}
 		return c.print(set, []string{text})
 	})
-	cmd.Example = "  weir override set api-free --api-key sk_live_123 --numbers limit=1000/min,burst=200 --expires 1d --fill"
+	cmd.Example = `  weir override set api-free --api-key sk_live_123 --numbers limit=1000/min,burst=200 --expires 1d --fill
+  weir override set business customer=acme --numbers limit=5000000 --expires period-end`
 	cmd.Flags().StringToStringVarP(&numbers, "numbers", "n", nil, "numbers that replace the policy's")
-	cmd.Flags().Var(quota.DurationFlag(&expires, 0), "expires", "make the override temporary; a standing one returns after this time")
+	end.register(cmd.Flags())
 	cmd.Flags().StringVarP(&o.Message, "message", "m", "", "reason, for the audit log")
 	key.register(cmd)
 	cmd.Flags().BoolVar(&fill, "fill", false, "also fill the limit, so that a customer who has used it up passes at once")

@@ -182,6 +182,11 @@ func (d *supportDesk) changePlans(t *testing.T) {
 	d.awaitText(t, "customer?a.tenant=x&a.customer=ghost&a.plan=por&policy=monthly", `alert warn"><h2>No enforced policy matches`)
 	saved := d.act(http.StatusOK, "override", "target", "monthly", "limit", "9", "expires", "1h")
 	assert.Regexp(t, `The override is saved.*monthly does not match this subject`, saved)
+	dated := d.act(http.StatusOK, "override", "target", "monthly", "limit", "9", "expires", "1h", "endsOn", "2100-03-04")
+	assert.Regexp(t, `<strong>Override</strong>.{0,80}until .{0,40}2100-03-04`, dated)
+	assert.Contains(t, dated, `<option value="period-end">At the end of the period`)
+	withPeriod := d.act(http.StatusOK, "override", "target", "monthly", "limit", "9", "expires", "period-end")
+	assert.Regexp(t, `<strong>Override</strong>.{0,80}until .{0,40}20\d\d-`, withPeriod)
 	d.act(http.StatusOK, "remove", "target", "monthly")
 	d.act(http.StatusNotFound, "plan", "id", "ghost", "plan", "pro")
 }

@@ -75,6 +75,8 @@ func TestAnAppManagesItsCustomers(t *testing.T) {
 	t.Run("a new key can keep the end of the old one", s.keepsAnEnd)
 	t.Run("a deletion removes no override", s.keepsOverrides)
 	t.Run("an editor changes overrides, and a manager lists them", s.changesOverrides)
+	t.Run("a second key, a withdrawal and a deletion", s.closesAnAccount)
+	t.Run("an override ends with the contract's year", s.endsOverridesWithTheContractYear)
 }
 
 func onPlan(id, plan string) *weirv1.CustomerEdit {

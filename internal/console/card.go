@@ -38,6 +38,8 @@ type card struct {
 	Afterwards *quota.Policy
 	// NextCalendar says when a new billing day, time zone or period starts, if one is scheduled.
 	NextCalendar string
+	// BillingMeters are those of the customer's quotas with periods, if the key names the customer.
+	BillingMeters []string
 	// Missing says why the override and the usage are unknown.
 	Missing string
 	// Inputs are the values of the forms, and Open names the one that was refused.

@@ -103,6 +103,9 @@ func (pg *customerPage) view(ctx context.Context, ref reference) (customerView, 
 	cards := pg.matchingCards(ctx, &v, policies, s)
 	arrangeCards(&v, cards)
 	pg.completeCards(ctx, v.Cards, policies, s.matched)
+	if s.customer != nil {
+		offerPeriodEnds(v.Cards)
+	}
 	v.Needed = neededAttributes(policies, s.matched, cards)
 	v.BlockLink = blockLink(countedPairs(v.Cards))
 	if missing := pg.database.try(ctx, func(ctx context.Context) error { return pg.readDirectory(ctx, &v, policies, s) }); s.namesCustomer() {

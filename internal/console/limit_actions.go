@@ -9,6 +9,7 @@ import (
 	"maps"
 	"net/http"
 	"net/url"
+	"slices"
 	"strconv"
 	"strings"
 	"time"
@@ -19,6 +20,7 @@ import (
 	weirv1 "github.com/weirhq/weir/gen/weir/v1"
 	"github.com/weirhq/weir/internal/control/fleet"
 	editing "github.com/weirhq/weir/internal/control/policies"
+	"github.com/weirhq/weir/internal/model/directory"
 	services "github.com/weirhq/weir/internal/rpc/control"
 	"github.com/weirhq/weir/internal/rpc/wire"
 	"github.com/weirhq/weir/quota"
@@ -98,12 +100,41 @@ func (k *card) keepInputs(action string, form url.Values) {
 
 // Expiries lists the choices for the end of an override.
 func (k *card) Expiries() []choice {
-	choices := []choice{{"In 1 hour", "1h"}, {"In 1 day", "1d"}, {"In 1 week", "1w"}, {"In 30 days", "30d"}, {"Never", "never"}}
+	choices := []choice{{"In 1 hour", "1h"}, {"In 1 day", "1d"}, {"In 1 week", "1w"}, {"In 30 days", "30d"}}
+	if k.hasPeriods() || len(k.BillingMeters) == 1 {
+		choices = append(choices, choice{"At the end of the period", directory.PeriodEnd})
+	} else {
+		for _, meter := range k.BillingMeters {
+			choices = append(choices, choice{"At the end of the period of " + meter, directory.PeriodEnd + " " + meter})
+		}
+	}
+
+	choices = append(choices, choice{"Never", "never"})
 	if k.Override != nil {
 		choices = append(choices, choice{"Unchanged", "unchanged"})
 	}
 	return choices
 }
+
+// offerPeriodEnds lets the overrides of a customer of the directory end with their billing period.
+func offerPeriodEnds(cards []*card) {
+	var meters []string
+	for _, k := range cards {
+		if k.hasPeriods() && !k.Policy.Shadow && (k.Matches || k.Conditional) {
+			meters = append(meters, k.Policy.MeterName())
+		}
+	}
+	slices.Sort(meters)
+	meters = slices.Compact(meters)
+
+	for _, k := range cards {
+		if k.CountsByKey() || slices.Contains(k.Policy.Key, directory.CustomerAttribute) {
+			k.BillingMeters = meters
+		}
+	}
+}
+
+func (k *card) hasPeriods() bool { return k.IsQuota() && k.Policy.Period != quota.PeriodLifetime }
 
 func (*card) RefillUnits() []string { return []string{"second", "minute", "hour", "day"} }
 
@@ -143,6 +174,27 @@ func submittedNumbers(r *request, p *quota.Policy, existing *quota.Override) (n 
 // refillFields names the field of a policy for each choice of RefillUnits.
 var refillFields = map[string]string{"second": "refillPerSecond", "minute": "refillPerMinute", "hour": "refillPerHour", "day": "refillPerDay"}
 
+// addSubmittedEnd gives a change the form's date, or without one its choice of Expiries.
+func addSubmittedEnd(change *weirv1.SetOverrideRequest, form url.Values, existing *quota.Override) (err error) {
+	if text := strings.TrimSpace(form.Get("endsOn")); text != "" {
+		date, err := time.Parse(time.DateOnly, text)
+		if err != nil || date.IsZero() {
+			return invalid("date: enter one such as 2027-03-04, or leave it empty")
+		}
+		change.Override.Expires = timestamppb.New(date)
+		return nil
+	}
+
+	if kind, meter, _ := strings.Cut(form.Get("expires"), " "); kind == directory.PeriodEnd {
+		change.PeriodEnd = true
+		change.Meter = meter
+		return nil
+	}
+
+	change.Override.Expires, err = submittedExpiry(form.Get("expires"), existing)
+	return err
+}
+
 // submittedExpiry returns nil for an override that stays.
 func submittedExpiry(text string, existing *quota.Override) (*timestamppb.Timestamp, error) {
 	unchanged := text == "unchanged" && existing != nil
@@ -176,13 +228,14 @@ func (la *limitActions) override(ctx context.Context, r *request, t target) erro
 		return err
 	}
 	o := &weirv1.Override{Policy: t.policy.ID, Key: t.key, Message: r.PostForm.Get("message")}
-	if o.Expires, err = submittedExpiry(r.PostForm.Get("expires"), existing); err != nil {
+	change := &weirv1.SetOverrideRequest{Override: o}
+	if err := addSubmittedEnd(change, r.PostForm, existing); err != nil {
 		return err
 	}
 	if o.Numbers, err = wire.JSON[*structpb.Struct](numbers); err != nil {
 		return err
 	}
-	if err := la.setOverride(ctx, r, &weirv1.SetOverrideRequest{Override: o}); err != nil {
+	if err := la.setOverride(ctx, r, change); err != nil {
 		return err
 	}
 	if fill {

@@ -95,6 +95,7 @@ func New(c Config) *Stores {
 	directory := customers.New(customers.Config{
 		Backend: rows.Customers, Policies: store, Ledger: ledger, Usage: rows.Usage, Regions: c.Regions, Denials: rows.Denials, Blocks: blocks,
 		Upgraded: supported(wire.FeatureCustomers), KnowSubscriptions: supported(wire.FeatureSubscriptions),
+		KnowMeterCalendars: supported(wire.FeatureMeterCalendars), KnowResetDates: supported(wire.FeatureResetDate),
 	})
 	store.ProtectUsage(protectedUsage{ledger, directory}, supported(wire.FeatureSchedules))
 	store.UseCalendars(directory.Schedule)
@@ -115,7 +116,7 @@ func New(c Config) *Stores {
 	topology := &regions.Topology{Store: store, Shares: rows.Shares, Fleet: members}
 	return &Stores{
 		Held:         held,
-		Policies:     &policies.Editor{Store: store, Fleet: members, Names: names, Review: directory.Review, Plans: book, Installation: identity},
+		Policies:     &policies.Editor{Store: store, Fleet: members, Names: names, Review: directory.Review, Plans: book, Installation: identity, Billing: directory},
 		Ledger:       ledger,
 		Plans:        book,
 		Customers:    directory,

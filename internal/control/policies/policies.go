@@ -30,6 +30,8 @@ type Editor struct {
 	Plans *plans.Book
 	// Installation knows of the nodes that refuse this database.
 	Installation installation.Store
+	// Billing dates the overrides that end with a customer's period.
+	Billing Billing
 }
 
 // CheckCount refuses more policies than Apply takes, so that a caller need not decode them first.

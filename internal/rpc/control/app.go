@@ -1,8 +1,8 @@
 package control
 
 import (
+	"cmp"
 	"context"
-	"fmt"
 	"slices"
 
 	weirv1 "github.com/weirhq/weir/gen/weir/v1"
@@ -11,7 +11,6 @@ import (
 	"github.com/weirhq/weir/internal/model/directory"
 	"github.com/weirhq/weir/internal/rpc"
 	"github.com/weirhq/weir/internal/rpc/wire"
-	"github.com/weirhq/weir/quota"
 )
 
 // App is AppService. Only GetBalance needs Balances.
@@ -30,15 +29,11 @@ func (s App) CreateCustomer(ctx context.Context, req *weirv1.CreateCustomerReque
 	if err != nil {
 		return nil, err
 	}
-	key, response := req.GetApiKey(), &weirv1.CreateCustomerResponse{}
-	if req.GetGenerateKey() {
-		if key != "" {
-			return nil, fmt.Errorf("%w: apiKey: cannot be combined with generateKey; give one of them", quota.ErrInvalid)
-		}
-		key = directory.NewKey()
-		response.ApiKey = key
+	generated, err := generatedKey(req.GetGenerateKey(), req.GetApiKey())
+	if err != nil {
+		return nil, err
 	}
-	if key != "" {
+	if key := cmp.Or(generated, req.GetApiKey()); key != "" {
 		hash, err := directory.ParseKey(key)
 		if err != nil {
 			return nil, err
@@ -49,8 +44,7 @@ func (s App) CreateCustomer(ctx context.Context, req *weirv1.CreateCustomerReque
 	if err != nil {
 		return nil, err
 	}
-	response.Customer, response.Warnings = wire.CustomerMessage(&result.Customer), result.Warnings
-	return response, nil
+	return &weirv1.CreateCustomerResponse{Customer: wire.CustomerMessage(&result.Customer), ApiKey: generated, Warnings: result.Warnings}, nil
 }
 
 // UpdateCustomer changes a customer who exists.

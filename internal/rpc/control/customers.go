@@ -1,6 +1,7 @@
 package control
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"math"
@@ -153,12 +154,28 @@ func (s Customers) AddCustomerKey(ctx context.Context, req *weirv1.AddCustomerKe
 	if err != nil {
 		return nil, err
 	}
-	hash, err := directory.ParseKey(req.GetApiKey())
+	generated, err := generatedKey(req.GetGenerateKey(), req.GetApiKey())
 	if err != nil {
 		return nil, err
 	}
+	hash, err := directory.ParseKey(cmp.Or(generated, req.GetApiKey()))
+	if err != nil {
+		return nil, err
+	}
+
 	given, err := s.Store.GiveKey(ctx, req.GetId(), hash, req.GetKeepEnd(), by)
-	return &weirv1.AddCustomerKeyResponse{Key: wire.KeyMessage(given.Key), Warnings: given.Warnings}, err
+	return &weirv1.AddCustomerKeyResponse{Key: wire.KeyMessage(given.Key), ApiKey: generated, Warnings: given.Warnings}, err
+}
+
+// generatedKey returns a new API key if a request asks for one in place of its own, and otherwise "".
+func generatedKey(generate bool, own string) (string, error) {
+	switch {
+	case !generate:
+		return "", nil
+	case own != "":
+		return "", fmt.Errorf("%w: apiKey: cannot be combined with generateKey; give one of them", quota.ErrInvalid)
+	}
+	return directory.NewKey(), nil
 }
 
 // RemoveCustomerKey ends a key.

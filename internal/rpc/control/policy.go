@@ -92,7 +92,7 @@ func (p Policies) SetOverride(ctx context.Context, req *weirv1.SetOverrideReques
 	if !known {
 		return nil, fmt.Errorf("%w: remove: must be standing or temporary; omit it to remove both", quota.ErrInvalid)
 	}
-	if err := wire.ValidMessage(m.GetMessage()); err != nil {
+	if err := cmp.Or(wire.ValidMessage(m.GetMessage()), checkPeriodEnd(req)); err != nil {
 		return nil, err
 	}
 
@@ -109,6 +109,16 @@ func (p Policies) SetOverride(ctx context.Context, req *weirv1.SetOverrideReques
 		}
 		o.Numbers = &n
 	}
+
+	response := &weirv1.SetOverrideResponse{Filled: req.GetFill()}
+	if req.GetPeriodEnd() {
+		o.Expires, err = p.PeriodEnd(ctx, o, req.GetMeter())
+		if err != nil {
+			return nil, err
+		}
+		response.Expires = timestamp(o.Expires)
+	}
+
 	set := p.Editor.SetOverride
 	if req.GetFill() {
 		set = p.SetAndFill
@@ -118,7 +128,21 @@ func (p Policies) SetOverride(ctx context.Context, req *weirv1.SetOverrideReques
 	if m.GetStanding() != nil { // no error, since programs send back what they have listed
 		warnings = append(warnings, "standing: is only read from lists; to change the standing override, send it by itself")
 	}
-	return &weirv1.SetOverrideResponse{Warnings: warnings, Filled: req.GetFill()}, err
+	response.Warnings = warnings
+	return response, err
+}
+
+func checkPeriodEnd(req *weirv1.SetOverrideRequest) error {
+	switch o := req.GetOverride(); {
+	case !req.GetPeriodEnd() && req.GetMeter() != "":
+		return fmt.Errorf("%w: meter: is for an override that expires at the end of a period; omit it", quota.ErrInvalid)
+	case !req.GetPeriodEnd():
+	case o.GetNumbers() == nil:
+		return fmt.Errorf("%w: periodEnd: a removal cannot wait; set the numbers that last until then", quota.ErrInvalid)
+	case o.GetExpires() != nil:
+		return fmt.Errorf("%w: periodEnd: cannot be combined with expires; give one of them", quota.ErrInvalid)
+	}
+	return nil
 }
 
 // overrideSubject reads the key, or the attributes in its place.

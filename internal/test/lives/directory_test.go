@@ -127,10 +127,14 @@ func (l *life) expectStranger(key string) {
 }
 
 func (l *life) setBillingCalendar(tenant string, c calendar) {
-	l.tell("%s gets the billing day %d and the zone %q", tenant, c.day, c.zone)
+	l.tell("%s gets the billing day %d, the zone %q and the year from %q", tenant, c.day, c.zone, c.signed)
 	used, _ := l.oracle.usedBy(tenant)
 	l.oracle.askInDirectory(tenant, c, time.Now(), used)
-	l.editCustomer(directory.Edit{ID: tenant, Details: directory.Details{BillingDay: c.day, TimeZone: c.zone}, Clear: []string{directory.FieldBillingDay, directory.FieldTimeZone}})
+	l.oracle.askForTrial(tenant, c, time.Now())
+	l.editCustomer(directory.Edit{
+		ID: tenant, Details: directory.Details{BillingDay: c.day, TimeZone: c.zone, BillingYearStart: c.signed},
+		Clear: []string{directory.FieldBillingDay, directory.FieldTimeZone, directory.FieldBillingYearStart},
+	})
 	time.Sleep(time.Second)
 }
 
@@ -144,6 +148,7 @@ func (l *life) deleteCustomer(tenant string) {
 		}
 	}
 	l.oracle.askInDirectory(tenant, calendar{}, time.Now(), used)
+	l.oracle.askForTrial(tenant, calendar{}, time.Now())
 	_, err := l.directory().Delete(l.t.Context(), tenant, false, customers.Author{})
 	l.must(err)
 	l.must(l.cluster.publish(l.t.Context()))
@@ -185,7 +190,7 @@ func (p *player) rotateKey() {
 
 func (p *player) someBillingCalendar() {
 	p.withListed(func(tenant string) {
-		if c := (calendar{day: pick(p.Rand, 0, pick(p.Rand, billingDays...)), zone: pick(p.Rand, "", pick(p.Rand, zones...))}); p.mayChangeCalendar(tenant) {
+		if c := (calendar{day: pick(p.Rand, 0, pick(p.Rand, billingDays...)), zone: pick(p.Rand, "", pick(p.Rand, zones...))}); p.mayChangeListedCalendar(tenant) {
 			p.setBillingCalendar(tenant, c)
 		}
 	})
@@ -193,7 +198,7 @@ func (p *player) someBillingCalendar() {
 
 func (p *player) customerDeletion() {
 	p.withListed(func(tenant string) {
-		if p.mayChangeCalendar(tenant) {
+		if p.mayChangeListedCalendar(tenant) {
 			p.deleteCustomer(tenant)
 		}
 	})

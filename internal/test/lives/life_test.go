@@ -56,7 +56,7 @@ func live(t *testing.T, newStore backend, born time.Time, c catalog, play func(*
 			t: t, listed: map[string]*listing{}, everyRegion: map[string]bool{}, forgotten: map[regionCopy]bool{}, invoiced: map[accountID]row{},
 			oracle: &oracle{
 				caps:      map[string]int64{},
-				contracts: contracts{born: born, ownWishes: map[string]wishes{}, listedWishes: map[string]wishes{}},
+				contracts: contracts{born: born, ownWishes: map[string]wishes{}, listedWishes: map[string]wishes{}, trialWishes: map[string]wishes{}},
 				events:    expectedEvents{unit: c.unit, fired: map[crossing]int{}, repeats: newRepeats(), usedStates: map[accountID][]int64{}},
 			},
 		}

@@ -93,5 +93,8 @@ func play(t *testing.T, seed uint64, steps []uint64) (failure string) {
 			p.Rand = random
 			p.mistypedLimit()
 		}
+		if seed%3 == 1 && l.difference == "" {
+			p.someContract(seed)
+		}
 	})
 }

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"slices"
 	"sort"
+	"strconv"
 	"sync"
 	"time"
 )
@@ -13,11 +14,16 @@ import (
 type calendar struct {
 	period, zone string
 	day          int
+	// signed is the date whose anniversaries start the years. Without it, they start on 1 January.
+	signed string
 }
 
 // under fills the fields that c leaves out.
 func (c calendar) under(base calendar) calendar {
-	c = calendar{base.period, cmp.Or(c.zone, base.zone, "UTC"), cmp.Or(c.day, base.day, 1)}
+	c = calendar{base.period, cmp.Or(c.zone, base.zone, "UTC"), cmp.Or(c.day, base.day, 1), cmp.Or(c.signed, base.signed)}
+	if c.period != "year" {
+		c.signed = ""
+	}
 	if c.period != "month" {
 		c.day = 0
 	}
@@ -70,6 +76,16 @@ func dawn(day time.Time, zone string) time.Time {
 	return from.Add(time.Duration(n) * step)
 }
 
+// anniversary returns the first day of the billing year that starts in a year.
+func (c calendar) anniversary(year int) time.Time {
+	signed, _ := time.Parse(time.DateOnly, cmp.Or(c.signed, "2000-01-01")) // the tests' dates are valid
+	day := date(year, signed.Month(), signed.Day())
+	if day.Month() != signed.Month() { // 29 February
+		return day.AddDate(0, 0, -1)
+	}
+	return day
+}
+
 // around returns the whole period that contains t.
 func (c calendar) around(t time.Time) period {
 	local := t.In(location(c.zone))
@@ -98,6 +114,12 @@ func (c calendar) around(t time.Time) period {
 			month--
 		}
 		return between(billingDay(month).Format("2006-01"), billingDay(month), billingDay(month+1))
+	case "year":
+		year := today.Year()
+		if today.Before(c.anniversary(year)) {
+			year--
+		}
+		return between(strconv.Itoa(year), c.anniversary(year), c.anniversary(year+1))
 	}
 	return period{label: "lifetime", zone: "UTC"}
 }

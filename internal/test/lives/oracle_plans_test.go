@@ -103,6 +103,8 @@ type contracts struct {
 	// The calendars of the meter calls, and of its customers: from overrides, and from the directory.
 	meterWishes             wishes
 	ownWishes, listedWishes map[string]wishes
+	// trialWishes are listedWishes for the meter of the trial.
+	trialWishes map[string]wishes
 }
 
 func (c *contracts) term(tenant, id string, at time.Time) term {
@@ -135,7 +137,7 @@ func (c *contracts) period(meter, tenant string, at time.Time) period {
 	case creditsMeter:
 		return calendar{period: "lifetime", zone: "UTC"}.around(at)
 	case trialMeter:
-		return periodAt(wishes{{calendar: calendar{period: "week"}}}, c.listedWishes[tenant], nil, c.born, at)
+		return periodAt(wishes{{calendar: calendar{period: "week"}}}, c.trialWishes[tenant], nil, c.born, at)
 	}
 	return periodAt(c.meterWishes, c.listedWishes[tenant], c.ownWishes[tenant], c.born, at)
 }
