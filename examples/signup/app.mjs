@@ -91,8 +91,16 @@ app.get("/account/usage", async (request, /** @type {AccountResponse} */ respons
 });
 
 app.post("/account/upgrade", async (request, response) => { // take the payment first
-  await manager.updateCustomer(response.locals.customer, { plan: "business" });
+  const billingDay = response.locals.account.plan === "trial" ? new Date().getUTCDate() : undefined; // the first paid month starts today
+  await manager.updateCustomer(response.locals.customer, { plan: "business", billingDay });
   response.sendStatus(204);
+});
+
+app.post("/account/key", async (request, response) => {
+  const { apiKey } = await manager.addKey(response.locals.customer);
+  assert.ok(apiKey);
+  owners.set(fingerprint(apiKey), response.locals.customer);
+  response.json(apiKey);
 });
 
 app.delete("/account/key", async (request, response) => {
@@ -103,8 +111,9 @@ app.delete("/account/key", async (request, response) => {
 });
 
 app.post("/trial/:customer", async (request, response) => {
-  const schedule = { plan: "starter", afterMs: 14 * 86_400_000 };
-  response.json(storeKey(await manager.createCustomer(request.params.customer, { plan: "trial", schedule, generateKey: true })));
+  const end = new Date(new Date().setUTCHours(14 * 24, 0, 0, 0));
+  const terms = { plan: "trial", schedule: { plan: "starter", at: end }, billingDay: end.getUTCDate() };
+  response.json(storeKey(await manager.createCustomer(request.params.customer, { ...terms, generateKey: true })));
 });
 
 app.post("/account/downgrade", async ({ query }, response) => {

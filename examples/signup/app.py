@@ -2,6 +2,7 @@
 
 import hashlib
 import os
+from datetime import UTC, datetime, time, timedelta
 from pathlib import Path
 from typing import Annotated
 
@@ -91,7 +92,16 @@ async def show_usage(account: Account) -> dict[str, object]:
 
 @app.post("/account/upgrade", status_code=204)
 async def upgrade(account: Account) -> None:  # take the payment first
-    await manager.update_customer(account.id, plan="business")
+    billing_day = datetime.now(UTC).day if account.plan == "trial" else None  # the first paid month starts today
+    await manager.update_customer(account.id, plan="business", billing_day=billing_day)
+
+
+@app.post("/account/key")
+async def add_key(account: Account) -> str:
+    added = await manager.add_key(account.id)
+    assert added.api_key
+    owners[fingerprint(added.api_key)] = account.id
+    return added.api_key
 
 
 @app.delete("/account/key", status_code=204)
@@ -102,8 +112,10 @@ async def revoke(account: Account, key: Key) -> None:
 
 @app.post("/trial/{customer}")
 async def start_trial(customer: str) -> str:
-    end = weir.Change(plan="starter", after=14 * 86400)
-    return store_key(await manager.create_customer(customer, plan="trial", schedule=end, generate_key=True))
+    end = datetime.combine(datetime.now(UTC) + timedelta(days=14), time.min, UTC)
+    paid = weir.Change(plan="starter", at=end)
+    new = await manager.create_customer(customer, plan="trial", schedule=paid, billing_day=end.day, generate_key=True)
+    return store_key(new)
 
 
 @app.post("/account/downgrade", status_code=204)

@@ -15,6 +15,7 @@ export interface Customer {
   plan?: string;
   attributes: Record<string, string>;
   billingDay?: number;
+  billingYearStart?: string;
   timeZone?: string;
   region?: string;
   /** Weir keeps only the API key hash, which is `digest`. */
@@ -27,6 +28,25 @@ export interface Customer {
   pending?: Record<string, PendingChange>;
   /** By meter; undefined without any. */
   caps?: Record<string, number>;
+}
+
+/** A further API key of a customer. */
+export interface AddedKey {
+  digest: string;
+  ends?: Date;
+  /** The key that this call generated. It cannot be shown again. */
+  apiKey?: string;
+  /** Name an end that only this key lacks. */
+  warnings: string[];
+}
+
+/** The numbers of API keys, overrides and usage rows that were removed with a customer. */
+export interface Deletion {
+  keys: number;
+  overrides: number;
+  purged: number;
+  /** Describes what Weir still holds about the customer. */
+  remains: string[];
 }
 
 /** The state of one limit. `limit` and `remaining` are undefined for an unlimited quota. */
@@ -74,6 +94,14 @@ export interface Grant {
   duplicate: boolean;
   /** The grant with this id has been taken back since. */
   withdrawn: boolean;
+  pendingRegions: string[];
+}
+
+/** A top-up that was taken back. */
+export interface Withdrawal {
+  amount: number;
+  /** An earlier call withdrew it. */
+  duplicate: boolean;
   pendingRegions: string[];
 }
 
@@ -143,7 +171,7 @@ interface OverrideMessage extends Omit<Override, "expires"> {
 }
 
 export interface CustomerResponse {
-  customer: Pick<Customer, "id" | "name" | "billingDay" | "timeZone" | "region"> & {
+  customer: Pick<Customer, "id" | "name" | "billingDay" | "billingYearStart" | "timeZone" | "region"> & {
     attributes?: Record<string, string>;
     keys?: { digest: string; ends?: string }[];
     pending?: Record<string, PendingMessage>;
@@ -152,6 +180,16 @@ export interface CustomerResponse {
   apiKey?: string;
   warnings?: string[];
   overrides?: OverrideMessage[];
+}
+
+export interface AddedKeyResponse {
+  key: { digest: string; ends?: string };
+  apiKey?: string;
+  warnings?: string[];
+}
+
+export interface WithdrawalResponse extends Partial<Omit<Withdrawal, "amount">> {
+  amount?: string;
 }
 
 type LimitMessage = Pick<LimitBalance, "policy" | "meter" | "algorithm" | "unit" | "period"> &
@@ -168,10 +206,23 @@ export interface BalanceResponse {
 }
 
 export function readCustomer({ customer, apiKey, warnings = [] }: CustomerResponse): Customer {
-  const { id, name, billingDay, timeZone, region, attributes = {} } = customer;
+  const { id, name, billingDay, billingYearStart, timeZone, region, attributes = {} } = customer;
   const keys = (customer.keys ?? []).map(({ digest, ends }) => ({ digest, ends: date(ends) }));
   const [pending, caps] = [mapValues(customer.pending, readPending), mapValues(customer.caps, Number)];
-  return { id, name, plan: attributes.plan, attributes, billingDay, timeZone, region, keys, apiKey, warnings, pending, caps };
+  const calendar = { billingDay, timeZone, ...(billingYearStart !== undefined && { billingYearStart }) };
+  return { id, name, plan: attributes.plan, attributes, ...calendar, region, keys, apiKey, warnings, pending, caps };
+}
+
+export function readAddedKey({ key, apiKey, warnings = [] }: AddedKeyResponse): AddedKey {
+  return { digest: key.digest, ends: date(key.ends), apiKey, warnings };
+}
+
+export function readDeletion({ keys = 0, overrides = 0, purged = 0, remains = [] }: Partial<Deletion>): Deletion {
+  return { keys, overrides, purged, remains };
+}
+
+export function readWithdrawal({ amount, duplicate = false, pendingRegions = [] }: WithdrawalResponse): Withdrawal {
+  return { amount: Number(amount ?? 0), duplicate, pendingRegions };
 }
 
 export function readBalance({ id, plan, limits = [], blocked, blockedUntil, nextPlan }: BalanceResponse): Balance {

@@ -3,8 +3,9 @@ import type { Fetch } from "./channel-fetch.js";
 import { isWrongScheme, RefusedError } from "./channel.js";
 import { wallClock } from "./clock.js";
 import { asText, validateInteger, type Attributes } from "./charge.js";
-import { mapValues, readBalance, readCustomer, readOverrides, readUsage } from "./customer.js";
-import type { Balance, BalanceResponse, Customer, CustomerResponse, Grant, Override, Usage, UsageResponse } from "./customer.js";
+import { mapValues, readAddedKey, readBalance, readCustomer, readDeletion, readOverrides, readUsage, readWithdrawal } from "./customer.js";
+import type { AddedKey, Balance, Customer, Deletion, Grant, Override, Usage, Withdrawal } from "./customer.js";
+import type { AddedKeyResponse, BalanceResponse, CustomerResponse, UsageResponse, WithdrawalResponse } from "./customer.js";
 import { AlreadyExistsError, ConflictError, InvalidRequestError, NotFoundError, UnavailableError, type WeirError } from "./errors.js";
 import { Nodes } from "./nodes.js";
 import { rejectUnknown } from "./options.js";
@@ -30,6 +31,8 @@ export interface CustomerFields extends ChangeOptions {
   name?: string;
   attributes?: Attributes;
   billingDay?: number;
+  /** The date on which yearly quotas start, as "03-15" or "2027-03-15". */
+  billingYearStart?: string;
   timeZone?: string;
   region?: string;
   schedule?: Change;
@@ -56,7 +59,7 @@ export interface OverrideOptions extends ChangeOptions {
 
 const APP = "weir.app.v1.AppService";
 const SET_OVERRIDE = "weir.v1.PolicyService/SetOverride";
-const FIELDS = ["plan", "name", "attributes", "billingDay", "timeZone", "region", "schedule", "caps", "message"] as const;
+const FIELDS = ["plan", "name", "attributes", "billingDay", "billingYearStart", "timeZone", "region", "schedule", "caps", "message"] as const;
 const ERRORS: Partial<Record<string, typeof WeirError>> = {
   not_found: NotFoundError,
   already_exists: AlreadyExistsError,
@@ -102,6 +105,23 @@ export class Manager {
     return readCustomer(await this.#call<CustomerResponse>("weir.v1.CustomerService/GetCustomer", { id }));
   }
 
+  /**
+   * Removes a customer and their keys, and keeps their usage for invoices. Throws NotFoundError if there is none.
+   * Their overrides stay unless the token has the role `editor`. `purge` also removes the usage of final periods, and needs the role `admin`.
+   */
+  async deleteCustomer(id: string, options: ChangeOptions & { purge?: boolean } = {}): Promise<Deletion> {
+    rejectUnknown(options, ["purge", "message"]);
+    return readDeletion(await this.#call<Partial<Deletion>>("weir.v1.CustomerService/DeleteCustomer", { id, ...options }));
+  }
+
+  /** Adds a generated key or your own. The other keys stay; with `keepEnd`, the new one ends with them. */
+  async addKey(id: string, options: ChangeOptions & { apiKey?: string; keepEnd?: boolean } = {}): Promise<AddedKey> {
+    rejectUnknown(options, ["apiKey", "keepEnd", "message"]);
+    const { apiKey, keepEnd, message } = options;
+    const source = apiKey === undefined ? { generateKey: true } : { apiKey: key("apiKey", apiKey) };
+    return readAddedKey(await this.#call<AddedKeyResponse>("weir.v1.CustomerService/AddCustomerKey", { id, ...source, keepEnd, message }));
+  }
+
   /** Adds a generated key or your own, and ends `oldKey`, or else all other keys, after `afterMs`. `keepEnd` passes their end on. */
   async rotateKey(id: string, options: ChangeOptions & { oldKey?: string; afterMs?: number; apiKey?: string; keepEnd?: boolean } = {}): Promise<Customer> {
     rejectUnknown(options, ["oldKey", "afterMs", "apiKey", "keepEnd", "message"]);
@@ -141,6 +161,12 @@ export class Manager {
     return { duplicate, withdrawn, pendingRegions };
   }
 
+  /** Takes a top-up back, until its period is final. Repeating the call removes nothing more. */
+  async withdrawGrant(grantId: string, options: ChangeOptions = {}): Promise<Withdrawal> {
+    rejectUnknown(options, ["message"]);
+    return readWithdrawal(await this.#call<WithdrawalResponse>("weir.v1.GrantService/WithdrawGrant", { id: grantId, ...options }));
+  }
+
   /**
    * Returns the plan and limits of a customer, or of the owner of a raw key. It charges nothing.
    * `keyHash` takes a key's `digest`. `apiKey` never does, because a hash is no secret and must not pass for the key.
@@ -174,16 +200,21 @@ export class Manager {
 
   /**
    * Gives a customer their own numbers in a policy. The token needs the role `editor`.
-   * `expires` makes the override temporary, and `fill` refills a rate limit.
+   * `expires` makes the override temporary. `meter` selects the period for "period-end", if the customer's differ.
+   * `fill` refills a rate limit.
    */
-  async setOverride(id: string, numbers: Override["numbers"], options: OverrideOptions & { expires?: Date; fill?: boolean }): Promise<void> {
-    rejectUnknown(options, ["policy", "attributes", "expires", "fill", "message"]);
-    const { policy, attributes, expires, fill, message } = options;
+  async setOverride(
+    id: string,
+    numbers: Override["numbers"],
+    options: OverrideOptions & { expires?: Date | "period-end"; meter?: string; fill?: boolean },
+  ): Promise<void> {
+    rejectUnknown(options, ["policy", "attributes", "expires", "meter", "fill", "message"]);
+    const { policy, attributes, meter, fill, message } = options;
 
     validateNumbers(numbers);
-    if (expires !== undefined && !isDate(expires)) throw new InvalidRequestError(`expires is ${String(expires)}; use a valid Date`);
+    const { expires, periodEnd } = endOf(options.expires);
 
-    await this.#change(SET_OVERRIDE, { override: { policy, numbers, expires, message }, attributes: subject(id, attributes), fill });
+    await this.#change(SET_OVERRIDE, { override: { policy, numbers, expires, message }, attributes: subject(id, attributes), periodEnd, meter, fill });
   }
 
   /** Removes a customer's overrides of a policy, or throws NotFoundError. Needs the role `editor`. */
@@ -227,9 +258,9 @@ export class Manager {
   }
 }
 
-function edit(id: string, { plan, name, billingDay, timeZone, region, attributes, schedule, caps }: CustomerFields): object {
+function edit(id: string, { plan, name, billingDay, billingYearStart, timeZone, region, attributes, schedule, caps }: CustomerFields): object {
   const terms = { schedule: schedule && scheduleOf(schedule), ...(caps && capsOf(caps)) };
-  return { id, name, attributes: withPlan(plan, attributes), billingDay, timeZone, region, ...terms };
+  return { id, name, attributes: withPlan(plan, attributes), billingDay, billingYearStart, timeZone, region, ...terms };
 }
 
 function withPlan(plan: string | undefined, given: Attributes = {}): Record<string, string> {
@@ -252,6 +283,12 @@ function scheduleOf(change: Change): object | undefined {
   const when = at === "period-end" ? { periodEnd: true } : { at, afterMs };
   if (when.at !== undefined && !isDate(when.at)) throw new InvalidRequestError(`at is ${String(at)}; use a valid Date, or "period-end"`);
   return mapValues(values, (value) => ({ value, meter, ...when }));
+}
+
+function endOf(expires: Date | "period-end" | undefined): { expires?: Date; periodEnd?: true } {
+  if (expires === "period-end") return { periodEnd: true };
+  if (expires !== undefined && !isDate(expires)) throw new InvalidRequestError(`expires is ${String(expires)}; use a valid Date, or "period-end"`);
+  return { expires };
 }
 
 function capsOf(given: Record<string, number | null>): object {

@@ -6,9 +6,11 @@ from ._attributes import hash_api_key
 from ._change import Change
 from ._client import Client
 from ._customer import (
+    AddedKey,
     Balance,
     Customer,
     DailyUsage,
+    Deletion,
     Grant,
     Key,
     LimitBalance,
@@ -16,6 +18,7 @@ from ._customer import (
     PendingChange,
     PeriodUsage,
     Usage,
+    Withdrawal,
 )
 from ._errors import (
     AlreadyExistsError,
@@ -34,6 +37,7 @@ from ._wsgi import WSGIMiddleware
 
 __all__ = [
     "ASGIMiddleware",
+    "AddedKey",
     "AlreadyExistsError",
     "AsyncClient",
     "AsyncManager",
@@ -46,6 +50,7 @@ __all__ = [
     "Customer",
     "DailyUsage",
     "Decision",
+    "Deletion",
     "DeniedError",
     "Grant",
     "InvalidRequestError",
@@ -65,5 +70,6 @@ __all__ = [
     "Usage",
     "WSGIMiddleware",
     "WeirError",
+    "Withdrawal",
     "hash_api_key",
 ]

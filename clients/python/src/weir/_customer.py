@@ -3,7 +3,7 @@
 from collections.abc import Mapping
 from dataclasses import dataclass, field
 from datetime import date, datetime
-from typing import Required, TypedDict
+from typing import Required, TypedDict, cast
 
 from ._pickling import loads_older_pickles
 
@@ -14,6 +14,18 @@ class Key:
 
     digest: str
     ends: datetime | None
+
+
+@dataclass(frozen=True, slots=True)
+class AddedKey:
+    """A further API key of a customer."""
+
+    digest: str
+    ends: datetime | None
+    api_key: str | None = field(repr=False)
+    """The key that this call generated. It cannot be shown again."""
+    warnings: tuple[str, ...]
+    """Name an end that only this key lacks."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -45,6 +57,18 @@ class Customer:
     """By attribute."""
     caps: Mapping[str, int] = field(default_factory=dict)
     """By meter."""
+    billing_year_start: str | None = None
+
+
+@dataclass(frozen=True, slots=True)
+class Deletion:
+    """The numbers of API keys, overrides and usage rows that were removed with a customer."""
+
+    keys: int
+    overrides: int
+    purged: int
+    remains: tuple[str, ...]
+    """Describes what Weir still holds about the customer."""
 
 
 @loads_older_pickles
@@ -100,6 +124,16 @@ class Grant:
     """An earlier call with this id added the units."""
     withdrawn: bool
     """The grant with this id has been taken back since."""
+    pending_regions: tuple[str, ...]
+
+
+@dataclass(frozen=True, slots=True)
+class Withdrawal:
+    """A top-up that was taken back."""
+
+    amount: int
+    duplicate: bool
+    """An earlier call withdrew it."""
     pending_regions: tuple[str, ...]
 
 
@@ -172,6 +206,7 @@ class _Customer(TypedDict, total=False):
     attributes: dict[str, str]
     keys: list[_Key]
     billingDay: int
+    billingYearStart: str
     timeZone: str
     region: str
     pending: dict[str, _Pending]
@@ -228,6 +263,13 @@ class _Period(TypedDict, total=False):
     days: list[_Day]
 
 
+class _Deletion(TypedDict, total=False):
+    keys: int
+    overrides: int
+    purged: int
+    remains: list[str]
+
+
 class Response(TypedDict, total=False):
     """The fields of all the coordinator's responses that the client reads."""
 
@@ -235,6 +277,8 @@ class Response(TypedDict, total=False):
     apiKey: str
     warnings: list[str]
     overrides: list[_Override]
+    # AddCustomerKey
+    key: _Key
     # GetBalance
     id: str
     plan: str
@@ -242,7 +286,8 @@ class Response(TypedDict, total=False):
     blocked: bool
     blockedUntil: str
     nextPlan: _Pending
-    # Grant
+    # Grant and WithdrawGrant
+    amount: str
     duplicate: bool
     withdrawn: bool
     pendingRegions: list[str]
@@ -270,7 +315,18 @@ def read_customer(response: Response) -> Customer:
         warnings=tuple(response.get("warnings", ())),
         pending={name: _read_pending(change) for name, change in c.get("pending", {}).items()},
         caps={meter: int(cap) for meter, cap in c.get("caps", {}).items()},
+        billing_year_start=c.get("billingYearStart"),
     )
+
+
+def read_added_key(response: Response) -> AddedKey:
+    key = response["key"]
+    return AddedKey(key["digest"], _time(key.get("ends")), response.get("apiKey"), tuple(response.get("warnings", ())))
+
+
+def read_deletion(response: Response) -> Deletion:
+    d = cast(_Deletion, response)  # its overrides are a count
+    return Deletion(d.get("keys", 0), d.get("overrides", 0), d.get("purged", 0), tuple(d.get("remains", ())))
 
 
 def read_balance(response: Response) -> Balance:
@@ -283,6 +339,11 @@ def read_balance(response: Response) -> Balance:
 def read_grant(response: Response) -> Grant:
     pending = tuple(response.get("pendingRegions", ()))
     return Grant(response.get("duplicate", False), response.get("withdrawn", False), pending)
+
+
+def read_withdrawal(response: Response) -> Withdrawal:
+    pending = tuple(response.get("pendingRegions", ()))
+    return Withdrawal(int(response.get("amount", 0)), response.get("duplicate", False), pending)
 
 
 def read_usage(response: Response) -> Usage:

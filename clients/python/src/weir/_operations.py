@@ -4,14 +4,14 @@ import logging
 import math
 from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass
-from datetime import UTC, datetime
+from datetime import UTC, date, datetime
 from typing import Generic, Literal, TypeVar
 
 from . import _customer
 from ._attributes import hash_api_key
 from ._change import Change
 from ._charge import Message
-from ._customer import Balance, Customer, Grant, Override, Usage
+from ._customer import AddedKey, Balance, Customer, Deletion, Grant, Override, Usage, Withdrawal
 from ._errors import InvalidRequestError
 from ._result import Attributes
 
@@ -36,6 +36,7 @@ def create_customer(
     name: str | None = None,
     attributes: Mapping[str, str] | None = None,
     billing_day: int | None = None,
+    billing_year_start: date | str | None = None,
     time_zone: str | None = None,
     region: str | None = None,
     schedule: Change | None = None,
@@ -46,6 +47,7 @@ def create_customer(
 ) -> Operation[Customer]:
     """Add a customer, with a generated key or your own if asked. Raise AlreadyExistsError if the id is taken."""
     details: Message = {"name": name, "billingDay": billing_day, "timeZone": time_zone, "region": region}
+    details |= _billing_year(billing_year_start)
     request: Message = {"generateKey": generate_key, "apiKey": _key("api_key", api_key), "message": message}
     request["customer"] = _edit(customer, plan, attributes) | details | _terms(schedule, (), caps)
     return Operation(f"{_APP}/CreateCustomer", request, _customer.read_customer)
@@ -58,6 +60,7 @@ def update_customer(
     name: str | None = None,
     attributes: Mapping[str, str] | None = None,
     billing_day: int | None = None,
+    billing_year_start: date | str | None = None,
     time_zone: str | None = None,
     region: str | None = None,
     schedule: Change | None = None,
@@ -70,7 +73,7 @@ def update_customer(
     Setting an attribute, or naming it in `cancel`, ends its pending change. A cap of None is removed.
     """
     details: Message = {"name": name, "billingDay": billing_day, "timeZone": time_zone, "region": region}
-    details |= _terms(schedule, cancel, caps)
+    details |= _billing_year(billing_year_start) | _terms(schedule, cancel, caps)
     request: Message = {"customer": _edit(customer, plan, attributes) | details, "message": message}
     return Operation(f"{_APP}/UpdateCustomer", request, _customer.read_customer)
 
@@ -78,6 +81,28 @@ def update_customer(
 def get_customer(customer: str) -> Operation[Customer]:
     """Return a customer, with their API key hashes."""
     return Operation("weir.v1.CustomerService/GetCustomer", {"id": customer}, _customer.read_customer)
+
+
+def delete_customer(customer: str, *, purge: bool = False, message: str | None = None) -> Operation[Deletion]:
+    """Remove a customer and their keys, and keep their usage for invoices. Raise NotFoundError if there is none.
+
+    Their overrides stay unless the token has the role `editor`. `purge` also removes the usage of final periods,
+    and needs the role `admin`.
+    """
+    request: Message = {"id": customer, "purge": purge, "message": message}
+    return Operation("weir.v1.CustomerService/DeleteCustomer", request, _customer.read_deletion)
+
+
+def add_key(
+    customer: str, *, api_key: str | None = None, keep_end: bool = False, message: str | None = None
+) -> Operation[AddedKey]:
+    """Add a generated key or your own. The other keys stay; with `keep_end`, the new one ends with them."""
+    request: Message = {"id": customer, "apiKey": _key("api_key", api_key), "message": message}
+    if api_key is None:
+        request["generateKey"] = True
+    if keep_end:
+        request["keepEnd"] = True
+    return Operation("weir.v1.CustomerService/AddCustomerKey", request, _customer.read_added_key)
 
 
 def rotate_key(
@@ -129,6 +154,12 @@ def grant(customer: str, amount: int, *, policy: str, grant_id: str, message: st
     request: Message = {"id": grant_id, "policy": policy, "amount": amount, "message": message}
     request["attributes"] = {"customer": customer}
     return Operation("weir.v1.UsageService/Grant", request, _customer.read_grant)
+
+
+def withdraw_grant(grant_id: str, *, message: str | None = None) -> Operation[Withdrawal]:
+    """Take a top-up back, until its period is final. Repeating the call removes nothing more."""
+    request: Message = {"id": grant_id, "message": message}
+    return Operation("weir.v1.GrantService/WithdrawGrant", request, _customer.read_withdrawal)
 
 
 def balance(
@@ -186,24 +217,31 @@ def set_override(
     *,
     policy: str,
     attributes: Mapping[str, str] | None = None,
-    expires: datetime | None = None,
+    expires: datetime | Literal["period-end"] | None = None,
+    meter: str | None = None,
     fill: bool = False,
     message: str | None = None,
 ) -> Operation[None]:
     """Give a customer their own numbers in a policy that counts by `customer` and by any `attributes`.
 
-    `expires` makes the override temporary, and `fill` refills a rate limit. The token needs the role `editor`.
+    `expires` makes the override temporary. `meter` selects the period for "period-end", if the customer's differ.
+    `fill` refills a rate limit. The token needs the role `editor`.
     """
     if not isinstance(numbers, Mapping) or not numbers:  # the API would read None as a removal
         raise InvalidRequestError(f"numbers is {numbers!r}; give the policy's fields, for example {{'limit': 5000}}")
 
     override: Message = {"policy": policy, "numbers": dict(numbers), "message": message}
-    if expires is not None:
-        if not isinstance(expires, datetime) or not expires.tzinfo:
-            raise InvalidRequestError(f"expires is {expires!r}; use a datetime with a time zone")
-        override["expires"] = expires.astimezone(UTC).isoformat()
-
     request: Message = {"override": override, "attributes": _subject(customer, attributes), "fill": fill}
+    if meter is not None:
+        request["meter"] = meter
+
+    if expires == "period-end":
+        request["periodEnd"] = True
+    elif isinstance(expires, datetime) and expires.tzinfo:
+        override["expires"] = expires.astimezone(UTC).isoformat()
+    elif expires is not None:
+        raise InvalidRequestError(f"expires is {expires!r}; use a datetime with a time zone, or 'period-end'")
+
     return Operation(_SET_OVERRIDE, request, _log_warnings)
 
 
@@ -240,6 +278,13 @@ def _with_plan(plan: str | None, attributes: Mapping[str, str] | None) -> dict[s
     if plan is not None and merged.setdefault("plan", plan) != plan:
         raise InvalidRequestError("plan differs from attributes['plan']; give one of them")
     return merged
+
+
+def _billing_year(start: date | str | None) -> Message:
+    """Leave out an absent date, since an older coordinator would refuse the field."""
+    if start is None:
+        return {}
+    return {"billingYearStart": start.strftime("%Y-%m-%d") if isinstance(start, date) else start}
 
 
 def _terms(schedule: Change | None, cancel: Sequence[str], caps: Mapping[str, int | None] | None) -> Message:

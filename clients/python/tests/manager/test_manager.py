@@ -6,7 +6,7 @@ import os
 import socket
 import time
 from collections.abc import Callable
-from datetime import UTC, datetime, timedelta
+from datetime import UTC, date, datetime, timedelta
 from pathlib import Path
 
 import httpx
@@ -171,6 +171,42 @@ def test_pending_changes_and_caps(manage: Manage, user: str) -> None:
     assert (cleared.plan, cleared.pending, cleared.caps) == ("business", {}, {})
 
 
+def test_a_second_key_a_withdrawal_and_a_deletion(manage: Manage, user: str) -> None:
+    manager = manage()
+    first = manager.create_customer(user, plan="starter", generate_key=True).api_key
+    second = manager.add_key(user)
+    assert second.api_key not in repr(second)
+    assert manager.add_key(user, api_key=user + "-own", keep_end=True).api_key is None
+    assert [manager.balance(api_key=key).id for key in (first, second.api_key, user + "-own")] == [user] * 3
+    with pytest.raises(weir.InvalidRequestError, match="api_key is empty"):
+        manager.add_key(user, api_key="")
+    manager.revoke_key(user, second.digest)
+
+    manager.grant(user, 50, policy="starter", grant_id=user)
+    assert [manager.withdraw_grant(user) for _ in range(2)] == [weir.Withdrawal(50, d, ()) for d in (False, True)]
+    assert manager.balance(user).limits[0].remaining == 1000
+    with pytest.raises(weir.NotFoundError):
+        manager.withdraw_grant(user + "-unknown")
+
+    with pytest.raises(weir.UnavailableError, match="role admin"):
+        manager.delete_customer(user, purge=True)
+    deletion = manager.delete_customer(user)
+    assert (deletion.keys, deletion.overrides, deletion.purged) == (2, 0, 0)
+    assert "all usage" in deletion.remains[0]
+    with pytest.raises(weir.NotFoundError):
+        manager.delete_customer(user)
+
+
+def test_a_contracts_dates(manage: Manage, user: str) -> None:
+    editor = manage(token=os.environ["WEIR_TEST_EDITOR"])
+    created = editor.create_customer(user, plan="starter", billing_day=15, billing_year_start=date(2027, 3, 15))
+    assert created.billing_year_start == "2027-03-15"
+    assert editor.update_customer(user, billing_year_start="").billing_year_start is None
+
+    editor.set_override(user, {"limit": 5000}, policy="starter", expires="period-end", meter="calls")
+    assert editor.overrides(user)[0].expires == editor.balance(user).limits[0].renews
+
+
 def test_overrides(manage: Manage, user: str) -> None:
     manager = manage()
     editor = manage(token=os.environ["WEIR_TEST_EDITOR"])
@@ -202,6 +238,7 @@ def test_overrides(manage: Manage, user: str) -> None:
         ({"expires": datetime(2100, 1, 1)}, "time zone"),
         ({"policy": "customers-only"}, r"counts by \[ip\]"),
         ({"attributes": {"customer": "other"}}, "differs"),
+        ({"meter": "calls"}, "meter: is for"),
         ({"fill": True}, "fill"),
     ],
 )

@@ -88,6 +88,36 @@ await test("only a call that was not sent fails over", async () => {
   assert.equal((await new Manager(urls, patient).createCustomer(id)).id, id);
 });
 
+await test("a second key, a withdrawal and a deletion", async () => {
+  const { id, apiKey: first = "" } = await manager.createCustomer(crypto.randomUUID(), { plan: "starter", generateKey: true });
+  const { apiKey: second = "", digest } = await manager.addKey(id);
+  assert.equal((await manager.addKey(id, { apiKey: `${id}-own`, keepEnd: true })).apiKey, undefined);
+  for (const apiKey of [first, second, `${id}-own`]) assert.equal((await manager.balance({ apiKey })).id, id);
+  await assert.rejects(manager.addKey(id, { apiKey: "" }), /apiKey is empty/);
+  await manager.revokeKey(id, digest);
+
+  await manager.grant(id, 50, { policy: "starter", grantId: id });
+  for (const duplicate of [false, true]) assert.deepEqual(await manager.withdrawGrant(id), { amount: 50, duplicate, pendingRegions: [] });
+  assert.equal((await manager.balance(id)).limits[0]?.remaining, 1000);
+  await assert.rejects(manager.withdrawGrant(`${id}-unknown`), NotFoundError);
+
+  await assert.rejects(manager.deleteCustomer(id, { purge: true }), /role admin/);
+  const { remains, ...removed } = await manager.deleteCustomer(id);
+  assert.deepEqual(removed, { keys: 2, overrides: 0, purged: 0 });
+  assert.match(remains.join(), /all usage/);
+  await assert.rejects(manager.deleteCustomer(id), NotFoundError);
+});
+
+await test("a contract's dates", async () => {
+  const editor = new Manager(coordinator, { ...patient, token: process.env.WEIR_TEST_EDITOR });
+  const { id, billingYearStart } = await editor.createCustomer(crypto.randomUUID(), { plan: "starter", billingDay: 15, billingYearStart: "03-15" });
+  assert.equal(billingYearStart, "03-15");
+  assert.equal((await editor.updateCustomer(id, { billingYearStart: "" })).billingYearStart, undefined);
+
+  await editor.setOverride(id, { limit: 5000 }, { policy: "starter", expires: "period-end", meter: "calls" });
+  assert.deepEqual((await editor.overrides(id))[0]?.expires, (await editor.balance(id)).limits[0]?.renews);
+});
+
 await test("overrides", async () => {
   const editor = new Manager(coordinator, { ...patient, token: process.env.WEIR_TEST_EDITOR });
   const policy = "starter";
