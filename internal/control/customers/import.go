@@ -224,6 +224,7 @@ func (m *importer) batch(ctx context.Context, tx Tx, edits []directory.Edit) err
 		default:
 			if calendar.Last(old.Schedule) != c.Calendar() {
 				m.formerSchedules[e.ID], m.calendars[e.ID] = old.Schedule, c.Calendar()
+				m.warn(m.rules.yearWarning(c))
 			}
 			schedule := reschedule(old.Schedule, c.Calendar(), atOnce{everywhere: true}, m.calendarsAt) // until delayCalendars finds usage
 			writes = append(writes, Write{Record: directory.Record{ID: e.ID, Customer: c, Schedule: schedule}, Old: old.Customer, Restored: restored, Expired: expired})

@@ -145,7 +145,9 @@ func TestABillingYearIsRefused(t *testing.T) {
 		assert.ErrorContains(t, err, "billingYearStart: \""+text+"\" is not a date; write the month and day")
 	}
 
-	b.set(t, directory.Edit{ID: "acme"})
+	asAttribute := b.set(t, directory.Edit{ID: "acme", Attributes: map[string]string{"billing_year_start": "March"}})
+	assert.Contains(t, asAttribute.Warnings[0], "use --billing-year-start")
+
 	b.outdated = errors.New("older")
 	_, err := b.Set(t.Context(), yearFrom("03-15"), ops)
 	assert.ErrorIs(t, err, b.outdated)

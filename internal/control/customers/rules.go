@@ -135,6 +135,10 @@ func (r *rules) valueSpelling(name, value string) string {
 
 // editWarning is attributeWarning for a name and a value as somebody typed them.
 func (r *rules) editWarning(name, value string) string {
+	if field, _ := directory.FieldNamed(name); field == directory.FieldBillingYearStart {
+		return name + " is stored as an attribute, which starts no billing year; for that, use --billing-year-start"
+	}
+
 	name = r.spelling(name)
 	if spelled := r.valueSpelling(name, value); spelled != value {
 		return fmt.Sprintf("%s=%q is stored as %q, which policies match", name, value, spelled)

@@ -169,6 +169,9 @@ func reservedNames() map[string]string {
 		"ip":              "it describes a request, so choose another name",
 	}
 	for _, f := range Fields {
+		if f.Name == FieldBillingYearStart { // released versions have stored attributes of this name
+			continue
+		}
 		names[compact(f.Name)] = fmt.Sprintf("use --%s for the customer's %s, or choose another name", f.Flag(), strings.ToLower(f.Label))
 	}
 	return names
