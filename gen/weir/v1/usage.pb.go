@@ -55,16 +55,22 @@ type UsageEntry struct {
 	Regions map[string]int64 `protobuf:"bytes,15,rep,name=regions,proto3" json:"regions,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"varint,2,opt,name=value"`
 	// Final reports that the period no longer accepts corrections.
 	Final bool `protobuf:"varint,16,opt,name=final,proto3" json:"final,omitempty"`
-	// Included is the highest included amount of the period's admitted checks, or what SetIncluded
-	// has set; absent if that is unlimited.
+	// Included is the higher of planned and the amounts of the period's admitted checks, or what
+	// SetIncluded has set; absent if that is unlimited.
 	Included *int64 `protobuf:"varint,17,opt,name=included,proto3,oneof" json:"included,omitempty"`
 	// Days splits used by day, oldest first and without days of 0; only if the request set daily.
 	Days []*DailyUsage `protobuf:"bytes,18,rep,name=days,proto3" json:"days,omitempty"`
 	// Held is the sum of the corrections that wait in the nodes for Redis; negative for units given back. No other field
 	// includes it. It is absent if there are none, and only GetUsage and ListUsage set it.
-	Held          *int64 `protobuf:"varint,19,opt,name=held,proto3,oneof" json:"held,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	Held *int64 `protobuf:"varint,19,opt,name=held,proto3,oneof" json:"held,omitempty"`
+	// Planned is the amount of the customer's plan and overrides: now, or at the last moment of an
+	// ended period. It is absent for a period that ended before the upgrade from 0.9.0.
+	Planned *QuotaAmount `protobuf:"bytes,20,opt,name=planned,proto3" json:"planned,omitempty"`
+	// Planned overage is set for a row to review: one whose overage is lower than this, because a
+	// check ran under a larger limit than the plan's.
+	PlannedOverage *int64 `protobuf:"varint,21,opt,name=planned_overage,json=plannedOverage,proto3,oneof" json:"planned_overage,omitempty"`
+	unknownFields  protoimpl.UnknownFields
+	sizeCache      protoimpl.SizeCache
 }
 
 func (x *UsageEntry) Reset() {
@@ -226,6 +232,20 @@ func (x *UsageEntry) GetDays() []*DailyUsage {
 func (x *UsageEntry) GetHeld() int64 {
 	if x != nil && x.Held != nil {
 		return *x.Held
+	}
+	return 0
+}
+
+func (x *UsageEntry) GetPlanned() *QuotaAmount {
+	if x != nil {
+		return x.Planned
+	}
+	return nil
+}
+
+func (x *UsageEntry) GetPlannedOverage() int64 {
+	if x != nil && x.PlannedOverage != nil {
+		return *x.PlannedOverage
 	}
 	return 0
 }
@@ -1663,7 +1683,8 @@ func (x *AcknowledgeGapResponse) GetGap() *UsageGap {
 }
 
 // SetIncludedRequest selects one customer's row, or else the rows of a meter that include too much
-// after a rollback or a restore. Without amount or keep, such rows get the amount of their plan.
+// after a rollback or a restore. Without amount, keep or planned, only such rows change, and get
+// the amount that was meant.
 type SetIncludedRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// Meter name.
@@ -1676,12 +1697,14 @@ type SetIncludedRequest struct {
 	Period string `protobuf:"bytes,4,opt,name=period,proto3" json:"period,omitempty"`
 	// Amount that the period includes, without top-ups.
 	Amount *int64 `protobuf:"varint,5,opt,name=amount,proto3,oneof" json:"amount,omitempty"`
-	// Keep confirms the amount that each row has.
+	// Keep confirms the amount that each row has. It also selects the rows to review.
 	Keep bool `protobuf:"varint,6,opt,name=keep,proto3" json:"keep,omitempty"`
 	// Message for the audit log.
 	Message string `protobuf:"bytes,7,opt,name=message,proto3" json:"message,omitempty"`
 	// Dry run reports the changes without making them.
-	DryRun        bool `protobuf:"varint,8,opt,name=dry_run,json=dryRun,proto3" json:"dry_run,omitempty"`
+	DryRun bool `protobuf:"varint,8,opt,name=dry_run,json=dryRun,proto3" json:"dry_run,omitempty"`
+	// Planned gives each row its planned amount. It also selects the rows to review.
+	Planned       bool `protobuf:"varint,9,opt,name=planned,proto3" json:"planned,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1772,13 +1795,24 @@ func (x *SetIncludedRequest) GetDryRun() bool {
 	return false
 }
 
+func (x *SetIncludedRequest) GetPlanned() bool {
+	if x != nil {
+		return x.Planned
+	}
+	return false
+}
+
 // SetIncludedResponse says what changed.
 type SetIncludedResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// Changes of the first 1000 rows.
 	Changes []*IncludedChange `protobuf:"bytes,1,rep,name=changes,proto3" json:"changes,omitempty"`
 	// Rows counts all that were set or kept.
-	Rows          int64 `protobuf:"varint,2,opt,name=rows,proto3" json:"rows,omitempty"`
+	Rows int64 `protobuf:"varint,2,opt,name=rows,proto3" json:"rows,omitempty"`
+	// To review holds the first 1000 rows to review that the call leaves as they are.
+	ToReview []*UsageEntry `protobuf:"bytes,3,rep,name=to_review,json=toReview,proto3" json:"to_review,omitempty"`
+	// Rows to review counts all of those.
+	RowsToReview  int64 `protobuf:"varint,4,opt,name=rows_to_review,json=rowsToReview,proto3" json:"rows_to_review,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1823,6 +1857,20 @@ func (x *SetIncludedResponse) GetChanges() []*IncludedChange {
 func (x *SetIncludedResponse) GetRows() int64 {
 	if x != nil {
 		return x.Rows
+	}
+	return 0
+}
+
+func (x *SetIncludedResponse) GetToReview() []*UsageEntry {
+	if x != nil {
+		return x.ToReview
+	}
+	return nil
+}
+
+func (x *SetIncludedResponse) GetRowsToReview() int64 {
+	if x != nil {
+		return x.RowsToReview
 	}
 	return 0
 }
@@ -1886,7 +1934,7 @@ var File_weir_v1_usage_proto protoreflect.FileDescriptor
 
 const file_weir_v1_usage_proto_rawDesc = "" +
 	"\n" +
-	"\x13weir/v1/usage.proto\x12\aweir.v1\x1a\x1fgoogle/protobuf/timestamp.proto\x1a\x14weir/v1/record.proto\"\xb9\x05\n" +
+	"\x13weir/v1/usage.proto\x12\aweir.v1\x1a\x1fgoogle/protobuf/timestamp.proto\x1a\x14weir/v1/record.proto\"\xab\x06\n" +
 	"\n" +
 	"UsageEntry\x12\x14\n" +
 	"\x05meter\x18\x01 \x01(\tR\x05meter\x12\x1a\n" +
@@ -1908,7 +1956,9 @@ const file_weir_v1_usage_proto_rawDesc = "" +
 	"\x05final\x18\x10 \x01(\bR\x05final\x12\x1f\n" +
 	"\bincluded\x18\x11 \x01(\x03H\x02R\bincluded\x88\x01\x01\x12'\n" +
 	"\x04days\x18\x12 \x03(\v2\x13.weir.v1.DailyUsageR\x04days\x12\x17\n" +
-	"\x04held\x18\x13 \x01(\x03H\x03R\x04held\x88\x01\x01\x1a:\n" +
+	"\x04held\x18\x13 \x01(\x03H\x03R\x04held\x88\x01\x01\x12.\n" +
+	"\aplanned\x18\x14 \x01(\v2\x14.weir.v1.QuotaAmountR\aplanned\x12,\n" +
+	"\x0fplanned_overage\x18\x15 \x01(\x03H\x04R\x0eplannedOverage\x88\x01\x01\x1a:\n" +
 	"\fRegionsEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\x03R\x05value:\x028\x01B\b\n" +
@@ -1916,7 +1966,8 @@ const file_weir_v1_usage_proto_rawDesc = "" +
 	"\n" +
 	"_remainingB\v\n" +
 	"\t_includedB\a\n" +
-	"\x05_held\"2\n" +
+	"\x05_heldB\x12\n" +
+	"\x10_planned_overage\"2\n" +
 	"\n" +
 	"DailyUsage\x12\x10\n" +
 	"\x03day\x18\x01 \x01(\tR\x03day\x12\x12\n" +
@@ -2048,7 +2099,7 @@ const file_weir_v1_usage_proto_rawDesc = "" +
 	"\x02id\x18\x01 \x01(\x03R\x02id\x12\x18\n" +
 	"\amessage\x18\x02 \x01(\tR\amessage\"=\n" +
 	"\x16AcknowledgeGapResponse\x12#\n" +
-	"\x03gap\x18\x01 \x01(\v2\x11.weir.v1.UsageGapR\x03gap\"\xd9\x02\n" +
+	"\x03gap\x18\x01 \x01(\v2\x11.weir.v1.UsageGapR\x03gap\"\xf3\x02\n" +
 	"\x12SetIncludedRequest\x12\x14\n" +
 	"\x05meter\x18\x01 \x01(\tR\x05meter\x12K\n" +
 	"\n" +
@@ -2059,14 +2110,17 @@ const file_weir_v1_usage_proto_rawDesc = "" +
 	"\x06amount\x18\x05 \x01(\x03H\x00R\x06amount\x88\x01\x01\x12\x12\n" +
 	"\x04keep\x18\x06 \x01(\bR\x04keep\x12\x18\n" +
 	"\amessage\x18\a \x01(\tR\amessage\x12\x17\n" +
-	"\adry_run\x18\b \x01(\bR\x06dryRun\x1a=\n" +
+	"\adry_run\x18\b \x01(\bR\x06dryRun\x12\x18\n" +
+	"\aplanned\x18\t \x01(\bR\aplanned\x1a=\n" +
 	"\x0fAttributesEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01B\t\n" +
-	"\a_amount\"\\\n" +
+	"\a_amount\"\xb4\x01\n" +
 	"\x13SetIncludedResponse\x121\n" +
 	"\achanges\x18\x01 \x03(\v2\x17.weir.v1.IncludedChangeR\achanges\x12\x12\n" +
-	"\x04rows\x18\x02 \x01(\x03R\x04rows\"h\n" +
+	"\x04rows\x18\x02 \x01(\x03R\x04rows\x120\n" +
+	"\tto_review\x18\x03 \x03(\v2\x13.weir.v1.UsageEntryR\btoReview\x12$\n" +
+	"\x0erows_to_review\x18\x04 \x01(\x03R\frowsToReview\"h\n" +
 	"\x0eIncludedChange\x12+\n" +
 	"\x06before\x18\x01 \x01(\v2\x13.weir.v1.UsageEntryR\x06before\x12)\n" +
 	"\x05after\x18\x02 \x01(\v2\x13.weir.v1.UsageEntryR\x05after2\x97\x02\n" +
@@ -2120,50 +2174,53 @@ var file_weir_v1_usage_proto_goTypes = []any{
 	nil,                            // 25: weir.v1.GrantRequest.AttributesEntry
 	nil,                            // 26: weir.v1.SetIncludedRequest.AttributesEntry
 	(*timestamppb.Timestamp)(nil),  // 27: google.protobuf.Timestamp
-	(*QuotaUsage)(nil),             // 28: weir.v1.QuotaUsage
-	(*QuotaRecord)(nil),            // 29: weir.v1.QuotaRecord
+	(*QuotaAmount)(nil),            // 28: weir.v1.QuotaAmount
+	(*QuotaUsage)(nil),             // 29: weir.v1.QuotaUsage
+	(*QuotaRecord)(nil),            // 30: weir.v1.QuotaRecord
 }
 var file_weir_v1_usage_proto_depIdxs = []int32{
 	27, // 0: weir.v1.UsageEntry.start:type_name -> google.protobuf.Timestamp
 	27, // 1: weir.v1.UsageEntry.end:type_name -> google.protobuf.Timestamp
 	23, // 2: weir.v1.UsageEntry.regions:type_name -> weir.v1.UsageEntry.RegionsEntry
 	1,  // 3: weir.v1.UsageEntry.days:type_name -> weir.v1.DailyUsage
-	24, // 4: weir.v1.GetUsageRequest.attributes:type_name -> weir.v1.GetUsageRequest.AttributesEntry
-	0,  // 5: weir.v1.GetUsageResponse.entries:type_name -> weir.v1.UsageEntry
-	0,  // 6: weir.v1.ListUsageResponse.entries:type_name -> weir.v1.UsageEntry
-	27, // 7: weir.v1.ExportUsageRequest.ends_from:type_name -> google.protobuf.Timestamp
-	27, // 8: weir.v1.ExportUsageRequest.ends_before:type_name -> google.protobuf.Timestamp
-	27, // 9: weir.v1.ExportUsageResponse.complete_until:type_name -> google.protobuf.Timestamp
-	25, // 10: weir.v1.GrantRequest.attributes:type_name -> weir.v1.GrantRequest.AttributesEntry
-	0,  // 11: weir.v1.GrantResponse.entry:type_name -> weir.v1.UsageEntry
-	28, // 12: weir.v1.ReportUsageRequest.usages:type_name -> weir.v1.QuotaUsage
-	13, // 13: weir.v1.ReportUsageRequest.claim:type_name -> weir.v1.RecoveryClaim
-	11, // 14: weir.v1.ReportUsageRequest.backlog:type_name -> weir.v1.UsageBacklog
-	12, // 15: weir.v1.UsageBacklog.losses:type_name -> weir.v1.UsageLoss
-	29, // 16: weir.v1.ReportUsageResponse.records:type_name -> weir.v1.QuotaRecord
-	27, // 17: weir.v1.UsageGap.start:type_name -> google.protobuf.Timestamp
-	27, // 18: weir.v1.UsageGap.end:type_name -> google.protobuf.Timestamp
-	15, // 19: weir.v1.ListGapsResponse.gaps:type_name -> weir.v1.UsageGap
-	15, // 20: weir.v1.AcknowledgeGapResponse.gap:type_name -> weir.v1.UsageGap
-	26, // 21: weir.v1.SetIncludedRequest.attributes:type_name -> weir.v1.SetIncludedRequest.AttributesEntry
-	22, // 22: weir.v1.SetIncludedResponse.changes:type_name -> weir.v1.IncludedChange
-	0,  // 23: weir.v1.IncludedChange.before:type_name -> weir.v1.UsageEntry
-	0,  // 24: weir.v1.IncludedChange.after:type_name -> weir.v1.UsageEntry
-	2,  // 25: weir.v1.UsageService.GetUsage:input_type -> weir.v1.GetUsageRequest
-	4,  // 26: weir.v1.UsageService.ListUsage:input_type -> weir.v1.ListUsageRequest
-	6,  // 27: weir.v1.UsageService.ExportUsage:input_type -> weir.v1.ExportUsageRequest
-	8,  // 28: weir.v1.UsageService.Grant:input_type -> weir.v1.GrantRequest
-	10, // 29: weir.v1.LedgerService.ReportUsage:input_type -> weir.v1.ReportUsageRequest
-	3,  // 30: weir.v1.UsageService.GetUsage:output_type -> weir.v1.GetUsageResponse
-	5,  // 31: weir.v1.UsageService.ListUsage:output_type -> weir.v1.ListUsageResponse
-	7,  // 32: weir.v1.UsageService.ExportUsage:output_type -> weir.v1.ExportUsageResponse
-	9,  // 33: weir.v1.UsageService.Grant:output_type -> weir.v1.GrantResponse
-	14, // 34: weir.v1.LedgerService.ReportUsage:output_type -> weir.v1.ReportUsageResponse
-	30, // [30:35] is the sub-list for method output_type
-	25, // [25:30] is the sub-list for method input_type
-	25, // [25:25] is the sub-list for extension type_name
-	25, // [25:25] is the sub-list for extension extendee
-	0,  // [0:25] is the sub-list for field type_name
+	28, // 4: weir.v1.UsageEntry.planned:type_name -> weir.v1.QuotaAmount
+	24, // 5: weir.v1.GetUsageRequest.attributes:type_name -> weir.v1.GetUsageRequest.AttributesEntry
+	0,  // 6: weir.v1.GetUsageResponse.entries:type_name -> weir.v1.UsageEntry
+	0,  // 7: weir.v1.ListUsageResponse.entries:type_name -> weir.v1.UsageEntry
+	27, // 8: weir.v1.ExportUsageRequest.ends_from:type_name -> google.protobuf.Timestamp
+	27, // 9: weir.v1.ExportUsageRequest.ends_before:type_name -> google.protobuf.Timestamp
+	27, // 10: weir.v1.ExportUsageResponse.complete_until:type_name -> google.protobuf.Timestamp
+	25, // 11: weir.v1.GrantRequest.attributes:type_name -> weir.v1.GrantRequest.AttributesEntry
+	0,  // 12: weir.v1.GrantResponse.entry:type_name -> weir.v1.UsageEntry
+	29, // 13: weir.v1.ReportUsageRequest.usages:type_name -> weir.v1.QuotaUsage
+	13, // 14: weir.v1.ReportUsageRequest.claim:type_name -> weir.v1.RecoveryClaim
+	11, // 15: weir.v1.ReportUsageRequest.backlog:type_name -> weir.v1.UsageBacklog
+	12, // 16: weir.v1.UsageBacklog.losses:type_name -> weir.v1.UsageLoss
+	30, // 17: weir.v1.ReportUsageResponse.records:type_name -> weir.v1.QuotaRecord
+	27, // 18: weir.v1.UsageGap.start:type_name -> google.protobuf.Timestamp
+	27, // 19: weir.v1.UsageGap.end:type_name -> google.protobuf.Timestamp
+	15, // 20: weir.v1.ListGapsResponse.gaps:type_name -> weir.v1.UsageGap
+	15, // 21: weir.v1.AcknowledgeGapResponse.gap:type_name -> weir.v1.UsageGap
+	26, // 22: weir.v1.SetIncludedRequest.attributes:type_name -> weir.v1.SetIncludedRequest.AttributesEntry
+	22, // 23: weir.v1.SetIncludedResponse.changes:type_name -> weir.v1.IncludedChange
+	0,  // 24: weir.v1.SetIncludedResponse.to_review:type_name -> weir.v1.UsageEntry
+	0,  // 25: weir.v1.IncludedChange.before:type_name -> weir.v1.UsageEntry
+	0,  // 26: weir.v1.IncludedChange.after:type_name -> weir.v1.UsageEntry
+	2,  // 27: weir.v1.UsageService.GetUsage:input_type -> weir.v1.GetUsageRequest
+	4,  // 28: weir.v1.UsageService.ListUsage:input_type -> weir.v1.ListUsageRequest
+	6,  // 29: weir.v1.UsageService.ExportUsage:input_type -> weir.v1.ExportUsageRequest
+	8,  // 30: weir.v1.UsageService.Grant:input_type -> weir.v1.GrantRequest
+	10, // 31: weir.v1.LedgerService.ReportUsage:input_type -> weir.v1.ReportUsageRequest
+	3,  // 32: weir.v1.UsageService.GetUsage:output_type -> weir.v1.GetUsageResponse
+	5,  // 33: weir.v1.UsageService.ListUsage:output_type -> weir.v1.ListUsageResponse
+	7,  // 34: weir.v1.UsageService.ExportUsage:output_type -> weir.v1.ExportUsageResponse
+	9,  // 35: weir.v1.UsageService.Grant:output_type -> weir.v1.GrantResponse
+	14, // 36: weir.v1.LedgerService.ReportUsage:output_type -> weir.v1.ReportUsageResponse
+	32, // [32:37] is the sub-list for method output_type
+	27, // [27:32] is the sub-list for method input_type
+	27, // [27:27] is the sub-list for extension type_name
+	27, // [27:27] is the sub-list for extension extendee
+	0,  // [0:27] is the sub-list for field type_name
 }
 
 func init() { file_weir_v1_usage_proto_init() }
